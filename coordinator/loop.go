@@ -35,8 +35,8 @@ type message[E any] struct {
 	read  func() // reads all machines; nil: the event is for the machine of the key
 }
 
-// A loop is the goroutine that handles one shard, whoever owns it. It alone touches the machines
-// and all fields below mail and nudge.
+// A loop is the goroutine that handles one shard. It runs whether this broker owns the shard or
+// not. Only this goroutine touches the machines, and the fields from phase on.
 type loop[M Machine[E, F], E, F any] struct {
 	shell *Shell[M, E, F]
 	index int32
@@ -46,8 +46,8 @@ type loop[M Machine[E, F], E, F any] struct {
 
 	phase phase
 	epoch int32              // the last one in which this broker owned the shard
-	shard *Shard[E]          // nil: foreign
-	loads chan loadResult[M] // gets the one result of loading shard
+	shard *Shard[E]          // nil while the phase is foreign
+	loads chan loadResult[M] // gets the result when the shard has been loaded
 
 	image    *metadata.Image // the one that the machines know
 	machines map[string]M
@@ -101,8 +101,8 @@ func (l *loop[M, E, F]) run() {
 	l.leave(kerr.CoordinatorNotAvailable)
 }
 
-// work handles one thing after the other until the shell ends. After a panic it returns early: then
-// the shard is being loaded again.
+// work handles one thing after the other until the shell ends. After a panic it starts to load the
+// shard again, and returns early.
 func (l *loop[M, E, F]) work() {
 	defer l.survive()
 	for {
@@ -171,8 +171,8 @@ func (l *loop[M, E, F]) receive(m message[E]) {
 }
 
 // remember notes a request that its machine has yet to answer. If the shard is lost before that,
-// the loop answers it. Those that have been answered are taken out when the list has doubled, so
-// that each costs little.
+// the loop answers it. Answered requests are taken out of the list only when it has doubled, which
+// keeps the cost per request low.
 func (l *loop[M, E, F]) remember(reply AnyReply) {
 	l.unanswered = append(l.unanswered, reply)
 	if len(l.unanswered) > l.sweepAt {
@@ -249,7 +249,7 @@ func (l *loop[M, E, F]) stepIfKnown(key string, event E) {
 	}
 }
 
-// note takes over the state and the deadline that a machine has now.
+// note records the machine's present state and deadline in its entry.
 func (l *loop[M, E, F]) note(e *entry, machine M) {
 	l.stateChanged(e, machine.State())
 	l.alarms.set(e, machine.Deadline())

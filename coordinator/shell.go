@@ -13,22 +13,22 @@ import (
 	"varve/metadata"
 )
 
-// Config is what one of the packages group and txn brings to its Shell. What is not marked as
-// optional is required. The functions must not block, except for Load and Ping.
+// Config is what a Shell needs from the package that uses it: package group or package txn. What is
+// not marked as optional is required. The functions must not block, except for Load and Ping.
 type Config[M Machine[E, F], E, F any] struct {
 	Self metadata.BrokerID
 
-	// Load reads what a former owner has left of a shard, and returns a function that makes the
-	// machines of it, by key. It fails with NOT_COORDINATOR if the epoch is stale. After any other
-	// error it is called again, until it succeeds or the shard is lost.
+	// Load reads the stored state of a shard. It returns a function that builds the shard's
+	// machines from that state, by key. It fails with NOT_COORDINATOR if the epoch is stale. After
+	// any other error it is called again, until it succeeds or the shard is lost.
 	Load func(ctx context.Context, shard, epoch int32) (restore func(at Moment) map[string]M, err error)
 
 	// New makes the machine for an event whose key has none, before the event is applied to it. An
 	// error is the answer to the request instead.
 	New func(key string, event E, at Moment) (M, *kerr.Error)
 
-	// CarryOut does what the machine of a key wants to have done, on the shard's goroutine. It must
-	// be quick: slow work belongs into Shard.Write or Shard.Go.
+	// CarryOut performs one effect that the machine of a key has returned. It runs on the shard's
+	// goroutine. It must be quick: slow work belongs into Shard.Write or Shard.Go.
 	CarryOut func(shard *Shard[E], key string, effect F)
 
 	// Tick tells a machine that its deadline has come.
@@ -37,9 +37,9 @@ type Config[M Machine[E, F], E, F any] struct {
 	// Ping asks Postgres anything, to see whether it is there.
 	Ping func(ctx context.Context) error
 
-	// Concerns returns true if machines have to know the difference between two images. Then all
-	// machines get ImageChanged. before is nil the first time. Optional: without it machines never
-	// see an image.
+	// Concerns compares two images, and returns true if machines have to be told about the change.
+	// Then all machines get the event ImageChanged. before is nil the first time. Optional: without
+	// it machines never see an image.
 	Concerns     func(before, now *metadata.Image) bool
 	ImageChanged E
 
@@ -63,7 +63,7 @@ type Config[M Machine[E, F], E, F any] struct {
 	Logger       *slog.Logger  // optional
 }
 
-// A Shell runs the machines of one of the packages group and txn, on those shards that the metadata
+// A Shell runs the machines of package group or of package txn, on those shards that the metadata
 // image gives to this broker. Its methods are safe for concurrent use.
 type Shell[M Machine[E, F], E, F any] struct {
 	cfg   Config[M, E, F]
@@ -100,8 +100,8 @@ func New[M Machine[E, F], E, F any](cfg Config[M, E, F]) *Shell[M, E, F] {
 }
 
 // Close answers all requests with COORDINATOR_NOT_AVAILABLE, and returns when all goroutines have
-// ended. A call of Try that is under way is cancelled. Writes with a context of their own must be
-// cancelled before.
+// ended. A call of Try that is under way is cancelled. Close cannot cancel writes that have a
+// context of their own: the caller must cancel those first.
 func (s *Shell[M, E, F]) Close() {
 	s.cancel()
 	s.work.Wait()
@@ -115,7 +115,8 @@ func (s *Shell[M, E, F]) Clock() *Clock { return &s.clock }
 func (s *Shell[M, E, F]) Image() *metadata.Image { return s.concerning.Load() }
 
 // Apply follows the metadata: it takes over the shards that the image gives to this broker, and
-// lets go those that it has lost. It does not block. The publisher calls it with each new image.
+// gives up those that the broker has lost. It does not block. The publisher calls it with each new
+// image.
 func (s *Shell[M, E, F]) Apply(image *metadata.Image) {
 	concerns := s.cfg.Concerns != nil && s.cfg.Concerns(s.concerning.Load(), image)
 	if concerns {
@@ -139,7 +140,8 @@ func (s *Shell[M, E, F]) Apply(image *metadata.Image) {
 // Send gives an event to the machine of a key. It waits while the shard has too much to do. Events
 // that one goroutine sends for one key arrive in their order.
 //
-// reply is the one that the event carries. It fails
+// The event carries a Reply for the machine's answer. Pass the same Reply as reply, so that the
+// shell can fail it
 //   - with NOT_COORDINATOR if another broker has the shard, or gets it before the machine has
 //     answered;
 //   - with COORDINATOR_LOAD_IN_PROGRESS while the shard is being loaded;

@@ -7,8 +7,8 @@ import (
 )
 
 // TestOnlyOneBrokerIsCutOff: the network between one broker and Postgres breaks. The others fence
-// that broker, and coordinate its groups. It cannot read that in any image, so it has to hear it
-// from another broker: else two of them would answer for one group.
+// that broker, and coordinate its groups. The cut-off broker gets no new image, so another broker
+// has to tell it. Otherwise two brokers would answer for one group.
 func TestOnlyOneBrokerIsCutOff(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t)
@@ -24,7 +24,7 @@ func TestOnlyOneBrokerIsCutOff(t *testing.T) {
 		t.Error("broker 1 read of its end in an image: then this test tests nothing")
 	}
 
-	// Broker 2 owns the groups, whether it answers or not.
+	// Broker 2 stops answering. It still owns the groups, so broker 1 must not take them back.
 	two.mute.Store(true)
 	before := one.asked.Load()
 	await(t, "broker 1 asks in vain", func() bool { return one.asked.Load() >= before+3 })
@@ -37,8 +37,8 @@ func TestOnlyOneBrokerIsCutOff(t *testing.T) {
 	await(t, "broker 1 is back", func() bool { return two.sees(1) && !one.node.Replaced() })
 }
 
-// TestPostgresIsAwayForAll: every broker finds that its session has ended. But all of them still
-// list each other, so nobody is replaced, and groups go on.
+// TestPostgresIsAwayForAll: every broker finds that its session has ended, and asks the others
+// whether their images still list it as live. All say yes, so nobody is replaced, and groups go on.
 func TestPostgresIsAwayForAll(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t)

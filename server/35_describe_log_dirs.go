@@ -34,8 +34,8 @@ func handleDescribeLogDirs(_ context.Context, s *Server, r *request) reply {
 		}
 	}
 
-	// The others have failed, now or when the broker started. Only the server of a test has no
-	// Dirs.
+	// Every other configured directory has failed, at the broker's start or since. If Dirs is
+	// empty, which happens only in tests, no directory is reported as failed.
 	for _, path := range s.cfg.Broker().LogDirs {
 		if !works[path] && len(s.cfg.Dirs) > 0 {
 			rd := kmsg.NewDescribeLogDirsResponseDir()
@@ -47,8 +47,9 @@ func handleDescribeLogDirs(_ context.Context, s *Server, r *request) reply {
 		}
 	}
 
-	// A client that names topics wants to know in which directory they are. If several directories
-	// have a topic, it believes the last one, which must not be the bucket.
+	// A client that names topics wants to know in which directory they are. If the answer lists a
+	// topic in several directories, the client takes the last one. So such a client is not told
+	// about the bucket.
 	if s.cfg.Remote != nil && req.Topics == nil {
 		resp.Dirs = append(resp.Dirs, s.remoteDir(wanted))
 	}

@@ -25,8 +25,8 @@ const (
 // noProducer stands for none.
 var noProducer = metadata.Producer{ID: -1, Epoch: -1}
 
-// A transaction is the machine of one transactional id: of the producer that has it now, and of its
-// transactions, one after the other.
+// A transaction is the state machine of one transactional id. It keeps track of the producer that
+// has the id now, and of that producer's transactions, one after the other.
 type transaction struct {
 	// row is what Postgres has.
 	row metadata.Transaction
@@ -36,28 +36,31 @@ type transaction struct {
 	// running says that a transaction runs, or may run. began says since when.
 	running bool
 	began   time.Time
-	// unsure says that only a former coordinator knew whether a transaction runs, and which
-	// participants it has written to. So running is a guess until this coordinator hears of the
-	// transaction. Even then unsure stays true, because the transaction may have written to other
-	// participants before. See restore and heardOf.
+	// unsure is true after this coordinator has taken the id over from another one. Postgres does
+	// not say whether a transaction runs, nor which participants it has written to. So the field
+	// running is a guess until a request of the transaction arrives here. Even then unsure stays
+	// true: before the takeover, the transaction may have written to other participants. See
+	// restore and heardOf.
 	unsure  bool
 	probing bool // the answer to a probe is awaited
 
 	// touched are the participants that the running transaction uses, as far as this coordinator
-	// knows. usedIn has the number of the last transaction that used each participant of the row.
+	// knows. The machine numbers the transactions of its id. For each participant of the row,
+	// usedIn has the number of the last transaction that used it.
 	touched map[metadata.TopicPartition]bool
 	usedIn  map[metadata.TopicPartition]int
 	number  int // of the running transaction, or else of the last one
 
-	// offsets are the shards of groups that the running transaction has offsets for. inherited says
-	// that there may be others, which only a former coordinator has heard of.
+	// The running transaction may have sent offsets of groups. offsets has the shards of those
+	// groups. inherited says that the set may be incomplete, because a former coordinator may have
+	// heard of more.
 	offsets   map[int32]bool
 	inherited bool
 
-	// undelivered are the decisions whose markers have not all arrived. The row may also list
-	// decisions whose markers have arrived. The next write of the row leaves those out, whatever
-	// else it is for. If the row is not written before tidyAt, it is written then, just to leave
-	// them out. Zero: no such write is due.
+	// undelivered are the decisions whose markers have not all arrived. The row in Postgres may
+	// still list decisions that are delivered by now. Any write of the row drops them. If there is
+	// no write before tidyAt, the machine writes the row then, just to drop them. tidyAt is zero if
+	// there is nothing to drop.
 	undelivered []metadata.Decision
 	tidyAt      time.Time
 	// announced is false until the markers that a former coordinator has left are on their way. The
@@ -67,9 +70,10 @@ type transaction struct {
 	writing     *change
 	parked      []request // until the write is done
 	pausedUntil time.Time // see writePause
-	moved       bool      // another broker has the shard: Postgres has refused a write for that
+	moved       bool      // Postgres has refused a write because another broker has the shard
 
-	// blocked wait for markers, until giveUpAt at the latest. Zero: nobody waits.
+	// blocked are the requests that wait for markers to be written. They wait until giveUpAt at the
+	// latest. giveUpAt is zero if no request waits.
 	blocked  []request
 	giveUpAt time.Time
 
@@ -83,7 +87,7 @@ type transaction struct {
 type change struct {
 	row  metadata.Transaction                        // as it is written
 	then func(t *transaction, at coordinator.Moment) // called when Postgres has the row; nil: nothing follows
-	fail func(err *kerr.Error)                       // called if it does not get there; nil: nobody waits
+	fail func(err *kerr.Error)                       // called if the write fails; nil: nobody waits
 	gone bool                                        // the row is deleted
 }
 
@@ -160,7 +164,7 @@ func (t *transaction) admit(r request, at coordinator.Moment) bool {
 		return true
 	}
 
-	// The write ends when Postgres is back, which may be later than the client gives up.
+	// The write cannot finish until Postgres is back, and the client may have given up by then.
 	if at.Outage {
 		r.refuse(t, kerr.CoordinatorNotAvailable)
 		return false
@@ -212,7 +216,7 @@ func (t *transaction) save(c *change, verdict *metadata.OffsetVerdict) {
 	c.row.Version++
 	c.row.Participants = t.participantsWorthKeeping(c.row.Participants)
 
-	// Whatever is written leaves out the delivered decisions.
+	// Every write drops the delivered decisions, so no extra write is needed for that.
 	t.tidyAt = time.Time{}
 	t.writing = c
 	t.do(write{metadata.TransactionWrite{Transaction: c.row, Offsets: verdict, Delete: c.gone}})
@@ -264,8 +268,8 @@ func (e written) applyTo(t *transaction, at coordinator.Moment) {
 	}
 }
 
-// delayed says that the write that is under way takes longer than anybody waits. It goes on: a
-// client that asks again finds out how it ended.
+// delayed says that the current write has taken too long to keep clients waiting for it. The write
+// itself goes on: a client that asks again finds out how it ended.
 type delayed struct{}
 
 func (delayed) applyTo(t *transaction, _ coordinator.Moment) {

@@ -16,8 +16,8 @@ import (
 //
 // If a Postgres standby takes over that lacks recent rows, brokers compare their memories in a
 // hearing. The former owner of the shard may be cut off from Postgres by then, and miss the
-// hearing. So this broker remembers the recent ones of the loaded rows, too, as if it had written
-// them itself.
+// hearing. So this broker also remembers those loaded rows that were written recently, as if it had
+// written them itself.
 //
 // Like all methods for transactions, LoadTransactions fails while brokers have yet to agree on the
 // database's history: the database may lack decisions of which clients were told.
@@ -59,11 +59,12 @@ func scanTransaction(row pgx.CollectableRow) (metadata.Transaction, error) {
 	return t, nil
 }
 
-// SaveTransactions writes transactional ids of several shards in one transaction, with what becomes
-// of the offsets that their producers have sent. refused has nil for each shard, or NOT_COORDINATOR
-// if its epoch is stale: then nothing of it is written. If err is not nil, nothing is written,
-// unless Postgres did not answer: then all of it may have been written. Without shards it only asks
-// whether Postgres is there.
+// SaveTransactions writes transactional ids of several shards in one SQL transaction. That
+// transaction also commits or drops the offsets that their producers have sent. refused has one
+// entry per shard: nil, or NOT_COORDINATOR if the shard's epoch is stale. Nothing is written for a
+// refused shard; the other shards are written all the same. If err is not nil, nothing is written,
+// unless Postgres did not answer: then everything may have been written. A call without shards only
+// asks whether Postgres is there.
 func (s *Store) SaveTransactions(ctx context.Context, shards []metadata.ShardTransactions) (refused []error,
 	err error) {
 	rows, err := newTransactionRows(shards)
@@ -173,7 +174,8 @@ const replaceTransactions = ` ORDER BY c.id
 // begun its next transaction, in the same epoch.
 //
 // Two producers may commit an offset for the same partition of a group at the same time, and a
-// statement can change a row only once. The higher one counts, so that no record is read again.
+// statement can change a row only once. So only the higher offset is stored, and no record is read
+// again.
 const settleOffsets = `WITH d AS MATERIALIZED (
 		SELECT c.producer_id, c.epoch, c.commit, c.id, c.version
 		FROM unnest($1::bigint[], $2::smallint[], $3::bool[], $4::int[], $5::int[], $6::bytea[], $7::bigint[])
