@@ -122,7 +122,8 @@ func TestManyRefusals(t *testing.T) {
 	}
 	l.Close()
 
-	all, sum := lines(t, path), 0
+	all := lines(t, path)
+	sum := 0
 	for _, e := range all {
 		sum += e.Count
 	}

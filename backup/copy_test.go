@@ -44,7 +44,8 @@ func TestACopyIsTakenOverAsAWhole(t *testing.T) {
 			}
 
 			by := []metadata.RemoteSegment{segmentOf(r.topic, 0), segmentOf(r.topic, 5)}
-			by[0].EndOffset, by[1].EndOffset = 5, 25
+			by[0].EndOffset = 5
+			by[1].EndOffset = 25
 			members := [][]uuid.UUID{{}, {by[0].ID, by[1].ID}}
 			for i, seg := range by {
 				if i != c.lost {

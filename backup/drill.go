@@ -144,7 +144,8 @@ func (d Drill) compareEnds(ctx context.Context, before []metadata.SegmentTotal, 
 		return err
 	}
 
-	began, ends := endOffsets(before), endOffsets(found)
+	began := endOffsets(before)
+	ends := endOffsets(found)
 	for _, t := range after {
 		// Segments are uploaded and removed while the drill runs. A restore must have those
 		// that were there all the time.

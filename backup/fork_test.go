@@ -20,7 +20,8 @@ func (r *rig) fork(t *testing.T, segs []metadata.RemoteSegment) metadata.TopicPa
 	var copies []metadata.SegmentCopy
 	for i := range segs {
 		to := segs[i]
-		to.ID, to.TopicPartition = uuid.New(), fork
+		to.ID = uuid.New()
+		to.TopicPartition = fork
 		to.Shares = &segs[i]
 		copies = append(copies, metadata.SegmentCopy{From: segs[i], To: to})
 	}

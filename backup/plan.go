@@ -39,7 +39,8 @@ func planReading(last *Checkpoint) reading {
 		return reading{}
 	}
 
-	whole, changed := countRows(t.Parts[:t.Since.Changes]), countRows(t.Parts[t.Since.Changes:])
+	whole := countRows(t.Parts[:t.Since.Changes])
+	changed := countRows(t.Parts[t.Since.Changes:])
 	switch {
 	case changed > whole/4: // a restore would read too much that does not count any more
 		return reading{}

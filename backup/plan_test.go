@@ -51,7 +51,8 @@ func TestTheOnlyCheckpointStays(t *testing.T) {
 // TestWhatIsReadOfSegments: changes are read as long as they are few; else the whole table.
 func TestWhatIsReadOfSegments(t *testing.T) {
 	began := time.Date(2026, 12, 24, 0, 0, 0, 0, time.UTC)
-	many, few := Part{Rows: 1000}, Part{Rows: 1}
+	many := Part{Rows: 1000}
+	few := Part{Rows: 1}
 	checkpoint := func(age time.Duration, changes ...Part) *Checkpoint {
 		c := &Checkpoint{Tables: []Table{{Name: segmentTable, Parts: append([]Part{many}, changes...),
 			Since: &Incremental{Whole: began, Changes: 1, Stored: began.Add(time.Hour)}}}}

@@ -37,7 +37,8 @@ func newBatchOf(count, size int) []byte {
 	b.Magic = 2
 	b.PartitionLeaderEpoch = -1
 	b.LastOffsetDelta = int32(count - 1)
-	b.FirstTimestamp, b.MaxTimestamp = now, now
+	b.FirstTimestamp = now
+	b.MaxTimestamp = now
 	b.ProducerID = -1
 	b.ProducerEpoch = -1
 	b.FirstSequence = -1

@@ -44,7 +44,8 @@ func (c *cluster) createReplicated(name string, partitions int, extra map[string
 	maps.Copy(configs, extra)
 	for key, value := range configs {
 		kv := kmsg.NewCreateTopicsRequestTopicConfig()
-		kv.Name, kv.Value = key, value
+		kv.Name = key
+		kv.Value = value
 		t.Configs = append(t.Configs, kv)
 	}
 

@@ -49,7 +49,8 @@ func elect(r *clusterRun) (figures, error) {
 
 	f := figures{"first s": first.Seconds(), "all s": all.Seconds(), "partitions": float64(n)}
 	if at, took, ok := r.fencedAt(start); ok {
-		f["fenced s"], f["transaction s"] = at.Sub(start).Seconds(), took.Seconds()
+		f["fenced s"] = at.Sub(start).Seconds()
+		f["transaction s"] = took.Seconds()
 	}
 	return f, victim.down(victim.kill)
 }
@@ -87,7 +88,8 @@ func (c *cluster) fencedAt(start time.Time) (first time.Time, took time.Duration
 // topics it asks only when the watched one is well: the answer of thousands of partitions, a
 // hundred times a second, would take a core from those who elect.
 func watchElection(cl *client, topics []string, victim int32, start time.Time) (first, all time.Duration, err error) {
-	before, asked := -1, []string{watched}
+	before := -1
+	asked := []string{watched}
 	for time.Since(start) < faultWait {
 		md, err := cl.metadata(asked...)
 		if err != nil {

@@ -86,7 +86,8 @@ func (p *prober) figures(led []target, hurt int) (figures, error) {
 	for _, i := range all {
 		usual = append(usual, p.tracks[i].before/time.Duration(max(1, p.tracks[i].count)))
 	}
-	of, by := p.gaps(led[hurt].partitions), p.gaps(followed)
+	of := p.gaps(led[hurt].partitions)
+	by := p.gaps(followed)
 	return figures{
 		"led ms": of.quantile(.5), "led, worst ms": of.quantile(1), "followed ms": by.quantile(.5),
 		"followed, worst ms": by.quantile(1),

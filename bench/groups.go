@@ -65,7 +65,8 @@ func commitFrame(group string, offset int64) []byte {
 	t.Topic = "bench"
 	for i := range commitPartitions {
 		p := kmsg.NewOffsetCommitRequestTopicPartition()
-		p.Partition, p.Offset = int32(i), offset
+		p.Partition = int32(i)
+		p.Offset = offset
 		t.Partitions = append(t.Partitions, p)
 	}
 	req.Topics = append(req.Topics, t)
@@ -87,7 +88,8 @@ func commitLoop(addr, group string, until time.Time) (latencies, error) {
 			if _, err := c.conn.Write(commitFrame(group, offset)); err != nil {
 				return l, err
 			}
-			sent, offset = append(sent, time.Now()), offset+1
+			sent = append(sent, time.Now())
+			offset++
 			continue
 		}
 
@@ -118,7 +120,8 @@ func coordinatorOf(addr, group string) (*client, error) {
 	}
 	for deadline := time.Now().Add(30 * time.Second); ; time.Sleep(100 * time.Millisecond) {
 		req := kmsg.NewPtrFindCoordinatorRequest()
-		req.Version, req.CoordinatorKey = 3, group
+		req.Version = 3
+		req.CoordinatorKey = group
 		resp, err := c.call(req)
 		if err != nil {
 			c.Close()
@@ -191,7 +194,8 @@ func pgCommits(r *clusterRun) (figures, error) {
 // loaded reports whether the coordinator knows what is committed.
 func loaded(c *client, group string) bool {
 	req := kmsg.NewPtrOffsetFetchRequest()
-	req.Version, req.Groups = 8, []kmsg.OffsetFetchRequestGroup{{Group: group, MemberEpoch: -1}}
+	req.Version = 8
+	req.Groups = []kmsg.OffsetFetchRequestGroup{{Group: group, MemberEpoch: -1}}
 	resp, err := c.call(req)
 	return err == nil && resp.(*kmsg.OffsetFetchResponse).Groups[0].ErrorCode == 0
 }

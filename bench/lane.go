@@ -63,13 +63,16 @@ func (l *lane) split() *lane {
 		if now := l.p.view.leader(p); now != first && now >= 0 && first >= 0 {
 			to = &leave
 		}
-		to.partitions, to.due = append(to.partitions, p), append(to.due, l.due[i])
+		to.partitions = append(to.partitions, p)
+		to.due = append(to.due, l.due[i])
 	}
 	if len(leave.partitions) == 0 {
 		return nil
 	}
-	l.partitions, l.due = stay.partitions, stay.due
-	leave.p, leave.conns = l.p, map[int32]*client{}
+	l.partitions = stay.partitions
+	l.due = stay.due
+	leave.p = l.p
+	leave.conns = map[int32]*client{}
 	return &leave
 }
 

@@ -44,7 +44,8 @@ func rebalance(member func(c *client) groupMember) func(r *run) (figures, error)
 
 		err := v.settle(groupMembers)
 		v.beats()
-		s, began := begin(r.pid), time.Now()
+		s := begin(r.pid)
+		began := time.Now()
 		if err == nil {
 			start(groupMembers)
 			err = v.settle(groupMembers + 1)
@@ -127,7 +128,8 @@ func (v *rebalanceView) settle(members int) error {
 		partitions := 0
 		err := v.err
 		for _, x := range v.of {
-			same, partitions = same && x[0] == v.of[0][0] && x[1] >= groupPartitions/members, partitions+x[1]
+			same = same && x[0] == v.of[0][0] && x[1] >= groupPartitions/members
+			partitions += x[1]
 		}
 		v.mu.Unlock()
 		switch {
@@ -160,13 +162,15 @@ func (m *classicMember) place() (int32, int) { return m.generation, m.assigned }
 
 func (m *classicMember) join() error {
 	subscription := kmsg.NewConsumerMemberMetadata()
-	subscription.Version, subscription.Topics = 1, []string{m.topic}
+	subscription.Version = 1
+	subscription.Topics = []string{m.topic}
 	req := kmsg.NewPtrJoinGroupRequest()
 	req.Version = 7
 	req.Group = m.group
 	req.MemberID = m.id
 	req.ProtocolType = "consumer"
-	req.SessionTimeoutMillis, req.RebalanceTimeoutMillis = 45_000, 60_000
+	req.SessionTimeoutMillis = 45_000
+	req.RebalanceTimeoutMillis = 60_000
 	req.Protocols = []kmsg.JoinGroupRequestProtocol{{Name: "range", Metadata: subscription.AppendTo(nil)}}
 
 	resp, err := m.c.call(req)
@@ -204,13 +208,15 @@ func (m *classicMember) join() error {
 	if err := a.ReadFrom(synced.MemberAssignment); err != nil {
 		return err
 	}
-	m.generation, m.assigned = joined.Generation, len(a.Topics[0].Partitions)
+	m.generation = joined.Generation
+	m.assigned = len(a.Topics[0].Partitions)
 	return nil
 }
 
 // share is the assignment of member i of n.
 func (m *classicMember) share(i, n int) []byte {
-	a, t := kmsg.NewConsumerMemberAssignment(), kmsg.NewConsumerMemberAssignmentTopic()
+	a := kmsg.NewConsumerMemberAssignment()
+	t := kmsg.NewConsumerMemberAssignmentTopic()
 	t.Topic = m.topic
 	for p := i; p < m.partitions; p += n {
 		t.Partitions = append(t.Partitions, int32(p))
@@ -261,11 +267,13 @@ func (m *consumerMember) beat() error {
 	req.MemberEpoch = m.epoch
 	req.RebalanceTimeoutMillis = -1
 	if m.epoch == 0 {
-		req.RebalanceTimeoutMillis, req.SubscribedTopicNames = 60_000, []string{"bench"}
+		req.RebalanceTimeoutMillis = 60_000
+		req.SubscribedTopicNames = []string{"bench"}
 		req.Topics = []kmsg.ConsumerGroupHeartbeatRequestTopic{}
 	}
 	if m.change {
-		req.Topics, m.change = m.owned, false
+		req.Topics = m.owned
+		m.change = false
 	}
 
 	resp, err := m.c.call(req)
@@ -281,7 +289,8 @@ func (m *consumerMember) beat() error {
 		return nil
 	}
 
-	m.owned, m.change = []kmsg.ConsumerGroupHeartbeatRequestTopic{}, true
+	m.owned = []kmsg.ConsumerGroupHeartbeatRequestTopic{}
+	m.change = true
 	for _, t := range a.Assignment.Topics {
 		m.owned = append(m.owned, kmsg.ConsumerGroupHeartbeatRequestTopic{TopicID: t.TopicID, Partitions: t.Partitions})
 	}

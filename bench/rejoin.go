@@ -28,7 +28,8 @@ func rejoin(r *clusterRun) (figures, error) {
 		return nil, err
 	}
 
-	f, filled := figures{}, int64(0)
+	f := figures{}
+	filled := int64(0)
 	for _, word := range strings.Split(r.opt.rejoinMB, ",") {
 		mb, err := strconv.ParseInt(word, 10, 64)
 		if err != nil {
@@ -51,7 +52,8 @@ func rejoin(r *clusterRun) (figures, error) {
 		if err != nil {
 			return nil, err
 		}
-		f[fmt.Sprintf("%d MB: in sync s", mb)], f[fmt.Sprintf("%d MB: ready s", mb)] = took.Seconds(), ready.Seconds()
+		f[fmt.Sprintf("%d MB: in sync s", mb)] = took.Seconds()
+		f[fmt.Sprintf("%d MB: ready s", mb)] = ready.Seconds()
 	}
 	return f, nil
 }

@@ -19,7 +19,8 @@ func rf3(l *lasting) (figures, error) {
 			return err
 		}
 		times, err := paced(targets, topic, 10e6, batch, l.length)
-		f["at 10 MB/s: p50 ms"], f["at 10 MB/s: p99 ms"] = times.quantile(.5), times.quantile(.99)
+		f["at 10 MB/s: p50 ms"] = times.quantile(.5)
+		f["at 10 MB/s: p99 ms"] = times.quantile(.99)
 		return err
 	})
 	if err != nil {
@@ -37,7 +38,8 @@ func rf3(l *lasting) (figures, error) {
 		}
 		wall, cpu := s.end()
 		mb := float64(l.size) / 1e6
-		f["MB/s"], f["MB per CPU-s of all brokers"] = mb/wall, mb/cpu
+		f["MB/s"] = mb / wall
+		f["MB per CPU-s of all brokers"] = mb / cpu
 		return nil
 	})
 }

@@ -47,7 +47,8 @@ func startSafeVarve(binary, dir string, encrypts bool) (*broker, error) {
 	}
 	settings := []string{"node.id=1", "varve.http.listen=127.0.0.1:0", "log.dirs=" + filepath.Join(dir, "log"),
 		"varve.metadata.url=" + pg.URL()}
-	encrypted, login := "", ""
+	encrypted := ""
+	login := ""
 	if encrypts {
 		certificate, err := makeCertificate(binary, dir)
 		if err != nil {

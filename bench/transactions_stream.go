@@ -99,7 +99,8 @@ func openStream(addr, id string, partitions int, transactional bool) (*stream, e
 	s := &stream{sequences: make([]int32, partitions)}
 	req := kmsg.NewPtrInitProducerIDRequest()
 	req.Version = 5
-	req.ProducerID, req.ProducerEpoch = -1, -1
+	req.ProducerID = -1
+	req.ProducerEpoch = -1
 	req.TransactionTimeoutMillis = 60_000
 	if transactional {
 		s.transactional = id
@@ -127,7 +128,8 @@ func openStream(addr, id string, partitions int, transactional bool) (*stream, e
 		return nil, err
 	}
 	given := resp.(*kmsg.InitProducerIDResponse)
-	s.producerID, s.epoch = given.ProducerID, given.ProducerEpoch
+	s.producerID = given.ProducerID
+	s.epoch = given.ProducerEpoch
 	return s, kerr.ErrorForCode(given.ErrorCode)
 }
 
@@ -212,7 +214,8 @@ func (s *stream) commit() error {
 		return err
 	}
 	ended := resp.(*kmsg.EndTxnResponse)
-	s.producerID, s.epoch = ended.ProducerID, ended.ProducerEpoch
+	s.producerID = ended.ProducerID
+	s.epoch = ended.ProducerEpoch
 	clear(s.sequences)
 	return kerr.ErrorForCode(ended.ErrorCode)
 }

@@ -50,7 +50,8 @@ func (l *Log) writeAhead(s *segment, file *vfs.File) {
 	// much.
 	syncs := s.syncs.Load()
 	often := syncs-a.syncs >= rule.syncs
-	a.syncs, a.due = syncs, size+rule.bytes
+	a.syncs = syncs
+	a.due = size + rule.bytes
 	if !often {
 		return
 	}

@@ -144,7 +144,8 @@ func BenchmarkRead(b *testing.B) {
 			for range 2000 {
 				mustAppend(b, l, plain(10, 1600000000000), 1)
 			}
-			offset, upTo := l.End()-15, l.End()-3
+			offset := l.End() - 15
+			upTo := l.End() - 3
 			upTo -= upTo % 10
 			for b.Loop() {
 				s, err := l.Read(offset, upTo, 1<<20, true)

@@ -123,7 +123,8 @@ func (l *Log) replicatedRun(batches []byte, leaderEpoch int32, now time.Time) (r
 	room := min(cfg.maxOffsetEntries()-offsets, cfg.maxTimeEntries()-times) // for batches: each may make an entry
 
 	end := active.end()
-	size, first := 0, active.w.firstTimestamp
+	size := 0
+	first := active.w.firstTimestamp
 	for rest = batches; len(rest) > 0; {
 		b, next, err := record.Split(rest)
 		if err == nil {

@@ -146,7 +146,8 @@ func (d *Dir) writeCheckpoints() error {
 		if err := d.fs.WriteFile(filepath.Join(d.path, c.name), b, true); err != nil {
 			return storageError("writing a checkpoint", err)
 		}
-		*c.last, *c.listed = b, c.offsets
+		*c.last = b
+		*c.listed = c.offsets
 	}
 	return nil
 }
@@ -200,7 +201,8 @@ func (d *Dir) writeOffset(file string, last *[]byte, listed *map[string]int64, n
 	if err := d.fs.WriteFile(filepath.Join(d.path, file), b, true); err != nil {
 		return storageError("writing a checkpoint", err)
 	}
-	*last, *listed = b, offsets
+	*last = b
+	*listed = offsets
 	return nil
 }
 
@@ -279,7 +281,8 @@ func (d *Dir) writeHighWatermarksLocked(offsets map[string]int64) error {
 	if err := d.fs.WriteFile(filepath.Join(d.path, highWatermarkName), b, true); err != nil {
 		return storageError("writing a checkpoint", err)
 	}
-	d.written.highWatermarks, d.listed.highWatermarks = b, offsets
+	d.written.highWatermarks = b
+	d.listed.highWatermarks = offsets
 	return nil
 }
 

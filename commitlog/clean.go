@@ -72,7 +72,8 @@ type cleanPass struct {
 // run reads the log twice: first the keys of what is dirty, then all segments up to there, which it
 // rewrites.
 func (p *cleanPass) run(d Dirty) error {
-	p.to, p.since = d.To, p.l.generation()
+	p.to = d.To
+	p.since = p.l.generation()
 	v := p.l.view.Load()
 	if !p.l.compactedUpTo(d.From) {
 		return errChanged
@@ -221,7 +222,8 @@ func (p *cleanPass) mapKeys(s *segment) (full bool, err error) {
 		if err != nil {
 			return err
 		}
-		p.upTo, p.roundTo = b.LastOffset()+1, b.LastOffset()+1
+		p.upTo = b.LastOffset() + 1
+		p.roundTo = b.LastOffset() + 1
 		return nil
 	})
 	if errors.Is(err, errMapFull) {

@@ -38,7 +38,8 @@ func (p *cleanPass) filter(b record.Batch) (out record.Batch, aborted *AbortedTx
 	horizon, passed := b.DeleteHorizonMs()
 	passed = passed && horizon <= now && p.history == 0
 
-	discard, emptyTxn := false, false
+	discard := false
+	emptyTxn := false
 	if b.Control() {
 		emptyTxn, aborted, err = p.txns.marker(b)
 		discard = emptyTxn && passed

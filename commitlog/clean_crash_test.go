@@ -17,10 +17,12 @@ import (
 // compaction: every key that was durable is there with its last value, nothing is there that was
 // not written, and compaction goes on.
 func TestPowerLossUnderCompaction(t *testing.T) {
-	root, now := t.TempDir(), time.UnixMilli(1_700_000_000_000)
+	root := t.TempDir()
+	now := time.UnixMilli(1_700_000_000_000)
 	j := vfs.NewJournal(root)
 	d := openDir(t, root, DirOptions{ClusterID: "c", NodeID: 1, FS: j.FS()})
 	l := openLog(t, d, "topic-0", compacted())
+
 	rnd := rand.New(rand.NewPCG(4, 0))
 	var all []item
 	from := 0
@@ -38,7 +40,8 @@ func TestPowerLossUnderCompaction(t *testing.T) {
 		}
 		clean(t, l, now, 1<<20)
 	}
-	to, end := j.Len(), l.End()
+	to := j.Len()
+	end := l.End()
 	dirtyEnd := l.view.Load().active().base
 
 	seed := uint64(time.Now().UnixNano())
@@ -46,6 +49,7 @@ func TestPowerLossUnderCompaction(t *testing.T) {
 	if shm := "/dev/shm"; dirExists(shm) {
 		t.Setenv("TMPDIR", shm)
 	}
+
 	for n := from + int(seed%crashStep); n <= to; n += crashStep {
 		for way, rng := range []*rand.Rand{nil, rand.New(rand.NewPCG(seed, uint64(n))),
 			rand.New(rand.NewPCG(seed, uint64(n+1<<20)))} {
@@ -117,7 +121,8 @@ func TestACrashBetweenCompactionAndATruncation(t *testing.T) {
 		return dirty.To == 5
 	})
 
-	anew, cut := 0, 0
+	anew := 0
+	cut := 0
 	from := j.Len()
 	if _, err := l.Clean(dirty, CleanOptions{Now: time.Now(), MapBytes: 1 << 20,
 		Throttle: func(int) error { return nil }}); err != nil {

@@ -138,7 +138,8 @@ func (r *replacement) finish(olds []*segment, end int64) {
 	s.txns.Store(&r.txns)
 	s.aborted.Store(int32(len(r.txns) / txnEntrySize))
 	s.sealing.end = end
-	s.mu.file, s.mu.refs = r.file, 1
+	s.mu.file = r.file
+	s.mu.refs = 1
 }
 
 // swap puts r in the place of olds. taken is true if the log owns the file of r from then on.

@@ -22,7 +22,8 @@ import (
 // compacted is the configuration of a small compacted log.
 func compacted() Config {
 	cfg := smallSegments()
-	cfg.SegmentBytes, cfg.ProducerIDExpiration = 2000, 1<<62
+	cfg.SegmentBytes = 2000
+	cfg.ProducerIDExpiration = 1 << 62
 	cfg.Compaction = Compaction{MinDirtyRatio: 0, DeleteRetention: time.Hour}
 	return cfg
 }
@@ -103,8 +104,8 @@ func writeKeys(t testing.TB, l *Log, rnd *rand.Rand, n int) {
 		b := record.NewBuilder()
 		b.Codec = record.Codec(rnd.IntN(5))
 		for range 1 + rnd.IntN(5) {
-			key, value := fmt.Appendf(nil, "key %d", rnd.IntN(40)),
-				fmt.Appendf(nil, "value %d of %s", i, bytes.Repeat([]byte("x"), rnd.IntN(60)))
+			key := fmt.Appendf(nil, "key %d", rnd.IntN(40))
+			value := fmt.Appendf(nil, "value %d of %s", i, bytes.Repeat([]byte("x"), rnd.IntN(60)))
 			if rnd.IntN(6) == 0 {
 				value = nil
 			}
@@ -122,13 +123,15 @@ func TestCompactionKeepsTheLastOfEachKey(t *testing.T) {
 			seed := rand.Uint64()
 			t.Logf("seed %d", seed)
 			rnd := rand.New(rand.NewPCG(seed, 0))
-			path, now := t.TempDir(), time.UnixMilli(1_700_000_000_000)
+			path := t.TempDir()
+			now := time.UnixMilli(1_700_000_000_000)
 			d := openDir(t, path, DirOptions{NodeID: 1})
 			l := openLog(t, d, "topic-0", compacted())
 
 			for round := range 4 {
 				writeKeys(t, l, rnd, 100)
-				all, end := items(t, l), l.view.Load().active().base
+				all := items(t, l)
+				end := l.view.Load().active().base
 				bytes := l.Size()
 				for l.compacted.Load() < end {
 					done := clean(t, l, now, mapBytes)
@@ -168,7 +171,8 @@ func TestTombstonesGoAfterTheirTime(t *testing.T) {
 	mustAppend(t, l, record.NewBuilder().Add(1_600_000_000_000, []byte("the last one"), nil).Build(), 1)
 	mustRoll(t, l)
 
-	all, end := items(t, l), l.End()
+	all := items(t, l)
+	end := l.End()
 	for _, step := range []struct {
 		after time.Duration
 		gone  bool
@@ -232,7 +236,8 @@ func TestCompactionBehindTheBucket(t *testing.T) {
 func TestCompactionOfTransactions(t *testing.T) {
 	d := openDir(t, t.TempDir(), DirOptions{NodeID: 1})
 	l := openLog(t, d, "topic-0", compacted())
-	now, sequences := time.UnixMilli(1_700_000_000_000), map[int64]int32{}
+	now := time.UnixMilli(1_700_000_000_000)
+	sequences := map[int64]int32{}
 	write := func(id int64, keys ...string) {
 		b := record.NewBuilder()
 		b.ProducerID = id
@@ -253,7 +258,8 @@ func TestCompactionOfTransactions(t *testing.T) {
 		mustAppend(t, l, marker(2, 0, false, 1), 1)
 	}
 	mustRoll(t, l)
-	producers, want := l.Producers(), survivors(items(t, l), l.End(), false)
+	producers := l.Producers()
+	want := survivors(items(t, l), l.End(), false)
 	markers := func() (n int) {
 		for _, b := range batchesIn(t, contents(t, l, 0, l.End())) {
 			if b.Control() && b.Count() > 0 {
@@ -270,7 +276,8 @@ func TestCompactionOfTransactions(t *testing.T) {
 		if got := items(t, l); !slices.Equal(got, want) {
 			t.Fatalf("%v, want %v", got, want)
 		}
-		counts, now = append(counts, markers()), now.Add(2*time.Hour)
+		counts = append(counts, markers())
+		now = now.Add(2 * time.Hour)
 	}
 
 	// The aborted data goes in the first pass, its markers get their time in the second and go in
@@ -449,7 +456,8 @@ func TestRemovalUnderCompaction(t *testing.T) {
 	var l *Log
 	var d *Dir
 	var removal error
-	keeping, gone := make(chan struct{}), make(chan struct{})
+	keeping := make(chan struct{})
+	gone := make(chan struct{})
 	held := filepath.Join(t.TempDir(), "held")
 	disk := vfs.Hooked(func(op vfs.Op) error {
 		switch {
@@ -583,7 +591,8 @@ func TestTruncationBelowCompaction(t *testing.T) {
 // TestTruncationBesideCompaction: a new leader lacks the last value of a key, at any step of a pass
 // that removes the others. Those are still there, or the log is begun anew to be copied whole.
 func TestTruncationBesideCompaction(t *testing.T) {
-	anew, cut := 0, 0
+	anew := 0
+	cut := 0
 	for at := 1; ; at++ {
 		cfg := compacted()
 		cfg.SegmentBytes = 100 // a batch each

@@ -37,7 +37,8 @@ type Dirty struct {
 
 // Dirty looks what there is to compact below stable, the last stable offset, at now.
 func (l *Log) Dirty(stable int64, now time.Time) Dirty {
-	v, cfg := l.view.Load(), l.cfg.Load().Compaction
+	v := l.view.Load()
+	cfg := l.cfg.Load().Compaction
 	d := Dirty{From: max(l.compacted.Load(), l.localStart(v))}
 	d.To = d.From
 
@@ -46,7 +47,8 @@ func (l *Log) Dirty(stable int64, now time.Time) Dirty {
 		uploadTime = 0
 	}
 
-	clean, overdue := int64(0), false
+	clean := int64(0)
+	overdue := false
 	segments := 0
 	for i, s := range v.segments[:len(v.segments)-1] {
 		end := v.endOf(i)
@@ -62,7 +64,8 @@ func (l *Log) Dirty(stable int64, now time.Time) Dirty {
 		if young || end > stable || end > l.Durable() || !s.sealedOnDisk() {
 			break
 		}
-		d.To, d.Bytes = end, d.Bytes+s.size()
+		d.To = end
+		d.Bytes += s.size()
 		segments++
 		overdue = overdue || cfg.MaxLag > 0 && olderThan(s, now.Add(-cfg.MaxLag))
 	}
@@ -89,13 +92,15 @@ func olderThan(s *segment, t time.Time) bool {
 func groups(segments []*segment, ends []int64, maxBytes int64) [][]*segment {
 	var out [][]*segment
 	for len(segments) > 0 {
-		n, bytes := 1, segments[0].size()
+		n := 1
+		bytes := segments[0].size()
 		for n < len(segments) && bytes+segments[n].size() <= maxBytes && ends[n]-segments[0].base <= maxRelativeOffset {
 			bytes += segments[n].size()
 			n++
 		}
 		out = append(out, segments[:n:n])
-		segments, ends = segments[n:], ends[n:]
+		segments = segments[n:]
+		ends = ends[n:]
 	}
 	return out
 }

@@ -46,7 +46,8 @@ func modelAt(events []crashEvent, n int) (m crashModel) {
 		case e.batch != nil:
 			m.batches = append(m.batches, e.batch)
 		case e.truncate >= 0:
-			m.durable, m.cut = min(m.durable, e.truncate), true
+			m.durable = min(m.durable, e.truncate)
+			m.cut = true
 			m.batches = slices.DeleteFunc(slices.Clone(m.batches),
 				func(b record.Batch) bool { return b.LastOffset() >= e.truncate })
 		default:

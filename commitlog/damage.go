@@ -40,7 +40,8 @@ func (s *batchScan) pass(pos, from int64) (written record.Batch, damaged bool) {
 		return nil, false
 	}
 	s.lose(pos, from)
-	s.bad, s.blind = "", written == nil
+	s.bad = ""
+	s.blind = written == nil
 	return written, true
 }
 
@@ -50,7 +51,8 @@ func (s *batchScan) lose(pos, from int64) {
 		s.damage = &CorruptionError{Position: pos, Offset: from, Reason: s.bad}
 	}
 	if !s.open {
-		s.lost, s.open = append(s.lost, lostRange{from: from, pos: pos}), true
+		s.lost = append(s.lost, lostRange{from: from, pos: pos})
+		s.open = true
 	}
 }
 
@@ -60,7 +62,8 @@ func (s *batchScan) found(offset int64) (wasLost bool) {
 	if wasLost {
 		s.lost[len(s.lost)-1].to = offset
 	}
-	s.open, s.blind = false, false
+	s.open = false
+	s.blind = false
 	return wasLost
 }
 
@@ -76,7 +79,8 @@ func (s *batchScan) goesOnAt(pos, from int64) bool {
 		if b == nil {
 			return false
 		}
-		at, from = at+int64(len(b)), b.LastOffset()+1
+		at += int64(len(b))
+		from = b.LastOffset() + 1
 	}
 	return s.followed != nil && s.followed()
 }

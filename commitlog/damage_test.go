@@ -47,7 +47,8 @@ func readSound(t *testing.T, l *Log) (served []record.Batch, refused int) {
 		s, err := l.Read(at, l.End(), 1<<20, true)
 		var damage *CorruptionError
 		if errors.As(err, &damage) && errors.Is(err, kerr.KafkaStorageError) {
-			refused, at = refused+1, at+1
+			refused++
+			at++
 			continue
 		}
 		if err != nil {
@@ -412,7 +413,8 @@ func TestPowerLossUnderRepair(t *testing.T) {
 	}
 	waitDurable(t, l)
 	eventually(t, "index files", func() bool { return l.view.Load().segments[1].sealedOnDisk() })
-	want, end := contents(t, l, 0, l.End()), l.End()
+	want := contents(t, l, 0, l.End())
+	end := l.End()
 
 	s := l.view.Load().segments[1]
 	sound, err := os.ReadFile(s.path(logSuffix))

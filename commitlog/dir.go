@@ -108,7 +108,8 @@ func OpenDir(path string, o DirOptions) (*Dir, error) {
 		defer d.mu.Unlock()
 		return float64(len(d.mu.logs))
 	})
-	d.syncer, d.keeper = newSyncer(d), newKeeper(d)
+	d.syncer = newSyncer(d)
+	d.keeper = newKeeper(d)
 	go d.syncer.run()
 	go d.keeper.run()
 	return d, nil
@@ -173,8 +174,10 @@ func (d *Dir) load() (err error) {
 		return err
 	}
 
-	d.mu.names, d.mu.logs = map[string]struct{}{}, map[string]*Log{}
-	d.mu.interrupted, d.mu.kept = map[string]string{}, map[KeptLog]string{}
+	d.mu.names = map[string]struct{}{}
+	d.mu.logs = map[string]*Log{}
+	d.mu.interrupted = map[string]string{}
+	d.mu.kept = map[KeptLog]string{}
 	for _, e := range entries {
 		d.noteKeptLocked(filepath.Join(d.path, e.Name()))
 		if isPartition(e) {
@@ -231,7 +234,8 @@ func (d *Dir) OpenLog(name string, topicID uuid.UUID, cfg Config, durable func(e
 	}
 
 	d.mu.Lock()
-	open, closed := d.mu.logs[name] != nil, d.mu.closed
+	open := d.mu.logs[name] != nil
+	closed := d.mu.closed
 	d.mu.Unlock()
 	if closed {
 		return nil, errClosed
@@ -272,7 +276,8 @@ func (d *Dir) open(l *Log) error {
 	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	d.mu.names[l.name], d.mu.logs[l.name] = struct{}{}, l
+	d.mu.names[l.name] = struct{}{}
+	d.mu.logs[l.name] = l
 	return nil
 }
 

@@ -258,7 +258,8 @@ func TestAFullDiskBeginsNoLogAnew(t *testing.T) {
 // segment before a gap; then another leader sends what was in it.
 func TestAFullDiskLeavesNoSegmentBehind(t *testing.T) {
 	var full atomic.Bool
-	path, cfg := t.TempDir(), DefaultConfig()
+	path := t.TempDir()
+	cfg := DefaultConfig()
 	d := openDir(t, path, DirOptions{NodeID: 1, FS: fullButForLogs(&full)})
 	cfg.SegmentBytes = 1000
 	l := openLog(t, d, "topic-0", cfg)

@@ -45,7 +45,8 @@ func TestDumpSaysWhatIsWrong(t *testing.T) {
 	b := record.NewBuilder().Add(1, []byte("k"), []byte("v")).Build()
 	next := slices.Clone(b)
 	next.SetBaseOffset(1)
-	long, old := slices.Clone(b), slices.Clone(b)
+	long := slices.Clone(b)
+	old := slices.Clone(b)
 	long[8] = 0x7f // 2 GiB
 	old[16] = 1    // message format 1
 	torn := slices.Clone(b)
@@ -161,8 +162,8 @@ func corrupted(rng *rand.Rand, sound []byte) []byte {
 // TestDumpAllocates as much as the file has, not what it says.
 func TestDumpAllocates(t *testing.T) {
 	b := record.NewBuilder().Add(1, nil, make([]byte, 100)).Build()
-	b[8] = 0x7f               // 2 GiB long
-	b[57], b[58] = 0x7f, 0xff // and as many records
+	b[8] = 0x7f                      // 2 GiB long
+	copy(b[57:], []byte{0x7f, 0xff}) // and as many records
 	snapshot := (&producers{}).encode()
 	snapshot[6] = 0x7f
 	dir := t.TempDir()

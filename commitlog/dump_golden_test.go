@@ -68,7 +68,8 @@ func isTitle(line string) bool {
 
 // firstDifference shows where two texts part.
 func firstDifference(got, want string) string {
-	g, w := strings.SplitAfter(got, "\n"), strings.SplitAfter(want, "\n")
+	g := strings.SplitAfter(got, "\n")
+	w := strings.SplitAfter(want, "\n")
 	for i := range min(len(g), len(w)) {
 		if g[i] != w[i] {
 			return "got  " + g[i] + "want " + w[i]
@@ -110,7 +111,8 @@ func TestDumpGolden(t *testing.T) {
 			got = strings.ReplaceAll(got, here+"/", "")
 
 			if !dies {
-				got, want = sortFindings(got), sortFindings(want)
+				got = sortFindings(got)
+				want = sortFindings(want)
 				if got != want || problems != nil {
 					t.Fatalf("%v\n%s", problems, firstDifference(got, want))
 				}
@@ -199,7 +201,8 @@ func TestDumpAsKafkaDumps(t *testing.T) {
 				"org.apache.kafka.tools.DumpLogSegments", "--files", strings.Join(paths, ",")}, c.args...)
 			cmd := exec.Command("java", args...)
 			var stdout, stderr, out, errs bytes.Buffer
-			cmd.Stdout, cmd.Stderr = &stdout, &stderr
+			cmd.Stdout = &stdout
+			cmd.Stderr = &stderr
 			if err := cmd.Run(); err != nil {
 				t.Fatalf("%v\n%s", err, stderr.Bytes())
 			}
@@ -255,7 +258,8 @@ func oddSegment(t *testing.T) []string {
 	t.Helper()
 	dir := t.TempDir()
 	b := record.NewBuilder()
-	b.BaseOffset, b.LeaderEpoch = 10, 3
+	b.BaseOffset = 10
+	b.LeaderEpoch = 3
 	for _, s := range oddTexts {
 		b.Add(1700000000000, []byte(s), []byte("é☃😀"+s+"end"), record.Header{Key: "h" + s})
 	}
@@ -268,7 +272,8 @@ func oddSegment(t *testing.T) []string {
 	c.Control = true
 	c.Add(1700000000007, []byte{0, 0, 0, 99}, []byte("whatever"))
 
-	first, second := b.Build(), c.Build()
+	first := b.Build()
+	second := c.Build()
 	third := slices.Clone(second)
 	third.SetBaseOffset(70)
 

@@ -62,7 +62,8 @@ func (d *Dumper) index(ctx context.Context, f *dumpFile) {
 	}
 
 	d.eachEntry(ctx, f, offsetEntrySize, func(i int64, e []byte) bool {
-		offset, pos := base+signed(e), signed(e[4:])
+		offset := base + signed(e)
+		pos := signed(e[4:])
 		if offset == base && i > 0 {
 			return false // pre-allocated zeros
 		}
@@ -91,7 +92,8 @@ func (s *dumpScan) at(pos int64) (record.Batch, string) {
 	if pos < 0 || pos >= s.end {
 		return nil, "the position lies outside of the .log"
 	}
-	s.pos, s.bad = pos, ""
+	s.pos = pos
+	s.bad = ""
 
 	b := s.header()
 	switch {
@@ -115,7 +117,8 @@ func (s *dumpScan) at(pos int64) (record.Batch, string) {
 // and its last entry.
 func (d *Dumper) sane(f *dumpFile, what string, size int64, check func(first, last []byte) error) {
 	n := f.size / size
-	first, last := make([]byte, size), make([]byte, size)
+	first := make([]byte, size)
+	last := make([]byte, size)
 	var err error
 	if n > 0 {
 		_, errFirst := f.ReadAt(first, 0)
@@ -162,12 +165,14 @@ func (d *Dumper) timeIndex(ctx context.Context, f *dumpFile) {
 	defer log.close()
 	c := timeCheck{f: f, base: base, previous: -1}
 	if log != nil {
-		c.log, c.index = scanLog(log, log.size), d.beside(f, indexSuffix)
+		c.log = scanLog(log, log.size)
+		c.index = d.beside(f, indexSuffix)
 		defer c.index.close()
 	}
 
 	d.eachEntry(ctx, f, timeEntrySize, func(i int64, e []byte) bool {
-		ts, offset := timeKey(e), base+signed(e[8:])
+		ts := timeKey(e)
+		offset := base + signed(e[8:])
 		if offset == base && i > 0 {
 			return false // pre-allocated zeros
 		}
@@ -227,7 +232,8 @@ func (d *Dumper) compareTime(ctx context.Context, c *timeCheck, i, ts, offset in
 // find returns the first batch that ends at or behind offset, whole. If there is none it returns
 // nil, and also the reason if the log cannot be read so far.
 func (c *timeCheck) find(ctx context.Context, offset int64) (record.Batch, string) {
-	c.log.pos, c.log.bad = 0, ""
+	c.log.pos = 0
+	c.log.bad = ""
 
 	// With the .index, the log need not be read from its beginning for each entry.
 	if c.index != nil && offset >= c.base && offset-c.base <= math.MaxInt32 {

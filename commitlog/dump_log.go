@@ -74,7 +74,8 @@ func (d *Dumper) log(ctx context.Context, f *dumpFile) {
 		if b == nil {
 			break
 		}
-		at, size := s.pos, b.Size()
+		at := s.pos
+		size := b.Size()
 		if why := readable(b); why != "" {
 			d.Problem(&CorruptionError{f.path, at, b.BaseOffset(), why})
 			s.pos += size

@@ -59,7 +59,8 @@ func TestDumpLogSegments(t *testing.T) {
 		mustAppend(t, l, marker(7, 0, codec%2 == 0, 1), 2)
 	}
 
-	end, aborted := l.End(), 0
+	end := l.End()
+	aborted := 0
 	closeDir(t, d)
 	var files []string
 	for name := range readFiles(t, l.path) {

@@ -71,7 +71,8 @@ func (c *epochCache) replayed(epoch int32, offset int64) {
 	if len(e) == 0 || e[len(e)-1].Epoch != epoch {
 		e = append(e, EpochEntry{epoch, offset})
 	}
-	c.mu.entries, c.mu.dirty = e, true
+	c.mu.entries = e
+	c.mu.dirty = true
 }
 
 // latest returns the newest epoch, -1 without one.
@@ -108,7 +109,8 @@ func (c *epochCache) truncateFromStart(offset int64) {
 	}
 	e = slices.Clone(e[n-1:])
 	e[0].StartOffset = offset
-	c.mu.entries, c.mu.dirty = e, true
+	c.mu.entries = e
+	c.mu.dirty = true
 }
 
 // endFor is Kafka's endOffsetFor: the greatest epoch at or below the asked one and where it ends;
@@ -165,7 +167,8 @@ func (c *epochCache) all() []EpochEntry {
 func (c *epochCache) set(entries []EpochEntry) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.mu.entries, c.mu.dirty = slices.Clone(entries), true
+	c.mu.entries = slices.Clone(entries)
+	c.mu.dirty = true
 }
 
 // takeDirty returns the entries if the file has to be written. The caller writes it, or calls

@@ -84,7 +84,8 @@ func (f *openFiles) victims() (out []*segment) {
 			out = append(out, at.s)
 		}
 		last := len(ring) - 1
-		ring[f.mu.hand], ring[last] = ring[last], keptFile{}
+		ring[f.mu.hand] = ring[last]
+		ring[last] = keptFile{}
 		f.mu.ring = ring[:last]
 	}
 	return out

@@ -139,7 +139,8 @@ func (f *Future) Copy(most int) (bytes int, err error) {
 		return 0, err
 	}
 
-	at, end := to.End(), f.from.End()
+	at := to.End()
+	end := f.from.End()
 	if at >= end {
 		return 0, nil
 	}
@@ -161,7 +162,8 @@ func (f *Future) Copy(most int) (bytes int, err error) {
 // the log's do. No batches: compaction removed all up to the active segment. OFFSET_OUT_OF_RANGE:
 // the segment has gone since it was read.
 func (f *Future) append(batches []byte) error {
-	to, v := f.to.Load(), f.from.view.Load()
+	to := f.to.Load()
+	v := f.from.view.Load()
 	base := v.active().base
 	if len(batches) > 0 {
 		first := record.Batch(batches).BaseOffset()

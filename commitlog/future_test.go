@@ -17,7 +17,8 @@ import (
 // futureConfig is a configuration in which a few batches fill a segment, and producers stay.
 func futureConfig() Config {
 	cfg := smallSegments()
-	cfg.SegmentBytes, cfg.ProducerIDExpiration = 600, 1<<62
+	cfg.SegmentBytes = 600
+	cfg.ProducerIDExpiration = 1 << 62
 	return cfg
 }
 
@@ -69,7 +70,8 @@ func sameLog(t *testing.T, got *Log, records []byte, was *Log) {
 // records is copied, written to, cut by a new leader and trimmed meanwhile. In its new directory it
 // is what it was, and so it is after a restart.
 func TestALogMovesWhileItIsWritten(t *testing.T) {
-	a, b := openDir(t, t.TempDir(), DirOptions{NodeID: 1}), openDir(t, t.TempDir(), DirOptions{NodeID: 1})
+	a := openDir(t, t.TempDir(), DirOptions{NodeID: 1})
+	b := openDir(t, t.TempDir(), DirOptions{NodeID: 1})
 	l := openLog(t, a, "topic-0", futureConfig())
 	sequence := int32(0)
 	write := func(epoch int32, batches int) {
@@ -106,7 +108,8 @@ func TestALogMovesWhileItIsWritten(t *testing.T) {
 	if err := errors.Join(l.SetLogStart(21), l.BecomeLeader(5)); err != nil {
 		t.Fatal(err)
 	}
-	records, aborted := contents(t, l, 21, l.End()), mustAborted(t, l)
+	records := contents(t, l, 21, l.End())
+	aborted := mustAborted(t, l)
 
 	moved := takePlace(t, f)
 	if moved.Dir() != b || a.Has("topic-0") || !b.Has("topic-0") {
@@ -142,7 +145,8 @@ func mustAborted(t *testing.T, l *Log) []AbortedTxn {
 // TestACopyFollowsALogThatIsBegunAnew: a follower's log is thrown away while it is copied, and
 // begins behind what its leader has in the bucket.
 func TestACopyFollowsALogThatIsBegunAnew(t *testing.T) {
-	a, b := openDir(t, t.TempDir(), DirOptions{NodeID: 1}), openDir(t, t.TempDir(), DirOptions{NodeID: 1})
+	a := openDir(t, t.TempDir(), DirOptions{NodeID: 1})
+	b := openDir(t, t.TempDir(), DirOptions{NodeID: 1})
 	l := openLog(t, a, "topic-0", futureConfig())
 	mustAppend(t, l, plain(50, 1), 1)
 	f, err := b.NewFuture(l)
@@ -306,7 +310,8 @@ func TestRetentionOvertakesACopy(t *testing.T) {
 // TestACompactedLogMoves: compaction leaves gaps, also at the end of what is sealed, and waits
 // until the log has moved.
 func TestACompactedLogMoves(t *testing.T) {
-	a, b := openDir(t, t.TempDir(), DirOptions{NodeID: 1}), openDir(t, t.TempDir(), DirOptions{NodeID: 1})
+	a := openDir(t, t.TempDir(), DirOptions{NodeID: 1})
+	b := openDir(t, t.TempDir(), DirOptions{NodeID: 1})
 	cfg := futureConfig()
 	cfg.Compaction = Compaction{MinDirtyRatio: 0.01, MaxLag: 1 << 62}
 	l := openLog(t, a, "topic-0", cfg)
@@ -341,7 +346,8 @@ func TestACompactedLogMoves(t *testing.T) {
 // the one where it stays.
 func TestAMoveThatIsGivenUpLeavesNothing(t *testing.T) {
 	for _, named := range []bool{false, true} {
-		a, b := openDir(t, t.TempDir(), DirOptions{NodeID: 1}), openDir(t, t.TempDir(), DirOptions{NodeID: 1})
+		a := openDir(t, t.TempDir(), DirOptions{NodeID: 1})
+		b := openDir(t, t.TempDir(), DirOptions{NodeID: 1})
 		cfg := futureConfig()
 		cfg.FileDeleteDelay = 0
 		l := openLog(t, a, "topic-0", cfg)
@@ -369,7 +375,8 @@ func TestAMoveThatIsGivenUpLeavesNothing(t *testing.T) {
 
 // TestAnInterruptedCopyIsRemembered: the next start finds out what was to be moved here.
 func TestAnInterruptedCopyIsRemembered(t *testing.T) {
-	a, b := openDir(t, t.TempDir(), DirOptions{NodeID: 1}), openDir(t, t.TempDir(), DirOptions{NodeID: 1})
+	a := openDir(t, t.TempDir(), DirOptions{NodeID: 1})
+	b := openDir(t, t.TempDir(), DirOptions{NodeID: 1})
 	l := openLog(t, a, "with.dots-and-7", DefaultConfig())
 	mustAppend(t, l, plain(5, 1), 1)
 	f, err := b.NewFuture(l)

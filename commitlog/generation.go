@@ -27,7 +27,8 @@ func (d *Dir) Generation() int64 { return d.generation.Load() }
 // copies that were made of it in use are older.
 func (d *Dir) Advance() error {
 	next := d.generation.Load() + 1
-	path, text := filepath.Join(d.path, generationName), strconv.AppendInt(nil, next, 10)
+	path := filepath.Join(d.path, generationName)
+	text := strconv.AppendInt(nil, next, 10)
 	if err := d.fs.WriteFile(path, text, true); err != nil {
 		return storageError("writing "+generationName, err)
 	}
@@ -58,11 +59,14 @@ func (d *Dir) Disown() error {
 		return storageError("syncing a directory", err)
 	}
 
-	d.written.recovery, d.written.highWatermarks = nil, nil
-	d.listed.recovery, d.listed.highWatermarks = nil, nil
+	d.written.recovery = nil
+	d.written.highWatermarks = nil
+	d.listed.recovery = nil
+	d.listed.highWatermarks = nil
 	d.clean.Store(false)
 	d.mu.Lock()
-	d.recoveryPoints, d.highWatermarks = map[string]int64{}, map[string]int64{}
+	d.recoveryPoints = map[string]int64{}
+	d.highWatermarks = map[string]int64{}
 	d.mu.Unlock()
 
 	// The new id is written last. If the process dies before, the next start finds again that the

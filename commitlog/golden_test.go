@@ -55,7 +55,10 @@ func goldenConfig(name string) Config {
 	cfg.SegmentIndexBytes = 16384
 	cfg.ProducerIDExpiration = math.MaxInt64 // markers carry the time at which Kafka wrote them
 
-	set := func(segment, interval int64) { cfg.SegmentBytes, cfg.IndexIntervalBytes = segment, interval }
+	set := func(segment, interval int64) {
+		cfg.SegmentBytes = segment
+		cfg.IndexIntervalBytes = interval
+	}
 	switch name {
 	case "multi-segment", "delete-records", "delete-records-all":
 		set(4096, 512)
@@ -198,7 +201,8 @@ func compareServed(t *testing.T, l *Log, folder string) {
 	if o, ok := l.FirstUnstable(); ok {
 		stable = o
 	}
-	wantAll, wantCommitted := readRecords(t, folder, "read_uncommitted"), readRecords(t, folder, "read_committed")
+	wantAll := readRecords(t, folder, "read_uncommitted")
+	wantCommitted := readRecords(t, folder, "read_committed")
 	compareRecords(t, "read_uncommitted", consume(t, l, l.End(), nil), wantAll)
 	aborted, err := l.Aborted(l.LocalStart(), stable)
 	if err != nil {
@@ -292,7 +296,8 @@ func consume(t *testing.T, l *Log, upTo int64, aborted []AbortedTxn) (out []gold
 				out = appendRecords(t, out, b, l.LocalStart())
 			}
 
-			offset, data = b.LastOffset()+1, rest
+			offset = b.LastOffset() + 1
+			data = rest
 		}
 	}
 	return out
@@ -404,11 +409,14 @@ func compareListOffsets(t *testing.T, l *Log, want goldenLookup, stable int64) {
 			return // not as Kafka: see MaxTimestamp
 		}
 	case want.Spec == "earliest":
-		got, ok = TimestampOffset{-1, l.LogStart(), 0}, true
+		got = TimestampOffset{-1, l.LogStart(), 0}
+		ok = true
 	case want.Spec == "earliest_local":
-		got, ok = TimestampOffset{-1, l.LocalStart(), 0}, true
+		got = TimestampOffset{-1, l.LocalStart(), 0}
+		ok = true
 	case want.Spec == "latest":
-		got, ok = TimestampOffset{-1, upTo, 0}, true
+		got = TimestampOffset{-1, upTo, 0}
+		ok = true
 	default:
 		return // about the tier
 	}
@@ -436,7 +444,8 @@ func compareListOffsets(t *testing.T, l *Log, want goldenLookup, stable int64) {
 // for byte, except for the lines of leader-epoch-checkpoint that dropEpochs removes.
 func compareFiles(t *testing.T, l *Log, golden string, dropEpochs func([]EpochEntry) []EpochEntry) {
 	t.Helper()
-	got, want := readFiles(t, l.path), readFiles(t, filepath.Join(goldenRoot, golden))
+	got := readFiles(t, l.path)
+	want := readFiles(t, filepath.Join(goldenRoot, golden))
 	for name, b := range want {
 		switch ours, ok := got[name]; {
 		case !ok && golden == "epochs/epochs-0" && name == "00000000000000000096.snapshot":

@@ -102,7 +102,9 @@ func (x *index) timeFloor(ts int64) int64 {
 func searchFile(r io.ReaderAt, n, entrySize int, target int64, key func([]byte) int64) (entry [timeEntrySize]byte,
 	i int, err error) {
 	var probe [timeEntrySize]byte
-	lo, hi := 0, n // the answer is in [lo-1, hi)
+	// The answer is in [lo-1, hi).
+	lo := 0
+	hi := n
 	for lo < hi {
 		mid := int(uint(lo+hi) / 2)
 		if _, err := r.ReadAt(probe[:entrySize], int64(mid)*int64(entrySize)); err != nil {
@@ -111,7 +113,8 @@ func searchFile(r io.ReaderAt, n, entrySize int, target int64, key func([]byte) 
 		if key(probe[:entrySize]) > target {
 			hi = mid
 		} else {
-			lo, entry = mid+1, probe
+			lo = mid + 1
+			entry = probe
 		}
 	}
 	return entry, lo - 1, nil
@@ -127,11 +130,12 @@ func validOffsets(b []byte, size int64) int {
 	lastRel := int64(-1)
 	lastPos := int64(-1)
 	for valid+offsetEntrySize <= len(b) {
-		rel, pos := offsetKey(b[valid:]), offsetKey(b[valid+4:])
+		rel := offsetKey(b[valid:])
+		pos := offsetKey(b[valid+4:])
 		if rel <= lastRel || pos <= lastPos || pos >= size {
 			break
 		}
-		valid = valid + offsetEntrySize
+		valid += offsetEntrySize
 		lastRel = rel
 		lastPos = pos
 	}
@@ -144,11 +148,12 @@ func validTimes(b []byte) int {
 	lastTs := int64(-1)
 	lastRel := int64(-1)
 	for valid+timeEntrySize <= len(b) {
-		ts, rel := timeKey(b[valid:]), offsetKey(b[valid+8:])
+		ts := timeKey(b[valid:])
+		rel := offsetKey(b[valid+8:])
 		if ts <= lastTs || rel < lastRel {
 			break
 		}
-		valid = valid + timeEntrySize
+		valid += timeEntrySize
 		lastTs = ts
 		lastRel = rel
 	}

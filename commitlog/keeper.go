@@ -87,7 +87,8 @@ func (k *keeper) run() {
 		}
 		k.work(time.Now())
 		k.mu.Lock()
-		closed, next := k.mu.closed, k.nextLocked(time.Now())
+		closed := k.mu.closed
+		next := k.nextLocked(time.Now())
 		k.mu.Unlock()
 		if closed {
 			return
@@ -111,8 +112,10 @@ func (k *keeper) nextLocked(now time.Time) time.Duration {
 // work does what is due. What fails for want of space stays for later.
 func (k *keeper) work(now time.Time) {
 	k.mu.Lock()
-	seals, removes := k.mu.seals, k.mu.removes
-	k.mu.seals, k.mu.removes = nil, nil
+	seals := k.mu.seals
+	removes := k.mu.removes
+	k.mu.seals = nil
+	k.mu.removes = nil
 	k.mu.Unlock()
 
 	later := slices.DeleteFunc(removes, func(r removeTask) bool {
@@ -137,7 +140,8 @@ func (k *keeper) work(now time.Time) {
 	}
 
 	k.mu.Lock()
-	k.mu.seals, k.mu.removes = append(full, k.mu.seals...), append(later, k.mu.removes...)
+	k.mu.seals = append(full, k.mu.seals...)
+	k.mu.removes = append(later, k.mu.removes...)
 	k.mu.Unlock()
 }
 
@@ -188,7 +192,8 @@ func (l *Log) finishSeal(s *segment) error {
 		return storageError("syncing a directory", err)
 	}
 
-	s.sealing.done, s.sealing.snapshot = true, nil
+	s.sealing.done = true
+	s.sealing.snapshot = nil
 
 	// A damaged segment has no index files, so its index stays in memory.
 	if len(s.lacks()) == 0 {

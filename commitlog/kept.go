@@ -237,7 +237,8 @@ func (l *Log) recallOffsets() error {
 	if n, _ := fmt.Sscan(string(b), &recoveryPoint, &highWatermark, &thinned); n >= 2 {
 		l.dir.mu.Lock()
 		defer l.dir.mu.Unlock()
-		l.dir.recoveryPoints[l.name], l.dir.highWatermarks[l.name] = recoveryPoint, highWatermark
+		l.dir.recoveryPoints[l.name] = recoveryPoint
+		l.dir.highWatermarks[l.name] = highWatermark
 		l.dir.thinned[l.name] = max(l.dir.thinned[l.name], thinned)
 	}
 	return nil
@@ -277,7 +278,8 @@ func (d *Dir) DropKept(logs []KeptLog) (dropped int, err error) {
 		gone := strings.TrimSuffix(path, keptDir) + deletedDir
 		err := d.fs.Rename(path, gone)
 		if noSpace(err) {
-			gone, err = path, nil
+			gone = path
+			err = nil
 		}
 
 		if err != nil && !errors.Is(err, fs.ErrNotExist) {

@@ -19,7 +19,8 @@ import (
 // TestAKeptLogComesBack: a topic was deleted, and the broker restarted. Its log comes back under
 // another name with all that it had, while another topic has the old name.
 func TestAKeptLogComesBack(t *testing.T) {
-	path, id := t.TempDir(), uuid.New()
+	path := t.TempDir()
+	id := uuid.New()
 	d := openDir(t, path, DirOptions{})
 	open := func(name string, id uuid.UUID) *Log {
 		t.Helper()
@@ -72,7 +73,8 @@ func TestAKeptLogComesBack(t *testing.T) {
 func TestAKeptLogHasAllThatItHad(t *testing.T) {
 	for name, restarts := range map[string]bool{"at once": false, "after a clean restart": true} {
 		t.Run(name, func(t *testing.T) {
-			path, id := t.TempDir(), uuid.New()
+			path := t.TempDir()
+			id := uuid.New()
 			d := openDir(t, path, DirOptions{})
 			open := func() *Log {
 				t.Helper()
@@ -118,7 +120,8 @@ func TestAKeptLogHasAllThatItHad(t *testing.T) {
 // TestAnOrphanComesBack: a topic was deleted while the broker was down, or another one has its name
 // by now. Its log may be the last copy: it can be taken back, and is not removed.
 func TestAnOrphanComesBack(t *testing.T) {
-	path, ids := t.TempDir(), [2]uuid.UUID{uuid.New(), uuid.New()}
+	path := t.TempDir()
+	ids := [2]uuid.UUID{uuid.New(), uuid.New()}
 	d := openDir(t, path, DirOptions{})
 	open := func(name string, id uuid.UUID) *Log {
 		t.Helper()
@@ -201,7 +204,8 @@ func TestKeepingFails(t *testing.T) {
 // TestKeptTwice: an older log of the topic is still kept. The newer one comes back, also after a
 // restart.
 func TestKeptTwice(t *testing.T) {
-	path, id := t.TempDir(), uuid.New()
+	path := t.TempDir()
+	id := uuid.New()
 	d := openDir(t, path, DirOptions{})
 	for records := range 2 {
 		l, err := d.OpenLog("flights-0", id, DefaultConfig(), nil)
@@ -231,7 +235,8 @@ func TestKeptTwice(t *testing.T) {
 // TestARemovedLogDoesNotComeBack: the operator has removed the directory, as the log told him. The
 // topic's replica then learns that its log is gone, instead of waiting for it.
 func TestARemovedLogDoesNotComeBack(t *testing.T) {
-	d, id := openDir(t, t.TempDir(), DirOptions{}), uuid.New()
+	d := openDir(t, t.TempDir(), DirOptions{})
+	id := uuid.New()
 	l, err := d.OpenLog("flights-0", id, DefaultConfig(), nil)
 	if err != nil {
 		t.Fatal(err)

@@ -24,7 +24,8 @@ import "slices"
 // With durability async nothing was known to be durable: a log that a power cut made shorter lacks
 // nothing.
 func (l *Log) Lacking() (offset int64, lacking bool) {
-	start, v := l.LogStart(), l.view.Load()
+	start := l.LogStart()
+	v := l.view.Load()
 	for _, s := range v.segments {
 		for _, lost := range s.lacks() {
 			if lost.to > start {

@@ -23,7 +23,8 @@ func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 func smallSegments() Config {
 	cfg := DefaultConfig()
-	cfg.SegmentBytes, cfg.IndexIntervalBytes = 1200, 200
+	cfg.SegmentBytes = 1200
+	cfg.IndexIntervalBytes = 200
 	return cfg
 }
 
@@ -235,9 +236,11 @@ func TestFollower(t *testing.T) {
 			follower.Producers())
 	}
 
-	leaderSegments, followerSegments := leader.Segments(), follower.Segments()
+	leaderSegments := leader.Segments()
+	followerSegments := follower.Segments()
 	for i := range leaderSegments {
-		leaderSegments[i].Modified, followerSegments[i].Modified = time.Time{}, time.Time{}
+		leaderSegments[i].Modified = time.Time{}
+		followerSegments[i].Modified = time.Time{}
 	}
 	if !slices.Equal(leaderSegments, followerSegments) {
 		t.Fatalf("leader %+v\nfollower %+v", leaderSegments, followerSegments)
@@ -372,7 +375,8 @@ func checkSlice(t *testing.T, s Slice, offset int64) int64 {
 			t.Errorf("batch at %d instead of %d, CRC %v", batch.BaseOffset(), offset, batch.CheckCRC())
 			break
 		}
-		offset, b = batch.LastOffset()+1, rest
+		offset = batch.LastOffset() + 1
+		b = rest
 	}
 	return offset
 }

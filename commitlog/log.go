@@ -272,7 +272,8 @@ func (l *Log) noteCutLocked(end int64, anew bool) {
 		end = -1
 	}
 	if !l.sync.mu.isCut || end < l.sync.mu.cut {
-		l.sync.mu.isCut, l.sync.mu.cut = true, end
+		l.sync.mu.isCut = true
+		l.sync.mu.cut = end
 	}
 }
 
@@ -306,7 +307,8 @@ func (l *Log) wasCutUnderRead() bool {
 func (l *Log) holdDurable(end int64) {
 	l.sync.mu.Lock()
 	defer l.sync.mu.Unlock()
-	l.sync.mu.held, l.sync.mu.durable = true, end
+	l.sync.mu.held = true
+	l.sync.mu.durable = end
 	l.sync.published.Store(end)
 }
 

@@ -142,7 +142,8 @@ func sliceBytes(t testing.TB, s Slice) []byte {
 func TestAppendReadReopen(t *testing.T) {
 	path := t.TempDir()
 	cfg := DefaultConfig()
-	cfg.SegmentBytes, cfg.IndexIntervalBytes = 2000, 200
+	cfg.SegmentBytes = 2000
+	cfg.IndexIntervalBytes = 200
 	d := openDir(t, path, DirOptions{ClusterID: "c", NodeID: 1})
 	l := openLog(t, d, "topic-0", cfg)
 

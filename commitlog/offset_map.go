@@ -57,7 +57,8 @@ func (m *offsetMap) put(key []byte, offset int64) {
 	if s.offset == 0 {
 		m.used++
 	}
-	s.hash, s.offset = h, offset+1
+	s.hash = h
+	s.offset = offset + 1
 	m.latest = max(m.latest, offset)
 }
 

@@ -12,7 +12,8 @@ import (
 
 // heldDisk holds the first sync of a file with this suffix until release is closed.
 func heldDisk(suffix string) (disk *vfs.FS, began, release chan struct{}) {
-	began, release = make(chan struct{}), make(chan struct{})
+	began = make(chan struct{})
+	release = make(chan struct{})
 	var once sync.Once
 	disk = vfs.Hooked(func(op vfs.Op) error {
 		if op.Kind == vfs.Sync && strings.HasSuffix(op.Path, suffix) {
@@ -33,7 +34,8 @@ func heldDisk(suffix string) (disk *vfs.FS, began, release chan struct{}) {
 func TestRolledSegmentsAreSynced(t *testing.T) {
 	disk, began, release := heldDisk("busy-0/00000000000000000000.log")
 	d := openDir(t, t.TempDir(), DirOptions{NodeID: 1, FS: disk})
-	busy, l := openLog(t, d, "busy-0", DefaultConfig()), openLog(t, d, "topic-0", DefaultConfig())
+	busy := openLog(t, d, "busy-0", DefaultConfig())
+	l := openLog(t, d, "topic-0", DefaultConfig())
 	mustAppend(t, busy, plain(1, 1), 1)
 	<-began // the syncer is at work elsewhere
 	mustAppend(t, l, plain(1, 1), 1)

@@ -131,7 +131,8 @@ func (l *Log) takeEarlier(s *segment, first int64) error {
 	}
 
 	s.sealing.Lock()
-	s.sealing.done, s.sealing.end = true, first
+	s.sealing.done = true
+	s.sealing.end = first
 	s.sealing.Unlock()
 	l.change(func(v *view) *view { return v.with(append([]*segment{s}, v.segments...)...) })
 	return nil

@@ -44,7 +44,8 @@ func upload(t *testing.T, l *Log) (b bucketful) {
 		b.segments = append(b.segments, Earlier{BaseOffset: s.BaseOffset, EndOffset: s.EndOffset, Bytes: s.Bytes,
 			TxnIndex: sealed.TxnIndex, ProducerSnapshot: sealed.ProducerSnapshot})
 		b.bytes = append(b.bytes, data)
-		b.epochs, b.end = sealed.Epochs, s.EndOffset
+		b.epochs = sealed.Epochs
+		b.end = s.EndOffset
 		sealed.Release()
 	}
 	b.items = slices.DeleteFunc(items(t, l), func(i item) bool { return i.offset >= b.end })
@@ -162,7 +163,8 @@ func TestDamageIsNotBroughtBack(t *testing.T) {
 // some segment on, and compaction takes every key into account.
 func TestPowerLossWhileALogComesBack(t *testing.T) {
 	b := upload(t, compactedLog(t))
-	root, now := t.TempDir(), time.UnixMilli(1_700_000_000_000)
+	root := t.TempDir()
+	now := time.UnixMilli(1_700_000_000_000)
 	j := vfs.NewJournal(root)
 	l := openLog(t, openDir(t, root, DirOptions{ClusterID: "c", NodeID: 1, FS: j.FS()}), "topic-0", compacted())
 	if err := l.Reset(b.end, b.epochs, b.segments[len(b.segments)-1].ProducerSnapshot); err != nil {
@@ -177,7 +179,8 @@ func TestPowerLossWhileALogComesBack(t *testing.T) {
 		t.Fatal(err)
 	}
 	all := append(slices.Clone(b.items), items(t, l)...)
-	end, from := l.End(), j.Len()
+	end := l.End()
+	from := j.Len()
 	for i := len(b.segments) - 1; i >= 0; i-- {
 		if err := l.Prepend(b.earlier(i)); err != nil {
 			t.Fatal(err)
@@ -259,7 +262,8 @@ func TestNobodyCompactsALogThatIsHeld(t *testing.T) {
 // Many small ones are compacted together although little of the log is dirty.
 func TestANewSegmentWaitsForItsUpload(t *testing.T) {
 	cfg := compacted()
-	cfg.Compaction.UploadTime, cfg.Compaction.MinDirtyRatio = time.Hour, 1
+	cfg.Compaction.UploadTime = time.Hour
+	cfg.Compaction.MinDirtyRatio = 1
 	l := openLog(t, openDir(t, t.TempDir(), DirOptions{NodeID: 1}), "topic-0", cfg)
 	for i := range manySegments {
 		mustAppend(t, l, plain(1, 1_600_000_000_000), 1)

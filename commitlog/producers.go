@@ -56,7 +56,8 @@ func (p *producer) push(b batchMeta) {
 
 func (p *producer) setEpoch(epoch int16) {
 	if p.epoch != epoch {
-		p.epoch, p.n = epoch, 0
+		p.epoch = epoch
+		p.n = 0
 	}
 }
 
@@ -287,7 +288,8 @@ func (s *producers) expire(now time.Time, age time.Duration) {
 func (s *producers) replace(o *producers) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.mu.byID, s.mu.open = o.mu.byID, o.mu.open
+	s.mu.byID = o.mu.byID
+	s.mu.open = o.mu.open
 	s.unreplicated.replace(&o.unreplicated)
 }
 
@@ -295,7 +297,8 @@ func (s *producers) replace(o *producers) {
 // markers, passes, debuts, and which markers may not be replicated yet.
 func (s *producers) inherit(o *producers) {
 	o.mu.Lock()
-	known, debuts := make(map[int64]producer, len(o.mu.byID)), maps.Clone(o.mu.debuts)
+	known := make(map[int64]producer, len(o.mu.byID))
+	debuts := maps.Clone(o.mu.debuts)
 	for id, p := range o.mu.byID {
 		known[id] = *p
 	}
@@ -305,7 +308,8 @@ func (s *producers) inherit(o *producers) {
 	defer s.mu.Unlock()
 	for id, p := range s.mu.byID {
 		if was, ok := known[id]; ok {
-			p.markers, p.ordered = was.markers, was.ordered
+			p.markers = was.markers
+			p.ordered = was.ordered
 		}
 	}
 	s.mu.debuts = debuts

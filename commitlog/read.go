@@ -108,7 +108,8 @@ func (l *Log) read(v *view, offset, upTo int64, maxBytes int, minOne bool) (Slic
 		// End and size come from one load, so that both are from before or from after an append.
 		s := v.segments[i]
 		tip := s.tip.Load()
-		end, size := s.base+int64(tip>>32), int64(tip&0xffffffff)
+		end := s.base + int64(tip>>32)
+		size := int64(tip & 0xffffffff)
 		last := end // of the segment's offsets
 		if i+1 < len(v.segments) {
 			last = v.endOf(i)
@@ -183,7 +184,8 @@ func (l *Log) slice(s *segment, pos, n, end, size int64) (Slice, error) {
 		c.release()
 	}
 	clear(h.chunks)
-	h.pieces, h.chunks = h.pieces[:0], h.chunks[:0]
+	h.pieces = h.pieces[:0]
+	h.chunks = h.chunks[:0]
 
 	file, err := s.acquire()
 	if err != nil {

@@ -18,7 +18,8 @@ func (l *Log) load(fresh bool, now time.Time) error {
 			return err
 		}
 		l.dir.mu.Lock()
-		start, compacted := l.dir.logStarts[l.name], l.dir.compacted[l.name]
+		start := l.dir.logStarts[l.name]
+		compacted := l.dir.compacted[l.name]
 		thinned := max(l.dir.thinned[l.name], compacted) // an older version writes the latter only
 		l.dir.mu.Unlock()
 		l.logStart.Store(start)
@@ -375,7 +376,8 @@ func (l *Log) producersAt(offset int64, now time.Time) (*producers, error) {
 
 // producersIn is producersAt for a log that has the segments of v.
 func (l *Log) producersIn(v *view, offset int64, now time.Time) (*producers, error) {
-	state, from := &producers{}, v.base()
+	state := &producers{}
+	from := v.base()
 	for _, at := range slices.Backward(l.snapshots()) {
 		if at > offset || at < v.base() {
 			continue
@@ -389,7 +391,8 @@ func (l *Log) producersIn(v *view, offset int64, now time.Time) (*producers, err
 		}
 		decoded, err := decodeProducers(b, now, l.cfg.Load().ProducerIDExpiration)
 		if err == nil {
-			state, from = decoded, at
+			state = decoded
+			from = at
 			break
 		}
 		l.dir.logger.Warn("damaged producer snapshot removed", "path", path, "error", err)

@@ -13,7 +13,8 @@ import (
 // TestRecoveryReadsTheDisk: after a failed write the page cache has a record that the disk does not
 // have. A restart does not take it for durable.
 func TestRecoveryReadsTheDisk(t *testing.T) {
-	image, mounted := filepath.Join(t.TempDir(), "image"), t.TempDir()
+	image := filepath.Join(t.TempDir(), "image")
+	mounted := t.TempDir()
 	if err := os.WriteFile(image, make([]byte, 16<<20), 0o600); err != nil {
 		t.Fatal(err)
 	}
@@ -28,7 +29,8 @@ func TestRecoveryReadsTheDisk(t *testing.T) {
 		}
 	})
 
-	path, value := filepath.Join(mounted, "dir"), []byte("the disk does not have this")
+	path := filepath.Join(mounted, "dir")
+	value := []byte("the disk does not have this")
 	d := openDir(t, path, DirOptions{NodeID: 1})
 	l := openLog(t, d, "topic-0", DefaultConfig())
 	mustAppend(t, l, plain(5, 1), 1)

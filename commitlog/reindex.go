@@ -28,7 +28,8 @@ func MakeIndexes(log io.ReaderAt, size, base int64, before []byte, interval int6
 	}
 
 	var out Indexes
-	s, x := newSegment(nil, "", base), &index{}
+	s := newSegment(nil, "", base)
+	x := &index{}
 	scan := batchScan{file: log, end: size}
 	for scan.next() {
 		b := scan.batch

@@ -230,7 +230,7 @@ func (l *Log) replay(s *segment, x *index, state *producers, scan *batchScan) (e
 			}
 			s.count(x, b, pos, interval)
 			end = b.LastOffset() + 1
-			pos = pos + int64(len(b))
+			pos += int64(len(b))
 			scan.epoch = max(scan.epoch, b.LeaderEpoch())
 		}
 		if scan.err != nil {
@@ -258,7 +258,8 @@ func (l *Log) replay(s *segment, x *index, state *producers, scan *batchScan) (e
 
 		// A producer whose batch is damaged goes on from it, so the producer state takes it in.
 		if written != nil && l.take(state, written, &txns) == "" {
-			end, scan.epoch = written.LastOffset()+1, max(scan.epoch, written.LeaderEpoch())
+			end = written.LastOffset() + 1
+			scan.epoch = max(scan.epoch, written.LeaderEpoch())
 		}
 		pos = scan.pos
 	}

@@ -126,7 +126,8 @@ func (s *segment) seal(x *index, end int64, snapshot []byte) {
 	x.addTime(s.maxTs.Load(), uint32(s.w.maxTsOffset-s.base))
 	s.sealing.Lock()
 	defer s.sealing.Unlock()
-	s.sealing.end, s.sealing.snapshot = end, snapshot
+	s.sealing.end = end
+	s.sealing.snapshot = snapshot
 }
 
 // createSegment makes an empty segment and its .log. The syncer makes the name durable before bytes
@@ -144,7 +145,8 @@ func (l *Log) createSegment(base int64, now time.Time) (*segment, error) {
 		return nil, storageError("creating a segment", errors.Join(err, file.Close()))
 	}
 
-	s.mu.file, s.mu.refs = file, 1
+	s.mu.file = file
+	s.mu.refs = 1
 	l.dir.files.keep(l, s)
 	s.release()
 	s.mem.Store(&index{})

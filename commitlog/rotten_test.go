@@ -44,7 +44,8 @@ func kill(t *testing.T, cfg Config, highWatermark int64) *killed {
 	}
 	k.all, _ = readSound(t, k.l)
 	active := k.l.view.Load().active()
-	k.active, k.positions = active.base, batchPositions(t, active)
+	k.active = active.base
+	k.positions = batchPositions(t, active)
 	return k
 }
 
@@ -56,7 +57,8 @@ func (k *killed) opened(t *testing.T, o DirOptions, damage func(path string)) *L
 		t.Fatal(err)
 	}
 	damage(segmentPath(filepath.Join(path, "topic-0"), k.active, logSuffix))
-	o.NodeID, o.TailBytes = 1, -1
+	o.NodeID = 1
+	o.TailBytes = -1
 	return openLog(t, openDir(t, path, o), "topic-0", k.l.Config())
 }
 
@@ -93,7 +95,8 @@ func TestOneFlippedBitCostsOneBatch(t *testing.T) {
 	}
 	k := kill(t, DefaultConfig(), 0)
 	const batch = 20
-	at, size := k.positions[batch], k.positions[batch+1]-k.positions[batch]
+	at := k.positions[batch]
+	size := k.positions[batch+1] - k.positions[batch]
 	for bit := range record.HeaderSize*8 + 40 {
 		place := int64(bit / 8)
 		if bit >= record.HeaderSize*8 {

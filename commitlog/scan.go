@@ -46,7 +46,8 @@ func (h *headerScan) next() bool {
 		h.err = err
 		return false
 	}
-	h.batch, h.at = header, h.pos
+	h.batch = header
+	h.at = h.pos
 
 	size := header.Size()
 	if size < record.HeaderSize || size > h.end-h.pos {
@@ -83,7 +84,8 @@ func (h *headerScan) read() (record.Batch, error) {
 		if err != nil {
 			return nil, err
 		}
-		h.file, h.window = file, windows.Get().(*[]byte)
+		h.file = file
+		h.window = windows.Get().(*[]byte)
 	}
 
 	n := min(int64(windowSize), h.end-h.pos)
@@ -91,7 +93,8 @@ func (h *headerScan) read() (record.Batch, error) {
 	if err != nil && !errors.Is(err, io.EOF) {
 		return nil, &CorruptionError{h.s.path(logSuffix), h.pos, -1, cannotRead(err).Error()}
 	}
-	h.filled, h.winAt = got, h.pos
+	h.filled = got
+	h.winAt = h.pos
 	if got < record.HeaderSize {
 		return nil, &CorruptionError{h.s.path(logSuffix), h.pos, -1, cannotRead(nil).Error()}
 	}
@@ -106,7 +109,8 @@ func (h *headerScan) close() {
 		h.s.release()
 		windows.Put(h.window)
 	}
-	h.chunk, h.file = nil, nil
+	h.chunk = nil
+	h.file = nil
 }
 
 // batchScan reads whole batches of a .log in [pos, end) and checks them: recovery's reader.
@@ -178,7 +182,8 @@ func (s *batchScan) skip(at, from int64) {
 		size := record.Batch(header).Size()
 		if behind := at + size; size >= record.HeaderSize &&
 			(behind == s.end || behind < s.end && s.soundAt(behind, from)) {
-			s.pos, s.bad = behind, ""
+			s.pos = behind
+			s.bad = ""
 			return
 		}
 	}
@@ -186,16 +191,19 @@ func (s *batchScan) skip(at, from int64) {
 	// The length is damaged as well, so the next batch may begin at any byte.
 	for at++; at+record.HeaderSize <= s.end && s.err == nil; at++ {
 		if s.soundAt(at, from) {
-			s.pos, s.bad = at, ""
+			s.pos = at
+			s.bad = ""
 			return
 		}
 	}
-	s.pos, s.bad = s.end, ""
+	s.pos = s.end
+	s.bad = ""
 }
 
 // soundAt reports whether a sound batch with offsets in [from, upTo) begins at position at.
 func (s *batchScan) soundAt(at, from int64) bool {
-	s.pos, s.bad = at, ""
+	s.pos = at
+	s.bad = ""
 	header := s.bytes(record.HeaderSize)
 	if header == nil {
 		return false
@@ -231,7 +239,8 @@ func (s *batchScan) bytes(n int64) []byte {
 		s.err = err
 		return nil
 	}
-	s.bufAt, s.filled = s.pos, got
+	s.bufAt = s.pos
+	s.filled = got
 	if int64(got) < n {
 		return nil
 	}

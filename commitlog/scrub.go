@@ -93,7 +93,8 @@ const scrubStep = 1 << 20
 func (l *Log) scrub(v *view, i int, throttle func(bytes int) error) error {
 	s := v.segments[i]
 	tip := s.tip.Load()
-	end, size := s.base+int64(tip>>32), int64(tip&0xffffffff)
+	end := s.base + int64(tip>>32)
+	size := int64(tip & 0xffffffff)
 
 	file, err := s.acquire()
 	if err != nil {
@@ -145,7 +146,8 @@ func (l *Log) scrub(v *view, i int, throttle func(bytes int) error) error {
 // recount makes the index of the first size bytes from the batches alone. s stays as it is; counted
 // is what a writer of these bytes would know.
 func (s *segment) recount(size, interval int64) (x *index, counted *segment, err error) {
-	x, counted = &index{}, newSegment(s.fs, s.dir, s.base)
+	x = &index{}
+	counted = newSegment(s.fs, s.dir, s.base)
 	h := headerScan{s: s, end: size}
 	defer h.close()
 	return x, counted, counted.countAll(x, &h, interval)

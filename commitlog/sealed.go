@@ -73,7 +73,8 @@ func (l *Log) cutSealed(s *segment, out *Sealed, from int64) error {
 	}
 
 	// Index entries count from the base of their segment, so this part needs indexes of its own.
-	rest, x := newSegment(s.fs, s.dir, from), &index{}
+	rest := newSegment(s.fs, s.dir, from)
+	x := &index{}
 	h := headerScan{s: s, pos: at.pos, end: out.Bytes}
 	defer h.close()
 	if err := rest.countAll(x, &h, l.cfg.Load().IndexIntervalBytes); err != nil {

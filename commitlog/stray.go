@@ -72,7 +72,8 @@ func (d *Dir) rename(name string, id uuid.UUID, suffix string) (to string, err e
 		d.outdate(name, id)
 	}
 	d.mu.Lock()
-	point, thinned := d.recoveryPoints[name], max(d.thinned[name], d.compacted[name])
+	point := d.recoveryPoints[name]
+	thinned := max(d.thinned[name], d.compacted[name])
 	d.mu.Unlock()
 
 	path := filepath.Join(d.path, name)

@@ -51,7 +51,8 @@ func TestStrayLogsAreMovedAside(t *testing.T) {
 // TestTheLongestName: a log whose topic has the longest name that Kafka allows is removed, set
 // aside and found to be another topic's, and can be made anew each time.
 func TestTheLongestName(t *testing.T) {
-	path, name := t.TempDir(), strings.Repeat("t", 249)+"-0"
+	path := t.TempDir()
+	name := strings.Repeat("t", 249) + "-0"
 	d := openDir(t, path, DirOptions{NodeID: 1})
 	for _, away := range []func(l *Log) error{d.Remove, d.SetLogAside, d.SetLogAside,
 		func(*Log) error { return d.Close() }} {

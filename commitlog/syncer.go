@@ -61,7 +61,8 @@ func (s *syncer) nudge() {
 func (s *syncer) take(spare []*Log) (dirty []*Log, closed bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	dirty, s.mu.dirty = s.mu.dirty, spare[:0]
+	dirty = s.mu.dirty
+	s.mu.dirty = spare[:0]
 	return dirty, s.mu.closed
 }
 
@@ -225,8 +226,10 @@ func (l *Log) sample() (s syncSample) {
 
 	l.sync.mu.Lock()
 	defer l.sync.mu.Unlock()
-	s.rolled, s.newNames = l.sync.mu.rolled, l.sync.mu.newNames
-	l.sync.mu.rolled, l.sync.mu.newNames = nil, false
+	s.rolled = l.sync.mu.rolled
+	s.newNames = l.sync.mu.newNames
+	l.sync.mu.rolled = nil
+	l.sync.mu.newNames = false
 	return s
 }
 

@@ -241,7 +241,8 @@ func (k *tailCache) grow(t *tail, class int, pos int64) *chunk {
 func (k *tailCache) push(c *chunk) (out *chunk) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	c.counted, c.prev = true, k.mu.newest
+	c.counted = true
+	c.prev = k.mu.newest
 	if c.prev != nil {
 		c.prev.next = c
 	} else {
@@ -254,7 +255,8 @@ func (k *tailCache) push(c *chunk) (out *chunk) {
 	for k.mu.used > k.limit && k.mu.oldest != c {
 		old := k.mu.oldest
 		k.unlinkLocked(old)
-		old.next, out = out, old
+		old.next = out
+		out = old
 	}
 	return out
 }

@@ -60,7 +60,8 @@ func (l *Log) tidy() ([]int64, error) {
 // swapIn finishes a replacement: the segments in the range of the .swap ones go, then these take
 // their names.
 func (l *Log) swapIn(names, swaps []string) error {
-	from, to := int64(math.MaxInt64), int64(-1)
+	from := int64(math.MaxInt64)
+	to := int64(-1)
 	for _, name := range swaps {
 		base, ok := baseOf(strings.TrimSuffix(name, swapSuffix), logSuffix)
 		if !ok {
@@ -71,7 +72,8 @@ func (l *Log) swapIn(names, swaps []string) error {
 		if err != nil {
 			return err
 		}
-		from, to = min(from, base), max(to, end)
+		from = min(from, base)
+		to = max(to, end)
 	}
 
 	// The crash may have come at any step, so some of the old files may have gone already.

@@ -62,7 +62,8 @@ func (l *Log) MaxTimestamp(upTo int64) (TimestampOffset, bool, error) {
 				if err != nil {
 					return TimestampOffset{}, false, err
 				}
-				most[i], looked[i] = ts, true
+				most[i] = ts
+				looked[i] = true
 				continue
 			}
 			return segments[i].findTimestamp(most[i], max(segments[i].base, start), start, upTo)
@@ -160,7 +161,8 @@ func (s *segment) findTimestamp(ts, from, start, upTo int64) (found TimestampOff
 			if t < ts || o >= upTo {
 				return true
 			}
-			found, ok = TimestampOffset{t, o, b.LeaderEpoch()}, true
+			found = TimestampOffset{t, o, b.LeaderEpoch()}
+			ok = true
 			return false
 		})
 		if ok {

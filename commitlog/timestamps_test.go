@@ -20,13 +20,15 @@ func TestLookupsByTime(t *testing.T) {
 	path := t.TempDir()
 
 	for round := range 6 {
-		d, name := openDir(t, path, DirOptions{NodeID: 1}), fmt.Sprintf("t-%d", round)
+		d := openDir(t, path, DirOptions{NodeID: 1})
+		name := fmt.Sprintf("t-%d", round)
 		l := openLog(t, d, name, compacted())
 
 		trend := int64(round%3 - 1) // time runs backwards, stands, or runs forwards
 		for i := range int64(100) {
 			b := record.NewBuilder()
-			b.Codec, b.LogAppendTime = record.Codec(rnd.IntN(5)), rnd.IntN(10) == 0
+			b.Codec = record.Codec(rnd.IntN(5))
+			b.LogAppendTime = rnd.IntN(10) == 0
 			// Compaction keeps the last batch of each producer, if need be without records.
 			b.ProducerID = i
 			b.ProducerEpoch = 0

@@ -64,7 +64,8 @@ func crashable(t *testing.T) (*vfs.Journal, *Dir, *Log) {
 // .log.
 func TestPowerLossUnderTrimming(t *testing.T) {
 	j, d, l := crashable(t)
-	want, end := contents(t, l, 100, l.End()), l.End()
+	want := contents(t, l, 100, l.End())
+	end := l.End()
 	from := j.Len()
 	for _, start := range []int64{40, 103} {
 		if err := l.SetLogStart(start); err != nil {
@@ -115,7 +116,8 @@ func TestPowerLossUnderTruncationToTheBase(t *testing.T) {
 	if _, _, err := l.DeleteBefore(103); err != nil {
 		t.Fatal(err)
 	}
-	base, end := l.view.Load().base(), l.End()
+	base := l.view.Load().base()
+	end := l.End()
 	from := j.Len()
 	if err := l.TruncateTo(base); err != nil {
 		t.Fatal(err)
@@ -138,7 +140,8 @@ func TestPowerLossUnderTruncationToTheBase(t *testing.T) {
 // name begins empty whatever is left.
 func TestPowerLossUnderRemoval(t *testing.T) {
 	j, d, l := crashable(t)
-	want, end := contents(t, l, 0, l.End()), l.End()
+	want := contents(t, l, 0, l.End())
+	end := l.End()
 	from := j.Len()
 	if err := d.Remove(l); err != nil {
 		t.Fatal(err)
@@ -171,8 +174,10 @@ func TestPowerLossUnderRemoval(t *testing.T) {
 // the old one or the new one.
 func TestPowerLossUnderReset(t *testing.T) {
 	j, d, l := crashable(t)
-	want, end := contents(t, l, 0, l.End()), l.End()
-	epochs, snapshot := []EpochEntry{{0, 0}, {5, 60}}, l.producers.encode()
+	want := contents(t, l, 0, l.End())
+	end := l.End()
+	epochs := []EpochEntry{{0, 0}, {5, 60}}
+	snapshot := l.producers.encode()
 	from := j.Len()
 	if err := l.Reset(77, epochs, snapshot); err != nil {
 		t.Fatal(err)

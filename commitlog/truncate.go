@@ -25,7 +25,8 @@ func (l *Log) TruncateTo(offset int64) error {
 
 	l.structure.Lock()
 	defer l.structure.Unlock()
-	thinned, v := l.Thinned(), l.view.Load()
+	thinned := l.Thinned()
+	v := l.view.Load()
 
 	// Below thinned, records have gone in favour of some above offset: all of it is to be copied
 	// again.
@@ -164,9 +165,11 @@ func (l *Log) settle(segments []*segment) error {
 // remainder returns what is left of a segment that is cut before the batch that holds offset: an
 // object as the writer needs it. It only reads.
 func (l *Log) remainder(old *segment, offset int64) (*segment, error) {
-	end, pos := offset, int64(0)
+	end := offset
+	pos := int64(0)
 	if lost, damaged := old.truncatable(offset); damaged { // its headers may lead anywhere
-		end, pos = lost.from, lost.pos
+		end = lost.from
+		pos = lost.pos
 	} else {
 		at, found, err := old.locate(offset, old.size())
 		if err != nil {

@@ -66,7 +66,8 @@ func TestALogBegunAnewHasRoom(t *testing.T) {
 	leave := func(free int) {
 		disk.mu.Lock()
 		defer disk.mu.Unlock()
-		disk.free, disk.busy = free, true
+		disk.free = free
+		disk.busy = true
 	}
 	leave(40_000)
 	if err := l.Reset(0, nil, nil); !errors.Is(err, syscall.ENOSPC) || l.End() != 300 || d.Failure() != nil {

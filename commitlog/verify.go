@@ -107,7 +107,8 @@ func (v *verifier) check(pos, n int64) (good int64, damage error) {
 		if sum != want {
 			return at - pos, v.damaged(at, "CRC does not match")
 		}
-		good, next = at-pos, last+1
+		good = at - pos
+		next = last + 1
 		at += length
 	}
 }
@@ -154,7 +155,8 @@ func (v *verifier) bytes(pos int64, n int) ([]byte, error) {
 		return nil, errors.New("batch cut short")
 	}
 	got, err := v.file.ReadAt(v.window[:most], pos)
-	v.winAt, v.filled = pos, got
+	v.winAt = pos
+	v.filled = got
 	if got < n {
 		return nil, cannotRead(err)
 	}
@@ -167,7 +169,8 @@ func (v *verifier) sum(from, to int64) (sum uint32, err error) {
 		i := from - v.winAt
 		if i < 0 || i >= int64(v.filled) {
 			got, err := v.file.ReadAt(v.window[:min(verifyWindow, v.size-from)], from)
-			v.winAt, v.filled = from, got
+			v.winAt = from
+			v.filled = got
 			if got == 0 {
 				return 0, cannotRead(err)
 			}

@@ -226,7 +226,8 @@ func (l *loop[M, E, F]) add(key string, machine M) {
 // step gives a machine an event, carries out the effects, and forgets the machine if there is
 // nothing left to remember.
 func (l *loop[M, E, F]) step(key string, event E) {
-	machine, e := l.machines[key], l.entries[key]
+	machine := l.machines[key]
+	e := l.entries[key]
 	effects := machine.Step(event, l.moment())
 	l.note(e, machine)
 

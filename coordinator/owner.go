@@ -45,7 +45,8 @@ func (l *loop[M, E, F]) follow() {
 
 // load calls prepare and then reads the machines, both on another goroutine.
 func (l *loop[M, E, F]) load(prepare func(ctx context.Context)) {
-	shard, loads := l.newShard(), make(chan loadResult[M], 1)
+	shard := l.newShard()
+	loads := make(chan loadResult[M], 1)
 	l.phase = loading
 	l.shard = shard
 	l.loads = loads

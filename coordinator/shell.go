@@ -155,7 +155,8 @@ func (s *Shell[M, E, F]) Send(key string, event E, reply AnyReply) {
 // nothing, and keep none of the machines. The errors are those of Send.
 func Read[T any, M Machine[E, F], E, F any](ctx context.Context, s *Shell[M, E, F], shard int32,
 	read func(machines map[string]M) T) (T, *kerr.Error) {
-	l, reply := s.loops[shard], NewReply[T]()
+	l := s.loops[shard]
+	reply := NewReply[T]()
 	l.send(ctx, message[E]{reply: reply, read: func() { reply.Answer(read(l.machines)) }})
 	return reply.Wait(ctx)
 }

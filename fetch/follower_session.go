@@ -125,7 +125,8 @@ func (s *FollowerSession) follow(p *PartitionRequest, epoch metadata.BrokerEpoch
 		e = &followed{}
 		s.entries[p.TopicPartition] = e
 	}
-	e.request, e.epoch = *p, epoch
+	e.request = *p
+	e.epoch = epoch
 
 	// The follower may not have taken what it was told before: its log was not that far, or not on
 	// the disk.
@@ -177,7 +178,8 @@ func (s *FollowerSession) acknowledge(e *followed, now time.Time) (p *replica.Pa
 			LogStart: o.LogStart}, nil
 	}
 
-	offset, end := e.request.Offset, p.Log().End()
+	offset := e.request.Offset
+	end := p.Log().End()
 	if offset < o.LogStart || offset > end {
 		return p, nil, kafkaerr.New(kerr.OffsetOutOfRange, "offset %d is not in [%d, %d]", offset, o.LogStart, end)
 	}
@@ -222,13 +224,15 @@ func (s *FollowerSession) putBack(e *followed) {
 	s.mu.Lock()
 	rest := slices.DeleteFunc(s.mu.queue, func(other *followed) bool { return other == e })
 	s.mu.queue = slices.Insert(rest, 0, e)
-	e.queued, e.waiting = true, false
+	e.queued = true
+	e.waiting = false
 	s.mu.Unlock()
 	s.signal()
 }
 
 func (s *FollowerSession) pushLocked(e *followed) {
-	e.queued, e.waiting = true, false
+	e.queued = true
+	e.waiting = false
 	s.mu.queue = append(s.mu.queue, e)
 }
 
@@ -253,7 +257,8 @@ func (s *FollowerSession) pop() *followed {
 
 	e := s.mu.queue[0]
 	s.mu.queue = s.mu.queue[1:]
-	e.queued, e.waiting = false, true
+	e.queued = false
+	e.waiting = true
 	return e
 }
 

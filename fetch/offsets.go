@@ -172,7 +172,8 @@ func (f *Fetcher) maxTimestamp(ctx context.Context, p *replica.Partition, limit 
 			return none, err
 		}
 		if found && cold.Offset < limit && (!ok || cold.Timestamp >= best.Timestamp) {
-			best, ok = cold, true
+			best = cold
+			ok = true
 		}
 	}
 	if !ok {

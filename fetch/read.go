@@ -20,7 +20,8 @@ func (f *Fetcher) readPartition(req *Request, p *PartitionRequest, left int, fir
 	if err := f.readInto(&r, req, p, left, first); err != nil {
 		r.Records.Release()
 		refused := failed(replica.ClientError(err))
-		refused.cold, refused.replica = r.cold, r.replica
+		refused.cold = r.cold
+		refused.replica = r.replica
 		return *refused
 	}
 	return r
@@ -141,7 +142,8 @@ func (f *Fetcher) readCold(r *PartitionResult, q reading, damage error) (err err
 
 	// Compaction has left nothing between the offset and the log: the reader goes on there.
 	if r.wait == nil && r.Records.Bytes == 0 && q.first && q.upTo < visible {
-		q.from, q.upTo = q.upTo, visible
+		q.from = q.upTo
+		q.upTo = visible
 		return f.readRecords(r, q)
 	}
 	return f.listAborted(r, q)
@@ -177,7 +179,8 @@ func (f *Fetcher) listAborted(r *PartitionResult, q reading) error {
 		if wait != nil {
 			// Without the list the consumer would take aborted records for committed ones.
 			r.Records.Release()
-			r.Records, r.wait = commitlog.Slice{}, wait
+			r.Records = commitlog.Slice{}
+			r.wait = wait
 		}
 		if err != nil || wait != nil {
 			return err

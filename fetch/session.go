@@ -86,7 +86,8 @@ func (c *Sessions) Open(entries []SessionEntry, byTopicID bool, slots int, now t
 		return nil
 	}
 	s := &Session{byTopic: byTopicID, used: now}
-	s.mu.epoch, s.mu.entries = 1, entries
+	s.mu.epoch = 1
+	s.mu.entries = entries
 
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -252,12 +253,14 @@ func (s *Session) MarkTold(given []SessionEntry, results []PartitionResult) (nam
 	named = make([]bool, len(given))
 	var first, last []SessionEntry
 	for i := range given {
-		e, r := given[i], &results[i]
+		e := given[i]
+		r := &results[i]
 		hasRecords := r.Records.Bytes > 0
 		moved := e.toldHW != r.HighWatermark || e.toldStart != r.LogStart
 		named[i] = hasRecords || moved || r.Err != nil || r.Diverging != nil || r.Near != nil
 
-		e.toldHW, e.toldStart = r.HighWatermark, r.LogStart
+		e.toldHW = r.HighWatermark
+		e.toldStart = r.LogStart
 		if hasRecords {
 			last = append(last, e)
 		} else {

@@ -109,7 +109,8 @@ func TestSessionsShareABound(t *testing.T) {
 
 	c.Close(last.ID)
 	c.Close(last.ID)
-	small, other := c.Open(many[:1], false, 1000, now), c.Open(many[:1], false, 1000, now)
+	small := c.Open(many[:1], false, 1000, now)
+	other := c.Open(many[:1], false, 1000, now)
 	if small == nil || other == nil {
 		t.Fatal("no room after a session was closed")
 	}

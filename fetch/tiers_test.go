@@ -154,7 +154,8 @@ func TestAnAbortedTransactionIsListedOnce(t *testing.T) {
 
 	// Seven ends in the segment that has left the log, eight in one that both tiers have, and nine
 	// in one that only the log has.
-	seven, eight := aborted(7), aborted(8)
+	seven := aborted(7)
+	eight := aborted(8)
 	archive(t, f, p[0], h, append(seven, eight[0])...)
 
 	upload, _ := segment(t, f, p[0], h, eight[1])

@@ -137,7 +137,8 @@ func (p *Producer) appendBatch(of batchContext, part *PartitionRequest, a admiss
 	}
 
 	// From here on the partition's own metrics count. They count what came in, not what is stored.
-	traffic, size := partition.Traffic(), len(b)
+	traffic := partition.Traffic()
+	size := len(b)
 	traffic.Produces.Add(1)
 	b, err = (check{partition.Log().Name(), partition.Config(), of.now}).batch(b)
 	if err != nil {
@@ -186,7 +187,8 @@ func (p *Producer) fillError(r *PartitionResult, partition *replica.Partition, e
 	var explained *kafkaerr.Error
 	switch {
 	case errors.As(err, &records):
-		r.RecordErrors, r.ErrorMessage = records.records, records.Error()
+		r.RecordErrors = records.records
+		r.ErrorMessage = records.Error()
 	case errors.As(err, &explained):
 		r.ErrorMessage = explained.Sentence
 	}

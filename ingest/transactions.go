@@ -123,7 +123,8 @@ func appendAdmitted(partition *replica.Partition, b record.Batch, a admission, o
 
 	// Without a pass, this broker was not the leader yet when the coordinator was asked, and has
 	// not asked about this partition. It would get no marker.
-	done, err := commitlog.Appended{}, replica.ErrPass
+	done := commitlog.Appended{}
+	err := replica.ErrPass
 	if a.pass != nil {
 		done, err = partition.AppendFirst(b, of.acks, *a.pass, of.now)
 	}

@@ -205,14 +205,17 @@ func (c check) checkHeader(b record.Batch) error {
 // offsets are 0, 1, 2, ….
 func (c check) checkRecords(b record.Batch) (maxTime int64, ordered bool, err error) {
 	now := c.now.UnixMilli()
-	earliest, latest := now-c.cfg.TimestampBeforeMaxMs, now+c.cfg.TimestampAfterMaxMs
+	earliest := now - c.cfg.TimestampBeforeMaxMs
+	latest := now + c.cfg.TimestampAfterMaxMs
 	if latest < now { // the sum was too large
 		latest = math.MaxInt64
 	}
 
 	var refused recordsError
-	maxTime, ordered = -1, true
-	base, index := b.BaseTimestamp(), int32(0)
+	maxTime = -1
+	ordered = true
+	base := b.BaseTimestamp()
+	index := int32(0)
 	err = b.Skim(func(r *record.Record) error {
 		// A timestamp of -1 says that the record has none.
 		ts := base + r.TimestampDelta

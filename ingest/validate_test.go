@@ -84,7 +84,10 @@ func TestARefusedRecordIsNamedInKafkasWords(t *testing.T) {
 }
 
 func TestLogAppendTimeAndCompressionRewriteTheBatch(t *testing.T) {
-	b, err := check{"t-0", topic(func(c *config.Topic) { c.MessageTimestampAppend, c.CompressionType = true, "zstd" }),
+	b, err := check{"t-0", topic(func(c *config.Topic) {
+		c.MessageTimestampAppend = true
+		c.CompressionType = "zstd"
+	}),
 		now}.batch(plain(nil))
 	if err != nil {
 		t.Fatal(err)

@@ -12,7 +12,8 @@ import (
 func TestOnlyOneBrokerIsCutOff(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t)
-	one, two := c.start(1), c.start(2)
+	one := c.start(1)
+	two := c.start(2)
 	await(t, "both brokers are live", func() bool { return two.sees(1) && one.sees(2) })
 
 	one.link.Cut(testcluster.Refused)
@@ -42,7 +43,8 @@ func TestOnlyOneBrokerIsCutOff(t *testing.T) {
 func TestPostgresIsAwayForAll(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t)
-	one, two := c.start(1), c.start(2)
+	one := c.start(1)
+	two := c.start(2)
 	await(t, "both brokers are live", func() bool { return two.sees(1) && one.sees(2) })
 
 	one.link.Cut(testcluster.Refused)

@@ -42,11 +42,13 @@ func (r *slowRegistry) Register(_ context.Context, x metadata.Registration) (met
 // Postgres is slow. The cluster must not take the directory for one that works, or it would wait
 // for what was there.
 func TestALostDirectoryStaysLost(t *testing.T) {
-	good, bad := disk{uuid.New()}, disk{uuid.New()}
+	good := disk{uuid.New()}
+	bad := disk{uuid.New()}
 	registry := &slowRegistry{asked: make(chan struct{}), answer: make(chan struct{})}
 	n := NewNode(NodeConfig{Disks: []Disk{good, bad}, Registry: registry, Publisher: NewPublisher(nil, nil, nil)})
 
-	rejoined, reported := make(chan error, 1), make(chan bool, 1)
+	rejoined := make(chan error, 1)
+	reported := make(chan bool, 1)
 	go func() { rejoined <- n.register(t.Context(), true) }()
 	<-registry.asked
 	n.LoseDir(bad.id)
@@ -96,7 +98,8 @@ func TestALostDirectoryReplacesNobody(t *testing.T) {
 // that a directory of this broker has failed. Until it does, this broker would be chosen to lead
 // what was there, and an unclean election would find a leader in place.
 func TestTheClusterIsToldAgainOfALostDirectory(t *testing.T) {
-	good, bad := disk{uuid.New()}, disk{uuid.New()}
+	good := disk{uuid.New()}
+	bad := disk{uuid.New()}
 	n := NewNode(NodeConfig{Disks: []Disk{good, bad}, Publisher: NewPublisher(nil, nil, nil)})
 	n.epoch.Store(7)
 	n.LoseDir(bad.id)

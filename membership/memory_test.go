@@ -34,7 +34,8 @@ func imageOf(t *testing.T, a, b metadata.TopicID) *metadata.Image {
 // TestTestimonyHasWhatNoImageShowed: a broker acts on answers before any image shows them, so they
 // are part of what it remembers. So is which topics it saw deleted.
 func TestTestimonyHasWhatNoImageShowed(t *testing.T) {
-	a, b := uuid.New(), uuid.New()
+	a := uuid.New()
+	b := uuid.New()
 	withoutB := func() *metadata.Image {
 		im := imageOf(t, a, b)
 		delete(im.Topics, b)

@@ -31,7 +31,8 @@ func deltaImage(t *testing.T, a, b TopicID) *Image {
 
 // TestDeriveSharesWhatIsTheSame: one partition changed, and one was read again as it was.
 func TestDeriveSharesWhatIsTheSame(t *testing.T) {
-	a, b := uuid.New(), uuid.New()
+	a := uuid.New()
+	b := uuid.New()
 	prev := deltaImage(t, a, b)
 	next := &Image{}
 	changed := Delta{Partitions: []*Partition{deltaPartition(a, 1, 7), deltaPartition(b, 2, 0)}}
@@ -42,7 +43,8 @@ func TestDeriveSharesWhatIsTheSame(t *testing.T) {
 	if next.Topics[b] != prev.Topics[b] || next.ByName["b"] != prev.Topics[b] {
 		t.Error("b did not change, and is another pointer")
 	}
-	was, is := prev.Topics[a], next.Topics[a]
+	was := prev.Topics[a]
+	is := next.Topics[a]
 	if is == was || next.ByName["a"] != is || !reflect.DeepEqual(is.Configs, was.Configs) {
 		t.Errorf("a: %+v", is)
 	}
@@ -57,7 +59,8 @@ func TestDeriveSharesWhatIsTheSame(t *testing.T) {
 
 // TestDerive: what an image becomes by what has changed since.
 func TestDerive(t *testing.T) {
-	a, b := uuid.New(), uuid.New()
+	a := uuid.New()
+	b := uuid.New()
 	c := uuid.New() // is not there yet
 	for _, test := range []struct {
 		name  string
@@ -89,7 +92,8 @@ func TestDerive(t *testing.T) {
 		{"no topic", Delta{Partitions: []*Partition{deltaPartition(c, 0, 0)}}, nil, "which is not there"},
 	} {
 		t.Run(test.name, func(t *testing.T) {
-			prev, next := deltaImage(t, a, b), &Image{}
+			prev := deltaImage(t, a, b)
+			next := &Image{}
 			err := next.Derive(prev, test.d)
 			if test.err != "" {
 				if err == nil || !strings.Contains(err.Error(), test.err) {
@@ -109,7 +113,8 @@ func TestDerive(t *testing.T) {
 // or its changes are never seen.
 func TestPartitionEqualComparesEveryField(t *testing.T) {
 	for i := range reflect.TypeFor[Partition]().NumField() {
-		p, q := deltaPartition(uuid.New(), 1, 1), &Partition{}
+		p := deltaPartition(uuid.New(), 1, 1)
+		q := &Partition{}
 		*q = *p
 		f := reflect.ValueOf(q).Elem().Field(i)
 		switch f.Kind() {
@@ -128,7 +133,8 @@ func TestPartitionEqualComparesEveryField(t *testing.T) {
 
 // TestDeriveRenamed: a topic was restored under another name, and a new one has the old name.
 func TestDeriveRenamed(t *testing.T) {
-	old, made := TopicID{1}, TopicID{2}
+	old := TopicID{1}
+	made := TopicID{2}
 	var before, after Image
 	err := before.Derive(&Image{}, Delta{Topics: []*Topic{{ID: old, Name: "flights"}}})
 	if err != nil {

@@ -106,7 +106,8 @@ func TestJudge(t *testing.T) {
 		}, ""},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			current, next := loadJudged(t), loadJudged(t)
+			current := loadJudged(t)
+			next := loadJudged(t)
 			c.happened(current, next)
 			if got := findings(Judge(current, next)); got != c.want {
 				t.Errorf("found %q, want %q", got, c.want)
@@ -118,8 +119,10 @@ func TestJudge(t *testing.T) {
 // TestJudgeSharesWhatIsEqual: readers find changes by comparing pointers, also after an image that
 // was read in full.
 func TestJudgeSharesWhatIsEqual(t *testing.T) {
-	a, b := uuid.New(), uuid.New()
-	current, loaded := deltaImage(t, a, b), deltaImage(t, a, b)
+	a := uuid.New()
+	b := uuid.New()
+	current := deltaImage(t, a, b)
+	loaded := deltaImage(t, a, b)
 	loaded.Topics[a].Partitions[1].ISR = []BrokerID{1}
 	equal := loaded.Topics[b]
 
@@ -128,7 +131,8 @@ func TestJudgeSharesWhatIsEqual(t *testing.T) {
 	if next.Topics[b] != current.Topics[b] || next.ByName["b"] != current.Topics[b] {
 		t.Error("b did not change, and is another pointer")
 	}
-	was, is := current.Topics[a], next.Topics[a]
+	was := current.Topics[a]
+	is := next.Topics[a]
 	if is == was || next.ByName["a"] != is {
 		t.Error("a changed, and is the same pointer")
 	}

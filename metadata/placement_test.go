@@ -83,7 +83,8 @@ func TestPlaceSpreadsEvenly(t *testing.T) {
 // TestPlaceRefuses: too many replicas, and numbers that make no sense.
 func TestPlaceRefuses(t *testing.T) {
 	fenced := racked("", "")
-	fenced[1].Fenced, fenced[2].Fenced = true, true
+	fenced[1].Fenced = true
+	fenced[2].Fenced = true
 	for _, c := range []struct {
 		brokers              map[BrokerID]*Broker
 		partitions, replicas int

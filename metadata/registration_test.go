@@ -10,7 +10,8 @@ import (
 
 // TestCheckRegistration: who may register as broker 1, and what that means.
 func TestCheckRegistration(t *testing.T) {
-	mine, other := uuid.New(), uuid.New()
+	mine := uuid.New()
+	other := uuid.New()
 	ask := func(change func(*Registration)) Registration {
 		r := Registration{ID: 1, Incarnation: mine, Host: "a", Port: 9092, Dirs: []DirID{dirA, dirB}}
 		change(&r)

@@ -176,7 +176,8 @@ func TestWindowCountsAsKafka(t *testing.T) {
 // is told by the entity that it was set for.
 func TestFind(t *testing.T) {
 	t.Parallel()
-	alice, app := metadata.QuotaPart{Name: "alice"}, metadata.QuotaPart{Name: "app"}
+	alice := metadata.QuotaPart{Name: "alice"}
+	app := metadata.QuotaPart{Name: "app"}
 	everybody := metadata.QuotaPart{Default: true}
 	order := []struct {
 		entity metadata.QuotaEntity

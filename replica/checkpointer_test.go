@@ -17,7 +17,8 @@ import (
 // nothing.
 func TestADiskThatHangsHoldsUpNoOtherHighWatermark(t *testing.T) {
 	var hung atomic.Pointer[string]
-	reached, release := make(chan struct{}), make(chan struct{})
+	reached := make(chan struct{})
+	release := make(chan struct{})
 	disks := vfs.Hooked(func(op vfs.Op) error {
 		if path := hung.Load(); path != nil && strings.HasPrefix(op.Path, *path) && hung.CompareAndSwap(path, nil) {
 			close(reached)
@@ -36,8 +37,9 @@ func TestADiskThatHangsHoldsUpNoOtherHighWatermark(t *testing.T) {
 		defer dirs[i].Close()
 	}
 
-	m, id := configured(t, map[string]string{"replica.high.watermark.checkpoint.interval.ms": "3600000"},
-		Config{Store: &ledger{}, Dirs: dirs}), uuid.New()
+	m := configured(t, map[string]string{"replica.high.watermark.checkpoint.interval.ms": "3600000"},
+		Config{Store: &ledger{}, Dirs: dirs})
+	id := uuid.New()
 	defer m.Close()
 	defer close(release)
 	m.Apply(image(id, 0, uuid.Nil, nil))

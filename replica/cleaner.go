@@ -70,7 +70,8 @@ func (c *cleaner) cleanDirtiest(now time.Time) (goOn bool) {
 		return false
 	}
 
-	broker, start := c.m.cfg.Broker(), time.Now()
+	broker := c.m.cfg.Broker()
+	start := time.Now()
 	l := p.log.Load()
 	done, err := l.Clean(dirty, commitlog.CleanOptions{Now: now, MapBytes: broker.CleanerMapBytes,
 		Throttle: c.m.throttle(c.m.ctx, &quota{}, func(b *config.Broker) float64 { return b.CleanerBytesPerSecond })})
@@ -119,7 +120,8 @@ func (c *cleaner) dirtiest(now time.Time) (best *Partition, dirty commitlog.Dirt
 		d := l.Dirty(p.Offsets().LastStable, now)
 		highest = max(highest, d.Ratio)
 		if d.Due && (best == nil || d.Ratio > dirty.Ratio) {
-			best, dirty = p, d
+			best = p
+			dirty = d
 		}
 	}
 

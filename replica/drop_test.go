@@ -22,7 +22,8 @@ import (
 // closed. It closes moving when it has begun.
 func openSlowDir(t *testing.T) (d *commitlog.Dir, moving, move chan struct{}) {
 	t.Helper()
-	moving, move = make(chan struct{}), make(chan struct{})
+	moving = make(chan struct{})
+	move = make(chan struct{})
 	first := sync.OnceFunc(func() { close(moving); <-move })
 	d, err := commitlog.OpenDir(t.TempDir(), commitlog.DirOptions{ClusterID: "c", NodeID: int32(self),
 		FS: vfs.Hooked(func(op vfs.Op) error {
@@ -111,7 +112,8 @@ func TestTheLogOfAForgottenTopicIsSetAside(t *testing.T) {
 		})
 		return dir
 	}
-	deleted, forgotten := uuid.New(), uuid.New()
+	deleted := uuid.New()
+	forgotten := uuid.New()
 	m.Apply(image(deleted, 0, uuid.Nil, nil))
 	mustAppend(t, leading(t, m, deleted, 0))
 	m.Apply(&metadata.Image{})
@@ -146,7 +148,8 @@ func TestARestoredTopicHasItsLog(t *testing.T) {
 		"it restarted after the deletion": {true, false},
 	} {
 		t.Run(name, func(t *testing.T) {
-			store, id := &ledger{}, uuid.New()
+			store := &ledger{}
+			id := uuid.New()
 			d := openDir(t, t.TempDir())
 			m := newManager(t, store, d)
 			restart := func() {
@@ -186,8 +189,10 @@ func TestARestoredTopicHasItsLog(t *testing.T) {
 // TestAnOlderLogIsNotTakenBack: a topic was deleted twice, and its log was in another directory the
 // second time. That one is missing now. What the first deletion left lacks records.
 func TestAnOlderLogIsNotTakenBack(t *testing.T) {
-	store, id := &ledger{}, uuid.New()
-	old, other := openDir(t, t.TempDir()), openDir(t, t.TempDir())
+	store := &ledger{}
+	id := uuid.New()
+	old := openDir(t, t.TempDir())
+	other := openDir(t, t.TempDir())
 	defer old.Close()
 	defer other.Close()
 	l, err := old.OpenLog("t-0", id, commitlog.DefaultConfig(), func(int64) {})
@@ -210,7 +215,8 @@ func TestAnOlderLogIsNotTakenBack(t *testing.T) {
 // TestALogThatWasNotOpenComesBack: the topic was deleted before its log was read after a start, and
 // is restored under another name.
 func TestALogThatWasNotOpenComesBack(t *testing.T) {
-	store, id := &ledger{}, uuid.New()
+	store := &ledger{}
+	id := uuid.New()
 	d := openDir(t, t.TempDir())
 	l, err := d.OpenLog("t-0", id, commitlog.DefaultConfig(), func(int64) {})
 	if err != nil {
@@ -243,7 +249,8 @@ func TestALogThatWasNotOpenComesBack(t *testing.T) {
 // TestARestoredTopicLeavesItsName: a topic is deleted, made again, and restored under another name
 // before this broker hears of any of it.
 func TestARestoredTopicLeavesItsName(t *testing.T) {
-	old, id := uuid.New(), uuid.New()
+	old := uuid.New()
+	id := uuid.New()
 	d := openDir(t, t.TempDir())
 	defer d.Close()
 	m := configured(t, map[string]string{"varve.undelete.ms": "0"}, Config{Dirs: []*commitlog.Dir{d}})
@@ -251,7 +258,8 @@ func TestARestoredTopicLeavesItsName(t *testing.T) {
 	m.Apply(image(old, 0, uuid.Nil, nil))
 	mustAppend(t, leading(t, m, old, 0))
 
-	im, restored := image(id, 0, uuid.Nil, nil), image(old, 1, d.ID(), nil).Topics[old]
+	im := image(id, 0, uuid.Nil, nil)
+	restored := image(old, 1, d.ID(), nil).Topics[old]
 	restored.Name = "restored"
 	im.Topics[old] = restored
 	m.Apply(im)
@@ -269,8 +277,10 @@ func TestARestoredTopicLeavesItsName(t *testing.T) {
 func TestARestoredTopicHasTheNameOfAnother(t *testing.T) {
 	for name, stays := range map[string]bool{"of one with a new name": true, "of one that was deleted": false} {
 		t.Run(name, func(t *testing.T) {
-			store, d := &ledger{}, openDir(t, t.TempDir())
-			first, second := uuid.New(), uuid.New()
+			store := &ledger{}
+			d := openDir(t, t.TempDir())
+			first := uuid.New()
+			second := uuid.New()
 			m := newManager(t, store, d)
 			m.Apply(image(first, 0, uuid.Nil, nil))
 			mustAppend(t, leading(t, m, first, 0))
@@ -310,7 +320,8 @@ func TestARestoredTopicHasTheNameOfAnother(t *testing.T) {
 func TestALogIsAwaitedUnderEveryName(t *testing.T) {
 	d, moving, move := openSlowDir(t)
 	defer d.Close()
-	store, id := &ledger{}, uuid.New()
+	store := &ledger{}
+	id := uuid.New()
 	m := newManager(t, store, d)
 	defer m.Close()
 	m.Apply(image(id, 0, uuid.Nil, nil))

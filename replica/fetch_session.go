@@ -166,7 +166,8 @@ type edgeOf interface {
 // that is below. ok is false if not all of it is on the disk, or if the log grows at this moment:
 // the fetcher for the next leader may append already.
 func durableEnd(l edgeOf) (end int64, epoch int32, ok bool) {
-	end, epoch = l.End(), l.LastEpoch()
+	end = l.End()
+	epoch = l.LastEpoch()
 	return end, epoch, l.Durable() >= end && l.End() == end
 }
 
@@ -219,7 +220,8 @@ func (s *fetchSession) answered(ctx context.Context, resp *kmsg.FetchResponse) e
 		if s.inFlight > 0 {
 			return err // answers of the session that is gone are still to come: connect anew
 		}
-		s.id, s.epoch = 0, 0
+		s.id = 0
+		s.epoch = 0
 		return nil
 	case err != nil:
 		return err
@@ -244,7 +246,8 @@ func (s *fetchSession) partitionAnswered(key metadata.TopicPartition, p *kmsg.Fe
 		return // the answer is to a request from before the partition was asked for, or dropped
 	}
 
-	at, err := p.DivergingEpoch, kerr.ErrorForCode(p.ErrorCode)
+	at := p.DivergingEpoch
+	err := kerr.ErrorForCode(p.ErrorCode)
 	switch {
 	case at.Epoch >= 0 || at.EndOffset >= 0:
 		// The log is cut on another goroutine, so that the other partitions do not wait.
@@ -301,7 +304,8 @@ func (s *fetchSession) settle() {
 		}
 		a.x.p.told(a.x.epoch, a.hw)
 	}
-	s.news, s.settled = nil, nil
+	s.news = nil
+	s.settled = nil
 }
 
 // replicate appends the records of one partition's answer to its log.

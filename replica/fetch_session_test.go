@@ -21,8 +21,10 @@ func TestAnswerToAPredecessor(t *testing.T) {
 	f.post(key, &following{epoch: 5})
 	f.receive(s)
 	resp := kmsg.NewPtrFetchResponse()
-	topic, partition := kmsg.NewFetchResponseTopic(), kmsg.NewFetchResponseTopicPartition()
-	topic.TopicID, partition.ErrorCode = key.TopicID, kerr.FencedLeaderEpoch.Code
+	topic := kmsg.NewFetchResponseTopic()
+	partition := kmsg.NewFetchResponseTopicPartition()
+	topic.TopicID = key.TopicID
+	partition.ErrorCode = kerr.FencedLeaderEpoch.Code
 	topic.Partitions = append(topic.Partitions, partition)
 	resp.Topics = append(resp.Topics, topic)
 	if err := s.answered(t.Context(), resp); err != nil {

@@ -235,7 +235,8 @@ func (x *inSync) propose(hw int64, need int, now time.Time, lag time.Duration,
 
 // begin notes that Postgres is asked for isr, and returns the request.
 func (x *inSync) begin(tp metadata.TopicPartition, isr []metadata.BrokerID) metadata.ISRChange {
-	x.pending, x.isrBefore = isr, x.committed
+	x.pending = isr
+	x.isrBefore = x.committed
 
 	// Postgres refuses a member that has registered again since it fetched: its disk may
 	// have less than the process before had acknowledged.

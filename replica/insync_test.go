@@ -231,7 +231,8 @@ func TestOutside(t *testing.T) {
 	if !x.anyOutside() || x.replicas != 2 {
 		t.Errorf("outside %v, %d replicas", x.anyOutside(), x.replicas)
 	}
-	s.ISR, s.PartitionEpoch = []metadata.BrokerID{1, 2, 3}, 2
+	s.ISR = []metadata.BrokerID{1, 2, 3}
+	s.PartitionEpoch = 2
 	if x.take(s, time.Now()); x.anyOutside() {
 		t.Error("all are in sync")
 	}

@@ -82,7 +82,8 @@ func (w *isrWriter) run() {
 
 		queue := w.take()
 		if now := time.Now(); now.Sub(lookedAtAll) >= interval { // also if it is woken all the time
-			lookedAtAll, queue = now, map[*Partition]struct{}{}
+			lookedAtAll = now
+			queue = map[*Partition]struct{}{}
 			w.m.Each(func(p *Partition) { queue[p] = struct{}{} })
 		}
 		w.pass(queue)
@@ -123,7 +124,8 @@ func (w *isrWriter) pass(queue map[*Partition]struct{}) {
 	for len(changes) > 0 {
 		n := min(len(changes), isrBatch)
 		w.write(parts[:n], changes[:n])
-		changes, parts = changes[n:], parts[n:]
+		changes = changes[n:]
+		parts = parts[n:]
 	}
 }
 

@@ -18,7 +18,8 @@ import (
 // A broker says that its log lacks records before it can lead, and does not forget it over a
 // restart while Postgres is away.
 func TestAShortLogIsReportedUntilPostgresKnows(t *testing.T) {
-	path, id := t.TempDir(), uuid.New()
+	path := t.TempDir()
+	id := uuid.New()
 	d := openDir(t, path)
 	m := newManager(t, &ledger{}, d)
 	m.Apply(image(id, 0, uuid.Nil, nil))
@@ -171,7 +172,8 @@ func TestAFetchAllocatesNothing(t *testing.T) {
 
 // Its next start has to know what the log had, or a disk that forgot it would pass for a good one.
 func TestAHighWatermarkIsRememberedOfALogOutOfService(t *testing.T) {
-	path, id := t.TempDir(), uuid.New()
+	path := t.TempDir()
+	id := uuid.New()
 	d := openDir(t, path)
 	defer d.Close()
 	m := newManager(t, &ledger{}, d)

@@ -73,11 +73,13 @@ func (p *Partition) NearReplica(rack string, offset int64) metadata.BrokerID {
 	}
 
 	// A follower that does not have the log up to offset might answer OFFSET_OUT_OF_RANGE.
-	near, most := metadata.NoBroker, offset-1
+	near := metadata.NoBroker
+	most := offset - 1
 	for _, id := range p.machine.followers.committed {
 		if f := p.machine.followers.followers[id]; f != nil && f.end > most && im.Live(id) &&
 			im.Brokers[id].Rack == rack {
-			near, most = id, f.end
+			near = id
+			most = f.end
 		}
 	}
 	return near

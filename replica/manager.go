@@ -222,7 +222,8 @@ func (m *Manager) Apply(im *metadata.Image) {
 	for _, p := range d.changed {
 		// A deleted topic of the same name may still have the directory. And a restored topic gets
 		// its log back, perhaps under another name.
-		namesake, itself := m.dropping[p.name()], m.dropping[p.key.String()]
+		namesake := m.dropping[p.name()]
+		itself := m.dropping[p.key.String()]
 		m.running.Go(func() {
 			await(namesake, itself)
 			m.reconcile(p)
@@ -357,7 +358,8 @@ func (m *Manager) adopt(d difference) {
 // setAside moves logs away that belong to no replica of this broker, and second copies of those
 // that do. They are left over from a time when their directory was missing.
 func (m *Manager) setAside(im *metadata.Image) {
-	homes, homeless := map[string]*commitlog.Dir{}, map[metadata.TopicPartition]bool{}
+	homes := map[string]*commitlog.Dir{}
+	homeless := map[metadata.TopicPartition]bool{}
 	incomplete := false // a log is not where it was
 	for _, p := range *m.partitions.Load() {
 		state := p.want.Load().state
@@ -432,9 +434,11 @@ func (m *Manager) startDrop(p *Partition, forgotten bool) {
 	// Those who wait for this one wait for the earlier ones, too: of the same name, or of the same
 	// partition when its topic had another name.
 	p.removed.Store(true)
-	namesake, itself := m.dropping[p.name()], m.dropping[p.key.String()]
+	namesake := m.dropping[p.name()]
+	itself := m.dropping[p.key.String()]
 	done := make(chan struct{})
-	m.dropping[p.name()], m.dropping[p.key.String()] = done, done
+	m.dropping[p.name()] = done
+	m.dropping[p.key.String()] = done
 
 	// The topic may exist again when its log is dropped, or already, under another name.
 	im := m.image.Load()
@@ -494,7 +498,8 @@ func (m *Manager) Partition(tp metadata.TopicPartition) (*Partition, error) {
 
 // HandedOver reports whether this broker leads nothing that others are to lead.
 func (m *Manager) HandedOver() bool {
-	im, done := m.image.Load(), true
+	im := m.image.Load()
+	done := true
 	m.Each(func(p *Partition) {
 		s := im.Partition(p.key)
 		done = done && (s == nil || s.Leader == m.cfg.Self || s.Leader == metadata.NoBroker)

@@ -93,7 +93,8 @@ func (p *Partition) startMove(to *commitlog.Dir) {
 	p.moving.Lock()
 	defer p.moving.Unlock()
 
-	m, before := p.manager, p.moving.latest
+	m := p.manager
+	before := p.moving.latest
 	ctx, stop := context.WithCancel(m.ctx)
 	x := &move{to: to, stop: stop, over: make(chan struct{})}
 	p.moving.latest = x
@@ -316,7 +317,8 @@ func (p *Partition) Future() (Future, bool) {
 
 	f := Future{Dir: x.to.Path(), Lag: p.log.Load().End()}
 	if copied := x.future.Load(); copied != nil {
-		f.Bytes, f.Lag = copied.Size(), copied.Lag()
+		f.Bytes = copied.Size()
+		f.Lag = copied.Lag()
 	}
 	return f, true
 }

@@ -216,7 +216,8 @@ func TestALogMovesToAnotherDirectory(t *testing.T) {
 	m := newMoverManager(t, x.store, nil, dirs)
 	t.Cleanup(func() {
 		m.Close()
-		_, _ = dirs[0].Close(), dirs[1].Close()
+		_ = dirs[0].Close()
+		_ = dirs[1].Close()
 	})
 	m.Apply(image(x.id, 1, dirs[1].ID(), nil))
 	p := leading(t, m, x.id, 1)
@@ -252,7 +253,8 @@ func TestAMoveThatIsThrottledIsSeenAndEnds(t *testing.T) {
 	m := newMoverManager(t, x.store, nil, dirs)
 	t.Cleanup(func() {
 		m.Close()
-		_, _ = dirs[0].Close(), dirs[1].Close()
+		_ = dirs[0].Close()
+		_ = dirs[1].Close()
 	})
 	m.Apply(image(x.id, 1, dirs[0].ID(), nil))
 	p := leading(t, m, x.id, 1)
@@ -262,7 +264,8 @@ func TestAMoveThatIsThrottledIsSeenAndEnds(t *testing.T) {
 // TestAMoveEndsAfterATruncation: the copy has all that the log has, and more. What the log lost
 // goes from it, too, before it takes the place of the log.
 func TestAMoveEndsAfterATruncation(t *testing.T) {
-	from, to := openDir(t, t.TempDir()), openDir(t, t.TempDir())
+	from := openDir(t, t.TempDir())
+	to := openDir(t, t.TempDir())
 	defer from.Close()
 	defer to.Close()
 	l, err := from.OpenLog("t-0", uuid.New(), commitlog.DefaultConfig(), nil)
@@ -303,17 +306,21 @@ func TestAReplicaIsMadeWhereItWasWished(t *testing.T) {
 	m := newManager(t, &ledger{}, dirs...)
 	t.Cleanup(func() {
 		m.Close()
-		_, _ = dirs[0].Close(), dirs[1].Close()
+		_ = dirs[0].Close()
+		_ = dirs[1].Close()
 	})
+
 	id := uuid.New()
 	tp := metadata.TopicPartition{TopicID: id}
 	m.Apply(image(id, 0, uuid.Nil, func(p *metadata.Partition) {
 		p.Leader = 2
-		p.Replicas, p.ISR = []metadata.BrokerID{2}, []metadata.BrokerID{2}
+		p.Replicas = []metadata.BrokerID{2}
+		p.ISR = []metadata.BrokerID{2}
 	}))
 	if err := m.Move(tp, dirs[1]); !errors.Is(err, kerr.ReplicaNotAvailable) {
 		t.Fatal(err)
 	}
+
 	m.Apply(image(id, 1, uuid.Nil, nil))
 	if p := leading(t, m, id, 1); p.dir() != dirs[1] {
 		t.Errorf("the log is in %s", p.dir().Path())
@@ -403,7 +410,8 @@ func checkAfterPowerLoss(t *testing.T, x *mover, path string, assigned metadata.
 	m := newMoverManager(t, &ledger{}, nil, dirs)
 	defer func() {
 		m.Close()
-		_, _ = dirs[0].Close(), dirs[1].Close()
+		_ = dirs[0].Close()
+		_ = dirs[1].Close()
 	}()
 	m.Apply(image(x.id, 1, assigned, nil))
 	p := leading(t, m, x.id, 1)

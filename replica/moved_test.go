@@ -14,7 +14,8 @@ import (
 // to the other directory, and opens both again: from had it, to has it.
 func moveLog(t *testing.T, id uuid.UUID, records int) (from, to *commitlog.Dir) {
 	t.Helper()
-	from, to = openDir(t, t.TempDir()), openDir(t, t.TempDir())
+	from = openDir(t, t.TempDir())
+	to = openDir(t, t.TempDir())
 	m := newManager(t, &ledger{}, from)
 	m.Apply(image(id, 0, uuid.Nil, nil))
 	p := leading(t, m, id, 0)
@@ -23,6 +24,7 @@ func moveLog(t *testing.T, id uuid.UUID, records int) (from, to *commitlog.Dir) 
 	}
 	eventually(t, "the records to be committed", func() bool { return p.Offsets().HighWatermark == p.Log().End() })
 	m.Close()
+
 	for _, d := range []*commitlog.Dir{from, to} {
 		if err := d.Close(); err != nil {
 			t.Fatal(err)
@@ -31,8 +33,13 @@ func moveLog(t *testing.T, id uuid.UUID, records int) (from, to *commitlog.Dir) 
 	if err := os.Rename(filepath.Join(from.Path(), "t-0"), filepath.Join(to.Path(), "t-0")); err != nil {
 		t.Fatal(err)
 	}
-	from, to = openDir(t, from.Path()), openDir(t, to.Path())
-	t.Cleanup(func() { _, _ = from.Close(), to.Close() })
+
+	from = openDir(t, from.Path())
+	to = openDir(t, to.Path())
+	t.Cleanup(func() {
+		_ = from.Close()
+		_ = to.Close()
+	})
 	return from, to
 }
 

@@ -28,7 +28,8 @@ func TestHangingTransactionIsTold(t *testing.T) {
 
 	b := record.NewBuilder()
 	b.Transactional = true
-	b.ProducerID, b.ProducerEpoch = 7, 0
+	b.ProducerID = 7
+	b.ProducerEpoch = 0
 	b.BaseSequence = 0
 	b.Add(0, nil, []byte("v")) // of 1970: a transaction is not as old as its records
 	if _, err := p.Append(b.Build(), 1, time.Now()); err != nil {

@@ -182,7 +182,8 @@ func (p *Partition) Acked(end int64, acks int16, leaderEpoch int32) (bool, error
 	}
 
 	r := p.role.Load() // after the offsets, which were reached in this role or in an earlier one
-	leads, failure := r.leads() && r.since <= leaderEpoch, p.failed.Load()
+	leads := r.leads() && r.since <= leaderEpoch
+	failure := p.failed.Load()
 	switch {
 	case reached && leads:
 		return true, nil

@@ -81,7 +81,8 @@ func (m *Manager) emptiest(refused map[*commitlog.Dir]bool) (best *commitlog.Dir
 			n = math.MaxInt
 		}
 		if d.Failure() == nil && !refused[d] && (best == nil || n < fewest) {
-			best, fewest = d, n
+			best = d
+			fewest = n
 		}
 	}
 	return best

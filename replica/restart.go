@@ -92,7 +92,8 @@ func (f *fetcher) restart(x *following) {
 // leader epochs are stored for each segment. Older records are in the bucket, or were deleted. A
 // log that only reaches beyond the leader's is cut.
 func (x *following) bootstrap(e edges) error {
-	m, run := x.p.manager, &errands{m: x.p.manager, p: x.p}
+	m := x.p.manager
+	run := &errands{m: m, p: x.p}
 	for next := event(edgesEvent{x.epoch, e}); next != nil; {
 		var todo []errand
 		err := x.inTurn(m.rewriting, func() (err error) {

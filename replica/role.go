@@ -299,7 +299,8 @@ func (e readState) by(r runner) event     { return r.readState(e) }
 func (m *machine) Step(e event, f facts, now time.Time) ([]edit, []errand) {
 	m.facts = f
 	e.step(m, now)
-	edits, errands := m.edits, m.errands
+	edits := m.edits
+	errands := m.errands
 	m.facts = facts{}
 	m.edits = nil
 	m.errands = nil // nothing of an old image is kept

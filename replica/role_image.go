@@ -62,7 +62,8 @@ func (e recordedEvent) step(m *machine, now time.Time) {
 
 // become takes up a role. Only a leader has a view of its followers.
 func (m *machine) become(r role) {
-	m.role, m.handedOver = r, false
+	m.role = r
+	m.handedOver = false
 	if !r.leads() {
 		m.followers = nil
 	}

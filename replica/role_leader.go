@@ -62,7 +62,8 @@ func (m *machine) settled(f facts, c metadata.ISRChange, o metadata.ISROutcome, 
 
 	switch x := m.followers; {
 	case o.Err == nil && o.Partition.LeaderEpoch == c.LeaderEpoch:
-		shrunk, grown = x.shrinks(o.Partition.ISR), x.grows(o.Partition.ISR)
+		shrunk = x.shrinks(o.Partition.ISR)
+		grown = x.grows(o.Partition.ISR)
 		x.take(o.Partition, now)
 		if x.partitionEpoch == c.PartitionEpoch {
 			x.abandon() // it was so already

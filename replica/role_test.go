@@ -62,13 +62,15 @@ func (x *onDisk) lead(e lead) event {
 
 func (x *onDisk) truncate(e truncate) event {
 	x.note("truncate to %d", e.to)
-	x.end, x.durable = min(x.end, e.to), min(x.durable, e.to)
+	x.end = min(x.end, e.to)
+	x.durable = min(x.durable, e.to)
 	return cutEvent{}
 }
 
 func (x *onDisk) restart(e restart) event {
 	x.note("restart at %d", e.at)
-	x.end, x.durable = e.at, e.at
+	x.end = e.at
+	x.durable = e.at
 	return beganEvent{at: e.at, toLead: e.toLead}
 }
 
@@ -106,7 +108,8 @@ func TestALogThatLacksRecordsDoesNotLeadThoseThatHaveThem(t *testing.T) {
 // One wrong bit: the log goes on behind it, and so does what the leader sends.
 func TestALogIsCutWhereItIsDamagedBeforeItFollows(t *testing.T) {
 	x := awake(100, 100)
-	x.lacking, x.promised = 40, 100
+	x.lacking = 40
+	x.promised = 100
 	expect(t, "in sync", x.take(x.led(5, 2, 1, 2), imageEvent{}), "[unfollow{} reportLacking{5 40}]")
 	expect(t, "out of sync", x.take(x.led(6, 2, 2), imageEvent{}), "[truncate to 40 unfollow{} save 40 follow{6 2}]")
 }
@@ -178,7 +181,8 @@ func TestAHighWatermarkIsNotRaisedWhileTheLogIsCut(t *testing.T) {
 	if x.told(x.facts(p), 5, 10) {
 		t.Errorf("the high watermark is %d, and the log is cut to 7", x.hw)
 	}
-	x.end, x.durable = 7, 7
+	x.end = 7
+	x.durable = 7
 	x.take(p, cutEvent{})
 	if !x.told(x.facts(p), 5, 10) || x.hw != 7 {
 		t.Errorf("high watermark %d of a log that ends at 7", x.hw)
@@ -193,7 +197,8 @@ func TestAnUncleanLeaderSaysWhatIsStillCommitted(t *testing.T) {
 	x.take(p, imageEvent{})
 	_, _ = x.Step(divergedEvent{epoch: 5, told: commitlog.EpochEntry{Epoch: 4, StartOffset: 7},
 		own: commitlog.EpochEntry{Epoch: 4, StartOffset: 10}}, x.facts(p), time.Time{})
-	x.end, x.durable = 7, 7
+	x.end = 7
+	x.durable = 7
 	x.take(p, cutEvent{})
 
 	if x.told(x.facts(p), 5, 6); x.hw != 6 {

@@ -185,7 +185,8 @@ func (p *simProcess) raised() {
 func (p *simProcess) answerProducers() {
 	m := &p.role
 	p.waiting = slices.DeleteFunc(p.waiting, func(x simProduced) bool {
-		reached, leads := m.hw > x.offset, m.leads() && m.since <= x.record.epoch
+		reached := m.hw > x.offset
+		leads := m.leads() && m.since <= x.record.epoch
 		if reached && leads {
 			p.w.checker.acknowledged(p, x)
 			if x.heard != nil {

@@ -124,7 +124,8 @@ func (c *simChecker) copies(p *simProcess, offset int64) {
 	if !p.role.leads() || c.unclean > 0 {
 		return
 	}
-	x, copies := p.role.followers, 1
+	x := p.role.followers
+	copies := 1
 	for _, f := range x.followers {
 		if f.end > offset {
 			copies++

@@ -112,7 +112,8 @@ func (h *simHost) copyMachine() {
 	if h.w.setup.trouble != brokersCopied || twin.id != metadata.NoBroker {
 		return
 	}
-	twin.id, twin.disk = h.id, h.disk
+	twin.id = h.id
+	twin.disk = h.disk
 	if l := h.disk.log; l != nil {
 		twin.disk.log = l.clone()
 		twin.disk.restarted(0)

@@ -53,13 +53,16 @@ func (pg *simPostgres) failOver(lacks int, neverFollowed bool) {
 	if pg.settled() && (pg.inDoubt() || pg.lateUnread()) {
 		pg.w.checker.admitted = true
 	}
-	rows, timeline := pg.rows, pg.timeline
+	rows := pg.rows
+	timeline := pg.timeline
 	if neverFollowed && pg.before != nil {
-		rows, timeline = pg.before.rows, pg.before.timeline
+		rows = pg.before.rows
+		timeline = pg.before.timeline
 	}
 	rows = rows[:max(len(rows)-lacks, 1)]
 	pg.before = &simPostgres{rows: pg.rows, timeline: pg.timeline}
-	pg.rows, pg.timeline = slices.Clip(rows), timeline+1
+	pg.rows = slices.Clip(rows)
+	pg.timeline = timeline + 1
 	pg.server = "timeline " + strconv.Itoa(pg.timeline)
 	pg.w.tell("Postgres fails over to %s, which ends at v%d instead of v%d. %s", pg.server, pg.now().version,
 		pg.before.now().version, pg.now())
@@ -107,12 +110,14 @@ func (pg *simPostgres) testify(t metadata.Testimony) (settled bool) {
 
 // settle agrees on the history, and has the partition begin new epochs.
 func (r *simRow) settle(pg *simPostgres) {
-	a, p := &r.agreed, *r.partition
+	a := &r.agreed
+	p := *r.partition
 	a.server = a.opened
 	a.before = a.latest
 	a.id = pg.w.newID()
 	a.late = nil
-	a.settledEpoch, a.waited = p.PartitionEpoch, !pg.w.now.Before(a.hearing.OpenedAt.Add(metadata.HearingPatience))
+	a.settledEpoch = p.PartitionEpoch
+	a.waited = !pg.w.now.Before(a.hearing.OpenedAt.Add(metadata.HearingPatience))
 	floor := metadata.EpochFloor(pg.w.now.AddDate(57, 0, 0)) // the simulated clock begins long ago
 	p.LeaderEpoch = max(p.LeaderEpoch, floor) + metadata.EpochGap
 	p.PartitionEpoch = max(p.PartitionEpoch, floor) + metadata.EpochGap
@@ -138,6 +143,7 @@ func (pg *simPostgres) testifyLate(t metadata.Testimony) {
 	if t.Memory == nil || t.Memory.History.ID == a.id || slices.Contains(a.hearing.Heard, t.By) {
 		return
 	}
+
 	next.version = max(next.version, t.Memory.Version) // a broker accepts no lower one than it has seen
 	if t.Memory.History.ID != a.before {
 		pg.w.checker.admitted = pg.w.checker.admitted || t.Memory.Version > a.hearing.Known
@@ -145,13 +151,15 @@ func (pg *simPostgres) testifyLate(t metadata.Testimony) {
 		pg.commit(&next, "broker %d comes from a history that nobody knows here", t.By)
 		return
 	}
+
 	settlement := metadata.Settlement{Version: a.version, Heard: a.hearing.Heard, Brokers: next.brokers}
 	p, lost := settlement.RecallLate(next.partition, t.Memory.Partition(next.partition.TopicPartition), a.settledEpoch)
 	if p != next.partition {
-		next.partition, a.settledEpoch = p, t.Memory.Partition(p.TopicPartition).PartitionEpoch
+		next.partition = p
+		a.settledEpoch = t.Memory.Partition(p.TopicPartition).PartitionEpoch
 	}
-	a.hearing.Heard, a.late = a.hearing.Hear(metadata.Testimony{By: t.By}, pg.w.now).Heard,
-		append(slices.Clip(a.late), t.By)
+	a.hearing.Heard = a.hearing.Hear(metadata.Testimony{By: t.By}, pg.w.now).Heard
+	a.late = append(slices.Clip(a.late), t.By)
 	if lost && a.waited { // else nobody had given it the time to come
 		pg.w.checker.admitted = true
 	}
@@ -230,8 +238,10 @@ func (p *simProcess) writeDown() {
 // load is Publisher.loadOnce with Publisher.agree: the broker publishes what Postgres has, or had a
 // moment ago, if that follows from what it knows. Else it testifies first.
 func (p *simProcess) load(ago int) {
-	pg, m := p.w.postgres, &p.memory
-	row, known := pg.rows[max(len(pg.rows)-1-ago, 0)], *m
+	pg := p.w.postgres
+	m := &p.memory
+	row := pg.rows[max(len(pg.rows)-1-ago, 0)]
+	known := *m
 	if known.row == nil {
 		known = p.recollected
 	}

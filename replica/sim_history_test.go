@@ -67,7 +67,8 @@ func newSimHistory(seed uint64, transactions bool) simHistory {
 	h := simHistory{seed: seed, setup: simSetup{brokers: brokers, replicas: 1 + r.IntN(3), minISR: 1 + r.IntN(3),
 		trouble: simTroubles[r.IntN(len(simTroubles))], transactions: transactions}}
 	if h.setup.trouble == brokersCopied {
-		h.setup.replicas, h.setup.minISR = 3, 2
+		h.setup.replicas = 3
+		h.setup.minISR = 2
 	}
 	for len(h.steps) < simSteps {
 		phase := newSimPhase(r, brokers+1, h.setup.actions())

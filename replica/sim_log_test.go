@@ -111,15 +111,20 @@ func (l *simLog) truncateTo(offset int64) {
 	}
 }
 
-func (l *simLog) sync() { l.durable, l.safe = l.end(), l.end() }
+func (l *simLog) sync() {
+	l.durable = l.end()
+	l.safe = l.end()
+}
 
 // recover is what the next process finds when only the first records are still there: leader epochs
 // that no record shows are forgotten.
 func (l *simLog) recover(left int64) {
 	l.truncateTo(left)
 	records := l.records
-	l.records, l.epochs = nil, nil
-	l.producers, l.aborted = nil, nil
+	l.records = nil
+	l.epochs = nil
+	l.producers = nil
+	l.aborted = nil
 	for _, r := range records {
 		l.append(r)
 	}
@@ -128,7 +133,8 @@ func (l *simLog) recover(left int64) {
 
 func (l *simLog) clone() *simLog {
 	c := *l
-	c.records, c.epochs = slices.Clone(l.records), slices.Clone(l.epochs)
+	c.records = slices.Clone(l.records)
+	c.epochs = slices.Clone(l.epochs)
 	c.learnProducers()
 	return &c
 }

@@ -42,7 +42,8 @@ const (
 
 // ask sends a fetch, if one is due: from the end of what is durable.
 func (p *simProcess) ask() {
-	x, l := p.following, p.disk.log
+	x := p.following
+	l := p.disk.log
 	if x == nil || !p.role.follows(x.epoch) || p.asking != nil || l.durable < l.end() || p.disk.stuck {
 		return
 	}
@@ -104,7 +105,8 @@ func (p *simProcess) goOn() {
 
 // check is what the server and FollowerSession.acknowledge look at before a fetch counts.
 func (p *simProcess) check(m *simMessage) error {
-	role, l := &p.role, p.disk.log
+	role := &p.role
+	l := p.disk.log
 	if im := p.memory.row; im != nil && im.brokers[m.from.id].Epoch > m.fromEpoch {
 		return kerr.StaleBrokerEpoch
 	}

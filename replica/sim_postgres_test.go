@@ -199,7 +199,8 @@ func (pg *simPostgres) beginShutdown(id metadata.BrokerID, epoch metadata.Broker
 	if b.Epoch != epoch || !pg.settled() {
 		return
 	}
-	b.InShutdown, b.Fenced = true, b.Fenced || ended
+	b.InShutdown = true
+	b.Fenced = b.Fenced || ended
 	next := pg.now().withBroker(b)
 	next.takeAway(id, false, pg.durable)
 	if ended {
@@ -236,7 +237,8 @@ func (pg *simPostgres) electUncleanly() {
 	if !pg.settled() || now.partition.Leader != metadata.NoBroker || next.Recovery != metadata.Recovering {
 		return
 	}
-	pg.w.checker.unclean, pg.w.checker.givingUp = next.LeaderEpoch, true
+	pg.w.checker.unclean = next.LeaderEpoch
+	pg.w.checker.givingUp = true
 	pg.change(next, "an unclean election")
 }
 

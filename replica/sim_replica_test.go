@@ -76,7 +76,8 @@ func (p *simProcess) openLog() bool {
 			p.happens(failedEvent{lost: assigned == p.disk.dir})
 			return false
 		}
-		p.disk.log, p.disk.mark = &simLog{}, 0
+		p.disk.log = &simLog{}
+		p.disk.mark = 0
 	}
 	p.open = true
 	p.happens(openedEvent{end: p.disk.log.end(), saved: p.disk.mark, lacking: p.disk.lacking()})
@@ -100,7 +101,8 @@ func (p *simProcess) facts() facts {
 
 // happens is Partition.step.
 func (p *simProcess) happens(e event) {
-	led, epoch := p.role.leads(), p.role.epoch
+	led := p.role.leads()
+	epoch := p.role.epoch
 	for events := []event{e}; len(events) > 0; events = events[1:] {
 		edits, errands := p.role.Step(events[0], p.facts(), p.w.now)
 		p.errands = append(p.errands, errands...)
@@ -171,13 +173,15 @@ func (p *simProcess) handOver(handOver) event { return handedOverEvent{} }
 
 func (p *simProcess) follow(e follow) event {
 	if p.following == nil || *p.following != e {
-		p.following, p.asking = &e, nil
+		p.following = &e
+		p.asking = nil
 	}
 	return nil
 }
 
 func (p *simProcess) unfollow(unfollow) event {
-	p.following, p.asking = nil, nil
+	p.following = nil
+	p.asking = nil
 	return nil
 }
 

@@ -54,7 +54,8 @@ func simulate(t *testing.T, transactions bool) {
 func TestHistoriesRepeat(t *testing.T) {
 	for seed := range uint64(200) {
 		h := newSimHistory(seed, seed%2 == 0)
-		first, second := h.play(true).story, h.play(true).story
+		first := h.play(true).story
+		second := h.play(true).story
 		if !slices.Equal(first, second) {
 			t.Fatalf("seed %d went two ways:\n%s\n\n%s", seed, strings.Join(first, "\n"), strings.Join(second, "\n"))
 		}
@@ -146,7 +147,8 @@ func (h simHistory) shortened() simHistory {
 		shorter := false
 		for at := 0; at < len(h.steps); {
 			if less := h.without(at, min(at+size, len(h.steps))); less.play(false).checker.wrong != "" {
-				h, shorter = less, true
+				h = less
+				shorter = true
 			} else {
 				at += size
 			}

@@ -64,7 +64,8 @@ func (l *simLog) learnProducers() {
 	if l.producers == nil {
 		return
 	}
-	l.producers, l.aborted = nil, nil
+	l.producers = nil
+	l.aborted = nil
 	for offset, r := range l.records {
 		l.takeIn(r, int64(offset))
 	}

@@ -29,7 +29,8 @@ func (p *Partition) lockMachine() (f facts) {
 	p.gather(&f)
 	p.machine.Lock()
 	if l := p.log.Load(); l != nil {
-		f.end, f.durable = l.End(), l.Durable()
+		f.end = l.End()
+		f.durable = l.Durable()
 	}
 	return f
 }
@@ -77,7 +78,8 @@ func (p *Partition) step(e event) ([]errand, error) {
 
 // stepLocked is step. REQUIRES: the partition's mutex.
 func (p *Partition) stepLocked(e event) (todo []errand, err error) {
-	role, hw := p.role.Load(), p.hw.Load()
+	role := p.role.Load()
+	hw := p.hw.Load()
 	hand := &hand{p: p}
 
 	// p.mu is held, so no record comes between an edit of the log and the event that
@@ -123,7 +125,8 @@ type hand struct {
 }
 
 func (h *hand) lead(e lead) event {
-	p, l := h.p, h.p.log.Load()
+	p := h.p
+	l := h.p.log.Load()
 	if p.removed.Load() {
 		return nil
 	}
@@ -149,7 +152,8 @@ func (h *hand) lead(e lead) event {
 }
 
 func (h *hand) truncate(e truncate) event {
-	p, l := h.p, h.p.log.Load()
+	p := h.p
+	l := h.p.log.Load()
 	before := l.End()
 	h.err = l.TruncateTo(e.to)
 
@@ -165,8 +169,10 @@ func (h *hand) truncate(e truncate) event {
 }
 
 func (h *hand) restart(e restart) event {
-	p, l := h.p, h.p.log.Load()
-	before, epochs := l.End(), e.epochs
+	p := h.p
+	l := h.p.log.Load()
+	before := l.End()
+	epochs := e.epochs
 	if e.toLead {
 		epochs = l.Epochs()
 	}

@@ -70,7 +70,8 @@ func (p *Partition) throttledFor(id metadata.BrokerID, now time.Time) bool {
 // before it asks for more, 0 if it need not. Only a follower that lacks committed records waits:
 // acknowledgements wait for the others, or soon will.
 func (x *following) charge(n int, now time.Time) time.Duration {
-	m, p := x.p.manager, x.p
+	m := x.p.manager
+	p := x.p
 	if t := p.cfg.Load().FollowerThrottled; t == "" || !x.behind || !t.Has(p.key.Partition, int32(m.cfg.Self)) ||
 		slices.Contains(p.want.Load().state.ISR, m.cfg.Self) {
 		return 0

@@ -149,7 +149,8 @@ type ruleCache struct {
 // last call.
 func (c *ruleCache) of(access *metadata.Access) *rules {
 	c.mu.RLock()
-	known, made := c.access, c.rules
+	known := c.access
+	made := c.rules
 	c.mu.RUnlock()
 	if known == access && made != nil {
 		return made

@@ -170,7 +170,8 @@ func FuzzPrincipal(f *testing.F) {
 // splitName splits a distinguished name at the commas that no backslash is before.
 func splitName(name string) []string {
 	var parts []string
-	begin, escaped := 0, false
+	begin := 0
+	escaped := false
 	for i, r := range name {
 		if r == ',' && !escaped {
 			parts = append(parts, name[begin:i])

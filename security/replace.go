@@ -20,7 +20,8 @@ func (t *TLS) CheckNext(next TLSConfig, betweenBrokers bool) error {
 	// the new certificate is compared with the one that clients see.
 	t.current()
 	t.mu.Lock()
-	old, cfg := t.mu.leaf, t.mu.cfg
+	old := t.mu.leaf
+	cfg := t.mu.cfg
 	t.mu.Unlock()
 	if reflect.DeepEqual(next, cfg) { // it is another listener that changes
 		return nil

@@ -123,7 +123,8 @@ func (p *plainExchange) Step(message []byte) ([]byte, *Login, *kafkaerr.Error) {
 	}
 
 	actsFor := parts[0]
-	name, password := parts[1], parts[2]
+	name := parts[1]
+	password := parts[2]
 	p.name = name
 
 	// The password is checked before actsFor: only who has proved to be a user hears that it
@@ -170,7 +171,8 @@ func ParseJAAS(text string) (map[string]string, error) {
 func splitJAAS(text string) ([]string, error) {
 	var words []string
 	var word strings.Builder
-	quoted, escaped := false, false
+	quoted := false
+	escaped := false
 	begun := false // a word, perhaps an empty one in quotes
 
 	for i, r := range text {

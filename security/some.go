@@ -19,7 +19,8 @@ func (a *Authorizer) AllowsSome(who Principal, host string, operation kmsg.ACLOp
 	}
 
 	var allowed []metadata.ACL
-	deniedNames, deniedPrefixes := map[string]bool{}, map[string]bool{}
+	deniedNames := map[string]bool{}
+	deniedPrefixes := map[string]bool{}
 	for _, acl := range a.Access().ACLs {
 		from := newHosts(acl.Host)
 		isFor := acl.Resource == on && (Principal(acl.Principal) == who || Principal(acl.Principal) == Everybody) &&

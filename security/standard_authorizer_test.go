@@ -23,7 +23,8 @@ func (k *standardAuthorizer) mayDo(who Principal, host string, operation kmsg.AC
 	if slices.Contains(k.superUsers, who) {
 		return true
 	}
-	found, allowed := false, false
+	found := false
+	allowed := false
 	for _, acl := range k.acls {
 		if acl.Resource != on.Type {
 			continue
@@ -104,7 +105,8 @@ func TestDecisionsAreKafkas(t *testing.T) {
 	names := []string{"a", "ab", "abc", "b", "*", "hardcode"}
 	hosts := []string{"10.0.0.1", "10.0.0.2", "*"}
 	principals := []Principal{"User:alice", "User:eve", "User:*", "Role:alice", "User:root"}
-	allowed, somewhere := 0, 0
+	allowed := 0
+	somewhere := 0
 
 	for range rounds {
 		kafka := standardAuthorizer{superUsers: []Principal{"User:root"}, openWithoutACL: random.IntN(2) == 0}
@@ -115,9 +117,11 @@ func TestDecisionsAreKafkas(t *testing.T) {
 				Operation: kmsg.ACLOperationAll + kmsg.ACLOperation(random.IntN(11)), Allow: random.IntN(3) > 0})
 		}
 		a := authorizer(kafka.acls...)
-		a.SuperUsers, a.OpenWithoutACL = kafka.superUsers, kafka.openWithoutACL
+		a.SuperUsers = kafka.superUsers
+		a.OpenWithoutACL = kafka.openWithoutACL
 
-		who, host := oneOf(random, principals), oneOf(random, hosts[:2])
+		who := oneOf(random, principals)
+		host := oneOf(random, hosts[:2])
 		operation := read + kmsg.ACLOperation(random.IntN(10))
 		on := Resource{oneOf(random, types), oneOf(random, names)}
 		want := kafka.mayDo(who, host, operation, on)

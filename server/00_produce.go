@@ -80,7 +80,8 @@ func handleProduce(ctx context.Context, s *Server, r *request) reply {
 func (x *pendingProduce) layOut(req *kmsg.ProduceRequest, im *metadata.Image) (parts []ingest.PartitionRequest) {
 	x.resp.Topics = make([]kmsg.ProduceResponseTopic, len(req.Topics))
 	for i := range req.Topics {
-		t, rt := &req.Topics[i], &x.resp.Topics[i]
+		t := &req.Topics[i]
+		rt := &x.resp.Topics[i]
 		topic := topicOf(im, t.Topic, t.TopicID, req.Version >= produceTopicIDVersion)
 		rt.TopicID = t.TopicID
 		if topic != nil {
@@ -91,7 +92,8 @@ func (x *pendingProduce) layOut(req *kmsg.ProduceRequest, im *metadata.Image) (p
 
 		rt.Partitions = make([]kmsg.ProduceResponseTopicPartition, len(t.Partitions))
 		for j := range t.Partitions {
-			p, rp := &t.Partitions[j], &rt.Partitions[j]
+			p := &t.Partitions[j]
+			rp := &rt.Partitions[j]
 			rp.Default()
 			rp.Partition = p.Partition
 
@@ -157,7 +159,8 @@ func (s *Server) answerProduce(x *pendingProduce, results []ingest.PartitionResu
 	n := 0
 	for i := range x.resp.Topics {
 		for j := range x.resp.Topics[i].Partitions {
-			p, key := &x.resp.Topics[i].Partitions[j], x.partitions[n]
+			p := &x.resp.Topics[i].Partitions[j]
+			key := x.partitions[n]
 			unknownID := x.version >= produceTopicIDVersion && key.TopicID == (metadata.TopicID{})
 			s.fillProduced(p, &results[n], unknownID)
 
@@ -194,7 +197,8 @@ func (s *Server) fillProduced(p *kmsg.ProduceResponseTopicPartition, r *ingest.P
 	// The client learns which of the records are refused, and can leave them out (KIP-467).
 	for _, e := range r.RecordErrors {
 		record := kmsg.NewProduceResponseTopicPartitionErrorRecord()
-		record.RelativeOffset, record.ErrorMessage = e.Index, &e.Message
+		record.RelativeOffset = e.Index
+		record.ErrorMessage = &e.Message
 		p.ErrorRecords = append(p.ErrorRecords, record)
 	}
 }

@@ -161,7 +161,8 @@ func (s *Server) fetchBytes(asked int32) int {
 // openSession fills in the session and the partitions that are asked for. Without a session the
 // request names them all; a session remembers them, and the request names the changes (KIP-227).
 func (s *Server) openSession(x *pendingFetch) (err error) {
-	req, sessions := x.req, &s.cfg.Fetcher.Sessions
+	req := x.req
+	sessions := &s.cfg.Fetcher.Sessions
 	byID := req.Version >= fetchTopicIDVersion
 	asked := entriesOf(x.im, req)
 
@@ -323,7 +324,8 @@ func topicOfAnswer(resp *kmsg.FetchResponse, name string, id metadata.TopicID) *
 	n := len(resp.Topics)
 	if n == 0 || resp.Topics[n-1].Topic != name || resp.Topics[n-1].TopicID != id {
 		topic := kmsg.NewFetchResponseTopic()
-		topic.Topic, topic.TopicID = name, id
+		topic.Topic = name
+		topic.TopicID = id
 		resp.Topics = append(resp.Topics, topic)
 	}
 	return &resp.Topics[len(resp.Topics)-1]
@@ -348,7 +350,8 @@ func (s *Server) fillFetched(p *kmsg.FetchResponseTopicPartition, r *fetch.Parti
 
 	// The reader has records that this log has not. It must remove them before it reads on.
 	if r.Diverging != nil {
-		p.DivergingEpoch.Epoch, p.DivergingEpoch.EndOffset = r.Diverging.Epoch, r.Diverging.StartOffset
+		p.DivergingEpoch.Epoch = r.Diverging.Epoch
+		p.DivergingEpoch.EndOffset = r.Diverging.StartOffset
 		return
 	}
 
@@ -356,7 +359,8 @@ func (s *Server) fillFetched(p *kmsg.FetchResponseTopicPartition, r *fetch.Parti
 	if req.IsolationLevel == 1 {
 		p.AbortedTransactions = make([]kmsg.FetchResponseTopicPartitionAbortedTransaction, len(r.Aborted))
 		for i, a := range r.Aborted {
-			p.AbortedTransactions[i].ProducerID, p.AbortedTransactions[i].FirstOffset = a.ProducerID, a.FirstOffset
+			p.AbortedTransactions[i].ProducerID = a.ProducerID
+			p.AbortedTransactions[i].FirstOffset = a.FirstOffset
 		}
 	}
 }

@@ -38,7 +38,8 @@ var fetchBodies = sync.Pool{New: func() any { return new(fetchBody) }}
 func newFetchBody(resp *kmsg.FetchResponse, version int16, records []*commitlog.Slice,
 	results []fetch.PartitionResult) *fetchBody {
 	b := fetchBodies.Get().(*fetchBody)
-	b.records, b.results = records, results
+	b.records = records
+	b.results = results
 	b.encode(resp, version)
 
 	b.bytes = len(b.head)
@@ -71,8 +72,10 @@ func (b *fetchBody) write(w *connWriter) error {
 
 func (b *fetchBody) release() {
 	fetch.Release(b.results)
-	b.head, b.cuts = b.head[:0], b.cuts[:0]
-	b.records, b.results = nil, nil
+	b.head = b.head[:0]
+	b.cuts = b.cuts[:0]
+	b.records = nil
+	b.results = nil
 	if cap(b.head) <= maxPooledHead {
 		fetchBodies.Put(b)
 	}

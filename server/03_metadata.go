@@ -103,7 +103,8 @@ func refuseMetadata(req *kmsg.MetadataRequest, err *kerr.Error) *kmsg.MetadataRe
 		if rt.Topic == nil {
 			rt.Topic = new(string)
 		}
-		rt.TopicID, rt.ErrorCode = t.TopicID, err.Code
+		rt.TopicID = t.TopicID
+		rt.ErrorCode = err.Code
 		resp.Topics = append(resp.Topics, rt)
 	}
 	return resp
@@ -124,7 +125,8 @@ func (s *Server) describeMetadata(r *request) (resp *kmsg.MetadataResponse, miss
 
 		mb := kmsg.NewMetadataResponseBroker()
 		mb.NodeID = int32(b.ID)
-		mb.Host, mb.Port = at.Host, at.Port
+		mb.Host = at.Host
+		mb.Port = at.Port
 		mb.Rack = optional(b.Rack)
 		resp.Brokers = append(resp.Brokers, mb)
 	}
@@ -246,9 +248,11 @@ func wantedTopics(im *metadata.Image, req *kmsg.MetadataRequest) []topicRef {
 		var k key
 		switch {
 		case !byID:
-			w, k = topicRef{name: t.Topic, topic: im.ByName[*t.Topic]}, key{name: *t.Topic}
+			w = topicRef{name: t.Topic, topic: im.ByName[*t.Topic]}
+			k = key{name: *t.Topic}
 		case t.TopicID != uuid.Nil:
-			w, k = topicRef{id: t.TopicID, topic: im.Topics[t.TopicID]}, key{id: t.TopicID}
+			w = topicRef{id: t.TopicID, topic: im.Topics[t.TopicID]}
+			k = key{id: t.TopicID}
 		default:
 			continue
 		}
@@ -268,7 +272,8 @@ func refuseTopic(w topicRef) kmsg.MetadataResponseTopic {
 	rt.Topic = w.name
 	switch {
 	case w.name == nil:
-		rt.TopicID, rt.ErrorCode = w.id, kerr.UnknownTopicID.Code
+		rt.TopicID = w.id
+		rt.ErrorCode = kerr.UnknownTopicID.Code
 	case CheckTopicName(*w.name) != nil:
 		rt.ErrorCode = kerr.InvalidTopicException.Code
 	default:
@@ -282,12 +287,14 @@ func refuseTopic(w topicRef) kmsg.MetadataResponseTopic {
 func describeTopic(im *metadata.Image, t *metadata.Topic, listener string,
 	version int16) kmsg.MetadataResponseTopic {
 	rt := kmsg.NewMetadataResponseTopic()
-	rt.Topic, rt.TopicID = &t.Name, t.ID
+	rt.Topic = &t.Name
+	rt.TopicID = t.ID
 	rt.Partitions = make([]kmsg.MetadataResponseTopicPartition, len(t.Partitions))
 	for i, p := range t.Partitions {
 		rp := &rt.Partitions[i]
 		rp.Default()
-		rp.Partition, rp.LeaderEpoch = int32(i), p.LeaderEpoch
+		rp.Partition = int32(i)
+		rp.LeaderEpoch = p.LeaderEpoch
 
 		// Older clients do not know LISTENER_NOT_FOUND. They ask again after either error.
 		rp.Leader, rp.ErrorCode = leaderOf(im, p, listener)
@@ -295,7 +302,8 @@ func describeTopic(im *metadata.Image, t *metadata.Topic, listener string,
 			rp.ErrorCode = kerr.LeaderNotAvailable.Code
 		}
 
-		rp.Replicas, rp.ISR = brokerIDs(p.Replicas), brokerIDs(p.ISR)
+		rp.Replicas = brokerIDs(p.Replicas)
+		rp.ISR = brokerIDs(p.ISR)
 		rp.OfflineReplicas = offlineReplicas(im, p)
 		if version == 0 {
 			hideFencedReplicas(im, rp)

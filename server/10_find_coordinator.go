@@ -96,7 +96,8 @@ func (s *Server) findCoordinator(im *metadata.Image, r *request, key string) kms
 	}
 
 	c.NodeID = int32(id)
-	c.Host, c.Port = at.Host, at.Port
+	c.Host = at.Host
+	c.Port = at.Port
 	return c
 }
 

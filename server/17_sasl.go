@@ -51,7 +51,8 @@ func handleSASLAuthenticate(_ context.Context, s *Server, r *request) reply {
 	l := r.connection.login
 	if l == nil || l.exchange == nil {
 		err := kafkaerr.New(kerr.IllegalSaslState, "SaslAuthenticate request received after successful authentication")
-		resp.ErrorCode, resp.ErrorMessage = s.code(err), explain(err)
+		resp.ErrorCode = s.code(err)
+		resp.ErrorMessage = explain(err)
 		return answer(resp)
 	}
 
@@ -61,7 +62,8 @@ func handleSASLAuthenticate(_ context.Context, s *Server, r *request) reply {
 	}
 	if err != nil {
 		r.connection.refuseLogin(err)
-		resp.ErrorCode, resp.ErrorMessage = s.code(err), explain(err)
+		resp.ErrorCode = s.code(err)
+		resp.ErrorMessage = explain(err)
 		return reply{message: resp, close: true}
 	}
 	resp.SASLAuthBytes = token

@@ -72,7 +72,8 @@ func handleCreateTopics(ctx context.Context, s *Server, r *request) reply {
 		rt := &resp.Topics[i]
 		err := plan.failed[rt.Topic]
 		if err == nil {
-			outcome, topic := outcomes[planned], plan.topics[planned]
+			outcome := outcomes[planned]
+			topic := plan.topics[planned]
 			planned++
 			err = outcome.Err
 			if err == nil {
@@ -83,7 +84,8 @@ func handleCreateTopics(ctx context.Context, s *Server, r *request) reply {
 				}
 			}
 		}
-		rt.ErrorCode, rt.ErrorMessage = s.code(err), explain(err)
+		rt.ErrorCode = s.code(err)
+		rt.ErrorMessage = explain(err)
 	}
 	return answer(resp)
 }

@@ -34,7 +34,8 @@ func handleDeleteTopics(ctx context.Context, s *Server, r *request) reply {
 			continue // its name is answered for both
 		}
 		rt := kmsg.NewDeleteTopicsResponseTopic()
-		rt.Topic, rt.TopicID = t.Topic, t.TopicID
+		rt.Topic = t.Topic
+		rt.TopicID = t.TopicID
 		ref, err := s.checkDeletion(im, t, req.Version)
 
 		// Without the right the client must not learn from another error whether the topic exists.
@@ -50,10 +51,13 @@ func handleDeleteTopics(ctx context.Context, s *Server, r *request) reply {
 		}
 
 		if err == nil {
-			refs, places = append(refs, ref), append(places, len(resp.Topics))
-			rt.Topic, rt.TopicID = &ref.Name, ref.ID
+			refs = append(refs, ref)
+			places = append(places, len(resp.Topics))
+			rt.Topic = &ref.Name
+			rt.TopicID = ref.ID
 		}
-		rt.ErrorCode, rt.ErrorMessage = s.code(err), explain(err)
+		rt.ErrorCode = s.code(err)
+		rt.ErrorMessage = explain(err)
 		resp.Topics = append(resp.Topics, rt)
 	}
 	if len(refs) == 0 {
@@ -70,7 +74,8 @@ func handleDeleteTopics(ctx context.Context, s *Server, r *request) reply {
 		if err == nil {
 			outcome = errs[i]
 		}
-		resp.Topics[place].ErrorCode, resp.Topics[place].ErrorMessage = s.code(outcome), explain(outcome)
+		resp.Topics[place].ErrorCode = s.code(outcome)
+		resp.Topics[place].ErrorMessage = explain(outcome)
 	}
 	s.refresh(ctx)
 	return answer(resp)
@@ -128,7 +133,8 @@ func distinctDeletions(req *kmsg.DeleteTopicsRequest) []*deletion {
 // namedTwoWays returns the topics that a request names by id and by name: Kafka deletes none of
 // them. Topics that the client may not see are left out, or it would learn which id a name has.
 func (s *Server) namedTwoWays(r *request, im *metadata.Image, asked []*deletion) map[metadata.TopicID]bool {
-	byID, both := map[metadata.TopicID]bool{}, map[metadata.TopicID]bool{}
+	byID := map[metadata.TopicID]bool{}
+	both := map[metadata.TopicID]bool{}
 	for _, t := range asked {
 		if t.Topic == nil {
 			byID[t.TopicID] = true

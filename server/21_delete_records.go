@@ -37,7 +37,8 @@ func handleDeleteRecords(_ context.Context, s *Server, r *request) reply {
 				rp := kmsg.NewDeleteRecordsResponseTopicPartition()
 				rp.Partition = p.Partition
 				low, err := s.deleteRecords(ctx, im.ByName[t.Topic], p.Partition, p.Offset)
-				rp.LowWatermark, rp.ErrorCode = low, s.code(err)
+				rp.LowWatermark = low
+				rp.ErrorCode = s.code(err)
 				rt.Partitions = append(rt.Partitions, rp)
 			}
 			resp.Topics = append(resp.Topics, rt)

@@ -16,7 +16,8 @@ var _ = register(api{key: kmsg.InitProducerID, asks: true, min: 0, max: 5,
 func handleInitProducerID(_ context.Context, s *Server, r *request) reply {
 	req := r.Request.(*kmsg.InitProducerIDRequest)
 	resp := kmsg.NewPtrInitProducerIDResponse()
-	resp.ProducerID, resp.ProducerEpoch = -1, -1
+	resp.ProducerID = -1
+	resp.ProducerEpoch = -1
 
 	err := s.checkInitProducerID(req)
 	if err == nil {
@@ -45,7 +46,8 @@ func handleInitProducerID(_ context.Context, s *Server, r *request) reply {
 			return answer(resp)
 		}
 
-		resp.ProducerID, resp.ProducerEpoch = id, 0
+		resp.ProducerID = id
+		resp.ProducerEpoch = 0
 		return answer(resp)
 	})
 }

@@ -50,7 +50,8 @@ func (s *Server) declarePartitions(ctx context.Context, r *request) *kmsg.AddPar
 			rt.Partitions[i].Partition = p
 			rt.Partitions[i].ErrorCode = whyNotAdded(allowed, exists)
 			refused = refused || rt.Partitions[i].ErrorCode != 0
-			partitions, codes = append(partitions, tp), append(codes, &rt.Partitions[i].ErrorCode)
+			partitions = append(partitions, tp)
+			codes = append(codes, &rt.Partitions[i].ErrorCode)
 		}
 		resp.Topics = append(resp.Topics, rt)
 	}

@@ -23,7 +23,8 @@ func TestAStuckMarkerHoldsUpNobodyForLong(t *testing.T) {
 	p := dial(t, m.addr(1))
 	order := func(number uint64) int16 {
 		marker := kmsg.NewWriteTxnMarkersRequestMarker()
-		marker.ProducerID, marker.ProducerEpoch = own.ID, own.Epoch
+		marker.ProducerID = own.ID
+		marker.ProducerEpoch = own.Epoch
 		marker.Topics = []kmsg.WriteTxnMarkersRequestMarkerTopic{{Topic: "wire", Partitions: []int32{0}}}
 		txn.NumberOrder(&marker.UnknownTags, commitlog.MarkerOrder{Coordinator: 1, Number: number})
 		req := kmsg.NewPtrWriteTxnMarkersRequest()

@@ -38,7 +38,8 @@ func handleDescribeACLs(_ context.Context, s *Server, r *request) reply {
 		err = kafkaerr.New(kerr.SecurityDisabled, "No Authorizer is configured on the broker")
 	}
 	if err != nil {
-		resp.ErrorCode, resp.ErrorMessage = s.code(err), explain(err)
+		resp.ErrorCode = s.code(err)
+		resp.ErrorMessage = explain(err)
 		return answer(resp)
 	}
 
@@ -49,15 +50,18 @@ func handleDescribeACLs(_ context.Context, s *Server, r *request) reply {
 
 		if i < 0 {
 			resource := kmsg.NewDescribeACLsResponseResource()
-			resource.ResourceType, resource.ResourcePatternType = a.Resource, a.Pattern
+			resource.ResourceType = a.Resource
+			resource.ResourcePatternType = a.Pattern
 			resource.ResourceName = a.Name
 			resp.Resources = append(resp.Resources, resource)
 			i = len(resp.Resources) - 1
 		}
 
 		one := kmsg.NewDescribeACLsResponseResourceACL()
-		one.Principal, one.Host = a.Principal, a.Host
-		one.Operation, one.PermissionType = a.Operation, permissionOf(a)
+		one.Principal = a.Principal
+		one.Host = a.Host
+		one.Operation = a.Operation
+		one.PermissionType = permissionOf(a)
 		resp.Resources[i].ACLs = append(resp.Resources[i].ACLs, one)
 	}
 	return answer(resp)
@@ -98,7 +102,8 @@ func handleCreateACLs(_ context.Context, s *Server, r *request) reply {
 				err = failure
 			}
 			if err != nil {
-				result.ErrorCode, result.ErrorMessage = err.Code.Code, &err.Sentence
+				result.ErrorCode = err.Code.Code
+				result.ErrorMessage = &err.Sentence
 			}
 			resp.Results = append(resp.Results, result)
 		}
@@ -180,16 +185,20 @@ func handleDeleteACLs(_ context.Context, s *Server, r *request) reply {
 func deletionResult(gone []metadata.ACL, err *kafkaerr.Error) kmsg.DeleteACLsResponseResult {
 	result := kmsg.NewDeleteACLsResponseResult()
 	if err != nil {
-		result.ErrorCode, result.ErrorMessage = err.Code.Code, &err.Sentence
+		result.ErrorCode = err.Code.Code
+		result.ErrorMessage = &err.Sentence
 		return result
 	}
 
 	for _, a := range gone {
 		m := kmsg.NewDeleteACLsResponseResultMatchingACL()
-		m.ResourceType, m.ResourcePatternType = a.Resource, a.Pattern
+		m.ResourceType = a.Resource
+		m.ResourcePatternType = a.Pattern
 		m.ResourceName = a.Name
-		m.Principal, m.Host = a.Principal, a.Host
-		m.Operation, m.PermissionType = a.Operation, permissionOf(a)
+		m.Principal = a.Principal
+		m.Host = a.Host
+		m.Operation = a.Operation
+		m.PermissionType = permissionOf(a)
 		result.MatchingACLs = append(result.MatchingACLs, m)
 	}
 	return result
@@ -206,7 +215,8 @@ func refuseCreateACLs(req kmsg.Request, err *kafkaerr.Error) kmsg.Response {
 	resp := kmsg.NewPtrCreateACLsResponse()
 	for range req.(*kmsg.CreateACLsRequest).Creations {
 		result := kmsg.NewCreateACLsResponseResult()
-		result.ErrorCode, result.ErrorMessage = err.Code.Code, &err.Sentence
+		result.ErrorCode = err.Code.Code
+		result.ErrorMessage = &err.Sentence
 		resp.Results = append(resp.Results, result)
 	}
 	return resp

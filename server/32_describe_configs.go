@@ -36,7 +36,8 @@ func handleDescribeConfigs(_ context.Context, s *Server, r *request) reply {
 	for i := range req.Resources {
 		want := &req.Resources[i]
 		rr := kmsg.NewDescribeConfigsResponseResource()
-		rr.ResourceType, rr.ResourceName = want.ResourceType, want.ResourceName
+		rr.ResourceType = want.ResourceType
+		rr.ResourceName = want.ResourceName
 
 		var configs []describedConfig
 		err := s.authorizeConfigs(r, toDescribeConfigs, resourceName{want.ResourceType, want.ResourceName})
@@ -44,7 +45,8 @@ func handleDescribeConfigs(_ context.Context, s *Server, r *request) reply {
 			configs, err = d.describe(want)
 		}
 
-		rr.ErrorCode, rr.ErrorMessage = s.code(err), explain(err)
+		rr.ErrorCode = s.code(err)
+		rr.ErrorMessage = explain(err)
 		if rr.ErrorMessage == nil {
 			rr.ErrorMessage = new(string) // as Kafka: not null
 		}

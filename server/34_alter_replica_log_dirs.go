@@ -40,7 +40,8 @@ func answerLogDirs(req kmsg.Request, codeOf func(dir, topic string, partition in
 
 			for _, partition := range t.Partitions {
 				rp := kmsg.NewAlterReplicaLogDirsResponseTopicPartition()
-				rp.Partition, rp.ErrorCode = partition, codeOf(d.Dir, t.Topic, partition)
+				rp.Partition = partition
+				rp.ErrorCode = codeOf(d.Dir, t.Topic, partition)
 				rt.Partitions = append(rt.Partitions, rp)
 			}
 			resp.Topics = append(resp.Topics, rt)

@@ -55,11 +55,14 @@ func startTwoDisks(t *testing.T) *twoDisks {
 	}
 
 	known := *wire.Partitions[0]
-	known.Dirs, known.PartitionEpoch = []metadata.DirID{x.homes[0].ID()}, 1
+	known.Dirs = []metadata.DirID{x.homes[0].ID()}
+	known.PartitionEpoch = 1
 	wire.Partitions = []*metadata.Partition{&known, wire.Partitions[1]}
 	told := *im
-	told.Topics, told.ByName = maps.Clone(im.Topics), maps.Clone(im.ByName)
-	told.Topics[wire.ID], told.ByName["wire"] = &wire, &wire
+	told.Topics = maps.Clone(im.Topics)
+	told.ByName = maps.Clone(im.ByName)
+	told.Topics[wire.ID] = &wire
+	told.ByName["wire"] = &wire
 	parts.Apply(&told)
 	_, addr := startServer(t, Config{Image: func() *metadata.Image { return &told }, Partitions: parts, Broker: broker,
 		Dirs: x.dirs})
@@ -75,9 +78,12 @@ func (x *twoDisks) awayFrom(home *commitlog.Dir) string {
 // move asks for one move and returns the error code.
 func (x *twoDisks) move(version int16, dir, topic string, partition int32) int16 {
 	req := kmsg.NewPtrAlterReplicaLogDirsRequest()
-	d, rt := kmsg.NewAlterReplicaLogDirsRequestDir(), kmsg.NewAlterReplicaLogDirsRequestDirTopic()
-	rt.Topic, rt.Partitions = topic, []int32{partition}
-	d.Dir, d.Topics = dir, []kmsg.AlterReplicaLogDirsRequestDirTopic{rt}
+	d := kmsg.NewAlterReplicaLogDirsRequestDir()
+	rt := kmsg.NewAlterReplicaLogDirsRequestDirTopic()
+	rt.Topic = topic
+	rt.Partitions = []int32{partition}
+	d.Dir = dir
+	d.Topics = []kmsg.AlterReplicaLogDirsRequestDirTopic{rt}
 	req.Dirs = append(req.Dirs, d)
 	return ask[*kmsg.AlterReplicaLogDirsResponse](x.p, req, version).Topics[0].Partitions[0].ErrorCode
 }

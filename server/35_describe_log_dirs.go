@@ -174,6 +174,8 @@ func (s *Server) remoteDir(wanted []wantedTopic) kmsg.DescribeLogDirsResponseDir
 		u.bytes = s.cfg.Remote.RemoteBytes(p.TopicPartition)
 		return u, p.Leader == s.cfg.Self && u.bytes > 0
 	})
-	rd.TotalBytes, rd.UsableBytes = -1, -1 // unknown
+	// -1 stands for unknown.
+	rd.TotalBytes = -1
+	rd.UsableBytes = -1
 	return rd
 }

@@ -43,7 +43,8 @@ func handleCreatePartitions(ctx context.Context, s *Server, r *request) reply {
 
 		rt := kmsg.NewCreatePartitionsResponseTopic()
 		rt.Topic = t.Topic
-		rt.ErrorCode, rt.ErrorMessage = s.code(err), explain(err)
+		rt.ErrorCode = s.code(err)
+		rt.ErrorMessage = explain(err)
 		resp.Topics = append(resp.Topics, rt)
 	}
 

@@ -83,7 +83,8 @@ func answerElections(elections []election, codeOf func(error) int16) *kmsg.Elect
 
 		rp := kmsg.NewElectLeadersResponseTopicPartition()
 		rp.Partition = e.partition
-		rp.ErrorCode, rp.ErrorMessage = codeOf(e.err), explain(e.err)
+		rp.ErrorCode = codeOf(e.err)
+		rp.ErrorMessage = explain(e.err)
 		rt.Partitions = append(rt.Partitions, rp)
 	}
 	return resp

@@ -141,7 +141,8 @@ func (s *Server) newValue(res metadata.ConfigResource, current map[string]string
 
 // changeList appends items to a list, but for those that it has, or takes them away.
 func changeList(list, items string, op kmsg.IncrementalAlterConfigOp) string {
-	now, change := splitList(list), splitList(items)
+	now := splitList(list)
+	change := splitList(items)
 	if op == kmsg.IncrementalAlterConfigOpSubtract {
 		now = slices.DeleteFunc(now, func(v string) bool { return slices.Contains(change, v) })
 		return strings.Join(now, ",")

@@ -41,7 +41,8 @@ func handleAlterPartitionReassignments(ctx context.Context, s *Server, r *reques
 
 			tp, err := findPartition(im, t.Topic, p.Partition)
 			if err != nil {
-				rp.ErrorCode, rp.ErrorMessage = s.code(err), explain(err)
+				rp.ErrorCode = s.code(err)
+				rp.ErrorMessage = explain(err)
 				continue
 			}
 
@@ -59,12 +60,14 @@ func handleAlterPartitionReassignments(ctx context.Context, s *Server, r *reques
 	errs, err := s.cfg.Store.AlterReassignments(ctx, changes, req.AllowReplicationFactorChange)
 	if err != nil {
 		resp.Topics = nil
-		resp.ErrorCode, resp.ErrorMessage = s.code(err), explain(err)
+		resp.ErrorCode = s.code(err)
+		resp.ErrorMessage = explain(err)
 		return answer(resp)
 	}
 
 	for i, err := range errs {
-		outcomes[i].ErrorCode, outcomes[i].ErrorMessage = s.code(err), explain(err)
+		outcomes[i].ErrorCode = s.code(err)
+		outcomes[i].ErrorMessage = explain(err)
 	}
 	s.refresh(ctx)
 	return answer(resp)

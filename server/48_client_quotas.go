@@ -21,7 +21,8 @@ func handleDescribeClientQuotas(_ context.Context, s *Server, r *request) reply 
 	resp := kmsg.NewPtrDescribeClientQuotasResponse()
 	req := r.Request.(*kmsg.DescribeClientQuotasRequest)
 	if err := checkQuotaFilter(req); err != nil {
-		resp.ErrorCode, resp.ErrorMessage = s.code(err), explain(err)
+		resp.ErrorCode = s.code(err)
+		resp.ErrorMessage = explain(err)
 		return answer(resp)
 	}
 

@@ -122,6 +122,7 @@ func answerQuotaEntry(e *kmsg.AlterClientQuotasRequestEntry, err *kafkaerr.Error
 
 func setQuotaResult(result *kmsg.AlterClientQuotasResponseEntry, err *kafkaerr.Error) {
 	if err != nil {
-		result.ErrorCode, result.ErrorMessage = err.Code.Code, &err.Sentence
+		result.ErrorCode = err.Code.Code
+		result.ErrorMessage = &err.Sentence
 	}
 }

@@ -44,7 +44,8 @@ func handleDescribeSCRAM(_ context.Context, s *Server, r *request) reply {
 		}
 
 		if err != nil {
-			result.ErrorCode, result.ErrorMessage = err.Code.Code, &err.Sentence
+			result.ErrorCode = err.Code.Code
+			result.ErrorMessage = &err.Sentence
 			result.CredentialInfos = nil
 		}
 		resp.Results = append(resp.Results, result)
@@ -58,7 +59,8 @@ func refuseDescribeSCRAM(req kmsg.Request, err *kafkaerr.Error) kmsg.Response {
 	for _, u := range req.(*kmsg.DescribeUserSCRAMCredentialsRequest).Users {
 		result := kmsg.NewDescribeUserSCRAMCredentialsResponseResult()
 		result.User = u.Name
-		result.ErrorCode, result.ErrorMessage = err.Code.Code, &err.Sentence
+		result.ErrorCode = err.Code.Code
+		result.ErrorMessage = &err.Sentence
 		resp.Results = append(resp.Results, result)
 	}
 	return resp

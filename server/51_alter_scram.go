@@ -131,7 +131,8 @@ func answerSCRAM(outcomes map[string]*kafkaerr.Error) kmsg.Response {
 		result := kmsg.NewAlterUserSCRAMCredentialsResponseResult()
 		result.User = user
 		if err := outcomes[user]; err != nil {
-			result.ErrorCode, result.ErrorMessage = err.Code.Code, &err.Sentence
+			result.ErrorCode = err.Code.Code
+			result.ErrorMessage = &err.Sentence
 		}
 		resp.Results = append(resp.Results, result)
 	}

@@ -41,7 +41,8 @@ func handleDescribeQuorum(_ context.Context, s *Server, r *request) reply {
 
 		if err != nil {
 			resp := kmsg.NewPtrDescribeQuorumResponse()
-			resp.ErrorCode, resp.ErrorMessage = s.code(err), explain(err)
+			resp.ErrorCode = s.code(err)
+			resp.ErrorMessage = explain(err)
 			return answer(resp)
 		}
 		return answer(s.describeQuorum(q, r.listener))
@@ -116,9 +117,11 @@ func (s *Server) describeQuorum(q metadata.Quorum, listener string) *kmsg.Descri
 func voter(q metadata.Quorum, m metadata.QuorumMember) kmsg.DescribeQuorumResponseTopicPartitionReplicaState {
 	state := kmsg.NewDescribeQuorumResponseTopicPartitionReplicaState()
 	state.ReplicaID = int32(m.ID)
-	at, version := m.HeardAt, min(m.Version, q.Version)
+	at := m.HeardAt
+	version := min(m.Version, q.Version)
 	if m.ID == q.Controller {
-		at, version = q.ReadAt, q.Version
+		at = q.ReadAt
+		version = q.Version
 	}
 
 	state.LogEndOffset = version

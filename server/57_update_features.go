@@ -61,7 +61,8 @@ func handleUpdateFeatures(_ context.Context, s *Server, r *request) reply {
 		if why := refuseFeature(s.cfg.Self, u.Feature, u.MaxVersionLevel, kind); why != "" {
 			err := kafkaerr.New(kerr.InvalidUpdateVersion,
 				"The update failed for all features since the following feature had an error: %s", why)
-			resp.ErrorCode, resp.ErrorMessage = s.code(err), explain(err)
+			resp.ErrorCode = s.code(err)
+			resp.ErrorMessage = explain(err)
 			resp.Results = nil
 			return answer(resp)
 		}

@@ -24,14 +24,17 @@ const (
 func handleDescribeCluster(_ context.Context, s *Server, r *request) reply {
 	req := r.Request.(*kmsg.DescribeClusterRequest)
 	resp := kmsg.NewPtrDescribeClusterResponse()
-	resp.EndpointType, resp.ControllerID = brokerEndpoints, -1
+	resp.EndpointType = brokerEndpoints
+	resp.ControllerID = -1
 	if err := checkEndpointType(req); err != nil {
-		resp.ErrorCode, resp.ErrorMessage = s.code(err), explain(err)
+		resp.ErrorCode = s.code(err)
+		resp.ErrorMessage = explain(err)
 		return answer(resp)
 	}
 
 	im := s.cfg.Image()
-	resp.ClusterID, resp.ControllerID = clusterID(im.ClusterID), int32(controller(im))
+	resp.ClusterID = clusterID(im.ClusterID)
+	resp.ControllerID = int32(controller(im))
 	if req.IncludeClusterAuthorizedOperations {
 		resp.ClusterAuthorizedOperations = s.operationsOnCluster(r)
 	}
@@ -47,7 +50,8 @@ func handleDescribeCluster(_ context.Context, s *Server, r *request) reply {
 
 		rb := kmsg.NewDescribeClusterResponseBroker()
 		rb.NodeID = int32(id)
-		rb.Host, rb.Port = at.Host, at.Port
+		rb.Host = at.Host
+		rb.Port = at.Port
 		rb.Rack = optional(b.Rack)
 		rb.IsFenced = b.Fenced
 		resp.Brokers = append(resp.Brokers, rb)

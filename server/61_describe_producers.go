@@ -32,7 +32,8 @@ func handleDescribeProducers(_ context.Context, s *Server, r *request) reply {
 				rp.ActiveProducers, err = s.producersOf(txn.TopicOf(im, t.Topic, &t.UnknownTags), p, listed)
 			}
 
-			rp.ErrorCode, rp.ErrorMessage = s.code(err), explain(err)
+			rp.ErrorCode = s.code(err)
+			rp.ErrorMessage = explain(err)
 			rt.Partitions = append(rt.Partitions, rp)
 		}
 		resp.Topics = append(resp.Topics, rt)

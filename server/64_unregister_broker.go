@@ -26,7 +26,8 @@ func handleUnregisterBroker(ctx context.Context, s *Server, r *request) reply {
 	defer cancel()
 	err := s.unregister(ctx, metadata.BrokerID(r.Request.(*kmsg.UnregisterBrokerRequest).BrokerID))
 	resp := kmsg.NewPtrUnregisterBrokerResponse()
-	resp.ErrorCode, resp.ErrorMessage = s.code(err), explain(err)
+	resp.ErrorCode = s.code(err)
+	resp.ErrorMessage = explain(err)
 	return answer(resp)
 }
 

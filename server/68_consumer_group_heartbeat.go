@@ -14,7 +14,8 @@ func handleConsumerGroupHeartbeat(_ context.Context, s *Server, r *request) repl
 	req := r.Request.(*kmsg.ConsumerGroupHeartbeatRequest)
 	if err := s.authorizeMember(r, req); err != nil {
 		resp := kmsg.NewPtrConsumerGroupHeartbeatResponse()
-		resp.ErrorCode, resp.ErrorMessage = s.code(err), explain(err)
+		resp.ErrorCode = s.code(err)
+		resp.ErrorMessage = explain(err)
 		return answer(resp)
 	}
 
@@ -29,7 +30,8 @@ func (s *Server) describedBy(r *request) func(topic string) bool {
 	if r.isBroker {
 		return nil
 	}
-	principal, host := r.principal, r.clientHost
+	principal := r.principal
+	host := r.clientHost
 	return func(topic string) bool { return s.cfg.Authorizer.Allows(principal, host, toDescribe, aTopic(topic)) }
 }
 

@@ -44,7 +44,8 @@ func (s *Server) hideMembers(r *request, g *kmsg.ConsumerGroupDescribeResponseGr
 
 		refused := kmsg.NewConsumerGroupDescribeResponseGroup()
 		refused.Group = g.Group
-		refused.ErrorCode, refused.ErrorMessage = errHiddenMembers.Code.Code, &errHiddenMembers.Sentence
+		refused.ErrorCode = errHiddenMembers.Code.Code
+		refused.ErrorMessage = &errHiddenMembers.Sentence
 		*g = refused
 		return
 	}

@@ -46,7 +46,8 @@ func handleListConfigResources(_ context.Context, s *Server, r *request) reply {
 
 		for _, name := range configResources(im, kind) {
 			c := kmsg.NewListConfigResourcesResponseConfigResource()
-			c.Name, c.Type = name, int8(kind)
+			c.Name = name
+			c.Type = int8(kind)
 			resp.ConfigResources = append(resp.ConfigResources, c)
 		}
 	}

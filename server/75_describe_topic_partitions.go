@@ -89,7 +89,8 @@ func describedTopics(im *metadata.Image, req *kmsg.DescribeTopicPartitionsReques
 
 func nextCursor(topic string, partition int) *kmsg.DescribeTopicPartitionsResponseNextCursor {
 	c := kmsg.NewDescribeTopicPartitionsResponseNextCursor()
-	c.Topic, c.Partition = topic, int32(partition)
+	c.Topic = topic
+	c.Partition = int32(partition)
 	return &c
 }
 
@@ -102,7 +103,8 @@ func forbiddenPartitions(name string) kmsg.DescribeTopicPartitionsResponseTopic 
 
 func missingTopic(name string, operations int32) kmsg.DescribeTopicPartitionsResponseTopic {
 	rt := kmsg.NewDescribeTopicPartitionsResponseTopic()
-	rt.Topic, rt.AuthorizedOperations = &name, operations
+	rt.Topic = &name
+	rt.AuthorizedOperations = operations
 	rt.ErrorCode = kerr.UnknownTopicOrPartition.Code
 	if CheckTopicName(name) != nil {
 		rt.ErrorCode = kerr.InvalidTopicException.Code
@@ -121,13 +123,15 @@ func describedTopic(im *metadata.Image, t *metadata.Topic, listener string, from
 	for i := from; i < min(len(t.Partitions), from+limit); i++ {
 		p := t.Partitions[i]
 		rp := kmsg.NewDescribeTopicPartitionsResponseTopicPartition()
-		rp.Partition, rp.LeaderEpoch = int32(i), p.LeaderEpoch
+		rp.Partition = int32(i)
+		rp.LeaderEpoch = p.LeaderEpoch
 		rp.LeaderID, rp.ErrorCode = leaderOf(im, p, listener)
 
 		rp.Replicas = brokerIDs(p.Replicas)
 		rp.ISR = brokerIDs(p.ISR)
 		rp.OfflineReplicas = offlineReplicas(im, p)
-		rp.EligibleLeaderReplicas, rp.LastKnownELR = brokerIDs(p.ELR), brokerIDs(p.LastKnownELR)
+		rp.EligibleLeaderReplicas = brokerIDs(p.ELR)
+		rp.LastKnownELR = brokerIDs(p.LastKnownELR)
 		rt.Partitions = append(rt.Partitions, rp)
 	}
 	return rt

@@ -51,7 +51,8 @@ func refuseShareGroupDescribe(req kmsg.Request, err *kafkaerr.Error) kmsg.Respon
 	for _, id := range req.(*kmsg.ShareGroupDescribeRequest).GroupIDs {
 		group := kmsg.NewShareGroupDescribeResponseGroup()
 		group.GroupID = id
-		group.ErrorCode, group.ErrorMessage = err.Code.Code, &err.Sentence
+		group.ErrorCode = err.Code.Code
+		group.ErrorMessage = &err.Sentence
 		resp.Groups = append(resp.Groups, group)
 	}
 	return resp
@@ -62,7 +63,8 @@ func refuseShareGroupOffsets(req kmsg.Request, err *kafkaerr.Error) kmsg.Respons
 	for _, g := range req.(*kmsg.DescribeShareGroupOffsetsRequest).Groups {
 		group := kmsg.NewDescribeShareGroupOffsetsResponseGroup()
 		group.GroupID = g.GroupID
-		group.ErrorCode, group.ErrorMessage = err.Code.Code, &err.Sentence
+		group.ErrorCode = err.Code.Code
+		group.ErrorMessage = &err.Sentence
 		resp.Groups = append(resp.Groups, group)
 	}
 	return resp

@@ -26,7 +26,8 @@ func refuseStreamsGroupDescribe(req kmsg.Request, err *kafkaerr.Error) kmsg.Resp
 	for _, name := range req.(*kmsg.StreamsGroupDescribeRequest).Groups {
 		group := kmsg.NewStreamsGroupDescribeResponseGroup()
 		group.Group = name
-		group.ErrorCode, group.ErrorMessage = err.Code.Code, &err.Sentence
+		group.ErrorCode = err.Code.Code
+		group.ErrorMessage = &err.Sentence
 		resp.Groups = append(resp.Groups, group)
 	}
 	return resp

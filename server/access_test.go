@@ -23,7 +23,8 @@ func TestUsers(t *testing.T) {
 	alter := func(user string, iterations int32) kmsg.AlterUserSCRAMCredentialsRequestUpsertion {
 		// What kafka-configs sends for the password "secret" and a salt of "salt".
 		u := kmsg.NewAlterUserSCRAMCredentialsRequestUpsertion()
-		u.Name, u.Mechanism = user, mechanism
+		u.Name = user
+		u.Mechanism = mechanism
 		u.Iterations = iterations
 		u.Salt = []byte("salt")
 		u.SaltedPassword = security.SaltPassword(metadata.SCRAMSHA512, "secret", u.Salt, iterations)
@@ -83,10 +84,13 @@ func TestACLs(t *testing.T) {
 		kmsg.ACLResourcePatternTypeLiteral}, {"", "User:bob", kmsg.ACLResourcePatternTypeLiteral}, {"x", "nobody",
 		kmsg.ACLResourcePatternTypeLiteral}} {
 		one := kmsg.NewCreateACLsRequestCreation()
-		one.ResourceType, one.ResourcePatternType = onTopic, a.pattern
-		one.ResourceName, one.Principal = a.name, a.principal
+		one.ResourceType = onTopic
+		one.ResourcePatternType = a.pattern
+		one.ResourceName = a.name
+		one.Principal = a.principal
 		one.Host = "*"
-		one.Operation, one.PermissionType = toRead, kmsg.ACLPermissionTypeAllow
+		one.Operation = toRead
+		one.PermissionType = kmsg.ACLPermissionTypeAllow
 		add.Creations = append(add.Creations, one)
 	}
 	for i, r := range ask[*kmsg.CreateACLsResponse](p, add, 3).Results {
@@ -98,9 +102,11 @@ func TestACLs(t *testing.T) {
 	}
 
 	find := kmsg.NewPtrDescribeACLsRequest()
-	find.ResourceType, find.ResourcePatternType = onTopic, kmsg.ACLResourcePatternTypeMatch
+	find.ResourceType = onTopic
+	find.ResourcePatternType = kmsg.ACLResourcePatternTypeMatch
 	find.ResourceName = new("orders.eu")
-	find.Operation, find.PermissionType = kmsg.ACLOperationAny, kmsg.ACLPermissionTypeAny
+	find.Operation = kmsg.ACLOperationAny
+	find.PermissionType = kmsg.ACLPermissionTypeAny
 	var names []string
 	for _, r := range ask[*kmsg.DescribeACLsResponse](p, find, 3).Resources {
 		names = append(names, r.ResourceName)
@@ -112,9 +118,11 @@ func TestACLs(t *testing.T) {
 
 	remove := kmsg.NewPtrDeleteACLsRequest()
 	filter := kmsg.NewDeleteACLsRequestFilter()
-	filter.ResourceType, filter.ResourcePatternType = kmsg.ACLResourceTypeAny, kmsg.ACLResourcePatternTypeAny
+	filter.ResourceType = kmsg.ACLResourceTypeAny
+	filter.ResourcePatternType = kmsg.ACLResourcePatternTypeAny
 	filter.Principal = new("User:alice")
-	filter.Operation, filter.PermissionType = kmsg.ACLOperationAny, kmsg.ACLPermissionTypeAny
+	filter.Operation = kmsg.ACLOperationAny
+	filter.PermissionType = kmsg.ACLPermissionTypeAny
 	remove.Filters = append(remove.Filters, filter)
 	if gone := ask[*kmsg.DeleteACLsResponse](p, remove, 3).Results[0].MatchingACLs; len(gone) != 1 ||
 		gone[0].ResourceName != "orders." || len(c.image.Load().Access.ACLs) != 1 {

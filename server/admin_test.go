@@ -83,7 +83,8 @@ func topicRequest(name string, partitions int32, replicas int16, configs ...stri
 	for _, c := range configs {
 		name, value, _ := strings.Cut(c, "=")
 		rc := kmsg.NewCreateTopicsRequestTopicConfig()
-		rc.Name, rc.Value = name, &value
+		rc.Name = name
+		rc.Value = &value
 		t.Configs = append(t.Configs, rc)
 	}
 	return t
@@ -93,7 +94,8 @@ func assigned(name string, replicas ...[]int32) kmsg.CreateTopicsRequestTopic {
 	t := topicRequest(name, -1, -1)
 	for p, r := range replicas {
 		a := kmsg.NewCreateTopicsRequestTopicReplicaAssignment()
-		a.Partition, a.Replicas = int32(p), r
+		a.Partition = int32(p)
+		a.Replicas = r
 		t.ReplicaAssignment = append(t.ReplicaAssignment, a)
 	}
 	return t
@@ -215,8 +217,10 @@ func TestLifeOfATopic(t *testing.T) {
 
 	grow := kmsg.NewPtrCreatePartitionsRequest()
 	rt := kmsg.NewCreatePartitionsRequestTopic()
-	rt.Topic, rt.Count = "orders", 5
-	grow.Topics, grow.TimeoutMillis = []kmsg.CreatePartitionsRequestTopic{rt}, 5000
+	rt.Topic = "orders"
+	rt.Count = 5
+	grow.Topics = []kmsg.CreatePartitionsRequestTopic{rt}
+	grow.TimeoutMillis = 5000
 	grown := ask[*kmsg.CreatePartitionsResponse](p, grow, 3).Topics[0]
 	checkCode(t, "grow", grown.ErrorCode, nil, grown.ErrorMessage)
 
@@ -234,7 +238,8 @@ func TestLifeOfATopic(t *testing.T) {
 	del := kmsg.NewPtrDeleteTopicsRequest()
 	dt := kmsg.NewDeleteTopicsRequestTopic()
 	dt.Topic = &name
-	del.Topics, del.TimeoutMillis = []kmsg.DeleteTopicsRequestTopic{dt}, 5000
+	del.Topics = []kmsg.DeleteTopicsRequestTopic{dt}
+	del.TimeoutMillis = 5000
 	gone := ask[*kmsg.DeleteTopicsResponse](p, del, 6).Topics[0]
 	checkCode(t, "delete", gone.ErrorCode, nil, gone.ErrorMessage)
 	if gone.TopicID != made.TopicID {
@@ -260,7 +265,8 @@ func TestATopicNamedTwoWaysStays(t *testing.T) {
 	for _, topics := range [][]kmsg.DeleteTopicsRequestTopic{{byName, byID}, {byID, byName}, {byName, byName},
 		{byID, byID}} {
 		req := kmsg.NewPtrDeleteTopicsRequest()
-		req.Topics, req.TimeoutMillis = topics, 5000
+		req.Topics = topics
+		req.TimeoutMillis = 5000
 		got := ask[*kmsg.DeleteTopicsResponse](p, req, 6).Topics
 		if len(got) != 1 {
 			t.Fatalf("%d answers", len(got))
@@ -339,7 +345,8 @@ func TestTopicsThatCannotBeMade(t *testing.T) {
 	im := imageOf()
 	addTopic(im, "a.b", 1, 1)
 	b := newBroker(t, map[string]string{"auto.create.topics.enable": "true"})
-	loads, log := 0, &bytes.Buffer{}
+	loads := 0
+	log := &bytes.Buffer{}
 	s := New(Config{Image: func() *metadata.Image { return im }, Broker: func() *config.Broker { return b },
 		Registerer: prometheus.NewRegistry(),
 		Refresh:    func(context.Context) error { loads++; return nil },
@@ -347,7 +354,8 @@ func TestTopicsThatCannotBeMade(t *testing.T) {
 
 	// Names that no topic may have are not even tried.
 	req := metadataOf("__consumer_offsets", "no good!", "a_b")
-	req.AllowAutoTopicCreation, req.Version = true, 12
+	req.AllowAutoTopicCreation = true
+	req.Version = 12
 	handleMetadata(t.Context(), s, localRequest(req))
 	if names, _ := s.missing.drain(time.Now()); !names["a_b"] || len(names) != 1 {
 		t.Errorf("%v are to be made", names)
@@ -417,8 +425,10 @@ func TestElectLeaders(t *testing.T) {
 
 	req := kmsg.NewPtrElectLeadersRequest()
 	rt := kmsg.NewElectLeadersRequestTopic()
-	rt.Topic, rt.Partitions = "pref", []int32{0, 7}
-	req.Topics, req.TimeoutMillis = []kmsg.ElectLeadersRequestTopic{rt}, 5000
+	rt.Topic = "pref"
+	rt.Partitions = []int32{0, 7}
+	req.Topics = []kmsg.ElectLeadersRequestTopic{rt}
+	req.TimeoutMillis = 5000
 	resp := ask[*kmsg.ElectLeadersResponse](p, req, 2)
 	parts := resp.Topics[0].Partitions
 	checkCode(t, "led by the preferred one", parts[0].ErrorCode, kerr.ElectionNotNeeded, parts[0].ErrorMessage)
@@ -428,7 +438,8 @@ func TestElectLeaders(t *testing.T) {
 	bad := ask[*kmsg.ElectLeadersResponse](p, req, 2)
 	checkCode(t, "unknown type", bad.ErrorCode, kerr.InvalidRequest, nil)
 
-	req.ElectionType, req.Topics = 0, nil
+	req.ElectionType = 0
+	req.Topics = nil
 	if all := ask[*kmsg.ElectLeadersResponse](p, req, 2); len(all.Topics) != 0 || all.ErrorCode != 0 {
 		t.Errorf("nothing to elect anywhere: %+v", all)
 	}
@@ -477,7 +488,8 @@ func TestChangesStandOnTheCurrentImage(t *testing.T) {
 		"replace configs": func(topic string) int16 {
 			req := kmsg.NewPtrAlterConfigsRequest()
 			res := kmsg.NewAlterConfigsRequestResource()
-			res.ResourceType, res.ResourceName = topicResource, topic
+			res.ResourceType = topicResource
+			res.ResourceName = topic
 			req.Resources = append(req.Resources, res)
 			return ask[*kmsg.AlterConfigsResponse](p, req, 2).Resources[0].ErrorCode
 		},
@@ -487,15 +499,18 @@ func TestChangesStandOnTheCurrentImage(t *testing.T) {
 		"add partitions": func(topic string) int16 {
 			req := kmsg.NewPtrCreatePartitionsRequest()
 			rt := kmsg.NewCreatePartitionsRequestTopic()
-			rt.Topic, rt.Count = topic, 2
-			req.Topics, req.TimeoutMillis = append(req.Topics, rt), 5000
+			rt.Topic = topic
+			rt.Count = 2
+			req.Topics = append(req.Topics, rt)
+			req.TimeoutMillis = 5000
 			return ask[*kmsg.CreatePartitionsResponse](p, req, 3).Topics[0].ErrorCode
 		},
 		"delete": func(topic string) int16 {
 			req := kmsg.NewPtrDeleteTopicsRequest()
 			dt := kmsg.NewDeleteTopicsRequestTopic()
 			dt.Topic = &topic
-			req.Topics, req.TimeoutMillis = append(req.Topics, dt), 5000
+			req.Topics = append(req.Topics, dt)
+			req.TimeoutMillis = 5000
 			return ask[*kmsg.DeleteTopicsResponse](p, req, 6).Topics[0].ErrorCode
 		},
 	} {

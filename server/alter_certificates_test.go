@@ -39,7 +39,8 @@ func TestCertificatesByConfiguration(t *testing.T) {
 		checked = 0
 		req := kmsg.NewPtrIncrementalAlterConfigsRequest()
 		resource := kmsg.NewIncrementalAlterConfigsRequestResource()
-		resource.ResourceType, resource.ResourceName = kmsg.ConfigResourceTypeBroker, change.broker
+		resource.ResourceType = kmsg.ConfigResourceTypeBroker
+		resource.ResourceName = change.broker
 		resource.Configs = []kmsg.IncrementalAlterConfigsRequestResourceConfig{{Name: change.name,
 			Value: &change.value}}
 		req.Resources = append(req.Resources, resource)

@@ -53,8 +53,10 @@ func (s *Server) alterEach(ctx context.Context, r *request, names []resourceName
 			err = alter(ctx, i)
 		}
 
-		outcomes[i].ResourceType, outcomes[i].ResourceName = name.kind, name.name
-		outcomes[i].ErrorCode, outcomes[i].ErrorMessage = s.code(err), explain(err)
+		outcomes[i].ResourceType = name.kind
+		outcomes[i].ResourceName = name.name
+		outcomes[i].ErrorCode = s.code(err)
+		outcomes[i].ErrorMessage = explain(err)
 	}
 
 	if !validateOnly {

@@ -144,7 +144,8 @@ func (a *answers) complete(x *exchange, r reply) {
 		r = a.encodeEarly(x, r)
 		a.mu.Lock()
 	}
-	x.reply, x.ready = r, true
+	x.reply = r
+	x.ready = true
 	a.holdLocked(x, r.bytes())
 	if !a.isNextLocked(x) {
 		a.mu.Unlock()

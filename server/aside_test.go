@@ -24,7 +24,8 @@ func TestStepAside(t *testing.T) {
 	s.StepAside(true)
 	old.closed()
 
-	late, far := dial(t, addr), dial(t, addr)
+	late := dial(t, addr)
+	far := dial(t, addr)
 	ask[*kmsg.ApiVersionsResponse](far, kmsg.NewPtrApiVersionsRequest(), 3)
 	ask[*kmsg.MetadataResponse](late, kmsg.NewPtrMetadataRequest(), 12)
 	time.Sleep(asideVisit) //lint:allow test-sleep how long a visit lasts is the rule under test

@@ -78,7 +78,8 @@ func (m *missingTopics) enqueue(names []string, now time.Time) (tried <-chan str
 func (m *missingTopics) drain(now time.Time) (names map[string]bool, done func()) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	names, tried := m.names, m.tried
+	names = m.names
+	tried := m.tried
 
 	// Clients that ask from now on wait for the next creation.
 	m.names = map[string]bool{}

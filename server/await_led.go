@@ -142,7 +142,8 @@ func knowsAll(resp *kmsg.MetadataResponse, im *metadata.Image, made []newPartiti
 // answers that.
 func endsLedBy(im *metadata.Image, id metadata.BrokerID, made []newPartitions) *kmsg.ListOffsetsRequest {
 	req := kmsg.NewPtrListOffsetsRequest()
-	req.Version, req.ReplicaID = 7, -1
+	req.Version = 7
+	req.ReplicaID = -1
 	for _, m := range made {
 		t := im.ByName[m.topic]
 
@@ -156,7 +157,8 @@ func endsLedBy(im *metadata.Image, id metadata.BrokerID, made []newPartitions) *
 		for i := m.from; i < len(t.Partitions); i++ {
 			if t.Partitions[i].Leader == id {
 				rp := kmsg.NewListOffsetsRequestTopicPartition()
-				rp.Partition, rp.Timestamp = int32(i), fetch.Latest
+				rp.Partition = int32(i)
+				rp.Timestamp = fetch.Latest
 				rt.Partitions = append(rt.Partitions, rp)
 			}
 		}

@@ -133,7 +133,8 @@ func TestWhatOtherBrokersKnow(t *testing.T) {
 	all := []newPartitions{{topic: "a"}, {topic: "deleted meanwhile"}}
 	shown := func(id uuid.UUID, partitions int) *kmsg.MetadataResponse {
 		rt := kmsg.NewMetadataResponseTopic()
-		rt.TopicID, rt.Partitions = id, make([]kmsg.MetadataResponseTopicPartition, partitions)
+		rt.TopicID = id
+		rt.Partitions = make([]kmsg.MetadataResponseTopicPartition, partitions)
 		return &kmsg.MetadataResponse{Topics: []kmsg.MetadataResponseTopic{rt}}
 	}
 	a := im.ByName["a"]

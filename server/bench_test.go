@@ -94,7 +94,8 @@ func swapProduce(b testing.TB, handle func(context.Context, *Server, *request) r
 
 func produceOf(topic string, size int) *kmsg.ProduceRequest {
 	req := kmsg.NewPtrProduceRequest()
-	req.Version, req.Acks = 9, -1
+	req.Version = 9
+	req.Acks = -1
 	rt := kmsg.NewProduceRequestTopic()
 	rt.Topic = topic
 	rp := kmsg.NewProduceRequestTopicPartition()

@@ -210,7 +210,8 @@ func wireSynonyms(v configValue) []kmsg.DescribeConfigsResponseResourceConfigCon
 	var out []kmsg.DescribeConfigsResponseResourceConfigConfigSynonym
 	for _, s := range v.synonyms[:v.shown] {
 		ws := kmsg.NewDescribeConfigsResponseResourceConfigConfigSynonym()
-		ws.Name, ws.Source = s.name, s.source
+		ws.Name = s.name
+		ws.Source = s.source
 		if !v.sensitive() {
 			ws.Value = &s.value
 		}

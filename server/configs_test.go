@@ -21,7 +21,8 @@ func describeConfigs(p *peer, kind kmsg.ConfigResourceType, name string, names .
 	int16) {
 	p.t.Helper()
 	req := kmsg.NewPtrDescribeConfigsRequest()
-	req.IncludeSynonyms, req.IncludeDocumentation = true, true
+	req.IncludeSynonyms = true
+	req.IncludeDocumentation = true
 	res := kmsg.NewDescribeConfigsRequestResource()
 	res.ResourceType = kind
 	res.ResourceName = name
@@ -53,7 +54,8 @@ func alterConfigs(p *peer, kind kmsg.ConfigResourceType, name string, ops ...con
 	p.t.Helper()
 	req := kmsg.NewPtrIncrementalAlterConfigsRequest()
 	res := kmsg.NewIncrementalAlterConfigsRequestResource()
-	res.ResourceType, res.ResourceName = kind, name
+	res.ResourceType = kind
+	res.ResourceName = name
 
 	for _, o := range ops {
 		c := kmsg.NewIncrementalAlterConfigsRequestResourceConfig()
@@ -126,9 +128,11 @@ func TestTopicConfigs(t *testing.T) {
 	// AlterConfigs replaces all that is set.
 	replace := kmsg.NewPtrAlterConfigsRequest()
 	res := kmsg.NewAlterConfigsRequestResource()
-	res.ResourceType, res.ResourceName = topicResource, "wire"
+	res.ResourceType = topicResource
+	res.ResourceName = "wire"
 	rc := kmsg.NewAlterConfigsRequestResourceConfig()
-	rc.Name, rc.Value = "retention.ms", ptr("1234")
+	rc.Name = "retention.ms"
+	rc.Value = ptr("1234")
 	res.Configs = append(res.Configs, rc)
 	replace.Resources = append(replace.Resources, res)
 	checkCode(t, "replace", ask[*kmsg.AlterConfigsResponse](p, replace, 2).Resources[0].ErrorCode, nil, nil)
@@ -304,7 +308,8 @@ func TestBlanksInSettings(t *testing.T) {
 	req := topicRequest("blanks", 1, 1)
 	for name, value := range given {
 		rc := kmsg.NewCreateTopicsRequestTopicConfig()
-		rc.Name, rc.Value = name, &value
+		rc.Name = name
+		rc.Value = &value
 		req.Configs = append(req.Configs, rc)
 	}
 

@@ -172,7 +172,8 @@ func TestAnswersInOrder(t *testing.T) {
 
 	_, addr := startServer(t, Config{})
 	p := dial(t, addr)
-	slow, fast := kmsg.NewPtrDescribeClusterRequest(), kmsg.NewPtrMetadataRequest()
+	slow := kmsg.NewPtrDescribeClusterRequest()
+	fast := kmsg.NewPtrMetadataRequest()
 	fast.Version = 12
 	c1 := p.send(slow)
 	c2 := p.send(fast)
@@ -250,7 +251,8 @@ func TestPanicClosesOnlyItsConnection(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			swapHandler(t, kmsg.DescribeCluster, func(context.Context, *Server, *request) reply { return handle() })
 			s, addr := startServer(t, Config{})
-			other, p := dial(t, addr), dial(t, addr)
+			other := dial(t, addr)
+			p := dial(t, addr)
 			p.send(kmsg.NewPtrDescribeClusterRequest())
 			p.closed()
 			ask[*kmsg.MetadataResponse](other, kmsg.NewPtrMetadataRequest(), 12)
@@ -276,7 +278,8 @@ func TestNoAnswer(t *testing.T) {
 // accepted, and one that has not been used yet is reset, so that no client takes it for one that
 // lacks TLS or SASL.
 func TestGracefulStop(t *testing.T) {
-	inside, release := make(chan struct{}), make(chan struct{})
+	inside := make(chan struct{})
+	release := make(chan struct{})
 	swapHandler(t, kmsg.DescribeCluster, func(context.Context, *Server, *request) reply {
 		return later(func(context.Context) reply {
 			close(inside)
@@ -285,7 +288,8 @@ func TestGracefulStop(t *testing.T) {
 		})
 	})
 
-	b, im := newBroker(t, nil), imageOf()
+	b := newBroker(t, nil)
+	im := imageOf()
 	s := New(Config{Self: 1, Broker: func() *config.Broker { return b }, Image: func() *metadata.Image { return im },
 		Registerer: prometheus.NewRegistry()})
 	l, err := net.Listen("tcp", "127.0.0.1:0")
@@ -332,7 +336,8 @@ func TestGracefulStop(t *testing.T) {
 func TestIdleAndMaxConnections(t *testing.T) {
 	b := newBroker(t, map[string]string{"connections.max.idle.ms": "300", "max.connections": "2"})
 	s, addr := startServer(t, Config{Broker: func() *config.Broker { return b }})
-	p1, p2 := dial(t, addr), dial(t, addr)
+	p1 := dial(t, addr)
+	p2 := dial(t, addr)
 	ask[*kmsg.MetadataResponse](p1, kmsg.NewPtrMetadataRequest(), 12)
 	ask[*kmsg.MetadataResponse](p2, kmsg.NewPtrMetadataRequest(), 12)
 
@@ -411,7 +416,8 @@ func TestMaxConnectionsPerIP(t *testing.T) {
 	book := &logBook{}
 	s, addr := startServer(t, Config{Broker: func() *config.Broker { return b },
 		Logger: slog.New(slog.NewTextHandler(book, nil))})
-	p1, p2 := dial(t, addr), dial(t, addr)
+	p1 := dial(t, addr)
+	p2 := dial(t, addr)
 	ask[*kmsg.MetadataResponse](p1, kmsg.NewPtrMetadataRequest(), 12)
 	ask[*kmsg.MetadataResponse](p2, kmsg.NewPtrMetadataRequest(), 12)
 
@@ -463,7 +469,8 @@ func TestFrameLivesUntilAnswered(t *testing.T) {
 		return req
 	}
 
-	slow, fast := dial(t, addr), dial(t, addr)
+	slow := dial(t, addr)
+	fast := dial(t, addr)
 	var corrs []int32
 	for range waiting {
 		corrs = append(corrs, slow.send(produce("waits")))

@@ -29,7 +29,8 @@ func parseHeader(b []byte, flexible bool) (h header, err error) {
 		return h, fmt.Errorf("%w: client id of %d bytes", errFrame, n)
 	}
 	if n >= 0 {
-		h.clientID, b = b[:n], b[n:]
+		h.clientID = b[:n]
+		b = b[n:]
 	}
 
 	if flexible {

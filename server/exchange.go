@@ -35,7 +35,8 @@ type exchange struct {
 // forgetRequest gives the memory of the request back. Nothing may use it any more.
 func (x *exchange) forgetRequest() {
 	x.frame.release()
-	x.frame, x.request = nil, nil
+	x.frame = nil
+	x.request = nil
 }
 
 // refuseVersion prepares the answer to an ApiVersions request of a version that is not served: a
@@ -57,7 +58,8 @@ func (x *exchange) refuseVersion() error {
 
 	x.correlationID = h.correlationID
 	x.version = 0
-	x.reply, x.ready = answer(resp), true
+	x.reply = answer(resp)
+	x.ready = true
 	return nil
 }
 

@@ -72,7 +72,8 @@ func randomFetch(t *testing.T, rng *rand.Rand) (*kmsg.FetchResponse, []*commitlo
 	resp.ErrorCode = 3
 	resp.ThrottleMillis = 9
 	for i := range rng.IntN(3) {
-		b, rack := kmsg.NewFetchResponseBroker(), "rack"
+		b := kmsg.NewFetchResponseBroker()
+		rack := "rack"
 		b.NodeID = int32(i)
 		b.Host = "broker.test"
 		b.Port = 9092
@@ -85,10 +86,12 @@ func randomFetch(t *testing.T, rng *rand.Rand) (*kmsg.FetchResponse, []*commitlo
 	var records []*commitlog.Slice
 	for range 1 + rng.IntN(3) {
 		topic := kmsg.NewFetchResponseTopic()
-		topic.Topic, topic.TopicID = "topic-of-the-test", [16]byte{1, 2, 3}
+		topic.Topic = "topic-of-the-test"
+		topic.TopicID = [16]byte{1, 2, 3}
 		for i := range 1 + rng.IntN(4) {
 			p := kmsg.NewFetchResponseTopicPartition()
-			p.Partition, p.ErrorCode = int32(i), int16(rng.IntN(3))
+			p.Partition = int32(i)
+			p.ErrorCode = int16(rng.IntN(3))
 			p.HighWatermark = rng.Int64()
 			p.LastStableOffset = rng.Int64()
 			p.LogStartOffset = rng.Int64()
@@ -96,14 +99,17 @@ func randomFetch(t *testing.T, rng *rand.Rand) (*kmsg.FetchResponse, []*commitlo
 			if rng.IntN(2) == 0 {
 				p.AbortedTransactions = make([]kmsg.FetchResponseTopicPartitionAbortedTransaction, rng.IntN(3))
 				for j := range p.AbortedTransactions {
-					p.AbortedTransactions[j].ProducerID, p.AbortedTransactions[j].FirstOffset = rng.Int64(), rng.Int64()
+					p.AbortedTransactions[j].ProducerID = rng.Int64()
+					p.AbortedTransactions[j].FirstOffset = rng.Int64()
 				}
 			}
 			if rng.IntN(2) == 0 {
-				p.DivergingEpoch.Epoch, p.DivergingEpoch.EndOffset = 5, 77
+				p.DivergingEpoch.Epoch = 5
+				p.DivergingEpoch.EndOffset = 77
 			}
 			if rng.IntN(2) == 0 {
-				p.CurrentLeader.LeaderID, p.CurrentLeader.LeaderEpoch = 1, 4
+				p.CurrentLeader.LeaderID = 1
+				p.CurrentLeader.LeaderEpoch = 4
 			}
 
 			s := &commitlog.Slice{}

@@ -21,7 +21,8 @@ func fetchOne(topic metadata.TopicID, offset int64) *kmsg.FetchRequest {
 	req := kmsg.NewPtrFetchRequest()
 	req.MaxBytes = 1 << 20
 	rp := kmsg.NewFetchRequestTopicPartition()
-	rp.FetchOffset, rp.PartitionMaxBytes = offset, 1<<20
+	rp.FetchOffset = offset
+	rp.PartitionMaxBytes = 1 << 20
 	req.Topics = []kmsg.FetchRequestTopic{{TopicID: topic, Partitions: []kmsg.FetchRequestTopicPartition{rp}}}
 	return req
 }
@@ -33,7 +34,8 @@ func TestAFetchIsCountedOnce(t *testing.T) {
 	p := m.leader(id, 0)
 	acked(t, p, produce(t, p, "x"))
 	req := fetchOne(id, 0)
-	req.MinBytes, req.MaxWaitMillis = 1<<20, 10
+	req.MinBytes = 1 << 20
+	req.MaxWaitMillis = 10
 	got := ask[*kmsg.FetchResponse](dial(t, m.addr(1)), req, 13).Topics[0].Partitions[0]
 	if n, bytes := p.Traffic().Fetches.Load(), p.Traffic().BytesOut.Load(); len(got.RecordBatches) == 0 || n != 1 ||
 		bytes != int64(len(got.RecordBatches)) {
@@ -60,7 +62,8 @@ func TestWhatIsNamedTwiceIsServedOnce(t *testing.T) {
 	topic.Topic = "t"
 	for i := range int32(3 * manyEntries) {
 		p := kmsg.NewFetchRequestTopicPartition()
-		p.Partition, p.FetchOffset = i%2, int64(i)
+		p.Partition = i % 2
+		p.FetchOffset = int64(i)
 		topic.Partitions = append(topic.Partitions, p)
 	}
 	req.Topics = append(req.Topics, topic)
@@ -106,16 +109,20 @@ func TestASlowLookUpHoldsUpNoOther(t *testing.T) {
 	}
 	leaveDisk(t, m.leader(id, 0))
 	_, addr := startServer(t, Config{Image: m.image, Fetcher: fetch.New(m.nodes[1].parts, stuckBucket{})})
+
 	req := kmsg.NewPtrListOffsetsRequest()
-	req.ReplicaID, req.TimeoutMillis = -1, 1000
+	req.ReplicaID = -1
+	req.TimeoutMillis = 1000
 	rt := kmsg.NewListOffsetsRequestTopic()
 	rt.Topic = "t"
 	for i := range int32(2) {
 		rp := kmsg.NewListOffsetsRequestTopicPartition()
-		rp.Partition, rp.Timestamp = i, 1
+		rp.Partition = i
+		rp.Timestamp = 1
 		rt.Partitions = append(rt.Partitions, rp)
 	}
 	req.Topics = append(req.Topics, rt)
+
 	got := ask[*kmsg.ListOffsetsResponse](dial(t, addr), req, 10).Topics[0].Partitions
 	checkCode(t, "in the bucket", got[0].ErrorCode, kerr.RequestTimedOut, nil)
 	if checkCode(t, "on disk", got[1].ErrorCode, nil, nil); got[1].Offset != 0 {
@@ -164,9 +171,12 @@ func TestOldConsumersLookUpOffsets(t *testing.T) {
 	} {
 		req := kmsg.NewPtrListOffsetsRequest()
 		req.ReplicaID = -1
-		rt, rp := kmsg.NewListOffsetsRequestTopic(), kmsg.NewListOffsetsRequestTopicPartition()
-		rp.Timestamp, rp.MaxNumOffsets = test.timestamp, test.most
-		rt.Topic, rt.Partitions = "old", append(rt.Partitions, rp)
+		rt := kmsg.NewListOffsetsRequestTopic()
+		rp := kmsg.NewListOffsetsRequestTopicPartition()
+		rp.Timestamp = test.timestamp
+		rp.MaxNumOffsets = test.most
+		rt.Topic = "old"
+		rt.Partitions = append(rt.Partitions, rp)
 		req.Topics = append(req.Topics, rt)
 		got := ask[*kmsg.ListOffsetsResponse](p, req, 0).Topics[0].Partitions[0]
 		checkCode(t, test.name, got.ErrorCode, nil, nil)

@@ -139,7 +139,8 @@ func groupServer(t *testing.T, more ...func(*Config)) (*Server, metadata.TopicID
 func (s *Server) exchange(t *testing.T, frame []byte) []byte {
 	t.Helper()
 	frame = frame[sizePrefix:]
-	key, version := int16(binary.BigEndian.Uint16(frame)), int16(binary.BigEndian.Uint16(frame[2:]))
+	key := int16(binary.BigEndian.Uint16(frame))
+	version := int16(binary.BigEndian.Uint16(frame[2:]))
 	req := kmsg.RequestForKey(key)
 	req.SetVersion(version)
 	h, err := parseHeader(frame, req.IsFlexible())
@@ -213,7 +214,8 @@ type ids []struct{ golden, ours []byte }
 // replace puts ours in the place of golden ones, or back.
 func (l ids) replace(b []byte, back bool) []byte {
 	for _, id := range l {
-		from, to := id.golden, id.ours
+		from := id.golden
+		to := id.ours
 		if back {
 			from, to = to, from
 		}
@@ -230,7 +232,8 @@ func (l *ids) learn(golden, ours []byte) {
 		return
 	}
 	for i := 0; i+uuidLen <= len(golden); i++ {
-		g, o := golden[i:i+uuidLen], ours[i:i+uuidLen]
+		g := golden[i : i+uuidLen]
+		o := ours[i : i+uuidLen]
 		if bytes.Equal(g, o) || bytes.Equal((*l).replace(o, true), g) {
 			continue
 		}
@@ -274,7 +277,8 @@ func compareDeleted(t *testing.T, got, want []byte) {
 		}
 		return out
 	}
-	g, w := decode(got), decode(want)
+	g := decode(got)
+	w := decode(want)
 	for name, code := range w {
 		if g[name] != code || len(g) != len(w) {
 			t.Errorf("deleted %v, want %v", g, w)
@@ -305,7 +309,8 @@ func TestCommitsKeepTheirOrder(t *testing.T) {
 	}
 
 	fetch := kmsg.NewPtrOffsetFetchRequest()
-	fetch.Version, fetch.Groups = 8, []kmsg.OffsetFetchRequestGroup{{Group: "g", MemberEpoch: -1}}
+	fetch.Version = 8
+	fetch.Groups = []kmsg.OffsetFetchRequestGroup{{Group: "g", MemberEpoch: -1}}
 	if a := s.cfg.Groups.OffsetFetch(t.Context(), fetch); a.Groups[0].Topics[0].Partitions[0].Offset != commits-1 {
 		t.Errorf("%+v", a.Groups[0])
 	}

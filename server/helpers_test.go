@@ -41,7 +41,8 @@ func eventually(t testing.TB, what string, condition func() bool) {
 // named is an ApiVersions request of a client that tells its name.
 func named() *kmsg.ApiVersionsRequest {
 	req := kmsg.NewPtrApiVersionsRequest()
-	req.ClientSoftwareName, req.ClientSoftwareVersion = "varve", "1.0"
+	req.ClientSoftwareName = "varve"
+	req.ClientSoftwareVersion = "1.0"
 	return req
 }
 

@@ -32,7 +32,8 @@ func withEndpoint(known []kmsg.FetchResponseBroker, im *metadata.Image, listener
 
 	e := kmsg.NewFetchResponseBroker()
 	e.NodeID = leader
-	e.Host, e.Port = at.Host, at.Port
+	e.Host = at.Host
+	e.Port = at.Port
 	e.Rack = optional(im.Brokers[id].Rack)
 	return append(known, e)
 }

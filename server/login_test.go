@@ -176,7 +176,8 @@ func TestClientsLogIn(t *testing.T) {
 // TestCertificatesLogIn: on a listener without SASL the owner of a certificate is who the client
 // is.
 func TestCertificatesLogIn(t *testing.T) {
-	seen, notes := &witness{}, &notebook{}
+	seen := &witness{}
+	notes := &notebook{}
 	s, _ := startServer(t, Config{Authorizer: seen, Auditor: notes})
 	authority := newAuthority(t)
 	owners, err := security.NewPrincipalMapper(`RULE:^CN=(.*?)(,.*)?$/$1/L`)

@@ -21,7 +21,8 @@ func TestMetadataOfAnUnwellCluster(t *testing.T) {
 	lost.Partitions[0].Leader = 2
 	lost.Partitions[1].Leader = metadata.NoBroker
 	for _, p := range lost.Partitions {
-		p.Replicas, p.Dirs = []metadata.BrokerID{1, 2}, make([]metadata.DirID, 2)
+		p.Replicas = []metadata.BrokerID{1, 2}
+		p.Dirs = make([]metadata.DirID, 2)
 	}
 
 	_, addr := startServer(t, Config{Image: func() *metadata.Image { return im }})
@@ -114,7 +115,8 @@ func TestDescribeTopicPartitionsPages(t *testing.T) {
 				break
 			}
 			cursor := kmsg.NewDescribeTopicPartitionsRequestCursor()
-			cursor.Topic, cursor.Partition = resp.NextCursor.Topic, resp.NextCursor.Partition
+			cursor.Topic = resp.NextCursor.Topic
+			cursor.Partition = resp.NextCursor.Partition
 			req.Cursor = &cursor
 		}
 		if !slices.Equal(got, want) {
@@ -152,7 +154,8 @@ func TestTopicsWithoutANameOrAnID(t *testing.T) {
 	_, addr := startServer(t, Config{Image: func() *metadata.Image { return im }})
 	p := dial(t, addr)
 
-	known, unknown := im.ByName["wire"].ID, metadata.TopicID{9}
+	known := im.ByName["wire"].ID
+	unknown := metadata.TopicID{9}
 	for _, c := range []struct {
 		what    string
 		version int16

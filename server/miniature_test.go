@@ -110,7 +110,8 @@ func (m *miniature) start(id metadata.BrokerID, path string, settings map[string
 		Dirs: []metadata.DirID{d.ID()}}
 	m.mu.Unlock()
 
-	m.nodes[id], n.server = n, server
+	m.nodes[id] = n
+	n.server = server
 	return n
 }
 
@@ -164,7 +165,8 @@ func (m *miniature) changeLocked(topic string, f func(p *metadata.Partition)) {
 func (m *miniature) nextLocked(f func(topics map[metadata.TopicID]*metadata.Topic)) {
 	next := *m.mu.im
 	next.Version++
-	next.Topics, next.ByName = maps.Clone(m.mu.im.Topics), map[string]*metadata.Topic{}
+	next.Topics = maps.Clone(m.mu.im.Topics)
+	next.ByName = map[string]*metadata.Topic{}
 	f(next.Topics)
 	for _, t := range next.Topics {
 		next.ByName[t.Name] = t

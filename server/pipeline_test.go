@@ -242,12 +242,15 @@ func TestLargeRequestsOfSlowAPIs(t *testing.T) {
 
 	s, addr := startServer(t, Config{})
 	offsets := kmsg.NewPtrOffsetFetchRequest()
-	offsets.Version, offsets.Topics = 5, []kmsg.OffsetFetchRequestTopic{{Partitions: make([]int32, largeControlBytes)}}
+	offsets.Version = 5
+	offsets.Topics = []kmsg.OffsetFetchRequestTopic{{Partitions: make([]int32, largeControlBytes)}}
 	deletion := kmsg.NewPtrDeleteTopicsRequest()
-	deletion.Version, deletion.TopicNames = 4, make([]string, largeControlBytes)
+	deletion.Version = 4
+	deletion.TopicNames = make([]string, largeControlBytes)
 
 	slow := []kmsg.Request{offsets, deletion, offsets}
-	peers, corrs := make([]*peer, len(slow)), make([]int32, len(slow))
+	peers := make([]*peer, len(slow))
+	corrs := make([]int32, len(slow))
 	for i, req := range slow {
 		peers[i] = dial(t, addr)
 		corrs[i] = peers[i].send(req)
@@ -276,7 +279,8 @@ func TestLargeRequestsAreForgottenWhenAnswered(t *testing.T) {
 		text := strings.Repeat("x", 32<<20) // more than the buffers of a connection take
 		resp := kmsg.NewPtrDescribeConfigsResponse()
 		resp.Resources = []kmsg.DescribeConfigsResponseResource{{ErrorMessage: &text}}
-		asked, told = weak.Make(r), weak.Make(resp)
+		asked = weak.Make(r)
+		told = weak.Make(resp)
 		close(answered)
 		return answer(resp)
 	})
@@ -298,7 +302,8 @@ func TestLargeRequestsAreForgottenWhenAnswered(t *testing.T) {
 func TestLongPollsEndWithTheServer(t *testing.T) {
 	m := newMiniature(t, 1, nil)
 	id := m.create("t", 1, nil, 1)
-	p, s := dial(t, m.addr(1)), m.nodes[1].server
+	p := dial(t, m.addr(1))
+	s := m.nodes[1].server
 
 	req := kmsg.NewPtrFetchRequest()
 	req.Version = 13
@@ -332,7 +337,8 @@ func TestWhoLeadsAndWhere(t *testing.T) {
 	m := newMiniature(t, 2, nil)
 	id := m.create("t", 1, nil, 1, 2)
 	m.partition(2, id, 0)
-	p, leader := dial(t, m.addr(2)), m.image().Brokers[1]
+	p := dial(t, m.addr(2))
+	leader := m.image().Brokers[1]
 
 	produce := produceOf("t", 0)
 	produce.Topics[0].Partitions[0].Records = record.NewBuilder().Add(1, nil, []byte("v")).Build()
@@ -343,10 +349,14 @@ func TestWhoLeadsAndWhere(t *testing.T) {
 	}
 
 	fetch := kmsg.NewPtrFetchRequest()
-	fetch.ReplicaID, fetch.MaxBytes = -1, 1<<20
-	rt, rp := kmsg.NewFetchRequestTopic(), kmsg.NewFetchRequestTopicPartition()
-	rp.CurrentLeaderEpoch, rp.PartitionMaxBytes = 0, 1<<20
-	rt.TopicID, rt.Partitions = id, append(rt.Partitions, rp)
+	fetch.ReplicaID = -1
+	fetch.MaxBytes = 1 << 20
+	rt := kmsg.NewFetchRequestTopic()
+	rp := kmsg.NewFetchRequestTopicPartition()
+	rp.CurrentLeaderEpoch = 0
+	rp.PartitionMaxBytes = 1 << 20
+	rt.TopicID = id
+	rt.Partitions = append(rt.Partitions, rp)
 	fetch.Topics = append(fetch.Topics, rt)
 
 	m.change("t", func(p *metadata.Partition) { p.LeaderEpoch++ })

@@ -68,7 +68,8 @@ type cursor struct {
 
 func (c *cursor) skip(n int) {
 	if n < 0 || n > len(c.b) {
-		c.bad, c.b = true, nil
+		c.bad = true
+		c.b = nil
 		return
 	}
 	c.b = c.b[n:]
@@ -78,7 +79,8 @@ func (c *cursor) skip(n int) {
 func (c *cursor) uvarint() int {
 	v, n := binary.Uvarint(c.b)
 	if n <= 0 || v > 1<<32-1 {
-		c.bad, c.b = true, nil
+		c.bad = true
+		c.b = nil
 		return 0
 	}
 	c.b = c.b[n:]
@@ -92,7 +94,8 @@ func (c *cursor) length(fixed int) int {
 		return max(c.uvarint()-1, 0)
 	}
 	if len(c.b) < fixed {
-		c.bad, c.b = true, nil
+		c.bad = true
+		c.b = nil
 		return 0
 	}
 

@@ -63,7 +63,8 @@ func (p *producerIDs) pop() (id int64, ok, low bool) {
 
 	b := &p.mu.block
 	if b.next == b.end {
-		*b, p.mu.spare = p.mu.spare, idBlock{}
+		*b = p.mu.spare
+		p.mu.spare = idBlock{}
 	}
 	if b.next == b.end {
 		return 0, false, false

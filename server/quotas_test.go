@@ -51,7 +51,8 @@ func alterQuotas(p *peer, entries ...kmsg.AlterClientQuotasRequestEntry) (codes 
 func describeQuotas(p *peer, strict bool, filter ...kmsg.DescribeClientQuotasRequestComponent) (lines []string) {
 	p.t.Helper()
 	req := kmsg.NewPtrDescribeClientQuotasRequest()
-	req.Components, req.Strict = filter, strict
+	req.Components = filter
+	req.Strict = strict
 	for _, e := range ask[*kmsg.DescribeClientQuotasResponse](p, req, 1).Entries {
 		line := ""
 		for _, part := range e.Entity {
@@ -101,11 +102,14 @@ func TestQuotasAreKept(t *testing.T) {
 		t.Errorf("an entity that is there twice has the codes %v", codes)
 	}
 
-	any, exactly := kmsg.QuotasMatchTypeAny, kmsg.QuotasMatchTypeExact
+	any := kmsg.QuotasMatchTypeAny
+	exactly := kmsg.QuotasMatchTypeExact
 	users := kmsg.DescribeClientQuotasRequestComponent{EntityType: "user", MatchType: any}
 	userA := kmsg.DescribeClientQuotasRequestComponent{EntityType: "user", MatchType: exactly, Match: ptr("a")}
-	a, everybody := "user a producer_byte_rate=1000 request_percentage=1.5 ", "user * producer_byte_rate=1000 "
-	both, ips := "user a client-id * producer_byte_rate=1000 ", "ip * connection_creation_rate=5 "
+	a := "user a producer_byte_rate=1000 request_percentage=1.5 "
+	everybody := "user * producer_byte_rate=1000 "
+	both := "user a client-id * producer_byte_rate=1000 "
+	ips := "ip * connection_creation_rate=5 "
 	g := "user g producer_byte_rate=1000 "
 	for _, c := range []struct {
 		strict bool
@@ -279,7 +283,8 @@ func TestFetchBeyondTheQuota(t *testing.T) {
 		t.Errorf("the first fetch gets %q, want no more than the first batch", got)
 	}
 	req := fetchOne(id, 0)
-	req.MaxWaitMillis, req.MinBytes = 60_000, 1<<20
+	req.MaxWaitMillis = 60_000
+	req.MinBytes = 1 << 20
 	second := ask[*kmsg.FetchResponse](dial(t, m.addr(1)), req, 13)
 	if len(second.Topics) > 0 || second.SessionID != 0 || second.ThrottleMillis <= 1000 {
 		t.Errorf("the second fetch gets %+v", second)
@@ -310,7 +315,8 @@ func TestASessionEndsBeyondTheQuota(t *testing.T) {
 		t.Fatalf("no session: %+v", first)
 	}
 	leave := fetchOne(id, 0)
-	leave.SessionID, leave.SessionEpoch = first.SessionID, 1
+	leave.SessionID = first.SessionID
+	leave.SessionEpoch = 1
 	leave.Topics = nil
 	leave.ForgottenTopics = []kmsg.FetchRequestForgottenTopic{{TopicID: id, Partitions: []int32{0}}}
 	last := ask[*kmsg.FetchResponse](dial(t, m.addr(1)), leave, 13)
@@ -365,7 +371,8 @@ func TestBudgetsAreForgotten(t *testing.T) {
 	q := withQuota(imageOf(), metadata.QuotaEntity{ClientID: metadata.QuotaPart{Default: true}}, quota.ProducerBytes,
 		1000).Quotas
 	settings := newBroker(t, nil)
-	b, now := newBudgets(), time.Now()
+	b := newBudgets()
+	now := time.Now()
 	used := b.open(q, settings, "u", "used", now)
 	owing := b.open(q, settings, "u", "owing", now)
 	owing.produce.take(1e6, now)

@@ -57,7 +57,8 @@ func reassignments(p *peer, topic string, partitions ...int32) string {
 	req := kmsg.NewPtrListPartitionReassignmentsRequest()
 	if topic != "" {
 		rt := kmsg.NewListPartitionReassignmentsRequestTopic()
-		rt.Topic, rt.Partitions = topic, partitions
+		rt.Topic = topic
+		rt.Partitions = partitions
 		req.Topics = append(req.Topics, rt)
 	}
 
@@ -167,7 +168,8 @@ func TestReassignmentOverTheWire(t *testing.T) {
 
 	grow := kmsg.NewPtrCreatePartitionsRequest()
 	rt := kmsg.NewCreatePartitionsRequestTopic()
-	rt.Topic, rt.Count = "flights", 3
+	rt.Topic = "flights"
+	rt.Count = 3
 	for _, replicas := range [][]int32{{1, 2, 3}, {2, 3}} {
 		a := kmsg.NewCreatePartitionsRequestTopicAssignment()
 		a.Replicas = replicas
@@ -273,7 +275,8 @@ func TestFencedBrokersInAssignments(t *testing.T) {
 // broker lives.
 func TestOfflineDirectory(t *testing.T) {
 	im := imageOf()
-	here, gone := uuid.New(), uuid.New()
+	here := uuid.New()
+	gone := uuid.New()
 	im.Brokers[1].Dirs = []metadata.DirID{here}
 	for i, dir := range []metadata.DirID{here, gone} {
 		im.ByName["wire"].Partitions[i].Dirs = []metadata.DirID{dir}
@@ -351,7 +354,8 @@ func TestUpdateFeatures(t *testing.T) {
 
 	old := kmsg.NewPtrUpdateFeaturesRequest()
 	u := kmsg.NewUpdateFeaturesRequestFeatureUpdate()
-	u.Feature, u.MaxVersionLevel = "metadata.version", 30
+	u.Feature = "metadata.version"
+	u.MaxVersionLevel = 30
 	old.FeatureUpdates = append(old.FeatureUpdates, u)
 	if resp := ask[*kmsg.UpdateFeaturesResponse](p, old, 0); resp.ErrorCode != 0 || len(resp.Results) != 1 {
 		t.Errorf("v0: %+v", resp)

@@ -66,7 +66,8 @@ func refusalsIn(resp kmsg.Response) string {
 				visit(v.Index(i))
 			}
 		case reflect.Struct:
-			code, message := v.FieldByName("ErrorCode"), v.FieldByName("ErrorMessage")
+			code := v.FieldByName("ErrorCode")
+			message := v.FieldByName("ErrorMessage")
 			if code.IsValid() && message.IsValid() && !message.IsZero() {
 				name := "NONE"
 				if err := kerr.TypedErrorForCode(int16(code.Int())); err != nil {

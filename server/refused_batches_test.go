@@ -138,13 +138,17 @@ func TestLateBatchBeginsNothing(t *testing.T) {
 // asked. If it took the batch there, no marker would come for it.
 func TestLeaderSinceTheQuestion(t *testing.T) {
 	m := newMiniature(t, 2, nil)
-	led, moving := m.create("led", 1, nil, 1), m.create("moving", 1, nil, 2, 1)
+	led := m.create("led", 1, nil, 1)
+	moving := m.create("moving", 1, nil, 2, 1)
 	m.leader(moving, 0)
 	own := metadata.Producer{ID: 1}
 	asked := 0
 	coordinator := &scriptedJoin{join: func() error {
 		if asked++; asked == 1 {
-			m.change("moving", func(p *metadata.Partition) { p.Leader, p.LeaderEpoch = 1, p.LeaderEpoch+1 })
+			m.change("moving", func(p *metadata.Partition) {
+				p.Leader = 1
+				p.LeaderEpoch++
+			})
 			m.leader(moving, 0)
 		}
 		return nil
@@ -193,7 +197,10 @@ func TestNewLeaderKeepsTheOrder(t *testing.T) {
 	}
 
 	check("the first batch, before the change", 0, kerr.NotLeaderForPartition)
-	m.change("wire", func(p *metadata.Partition) { p.Leader, p.LeaderEpoch = 1, p.LeaderEpoch+1 })
+	m.change("wire", func(p *metadata.Partition) {
+		p.Leader = 1
+		p.LeaderEpoch++
+	})
 	m.leader(topic, 0)
 	check("the second batch", 1, kerr.OutOfOrderSequenceNumber)
 	check("the first batch again", 0, nil)
@@ -283,7 +290,8 @@ func TestOneProducerInARequest(t *testing.T) {
 func transactionalBatch(as metadata.Producer, sequence int32) []byte {
 	b := record.NewBuilder()
 	b.Transactional = true
-	b.ProducerID, b.ProducerEpoch = as.ID, as.Epoch
+	b.ProducerID = as.ID
+	b.ProducerEpoch = as.Epoch
 	b.BaseSequence = sequence
 	return b.Add(time.Now().UnixMilli(), nil, []byte("v")).Build()
 }
@@ -294,8 +302,10 @@ func TestRefusedOffsets(t *testing.T) {
 	p := dial(t, transactionServer(t))
 	own := takeID(p, "writer")
 	commit := kmsg.NewPtrTxnOffsetCommitRequest()
-	commit.TransactionalID, commit.Group = "writer", "readers"
-	commit.ProducerID, commit.ProducerEpoch = own.ID, own.Epoch
+	commit.TransactionalID = "writer"
+	commit.Group = "readers"
+	commit.ProducerID = own.ID
+	commit.ProducerEpoch = own.Epoch
 	commit.Topics = []kmsg.TxnOffsetCommitRequestTopic{{Topic: "wire",
 		Partitions: []kmsg.TxnOffsetCommitRequestTopicPartition{{Offset: 1, LeaderEpoch: -1}}}}
 	check := func(what string, version int16, want error) {
@@ -308,8 +318,10 @@ func TestRefusedOffsets(t *testing.T) {
 	check("not added", 4, kerr.TransactionAbortable)
 
 	add := kmsg.NewPtrAddOffsetsToTxnRequest()
-	add.TransactionalID, add.Group = "writer", "readers"
-	add.ProducerID, add.ProducerEpoch = own.ID, own.Epoch
+	add.TransactionalID = "writer"
+	add.Group = "readers"
+	add.ProducerID = own.ID
+	add.ProducerEpoch = own.Epoch
 	checkCode(t, "the group", ask[*kmsg.AddOffsetsToTxnResponse](p, add, 3).ErrorCode, nil, nil)
 	check("added", 4, nil)
 
@@ -339,7 +351,8 @@ func addPartition(t *testing.T, p *peer, id string, as metadata.Producer) {
 	t.Helper()
 	req := kmsg.NewPtrAddPartitionsToTxnRequest()
 	req.TransactionalID = id
-	req.ProducerID, req.ProducerEpoch = as.ID, as.Epoch
+	req.ProducerID = as.ID
+	req.ProducerEpoch = as.Epoch
 	req.Topics = []kmsg.AddPartitionsToTxnRequestTopic{{Topic: "wire", Partitions: []int32{0}}}
 	added := ask[*kmsg.AddPartitionsToTxnResponse](p, req, 3).Topics[0].Partitions[0]
 	checkCode(t, "the partition", added.ErrorCode, nil, nil)

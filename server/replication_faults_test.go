@@ -23,13 +23,15 @@ import (
 // in-sync sets busy with every fetch. The others have to be looked at all the same.
 func TestALaggardLeavesWhileOthersAreShort(t *testing.T) {
 	m := newMiniature(t, 3, map[string]string{"replica.lag.time.max.ms": "2000"})
-	short, id := m.create("short", 1, nil, 1, 2), m.create("t", 1, nil, 1, 3)
+	short := m.create("short", 1, nil, 1, 2)
+	id := m.create("t", 1, nil, 1, 3)
 	m.change("short", func(p *metadata.Partition) { // broker 4 was never there
 		p.Replicas = []metadata.BrokerID{1, 2, 4}
 		p.Dirs = make([]metadata.DirID, 3)
-		p.PartitionEpoch = p.PartitionEpoch + 1
+		p.PartitionEpoch++
 	})
-	busy, p := m.leader(short, 0), m.leader(id, 0)
+	busy := m.leader(short, 0)
+	p := m.leader(id, 0)
 	acked(t, p, produce(t, p, "before"))
 
 	m.nodes[3].disk.Lock()
@@ -46,7 +48,8 @@ func TestALaggardLeavesWhileOthersAreShort(t *testing.T) {
 // sync again as soon as it asks for more, and could lead.
 func TestWhoGaveUpItsStuckDiskStaysOutOfSync(t *testing.T) {
 	m := newMiniature(t, 2, nil)
-	busy, idle := m.create("busy", 1, nil, 2, 1), m.create("idle", 1, nil, 2, 1)
+	busy := m.create("busy", 1, nil, 2, 1)
+	idle := m.create("idle", 1, nil, 2, 1)
 	m.leader(idle, 0)
 	m.nodes[2].disk.Lock()
 	answer := sync.OnceFunc(m.nodes[2].disk.Unlock)
@@ -57,8 +60,8 @@ func TestWhoGaveUpItsStuckDiskStaysOutOfSync(t *testing.T) {
 	m.change("idle", func(p *metadata.Partition) {
 		p.Leader = 1
 		p.ISR = []metadata.BrokerID{1}
-		p.LeaderEpoch = p.LeaderEpoch + 1
-		p.PartitionEpoch = p.PartitionEpoch + 1
+		p.LeaderEpoch++
+		p.PartitionEpoch++
 	})
 	m.leader(idle, 0)
 
@@ -134,7 +137,8 @@ func behindASilentLeader(t *testing.T, timeout time.Duration, partitions int) (m
 	b := *m.mu.im.Brokers[1]
 	relay := deafTo(t, net.JoinHostPort(b.Host, strconv.Itoa(int(b.Port))), listOffsets, deaf,
 		func() { asked <- struct{}{} }).(*net.TCPAddr)
-	b.Host, b.Port = relay.IP.String(), int32(relay.Port)
+	b.Host = relay.IP.String()
+	b.Port = int32(relay.Port)
 	m.mu.im.Brokers[1] = &b
 	m.mu.Unlock()
 
@@ -165,7 +169,7 @@ func beginAnew(m *miniature, topic string, partitions int, leader metadata.Broke
 	m.change(topic, func(q *metadata.Partition) {
 		q.Replicas = []metadata.BrokerID{leader, 2}
 		q.Dirs = make([]metadata.DirID, 2)
-		q.PartitionEpoch = q.PartitionEpoch + 1
+		q.PartitionEpoch++
 	})
 	return id
 }
@@ -212,7 +216,8 @@ func TestANewPartitionDoesNotWaitForAnIdleSession(t *testing.T) {
 	m := newMiniature(t, 2, map[string]string{"replica.fetch.wait.max.ms": "3600000",
 		"replica.lag.time.max.ms": "3600000"})
 	m.mu.Lock()
-	m.mu.im.Brokers[1].Rack, m.mu.im.Brokers[2].Rack = "a", "b"
+	m.mu.im.Brokers[1].Rack = "a"
+	m.mu.im.Brokers[2].Rack = "b"
 	m.mu.Unlock()
 	idle := m.leader(m.create("idle", 1, nil, 1, 2), 0)
 	eventually(t, "the follower's first fetch", func() bool { return idle.NearReplica("b", 0) == 2 })
@@ -226,9 +231,13 @@ func TestANewPartitionDoesNotWaitForAnIdleSession(t *testing.T) {
 // sends its clients on.
 func TestASuccessorDoesNotWaitForItsDisk(t *testing.T) {
 	m := newMiniature(t, 2, nil)
-	moves, busy := m.create("moves", 1, nil, 1, 2), m.create("busy", 1, nil, 1, 2)
+	moves := m.create("moves", 1, nil, 1, 2)
+	busy := m.create("busy", 1, nil, 1, 2)
 	lead := func(id metadata.BrokerID) {
-		m.change("moves", func(p *metadata.Partition) { p.Leader, p.LeaderEpoch = id, p.LeaderEpoch+1 })
+		m.change("moves", func(p *metadata.Partition) {
+			p.Leader = id
+			p.LeaderEpoch++
+		})
 	}
 
 	quickest := time.Hour
@@ -259,8 +268,10 @@ func TestASuccessorDoesNotWaitForItsDisk(t *testing.T) {
 // read, and all logs that follow the same leader share a fetcher.
 func TestATruncationHoldsUpNoOtherLog(t *testing.T) {
 	m := newMiniature(t, 2, map[string]string{"replica.lag.time.max.ms": "600000"})
-	id, other := m.create("t", 1, nil, 1, 2), m.create("other", 1, nil, 2, 1)
-	old, busy := m.leader(id, 0), m.leader(other, 0)
+	id := m.create("t", 1, nil, 1, 2)
+	other := m.create("other", 1, nil, 2, 1)
+	old := m.leader(id, 0)
+	busy := m.leader(other, 0)
 	acked(t, old, produce(t, old, "a"))
 	acked(t, busy, produce(t, busy, "x"))
 
@@ -270,8 +281,8 @@ func TestATruncationHoldsUpNoOtherLog(t *testing.T) {
 	m.mu.Unlock()
 	m.change("t", func(p *metadata.Partition) {
 		p.Leader = 2
-		p.LeaderEpoch = p.LeaderEpoch + 1
-		p.PartitionEpoch = p.PartitionEpoch + 1
+		p.LeaderEpoch++
+		p.PartitionEpoch++
 	})
 	leader := m.leader(id, 0)
 	produce(t, old, "only here")
@@ -306,7 +317,7 @@ func TestAFollowerIsToldTheHighWatermarkAgain(t *testing.T) {
 	m.change("t", func(q *metadata.Partition) {
 		q.Replicas = []metadata.BrokerID{1, 2}
 		q.Dirs = make([]metadata.DirID, 2)
-		q.PartitionEpoch = q.PartitionEpoch + 1
+		q.PartitionEpoch++
 	})
 	eventually(t, "the second replica to be known", func() bool { _, n := p.ISR(); return n == 2 })
 
@@ -319,7 +330,8 @@ func TestAFollowerIsToldTheHighWatermarkAgain(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		next.SessionID, next.SessionEpoch = x.Session(), next.SessionEpoch+1
+		next.SessionID = x.Session()
+		next.SessionEpoch++
 		return x.Wait(t.Context())
 	}
 
@@ -355,8 +367,8 @@ func TestANewLeaderThatLagsFindsNoCommittedRecord(t *testing.T) {
 	m.mu.Unlock()
 	m.change("t", func(p *metadata.Partition) {
 		p.Leader = 2
-		p.LeaderEpoch = p.LeaderEpoch + 1
-		p.PartitionEpoch = p.PartitionEpoch + 1
+		p.LeaderEpoch++
+		p.PartitionEpoch++
 		p.ISR = []metadata.BrokerID{2}
 	})
 	if m.leader(id, 0).Caught() {

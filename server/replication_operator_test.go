@@ -26,7 +26,7 @@ func TestAThrottleThatIsTakenAway(t *testing.T) {
 			m.change("t", func(q *metadata.Partition) {
 				q.Replicas = []metadata.BrokerID{1, 2}
 				q.Dirs = make([]metadata.DirID, 2)
-				q.PartitionEpoch = q.PartitionEpoch + 1
+				q.PartitionEpoch++
 			})
 			follower := m.partition(2, id, 0)
 			eventually(t, "the first answer", func() bool { return follower.Log().End() > 0 })
@@ -38,7 +38,8 @@ func TestAThrottleThatIsTakenAway(t *testing.T) {
 			next.Topics = maps.Clone(next.Topics)
 			free := *next.Topics[id]
 			free.Configs = nil
-			next.Topics[id], m.mu.im = &free, &next
+			next.Topics[id] = &free
+			m.mu.im = &next
 			m.mu.Unlock()
 			m.change("t", func(*metadata.Partition) {})
 			sameLogs(t, p, follower)
@@ -50,22 +51,26 @@ func TestAThrottleThatIsTakenAway(t *testing.T) {
 // with the rest until it ends.
 func TestABrokerThatStopsCopiesOnlyWhatNeedsIt(t *testing.T) {
 	m := newMiniature(t, 3, nil)
-	left, kept := m.create("left", 1, nil, 1, 2, 3), m.create("kept", 1, nil, 1, 2)
+	left := m.create("left", 1, nil, 1, 2, 3)
+	kept := m.create("kept", 1, nil, 1, 2)
 	p := m.leader(left, 0)
 	q := m.leader(kept, 0)
 	replica := m.partition(2, left, 0)
 	acked(t, p, produce(t, p, "x"))
+
 	m.mu.Lock()
 	next := *m.mu.im
 	next.Brokers = maps.Clone(next.Brokers)
 	stopping := *next.Brokers[2]
 	stopping.InShutdown = true
-	next.Brokers[2], m.mu.im = &stopping, &next
+	next.Brokers[2] = &stopping
+	m.mu.im = &next
 	m.mu.Unlock()
 	m.change("left", func(s *metadata.Partition) {
-		s.ISR, s.PartitionEpoch = []metadata.BrokerID{1, 3},
-			s.PartitionEpoch+1
+		s.ISR = []metadata.BrokerID{1, 3}
+		s.PartitionEpoch++
 	})
+
 	eventually(t, "a record that it does not copy", func() bool {
 		end := produce(t, p, "y")
 		acked(t, p, end)

@@ -45,7 +45,8 @@ func TestAcknowledgedIsOnEveryInSyncDisk(t *testing.T) {
 func TestAnAcknowledgementWaitsForTheFollowersDisk(t *testing.T) {
 	m := newMiniature(t, 2, nil)
 	id := m.create("t", 1, nil, 1, 2)
-	p, follower := m.leader(id, 0), m.partition(2, id, 0)
+	p := m.leader(id, 0)
+	follower := m.partition(2, id, 0)
 	acked(t, p, produce(t, p, "before"))
 
 	m.nodes[2].disk.Lock()
@@ -96,8 +97,8 @@ func TestADeposedLeaderIsTruncatedToItsSuccessor(t *testing.T) {
 	m.mu.Unlock()
 	m.change("t", func(p *metadata.Partition) {
 		p.Leader = 2
-		p.LeaderEpoch = p.LeaderEpoch + 1
-		p.PartitionEpoch = p.PartitionEpoch + 1
+		p.LeaderEpoch++
+		p.PartitionEpoch++
 	})
 	leader := m.leader(id, 0)
 	lost := produce(t, old, "only here", "and here")
@@ -141,7 +142,7 @@ func TestAFollowerBeginsWhereItsLeadersLogBegins(t *testing.T) {
 	m.change("t", func(q *metadata.Partition) {
 		q.Replicas = []metadata.BrokerID{1, 2}
 		q.Dirs = make([]metadata.DirID, 2)
-		q.PartitionEpoch = q.PartitionEpoch + 1
+		q.PartitionEpoch++
 		q.LogStartOffset = start
 	})
 
@@ -176,7 +177,7 @@ func TestAFollowerBeginsWithinABatch(t *testing.T) {
 	m.change("t", func(q *metadata.Partition) {
 		q.Replicas = []metadata.BrokerID{1, 2}
 		q.Dirs = make([]metadata.DirID, 2)
-		q.PartitionEpoch = q.PartitionEpoch + 1
+		q.PartitionEpoch++
 		q.LogStartOffset = 4
 	})
 
@@ -233,7 +234,7 @@ func TestNewsAreForTheLatestRequest(t *testing.T) {
 	m.change("t", func(q *metadata.Partition) {
 		q.Replicas = []metadata.BrokerID{1, 2}
 		q.Dirs = make([]metadata.DirID, 2)
-		q.PartitionEpoch = q.PartitionEpoch + 1
+		q.PartitionEpoch++
 	})
 	eventually(t, "the second replica to be known", func() bool { _, n := p.ISR(); return n == 2 })
 
@@ -303,7 +304,10 @@ func TestStaleFollowersAreRefused(t *testing.T) {
 		t.Fatalf("a broker without a replica: %v", err)
 	}
 
-	m.change("t", func(p *metadata.Partition) { p.LeaderEpoch, p.PartitionEpoch = 4, 4 })
+	m.change("t", func(p *metadata.Partition) {
+		p.LeaderEpoch = 4
+		p.PartitionEpoch = 4
+	})
 	m.leader(id, 0)
 	if err := ask(3); !errors.Is(err, kerr.FencedLeaderEpoch) {
 		t.Fatalf("an older leader epoch: %v", err)
@@ -326,7 +330,10 @@ func TestStaleFollowersAreRefused(t *testing.T) {
 		t.Fatalf("a newer leader epoch: %+v", results)
 	}
 
-	m.change("t", func(p *metadata.Partition) { p.LeaderEpoch, p.PartitionEpoch = 5, 6 })
+	m.change("t", func(p *metadata.Partition) {
+		p.LeaderEpoch = 5
+		p.PartitionEpoch = 6
+	})
 	p := m.leader(id, 0)
 	produce(t, p, "x")
 	results := x.Wait(t.Context()) // a later high watermark may come along
@@ -340,11 +347,13 @@ func TestStaleFollowersAreRefused(t *testing.T) {
 func TestReadersFindANearReplica(t *testing.T) {
 	m := newMiniature(t, 2, nil)
 	m.mu.Lock()
-	m.mu.im.Brokers[1].Rack, m.mu.im.Brokers[2].Rack = "a", "b"
+	m.mu.im.Brokers[1].Rack = "a"
+	m.mu.im.Brokers[2].Rack = "b"
 	m.mu.Unlock()
 
 	id := m.create("t", 1, nil, 1, 2)
-	p, follower := m.leader(id, 0), m.partition(2, id, 0)
+	p := m.leader(id, 0)
+	follower := m.partition(2, id, 0)
 	end := produce(t, p, "x", "y")
 	acked(t, p, end)
 
@@ -390,7 +399,7 @@ func TestThrottledReplication(t *testing.T) {
 		m.change("t", func(q *metadata.Partition) {
 			q.Replicas = []metadata.BrokerID{1, 2}
 			q.Dirs = make([]metadata.DirID, 2)
-			q.PartitionEpoch = q.PartitionEpoch + 1
+			q.PartitionEpoch++
 		})
 
 		sameLogs(t, p, m.partition(2, id, 0))

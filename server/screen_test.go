@@ -200,10 +200,13 @@ func TestForbiddenPartitionsJoinNoTransaction(t *testing.T) {
 		Image: m.image, Partitions: parts, Producer: ingest.New(parts, coordinator, nil)})
 
 	batch := record.NewBuilder()
-	batch.ProducerID, batch.ProducerEpoch = 1, 0
-	batch.BaseSequence, batch.Transactional = 0, true
+	batch.ProducerID = 1
+	batch.ProducerEpoch = 0
+	batch.BaseSequence = 0
+	batch.Transactional = true
 	req := kmsg.NewPtrProduceRequest()
-	req.TransactionID, req.Acks = new("mine"), -1
+	req.TransactionID = new("mine")
+	req.Acks = -1
 	req.Topics = []kmsg.ProduceRequestTopic{{Topic: "wire",
 		Partitions: []kmsg.ProduceRequestTopicPartition{{Records: batch.Add(1, nil, nil).Build()}}}}
 	code := ask[*kmsg.ProduceResponse](dial(t, addr), req, produceImpliesVersion).Topics[0].Partitions[0].ErrorCode

@@ -51,7 +51,8 @@ func addTopic(im *metadata.Image, name string, partitions int, leader metadata.B
 			Leader: leader, LeaderEpoch: 3, Replicas: []metadata.BrokerID{1}, ISR: []metadata.BrokerID{1},
 			Dirs: make([]metadata.DirID, 1)})
 	}
-	im.Topics[t.ID], im.ByName[name] = t, t
+	im.Topics[t.ID] = t
+	im.ByName[name] = t
 	return t
 }
 
@@ -129,7 +130,8 @@ func dial(t testing.TB, addr string) *peer {
 // can have a time of its own (package synctest).
 func connect(t testing.TB) *peer {
 	t.Helper()
-	im, settings := imageOf(), newBroker(t, nil)
+	im := imageOf()
+	settings := newBroker(t, nil)
 	s := New(Config{Self: 1, Image: func() *metadata.Image { return im },
 		Broker: func() *config.Broker { return settings }})
 	client, broker := net.Pipe()

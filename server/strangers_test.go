@@ -84,7 +84,8 @@ func TestStrangersAreExplained(t *testing.T) {
 			[]string{"connection closed"}, ""},
 	} {
 		t.Run(name, func(t *testing.T) {
-			book, set := &logBook{}, map[string]string{}
+			book := &logBook{}
+			set := map[string]string{}
 			if test.limit != "" {
 				set["socket.request.max.bytes"] = test.limit
 			}

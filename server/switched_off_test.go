@@ -82,11 +82,13 @@ func TestRaftVoters(t *testing.T) {
 	p := dial(t, addr)
 	add := kmsg.NewPtrAddRaftVoterRequest()
 	remove := kmsg.NewPtrRemoveRaftVoterRequest()
-	add.VoterID, remove.VoterID = 2, 2
+	add.VoterID = 2
+	remove.VoterID = 2
 	resp := ask[*kmsg.AddRaftVoterResponse](p, add, 1)
 	checkCode(t, "a voter without a directory", resp.ErrorCode, kerr.InvalidRequest, resp.ErrorMessage)
 
-	add.VoterDirectoryID, remove.VoterDirectoryID = uuid.New(), uuid.New()
+	add.VoterDirectoryID = uuid.New()
+	remove.VoterDirectoryID = uuid.New()
 	resp = ask[*kmsg.AddRaftVoterResponse](p, add, 1)
 	checkCode(t, "a voter", resp.ErrorCode, kerr.UnsupportedVersion, resp.ErrorMessage)
 	removed := ask[*kmsg.RemoveRaftVoterResponse](p, remove, 0)

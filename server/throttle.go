@@ -41,7 +41,8 @@ func (t *throttle) mute(until time.Duration) {
 // currentTerms returns the quotas of the client, nil if it has none. Where nothing has changed
 // since the last request, this compares two pointers and a name.
 func (c *conn) currentTerms() *terms {
-	t, s := &c.throttle, c.server
+	t := &c.throttle
+	s := c.server
 	quotas := s.cfg.Image().Quotas
 	if t.quotas == quotas && t.caller == c.caller && t.clientID == c.clientID {
 		return t.terms

@@ -71,7 +71,8 @@ func (o *office) create(as sasl.Mechanism, owner string, renewers ...string) *km
 	o.t.Helper()
 	req := kmsg.NewPtrCreateDelegationTokenRequest()
 	if owner != "" {
-		req.OwnerPrincipalType, req.OwnerPrincipalName = new("User"), &owner
+		req.OwnerPrincipalType = new("User")
+		req.OwnerPrincipalName = &owner
 	}
 	for _, name := range renewers {
 		req.Renewers = append(req.Renewers, kmsg.CreateDelegationTokenRequestRenewer{PrincipalType: "User",
@@ -121,7 +122,8 @@ func (o *office) wantAudited(want audit.Event) {
 // may renew it, carol may not, and once alice has ended it nobody is let in by it.
 func TestATokenOfAUser(t *testing.T) {
 	o := openOffice(t)
-	alice, bob := userOf("alice"), userOf("bob")
+	alice := userOf("alice")
+	bob := userOf("bob")
 	carol := userOf("carol")
 	token := o.create(alice, "", "bob")
 	checkCode(t, "a token for herself", token.ErrorCode, nil, nil)
@@ -170,7 +172,8 @@ func TestATokenOfAUser(t *testing.T) {
 // TestATokenForAnother takes the right to make tokens for that user, and to see them another one.
 func TestATokenForAnother(t *testing.T) {
 	o := openOffice(t)
-	bob, carol := userOf("bob"), userOf("carol")
+	bob := userOf("bob")
+	carol := userOf("carol")
 	refused := o.create(bob, "alice")
 	checkCode(t, "without the right", refused.ErrorCode, kerr.DelegationTokenAuthorizationFailed, nil)
 	o.wantAudited(audit.Event{Decision: audit.Denied, ErrorCode: "DELEGATION_TOKEN_AUTHORIZATION_FAILED"})

@@ -87,11 +87,13 @@ func TestDescribeConfigsIsBounded(t *testing.T) {
 	im := imageOf()
 	_, addr := startServer(t, Config{Image: func() *metadata.Image { return im }})
 	req := kmsg.NewPtrDescribeConfigsRequest()
-	req.IncludeSynonyms, req.IncludeDocumentation = true, true
+	req.IncludeSynonyms = true
+	req.IncludeDocumentation = true
 	for range 30_000 {
 		req.Resources = append(req.Resources, kmsg.DescribeConfigsRequestResource{ResourceType: topicResource,
 			ResourceName: "wire"})
 	}
+
 	p := dial(t, addr)
 	req.Version = 4
 	corr := p.send(req)
@@ -99,12 +101,14 @@ func TestDescribeConfigsIsBounded(t *testing.T) {
 	if most := maxDescribedBytes * 3 / 2; len(frame) > most {
 		t.Errorf("an answer of %d bytes, want %d at most", len(frame), most)
 	}
+
 	resp := kmsg.NewPtrDescribeConfigsResponse()
 	resp.Version = 4
 	if err := resp.ReadFrom(frame[5:]); err != nil || len(resp.Resources) != len(req.Resources) {
 		t.Fatalf("request %d: %d resources, %v", corr, len(resp.Resources), err)
 	}
-	first, last := resp.Resources[0], resp.Resources[len(resp.Resources)-1]
+	first := resp.Resources[0]
+	last := resp.Resources[len(resp.Resources)-1]
 	checkCode(t, "the first", first.ErrorCode, nil, nil)
 	checkCode(t, "the last", last.ErrorCode, kerr.PolicyViolation, last.ErrorMessage)
 }

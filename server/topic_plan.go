@@ -69,7 +69,8 @@ func (p *topicPlan) plan(t kmsg.CreateTopicsRequestTopic) (n metadata.NewTopic, 
 		return n, err
 	}
 
-	n.Name, n.Configs = t.Topic, make(map[string]string, len(t.Configs))
+	n.Name = t.Topic
+	n.Configs = make(map[string]string, len(t.Configs))
 	for _, c := range t.Configs {
 		if c.Value == nil {
 			return n, kafkaerr.New(kerr.InvalidConfig, "Null value not supported for topic configs: %s", c.Name)
@@ -100,7 +101,8 @@ func (p *topicPlan) plan(t kmsg.CreateTopicsRequestTopic) (n metadata.NewTopic, 
 
 // place lets the placement rule choose the replicas.
 func (p *topicPlan) place(t kmsg.CreateTopicsRequestTopic) ([][]metadata.BrokerID, error) {
-	partitions, replicas := t.NumPartitions, int32(t.ReplicationFactor)
+	partitions := t.NumPartitions
+	replicas := int32(t.ReplicationFactor)
 
 	// -1 asks for the default of the broker (KIP-464).
 	if partitions == -1 {
@@ -218,7 +220,8 @@ func checkFactor(assignment [][]metadata.BrokerID, factor int) error {
 func (p *topicPlan) describe(t *kmsg.CreateTopicsResponseTopic, id metadata.TopicID, n metadata.NewTopic,
 	self metadata.BrokerID) {
 	t.TopicID = id
-	t.NumPartitions, t.ReplicationFactor = int32(len(n.Assignment)), int16(len(n.Assignment[0]))
+	t.NumPartitions = int32(len(n.Assignment))
+	t.ReplicationFactor = int16(len(n.Assignment[0]))
 
 	for _, v := range topicConfigs(p.broker, p.image, self, n.Configs) {
 		c := kmsg.NewCreateTopicsResponseTopicConfig()

@@ -100,7 +100,8 @@ func TestExpiredTransactionalID(t *testing.T) {
 
 	end := kmsg.NewPtrEndTxnRequest()
 	end.TransactionalID = "payments"
-	end.ProducerID, end.ProducerEpoch = producer.ProducerID, producer.ProducerEpoch
+	end.ProducerID = producer.ProducerID
+	end.ProducerEpoch = producer.ProducerEpoch
 	checkCode(t, "a commit", inner[*kmsg.EndTxnResponse](t, s, end, 5).ErrorCode, kerr.InvalidProducerIDMapping, nil)
 	list := inner[*kmsg.ListTransactionsResponse](t, s, kmsg.NewPtrListTransactionsRequest(), 2)
 	if len(list.TransactionStates) != 0 {
@@ -184,13 +185,15 @@ func TestLeaderThatKnowsTheTopicBefore(t *testing.T) {
 
 	add := kmsg.NewPtrAddPartitionsToTxnRequest()
 	add.TransactionalID = "payments"
-	add.ProducerID, add.ProducerEpoch = own.ProducerID, own.ProducerEpoch
+	add.ProducerID = own.ProducerID
+	add.ProducerEpoch = own.ProducerEpoch
 	add.Topics = []kmsg.AddPartitionsToTxnRequestTopic{{Topic: "wire", Partitions: []int32{0}}}
 	added := inner[*kmsg.AddPartitionsToTxnResponse](t, s, add, 3).Topics[0].Partitions[0]
 	checkCode(t, "the partition", added.ErrorCode, nil, nil)
 	end := kmsg.NewPtrEndTxnRequest()
 	end.TransactionalID = "payments"
-	end.ProducerID, end.ProducerEpoch = own.ProducerID, own.ProducerEpoch
+	end.ProducerID = own.ProducerID
+	end.ProducerEpoch = own.ProducerEpoch
 	end.Commit = true
 	checkCode(t, "the commit", inner[*kmsg.EndTxnResponse](t, s, end, 5).ErrorCode, nil, nil)
 

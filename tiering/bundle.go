@@ -254,7 +254,8 @@ func decodeHead(data []byte) (*Bundle, []section, error) {
 	if len(data) < prefixBytes {
 		return nil, nil, &BundleError{"prefix", errShort}
 	}
-	magic, version := binary.BigEndian.Uint32(data), binary.BigEndian.Uint32(data[4:])
+	magic := binary.BigEndian.Uint32(data)
+	version := binary.BigEndian.Uint32(data[4:])
 	if magic != bundleMagic || version != bundleVersion {
 		return nil, nil, &BundleError{"prefix", fmt.Errorf("magic %08x version %d, want %08x version %d", magic,
 			version, bundleMagic, bundleVersion)}

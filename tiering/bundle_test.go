@@ -62,7 +62,8 @@ func TestBundleDamage(t *testing.T) {
 // head is checked like the whole.
 func TestBundleHead(t *testing.T) {
 	b := sampleBundle(true)
-	b.Topic, b.Index = strings.Repeat("t", 249), make([]byte, 1<<20)
+	b.Topic = strings.Repeat("t", 249)
+	b.Index = make([]byte, 1<<20)
 	data := b.Encode()
 	n := HeadBytes(b.Segment.LogBytes)
 	head, err := DecodeHead(data[:n])

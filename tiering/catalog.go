@@ -38,7 +38,8 @@ type loading struct {
 
 func newCatalog(l SegmentLister) *catalog {
 	c := &catalog{lister: l}
-	c.mu.rows, c.mu.doubted = map[metadata.TopicPartition][]metadata.RemoteSegment{}, map[metadata.TopicPartition]bool{}
+	c.mu.rows = map[metadata.TopicPartition][]metadata.RemoteSegment{}
+	c.mu.doubted = map[metadata.TopicPartition]bool{}
 	c.mu.loading = map[metadata.TopicPartition]*loading{}
 	return c
 }

@@ -50,7 +50,8 @@ var (
 // epochs.
 func Summarize(log io.ReaderAt, segment commitlog.SegmentInfo, epochs []commitlog.EpochEntry) (Summary, error) {
 	s := Summary{MaxTimestamp: -1, Whole: true}
-	size, next := segment.Bytes, segment.BaseOffset
+	size := segment.Bytes
+	next := segment.BaseOffset
 	in := bufio.NewReaderSize(io.NewSectionReader(log, 0, size), 256<<10)
 	header := make([]byte, record.HeaderSize)
 

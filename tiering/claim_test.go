@@ -41,12 +41,14 @@ func TestClaim(t *testing.T) {
 	for name, b := range map[string]tiering.Bucket{"conditional": openDirectory(t),
 		"unconditional": unconditional{openDirectory(t)}} {
 		t.Run(name, func(t *testing.T) {
-			mine, other := uuid.New(), uuid.New()
+			mine := uuid.New()
+			other := uuid.New()
 			for range 2 {
 				if err := tiering.Claim(t.Context(), b, tiering.Owner{Cluster: mine}, first); err != nil {
 					t.Fatal(err)
 				}
 			}
+
 			err := tiering.Claim(t.Context(), b, tiering.Owner{Cluster: other}, first)
 			var owner *tiering.OwnerError
 			if !errors.As(err, &owner) || owner.Owner != mine.String() || owner.Self != other.String() {
@@ -57,6 +59,7 @@ func TestClaim(t *testing.T) {
 					t.Errorf("%q does not tell %s", err, want)
 				}
 			}
+
 			if err := tiering.Claim(t.Context(), b, tiering.Owner{Cluster: mine}, first); err != nil {
 				t.Errorf("the owner, after another one tried: %v", err)
 			}

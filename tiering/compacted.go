@@ -141,7 +141,8 @@ func (m *Manager) updateCopy(ctx context.Context, p *replica.Partition, epoch in
 	if cfg.RemoteCopyDisabled {
 		return false, nil
 	}
-	o, l := p.Offsets(), p.Log()
+	o := p.Offsets()
+	l := p.Log()
 
 	// The log has lost its end. What is left does not reach as far as the copy, which has to go
 	// first.
@@ -192,7 +193,8 @@ func planCopy(rows []metadata.RemoteSegment, local []commitlog.SegmentInfo, o re
 		} else {
 			plan.from = rows[i].BaseOffset
 		}
-		plan.before, plan.old = rows[:i], rows[i:]
+		plan.before = rows[:i]
+		plan.old = rows[i:]
 	}
 
 	for _, s := range local {

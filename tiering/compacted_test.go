@@ -53,7 +53,8 @@ func (l *ledger) put(value string, keys ...string) {
 	if value != "" {
 		v = []byte(value)
 	}
-	b, at := record.NewBuilder(), l.partition.Log().End()
+	b := record.NewBuilder()
+	at := l.partition.Log().End()
 	for i, k := range keys {
 		b.Add(time.Now().UnixMilli(), []byte(k), v)
 		l.entries = append(l.entries, entry{at + int64(i), k, v})
@@ -132,7 +133,8 @@ func (l *ledger) copied(when string) (end int64) {
 		if end > 0 && row.BaseOffset != end {
 			l.t.Fatalf("%s: the copy has a gap from %d to %d", when, end, row.BaseOffset)
 		}
-		data, end = append(data, l.object(row)...), row.EndOffset
+		data = append(data, l.object(row)...)
+		end = row.EndOffset
 	}
 	if got, want := replayed(l.t, data), l.below(end); !maps.Equal(got, want) {
 		l.t.Fatalf("%s: up to offset %d the copy says %v, want %v", when, end, got, want)
@@ -360,7 +362,8 @@ func TestACopiedSegmentStandsAlone(t *testing.T) {
 		t.Fatalf("%+v, %v", b, err)
 	}
 	to := from
-	to.ID, to.TopicPartition.TopicID = uuid.New(), uuid.New()
+	to.ID = uuid.New()
+	to.TopicPartition.TopicID = uuid.New()
 	to, err := tiering.CopySegment(t.Context(), l.bucket, metadata.SegmentCopy{From: from, To: to}, "other")
 	if err != nil {
 		t.Fatal(err)
@@ -485,7 +488,8 @@ func TestRetentionOfACompactedLog(t *testing.T) {
 		l.seal()
 	}
 	eventually(t, func() bool {
-		live, o := l.live(), l.partition.Offsets()
+		live := l.live()
+		o := l.partition.Offsets()
 		return o.LogStart == 7 && o.LocalStart == 7 && len(live) == 3 && live[0].BaseOffset == 7
 	})
 }

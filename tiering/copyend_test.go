@@ -61,7 +61,8 @@ func TestCopiesEndInTransactions(t *testing.T) {
 	}
 	other := r.another(t, 1)
 	to := from
-	to.ID, to.TopicPartition = uuid.New(), other.tp
+	to.ID = uuid.New()
+	to.TopicPartition = other.tp
 	copied := metadata.SegmentCopy{From: from, To: to}
 	if copied.To, err = tiering.CopySegment(t.Context(), r.bucket, copied, "new"); err != nil {
 		t.Fatal(err)

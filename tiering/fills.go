@@ -44,7 +44,8 @@ type failure struct {
 
 func newFills[K comparable](ctx context.Context, running *sync.WaitGroup, slots int) *fills[K] {
 	f := &fills[K]{ctx: ctx, running: running, slots: make(chan struct{}, slots)}
-	f.mu.waiting, f.mu.failed = map[K]chan struct{}{}, map[K]failure{}
+	f.mu.waiting = map[K]chan struct{}{}
+	f.mu.failed = map[K]failure{}
 	return f
 }
 

@@ -39,7 +39,10 @@ func TestAFollowerSealsAQuietSegment(t *testing.T) {
 // TestAStoreThatHangsHoldsUpNoFollower: uploads have all their slots for as long as the bucket does
 // not answer. What it has already goes from a follower's disk.
 func TestAStoreThatHangsHoldsUpNoFollower(t *testing.T) {
-	s := startStack(t, keepLocal, func(c *tiering.Config) { c.Uploads, c.IntentGrace = 1, time.Hour })
+	s := startStack(t, keepLocal, func(c *tiering.Config) {
+		c.Uploads = 1
+		c.IntentGrace = time.Hour
+	})
 	s.produce(1000)
 	s.uploadAs(s.read(0, 10), 0, 10)
 	s.follow()

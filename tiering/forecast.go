@@ -28,7 +28,8 @@ func Foresee(c *config.Topic, logStart int64, rows []metadata.RemoteSegment, now
 	}
 
 	h := holdings{now: now, config: c, logStart: logStart, stable: math.MaxInt64, remote: rows}
-	oldest, total := h.spans(0)[0], int64(0)
+	oldest := h.spans(0)[0]
+	total := int64(0)
 	for i := range rows {
 		total += rows[i].LogBytes
 	}

@@ -70,7 +70,8 @@ func (f *Forker) Branch(ctx context.Context, rows []metadata.RemoteSegment, star
 		return &Branch{}, nil
 	}
 
-	out, last := &Branch{}, &rows[len(rows)-1]
+	out := &Branch{}
+	last := &rows[len(rows)-1]
 	for i := range rows[:len(rows)-1] {
 		out.share(&rows[i], rows[i], fork)
 	}
@@ -145,14 +146,17 @@ func (f *Forker) cutChunk(ctx context.Context, rows []metadata.RemoteSegment, en
 
 	// Segments follow each other without a gap, also where the first batch is missing.
 	p := place{rows: rows, i: len(rows) - 1, table: table, chunk: chunkOf(table.Chunks, end)}
-	c.base, c.end = row.BaseOffset, end
+	c.base = row.BaseOffset
+	c.end = end
 	if p.chunk > 0 {
 		c.base = table.Chunks[p.chunk].FirstOffset
 	}
 
 	shared := table.Chunks[:p.chunk]
-	c.shared.EndOffset, c.shared.LogBytes = c.base, sizeOf(shared)
-	c.shared.LogCRC32C, c.shared.MaxTimestamp = joinedCRC(shared), -1
+	c.shared.EndOffset = c.base
+	c.shared.LogBytes = sizeOf(shared)
+	c.shared.LogCRC32C = joinedCRC(shared)
+	c.shared.MaxTimestamp = -1
 	for i := range shared {
 		c.shared.MaxTimestamp = max(c.shared.MaxTimestamp, shared[i].MaxTimestamp)
 	}
@@ -298,8 +302,10 @@ func (b *Branch) end(row *metadata.RemoteSegment, c *cut, epochs []commitlog.Epo
 	to := *row
 	to.ID = uuid.New()
 	to.TopicPartition.TopicID = fork
-	to.BaseOffset, to.EndOffset = c.base, c.end
-	to.LogBytes, to.LogCRC32C = segment.Bytes, sum.CRC32C
+	to.BaseOffset = c.base
+	to.EndOffset = c.end
+	to.LogBytes = segment.Bytes
+	to.LogCRC32C = sum.CRC32C
 	to.MaxTimestamp = sum.MaxTimestamp
 	to.HasTxnIndex = x.TxnIndex != nil
 	to.Shares = nil

@@ -23,7 +23,8 @@ import (
 func (r *rig) fork(t *testing.T, end int64) *rig {
 	t.Helper()
 	a := *r
-	a.tp, a.rows = metadata.TopicPartition{TopicID: uuid.New()}, &manifest{}
+	a.tp = metadata.TopicPartition{TopicID: uuid.New()}
+	a.rows = &manifest{}
 	r.manifests.Store(a.tp, a.rows)
 
 	f := tiering.NewForker(r.bucket, r.manifests, 24*time.Hour)
@@ -167,8 +168,10 @@ func TestForkIsExact(t *testing.T) {
 func TestForksWithoutTheProducersOfATransaction(t *testing.T) {
 	r := newRig(t, nil, 32<<20)
 	b := record.NewBuilder()
-	b.ProducerID, b.ProducerEpoch = 7, 0
-	b.BaseSequence, b.Transactional = 0, true
+	b.ProducerID = 7
+	b.ProducerEpoch = 0
+	b.BaseSequence = 0
+	b.Transactional = true
 	b.Add(1, nil, []byte("not committed by then"))
 	r.appendBatch(t, b.Build())
 	r.append(t, 1, 1, 5<<20) // the first chunk ends here
@@ -218,8 +221,10 @@ func (r *rig) writeRandomly(t *testing.T, random *rand.Rand) {
 			delete(open, id)
 			continue
 		case n < 8:
-			b.ProducerID, b.ProducerEpoch = id, 0
-			b.BaseSequence, b.Transactional = sequences[id], true
+			b.ProducerID = id
+			b.ProducerEpoch = 0
+			b.BaseSequence = sequences[id]
+			b.Transactional = true
 			open[id] = true
 			fallthrough
 		default:
@@ -273,13 +278,15 @@ func TestCopiesOfAFork(t *testing.T) {
 	for end := r.rows.end() / 8; end < r.rows.end(); end += r.rows.end() / 8 {
 		fork := r.fork(t, end)
 		a := *r
-		a.tp, a.rows = metadata.TopicPartition{TopicID: uuid.New()}, &manifest{}
+		a.tp = metadata.TopicPartition{TopicID: uuid.New()}
+		a.rows = &manifest{}
 		r.manifests.Store(a.tp, a.rows)
 
 		rows := fork.rows.all()
 		for i := range rows {
 			c := metadata.SegmentCopy{From: rows[i], To: rows[i]}
-			c.To.ID, c.To.TopicPartition = uuid.New(), a.tp
+			c.To.ID = uuid.New()
+			c.To.TopicPartition = a.tp
 			var err error
 			if c.To, err = tiering.CopySegment(t.Context(), r.bucket, c, "copies"); err != nil {
 				t.Fatal(err)
@@ -323,7 +330,8 @@ func TestAForkIsHealedWithoutTheOriginal(t *testing.T) {
 	var copies []metadata.SegmentCopy
 	for i := range live {
 		to := live[i]
-		to.ID, to.TopicPartition = uuid.New(), fork
+		to.ID = uuid.New()
+		to.TopicPartition = fork
 		to.Shares = &live[i]
 		copies = append(copies, metadata.SegmentCopy{From: live[i], To: to})
 	}

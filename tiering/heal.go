@@ -140,7 +140,8 @@ func examine(ctx context.Context, b Bucket, row *metadata.RemoteSegment) (c cond
 		if !Damaged(ctx, b, row, err) {
 			return c, err
 		}
-		c.problem, c.bundle = err, nil
+		c.problem = err
+		c.bundle = nil
 	}
 
 	s, err := summarizeBytes(ctx, b, row)
@@ -155,7 +156,8 @@ func examine(ctx context.Context, b Bucket, row *metadata.RemoteSegment) (c cond
 	// The checksum in the row vouches for the bytes, so the index is wrong.
 	c.bytes = true
 	if c.bundle != nil && !slices.Equal(s.Chunks, c.bundle.Chunks) {
-		c.problem, c.bundle = ErrDisagree, nil
+		c.problem = ErrDisagree
+		c.bundle = nil
 	}
 	return c, nil
 }
@@ -258,7 +260,8 @@ func copyObject(ctx context.Context, b Bucket, row *metadata.RemoteSegment, w io
 // epochs so far.
 func (m *Manager) remakeBundle(ctx context.Context, p *replica.Partition, rows []metadata.RemoteSegment,
 	c *segmentCopy) (*Bundle, error) {
-	row, before := &rows[len(rows)-1], &Bundle{}
+	row := &rows[len(rows)-1]
+	before := &Bundle{}
 	if len(rows) > 1 {
 		previous := &rows[len(rows)-2]
 		var err error
@@ -306,7 +309,8 @@ func (m *Manager) replaceSegment(ctx context.Context, p *replica.Partition, epoc
 	row.LeaderEpoch = epoch
 	row.Uploader = m.cfg.Self
 	row.HasTxnIndex = bundle.TxnIndex != nil
-	row.CreatedAt, row.ChangedAt = now, now
+	row.CreatedAt = now
+	row.ChangedAt = now
 
 	bundle.ClusterID = m.cfg.ClusterID
 	bundle.Topic = p.Topic()

@@ -135,7 +135,8 @@ func (s *stack) awaitHealed(old metadata.RemoteSegment, log []byte,
 	if err != nil {
 		s.t.Fatal(err)
 	}
-	got.Segment, index.Segment = metadata.RemoteSegment{}, metadata.RemoteSegment{}
+	got.Segment = metadata.RemoteSegment{}
+	index.Segment = metadata.RemoteSegment{}
 	if !reflect.DeepEqual(got, index) {
 		s.t.Errorf("the index is\n%+v, and was\n%+v", got, index)
 	}
@@ -397,7 +398,8 @@ func TestDamageWhereTheLogBegins(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	start, epoch := old.BaseOffset+1, s.partition.LeaderEpoch()
+	start := old.BaseOffset + 1
+	epoch := s.partition.LeaderEpoch()
 	if _, err := s.store.RaiseLogStart(t.Context(), s.partition.Key(), 1, epoch, start); err != nil {
 		t.Fatal(err)
 	}

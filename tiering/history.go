@@ -130,7 +130,8 @@ func (m *Manager) updateCoverage(ctx context.Context, p *replica.Partition, epoc
 		if err != nil {
 			return coverage{}, err
 		}
-		c.newest, c.epochs = newest.ID, epochs
+		c.newest = newest.ID
+		c.epochs = epochs
 	}
 
 	c.from, c.to = contiguous(rows)
@@ -156,7 +157,8 @@ func (m *Manager) epochsOf(ctx context.Context, p *replica.Partition,
 		return nil, nil
 	}
 
-	row, own := &rows[len(rows)-1], p.Log().Epochs()
+	row := &rows[len(rows)-1]
+	own := p.Log().Epochs()
 	if epochAt(own, row.EndOffset-1) == row.LeaderEpoch {
 		return slices.DeleteFunc(own, func(e commitlog.EpochEntry) bool { return e.StartOffset >= row.EndOffset }), nil
 	}

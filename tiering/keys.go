@@ -56,11 +56,13 @@ func ParseKey(text string) (s metadata.RemoteSegment, isLog, ok bool) {
 	var errs [6]error
 	s.TopicPartition.TopicID, errs[0] = uuid.Parse(parts[1])
 	partition, err := strconv.ParseInt(parts[2], 10, 32)
-	s.TopicPartition.Partition, errs[1] = int32(partition), err
+	s.TopicPartition.Partition = int32(partition)
+	errs[1] = err
 	s.BaseOffset, errs[2] = strconv.ParseInt(fields[0], 10, 64)
 	s.EndOffset, errs[3] = strconv.ParseInt(fields[1], 10, 64)
 	epoch, err := strconv.ParseInt(fields[2], 10, 32)
-	s.LeaderEpoch, errs[4] = int32(epoch), err
+	s.LeaderEpoch = int32(epoch)
+	errs[4] = err
 	s.ID, errs[5] = uuid.Parse(fields[3])
 	if errors.Join(errs[:]...) != nil {
 		return s, false, false

@@ -106,7 +106,8 @@ func (r *Reader) MaxTimestamp(ctx context.Context, tp metadata.TopicPartition,
 
 	for ; i < len(rows); i++ {
 		if rows[i].MaxTimestamp > best {
-			best, bestIn = rows[i].MaxTimestamp, i
+			best = rows[i].MaxTimestamp
+			bestIn = i
 		}
 	}
 
@@ -160,7 +161,8 @@ func (r *Reader) maxInSegment(ctx context.Context, p place, from int64) (found c
 // behind offset from.
 func firstSince(data []byte, ts, from int64) (found commitlog.TimestampOffset, ok bool, err error) {
 	err = walkSince(data, ts, from, func(at commitlog.TimestampOffset) bool {
-		found, ok = at, true
+		found = at
+		ok = true
 		return false
 	})
 	return found, ok, err

@@ -250,7 +250,8 @@ func (m *Manager) rows(ctx context.Context, p *replica.Partition) ([]metadata.Re
 
 // measureLag counts the sealed segments that wait for their upload, and their bytes.
 func (m *Manager) measureLag() {
-	segments, bytes := 0, int64(0)
+	segments := 0
+	bytes := int64(0)
 	m.cfg.Partitions.Each(func(p *replica.Partition) {
 		if cfg := p.Config(); !cfg.InBucket() || cfg.RemoteCopyDisabled || p.Log().Sealed() == 0 {
 			return

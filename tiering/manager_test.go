@@ -79,7 +79,8 @@ func TestRetentionDeletesFromBothTiers(t *testing.T) {
 	var live []metadata.RemoteSegment
 	eventually(t, func() bool { // as in Kafka, what stays is no less than the limit: locally the last segment
 		live = s.live()
-		o, n := s.partition.Offsets(), len(live)
+		o := s.partition.Offsets()
+		n := len(live)
 		return n > 0 && n <= 3 && live[0].BaseOffset == o.LogStart && live[n-1].EndOffset == 100 &&
 			o.LocalStart == 90 && len(s.objects()) == 2*n
 	})

@@ -103,7 +103,8 @@ func (m *Manager) mergePartition(ctx context.Context, p *replica.Partition, epoc
 			return nil
 		}
 		if err := m.merge(ctx, p, epoch, run); err != nil {
-			first, last := &run[0], &run[len(run)-1]
+			first := &run[0]
+			last := &run[len(run)-1]
 			return fmt.Errorf("merging [%d, %d): %w", first.BaseOffset, last.EndOffset, err)
 		}
 	}
@@ -236,7 +237,8 @@ func (e *partError) Unwrap() error { return e.error }
 // has. The caller closes the file. The error may be a *partError.
 func (m *Manager) join(ctx context.Context, p *replica.Partition, epoch int32,
 	run []metadata.RemoteSegment) (j *joined, err error) {
-	first, last := &run[0], &run[len(run)-1]
+	first := &run[0]
+	last := &run[len(run)-1]
 	row := metadata.RemoteSegment{ID: uuid.New(), TopicPartition: p.Key(), BaseOffset: first.BaseOffset,
 		EndOffset: last.EndOffset, LeaderEpoch: epoch, State: metadata.SegmentLive, Uploader: m.cfg.Self}
 	for i := range run {
@@ -271,7 +273,8 @@ func (m *Manager) join(ctx context.Context, p *replica.Partition, epoch int32,
 			return nil, &partError{part, err}
 		}
 		bundle.TxnIndex = append(bundle.TxnIndex, b.TxnIndex...)
-		bundle.Producers, bundle.LeaderEpochs = b.Producers, b.LeaderEpochs
+		bundle.Producers = b.Producers
+		bundle.LeaderEpochs = b.LeaderEpochs
 	}
 
 	// Every batch is read once more, from the file: the disk may have damaged it.
@@ -284,10 +287,12 @@ func (m *Manager) join(ctx context.Context, p *replica.Partition, epoch int32,
 	if err != nil {
 		return nil, err
 	}
-	row.LogCRC32C, row.MaxTimestamp = sum.CRC32C, sum.MaxTimestamp
+	row.LogCRC32C = sum.CRC32C
+	row.MaxTimestamp = sum.MaxTimestamp
 	row.HasTxnIndex = bundle.TxnIndex != nil
 	bundle.Chunks = sum.Chunks
-	bundle.Index, bundle.TimeIndex = x.Index, x.TimeIndex
+	bundle.Index = x.Index
+	bundle.TimeIndex = x.TimeIndex
 	bundle.Segment = row
 	return &joined{file, bundle}, nil
 }

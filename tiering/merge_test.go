@@ -305,7 +305,8 @@ func TestDeletedRecordsAreNotMerged(t *testing.T) {
 func TestMergesLeaveWayToUploads(t *testing.T) {
 	s := startMerging(t, func(c *tiering.Config) {
 		c.Uploads = 1
-		c.IntentGrace, c.RetentionInterval = time.Hour, time.Hour
+		c.IntentGrace = time.Hour
+		c.RetentionInterval = time.Hour
 	})
 	merged := s.partition
 	store := &hanging{Bucket: s.bucket.Bucket}

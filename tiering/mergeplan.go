@@ -91,7 +91,8 @@ func (r mergeRules) plan(rows []metadata.RemoteSegment, window time.Duration,
 			to++
 		}
 
-		part, more := rows[from:to], followed || to < len(rows)
+		part := rows[from:to]
+		more := followed || to < len(rows)
 		switch {
 		case r.due(part, window):
 		case window > day && (len(part) > mostParts || !r.complete(part, window, more)):

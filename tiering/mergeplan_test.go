@@ -41,7 +41,8 @@ func (q *quiet) upload(bytes int64) {
 func (q *quiet) merge() {
 	for _, run := range planMerges(q.rows, q.rules) {
 		whole := run[0]
-		whole.ID, whole.ChangedAt = uuid.New(), q.rules.now
+		whole.ID = uuid.New()
+		whole.ChangedAt = q.rules.now
 		whole.EndOffset = run[len(run)-1].EndOffset
 		whole.LogBytes = 0
 		for _, part := range run {
@@ -192,10 +193,12 @@ func TestMergePlansAreSafe(t *testing.T) {
 			merged++
 			at := slices.IndexFunc(q.rows, func(r metadata.RemoteSegment) bool { return r.ID == run[0].ID })
 			bytes := int64(0)
-			oldest, newest := run[0].MaxTimestamp, run[0].MaxTimestamp
+			oldest := run[0].MaxTimestamp
+			newest := run[0].MaxTimestamp
 			for i, part := range run {
 				bytes += part.LogBytes
-				oldest, newest = min(oldest, part.MaxTimestamp), max(newest, part.MaxTimestamp)
+				oldest = min(oldest, part.MaxTimestamp)
+				newest = max(newest, part.MaxTimestamp)
 				if q.rows[at+i].ID != part.ID || i > 0 && part.BaseOffset != run[i-1].EndOffset ||
 					part.BaseOffset < q.rules.logStart || part.Reason != "" || part.MaxTimestamp < 0 ||
 					spoilt[part.ID] || q.rules.now.Sub(part.ChangedAt) < settledFor {

@@ -12,7 +12,8 @@ func EachPart(body io.ReaderAt, o PutOptions, partBytes int64,
 	send func(number int, part *io.SectionReader, crc uint32) error) error {
 	whole := crc32.New(castagnoli)
 	for at, number := int64(0), 1; at < o.Size; at, number = at+partBytes, number+1 {
-		part, sum := io.NewSectionReader(body, at, min(partBytes, o.Size-at)), crc32.New(castagnoli)
+		part := io.NewSectionReader(body, at, min(partBytes, o.Size-at))
+		sum := crc32.New(castagnoli)
 		if _, err := io.Copy(io.MultiWriter(whole, sum), part); err != nil {
 			return err
 		}

@@ -98,7 +98,8 @@ func (s *streams) sweepLocked(now time.Time) {
 		return
 	}
 
-	s.mu.swept, s.mu.count = now, 0
+	s.mu.swept = now
+	s.mu.count = 0
 	for tp, list := range s.mu.byPartition {
 		kept := list[:0]
 		for _, st := range list {
@@ -145,7 +146,7 @@ func (r *Reader) next(p *place) (ok bool, wait <-chan struct{}, err error) {
 			return false, wait, err
 		}
 
-		p.i = p.i + 1
+		p.i++
 		p.table = t
 		p.chunk = 0
 	}
@@ -179,7 +180,8 @@ func (r *Reader) prefetch(p place, window int) {
 		if started == 0 {
 			return // there is no room, or another reader was faster
 		}
-		p.chunk, n = p.chunk+started-1, n+started-1
+		p.chunk += started - 1
+		n += started - 1
 	}
 }
 
@@ -187,7 +189,8 @@ func (r *Reader) prefetch(p place, window int) {
 // way.
 func (r *Reader) runFrom(p *place, n int) []Chunk {
 	rest := p.table.Chunks[p.chunk:]
-	end, bytes := 1, int64(rest[0].Length)
+	end := 1
+	bytes := int64(rest[0].Length)
 	for at := *p; end < min(n, maxRun, len(rest)); end++ {
 		at.chunk++
 		bytes += int64(rest[end].Length)

@@ -15,8 +15,10 @@ import (
 // readers of one partition do not disturb each other; all of them share the room, and who has gone
 // has no share.
 func TestWindows(t *testing.T) {
-	s, now := newStreams(32<<20), time.Unix(1000, 0)
-	tp, other := metadata.TopicPartition{Partition: 1}, metadata.TopicPartition{Partition: 2}
+	s := newStreams(32 << 20)
+	now := time.Unix(1000, 0)
+	tp := metadata.TopicPartition{Partition: 1}
+	other := metadata.TopicPartition{Partition: 2}
 
 	for i, want := range []int{0, 1, 2, 4, 8, 8} {
 		offset := int64(i) * 100
@@ -50,7 +52,8 @@ func TestWindows(t *testing.T) {
 
 // TestStreamsAreBounded: however readers jump, few are remembered, and none when they have gone.
 func TestStreamsAreBounded(t *testing.T) {
-	s, now := newStreams(32<<20), time.Unix(1000, 0)
+	s := newStreams(32 << 20)
+	now := time.Unix(1000, 0)
 	for i := range int64(1000) {
 		s.read(metadata.TopicPartition{Partition: int32(i % 2)}, i*1000, i*1000+1, now)
 	}

@@ -12,7 +12,8 @@ import (
 
 // TestRelief: the oldest copies of all partitions go, whole segments, until there is enough.
 func TestRelief(t *testing.T) {
-	a, b := metadata.TopicPartition{Partition: 0}, metadata.TopicPartition{Partition: 1}
+	a := metadata.TopicPartition{Partition: 0}
+	b := metadata.TopicPartition{Partition: 1}
 	copies := []localCopy{{a, 10, 100, 1}, {a, 20, 100, 3}, {a, 30, 100, 5}, {b, 7, 50, 2}, {b, 9, 50, 4}}
 	for _, c := range []struct {
 		need, bytes int64

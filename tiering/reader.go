@@ -214,7 +214,8 @@ func gather(s *commitlog.Slice, data []byte, maxBytes int, upTo int64) (whole bo
 			n = at
 			break
 		}
-		at, end = at+len(b), b.LastOffset()+1
+		at += len(b)
+		end = b.LastOffset() + 1
 	}
 
 	if n > 0 {

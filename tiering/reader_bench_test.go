@@ -50,7 +50,8 @@ func BenchmarkReplay(b *testing.B) {
 	}
 	b.SetBytes(total)
 	for b.Loop() {
-		reader, before := r.newReader(b, 64<<20), r.bucket.gets()
+		reader := r.newReader(b, 64<<20)
+		before := r.bucket.gets()
 		if n := drain(b, reader, r.tp, 0, r.rows.end()); n != total {
 			b.Fatalf("%d bytes came back of %d", n, total)
 		}
@@ -73,7 +74,7 @@ func drain(t testing.TB, reader *tiering.Reader, tp metadata.TopicPartition, fro
 				}
 				data = rest
 				from = batch.LastOffset() + 1
-				bytes = bytes + int64(len(batch))
+				bytes += int64(len(batch))
 			}
 		}
 		s.Release()

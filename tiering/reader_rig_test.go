@@ -65,8 +65,8 @@ func newRig(t testing.TB, b tiering.Bucket, memory int64) *rig {
 func (r *rig) another(t testing.TB, partition int) *rig {
 	t.Helper()
 	a := *r
-	a.tp, a.rows = metadata.TopicPartition{TopicID: metadata.TopicID(uuid.New()), Partition: int32(partition)},
-		&manifest{}
+	a.tp = metadata.TopicPartition{TopicID: metadata.TopicID(uuid.New()), Partition: int32(partition)}
+	a.rows = &manifest{}
 	r.manifests.Store(a.tp, a.rows)
 	var err error
 	a.log, err = r.logs.OpenLog(fmt.Sprintf("events-%d", partition), uuid.UUID(a.tp.TopicID), commitlog.DefaultConfig(),
@@ -185,7 +185,8 @@ func (r *rig) local(t testing.TB, from, upTo int64) []byte {
 			t.Fatalf("nothing at %d", from)
 		}
 		whole, next := wholeBatches(t, collect(t, &s))
-		all, from = append(all, whole...), next
+		all = append(all, whole...)
+		from = next
 	}
 	return all
 }
@@ -225,7 +226,8 @@ func wholeBatches(t testing.TB, data []byte) (whole []byte, next int64) {
 		if !b.CheckCRC() {
 			t.Fatalf("batch at offset %d is damaged", b.BaseOffset())
 		}
-		at, next = at+len(b), b.LastOffset()+1
+		at += len(b)
+		next = b.LastOffset() + 1
 	}
 	if at == 0 {
 		t.Fatalf("no whole batch in %d bytes", len(data))
@@ -274,7 +276,8 @@ func replay(t testing.TB, reader *tiering.Reader, tp metadata.TopicPartition, fr
 			t.Fatalf("at %d: %v", from, err)
 		}
 		whole, next := wholeBatches(t, collect(t, &s))
-		all, from = append(all, whole...), next
+		all = append(all, whole...)
+		from = next
 	}
 	return all
 }

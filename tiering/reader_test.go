@@ -82,7 +82,8 @@ func TestReadDoesNotWait(t *testing.T) {
 	}
 
 	for _, what := range []string{"bundle", "chunk"} {
-		before, release := r.bucket.gets(), r.bucket.hold()
+		before := r.bucket.gets()
+		release := r.bucket.hold()
 		var first <-chan struct{}
 		for range 100 {
 			s, wait, err := r.reader.Read(r.tp, 155, 300, 1<<20, true)
@@ -228,7 +229,8 @@ func TestDamagedBundle(t *testing.T) {
 	r := newRig(t, nil, 32<<20)
 	r.history(t, 2)
 	rows := r.rows.all()
-	first, second := r.object(t, tiering.IdxKey(&rows[0])), r.object(t, tiering.IdxKey(&rows[1]))
+	first := r.object(t, tiering.IdxKey(&rows[0]))
+	second := r.object(t, tiering.IdxKey(&rows[1]))
 	data, err := os.ReadFile(second)
 	if err != nil {
 		t.Fatal(err)
@@ -298,7 +300,8 @@ func TestBeyond(t *testing.T) {
 	r.history(t, 1)
 	eventually(t, func() bool { _, err := read(t, r.reader, r.tp, 0, 10, 1); return err == nil })
 
-	before, from := r.rows.lookups(), time.Now()
+	before := r.rows.lookups()
+	from := time.Now()
 	for range 1000 {
 		if _, err := read(t, r.reader, r.tp, 300, 310, 1); !errors.Is(err, kerr.KafkaStorageError) {
 			t.Fatalf("not uploaded yet: %v", err)
@@ -320,7 +323,8 @@ func TestGaps(t *testing.T) {
 	r := newRig(t, nil, 32<<20)
 	for _, offset := range []int64{0, 10, 100, 110, 500} {
 		b := record.NewBuilder()
-		b.BaseOffset, b.LeaderEpoch = offset, 3
+		b.BaseOffset = offset
+		b.LeaderEpoch = 3
 		for range 10 {
 			b.Add(1000, nil, bytes.Repeat([]byte{byte(offset)}, 420<<10)) // a chunk each
 		}

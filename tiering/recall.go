@@ -66,7 +66,8 @@ func (m *Manager) recall(ctx context.Context, p *replica.Partition) error {
 // missingRows returns the live segments with records that only the bucket has, up to where the
 // local log begins. There are none while the bucket has a gap before that, or another history.
 func missingRows(rows []metadata.RemoteSegment, o replica.Offsets, has coverage) []metadata.RemoteSegment {
-	from, to := segmentOf(rows, o.LogStart), segmentOf(rows, o.LocalStart-1)
+	from := segmentOf(rows, o.LogStart)
+	to := segmentOf(rows, o.LocalStart-1)
 	if to == len(rows) || rows[to].BaseOffset >= o.LocalStart || !has.holds(rows[from].BaseOffset, o.LocalStart) {
 		return nil
 	}

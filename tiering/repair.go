@@ -84,7 +84,8 @@ func (m *Manager) repairFromPart(ctx context.Context, l *commitlog.Log, s commit
 	if err != nil {
 		return err
 	}
-	first, last := chunkOf(table.Chunks, s.BaseOffset), chunkOf(table.Chunks, s.EndOffset-1)
+	first := chunkOf(table.Chunks, s.BaseOffset)
+	last := chunkOf(table.Chunks, s.EndOffset-1)
 	return l.Repair(s.BaseOffset, &partReader{ctx: ctx, bucket: m.cfg.Bucket, row: row, from: s.BaseOffset,
 		to: s.EndOffset, left: table.Chunks[first : last+1]})
 }

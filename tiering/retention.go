@@ -106,7 +106,8 @@ func (h holdings) judge() verdict {
 		}
 
 		if s.end > v.logStart {
-			v.logStart, v.reason = s.end, reason
+			v.logStart = s.end
+			v.reason = reason
 		}
 		if s.remote {
 			v.doom = append(v.doom, s)
@@ -217,7 +218,8 @@ func (h holdings) age(maxTimestamp int64, written time.Time) time.Duration {
 
 // expiredActive reports whether all that the active segment has is older than the topic keeps.
 func (h holdings) expiredActive() bool {
-	c, n := h.config, len(h.local)
+	c := h.config
+	n := len(h.local)
 	if !c.CleanupDelete || c.RetentionMs < 0 || n == 0 || h.local[n-1].Bytes == 0 {
 		return false
 	}
@@ -234,7 +236,8 @@ func (m *Manager) retain(ctx context.Context, p *replica.Partition) error {
 
 	// The epoch is read before the offsets. If another broker takes the lead meanwhile,
 	// Postgres refuses what is decided from them.
-	epoch, offsets := p.LeaderEpoch(), p.Offsets()
+	epoch := p.LeaderEpoch()
+	offsets := p.Offsets()
 	h := m.localHoldings(p)
 	h.stable = offsets.LastStable
 

@@ -168,7 +168,8 @@ func TestNothingIsOldAtNoTime(t *testing.T) {
 	if s := settled(h.remote, time.Minute, h.now); s != 0 {
 		t.Errorf("local copies may go up to %d", s)
 	}
-	cfg.RetentionBytes, cfg.LocalRetentionBytes = 20, 10
+	cfg.RetentionBytes = 20
+	cfg.LocalRetentionBytes = 10
 	if v := decide(h); v.logStart != 100 || v.reason != "retention.bytes" || h.trimTo(everything) != 200 {
 		t.Errorf("log start %d for %s, local copies below %d", v.logStart, v.reason, h.trimTo(everything))
 	}
@@ -298,7 +299,8 @@ func TestBackoff(t *testing.T) {
 // TestFailuresAreToldOnce: when uploads begin to fail, not again for each partition and pass, and
 // when they go on.
 func TestFailuresAreToldOnce(t *testing.T) {
-	a, now := attempts{pause: time.Second}, time.Now()
+	a := attempts{pause: time.Second}
+	now := time.Now()
 	partition := func(n int32) metadata.TopicPartition { return metadata.TopicPartition{Partition: n} }
 	pass := func(err error, failing int, say bool) {
 		t.Helper()

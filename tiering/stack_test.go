@@ -316,7 +316,8 @@ func (f *frail) calls() []string {
 
 func (f *frail) do(call string, work func() error) error {
 	f.mu.Lock()
-	failing, after := len(f.mu.calls) == f.mu.fail, f.mu.after
+	failing := len(f.mu.calls) == f.mu.fail
+	after := f.mu.after
 	f.mu.calls = append(f.mu.calls, call)
 	f.mu.Unlock()
 	if failing && !after {

@@ -21,7 +21,8 @@ func EncodeCRC32C(crc uint32) string {
 // says that crc is not the CRC-32C of data, which a store without S3's own checksums would not
 // notice.
 func ContentMD5(data *io.SectionReader, crc uint32) (string, error) {
-	sum, check := md5.New(), crc32.New(castagnoli)
+	sum := md5.New()
+	check := crc32.New(castagnoli)
 	if _, err := io.Copy(io.MultiWriter(sum, check), data); err != nil {
 		return "", err
 	}

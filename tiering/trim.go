@@ -22,7 +22,8 @@ func (m *Manager) trimPass() {
 		// disown takes the same lock before it gives up segments. So no local copy goes
 		// because of a segment that is leaving the bucket.
 		m.trimming.Lock()
-		h, has := m.localHoldings(p), m.covered(p)
+		h := m.localHoldings(p)
+		has := m.covered(p)
 
 		// A standby of Postgres that takes over may not know of the newest segments.
 		// Their local copies stay until it does.

@@ -356,7 +356,8 @@ func (s *stack) read(from, upTo int64) (all []byte) {
 			s.t.Fatal(err)
 		}
 		whole, next := wholeBatches(s.t, collect(s.t, &slice))
-		all, from = append(all, whole...), next
+		all = append(all, whole...)
+		from = next
 	}
 	return all
 }
@@ -461,7 +462,10 @@ func TestUploadsGoOnWithoutALostIndex(t *testing.T) {
 // only once the bucket is known to be the cluster's own. The cluster was restored from it.
 func TestALostIndexIsUploadedAgain(t *testing.T) {
 	owner := tiering.Owner{Cluster: uuid.New(), Restore: uuid.New()}
-	s := startStack(t, keepLocal, func(c *tiering.Config) { c.ClusterID, c.Owner = owner.Cluster, owner })
+	s := startStack(t, keepLocal, func(c *tiering.Config) {
+		c.ClusterID = owner.Cluster
+		c.Owner = owner
+	})
 
 	s.produce(1000)
 	s.produce(1000)

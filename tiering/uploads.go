@@ -72,7 +72,8 @@ func (a *attempts) end(tp metadata.TopicPartition, err error, now time.Time) {
 	}
 
 	at := a.mu.byPartition[tp]
-	at.running, at.err = false, err
+	at.running = false
+	at.err = err
 	at.failures++
 	at.next = now.Add(backoff(at.failures, a.pause))
 }
@@ -216,7 +217,8 @@ func (m *Manager) updateFollower(ctx context.Context, p *replica.Partition) erro
 		return nil
 	}
 
-	epoch, h := p.LeaderEpoch(), m.localHoldings(p)
+	epoch := p.LeaderEpoch()
+	h := m.localHoldings(p)
 	if m.short.Load() { // the disk is nearly full, and relieve trims all that it can
 		config := *h.config
 		config.LocalRetentionBytes = 0

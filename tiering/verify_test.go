@@ -61,7 +61,8 @@ func TestOnlyDamageIsDamage(t *testing.T) {
 		"the connection breaks":   {err: io.ErrUnexpectedEOF, later: true}, // as package http says it
 		"the right to read lacks": {err: &tiering.Refusal{Status: 403, Code: "AccessDenied"}},
 	} {
-		line.Bucket, line.only = r.bucket, ".log"
+		line.Bucket = r.bucket
+		line.only = ".log"
 		if err := verify(line); !errors.Is(err, tiering.ErrUnavailable) || !errors.Is(err, line.err) {
 			t.Errorf("%s: %v", name, err)
 		}

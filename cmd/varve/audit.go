@@ -15,7 +15,8 @@ import (
 // openAudit opens the audit log, if the settings name one. The image must show the other brokers,
 // because the log's client connects to them.
 func (b *broker) openAudit() error {
-	path, topic := b.cfg.AuditLog, b.cfg.AuditTopic
+	path := b.cfg.AuditLog
+	topic := b.cfg.AuditTopic
 	if path == "" && topic == "" {
 		return nil
 	}

@@ -244,7 +244,8 @@ func (b *broker) open(ctx context.Context) error {
 	}
 	b.clock = postgres.NewClock(ctx, b.store, b.log, b.reg)
 	b.publisher = membership.NewPublisher(b.store, b.log, b.reg)
-	b.publisher.StandbyLag, b.publisher.Self = b.cfg.MetadataStandbyLag, metadata.BrokerID(b.cfg.NodeID)
+	b.publisher.StandbyLag = b.cfg.MetadataStandbyLag
+	b.publisher.Self = metadata.BrokerID(b.cfg.NodeID)
 
 	b.recollect()
 	return nil
@@ -272,7 +273,8 @@ func (b *broker) membership() (*membership.Node, error) {
 		}
 		r.Endpoints = append(r.Endpoints, at)
 		if l.cfg.Name == b.cfg.InterBroker.Name { // brokers of a release that knows one address connect there
-			r.Host, r.Port = at.Host, at.Port
+			r.Host = at.Host
+			r.Port = at.Port
 		}
 	}
 
@@ -487,7 +489,8 @@ func (b *broker) server(node *membership.Node) *server.Server {
 	var remote fetch.RemoteReader
 	var sizes server.RemoteSizes
 	if b.reader != nil {
-		remote, sizes = b.reader, b.tier
+		remote = b.reader
+		sizes = b.tier
 	}
 
 	s := server.New(server.Config{
@@ -532,7 +535,8 @@ func (b *broker) current() *config.Broker {
 	}
 
 	next := b.cfg
-	all, own := im.BrokerConfigs[metadata.NoBroker], im.BrokerConfigs[metadata.BrokerID(b.cfg.NodeID)]
+	all := im.BrokerConfigs[metadata.NoBroker]
+	own := im.BrokerConfigs[metadata.BrokerID(b.cfg.NodeID)]
 	if len(all) > 0 || len(own) > 0 {
 		next = b.cfg.WithDynamic(all, own)
 	}
@@ -586,7 +590,8 @@ func (b *broker) close() error {
 // closeDirs closes the log directories. clean is true if at least one of them worked until now, and
 // all that did were closed without an error. Then they hold all that this broker acknowledged.
 func (b *broker) closeDirs() (errs []error, clean bool) {
-	complete, works := true, false
+	complete := true
+	works := false
 	for _, d := range b.dirs {
 		// Another process is this broker by now, and may have a copy of the directory. This copy
 		// must not pass for the newer one.

@@ -105,7 +105,8 @@ func bucketCheckCommand() *cobra.Command {
 
 // printBucketCheck prints a line for each step. The error counts those that failed.
 func printBucketCheck(cmd *cobra.Command, b tiering.Bucket) error {
-	failed, steps := 0, checkBucket(cmd.Context(), b)
+	failed := 0
+	steps := checkBucket(cmd.Context(), b)
 	for _, step := range steps {
 		result := "ok"
 		if step.err != nil {

@@ -40,7 +40,8 @@ var errNotGone = errors.New("the object is still there")
 // above 64 MiB. It deletes both again.
 func checkBucket(ctx context.Context, b tiering.Bucket) []bucketStep {
 	data := []byte("varve looks whether it can use this bucket")
-	whole, parts := checkPrefix+uuid.NewString(), checkPrefix+uuid.NewString()
+	whole := checkPrefix + uuid.NewString()
+	parts := checkPrefix + uuid.NewString()
 
 	steps := []bucketStep{{"put an object", putAndCompare(ctx, b, whole, data, false)}}
 	if steps[0].err == nil {

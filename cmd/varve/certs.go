@@ -80,7 +80,8 @@ func makeCertificate(dir, name string, hosts []string, lifetime time.Duration) (
 // openAuthority returns the authority whose certificate and key are in a directory. If there is
 // none, it makes one that is valid for ten years.
 func openAuthority(dir string) (*security.Authority, error) {
-	certificate, key := filepath.Join(dir, "ca.pem"), filepath.Join(dir, "ca.key")
+	certificate := filepath.Join(dir, "ca.pem")
+	key := filepath.Join(dir, "ca.key")
 	var known security.Signed
 	var err error
 	if known.Certificate, err = os.ReadFile(certificate); err == nil {

@@ -79,7 +79,8 @@ func TestJudge(t *testing.T) {
 	}{
 		{"healthy", func(*clusterState, *metadata.Partition) {}, "", nil, [3]int{}},
 		{"a fenced follower", func(s *clusterState, p *metadata.Partition) {
-			s.image.Brokers[2].Fenced, p.ISR = true, ids(1, 3)
+			s.image.Brokers[2].Fenced = true
+			p.ISR = ids(1, 3)
 		}, underReplicated, []string{"broker 2 is fenced since 2026-01-02T03:04:05Z: start it"}, [3]int{0, 0, 1}},
 		{"a fenced follower whose session is not known", func(s *clusterState, p *metadata.Partition) {
 			s.image.Brokers[2].Fenced = true
@@ -98,7 +99,8 @@ func TestJudge(t *testing.T) {
 			p.ISR = ids(1, 2)
 		}, underReplicated, []string{"broker 3 is not live: start it"}, [3]int{0, 0, 1}},
 		{"a lost directory", func(s *clusterState, p *metadata.Partition) {
-			s.image.Brokers[3].Dirs, p.ISR = []metadata.DirID{{8}}, ids(1, 2)
+			s.image.Brokers[3].Dirs = []metadata.DirID{{8}}
+			p.ISR = ids(1, 2)
 		}, underReplicated, []string{"log directory 03000000-0000-0000-0000-000000000000 of broker 3 is not online: " +
 			"repair its disk and restart the broker, or let it come back with an empty one"}, [3]int{0, 0, 1}},
 		{"a slow follower", func(_ *clusterState, p *metadata.Partition) { p.ISR = ids(1, 2) },
@@ -114,7 +116,10 @@ func TestJudge(t *testing.T) {
 		{"a leader that is about to be", func(_ *clusterState, p *metadata.Partition) { p.Leader = metadata.NoBroker },
 			leaderless, []string{"broker 1 can lead and is about to be elected; if it stays so, see the controller's " +
 				"log"}, [3]int{1, 0, 0}},
-		{"rebuilding", func(_ *clusterState, p *metadata.Partition) { p.ISR, p.Recovery = ids(1), metadata.Recovering },
+		{"rebuilding", func(_ *clusterState, p *metadata.Partition) {
+			p.ISR = ids(1)
+			p.Recovery = metadata.Recovering
+		},
 			underMinISR, []string{"broker 1 rebuilds the partition from the bucket after an unclean election",
 				"broker 2 is live and not in sync: it is catching up with broker 1, or cannot reach it (see its log)",
 				"broker 3 is live and not in sync: it is catching up with broker 1, or cannot reach it (see its log)"},
@@ -131,20 +136,25 @@ func TestJudge(t *testing.T) {
 		}, "", nil, [3]int{}},
 	} {
 		t.Run(test.name, func(t *testing.T) {
-			r := judge(state(test.change))
-			if have := [3]int{r.Leaderless, r.UnderMinISR, r.UnderReplicated}; have != test.counts {
-				t.Errorf("leaderless, under min ISR, under-replicated %v, want %v", have, test.counts)
-			}
-			if r.Healthy != (test.state == "") {
-				t.Errorf("healthy %v with %v", r.Healthy, r.Findings)
-			}
-			if test.state == "" {
-				return
-			}
-			if len(r.Findings) != 1 || r.Findings[0].State != test.state || !slices.Equal(r.Findings[0].Why, test.why) {
-				t.Errorf("findings %+v\nwant %s because %q", r.Findings, test.state, test.why)
-			}
+			checkVerdict(t, judge(state(test.change)), test.state, test.why, test.counts)
 		})
+	}
+}
+
+// checkVerdict checks what judge says of a cluster with one partition.
+func checkVerdict(t *testing.T, r clusterReport, state string, why []string, counts [3]int) {
+	t.Helper()
+	if have := [3]int{r.Leaderless, r.UnderMinISR, r.UnderReplicated}; have != counts {
+		t.Errorf("leaderless, under min ISR, under-replicated %v, want %v", have, counts)
+	}
+	if r.Healthy != (state == "") {
+		t.Errorf("healthy %v with %v", r.Healthy, r.Findings)
+	}
+	if state == "" {
+		return
+	}
+	if len(r.Findings) != 1 || r.Findings[0].State != state || !slices.Equal(r.Findings[0].Why, why) {
+		t.Errorf("findings %+v\nwant %s because %q", r.Findings, state, why)
 	}
 }
 

@@ -261,7 +261,8 @@ func toldPartition(p kadm.PartitionDetail) *metadata.Partition {
 		if slices.Contains(p.OfflineReplicas, id) {
 			dir = uuid.Max
 		}
-		out.Replicas, out.Dirs = append(out.Replicas, metadata.BrokerID(id)), append(out.Dirs, dir)
+		out.Replicas = append(out.Replicas, metadata.BrokerID(id))
+		out.Dirs = append(out.Dirs, dir)
 	}
 	for _, id := range p.ISR {
 		out.ISR = append(out.ISR, metadata.BrokerID(id))

@@ -102,7 +102,8 @@ func heldBack(ctx context.Context, admin *kadm.Client) kadm.TopicsSet {
 func oldestTransaction(producers kadm.DescribedProducers) (oldest kadm.DescribedProducer, found bool) {
 	for _, p := range producers {
 		if p.CurrentTxnStartOffset >= 0 && (!found || p.CurrentTxnStartOffset < oldest.CurrentTxnStartOffset) {
-			oldest, found = p, true
+			oldest = p
+			found = true
 		}
 	}
 	return oldest, found

@@ -88,7 +88,8 @@ func lastValues(ctx context.Context, t *testing.T, addr string, end int64) map[s
 
 	// Compaction may have taken the last records. A new one says where the end is.
 	last := kgo.StringRecord("the end")
-	last.Topic, last.Key = "flights", []byte("the end")
+	last.Topic = "flights"
+	last.Key = []byte("the end")
 	if err := client.ProduceSync(ctx, last).FirstErr(); err != nil {
 		t.Fatal(err)
 	}

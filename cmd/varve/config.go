@@ -101,7 +101,8 @@ func settingsInForce(cfg *config.Broker, s *foundSettings, im *metadata.Image, a
 	source := maps.Clone(s.source) // the caller's stays as it is
 	next := cfg
 	if im != nil {
-		shared, own := im.BrokerConfigs[metadata.NoBroker], im.BrokerConfigs[metadata.BrokerID(cfg.NodeID)]
+		shared := im.BrokerConfigs[metadata.NoBroker]
+		own := im.BrokerConfigs[metadata.BrokerID(cfg.NodeID)]
 		next = cfg.WithDynamic(shared, own)
 		nameDynamic(source, next, shared, "kafka-configs, for all brokers")
 		nameDynamic(source, next, own, fmt.Sprintf("kafka-configs, for broker %d", cfg.NodeID))

@@ -79,12 +79,14 @@ func compareSettings(first, second *config.Broker) []settingDifference {
 
 	differences := []settingDifference{} // JSON has a list, even if it is empty
 	for _, d := range defs {
-		one, other := first.Effective(d.Name), second.Effective(d.Name)
+		one := first.Effective(d.Name)
+		other := second.Effective(d.Name)
 		if one == other || isCoarser[d.Name] {
 			continue
 		}
 		if d.Type == config.Password {
-			one, other = hide(one), hide(other)
+			one = hide(one)
+			other = hide(other)
 		}
 		differences = append(differences, settingDifference{d.Name, one, other})
 	}

@@ -18,7 +18,8 @@ func TestCommandsLogIn(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	ca, password := filepath.Join(dir, "ca.pem"), string(text)
+	ca := filepath.Join(dir, "ca.pem")
+	password := string(text)
 
 	const none = "NAME  PARTITIONS  REPLICAS\n"
 	c.expect(t, none, "topic", "list", "--command-config", safe.settings)

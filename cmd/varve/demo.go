@@ -112,7 +112,8 @@ func (d *demo) run(ctx context.Context) (err error) {
 
 	// The time of the upload is measured from the first record until the last sealed segment is
 	// live.
-	before, started := d.requests(ctx), time.Now()
+	before := d.requests(ctx)
+	started := time.Now()
 	if err := d.produce(ctx); err != nil {
 		return fmt.Errorf("producing: %w", err)
 	}

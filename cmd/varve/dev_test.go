@@ -82,7 +82,8 @@ func TestTheFirstBrokerEndsLast(t *testing.T) {
 	if err := stopCluster([]*child{begin(1, ready), begin(2, slow), begin(3, slow)}); err != nil {
 		t.Error(err)
 	}
-	first, second := <-ends, <-ends
+	first := <-ends
+	second := <-ends
 	if first == 1 || second == 1 {
 		t.Error("the first broker did not wait for the others")
 	}

@@ -84,7 +84,8 @@ func (b *child) start() error {
 
 	// The parent has migrated the metadata schema once for all brokers.
 	cmd := exec.Command(binary, "broker", "--config", b.configFile(), "--migrate=false")
-	cmd.Env, cmd.Stderr = ownEnvironment(), log
+	cmd.Env = ownEnvironment()
+	cmd.Stderr = log
 	cmd.SysProcAttr = childAttributes()
 	stdout, err := cmd.StdoutPipe()
 	if err != nil {
@@ -93,7 +94,8 @@ func (b *child) start() error {
 
 	// The broker gets its parent death signal when the thread that forked it ends. So one goroutine
 	// keeps that thread until the broker has ended.
-	b.ready, b.ended = make(chan struct{}), make(chan struct{})
+	b.ready = make(chan struct{})
+	b.ended = make(chan struct{})
 	started := make(chan error, 1)
 	go func() {
 		defer log.Close()

@@ -227,15 +227,21 @@ func TestDiagnosesOfListeners(t *testing.T) {
 		change       func(*listenerState)
 		status, want string
 	}{
-		"well":      {func(*listenerState) {}, diagnosisOK, "this cluster answers at kafka:9092"},
-		"logins":    {func(s *listenerState) { s.answer = "" }, diagnosisOK, "a broker answers at kafka:9092"},
-		"no name":   {func(s *listenerState) { s.lookupErr = refused }, diagnosisError, "DNS"},
-		"loopback":  {func(s *listenerState) { s.ips = []string{"127.0.1.1"} }, diagnosisWarning, "to themselves"},
-		"local":     {func(s *listenerState) { s.ips, s.isLocal = []string{"::1"}, true }, diagnosisOK, "answers"},
+		"well":     {func(*listenerState) {}, diagnosisOK, "this cluster answers at kafka:9092"},
+		"logins":   {func(s *listenerState) { s.answer = "" }, diagnosisOK, "a broker answers at kafka:9092"},
+		"no name":  {func(s *listenerState) { s.lookupErr = refused }, diagnosisError, "DNS"},
+		"loopback": {func(s *listenerState) { s.ips = []string{"127.0.1.1"} }, diagnosisWarning, "to themselves"},
+		"local": {func(s *listenerState) {
+			s.ips = []string{"::1"}
+			s.isLocal = true
+		}, diagnosisOK, "answers"},
 		"no answer": {func(s *listenerState) { s.answerErr = refused }, diagnosisError, "does not answer"},
-		"stopped":   {func(s *listenerState) { s.answerErr, s.runs = refused, false }, diagnosisOK, "no broker runs"},
-		"another":   {func(s *listenerState) { s.answer = "other" }, diagnosisError, "another cluster"},
-		"no id":     {func(s *listenerState) { s.cluster = "" }, diagnosisOK, "a broker answers"},
+		"stopped": {func(s *listenerState) {
+			s.answerErr = refused
+			s.runs = false
+		}, diagnosisOK, "no broker runs"},
+		"another": {func(s *listenerState) { s.answer = "other" }, diagnosisError, "another cluster"},
+		"no id":   {func(s *listenerState) { s.cluster = "" }, diagnosisOK, "a broker answers"},
 		"other name": {func(s *listenerState) { s.answerErr = x509.HostnameError{Host: "x"} }, diagnosisError,
 			"certificate is not for kafka"},
 	} {

@@ -112,7 +112,8 @@ func judgeSpace(s dirState) diagnosis {
 // readableBytes writes a number of bytes for people.
 func readableBytes(n int64) string {
 	const step = 1024
-	value, unit := float64(n), 0
+	value := float64(n)
+	unit := 0
 	units := []string{"bytes", "KiB", "MiB", "GiB", "TiB", "PiB"}
 	for value >= step && unit < len(units)-1 {
 		value /= step
@@ -126,7 +127,8 @@ func readableBytes(n int64) string {
 
 // lookAtFiles compares the limit of open files with what is in the log directories.
 func (d *doctor) lookAtFiles(ctx context.Context) []diagnosis {
-	most, segments := 0, 0
+	most := 0
+	segments := 0
 	for _, dir := range d.static.LogDirs {
 		inDir, ofDir := countSegments(ctx, dir)
 		most = max(most, inDir)

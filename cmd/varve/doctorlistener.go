@@ -80,7 +80,8 @@ func judgeCertificate(listener string, expires, now time.Time, err error) diagno
 		f.Status = diagnosisWarning
 		f.Why = "clients refuse to connect from that day on"
 	default:
-		f.Do, f.See = "", ""
+		f.Do = ""
+		f.See = ""
 	}
 	return f
 }
@@ -122,7 +123,8 @@ func (d *doctor) findAddress(l *config.Listener) (*listenerState, error) {
 	if strings.HasSuffix(l.Advertised, ":0") {
 		if s.runs {
 			at, _ := registered.Endpoint(l.Name)
-			s.host, s.port = at.Host, at.Port
+			s.host = at.Host
+			s.port = at.Port
 		}
 		return s, nil
 	}

@@ -16,7 +16,8 @@ import (
 // The operator's own drill names it. The broker stops, and leaves nothing of its drills in the
 // database.
 func TestABrokerTriesRestores(t *testing.T) {
-	bucket, url := t.TempDir(), testpg.URL(t)
+	bucket := t.TempDir()
+	url := testpg.URL(t)
 	p, addr, _ := startBroker(t, map[string]string{"node.id": "1", "varve.metadata.url": url,
 		"varve.bucket.url": "file://" + bucket, "remote.log.manager.task.interval.ms": "100",
 		"varve.backup.interval.ms": "100", "varve.backup.drill.interval.ms": "100", "log.segment.bytes": "1048576"})

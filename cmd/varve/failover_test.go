@@ -30,7 +30,8 @@ func TestPostgresFailsOverWithLoss(t *testing.T) {
 	var seeds []string
 	for id := 1; id <= 2; id++ {
 		p, addr, _ := startBroker(t, map[string]string{"node.id": fmt.Sprint(id), "varve.metadata.url": pg.URL()})
-		brokers, seeds = append(brokers, p), append(seeds, addr)
+		brokers = append(brokers, p)
+		seeds = append(seeds, addr)
 	}
 
 	client, err := kgo.NewClient(kgo.SeedBrokers(seeds...), kgo.RequiredAcks(kgo.AllISRAcks()),
@@ -95,7 +96,8 @@ func TestPostgresFailsOverWithLoss(t *testing.T) {
 func startBroker(t *testing.T, settings map[string]string) (p *program, addr, logDir string) {
 	t.Helper()
 	dir := t.TempDir()
-	config, logDir := filepath.Join(dir, "varve.properties"), filepath.Join(dir, "log")
+	config := filepath.Join(dir, "varve.properties")
+	logDir = filepath.Join(dir, "log")
 	maps.Copy(settings, map[string]string{"listeners": "PLAINTEXT://127.0.0.1:0", "varve.http.listen": "127.0.0.1:0",
 		"log.dirs": logDir})
 	if err := writeProperties(config, settings); err != nil {
@@ -191,7 +193,8 @@ func (c groupClient) coordinated(t *testing.T) string {
 func (c groupClient) beat(t *testing.T, group string) error {
 	t.Helper()
 	req := kmsg.NewPtrHeartbeatRequest()
-	req.Group, req.MemberID = group, "stranger"
+	req.Group = group
+	req.MemberID = "stranger"
 	return kerr.ErrorForCode(c.ask(t, req).(*kmsg.HeartbeatResponse).ErrorCode)
 }
 

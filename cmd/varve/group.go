@@ -30,7 +30,8 @@ func groupSeekCommand() *cobra.Command {
   varve group seek billing --at-time-of 2026-12-20T14:29:00Z --topic payments --config /etc/varve/varve.yaml`,
 		Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			s.group, s.out = args[0], cmd.OutOrStdout()
+			s.group = args[0]
+			s.out = cmd.OutOrStdout()
 			return s.run(cmd.Context())
 		},
 	}

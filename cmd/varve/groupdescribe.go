@@ -65,7 +65,8 @@ also - where only the bucket has that record.`,
 		Args:    cobra.MinimumNArgs(1),
 		RunE: func(cmd *cobra.Command, names []string) error {
 			return a.ask(cmd, func(ctx context.Context, admin *kadm.Client) error {
-				reports, failed := []*groupReport{}, 0
+				reports := []*groupReport{}
+				failed := 0
 				var tables []*table
 				for _, name := range names {
 					own, cancel := context.WithTimeout(ctx, askingTime)

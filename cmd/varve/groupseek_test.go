@@ -26,7 +26,8 @@ type safeCluster struct {
 
 func startSafeCluster(t *testing.T) *safeCluster {
 	t.Helper()
-	dir, database := t.TempDir(), testpg.URL(t)
+	dir := t.TempDir()
+	database := testpg.URL(t)
 	safe, err := newDevSecurity(filepath.Join(dir, "secure"), "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)

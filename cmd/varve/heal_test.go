@@ -19,7 +19,8 @@ import (
 // nothing for long on its disk, but a follower does: consumers read everything from the start.
 func TestAFollowersDiskHealsTheBucket(t *testing.T) {
 	const records = 4
-	bucket, url := t.TempDir(), testpg.URL(t)
+	bucket := t.TempDir()
+	url := testpg.URL(t)
 	var addr string
 	for id, retention := range []string{"1", "-1"} { // of the leader and of the follower
 		_, at, _ := startBroker(t, map[string]string{"node.id": fmt.Sprint(id + 1), "varve.metadata.url": url,
@@ -34,7 +35,8 @@ func TestAFollowersDiskHealsTheBucket(t *testing.T) {
 	client := newClient(t, addr, kgo.DefaultProduceTopic("flights"), kgo.ProducerBatchCompression(kgo.NoCompression()))
 	topic := kmsg.NewCreateTopicsRequestTopic()
 	topic.Topic = "flights"
-	topic.NumPartitions, topic.ReplicationFactor = -1, -1
+	topic.NumPartitions = -1
+	topic.ReplicationFactor = -1
 	topic.ReplicaAssignment = []kmsg.CreateTopicsRequestTopicReplicaAssignment{{Replicas: []int32{1, 2}}}
 	create := kmsg.NewPtrCreateTopicsRequest()
 	create.Topics = append(create.Topics, topic)

@@ -64,7 +64,8 @@ func TestHTTPConnectionsEnd(t *testing.T) {
 			return time.Since(began)
 		}
 
-		first, second := l.dial(), l.dial()
+		first := l.dial()
+		second := l.dial()
 		ask(first)
 		ask(second)
 		if after := awaitEnd(l.dial()); after > 0 {

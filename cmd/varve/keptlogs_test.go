@@ -35,7 +35,8 @@ func TestAFullDiskKeepsTheLogOfARestoredTopic(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer d.Close()
-	restored, deleted := uuid.New(), uuid.New()
+	restored := uuid.New()
+	deleted := uuid.New()
 	for name, id := range map[string]uuid.UUID{"flights-0": restored, "boats-0": deleted} {
 		l, err := d.OpenLog(name, id, commitlog.DefaultConfig(), nil)
 		if err != nil {

@@ -257,7 +257,8 @@ func dialerBy(l *config.Listener, certificates *security.TLS) (transport.Dialer,
 	if err != nil {
 		return d, err
 	}
-	name, password := options["username"], options["password"]
+	name := options["username"]
+	password := options["password"]
 	if name == "" || password == "" {
 		return d, fmt.Errorf("brokers log in to each other on listener %s, and this one has no name and password: set "+
 			"listener.name.%s.%s.sasl.jaas.config to ...ScramLoginModule required username=\"…\" password=\"…\";",

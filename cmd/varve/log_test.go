@@ -100,8 +100,8 @@ func TestLogDumpBundle(t *testing.T) {
 // TestLogDumpArguments: a directory is its files, --files is as good as naming them, options do
 // what they say.
 func TestLogDumpArguments(t *testing.T) {
-	log, index := filepath.Join(goldenPartition, "00000000000000000000.log"),
-		filepath.Join(goldenPartition, "00000000000000000000.index")
+	log := filepath.Join(goldenPartition, "00000000000000000000.log")
+	index := filepath.Join(goldenPartition, "00000000000000000000.index")
 	named, _, err := runLog(t, log, index)
 	listed, _, err2 := runLog(t, "--files", log+","+index, "--max-message-size", "100")
 	if err != nil || err2 != nil || named != listed || strings.Count(named, "Dumping ") != 2 {

@@ -101,7 +101,8 @@ func parseTimes(text string, now time.Time) (offsetRange, error) {
 		if text[i] != ':' {
 			continue
 		}
-		first, last := text[:i], text[i+1:]
+		first := text[:i]
+		last := text[i+1:]
 		begin, ok := parseTime(first, now)
 		if !ok && first != "" || first+last == "" {
 			continue

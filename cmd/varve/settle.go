@@ -33,7 +33,8 @@ func (b *broker) settle(ctx context.Context) {
 	defer tick.Stop()
 
 	// A partition whose log was in another directory cannot be led here, so nobody waits for it.
-	self, dirs := metadata.BrokerID(b.cfg.NodeID), make([]metadata.DirID, 0, len(b.dirs))
+	self := metadata.BrokerID(b.cfg.NodeID)
+	dirs := make([]metadata.DirID, 0, len(b.dirs))
 	for _, d := range b.dirs {
 		dirs = append(dirs, d.ID())
 	}

@@ -82,7 +82,10 @@ func TestOneDamagedDiskKeepsRecordsOfOthers(t *testing.T) {
 		if ctx.Err() != nil {
 			t.Fatalf("%d records, and then nothing:\n%s", seen, damaged.said())
 		}
-		fetched.EachRecord(func(r *kgo.Record) { last, seen = string(r.Value), seen+1 })
+		fetched.EachRecord(func(r *kgo.Record) {
+			last = string(r.Value)
+			seen++
+		})
 	}
 	if seen != records+1 {
 		t.Errorf("%d of %d acknowledged records are left, and two disks had them all:\n%s", seen, records+1,
@@ -95,7 +98,8 @@ func startMembers(t *testing.T) (members []*member, seeds []string) {
 	t.Helper()
 	pg := testpg.Server(t)
 	for id := 1; id <= 3; id++ {
-		dir, addr := t.TempDir(), testcluster.FreeAddress(t)
+		dir := t.TempDir()
+		addr := testcluster.FreeAddress(t)
 		m := &member{config: filepath.Join(dir, "varve.properties"), dir: filepath.Join(dir, "log")}
 		if err := writeProperties(m.config, map[string]string{"node.id": fmt.Sprint(id), "varve.metadata.url": pg.URL(),
 			"listeners": "PLAINTEXT://" + addr, "varve.http.listen": "127.0.0.1:0",
@@ -105,7 +109,8 @@ func startMembers(t *testing.T) (members []*member, seeds []string) {
 		}
 		m.start(t)
 		m.await(t, "ready ")
-		members, seeds = append(members, m), append(seeds, addr)
+		members = append(members, m)
+		seeds = append(seeds, addr)
 	}
 	return members, seeds
 }

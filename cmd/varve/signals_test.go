@@ -64,7 +64,8 @@ func startProgram(t *testing.T, args ...string) *program {
 	p := &program{cmd: exec.Command(self, args...)}
 	p.text.grown = make(chan struct{})
 	p.cmd.Env = append(os.Environ(), asProgram+"=1")
-	p.cmd.Stdout, p.cmd.Stderr = p, p
+	p.cmd.Stdout = p
+	p.cmd.Stderr = p
 	p.cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	if err := p.cmd.Start(); err != nil {
 		t.Fatal(err)
@@ -79,7 +80,8 @@ func (p *program) await(t *testing.T, text string) {
 	late := time.After(processTime)
 	for {
 		p.text.Lock()
-		written, grown := strings.Contains(p.text.String(), text), p.text.grown
+		written := strings.Contains(p.text.String(), text)
+		grown := p.text.grown
 		p.text.Unlock()
 		if written {
 			return

@@ -26,7 +26,8 @@ import (
 // sound no second time. The next broker to lead has the records on its disk, and brings both back.
 func TestTierVerify(t *testing.T) {
 	const records = 5
-	bucket, url := t.TempDir(), testpg.URL(t)
+	bucket := t.TempDir()
+	url := testpg.URL(t)
 	broker, addr, logDir := startBroker(t, map[string]string{"node.id": "1", "varve.metadata.url": url,
 		"varve.bucket.url": "file://" + bucket, "remote.log.manager.task.interval.ms": "100",
 		"varve.backup.interval.ms": "100"})

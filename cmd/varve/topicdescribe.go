@@ -62,7 +62,8 @@ func topicDescribeCommand() *cobra.Command {
 		Args:    cobra.MinimumNArgs(1),
 		RunE: func(cmd *cobra.Command, names []string) error {
 			return a.ask(cmd, func(ctx context.Context, admin *kadm.Client) error {
-				reports, failed := []*topicReport{}, 0
+				reports := []*topicReport{}
+				failed := 0
 				var tables []*table
 				for _, name := range names {
 					own, cancel := context.WithTimeout(ctx, askingTime)

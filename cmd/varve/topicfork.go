@@ -77,7 +77,8 @@ func topicForkCommand() *cobra.Command {
 				return err
 			}
 			return src.withStore(cmd.Context(), func(cfg *config.Broker, store *postgres.Store) error {
-				f.cfg, f.store = cfg, store
+				f.cfg = cfg
+				f.store = store
 				return f.run(cmd.Context())
 			})
 		},
@@ -229,18 +230,22 @@ func (f *forking) findEnds(ctx context.Context, partitions []*forkedPartition) e
 		}
 
 		if end, named := f.ends[p.TopicPartition.Partition]; named {
-			p.end, p.more = min(end, uploaded), end > uploaded
+			p.end = min(end, uploaded)
+			p.more = end > uploaded
 			return nil
 		}
 		offset, found, err := f.forker.OffsetAt(ctx, p.TopicPartition, f.until, p.start)
 		if err != nil {
 			return err
 		}
-		p.end, p.more = offset, false
+		p.end = offset
+		p.more = false
 		if !found {
-			p.end, p.more = uploaded, true
+			p.end = uploaded
+			p.more = true
 			if p.stays >= 0 { // what came later is not wanted
-				p.end, p.more = min(uploaded, p.stays), uploaded < p.stays
+				p.end = min(uploaded, p.stays)
+				p.more = uploaded < p.stays
 			}
 		}
 		return nil

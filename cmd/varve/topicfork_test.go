@@ -19,7 +19,8 @@ import (
 // before that moment, and takes new ones. When it is deleted, too, the bucket is empty.
 func TestForkOutlivesTheOriginal(t *testing.T) {
 	const few, all, cut = 8, 18, 13
-	url, bucket := testpg.URL(t), t.TempDir()
+	url := testpg.URL(t)
+	bucket := t.TempDir()
 	_, addr, logDir := startBroker(t, map[string]string{"node.id": "1", "varve.metadata.url": url,
 		"varve.bucket.url": "file://" + bucket, "varve.undelete.ms": "0",
 		"remote.log.manager.task.interval.ms": "100", "log.retention.check.interval.ms": "100"})

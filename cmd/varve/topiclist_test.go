@@ -111,7 +111,8 @@ PARTITION  LEADER  EPOCH  REPLICAS  ISR  LOG-START-OFFSET  HIGH-WATERMARK
 
 // TestDescribedFields: the fields of a description are those of docs/cli.md, and do not change.
 func TestDescribedFields(t *testing.T) {
-	start, end := int64(3), int64(5)
+	start := int64(3)
+	end := int64(5)
 	value := "a\x1b[2J\u009b"
 	report := &topicReport{
 		Summary: topicSummary{Name: "orders", ID: "x", Partitions: 1, Replicas: 1},

@@ -128,7 +128,8 @@ func printRemoved(out io.Writer, topic *metadata.Topic, removed []postgres.Remov
 
 // printRange prints a line for segments that went together.
 func printRange(table io.Writer, topic *metadata.Topic, removed []postgres.Removal) {
-	first, last := removed[0], removed[len(removed)-1]
+	first := removed[0]
+	last := removed[len(removed)-1]
 	bytes := int64(0)
 	for _, s := range removed {
 		bytes += s.LogBytes

@@ -78,7 +78,8 @@ func trimQuestion(topic, text string, before bound) string {
 
 // trim removes the records before each part, and prints where its partition starts then.
 func (a *asking) trim(ctx context.Context, cmd *cobra.Command, admin *kadm.Client, parts []part) error {
-	done, failed := []trimmed{}, 0
+	done := []trimmed{}
+	failed := 0
 	for _, p := range parts {
 		result := trimmed{Topic: p.topic, Partition: p.partition, Before: p.start, After: p.start}
 		if p.from > p.start {

@@ -220,7 +220,8 @@ func Whole(b []byte) []byte {
 		if size < HeaderSize || size > int64(len(rest)) {
 			break
 		}
-		n, rest = n+int(size), rest[size:]
+		n += int(size)
+		rest = rest[size:]
 	}
 	return b[:n:n]
 }

@@ -178,7 +178,8 @@ func ParseMarker(b Batch) (m Marker, ok bool, err error) {
 		if len(r.Value) < 6 {
 			return kafkaerr.New(kerr.InvalidRecord, "control value of %d bytes", len(r.Value))
 		}
-		m, ok = Marker{Commit: kind == 1, CoordinatorEpoch: int32(binary.BigEndian.Uint32(r.Value[2:]))}, true
+		m = Marker{Commit: kind == 1, CoordinatorEpoch: int32(binary.BigEndian.Uint32(r.Value[2:]))}
+		ok = true
 		return nil
 	})
 	return m, ok && err == nil, err

@@ -50,7 +50,8 @@ func Before(b Batch, end int64) (Batch, error) {
 // (KIP-534): it takes the place of the base timestamp. The errors are those of Walk.
 func WithDeleteHorizon(b Batch, horizon int64) (Batch, error) {
 	w := rewriter(b)
-	w.baseTime, w.deleteHorizon = horizon, true
+	w.baseTime = horizon
+	w.deleteHorizon = true
 
 	// The deltas count from the base timestamp, whose place the horizon takes. They change so that
 	// each record keeps its timestamp.

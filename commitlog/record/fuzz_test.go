@@ -33,7 +33,8 @@ func FuzzBatch(f *testing.F) {
 		}
 
 		const bound = 1 << 20
-		n, bytes := int32(0), 0
+		n := int32(0)
+		bytes := 0
 		err = b.Walk(bound, func(r *Record) error {
 			n++
 			bytes += len(r.Key) + len(r.Value)

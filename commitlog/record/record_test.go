@@ -139,7 +139,8 @@ func TestStampingKeepsTheCRC(t *testing.T) {
 }
 
 func TestSplit(t *testing.T) {
-	a, b := sample(None, 1), sample(LZ4, 2)
+	a := sample(None, 1)
+	b := sample(LZ4, 2)
 	first, rest, err := Split(slices.Concat(a, b))
 	if err != nil || !bytes.Equal(first, a) || !bytes.Equal(rest, b) {
 		t.Fatalf("%d and %d bytes, %v", len(first), len(rest), err)
@@ -270,7 +271,8 @@ func TestSkimRefusesWhatWalkRefuses(t *testing.T) {
 			data := slices.Clone(good)
 			data[at] ^= change
 			b := raw(Zstd, 1, must(compress(Zstd, nil, data)))
-			walked, skimmed := b.Walk(0, func(*Record) error { return nil }), b.Skim(func(*Record) error { return nil })
+			walked := b.Walk(0, func(*Record) error { return nil })
+			skimmed := b.Skim(func(*Record) error { return nil })
 			if !errors.Is(walked, kerr.InvalidRecord) || !errors.Is(skimmed, kerr.InvalidRecord) {
 				t.Errorf("%s, %#x: Walk says %v, Skim %v", what, change, walked, skimmed)
 			}

@@ -24,7 +24,8 @@ func Rewrite(b Batch, codec Codec) (Batch, error) {
 	}
 
 	out := rewriter(b)
-	out.Codec, out.deleteHorizon = codec, false
+	out.Codec = codec
+	out.deleteHorizon = false
 	err := b.Walk(0, func(r *Record) error {
 		r.OffsetDelta = out.count
 		out.add(r)

@@ -17,9 +17,11 @@ func (s *stream) skim(r *Record, size int64) error {
 	r.Attributes = int8(f.byte())
 	r.TimestampDelta = f.varint()
 	r.OffsetDelta = f.varint32()
-	r.Key, r.Value = f.pass(), f.pass()
+	r.Key = f.pass()
+	r.Value = f.pass()
 
-	r.HeaderCount, r.Headers = f.varint32(), nil
+	r.HeaderCount = f.varint32()
+	r.Headers = nil
 	if r.HeaderCount < 0 {
 		f.fail(errNoRecord)
 	}

@@ -139,7 +139,8 @@ func (s *stream) end() error {
 
 	// A codec may have a checksum behind the data, which it checks only at the end.
 	for !s.eof && s.start == len(s.buf) {
-		s.buf, s.start = s.buf[:0], 0
+		s.buf = s.buf[:0]
+		s.start = 0
 		n, err := s.Read(s.buf[:cap(s.buf)])
 		s.buf = s.buf[:n]
 		if err == io.EOF {

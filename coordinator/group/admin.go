@@ -135,7 +135,8 @@ func selects(filter map[string]bool, name string) bool {
 // ListGroups lists the groups of this coordinator, by id. While one of its shards is being loaded
 // it answers with COORDINATOR_LOAD_IN_PROGRESS, as the list would not be complete.
 func (c *Coordinator) ListGroups(ctx context.Context, req *kmsg.ListGroupsRequest) *kmsg.ListGroupsResponse {
-	states, types := lowerCase(req.StatesFilter), lowerCase(req.TypesFilter)
+	states := lowerCase(req.StatesFilter)
+	types := lowerCase(req.TypesFilter)
 	listed, err := coordinator.ReadAll(ctx, c.shell, func(groups map[string]*group) []kmsg.ListGroupsResponseGroup {
 		var some []kmsg.ListGroupsResponseGroup
 		for _, g := range groups {

@@ -42,7 +42,8 @@ func (g *classicGroup) joinStatic(e joinEvent, now time.Time) {
 	}
 
 	// If Postgres does not take the new id, endTakeover puts the former process back.
-	before, leader := *m, g.leader
+	before := *m
+	leader := g.leader
 	g.rename(m, e.newID)
 	g.hold(m, e, now)
 

@@ -98,7 +98,8 @@ func (s *classicStory) do(verb string, args []string) {
 
 // request returns the event of a client's request.
 func (s *classicStory) request(verb, name string, o options) event {
-	id, instance := o["id"], o.optional("instance")
+	id := o["id"]
+	instance := o.optional("instance")
 	switch verb {
 	case "join":
 		return s.join(name, o)

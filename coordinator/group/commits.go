@@ -121,7 +121,8 @@ func (c *commit) Perform(queue *coordinator.Queue) {
 func (f *committer) refuseLate(queue *coordinator.Queue, batch []*commit) []*commit {
 	// One moment counts for all. Otherwise a later commit could be refused before an earlier one of
 	// its group, and whoever waits for both would be answered too soon (see openCommits).
-	now, closing := time.Now(), f.c.ctx.Err() != nil
+	now := time.Now()
+	closing := f.c.ctx.Err() != nil
 	return slices.DeleteFunc(batch, func(c *commit) bool {
 		late := closing || now.After(c.deadline)
 		if late {

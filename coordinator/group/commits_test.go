@@ -93,7 +93,8 @@ func TestCommitsAreBatched(t *testing.T) {
 	}
 	work.Wait()
 
-	got, want := fetched(t, c, "g"), map[int32]int64{0: each - 1, 1: each - 1, 2: each - 1}
+	got := fetched(t, c, "g")
+	want := map[int32]int64{0: each - 1, 1: each - 1, 2: each - 1}
 	if fmt.Sprint(got) != fmt.Sprint(want) {
 		t.Errorf("offsets %v", got)
 	}

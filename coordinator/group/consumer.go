@@ -111,7 +111,8 @@ func newConsumerGroup(id string, s *settings, image *metadata.Image, now time.Ti
 
 // Step implements coordinator.Machine.
 func (g *consumerGroup) Step(e event, at coordinator.Moment) []effect {
-	state, epoch := g.State(), g.epoch
+	state := g.State()
+	epoch := g.epoch
 	g.busy = at.Busy
 	g.saveFailed = false
 

@@ -332,7 +332,8 @@ func TestMentionsAreBounded(t *testing.T) {
 // stall keeps the shard of a group from working until the returned function is called.
 func stall(t *testing.T, c *Coordinator, id string) (goOn func()) {
 	t.Helper()
-	stalled, end := make(chan struct{}), make(chan struct{})
+	stalled := make(chan struct{})
+	end := make(chan struct{})
 	go readGroup(t.Context(), c, id, func(*group) bool {
 		close(stalled)
 		<-end

@@ -407,11 +407,13 @@ func (c *chaos) check() {
 		}
 	}
 
-	known, is := c.group.State(), c.group.findState()
+	known := c.group.State()
+	is := c.group.findState()
 	if known != is {
 		c.t.Fatalf("the group is %s, and believes to be %s", is, known)
 	}
-	wakes, first := c.group.Deadline(), c.group.firstDeadline()
+	wakes := c.group.Deadline()
+	first := c.group.firstDeadline()
 	if !first.IsZero() && (wakes.IsZero() || wakes.After(first)) {
 		c.t.Fatalf("the group has something to do at %v, and wants to be woken at %v", first, wakes)
 	}

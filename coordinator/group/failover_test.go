@@ -56,7 +56,8 @@ func TestFailover(t *testing.T) {
 
 	f.quiet.Store(true)
 	eventually(t, "all members to be in one generation", f.settled)
-	before, acks := f.generations(), f.acks.Load()
+	before := f.generations()
+	acks := f.acks.Load()
 	for range 5 {
 		f.move(ctx)
 	}

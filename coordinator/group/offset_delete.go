@@ -44,7 +44,8 @@ func sortDeletions(image *metadata.Image, req *kmsg.OffsetDeleteRequest) (
 	known, unknown []kmsg.OffsetDeleteResponseTopic, offsets map[string][]metadata.Offset) {
 	offsets = map[string][]metadata.Offset{}
 	for _, t := range req.Topics {
-		here, missing := kmsg.NewOffsetDeleteResponseTopic(), kmsg.NewOffsetDeleteResponseTopic()
+		here := kmsg.NewOffsetDeleteResponseTopic()
+		missing := kmsg.NewOffsetDeleteResponseTopic()
 		here.Topic = t.Topic
 		missing.Topic = t.Topic
 		topic := image.ByName[t.Topic]

@@ -60,7 +60,8 @@ func sizeOfMember(m metadata.ConsumerMember) int {
 // Perform implements coordinator.Write. Of several states of one group that wait, the last one has
 // it all.
 func (w *saveWrite) Perform(queue *coordinator.Queue) {
-	ids, last := []int64{w.id}, w
+	ids := []int64{w.id}
+	last := w
 	for {
 		next, ok := coordinator.TakeNext(queue, func(next *saveWrite) bool {
 			return next.state.GroupID == w.state.GroupID

@@ -49,7 +49,8 @@ const probeTimeout = 5 * time.Second
 func (c *Coordinator) askLeader(ctx context.Context, producer metadata.Producer, tp metadata.TopicPartition) (open,
 	known bool) {
 	image := c.cfg.Image()
-	topic, partition := image.Topics[tp.TopicID], image.Partition(tp)
+	topic := image.Topics[tp.TopicID]
+	partition := image.Partition(tp)
 	if topic == nil || partition == nil {
 		return false, true // deleted, with all that was open
 	}

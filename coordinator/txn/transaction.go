@@ -255,9 +255,11 @@ func (e written) applyTo(t *transaction, at coordinator.Moment) {
 
 	// The id begins anew, as one that nobody has used. Requests that have waited find it like that.
 	if done.gone {
-		waiting, effects := t.parked, t.effects
+		waiting := t.parked
+		effects := t.effects
 		*t = *newTransaction(t.row.ID, t.row.Shard, t.expiry, at)
-		t.parked, t.effects = waiting, effects
+		t.parked = waiting
+		t.effects = effects
 		return
 	}
 

@@ -64,7 +64,8 @@ func (p *pair) session(u *user) *session {
 
 // prepare makes the ACLs and topics of all users, and finds out what both brokers serve.
 func (p *pair) prepare(users []*user) error {
-	acls, topics := kmsg.NewPtrCreateACLsRequest(), kmsg.NewPtrCreateTopicsRequest()
+	acls := kmsg.NewPtrCreateACLsRequest()
+	topics := kmsg.NewPtrCreateTopicsRequest()
 	acls.SetVersion(3)
 	topics.SetVersion(7)
 	topics.TimeoutMillis = 60_000
@@ -73,7 +74,8 @@ func (p *pair) prepare(users []*user) error {
 		for _, name := range []string{used, forbidden} {
 			topic := kmsg.NewCreateTopicsRequestTopic()
 			topic.Topic = u.own(name)
-			topic.NumPartitions, topic.ReplicationFactor = 1, 1
+			topic.NumPartitions = 1
+			topic.ReplicationFactor = 1
 			topics.Topics = append(topics.Topics, topic)
 		}
 	}
@@ -103,7 +105,8 @@ func (p *pair) prepare(users []*user) error {
 		known = append(known, ids)
 	}
 
-	p.topics, p.ids = known[0], map[[16]byte][16]byte{}
+	p.topics = known[0]
+	p.ids = map[[16]byte][16]byte{}
 	for name, id := range p.topics {
 		p.ids[id] = known[1][name]
 	}
@@ -114,7 +117,8 @@ func (p *pair) prepare(users []*user) error {
 func (p *pair) negotiate(l *link) error {
 	req := kmsg.NewPtrApiVersionsRequest()
 	req.SetVersion(3)
-	req.ClientSoftwareName, req.ClientSoftwareVersion = "varve", "1.0"
+	req.ClientSoftwareName = "varve"
+	req.ClientSoftwareVersion = "1.0"
 	answer, err := l.decoded(req)
 	if err != nil {
 		return err
@@ -157,7 +161,8 @@ func switchOff(kafka *link, features ...string) error {
 func (l *link) warm() error {
 	for kind := range int8(2) {
 		find := kmsg.NewPtrFindCoordinatorRequest()
-		find.CoordinatorKey, find.CoordinatorType = "warm", kind
+		find.CoordinatorKey = "warm"
+		find.CoordinatorType = kind
 		find.SetVersion(3)
 		if _, err := l.until(find, func(r kmsg.Response) bool { return !compare.Busy(r) }); err != nil {
 			return err
@@ -167,7 +172,8 @@ func (l *link) warm() error {
 	// Kafka's first producer gets the id 0, which stands for none in some answers.
 	producer := kmsg.NewPtrInitProducerIDRequest()
 	producer.SetVersion(4)
-	producer.ProducerID, producer.ProducerEpoch = -1, -1
+	producer.ProducerID = -1
+	producer.ProducerEpoch = -1
 	_, err := l.until(producer, func(r kmsg.Response) bool { return !compare.Busy(r) })
 	return err
 }
@@ -176,8 +182,10 @@ func (l *link) warm() error {
 func (l *link) settle(acls int, topics []kmsg.CreateTopicsRequestTopic) (map[string][16]byte, error) {
 	describe := kmsg.NewPtrDescribeACLsRequest()
 	describe.SetVersion(3)
-	describe.ResourceType, describe.ResourcePatternType = 1, 1
-	describe.Operation, describe.PermissionType = 1, 1
+	describe.ResourceType = 1
+	describe.ResourcePatternType = 1
+	describe.Operation = 1
+	describe.PermissionType = 1
 	if _, err := l.until(describe, func(r kmsg.Response) bool {
 		seen := 0
 		for _, resource := range r.(*kmsg.DescribeACLsResponse).Resources {
@@ -188,7 +196,8 @@ func (l *link) settle(acls int, topics []kmsg.CreateTopicsRequestTopic) (map[str
 		return nil, err
 	}
 
-	meta, list := kmsg.NewPtrMetadataRequest(), kmsg.NewPtrListOffsetsRequest()
+	meta := kmsg.NewPtrMetadataRequest()
+	list := kmsg.NewPtrListOffsetsRequest()
 	meta.SetVersion(10)
 	list.SetVersion(4)
 	for _, topic := range topics {
@@ -220,10 +229,12 @@ func (p *pair) furnish(s *session) error {
 
 	commit := kmsg.NewPtrOffsetCommitRequest()
 	commit.SetVersion(8)
-	commit.Group, commit.Generation = s.user.own(used), -1
+	commit.Group = s.user.own(used)
+	commit.Generation = -1
 	join := kmsg.NewPtrConsumerGroupHeartbeatRequest()
 	join.SetVersion(1)
-	join.Group, join.MemberID = s.user.own(joined), "BBBBBBBBBBBBBBBBBBBBBB"
+	join.Group = s.user.own(joined)
+	join.MemberID = "BBBBBBBBBBBBBBBBBBBBBB"
 	join.RebalanceTimeoutMillis = 10_000
 	join.Topics = []kmsg.ConsumerGroupHeartbeatRequestTopic{}
 	for _, name := range []string{used, forbidden} {
@@ -233,8 +244,10 @@ func (p *pair) furnish(s *session) error {
 	}
 	begin := kmsg.NewPtrInitProducerIDRequest()
 	begin.SetVersion(4)
-	begin.TransactionalID, begin.TransactionTimeoutMillis = new(s.user.own(used)), 60_000
-	begin.ProducerID, begin.ProducerEpoch = -1, -1
+	begin.TransactionalID = new(s.user.own(used))
+	begin.TransactionTimeoutMillis = 60_000
+	begin.ProducerID = -1
+	begin.ProducerEpoch = -1
 	for _, req := range []kmsg.Request{commit, join, begin} {
 		answer, err := root.prepared(req)
 		if err != nil {

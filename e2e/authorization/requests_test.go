@@ -37,9 +37,13 @@ var special = []question{
 		r.Acks = -1
 		putRecords(r, record.NewBuilder())
 	}),
-	ask("", func(s *session, r *kmsg.FetchRequest) { r.SessionEpoch, r.MaxBytes = -1, 1<<20 }),
+	ask("", func(s *session, r *kmsg.FetchRequest) {
+		r.SessionEpoch = -1
+		r.MaxBytes = 1 << 20
+	}),
 	ask("as a follower", func(s *session, r *kmsg.FetchRequest) {
-		r.SessionEpoch, r.MaxBytes = -1, 1<<20
+		r.SessionEpoch = -1
+		r.MaxBytes = 1 << 20
 		if r.Version < 15 {
 			r.ReplicaID = 1
 		} else {
@@ -83,12 +87,14 @@ var special = []question{
 	ask("of transactions", func(s *session, r *kmsg.FindCoordinatorRequest) { r.CoordinatorType = 1 }),
 	ask("", func(s *session, r *kmsg.JoinGroupRequest) {
 		r.MemberID = "nobody" // or it would become a member
-		r.SessionTimeoutMillis, r.RebalanceTimeoutMillis = 10_000, 10_000
+		r.SessionTimeoutMillis = 10_000
+		r.RebalanceTimeoutMillis = 10_000
 		r.ProtocolType = "consumer"
 		r.Protocols = []kmsg.JoinGroupRequestProtocol{{Name: "range"}}
 	}),
 	ask("", func(s *session, r *kmsg.SyncGroupRequest) {
-		r.ProtocolType, r.Protocol = new("consumer"), new("range")
+		r.ProtocolType = new("consumer")
+		r.Protocol = new("range")
 	}),
 	ask("", func(s *session, r *kmsg.CreateTopicsRequest) { describeNewTopics(s, r) }),
 	ask("one is there", func(s *session, r *kmsg.CreateTopicsRequest) {
@@ -97,12 +103,15 @@ var special = []question{
 	}),
 	ask("idempotent", func(s *session, r *kmsg.InitProducerIDRequest) {
 		r.TransactionalID = nil
-		r.ProducerID, r.ProducerEpoch = -1, -1
+		r.ProducerID = -1
+		r.ProducerEpoch = -1
 	}),
 	ask("", func(s *session, r *kmsg.WriteTxnMarkersRequest) {}),
 	ask("", func(s *session, r *kmsg.DescribeACLsRequest) {
-		r.ResourceType, r.ResourcePatternType = 1, 1 // any
-		r.Operation, r.PermissionType = 1, 1
+		r.ResourceType = 1
+		r.ResourcePatternType = 1 // any
+		r.Operation = 1
+		r.PermissionType = 1
 		r.Principal = new("User:" + s.user.name())
 	}),
 	ask("", func(s *session, r *kmsg.CreateACLsRequest) {
@@ -111,8 +120,10 @@ var special = []question{
 	}),
 	ask("", func(s *session, r *kmsg.DeleteACLsRequest) {
 		filter := kmsg.NewDeleteACLsRequestFilter()
-		filter.ResourceType, filter.ResourcePatternType = 1, 1
-		filter.Operation, filter.PermissionType = 1, 1
+		filter.ResourceType = 1
+		filter.ResourcePatternType = 1
+		filter.Operation = 1
+		filter.PermissionType = 1
 		filter.Principal = new("User:topic-of-" + s.user.name())
 		r.Filters = []kmsg.DeleteACLsRequestFilter{filter}
 	}),
@@ -121,7 +132,8 @@ var special = []question{
 		r.Resources = nil
 		for _, one := range configured(s) {
 			resource := kmsg.NewDescribeConfigsRequestResource()
-			resource.ResourceType, resource.ResourceName = one.kind, one.name
+			resource.ResourceType = one.kind
+			resource.ResourceName = one.name
 			resource.ConfigNames = []string{one.setting}
 			r.Resources = append(r.Resources, resource)
 		}
@@ -130,7 +142,8 @@ var special = []question{
 		r.Resources = nil
 		for _, one := range configured(s) {
 			resource := kmsg.NewAlterConfigsRequestResource()
-			resource.ResourceType, resource.ResourceName = one.kind, one.name
+			resource.ResourceType = one.kind
+			resource.ResourceName = one.name
 			resource.Configs = []kmsg.AlterConfigsRequestResourceConfig{{Name: one.setting, Value: &one.value}}
 			r.Resources = append(r.Resources, resource)
 		}
@@ -139,7 +152,8 @@ var special = []question{
 		r.Resources = nil
 		for _, one := range configured(s) {
 			resource := kmsg.NewIncrementalAlterConfigsRequestResource()
-			resource.ResourceType, resource.ResourceName = one.kind, one.name
+			resource.ResourceType = one.kind
+			resource.ResourceName = one.name
 			resource.Configs = []kmsg.IncrementalAlterConfigsRequestResourceConfig{{Name: one.setting,
 				Value: &one.value}}
 			r.Resources = append(r.Resources, resource)
@@ -147,7 +161,8 @@ var special = []question{
 	}),
 	ask("", func(s *session, r *kmsg.CreatePartitionsRequest) {
 		for i := range r.Topics {
-			r.Topics[i].Count, r.Topics[i].Assignment = 3, nil
+			r.Topics[i].Count = 3
+			r.Topics[i].Assignment = nil
 		}
 	}),
 	ask("", func(s *session, r *kmsg.DescribeClientQuotasRequest) {
@@ -171,12 +186,18 @@ var special = []question{
 	ask("", func(s *session, r *kmsg.AddRaftVoterRequest) { r.ClusterID = new("another") }),
 	ask("", func(s *session, r *kmsg.RemoveRaftVoterRequest) { r.ClusterID = new("another") }),
 	ask("", func(s *session, r *kmsg.ListTransactionsRequest) {
-		r.StateFilters, r.TransactionalIDPattern = nil, nil
-		r.ProducerIDFilters, r.DurationFilterMillis = nil, -1
+		r.StateFilters = nil
+		r.TransactionalIDPattern = nil
+		r.ProducerIDFilters = nil
+		r.DurationFilterMillis = -1
 	}),
-	ask("", func(s *session, r *kmsg.ListGroupsRequest) { r.StatesFilter, r.TypesFilter = nil, nil }),
+	ask("", func(s *session, r *kmsg.ListGroupsRequest) {
+		r.StatesFilter = nil
+		r.TypesFilter = nil
+	}),
 	ask("", func(s *session, r *kmsg.DescribeTopicPartitionsRequest) {
-		r.Cursor, r.ResponsePartitionLimit = nil, 100
+		r.Cursor = nil
+		r.ResponsePartitionLimit = 100
 	}),
 	ask("", func(s *session, r *kmsg.ConsumerGroupDescribeRequest) {
 		r.Groups = append(r.Groups, s.user.own(joined))
@@ -205,14 +226,17 @@ var special = []question{
 	ask("transactional", func(s *session, r *kmsg.ProduceRequest) {
 		r.Acks = -1
 		b := record.NewBuilder()
-		b.ProducerID, b.ProducerEpoch = s.producer, 0
-		b.BaseSequence, b.Transactional = 0, true
+		b.ProducerID = s.producer
+		b.ProducerEpoch = 0
+		b.BaseSequence = 0
+		b.Transactional = true
 		putRecords(r, b)
 	}),
 	ask("", func(s *session, r *kmsg.DescribeTransactionsRequest) {}),
 	ask("", func(s *session, r *kmsg.EndTxnRequest) {}),
 	ask("", func(s *session, r *kmsg.InitProducerIDRequest) {
-		r.ProducerID, r.ProducerEpoch = -1, -1
+		r.ProducerID = -1
+		r.ProducerEpoch = -1
 		r.TransactionTimeoutMillis = 10_000
 	}),
 	ask("", func(s *session, r *kmsg.OffsetDeleteRequest) {}),
@@ -243,7 +267,8 @@ func describeNewTopics(s *session, r *kmsg.CreateTopicsRequest) {
 	for _, name := range []string{missing, "other"} {
 		topic := kmsg.NewCreateTopicsRequestTopic()
 		topic.Topic = s.user.own(name)
-		topic.NumPartitions, topic.ReplicationFactor = 1, 1
+		topic.NumPartitions = 1
+		topic.ReplicationFactor = 1
 		r.Topics = append(r.Topics, topic)
 	}
 }
@@ -275,7 +300,8 @@ func (s *session) fill(part reflect.Value, resource string) {
 	}
 
 	for i := range part.NumField() {
-		field, value := part.Type().Field(i).Name, part.Field(i)
+		field := part.Type().Field(i).Name
+		value := part.Field(i)
 		switch {
 		case strings.HasPrefix(field, "Include") || field == "ValidateOnly":
 			value.SetBool(true)

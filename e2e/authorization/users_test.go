@@ -133,9 +133,12 @@ func (u *user) acls() []kmsg.CreateACLsRequestCreation {
 
 func (u *user) allow(on kmsg.ACLResourceType, name string, operation kmsg.ACLOperation) kmsg.CreateACLsRequestCreation {
 	acl := kmsg.NewCreateACLsRequestCreation()
-	acl.ResourceType, acl.ResourceName = on, name
+	acl.ResourceType = on
+	acl.ResourceName = name
 	acl.ResourcePatternType = kmsg.ACLResourcePatternTypeLiteral
-	acl.Principal, acl.Host = "User:"+u.name(), "*"
-	acl.Operation, acl.PermissionType = operation, kmsg.ACLPermissionTypeAllow
+	acl.Principal = "User:" + u.name()
+	acl.Host = "*"
+	acl.Operation = operation
+	acl.PermissionType = kmsg.ACLPermissionTypeAllow
 	return acl
 }

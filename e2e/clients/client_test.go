@@ -44,7 +44,8 @@ func toolWithin(t *testing.T, limit time.Duration, input string, name string, ar
 	cmd := exec.CommandContext(ctx, name, args...)
 	cmd.Stdin = strings.NewReader(input)
 	var out, errors strings.Builder
-	cmd.Stdout, cmd.Stderr = &out, &errors
+	cmd.Stdout = &out
+	cmd.Stderr = &errors
 	if err := cmd.Run(); err != nil {
 		t.Fatalf("%s %s: %v\n%s\n%s", name, strings.Join(args, " "), err, errors.String(), out.String())
 	}

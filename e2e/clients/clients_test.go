@@ -96,7 +96,8 @@ func (m *member) leave(t *testing.T) {
 // equal compares two sets of values.
 func equal(t *testing.T, want, got []string) {
 	t.Helper()
-	want, got = slices.Sorted(slices.Values(want)), slices.Sorted(slices.Values(got))
+	want = slices.Sorted(slices.Values(want))
+	got = slices.Sorted(slices.Values(got))
 	if slices.Equal(want, got) {
 		return
 	}

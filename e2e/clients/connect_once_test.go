@@ -29,7 +29,8 @@ func connectExactlyOnce(t *testing.T) {
 	}
 	defer job.in.Close()
 
-	one, two := job.worker(t, "one"), job.worker(t, "two")
+	one := job.worker(t, "one")
+	two := job.worker(t, "two")
 	one.configure(t, "source", fmt.Sprintf(`{"connector.class": "FileStreamSource", "file": %q, "topic": "lines",
 		"exactly.once.support": "required"}`, job.in.Name()))
 	victim := workerOf(t, "source", one, two)

@@ -84,7 +84,8 @@ func TestConsumerProtocol(t *testing.T) {
 func TestConsumerProtocolMembers(t *testing.T) {
 	b := start(t)
 	makeTopic(t, b.Addr, "shared", 4, nil)
-	one, two := joinModern(t, b.Addr, "one"), joinModern(t, b.Addr, "two")
+	one := joinModern(t, b.Addr, "one")
+	two := joinModern(t, b.Addr, "two")
 	testcluster.Eventually(t, 60*time.Second, func() error {
 		if a, b := one.owned(), two.owned(); a != 2 || b != 2 {
 			return fmt.Errorf("the members own %d and %d partitions", a, b)

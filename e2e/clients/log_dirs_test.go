@@ -129,7 +129,8 @@ func startTraffic(t *testing.T, addr string) *traffic {
 func readOrders(t *testing.T, consumer *kgo.Client) {
 	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
 	defer cancel()
-	next, orders := int64(0), 0
+	next := int64(0)
+	orders := 0
 
 	for {
 		fetches := consumer.PollFetches(ctx)

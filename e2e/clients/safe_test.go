@@ -54,7 +54,8 @@ func secure(t *testing.T, n int, by protection) *safety {
 	t.Helper()
 	s := &safety{certs: filepath.Join(t.TempDir(), "certs")}
 	s.renew(t)
-	trusted, own := filepath.Join(s.certs, "ca.pem"), filepath.Join(s.certs, "127.0.0.1.pem")
+	trusted := filepath.Join(s.certs, "ca.pem")
+	own := filepath.Join(s.certs, "127.0.0.1.pem")
 	text, err := os.ReadFile(trusted)
 	if err != nil {
 		t.Fatal(err)
@@ -76,11 +77,13 @@ func secure(t *testing.T, n int, by protection) *safety {
 		keys, token := provide(t)
 		set["sasl.enabled.mechanisms"] += ",OAUTHBEARER"
 		set["sasl.oauthbearer.jwks.endpoint.url"] = keys
-		set["sasl.oauthbearer.expected.issuer"], set["sasl.oauthbearer.expected.audience"] = issuer, audience
+		set["sasl.oauthbearer.expected.issuer"] = issuer
+		set["sasl.oauthbearer.expected.audience"] = audience
 		s.environment = append(s.environment, "KAFKA_TOKEN="+token)
 		s.options = append(s.options, kgo.SASL(oauth.Auth{Token: token}.AsMechanism()))
 	case byCertificate:
-		set["listener.security.protocol.map"], set["ssl.client.auth"] = "SAFE:SSL", "required"
+		set["listener.security.protocol.map"] = "SAFE:SSL"
+		set["ssl.client.auth"] = "required"
 		s.environment = append(s.environment, "KAFKA_CERTIFICATE="+own)
 		pair, err := tls.LoadX509KeyPair(own, own)
 		if err != nil {
@@ -128,7 +131,8 @@ func (s *safety) properties(prefix string) string {
 // by itself.
 func (s *safety) files(t *testing.T) string {
 	t.Helper()
-	ofTools, ofKcat := filepath.Join(t.TempDir(), "client.properties"), filepath.Join(t.TempDir(), "kcat.conf")
+	ofTools := filepath.Join(t.TempDir(), "client.properties")
+	ofKcat := filepath.Join(t.TempDir(), "kcat.conf")
 	for path, text := range map[string]string{ofTools: s.properties(""), ofKcat: "security.protocol=SASL_SSL\n" +
 		"sasl.mechanism=PLAIN\nsasl.username=alice\nsasl.password=wonder land\nssl.ca.location=" +
 		filepath.Join(s.certs, "ca.pem") + "\n"} {

@@ -67,7 +67,8 @@ func (c *contender) newRecords(n int) (lines, records []string) {
 			value = "-"
 		}
 		line := fmt.Sprintf("%s-%d %s", c.name, c.sent, value)
-		lines, records = append(lines, line), append(records, line+" "+c.name)
+		lines = append(lines, line)
+		records = append(records, line+" "+c.name)
 	}
 	return lines, records
 }
@@ -173,7 +174,8 @@ func (c *contender) group() error {
 }
 
 func (c *contender) bothGetRecords() error {
-	one, two := len(c.got("one")), len(c.got("two"))
+	one := len(c.got("one"))
+	two := len(c.got("two"))
 	if err := c.deliver("one", "two"); err != nil {
 		return err
 	}

@@ -24,7 +24,8 @@ func TestPause(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			s := begin(t, 3)
 			s.perform(func(round int) {
-				id, pause := choose(s), pauses[round%len(pauses)]
+				id := choose(s)
+				pause := pauses[round%len(pauses)]
 				led := s.leaders()[id]
 				s.history.Mark()
 				s.Broker(id).Pause(t)
@@ -45,7 +46,8 @@ func TestPause(t *testing.T) {
 // broker, and may then ask that very one who leads.
 func (s *scene) awaitOtherLeaders(id int) {
 	s.t.Helper()
-	begun, other := time.Now(), id%len(s.Brokers())+1
+	begun := time.Now()
+	other := id%len(s.Brokers()) + 1
 	testcluster.Eventually(s.t, isrWait, func() error {
 		m, err := s.metadataOf(other)
 		if err != nil {

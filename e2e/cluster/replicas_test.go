@@ -95,6 +95,7 @@ func readLog(dir string) ([]record.Batch, error) {
 		return nil, errors.New("no segments in " + dir)
 	}
 	slices.Sort(segments)
+
 	var batches []record.Batch
 	for _, path := range segments {
 		data, err := os.ReadFile(path)
@@ -107,7 +108,8 @@ func readLog(dir string) ([]record.Batch, error) {
 			if err != nil {
 				return nil, fmt.Errorf("%s: %w", path, err)
 			}
-			batches, data = append(batches, b), rest
+			batches = append(batches, b)
+			data = rest
 		}
 	}
 	return batches, nil

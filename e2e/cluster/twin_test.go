@@ -62,7 +62,8 @@ func leadsNothing(t *testing.T, cl *kgo.Client, led []int32) error {
 	rt.Topic = topic
 	for _, p := range led {
 		rp := kmsg.NewListOffsetsRequestTopicPartition()
-		rp.Partition, rp.Timestamp = p, -1
+		rp.Partition = p
+		rp.Timestamp = -1
 		rt.Partitions = append(rt.Partitions, rp)
 	}
 	req.Topics = append(req.Topics, rt)

@@ -96,11 +96,13 @@ func (c *comparison) fields(path string, want, got reflect.Value) {
 
 // sentences compares the messages beside the same error, if they count.
 func (c *comparison) sentences(path string, want, got reflect.Value) {
-	code, message := want.FieldByName("ErrorCode"), want.FieldByName("ErrorMessage")
+	code := want.FieldByName("ErrorCode")
+	message := want.FieldByName("ErrorMessage")
 	if c.scope.Sentence == nil || !code.IsValid() || !message.IsValid() {
 		return
 	}
-	kafkas, ours := textOf(message), textOf(got.FieldByName("ErrorMessage"))
+	kafkas := textOf(message)
+	ours := textOf(got.FieldByName("ErrorMessage"))
 	if kafkas != "" && kafkas != ours && code.Int() == got.FieldByName("ErrorCode").Int() &&
 		c.scope.Sentence(int16(code.Int()), kafkas) {
 		c.differ(strings.TrimPrefix(path+".ErrorMessage", "."), kafkas, ours)
@@ -133,7 +135,8 @@ func (c *comparison) scalars(path, field string, want, got any) {
 		return
 	}
 	if slices.Contains(roughly, field) {
-		w, g := reflect.ValueOf(want).Int(), reflect.ValueOf(got).Int()
+		w := reflect.ValueOf(want).Int()
+		g := reflect.ValueOf(got).Int()
 		if (w < 0) != (g < 0) {
 			c.differ(path, want, got)
 		}
@@ -157,7 +160,8 @@ func (c *comparison) bytes(path, field string, want, got []byte) {
 		return
 	}
 	if field == "RecordBatches" {
-		w, g := c.ids.batches(want, true), c.ids.batches(got, false)
+		w := c.ids.batches(want, true)
+		g := c.ids.batches(got, false)
 		if len(w) != len(g) {
 			c.differ(path, fmt.Sprintf("%d batches: %v", len(w), w), fmt.Sprintf("%d batches: %v", len(g), g))
 			return

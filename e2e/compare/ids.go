@@ -180,7 +180,8 @@ func (m *IDs) batches(b []byte, kafkas bool) []any {
 		// A marker has the broker's time, and the epoch of its own coordinator.
 		if batch.Control() {
 			marker, _, err := record.ParseMarker(batch)
-			all, b = append(all, fmt.Sprintf("%s marker, commit %t, %v", text, marker.Commit, err)), rest
+			all = append(all, fmt.Sprintf("%s marker, commit %t, %v", text, marker.Commit, err))
+			b = rest
 			continue
 		}
 
@@ -198,7 +199,8 @@ func (m *IDs) batches(b []byte, kafkas bool) []any {
 		if err != nil {
 			text += " " + err.Error()
 		}
-		all, b = append(all, text), rest
+		all = append(all, text)
+		b = rest
 	}
 	return all
 }

@@ -18,7 +18,8 @@ func Advertised(ctx context.Context, addr string) (map[int16]Versions, error) {
 	}
 	defer cl.Close()
 	req := kmsg.NewPtrApiVersionsRequest()
-	req.ClientSoftwareName, req.ClientSoftwareVersion = "varve", "1.0"
+	req.ClientSoftwareName = "varve"
+	req.ClientSoftwareVersion = "1.0"
 	resp, err := req.RequestWith(ctx, cl)
 	if err != nil {
 		return nil, err

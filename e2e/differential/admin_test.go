@@ -103,8 +103,8 @@ func (s *sequence) listConfigResources() {
 func (s *sequence) describeOthers() {
 	req := kmsg.NewPtrDescribeConfigsRequest()
 	r := kmsg.NewDescribeConfigsRequestResource()
-	r.ResourceType, r.ResourceName = kmsg.ConfigResourceType(pick(s, 4, 8, 16, 32, 0, 3)),
-		pick(s, "1", "", s.prefix+"group0", "2", "x")
+	r.ResourceType = kmsg.ConfigResourceType(pick(s, 4, 8, 16, 32, 0, 3))
+	r.ResourceName = pick(s, "1", "", s.prefix+"group0", "2", "x")
 	r.ConfigNames = pick(s, []string{}, []string{"log.retention.ms"},
 		[]string{"consumer.session.timeout.ms", "no.such.config"}, []string{"log.cleaner.threads", "message.max.bytes"})
 	req.Resources = append(req.Resources, r)

@@ -175,7 +175,8 @@ func (p *pair) warm(t *testing.T) {
 		defer l.close()
 
 		transactional := kmsg.NewPtrInitProducerIDRequest()
-		transactional.TransactionalID, transactional.TransactionTimeoutMillis = new("warm"), 60_000
+		transactional.TransactionalID = new("warm")
+		transactional.TransactionTimeoutMillis = 60_000
 		if _, err := l.await(kmsg.NewPtrInitProducerIDRequest(),
 			func(r kmsg.Response) bool { return !compare.Busy(r) }); err != nil {
 			t.Fatal(err)

@@ -117,7 +117,8 @@ func (s *sequence) sync(g *group, protocol *string) {
 	req.MemberID = g.member
 	req.Generation = g.generation
 	req.InstanceID = g.instance
-	req.ProtocolType, req.Protocol = new("consumer"), protocol
+	req.ProtocolType = new("consumer")
+	req.Protocol = protocol
 	assignment := kmsg.NewConsumerMemberAssignment()
 	for _, t := range s.topics {
 		assignment.Topics = append(assignment.Topics, kmsg.ConsumerMemberAssignmentTopic{Topic: t.name,
@@ -135,8 +136,8 @@ func (s *sequence) syncGroup() {
 	req.Group = g.name
 	req.MemberID, req.Generation, req.InstanceID = s.who(g)
 	if s.chance(3) {
-		req.ProtocolType, req.Protocol = pick(s, nil, new("consumer"), new("connect")),
-			pick(s, nil, new("range"), new("none"))
+		req.ProtocolType = pick(s, nil, new("consumer"), new("connect"))
+		req.Protocol = pick(s, nil, new("range"), new("none"))
 	}
 	s.ask(req, "")
 }
@@ -171,7 +172,8 @@ func (s *sequence) offsetCommit() {
 	req.MemberID, req.Generation, req.InstanceID = s.who(g)
 	for _, t := range s.some(2) {
 		topic := kmsg.NewOffsetCommitRequestTopic()
-		topic.Topic, topic.TopicID = t.name, t.id
+		topic.Topic = t.name
+		topic.TopicID = t.id
 		p := kmsg.NewOffsetCommitRequestTopicPartition()
 		p.Partition = s.partition(t)
 		p.Offset = int64(s.IntN(10))
@@ -186,7 +188,8 @@ func (s *sequence) offsetCommit() {
 func (s *sequence) offsetFetch() {
 	g := s.group()
 	req := kmsg.NewPtrOffsetFetchRequest()
-	req.Group, req.RequireStable = g.name, s.chance(2)
+	req.Group = g.name
+	req.RequireStable = s.chance(2)
 	one := kmsg.NewOffsetFetchRequestGroup()
 	one.Group = g.name
 	if !s.chance(4) {
@@ -295,7 +298,8 @@ func (s *sequence) consumerHeartbeat() {
 	}
 	c.epoch = answer.MemberEpoch
 	if c.epoch < 0 {
-		c.member, c.epoch = "", 0
+		c.member = ""
+		c.epoch = 0
 	}
 }
 

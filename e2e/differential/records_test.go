@@ -55,7 +55,8 @@ func (s *sequence) produce() {
 		part.Records, what = s.records(t, part.Partition)
 		words = append(words, what)
 		topic := kmsg.NewProduceRequestTopic()
-		topic.Topic, topic.TopicID = t.name, t.id
+		topic.Topic = t.name
+		topic.TopicID = t.id
 		topic.Partitions = append(topic.Partitions, part)
 		req.Topics = append(req.Topics, topic)
 	}
@@ -96,21 +97,29 @@ func (s *sequence) records(t *topic, partition int32) ([]byte, string) {
 	if len(s.producers) == 0 || s.chance(3) {
 		return s.batch(nil, 0)
 	}
+
 	p := s.producers[s.IntN(len(s.producers))]
 	key := t.name + string(rune('0'+partition))
-	sequence, what := p.next[key], ""
+	sequence := p.next[key]
+	what := ""
 	switch s.IntN(12) {
 	case 0:
-		sequence, what = max(sequence-1, 0), " old sequence"
+		sequence = max(sequence-1, 0)
+		what = " old sequence"
 	case 1:
-		sequence, what = sequence+2, " gap"
+		sequence += 2
+		what = " gap"
 	case 2:
-		sequence, what = 0, " first sequence"
+		sequence = 0
+		what = " first sequence"
 	}
+
 	epoch := p.epoch
 	if s.chance(12) {
-		epoch, what = pick(s, p.epoch+1, p.epoch-1, 100), what+" other epoch"
+		epoch = pick(s, p.epoch+1, p.epoch-1, 100)
+		what += " other epoch"
 	}
+
 	b, kind := s.batch(&producer{id: p.id, epoch: epoch}, sequence)
 	if len(b) >= batchRecords {
 		p.next[key] = sequence + int32(b[batchLastDelta+3]) + 1
@@ -131,13 +140,15 @@ func (s *sequence) fetch() {
 		req.SessionEpoch = 0
 		if len(s.sessions) > 0 && s.chance(2) {
 			held = s.IntN(len(s.sessions))
-			req.SessionID, req.SessionEpoch = s.sessions[held].id, s.sessions[held].epoch
+			req.SessionID = s.sessions[held].id
+			req.SessionEpoch = s.sessions[held].epoch
 		}
 	}
 
 	for _, t := range s.some(2) {
 		topic := kmsg.NewFetchRequestTopic()
-		topic.Topic, topic.TopicID = t.name, t.id
+		topic.Topic = t.name
+		topic.TopicID = t.id
 		first := s.partition(t)
 		for i := range 1 + s.IntN(2) {
 			p := kmsg.NewFetchRequestTopicPartition()
@@ -200,7 +211,8 @@ func (s *sequence) deleteRecords() {
 	topic := kmsg.NewDeleteRecordsRequestTopic()
 	topic.Topic = t.name
 	p := kmsg.NewDeleteRecordsRequestTopicPartition()
-	p.Partition, p.Offset = s.partition(t), int64(s.IntN(6)-1)
+	p.Partition = s.partition(t)
+	p.Offset = int64(s.IntN(6) - 1)
 	topic.Partitions = append(topic.Partitions, p)
 	req.Topics = append(req.Topics, topic)
 	s.ask(req, "")

@@ -176,8 +176,10 @@ func (s *sequence) send(req kmsg.Request, what string) kmsg.Response {
 	if silent {
 		next := kmsg.NewPtrListOffsetsRequest()
 		next.SetVersion(1)
-		key, version = next.Key(), next.GetVersion()
-		toKafka, toHere = append(toKafka, encode(next, s.asked)...), append(toHere, encode(next, s.asked)...)
+		key = next.Key()
+		version = next.GetVersion()
+		toKafka = append(toKafka, encode(next, s.asked)...)
+		toHere = append(toHere, encode(next, s.asked)...)
 	}
 
 	answer := s.exchange(name, text, key, version, toKafka, toHere)
@@ -204,9 +206,11 @@ func (s *sequence) cutFrame() {
 	req := pick[kmsg.Request](s, heartbeat, fetch, list)
 	s.version(req)
 	s.asked++
-	frame, what := encode(req, s.asked), "cut"
+	frame := encode(req, s.asked)
+	what := "cut"
 	if s.chance(4) {
-		frame, what = append(frame, make([]byte, 1+s.IntN(8))...), "too long"
+		frame = append(frame, make([]byte, 1+s.IntN(8))...)
+		what = "too long"
 	} else {
 		frame = frame[:len(frame)-1-s.IntN(len(req.AppendTo(nil)))]
 	}

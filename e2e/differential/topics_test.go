@@ -100,12 +100,15 @@ func (s *sequence) createTopic() {
 func (s *sequence) newTopic() kmsg.CreateTopicsRequestTopic {
 	t := kmsg.NewCreateTopicsRequestTopic()
 	t.Topic = s.prefix + string(rune('a'+s.IntN(6)))
-	t.NumPartitions, t.ReplicationFactor = int32(1+s.IntN(3)), 1
+	t.NumPartitions = int32(1 + s.IntN(3))
+	t.ReplicationFactor = 1
 	if s.chance(8) {
-		t.NumPartitions, t.ReplicationFactor = pick[int32](s, -1, -1, 0, -2), pick[int16](s, -1, 1, 2, 0)
+		t.NumPartitions = pick[int32](s, -1, -1, 0, -2)
+		t.ReplicationFactor = pick[int16](s, -1, 1, 2, 0)
 	}
 	if s.chance(12) {
-		t.NumPartitions, t.ReplicationFactor = -1, -1
+		t.NumPartitions = -1
+		t.ReplicationFactor = -1
 		for p := range 1 + s.IntN(2) {
 			t.ReplicaAssignment = append(t.ReplicaAssignment,
 				kmsg.CreateTopicsRequestTopicReplicaAssignment{Partition: int32(p), Replicas: []int32{1}})
@@ -155,7 +158,8 @@ func (s *sequence) createPartitions() {
 	req.TimeoutMillis = 10000
 	req.ValidateOnly = s.chance(8)
 	part := kmsg.NewCreatePartitionsRequestTopic()
-	part.Topic, part.Count = t.name, int32(t.partitions+s.IntN(3))
+	part.Topic = t.name
+	part.Count = int32(t.partitions + s.IntN(3))
 	if s.chance(6) {
 		part.Assignment = []kmsg.CreatePartitionsRequestTopicAssignment{{Replicas: []int32{1}}}
 	}
@@ -218,7 +222,8 @@ func (s *sequence) describeConfigs() {
 	req := kmsg.NewPtrDescribeConfigsRequest()
 	req.IncludeSynonyms = s.chance(3)
 	r := kmsg.NewDescribeConfigsRequestResource()
-	r.ResourceType, r.ResourceName = topicResource, s.topic().name
+	r.ResourceType = topicResource
+	r.ResourceName = s.topic().name
 	for range s.IntN(4) {
 		name, _ := s.config()
 		r.ConfigNames = append(r.ConfigNames, name)
@@ -242,7 +247,8 @@ func (s *sequence) replaceConfigs(t *topic) *kmsg.AlterConfigsRequest {
 	req := kmsg.NewPtrAlterConfigsRequest()
 	req.ValidateOnly = s.chance(6)
 	r := kmsg.NewAlterConfigsRequestResource()
-	r.ResourceType, r.ResourceName = topicResource, t.name
+	r.ResourceType = topicResource
+	r.ResourceName = t.name
 	for range s.IntN(3) {
 		c := kmsg.NewAlterConfigsRequestResourceConfig()
 		c.Name, c.Value = s.config()
@@ -256,7 +262,8 @@ func (s *sequence) changeConfigs(t *topic) *kmsg.IncrementalAlterConfigsRequest 
 	req := kmsg.NewPtrIncrementalAlterConfigsRequest()
 	req.ValidateOnly = s.chance(6)
 	r := kmsg.NewIncrementalAlterConfigsRequestResource()
-	r.ResourceType, r.ResourceName = topicResource, t.name
+	r.ResourceType = topicResource
+	r.ResourceName = t.name
 	for range 1 + s.IntN(2) {
 		c := kmsg.NewIncrementalAlterConfigsRequestResourceConfig()
 		c.Name, c.Value = s.config()
@@ -298,7 +305,8 @@ const (
 // seen, they know the earlier one.
 func (s *sequence) changeAnother() {
 	s.changes++
-	value, name := strconv.Itoa(45000+s.changes), s.prefix+markerGroup
+	value := strconv.Itoa(45000 + s.changes)
+	name := s.prefix + markerGroup
 	change := kmsg.NewPtrIncrementalAlterConfigsRequest()
 	change.Resources = []kmsg.IncrementalAlterConfigsRequestResource{{ResourceType: groupResource, ResourceName: name,
 		Configs: []kmsg.IncrementalAlterConfigsRequestResourceConfig{{Name: "consumer.session.timeout.ms",
@@ -334,7 +342,8 @@ func (s *sequence) reassign() {
 	req := kmsg.NewPtrAlterPartitionAssignmentsRequest()
 	req.TimeoutMillis = 5000
 	part := kmsg.NewAlterPartitionAssignmentsRequestTopicPartition()
-	part.Partition, part.Replicas = s.partition(t), pick(s, []int32{1}, nil, []int32{}, []int32{1, 1}, []int32{2},
+	part.Partition = s.partition(t)
+	part.Replicas = pick(s, []int32{1}, nil, []int32{}, []int32{1, 1}, []int32{2},
 		[]int32{-1})
 	req.Topics = []kmsg.AlterPartitionAssignmentsRequestTopic{{Topic: t.name,
 		Partitions: []kmsg.AlterPartitionAssignmentsRequestTopicPartition{part}}}

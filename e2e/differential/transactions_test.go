@@ -78,7 +78,8 @@ func (s *sequence) makeLedger() {
 	create.TimeoutMillis = 10000
 	t := kmsg.NewCreateTopicsRequestTopic()
 	t.Topic = s.prefix + "ledger"
-	t.NumPartitions, t.ReplicationFactor = ledgerPartitions, 1
+	t.NumPartitions = ledgerPartitions
+	t.ReplicationFactor = 1
 	create.Topics = append(create.Topics, t)
 	s.send(create, "")
 	s.ledger = &topic{t.Topic, s.wait(t.Topic, ledgerPartitions), ledgerPartitions}
@@ -116,7 +117,8 @@ func (s *sequence) initialize(w *writer, what string) bool {
 	}
 	s.version(req)
 	if w.pid >= 0 && req.Version >= 3 && s.chance(2) {
-		req.ProducerID, req.ProducerEpoch = w.pid, w.epoch
+		req.ProducerID = w.pid
+		req.ProducerEpoch = w.epoch
 		if s.chance(6) {
 			req.ProducerEpoch += pick[int16](s, 1, -1)
 		}
@@ -133,7 +135,8 @@ func (s *sequence) initialize(w *writer, what string) bool {
 
 // become notes which producer a writer is from now on.
 func (w *writer) become(pid int64, epoch int16) {
-	w.pid, w.epoch = pid, epoch
+	w.pid = pid
+	w.epoch = epoch
 	w.next = map[int32]int32{}
 }
 
@@ -182,7 +185,8 @@ func (s *sequence) produceInTransaction() {
 	b.ProducerID, b.ProducerEpoch, what = s.claim(w)
 	b.BaseSequence = w.next[partition]
 	if s.chance(15) {
-		b.BaseSequence, what = b.BaseSequence+2, what+" gap"
+		b.BaseSequence += 2
+		what += " gap"
 	}
 	count := 1 + s.IntN(3)
 	for i := range count {
@@ -191,15 +195,19 @@ func (s *sequence) produceInTransaction() {
 
 	req := kmsg.NewPtrProduceRequest()
 	s.versionOf(w, req)
-	req.Acks, req.TimeoutMillis = -1, 10_000
+	req.Acks = -1
+	req.TimeoutMillis = 10_000
 	req.TransactionID = &w.id
 	if s.chance(40) {
-		req.TransactionID, what = nil, what+" no id"
+		req.TransactionID = nil
+		what += " no id"
 	}
 	topic := kmsg.NewProduceRequestTopic()
-	topic.Topic, topic.TopicID = s.ledger.name, s.ledger.id
+	topic.Topic = s.ledger.name
+	topic.TopicID = s.ledger.id
 	part := kmsg.NewProduceRequestTopicPartition()
-	part.Partition, part.Records = partition, b.Build()
+	part.Partition = partition
+	part.Records = b.Build()
 	topic.Partitions = append(topic.Partitions, part)
 	req.Topics = append(req.Topics, topic)
 	answer, ok := s.sendPatiently(req, strings.TrimSpace("in a transaction "+what)).(*kmsg.ProduceResponse)
@@ -261,10 +269,12 @@ func (s *sequence) joinAsBroker() {
 
 // sendOffsets commits an offset of a group in the transaction.
 func (s *sequence) sendOffsets() {
-	w, g := s.writer(), s.group()
+	w := s.writer()
+	g := s.group()
 	if !w.modern && !s.chance(10) {
 		add := kmsg.NewPtrAddOffsetsToTxnRequest()
-		add.TransactionalID, add.Group = w.id, g.name
+		add.TransactionalID = w.id
+		add.Group = g.name
 		var what string
 		add.ProducerID, add.ProducerEpoch, what = s.claim(w)
 		s.version(add)
@@ -272,7 +282,8 @@ func (s *sequence) sendOffsets() {
 	}
 
 	req := kmsg.NewPtrTxnOffsetCommitRequest()
-	req.TransactionalID, req.Group = w.id, g.name
+	req.TransactionalID = w.id
+	req.Group = g.name
 	var what string
 	req.ProducerID, req.ProducerEpoch, what = s.claim(w)
 	s.versionOf(w, req)
@@ -282,7 +293,8 @@ func (s *sequence) sendOffsets() {
 	topic := kmsg.NewTxnOffsetCommitRequestTopic()
 	topic.Topic = s.ledger.name
 	p := kmsg.NewTxnOffsetCommitRequestTopicPartition()
-	p.Partition, p.Offset = int32(s.IntN(ledgerPartitions)), int64(s.IntN(10))
+	p.Partition = int32(s.IntN(ledgerPartitions))
+	p.Offset = int64(s.IntN(10))
 	p.LeaderEpoch = -1
 	if s.chance(20) {
 		p.Partition = 99
@@ -306,7 +318,8 @@ func (s *sequence) commitOutside() {
 func (s *sequence) endTransaction() {
 	w := s.writer()
 	req := kmsg.NewPtrEndTxnRequest()
-	req.TransactionalID, req.Commit = w.id, !s.chance(3)
+	req.TransactionalID = w.id
+	req.Commit = !s.chance(3)
 	var what string
 	req.ProducerID, req.ProducerEpoch, what = s.claim(w)
 	s.versionOf(w, req)
@@ -328,7 +341,8 @@ func (s *sequence) writeMarkers() {
 	m := kmsg.NewWriteTxnMarkersRequestMarker()
 	var what string
 	m.ProducerID, m.ProducerEpoch, what = s.claim(w)
-	m.Committed, m.CoordinatorEpoch = s.chance(3), pick[int32](s, 0, 0, -1)
+	m.Committed = s.chance(3)
+	m.CoordinatorEpoch = pick[int32](s, 0, 0, -1)
 	m.Topics = []kmsg.WriteTxnMarkersRequestMarkerTopic{{Topic: s.ledger.name,
 		Partitions: []int32{int32(s.IntN(ledgerPartitions))}}}
 	if s.chance(10) {
@@ -350,14 +364,17 @@ func (s *sequence) retireIfAhead(w *writer, seen int16) {
 
 func (s *sequence) fetchLedger() {
 	req := kmsg.NewPtrFetchRequest()
-	req.MaxWaitMillis, req.MaxBytes = 5, 1<<20
+	req.MaxWaitMillis = 5
+	req.MaxBytes = 1 << 20
 	req.SessionEpoch = -1
 	req.IsolationLevel = pick[int8](s, 1, 1, 0)
 	topic := kmsg.NewFetchRequestTopic()
-	topic.Topic, topic.TopicID = s.ledger.name, s.ledger.id
+	topic.Topic = s.ledger.name
+	topic.TopicID = s.ledger.id
 	for i := range ledgerPartitions {
 		p := kmsg.NewFetchRequestTopicPartition()
-		p.Partition, p.FetchOffset = int32(i), pick(s, 0, 0, int64(s.IntN(8)))
+		p.Partition = int32(i)
+		p.FetchOffset = pick(s, 0, 0, int64(s.IntN(8)))
 		p.PartitionMaxBytes = 1 << 20
 		topic.Partitions = append(topic.Partitions, p)
 	}
@@ -368,12 +385,14 @@ func (s *sequence) fetchLedger() {
 
 func (s *sequence) listLedgerOffsets() {
 	req := kmsg.NewPtrListOffsetsRequest()
-	req.ReplicaID, req.IsolationLevel = -1, pick[int8](s, 1, 1, 0)
+	req.ReplicaID = -1
+	req.IsolationLevel = pick[int8](s, 1, 1, 0)
 	topic := kmsg.NewListOffsetsRequestTopic()
 	topic.Topic = s.ledger.name
 	for i := range ledgerPartitions {
 		p := kmsg.NewListOffsetsRequestTopicPartition()
-		p.Partition, p.Timestamp = int32(i), pick(s, -1, -1, -2, written)
+		p.Partition = int32(i)
+		p.Timestamp = pick(s, -1, -1, -2, written)
 		p.CurrentLeaderEpoch = -1
 		topic.Partitions = append(topic.Partitions, p)
 	}
@@ -423,7 +442,8 @@ func (s *sequence) findTransactionCoordinator() {
 	if req.Version == 0 {
 		req.SetVersion(1) // which knows groups only
 	}
-	req.CoordinatorType, req.CoordinatorKey = 1, s.writer().id
+	req.CoordinatorType = 1
+	req.CoordinatorKey = s.writer().id
 	req.CoordinatorKeys = []string{req.CoordinatorKey}
 	s.sendPatiently(req, "")
 }

@@ -52,7 +52,8 @@ func listOffset(t *testing.T, cl *kgo.Client, topic string, p int32, timestamp i
 	part.Timestamp = timestamp
 	part.CurrentLeaderEpoch = -1
 	top := kmsg.NewListOffsetsRequestTopic()
-	top.Topic, top.Partitions = topic, append(top.Partitions, part)
+	top.Topic = topic
+	top.Partitions = append(top.Partitions, part)
 	req.Topics = append(req.Topics, top)
 	got := ask[*kmsg.ListOffsetsResponse](t, cl, req).Topics[0].Partitions[0]
 	return got.Offset, kerr.ErrorForCode(got.ErrorCode)
@@ -84,9 +85,11 @@ func leader(t *testing.T, cl *kgo.Client, topic string, p int32) int32 {
 func elect(t *testing.T, cl *kgo.Client, topic string, partitions ...int32) {
 	t.Helper()
 	req := kmsg.NewPtrElectLeadersRequest()
-	req.ElectionType, req.TimeoutMillis = 1, int32(wait.Milliseconds())
+	req.ElectionType = 1
+	req.TimeoutMillis = int32(wait.Milliseconds())
 	top := kmsg.NewElectLeadersRequestTopic()
-	top.Topic, top.Partitions = topic, partitions
+	top.Topic = topic
+	top.Partitions = partitions
 	req.Topics = append(req.Topics, top)
 	resp := ask[*kmsg.ElectLeadersResponse](t, cl, req)
 	if err := kerr.ErrorForCode(resp.ErrorCode); err != nil {
@@ -147,7 +150,8 @@ func fetch(t *testing.T, cl *kgo.Client, topic string, p int32, offset int64) ([
 	part.PartitionMaxBytes = 4 << 20
 	part.CurrentLeaderEpoch = -1
 	top := kmsg.NewFetchRequestTopic()
-	top.Topic, top.Partitions = topic, append(top.Partitions, part)
+	top.Topic = topic
+	top.Partitions = append(top.Partitions, part)
 	req.Topics = append(req.Topics, top)
 	got := ask[*kmsg.FetchResponse](t, cl, req).Topics[0].Partitions[0]
 	return got.RecordBatches, kerr.ErrorForCode(got.ErrorCode)
@@ -178,9 +182,11 @@ func (pr *producer) send(t *testing.T, cl *kgo.Client, seq int32) (int64, error)
 	rec.Value = []byte(value)
 	rec.Length = int32(len(rec.AppendTo(nil)) - 1) // without the length itself, one byte here
 	batch := kmsg.NewRecordBatch()
-	batch.PartitionLeaderEpoch, batch.Magic = -1, 2
+	batch.PartitionLeaderEpoch = -1
+	batch.Magic = 2
 	now := time.Now().UnixMilli() // a producer whose last record is older than a day is forgotten
-	batch.FirstTimestamp, batch.MaxTimestamp = now, now
+	batch.FirstTimestamp = now
+	batch.MaxTimestamp = now
 	batch.ProducerID = pr.id
 	batch.FirstSequence = seq
 	batch.NumRecords = 1
@@ -190,11 +196,14 @@ func (pr *producer) send(t *testing.T, cl *kgo.Client, seq int32) (int64, error)
 	binary.BigEndian.PutUint32(raw[17:], crc32.Checksum(raw[21:], crc32.MakeTable(crc32.Castagnoli)))
 
 	req := kmsg.NewPtrProduceRequest()
-	req.Acks, req.TimeoutMillis = -1, 30000
+	req.Acks = -1
+	req.TimeoutMillis = 30000
 	part := kmsg.NewProduceRequestTopicPartition()
-	part.Partition, part.Records = pr.partition, raw
+	part.Partition = pr.partition
+	part.Records = raw
 	top := kmsg.NewProduceRequestTopic()
-	top.Topic, top.Partitions = pr.topic, append(top.Partitions, part)
+	top.Topic = pr.topic
+	top.Partitions = append(top.Partitions, part)
 	req.Topics = append(req.Topics, top)
 	got := ask[*kmsg.ProduceResponse](t, cl, req).Topics[0].Partitions[0]
 	return got.BaseOffset, kerr.ErrorForCode(got.ErrorCode)

@@ -132,7 +132,8 @@ func TestAFailedDirectoryLeavesTheOthers(t *testing.T) {
 	}
 
 	// The broker chose a directory for each topic: only one of them is on the disk that fails.
-	bad, good := "a", "b"
+	bad := "a"
+	good := "b"
 	if _, err := os.Stat(filepath.Join(dir, "good", "a-0")); err == nil {
 		bad, good = good, bad
 	}

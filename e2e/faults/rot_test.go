@@ -131,7 +131,8 @@ func read(t *testing.T, addr string, from, to, missing int64) {
 				t.Fatalf("offset %d holds record %d, or another value", r.Offset, n)
 			}
 			if r.Offset >= at && r.Offset < to {
-				at, seen = r.Offset+1, seen+1
+				at = r.Offset + 1
+				seen++
 			}
 		}
 	}
@@ -154,7 +155,8 @@ func fetchOnce(t *testing.T, cl *kgo.Client, offset int64) ([]*kgo.Record, error
 	req.MaxBytes = 1 << 20
 	req.SessionEpoch = -1
 	p := kmsg.NewFetchRequestTopicPartition()
-	p.FetchOffset, p.PartitionMaxBytes = offset, 100_000
+	p.FetchOffset = offset
+	p.PartitionMaxBytes = 100_000
 	req.Topics = []kmsg.FetchRequestTopic{{TopicID: topics["t"].ID, Topic: "t",
 		Partitions: []kmsg.FetchRequestTopicPartition{p}}}
 

@@ -34,7 +34,8 @@ func TestCompactionLeavesWhatKafkasLeaves(t *testing.T) {
 	}
 
 	k := startKafka(t, compactedKinds, "log.cleaner.backoff.ms=100")
-	ours, kafkas := t.TempDir(), t.TempDir()
+	ours := t.TempDir()
+	kafkas := t.TempDir()
 	for round := range 4 {
 		for _, path := range []string{ours, kafkas} {
 			write(t, path, k.ids, round)
@@ -101,7 +102,8 @@ type compacted struct {
 // compactOurs compacts the logs in a directory of ours.
 func compactOurs(t *testing.T, path string, ids map[string]uuid.UUID, now time.Time) map[string]compacted {
 	t.Helper()
-	d, out := openDir(t, path), map[string]compacted{}
+	d := openDir(t, path)
+	out := map[string]compacted{}
 	for _, kind := range compactedKinds {
 		w := &writer{t: t, log: openLog(t, d, kind.name, ids[kind.name])}
 		cfg := w.log.Config()

@@ -72,14 +72,16 @@ func sameServed(t *testing.T, k *kafka, dir string) {
 	k.put(t, dir)
 	k.Start(t)
 	defer k.Stop(t)
-	cl, path := k.connect(t), t.TempDir()
+	cl := k.connect(t)
+	path := t.TempDir()
 	if err := os.CopyFS(path, os.DirFS(dir)); err != nil {
 		t.Fatal(err)
 	}
 	d := openDir(t, path)
 	defer d.Close()
 	for _, kind := range kinds {
-		want, got := serve(t, openLog(t, d, kind.name, k.ids[kind.name])), serves(t, cl, kind.name, k.ids[kind.name])
+		want := serve(t, openLog(t, d, kind.name, k.ids[kind.name]))
+		got := serves(t, cl, kind.name, k.ids[kind.name])
 		if !reflect.DeepEqual(got, want) {
 			t.Errorf("%s: the batches are the same: %v\nKafka has %+v\nours has  %+v", kind.name,
 				bytes.Equal(got.Batches, want.Batches), brief(got), brief(want))
@@ -122,7 +124,8 @@ func split(t *testing.T, b []byte) (out []record.Batch) {
 		if err != nil || !batch.CheckCRC() {
 			t.Fatalf("a damaged batch is served: %v", err)
 		}
-		out, b = append(out, batch), rest
+		out = append(out, batch)
+		b = rest
 	}
 	return out
 }
@@ -207,7 +210,8 @@ func listOffset(t *testing.T, cl *kgo.Client, topic string, timestamp int64, iso
 	t.Helper()
 	r := ask(t, cl, func() *kmsg.ListOffsetsRequest {
 		r := kmsg.NewPtrListOffsetsRequest()
-		r.ReplicaID, r.IsolationLevel = -1, isolation
+		r.ReplicaID = -1
+		r.IsolationLevel = isolation
 		p := kmsg.NewListOffsetsRequestTopicPartition()
 		p.Timestamp = timestamp
 		r.Topics = []kmsg.ListOffsetsRequestTopic{{Topic: topic,
@@ -229,7 +233,8 @@ func fetch(t *testing.T, cl *kgo.Client, id uuid.UUID, offset int64, isolation i
 		r.IsolationLevel = isolation
 		r.SessionEpoch = -1
 		p := kmsg.NewFetchRequestTopicPartition()
-		p.FetchOffset, p.PartitionMaxBytes = offset, 50<<20
+		p.FetchOffset = offset
+		p.PartitionMaxBytes = 50 << 20
 		r.Topics = []kmsg.FetchRequestTopic{{TopicID: id, Partitions: []kmsg.FetchRequestTopicPartition{p}}}
 		return r
 	}, func(r *kmsg.FetchResponse) int16 {

@@ -135,7 +135,8 @@ func TestAForkOutlivesItsTopic(t *testing.T) {
 		return client
 	}
 	plain := producer()
-	settled, open := producer(kgo.TransactionalID("settled")), producer(kgo.TransactionalID("open"))
+	settled := producer(kgo.TransactionalID("settled"))
+	open := producer(kgo.TransactionalID("open"))
 	admin := kadm.NewClient(plain)
 	if _, err := admin.CreateTopic(ctx, forked, 1, nil, topic); err != nil {
 		t.Fatal(err)
@@ -151,7 +152,8 @@ func TestAForkOutlivesItsTopic(t *testing.T) {
 
 	// The markers of transactions are of the time when they end, and lie before that moment, too.
 	at := time.Now().Add(2 * time.Minute).Truncate(time.Second)
-	l.next, l.apart = at.Add(-11*time.Minute), 2*time.Minute
+	l.next = at.Add(-11 * time.Minute)
+	l.apart = 2 * time.Minute
 	l.write(t, plain, topic, "plain", 10)
 	l.end(t, open, kgo.TryCommit)
 	l.write(t, plain, topic, last, 1)
@@ -208,7 +210,8 @@ func forkTwice(t *testing.T, ctx context.Context, c *testcluster.Cluster, at tim
 			ends <- end{string(said), err}
 		}()
 	}
-	a, b := <-ends, <-ends
+	a := <-ends
+	b := <-ends
 	if a.err != nil {
 		a, b = b, a
 	}

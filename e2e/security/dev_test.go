@@ -109,7 +109,8 @@ func main() {
 // TestDevSecure: each client works with the lines that are printed for it, and alice has nothing
 // but what is hers. Another start keeps passwords and certificates.
 func TestDevSecure(t *testing.T) {
-	data, path := t.TempDir(), t.TempDir()
+	data := t.TempDir()
+	path := t.TempDir()
 	n := &newcomer{t: t, path: path,
 		dev: testcluster.StartDev(t, data, "--secure", "--brokers", "3", "--topic", "alice.first", "--topic", "others")}
 	tool := "#!/bin/sh\nexec " + testcluster.KafkaScript(t) + ` run org.apache.kafka.tools.ConsoleProducer "$@"` + "\n"

@@ -29,7 +29,8 @@ func (f *fortress) checkTokens(ctx context.Context) {
 	if err != nil || len(row) < 5 || row[2] != "User:alice" {
 		f.t.Fatalf("a token for alice: %v\n%s", err, out)
 	}
-	id, hmac := row[0], row[1]
+	id := row[0]
+	hmac := row[1]
 
 	holder := scram.Auth{User: id, Pass: hmac, IsToken: true}
 	f.checkHolder(ctx, holder)

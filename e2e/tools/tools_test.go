@@ -22,7 +22,8 @@ func TestMain(m *testing.M) { testcluster.Main(testpg.Main(m)) }
 
 // TestSameOutput runs all commands against both systems.
 func TestSameOutput(t *testing.T) {
-	kafka, varve := testcluster.StartKafka(t, t.TempDir()), testcluster.StartDev(t, t.TempDir())
+	kafka := testcluster.StartKafka(t, t.TempDir())
+	varve := testcluster.StartDev(t, t.TempDir())
 	tools := startTools(t)
 	dir := t.TempDir()
 	for name, text := range files {
@@ -30,13 +31,15 @@ func TestSameOutput(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	for _, c := range append(commands, quotas()...) {
 		t.Run(c.name(), func(t *testing.T) {
 			if c.before != nil {
 				c.before(t, kafka.Addr)
 				c.before(t, varve.Addr)
 			}
-			want, got := c.normal(tools.run(t, c, kafka.Addr, dir)), c.normal(tools.run(t, c, varve.Addr, dir))
+			want := c.normal(tools.run(t, c, kafka.Addr, dir))
+			got := c.normal(tools.run(t, c, varve.Addr, dir))
 			switch {
 			case c.differs == "" && got != want:
 				t.Errorf("Varve:\n%s\nKafka:\n%s", got, want)

@@ -30,7 +30,8 @@ func leaveTransactions(t *testing.T, addr string) {
 	running := newProducer(t, cl, "copier")
 	add := kmsg.NewPtrAddPartitionsToTxnRequest()
 	add.TransactionalID = "copier"
-	add.ProducerID, add.ProducerEpoch = running.ProducerID, running.ProducerEpoch
+	add.ProducerID = running.ProducerID
+	add.ProducerEpoch = running.ProducerEpoch
 	add.Topics = []kmsg.AddPartitionsToTxnRequestTopic{{Topic: "ledger", Partitions: []int32{0}}}
 	added, err := add.RequestWith(t.Context(), cl)
 	if err != nil || added.Topics[0].Partitions[0].ErrorCode != 0 {
@@ -73,7 +74,8 @@ func newProducer(t *testing.T, cl *kgo.Client, id string) *kmsg.InitProducerIDRe
 func produce(t *testing.T, cl *kgo.Client, as *kmsg.InitProducerIDResponse, id string, partition int32) {
 	b := record.NewBuilder()
 	b.Transactional = true
-	b.ProducerID, b.ProducerEpoch = as.ProducerID, as.ProducerEpoch
+	b.ProducerID = as.ProducerID
+	b.ProducerEpoch = as.ProducerEpoch
 	b.BaseSequence = 0
 	b.Add(time.Now().Add(-time.Hour).UnixMilli(), nil, []byte("entry"))
 

@@ -64,7 +64,8 @@ func (c *cluster) connect() {
 	client, err := kgo.NewClient(kgo.SeedBrokers(strings.Split(c.Bootstrap(), ",")...))
 	c.must(err)
 	c.t.Cleanup(client.Close)
-	c.client, c.admin = client, kadm.NewClient(client)
+	c.client = client
+	c.admin = kadm.NewClient(client)
 }
 
 // config is the settings file of a broker.

@@ -15,7 +15,8 @@ import (
 // scripts call them.
 func TestCommandLines(t *testing.T) {
 	eachRelease(t, func(t *testing.T, r release) {
-		lines, words := commandLines(t, r.program(t)), 0
+		lines := commandLines(t, r.program(t))
+		words := 0
 		for _, line := range lines {
 			words += len(line)
 			// --help at the end: the flags are read, and nothing else happens.
@@ -64,7 +65,8 @@ func allFlags(t *testing.T, path []string, help string) (words []string) {
 	t.Helper()
 	_, flags, _ := strings.Cut(help, "\nFlags:\n")
 	for _, flag := range flagLine.FindAllStringSubmatch(flags, -1) {
-		name, kind := "--"+flag[1], flag[2]
+		name := "--" + flag[1]
+		kind := flag[2]
 		if name == "--help" {
 			continue
 		}

@@ -70,9 +70,11 @@ func (c *cluster) commitByTool(group string, topics []string) {
 func (c *cluster) setGroupSession(group, ms string) {
 	c.t.Helper()
 	config := kmsg.NewIncrementalAlterConfigsRequestResourceConfig()
-	config.Name, config.Value = "consumer.session.timeout.ms", &ms
+	config.Name = "consumer.session.timeout.ms"
+	config.Value = &ms
 	resource := kmsg.NewIncrementalAlterConfigsRequestResource()
-	resource.ResourceType, resource.ResourceName = groupResource, group
+	resource.ResourceType = groupResource
+	resource.ResourceName = group
 	resource.Configs = append(resource.Configs, config)
 	req := kmsg.NewPtrIncrementalAlterConfigsRequest()
 	req.Resources = append(req.Resources, resource)

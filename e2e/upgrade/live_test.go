@@ -38,7 +38,8 @@ type live struct {
 // they are written.
 func (c *cluster) startLive() *live {
 	c.t.Helper()
-	segment, local := "1048576", "1000"
+	segment := "1048576"
+	local := "1000"
 	_, err := c.admin.CreateTopic(c.t.Context(), livePartitions, brokers,
 		map[string]*string{"segment.bytes": &segment, "local.retention.ms": &local}, liveTopic)
 	c.must(err)

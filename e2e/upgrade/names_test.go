@@ -25,7 +25,8 @@ func TestMetricNames(t *testing.T) {
 			}
 			return metrics
 		}
-		was, is := read(r.file(t, "docs/metrics.md")), read(page(t, "docs/metrics.md"))
+		was := read(r.file(t, "docs/metrics.md"))
+		is := read(page(t, "docs/metrics.md"))
 		if len(was) < 50 {
 			t.Fatalf("only %d metrics found", len(was))
 		}
@@ -53,7 +54,9 @@ func TestAPIVersions(t *testing.T) {
 			}
 			return versions
 		}
-		was, is := read(r.file(t, "docs/apis.md")), read(page(t, "docs/apis.md"))
+
+		was := read(r.file(t, "docs/apis.md"))
+		is := read(page(t, "docs/apis.md"))
 		if len(was) < 100 {
 			t.Fatalf("only %d versions found", len(was))
 		}

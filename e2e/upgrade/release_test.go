@@ -86,7 +86,8 @@ func (r release) program(t *testing.T) string {
 	for _, command := range [][]string{{"tar", "-xf", archive},
 		{"go", "build", "-ldflags", "-X main.version=" + r.String(), "-o", built, "./cmd/varve"}} {
 		cmd := exec.Command(command[0], command[1:]...)
-		cmd.Dir, cmd.Env = source, append(os.Environ(), "CGO_ENABLED=0")
+		cmd.Dir = source
+		cmd.Env = append(os.Environ(), "CGO_ENABLED=0")
 		if out, err := cmd.CombinedOutput(); err != nil {
 			t.Fatalf("building %v: %v: %v\n%s", r, command, err, out)
 		}

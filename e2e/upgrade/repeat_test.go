@@ -76,9 +76,11 @@ func (c *cluster) produceOnce(s sentBatch) (int64, error) {
 	}
 
 	part := kmsg.NewProduceRequestTopicPartition()
-	part.Partition, part.Records = s.partition, s.bytes
+	part.Partition = s.partition
+	part.Records = s.bytes
 	topic := kmsg.NewProduceRequestTopic()
-	topic.Topic, topic.TopicID = s.topic, topics[s.topic].ID
+	topic.Topic = s.topic
+	topic.TopicID = topics[s.topic].ID
 	topic.Partitions = append(topic.Partitions, part)
 	req := kmsg.NewPtrProduceRequest()
 	req.Acks = -1

@@ -191,7 +191,8 @@ func (c *cluster) addGroups(s state) {
 func (c *cluster) groupConfigs(group string) []kmsg.DescribeConfigsResponseResourceConfig {
 	c.t.Helper()
 	resource := kmsg.NewDescribeConfigsRequestResource()
-	resource.ResourceType, resource.ResourceName = groupResource, group
+	resource.ResourceType = groupResource
+	resource.ResourceName = group
 	req := kmsg.NewPtrDescribeConfigsRequest()
 	req.Resources = append(req.Resources, resource)
 	resp, err := req.RequestWith(c.t.Context(), c.client)

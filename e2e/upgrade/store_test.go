@@ -169,8 +169,8 @@ func (c *cluster) awaitCompacted(written time.Time) {
 	settled := written.Add(time.Second) // followers learn the high watermark with their next fetch
 	testcluster.Eventually(c.t, wait, func() error {
 		for i, b := range c.Brokers() {
-			last, dirty := b.Metric(c.t, "varve_replica_cleaner_last_run_seconds"),
-				b.Metric(c.t, "kafka_log_logcleanermanager_max_dirty_percent")
+			last := b.Metric(c.t, "varve_replica_cleaner_last_run_seconds")
+			dirty := b.Metric(c.t, "kafka_log_logcleanermanager_max_dirty_percent")
 			if last < float64(settled.UnixMilli())/1000 || dirty > 0 {
 				return fmt.Errorf("broker %d: the cleaner looked last at %.1f, and %.0f%% are dirty", i+1, last, dirty)
 			}

@@ -16,7 +16,8 @@ func (c *cluster) compareStatus(released, built string) {
 	c.t.Helper()
 	for _, where := range [][]string{{"--config", c.config(1)}, {"--url", c.Postgres.URL()},
 		{"--bootstrap", c.Bootstrap()}} {
-		was, is := state{}, state{}
+		was := state{}
+		is := state{}
 		for program, s := range map[string]state{released: was, built: is} {
 			code, out, said := run(c.t, program, append([]string{"cluster", "status", "--json"}, where...)...)
 			var report any
@@ -58,7 +59,8 @@ func (c *cluster) compareDumps(released, built string) {
 	if len(partitions) == 0 || len(bundles) == 0 {
 		c.t.Errorf("%d partitions and %d index bundles below %s", len(partitions), len(bundles), c.Dir)
 	}
-	was, is := state{}, state{}
+	was := state{}
+	is := state{}
 	for _, files := range append([][]string{bundles}, slices.Collect(slices.Chunk(partitions, 1))...) {
 		for program, s := range map[string]state{released: was, built: is} {
 			code, out, said := run(c.t, program, append([]string{"log", "dump", "--print-data-log"}, files...)...)

@@ -43,7 +43,8 @@ func (c *cluster) placeTransactions(program string) {
 // compared at all.
 func (c *cluster) checkTransactions(s state) {
 	c.t.Helper()
-	aborted, markers := 0, 0
+	aborted := 0
+	markers := 0
 	for what, is := range s {
 		if !strings.HasPrefix(what, "record ") || !strings.HasSuffix(what, " of "+golden+"-0") {
 			continue

@@ -13,7 +13,8 @@ import (
 // be as it was after it, whichever version stored it.
 func TestUpgrade(t *testing.T) {
 	eachRelease(t, func(t *testing.T, r release) {
-		released, built := r.program(t), testcluster.Binary(t)
+		released := r.program(t)
+		built := testcluster.Binary(t)
 		c := startRelease(t, r)
 		c.placeTransactions(released)
 		c.store("released")

@@ -210,8 +210,8 @@ func replay(t *testing.T, addr string) (r replayed, last map[uint64]int64) {
 func awaitCompaction(t *testing.T, b *testcluster.Broker) {
 	t.Helper()
 	testcluster.Eventually(t, wait, func() error {
-		passes, dirty := b.Metric(t, "varve_replica_cleaner_passes_total"),
-			b.Metric(t, "kafka_log_logcleanermanager_max_dirty_percent")
+		passes := b.Metric(t, "varve_replica_cleaner_passes_total")
+		dirty := b.Metric(t, "kafka_log_logcleanermanager_max_dirty_percent")
 		if passes < partitions || dirty > 0 {
 			return fmt.Errorf("%v passes, %v %% are dirty", passes, dirty)
 		}

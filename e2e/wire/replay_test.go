@@ -46,7 +46,8 @@ func TestAnswersAreKafkas(t *testing.T) {
 	}
 	r := &replay{addr: addr, ids: compare.NewIDs(), apis: apis}
 
-	compared, skipped := 0, map[string]int{}
+	compared := 0
+	skipped := map[string]int{}
 	for _, x := range readExchanges(t, filepath.Join(dir, "exchanges.txt")) {
 		if x.framed() && !r.serves(x.key(), x.version()) {
 			skipped[x.api]++

@@ -124,7 +124,8 @@ func named(pkg string, patterns []string) bool {
 }
 
 func (f *file) checkLayers(at ast.Node, to string) {
-	from, target := rank(f.dir), rank(to)
+	from := rank(f.dir)
+	target := rank(to)
 	switch {
 	case inAny(to, free):
 		f.add(at, whyFree, "imports %s", to)
@@ -194,10 +195,12 @@ const unranked = math.MinInt
 
 // rank returns the rank of the longest prefix that names dir.
 func rank(dir string) int {
-	best, found := unranked, ""
+	best := unranked
+	found := ""
 	for _, l := range layers {
 		if in(dir, l.prefix) && len(l.prefix) > len(found) {
-			best, found = l.rank, l.prefix
+			best = l.rank
+			found = l.prefix
 		}
 	}
 	return best

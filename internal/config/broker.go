@@ -125,7 +125,8 @@ func (b *Broker) parse() (mistakes []error) {
 	mistakes = b.parseListeners()
 	b.NodeID = int32(number("node.id"))
 	b.OffsetsRetention = Milliseconds(number("offsets.retention.minutes") * time.Minute.Milliseconds())
-	b.HTTPListen, b.LogDirs = text("varve.http.listen"), splitList(text("log.dirs"))
+	b.HTTPListen = text("varve.http.listen")
+	b.LogDirs = splitList(text("log.dirs"))
 	b.HTTPSecurity = text("varve.http.security.protocol")
 	b.OpenListeners = text("varve.open.listeners.enable") == "true"
 	b.AuditLog = text("varve.audit.log")
@@ -140,14 +141,15 @@ func (b *Broker) parse() (mistakes []error) {
 		mistakes = append(mistakes, err)
 	}
 
-	b.GroupProtocols, b.GroupConsumerAssignors = splitList(text("group.coordinator.rebalance.protocols")),
-		splitList(text("group.consumer.assignors"))
+	b.GroupProtocols = splitList(text("group.coordinator.rebalance.protocols"))
+	b.GroupConsumerAssignors = splitList(text("group.consumer.assignors"))
 	b.GroupConsumerMigration = text("group.consumer.migration.policy")
 
 	b.RackAwareReads = text("replica.selector.class") == rackAwareSelector
-	b.Rack, b.Durability = text("broker.rack"), text("varve.durability")
-	b.AutoCreateTopics, b.DeleteTopicEnable = text("auto.create.topics.enable") == "true",
-		text("delete.topic.enable") == "true"
+	b.Rack = text("broker.rack")
+	b.Durability = text("varve.durability")
+	b.AutoCreateTopics = text("auto.create.topics.enable") == "true"
+	b.DeleteTopicEnable = text("delete.topic.enable") == "true"
 	b.TierCompacted = text("varve.tier.compacted") == "true"
 	b.VerifyTransactions = text("transaction.partition.verification.enable") == "true"
 

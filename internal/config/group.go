@@ -20,7 +20,8 @@ func GroupDefs() []Def {
 	var out []Def
 	for _, name := range []string{GroupHeartbeat, GroupSession} {
 		d, _ := BrokerDef("group." + name)
-		d.Name, d.Dynamic = name, true
+		d.Name = name
+		d.Dynamic = true
 		out = append(out, d)
 	}
 	return out

@@ -216,7 +216,8 @@ func (c kafkaCluster) saveAnswers(t *testing.T) {
 
 	// One request has a topic for each case, none of which is made.
 	req := kmsg.NewPtrCreateTopicsRequest()
-	req.ValidateOnly, req.TimeoutMillis = true, 60_000
+	req.ValidateOnly = true
+	req.TimeoutMillis = 60_000
 	cases := topicCases()
 	for i, text := range cases {
 		topic := kmsg.NewCreateTopicsRequestTopic()
@@ -225,7 +226,8 @@ func (c kafkaCluster) saveAnswers(t *testing.T) {
 		topic.ReplicationFactor = 1
 		for name, value := range parseCase(t, text) {
 			setting := kmsg.NewCreateTopicsRequestTopicConfig()
-			setting.Name, setting.Value = name, kmsg.StringPtr(value)
+			setting.Name = name
+			setting.Value = kmsg.StringPtr(value)
 			topic.Configs = append(topic.Configs, setting)
 		}
 		req.Topics = append(req.Topics, topic)

@@ -96,7 +96,9 @@ func settingOfListener(name string) (setting string, found bool) {
 
 // parseListeners fills Listeners and InterBroker. It returns what is wrong with them.
 func (b *Broker) parseListeners() (mistakes []error) {
-	b.Listeners, b.InterBroker = nil, nil // WithDynamic parses a copy of b again, which has listeners already
+	// WithDynamic parses a copy of b again, which has listeners already.
+	b.Listeners = nil
+	b.InterBroker = nil
 	protocols, err := b.protocolsByListener()
 	if err != nil {
 		return []error{err}
@@ -155,7 +157,8 @@ func splitListeners(setting, value string) ([]Listener, error) {
 	for _, one := range splitList(value) {
 		name, address, named := strings.Cut(one, "://")
 		if !named {
-			name, address = "PLAINTEXT", one
+			name = "PLAINTEXT"
+			address = one
 		}
 		if !strings.Contains(address, ":") {
 			return nil, &InvalidValueError{setting, value, "Expected NAME://host:port"}

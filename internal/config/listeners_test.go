@@ -92,7 +92,8 @@ func TestSettingsOfOneListener(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	clients, internal := &b.Listeners[0], &b.Listeners[1]
+	clients := &b.Listeners[0]
+	internal := &b.Listeners[1]
 	for got, want := range map[string]string{
 		clients.Value("ssl.client.auth"):      "requested",
 		internal.Value("ssl.client.auth"):     "required",

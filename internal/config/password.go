@@ -10,13 +10,15 @@ import (
 // command. It returns an error if both are set. The URL may have either of Postgres' forms.
 // metadata/postgres takes the addition out again, and reads the password for each connection.
 func WithPassword(metadata, file, command string) (string, error) {
-	name, value := "varve_password_file", file
+	name := "varve_password_file"
+	value := file
 	switch {
 	case file != "" && command != "":
 		return "", errors.New("varve.metadata.password.file and varve.metadata.password.command are both set: leave " +
 			"one of them out")
 	case command != "":
-		name, value = "varve_password_command", command
+		name = "varve_password_command"
+		value = command
 	case file == "":
 		return metadata, nil
 	}

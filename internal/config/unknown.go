@@ -101,11 +101,13 @@ func AboutUnknown(name string) string {
 // nearest returns the broker setting whose name differs from name in the fewest letters, or an
 // empty string if it would take more than two of them.
 func nearest(name string) string {
-	best, fewest := "", 3
+	best := ""
+	fewest := 3
 	for _, defs := range [][]Def{BrokerDefs(), UntoldBrokerDefs()} {
 		for _, d := range defs {
 			if changes := distance(name, d.Name); changes < fewest {
-				best, fewest = d.Name, changes
+				best = d.Name
+				fewest = changes
 			}
 		}
 	}

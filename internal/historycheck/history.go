@@ -192,7 +192,8 @@ func (h *History) judgeEnd(ps *pass, p int32, end, known int64) {
 		h.violateLocked("partition %d: read up to offset %d, but it ends at %d", p, ps.next, end)
 	}
 
-	missing, first := 0, int64(-1)
+	missing := 0
+	first := int64(-1)
 	for offset := range h.partitionLocked(p).acked {
 		if offset >= end && offset < known {
 			missing++

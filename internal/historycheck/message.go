@@ -38,7 +38,8 @@ func Decode(v []byte) (Message, error) {
 	}
 
 	// The checksum takes the last nine bytes: a blank and eight digits.
-	body, sum := v[:len(v)-9], v[len(v)-8:]
+	body := v[:len(v)-9]
+	sum := v[len(v)-8:]
 	if want := fmt.Sprintf("%08x", crc32.Checksum(body, castagnoli)); want != string(sum) {
 		return Message{}, fmt.Errorf("bytes other than those sent: %.80q", v)
 	}

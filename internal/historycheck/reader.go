@@ -49,7 +49,8 @@ func (r *Reader) ReadToEnd(ctx context.Context) (int, error) {
 			r.passes[p] = &pass{seqs: map[string]int64{}}
 		}
 		if r.passes[p].next < end {
-			from[p], open[p] = kgo.NewOffset().At(r.passes[p].next), end
+			from[p] = kgo.NewOffset().At(r.passes[p].next)
+			open[p] = end
 		} else {
 			r.history.judgeEnd(r.passes[p], p, end, known[p])
 		}

@@ -94,7 +94,8 @@ func (h *History) judgeCopy(p int32, c Copy) (n int) {
 	// record.
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	missing, one := 0, int64(-1)
+	missing := 0
+	one := int64(-1)
 	for offset := range h.partitionLocked(p).acked {
 		if offset >= c.Start && !held[offset] {
 			missing++

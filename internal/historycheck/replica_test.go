@@ -83,7 +83,8 @@ func TestEachRuleOfReplicasIsNoticed(t *testing.T) {
 // was never read are.
 func TestAGroupMayReadAgainButNotMiss(t *testing.T) {
 	random := rand.New(rand.NewPCG(1, 2))
-	a, b := Encode("p", 0, 60, random), Encode("p", 1, 60, random)
+	a := Encode("p", 0, 60, random)
+	b := Encode("p", 1, 60, random)
 	h := New()
 	for i, v := range [][]byte{a, b} {
 		m, err := Decode(v)
@@ -92,15 +93,18 @@ func TestAGroupMayReadAgainButNotMiss(t *testing.T) {
 		}
 		h.Acked(0, int64(i), m)
 	}
+
 	h.groupRead(0, 0, a)
 	h.groupRead(0, 0, a)
 	if n, where := h.missing(); n != 1 || where != "partition 0, offset 1" {
 		t.Errorf("%d missing, one at %s", n, where)
 	}
+
 	h.groupRead(0, 1, b)
 	if n, _ := h.missing(); n != 0 || len(h.Violations()) > 0 {
 		t.Errorf("%d missing, violations %v", n, h.Violations())
 	}
+
 	h.groupRead(0, 1, a)
 	if len(h.Violations()) != 1 {
 		t.Errorf("violations %v", h.Violations())

@@ -34,7 +34,8 @@ func TestEachRuleOfTransactionsIsNoticed(t *testing.T) {
 		{"from nowhere", nil, [2][]Committed{records(0), nil}, "which nobody made"},
 	} {
 		t.Run(test.name, func(t *testing.T) {
-			h, a := New(), newAccount()
+			h := New()
+			a := newAccount()
 			for _, f := range test.fates {
 				a.enter("w", f)
 			}

@@ -5,7 +5,7 @@
 //     comments are free.
 //   - Layout: code has 120 columns, comments 100. A function has a blank line for each 25 lines of
 //     code.
-//   - Plain statements: no assignment in the head of an if, not three values in one assignment.
+//   - Plain statements: no assignment in the head of an if, one value in each assignment but swaps.
 //   - Documentation: packages and exported names have comments, which refer to nothing that a
 //     reader cannot open.
 //   - Logs: a message is a short event; attributes come from one vocabulary (vocabulary.go).

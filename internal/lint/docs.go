@@ -85,7 +85,8 @@ func checkLinks(fsys fs.FS, name, text string) []Finding {
 		}
 
 		file, anchor, _ := strings.Cut(target, "#")
-		page, pageText := name, text
+		page := name
+		pageText := text
 		if file != "" {
 			page = path.Join(path.Dir(name), file)
 			data, err := fs.ReadFile(fsys, page)

@@ -152,6 +152,8 @@ func TestFindings(t *testing.T) {
 		{"an assignment in a head", "p/x.go", "func f(x int) {\n\tif x = g(); x > 0 {\n\t}\n}\n", hiddenAssign},
 		{"an error in a head", "p/x.go", "func f(x int) {\n\tif x, err = g(); err != nil {\n\t}\n}\n", ""},
 		{"three assignments in one", "p/x.go", "func f() {\n\ta, b, c := 1, 2, 3\n}\n", tuple},
+		{"two assignments in one", "p/x.go", "func f() {\n\ta, b := 1, 2\n}\n", tuple},
+		{"a swap", "p/x.go", "func f() {\n\ta[0], b = b, a[0]\n}\n", ""},
 		{"a long message", "p/x.go", "func f() {\n\tlog.Info(\"" + strings.Repeat("x", maxMessage+1) + "\")\n}\n",
 			logMessage},
 		{"a strange attribute", "p/x.go", "func f() {\n\tt.log.Info(\"x\", \"err\", 1)\n}\n", logAttribute},

@@ -79,7 +79,8 @@ func (f *file) declAt(line int) (name, digest string) {
 	}
 
 	for _, d := range f.ast.Decls {
-		from, to := d.Pos(), d.End()
+		from := d.Pos()
+		to := d.End()
 		name := "-"
 		switch d := d.(type) {
 		case *ast.FuncDecl:
@@ -96,7 +97,8 @@ func (f *file) declAt(line int) (name, digest string) {
 
 		if f.line(from) <= line && line <= f.line(to) {
 			// An offender may move within its file, as the digest is of the text alone.
-			start, end := f.fset.Position(from).Offset, f.fset.Position(to).Offset
+			start := f.fset.Position(from).Offset
+			end := f.fset.Position(to).Offset
 			return name, digestOf(string(f.data[start:end]))
 		}
 	}

@@ -96,7 +96,8 @@ func checkQueries(fsys fs.FS, name string, data []byte) ([]Finding, error) {
 func seriesOf(metrics string) map[string][]string {
 	labels := map[string][]string{"up": targetLabels}
 	for _, row := range metricRow.FindAllStringSubmatch(metrics, -1) {
-		name, kind := row[1], row[2]
+		name := row[1]
+		kind := row[2]
 		own := append(word.FindAllString(row[3], -1), targetLabels...)
 		if kind != "histogram" {
 			labels[name] = own
@@ -150,7 +151,8 @@ func (q *queries) checkExpression(n *yaml.Node) (labels []string) {
 	text = noNames.ReplaceAllString(text, "")
 
 	for _, found := range operand.FindAllStringSubmatch(labelList.ReplaceAllString(text, ""), -1) {
-		name, behind := found[1], found[2]
+		name := found[1]
+		behind := found[2]
 		if behind == "(" || slices.Contains(operators, name) {
 			continue
 		}

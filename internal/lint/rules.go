@@ -16,7 +16,6 @@ const (
 	maxCodeWidth        = 120 // columns
 	maxCommentWidth     = 100
 	paragraphLines      = 25 // lines of code after which a function needs a blank line
-	maxTuple            = 2  // values in one assignment
 	maxMessage          = 80 // characters of a log message
 )
 

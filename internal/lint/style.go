@@ -4,6 +4,7 @@ import (
 	"go/ast"
 	"go/scanner"
 	"go/token"
+	"go/types"
 	"strings"
 	"unicode/utf8"
 )
@@ -26,7 +27,8 @@ func (f *file) classifyLines() []kind {
 	kinds := make([]kind, f.fset.File(f.ast.Pos()).LineCount())
 	var s scanner.Scanner
 	s.Init(token.NewFileSet().AddFile(f.name, -1, len(f.data)), f.data, nil, scanner.ScanComments)
-	line, at := 1, 0
+	line := 1
+	at := 0
 
 	for {
 		pos, tok, literal := s.Scan()
@@ -81,10 +83,12 @@ func (f *file) checkWidth() {
 		}
 
 		// Go's tools show indented text in a doc comment as it stands, like code.
-		limit, rule := maxCodeWidth, codeWidth
+		limit := maxCodeWidth
+		rule := codeWidth
 		preformatted := strings.HasPrefix(line, "//\t")
 		if f.kinds[i] == comment && !preformatted {
-			limit, rule = maxCommentWidth, commentWidth
+			limit = maxCommentWidth
+			rule = commentWidth
 		}
 
 		width := utf8.RuneCountInString(line) + (tabWidth-1)*strings.Count(line, "\t")
@@ -102,7 +106,8 @@ func (f *file) checkParagraphs(fn *ast.FuncDecl) {
 	if fn.Body == nil {
 		return
 	}
-	from, to := f.line(fn.Body.Lbrace), f.line(fn.Body.Rbrace)
+	from := f.line(fn.Body.Lbrace)
+	to := f.line(fn.Body.Rbrace)
 
 	lines := f.countCode(from, to) - f.dataLines(fn.Body)
 	blanks := 0
@@ -144,12 +149,44 @@ func (f *file) checkAssignments() {
 		case *ast.SwitchStmt:
 			f.checkHead(n.Init)
 		case *ast.AssignStmt:
-			if len(n.Rhs) > maxTuple {
-				f.add(tuple, n, nil, "%d assignments in one, of %d", len(n.Rhs), maxTuple)
+			if len(n.Rhs) > 2 {
+				f.add(tuple, n, nil, "%d assignments in one: give each a line", len(n.Rhs))
 			}
+		case *ast.BlockStmt:
+			f.checkPairs(n.List)
+		case *ast.CaseClause:
+			f.checkPairs(n.Body)
+		case *ast.CommClause:
+			f.checkPairs(n.Body)
 		}
 		return true
 	})
+}
+
+// checkPairs finds two assignments in one statement. The head of a loop has room for only one
+// statement, so it is not looked at. A swap may stay, because two lines would need a third.
+func (f *file) checkPairs(statements []ast.Stmt) {
+	for _, s := range statements {
+		assign, ok := s.(*ast.AssignStmt)
+		if !ok || len(assign.Rhs) != 2 {
+			continue
+		}
+
+		swaps := mentions(assign.Rhs[0], assign.Lhs[1]) && mentions(assign.Rhs[1], assign.Lhs[0])
+		if !swaps {
+			f.add(tuple, assign, nil, "2 assignments in one: give each a line")
+		}
+	}
+}
+
+// mentions returns true if part is written somewhere in whole.
+func mentions(whole, part ast.Expr) bool {
+	for n := range ast.Preorder(whole) {
+		if e, ok := n.(ast.Expr); ok && types.ExprString(e) == types.ExprString(part) {
+			return true
+		}
+	}
+	return false
 }
 
 // checkHead allows a new variable in the head of a statement, and the error that the statement

@@ -82,7 +82,8 @@ func isPostgres(pid int, dataDir string) bool {
 	// Linux also answers through /proc, which works if ps is not installed.
 	out, err := exec.Command("ps", "-ww", "-o", "stat=,command=", "-p", strconv.Itoa(pid)).Output()
 	if text, readErr := os.ReadFile(fmt.Sprintf("/proc/%d/cmdline", pid)); readErr == nil {
-		out, err = []byte(strings.ReplaceAll(string(text), "\x00", " ")), nil // empty for a zombie
+		out = []byte(strings.ReplaceAll(string(text), "\x00", " ")) // empty for a zombie
+		err = nil
 	}
 
 	line := string(out)

@@ -17,7 +17,8 @@ import (
 // nobody is the unprivileged identity that root gives to Postgres. It has to exist in the user
 // table: initdb looks its own user up.
 func nobody() (uid, gid int) {
-	uid, gid = 65534, 65534
+	uid = 65534
+	gid = 65534
 	if u, err := user.Lookup("nobody"); err == nil {
 		if n, err := strconv.Atoi(u.Uid); err == nil {
 			uid = n
@@ -45,7 +46,8 @@ var namespacesWork = sync.OnceValue(func() bool {
 	if err != nil {
 		return false
 	}
-	cmd.Path, cmd.SysProcAttr = path, userNamespace()
+	cmd.Path = path
+	cmd.SysProcAttr = userNamespace()
 	return cmd.Run() == nil
 })
 

@@ -132,7 +132,8 @@ func (s *Server) launch(ctx context.Context) error {
 	// The command does not get ctx, which bounds the start only. Postgres has to go on
 	// running when ctx has ended.
 	cmd := exec.Command(s.binaries.path("postgres"), s.arguments()...)
-	cmd.Stdout, cmd.Stderr = log, log
+	cmd.Stdout = log
+	cmd.Stderr = log
 	cmd.Env = cleanEnvironment()
 	cmd.SysProcAttr, err = asUnprivileged(s.opt.Dir)
 	if err != nil {

@@ -134,7 +134,8 @@ func (c *Cluster) add(t testing.TB, id int, cfg clusterConfig) {
 	logDir := filepath.Join(dir, "log")
 	if cfg.disks {
 		d := NewDisk(t, filepath.Join(dir, "disk"))
-		c.disks, logDir = append(c.disks, d), filepath.Join(d.Path, "log")
+		c.disks = append(c.disks, d)
+		logDir = filepath.Join(d.Path, "log")
 	}
 	c.logDirs = append(c.logDirs, logDir)
 
@@ -153,8 +154,10 @@ func (c *Cluster) add(t testing.TB, id int, cfg clusterConfig) {
 		}
 		back := StartProxy(t, postgres.Host)
 		postgres.Host = back.Addr()
-		set["advertised.listeners"], set["varve.metadata.url"] = "PLAINTEXT://"+front.Addr(), postgres.String()
-		c.listen, c.meta = append(c.listen, front), append(c.meta, back)
+		set["advertised.listeners"] = "PLAINTEXT://" + front.Addr()
+		set["varve.metadata.url"] = postgres.String()
+		c.listen = append(c.listen, front)
+		c.meta = append(c.meta, back)
 	}
 
 	// Options win over what is set above, and those of one broker over those of all.

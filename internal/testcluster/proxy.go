@@ -63,7 +63,8 @@ func StartProxy(t testing.TB, target string) *Proxy {
 	}
 
 	p := &Proxy{addr: l.Addr().(*net.TCPAddr)}
-	p.mu.target, p.mu.listener = target, l
+	p.mu.target = target
+	p.mu.listener = l
 	p.mu.changed = sync.NewCond(&p.mu)
 	p.mu.conns = map[*proxied]bool{}
 
@@ -122,7 +123,8 @@ func (p *Proxy) Delay(d time.Duration) {
 func (p *Proxy) Heal() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.mu.cut, p.mu.delay = false, 0
+	p.mu.cut = false
+	p.mu.delay = 0
 	p.mu.changed.Broadcast()
 }
 
@@ -151,7 +153,8 @@ func (p *Proxy) listenAgain() net.Listener {
 	for {
 		time.Sleep(reopen)
 		p.mu.Lock()
-		closed, target := p.mu.closed, p.mu.target
+		closed := p.mu.closed
+		target := p.mu.target
 		p.mu.Unlock()
 		if closed {
 			return nil

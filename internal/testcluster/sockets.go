@@ -37,7 +37,8 @@ func connectionInode(from, to int) string {
 
 	// The kernel prints an IPv4 address as one number in the byte order of the machine.
 	// So 127.0.0.1 is 0100007F.
-	local, remote := fmt.Sprintf("0100007F:%04X", from), fmt.Sprintf("0100007F:%04X", to)
+	local := fmt.Sprintf("0100007F:%04X", from)
+	remote := fmt.Sprintf("0100007F:%04X", to)
 	for line := range strings.Lines(string(text)) {
 		f := strings.Fields(line)
 		if len(f) > 9 && f[1] == local && f[2] == remote {

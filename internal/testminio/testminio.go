@@ -80,7 +80,8 @@ func (s *Server) run() error {
 	s.cmd.Env = append(os.Environ(), "MINIO_ROOT_USER="+s.AccessKey, "MINIO_ROOT_PASSWORD="+s.SecretKey,
 		"MINIO_BROWSER=off", "MINIO_UPDATE=off")
 	s.cmd.SysProcAttr = dieWithParent()
-	s.cmd.Stdout, s.cmd.Stderr = &s.output, &s.output
+	s.cmd.Stdout = &s.output
+	s.cmd.Stderr = &s.output
 	if err := s.cmd.Start(); err != nil {
 		s.cmd = nil
 		return err

@@ -193,7 +193,8 @@ func (p *Private) Start() {
 
 	// The next start takes the same port, so that the URL stays the same.
 	p.opt.Port = s.Port()
-	p.mu.server, p.mu.url = s, s.URL()
+	p.mu.server = s
+	p.mu.url = s.URL()
 }
 
 // Stop stops the server if it runs: connections are cut at once.

@@ -60,7 +60,8 @@ type node struct {
 func newNode(dir bool) *node {
 	n := &node{dir: dir}
 	if dir {
-		n.children, n.durable = map[string]*node{}, map[string]*node{}
+		n.children = map[string]*node{}
+		n.durable = map[string]*node{}
 	}
 	return n
 }
@@ -142,7 +143,8 @@ func (j *Journal) apply(root *node, op Op) error {
 	case SyncDir:
 		at.durable = maps.Clone(at.children)
 	case Sync:
-		at.synced, at.unsynced = slices.Clone(at.data), nil
+		at.synced = slices.Clone(at.data)
+		at.unsynced = nil
 	case Write, Truncate:
 		at.data = play(at.data, op, len(op.Data))
 		at.unsynced = append(at.unsynced, op)
@@ -152,7 +154,8 @@ func (j *Journal) apply(root *node, op Op) error {
 
 func (n *node) syncAll() {
 	n.durable = maps.Clone(n.children)
-	n.synced, n.unsynced = slices.Clone(n.data), nil
+	n.synced = slices.Clone(n.data)
+	n.unsynced = nil
 	for _, child := range n.children {
 		child.syncAll()
 	}
@@ -237,7 +240,8 @@ func (n *node) keepRenamed(survivors map[string]*node) {
 			if survivors[old] == nil {
 				name = old
 			}
-			survivors[name], kept[child] = child, true
+			survivors[name] = child
+			kept[child] = true
 		}
 	}
 }

@@ -23,7 +23,8 @@ func (p *pending) look() int {
 
 	// The disk answers if nothing waits, or if something has ended since the last look.
 	if p.begun.Load() == ended || ended != p.seen {
-		p.seen, p.looks = ended, 0
+		p.seen = ended
+		p.looks = 0
 		return 0
 	}
 	p.looks++

@@ -100,7 +100,8 @@ func TestWriteFileReplacesInOneStep(t *testing.T) {
 func testWriteFile(t *testing.T, late bool) {
 	root := t.TempDir()
 	j := NewJournal(root)
-	fs, path := j.FS(), filepath.Join(root, "file")
+	fs := j.FS()
+	path := filepath.Join(root, "file")
 	must(t, fs.WriteFile(path, []byte("old"), true))
 	done := j.Len()
 

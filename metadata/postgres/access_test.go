@@ -103,7 +103,8 @@ func TestDelegationTokens(t *testing.T) {
 	got := all["one"]
 	sameTimes := got.Issued.Equal(token.Issued) && got.Expires.Equal(token.Expires) && got.Ends.Equal(token.Ends)
 	got.Issued = token.Issued
-	got.Expires, got.Ends = token.Expires, token.Ends
+	got.Expires = token.Expires
+	got.Ends = token.Ends
 	if len(all) != 1 || !sameTimes || !reflect.DeepEqual(got, token) {
 		t.Errorf("the tokens are %+v, want %+v", all, token)
 	}

@@ -49,7 +49,8 @@ func TestTwoProcessesWithOneBrokerID(t *testing.T) {
 func TestAddressOfAnother(t *testing.T) {
 	url := testpg.URL(t)
 	s := openURL(t, url)
-	first, copied := newBroker(1).join(t, s), newBroker(2)
+	first := newBroker(1).join(t, s)
+	copied := newBroker(2)
 	copied.Port = first.Port
 	_, err := s.Register(t.Context(), copied.Registration)
 	wantKafka(t, err, kerr.DuplicateBrokerRegistration)
@@ -113,7 +114,8 @@ func TestHeartbeatLeavesVersionAlone(t *testing.T) {
 
 func TestNewDiskLosesLeadership(t *testing.T) {
 	s := open(t)
-	b1, b2 := newBroker(1).join(t, s), newBroker(2).join(t, s)
+	b1 := newBroker(1).join(t, s)
+	b2 := newBroker(2).join(t, s)
 	alone := metadata.TopicPartition{TopicID: topic(t, s, "alone", []metadata.BrokerID{1})}
 	shared := metadata.TopicPartition{TopicID: topic(t, s, "shared", []metadata.BrokerID{1, 2})}
 	for _, tp := range []metadata.TopicPartition{alone, shared} {
@@ -237,7 +239,9 @@ func TestALogThatLacksRecordsIsNotInSync(t *testing.T) {
 	s := open(t)
 	b := newBroker(1).join(t, s)
 	newBroker(2).join(t, s)
-	flights, alone := topic(t, s, "flights", ids{1, 2}), topic(t, s, "alone", ids{1})
+	flights := topic(t, s, "flights", ids{1, 2})
+	alone := topic(t, s, "alone", ids{1})
+
 	for _, id := range []metadata.TopicID{flights, alone} {
 		tp := metadata.TopicPartition{TopicID: id}
 		if err := assignDir(t, s, tp, 1, b.Dirs[0]); err != nil {
@@ -249,6 +253,7 @@ func TestALogThatLacksRecordsIsNotInSync(t *testing.T) {
 			}
 		}
 	}
+
 	im := snapshot(t, s)
 	if p := im.Topics[flights].Partitions[0]; p.Leader != 2 || p.LeaderEpoch != 1 || !slices.Equal(p.ISR, ids{2}) ||
 		p.Dirs[0] != b.Dirs[0] {
@@ -267,7 +272,8 @@ func TestAReplacedProcessSaysNothingOfLogs(t *testing.T) {
 	s := open(t)
 	old := newBroker(1).join(t, s)
 	newBroker(2).join(t, s)
-	flights, alone := topic(t, s, "flights", ids{1, 2}), topic(t, s, "alone", ids{1})
+	flights := topic(t, s, "flights", ids{1, 2})
+	alone := topic(t, s, "alone", ids{1})
 	young := *old
 	young.reborn(t, s)
 	young.beat(t, s, time.Minute)

@@ -11,7 +11,8 @@ import (
 // correct itself until the cluster uses the bucket.
 func TestChooseBucket(t *testing.T) {
 	url := testpg.URL(t)
-	s, conn := openURL(t, url), connect(t, url)
+	s := openURL(t, url)
+	conn := connect(t, url)
 	if _, err := s.ClusterID(t.Context()); err != nil {
 		t.Fatal(err)
 	}

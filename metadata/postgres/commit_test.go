@@ -150,7 +150,8 @@ func TestAfterARefusedCommitStatementsAreCancelled(t *testing.T) {
 		t.Fatal("the intent was committed")
 	}
 
-	holder, look := connect(t, url), connect(t, url)
+	holder := connect(t, url)
+	look := connect(t, url)
 	exec(t, holder, `BEGIN`)
 	exec(t, holder, `SELECT FROM partition FOR UPDATE`)
 	soon, cancel := context.WithTimeout(t.Context(), 200*time.Millisecond)
@@ -197,7 +198,8 @@ func TestChangesDoWithoutNotifications(t *testing.T) {
 		pg.Set("max_notify_queue_pages", "64") // the least that there is
 		pg.Stop()
 		pg.Start()
-		listener, speaker := connect(t, pg.URL()), connect(t, pg.URL())
+		listener := connect(t, pg.URL())
+		speaker := connect(t, pg.URL())
 		exec(t, listener, `LISTEN other`)
 		exec(t, listener, `BEGIN`)
 		await(t, "a full queue", func() bool {

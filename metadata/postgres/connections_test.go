@@ -22,7 +22,8 @@ func parse(t *testing.T, text string) *url.URL {
 // first that the URL names: a broker goes to the one that takes writes now.
 func TestSwitchover(t *testing.T) {
 	t.Parallel()
-	old, next := parse(t, testpg.Server(t).URL()), parse(t, testpg.Server(t).URL())
+	old := parse(t, testpg.Server(t).URL())
+	next := parse(t, testpg.Server(t).URL())
 	password, _ := old.User.Password()
 	testpg.Exec(t, next.String(), `ALTER ROLE current_user PASSWORD '`+password+`'`)
 	next.User = old.User

@@ -88,7 +88,8 @@ func TestDeposedController(t *testing.T) {
 // A silent broker is fenced; its partitions and shards go to others, and come back with it.
 func TestFencingAndReturn(t *testing.T) {
 	s := open(t)
-	b1, b2 := newBroker(1).join(t, s), newBroker(2).join(t, s)
+	b1 := newBroker(1).join(t, s)
+	b2 := newBroker(2).join(t, s)
 	shared := metadata.TopicPartition{TopicID: topic(t, s, "shared", []metadata.BrokerID{1, 2})}
 	alone := metadata.TopicPartition{TopicID: topic(t, s, "alone", []metadata.BrokerID{1})}
 	epoch := acquire(t, s, 2, time.Minute)

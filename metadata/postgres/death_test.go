@@ -81,12 +81,15 @@ func TestMinISRClearsELR(t *testing.T) {
 			s := openURL(t, url)
 			newBroker(1).join(t, s)
 			newBroker(2).join(t, s)
-			id, other := topic(t, s, "flights", ids{2, 1}), topic(t, s, "other", ids{2, 1})
+			id := topic(t, s, "flights", ids{2, 1})
+			other := topic(t, s, "other", ids{2, 1})
 			exec(t, connect(t, url), `UPDATE partition SET isr = '{2}', elr = '{1}', last_known_elr = '{1}'`)
+
 			alter(t, s, res, metadata.ConfigEdit{Name: "retention.ms", Value: &two})
 			if p := snapshot(t, s).Topics[id].Partitions[0]; len(p.ELR) != 1 {
 				t.Errorf("another setting: %+v", p)
 			}
+
 			alter(t, s, res, metadata.ConfigEdit{Name: "min.insync.replicas", Value: &two})
 			im := snapshot(t, s)
 			if p := im.Topics[id].Partitions[0]; len(p.ELR)+len(p.LastKnownELR) != 0 || p.PartitionEpoch != 1 {

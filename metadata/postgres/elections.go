@@ -65,9 +65,11 @@ func lockSome(ctx context.Context, tx pgx.Tx, tps []metadata.TopicPartition) ([]
 	if tps == nil {
 		return lockPartitions(ctx, tx, ``)
 	}
-	topics, indexes := make([]metadata.TopicID, len(tps)), make([]int32, len(tps))
+	topics := make([]metadata.TopicID, len(tps))
+	indexes := make([]int32, len(tps))
 	for i, tp := range tps {
-		topics[i], indexes[i] = tp.TopicID, tp.Partition
+		topics[i] = tp.TopicID
+		indexes[i] = tp.Partition
 	}
 	return lockPartitions(ctx, tx, `WHERE (topic_id, partition) IN (SELECT * FROM unnest($1::uuid[], $2::int[]))`,
 		topics, indexes)
@@ -177,7 +179,7 @@ func (s *Store) RaiseLeaderEpoch(ctx context.Context, tp metadata.TopicPartition
 		// The epoch cannot overflow: near its end it rises by half of what is left.
 		_, err := tx.Exec(ctx,
 			`UPDATE partition SET leader_epoch = $3::int + least($4, (2147483647 - $3::int) / 2),
-				partition_epoch = partition_epoch + 1
+				partition_epoch++
 			WHERE topic_id = $1 AND partition = $2`, tp.TopicID, tp.Partition, known, metadata.EpochGap)
 		return true, err
 	})

@@ -53,7 +53,8 @@ func TestObjectsStayWhileTheyAreShared(t *testing.T) {
 	url := testpg.URL(t)
 	s := openURL(t, url)
 	tp, _ := led(t, s)
-	first, second := upload(t, s, tp, 0, 10), upload(t, s, tp, 10, 20)
+	first := upload(t, s, tp, 0, 10)
+	second := upload(t, s, tp, 10, 20)
 	third := upload(t, s, tp, 20, 30)
 
 	live := fork(t, s, "fork", first, second)
@@ -170,7 +171,8 @@ func TestForkAndDeletionAtOnce(t *testing.T) {
 	t.Parallel()
 	url := testpg.URL(t)
 	const patient = "&statement_timeout=20s&lock_timeout=20s" // the test decides when a wait ends
-	s, sweeper := openURL(t, url+patient), openURL(t, url+patient)
+	s := openURL(t, url+patient)
+	sweeper := openURL(t, url+patient)
 	tp, _ := led(t, s)
 	seg := upload(t, s, tp, 0, 10)
 	copies := shared(seg)
@@ -222,7 +224,8 @@ func TestForksShareWhatIsHealed(t *testing.T) {
 	t.Parallel()
 	s := openURL(t, testpg.URL(t))
 	tp, _ := led(t, s)
-	damagedOne, other := upload(t, s, tp, 0, 10), upload(t, s, tp, 10, 20)
+	damagedOne := upload(t, s, tp, 0, 10)
+	other := upload(t, s, tp, 10, 20)
 	live := fork(t, s, "fork", damagedOne, other)
 	report(t, s, live[0])
 	if got := damaged(t, s); !slices.Equal(got, segmentIDs(damagedOne)) {

@@ -40,7 +40,9 @@ func TestStaleDisk(t *testing.T) {
 			url := testpg.URL(t)
 			s := openURL(t, url)
 			newBroker(2).join(t, s)
-			path, copied := filepath.Join(t.TempDir(), "disk"), filepath.Join(t.TempDir(), "copy")
+			path := filepath.Join(t.TempDir(), "disk")
+			copied := filepath.Join(t.TempDir(), "copy")
+
 			// run is a life of broker 1 on the disk in path, as far as the cluster sees it.
 			run := func(path string, during func(*member), leave bool) metadata.DirID {
 				t.Helper()
@@ -61,28 +63,24 @@ func TestStaleDisk(t *testing.T) {
 				}
 				return d.ID()
 			}
-			copyTo := func(to string) {
-				t.Helper()
-				if err := os.CopyFS(to, os.DirFS(path)); err != nil {
-					t.Fatal(err)
-				}
-			}
-			var shared, alone metadata.TopicPartition
+
+			shared := metadata.TopicPartition{Partition: 0}
+			alone := metadata.TopicPartition{Partition: 1}
 			id := run(path, func(m *member) {
 				topics := topic(t, s, "flights", ids{1, 2}, ids{1})
-				shared, alone = metadata.TopicPartition{TopicID: topics},
-					metadata.TopicPartition{TopicID: topics, Partition: 1}
+				shared.TopicID = topics
+				alone.TopicID = topics
 				dir := m.publisher.Image().Brokers[1].Dirs[0]
 				for _, tp := range []metadata.TopicPartition{shared, alone} {
 					if err := assignDir(t, s, tp, 1, dir); err != nil {
 						t.Fatal(err)
 					}
 				}
-				copyTo(copied)
+				copyDisk(t, path, copied)
 			}, c.leave)
 			if c.again {
 				killed := filepath.Join(t.TempDir(), "killed") // the process that has the lock is this one
-				copyTo(killed)
+				copyDisk(t, path, killed)
 				path = killed
 				run(path, func(*member) {}, true)
 			}
@@ -141,4 +139,11 @@ func TestGenerationsAreFenced(t *testing.T) {
 	err := s.RaiseGenerations(t.Context(), 1, old, map[metadata.DirID]int64{b.Dirs[0]: 5})
 	wantKafka(t, err, kerr.StaleBrokerEpoch)
 	b.reborn(t, s)
+}
+
+func copyDisk(t *testing.T, from, to string) {
+	t.Helper()
+	if err := os.CopyFS(to, os.DirFS(from)); err != nil {
+		t.Fatal(err)
+	}
 }

@@ -81,7 +81,8 @@ func TestWhatKeepsABrokerFromPostgresIsAnOutage(t *testing.T) {
 			t.Parallel()
 			owner := testpg.URL(t)
 			url, role := newRole(t, owner)
-			admin, watcher := connect(t, owner), openURL(t, owner)
+			admin := connect(t, owner)
+			watcher := openURL(t, owner)
 			change := func(sql string) {
 				exec(t, admin, strings.NewReplacer("ROLE_NAME", role, "DATABASE_NAME",
 					parse(t, owner).Path[1:]).Replace(sql))

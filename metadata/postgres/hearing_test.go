@@ -80,7 +80,8 @@ func startWitness(t *testing.T, url string, id metadata.BrokerID, written []byte
 	t.Helper()
 	w := &witness{Store: openURL(t, url)}
 	w.publisher = membership.NewPublisher(w, nil, nil)
-	w.publisher.Self, w.publisher.Notebook = id, &w.notes
+	w.publisher.Self = id
+	w.publisher.Notebook = &w.notes
 	if written != nil {
 		if err := w.publisher.Recollect(written); err != nil {
 			t.Fatal(err)
@@ -269,7 +270,8 @@ func TestAMemoryOfAnUnknownHistory(t *testing.T) {
 	s := open(t)
 	newBroker(1).join(t, s)
 	im := snapshot(t, s)
-	im.Version, im.History.ID = im.Version+5000, uuid.New()
+	im.Version += 5000
+	im.History.ID = uuid.New()
 	if settled, err := s.Testify(t.Context(), metadata.Testimony{By: 1, Memory: im}); err != nil || !settled {
 		t.Fatal(settled, err)
 	}
@@ -302,7 +304,8 @@ func TestNothingIsDecidedBeforeTheHearingIsOver(t *testing.T) {
 	t.Parallel()
 	o := standbyForgetsAFencing(t)
 	failOver(t, o.pg)
-	s, two := openURL(t, o.pg.URL()), o.brokers[2]
+	s := openURL(t, o.pg.URL())
+	two := o.brokers[2]
 	for what, f := range map[string]func() error{
 		"fencing": func() error {
 			_, err := s.FenceSuspect(t.Context(), metadata.Suspicion{By: 2, ByEpoch: two.epoch, Suspect: 1,
@@ -361,7 +364,8 @@ func TestTopicsAreRemembered(t *testing.T) {
 
 	// The standby has what was there until now. So has broker 2.
 	pg.Save()
-	one, two := startWitness(t, pg.URL(), 1, nil), startWitness(t, pg.URL(), 2, nil)
+	one := startWitness(t, pg.URL(), 1, nil)
+	two := startWitness(t, pg.URL(), 2, nil)
 	two.cut.Store(true) // it knows nothing of what follows
 
 	created := topic(t, s, "created", ids{1, 2}, ids{2, 1})

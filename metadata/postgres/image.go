@@ -64,7 +64,8 @@ func scanBrokers(rows pgx.Rows) (map[metadata.BrokerID]*metadata.Broker, error) 
 			broker.Endpoints = append(broker.Endpoints, metadata.Endpoint(e))
 		}
 		brokers[b.ID] = &broker
-		b.Dirs, endpoints = nil, nil
+		b.Dirs = nil
+		endpoints = nil
 		return nil
 	})
 	return brokers, err
@@ -82,7 +83,8 @@ func scanTopics(rows pgx.Rows, im *metadata.Image) error {
 	var name string
 	_, err := pgx.ForEachRow(rows, []any{&id, &name}, func() error {
 		t := &metadata.Topic{ID: id, Name: name, Configs: map[string]string{}}
-		im.Topics[id], im.ByName[name] = t, t
+		im.Topics[id] = t
+		im.ByName[name] = t
 		return nil
 	})
 	return err
@@ -138,7 +140,8 @@ func scanPartitions(rows pgx.Rows, f func(*metadata.Partition) error) error {
 		&isr, dirs, &p.Recovery, &p.LogStartOffset, &elr, &lastKnown, &adding, &removing}
 	_, err := pgx.ForEachRow(rows, fields, func() error {
 		row := p
-		row.Replicas, row.ISR = brokerIDs(replicas), brokerIDs(isr)
+		row.Replicas = brokerIDs(replicas)
+		row.ISR = brokerIDs(isr)
 		row.ELR = brokerIDs(elr)
 		row.LastKnownELR = brokerIDs(lastKnown)
 		row.Adding = brokerIDs(adding)

@@ -77,7 +77,9 @@ func alterISRs(locked []*metadata.Partition, changes []metadata.ISRChange, self 
 		}
 		out[i] = metadata.ISROutcome{Partition: next, Err: err}
 		if err == nil && next != p {
-			byKey[c.TopicPartition], changed[c.TopicPartition] = next, next // the same partition may be asked for twice
+			// The same partition may be asked for twice.
+			byKey[c.TopicPartition] = next
+			changed[c.TopicPartition] = next
 		}
 	}
 	return out, changed
@@ -137,9 +139,11 @@ func minISROverride(overrides map[string]string) int {
 // clearELR empties the sets of eligible replicas, which go by the old min.insync.replicas: in the
 // topic that configs belongs to, or everywhere.
 func clearELR(ctx context.Context, tx pgx.Tx, configs configTable) error {
-	where, args := `WHERE elr <> '{}' OR last_known_elr <> '{}'`, []any(nil)
+	where := `WHERE elr <> '{}' OR last_known_elr <> '{}'`
+	args := []any(nil)
 	if configs.table == "topic_config" {
-		where, args = `WHERE topic_id = $1 AND (elr <> '{}' OR last_known_elr <> '{}')`, []any{configs.key}
+		where = `WHERE topic_id = $1 AND (elr <> '{}' OR last_known_elr <> '{}')`
+		args = []any{configs.key}
 	}
 
 	locked, err := lockPartitions(ctx, tx, where, args...)

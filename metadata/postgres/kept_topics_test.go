@@ -88,7 +88,8 @@ func TestRestoreTopic(t *testing.T) {
 func TestDeletedTwice(t *testing.T) {
 	for _, keep := range []time.Duration{time.Hour, 0} {
 		url := testpg.URL(t)
-		first, second := openKeeping(t, url, time.Hour), openKeeping(t, url, keep)
+		first := openKeeping(t, url, time.Hour)
+		second := openKeeping(t, url, keep)
 		tp, _ := led(t, first)
 		upload(t, first, tp, 0, 10)
 		deleteTopic(t, first, tp.TopicID)
@@ -191,7 +192,8 @@ func TestRestoreWithoutALostDisk(t *testing.T) {
 	}
 	deleteTopic(t, s, id)
 
-	two.Incarnation, two.Dirs = uuid.New(), []metadata.DirID{uuid.New()}
+	two.Incarnation = uuid.New()
+	two.Dirs = []metadata.DirID{uuid.New()}
 	testpg.Exec(t, url, `UPDATE broker_lease SET expires_at = '-infinity' WHERE broker_id = 2`)
 	two.join(t, s)
 	if err := s.RestoreTopic(t.Context(), "flights", ""); err != nil {

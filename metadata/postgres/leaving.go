@@ -94,7 +94,8 @@ func (s *Store) handOver(ctx context.Context, id metadata.BrokerID, epoch metada
 // when another process has taken over.
 func (s *Store) Unregister(ctx context.Context, id metadata.BrokerID, epoch metadata.BrokerEpoch) error {
 	return s.leave(ctx, brokerOp("unregister broker"), id, epoch, func(tx pgx.Tx, brokers brokersByID) error {
-		brokers[id].Fenced, brokers[id].InShutdown = true, true
+		brokers[id].Fenced = true
+		brokers[id].InShutdown = true
 		if _, err := tx.Exec(ctx, `UPDATE broker SET fenced = true, in_shutdown = true WHERE broker_id = $1`,
 			id); err != nil {
 			return err

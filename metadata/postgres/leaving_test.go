@@ -32,7 +32,8 @@ func ownsShards(im *metadata.Image, id metadata.BrokerID) bool {
 // if it lives.
 func TestFenceSuspect(t *testing.T) {
 	s := open(t)
-	b1, b2 := newBroker(1).join(t, s), newBroker(2).join(t, s)
+	b1 := newBroker(1).join(t, s)
+	b2 := newBroker(2).join(t, s)
 	id := topic(t, s, "flights", ids{1, 2}, ids{1})
 	old := assigned(t, s, 1)
 
@@ -84,7 +85,8 @@ func TestFenceSuspect(t *testing.T) {
 func TestADeathCompletesAReassignment(t *testing.T) {
 	url := testpg.URL(t)
 	s := openURL(t, url)
-	b1, b2 := newBroker(1).join(t, s), newBroker(2).join(t, s)
+	b1 := newBroker(1).join(t, s)
+	b2 := newBroker(2).join(t, s)
 	id := topic(t, s, "flights", ids{2, 1})
 	exec(t, connect(t, url), `UPDATE partition SET leader = 1, isr = '{1}', elr = '{2}', removing = '{1}'`)
 	if ok, err := s.FenceSuspect(t.Context(), metadata.Suspicion{By: 2, ByEpoch: b2.epoch, Suspect: 1,
@@ -142,7 +144,8 @@ func TestFenceSuspectRefuses(t *testing.T) {
 // it a full session meanwhile says nothing.
 func TestFenceSilent(t *testing.T) {
 	s := open(t)
-	b1, b2 := newBroker(1).join(t, s), newBroker(2).join(t, s)
+	b1 := newBroker(1).join(t, s)
+	b2 := newBroker(2).join(t, s)
 	x := metadata.Suspicion{By: 2, ByEpoch: b2.epoch, Suspect: 1, Epoch: b1.epoch, Unheard: time.Second}
 	b1.beat(t, s, time.Minute)
 	if fenced, err := s.FenceSuspect(t.Context(), x); fenced || err != nil {
@@ -236,7 +239,8 @@ func TestShardsAreGivenUpInOrder(t *testing.T) {
 func TestLeadershipsGoAFewAtATime(t *testing.T) {
 	url := testpg.URL(t)
 	s := openURL(t, url)
-	b1, b2 := newBroker(1).join(t, s), newBroker(2).join(t, s)
+	b1 := newBroker(1).join(t, s)
+	b2 := newBroker(2).join(t, s)
 	id := topic(t, s, "flights", slices.Repeat([][]metadata.BrokerID{{1, 2}}, 40)...)
 	leader := assigned(t, s, 2)
 

@@ -96,7 +96,8 @@ func (l *link) carry(dst, src net.Conn, born int32, count *atomic.Int64) {
 	}()
 
 	for err := error(nil); err == nil; {
-		buf, n := make([]byte, 64<<10), 0
+		buf := make([]byte, 64<<10)
+		n := 0
 		if n, err = src.Read(buf); n > 0 {
 			if count != nil {
 				count.Add(int64(n))
@@ -162,7 +163,8 @@ func TestElectionOnASlowNetwork(t *testing.T) {
 	t.Parallel()
 	direct := testpg.URL(t)
 	s := openURL(t, direct)
-	b1, b2 := newBroker(1).join(t, s), newBroker(2).join(t, s)
+	b1 := newBroker(1).join(t, s)
+	b2 := newBroker(2).join(t, s)
 	id := topic(t, s, "flights", ids{1, 2})
 	far := openURL(t, newLink(t, direct, 150*time.Millisecond).url)
 	began := time.Now()

@@ -41,7 +41,8 @@ func TestListenEndsWithItsConnection(t *testing.T) {
 	s := openURL(t, url)
 	admin := connect(t, url)
 	listen := func() (listening chan int64, ended chan error) {
-		listening, ended = make(chan int64, 10), make(chan error, 1)
+		listening = make(chan int64, 10)
+		ended = make(chan error, 1)
 		go func() { ended <- s.Listen(t.Context(), func(v int64) { listening <- v }) }()
 		return listening, ended
 	}

@@ -66,7 +66,8 @@ func TestIncrementalLoadReadsWhatChanged(t *testing.T) {
 				t.Fatalf("topic %s is shared: %v", topic.Name, shared)
 			}
 		}
-		was, is := im.Topics[ids[3]].Partitions, next.Topics[ids[3]].Partitions
+		was := im.Topics[ids[3]].Partitions
+		is := next.Topics[ids[3]].Partitions
 		if is[6] != was[6] || is[7].PartitionEpoch != was[7].PartitionEpoch+1 {
 			t.Fatalf("%+v, was %+v", is[7], was[7])
 		}
@@ -185,7 +186,8 @@ func TestIncrementalEqualsFull(t *testing.T) {
 
 	// The reader loads at any moment, also while writers are in the midst of a transaction. A full
 	// load is comparable if nothing was committed in between.
-	im, pause := load(t, s, nil), connect(t, url)
+	im := load(t, s, nil)
+	pause := connect(t, url)
 	rng := rand.New(rand.NewPCG(seed, 99))
 	loads := 0
 	compared := 0

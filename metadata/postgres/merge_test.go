@@ -57,8 +57,10 @@ func TestAMergedSegmentBeginsInTheLog(t *testing.T) {
 func TestUnmergeable(t *testing.T) {
 	s := open(t)
 	tp, _ := led(t, s)
-	sound, damaged := upload(t, s, tp, 0, 10), upload(t, s, tp, 10, 20)
-	intent, forked := announce(t, s, tp, 20, 30)[0], upload(t, s, tp, 30, 40)
+	sound := upload(t, s, tp, 0, 10)
+	damaged := upload(t, s, tp, 10, 20)
+	intent := announce(t, s, tp, 20, 30)[0]
+	forked := upload(t, s, tp, 30, 40)
 	fork(t, s, "fork", forked)
 	if _, err := s.ReportDamage(t.Context(), damaged.ID, "gone"); err != nil {
 		t.Fatal(err)

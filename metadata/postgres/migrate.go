@@ -165,7 +165,8 @@ func (m *migration) move(migrator *migrate.Migrate) error {
 	found, _, err := migrator.Version()
 	v := int(found)
 	if errors.Is(err, migrate.ErrNilVersion) {
-		v, err = 0, nil
+		v = 0
+		err = nil
 	}
 
 	switch m.direction {

@@ -134,7 +134,8 @@ func TestMigrateBehindADump(t *testing.T) {
 	exec(t, dump, `BEGIN`)
 	exec(t, dump, `LOCK TABLE broker IN ACCESS SHARE MODE`)
 
-	log, done := make(lines), make(chan error)
+	log := make(lines)
+	done := make(chan error)
 	go func() {
 		v, err := postgres.Migrate(t.Context(), url, "up", slog.New(slog.NewTextHandler(log, nil)))
 		if err == nil && v != migrations.Version {

@@ -319,7 +319,8 @@ func (s *Store) DeleteOffsets(ctx context.Context, shard, epoch int32, group str
 	partitions := make([]int32, len(offsets))
 	seen := make([]*time.Time, len(offsets))
 	for i, o := range offsets {
-		topics[i], partitions[i] = o.TopicID, o.TopicPartition.Partition
+		topics[i] = o.TopicID
+		partitions[i] = o.TopicPartition.Partition
 		if !o.CommittedAt.IsZero() {
 			seen[i] = &o.CommittedAt
 		}

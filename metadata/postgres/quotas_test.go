@@ -18,7 +18,8 @@ func TestQuotas(t *testing.T) {
 		t.Fatalf("a new cluster has %+v", first.Quotas)
 	}
 
-	everybody, odd := metadata.QuotaPart{Default: true}, metadata.QuotaPart{Name: "\x00\xff"}
+	everybody := metadata.QuotaPart{Default: true}
+	odd := metadata.QuotaPart{Name: "\x00\xff"}
 	entities := []metadata.QuotaEntity{{User: odd}, {ClientID: odd}, {IP: odd}, {User: everybody},
 		{User: odd, ClientID: odd}, {User: odd, ClientID: everybody}, {User: everybody, ClientID: odd}}
 	var changes []metadata.QuotaChange

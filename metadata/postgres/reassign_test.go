@@ -99,7 +99,8 @@ func TestReassignment(t *testing.T) {
 // loses nothing.
 func TestReassignmentCannotBeCancelled(t *testing.T) {
 	s := open(t)
-	b1, b2 := newBroker(1).join(t, s), newBroker(2).join(t, s)
+	b1 := newBroker(1).join(t, s)
+	b2 := newBroker(2).join(t, s)
 	tp := metadata.TopicPartition{TopicID: topic(t, s, "flights", ids{1}, ids{1})}
 	newBroker(3).join(t, s)
 	reassign(t, s, tp, nil, 2, 3)

@@ -73,12 +73,14 @@ func (r reckoning) after(asked time.Duration, now moment, shown time.Time) recko
 
 	s := sighting{shown: shown, heard: now.steady}
 	next := reckoning{last: s, steady: r.steady, jumped: r.jumped}
-	known, confirmed := !r.steady.shown.IsZero(), agrees(shown, now.wall)
+	known := !r.steady.shown.IsZero()
+	confirmed := agrees(shown, now.wall)
 
 	switch {
 	case known && agrees(shown, r.steady.at(now.steady)):
 		// It went on steadily, or was set right again after a jump.
-		next.steady, next.jumped = s, 0
+		next.steady = s
+		next.jumped = 0
 	case !known && confirmed:
 		next.steady = s
 	case !known:
@@ -86,7 +88,8 @@ func (r reckoning) after(asked time.Duration, now moment, shown time.Time) recko
 		// It jumped, for the first time or again.
 		next.jumped = now.steady
 	case confirmed && now.steady-r.jumped >= jumpWait:
-		next.steady, next.jumped = s, 0
+		next.steady = s
+		next.jumped = 0
 	}
 	return next
 }

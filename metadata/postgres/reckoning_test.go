@@ -19,7 +19,8 @@ var birth = time.Date(2030, 1, 1, 0, 0, 0, 0, time.UTC)
 // ask lets d pass, and has Postgres answer after took.
 func (c *clocks) ask(d, took time.Duration) {
 	c.time += d
-	asked, shown := c.time, birth.Add(c.time+c.server)
+	asked := c.time
+	shown := birth.Add(c.time + c.server)
 	c.time += took
 	c.known = c.known.after(asked, c.now(), shown)
 }
@@ -66,17 +67,20 @@ func TestReckoning(t *testing.T) {
 		}, nil},
 		{"both jump, as on one machine", func(c *clocks) {
 			steadily(c, day)
-			c.server, c.broker = 30*day, 30*day
+			c.server = 30 * day
+			c.broker = 30 * day
 			steadily(c, jumpWait-2*time.Minute)
 		}, errClockJumped},
 		{"both jumped, and went on for an hour", func(c *clocks) {
 			steadily(c, day)
-			c.server, c.broker = 30*day, 30*day
+			c.server = 30 * day
+			c.broker = 30 * day
 			steadily(c, jumpWait+2*time.Minute)
 		}, nil},
 		{"both jump again and again", func(c *clocks) {
 			for range 10 {
-				c.server, c.broker = c.server+day, c.broker+day
+				c.server += day
+				c.broker += day
 				steadily(c, jumpWait/2)
 			}
 		}, errClockJumped},
@@ -113,7 +117,8 @@ func TestNothingIsOlderThanItIs(t *testing.T) {
 					c.ask(time.Second, 0) // an answer from before it was set back is ahead of it
 				}
 			case 2, 3, 4:
-				c.broker, c.server = 0, 0
+				c.broker = 0
+				c.server = 0
 				c.ask(time.Second, 0)
 			default:
 				c.ask(time.Duration(r.Int64N(int64(time.Minute))), time.Duration(r.Int64N(int64(2*slowAnswer))))

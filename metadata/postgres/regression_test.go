@@ -175,7 +175,8 @@ func TestARefusedDatabaseCatchesUp(t *testing.T) {
 	url := testpg.URL(t)
 	s := openURL(t, url)
 	newBroker(1).join(t, s)
-	p, conn := follow(t, membership.NewPublisher(s, nil, nil)), connect(t, url)
+	p := follow(t, membership.NewPublisher(s, nil, nil))
+	conn := connect(t, url)
 	exec(t, conn, `UPDATE meta_version SET v = v - 1`)
 	if p.Refresh(t.Context()) == nil || !p.Refused() {
 		t.Fatal("went back")

@@ -81,7 +81,8 @@ func (s *Store) KeepCopying(ctx context.Context, copies []metadata.SegmentCopy, 
 	if len(copies) == 0 {
 		return nil
 	}
-	c, topic := columnsOf(copies), copies[0].To.TopicPartition.TopicID
+	c := columnsOf(copies)
+	topic := copies[0].To.TopicPartition.TopicID
 	return s.update(ctx, tieringOp("copy segments"), func(ctx context.Context, tx pgx.Tx) error {
 		if slices.Contains(c.shared, true) {
 			if err := keepUnfinished(ctx, tx, topic, hold); err != nil {
@@ -174,7 +175,8 @@ func (s *Store) makeTopic(ctx context.Context, o op, name string, copies []metad
 	if len(copies) == 0 {
 		return errors.New("a topic cannot be made of no segments")
 	}
-	original, topic := copies[0].From.TopicPartition.TopicID, copies[0].To.TopicPartition.TopicID
+	original := copies[0].From.TopicPartition.TopicID
+	topic := copies[0].To.TopicPartition.TopicID
 
 	return s.change(ctx, o, func(ctx context.Context, tx pgx.Tx) (bool, error) {
 		brokers, err := readBrokers(ctx, tx, `FOR SHARE`)
@@ -295,7 +297,8 @@ func makeCopiesLive(ctx context.Context, tx pgx.Tx, copies []metadata.SegmentCop
 	for i := range copies {
 		to := &copies[i].To
 		if to.Shares == nil {
-			ids, sizes = append(ids, to.ID), append(sizes, to.IdxBytes)
+			ids = append(ids, to.ID)
+			sizes = append(sizes, to.IdxBytes)
 			txns = append(txns, to.HasTxnIndex)
 		}
 	}

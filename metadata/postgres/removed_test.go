@@ -93,7 +93,8 @@ const claimOfOldBrokers = `UPDATE remote_segment
 func TestOldBrokersKeepRemovedRecords(t *testing.T) {
 	t.Parallel()
 	url := testpg.URL(t)
-	s, conn := openKeeping(t, url, time.Hour), connect(t, url)
+	s := openKeeping(t, url, time.Hour)
+	conn := connect(t, url)
 	tp, all := removedFlights(t, s)
 	if err := s.DisownSegments(t.Context(), tp, 1, 0, []uuid.UUID{all[2].ID}, "replaced"); err != nil {
 		t.Fatal(err)
@@ -122,7 +123,8 @@ func TestOldBrokersKeepRemovedRecords(t *testing.T) {
 func TestACopyKeepsTheHold(t *testing.T) {
 	t.Parallel()
 	url := testpg.URL(t)
-	s, conn := openKeeping(t, url, time.Hour), connect(t, url)
+	s := openKeeping(t, url, time.Hour)
+	conn := connect(t, url)
 	tp, _ := removedFlights(t, s)
 	for range 2 {
 		if err := s.KeepCopying(t.Context(), copiesOf(t, s, tp.TopicID), 0); err != nil {
@@ -157,7 +159,8 @@ func TestRestoreRecords(t *testing.T) {
 	s := openKeeping(t, url, time.Hour)
 	tp, all := removedFlights(t, s)
 
-	copies, others := copiesOf(t, s, tp.TopicID), copiesOf(t, s, tp.TopicID)
+	copies := copiesOf(t, s, tp.TopicID)
+	others := copiesOf(t, s, tp.TopicID)
 	if len(copies) != 2 || copies[0].From.ID != all[0].ID || copies[1].From.ID != all[1].ID {
 		t.Fatalf("%+v", copies)
 	}

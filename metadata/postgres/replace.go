@@ -121,7 +121,8 @@ func shareInstead(ctx context.Context, tx pgx.Tx, old []uuid.UUID) error {
 // firstUncovered returns the lowest offset from logStart on that one of old covers and none of by.
 func firstUncovered(old, by []metadata.RemoteSegment, logStart int64) (offset int64, missing bool) {
 	byOffset := func(a, b metadata.RemoteSegment) int { return cmp.Compare(a.BaseOffset, b.BaseOffset) }
-	old, by = slices.SortedFunc(slices.Values(old), byOffset), slices.SortedFunc(slices.Values(by), byOffset)
+	old = slices.SortedFunc(slices.Values(old), byOffset)
+	by = slices.SortedFunc(slices.Values(by), byOffset)
 
 	for _, was := range old {
 		next := max(was.BaseOffset, logStart)

@@ -55,7 +55,8 @@ func TestReplaceSegments(t *testing.T) {
 	second := upload(t, s, tp, 10, 20)
 	third := upload(t, s, tp, 20, 30)
 	by := announce(t, s, tp, 0, 20)
-	by[0].LogBytes, by[0].LogCRC32C = 77, 99
+	by[0].LogBytes = 77
+	by[0].LogCRC32C = 99
 
 	for range 2 {
 		err := s.ReplaceSegments(t.Context(), tp, 1, 0, segmentIDs(first, second), by, "damaged")
@@ -137,7 +138,8 @@ func TestAReplacementWhoseAnswerIsLost(t *testing.T) {
 	u.Host = proxy.addr
 	s := openURL(t, u.String())
 	tp, _ := led(t, s)
-	old, by := upload(t, s, tp, 0, 10), announce(t, s, tp, 0, 10)
+	old := upload(t, s, tp, 0, 10)
+	by := announce(t, s, tp, 0, 10)
 
 	proxy.armed.Store(true)
 	if err := s.ReplaceSegments(t.Context(), tp, 1, 0, segmentIDs(old), by, "test"); err != nil {

@@ -254,7 +254,8 @@ func (s *Store) AdoptPartitions(ctx context.Context, cluster uuid.UUID, topic me
 			return err
 		}
 		for _, b := range brokers { // who lives is not known yet
-			b.Fenced, b.InShutdown = false, false
+			b.Fenced = false
+			b.InShutdown = false
 		}
 
 		// A topic without partitions gets the most frequent factor, or 3 if there is none.

@@ -46,7 +46,8 @@ func led(t *testing.T, s *postgres.Store) (metadata.TopicPartition, *broker) {
 func TestSegmentLife(t *testing.T) {
 	s := open(t)
 	tp, _ := led(t, s)
-	first, second := upload(t, s, tp, 0, 10), upload(t, s, tp, 10, 25)
+	first := upload(t, s, tp, 0, 10)
+	second := upload(t, s, tp, 10, 25)
 	if err := s.CommitSegment(t.Context(), first, 0); err != nil {
 		t.Errorf("the same commit again: %v", err)
 	}
@@ -57,7 +58,8 @@ func TestSegmentLife(t *testing.T) {
 	}
 	want := first
 	want.State = metadata.SegmentLive
-	want.CreatedAt, want.ChangedAt = live[0].CreatedAt, live[0].ChangedAt
+	want.CreatedAt = live[0].CreatedAt
+	want.ChangedAt = live[0].ChangedAt
 	if live[0] != want || live[0].CreatedAt.IsZero() {
 		t.Errorf("got  %+v\nwant %+v", live[0], want)
 	}

@@ -163,7 +163,8 @@ func newPool(ctx context.Context, dialer *connector, conns int32, options ...fun
 // others may take the last one that Postgres has room for. One that does not answer is given up
 // sooner than elsewhere.
 func lasting(pc *pgxpool.Config) {
-	pc.MaxConnLifetime, pc.MaxConnIdleTime = 0, math.MaxInt64
+	pc.MaxConnLifetime = 0
+	pc.MaxConnIdleTime = math.MaxInt64
 	pc.ConnConfig.Tracer = answerTimer(leaseAnswer)
 }
 

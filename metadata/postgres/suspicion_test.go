@@ -83,10 +83,13 @@ func TestASuspicionOutlivesAnOutage(t *testing.T) {
 	reg := prometheus.NewRegistry()
 	m1 := startMember(t, pg.URL(), newBroker(1).Registration)
 	m2 := startMember(t, pg.URL(), newBroker(2).Registration, net.probed, func(c *membership.NodeConfig) {
-		c.HeartbeatInterval, c.Registerer = 100*time.Millisecond, reg
-		attempts.Registry, c.Registry = c.Registry, &attempts
+		c.HeartbeatInterval = 100 * time.Millisecond
+		c.Registerer = reg
+		attempts.Registry = c.Registry
+		c.Registry = &attempts
 	})
 	m2.eventually(t, "both live", func(im *metadata.Image) bool { return im.Live(1) && im.Live(2) })
+
 	m1.stop()
 	net.refused[1].Store(true)
 	pg.Stop()
@@ -94,6 +97,7 @@ func TestASuspicionOutlivesAnOutage(t *testing.T) {
 	m2.node.Suspect(1)
 	await(t, "an attempt to fence it", func() bool { return attempts.ended.Load() > 0 })
 	await(t, "a long outage", func() bool { return time.Since(began) > 2*time.Second })
+
 	pg.Start()
 	await(t, "the fencing", func() bool { return fencedSuspects(t, reg) == 1 }) // not the end of its session
 	if n := net.probes[1].Load(); n < 4 {
@@ -146,7 +150,8 @@ func TestWrongSuspicion(t *testing.T) {
 	// A new process is another matter.
 	m1.stop()
 	again := newBroker(1)
-	again.Incarnation, again.Dirs = uuid.New(), m1.publisher.Image().Brokers[1].Dirs
+	again.Incarnation = uuid.New()
+	again.Dirs = m1.publisher.Image().Brokers[1].Dirs
 	m4 := startMember(t, url, again.Registration)
 	m2.eventually(t, "reborn", func(im *metadata.Image) bool {
 		return im.Live(1) &&

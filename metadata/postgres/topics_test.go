@@ -128,7 +128,8 @@ func TestAddPartitions(t *testing.T) {
 func TestDeleteTopics(t *testing.T) {
 	s := open(t)
 	newBroker(1).join(t, s)
-	a, b := topic(t, s, "a", []metadata.BrokerID{1}), topic(t, s, "b", []metadata.BrokerID{1})
+	a := topic(t, s, "a", []metadata.BrokerID{1})
+	b := topic(t, s, "b", []metadata.BrokerID{1})
 	tp := metadata.TopicPartition{TopicID: a}
 	live := upload(t, s, tp, 0, 10)
 	late := newSegment(tp, 10, 20)
@@ -261,8 +262,10 @@ func TestAlterConfigs(t *testing.T) {
 		kerr.UnknownTopicOrPartition)
 
 	// made from what somebody else has deleted meanwhile
-	deleted, more := "compact", set("cleanup.policy", "compact,delete")
-	more.Stands, more.Was = true, &deleted
+	deleted := "compact"
+	more := set("cleanup.policy", "compact,delete")
+	more.Stands = true
+	more.Was = &deleted
 	wantKafka(t, s.AlterConfigs(t.Context(), flights, []metadata.ConfigEdit{more}, false), kerr.InvalidUpdateVersion)
 
 	// All or none.
@@ -279,7 +282,8 @@ func TestElectLeaders(t *testing.T) {
 	b1 := newBroker(1).join(t, s)
 	newBroker(2).join(t, s)
 	id := topic(t, s, "flights", []metadata.BrokerID{2, 1}, []metadata.BrokerID{1})
-	p0, p1 := metadata.TopicPartition{TopicID: id}, metadata.TopicPartition{TopicID: id, Partition: 1}
+	p0 := metadata.TopicPartition{TopicID: id}
+	p1 := metadata.TopicPartition{TopicID: id, Partition: 1}
 	elect := func(kind metadata.ElectionType, tps []metadata.TopicPartition, want ...*kerr.Error) {
 		t.Helper()
 		errs, err := s.ElectLeaders(t.Context(), kind, tps)

@@ -160,7 +160,8 @@ func (c *conn) read(n int) ([]byte, error) {
 
 	// The size may be wrong. So the buffer gets large only as bytes arrive (firstRead).
 	for len(b) < n {
-		have, most := len(b), min(n, max(firstRead, 2*len(b)))
+		have := len(b)
+		most := min(n, max(firstRead, 2*len(b)))
 		b = slices.Grow(b, most-have)[:most]
 		if _, err := io.ReadFull(c.in, b[have:]); err != nil {
 			return nil, err

@@ -42,7 +42,8 @@ func (d Driver) Mocked(t *testing.T) {
 // claimed: the first cluster gets the bucket, whatever the store says to conditions, and the second
 // one hears whose it is.
 func claimed(t *testing.T, b tiering.Bucket) {
-	first, second := uuid.New(), uuid.New()
+	first := uuid.New()
+	second := uuid.New()
 	choose := func(context.Context) (bool, bool, error) { return true, false, nil }
 	if err := tiering.Claim(t.Context(), b, tiering.Owner{Cluster: first}, choose); err != nil {
 		t.Fatal(err)

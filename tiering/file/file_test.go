@@ -71,7 +71,8 @@ func TestCrashLeftovers(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	old, fresh := filepath.Join(u.Path, temporary, "1"), filepath.Join(u.Path, temporary, "2")
+	old := filepath.Join(u.Path, temporary, "1")
+	fresh := filepath.Join(u.Path, temporary, "2")
 	for _, name := range []string{old, fresh} {
 		if err := os.WriteFile(name, []byte("half"), 0o600); err != nil {
 			t.Fatal(err)

@@ -33,7 +33,8 @@ func meaning(err error) error {
 
 	var api smithy.APIError
 	if errors.As(err, &api) {
-		refusal.Code, refusal.Message = api.ErrorCode(), api.ErrorMessage()
+		refusal.Code = api.ErrorCode()
+		refusal.Message = api.ErrorMessage()
 	}
 
 	if kind := tiering.StatusError(refusal.Status); kind != nil {

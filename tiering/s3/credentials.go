@@ -49,7 +49,8 @@ func (f *freshKeys) keep(err error) (aws.Credentials, error) {
 		return aws.Credentials{}, err
 	}
 	keys := f.last
-	keys.CanExpire, keys.Expires = true, time.Now().Add(f.every)
+	keys.CanExpire = true
+	keys.Expires = time.Now().Add(f.every)
 	return keys, nil
 }
 

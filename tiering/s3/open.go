@@ -54,7 +54,8 @@ func open(ctx context.Context, u *url.URL, wait timing) (tiering.Bucket, error) 
 
 	q := u.Query()
 	transport := awshttp.NewBuildableClient().WithTransportOptions(func(t *http.Transport) {
-		t.ResponseHeaderTimeout, t.DisableCompression = wait.answer, true
+		t.ResponseHeaderTimeout = wait.answer
+		t.DisableCompression = true
 	})
 	load := []func(*config.LoadOptions) error{config.WithHTTPClient(transport)}
 	if region := q.Get("region"); region != "" {
@@ -154,7 +155,8 @@ func setOptions(o *s3.Options, q url.Values) {
 
 	// A conditional put that met a deletion is to be sent again.
 	o.Retryer = retry.AddWithErrorCodes(retry.NewStandard(func(r *retry.StandardOptions) {
-		r.MaxAttempts, r.Backoff = maxAttempts, retry.BackoffDelayerFunc(pause)
+		r.MaxAttempts = maxAttempts
+		r.Backoff = retry.BackoffDelayerFunc(pause)
 		r.RateLimiter = ratelimit.None // else an outage uses up the retries of what comes after it
 	}), "ConditionalRequestConflict")
 }

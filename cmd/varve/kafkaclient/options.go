@@ -80,7 +80,8 @@ func loginOf(set map[string]string) (sasl.Mechanism, error) {
 		return nil, fmt.Errorf("sasl.jaas.config: %w", err)
 	}
 
-	name, password := options["username"], options["password"]
+	name := options["username"]
+	password := options["password"]
 	if options["tokenauth"] != "true" {
 		return Mechanism(mechanism, name, password), nil
 	}

@@ -89,7 +89,8 @@ func (s *server) records(member string, records []Record) {
 }
 
 func (s *server) obey(words []string) error {
-	c, args := s.client, words[1:]
+	c := s.client
+	args := words[1:]
 	switch words[0] {
 	case "create":
 		if c.Create == nil {

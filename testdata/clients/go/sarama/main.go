@@ -54,7 +54,8 @@ func config() *sarama.Config {
 	c.Version = sarama.MaxVersion
 	c.Producer.Return.Successes = true
 	c.Producer.RequiredAcks = sarama.WaitForAll
-	c.Producer.Retry.Max, c.Producer.Retry.Backoff = 300, 100*time.Millisecond
+	c.Producer.Retry.Max = 300
+	c.Producer.Retry.Backoff = 100 * time.Millisecond
 	c.Metadata.Retry.Max = 100
 	c.Consumer.Offsets.Initial = sarama.OffsetOldest
 	c.Consumer.Offsets.AutoCommit.Enable = false
@@ -141,7 +142,8 @@ func read(topic string, from time.Time, n int) ([]contract.Record, error) {
 	if err != nil {
 		return nil, err
 	}
-	got, done := make(chan *sarama.ConsumerMessage), make(chan struct{})
+	got := make(chan *sarama.ConsumerMessage)
+	done := make(chan struct{})
 	defer close(done)
 	for _, id := range partitions {
 		offset, err := client.GetOffset(topic, id, from.UnixMilli())

@@ -10,15 +10,19 @@ import (
 // secure sets how to connect, as sarama's examples do.
 func secure(c *sarama.Config) {
 	if config := contract.TLS(); config != nil {
-		c.Net.TLS.Enable, c.Net.TLS.Config = true, config
+		c.Net.TLS.Enable = true
+		c.Net.TLS.Config = config
 	}
 	if contract.User != "" {
-		c.Net.SASL.Enable, c.Net.SASL.Mechanism = true, sarama.SASLTypeSCRAMSHA512
-		c.Net.SASL.User, c.Net.SASL.Password = contract.User, contract.Password
+		c.Net.SASL.Enable = true
+		c.Net.SASL.Mechanism = sarama.SASLTypeSCRAMSHA512
+		c.Net.SASL.User = contract.User
+		c.Net.SASL.Password = contract.Password
 		c.Net.SASL.SCRAMClientGeneratorFunc = func() sarama.SCRAMClient { return &scramClient{} }
 	}
 	if contract.Token != "" {
-		c.Net.SASL.Enable, c.Net.SASL.Mechanism = true, sarama.SASLTypeOAuth
+		c.Net.SASL.Enable = true
+		c.Net.SASL.Mechanism = sarama.SASLTypeOAuth
 		c.Net.SASL.TokenProvider = tokens{}
 	}
 }

@@ -101,7 +101,8 @@ func read(topic string, from time.Time, n int) ([]contract.Record, error) {
 	}
 	reading, cancel := context.WithCancel(ctx)
 	defer cancel()
-	got, failed := make(chan kafka.Message), make(chan error, len(partitions))
+	got := make(chan kafka.Message)
+	failed := make(chan error, len(partitions))
 	for id := range partitions {
 		r := kafka.NewReader(kafka.ReaderConfig{Brokers: brokers, Dialer: dialer, Topic: topic, Partition: id, MaxWait: 500 * time.Millisecond})
 		defer r.Close()
