@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
+
+	"varve/internal/wait"
 )
 
 // reloadPause is how long after a panic a shard is loaded again. A panic that repeats itself costs
@@ -66,7 +68,7 @@ func (s *Shell[M, E, F]) read(ctx context.Context, shard, epoch int32) loadResul
 		}
 		s.log.Warn("coordinator shard not loaded yet", "shard", shard, "error", err,
 			"hint", "its clients wait until Postgres answers")
-		pause(ctx, retryPause)
+		wait.Sleep(ctx, retryPause)
 	}
 }
 
@@ -143,7 +145,7 @@ func (l *loop[M, E, F]) reload() {
 	l.load(func(ctx context.Context) {
 		// The epoch is the same, so it does not fence a write that is still under way.
 		broken.queue.idle.Wait()
-		pause(ctx, reloadPause)
+		wait.Sleep(ctx, reloadPause)
 	})
 }
 

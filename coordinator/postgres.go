@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
+
+	"varve/internal/wait"
 )
 
 // retryPause is how often Postgres is asked again while it is away.
@@ -77,22 +79,12 @@ func (s *Shell[M, E, F]) watch() {
 			if !Unavailable(err) {
 				break
 			}
-			pause(s.ctx, retryPause)
+			wait.Sleep(s.ctx, retryPause)
 		}
 
 		// Deadlines that came meanwhile have waited for this answer.
 		for _, l := range s.loops {
 			l.wake()
 		}
-	}
-}
-
-// pause waits for d, or until ctx ends.
-func pause(ctx context.Context, d time.Duration) {
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-t.C:
-	case <-ctx.Done():
 	}
 }

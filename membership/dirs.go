@@ -5,6 +5,7 @@ import (
 	"slices"
 	"sync"
 
+	"varve/internal/wait"
 	"varve/metadata"
 )
 
@@ -124,7 +125,7 @@ func (n *Node) reportLostDirs(ctx context.Context) {
 			}
 			reported = n.reportDirs(ctx)
 			if !reported {
-				sleep(ctx, jitter(joinRetry))
+				wait.Sleep(ctx, jitter(joinRetry))
 			}
 		}
 	}

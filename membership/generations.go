@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
+
+	"varve/internal/wait"
 )
 
 // generationAge is how long a generation of the log directories lasts at most. An older copy of the
@@ -17,14 +19,14 @@ const generationAge = time.Minute
 func (n *Node) renewGenerations(ctx context.Context) {
 	for {
 		// With jitter, that is generationAge at most.
-		sleep(ctx, jitter(generationAge*2/3))
+		wait.Sleep(ctx, jitter(generationAge*2/3))
 		if ctx.Err() != nil {
 			return
 		}
 
 		n.advanceGenerations()
 		for ctx.Err() == nil && unavailable(n.tellGenerations(ctx)) {
-			sleep(ctx, jitter(joinRetry))
+			wait.Sleep(ctx, jitter(joinRetry))
 		}
 	}
 }

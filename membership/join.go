@@ -8,6 +8,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"varve/internal/wait"
 	"varve/metadata"
 )
 
@@ -98,7 +99,7 @@ func insist(ctx context.Context, step func() error) error {
 		if !unavailable(err) && !errors.Is(err, errNotYet) && ctx.Err() == nil {
 			return err
 		}
-		sleep(ctx, jitter(joinRetry))
+		wait.Sleep(ctx, jitter(joinRetry))
 		if ctx.Err() != nil {
 			return fmt.Errorf("join the cluster: %w (last: %w)", ctx.Err(), err)
 		}

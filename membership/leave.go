@@ -5,6 +5,8 @@ import (
 	"errors"
 
 	"github.com/twmb/franz-go/pkg/kerr"
+
+	"varve/internal/wait"
 )
 
 // Retire is the beginning of a controlled shutdown, before the listeners close. What others can
@@ -49,7 +51,7 @@ func (n *Node) untilAnswered(ctx context.Context, step func() error) error {
 		err := step()
 		switch {
 		case unavailable(err) && ctx.Err() == nil:
-			sleep(ctx, jitter(heartbeatRetry))
+			wait.Sleep(ctx, jitter(heartbeatRetry))
 		case errors.Is(err, kerr.StaleBrokerEpoch):
 			return nil // another process is registered as this broker: there is nothing left to give up
 		default:

@@ -3,6 +3,8 @@ package membership
 import (
 	"context"
 	"time"
+
+	"varve/internal/wait"
 )
 
 // reconnectPause is the mean pause before LISTEN is tried again.
@@ -15,7 +17,7 @@ func (p *Publisher) listen(ctx context.Context) {
 		if ctx.Err() == nil {
 			p.outage.observe(err, time.Now())
 		}
-		sleep(ctx, jitter(reconnectPause))
+		wait.Sleep(ctx, jitter(reconnectPause))
 	}
 }
 

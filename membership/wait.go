@@ -1,7 +1,6 @@
 package membership
 
 import (
-	"context"
 	"math/rand/v2"
 	"time"
 )
@@ -17,11 +16,3 @@ func signal(c chan struct{}) {
 // jitter returns a duration in [d/2, 3d/2), so that brokers do not all come back at the same
 // moment.
 func jitter(d time.Duration) time.Duration { return d/2 + rand.N(d) }
-
-// sleep returns after d, or when ctx ends.
-func sleep(ctx context.Context, d time.Duration) {
-	select {
-	case <-time.After(d):
-	case <-ctx.Done():
-	}
-}

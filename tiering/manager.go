@@ -16,6 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"varve/internal/vfs"
+	"varve/internal/wait"
 	"varve/metadata"
 	"varve/replica"
 )
@@ -182,7 +183,9 @@ func (m *Manager) Run(ctx context.Context) {
 		running.Go(func() {
 			for ctx.Err() == nil {
 				work()
-				pause(ctx, interval)
+
+				// The pause varies by a tenth, so that brokers do not work in step.
+				wait.Sleep(ctx, interval-interval/20+rand.N(interval/10+1))
 			}
 		})
 	}
@@ -227,16 +230,6 @@ func (m *Manager) Run(ctx context.Context) {
 			m.log.Warn("sweeping the bucket will be tried again", "error", err)
 		}
 	})
-}
-
-// pause waits for d, give or take a tenth, so that brokers do not work in step.
-func pause(ctx context.Context, d time.Duration) {
-	t := time.NewTimer(d - d/20 + rand.N(d/10+1))
-	defer t.Stop()
-	select {
-	case <-ctx.Done():
-	case <-t.C:
-	}
 }
 
 // rows returns the live segments of p. A log of which no segment was ever sealed has none: a broker

@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"varve/coordinator"
+	"varve/internal/wait"
 	"varve/metadata"
 )
 
@@ -112,7 +113,7 @@ func (c *commit) Perform(queue *coordinator.Queue) {
 			}
 			return
 		}
-		f.c.pause(retryPause)
+		wait.Sleep(f.c.ctx, retryPause)
 		batch = f.refuseLate(queue, written.batch)
 	}
 }

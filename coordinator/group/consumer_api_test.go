@@ -14,6 +14,7 @@ import (
 	"varve/coordinator"
 	"varve/internal/config"
 	"varve/internal/testpg"
+	"varve/internal/wait"
 	"varve/metadata"
 )
 
@@ -272,7 +273,7 @@ func TestConsumerGroupWhilePostgresIsAway(t *testing.T) {
 	longerThanASession := time.Now().Add(4 * time.Second)
 	for time.Now().Before(longerThanASession) {
 		expectBeat(t, "a heartbeat", beat(t, c, "g", "a", 2), "as before", 2)
-		c.pause(100 * time.Millisecond)
+		wait.Sleep(c.ctx, 100*time.Millisecond)
 	}
 
 	server.Start()

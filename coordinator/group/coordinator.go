@@ -244,13 +244,3 @@ func codeOf(err *kerr.Error) int16 {
 	}
 	return err.Code
 }
-
-// pause waits for d, or until the coordinator ends.
-func (c *Coordinator) pause(d time.Duration) {
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-t.C:
-	case <-c.ctx.Done():
-	}
-}

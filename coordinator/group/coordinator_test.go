@@ -11,6 +11,7 @@ import (
 
 	"varve/coordinator"
 	"varve/internal/testpg"
+	"varve/internal/wait"
 	"varve/metadata"
 )
 
@@ -92,7 +93,8 @@ func TestPostgresAway(t *testing.T) {
 
 	// The member of group "short" never speaks again. For longer than its session it is not
 	// removed.
-	for until := time.Now().Add(2500 * time.Millisecond); time.Now().Before(until); c.pause(50 * time.Millisecond) {
+	until := time.Now().Add(2500 * time.Millisecond)
+	for ; time.Now().Before(until); wait.Sleep(c.ctx, 50*time.Millisecond) {
 		code := heartbeat(ctx, c, "g", member, generation)
 		if code != 0 {
 			t.Fatalf("heartbeat: %v", kerr.ErrorForCode(code))

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"varve/coordinator"
+	"varve/internal/wait"
 	"varve/metadata"
 )
 
@@ -18,7 +19,7 @@ type idleGroup struct {
 // expire looks for expired offsets every RetentionCheckInterval.
 func (c *Coordinator) expire() {
 	for {
-		c.pause(c.cfg.RetentionCheckInterval)
+		wait.Sleep(c.ctx, c.cfg.RetentionCheckInterval)
 		for shard := range int32(metadata.GroupShards) {
 			if c.ctx.Err() != nil {
 				return

@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"varve/internal/testpg"
+	"varve/internal/wait"
 )
 
 // BenchmarkRebalance has a member join a group of 500 members with 2,000 partitions, and leave it
@@ -54,13 +55,13 @@ func (g benchGroup) settle(epoch int32, pace time.Duration) (took []time.Duratio
 	var work sync.WaitGroup
 	for i, m := range g {
 		work.Go(func() {
-			m.c.pause(pace * time.Duration(i) / time.Duration(len(g)))
+			wait.Sleep(m.c.ctx, pace*time.Duration(i)/time.Duration(len(g)))
 			for m.epoch < epoch || m.told != nil {
 				d := m.beat()
 				mu.Lock()
 				took = append(took, d)
 				mu.Unlock()
-				m.c.pause(pace)
+				wait.Sleep(m.c.ctx, pace)
 			}
 		})
 	}

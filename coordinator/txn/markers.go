@@ -13,6 +13,7 @@ import (
 
 	"varve/commitlog"
 	"varve/coordinator"
+	"varve/internal/wait"
 	"varve/metadata"
 )
 
@@ -209,7 +210,7 @@ func (p *postman) sendAgain(o order) {
 	}
 
 	p.c.work.Go(func() {
-		if pause(o.shard.Context(), o.pause) {
+		if wait.Sleep(o.shard.Context(), o.pause) {
 			p.send(o)
 		}
 	})

@@ -8,6 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"varve/coordinator"
+	"varve/internal/wait"
 	"varve/metadata"
 )
 
@@ -87,7 +88,7 @@ func (c *Coordinator) persist(shard *coordinator.Shard[event], rows []*rowWrite)
 			}
 		}
 
-		if !pause(c.ctx, retryPause) {
+		if !wait.Sleep(c.ctx, retryPause) {
 			return kerr.CoordinatorNotAvailable
 		}
 	}
@@ -167,17 +168,5 @@ func (f *flusher) write(parts []*part) {
 		} else {
 			p.done <- refused[i]
 		}
-	}
-}
-
-// pause waits for d. It returns false if ctx has ended.
-func pause(ctx context.Context, d time.Duration) bool {
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-t.C:
-		return true
-	case <-ctx.Done():
-		return false
 	}
 }
