@@ -124,9 +124,9 @@ func (w *Writer) Save(ctx context.Context) error {
 	// If the database was put back to an earlier state, its changes since the last
 	// checkpoint do not lead to what it is now. Then all of it is read.
 	segments := planReading(w.last)
-	next, err := w.take(ctx, segments)
+	next, err := w.makeCheckpoint(ctx, segments)
 	if err == nil && !segments.since.IsZero() && !next.follows(w.last) {
-		next, err = w.take(ctx, reading{})
+		next, err = w.makeCheckpoint(ctx, reading{})
 	}
 	if err != nil {
 		return err
@@ -172,9 +172,9 @@ func newest(ctx context.Context, bucket tiering.Bucket) (*Checkpoint, error) {
 	return c, err
 }
 
-// take reads the database, and stores what the last checkpoint does not have of it. The result
-// counts once it is written.
-func (w *Writer) take(ctx context.Context, segments reading) (*Checkpoint, error) {
+// makeCheckpoint reads the database, and stores what the last checkpoint does not have of it. The
+// result counts once it is written.
+func (w *Writer) makeCheckpoint(ctx context.Context, segments reading) (*Checkpoint, error) {
 	c := &Checkpoint{Format: formatVersion}
 	id := uuid.New()
 	storedSegments := false

@@ -74,15 +74,15 @@ func (f *fetcher) poll(maxWait time.Duration) (int64, error) {
 			if err := kerr.ErrorForCode(p.ErrorCode); err != nil {
 				return got, fmt.Errorf("fetch %s-%d at %d: %w", f.topic, p.Partition, f.next[p.Partition], err)
 			}
-			got += f.take(p.Partition, p.RecordBatches)
+			got += f.countBatches(p.Partition, p.RecordBatches)
 		}
 	}
 	f.bytes += got
 	return got, nil
 }
 
-// take walks whole batches and moves the partition's next offset past them.
-func (f *fetcher) take(partition int32, b []byte) int64 {
+// countBatches walks whole batches and moves the partition's next offset past them.
+func (f *fetcher) countBatches(partition int32, b []byte) int64 {
 	var got int64
 	for len(b) >= 61 {
 		size := 12 + int(binary.BigEndian.Uint32(b[8:]))

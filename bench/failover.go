@@ -64,7 +64,7 @@ func gapsOf(f fault, controller bool) func(r *clusterRun) (figures, error) {
 			_ = p.end()
 			return nil, fmt.Errorf("hurting broker %d: %w", hurt+1, err)
 		}
-		p.settled(least, faultWait)
+		p.awaitAcknowledged(least, faultWait)
 		return p.figures(led, hurt)
 	}
 }

@@ -97,9 +97,9 @@ func (p *prober) acknowledged(partition int32, at time.Time) {
 // arm says that the fault comes now: gaps that end from now on count.
 func (p *prober) arm() { p.armed.Store(int64(time.Since(p.origin))) }
 
-// settled waits until least has passed and every partition was acknowledged within the last second,
-// or for most.
-func (p *prober) settled(least, most time.Duration) {
+// awaitAcknowledged waits until least has passed and every partition was acknowledged within the
+// last second, or for most.
+func (p *prober) awaitAcknowledged(least, most time.Duration) {
 	start := time.Now()
 	for time.Since(start) < most {
 		time.Sleep(100 * time.Millisecond)
@@ -122,7 +122,7 @@ func (p *prober) silent() (count int) {
 
 // warmUp probes for length and makes sure that every partition answers.
 func (p *prober) warmUp(length time.Duration) error {
-	p.settled(length, length+time.Minute)
+	p.awaitAcknowledged(length, length+time.Minute)
 	if n := p.silent(); n > 0 {
 		return fmt.Errorf("%d of %d partitions acknowledge nothing before the fault", n, len(p.tracks))
 	}

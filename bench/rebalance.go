@@ -42,13 +42,13 @@ func rebalance(member func(c *client) groupMember) func(r *run) (figures, error)
 			start(i)
 		}
 
-		err := v.settle(groupMembers)
+		err := v.awaitBalanced(groupMembers)
 		v.beats()
 		s := begin(r.pid)
 		began := time.Now()
 		if err == nil {
 			start(groupMembers)
-			err = v.settle(groupMembers + 1)
+			err = v.awaitBalanced(groupMembers + 1)
 		}
 
 		took := time.Since(began)
@@ -119,9 +119,9 @@ func (v *rebalanceView) beats() latencies {
 	return l
 }
 
-// settle waits until so many members are in one generation, and have all partitions: each its
-// share, for Kafka's consumer protocol first takes a new member in without any.
-func (v *rebalanceView) settle(members int) error {
+// awaitBalanced waits until so many members are in one generation, and have all partitions: each
+// its share, for Kafka's consumer protocol first takes a new member in without any.
+func (v *rebalanceView) awaitBalanced(members int) error {
 	for deadline := time.Now().Add(5 * time.Minute); ; time.Sleep(5 * time.Millisecond) {
 		v.mu.Lock()
 		same := len(v.of) == members

@@ -230,7 +230,7 @@ func (l *Log) write(batches []byte, now time.Time) error {
 	s.publish(end, size+int64(len(batches)))
 
 	l.writeAhead(s, file)
-	l.dir.files.keep(l, s) // it has news that are not durable
+	l.dir.files.keepOpen(l, s) // it has news that are not durable
 
 	// With durability async nobody waits for the disk: what was appended counts as durable now.
 	if l.dir.durability == Async {

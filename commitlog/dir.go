@@ -253,7 +253,7 @@ func (d *Dir) OpenLog(name string, topicID uuid.UUID, cfg Config, durable func(e
 
 // newLog returns the log of a partition whose files are, or will be, in path.
 func (d *Dir) newLog(name, path string, topicID uuid.UUID, cfg Config, durable func(end int64)) *Log {
-	l := &Log{dir: d, name: name, path: path, topicID: topicID, grown: durable}
+	l := &Log{dir: d, name: name, path: path, topicID: topicID, onDurable: durable}
 	l.cfg.Store(&cfg)
 	l.firstUnstable.Store(-1)
 	return l

@@ -39,8 +39,8 @@ func newOpenFiles() *openFiles {
 // have limit files open. Each partition that is written to has one.
 func KeptOpen(limit int) int { return max(min(limit/openFilesShare, maxOpenFiles), 16) }
 
-// keep has s, whose file the caller has acquired, stay open. REQUIRES: the writer.
-func (f *openFiles) keep(l *Log, s *segment) {
+// keepOpen has s, whose file the caller has acquired, stay open. REQUIRES: the writer.
+func (f *openFiles) keepOpen(l *Log, s *segment) {
 	s.used.Store(true)
 	if !s.kept.CompareAndSwap(false, true) {
 		return

@@ -11,11 +11,11 @@ import (
 // Log is one partition's log. Methods marked W belong to its single writer (the partition's mutex
 // holder); all others are safe for concurrent use and never wait for the writer.
 type Log struct {
-	dir     *Dir
-	name    string
-	path    string
-	topicID uuid.UUID
-	grown   func(end int64) // the owner's durable callback
+	dir       *Dir
+	name      string
+	path      string
+	topicID   uuid.UUID
+	onDurable func(end int64) // the owner's durable callback
 
 	view atomic.Pointer[view]
 	// structure is held, also over I/O, while segments are replaced or dropped: by compaction,

@@ -53,7 +53,10 @@ func (l *Log) recover(s *segment, state *producers, next int64) (cut, changed bo
 		}
 	}
 	trailing := end == next // all is there, and behind it what was written ahead
-	cut = pos < size && !trailing || l.missesRecords(s, scan, end, pos, next)
+	cut = pos < size && !trailing
+	if !cut && l.missesRecords(end, next) {
+		cut = l.judgeGap(s, scan, pos, end, next)
+	}
 
 	// A segment that was complete still ends where it did, even if its last batch is damaged.
 	if scan.damage != nil {
@@ -143,21 +146,24 @@ func (l *Log) cutTorn(s *segment, file *vfs.File, pos, size, end int64, why stri
 	return nil
 }
 
-// missesRecords reports whether records are missing between end, where the batches of s end at the
-// end of its file, and the next segment, so that the log ends there. A gap is no loss if the
-// producer snapshot at next exists: it is written when all of the segment is durable, and
-// compaction left the gap. What was durable once is lost, but what follows it is not: that is
-// damage, which scan is told.
-func (l *Log) missesRecords(s *segment, scan *batchScan, end, pos, next int64) bool {
-	if next < 0 || end >= next || l.hasSnapshot(next) {
-		return false
-	}
+// missesRecords returns true if records are missing between offset end, where the batches of a
+// segment end, and the next segment. A gap is no loss if the producer snapshot at next exists: it
+// is written when all of the segment is durable, and compaction left the gap.
+func (l *Log) missesRecords(end, next int64) bool {
+	return next >= 0 && end < next && !l.hasSnapshot(next)
+}
+
+// judgeGap decides about the records that are missing between s and the next segment. The batches
+// of s end at pos, and at offset end. It returns true if the log ends there.
+func (l *Log) judgeGap(s *segment, scan *batchScan, pos, end, next int64) (cut bool) {
+	// Records that were durable once are lost, but those that follow them are not. That is damage.
 	if scan.complete || end < scan.durable {
 		scan.bad = "records are missing before the next segment"
 		scan.lose(pos, end)
 		scan.found(next)
 		return false
 	}
+
 	l.dir.logger.Warn("log cut at a gap before its next segment", "path", s.path(logSuffix), "offset", end,
 		"next_offset", next)
 	return true
@@ -215,7 +221,7 @@ func (l *Log) replay(s *segment, x *index, state *producers, scan *batchScan) (e
 			b := scan.batch
 			scan.bad = scan.misplaced(b, scan.pos, end)
 			if scan.bad == "" {
-				scan.bad = l.take(state, b, &txns)
+				scan.bad = l.replayBatch(state, b, &txns)
 			}
 			if scan.bad != "" {
 				break
@@ -257,7 +263,7 @@ func (l *Log) replay(s *segment, x *index, state *producers, scan *batchScan) (e
 		}
 
 		// A producer whose batch is damaged goes on from it, so the producer state takes it in.
-		if written != nil && l.take(state, written, &txns) == "" {
+		if written != nil && l.replayBatch(state, written, &txns) == "" {
 			end = written.LastOffset() + 1
 			scan.epoch = max(scan.epoch, written.LeaderEpoch())
 		}
@@ -265,9 +271,9 @@ func (l *Log) replay(s *segment, x *index, state *producers, scan *batchScan) (e
 	}
 }
 
-// take takes a batch into the epochs, the producer state and the transaction index, or says what is
-// wrong with it.
-func (l *Log) take(state *producers, b record.Batch, txns *[]byte) (bad string) {
+// replayBatch takes a batch into the epochs, the producer state and the transaction index, or says
+// what is wrong with it.
+func (l *Log) replayBatch(state *producers, b record.Batch, txns *[]byte) (bad string) {
 	// This comes before state.update, which forgets where the transaction began.
 	if b.Control() && b.ProducerID() >= 0 {
 		txn, aborts, err := state.aborts(b)

@@ -147,7 +147,7 @@ func (l *Log) createSegment(base int64, now time.Time) (*segment, error) {
 
 	s.mu.file = file
 	s.mu.refs = 1
-	l.dir.files.keep(l, s)
+	l.dir.files.keepOpen(l, s)
 	s.release()
 	s.mem.Store(&index{})
 	l.activate(s, now)

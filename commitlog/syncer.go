@@ -57,8 +57,8 @@ func (s *syncer) nudge() {
 	}
 }
 
-// take returns the logs with news and gives spare as room for the next ones.
-func (s *syncer) take(spare []*Log) (dirty []*Log, closed bool) {
+// swapDirty returns the logs with news and gives spare as room for the next ones.
+func (s *syncer) swapDirty(spare []*Log) (dirty []*Log, closed bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	dirty = s.mu.dirty
@@ -70,7 +70,7 @@ func (s *syncer) run() {
 	defer close(s.done)
 	var spare []*Log
 	for range s.wake {
-		dirty, closed := s.take(spare)
+		dirty, closed := s.swapDirty(spare)
 		s.round(dirty)
 		s.tellFailure()
 		clear(dirty)
@@ -178,8 +178,8 @@ func (s *syncer) conclude(l *Log, end int64, generation int, err error) {
 	}
 	// With durability async, append has published the end already, but nobody was told.
 	grew := l.setDurable(end, generation) || s.d.durability == Async
-	if grew && l.grown != nil {
-		l.grown(l.Durable())
+	if grew && l.onDurable != nil {
+		l.onDurable(l.Durable())
 	}
 }
 

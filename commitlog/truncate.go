@@ -62,7 +62,7 @@ func (l *Log) cutAt(v *view, offset int64) (err error) {
 	if lost, damaged := v.segments[keep].truncatable(offset); damaged {
 		offset = lost.from
 	}
-	if err := l.settle(v.segments[:keep+1]); err != nil {
+	if err := l.finishSeals(v.segments[:keep+1]); err != nil {
 		return err // the disk may be full: nothing has changed, and it is tried again
 	}
 	s, err := l.remainder(v.segments[keep], offset)
@@ -147,8 +147,8 @@ func (l *Log) unseal(s *segment) error {
 	return nil
 }
 
-// settle has the files of sealed segments written, so that snapshots can be read.
-func (l *Log) settle(segments []*segment) error {
+// finishSeals has the files of sealed segments written, so that snapshots can be read.
+func (l *Log) finishSeals(segments []*segment) error {
 	for _, s := range segments {
 		s.sealing.Lock()
 		sealed := s.sealing.snapshot != nil
@@ -369,9 +369,9 @@ func (l *Log) DeleteBefore(offset int64) (segments int, bytes int64, err error) 
 
 	// The snapshot of the last segment that goes is the producer state at the new start. On a full
 	// disk there may be no room for it: then fewer segments go, and make space.
-	err = l.settle(v.segments[n-1 : n])
+	err = l.finishSeals(v.segments[n-1 : n])
 	for ; n > 1 && noSpace(err); n-- {
-		err = l.settle(v.segments[n-2 : n-1])
+		err = l.finishSeals(v.segments[n-2 : n-1])
 	}
 	if err != nil {
 		return 0, 0, err

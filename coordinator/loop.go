@@ -165,7 +165,7 @@ func (l *loop[M, E, F]) receive(m message[E]) {
 		l.handle(m)
 	}
 
-	if !m.reply.settled() {
+	if !m.reply.isAnswered() {
 		l.remember(m.reply)
 	}
 }
@@ -176,7 +176,7 @@ func (l *loop[M, E, F]) receive(m message[E]) {
 func (l *loop[M, E, F]) remember(reply AnyReply) {
 	l.unanswered = append(l.unanswered, reply)
 	if len(l.unanswered) > l.sweepAt {
-		l.unanswered = slices.DeleteFunc(l.unanswered, AnyReply.settled)
+		l.unanswered = slices.DeleteFunc(l.unanswered, AnyReply.isAnswered)
 		l.sweepAt = 2*len(l.unanswered) + mailboxSize
 	}
 }

@@ -27,12 +27,12 @@ type result[T any] struct {
 func NewReply[T any]() *Reply[T] { return &Reply[T]{result: make(chan result[T], 1)} }
 
 // Answer gives the requester what it asked for.
-func (r *Reply[T]) Answer(value T) { r.settle(result[T]{value: value}) }
+func (r *Reply[T]) Answer(value T) { r.answerOnce(result[T]{value: value}) }
 
 // Fail gives the requester an error instead of an answer. err is not nil.
-func (r *Reply[T]) Fail(err *kerr.Error) { r.settle(result[T]{err: err}) }
+func (r *Reply[T]) Fail(err *kerr.Error) { r.answerOnce(result[T]{err: err}) }
 
-func (r *Reply[T]) settle(with result[T]) {
+func (r *Reply[T]) answerOnce(with result[T]) {
 	if r != nil && r.answered.CompareAndSwap(false, true) {
 		r.result <- with
 	}
@@ -58,11 +58,11 @@ type AnyReply interface {
 	// Fail gives the requester an error instead of an answer.
 	Fail(err *kerr.Error)
 
-	settled() bool
+	isAnswered() bool
 	endsWith(shell <-chan struct{})
 }
 
-func (r *Reply[T]) settled() bool { return r.answered.Load() }
+func (r *Reply[T]) isAnswered() bool { return r.answered.Load() }
 
 // endsWith lets Wait end with the shell. It is called before anybody waits.
 func (r *Reply[T]) endsWith(shell <-chan struct{}) { r.ended = shell }

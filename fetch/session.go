@@ -162,7 +162,7 @@ func (c *Sessions) Next(id, epoch int32, byTopicID bool, changed, forgotten []Se
 	if err != nil {
 		return nil, nil, err
 	}
-	if !c.keep(s, len(entries)) {
+	if !c.resize(s, len(entries)) {
 		return nil, entries, nil
 	}
 	return s, entries, nil
@@ -179,9 +179,9 @@ func (c *Sessions) use(id int32, now time.Time) *Session {
 	return s
 }
 
-// keep counts the partitions that s has now. It ends the session and returns false if there are
+// resize counts the partitions that s has now. It ends the session and returns false if there are
 // none, or too many.
-func (c *Sessions) keep(s *Session, partitions int) bool {
+func (c *Sessions) resize(s *Session, partitions int) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 

@@ -203,7 +203,7 @@ func (p *Producer) fillError(r *PartitionResult, partition *replica.Partition, e
 // already.
 func (w *Pending) Done() bool {
 	for len(w.waits) > 0 {
-		if !w.settle(w.waits[0]) {
+		if !w.collectOutcome(w.waits[0]) {
 			return false
 		}
 		w.waits = w.waits[1:]
@@ -211,9 +211,9 @@ func (w *Pending) Done() bool {
 	return true
 }
 
-// settle returns true if x needs no more waiting: its records are acknowledged, or have failed. It
-// writes a failure into the result.
-func (w *Pending) settle(x wait) (settled bool) {
+// collectOutcome asks the partition of x about its records, and writes a failure into the result.
+// It returns true if x needs no more waiting: the records are acknowledged, or have failed.
+func (w *Pending) collectOutcome(x wait) (done bool) {
 	acked, err := x.partition.Acked(x.end, w.acks, w.results[x.result].LeaderEpoch)
 	if err != nil {
 		w.fail(x, err)
@@ -242,7 +242,7 @@ func (w *Pending) Wait(ctx context.Context, timeout time.Duration) []PartitionRe
 	waiters := w.producer.partitions.Waiters()
 	for _, x := range w.waits {
 		key := [1]metadata.TopicPartition{x.partition.Key()}
-		if !waiters.Await(ctx, time.Until(deadline), key[:], func() bool { return w.settle(x) }) {
+		if !waiters.Await(ctx, time.Until(deadline), key[:], func() bool { return w.collectOutcome(x) }) {
 			w.fail(x, kerr.RequestTimedOut)
 		}
 	}

@@ -46,7 +46,7 @@ func (w *dirWriter) assign(a metadata.DirAssignment) error {
 	}
 }
 
-func (w *dirWriter) take() []dirRequest {
+func (w *dirWriter) nextBatch() []dirRequest {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	n := min(len(w.mu.queue), dirBatch)
@@ -63,7 +63,7 @@ func (w *dirWriter) run() {
 		case <-w.wake:
 		}
 
-		for batch := w.take(); len(batch) > 0; batch = w.take() {
+		for batch := w.nextBatch(); len(batch) > 0; batch = w.nextBatch() {
 			w.write(batch)
 		}
 	}

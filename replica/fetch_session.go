@@ -31,8 +31,8 @@ type fetchSession struct {
 	dirty   map[metadata.TopicPartition]bool // what the next request has to say: true: ask for it, false: forget it
 	checkAt time.Time                        // when askDue goes through all partitions again
 
-	news    []appended      // what the last answer brought, and the disks may not have yet
-	settled <-chan struct{} // closed when the disks have the news or take too long; nil: there are none
+	news        []appended      // what the last answer brought, and the disks may not have yet
+	newsAwaited <-chan struct{} // closed when the disks have the news or take too long; nil: no news
 }
 
 // ask has the next request ask for a partition. Answers to earlier requests do not count for the
@@ -212,7 +212,7 @@ type appended struct {
 func (a appended) durable() bool { return a.x.p.log.Load().Durable() >= a.end }
 
 // answered handles an answer. Partitions that got records are asked for again when these are on the
-// disk (settle).
+// disk (acknowledgeDurable).
 func (s *fetchSession) answered(ctx context.Context, resp *kmsg.FetchResponse) error {
 	s.answers++
 	switch err := kerr.ErrorForCode(resp.ErrorCode); {
@@ -259,36 +259,36 @@ func (s *fetchSession) partitionAnswered(key metadata.TopicPartition, p *kmsg.Fe
 		s.refused(key, x, err)
 	case len(p.RecordBatches) == 0:
 		x.pause = 0
-		x.p.told(x.epoch, p.HighWatermark)
+		x.p.adoptHighWatermark(x.epoch, p.HighWatermark)
 	default:
 		s.replicate(key, x, p)
 	}
 }
 
-// awaitNews has the fetcher call settle when the news are on the disk, or durableWait is over. It
-// does not wait itself: partitions may come and go meanwhile.
+// awaitNews has the fetcher call acknowledgeDurable when the news are on the disk, or durableWait
+// is over. It does not wait itself: partitions may come and go meanwhile.
 func (s *fetchSession) awaitNews(ctx context.Context) {
 	if !slices.ContainsFunc(s.news, func(a appended) bool { return !a.durable() }) {
-		s.settle()
+		s.acknowledgeDurable()
 		return
 	}
 
-	settled := make(chan struct{})
-	s.settled = settled
+	newsAwaited := make(chan struct{})
+	s.newsAwaited = newsAwaited
 	news := s.news
 
 	deadline := time.Now().Add(durableWait)
 	s.f.m.running.Go(func() {
-		defer close(settled)
+		defer close(newsAwaited)
 		for _, a := range news {
 			s.f.m.awaitDurable(ctx, a, deadline)
 		}
 	})
 }
 
-// settle ends the wait for the disks. The next request asks for more of the partitions that got
-// records, which acknowledges these.
-func (s *fetchSession) settle() {
+// acknowledgeDurable ends the wait for the disks. The next request asks for more of the partitions
+// that got records, which acknowledges these.
+func (s *fetchSession) acknowledgeDurable() {
 	for _, a := range s.news {
 		key := a.x.p.key
 
@@ -302,10 +302,10 @@ func (s *fetchSession) settle() {
 			s.pause(a.x) // its disk is full, or dead: the others go on
 			continue
 		}
-		a.x.p.told(a.x.epoch, a.hw)
+		a.x.p.adoptHighWatermark(a.x.epoch, a.hw)
 	}
 	s.news = nil
-	s.settled = nil
+	s.newsAwaited = nil
 }
 
 // replicate appends the records of one partition's answer to its log.

@@ -253,7 +253,7 @@ func (f *fetcher) session(ctx context.Context, conn Conn, epoch metadata.BrokerE
 		}
 
 		// A second request follows one that waits at the leader if partitions have come or gone.
-		if s.inFlight == 0 && s.settled == nil || s.inFlight <= 1 && s.id != 0 && len(s.dirty) > 0 {
+		if s.inFlight == 0 && s.newsAwaited == nil || s.inFlight <= 1 && s.id != 0 && len(s.dirty) > 0 {
 			err := conn.Send(s.request())
 			if errors.Is(err, ErrLoginEnds) {
 				return nil
@@ -264,7 +264,7 @@ func (f *fetcher) session(ctx context.Context, conn Conn, epoch metadata.BrokerE
 		}
 
 		next := answers
-		if s.settled != nil {
+		if s.newsAwaited != nil {
 			next = nil // first the disks have to have what the last answer brought
 		}
 
@@ -276,8 +276,8 @@ func (f *fetcher) session(ctx context.Context, conn Conn, epoch metadata.BrokerE
 			if s.inFlight > 0 && f.m.cfg.Suspect != nil {
 				f.m.cfg.Suspect(f.id.leader)
 			}
-		case <-s.settled:
-			s.settle()
+		case <-s.newsAwaited:
+			s.acknowledgeDurable()
 		case r := <-next:
 			silence.Reset(limit)
 			doubt.Reset(patience)

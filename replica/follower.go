@@ -104,9 +104,10 @@ func (p *Partition) stepWhileFollowing(epoch int32, about func(l *commitlog.Log)
 	return todo, err
 }
 
-// told raises the high watermark to that of the leader of epoch, as far as this log is durable.
-func (p *Partition) told(epoch int32, hw int64) {
-	raised := p.machine.told(p.lockMachine(), epoch, hw)
+// adoptHighWatermark raises the high watermark to that of the leader of epoch, as far as this log
+// is durable.
+func (p *Partition) adoptHighWatermark(epoch int32, hw int64) {
+	raised := p.machine.adoptHighWatermark(p.lockMachine(), epoch, hw)
 	p.unlockMachine()
 	if raised {
 		p.manager.waiters.Touch(p.key)

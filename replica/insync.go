@@ -47,12 +47,12 @@ var behindForever = time.Time{}.Add(1)
 // and the members of the ISR have their time from now.
 func newInSync(s *metadata.Partition, self metadata.BrokerID, end int64, now time.Time) *inSync {
 	x := &inSync{self: self, epoch: s.LeaderEpoch, epochStart: end, followers: map[metadata.BrokerID]*progress{}}
-	x.take(s, now)
+	x.adopt(s, now)
 	return x
 }
 
-// take adopts what Postgres has, if it is not older than what is known.
-func (x *inSync) take(s *metadata.Partition, now time.Time) {
+// adopt takes over the state that Postgres has, unless x knows a later one.
+func (x *inSync) adopt(s *metadata.Partition, now time.Time) {
 	if x.committed != nil && s.PartitionEpoch < x.partitionEpoch {
 		return
 	}
@@ -66,13 +66,13 @@ func (x *inSync) take(s *metadata.Partition, now time.Time) {
 	x.replicas = len(s.Replicas) - len(s.Adding)
 	x.committed = slices.Clone(s.ISR)
 	x.hasELR = len(s.ELR) > 0
-	x.takeFollowers(s, was, now)
+	x.updateFollowers(s, was, now)
 }
 
-// takeFollowers adds the replicas that are new, and drops those that are gone. was is the ISR
+// updateFollowers adds the replicas that are new, and drops those that are gone. was is the ISR
 // before. The high watermark does not wait for a replica that begins outside the ISR, or has just
 // left it, until that has caught up.
-func (x *inSync) takeFollowers(s *metadata.Partition, was []metadata.BrokerID, now time.Time) {
+func (x *inSync) updateFollowers(s *metadata.Partition, was []metadata.BrokerID, now time.Time) {
 	for id := range x.followers {
 		if !slices.Contains(s.Replicas, id) {
 			delete(x.followers, id)
@@ -101,9 +101,9 @@ func (x *inSync) takeFollowers(s *metadata.Partition, was []metadata.BrokerID, n
 // adds included.
 func (x *inSync) anyOutside() bool { return len(x.committed) < len(x.followers)+1 }
 
-// replicaFetched notes that a follower has everything below offset and asks for what follows.
-// False: it is none.
-func (x *inSync) replicaFetched(id metadata.BrokerID, epoch metadata.BrokerEpoch, offset, leaderEnd int64,
+// noteFetch notes that a follower has everything below offset and asks for what follows. It
+// returns false if broker id is no follower of the partition.
+func (x *inSync) noteFetch(id metadata.BrokerID, epoch metadata.BrokerEpoch, offset, leaderEnd int64,
 	now time.Time) bool {
 	f := x.followers[id]
 	if f == nil {
@@ -150,9 +150,9 @@ func later(a, b time.Time) time.Time {
 	return b
 }
 
-// appended notes that the leader's log has grown to end. A follower may have got and acknowledged
+// noteAppend notes that the leader's log has grown to end. A follower may have got and acknowledged
 // that much before this is called: it lacks nothing, and would not ask again.
-func (x *inSync) appended(end int64, now time.Time) {
+func (x *inSync) noteAppend(end int64, now time.Time) {
 	for _, f := range x.followers {
 		if f.end < end && f.behindSince.IsZero() {
 			f.behindSince = now

@@ -23,11 +23,11 @@ func anybody(metadata.BrokerID, metadata.BrokerEpoch) bool { return true }
 func TestHighWatermarkWaitsForEveryInSyncReplica(t *testing.T) {
 	now := time.Unix(0, 0)
 	x := three(now)
-	x.replicaFetched(2, 7, 120, 130, now)
+	x.noteFetch(2, 7, 120, 130, now)
 	if hw := x.highWatermark(130, 1, now, lag, anybody); hw != -1 {
 		t.Fatalf("high watermark %d without a word of replica 3", hw)
 	}
-	x.replicaFetched(3, 7, 110, 130, now)
+	x.noteFetch(3, 7, 110, 130, now)
 	if hw := x.highWatermark(130, 1, now, lag, anybody); hw != 110 {
 		t.Fatalf("high watermark %d, replica 3 has 110", hw)
 	}
@@ -42,15 +42,15 @@ func TestHighWatermarkWaitsForEveryInSyncReplica(t *testing.T) {
 func TestLaggardLeavesAndReturns(t *testing.T) {
 	now := time.Unix(0, 0)
 	x := three(now)
-	x.replicaFetched(2, 7, 100, 100, now)
-	x.replicaFetched(3, 7, 100, 100, now)
+	x.noteFetch(2, 7, 100, 100, now)
+	x.noteFetch(3, 7, 100, 100, now)
 	if _, ok := x.propose(100, 1, now.Add(time.Hour), lag, anybody); ok {
 		t.Fatal("replicas that have everything leave an idle partition")
 	}
 
 	// Replica 3 does not fetch what is appended.
-	x.appended(110, now)
-	x.replicaFetched(2, 7, 110, 110, now)
+	x.noteAppend(110, now)
+	x.noteFetch(2, 7, 110, 110, now)
 	if _, ok := x.propose(100, 1, now.Add(lag), lag, anybody); ok {
 		t.Fatal("replica 3 is out before its time")
 	}
@@ -72,7 +72,7 @@ func TestLaggardLeavesAndReturns(t *testing.T) {
 		t.Fatal("two changes at once")
 	}
 
-	x.take(&metadata.Partition{Replicas: []metadata.BrokerID{1, 2, 3}, ISR: isr, PartitionEpoch: 6}, now)
+	x.adopt(&metadata.Partition{Replicas: []metadata.BrokerID{1, 2, 3}, ISR: isr, PartitionEpoch: 6}, now)
 	if hw := x.highWatermark(110, 1, now, lag, anybody); hw != 110 {
 		t.Fatalf("high watermark %d without replica 3", hw)
 	}
@@ -81,11 +81,11 @@ func TestLaggardLeavesAndReturns(t *testing.T) {
 	}
 
 	// Replica 3 comes back as another process, and catches up.
-	x.replicaFetched(3, 8, 105, 110, now)
+	x.noteFetch(3, 8, 105, 110, now)
 	if _, ok := x.propose(110, 1, now, lag, anybody); ok {
 		t.Fatal("replica 3 joins below the high watermark")
 	}
-	x.replicaFetched(3, 8, 110, 110, now)
+	x.noteFetch(3, 8, 110, 110, now)
 	notThisOne := func(_ metadata.BrokerID, e metadata.BrokerEpoch) bool { return e != 8 }
 	if _, ok := x.propose(110, 1, now, lag, notThisOne); ok {
 		t.Fatal("a replica joins that is not eligible")
@@ -100,15 +100,15 @@ func TestLaggardLeavesAndReturns(t *testing.T) {
 	if x.shrinks(isr) || !x.grows(isr) {
 		t.Error("one has joined, and nobody has left")
 	}
-	x.appended(120, now)
+	x.noteAppend(120, now)
 	if hw := x.highWatermark(120, 1, now, lag, anybody); hw != 110 {
 		t.Fatalf("high watermark %d: replica 3 may be in the ISR already", hw)
 	}
-	x.take(&metadata.Partition{Replicas: isr, ISR: []metadata.BrokerID{1, 2}, PartitionEpoch: 6}, now)
+	x.adopt(&metadata.Partition{Replicas: isr, ISR: []metadata.BrokerID{1, 2}, PartitionEpoch: 6}, now)
 	if x.pending == nil {
 		t.Fatal("a state that is known already says nothing of the change under way")
 	}
-	x.take(&metadata.Partition{Replicas: isr, ISR: []metadata.BrokerID{1}, PartitionEpoch: 5}, now)
+	x.adopt(&metadata.Partition{Replicas: isr, ISR: []metadata.BrokerID{1}, PartitionEpoch: 5}, now)
 	if len(x.committed) != 2 {
 		t.Fatal("an older state was taken")
 	}
@@ -124,9 +124,9 @@ func TestLaggardLeavesAndReturns(t *testing.T) {
 func TestAFollowerFasterThanTheLeadersWord(t *testing.T) {
 	now := time.Unix(0, 0)
 	x := three(now)
-	x.replicaFetched(2, 7, 110, 110, now)
-	x.replicaFetched(3, 7, 100, 110, now)
-	x.appended(110, now)
+	x.noteFetch(2, 7, 110, 110, now)
+	x.noteFetch(3, 7, 100, 110, now)
+	x.noteAppend(110, now)
 	if isr, ok := x.propose(100, 1, now.Add(time.Hour), lag, anybody); !ok ||
 		!slices.Equal(isr, []metadata.BrokerID{1, 2}) {
 		t.Fatal(isr, ok)
@@ -140,11 +140,11 @@ func TestWhoMayNotJoinDoesNotHoldBack(t *testing.T) {
 	all := []metadata.BrokerID{1, 2, 3}
 	x := newInSync(&metadata.Partition{Replicas: all, ISR: all, PartitionEpoch: 1}, 1, 100, now)
 	for _, id := range all[1:] {
-		x.replicaFetched(id, 7, 100, 100, now)
+		x.noteFetch(id, 7, 100, 100, now)
 	}
-	x.take(&metadata.Partition{Replicas: all, ISR: []metadata.BrokerID{1, 3}, PartitionEpoch: 2}, now)
-	x.appended(110, now)
-	x.replicaFetched(3, 7, 110, 110, now)
+	x.adopt(&metadata.Partition{Replicas: all, ISR: []metadata.BrokerID{1, 3}, PartitionEpoch: 2}, now)
+	x.noteAppend(110, now)
+	x.noteFetch(3, 7, 110, 110, now)
 	if hw := x.highWatermark(110, 2, now, lag, anybody); hw != 100 {
 		t.Fatal("broker 2 may join again and is not waited for", hw)
 	}
@@ -161,10 +161,10 @@ func TestARestartedReplicaIsNotWaitedForWhileItCopies(t *testing.T) {
 	now := time.Unix(0, 0)
 	all := []metadata.BrokerID{1, 2}
 	x := newInSync(&metadata.Partition{Replicas: all, ISR: all, PartitionEpoch: 1}, 1, 100, now)
-	x.replicaFetched(2, 7, 100, 100, now)
-	x.appended(900, now)
-	x.replicaFetched(2, 8, 40, 900, now) // before this leader knows that it is out
-	x.take(&metadata.Partition{Replicas: all, ISR: all[:1], PartitionEpoch: 2}, now)
+	x.noteFetch(2, 7, 100, 100, now)
+	x.noteAppend(900, now)
+	x.noteFetch(2, 8, 40, 900, now) // before this leader knows that it is out
+	x.adopt(&metadata.Partition{Replicas: all, ISR: all[:1], PartitionEpoch: 2}, now)
 	for _, c := range []struct {
 		process         metadata.BrokerEpoch
 		offset, end, hw int64
@@ -173,7 +173,7 @@ func TestARestartedReplicaIsNotWaitedForWhileItCopies(t *testing.T) {
 		{8, 1200, 1300, 1200},                      // it has all that was there when it asked last
 		{9, 100, 1400, 1400}, {9, 110, 1500, 1500}, // another restart, with a lost disk
 	} {
-		x.replicaFetched(2, c.process, c.offset, c.end, now)
+		x.noteFetch(2, c.process, c.offset, c.end, now)
 		if hw := x.highWatermark(c.end, 1, now, lag, anybody); hw != c.hw {
 			t.Errorf("%+v: high watermark %d", c, hw)
 		}
@@ -185,7 +185,7 @@ func TestARestartedReplicaIsNotWaitedForWhileItCopies(t *testing.T) {
 func TestNoMemberBelowTheStartOfTheEpoch(t *testing.T) {
 	now := time.Unix(0, 0)
 	x := newInSync(&metadata.Partition{Replicas: []metadata.BrokerID{1, 2}, ISR: []metadata.BrokerID{1}}, 1, 100, now)
-	x.replicaFetched(2, 7, 90, 100, now)
+	x.noteFetch(2, 7, 90, 100, now)
 	if isr, ok := x.propose(50, 1, now, lag, anybody); ok {
 		t.Fatal(isr)
 	}
@@ -196,8 +196,8 @@ func TestNoMemberBelowTheStartOfTheEpoch(t *testing.T) {
 func TestWhoWouldLeaveDoesNotJoin(t *testing.T) {
 	now := time.Unix(0, 0)
 	x := newInSync(&metadata.Partition{Replicas: []metadata.BrokerID{1, 2}, ISR: []metadata.BrokerID{1}}, 1, 100, now)
-	x.replicaFetched(2, 7, 100, 100, now)
-	x.appended(110, now)
+	x.noteFetch(2, 7, 100, 100, now)
+	x.noteAppend(110, now)
 	if isr, ok := x.propose(100, 1, now.Add(lag), lag, anybody); !ok || len(isr) != 2 {
 		t.Fatal("it has all that was there a moment ago", isr, ok)
 	}
@@ -233,7 +233,7 @@ func TestOutside(t *testing.T) {
 	}
 	s.ISR = []metadata.BrokerID{1, 2, 3}
 	s.PartitionEpoch = 2
-	if x.take(s, time.Now()); x.anyOutside() {
+	if x.adopt(s, time.Now()); x.anyOutside() {
 		t.Error("all are in sync")
 	}
 }
@@ -259,7 +259,7 @@ func TestNothingIsCommittedWhileOthersAreEligible(t *testing.T) {
 	if x.grows(isr) || x.shrinks(isr) {
 		t.Error("the same replicas count as a change of them")
 	}
-	x.take(&metadata.Partition{Replicas: []metadata.BrokerID{1, 2}, ISR: isr, PartitionEpoch: 6}, now)
+	x.adopt(&metadata.Partition{Replicas: []metadata.BrokerID{1, 2}, ISR: isr, PartitionEpoch: 6}, now)
 	if hw := x.highWatermark(110, 1, now, lag, anybody); hw != 110 {
 		t.Fatalf("high watermark %d", hw)
 	}

@@ -61,7 +61,7 @@ func (w *isrWriter) enqueueShort() {
 	})
 }
 
-func (w *isrWriter) take() map[*Partition]struct{} {
+func (w *isrWriter) drainQueue() map[*Partition]struct{} {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	queue := w.mu.queue
@@ -80,7 +80,7 @@ func (w *isrWriter) run() {
 		case <-time.After(time.Until(lookedAtAll.Add(interval))):
 		}
 
-		queue := w.take()
+		queue := w.drainQueue()
 		if now := time.Now(); now.Sub(lookedAtAll) >= interval { // also if it is woken all the time
 			lookedAtAll = now
 			queue = map[*Partition]struct{}{}
@@ -136,7 +136,7 @@ func (w *isrWriter) write(parts []*Partition, changes []metadata.ISRChange) {
 		outcomes, err := w.m.cfg.ISR.AlterISR(w.m.ctx, w.m.cfg.Self, w.m.cfg.Epoch(), changes)
 		if err == nil {
 			for i, o := range outcomes {
-				w.settled(parts[i], changes[i], o)
+				w.applyOutcome(parts[i], changes[i], o)
 			}
 			return
 		}
@@ -156,9 +156,10 @@ func (w *isrWriter) write(parts []*Partition, changes []metadata.ISRChange) {
 	}
 }
 
-func (w *isrWriter) settled(p *Partition, c metadata.ISRChange, o metadata.ISROutcome) {
+// applyOutcome gives Postgres's answer to the partition, and logs and counts what has changed.
+func (w *isrWriter) applyOutcome(p *Partition, c metadata.ISRChange, o metadata.ISROutcome) {
 	refused := errors.Is(o.Err, kerr.IneligibleReplica)
-	shrunk, grown := p.settleISR(c, o, refused, time.Now())
+	shrunk, grown := p.applyISROutcome(c, o, refused, time.Now())
 
 	if o.Err != nil {
 		w.m.cfg.Logger.Info("in-sync replicas not changed", "topic", p.topic, "partition", p.key.Partition, "reason",

@@ -163,8 +163,8 @@ func TestAFetchAllocatesNothing(t *testing.T) {
 		if err := p.ReplicaFetched(2, 7, 0, 1, now); err != nil {
 			t.Fatal(err)
 		}
-		p.told(0, 1)
-		p.grown(now)
+		p.adoptHighWatermark(0, 1)
+		p.notifyAppended(now)
 	}); n > 0 {
 		t.Errorf("%v allocations", n)
 	}

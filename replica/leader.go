@@ -93,9 +93,9 @@ func (p *Partition) anyOutside() bool {
 	return p.machine.leads() && p.machine.followers.anyOutside()
 }
 
-// grown tells the followers that the log has grown.
-func (p *Partition) grown(now time.Time) {
-	p.machine.appended(p.lockMachine(), now)
+// notifyAppended tells the followers that the log has grown.
+func (p *Partition) notifyAppended(now time.Time) {
+	p.machine.noteAppend(p.lockMachine(), now)
 	p.unlockMachine()
 	p.watch.tell()
 }
@@ -106,7 +106,7 @@ func (p *Partition) grown(now time.Time) {
 // this broker does not know of a replica there, and may hear of it soon.
 func (p *Partition) ReplicaFetched(id metadata.BrokerID, epoch metadata.BrokerEpoch, leaderEpoch int32, offset int64,
 	now time.Time) error {
-	raised, checkISR, err := p.machine.fetched(p.lockMachine(), id, epoch, leaderEpoch, offset, now)
+	raised, checkISR, err := p.machine.noteFetch(p.lockMachine(), id, epoch, leaderEpoch, offset, now)
 	p.unlockMachine()
 	if errors.Is(err, kerr.UnknownLeaderEpoch) {
 		return kafkaerr.New(kerr.UnknownLeaderEpoch, "broker %d has no replica of %s-%d here", id, p.topic,
@@ -123,18 +123,18 @@ func (p *Partition) ReplicaFetched(id metadata.BrokerID, epoch metadata.BrokerEp
 }
 
 // proposeISR returns the change of the ISR that is due. From then on the change is under way, until
-// settleISR ends it.
+// applyISROutcome ends it.
 func (p *Partition) proposeISR(now time.Time) (c metadata.ISRChange, ok bool) {
 	f := p.lockMachine()
 	defer p.unlockMachine()
 	return p.machine.propose(f, now)
 }
 
-// settleISR takes in Postgres's answer to a change. shrunk: a replica is no longer in sync. grown:
-// another one is in sync now.
-func (p *Partition) settleISR(c metadata.ISRChange, o metadata.ISROutcome, refused bool, now time.Time) (shrunk,
-	grown bool) {
-	raised, shrunk, grown := p.machine.settled(p.lockMachine(), c, o, refused, now)
+// applyISROutcome takes in Postgres's answer to a change. shrunk is true if a replica is no longer
+// in sync, and grown is true if another one is in sync now.
+func (p *Partition) applyISROutcome(c metadata.ISRChange, o metadata.ISROutcome, refused bool,
+	now time.Time) (shrunk, grown bool) {
+	raised, shrunk, grown := p.machine.applyISROutcome(p.lockMachine(), c, o, refused, now)
 	p.unlockMachine()
 	if raised {
 		p.manager.waiters.Touch(p.key)

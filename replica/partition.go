@@ -167,7 +167,7 @@ func (p *Partition) appendLocked(b record.Batch, acks int16, now time.Time) (com
 	// With a duplicate the log has not grown. Followers that have it all do not ask again for that,
 	// and would count as behind.
 	if err == nil && !done.Duplicate && !r.alone {
-		p.grown(now)
+		p.notifyAppended(now)
 	}
 	return done, err
 }

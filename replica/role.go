@@ -67,8 +67,8 @@ type state struct {
 // Step returns.
 //
 // What happens to a replica now and then is an event for Step. What happens with every record,
-// fetch or sync is a method, which neither returns anything to do nor allocates: raise, told,
-// appended, fetched.
+// fetch or sync is a method, which neither returns anything to do nor allocates: raise,
+// adoptHighWatermark, noteAppend, noteFetch.
 type machine struct {
 	self metadata.BrokerID
 	state

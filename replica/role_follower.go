@@ -95,11 +95,12 @@ func (e beganEvent) step(m *machine, now time.Time) {
 	}
 }
 
-// told raises the high watermark to that of the leader of epoch, as far as this log is durable.
+// adoptHighWatermark raises the high watermark to that of the leader of epoch, as far as this log
+// is durable.
 //
 // It lowers it once after the leader of an unclean election had this log cut below what was
 // committed. What is left of that is not committed any more: the leader may have it in memory only.
-func (m *machine) told(f facts, epoch int32, hw int64) (raised bool) {
+func (m *machine) adoptHighWatermark(f facts, epoch int32, hw int64) (raised bool) {
 	if !m.follows(epoch) || m.mode == modeTruncating {
 		return false // the leader's may be above the end that the log will have
 	}

@@ -131,7 +131,7 @@ func (m *machine) proceedToLead(p *metadata.Partition, now time.Time) {
 		m.edit(restart{at: p.LogStartOffset, toLead: true})
 	case m.leads() && m.epoch == p.LeaderEpoch:
 		m.alone = len(p.Replicas) == 1
-		m.followers.take(p, now)
+		m.followers.adopt(p, now)
 		m.raise(m.facts, now)
 	default:
 		m.edit(lead{p})

@@ -15,20 +15,21 @@ func (m *machine) raise(f facts, now time.Time) (raised bool) {
 	return m.leads() && m.raiseTo(m.followers.highWatermark(f.durable, f.minISR, now, f.lag, f.eligible))
 }
 
-// appended notes that the leader's log has grown.
-func (m *machine) appended(f facts, now time.Time) {
+// noteAppend notes that the leader's log has grown.
+func (m *machine) noteAppend(f facts, now time.Time) {
 	if m.leads() {
-		m.followers.appended(f.end, now)
+		m.followers.noteAppend(f.end, now)
 	}
 }
 
-// fetched is Partition.ReplicaFetched. checkISR: the in-sync replicas may have to change.
-func (m *machine) fetched(f facts, id metadata.BrokerID, epoch metadata.BrokerEpoch, leaderEpoch int32, offset int64,
+// noteFetch is Partition.ReplicaFetched. checkISR is true if the in-sync replicas may have to
+// change.
+func (m *machine) noteFetch(f facts, id metadata.BrokerID, epoch metadata.BrokerEpoch, leaderEpoch int32, offset int64,
 	now time.Time) (raised, checkISR bool, err error) {
 	if !m.leads() || m.epoch != leaderEpoch {
 		return false, false, kerr.NotLeaderForPartition
 	}
-	if !m.followers.replicaFetched(id, epoch, offset, f.end, now) {
+	if !m.followers.noteFetch(id, epoch, offset, f.end, now) {
 		return false, false, kerr.UnknownLeaderEpoch
 	}
 
@@ -39,7 +40,7 @@ func (m *machine) fetched(f facts, id metadata.BrokerID, epoch metadata.BrokerEp
 }
 
 // propose returns the change of the in-sync replicas that is due. From then on it is under way,
-// until settled is told Postgres's answer.
+// until applyISROutcome gets Postgres's answer.
 func (m *machine) propose(f facts, now time.Time) (c metadata.ISRChange, ok bool) {
 	if !m.leads() || m.alone {
 		return c, false
@@ -52,10 +53,11 @@ func (m *machine) propose(f facts, now time.Time) (c metadata.ISRChange, ok bool
 	return m.followers.begin(f.partition.TopicPartition, isr), true
 }
 
-// settled takes in Postgres's answer to a change. refused: the change has not happened, and will
-// not. shrunk: a replica is no longer in sync. grown: another one is in sync now.
-func (m *machine) settled(f facts, c metadata.ISRChange, o metadata.ISROutcome, refused bool, now time.Time) (raised,
-	shrunk, grown bool) {
+// applyISROutcome takes in Postgres's answer to a change. refused says that the change has not
+// happened, and will not. shrunk is true if a replica is no longer in sync, and grown is true if
+// another one is in sync now.
+func (m *machine) applyISROutcome(f facts, c metadata.ISRChange, o metadata.ISROutcome, refused bool,
+	now time.Time) (raised, shrunk, grown bool) {
 	if !m.leads() || m.epoch != c.LeaderEpoch {
 		return false, false, false
 	}
@@ -64,7 +66,7 @@ func (m *machine) settled(f facts, c metadata.ISRChange, o metadata.ISROutcome, 
 	case o.Err == nil && o.Partition.LeaderEpoch == c.LeaderEpoch:
 		shrunk = x.shrinks(o.Partition.ISR)
 		grown = x.grows(o.Partition.ISR)
-		x.take(o.Partition, now)
+		x.adopt(o.Partition, now)
 		if x.partitionEpoch == c.PartitionEpoch {
 			x.abandon() // it was so already
 		}

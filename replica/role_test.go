@@ -165,7 +165,7 @@ func TestLateAnswersChangeNothing(t *testing.T) {
 	} {
 		expect(t, fmt.Sprintf("%T", e), x.take(p, e), "[]")
 	}
-	if x.told(x.facts(p), 5, 10) || x.state != before {
+	if x.adoptHighWatermark(x.facts(p), 5, 10) || x.state != before {
 		t.Errorf("%+v became %+v", before, x.state)
 	}
 }
@@ -178,13 +178,13 @@ func TestAHighWatermarkIsNotRaisedWhileTheLogIsCut(t *testing.T) {
 	x.take(p, imageEvent{})
 	_, _ = x.Step(divergedEvent{epoch: 5, told: commitlog.EpochEntry{Epoch: 4, StartOffset: 7},
 		own: commitlog.EpochEntry{Epoch: 4, StartOffset: 10}}, x.facts(p), time.Time{})
-	if x.told(x.facts(p), 5, 10) {
+	if x.adoptHighWatermark(x.facts(p), 5, 10) {
 		t.Errorf("the high watermark is %d, and the log is cut to 7", x.hw)
 	}
 	x.end = 7
 	x.durable = 7
 	x.take(p, cutEvent{})
-	if !x.told(x.facts(p), 5, 10) || x.hw != 7 {
+	if !x.adoptHighWatermark(x.facts(p), 5, 10) || x.hw != 7 {
 		t.Errorf("high watermark %d of a log that ends at 7", x.hw)
 	}
 }
@@ -201,10 +201,10 @@ func TestAnUncleanLeaderSaysWhatIsStillCommitted(t *testing.T) {
 	x.durable = 7
 	x.take(p, cutEvent{})
 
-	if x.told(x.facts(p), 5, 6); x.hw != 6 {
+	if x.adoptHighWatermark(x.facts(p), 5, 6); x.hw != 6 {
 		t.Errorf("high watermark %d, and the leader has 6", x.hw)
 	}
-	if x.told(x.facts(p), 5, 4); x.hw != 6 { // that was sent before
+	if x.adoptHighWatermark(x.facts(p), 5, 4); x.hw != 6 { // that was sent before
 		t.Errorf("high watermark %d after 6", x.hw)
 	}
 }

@@ -131,7 +131,7 @@ func (p *simProcess) produce(all bool) {
 	if all {
 		p.waiting = append(p.waiting, simProduced{record: record, offset: p.disk.log.end() - 1})
 	}
-	m.appended(p.facts(), p.w.now)
+	m.noteAppend(p.facts(), p.w.now)
 	p.written()
 	p.w.tell("broker %d takes record %d at offset %d", p.id, record.id, p.disk.log.end()-1)
 }

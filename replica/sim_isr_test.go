@@ -48,7 +48,7 @@ func (p *simProcess) hearOfISR(c *simChange) {
 		p.learn(c.outcome.Partition)
 	}
 	refused := errors.Is(c.outcome.Err, kerr.IneligibleReplica)
-	if raised, _, _ := p.role.settled(p.facts(), c.ISRChange, c.outcome, refused, p.w.now); raised {
+	if raised, _, _ := p.role.applyISROutcome(p.facts(), c.ISRChange, c.outcome, refused, p.w.now); raised {
 		p.raised()
 	}
 }

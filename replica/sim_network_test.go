@@ -140,7 +140,7 @@ func (p *simProcess) check(m *simMessage) error {
 
 // count is Partition.ReplicaFetched.
 func (p *simProcess) count(m *simMessage) error {
-	raised, look, err := p.role.fetched(p.facts(), m.from.id, m.fromEpoch, m.found, m.offset, p.w.now)
+	raised, look, err := p.role.noteFetch(p.facts(), m.from.id, m.fromEpoch, m.found, m.offset, p.w.now)
 	if raised {
 		p.raised()
 	}
@@ -162,7 +162,7 @@ func (p *simProcess) read(m *simMessage) {
 	m.records = l.records[m.offset : m.offset+n : m.offset+n]
 }
 
-// answered is what a follower does with an answer: fetchSession.take, and the errands of a log
+// answered is what a follower does with an answer: fetchSession.answered, and the errands of a log
 // whose end its leader does not have.
 func (p *simProcess) answered(m *simMessage) {
 	l := p.disk.log
@@ -178,7 +178,7 @@ func (p *simProcess) answered(m *simMessage) {
 	default:
 		err := l.appendReplicated(m.records, m.epoch)
 		p.written() // also the batches before one that is refused
-		if err == nil && l.durable == l.end() && p.role.told(p.facts(), m.epoch, m.hw) {
+		if err == nil && l.durable == l.end() && p.role.adoptHighWatermark(p.facts(), m.epoch, m.hw) {
 			p.raised()
 		}
 	}

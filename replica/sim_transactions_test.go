@@ -214,7 +214,7 @@ func (p *simProcess) appendPart(c *simClient, part simPart) {
 func (p *simProcess) appendAll(part simPart, heard func()) {
 	r := p.take(part)
 	p.waiting = append(p.waiting, simProduced{record: r, offset: p.disk.log.end() - 1, heard: heard})
-	p.role.appended(p.facts(), p.w.now)
+	p.role.noteAppend(p.facts(), p.w.now)
 	p.written()
 }
 

@@ -54,13 +54,13 @@ func (c *conn) handleCharged(ctx context.Context, x *exchange) reply {
 
 	// The quota counts the whole request, not only its records.
 	if x.api.key == kmsg.Produce && b.produce != nil {
-		b.pause(b.produce, b.produce.take(float64(sizePrefix+len(x.frame.b)), began), began)
+		b.pause(b.produce, b.produce.spend(float64(sizePrefix+len(x.frame.b)), began), began)
 	}
 
 	r := c.handle(ctx, x)
 	if b.time != nil {
 		now := c.server.now()
-		b.pause(b.time, min(b.time.take(now.Sub(began).Seconds(), now), b.longestTimePause), now)
+		b.pause(b.time, min(b.time.spend(now.Sub(began).Seconds(), now), b.longestTimePause), now)
 	}
 	return r
 }
@@ -69,7 +69,7 @@ func (c *conn) handleCharged(ctx context.Context, x *exchange) reply {
 func (b *bill) chargeFetched(bytes int) {
 	if b != nil && b.fetch != nil {
 		now := b.conn.server.now()
-		b.pause(b.fetch, b.fetch.take(float64(bytes), now), now)
+		b.pause(b.fetch, b.fetch.spend(float64(bytes), now), now)
 	}
 }
 
@@ -80,7 +80,7 @@ func (b *bill) pauseIfOwing() bool {
 		return false
 	}
 	now := b.conn.server.now()
-	return b.pause(b.fetch, b.fetch.takeIfAny(0, now), now)
+	return b.pause(b.fetch, b.fetch.spendIfAny(0, now), now)
 }
 
 // mostFetched returns how many bytes an answer to the client should have at most. b may be nil.
@@ -102,11 +102,11 @@ func (b *bill) chargeMutations(partitions int, strict bool) error {
 
 	// An older client does not know the error. It is served, and has to pause afterwards.
 	if !strict {
-		b.pause(b.mutations, b.mutations.take(float64(partitions), now), now)
+		b.pause(b.mutations, b.mutations.spend(float64(partitions), now), now)
 		return nil
 	}
 
-	if b.pause(b.mutations, b.mutations.takeIfAny(float64(partitions), now), now) {
+	if b.pause(b.mutations, b.mutations.spendIfAny(float64(partitions), now), now) {
 		return kerr.ThrottlingQuotaExceeded
 	}
 	return nil
@@ -128,8 +128,8 @@ func (b *bill) pause(of *budget, length time.Duration, now time.Time) bool {
 	return true
 }
 
-// settle counts the pause when the request is answered. b may be nil.
-func (b *bill) settle() {
+// countPause counts the pause when the request is answered. b may be nil.
+func (b *bill) countPause() {
 	if b != nil && b.length > 0 {
 		b.conn.server.metrics.throttled.note(b.cause, b.length, b.until)
 	}

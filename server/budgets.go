@@ -51,16 +51,16 @@ type budget struct {
 	}
 }
 
-// take uses amount of the quota, and returns how long the client has to pause.
-func (b *budget) take(amount float64, now time.Time) time.Duration {
+// spend uses amount of the quota, and returns how long the client has to pause.
+func (b *budget) spend(amount float64, now time.Time) time.Duration {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return b.mu.bucket.Take(amount, b.mu.limit, now)
 }
 
-// takeIfAny uses amount of the quota if nothing is owed. Otherwise it returns how long the client
+// spendIfAny uses amount of the quota if nothing is owed. Otherwise it returns how long the client
 // has to pause before that.
-func (b *budget) takeIfAny(amount float64, now time.Time) time.Duration {
+func (b *budget) spendIfAny(amount float64, now time.Time) time.Duration {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	pause := b.mu.bucket.Pause(b.mu.limit, now)

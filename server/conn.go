@@ -482,7 +482,7 @@ func (c *conn) complete(x *exchange, r reply) {
 	if r.body != nil {
 		x.bill.chargeFetched(r.body.size())
 	}
-	x.bill.settle()
+	x.bill.countPause()
 	c.answers.complete(x, r)
 	c.server.metrics.inFlight.Dec()
 }

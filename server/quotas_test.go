@@ -375,7 +375,7 @@ func TestBudgetsAreForgotten(t *testing.T) {
 	now := time.Now()
 	used := b.open(q, settings, "u", "used", now)
 	owing := b.open(q, settings, "u", "owing", now)
-	owing.produce.take(1e6, now)
+	owing.produce.spend(1e6, now)
 	b.close(owing)
 	for i := range 100_000 {
 		b.close(b.open(q, settings, "u", fmt.Sprint(i), now))

@@ -237,8 +237,8 @@ func (c *catalog) outdate(tp metadata.TopicPartition) {
 	}
 }
 
-// keep forgets every partition that is not wanted.
-func (c *catalog) keep(wanted func(metadata.TopicPartition) bool) {
+// retainOnly forgets every partition that is not wanted.
+func (c *catalog) retainOnly(wanted func(metadata.TopicPartition) bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for tp := range c.mu.rows {

@@ -94,8 +94,8 @@ func (c *copyTimes) tellOnce(tp metadata.TopicPartition) bool {
 	return first
 }
 
-// keep forgets every partition that is not wanted.
-func (c *copyTimes) keep(wanted func(metadata.TopicPartition) bool) {
+// retainOnly forgets every partition that is not wanted.
+func (c *copyTimes) retainOnly(wanted func(metadata.TopicPartition) bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for tp := range c.mu.byPartition {

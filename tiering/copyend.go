@@ -80,7 +80,7 @@ func FindEnds(ctx context.Context, b Bucket, row *metadata.RemoteSegment, o Orig
 				return ends, err
 			}
 
-			open = ends.take(row, open, still, bundle.TxnIndex, rows[i].BaseOffset > known)
+			open = ends.learnFrom(row, open, still, bundle.TxnIndex, rows[i].BaseOffset > known)
 			known = rows[i].EndOffset
 		}
 	}
@@ -90,10 +90,10 @@ func FindEnds(ctx context.Context, b Bucket, row *metadata.RemoteSegment, o Orig
 	return ends, nil
 }
 
-// take notes what a later segment tells of the open transactions of row, and returns those that are
-// open at its end, too. still and index are that segment's. With a gap before it, the end of a
-// transaction may have been there.
-func (e *OpenEnds) take(row *metadata.RemoteSegment, open, still []transaction, index []byte,
+// learnFrom notes what a later segment tells of the open transactions of row, and returns those
+// that are open at its end, too. still and index are that segment's. With a gap before it, the end
+// of a transaction may have been there.
+func (e *OpenEnds) learnFrom(row *metadata.RemoteSegment, open, still []transaction, index []byte,
 	gap bool) (left []transaction) {
 	aborted, _ := commitlog.AppendAborted(nil, index, row.EndOffset, row.EndOffset)
 	var unknown []transaction

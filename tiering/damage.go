@@ -67,8 +67,8 @@ func (s *suspects) add(segment uuid.UUID, problem error) {
 	}
 }
 
-// take returns all, and forgets them.
-func (s *suspects) take() map[uuid.UUID]string {
+// drain returns all, and forgets them.
+func (s *suspects) drain() map[uuid.UUID]string {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	defer func() { s.mu.problems = nil }()

@@ -5,12 +5,13 @@ import (
 	"errors"
 )
 
-// OwnsBucket returns true if this cluster may write in the bucket, and delete there. It may not
-// once a copy of it was restored from the bucket, with another metadata database: that one goes on
-// from what it has found, and needs all of it.
+// ConfirmOwnership reads the owner of the bucket, and notes and logs a change. It returns true if
+// this cluster may write in the bucket, and delete there. It may not once a copy of it was restored
+// from the bucket, with another metadata database: that one goes on from what it has found, and
+// needs all of it.
 //
 // A store that does not answer has not changed hands as far as is known.
-func (m *Manager) OwnsBucket(ctx context.Context) bool {
+func (m *Manager) ConfirmOwnership(ctx context.Context) bool {
 	if m.cfg.Owner == (Owner{}) {
 		return true
 	}

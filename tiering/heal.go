@@ -43,7 +43,7 @@ func (m *Manager) healLed(ctx context.Context, row *metadata.RemoteSegment) {
 	tp := row.TopicPartition
 	p, err := m.cfg.Partitions.Partition(tp)
 	if err != nil || !p.Leading() || !p.Config().RemoteStorage || p.Config().RemoteCopyDisabled ||
-		!m.OwnsBucket(ctx) || !m.heals.begin(tp, time.Now()) {
+		!m.ConfirmOwnership(ctx) || !m.heals.begin(tp, time.Now()) {
 		return
 	}
 
@@ -62,7 +62,7 @@ func (m *Manager) healLed(ctx context.Context, row *metadata.RemoteSegment) {
 
 // reportSuspects tells Postgres which segments could not be read here.
 func (m *Manager) reportSuspects(ctx context.Context) error {
-	for segment, problem := range m.suspects.take() {
+	for segment, problem := range m.suspects.drain() {
 		if _, err := m.cfg.Ledger.ReportDamage(ctx, segment, problem); err != nil {
 			return err // whoever reads these segments again finds the same
 		}

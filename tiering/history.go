@@ -102,8 +102,8 @@ func (cs *coverages) set(tp metadata.TopicPartition, c coverage) {
 	cs.mu.byPartition[tp] = c
 }
 
-// keep forgets every partition that is not wanted.
-func (cs *coverages) keep(wanted func(metadata.TopicPartition) bool) {
+// retainOnly forgets every partition that is not wanted.
+func (cs *coverages) retainOnly(wanted func(metadata.TopicPartition) bool) {
 	cs.mu.Lock()
 	defer cs.mu.Unlock()
 	for tp := range cs.mu.byPartition {
@@ -135,7 +135,7 @@ func (m *Manager) updateCoverage(ctx context.Context, p *replica.Partition, epoc
 	}
 
 	c.from, c.to = contiguous(rows)
-	c.settled = settled(rows, m.cfg.StandbyLag, m.now())
+	c.settled = settledEnd(rows, m.cfg.StandbyLag, m.now())
 	c.since = epoch
 	c.copied = isCopy(rows, p.Log().FirstSegment())
 	m.coverages.set(p.Key(), c)
@@ -203,10 +203,10 @@ func contiguous(rows []metadata.RemoteSegment) (from, to int64) {
 	return rows[i].BaseOffset, rows[len(rows)-1].EndOffset
 }
 
-// settled returns the end of those first ones of rows that have been live for longer than lag, 0 if
-// there are none. now is Postgres' time, by which rows say since when they are live. While it is
+// settledEnd returns the end of those first ones of rows that have been live for longer than lag, 0
+// if there are none. now is Postgres' time, by which rows say since when they are live. While it is
 // not known (zero), all of them may be new.
-func settled(rows []metadata.RemoteSegment, lag time.Duration, now time.Time) int64 {
+func settledEnd(rows []metadata.RemoteSegment, lag time.Duration, now time.Time) int64 {
 	if lag == 0 {
 		return tieredEnd(rows)
 	}

@@ -214,7 +214,7 @@ func (m *Manager) Run(ctx context.Context) {
 	for _, leading := range []bool{true, false} {
 		slots := make(chan struct{}, m.cfg.Uploads)
 		every(m.cfg.TaskInterval, func() {
-			if m.OwnsBucket(ctx) {
+			if m.ConfirmOwnership(ctx) {
 				if leading {
 					m.hurry(ctx)
 				}

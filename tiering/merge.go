@@ -63,7 +63,7 @@ func (m *Manager) mergePass(ctx context.Context) {
 		m.merges.end(p.Key(), err, time.Now())
 		failed = err
 	})
-	m.merges.keep(func(tp metadata.TopicPartition) bool {
+	m.merges.retainOnly(func(tp metadata.TopicPartition) bool {
 		p, err := m.cfg.Partitions.Partition(tp)
 		return err == nil && p.Leading()
 	})
@@ -153,7 +153,7 @@ func (m *Manager) mostMerged() int64 {
 func (m *Manager) allowMerge(ctx context.Context) bool {
 	bytesPerSecond := m.cfg.MergeRate()
 	m.merges.limit.SetLimit(rate.Limit(bytesPerSecond))
-	return bytesPerSecond > 0 && !m.short.Load() && !m.crowded.Load() && !m.cfg.Refused() && m.OwnsBucket(ctx)
+	return bytesPerSecond > 0 && !m.short.Load() && !m.crowded.Load() && !m.cfg.Refused() && m.ConfirmOwnership(ctx)
 }
 
 // merge puts one segment in the place of run, live segments of p without a gap. A part that is

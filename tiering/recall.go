@@ -44,9 +44,12 @@ func (m *Manager) recall(ctx context.Context, p *replica.Partition) error {
 
 	began := time.Now()
 	for i := len(missing) - 1; i >= 0 && ctx.Err() == nil && time.Since(began) < m.cfg.TaskInterval; i-- {
-		if !m.hasRoom(p, missing[:i+1]) {
+		// The disk needs room for all that is still missing. Half of it would be of no use.
+		if need := diskBytes(missing[:i+1]); !m.hasRoom(p, need) {
+			m.warnNoRoom(p, need)
 			break
 		}
+
 		row := &missing[i]
 		if err := m.recallSegment(ctx, p.Log(), row); err != nil {
 			return fmt.Errorf("bringing [%d, %d) back to the disk: %w", row.BaseOffset, row.EndOffset, err)
@@ -74,23 +77,26 @@ func missingRows(rows []metadata.RemoteSegment, o replica.Offsets, has coverage)
 	return rows[from : to+1]
 }
 
-// hasRoom reports whether the disk has room for all of rows, with what is kept free. Half of them
-// would be of no use. It says so when there is none.
-func (m *Manager) hasRoom(p *replica.Partition, rows []metadata.RemoteSegment) bool {
-	need := int64(0)
+// diskBytes returns how much of a disk the segments of rows take, with their indexes.
+func diskBytes(rows []metadata.RemoteSegment) (bytes int64) {
 	for i := range rows {
-		need += rows[i].LogBytes + rows[i].IdxBytes
+		bytes += rows[i].LogBytes + rows[i].IdxBytes
 	}
+	return bytes
+}
 
+// hasRoom returns true if the disk of p has room for need bytes, besides what is kept free.
+func (m *Manager) hasRoom(p *replica.Partition, need int64) bool {
 	total, usable := m.cfg.Space(p.Log().DirPath())
-	if total < 0 || usable-MinFree(m.cfg.MinFree, total) >= need {
-		return true
-	}
+	return total < 0 || usable-MinFree(m.cfg.MinFree, total) >= need
+}
+
+// warnNoRoom logs that the disk of p has no room for need bytes, unless the log has said so before.
+func (m *Manager) warnNoRoom(p *replica.Partition, need int64) {
 	if m.copies.tellOnce(p.Key()) {
 		m.log.Warn("a compacted log has no room on the disk", "topic", p.Topic(), "partition", p.Key().Partition,
 			"bytes", need, "hint", "its older records are read from the bucket, and are not compacted; make space")
 	}
-	return false
 }
 
 // recallSegment puts a live segment before the local log.

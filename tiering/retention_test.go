@@ -165,7 +165,7 @@ func TestNothingIsOldAtNoTime(t *testing.T) {
 		t.Errorf("log start %d, %d doomed, local copies below %d, the active segment: %t", v.logStart, len(v.doom),
 			h.trimTo(everything), h.expiredActive())
 	}
-	if s := settled(h.remote, time.Minute, h.now); s != 0 {
+	if s := settledEnd(h.remote, time.Minute, h.now); s != 0 {
 		t.Errorf("local copies may go up to %d", s)
 	}
 	cfg.RetentionBytes = 20
@@ -231,7 +231,7 @@ func TestSettled(t *testing.T) {
 	rows := []metadata.RemoteSegment{{EndOffset: 100, ChangedAt: time.Now().Add(-time.Hour)},
 		{BaseOffset: 100, EndOffset: 200, ChangedAt: time.Now()}}
 	for lag, want := range map[time.Duration]int64{0: 200, time.Minute: 100, 2 * time.Hour: 0} {
-		if got := settled(rows, lag, time.Now()); got != want {
+		if got := settledEnd(rows, lag, time.Now()); got != want {
 			t.Errorf("with a standby %v behind, local copies may go up to %d, want %d", lag, got, want)
 		}
 	}

@@ -41,7 +41,7 @@ func (m *Manager) prune(ctx context.Context) error {
 // names them. Nothing else in the bucket is touched.
 func (m *Manager) sweep(ctx context.Context) error {
 	var refused error
-	for !m.cfg.Refused() && m.OwnsBucket(ctx) && !m.now().IsZero() { // Postgres tells the grace by its own clock
+	for !m.cfg.Refused() && m.ConfirmOwnership(ctx) && !m.now().IsZero() { // Postgres tells the grace by its own clock
 		segments, more, err := m.cfg.Ledger.SegmentsToDelete(ctx, m.cfg.DeleteGrace, m.cfg.IntentGrace, sweepBatch)
 		if err != nil || len(segments) == 0 && !more {
 			return errors.Join(refused, err)

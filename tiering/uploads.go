@@ -89,8 +89,8 @@ func backoff(failures int, pass time.Duration) time.Duration {
 	return d/2 + rand.N(d/2+1)
 }
 
-// keep forgets every partition that is not wanted and not under way.
-func (a *attempts) keep(wanted func(metadata.TopicPartition) bool) {
+// retainOnly forgets every partition that is not wanted and not under way.
+func (a *attempts) retainOnly(wanted func(metadata.TopicPartition) bool) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	for tp, at := range a.mu.byPartition {
@@ -175,10 +175,10 @@ func (m *Manager) uploadPass(ctx context.Context, running *sync.WaitGroup, slots
 
 	// Another leader changes its segments without telling this broker. So the catalog
 	// keeps only partitions that are led here.
-	m.catalog.keep(func(tp metadata.TopicPartition) bool { return led[tp] })
-	m.coverages.keep(func(tp metadata.TopicPartition) bool { return here[tp] })
-	m.uploads.keep(func(tp metadata.TopicPartition) bool { return here[tp] })
-	m.copies.keep(func(tp metadata.TopicPartition) bool { return here[tp] })
+	m.catalog.retainOnly(func(tp metadata.TopicPartition) bool { return led[tp] })
+	m.coverages.retainOnly(func(tp metadata.TopicPartition) bool { return here[tp] })
+	m.uploads.retainOnly(func(tp metadata.TopicPartition) bool { return here[tp] })
+	m.copies.retainOnly(func(tp metadata.TopicPartition) bool { return here[tp] })
 	m.reportFailing()
 }
 

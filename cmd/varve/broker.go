@@ -119,7 +119,7 @@ func runBroker(ctx context.Context, cfg *config.Broker, log *slog.Logger, reg pr
 	session, end := context.WithCancel(background)
 	ended := make(chan struct{})
 	go func() { defer close(ended); node.Run(session) }()
-	b.settle(ctx)
+	b.awaitLeadership(ctx)
 	running.Go(func() { b.tier.Run(session) })
 	if b.backups != nil {
 		running.Go(func() { b.backups.Run(session) })
@@ -435,7 +435,7 @@ func (b *broker) wireTier(ctx context.Context, self metadata.BrokerID, node *mem
 	if b.cfg.BackupInterval > 0 {
 		// After a restore, backups of the database of before would be taken for the newest.
 		onDuty := func(ctx context.Context) bool {
-			return node.IsController() && !b.publisher.Refused() && b.tier.OwnsBucket(ctx)
+			return node.IsController() && !b.publisher.Refused() && b.tier.ConfirmOwnership(ctx)
 		}
 		b.backups = backup.New(backup.Config{Bucket: bucket, Source: b.store, Interval: b.cfg.BackupInterval,
 			OnDuty: onDuty, Now: b.clock.Now, Logger: b.log, Registerer: b.reg})

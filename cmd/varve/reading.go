@@ -104,7 +104,7 @@ func (r *reading) run(ctx context.Context) error {
 			}
 		}
 		for records := fetched.RecordIter(); !records.Done(); {
-			if err := r.take(records.Next()); err != nil {
+			if err := r.printInRange(records.Next()); err != nil {
 				_ = r.printed.flush() // err is what went wrong first
 				return err
 			}
@@ -145,8 +145,8 @@ func isPassing(err error) bool {
 	return code.Retriable || slices.Contains(rejoins, code)
 }
 
-// take prints a record if it is in the range.
-func (r *reading) take(record *kgo.Record) error {
+// printInRange prints a record if it is in the range.
+func (r *reading) printInRange(record *kgo.Record) error {
 	name := partitionName{record.Topic, record.Partition}
 	p := r.parts[name]
 	isOutside := p != nil && (record.Offset < p.from || p.to != endless && record.Offset >= p.to)

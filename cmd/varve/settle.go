@@ -23,10 +23,10 @@ const (
 	redirectTime = 100 * time.Millisecond
 )
 
-// settle waits until this broker leads what it can lead, so that the first clients after a restart
-// find leaders rather than retriable errors. It gives up after settleWait: a partition that cannot
-// be led must not keep the others from being served.
-func (b *broker) settle(ctx context.Context) {
+// awaitLeadership waits until this broker leads what it can lead, so that the first clients after a
+// restart find leaders rather than retriable errors. It gives up after settleWait: a partition that
+// cannot be led must not keep the others from being served.
+func (b *broker) awaitLeadership(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, settleWait)
 	defer cancel()
 	tick := time.NewTicker(settlePoll)

@@ -57,7 +57,7 @@ func (f *fields) ahead() []byte {
 	return b[:min(int64(len(b)), f.left)]
 }
 
-func (f *fields) take(n int) {
+func (f *fields) advance(n int) {
 	f.s.start += n
 	f.left -= int64(n)
 }
@@ -66,7 +66,7 @@ func (f *fields) byte() (b byte) {
 	for f.err == nil && f.left > 0 {
 		if ahead := f.ahead(); len(ahead) > 0 {
 			b = ahead[0]
-			f.take(1)
+			f.advance(1)
 			return b
 		}
 		f.fail(f.s.fill())
@@ -80,7 +80,7 @@ func (f *fields) varint() int64 {
 		ahead := f.ahead()
 		v, n := binary.Varint(ahead)
 		if n > 0 {
-			f.take(n)
+			f.advance(n)
 			return v
 		}
 
@@ -118,7 +118,7 @@ func (f *fields) pass() []byte {
 	// The bytes are dropped as they come out of the decoder, so a large value takes no memory.
 	for f.err == nil {
 		have := min(n, int64(len(f.ahead())))
-		f.take(int(have))
+		f.advance(int(have))
 		n -= have
 		if n == 0 {
 			break

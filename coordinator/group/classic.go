@@ -94,7 +94,7 @@ func newClassicGroup(id string, s *settings, now time.Time) *classicGroup {
 // Step implements coordinator.Machine.
 func (g *classicGroup) Step(e event, at coordinator.Moment) []effect {
 	e.applyToClassic(g, at)
-	return g.take()
+	return g.drainEffects()
 }
 
 // Deadline implements coordinator.Machine.

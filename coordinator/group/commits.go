@@ -87,7 +87,7 @@ func (f *committer) accept(s *shard, group string, e commitEffect) {
 		deadline: now.Add(f.c.cfg.CommitTimeout)}
 	if !s.Write(c) {
 		e.reply.Fail(kerr.CoordinatorNotAvailable)
-		open.settle(c.receipt)
+		open.markAnswered(c.receipt)
 	}
 }
 
@@ -181,7 +181,7 @@ func (c *commit) answer(queue *coordinator.Queue, gone goneTopics, err *kerr.Err
 
 	open := &c.committer.open[c.shard.Index]
 	open.noteAnswer()
-	open.settle(c.receipt)
+	open.markAnswered(c.receipt)
 }
 
 // add has a part written with the next transaction. That comes soon if a client of the shard was

@@ -127,7 +127,7 @@ func (g *consumerGroup) Step(e event, at coordinator.Moment) []effect {
 		g.downgrade(epoch, at.Now)
 	}
 	if g.next != nil {
-		return g.take()
+		return g.drainEffects()
 	}
 
 	if g.State() != state {
@@ -144,7 +144,7 @@ func (g *consumerGroup) Step(e event, at coordinator.Moment) []effect {
 	if len(g.crowd) > 0 {
 		g.do(putOffEffect{})
 	}
-	return g.take()
+	return g.drainEffects()
 }
 
 // Deadline implements coordinator.Machine.

@@ -23,8 +23,8 @@ func (e *effects) do(next effect) { e.list = append(e.list, next) }
 // doAll adds the effects of the group that takes the place of this one.
 func (e *effects) doAll(next []effect) { e.list = append(e.list, next...) }
 
-// take returns the effects, and begins anew.
-func (e *effects) take() []effect {
+// drainEffects returns the effects, and begins anew.
+func (e *effects) drainEffects() []effect {
 	list := e.list
 	e.list = nil
 	return list

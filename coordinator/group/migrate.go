@@ -207,7 +207,7 @@ func (g *consumerGroup) downgrade(epoch int32, now time.Time) {
 
 	next.beginJoins(now)
 	g.next = next
-	g.doAll(next.take())
+	g.doAll(next.drainEffects())
 }
 
 // toClassicMember returns what a consumer group keeps of a member of the classic protocol.

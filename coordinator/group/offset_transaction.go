@@ -133,7 +133,7 @@ func (e transactionEffect) carryOut(c *Coordinator, s *shard, group string) {
 			})
 		}
 		answered[goneTopics]{to: e.reply}.giveUnless(err)
-		open.settle(receipt)
+		open.markAnswered(receipt)
 	})
 }
 

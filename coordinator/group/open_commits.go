@@ -22,10 +22,10 @@ type openCommits struct {
 
 // A receipt stands for a commit until it is answered.
 type receipt struct {
-	shard   *shard
-	group   string
-	readers []*reader
-	settled bool
+	shard    *shard
+	group    string
+	readers  []*reader
+	answered bool
 	// before is the commit that was the group's last one until this. They are answered in their
 	// order, except for one that is refused at once.
 	before *receipt
@@ -111,9 +111,9 @@ func (o *openCommits) followLocked(s *shard) {
 	}
 }
 
-// settle notes that a commit was answered, and answers the readers that have waited for the last of
-// theirs.
-func (o *openCommits) settle(r *receipt) {
+// markAnswered notes that a commit was answered, and answers the readers that have waited for the
+// last of theirs.
+func (o *openCommits) markAnswered(r *receipt) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 
@@ -124,14 +124,14 @@ func (o *openCommits) settle(r *receipt) {
 
 	if o.last[r.group] == r {
 		// A commit can be refused at once, while an earlier one is still on its way.
-		if r.before != nil && !r.before.settled {
+		if r.before != nil && !r.before.answered {
 			o.last[r.group] = r.before
 		} else {
 			delete(o.last, r.group)
 		}
 	}
 
-	r.settled = true
+	r.answered = true
 
 	// Otherwise each receipt would keep all earlier ones in memory.
 	r.before = nil

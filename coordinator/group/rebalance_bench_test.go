@@ -27,19 +27,19 @@ func BenchmarkRebalance(b *testing.B) {
 		group[i] = &benchConsumer{b: b, c: c, id: fmt.Sprintf("member-%03d-%036d", i, i)}
 	}
 	epoch := func() int32 { return describeConsumerGroup(b, c, "g").Epoch }
-	group.settle(members, time.Millisecond)
-	group.settle(epoch(), interval/10)
+	group.beatUntil(members, time.Millisecond)
+	group.beatUntil(epoch(), interval/10)
 
 	var took []time.Duration
 	for b.Loop() {
 		more := &benchConsumer{b: b, c: c, id: "one-more"}
 		more.beat()
-		took = append(took, group.settle(epoch(), interval)...)
+		took = append(took, group.beatUntil(epoch(), interval)...)
 		left := beat(b, c, "g", more.id, leaving)
 		if left.ErrorCode != 0 {
 			b.Fatal(kerr.ErrorForCode(left.ErrorCode))
 		}
-		took = append(took, group.settle(epoch(), interval)...)
+		took = append(took, group.beatUntil(epoch(), interval)...)
 	}
 	slices.Sort(took)
 	b.ReportMetric(float64(took[len(took)/2].Microseconds())/1000, "ms/heartbeat-p50")
@@ -48,9 +48,9 @@ func BenchmarkRebalance(b *testing.B) {
 
 type benchGroup []*benchConsumer
 
-// settle has all members send heartbeats until they are at an epoch and have what they were told.
-// It returns how long each heartbeat took.
-func (g benchGroup) settle(epoch int32, pace time.Duration) (took []time.Duration) {
+// beatUntil has all members send heartbeats until they are at an epoch and have what they were
+// told. It returns how long each heartbeat took.
+func (g benchGroup) beatUntil(epoch int32, pace time.Duration) (took []time.Duration) {
 	var mu sync.Mutex
 	var work sync.WaitGroup
 	for i, m := range g {

@@ -123,7 +123,7 @@ func (f *flusher) add(p *part) {
 
 func (f *flusher) drain() {
 	for {
-		parts := f.take()
+		parts := f.drainParts()
 		if len(parts) == 0 {
 			return
 		}
@@ -131,9 +131,9 @@ func (f *flusher) drain() {
 	}
 }
 
-// take returns all parts that wait. If there are none, the calling goroutine is counted out, and
-// has to end.
-func (f *flusher) take() []*part {
+// drainParts returns all parts that wait. If there are none, the calling goroutine is counted out,
+// and has to end.
+func (f *flusher) drainParts() []*part {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	parts := f.mu.parts

@@ -98,7 +98,7 @@ func (p *pair) prepare(users []*user) error {
 				return err
 			}
 		}
-		ids, err := l.settle(len(acls.Creations), topics.Topics)
+		ids, err := l.awaitReady(len(acls.Creations), topics.Topics)
 		if err != nil {
 			return err
 		}
@@ -178,8 +178,8 @@ func (l *link) warm() error {
 	return err
 }
 
-// settle ends when a broker knows all ACLs and leads all topics. It returns the topics' ids.
-func (l *link) settle(acls int, topics []kmsg.CreateTopicsRequestTopic) (map[string][16]byte, error) {
+// awaitReady ends when a broker knows all ACLs and leads all topics. It returns the topics' ids.
+func (l *link) awaitReady(acls int, topics []kmsg.CreateTopicsRequestTopic) (map[string][16]byte, error) {
 	describe := kmsg.NewPtrDescribeACLsRequest()
 	describe.SetVersion(3)
 	describe.ResourceType = 1

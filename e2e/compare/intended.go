@@ -53,12 +53,9 @@ func wildcard(pattern string) *regexp.Regexp {
 // Unexpected returns what is found in a case and not intended, and remembers which entries were of
 // use.
 func (all Intended) Unexpected(name string, found []Difference) []Difference {
+	all.markUsed(name, found)
+
 	var left []Difference
-	for _, in := range all {
-		if in.cases.MatchString(name) {
-			in.reached.Store(true)
-		}
-	}
 	var explained []string // paths of elements whose error is intended: their other fields follow from it
 	for _, d := range found {
 		if at, ok := strings.CutSuffix(d.Field, "ErrorCode"); ok && all.expects(name, d) {
@@ -74,16 +71,31 @@ func (all Intended) Unexpected(name string, found []Difference) []Difference {
 	return left
 }
 
-// expects says whether a difference is intended, and notes which entries say so.
+// expects returns true if an entry intends a difference.
 func (all Intended) expects(name string, d Difference) bool {
-	expected := false
 	for _, in := range all {
-		if in.cases.MatchString(name) && (in.fields.MatchString(d.Field) || in.fields.MatchString(d.String())) {
-			expected = true
+		if in.covers(name, d) {
+			return true
+		}
+	}
+	return false
+}
+
+// markUsed notes that a case came up, and which entries intend a difference that was found in it.
+func (all Intended) markUsed(name string, found []Difference) {
+	for _, in := range all {
+		if in.cases.MatchString(name) {
+			in.reached.Store(true)
+		}
+		if slices.ContainsFunc(found, func(d Difference) bool { return in.covers(name, d) }) {
 			in.used.Store(true)
 		}
 	}
-	return expected
+}
+
+// covers returns true if the entry is about the case name and the difference d.
+func (in *intended) covers(name string, d Difference) bool {
+	return in.cases.MatchString(name) && (in.fields.MatchString(d.Field) || in.fields.MatchString(d.String()))
 }
 
 // Unused are the lines whose case came up and whose difference did not.

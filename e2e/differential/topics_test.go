@@ -239,7 +239,7 @@ func (s *sequence) alterConfigs() {
 	} else {
 		s.ask(s.changeConfigs(t), "")
 	}
-	s.settle(t)
+	s.awaitSettings(t)
 }
 
 // replaceConfigs is the older request: a setting that it does not name gets its default again.
@@ -274,9 +274,9 @@ func (s *sequence) changeConfigs(t *topic) *kmsg.IncrementalAlterConfigsRequest 
 	return req
 }
 
-// settle waits until Kafka shows the settings of a topic that Varve has at once. When they never
-// agree the next answers will tell.
-func (s *sequence) settle(t *topic) {
+// awaitSettings waits until Kafka shows the settings of a topic that Varve has at once. When they
+// never agree the next answers will tell.
+func (s *sequence) awaitSettings(t *topic) {
 	req := kmsg.NewPtrDescribeConfigsRequest()
 	req.SetVersion(1)
 	req.Resources = []kmsg.DescribeConfigsRequestResource{{ResourceType: topicResource, ResourceName: t.name}}

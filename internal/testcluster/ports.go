@@ -29,7 +29,7 @@ func freeAddresses(t testing.TB, n int) string {
 	var last error
 	for range 100 {
 		first := lowPort + rand.IntN(highPort-lowPort)
-		taken, err := take(first, n)
+		taken, err := reserveRange(first, n)
 		if err != nil {
 			last = errors.Join(err, closeAll(taken))
 			continue
@@ -41,10 +41,10 @@ func freeAddresses(t testing.TB, n int) string {
 	return ""
 }
 
-// take checks that the TCP ports in [first, first+n) are free, and keeps the UDP ports of the same
-// numbers open: that tells other tests that the TCP ports are taken. The caller closes what take
-// returns, also after an error.
-func take(first, n int) (taken []io.Closer, err error) {
+// reserveRange checks that the TCP ports in [first, first+n) are free, and keeps the UDP ports of
+// the same numbers open: that tells other tests that the TCP ports are taken. The caller closes
+// what reserveRange returns, also after an error.
+func reserveRange(first, n int) (taken []io.Closer, err error) {
 	for port := first; port < first+n; port++ {
 		mark, err := net.ListenPacket("udp", loopback(port))
 		if err != nil {

@@ -77,7 +77,7 @@ func (s *Store) Testify(ctx context.Context, t metadata.Testimony) (settled bool
 			return err
 		}
 		settled = true
-		return r.settle(ctx, tx)
+		return r.settleHistory(ctx, tx)
 	})
 	return settled && err == nil, err
 }
@@ -150,9 +150,9 @@ func (r record) save(ctx context.Context, tx pgx.Tx) error {
 	return err
 }
 
-// settle makes what the server writes the history that the brokers agree on. It has everything
-// begin new epochs: the lost commits may have given out some that nobody remembers.
-func (r record) settle(ctx context.Context, tx pgx.Tx) error {
+// settleHistory makes what the server writes the history that the brokers agree on. It has
+// everything begin new epochs: the lost commits may have given out some that nobody remembers.
+func (r record) settleHistory(ctx context.Context, tx pgx.Tx) error {
 	floor := metadata.EpochFloor(r.now)
 	_, err := tx.Exec(ctx,
 		`UPDATE history SET server = opened, before_id = known_id, history_id = gen_random_uuid(),

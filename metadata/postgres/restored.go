@@ -81,7 +81,7 @@ func beginHistory(ctx context.Context, tx pgx.Tx, r record) error {
 	if err != nil {
 		return err
 	}
-	return r.settle(ctx, tx)
+	return r.settleHistory(ctx, tx)
 }
 
 // EachSegment calls f for every row of the manifest. objects is the id in the keys of the segment's

@@ -399,7 +399,7 @@ func (s suite) concurrent(t *testing.T) {
 				s.storeRandom(t, fmt.Sprintf("concurrent/%d/%d", i, j), rng)
 			}
 
-			if s.creates(t, "concurrent/one", byte(i)) {
+			if s.tryCreate(t, "concurrent/one", byte(i)) {
 				won.Add(1)
 			}
 		})
@@ -424,8 +424,8 @@ func (s suite) storeRandom(t *testing.T, key string, rng *rand.Rand) {
 	}
 }
 
-// creates reports whether the store made an object of one byte because there was none.
-func (s suite) creates(t *testing.T, key string, b byte) bool {
+// tryCreate puts an object of one byte unless there is one. It returns true if the store made it.
+func (s suite) tryCreate(t *testing.T, key string, b byte) bool {
 	o := options([]byte{b})
 	o.IfNoneMatch = true
 	err := s.b.Put(t.Context(), key, bytes.NewReader([]byte{b}), o)
