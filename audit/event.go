@@ -1,6 +1,6 @@
-// Package audit records what clients were refused, and what administrators changed: who did it,
-// from where, and to which resource. It writes one JSON object a line, to a file or to standard
-// error, and to a topic.
+// Package audit records what clients were refused, and what administrators changed: the principal,
+// its address and the resource. It writes one JSON object a line, to a file or to standard error,
+// and to a topic.
 //
 // A request hands its event over, and never waits for the log. Lines that cannot be written are
 // counted.

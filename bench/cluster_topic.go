@@ -32,7 +32,7 @@ func (c *cluster) createReplicated(name string, partitions int, extra map[string
 		a := kmsg.NewCreateTopicsRequestTopicReplicaAssignment()
 		a.Partition = int32(p)
 		for i := range clusterSize {
-			// who comes second takes over: half of what a broker leads goes to each of the others
+			// the second replica takes over: half of what a broker leads goes to each of the others
 			turn := 1 + p/clusterSize%2
 			a.Replicas = append(a.Replicas, int32((p+i*turn)%clusterSize+1))
 		}

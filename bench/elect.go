@@ -86,7 +86,7 @@ func (c *cluster) fencedAt(start time.Time) (first time.Time, took time.Duration
 // watchElection asks for Metadata until the victim leads nothing and nothing is without a leader.
 // It returns when the first of the victim's partitions had another leader, and when all had. Of all
 // topics it asks only when the watched one is well: the answer of thousands of partitions, a
-// hundred times a second, would take a core from those who elect.
+// hundred times a second, would take a core from the brokers that elect.
 func watchElection(cl *client, topics []string, victim int32, start time.Time) (first, all time.Duration, err error) {
 	before := -1
 	asked := []string{watched}

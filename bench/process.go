@@ -92,8 +92,8 @@ func rssMB(pid int) float64 {
 }
 
 // pretouch makes the machine's free pages real before a run: a virtual machine that gave its free
-// memory back pays several times more for the first use of a page, and whoever runs first would
-// look slow. Nor does a run begin before the disk has what the last one left to it.
+// memory back pays several times more for the first use of a page, and the system that runs first
+// would look slow. Nor does a run begin before the disk has what the last one left to it.
 func pretouch(dir string, bytes int64) error {
 	defer syscall.Sync()
 	path := filepath.Join(dir, "pretouch")

@@ -186,7 +186,7 @@ func (m *classicMember) join() error {
 		return kerr.ErrorForCode(joined.ErrorCode)
 	}
 
-	// Whoever leads the group divides the partitions; the others send no assignment.
+	// The group's leader divides the partitions; the others send no assignment.
 	sync := kmsg.NewPtrSyncGroupRequest()
 	sync.Version = 4
 	sync.Group = m.group

@@ -32,7 +32,7 @@ func start(r *run) (figures, error) {
 }
 
 // acknowledgeOne produces one record and waits for its acknowledgement. A leader that is not there
-// yet is asked again: who has just been told that a broker is ready may be ahead of its partitions.
+// yet is asked again: a broker may say that it is ready before it leads its partitions.
 func acknowledgeOne(addr string) error {
 	frame := produceFrame("bench", 0, newBatch(1))
 	deadline := time.Now().Add(10 * time.Second)

@@ -335,7 +335,7 @@ func (f *Future) persist() error {
 	return nil
 }
 
-// leave removes the old log. Whoever is reading it goes on in the copy.
+// leave removes the old log. Its readers go on in the copy.
 func (f *Future) leave() error {
 	from := f.from
 	d := from.dir
@@ -384,7 +384,8 @@ func (f *Future) Close() {
 }
 
 // Interrupted lists the logs ("topic-0") of which copies into the directory were under way when it
-// was closed last, and removes these copies. Who wants the logs here begins again.
+// was closed last, and removes these copies. A caller that still wants the logs here has to begin
+// the copies again.
 func (d *Dir) Interrupted() []string {
 	d.mu.Lock()
 	copies := d.mu.interrupted

@@ -22,8 +22,8 @@ const (
 // Begins returns true if the batch would begin a transaction in this log.
 func (g Gate) Begins() bool { return g == GateUnasked || g == GateUnknown }
 
-// A Pass is good for as long as no marker of the producer is appended. Whoever asks the coordinator
-// takes it before, and shows it when the batch is appended.
+// A Pass is good for as long as no marker of the producer is appended. The leader takes a Pass
+// before it asks the coordinator, and shows it when it appends the batch.
 type Pass uint32
 
 // Gate returns what has to happen before a producer may append transactional batches in its epoch.
@@ -90,8 +90,8 @@ func (s *producers) concluded(producerID int64, epoch int16, fences bool) bool {
 }
 
 // A MarkerOrder tells the repetition of an order for a marker from the next order. Each attempt to
-// have one marker written has the same. The zero value belongs to those who do not number their
-// orders.
+// have one marker written has the same. The zero value belongs to senders that do not number
+// their orders.
 type MarkerOrder struct {
 	Coordinator uint64 // a process that coordinates transactions
 	Number      uint64 // rises with each order of that process

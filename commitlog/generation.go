@@ -18,8 +18,8 @@ const generationName = "varve-generation"
 // ID returns the directory id of meta.properties: a new disk has a new one.
 func (d *Dir) ID() uuid.UUID { return *d.id.Load() }
 
-// Generation returns the number of the directory's generation, 0 for one that never had any. Who
-// remembers the last one tells an older copy by its lower number.
+// Generation returns the number of the directory's generation, 0 for one that never had any. A
+// caller that remembers the last number can tell an older copy of the directory by its lower one.
 func (d *Dir) Generation() int64 { return d.generation.Load() }
 
 // Advance begins the next generation, durably. Only one goroutine may call it at a time, and none

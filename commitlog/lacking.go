@@ -88,7 +88,7 @@ func (l *Log) noteLack(end int64) {
 }
 
 // truncatable returns where segment s is to be cut if offset is asked for, with what is damaged of
-// it below: whoever truncates copies what follows, and the damaged batches with it.
+// it below: a follower that truncates then copies what follows, and the damaged batches with it.
 func (s *segment) truncatable(offset int64) (at lostRange, damaged bool) {
 	if lost := s.lacks(); len(lost) > 0 && lost[0].from <= offset {
 		return lost[0], true

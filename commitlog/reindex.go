@@ -20,7 +20,7 @@ type Indexes struct {
 func MakeIndexes(log io.ReaderAt, size, base int64, before []byte, interval int64) (Indexes, error) {
 	state := &producers{}
 	if len(before) > 0 {
-		// Nobody expires here: whoever reads the new snapshot decides about that.
+		// No producer expires here: the log that loads the new snapshot decides about that.
 		var err error
 		if state, err = decodeProducers(before, time.Time{}, 0); err != nil {
 			return Indexes{}, fmt.Errorf("the producer snapshot at offset %d: %w", base, err)

@@ -203,7 +203,7 @@ func (l *Log) sealRecovered(s *segment, x *index, state *producers, next int64) 
 // wrong with them any more, and the next power loss takes them.
 func (s *segment) forgetCached() {
 	for _, suffix := range []string{logSuffix, txnSuffix} {
-		if file, err := s.fs.Open(s.path(suffix)); err == nil { // else whoever reads it says why not
+		if file, err := s.fs.Open(s.path(suffix)); err == nil { // else recovery's own read reports the error
 			file.DropCache()
 			_ = file.Close() // read only
 		}

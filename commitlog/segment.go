@@ -135,13 +135,13 @@ func (s *segment) release() {
 }
 
 // retire ends the use of the object: its files are another object's, or nobody's, from here on.
-// Readers go to the newest view; those who have acquired it read on.
+// Readers go to the newest view; those that have acquired the file read on.
 func (s *segment) retire() {
 	s.mu.Lock()
 	s.mu.dropped = true
 	s.mu.Unlock()
 
-	s.sealing.Lock() // whoever writes the index files has done so then
+	s.sealing.Lock() // waits for a write of the index files that is under way
 	s.sealing.dropped = true
 	s.sealing.Unlock()
 	s.tail.drop()

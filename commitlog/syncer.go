@@ -170,7 +170,7 @@ func (s *syncer) commitAll(dirty []*Log) {
 // conclude publishes what became durable, or deals with why it did not.
 func (s *syncer) conclude(l *Log, end int64, generation int, err error) {
 	if errors.Is(err, errDropped) {
-		return // truncated or removed meanwhile; whoever did it queued the log again if anything is left
+		return // the log was truncated or removed meanwhile, which queued it again if anything is left
 	}
 	if err != nil {
 		s.d.fail(err)

@@ -6,10 +6,10 @@ import (
 	"sync/atomic"
 )
 
-// The tail keeps the newest bytes of segments in memory, so that whoever reads at the end of the
-// log needs no file. The bytes lie in chunks of a few sizes: a quiet log holds one of 4 KiB, a busy
-// one works its way up. All chunks of a Dir share a budget, and the oldest chunk of any log makes
-// room for a new one of any other.
+// The tail keeps the newest bytes of segments in memory, so that a reader at the end of the log
+// needs no file. The bytes lie in chunks of a few sizes: a quiet log holds one of 4 KiB, a busy one
+// works its way up. All chunks of a Dir share a budget, and the oldest chunk of any log makes room
+// for a new one of any other.
 
 // chunkSizes are the sizes of chunks, bytes. The last one holds a batch of the default
 // max.message.bytes (1 MiB + 12).

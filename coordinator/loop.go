@@ -11,7 +11,8 @@ import (
 )
 
 const (
-	// mailboxSize bounds the requests that wait for a shard. Whoever sends more waits.
+	// mailboxSize bounds the requests that wait for a shard. While the mailbox is full, Send
+	// blocks.
 	mailboxSize = 128
 
 	// outagePause is how often a shard looks at its deadlines while Postgres is away.

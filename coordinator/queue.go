@@ -15,8 +15,8 @@ type Write interface {
 	// always the same.
 	Size() int
 
-	// Perform writes, tells whoever waits how that went, and returns when the next write of the
-	// shard may begin. It can take along writes that wait right behind it: see TakeNext.
+	// Perform writes, tells the waiting requests how that went, and returns when the next write of
+	// the shard may begin. It can take along writes that wait right behind it: see TakeNext.
 	Perform(queue *Queue)
 }
 
@@ -43,7 +43,8 @@ type sizedWrite struct {
 }
 
 // TakeNext takes the next write out of the queue if it is a W that fits. It returns false if it is
-// none, or if nothing waits. Whoever takes a write along does it and tells how it went.
+// none, or if nothing waits. The caller has to perform the write that it takes, and tell how it
+// went.
 func TakeNext[W Write](q *Queue, fits func(next W) bool) (W, bool) {
 	q.mu.Lock()
 	defer q.mu.Unlock()

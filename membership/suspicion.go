@@ -44,7 +44,7 @@ const (
 type suspicions struct {
 	node   *Node
 	queue  chan metadata.BrokerID
-	queued sync.Map // what the queue has, each once: who suspects a silent broker does so again and again
+	queued sync.Map // the brokers in the queue, each once: fetchers report a silent one again and again
 
 	// Owned by run.
 	open   map[metadata.BrokerID]time.Time // until when each case is open: perhaps nobody repeats the suspicion

@@ -31,8 +31,7 @@ type ACL struct {
 	Allow     bool // false: it denies
 }
 
-// SCRAMCredential is what is kept of a user's password (RFC 5802). Whoever reads it cannot log in
-// with it.
+// SCRAMCredential is what is kept of a user's password (RFC 5802). It is not enough to log in with.
 type SCRAMCredential struct {
 	Salt       []byte
 	Iterations int32
@@ -62,8 +61,8 @@ type DelegationToken struct {
 	ID string
 	// Owner, Requester and Renewers are principals, with type and name.
 	Owner     string
-	Requester string   // who asked for the token, perhaps for somebody else
-	Renewers  []string // who may renew and expire it, besides the owner
+	Requester string   // the principal that asked for the token, perhaps for another one
+	Renewers  []string // the principals that may renew and expire it, besides the owner
 	// Issued, Expires and Ends are whole milliseconds.
 	Issued  time.Time
 	Expires time.Time // unless it is renewed before

@@ -39,8 +39,8 @@ func (f Forgotten) Empty() bool {
 // has, t the broker's testimony. known is the latest version that the hearing knew of before it.
 //
 // Nobody changes anything while a hearing lasts, so both are states of one history. Of a partition,
-// the state with the higher partition epoch is the later one, whoever remembers it. Of all else the
-// memory is the later one if its version is higher than known.
+// the state with the higher partition epoch is the later one, whether the database or the broker
+// has it. Of all else the memory is the later one if its version is higher than known.
 func Recall(found *Image, t Testimony, known int64) (f Forgotten) {
 	if t.Memory == nil || t.Objects {
 		return f

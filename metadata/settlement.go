@@ -5,7 +5,7 @@ import "slices"
 // A Settlement is how the last hearing ended, for a broker that comes too late to testify in it.
 type Settlement struct {
 	Version int64      // of the metadata when it ended
-	Heard   []BrokerID // who had testified
+	Heard   []BrokerID // the brokers that had testified
 	Brokers map[BrokerID]*Broker
 }
 

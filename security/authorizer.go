@@ -51,7 +51,7 @@ type Decision struct {
 	Because *metadata.ACL
 	// SuperUser is true if the client is a super user, for whom no ACL is looked at.
 	SuperUser bool
-	// Unmentioned is true if no ACL is about the resource, whoever asks.
+	// Unmentioned is true if no ACL is about the resource, for any principal.
 	Unmentioned bool
 }
 

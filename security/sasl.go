@@ -127,8 +127,8 @@ func (p *plainExchange) Step(message []byte) ([]byte, *Login, *kafkaerr.Error) {
 	password := parts[2]
 	p.name = name
 
-	// The password is checked before actsFor: only who has proved to be a user hears that it
-	// cannot act for another.
+	// The password is checked before actsFor: only a client that has proved to be a user hears that
+	// it cannot act for another.
 	switch {
 	case name == "" || password == "":
 		return nil, nil, kafkaerr.New(kerr.SaslAuthenticationFailed,

@@ -23,8 +23,8 @@ type TLSConfig struct {
 	KeystoreCertificateChain string
 	KeystoreKey              string
 	KeyPassword              string
-	// Who signs the certificates of peers: a file, PEM or PKCS12, or PEM text. Empty: whom the
-	// system trusts.
+	// The authorities that sign the certificates of peers: a file, PEM or PKCS12, or PEM text.
+	// Empty: those that the system trusts.
 	TruststoreLocation     string
 	TruststorePassword     string
 	TruststoreCertificates string

@@ -286,7 +286,7 @@ func (s *Server) answerFetch(x *pendingFetch, results []fetch.PartitionResult) r
 		news = x.session.MarkTold(x.entries, results)
 	}
 
-	im := s.cfg.Image() // who leads may have changed since the fetch began to wait
+	im := s.cfg.Image() // leaders may have changed since the fetch began to wait
 	records := make([]*commitlog.Slice, 0, len(x.entries))
 	for i := range x.entries {
 		if x.incremental && news != nil && !news[i] {

@@ -35,7 +35,7 @@ func handleFollowerFetch(s *Server, r *request, im *metadata.Image) reply {
 		return s.answerFollower(req, x, results, im)
 	}
 
-	// Who leads may change while the fetch waits, so the answer is made from a new image.
+	// Leaders may change while the fetch waits, so the answer is made from a new image.
 	return later(func(ctx context.Context) reply { return s.answerFollower(req, x, x.Wait(ctx), s.cfg.Image()) })
 }
 

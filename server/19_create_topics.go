@@ -109,7 +109,7 @@ func showAsWritten(t *kmsg.CreateTopicsResponseTopic, given []kmsg.CreateTopicsR
 	}
 }
 
-// createTopics creates topics and reloads the image, so that whoever asks this broker next sees
+// createTopics creates topics and reloads the image, so that the next request to this broker sees
 // them. The outcome of topic i is at index i. If the whole failed, it is the same error for all.
 func (s *Server) createTopics(ctx context.Context, topics []metadata.NewTopic,
 	validateOnly bool) []metadata.CreatedTopic {

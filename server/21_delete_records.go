@@ -76,7 +76,7 @@ func (s *Server) deleteRecords(ctx context.Context, t *metadata.Topic, partition
 		return -1, kerr.OffsetOutOfRange
 	}
 
-	// Postgres first: whoever leads next must not show the records again.
+	// Postgres first: the next leader must not show the records again.
 	start, err := s.cfg.Store.RaiseLogStart(ctx, p.Key(), s.cfg.Self, p.LeaderEpoch(), offset)
 	if err != nil {
 		return -1, err

@@ -230,7 +230,7 @@ func (s *Server) detailsOf(token metadata.DelegationToken) kmsg.DescribeDelegati
 	detail.ExpiryTimestamp = token.Expires.UnixMilli()
 	detail.MaxTimestamp = token.Ends.UnixMilli()
 
-	// A client logs in with id and HMAC, so whoever sees a token can use it.
+	// A client logs in with id and HMAC, so any client that sees a token can use it.
 	detail.TokenID = token.ID
 	detail.HMAC = s.cfg.Tokens.HMAC(token.ID)
 

@@ -25,9 +25,9 @@ const (
 	flushAbove = 64 << 10
 )
 
-// answers sends the answers of one connection in request order. There is no writer goroutine:
-// whoever completes the oldest outstanding request writes its answer, and those behind it that are
-// complete. So an answer that is ready at once costs no hand-over.
+// answers sends the answers of one connection in request order. There is no writer goroutine: the
+// goroutine that completes the oldest outstanding request writes its answer, and those behind it
+// that are complete. So an answer that is ready at once costs no hand-over.
 type answers struct {
 	server  *Server
 	nc      net.Conn

@@ -31,8 +31,8 @@ const (
 )
 
 // A conn is one client connection. Its goroutine reads requests and starts them in order. If an
-// answer takes time, a goroutine of its own waits for it. Answers leave in request order: whoever
-// completes the oldest outstanding request writes them (see answers).
+// answer takes time, a goroutine of its own waits for it. Answers leave in request order: the
+// goroutine that completes the oldest outstanding request writes them (see answers).
 type conn struct {
 	server  *Server
 	nc      net.Conn

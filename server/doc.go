@@ -4,8 +4,8 @@
 //
 // One goroutine per connection reads requests and starts them in order (conn.go). A handler answers
 // at once, or returns a wait that runs on a goroutine of its own, so that the next request does not
-// wait for it. Answers leave in request order: whoever completes the oldest outstanding request
-// writes it, and those behind it that are complete (answers.go).
+// wait for it. Answers leave in request order: the goroutine that completes the oldest outstanding
+// request writes it, and those behind it that are complete (answers.go).
 //
 // Requests and answers that have not left are bounded by number and bytes. At the bounds the
 // connection is not read, so a peer that sends and does not read piles up nothing. When the server

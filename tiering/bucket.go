@@ -114,7 +114,7 @@ func Lively(body io.ReadCloser, limit time.Duration, end context.CancelFunc) io.
 		end()
 	})
 
-	// The timer runs only during a read: whoever reads may take a while between two of them.
+	// The timer runs only during a read: the caller may take a while between two of them.
 	l.silence.Stop()
 	return l
 }

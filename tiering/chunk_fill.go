@@ -25,8 +25,8 @@ func (r *Reader) startRun(p *place, run []Chunk, reserved bool) (started int, wa
 
 	row := p.row()
 
-	// Whoever has a slot never waits for room. Otherwise reads with all slots would wait for the
-	// room of runs that were fetched ahead, and these for a slot.
+	// A read that has a slot never waits for room. Otherwise reads with all slots would wait for
+	// the room of runs that were fetched ahead, and these for a slot.
 	makeRoom := func(ctx context.Context, n int) error {
 		if reserved {
 			return nil

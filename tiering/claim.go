@@ -49,7 +49,7 @@ func (e *OwnerError) Error() string {
 		"it is given up for good, delete the object %s", e.Owner, e.Self, OwnerKey)
 }
 
-// TakeOver makes owner the bucket's owner, whoever was it before.
+// TakeOver makes owner the bucket's owner, in place of any earlier one.
 func TakeOver(ctx context.Context, b Bucket, owner Owner) error {
 	return writeOwner(ctx, b, owner.String(), false)
 }

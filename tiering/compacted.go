@@ -17,13 +17,13 @@ import (
 )
 
 // The brokers' disks keep a compacted log as a whole: compaction works there, and consumers read
-// there. The bucket has a copy for those who lost their disks.
+// there. The bucket has a copy for replicas that have lost their disks.
 //
-// Whoever reads the copy from its beginning has to find the last value of each key below its end,
-// and no value that was deleted. Each replica compacts for itself, and a compacted segment lacks
-// records in favour of later ones, and tombstones whose time has passed. Beside segments of another
-// replica, or of another moment, it could leave out a key, or bring back a value that a tombstone
-// has removed. So the copy changes in two ways only:
+// A consumer that reads the copy from its beginning has to find the last value of each key below
+// its end, and no value that was deleted. Each replica compacts for itself, and a compacted segment
+// lacks records in favour of later ones, and tombstones whose time has passed. Beside segments of
+// another replica, or of another moment, it could leave out a key, or bring back a value that a
+// tombstone has removed. So the copy changes in two ways only:
 //
 //  1. A segment that has every record of its offsets is added at the end. It takes nothing from the
 //     copy, and has all that happened since. Compaction leaves a new segment alone for a while, so

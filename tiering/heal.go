@@ -64,7 +64,7 @@ func (m *Manager) healLed(ctx context.Context, row *metadata.RemoteSegment) {
 func (m *Manager) reportSuspects(ctx context.Context) error {
 	for segment, problem := range m.suspects.drain() {
 		if _, err := m.cfg.Ledger.ReportDamage(ctx, segment, problem); err != nil {
-			return err // whoever reads these segments again finds the same
+			return err // the next read of these segments reports them again
 		}
 	}
 	return nil
@@ -89,7 +89,7 @@ func (m *Manager) heal(ctx context.Context, p *replica.Partition, epoch int32, i
 	}
 	row := &rows[i]
 
-	// A bit may have flipped on the way to whoever reported the segment.
+	// A bit may have flipped on the way to the reader that reported the segment.
 	left, err := examine(ctx, m.cfg.Bucket, row)
 	if err != nil {
 		return err

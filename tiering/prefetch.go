@@ -158,7 +158,7 @@ func (r *Reader) next(p *place) (ok bool, wait <-chan struct{}, err error) {
 func (r *Reader) prefetch(p place, window int) {
 	for n := 1; n <= window; n++ {
 		if ok, _, _ := r.next(&p); !ok {
-			return // whoever reads there sees why
+			return // the consumer gets the error when it reads there
 		}
 		if r.chunks.has(p.key()) || r.chunkGets.underWay(p.key()) {
 			continue

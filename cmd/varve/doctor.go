@@ -151,7 +151,7 @@ func (d *doctor) examinations() []examination {
 func examine(ctx context.Context, limit time.Duration, all []examination) []diagnosis {
 	answers := make([]chan []diagnosis, len(all))
 	for i, e := range all {
-		answers[i] = make(chan []diagnosis, 1) // whoever comes too late does not wait for a reader
+		answers[i] = make(chan []diagnosis, 1) // a check that ends too late does not wait for a reader
 		go func() {
 			ctx, cancel := context.WithTimeout(ctx, limit)
 			defer cancel()

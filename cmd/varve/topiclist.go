@@ -49,7 +49,7 @@ func topicListCommand() *cobra.Command {
 	a.addFlags(cmd)
 	cmd.Flags().BoolVarP(&internal, "internal", "i", false, "list internal topics, too")
 
-	// Who is used to rpk says that there are regular expressions. Here they always are.
+	// Users of rpk give this flag for regular expressions. Here the arguments always are such.
 	cmd.Flags().BoolP("regex", "r", true, "the arguments are regular expressions")
 	_ = cmd.Flags().MarkHidden("regex") // fails only for a flag that is not there
 	return cmd

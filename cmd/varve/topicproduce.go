@@ -148,7 +148,7 @@ func (p *producing) write(ctx context.Context, client *kgo.Client, in *kgo.Recor
 	var answers sync.WaitGroup
 	answers.Go(func() {
 		awaitAnswers(unanswered, p.timeout, func() {
-			if !telling.Load() { // who reads the output may take their time
+			if !telling.Load() { // the reader of the output may be slow
 				fail(fmt.Errorf("the brokers have not taken a record within %s", p.timeout))
 				endSoon()
 			}

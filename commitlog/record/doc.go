@@ -23,6 +23,6 @@
 // before anybody believes the rest.
 //
 // Decompression is a stream through pooled decoders. No allocation follows from a number in the
-// data: buffers grow with the bytes that really arrive, up to the caller's bound. Who needs no keys
-// and values takes [Batch.Skim], which holds none.
+// data: buffers grow with the bytes that really arrive, up to the caller's bound. A caller that
+// needs no keys and values uses [Batch.Skim], which holds none.
 package record

@@ -68,7 +68,7 @@ func (s *stream) next(r *Record, skim bool) error {
 		return kafkaerr.New(kerr.InvalidRecord, "length %d", n)
 	}
 
-	// Whoever skims does not look at the bytes, so the buffer need not grow for them.
+	// Skim does not look at the bytes, so the buffer need not grow for them.
 	if skim && int64(size)+n > int64(cap(s.buf)) {
 		s.start += size
 		return s.skim(r, n)

@@ -121,7 +121,7 @@ func (c *commit) Perform(queue *coordinator.Queue) {
 // refuseLate refuses the commits of a batch whose time is over, and returns the others.
 func (f *committer) refuseLate(queue *coordinator.Queue, batch []*commit) []*commit {
 	// One moment counts for all. Otherwise a later commit could be refused before an earlier one of
-	// its group, and whoever waits for both would be answered too soon (see openCommits).
+	// its group, and a reader that waits for both would be answered too soon (see openCommits).
 	now := time.Now()
 	closing := f.c.ctx.Err() != nil
 	return slices.DeleteFunc(batch, func(c *commit) bool {

@@ -105,8 +105,8 @@ func (g *consumerGroup) supportsOneOf(e joinEvent) bool {
 	})
 }
 
-// admitClassic returns the member that joins. Ids that MEMBER_ID_REQUIRED gave out are not kept:
-// whoever names an unknown one is new, as in Kafka.
+// admitClassic returns the member that joins. Ids that MEMBER_ID_REQUIRED gave out are not kept: a
+// member that names an unknown one is new, as in Kafka.
 func (g *consumerGroup) admitClassic(e joinEvent) (*consumerMember, *kerr.Error) {
 	if e.instanceID == nil {
 		id := e.memberID

@@ -157,8 +157,8 @@ func (c *Coordinator) Close() {
 	c.work.Wait()
 }
 
-// Apply follows the metadata: who owns the shards, and which topics there are. It does not block.
-// The publisher calls it with each new image.
+// Apply follows the metadata: which brokers own the shards, and which topics there are. It does not
+// block. The publisher calls it with each new image.
 func (c *Coordinator) Apply(image *metadata.Image) { c.shell.Apply(image) }
 
 // load reads the groups of a shard, for coordinator.Config.

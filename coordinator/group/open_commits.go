@@ -9,8 +9,8 @@ import (
 )
 
 // openCommits knows which groups of a shard have commits that are not answered yet, so that a
-// client that reads the offsets can wait for them. Those in transactions are among them: whoever
-// takes over a partition must hear that its offset is about to change.
+// client that reads the offsets can wait for them. Those in transactions are among them: a member
+// that takes over a partition must hear that its offset is about to change.
 type openCommits struct {
 	mu       sync.Mutex
 	shard    *shard                // in which the commits were accepted

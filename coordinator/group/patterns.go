@@ -14,7 +14,7 @@ import (
 const maxPatterns = 1 << 20
 
 // patterns remembers which topics match the regular expressions that members subscribe to. An
-// answer depends on the arguments alone, so groups may ask. Whoever takes a request asks first:
+// answer depends on the arguments alone, so groups may ask. The goroutine of a request asks first:
 // then the shard's goroutine finds the result, and need not match thousands of names. Safe for
 // concurrent use.
 //

@@ -85,7 +85,7 @@ func New(cfg Config) *Coordinator {
 	return c
 }
 
-// Close ends all work, and answers whoever waits with COORDINATOR_NOT_AVAILABLE.
+// Close ends all work, and answers the waiting requests with COORDINATOR_NOT_AVAILABLE.
 func (c *Coordinator) Close() {
 	c.cancel()
 	c.postman.close() // else it could start work while work.Wait runs

@@ -30,7 +30,8 @@ func (t *transaction) Deadline() time.Time {
 		next = earlier(next, t.began.Add(t.row.Timeout))
 	}
 
-	// Only writes are held back after a failure. Whoever waits for markers still hears in time.
+	// Only writes are held back after a failure. A request that waits for markers still hears in
+	// time.
 	if !next.IsZero() && next.Before(t.pausedUntil) {
 		next = t.pausedUntil
 	}

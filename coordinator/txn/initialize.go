@@ -9,8 +9,8 @@ import (
 	"varve/metadata"
 )
 
-// initialize asks for the transactional id on behalf of a producer (InitProducerId). Whoever had it
-// before is fenced, and its transaction aborted.
+// initialize asks for the transactional id on behalf of a producer (InitProducerId). The producer
+// that had it before is fenced, and its transaction aborted.
 type initialize struct {
 	reply   *coordinator.Reply[metadata.Producer]
 	timeout time.Duration

@@ -45,8 +45,8 @@ func readPostmaster(dataDir string) (postmaster, error) {
 }
 
 // stopOrphan stops the Postgres that a killed process left behind on dataDir. The caller holds the
-// directory's lock, so whoever started it is gone. A stale postmaster.pid whose number now belongs
-// to another program is left to Postgres, which knows to ignore it.
+// directory's lock, so the process that started it is gone. A stale postmaster.pid whose number now
+// belongs to another program is left to Postgres, which knows to ignore it.
 func stopOrphan(dataDir string, logger *slog.Logger) error {
 	pm, err := readPostmaster(dataDir)
 	if errors.Is(err, os.ErrNotExist) {

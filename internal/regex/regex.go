@@ -11,7 +11,7 @@ import (
 // it is compiled.
 const MaxWeight = 1 << 15
 
-// compiling is held by whoever reads an expression, which takes much more memory than is kept.
+// compiling is held while an expression is parsed, which takes much more memory than is kept.
 var compiling sync.Mutex
 
 // Compile returns an expression that matches whole texts only. weight says about how many

@@ -75,8 +75,8 @@ func (d *Disk) Hang(t testing.TB, during time.Duration) {
 	}
 }
 
-// CutPower loses all that is not on the disk, its journal included; whoever writes gets EIO from
-// now on.
+// CutPower loses all that is not on the disk, its journal included; every write gets EIO from now
+// on.
 func (d *Disk) CutPower(t testing.TB) {
 	t.Helper()
 	const shutdown, noLogFlush = 0x8004587d, 2 // EXT4_IOC_SHUTDOWN

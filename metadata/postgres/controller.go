@@ -32,7 +32,7 @@ func (s *Store) AcquireController(ctx context.Context, id metadata.BrokerID, ttl
 				return cmp.Or(err, errRollback)
 			}
 
-			// Whoever has locked this row is taking the role, or still works as the
+			// A broker that has locked this row is taking the role, or still works as the
 			// controller. This broker looks again later, and does not wait.
 			err := tx.QueryRow(ctx, `SELECT epoch FROM controller_epoch FOR UPDATE SKIP LOCKED`).Scan(&epoch)
 			if errors.Is(err, pgx.ErrNoRows) {

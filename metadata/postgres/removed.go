@@ -90,8 +90,8 @@ func (s *Store) KeepCopying(ctx context.Context, copies []metadata.SegmentCopy, 
 			}
 		}
 
-		// Whoever dooms or deletes an original waits until the copy is there, or comes first. One
-		// that shares its objects is complete, and live: a topic may have very many, and making
+		// A broker that dooms or deletes an original waits until the copy is there, or comes first.
+		// One that shares its objects is complete, and live: a topic may have very many, and making
 		// them live takes long.
 		tag, err := tx.Exec(ctx, `INSERT INTO remote_segment (segment_id, topic_id, partition, base_offset, end_offset,
 				leader_epoch, state, max_timestamp, log_bytes, idx_bytes, log_crc32c, has_txn_index, uploader, shares)
@@ -112,9 +112,9 @@ func (s *Store) KeepCopying(ctx context.Context, copies []metadata.SegmentCopy, 
 			return kafkaerr.New(kerr.KafkaStorageError, "%d of %d segments are gone from the bucket", gone, len(copies))
 		}
 
-		// Who deletes objects passes over those that somebody has claimed. A hold that lasts longer
-		// is not cut short. It becomes a claim, which ends at no whole second and counts for all
-		// brokers.
+		// A broker that deletes objects passes over those that are claimed. A hold that lasts
+		// longer is not cut short. It becomes a claim, which ends at no whole second and counts for
+		// all brokers.
 		_, err = tx.Exec(ctx, `UPDATE remote_segment SET claimed_until = greatest(clock_timestamp() + $2::interval,
 				nullif(claimed_until, 'infinity') + interval '1 microsecond')
 			WHERE segment_id = ANY ($1) AND state = 2`, c.from, hold)

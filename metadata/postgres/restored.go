@@ -253,7 +253,7 @@ func (s *Store) AdoptPartitions(ctx context.Context, cluster uuid.UUID, topic me
 		if err != nil {
 			return err
 		}
-		for _, b := range brokers { // who lives is not known yet
+		for _, b := range brokers { // it is not known yet which of them live
 			b.Fenced = false
 			b.InShutdown = false
 		}

@@ -74,7 +74,7 @@ func findPlace(ctx context.Context, db *sql.DB) (p place, err error) {
 
 // overtaken returns true if the schema is one with the role's name that came after Varve's tables.
 // Postgres puts it first in the default search_path as soon as there is one, but finds the tables
-// all the same. Whoever made it did not ask for a new, empty cluster.
+// all the same. The administrator who made it did not ask for a new, empty cluster.
 func (p place) overtaken() bool {
 	return !p.ours && p.elsewhere != nil && p.ofRole && strings.Contains(p.path, "$user")
 }

@@ -359,7 +359,8 @@ func claimDue(ctx context.Context, tx pgx.Tx, limit int, args pgx.NamedArgs) (ou
 //
 // An intent counts as no older than the history of this database (history.settled_at). A backup has
 // as an intent what was being uploaded when it was made, and that may have become live in the
-// database for which the backup stands in. Whoever goes back to that one needs the objects.
+// database for which the backup stands in. An operator who goes back to that database needs the
+// objects.
 //
 // A segment whose objects another topic shares stays. One that shares objects (Shares) has none to
 // delete.
