@@ -5,13 +5,13 @@ import (
 	"errors"
 	"fmt"
 	"strconv"
-	"strings"
 
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"varve/internal/config"
+	"varve/internal/kafkaerr"
 	"varve/metadata"
 	"varve/metadata/postgres"
 )
@@ -61,12 +61,14 @@ func (s statusSource) unregister(ctx context.Context, id int32) error {
 	err := s.withStore(ctx, func(_ *config.Broker, store *postgres.Store) error {
 		return store.RemoveBroker(ctx, metadata.BrokerID(id))
 	})
-	err = orAskBroker(err)
-	var kafka *kerr.Error
-	if errors.As(err, &kafka) { // the name of its code helps programmers of clients, not operators
-		return errors.New(strings.Replace(err.Error(), kafka.Error()+": ", "", 1))
+
+	// The name of a refusal's code helps programmers of clients, not operators. Other errors keep
+	// their whole text, which says why Postgres cannot be used.
+	var refusal *kafkaerr.Error
+	if errors.As(err, &refusal) {
+		return errors.New(kafkaerr.Sentence(err))
 	}
-	return err
+	return orAskBroker(err)
 }
 
 func (r *reach) askToUnregister(ctx context.Context, id int32) error {

@@ -25,7 +25,7 @@ func (s *Store) RemoveBroker(ctx context.Context, id metadata.BrokerID) error {
 			return false, err
 		}
 		if b == nil {
-			return false, kafkaerr.New(kerr.BrokerIDNotRegistered, "broker %d", id)
+			return false, kafkaerr.New(kerr.BrokerIDNotRegistered, "broker %d is not registered", id)
 		}
 		if !b.Fenced || b.LeaseLive {
 			return false, kafkaerr.New(kerr.InvalidRequest,
