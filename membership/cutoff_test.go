@@ -7,8 +7,8 @@ import (
 )
 
 // TestOnlyOneBrokerIsCutOff: the network between one broker and Postgres breaks. The others fence
-// that broker, and coordinate its groups. The cut-off broker gets no new image, so another broker
-// has to tell it. Otherwise two brokers would answer for one group.
+// that broker, and coordinate its groups. The cut-off broker gets no new image, so it has to learn
+// from another broker that it has been replaced. Otherwise two brokers would answer for one group.
 func TestOnlyOneBrokerIsCutOff(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t)
@@ -20,9 +20,10 @@ func TestOnlyOneBrokerIsCutOff(t *testing.T) {
 	await(t, "the others go on without broker 1", func() bool { return !two.sees(1) })
 	await(t, "broker 1 knows that it is replaced", one.node.Replaced)
 
-	// Its own image is from before the cut, so it can only have heard it from broker 2.
+	// Broker 1's image is from before the cut, and still lists broker 1 as live. So only broker 2
+	// can have told broker 1 that it is replaced.
 	if !one.sees(1) {
-		t.Error("broker 1 read of its end in an image: then this test tests nothing")
+		t.Error("broker 1 learned from an image that it is fenced: then this test tests nothing")
 	}
 
 	// Broker 2 stops answering. It still owns the groups, so broker 1 must not take them back.

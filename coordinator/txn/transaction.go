@@ -179,8 +179,9 @@ func (t *transaction) admit(r request, at coordinator.Moment) bool {
 	return false
 }
 
-// admitChange is admit for a request whose answer only Postgres can confirm. While Postgres is
-// away, another broker may have taken over the id, and the producer may have gone on there.
+// admitChange is admit for InitProducerId and EndTxn. While Postgres is away, it refuses them at
+// once. The machine's state may be stale then: another broker may have taken over the id, and the
+// producer may have gone on there.
 func (t *transaction) admitChange(r request, at coordinator.Moment) bool {
 	if at.Outage {
 		r.refuse(t, kerr.CoordinatorNotAvailable)

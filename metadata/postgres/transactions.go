@@ -174,8 +174,8 @@ const replaceTransactions = ` ORDER BY c.id
 // begun its next transaction, in the same epoch.
 //
 // Two producers may commit an offset for the same partition of a group at the same time, and a
-// statement can change a row only once. So only the higher offset is stored, and no record is read
-// again.
+// statement can change a row only once. So only one of the two offsets is stored. It is the higher
+// one, so that the group's consumers process no record twice.
 const settleOffsets = `WITH d AS MATERIALIZED (
 		SELECT c.producer_id, c.epoch, c.commit, c.id, c.version
 		FROM unnest($1::bigint[], $2::smallint[], $3::bool[], $4::int[], $5::int[], $6::bytea[], $7::bigint[])
@@ -207,7 +207,8 @@ const deleteTransactions = `DELETE FROM txn USING unnest($1::bytea[], $2::int[],
 type settledOffset struct {
 	metadata.OffsetCommit
 	shard int32
-	// The offset was written with this version of this transactional id.
+	// transaction is the transactional id whose commit made the offset visible. version is the
+	// version that the id's row got with that commit.
 	transaction []byte
 	version     int64
 }
