@@ -29,13 +29,12 @@ func (s *Store) CommitTransactionOffsets(ctx context.Context, shard, epoch int32
 		// of the others counts.
 		var batch pgx.Batch
 		topics := rows.topicSet()
-		batch.Queue(`SELECT FROM topic WHERE topic_id = ANY ($1) ORDER BY topic_id FOR KEY SHARE`, topics).
-			Exec(func(found pgconn.CommandTag) error {
-				if found.RowsAffected() < int64(len(topics)) {
-					return kafkaerr.New(kerr.UnknownTopicOrPartition, "a topic is gone, or was made again just now")
-				}
-				return nil
-			})
+		batch.Queue(lockOffsetTopics, topics).Exec(func(found pgconn.CommandTag) error {
+			if found.RowsAffected() < int64(len(topics)) {
+				return kafkaerr.New(kerr.UnknownTopicOrPartition, "a topic is gone, or was made again just now")
+			}
+			return nil
+		})
 		batch.Queue(askHistory)
 		batch.Queue(lockShards, []int32{shard}).Query(func(found pgx.Rows) error {
 			return checkEpochOf(found, shard, epoch)
@@ -67,6 +66,10 @@ func (s *Store) CommitTransactionOffsets(ctx context.Context, shard, epoch int32
 	}
 	return err
 }
+
+// lockOffsetTopics keeps topics from being deleted. See lockShards for the subquery.
+const lockOffsetTopics = `SELECT FROM topic WHERE topic_id = ANY (ARRAY(SELECT unnest($1::uuid[])))
+	ORDER BY topic_id FOR KEY SHARE`
 
 // checkRuns refuses offsets that would wait for a decision which has been made. It returns the
 // version of the transactional id.

@@ -136,11 +136,16 @@ const askHistory = `SELECT settled_history()`
 // lockSettledTopics locks the topics whose offsets settleOffsets is about to move. The INSERT of
 // settleOffsets would lock them, too, but only after the shards.
 const lockSettledTopics = `SELECT FROM topic
-	WHERE topic_id IN (SELECT topic_id FROM txn_offset WHERE producer_id = ANY ($1))
+	WHERE topic_id IN (SELECT topic_id FROM txn_offset WHERE producer_id = ANY (ARRAY(SELECT unnest($1::bigint[]))))
 	ORDER BY topic_id FOR KEY SHARE`
 
+// lockShards returns the epochs of shards, and keeps them from changing.
+//
+// Here and in the statements that lock topics, the array stands in a subquery, which hides its
+// length from the planner. If the planner sees that the array is short, it plans the statement anew
+// at each call, and planning takes longer than running it.
 const lockShards = `SELECT shard, epoch FROM coordinator_shard
-	WHERE kind = 'group' AND shard = ANY ($1) ORDER BY shard FOR SHARE`
+	WHERE kind = 'group' AND shard = ANY (ARRAY(SELECT unnest($1::int[]))) ORDER BY shard FOR SHARE`
 
 // saveTransactions writes the rows of shards whose epochs are in force.
 const saveTransactions = transactionColumns +
