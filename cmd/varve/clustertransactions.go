@@ -20,8 +20,12 @@ type openTransaction struct {
 	Partition   int32  `json:"partition"`
 	ProducerID  int64  `json:"producerId"`
 	FirstOffset int64  `json:"firstOffset"`
-	// TransactionalID is empty if no coordinator knows the transaction. Then nobody will end it.
+	// TransactionalID is empty if no coordinator has named the transaction. Then nobody will end
+	// it, unless CoordinatorsMissing is true.
 	TransactionalID string `json:"transactionalId,omitempty"`
+	// CoordinatorsMissing says that some coordinators did not answer. One of them may know the
+	// transaction.
+	CoordinatorsMissing bool `json:"coordinatorsMissing,omitempty"`
 	// Since is when the transaction began. If no coordinator knows that, it is when the producer
 	// wrote last.
 	Since time.Time `json:"since"`
@@ -33,6 +37,9 @@ func (t openTransaction) String() string {
 		t.Since.UTC().Format(time.RFC3339), t.FirstOffset)
 	if t.TransactionalID != "" {
 		return text + fmt.Sprintf("producer %d, transactional id %q", t.ProducerID, t.TransactionalID)
+	}
+	if t.CoordinatorsMissing {
+		return text + fmt.Sprintf("producer %d, whose coordinator may be among those that did not answer", t.ProducerID)
 	}
 	return text + fmt.Sprintf("producer %d, which no coordinator knows: abort it with kafka-transactions abort "+
 		"--topic %s --partition %d --start-offset %d", t.ProducerID, t.Topic, t.Partition, t.FirstOffset)
@@ -60,12 +67,14 @@ func askForTransactions(ctx context.Context, admin *kadm.Client) []openTransacti
 		}
 	})
 
-	coordinated := coordinatedTransactions(ctx, admin, ids)
+	coordinated, complete := coordinatedTransactions(ctx, admin, ids)
 	var open []openTransaction
 	for _, p := range oldest {
 		t := openTransaction{Topic: p.Topic, Partition: p.Partition, ProducerID: p.ProducerID,
 			FirstOffset: p.CurrentTxnStartOffset, Since: time.UnixMilli(p.LastTimestamp)}
-		if known, found := coordinated[p.ProducerID]; found {
+		known, found := coordinated[p.ProducerID]
+		t.CoordinatorsMissing = !found && !complete
+		if found {
 			t.TransactionalID = known.TxnID
 			if known.StartTimestamp >= 0 {
 				t.Since = time.UnixMilli(known.StartTimestamp)
@@ -109,20 +118,27 @@ func oldestTransaction(producers kadm.DescribedProducers) (oldest kadm.Described
 	return oldest, found
 }
 
-// coordinatedTransactions returns the running transactions of producers that a coordinator knows,
-// by the producers' ids.
+// coordinatedTransactions returns the transactions of producers that a coordinator will end, by the
+// producers' ids. complete is false if a coordinator did not answer.
 func coordinatedTransactions(ctx context.Context, admin *kadm.Client,
-	producers []int64) map[int64]kadm.DescribedTransaction {
-	listed, _ := admin.ListTransactions(ctx, producers, []string{"Ongoing"})
+	producers []int64) (known map[int64]kadm.DescribedTransaction, complete bool) {
+	// A transaction that is decided stays open in a partition until its marker is there.
+	listed, err := admin.ListTransactions(ctx, producers, []string{"Ongoing", "PrepareCommit", "PrepareAbort"})
+	complete = err == nil
 	if len(listed) == 0 {
-		return nil
+		return nil, complete
+	}
+
+	// The list has the id. The description, if one comes, adds when the transaction began.
+	known = map[int64]kadm.DescribedTransaction{}
+	for _, t := range listed {
+		known[t.ProducerID] = kadm.DescribedTransaction{TxnID: t.TxnID, StartTimestamp: -1}
 	}
 	described, _ := admin.DescribeTransactions(ctx, listed.TransactionalIDs()...)
-	known := map[int64]kadm.DescribedTransaction{}
 	for _, t := range described {
 		if t.Err == nil {
 			known[t.ProducerID] = t
 		}
 	}
-	return known
+	return known, complete
 }

@@ -90,8 +90,8 @@ func (tick) applyTo(t *transaction, at coordinator.Moment) {
 	}
 }
 
-// timeOut aborts the transaction, and fences its producer. If nobody knows whether anything is
-// open, the participants are asked first: an idle producer must not be fenced.
+// timeOut aborts the transaction, and ends its producer's epoch. If nobody knows whether anything
+// is open, the participants are asked first: an idle producer must not be fenced.
 func (t *transaction) timeOut() {
 	if !t.mayRun() {
 		t.end(nil)
@@ -112,8 +112,16 @@ func (t *transaction) timeOut() {
 	// The row takes the epoch of the markers, which fences the producer. If its id has no epochs
 	// left then, the next InitProducerId gives another id.
 	row.Producer = abort.Producer
-	row.Previous = noProducer
 	row.Outcome = metadata.Aborted
+
+	// Nobody has replaced the producer, so it may go on (KIP-588). It is treated as one that has
+	// aborted and lost the answer: EndTxn or InitProducerId in its old epoch tell it the new one.
+	// That cannot be the epoch after lastEpoch, which is for markers alone.
+	row.Previous = noProducer
+	if row.Producer.Epoch <= lastEpoch {
+		row.Previous = t.row.Producer
+	}
+
 	t.save(&change{row: row, then: func(t *transaction, _ coordinator.Moment) { t.end(abort) }},
 		&metadata.OffsetVerdict{Producer: t.row.Producer})
 }

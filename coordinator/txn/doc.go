@@ -17,6 +17,7 @@
 //	markers.go      markers on their way to the leaders
 //	router.go       questions of leaders to the coordinator, wherever it is
 //	list.go         what tools are told of transactional ids
+//	doubts.go       whether tools are told of a transaction that only a former coordinator knew
 //	identity.go     which topic a request between brokers means, if two topics have had that name
 //
 // # Invariants

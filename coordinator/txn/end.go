@@ -95,8 +95,9 @@ func (t *transaction) mayRun() bool { return t.running && !(t.unsure && t.endedI
 
 // endedInThisEpoch returns true if the last transaction had the producer's present epoch: then its
 // client has one epoch for all. If EndTxn gave the client a new epoch, the row has the old one in
-// Previous. After a time-out it returns true although the transaction had an earlier epoch. That
-// does no harm, as no client has the epoch that is in the row then.
+// Previous, and so it has after a time-out. Only after a time-out in lastEpoch it returns true
+// although the transaction had an earlier epoch. That does no harm, as no client has the epoch that
+// is in the row then.
 func (t *transaction) endedInThisEpoch() bool {
 	return (t.row.Outcome == metadata.Committed || t.row.Outcome == metadata.Aborted) && t.row.Previous.ID < 0
 }

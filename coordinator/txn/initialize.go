@@ -88,8 +88,9 @@ func (e initialize) takeOver(t *transaction, at coordinator.Moment) {
 }
 
 // repeats returns true if the client asks again because it has not heard the answer, to this
-// request or to the EndTxn that gave it a new epoch. A client that has not heard of its new epoch
-// runs no transaction in it, whatever a new coordinator has to assume.
+// request or to the EndTxn that gave it a new epoch. A client whose transaction has timed out looks
+// the same. A client that has not heard of its new epoch runs no transaction in it, whatever a new
+// coordinator has to assume.
 func (e initialize) repeats(t *transaction) bool {
 	return e.known.ID >= 0 && e.known == t.row.Previous && (!t.running || t.unsure)
 }

@@ -23,10 +23,15 @@ type Description struct {
 	State    string
 	Producer metadata.Producer
 	Timeout  time.Duration
-	// Began is when the running transaction began; zero: none runs.
+	// Began is when the running transaction began; zero: none runs. If it began under a former
+	// coordinator, Began is later than that.
 	Began time.Time
-	// Partitions are those that the running transaction has written to, or that lack a marker.
+	// Partitions are those that will get a marker of the running transaction or an earlier one.
 	Partitions []metadata.TopicPartition
+
+	// ifOpen replaces this description if the producer turns out to have a transaction open. It is
+	// nil if the coordinator knows whether one runs.
+	ifOpen *Description
 }
 
 // Describe returns what is known of a transactional id, or TRANSACTIONAL_ID_NOT_FOUND.
@@ -47,7 +52,7 @@ func (c *Coordinator) Describe(ctx context.Context, id string) (Description, *ke
 	case found == nil:
 		return Description{}, kerr.TransactionalIDNotFound
 	}
-	return *found, nil
+	return c.clearDoubts(ctx, []Description{*found})[0], nil
 }
 
 // A Filter selects transactional ids. An empty set selects all.
@@ -65,15 +70,19 @@ func (c *Coordinator) List(ctx context.Context, f Filter) ([]Description, *kerr.
 		var found []Description
 		for _, t := range machines {
 			d := c.describe(t)
-			if t.stored && f.selects(d, now) {
+			if t.stored && (f.selects(d, now) || d.ifOpen != nil && f.selects(*d.ifOpen, now)) {
 				found = append(found, d)
 			}
 		}
 		return found
 	})
+	if err != nil {
+		return nil, err
+	}
 
+	all = slices.DeleteFunc(c.clearDoubts(ctx, all), func(d Description) bool { return !f.selects(d, now) })
 	slices.SortFunc(all, func(a, b Description) int { return cmp.Compare(a.ID, b.ID) })
-	return all, err
+	return all, nil
 }
 
 func (f Filter) selects(d Description, now time.Time) bool {
@@ -91,25 +100,32 @@ func (f Filter) selects(d Description, now time.Time) bool {
 func (c *Coordinator) describe(t *transaction) Description {
 	d := Description{ID: t.row.ID, State: t.State(), Producer: t.row.Producer, Timeout: t.row.Timeout}
 
-	// Tools do not hear of a transaction that the coordinator only has to assume.
+	// Tools take an open transaction for a hanging one in each partition that is not named here.
+	// So they hear of all participants that a decision would send its marker to.
+	running := d
+	running.State = "Ongoing"
+	running.Began = t.began
+	running.Partitions = t.awaitingMarkers(t.abortDecision().Left)
 	if t.ongoing() {
-		d.Began = t.began
+		return running
 	}
 
-	for p := range t.touched {
-		d.Partitions = append(d.Partitions, p)
+	d.Partitions = t.awaitingMarkers(nil)
+	if t.mayRun() {
+		d.ifOpen = &running
 	}
+	return d
+}
 
+// awaitingMarkers returns the given partitions and those that lack the marker of a decision, in
+// order and each once.
+func (t *transaction) awaitingMarkers(partitions []metadata.TopicPartition) []metadata.TopicPartition {
 	for _, decision := range t.undelivered {
-		for _, p := range decision.Left {
-			if !slices.Contains(d.Partitions, p) {
-				d.Partitions = append(d.Partitions, p)
-			}
-		}
+		partitions = append(partitions, decision.Left...)
 	}
 
-	slices.SortFunc(d.Partitions, func(a, b metadata.TopicPartition) int {
+	slices.SortFunc(partitions, func(a, b metadata.TopicPartition) int {
 		return cmp.Or(slices.Compare(a.TopicID[:], b.TopicID[:]), cmp.Compare(a.Partition, b.Partition))
 	})
-	return d
+	return slices.Compact(partitions)
 }

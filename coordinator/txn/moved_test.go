@@ -3,6 +3,7 @@ package txn
 import (
 	"context"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -172,4 +173,31 @@ func TestListedAtAnotherCoordinator(t *testing.T) {
 	s.finish(producer, true, true)
 	s.takeMarkers()
 	want(t, "state after it", s.machine.State(), "CompleteCommit")
+}
+
+// TestPartitionsOfAFormerCoordinator: a transaction goes on at another coordinator, which has heard
+// of only one of its partitions. Tools must not take it for one that hangs in the other.
+func TestPartitionsOfAFormerCoordinator(t *testing.T) {
+	s := newStage(t)
+	producer := s.initialize(noID).value
+	s.add(implied, producer, p0)
+	s.machine = restore(s.postgres, s.now, expiry, s.moment())
+	s.add(implied, producer, p1)
+	want(t, "partitions", (&Coordinator{}).describe(s.machine).Partitions, []metadata.TopicPartition{p0, p1})
+}
+
+// TestDescribedWithoutALeader: a new coordinator cannot ask the leader of a participant. A
+// transaction may be open there, so tools hear that one runs.
+func TestDescribedWithoutALeader(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newStage(t)
+		s.add(implied, s.initialize(noID).value, p0)
+		s.machine = restore(s.postgres, s.now, expiry, s.moment())
+
+		image := &metadata.Image{Topics: map[metadata.TopicID]*metadata.Topic{
+			topic: {ID: topic, Name: "t", Partitions: []*metadata.Partition{{TopicPartition: p0, Leader: 1}}},
+		}}
+		c := &Coordinator{cfg: Config{SlowPeers: silence{}, Image: func() *metadata.Image { return image }}}
+		want(t, "state", c.clearDoubts(t.Context(), []Description{c.describe(s.machine)})[0].State, "Ongoing")
+	})
 }

@@ -48,11 +48,20 @@ const probeTimeout = 5 * time.Second
 // is false if the leader did not say.
 func (c *Coordinator) askLeader(ctx context.Context, producer metadata.Producer, tp metadata.TopicPartition) (open,
 	known bool) {
+	producers, known := c.openProducers(ctx, tp)
+	return producers[producer], known
+}
+
+// openProducers asks the leader of a partition which producers have a transaction open there. Each
+// is named with the epoch of that transaction: one of an earlier epoch than the producer's present
+// one is decided, and only lacks its marker. known is false if the leader did not say.
+func (c *Coordinator) openProducers(ctx context.Context, tp metadata.TopicPartition) (open map[metadata.Producer]bool,
+	known bool) {
 	image := c.cfg.Image()
 	topic := image.Topics[tp.TopicID]
 	partition := image.Partition(tp)
 	if topic == nil || partition == nil {
-		return false, true // deleted, with all that was open
+		return nil, true // deleted, with all that was open
 	}
 
 	req := kmsg.NewPtrDescribeProducersRequest()
@@ -66,20 +75,19 @@ func (c *Coordinator) askLeader(ctx context.Context, producer metadata.Producer,
 	defer cancel()
 	answer, err := c.cfg.SlowPeers.Ask(ctx, partition.Leader, req)
 	if err != nil {
-		return false, false
+		return nil, false
 	}
 
+	open = map[metadata.Producer]bool{}
 	for _, t := range answer.(*kmsg.DescribeProducersResponse).Topics {
 		for _, p := range t.Partitions {
 			known = p.ErrorCode == 0
 			for _, active := range p.ActiveProducers {
-				// A transaction of an earlier epoch is decided, and only lacks its marker.
-				if active.ProducerID == producer.ID && active.ProducerEpoch == int32(producer.Epoch) &&
-					active.CurrentTxnStartOffset >= 0 {
-					return true, true
+				if active.CurrentTxnStartOffset >= 0 {
+					open[metadata.Producer{ID: active.ProducerID, Epoch: int16(active.ProducerEpoch)}] = true
 				}
 			}
 		}
 	}
-	return false, known
+	return open, known
 }

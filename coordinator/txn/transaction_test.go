@@ -445,7 +445,7 @@ func TestIdleProducerIsNotFenced(t *testing.T) {
 	}
 }
 
-// TestTimeout: a transaction that lasts too long is aborted, and its producer fenced.
+// TestTimeout: a transaction that lasts too long is aborted, and its epoch is over.
 func TestTimeout(t *testing.T) {
 	s := newStage(t)
 	producer := s.initialize(noID).value
@@ -455,7 +455,36 @@ func TestTimeout(t *testing.T) {
 	s.now = s.now.Add(time.Minute)
 	s.send(tick{})
 	want(t, "aborted", len(s.delivered) == 1 && !s.delivered[0].Commit, true)
-	want(t, "commit", s.finish(producer, true, true).err, kerr.ProducerFenced)
+	want(t, "commit", s.finish(producer, true, true).err, kerr.InvalidTxnState)
+	want(t, "a partition", s.add(implied, producer, p0).err, kerr.ProducerFenced)
+}
+
+// TestAfterATimeout: a producer whose transaction has timed out gets the next epoch when it asks
+// for it, unless another producer has taken over. The answers are those of Kafka 4.3.
+func TestAfterATimeout(t *testing.T) {
+	for name, move := range map[string]bool{"the same coordinator": false, "another one": true} {
+		t.Run(name, func(t *testing.T) {
+			s := newStage(t)
+			old := s.initialize(noID).value
+			s.add(declared, old, p0)
+			s.now = s.machine.Deadline()
+			s.send(tick{})
+			if move {
+				s.machine = restore(s.postgres, s.now, expiry, s.moment())
+			}
+
+			next := outcome[metadata.Producer]{value: metadata.Producer{ID: 7, Epoch: 1}}
+			want(t, "commit, one epoch for all", s.finish(old, true, false).err, kerr.ProducerFenced)
+			want(t, "abort, one epoch for all", s.finish(old, false, false).err, kerr.ProducerFenced)
+			want(t, "commit, an epoch for each", s.finish(old, true, true).err, kerr.InvalidTxnState)
+			want(t, "abort, an epoch for each", s.finish(old, false, true), next)
+			want(t, "InitProducerId", s.initialize(old), next)
+
+			s.initialize(noID)
+			want(t, "abort when it is replaced", s.finish(old, false, true).err, kerr.ProducerFenced)
+			want(t, "InitProducerId when it is replaced", s.initialize(old).err, kerr.ProducerFenced)
+		})
+	}
 }
 
 // TestRefusedTimeout: Postgres refuses what the coordinator writes of its own accord, as the shard

@@ -1,0 +1,96 @@
+package server
+
+import (
+	"context"
+	"errors"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kversion"
+
+	"varve/coordinator/txn"
+)
+
+// beginWriting returns a producer that has written a record to each partition, in a transaction
+// that still runs.
+func beginWriting(ctx context.Context, t *testing.T, addr, id string, options ...kgo.Opt) *kgo.Client {
+	t.Helper()
+	producer, err := kgo.NewClient(append(options, kgo.SeedBrokers(addr), kgo.TransactionalID(id),
+		kgo.RecordPartitioner(kgo.ManualPartitioner()))...)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(producer.Close)
+
+	if err := producer.BeginTransaction(); err != nil {
+		t.Fatal(err)
+	}
+	if err := producer.ProduceSync(ctx, &kgo.Record{Topic: "wire", Partition: 0, Value: []byte("first")},
+		&kgo.Record{Topic: "wire", Partition: 1, Value: []byte("first")}).FirstErr(); err != nil {
+		t.Fatal(err)
+	}
+	return producer
+}
+
+// TestToolsAtAnotherCoordinator: Postgres does not know that a transaction runs, and its
+// coordinator changes. The next one tells tools of it all the same. Else they would advise to abort
+// it in one partition, and its producer could commit it in the other.
+func TestToolsAtAnotherCoordinator(t *testing.T) {
+	s, addr := transactionServerWith(t, func(*Config) {})
+	ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
+	defer cancel()
+	beginWriting(ctx, t, addr, "running", kgo.TransactionTimeout(10*time.Minute))
+	if err := beginWriting(ctx, t, addr, "idle").EndTransaction(ctx, kgo.TryCommit); err != nil {
+		t.Fatal(err)
+	}
+
+	next := s.cfg
+	coordinate(t, &next, txn.Config{Peers: &loopback{server: s}})
+	d, refusal := next.Transactions.Describe(ctx, "running")
+	if refusal != nil || d.State != "Ongoing" || len(d.Partitions) != 2 || d.Began.IsZero() {
+		t.Errorf("described as %+v, %v", d, refusal)
+	}
+
+	listed, refusal := next.Transactions.List(ctx, txn.Filter{States: map[string]bool{"Ongoing": true}, RunningFor: -1})
+	if refusal != nil || len(listed) != 1 || listed[0].ID != "running" {
+		t.Errorf("listed as running: %+v, %v", listed, refusal)
+	}
+}
+
+// TestProducerOutlastsItsTimeout: the coordinator aborts the transaction of a slow producer. The
+// producer hears that with its next record, aborts, and goes on with the next transaction
+// (KIP-588).
+func TestProducerOutlastsItsTimeout(t *testing.T) {
+	for name, versions := range map[string]*kversion.Versions{
+		"an epoch for each transaction": kversion.Stable(),
+		"the same epoch":                kversion.V3_6_0(),
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel() // it waits for the time-out most of the time
+			s, addr := transactionServerWith(t, func(*Config) {})
+			ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+			defer cancel()
+			producer := beginWriting(ctx, t, addr, "slow", kgo.MaxVersions(versions),
+				kgo.TransactionTimeout(4*time.Second))
+			eventually(t, "the time-out", func() bool {
+				d, _ := s.cfg.Transactions.Describe(ctx, "slow")
+				return d.State == "CompleteAbort"
+			})
+
+			late := producer.ProduceSync(ctx, &kgo.Record{Topic: "wire", Value: []byte("late")}).FirstErr()
+			if !errors.Is(late, kerr.InvalidProducerEpoch) {
+				t.Fatalf("a record after the time-out: %v", late)
+			}
+			if err := producer.EndTransaction(ctx, kgo.TryAbort); err != nil {
+				t.Fatalf("the abort: %v", err)
+			}
+
+			write(ctx, t, producer, "next", true)
+			if got := copyNext(ctx, t, []kgo.Opt{kgo.SeedBrokers(addr)}, 2); got[0] != "next" || got[1] != "next" {
+				t.Errorf("readers of committed records see %q", got)
+			}
+		})
+	}
+}
