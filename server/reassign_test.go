@@ -2,6 +2,7 @@ package server
 
 import (
 	"fmt"
+	"slices"
 	"testing"
 	"time"
 
@@ -379,6 +380,13 @@ func TestFeaturesAreShown(t *testing.T) {
 	}
 	if len(resp.FinalizedFeatures) != 4 || resp.FinalizedFeaturesEpoch < 0 {
 		t.Errorf("%+v", resp.FinalizedFeatures)
+	}
+
+	// Clients take an epoch for each transaction only at this level (KIP-890).
+	if !slices.ContainsFunc(resp.FinalizedFeatures, func(f kmsg.ApiVersionsResponseFinalizedFeature) bool {
+		return f.Name == "transaction.version" && f.MinVersionLevel == 2 && f.MaxVersionLevel == 2
+	}) {
+		t.Errorf("transaction.version is not 2: %+v", resp.FinalizedFeatures)
 	}
 }
 

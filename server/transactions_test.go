@@ -251,3 +251,30 @@ func TestListTransactions(t *testing.T) {
 			kerr.InvalidRegularExpression, nil)
 	}
 }
+
+// TestListTransactionsByDuration: a running transaction is listed once it is older than the filter.
+func TestListTransactionsByDuration(t *testing.T) {
+	s, _ := groupServer(t)
+	initTransactional(t, s, "idle", 600_000, 5)
+	running := initTransactional(t, s, "running", 600_000, 5)
+	add := kmsg.NewPtrAddPartitionsToTxnRequest()
+	add.TransactionalID = "running"
+	add.ProducerID = running.ProducerID
+	add.Topics = []kmsg.AddPartitionsToTxnRequestTopic{{Topic: "wire", Partitions: []int32{0}}}
+	added := inner[*kmsg.AddPartitionsToTxnResponse](t, s, add, 3).Topics[0].Partitions[0]
+	checkCode(t, "the partition", added.ErrorCode, nil, nil)
+
+	olderThan := func(age time.Duration) []kmsg.ListTransactionsResponseTransactionState {
+		req := kmsg.NewPtrListTransactionsRequest()
+		req.DurationFilterMillis = age.Milliseconds()
+		return inner[*kmsg.ListTransactionsResponse](t, s, req, 1).TransactionStates
+	}
+	eventually(t, "the transaction to be listed", func() bool { return len(olderThan(20*time.Millisecond)) > 0 })
+	if listed := olderThan(20 * time.Millisecond); len(listed) != 1 || listed[0].TransactionalID != "running" ||
+		listed[0].TransactionState != "Ongoing" {
+		t.Errorf("older than 20 ms: %+v", listed)
+	}
+	if listed := olderThan(time.Hour); len(listed) != 0 {
+		t.Errorf("older than an hour: %+v", listed)
+	}
+}
