@@ -23,8 +23,8 @@ type Config[M Machine[E, F], E, F any] struct {
 	// any other error it is called again, until it succeeds or the shard is lost.
 	Load func(ctx context.Context, shard, epoch int32) (restore func(at Moment) map[string]M, err error)
 
-	// New makes the machine for an event whose key has none, before the event is applied to it. An
-	// error is the answer to the request instead.
+	// New makes the machine for an event whose key has none, before the event is applied to it. If
+	// New returns an error, no machine is added, and the request fails with that error.
 	New func(key string, event E, at Moment) (M, *kerr.Error)
 
 	// CarryOut performs one effect that the machine of a key has returned. It runs on the shard's

@@ -10,10 +10,10 @@ import (
 )
 
 // Place assigns replicas to partitions [from, from+partitions) as Kafka's StripedReplicaPlacer
-// does. The live brokers lead in turn. The replicas of one partition are on different racks as far
-// as there are racks, even if that takes a broker that is not live. The result has the replicas of
-// each partition, preferred leader first. It is deterministic: start chooses the broker of
-// partition 0, so that topics do not all begin on the same one.
+// does. The live brokers lead in turn. No rack gets a second replica of a partition before every
+// rack has one, even if that puts a replica on a broker that is not live. The result has the
+// replicas of each partition, preferred leader first. It is deterministic: start chooses the broker
+// of partition 0, so that topics do not all begin on the same one.
 //
 // INVALID_REPLICATION_FACTOR when replicas is not in [1, registered brokers] or no broker is live,
 // INVALID_PARTITIONS when partitions < 1.

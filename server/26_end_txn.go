@@ -11,7 +11,8 @@ import (
 var _ = register(api{key: kmsg.EndTxn, min: 0, max: 5, slow: true,
 	needs: rights{{toWrite, onTransactionalID}}, handle: handleEndTxn})
 
-// newEpochs is the first version whose client goes on with the epoch of the answer (KIP-890).
+// newEpochs is the first version of EndTxn whose response gives the producer the epoch for its next
+// transaction (KIP-890).
 const newEpochs = 5
 
 func handleEndTxn(_ context.Context, s *Server, r *request) reply {

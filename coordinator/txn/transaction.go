@@ -36,11 +36,12 @@ type transaction struct {
 	// running says that a transaction runs, or may run. began says since when.
 	running bool
 	began   time.Time
-	// unsure is true after this coordinator has taken the id over from another one. Postgres does
-	// not say whether a transaction runs, nor which participants it has written to. So the field
-	// running is a guess until a request of the transaction arrives here. Even then unsure stays
-	// true: before the takeover, the transaction may have written to other participants. See
-	// restore and heardOf.
+	// unsure is true after this coordinator has taken the id over from another one, unless the row
+	// shows a running transaction. Without that, Postgres does not say whether a transaction runs,
+	// nor which participants it has written to. So the field running is a guess until a request of
+	// the transaction arrives here. Such a request does not clear unsure: before the takeover, the
+	// transaction may have written to other participants. The end of the transaction clears unsure,
+	// and the answer to a probe may clear it, too. See restore and heardOf.
 	unsure  bool
 	probing bool // the answer to a probe is awaited
 
@@ -300,15 +301,16 @@ type answer[T any] struct {
 	err   *kerr.Error
 }
 
-// write persists the row. Its result comes back as written.
+// write persists the row. The machine gets the result in an event of type written.
 type write struct{ metadata.TransactionWrite }
 
-// deliver asks the partitions' leaders to write the markers of a decision. Partitions that have the
-// marker, or do not need it any more, come back as delivered.
+// deliver asks the partitions' leaders to write the markers of a decision. Events of type delivered
+// then name the partitions that have the marker, or do not need it any more.
 type deliver struct{ metadata.Decision }
 
 // probe asks the leaders of participants whether the producer has a transaction open there, and
-// Postgres whether offsets wait for its end. The answer comes back as probed.
+// Postgres whether offsets wait for its end. The machine gets the answer in an event of type
+// probed.
 type probe struct {
 	producer     metadata.Producer
 	participants []metadata.TopicPartition
