@@ -5,7 +5,6 @@ import (
 	"net/netip"
 	"slices"
 	"strings"
-	"sync"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -61,7 +60,7 @@ func (a *Authorizer) Decide(who Principal, host string, operation kmsg.ACLOperat
 		return Decision{Allowed: true, SuperUser: true}
 	}
 
-	rules := a.rules.of(a.Access())
+	rules := a.rules.of(a.Access(), who, on)
 	search := search{who: who, host: host, operation: bit(operation)}
 	if int(on.Type) < len(rules.byResource) {
 		rules.byResource[on.Type].each(on.Name, search.consider)
@@ -136,35 +135,6 @@ func (s *search) consider(p *patternRules) bool {
 		}
 	}
 	return true
-}
-
-// A ruleCache keeps the rules of the ACLs that were asked last.
-type ruleCache struct {
-	mu     sync.RWMutex
-	access *metadata.Access
-	rules  *rules
-}
-
-// of returns the rules that access makes. They are made anew only if access is not the one of the
-// last call.
-func (c *ruleCache) of(access *metadata.Access) *rules {
-	c.mu.RLock()
-	known := c.access
-	made := c.rules
-	c.mu.RUnlock()
-	if known == access && made != nil {
-		return made
-	}
-
-	c.mu.Lock()
-	defer c.mu.Unlock()
-
-	// Another request may have made the rules while this one waited for the lock.
-	if c.access != access || c.rules == nil {
-		c.rules = arrange(access.ACLs)
-		c.access = access
-	}
-	return c.rules
 }
 
 // hosts are the addresses that an ACL is for.

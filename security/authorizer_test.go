@@ -101,10 +101,13 @@ func thousands(n int) *Authorizer {
 
 // TestNoAllocation: it is asked for each topic of each produce and fetch.
 func TestNoAllocation(t *testing.T) {
-	a := thousands(1000)
+	a := thousands(10_000)
 	if n := testing.AllocsPerRun(100, func() {
 		a.Allows("User:u7", "10.0.0.1", read,
 			Resource{onTopic, "team-7.0007-orders"})
+		if !a.Allows("User:u7", "10.0.0.1", read, Resource{onTopic, "team-7.0000007-orders"}) {
+			t.Error("the ACL for this prefix is not found")
+		}
 	}); n > 0 {
 		t.Errorf("%v allocations for a decision", n)
 	}
