@@ -62,6 +62,8 @@ func FuzzOAuthBearer(f *testing.F) {
 	if err != nil {
 		f.Fatal(err)
 	}
+	oauth.keys.pause = 0
+
 	// {"alg":"ES256"} and {"alg":"none"}, with {"iss":"i","aud":"a","sub":"alice","exp":9999999999}
 	const claims = "eyJpc3MiOiJpIiwiYXVkIjoiYSIsInN1YiI6ImFsaWNlIiwiZXhwIjo5OTk5OTk5OTk5fQ"
 	f.Add([]byte("n,,\x01auth=Bearer eyJhbGciOiJFUzI1NiJ9." + claims + ".AAAA\x01\x01"))

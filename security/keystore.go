@@ -50,6 +50,13 @@ func (c *TLSConfig) identity() (*tls.Certificate, error) {
 // trusted returns the authorities that may sign the certificates of peers, or nil for those that
 // the system trusts.
 func (c *TLSConfig) trusted() (*x509.CertPool, error) {
+	// Everybody can get a certificate from an authority that the system trusts.
+	if c.asksForCertificates() && !c.hasTruststore() {
+		return nil, fmt.Errorf("ssl.client.auth is %s, and there is no truststore, so a certificate of any public "+
+			"authority would let a client in: set ssl.truststore.location to the authority of your clients",
+			c.ClientAuth)
+	}
+
 	if c.TruststoreCertificates != "" {
 		pool, err := poolOf([]byte(c.TruststoreCertificates))
 		if err != nil {
@@ -79,6 +86,27 @@ func (c *TLSConfig) trusted() (*x509.CertPool, error) {
 		return nil, fmt.Errorf("ssl.truststore.location: %s: %w", c.TruststoreLocation, err)
 	}
 	return pool, nil
+}
+
+// hasTruststore returns true if the settings name the authorities that are trusted.
+func (c *TLSConfig) hasTruststore() bool {
+	return c.TruststoreLocation != "" || c.TruststoreCertificates != ""
+}
+
+// asksForCertificates returns true if clients may or must show a certificate.
+func (c *TLSConfig) asksForCertificates() bool {
+	return c.ClientAuth == "requested" || c.ClientAuth == "required"
+}
+
+// CheckBetweenBrokers returns an error if a broker that connects with these settings would take any
+// owner of a public certificate for another broker.
+func (c *TLSConfig) CheckBetweenBrokers() error {
+	if c.AnyHostName && !c.hasTruststore() {
+		return errors.New("ssl.endpoint.identification.algorithm is empty, and there is no truststore, so a " +
+			"certificate of any public authority would pass for a broker's: set ssl.truststore.location to the " +
+			"authority of your brokers, or ssl.endpoint.identification.algorithm=https")
+	}
+	return nil
 }
 
 // kind is the format of a keystore. Its content tells it, whatever ssl.keystore.type says: files

@@ -12,22 +12,19 @@ import (
 	"varve/internal/kafkaerr"
 )
 
-// keysTimeout bounds a look-up of the provider's keys, which happens when a token is signed by a
-// new one.
-const keysTimeout = 10 * time.Second
-
 // OAuthConfig has Kafka's settings of the same names, sasl.oauthbearer.*.
 type OAuthConfig struct {
-	JWKSEndpointURL  string // where the provider's keys are
-	ExpectedIssuer   string
-	ExpectedAudience string
-	SubClaimName     string // the claim that is the user's name; empty: sub
+	JWKSEndpointURL     string        // where the provider's keys are
+	JWKSEndpointRefresh time.Duration // after how long the keys are fetched again
+	ExpectedIssuer      string
+	ExpectedAudience    string
+	SubClaimName        string // the claim that is the user's name; empty: sub
 }
 
-// OAuth checks the tokens of an OpenID Connect provider. It keeps the provider's keys, and asks for
-// them again when a token has another one. It is safe for concurrent use.
+// OAuth checks the tokens of an OpenID Connect provider. It is safe for concurrent use.
 type OAuth struct {
 	verifier *oidc.IDTokenVerifier
+	keys     *providerKeys
 	name     string
 }
 
@@ -45,21 +42,20 @@ func NewOAuth(cfg OAuthConfig) (*OAuth, error) {
 	if name == "" {
 		name = "sub"
 	}
-	keys := oidc.NewRemoteKeySet(context.Background(), cfg.JWKSEndpointURL)
+	keys := &providerKeys{url: cfg.JWKSEndpointURL, refresh: cfg.JWKSEndpointRefresh, pause: keysPause}
 
-	// By itself, the library takes only tokens that are signed by RS256. Providers use other
-	// algorithms, too.
-	return &OAuth{name: name, verifier: oidc.NewVerifier(cfg.ExpectedIssuer, keys, &oidc.Config{
-		ClientID: cfg.ExpectedAudience, SupportedSigningAlgs: []string{oidc.RS256, oidc.RS384, oidc.RS512, oidc.ES256,
-			oidc.ES384, oidc.ES512, oidc.PS256, oidc.PS384, oidc.PS512, oidc.EdDSA}})}, nil
+	// By itself, the library takes only tokens that are signed by RS256.
+	rules := &oidc.Config{ClientID: cfg.ExpectedAudience}
+	for _, algorithm := range signatureAlgorithms {
+		rules.SupportedSigningAlgs = append(rules.SupportedSigningAlgs, string(algorithm))
+	}
+	return &OAuth{name: name, keys: keys, verifier: oidc.NewVerifier(cfg.ExpectedIssuer, keys, rules)}, nil
 }
 
 // check returns who a token is for, and until when. Its errors may have claims of the token, such
 // as its audience, but nothing by which somebody could log in.
 func (o *OAuth) check(token string) (*Login, error) {
-	ctx, cancel := context.WithTimeout(context.Background(), keysTimeout)
-	defer cancel()
-	verified, err := o.verifier.Verify(ctx, token)
+	verified, err := o.verifier.Verify(context.Background(), token)
 	if err != nil {
 		return nil, err
 	}

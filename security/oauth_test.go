@@ -68,7 +68,7 @@ func (p *provider) sign(claims map[string]any) []byte {
 func TestTokens(t *testing.T) {
 	p := newProvider(t)
 	oauth, err := NewOAuth(OAuthConfig{JWKSEndpointURL: p.server.URL, ExpectedIssuer: "https://id.test",
-		ExpectedAudience: "varve", SubClaimName: "email"})
+		ExpectedAudience: "varve", SubClaimName: "email", JWKSEndpointRefresh: time.Hour})
 	if err != nil {
 		t.Fatal(err)
 	}

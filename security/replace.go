@@ -27,6 +27,11 @@ func (t *TLS) CheckNext(next TLSConfig, betweenBrokers bool) error {
 		return nil
 	}
 
+	if betweenBrokers {
+		if err := next.CheckBetweenBrokers(); err != nil {
+			return err
+		}
+	}
 	identity, err := next.identity()
 	if err != nil {
 		return err
@@ -95,7 +100,7 @@ func (c *TLSConfig) checkTrust(identity *tls.Certificate, trusted *x509.CertPool
 	}
 
 	usages := []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth}
-	if c.ClientAuth == "requested" || c.ClientAuth == "required" {
+	if c.asksForCertificates() {
 		usages = append(usages, x509.ExtKeyUsageClientAuth)
 	}
 	for _, usage := range usages {

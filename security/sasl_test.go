@@ -29,7 +29,7 @@ func TestNobodyActsForAnother(t *testing.T) {
 	users := usersOfTest(t)
 	provider := newProvider(t)
 	oauth, err := NewOAuth(OAuthConfig{JWKSEndpointURL: provider.server.URL, ExpectedIssuer: "i",
-		ExpectedAudience: "a"})
+		JWKSEndpointRefresh: time.Hour, ExpectedAudience: "a"})
 	if err != nil {
 		t.Fatal(err)
 	}

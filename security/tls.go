@@ -24,7 +24,7 @@ type TLSConfig struct {
 	KeystoreKey              string
 	KeyPassword              string
 	// The authorities that sign the certificates of peers: a file, PEM or PKCS12, or PEM text.
-	// Empty: those that the system trusts.
+	// Empty: those that the system trusts, which is refused if clients show certificates.
 	TruststoreLocation     string
 	TruststorePassword     string
 	TruststoreCertificates string

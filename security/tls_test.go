@@ -275,3 +275,26 @@ func TestKeystores(t *testing.T) {
 		})
 	}
 }
+
+// TestATruststoreCannotBeTakenAway: kafka-configs cannot leave a listener with the authorities of
+// the system, where these would let in everybody who has a certificate.
+func TestATruststoreCannotBeTakenAway(t *testing.T) {
+	authority, own := newAuthority(t)
+	broker := issue(t, authority, "broker")
+	for setting, cfg := range map[string]TLSConfig{
+		"ssl.client.auth":                       {ClientAuth: "required"},
+		"ssl.endpoint.identification.algorithm": {AnyHostName: true},
+	} {
+		cfg.KeystoreCertificateChain = string(broker.Certificate)
+		cfg.KeystoreKey = string(broker.Key)
+		without := cfg
+		cfg.TruststoreCertificates = string(own.Certificate)
+		s, err := NewTLS(cfg, nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if err := s.CheckNext(without, true); err == nil || !strings.Contains(err.Error(), setting) {
+			t.Errorf("%s: %v", setting, err)
+		}
+	}
+}

@@ -2,7 +2,10 @@ package main
 
 import (
 	"context"
+	"crypto/tls"
 	"errors"
+	"hash/crc32"
+	"io"
 	"io/fs"
 	"log/slog"
 	"net/http"
@@ -59,6 +62,51 @@ func TestAStoreThatIsNotTrusted(t *testing.T) {
 		if err == nil || !strings.Contains(err.Error(), remedy) {
 			t.Errorf("%s: %v", endpoint, err)
 		}
+	}
+}
+
+// TestAStoreOfOnesOwnAuthority: with the authority's file where the error above asks for it, each
+// driver writes and reads over TLS.
+func TestAStoreOfOnesOwnAuthority(t *testing.T) {
+	t.Setenv("AWS_ACCESS_KEY_ID", "x")
+	t.Setenv("AWS_SECRET_ACCESS_KEY", "x")
+	authority := newTestAuthority(t)
+	file := filepath.Join(t.TempDir(), "ca.pem")
+	if err := os.WriteFile(file, authority.pem, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	secure := httptest.NewUnstartedServer(buckettest.Kind{}.Start(t))
+	secure.TLS = &tls.Config{}
+	_, secure.TLS.Certificates = authority.sign("store")
+	secure.StartTLS()
+	defer secure.Close()
+
+	for variable, address := range map[string]string{
+		"AWS_CA_BUNDLE": "s3://varve/p?endpoint=" + url.QueryEscape(secure.URL),
+		"SSL_CERT_FILE": "minio://varve/p?endpoint=" + secure.Listener.Addr().String(),
+	} {
+		t.Run(variable, func(t *testing.T) {
+			t.Setenv(variable, file)
+			b, err := openBucket(t.Context(), address)
+			if err != nil {
+				t.Fatal(err)
+			}
+
+			const text = "records"
+			options := tiering.PutOptions{Size: int64(len(text)),
+				CRC32C: crc32.Checksum([]byte(text), crc32.MakeTable(crc32.Castagnoli))}
+			if err := b.Put(t.Context(), variable, strings.NewReader(text), options); err != nil {
+				t.Fatal(err)
+			}
+			body, err := b.Get(t.Context(), variable, 0, options.Size)
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer body.Close()
+			if got, err := io.ReadAll(body); string(got) != text {
+				t.Errorf("read %q, %v", got, err)
+			}
+		})
 	}
 }
 

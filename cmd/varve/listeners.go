@@ -155,23 +155,13 @@ func (b *broker) logins(l *config.Listener) (*security.SASL, error) {
 	s := &security.SASL{Enabled: l.List("sasl.enabled.mechanisms"), Access: b.access, Passwords: map[string]string{},
 		Tokens: b.tokens()}
 
-	milliseconds, err := strconv.ParseInt(l.Value("connections.max.reauth.ms"), 10, 64)
-	if err != nil {
-		return nil, fmt.Errorf("connections.max.reauth.ms: %w", err)
+	var err error
+	if s.MaxAge, err = durationOf(l, "connections.max.reauth.ms"); err != nil {
+		return nil, err
 	}
 
-	// Kafka allows any number of milliseconds. A Duration would overflow with the largest ones,
-	// so a year is the most.
-	s.MaxAge = time.Duration(min(milliseconds, int64(time.Hour*24*365/time.Millisecond))) * time.Millisecond
-
 	if slices.Contains(s.Enabled, security.OAuthBearer) {
-		s.OAuth, err = security.NewOAuth(security.OAuthConfig{
-			JWKSEndpointURL:  l.Value("sasl.oauthbearer.jwks.endpoint.url"),
-			ExpectedIssuer:   l.Value("sasl.oauthbearer.expected.issuer"),
-			ExpectedAudience: l.Value("sasl.oauthbearer.expected.audience"),
-			SubClaimName:     l.Value("sasl.oauthbearer.sub.claim.name"),
-		})
-		if err != nil {
+		if s.OAuth, err = oauthOf(l); err != nil {
 			return nil, err
 		}
 	}
@@ -187,6 +177,34 @@ func (b *broker) logins(l *config.Listener) (*security.SASL, error) {
 		}
 	}
 	return s, nil
+}
+
+// oauthOf returns what checks the tokens of a listener's clients.
+func oauthOf(l *config.Listener) (*security.OAuth, error) {
+	refresh, err := durationOf(l, "sasl.oauthbearer.jwks.endpoint.refresh.ms")
+	if err != nil {
+		return nil, err
+	}
+	return security.NewOAuth(security.OAuthConfig{
+		JWKSEndpointURL:     l.Value("sasl.oauthbearer.jwks.endpoint.url"),
+		JWKSEndpointRefresh: refresh,
+		ExpectedIssuer:      l.Value("sasl.oauthbearer.expected.issuer"),
+		ExpectedAudience:    l.Value("sasl.oauthbearer.expected.audience"),
+		SubClaimName:        l.Value("sasl.oauthbearer.sub.claim.name"),
+	})
+}
+
+// durationOf returns a setting of a listener that is in milliseconds.
+func durationOf(l *config.Listener, setting string) (time.Duration, error) {
+	milliseconds, err := strconv.ParseInt(l.Value(setting), 10, 64)
+	if err != nil {
+		return 0, fmt.Errorf("%s: %w", setting, err)
+	}
+
+	// Kafka allows any number of milliseconds. A Duration would overflow with the largest ones,
+	// so a year is the most.
+	const year = 365 * 24 * time.Hour
+	return time.Duration(min(milliseconds, year.Milliseconds())) * time.Millisecond, nil
 }
 
 // access returns who may log in, and who may do what, as the latest image says.
@@ -245,6 +263,12 @@ func moduleOptions(l *config.Listener, mechanism string) (map[string]string, err
 // listener of the same name, with the same security.
 func dialerBy(l *config.Listener, certificates *security.TLS) (transport.Dialer, error) {
 	d := transport.Dialer{Listener: l.Name}
+	if l.Encrypted() {
+		settings := certificatesOf(l)
+		if err := settings.CheckBetweenBrokers(); err != nil {
+			return d, fmt.Errorf("listener %s: %w", l.Name, err)
+		}
+	}
 	if certificates != nil {
 		d.TLS = certificates.Client
 	}

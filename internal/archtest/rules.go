@@ -58,7 +58,7 @@ var bans = []ban{
 	{[]string{module + "membership"}, []string{"cmd", "membership"}, true,
 		"this broker's membership has one user, the binary, which gives other rooms an image or a function"},
 	{[]string{"net", "net/http"}, []string{"server", "cmd", "replica/transport", "metadata/postgres",
-		"internal/pgserver", "tiering/s3", "tiering/minio"}, true,
+		"internal/pgserver", "tiering/s3", "tiering/minio", "security"}, true,
 		"connections belong to the server and the transport, which bound, time out and close them"},
 	{[]string{"log"}, nil, false,
 		"the standard logger is global and has no levels; rooms get a *slog.Logger"},

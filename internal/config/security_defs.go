@@ -60,6 +60,8 @@ func securityTable() []Def {
 			"broker logs in to others; for PLAIN, user_NAME is a user's password."))),
 		perListener(brokerText("sasl.oauthbearer.jwks.endpoint.url", "",
 			"Address of the keys of the OpenID Connect provider whose tokens let clients in.")),
+		perListener(brokerNumber("sasl.oauthbearer.jwks.endpoint.refresh.ms", Long, "3600000", false, 0, math.MaxInt64,
+			"After how long a broker asks the provider for its keys again, in ms.")),
 		perListener(brokerText("sasl.oauthbearer.expected.issuer", "", "Issuer that tokens must have.")),
 		perListener(brokerText("sasl.oauthbearer.expected.audience", "", "Audience that tokens must have.")),
 		perListener(brokerText("sasl.oauthbearer.sub.claim.name", "sub", "Claim of a token that is the user's name.")),
@@ -87,7 +89,7 @@ func securityTable() []Def {
 		replaceable(brokerSecret("ssl.key.password", "Password of a private key that is encrypted PEM.")),
 		replaceable(brokerText("ssl.truststore.location", "",
 			"File with the certificates of the authorities that this broker trusts, PEM or PKCS12. Empty: those that "+
-				"this machine trusts.")),
+				"this machine trusts. ssl.client.auth needs a truststore.")),
 		replaceable(choice("ssl.truststore.type", "JKS", "Ignored: the file tells its type.", "JKS", "PKCS12", "PEM")),
 		replaceable(brokerSecret("ssl.truststore.password", "Password of ssl.truststore.location, if it is PKCS12.")),
 		perListener(brokerSecret("ssl.truststore.certificates",
