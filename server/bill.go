@@ -26,9 +26,14 @@ type bill struct {
 
 // billFor returns where to charge a request. What brokers ask each other is free, and so is what
 // belongs to a login.
-func (c *conn) billFor(a *api, r kmsg.Request) *bill {
+func (c *conn) billFor(a *api, r *request) *bill {
 	t := c.currentTerms()
-	if t == nil || a.belongsToLogin() || a.isOfBrokers(r) {
+	if t == nil || a.belongsToLogin() {
+		return nil
+	}
+
+	// Any client can send what brokers send. Only its right shows that it is a broker.
+	if a.isOfBrokers(r.Request) && c.server.allows(r, toActAsBroker, theCluster) {
 		return nil
 	}
 	return &bill{terms: t, conn: c}

@@ -132,6 +132,9 @@ func (c *conn) serve() {
 		return
 	}
 
+	finishLogin := c.limitLogin()
+	defer finishLogin()
+
 	for {
 		if !c.answers.awaitRoom(c.ctx) {
 			return
@@ -140,6 +143,7 @@ func (c *conn) serve() {
 		// Clients of before Kafka 1.0 send the messages of their login without a header.
 		if c.login.inTokens() {
 			if err := c.exchangeTokens(); err != nil {
+				c.explainEnd(err)
 				return
 			}
 			continue
@@ -269,7 +273,8 @@ func (c *conn) next() (*exchange, error) {
 		return nil, err
 	}
 
-	f, err := readFrame(c.in, p.size, a.alias, func() { c.nc.SetReadDeadline(c.server.now().Add(frameTimeout)) })
+	progress := func() { c.nc.SetReadDeadline(c.server.now().Add(frameTimeout)) }
+	f, err := readFrame(c.in, p.size, c.login.firstStep(), a.alias, progress)
 	if err != nil {
 		return nil, err
 	}
@@ -291,7 +296,7 @@ func (c *conn) next() (*exchange, error) {
 		return nil, err
 	}
 
-	x.bill = c.billFor(a, x.request.Request)
+	x.bill = c.billFor(a, x.request)
 	x.request.bill = x.bill
 	x.metrics = c.server.metrics.apis[p.key]
 	x.metrics.inBytes.Add(float64(sizePrefix + p.size))
@@ -305,7 +310,7 @@ func (c *conn) awaitFrame() (preamble, error) {
 		wantsAnswers := false
 		if c.in.Buffered() < sizePrefix+fixedHeader {
 			wantsAnswers = c.answers.outstanding() > 0
-			c.nc.SetReadDeadline(c.server.now().Add(c.login.patience(c.idle)))
+			c.nc.SetReadDeadline(c.server.now().Add(c.idle))
 		}
 		// Stop sets a deadline that has passed. The one above may have come after it.
 		if c.stopping.Load() {

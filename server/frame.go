@@ -107,15 +107,15 @@ func peekPreamble(in *bufio.Reader, limit int) (preamble, error) {
 }
 
 // readFrame reads the frame whose preamble was peeked. Memory grows with the bytes that come, not
-// with the size that was claimed. progress is called before each wait for the peer, to move the
-// read deadline.
-func readFrame(in *bufio.Reader, size int, pooled bool, progress func()) (*frame, error) {
+// with the size that was claimed: it begins with firstStep bytes. progress is called before each
+// wait for the peer, to move the read deadline.
+func readFrame(in *bufio.Reader, size, firstStep int, pooled bool, progress func()) (*frame, error) {
 	if _, err := in.Discard(sizePrefix); err != nil {
 		return nil, err
 	}
 
 	have := 0
-	f := newFrame(min(size, frameStep), pooled)
+	f := newFrame(min(size, firstStep), pooled)
 	for {
 		if in.Buffered() < len(f.b)-have {
 			progress()

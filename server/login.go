@@ -2,9 +2,7 @@ package server
 
 import (
 	"encoding/binary"
-	"errors"
 	"fmt"
-	"io"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -17,8 +15,10 @@ import (
 const (
 	// maxLoginBytes bounds requests before a client has logged in (sasl.server.max.receive.size).
 	maxLoginBytes = 512 << 10
-	// loginTimeout is how long a client may be silent before it has logged in. Until then it costs
-	// a connection, and has shown nothing.
+	// loginStep is frameStep for a client that has not logged in.
+	loginStep = 4 << 10
+	// loginTimeout is how long a client may take to log in, whatever it sends meanwhile. Until then
+	// it costs a connection, and has shown nothing.
 	loginTimeout = 30 * time.Second
 )
 
@@ -33,6 +33,7 @@ type login struct {
 	tokens    bool              // the client sends messages without a header (SaslHandshake v0)
 	done      bool              // the client is logged in, perhaps once more at the moment
 	until     time.Time         // when it has to log in again; zero: never
+	timeout   *time.Timer       // ends the connection of a client that has not logged in
 }
 
 // check refuses a request that comes before the client is logged in, or after that has expired.
@@ -55,12 +56,29 @@ func (l *login) check(a *api, p preamble, now time.Time) error {
 	return nil
 }
 
-// patience returns how long the client may be silent, given how long others may.
-func (l *login) patience(idle time.Duration) time.Duration {
-	if l != nil && !l.done {
-		return min(idle, loginTimeout)
+// limitLogin has the connection end unless its client logs in within loginTimeout. The caller calls
+// the result when the connection is over.
+func (c *conn) limitLogin() (finish func()) {
+	if c.login == nil {
+		return func() {}
 	}
-	return idle
+
+	c.login.timeout = time.AfterFunc(loginTimeout, c.kill)
+	return func() {
+		timedOut := !c.login.timeout.Stop() && !c.login.done
+		if timedOut {
+			c.complainOfPeer(&stranger{"the client has not logged in within 30 s",
+				"set security.protocol=SASL_SSL or SASL_PLAINTEXT in the client, and look at its load and network"})
+		}
+	}
+}
+
+// firstStep returns how many bytes of a frame are allocated before they have come.
+func (l *login) firstStep() int {
+	if l != nil && !l.done {
+		return loginStep
+	}
+	return frameStep
 }
 
 // inTokens returns true if the client sends the messages of its mechanism without a header.
@@ -106,6 +124,7 @@ func (c *conn) logIn(as *security.Login) *kafkaerr.Error {
 			c.caller.principal, as.Principal)
 	}
 
+	l.timeout.Stop()
 	l.done = true
 	l.until = as.Until
 
@@ -145,23 +164,22 @@ func (c *conn) refuseLogin(err *kafkaerr.Error) {
 func (c *conn) exchangeTokens() (err error) {
 	defer c.server.survive(kmsg.SASLAuthenticate, &err)
 	c.nc.SetReadDeadline(c.server.now().Add(frameTimeout))
-	var size [sizePrefix]byte
-	if _, err := io.ReadFull(c.in, size[:]); err != nil {
+	size, err := c.in.Peek(sizePrefix)
+	if err != nil {
 		return err
 	}
 
 	// Nobody knows the client yet, so it must not make the broker allocate much.
-	length := binary.BigEndian.Uint32(size[:])
+	length := binary.BigEndian.Uint32(size)
 	if length > maxLoginBytes {
-		return errors.New("a message that is too long")
+		return fmt.Errorf("%w: a message of %d bytes before the login", errFrame, length)
 	}
-
-	message := make([]byte, length)
-	if _, err := io.ReadFull(c.in, message); err != nil {
+	message, err := readFrame(c.in, int(length), loginStep, false, func() {})
+	if err != nil {
 		return err
 	}
 
-	answer, done, refusal := c.login.step(message)
+	answer, done, refusal := c.login.step(message.b)
 	if refusal == nil && done != nil {
 		refusal = c.logIn(done)
 	}

@@ -313,20 +313,6 @@ func TestNothingBeforeTheLogin(t *testing.T) {
 	}
 }
 
-// TestSilenceBeforeTheLogin: a client that says nothing does not keep its connection for as long as
-// one that is logged in.
-func TestSilenceBeforeTheLogin(t *testing.T) {
-	silent := &login{}
-	if silent.patience(time.Hour) != loginTimeout || silent.patience(time.Second) != time.Second {
-		t.Error("a silent stranger may stay for long")
-	}
-	known := &login{done: true}
-	var unasked *login
-	if known.patience(time.Hour) != time.Hour || unasked.patience(time.Hour) != time.Hour {
-		t.Error("a client that is logged in may not stay")
-	}
-}
-
 // TestOldClientsLogIn: those that send the messages of the mechanism without a header.
 func TestOldClientsLogIn(t *testing.T) {
 	seen := &witness{}
