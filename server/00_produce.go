@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"varve/ingest"
+	"varve/internal/kafkaerr"
 	"varve/metadata"
 )
 
@@ -117,21 +118,28 @@ func (x *pendingProduce) layOut(req *kmsg.ProduceRequest, im *metadata.Image) (p
 // refuseForbidden refuses the partitions of topics that the client may not write to, and all of
 // them if it has no right to the transactional id.
 func (s *Server) refuseForbidden(r *request, x *pendingProduce, parts []ingest.PartitionRequest) {
-	id := r.Request.(*kmsg.ProduceRequest).TransactionID
-	forbiddenID := id != nil && !s.enforce(r, toWrite, aTransactionalID(*id))
+	req := r.Request.(*kmsg.ProduceRequest)
+	var forbiddenID *kafkaerr.Error
+	if id := req.TransactionID; id != nil && !s.enforce(r, toWrite, aTransactionalID(*id)) {
+		forbiddenID = forbid(r, toWrite, aTransactionalID(*id))
+	}
 
 	// parts has the partitions of all topics in one row, in the order of the answer.
 	n := 0
 	for i := range x.resp.Topics {
 		t := &x.resp.Topics[i]
 		allowed := t.Topic == "" || s.enforce(r, toWrite, aTopic(t.Topic)) // without a name: an id that nobody has
+		refusal := forbiddenID
+		if refusal == nil && !allowed {
+			refusal = forbidTopic(r, toWrite, req.Topics[i].Topic)
+		}
+		if refusal != nil {
+			refusal = r.repeatRefusal(refusal, len(t.Partitions))
+		}
 
 		for range t.Partitions {
-			switch {
-			case forbiddenID:
-				parts[n].Refused = kerr.TransactionalIDAuthorizationFailed
-			case !allowed:
-				parts[n].Refused = kerr.TopicAuthorizationFailed
+			if refusal != nil {
+				parts[n].Refused = refusal
 			}
 			n++
 		}

@@ -83,9 +83,9 @@ func (s *Server) findCoordinator(im *metadata.Image, r *request, key string) kms
 
 	switch {
 	case keyType == groupKey && !s.enforce(r, toDescribe, aGroup(key)):
-		err = errGroupForbidden
+		err = forbid(r, toDescribe, aGroup(key))
 	case keyType == transactionKey && !s.enforce(r, toDescribe, aTransactionalID(key)):
-		err = errTransactionalIDForbidden
+		err = forbid(r, toDescribe, aTransactionalID(key))
 	}
 	if err != nil {
 		c.ErrorCode = s.code(err)

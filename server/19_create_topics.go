@@ -49,7 +49,7 @@ func handleCreateTopics(ctx context.Context, s *Server, r *request) reply {
 		}
 		if !s.mayCreate(r, t.Topic) {
 			s.auditRefusal(r, toCreate, aTopic(t.Topic))
-			plan.failed[t.Topic] = kafkaerr.New(kerr.TopicAuthorizationFailed, "Authorization failed.")
+			plan.failed[t.Topic] = forbidCreation(r, t.Topic)
 			continue
 		}
 		plan.add(*t)

@@ -96,7 +96,16 @@ func (s *Server) authorizeDeletion(r *request, t *deletion, ref metadata.TopicRe
 		return nil
 	}
 	s.auditRefusal(r, toDelete, aTopic(name))
-	return errTopicForbidden
+
+	// The sentence is the same whether the topic exists or not.
+	lacking := toDelete
+	if s.allows(r, toDelete, aTopic(name)) {
+		lacking = toDescribe
+	}
+	if t.Topic == nil {
+		return forbidTopic(r, lacking, "")
+	}
+	return forbid(r, lacking, aTopic(*t.Topic))
 }
 
 // A deletion is one topic of a request, named by name or by id, with how often it is there.

@@ -58,11 +58,11 @@ func (s *Server) authorizeProducer(r *request) error {
 	id := r.Request.(*kmsg.InitProducerIDRequest).TransactionalID
 	switch {
 	case id != nil && !s.enforce(r, toWrite, aTransactionalID(*id)):
-		return errTransactionalIDForbidden
+		return forbid(r, toWrite, aTransactionalID(*id))
 	case id == nil && !s.allows(r, toWriteIdempotently, theCluster) &&
 		!s.cfg.Authorizer.AllowsSome(r.principal, r.clientHost, toWrite, onTopic):
 		s.auditRefusal(r, toWriteIdempotently, theCluster)
-		return errNotAuthorized
+		return forbid(r, toWriteIdempotently, theCluster)
 	}
 	return nil
 }

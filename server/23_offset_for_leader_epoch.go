@@ -27,7 +27,7 @@ func handleOffsetForLeaderEpoch(_ context.Context, s *Server, r *request) reply 
 			rp := kmsg.NewOffsetForLeaderEpochResponseTopicPartition()
 			rp.Partition = p.Partition
 
-			var err error = errTopicForbidden
+			var err error = kerr.TopicAuthorizationFailed
 			rp.LeaderEpoch = -1
 			rp.EndOffset = -1
 			if allowed {

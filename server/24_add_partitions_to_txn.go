@@ -24,7 +24,7 @@ func handleAddPartitionsToTxn(_ context.Context, s *Server, r *request) reply {
 	}
 
 	if !s.enforce(r, toWrite, aTransactionalID(req.TransactionalID)) {
-		return answer(refuseAll(req, errTransactionalIDForbidden))
+		return answer(refuseAll(req, forbid(r, toWrite, aTransactionalID(req.TransactionalID))))
 	}
 	return later(func(ctx context.Context) reply { return answer(s.declarePartitions(ctx, r)) })
 }

@@ -39,11 +39,11 @@ func (s *Server) describedBy(r *request) func(topic string) bool {
 // to by name.
 func (s *Server) authorizeMember(r *request, req *kmsg.ConsumerGroupHeartbeatRequest) error {
 	if !s.enforce(r, toRead, aGroup(req.Group)) {
-		return errGroupForbidden
+		return forbid(r, toRead, aGroup(req.Group))
 	}
 	for _, name := range req.SubscribedTopicNames {
 		if !s.enforce(r, toDescribe, aTopic(name)) {
-			return errTopicForbidden
+			return forbid(r, toDescribe, aTopic(name))
 		}
 	}
 	return nil

@@ -70,12 +70,12 @@ func (s *Server) alterEach(ctx context.Context, r *request, names []resourceName
 func (s *Server) authorizeConfigs(r *request, operation kmsg.ACLOperation, name resourceName) error {
 	switch {
 	case name.kind == kmsg.ConfigResourceTypeTopic && !s.enforce(r, operation, aTopic(name.name)):
-		return errTopicForbidden
+		return forbid(r, operation, aTopic(name.name))
 	case name.kind == groupConfigResource && !s.enforce(r, operation, aGroup(name.name)):
-		return errGroupForbidden
+		return forbid(r, operation, aGroup(name.name))
 	case name.kind != kmsg.ConfigResourceTypeTopic && name.kind != groupConfigResource &&
 		!s.enforce(r, operation, theCluster):
-		return errNotAuthorized
+		return forbid(r, operation, theCluster)
 	}
 	return nil
 }

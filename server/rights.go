@@ -5,7 +5,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"varve/internal/kafkaerr"
@@ -118,8 +117,6 @@ func (s *Server) access() *metadata.Access {
 	return &metadata.Access{}
 }
 
-var errNotAuthorized = kafkaerr.New(kerr.ClusterAuthorizationFailed, "Cluster authorization failed.")
-
 // authorize returns an error if nothing of r may be served.
 func (s *Server) authorize(a *api, r *request) *kafkaerr.Error {
 	enough := a.needs
@@ -134,7 +131,7 @@ func (s *Server) authorize(a *api, r *request) *kafkaerr.Error {
 	}
 
 	s.auditRefusal(r, enough[0].operation, theCluster)
-	return errNotAuthorized
+	return forbid(r, enough[0].operation, theCluster)
 }
 
 // refuseWhole answers req with one error for all of it. The answer must have a place for that.

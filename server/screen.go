@@ -4,18 +4,9 @@ import (
 	"context"
 	"reflect"
 
-	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"varve/internal/kafkaerr"
-)
-
-// What clients hear about resources that they have no right to, as from Kafka.
-var (
-	errTopicForbidden           = kafkaerr.New(kerr.TopicAuthorizationFailed, "Topic authorization failed.")
-	errGroupForbidden           = kafkaerr.New(kerr.GroupAuthorizationFailed, "Group authorization failed.")
-	errTransactionalIDForbidden = kafkaerr.New(kerr.TransactionalIDAuthorizationFailed,
-		"Transactional Id authorization failed.")
 )
 
 // screen takes out of a request what its client has no right to, before the handler sees it.
@@ -49,7 +40,7 @@ func (s *Server) takeForbidden(a *api, r *request) (refused kmsg.Response, compl
 			// Without the right to its transactional id nothing of a request is served.
 			if id, has := textOf(request, "TransactionalID"); has &&
 				!s.enforce(r, need.operation, aTransactionalID(id)) {
-				return refuseAll(r.Request, errTransactionalIDForbidden), nil
+				return refuseAll(r.Request, forbid(r, need.operation, aTransactionalID(id))), nil
 			}
 		case onGroup:
 			id, has := textOf(request, "Group")
@@ -57,14 +48,14 @@ func (s *Server) takeForbidden(a *api, r *request) (refused kmsg.Response, compl
 				has = false // this version has a list instead
 			}
 			if has && !s.enforce(r, need.operation, aGroup(id)) {
-				return refuseGroup(r.Request), nil
+				return refuseGroup(r.Request, forbid(r, need.operation, aGroup(id))), nil
 			}
 
-			refuse, empty := s.screenList(r, request, "Groups", need, errGroupForbidden)
+			refuse, empty := s.screenList(r, request, "Groups", need)
 			refusals = append(refusals, refuse)
 			nothingLeft = nothingLeft || empty
 		case onTopic:
-			refuse, empty := s.screenList(r, request, "Topics", need, errTopicForbidden)
+			refuse, empty := s.screenList(r, request, "Topics", need)
 			refusals = append(refusals, refuse)
 			nothingLeft = nothingLeft || empty
 		}
@@ -86,19 +77,19 @@ func (s *Server) takeForbidden(a *api, r *request) (refused kmsg.Response, compl
 
 // refuseGroup answers a request about one group that the client has no right to. Kafka lists no
 // topics if there is a place for an error of the whole, which OffsetFetch has from version 2 on.
-func refuseGroup(req kmsg.Request) kmsg.Response {
+func refuseGroup(req kmsg.Request, err *kafkaerr.Error) kmsg.Response {
 	whole := reflect.ValueOf(req.ResponseKind()).Elem().FieldByName("ErrorCode").IsValid()
 	if !whole || req.Key() == int16(kmsg.OffsetFetch) && req.GetVersion() < 2 {
-		return refuseAll(req, errGroupForbidden)
+		return refuseAll(req, err)
 	}
-	return refuseWhole(req, errGroupForbidden)
+	return refuseWhole(req, err)
 }
 
 // screenList takes those items out of a list of the request which the client has no right to.
 // refuse adds a refusal for each of them to the same list of the answer. empty is true if all had
 // to go.
-func (s *Server) screenList(r *request, request reflect.Value, list string, need right,
-	err *kafkaerr.Error) (refuse func(kmsg.Response), empty bool) {
+func (s *Server) screenList(r *request, request reflect.Value, list string,
+	need right) (refuse func(kmsg.Response), empty bool) {
 	items := request.FieldByName(list)
 	if !items.IsValid() {
 		return func(kmsg.Response) {}, false
@@ -106,8 +97,9 @@ func (s *Server) screenList(r *request, request reflect.Value, list string, need
 
 	allowed := reflect.MakeSlice(items.Type(), 0, items.Len())
 	forbidden := reflect.MakeSlice(items.Type(), 0, 0)
+	field := list[:len(list)-1] // each of Topics has a Topic
 	for i := range items.Len() {
-		name, known := s.nameOf(items.Index(i), list[:len(list)-1])
+		name, known := s.nameOf(items.Index(i), field)
 		if !known || s.enforce(r, need.operation, Resource{Type: need.on, Name: name}) {
 			allowed = reflect.Append(allowed, items.Index(i))
 		} else {
@@ -124,10 +116,24 @@ func (s *Server) screenList(r *request, request reflect.Value, list string, need
 		answered := reflect.ValueOf(resp).Elem().FieldByName(list)
 		for i := range forbidden.Len() {
 			item := reflect.New(answered.Type().Elem()).Elem()
-			refuseParts(forbidden.Index(i), item, err)
+			refuseParts(forbidden.Index(i), item, forbidItem(r, need, forbidden.Index(i), field))
 			answered.Set(reflect.Append(answered, item))
 		}
 	}, allowed.Len() == 0
+}
+
+// forbidItem returns the refusal of an item of a request, whose name is in a field.
+func forbidItem(r *request, need right, item reflect.Value, field string) *kafkaerr.Error {
+	said, _ := textOf(item, field)
+	if need.on != onTopic {
+		return forbid(r, need.operation, Resource{Type: need.on, Name: said})
+	}
+
+	partitions := 1
+	if item.Kind() == reflect.Struct && item.FieldByName("Partitions").Kind() == reflect.Slice {
+		partitions = item.FieldByName("Partitions").Len()
+	}
+	return r.repeatRefusal(forbidTopic(r, need.operation, said), partitions)
 }
 
 // nameOf returns what an item of a request is called. A topic may be named by its id: known is

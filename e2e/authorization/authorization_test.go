@@ -8,6 +8,7 @@ import (
 	"maps"
 	"path/filepath"
 	"reflect"
+	"regexp"
 	"slices"
 	"strings"
 	"sync"
@@ -122,6 +123,10 @@ func (p *pair) asked(u *user, key int16) []int16 {
 	return all[len(all)-1:]
 }
 
+// lackingRight matches what Varve adds to Kafka's sentence in a refusal.
+var lackingRight = regexp.MustCompile(`^ User:\S+ lacks the right [A-Z_]+ on ` +
+	`(the cluster|the topic with this id|(topic|group|transactional id) "[^"]*")\.$`)
+
 // compare asks both brokers, and notes where they do not agree.
 func (s *session) compare(name string, req kmsg.Request, found *findings) error {
 	text := show(req)
@@ -136,6 +141,7 @@ func (s *session) compare(name string, req kmsg.Request, found *findings) error 
 		Sentence: func(code int16, kafkas string) bool {
 			return slices.Contains(refusals, int64(code)) && !strings.Contains(kafkas, "envelope=") // its inner life
 		},
+		Suffix: lackingRight,
 	})
 
 	answers := []string{text}

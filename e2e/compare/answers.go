@@ -4,6 +4,7 @@ import (
 	"encoding/hex"
 	"fmt"
 	"reflect"
+	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -43,6 +44,8 @@ type Scope struct {
 	// Sentence returns true if a message of Kafka's counts that stands beside an error code; nil:
 	// messages are free. Where Kafka has none, the broker's is free.
 	Sentence func(code int16, kafkas string) bool
+	// Suffix matches what the broker may add to such a message; nil: nothing.
+	Suffix *regexp.Regexp
 }
 
 func (c *comparison) differ(path string, kafka, broker any) {
@@ -103,6 +106,10 @@ func (c *comparison) sentences(path string, want, got reflect.Value) {
 	}
 	kafkas := textOf(message)
 	ours := textOf(got.FieldByName("ErrorMessage"))
+	if added, begins := strings.CutPrefix(ours, kafkas); begins && c.scope.Suffix != nil &&
+		c.scope.Suffix.MatchString(added) {
+		return
+	}
 	if kafkas != "" && kafkas != ours && code.Int() == got.FieldByName("ErrorCode").Int() &&
 		c.scope.Sentence(int16(code.Int()), kafkas) {
 		c.differ(strings.TrimPrefix(path+".ErrorMessage", "."), kafkas, ours)
