@@ -76,8 +76,9 @@ func placeOne(live, fenced []*Broker, replicas, n int) []BrokerID {
 	leader := n % len(live)
 	order := []*Broker{live[leader]}
 
-	// When all brokers have led once, the followers begin one broker further on. Else all
-	// partitions of a leader would have the same first follower.
+	// The followers are the live brokers that come after the leader. Each time all live brokers
+	// have led once more, that list is rotated by one. Otherwise all partitions of a leader would
+	// have the same first follower.
 	rest := slices.Concat(live[leader+1:], live[:leader])
 	if len(rest) > 0 {
 		rounds := n / len(live)

@@ -36,12 +36,12 @@ type transaction struct {
 	// running says that a transaction runs, or may run. began says since when.
 	running bool
 	began   time.Time
-	// unsure is true after this coordinator has taken the id over from another one, unless the row
-	// shows a running transaction. Without that, Postgres does not say whether a transaction runs,
-	// nor which participants it has written to. So the field running is a guess until a request of
-	// the transaction arrives here. Such a request does not clear unsure: before the takeover, the
-	// transaction may have written to other participants. The end of the transaction clears unsure,
-	// and the answer to a probe may clear it, too. See restore and heardOf.
+	// unsure is true after this coordinator has taken the id over from another coordinator, and has
+	// found no running transaction in the row. A transaction may run all the same, because its
+	// beginning is not always written to Postgres. So the field running is a guess until a request
+	// of the transaction arrives here. Such a request does not clear unsure: before the takeover,
+	// the transaction may have written to other participants. The end of the transaction clears
+	// unsure, and the answer to a probe may clear it, too. See restore and heardOf.
 	unsure  bool
 	probing bool // the answer to a probe is awaited
 
