@@ -302,11 +302,11 @@ func (l *loop[M, E, F]) ring() {
 			return
 		}
 
-		// There are two ways to get here. Either Postgres is known to be away: then the clock
-		// stands still, so no timer can be set to the deadline, and Postgres is asked again and
-		// again until it is back. Or the deadline has come. But Postgres may be away although no
-		// call has failed yet, and an outage must not end anybody's session. So a deadline takes
-		// effect only if Postgres has answered just now.
+		// There are two ways to get here. The first: Postgres is known to be away. The shell stops
+		// the machines' Clock during an outage, so no timer can be set to the deadline. Instead,
+		// the shell asks Postgres again and again until it is back. The second: the deadline has
+		// come. But Postgres may be away although no call has failed yet, and an outage must not
+		// end anybody's session. So a deadline takes effect only if Postgres has answered just now.
 		if !l.shell.clock.confirmed() {
 			l.shell.doubt() // wakes all loops when Postgres has answered
 			l.timer.Reset(outagePause)

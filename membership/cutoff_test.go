@@ -39,8 +39,9 @@ func TestOnlyOneBrokerIsCutOff(t *testing.T) {
 	await(t, "broker 1 is back", func() bool { return two.sees(1) && !one.node.Replaced() })
 }
 
-// TestPostgresIsAwayForAll: every broker finds that its session has ended, and asks the others
-// whether their images still list it as live. All say yes, so nobody is replaced, and groups go on.
+// TestPostgresIsAwayForAll: no broker gets an answer from Postgres for longer than a session lasts.
+// So each broker asks the others whether their images still list it as live. All say yes, so nobody
+// is replaced, and groups go on.
 func TestPostgresIsAwayForAll(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t)

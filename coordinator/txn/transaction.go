@@ -37,11 +37,14 @@ type transaction struct {
 	running bool
 	began   time.Time
 	// unsure is true after this coordinator has taken the id over from another coordinator, and has
-	// found no running transaction in the row. A transaction may run all the same, because its
-	// beginning is not always written to Postgres. So the field running is a guess until a request
-	// of the transaction arrives here. Such a request does not clear unsure: before the takeover,
-	// the transaction may have written to other participants. The end of the transaction clears
-	// unsure, and the answer to a probe may clear it, too. See restore and heardOf.
+	// found no running transaction in the row. The beginning of a transaction is not always written
+	// to Postgres, so this coordinator is in doubt about two things:
+	//   - whether a transaction runs. The first request of a transaction removes this doubt.
+	//   - which participants the transaction wrote to before the takeover. So all participants in
+	//     the row get its marker.
+	//
+	// unsure stays true until the transaction ends, or a probe has been answered. See restore and
+	// heardOf.
 	unsure  bool
 	probing bool // the answer to a probe is awaited
 

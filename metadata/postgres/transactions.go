@@ -171,12 +171,13 @@ const replaceTransactions = ` ORDER BY c.id
 		changed_at = excluded.changed_at
 	WHERE txn.version < excluded.version`
 
-// settleOffsets moves the offsets of committed transactions to where groups read them. Those of
-// aborted ones, and of earlier epochs, are deleted.
+// settleOffsets moves the offsets of committed transactions to where groups read them. It deletes
+// the offsets of aborted transactions, and those that the producer sent in an earlier producer
+// epoch.
 //
 // It comes after saveTransactions, which has locked the rows of the transactional ids. If a row has
 // a later version by then, this attempt is late and must not touch the offsets: the id may have
-// begun its next transaction, in the same epoch.
+// begun its next transaction, in the same producer epoch.
 //
 // Two producers may commit an offset for the same partition of a group at the same time, and a
 // statement can change a row only once. So only one of the two offsets is stored. It is the higher
