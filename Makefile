@@ -61,7 +61,7 @@ CLIENT_FLAGS ?=
 
 test-clients: build ## every client library and Kafka's tools against one broker and three; CLIENT_FLAGS="-client kafkajs" for one, -update for docs/clients.md
 	testdata/clients/clients.sh install
-	VARVE_BINARY=$(CURDIR)/bin/varve go test -tags e2e -count=1 -v -timeout 20m ./e2e/clients $(CLIENT_FLAGS)
+	VARVE_BINARY=$(CURDIR)/bin/varve go test -tags e2e -count=1 -v -timeout 25m ./e2e/clients $(CLIENT_FLAGS)
 	VARVE_BINARY=$(CURDIR)/bin/varve go test -tags e2e -count=1 ./e2e/tools
 
 test-e2e: build ## kill -9, lost disks and Kafka's own log reader against the binary; needs kcat, Java and the kit in testdata/kafka

@@ -16,10 +16,7 @@ import (
 	"varve/internal/testcluster"
 )
 
-var (
-	only  = flag.String("client", "", "comma-separated names of the clients to run, all if empty")
-	every = flag.Bool("safely", false, "also all ways to prove who one is, to one broker and to three")
-)
+var only = flag.String("client", "", "comma-separated names of the clients to run, all if empty")
 
 // A site is where the clients go: one broker or several, of which one can be killed.
 type site struct {
@@ -45,6 +42,20 @@ func (s site) franz(t *testing.T) *kgo.Client {
 	return franz(t, s.bootstrap(), s.safety.options...)
 }
 
+// renew gives the brokers another certificate, and ends when all of them serve it. Without safety
+// nothing happens.
+func (s site) renew(t *testing.T) {
+	t.Helper()
+	if s.safety == nil {
+		return
+	}
+
+	renewed := s.safety.certifyBrokers(t)
+	for _, b := range s.brokers {
+		testcluster.AwaitCertificate(t, b.Addr, s.safety.tls, renewed)
+	}
+}
+
 func (s site) bootstrap() string {
 	addrs := make([]string, len(s.brokers))
 	for i, b := range s.brokers {
@@ -56,29 +67,20 @@ func (s site) bootstrap() string {
 // TestClients runs all clients at the same time through the same story, against one broker and
 // against three, and holds the table in docs/clients.md against what they could do. The three
 // encrypt, want a password, and get another certificate in the middle. `-client NAME` runs one of
-// them, `-update` writes the table, `-safely` tries other ways to log in, too.
+// them, `-update` writes the table.
 func TestClients(t *testing.T) {
 	passed := table{}
 	t.Run("one broker", func(t *testing.T) {
-		passed.add(run(t, func() site { return site{"one", []*testcluster.Broker{start(t)}, 1, nil} }))
+		passed.add(run(t, wholeStory, func() site { return site{"one", []*testcluster.Broker{start(t)}, 1, nil} }))
 	})
 	if *against == "varve" {
 		t.Run("three brokers", func(t *testing.T) {
-			all := run(t, func() site { return safeSite(t, 3, byPassword) })
+			all := run(t, wholeStory, func() site { return safeSite(t, 3, byPassword) })
 			passed.add(all)
 			passed.alsoSafe(all)
 		})
 	}
 
-	if *every {
-		for _, by := range []protection{byPassword, byToken, byCertificate} {
-			for _, n := range []int{1, 3} {
-				t.Run(fmt.Sprintf("%s by %d", by, n), func(t *testing.T) {
-					run(t, func() site { return safeSite(t, n, by) })
-				})
-			}
-		}
-	}
 	if *only == "" || *only == "java-connect" {
 		t.Run("java-connect", func(t *testing.T) {
 			found := connect(t)
@@ -92,11 +94,15 @@ func TestClients(t *testing.T) {
 	}
 }
 
-// run takes all clients through the story. Libraries have bugs of their own that show now and then
+// A story takes the clients for which with is true through its chapters, and returns what each has
+// passed.
+type story func(t *testing.T, s site, with func(name string) bool) []*contender
+
+// run takes all clients through a story. Libraries have bugs of their own that show now and then
 // when a broker dies under them, so one that fails gets a second chance, beside franz-go at a site
 // of its own; why it failed at first is printed all the same.
-func run(t *testing.T, open func() site) []*contender {
-	all := story(t, open(), func(name string) bool {
+func run(t *testing.T, tell story, open func() site) []*contender {
+	all := tell(t, open(), func(name string) bool {
 		return *only == "" ||
 			slices.Contains(strings.Split(*only, ","), name)
 	})
@@ -109,7 +115,7 @@ func run(t *testing.T, open func() site) []*contender {
 		}
 	}
 	if len(failed) > 0 {
-		for _, c := range story(t, open(), func(name string) bool { return failed[name] || name == "franz-go" }) {
+		for _, c := range tell(t, open(), func(name string) bool { return failed[name] || name == "franz-go" }) {
 			if i := slices.IndexFunc(all, func(first *contender) bool { return first.name == c.name }); i >= 0 &&
 				failed[c.name] {
 				all[i] = c
@@ -127,9 +133,8 @@ func run(t *testing.T, open func() site) []*contender {
 	return all
 }
 
-// story takes clients from their first topic to the deletion of it, and returns what each has
-// passed.
-func story(t *testing.T, s site, with func(name string) bool) []*contender {
+// wholeStory takes clients from their first topic to the deletion of it.
+func wholeStory(t *testing.T, s site, with func(name string) bool) []*contender {
 	for _, how := range hows {
 		makeTopicBy(t, s.franz(t), "how-"+how, 3, nil)
 	}
@@ -139,7 +144,7 @@ func story(t *testing.T, s site, with func(name string) bool) []*contender {
 	each(all, func(c *contender) error { return c.readAll(logs) })()
 	each(all, (*contender).shareTopic)()
 	each(all, (*contender).transact)()
-	s.safety.renew(t)
+	s.renew(t)
 	s.brokers[0].Kill(t)
 	survived := each(all, (*contender).surviveKill)
 	s.brokers[0].Start(t)

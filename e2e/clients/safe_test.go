@@ -42,9 +42,10 @@ var cannot = map[protection][]string{byToken: {"kafka-go", "rust-rdkafka", "kcat
 
 // A safety is what it takes to reach brokers that encrypt, and let in only whom they know.
 type safety struct {
-	certs       string    // directory
-	environment []string  // of client programs
-	options     []kgo.Opt // of franz-go
+	certs       string      // directory
+	environment []string    // of client programs
+	tls         *tls.Config // of the test's own connections
+	options     []kgo.Opt   // of franz-go
 	cluster     []testcluster.ClusterOption
 }
 
@@ -53,15 +54,14 @@ type safety struct {
 func secure(t *testing.T, n int, by protection) *safety {
 	t.Helper()
 	s := &safety{certs: filepath.Join(t.TempDir(), "certs")}
-	s.renew(t)
+	own := s.certifyBrokers(t)
 	trusted := filepath.Join(s.certs, "ca.pem")
-	own := filepath.Join(s.certs, "127.0.0.1.pem")
 	text, err := os.ReadFile(trusted)
 	if err != nil {
 		t.Fatal(err)
 	}
-	config := &tls.Config{RootCAs: x509.NewCertPool()}
-	config.RootCAs.AppendCertsFromPEM(text)
+	s.tls = &tls.Config{RootCAs: x509.NewCertPool()}
+	s.tls.RootCAs.AppendCertsFromPEM(text)
 	s.environment = []string{"KAFKA_CA=" + trusted}
 
 	postgres := testpg.Server(t)
@@ -84,15 +84,17 @@ func secure(t *testing.T, n int, by protection) *safety {
 	case byCertificate:
 		set["listener.security.protocol.map"] = "SAFE:SSL"
 		set["ssl.client.auth"] = "required"
-		s.environment = append(s.environment, "KAFKA_CERTIFICATE="+own)
-		pair, err := tls.LoadX509KeyPair(own, own)
+		varve(t, "", "certs", s.certs, "--name", "alice")
+		hers := filepath.Join(s.certs, "alice.pem")
+		s.environment = append(s.environment, "KAFKA_CERTIFICATE="+hers)
+		pair, err := tls.LoadX509KeyPair(hers, hers)
 		if err != nil {
 			t.Fatal(err)
 		}
-		config.Certificates = []tls.Certificate{pair}
+		s.tls.Certificates = []tls.Certificate{pair}
 	}
 
-	s.options = append(s.options, kgo.DialTLSConfig(config))
+	s.options = append(s.options, kgo.DialTLSConfig(s.tls))
 	s.cluster = append(s.cluster, testcluster.Postgres(postgres))
 	for name, value := range set {
 		s.cluster = append(s.cluster, testcluster.Set(name, value))
@@ -107,13 +109,12 @@ func secure(t *testing.T, n int, by protection) *safety {
 const scramModule = `org.apache.kafka.common.security.scram.ScramLoginModule required username="alice" ` +
 	`password="wonder land";`
 
-// renew gives the brokers another certificate, which the next connection sees. Without safety
-// nothing happens.
-func (s *safety) renew(t *testing.T) {
+// certifyBrokers makes a certificate for the brokers, in place of the one that they have, and
+// returns its file.
+func (s *safety) certifyBrokers(t *testing.T) string {
 	t.Helper()
-	if s != nil {
-		varve(t, "", "certs", s.certs, "127.0.0.1")
-	}
+	varve(t, "", "certs", s.certs, "127.0.0.1")
+	return filepath.Join(s.certs, "127.0.0.1.pem")
 }
 
 // properties are the settings of Java's clients that log in with SCRAM, each with a prefix.

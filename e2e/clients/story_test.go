@@ -80,18 +80,24 @@ func (c *contender) produce(topic, how string, n int) ([]string, error) {
 	return records, err
 }
 
-// produceAll creates a topic, and sends to one topic for each way to produce, which all clients
-// share.
-func (c *contender) produceAll() error {
+// createTopic makes the client's own topic. The helper does it for a client that cannot.
+func (c *contender) createTopic() error {
 	_, err := c.do(fmt.Sprintf("create %s %d %d", c.name, partitions, c.site.replicas))
 	if err := c.step("create", err); err != nil {
 		return err
 	}
-	if !c.can("create") {
-		if _, err := kadm.NewClient(c.helper).CreateTopic(context.Background(), partitions, int16(c.site.replicas), nil,
-			c.name); err != nil {
-			return err
-		}
+	if c.can("create") {
+		return nil
+	}
+	_, err = kadm.NewClient(c.helper).CreateTopic(context.Background(), partitions, int16(c.site.replicas), nil, c.name)
+	return err
+}
+
+// produceAll creates a topic, and sends to one topic for each way to produce, which all clients
+// share.
+func (c *contender) produceAll() error {
+	if err := c.createTopic(); err != nil {
+		return err
 	}
 	for _, how := range hows {
 		records, err := c.produce("how-"+how, how, 20)
@@ -269,7 +275,7 @@ func (c *contender) surviveKill() error {
 // cleanUp leaves the group, and describes and deletes the topic.
 func (c *contender) cleanUp() error {
 	if c.can("resume") {
-		if _, err := c.do("leave three"); err != nil {
+		if err := c.leave(); err != nil {
 			return err
 		}
 	}
