@@ -39,7 +39,7 @@ func (f *fortress) checkAudit(ctx context.Context) {
 	f.t.Helper()
 	short, cancel := context.WithTimeout(ctx, time.Second) // the client tries again and again
 	defer cancel()
-	if err := f.client("alice", "guessed").Ping(short); err == nil {
+	if err := f.client("alice", wrongPassword).Ping(short); err == nil {
 		f.t.Error("alice logs in with a wrong password")
 	}
 	testcluster.Eventually(f.t, 10*time.Second, func() error {
@@ -54,7 +54,8 @@ func (f *fortress) checkAudit(ctx context.Context) {
 		return f.findAudited(all)
 	})
 
-	reader := f.client("admin", "root", kgo.ConsumeTopics("audit"), kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()))
+	reader := f.client("admin", adminPassword, kgo.ConsumeTopics("audit"),
+		kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()))
 	var all strings.Builder
 	for {
 		fetches := reader.PollFetches(ctx)
@@ -68,11 +69,11 @@ func (f *fortress) checkAudit(ctx context.Context) {
 	}
 }
 
-// findAudited returns an error if lines lack an event, or have a password.
+// findAudited returns an error if lines lack an event, or have a secret.
 func (f *fortress) findAudited(text string) error {
-	for _, secret := range []string{"wonder-land", "root", "broker's own secret", "guessed"} {
+	for _, secret := range f.secrets {
 		if strings.Contains(text, secret) {
-			f.t.Fatalf("the audit log has the password %q:\n%s", secret, text)
+			f.t.Fatalf("the audit log has the secret %q:\n%s", secret, text)
 		}
 	}
 	var found strings.Builder

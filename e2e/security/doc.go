@@ -1,7 +1,8 @@
 // Package security makes a cluster safe as docs/security.md says, and holds it to that: brokers and
 // clients encrypt and log in, Kafka's own tools manage users and ACLs, a user without rights gets
-// nothing, and nobody gets more than his quota. What `varve dev --secure` prints is run as it is
-// printed.
+// nothing, changed ACLs and certificates count at once, no secret is shown, and nobody gets more
+// than his quota. The page's first steps, and what `varve dev --secure` prints, are run as they are
+// written.
 //
 //	make test-e2e
 package security

@@ -22,7 +22,7 @@ import (
 func (f *fortress) checkTokens(ctx context.Context) {
 	f.t.Helper()
 	const tool = "org.apache.kafka.tools.DelegationTokenCommand"
-	out, err := f.kafka("alice", "wonder-land", "", tool, "--create", "--max-life-time-period", "-1",
+	out, err := f.kafka("alice", alicePassword, "", tool, "--create", "--max-life-time-period", "-1",
 		"--renewer-principal", "User:admin")
 	lines := strings.Split(strings.TrimSpace(out), "\n")
 	row := strings.Fields(lines[len(lines)-1]) // TOKENID HMAC OWNER REQUESTER RENEWERS …
@@ -31,17 +31,18 @@ func (f *fortress) checkTokens(ctx context.Context) {
 	}
 	id := row[0]
 	hmac := row[1]
+	f.secrets = append(f.secrets, hmac)
 
 	holder := scram.Auth{User: id, Pass: hmac, IsToken: true}
 	f.checkHolder(ctx, holder)
-	login := fmt.Sprintf(`username=%q password=%q tokenauth="true"`, id, hmac)
-	if out, err := f.kafkaBy(login, "", "org.apache.kafka.tools.TopicCommand", "--list"); err != nil ||
+	byToken := login(id, hmac) + ` tokenauth="true"`
+	if out, err := f.kafkaBy(byToken, "", "org.apache.kafka.tools.TopicCommand", "--list"); err != nil ||
 		!strings.Contains(out, "orders.eu") || strings.Contains(out, "salaries") {
 		f.t.Errorf("the holder of the token sees the topics %s: %v", out, err)
 	}
 
 	f.checkExpiry(ctx)
-	if out, err := f.kafka("alice", "wonder-land", "", tool, "--expire", "--expiry-time-period", "-1", "--hmac",
+	if out, err := f.kafka("alice", alicePassword, "", tool, "--expire", "--expiry-time-period", "-1", "--hmac",
 		hmac); err != nil {
 		f.t.Fatalf("alice ends the token: %v\n%s", err, out)
 	}
@@ -83,7 +84,7 @@ func (f *fortress) checkGone(ctx context.Context, holder scram.Auth) {
 // checkExpiry has admin make a token for a millisecond. The controller deletes it, and no other.
 func (f *fortress) checkExpiry(ctx context.Context) {
 	f.t.Helper()
-	admin := f.client("admin", "root")
+	admin := f.client("admin", adminPassword)
 	short := kmsg.NewPtrCreateDelegationTokenRequest()
 	short.MaxLifetimeMillis = 1
 	made, err := short.RequestWith(ctx, admin)
