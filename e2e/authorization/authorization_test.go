@@ -136,7 +136,8 @@ func (s *session) compare(name string, req kmsg.Request, found *findings) error 
 	}
 	differences := compare.Replies(s.ids, req.Key(), req.GetVersion(), kafka, here, compare.Scope{
 		Foreign: func(name string) bool {
-			return strings.HasPrefix(name, mark) && !strings.HasPrefix(name, s.user.own(""))
+			return strings.HasPrefix(name, mark) && !strings.HasPrefix(name, s.user.own("")) ||
+				s.user.isOthersToken(name)
 		},
 		Sentence: func(code int16, kafkas string) bool {
 			return slices.Contains(refusals, int64(code)) && !strings.Contains(kafkas, "envelope=") // its inner life

@@ -1,5 +1,6 @@
 // Package authorization asks Varve and the reference Kafka the same requests as the same users, and
 // compares what they may do. It is a test package: `go test -tags e2e ./e2e/authorization`.
+// e2e/differential starts such brokers, too.
 //
 // The users are all there can be: for each type of resource and each operation that ACLs can name,
 // one who is allowed it by name, one by prefix, and one who is allowed all but that; those without

@@ -6,13 +6,11 @@ import (
 	"fmt"
 	"reflect"
 	"slices"
-	"strings"
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"varve/e2e/compare"
-	"varve/internal/testcluster"
 )
 
 // A pair is the two brokers, with the same users, ACLs and topics.
@@ -21,31 +19,23 @@ type pair struct {
 	versions    map[int16][]int16 // that both serve
 	topics      map[string][16]byte
 	ids         map[[16]byte][16]byte // of topics, by Kafka's
+	tokens      map[string]tokens     // by the broker's address
 }
 
 // administrator is a super user who makes what the others ask for.
-var administrator = &user{grant: "broker"}
+var administrator = &user{grant: Administrator}
 
-// start runs both brokers. Their one listener asks for a login with PLAIN.
+// start runs both brokers, and makes in them what the users ask for.
 func start(t *testing.T, users []*user) *pair {
 	t.Helper()
-	const protocols = "PLAINTEXT:SASL_PLAINTEXT"
-	settings := map[string]string{
-		"sasl.enabled.mechanisms":                        "PLAIN",
-		"sasl.mechanism.inter.broker.protocol":           "PLAIN",
-		"listener.name.plaintext.plain.sasl.jaas.config": jaas(users),
-		"authorizer.class.name":                          "org.apache.kafka.metadata.authorizer.StandardAuthorizer",
-		"super.users":                                    "User:broker;User:ANONYMOUS;User:" + string(master),
+	var names []string
+	for _, u := range users {
+		names = append(names, u.name())
 	}
-	ofKafka := []string{"listener.security.protocol.map=" + protocols + ",CONTROLLER:PLAINTEXT",
-		"group.consumer.assignment.interval.ms=0"} // the heartbeat that asks for an assignment gets it
-	ofVarve := []testcluster.ClusterOption{testcluster.Set("listener.security.protocol.map", protocols)}
-	for name, value := range settings {
-		ofKafka = append(ofKafka, name+"="+value)
-		ofVarve = append(ofVarve, testcluster.Set(name, value))
-	}
-	p := &pair{kafka: testcluster.StartKafka(t, t.TempDir(), ofKafka...).Addr,
-		here: testcluster.StartCluster(t, t.TempDir(), 1, ofVarve...).Address(1)}
+
+	// The heartbeat that asks Kafka for an assignment gets it.
+	p := &pair{tokens: map[string]tokens{}}
+	p.kafka, p.here = Start(t, names, "group.consumer.assignment.interval.ms=0")
 	if err := p.prepare(users); err != nil {
 		t.Fatal(err)
 	}
@@ -54,23 +44,21 @@ func start(t *testing.T, users []*user) *pair {
 
 // session opens connections for a user.
 func (p *pair) session(u *user) *session {
-	s := &session{user: u, ids: compare.NewIDs(), topics: p.topics, kafka: &link{addr: p.kafka, name: u.name()},
-		here: &link{addr: p.here, name: u.name()}}
+	s := &session{user: u, ids: compare.NewIDs(), topics: p.topics,
+		kafka: &link{addr: p.kafka, name: u.name(), tokens: p.tokens[p.kafka]},
+		here:  &link{addr: p.here, name: u.name(), tokens: p.tokens[p.here]}}
 	for kafka, here := range p.ids {
 		s.ids.Bind("topic", kafka, here)
 	}
 	return s
 }
 
-// prepare makes the ACLs and topics of all users, and finds out what both brokers serve.
+// prepare makes the tokens, ACLs and topics of all users, and finds out what both brokers serve.
 func (p *pair) prepare(users []*user) error {
-	acls := kmsg.NewPtrCreateACLsRequest()
 	topics := kmsg.NewPtrCreateTopicsRequest()
-	acls.SetVersion(3)
 	topics.SetVersion(7)
 	topics.TimeoutMillis = 60_000
 	for _, u := range users {
-		acls.Creations = append(acls.Creations, u.acls()...)
 		for _, name := range []string{used, forbidden} {
 			topic := kmsg.NewCreateTopicsRequestTopic()
 			topic.Topic = u.own(name)
@@ -93,6 +81,19 @@ func (p *pair) prepare(users []*user) error {
 		if err := l.warm(); err != nil {
 			return err
 		}
+
+		// ACLs name tokens by their ids. A broker that shows the ACLs knows the tokens, too.
+		issued, err := l.issueTokens(users)
+		if err != nil {
+			return err
+		}
+		p.tokens[l.addr] = issued
+		acls := kmsg.NewPtrCreateACLsRequest()
+		acls.SetVersion(3)
+		for _, u := range users {
+			acls.Creations = append(acls.Creations, u.acls(issued)...)
+		}
+
 		for _, req := range []kmsg.Request{acls, topics} {
 			if _, err := l.decoded(req); err != nil {
 				return err
@@ -258,15 +259,4 @@ func (p *pair) furnish(s *session) error {
 		}
 	}
 	return nil
-}
-
-// jaas is a login module for PLAIN that knows all users, each with the name for a password.
-func jaas(users []*user) string {
-	var b strings.Builder
-	b.WriteString("org.apache.kafka.common.security.plain.PlainLoginModule required " +
-		`username="broker" password="broker"`)
-	for _, u := range append([]*user{administrator}, users...) {
-		fmt.Fprintf(&b, ` user_%s="%s"`, u.name(), u.name())
-	}
-	return b.String() + ";"
 }

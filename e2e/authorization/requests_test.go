@@ -127,7 +127,33 @@ var special = []question{
 		filter.Principal = new("User:topic-of-" + s.user.name())
 		r.Filters = []kmsg.DeleteACLsRequestFilter{filter}
 	}),
+	ask("", func(s *session, r *kmsg.DescribeDelegationTokenRequest) { r.Owners = s.user.owners() }),
+	ask("all", func(s *session, r *kmsg.DescribeDelegationTokenRequest) { r.Owners = nil }),
 	ask("", func(s *session, r *kmsg.CreateDelegationTokenRequest) { r.Renewers = nil }),
+	ask("for another", func(s *session, r *kmsg.CreateDelegationTokenRequest) {
+		r.Renewers = nil
+		setOwner(r, s.user.own(used))
+	}),
+	ask("for a third", func(s *session, r *kmsg.CreateDelegationTokenRequest) {
+		r.Renewers = nil
+		setOwner(r, s.user.own(forbidden))
+	}),
+	ask("", func(s *session, r *kmsg.RenewDelegationTokenRequest) {
+		r.HMAC = []byte(s.user.own(used))
+		r.RenewTimeMillis = time.Hour.Milliseconds()
+	}),
+	ask("as a renewer", func(s *session, r *kmsg.RenewDelegationTokenRequest) {
+		r.HMAC = []byte(s.user.own(joined))
+		r.RenewTimeMillis = time.Hour.Milliseconds()
+	}),
+	ask("", func(s *session, r *kmsg.ExpireDelegationTokenRequest) {
+		r.HMAC = []byte(s.user.own(used))
+		r.ExpiryPeriodMillis = time.Hour.Milliseconds()
+	}),
+	ask("as a renewer", func(s *session, r *kmsg.ExpireDelegationTokenRequest) {
+		r.HMAC = []byte(s.user.own(joined))
+		r.ExpiryPeriodMillis = time.Hour.Milliseconds()
+	}),
 	ask("", func(s *session, r *kmsg.DescribeConfigsRequest) {
 		r.Resources = nil
 		for _, one := range configured(s) {

@@ -17,9 +17,6 @@ import (
 	"varve/internal/testwait"
 )
 
-// patience is how long an answer may take.
-const patience = 20 * time.Second
-
 // A session is one user's connections to both brokers.
 type session struct {
 	user     *user
@@ -33,10 +30,9 @@ type session struct {
 // A link is a connection to one broker by which somebody has logged in.
 type link struct {
 	addr, name string
+	tokens     tokens   // that this broker has made
 	conn       net.Conn // nil: to be opened
 }
-
-var formatter = kmsg.NewRequestFormatter(kmsg.FormatterClientID("authorization"))
 
 // ask sends a request and returns what comes.
 func (l *link) ask(req kmsg.Request) (compare.Reply, error) {
@@ -45,36 +41,21 @@ func (l *link) ask(req kmsg.Request) (compare.Reply, error) {
 			return compare.Reply{}, err
 		}
 	}
-	reply, err := compare.Ask(l.conn, formatter.AppendRequest(nil, req, 7), patience)
+	reply, err := compare.Ask(l.conn, formatter.AppendRequest(nil, l.tokens.substitute(req), 7), patience)
 	if err != nil || reply.Frame == nil {
 		l.close()
 	}
 	return reply, err
 }
 
-// open connects and logs in with PLAIN. The password is the name.
+// open connects and logs in.
 func (l *link) open() error {
 	conn, err := net.Dial("tcp", l.addr)
 	if err != nil {
 		return err
 	}
 	l.conn = conn
-	handshake := kmsg.NewPtrSASLHandshakeRequest()
-	handshake.SetVersion(1)
-	handshake.Mechanism = "PLAIN"
-	authenticate := kmsg.NewPtrSASLAuthenticateRequest()
-	authenticate.SetVersion(2)
-	authenticate.SASLAuthBytes = []byte("\x00" + l.name + "\x00" + l.name)
-	for _, req := range []kmsg.Request{handshake, authenticate} {
-		answer, err := l.decoded(req)
-		if err == nil && compare.HasError(reflect.ValueOf(answer), 33, 34, 58) {
-			err = fmt.Errorf("%s does not let %s in: %s", l.addr, l.name, show(answer))
-		}
-		if err != nil {
-			return err
-		}
-	}
-	return nil
+	return LogIn(conn, l.name)
 }
 
 // decoded is ask for those who need the answer.

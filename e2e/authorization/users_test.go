@@ -13,6 +13,8 @@ const (
 	onGroup         = kmsg.ACLResourceTypeGroup
 	onCluster       = kmsg.ACLResourceTypeCluster
 	onTransactional = kmsg.ACLResourceTypeTransactionalId
+	onUser          = kmsg.ACLResourceTypeUser
+	onToken         = kmsg.ACLResourceTypeDelegationToken
 )
 
 // operations are what ACLs about a type of resource can name (AclEntry.supportedOperations), but
@@ -27,6 +29,8 @@ var operations = map[kmsg.ACLResourceType][]kmsg.ACLOperation{
 		kmsg.ACLOperationClusterAction, kmsg.ACLOperationDescribeConfigs, kmsg.ACLOperationAlterConfigs,
 		kmsg.ACLOperationIdempotentWrite},
 	onTransactional: {kmsg.ACLOperationDescribe, kmsg.ACLOperationWrite},
+	onUser:          {kmsg.ACLOperationCreateTokens, kmsg.ACLOperationDescribeTokens},
+	onToken:         {kmsg.ACLOperationDescribe},
 }
 
 // A grant is how ACLs speak of an operation.
@@ -37,11 +41,12 @@ const (
 	prefixed grant = "prefixed" // allowed on all whose names begin so
 	denied   grant = "denied"   // allowed everything but this operation
 	nothing  grant = "nothing"  // no ACL about resources of this type
-	master   grant = "super"    // a super user
+	master   grant = superUser  // a super user
 )
 
-// A user has rights on one type of resource, and may do everything with the others, but for the
-// cluster: who may do something there often needs no other right.
+// A user has rights on one type of resource, and may do everything with topics, groups and
+// transactional ids beside it, unless its type is the cluster: who may do something there often
+// needs no other right.
 type user struct {
 	on        kmsg.ACLResourceType
 	operation kmsg.ACLOperation
@@ -92,8 +97,8 @@ const (
 	forbidden = "forbidden"
 )
 
-// acls are what lets the user do what it may.
-func (u *user) acls() []kmsg.CreateACLsRequestCreation {
+// acls are what lets the user do what it may, on the broker that has issued the tokens.
+func (u *user) acls(issued tokens) []kmsg.CreateACLsRequestCreation {
 	if u.grant == master {
 		return nil
 	}
@@ -108,15 +113,11 @@ func (u *user) acls() []kmsg.CreateACLsRequestCreation {
 
 	switch u.grant {
 	case named:
-		names := []string{u.own(used), u.own(missing), u.own(joined), u.own(made + "0")}
-		if u.on == onCluster {
-			names = []string{"kafka-cluster"}
-		}
-		for _, name := range names {
+		for _, name := range u.resources(issued) {
 			all = append(all, u.allow(u.on, name, u.operation))
 		}
 	case prefixed:
-		acl := u.allow(u.on, u.own(""), u.operation)
+		acl := u.allow(u.on, u.prefix(issued), u.operation)
 		acl.ResourcePatternType = kmsg.ACLResourcePatternTypePrefixed
 		all = append(all, acl)
 	case denied:
@@ -129,6 +130,30 @@ func (u *user) acls() []kmsg.CreateACLsRequestCreation {
 		all = append(all, acl, u.allow(u.on, name, kmsg.ACLOperationAll))
 	}
 	return all
+}
+
+// resources are the names in the ACLs of a user who is allowed something by name.
+func (u *user) resources(issued tokens) []string {
+	switch u.on {
+	case onCluster:
+		return []string{"kafka-cluster"}
+	case onUser:
+		return []string{"User:" + u.own(used)}
+	case onToken:
+		return []string{issued[u.own(used)].TokenID}
+	}
+	return []string{u.own(used), u.own(missing), u.own(joined), u.own(made + "0")}
+}
+
+// prefix is the name in the ACL of a user who is allowed something by prefix.
+func (u *user) prefix(issued tokens) string {
+	switch u.on {
+	case onUser:
+		return "User:" + u.own("")
+	case onToken: // ids are random, so only one begins like this
+		return issued[u.own(used)].TokenID[:12]
+	}
+	return u.own("")
 }
 
 func (u *user) allow(on kmsg.ACLResourceType, name string, operation kmsg.ACLOperation) kmsg.CreateACLsRequestCreation {

@@ -24,10 +24,13 @@ var blank = []string{"ThrottleMillis", "Host", "Port", "ClusterID", "ErrorMessag
 var roughly = []string{"LeaderEpoch", "LogAppendTime", "StartTimestamp", "LastTimestamp", "CoordinatorEpoch",
 	"FinalizedFeaturesEpoch"}
 
+// ofTokens are times that a broker counts from the moment at which it has made or renewed a token.
+var ofTokens = []string{"IssueTimestamp", "ExpiryTimestamp", "MaxTimestamp"}
+
 // unordered are lists in which a broker may choose the order.
 var unordered = []string{"Topics", "Brokers", "ApiKeys", "Configs", "Groups", "SupportedFeatures", "FinalizedFeatures",
 	"Partitions", "TopicPartitions", "Members", "Results", "ConfigResources", "Resources", "ACLs", "SubscribedTopics",
-	"TransactionStates", "AbortedTransactions", "ActiveProducers", "Entries", "Entity", "Values"}
+	"TransactionStates", "AbortedTransactions", "ActiveProducers", "Entries", "Entity", "Values", "TokenDetails"}
 
 // comparison walks Kafka's answer and the broker's side by side.
 type comparison struct {
@@ -149,9 +152,18 @@ func (c *comparison) scalars(path, field string, want, got any) {
 		}
 		return
 	}
+	if slices.Contains(ofTokens, field) && near(want.(int64), got.(int64)) {
+		return
+	}
 	if want != got && !(field == "Timestamp" && recent(want) && recent(got)) {
 		c.differ(path, want, got)
 	}
+}
+
+// near returns true if two times in ms, of which neither is a word for none, are no further apart
+// than the requests to two brokers may be.
+func near(a, b int64) bool {
+	return a > 0 && b > 0 && time.UnixMilli(a).Sub(time.UnixMilli(b)).Abs() < 10*time.Minute
 }
 
 // recent says whether a time stamp is the broker's own, of a record in a topic with LogAppendTime:
@@ -178,6 +190,10 @@ func (c *comparison) bytes(path, field string, want, got []byte) {
 				c.differ(fmt.Sprintf("%s[%d]", path, i), w[i], g[i])
 			}
 		}
+		return
+	}
+
+	if field == "HMAC" && len(want) == len(got) { // made of the token's id, which is the broker's own
 		return
 	}
 	if string(want) != string(got) {
@@ -271,6 +287,9 @@ func (c *comparison) name(v reflect.Value, kafkas bool) string {
 		return kind.String()
 	}
 
+	if v.FieldByName("TokenID").IsValid() {
+		return "token of " + v.FieldByName("PrincipalName").String()
+	}
 	if v.FieldByName("PermissionType").IsValid() { // an ACL has no name but itself
 		return fmt.Sprint(v.Interface())
 	}

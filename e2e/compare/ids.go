@@ -22,6 +22,8 @@ func idKind(field string) string {
 		return "producer"
 	case "SessionID":
 		return "session"
+	case "TokenID":
+		return "token"
 	}
 	return ""
 }
