@@ -34,9 +34,9 @@ func handleDescribeLogDirs(_ context.Context, s *Server, r *request) reply {
 		}
 	}
 
-	// A configured directory that the loop above has not reported has failed, at the broker's start
-	// or since. If s.cfg.Dirs is empty, which happens only in tests, no directory is reported as
-	// failed.
+	// The loop above has reported the directories that work. Any other configured directory has
+	// failed, at the broker's start or since. If s.cfg.Dirs is empty, which happens only in tests,
+	// no directory is reported as failed.
 	for _, path := range s.cfg.Broker().LogDirs {
 		if !works[path] && len(s.cfg.Dirs) > 0 {
 			rd := kmsg.NewDescribeLogDirsResponseDir()

@@ -33,7 +33,8 @@ type transaction struct {
 	// stored says that Postgres has a row at all.
 	stored bool
 
-	// running says that a transaction runs, or may run. began says since when.
+	// running says that a transaction runs, and began says since when. After a takeover this can be
+	// a guess: see unsure.
 	running bool
 	began   time.Time
 	// unsure is true after this coordinator has taken the id over from another coordinator, and has
@@ -43,8 +44,9 @@ type transaction struct {
 	//   - which participants the transaction wrote to before the takeover. So all participants in
 	//     the row get its marker.
 	//
-	// unsure stays true until the transaction ends, or a probe has been answered. See restore and
-	// heardOf.
+	// The second doubt remains, so unsure stays true until the transaction ends. If no request
+	// comes before the time-out, the machine asks the participants and Postgres whether a
+	// transaction is open (see probe). A definite answer sets unsure to false, too.
 	unsure  bool
 	probing bool // the answer to a probe is awaited
 
@@ -154,8 +156,8 @@ func (t *transaction) State() string {
 
 func (t *transaction) do(e effect) { t.effects = append(t.effects, e) }
 
-// admit returns true if a request can be handled now. Otherwise a write is under way: the request
-// waits for it, or is refused if Postgres is away or too many wait already.
+// admit returns true if a request can be handled now. Otherwise admit refuses the request, or parks
+// it until the current write is done.
 func (t *transaction) admit(r request, at coordinator.Moment) bool {
 	// Another broker has the shard, even if the image does not show that yet. The producer may have
 	// gone on there, and this machine would wrongly fence it. So the client hears NOT_COORDINATOR.

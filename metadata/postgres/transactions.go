@@ -102,8 +102,8 @@ func (s *Store) SaveTransactions(ctx context.Context, shards []metadata.ShardTra
 	// updateAtOnce may run the statements twice, and an attempt that got no answer may commit after
 	// later writes. That does no harm to rows that are saved: a write changes a row only if it
 	// brings a later version. But a deletion has no version, and might hit an id that somebody uses
-	// again. So it goes through updateBatch, which commits only after the statements have been
-	// answered.
+	// again. So a batch with a deletion goes through updateBatch. There the broker sends COMMIT
+	// only when it has the answers to the statements, so an attempt without answers never commits.
 	save := s.updateAtOnce
 	if len(rows.deleted.ids) > 0 {
 		save = s.updateBatch
@@ -154,9 +154,10 @@ const saveTransactions = transactionColumns +
 // recallTransactions is saveTransactions without the check that the writer owns the shards.
 const recallTransactions = transactionColumns + replaceTransactions
 
-// transactionColumns begins both statements. Its parameters are transactionRows.columns. In c, s is
-// the shard, n the epoch in which the writer owns it, and v the version; pid and pe are the
-// producer, oid and oe the one before it.
+// transactionColumns begins both statements. Its parameters are transactionRows.columns. The
+// statement reads them as a table named c. Its column s is the shard, n is the epoch in which the
+// writer owns the shard, and v is the version. pid and pe are the producer's id and epoch; oid and
+// oe are the previous id and epoch.
 const transactionColumns = `INSERT INTO txn (id, shard, version, producer_id, epoch, previous_id, previous_epoch,
 		timeout, outcome, participants, decisions, changed_at)
 	SELECT c.id, c.s, c.v, c.pid, c.pe, c.oid, c.oe, c.t, c.o, c.parts::jsonb, c.decs::jsonb, clock_timestamp()
