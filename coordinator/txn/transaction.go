@@ -45,8 +45,9 @@ type transaction struct {
 	//     the row get its marker.
 	//
 	// The second doubt remains, so unsure stays true until the transaction ends. If no request
-	// comes before the time-out, the machine asks the participants and Postgres whether a
-	// transaction is open (see probe). A definite answer sets unsure to false, too.
+	// comes within transaction.timeout.ms of the takeover, the machine asks the participants and
+	// Postgres whether a transaction is open (see probe). A definite answer sets unsure to false,
+	// too.
 	unsure  bool
 	probing bool // the answer to a probe is awaited
 
@@ -277,8 +278,8 @@ func (e written) applyTo(t *transaction, at coordinator.Moment) {
 	}
 }
 
-// delayed says that the current write has taken too long to keep clients waiting for it. The write
-// itself goes on: a client that asks again finds out how it ended.
+// delayed says that the current write has taken so long that clients should no longer wait for it.
+// The write itself goes on: a client that asks again finds out how it ended.
 type delayed struct{}
 
 func (delayed) applyTo(t *transaction, _ coordinator.Moment) {

@@ -49,8 +49,8 @@ func TestCopyExactlyOnce(t *testing.T) {
 	t.Logf("%d records copied in %v (%.0f a second), in %d transactions", *records, took.Round(time.Second/10),
 		float64(*records)/took.Seconds(), copiers.Commits())
 
-	// Check compares the copy with its source. It notes lost or repeated records as violations in
-	// the variable history, and judge fails the test for each violation.
+	// Check compares the copy with its source, and notes a violation if records are lost or
+	// repeated. Then judge fails the test for each violation.
 	if err := copiers.Check(ctx); err != nil {
 		t.Error(err)
 	}

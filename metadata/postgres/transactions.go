@@ -14,13 +14,14 @@ import (
 // LoadTransactions returns the transactional ids of a shard to its new owner. It fails with
 // NOT_COORDINATOR if epoch is stale.
 //
-// If a Postgres standby takes over that lacks recent rows, brokers compare their memories in a
-// hearing. The former owner of the shard may be cut off from Postgres by then, and miss the
-// hearing. So this broker also remembers those loaded rows that were written recently, as if it had
-// written them itself.
+// Each broker remembers the rows that it has written recently. If Postgres fails over and loses
+// such rows, the brokers put them back in a hearing. The shard's former owner wrote the rows that
+// are loaded here, but it may be cut off from Postgres, and miss the hearing. So LoadTransactions
+// adds the recent rows to this broker's memory, too.
 //
 // Like all methods for transactions, LoadTransactions fails while brokers have yet to agree on the
-// database's history: the database may lack decisions of which clients were told.
+// database's history: the database may lack commits or aborts that have already been reported to
+// clients.
 func (s *Store) LoadTransactions(ctx context.Context, shard, epoch int32) ([]metadata.Transaction, error) {
 	var out []metadata.Transaction
 	var now time.Time
@@ -134,7 +135,7 @@ func checkTransactionShards(rows pgx.Rows, shards []metadata.ShardTransactions) 
 const askHistory = `SELECT settled_history()`
 
 // lockSettledTopics locks the topics whose offsets settleOffsets is about to move. The INSERT of
-// settleOffsets would lock them, too, but only after the shards.
+// settleOffsets would lock them, too, but too late: topics must be locked before shards.
 const lockSettledTopics = `SELECT FROM topic
 	WHERE topic_id IN (SELECT topic_id FROM txn_offset WHERE producer_id = ANY (ARRAY(SELECT unnest($1::bigint[]))))
 	ORDER BY topic_id FOR KEY SHARE`
@@ -164,7 +165,7 @@ const transactionColumns = `INSERT INTO txn (id, shard, version, producer_id, ep
 	FROM unnest($1::bytea[], $2::int[], $3::int[], $4::bigint[], $5::bigint[], $6::smallint[], $7::bigint[],
 		$8::smallint[], $9::interval[], $10::smallint[], $11::text[], $12::text[]) AS c (id, s, n, v, pid, pe, oid, oe, t, o, parts, decs)`
 
-// replaceTransactions changes no row that has a later version.
+// replaceTransactions changes a row only if the write brings a later version.
 const replaceTransactions = ` ORDER BY c.id
 	ON CONFLICT (id) DO UPDATE SET version = excluded.version, producer_id = excluded.producer_id, epoch = excluded.epoch,
 		previous_id = excluded.previous_id, previous_epoch = excluded.previous_epoch, timeout = excluded.timeout,
