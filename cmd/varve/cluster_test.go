@@ -10,6 +10,7 @@ import (
 	"github.com/google/uuid"
 	"github.com/spf13/cobra"
 
+	"varve/internal/testpg"
 	"varve/metadata"
 )
 
@@ -65,6 +66,15 @@ func TestUnregisterNamesTheSettingOnce(t *testing.T) {
 		"postgres://varve@" + goneServer(t) + "/varve?default_query_exec_mode=exec"})
 	if err := cmd.Execute(); err == nil || strings.Count(err.Error(), "varve.metadata.url") != 1 {
 		t.Errorf("a URL that Varve refuses: %v", err)
+	}
+}
+
+// TestUnregisterRefusesInASentence: the name of a Kafka error code means nothing to an operator.
+func TestUnregisterRefusesInASentence(t *testing.T) {
+	database := testpg.URL(t)
+	_, err := runVarve(t, "cluster", "unregister", "3", "--url", database)
+	if err == nil || err.Error() != "unregister broker: broker 3 is not registered" {
+		t.Errorf("a broker that never joined: %v", err)
 	}
 }
 
