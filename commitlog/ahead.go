@@ -28,13 +28,13 @@ var zeros [128 << 10]byte
 
 // ahead is what the writer knows of the zeros behind its active segment's end.
 type ahead struct {
-	due   int64 // size at which the next ones are decided on
-	until int64 // the file may have zeros up to here
-	syncs int32 // segment.syncs at the last decision
+	due   Position // size at which the next ones are decided on
+	until Position // the file may have zeros up to here
+	syncs int32    // segment.syncs at the last decision
 }
 
 // reset starts anew for a segment of size bytes without zeros.
-func (a *ahead) reset(size int64, rule aheadRule) { *a = ahead{due: size + rule.bytes} }
+func (a *ahead) reset(size Position, rule aheadRule) { *a = ahead{due: size.Add(rule.bytes)} }
 
 // writeAhead decides on zeros behind the published end, and writes them. Want of space is no reason
 // to fail: they are only there for speed. REQUIRES: the writer.
@@ -51,13 +51,13 @@ func (l *Log) writeAhead(s *segment, file *vfs.File) {
 	syncs := s.syncs.Load()
 	often := syncs-a.syncs >= rule.syncs
 	a.syncs = syncs
-	a.due = size + rule.bytes
+	a.due = size.Add(rule.bytes)
 	if !often {
 		return
 	}
 
-	a.until = size + rule.bytes
-	_, err := file.WriteAt(zeros[:rule.bytes], size)
+	a.until = size.Add(rule.bytes)
+	_, err := file.WriteAt(zeros[:rule.bytes], int64(size))
 	if noSpace(err) {
 		err = l.cutAhead(s)
 	}
@@ -77,7 +77,7 @@ func (l *Log) cutAhead(s *segment) error {
 		return err
 	}
 	defer s.release()
-	if err := file.Truncate(size); err != nil {
+	if err := file.Truncate(int64(size)); err != nil {
 		return storageError("cutting off the zeros behind "+s.path(logSuffix), err)
 	}
 	s.w.ahead.until = size
@@ -85,9 +85,9 @@ func (l *Log) cutAhead(s *segment) error {
 }
 
 // onlyZeros reports whether [pos, end) of file is what writeAhead may have left.
-func onlyZeros(file io.ReaderAt, pos, end int64) bool {
-	b := make([]byte, min(end-pos, int64(len(zeros))+1))
-	if _, err := file.ReadAt(b, pos); err != nil && !errors.Is(err, io.EOF) || len(b) > len(zeros) {
+func onlyZeros(file io.ReaderAt, pos, end Position) bool {
+	b := make([]byte, min(end.Sub(pos), int64(len(zeros))+1))
+	if _, err := file.ReadAt(b, int64(pos)); err != nil && !errors.Is(err, io.EOF) || len(b) > len(zeros) {
 		return false
 	}
 	return [len(zeros)]byte(append(b, zeros[len(b):]...)) == zeros

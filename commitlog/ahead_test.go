@@ -72,12 +72,12 @@ func TestZerosAhead(t *testing.T) {
 	}
 	trickle(t, l, 400<<10)
 	active := l.view.Load().active()
-	if fileSize(t, active.path(logSuffix)) <= active.size() {
+	if fileSize(t, active.path(logSuffix)) <= active.bytes() {
 		t.Fatal("no zeros ahead in the second segment")
 	}
 	want = contents(t, l, 0, l.End())
 	closeDir(t, d)
-	if size := fileSize(t, active.path(logSuffix)); size != active.size() {
+	if size := fileSize(t, active.path(logSuffix)); size != active.bytes() {
 		t.Fatalf("after a clean stop the file has %d bytes of %d", size, active.size())
 	}
 	l = openLog(t, openDir(t, dir, DirOptions{NodeID: 1}), "topic-0", DefaultConfig())

@@ -55,7 +55,7 @@ func (l *Log) Append(b record.Batch, leaderEpoch int32, now time.Time) (Appended
 	if _, err := active.writerIndex(); err != nil {
 		return Appended{}, err
 	}
-	if l.rollDue(active, active.size(), active.w.firstTimestamp, b, now) {
+	if l.rollDue(active, active.bytes(), active.w.firstTimestamp, b, now) {
 		if err := l.roll(base, now); err != nil {
 			return Appended{}, err
 		}
@@ -137,7 +137,7 @@ func (l *Log) replicatedRun(batches []byte, leaderEpoch int32, now time.Time) (r
 			return nil, nil, err
 		}
 
-		if size > 0 && (room <= 0 || b.Control()) || l.rollDue(active, active.size()+int64(size), first, b, now) {
+		if size > 0 && (room <= 0 || b.Control()) || l.rollDue(active, active.bytes()+int64(size), first, b, now) {
 			break
 		}
 		if active.size() == 0 && size == 0 {
@@ -210,7 +210,7 @@ func (l *Log) write(batches []byte, now time.Time) error {
 		return err
 	}
 	defer s.release()
-	if _, err := file.WriteAt(batches, size); err != nil {
+	if _, err := file.WriteAt(batches, int64(size)); err != nil {
 		return l.writeFailed(s, size, err)
 	}
 
@@ -227,7 +227,7 @@ func (l *Log) write(batches []byte, now time.Time) error {
 	s.modified.Store(now.UnixMilli())
 
 	// From here on readers see the batches. The indexes and the producer state have them already.
-	s.publish(end, size+int64(len(batches)))
+	s.publish(end, size.Add(int64(len(batches))))
 
 	l.writeAhead(s, file)
 	l.dir.files.keepOpen(l, s) // it has news that are not durable
@@ -247,7 +247,7 @@ func (l *Log) write(batches []byte, now time.Time) error {
 
 // takeIn takes batches that were written at pos into the indexes of s and the producer state, and
 // returns the offset at which they end.
-func (l *Log) takeIn(s *segment, x *index, batches []byte, pos int64) (end int64) {
+func (l *Log) takeIn(s *segment, x *index, batches []byte, pos Position) (end int64) {
 	interval := l.cfg.Load().IndexIntervalBytes
 	for rest := batches; len(rest) > 0; {
 		b := record.Batch(rest)
@@ -255,7 +255,7 @@ func (l *Log) takeIn(s *segment, x *index, batches []byte, pos int64) (end int64
 		rest = rest[len(b):]
 		s.count(x, b, pos, interval)
 		l.update(b)
-		pos += int64(len(b))
+		pos = pos.Add(b.Size())
 		end = b.LastOffset() + 1
 	}
 	return end
@@ -294,7 +294,7 @@ func (l *Log) update(b record.Batch) {
 
 // count takes a batch at pos into the indexes, exactly as Kafka's LogSegment.append does. REQUIRES:
 // the writer.
-func (s *segment) count(x *index, b record.Batch, pos, interval int64) {
+func (s *segment) count(x *index, b record.Batch, pos Position, interval int64) {
 	if pos == 0 {
 		s.w.firstTimestamp = b.MaxTimestamp()
 	}
@@ -305,7 +305,7 @@ func (s *segment) count(x *index, b record.Batch, pos, interval int64) {
 
 	// The bytes of this batch count for the next entry only, so a segment's first batch has none.
 	if s.w.sinceIndex > interval {
-		x.add(uint32(b.LastOffset()-s.base), uint32(pos), s.maxTs.Load(), uint32(s.w.maxTsOffset-s.base))
+		x.add(uint32(b.LastOffset()-s.base), pos, s.maxTs.Load(), uint32(s.w.maxTsOffset-s.base))
 		s.w.sinceIndex = 0
 	}
 	s.w.sinceIndex += int64(len(b))
@@ -313,12 +313,12 @@ func (s *segment) count(x *index, b record.Batch, pos, interval int64) {
 
 // writeFailed cuts off what a failed write left. Want of space is no damage: the log goes on when
 // there is some.
-func (l *Log) writeFailed(s *segment, size int64, err error) error {
+func (l *Log) writeFailed(s *segment, size Position, err error) error {
 	// The write may have left whole batches behind the published size. After a crash, recovery
 	// would take them for records that were accepted.
 	file, openErr := s.acquire()
 	if openErr == nil {
-		openErr = file.Truncate(size)
+		openErr = file.Truncate(int64(size))
 		s.w.ahead.reset(size, l.dir.ahead)
 		s.release()
 	}

@@ -19,8 +19,8 @@ type replacement struct {
 	s       *segment
 	x       *index
 	file    *vfs.File
-	buf     []byte // not written yet
-	size    int64  // with buf
+	buf     []byte   // not written yet
+	size    Position // with buf
 	txns    []byte
 	changed bool       // something is not as it was
 	pass    *cleanPass // that has removed records; nil: none has gone
@@ -113,7 +113,7 @@ func (p *cleanPass) copy(r *replacement, b record.Batch) error {
 func (r *replacement) add(b record.Batch, indexInterval int64) error {
 	r.s.count(r.x, b, r.size, indexInterval)
 	r.buf = append(r.buf, b...)
-	r.size += int64(len(b))
+	r.size = r.size.Add(int64(len(b)))
 	if len(r.buf) < replacementBuffer {
 		return nil
 	}
@@ -121,7 +121,7 @@ func (r *replacement) add(b record.Batch, indexInterval int64) error {
 }
 
 func (r *replacement) flush() error {
-	if _, err := r.file.WriteAt(r.buf, r.size-int64(len(r.buf))); err != nil {
+	if _, err := r.file.WriteAt(r.buf, int64(r.size)-int64(len(r.buf))); err != nil {
 		return storageError("rewriting a segment", err)
 	}
 	r.buf = r.buf[:0]

@@ -53,7 +53,7 @@ func (l *Log) Dirty(stable int64, now time.Time) Dirty {
 	for i, s := range v.segments[:len(v.segments)-1] {
 		end := v.endOf(i)
 		if end <= d.From {
-			clean += s.size()
+			clean += s.bytes()
 			continue
 		}
 
@@ -65,7 +65,7 @@ func (l *Log) Dirty(stable int64, now time.Time) Dirty {
 			break
 		}
 		d.To = end
-		d.Bytes += s.size()
+		d.Bytes += s.bytes()
 		segments++
 		overdue = overdue || cfg.MaxLag > 0 && olderThan(s, now.Add(-cfg.MaxLag))
 	}
@@ -93,9 +93,10 @@ func groups(segments []*segment, ends []int64, maxBytes int64) [][]*segment {
 	var out [][]*segment
 	for len(segments) > 0 {
 		n := 1
-		bytes := segments[0].size()
-		for n < len(segments) && bytes+segments[n].size() <= maxBytes && ends[n]-segments[0].base <= maxRelativeOffset {
-			bytes += segments[n].size()
+		bytes := segments[0].bytes()
+		for n < len(segments) && bytes+segments[n].bytes() <= maxBytes &&
+			ends[n]-segments[0].base <= maxRelativeOffset {
+			bytes += segments[n].bytes()
 			n++
 		}
 		out = append(out, segments[:n:n])

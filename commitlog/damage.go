@@ -10,7 +10,10 @@ import "varve/commitlog/record"
 
 // lostRange is what recovery found damaged of a segment: offsets in [from, to), and where in the
 // file that begins.
-type lostRange struct{ from, to, pos int64 }
+type lostRange struct {
+	from, to int64
+	pos      Position
+}
 
 // pass decides about what is bad at pos, where offset from was to follow. It is damage if
 //
@@ -20,12 +23,12 @@ type lostRange struct{ from, to, pos int64 }
 //
 // The scan goes on behind damage, and written is the batch as it was written, if that can be told.
 // Without damage the log ends at pos, and the scan as well.
-func (s *batchScan) pass(pos, from int64) (written record.Batch, damaged bool) {
+func (s *batchScan) pass(pos Position, from int64) (written record.Batch, damaged bool) {
 	why := s.bad
 	written = s.mend(pos, from)
 	switch {
 	case written != nil:
-		behind := pos + int64(len(written))
+		behind := pos.Add(int64(len(written)))
 		damaged = from < s.durable || s.goesOnAt(behind, written.LastOffset()+1)
 		s.pos = behind
 	case from < s.durable:
@@ -46,7 +49,7 @@ func (s *batchScan) pass(pos, from int64) (written record.Batch, damaged bool) {
 }
 
 // lose notes damage at pos, for the reason that bad gives, from offset from on.
-func (s *batchScan) lose(pos, from int64) {
+func (s *batchScan) lose(pos Position, from int64) {
 	if s.damage == nil {
 		s.damage = &CorruptionError{Position: pos, Offset: from, Reason: s.bad}
 	}
@@ -69,7 +72,7 @@ func (s *batchScan) found(offset int64) (wasLost bool) {
 
 // goesOnAt reports whether a sound batch begins at pos, perhaps behind others of which a single
 // byte is wrong.
-func (s *batchScan) goesOnAt(pos, from int64) bool {
+func (s *batchScan) goesOnAt(pos Position, from int64) bool {
 	for at := pos; at < s.end; {
 		if at <= s.soundAhead || s.soundAt(at, from) {
 			s.soundAhead = max(s.soundAhead, at)
@@ -79,7 +82,7 @@ func (s *batchScan) goesOnAt(pos, from int64) bool {
 		if b == nil {
 			return false
 		}
-		at += int64(len(b))
+		at = at.Add(int64(len(b)))
 		from = b.LastOffset() + 1
 	}
 	return s.followed != nil && s.followed()
@@ -87,19 +90,19 @@ func (s *batchScan) goesOnAt(pos, from int64) bool {
 
 // holdsBatch reports whether the file is long enough for the batch at pos, as its length field has
 // it.
-func (s *batchScan) holdsBatch(pos int64) bool {
+func (s *batchScan) holdsBatch(pos Position) bool {
 	header := s.headerAt(pos)
-	return header != nil && header.Size() >= record.HeaderSize && header.Size() <= s.end-pos
+	return header != nil && header.Size() >= record.HeaderSize && header.Size() <= s.end.Sub(pos)
 }
 
 // headerAt returns a copy of the header at pos, nil if the file ends before, or the disk does not
 // give it back. The scan stays where it is.
-func (s *batchScan) headerAt(pos int64) record.Batch {
+func (s *batchScan) headerAt(pos Position) record.Batch {
 	header := make(record.Batch, record.HeaderSize)
 	if pos+record.HeaderSize > s.end {
 		return nil
 	}
-	if _, err := s.file.ReadAt(header, pos); err != nil {
+	if _, err := s.file.ReadAt(header, int64(pos)); err != nil {
 		return nil
 	}
 	return header
@@ -108,7 +111,7 @@ func (s *batchScan) headerAt(pos int64) record.Batch {
 // misplaced says what is wrong with the offsets or the leader epoch of a batch whose CRC is right,
 // for it does not cover them. Both ascend, so the batch before it, with offsets below from, and the
 // one that begins at behind tell.
-func (s *batchScan) misplaced(b record.Batch, behind, from int64) (why string) {
+func (s *batchScan) misplaced(b record.Batch, behind Position, from int64) (why string) {
 	switch {
 	case b.BaseOffset() < from:
 		return "offsets do not ascend"

@@ -131,7 +131,7 @@ func TestNoFlippedBitIsServed(t *testing.T) {
 			try(s, at, 1<<rnd.IntN(8))
 		}
 		for range 40 {
-			try(s, rnd.Int64N(s.size()), byte(1+rnd.IntN(255)))
+			try(s, rnd.Int64N(s.bytes()), byte(1+rnd.IntN(255)))
 		}
 		for bit := range 64 { // each of a base offset's
 			try(s, middle+int64(bit/8), 1<<(bit%8))
@@ -209,7 +209,7 @@ func batchPositions(t *testing.T, s *segment) (out []int64) {
 	h := headerScan{s: s, end: s.size()}
 	defer h.close()
 	for h.next() {
-		out = append(out, h.at)
+		out = append(out, int64(h.at))
 	}
 	if h.err != nil {
 		t.Fatal(h.err)

@@ -278,9 +278,9 @@ func oddSegment(t *testing.T) []string {
 	third.SetBaseOffset(70)
 
 	x := index{}
-	x.add(49, 0, 1700000000005, 8)                                // no batch ends there
-	x.add(50, uint32(len(first)), 1700000000006, 50)              // and a wrong timestamp
-	x.add(51, uint32(len(first)+len(second)), 1700000000009, 300) // behind everything
+	x.add(49, 0, 1700000000005, 8)                                  // no batch ends there
+	x.add(50, Position(len(first)), 1700000000006, 50)              // and a wrong timestamp
+	x.add(51, Position(len(first)+len(second)), 1700000000009, 300) // behind everything
 
 	var paths []string
 	for name, data := range map[string][]byte{

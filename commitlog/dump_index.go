@@ -21,7 +21,7 @@ func (d *Dumper) eachEntry(ctx context.Context, f *dumpFile, size int64, visit f
 			return
 		}
 		if _, err := io.ReadFull(r, e); err != nil {
-			d.Problem(&CorruptionError{f.path, i * size, -1, err.Error()})
+			d.Problem(&CorruptionError{f.path, Position(i * size), -1, err.Error()})
 			return
 		}
 		if !visit(i, e) {
@@ -29,7 +29,7 @@ func (d *Dumper) eachEntry(ctx context.Context, f *dumpFile, size int64, visit f
 		}
 	}
 	if rest := f.size % size; rest != 0 {
-		d.Problem(&CorruptionError{f.path, f.size - rest, -1, "the last entry is cut short"})
+		d.Problem(&CorruptionError{f.path, Position(f.size - rest), -1, "the last entry is cut short"})
 	}
 }
 
@@ -63,7 +63,7 @@ func (d *Dumper) index(ctx context.Context, f *dumpFile) {
 
 	d.eachEntry(ctx, f, offsetEntrySize, func(i int64, e []byte) bool {
 		offset := base + signed(e)
-		pos := signed(e[4:])
+		pos := Position(signed(e[4:]))
 		if offset == base && i > 0 {
 			return false // pre-allocated zeros
 		}
@@ -78,17 +78,17 @@ func (d *Dumper) index(ctx context.Context, f *dumpFile) {
 }
 
 // compareOffset looks whether the batch at pos ends at offset.
-func (d *Dumper) compareOffset(f *dumpFile, s *dumpScan, i, offset, pos int64) {
+func (d *Dumper) compareOffset(f *dumpFile, s *dumpScan, i, offset int64, pos Position) {
 	b, why := s.at(pos)
 	if why != "" {
-		d.Problem(&CorruptionError{f.path, i * offsetEntrySize, offset, why})
+		d.Problem(&CorruptionError{f.path, Position(i * offsetEntrySize), offset, why})
 	} else if b.LastOffset() != offset {
 		d.report.add(mismatch, offset, b.LastOffset())
 	}
 }
 
 // at returns the header of the batch at pos, or why there is none.
-func (s *dumpScan) at(pos int64) (record.Batch, string) {
+func (s *dumpScan) at(pos Position) (record.Batch, string) {
 	if pos < 0 || pos >= s.end {
 		return nil, "the position lies outside of the .log"
 	}
@@ -201,7 +201,7 @@ func (d *Dumper) compareTime(ctx context.Context, c *timeCheck, i, ts, offset in
 	b, why := c.find(ctx, offset)
 	switch {
 	case why != "":
-		d.Problem(&CorruptionError{c.f.path, i * timeEntrySize, offset, why})
+		d.Problem(&CorruptionError{c.f.path, Position(i * timeEntrySize), offset, why})
 		return
 	case b == nil:
 		d.report.add(notIndexed, offset, -1)
@@ -217,7 +217,8 @@ func (d *Dumper) compareTime(ctx context.Context, c *timeCheck, i, ts, offset in
 		return nil
 	})
 	if err != nil {
-		d.Problem(&CorruptionError{c.f.path, i * timeEntrySize, offset, "its batch in the .log: " + reason(err)})
+		d.Problem(&CorruptionError{c.f.path, Position(i * timeEntrySize), offset,
+			"its batch in the .log: " + reason(err)})
 		return
 	}
 
@@ -243,7 +244,7 @@ func (c *timeCheck) find(ctx context.Context, offset int64) (record.Batch, strin
 			return nil, "its .index: " + err.Error()
 		}
 		if i >= 0 {
-			c.log.pos = min(offsetKey(e[4:]), c.log.end)
+			c.log.pos = min(entryPosition(e[:]), c.log.end)
 		}
 	}
 
@@ -264,7 +265,7 @@ func (c *timeCheck) find(ctx context.Context, offset int64) (record.Batch, strin
 			}
 			return b, ""
 		}
-		c.log.pos += b.Size()
+		c.log.pos = c.log.pos.Add(b.Size())
 	}
 
 	if c.log.err != nil {

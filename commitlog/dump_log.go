@@ -19,13 +19,13 @@ const (
 type dumpScan struct{ batchScan }
 
 func scanLog(f *dumpFile, end int64) *dumpScan {
-	return &dumpScan{batchScan{file: f, end: min(f.size, end)}}
+	return &dumpScan{batchScan{file: f, end: Position(min(f.size, end))}}
 }
 
 // header returns the beginning of the batch at pos, of which all bytes are there. It returns nil at
 // the end, and on failure, which bad or err tells.
 func (s *dumpScan) header() record.Batch {
-	left := s.end - s.pos
+	left := s.end.Sub(s.pos)
 	if left <= leastHeader || s.bad != "" || s.err != nil {
 		return nil
 	}
@@ -78,7 +78,7 @@ func (d *Dumper) log(ctx context.Context, f *dumpFile) {
 		size := b.Size()
 		if why := readable(b); why != "" {
 			d.Problem(&CorruptionError{f.path, at, b.BaseOffset(), why})
-			s.pos += size
+			s.pos = s.pos.Add(size)
 			continue
 		}
 
@@ -91,7 +91,7 @@ func (d *Dumper) log(ctx context.Context, f *dumpFile) {
 		if d.o.Deep {
 			last = d.records(f, b, at, last)
 		}
-		s.pos += size
+		s.pos = s.pos.Add(size)
 	}
 
 	// What follows the last batch is said in Kafka's words where Kafka has any.
@@ -99,16 +99,16 @@ func (d *Dumper) log(ctx context.Context, f *dumpFile) {
 	case s.err != nil:
 		d.Problem(&CorruptionError{f.path, s.pos, -1, s.err.Error()})
 	case s.bad != "" && d.o.MaxBytes <= 0 && onlyZeros(f, s.pos, s.end):
-		d.printf("Found %d zero bytes, written ahead of the end, at the end of %s\n", s.end-s.pos,
+		d.printf("Found %d zero bytes, written ahead of the end, at the end of %s\n", s.end.Sub(s.pos),
 			filepath.Base(f.path))
 	case s.bad != "":
 		d.Problem(&CorruptionError{f.path, s.pos, -1, s.bad})
 	case s.pos < s.end && d.o.MaxBytes <= 0 && !d.stopped(ctx):
-		d.printf("Found %d invalid bytes at the end of %s\n", s.end-s.pos, filepath.Base(f.path))
+		d.printf("Found %d invalid bytes at the end of %s\n", s.end.Sub(s.pos), filepath.Base(f.path))
 	}
 }
 
-func (d *Dumper) batch(b record.Batch, at int64) {
+func (d *Dumper) batch(b record.Batch, at Position) {
 	horizon := int64(-1)
 	if b.DeleteHorizon() {
 		horizon = b.BaseTimestamp()
@@ -124,7 +124,7 @@ func (d *Dumper) batch(b record.Batch, at int64) {
 
 // records prints the records of b at position at and returns the offset of the last one; previous
 // is that of the record before them.
-func (d *Dumper) records(f *dumpFile, b record.Batch, at, previous int64) int64 {
+func (d *Dumper) records(f *dumpFile, b record.Batch, at Position, previous int64) int64 {
 	var control string
 	if m, ok, err := record.ParseMarker(b); b.Control() && ok && err == nil {
 		control = fmt.Sprintf(" endTxnMarker: %s coordinatorEpoch: %d", markerName(m), m.CoordinatorEpoch)

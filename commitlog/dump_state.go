@@ -17,7 +17,7 @@ import (
 func (d *Dumper) txnIndex(ctx context.Context, f *dumpFile) {
 	d.eachEntry(ctx, f, txnEntrySize, func(i int64, e []byte) bool {
 		if version := binary.BigEndian.Uint16(e); version != 0 {
-			d.Problem(&CorruptionError{f.path, i * txnEntrySize, -1,
+			d.Problem(&CorruptionError{f.path, Position(i * txnEntrySize), -1,
 				fmt.Sprintf("entry of version %d, not 0", version)})
 			return false
 		}

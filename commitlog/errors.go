@@ -14,8 +14,8 @@ import (
 // to clients.
 type CorruptionError struct {
 	Path     string
-	Position int64 // byte in the file, -1: the file as a whole
-	Offset   int64 // the first offset concerned, -1: unknown
+	Position Position // byte in the file, -1: the file as a whole
+	Offset   int64    // the first offset concerned, -1: unknown
 	Reason   string
 }
 

@@ -53,7 +53,7 @@ func FuzzIndex(f *testing.F) {
 			if i >= 0 {
 				disk = offsetKey(entry[4:])
 			}
-			if err != nil || memory != disk || memory < 0 || memory >= size {
+			if err != nil || memory != Position(disk) || memory < 0 || memory >= size {
 				t.Fatalf("rel %d: position %d in memory, %d on disk, %v", rel, memory, disk, err)
 			}
 		}

@@ -24,11 +24,11 @@ type index struct {
 
 // add makes the entries of a batch that is about to be counted: its own position, and the greatest
 // timestamp so far.
-func (x *index) add(rel uint32, pos uint32, maxTs int64, maxTsRel uint32) {
+func (x *index) add(rel uint32, pos Position, maxTs int64, maxTsRel uint32) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	x.offsets = binary.BigEndian.AppendUint32(x.offsets, rel)
-	x.offsets = binary.BigEndian.AppendUint32(x.offsets, pos)
+	x.offsets = binary.BigEndian.AppendUint32(x.offsets, uint32(pos))
 	x.addTimeLocked(maxTs, maxTsRel)
 }
 
@@ -68,7 +68,7 @@ func (x *index) bytes() (offsets, times []byte) {
 
 // floor returns the position of the last batch that ends at or below rel, 0 when there is none. If
 // a file says so, all that it said is returned, too.
-func (x *index) floor(rel int64) (pos int64, loaded []byte) {
+func (x *index) floor(rel int64) (pos Position, loaded []byte) {
 	x.mu.RLock()
 	defer x.mu.RUnlock()
 	n := len(x.offsets) / offsetEntrySize
@@ -82,7 +82,7 @@ func (x *index) floor(rel int64) (pos int64, loaded []byte) {
 	if i*offsetEntrySize <= x.loaded {
 		loaded = x.offsets[:x.loaded:x.loaded]
 	}
-	return int64(binary.BigEndian.Uint32(x.offsets[(i-1)*offsetEntrySize+4:])), loaded
+	return entryPosition(x.offsets[(i-1)*offsetEntrySize:]), loaded
 }
 
 // timeFloor returns the relative offset of the last entry at or below ts, 0 when there is none.
@@ -123,15 +123,18 @@ func searchFile(r io.ReaderAt, n, entrySize int, target int64, key func([]byte) 
 func offsetKey(e []byte) int64 { return int64(binary.BigEndian.Uint32(e)) }
 func timeKey(e []byte) int64   { return int64(binary.BigEndian.Uint64(e)) }
 
+// entryPosition returns the position that an entry of an offset index names.
+func entryPosition(e []byte) Position { return Position(binary.BigEndian.Uint32(e[4:])) }
+
 // validOffsets returns how many bytes of an .index file are entries in order for a segment of size
 // bytes. What Kafka pre-allocated behind them is zeros, which are not.
-func validOffsets(b []byte, size int64) int {
+func validOffsets(b []byte, size Position) int {
 	valid := 0
 	lastRel := int64(-1)
-	lastPos := int64(-1)
+	lastPos := Position(-1)
 	for valid+offsetEntrySize <= len(b) {
 		rel := offsetKey(b[valid:])
-		pos := offsetKey(b[valid+4:])
+		pos := entryPosition(b[valid:])
 		if rel <= lastRel || pos <= lastPos || pos >= size {
 			break
 		}

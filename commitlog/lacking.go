@@ -48,7 +48,7 @@ func (s *segment) lacks() []lostRange {
 }
 
 // lostAt reports whether what recovery found damaged begins at pos.
-func (s *segment) lostAt(pos int64) bool {
+func (s *segment) lostAt(pos Position) bool {
 	return slices.ContainsFunc(s.lost, func(lost lostRange) bool { return lost.pos == pos })
 }
 

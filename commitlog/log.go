@@ -128,7 +128,7 @@ func (l *Log) LastStable(highWatermark int64) int64 {
 // Size returns the bytes of all local segments.
 func (l *Log) Size() (bytes int64) {
 	for _, s := range l.view.Load().segments {
-		bytes += s.size()
+		bytes += s.bytes()
 	}
 	return bytes
 }
@@ -227,7 +227,7 @@ func (l *Log) Segments() []SegmentInfo {
 func (v *view) info(i int) SegmentInfo {
 	s := v.segments[i]
 	return SegmentInfo{
-		BaseOffset: s.base, EndOffset: v.endOf(i), Bytes: s.size(), MaxTimestamp: s.maxTs.Load(),
+		BaseOffset: s.base, EndOffset: v.endOf(i), Bytes: s.bytes(), MaxTimestamp: s.maxTs.Load(),
 		Modified: time.UnixMilli(s.modified.Load()), Sealed: i+1 < len(v.segments), HasTxnIndex: s.aborted.Load() > 0,
 	}
 }

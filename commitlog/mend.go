@@ -18,7 +18,7 @@ const (
 // mend returns the batch at pos as it was written, nil unless a single byte of it is wrong. from is
 // the offset that was to follow. Nothing is written: recovery wants to know whether all of the
 // batch was there, and what it told of its producer.
-func (s *batchScan) mend(pos, from int64) record.Batch {
+func (s *batchScan) mend(pos Position, from int64) record.Batch {
 	header := s.headerAt(pos)
 	if header == nil {
 		return nil
@@ -37,8 +37,8 @@ func (s *batchScan) mend(pos, from int64) record.Batch {
 
 // copyAt returns a copy of the size bytes at pos, nil if that is no batch's size, or the file does
 // not have them.
-func (s *batchScan) copyAt(pos, size int64) record.Batch {
-	if size < record.HeaderSize || size > s.end-pos {
+func (s *batchScan) copyAt(pos Position, size int64) record.Batch {
+	if size < record.HeaderSize || size > s.end.Sub(pos) {
 		return nil
 	}
 	s.pos = pos
@@ -47,8 +47,8 @@ func (s *batchScan) copyAt(pos, size int64) record.Batch {
 
 // mendBytes puts the wrong byte of b right, which begins at pos, and reports whether b is sound
 // then. Its length field is taken as it is.
-func (s *batchScan) mendBytes(b record.Batch, pos, from int64) bool {
-	behind := pos + int64(len(b))
+func (s *batchScan) mendBytes(b record.Batch, pos Position, from int64) bool {
+	behind := pos.Add(int64(len(b)))
 	sum := crc32.Checksum(b[record.ChecksummedFrom:], castagnoli)
 	switch diff := sum ^ b.CRC(); {
 	case diff != 0 && inOneByte(uint64(diff)):
@@ -69,7 +69,7 @@ func (s *batchScan) mendBytes(b record.Batch, pos, from int64) bool {
 
 // mendPlace puts the base offset or else the leader epoch of b right, as the batches around it have
 // them.
-func (s *batchScan) mendPlace(b record.Batch, behind, from int64) {
+func (s *batchScan) mendPlace(b record.Batch, behind Position, from int64) {
 	if was := b.BaseOffset(); was != from && inOneByte(uint64(was^from)) {
 		b.SetBaseOffset(from)
 		if s.misplaced(b, behind, from) == "" {
@@ -119,12 +119,12 @@ var crcByTop = func() (byTop [256]byte) {
 
 // mendLength tries all lengths that differ in one byte from the one that the header has. The right
 // one leads to the end of the file or to a batch that goes on from there, and its CRC is right.
-func (s *batchScan) mendLength(header record.Batch, pos, from int64) record.Batch {
+func (s *batchScan) mendLength(header record.Batch, pos Position, from int64) record.Batch {
 	for at := lengthAt; at < lengthAt+4; at++ {
 		for wrong := 1; wrong < 256; wrong++ {
 			length := slices.Clone(header)
 			length[at] ^= byte(wrong)
-			behind := pos + length.Size()
+			behind := pos.Add(length.Size())
 			if length.Size() < record.HeaderSize || behind > s.end {
 				continue
 			}
@@ -151,7 +151,7 @@ func (s *batchScan) mendLength(header record.Batch, pos, from int64) record.Batc
 
 // leadsOn reports whether what begins at behind looks like a batch that follows b, so that it is
 // worth a CRC to know.
-func (s *batchScan) leadsOn(b record.Batch, behind int64) bool {
+func (s *batchScan) leadsOn(b record.Batch, behind Position) bool {
 	next := s.headerAt(behind)
 	if next == nil {
 		return false

@@ -62,7 +62,7 @@ func (l *Log) writeEarlier(e Earlier, first int64) (*segment, error) {
 		return nil, storageError("bringing back a segment", err)
 	}
 	if err = r.file.Truncate(0); err == nil { // an earlier attempt may have left something
-		err = l.refill(r, e.Bytes, first, e.Log)
+		err = l.refill(r, Position(e.Bytes), first, e.Log)
 	}
 	if err == nil {
 		err = r.flush()

@@ -105,11 +105,8 @@ func (l *Log) readFrom(first func(*Log, *view) int64, offset, upTo int64, maxByt
 // it.
 func (l *Log) read(v *view, offset, upTo int64, maxBytes int, minOne bool) (Slice, error) {
 	for i := v.find(offset); i < len(v.segments) && v.segments[i].base < upTo; i++ {
-		// End and size come from one load, so that both are from before or from after an append.
 		s := v.segments[i]
-		tip := s.tip.Load()
-		end := s.base + int64(tip>>32)
-		size := int64(tip & 0xffffffff)
+		end, size := s.published()
 		last := end // of the segment's offsets
 		if i+1 < len(v.segments) {
 			last = v.endOf(i)
@@ -133,11 +130,11 @@ func (l *Log) read(v *view, offset, upTo int64, maxBytes int, minOne bool) (Slic
 		// The file already has records that this reader may not see yet.
 		limit := size
 		if upTo < end {
-			if limit, err = s.limit(upTo, at.pos, size, max(int64(maxBytes), 1)); err != nil {
+			if limit, err = s.limit(upTo, at.pos.Add(max(int64(maxBytes), 1)), size); err != nil {
 				return Slice{}, err
 			}
 		}
-		n := portion(limit-at.pos, at.length, int64(maxBytes), minOne)
+		n := portion(limit.Sub(at.pos), at.length, int64(maxBytes), minOne)
 		if n <= 0 {
 			return Slice{}, nil
 		}
@@ -163,9 +160,10 @@ func portion(n, first, maxBytes int64, minOne bool) int64 {
 	return 0
 }
 
-// limit returns the position of upTo, or any position beyond what the read takes.
-func (s *segment) limit(upTo, pos, size, maxBytes int64) (int64, error) {
-	if below, err := s.floor(upTo); err != nil || below >= pos+maxBytes {
+// limit returns the position of offset upTo. The read stops at reach in any case: if upTo lies
+// beyond that, limit saves the search and may return any position from reach on.
+func (s *segment) limit(upTo int64, reach, size Position) (Position, error) {
+	if below, err := s.floor(upTo); err != nil || below >= reach {
 		return below, err
 	}
 	at, _, err := s.locate(upTo, size)
@@ -174,9 +172,9 @@ func (s *segment) limit(upTo, pos, size, maxBytes int64) (int64, error) {
 
 // slice takes n bytes at pos out of the tail, or else out of the file, where it takes fewer if
 // there is damage behind the first batch. end and size: of the segment.
-func (l *Log) slice(s *segment, pos, n, end, size int64) (Slice, error) {
+func (l *Log) slice(s *segment, pos Position, n, end int64, size Position) (Slice, error) {
 	h := holdings.Get().(*holding)
-	if s.tail.collect(pos, pos+n, h) {
+	if s.tail.collect(pos, pos.Add(n), h) {
 		return Slice{Pieces: h.pieces, Bytes: int(n), held: h}, nil
 	}
 
@@ -196,9 +194,9 @@ func (l *Log) slice(s *segment, pos, n, end, size int64) (Slice, error) {
 
 	// These bytes go from the file to the client without being looked at again.
 	v := l.verifier(s, file, end, size)
-	good, err := v.check(pos, n)
+	soundTo, err := v.check(pos, pos.Add(n))
 	v.release()
-	if err != nil && good == 0 {
+	if err != nil && soundTo == pos {
 		h.release()
 		return Slice{}, err
 	}
@@ -206,9 +204,9 @@ func (l *Log) slice(s *segment, pos, n, end, size int64) (Slice, error) {
 	// The batches in front of the damage are served. The next read begins at the damage and
 	// reports it.
 	if err != nil {
-		n = good
+		n = soundTo.Sub(pos)
 	}
 
-	h.pieces = append(h.pieces, Piece{File: file.OS(), Pos: pos, Len: int(n)})
+	h.pieces = append(h.pieces, Piece{File: file.OS(), Pos: int64(pos), Len: int(n)})
 	return Slice{Pieces: h.pieces, Bytes: int(n), held: h}, nil
 }

@@ -249,8 +249,9 @@ func (s *segment) loadClean(next int64) (bool, error) {
 	if err != nil {
 		return false, storageError("opening a segment", err)
 	}
-	if info.Size() > math.MaxUint32 {
-		return false, &CorruptionError{s.path(logSuffix), info.Size(), s.base, "a segment of more than 4 GiB"}
+	size := Position(info.Size())
+	if size > math.MaxUint32 {
+		return false, &CorruptionError{s.path(logSuffix), size, s.base, "a segment of more than 4 GiB"}
 	}
 
 	// The index files are written when the .log is complete and durable. Without them, or with
@@ -267,10 +268,10 @@ func (s *segment) loadClean(next int64) (bool, error) {
 
 	s.aborted.Store(int32(len(txns) / txnEntrySize))
 	s.modified.Store(info.ModTime().UnixMilli())
-	s.publish(s.base, info.Size())
+	s.publish(s.base, size)
 	if next >= 0 {
-		s.publish(min(next, s.base+math.MaxInt32), info.Size())
-	} else if ok, err := s.findEnd(info.Size()); !ok || err != nil {
+		s.publish(min(next, s.base+math.MaxInt32), size)
+	} else if ok, err := s.findEnd(size); !ok || err != nil {
 		return false, err
 	}
 
@@ -286,7 +287,7 @@ func (s *segment) loadClean(next int64) (bool, error) {
 
 // findEnd publishes the end of a last segment, which it reads from its last index entry on. It
 // returns false if the segment's tail is damaged.
-func (s *segment) findEnd(size int64) (bool, error) {
+func (s *segment) findEnd(size Position) (bool, error) {
 	pos, err := s.floor(math.MaxInt64)
 	if err != nil {
 		return false, err
@@ -330,7 +331,7 @@ func (l *Log) hold(s *segment, now time.Time) error {
 
 // reindex makes the index of a segment that is to be cut to size bytes and offsets below end, and
 // counts the entries of .txnindex that stay.
-func (l *Log) reindex(s *segment, size, end int64) error {
+func (l *Log) reindex(s *segment, size Position, end int64) error {
 	x := &index{}
 	s.mem.Store(x)
 	s.publish(s.base, size)

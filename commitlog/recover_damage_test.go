@@ -38,7 +38,7 @@ func TestDamageTakesNothingElseWithIt(t *testing.T) {
 	for name, at := range map[string]int64{
 		"a record of the first batch": 80, "a length": positions[1] + 9, "the length of the last batch": last + 10,
 		"a format": positions[1] + 16, "a base offset": positions[2] + 7,
-		"a record of the last batch": s.size() - 3,
+		"a record of the last batch": s.bytes() - 3,
 	} {
 		t.Run(name, func(t *testing.T) {
 			path := filepath.Join(t.TempDir(), "dir")

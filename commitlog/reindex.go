@@ -30,7 +30,7 @@ func MakeIndexes(log io.ReaderAt, size, base int64, before []byte, interval int6
 	var out Indexes
 	s := newSegment(nil, "", base)
 	x := &index{}
-	scan := batchScan{file: log, end: size}
+	scan := batchScan{file: log, end: Position(size)}
 	for scan.next() {
 		b := scan.batch
 		if b.Control() && b.ProducerID() >= 0 { // before update, which forgets where the transaction began
@@ -45,7 +45,7 @@ func MakeIndexes(log io.ReaderAt, size, base int64, before []byte, interval int6
 		if err := state.update(b); err != nil {
 			return Indexes{}, fmt.Errorf("the batch at offset %d: %w", b.BaseOffset(), err)
 		}
-		s.count(x, b, scan.pos-b.Size(), interval)
+		s.count(x, b, scan.pos.Add(-b.Size()), interval)
 	}
 	if scan.err != nil {
 		return Indexes{}, scan.err

@@ -28,7 +28,7 @@ func (l *Log) recover(s *segment, state *producers, next int64) (cut, changed bo
 		return false, false, err
 	}
 	defer s.release()
-	size, err := file.Size()
+	size, err := sizeOfFile(file)
 	if err != nil {
 		return false, false, storageError("recovering", err)
 	}
@@ -82,7 +82,7 @@ func (l *Log) recover(s *segment, state *producers, next int64) (cut, changed bo
 }
 
 // scanOf returns a scan of a segment's file that knows what of it was durable once.
-func (l *Log) scanOf(s *segment, file *vfs.File, size, next int64) *batchScan {
+func (l *Log) scanOf(s *segment, file *vfs.File, size Position, next int64) *batchScan {
 	scan := &batchScan{file: file, end: size, epoch: -1, upTo: s.base + math.MaxInt32 + 1}
 	if to := l.completeTo(s, next); to > 0 {
 		scan.upTo = to
@@ -128,19 +128,19 @@ func (l *Log) beginsSoundly(base int64) bool {
 		return false
 	}
 	defer func() { _ = file.Close() }() // read only
-	size, err := file.Size()
+	size, err := sizeOfFile(file)
 	scan := batchScan{file: file, end: size}
 	return err == nil && scan.next() && scan.batch.BaseOffset() >= base
 }
 
 // cutTorn cuts a segment where a write was torn, at pos.
-func (l *Log) cutTorn(s *segment, file *vfs.File, pos, size, end int64, why string) error {
+func (l *Log) cutTorn(s *segment, file *vfs.File, pos, size Position, end int64, why string) error {
 	if !onlyZeros(file, pos, size) {
-		l.dir.logger.Warn("torn end of a log cut off", "path", s.path(logSuffix), "position", pos, "bytes", size-pos,
-			"offset", end, "reason", why)
-		l.dir.metrics.cutBytes.Add(float64(size - pos))
+		l.dir.logger.Warn("torn end of a log cut off", "path", s.path(logSuffix), "position", int64(pos),
+			"bytes", size.Sub(pos), "offset", end, "reason", why)
+		l.dir.metrics.cutBytes.Add(float64(size.Sub(pos)))
 	}
-	if err := file.Truncate(pos); err != nil {
+	if err := file.Truncate(int64(pos)); err != nil {
 		return storageError("recovering", err)
 	}
 	return nil
@@ -155,7 +155,7 @@ func (l *Log) missesRecords(end, next int64) bool {
 
 // judgeGap decides about the records that are missing between s and the next segment. The batches
 // of s end at pos, and at offset end. It returns true if the log ends there.
-func (l *Log) judgeGap(s *segment, scan *batchScan, pos, end, next int64) (cut bool) {
+func (l *Log) judgeGap(s *segment, scan *batchScan, pos Position, end, next int64) (cut bool) {
 	// Records that were durable once are lost, but those that follow them are not. That is damage.
 	if scan.complete || end < scan.durable {
 		scan.bad = "records are missing before the next segment"
@@ -213,7 +213,8 @@ func (s *segment) forgetCached() {
 // replay takes every sound batch of a segment into its index, the epochs and the producer state,
 // and returns where the log goes on: behind the last of them, or behind damage that may reach
 // further. pos is how much of the file counts.
-func (l *Log) replay(s *segment, x *index, state *producers, scan *batchScan) (end, pos int64, txns []byte, err error) {
+func (l *Log) replay(s *segment, x *index, state *producers, scan *batchScan) (end int64, pos Position,
+	txns []byte, err error) {
 	interval := l.cfg.Load().IndexIntervalBytes
 	end = s.base
 	for {
@@ -231,12 +232,12 @@ func (l *Log) replay(s *segment, x *index, state *producers, scan *batchScan) (e
 			// behind damage gets its own entry, because the way to it would lead over damaged
 			// bytes.
 			if scan.found(b.BaseOffset()) {
-				x.add(uint32(b.BaseOffset()-s.base), uint32(pos), s.maxTs.Load(), uint32(s.w.maxTsOffset-s.base))
+				x.add(uint32(b.BaseOffset()-s.base), pos, s.maxTs.Load(), uint32(s.w.maxTsOffset-s.base))
 				s.w.sinceIndex = 0
 			}
 			s.count(x, b, pos, interval)
 			end = b.LastOffset() + 1
-			pos += int64(len(b))
+			pos = pos.Add(b.Size())
 			scan.epoch = max(scan.epoch, b.LeaderEpoch())
 		}
 		if scan.err != nil {

@@ -20,17 +20,17 @@ var windows = sync.Pool{New: func() any { b := make([]byte, windowSize); return 
 // check CRCs.
 type headerScan struct {
 	s        *segment
-	pos, end int64 // the next batch, the limit
+	pos, end Position // the next batch, the limit
 
 	batch record.Batch // the current header (and more), valid until the next call
-	at    int64        // its position
+	at    Position     // its position
 	err   error
 
 	chunk  *chunk    // acquired, covers the current position
 	file   *vfs.File // acquired
 	window *[]byte   // bytes of the file from windowAt
 	filled int
-	winAt  int64
+	winAt  Position
 }
 
 // next goes to the next batch. It returns false at the end, and on failure, which err tells.
@@ -50,10 +50,10 @@ func (h *headerScan) next() bool {
 	h.at = h.pos
 
 	size := header.Size()
-	if size < record.HeaderSize || size > h.end-h.pos {
+	if size < record.HeaderSize || size > h.end.Sub(h.pos) {
 		return h.corrupt("batch length does not fit")
 	}
-	h.pos += size
+	h.pos = h.pos.Add(size)
 	return true
 }
 
@@ -63,16 +63,16 @@ func (h *headerScan) corrupt(reason string) bool {
 }
 
 func (h *headerScan) header() (record.Batch, error) {
-	if h.chunk == nil || h.pos >= h.chunk.base+h.chunk.filled() {
+	if h.chunk == nil || h.pos >= h.chunk.end() {
 		if h.chunk != nil {
 			h.chunk.release()
 		}
 		h.chunk = h.s.tail.acquire(h.pos)
 	}
 	if h.chunk != nil {
-		return record.Batch(h.chunk.buf[h.pos-h.chunk.base:]), nil
+		return record.Batch(h.chunk.buf[h.pos.Sub(h.chunk.base):]), nil
 	}
-	if i := h.pos - h.winAt; h.window != nil && i >= 0 && i+record.HeaderSize <= int64(h.filled) {
+	if i := h.pos.Sub(h.winAt); h.window != nil && i >= 0 && i+record.HeaderSize <= int64(h.filled) {
 		return record.Batch((*h.window)[i:h.filled]), nil
 	}
 	return h.read()
@@ -88,8 +88,8 @@ func (h *headerScan) read() (record.Batch, error) {
 		h.window = windows.Get().(*[]byte)
 	}
 
-	n := min(int64(windowSize), h.end-h.pos)
-	got, err := h.file.ReadAt((*h.window)[:n], h.pos)
+	n := min(int64(windowSize), h.end.Sub(h.pos))
+	got, err := h.file.ReadAt((*h.window)[:n], int64(h.pos))
 	if err != nil && !errors.Is(err, io.EOF) {
 		return nil, &CorruptionError{h.s.path(logSuffix), h.pos, -1, cannotRead(err).Error()}
 	}
@@ -116,8 +116,8 @@ func (h *headerScan) close() {
 // batchScan reads whole batches of a .log in [pos, end) and checks them: recovery's reader.
 type batchScan struct {
 	file io.ReaderAt
-	pos  int64 // after next: behind the current batch
-	end  int64
+	pos  Position // after next: behind the current batch
+	end  Position
 
 	batch record.Batch // valid until the next call
 	bad   string       // why the scan stopped before end: damage
@@ -133,11 +133,11 @@ type batchScan struct {
 	damage     *CorruptionError // the first that was passed, without its path
 	lost       []lostRange      // all that was; what the last one lost is open until found is called
 	open       bool
-	blind      bool  // what was passed last may have had any offsets
-	soundAhead int64 // a sound batch is known to begin here
+	blind      bool     // what was passed last may have had any offsets
+	soundAhead Position // a sound batch is known to begin here
 
 	buf    []byte
-	bufAt  int64
+	bufAt  Position
 	filled int
 }
 
@@ -154,7 +154,7 @@ func (s *batchScan) next() bool {
 		return s.stop("header cut short")
 	}
 	size := record.Batch(header).Size()
-	if size < record.HeaderSize || size > s.end-s.pos {
+	if size < record.HeaderSize || size > s.end.Sub(s.pos) {
 		return s.stop("batch length does not fit")
 	}
 
@@ -170,17 +170,17 @@ func (s *batchScan) next() bool {
 		return s.stop("offsets run backwards")
 	}
 	s.batch = b
-	s.pos += size
+	s.pos = s.pos.Add(size)
 	return true
 }
 
 // skip goes on behind the damage at position at: at the next sound batch with offsets in [from,
 // upTo), or at the end.
-func (s *batchScan) skip(at, from int64) {
+func (s *batchScan) skip(at Position, from int64) {
 	s.pos = at
 	if header := s.bytes(record.HeaderSize); header != nil { // its length may be sound
 		size := record.Batch(header).Size()
-		if behind := at + size; size >= record.HeaderSize &&
+		if behind := at.Add(size); size >= record.HeaderSize &&
 			(behind == s.end || behind < s.end && s.soundAt(behind, from)) {
 			s.pos = behind
 			s.bad = ""
@@ -201,7 +201,7 @@ func (s *batchScan) skip(at, from int64) {
 }
 
 // soundAt reports whether a sound batch with offsets in [from, upTo) begins at position at.
-func (s *batchScan) soundAt(at, from int64) bool {
+func (s *batchScan) soundAt(at Position, from int64) bool {
 	s.pos = at
 	s.bad = ""
 	header := s.bytes(record.HeaderSize)
@@ -222,19 +222,19 @@ func (s *batchScan) stop(why string) bool {
 // bytes returns n bytes at pos, nil when the file does not have them. n is at most the size of the
 // file.
 func (s *batchScan) bytes(n int64) []byte {
-	if i := s.pos - s.bufAt; s.buf != nil && i >= 0 && i+n <= int64(s.filled) {
+	if i := s.pos.Sub(s.bufAt); s.buf != nil && i >= 0 && i+n <= int64(s.filled) {
 		return s.buf[i : i+n : i+n]
 	}
 
 	// A damaged length must not make the buffer grow beyond the file.
-	if n > s.end-s.pos {
+	if n > s.end.Sub(s.pos) {
 		return nil
 	}
 
-	if want := max(n, min(scanBuffer, s.end)); int64(len(s.buf)) < want {
+	if want := max(n, min(scanBuffer, int64(s.end))); int64(len(s.buf)) < want {
 		s.buf = make([]byte, want)
 	}
-	got, err := s.file.ReadAt(s.buf[:min(int64(len(s.buf)), s.end-s.pos)], s.pos)
+	got, err := s.file.ReadAt(s.buf[:min(int64(len(s.buf)), s.end.Sub(s.pos))], int64(s.pos))
 	if err != nil && !errors.Is(err, io.EOF) {
 		s.err = err
 		return nil

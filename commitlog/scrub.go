@@ -92,9 +92,7 @@ const scrubStep = 1 << 20
 
 func (l *Log) scrub(v *view, i int, throttle func(bytes int) error) error {
 	s := v.segments[i]
-	tip := s.tip.Load()
-	end := s.base + int64(tip>>32)
-	size := int64(tip & 0xffffffff)
+	end, size := s.published()
 
 	file, err := s.acquire()
 	if err != nil {
@@ -114,14 +112,14 @@ func (l *Log) scrub(v *view, i int, throttle func(bytes int) error) error {
 
 	check := l.verifier(s, file, end, size)
 	defer check.release()
-	for pos := int64(0); pos < size; {
-		n := min(scrubStep, size-pos)
+	for pos := Position(0); pos < size; {
+		n := min(scrubStep, size.Sub(pos))
 		if err := throttle(int(n)); err != nil {
 			return err
 		}
-		good, damage := check.check(pos, n)
-		if damage == nil && good == 0 { // a batch larger than a step
-			good, damage = check.check(pos, size-pos)
+		soundTo, damage := check.check(pos, pos.Add(n))
+		if damage == nil && soundTo == pos { // a batch larger than a step
+			soundTo, damage = check.check(pos, size)
 		}
 
 		if damage != nil {
@@ -131,8 +129,8 @@ func (l *Log) scrub(v *view, i int, throttle func(bytes int) error) error {
 			_ = l.noteDamage(v, damage)
 			return nil
 		}
-		l.dir.metrics.scrubbed.Add(float64(good))
-		pos += good
+		l.dir.metrics.scrubbed.Add(float64(soundTo.Sub(pos)))
+		pos = soundTo
 	}
 
 	// A segment that counted as damaged is uploaded and compacted again from here on.
@@ -145,7 +143,7 @@ func (l *Log) scrub(v *view, i int, throttle func(bytes int) error) error {
 
 // recount makes the index of the first size bytes from the batches alone. s stays as it is; counted
 // is what a writer of these bytes would know.
-func (s *segment) recount(size, interval int64) (x *index, counted *segment, err error) {
+func (s *segment) recount(size Position, interval int64) (x *index, counted *segment, err error) {
 	x = &index{}
 	counted = newSegment(s.fs, s.dir, s.base)
 	h := headerScan{s: s, end: size}
@@ -155,7 +153,7 @@ func (s *segment) recount(size, interval int64) (x *index, counted *segment, err
 
 // checkIndexes writes the index files of a sound sealed segment anew if they are not what its
 // batches make of them.
-func (l *Log) checkIndexes(s *segment, size int64) error {
+func (l *Log) checkIndexes(s *segment, size Position) error {
 	x, counted, err := s.recount(size, l.cfg.Load().IndexIntervalBytes)
 	if err != nil && l.truncated(s) {
 		return errDropped // what was counted may be what was cut off
@@ -230,13 +228,13 @@ func (l *Log) Repair(base int64, src io.Reader) error {
 }
 
 // refill writes the batches of src, size bytes, to r, but for those that end above offset upTo.
-func (l *Log) refill(r *replacement, size, upTo int64, src io.Reader) error {
+func (l *Log) refill(r *replacement, size Position, upTo int64, src io.Reader) error {
 	bad := func(why string) error {
 		return &CorruptionError{r.s.path(logSuffix + cleanedSuffix), r.size, -1, "repair: " + why}
 	}
 
 	next := r.s.base
-	for left := size; left > 0; {
+	for left := int64(size); left > 0; {
 		buf := make([]byte, record.HeaderSize)
 		if _, err := io.ReadFull(src, buf); err != nil {
 			return storageError("reading what repairs a segment", err)

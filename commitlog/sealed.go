@@ -64,7 +64,8 @@ func (l *Log) openSealed(v *view, i int, from int64) (_ *Sealed, err error) {
 
 // cutSealed leaves of out what lies at and above offset from, with indexes of its own.
 func (l *Log) cutSealed(s *segment, out *Sealed, from int64) error {
-	at, found, err := s.locate(from, out.Bytes)
+	size := Position(out.Bytes)
+	at, found, err := s.locate(from, size)
 	if err != nil {
 		return err
 	}
@@ -75,7 +76,7 @@ func (l *Log) cutSealed(s *segment, out *Sealed, from int64) error {
 	// Index entries count from the base of their segment, so this part needs indexes of its own.
 	rest := newSegment(s.fs, s.dir, from)
 	x := &index{}
-	h := headerScan{s: s, pos: at.pos, end: out.Bytes}
+	h := headerScan{s: s, pos: at.pos, end: size}
 	defer h.close()
 	if err := rest.countAll(x, &h, l.cfg.Load().IndexIntervalBytes); err != nil {
 		return err
@@ -90,9 +91,9 @@ func (l *Log) cutSealed(s *segment, out *Sealed, from int64) error {
 		out.TxnIndex = nil
 	}
 
-	out.Log = io.NewSectionReader(out.Log, at.pos, out.Bytes-at.pos)
+	out.Bytes = size.Sub(at.pos)
+	out.Log = io.NewSectionReader(out.Log, int64(at.pos), out.Bytes)
 	out.BaseOffset = from
-	out.Bytes = out.Bytes - at.pos
 	out.MaxTimestamp = rest.maxTs.Load()
 	out.HasTxnIndex = out.TxnIndex != nil
 	return nil
@@ -115,7 +116,7 @@ func (l *Log) readSealed(s *segment, out *Sealed) (err error) {
 		if out.TimeIndex, err = s.fs.ReadFile(s.path(timeSuffix)); err != nil {
 			return storageError("reading an index", err)
 		}
-		out.Index = out.Index[:validOffsets(out.Index, out.Bytes)]
+		out.Index = out.Index[:validOffsets(out.Index, Position(out.Bytes))]
 		out.TimeIndex = out.TimeIndex[:validTimes(out.TimeIndex)]
 	}
 

@@ -96,13 +96,25 @@ func segmentPath(dir string, base int64, suffix string) string {
 
 func (s *segment) path(suffix string) string { return segmentPath(s.dir, s.base, suffix) }
 
-func (s *segment) publish(end, size int64) { s.tip.Store(uint64(end-s.base)<<32 | uint64(size)) }
+func (s *segment) publish(end int64, size Position) {
+	s.tip.Store(uint64(end-s.base)<<32 | uint64(size))
+}
+
+// published returns end offset and size from one load, so that both are from before or from after
+// an append.
+func (s *segment) published() (end int64, size Position) {
+	tip := s.tip.Load()
+	return s.base + int64(tip>>32), Position(tip & 0xffffffff)
+}
 
 // end returns the published end offset. Of a sealed segment the next one's base is the truth.
 func (s *segment) end() int64 { return s.base + int64(s.tip.Load()>>32) }
 
-// size returns the published size in bytes.
-func (s *segment) size() int64 { return int64(s.tip.Load() & 0xffffffff) }
+// size returns where the published batches end in the file.
+func (s *segment) size() Position { return Position(s.tip.Load() & 0xffffffff) }
+
+// bytes returns the published size as an amount, for sums and limits.
+func (s *segment) bytes() int64 { return int64(s.size()) }
 
 // acquire returns the open .log; the caller releases it once. errDropped: the segment is gone from
 // the log.
@@ -201,7 +213,7 @@ func (s *segment) loadIndex() (*index, error) {
 }
 
 // floor returns a position at or before the first batch that ends at or after offset.
-func (s *segment) floor(offset int64) (pos int64, err error) {
+func (s *segment) floor(offset int64) (pos Position, err error) {
 	if x := s.mem.Load(); x != nil {
 		pos, loaded := x.floor(offset - s.base)
 		if loaded == nil {
@@ -229,13 +241,13 @@ const indexTries = 3
 // search finds in the first n entries of an offset index that was on disk the position of the last
 // batch that ends at or below offset, 0 when there is none. An entry counts if a batch begins there
 // that can be the one: a flipped bit must neither hide records nor make sound ones look damaged.
-func (s *segment) search(index io.ReaderAt, n int, offset int64) (pos int64, err error) {
+func (s *segment) search(index io.ReaderAt, n int, offset int64) (pos Position, err error) {
 	for range indexTries {
 		entry, i, err := searchFile(index, n, offsetEntrySize, offset-s.base, offsetKey)
 		if err != nil || i < 0 {
 			return 0, err
 		}
-		pos = offsetKey(entry[4:])
+		pos = entryPosition(entry[:])
 		if ok, err := s.beginsAt(pos, offset); ok || err != nil {
 			return pos, err
 		}
@@ -245,7 +257,7 @@ func (s *segment) search(index io.ReaderAt, n int, offset int64) (pos int64, err
 }
 
 // beginsAt reports whether a batch begins at pos, and at or below offset.
-func (s *segment) beginsAt(pos, offset int64) (bool, error) {
+func (s *segment) beginsAt(pos Position, offset int64) (bool, error) {
 	h := headerScan{s: s, pos: pos, end: s.size()}
 	defer h.close()
 	if !h.next() {
@@ -313,13 +325,14 @@ func (s *segment) readIndex(suffix string, entrySize int, f func(file io.ReaderA
 
 // located is where a batch lies.
 type located struct {
-	pos, length int64
-	base        int64 // its first offset
+	pos    Position
+	length int64
+	base   int64 // its first offset
 }
 
 // locate finds the first batch that ends at or after offset, below size bytes. Without one, pos is
 // size.
-func (s *segment) locate(offset, size int64) (at located, found bool, err error) {
+func (s *segment) locate(offset int64, size Position) (at located, found bool, err error) {
 	start, err := s.floor(offset)
 	if err != nil {
 		return at, false, err
@@ -338,7 +351,7 @@ func (s *segment) locate(offset, size int64) (at located, found bool, err error)
 }
 
 // readBatch reads the batch at pos into memory.
-func (s *segment) readBatch(pos, length int64) (record.Batch, error) {
+func (s *segment) readBatch(pos Position, length int64) (record.Batch, error) {
 	file, err := s.acquire()
 	if err != nil {
 		return nil, err
@@ -346,7 +359,7 @@ func (s *segment) readBatch(pos, length int64) (record.Batch, error) {
 	defer s.release()
 
 	b := make([]byte, length)
-	if _, err := file.ReadAt(b, pos); err != nil {
+	if _, err := file.ReadAt(b, int64(pos)); err != nil {
 		if err == io.EOF {
 			return nil, &CorruptionError{s.path(logSuffix), pos, -1, "batch cut short"}
 		}

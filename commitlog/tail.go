@@ -17,11 +17,11 @@ var chunkSizes = [...]int{4 << 10, 16 << 10, 64 << 10, 256 << 10, 1<<20 + 4<<10}
 
 var chunkPools [len(chunkSizes)]sync.Pool
 
-// chunk holds the batches of [base, base+filled) of one segment. Its bytes below the segment's
+// chunk holds the batches of [base, end) of one segment. Its bytes below the segment's
 // published size never change.
 type chunk struct {
 	owner *tail
-	base  int64
+	base  Position
 	buf   []byte
 	class int
 	n     int          // filled bytes; the writer's
@@ -33,7 +33,8 @@ type chunk struct {
 	counted    bool // in the cache's list
 }
 
-func (c *chunk) filled() int64 { return c.len.Load() }
+// end returns where the bytes that readers may see end in the segment.
+func (c *chunk) end() Position { return c.base.Add(c.len.Load()) }
 
 func (c *chunk) release() {
 	if c.refs.Add(-1) == 0 {
@@ -53,7 +54,7 @@ type tail struct {
 }
 
 // acquire returns the chunk that holds the batch at pos, or nil. The caller releases it.
-func (t *tail) acquire(pos int64) *chunk {
+func (t *tail) acquire(pos Position) *chunk {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	i := t.findLocked(pos)
@@ -67,10 +68,10 @@ func (t *tail) acquire(pos int64) *chunk {
 
 // findLocked returns the index of the chunk that holds the byte at pos, -1 if none does. REQUIRES:
 // mu.
-func (t *tail) findLocked(pos int64) int {
+func (t *tail) findLocked(pos Position) int {
 	for i := len(t.mu.chunks) - 1; i >= 0; i-- {
 		if c := t.mu.chunks[i]; pos >= c.base {
-			if pos < c.base+c.len.Load() {
+			if pos < c.end() {
 				return i
 			}
 			return -1
@@ -81,7 +82,7 @@ func (t *tail) findLocked(pos int64) int {
 
 // collect adds the pieces of [pos, end) to h and acquires their chunks. It returns false if the
 // tail lacks some of them.
-func (t *tail) collect(pos, end int64, h *holding) bool {
+func (t *tail) collect(pos, end Position, h *holding) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	i := t.findLocked(pos)
@@ -94,10 +95,10 @@ func (t *tail) collect(pos, end int64, h *holding) bool {
 			return false
 		}
 		c := t.mu.chunks[i]
-		if pos < c.base || pos >= c.base+c.len.Load() {
+		if pos < c.base || pos >= c.end() {
 			return false // one in between is being evicted
 		}
-		to := min(end, c.base+c.len.Load())
+		to := min(end, c.end())
 		c.refs.Add(1)
 		h.chunks = append(h.chunks, c)
 		h.pieces = append(h.pieces, Piece{Mem: c.buf[pos-c.base : to-c.base : to-c.base], Len: int(to - pos)})
@@ -108,7 +109,7 @@ func (t *tail) collect(pos, end int64, h *holding) bool {
 
 // append copies one or more whole batches that begin at pos. REQUIRES: the writer, before it
 // publishes the new size.
-func (t *tail) append(pos int64, b []byte) {
+func (t *tail) append(pos Position, b []byte) {
 	if t.cache == nil {
 		return
 	}
@@ -116,7 +117,7 @@ func (t *tail) append(pos int64, b []byte) {
 	if c != nil {
 		defer c.release()
 	}
-	if c != nil && c.base+int64(c.n) != pos { // a batch between was too large for any chunk
+	if c != nil && c.base.Add(int64(c.n)) != pos { // a batch between was too large for any chunk
 		t.clear()
 		c = nil
 	}
@@ -207,7 +208,7 @@ type tailCache struct {
 }
 
 // grow gives t a new chunk at pos, acquired for the caller, and makes room for it.
-func (k *tailCache) grow(t *tail, class int, pos int64) *chunk {
+func (k *tailCache) grow(t *tail, class int, pos Position) *chunk {
 	c := &chunk{owner: t, base: pos, class: class}
 	if buf, ok := chunkPools[class].Get().(*[]byte); ok {
 		c.buf = *buf

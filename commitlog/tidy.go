@@ -100,7 +100,7 @@ func (s *segment) swapEnd(path string) (int64, error) {
 	if err != nil {
 		return 0, storageError("replacing a segment", err)
 	}
-	size, err := file.Size()
+	size, err := sizeOfFile(file)
 	scan := batchScan{file: file, end: size}
 	end := s.base + 1
 	for err == nil && scan.next() {

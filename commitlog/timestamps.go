@@ -117,8 +117,8 @@ func (s *segment) maxTimestampIn(start, upTo, expected int64) (ts int64, err err
 
 // maxTimestampOf returns the greatest timestamp of the records from start on in the batch at pos,
 // -1: none.
-func (s *segment) maxTimestampOf(pos, size, start int64) (ts int64, err error) {
-	b, err := s.readBatch(pos, size)
+func (s *segment) maxTimestampOf(pos Position, length, start int64) (ts int64, err error) {
+	b, err := s.readBatch(pos, length)
 	if err != nil {
 		return -1, err
 	}

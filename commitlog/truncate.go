@@ -166,7 +166,7 @@ func (l *Log) finishSeals(segments []*segment) error {
 // object as the writer needs it. It only reads.
 func (l *Log) remainder(old *segment, offset int64) (*segment, error) {
 	end := offset
-	pos := int64(0)
+	pos := Position(0)
 	if lost, damaged := old.truncatable(offset); damaged { // its headers may lead anywhere
 		end = lost.from
 		pos = lost.pos
@@ -198,7 +198,7 @@ func (l *Log) cutSegment(old, s *segment) error {
 	}
 	// Without the sync a crash could bring the old records back, under the leader epochs of new
 	// ones.
-	if err = file.Truncate(s.size()); err == nil {
+	if err = file.Truncate(s.bytes()); err == nil {
 		err = file.Sync()
 	}
 	old.release()
@@ -379,7 +379,7 @@ func (l *Log) DeleteBefore(offset int64) (segments int, bytes int64, err error) 
 
 	l.change(func(v *view) *view { return v.with(v.segments[n:]...) }) // the writer may have rolled
 	for _, s := range v.segments[:n] {
-		bytes += s.size()
+		bytes += s.bytes()
 		if err := l.dropSegment(s); err != nil {
 			return segments, bytes, err
 		}

@@ -20,12 +20,12 @@ import (
 type verifier struct {
 	file    io.ReaderAt
 	segment *segment
-	end     int64 // of the segment: no offset lies at or above it
-	size    int64 // bytes of the segment
+	end     int64    // of the segment: no offset lies at or above it
+	size    Position // of the segment
 	epochs  *epochCache
 
 	window [verifyWindow]byte // bytes of the file from winAt
-	winAt  int64
+	winAt  Position
 	filled int
 }
 
@@ -35,7 +35,7 @@ const verifyWindow = 64 << 10
 var verifiers = sync.Pool{New: func() any { return new(verifier) }}
 
 // verifier returns one for the file of s; release gives it back.
-func (l *Log) verifier(s *segment, file io.ReaderAt, end, size int64) *verifier {
+func (l *Log) verifier(s *segment, file io.ReaderAt, end int64, size Position) *verifier {
 	v := verifiers.Get().(*verifier)
 	v.file = file
 	v.segment = s
@@ -53,18 +53,19 @@ func (v *verifier) release() {
 	verifiers.Put(v)
 }
 
-// check looks at the whole batches of [pos, pos+n) and returns how many of these bytes are sound
-// batches in front of the first that is damaged. A batch that is cut short by the end of the range
-// is not looked at, and not counted.
-func (v *verifier) check(pos, n int64) (good int64, damage error) {
+// check looks at the whole batches of [from, to) and returns where the sound ones end, in front of
+// the first that is damaged. A batch that is cut short by the end of the range is not looked at,
+// and not counted.
+func (v *verifier) check(from, to Position) (soundTo Position, damage error) {
 	next := v.segment.base // the least base offset that the batch may have
-	for at := pos; ; {
+	previous := from       // where the batch that was checked last begins
+	for at := from; ; {
 		if at >= v.size {
-			return at - pos, nil
+			return at, nil
 		}
 		header, err := v.bytes(at, record.HeaderSize)
 		if err != nil {
-			return at - pos, v.damaged(at, err.Error())
+			return at, v.damaged(at, err.Error())
 		}
 
 		b := record.Batch(header)
@@ -75,48 +76,48 @@ func (v *verifier) check(pos, n int64) (good int64, damage error) {
 		// One of two base offsets is wrong. Neither batch counts as sound, unless recovery has
 		// found out which one it is.
 		if first < next {
-			if at == pos || first < v.segment.base || v.segment.lostAt(at) {
-				return at - pos, v.damaged(at, "its base offset lies below the end of the batch before it")
+			if at == from || first < v.segment.base || v.segment.lostAt(at) {
+				return at, v.damaged(at, "its base offset lies below the end of the batch before it")
 			}
-			return good, v.damaged(pos+good, "its offsets overlap those of the batch behind it")
+			return previous, v.damaged(previous, "its offsets overlap those of the batch behind it")
 		}
 
 		switch {
-		case at >= pos+n: // only the one in front was of interest
-			return at - pos, nil
-		case length < record.HeaderSize || length > v.size-at:
-			return at - pos, v.damaged(at, "batch length does not fit")
+		case at >= to: // only the one in front was of interest
+			return at, nil
+		case length < record.HeaderSize || length > v.size.Sub(at):
+			return at, v.damaged(at, "batch length does not fit")
 		case b.Magic() != record.Magic2:
-			return at - pos, v.damaged(at, "unknown message format")
+			return at, v.damaged(at, "unknown message format")
 		case last < first || last >= v.end:
-			return at - pos, v.damaged(at, "its offsets do not lie within the segment")
-		case at+length > pos+n:
-			return at - pos, nil
+			return at, v.damaged(at, "its offsets do not lie within the segment")
+		case at.Add(length) > to:
+			return at, nil
 		}
 
 		// No CRC covers the leader epoch, by which followers find where their histories part.
 		if epoch := v.epochs.at(first); epoch >= 0 && epoch != b.LeaderEpoch() {
-			return at - pos, v.damaged(at, fmt.Sprintf("leader epoch %d, %d in the history", b.LeaderEpoch(), epoch))
+			return at, v.damaged(at, fmt.Sprintf("leader epoch %d, %d in the history", b.LeaderEpoch(), epoch))
 		}
 
 		want := b.CRC() // b is valid until the next read
-		sum, err := v.sum(at+record.ChecksummedFrom, at+length)
+		sum, err := v.sum(at+record.ChecksummedFrom, at.Add(length))
 		if err != nil {
-			return at - pos, v.damaged(at, err.Error())
+			return at, v.damaged(at, err.Error())
 		}
 		if sum != want {
-			return at - pos, v.damaged(at, "CRC does not match")
+			return at, v.damaged(at, "CRC does not match")
 		}
-		good = at - pos
+		previous = at
 		next = last + 1
-		at += length
+		at = at.Add(length)
 	}
 }
 
 // checkGap makes sure that a segment does not have offset, and that the batch at at, or the
 // segment's end, follows: a damaged header must not look as if compaction had been there. Batches
 // are checked from the index entry before the one that led there, so that each has one before it.
-func (l *Log) checkGap(s *segment, offset int64, at located, end, size int64) error {
+func (l *Log) checkGap(s *segment, offset int64, at located, end int64, size Position) error {
 	start, err := s.floor(offset)
 	if err != nil {
 		return err
@@ -141,20 +142,20 @@ func (l *Log) checkGap(s *segment, offset int64, at located, end, size int64) er
 	defer s.release()
 	v := l.verifier(s, file, end, size)
 	defer v.release()
-	_, err = v.check(start, at.pos+at.length-start)
+	_, err = v.check(start, at.pos.Add(at.length))
 	return err
 }
 
 // bytes returns n bytes at pos, valid until the next call; n is at most the window.
-func (v *verifier) bytes(pos int64, n int) ([]byte, error) {
-	if i := pos - v.winAt; i >= 0 && i+int64(n) <= int64(v.filled) {
+func (v *verifier) bytes(pos Position, n int) ([]byte, error) {
+	if i := pos.Sub(v.winAt); i >= 0 && i+int64(n) <= int64(v.filled) {
 		return v.window[i : i+int64(n)], nil
 	}
-	most := min(verifyWindow, v.size-pos)
+	most := min(verifyWindow, v.size.Sub(pos))
 	if most < int64(n) {
 		return nil, errors.New("batch cut short")
 	}
-	got, err := v.file.ReadAt(v.window[:most], pos)
+	got, err := v.file.ReadAt(v.window[:most], int64(pos))
 	v.winAt = pos
 	v.filled = got
 	if got < n {
@@ -164,11 +165,11 @@ func (v *verifier) bytes(pos int64, n int) ([]byte, error) {
 }
 
 // sum returns the CRC-32C of [from, to).
-func (v *verifier) sum(from, to int64) (sum uint32, err error) {
+func (v *verifier) sum(from, to Position) (sum uint32, err error) {
 	for from < to {
-		i := from - v.winAt
+		i := from.Sub(v.winAt)
 		if i < 0 || i >= int64(v.filled) {
-			got, err := v.file.ReadAt(v.window[:min(verifyWindow, v.size-from)], from)
+			got, err := v.file.ReadAt(v.window[:min(verifyWindow, v.size.Sub(from))], int64(from))
 			v.winAt = from
 			v.filled = got
 			if got == 0 {
@@ -176,9 +177,9 @@ func (v *verifier) sum(from, to int64) (sum uint32, err error) {
 			}
 			i = 0
 		}
-		part := v.window[i:min(int64(v.filled), i+to-from)]
+		part := v.window[i:min(int64(v.filled), i+to.Sub(from))]
 		sum = crc32.Update(sum, castagnoli, part)
-		from += int64(len(part))
+		from = from.Add(int64(len(part)))
 	}
 	return sum, nil
 }
@@ -194,7 +195,7 @@ func cannotRead(err error) error {
 	return fmt.Errorf("the disk does not give it back: %w", err)
 }
 
-func (v *verifier) damaged(at int64, why string) error {
+func (v *verifier) damaged(at Position, why string) error {
 	offset := int64(-1)
 	if b, err := v.bytes(at, 8); err == nil {
 		offset = int64(binary.BigEndian.Uint64(b))

@@ -345,23 +345,27 @@ func decodeChunks(body []byte, logBytes int64) ([]Chunk, error) {
 	}
 
 	chunks := make([]Chunk, len(body)/chunkBytes)
-	end := int64(0)
+	end := commitlog.Position(0)
 	for i := range chunks {
 		e := body[i*chunkBytes:]
-		c := Chunk{int64(binary.BigEndian.Uint64(e)), int32(binary.BigEndian.Uint32(e[8:])),
-			int64(binary.BigEndian.Uint64(e[12:])),
-			int64(binary.BigEndian.Uint64(e[20:])), binary.BigEndian.Uint32(e[28:])}
+		c := Chunk{
+			Position:     commitlog.Position(binary.BigEndian.Uint64(e)),
+			Length:       int32(binary.BigEndian.Uint32(e[8:])),
+			FirstOffset:  int64(binary.BigEndian.Uint64(e[12:])),
+			MaxTimestamp: int64(binary.BigEndian.Uint64(e[20:])),
+			CRC32C:       binary.BigEndian.Uint32(e[28:]),
+		}
 
 		// Readers find the chunk of an offset by binary search, so first offsets have to rise.
 		if c.Position != end || c.Length <= 0 || i > 0 && c.FirstOffset <= chunks[i-1].FirstOffset {
 			return nil, &BundleError{"chunk table", fmt.Errorf("chunk %d at %d with %d bytes from offset %d on does "+
 				"not follow the one that ends at %d", i, c.Position, c.Length, c.FirstOffset, end)}
 		}
-		end += int64(c.Length)
+		end = c.end()
 		chunks[i] = c
 	}
 
-	if end != logBytes {
+	if int64(end) != logBytes {
 		return nil, &BundleError{"chunk table", fmt.Errorf("ends at %d of %d bytes", end, logBytes)}
 	}
 	return chunks, nil

@@ -126,8 +126,8 @@ func TestSummarize(t *testing.T) {
 
 	at := int64(0)
 	for i, c := range s.Chunks {
-		body := log[c.Position : c.Position+int64(c.Length)]
-		if c.Position != at || c.CRC32C != crc32.Checksum(body, castagnoli) || c.FirstOffset%10 != 0 ||
+		body := log[c.Position:c.end()]
+		if int64(c.Position) != at || c.CRC32C != crc32.Checksum(body, castagnoli) || c.FirstOffset%10 != 0 ||
 			i < 2 && c.Length < chunkTarget {
 			t.Errorf("chunk %d: %+v", i, c)
 		}

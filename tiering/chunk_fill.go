@@ -10,6 +10,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"varve/commitlog"
 	"varve/internal/kafkaerr"
 	"varve/metadata"
 )
@@ -63,12 +64,13 @@ func (r *Reader) fill(ctx context.Context, row *metadata.RemoteSegment, keys []c
 
 // get asks for length bytes of a segment from position on. Over a slow line they may take their
 // time: the read fails only when the store sends nothing for as long as Silence.
-func (r *Reader) get(ctx context.Context, row *metadata.RemoteSegment, position, length int64) (io.ReadCloser, error) {
+func (r *Reader) get(ctx context.Context, row *metadata.RemoteSegment, position commitlog.Position,
+	length int64) (io.ReadCloser, error) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	end := func() { cancel(errSilent) } // or the body was closed: then nobody asks for the cause
 
 	silence := time.AfterFunc(r.cfg.Silence, end)
-	body, err := r.cfg.Bucket.Get(ctx, LogKey(row), position, length)
+	body, err := r.cfg.Bucket.Get(ctx, LogKey(row), int64(position), length)
 	silence.Stop()
 
 	if err != nil {
@@ -113,7 +115,7 @@ func (r *Reader) fillFromBucket(ctx context.Context, row *metadata.RemoteSegment
 		if crc32.Checksum(data, castagnoli) != c.CRC32C {
 			r.metrics.corrupt.Inc()
 			done(i, r.failed(row, &ObjectError{"get", LogKey(row),
-				fmt.Errorf("%w in [%d, %d)", ErrChecksum, c.Position, c.Position+int64(c.Length))}))
+				fmt.Errorf("%w in [%d, %d)", ErrChecksum, c.Position, c.end())}))
 			continue
 		}
 

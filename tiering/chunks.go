@@ -22,12 +22,15 @@ var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
 // A Chunk is a run of whole batches of a segment: [Position, Position+Length) of its .log object.
 type Chunk struct {
-	Position     int64
+	Position     commitlog.Position
 	Length       int32
 	FirstOffset  int64 // of its first batch
 	MaxTimestamp int64 // ms, -1 without records
 	CRC32C       uint32
 }
+
+// end returns the position behind the last byte of the chunk.
+func (c Chunk) end() commitlog.Position { return c.Position.Add(int64(c.Length)) }
 
 // A Summary is what one pass over a segment's bytes tells.
 type Summary struct {
@@ -50,9 +53,9 @@ var (
 // epochs.
 func Summarize(log io.ReaderAt, segment commitlog.SegmentInfo, epochs []commitlog.EpochEntry) (Summary, error) {
 	s := Summary{MaxTimestamp: -1, Whole: true}
-	size := segment.Bytes
+	size := commitlog.Position(segment.Bytes)
 	next := segment.BaseOffset
-	in := bufio.NewReaderSize(io.NewSectionReader(log, 0, size), 256<<10)
+	in := bufio.NewReaderSize(io.NewSectionReader(log, 0, segment.Bytes), 256<<10)
 	header := make([]byte, record.HeaderSize)
 
 	// The bytes are read once for three checksums: of the segment, of the chunk and of the batch.
@@ -61,13 +64,13 @@ func Summarize(log io.ReaderAt, segment commitlog.SegmentInfo, epochs []commitlo
 	own := crc32.New(castagnoli)
 	all := io.MultiWriter(whole, part, own)
 
-	for at := int64(0); at < size; {
+	for at := commitlog.Position(0); at < size; {
 		if _, err := io.ReadFull(in, header); err != nil {
 			return Summary{}, fmt.Errorf("batch header at %d of %d: %w", at, size, err)
 		}
 		batch := record.Batch(header)
 		length := int64(binary.BigEndian.Uint32(header[8:])) + record.LogOverhead
-		if length < record.HeaderSize || at+length > size {
+		if length < record.HeaderSize || at.Add(length) > size {
 			return Summary{}, fmt.Errorf("%w: batch at %d of %d has %d bytes", errDisplaced, at, size, length)
 		}
 		if err := inPlace(batch, next, segment.EndOffset, epochs); err != nil {
@@ -103,7 +106,7 @@ func Summarize(log io.ReaderAt, segment commitlog.SegmentInfo, epochs []commitlo
 			c.MaxTimestamp = max(c.MaxTimestamp, batch.MaxTimestamp())
 		}
 		c.Length += int32(length)
-		at += length
+		at = at.Add(length)
 	}
 
 	s.endChunk(part)

@@ -118,7 +118,7 @@ func (c *partReader) next() error {
 		return io.EOF
 	}
 	chunk := c.left[0]
-	body, err := c.bucket.Get(c.ctx, LogKey(c.row), chunk.Position, int64(chunk.Length))
+	body, err := c.bucket.Get(c.ctx, LogKey(c.row), int64(chunk.Position), int64(chunk.Length))
 	if err != nil {
 		return err
 	}

@@ -24,8 +24,9 @@ func (b *Bundle) of(row *metadata.RemoteSegment) (*Bundle, error) {
 		return b, nil
 	}
 
-	n := slices.IndexFunc(b.Chunks, func(c Chunk) bool { return c.Position >= row.LogBytes })
-	if n < 0 || b.Chunks[n].Position != row.LogBytes {
+	end := commitlog.Position(row.LogBytes)
+	n := slices.IndexFunc(b.Chunks, func(c Chunk) bool { return c.Position >= end })
+	if n < 0 || b.Chunks[n].Position != end {
 		return nil, brokenIdx(row, fmt.Errorf("%w: no chunk ends at %d", ErrDisagree, row.LogBytes))
 	}
 	return &Bundle{ClusterID: b.ClusterID, Topic: b.Topic, Segment: b.Segment, Chunks: b.Chunks[:n],

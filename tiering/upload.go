@@ -24,11 +24,11 @@ import (
 // there. It is the first local segment that ends above tiered and above the log start. ok is false
 // until that is sealed and lies wholly below the last stable offset. Then no open transaction
 // reaches into it, and its transaction index is final.
-func nextUpload(local []commitlog.SegmentInfo, tiered, logStart, lastStable int64) (s commitlog.SegmentInfo, from int64,
+func nextUpload(local []commitlog.SegmentInfo, tiered int64, o replica.Offsets) (s commitlog.SegmentInfo, from int64,
 	ok bool) {
 	for _, s := range local {
-		if s.EndOffset > max(tiered, logStart) && s.EndOffset > s.BaseOffset {
-			return s, max(s.BaseOffset, tiered), s.Sealed && s.EndOffset <= lastStable
+		if s.EndOffset > max(tiered, o.LogStart) && s.EndOffset > s.BaseOffset {
+			return s, max(s.BaseOffset, tiered), s.Sealed && s.EndOffset <= o.LastStable
 		}
 	}
 	return s, 0, false
@@ -89,7 +89,7 @@ func (m *Manager) uploadNext(ctx context.Context, p *replica.Partition, epoch in
 	copied bool) (again bool, err error) {
 	o := p.Offsets()
 	tiered := tieredEnd(rows)
-	s, from, ok := nextUpload(p.Log().Segments(), tiered, o.LogStart, o.LastStable)
+	s, from, ok := nextUpload(p.Log().Segments(), tiered, o)
 	if !ok || p.Config().RemoteCopyDisabled {
 		return false, nil
 	}
