@@ -172,6 +172,6 @@ var transactionMistakes = []mistake{
 		`gate.Begins() && current == pass`,
 		`gate.Begins() && current >= pass`}}},
 	{"a transaction is stable before its marker is replicated", []edit{{"commitlog/ended_txns.go",
-		`if e.last.Load() < highWatermark {`,
+		`if !e.filled.Load() {`,
 		`if true {`}}},
 }
