@@ -41,7 +41,7 @@ func TestOnlyOneBrokerIsCutOff(t *testing.T) {
 
 // TestPostgresIsAwayForAll: no broker gets an answer from Postgres for longer than a session lasts.
 // So each broker asks the others whether their images still list it as live. All say yes, so nobody
-// is replaced, and groups go on.
+// is replaced, and each broker remains the coordinator of its groups.
 func TestPostgresIsAwayForAll(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t)

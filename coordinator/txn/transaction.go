@@ -14,8 +14,9 @@ const (
 	// lastEpoch is the highest epoch that a producer gets. A marker may need one more.
 	lastEpoch = 1<<15 - 2
 
-	// A participant is a partition that transactions of the id may have written to. Postgres lists
-	// it for keptTransactions more transactions after its last use.
+	// A participant of a transactional id is a partition that the id's transactions may have
+	// written to. After a participant's last use, the id's row in Postgres lists it for
+	// keptTransactions more transactions.
 	keptTransactions = 16
 
 	// maxParked bounds the requests for one transactional id that wait for a write.
@@ -40,14 +41,14 @@ type transaction struct {
 	// unsure is true after this coordinator has taken the id over from another coordinator, and has
 	// found no running transaction in the row. The beginning of a transaction is not always written
 	// to Postgres, so this coordinator is in doubt about two things:
-	//   - whether a transaction runs. The first request of a transaction removes this doubt.
+	//   - whether a transaction runs. This doubt ends as soon as the producer adds a partition
+	//     or offsets at this coordinator (see heardOf).
 	//   - which participants the transaction wrote to before the takeover. So all participants in
 	//     the row get its marker.
 	//
-	// The second doubt remains, so unsure stays true until the transaction ends. If no request
-	// comes within transaction.timeout.ms of the takeover, the machine asks the participants and
-	// Postgres whether a transaction is open (see probe). A definite answer sets unsure to false,
-	// too.
+	// The second doubt remains, so unsure stays true until the transaction ends. If the producer
+	// adds nothing for transaction.timeout.ms, the method timeOut finds out whether a transaction
+	// is open.
 	unsure  bool
 	probing bool // the answer to a probe is awaited
 
