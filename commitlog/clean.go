@@ -9,8 +9,8 @@ import (
 
 // CleanOptions are what a pass of compaction may use.
 type CleanOptions struct {
-	Now      time.Time
-	MapBytes int64 // log.cleaner.dedupe.buffer.size: memory for the keys of one pass
+	Now      time.Time // zero: nobody knows the time, so tombstones and markers stay
+	MapBytes int64     // log.cleaner.dedupe.buffer.size: memory for the keys of one pass
 	// Throttle is told how many bytes were read or written, and waits as it likes
 	// (log.cleaner.io.max.bytes.per.second). Its error ends the pass, which leaves the log as it
 	// was. nil: no limit.

@@ -35,8 +35,9 @@ func (r lastRecord) of(b record.Batch) bool {
 // of it (Kafka's Cleaner.cleanInto and MemoryRecords.filterTo).
 func (p *cleanPass) filter(b record.Batch) (out record.Batch, aborted *AbortedTxn, err error) {
 	now := p.o.Now.UnixMilli()
+	expiring := p.history == 0 && !p.o.Now.IsZero() // tombstones and markers grow older in this pass
 	horizon, passed := b.DeleteHorizonMs()
-	passed = passed && horizon <= now && p.history == 0
+	passed = passed && horizon <= now && expiring
 
 	discard := false
 	emptyTxn := false
@@ -67,7 +68,7 @@ func (p *cleanPass) filter(b record.Batch) (out record.Batch, aborted *AbortedTx
 		out = b
 	case out == nil && keepEmpty:
 		out = record.Empty(b)
-	case out != nil && (tombstones || emptyTxn) && !b.DeleteHorizon() && out.Count() > 0 && p.history == 0:
+	case out != nil && (tombstones || emptyTxn) && !b.DeleteHorizon() && out.Count() > 0 && expiring:
 		// delete.retention.ms begins with the first pass that finds a tombstone or such a marker.
 		out, err = record.WithDeleteHorizon(out, now+p.retention.Milliseconds())
 	}

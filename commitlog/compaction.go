@@ -36,7 +36,12 @@ type Dirty struct {
 }
 
 // Dirty looks what there is to compact below stable, the last stable offset, at now.
-func (l *Log) Dirty(stable int64, now time.Time) Dirty {
+func (l *Log) Dirty(stable int64, now time.Time) Dirty { return l.DirtyByClocks(stable, now, now) }
+
+// DirtyByClocks is Dirty for a caller that does not trust this machine's clock with the age of
+// records. That clock shows own, and only tells how long ago a segment was sealed. If now is zero,
+// nobody knows the time, and no record counts as old.
+func (l *Log) DirtyByClocks(stable int64, own, now time.Time) Dirty {
 	v := l.view.Load()
 	cfg := l.cfg.Load().Compaction
 	d := Dirty{From: max(l.compacted.Load(), l.localStart(v))}
@@ -60,7 +65,7 @@ func (l *Log) Dirty(stable int64, now time.Time) Dirty {
 		// Records above the last stable offset may still be aborted or truncated. They must not
 		// remove older records of their keys.
 		young := cfg.MinLag > 0 && now.Sub(time.UnixMilli(s.maxTs.Load())) < cfg.MinLag ||
-			uploadTime > 0 && now.Sub(v.segments[i+1].w.created) < uploadTime
+			uploadTime > 0 && own.Sub(v.segments[i+1].w.created) < uploadTime
 		if young || end > stable || end > l.Durable() || !s.sealedOnDisk() {
 			break
 		}

@@ -41,11 +41,21 @@ func newCleaner(m *Manager) *cleaner {
 func (c *cleaner) run() {
 	c.metrics.lastRun.SetToCurrentTime()
 	for c.m.ctx.Err() == nil {
-		if c.cleanDirtiest(time.Now()) {
+		if c.cleanDirtiest(c.now()) {
 			continue
 		}
 		c.pause()
 	}
+}
+
+// now returns the time by which the cleaner tells the age of records. It is zero while a clock may
+// be wrong: then nothing goes for its age.
+func (c *cleaner) now() time.Time {
+	now, sure := c.m.cfg.Now()
+	if !sure {
+		return time.Time{}
+	}
+	return now
 }
 
 // pause waits for log.cleaner.backoff.ms, which may be set to another value meanwhile.
@@ -105,6 +115,7 @@ func (c *cleaner) cleanDirtiest(now time.Time) (goOn bool) {
 func (c *cleaner) dirtiest(now time.Time) (best *Partition, dirty commitlog.Dirty) {
 	open := map[*commitlog.Log]bool{}
 	highest := 0.0
+	own := time.Now() // this broker's clock times its own pauses
 	for _, p := range *c.m.partitions.Load() {
 		l := p.log.Load()
 		if l == nil {
@@ -112,12 +123,12 @@ func (c *cleaner) dirtiest(now time.Time) (best *Partition, dirty commitlog.Dirt
 		}
 
 		open[l] = true
-		if !p.cfg.Load().CleanupCompact || p.failed.Load() != nil || c.isSetAside(l) || now.Before(c.full[l]) {
+		if !p.cfg.Load().CleanupCompact || p.failed.Load() != nil || c.isSetAside(l) || own.Before(c.full[l]) {
 			continue
 		}
 
 		// Only below the last stable offset is it known which transactions were aborted.
-		d := l.Dirty(p.Offsets().LastStable, now)
+		d := l.DirtyByClocks(p.Offsets().LastStable, own, now)
 		highest = max(highest, d.Ratio)
 		if d.Due && (best == nil || d.Ratio > dirty.Ratio) {
 			best = p
@@ -126,7 +137,7 @@ func (c *cleaner) dirtiest(now time.Time) (best *Partition, dirty commitlog.Dirt
 	}
 
 	// The cleaner must not keep logs in memory that were closed meanwhile.
-	maps.DeleteFunc(c.full, func(l *commitlog.Log, until time.Time) bool { return !open[l] || !now.Before(until) })
+	maps.DeleteFunc(c.full, func(l *commitlog.Log, until time.Time) bool { return !open[l] || !own.Before(until) })
 	c.metrics.maxDirty.Set(100 * highest)
 	c.forget(open)
 	return best, dirty

@@ -20,8 +20,15 @@ import (
 // by itself: its backoff is long.
 func compacting(t *testing.T, overrides map[string]string) (*Manager, [2]*Partition) {
 	t.Helper()
+	return compactingBy(t, nil, overrides)
+}
+
+// compactingBy is compacting with a clock.
+func compactingBy(t *testing.T, now func() (time.Time, bool), overrides map[string]string) (*Manager, [2]*Partition) {
+	t.Helper()
 	d := openDir(t, t.TempDir())
-	m := configured(t, map[string]string{"log.cleaner.backoff.ms": "3600000"}, Config{Dirs: []*commitlog.Dir{d}})
+	m := configured(t, map[string]string{"log.cleaner.backoff.ms": "3600000"},
+		Config{Dirs: []*commitlog.Dir{d}, Now: now})
 	t.Cleanup(func() {
 		m.Close()
 		if err := d.Close(); err != nil {

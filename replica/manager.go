@@ -79,6 +79,9 @@ type Config struct {
 	// Replaced returns true while the cluster goes on without this broker, which cannot renew its
 	// image. Nil: that never happens.
 	Replaced func() bool
+	// Now is Postgres' time, by which compaction tells the age of records. sure is false while that
+	// clock or this broker's may be wrong. Nil: this broker's clock is right.
+	Now func() (now time.Time, sure bool)
 	// OnLead is called before a partition leads in a new epoch. It may be nil, and must not block.
 	OnLead func(metadata.TopicPartition)
 	// Suspect is called with brokers that refuse or break a connection, or do not answer. It may be
@@ -150,6 +153,9 @@ func NewManager(cfg Config) *Manager {
 	}
 	if cfg.Epoch == nil {
 		cfg.Epoch = func() metadata.BrokerEpoch { return 0 }
+	}
+	if cfg.Now == nil {
+		cfg.Now = func() (time.Time, bool) { return time.Now(), true }
 	}
 	if cfg.Topic == nil {
 		cfg.Topic = func(o map[string]string) *config.Topic { return cfg.Broker().Topic(o) }

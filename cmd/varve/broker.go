@@ -308,6 +308,7 @@ func (b *broker) wire(ctx context.Context, node *membership.Node) error {
 		Dialer:     b.dialer,
 		Epoch:      node.Epoch,
 		Replaced:   node.Replaced,
+		Now:        b.clock.Now,
 		OnLead:     b.tier.Led,
 		Suspect:    node.Suspect,
 		Logger:     b.log,
