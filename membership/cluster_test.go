@@ -55,6 +55,7 @@ func (c *cluster) start(id metadata.BrokerID) *member {
 	c.t.Cleanup(store.Close)
 
 	m.publisher = membership.NewPublisher(store, nil, nil)
+	m.publisher.Self = id
 	m.node = membership.NewNode(membership.NodeConfig{
 		Registration: metadata.Registration{ID: id, Incarnation: uuid.New(), Host: "localhost", Port: 9092 + int32(id)},
 		Disks:        []membership.Disk{disk(uuid.New())},
