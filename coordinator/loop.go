@@ -140,8 +140,8 @@ func (l *loop[M, E, F]) hear() {
 	}
 	events, broken := l.shard.takeTold()
 
-	// After a panic in work outside of the loop the machines may be wrong. They are loaded again,
-	// without these events.
+	// broken says that another goroutine of this shard has panicked, so the machines may be wrong.
+	// The loop loads them again, and drops the events.
 	if broken {
 		l.reload()
 		return

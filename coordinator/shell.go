@@ -100,8 +100,9 @@ func New[M Machine[E, F], E, F any](cfg Config[M, E, F]) *Shell[M, E, F] {
 }
 
 // Close answers all requests with COORDINATOR_NOT_AVAILABLE, and returns when all goroutines have
-// ended. A call of Try that is under way is cancelled. Close cannot cancel writes that have a
-// context of their own: the caller must cancel those first.
+// ended. A call of Try that is under way is cancelled. Close cancels only the shell's context. If
+// package group or txn runs writes under another context, it must cancel that context before it
+// calls Close.
 func (s *Shell[M, E, F]) Close() {
 	s.cancel()
 	s.work.Wait()

@@ -76,9 +76,10 @@ func placeOne(live, fenced []*Broker, replicas, n int) []BrokerID {
 	leader := n % len(live)
 	order := []*Broker{live[leader]}
 
-	// The followers are the live brokers that come after the leader. Each time all live brokers
-	// have led once more, that list is rotated by one. Otherwise all partitions of a leader would
-	// have the same first follower.
+	// The followers are the live brokers that come after the leader. Partitions are placed in
+	// rounds, and in each round every live broker gets one partition to lead. With each round, the
+	// list of followers is rotated by one more. Otherwise all partitions of a leader would have the
+	// same first follower.
 	rest := slices.Concat(live[leader+1:], live[:leader])
 	if len(rest) > 0 {
 		rounds := n / len(live)

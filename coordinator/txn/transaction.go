@@ -46,9 +46,9 @@ type transaction struct {
 	//   - which participants the transaction wrote to before the takeover. So all participants in
 	//     the row get its marker.
 	//
-	// The second doubt remains, so unsure stays true until the transaction ends. If the producer
-	// adds nothing for transaction.timeout.ms, the method timeOut finds out whether a transaction
-	// is open.
+	// The second doubt remains, so unsure stays true until the transaction ends. But if the
+	// producer adds nothing for transaction.timeout.ms, the method timeOut finds out whether a
+	// transaction is open, and a definite answer sets unsure to false.
 	unsure  bool
 	probing bool // the answer to a probe is awaited
 
