@@ -189,8 +189,7 @@ func lastBackup(p *program) (at float64, err error) {
 
 func eventually(t *testing.T, done func() error) {
 	t.Helper()
-	var err error
-	if !testwait.Poll(processTime, 10*time.Millisecond, func() bool { err = done(); return err == nil }) {
+	if err := testwait.Retry(processTime, 10*time.Millisecond, done); err != nil {
 		t.Fatal(err)
 	}
 }

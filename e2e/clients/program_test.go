@@ -149,10 +149,13 @@ func (p *program) got(members ...string) []string {
 	return all
 }
 
+// retryPause is the pause between two looks at what programs have printed.
+const retryPause = 20 * time.Millisecond
+
 // await waits until the members have printed all of want, and returns how often they printed each
 // record of theirs.
 func (p *program) await(want []string, members ...string) (times map[string]int, err error) {
-	err = within(patience, func() error {
+	err = testwait.Retry(patience, retryPause, func() error {
 		times = count(p.got(members...))
 		left := slices.DeleteFunc(slices.Clone(want), func(r string) bool { return times[r] > 0 })
 		if len(left) > 0 {
@@ -161,16 +164,6 @@ func (p *program) await(want []string, members ...string) (times map[string]int,
 		return nil
 	})
 	return times, err
-}
-
-// within waits until ok says nil, and returns its last answer. Unlike testcluster.Eventually it may
-// be called from any goroutine.
-func within(patience time.Duration, ok func() error) (err error) {
-	testwait.Poll(patience, 20*time.Millisecond, func() bool {
-		err = ok()
-		return err == nil
-	})
-	return err
 }
 
 func count(records []string) map[string]int {

@@ -13,6 +13,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"varve/internal/testwait"
 )
 
 // hows are the ways to produce: the codecs, in the order of their numbers, and with a producer id.
@@ -170,7 +172,7 @@ func (c *contender) group() error {
 	if _, err := c.do(fmt.Sprintf("join two %s-group %s", c.name, c.name)); err != nil {
 		return err
 	}
-	if err := within(patience, c.bothGetRecords); err != nil {
+	if err := testwait.Retry(patience, retryPause, c.bothGetRecords); err != nil {
 		return err
 	}
 	if _, err := c.do("leave two"); err != nil {
@@ -290,7 +292,7 @@ func (c *contender) cleanUp() error {
 	if err := c.step("delete", err); err != nil || !c.can("delete") {
 		return err
 	}
-	return within(patience, func() error {
+	return testwait.Retry(patience, retryPause, func() error {
 		topics, err := kadm.NewClient(c.helper).ListTopics(context.Background(), c.name)
 		if err == nil && topics.Has(c.name) {
 			err = errors.New("delete: the topic is still there")

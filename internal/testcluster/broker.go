@@ -37,19 +37,18 @@ type system interface {
 	pid() int
 }
 
-// begin starts a broker of a system and ties it to the test.
-func begin(t testing.TB, b *Broker, s system) *Broker {
+// begin starts a broker and ties it to the test.
+func begin(t testing.TB, b *Broker) *Broker {
 	t.Helper()
-	b.system = s
 
 	t.Cleanup(func() {
 		if b.up {
 			if b.paused {
 				b.Resume(t)
 			}
-			if err := s.stop(b, false); err != nil {
+			if err := b.TryStop(); err != nil {
 				t.Errorf("stopping the broker in %s: %v", b.Dir, err)
-				_ = s.stop(b, true) // the clean way has been reported
+				_ = b.TryKill() // the clean way has been reported
 			}
 			b.up = false
 		}
@@ -131,11 +130,24 @@ func (b *Broker) end(t testing.TB, kill bool) {
 		b.Resume(t)
 	}
 
-	b.paused = false
-	if err := b.system.stop(b, kill); err != nil {
+	if err := b.tryEnd(kill); err != nil {
 		t.Fatalf("stopping the broker in %s: %v\n%s", b.Dir, err, tail(b.Log, 60))
 	}
+}
+
+// TryStop is Stop for a caller that is no test. The broker must not be paused.
+func (b *Broker) TryStop() error { return b.tryEnd(false) }
+
+// TryKill is Kill for a caller that is no test.
+func (b *Broker) TryKill() error { return b.tryEnd(true) }
+
+func (b *Broker) tryEnd(kill bool) error {
+	b.paused = false
+	if err := b.system.stop(b, kill); err != nil {
+		return err
+	}
 	b.up = false
+	return nil
 }
 
 // Pid is the process id of the running broker.
@@ -163,8 +175,7 @@ func tail(path string, lines int) string {
 // Eventually waits until ok says nil, and ends the test with its last answer otherwise.
 func Eventually(t testing.TB, within time.Duration, ok func() error) {
 	t.Helper()
-	var err error
-	if !testwait.Poll(within, 50*time.Millisecond, func() bool { err = ok(); return err == nil }) {
+	if err := testwait.Retry(within, 50*time.Millisecond, ok); err != nil {
 		t.Fatalf("not within %v: %v", within, err)
 	}
 }

@@ -8,6 +8,9 @@
 // concurrent use. Starting again after Stop or Kill keeps directory and port, so that clients find
 // the broker where it was.
 //
+// A program that is no test, such as bench, gets its brokers from [NewDev], [NewBroker] and
+// [NewKafka], and calls the methods that begin with Try: they return errors.
+//
 // A [Cluster] is several brokers with a Postgres of their own and one bucket; a package that starts
 // one has testcluster.Main(testpg.Main(m)) as its TestMain. A [Proxy] between them stands for the
 // network.

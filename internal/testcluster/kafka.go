@@ -16,7 +16,13 @@ func KafkaScript(t testing.TB) string { return filepath.Join(Root(t), "testdata/
 // properties.
 func StartKafka(t testing.TB, dir string, properties ...string) *Broker {
 	t.Helper()
-	return begin(t, &Broker{Dir: dir, Log: filepath.Join(dir, "server.log")}, kafka{KafkaScript(t), dir, properties})
+	return begin(t, NewKafka(KafkaScript(t), dir, properties...))
+}
+
+// NewKafka returns a reference Kafka in dir that does not run yet. The script gets args, which are
+// its flags or key=value broker properties. The caller has to end what it starts.
+func NewKafka(script, dir string, args ...string) *Broker {
+	return &Broker{Dir: dir, Log: filepath.Join(dir, "server.log"), system: kafka{script, dir, args}}
 }
 
 type kafka struct {

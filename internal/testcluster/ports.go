@@ -26,19 +26,27 @@ func FreeAddress(t testing.TB) string {
 // freeAddresses is the first of n free addresses with successive ports.
 func freeAddresses(t testing.TB, n int) string {
 	t.Helper()
+	first, release, err := ReservePorts(n)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = release() })
+	return loopback(first)
+}
+
+// ReservePorts returns the first of n successive ports of the loopback interface on which nobody
+// listens. No other caller, in whichever process, gets them before release is called.
+func ReservePorts(n int) (first int, release func() error, err error) {
 	var last error
 	for range 100 {
 		first := lowPort + rand.IntN(highPort-lowPort)
 		taken, err := reserveRange(first, n)
-		if err != nil {
-			last = errors.Join(err, closeAll(taken))
-			continue
+		if err == nil {
+			return first, func() error { return closeAll(taken) }, nil
 		}
-		t.Cleanup(func() { _ = closeAll(taken) })
-		return loopback(first)
+		last = errors.Join(err, closeAll(taken))
 	}
-	t.Fatal(last)
-	return ""
+	return 0, nil, last
 }
 
 // reserveRange checks that the TCP ports in [first, first+n) are free, and keeps the UDP ports of

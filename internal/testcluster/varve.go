@@ -28,13 +28,20 @@ func StartDev(t testing.TB, dir string, args ...string) *Broker {
 // StartDevOf is StartDev with another varve than this tree's. See Broker.SetProgram.
 func StartDevOf(t testing.TB, binary, dir string, args ...string) *Broker {
 	t.Helper()
-	b := &Broker{Dir: dir, Log: filepath.Join(dir, "varve.log"), Addr: freeAddresses(t, devBrokers),
-		HTTP: freeAddresses(t, devBrokers)}
-	v := &varve{binary: binary, command: []string{"dev", "--data", filepath.Join(dir, "data")}, args: args}
+	b := NewDev(binary, dir, args...)
+	b.Addr = freeAddresses(t, devBrokers)
+	b.HTTP = freeAddresses(t, devBrokers)
 
 	// Cleanups run in reverse order. So the broker has ended by the time of this one.
 	t.Cleanup(func() { endOrphans(t, dir) })
-	return begin(t, b, v)
+	return begin(t, b)
+}
+
+// NewDev returns a `varve dev` in dir that does not run yet. It will listen on any free ports. The
+// caller has to end what it starts.
+func NewDev(binary, dir string, args ...string) *Broker {
+	return &Broker{Dir: dir, Log: filepath.Join(dir, "varve.log"), Addr: loopback(0), HTTP: loopback(0),
+		system: &varve{binary: binary, command: []string{"dev", "--data", filepath.Join(dir, "data")}, args: args}}
 }
 
 // StartBroker runs `varve broker --config FILE` with the environment given as KEY=value. The
@@ -46,8 +53,14 @@ func StartBroker(t testing.TB, dir, config string, env ...string) *Broker {
 
 func startBroker(t testing.TB, binary, dir, config string, env []string) *Broker {
 	t.Helper()
-	b := &Broker{Dir: dir, Log: filepath.Join(dir, "varve.log")}
-	return begin(t, b, &varve{binary: binary, command: []string{"broker", "--config", config}, env: env})
+	return begin(t, NewBroker(binary, dir, config, env...))
+}
+
+// NewBroker returns a `varve broker --config FILE` that does not run yet. The caller has to end
+// what it starts.
+func NewBroker(binary, dir, config string, env ...string) *Broker {
+	return &Broker{Dir: dir, Log: filepath.Join(dir, "varve.log"),
+		system: &varve{binary: binary, command: []string{"broker", "--config", config}, env: env}}
 }
 
 // SetProgram has a varve broker run another binary from its next start on, as an upgrade does.

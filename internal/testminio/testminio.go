@@ -46,23 +46,31 @@ const (
 // Start runs a server until the test ends.
 func Start(t testing.TB) *Server {
 	t.Helper()
-	s := &Server{AccessKey: "varve-test", SecretKey: "varve-test-secret", dir: t.TempDir()}
-
-	var err error
-	if s.binary, err = Binary(); err != nil {
+	s, err := TryStart(t.TempDir())
+	if err != nil {
 		t.Fatal(err)
 	}
-
 	t.Cleanup(s.Stop)
-	for try := 1; ; try++ {
-		s.Endpoint = freeAddress(t)
-		if err = s.run(); err == nil {
-			return s
+	return s
+}
+
+// TryStart is Start for a caller that is no test, and that has to stop the server. Each directory
+// in dir is a bucket.
+func TryStart(dir string) (s *Server, err error) {
+	s = &Server{AccessKey: "varve-test", SecretKey: "varve-test-secret", dir: dir}
+	if s.binary, err = Binary(); err != nil {
+		return nil, err
+	}
+
+	for range startTries {
+		if s.Endpoint, err = freeAddress(); err != nil {
+			return nil, err
 		}
-		if try == startTries {
-			t.Fatal(err)
+		if err = s.run(); err == nil {
+			return s, nil
 		}
 	}
+	return nil, err
 }
 
 // Restart starts the server again, after Stop, on the same address and data.
@@ -172,14 +180,13 @@ func (s *Server) client(t testing.TB) *minio.Client {
 	return c
 }
 
-func freeAddress(t testing.TB) string {
-	t.Helper()
+func freeAddress() (string, error) {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
-		t.Fatal(err)
+		return "", err
 	}
 	defer l.Close()
-	return l.Addr().String()
+	return l.Addr().String(), nil
 }
 
 var binary = sync.OnceValues(findOrBuild)

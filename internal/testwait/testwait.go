@@ -38,3 +38,13 @@ func Poll(patience, pause time.Duration, ok func() bool) bool {
 	}
 	return true
 }
+
+// Retry calls try until it returns nil, with pauses between the calls. It returns the last error if
+// that takes longer than patience. It may be called from any goroutine.
+func Retry(patience, pause time.Duration, try func() error) (err error) {
+	Poll(patience, pause, func() bool {
+		err = try()
+		return err == nil
+	})
+	return err
+}
