@@ -1,20 +1,20 @@
 package main
 
 import (
-	"bufio"
 	"context"
 	"errors"
 	"fmt"
 	"os"
-	"os/exec"
 	"path/filepath"
-	"strconv"
 	"strings"
-	"syscall"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"varve/internal/pgserver"
+	"varve/internal/testcluster"
+	"varve/internal/testwait"
 )
 
 // A system is one of the brokers compared.
@@ -36,14 +36,26 @@ type broker struct {
 	kill             func() error // by SIGKILL
 	// ready is the time from exec to serving.
 	ready time.Duration
+	// provider signs the tokens that the broker takes; nil: it takes none.
+	provider *provider
 }
 
 // data returns where records are written and read, as dial takes it.
 func (b *broker) data() string {
-	if b.encrypted != "" {
+	switch {
+	case b.encrypted != "":
 		return overTLS + b.encrypted
+	case b.login != "":
+		return withSCRAM + b.login
 	}
 	return b.addr
+}
+
+// afterStop has end called when the broker has been stopped. It ends something that the broker
+// needs.
+func (b *broker) afterStop(end func() error) {
+	stop := b.stop
+	b.stop = func() error { return errors.Join(stop(), end()) }
 }
 
 func text(s string) *string { return &s }
@@ -52,111 +64,77 @@ func text(s string) *string { return &s }
 // either.
 func systems(varve, kafka string) map[string]system {
 	local := map[string]*string{"remote.storage.enable": text("false")}
-	return map[string]system{
-		"varve":       {"varve", func(dir string) (*broker, error) { return startVarve(varve, dir) }, local},
-		"varve-minio": {"varve-minio", func(dir string) (*broker, error) { return startVarveOnMinIO(varve, dir) }, nil},
-		"kafka":       {"kafka", func(dir string) (*broker, error) { return startKafka(kafka, dir) }, nil},
-		// flush.messages=1 for every topic, also that of offsets
-		"kafka-syncing": {"kafka-syncing", func(dir string) (*broker, error) {
-			return startKafka(kafka, dir, "log.flush.interval.messages=1")
-		}, nil},
-		"varve-tls": {"varve-tls",
-			func(dir string) (*broker, error) { return startSafeVarve(varve, dir, true) }, local},
-		"kafka-tls": {"kafka-tls",
-			func(dir string) (*broker, error) { return startSafeKafka(kafka, varve, dir) }, nil},
-		"varve-guarded": {"varve-guarded",
-			func(dir string) (*broker, error) { return startSafeVarve(varve, dir, false) }, local},
-		"kafka-tiered": {"kafka-tiered", func(dir string) (*broker,
-			error) {
-			return startKafka(kafka, dir, "--tiered")
-		}, nil},
+	of := func(name string, topic map[string]*string, start func(binary, dir string) (*broker, error)) system {
+		return system{name, func(dir string) (*broker, error) { return start(varve, dir) }, topic}
 	}
+	kafkaWith := func(name string, args ...string) system {
+		return system{name, func(dir string) (*broker, error) { return startKafka(kafka, dir, args...) }, nil}
+	}
+
+	byName := map[string]system{}
+	for _, s := range []system{
+		of("varve", local, startDev),
+		of("varve-minio", nil, startVarveOnMinIO),
+		of("varve-tls", local, startVarveWithTLS),
+		of("varve-open", local, startOpenVarve),
+		of("varve-guarded", local, startGuardedVarve),
+		kafkaWith("kafka"),
+		kafkaWith("kafka-syncing", "log.flush.interval.messages=1"), // for every topic, also that of offsets
+		kafkaWith("kafka-tiered", "--tiered"),
+		{"kafka-tls", func(dir string) (*broker, error) { return startKafkaWithTLS(kafka, varve, dir) }, nil},
+	} {
+		byName[s.name] = s
+	}
+	return byName
 }
 
-// startVarve runs `varve dev` (or what args say) and waits for its ready line.
-func startVarve(binary, dir string, args ...string) (*broker, error) {
-	if len(args) == 0 {
-		args = []string{"dev", "--data", dir, "--listen", "127.0.0.1:0", "--http", "127.0.0.1:0"}
-	}
-	cmd := exec.Command(binary, args...)
-	log, err := os.Create(filepath.Join(dir, "varve.log"))
-	if err != nil {
-		return nil, err
-	}
-	defer log.Close()
-	cmd.Stderr = log
-	out, err := cmd.StdoutPipe()
-	if err != nil {
-		return nil, err
-	}
+// launch starts a broker's process, and returns when it serves.
+func launch(process *testcluster.Broker) (*broker, error) {
 	started := time.Now()
-	if err := cmd.Start(); err != nil {
+	if err := process.TryStart(); err != nil {
 		return nil, err
 	}
+	b := &broker{addr: process.Addr, ready: time.Since(started), pid: process.Pid(), stop: process.TryStop,
+		kill: process.TryKill}
 
-	// What comes after the ready line is read on, or the broker would wait for room in the pipe.
-	lines := bufio.NewScanner(out)
-	for lines.Scan() {
-		rest, ok := strings.CutPrefix(lines.Text(), "ready kafka=")
-		if !ok {
-			continue
-		}
-
-		b := &broker{addr: strings.Fields(rest)[0], pid: cmd.Process.Pid, ready: time.Since(started)}
-		drained := make(chan struct{})
-		go func() {
-			defer close(drained)
-			for lines.Scan() {
-			}
-		}()
-
-		b.stop = func() error {
-			if err := cmd.Process.Signal(syscall.SIGTERM); err != nil {
-				return err
-			}
-			<-drained
-			return cmd.Wait()
-		}
-		b.kill = func() error {
-			if err := cmd.Process.Kill(); err != nil {
-				return err
-			}
-			<-drained
-			_ = cmd.Wait() // says that it was killed
-			return nil
-		}
-		return b, nil
+	// Measures send signals to the pid. One for 0 would go to the whole process group of bench.
+	if b.pid == 0 {
+		return nil, errors.Join(fmt.Errorf("the broker in %s has no process id", process.Dir), b.kill())
 	}
-	return nil, fmt.Errorf("varve ended before it was ready (%w): see %s", cmd.Wait(), log.Name())
+	return b, nil
 }
 
-// startKafka runs the kit's script, which returns when the broker answers.
+// startDev runs `varve dev`.
+func startDev(binary, dir string) (*broker, error) { return launch(testcluster.NewDev(binary, dir)) }
+
+// startKafka runs the reference Kafka, whose script gets args.
 func startKafka(script, dir string, args ...string) (*broker, error) {
-	started := time.Now()
-	out, err := exec.Command(script, append([]string{"start", "--dir", dir, "--port", "0"}, args...)...).Output()
-	if err != nil {
-		var exit *exec.ExitError
-		if errors.As(err, &exit) {
-			return nil, fmt.Errorf("%s start: %s", script, exit.Stderr)
-		}
-		return nil, err
-	}
-	ready := time.Since(started)
-	raw, err := os.ReadFile(filepath.Join(dir, "pid"))
-	if err != nil {
-		return nil, err
-	}
-	pid, err := strconv.Atoi(strings.TrimSpace(string(raw)))
-	if err != nil {
-		return nil, err
-	}
-	lines := strings.Fields(string(out))
-	return &broker{
-		addr: lines[len(lines)-1], pid: pid, ready: ready,
-		stop: func() error { return exec.Command(script, "stop", "--dir", dir).Run() },
-		kill: func() error { return exec.Command(script, "kill", "--dir", dir).Run() },
-	}, nil
+	return launch(testcluster.NewKafka(script, dir, args...))
 }
+
+// startVarve runs `varve broker` with a Postgres of its own. settings and env are key=value.
+func startVarve(binary, dir string, settings []string, env ...string) (*broker, error) {
+	pg, err := pgserver.Start(context.Background(), pgserver.Options{Dir: filepath.Join(dir, "postgres")})
+	if err != nil {
+		return nil, err
+	}
+
+	config := filepath.Join(dir, "varve.properties")
+	lines := append([]string{"node.id=1", "varve.http.listen=127.0.0.1:0", "log.dirs=" + filepath.Join(dir, "log"),
+		"varve.metadata.url=" + pg.URL()}, settings...)
+	if err := os.WriteFile(config, []byte(strings.Join(lines, "\n")), 0o600); err != nil {
+		return nil, errors.Join(err, pg.Stop())
+	}
+
+	b, err := launch(testcluster.NewBroker(binary, dir, config, env...))
+	if err != nil {
+		return nil, errors.Join(err, pg.Stop())
+	}
+	b.afterStop(pg.Stop)
+	return b, nil
+}
+
+func loopback(port int) string { return fmt.Sprint("127.0.0.1:", port) }
 
 // createTopic makes a topic and waits until its leaders answer.
 func createTopic(addr, name string, partitions int, configs map[string]*string) error {
@@ -171,13 +149,16 @@ func createTopic(addr, name string, partitions int, configs map[string]*string) 
 	if _, err := adm.CreateTopic(ctx, int32(partitions), 1, configs, name); err != nil {
 		return fmt.Errorf("create topic %s: %w", name, err)
 	}
-	for {
+
+	// Only a leader answers ListOffsets. The pause is 0, because the measure start times this wait.
+	return testwait.Retry(2*time.Minute, 0, func() error {
 		ends, err := adm.ListEndOffsets(ctx, name)
-		if err == nil && ends.Error() == nil && len(ends[name]) == partitions {
-			return nil
+		if err := errors.Join(err, ends.Error()); err != nil {
+			return fmt.Errorf("topic %s is not served: %w", name, err)
 		}
-		if ctx.Err() != nil {
-			return fmt.Errorf("topic %s is not served: %w", name, errors.Join(err, ends.Error()))
+		if len(ends[name]) != partitions {
+			return fmt.Errorf("topic %s has %d partitions of %d", name, len(ends[name]), partitions)
 		}
-	}
+		return nil
+	})
 }

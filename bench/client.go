@@ -22,10 +22,17 @@ type client struct {
 	body []byte // of the last answer, reused
 }
 
-// overTLS begins the addresses to which clients speak TLS.
-const overTLS = "tls://"
+// An address may begin with what a client does before it sends requests.
+const (
+	overTLS   = "tls://"   // it speaks TLS
+	withSCRAM = "scram://" // it logs in as benchUser
+)
 
 func dial(addr string) (*client, error) {
+	if host, logsIn := strings.CutPrefix(addr, withSCRAM); logsIn {
+		return dialAndLogIn(host, (*client).logInBySCRAM)
+	}
+
 	var conn net.Conn
 	var err error
 	if host, encrypted := strings.CutPrefix(addr, overTLS); encrypted {
@@ -62,6 +69,8 @@ func (c *client) receive() (int32, []byte, error) {
 	if _, err := io.ReadFull(c.in, size[:]); err != nil {
 		return 0, nil, err
 	}
+
+	// A new buffer for each answer would make this client the limit of a consumer's measure.
 	n := int(binary.BigEndian.Uint32(size[:]))
 	if cap(c.body) < n {
 		c.body = make([]byte, n)
@@ -79,6 +88,7 @@ func (c *client) call(req kmsg.Request) (kmsg.Response, error) {
 		return nil, err
 	}
 	defer c.conn.SetDeadline(time.Time{})
+
 	if _, err := c.conn.Write(frame(req)); err != nil {
 		return nil, err
 	}
@@ -86,6 +96,8 @@ func (c *client) call(req kmsg.Request) (kmsg.Response, error) {
 	if err != nil {
 		return nil, err
 	}
+
+	// The answer to ApiVersions has the old header in every version, without tags.
 	resp := req.ResponseKind()
 	resp.SetVersion(req.GetVersion())
 	if resp.IsFlexible() && req.Key() != int16(kmsg.ApiVersions) {

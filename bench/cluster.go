@@ -3,8 +3,6 @@ package main
 import (
 	"errors"
 	"fmt"
-	"net"
-	"os"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -158,29 +156,4 @@ func (c *cluster) controller() (int32, error) {
 		return 0, fmt.Errorf("DescribeQuorum: no answer: %w", err)
 	}
 	return quorum.Topics[0].Partitions[0].LeaderID, nil
-}
-
-// freePorts returns ports of 127.0.0.1 that nobody listens on, nor on the ones after them (a
-// Kafka's controller takes that). They lie below those that the system gives to outgoing
-// connections, for a broker comes back on its own; two benches at once begin at different ones.
-func freePorts(count int) ([]int, error) {
-	const low, high = 20_000, 32_000
-	var ports []int
-	for try := 0; len(ports) < count; try++ {
-		if try > (high-low)/2 {
-			return nil, errors.New("no free ports")
-		}
-		if p := low + 2*(7*os.Getpid()+try)%(high-low); free(p) && free(p+1) {
-			ports = append(ports, p)
-		}
-	}
-	return ports, nil
-}
-
-func free(port int) bool {
-	l, err := net.Listen("tcp", fmt.Sprint("127.0.0.1:", port))
-	if err != nil {
-		return false
-	}
-	return l.Close() == nil
 }

@@ -12,6 +12,7 @@ import (
 	"strings"
 
 	"varve/internal/pgserver"
+	"varve/internal/testcluster"
 )
 
 // quickTier has uploads and local retention follow at once.
@@ -21,23 +22,25 @@ const quickTier = "remote.log.manager.task.interval.ms: 1000\nlog.retention.chec
 // startVarveCluster runs three times `varve broker` with one Postgres and one file:// bucket, and
 // more settings in YAML.
 func startVarveCluster(binary, dir, durability, more string) (*cluster, error) {
-	pg, err := pgserver.Start(context.Background(), pgserver.Options{Dir: filepath.Join(dir, "postgres")})
+	firstPort, release, err := testcluster.ReservePorts(clusterSize)
 	if err != nil {
 		return nil, err
 	}
-	c := &cluster{pgURL: pg.URL(), services: pg.Stop,
+	pg, err := pgserver.Start(context.Background(), pgserver.Options{Dir: filepath.Join(dir, "postgres")})
+	if err != nil {
+		return nil, errors.Join(err, release())
+	}
+
+	c := &cluster{pgURL: pg.URL(), services: func() error { return errors.Join(pg.Stop(), release()) },
 		configs: map[string]*string{"remote.storage.enable": text("false")}}
 	bucket := filepath.Join(dir, "bucket")
 	if err := os.MkdirAll(bucket, 0o755); err != nil {
 		return nil, errors.Join(err, c.end())
 	}
 
-	ports, err := freePorts(clusterSize)
-	if err != nil {
-		return nil, errors.Join(err, c.end())
-	}
-	for i, port := range ports {
-		n := &node{addr: fmt.Sprint("127.0.0.1:", port), dir: filepath.Join(dir, fmt.Sprint("broker-", i+1))}
+	// Each broker has a fixed port, so that clients find it again after a restart.
+	for i := range clusterSize {
+		n := &node{addr: loopback(firstPort + i), dir: filepath.Join(dir, fmt.Sprint("broker-", i+1))}
 		config := filepath.Join(n.dir, "varve.yaml")
 		settings := fmt.Sprintf("node.id: %d\nlisteners: PLAINTEXT://%s\nvarve.http.listen: 127.0.0.1:0\nlog.dirs: "+
 			"%q\nvarve.metadata.url: %q\n"+
@@ -46,7 +49,7 @@ func startVarveCluster(binary, dir, durability, more string) (*cluster, error) {
 		if err := errors.Join(os.MkdirAll(n.dir, 0o755), os.WriteFile(config, []byte(settings), 0o600)); err != nil {
 			return nil, errors.Join(err, c.end())
 		}
-		n.start = func() (*broker, error) { return startVarve(binary, n.dir, "broker", "--config", config) }
+		n.start = func() (*broker, error) { return launch(testcluster.NewBroker(binary, n.dir, config)) }
 		c.nodes = append(c.nodes, n)
 	}
 
@@ -61,28 +64,32 @@ func (n *node) logDir() string { return filepath.Join(n.dir, "log") }
 
 // startKafkaCluster runs three nodes that are broker and controller at once.
 func startKafkaCluster(script, dir string, configs map[string]*string) (*cluster, error) {
-	ports, err := freePorts(clusterSize)
+	// Each node has two ports: the first for clients, and the next for its controller.
+	firstPort, release, err := testcluster.ReservePorts(2 * clusterSize)
 	if err != nil {
 		return nil, err
 	}
-	c := &cluster{quorum: true, services: func() error { return nil }, configs: configs}
+	c := &cluster{quorum: true, services: release, configs: configs}
 	var voters []string
 	for i := range clusterSize {
-		voters = append(voters, fmt.Sprintf("%d@127.0.0.1:%d", i+1, ports[i]+1))
+		voters = append(voters, fmt.Sprintf("%d@%s", i+1, loopback(firstPort+2*i+1)))
 	}
+
+	// All nodes need the same cluster id, which the script takes from the environment.
 	var id [16]byte
 	_, _ = rand.Read(id[:]) // never fails
 	if err := os.Setenv("KAFKA_CLUSTER_ID", base64.RawURLEncoding.EncodeToString(id[:])); err != nil {
-		return nil, err
+		return nil, errors.Join(err, release())
 	}
 
 	for i := range clusterSize {
-		n := &node{addr: fmt.Sprint("127.0.0.1:", ports[i]), dir: filepath.Join(dir, fmt.Sprint("broker-", i+1))}
+		port := firstPort + 2*i
+		n := &node{addr: loopback(port), dir: filepath.Join(dir, fmt.Sprint("broker-", i+1))}
 		if err := os.MkdirAll(n.dir, 0o755); err != nil {
-			return nil, err
+			return nil, errors.Join(err, release())
 		}
 		n.start = func() (*broker, error) {
-			b, err := startKafka(script, n.dir, "--port", fmt.Sprint(ports[i]), "--node-id", fmt.Sprint(i+1),
+			b, err := startKafka(script, n.dir, "--port", fmt.Sprint(port), "--node-id", fmt.Sprint(i+1),
 				"--voters", strings.Join(voters, ","), "transaction.state.log.replication.factor=3",
 				"transaction.state.log.min.isr=2")
 			if err != nil { // the process may run although it does not answer

@@ -2,7 +2,6 @@ package main
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"maps"
 	"time"
@@ -10,6 +9,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"varve/internal/testwait"
 )
 
 // createReplicated makes a topic with three replicas of each partition and min.insync.replicas=2,
@@ -24,6 +25,7 @@ func (c *cluster) createReplicated(name string, partitions int, extra map[string
 	ctx, cancel := context.WithTimeout(context.Background(), 5*time.Minute)
 	defer cancel()
 
+	// With an assignment, the numbers of partitions and replicas have to be -1.
 	t := kmsg.NewCreateTopicsRequestTopic()
 	t.Topic = name
 	t.NumPartitions = -1
@@ -32,7 +34,7 @@ func (c *cluster) createReplicated(name string, partitions int, extra map[string
 		a := kmsg.NewCreateTopicsRequestTopicReplicaAssignment()
 		a.Partition = int32(p)
 		for i := range clusterSize {
-			// the second replica takes over: half of what a broker leads goes to each of the others
+			// The second replica takes over. Half of what a broker leads goes to each other broker.
 			turn := 1 + p/clusterSize%2
 			a.Replicas = append(a.Replicas, int32((p+i*turn)%clusterSize+1))
 		}
@@ -118,15 +120,11 @@ func (c *cluster) await(within time.Duration, ok func(n *node, cl *client) error
 			return err
 		}
 		defer cl.Close()
-		for {
-			err := ok(n, cl)
-			if err == nil {
-				break
-			}
-			if time.Now().After(deadline) {
-				return errors.Join(fmt.Errorf("not within %v on %s", within, n.addr), err)
-			}
-			time.Sleep(10 * time.Millisecond)
+
+		// All brokers share one deadline.
+		err = testwait.Retry(time.Until(deadline), 10*time.Millisecond, func() error { return ok(n, cl) })
+		if err != nil {
+			return fmt.Errorf("not within %v on %s: %w", within, n.addr, err)
 		}
 	}
 	return nil
@@ -143,6 +141,8 @@ func (c *cluster) led(topic string) ([]target, error) {
 	if err != nil {
 		return nil, err
 	}
+
+	// A node's id is its place in the cluster plus one.
 	targets := make([]target, len(c.nodes))
 	for i, n := range c.nodes {
 		targets[i].addr = n.addr

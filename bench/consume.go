@@ -84,8 +84,13 @@ func (f *fetcher) poll(maxWait time.Duration) (int64, error) {
 // countBatches walks whole batches and moves the partition's next offset past them.
 func (f *fetcher) countBatches(partition int32, b []byte) int64 {
 	var got int64
+
+	// The header of a batch has 61 bytes: the base offset at 0, the length of the rest at 8, and
+	// the last offset delta at 23.
 	for len(b) >= 61 {
 		size := 12 + int(binary.BigEndian.Uint32(b[8:]))
+
+		// An answer may end in the middle of a batch. The next fetch asks for it again.
 		if len(b) < size {
 			break
 		}

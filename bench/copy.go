@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"varve/internal/testwait"
 )
 
 const (
@@ -38,13 +40,12 @@ func copyExactlyOnce(r *run) (figures, error) {
 	}
 
 	// The group is balanced, and clients and brokers are warm, when the first part is copied.
-	for deadline := time.Now().Add(time.Minute); copied.Load() < copySize/100; time.Sleep(10 * time.Millisecond) {
-		if time.Now().After(deadline) {
-			stop()
-			all.Wait()
-			return nil, errors.Join(append(failed, errors.New("copying has not begun"))...)
-		}
+	if !testwait.Poll(time.Minute, 10*time.Millisecond, func() bool { return copied.Load() >= copySize/100 }) {
+		stop()
+		all.Wait()
+		return nil, errors.Join(append(failed, errors.New("copying has not begun"))...)
 	}
+
 	before := copied.Load()
 	s := begin(family(r.pid)...)
 	time.Sleep(r.length)
@@ -53,6 +54,8 @@ func copyExactlyOnce(r *run) (figures, error) {
 	stop()
 	all.Wait()
 
+	// Copiers that ran out of records were idle for a part of the time, and the rate would be too
+	// low.
 	if copied.Load() >= copySize {
 		return nil, fmt.Errorf("all %d records were copied within %v: there must be more", copySize, r.length)
 	}

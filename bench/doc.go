@@ -12,7 +12,8 @@
 //
 // Kafka runs from the kit in testdata/kafka, as it comes and with flush.messages=1 ("syncing"),
 // which is what Varve promises by default. Both brokers run one at a time: never two at once on a
-// small machine.
+// small machine. Only where a few percent have to show (turns.go) do two brokers run side by side,
+// and even then only one of them works at a time.
 //
 // The measures of clusters (clustered.go) run three brokers of one system at a time: of Varve with
 // a Postgres and a file:// bucket, of Kafka as brokers and controllers at once. Every topic's

@@ -63,6 +63,8 @@ func (c *cluster) fencedAt(start time.Time) (first time.Time, took time.Duration
 		if err != nil {
 			continue // of Kafka there is none
 		}
+
+		// A line that is not JSON is the broker's ready line.
 		for line := range bytes.Lines(log) {
 			var said struct {
 				Time time.Time
@@ -109,6 +111,7 @@ func watchElection(cl *client, topics []string, victim int32, start time.Time) (
 		}
 		before = left
 
+		// When the watched topic is well, the next request asks for all topics.
 		switch {
 		case left > 0:
 			time.Sleep(retryPause)

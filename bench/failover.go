@@ -49,6 +49,7 @@ func gapsOf(f fault, controller bool) func(r *clusterRun) (figures, error) {
 			return nil, err
 		}
 
+		// The warm-up also measures how long a partition waits without any fault.
 		p, err := r.startProber(probed, led, hurt, r.opt.probeInterval)
 		if err != nil {
 			return nil, err
@@ -58,6 +59,8 @@ func gapsOf(f fault, controller bool) func(r *clusterRun) (figures, error) {
 			return nil, err
 		}
 
+		// The prober goes on after the fault for a while even if all is well: a second gap may come
+		// when the hurt broker's session expires.
 		p.arm()
 		least, err := f(r.nodes[hurt])
 		if err != nil {
@@ -71,10 +74,13 @@ func gapsOf(f fault, controller bool) func(r *clusterRun) (figures, error) {
 
 // figures ends the probing and sums up by what the hurt broker was to a partition.
 func (p *prober) figures(led []target, hurt int) (figures, error) {
+	// Once the probing has ended, every partition falls silent. So they are counted first.
 	silent := p.silent()
 	if err := p.end(); err != nil {
 		return nil, err
 	}
+
+	// Each broker has a replica of every partition: the hurt one follows what it does not lead.
 	var followed, all []int32
 	for i, t := range led {
 		all = append(all, t.partitions...)
@@ -82,6 +88,7 @@ func (p *prober) figures(led []target, hurt int) (figures, error) {
 			followed = append(followed, t.partitions...)
 		}
 	}
+
 	var usual latencies
 	for _, i := range all {
 		usual = append(usual, p.tracks[i].before/time.Duration(max(1, p.tracks[i].count)))

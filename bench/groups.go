@@ -10,6 +10,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"golang.org/x/sync/errgroup"
+
+	"varve/internal/testwait"
 )
 
 const (
@@ -27,9 +29,13 @@ func commits(r *run) (figures, error) {
 	if err := createTopic(r.addr, "bench", commitPartitions, r.system.topic); err != nil {
 		return nil, err
 	}
+
+	// The first commits find coordinators and warm the broker up, and do not count.
 	if _, err := commitFor(r.addr, r.length/4); err != nil {
 		return nil, err
 	}
+
+	// Varve keeps offsets in Postgres, which is a child of `varve dev`: its CPU counts, too.
 	s := begin(family(r.pid)...)
 	l, err := commitFor(r.addr, r.length)
 	wall, cpu := s.end()
@@ -81,6 +87,8 @@ func commitLoop(addr, group string, until time.Time) (latencies, error) {
 	}
 	defer c.Close()
 
+	// Answers come in the order of the requests, so the oldest time in sent belongs to the next
+	// answer.
 	var l latencies
 	var sent []time.Time
 	for offset := int64(0); len(sent) > 0 || time.Now().Before(until); {
@@ -118,29 +126,37 @@ func coordinatorOf(addr, group string) (*client, error) {
 	if err != nil {
 		return nil, err
 	}
-	for deadline := time.Now().Add(30 * time.Second); ; time.Sleep(100 * time.Millisecond) {
+
+	var at string
+	err = testwait.Retry(30*time.Second, 100*time.Millisecond, func() error {
 		req := kmsg.NewPtrFindCoordinatorRequest()
 		req.Version = 3
 		req.CoordinatorKey = group
 		resp, err := c.call(req)
 		if err != nil {
-			c.Close()
-			return nil, err
+			return err
+		}
+		found := resp.(*kmsg.FindCoordinatorResponse)
+		if err := kerr.ErrorForCode(found.ErrorCode); err != nil {
+			return err
 		}
 
-		found := resp.(*kmsg.FindCoordinatorResponse)
-		at := fmt.Sprintf("%s:%d", found.Host, found.Port)
-		switch {
-		case found.ErrorCode == 0 && at != addr:
-			c.Close()
-			return dial(at)
-		case found.ErrorCode == 0 && loaded(c, group):
-			return c, nil
-		case time.Now().After(deadline):
-			c.Close()
-			return nil, fmt.Errorf("no coordinator for %s: %w", group, kerr.ErrorForCode(found.ErrorCode))
+		// A broker names itself as the coordinator before it has read the group's offsets.
+		at = fmt.Sprintf("%s:%d", found.Host, found.Port)
+		if at == addr && !loaded(c, group) {
+			return kerr.CoordinatorLoadInProgress
 		}
+		return nil
+	})
+	if err == nil && at == addr {
+		return c, nil
 	}
+
+	c.Close()
+	if err != nil {
+		return nil, fmt.Errorf("no coordinator for %s: %w", group, err)
+	}
+	return dial(at)
 }
 
 // pgCommits measures the transactions of Postgres while 100 commits a second come, of 50 groups in
@@ -163,6 +179,8 @@ func pgCommits(r *clusterRun) (figures, error) {
 		all = append(all, c)
 	}
 
+	// steady commits every 10 ms, for the groups of the broker at only, or for all if that is
+	// empty. It does not read the answers.
 	steady := func(only string, length time.Duration) error {
 		start := time.Now()
 		for n := 0; time.Since(start) < length; n++ {
@@ -205,6 +223,7 @@ func idle1000(r *run) (figures, error) {
 	if err := createTopic(r.addr, "bench", 1, r.system.topic); err != nil {
 		return nil, err
 	}
+
 	var g errgroup.Group
 	var ready sync.WaitGroup
 	ready.Add(idleConnections)
@@ -213,6 +232,8 @@ func idle1000(r *run) (figures, error) {
 	for i := range idleConnections {
 		g.Go(func() error { return idleLoop(r.addr, i, ready.Done, &beats, done) })
 	}
+
+	// The joins are not measured: the clock starts a while after the last one.
 	ready.Wait()
 	time.Sleep(r.length / 2)
 	before := beats.Load()

@@ -35,6 +35,7 @@ func (l *lane) run(ctx context.Context) error {
 			c.Close()
 		}
 	}()
+
 	for ctx.Err() == nil {
 		if other := l.split(); other != nil {
 			l.p.group.Go(func() error { return other.run(ctx) })
@@ -44,6 +45,8 @@ func (l *lane) run(ctx context.Context) error {
 			time.Sleep(time.Millisecond)
 			continue
 		}
+
+		// Nobody leads these partitions, as far as the prober has heard.
 		if leader < 0 {
 			l.again(due)
 			continue
@@ -58,6 +61,8 @@ func (l *lane) run(ctx context.Context) error {
 func (l *lane) split() *lane {
 	var stay, leave lane
 	first := l.p.view.leader(l.partitions[0])
+
+	// A partition stays while it has no leader, or the first has none.
 	for i, p := range l.partitions {
 		to := &stay
 		if now := l.p.view.leader(p); now != first && now >= 0 && first >= 0 {
@@ -66,6 +71,7 @@ func (l *lane) split() *lane {
 		to.partitions = append(to.partitions, p)
 		to.due = append(to.due, l.due[i])
 	}
+
 	if len(leave.partitions) == 0 {
 		return nil
 	}
@@ -89,6 +95,8 @@ func (l *lane) next() (leader int32, due []int) {
 	if first < 0 {
 		return -1, nil
 	}
+
+	// One request takes all that is due at this leader.
 	leader = l.p.view.leader(l.partitions[first])
 	for i, t := range l.due {
 		if !t.After(now) && l.p.view.leader(l.partitions[i]) == leader {
@@ -116,6 +124,8 @@ func (l *lane) ask(ctx context.Context, leader int32, due []int) {
 	if err == nil {
 		err = resp.ReadFrom(body[1:]) // without the empty tags of the header
 	}
+
+	// An answer that came late on this connection would be taken for that of the next request.
 	if err != nil {
 		if c := l.conns[leader]; c != nil {
 			c.Close()
@@ -136,11 +146,15 @@ func (l *lane) ask(ctx context.Context, leader int32, due []int) {
 			if !ok {
 				continue
 			}
+
+			// The interval counts from the request, so that a slow answer does not slow the pace.
 			if p.ErrorCode == 0 {
 				l.due[i] = sent.Add(l.p.interval)
 				l.p.acknowledged(p.Partition, now)
 				continue
 			}
+
+			// A refusal may name the new leader (KIP-951), which spares the wait for Metadata.
 			l.again([]int{i})
 			if p.CurrentLeader.LeaderID >= 0 {
 				l.p.view.learn(p.Partition, p.CurrentLeader.LeaderID, p.CurrentLeader.LeaderEpoch)
@@ -182,6 +196,8 @@ func (l *lane) exchange(ctx context.Context, leader int32, due []int) ([]byte, e
 		_, body, err := c.receive()
 		answered <- answer{body, err}
 	}()
+
+	// Closing the connection ends the goroutine that waits for the answer.
 	giveUp := func(why error) ([]byte, error) {
 		c.Close()
 		<-answered
@@ -199,6 +215,8 @@ func (l *lane) exchange(ctx context.Context, leader int32, due []int) ([]byte, e
 			return giveUp(ctx.Err())
 		case <-tick.C:
 		}
+
+		// Only a stalled request has Metadata asked: a healthy cluster is not loaded with that.
 		if time.Since(sent) < stalledWait {
 			continue
 		}

@@ -82,8 +82,9 @@ func (l *lasting) turn(f func(*lasting) (figures, error)) (figures, error) {
 	}
 	var got figures
 	var err error
-	// its brokers had given each other up: Kafka's sometimes do not know a topic for a while that
-	// they have just made
+
+	// The brokers have given each other up while they stood still, and need a session to recover.
+	// Even then, Kafka's sometimes do not know a topic that they have just made.
 	for range turnTries {
 		time.Sleep(sessions)
 		if got, err = f(l); err == nil {

@@ -73,6 +73,8 @@ func (o options) run() error {
 		return err
 	}
 	defer os.RemoveAll(base)
+
+	// Ctrl-C runs no deferred calls. Without this, brokers and gigabytes would stay behind.
 	go endOnSignal(base)
 
 	var results []result
@@ -81,7 +83,9 @@ func (o options) run() error {
 			continue
 		}
 		m.systems = o.chosen(m.systems)
-		if len(m.systems) == 0 {
+
+		// A measure of brokers side by side has nothing to compare unless both were chosen.
+		if len(m.systems) == 0 || m.together != nil && len(m.systems) < 2 {
 			continue
 		}
 
@@ -111,6 +115,8 @@ func (o options) run() error {
 func (o options) measure(base string, m measure) (r result, err error) {
 	r = result{measure: m, bySystem: map[string][]figures{}}
 	once := func(name string) (figures, error) { return o.once(base, m, name) }
+
+	// A lasting cluster is started once, and each run is one turn of it.
 	if m.lasting != nil {
 		clusters, failed := o.startLasting(base, m)
 		defer func() { err = errors.Join(err, endLasting(clusters)) }()
@@ -126,6 +132,15 @@ func (o options) measure(base string, m measure) (r result, err error) {
 	}
 
 	for pair := range o.pairs {
+		// Brokers that run side by side give their figures all at once.
+		if m.together != nil {
+			all, err := o.onceTogether(base, m)
+			if err != nil {
+				return r, fmt.Errorf("%s: %w", m.name, err)
+			}
+			once = func(name string) (figures, error) { return all[slices.Index(m.systems, name)], nil }
+		}
+
 		for _, name := range m.systems {
 			f, err := once(name)
 			if err != nil {
@@ -149,6 +164,10 @@ func (o options) chosen(systems []string) []string {
 
 // once measures one freshly started broker, or cluster, in a directory of its own.
 func (o options) once(base string, m measure, name string) (figures, error) {
+	if m.inProcess != nil {
+		return m.inProcess()
+	}
+
 	dir, err := tempDir(base, name)
 	if err != nil {
 		return nil, err
@@ -161,16 +180,10 @@ func (o options) once(base string, m measure, name string) (figures, error) {
 		return o.onceCluster(dir, m, name)
 	}
 
-	sys, ok := systems(o.varve, o.kafka)[name]
-	if !ok {
-		return nil, fmt.Errorf("unknown system %q", name)
-	}
-	b, err := sys.start(dir)
+	r, err := o.startRun(dir, name)
 	if err != nil {
 		return nil, err
 	}
-
-	r := &run{broker: b, dir: dir, system: sys, size: o.sizeMB * 1e6, length: o.length}
 	f, err := m.run(r)
 	if r.broker == nil { // it was stopped and did not come back
 		return f, err
@@ -179,6 +192,48 @@ func (o options) once(base string, m measure, name string) (figures, error) {
 		err = fmt.Errorf("stopping: %w", stopErr)
 	}
 	return f, err
+}
+
+// onceTogether measures a freshly started broker of each system of m, while all of them run.
+func (o options) onceTogether(base string, m measure) (all []figures, err error) {
+	parent, err := tempDir(base, m.name)
+	if err != nil {
+		return nil, err
+	}
+	defer os.RemoveAll(parent)
+
+	var runs []*run
+	for _, name := range m.systems {
+		dir, failed := tempDir(parent, name)
+		if failed != nil {
+			return nil, failed
+		}
+		r, failed := o.startRun(dir, name)
+		if failed != nil {
+			return nil, fmt.Errorf("%s: %w", name, failed)
+		}
+		defer func() { err = errors.Join(err, r.stop()) }()
+		runs = append(runs, r)
+	}
+
+	// The brokers have started by now, so the measure itself gets all of the touched memory.
+	if err := pretouch(parent, o.pretouchMB*1e6); err != nil {
+		return nil, err
+	}
+	return m.together(runs)
+}
+
+// startRun starts one broker of the system with that name.
+func (o options) startRun(dir, name string) (*run, error) {
+	sys, ok := systems(o.varve, o.kafka)[name]
+	if !ok {
+		return nil, fmt.Errorf("unknown system %q", name)
+	}
+	b, err := sys.start(dir)
+	if err != nil {
+		return nil, err
+	}
+	return &run{broker: b, dir: dir, system: sys, size: o.sizeMB * 1e6, length: o.length}, nil
 }
 
 func (o options) onceCluster(dir string, m measure, name string) (figures, error) {

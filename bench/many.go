@@ -64,6 +64,7 @@ func restart(r *run) (figures, error) {
 		return nil, err
 	}
 
+	// While r.broker is nil, the caller knows that there is no broker left to stop.
 	kill := r.kill
 	r.broker = nil
 	if err := kill(); err != nil {

@@ -6,18 +6,25 @@ import (
 	"time"
 
 	"golang.org/x/sync/errgroup"
+
+	"varve/internal/testwait"
 )
 
-// A measure is one row group of the results: run measures one freshly started broker once, three a
-// cluster of three, lasting one that serves all runs, and returns figures by name. One of them is
-// set.
+// A measure is one table of the results. One of its functions is set, and returns the figures of
+// one run.
 type measure struct {
 	name    string
 	systems []string // the first is the one under test
 	about   string
-	run     func(r *run) (figures, error)
-	three   func(r *clusterRun) (figures, error)
-	lasting func(l *lasting) (figures, error)
+
+	run     func(r *run) (figures, error)        // measures a fresh broker
+	three   func(r *clusterRun) (figures, error) // measures a fresh cluster of three
+	lasting func(l *lasting) (figures, error)    // measures a cluster that serves all runs
+	// together measures a fresh broker of each system, which run side by side. It returns their
+	// figures in the same order.
+	together func(all []*run) ([]figures, error)
+	// inProcess measures code of this tree, and needs no broker.
+	inProcess func() (figures, error)
 }
 
 // figures are the results of one run: unit in the name.
@@ -54,13 +61,9 @@ func single() []measure {
 			run: produceOver(8)},
 		{name: "tls-catch-up", systems: []string{"varve-tls", "kafka-tls"}, about: "catch-up over TLS 1.3",
 			run: catchUp},
-		{name: "guarded", systems: []string{"varve", "varve-guarded"}, about: "produce-8, and acks, with an " +
-			"authorizer and 10,000 ACLs, quotas for the client and an audit log", run: guarded},
-		{name: "renewals", systems: []string{"varve-guarded"}, about: "10 MB/s in batches of 16 KiB over 8 " +
-			"partitions: alone, beside 8,800 other connections that are idle, and while these log in by " +
-			"SCRAM-SHA-512 once a minute each; how many such logins there are per second without a pause; and " +
-			"the same while they log in at another broker of this machine (elsewhere)",
-			run: renewals},
+		{name: "guarded", systems: []string{"varve-guarded", "varve-open"}, about: aboutGuarded, together: guarded},
+		{name: "renewals", systems: []string{"varve-guarded"}, about: aboutRenewals, run: renewals},
+		{name: "acl-check", systems: []string{"varve"}, about: aboutACLCheck, inProcess: aclCheck},
 		{name: "transactions", systems: local, about: "16 producers, each with one transaction after the other: one " +
 			"record of 1 KiB in each of two partitions; CPU of the broker and of its Postgres", run: transactions},
 		{name: "copy", systems: local, about: "4 copiers of one group, franz-go: each reads up to 100 records of 1 " +
@@ -138,6 +141,7 @@ func tailFanOut(r *run) (figures, error) {
 		return nil, err
 	}
 
+	// Consumers begin at the present end, and know beforehand where the producer will stop.
 	total := r.size / 2
 	end := []int64{start[0] + total/int64(len(batch))*bigBatch}
 	var g errgroup.Group
@@ -171,7 +175,7 @@ func catchUp(r *run) (figures, error) {
 	return r.replay("bench", partitions)
 }
 
-// replay reads the topic from its first offset to its end, twice: the first pass warms.
+// replay reads the topic once, from its first offset to its end.
 func (r *run) replay(topic string, partitions int) (figures, error) {
 	c, err := dial(r.data())
 	if err != nil {
@@ -182,11 +186,13 @@ func (r *run) replay(topic string, partitions int) (figures, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	f, err := newFetcher(r.data(), topic, make([]int64, partitions))
 	if err != nil {
 		return nil, err
 	}
 	defer f.c.Close()
+
 	s := begin(r.pid)
 	if err := f.readTo(end); err != nil {
 		return nil, err
@@ -247,23 +253,23 @@ func cold(r *run) (figures, error) {
 	}
 	defer c.Close()
 
-	deadline := time.Now().Add(5 * time.Minute)
-	for {
+	// The replay must not find its records on the local disk, except for the active segment.
+	err = testwait.Retry(5*time.Minute, time.Second, func() error {
 		end, err := c.offsets("bench", 1, -1)
 		if err != nil {
-			return nil, err
+			return err
 		}
 		local, err := c.offsets("bench", 1, -4)
 		if err != nil {
-			return nil, err
+			return err
 		}
-		if end[0]-local[0] <= (128<<20)/recordSize {
-			break
+		if end[0]-local[0] > (128<<20)/recordSize {
+			return fmt.Errorf("the local copies [%d, %d) are still there after five minutes", local[0], end[0])
 		}
-		if time.Now().After(deadline) {
-			return nil, fmt.Errorf("the local copies [%d, %d) are still there after five minutes", local[0], end[0])
-		}
-		time.Sleep(time.Second)
+		return nil
+	})
+	if err != nil {
+		return nil, err
 	}
 	return r.replay("bench", 1)
 }

@@ -19,11 +19,14 @@ func pgload(r *clusterRun) (figures, error) {
 		return nil, err
 	}
 	time.Sleep(max(r.length, statsDelay)) // until what the creation took is counted
+
 	window := max(3*r.length, 30*time.Second)
 	idle, err := r.transactions(func() error { time.Sleep(window); return nil })
 	if err != nil {
 		return nil, err
 	}
+
+	// No record passes through Postgres, so this figure should equal the idle one.
 	produced := 0
 	busy, err := r.transactions(func() error {
 		l, err := paced(targets, "bench", 10e6, newBatch(smallBatch), window)

@@ -62,6 +62,7 @@ func (c *cluster) startProber(topic string, led []target, hurt int, interval tim
 	}
 	g.Go(func() error { return p.view.run(ctx) })
 
+	// Each lane begins with partitions of one leader.
 	lanes := 0
 	for _, t := range led {
 		for part := range slices.Chunk(t.partitions, laneSize) {
@@ -85,6 +86,8 @@ func (p *prober) acknowledged(partition int32, at time.Time) {
 	if before == 0 {
 		return
 	}
+
+	// Gaps before the fault give the usual wait. Of those after it, only the longest counts.
 	gap := time.Duration(now - before)
 	if armed := p.armed.Load(); armed != 0 && now > armed {
 		t.gap = max(t.gap, gap)

@@ -18,6 +18,8 @@ func cpuSeconds(pid int) float64 {
 	if err != nil {
 		return 0
 	}
+
+	// The program's name may hold spaces and brackets, so fields are counted from its end.
 	fields := strings.Fields(string(raw[strings.LastIndexByte(string(raw), ')')+1:]))
 	user, _ := strconv.ParseFloat(fields[11], 64)
 	system, _ := strconv.ParseFloat(fields[12], 64)
@@ -39,6 +41,8 @@ func family(pid int) []int {
 		child, _ := strconv.Atoi(filepath.Base(filepath.Dir(path)))
 		children[parent] = append(children[parent], child)
 	}
+
+	// The list grows while it is walked, by one generation after the other.
 	all := []int{pid}
 	for i := 0; i < len(all); i++ {
 		all = append(all, children[all[i]]...)

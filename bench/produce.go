@@ -1,7 +1,6 @@
 package main
 
 import (
-	"errors"
 	"fmt"
 	"slices"
 	"sync"
@@ -52,6 +51,9 @@ func saturate(targets []target, topic string, conns, inflight int, batch []byte,
 		for n := range conns {
 			g.Go(func() error {
 				frames := t.frames(topic, batch)
+
+				// Each connection begins with another partition, so that they do not all queue at
+				// one.
 				return pipeline(t.addr, inflight, perConn, func(i int) []byte { return frames[(i+n)%len(frames)] }, nil)
 			})
 		}
@@ -59,14 +61,20 @@ func saturate(targets []target, topic string, conns, inflight int, batch []byte,
 	return g.Wait()
 }
 
-// pipeline sends count frames on one connection, at most inflight unanswered, and checks every
-// answer. answered, when set, is called with the index of each answer as it arrives.
+// pipeline is client.pipeline on a connection of its own.
 func pipeline(addr string, inflight, count int, next func(i int) []byte, answered func(i int)) error {
 	c, err := dial(addr)
 	if err != nil {
 		return err
 	}
 	defer c.Close()
+	return c.pipeline(inflight, count, next, answered)
+}
+
+// pipeline sends count frames, at most inflight unanswered, and checks every answer. answered, when
+// set, is called with the index of each answer as it arrives.
+func (c *client) pipeline(inflight, count int, next func(i int) []byte, answered func(i int)) error {
+	// The sender puts a token into the window for each request, and the receiver takes it out.
 	window := make(chan struct{}, inflight)
 	var g errgroup.Group
 
@@ -127,21 +135,9 @@ func acknowledge(addr, topic string, partitions, producers int, length time.Dura
 			}
 			defer c.Close()
 
-			f := produceFrame(topic, int32(n%partitions), batch)
-			var own latencies
-			for time.Since(start) < length {
-				sent := time.Now()
-				if _, err := c.conn.Write(f); err != nil {
-					return err
-				}
-				_, body, err := c.receive()
-				if err = errors.Join(err); err != nil {
-					return err
-				}
-				if err := produceError(body); err != nil {
-					return err
-				}
-				own = append(own, time.Since(sent))
+			own, err := c.produceUntil(produceFrame(topic, int32(n%partitions), batch), start.Add(length))
+			if err != nil {
+				return err
 			}
 
 			mu.Lock()
@@ -154,32 +150,69 @@ func acknowledge(addr, topic string, partitions, producers int, length time.Dura
 	return float64(len(all)) / time.Since(start).Seconds(), all, err
 }
 
+// produceUntil sends a frame again and again, each time when the one before is acknowledged.
+func (c *client) produceUntil(frame []byte, end time.Time) (latencies, error) {
+	var all latencies
+	for sent := time.Now(); sent.Before(end); sent = time.Now() {
+		if _, err := c.conn.Write(frame); err != nil {
+			return nil, err
+		}
+		_, body, err := c.receive()
+		if err != nil {
+			return nil, err
+		}
+		if err := produceError(body); err != nil {
+			return nil, err
+		}
+		all = append(all, time.Since(sent))
+	}
+	return all, nil
+}
+
+// connectTime is how long paced producers have to connect before their first request is due.
+const connectTime = 50 * time.Millisecond
+
 // paced produces at a fixed rate, open loop: a request is due when its time has come, whether the
 // ones before were answered or not, and its latency counts from then on (no coordinated omission).
 // Each target has four connections and its partitions' share of the rate.
 func paced(targets []target, topic string, bytesPerSecond float64, batch []byte, length time.Duration) (latencies,
 	error) {
+	requests, err := pacedFrom(time.Now().Add(connectTime), targets, topic, bytesPerSecond, batch, length)
+	all := make(latencies, len(requests))
+	for i, r := range requests {
+		all[i] = r.took
+	}
+	return all, err
+}
+
+// A pacedRequest was due so long after the start, and its answer came so much later.
+type pacedRequest struct{ due, took time.Duration }
+
+// pacedFrom is paced for a caller that has to know when each request was due.
+func pacedFrom(start time.Time, targets []target, topic string, bytesPerSecond float64, batch []byte,
+	length time.Duration) ([]pacedRequest, error) {
 	const conns = 4
 	var mu sync.Mutex
-	var all latencies
+	var all []pacedRequest
 	var g errgroup.Group
-	start := time.Now().Add(50 * time.Millisecond)
 
-	// The connections of all targets take turns, evenly over an interval.
 	for k, t := range targets {
-		interval := time.Duration(float64(len(batch)) / (bytesPerSecond * share(targets,
-			k)) * conns * float64(time.Second))
+		perSecond := bytesPerSecond * share(targets, k) / float64(len(batch)) / conns // requests of a connection
+		interval := time.Duration(float64(time.Second) / perSecond)
 		count := int(length / interval)
 		for n := range conns {
+			// The connections of all targets take turns, evenly over an interval.
 			offset := time.Duration(n*len(targets)+k) * interval / time.Duration(conns*len(targets))
+			due := func(i int) time.Duration { return time.Duration(i)*interval + offset }
+
 			g.Go(func() error {
 				frames := t.frames(topic, batch)
-				due := func(i int) time.Time { return start.Add(time.Duration(i)*interval + offset) }
-				own := make(latencies, 0, count)
+				own := make([]pacedRequest, 0, count)
 				err := pipeline(t.addr, 1000, count, func(i int) []byte {
-					sleepUntil(due(i))
+					sleepUntil(start.Add(due(i)))
 					return frames[(i+n)%len(frames)]
-				}, func(i int) { own = append(own, time.Since(due(i))) })
+				}, func(i int) { own = append(own, pacedRequest{due(i), time.Since(start) - due(i)}) })
+
 				mu.Lock()
 				all = append(all, own...)
 				mu.Unlock()

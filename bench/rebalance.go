@@ -10,6 +10,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"golang.org/x/sync/errgroup"
+
+	"varve/internal/testwait"
 )
 
 const (
@@ -34,7 +36,8 @@ func rebalance(member func(c *client) groupMember) func(r *run) (figures, error)
 		if err := createTopic(r.addr, "bench", groupPartitions, r.system.topic); err != nil {
 			return nil, err
 		}
-		v := &rebalanceView{of: map[int][2]int{}}
+
+		v := &rebalanceView{of: map[int]place{}}
 		done := make(chan struct{})
 		var g errgroup.Group
 		start := func(i int) { g.Go(func() error { return v.live(r.addr, i, member, done) }) }
@@ -42,6 +45,7 @@ func rebalance(member func(c *client) groupMember) func(r *run) (figures, error)
 			start(i)
 		}
 
+		// Only the last member's join is measured. The heartbeats until then are thrown away.
 		err := v.awaitBalanced(groupMembers)
 		v.beats()
 		s := begin(r.pid)
@@ -60,15 +64,22 @@ func rebalance(member func(c *client) groupMember) func(r *run) (figures, error)
 	}
 }
 
-// A rebalanceView is what the members know: generation and number of partitions of each.
+// A place is a member's generation, and how many partitions it has.
+type place struct {
+	generation int32
+	partitions int
+}
+
+// A rebalanceView is what the members know.
 type rebalanceView struct {
 	mu   sync.Mutex
-	of   map[int][2]int
-	took latencies // by heartbeats
+	of   map[int]place // by the number of the member
+	took latencies     // by heartbeats
 	err  error
 }
 
 func (v *rebalanceView) live(addr string, i int, member func(c *client) groupMember, done <-chan struct{}) (err error) {
+	// awaitBalanced finds a member's failure in v.err, and need not wait for its deadline.
 	defer func() {
 		v.mu.Lock()
 		defer v.mu.Unlock()
@@ -80,6 +91,7 @@ func (v *rebalanceView) live(addr string, i int, member func(c *client) groupMem
 	}
 	defer c.Close()
 
+	// A member joins at first, and again whenever it is told of a rebalance.
 	m := member(c)
 	for err = kerr.RebalanceInProgress; ; {
 		if errors.Is(err, kerr.RebalanceInProgress) {
@@ -100,7 +112,7 @@ func (v *rebalanceView) live(addr string, i int, member func(c *client) groupMem
 
 		generation, partitions := m.place()
 		v.mu.Lock()
-		v.of[i] = [2]int{int(generation), partitions}
+		v.of[i] = place{generation, partitions}
 		v.mu.Unlock()
 		select {
 		case <-done:
@@ -119,28 +131,33 @@ func (v *rebalanceView) beats() latencies {
 	return l
 }
 
-// awaitBalanced waits until so many members are in one generation, and have all partitions: each
-// its share, for Kafka's consumer protocol first takes a new member in without any.
-func (v *rebalanceView) awaitBalanced(members int) error {
-	for deadline := time.Now().Add(5 * time.Minute); ; time.Sleep(5 * time.Millisecond) {
+// awaitBalanced waits until a group of so many members is balanced, or a member has failed.
+func (v *rebalanceView) awaitBalanced(members int) (err error) {
+	ended := testwait.Poll(5*time.Minute, 5*time.Millisecond, func() bool {
 		v.mu.Lock()
-		same := len(v.of) == members
-		partitions := 0
-		err := v.err
-		for _, x := range v.of {
-			same = same && x[0] == v.of[0][0] && x[1] >= groupPartitions/members
-			partitions += x[1]
-		}
-		v.mu.Unlock()
-		switch {
-		case err != nil:
-			return err
-		case same && partitions == groupPartitions:
-			return nil
-		case time.Now().After(deadline):
-			return fmt.Errorf("the group of %d members does not settle", members)
-		}
+		defer v.mu.Unlock()
+		err = v.err
+		return err != nil || v.isBalanced(members)
+	})
+	if !ended {
+		return fmt.Errorf("the group of %d members does not settle", members)
 	}
+	return err
+}
+
+// isBalanced returns true if so many members are in one generation, and have all partitions. The
+// caller holds v.mu.
+func (v *rebalanceView) isBalanced(members int) bool {
+	partitions := 0
+	for _, p := range v.of {
+		// Kafka's consumer protocol first takes a new member in without any partitions. So each
+		// member must have its share.
+		if p.generation != v.of[0].generation || p.partitions < groupPartitions/members {
+			return false
+		}
+		partitions += p.partitions
+	}
+	return len(v.of) == members && partitions == groupPartitions
 }
 
 // classicMember speaks the classic protocol; the leader gives each member a part of the partitions.
@@ -186,7 +203,8 @@ func (m *classicMember) join() error {
 		return kerr.ErrorForCode(joined.ErrorCode)
 	}
 
-	// The group's leader divides the partitions; the others send no assignment.
+	// The group's leader divides the partitions. Only it is told the members, so the others send no
+	// assignment.
 	sync := kmsg.NewPtrSyncGroupRequest()
 	sync.Version = 4
 	sync.Group = m.group

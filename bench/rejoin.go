@@ -40,6 +40,7 @@ func rejoin(r *clusterRun) (figures, error) {
 			return nil, err
 		}
 
+		// Each step adds to what the steps before have put into the bucket.
 		if err := saturate(targets, "bench", 2, 2, newBatch(bigBatch), mb*1e6-filled); err != nil {
 			return nil, err
 		}

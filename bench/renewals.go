@@ -1,210 +1,172 @@
 package main
 
 import (
-	"bufio"
-	"context"
 	"errors"
 	"fmt"
-	"os"
-	"path/filepath"
+	"sync/atomic"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kadm"
-	"github.com/twmb/franz-go/pkg/kerr"
-	"github.com/twmb/franz-go/pkg/kgo"
-	"github.com/twmb/franz-go/pkg/kmsg"
-	"github.com/xdg-go/scram"
 	"golang.org/x/sync/errgroup"
+
+	"varve/internal/vfs"
 )
+
+const aboutRenewals = "10 MB/s in batches of 16 KiB over 8 partitions, beside 10,000 connections that have logged in " +
+	"by OAUTHBEARER (RS256, keys from a local server). Turns of 250 ms alternate: in quiet ones these connections " +
+	"are idle; in the others 42 a second show a new token, as if each did so every 4 minutes, at 80 % of a token's " +
+	"life of 5. \"p99 of a turn\" is the median turn's, and its \"% of quiet\" the median pair's; \"p99 of all\" is " +
+	"that of all requests of such turns. Before that, 16 clients connect, log in by SCRAM-SHA-512 and leave, " +
+	"without a pause. A broker gives connections half of its limit of open files: below a limit of 20,020 there " +
+	"are fewer than 10,000, which together renew as often"
 
 const (
-	renewingConnections = 8_800
-	renewingWorkers     = 16 // which share the connections
-	renewEvery          = time.Minute
-	benchUser           = "bench"
-	benchPassword       = "bench password"
-	benchMechanism      = "SCRAM-SHA-512"
+	renewingConnections = 10_000
+	tokenLifetime       = 5 * time.Minute
+	renewEvery          = tokenLifetime * 8 / 10 // Kafka's sasl.login.refresh.window.factor is 0.8
+	renewalPause        = renewEvery / renewingConnections
+	renewalTurn         = 250 * time.Millisecond
+
+	loginWorkers     = 16
+	spareConnections = 10 // that the broker needs for the producers
 )
 
-// renewals measures what it costs others that many clients log in again and again (KIP-368). A part
-// of that is the processor time of logins, which client and broker need wherever they are. To tell
-// how much, the same clients then log in at another broker of this machine.
+// The sides of the turns.
+const (
+	quiet = iota
+	renewing
+)
+
+// renewals measures what it costs others that many clients log in again and again (KIP-368).
 func renewals(r *run) (figures, error) {
 	if err := createTopic(r.addr, "bench", 8, r.system.topic); err != nil {
 		return nil, err
 	}
-	batch := newBatch(smallBatch)
-	if _, err := paced(alone(r.addr, 8), "bench", 10e6, batch, r.length/2); err != nil {
-		return nil, err
-	}
-	before, err := paced(alone(r.addr, 8), "bench", 10e6, batch, r.length)
+	logins, err := loginsPerSecond(r.login, r.length/5)
 	if err != nil {
-		return nil, err
-	}
-	f := figures{"alone: p99 ms": before.quantile(.99)}
-	if err := besideRenewals(r, r.broker, f, ""); err != nil {
 		return nil, err
 	}
 
-	dir := filepath.Join(r.dir, "elsewhere")
-	if err := os.Mkdir(dir, 0o755); err != nil {
-		return nil, err
-	}
-	other, err := r.system.start(dir)
+	// A signature takes a millisecond, and a real provider makes it on another machine. So all
+	// tokens are signed now. Whatever -length says, none expires during the run.
+	turns := 2 * max(1, int(r.length*5/4/renewalTurn))
+	length := time.Duration(turns) * renewalTurn
+	tokens, err := r.provider.sign(1+int(length/renewalPause)/2+turns, tokenLifetime+2*length)
 	if err != nil {
 		return nil, err
 	}
-	err = besideRenewals(r, other, f, "elsewhere: ")
-	return f, errors.Join(err, other.stop())
+
+	// The broker has inherited this process's limit of open files.
+	conns := make([]*client, min(renewingConnections, vfs.MaxOpenFiles()/2-spareConnections))
+	defer hangUp(conns)
+	if err := connectAll(conns, r.login, tokens[0]); err != nil {
+		return nil, err
+	}
+
+	producers := alone(r.data(), 8)
+	batch := newBatch(smallBatch)
+	if _, err := paced(producers, "bench", 10e6, batch, r.length/10); err != nil {
+		return nil, err
+	}
+
+	// The producers know nothing of turns: a request belongs to the turn in which it was due.
+	start := time.Now().Add(connectTime)
+	var g errgroup.Group
+	g.Go(func() error { return renew(conns, tokens[1:], start, length) })
+	requests, err := pacedFrom(start, producers, "bench", 10e6, batch, length)
+	if err := errors.Join(err, g.Wait()); err != nil {
+		return nil, err
+	}
+
+	f := compareTurns(requests, turns)
+	f["SCRAM logins/s"] = logins
+	f["connections"] = float64(len(conns))
+	return f, nil
 }
 
-// besideRenewals writes to r's broker while connections to the broker at are idle, and while they
-// log in again. It adds its figures to f, each with the prefix.
-func besideRenewals(r *run, at *broker, f figures, prefix string) error {
-	if err := createUser(at.addr); err != nil {
-		return err
-	}
+// loginsPerSecond has clients connect, log in by SCRAM and leave, as fast as they can.
+func loginsPerSecond(addr string, length time.Duration) (float64, error) {
+	var logins atomic.Int64
+	var g errgroup.Group
 	began := time.Now()
-	all, err := openRenewing(at.login)
-	defer func() {
-		for _, worker := range all {
-			worker.close()
-		}
-	}()
-	if err != nil {
-		return err
+	for range loginWorkers {
+		g.Go(func() error {
+			for time.Since(began) < length {
+				if err := logInOnce(addr); err != nil {
+					return err
+				}
+				logins.Add(1)
+			}
+			return nil
+		})
 	}
-	f[prefix+"logins/s"] = renewingConnections / time.Since(began).Seconds()
+	err := g.Wait()
+	return float64(logins.Load()) / time.Since(began).Seconds(), err
+}
 
-	// The connections cost memory, and time for it, also while they are idle. What is asked here is
-	// what their logins cost.
-	batch := newBatch(smallBatch)
-	idle, err := paced(alone(r.addr, 8), "bench", 10e6, batch, r.length)
-	if err != nil {
-		return err
-	}
-	f[prefix+"idle: p99 ms"] = idle.quantile(.99)
-
-	ctx, cancel := context.WithCancel(context.Background())
-	defer cancel()
+// connectAll fills conns with connections that have logged in by the token. After an error, some
+// are nil.
+func connectAll(conns []*client, addr, token string) error {
 	var g errgroup.Group
-	for _, worker := range all {
-		g.Go(func() error { return worker.renew(ctx) })
+	g.SetLimit(loginWorkers)
+	for i := range conns {
+		g.Go(func() (err error) {
+			conns[i], err = dialAndLogIn(addr, func(c *client) error { return c.logInByToken(token) })
+			if err != nil {
+				return fmt.Errorf("connection %d: %w", i+1, err)
+			}
+			return nil
+		})
 	}
-	with, err := paced(alone(r.addr, 8), "bench", 10e6, batch, r.length)
-	cancel()
-	f[prefix+"p50 ms"] = with.quantile(.5)
-	f[prefix+"p99 ms"] = with.quantile(.99)
-	return errors.Join(err, g.Wait())
+	return g.Wait()
 }
 
-func createUser(addr string) error {
-	cl, err := kgo.NewClient(kgo.SeedBrokers(addr))
-	if err != nil {
-		return err
-	}
-	defer cl.Close()
-	done, err := kadm.NewClient(cl).AlterUserSCRAMs(context.Background(), nil, []kadm.UpsertSCRAM{{User: benchUser,
-		Mechanism: kadm.ScramSha512, Iterations: 4096, Password: benchPassword}})
-	if err != nil {
-		return err
-	}
-	return done.Error()
-}
-
-// A renewer has connections of one user, which it logs in one after the other.
-type renewer struct {
-	conns []*client
-	scram *scram.Client // which computes the key of the password once
-}
-
-// openRenewing returns renewers whose connections have logged in.
-func openRenewing(addr string) ([]*renewer, error) {
-	all := make([]*renewer, renewingWorkers)
-	var g errgroup.Group
-	for i := range all {
-		who, err := scram.SHA512.NewClient(benchUser, benchPassword, "")
-		if err != nil {
-			return all[:i], err
+func hangUp(conns []*client) {
+	for _, c := range conns {
+		if c != nil {
+			c.Close()
 		}
-		all[i] = &renewer{scram: who}
-		g.Go(func() error { return all[i].open(addr, renewingConnections/renewingWorkers) })
 	}
-	return all, g.Wait()
 }
 
-func (w *renewer) open(addr string, count int) error {
-	for range count {
-		c, err := dial(addr)
-		if err != nil {
+// renew has one connection after the other show a new token, in the turns of the renewing side.
+func renew(conns []*client, tokens []string, start time.Time, length time.Duration) error {
+	done := 0
+	for due := time.Duration(0); due < length; due += renewalPause {
+		if sideOf(int(due/renewalTurn)) == quiet {
+			continue
+		}
+		time.Sleep(time.Until(start.Add(due)))
+		if err := conns[done%len(conns)].logInByToken(tokens[done]); err != nil {
 			return err
 		}
-		c.in = bufio.NewReaderSize(c.conn, 4096) // there are many
-		w.conns = append(w.conns, c)
-		if err := w.logIn(c); err != nil {
-			return fmt.Errorf("connection %d: %w", len(w.conns), err)
-		}
+		done++
 	}
 	return nil
 }
 
-func (w *renewer) close() {
-	for _, c := range w.conns {
-		c.Close()
-	}
-}
-
-// renew logs in each connection once in renewEvery, until ctx ends.
-func (w *renewer) renew(ctx context.Context) error {
-	tick := time.NewTicker(renewEvery / time.Duration(len(w.conns)))
-	defer tick.Stop()
-	for i := 0; ; i++ {
-		select {
-		case <-ctx.Done():
-			return nil
-		case <-tick.C:
-		}
-		if err := w.logIn(w.conns[i%len(w.conns)]); err != nil {
-			return err
-		}
-	}
-}
-
-// logIn proves on a connection, for the first time or again, who the client is.
-func (w *renewer) logIn(c *client) error {
-	handshake := kmsg.NewPtrSASLHandshakeRequest()
-	handshake.Version = 1
-	handshake.Mechanism = benchMechanism
-	begun, err := c.call(handshake)
-	if err == nil {
-		err = kerr.ErrorForCode(begun.(*kmsg.SASLHandshakeResponse).ErrorCode)
-	}
-	if err != nil {
-		return fmt.Errorf("handshake: %w", err)
+// compareTurns returns the latencies of quiet turns, and of turns with renewals.
+func compareTurns(requests []pacedRequest, turns int) figures {
+	byTurn := make([]latencies, turns)
+	for _, r := range requests {
+		turn := r.due / renewalTurn
+		byTurn[turn] = append(byTurn[turn], r.took)
 	}
 
-	talk := w.scram.NewConversation()
-	answer := ""
-	for !talk.Done() {
-		message, err := talk.Step(answer)
-		if err != nil {
-			return err
-		}
-		if talk.Done() {
-			return nil
-		}
-		req := kmsg.NewPtrSASLAuthenticateRequest()
-		req.Version = 1
-		req.SASLAuthBytes = []byte(message)
-		resp, err := c.call(req)
-		if err != nil {
-			return fmt.Errorf("login: %w", err)
-		}
-		said := resp.(*kmsg.SASLAuthenticateResponse)
-		if err := kerr.ErrorForCode(said.ErrorCode); err != nil {
-			return fmt.Errorf("login: %w", err)
-		}
-		answer = string(said.SASLAuthBytes)
+	var all [2]latencies
+	var p99s [2][]float64
+	for turn, times := range byTurn {
+		side := sideOf(turn)
+		all[side] = append(all[side], times...)
+		p99s[side] = append(p99s[side], times.quantile(.99))
 	}
-	return nil
+
+	// One stall of the disk can decide the p99 of all requests, but not that of the median turn.
+	// That one, however, would miss a rare stall that renewals cause. So both are told.
+	return figures{
+		"p99 of a turn: quiet ms":    median(p99s[quiet]),
+		"p99 of a turn: renewing ms": median(p99s[renewing]),
+		"p99 of a turn: % of quiet":  medianPercent(p99s[renewing], p99s[quiet]),
+		"p99 of all: quiet ms":       all[quiet].quantile(.99),
+		"p99 of all: renewing ms":    all[renewing].quantile(.99),
+	}
 }

@@ -19,6 +19,7 @@ type result struct {
 
 // table prints median (lowest–highest) of each figure, a row a system.
 func (r result) table() string {
+	// The system under test decides which columns there are.
 	first := r.bySystem[r.measure.systems[0]]
 	names := make([]string, 0, len(first[0]))
 	for name := range first[0] {
@@ -81,6 +82,8 @@ func report(o options, old string, results []result) string {
 	for _, r := range results {
 		sections[r.measure.name] = strings.TrimRight(r.section(o), "\n") + "\n"
 	}
+
+	// Sections stand in the order of the measures. One whose measure no longer exists is dropped.
 	var b strings.Builder
 	fmt.Fprintf(&b, head, runtime.NumCPU(), kafkaVersion(o.kafka))
 	for _, m := range append(single(), clustered()...) {

@@ -1,27 +1,14 @@
 package main
 
 import (
-	"context"
 	"errors"
 	"fmt"
-	"os"
 	"os/exec"
 	"path/filepath"
-	"strings"
+	"time"
 
-	"github.com/twmb/franz-go/pkg/kadm"
-	"github.com/twmb/franz-go/pkg/kgo"
-	"github.com/twmb/franz-go/pkg/kmsg"
-
-	"varve/internal/pgserver"
-)
-
-const (
-	benchACLs = 10_000
-
-	// benchQuota is more bytes per second than any client moves: it is counted, and holds up
-	// nobody.
-	benchQuota = 1e12
+	"varve/internal/testcluster"
+	"varve/internal/testwait"
 )
 
 // makeCertificate has Varve make a certificate for this machine, and returns its file.
@@ -34,129 +21,106 @@ func makeCertificate(varve, dir string) (string, error) {
 	return filepath.Join(certs, "127.0.0.1.pem"), nil
 }
 
-// startSafeVarve runs `varve broker` with one listener more, which encrypts, or else with all that
-// decides what clients may do and how much of it.
-func startSafeVarve(binary, dir string, encrypts bool) (*broker, error) {
-	pg, err := pgserver.Start(context.Background(), pgserver.Options{Dir: filepath.Join(dir, "postgres")})
+// startOpenVarve runs `varve broker` without any of the settings that startGuardedVarve adds.
+func startOpenVarve(binary, dir string) (*broker, error) {
+	return startVarve(binary, dir, []string{"listeners=PLAINTEXT://127.0.0.1:0"})
+}
+
+// startWithListener runs `varve broker` with two listeners. The first is PLAINTEXT, and there bench
+// makes topics and users. The second speaks the protocol, and its address is returned.
+func startWithListener(binary, dir, protocol string, settings ...string) (b *broker, second string, err error) {
+	port, release, err := testcluster.ReservePorts(2)
+	if err != nil {
+		return nil, "", err
+	}
+	second = loopback(port + 1)
+
+	listeners := fmt.Sprintf("listeners=PLAINTEXT://%s,%s://%s", loopback(port), protocol, second)
+	if b, err = startVarve(binary, dir, append(settings, listeners)); err != nil {
+		return nil, "", errors.Join(err, release())
+	}
+	b.addr = loopback(port)
+	b.afterStop(release)
+	return b, second, nil
+}
+
+// startVarveWithTLS runs `varve broker` with one listener more, which encrypts.
+func startVarveWithTLS(binary, dir string) (*broker, error) {
+	certificate, err := makeCertificate(binary, dir)
 	if err != nil {
 		return nil, err
 	}
-	ports, err := freePorts(2)
+	b, encrypted, err := startWithListener(binary, dir, "SSL", "ssl.keystore.location="+certificate)
 	if err != nil {
-		return nil, errors.Join(err, pg.Stop())
-	}
-	settings := []string{"node.id=1", "varve.http.listen=127.0.0.1:0", "log.dirs=" + filepath.Join(dir, "log"),
-		"varve.metadata.url=" + pg.URL()}
-	encrypted := ""
-	login := ""
-	if encrypts {
-		certificate, err := makeCertificate(binary, dir)
-		if err != nil {
-			return nil, errors.Join(err, pg.Stop())
-		}
-		encrypted = fmt.Sprint("127.0.0.1:", ports[1])
-		settings = append(settings, fmt.Sprintf("listeners=PLAINTEXT://127.0.0.1:%d,SSL://%s", ports[0], encrypted),
-			"ssl.keystore.location="+certificate)
-	} else {
-		login = fmt.Sprint("127.0.0.1:", ports[1])
-		settings = append(settings,
-			fmt.Sprintf("listeners=PLAINTEXT://127.0.0.1:%d,SASL_PLAINTEXT://%s", ports[0], login),
-			"authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer",
-			"connections.max.reauth.ms=3600000", "allow.everyone.if.no.acl.found=true",
-			"varve.audit.log="+filepath.Join(dir, "audit.log"))
-	}
-
-	config := filepath.Join(dir, "varve.properties")
-	if err := os.WriteFile(config, []byte(strings.Join(settings, "\n")), 0o600); err != nil {
-		return nil, errors.Join(err, pg.Stop())
-	}
-	b, err := startVarve(binary, dir, "broker", "--config", config)
-	if err != nil {
-		return nil, errors.Join(err, pg.Stop())
+		return nil, err
 	}
 	b.encrypted = encrypted
-	b.login = login
-	stop := b.stop
-	b.stop = func() error { return errors.Join(stop(), pg.Stop()) }
-	if !encrypts {
-		err = guard(b.addr)
+	return b, nil
+}
+
+// startGuardedVarve runs `varve broker` with all that decides who clients are, what they may do,
+// and how much of it. Only TLS is off.
+func startGuardedVarve(binary, dir string) (*broker, error) {
+	p, err := startProvider()
+	if err != nil {
+		return nil, err
 	}
+	b, login, err := startWithListener(binary, dir, "SASL_PLAINTEXT",
+		"sasl.enabled.mechanisms=SCRAM-SHA-512,OAUTHBEARER", "connections.max.reauth.ms=3600000",
+		"sasl.oauthbearer.jwks.endpoint.url="+p.server.URL, "sasl.oauthbearer.expected.issuer="+p.server.URL,
+		"sasl.oauthbearer.expected.audience="+audience,
+
+		// ANONYMOUS is who comes by the first listener. For the measured clients, ACLs decide.
+		"authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer",
+		"super.users=User:ANONYMOUS", "varve.audit.log="+filepath.Join(dir, "audit.log"),
+
+		// A broker keeps a tenth of its connections for the listener of other brokers. The measure
+		// renewals needs that tenth, too.
+		"inter.broker.listener.name=SASL_PLAINTEXT",
+		fmt.Sprintf("sasl.jaas.config=org.apache.kafka.common.security.scram.ScramLoginModule required "+
+			"username=%q password=%q;", benchUser, benchPassword))
+	if err != nil {
+		return nil, errors.Join(err, p.stop())
+	}
+	b.login = login
+	b.provider = p
+	b.afterStop(p.stop)
+
+	if err := guard(b.addr); err != nil {
+		return nil, errors.Join(err, b.stop())
+	}
+
+	// guard makes the user last. A broker that lets the user in has the ACLs and the quota, too.
+	err = testwait.Retry(10*time.Second, 10*time.Millisecond, func() error { return logInOnce(b.login) })
 	if err != nil {
 		return nil, errors.Join(err, b.stop())
 	}
 	return b, nil
 }
 
-// startSafeKafka runs Kafka with one listener more, which encrypts.
-func startSafeKafka(script, varve, dir string) (*broker, error) {
+// startKafkaWithTLS runs Kafka with one listener more, which encrypts.
+func startKafkaWithTLS(script, varve, dir string) (*broker, error) {
 	certificate, err := makeCertificate(varve, dir)
 	if err != nil {
 		return nil, err
 	}
-	ports, err := freePorts(2) // the controller has the next one after the first
+
+	// The script expects the controller on the port after the first.
+	port, release, err := testcluster.ReservePorts(3)
 	if err != nil {
 		return nil, err
 	}
+	encrypted := loopback(port + 2)
+	clients := fmt.Sprintf("PLAINTEXT://%s,SSL://%s", loopback(port), encrypted)
 
-	clients := fmt.Sprintf("PLAINTEXT://127.0.0.1:%d,SSL://127.0.0.1:%d", ports[0], ports[1])
-	b, err := startKafka(script, dir, "--port", fmt.Sprint(ports[0]),
-		fmt.Sprintf("listeners=%s,CONTROLLER://127.0.0.1:%d", clients, ports[0]+1), "advertised.listeners="+clients,
+	b, err := startKafka(script, dir, "--port", fmt.Sprint(port),
+		fmt.Sprintf("listeners=%s,CONTROLLER://%s", clients, loopback(port+1)), "advertised.listeners="+clients,
 		"listener.security.protocol.map=PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT,SSL:SSL", "ssl.keystore.type=PEM",
 		"ssl.keystore.location="+certificate)
-	if err == nil {
-		b.encrypted = fmt.Sprint("127.0.0.1:", ports[1])
-	}
-	return b, err
-}
-
-// guard makes ACLs, of which some are about the topic of the measures, and a quota for everybody.
-func guard(addr string) error {
-	cl, err := kgo.NewClient(kgo.SeedBrokers(addr))
 	if err != nil {
-		return err
+		return nil, errors.Join(err, release())
 	}
-	defer cl.Close()
-	ctx := context.Background()
-	acls := kmsg.NewPtrCreateACLsRequest()
-	for i := range benchACLs {
-		acl := kmsg.NewCreateACLsRequestCreation()
-		acl.ResourceType = kmsg.ACLResourceTypeTopic
-		acl.ResourcePatternType = kmsg.ACLResourcePatternTypePrefixed
-		acl.ResourceName = fmt.Sprint("topic-", i)
-		acl.Principal = fmt.Sprint("User:", i)
-		if i%100 == 0 {
-			acl.ResourceName = "bench"
-		}
-		if i == 0 {
-			acl.Principal = "User:ANONYMOUS"
-		}
-		acl.Host = "*"
-		acl.Operation = kmsg.ACLOperationAll
-		acl.PermissionType = kmsg.ACLPermissionTypeAllow
-		acls.Creations = append(acls.Creations, acl)
-	}
-	if _, err := acls.RequestWith(ctx, cl); err != nil {
-		return err
-	}
-
-	user := "ANONYMOUS"
-	_, err = kadm.NewClient(cl).AlterClientQuotas(ctx, []kadm.AlterClientQuotaEntry{{
-		Entity: kadm.ClientQuotaEntity{{Type: "user", Name: &user}},
-		Ops: []kadm.AlterClientQuotaOp{{Key: "producer_byte_rate", Value: benchQuota},
-			{Key: "consumer_byte_rate", Value: benchQuota}, {Key: "request_percentage", Value: benchQuota}},
-	}})
-	return err
-}
-
-// guarded measures produce-8, and acks.
-func guarded(r *run) (figures, error) {
-	f, err := produceOver(8)(r)
-	if err != nil {
-		return nil, err
-	}
-	if err := createTopic(r.addr, "bench-acks", 64, r.system.topic); err != nil {
-		return nil, err
-	}
-	f["acks/s"], _, err = acknowledge(r.addr, "bench-acks", 64, 64, r.length)
-	return f, err
+	b.encrypted = encrypted
+	b.afterStop(release)
+	return b, nil
 }

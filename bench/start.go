@@ -1,6 +1,10 @@
 package main
 
-import "time"
+import (
+	"time"
+
+	"varve/internal/testwait"
+)
 
 // start measures how long a user waits for the first acknowledged record: in the empty directory in
 // which the broker has just been started, and after a clean stop in the same directory. The broker
@@ -14,11 +18,14 @@ func start(r *run) (figures, error) {
 		return nil, err
 	}
 	first := r.ready + time.Since(sinceReady)
+
+	// While r.broker is nil, the caller knows that there is no broker left to stop.
 	stop := r.stop
 	r.broker = nil
 	if err := stop(); err != nil {
 		return nil, err
 	}
+
 	again := time.Now()
 	b, err := r.system.start(r.dir)
 	if err != nil {
@@ -35,11 +42,7 @@ func start(r *run) (figures, error) {
 // yet is asked again: a broker may say that it is ready before it leads its partitions.
 func acknowledgeOne(addr string) error {
 	frame := produceFrame("bench", 0, newBatch(1))
-	deadline := time.Now().Add(10 * time.Second)
-	for {
-		err := pipeline(addr, 1, 1, func(int) []byte { return frame }, nil)
-		if err == nil || time.Now().After(deadline) {
-			return err
-		}
-	}
+	return testwait.Retry(10*time.Second, 0, func() error {
+		return pipeline(addr, 1, 1, func(int) []byte { return frame }, nil)
+	})
 }

@@ -49,6 +49,9 @@ func openTransactional(addr string, n int) ([]*kgo.Client, error) {
 			return producers, err
 		}
 		producers[i] = client
+
+		// The client would ask for its producer id with its first transaction, and that one would
+		// be slow.
 		g.Go(func() error {
 			_, _, err := client.ProducerID(context.Background())
 			return err
@@ -72,6 +75,8 @@ func transactFor(producers []*kgo.Client, length time.Duration) (latencies, erro
 	var g errgroup.Group
 	until := time.Now().Add(length)
 	value := make([]byte, recordSize)
+
+	// Each producer has partitions of its own.
 	for i, producer := range producers {
 		g.Go(func() error {
 			var l latencies

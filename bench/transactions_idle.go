@@ -9,6 +9,8 @@ func idleTransactional(r *run) (figures, error) {
 	if err := createTopic(r.addr, "bench", transactionPartitions, r.system.topic); err != nil {
 		return nil, err
 	}
+
+	// idle returns the CPU of the broker and its Postgres in percent, once they have come to rest.
 	idle := func() float64 {
 		time.Sleep(r.length)
 		s := begin(family(r.pid)...)

@@ -27,6 +27,8 @@ func committedStreams(r *run) (figures, error) {
 	if err := createTopic(r.addr, "bench", partitions, r.system.topic); err != nil {
 		return nil, err
 	}
+
+	// A warm-up, so that the first of the two rates does not pay for a cold broker.
 	if err := saturate(alone(r.addr, partitions), "bench", streams, streamWindow, newBatch(bigBatch),
 		r.size); err != nil {
 		return nil, err
@@ -107,6 +109,7 @@ func openStream(addr, id string, partitions int, transactional bool) (*stream, e
 		req.TransactionalID = &id
 	}
 
+	// next changes each batch inside its frame, so the stream notes where the batch begins.
 	batch := newBatch(bigBatch)
 	s.batchSize = len(batch)
 	for p := range partitions {
@@ -167,6 +170,8 @@ func (s *stream) write(length time.Duration) (int64, error) {
 			sent++
 			continue
 		}
+
+		// The time is over, and no request is on its way: only now may the transaction end.
 		if sent == answered {
 			return sent * int64(s.batchSize), s.commit()
 		}
@@ -190,6 +195,8 @@ func (s *stream) next() []byte {
 	if s.transactional != "" {
 		b[22] |= 1 << 4 // attributes: transactional
 	}
+
+	// The checksum at 17 covers all from 21 on, and so producer id, epoch and sequence, too.
 	binary.BigEndian.PutUint64(b[43:], uint64(s.producerID))
 	binary.BigEndian.PutUint16(b[51:], uint16(s.epoch))
 	binary.BigEndian.PutUint32(b[53:], uint32(s.sequences[p]))
@@ -213,6 +220,8 @@ func (s *stream) commit() error {
 	if err != nil {
 		return err
 	}
+
+	// Sequences begin at 0 in each epoch.
 	ended := resp.(*kmsg.EndTxnResponse)
 	s.producerID = ended.ProducerID
 	s.epoch = ended.ProducerEpoch
