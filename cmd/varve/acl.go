@@ -52,6 +52,7 @@ super.users and allow.everyone.if.no.acl.found. Without it, the ACLs alone decid
 				return err
 			}
 
+			// The ACLs come from Postgres, so the question needs no broker, and no rights on one.
 			s, err := place.open(cmd)
 			if err != nil {
 				return err

@@ -54,6 +54,9 @@ func configCheckCommand() *cobra.Command {
 			if len(mistakes) == 0 {
 				t = &table{header: []string{"no mistakes found"}}
 			}
+
+			// The mistakes are printed in any case. The error after them sets the exit status for
+			// scripts.
 			if err := out.print(cmd.OutOrStdout(), mistakes, t); err != nil {
 				return err
 			}

@@ -42,6 +42,7 @@ func findSettings(path string) (*foundSettings, error) {
 		}
 	}
 
+	// The environment wins over the file, so its sources are noted last.
 	for variable, one := range settingsInEnvironment() {
 		s.source[one.name] = variable
 	}

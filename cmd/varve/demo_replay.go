@@ -158,6 +158,8 @@ func (d *demo) readFrom(ctx context.Context, from [demoPartitions]int64, what st
 			return err
 		}
 
+		// from has the offset that each partition has to deliver next, so a gap or a repetition
+		// shows.
 		for it := fetches.RecordIter(); !it.Done(); {
 			r := it.Next()
 			if err := d.compare(r, from[r.Partition]); err != nil {

@@ -76,6 +76,9 @@ func doctorCommand() *cobra.Command {
 			}
 
 			found := examine(cmd.Context(), examinationTime, d.examinations())
+
+			// After Ctrl-C, examinations have failed through no fault of the machine. Their
+			// diagnoses are not printed.
 			if err := cmd.Context().Err(); err != nil {
 				return err
 			}

@@ -53,6 +53,7 @@ func (d *doctor) lookAtListener(ctx context.Context, i int) []diagnosis {
 			Found: "it gets a port when the broker starts"})
 	}
 
+	// The doctor goes the way of a client: it looks up the advertised name, and then asks there.
 	state.ips, state.lookupErr = net.DefaultResolver.LookupHost(ctx, state.host)
 	if state.lookupErr == nil {
 		betweenBrokers := cfg.InterBroker != nil && cfg.InterBroker.Name == l.Name
@@ -183,6 +184,8 @@ func judgeListener(s *listenerState) diagnosis {
 	f := diagnosis{Subject: "listener " + s.name, See: "docs/clients.md#what-the-brokers-log-says"}
 	var hostName x509.HostnameError
 
+	// The cases follow a client's steps: name, certificate, answer, cluster. The first one that
+	// fails is told, because the later ones would only repeat it.
 	switch {
 	case s.lookupErr != nil:
 		f.Status = diagnosisError

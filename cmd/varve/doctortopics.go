@@ -27,6 +27,8 @@ func judgeTopics(im *metadata.Image, cfg *config.Broker) []diagnosis {
 	for _, t := range im.Topics {
 		settings := cfg.Topic(t.Configs)
 		replicas := fewestReplicas(t)
+
+		// A cluster of one broker can have no more replicas, and is not warned.
 		if replicas == 1 && len(im.Brokers) > 1 {
 			single = append(single, t.Name)
 		}
@@ -38,6 +40,7 @@ func judgeTopics(im *metadata.Image, cfg *config.Broker) []diagnosis {
 		}
 	}
 
+	// Each risk gets one diagnosis, however many topics have it.
 	var found []diagnosis
 	note := func(topics []string, what, why, do, see string) {
 		if len(topics) > 0 {

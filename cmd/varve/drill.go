@@ -23,6 +23,8 @@ func (r restoring) drill(ctx context.Context, bucket tiering.Bucket, url string,
 		return aboutURL(err)
 	}
 	defer live.Close()
+
+	// The drill takes the present time from Postgres, and not from this machine's clock.
 	sessions, err := live.Sessions(ctx)
 	if err != nil {
 		return err
@@ -30,6 +32,8 @@ func (r restoring) drill(ctx context.Context, bucket tiering.Bucket, url string,
 
 	drill := backup.Drill{Bucket: bucket, Live: live, Scratch: scratchBeside(url, log), Until: until, Logger: log}
 	out, err := drill.Run(ctx, sessions.Now)
+
+	// What a drill has found before it failed is said, too.
 	for _, finding := range out.Findings {
 		say("%s", printable(finding))
 	}

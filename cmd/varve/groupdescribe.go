@@ -68,6 +68,9 @@ also - where only the bucket has that record.`,
 				reports := []*groupReport{}
 				failed := 0
 				var tables []*table
+
+				// Each group has its own time limit and its own error, so that one that fails does
+				// not hide the others.
 				for _, name := range names {
 					own, cancel := context.WithTimeout(ctx, askingTime)
 					report, err := describeGroup(own, admin, name)
@@ -106,6 +109,9 @@ func describeGroup(ctx context.Context, admin *kadm.Client, name string) (*group
 	if g.Err != nil && !errors.Is(g.Err, kerr.GroupIDNotFound) {
 		return report, g.Err
 	}
+
+	// DescribeGroups knows only classic groups. It answers for one of KIP-848 as for a group that
+	// does not exist: with GROUP_ID_NOT_FOUND, or in older versions with the state Dead.
 	if g.Err != nil || g.State == "Dead" {
 		return report, report.describeNew(ctx, admin)
 	}
@@ -118,6 +124,8 @@ func describeGroup(ctx context.Context, admin *kadm.Client, name string) (*group
 		if m.InstanceID != nil {
 			o.Instance = *m.InstanceID
 		}
+
+		// Members of other protocols, such as Connect's, are listed without partitions.
 		if assigned, ok := m.Assigned.AsConsumer(); ok {
 			for _, t := range assigned.Topics {
 				o.partitions.Add(t.Topic, t.Partitions...)

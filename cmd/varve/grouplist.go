@@ -33,6 +33,8 @@ func groupListCommand() *cobra.Command {
 				if err != nil {
 					return err
 				}
+
+				// The list is not nil, so that JSON has [] for no groups, and not null.
 				groups := []listedGroup{}
 				for _, g := range listed.Sorted() {
 					groups = append(groups, listedGroup{g.Group, g.Coordinator, g.State, g.GroupType, g.ProtocolType})

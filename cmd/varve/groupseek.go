@@ -53,6 +53,7 @@ func (s *seeking) run(ctx context.Context) error {
 		return err
 	}
 
+	// The time limit begins only now, because a backup may take long to read.
 	ctx, cancel := context.WithTimeout(ctx, statusTimeout)
 	defer cancel()
 	client, err := s.connect(ctx, cfg)
@@ -70,6 +71,7 @@ func (s *seeking) run(ctx context.Context) error {
 		return err
 	}
 
+	// A partition without an offset to go to is printed, and stays as it is.
 	seeks = slices.DeleteFunc(seeks, func(k seek) bool { return k.to == noOffset })
 	if s.dryRun || len(seeks) == 0 {
 		s.say("nothing was changed")

@@ -28,6 +28,8 @@ func migrateCommand() *cobra.Command {
 				return errors.New("varve.metadata.url is not set: give --url postgres://user@host:port/database")
 			}
 
+			// The command reads no configuration file, so the environment has to say where the
+			// password is.
 			set := map[string]string{"varve.metadata.url": url}
 			addPasswordPlace(set)
 			url, err := config.WithPassword(url, set["varve.metadata.password.file"],

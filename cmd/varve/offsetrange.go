@@ -97,6 +97,7 @@ func parseTimes(text string, now time.Time) (offsetRange, error) {
 		return r, nil
 	}
 
+	// The first colon counts that has a time or nothing on each side. A colon alone is no range.
 	for i := range len(text) {
 		if text[i] != ':' {
 			continue

@@ -93,6 +93,8 @@ func (r *reading) run(ctx context.Context) error {
 		default:
 		}
 
+		// A poll waits only for a moment. Without records, the loop has to find out whether more
+		// can come.
 		waiting, cancel := context.WithTimeout(ctx, idleTime)
 		fetched := r.client.PollRecords(waiting, r.left)
 		isIdle := waiting.Err() != nil
@@ -112,9 +114,13 @@ func (r *reading) run(ctx context.Context) error {
 		if err := r.printed.flush(); err != nil {
 			return err
 		}
+
+		// A group commits only records that have left the printer, so none is lost with its buffer.
 		r.client.MarkCommitRecords(r.unmarked...)
 		r.unmarked = nil
 
+		// After a poll that waited in vain, an endless reading goes on. One with an end may have
+		// reached it.
 		switch {
 		case !isIdle || fetched.NumRecords() > 0:
 		case r.wanted.to.anchor == nowhere:
@@ -237,6 +243,8 @@ func (r *reading) skipEmpty(ctx context.Context, p *part, id kadm.TopicID, leade
 			continue
 		}
 
+		// The client's own decoder drops markers, and aborted records if they are not wanted. next
+		// is the offset behind all that it has looked at.
 		found, next := kgo.ProcessFetchPartition(kgo.ProcessFetchPartitionOpts{Offset: p.from,
 			IsolationLevel: isolation, Topic: p.topic, Partition: p.partition}, answer, kgo.DefaultDecompressor(), nil)
 		if len(found.Records) > 0 {

@@ -65,6 +65,9 @@ func topicDescribeCommand() *cobra.Command {
 				reports := []*topicReport{}
 				failed := 0
 				var tables []*table
+
+				// Each topic has its own time limit and its own error, so that one that fails does
+				// not hide the others.
 				for _, name := range names {
 					own, cancel := context.WithTimeout(ctx, askingTime)
 					report, err := describeTopic(own, admin, name)
@@ -171,6 +174,8 @@ func (r *topicReport) tables(wanted topicSections) []*table {
 	if r.Summary.Error != "" {
 		summary.add("ERROR", r.Summary.Error)
 	}
+
+	// Every topic has a partition. A report without one is of a topic that could not be described.
 	if r.Summary.Partitions == 0 {
 		return []*table{summary}
 	}

@@ -146,6 +146,9 @@ func (f *forking) run(ctx context.Context) error {
 	if topic == nil {
 		return fmt.Errorf("there is no topic %s", f.topic)
 	}
+
+	// The topic's settings are worked out as a broker does it, with the defaults that kafka-configs
+	// has set for the cluster.
 	brokers := f.cfg.WithDynamic(im.BrokerConfigs[metadata.NoBroker], nil)
 	settings := brokers.Topic(topic.Configs)
 	if err := f.checkOriginal(topic, settings); err != nil {
@@ -168,6 +171,9 @@ func (f *forking) run(ctx context.Context) error {
 	if err := f.findEnds(ctx, partitions); err != nil {
 		return err
 	}
+
+	// A fork shares only what is in the bucket. A dry run changes nothing, and so asks for no
+	// uploads.
 	if !f.dryRun {
 		if err := f.awaitUploads(ctx, topic, settings, partitions); err != nil {
 			return err
@@ -229,17 +235,21 @@ func (f *forking) findEnds(ctx context.Context, partitions []*forkedPartition) e
 			uploaded = max(uploaded, p.rows[n-1].EndOffset)
 		}
 
+		// --offset goes before --at.
 		if end, named := f.ends[p.TopicPartition.Partition]; named {
 			p.end = min(end, uploaded)
 			p.more = end > uploaded
 			return nil
 		}
+
 		offset, found, err := f.forker.OffsetAt(ctx, p.TopicPartition, f.until, p.start)
 		if err != nil {
 			return err
 		}
 		p.end = offset
 		p.more = false
+
+		// All in the bucket is older than the moment. The leader may have more such records.
 		if !found {
 			p.end = uploaded
 			p.more = true
@@ -282,6 +292,8 @@ func (f *forking) fork(ctx context.Context, partitions []*forkedPartition) error
 		return err
 	}
 
+	// All partitions are prepared in the bucket first, and the topic is made last. So a failure
+	// leaves no half of a topic.
 	id := uuid.New()
 	branches := make([][]metadata.SegmentCopy, len(partitions))
 	starts := make([]int64, len(partitions))
@@ -391,6 +403,8 @@ func (f *forking) awaitUploads(ctx context.Context, topic *metadata.Topic, setti
 	every := time.NewTicker(uploadsLookedUp)
 	defer every.Stop()
 	for {
+		// wanted is zero at first, so the first round asks at once. Later ones ask again, because a
+		// partition may have another leader by then.
 		if time.Since(wanted) >= uploadsWantedAgain {
 			if err := f.store.WantUploads(ctx, topic.ID, numbersOf(lacking)); err != nil {
 				return err

@@ -102,6 +102,8 @@ func (p *producing) run(cmd *cobra.Command) error {
 	if err != nil {
 		return err
 	}
+
+	// A layout that ends with a line break would not match a last line without one.
 	input := cmd.InOrStdin()
 	if strings.HasSuffix(p.layout, `\n`) {
 		input = &lastLine{in: input}
@@ -121,6 +123,7 @@ func (p *producing) run(cmd *cobra.Command) error {
 	}
 	defer client.Close()
 
+	// Each result is flushed at once: a person who types records waits for it.
 	return p.write(cmd.Context(), client, in, headers, func(r *kgo.Record) error {
 		return errors.Join(printed.print(r), printed.flush())
 	})

@@ -57,6 +57,8 @@ func (r *recovery) run(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+
+	// The new topic can have each offset only once.
 	removed = withoutOverlaps(removed)
 	if len(removed) == 0 {
 		return fmt.Errorf("the bucket has nothing that was removed from topic %s in the last %s (varve.undelete.ms)",

@@ -34,6 +34,7 @@ are.`,
   varve topic trim-prefix orders -o end`,
 		Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
+			// --offset is written as the beginning of a range of topic consume.
 			r, err := parseRange(offset, time.Now())
 			if err == nil && r.to.anchor != nowhere {
 				err = errors.New("take one offset or time, not a range")

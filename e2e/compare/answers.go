@@ -91,12 +91,15 @@ func (c *comparison) values(path, field string, want, got reflect.Value) {
 func (c *comparison) fields(path string, want, got reflect.Value) {
 	for i := range want.NumField() {
 		f := want.Type().Field(i)
+
+		// Version is the decoder's own note, and no part of the answer.
 		if !f.IsExported() || f.Name == "Version" || f.Name == "UnknownTags" {
 			continue
 		}
 		at := strings.TrimPrefix(path+"."+f.Name, ".")
 		c.values(at, f.Name, want.Field(i), got.Field(i))
 	}
+
 	c.sentences(path, want, got)
 }
 
@@ -107,12 +110,15 @@ func (c *comparison) sentences(path string, want, got reflect.Value) {
 	if c.scope.Sentence == nil || !code.IsValid() || !message.IsValid() {
 		return
 	}
+
 	kafkas := textOf(message)
 	ours := textOf(got.FieldByName("ErrorMessage"))
 	if added, begins := strings.CutPrefix(ours, kafkas); begins && c.scope.Suffix != nil &&
 		c.scope.Suffix.MatchString(added) {
 		return
 	}
+
+	// Where the codes differ, that is reported already, and the messages add nothing.
 	if kafkas != "" && kafkas != ours && code.Int() == got.FieldByName("ErrorCode").Int() &&
 		c.scope.Sentence(int16(code.Int()), kafkas) {
 		c.differ(strings.TrimPrefix(path+".ErrorMessage", "."), kafkas, ours)
@@ -144,6 +150,7 @@ func (c *comparison) scalars(path, field string, want, got any) {
 		}
 		return
 	}
+
 	if slices.Contains(roughly, field) {
 		w := reflect.ValueOf(want).Int()
 		g := reflect.ValueOf(got).Int()
@@ -155,6 +162,8 @@ func (c *comparison) scalars(path, field string, want, got any) {
 	if slices.Contains(ofTokens, field) && near(want.(int64), got.(int64)) {
 		return
 	}
+
+	// Each broker stamps a record with its own clock, so two recent times count as equal.
 	if want != got && !(field == "Timestamp" && recent(want) && recent(got)) {
 		c.differ(path, want, got)
 	}
@@ -178,6 +187,8 @@ func (c *comparison) bytes(path, field string, want, got []byte) {
 		c.differ(path, fmt.Sprintf("null: %t", want == nil), fmt.Sprintf("null: %t", got == nil))
 		return
 	}
+
+	// Equal batches have other bytes in each cluster, so descriptions of them are compared.
 	if field == "RecordBatches" {
 		w := c.ids.batches(want, true)
 		g := c.ids.batches(got, false)
@@ -247,6 +258,7 @@ func (c *comparison) keyed(list reflect.Value, kafkas bool) (map[string]reflect.
 		if c.scope.Foreign != nil && c.scope.Foreign(key) {
 			continue
 		}
+
 		if known := all[key]; known.IsValid() && known.Kind() == reflect.Struct &&
 			known.FieldByName("Partitions").IsValid() {
 			both := reflect.New(known.Type()).Elem()
@@ -256,6 +268,8 @@ func (c *comparison) keyed(list reflect.Value, kafkas bool) (map[string]reflect.
 			all[key] = both
 			continue
 		}
+
+		// Any other element whose name is taken gets a number, so that it is compared, too.
 		for n := 2; all[key].IsValid(); n++ {
 			key = fmt.Sprintf("%s#%d", key, n)
 		}
@@ -296,6 +310,8 @@ func (c *comparison) name(v reflect.Value, kafkas bool) string {
 	if kind := v.FieldByName("ResourceType"); kind.IsValid() && v.FieldByName("ResourceName").IsValid() {
 		return fmt.Sprint(kind.Interface(), " ", v.FieldByName("ResourceName").Interface())
 	}
+
+	// An element is named by the first of these fields that it has.
 	for _, field := range []string{"Partition", "Topic", "Name", "User", "Group", "TransactionalID", "ApiKey", "NodeID",
 		"Key"} {
 		f := v.FieldByName(field)
@@ -308,6 +324,8 @@ func (c *comparison) name(v reflect.Value, kafkas bool) string {
 			}
 			f = f.Elem()
 		}
+
+		// Newer versions name a topic by its id alone, and leave the name empty.
 		if f.Kind() == reflect.String && f.String() == "" && v.FieldByName("TopicID").IsValid() {
 			continue
 		}

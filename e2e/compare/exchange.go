@@ -42,6 +42,8 @@ func Ask(conn net.Conn, request []byte, patience time.Duration) (Reply, error) {
 	if err := conn.SetReadDeadline(time.Now().Add(patience)); err != nil {
 		return Reply{}, err
 	}
+
+	// Silence and a closed connection are replies, which are compared like any other.
 	size := make([]byte, 4)
 	if _, err := io.ReadFull(conn, size); err != nil {
 		if errors.Is(err, os.ErrDeadlineExceeded) {
@@ -49,6 +51,7 @@ func Ask(conn net.Conn, request []byte, patience time.Duration) (Reply, error) {
 		}
 		return Reply{Silence: Closed}, nil
 	}
+
 	answer := append(size, make([]byte, binary.BigEndian.Uint32(size))...)
 	if n, err := io.ReadFull(conn, answer[4:]); err != nil {
 		return Reply{}, fmt.Errorf("an answer cut short: %w, %x", err, answer[:4+n])
@@ -66,6 +69,8 @@ func (r Reply) Decode(key, version int16) (kmsg.Response, error) {
 		version = 0 // the answer to an unknown version of ApiVersions
 	}
 	resp.SetVersion(version)
+
+	// The header of an answer to ApiVersions (18) has no tags in any version.
 	b := kbin.Reader{Src: r.Frame}
 	b.Int64() // size and correlation id
 	if resp.IsFlexible() && key != 18 {
@@ -74,9 +79,12 @@ func (r Reply) Decode(key, version int16) (kmsg.Response, error) {
 	if !b.Ok() {
 		return nil, fmt.Errorf("an answer of %d bytes", len(r.Frame))
 	}
+
 	if err := resp.ReadFrom(b.Src); err != nil {
 		return nil, err
 	}
+
+	// The decoder overlooks bytes behind the last field. Encoding the answer again finds them.
 	if again := resp.AppendTo(nil); string(again) != string(b.Src) {
 		return nil, fmt.Errorf("encodes to other bytes again: %x, not %x", again, b.Src)
 	}
@@ -95,6 +103,7 @@ func Replies(ids *IDs, key, version int16, kafka, here Reply, scope Scope) []Dif
 	if k, h := kafka.Frame[4:8], here.Frame[4:8]; string(k) != string(h) {
 		return []Difference{{"correlation id", fmt.Sprint(k), fmt.Sprint(h)}}
 	}
+
 	want, err := kafka.Decode(key, version)
 	if err != nil {
 		return []Difference{{"answer", err.Error(), "not looked at"}}

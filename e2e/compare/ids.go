@@ -123,11 +123,14 @@ func (m *IDs) patchBatch(b []byte) bool {
 	if size := record.Batch(b).Size(); size >= batchHeader && size < int64(len(b)) {
 		b = b[:size] // more may follow
 	}
+
 	pid := int64(binary.BigEndian.Uint64(b[batchProducerID:]))
 	bound, ok := m.bound[idKey("producer", pid)].(int64)
 	if !ok || bound == pid {
 		return false
 	}
+
+	// The CRC covers the producer id. A test may have sent a wrong CRC on purpose.
 	sealed := binary.BigEndian.Uint32(b[batchCRC:]) == crc32.Checksum(b[batchAttributes:], castagnoli)
 	binary.BigEndian.PutUint64(b[batchProducerID:], uint64(bound))
 	if sealed {
@@ -141,6 +144,8 @@ func (m *IDs) same(kind string, want, got any) bool {
 	if !free(want) {
 		return want == got
 	}
+
+	// Once an id is bound, every later answer has to agree with it.
 	bound, ok := m.bound[idKey(kind, want)]
 	if ok {
 		return bound == got

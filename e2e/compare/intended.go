@@ -27,6 +27,7 @@ func ReadIntended(path string) (Intended, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	var all Intended
 	for line := range strings.SplitSeq(string(text), "\n") {
 		line = strings.TrimSpace(line)
@@ -63,6 +64,7 @@ func (all Intended) Unexpected(name string, found []Difference) []Difference {
 		}
 	}
 	for _, d := range found {
+		// The path of an explained element begins the paths of all its fields.
 		beside := func(at string) bool { return strings.HasPrefix(d.Field, at) }
 		if !all.expects(name, d) && !slices.ContainsFunc(explained, beside) {
 			left = append(left, d)

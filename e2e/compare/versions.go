@@ -17,6 +17,8 @@ func Advertised(ctx context.Context, addr string) (map[int16]Versions, error) {
 		return nil, err
 	}
 	defer cl.Close()
+
+	// From version 3 on, a broker refuses the request without the name and version of the client.
 	req := kmsg.NewPtrApiVersionsRequest()
 	req.ClientSoftwareName = "varve"
 	req.ClientSoftwareVersion = "1.0"
@@ -24,6 +26,7 @@ func Advertised(ctx context.Context, addr string) (map[int16]Versions, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	all := map[int16]Versions{}
 	for _, k := range resp.ApiKeys {
 		all[k.ApiKey] = Versions{k.MinVersion, k.MaxVersion}

@@ -69,6 +69,8 @@ func (s *Source) Read() (*Config, error) {
 		given[key] = value
 	}
 
+	// The environment comes last: it fills in what -X has not said. With a file of settings, only
+	// the environment's brokers count, and only if the file names none.
 	brokers := firstGiven(s.Brokers, given["brokers"], s.File["bootstrap.servers"])
 	for key := range Keys {
 		value, found := s.Env(EnvName(key))
@@ -79,6 +81,7 @@ func (s *Source) Read() (*Config, error) {
 	}
 	c := &Config{Brokers: addresses(firstGiven(brokers, given["brokers"], DefaultBrokers))}
 
+	// What -X says wins over the file.
 	set := maps.Clone(s.File)
 	if set == nil {
 		set = map[string]string{}
@@ -122,6 +125,8 @@ func addresses(list string) []string {
 // translate adds to set, which has Kafka's client settings, what the short names of given say.
 func translate(given, set map[string]string) error {
 	protocol := strings.ToUpper(set["security.protocol"])
+
+	// A file for TLS turns TLS on, unless tls.enabled says otherwise.
 	encrypts := strings.HasSuffix(protocol, "SSL") || given["tls.ca"]+given["tls.cert"]+given["tls.key"] != ""
 	switch enabled := strings.ToLower(given["tls.enabled"]); enabled {
 	case "":
@@ -131,6 +136,7 @@ func translate(given, set map[string]string) error {
 		return fmt.Errorf("tls.enabled=%s: take true or false", enabled)
 	}
 
+	// A file goes into the settings as its text, and replaces the store that they may name.
 	files := map[string]string{"tls.ca": "ssl.truststore.certificates", "tls.cert": "ssl.keystore.certificate.chain",
 		"tls.key": "ssl.keystore.key"}
 	instead := map[string]string{"tls.ca": "ssl.truststore.location", "tls.cert": "ssl.keystore.location"}
@@ -148,6 +154,7 @@ func translate(given, set map[string]string) error {
 		return errors.New("tls.cert and tls.key belong together: give both")
 	}
 
+	// security.protocol says both in one word: whether the client logs in, and whether it encrypts.
 	login := translateLogin(given, set)
 	set["security.protocol"] = map[bool]string{true: "SASL_", false: ""}[login] +
 		map[bool]string{true: "SSL", false: "PLAINTEXT"}[encrypts]
