@@ -20,6 +20,8 @@ func TestHearingIsOver(t *testing.T) {
 	open := OpenHearing(7, two, began)
 	objected := open.Hear(Testimony{By: 3, Objects: true}, began.Add(HearingPatience))
 	later := open.Hear(Testimony{By: 1, Memory: &Image{Version: 8, Brokers: map[BrokerID]*Broker{1: {ID: 1}}}}, began)
+	three := map[BrokerID]*Broker{1: {ID: 1}, 2: {ID: 2}, 3: {ID: 3}}
+	grown := open.Hear(Testimony{By: 1, Memory: &Image{Version: 8, Brokers: three}}, began)
 
 	for name, c := range map[string]struct {
 		h          Hearing
@@ -29,6 +31,7 @@ func TestHearingIsOver(t *testing.T) {
 		"both":                                 {hear(open, 1, 2), true, true},
 		"a reader does not count":              {hear(open, 1, NoBroker), false, true},
 		"the other one had died, as one knows": {later, true, true},
+		"a third one came back, as one knows":  {hear(grown, 2), false, true},
 		"nobody lived":                         {hear(OpenHearing(7, nil, began), 1), false, true},
 		"somebody objects":                     {hear(objected, 1, 2), false, false},
 	} {

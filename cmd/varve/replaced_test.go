@@ -65,7 +65,7 @@ func TestReplacedProcessStopsAcknowledging(t *testing.T) {
 	for !slices.Contains(seen, "last") && ctx.Err() == nil {
 		second.PollFetches(ctx).EachRecord(func(r *kgo.Record) { seen = append(seen, string(r.Value)) })
 	}
-	if seen = slices.Compact(seen); !slices.Equal(seen, []string{"before", "after", "last"}) {
+	if !slices.Equal(slices.Compact(slices.Clone(seen)), []string{"before", "after", "last"}) {
 		t.Errorf("consumers see %q", seen)
 	}
 }
@@ -148,8 +148,8 @@ func TestImagesOfAnEarlierProcessAreIgnored(t *testing.T) {
 	}
 }
 
-// joinedBroker returns broker 1, which has joined a new cluster. It gets no more images but from the
-// test.
+// joinedBroker returns broker 1, which has joined a new cluster. Only the test gives it further
+// images.
 func joinedBroker(t *testing.T) *broker {
 	t.Helper()
 	cfg, err := config.NewBroker(map[string]string{"node.id": "1", "listeners": "PLAINTEXT://127.0.0.1:0",
