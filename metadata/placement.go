@@ -91,14 +91,15 @@ func placeOne(live, fenced []*Broker, replicas, n int) []BrokerID {
 	return spread(order, replicas)
 }
 
-// spread takes the given number of brokers in order, one of each rack before a second of any. In
-// round n a rack may have n replicas.
+// spread takes the given number of brokers in order, one of each rack before a second of any. It
+// goes through the list several times: in the first pass a rack may get one replica, in the second
+// pass a second one, and so on.
 func spread(order []*Broker, replicas int) []BrokerID {
 	var chosen []BrokerID
 	onRack := map[string]int{}
-	for round := 1; len(chosen) < replicas; round++ {
+	for pass := 1; len(chosen) < replicas; pass++ {
 		for _, b := range order {
-			if len(chosen) < replicas && !slices.Contains(chosen, b.ID) && onRack[b.Rack] < round {
+			if len(chosen) < replicas && !slices.Contains(chosen, b.ID) && onRack[b.Rack] < pass {
 				chosen = append(chosen, b.ID)
 				onRack[b.Rack]++
 			}

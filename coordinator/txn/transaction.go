@@ -71,8 +71,8 @@ type transaction struct {
 	// there is nothing to drop.
 	undelivered []metadata.Decision
 	tidyAt      time.Time
-	// announced is false until the markers that a former coordinator has left are on their way. The
-	// first tick sends them.
+	// A former coordinator may have left decisions whose markers have not all arrived. announced is
+	// false until this coordinator has sent those markers, which the first tick does.
 	announced bool
 
 	writing     *change
