@@ -179,7 +179,7 @@ func (s *Store) RaiseLeaderEpoch(ctx context.Context, tp metadata.TopicPartition
 		// The epoch cannot overflow: near its end it rises by half of what is left.
 		_, err := tx.Exec(ctx,
 			`UPDATE partition SET leader_epoch = $3::int + least($4, (2147483647 - $3::int) / 2),
-				partition_epoch++
+				partition_epoch = partition_epoch + 1
 			WHERE topic_id = $1 AND partition = $2`, tp.TopicID, tp.Partition, known, metadata.EpochGap)
 		return true, err
 	})
