@@ -305,8 +305,9 @@ func (l *loop[M, E, F]) ring() {
 		// There are two ways to get here. The first: Postgres is known to be away. The shell stops
 		// the machines' Clock during an outage, so no timer can be set to the deadline. Instead,
 		// the shell asks Postgres again and again until it is back. The second: the deadline has
-		// come. But Postgres may be away although no call has failed yet, and an outage must not
-		// end anybody's session. So a deadline takes effect only if Postgres has answered just now.
+		// come. But Postgres may be away although no call has failed yet, and neither a group
+		// member nor a transaction may time out during an outage. So a deadline takes effect only
+		// if Postgres has answered just now.
 		if !l.shell.clock.confirmed() {
 			l.shell.doubt() // wakes all loops when Postgres has answered
 			l.timer.Reset(outagePause)

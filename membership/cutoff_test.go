@@ -39,9 +39,9 @@ func TestOnlyOneBrokerIsCutOff(t *testing.T) {
 	await(t, "broker 1 is back", func() bool { return two.sees(1) && !one.node.Replaced() })
 }
 
-// TestPostgresIsAwayForAll: no broker gets an answer from Postgres for longer than a session lasts.
-// So each broker asks the others whether their images still list it as live. All say yes, so nobody
-// is replaced, and each broker remains the coordinator of its groups.
+// TestPostgresIsAwayForAll: all brokers are cut off from Postgres, and the outage lasts longer than
+// a broker's session. So each broker asks the others whether their images still list it as live.
+// All say yes, so nobody is replaced, and each broker remains the coordinator of its groups.
 func TestPostgresIsAwayForAll(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t)

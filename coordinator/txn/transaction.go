@@ -34,21 +34,17 @@ type transaction struct {
 	// stored says that Postgres has a row at all.
 	stored bool
 
-	// running says that a transaction runs, and began says since when. After a takeover this can be
-	// a guess: see unsure.
+	// running says that a transaction runs, and began says since when.
+	//
+	// The beginning of a transaction is not always written to Postgres. So a coordinator that takes
+	// the id over from another coordinator always assumes that a transaction runs, and counts its
+	// time from the takeover.
 	running bool
 	began   time.Time
-	// unsure is true after this coordinator has taken the id over from another coordinator, and has
-	// found no running transaction in the row. The beginning of a transaction is not always written
-	// to Postgres, so this coordinator is in doubt about two things:
-	//   - whether a transaction runs. This doubt ends as soon as the producer adds a partition
-	//     or offsets at this coordinator (see heardOf).
-	//   - which participants the transaction wrote to before the takeover. So all participants in
-	//     the row get its marker.
-	//
-	// The second doubt remains, so unsure stays true until the transaction ends. But if the
-	// producer adds nothing for transaction.timeout.ms, the method timeOut finds out whether a
-	// transaction is open, and a definite answer sets unsure to false.
+	// unsure says that the coordinator has made this assumption, and that the row did not confirm
+	// it. While unsure is true, the coordinator also assumes that the transaction has written to
+	// every participant in the row. unsure becomes false when the transaction ends, or when the
+	// method timeOut has found out whether a transaction is open.
 	unsure  bool
 	probing bool // the answer to a probe is awaited
 
