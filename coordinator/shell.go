@@ -141,8 +141,8 @@ func (s *Shell[M, E, F]) Apply(image *metadata.Image) {
 // Send gives an event to the machine of a key. It waits while the shard has too much to do. Events
 // that one goroutine sends for one key arrive in their order.
 //
-// The event carries a Reply for the machine's answer. Pass the same Reply as reply, so that the
-// shell can fail it
+// The event carries a Reply for the machine's answer. The argument reply must be that same Reply,
+// so that the shell can fail it
 //   - with NOT_COORDINATOR if another broker has the shard, or gets it before the machine has
 //     answered;
 //   - with COORDINATOR_LOAD_IN_PROGRESS while the shard is being loaded;

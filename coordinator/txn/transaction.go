@@ -41,10 +41,10 @@ type transaction struct {
 	// time from the takeover.
 	running bool
 	began   time.Time
-	// unsure says that the coordinator has made this assumption, and that the row did not confirm
-	// it. While unsure is true, the coordinator also assumes that the transaction has written to
-	// every participant in the row. unsure becomes false when the transaction ends, or when the
-	// method timeOut has found out whether a transaction is open.
+	// unsure says that running is only this assumption, because the row does not tell whether a
+	// transaction runs. While unsure is true, the coordinator also assumes that the transaction has
+	// written to every participant in the row. unsure becomes false when the transaction ends, or
+	// when the method timeOut has found out whether a transaction is open.
 	unsure  bool
 	probing bool // the answer to a probe is awaited
 

@@ -148,7 +148,8 @@ const lockSettledTopics = `SELECT FROM topic
 const lockShards = `SELECT shard, epoch FROM coordinator_shard
 	WHERE kind = 'group' AND shard = ANY (ARRAY(SELECT unnest($1::int[]))) ORDER BY shard FOR SHARE`
 
-// saveTransactions writes the rows of shards whose epochs are in force.
+// saveTransactions writes the rows of transactional ids. It leaves out the ids of a shard whose
+// epoch is stale.
 const saveTransactions = transactionColumns +
 	` JOIN coordinator_shard AS k ON k.kind = 'group' AND k.shard = c.s AND k.epoch = c.n` + replaceTransactions
 
@@ -207,7 +208,8 @@ const settleOffsets = `WITH d AS MATERIALIZED (
 		(SELECT shard FROM grp WHERE grp.group_id = v.group_id), h.id, h.version
 	FROM visible AS v JOIN highest AS h USING (group_id, topic_id, partition)`
 
-// deleteTransactions deletes rows of shards whose epochs are in force.
+// deleteTransactions deletes the rows of transactional ids. It leaves out the ids of a shard whose
+// epoch is stale.
 const deleteTransactions = `DELETE FROM txn USING unnest($1::bytea[], $2::int[], $3::int[]) AS c (id, s, n)
 	JOIN coordinator_shard AS k ON k.kind = 'group' AND k.shard = c.s AND k.epoch = c.n WHERE txn.id = c.id`
 
