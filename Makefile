@@ -54,7 +54,7 @@ SIMULATE_FLAGS ?=
 simulate: ## made-up histories of one partition under all kinds of faults, without and with transactions, for a minute each; SIMULATE_FLAGS="-for 8h", or "-histories 100000 -seed 7"
 	go test ./replica -run '^TestSimulate' -count=1 -v -timeout 0 $(or $(SIMULATE_FLAGS),-for 1m)
 
-simulate-mutants: ## whether the simulation finds mistakes that are planted in the code, one at a time: some minutes; SIMULATE_FLAGS="-only hearing -histories 1000000"
+simulate-mutants: ## whether the simulation and the tests find mistakes that are planted in the code, one at a time; SIMULATE_FLAGS="-only eligible -histories 1000000"
 	go test ./e2e/mutants -run '^TestMistakesAreFound$$' -count=1 -v -timeout 0 -find $(SIMULATE_FLAGS)
 
 CLIENT_FLAGS ?=

@@ -16,7 +16,7 @@ import (
 )
 
 var (
-	find   = flag.Bool("find", false, "have the simulation look for the mistakes: TestMistakesAreFound")
+	find   = flag.Bool("find", false, "look for the mistakes: TestMistakesAreFound")
 	only   = flag.String("only", "", "the mistakes whose names match this regular expression")
 	budget = flag.Int("histories", 200000, "histories after which a mistake counts as not found")
 	seed   = flag.Uint64("seed", 1, "seed of the first history")
@@ -27,7 +27,11 @@ const root = "../.."
 // TestMistakesCanBePlanted holds the table against the code: who changes a guard finds its mistake
 // here, and adapts it.
 func TestMistakesCanBePlanted(t *testing.T) {
-	for _, m := range slices.Concat(mistakes, transactionMistakes) {
+	all := slices.Concat(mistakes, transactionMistakes)
+	for _, m := range testedMistakes {
+		all = append(all, m.mistake)
+	}
+	for _, m := range all {
 		if _, err := m.planted(); err != nil {
 			t.Errorf("%s: %v", m.name, err)
 		}
@@ -54,7 +58,8 @@ func (m mistake) planted() (map[string]string, error) {
 }
 
 // TestMistakesAreFound builds the simulation with each mistake, without touching the code, and
-// plays histories until one fails. It prints the table of docs/testing.md.
+// plays histories until one fails. For a mistake that names a test, it runs that test instead. It
+// prints the tables of docs/testing.md.
 func TestMistakesAreFound(t *testing.T) {
 	if !*find {
 		t.Skip("takes minutes: make simulate-mutants")
@@ -62,6 +67,8 @@ func TestMistakesAreFound(t *testing.T) {
 	table := "| mistake | found within histories |\n|---|---:|\n"
 	table += look(t, mistakes, "^TestSimulate$")
 	table += look(t, transactionMistakes, "^TestSimulateTransactions$")
+	table += "\n| mistake | test that fails | in |\n|---|---|---|\n"
+	table += runNamedTests(t)
 	t.Log("\n" + table)
 }
 
@@ -112,7 +119,7 @@ var (
 // wrong.
 func (m mistake) search(dir, simulation string) (found int, how string, err error) {
 	binary := filepath.Join(dir, "simulation")
-	if err := m.build(dir, binary); err != nil {
+	if err := m.build("replica", dir, binary); err != nil {
 		return 0, "", err
 	}
 	out, err := exec.Command(binary, "-test.run", simulation, "-histories", fmt.Sprint(*budget), "-seed",
@@ -131,9 +138,9 @@ func (m mistake) search(dir, simulation string) (found int, how string, err erro
 	return found, how, err
 }
 
-// build makes the simulation from the code with the mistake in it. The compiler takes the changed
-// files from dir: the code itself stays as it is.
-func (m mistake) build(dir, binary string) error {
+// build makes the tests of package pkg from the code with the mistake in it. The compiler takes the
+// changed files from dir: the code itself stays as it is.
+func (m mistake) build(pkg, dir, binary string) error {
 	files, err := m.planted()
 	if err != nil {
 		return err
@@ -160,8 +167,8 @@ func (m mistake) build(dir, binary string) error {
 		return err
 	}
 
-	if out, err := exec.Command("go", "test", "-c", "-ldflags=-s -w", "-overlay", list, "-o", binary,
-		"varve/replica").CombinedOutput(); err != nil {
+	if out, err := exec.Command("go", "test", "-c", "-vet=off", "-ldflags=-s -w", "-overlay", list, "-o", binary,
+		"varve/"+pkg).CombinedOutput(); err != nil {
 		return fmt.Errorf("%w: %s", err, out)
 	}
 	return nil

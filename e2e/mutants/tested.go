@@ -1,0 +1,261 @@
+package mutants
+
+// A testedMistake is one that an ordinary test has to find, because the simulation does not.
+type testedMistake struct {
+	dir  string // of the test's package
+	test string
+	mistake
+}
+
+var testedMistakes = []testedMistake{
+	// The simulation runs this code, but has not been seen to find these.
+	{"replica", "TestAFetchOfAnEarlierLeaderEpochAcknowledgesNothing", mistake{
+		"a fetch counts that was checked in an earlier leader epoch",
+		[]edit{{"replica/role_leader.go",
+			`if !m.leads() || m.epoch != leaderEpoch {`,
+			`if !m.leads() {`}}}},
+	{"metadata", "TestStartReassignment", mistake{
+		"the leader epoch stays when a reassignment takes a replica away",
+		[]edit{{"metadata/reassign.go",
+			`	if len(gone) > 0 {
+		next.LeaderEpoch++
+	}`,
+			``}}}},
+	{"metadata", "TestHearingIsOver", mistake{
+		"a hearing ends with the first testimony",
+		[]edit{{"metadata/hearing.go",
+			`allHeard := len(h.Awaited) > 0 && len(minus(h.Awaited, h.Heard)) == 0`,
+			`allHeard := len(h.Heard) > 0`}}}},
+	{"metadata", "TestHearingIsOver", mistake{
+		"a hearing waits for those who lived as the database has it, not as the latest memory has it",
+		[]edit{{"metadata/hearing.go",
+			`h.Awaited = liveOf(t.Memory.Brokers)`,
+			``}}}},
+	{"metadata", "TestRecallLate", mistake{
+		"a broker that comes late is believed, whatever the others have committed",
+		[]edit{{"metadata/settlement.go",
+			`if movedAway || s.mayHaveCommitted(p) {`,
+			`if movedAway {`}}}},
+	{"replica", "TestAHighWatermarkThatFallsIsSavedAtOnce", mistake{
+		"a high watermark that falls is not saved before the log grows",
+		[]edit{{"replica/role_follower.go",
+			"m.edit(save{})\n\t}\n\tif cured {",
+			"}\n\tif cured {"}}}},
+	{"replica", "TestLateAnswersChangeNothing", mistake{
+		"a follower cuts its log as its last leader says",
+		[]edit{{"replica/role.go",
+			`return r.epoch == epoch && (`,
+			`return (`}}}},
+	{"replica", "TestAFollowerKeepsALogThatItsLeaderContinues", mistake{
+		"a follower throws away a log that its leader continues",
+		[]edit{{"replica/role_follower.go",
+			`case own >= e.localStart:`,
+			`case false:`}}}},
+	{"replica", "TestAFollowerKeepsALogThatItsLeaderContinues", mistake{
+		"a follower begins anew below the end of its log",
+		[]edit{{"replica/role_follower.go",
+			`if m.follows(e.epoch) && m.facts.end < e.at {`,
+			`if m.follows(e.epoch) {`}}}},
+	{"replica", "TestALeaderResignsBeforeItRebuilds", mistake{
+		"a leader leads on while its log is rebuilt",
+		[]edit{{"replica/role_image.go",
+			`m.become(role{mode: modeRebuilding, epoch: p.LeaderEpoch, leader: metadata.NoBroker})`,
+			`if !m.leads() {
+				m.become(role{mode: modeRebuilding, epoch: p.LeaderEpoch, leader: metadata.NoBroker})
+			}`}}}},
+	{"replica", "TestALeaderResignsBeforeItRebuilds", mistake{
+		"a rebuilt log is led before Postgres knows of it",
+		[]edit{{"replica/role_follower.go",
+			`m.run(reportRebuilt{m.epoch, e.at})`,
+			`m.run(reportRebuilt{m.epoch, e.at}); rebuiltEvent{m.epoch}.step(m, now)`}}}},
+
+	// The shell around a replica's machine, of which the simulation has a copy of its own.
+	{"fetch", "TestErrorsOfOnePartition", mistake{
+		"a leader serves a fetch of an earlier leader epoch",
+		[]edit{{"replica/partition.go",
+			`case currentLeaderEpoch >= 0 && currentLeaderEpoch < r.epoch:`,
+			`case false:`}}}},
+	{"cmd/varve", "TestImagesOfAnEarlierProcessAreIgnored", mistake{
+		"a broker acts on images from before its registration",
+		[]edit{{"cmd/varve/broker.go",
+			`if own == nil || node.Epoch() == 0 || own.Epoch < node.Epoch() {`,
+			`if own == nil {`}}}},
+	{"cmd/varve", "TestReplacedProcessStopsAcknowledging", mistake{
+		"a process that was replaced keeps its partitions",
+		[]edit{{"cmd/varve/broker.go",
+			`b.partitions.Deposed()`,
+			``}}}},
+	{"replica", "TestRecordsOfTheLastLeaderComeTooLate", mistake{
+		"a follower appends what its last leader sent",
+		[]edit{{"replica/follower.go",
+			`if !p.followsIn(epoch) {`,
+			`if false {`}}}},
+	{"replica", "TestAFetcherKeepsTheLaterLeaderEpoch", mistake{
+		"a fetcher goes back to an earlier leader epoch",
+		[]edit{{"replica/fetcher.go",
+			`if x.outdated(f.parts[key]) {`,
+			`if false {`}}}},
+	{"server", "TestAFollowerBeginsWhereItsLeadersLogBegins", mistake{
+		"a follower that began anew does not ask again",
+		[]edit{{"replica/restart.go",
+			`if x.p.followsIn(x.epoch) {`,
+			`if false {`}}}},
+	{"replica", "TestALostLogIsOfflineNeverEmpty", mistake{
+		"a lost log is replaced by an empty one",
+		[]edit{{"replica/place.go",
+			`if assigned, counts := m.assigned(s); counts {`,
+			`if assigned, _ := m.assigned(s); false {`}}}},
+	{"membership", "TestTheOldPrimaryIsRefused", mistake{
+		"brokers go back to the primary that they have left",
+		[]edit{{"membership/load.go",
+			`p.hearing.left[current.History.ID] = true`,
+			``}}}},
+
+	// The log on the disk.
+	{"commitlog", "TestLeaderEpochsAscend", mistake{
+		"a follower takes batches of a later epoch than its leader's",
+		[]edit{{"commitlog/append.go",
+			`case b.LeaderEpoch() > leaderEpoch:`,
+			`case false:`}}}},
+	{"commitlog", "TestATruncationDoesNotWaitForTheSyncer", mistake{
+		"a truncation is not synced",
+		[]edit{{"commitlog/truncate.go",
+			`err = file.Sync()`,
+			``}}}},
+	{"commitlog", "TestTruncationVoidsASyncThatIsUnderWay", mistake{
+		"a sync counts that began before a truncation",
+		[]edit{{"commitlog/log.go",
+			`if generation != l.sync.mu.generation || end <=`,
+			`if end <=`}}}},
+	{"commitlog", "TestRolledSegmentsAreSynced", mistake{
+		"a segment that has just rolled is not synced",
+		[]edit{{"commitlog/syncer.go",
+			`= l.sync.mu.rolled`,
+			`= l.sync.mu.rolled[:0]`}}}},
+	{"commitlog", "TestFailedSyncIsNeverTriedAgain", mistake{
+		"a directory works on after a failed sync",
+		[]edit{{"commitlog/syncer.go",
+			`s.d.fail(err)`,
+			``}}}},
+	{"commitlog", "TestAFailedSyncIsToldTwice", mistake{
+		"a segment forgets that its sync failed",
+		[]edit{{"commitlog/syncer.go",
+			`if s.syncing.failure != nil {`,
+			`if s.syncing.failure = nil; false {`}}}},
+	{"internal/vfs", "TestSyncAllEmptiesTheDrivesCache", mistake{
+		"syncfs is trusted to empty the drive's cache on XFS",
+		[]edit{{"internal/vfs/sync_linux.go",
+			`	}
+	return unix.Fdatasync(fd)`,
+			`	}
+	return nil`}}}},
+	{"commitlog", "TestACleanEndCountsOnce", mistake{
+		"the marker of a clean end stays while the directory is in use",
+		[]edit{{"commitlog/identity.go",
+			`errors.Join(d.fs.Remove(path), d.fs.SyncDir(d.path))`,
+			`d.fs.SyncDir(d.path)`}}}},
+	{"commitlog", "TestTornOrRotten", mistake{
+		"recovery takes a torn batch for records",
+		[]edit{{"commitlog/scan.go",
+			`case !b.CheckCRC():`,
+			`case false:`}}}},
+	{"commitlog", "TestRecoveryCutsTheFile", mistake{
+		"recovery leaves what is behind the last sound batch in the file",
+		[]edit{{"commitlog/replay.go",
+			`file.Truncate(int64(pos))`,
+			`error(nil)`}}}},
+	{"commitlog", "TestTruncationBelowCompaction", mistake{
+		"a log is only cut where compaction has thinned it",
+		[]edit{{"commitlog/truncate.go",
+			`offset < thinned && start < thinned {`,
+			`offset < thinned && false {`}}}},
+	{"replica", "TestTombstonesGoByATrustedClock", mistake{
+		"tombstones go by a clock that is in doubt",
+		[]edit{{"replica/cleaner.go",
+			`if !sure {`,
+			`if !sure && false {`}}}},
+
+	// What the bucket lets a broker drop.
+	{"tiering", "TestNothingIsTrimmedForWhatAnEarlierEpochKnew", mistake{
+		"a leader trims what the bucket had in an earlier leader epoch",
+		[]edit{{"tiering/trim.go",
+			`c.since != p.LeaderEpoch() || `,
+			``}}}},
+	{"tiering", "TestReplacedRecordsStayLocalUntilTheyAreUploaded", mistake{
+		"a leader trims records of which the bucket has another history",
+		[]edit{{"tiering/trim.go",
+			`c.sharedWith(p.Log().Epochs())`,
+			`c`}}}},
+	{"replica", "TestNothingAboveTheHighWatermarkIsTrimmed", mistake{
+		"a replica trims above its high watermark",
+		[]edit{{"replica/partition.go",
+			`DeleteBefore(min(offset, p.hw.Load()))`,
+			`DeleteBefore(offset)`}}}},
+
+	// Locks, fences and the order of writes in Postgres.
+	{"metadata/postgres", "TestAlterISRAgainstFencing", mistake{
+		"in-sync replicas change while a broker is being fenced",
+		[]edit{{"metadata/postgres/isr.go",
+			`FOR SHARE`,
+			``}}}},
+	{"metadata/postgres", "TestLeaderFence", mistake{
+		"the upload of a deposed leader becomes live",
+		[]edit{{"metadata/postgres/segments.go",
+			"lockLed(ctx, tx, tp, seg.Uploader, seg.LeaderEpoch, `FOR SHARE`)",
+			`error(nil)`}}}},
+	{"metadata/postgres", "TestCommitSegmentAgainstAnElection", mistake{
+		"a leader changes while its upload is being committed",
+		[]edit{{"metadata/postgres/segments.go",
+			"tp, seg.Uploader, seg.LeaderEpoch, `FOR SHARE`",
+			"tp, seg.Uploader, seg.LeaderEpoch, ``"}}}},
+	{"metadata/postgres", "TestCommitAnswerLost", mistake{
+		"nobody asks what became of an upload whose COMMIT was not answered",
+		[]edit{{"metadata/postgres/segments.go",
+			`return s.resolveCommit(ctx, o, seg, err)`,
+			`return err`}}}},
+	{"metadata/postgres", "TestSegmentLife", mistake{
+		"retention dooms segments that can be read",
+		[]edit{{"metadata/postgres/segments.go",
+			`if readable > 0 {`,
+			`if false {`}}}},
+	{"metadata/postgres", "TestNewDiskLosesLeadership", mistake{
+		"an in-sync replica goes on in a new directory after it lost its own",
+		[]edit{{"metadata/postgres/dirs.go",
+			`if lost && slices.Contains(p.ISR, self) {`,
+			`if false {`}}}},
+	{"metadata/postgres", "TestOffsetsAgainstATakeover", mistake{
+		"offsets are committed while their shard is being taken over",
+		[]edit{{"metadata/postgres/transactions.go",
+			`ORDER BY shard FOR SHARE`,
+			`ORDER BY shard`}}}},
+	{"metadata/postgres", "TestShardFence", mistake{
+		"a coordinator that lost its shard acknowledges commits",
+		[]edit{{"metadata/postgres/offsets.go",
+			`if found[shard] != epoch {`,
+			`if false {`}}}},
+	{"metadata/postgres", "TestOffsetsAfterACommitOfUnknownOutcome", mistake{
+		"a commit of unknown outcome wins over the next one",
+		[]edit{{"metadata/postgres/offsets.go",
+			`WHERE (grp_offset.off, `,
+			`WHERE false AND (grp_offset.off, `}}}},
+	{"metadata/postgres", "TestOffsetsThatWereGivenUpAreNotCommitted", mistake{
+		"COMMIT is sent together with the offsets",
+		[]edit{{"metadata/postgres/offsets.go",
+			`batch.Queue(updateOffsets, rows.columns()...)`,
+			`batch.Queue(updateOffsets, rows.columns()...); batch.Queue("COMMIT AND CHAIN")`}}}},
+	{"coordinator", "TestAShardHasOneWriter", mistake{
+		"a shard has several writers at a time",
+		[]edit{{"coordinator/queue.go",
+			`if !q.mu.running {`,
+			`if true {`}}}},
+	{"metadata/postgres", "TestARenewalShortensSessionsFromTheFuture", mistake{
+		"sessions last longer when Postgres' clock goes back",
+		[]edit{{"metadata/postgres/controller.go",
+			`b.expires_at > clock_timestamp() + b.ttl`,
+			`false`}}}},
+	{"metadata/postgres", "TestFullSessionsAfterOutage", mistake{
+		"sessions end when Postgres' clock jumps ahead",
+		[]edit{{"metadata/postgres/controller.go",
+			`SELECT l.expires_at < clock_timestamp() OR`,
+			`SELECT`}}}},
+}
