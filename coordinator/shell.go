@@ -100,9 +100,9 @@ func New[M Machine[E, F], E, F any](cfg Config[M, E, F]) *Shell[M, E, F] {
 }
 
 // Close answers all requests with COORDINATOR_NOT_AVAILABLE, and returns when all goroutines have
-// ended. A call of Try that is under way is cancelled. Close cancels only the shell's context. If
-// package group or txn runs writes under another context, it must cancel that context before it
-// calls Close.
+// ended. Close cancels the shell's context, and with it any call of Try that is under way. If
+// package group or txn runs writes under a context of its own, it must cancel that context before
+// it calls Close.
 func (s *Shell[M, E, F]) Close() {
 	s.cancel()
 	s.work.Wait()

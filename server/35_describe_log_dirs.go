@@ -20,7 +20,8 @@ var _ = register(api{key: kmsg.DescribeLogDirs, min: 1, max: 5, needs: rights{{t
 
 // handleDescribeLogDirs reports each log directory. If no topics are named it also reports the
 // bucket as one more directory, "remote://BUCKET/PREFIX", as Redpanda does. Only a partition's
-// leader reports what the bucket has of it. A segment that is on disk, too, counts in both.
+// leader reports what the bucket has of it. A segment that is both on disk and in the bucket counts
+// twice: in its log directory, and in the bucket's directory.
 func handleDescribeLogDirs(_ context.Context, s *Server, r *request) reply {
 	req := r.Request.(*kmsg.DescribeLogDirsRequest)
 	resp := kmsg.NewPtrDescribeLogDirsResponse()

@@ -101,10 +101,11 @@ func (s *Store) SaveTransactions(ctx context.Context, shards []metadata.ShardTra
 	}
 
 	// updateAtOnce may run the statements twice, and an attempt that got no answer may commit after
-	// later writes. That does no harm to rows that are saved: a write changes a row only if it
-	// brings a later version. But a deletion has no version, and might hit an id that somebody uses
-	// again. So a batch with a deletion goes through updateBatch. There the broker sends COMMIT
-	// only when it has the answers to the statements, so an attempt without answers never commits.
+	// later writes. That is harmless for an insert or update, which changes an existing row only if
+	// it brings a later version. But a deletion has no version, and might hit an id that somebody
+	// uses again. So a batch with a deletion goes through updateBatch. There the broker sends
+	// COMMIT only when it has the answers to the statements, so an attempt without answers never
+	// commits.
 	save := s.updateAtOnce
 	if len(rows.deleted.ids) > 0 {
 		save = s.updateBatch
