@@ -3,15 +3,18 @@
 package cluster
 
 import (
+	"fmt"
 	"os"
 	"testing"
 	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
 
 	"varve/internal/testcluster"
 )
 
 // TestDiskReplaced gives a broker an empty disk: it fills it from the other replicas and is in sync
-// again.
+// again. Then it leads, so that readers get what it has copied.
 func TestDiskReplaced(t *testing.T) {
 	s := begin(t, 3)
 	s.perform(func(int) {
@@ -21,8 +24,36 @@ func TestDiskReplaced(t *testing.T) {
 			t.Fatal(err)
 		}
 		s.Broker(id).Start(t)
+		s.awaitISR(3)
+		s.electPreferred(id)
 	})
 	s.end()
+}
+
+// electPreferred has a broker lead the partitions whose first replica it is. Each topic has some.
+func (s *scene) electPreferred(id int) {
+	s.t.Helper()
+	testcluster.Eventually(s.t, isrWait, func() error {
+		// The metadata tells whether the election has succeeded.
+		_, _ = kadm.NewClient(s.admin).ElectLeaders(s.t.Context(), kadm.ElectPreferredReplica, nil)
+
+		led := map[string]bool{}
+		for _, t := range s.metadata().Topics {
+			for _, p := range t.Partitions {
+				if int(p.Replicas[0]) != id {
+					continue
+				}
+				if int(p.Leader) != id {
+					return fmt.Errorf("%s-%d is led by %d, not by %d", *t.Topic, p.Partition, p.Leader, id)
+				}
+				led[*t.Topic] = true
+			}
+		}
+		if len(led) != len(s.topics) {
+			return fmt.Errorf("broker %d leads only partitions of %v", id, led)
+		}
+		return nil
+	})
 }
 
 // TestSlowDisk lets every write and sync of one broker's disk take up to half a second, or hang for

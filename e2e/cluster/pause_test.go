@@ -18,8 +18,9 @@ func TestPause(t *testing.T) {
 		pauses = append(pauses, 30*time.Second, 60*time.Second)
 	}
 	for name, choose := range map[string]func(s *scene) int{
-		"leader":     func(s *scene) int { id, _ := s.aLeader(); return id },
-		"controller": func(s *scene) int { return s.controller() },
+		"leader":                  func(s *scene) int { id, _ := s.aLeader(); return id },
+		"controller":              func(s *scene) int { return s.controller() },
+		"transaction coordinator": func(s *scene) int { return s.transactionCoordinator() },
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := begin(t, 3)

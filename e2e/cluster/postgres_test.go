@@ -37,6 +37,7 @@ func TestPostgresCut(t *testing.T) {
 }
 
 // TestPostgresDown stops Postgres for a while: producing and replicating go on all the time.
+// Transactions wait, and none of their producers has to be started anew.
 func TestPostgresDown(t *testing.T) {
 	s := begin(t, 3)
 	s.perform(func(int) {
@@ -53,6 +54,9 @@ func TestPostgresDown(t *testing.T) {
 		s.silences("Postgres stopped", allPartitions())
 	})
 	s.end()
+	if err := s.writers.Fatal(); err != nil {
+		t.Errorf("transactional producers got fatal errors: %v", err)
+	}
 }
 
 // TestPostgresSlow holds up every answer of Postgres, and a broker dies meanwhile: before that

@@ -8,6 +8,8 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kadm"
+
 	"varve/internal/historycheck"
 	"varve/internal/testcluster"
 )
@@ -35,6 +37,18 @@ func (s *scene) startTransactions() {
 	s.copiers = historycheck.StartCopiers(s.history, historycheck.CopiersConfig{Addr: s.Bootstrap(), From: transacted,
 		To: copied, Group: "copiers", Copiers: 2, Logf: s.t.Logf})
 	s.t.Cleanup(s.copiers.Stop)
+}
+
+// transactionCoordinator is the broker that coordinates the first producer of transactions.
+func (s *scene) transactionCoordinator() int {
+	s.t.Helper()
+	id := s.writers.FirstID()
+	var found kadm.FindCoordinatorResponse
+	testcluster.Eventually(s.t, wait, func() error {
+		found = kadm.NewClient(s.admin).FindTxnCoordinators(s.t.Context(), id)[id]
+		return found.Err
+	})
+	return int(found.NodeID)
 }
 
 // awaitCommits waits until each producer has committed transactions that began after now.

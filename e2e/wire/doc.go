@@ -9,5 +9,6 @@
 // requests are sent with the broker's. Blanked is what is free: time stamps the broker sets,
 // addresses, paths, throttle times, texts of errors, cluster ids, exact leader epochs. Everything
 // else that differs must stand in testdata/wire/differences.txt with its reason. An exchange of an
-// API version that the broker does not advertise is skipped and counted.
+// API version that the broker does not advertise is skipped. The test lists those that Varve may
+// skip.
 package wire

@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"net"
 	"path/filepath"
+	"slices"
 	"testing"
 	"time"
 
@@ -24,6 +25,10 @@ var against = flag.String("against", "varve", "varve, kafka, or HOST:PORT of a p
 
 // patience is how long an answer may take; Kafka had as long.
 const patience = 3 * time.Second
+
+// unserved are the exchanges in API versions that Varve does not advertise. Without this list, an
+// API that is no longer advertised would only make the test shorter.
+var unserved = []string{"get-telemetry-subscriptions"}
 
 func TestMain(m *testing.M) { testcluster.Main(m) }
 
@@ -47,10 +52,10 @@ func TestAnswersAreKafkas(t *testing.T) {
 	r := &replay{addr: addr, ids: compare.NewIDs(), apis: apis}
 
 	compared := 0
-	skipped := map[string]int{}
+	var skipped []string
 	for _, x := range readExchanges(t, filepath.Join(dir, "exchanges.txt")) {
 		if x.framed() && !r.serves(x.key(), x.version()) {
-			skipped[x.api]++
+			skipped = append(skipped, x.name)
 			continue
 		}
 
@@ -72,6 +77,9 @@ func TestAnswersAreKafkas(t *testing.T) {
 		t.Errorf("%s: no answer needs this entry any more: %s", list, line)
 	}
 	t.Logf("%d exchanges compared; skipped for want of the API version: %v", compared, skipped)
+	if *against == "varve" && !slices.Equal(skipped, unserved) {
+		t.Errorf("skipped exchanges: %q, want %q", skipped, unserved)
+	}
 }
 
 // prepare starts the broker that was asked for, makes the topics and starts it again, so that

@@ -2,11 +2,13 @@ package historycheck
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"math/rand/v2"
 	"sync"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kversion"
 	"golang.org/x/time/rate"
@@ -37,6 +39,10 @@ type Writers struct {
 	account *account
 	cancel  context.CancelFunc
 	running sync.WaitGroup
+	mu      struct {
+		sync.Mutex
+		fatal []error
+	}
 }
 
 // StartWriters starts the producers. They run until Stop.
@@ -63,6 +69,27 @@ func (w *Writers) Since(before map[string]int, n int) error {
 		}
 	}
 	return nil
+}
+
+// FirstID returns the transactional id of the first producer.
+func (w *Writers) FirstID() string { return writerName(0) }
+
+// Fatal returns the errors so far by which a broker told a producer not to try again. Such a
+// producer was replaced, so nothing else shows them.
+func (w *Writers) Fatal() error {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return errors.Join(w.mu.fatal...)
+}
+
+// noteFailure logs why a transaction has failed, and keeps the error if it is fatal.
+func (w *Writers) noteFailure(err error) {
+	w.cfg.Logf("%v", err)
+	if refusal, ok := errors.AsType[*kerr.Error](err); ok && !refusal.Retriable {
+		w.mu.Lock()
+		defer w.mu.Unlock()
+		w.mu.fatal = append(w.mu.fatal, err)
+	}
 }
 
 // Stop ends the producers, each when its transaction has ended.
@@ -101,7 +128,7 @@ func (w *Writers) run(ctx context.Context, i int) {
 		f, err := w.transact(producer, name, number, random)
 		w.account.enter(name, f)
 		if err != nil {
-			w.cfg.Logf("transaction %d of %s: %v", number, name, err)
+			w.noteFailure(fmt.Errorf("transaction %d of %s: %w", number, name, err))
 			producer.Close()
 			producer = nil
 		}
