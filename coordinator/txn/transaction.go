@@ -311,9 +311,9 @@ type write struct{ metadata.TransactionWrite }
 // then name the partitions that have the marker, or do not need it any more.
 type deliver struct{ metadata.Decision }
 
-// probe asks the leaders of participants whether the producer has a transaction open there, and
-// Postgres whether offsets wait for its end. The machine gets the answer in an event of type
-// probed.
+// probe asks the leader of each participant whether the producer has a transaction open in that
+// partition. It also asks Postgres whether the producer has sent offsets that wait for a commit or
+// an abort. The machine gets the answer in an event of type probed.
 type probe struct {
 	producer     metadata.Producer
 	participants []metadata.TopicPartition

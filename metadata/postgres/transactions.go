@@ -19,9 +19,9 @@ import (
 // are loaded here, but it may be cut off from Postgres, and miss the hearing. So LoadTransactions
 // adds the recent rows to this broker's memory, too.
 //
-// Like all methods for transactions, LoadTransactions fails while brokers have yet to agree on the
-// database's history: the database may lack commits or aborts that have already been reported to
-// clients.
+// Like all methods for transactions, LoadTransactions fails from a failover of Postgres until the
+// hearing is over. During that time, the database may lack commits or aborts that have already been
+// reported to clients.
 func (s *Store) LoadTransactions(ctx context.Context, shard, epoch int32) ([]metadata.Transaction, error) {
 	var out []metadata.Transaction
 	var now time.Time
@@ -73,8 +73,9 @@ func (s *Store) SaveTransactions(ctx context.Context, shards []metadata.ShardTra
 		return nil, err
 	}
 
-	// Each statement that writes leaves out the shards whose epochs are stale. Topics come before
-	// shards in the order of locks.
+	// Each statement that writes leaves out the shards whose epochs are stale. Committing offsets
+	// locks their topics, and topics must be locked before shards. So if there are offsets to
+	// settle, the batch locks their topics first.
 	var committed []settledOffset
 	statements := func() *pgx.Batch {
 		committed = nil
@@ -131,8 +132,7 @@ func checkTransactionShards(rows pgx.Rows, shards []metadata.ShardTransactions) 
 	return refused, nil
 }
 
-// askHistory fails while the brokers have yet to agree on the database's history (see
-// metadata.Hearing).
+// askHistory fails from a failover of Postgres until the hearing is over (see metadata.Hearing).
 const askHistory = `SELECT settled_history()`
 
 // lockSettledTopics locks the topics whose offsets settleOffsets is about to move. The INSERT of
