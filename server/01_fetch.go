@@ -377,12 +377,13 @@ func (s *Server) fillFetchError(p *kmsg.FetchResponseTopicPartition, err error, 
 	p.LastStableOffset = -1
 	p.LogStartOffset = -1
 
-	if !errors.Is(err, kerr.UnknownTopicOrPartition) {
-		return
+	// Kafka's list is empty, not null, if it has refused the partition before it read the log.
+	unknown := errors.Is(err, kerr.UnknownTopicOrPartition)
+	if unknown || errors.Is(err, kerr.TopicAuthorizationFailed) {
+		p.AbortedTransactions = []kmsg.FetchResponseTopicPartitionAbortedTransaction{}
 	}
 
-	p.AbortedTransactions = []kmsg.FetchResponseTopicPartitionAbortedTransaction{} // as Kafka: not null
-	if req.Version >= fetchTopicIDVersion && !knownTopic {
+	if unknown && req.Version >= fetchTopicIDVersion && !knownTopic {
 		p.ErrorCode = kerr.UnknownTopicID.Code
 	}
 }
