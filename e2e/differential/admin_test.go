@@ -6,7 +6,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// acls asks for what only a broker with an authorizer has. Nothing comes of it in either.
+// acls asks for what only a broker with an authorizer has. Only eve, who never comes, is concerned.
 func (s *sequence) acls() {
 	describe := kmsg.NewPtrDescribeACLsRequest()
 	create := kmsg.NewPtrCreateACLsRequest()
@@ -24,6 +24,7 @@ func (s *sequence) acls() {
 	creation.PermissionType = kmsg.ACLPermissionTypeAllow
 	create.Creations = append(create.Creations, creation)
 	filter := kmsg.NewDeleteACLsRequestFilter()
+	filter.Principal = &creation.Principal
 	filter.ResourceType = 1
 	filter.Operation = 1
 	filter.PermissionType = 1
@@ -81,6 +82,9 @@ func (s *sequence) credentials() {
 		user := kmsg.NewDescribeUserSCRAMCredentialsRequestUser()
 		user.Name = pick(s, "eve", "adam", "")
 		req.Users = append(req.Users, user)
+	}
+	if req.Users == nil && s.speaker == s.user {
+		return // Kafka never answers if it refuses a request for all users
 	}
 	s.ask(req, "")
 }

@@ -19,6 +19,7 @@ import (
 
 	"varve/e2e/compare"
 	"varve/internal/testcluster"
+	"varve/internal/testpg"
 )
 
 var (
@@ -43,7 +44,7 @@ const workers = 16
 // attempts is how often a sequence must differ to count.
 const attempts = 5
 
-func TestMain(m *testing.M) { testcluster.Main(m) }
+func TestMain(m *testing.M) { testcluster.Main(testpg.Main(m)) }
 
 // An operation is played as often as its weight says.
 type operation struct {
@@ -93,9 +94,11 @@ var operations = []operation{
 
 // A pair is the two brokers and what is known about their answers.
 type pair struct {
-	kafka, here string // addresses
-	versions    map[int16]compare.Versions
-	intended    compare.Intended
+	kafka, here   string // addresses
+	versions      map[int16]compare.Versions
+	intended      compare.Intended
+	refusals      compare.Intended // intended too, in answers to users
+	administrator string           // a super user; empty: the brokers let everybody in
 
 	mu       sync.Mutex
 	failures []string // what the test reports at its end
@@ -110,20 +113,30 @@ func (p *pair) fail(t *testing.T, format string, args ...any) {
 	p.failures = append(p.failures, fmt.Sprintf(format, args...))
 }
 
-// TestSequences plays sequences on both brokers until all are done.
-func TestSequences(t *testing.T) {
-	root := testcluster.Root(t)
-	intended, err := compare.ReadIntended(filepath.Join(root, "e2e/differential/differences.txt"))
+func readIntended(t *testing.T, file string) compare.Intended {
+	t.Helper()
+	all, err := compare.ReadIntended(filepath.Join(testcluster.Root(t), "e2e/differential", file))
 	if err != nil {
 		t.Fatal(err)
 	}
+	return all
+}
 
-	p := &pair{kafka: *runningKafka, here: *runningHere, intended: intended}
+// newPair returns one whose brokers are yet to be started.
+func newPair(t *testing.T) *pair {
+	t.Helper()
+	p := &pair{kafka: *runningKafka, here: *runningHere, intended: readIntended(t, "differences.txt")}
 	t.Cleanup(func() { // the last of all, below what the brokers said
 		for _, f := range p.failures {
 			t.Error(f)
 		}
 	})
+	return p
+}
+
+// TestSequences plays sequences on both brokers until all are done.
+func TestSequences(t *testing.T) {
+	p := newPair(t)
 	if p.kafka == "" {
 		p.kafka = testcluster.StartKafka(t, t.TempDir(), kafkaProperties...).Addr
 	}
@@ -132,7 +145,14 @@ func TestSequences(t *testing.T) {
 	}
 	p.negotiate(t)
 	p.warm(t)
+	p.playAsked(t, *count)
+	for _, line := range p.intended.Unused() {
+		t.Logf("no answer needed this entry: %s", line)
+	}
+}
 
+// playAsked plays the one sequence that the command line names, or else n of them.
+func (p *pair) playAsked(t *testing.T, n int) {
 	if *one != 0 {
 		s := p.sequence(*one, 0)
 		s.verbose = t.Logf
@@ -141,27 +161,38 @@ func TestSequences(t *testing.T) {
 		}
 		return
 	}
-	p.play(t)
-	for _, line := range intended.Unused() {
-		t.Logf("no answer needed this entry: %s", line)
-	}
+	p.play(t, n)
 }
 
 // negotiate finds the versions that both serve.
 func (p *pair) negotiate(t *testing.T) {
 	t.Helper()
-	kafka, err1 := compare.Advertised(t.Context(), p.kafka)
-	here, err2 := compare.Advertised(t.Context(), p.here)
-	if err := errors.Join(err1, err2); err != nil {
-		t.Fatal(err)
+	req := kmsg.NewPtrApiVersionsRequest()
+	req.SetVersion(3)
+	req.ClientSoftwareName = "varve"
+	req.ClientSoftwareVersion = "1.0"
+
+	admin := p.linksOf(p.administrator)
+	defer admin.close()
+	var served [][]kmsg.ApiVersionsResponseApiKey
+	for _, l := range admin.each() {
+		answer, err := l.await(req, func(kmsg.Response) bool { return true })
+		if err != nil {
+			t.Fatal(err)
+		}
+		served = append(served, answer.(*kmsg.ApiVersionsResponse).ApiKeys)
 	}
 
 	p.versions = map[int16]compare.Versions{}
-	for key, k := range kafka {
-		if h, ok := here[key]; ok {
-			p.versions[key] = compare.Versions{Min: max(k.Min, h.Min), Max: min(k.Max, h.Max)}
+	for _, k := range served[0] {
+		for _, h := range served[1] {
+			if h.ApiKey == k.ApiKey {
+				p.versions[k.ApiKey] = compare.Versions{Min: max(k.MinVersion, h.MinVersion),
+					Max: min(k.MaxVersion, h.MaxVersion)}
+			}
 		}
 	}
+
 	// Older versions of Produce are advertised for the sake of old clients, and not served.
 	p.versions[0] = compare.Versions{Min: 3, Max: p.versions[0].Max}
 }
@@ -170,10 +201,9 @@ func (p *pair) negotiate(t *testing.T) {
 // is first looked for.
 func (p *pair) warm(t *testing.T) {
 	t.Helper()
-	for _, addr := range []string{p.kafka, p.here} {
-		l := link{addr: addr}
-		defer l.close()
-
+	admin := p.linksOf(p.administrator)
+	defer admin.close()
+	for _, l := range admin.each() {
 		transactional := kmsg.NewPtrInitProducerIDRequest()
 		transactional.TransactionalID = new("warm")
 		transactional.TransactionTimeoutMillis = 60_000
@@ -205,9 +235,9 @@ func (p *pair) warm(t *testing.T) {
 
 // play runs the sequences, then those that failed once more, and reports each sort of failure that
 // stays.
-func (p *pair) play(t *testing.T) {
+func (p *pair) play(t *testing.T, n int) {
 	var seeds []uint64
-	for seed := *from; len(seeds) < *count; seed++ {
+	for seed := *from; len(seeds) < n; seed++ {
 		if !*only || aboutTransactions(seed) {
 			seeds = append(seeds, seed)
 		}

@@ -88,8 +88,9 @@ func (s *sequence) catchUp() {
 		}
 		return sum
 	}
-	want := end(must(s.kafka.try(req)))
-	testwait.Poll(5*time.Second, time.Millisecond, func() bool { return end(must(s.here.try(req))) >= want })
+	want := end(must(s.admin.kafka.try(req)))
+	testwait.Poll(5*time.Second, time.Millisecond,
+		func() bool { return end(must(s.admin.here.try(req))) >= want })
 }
 
 // records makes a batch, of an idempotent producer when there is one and chance wants it.

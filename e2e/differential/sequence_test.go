@@ -25,12 +25,14 @@ type sequence struct {
 	pair    *pair
 	seed    uint64
 	prefix  string // of the names that are its own
-	kafka   link
-	here    link
 	ids     *compare.IDs
 	asked   int32
 	changes int                              // by changeAnother
 	verbose func(format string, args ...any) // nil: quiet
+
+	admin   *links // may do everything; it also looks at how far the brokers are
+	user    *links // nil: the brokers do not know their clients
+	speaker *links // one of the two: it sends the requests whose answers are compared
 
 	topics    []*topic
 	producers []*producer
@@ -67,15 +69,15 @@ func (f finding) Error() string {
 }
 
 func (p *pair) sequence(seed uint64, attempt int) *sequence {
+	admin := p.linksOf(p.administrator)
 	return &sequence{Rand: rand.New(rand.NewPCG(seed, 0)), pair: p, seed: seed,
 		prefix: fmt.Sprintf("seq-%d-%d-%d-", seed, attempt, began%1e6),
-		kafka:  link{addr: p.kafka}, here: link{addr: p.here}, ids: compare.NewIDs()}
+		admin:  admin, speaker: admin, ids: compare.NewIDs()}
 }
 
 // run plays the sequence up to the first [finding], or to what the test could not do.
 func (s *sequence) run() (err error) {
-	defer s.kafka.close()
-	defer s.here.close()
+	defer s.admin.close()
 	defer func() {
 		if r := recover(); r != nil {
 			failure, ok := r.(broken)
@@ -87,6 +89,12 @@ func (s *sequence) run() (err error) {
 			}
 		}
 	}()
+
+	if s.pair.administrator != "" {
+		s.user = s.pair.linksOf(pick(s, userNames...))
+		defer s.user.close()
+		s.denySome()
+	}
 
 	all := operations
 	if aboutTransactions(s.seed) {
@@ -101,6 +109,7 @@ func (s *sequence) run() (err error) {
 	}
 
 	for range 5 + s.IntN(36) {
+		s.takeTurns()
 		at := s.IntN(total)
 		for _, o := range all {
 			at -= o.weight
@@ -110,6 +119,7 @@ func (s *sequence) run() (err error) {
 			}
 		}
 	}
+	s.speaker = s.admin
 	s.cleanUp()
 	return nil
 }
@@ -226,9 +236,9 @@ func (s *sequence) exchange(name, text string, key, version int16, toKafka, toHe
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
-		here, failure = s.askUntilDone(&s.here, toHere, key, version)
+		here, failure = s.askUntilDone(&s.speaker.here, toHere, key, version)
 	}()
-	kafka, err := s.askUntilDone(&s.kafka, toKafka, key, version)
+	kafka, err := s.askUntilDone(&s.speaker.kafka, toKafka, key, version)
 	<-done
 	must(0, err)
 	must(0, failure)
@@ -241,7 +251,7 @@ func (s *sequence) exchange(name, text string, key, version int16, toKafka, toHe
 		ours, _ = here.Decode(key, version) // an error is a difference that Replies tells
 	}
 	if s.verbose != nil {
-		s.verbose("%s\n  request %s\n  Kafka   %s\n  here    %s", name, text, outcome(answer, kafka),
+		s.verbose("%s\n  request %s\n  Kafka   %s\n  here    %s", s.signed(name), text, outcome(answer, kafka),
 			outcome(ours, here))
 	}
 	if answer != nil && ours != nil && thrown(answer) && !thrown(ours) {
@@ -251,12 +261,24 @@ func (s *sequence) exchange(name, text string, key, version int16, toKafka, toHe
 	}
 
 	found := compare.Replies(s.ids, key, version, kafka, here, compare.Scope{Foreign: s.foreign})
-	if left := s.pair.intended.Unexpected(name, found); len(left) > 0 {
-		panic(broken{finding{api: kmsg.NameForKey(key), name: name, request: s.asked, left: left, sent: text,
-			kafka: outcome(answer, kafka), here: outcome(ours, here)}})
+	left := s.pair.intended.Unexpected(name, found)
+	if s.speaker == s.user {
+		left = s.pair.refusals.Unexpected(name, left)
+	}
+	if len(left) > 0 {
+		panic(broken{finding{api: kmsg.NameForKey(key), name: s.signed(name), request: s.asked, left: left,
+			sent: text, kafka: outcome(answer, kafka), here: outcome(ours, here)}})
 	}
 	s.endIfApart(found)
 	return answer
+}
+
+// signed adds to the name of a request who sends it, if the brokers know that.
+func (s *sequence) signed(name string) string {
+	if s.user == nil {
+		return name
+	}
+	return name + " as " + s.speaker.kafka.user
 }
 
 // thrown says whether an answer holds UNKNOWN_SERVER_ERROR.
@@ -328,7 +350,7 @@ func (s *sequence) wait(name string, partitions int) [16]byte {
 	}
 
 	var ids [][16]byte
-	for _, l := range []*link{&s.kafka, &s.here} {
+	for _, l := range s.admin.each() {
 		answer := must(l.await(meta, func(r kmsg.Response) bool {
 			t := r.(*kmsg.MetadataResponse).Topics[0]
 			ready := !slices.ContainsFunc(t.Partitions,

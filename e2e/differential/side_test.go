@@ -9,6 +9,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"varve/e2e/authorization"
 	"varve/e2e/compare"
 	"varve/internal/testwait"
 )
@@ -19,14 +20,37 @@ const patience = 20 * time.Second
 // A link is a client's connection to one of the two brokers.
 type link struct {
 	addr string
+	user string   // who logs in; empty: nobody
 	conn net.Conn // nil: to be opened
+}
+
+// links are one client's connections to both brokers.
+type links struct{ kafka, here link }
+
+func (p *pair) linksOf(user string) *links {
+	return &links{kafka: link{addr: p.kafka, user: user}, here: link{addr: p.here, user: user}}
+}
+
+func (both *links) each() []*link { return []*link{&both.kafka, &both.here} }
+
+func (both *links) close() {
+	both.kafka.close()
+	both.here.close()
+}
+
+// open connects, and logs in if the link has a user.
+func (l *link) open() (err error) {
+	l.conn, err = net.Dial("tcp", l.addr)
+	if err != nil || l.user == "" {
+		return err
+	}
+	return authorization.LogIn(l.conn, l.user)
 }
 
 // ask sends bytes and reads one answer.
 func (l *link) ask(request []byte) (compare.Reply, error) {
 	if l.conn == nil {
-		var err error
-		if l.conn, err = net.Dial("tcp", l.addr); err != nil {
+		if err := l.open(); err != nil {
 			return compare.Reply{}, err
 		}
 	}

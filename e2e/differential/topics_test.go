@@ -289,9 +289,9 @@ func (s *sequence) awaitSettings(t *topic) {
 		}
 		return set
 	}
-	want := settings(must(s.here.try(req)))
+	want := settings(must(s.admin.here.try(req)))
 	testwait.Poll(2*time.Second, time.Millisecond,
-		func() bool { return maps.Equal(settings(must(s.kafka.try(req))), want) })
+		func() bool { return maps.Equal(settings(must(s.admin.kafka.try(req))), want) })
 	s.changeAnother()
 }
 
@@ -311,12 +311,12 @@ func (s *sequence) changeAnother() {
 	change.Resources = []kmsg.IncrementalAlterConfigsRequestResource{{ResourceType: groupResource, ResourceName: name,
 		Configs: []kmsg.IncrementalAlterConfigsRequestResourceConfig{{Name: "consumer.session.timeout.ms",
 			Value: &value}}}}
-	must(s.kafka.try(change))
+	must(s.admin.kafka.try(change))
 	req := kmsg.NewPtrDescribeConfigsRequest()
 	req.SetVersion(1)
 	req.Resources = []kmsg.DescribeConfigsRequestResource{{ResourceType: groupResource, ResourceName: name,
 		ConfigNames: []string{"consumer.session.timeout.ms"}}}
-	must(s.kafka.await(req, func(r kmsg.Response) bool {
+	must(s.admin.kafka.await(req, func(r kmsg.Response) bool {
 		configs := r.(*kmsg.DescribeConfigsResponse).Resources[0].Configs
 		return len(configs) == 1 && configs[0].Value != nil && *configs[0].Value == value
 	}))

@@ -450,13 +450,13 @@ func (s *sequence) findTransactionCoordinator() {
 
 // stateOf is what Kafka's coordinator says about a writer.
 func (s *sequence) stateOf(w *writer) string {
-	answer := must(s.kafka.try(describe(w)))
+	answer := must(s.admin.kafka.try(describe(w)))
 	return answer.(*kmsg.DescribeTransactionsResponse).TransactionStates[0].State
 }
 
 // awaitMarkers waits until both coordinators have written the markers of the last transaction.
 func (s *sequence) awaitMarkers(w *writer) {
-	for _, l := range []*link{&s.kafka, &s.here} {
+	for _, l := range s.admin.each() {
 		must(l.await(describe(w), func(r kmsg.Response) bool {
 			return !strings.HasPrefix(r.(*kmsg.DescribeTransactionsResponse).TransactionStates[0].State, "Prepare")
 		}))
