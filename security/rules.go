@@ -1,7 +1,6 @@
 package security
 
 import (
-	"maps"
 	"slices"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -19,7 +18,10 @@ type rules struct {
 type resourceRules struct {
 	literal  map[string]*patternRules
 	prefixed map[string]*patternRules
-	lengths  []int // of the prefixes that there are, bytes
+
+	// lengths has the lengths of the prefixes that begin with each byte, ascending. A name is
+	// looked up once for each length of its first byte. nil: there is no prefix.
+	lengths *[256][]int
 }
 
 // patternRules are the ACLs of one pattern.
@@ -47,8 +49,12 @@ func (r *resourceRules) each(name string, f func(*patternRules) bool) {
 		}
 	}
 
+	if r.lengths == nil {
+		return
+	}
+
 	// The lengths ascend, so the first one that is too long ends the search.
-	for _, length := range r.lengths {
+	for _, length := range r.lengths[firstByte(name)] {
 		if length > len(name) {
 			return
 		}
@@ -115,14 +121,40 @@ func arrange(acls []metadata.ACL) *rules {
 		p.of[Principal(a.Principal)] = append(p.of[Principal(a.Principal)], one)
 	}
 
-	// A name is looked up once for each length, however many prefixes there are.
 	for i := range all.byResource {
 		r := &all.byResource[i]
-		lengths := map[int]bool{}
-		for prefix := range r.prefixed {
-			lengths[len(prefix)] = true
-		}
-		r.lengths = slices.Sorted(maps.Keys(lengths))
+		r.lengths = lengthsOf(r.prefixed)
 	}
 	return all
+}
+
+// lengthsOf returns resourceRules.lengths for the prefixes.
+func lengthsOf(prefixed map[string]*patternRules) *[256][]int {
+	if len(prefixed) == 0 {
+		return nil
+	}
+
+	var lengths [256][]int
+	for prefix := range prefixed {
+		first := firstByte(prefix)
+		lengths[first] = append(lengths[first], len(prefix))
+	}
+
+	// The empty prefix fits every name, whatever it begins with.
+	for i := range lengths {
+		if prefixed[""] != nil {
+			lengths[i] = append(lengths[i], 0)
+		}
+		slices.Sort(lengths[i])
+		lengths[i] = slices.Compact(lengths[i])
+	}
+	return &lengths
+}
+
+// firstByte returns 0 for the empty name.
+func firstByte(name string) byte {
+	if name == "" {
+		return 0
+	}
+	return name[0]
 }

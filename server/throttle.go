@@ -65,6 +65,11 @@ func (c *conn) currentTerms() *terms {
 // the client has to wait. The connection of a client that is muted for longer than it may be idle
 // ends: the client may have left, which nobody can see while nothing is read.
 func (c *conn) awaitUnmuted() error {
+	// Most clients are never muted, and their requests need not read the clock.
+	if c.throttle.muted.Load() == 0 {
+		return nil
+	}
+
 	giveUp := c.server.now().Add(c.idle)
 	for {
 		now := c.server.now()
