@@ -111,8 +111,8 @@ func (s *Shell[M, E, F]) Close() {
 // Clock returns the clock of Moment.Now.
 func (s *Shell[M, E, F]) Clock() *Clock { return &s.clock }
 
-// Image returns the last image that Config.Concerns has accepted, as machines see it in their next
-// Moment. It is nil before the first one.
+// Image returns the last image for which Config.Concerns returned true. Machines see that image in
+// their next Moment. Until there is such an image, Image returns nil.
 func (s *Shell[M, E, F]) Image() *metadata.Image { return s.concerning.Load() }
 
 // Apply follows the metadata: it takes over the shards that the image gives to this broker, and

@@ -19,9 +19,9 @@ import (
 // are loaded here, but it may be cut off from Postgres, and miss the hearing. So LoadTransactions
 // adds the recent rows to this broker's memory, too.
 //
-// Like all methods for transactions, LoadTransactions fails from a failover of Postgres until the
-// hearing is over. During that time, the database may lack commits or aborts that have already been
-// reported to clients.
+// After a failover or a restore of Postgres, LoadTransactions fails until the hearing is over, as
+// do all methods for transactions. During that time, the database may lack commits or aborts that
+// have already been reported to clients.
 func (s *Store) LoadTransactions(ctx context.Context, shard, epoch int32) ([]metadata.Transaction, error) {
 	var out []metadata.Transaction
 	var now time.Time
@@ -132,7 +132,8 @@ func checkTransactionShards(rows pgx.Rows, shards []metadata.ShardTransactions) 
 	return refused, nil
 }
 
-// askHistory fails from a failover of Postgres until the hearing is over (see metadata.Hearing).
+// askHistory fails if Postgres has failed over or was restored, and the hearing is not over yet
+// (see metadata.Hearing).
 const askHistory = `SELECT settled_history()`
 
 // lockSettledTopics locks the topics whose offsets settleOffsets is about to move. The INSERT of
