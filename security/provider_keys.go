@@ -65,9 +65,10 @@ func (p *providerKeys) VerifySignature(_ context.Context, token string) ([]byte,
 	}
 
 	// The provider may have added the token's key since the last fetch, or withdrawn it. If the
-	// provider is known to fail, a token of an old key does not wait for it.
+	// provider has failed just now, a token of an old key does not wait for it. An older failure
+	// says nothing: the provider may be back, and have withdrawn the key.
 	fetched := p.beginFetch()
-	if err == nil && known.failure != nil {
+	if err == nil && known.failure != nil && time.Since(known.tried) < keysTimeout {
 		return claims, nil
 	}
 	<-fetched

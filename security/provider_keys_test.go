@@ -116,6 +116,27 @@ func TestAProviderThatHangs(t *testing.T) {
 	})
 }
 
+// TestAnOldFailureExcusesNothing: one fetch fails, and nobody logs in for an hour. Meanwhile the
+// provider is back, and has withdrawn its key.
+func TestAnOldFailureExcusesNothing(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p := newNearProvider(t)
+		token := p.token()
+		p.mustLogIn(token)
+		p.hangs.Store(true)
+		pass(time.Hour)
+		p.mustLogIn(token)
+
+		p.hangs.Store(false)
+		p.rotate("second")
+		pass(time.Hour)
+		_, err := p.oauth.check(token)
+		if err == nil || !strings.Contains(err.Error(), "no key of the provider") {
+			t.Errorf("with the withdrawn key: %v", err)
+		}
+	})
+}
+
 // TestBadTokensSpareTheProvider: however many come, the broker fetches once after each pause. Good
 // tokens do not wait meanwhile.
 func TestBadTokensSpareTheProvider(t *testing.T) {
