@@ -25,41 +25,44 @@ func handleDescribeTransactions(_ context.Context, s *Server, r *request) reply 
 	req := r.Request.(*kmsg.DescribeTransactionsRequest)
 	return later(func(ctx context.Context) reply {
 		resp := kmsg.NewPtrDescribeTransactionsResponse()
-		for _, id := range req.TransactionalIDs {
-			if !s.enforce(r, toDescribe, aTransactionalID(id)) {
-				state := kmsg.NewDescribeTransactionsResponseTransactionState()
-				state.TransactionalID = id
+
+		// The coordinator gets all ids at once. places says where each one stands in the answer.
+		var ids []string
+		var places []int
+		for i, id := range req.TransactionalIDs {
+			state := kmsg.NewDescribeTransactionsResponseTransactionState()
+			state.TransactionalID = id
+			switch {
+			case !s.enforce(r, toDescribe, aTransactionalID(id)):
 				state.ErrorCode = kerr.TransactionalIDAuthorizationFailed.Code
-				resp.TransactionStates = append(resp.TransactionStates, state)
+			case id == "":
+				state.ErrorCode = kerr.InvalidRequest.Code
+			default:
+				ids = append(ids, id)
+				places = append(places, i)
+			}
+			resp.TransactionStates = append(resp.TransactionStates, state)
+		}
+		if len(ids) == 0 {
+			return answer(resp)
+		}
+
+		described, refusals := s.cfg.Transactions.Describe(ctx, ids...)
+		for i, place := range places {
+			if refusals[i] != nil {
+				resp.TransactionStates[place].ErrorCode = refusals[i].Code
 				continue
 			}
-
-			// A client that may see the transactional id may not see all of its topics.
-			state := s.describeTransaction(ctx, id)
-			state.Topics = slices.DeleteFunc(state.Topics,
-				func(t kmsg.DescribeTransactionsResponseTransactionStateTopic) bool {
-					return !s.allows(r, toDescribe, aTopic(t.Topic))
-				})
-			resp.TransactionStates = append(resp.TransactionStates, state)
+			resp.TransactionStates[place] = s.transactionState(r, described[i])
 		}
 		return answer(resp)
 	})
 }
 
-func (s *Server) describeTransaction(ctx context.Context, id string) kmsg.DescribeTransactionsResponseTransactionState {
+// transactionState returns the answer about one transactional id.
+func (s *Server) transactionState(r *request, d txn.Description) kmsg.DescribeTransactionsResponseTransactionState {
 	state := kmsg.NewDescribeTransactionsResponseTransactionState()
-	state.TransactionalID = id
-	if id == "" {
-		state.ErrorCode = kerr.InvalidRequest.Code
-		return state
-	}
-
-	d, err := s.cfg.Transactions.Describe(ctx, id)
-	if err != nil {
-		state.ErrorCode = err.Code
-		return state
-	}
-
+	state.TransactionalID = d.ID
 	state.State = d.State
 	state.TimeoutMillis = int32(d.Timeout.Milliseconds())
 
@@ -76,8 +79,9 @@ func (s *Server) describeTransaction(ctx context.Context, id string) kmsg.Descri
 	for _, tp := range d.Partitions {
 		topic := im.Topics[tp.TopicID]
 
-		// A topic that was deleted has no name to answer with.
-		if topic == nil {
+		// A topic that was deleted has no name to answer with. And a client that may see the
+		// transactional id may not see all of its topics.
+		if topic == nil || !s.allows(r, toDescribe, aTopic(topic.Name)) {
 			continue
 		}
 
@@ -126,6 +130,11 @@ func handleListTransactions(_ context.Context, s *Server, r *request) reply {
 		return answer(resp) // nothing is in an unknown state
 	}
 
+	// Matching may take long, so the broker matches only the ids that the client may see.
+	filter.Wants = func(id string) bool {
+		return s.allows(r, toDescribe, aTransactionalID(id)) && (pattern == nil || pattern.MatchString(id))
+	}
+
 	return later(func(ctx context.Context) reply {
 		found, err := s.cfg.Transactions.List(ctx, filter)
 		if err != nil {
@@ -134,11 +143,6 @@ func handleListTransactions(_ context.Context, s *Server, r *request) reply {
 		}
 
 		for _, d := range found {
-			// Matching may take long, and nobody may make the broker match what he may not see.
-			if !s.allows(r, toDescribe, aTransactionalID(d.ID)) || pattern != nil && !pattern.MatchString(d.ID) {
-				continue
-			}
-
 			state := kmsg.NewListTransactionsResponseTransactionState()
 			state.TransactionalID = d.ID
 			state.ProducerID = d.Producer.ID

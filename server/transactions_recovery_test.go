@@ -48,9 +48,12 @@ func TestToolsAtAnotherCoordinator(t *testing.T) {
 
 	next := s.cfg
 	coordinate(t, &next, txn.Config{Peers: &loopback{server: s}})
-	d, refusal := next.Transactions.Describe(ctx, "running")
-	if refusal != nil || d.State != "Ongoing" || len(d.Partitions) != 2 || d.Began.IsZero() {
-		t.Errorf("described as %+v, %v", d, refusal)
+	described, refusals := next.Transactions.Describe(ctx, "running", "unknown", "idle")
+	if d := described[0]; refusals[0] != nil || d.State != "Ongoing" || len(d.Partitions) != 2 || d.Began.IsZero() {
+		t.Errorf("described as %+v, %v", d, refusals[0])
+	}
+	if refusals[1] != kerr.TransactionalIDNotFound || refusals[2] != nil || described[2].State == "Ongoing" {
+		t.Errorf("the others are described as %+v, %v", described[1:], refusals[1:])
 	}
 
 	listed, refusal := next.Transactions.List(ctx, txn.Filter{States: map[string]bool{"Ongoing": true}, RunningFor: -1})
@@ -76,7 +79,7 @@ func TestProducerOutlastsItsTimeout(t *testing.T) {
 				kgo.TransactionTimeout(4*time.Second))
 			eventually(t, "the time-out", func() bool {
 				d, _ := s.cfg.Transactions.Describe(ctx, "slow")
-				return d.State == "CompleteAbort"
+				return d[0].State == "CompleteAbort"
 			})
 
 			late := producer.ProduceSync(ctx, &kgo.Record{Topic: "wire", Value: []byte("late")}).FirstErr()

@@ -34,8 +34,20 @@ type Description struct {
 	ifOpen *Description
 }
 
-// Describe returns what is known of a transactional id, or TRANSACTIONAL_ID_NOT_FOUND.
-func (c *Coordinator) Describe(ctx context.Context, id string) (Description, *kerr.Error) {
+// Describe returns what is known of each transactional id, in the order of ids. An id that is not
+// known has TRANSACTIONAL_ID_NOT_FOUND as its refusal. All ids share one round of questions to the
+// leaders, so a silent leader delays the call only once.
+func (c *Coordinator) Describe(ctx context.Context, ids ...string) (all []Description, refusals []*kerr.Error) {
+	all = make([]Description, len(ids))
+	refusals = make([]*kerr.Error, len(ids))
+	for i, id := range ids {
+		all[i], refusals[i] = c.askMachine(ctx, id)
+	}
+	return c.clearDoubts(ctx, all), refusals
+}
+
+// askMachine returns what the machine of a transactional id knows by itself.
+func (c *Coordinator) askMachine(ctx context.Context, id string) (Description, *kerr.Error) {
 	found, err := coordinator.Read(ctx, c.shell, coordinator.ShardOf(id),
 		func(machines map[string]*transaction) *Description {
 			t := machines[id]
@@ -52,7 +64,7 @@ func (c *Coordinator) Describe(ctx context.Context, id string) (Description, *ke
 	case found == nil:
 		return Description{}, kerr.TransactionalIDNotFound
 	}
-	return c.clearDoubts(ctx, []Description{*found})[0], nil
+	return *found, nil
 }
 
 // A Filter selects transactional ids. An empty set selects all.
@@ -60,6 +72,10 @@ type Filter struct {
 	States      map[string]bool
 	ProducerIDs map[int64]bool
 	RunningFor  time.Duration // only transactions that run for longer; negative: all
+
+	// Wants returns true for the ids that the caller may see, and asks for. It may be slow. nil:
+	// all.
+	Wants func(id string) bool
 }
 
 // List returns the transactional ids that this broker coordinates, sorted by id. It fails with
@@ -78,6 +94,12 @@ func (c *Coordinator) List(ctx context.Context, f Filter) ([]Description, *kerr.
 	})
 	if err != nil {
 		return nil, err
+	}
+
+	// Doubts cost questions to leaders and to Postgres. A client must not cause those for ids that
+	// it may not see.
+	if f.Wants != nil {
+		all = slices.DeleteFunc(all, func(d Description) bool { return !f.Wants(d.ID) })
 	}
 
 	all = slices.DeleteFunc(c.clearDoubts(ctx, all), func(d Description) bool { return !f.selects(d, now) })
