@@ -59,7 +59,7 @@ type loop[M Machine[E, F], E, F any] struct {
 	current    AnyReply   // of the request that is being handled; nil: none is
 	unanswered []AnyReply // of earlier requests; some of them have been answered since
 	sweepAt    int        // length of unanswered at which the answered ones are taken out
-	putOff     int        // rounds of the loop for which events of Shard.Later have waited
+	putOff     int        // how many rounds of the loop the events of Shard.Later have waited
 }
 
 func newLoop[M Machine[E, F], E, F any](s *Shell[M, E, F], index int32) *loop[M, E, F] {

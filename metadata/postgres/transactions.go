@@ -180,9 +180,10 @@ const replaceTransactions = ` ORDER BY c.id
 // the offsets of aborted transactions, and those that the producer sent in an earlier producer
 // epoch.
 //
-// It comes after saveTransactions, which has locked the rows of the transactional ids. If a row has
-// a later version by then, this attempt is late and must not touch the offsets: the id may have
-// begun its next transaction, in the same producer epoch.
+// It comes after saveTransactions, which has locked the rows of the transactional ids. An attempt
+// that got no answer may still run after later writes (see SaveTransactions). It then finds a row
+// with a later version than its own, and must not touch the offsets: the id may have begun its next
+// transaction, in the same producer epoch.
 //
 // Two producers may commit an offset for the same partition of a group at the same time, and a
 // statement can change a row only once. So only one of the two offsets is stored. It is the higher
