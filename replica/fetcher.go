@@ -95,12 +95,14 @@ func (f *fetcher) post(key metadata.TopicPartition, x *following) {
 	}
 }
 
+// run fetches from the leader until the manager closes. It holds a connection only while it has
+// partitions. After a failure it pauses, from leastPause up to mostPause, and connects again.
 func (f *fetcher) run() {
 	for f.m.ctx.Err() == nil {
 		f.receive(nil)
 
-		// Partitions may have another leader by now. This one may be gone for good, and must not be
-		// tried for ever.
+		// The fetcher drops partitions that no longer follow in the leader epoch that was posted.
+		// Otherwise it would dial for ever a leader that is gone for good.
 		maps.DeleteFunc(f.parts, func(_ metadata.TopicPartition, x *following) bool { return !x.p.followsIn(x.epoch) })
 		if len(f.parts) == 0 {
 			select {
@@ -225,9 +227,11 @@ func (f *fetcher) replaced(epoch metadata.BrokerEpoch) bool {
 	return b != nil && b.Epoch != epoch
 }
 
-// session drives one fetch session with the leader that is registered as epoch, until connect is to
-// end. A leader that does not answer in time becomes a suspect, and one that is silent for
-// replica.socket.timeout.ms is given up.
+// session drives one fetch session with the leader, whose broker epoch is epoch. It returns nil if
+// nothing is left to fetch, if the leader has registered again, or if the connection's login ends.
+//
+// While an answer is late, session reports the leader as a suspect, once per answerMargin. It
+// returns an error when no answer has come for replica.socket.timeout.ms.
 func (f *fetcher) session(ctx context.Context, conn Conn, epoch metadata.BrokerEpoch, answers <-chan received) error {
 	s := &fetchSession{f: f, dirty: map[metadata.TopicPartition]bool{}}
 	for key := range f.parts {
@@ -252,7 +256,9 @@ func (f *fetcher) session(ctx context.Context, conn Conn, epoch metadata.BrokerE
 			return nil
 		}
 
-		// A second request follows one that waits at the leader if partitions have come or gone.
+		// The fetcher usually sends when it waits for neither an answer nor the disks. If
+		// partitions have come or gone, it sends at once, even behind one request that waits at the
+		// leader. For that the leader must have given the session its id.
 		if s.inFlight == 0 && s.newsAwaited == nil || s.inFlight <= 1 && s.id != 0 && len(s.dirty) > 0 {
 			err := conn.Send(s.request())
 			if errors.Is(err, ErrLoginEnds) {
@@ -265,7 +271,7 @@ func (f *fetcher) session(ctx context.Context, conn Conn, epoch metadata.BrokerE
 
 		next := answers
 		if s.newsAwaited != nil {
-			next = nil // first the disks have to have what the last answer brought
+			next = nil // the next answer waits while the disks write what the last one brought
 		}
 
 		select {

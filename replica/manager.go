@@ -281,8 +281,11 @@ func (m *Manager) shownEpoch() metadata.BrokerEpoch {
 // difference is what a new image changes for this broker's replicas.
 type difference struct{ come, changed, gone []*Partition }
 
-// compare finds what im changes. It passes over topics that im shares with the image before, unless
-// the brokers' settings have changed: every topic may depend on these.
+// compare returns the replicas that come, change or go between the images was and im. It also
+// stores in each replica that stays or comes what im wants of it (see compareTopic).
+//
+// compare skips the topics that both images share, unless the brokers' settings have changed:
+// every topic may depend on these.
 func (m *Manager) compare(was, im *metadata.Image) (d difference) {
 	here := *m.partitions.Load()
 	all := !reflect.DeepEqual(was.BrokerConfigs, im.BrokerConfigs)
@@ -292,7 +295,9 @@ func (m *Manager) compare(was, im *metadata.Image) (d difference) {
 		}
 	}
 
-	if all { // a topic does not have all settings of its logs: some are only the broker's
+	// Some settings of a log are only the broker's. compareTopic does not see them change, so every
+	// open log gets its settings again here.
+	if all {
 		for _, p := range here {
 			if l := p.log.Load(); l != nil {
 				l.SetConfig(m.logConfig(p.want.Load().config))
@@ -464,7 +469,9 @@ func (m *Manager) newPartition(topic string, key metadata.TopicPartition) *Parti
 	return p
 }
 
-// same reports whether nothing that concerns the replica differs.
+// same reports whether s and cfg ask the same of the replica as was did. It need not compare the
+// other lists of replicas: PartitionEpoch grows when they change. LogStartOffset can rise without
+// a new epoch.
 func same(was *wanted, s *metadata.Partition, cfg *config.Topic) bool {
 	o := was.state
 	return o.LeaderEpoch == s.LeaderEpoch && o.PartitionEpoch == s.PartitionEpoch && o.Leader == s.Leader &&

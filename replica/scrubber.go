@@ -33,6 +33,8 @@ func (s scrubber) run() {
 	}
 }
 
+// pass checks, log by log, the segments that were last scrubbed more than an interval ago. All logs
+// share one rate. A log that fails to be scrubbed does not end the pass.
 func (s scrubber) pass() {
 	broker := s.m.cfg.Broker()
 	due := time.Now().Add(-broker.ScrubInterval)

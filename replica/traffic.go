@@ -78,7 +78,8 @@ func (c *collector) Describe(ch chan<- *prometheus.Desc) {
 	}
 }
 
-// Collect implements prometheus.Collector.
+// Collect implements prometheus.Collector. It sums the counters of the partitions that are here
+// now, by topic. The empty topic name stands for the total, which also has Manager.Elsewhere.
 func (c *collector) Collect(ch chan<- prometheus.Metric) {
 	var all counts
 	all.add(c.manager.Elsewhere())
