@@ -87,8 +87,9 @@ func (n *Node) registerFirst(ctx context.Context) error {
 	})
 }
 
-// insist takes a step of joining, all of which may be repeated, until it succeeds or is refused. It
-// takes the step again while the store is away, and after errNotYet.
+// insist calls step until it succeeds or ctx ends. It tries again while the store is away, and
+// after errNotYet. Any other error is a refusal, and insist returns it. step must be safe to
+// repeat, as all steps of joining are.
 func insist(ctx context.Context, step func() error) error {
 	for {
 		err := step()

@@ -35,12 +35,14 @@ func (p *Publisher) load(ctx context.Context) {
 			_ = p.lookAgain(ctx) // which sets hearing.again if that is still needed
 
 		case <-p.wake:
+			// The listener has heard of a later version, or its connection is new (see doubt).
 			if p.doubt.Load() || p.announced.Load() > p.Image().Version {
 				_ = p.loadOnce(ctx) // which reports errors; the next poll tries again
 			}
 
 		case <-tick.C:
-			// While changes are announced, a poll only finds out whether they still are.
+			// While the listener is connected, it hears of changes. A poll then only checks that
+			// announcements still arrive, and once per listenInterval is enough for that.
 			if p.listening.Load() && time.Since(lastPoll) < listenInterval {
 				continue
 			}

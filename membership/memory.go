@@ -63,8 +63,8 @@ func (m *memory) learn(im *metadata.Image, states []*metadata.Partition) (exclud
 	return excludes
 }
 
-// update takes in the step from one image to the next. forked is true if next is of another
-// history.
+// update notes the topics that were deleted between the images was and next, and drops what the
+// broker need not remember any more. forked is true if next is of another history than was.
 func (m *memory) update(was, next *metadata.Image, forked bool, now time.Time) {
 	for id, at := range m.deleted {
 		if now.Sub(at) > deletionsKept {
@@ -72,7 +72,7 @@ func (m *memory) update(was, next *metadata.Image, forked bool, now time.Time) {
 		}
 	}
 
-	// Topics that another history lacks may have been forgotten.
+	// A topic that another history lacks does not count as deleted: the database may have lost it.
 	if !forked {
 		for id := range was.Topics {
 			if next.Topics[id] == nil {
@@ -81,7 +81,8 @@ func (m *memory) update(was, next *metadata.Image, forked bool, now time.Time) {
 		}
 	}
 
-	// In a settled history the process before this one was heard, or there was no need.
+	// The notes of the process before this one serve only a hearing. If the history is settled,
+	// the hearing is over, or none was needed.
 	if !next.History.Unsettled {
 		m.recollected = nil
 	}

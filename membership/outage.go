@@ -117,8 +117,11 @@ const (
 	outageEnds
 )
 
-// advance begins, continues or ends the outage, and returns which of these the operator has to hear
-// of, and for how long the outage has lasted. down is true if the store could not be reached.
+// advance begins, continues or ends the outage. It returns what the operator has to be told, and
+// for how long the outage has lasted.
+//
+// down is true if the store could not be reached. whole is true if the result comes from watch,
+// which asks about all that this broker needs of the store.
 func (o *outage) advance(down, whole bool, now time.Time) (change outageChange, lasted time.Duration) {
 	o.mu.Lock()
 	defer o.mu.Unlock()

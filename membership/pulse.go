@@ -9,8 +9,10 @@ type pulse struct {
 	since time.Time // when the first of those was sent that were all answered, without a gap; zero: the latest failed
 }
 
-// next returns what p becomes with one more heartbeat. A heartbeat is late if it was sent more than
-// within after the last one that was answered.
+// next returns the pulse after one more heartbeat, and leaves p as it is.
+//
+// A heartbeat without an answer ends the run of answered ones (see pulse.since). The next answered
+// one begins a new run. So does a late one: it was sent more than within after p.last.
 func (p *pulse) next(sent time.Time, answered bool, within time.Duration) *pulse {
 	switch {
 	case !answered && p == nil:
