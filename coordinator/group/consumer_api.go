@@ -143,8 +143,8 @@ func (c *Coordinator) checkBeat(req *kmsg.ConsumerGroupHeartbeatRequest) *beaten
 		return &beaten{err: kerr.UnsupportedVersion}
 	}
 
-	// In version 0 the coordinator names a member that joins. Epochs that make no sense are refused
-	// below.
+	// In version 0 a member joins without an id, and the coordinator gives it one. A request of
+	// that version with an epoch below leaving needs no id here either: the last switch judges it.
 	epoch := req.MemberEpoch
 	nameless := req.Version == 0 && (epoch == joining || epoch < leaving)
 

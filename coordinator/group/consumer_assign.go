@@ -128,8 +128,9 @@ func partitionsByRack(names []string, topics map[string]topicSize) map[string][]
 	return places
 }
 
-// quotas returns how many partitions each member gets. Those that are left over when the total is
-// divided go to members that had more than the others, then to the first ones.
+// quotas returns how many partitions each member gets. Each gets the even share, rounded down. The
+// remainder goes, one each, to members that had more than that share, so that fewer partitions
+// move. What is still left goes to the first of the other members.
 func quotas(members []claimant, partitions map[metadata.TopicPartition]int) []int {
 	least := len(partitions) / len(members)
 	extra := len(partitions) % len(members)

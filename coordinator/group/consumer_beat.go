@@ -30,11 +30,13 @@ func refusal(err *kerr.Error, format string, args ...any) *beaten {
 	return &beaten{err: err, message: fmt.Sprintf(format, args...)}
 }
 
-// beat keeps the session of a member, takes over what the member says about itself, and has it told
+// beat handles a heartbeat, by which a member joins, stays or leaves. Unless the member leaves,
+// beat prolongs its session and stores what it says about itself. serveOrWait then tells the member
 // its next step.
 func (g *consumerGroup) beat(e beatEvent, at coordinator.Moment) {
 	switch {
 	case at.Outage && e.epoch <= joining:
+		// The epochs below joining are those of leaving. Both joining and leaving need Postgres.
 		refuse(g, e.reply, kerr.CoordinatorNotAvailable)
 		return
 	case g.dead:
@@ -65,6 +67,9 @@ func (g *consumerGroup) beat(e beatEvent, at coordinator.Moment) {
 
 	g.mayDescribe = e.mayDescribe
 	newSubscription := g.update(m, e)
+
+	// A new epoch may be due: the member reads other topics, the group has had no epoch yet, or the
+	// image has changed.
 	if newSubscription || g.epoch == 0 || g.stale {
 		g.refresh(newSubscription)
 	}

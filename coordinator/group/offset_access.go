@@ -41,8 +41,11 @@ func (g *classicGroup) checkCommit(e commitEvent, now time.Time) *kerr.Error {
 	return nil
 }
 
-// checkCommit returns why offsets may not be committed, or nil. A member may be behind its epoch as
-// long as the partitions have been its own since the epoch that it names (KIP-1251).
+// checkCommit returns why offsets may not be committed, or nil. In this protocol e.generation is
+// the member epoch that the request names.
+//
+// A member of the consumer protocol may name an earlier epoch than its own. It must then have owned
+// each partition of the request since that epoch (KIP-1251).
 func (g *consumerGroup) checkCommit(e commitEvent, now time.Time) *kerr.Error {
 	if g.dead {
 		return kerr.CoordinatorNotAvailable
@@ -53,6 +56,7 @@ func (g *consumerGroup) checkCommit(e commitEvent, now time.Time) *kerr.Error {
 		return nil
 	}
 
+	// Before KIP-447 a producer did not say for which member it commits.
 	if e.producer != nil && !e.names() {
 		return nil
 	}
@@ -70,6 +74,7 @@ func (g *consumerGroup) checkCommit(e commitEvent, now time.Time) *kerr.Error {
 	case e.generation < 0 || e.generation > m.Epoch:
 		return kerr.StaleMemberEpoch
 	case len(e.offsets) == 0 && !m.canFollow(e.generation, nil):
+		// The loop below has no partition to judge the earlier epoch by. The rule of fetch applies.
 		return kerr.StaleMemberEpoch
 	}
 

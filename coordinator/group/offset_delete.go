@@ -38,8 +38,9 @@ func (c *Coordinator) OffsetDelete(ctx context.Context, req *kmsg.OffsetDeleteRe
 	return resp
 }
 
-// sortDeletions returns the answers for partitions that exist, those for others, and what the
-// former stand for, by topic name.
+// sortDeletions splits the partitions of req by whether image has them. known answers those that
+// exist, without an error so far. unknown answers the others with UNKNOWN_TOPIC_OR_PARTITION.
+// offsets names the offsets to delete, by topic name: one for each partition in known.
 func sortDeletions(image *metadata.Image, req *kmsg.OffsetDeleteRequest) (
 	known, unknown []kmsg.OffsetDeleteResponseTopic, offsets map[string][]metadata.Offset) {
 	offsets = map[string][]metadata.Offset{}
