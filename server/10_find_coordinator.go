@@ -72,15 +72,19 @@ func (s *Server) findCoordinator(im *metadata.Image, r *request, key string) kms
 	c.Port = -1
 	c.ErrorMessage = new("")
 
-	// A client without the right hears just that, whether or not there is a coordinator.
 	at, id, err := coordinatorOf(im, r.listener, keyType, key)
 	if err == nil && keyType == transactionKey {
 		err = s.refuseDuringUpgrade(im)
 	}
+
+	// A replaced broker cannot renew its image, so the image may name it for a shard that another
+	// broker owns by now.
 	if err == nil && id == s.cfg.Self && s.cfg.Replaced != nil && s.cfg.Replaced() {
 		err = errAskAnother
 	}
 
+	// A missing right replaces any error from above: the client must not learn whether there is a
+	// coordinator.
 	switch {
 	case keyType == groupKey && !s.enforce(r, toDescribe, aGroup(key)):
 		err = forbid(r, toDescribe, aGroup(key))

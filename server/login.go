@@ -36,7 +36,9 @@ type login struct {
 	timeout   *time.Timer       // ends the connection of a client that has not logged in
 }
 
-// check refuses a request that comes before the client is logged in, or after that has expired.
+// check refuses a request if the client has not logged in, or if its login has expired. The
+// requests that belong to a login pass in both cases, but maxLoginBytes bounds them until the first
+// login has succeeded. l is nil on a listener without SASL, where every request passes.
 func (l *login) check(a *api, p preamble, now time.Time) error {
 	if l == nil {
 		return nil

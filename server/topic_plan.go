@@ -60,7 +60,8 @@ func (p *topicPlan) charge(b *bill, strict bool) {
 	})
 }
 
-// plan checks one topic in Kafka's order: name, configuration, assignment or counts.
+// plan checks one topic and returns it with the replicas of its partitions. It checks in Kafka's
+// order: name, configuration, assignment or counts.
 func (p *topicPlan) plan(t kmsg.CreateTopicsRequestTopic) (n metadata.NewTopic, err error) {
 	if p.excessive {
 		return n, errExcessive
@@ -91,7 +92,8 @@ func (p *topicPlan) plan(t kmsg.CreateTopicsRequestTopic) (n metadata.NewTopic, 
 		return n, err
 	}
 
-	// The bound is for all topics of the request together.
+	// The bound is for all topics of the request together. The topic that takes the sum beyond it
+	// fails, and so does each later one. The earlier ones stay in the plan.
 	p.partitions += len(n.Assignment)
 	if p.partitions > maxNewPartitions {
 		return n, errExcessive
