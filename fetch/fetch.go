@@ -131,9 +131,15 @@ func (f *Fetcher) read(req *Request, results []PartitionResult) {
 	}
 }
 
-// Enough returns true if results answer req without a wait. As in Kafka, records of an older
-// segment than the last do, however few: nothing that is appended adds to them. A bucket that fails
-// does not, because clients ask again at once.
+// Enough returns true if the broker can answer req with results at once. It can if they have
+// MinBytes, if req has no partitions, or if one partition has:
+//
+//   - an error, a diverging epoch, or a nearer replica to tell of;
+//   - records from the bucket or from an older segment than the last, however few. No append adds
+//     to those. Kafka does the same.
+//
+// A failure of the bucket is the one error that does not end the wait, because the client would ask
+// again at once.
 func Enough(req *Request, results []PartitionResult) bool {
 	total := 0
 	for i := range results {

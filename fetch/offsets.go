@@ -46,13 +46,15 @@ func (f *Fetcher) ListOffset(ctx context.Context, tp metadata.TopicPartition, le
 		return none, kerr.FencedLeaderEpoch // as Kafka does here and for EpochEnd, and not for a fetch
 	}
 
-	// Another broker asks each replica where its own files begin.
+	// Only the leader answers, with one exception: another broker may ask any replica where the
+	// files of that replica begin.
 	if err := p.CheckReader(leaderEpoch, isolation == LogEnd && timestamp == EarliestLocal); err != nil {
 		return none, err
 	}
 
-	// A new leader may not know yet how far its predecessor's high watermark was. That is asked
-	// before the high watermark is read, which only rises.
+	// The high watermark of a new leader may still lie below that of its predecessor. Caught comes
+	// before Offsets: the high watermark only rises, so one that is read after Caught was true is
+	// high enough.
 	caught := isolation == LogEnd || p.Caught()
 	o := p.Offsets()
 	visible := o.HighWatermark
@@ -156,8 +158,9 @@ func (f *Fetcher) tierEdge(ctx context.Context, p *replica.Partition, o replica.
 	return offsetOf(p.Log(), end-1), nil
 }
 
-// maxTimestamp finds the record with the greatest timestamp below limit. It looks into the log
-// first: what leaves that meanwhile is in the bucket already.
+// maxTimestamp finds the record with the greatest timestamp among the offsets below limit. It
+// searches the log before the bucket, because a record that leaves the log meanwhile is in the
+// bucket already. If both have the same greatest timestamp, the record of the bucket wins.
 func (f *Fetcher) maxTimestamp(ctx context.Context, p *replica.Partition, limit int64) (commitlog.TimestampOffset,
 	error) {
 	best, ok, err := p.Log().MaxTimestamp(limit)
@@ -182,9 +185,11 @@ func (f *Fetcher) maxTimestamp(ctx context.Context, p *replica.Partition, limit 
 	return best, nil
 }
 
-// searchTiers finds the first record below limit with a timestamp at or after ts. It looks into the
-// bucket and then into the log. If the log has begun later meanwhile it does so again: what left
-// the log may have come to the bucket after the look into that.
+// searchTiers finds the first record below the offset limit with a timestamp at or after ts. It
+// searches the bucket, which has the older records, and then the log.
+//
+// If the local start of the log has moved meanwhile, it searches both again. A record may have
+// reached the bucket after the first search, and left the log before the second.
 func (f *Fetcher) searchTiers(ctx context.Context, p *replica.Partition, ts, limit int64) (commitlog.TimestampOffset,
 	error) {
 	for {

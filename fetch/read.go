@@ -27,6 +27,11 @@ func (f *Fetcher) readPartition(req *Request, p *PartitionRequest, left int, fir
 	return r
 }
 
+// readInto does the work of readPartition. After an error, r may hold records that the caller has
+// to release.
+//
+// It reads no records if the reader may see none at its offset, or if the limits leave no bytes.
+// With first, it reads one batch whatever the limits are.
 func (f *Fetcher) readInto(r *PartitionResult, req *Request, p *PartitionRequest, left int, first bool) error {
 	visible, err := f.look(r, req, p)
 	size := min(p.MaxBytes, left)
