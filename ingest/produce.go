@@ -108,7 +108,8 @@ func (p *Producer) Append(ctx context.Context, acks int16, version int16, txn Tr
 }
 
 // appendBatch appends the batch of one partition, and returns one beyond its last offset. It
-// returns the partition as soon as that is known, also with an error.
+// returns the partition, also with an error, once it has counted the request in that partition's
+// metrics. If it returns nil instead, fillError counts the request.
 func (p *Producer) appendBatch(of batchContext, part *PartitionRequest, a admission,
 	r *PartitionResult) (*replica.Partition, int64, error) {
 	if part.Refused != nil {

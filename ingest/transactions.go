@@ -65,8 +65,10 @@ func (a admissions) of(part int) admission {
 	return a[part]
 }
 
-// admit asks the coordinator whether the request may begin a transaction in its partitions. One
-// question is for all partitions in which it does so, and so for one producer.
+// admit decides which transactional batches of a request may be appended. A batch that begins a
+// transaction in its partition needs the consent of the coordinator. admit asks for all such
+// batches in one call, which names one producer. So it refuses a batch with which a second producer
+// would begin a transaction.
 func (p *Producer) admit(ctx context.Context, txn Transaction, parts []PartitionRequest, now time.Time) admissions {
 	if txn.ID == "" || p.coordinators == nil {
 		return nil
@@ -74,6 +76,8 @@ func (p *Producer) admit(ctx context.Context, txn Transaction, parts []Partition
 	all := admissions{}
 	var producer metadata.Producer
 	var asked []metadata.TopicPartition
+
+	// All partitions share one deadline for the markers of the producer's last transaction.
 	patience, cancel := context.WithTimeout(ctx, markerWait)
 	defer cancel()
 	for i := range parts {
