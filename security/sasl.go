@@ -167,7 +167,9 @@ func ParseJAAS(text string) (map[string]string, error) {
 	return options, nil
 }
 
-// splitJAAS returns the words of one entry, without the quotes around values.
+// splitJAAS returns the words of one entry. White space or a semicolon ends a word, except between
+// double quotes. The quotes are dropped, so name="a b" is the one word name=a b. Between quotes, a
+// backslash makes the next character an ordinary one.
 func splitJAAS(text string) ([]string, error) {
 	var words []string
 	var word strings.Builder

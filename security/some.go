@@ -12,8 +12,9 @@ import (
 // As Kafka (Authorizer.authorizeByResourceType), it looks for an ACL that allows the operation, and
 // whose whole pattern no other ACL denies. An operation that another one implies does not count.
 func (a *Authorizer) AllowsSome(who Principal, host string, operation kmsg.ACLOperation, on kmsg.ACLResourceType) bool {
-	// Kafka asks for this name, too. Only super users, and clusters that are open to all, allow it
-	// without an ACL.
+	// The name stands for any resource, and is the one that Kafka asks for. This lets in super
+	// users, and everybody in a cluster that is open to all: they need no ACL, so the search below
+	// would miss them.
 	if a.Allows(who, host, operation, Resource{on, "hardcode"}) {
 		return true
 	}
@@ -40,6 +41,9 @@ func (a *Authorizer) AllowsSome(who Principal, host string, operation kmsg.ACLOp
 		return false
 	}
 
+	// One allowing ACL is enough, unless a denial covers its whole pattern. A denied name covers
+	// only the same literal name. A denied prefix covers each name and prefix that begins with it.
+	// Only a denied wildcard covers the wildcard.
 	for _, acl := range allowed {
 		isLiteral := acl.Pattern != kmsg.ACLResourcePatternTypePrefixed
 		switch {

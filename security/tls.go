@@ -118,7 +118,9 @@ func (t *TLS) Expires() time.Time {
 	return t.mu.leaf.NotAfter
 }
 
-// current returns the configurations in force, after a look at the files.
+// current returns the configurations in force. At most once in checkEvery, it looks whether the
+// settings or the files have changed. It reads the certificates again if they have, or if the last
+// reading failed. After a failure the old configurations stay in force.
 func (t *TLS) current() (server, client *tls.Config) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
