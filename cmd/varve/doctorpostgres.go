@@ -89,6 +89,8 @@ func judgeClock(ahead time.Duration) diagnosis {
 	return f
 }
 
+// judgeStandby warns if the commits of brokers wait for no standby. It needs no case for
+// synchronous_commit=off, because brokers turn that into on for their own sessions.
 func judgeStandby(s *postgres.Server) diagnosis {
 	f := diagnosis{Subject: "standby of Postgres", Status: diagnosisOK, Found: "commits wait for " + s.StandbyNames}
 	switch {

@@ -35,7 +35,9 @@ var errOffset = errors.New("take start, end, :end, +N, -N, N, N:M, @TIME or @TIM
 
 var errBackwards = errors.New("the range ends before it begins")
 
-// parseRange reads a range as rpk writes it. now is what relative times count from.
+// parseRange reads a range as rpk writes it: FROM, FROM:, :TO or FROM:TO, or times after an @.
+// Without FROM, the range begins at the start of the partition. Without TO, it has no end. TO
+// cannot count from the start, as start and +N do. now is what relative times count from.
 func parseRange(text string, now time.Time) (offsetRange, error) {
 	times, isTime := strings.CutPrefix(text, "@")
 	if isTime {

@@ -151,11 +151,15 @@ func isPassing(err error) bool {
 	return code.Retriable || slices.Contains(rejoins, code)
 }
 
-// printInRange prints a record if it is in the range.
+// printInRange prints a record if it is in the range of its partition, and finishes the range at
+// its end. A group has no ranges: it prints every record.
 func (r *reading) printInRange(record *kgo.Record) error {
 	name := partitionName{record.Topic, record.Partition}
 	p := r.parts[name]
 	isOutside := p != nil && (record.Offset < p.from || p.to != endless && record.Offset >= p.to)
+
+	// Outside a group, a partition without a part is finished. A record behind the range finishes
+	// it, too: the last offsets of a range may have no record.
 	if r.parts != nil && p == nil || isOutside {
 		if isOutside && record.Offset >= p.from {
 			r.finish(name)
