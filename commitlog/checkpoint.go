@@ -53,6 +53,8 @@ func encodeOffsets(offsets map[string]int64) []byte {
 	return b.Bytes()
 }
 
+// decodeOffsets reads an offset checkpoint. The keys of the result are the names of partition
+// directories, such as "topic-0".
 func decodeOffsets(b []byte) (map[string]int64, error) {
 	lines, err := checkpointLines(b)
 	if err != nil {

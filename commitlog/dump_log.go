@@ -59,7 +59,7 @@ func readable(b record.Batch) string {
 	return ""
 }
 
-// log prints a .log.
+// log prints the batches of a .log, and then what is wrong with the bytes behind the last one.
 func (d *Dumper) log(ctx context.Context, f *dumpFile) {
 	d.printf("Log starting offset: %d\n", d.base(f))
 	end := f.size
@@ -94,7 +94,8 @@ func (d *Dumper) log(ctx context.Context, f *dumpFile) {
 		s.pos = s.pos.Add(size)
 	}
 
-	// What follows the last batch is said in Kafka's words where Kafka has any.
+	// The messages are those of Kafka's tool, where it has one. MaxBytes may end the scan inside a
+	// sound batch, so log does not count the bytes that are left if MaxBytes is set.
 	switch {
 	case s.err != nil:
 		d.Problem(&CorruptionError{f.path, s.pos, -1, s.err.Error()})
@@ -147,6 +148,8 @@ func (d *Dumper) records(f *dumpFile, b record.Batch, at Position, previous int6
 	return previous
 }
 
+// record prints one line for r, a record of b. control is the text that describes a control record.
+// The line has it behind the metadata, and has no key or payload for such a record.
 func (d *Dumper) record(b record.Batch, r *record.Record, control string) {
 	prefix := "| "
 	if !d.o.SkipMetadata {

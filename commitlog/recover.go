@@ -375,7 +375,8 @@ func (l *Log) producersAt(offset int64, now time.Time) (*producers, error) {
 	return l.producersIn(l.view.Load(), offset, now)
 }
 
-// producersIn is producersAt for a log that has the segments of v.
+// producersIn is producersAt for a log that has the segments of v. Truncation passes a view that is
+// not yet the log's.
 func (l *Log) producersIn(v *view, offset int64, now time.Time) (*producers, error) {
 	state := &producers{}
 	from := v.base()
@@ -402,6 +403,8 @@ func (l *Log) producersIn(v *view, offset int64, now time.Time) (*producers, err
 		}
 	}
 
+	// The batches in [from, offset) bring the state up to date. Without a usable snapshot, from is
+	// the base of the first segment.
 	for _, s := range v.segments[v.find(from):] {
 		if s.base >= offset {
 			break

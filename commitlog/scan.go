@@ -62,6 +62,8 @@ func (h *headerScan) corrupt(reason string) bool {
 	return false
 }
 
+// header returns the bytes from pos on: the header of a batch, and perhaps more. It takes them from
+// the segment's tail in memory, else from the window that it read last, else from the file.
 func (h *headerScan) header() (record.Batch, error) {
 	if h.chunk == nil || h.pos >= h.chunk.end() {
 		if h.chunk != nil {
