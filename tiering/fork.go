@@ -112,11 +112,14 @@ type cut struct {
 	before []byte                 // producer snapshot at base; nil: no transaction is near
 }
 
-// cut cuts the last of rows at offset end.
+// cut cuts the last of rows at offset end. It also finds the producer snapshot where the shared
+// chunks end, which tells of the transactions that are open there.
 func (f *Forker) cut(ctx context.Context, rows []metadata.RemoteSegment, end int64) (*cut, error) {
 	row := &rows[len(rows)-1]
 	c := &cut{shared: *row, base: row.EndOffset, end: row.EndOffset}
 	var err error
+
+	// The fork shares the whole object. The bundle has the snapshot at the end of that object.
 	if row.EndOffset <= end && !isPart(row) {
 		c.before, err = fetchProducers(ctx, f.bucket, row)
 		return c, err
@@ -127,6 +130,9 @@ func (f *Forker) cut(ctx context.Context, rows []metadata.RemoteSegment, end int
 			return nil, err
 		}
 	}
+
+	// No bundle has a snapshot from the middle of an object. To make one, cut has to read the
+	// shared chunks. So it makes one only if a transaction may be open.
 	if near, err := f.transactionsNear(ctx, rows, c); err != nil || !near {
 		return c, err
 	}

@@ -76,9 +76,12 @@ func (r mergeRules) allows(window time.Duration) bool {
 	return window <= shares*shares*shares*day && (r.retention < 0 || window <= r.retention/shares)
 }
 
-// plan plans for rows, which others follow if followed is true. It cuts them where a window ends by
-// the time of their newest records. What is not ready to be merged as a whole is cut into shorter
-// windows.
+// plan returns the runs of rows that are to be merged, with windows of the given length. followed
+// says that the partition has more segments behind rows.
+//
+// plan divides rows into parts. The segments of a part are fit, have no gap between them, and have
+// their newest records in the same window. plan tries shorter windows, down to a day, for a part
+// that is not complete or has more than mostParts segments.
 func (r mergeRules) plan(rows []metadata.RemoteSegment, window time.Duration,
 	followed bool) (runs [][]metadata.RemoteSegment) {
 	for from, to := 0, 0; from < len(rows); from = to {
@@ -95,6 +98,7 @@ func (r mergeRules) plan(rows []metadata.RemoteSegment, window time.Duration,
 		more := followed || to < len(rows)
 		switch {
 		case r.due(part, window):
+			// Retention deletes the part soon, so it stays as it is.
 		case window > day && (len(part) > mostParts || !r.complete(part, window, more)):
 			runs = append(runs, r.plan(part, window/shares, more)...)
 		case r.complete(part, window, more):

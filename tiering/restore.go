@@ -86,6 +86,8 @@ func headSize(row *metadata.RemoteSegment) int64 {
 	return min(row.IdxBytes, HeadBytes(row.Objects().LogBytes))
 }
 
+// fetchIdx reads the first size bytes of row's bundle, and decodes them. If row is only a part of
+// its object, the result describes only that part (see Bundle.of).
 func fetchIdx(ctx context.Context, b Bucket, row *metadata.RemoteSegment, size int64,
 	decode func([]byte) (*Bundle, error)) (*Bundle, error) {
 	data, err := readIdx(ctx, b, row, 0, size)

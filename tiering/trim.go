@@ -79,8 +79,11 @@ func (m *Manager) covered(p *replica.Partition) coverage {
 	return m.lastCopies.limit(p.Key(), c.sharedWith(p.Log().Epochs()))
 }
 
-// trimTo returns the offset up to which local segments go because the bucket has them: the oldest
-// ones first, as long as they are older, or all together larger, than local retention keeps.
+// trimTo returns the offset below which the broker may delete local segments, 0 if it keeps all.
+//
+// Segments go oldest first, and the first one that has to stay keeps all later ones. A segment goes
+// only if it is sealed, and the bucket has its records from the log start on. It must also be older
+// than local.retention.ms, or leave at least local.retention.bytes on the disk when it goes.
 func (h holdings) trimTo(has coverage) int64 {
 	if !h.config.RemoteStorage {
 		return 0

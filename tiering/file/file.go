@@ -185,7 +185,8 @@ func (b *bucket) Get(ctx context.Context, key string, offset, length int64) (io.
 		return nil, err
 	}
 
-	// S3 refuses these ranges, too. Only all of an empty object begins at its end.
+	// A range has to begin inside the object, as in S3. The exception is an empty object: a caller
+	// may read it from offset 0, if length is not positive.
 	if offset < 0 || offset > info.Size || offset == info.Size && (offset > 0 || length > 0) {
 		return nil, b.failed("get", key,
 			fmt.Errorf("offset %d is not in the %d bytes of the object", offset, info.Size))
@@ -254,8 +255,11 @@ func (b *bucket) List(ctx context.Context, prefix, after string, f func(tiering.
 	return b.failed("list", prefix, err)
 }
 
-// walk visits the files below dir in key order, in which a directory sorts as its name and a slash,
-// until visit returns false. It leaves out directories that are wholly before after.
+// walk calls visit for the files below dir in key order: a directory sorts as its name and a slash.
+// It stops when visit returns false or an error, and more is false then.
+//
+// walk skips the temporary directory, and each directory whose keys all sort before the key after.
+// In other directories, visit also gets the files that sort before that key.
 func (b *bucket) walk(ctx context.Context, dir, after string,
 	visit func(key string, d fs.DirEntry) (bool, error)) (more bool, err error) {
 	if err := ctx.Err(); err != nil {
