@@ -64,7 +64,8 @@ func Reconcile(ctx context.Context, bucket tiering.Bucket, m Manifest) (d Differ
 		return d, err
 	}
 
-	// Without its bundle a segment can still be read.
+	// A live segment is lost if the bucket lacks its log. Without its bundle it can still be read.
+	// A segment that shares the objects of another waits for ForgetShared, below.
 	lost := map[uuid.UUID]bool{} // whose objects are missing, also those that forks share
 	for id, state := range states {
 		objects, shared := shares[id]
@@ -80,7 +81,8 @@ func Reconcile(ctx context.Context, bucket tiering.Bucket, m Manifest) (d Differ
 		}
 	}
 
-	// Otherwise consumers would wait for records that the bucket does not have.
+	// The manifest forgets the lost segments. Otherwise consumers would wait for records that the
+	// bucket does not have.
 	for ids := range slices.Chunk(d.Missing, forgetBatch) {
 		if err := m.Forget(ctx, ids); err != nil {
 			return d, err
@@ -115,7 +117,8 @@ func Reconcile(ctx context.Context, bucket tiering.Bucket, m Manifest) (d Differ
 
 	d.Unknown = append(d.Unknown, leftOver(copies, d.Adopted)...)
 
-	// What a fork shared may have been uploaded again after the checkpoint, and is live by now.
+	// Forks come last. A broker may have uploaded the bytes of a lost object again after the
+	// checkpoint. That segment is live by now, and the fork can share it instead.
 	for ids := range slices.Chunk(slices.Collect(maps.Keys(lost)), forgetBatch) {
 		forgotten, err := m.ForgetShared(ctx, ids)
 		if err != nil {
@@ -166,8 +169,12 @@ func (a *adoption) describe(ctx context.Context, segments []metadata.RemoteSegme
 	return single, copies, nil
 }
 
-// newestCopies returns the newest copy of each compacted log of which the bucket has all segments.
-// Parts of one are of no use: beside other segments, they may bring back what was deleted.
+// newestCopies returns, for each compacted log, the newest copy of which the bucket has all
+// segments. The newest copy is the one that ends at the highest offset. If two end there, it is
+// that of the later leader epoch.
+//
+// An incomplete copy is of no use: beside other segments, its segments may bring back records that
+// were deleted.
 func newestCopies(copies []*tiering.Bundle, found map[uuid.UUID]objects) []candidate {
 	byID := map[uuid.UUID]*tiering.Bundle{}
 	for _, b := range copies {
@@ -176,6 +183,7 @@ func newestCopies(copies []*tiering.Bundle, found map[uuid.UUID]objects) []candi
 
 	newest := map[metadata.TopicPartition]*tiering.Bundle{}
 	for _, last := range copies {
+		// Only the last segment of a copy lists the ids of the copy, its own among them.
 		lacks := func(id uuid.UUID) bool { return !found[id].whole() }
 		if !slices.Contains(last.Copy, last.Segment.ID) || slices.ContainsFunc(last.Copy, lacks) {
 			continue
@@ -193,6 +201,8 @@ func newestCopies(copies []*tiering.Bundle, found map[uuid.UUID]objects) []candi
 			continue
 		}
 		c := candidate{all: last.Copy}
+
+		// The copy may include segments that the manifest knows already. byID does not have those.
 		for _, id := range last.Copy {
 			if b := byID[id]; b != nil {
 				c.segments = append(c.segments, b)
@@ -217,7 +227,9 @@ func leftOver(copies []*tiering.Bundle, adopted []metadata.RemoteSegment) (left 
 	return left
 }
 
-// adopt makes c live, or leaves it alone. Of a single segment it notes that in d.
+// adopt makes the segments of c live if the manifest accepts them, and adds them to d.Adopted. It
+// adds a single segment that the manifest refuses to d.Unknown. Reconcile does that for the
+// segments of a refused copy (see leftOver).
 func (a *adoption) adopt(ctx context.Context, c candidate, d *Differences) error {
 	rows := make([]metadata.RemoteSegment, len(c.segments))
 	for i, b := range c.segments {
@@ -231,8 +243,9 @@ func (a *adoption) adopt(ctx context.Context, c candidate, d *Differences) error
 	}
 	adopted, err := try()
 
-	// The manifest refuses a segment whose partition does not exist. Then the partition may be
-	// newer than the checkpoint, and is created.
+	// The manifest refuses a segment whose partition does not exist. That partition may be newer
+	// than the checkpoint. So adopt creates the topic's missing partitions and tries again, at most
+	// once for each topic.
 	first := c.segments[0]
 	topic := rows[0].TopicPartition.TopicID
 	if n := a.partitions[topic]; err == nil && !adopted && n > 0 {

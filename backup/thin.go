@@ -84,7 +84,8 @@ func (c *Checkpoint) dropLater(ctx context.Context, bucket tiering.Bucket) error
 	return deleteAll(ctx, bucket, later)
 }
 
-// deleteUnused deletes the parts that are not in used.
+// deleteUnused deletes the parts that are not in used, and are older than unfinished. A younger
+// part may belong to a checkpoint that a broker is still writing.
 func deleteUnused(ctx context.Context, bucket tiering.Bucket, used map[string]bool) error {
 	var parts []tiering.ObjectInfo
 	err := bucket.List(ctx, partsPrefix, "", func(o tiering.ObjectInfo) bool {
@@ -95,7 +96,8 @@ func deleteUnused(ctx context.Context, bucket tiering.Bucket, used map[string]bo
 		return err
 	}
 
-	// Their ages are told by the store's own clock: the newest object is no older than now.
+	// deleteUnused measures the age of a part against the newest part, so only the store's clock
+	// counts. The newest part was not written later than now, so no part seems older than it is.
 	var newest time.Time
 	for _, o := range parts {
 		if o.Modified.After(newest) {

@@ -144,9 +144,10 @@ func (w *Writer) Save(ctx context.Context) error {
 		w.last = next
 	}
 
-	// If the clock of Postgres was ahead and was put right, older checkpoints seem newer than
-	// this one. A restore would take them. But if the clock is behind now, they are good: somebody
-	// may have put back an old disk of Postgres, and need them.
+	// Checkpoints in the bucket may seem newer than this one, for two reasons. If the clock of
+	// Postgres was ahead and was put right, they are older, and a restore would wrongly take them.
+	// If the clock is behind now, they are good: somebody may have put back an old disk of
+	// Postgres, and need them. So Save deletes them only when it is sure of the clock.
 	if _, sure := w.cfg.Now(); w.later && sure {
 		if err := w.last.dropLater(ctx, w.cfg.Bucket); err != nil {
 			return err
@@ -158,7 +159,8 @@ func (w *Writer) Save(ctx context.Context) error {
 	return nil
 }
 
-// newest returns the newest checkpoint that can be read, nil if there is none.
+// newest returns the newest checkpoint. It returns nil if there is none, or if the newest one is
+// damaged or of a later version. It does not try an older one.
 func newest(ctx context.Context, bucket tiering.Bucket) (*Checkpoint, error) {
 	keys, err := list(ctx, bucket)
 	if err != nil || len(keys) == 0 {
