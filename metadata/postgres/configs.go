@@ -76,6 +76,9 @@ func (c configTable) clear(ctx context.Context, tx pgx.Tx) error {
 	return err
 }
 
+// apply writes one edit. A nil e.Value deletes the setting, whatever value it has. An edit that
+// writes a value fails with INVALID_UPDATE_VERSION if e.Stands is true and the setting is no longer
+// e.Was.
 func (c configTable) apply(ctx context.Context, tx pgx.Tx, e metadata.ConfigEdit) error {
 	if !storable(e.Name) || (e.Value != nil && !storable(*e.Value)) {
 		return kafkaerr.New(kerr.InvalidConfig, "%q is not valid UTF-8", e.Name)

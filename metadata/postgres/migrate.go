@@ -123,7 +123,8 @@ func (m *migration) attempt(ctx context.Context) (version int, err error) {
 	return version, brokerOp("migrate " + m.direction).wrap(err)
 }
 
-// run is attempt once nobody else migrates.
+// run migrates, and returns the version that is in force then, 0 for none. The caller holds the
+// lock of migrations.
 func (m *migration) run(ctx context.Context, db *sql.DB) (version int, err error) {
 	place, err := findPlace(ctx, db)
 	if err != nil {
@@ -161,6 +162,7 @@ func (m *migration) run(ctx context.Context, db *sql.DB) (version int, err error
 	return int(v), err
 }
 
+// move takes the steps that m.direction asks for. It may run again after an attempt has failed.
 func (m *migration) move(migrator *migrate.Migrate) error {
 	found, _, err := migrator.Version()
 	v := int(found)
@@ -171,17 +173,19 @@ func (m *migration) move(migrator *migrate.Migrate) error {
 
 	switch m.direction {
 	case "up":
-		// no step when a newer program has been here: a broker of the version before goes on with
-		// what it made, also after a restart
+		// A newer release may have migrated beyond migrations.Version. Then move takes no step: a
+		// broker of the release before works with that schema, also after a restart.
 		for ; err == nil && v < migrations.Version; v++ {
 			err = step(migrator, v, 1)
 		}
 
 	case "down":
+		// The first attempt notes the version in m.from. An attempt may take the step, and fail
+		// after that. The next attempt then finds another version, and takes no second step.
 		if m.from == 0 {
 			m.from = v
 		}
-		if err == nil && v > 0 && v == m.from { // else an earlier attempt has done it, and failed after that
+		if err == nil && v > 0 && v == m.from {
 			err = step(migrator, v, -1)
 		}
 

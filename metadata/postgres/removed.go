@@ -168,8 +168,11 @@ func (s *Store) RestoreRecords(ctx context.Context, name string, copies []metada
 		func(_ context.Context, _ pgx.Tx, _, _ []*metadata.Partition) error { return nil })
 }
 
-// makeTopic makes a topic of copied segments. adapt may change its partitions and settings before
-// anybody sees them. It also gets the partitions of the originals.
+// makeTopic creates a topic and makes its copied segments live, in one transaction. The topic gets
+// as many partitions as the original topic has, and retention without a limit.
+//
+// adapt runs before makeTopic inserts the partitions. It may change them, and the topic's settings.
+// originals are the partitions of the original topic.
 func (s *Store) makeTopic(ctx context.Context, o op, name string, copies []metadata.SegmentCopy,
 	adapt func(ctx context.Context, tx pgx.Tx, partitions, originals []*metadata.Partition) error) error {
 	if len(copies) == 0 {

@@ -50,7 +50,9 @@ func (s *Store) ReplaceSegments(ctx context.Context, tp metadata.TopicPartition,
 // replaceSegments is the transaction of ReplaceSegments, once the leader's row is locked.
 func (s *Store) replaceSegments(ctx context.Context, tx pgx.Tx, tp metadata.TopicPartition, self metadata.BrokerID,
 	old []uuid.UUID, by []metadata.RemoteSegment, reason string) error {
-	// The old ones go first: the database lets no two live segments cover one offset.
+	// The old ones go first: the database lets no two live segments cover one offset. For the
+	// reasons in reasonsToStay, claimed_until holds their objects in the bucket for the time of
+	// Config.Undelete. The whole second tells that hold from a claim (see claim).
 	rows, err := tx.Query(ctx, `UPDATE remote_segment
 		SET state = 2, changed_at = clock_timestamp(), reason = $4, doomed_by = $5,
 			claimed_until = CASE WHEN $6 THEN date_trunc('second', clock_timestamp() + $7::interval) END
@@ -73,7 +75,8 @@ func (s *Store) replaceSegments(ctx context.Context, tx pgx.Tx, tp metadata.Topi
 			len(old)-len(doomed), len(old), tp)
 	}
 
-	// Nobody can read below the log start, and retention may have deleted that from the disks.
+	// The new segments need not cover offsets below the log start. Nobody can read those, and
+	// retention may have deleted them from the disks.
 	var logStart int64
 	err = tx.QueryRow(ctx, `SELECT log_start_offset FROM partition WHERE topic_id = $1 AND partition = $2`,
 		tp.TopicID, tp.Partition).Scan(&logStart)

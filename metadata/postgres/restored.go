@@ -130,8 +130,12 @@ func (s *Store) Adopt(ctx context.Context, seg metadata.RemoteSegment) (adopted 
 	return adopted, err
 }
 
-// makeRoom dooms the live segments whose offsets seg has, too. It returns false, and changes
-// nothing, if one of them has to stay, or if nothing is missing without seg.
+// makeRoom dooms the live segments that overlap seg. It returns true if none is in seg's way any
+// more, also if there was none.
+//
+// It changes nothing and returns false if one of them has to stay. Such a segment reaches beyond
+// seg, is of a later leader epoch, or belongs to the copy of a compacted log. It does the same if
+// those segments have all offsets of seg from the log start on: then seg adds nothing.
 func makeRoom(ctx context.Context, tx pgx.Tx, seg metadata.RemoteSegment) (bool, error) {
 	tp := seg.TopicPartition
 	rows, err := tx.Query(ctx, `SELECT `+segmentColumns+` FROM remote_segment
