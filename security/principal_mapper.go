@@ -136,12 +136,13 @@ func (a attribute) String() string {
 	return name + "=" + escapeName(text)
 }
 
-// escapeName puts a backslash before what has a meaning in a distinguished name.
+// escapeName puts a backslash before what has a meaning in a distinguished name. Java does so for
+// every = and #, although RFC 2253 does not ask for that.
 func escapeName(value string) string {
 	var b strings.Builder
 	for i, r := range value {
-		atEnds := r == ' ' && (i == 0 || i == len(value)-1) || r == '#' && i == 0
-		if strings.ContainsRune(`,+"\<>;`, r) || atEnds {
+		atEnds := r == ' ' && (i == 0 || i == len(value)-1)
+		if strings.ContainsRune(`,+"\<>;=#`, r) || atEnds {
 			b.WriteByte('\\')
 		}
 		b.WriteRune(r)

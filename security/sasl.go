@@ -167,13 +167,23 @@ func ParseJAAS(text string) (map[string]string, error) {
 	return options, nil
 }
 
+// jaasSpace has the characters that separate the words of an entry.
+const jaasSpace = " \t\r\n"
+
+// besideEquals returns true if the white space at text[i] comes right before or after an equals
+// sign.
+func besideEquals(text string, i int) bool {
+	return strings.HasSuffix(strings.TrimRight(text[:i], jaasSpace), "=") ||
+		strings.HasPrefix(strings.TrimLeft(text[i:], jaasSpace), "=")
+}
+
 // splitJAAS returns the words of one entry. White space or a semicolon ends a word, except between
-// double quotes. The quotes are dropped, so name="a b" is the one word name=a b. Between quotes, a
-// backslash makes the next character an ordinary one.
+// single or double quotes, and beside an equals sign. The quotes are dropped, so name = "a b" is
+// the one word name=a b. Between quotes, a backslash makes the next character an ordinary one.
 func splitJAAS(text string) ([]string, error) {
 	var words []string
 	var word strings.Builder
-	quoted := false
+	var quote rune // the one that is open; 0: none is
 	escaped := false
 	begun := false // a word, perhaps an empty one in quotes
 
@@ -182,12 +192,16 @@ func splitJAAS(text string) ([]string, error) {
 		case escaped:
 			word.WriteRune(r)
 			escaped = false
-		case quoted && r == '\\':
+		case quote != 0 && r == '\\':
 			escaped = true
-		case r == '"':
-			quoted = !quoted
+		case quote != 0 && r == quote:
+			quote = 0
+		case quote == 0 && (r == '"' || r == '\''):
+			quote = r
 			begun = true
-		case quoted || !strings.ContainsRune(" \t\r\n;", r):
+		case quote == 0 && strings.ContainsRune(jaasSpace, r) && besideEquals(text, i):
+			// The word goes on after the space.
+		case quote != 0 || !strings.ContainsRune(jaasSpace+";", r):
 			word.WriteRune(r)
 			begun = true
 		default:
@@ -201,7 +215,7 @@ func splitJAAS(text string) ([]string, error) {
 			}
 		}
 	}
-	if quoted || begun {
+	if quote != 0 || begun {
 		return nil, errors.New("it does not end with a semicolon")
 	}
 	return words, nil
