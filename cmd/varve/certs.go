@@ -41,6 +41,11 @@ within a second.`,
 				return fmt.Errorf("--name %s cannot be the name of a file", name)
 			}
 
+			// A certificate that has expired already would replace one that works.
+			if days < 1 || days > maxCertificateDays {
+				return fmt.Errorf("--days %d: want 1 to %d", days, maxCertificateDays)
+			}
+
 			path, err := makeCertificate(args[0], name, args[1:], time.Duration(days)*24*time.Hour)
 			if err != nil {
 				return err
@@ -55,6 +60,9 @@ within a second.`,
 	cmd.Flags().IntVar(&days, "days", 365, "how many days the certificate is valid")
 	return cmd
 }
+
+// maxCertificateDays is a hundred years. A time.Duration overflows at 292 years.
+const maxCertificateDays = 36_500
 
 // makeCertificate writes a certificate with its key into a directory, and returns the file.
 func makeCertificate(dir, name string, hosts []string, lifetime time.Duration) (string, error) {

@@ -39,3 +39,13 @@ func TestTheAuthorityKeepsItsName(t *testing.T) {
 		t.Errorf("the authority has another certificate: %v", err)
 	}
 }
+
+// TestNoCertificateIsBornExpired: such a one would replace the file of a broker.
+func TestNoCertificateIsBornExpired(t *testing.T) {
+	for _, days := range []string{"0", "-1", "200000"} {
+		_, err := runVarve(t, "certs", t.TempDir(), "broker.test", "--days", days)
+		if err == nil || !strings.Contains(err.Error(), "--days") {
+			t.Errorf("--days %s: %v", days, err)
+		}
+	}
+}
