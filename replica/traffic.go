@@ -1,9 +1,13 @@
 package replica
 
 import (
+	"maps"
+	"sync"
 	"sync/atomic"
 
 	"github.com/prometheus/client_golang/prometheus"
+
+	"varve/metadata"
 )
 
 // Traffic counts what clients did with one partition since it came here. Safe for concurrent use.
@@ -36,10 +40,20 @@ type collector struct {
 	manager *Manager
 	traffic [len(counts{})]*prometheus.Desc
 	state   [len(partitionCounts{})]*prometheus.Desc
+
+	mu struct {
+		sync.Mutex
+		// seen are the partitions of the last collection. left has the counts of partitions that
+		// have gone since they were seen, by topic, and under the empty name for all topics.
+		seen map[metadata.TopicPartition]*Partition
+		left map[string]counts
+	}
 }
 
 func newCollector(m *Manager) *collector {
 	c := &collector{manager: m}
+	c.mu.left = map[string]counts{}
+
 	for i, d := range [len(counts{})][2]string{
 		{"bytesin", "Bytes of record batches appended for producers."},
 		{"messagesin", "Records appended for producers."},
@@ -78,22 +92,47 @@ func (c *collector) Describe(ch chan<- *prometheus.Desc) {
 	}
 }
 
-// Collect implements prometheus.Collector. It sums the counters of the partitions that are here
-// now, by topic. The empty topic name stands for the total, which also has Manager.Elsewhere.
-func (c *collector) Collect(ch chan<- prometheus.Metric) {
-	var all counts
+// sumTraffic returns the traffic of each topic that has a partition here. The empty topic name
+// stands for the total, which also has Manager.Elsewhere.
+//
+// The sums keep the counts of partitions that have left. Prometheus takes a counter that falls for
+// one that began again at zero, and would show all that remains as new traffic.
+func (c *collector) sumTraffic() map[string]*counts {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	here := *c.manager.partitions.Load()
+	for key, p := range c.mu.seen {
+		if here[key] == p {
+			continue
+		}
+		for _, topic := range []string{p.topic, ""} {
+			left := c.mu.left[topic]
+			left.add(&p.traffic)
+			c.mu.left[topic] = left
+		}
+	}
+	c.mu.seen = here
+
+	all := c.mu.left[""]
 	all.add(c.manager.Elsewhere())
 	byTopic := map[string]*counts{"": &all}
-	var state partitionCounts
-
-	for _, p := range *c.manager.partitions.Load() {
-		topic := byTopic[p.topic]
-		if topic == nil {
-			topic = &counts{}
-			byTopic[p.topic] = topic
+	for _, p := range here {
+		if byTopic[p.topic] == nil {
+			byTopic[p.topic] = new(c.mu.left[p.topic])
 		}
-		topic.add(&p.traffic)
+		byTopic[p.topic].add(&p.traffic)
 		all.add(&p.traffic)
+	}
+
+	// The series of a topic ends with its last partition.
+	maps.DeleteFunc(c.mu.left, func(topic string, _ counts) bool { return byTopic[topic] == nil })
+	return byTopic
+}
+
+// Collect implements prometheus.Collector.
+func (c *collector) Collect(ch chan<- prometheus.Metric) {
+	var state partitionCounts
+	for _, p := range *c.manager.partitions.Load() {
 		state.add(p)
 	}
 
@@ -105,7 +144,7 @@ func (c *collector) Collect(ch chan<- prometheus.Metric) {
 		}
 	}
 
-	for topic, values := range byTopic {
+	for topic, values := range c.sumTraffic() {
 		for i, v := range values {
 			ch <- prometheus.MustNewConstMetric(c.traffic[i], prometheus.CounterValue, float64(v), topic)
 		}
