@@ -132,6 +132,13 @@ func (x *inSync) noteFetch(id metadata.BrokerID, epoch metadata.BrokerEpoch, off
 	return true
 }
 
+// isOfEarlierProcess returns true if broker id has already fetched under a later registration than
+// epoch. A fetch without a registration has an epoch below 1, and never counts as old.
+func (x *inSync) isOfEarlierProcess(id metadata.BrokerID, epoch metadata.BrokerEpoch) bool {
+	f := x.followers[id]
+	return f != nil && epoch > 0 && epoch < f.epoch
+}
+
 // markBehind is for the follower on broker id that lacks what is committed. If it is in sync, it
 // had all of that, and its disk has lost it: it counts as behind at once, because it could be
 // elected while it lags. inSync is false for other followers, for which it is normal.

@@ -29,6 +29,12 @@ func (m *machine) noteFetch(f facts, id metadata.BrokerID, epoch metadata.Broker
 	if !m.leads() || m.epoch != leaderEpoch {
 		return false, false, kerr.NotLeaderForPartition
 	}
+
+	// A fetch may outlive its process. The next process of that broker may have less on its disk,
+	// so the old fetch must not count for it (KIP-903).
+	if m.followers.isOfEarlierProcess(id, epoch) {
+		return false, false, nil
+	}
 	if !m.followers.noteFetch(id, epoch, offset, f.end, now) {
 		return false, false, kerr.UnknownLeaderEpoch
 	}
