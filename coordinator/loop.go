@@ -33,7 +33,7 @@ type message[E any] struct {
 	reply AnyReply
 	key   string
 	event E
-	read  func() // reads all machines; nil: the event is for the machine of the key
+	read  func() // if set, the loop calls this function, and ignores key and event
 }
 
 // A loop is the goroutine that handles one shard. It runs whether this broker owns the shard or
@@ -53,12 +53,12 @@ type loop[M Machine[E, F], E, F any] struct {
 	image    *metadata.Image // the image that the machines know
 	machines map[string]M
 	entries  map[string]*entry // what the loop notes of each machine
-	alarms   alarms            // of the entries with a deadline
-	timer    *time.Timer       // until the next deadline
+	alarms   alarms            // the entries that have a deadline, the earliest first
+	timer    *time.Timer       // fires at the next deadline
 
-	current    AnyReply   // of the request that is being handled, or nil
-	unanswered []AnyReply // of earlier requests; some of them have been answered since
-	sweepAt    int        // length of unanswered at which the answered ones are taken out
+	current    AnyReply   // the reply to the request that is being handled, or nil
+	unanswered []AnyReply // the replies to earlier requests; some may have been given by now
+	sweepAt    int        // above this length, the loop drops the answered replies from that list
 
 	// A machine may put work off while the shard is busy (see Shard.Later). putOff says how long
 	// that work has waited, in rounds of the loop.

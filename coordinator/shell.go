@@ -21,7 +21,7 @@ type Config[M Machine[E, F], E, F any] struct {
 
 	// Load reads the stored state of a shard. It returns a function that builds the shard's
 	// machines from that state, by key. It fails with NOT_COORDINATOR if the epoch is stale. After
-	// any other error it is called again, until it succeeds or the shard is lost.
+	// any other error it is called again, until it succeeds or another broker gets the shard.
 	Load func(ctx context.Context, shard, epoch int32) (restore func(at Moment) map[string]M, err error)
 
 	// New is called when an event comes for a key that has no machine yet. It makes that machine,
@@ -39,10 +39,10 @@ type Config[M Machine[E, F], E, F any] struct {
 	// Ping sends Postgres a trivial query, to see whether it is there.
 	Ping func(ctx context.Context) error
 
-	// Concerns returns true if machines have to be told about the change between two images. The
-	// older image is the last one for which Concerns returned true, or nil if there is none yet.
-	// When Concerns returns true, all machines get the event ImageChanged. Optional: without it
-	// machines never see an image.
+	// An image is a snapshot of the cluster's metadata. Concerns returns true if machines have to
+	// be told about the change between two images. The older image is the last one for which
+	// Concerns returned true, or nil if there is none yet. When Concerns returns true, all machines
+	// get the event ImageChanged. Optional: without Concerns, machines never see an image.
 	Concerns     func(before, now *metadata.Image) bool
 	ImageChanged E
 
@@ -67,22 +67,23 @@ type Config[M Machine[E, F], E, F any] struct {
 	Logger       *slog.Logger  // optional
 }
 
-// A Shell runs the machines of package group or of package txn, on those shards that the metadata
-// image gives to this broker. Its methods are safe for concurrent use.
+// A Shell runs the machines of package group or of package txn, on the shards that this broker
+// owns. The newest image says which shards these are. A Shell's methods are safe for concurrent
+// use.
 type Shell[M Machine[E, F], E, F any] struct {
 	cfg   Config[M, E, F]
 	log   *slog.Logger
 	clock Clock
 
 	loops      [metadata.GroupShards]*loop[M, E, F]
-	owners     [metadata.GroupShards]atomic.Pointer[metadata.Shard] // as the newest image says
+	owners     [metadata.GroupShards]atomic.Pointer[metadata.Shard] // each shard's owner, by the newest image
 	concerning atomic.Pointer[metadata.Image]                       // see Image
 
-	ctx    context.Context // of all work; ends with Close
+	ctx    context.Context // the context of all work; Close cancels it
 	cancel context.CancelFunc
 	work   sync.WaitGroup
 	queued atomic.Int64  // bytes of all writes that wait for Postgres
-	doubts chan struct{} // Postgres may be away: see watch
+	doubts chan struct{} // a signal here makes watch check whether Postgres is there
 }
 
 // New starts a Shell, which owns no shard until Apply is called. The caller must call Close.
@@ -111,7 +112,7 @@ func (s *Shell[M, E, F]) Close() {
 	s.work.Wait()
 }
 
-// Clock returns the clock of Moment.Now.
+// Clock returns the clock that tells the machines the time. They get it in the field Moment.Now.
 func (s *Shell[M, E, F]) Clock() *Clock { return &s.clock }
 
 // Image returns the last image for which Config.Concerns returned true. Machines see that image in
@@ -119,8 +120,8 @@ func (s *Shell[M, E, F]) Clock() *Clock { return &s.clock }
 func (s *Shell[M, E, F]) Image() *metadata.Image { return s.concerning.Load() }
 
 // Apply follows the metadata: it takes over the shards that the image gives to this broker, and
-// gives up those that the broker has lost. It does not block. The broker calls it with each new
-// image of the metadata.
+// gives up those that now belong to other brokers. It does not block. The broker calls it with each
+// new image of the metadata.
 func (s *Shell[M, E, F]) Apply(image *metadata.Image) {
 	concerns := s.cfg.Concerns != nil && s.cfg.Concerns(s.concerning.Load(), image)
 	if concerns {

@@ -77,10 +77,10 @@ func placeOne(live, fenced []*Broker, replicas, n int) []BrokerID {
 	leader := n % len(live)
 	order := []*Broker{live[leader]}
 
-	// The followers are the live brokers that come after the leader. Partitions are placed in
-	// rounds, and in each round every live broker gets one partition to lead. With each round, the
-	// list of followers is rotated by one more. Otherwise all partitions of a leader would have the
-	// same first follower.
+	// The candidates for followers are the other live brokers. Their list begins after the leader,
+	// and wraps around. Partitions are placed in rounds, and in each round every live broker gets
+	// one partition to lead. With each round, the list is rotated by one more place. Otherwise all
+	// partitions of a leader would have the same first follower.
 	rest := slices.Concat(live[leader+1:], live[:leader])
 	if len(rest) > 0 {
 		rounds := n / len(live)

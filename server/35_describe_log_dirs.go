@@ -111,9 +111,12 @@ func wantedPartitions(im *metadata.Image, req *kmsg.DescribeLogDirsRequest) []wa
 
 // A usage is what a directory has of a partition.
 type usage struct {
-	bytes  int64
-	lag    int64 // how many offsets are missing
-	future bool  // the log is on its way here, and is still in another directory
+	bytes int64
+	// lag says by how many offsets the log is behind the high watermark. For a future log, it says
+	// how far that log is behind the current one.
+	lag int64
+	// future is true while the partition is being copied here from another directory.
+	future bool
 }
 
 // describeDir lists the partitions that usageOf finds in a directory.

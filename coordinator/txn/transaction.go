@@ -11,7 +11,8 @@ import (
 )
 
 const (
-	// lastEpoch is the highest epoch that a producer gets. A marker may need one more.
+	// lastEpoch is the highest epoch that a producer gets. It is one below the largest int16,
+	// because the marker that ends a transaction may carry the producer's epoch plus one.
 	lastEpoch = 1<<15 - 2
 
 	// A participant of a transactional id is a partition that the id's transactions may have
@@ -29,9 +30,9 @@ var noProducer = metadata.Producer{ID: -1, Epoch: -1}
 // A transaction is the state machine of one transactional id. It keeps track of the producer that
 // has the id now. The same machine serves all transactions of the id, one after the other.
 type transaction struct {
-	// row is what Postgres has.
+	// row is the id's row, as Postgres has stored it.
 	row metadata.Transaction
-	// stored says that Postgres has a row at all.
+	// stored is false if Postgres has no row for the id.
 	stored bool
 
 	// running is true while a transaction is under way, or might be.
@@ -59,8 +60,9 @@ type transaction struct {
 	// heardOf). But the earlier writes are still unknown, so unsure stays true until the
 	// transaction ends. If the producer stays silent instead, the coordinator asks the participants
 	// whether a transaction is open. Their answer clears unsure.
-	unsure  bool
-	probing bool // the answer to a probe is awaited
+	unsure bool
+	// probing is true while the coordinator waits for that answer (see probe).
+	probing bool
 
 	// touched are the participants that the running transaction uses, as far as this coordinator
 	// knows.
@@ -69,12 +71,13 @@ type transaction struct {
 	// The machine gives each transaction a number. For each participant of the row, usedIn has the
 	// number of the last transaction that used it.
 	usedIn map[metadata.TopicPartition]int
-	number int // of the running transaction, or else of the last one
+	number int // the number of the running transaction, or else of the last one
 
 	// The running transaction may have sent offsets for consumer groups. Each group belongs to one
 	// shard. The field offsets has the numbers of those shards, not the offsets themselves.
-	// inherited says that some may be missing, because a former coordinator may have known more.
-	offsets   map[int32]bool
+	offsets map[int32]bool
+	// inherited says that this set of shards may be incomplete: the producer may have sent offsets
+	// before this coordinator took the id over.
 	inherited bool
 
 	// undelivered are the decisions (commits or aborts) whose markers are not yet written to all of
@@ -87,9 +90,9 @@ type transaction struct {
 	// markers at its first tick, and then sets announced.
 	announced bool
 
-	writing     *change
-	parked      []request // until the write is done
-	pausedUntil time.Time // see writePause
+	writing     *change   // the write to Postgres that is under way, or nil
+	parked      []request // requests that wait until that write is done
+	pausedUntil time.Time // the end of the pause after a failed write (see writePause)
 	moved       bool      // Postgres has refused a write because another broker has the shard
 
 	// blocked are the requests that wait for markers to be written. They wait until giveUpAt at the
@@ -100,14 +103,14 @@ type transaction struct {
 	idleAt time.Time     // when a client last used the id
 	expiry time.Duration // for how long the id is remembered after that
 
-	effects []effect // of the current Step
+	effects []effect // what the current Step will return
 }
 
-// A change is a write that is under way, and what follows from it.
+// A change is a write to Postgres that is under way, with the functions to call when it ends.
 type change struct {
-	row  metadata.Transaction                        // as it is written
-	then func(t *transaction, at coordinator.Moment) // called when Postgres has the row; nil: nothing follows
-	fail func(err *kerr.Error)                       // called if the write fails; nil: nobody waits
+	row  metadata.Transaction                        // the row that is being written
+	then func(t *transaction, at coordinator.Moment) // called when Postgres has the row; may be nil
+	fail func(err *kerr.Error)                       // called if the write fails; nil if no request waits
 	gone bool                                        // this write deletes the row
 }
 
@@ -173,9 +176,10 @@ func (t *transaction) do(e effect) { t.effects = append(t.effects, e) }
 // admit returns true if a request can be handled now. Otherwise admit refuses the request, or parks
 // it until the current write is done.
 func (t *transaction) admit(r request, at coordinator.Moment) bool {
-	// Another broker has the shard, even if the image does not show that yet. The producer may have
-	// got a new epoch from that broker. This state machine does not know the new epoch, and would
-	// wrongly fence the producer. So the client hears NOT_COORDINATOR.
+	// If t.moved is set, another broker has the shard, even if this broker's copy of the metadata
+	// does not show that yet. The producer may have got a new epoch from that broker. This state
+	// machine does not know the new epoch, and would wrongly fence the producer. So the client
+	// hears NOT_COORDINATOR.
 	if t.moved {
 		r.refuse(t, kerr.NotCoordinator)
 		return false

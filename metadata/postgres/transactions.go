@@ -11,8 +11,8 @@ import (
 	"varve/metadata"
 )
 
-// LoadTransactions returns the transactional ids of a shard to its new owner. It fails with
-// NOT_COORDINATOR if the shard's epoch is no longer the one that the caller gives.
+// LoadTransactions reads the rows of all transactional ids in a shard. The shard's new owner calls
+// it. It fails with NOT_COORDINATOR if the given epoch is no longer the shard's epoch.
 //
 // As a side effect, the Store remembers the loaded rows that were written recently. If Postgres
 // loses these rows in a later failover, this broker can write them to Postgres again. The shard's
@@ -139,8 +139,8 @@ func checkTransactionShards(rows pgx.Rows, shards []metadata.ShardTransactions) 
 const askHistory = `SELECT settled_history()`
 
 // lockSettledTopics locks the topics of the offsets that settleOffsets is about to take out of
-// txn_offset. The INSERT of settleOffsets would lock them, too, but too late: topics must be locked
-// before shards.
+// txn_offset. The INSERT of settleOffsets would also lock these topics, through a foreign key. But
+// that would be too late: topics must be locked before shards.
 const lockSettledTopics = `SELECT FROM topic
 	WHERE topic_id IN (SELECT topic_id FROM txn_offset WHERE producer_id = ANY (ARRAY(SELECT unnest($1::bigint[]))))
 	ORDER BY topic_id FOR KEY SHARE`
