@@ -56,9 +56,13 @@ type loop[M Machine[E, F], E, F any] struct {
 	alarms   alarms            // the entries that have a deadline, the earliest first
 	timer    *time.Timer       // fires at the next deadline
 
-	current    AnyReply   // the reply to the request that is being handled, or nil
-	unanswered []AnyReply // the replies to earlier requests; some may have been given by now
-	sweepAt    int        // above this length, the loop drops the answered replies from that list
+	// Each request carries a Reply, through which it is answered. current is the Reply of the
+	// request that is being handled, or nil.
+	current AnyReply
+	// unanswered lists the requests that had to wait for their answers. Some may have been answered
+	// since. The loop drops those when the list gets longer than sweepAt.
+	unanswered []AnyReply
+	sweepAt    int
 
 	// A machine may put work off while the shard is busy (see Shard.Later). putOff says how long
 	// that work has waited, in rounds of the loop.

@@ -16,12 +16,16 @@ import (
 // Config is what a Shell needs from the package that uses it: package group or package txn. A field
 // is required unless it is marked as optional. The functions must not block, except for Load and
 // Ping.
+//
+// Each group and each transactional id has a state machine, or machine for short. A machine's key
+// is its group id or its transactional id.
 type Config[M Machine[E, F], E, F any] struct {
 	Self metadata.BrokerID
 
 	// Load reads the stored state of a shard. It returns a function that builds the shard's
-	// machines from that state, by key. It fails with NOT_COORDINATOR if the epoch is stale. After
-	// any other error it is called again, until it succeeds or another broker gets the shard.
+	// machines from that state. A shard's epoch grows each time the shard gets a new owner. Load
+	// fails with NOT_COORDINATOR if the given epoch is no longer the shard's. After any other error
+	// Load is called again, until it succeeds or another broker gets the shard.
 	Load func(ctx context.Context, shard, epoch int32) (restore func(at Moment) map[string]M, err error)
 
 	// New is called when an event comes for a key that has no machine yet. It makes that machine,

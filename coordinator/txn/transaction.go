@@ -39,7 +39,8 @@ type transaction struct {
 	//
 	// With KIP-890, a client gets a new producer epoch for each transaction. Older clients keep one
 	// epoch for all their transactions. When an older client begins a transaction, the machine
-	// writes the outcome Undecided to Postgres. For newer clients it writes nothing at that point.
+	// marks it as open in Postgres: it sets the row's Outcome to Undecided. For newer clients it
+	// writes nothing at that point.
 	//
 	// So a coordinator that takes the id over cannot always tell from the row whether a transaction
 	// is under way. It always assumes that one is. If the row's outcome is Undecided, a transaction
@@ -74,7 +75,7 @@ type transaction struct {
 	number int // the number of the running transaction, or else of the last one
 
 	// The running transaction may have sent offsets for consumer groups. Each group belongs to one
-	// shard. The field offsets has the numbers of those shards, not the offsets themselves.
+	// shard. This set holds the numbers of those shards, not the offsets themselves.
 	offsets map[int32]bool
 	// inherited says that this set of shards may be incomplete: the producer may have sent offsets
 	// before this coordinator took the id over.
@@ -151,7 +152,8 @@ func (t *transaction) Disposable() bool {
 	return !t.stored && t.writing == nil && len(t.parked) == 0
 }
 
-// ongoing returns true if a transaction certainly runs, and false if that is only a guess.
+// ongoing returns true if a transaction certainly runs. It returns false if none runs, or if the
+// transaction is only a guess.
 func (t *transaction) ongoing() bool { return t.running && (!t.unsure || t.heardOf()) }
 
 // State implements coordinator.Machine, with Kafka's names.

@@ -108,7 +108,8 @@ func (s *Store) SaveTransactions(ctx context.Context, shards []metadata.ShardTra
 	// id that somebody has begun to use again.
 	//
 	// So a batch with a deletion goes through updateBatch, which sends COMMIT only after Postgres
-	// has answered the statements. There, an attempt without an answer never commits.
+	// has answered the statements. If they get no answer, COMMIT is never sent, so the deletion
+	// cannot take effect later.
 	save := s.updateAtOnce
 	if len(rows.deleted.ids) > 0 {
 		save = s.updateBatch
@@ -148,8 +149,9 @@ const lockSettledTopics = `SELECT FROM topic
 // lockShards returns the epochs of shards, and keeps them from changing.
 //
 // The subquery around the array hides the array's length from the planner. If the planner saw that
-// the array is short, it would plan the statement anew at each call. Planning takes longer than
-// running the statement. The statements that lock topics use the same trick.
+// the array is short, a plan for just that array would look cheaper than the cached, generic plan.
+// Postgres would then plan the statement anew at each call, and planning takes longer than running
+// it. The statements that lock topics use the same trick.
 const lockShards = `SELECT shard, epoch FROM coordinator_shard
 	WHERE kind = 'group' AND shard = ANY (ARRAY(SELECT unnest($1::int[]))) ORDER BY shard FOR SHARE`
 
@@ -189,9 +191,9 @@ const replaceTransactions = ` ORDER BY c.id
 // the id's row has exactly the version of this write. That version cannot change meanwhile, because
 // the statement saveTransactions has locked the row.
 //
-// Two producers may commit an offset for the same partition of a group at the same time, and a
-// statement can change a row only once. So only one of the two offsets is stored. It is the higher
-// one, so that the group's consumers process no record twice.
+// One batch may hold the commits of two producers, each with an offset for the same group and
+// partition. A statement can change a row only once, so it stores only one of these two offsets. It
+// takes the higher one, so that the group's consumers process no record twice.
 const settleOffsets = `WITH d AS MATERIALIZED (
 		SELECT c.producer_id, c.epoch, c.commit, c.id, c.version
 		FROM unnest($1::bigint[], $2::smallint[], $3::bool[], $4::int[], $5::int[], $6::bytea[], $7::bigint[])
@@ -220,9 +222,10 @@ const settleOffsets = `WITH d AS MATERIALIZED (
 const deleteTransactions = `DELETE FROM txn USING unnest($1::bytea[], $2::int[], $3::int[]) AS c (id, s, n)
 	JOIN coordinator_shard AS k ON k.kind = 'group' AND k.shard = c.s AND k.epoch = c.n WHERE txn.id = c.id`
 
-// settledOffset is an offset that became visible with its transaction, and the shard of its group.
+// A settledOffset is an offset that became visible when its transaction committed.
 type settledOffset struct {
 	metadata.OffsetCommit
+	// shard is the shard that has the offset's group.
 	shard int32
 	// transaction is the transactional id whose commit made the offset visible. version is the
 	// version that the id's row got with that commit.
