@@ -91,8 +91,8 @@ func (l *loop[M, E, F]) send(ctx context.Context, m message[E]) {
 	}
 }
 
-// wake makes the loop look at what other goroutines have changed: the owner of the shard, the
-// image, or the events of Shard.Tell.
+// wake makes the loop look for news: a new owner of the shard, a new image, or events that other
+// goroutines have queued with Shard.Tell.
 func (l *loop[M, E, F]) wake() {
 	select {
 	case l.nudge <- struct{}{}:
@@ -266,8 +266,7 @@ func (l *loop[M, E, F]) note(e *entry, machine M) {
 	l.alarms.set(e, machine.Deadline())
 }
 
-// stateChanged notes the state that a machine is in. The argument state is empty if the machine is
-// gone.
+// stateChanged notes the state that a machine is in. If the machine is gone, the caller passes "".
 func (l *loop[M, E, F]) stateChanged(e *entry, state string) {
 	before := e.state
 	e.state = state
@@ -276,9 +275,9 @@ func (l *loop[M, E, F]) stateChanged(e *entry, state string) {
 	}
 }
 
-// busy returns true if more requests wait. Then a machine may put work off (see Shard.Later), as
-// those requests may change what it has to do. Work must not be put off for ever, so busy returns
-// false once the work has waited for mailboxSize rounds of the loop.
+// busy returns true if more requests wait. While requests wait, a machine may put work off (see
+// Shard.Later), because a waiting request may make that work unnecessary. Work must not be put off
+// for ever, so busy returns false once the work has waited for mailboxSize rounds of the loop.
 func (l *loop[M, E, F]) busy() bool { return len(l.mail) > 0 && l.putOff < mailboxSize }
 
 // catchUp gives machines the events that were put off, unless the shard is busy.
@@ -320,10 +319,13 @@ func (l *loop[M, E, F]) ring() {
 		//
 		// In the second case, the deadline has come, and the shell knows of no outage. But it
 		// notices an outage only when a call fails. Group members and transactions must not time
-		// out during an outage, so the deadline takes effect only if Postgres has answered just
-		// now.
+		// out during an outage. So unless Postgres has answered very recently, the shell pings it,
+		// and the deadline waits for the answer.
+		//
+		// In both cases, confirmed returns false until Postgres answers.
 		if !l.shell.clock.confirmed() {
-			l.shell.doubt() // wakes all loops when Postgres has answered
+			// doubt does not block: another goroutine pings Postgres, and then wakes all loops.
+			l.shell.doubt()
 			l.timer.Reset(outagePause)
 			return
 		}

@@ -50,8 +50,10 @@ type Config[M Machine[E, F], E, F any] struct {
 	Concerns     func(before, now *metadata.Image) bool
 	ImageChanged E
 
-	// StateChanged is told when a machine goes from one state to another. An empty string stands
-	// for a machine that is not there. Several shards call it at the same time. Optional.
+	// StateChanged is called when a machine goes from one state to another. For a new machine, the
+	// shell passes "" as the old state. For a machine that is gone, it passes "" as the new state.
+	// StateChanged must be safe for concurrent use: each shard calls it from its own goroutine.
+	// Optional.
 	StateChanged func(from, to string)
 
 	// PostgresTime returns the time by Postgres' clock, as far as it is known. Its second result is
@@ -87,7 +89,7 @@ type Shell[M Machine[E, F], E, F any] struct {
 	cancel context.CancelFunc
 	work   sync.WaitGroup
 	queued atomic.Int64  // bytes of all writes that wait for Postgres
-	doubts chan struct{} // a signal here makes watch check whether Postgres is there
+	doubts chan struct{} // a signal here makes the shell ping Postgres
 }
 
 // New starts a Shell, which owns no shard until Apply is called. The caller must call Close.
@@ -116,7 +118,7 @@ func (s *Shell[M, E, F]) Close() {
 	s.work.Wait()
 }
 
-// Clock returns the clock that tells the machines the time. They get it in the field Moment.Now.
+// Clock returns the clock from which the shell reads the time that it passes to the machines.
 func (s *Shell[M, E, F]) Clock() *Clock { return &s.clock }
 
 // Image returns the last image for which Config.Concerns returned true. Machines see that image in

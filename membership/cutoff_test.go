@@ -26,7 +26,8 @@ func TestOnlyOneBrokerIsCutOff(t *testing.T) {
 		t.Error("broker 1 learned from an image that it is fenced: then this test tests nothing")
 	}
 
-	// Broker 2 stops answering. It still owns the groups, so broker 1 must not take them back.
+	// Broker 1 keeps asking broker 2 whether it has been replaced. Now broker 2 stops answering
+	// that question. But it keeps running and owns the groups, so broker 1 must not take them back.
 	two.mute.Store(true)
 	before := one.asked.Load()
 	await(t, "broker 1 asks in vain", func() bool { return one.asked.Load() >= before+3 })
@@ -39,8 +40,8 @@ func TestOnlyOneBrokerIsCutOff(t *testing.T) {
 	await(t, "broker 1 is back", func() bool { return two.sees(1) && !one.node.Replaced() })
 }
 
-// TestPostgresIsAwayForAll: all brokers are cut off from Postgres, and the outage lasts longer than
-// a broker's session. So each broker asks the others whether their images still list it as live.
+// TestPostgresIsAwayForAll: all brokers are cut off from Postgres for longer than the session
+// timeout. So each broker asks the others whether their images still list it as live.
 // All say yes, so nobody is replaced, and each broker remains the coordinator of its groups.
 func TestPostgresIsAwayForAll(t *testing.T) {
 	t.Parallel()

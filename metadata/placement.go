@@ -71,11 +71,11 @@ func stripe(brokers map[BrokerID]*Broker, fenced bool) []*Broker {
 	}
 }
 
-// placeOne chooses the replicas of the nth partition. Its leader is the nth live broker, counted
-// modulo the number of live brokers.
+// placeOne chooses the replicas of one partition. Its leader is live[n % len(live)]. Place counts n
+// up by one for each partition, so the live brokers lead in turns.
 func placeOne(live, fenced []*Broker, replicas, n int) []BrokerID {
 	leader := n % len(live)
-	order := []*Broker{live[leader]}
+	candidates := []*Broker{live[leader]}
 
 	// The candidates for followers are the other live brokers. Their list begins after the leader,
 	// and wraps around. Partitions are placed in rounds, and in each round every live broker gets
@@ -87,19 +87,19 @@ func placeOne(live, fenced []*Broker, replicas, n int) []BrokerID {
 		shift := rounds % len(rest)
 		rest = slices.Concat(rest[shift:], rest[:shift])
 	}
-	order = append(order, rest...)
-	order = append(order, fenced...)
-	return spread(order, replicas)
+	candidates = append(candidates, rest...)
+	candidates = append(candidates, fenced...)
+	return spread(candidates, replicas)
 }
 
-// spread chooses the given number of brokers from the list order, and spreads them over the racks.
-// It goes through the list several times: in the first pass a rack may get one replica, in the
-// second pass a second one, and so on.
-func spread(order []*Broker, replicas int) []BrokerID {
+// spread chooses the given number of brokers among the candidates, and spreads them over the racks.
+// It goes through the candidates several times, in their order: in the first pass a rack may get
+// one replica, in the second pass a second one, and so on.
+func spread(candidates []*Broker, replicas int) []BrokerID {
 	var chosen []BrokerID
 	onRack := map[string]int{}
 	for pass := 1; len(chosen) < replicas; pass++ {
-		for _, b := range order {
+		for _, b := range candidates {
 			if len(chosen) < replicas && !slices.Contains(chosen, b.ID) && onRack[b.Rack] < pass {
 				chosen = append(chosen, b.ID)
 				onRack[b.Rack]++

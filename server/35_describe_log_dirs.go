@@ -49,9 +49,9 @@ func handleDescribeLogDirs(_ context.Context, s *Server, r *request) reply {
 		}
 	}
 
-	// A client that names topics wants to know in which directory they are. If the answer lists a
-	// topic in several directories, the client takes the last one. So such a client is not told
-	// about the bucket.
+	// A client that names partitions wants to know in which directory each of them is. If the
+	// answer lists a partition in several directories, the client takes the last one, which would
+	// be the bucket. So the answer leaves the bucket out if the request names partitions.
 	if s.cfg.Remote != nil && req.Topics == nil {
 		resp.Dirs = append(resp.Dirs, s.remoteDir(wanted))
 	}
@@ -113,7 +113,7 @@ func wantedPartitions(im *metadata.Image, req *kmsg.DescribeLogDirsRequest) []wa
 type usage struct {
 	bytes int64
 	// lag says by how many offsets the log is behind the high watermark. For a future log, it says
-	// how far that log is behind the current one.
+	// how far that log is behind the log that it will replace.
 	lag int64
 	// future is true while the partition is being copied here from another directory.
 	future bool

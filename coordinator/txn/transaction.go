@@ -20,7 +20,8 @@ const (
 	// the row when the last keptTransactions transactions have not used it.
 	keptTransactions = 16
 
-	// maxParked is how many requests for one transactional id may wait for a write.
+	// maxParked is how many requests for one transactional id may wait while its row is being
+	// written to Postgres.
 	maxParked = 100
 )
 
@@ -37,25 +38,25 @@ type transaction struct {
 
 	// running is true while a transaction is under way, or might be.
 	//
-	// With KIP-890, a client gets a new producer epoch for each transaction. Older clients keep one
-	// epoch for all their transactions. When an older client begins a transaction, the machine
-	// marks it as open in Postgres: it sets the row's Outcome to Undecided. For newer clients it
-	// writes nothing at that point.
+	// Clients older than KIP-890 keep one epoch for all their transactions, so the epoch does not
+	// tell a new transaction from the last one. When such a client begins a transaction, the
+	// machine therefore marks it as open in Postgres: it sets the row's Outcome to Undecided. Newer
+	// clients get a new epoch for each transaction, and the machine writes no mark for them. Their
+	// row can look the same whether a transaction is open or not.
 	//
-	// So a coordinator that takes the id over cannot always tell from the row whether a transaction
-	// is under way. It always assumes that one is. If the row's outcome is Undecided, a transaction
-	// certainly is under way. With any other outcome this is only a guess, until the producer or
-	// the participants tell more (see unsure).
+	// So a coordinator that takes the id over always assumes that a transaction is under way. If
+	// the row's Outcome is Undecided, that is certain. Otherwise the transaction is only a guess,
+	// until the producer or the participants tell more (see unsure).
 	running bool
 
 	// startTime is when the running transaction started. A takeover sets it to the current time. If
-	// the transaction is only a guess, the producer's first request to add a partition or offsets
-	// sets it to the current time again.
+	// the transaction is only a guess, startTime is set anew when the producer first adds a
+	// partition or offsets.
 	startTime time.Time
 
-	// unsure says that this coordinator has taken the id over, and does not know what the producer
-	// wrote before the takeover. The coordinator then assumes that a transaction has written to
-	// every participant in the row.
+	// unsure says that this coordinator has taken over an id whose row is not marked Undecided. It
+	// does not know what the producer wrote before the takeover. So it assumes that a transaction
+	// has written to every participant in the row.
 	//
 	// If the producer later adds a partition or offsets, a transaction certainly runs (see
 	// heardOf). But the earlier writes are still unknown, so unsure stays true until the
@@ -74,11 +75,12 @@ type transaction struct {
 	usedIn map[metadata.TopicPartition]int
 	number int // the number of the running transaction, or else of the last one
 
-	// The running transaction may have sent offsets for consumer groups. Each group belongs to one
-	// shard. This set holds the numbers of those shards, not the offsets themselves.
+	// The running transaction may have sent offsets for consumer groups. This set holds the shard
+	// number of each such group, not the offsets themselves.
 	offsets map[int32]bool
 	// inherited says that this set of shards may be incomplete: the producer may have sent offsets
-	// before this coordinator took the id over.
+	// before this coordinator took the id over. Every takeover sets it, because the row never lists
+	// groups. It stays true until the transaction ends, or turns out not to exist.
 	inherited bool
 
 	// undelivered are the decisions (commits or aborts) whose markers are not yet written to all of
@@ -87,8 +89,8 @@ type transaction struct {
 	// machine writes the row just for that. tidyAt is zero if there is nothing to drop.
 	undelivered []metadata.Decision
 	tidyAt      time.Time
-	// A former coordinator may have left undelivered decisions. This coordinator sends their
-	// markers at its first tick, and then sets announced.
+	// A former coordinator may have left undelivered decisions. Right after a takeover, the machine
+	// sends their markers again. announced is true once it has done so.
 	announced bool
 
 	writing     *change   // the write to Postgres that is under way, or nil
@@ -245,7 +247,8 @@ func (t *transaction) save(c *change, verdict *metadata.OffsetVerdict) {
 	c.row.Version++
 	c.row.Participants = t.participantsWorthKeeping(c.row.Participants)
 
-	// Every write drops the delivered decisions, so no extra write is needed for that.
+	// c.row already lacks the delivered decisions. So this write drops them, and the separate write
+	// that was planned for tidyAt is no longer needed.
 	t.tidyAt = time.Time{}
 	t.writing = c
 	t.do(write{metadata.TransactionWrite{Transaction: c.row, Offsets: verdict, Delete: c.gone}})
@@ -317,7 +320,8 @@ func (delayed) applyTo(t *transaction, _ coordinator.Moment) {
 	t.parked = nil
 }
 
-// An effect is something that the machine asks the shell to do.
+// An effect is something that the machine asks for. The machine only decides: coordinator.Shell,
+// which runs it, has the effect carried out.
 type effect interface {
 	carryOut(c *Coordinator, s *coordinator.Shard[event], id string)
 }

@@ -50,7 +50,7 @@ func TestCopyExactlyOnce(t *testing.T) {
 		float64(*records)/took.Seconds(), copiers.Commits())
 
 	// Check compares the copy with its source, and notes a violation if records are lost or
-	// repeated. Then judge fails the test for each violation.
+	// repeated. The call of judge below fails the test for each violation.
 	if err := copiers.Check(ctx); err != nil {
 		t.Error(err)
 	}

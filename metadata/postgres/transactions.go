@@ -59,12 +59,14 @@ func scanTransaction(row pgx.CollectableRow) (metadata.Transaction, error) {
 	return t, nil
 }
 
-// SaveTransactions writes transactional ids of several shards in one SQL transaction. That
-// transaction also commits or drops the offsets that their producers have sent. refused has one
-// entry per shard: nil, or NOT_COORDINATOR if the shard's epoch is stale. Nothing is written for a
-// refused shard; the other shards are written all the same. If err is not nil, nothing is written,
-// unless Postgres did not answer: then everything may have been written. A call without shards only
-// asks whether Postgres is there.
+// SaveTransactions writes transactional ids of several shards in one SQL transaction. The write
+// of an id may carry a verdict on the offsets that the id's producer has sent. The same SQL
+// transaction then commits or drops those offsets.
+//
+// The returned slice has one entry per shard: nil, or NOT_COORDINATOR if the shard's epoch is
+// stale. Nothing is written for a refused shard; the other shards are written all the same. If err
+// is not nil, nothing is written, unless Postgres did not answer: then everything may have been
+// written. A call without shards only asks whether Postgres is there.
 func (s *Store) SaveTransactions(ctx context.Context, shards []metadata.ShardTransactions) (refused []error,
 	err error) {
 	rows, err := newTransactionRows(shards)
@@ -72,11 +74,11 @@ func (s *Store) SaveTransactions(ctx context.Context, shards []metadata.ShardTra
 		return nil, err
 	}
 
-	// Each statement that writes leaves out the shards whose epochs are stale.
+	// Every INSERT and DELETE in the batch skips the shards whose epochs are stale.
 	//
-	// The batch may settle offsets, which means to commit or drop them. That locks the rows of
-	// their topics. To avoid deadlocks, every writer locks topics before shards. So the batch locks
-	// these topics at its beginning.
+	// The batch may settle offsets, which means to commit or drop them. Committing an offset locks
+	// its topic's row, through a foreign key. To avoid deadlocks, every writer locks topics before
+	// shards. So the batch locks these topics at its beginning.
 	var committed []settledOffset
 	statements := func() *pgx.Batch {
 		committed = nil
@@ -102,10 +104,10 @@ func (s *Store) SaveTransactions(ctx context.Context, shards []metadata.ShardTra
 		return &batch
 	}
 
-	// If updateAtOnce gets no answer, it sends the statements a second time. The first attempt may
-	// still commit, even after later writes. For an insert or update that is harmless, because a
-	// row never takes an older version. But a deletion has no version. A late one might delete an
-	// id that somebody has begun to use again.
+	// If updateAtOnce gets no answer, it sends the statements a second time. Postgres may still
+	// apply the first attempt, even after it has applied later writes. For an insert or update that
+	// is harmless, because a row never takes an older version. But a deletion does not check the
+	// version. If it is applied late, it might delete an id that somebody has begun to use again.
 	//
 	// So a batch with a deletion goes through updateBatch, which sends COMMIT only after Postgres
 	// has answered the statements. If they get no answer, COMMIT is never sent, so the deletion
@@ -188,8 +190,8 @@ const replaceTransactions = ` ORDER BY c.id
 // An attempt that got no answer may still run after later writes (see SaveTransactions). By then
 // the producer may have begun its next transaction in the same producer epoch. The late attempt
 // must not touch the offsets of that transaction. So the statement settles an id's offsets only if
-// the id's row has exactly the version of this write. That version cannot change meanwhile, because
-// the statement saveTransactions has locked the row.
+// the id's row has exactly the version of this write. The version cannot change between this check
+// and the commit, because saveTransactions has locked the row earlier in the same SQL transaction.
 //
 // One batch may hold the commits of two producers, each with an offset for the same group and
 // partition. A statement can change a row only once, so it stores only one of these two offsets. It
