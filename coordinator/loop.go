@@ -24,7 +24,7 @@ type phase int8
 
 const (
 	foreign phase = iota // the shard is another broker's: NOT_COORDINATOR
-	loading              // its machines are being read: COORDINATOR_LOAD_IN_PROGRESS
+	loading              // it is being loaded from Postgres: COORDINATOR_LOAD_IN_PROGRESS
 	serving
 )
 

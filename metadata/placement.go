@@ -13,8 +13,9 @@ import (
 // does. Each partition gets the next live broker as its leader. No rack gets a second replica of a
 // partition before every rack has one, even if that puts a replica on a broker that is not live.
 // The result has the replicas of each partition, preferred leader first. The same arguments always
-// give the same result. The parameter start chooses the broker of partition 0. Most callers vary it
-// by topic, so that topics do not all begin on the same broker.
+// give the same result. The argument start is an index into the list of live brokers: it chooses
+// the leader of partition 0. Most callers vary it by topic, so that topics do not all begin on the
+// same broker.
 //
 // Place fails with INVALID_REPLICATION_FACTOR if replicas is not in [1, registered brokers], or if
 // no broker is live. It fails with INVALID_PARTITIONS if partitions < 1.
@@ -39,8 +40,9 @@ func Place(brokers map[BrokerID]*Broker, from, partitions int, replicas int, sta
 	return out, nil
 }
 
-// stripe lists the live brokers so that neighbours are on different racks: first one of each rack,
-// then the second of each, and so on. If fenced is true, it lists those that are not live instead.
+// stripe lists the live brokers so that neighbours are on different racks: the first broker of each
+// rack, then the second broker of each rack, and so on. If fenced is true, it lists the brokers
+// that are not live instead.
 func stripe(brokers map[BrokerID]*Broker, fenced bool) []*Broker {
 	racks := map[string][]*Broker{}
 	for _, b := range brokers {

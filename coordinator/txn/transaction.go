@@ -320,8 +320,8 @@ func (delayed) applyTo(t *transaction, _ coordinator.Moment) {
 	t.parked = nil
 }
 
-// An effect is something that the machine asks for. The machine only decides: coordinator.Shell,
-// which runs it, has the effect carried out.
+// An effect is something that the machine asks for. The machine only decides. coordinator.Shell
+// runs the machine, and passes each effect to Config.CarryOut.
 type effect interface {
 	carryOut(c *Coordinator, s *coordinator.Shard[event], id string)
 }
