@@ -24,7 +24,7 @@ vet: ## go vet, end-to-end programs included
 test: vet ## the tests a contributor needs; they bring their own Postgres and MinIO
 	go test -timeout 20m ./... ./testdata/flights
 
-test-all: staticcheck test-unraced test-race test-sweeps test-clients test-differential test-together fuzz build-all ## everything, real clients and MinIO included
+test-all: staticcheck test-unraced test-race test-sweeps test-clients test-differential test-together fuzz build-all ## everything, real clients and MinIO included; .ci/install installs what it needs
 
 build-all: ## cross builds
 	GOOS=linux GOARCH=arm64 CGO_ENABLED=0 go build -o /dev/null ./cmd/varve

@@ -73,7 +73,7 @@ func need(t *testing.T, programs ...string) {
 	}
 	for _, program := range append(programs, "nsenter", "pivot_root", "setpriv", "ip") {
 		if _, err := exec.LookPath(program); err != nil {
-			lacks(t, "%s is missing: .ci/run names its package", program)
+			lacks(t, "%s is missing: .ci/install names its package", program)
 		}
 	}
 	if found, _ := filepath.Glob("/usr/lib/postgresql/*/bin/initdb"); len(found) == 0 {
