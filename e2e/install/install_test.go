@@ -144,6 +144,12 @@ func (m *machine) upgrade(k kind, broker *service) *service {
 	// The old broker serves until its operator restarts it.
 	m.checkThatOnlyUnitsWereReloaded()
 	m.run("root", "echo teapot | varve topic produce orders")
+
+	// The stand-in for systemd only notes the README's commands, so the test does the restart.
+	m.run("root", block(m.t, section(m.t, "README.md", "Install")))
+	if asked := m.askedOfSystemd(); asked != "daemon-reload\nrestart varve\n" {
+		m.t.Errorf("the README's upgrade has asked systemd for:\n%s", asked)
+	}
 	broker.stop()
 	broker = m.startService(k.unitFile())
 	broker.await("ready kafka=")
