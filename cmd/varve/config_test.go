@@ -68,7 +68,8 @@ func TestDynamicSettingsInForce(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	s := &foundSettings{set, map[string]string{"node.id": "f:1", "num.partitions": "f:2", "varve.undelete.ms": "f:3"}}
+	s := &foundSettings{set: set,
+		source: map[string]string{"node.id": "f:1", "num.partitions": "f:2", "varve.undelete.ms": "f:3"}}
 	im := &metadata.Image{BrokerConfigs: map[metadata.BrokerID]map[string]string{
 		metadata.NoBroker: {"varve.undelete.ms": "6", "max.connections": "8", "log.cleaner.threads": "99"},
 		3:                 {"max.connections": "9", "num.partitions": "4"},

@@ -13,7 +13,8 @@ import (
 
 // foundSettings are the settings that a broker would start with.
 type foundSettings struct {
-	set map[string]string
+	path string // of the file; empty: there is only the environment
+	set  map[string]string
 	// source has for each of them FILE:LINE, or the variable of the environment. Names of
 	// listeners are in small letters here.
 	source map[string]string
@@ -27,7 +28,7 @@ func findSettings(path string) (*foundSettings, error) {
 	}
 	addPasswordPlace(set)
 
-	s := &foundSettings{set: set, source: map[string]string{}}
+	s := &foundSettings{path: path, set: set, source: map[string]string{}}
 	if path != "" {
 		text, err := os.ReadFile(path)
 		if err != nil {

@@ -1,9 +1,13 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"os"
+	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -46,9 +50,9 @@ const (
 
 const doctorLong = `Look on the machine of a broker for what will hurt later, whether the broker runs or not.
 
-It looks at the settings, the log directories, Postgres, the bucket, the certificates, the listeners, and the settings of
-topics. It writes a small file into each log directory, and two small objects and one of 8 MiB into the
-bucket. It removes them again.
+It looks at the settings, the log directories, Postgres, the bucket, the ports, the certificates, the listeners, and the
+settings of topics. It writes a small file into each log directory, and two small objects and one of 8 MiB into the
+bucket. It removes them again. It opens each of the broker's ports that is free, and closes it at once.
 
 Run it as the broker's user, with the broker's environment. The exit status is 1 if there is an error, and 0 if there
 are only warnings.`
@@ -140,7 +144,7 @@ func (d *doctor) examinations() []examination {
 		}})
 	}
 	all = append(all, examination{"open files", d.lookAtFiles}, examination{"Postgres", d.lookAtPostgres},
-		examination{"bucket", d.lookAtBucket})
+		examination{"bucket", d.lookAtBucket}, examination{"ports", d.lookAtPorts})
 	for i := range d.static.Listeners {
 		name := d.static.Listeners[i].Name
 		all = append(all, examination{"listener " + name, func(ctx context.Context) []diagnosis {
@@ -213,6 +217,18 @@ func diagnosisTable(found []diagnosis) *table {
 	return t
 }
 
+// commandOf returns a command with its arguments, as a person can give it to a shell.
+func commandOf(command string, arguments []string) string {
+	words := []string{command}
+	if slices.ContainsFunc(arguments, func(word string) bool { return strings.HasPrefix(word, "-") }) {
+		words = append(words, "--") // the name of a topic or a file may look like a flag
+	}
+	for _, word := range arguments {
+		words = append(words, shellWord(word))
+	}
+	return strings.Join(words, " ")
+}
+
 // countErrors returns how many diagnoses are errors.
 func countErrors(found []diagnosis) int {
 	count := 0
@@ -226,10 +242,12 @@ func countErrors(found []diagnosis) int {
 
 // lookAtSettings says whether a broker would start with its settings.
 func (d *doctor) lookAtSettings(context.Context) []diagnosis {
-	return append([]diagnosis{judgeSettings(findMistakes(d.settings))}, lookAtVariables()...)
+	return append([]diagnosis{judgeSettings(d.settings.path, findMistakes(d.settings))}, lookAtVariables()...)
 }
 
-func judgeSettings(mistakes []settingMistake) diagnosis {
+// judgeSettings judges the mistakes of the file at path, which is empty if there is only the
+// environment.
+func judgeSettings(path string, mistakes []settingMistake) diagnosis {
 	f := diagnosis{Subject: "settings", Status: diagnosisOK, Found: "no mistakes"}
 	if len(mistakes) == 0 {
 		return f
@@ -240,7 +258,7 @@ func judgeSettings(mistakes []settingMistake) diagnosis {
 		f.Found += fmt.Sprintf(" (and %d more)", more)
 	}
 	f.Why = "a broker does not start with them"
-	f.Do = "varve config check FILE lists every mistake"
+	f.Do = "correct what this lists: " + commandOf("varve config check", []string{cmp.Or(path, os.DevNull)})
 	f.See = "docs/configuration.md"
 	return f
 }

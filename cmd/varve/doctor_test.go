@@ -31,6 +31,12 @@ import (
 func doctorSays(t *testing.T, args ...string) (map[string]diagnosis, error) {
 	t.Helper()
 	said, err := runVarve(t, append([]string{"doctor", "--format", "json"}, args...)...)
+	return diagnosesIn(t, said, err), err
+}
+
+// diagnosesIn reads what varve doctor has printed as JSON before it ended with err.
+func diagnosesIn(t *testing.T, said string, err error) map[string]diagnosis {
+	t.Helper()
 	var found []diagnosis
 	if parsed := json.Unmarshal([]byte(said), &found); parsed != nil {
 		t.Fatalf("%v, %v\n%s", parsed, err, said)
@@ -39,7 +45,7 @@ func doctorSays(t *testing.T, args ...string) (map[string]diagnosis, error) {
 	for _, f := range found {
 		bySubject[f.Subject] = f
 	}
-	return bySubject, err
+	return bySubject
 }
 
 // useFastLogDir gives brokers a log directory that does not exist yet, and returns it. It is in
@@ -124,7 +130,8 @@ func TestDoctorAsksNobodyUnasked(t *testing.T) {
 	}
 
 	t.Setenv("PGHOST", filepath.Join(t.TempDir(), "nobody"))
-	path := writeSettings(t, "varve.yaml", "listeners: PLAINTEXT://127.0.0.1:0\nno.such.setting: 1\n")
+	path := writeSettings(t, "varve.yaml",
+		"listeners: PLAINTEXT://127.0.0.1:0\nvarve.http.listen: 127.0.0.1:0\nno.such.setting: 1\n")
 	found, err := doctorSays(t, "--config", path)
 	if _, asked := found["Postgres"]; err == nil || asked || found["settings"].Status != diagnosisError {
 		t.Errorf("without a URL of Postgres: %v\n%+v", err, found)
@@ -157,7 +164,8 @@ func TestExaminationsDoNotWaitForEachOther(t *testing.T) {
 // TestDiagnoses: from facts to what is said of them.
 func TestDiagnoses(t *testing.T) {
 	const gib = 1 << 30
-	dir := dirState{path: "/d", total: 100 * gib, usable: 50 * gib, keptFree: 10 * gib, write: time.Millisecond}
+	dir := dirState{path: "/d", user: "varve", total: 100 * gib, usable: 50 * gib, keptFree: 10 * gib,
+		write: time.Millisecond}
 	with := func(change func(*dirState)) []diagnosis {
 		changed := dir
 		change(&changed)
@@ -174,7 +182,7 @@ func TestDiagnoses(t *testing.T) {
 	}{
 		"a good disk":  {judgeDir(dir), diagnosisOK, "1ms"},
 		"no directory": {with(func(d *dirState) { d.err = fs.ErrNotExist }), diagnosisWarning, "mount the disk"},
-		"no right":     {with(func(d *dirState) { d.err = fs.ErrPermission }), diagnosisError, "broker's user"},
+		"no right":     {with(func(d *dirState) { d.err = fs.ErrPermission }), diagnosisError, "chown -R varve /d"},
 		"a slow disk":  {with(func(d *dirState) { d.write = time.Second }), diagnosisWarning, "SSD"},
 		"little space": {with(func(d *dirState) { d.usable = 9 * gib }), diagnosisWarning, "below 10.0 GiB"},
 		"no space":     {with(func(d *dirState) { d.usable = 1000 }), diagnosisError, "1000 bytes of 100.0 GiB"},
@@ -214,12 +222,14 @@ func TestDiagnoses(t *testing.T) {
 		"a bucket that refuses": {judgeBucket([]bucketStep{{"put", nil}, {"delete", errNotGone}}, false),
 			diagnosisError, "delete: the object is still there"},
 
-		"a certificate":    {one(judgeCertificate("A", now.Add(31*day), now, nil)), diagnosisOK, "2026-02-02"},
-		"one that ends":    {one(judgeCertificate("A", now.Add(29*day), now, nil)), diagnosisWarning, "varve certs"},
-		"one that is over": {one(judgeCertificate("A", now.Add(-day), now, nil)), diagnosisError, "2026-01-01"},
-		"one with no file": {one(judgeCertificate("A", time.Time{}, now, fs.ErrNotExist)), diagnosisError, "exist"},
-		"sound settings":   {one(judgeSettings(nil)), diagnosisOK, "no mistakes"},
-		"mistakes":         {one(judgeSettings([]settingMistake{{Mistake: "x"}, {}})), diagnosisError, "and 1 more"},
+		"a certificate":    {one(judgeCertificate("A", "", now.Add(31*day), now, nil)), diagnosisOK, "2026-02-02"},
+		"one that ends":    {one(judgeCertificate("A", "", now.Add(29*day), now, nil)), diagnosisWarning, "certs"},
+		"one that is over": {one(judgeCertificate("A", "", now.Add(-day), now, nil)), diagnosisError, "2026-01-01"},
+		"one with no file": {one(judgeCertificate("A", "", time.Time{}, now, fs.ErrNotExist)), diagnosisError,
+			"exist"},
+		"sound settings": {one(judgeSettings("", nil)), diagnosisOK, "no mistakes"},
+		"mistakes": {one(judgeSettings("", []settingMistake{{Mistake: "x"}, {}})), diagnosisError,
+			"and 1 more"},
 	} {
 		worst := c.found[0]
 		for _, f := range c.found {
@@ -233,6 +243,15 @@ func TestDiagnoses(t *testing.T) {
 		}
 		if (worst.Status == diagnosisOK) != (worst.Why == "") || (worst.Why == "") != (worst.Do == "") {
 			t.Errorf("%s: %+v does not say why or what to do", name, worst)
+		}
+	}
+}
+
+// TestDiagnosesOfPorts: an address can also be wrong although nobody holds it.
+func TestDiagnosesOfPorts(t *testing.T) {
+	for err, want := range map[error]string{syscall.EADDRNOTAVAIL: "ip -brief address", syscall.EACCES: "above 1023"} {
+		if f := judgePort(portState{err: err}); f.Status != diagnosisError || !strings.Contains(f.Do, want) {
+			t.Errorf("%v: %+v, want %s", err, f, want)
 		}
 	}
 }
@@ -313,6 +332,24 @@ func TestDiagnosesOfTopics(t *testing.T) {
 		if strings.Join(got, "|") != c.want {
 			t.Errorf("%s: %q, want %q", name, got, c.want)
 		}
+	}
+}
+
+// TestDoctorNamesTheTopicsToChange: the command leaves out a topic that it would stop at the next
+// restart of a broker, and takes no name for a flag.
+func TestDoctorNamesTheTopicsToChange(t *testing.T) {
+	im := &metadata.Image{Topics: map[metadata.TopicID]*metadata.Topic{}}
+	for name, replicas := range map[string]int{"orders": 3, "-old": 3, "pair": 2} {
+		im.Topics[uuid.New()] = &metadata.Topic{Name: name,
+			Partitions: []*metadata.Partition{{Replicas: make([]metadata.BrokerID, replicas)}}}
+	}
+	cfg, err := config.NewBroker(nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	const want = "varve topic alter-config -s min.insync.replicas=2 -- -old orders"
+	if found := judgeTopics(im, cfg); len(found) != 1 || found[0].Do != want {
+		t.Errorf("%+v, want %s", found, want)
 	}
 }
 

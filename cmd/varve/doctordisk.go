@@ -6,8 +6,10 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
+	"os/user"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -19,9 +21,10 @@ import (
 // A dirState is what varve doctor finds out about a log directory.
 type dirState struct {
 	path          string
-	err           error // why nothing could be written there; nil: it could
-	total, usable int64 // bytes of the volume; -1: not known
-	keptFree      int64 // bytes that a broker tries to keep free
+	user          string // who runs the doctor
+	err           error  // why nothing could be written there; nil: it could
+	total, usable int64  // bytes of the volume; -1: not known
+	keptFree      int64  // bytes that a broker tries to keep free
 	write         time.Duration
 }
 
@@ -35,11 +38,19 @@ const (
 
 // lookAtDir writes a small file into a log directory, and removes it.
 func (d *doctor) lookAtDir(path string) []diagnosis {
-	state := dirState{path: path}
+	state := dirState{path: path, user: ownUser()}
 	state.write, state.err = tryWrites(path)
 	state.total, state.usable = vfs.Space(path)
 	state.keptFree = tiering.MinFree(d.static.LogDirFreeMinBytes, state.total)
 	return judgeDir(state)
+}
+
+// ownUser returns the name of the user who runs this process, or the number if it has no name.
+func ownUser() string {
+	if u, err := user.Current(); err == nil {
+		return u.Username
+	}
+	return strconv.Itoa(os.Getuid())
 }
 
 // tryWrites returns how long it takes to write a little into a directory and to have it on the
@@ -73,10 +84,15 @@ func judgeDir(s dirState) []diagnosis {
 	case errors.Is(s.err, fs.ErrNotExist):
 		return []diagnosis{{f.Subject, diagnosisWarning, "it does not exist",
 			"a broker makes it. If a disk is to be mounted there, the broker takes the empty directory for a new disk",
-			"mount the disk, or make the directory", "docs/runbooks.md#log-directory-failed"}}
+			"mount the disk, or make the directory: " + commandOf("mkdir -p", []string{s.path}),
+			"docs/runbooks.md#log-directory-failed"}}
+	case errors.Is(s.err, fs.ErrPermission):
+		return []diagnosis{{f.Subject, diagnosisError, s.err.Error(), "a broker cannot use the directory",
+			fmt.Sprintf("if %s is the broker's user, run as root: %s", s.user,
+				commandOf("chown -R", []string{s.user, s.path})), "docs/runbooks.md#log-directory-failed"}}
 	case s.err != nil:
 		return []diagnosis{{f.Subject, diagnosisError, s.err.Error(), "a broker cannot use the directory",
-			"give the directory to the broker's user, or mend the disk", "docs/runbooks.md#log-directory-failed"}}
+			"mend the disk, or correct log.dirs", "docs/runbooks.md#log-directory-failed"}}
 	case s.write > slowWrite:
 		f.Status = diagnosisWarning
 		f.Why = "producers wait for such a write, unless varve.durability is async"
@@ -179,6 +195,6 @@ func judgeFiles(limit, partitions, segments int) diagnosis {
 		return f
 	}
 	f.Status = diagnosisWarning
-	f.Do = "set LimitNOFILE=100000 in the broker's service, or ulimit -n 100000"
+	f.Do = "set LimitNOFILE=100000 with systemctl edit varve, or run as root before the broker: ulimit -n 100000"
 	return f
 }

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"crypto/x509"
@@ -31,13 +32,15 @@ func (d *doctor) lookAtListener(ctx context.Context, i int) []diagnosis {
 	l := &cfg.Listeners[i]
 	var found []diagnosis
 	var certificates *security.TLS
+	var renewal string
 	if l.Encrypted() {
+		renewal = renewalOf(l)
 		var err error
 		var expires time.Time
 		if certificates, err = newTLS(certificatesOf(l), l.Name, newLogger()); err == nil {
 			expires = certificates.Expires()
 		}
-		found = append(found, judgeCertificate(l.Name, expires, time.Now(), err))
+		found = append(found, judgeCertificate(l.Name, renewal, expires, time.Now(), err))
 		if err != nil {
 			return found // without certificates nobody can ask the listener
 		}
@@ -53,6 +56,8 @@ func (d *doctor) lookAtListener(ctx context.Context, i int) []diagnosis {
 			Found: "it gets a port when the broker starts"})
 	}
 
+	state.renewal = renewal
+
 	// The doctor goes the way of a client: it looks up the advertised name, and then asks there.
 	state.ips, state.lookupErr = net.DefaultResolver.LookupHost(ctx, state.host)
 	if state.lookupErr == nil {
@@ -62,11 +67,12 @@ func (d *doctor) lookAtListener(ctx context.Context, i int) []diagnosis {
 	return append(found, judgeListener(state))
 }
 
-// judgeCertificate judges when a listener's certificate ends. err says why there is none.
-func judgeCertificate(listener string, expires, now time.Time, err error) diagnosis {
+// judgeCertificate judges when a listener's certificate ends. err says why there is none. renewal
+// is the command that writes a new one, if there is such a command.
+func judgeCertificate(listener, renewal string, expires, now time.Time, err error) diagnosis {
 	f := diagnosis{Subject: "certificate of " + listener, Status: diagnosisOK,
 		Found: "valid until " + expires.UTC().Format(time.DateOnly),
-		Do:    "write a new file in its place, as varve certs does: the broker takes it without a restart",
+		Do:    cmp.Or(renewal, "write a new file in its place, as varve certs does: the broker takes it while it runs"),
 		See:   "docs/security.md#listeners"}
 	switch left := expires.Sub(now); {
 	case err != nil:
@@ -94,7 +100,8 @@ type listenerState struct {
 	port      int32
 	ips       []string // of host
 	lookupErr error
-	isLocal   bool // only this machine reaches the listener
+	isLocal   bool   // only this machine reaches the listener
+	renewal   string // the command that writes a certificate for host; empty: there is none
 
 	node    int32
 	runs    bool   // Postgres has the broker as live
@@ -121,7 +128,7 @@ func (d *doctor) findAddress(l *config.Listener) (*listenerState, error) {
 	}
 
 	// Port 0 means that the system chooses one. A broker that runs has told it to Postgres.
-	if strings.HasSuffix(l.Advertised, ":0") {
+	if isAnyPort(l.Advertised) {
 		if s.runs {
 			at, _ := registered.Endpoint(l.Name)
 			s.host = at.Host
@@ -201,7 +208,7 @@ func judgeListener(s *listenerState) diagnosis {
 		f.Status = diagnosisError
 		f.Found = fmt.Sprintf("the certificate is not for %s, which clients are told", s.host)
 		f.Why = "clients refuse to connect"
-		f.Do = "make a certificate for this name (varve certs), or correct advertised.listeners"
+		f.Do = cmp.Or(s.renewal, "make a certificate for this name (varve certs), or correct advertised.listeners")
 		f.See = "docs/security.md#listeners"
 	case s.answerErr != nil && !isUntrusted(s.answerErr) && s.runs:
 		f.Status = diagnosisError

@@ -84,7 +84,7 @@ func judgeClock(ahead time.Duration) diagnosis {
 		f.Status = diagnosisError
 		f.Why = "nothing is deleted for its age, and disks fill"
 	}
-	f.Do = "set the clock that is wrong, and run time synchronisation (chrony) on both machines"
+	f.Do = "install time synchronisation (chrony) on both machines, and run as root: timedatectl set-ntp true"
 	f.See = "docs/operations.md#retention-and-clocks"
 	return f
 }
@@ -99,7 +99,8 @@ func judgeStandby(s *postgres.Server) diagnosis {
 		f.Do = "name two standbys in synchronous_standby_names, as in ANY 1 (a, b)"
 	case s.SynchronousCommit == "local":
 		f.Found = "synchronous_commit is local: brokers do not wait for a standby"
-		f.Do = "set synchronous_commit to on"
+		f.Do = "set synchronous_commit to on, as Postgres' superuser: " +
+			"psql -c 'ALTER SYSTEM SET synchronous_commit = on' -c 'SELECT pg_reload_conf()'"
 	default:
 		return f
 	}
@@ -164,7 +165,7 @@ func judgeSchema(err error) diagnosis {
 	if errors.As(err, &schema) {
 		f.Status = diagnosisWarning
 		f.Why = "a broker with --migrate=false does not start. Others make the tables themselves, if their role may"
-		f.Do = "run varve migrate up"
+		f.Do = "with the URL of the tables' owner in VARVE_METADATA_URL: varve migrate up"
 	}
 	return f
 }

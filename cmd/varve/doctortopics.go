@@ -23,7 +23,7 @@ func (d *doctor) lookAtTopics(context.Context) []diagnosis {
 // judgeTopics returns a diagnosis for each risk that some topics have. cfg has the settings of
 // topics that have none of their own.
 func judgeTopics(im *metadata.Image, cfg *config.Broker) []diagnosis {
-	var single, alone, unclean []string
+	var single, alone, spare, unclean []string
 	for _, t := range im.Topics {
 		settings := cfg.Topic(t.Configs)
 		replicas := fewestReplicas(t)
@@ -34,6 +34,9 @@ func judgeTopics(im *metadata.Image, cfg *config.Broker) []diagnosis {
 		}
 		if replicas > 1 && settings.MinInsyncReplicas <= 1 {
 			alone = append(alone, t.Name)
+			if replicas > 2 { // with two replicas, a minimum of two stops producers at each restart
+				spare = append(spare, t.Name)
+			}
 		}
 		if settings.UncleanLeaderElection && replicas > 1 {
 			unclean = append(unclean, t.Name)
@@ -49,12 +52,15 @@ func judgeTopics(im *metadata.Image, cfg *config.Broker) []diagnosis {
 	}
 	note(single, "one replica", "while its broker is away, nobody reads or writes such a topic",
 		"give it three replicas with kafka-reassign-partitions", "docs/operations.md#what-a-cluster-needs")
+	raise := "give it three replicas with kafka-reassign-partitions, then run this command again"
+	if len(spare) > 0 {
+		raise = alteration("min.insync.replicas=2", spare)
+	}
 	note(alone, "min.insync.replicas=1", "a broker that is alone acknowledges records, and they are lost with its disk",
-		"varve topic alter-config NAME -s min.insync.replicas=2, for topics with three replicas",
-		"docs/operations.md#what-a-cluster-needs")
+		raise, "docs/operations.md#what-a-cluster-needs")
 	note(unclean, "unclean.leader.election.enable=true",
 		"if all replicas in sync are away, another one leads, and acknowledged records are lost",
-		"varve topic alter-config NAME -s unclean.leader.election.enable=false",
+		alteration("unclean.leader.election.enable=false", unclean),
 		"docs/runbooks.md#partition-rebuilt-from-the-bucket-later-records-are-lost")
 	if cfg.DefaultReplicationFactor == 1 && len(im.Brokers) > 1 {
 		found = append(found, diagnosis{"new topics", diagnosisWarning, "default.replication.factor=1",
@@ -67,6 +73,15 @@ func judgeTopics(im *metadata.Image, cfg *config.Broker) []diagnosis {
 			Found: fmt.Sprintf("none is at risk of %d", len(im.Topics))}}
 	}
 	return found
+}
+
+// mostAltered is how many topics the command of a diagnosis names. The next run names the next.
+const mostAltered = 50
+
+// alteration returns the command that gives a setting to the first topics by name.
+func alteration(setting string, topics []string) string {
+	topics = slices.Sorted(slices.Values(topics))
+	return commandOf("varve topic alter-config -s "+setting, topics[:min(len(topics), mostAltered)])
 }
 
 // fewestReplicas returns how many replicas the partition of a topic has that has the fewest.
