@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -18,18 +19,19 @@ import (
 // A producing is one run of varve topic produce.
 type producing struct {
 	connection
-	topic       string
-	key         string
-	headers     []string
-	partition   int32
-	compression string
-	layout      string // of the input
-	result      string // layout of what is printed for each record; empty: nothing
-	tombstone   bool
-	create      bool // a topic that does not exist
-	acks        int
-	maxBytes    int32         // of a batch, which has at least one record
-	timeout     time.Duration // 0: no limit
+	topic          string
+	key            string
+	headers        []string
+	partition      int32
+	keepPartitions bool // that JSON names
+	compression    string
+	layout         string // of the input, or json
+	result         string // layout of what is printed for each record; empty: nothing
+	tombstone      bool
+	create         bool // a topic that does not exist
+	acks           int
+	maxBytes       int32         // of a batch, which has at least one record
+	timeout        time.Duration // 0: no limit
 }
 
 const (
@@ -48,7 +50,10 @@ const produceLong = `Write records to a topic. Each line of standard input is th
 
 --format says how the input is written, with the verbs of franz-go: %v is the value, %k the key, %t the topic, %p the
 partition, %h{%k:%v } the headers. "%k %v\n" reads a key and a value from each line, and "%V{big32}%v" values that their
-size precedes. docs/cli.md has more.`
+size precedes.
+
+--format json reads what varve topic consume prints: keys, values, headers and timestamps. Without NAME, each record
+goes to the topic that it names. docs/cli.md has more.`
 
 func topicProduceCommand() *cobra.Command {
 	var p producing
@@ -58,7 +63,8 @@ func topicProduceCommand() *cobra.Command {
 		Long:  produceLong,
 		Example: `  echo hello | varve topic produce greetings
   varve topic produce orders -k customer-7 -H source:shop < orders.jsonl
-  echo customer-7 | varve topic produce customers -f '%k\n' -Z`,
+  echo customer-7 | varve topic produce customers -f '%k\n' -Z
+  varve topic consume orders -o :end | varve topic produce orders-copy -f json`,
 		Args: cobra.MaximumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if len(args) > 0 {
@@ -74,7 +80,9 @@ func topicProduceCommand() *cobra.Command {
 	flags.StringArrayVarP(&p.headers, "header", "H", nil, "header of each record, as NAME:VALUE; may be repeated")
 	flags.Int32VarP(&p.partition, "partition", "p", -1, "partition of each record; -1: chosen by the key")
 	flags.StringVarP(&p.compression, "compression", "z", "snappy", "none, gzip, snappy, lz4 or zstd")
-	flags.StringVarP(&p.layout, "format", "f", `%v\n`, "how the input is written")
+	flags.StringVarP(&p.layout, "format", "f", `%v\n`, "how the input is written: a layout, or json as from consume")
+	flags.BoolVar(&p.keepPartitions, "keep-partitions", false,
+		"with --format json: write each record to the partition that it names")
 	flags.StringVarP(&p.result, "output-format", "o", `Produced to partition %p at offset %o with timestamp %d.\n`,
 		"what to print for each record that is written; json: its fields")
 	flags.BoolVarP(&p.tombstone, "tombstone", "Z", false,
@@ -91,8 +99,11 @@ func topicProduceCommand() *cobra.Command {
 
 // run writes the records, and returns an error if one could not be written.
 func (p *producing) run(cmd *cobra.Command) error {
-	if p.topic == "" && !strings.Contains(p.layout, "%t") {
+	switch isJSON := p.layout == formatJSON; {
+	case p.topic == "" && !isJSON && !strings.Contains(p.layout, "%t"):
 		return errors.New("which topic? Name it, or have --format read it with %t")
+	case p.keepPartitions && (!isJSON || p.partition >= 0):
+		return errors.New("--keep-partitions needs --format json, and no --partition")
 	}
 	headers, err := parseHeaders(p.headers)
 	if err != nil {
@@ -103,12 +114,7 @@ func (p *producing) run(cmd *cobra.Command) error {
 		return err
 	}
 
-	// A layout that ends with a line break would not match a last line without one.
-	input := cmd.InOrStdin()
-	if strings.HasSuffix(p.layout, `\n`) {
-		input = &lastLine{in: input}
-	}
-	in, err := kgo.NewRecordReader(input, p.layout)
+	in, err := p.reader(cmd.InOrStdin())
 	if err != nil {
 		return fmt.Errorf("--format: %w", err)
 	}
@@ -136,10 +142,28 @@ func (p *producing) run(cmd *cobra.Command) error {
 	})
 }
 
+// A recordReader returns the records of an input, and then io.EOF.
+type recordReader interface {
+	ReadRecord() (*kgo.Record, error)
+}
+
+// reader returns what reads the input as --format says.
+func (p *producing) reader(input io.Reader) (recordReader, error) {
+	if p.layout == formatJSON {
+		return &jsonRecords{in: json.NewDecoder(input), topic: p.topic, needsPartition: p.keepPartitions}, nil
+	}
+
+	// A layout that ends with a line break would not match a last line without one.
+	if strings.HasSuffix(p.layout, `\n`) {
+		input = &lastLine{in: input}
+	}
+	return kgo.NewRecordReader(input, p.layout)
+}
+
 // write writes the records of the input, and calls tell for each one that is written. It returns
 // the first failure. After one, and after the end of ctx, it reads no more of the input, and still
 // writes what it has read.
-func (p *producing) write(ctx context.Context, client *kgo.Client, in *kgo.RecordReader,
+func (p *producing) write(ctx context.Context, client *kgo.Client, in recordReader,
 	headers []kgo.RecordHeader, tell func(*kgo.Record) error) error {
 	failure, fail := context.WithCancelCause(context.WithoutCancel(ctx))
 	defer fail(nil)
@@ -219,7 +243,7 @@ func awaitAnswers(unanswered <-chan chan struct{}, timeout time.Duration, late f
 
 // readRecords returns the records of the input, until it ends or ctx does. It calls fail if the
 // input cannot be read.
-func readRecords(ctx context.Context, in *kgo.RecordReader, fail func(error)) iter.Seq[*kgo.Record] {
+func readRecords(ctx context.Context, in recordReader, fail func(error)) iter.Seq[*kgo.Record] {
 	// A person may end the command while it waits for the next line.
 	records := make(chan *kgo.Record)
 	go func() {
@@ -307,7 +331,7 @@ func (p *producing) options() ([]kgo.Opt, error) {
 	if p.acks != -1 { // only the acknowledgement of all replicas can be idempotent
 		options = append(options, kgo.DisableIdempotentWrite())
 	}
-	if p.partition >= 0 || strings.Contains(p.layout, "%p") {
+	if p.partition >= 0 || p.keepPartitions || strings.Contains(p.layout, "%p") {
 		options = append(options, kgo.RecordPartitioner(kgo.ManualPartitioner()))
 	}
 	return options, nil
@@ -323,11 +347,11 @@ func (p *producing) complete(r *kgo.Record, headers []kgo.RecordHeader) {
 		r.Partition = p.partition
 	}
 
-	// The input cannot write a value that is missing other than as an empty one.
+	// A layout cannot write a value that is missing other than as an empty one.
 	switch {
 	case p.tombstone && len(r.Value) == 0:
 		r.Value = nil
-	case r.Value == nil:
+	case r.Value == nil && p.layout != formatJSON:
 		r.Value = []byte{}
 	}
 }
