@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -36,6 +37,7 @@ type fromKafkaFlags struct {
 	properties       string // path of client.properties
 	include, exclude string
 	set              []string
+	out              output
 }
 
 func fromKafkaCommand() *cobra.Command {
@@ -53,13 +55,18 @@ func fromKafkaCommand() *cobra.Command {
 			if err := f.complete(&o); err != nil {
 				return err
 			}
-			return f.varve.withStore(cmd.Context(), func(cfg *config.Broker, store *postgres.Store) error {
-				return f.move(cmd, &movein.Move{Options: o, Broker: cfg, Store: store})
+			m := &movein.Move{Options: o}
+			err := f.varve.withStore(cmd.Context(), func(cfg *config.Broker, store *postgres.Store) error {
+				m.Broker = cfg
+				m.Store = store
+				return f.move(cmd, m)
 			})
+			return f.report(cmd, m.Result(), err)
 		},
 	}
 
 	f.varve.addFlags(cmd)
+	f.out.addFlag(cmd)
 	flags := cmd.Flags()
 	flags.StringVar(&f.kafka.Brokers, "from", "", "addresses of Kafka's brokers, HOST:PORT[,HOST:PORT...]")
 	flags.StringVar(&f.properties, "command-config", "", "client.properties with how to log in to Kafka")
@@ -86,6 +93,9 @@ func fromKafkaCommand() *cobra.Command {
 
 // complete checks the flags, and adds to o what is made of them.
 func (f *fromKafkaFlags) complete(o *movein.Options) (err error) {
+	if err := f.out.check(); err != nil {
+		return err
+	}
 	switch {
 	case o.Finish && o.Discard:
 		return errors.New("--finish makes the topics, and --discard gives them up: give one of them")
@@ -132,7 +142,7 @@ func (f *fromKafkaFlags) move(cmd *cobra.Command, m *movein.Move) (err error) {
 	m.Say = func(line string) {
 		saying.Lock()
 		defer saying.Unlock()
-		_, _ = fmt.Fprintln(cmd.OutOrStdout(), printable(line)) // the copy goes on without a reader
+		_, _ = fmt.Fprintln(f.out.sentences(cmd), printable(line)) // the copy goes on without a reader
 	}
 	if m.Discard {
 		return m.Run(cmd.Context())
@@ -146,6 +156,18 @@ func (f *fromKafkaFlags) move(cmd *cobra.Command, m *movein.Move) (err error) {
 	}
 	defer m.Kafka.Close()
 	return explained(m.Run(cmd.Context()))
+}
+
+// report prints for programs what a run has done, and returns err, with which it has ended. People
+// have read all that while it ran.
+func (f *fromKafkaFlags) report(cmd *cobra.Command, result movein.Result, err error) error {
+	if !f.out.isForPrograms() {
+		return err
+	}
+	if err != nil {
+		result.Error = oneLine(err)
+	}
+	return cmp.Or(err, f.out.print(cmd.OutOrStdout(), result))
 }
 
 // fromKafkaClient is the client id by which Kafka's quotas can slow the copy down.

@@ -20,6 +20,7 @@ func (m *Move) finish(ctx context.Context, p *plan) error {
 		if err := m.Store.ReloadGroups(ctx, p.moved); err != nil {
 			return err
 		}
+		m.result.Next = nextSwitch
 		m.Say(switchNow)
 		return nil
 	}
@@ -28,6 +29,7 @@ func (m *Move) finish(ctx context.Context, p *plan) error {
 	if err != nil {
 		return fmt.Errorf("%w. No topic was made, and what was copied stays", err)
 	}
+	m.result.Groups = &groups.count
 
 	// The ACLs come first, so that no topic is without them for a moment.
 	if len(p.acls) > 0 {
@@ -38,12 +40,13 @@ func (m *Move) finish(ctx context.Context, p *plan) error {
 
 	// Coordinators are told also after a failure: the topics before it are in use.
 	ids := p.moved
-	for _, t := range p.topics {
+	for i, t := range p.topics {
 		if err = m.Store.Arrive(ctx, t.arrival(groups.offsets[t.name])); err != nil {
 			err = fmt.Errorf("making topic %s: %w. Repeat the command to go on", t.name, err)
 			break
 		}
 		ids = append(ids, t.id)
+		m.result.Topics[i].Made = true
 	}
 	if failed := m.Store.ReloadGroups(ctx, ids); err == nil && failed != nil {
 		err = fmt.Errorf("%w. Repeat the command to go on", failed)
@@ -58,6 +61,8 @@ func (m *Move) finish(ctx context.Context, p *plan) error {
 			"Varve first", err)
 	}
 	m.say("made %d topics, with the offsets of %d groups and %d ACLs", len(p.topics), groups.count, len(p.acls))
+	m.result.OffsetsBehind = new(int64)
+	m.result.Next = nextSwitch
 	m.Say(switchNow)
 	return nil
 }

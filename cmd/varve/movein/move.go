@@ -49,6 +49,7 @@ type Move struct {
 	cluster  uuid.UUID // Varve's
 	source   source
 	progress progress
+	result   Result // only the goroutine of Run writes it
 }
 
 func (m *Move) say(format string, args ...any) { m.Say(fmt.Sprintf(format, args...)) }
@@ -71,6 +72,7 @@ func (m *Move) Run(ctx context.Context) (err error) {
 	if err := m.showPlan(ctx, p); err != nil {
 		return err
 	}
+	m.notePlan(p)
 	if m.DryRun {
 		m.say("nothing was changed")
 		return nil
@@ -101,12 +103,14 @@ func (m *Move) discard(ctx context.Context) error {
 		found = true
 		if m.DryRun {
 			m.say("the copy of topic %s would be given up", t.Name)
+			m.result.Discarded = append(m.result.Discarded, t.Name)
 			continue
 		}
 		if err := m.Store.GiveUpIncoming(ctx, t.ID); err != nil {
 			return err
 		}
 		m.say("the copy of topic %s is given up: brokers remove it from the bucket", t.Name)
+		m.result.Discarded = append(m.result.Discarded, t.Name)
 	}
 	if !found {
 		return errors.New("there is no unfinished copy of such a topic")

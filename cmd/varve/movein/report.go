@@ -105,6 +105,7 @@ func (m *Move) showAccess(ctx context.Context, p *plan) error {
 		m.say("%v. --finish fails while that lasts", err)
 		return nil
 	}
+	m.result.Groups = &groups.count
 	m.say("--finish copies the offsets of %d groups, of which %d have members now", groups.count, len(groups.running))
 	return nil
 }
@@ -164,12 +165,16 @@ func (m *Move) advise(ctx context.Context, p *plan) error {
 	if err := m.source.updateBounds(ctx, p.topics); err != nil {
 		return err
 	}
-	m.say("the copy is %d offsets behind Kafka; clients of Varve do not see it yet", p.behind())
+	behind := p.behind()
+	m.result.OffsetsBehind = &behind
+	m.say("the copy is %d offsets behind Kafka; clients of Varve do not see it yet", behind)
 
-	if took > shortPass && p.behind() > 0 {
+	if took > shortPass && behind > 0 {
+		m.result.Next = nextPass
 		m.say("next: repeat the command, until a pass takes no longer than you can stop the producers")
 		return nil
 	}
+	m.result.Next = nextFinish
 	m.say("next: stop the producers and consumers of these topics, and repeat the command with --finish")
 	return nil
 }
