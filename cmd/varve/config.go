@@ -59,6 +59,7 @@ func configPrintCommand() *cobra.Command {
 			if err != nil {
 				return err
 			}
+			noteKafkaVariables(cmd)
 			cfg, err := config.NewBroker(s.set)
 			if err != nil {
 				return fmt.Errorf("%w; varve config check FILE lists every mistake", err)

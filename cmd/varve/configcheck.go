@@ -47,9 +47,7 @@ func configCheckCommand() *cobra.Command {
 				return err
 			}
 
-			for _, v := range kafkaVariables(os.Environ()) { // a broker starts in spite of them
-				fmt.Fprintln(cmd.ErrOrStderr(), "note:", v)
-			}
+			noteKafkaVariables(cmd)
 
 			mistakes := findMistakes(s)
 			t := &table{header: []string{"SETTING", "SOURCE", "MISTAKE"}}
@@ -73,6 +71,14 @@ func configCheckCommand() *cobra.Command {
 	}
 	out.addFlag(cmd)
 	return cmd
+}
+
+// noteKafkaVariables names Kafka's variables on standard error. They are no mistakes, because a
+// broker starts in spite of them.
+func noteKafkaVariables(cmd *cobra.Command) {
+	for _, v := range kafkaVariables(os.Environ()) {
+		fmt.Fprintln(cmd.ErrOrStderr(), "note:", v)
+	}
 }
 
 // findMistakes returns all reasons why a broker would not start with these settings, as far as they
