@@ -88,10 +88,12 @@ func takenAt(key string) (time.Time, error) {
 	return time.Parse(timeInKey, stamp)
 }
 
-// IsKey returns true if key is that of a checkpoint, of a part of one, or of the last drill.
+// IsKey returns true if key is that of a checkpoint, of a part of one, of a journal of offsets, or
+// of the last drill.
 func IsKey(key string) bool {
 	_, err := takenAt(key)
-	return err == nil || key == noteKey || strings.HasPrefix(key, partsPrefix)
+	_, isJournal := parseJournalKey(key)
+	return err == nil || isJournal || key == noteKey || strings.HasPrefix(key, partsPrefix)
 }
 
 // table returns the table of that name, nil if there is none.

@@ -1,6 +1,13 @@
 package backup
 
-import "context"
+import (
+	"context"
+	"time"
+)
 
 // ThinOut does what Run does after it has saved a checkpoint.
 func (w *Writer) ThinOut(ctx context.Context) { w.thinOut(ctx) }
+
+// SetPatience says for how long ThinOut copies offsets at each call. With 0 it copies those of one
+// checkpoint.
+func (w *Writer) SetPatience(d time.Duration) { w.patience = d }

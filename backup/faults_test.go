@@ -55,8 +55,10 @@ func (e earlier) Dump(ctx context.Context, since time.Time,
 }
 
 func writerOn(bucket tiering.Bucket, source backup.Source) *backup.Writer {
-	return backup.New(backup.Config{Bucket: bucket, Source: source, Logger: slog.New(slog.DiscardHandler),
+	w := backup.New(backup.Config{Bucket: bucket, Source: source, Logger: slog.New(slog.DiscardHandler),
 		Now: func() (time.Time, bool) { return time.Now(), true }})
+	w.SetPatience(time.Hour) // one call thins all out, even on a slow machine
+	return w
 }
 
 // tick does what a controller does each minute.

@@ -72,17 +72,25 @@ var restless = []string{"broker_lease", "controller_lease", "log_dir"}
 // sameAs returns true if c has nothing to tell that last does not.
 func (c *Checkpoint) sameAs(last *Checkpoint) bool {
 	return c.follows(last) && slices.EqualFunc(c.Tables, last.Tables, func(a, b Table) bool {
-		return a.Name == b.Name && (slices.Contains(restless, a.Name) ||
-			slices.Equal(a.Columns, b.Columns) && a.Rows == b.Rows && slices.Equal(a.Parts, b.Parts))
+		return a.Name == b.Name && (slices.Contains(restless, a.Name) || a.hasRowsOf(&b))
 	})
 }
+
+// hasRowsOf returns true if both tables exist, and have the same rows in the same objects.
+func (t *Table) hasRowsOf(other *Table) bool {
+	return t != nil && other != nil && slices.Equal(t.Columns, other.Columns) && t.Rows == other.Rows &&
+		slices.Equal(t.Parts, other.Parts)
+}
+
+// lastWeek is for how long one checkpoint an hour stays, and the offsets of the others. The first
+// moments of the week need the hour before them.
+const lastWeek = 7*24*time.Hour + time.Hour
 
 // superfluous returns which checkpoints may go: none of the last hour, all but one an hour of the
 // last week, all but one a day of the last month, and all that are older. The newest one always
 // stays. taken is when they were taken, the newest first.
 func superfluous(taken []time.Time) (indexes []int) {
 	const day = 24 * time.Hour
-	const week = 7 * day
 	const month = 30 * day
 	if len(taken) == 0 {
 		return nil
@@ -95,7 +103,7 @@ func superfluous(taken []time.Time) (indexes []int) {
 		case age <= time.Hour:
 			kept = at
 			continue
-		case age <= week+time.Hour: // the first moments of the week need the hour before them
+		case age <= lastWeek:
 			every = time.Hour
 		case age <= month:
 			every = day

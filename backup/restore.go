@@ -23,6 +23,14 @@ type Target interface {
 var ErrNone = errors.New("the bucket has no backup of the metadata: it is another bucket or prefix, its cluster " +
 	"never ran a version that makes them, or varve.backup.interval.ms is 0")
 
+// A tooEarlyError says that all checkpoints were taken after until.
+type tooEarlyError struct{ until, oldest time.Time }
+
+func (e *tooEarlyError) Error() string {
+	return fmt.Sprintf("no backup of the metadata is of %s or earlier: the oldest one is of %s",
+		e.until.UTC().Format(time.RFC3339), e.oldest.Format(time.RFC3339))
+}
+
 // Rebuild fills target from the newest checkpoint that was taken at or before until. The zero time
 // stands for now. If that one is damaged, the one before it is taken, and log says so.
 func Rebuild(ctx context.Context, bucket tiering.Bucket, target Target, until time.Time, log *slog.Logger) (*Checkpoint,
@@ -47,8 +55,7 @@ func useNewest(ctx context.Context, bucket tiering.Bucket, until time.Time, log 
 	for _, key := range keys {
 		at, err := takenAt(key)
 		if err != nil || !until.IsZero() && at.After(until) {
-			none = fmt.Errorf("no backup of the metadata is of %s or earlier: the oldest one is of %s",
-				until.UTC().Format(time.RFC3339), at.Format(time.RFC3339))
+			none = &tooEarlyError{until, at}
 			continue
 		}
 
@@ -61,7 +68,7 @@ func useNewest(ctx context.Context, bucket tiering.Bucket, until time.Time, log 
 		}
 
 		// Only damage is a reason to take an older checkpoint, which knows less.
-		if !isBroken(err) || errors.Is(err, errNewer) {
+		if !isDamaged(err) {
 			return nil, err
 		}
 

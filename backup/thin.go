@@ -3,6 +3,7 @@ package backup
 import (
 	"context"
 	"errors"
+	"slices"
 	"time"
 
 	"varve/tiering"
@@ -15,52 +16,124 @@ const unfinished = time.Hour
 // deleteBatch is how many objects one request deletes.
 const deleteBatch = 500
 
-// thin deletes superfluous checkpoints, and the parts that no other one refers to.
-func thin(ctx context.Context, bucket tiering.Bucket) error {
-	keys, err := list(ctx, bucket)
+// thinPatience is for how long a controller copies offsets into journals at a stretch. It writes no
+// checkpoint meanwhile.
+const thinPatience = 20 * time.Second
+
+// thin deletes superfluous checkpoints. It first copies the offsets of those of the last week into
+// journals. behind is true if its time was over before it had done all of them.
+func (w *Writer) thin(ctx context.Context) (behind bool, err error) {
+	keys, err := list(ctx, w.cfg.Bucket)
 	if err != nil || len(keys) == 0 {
-		return err
+		return false, err
 	}
 
 	taken := make([]time.Time, len(keys))
 	for i, key := range keys {
 		if taken[i], err = takenAt(key); err != nil {
-			return err
+			return false, err
 		}
 	}
 
-	var goes []string
-	superfluousKeys := map[string]bool{}
-	for _, i := range superfluous(taken) {
-		goes = append(goes, keys[i])
-		superfluousKeys[keys[i]] = true
+	var old, recent []string // the oldest first
+	isOld := func(at time.Time) bool { return taken[0].Sub(at) > lastWeek }
+	for _, i := range slices.Backward(superfluous(taken)) {
+		if isOld(taken[i]) {
+			old = append(old, keys[i])
+		} else {
+			recent = append(recent, keys[i])
+		}
 	}
 
-	// The indexes go before their parts. A broker that dies in between leaves no
-	// checkpoint without its parts.
-	if err := deleteAll(ctx, bucket, goes); err != nil {
+	// A restore may have taken the bucket over since the last checkpoint was written.
+	if err := w.cfg.ProveOwnership(ctx); err != nil {
+		return false, err
+	}
+	if err := deleteAll(ctx, w.cfg.Bucket, old); err != nil {
+		return false, err
+	}
+	if err := deleteJournals(ctx, w.cfg.Bucket, isOld); err != nil {
+		return false, err
+	}
+
+	deadline := time.Now().Add(w.patience)
+	for len(recent) > 0 {
+		n, err := w.replaceByJournal(ctx, recent, deadline)
+		if err != nil {
+			return false, err
+		}
+		recent = recent[n:]
+		if !time.Now().Before(deadline) {
+			break
+		}
+	}
+	return len(recent) > 0, nil
+}
+
+// replaceByJournal writes one journal for the first n of the checkpoints at keys, and deletes their
+// indexes. It takes one at least, and no more once the journal is full or the deadline has come.
+func (w *Writer) replaceByJournal(ctx context.Context, keys []string, deadline time.Time) (n int, err error) {
+	j := &journal{Format: journalVersion}
+	before := &Checkpoint{}
+	for ; n == 0 || n < len(keys) && j.bytes < journalBytes && time.Now().Before(deadline); n++ {
+		offsets := j.last
+		c, err := read(ctx, w.cfg.Bucket, keys[n])
+		if err == nil && !c.hasOffsetsOf(before) {
+			offsets, err = c.offsetsOf(ctx, w.cfg.Bucket, func(string) bool { return true })
+		}
+		if isDamaged(err) {
+			continue // another broker has deleted it, or nobody can read its offsets
+		}
+		if err != nil {
+			return 0, err
+		}
+
+		j.add(c.TakenAt, offsets)
+		before = c
+	}
+
+	// The reading takes its time, in which a restore may have taken the bucket over.
+	if err := w.cfg.ProveOwnership(ctx); err != nil {
+		return 0, err
+	}
+	if len(j.Moments) > 0 {
+		size, err := j.write(ctx, w.cfg.Bucket)
+		if err != nil {
+			return 0, err
+		}
+		w.metrics.bytes.Add(float64(size))
+	}
+	return n, deleteAll(ctx, w.cfg.Bucket, keys[:n])
+}
+
+// sweepParts deletes the parts that no checkpoint refers to. The indexes go before their parts, so
+// a broker that dies in between leaves no checkpoint without its parts. The parts of last stay even
+// if the store does not list it.
+func sweepParts(ctx context.Context, bucket tiering.Bucket, last *Checkpoint) error {
+	keys, err := list(ctx, bucket)
+	if err != nil || len(keys) == 0 {
 		return err
 	}
 
 	used := map[string]bool{}
-	for _, key := range keys {
-		if superfluousKeys[key] {
-			continue
-		}
-
-		c, err := read(ctx, bucket, key)
-		if isBroken(err) && !errors.Is(err, errNewer) {
-			continue // another broker has deleted it, or nobody can use its parts
-		}
-		if err != nil {
-			return err
-		}
-
+	use := func(c *Checkpoint) {
 		for _, t := range c.Tables {
 			for _, part := range t.Parts {
 				used[part.Key] = true
 			}
 		}
+	}
+
+	use(last)
+	for _, key := range keys {
+		c, err := read(ctx, bucket, key)
+		if isDamaged(err) {
+			continue // another broker has deleted it, or nobody can use its parts
+		}
+		if err != nil {
+			return err
+		}
+		use(c)
 	}
 	return deleteUnused(ctx, bucket, used)
 }
@@ -68,7 +141,7 @@ func thin(ctx context.Context, bucket tiering.Bucket) error {
 // dropLater deletes the checkpoints that were taken later than c by their keys. c is the last one,
 // so Postgres' clock was ahead then: a restore would take them for the newest, and thinning all
 // others for old ones. If another broker has written one at the same time, it writes the next one
-// soon.
+// soon. Journals with such times go, too.
 func (c *Checkpoint) dropLater(ctx context.Context, bucket tiering.Bucket) error {
 	keys, err := list(ctx, bucket)
 	if err != nil {
@@ -80,6 +153,11 @@ func (c *Checkpoint) dropLater(ctx context.Context, bucket tiering.Bucket) error
 		if at, err := takenAt(key); err == nil && at.After(c.TakenAt) {
 			later = append(later, key)
 		}
+	}
+
+	// The journals go first: only a later checkpoint tells the next controller to look for them.
+	if err := deleteJournals(ctx, bucket, func(last time.Time) bool { return last.After(c.TakenAt) }); err != nil {
+		return err
 	}
 	return deleteAll(ctx, bucket, later)
 }
@@ -131,3 +209,6 @@ func isBroken(err error) bool {
 	var broken *CheckpointError
 	return errors.As(err, &broken)
 }
+
+// isDamaged returns true if err says that no version of this program can use a checkpoint.
+func isDamaged(err error) bool { return isBroken(err) && !errors.Is(err, errNewer) }

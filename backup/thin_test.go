@@ -47,7 +47,10 @@ func TestWhatThinningDeletes(t *testing.T) {
 		}
 	}
 
-	if err := thin(t.Context(), bucket); err != nil {
+	if _, err := New(Config{Bucket: bucket}).thin(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	if err := sweepParts(t.Context(), bucket, &Checkpoint{}); err != nil {
 		t.Fatal(err)
 	}
 	keys, err := list(t.Context(), bucket)

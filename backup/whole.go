@@ -19,7 +19,7 @@ func NewestWhole(ctx context.Context, bucket tiering.Bucket, log *slog.Logger) (
 			return err
 		})
 	})
-	if errors.Is(err, ErrNone) || isBroken(err) && !errors.Is(err, errNewer) {
+	if errors.Is(err, ErrNone) || isDamaged(err) {
 		return nil, nil
 	}
 	return c, err

@@ -47,6 +47,9 @@ type Writer struct {
 	later   bool        // the bucket may have checkpoints that seem newer than last
 	thinned time.Time   // when the checkpoint was taken after which older ones were thinned out
 	failing bool        // the log has said so
+
+	patience time.Duration // thinPatience, but for tests
+	behind   bool          // thinning has yet to end
 }
 
 // New returns a Writer.
@@ -54,7 +57,7 @@ func New(cfg Config) *Writer {
 	if cfg.ProveOwnership == nil {
 		cfg.ProveOwnership = func(context.Context) error { return nil }
 	}
-	return &Writer{cfg: cfg, metrics: newMetrics(cfg.Registerer)}
+	return &Writer{cfg: cfg, metrics: newMetrics(cfg.Registerer), patience: thinPatience}
 }
 
 // thinEvery is how often older checkpoints are thinned out.
@@ -90,24 +93,30 @@ func (w *Writer) Run(ctx context.Context) {
 	}
 }
 
-// thinOut thins out older checkpoints now and then.
+// thinOut thins out older checkpoints once an hour. If that takes long, it goes on at the next
+// call, so that new checkpoints are written in between.
 func (w *Writer) thinOut(ctx context.Context) {
-	if _, sure := w.cfg.Now(); !sure || w.last.TakenAt.Sub(w.thinned).Abs() < thinEvery {
+	due := w.last.TakenAt.Sub(w.thinned).Abs() >= thinEvery
+	if _, sure := w.cfg.Now(); !sure || !due && !w.behind {
 		return
 	}
 
-	// This is noted before it is done, so that a store that refuses is asked once an hour.
-	w.thinned = w.last.TakenAt
+	if due {
+		// This is noted before it is done, so that a store that refuses is asked once an hour.
+		w.thinned = w.last.TakenAt
+		w.behind = false
 
-	// Older checkpoints may be the only sound ones.
-	if !w.checkLast(ctx) {
-		return
+		// Older checkpoints may be the only sound ones.
+		if !w.checkLast(ctx) {
+			return
+		}
 	}
 
-	// That check takes its time, in which a restore may have taken the bucket over.
-	err := w.cfg.ProveOwnership(ctx)
-	if err == nil {
-		err = thin(ctx, w.cfg.Bucket)
+	// The sweep reads all indexes, so it is left out of the calls between the first and the last.
+	var err error
+	w.behind, err = w.thin(ctx)
+	if err == nil && (due || !w.behind) {
+		err = sweepParts(ctx, w.cfg.Bucket, w.last)
 	}
 	if err != nil && ctx.Err() == nil {
 		w.cfg.Logger.Warn("old backups of the metadata not deleted", "error", err,

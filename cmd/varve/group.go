@@ -22,8 +22,8 @@ const groupSeekLong = `Set the offsets of a consumer group.
 The group must have no members: stop its consumers first. The offsets of before are saved in a file, and the command
 says how to go back to them. With --dry-run, it only shows what it would change.
 
-With --at-time-of, the offsets come from the newest backup in the bucket that is not later than the moment. Backups are
-kept for 30 days: all of the last hour, one an hour of the last week, then one a day.
+With --at-time-of, the offsets come from the newest backup in the bucket that is not later than the moment. The bucket
+has the offsets of each backup of the last week, which is one a minute by default, and then of one a day for 30 days.
 
 These offsets follow a topic that was restored under another name. A fork, and a topic of restored records, have the
 offsets of their original, too: name the original with --topic, and the new topic with --onto.
