@@ -13,6 +13,8 @@ type ClusterFacts interface {
 	Health(ctx context.Context, topic string) Health
 	// Deleted lists the deleted topics that can be restored, the newest deletion first.
 	Deleted(ctx context.Context) ([]DeletedTopic, error)
+	// Retention says what goes next from these partitions of a topic, and what has gone lately.
+	Retention(ctx context.Context, topic metadata.TopicID, partitions []int32) (Retention, error)
 }
 
 // mostSegments is how many segments of a partition a page asks for.
@@ -30,8 +32,6 @@ type TierFacts interface {
 	Damage(ctx context.Context, tp metadata.TopicPartition) (map[int64]string, error)
 	// CachedBytes returns how much of a segment this broker has in its caches.
 	CachedBytes(segment *metadata.RemoteSegment) int64
-	// Retention says what goes next from these partitions of a topic, and what has gone lately.
-	Retention(ctx context.Context, topic metadata.TopicID, partitions []int32) (Retention, error)
 }
 
 // Health is the state of a cluster.
@@ -73,8 +73,9 @@ type DeletedTopic struct {
 
 // Retention is what a topic loses next, and what it has lost.
 type Retention struct {
-	Next    []Removal // one for each partition that has segments in the bucket
-	Removed []Removal // the newest first
+	Next       []Removal // one for each partition that is known to have records
+	BlindSpots []string  // sentences about partitions of which only the bucket is known
+	Removed    []Removal // the newest first
 }
 
 // A Removal is a range of offsets that goes, or has gone.

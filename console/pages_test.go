@@ -37,6 +37,10 @@ func (c madeUpCluster) Health(context.Context, string) Health {
 
 func (madeUpCluster) Deleted(context.Context) ([]DeletedTopic, error) { return nil, nil }
 
+func (madeUpCluster) Retention(context.Context, metadata.TopicID, []int32) (Retention, error) {
+	return Retention{}, nil
+}
+
 // consoleOfManyTopics returns a console before a real server that has an image, and no logs.
 func consoleOfManyTopics(t *testing.T) *Console {
 	socket, err := net.Listen("tcp", "127.0.0.1:0")

@@ -115,15 +115,10 @@ func (v *visit) why() error {
 		func(f Finding) bool { return !slices.Contains(numbers, f.Partition) })
 
 	// A forecast gives away the settings of retention.
-	switch tier := v.console.cfg.Tier; {
-	case tier == nil:
-		page.NoRetention = "This cluster has no bucket. Retention is foreseen only for what a bucket has."
-	case !v.may(toDescribeConfigs, onTopic(name)):
+	if !v.may(toDescribeConfigs, onTopic(name)) {
 		page.NoRetention = "This needs the right DESCRIBE_CONFIGS on the topic."
-	default:
-		if page.Retention, err = tier.Retention(v.ctx, all[0].topicID, numbers); err != nil {
-			page.NoRetention = problemOf(err).text
-		}
+	} else if page.Retention, err = v.console.cfg.Cluster.Retention(v.ctx, all[0].topicID, numbers); err != nil {
+		page.NoRetention = problemOf(err).text
 	}
 	return v.show("why", "topics", name, page)
 }

@@ -10,6 +10,7 @@ import (
 	"varve/coordinator/txn"
 	"varve/internal/kafkaerr"
 	"varve/metadata"
+	"varve/replica"
 )
 
 var _ = register(api{key: kmsg.DescribeProducers, min: 0, max: 0, needs: rights{{toRead, onTopic}},
@@ -28,7 +29,9 @@ func handleDescribeProducers(_ context.Context, s *Server, r *request) reply {
 			rp := kmsg.NewDescribeProducersResponseTopicPartition()
 			rp.Partition = p
 			err := CheckTopicName(t.Topic)
-			if err == nil {
+			if id := onDiskValue(&t.UnknownTags); err == nil && id != nil {
+				err = s.tellOnDisk(&rp, im.ByName[t.Topic], id, listed)
+			} else if err == nil {
 				rp.ActiveProducers, err = s.producersOf(txn.TopicOf(im, t.Topic, &t.UnknownTags), p, listed)
 			}
 
@@ -45,6 +48,22 @@ func handleDescribeProducers(_ context.Context, s *Server, r *request) reply {
 // is not listed yet: there may be many of them.
 func (s *Server) producersOf(t *metadata.Topic, partition int32,
 	listed map[metadata.TopicPartition]bool) ([]kmsg.DescribeProducersResponseTopicPartitionActiveProducer, error) {
+	p, err := s.unlistedPartition(t, partition, listed)
+	if err != nil {
+		return nil, err
+	}
+
+	var producers []kmsg.DescribeProducersResponseTopicPartitionActiveProducer
+	for _, info := range p.Log().Producers() {
+		producers = append(producers, wireProducer(info))
+	}
+	return producers, nil
+}
+
+// unlistedPartition returns this broker's replica of a partition that is not listed yet, and notes
+// it in listed. t may be nil.
+func (s *Server) unlistedPartition(t *metadata.Topic, partition int32,
+	listed map[metadata.TopicPartition]bool) (*replica.Partition, error) {
 	if t == nil {
 		return nil, kerr.UnknownTopicOrPartition
 	}
@@ -57,17 +76,7 @@ func (s *Server) producersOf(t *metadata.Topic, partition int32,
 			t.Name)
 	}
 	listed[key] = true
-
-	p, err := s.cfg.Partitions.Partition(key)
-	if err != nil {
-		return nil, err
-	}
-
-	var producers []kmsg.DescribeProducersResponseTopicPartitionActiveProducer
-	for _, info := range p.Log().Producers() {
-		producers = append(producers, wireProducer(info))
-	}
-	return producers, nil
+	return s.cfg.Partitions.Partition(key)
 }
 
 func wireProducer(info commitlog.ProducerInfo) kmsg.DescribeProducersResponseTopicPartitionActiveProducer {

@@ -2,52 +2,113 @@ package tiering
 
 import (
 	"math"
+	"slices"
 	"time"
 
+	"varve/commitlog"
 	"varve/internal/config"
 	"varve/metadata"
 )
 
-// A Forecast says what retention removes next of a partition's history in the bucket.
-type Forecast struct {
-	Segment metadata.RemoteSegment // the oldest one
-	// Reason is the setting that removes it at the next check, "log start" if all of it was given
-	// up, or empty if it stays for now.
-	Reason string
-	// At is when retention.ms removes it, and MoreBytes how much has to be written until
-	// retention.bytes does, whichever comes first. Zero: this setting does not.
-	At        time.Time
-	MoreBytes int64
+// OnDisk is what the leader of a partition has on its disk.
+type OnDisk struct {
+	LogStart int64
+	Stable   int64                   // the last stable offset
+	Segments []commitlog.SegmentInfo // by offset, the active one last
 }
 
-// Foresee returns the Forecast of a partition whose live segments are rows. It fails to see what is
-// only on local disk: that counts for retention.bytes, and makes it due earlier.
-func Foresee(c *config.Topic, logStart int64, rows []metadata.RemoteSegment, now time.Time) (f Forecast, found bool) {
-	if len(rows) == 0 {
-		return f, false
-	}
+// A Forecast says what retention removes next of a partition, in the bucket or on the disks.
+type Forecast struct {
+	// First and End are the offsets of all that goes at the next check, or else of the oldest
+	// segment. End is one past the last one.
+	First, End int64
+	// Reason is the setting that removes them at the next check, "log start" if all of them were
+	// given up, or empty if they stay for now.
+	Reason string
+	// Held is true if Reason removes them only once the last stable offset has reached End.
+	Held bool
+	// At is when retention.ms removes them, and MoreBytes how much has to be written behind them
+	// until retention.bytes does, whichever comes first. Zero: this setting does not.
+	At        time.Time
+	MoreBytes int64
+	// Newest is the timestamp from which retention.ms counts, in ms; -1: there is no record. Active
+	// is true if the segment still takes records, which go with it and put At off. These two are
+	// set only without a Reason.
+	Newest int64
+	Active bool
+}
 
+// Foresee returns the Forecast of a partition whose live segments in the bucket are rows. found is
+// false if the partition has no records. disk is nil if the leader has not told it. The forecast is
+// then of the bucket alone, and retention.bytes may be due earlier than it says.
+func Foresee(c *config.Topic, logStart int64, rows []metadata.RemoteSegment, disk *OnDisk,
+	now time.Time) (f Forecast, found bool) {
 	h := holdings{now: now, config: c, logStart: logStart, stable: math.MaxInt64, remote: rows}
-	oldest := h.spans(0)[0]
-	total := int64(0)
-	for i := range rows {
-		total += rows[i].LogBytes
+	if disk != nil {
+		h.logStart = max(logStart, disk.LogStart)
+		h.stable = disk.Stable
+		h.local = slices.Clone(disk.Segments)
 	}
 
-	f = Forecast{Segment: rows[0], Reason: h.expired(oldest, total)}
-	if f.Reason != "" || !c.CleanupDelete {
-		return f, true
+	// The leader does the same before it decides (retain).
+	if h.expiredActive() {
+		h.local[len(h.local)-1].Sealed = true
 	}
 
-	if c.RetentionMs >= 0 {
+	v := h.judgeLog()
+	switch {
+	case v.logStart > h.logStart:
+		return Forecast{First: h.logStart, End: v.logStart, Reason: v.reason}, true
+	case len(v.doom) > 0:
+		return Forecast{First: v.doom[0].base, End: v.doom[len(v.doom)-1].end, Reason: v.reason}, true
+	}
+
+	// Retention counts the log on the disk, and a copy of it follows.
+	if c.CleanupDelete && h.whole() {
+		h.remote = nil
+	}
+	return h.foreseeOldest()
+}
+
+// foreseeOldest returns the Forecast of a partition of which the next check removes nothing.
+func (h holdings) foreseeOldest() (f Forecast, found bool) {
+	// Files below the log start may still be on the disk, but their records are removed already.
+	tiered := tieredEnd(h.remote)
+	spans := slices.DeleteFunc(h.spans(tiered), func(s span) bool { return s.end <= h.logStart })
+	total := h.active(tiered)
+	for _, s := range spans {
+		total += s.bytes
+	}
+
+	if n := len(h.local); len(spans) == 0 && n > 0 && h.local[n-1].Bytes > 0 {
+		spans = append(spans, spanOf(h.local[n-1]))
+		total = spans[0].bytes
+		f.Active = true
+	}
+	if len(spans) == 0 || spans[0].end <= h.logStart {
+		return Forecast{}, false
+	}
+
+	oldest := spans[0]
+	f.First = max(oldest.base, h.logStart)
+	f.End = oldest.end
+	if reason := h.expired(oldest, total); reason != "" && !f.Active {
+		return Forecast{First: f.First, End: f.End, Reason: reason, Held: true}, true
+	}
+
+	f.Newest = oldest.maxTimestamp
+	c := h.config
+	if c.CleanupDelete && c.RetentionMs >= 0 {
 		newest := oldest.written
 		if oldest.maxTimestamp >= 0 {
 			newest = time.UnixMilli(oldest.maxTimestamp)
 		}
 		f.At = newest.Add(config.Milliseconds(c.RetentionMs)).UTC()
 	}
-	if c.RetentionBytes >= 0 {
-		f.MoreBytes = c.RetentionBytes - (total - oldest.bytes)
+
+	// With retention.bytes=0, the active segment goes when a byte has gone to the next one.
+	if c.CleanupDelete && c.RetentionBytes >= 0 {
+		f.MoreBytes = max(c.RetentionBytes-(total-oldest.bytes), 1)
 	}
 	return f, true
 }

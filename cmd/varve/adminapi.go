@@ -30,7 +30,8 @@ type site struct {
 	log    *slog.Logger
 	out    io.Writer // gets the text for people
 	rights taskRights
-	remote bool // out leads to a caller of the API
+	remote bool      // out leads to a caller of the API
+	ask    askBroker // nil: no broker does the task
 }
 
 // adminCalls returns the calls of this broker's API.
@@ -47,7 +48,8 @@ func (b *broker) adminCalls() map[string]console.Call {
 				return nil, fmt.Errorf("the body is not as docs/admin-api.md says: %w", err)
 			}
 			return b.adminStore.use(ctx, func(ctx context.Context, store *postgres.Store) (any, error) {
-				return t.do(ctx, site{cfg: b.cfg, store: store, log: b.log, out: out, rights: caller, remote: true})
+				return t.do(ctx, site{cfg: b.cfg, store: store, log: b.log, out: out, rights: caller, remote: true,
+					ask: b.slowPeers.Ask})
 			})
 		}
 		calls[blank().path()] = console.Call{Long: long, Answer: answer}

@@ -12,7 +12,6 @@ import (
 
 	"varve/console"
 	"varve/metadata"
-	"varve/tiering"
 )
 
 // leasesTime is how long the console's page of the cluster waits for Postgres.
@@ -119,27 +118,28 @@ func (f tierFacts) CachedBytes(segment *metadata.RemoteSegment) int64 {
 	return f.b.reader.CachedBytes(segment)
 }
 
-// Retention implements console.TierFacts. It foresees as varve tier explain does.
-func (f tierFacts) Retention(ctx context.Context, id metadata.TopicID, partitions []int32) (console.Retention, error) {
+// Retention implements console.ClusterFacts. It foresees as varve tier explain does.
+func (f clusterFacts) Retention(ctx context.Context, id metadata.TopicID,
+	partitions []int32) (console.Retention, error) {
 	var r console.Retention
 	topic := f.b.publisher.Image().Topics[id]
 	if topic == nil {
 		return r, kerr.UnknownTopicOrPartition
 	}
-	settings := f.b.current().Topic(topic.Configs)
-	now, _ := f.b.clock.Now() // a forecast can do with a clock that may be wrong
+	shown := slices.DeleteFunc(slices.Clone(topic.Partitions),
+		func(p *metadata.Partition) bool { return !slices.Contains(partitions, p.TopicPartition.Partition) })
 
-	for _, p := range topic.Partitions {
-		if !slices.Contains(partitions, p.TopicPartition.Partition) {
-			continue
-		}
-		rows, err := f.Segments(ctx, p.TopicPartition, 0, explainedSegments)
-		if err != nil {
-			return r, err
-		}
-		if next, found := tiering.Foresee(settings, p.LogStartOffset, rows, now); found {
-			when, why := describeForecast(next, settings.RemoteCopy)
-			r.Next = append(r.Next, removalOf(&next.Segment, when, why))
+	now, _ := f.b.clock.Now() // a forecast can do with a clock that may be wrong
+	forecasts, err := forecaster{store: f.b.store, ask: f.b.slowPeers.Ask, topic: topic,
+		settings: f.b.current().Topic(topic.Configs), now: now}.foresee(ctx, shown)
+	if err != nil {
+		return r, err
+	}
+	r.BlindSpots = blindSpots(forecasts)
+	for _, next := range forecasts {
+		if next.When != "" {
+			r.Next = append(r.Next, console.Removal{Partition: int32(next.Partition), First: next.NextFirst,
+				Last: next.NextEnd - 1, When: next.When, Why: next.Why})
 		}
 	}
 

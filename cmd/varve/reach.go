@@ -16,7 +16,7 @@ import (
 	"varve/cmd/varve/kafkaclient"
 	"varve/internal/config"
 	"varve/metadata/postgres"
-	"varve/security"
+	"varve/replica/transport"
 )
 
 // A reach says how a command connects to the brokers. It takes the same file of settings as Kafka's
@@ -49,14 +49,7 @@ func (r *reach) client(options ...kgo.Opt) (*kgo.Client, error) {
 // listener that brokers have for each other, with its certificates and its login. It asks Postgres
 // where the brokers are, and notes that in bootstrap.
 func (r *reach) clientAsBroker(ctx context.Context, cfg *config.Broker) (*kgo.Client, error) {
-	var certificates *security.TLS
-	var err error
-	if cfg.InterBroker.Encrypted() {
-		if certificates, err = newTLS(certificatesOf(cfg.InterBroker), cfg.InterBroker.Name, newLogger()); err != nil {
-			return nil, fmt.Errorf("listener %s: %w", cfg.InterBroker.Name, err)
-		}
-	}
-	dialer, err := dialerBy(cfg.InterBroker, certificates)
+	dialer, err := dialerAsBroker(cfg)
 	if err != nil {
 		return nil, err
 	}
@@ -72,6 +65,18 @@ func (r *reach) clientAsBroker(ctx context.Context, cfg *config.Broker) (*kgo.Cl
 		options = append(options, kgo.SASL(dialer.Login))
 	}
 	return r.client(options...)
+}
+
+// dialerAsBroker returns the dialer of a broker with the configuration cfg.
+func dialerAsBroker(cfg *config.Broker) (transport.Dialer, error) {
+	if !cfg.InterBroker.Encrypted() {
+		return dialerBy(cfg.InterBroker, nil)
+	}
+	certificates, err := newTLS(certificatesOf(cfg.InterBroker), cfg.InterBroker.Name, newLogger())
+	if err != nil {
+		return transport.Dialer{}, fmt.Errorf("listener %s: %w", cfg.InterBroker.Name, err)
+	}
+	return dialerBy(cfg.InterBroker, certificates)
 }
 
 // liveAddresses returns where the live brokers reach each other, as HOST:PORT[,HOST:PORT...].

@@ -4,7 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"strings"
+	"io"
 	"text/tabwriter"
 	"time"
 
@@ -12,15 +12,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"varve/metadata"
-	"varve/tiering"
 )
 
-const (
-	// shownRemovals is how many removals are listed.
-	shownRemovals = 50
-	// explainedSegments bounds how many segments of a partition are read to foresee retention.
-	explainedSegments = 1_000_000
-)
+// shownRemovals is how many removals are listed.
+const shownRemovals = 50
 
 // A tierReport is what JSON says of a topic's history.
 type tierReport struct {
@@ -29,17 +24,19 @@ type tierReport struct {
 	Erasures   []shownErasure  `json:"erasures"`
 }
 
-// A shownForecast says what the bucket has of a partition, and what goes next. Each end is one past
-// the last offset.
+// A shownForecast says what the bucket has of a partition, and what goes next, there or on the
+// disks. Each end is one past the last offset.
 type shownForecast struct {
 	Partition int    `json:"partition"`
-	Segments  int    `json:"segments"` // 0: the other fields say nothing
+	Segments  int    `json:"segments"` // in the bucket; 0: First and End say nothing
 	First     int64  `json:"first_offset"`
 	End       int64  `json:"end_offset"`
 	NextFirst int64  `json:"next_first_offset"`
 	NextEnd   int64  `json:"next_end_offset"`
-	When      string `json:"when"`
+	When      string `json:"when"` // empty: no record is known that could go
 	Why       string `json:"why"`
+	// DisksUnknown says why the forecast is of the bucket alone. It is empty if it is not.
+	DisksUnknown string `json:"disks_unknown"`
 }
 
 type shownErasure struct {
@@ -57,9 +54,9 @@ func tierExplainCommand() *cobra.Command {
 		Short: "Say what retention removes next of a topic, when and why, and what was removed lately",
 		Long: `Say what retention removes next of a topic, when and why, and what was removed lately.
 
-It is about the history in the bucket. What is only on the brokers' disks yet counts for retention.bytes as well, so that
-this setting may remove something earlier than it says here. Removals are listed for a week, with the user and the
-address of each client that has deleted records or the topic.
+It counts what the bucket has, and what the leaders have on their disks. If a leader does not answer, the command says
+so, and foresees only what the bucket has. With --config it logs in to the leaders as the broker of that file does.
+Removals are listed for a week, with the user and the address of each client that has deleted records or the topic.
 
 What the topic does not set itself is as on the broker that answers, or as in --config: give the file of a broker.`,
 		Example: `  varve tier explain payments
@@ -120,42 +117,14 @@ func explainTier(ctx context.Context, at site, name string, report *tierReport) 
 		return table.Flush()
 	}
 
-	// The cluster's defaults may have been changed while brokers run. Those go before the file.
-	settings := at.cfg.WithDynamic(im.BrokerConfigs[metadata.NoBroker], nil).Topic(topic.Configs)
-
-	// Brokers decide about time by Postgres's clock, so the forecast takes that one, too.
-	sessions, err := store.Sessions(ctx)
-	if err != nil {
-		return err
-	}
-
 	// A forecast gives away the settings of retention.
-	foreseen := topic.Partitions
-	header := "PARTITION\tIN THE BUCKET\tGOES NEXT\tWHEN\tWHY"
-	if !at.rights.May(kmsg.ACLOperationDescribeConfigs, topicResource(name)) {
-		foreseen = nil
-		header = "what goes next is left out: that needs the right DESCRIBE_CONFIGS on the topic"
-	}
-
-	fmt.Fprintln(table, header)
-	for i, p := range foreseen {
-		rows, err := store.LiveSegments(ctx, p.TopicPartition, 0, explainedSegments)
-		if err != nil {
+	if at.rights.May(kmsg.ACLOperationDescribeConfigs, topicResource(name)) {
+		if report.Partitions, err = foreseeAt(ctx, at, im, topic); err != nil {
 			return err
 		}
-		next, found := tiering.Foresee(settings, p.LogStartOffset, rows, sessions.Now)
-		if !found {
-			fmt.Fprintf(table, "%d\tnothing\t\t\t\n", i)
-			report.Partitions = append(report.Partitions, shownForecast{Partition: i})
-			continue
-		}
-
-		when, why := describeForecast(next, settings.RemoteCopy)
-		fmt.Fprintf(table, "%d\t%s in %d segments\t%s\t%s\t%s\n", i,
-			offsets(rows[0].BaseOffset, rows[len(rows)-1].EndOffset), len(rows),
-			offsets(next.Segment.BaseOffset, next.Segment.EndOffset), when, why)
-		report.Partitions = append(report.Partitions, shownForecast{i, len(rows), rows[0].BaseOffset,
-			rows[len(rows)-1].EndOffset, next.Segment.BaseOffset, next.Segment.EndOffset, when, why})
+		printForecasts(table, report.Partitions)
+	} else {
+		fmt.Fprintln(table, "what goes next is left out: that needs the right DESCRIBE_CONFIGS on the topic")
 	}
 
 	removals, err := store.Removals(ctx, topic.ID, shownRemovals)
@@ -166,32 +135,44 @@ func explainTier(ctx context.Context, at site, name string, report *tierReport) 
 // offsets names a range by its first and its last offset. end is one past the last one.
 func offsets(base, end int64) string { return fmt.Sprintf("%d to %d", base, end-1) }
 
-// describeForecast says when the oldest segment goes, and why. copied: it belongs to the copy of a
-// compacted log.
-func describeForecast(f tiering.Forecast, copied bool) (when, why string) {
-	if f.Reason != "" {
-		return "at the next check", f.Reason
+// foreseeAt returns a forecast for each partition of a topic.
+func foreseeAt(ctx context.Context, at site, im *metadata.Image, topic *metadata.Topic) ([]shownForecast, error) {
+	// Brokers decide about time by Postgres's clock, so the forecast takes that one, too.
+	sessions, err := at.store.Sessions(ctx)
+	if err != nil {
+		return nil, err
 	}
 
-	var times, reasons []string
-	if !f.At.IsZero() {
-		newest := "it has no record"
-		if f.Segment.MaxTimestamp >= 0 {
-			newest = "its newest record is of " + time.UnixMilli(f.Segment.MaxTimestamp).UTC().Format(time.RFC3339)
+	// The cluster's defaults may have been changed while brokers run. Those go before the file.
+	settings := at.cfg.WithDynamic(im.BrokerConfigs[metadata.NoBroker], nil).Topic(topic.Configs)
+	f := forecaster{store: at.store, ask: at.ask, topic: topic, settings: settings, now: sessions.Now}
+	if f.ask == nil {
+		var end func()
+		f.ask, end = askAsBroker(at.cfg, im)
+		defer end()
+	}
+	return f.foresee(ctx, topic.Partitions)
+}
+
+func printForecasts(table io.Writer, forecasts []shownForecast) {
+	fmt.Fprintln(table, "PARTITION\tIN THE BUCKET\tGOES NEXT\tWHEN\tWHY")
+	for _, f := range forecasts {
+		inBucket := "nothing"
+		if f.Segments > 0 {
+			inBucket = fmt.Sprintf("%s in %d segments", offsets(f.First, f.End), f.Segments)
 		}
-		times = append(times, f.At.Format(time.RFC3339))
-		reasons = append(reasons, "retention.ms: "+newest)
-	}
-	if f.MoreBytes > 0 {
-		times = append(times, fmt.Sprintf("when %.1f MB more are written", float64(f.MoreBytes)/1e6))
-		reasons = append(reasons, "retention.bytes")
+
+		next := "nothing"
+		switch {
+		case f.When != "":
+			next = offsets(f.NextFirst, f.NextEnd)
+		case f.DisksUnknown != "":
+			next = "not known"
+		}
+		fmt.Fprintf(table, "%d\t%s\t%s\t%s\t%s\n", f.Partition, inBucket, next, f.When, f.Why)
 	}
 
-	if len(times) == 0 && copied {
-		return "when the log is compacted", "cleanup.policy: a new copy of the log takes its place"
+	for _, sentence := range blindSpots(forecasts) {
+		fmt.Fprintln(table, printable(sentence))
 	}
-	if len(times) == 0 {
-		return "never", "no setting removes it"
-	}
-	return strings.Join(times, ", or "), strings.Join(reasons, ", or ")
 }
