@@ -107,7 +107,7 @@ func dueDiary(t *testing.T) *diary {
 	return d
 }
 
-// TestEachMomentOfAWeekHasItsOffsets: a group commits, loses offsets, and sees its topic get another
+// TestEachMomentOfAWeekHasItsOffsets: a group commits, loses offsets, and sees its topic get a new
 // name. A week later most checkpoints of then are gone, and the bucket still tells each moment as
 // it did. After that the journals go, too.
 func TestEachMomentOfAWeekHasItsOffsets(t *testing.T) {

@@ -66,8 +66,8 @@ func (o *operator) awaitLogStart(want int64) {
 	})
 }
 
-// TestWhatIsOnlyOnDisksGoesAsForeseen: a topic is not in the bucket. Retention removes a segment for
-// the size of the log, one for its age, and then the active one. The command says each time before
+// TestWhatIsOnlyOnDisksGoesAsForeseen: a topic is not in the bucket. Retention removes a segment
+// for the size of the log, one for its age, and then the active one. Each time the command has said
 // which offsets go, when and why. Without the broker it says that it does not know.
 func TestWhatIsOnlyOnDisksGoesAsForeseen(t *testing.T) {
 	broker, addr, logDir := startBroker(t, map[string]string{"node.id": "1", "varve.metadata.url": testpg.URL(t),

@@ -112,7 +112,8 @@ func (f forecaster) askLeaders(ctx context.Context, partitions []*metadata.Parti
 
 			answers, err := f.askLeader(ctx, leader, numbers)
 			for n, i := range places {
-				if told[i].err = err; err == nil {
+				told[i].err = err
+				if err == nil {
 					told[i].disk, told[i].err = server.OnDiskOf(&answers[n])
 				}
 				if told[i].err != nil {
