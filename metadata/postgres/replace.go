@@ -20,7 +20,8 @@ import (
 //
 // Topics that share the objects of old share those of by instead, if they have the same bytes.
 //
-// With metadata.ReasonNewCopy, those of old that have removed records stay restorable (Removed).
+// With metadata.ReasonNewCopy they keep what they share, and those of old that have removed records
+// stay restorable (Removed).
 //
 // Repeating it is harmless. If the connection breaks at COMMIT, it reads what became of it.
 //
@@ -121,6 +122,12 @@ func (s *Store) replaceSegments(ctx context.Context, tx pgx.Tx, tp metadata.Topi
 			return kafkaerr.New(kerr.KafkaStorageError, "segment %s of %s [%d,%d) has no intent", seg.ID, tp,
 				seg.BaseOffset, seg.EndOffset)
 		}
+	}
+
+	// A segment of a new copy may have the same bytes and another index. That need not list the
+	// aborts of records which the new copy lacks, and which a fork still has.
+	if reason == metadata.ReasonNewCopy {
+		return nil
 	}
 	return shareInstead(ctx, tx, old)
 }
