@@ -16,6 +16,9 @@ import (
 // A fork has the records of a partition below some offset. It shares the objects of the segments
 // before that. Of the last one it shares whole chunks, and only what is left up to the offset, less
 // than a chunk, is written to a segment of its own (an ending).
+//
+// Compaction may have removed the last records below the offset. Then the ending gets an empty
+// batch in their place: a consumer that reads to the end has to arrive at the offset.
 
 // A Forker finds out what forks have of the partitions of one bucket. Its methods are safe for
 // concurrent use. Close comes after the last call.
@@ -34,9 +37,22 @@ func NewForker(b Bucket, m Manifest, remembered time.Duration) *Forker {
 // Close ends the reads under way.
 func (f *Forker) Close() { f.reader.Close() }
 
-// Segments lists the live segments of a partition, by offset.
+// Segments lists the live segments of a partition, by offset. Those of a compacted log are all of
+// one copy.
 func (f *Forker) Segments(ctx context.Context, tp metadata.TopicPartition) ([]metadata.RemoteSegment, error) {
-	return f.reader.manager.catalog.load(ctx, tp)
+	// A new copy may become live between two pages. None has if the next listing is the same.
+	var before []uuid.UUID
+	for {
+		rows, err := f.reader.manager.catalog.load(ctx, tp)
+		if err != nil || len(rows) < catalogPage || !isCopy(rows, 0) {
+			return rows, err
+		}
+		ids := idsOf(rows)
+		if slices.Equal(before, ids) {
+			return rows, nil
+		}
+		before = ids
+	}
 }
 
 // OffsetAt returns the offset of the first record at or behind offset from that is of time ms or
@@ -75,7 +91,7 @@ func (f *Forker) Branch(ctx context.Context, rows []metadata.RemoteSegment, star
 		out.share(&rows[i], rows[i], fork)
 	}
 
-	c, err := f.cut(ctx, rows, end)
+	c, err := f.cut(ctx, rows, min(end, last.EndOffset))
 	if err != nil {
 		return nil, err
 	}
@@ -88,6 +104,7 @@ func (f *Forker) Branch(ctx context.Context, rows []metadata.RemoteSegment, star
 		return nil, err
 	}
 	epochs = below(epochs, c.end)
+	c.fillEnd(epochs)
 	if err := c.abortOpen(epochs); err != nil || len(c.log) == 0 {
 		return out, err
 	}
@@ -115,19 +132,28 @@ type cut struct {
 // chunks end, which tells of the transactions that are open there.
 func (f *Forker) cut(ctx context.Context, rows []metadata.RemoteSegment, end int64) (*cut, error) {
 	row := &rows[len(rows)-1]
-	c := &cut{shared: *row, base: row.EndOffset, end: row.EndOffset}
-	var err error
+	c := &cut{shared: *row, base: row.EndOffset, end: end}
 
-	// The fork shares the whole object. The bundle mostly has the snapshot at its end.
-	if row.EndOffset <= end && !isPart(row) {
-		c.before, err = producersBehind(ctx, f.bucket, rows)
-		return c, err
-	}
-
-	if row.EndOffset > end {
-		if err := f.cutChunk(ctx, rows, end, c); err != nil {
+	// The fork shares the whole object. The bundle mostly has the snapshot at its end. If not, the
+	// segment is from the middle of a compacted log, and may also lack its last records.
+	if row.EndOffset == end && !isPart(row) {
+		state, err := fetchState(ctx, f.bucket, row)
+		if err != nil {
 			return nil, err
 		}
+		if !state.mayLackOpen {
+			c.before = state.Producers
+			return c, nil
+		}
+	}
+
+	err := f.cutChunk(ctx, rows, end, c)
+	if err != nil {
+		return nil, err
+	}
+	if c.base == row.EndOffset && !isPart(row) {
+		c.before, err = producersBehind(ctx, f.bucket, rows)
+		return c, err
 	}
 
 	// No bundle has a snapshot from the middle of an object. To make one, cut has to read the
@@ -142,37 +168,78 @@ func (f *Forker) cut(ctx context.Context, rows []metadata.RemoteSegment, end int
 	return c, err
 }
 
-// cutChunk cuts the last of rows in the chunk that has offset end.
+// cutChunk cuts the last of rows in the chunk that has the last offset below end. It leaves c as it
+// is if the segment has a batch that ends there, and nothing behind it.
 func (f *Forker) cutChunk(ctx context.Context, rows []metadata.RemoteSegment, end int64, c *cut) error {
 	row := &rows[len(rows)-1]
 	table, err := await(ctx, func() (*Bundle, <-chan struct{}, error) { return f.reader.table(row) })
-	if err != nil || len(table.Chunks) == 0 {
+	if err != nil {
+		return err
+	}
+	if len(table.Chunks) == 0 {
+		c.shareChunks(row.BaseOffset, nil)
+		return nil
+	}
+
+	p := place{rows: rows, i: len(rows) - 1, table: table, chunk: chunkOf(table.Chunks, end-1)}
+	data, err := await(ctx, func() ([]byte, <-chan struct{}, error) { return f.reader.chunk(p) })
+	if err != nil {
 		return err
 	}
 
-	// Segments follow each other without a gap, also where the first batch is missing.
-	p := place{rows: rows, i: len(rows) - 1, table: table, chunk: chunkOf(table.Chunks, end)}
-	c.base = row.BaseOffset
-	c.end = end
-	if p.chunk > 0 {
-		c.base = table.Chunks[p.chunk].FirstOffset
+	// The fork shares that chunk, too, if its last batch and its offsets end at the cut.
+	if next := p.chunk + 1; endOfBatches(data) == end {
+		if next == len(table.Chunks) && row.EndOffset == end {
+			return nil
+		}
+		if next < len(table.Chunks) && table.Chunks[next].FirstOffset == end {
+			c.shareChunks(end, table.Chunks[:next])
+			return nil
+		}
 	}
 
-	shared := table.Chunks[:p.chunk]
-	c.shared.EndOffset = c.base
+	// Segments follow each other without a gap, also where the first batch is missing.
+	base := row.BaseOffset
+	if p.chunk > 0 {
+		base = table.Chunks[p.chunk].FirstOffset
+	}
+	c.shareChunks(base, table.Chunks[:p.chunk])
+	c.log, err = batchesBelow(data, end)
+	return err
+}
+
+// shareChunks has c share only these chunks. Its log begins behind them, at offset base.
+func (c *cut) shareChunks(base int64, shared []Chunk) {
+	c.base = base
+	c.shared.EndOffset = base
 	c.shared.LogBytes = sizeOf(shared)
 	c.shared.LogCRC32C = joinedCRC(shared)
 	c.shared.MaxTimestamp = -1
 	for i := range shared {
 		c.shared.MaxTimestamp = max(c.shared.MaxTimestamp, shared[i].MaxTimestamp)
 	}
+}
 
-	data, err := await(ctx, func() ([]byte, <-chan struct{}, error) { return f.reader.chunk(p) })
-	if err != nil {
-		return err
+// endOfBatches returns the offset behind the last batch in data, 0 if there is none.
+func endOfBatches(data []byte) (end int64) {
+	for b, rest, err := record.Split(data); err == nil; b, rest, err = record.Split(rest) {
+		end = b.LastOffset() + 1
 	}
-	c.log, err = batchesBelow(data, end)
-	return err
+	return end
+}
+
+// fillEnd adds an empty batch if no batch has the last offset of c. epochs is the history up to
+// there.
+func (c *cut) fillEnd(epochs []commitlog.EpochEntry) {
+	if max(c.base, endOfBatches(c.log)) == c.end {
+		return
+	}
+	one := record.NewBuilder()
+	one.Add(-1, nil, nil)
+	b := record.Empty(one.Build())
+	b.SetBaseOffset(c.end - 1)
+	b.SetLeaderEpoch(max(0, epochAt(epochs, c.end-1)))
+	c.log = append(c.log, b...)
 }
 
 // batchesBelow returns the batches in data with the records below offset end. The one that has both
