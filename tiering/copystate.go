@@ -22,7 +22,7 @@ type copyStates struct {
 
 type copyState struct {
 	since    time.Time   // when this broker first looked at the copy, or replaced it
-	replaced time.Time   // by this broker; zero: it has not
+	replaced time.Time   // by this broker; zero: it has not, or need not pause
 	damaged  []uuid.UUID // segments that the next copy must not keep
 	noRoom   bool        // the disk has had no room for what only the bucket has
 }
@@ -47,6 +47,12 @@ func (c *copyStates) get(tp metadata.TopicPartition, now time.Time) (state copyS
 
 func (c *copyStates) noteReplaced(tp metadata.TopicPartition, now time.Time) {
 	c.change(tp, now, func(s *copyState) { *s = copyState{since: now, replaced: now} })
+}
+
+// endPause lets the copy be replaced at once if it has to be. Somebody waits for its newest
+// records, and the pause between two copies may last an hour (copyPause).
+func (c *copyStates) endPause(tp metadata.TopicPartition) {
+	c.change(tp, time.Now(), func(s *copyState) { s.replaced = time.Time{} })
 }
 
 // noteDamage returns true if the damage is new.

@@ -39,5 +39,6 @@ func (m *Manager) promise(ctx context.Context, tp metadata.TopicPartition) error
 	if err := p.RollIfDue(time.Now(), 0); err != nil {
 		return err
 	}
+	m.copies.endPause(tp)
 	return m.cfg.Ledger.PromiseUpload(ctx, tp, o.HighWatermark, o.LastStable)
 }

@@ -56,3 +56,30 @@ func TestANewLeaderThatLagsPromisesNothing(t *testing.T) {
 		t.Errorf("promised: %+v, %v; the log ends at %d", promised, err, end)
 	}
 }
+
+// TestAWantedCopyDoesNotPause: compaction was faster than the upload, so the copy has to be
+// replaced. The leader has just done that, and would pause for years. But a fork waits.
+func TestAWantedCopyDoesNotPause(t *testing.T) {
+	l := startLedger(t, map[string]string{"varve.upload.max.age.ms": "9000000000000000"})
+	tp := l.partition.Key()
+	overwrite := func() {
+		for range 2 {
+			l.put("value", "key")
+			l.seal()
+		}
+		l.compact()
+	}
+	isCopied := func() bool { return l.copied("compacted") == l.partition.Log().End() }
+
+	overwrite()
+	stop := l.background(l.tier.Run)
+	eventually(t, isCopied)
+	stop()
+
+	overwrite()
+	if err := l.store.WantUploads(t.Context(), tp.TopicID, []int32{tp.Partition}); err != nil {
+		t.Fatal(err)
+	}
+	l.background(l.tier.Run)
+	eventually(t, isCopied)
+}
