@@ -43,7 +43,10 @@ original does not change. Brokers and clients run meanwhile.
 
 --at is a time: each partition ends before its first record that is of then or later, as kafka-consumer-groups.sh
 --to-datetime finds it. --offset PARTITION:OFFSET names the first offset that a partition does not have. Without both,
-the fork has all records. Those that are not in the bucket yet are uploaded first.`
+the fork has all records. Those that are not in the bucket yet are uploaded first.
+
+The fork of a compacted topic is compacted, too, and its brokers load it onto their disks. With --at or --offset, keys
+that were overwritten or deleted later may be missing, or have an earlier value: compaction has removed the right one.`
 
 func topicForkCommand() *cobra.Command {
 	var place taskPlace
@@ -120,6 +123,8 @@ type forking struct {
 	out    io.Writer
 	shown  []shownRange // what print has printed
 
+	compacted bool // the bucket has the copy of a compacted log; known when the uploads are done
+
 	cfg    *config.Broker
 	store  *postgres.Store
 	rights taskRights
@@ -134,6 +139,7 @@ type forkedPartition struct {
 	start int64                    // of the original's log, which retention may raise meanwhile
 	end   int64                    // of what is in the bucket if more is wanted
 	more  bool                     // the bucket lacks records that are wanted, perhaps
+	cut   bool                     // --offset or --at has set end, and later records are left out
 	stays int64                    // end of the log when its leader first promised an upload; -1: it has not
 }
 
@@ -154,6 +160,9 @@ func (f *forking) run(ctx context.Context) error {
 	brokers := f.cfg.WithDynamic(im.BrokerConfigs[metadata.NoBroker], nil)
 	settings := brokers.Topic(topic.Configs)
 	if err := f.checkOriginal(topic, settings); err != nil {
+		return err
+	}
+	if err := checkBrokersForCopy(im, settings); err != nil {
 		return err
 	}
 	if err := checkNewTopic(ctx, f.store, im, f.as); err != nil {
@@ -182,8 +191,12 @@ func (f *forking) run(ctx context.Context) error {
 		}
 	}
 
-	if err := f.print(partitions); err != nil {
-		return err
+	// Where the fork of a compacted topic ends is certain only when it holds the segments.
+	f.compacted = settings.CleanupCompact || slices.ContainsFunc(partitions, (*forkedPartition).hasCopy)
+	if f.dryRun || !f.compacted {
+		if err := f.print(partitions); err != nil {
+			return err
+		}
 	}
 	if f.dryRun {
 		f.say("nothing was changed")
@@ -194,11 +207,11 @@ func (f *forking) run(ctx context.Context) error {
 
 // checkOriginal returns why a topic cannot be forked.
 func (f *forking) checkOriginal(topic *metadata.Topic, settings *config.Topic) error {
-	if settings.CleanupCompact {
-		return fmt.Errorf("topic %s is compacted: compaction has removed values that it had then, in favour of later "+
-			"ones, and a fork would lack them. Only topics with cleanup.policy=delete can be forked", f.topic)
+	if settings.CleanupCompact && !settings.RemoteCopy {
+		return fmt.Errorf("topic %s is compacted, and the bucket gets no copy of it, which a fork would share: see "+
+			"remote.storage.enable of the topic, and varve.tier.compacted", f.topic)
 	}
-	if !settings.RemoteStorage {
+	if !settings.InBucket() {
 		return fmt.Errorf("topic %s has no records in the bucket (remote.storage.enable), which a fork would share",
 			f.topic)
 	}
@@ -241,6 +254,7 @@ func (f *forking) findEnds(ctx context.Context, partitions []*forkedPartition) e
 		if end, named := f.ends[p.TopicPartition.Partition]; named {
 			p.end = min(end, uploaded)
 			p.more = end > uploaded
+			p.cut = true
 			return nil
 		}
 
@@ -250,6 +264,7 @@ func (f *forking) findEnds(ctx context.Context, partitions []*forkedPartition) e
 		}
 		p.end = offset
 		p.more = false
+		p.cut = found
 
 		// All in the bucket is older than the moment. The leader may have more such records.
 		if !found {
@@ -284,9 +299,15 @@ func (f *forking) print(partitions []*forkedPartition) error {
 			has += ", and later ones that are not in the bucket yet"
 		}
 		fmt.Fprintf(table, "%d\t%s\t%.1f\n", p.TopicPartition.Partition, has, float64(bytes)/1e6)
-		f.shown = append(f.shown, shownRange{p.TopicPartition.Partition, p.start, p.end, bytes, p.more})
+		f.shown = append(f.shown, shownRange{Partition: p.TopicPartition.Partition, First: p.start, End: p.end,
+			Bytes: bytes, More: p.more, MayLackKeys: f.mayLackKeys(p)})
 	}
-	return table.Flush()
+
+	if err := table.Flush(); err != nil {
+		return err
+	}
+	f.warnOfKeys()
+	return nil
 }
 
 // fork makes the topic.
@@ -317,6 +338,11 @@ func (f *forking) fork(ctx context.Context, partitions []*forkedPartition) error
 		return fmt.Errorf("%w. No topic was made; you may repeat the command", err)
 	}
 
+	if f.compacted {
+		if err := f.print(partitions); err != nil {
+			return err
+		}
+	}
 	copies := slices.Concat(branches...)
 	if len(copies) == 0 {
 		return fmt.Errorf("topic %s has no records before that", f.topic)
@@ -324,19 +350,26 @@ func (f *forking) fork(ctx context.Context, partitions []*forkedPartition) error
 	if err := f.makeTopic(ctx, starts, copies); err != nil {
 		return whyNotMade(f.as, err)
 	}
-	f.say("topic %s has these records, and keeps them until you delete it", f.as)
+	if f.compacted {
+		f.say("topic %s has these records, and keeps the last value of each key until you delete it", f.as)
+	} else {
+		f.say("topic %s has these records, and keeps them until you delete it", f.as)
+	}
 	return nil
 }
 
 // announcedBranch returns what the fork, whose id is fork, has of a partition. From then on nobody
-// deletes these objects. It begins again if some of the segments were merged or removed since it
-// listed them.
+// deletes these objects. It begins again if some of the segments were merged, replaced or removed
+// since it listed them.
 func (f *forking) announcedBranch(ctx context.Context, p *forkedPartition,
 	fork metadata.TopicID) (*tiering.Branch, error) {
 	for try := 1; ; try++ {
 		// The log may begin later than p.start by now. makeTopic sees to that.
 		var err error
 		if p.rows, err = f.forker.Segments(ctx, p.TopicPartition); err != nil {
+			return nil, err
+		}
+		if err := f.followCopy(ctx, p); err != nil {
 			return nil, err
 		}
 		if err := f.requireToShare(p); err != nil {

@@ -112,10 +112,18 @@ func TestWhatCannotBeForked(t *testing.T) {
 	refused("topic fork payments check --offset 1:5", "has no partition 1")
 	refused("topic fork payments check --at 2001-01-01T00:00", "has no records before that")
 
+	setOnPayments(t, c, "cleanup.policy", "compact")
+	refused("topic fork payments check --offset 0:5", "broker 1 runs a version without copies")
+	setOnPayments(t, c, "remote.storage.enable", "false")
+	refused("topic fork payments check", "the bucket gets no copy of it")
+}
+
+// setOnPayments changes a setting of topic payments.
+func setOnPayments(t *testing.T, c *testfault.Cluster, name, value string) {
+	t.Helper()
 	err := c.Store.AlterConfigs(t.Context(), metadata.ConfigResource{Topic: "payments", Broker: metadata.NoBroker},
-		[]metadata.ConfigEdit{{Name: "cleanup.policy", Value: new("compact")}}, false)
+		[]metadata.ConfigEdit{{Name: name, Value: &value}}, false)
 	if err != nil {
 		t.Fatal(err)
 	}
-	refused("topic fork payments check", "Only topics with cleanup.policy=delete can be forked")
 }
