@@ -100,9 +100,10 @@ type erasureJob struct {
 	store Erasures
 
 	matches  func(key []byte) bool
-	searches map[int32]*commitlog.Search     // by partition
-	objects  map[uuid.UUID]*metadata.Finding // by the segments that were read; nil: it has no such keys
-	said     string                          // what Postgres was last told that the broker does
+	searches map[int32]*commitlog.Search       // by partition
+	objects  map[uuid.UUID]*metadata.Finding   // by the segments that were read; nil: it has no such keys
+	late     map[int32]*metadata.RemoteSegment // by partition: the upload that its round waits for
+	said     string                            // what Postgres was last told that the broker does
 	saidAt   time.Time
 }
 
@@ -208,7 +209,8 @@ func (e *Eraser) step(ctx context.Context, erasure metadata.Erasure) error {
 			return err
 		}
 		j = &erasureJob{m: e.m, store: e.cfg.Store, matches: keys.Matcher(), saidAt: time.Now(),
-			searches: map[int32]*commitlog.Search{}, objects: map[uuid.UUID]*metadata.Finding{}}
+			searches: map[int32]*commitlog.Search{}, objects: map[uuid.UUID]*metadata.Finding{},
+			late: map[int32]*metadata.RemoteSegment{}}
 		e.jobs[erasure.ID] = j
 	}
 	j.Erasure = erasure
@@ -226,7 +228,9 @@ func (e *Eraser) step(ctx context.Context, erasure metadata.Erasure) error {
 	if obstacle != nil {
 		return j.report(ctx, j.Reported, obstacle.Error())
 	}
-	if err := j.report(ctx, j.Round, ""); err != nil {
+
+	// A late upload holds up only the report on its partition's bucket. The disks are done.
+	if err := j.report(ctx, j.Round, j.describeLate()); err != nil {
 		return err
 	}
 
@@ -268,6 +272,9 @@ func (j *erasureJob) erasePartition(ctx context.Context, part metadata.ErasurePa
 	p, err := j.m.cfg.Partitions.Partition(metadata.TopicPartition{TopicID: j.Topic, Partition: part.Partition})
 	bucketDue := err == nil && p.Leading() && part.BucketRound < j.Round
 	diskDue := !j.DryRun && j.Reported < j.Round
+	if !bucketDue {
+		delete(j.late, part.Partition)
+	}
 	switch {
 	case !bucketDue && !diskDue:
 		return nil
@@ -305,19 +312,20 @@ func (j *erasureJob) erasePartition(ctx context.Context, part metadata.ErasurePa
 	// The log may have been uploaded meanwhile. The next round would find that, but it does not
 	// begin while a broker is away.
 	if err == nil && found && p.Leading() {
-		err = j.eraseBucket(ctx, p, erasure)
+		_, err = j.eraseBucket(ctx, p, erasure)
 	}
 	return err
 }
 
-// finishBucket does the leader's part of a round, and tells Postgres. In a dry run that includes
-// the leader's log.
+// finishBucket does the leader's part of a round, and tells Postgres unless an upload may still
+// bring the keys. In a dry run that part includes the leader's log.
 func (j *erasureJob) finishBucket(ctx context.Context, p *replica.Partition, erasure commitlog.Erasure) error {
-	err := j.eraseBucket(ctx, p, erasure)
+	late, err := j.eraseArrived(ctx, p, erasure)
+	j.late[p.Key().Partition] = late
 	if err == nil && j.DryRun {
 		_, err = j.eraseLog(ctx, p, erasure)
 	}
-	if err != nil {
+	if err != nil || late != nil {
 		return err
 	}
 	return j.store.ReportBucketErased(ctx, j.ID, p.Key().Partition, j.Round)

@@ -22,27 +22,30 @@ import (
 // eraseBucket goes through all objects of a partition that is led here. It deletes none: it dooms
 // those that have the keys, and the sweeper deletes them after its grace. Until then readers finish
 // with them, and a standby of Postgres and the next backup hear of the new ones.
-func (j *erasureJob) eraseBucket(ctx context.Context, p *replica.Partition, erasure commitlog.Erasure) error {
+//
+// late is the newest upload that may still bring the keys, or nil.
+func (j *erasureJob) eraseBucket(ctx context.Context, p *replica.Partition,
+	erasure commitlog.Erasure) (late *metadata.RemoteSegment, err error) {
 	if j.m.cfg.Bucket == nil || erasure.End == 0 {
-		return nil
+		return nil, nil
 	}
 	if !j.m.ConfirmOwnership(ctx) {
-		return errors.New("the bucket belongs to another cluster now")
+		return nil, errors.New("the bucket belongs to another cluster now")
 	}
 	epoch := p.LeaderEpoch()
 
 	// An upload has its row before its objects. So the rows are read after the listing.
 	listed, err := j.listObjects(ctx, p.Key())
 	if err != nil {
-		return err
+		return nil, err
 	}
 	unread, err := j.store.UnreadSegments(ctx, p.Key())
 	if err != nil {
-		return err
+		return nil, err
 	}
 	live, err := j.m.catalog.read(ctx, p.Key())
 	if err != nil {
-		return err
+		return nil, err
 	}
 
 	// An object that has to wait does not hold up the others, unless the store is away.
@@ -53,14 +56,17 @@ func (j *erasureJob) eraseBucket(ctx context.Context, p *replica.Partition, eras
 		delete(listed, rows[i].ID)
 		err := j.eraseRow(ctx, p, epoch, &rows[i], erasure)
 		if err != nil && !saysDamaged(err) {
-			return err
+			return nil, err
 		}
 		obstacles = append(obstacles, err)
+		if j.mayBringKeys(&rows[i], erasure) {
+			late = laterUpload(late, new(rows[i]))
+		}
 	}
 	for _, segment := range listed {
 		obstacles = append(obstacles, j.checkUnknown(ctx, &segment, erasure))
 	}
-	return firstOf(obstacles)
+	return late, firstOf(obstacles)
 }
 
 // firstOf returns the first of errs that is not nil.
@@ -274,8 +280,9 @@ func (j *erasureJob) rewrite(ctx context.Context, p partition, epoch int32, old 
 		return err
 	}
 
-	row := metadata.RemoteSegment{ID: uuid.New(), TopicPartition: old.TopicPartition, BaseOffset: old.BaseOffset,
-		EndOffset: old.EndOffset, LeaderEpoch: epoch, State: metadata.SegmentLive, LogBytes: size, Uploader: m.cfg.Self}
+	row := metadata.RemoteSegment{ID: j.newSegmentID(), TopicPartition: old.TopicPartition,
+		BaseOffset: old.BaseOffset, EndOffset: old.EndOffset, LeaderEpoch: epoch, State: metadata.SegmentLive,
+		LogBytes: size, Uploader: m.cfg.Self}
 	if old.State == metadata.SegmentLive {
 		row.Reason = old.Reason
 	}
