@@ -52,12 +52,20 @@ type Decision struct {
 	SuperUser bool
 	// Unmentioned is true if no ACL is about the resource, for any principal.
 	Unmentioned bool
+	// Hidden is true if the resource is a deleted topic in which keys are being erased.
+	Hidden bool
 }
 
 // Decide is Allows with the reason.
 func (a *Authorizer) Decide(who Principal, host string, operation kmsg.ACLOperation, on Resource) Decision {
 	if slices.Contains(a.SuperUsers, who) {
 		return Decision{Allowed: true, SuperUser: true}
+	}
+
+	// The ACLs of a deleted topic are about the name that it had. Those of all names must not count
+	// in their place. Followers ask for its offsets.
+	if on.Type == kmsg.ACLResourceTypeTopic && metadata.IsHidden(on.Name) && operation != kmsg.ACLOperationDescribe {
+		return Decision{Hidden: true}
 	}
 
 	rules := a.rules.of(a.Access(), who, on)
@@ -87,6 +95,8 @@ func (d Decision) String() string {
 	switch {
 	case d.SuperUser:
 		return verdict + ": a super user may do everything"
+	case d.Hidden:
+		return verdict + ": this is a deleted topic in which keys are being erased"
 	case d.Because != nil:
 		return verdict + " by " + Describe(*d.Because)
 	case d.Unmentioned && d.Allowed:

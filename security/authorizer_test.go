@@ -119,3 +119,16 @@ func BenchmarkDecision(b *testing.B) {
 		a.Allows("User:u7", "10.0.0.1", read, Resource{onTopic, "team-7.0000000007-orders"})
 	}
 }
+
+// TestNoACLOpensAHiddenTopic: who may read all topics but one must not read that one under the name
+// that it has during an erasure.
+func TestNoACLOpensAHiddenTopic(t *testing.T) {
+	a := authorizer(metadata.ACL{Resource: onTopic, Pattern: literal, Name: "*", Principal: "User:*", Host: "*",
+		Operation: kmsg.ACLOperationAll, Allow: true})
+	hidden := Resource{onTopic, metadata.HiddenName(metadata.TopicID{1})}
+	for _, operation := range []kmsg.ACLOperation{read, kmsg.ACLOperationDelete, describe} {
+		if d := a.Decide("User:alice", "10.1.2.3", operation, hidden); d.Allowed != (operation == describe) {
+			t.Errorf("%s: %s", operation, d)
+		}
+	}
+}

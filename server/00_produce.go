@@ -84,6 +84,9 @@ func (x *pendingProduce) layOut(req *kmsg.ProduceRequest, im *metadata.Image) (p
 		t := &req.Topics[i]
 		rt := &x.resp.Topics[i]
 		topic := topicOf(im, t.Topic, t.TopicID, req.Version >= produceTopicIDVersion)
+		if topic != nil && metadata.IsHidden(topic.Name) { // a producer of the deleted topic still has its id
+			topic = nil
+		}
 		rt.TopicID = t.TopicID
 		if topic != nil {
 			rt.Topic = topic.Name

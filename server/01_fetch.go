@@ -145,6 +145,11 @@ func (s *Server) consumerFetch(x *pendingFetch, most int) *fetch.Request {
 
 	for i := range x.entries {
 		q.Partitions[i] = x.entries[i].Request
+
+		// A consumer of a deleted topic still has its id.
+		if topic := x.im.Topics[q.Partitions[i].TopicPartition.TopicID]; topic != nil && metadata.IsHidden(topic.Name) {
+			q.Partitions[i].Refused = kerr.UnknownTopicOrPartition
+		}
 	}
 	return q
 }

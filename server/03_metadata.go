@@ -142,7 +142,7 @@ func (s *Server) describeMetadata(r *request) (resp *kmsg.MetadataResponse, miss
 	resp.Topics = make([]kmsg.MetadataResponseTopic, 0, len(wanted))
 	for _, w := range wanted {
 		// A client that asks for all topics does not hear of those that it may not see.
-		if w.listed && s.hidden(r, w) {
+		if w.listed && (s.hidden(r, w) || metadata.IsHidden(w.called())) {
 			continue
 		}
 		rt, toBeMade := s.describeWanted(r, im, w)

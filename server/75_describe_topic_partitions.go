@@ -73,7 +73,7 @@ func describedTopics(im *metadata.Image, req *kmsg.DescribeTopicPartitionsReques
 		names = append(names, t.Topic)
 	}
 	if len(req.Topics) == 0 {
-		names = slices.Collect(maps.Keys(im.ByName))
+		names = slices.DeleteFunc(slices.Collect(maps.Keys(im.ByName)), metadata.IsHidden)
 	}
 
 	// The client's cursor is a place in this order, so each request must find the same one.

@@ -53,6 +53,10 @@ func checkNewTopicName(im *metadata.Image, metricNames map[string]string, name s
 			"Topic '%s' is reserved: offsets and transactions are kept in the metadata store", name)
 	}
 
+	if metadata.IsHidden(name) {
+		return kafkaerr.New(kerr.InvalidTopicException, "Topic '%s' is reserved for varve topic erase", name)
+	}
+
 	if im.ByName[name] != nil {
 		return kafkaerr.New(kerr.TopicAlreadyExists, "Topic '%s' already exists.", name)
 	}

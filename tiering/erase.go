@@ -42,6 +42,7 @@ type ErasureReports interface {
 	ReportBucketErased(ctx context.Context, id uuid.UUID, partition int32, round int) error
 	ReportErasure(ctx context.Context, id uuid.UUID, self metadata.BrokerID, round int, doing string) error
 	AdvanceErasure(ctx context.Context, id uuid.UUID) (deleting bool, err error)
+	PutAwayErased(ctx context.Context) error
 }
 
 // ErasedSegments is what an erasure needs of the manifest, besides its live segments.
@@ -197,6 +198,23 @@ func (e *Eraser) pass(ctx context.Context, open []metadata.Erasure) {
 		if err := e.step(ctx, erasure); err != nil && ctx.Err() == nil {
 			e.m.log.Debug("an erasure goes on later", "error", err)
 		}
+	}
+	e.putAway(ctx, open)
+}
+
+// putAway ends hidden topics whose erasures are over. The command that has asked for them may be
+// gone.
+func (e *Eraser) putAway(ctx context.Context, open []metadata.Erasure) {
+	due := false
+	e.m.cfg.Partitions.All(func(p *replica.Partition) {
+		erases := func(o metadata.Erasure) bool { return o.Topic == p.Key().TopicID }
+		due = due || metadata.IsHidden(p.Topic()) && !slices.ContainsFunc(open, erases)
+	})
+	if !due {
+		return
+	}
+	if err := e.cfg.Store.PutAwayErased(ctx); err != nil && ctx.Err() == nil {
+		e.m.log.Debug("an erased topic is put away later", "error", err)
 	}
 }
 

@@ -101,3 +101,37 @@ func TestErasureSaysThatAnUnknownObjectIsDamaged(t *testing.T) {
 	s.background(s.erase)
 	s.awaitObstacle(id, "are damaged and may have the keys")
 }
+
+// TestRetentionSparesADeletedTopicThatIsErased: its only record is older than its retention. That
+// record goes only when the topic is restored, so the operator can still save it.
+func TestRetentionSparesADeletedTopicThatIsErased(t *testing.T) {
+	s := startErasing(t, map[string]string{"retention.ms": "86400000"})
+	b := record.NewBuilder()
+	b.Add(time.Now().Add(-48*time.Hour).UnixMilli(), []byte("a"), nil)
+	_, err := s.partition.Append(b.Build(), -1, time.Now())
+	must(t, err)
+	eventually(t, func() bool { return s.partition.Offsets().HighWatermark == 1 })
+
+	tp := s.partition.Key()
+	startAfterRetention := func(name string) int64 {
+		eventually(t, func() bool {
+			p, err := s.replicas.Partition(tp)
+			return err == nil && p.Topic() == name && p.Leading() && p.Offsets().LastStable == 1
+		})
+		s.tier.RetainOnce(t.Context())
+		im, err := s.store.Snapshot(t.Context())
+		must(t, err)
+		return im.Partition(tp).LogStartOffset
+	}
+
+	_, err = s.store.DeleteTopics(t.Context(), []metadata.TopicRef{{ID: tp.TopicID}})
+	must(t, err)
+	s.ask()
+	for range 3 { // one pass seals the segment, and a later one may remove it
+		if start := startAfterRetention(metadata.HiddenName(tp.TopicID)); start != 0 {
+			t.Fatalf("the log begins at %d", start)
+		}
+	}
+	must(t, s.store.RestoreTopic(t.Context(), "events", ""))
+	eventually(t, func() bool { return startAfterRetention("events") == 1 })
+}

@@ -257,7 +257,8 @@ func (h holdings) expiredActive() bool {
 // retain applies retention to one partition. What is sealed goes even if the active segment cannot
 // be sealed because the disk is full.
 func (m *Manager) retain(ctx context.Context, p *replica.Partition) error {
-	if p.Log().Untouched() {
+	// A deleted topic loses nothing while it is erased: who restores it may raise its retention.
+	if p.Log().Untouched() || metadata.IsHidden(p.Topic()) {
 		return nil
 	}
 

@@ -35,7 +35,9 @@ func (v *verification) subjects(ctx context.Context, im *metadata.Image, names [
 		return nil, err
 	}
 	for _, k := range kept {
-		if !wanted(k.Name) || im.Topics[k.ID] != nil { // it was deleted a moment ago
+		// The list may have the topic already: it is hidden, or it was deleted a moment ago.
+		existing := im.Topics[k.ID]
+		if !wanted(k.Name) || existing != nil && (wanted(existing.Name) || !metadata.IsHidden(existing.Name)) {
 			continue
 		}
 		starts, err := v.store.KeptLogStarts(ctx, k.ID)

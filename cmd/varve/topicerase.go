@@ -51,6 +51,9 @@ The brokers do the work, and read the whole topic for it: erase many keys at onc
 is done, and prints a receipt. If it is interrupted, the brokers go on. The same command waits for them again, and
 --receipt does so without the keys. Postgres gets salted hashes of the keys, and forgets them at the end.
 
+If no topic has the name, the keys are erased in the deleted one that varve topic restore would bring back. It stays
+deleted, and no client can read it meanwhile.
+
 Exit code 0: the topic has none of these records any more; 1: not yet, or another topic still needs an object that has
 some.`
 
@@ -61,6 +64,7 @@ type erasing struct {
 	keysFile string
 	encoding string
 	receipt  string
+	deleted  string
 	dryRun   bool
 	timeout  time.Duration
 	confirm  confirmation
@@ -104,6 +108,7 @@ func topicEraseCommand() *cobra.Command {
 	flags.StringVar(&e.encoding, "key-encoding", "text", "how the keys are written: text, hex or base64")
 	flags.BoolVar(&e.dryRun, "dry-run", false, "only show where the bucket and the leaders have such records")
 	flags.StringVar(&e.receipt, "receipt", "", "id of an earlier erasure: wait for its end, and print its receipt")
+	flags.StringVar(&e.deleted, "deleted", "", "erase in the deleted topic of this name that has this id")
 	flags.DurationVar(&e.timeout, "timeout", 0, "stop waiting after this time, such as 30m; the brokers go on")
 	return cmd
 }
@@ -119,8 +124,9 @@ func (e *erasing) checkFlags() ([][]byte, error) {
 	if e.receipt == "" {
 		return e.readKeys()
 	}
-	if len(e.keys) > 0 || e.keysFile != "" || e.dryRun {
-		return nil, errors.New("--receipt is about an earlier erasure: leave out --key, --keys-file and --dry-run")
+	if len(e.keys) > 0 || e.keysFile != "" || e.dryRun || e.deleted != "" {
+		return nil, errors.New("--receipt is about an earlier erasure: leave out --key, --keys-file, --deleted and " +
+			"--dry-run")
 	}
 	return nil, nil
 }
@@ -198,6 +204,7 @@ func (e *erasing) run(ctx context.Context, keys [][]byte) error {
 	if err != nil {
 		return err
 	}
+	defer func() { _ = e.store.PutAwayErased(context.WithoutCancel(ctx)) }() // else the brokers do it
 	if e.dryRun {
 		defer func() { _ = e.store.DropDryRun(context.WithoutCancel(ctx), id) }() // else a later erasure does it
 	}
@@ -221,19 +228,19 @@ func (e *erasing) begin(ctx context.Context, keys [][]byte) (uuid.UUID, error) {
 	if e.receipt != "" {
 		return e.findReceipt(ctx)
 	}
-	topic, err := e.checkCluster(ctx)
+	topic, called, err := e.checkCluster(ctx)
 	if err != nil {
 		return uuid.Nil, err
 	}
 	if !e.dryRun {
-		err := e.confirm.ask(e.cmd, fmt.Sprintf("Erase all records of %s from topic %s? Nothing brings them back.",
-			numbered(metadata.NewKeySet(nil, keys).Len(), "key"), e.topic))
+		err := e.confirm.ask(e.cmd, fmt.Sprintf("Erase all records of %s from %s? Nothing brings them back.",
+			numbered(metadata.NewKeySet(nil, keys).Len(), "key"), called))
 		if err != nil {
 			return uuid.Nil, err
 		}
 	}
 
-	id, joined, err := e.store.AskErasure(ctx, postgres.ErasureRequest{Topic: topic.ID, Keys: keys, DryRun: e.dryRun,
+	id, joined, err := e.store.AskErasure(ctx, postgres.ErasureRequest{Topic: topic, Keys: keys, DryRun: e.dryRun,
 		By: whoAsks()})
 	switch {
 	case err != nil:
@@ -263,36 +270,40 @@ func (e *erasing) findReceipt(ctx context.Context) (uuid.UUID, error) {
 	return id, err
 }
 
-// checkCluster returns the topic, or why nothing can be erased in it.
-func (e *erasing) checkCluster(ctx context.Context) (*metadata.Topic, error) {
+// checkCluster returns the topic and what people call it, or why nothing can be erased in it.
+func (e *erasing) checkCluster(ctx context.Context) (topic metadata.TopicID, called string, err error) {
 	im, err := e.store.Snapshot(ctx)
 	if err != nil {
-		return nil, err
+		return topic, "", err
 	}
 	for _, id := range slices.Sorted(maps.Keys(im.Brokers)) {
 		if im.Brokers[id].Old() {
-			return nil, fmt.Errorf("broker %d runs a version that cannot erase: upgrade all brokers first", id)
+			return topic, "", fmt.Errorf("broker %d runs a version that cannot erase: upgrade all brokers first", id)
 		}
 	}
-	if topic := im.ByName[e.topic]; topic != nil {
-		return topic, nil
+	if t := im.ByName[e.topic]; t != nil && e.deleted == "" {
+		return t.ID, "topic " + e.topic, nil
 	}
 
-	deleted, err := restorable(ctx, e.store, e.topic)
-	switch {
-	case err != nil:
-		return nil, err
-	case deleted:
-		return nil, fmt.Errorf("topic %s is deleted, and can be restored with these records: restore it (varve topic "+
-			"restore %s --as NAME), erase the keys there, and delete it again", e.topic, e.topic)
+	deleted, err := deletedTopics(ctx, e.store, e.topic)
+	if err != nil {
+		return topic, "", err
 	}
-	return nil, fmt.Errorf("there is no topic %s", e.topic)
+	for _, t := range deleted {
+		if e.deleted == "" || e.deleted == t.ID.String() {
+			return t.ID, fmt.Sprintf("the topic %s that was deleted at %s", e.topic, utc(t.DeletedAt)), nil
+		}
+	}
+	if e.deleted != "" {
+		return topic, "", fmt.Errorf("--deleted %s is no deleted topic %s that can be restored", e.deleted, e.topic)
+	}
+	return topic, "", fmt.Errorf("there is no topic %s", e.topic)
 }
 
-// restorable reports whether a deleted topic of that name can be restored.
-func restorable(ctx context.Context, store *postgres.Store, name string) (bool, error) {
+// deletedTopics lists the deleted topics of a name that can be restored, the newest deletion first.
+func deletedTopics(ctx context.Context, store *postgres.Store, name string) ([]postgres.KeptTopic, error) {
 	kept, err := store.KeptTopics(ctx)
-	return slices.ContainsFunc(kept, func(t postgres.KeptTopic) bool { return t.Name == name }), err
+	return slices.DeleteFunc(kept, func(t postgres.KeptTopic) bool { return t.Name != name }), err
 }
 
 // whoAsks names who runs the command, as the machine says it.
@@ -349,7 +360,7 @@ func (e *erasing) interrupted(id uuid.UUID) error {
 // awaited says what an erasure that is under way waits for.
 func awaited(s postgres.ErasureState) (what []string) {
 	if !s.TopicExists {
-		return []string{"the topic was deleted, and the erasure goes on if it is restored"}
+		return []string{"the topic was deleted: if it can be restored, repeat the command with the keys"}
 	}
 
 	for _, b := range s.Brokers {

@@ -290,11 +290,7 @@ func TestEraseRefuses(t *testing.T) {
 	r.expect(false, "erase flights --key-encoding hex --keys-file "+keys, "line 3 of --keys-file is not hex")
 	r.expect(false, "erase trains --key a", "there is no topic trains")
 	r.expect(false, "erase flights --receipt 7", "is no erasure")
-
-	if _, err := kadm.NewClient(r.client).DeleteTopic(t.Context(), "flights"); err != nil {
-		t.Fatal(err)
-	}
-	r.expect(false, "erase flights --key a", "varve topic restore flights")
+	r.expect(false, "erase flights --key a --deleted 7", "is no deleted topic flights")
 
 	// A released broker registers without endpoints.
 	testpg.Exec(t, r.url, `INSERT INTO broker
@@ -303,34 +299,5 @@ func TestEraseRefuses(t *testing.T) {
 	r.expect(false, "erase flights --key a", "broker 7 runs a version that cannot erase")
 	if n := testpg.Count(t, r.url, `SELECT count(*) FROM erasure`); n != 0 {
 		t.Errorf("%d erasures", n)
-	}
-}
-
-// TestEraseInADeletedTopic: the key is in the bucket and on the disk, and another topic has the
-// name by now. Its receipt names the deleted one. The operator restores that, erases the key and
-// deletes it again. It can still be restored, with all other records.
-func TestEraseInADeletedTopic(t *testing.T) {
-	r := startErasureRig(t, 1, map[string]*string{"varve.upload.max.age.ms": new("100")})
-	r.produce(r.client, "a", forgotten, "b")
-	awaitTiered(t, r.client, 3)
-	remove := func(topic string) {
-		t.Helper()
-		if _, err := kadm.NewClient(r.client).DeleteTopic(t.Context(), topic); err != nil {
-			t.Fatal(err)
-		}
-	}
-	remove("flights")
-	if _, err := kadm.NewClient(r.client).CreateTopic(t.Context(), 1, 1, nil, "flights"); err != nil {
-		t.Fatal(err)
-	}
-	r.expect(true, "erase flights --dry-run --key "+forgotten, "flights (deleted)")
-
-	r.expect(true, "restore flights --as old")
-	r.expect(true, "erase old --key "+forgotten, "the topic has no such record")
-	remove("old")
-	r.expect(true, "restore old")
-	r.expectRecords("old", "0:a", "2:b")
-	if left := r.holders(); left != nil {
-		t.Errorf("the key is in %q", left)
 	}
 }

@@ -31,6 +31,8 @@ type receipt struct {
 	Places     []receiptPlace      `json:"places"`
 	Left       []string            `json:"left"`         // why it is not complete
 	Related    []string            `json:"other_topics"` // that may have the same records
+	// Namesakes are the ids of the other deleted topics of this name, for --deleted.
+	Namesakes []uuid.UUID `json:"deleted_namesakes,omitempty"`
 }
 
 type receiptPartition struct {
@@ -61,16 +63,21 @@ func readReceipt(ctx context.Context, store *postgres.Store, s postgres.ErasureS
 	if err != nil {
 		return nil, err
 	}
-	namesake, err := restorable(ctx, store, s.Topic)
+	deleted, err := deletedTopics(ctx, store, s.Topic)
 	if err != nil {
 		return nil, err
 	}
 
-	// A deleted topic of the same name is the erased one itself, unless that one still exists.
-	if deleted := s.Topic + " (deleted)"; namesake && s.TopicExists && !slices.Contains(related, deleted) {
-		related = append(related, deleted)
+	r := newReceipt(s, places, related)
+	for _, t := range deleted {
+		if t.ID != s.TopicID {
+			r.Namesakes = append(r.Namesakes, t.ID)
+		}
 	}
-	return newReceipt(s, places, related), nil
+	if name := s.Topic + " (deleted)"; r.Namesakes != nil && !slices.Contains(r.Related, name) {
+		r.Related = append(r.Related, name)
+	}
+	return r, nil
 }
 
 func newReceipt(s postgres.ErasureState, places []postgres.ErasedPlace, related []string) *receipt {
@@ -200,6 +207,10 @@ func (r *receipt) conclusion() (lines []string) {
 		lines = append(lines, "these topics may have the same records, and are not erased with this one: "+
 			strings.Join(r.Related, ", "))
 	}
+	for _, id := range r.Namesakes {
+		lines = append(lines, fmt.Sprintf("to erase in a deleted topic %s, repeat the command with --deleted %s",
+			r.Topic, id))
+	}
 
 	switch {
 	case r.DryRun:
@@ -211,14 +222,23 @@ func (r *receipt) conclusion() (lines []string) {
 		"on the brokers %v", r.DoneAt.Format(time.RFC3339), r.Brokers))
 }
 
-// listErasures prints the newest erasures of a topic, if it has any, and adds them to report.
+// listErasures prints the newest erasures of a topic, if it has any, and adds them to report. If
+// no topic has the name, it takes the one that was deleted last.
 func listErasures(ctx context.Context, out io.Writer, store *postgres.Store, name string,
 	report *tierReport) error {
 	im, err := store.Snapshot(ctx)
-	if err != nil || im.ByName[name] == nil {
+	if err != nil {
 		return err
 	}
-	erasures, err := store.Erasures(ctx, im.ByName[name].ID, shownRemovals)
+	topic := im.ByName[name]
+	if topic == nil {
+		deleted, err := deletedTopics(ctx, store, name)
+		if err != nil || len(deleted) == 0 {
+			return err
+		}
+		topic = &metadata.Topic{ID: deleted[0].ID}
+	}
+	erasures, err := store.Erasures(ctx, topic.ID, shownRemovals)
 	if err != nil || len(erasures) == 0 {
 		return err
 	}

@@ -12,9 +12,13 @@ import (
 	"varve/server"
 )
 
-// checkNames returns an error if one of names cannot be that of a topic.
-func checkNames(names ...string) error {
-	for _, name := range names {
+// checkNames returns an error if a new topic cannot get the name as, or if one of others cannot be
+// the name of a topic.
+func checkNames(as string, others ...string) error {
+	if metadata.IsHidden(as) {
+		return fmt.Errorf("topic name %q is reserved for varve topic erase: choose another name", as)
+	}
+	for _, name := range append([]string{as}, others...) {
 		if err := server.CheckTopicName(name); err != nil {
 			return fmt.Errorf("topic name %q: %w", name, err)
 		}

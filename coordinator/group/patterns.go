@@ -83,7 +83,7 @@ func (p pattern) follow(old pattern) []string {
 
 	for name := range p.image.ByName {
 		isNew := old.image == nil || old.image.ByName[name] == nil
-		if isNew && p.expression.MatchString(name) {
+		if isNew && !metadata.IsHidden(name) && p.expression.MatchString(name) {
 			topics = append(topics, name)
 		}
 	}

@@ -124,3 +124,12 @@ func BenchmarkPatternJoin(b *testing.B) {
 		g.Step(savedEvent{id: g.lastSave}, at)
 	}
 }
+
+// A consumer of all topics does not get a deleted one in which keys are being erased.
+func TestPatternsPassOverHiddenTopics(t *testing.T) {
+	var p patterns
+	got, err := p.match(".*", imageOf([]string{"t", metadata.HiddenName(metadata.TopicID{1})}))
+	if err != nil || !slices.Equal(got, []string{"t"}) {
+		t.Errorf("%v, %v", got, err)
+	}
+}

@@ -25,22 +25,30 @@ type ErasureRequest struct {
 
 // AskErasure records a request, which the brokers carry out. If an erasure of the same keys is
 // under way in the topic, it returns that one, and joined is true. It fails with UNKNOWN_TOPIC_ID
-// if the topic is gone.
+// if the topic is gone for good.
+//
+// A deleted topic that can be restored exists as a hidden one from then on, until PutAwayErased.
 func (s *Store) AskErasure(ctx context.Context, r ErasureRequest) (id uuid.UUID, joined bool, err error) {
 	keys := metadata.NewKeySet([]byte(rand.Text()), r.Keys)
-	err = s.update(ctx, adminOp("ask for an erasure"), func(ctx context.Context, tx pgx.Tx) error {
+	err = s.change(ctx, adminOp("ask for an erasure"), func(ctx context.Context, tx pgx.Tx) (bool, error) {
+		revived, err := s.reviveHidden(ctx, tx, r.Topic)
+		if err != nil {
+			return false, err
+		}
+
 		// The lock makes the second of two operators wait, and find the request of the first.
 		var name string
-		err := tx.QueryRow(ctx, `SELECT name FROM topic WHERE topic_id = $1 AND settled_history() FOR NO KEY UPDATE`,
-			r.Topic).Scan(&name)
+		err = tx.QueryRow(ctx, `SELECT
+				coalesce((SELECT name FROM kept_topic WHERE topic_id = $1 AND `+isHidden+`), name)
+			FROM topic AS t WHERE topic_id = $1 AND settled_history() FOR NO KEY UPDATE`, r.Topic).Scan(&name)
 		if errors.Is(err, pgx.ErrNoRows) {
-			return unknownTopic(metadata.TopicRef{ID: r.Topic})
+			return false, unknownTopic(metadata.TopicRef{ID: r.Topic})
 		}
 		if err != nil {
-			return err
+			return false, err
 		}
 		if id, joined, err = sameErasure(ctx, tx, r); err != nil || joined {
-			return err
+			return revived, err
 		}
 
 		// Nobody needs the dry runs of commands that were killed, nor what a topic that is gone for
@@ -54,7 +62,7 @@ func (s *Store) AskErasure(ctx context.Context, r ErasureRequest) (id uuid.UUID,
 			id, r.Topic, name, keys.Len(), keys.Salt, keys.Sums, r.DryRun, r.By)
 		batch.Queue(`INSERT INTO erasure_partition (erasure_id, partition)
 			SELECT $1, partition FROM partition WHERE topic_id = $2`, id, r.Topic)
-		return tx.SendBatch(ctx, &batch).Close()
+		return revived, tx.SendBatch(ctx, &batch).Close()
 	})
 	return id, joined, err
 }
@@ -177,7 +185,7 @@ type ErasedPlace struct {
 }
 
 // topicName selects the name of the topic of segment r, for people.
-const topicName = `coalesce((SELECT name FROM topic AS t WHERE t.topic_id = r.topic_id),
+const topicName = `coalesce((SELECT name FROM topic AS t WHERE t.topic_id = r.topic_id AND NOT ` + isHidden + `),
 	coalesce((SELECT nullif(name, '') FROM kept_topic AS k WHERE k.topic_id = r.topic_id), r.topic_id::text) || ' (deleted)')`
 
 // ErasedPlaces lists the files and objects in which an erasure has found records.

@@ -242,6 +242,9 @@ func (s *Store) remember(ctx context.Context, tx pgx.Tx, found, memory *metadata
 			return err
 		}
 	}
+	if err := s.rememberHiding(ctx, tx, found, f.Renamed); err != nil {
+		return err
+	}
 	if err := renameTopics(ctx, tx, f.Renamed); err != nil {
 		return err
 	}
@@ -270,8 +273,11 @@ func (s *Store) remember(ctx context.Context, tx pgx.Tx, found, memory *metadata
 		return err
 	}
 
-	// The database may have forgotten that a topic was restored.
+	// The database may have forgotten that a topic was restored. A hidden one is still deleted.
 	for _, t := range f.Topics {
+		if metadata.IsHidden(t.Name) {
+			continue
+		}
 		if err := putBackOffsets(ctx, tx, t.ID); err != nil {
 			return err
 		}

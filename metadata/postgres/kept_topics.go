@@ -52,13 +52,15 @@ func keepTopics(ctx context.Context, tx pgx.Tx, ids []metadata.TopicID, keep tim
 }
 
 // endKept lets go of deleted topics that can no longer be restored: their segments are doomed next.
-// It waits for nobody who restores one.
+// It waits for nobody who restores one, and passes over one in which keys are being erased.
 //
 // If Postgres has forgotten that a topic was restored, and brokers have remembered it, the topic
 // exists although it is among the deleted ones.
 func endKept(ctx context.Context, tx pgx.Tx) error {
 	_, err := tx.Exec(ctx, `WITH ended AS (DELETE FROM kept_topic WHERE topic_id IN (
-				SELECT topic_id FROM kept_topic WHERE ends_at < clock_timestamp() FOR UPDATE SKIP LOCKED)
+				SELECT topic_id FROM kept_topic AS k WHERE ends_at < clock_timestamp()
+					AND NOT EXISTS (SELECT FROM topic AS t WHERE t.topic_id = k.topic_id AND `+isHidden+`)
+				FOR UPDATE SKIP LOCKED)
 			RETURNING topic_id)
 		INSERT INTO deleted_topic (topic_id) SELECT topic_id FROM ended
 		WHERE NOT EXISTS (SELECT FROM topic WHERE topic.topic_id = ended.topic_id) ON CONFLICT DO NOTHING`)
@@ -109,7 +111,7 @@ func (s *Store) NeededTopics(ctx context.Context, ids []metadata.TopicID) ([]met
 
 // RestoreTopic undoes the last deletion of a topic: its records, settings, partitions and the
 // offsets of its groups. as is its new name, empty: the one that it had. Its partitions have
-// leaders as soon as the controller has elected them.
+// leaders as soon as the controller has elected them. An erasure that is under way in it goes on.
 //
 // It fails with UNKNOWN_TOPIC_OR_PARTITION if no topic of the name can be restored, and if another
 // topic has the name with the errors of CreateTopics.
@@ -147,22 +149,30 @@ func (s *Store) RestoreTopicIf(ctx context.Context, name, as string,
 			return false, err
 		}
 
-		if err := insertTopic(ctx, tx, id, as); err != nil {
+		if _, err := putAwayHidden(ctx, tx, []metadata.TopicID{id}); err != nil {
 			return false, err
 		}
-		if err := putBackPartitions(ctx, tx, id); err != nil {
-			return false, err
-		}
-		_, err = tx.Exec(ctx, `INSERT INTO topic_config (topic_id, name, value)
-			SELECT topic_id, key, value FROM kept_topic, jsonb_each_text(configs) WHERE topic_id = $1`, id)
-		if err != nil {
-			return false, err
-		}
-		if err := s.takeFromAbsent(ctx, tx, id, brokers); err != nil {
+		if err := s.revive(ctx, tx, id, as, brokers); err != nil {
 			return false, err
 		}
 		return true, putBackOffsets(ctx, tx, id)
 	})
+}
+
+// revive has a kept topic exist under a name, with its partitions and settings. It stays kept.
+func (s *Store) revive(ctx context.Context, tx pgx.Tx, id metadata.TopicID, name string, brokers brokersByID) error {
+	if err := insertTopic(ctx, tx, id, name); err != nil {
+		return err
+	}
+	if err := putBackPartitions(ctx, tx, id); err != nil {
+		return err
+	}
+	_, err := tx.Exec(ctx, `INSERT INTO topic_config (topic_id, name, value)
+		SELECT topic_id, key, value FROM kept_topic, jsonb_each_text(configs) WHERE topic_id = $1`, id)
+	if err != nil {
+		return err
+	}
+	return s.takeFromAbsent(ctx, tx, id, brokers)
 }
 
 // keptGroups lists the groups that had offsets in a kept topic.

@@ -241,14 +241,19 @@ func unknownTopic(ref metadata.TopicRef) error {
 	return kafkaerr.New(kerr.UnknownTopicOrPartition, "topic %q", ref.Name)
 }
 
-// deleteTopics deletes topics. For the time of keep they can be restored.
+// deleteTopics deletes topics. For the time of keep they can be restored. A hidden topic becomes
+// the deleted one that it was.
 func deleteTopics(ctx context.Context, tx pgx.Tx, ids []metadata.TopicID, keep time.Duration) error {
+	if _, err := putAwayHidden(ctx, tx, ids); err != nil {
+		return err
+	}
+
 	// The partitions come before the segments: a commit of a segment holds its partition, so none
 	// becomes live after this. A topic may be kept already if Postgres has forgotten that it was
 	// restored. What is kept of one that no longer exists stays: somebody else has just deleted it.
 	var locks pgx.Batch
 	locks.Queue(`DELETE FROM kept_topic k WHERE topic_id = ANY ($1)
-		AND EXISTS (SELECT FROM topic t WHERE t.topic_id = k.topic_id)`, ids)
+		AND EXISTS (SELECT FROM topic t WHERE t.topic_id = k.topic_id AND NOT `+isHidden+`)`, ids)
 	locks.Queue(`SELECT FROM topic WHERE topic_id = ANY ($1) ORDER BY topic_id FOR UPDATE`, ids)
 	locks.Queue(`SELECT FROM partition WHERE topic_id = ANY ($1) ORDER BY topic_id, partition FOR UPDATE`, ids)
 	if err := tx.SendBatch(ctx, &locks).Close(); err != nil {
