@@ -16,6 +16,7 @@ func (m *Manager) ConfirmOwnership(ctx context.Context) bool {
 		return true
 	}
 
+	knewOfEviction := m.evicted.Load()
 	owner, err := readOwner(ctx, m.cfg.Bucket)
 	if err != nil {
 		if !errors.Is(err, ErrNotFound) { // somebody has deleted the object: nobody else has the bucket
@@ -25,6 +26,12 @@ func (m *Manager) ConfirmOwnership(ctx context.Context) bool {
 	}
 
 	evicted := owner != m.cfg.Owner.String()
+
+	// Several loops ask at once. A slow answer may be older than the one that has told of a restore.
+	if !evicted && !knewOfEviction {
+		return !m.evicted.Load()
+	}
+
 	switch was := m.evicted.Swap(evicted); {
 	case evicted && !was:
 		m.log.Error("the bucket belongs to another cluster now", "error", &OwnerError{owner, m.cfg.Owner.String()},

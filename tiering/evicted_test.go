@@ -142,3 +142,43 @@ func TestABacklogEndsWithARestore(t *testing.T) {
 		t.Errorf("%d segments were uploaded", len(live))
 	}
 }
+
+// belated is a store whose next answer about the owner arrives when something else has happened.
+type belated struct {
+	tiering.Bucket
+	meanwhile func() // nil: the answer arrives at once
+}
+
+func (b *belated) Get(ctx context.Context, key string, offset, length int64) (io.ReadCloser, error) {
+	body, err := b.Bucket.Get(ctx, key, offset, length)
+	if meanwhile := b.meanwhile; meanwhile != nil && key == tiering.OwnerKey {
+		b.meanwhile = nil
+		meanwhile()
+	}
+	return body, err
+}
+
+// TestAnOldAnswerGivesNoBucketBack: one loop has asked whose the bucket is before a restore, and
+// gets its answer when another loop has learned of that restore. The broker stays fenced.
+func TestAnOldAnswerGivesNoBucketBack(t *testing.T) {
+	owner := tiering.Owner{Cluster: uuid.New()}
+	store := &belated{}
+	s := startStack(t, keepLocal, func(c *tiering.Config) {
+		c.Owner = owner
+		store.Bucket = c.Bucket
+		c.Bucket = store
+	})
+	if err := tiering.TakeOver(t.Context(), s.bucket, owner); err != nil {
+		t.Fatal(err)
+	}
+
+	store.meanwhile = func() {
+		err := tiering.TakeOver(t.Context(), s.bucket, tiering.Owner{Cluster: owner.Cluster, Restore: uuid.New()})
+		if err != nil || s.tier.ConfirmOwnership(t.Context()) {
+			t.Errorf("the broker keeps the bucket: %v", err)
+		}
+	}
+	if s.tier.ConfirmOwnership(t.Context()) {
+		t.Error("the broker believes the older answer")
+	}
+}
