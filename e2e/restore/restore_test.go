@@ -39,10 +39,16 @@ type scene struct {
 	load    *historycheck.Load
 	readers *historycheck.Group
 
-	// The group had committed backedUp before a backup began, and lastCommitted when the brokers
-	// were dead. Both have an offset for each partition.
-	backedUp, lastCommitted []int64
+	backedUp []int64 // what the group had committed in each partition before a backup began
 }
+
+// noteCommits has Postgres note each offset that a group commits, in a schema that outlives the
+// loss of Varve's. No client can tell them all: the answer to a commit may die with its broker.
+const noteCommits = `CREATE SCHEMA witness;
+	CREATE TABLE witness.committed (partition int, off bigint);
+	CREATE FUNCTION witness.note() RETURNS trigger LANGUAGE plpgsql AS
+		'BEGIN INSERT INTO witness.committed VALUES (NEW.partition, NEW.off); RETURN NULL; END';
+	CREATE TRIGGER witness AFTER INSERT OR UPDATE ON grp_offset FOR EACH ROW EXECUTE FUNCTION witness.note()`
 
 // play starts a cluster of three. It waits for a backup with offsets of the group, and then until
 // each partition has uploaded records that this backup does not know.
@@ -59,6 +65,7 @@ func play(t *testing.T) *scene {
 		t.Fatal(err)
 	}
 
+	testpg.Exec(t, s.Postgres.URL(), noteCommits)
 	s.startLoad(t, "before")
 	var err error
 	if s.readers, err = historycheck.StartGroup(s.history, s.Bootstrap(), topic, group); err != nil {
@@ -113,9 +120,8 @@ func (s *scene) loseAll(t *testing.T) {
 	_ = s.load.Stop(0) // what was on its way is nobody's promise
 	_ = s.readers.Stop(0)
 
-	old := testpg.Connect(t, s.Postgres.URL())
-	s.lastCommitted = testpg.Value[[]int64](t, old, `SELECT array_agg(off ORDER BY partition) FROM grp_offset`)
-	old.Exec(t, "DROP SCHEMA public CASCADE; CREATE SCHEMA public")
+	// The trigger of noteCommits goes with its table, so nothing is noted of the restored cluster.
+	testpg.Exec(t, s.Postgres.URL(), "DROP SCHEMA public CASCADE; CREATE SCHEMA public")
 }
 
 // killAll returns when Postgres has done all that the brokers have sent it. A late heartbeat would
@@ -317,9 +323,9 @@ func (s *scene) startLoad(t *testing.T, prefix string) {
 	}
 }
 
-// checkGroup checks that the group has lost no commit of before the backup, and has gained none. An
-// offset beyond the end of its partition has to become that end: a client that finds no such offset
-// begins anew. checkGroup returns the offsets.
+// checkGroup checks that the group goes on from offsets that it has committed, and from none that
+// is older than the awaited backup. An offset beyond the end of its partition has to become that
+// end: a client that finds no such offset begins anew. checkGroup returns the offsets.
 func (s *scene) checkGroup(t *testing.T, client *kgo.Client, ends kadm.ListedOffsets) kadm.OffsetResponses {
 	t.Helper()
 
@@ -329,13 +335,14 @@ func (s *scene) checkGroup(t *testing.T, client *kgo.Client, ends kadm.ListedOff
 		committed, err = kadm.NewClient(client).FetchOffsets(s.ctx, group)
 		return err
 	})
+	database := testpg.Connect(t, s.Postgres.URL())
 	for p := range int32(partitions) {
 		at, found := committed.Lookup(topic, p)
 		end := ends[topic][p].Offset
-		least := min(s.backedUp[p], end)
-		most := min(s.lastCommitted[p], end)
-		if !found || at.Err != nil || at.At < least || at.At > most {
-			t.Fatalf("partition %d ends at %d, and the group goes on from %+v, want %d to %d", p, end, at, least, most)
+		allowed := testpg.Value[[]int64](t, database, `SELECT array_agg(DISTINCT least(off, $1)) FROM witness.committed
+			WHERE partition = $2 AND off >= $3`, end, p, s.backedUp[p])
+		if !found || at.Err != nil || !slices.Contains(allowed, at.At) {
+			t.Fatalf("partition %d ends at %d, and the group goes on from %+v, want one of %d", p, end, at, allowed)
 		}
 	}
 	return committed
