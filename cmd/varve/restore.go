@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"time"
 
 	"github.com/google/uuid"
@@ -20,8 +21,9 @@ const restoreLong = `Make a new metadata database from the bucket.
 
 The controller writes the state of Postgres into the bucket every minute. This command fills an empty database from the
 newest of these backups, adds the segments that were uploaded after it, and says what is missing. Start the brokers
-afterwards, as always. Brokers that still run with the old database may neither write nor delete in the bucket any more.
-If the command fails or is killed, repeat it.
+afterwards, as always. The command first checks the database and the backup, and then takes the bucket over: brokers
+that still run with the old database may neither write nor delete there any more. If the command fails or is killed,
+repeat it.
 
 If the brokers still have their disks, they bring back what the bucket lacks. If all disks are lost, give --disks-lost:
 each partition then begins with what the bucket has of it.
@@ -119,30 +121,55 @@ func (r restoring) run(ctx context.Context, cmd *cobra.Command) error {
 	return r.output.print(cmd.OutOrStdout(), report) // people have had their sentences
 }
 
-// restore fills the database at url. Brokers refuse that database until restore has succeeded.
+// restore takes the bucket over, and fills the database at url. Brokers refuse that database until
+// restore has succeeded.
 func (r restoring) restore(ctx context.Context, bucket tiering.Bucket, url string, until time.Time,
 	report *restoreReport) error {
-	log := newLogger()
-	err := r.fill(ctx, bucket, url, until, report)
-	var away *postgres.UnavailableError
-	if errors.As(err, &away) {
+	// All that can refuse the command comes first: a wrong URL must not stop a sound cluster.
+	cluster, err := r.prepare(ctx, bucket, url, until)
+	if isPostgresAway(err) {
 		return mayBeRepeated(aboutURL(err))
 	}
 	if err != nil {
 		return explained(err)
 	}
 
-	store, err := postgres.Open(ctx, postgres.Config{URL: url, Logger: log})
+	// The cluster may still run somewhere, with the database that it had. From here on it deletes
+	// nothing in the bucket. The new database is not the owner's either until all is done: a broker
+	// that began with half of it would take history for lost.
+	owner := tiering.Owner{Cluster: cluster, Restore: uuid.New()}
+	if err := tiering.TakeOver(ctx, bucket, owner); err != nil {
+		return mayBeRepeated(explained(err))
+	}
+	report.say("the bucket is taken over: brokers with another database may neither write nor delete there")
+
+	err = r.fill(ctx, bucket, url, until, report)
+	switch {
+	case isPostgresAway(err):
+		return mayBeRepeated(aboutURL(err))
+	case err != nil:
+		return mayBeRepeated(explained(err))
+	case report.Cluster != cluster:
+		return mayBeRepeated(fmt.Errorf("the newest backup was of cluster %s, and is of cluster %s now: stop the one "+
+			"that this bucket is not meant for", cluster, report.Cluster))
+	}
+
+	store, err := postgres.Open(ctx, postgres.Config{URL: url, Logger: newLogger()})
 	if err != nil {
 		return mayBeRepeated(aboutURL(err))
 	}
 	defer store.Close()
 
-	err = r.mend(ctx, bucket, store, report)
+	err = r.mend(ctx, bucket, owner, store, report)
 	if err != nil && !errors.Is(err, errOvertaken) {
 		return mayBeRepeated(explained(err))
 	}
 	return err
+}
+
+func isPostgresAway(err error) bool {
+	_, away := errors.AsType[*postgres.UnavailableError](err)
+	return away
 }
 
 // mayBeRepeated adds the remedy to the error of a restore that has ended in the middle.
@@ -152,7 +179,23 @@ func mayBeRepeated(err error) error { return fmt.Errorf("%w. Repeat the command"
 var errOvertaken = errors.New("another `varve restore` has taken the bucket over meanwhile, with another database: " +
 	"give the brokers that one")
 
-// fill gives the database at url the newest state of the metadata, and notes that in report.
+// prepare returns the cluster that is to be restored, or why the command has to be refused. It
+// makes the tables of the database at url, and changes nothing in the bucket.
+func (r restoring) prepare(ctx context.Context, bucket tiering.Bucket, url string, until time.Time) (uuid.UUID, error) {
+	if r.joined {
+		return prepareJoin(ctx, bucket, url)
+	}
+
+	// fill meets the damaged backups again, and names them.
+	c, err := backup.Choose(ctx, bucket, until, slog.New(slog.DiscardHandler))
+	if err != nil {
+		return uuid.Nil, err
+	}
+	return c.ClusterID, postgres.Refill{URL: url, Logger: newLogger()}.Prepare(ctx, c.Schema)
+}
+
+// fill gives the database at url the newest state of the metadata, and notes that in report. It
+// chooses the backup anew, for the old cluster may have written one since prepare.
 func (r restoring) fill(ctx context.Context, bucket tiering.Bucket, url string, until time.Time,
 	report *restoreReport) error {
 	if r.joined {
@@ -210,16 +253,8 @@ func (r restoring) places() (bucket, url string, err error) {
 }
 
 // mend brings the restored metadata and the bucket together, and tells what is missing.
-func (r restoring) mend(ctx context.Context, bucket tiering.Bucket, store *postgres.Store,
+func (r restoring) mend(ctx context.Context, bucket tiering.Bucket, owner tiering.Owner, store *postgres.Store,
 	report *restoreReport) error {
-	// The cluster may still run somewhere, with the database that it had. From here on it deletes
-	// nothing in the bucket. The new database is not the owner's either until all is done: a broker
-	// that began with half of it would take history for lost.
-	owner := tiering.Owner{Cluster: report.Cluster, Restore: uuid.New()}
-	if err := tiering.TakeOver(ctx, bucket, owner); err != nil {
-		return err
-	}
-
 	d, err := backup.Reconcile(ctx, bucket, store)
 	if err != nil {
 		return err

@@ -181,6 +181,11 @@ func backedUpMoment(t *testing.T, p *program) time.Time {
 
 // lastBackup returns of when the last backup is, in seconds since 1970; 0: the broker writes none.
 func lastBackup(p *program) (at float64, err error) {
+	return metricOf(p, "varve_backup_timestamp_seconds")
+}
+
+// metricOf returns the value of a broker's metric that has no labels.
+func metricOf(p *program, name string) (float64, error) {
 	web := regexp.MustCompile(`http=(\S+)`).FindStringSubmatch(p.said())[1]
 	resp, err := http.Get("http://" + web + "/metrics")
 	if err != nil {
@@ -192,9 +197,9 @@ func lastBackup(p *program) (at float64, err error) {
 		return 0, err
 	}
 
-	shown := regexp.MustCompile(`(?m)^varve_backup_timestamp_seconds (\S+)$`).FindSubmatch(text)
+	shown := regexp.MustCompile(`(?m)^` + name + ` (\S+)$`).FindSubmatch(text)
 	if shown == nil {
-		return 0, errors.New("no metric tells of backups")
+		return 0, fmt.Errorf("the broker has no metric %s", name)
 	}
 	return strconv.ParseFloat(string(shown[1]), 64)
 }

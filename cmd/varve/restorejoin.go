@@ -4,37 +4,64 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"strings"
+
+	"github.com/google/uuid"
 
 	"varve/backup"
 	"varve/metadata/postgres"
 	"varve/tiering"
 )
 
-// join prepares the database at url, which somebody has brought back from a backup of Postgres. It
-// has the later one of two states afterwards: its own, or that of the newest backup in the bucket.
-// The segments of the bucket have yet to be added. join notes in report which state it is.
-func join(ctx context.Context, bucket tiering.Bucket, url string, report *restoreReport) error {
-	own, err := postgres.ReadRevival(ctx, url)
+// prepareJoin returns the cluster of the database at url, or why that cannot be joined with the
+// bucket. It changes only the schema of the database.
+func prepareJoin(ctx context.Context, bucket tiering.Bucket, url string) (uuid.UUID, error) {
+	// join meets the damaged backups again, and names them.
+	own, _, err := compareStates(ctx, bucket, url, slog.New(slog.DiscardHandler))
 	if err != nil {
-		return err
+		return uuid.Nil, err
+	}
+	return own.ClusterID, postgres.PrepareRevival(ctx, url, newLogger())
+}
+
+// compareStates describes the database at url, and returns the backup in the bucket that has a
+// later state. later is nil if there is none. The error may say why the two must not be joined.
+func compareStates(ctx context.Context, bucket tiering.Bucket, url string, log *slog.Logger) (own postgres.Revival,
+	later *backup.Checkpoint, err error) {
+	if own, err = postgres.ReadRevival(ctx, url); err != nil {
+		return own, nil, err
 	}
 	if err := checkRevival(ctx, bucket, own); err != nil {
-		return err
+		return own, nil, err
 	}
 
 	// The backup in the bucket is read as a whole before the database gives up anything for it.
-	log := newLogger()
 	c, err := backup.NewestWhole(ctx, bucket, log)
+	switch {
+	case err != nil:
+		return own, nil, err
+	case isLater(c, own):
+		return own, c, postgres.CheckCopy(c.Schema)
+	case own.GivenUp:
+		return own, nil, errors.New("an earlier restore has given up the state of this database, and the bucket has " +
+			"no backup of its cluster any more: load your backup of Postgres into an empty database again")
+	}
+	return own, nil, nil
+}
+
+// join follows prepareJoin on the database at url, which somebody has brought back from a backup of
+// Postgres. That has the later one of two states afterwards: its own, or that of the newest backup
+// in the bucket. The segments of the bucket have yet to be added. join notes in report which state
+// it is.
+func join(ctx context.Context, bucket tiering.Bucket, url string, report *restoreReport) error {
+	log := newLogger()
+	own, c, err := compareStates(ctx, bucket, url, log)
 	if err != nil {
 		return err
 	}
-	outdated := isLater(c, own)
-	if own.GivenUp && !outdated {
-		return errors.New("an earlier restore has given up the state of this database, and the bucket has no " +
-			"backup of its cluster any more: load your backup of Postgres into an empty database again")
-	}
-	if err := postgres.AdoptRevival(ctx, url, outdated, log); err != nil {
+	outdated := c != nil
+	if err := postgres.AdoptRevival(ctx, url, outdated); err != nil {
 		return err
 	}
 

@@ -49,22 +49,23 @@ func ReadRevival(ctx context.Context, url string) (r Revival, err error) {
 	return r, err
 }
 
-// AdoptRevival makes the database at url one that a restore has just filled: its schema is up to
-// date, and brokers refuse it until Store.EndRestore. A Refill may empty it from then on only if
-// it is outdated, which means that the bucket has a later state. The caller has to hold
-// LockRestore.
-func AdoptRevival(ctx context.Context, url string, outdated bool, log *slog.Logger) error {
+// PrepareRevival brings the schema of the database at url up to date, and returns an error if the
+// database would refuse the writes of a restore. Its state stays as it is.
+func PrepareRevival(ctx context.Context, url string, log *slog.Logger) error {
+	if _, err := Migrate(ctx, url, "up", log); err != nil {
+		return err
+	}
+	return tryWrites(ctx, url)
+}
+
+// AdoptRevival makes the database at url one that a restore has just filled: brokers refuse it
+// until Store.EndRestore. A Refill may empty it from then on only if it is outdated, which means
+// that the bucket has a later state. The caller has to hold LockRestore, and to have called
+// PrepareRevival.
+func AdoptRevival(ctx context.Context, url string, outdated bool) error {
 	mark := unfinishedJoin
 	if outdated {
 		mark = unfinishedRestore
-	}
-
-	dialer, err := newConnector(url, applicationName, migrationSettings)
-	if err != nil {
-		return err
-	}
-	if _, err := migrateUntilDone(ctx, migration{dialer: dialer, direction: "up"}, log); err != nil {
-		return err
 	}
 	return inLongTransaction(ctx, url, adminOp("begin the restore"),
 		func(tx pgx.Tx) error { return beginRestore(ctx, tx, mark) })

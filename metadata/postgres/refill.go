@@ -27,22 +27,8 @@ type Refill struct {
 // error Fill may be called again: the database has nothing of the copy, but may have the tables.
 func (r Refill) Fill(ctx context.Context, schema int,
 	tables func(load func(name string, columns []string, rows io.Reader) error) error) error {
-	if schema > migrations.Version {
-		return fmt.Errorf("the copy has schema version %d, and this program knows %d: use the version of Varve that "+
-			"the brokers had, or a later one", schema, migrations.Version)
-	}
-	dialer, err := newConnector(r.URL, applicationName, migrationSettings)
+	dialer, err := r.makeTables(ctx, schema)
 	if err != nil {
-		return err
-	}
-	if err := makeUnused(ctx, dialer); err != nil {
-		return err
-	}
-
-	// The rows fit the tables that they come from. Later migrations change them as they would have
-	// changed them there.
-	exactly := migration{dialer: dialer, direction: "to", target: schema}
-	if _, err := migrateUntilDone(ctx, exactly, r.Logger); err != nil {
 		return err
 	}
 
@@ -58,6 +44,43 @@ func (r Refill) Fill(ctx context.Context, schema int,
 	}
 	_, err = migrateUntilDone(ctx, migration{dialer: dialer, direction: "up"}, r.Logger)
 	return err
+}
+
+// Prepare does the steps of Fill that need no rows, and tries the rights that the others need. So
+// it returns the error with which Fill would refuse the database. Fill does not depend on it.
+func (r Refill) Prepare(ctx context.Context, schema int) error {
+	if _, err := r.makeTables(ctx, schema); err != nil {
+		return err
+	}
+	return tryWrites(ctx, r.URL)
+}
+
+// makeTables gives an unused database the empty tables of a copy with that schema.
+func (r Refill) makeTables(ctx context.Context, schema int) (*connector, error) {
+	if err := CheckCopy(schema); err != nil {
+		return nil, err
+	}
+	dialer, err := newConnector(r.URL, applicationName, migrationSettings)
+	if err != nil {
+		return nil, err
+	}
+	if err := makeUnused(ctx, dialer); err != nil {
+		return nil, err
+	}
+
+	// The rows fit the tables that they come from. Later migrations change them as they would have
+	// changed them there.
+	_, err = migrateUntilDone(ctx, migration{dialer: dialer, direction: "to", target: schema}, r.Logger)
+	return dialer, err
+}
+
+// CheckCopy returns an error if this program cannot fill a database from a copy with that schema.
+func CheckCopy(schema int) error {
+	if schema > migrations.Version {
+		return fmt.Errorf("the copy has schema version %d, and this program knows %d: use the version of Varve that "+
+			"the brokers had, or a later one", schema, migrations.Version)
+	}
+	return nil
 }
 
 // load replaces the rows that the migrations have made by those of the copy, which fill writes. A

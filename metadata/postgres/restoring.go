@@ -94,6 +94,36 @@ func takeRestoreLock(ctx context.Context, session *pgx.Conn) error {
 	return fmt.Errorf("another `varve restore` is at work in this database: %s", remedy)
 }
 
+// tryWrites returns an error if the role of url lacks a right that a restore needs. It changes
+// nothing.
+func tryWrites(ctx context.Context, url string) error {
+	err := inLongTransaction(ctx, url, adminOp("try to write"), func(tx pgx.Tx) error {
+		if err := checkRights(ctx, tx); err != nil {
+			return err
+		}
+		tables, err := readTables(ctx, tx)
+		if err != nil {
+			return err
+		}
+
+		// A copy also replaces the rows of tables which brokers only update.
+		var statements []string
+		for _, t := range tables {
+			statements = append(statements, fmt.Sprintf(`DELETE FROM %s WHERE false;
+				INSERT INTO %[1]s (%[2]s) SELECT %[2]s FROM %[1]s WHERE false`,
+				pgx.Identifier{t.Name}.Sanitize(), quoteAll(t.Columns)))
+		}
+		if _, err := tx.Exec(ctx, strings.Join(statements, "; "), pgx.QueryExecModeSimpleProtocol); err != nil {
+			return err
+		}
+		return errRollback // triggers also run for a statement that changes no row
+	})
+	if errors.Is(err, errRollback) {
+		return nil
+	}
+	return err
+}
+
 // makeUnused returns an error if the database of dialer has a cluster. If that is the work of a
 // restore that has not ended, makeUnused removes it instead. The row of the cluster stays until
 // the copy replaces it: its mark tells a repeated join that the bucket has to fill the database.

@@ -29,7 +29,7 @@ func interruptedJoin(t *testing.T, outdated bool) (url string) {
 	}
 	upload(t, s, metadata.TopicPartition{TopicID: made[0].ID}, 0, 10)
 
-	if err := postgres.AdoptRevival(t.Context(), url, outdated, nil); err != nil {
+	if err := postgres.AdoptRevival(t.Context(), url, outdated); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := s.RestoreID(t.Context()); !errors.Is(err, postgres.ErrUnfinishedRestore) {
