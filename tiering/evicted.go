@@ -27,7 +27,7 @@ func (m *Manager) ConfirmOwnership(ctx context.Context) bool {
 
 	evicted := owner != m.cfg.Owner.String()
 
-	// Several loops ask at once. A slow answer may be older than the one that has told of a restore.
+	// Several loops ask at once. A slow answer may be older than one that has told of a restore.
 	if !evicted && !knewOfEviction {
 		return !m.evicted.Load()
 	}

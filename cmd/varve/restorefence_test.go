@@ -11,6 +11,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -231,18 +232,17 @@ func TestARestoreFencesALiveBroker(t *testing.T) {
 	c.awaitMetric(`(?m)^varve_tier_delete_segments_total 1$`)
 }
 
-// aroundTakeOver is a bucket that leaves it to around when the owner object is written.
-type aroundTakeOver struct {
+// beforeTakeOver is a bucket that calls do before the owner object is written.
+type beforeTakeOver struct {
 	tiering.Bucket
-	around func(write func() error) error
+	do func()
 }
 
-func (b aroundTakeOver) Put(ctx context.Context, key string, body io.ReaderAt, o tiering.PutOptions) error {
-	write := func() error { return b.Bucket.Put(ctx, key, body, o) }
+func (b beforeTakeOver) Put(ctx context.Context, key string, body io.ReaderAt, o tiering.PutOptions) error {
 	if key == tiering.OwnerKey {
-		return b.around(write)
+		b.do()
 	}
-	return write()
+	return b.Bucket.Put(ctx, key, body, o)
 }
 
 // TestARestoreTakesTheLastBackupBeforeTheFence: the old cluster writes a backup when the command
@@ -256,15 +256,29 @@ func TestARestoreTakesTheLastBackupBeforeTheFence(t *testing.T) {
 		joinWithDisks:    newer.load(t, lost.Bucket),
 	} {
 		rewind()
-		err := command.run(t.Context(), c.URL, aroundTakeOver{c.Bucket, func(write func() error) error {
-			saveBackup(t, lost)
-			return write()
-		}})
+		err := command.run(t.Context(), c.URL, beforeTakeOver{c.Bucket, func() { saveBackup(t, lost) }})
 		if err != nil {
 			t.Fatalf("varve %s: %v", command, err)
 		}
 		wantJoined(t, c, "billing 49")
 	}
+}
+
+// beforeFilling is a bucket that calls do when a restore chooses the backup to fill the database
+// from. That is its second listing: the first one belongs to its checks.
+type beforeFilling struct {
+	tiering.Bucket
+	do       func() error
+	listings atomic.Int32
+}
+
+func (b *beforeFilling) List(ctx context.Context, prefix, after string, f func(tiering.ObjectInfo) bool) error {
+	if b.listings.Add(1) == 2 {
+		if err := b.do(); err != nil {
+			return err
+		}
+	}
+	return b.Bucket.List(ctx, prefix, after, f)
 }
 
 // TestASlowRestoreTakesNoBucketBack: a second operator restores into another database before the
@@ -273,10 +287,7 @@ func TestASlowRestoreTakesNoBucketBack(t *testing.T) {
 	bucket := newLostCluster(t).Bucket
 	first := testfault.OpenCluster(t, testpg.URL(t), bucket)
 	second := testfault.OpenCluster(t, testpg.URL(t), bucket)
-	err := restoreWithDisks.run(t.Context(), first.URL, aroundTakeOver{bucket, func(write func() error) error {
-		if err := write(); err != nil {
-			return err
-		}
+	err := restoreWithDisks.run(t.Context(), first.URL, &beforeFilling{Bucket: bucket, do: func() error {
 		return restoreWithDisks.run(t.Context(), second.URL, bucket)
 	}})
 	wantError(t, err, "has taken the bucket over")

@@ -26,7 +26,7 @@ func TestADumpIsJoined(t *testing.T) {
 	o.commit(topic, 4)
 	o.typePostgresCommand("pg_dump", "older.sql", o.Postgres.URL())
 
-	// The first backup with a later offset may have begun before the dump, so there is a second one.
+	// The first backup with a later offset may have begun before the dump, so a second one follows.
 	o.commit(topic, 5)
 	lastBackup := o.commit(topic, 6)
 	o.commit(topic, 8)
