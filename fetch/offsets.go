@@ -169,7 +169,15 @@ func (f *Fetcher) maxTimestamp(ctx context.Context, p *replica.Partition, limit 
 	}
 
 	o := p.Offsets()
-	if f.remote != nil && o.LocalStart > o.LogStart {
+	since := int64(-1)
+	if ok {
+		since = best.Timestamp
+	}
+	needed, err := f.needsBucket(ctx, p, o, since)
+	if err != nil {
+		return none, err
+	}
+	if needed {
 		cold, found, err := f.remote.MaxTimestamp(ctx, p.Key(), o.LogStart)
 		if err != nil {
 			return none, err
@@ -185,6 +193,16 @@ func (f *Fetcher) maxTimestamp(ctx context.Context, p *replica.Partition, limit 
 	return best, nil
 }
 
+// needsBucket returns true if a record that has left the log may have a timestamp at or after ts.
+// Otherwise the log has the answer, and a look-up by time need not download what both tiers have.
+func (f *Fetcher) needsBucket(ctx context.Context, p *replica.Partition, o replica.Offsets, ts int64) (bool, error) {
+	if f.remote == nil || o.LocalStart <= o.LogStart {
+		return false, nil
+	}
+	newest, err := f.remote.NewestTime(ctx, p.Key(), o.LogStart, o.LocalStart)
+	return newest >= ts, err
+}
+
 // searchTiers finds the first record below the offset limit with a timestamp at or after ts. It
 // searches the bucket, which has the older records, and then the log.
 //
@@ -194,7 +212,11 @@ func (f *Fetcher) searchTiers(ctx context.Context, p *replica.Partition, ts, lim
 	error) {
 	for {
 		o := p.Offsets()
-		if f.remote != nil && o.LocalStart > o.LogStart {
+		needed, err := f.needsBucket(ctx, p, o, ts)
+		if err != nil {
+			return none, err
+		}
+		if needed {
 			found, ok, err := f.remote.OffsetForTimestamp(ctx, p.Key(), ts, o.LogStart)
 			if err != nil || ok && found.Offset < limit {
 				return found, err

@@ -9,6 +9,8 @@ import (
 
 // RemoteReader reads what local files no longer hold. Implemented by tiering.Reader.
 type RemoteReader interface {
+	RemoteTimes
+
 	// Read returns batches of tp from the one that contains offset, below upTo: at most maxBytes,
 	// but one whole batch in any case with minOne.
 	//
@@ -23,6 +25,13 @@ type RemoteReader interface {
 	// here. It does not wait either, and returns a channel as Read does.
 	Aborted(tp metadata.TopicPartition, from, upTo, local int64) (txns []commitlog.AbortedTxn, wait <-chan struct{},
 		err error)
+	// Tiered returns the first offset in the bucket and one past the highest, 0 and 0 if there is
+	// none. It may have to ask the manifest, until ctx ends.
+	Tiered(ctx context.Context, tp metadata.TopicPartition) (from, to int64, err error)
+}
+
+// RemoteTimes looks records up by time in the bucket.
+type RemoteTimes interface {
 	// OffsetForTimestamp finds the first record in the bucket with a timestamp at or after ts, at
 	// or above offset from. It waits for the bucket until ctx ends.
 	OffsetForTimestamp(ctx context.Context, tp metadata.TopicPartition, ts, from int64) (commitlog.TimestampOffset,
@@ -30,7 +39,8 @@ type RemoteReader interface {
 	// MaxTimestamp finds the record in the bucket with the greatest timestamp, at or above offset
 	// from. It waits for the bucket until ctx ends.
 	MaxTimestamp(ctx context.Context, tp metadata.TopicPartition, from int64) (commitlog.TimestampOffset, bool, error)
-	// Tiered returns the first offset in the bucket and one past the highest, 0 and 0 if there is
-	// none. It may have to ask the manifest, until ctx ends.
-	Tiered(ctx context.Context, tp metadata.TopicPartition) (from, to int64, err error)
+	// NewestTime returns the greatest timestamp of the segments in the bucket that overlap
+	// [from, upTo), or -1 if there is none. It reads no object, but may have to ask the manifest,
+	// until ctx ends.
+	NewestTime(ctx context.Context, tp metadata.TopicPartition, from, upTo int64) (int64, error)
 }

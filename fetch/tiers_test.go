@@ -81,13 +81,24 @@ func (h *history) Aborted(_ metadata.TopicPartition, from, upTo, _ int64) ([]com
 func (h *history) OffsetForTimestamp(_ context.Context, _ metadata.TopicPartition, ts,
 	_ int64) (commitlog.TimestampOffset, bool, error) {
 	defer h.looked()
+	h.reads.Add(1)
 	return h.log.OffsetForTimestamp(ts, h.log.End())
 }
 
 func (h *history) MaxTimestamp(context.Context, metadata.TopicPartition, int64) (commitlog.TimestampOffset, bool,
 	error) {
 	defer h.looked()
+	h.reads.Add(1)
 	return h.log.MaxTimestamp(h.log.End())
+}
+
+func (h *history) NewestTime(_ context.Context, _ metadata.TopicPartition, _, upTo int64) (int64, error) {
+	defer h.looked()
+	found, ok, err := h.log.MaxTimestamp(upTo)
+	if !ok {
+		return -1, err
+	}
+	return found.Timestamp, err
 }
 
 func (h *history) Tiered(context.Context, metadata.TopicPartition) (from, to int64, err error) {
@@ -453,6 +464,28 @@ func TestNoRecordIsPassedOverBetweenTheTiers(t *testing.T) {
 				t.Fatalf("%+v, %v; want %+v", got, err, want)
 			}
 		})
+	}
+}
+
+// TestATimeOnTheDiskCostsNoObject: offset 0 is in the bucket alone, 1 in both tiers, and 2 in the
+// log alone. A look-up reads an object only if offset 0 may be its answer.
+func TestATimeOnTheDiskCostsNoObject(t *testing.T) {
+	at := func(ts int64) record.Batch { return record.NewBuilder().Add(ts, nil, []byte("v")).Build() }
+	for _, c := range []struct{ oldest, asked, offset, reads int64 }{
+		{1000, 1000, 0, 1}, {1000, 1001, 1, 0}, {1000, 2001, 2, 0}, {1000, 3001, -1, 0}, {9000, 2001, 0, 1},
+		{1000, MaxTimestamp, 2, 0}, {3000, MaxTimestamp, 0, 1},
+	} {
+		f, p := started(t)
+		h := newHistory(t, f)
+		archive(t, f, p[0], h, at(c.oldest))
+		upload, _ := segment(t, f, p[0], h, at(2000))
+		upload()
+		segment(t, f, p[0], h, at(3000))
+
+		got, err := f.ListOffset(t.Context(), p[0].Key(), -1, c.asked, ReadUncommitted)
+		if err != nil || got.Offset != c.offset || h.reads.Load() != c.reads {
+			t.Errorf("offset %d after %d reads (%v), want %+v", got.Offset, h.reads.Load(), err, c)
+		}
 	}
 }
 

@@ -93,6 +93,10 @@ func TestOldClientsAskAnotherBroker(t *testing.T) {
 // A stuckBucket does not answer.
 type stuckBucket struct{ fetch.RemoteReader }
 
+func (stuckBucket) NewestTime(context.Context, metadata.TopicPartition, int64, int64) (int64, error) {
+	return 1 << 62, nil // so each time has to be looked for in an object
+}
+
 func (stuckBucket) OffsetForTimestamp(ctx context.Context, _ metadata.TopicPartition, _,
 	_ int64) (commitlog.TimestampOffset, bool, error) {
 	<-ctx.Done()

@@ -26,6 +26,16 @@ func await[T any](ctx context.Context, get func() (T, <-chan struct{}, error)) (
 	}
 }
 
+// NewestTime implements fetch.RemoteReader.
+func (r *Reader) NewestTime(ctx context.Context, tp metadata.TopicPartition, from, upTo int64) (int64, error) {
+	rows, err := await(ctx, func() ([]metadata.RemoteSegment, <-chan struct{}, error) { return r.rows(tp) })
+	newest := int64(-1)
+	for i := segmentOf(rows, from); i < len(rows) && rows[i].BaseOffset < upTo; i++ {
+		newest = max(newest, rows[i].MaxTimestamp)
+	}
+	return newest, err
+}
+
 // OffsetForTimestamp implements fetch.RemoteReader: segments and chunks are passed over by their
 // greatest timestamps.
 func (r *Reader) OffsetForTimestamp(ctx context.Context, tp metadata.TopicPartition, ts,

@@ -103,6 +103,13 @@ func TestMaxTimestampFrom(t *testing.T) {
 	if at, ok, err := r.reader.MaxTimestamp(t.Context(), r.tp, 60); ok || err != nil {
 		t.Errorf("behind the end: %+v, %v", at, err)
 	}
+
+	// The rows alone tell the greatest timestamp of each whole segment that a range touches.
+	for _, c := range []struct{ from, upTo, want int64 }{{0, 60, 9009}, {29, 30, 9009}, {30, 31, 1509}, {30, 30, -1}} {
+		if got, err := r.reader.NewestTime(t.Context(), r.tp, c.from, c.upTo); err != nil || got != c.want {
+			t.Errorf("the newest time is %d (%v), want %+v", got, err, c)
+		}
+	}
 }
 
 // TestLookupsPassALargeBatch: one that decompresses to more than readers take is found by its
