@@ -100,10 +100,15 @@ func (p payload) Line() string {
 	return line
 }
 
+// InHex returns true if As shows the payload in hex, whose lines a page must not wrap.
+func (p payload) InHex(view string) bool {
+	return view == "hex" || view != "text" && view != "json" && !isText(p.data)
+}
+
 // As returns the payload as text, json or hex. For any other view it chooses the one that fits.
 // What is not JSON is shown as text.
 func (p payload) As(view string) string {
-	if view == "hex" || view != "text" && view != "json" && !isText(p.data) {
+	if p.InHex(view) {
 		return hex.Dump(p.data)
 	}
 

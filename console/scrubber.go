@@ -81,7 +81,8 @@ func (l timeline) offsetAt(millis int64) int64 {
 }
 
 // A census counts records by time. It asks the leaders' time indexes about what is on their disks,
-// and the manifest about the rest. So it reads nothing from the bucket.
+// and the manifest about the rest. So it reads nothing from the bucket, unless a partition's
+// greatest timestamp is there while its disk has later offsets: then the leader reads that chunk.
 type census struct {
 	visit      *visit
 	partitions []partition

@@ -83,23 +83,30 @@ async function showScrubber(box) {
 // offerReplay has the page begin at the slider's time when the person lets go of it, or hits Enter.
 function offerReplay(box, slider) {
   const bars = [...box.querySelectorAll('rect')];
-  const time = () => new Date(slider.valueAsNumber).toISOString();
+  // The time of the oldest record may be an estimate, so the left end of the history goes by offset.
+  const fields = new URL(location).searchParams;
+  const isAtStart = () => !fields.get('span') && slider.value === slider.min;
+  const chosen = () => (isAtStart() ? 'start' : new Date(slider.valueAsNumber).toISOString());
   const mark = (from) => {
     const share = (slider.value - slider.min) / (slider.max - slider.min);
     const at = Math.min(Math.floor(share * bars.length), bars.length - 1);
     bars.forEach((bar, i) => bar.classList.toggle('past', i < at));
 
-    const words = `From ${from.slice(0, 19).replace('T', ' ')}; this bar has ${bars[at].dataset.records}.`;
+    const place = from === 'start' ? 'the start' : from.slice(0, 19).replace('T', ' ');
+    const words = `From ${place}; this bar has ${bars[at].dataset.records}.`;
     box.querySelector('output').textContent = words;
     slider.setAttribute('aria-valuetext', words);
   };
-  const replay = () => location.assign(addressWith({ from: time(), at: '', live: '' }));
+  const replay = () => location.assign(addressWith({ from: chosen(), at: '', live: '' }));
 
   if (box.dataset.since) {
     slider.value = box.dataset.since;
     mark(new Date(Number(box.dataset.since)).toISOString()); // the slider rounds to its steps
+  } else if (fields.get('from') === 'start') {
+    slider.value = slider.min;
+    mark('start');
   }
-  slider.addEventListener('input', () => mark(time()));
+  slider.addEventListener('input', () => mark(chosen()));
 
   // Each arrow key counts as a change, too. A person at the keyboard ends with Enter.
   let byKeyboard = false;
