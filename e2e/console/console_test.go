@@ -5,6 +5,7 @@ package console
 import (
 	"errors"
 	"fmt"
+	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -25,10 +26,17 @@ func TestMain(m *testing.M) { testcluster.Main(testpg.Main(m)) }
 // orders is how many records the topic of that name has, in two partitions.
 const orders = 1200
 
+// fromTheWindow is the number of the only order whose header does not say that it came by the web.
+const fromTheWindow = 7
+
+// notOnDisk finds a block of the tier map by its upper row: a page may have cached its segment.
+const notOnDisk = ".lanes a:has(rect.none:first-child)"
+
 // A shop is a cluster of two brokers with a topic whose history reaches into the bucket.
 type shop struct {
 	*browser
 	cluster *testcluster.Cluster
+	bucket  string // its directory
 	client  *kgo.Client
 	admin   *kadm.Client
 	times   []time.Time // of the orders
@@ -43,8 +51,10 @@ func (s *shop) must(err error) {
 
 func openShop(t *testing.T) *shop {
 	// The browser starts last and so ends first: no open page outlives its broker.
-	cluster := testcluster.StartCluster(t, t.TempDir(), 2, testcluster.Set("varve.console.local.enable", "true"))
-	s := &shop{browser: startBrowser(t), cluster: cluster}
+	dir := t.TempDir()
+	cluster := testcluster.StartCluster(t, dir, 2, testcluster.Set("varve.console.local.enable", "true"),
+		testcluster.Set("varve.tier.merge.max.bytes.per.second", "0")) // the segments stay as they are
+	s := &shop{browser: startBrowser(t), cluster: cluster, bucket: filepath.Join(dir, "bucket")}
 	s.root = "http://" + s.cluster.Broker(1).HTTP + "/console/"
 	var err error
 	s.client, err = kgo.NewClient(kgo.SeedBrokers(s.cluster.Address(1)), kgo.DefaultProduceTopic("orders"),
@@ -75,6 +85,7 @@ func openShop(t *testing.T) *shop {
 			Value:   fmt.Appendf(nil, `{"order":%d,"item":"teapot","cents":%d,"paid":true}`, i, 500+i*37%4000),
 			Headers: []kgo.RecordHeader{{Key: "source", Value: []byte("web")}}})
 	}
+	records[fromTheWindow].Headers[0].Value = []byte("shop-window")
 	s.must(s.client.ProduceSync(t.Context(), records...).FirstErr())
 
 	ends := kadm.Offsets{}
@@ -98,9 +109,13 @@ func (s *shop) knowEachOther() bool {
 // TestAPersonUsesTheConsole goes through a day's work on one cluster.
 func TestAPersonUsesTheConsole(t *testing.T) {
 	s := openShop(t)
+	s.countWithoutReading()
 	s.findARecordByTime()
 	s.setAGroupBack()
+	s.clickTheScrubber()
 	s.dragTheScrubber()
+	s.hoverOverSegments()
+	s.searchByKeyboard()
 	s.readTheTierMap()
 	s.produceAndTail()
 	s.seeWhoReads()
@@ -155,7 +170,7 @@ func (s *shop) setAGroupBack() {
 	s.await("after the undo, the lag is 0", `document.querySelector('#lag').textContent === '0'`)
 }
 
-func (s *shop) dragTheScrubber() {
+func (s *shop) clickTheScrubber() {
 	s.reloadUntil("topics/orders", "#counted", "1,200 records")
 
 	// A click lands in the middle of the history.
@@ -170,20 +185,11 @@ func (s *shop) dragTheScrubber() {
 	s.see("#counted output", "From ")
 	s.do(chromedp.Focus(chromedp.CSS(".bars input")), chromedp.KeyEvent(kb.Home))
 	s.follow(chromedp.KeyEvent(kb.Enter))
-	s.see(".record", `"order":`)
-	if first := s.text(".record time"); first >= shown.Format(time.DateTime) {
-		s.t.Errorf("after Home and Enter, the replay begins at %s", first)
-	}
+	s.see(".record", `"order":0,`)
+	s.see("#counted output", "From the start")
 }
 
 func (s *shop) readTheTierMap() {
-	// Earlier pages may have cached the segment, so the test goes by the upper row of its block.
-	const notOnDisk = ".lanes a:has(rect.none:first-child)"
-	s.reloadUntil("topics/orders/tier?partition=1", notOnDisk, "· in the bucket")
-	s.do(chromedp.Focus(chromedp.CSS(".lanes a")))
-	s.see(".says", "Offsets 0 to ")
-	s.see(".says", "CRC-32C")
-
 	testwait.Until(s.t, patience, "a broker shows a cached segment", func() bool {
 		s.open("topics/orders?from=start")
 		return s.showsCachedSegment()
