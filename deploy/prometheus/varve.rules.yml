@@ -53,13 +53,16 @@ groups:
           summary: Postgres has lost changes that {{ $labels.instance }} has seen.
           runbook: docs/runbooks.md#varve_metadata_regressed
 
+      # A broker drops only segments that the bucket has. If there are none, the first sign is a write that fails.
       - alert: VarveDiskNearlyFull
-        expr: increase(varve_tier_local_relieved_bytes_total[30m]) > 0
+        expr: >-
+          increase(varve_tier_local_relieved_bytes_total[30m]) > 0
+          or sum without (dir) (increase(varve_commitlog_failed_writes_total[30m])) > 0
         for: 0m
         labels:
           severity: critical
         annotations:
-          summary: A disk of {{ $labels.instance }} is nearly full.
+          summary: A disk of {{ $labels.instance }} is nearly full, or refuses records.
           runbook: docs/runbooks.md#log-directory-nearly-full-and-nothing-is-left-to-drop
 
       - alert: VarveLogDirectoryFailed
@@ -131,7 +134,7 @@ groups:
         annotations:
           summary: >-
             An unclean election may have lost records of {{ $labels.topic }}-{{ $labels.partition }} from offset
-            {{ $value }} on.
+            {{ $value | printf "%.0f" }} on.
           runbook: docs/runbooks.md#partition-rebuilt-from-the-bucket-later-records-are-lost
 
       - alert: VarveUnderReplicatedPartitions
