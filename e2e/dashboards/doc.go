@@ -1,6 +1,7 @@
 // Package dashboards has a real Prometheus scrape three brokers. It asks every query of the
 // dashboards in deploy/grafana, compares the numbers with what clients did, and makes faults for
-// the alerts in deploy/prometheus. No Grafana takes part.
+// the alerts in deploy/prometheus. No Grafana takes part. With made-up samples, promtool shows of
+// each alert in which minute it fires, and that it is quiet in a healthy cluster.
 //
-// It needs prometheus on the PATH, such as Debian's package of that name.
+// It needs prometheus and promtool on the PATH. Debian's package prometheus has both.
 package dashboards
