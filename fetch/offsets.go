@@ -2,6 +2,7 @@ package fetch
 
 import (
 	"context"
+	"errors"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -193,10 +194,15 @@ func (f *Fetcher) maxTimestamp(ctx context.Context, p *replica.Partition, limit 
 	return best, nil
 }
 
+// hasHistory returns true if the first records of a partition have left its log for the bucket.
+func (f *Fetcher) hasHistory(o replica.Offsets) bool {
+	return f.remote != nil && o.LocalStart > o.LogStart
+}
+
 // needsBucket returns true if a record that has left the log may have a timestamp at or after ts.
 // Otherwise the log has the answer, and a look-up by time need not download what both tiers have.
 func (f *Fetcher) needsBucket(ctx context.Context, p *replica.Partition, o replica.Offsets, ts int64) (bool, error) {
-	if f.remote == nil || o.LocalStart <= o.LogStart {
+	if !f.hasHistory(o) {
 		return false, nil
 	}
 	newest, err := f.remote.NewestTime(ctx, p.Key(), o.LogStart, o.LocalStart)
@@ -224,7 +230,15 @@ func (f *Fetcher) searchTiers(ctx context.Context, p *replica.Partition, ts, lim
 		}
 
 		found, ok, err := p.Log().OffsetForTimestamp(ts, limit)
+		_, damaged := errors.AsType[*commitlog.CorruptionError](err)
 		switch {
+		case damaged && f.hasHistory(o):
+			// The bucket may have a sound copy of the damaged batch.
+			cold, ok, coldErr := f.remote.OffsetForTimestamp(ctx, p.Key(), ts, o.LogStart)
+			if coldErr != nil || !ok || cold.Offset >= limit {
+				return none, err
+			}
+			return cold, nil
 		case err != nil:
 			return none, err
 		case p.Log().LocalStart() != o.LocalStart:

@@ -5,6 +5,8 @@ import (
 	"context"
 	"errors"
 	"math"
+	"os"
+	"path/filepath"
 	"runtime"
 	"slices"
 	"sync"
@@ -486,6 +488,34 @@ func TestATimeOnTheDiskCostsNoObject(t *testing.T) {
 		if err != nil || got.Offset != c.offset || h.reads.Load() != c.reads {
 			t.Errorf("offset %d after %d reads (%v), want %+v", got.Offset, h.reads.Load(), err, c)
 		}
+	}
+}
+
+// TestATimeInADamagedBatchIsFoundInTheBucket: both tiers have offset 1, and the disk's copy rots.
+func TestATimeInADamagedBatchIsFoundInTheBucket(t *testing.T) {
+	at := func(ts int64) record.Batch { return record.NewBuilder().Add(ts, nil, []byte("v")).Build() }
+	f, p := started(t)
+	h := newHistory(t, f)
+	archive(t, f, p[0], h, at(1000))
+	upload, _ := segment(t, f, p[0], h, at(2000))
+
+	file := filepath.Join(p[0].Log().DirPath(), "t-0", "00000000000000000001.log")
+	data, err := os.ReadFile(file)
+	if err != nil {
+		t.Fatal(err)
+	}
+	data[len(data)-1] ^= 1
+	if err := os.WriteFile(file, data, 0o644); err != nil {
+		t.Fatal(err)
+	}
+
+	// Until the upload there is no sound copy, and "no such record" would be a wrong answer.
+	if got, err := f.ListOffset(t.Context(), p[0].Key(), -1, 1500, ReadUncommitted); err == nil {
+		t.Errorf("the damaged batch gives %+v", got)
+	}
+	upload()
+	if got, err := f.ListOffset(t.Context(), p[0].Key(), -1, 1500, ReadUncommitted); err != nil || got.Offset != 1 {
+		t.Errorf("offset %d (%v), want 1", got.Offset, err)
 	}
 }
 
