@@ -23,6 +23,9 @@ func HiddenName(id TopicID) string { return HiddenPrefix + id.String() }
 // IsHidden reports whether a name is reserved for HiddenName.
 func IsHidden(topic string) bool { return strings.HasPrefix(topic, HiddenPrefix) }
 
+// IsVisible returns true if t exists for clients: it is not nil, and not hidden.
+func (t *Topic) IsVisible() bool { return t != nil && !IsHidden(t.Name) }
+
 // A KeySet recognizes the keys of records without holding them.
 type KeySet struct {
 	Salt []byte

@@ -57,7 +57,7 @@ func withCause(ctx context.Context, r *request) context.Context {
 // deleteRecords raises the log start of one partition, and returns the low watermark: where it
 // starts then. It is -1 if nothing was changed.
 func (s *Server) deleteRecords(ctx context.Context, t *metadata.Topic, partition int32, offset int64) (int64, error) {
-	if t == nil {
+	if !t.IsVisible() {
 		return -1, kerr.UnknownTopicOrPartition
 	}
 

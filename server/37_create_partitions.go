@@ -62,7 +62,7 @@ func handleCreatePartitions(ctx context.Context, s *Server, r *request) reply {
 func (s *Server) addPartitions(ctx context.Context, r *request, im *metadata.Image,
 	t *kmsg.CreatePartitionsRequestTopic) error {
 	topic := im.ByName[t.Topic]
-	if topic == nil {
+	if !topic.IsVisible() {
 		return kerr.UnknownTopicOrPartition
 	}
 

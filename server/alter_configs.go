@@ -92,7 +92,7 @@ func (s *Server) alterable(name resourceName) (res metadata.ConfigResource, curr
 		}
 
 		t := im.ByName[name.name]
-		if t == nil {
+		if !t.IsVisible() {
 			return res, nil, kafkaerr.New(kerr.UnknownTopicOrPartition, "The topic '%s' does not exist.", name.name)
 		}
 		res.Topic = t.Name

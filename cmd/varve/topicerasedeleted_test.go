@@ -88,6 +88,57 @@ func (r *erasureRig) expectHidden(id metadata.TopicID) {
 	}
 }
 
+// expectUnchangeable tries what would make the hidden topic another one than was deleted, and what
+// would copy its records.
+func (r *erasureRig) expectUnchangeable(id metadata.TopicID) {
+	r.t.Helper()
+	ctx := r.t.Context()
+	client := r.producer()
+	broker := client.SeedBrokers()[0]
+	name := metadata.HiddenName(id)
+	unknown := kerr.UnknownTopicOrPartition.Code
+
+	trim := kmsg.NewPtrDeleteRecordsRequest()
+	trim.Topics = []kmsg.DeleteRecordsRequestTopic{{Topic: name,
+		Partitions: []kmsg.DeleteRecordsRequestTopicPartition{{Offset: -1}}}}
+	if got, err := trim.RequestWith(ctx, broker); err != nil || got.Topics[0].Partitions[0].ErrorCode != unknown {
+		r.t.Errorf("DeleteRecords: %+v, %v", got, err)
+	}
+
+	grow := kmsg.NewPtrCreatePartitionsRequest()
+	grow.Topics = []kmsg.CreatePartitionsRequestTopic{{Topic: name, Count: 9}}
+	if got, err := grow.RequestWith(ctx, broker); err != nil || got.Topics[0].ErrorCode != unknown {
+		r.t.Errorf("CreatePartitions: %+v, %v", got, err)
+	}
+
+	alter := kmsg.NewPtrIncrementalAlterConfigsRequest()
+	alter.Resources = []kmsg.IncrementalAlterConfigsRequestResource{{ResourceType: kmsg.ConfigResourceTypeTopic,
+		ResourceName: name,
+		Configs:      []kmsg.IncrementalAlterConfigsRequestResourceConfig{{Name: "retention.ms", Value: new("1")}}}}
+	if got, err := alter.RequestWith(ctx, broker); err != nil || got.Resources[0].ErrorCode != unknown {
+		r.t.Errorf("IncrementalAlterConfigs: %+v, %v", got, err)
+	}
+
+	// The group's coordinator may still be loading.
+	commit := kmsg.NewPtrOffsetCommitRequest()
+	commit.Group = "billing"
+	commit.Topics = []kmsg.OffsetCommitRequestTopic{{Topic: name, TopicID: id,
+		Partitions: []kmsg.OffsetCommitRequestTopicPartition{{Offset: 1}}}}
+	eventually(r.t, func() error {
+		got, err := commit.RequestWith(ctx, broker)
+		if err != nil {
+			return err
+		}
+		if code := got.Topics[0].Partitions[0].ErrorCode; code != unknown && code != kerr.UnknownTopicID.Code {
+			return fmt.Errorf("OffsetCommit has the code %d", code)
+		}
+		return nil
+	})
+
+	r.expect(false, "fork "+name+" copy", "there is no topic")
+	r.expect(false, "restore "+name+" --records --as copy", "there is no topic")
+}
+
 // TestEraseInADeletedTopic: the key is in the bucket and on two disks, and one broker is away when
 // the topic is deleted. The command is killed while it waits for that broker. No client gets at the
 // topic meanwhile. The brokers end the erasure by themselves, and the topic can be restored with
@@ -110,6 +161,7 @@ func TestEraseInADeletedTopic(t *testing.T) {
 	}
 	_ = killed.end(t)
 	r.expectHidden(id)
+	r.expectUnchangeable(id)
 	r.expect(true, "deleted", "flights")
 	r.expect(false, "erase flights --timeout 1ms --key "+forgotten, "under way already", "NOT COMPLETE")
 

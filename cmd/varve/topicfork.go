@@ -151,7 +151,7 @@ func (f *forking) run(ctx context.Context) error {
 		return err
 	}
 	topic := im.ByName[f.topic]
-	if topic == nil {
+	if !topic.IsVisible() {
 		return fmt.Errorf("there is no topic %s", f.topic)
 	}
 

@@ -51,7 +51,7 @@ func (r *recovery) run(ctx context.Context) error {
 		return err
 	}
 	topic := im.ByName[r.topic]
-	if topic == nil {
+	if !topic.IsVisible() {
 		return fmt.Errorf("there is no topic %s. If it was deleted, restore it without --records", r.topic)
 	}
 

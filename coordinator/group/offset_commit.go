@@ -125,10 +125,14 @@ func newOffsetCommit(req *kmsg.OffsetCommitRequest, topic metadata.TopicID,
 // findTopic finds a topic by id or name. unknown is the answer if there is none.
 func findTopic(image *metadata.Image, byID bool, name string, id metadata.TopicID) (topic *metadata.Topic,
 	unknown *kerr.Error) {
+	topic = image.ByName[name]
 	if byID {
-		return image.Topics[id], unknownTopic(byID)
+		topic = image.Topics[id]
 	}
-	return image.ByName[name], unknownTopic(byID)
+	if !topic.IsVisible() {
+		return nil, unknownTopic(byID)
+	}
+	return topic, unknownTopic(byID)
 }
 
 // unknownTopic is the answer about a topic that does not exist to a client that has named it.

@@ -83,7 +83,7 @@ func (c *Coordinator) sortTransactional(req *kmsg.TxnOffsetCommitRequest) (resp 
 			answer.Partitions[i].Partition = p.Partition
 			code := &answer.Partitions[i].ErrorCode
 			switch {
-			case topic == nil, p.Partition < 0, int(p.Partition) >= len(topic.Partitions):
+			case !topic.IsVisible(), p.Partition < 0, int(p.Partition) >= len(topic.Partitions):
 				*code = kerr.UnknownTopicOrPartition.Code
 			case c.isTooLarge(p.Metadata):
 				large = append(large, code)

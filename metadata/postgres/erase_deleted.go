@@ -95,13 +95,24 @@ func (s *Store) rememberHiding(ctx context.Context, tx pgx.Tx, found *metadata.I
 		case metadata.IsHidden(t.Name):
 			err = s.keepExisting(ctx, tx, t.ID)
 		case metadata.IsHidden(found.Topics[t.ID].Name):
-			err = putBackOffsets(ctx, tx, t.ID)
+			err = replaceOffsetsByKept(ctx, tx, t.ID)
 		}
 		if err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+// replaceOffsetsByKept gives a hidden topic the offsets that it had at its deletion. A coordinator
+// with an old image may have committed others since.
+func replaceOffsetsByKept(ctx context.Context, tx pgx.Tx, id metadata.TopicID) error {
+	_, err := tx.Exec(ctx, `DELETE FROM grp_offset WHERE topic_id = $1
+		AND EXISTS (SELECT FROM kept_topic WHERE topic_id = $1)`, id)
+	if err != nil {
+		return err
+	}
+	return putBackOffsets(ctx, tx, id)
 }
 
 // keepExisting makes a deleted topic of one that is about to be hidden.
