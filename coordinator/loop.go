@@ -322,7 +322,8 @@ func (l *loop[M, E, F]) ring() {
 		// out during an outage. So unless Postgres has answered very recently, the shell pings it,
 		// and the deadline waits for the answer.
 		//
-		// In both cases, confirmed returns false until Postgres answers.
+		// The check below covers both cases: confirmed returns true only if no outage is known, and
+		// Postgres has answered very recently.
 		if !l.shell.clock.confirmed() {
 			// doubt does not block: another goroutine pings Postgres, and then wakes all loops.
 			l.shell.doubt()

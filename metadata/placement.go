@@ -10,8 +10,10 @@ import (
 )
 
 // Place assigns replicas to partitions [from, from+partitions) as Kafka's StripedReplicaPlacer
-// does. Each partition gets the next live broker as its leader. No rack gets a second replica of a
-// partition before every rack has one, even if that puts a replica on a broker that is not live.
+// does. It puts the live brokers in an order in which racks alternate. In that order, the brokers
+// take turns as leaders. No rack gets a second replica of a partition before every rack has one,
+// even if that puts a replica on a broker that is not live.
+//
 // The result has the replicas of each partition, preferred leader first. The same arguments always
 // give the same result. The argument start is an index into the list of live brokers: it chooses
 // the leader of partition 0. Most callers vary it by topic, so that topics do not all begin on the

@@ -58,7 +58,8 @@ func handleDescribeLogDirs(_ context.Context, s *Server, r *request) reply {
 	return answer(resp)
 }
 
-// wantedTopic is one topic of a request with its partitions, ascending.
+// A wantedTopic is a topic that the request asks for. It has the requested partitions, in ascending
+// order.
 type wantedTopic struct {
 	topic      *metadata.Topic
 	partitions []*metadata.Partition

@@ -78,9 +78,9 @@ type transaction struct {
 	// The running transaction may have sent offsets for consumer groups. This set holds the shard
 	// number of each such group, not the offsets themselves.
 	offsets map[int32]bool
-	// inherited says that this set of shards may be incomplete: the producer may have sent offsets
-	// before this coordinator took the id over. Every takeover sets it, because the row never lists
-	// groups. It stays true until the transaction ends, or turns out not to exist.
+	// inherited is true if the map above may lack some shards. That is so after every takeover: the
+	// producer may have sent offsets to the former coordinator, and the row does not record for
+	// which groups. inherited stays true until the transaction ends, or turns out not to exist.
 	inherited bool
 
 	// undelivered are the decisions (commits or aborts) whose markers are not yet written to all of
@@ -89,8 +89,8 @@ type transaction struct {
 	// machine writes the row just for that. tidyAt is zero if there is nothing to drop.
 	undelivered []metadata.Decision
 	tidyAt      time.Time
-	// A former coordinator may have left undelivered decisions. Right after a takeover, the machine
-	// sends their markers again. announced is true once it has done so.
+	// A former coordinator may have left undelivered decisions. After a takeover, announced is
+	// false until the machine has sent their markers again.
 	announced bool
 
 	writing     *change   // the write to Postgres that is under way, or nil
@@ -247,8 +247,8 @@ func (t *transaction) save(c *change, verdict *metadata.OffsetVerdict) {
 	c.row.Version++
 	c.row.Participants = t.participantsWorthKeeping(c.row.Participants)
 
-	// c.row already lacks the delivered decisions. So this write drops them, and the separate write
-	// that was planned for tidyAt is no longer needed.
+	// The caller has made c.row with t.next, which leaves out the delivered decisions. So this
+	// write drops them, and the separate write that was planned for tidyAt is no longer needed.
 	t.tidyAt = time.Time{}
 	t.writing = c
 	t.do(write{metadata.TransactionWrite{Transaction: c.row, Offsets: verdict, Delete: c.gone}})

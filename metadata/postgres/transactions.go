@@ -16,7 +16,7 @@ import (
 //
 // As a side effect, the Store remembers the loaded rows that were written recently. If Postgres
 // loses these rows in a later failover, this broker can write them to Postgres again. The shard's
-// former owner remembers them, too, but it may be away then.
+// former owner remembers them, too, but that broker may be down when Postgres fails over.
 //
 // After a failover or a restore of Postgres, the database may lack commits or aborts that have
 // already been reported to clients. So the brokers first compare it with what they remember. That
@@ -190,8 +190,8 @@ const replaceTransactions = ` ORDER BY c.id
 // An attempt that got no answer may still run after later writes (see SaveTransactions). By then
 // the producer may have begun its next transaction in the same producer epoch. The late attempt
 // must not touch the offsets of that transaction. So the statement settles an id's offsets only if
-// the id's row has exactly the version of this write. The version cannot change between this check
-// and the commit, because saveTransactions has locked the row earlier in the same SQL transaction.
+// the id's row has exactly the version of this write. The statement saveTransactions has locked
+// that row already, so the version cannot change before the SQL transaction ends.
 //
 // One batch may hold the commits of two producers, each with an offset for the same group and
 // partition. A statement can change a row only once, so it stores only one of these two offsets. It
