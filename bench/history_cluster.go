@@ -26,6 +26,7 @@ import (
 const (
 	historyTopics    = 10
 	forkPartitions   = 8
+	forkedTopic      = "forked"
 	historyPatience  = 5 * time.Minute
 	defaultBuffersMB = 128 // of a Postgres as it comes
 )
@@ -111,7 +112,7 @@ func (h *history) end() error {
 
 // createTopics makes the topics without segments, and returns what makes those up.
 func (h *history) createTopics() (*segmentMaker, error) {
-	h.forked = &madeUpTopic{name: "forked", partitions: forkPartitions, segments: h.opt.forkGiB/forkPartitions + 2}
+	h.forked = &madeUpTopic{name: forkedTopic, partitions: forkPartitions, segments: h.opt.forkGiB/forkPartitions + 2}
 	for i := range historyTopics {
 		h.topics = append(h.topics, &madeUpTopic{name: fmt.Sprint("history-", i),
 			partitions: h.opt.partitions / historyTopics, segments: h.opt.segments / h.opt.partitions})

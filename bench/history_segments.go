@@ -16,7 +16,8 @@ import (
 )
 
 // A made-up segment has the default size of 1 GiB, and the records of an hour. Only two of its
-// chunks can be read: the first one and the one in the middle.
+// chunks can be read: the first one and the one in the middle. In the topic that is forked, so can
+// the one before the middle.
 const (
 	chunkBatches  = 16
 	segmentChunks = 254
@@ -122,7 +123,10 @@ func (m *segmentMaker) objects(t *madeUpTopic, partition int32, segment int) *ma
 	for i := range segmentChunks {
 		c := tiering.Chunk{Position: commitlog.Position(int64(i) * m.chunkBytes()), Length: int32(m.chunkBytes()),
 			FirstOffset: offsetOf(segment, i), MaxTimestamp: t.timeOf(segment, i)}
-		if (i == 0 || i == middleChunk) && segment < t.segments-1 {
+
+		// A fork reads the chunk before its cut, to see whether the last batch ends there.
+		isRead := i == 0 || i == middleChunk || i == middleChunk-1 && t.name == forkedTopic
+		if isRead && segment < t.segments-1 {
 			data := m.chunk(c)
 			c.CRC32C = crc32.Checksum(data, castagnoli)
 			made.chunks[int64(c.Position)] = data
