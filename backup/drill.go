@@ -106,6 +106,8 @@ func (d Drill) Run(ctx context.Context, now time.Time) (out Outcome, err error) 
 	}()
 
 	began := time.Now()
+	survey := BeginSurvey(ctx, d.Bucket)
+	defer survey.Stop()
 	c, err := Rebuild(ctx, d.Bucket, scratch, d.Until, d.Logger)
 	if err != nil {
 		return out, err
@@ -115,7 +117,7 @@ func (d Drill) Run(ctx context.Context, now time.Time) (out Outcome, err error) 
 		return out, err
 	}
 	defer restored.Close()
-	differences, err := Reconcile(ctx, d.Bucket, restored)
+	differences, err := survey.Reconcile(ctx, restored)
 	if err != nil {
 		return out, err
 	}

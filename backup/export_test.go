@@ -3,7 +3,16 @@ package backup
 import (
 	"context"
 	"time"
+
+	"varve/tiering"
 )
+
+// Reconcile lists bucket, and reconciles m with it.
+func Reconcile(ctx context.Context, bucket tiering.Bucket, m Manifest) (Differences, error) {
+	survey := BeginSurvey(ctx, bucket)
+	defer survey.Stop()
+	return survey.Reconcile(ctx, m)
+}
 
 // ThinOut does what Run does after it has saved a checkpoint.
 func (w *Writer) ThinOut(ctx context.Context) { w.thinOut(ctx) }

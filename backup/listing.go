@@ -18,35 +18,92 @@ import (
 // milliseconds, and a million segments need thousands.
 const requestsAtOnce = 32
 
-// objects are those of one segment in the bucket.
+// A Survey lists the segments of a bucket in the background. For a million segments that takes most
+// of a minute, and so does Rebuild. So a restore lets both work at the same time.
+type Survey struct {
+	bucket tiering.Bucket
+	cancel context.CancelFunc
+
+	// The survey's goroutine owns found and err until it closes done.
+	done  chan struct{}
+	found map[uuid.UUID]objects
+	err   error
+}
+
+// BeginSurvey begins to list bucket. The survey may miss uploads that end from now on, so a restore
+// has to take the bucket over first. The caller has to call Stop.
+func BeginSurvey(ctx context.Context, bucket tiering.Bucket) *Survey {
+	ctx, cancel := context.WithCancel(ctx)
+	s := &Survey{bucket: bucket, cancel: cancel, done: make(chan struct{})}
+	go func() {
+		defer close(s.done)
+		s.found, s.err = listSegments(ctx, bucket)
+	}()
+	return s
+}
+
+// Stop ends the listing, and waits until its requests have returned.
+func (s *Survey) Stop() {
+	s.cancel()
+	<-s.done
+}
+
+// wait returns the segments of which the listing has found any object.
+func (s *Survey) wait(ctx context.Context) (map[uuid.UUID]objects, error) {
+	select {
+	case <-s.done:
+		return s.found, s.err
+	case <-ctx.Done():
+		return nil, ctx.Err()
+	}
+}
+
+// objects are those of one segment in the bucket. The struct has only what their keys and sizes
+// say, because a restore keeps millions of them.
 type objects struct {
-	// unknown has what their keys and sizes say. It is nil if the manifest knows more of the
-	// segment than that its upload had begun: that holds for nearly all, of perhaps millions.
-	unknown  *metadata.RemoteSegment
-	log, idx bool
+	partition             metadata.TopicPartition
+	leaderEpoch           int32
+	baseOffset, endOffset int64
+	logBytes, idxBytes    int64
+	log, idx              bool // the bucket has that object
+}
+
+// objectsOf returns the objects of seg, of which none was found yet.
+func objectsOf(seg *metadata.RemoteSegment) objects {
+	return objects{partition: seg.TopicPartition, leaderEpoch: seg.LeaderEpoch, baseOffset: seg.BaseOffset,
+		endOffset: seg.EndOffset}
 }
 
 func (o objects) whole() bool { return o.log && o.idx }
 
-// listSegments returns the segments of which the bucket has any object. states are those that the
-// manifest has.
-func listSegments(ctx context.Context, bucket tiering.Bucket,
-	states map[uuid.UUID]metadata.SegmentState) (map[uuid.UUID]objects, error) {
-	found := make(map[uuid.UUID]objects, len(states))
+// with adds the log or the bundle, which has size bytes.
+func (o objects) with(isLog bool, size int64) objects {
+	if isLog {
+		o.log = true
+		o.logBytes = size
+	} else {
+		o.idx = true
+		o.idxBytes = size
+	}
+	return o
+}
+
+// listSegments returns the segments of which the bucket has any object.
+func listSegments(ctx context.Context, bucket tiering.Bucket) (map[uuid.UUID]objects, error) {
+	found := map[uuid.UUID]objects{}
 	var mu sync.Mutex
 	note := func(o tiering.ObjectInfo) bool {
 		seg, isLog, ok := tiering.ParseKey(o.Key)
 		if !ok {
 			return true
 		}
-		state, known := states[seg.ID]
 
 		// All listers call this.
 		mu.Lock()
 		defer mu.Unlock()
-		has := found[seg.ID]
-		if has.unknown == nil && (!known || state == metadata.SegmentIntent) {
-			has.unknown = new(seg)
+		has, seen := found[seg.ID]
+		if !seen {
+			has = objectsOf(&seg)
 		}
 		found[seg.ID] = has.with(isLog, o.Size)
 		return true
@@ -60,28 +117,19 @@ func listSegments(ctx context.Context, bucket tiering.Bucket,
 	return found, listers.Wait()
 }
 
-// with adds the log or the bundle, which has size bytes.
-func (o objects) with(isLog bool, size int64) objects {
-	o.log = o.log || isLog
-	o.idx = o.idx || !isLog
-	switch {
-	case o.unknown == nil:
-	case isLog:
-		o.unknown.LogBytes = size
-	default:
-		o.unknown.IdxBytes = size
-	}
-	return o
-}
-
 // unknown returns the segments that are whole in the bucket, and of which the manifest knows
-// nothing, or only that their upload had begun. They are in the order of their offsets. Of two
-// uploads of the same offsets that of the later leader comes first.
-func unknown(found map[uuid.UUID]objects) (segments []metadata.RemoteSegment) {
-	for _, o := range found {
-		if o.whole() && o.unknown != nil {
-			segments = append(segments, *o.unknown)
+// nothing, or only that their upload had begun. states are those that the manifest has. The
+// segments are in the order of their offsets. Of two uploads of the same offsets that of the later
+// leader comes first.
+func unknown(found map[uuid.UUID]objects,
+	states map[uuid.UUID]metadata.SegmentState) (segments []metadata.RemoteSegment) {
+	for id, o := range found {
+		if state, known := states[id]; !o.whole() || known && state != metadata.SegmentIntent {
+			continue
 		}
+		segments = append(segments, metadata.RemoteSegment{ID: id, TopicPartition: o.partition,
+			BaseOffset: o.baseOffset, EndOffset: o.endOffset, LeaderEpoch: o.leaderEpoch, LogBytes: o.logBytes,
+			IdxBytes: o.idxBytes})
 	}
 
 	slices.SortFunc(segments, func(a, b metadata.RemoteSegment) int {

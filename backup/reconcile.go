@@ -47,8 +47,8 @@ type Differences struct {
 const forgetBatch = 10_000
 
 // Reconcile makes live in m what was uploaded after its checkpoint was taken, and forgets what was
-// deleted since.
-func Reconcile(ctx context.Context, bucket tiering.Bucket, m Manifest) (d Differences, err error) {
+// deleted since. It waits for the end of the listing, and may be called once.
+func (s *Survey) Reconcile(ctx context.Context, m Manifest) (d Differences, err error) {
 	states := map[uuid.UUID]metadata.SegmentState{}
 	shares := map[uuid.UUID]uuid.UUID{} // of forks: whose objects a segment has
 	err = m.EachSegment(ctx, func(id, objects uuid.UUID, state metadata.SegmentState) {
@@ -61,9 +61,9 @@ func Reconcile(ctx context.Context, bucket tiering.Bucket, m Manifest) (d Differ
 		return d, err
 	}
 
-	found, err := listSegments(ctx, bucket, states)
+	found, err := s.wait(ctx)
 	if err == nil {
-		err = findUnlisted(ctx, bucket, m, states, shares, found)
+		err = findUnlisted(ctx, s.bucket, m, states, shares, found)
 	}
 	if err != nil {
 		return d, err
@@ -88,8 +88,8 @@ func Reconcile(ctx context.Context, bucket tiering.Bucket, m Manifest) (d Differ
 
 	// The database has no partitions that were created after the checkpoint. The
 	// highest one with a segment says how many the topic has at least.
-	segments := unknown(found)
-	a := adoption{bucket: bucket, manifest: m, partitions: map[metadata.TopicID]int{}}
+	segments := unknown(found, states)
+	a := adoption{bucket: s.bucket, manifest: m, partitions: map[metadata.TopicID]int{}}
 	for _, seg := range segments {
 		tp := seg.TopicPartition
 		a.partitions[tp.TopicID] = max(a.partitions[tp.TopicID], int(tp.Partition)+1)

@@ -60,11 +60,7 @@ func findUnlisted(ctx context.Context, bucket tiering.Bucket, m Manifest, states
 // statObjects returns what a listing that is not late says of a segment. It does not ask for the
 // bundle of a segment whose log is missing.
 func statObjects(ctx context.Context, bucket tiering.Bucket, row *metadata.RemoteSegment) (o objects, err error) {
-	if row.State == metadata.SegmentIntent {
-		named, _, _ := tiering.ParseKey(tiering.LogKey(row))
-		o.unknown = &named
-	}
-
+	o = objectsOf(row)
 	info, err := bucket.Stat(ctx, tiering.LogKey(row))
 	if err == nil {
 		o = o.with(true, info.Size)

@@ -143,6 +143,10 @@ func (r restoring) restore(ctx context.Context, bucket tiering.Bucket, url strin
 	}
 	report.say("the bucket is taken over: brokers with another database may neither write nor delete there")
 
+	// The listing of the bucket needs no database, so it runs while Postgres is filled.
+	survey := backup.BeginSurvey(ctx, bucket)
+	defer survey.Stop()
+
 	err = r.fill(ctx, bucket, url, until, report)
 	switch {
 	case isPostgresAway(err):
@@ -160,7 +164,10 @@ func (r restoring) restore(ctx context.Context, bucket tiering.Bucket, url strin
 	}
 	defer store.Close()
 
-	err = r.mend(ctx, bucket, owner, store, report)
+	differences, err := survey.Reconcile(ctx, store)
+	if err == nil {
+		err = r.finish(ctx, bucket, owner, store, differences, report)
+	}
 	if err != nil && !errors.Is(err, errOvertaken) {
 		return mayBeRepeated(explained(err))
 	}
@@ -252,14 +259,9 @@ func (r restoring) places() (bucket, url string, err error) {
 	return set["varve.bucket.url"], url, err
 }
 
-// mend brings the restored metadata and the bucket together, and tells what is missing.
-func (r restoring) mend(ctx context.Context, bucket tiering.Bucket, owner tiering.Owner, store *postgres.Store,
-	report *restoreReport) error {
-	d, err := backup.Reconcile(ctx, bucket, store)
-	if err != nil {
-		return err
-	}
-
+// finish tells what is missing, and opens the database to brokers.
+func (r restoring) finish(ctx context.Context, bucket tiering.Bucket, owner tiering.Owner, store *postgres.Store,
+	d backup.Differences, report *restoreReport) error {
 	report.tellDifferences(d)
 	if err := report.tellHoles(ctx, store, d); err != nil {
 		return err

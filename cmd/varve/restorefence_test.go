@@ -13,6 +13,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -265,7 +266,7 @@ func TestARestoreTakesTheLastBackupBeforeTheFence(t *testing.T) {
 }
 
 // beforeFilling is a bucket that calls do when a restore chooses the backup to fill the database
-// from. That is its second listing: the first one belongs to its checks.
+// from. That is its second listing of backups: the first one belongs to its checks.
 type beforeFilling struct {
 	tiering.Bucket
 	do       func() error
@@ -273,7 +274,7 @@ type beforeFilling struct {
 }
 
 func (b *beforeFilling) List(ctx context.Context, prefix, after string, f func(tiering.ObjectInfo) bool) error {
-	if b.listings.Add(1) == 2 {
+	if strings.HasPrefix(prefix, "backup/") && b.listings.Add(1) == 2 {
 		if err := b.do(); err != nil {
 			return err
 		}
@@ -295,6 +296,47 @@ func TestASlowRestoreTakesNoBucketBack(t *testing.T) {
 		t.Error("brokers start with both databases")
 	}
 	wantRestored(t, second, restoreWithDisks)
+}
+
+// onSegmentListing is a bucket that calls do before it lists the first prefix of segments.
+type onSegmentListing struct {
+	tiering.Bucket
+	do func()
+}
+
+func (b onSegmentListing) List(ctx context.Context, prefix, after string, f func(tiering.ObjectInfo) bool) error {
+	if prefix == tiering.Spread()[0] {
+		b.do()
+	}
+	return b.Bucket.List(ctx, prefix, after, f)
+}
+
+// TestARestoreListsWhileItFills: both steps take long for a large cluster, so the listing of
+// segments does not wait for the database. But it waits for the fence: otherwise it would miss what
+// the old cluster uploads until then.
+func TestARestoreListsWhileItFills(t *testing.T) {
+	lost := newLostCluster(t)
+	c := testfault.OpenCluster(t, testpg.URL(t), lost.Bucket)
+
+	listing := make(chan struct{})
+	listed := onSegmentListing{lost.Bucket, func() {
+		if isAccepted(t, lost) {
+			t.Error("the listing has begun, and the bucket still belongs to the old cluster")
+		}
+		close(listing)
+	}}
+	err := restoreWithDisks.run(t.Context(), c.URL, &beforeFilling{Bucket: listed, do: func() error {
+		select {
+		case <-listing:
+			return nil
+		case <-time.After(time.Minute):
+			return errors.New("the listing of segments has not begun")
+		}
+	}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	wantRestored(t, c, restoreWithDisks)
 }
 
 // TestDamagedBackupsFenceNobody: the bucket lists backups, and none of them can be read.
