@@ -3,7 +3,7 @@
 KAFKA_HOME ?= $(HOME)/.cache/varve-reference-kafka
 
 .PHONY: help run build build-all test test-all test-race test-unraced test-sweeps test-clients test-e2e test-cluster test-authorization test-transactions test-pipelines test-together test-postgres test-stores test-upgrade test-differential fuzz bench staticcheck vet simulate simulate-mutants
-.PHONY: packages test-install
+.PHONY: packages test-install test-bench
 
 run: build ## build varve and start a broker for development
 	bin/varve dev
@@ -24,7 +24,7 @@ vet: ## go vet, end-to-end programs included
 test: vet ## the tests a contributor needs; they bring their own Postgres and MinIO
 	go test -timeout 20m ./... ./testdata/flights
 
-test-all: staticcheck test-unraced test-race test-sweeps test-clients test-differential test-together fuzz build-all ## everything, real clients and MinIO included; .ci/install installs what it needs
+test-all: staticcheck test-unraced test-race test-sweeps test-clients test-differential test-together test-bench fuzz build-all ## everything, real clients and MinIO included; .ci/install installs what it needs
 
 build-all: ## cross builds
 	GOOS=linux GOARCH=arm64 CGO_ENABLED=0 go build -o /dev/null ./cmd/varve
@@ -46,6 +46,9 @@ fuzz: ## each fuzz target for some thousand inputs
 
 bench: build ## Varve and Kafka side by side: about an hour; writes docs/benchmarks.md
 	go run ./bench -out docs/benchmarks.md
+
+test-bench: build ## whether the measures of restore, segments, checkpoints and fork still work, on a small history
+	go run ./bench -pairs 1 -history-partitions 60 -history-segments 1200 -fork-gib 16 -measures restore,segments,checkpoints,fork
 
 # Races need goroutines. What has one alone, and only counts, costs minutes here; so do large objects, which the tests with
 # a real store have.

@@ -23,7 +23,7 @@ const patience = 2 * time.Minute
 // path is the PATH of all commands on a machine.
 const path = "PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 
-// boot is the first process of a machine. It gets an empty directory, and the one with the
+// boot begins the first process of a machine. It gets an empty directory, and the one with the
 // packages. After pivot_root, no path leads to a file of the host that can be written.
 const boot = `set -eu
 mount --make-rprivate /
@@ -45,8 +45,6 @@ pivot_root . run/host
 cd /
 umount -l /run/host
 ip link set lo up
-echo booted
-read -r _ || true
 `
 
 // A machine has this one's programs, and its own files, processes and network. What is written
@@ -84,10 +82,17 @@ func need(t *testing.T, programs ...string) {
 // startMachine returns a machine that has the directory packages at /mnt.
 func startMachine(t *testing.T, packages string) *machine {
 	t.Helper()
-	first := exec.Command("bash", "-c", boot, "boot", t.TempDir(), packages)
+	return bootMachine(t, packages, "echo booted; read -r _ || true", syscall.SysProcAttr{})
+}
+
+// bootMachine is startMachine with a first process that goes on with the script then, and has attr.
+// The script has to print "booted", and to end when its input does.
+func bootMachine(t *testing.T, packages, then string, attr syscall.SysProcAttr) *machine {
+	t.Helper()
+	first := exec.Command("bash", "-c", boot+then, "boot", t.TempDir(), packages)
 	first.Env = []string{path}
-	first.SysProcAttr = &syscall.SysProcAttr{
-		Cloneflags: syscall.CLONE_NEWNS | syscall.CLONE_NEWPID | syscall.CLONE_NEWNET | syscall.CLONE_NEWIPC}
+	attr.Cloneflags |= syscall.CLONE_NEWNS | syscall.CLONE_NEWPID | syscall.CLONE_NEWNET | syscall.CLONE_NEWIPC
+	first.SysProcAttr = &attr
 
 	// The first process ends when its input does, so also when the test's process is killed.
 	input, err := first.StdinPipe()

@@ -10,7 +10,7 @@ import (
 )
 
 // standInForSystemd has the scripts of packages believe that systemd runs. The stand-in only notes
-// what systemctl is asked: the real one would need control groups of the host.
+// what systemctl is asked. TestUnderSystemd has the real one, which needs control groups.
 func (m *machine) standInForSystemd() {
 	m.run("root", `mkdir -p /run/systemd/system
 touch /run/asked
