@@ -19,7 +19,8 @@ const (
 	outagePause = 500 * time.Millisecond
 )
 
-// phase is what a loop does with requests.
+// A phase is the state of a shard on this broker. It decides whether the loop serves requests or
+// refuses them.
 type phase int8
 
 const (
@@ -60,7 +61,7 @@ type loop[M Machine[E, F], E, F any] struct {
 	// request that is being handled, or nil.
 	current AnyReply
 	// unanswered lists the requests that had to wait for their answers. Some may have been answered
-	// since. The loop drops those when the list gets longer than sweepAt.
+	// since. The loop removes the answered ones when the list gets longer than sweepAt.
 	unanswered []AnyReply
 	sweepAt    int
 
@@ -275,7 +276,7 @@ func (l *loop[M, E, F]) stateChanged(e *entry, state string) {
 	}
 }
 
-// busy returns true if more requests wait. While requests wait, a machine may put work off (see
+// busy returns true if requests wait in the mailbox. While they do, a machine may put work off (see
 // Shard.Later), because a waiting request may make that work unnecessary. Work must not be put off
 // for ever, so busy returns false once the work has waited for mailboxSize rounds of the loop.
 func (l *loop[M, E, F]) busy() bool { return len(l.mail) > 0 && l.putOff < mailboxSize }
@@ -314,8 +315,8 @@ func (l *loop[M, E, F]) ring() {
 		// Two cases lead here.
 		//
 		// In the first case, the shell knows that Postgres is away. The machines' Clock stands
-		// still then, so no timer can be set to the deadline. The shell asks Postgres again and
-		// again until it is back.
+		// still then, so the loop cannot tell when the deadline will come. The shell asks Postgres
+		// again and again until it is back.
 		//
 		// In the second case, the deadline has come, and the shell knows of no outage. But it
 		// notices an outage only when a call fails. Group members and transactions must not time

@@ -18,7 +18,8 @@ import (
 // Ping.
 //
 // Each group and each transactional id has a state machine, or machine for short. A machine's key
-// is its group id or its transactional id.
+// is its group id or its transactional id. The keys are spread over shards, and one broker owns
+// each shard.
 type Config[M Machine[E, F], E, F any] struct {
 	Self metadata.BrokerID
 
@@ -43,11 +44,11 @@ type Config[M Machine[E, F], E, F any] struct {
 	// Ping sends Postgres a trivial query, to see whether it is there.
 	Ping func(ctx context.Context) error
 
-	// An image is a snapshot of the cluster's metadata. Concerns returns true if machines have to
-	// be told about the change between two images. The older image is the last one for which
-	// Concerns returned true, or nil if there is none yet. When Concerns returns true, all machines
-	// get the event ImageChanged. Optional: without Concerns, machines never see an image.
-	Concerns     func(before, now *metadata.Image) bool
+	// Concerns decides whether the machines are told about a new image, which is a snapshot of the
+	// cluster's metadata. It compares newImage with oldImage. oldImage is the image that the
+	// machines were last told about, or nil. If Concerns returns true, all machines get the event
+	// ImageChanged. Optional: without Concerns, machines never see an image.
+	Concerns     func(oldImage, newImage *metadata.Image) bool
 	ImageChanged E
 
 	// StateChanged is called when a machine goes from one state to another. For a new machine, the
@@ -62,7 +63,8 @@ type Config[M Machine[E, F], E, F any] struct {
 	PostgresTime func() (now time.Time, sure bool)
 
 	// Replaced returns true if this broker is cut off from Postgres, and other brokers have taken
-	// over its shards. The broker's image cannot show that. Optional.
+	// over its shards. The broker cannot learn that from its image, because it gets no new image
+	// while it is cut off. Optional.
 	Replaced func() bool
 
 	// Panicked is called for each panic that the shell survives, so that a metric can count them.
@@ -111,8 +113,10 @@ func New[M Machine[E, F], E, F any](cfg Config[M, E, F]) *Shell[M, E, F] {
 }
 
 // Close answers all requests with COORDINATOR_NOT_AVAILABLE, and returns when all goroutines have
-// ended. Close cancels the writes to Postgres that run under the shell's context (see Try). If the
-// caller runs writes under a context of its own, it must cancel them before it calls Close.
+// ended. Close cancels the calls to Postgres that Try makes.
+//
+// Work that CarryOut has started may also call Postgres without Try, with a context of its own.
+// Close blocks until such a call returns. So cancel that context before you call Close.
 func (s *Shell[M, E, F]) Close() {
 	s.cancel()
 	s.work.Wait()

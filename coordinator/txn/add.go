@@ -77,7 +77,7 @@ func (e add) deny(t *transaction, at coordinator.Moment, err *kerr.Error) {
 func (e add) join(t *transaction, at coordinator.Moment) {
 	t.touch(e.partitions, at)
 	for _, shard := range e.offsets {
-		t.offsets[shard] = true
+		t.offsetShards[shard] = true
 	}
 	t.do(answer[struct{}]{to: e.reply})
 }
@@ -88,14 +88,14 @@ func (e add) verify(t *transaction, at coordinator.Moment) {
 	// After a change of coordinators nobody knows which participants the transaction has
 	// declared. Then all in the row count as declared.
 	missing := slices.ContainsFunc(e.partitions, func(p metadata.TopicPartition) bool {
-		return !t.touched[p] && !(t.unsure && slices.Contains(t.row.Participants, p))
+		return !t.touched[p] && !(t.writesUnknown && slices.Contains(t.row.Participants, p))
 	})
 
-	unannounced := slices.ContainsFunc(e.offsets, func(shard int32) bool { return !t.offsets[shard] })
+	unannounced := slices.ContainsFunc(e.offsets, func(shard int32) bool { return !t.offsetShards[shard] })
 
 	// The row does not list groups. A group counts as declared if a former coordinator may have
 	// heard of it.
-	if !t.mayRun() || missing || unannounced && !t.inherited {
+	if !t.mayRun() || missing || unannounced && !t.offsetsUnknown {
 		e.deny(t, at, kerr.TransactionAbortable)
 		return
 	}
@@ -153,7 +153,7 @@ func (t *transaction) touch(partitions []metadata.TopicPartition, at coordinator
 
 	// A former coordinator may have left a transaction. That counts as begun when the present
 	// coordinator first hears of it.
-	firstSign := !t.running || t.unsure && !t.heardOf()
+	firstSign := !t.running || t.writesUnknown && !t.heardOf()
 	if firstSign {
 		t.running = true
 		t.startTime = at.Now
@@ -168,7 +168,7 @@ func (t *transaction) touch(partitions []metadata.TopicPartition, at coordinator
 
 // heardOf returns true if the producer has made anything a part of the running transaction since
 // this coordinator took over.
-func (t *transaction) heardOf() bool { return len(t.touched)+len(t.offsets) > 0 }
+func (t *transaction) heardOf() bool { return len(t.touched)+len(t.offsetShards) > 0 }
 
 // undeliveredTo returns true if one of the partitions still lacks the marker of a transaction that
 // the producer has ended in its present epoch.

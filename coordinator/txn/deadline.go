@@ -98,7 +98,7 @@ func (t *transaction) timeOut() {
 		return
 	}
 
-	if t.unsure && !t.heardOf() {
+	if t.writesUnknown && !t.heardOf() {
 		t.probing = true
 		t.do(probe{t.row.Producer, t.row.Participants})
 		return
@@ -136,19 +136,19 @@ type probed struct {
 func (e probed) applyTo(t *transaction, at coordinator.Moment) {
 	t.probing = false
 	switch {
-	case !t.unsure, t.heardOf():
+	case !t.writesUnknown, t.heardOf():
 		// The producer has begun or ended a transaction since the leaders were asked.
 	case e.open:
 		// The time-out is still due, so the next tick aborts the transaction.
-		t.unsure = false
+		t.writesUnknown = false
 		for _, p := range t.row.Participants {
 			t.touched[p] = true
 		}
 	case !e.known:
 		t.startTime = at.Now // ask again after another timeout
 	default:
-		t.unsure = false
+		t.writesUnknown = false
 		t.running = false
-		t.inherited = false
+		t.offsetsUnknown = false
 	}
 }

@@ -59,7 +59,7 @@ func (e finish) applyTo(t *transaction, at coordinator.Moment) {
 // one epoch for all transactions may also be ending a new one in which it has written nothing.
 // These cases look the same, and have the same answer.
 func (e finish) repeats(t *transaction) bool {
-	if t.running && !t.unsure {
+	if t.running && !t.writesUnknown {
 		return false
 	}
 	if !e.renews {
@@ -91,7 +91,7 @@ func (e finish) runs(t *transaction) bool {
 // mayRun returns false if certainly no transaction runs. After a change of coordinators that can be
 // certain only for a client with one epoch for all: if its next transaction ran, Postgres would
 // know.
-func (t *transaction) mayRun() bool { return t.running && !(t.unsure && t.endedInThisEpoch()) }
+func (t *transaction) mayRun() bool { return t.running && !(t.writesUnknown && t.endedInThisEpoch()) }
 
 // endedInThisEpoch returns true if the last transaction had the producer's present epoch: then its
 // client has one epoch for all. If EndTxn gave the client a new epoch, the row has the old one in
@@ -153,7 +153,7 @@ func (t *transaction) decision(commit, fences bool) *metadata.Decision {
 	// A new coordinator does not know which participants were touched. It takes all: a marker
 	// does no harm where nothing is open.
 	for _, p := range t.row.Participants {
-		if t.unsure || t.touched[p] {
+		if t.writesUnknown || t.touched[p] {
 			d.Left = append(d.Left, p)
 		}
 	}
@@ -164,10 +164,10 @@ func (t *transaction) decision(commit, fences bool) *metadata.Decision {
 // delivered. d is nil if no transaction ran.
 func (t *transaction) end(d *metadata.Decision) {
 	t.running = false
-	t.unsure = false
-	t.inherited = false
+	t.writesUnknown = false
+	t.offsetsUnknown = false
 	clear(t.touched)
-	clear(t.offsets)
+	clear(t.offsetShards)
 
 	if d == nil || len(d.Left) == 0 {
 		return

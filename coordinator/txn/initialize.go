@@ -92,7 +92,7 @@ func (e initialize) takeOver(t *transaction, at coordinator.Moment) {
 // the same. A client that has not heard of its new epoch runs no transaction in it, whatever a new
 // coordinator has to assume.
 func (e initialize) repeats(t *transaction) bool {
-	return e.known.ID >= 0 && e.known == t.row.Previous && (!t.running || t.unsure)
+	return e.known.ID >= 0 && e.known == t.row.Previous && (!t.running || t.writesUnknown)
 }
 
 // mayTakeOver returns false if the client was a producer that another one has replaced meanwhile. A

@@ -28,12 +28,12 @@ func restore(row metadata.Transaction, changed time.Time, expiry time.Duration, 
 	}
 
 	t.running = true
-	t.inherited = true
+	t.offsetsUnknown = true
 	t.startTime = at.Now
 
 	// Postgres knows of a running transaction only if its client has one epoch for all.
-	t.unsure = row.Outcome != metadata.Undecided
-	if !t.unsure {
+	t.writesUnknown = row.Outcome != metadata.Undecided
+	if !t.writesUnknown {
 		for _, p := range row.Participants {
 			t.touched[p] = true
 		}

@@ -44,9 +44,9 @@ type transaction struct {
 	// clients get a new epoch for each transaction, and the machine writes no mark for them. Their
 	// row can look the same whether a transaction is open or not.
 	//
-	// So a coordinator that takes the id over always assumes that a transaction is under way. If
-	// the row's Outcome is Undecided, that is certain. Otherwise the transaction is only a guess,
-	// until the producer or the participants tell more (see unsure).
+	// In a takeover, this broker becomes the id's coordinator, and loads the row. It then always
+	// assumes that a transaction is under way. If the row's Outcome is Undecided, that is certain.
+	// Otherwise the transaction is only a guess, until the producer or the participants tell more.
 	running bool
 
 	// startTime is when the running transaction started. A takeover sets it to the current time. If
@@ -54,15 +54,16 @@ type transaction struct {
 	// partition or offsets.
 	startTime time.Time
 
-	// unsure says that this coordinator has taken over an id whose row is not marked Undecided. It
-	// does not know what the producer wrote before the takeover. So it assumes that a transaction
-	// has written to every participant in the row.
+	// After a takeover, the coordinator does not know what the producer wrote, so it assumes writes
+	// to every participant in the row. If the row's Outcome is Undecided, a transaction is
+	// certainly open: the takeover puts all participants into t.touched, and writesUnknown stays
+	// false. Otherwise the producer may have written nothing at all, and the takeover sets
+	// writesUnknown.
 	//
-	// If the producer later adds a partition or offsets, a transaction certainly runs (see
-	// heardOf). But the earlier writes are still unknown, so unsure stays true until the
-	// transaction ends. If the producer stays silent instead, the coordinator asks the participants
-	// whether a transaction is open. Their answer clears unsure.
-	unsure bool
+	// writesUnknown becomes false when the transaction ends. If the producer stays silent, the
+	// coordinator asks the participants whether a transaction is open. Their answer also sets
+	// writesUnknown to false.
+	writesUnknown bool
 	// probing is true while the coordinator waits for that answer (see probe).
 	probing bool
 
@@ -75,13 +76,13 @@ type transaction struct {
 	usedIn map[metadata.TopicPartition]int
 	number int // the number of the running transaction, or else of the last one
 
-	// The running transaction may have sent offsets for consumer groups. This set holds the shard
-	// number of each such group, not the offsets themselves.
-	offsets map[int32]bool
-	// inherited is true if the map above may lack some shards. That is so after every takeover: the
-	// producer may have sent offsets to the former coordinator, and the row does not record for
-	// which groups. inherited stays true until the transaction ends, or turns out not to exist.
-	inherited bool
+	// The running transaction may have sent offsets for consumer groups. These offsets wait in
+	// Postgres. offsetShards is the set of the group coordinator's shards that have those groups.
+	offsetShards map[int32]bool
+	// offsetsUnknown is true if t.offsetShards may be incomplete. That is so after every takeover:
+	// the producer may have sent offsets to the former coordinator, and the row does not record for
+	// which groups. The field stays true until the transaction ends, or turns out not to exist.
+	offsetsUnknown bool
 
 	// undelivered are the decisions (commits or aborts) whose markers are not yet written to all of
 	// their partitions. The row in Postgres may also list decisions that are delivered by now. The
@@ -131,13 +132,13 @@ type request interface {
 
 func newTransaction(id string, shard int32, expiry time.Duration, at coordinator.Moment) *transaction {
 	return &transaction{
-		row:       metadata.Transaction{ID: id, Shard: shard, Producer: noProducer, Previous: noProducer},
-		touched:   map[metadata.TopicPartition]bool{},
-		usedIn:    map[metadata.TopicPartition]int{},
-		offsets:   map[int32]bool{},
-		announced: true,
-		idleAt:    at.Now,
-		expiry:    expiry,
+		row:          metadata.Transaction{ID: id, Shard: shard, Producer: noProducer, Previous: noProducer},
+		touched:      map[metadata.TopicPartition]bool{},
+		usedIn:       map[metadata.TopicPartition]int{},
+		offsetShards: map[int32]bool{},
+		announced:    true,
+		idleAt:       at.Now,
+		expiry:       expiry,
 	}
 }
 
@@ -156,7 +157,7 @@ func (t *transaction) Disposable() bool {
 
 // ongoing returns true if a transaction certainly runs. It returns false if none runs, or if the
 // transaction is only a guess.
-func (t *transaction) ongoing() bool { return t.running && (!t.unsure || t.heardOf()) }
+func (t *transaction) ongoing() bool { return t.running && (!t.writesUnknown || t.heardOf()) }
 
 // State implements coordinator.Machine, with Kafka's names.
 func (t *transaction) State() string {
@@ -247,8 +248,8 @@ func (t *transaction) save(c *change, verdict *metadata.OffsetVerdict) {
 	c.row.Version++
 	c.row.Participants = t.participantsWorthKeeping(c.row.Participants)
 
-	// The caller has made c.row with t.next, which leaves out the delivered decisions. So this
-	// write drops them, and the separate write that was planned for tidyAt is no longer needed.
+	// Every write also removes the delivered decisions from the row (see t.next). So the separate
+	// write that was planned for that at tidyAt is no longer needed.
 	t.tidyAt = time.Time{}
 	t.writing = c
 	t.do(write{metadata.TransactionWrite{Transaction: c.row, Offsets: verdict, Delete: c.gone}})

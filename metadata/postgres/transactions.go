@@ -14,9 +14,9 @@ import (
 // LoadTransactions reads the rows of all transactional ids in a shard. The shard's new owner calls
 // it. It fails with NOT_COORDINATOR if the given epoch is no longer the shard's epoch.
 //
-// As a side effect, the Store remembers the loaded rows that were written recently. If Postgres
-// loses these rows in a later failover, this broker can write them to Postgres again. The shard's
-// former owner remembers them, too, but that broker may be down when Postgres fails over.
+// The Store keeps a copy of each loaded row that has changed recently. If a failover of Postgres
+// loses that change, the Store writes the row again. The shard's former owner has such copies, too,
+// but that broker may be down when Postgres fails over.
 //
 // After a failover or a restore of Postgres, the database may lack commits or aborts that have
 // already been reported to clients. So the brokers first compare it with what they remember. That
@@ -64,9 +64,12 @@ func scanTransaction(row pgx.CollectableRow) (metadata.Transaction, error) {
 // transaction then commits or drops those offsets.
 //
 // The returned slice has one entry per shard: nil, or NOT_COORDINATOR if the shard's epoch is
-// stale. Nothing is written for a refused shard; the other shards are written all the same. If err
-// is not nil, nothing is written, unless Postgres did not answer: then everything may have been
-// written. A call without shards only asks whether Postgres is there.
+// stale. Nothing is written for a refused shard; the other shards are written all the same.
+//
+// If Postgres answers with an error, nothing is written. If Postgres does not answer, the caller
+// gets an error, too, but cannot know whether the write took place.
+//
+// A call without shards only asks whether Postgres is there.
 func (s *Store) SaveTransactions(ctx context.Context, shards []metadata.ShardTransactions) (refused []error,
 	err error) {
 	rows, err := newTransactionRows(shards)
@@ -150,8 +153,8 @@ const lockSettledTopics = `SELECT FROM topic
 
 // lockShards returns the epochs of shards, and keeps them from changing.
 //
-// The subquery around the array hides the array's length from the planner. If the planner saw that
-// the array is short, a plan for just that array would look cheaper than the cached, generic plan.
+// The statement passes $1 through a subquery, to hide its length from the planner. If the planner
+// saw that $1 is short, a plan for just that value would look cheaper than the cached, generic one.
 // Postgres would then plan the statement anew at each call, and planning takes longer than running
 // it. The statements that lock topics use the same trick.
 const lockShards = `SELECT shard, epoch FROM coordinator_shard
@@ -190,12 +193,12 @@ const replaceTransactions = ` ORDER BY c.id
 // An attempt that got no answer may still run after later writes (see SaveTransactions). By then
 // the producer may have begun its next transaction in the same producer epoch. The late attempt
 // must not touch the offsets of that transaction. So the statement settles an id's offsets only if
-// the id's row has exactly the version of this write. The statement saveTransactions has locked
-// that row already, so the version cannot change before the SQL transaction ends.
+// the id's row has exactly the version of this write. An earlier statement of the batch has locked
+// that row, so the version cannot change before the SQL transaction ends.
 //
 // One batch may hold the commits of two producers, each with an offset for the same group and
-// partition. A statement can change a row only once, so it stores only one of these two offsets. It
-// takes the higher one, so that the group's consumers process no record twice.
+// partition. Postgres lets a statement change a row only once, so settleOffsets has to choose. It
+// stores the higher offset, so that the group's consumers process no record twice.
 const settleOffsets = `WITH d AS MATERIALIZED (
 		SELECT c.producer_id, c.epoch, c.commit, c.id, c.version
 		FROM unnest($1::bigint[], $2::smallint[], $3::bool[], $4::int[], $5::int[], $6::bytea[], $7::bigint[])
