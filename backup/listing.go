@@ -18,11 +18,18 @@ import (
 // milliseconds, and a million segments need thousands.
 const requestsAtOnce = 32
 
+// earlyListers is how many listings a Survey has under way until somebody waits for it. Parsing
+// them takes about one core. More would slow down a Postgres on the same machine, and the restore
+// lasts as long as Postgres works.
+const earlyListers = 2
+
 // A Survey lists the segments of a bucket in the background. For a million segments that takes most
 // of a minute, and so does Rebuild. So a restore lets both work at the same time.
 type Survey struct {
 	bucket tiering.Bucket
 	cancel context.CancelFunc
+	// awaited is closed when Reconcile waits for the listing.
+	awaited chan struct{}
 
 	// The survey's goroutine owns found and err until it closes done.
 	done  chan struct{}
@@ -34,10 +41,10 @@ type Survey struct {
 // has to take the bucket over first. The caller has to call Stop.
 func BeginSurvey(ctx context.Context, bucket tiering.Bucket) *Survey {
 	ctx, cancel := context.WithCancel(ctx)
-	s := &Survey{bucket: bucket, cancel: cancel, done: make(chan struct{})}
+	s := &Survey{bucket: bucket, cancel: cancel, awaited: make(chan struct{}), done: make(chan struct{})}
 	go func() {
 		defer close(s.done)
-		s.found, s.err = listSegments(ctx, bucket)
+		s.found, s.err = s.listSegments(ctx)
 	}()
 	return s
 }
@@ -50,6 +57,7 @@ func (s *Survey) Stop() {
 
 // wait returns the segments of which the listing has found any object.
 func (s *Survey) wait(ctx context.Context) (map[uuid.UUID]objects, error) {
+	close(s.awaited)
 	select {
 	case <-s.done:
 		return s.found, s.err
@@ -89,7 +97,7 @@ func (o objects) with(isLog bool, size int64) objects {
 }
 
 // listSegments returns the segments of which the bucket has any object.
-func listSegments(ctx context.Context, bucket tiering.Bucket) (map[uuid.UUID]objects, error) {
+func (s *Survey) listSegments(ctx context.Context) (map[uuid.UUID]objects, error) {
 	found := map[uuid.UUID]objects{}
 	var mu sync.Mutex
 	note := func(o tiering.ObjectInfo) bool {
@@ -109,10 +117,33 @@ func listSegments(ctx context.Context, bucket tiering.Bucket) (map[uuid.UUID]obj
 		return true
 	}
 
+	spread := tiering.Spread()
+	prefixes := make(chan string, len(spread))
+	for _, prefix := range spread {
+		prefixes <- prefix
+	}
+	close(prefixes)
+
 	listers, ctx := errgroup.WithContext(ctx)
-	listers.SetLimit(requestsAtOnce)
-	for _, prefix := range tiering.Spread() {
-		listers.Go(func() error { return bucket.List(ctx, prefix, "", note) })
+	list := func() error {
+		for prefix := range prefixes {
+			if err := s.bucket.List(ctx, prefix, "", note); err != nil {
+				return err
+			}
+		}
+		return nil
+	}
+	for range earlyListers {
+		listers.Go(list)
+	}
+
+	// When nothing else is left to do, the other listers join in.
+	select {
+	case <-s.awaited:
+		for range requestsAtOnce - earlyListers {
+			listers.Go(list)
+		}
+	case <-ctx.Done():
 	}
 	return found, listers.Wait()
 }
