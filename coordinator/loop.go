@@ -47,7 +47,7 @@ type loop[M Machine[E, F], E, F any] struct {
 	nudge chan struct{} // wakes the loop: see wake
 
 	phase phase
-	epoch int32              // the last epoch in which this broker owned the shard
+	epoch int32              // the epoch in which this broker owns the shard, or owned it last
 	shard *Shard[E]          // nil while the phase is foreign
 	loads chan loadResult[M] // gets the result when the shard has been loaded
 

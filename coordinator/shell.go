@@ -113,7 +113,7 @@ func New[M Machine[E, F], E, F any](cfg Config[M, E, F]) *Shell[M, E, F] {
 }
 
 // Close answers all requests with COORDINATOR_NOT_AVAILABLE, and returns when all goroutines have
-// ended. Close cancels the calls to Postgres that Try makes.
+// ended. Close also cancels any call to Postgres that was made through the method Shell.Try.
 //
 // Work that CarryOut has started may also call Postgres without Try, with a context of its own.
 // Close blocks until such a call returns. So cancel that context before you call Close.
@@ -125,8 +125,8 @@ func (s *Shell[M, E, F]) Close() {
 // Clock returns the clock from which the shell reads the time that it passes to the machines.
 func (s *Shell[M, E, F]) Clock() *Clock { return &s.clock }
 
-// Image returns the last image for which Config.Concerns returned true. Machines see that image in
-// their next Moment. Until there is such an image, Image returns nil.
+// Image returns the last image for which Config.Concerns returned true. With its next event, each
+// machine gets that image in Moment.Image. Until there is such an image, Image returns nil.
 func (s *Shell[M, E, F]) Image() *metadata.Image { return s.concerning.Load() }
 
 // Apply follows the metadata: it takes over the shards that the image gives to this broker, and

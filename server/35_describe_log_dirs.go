@@ -66,7 +66,7 @@ type wantedTopic struct {
 }
 
 // wantedPartitions lists the topics that the request names, or all topics if its list is null. An
-// empty list gives none. Like Kafka, it leaves out unknown topics and partitions.
+// empty list gives no topics. Unknown topics and partitions are left out, as in Kafka.
 func wantedPartitions(im *metadata.Image, req *kmsg.DescribeLogDirsRequest) []wantedTopic {
 	var out []wantedTopic
 	if req.Topics == nil {

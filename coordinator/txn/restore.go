@@ -31,7 +31,8 @@ func restore(row metadata.Transaction, changed time.Time, expiry time.Duration, 
 	t.offsetsUnknown = true
 	t.startTime = at.Now
 
-	// Postgres knows of a running transaction only if its client has one epoch for all.
+	// Postgres knows of a running transaction only if its client has one epoch for all. Whether it
+	// knows or not, the producer may have written to every participant in the row.
 	t.writesUnknown = row.Outcome != metadata.Undecided
 	if !t.writesUnknown {
 		for _, p := range row.Participants {

@@ -54,11 +54,9 @@ type transaction struct {
 	// partition or offsets.
 	startTime time.Time
 
-	// After a takeover, the coordinator does not know what the producer wrote, so it assumes writes
-	// to every participant in the row. If the row's Outcome is Undecided, a transaction is
-	// certainly open: the takeover puts all participants into t.touched, and writesUnknown stays
-	// false. Otherwise the producer may have written nothing at all, and the takeover sets
-	// writesUnknown.
+	// writesUnknown is true if the transaction was only a guess at the takeover. The coordinator
+	// then has to assume that the producer has written to every participant in the row, also to
+	// those that t.touched lacks.
 	//
 	// writesUnknown becomes false when the transaction ends. If the producer stays silent, the
 	// coordinator asks the participants whether a transaction is open. Their answer also sets
@@ -80,8 +78,9 @@ type transaction struct {
 	// Postgres. offsetShards is the set of the group coordinator's shards that have those groups.
 	offsetShards map[int32]bool
 	// offsetsUnknown is true if t.offsetShards may be incomplete. That is so after every takeover:
-	// the producer may have sent offsets to the former coordinator, and the row does not record for
-	// which groups. The field stays true until the transaction ends, or turns out not to exist.
+	// the producer may have sent offsets before the takeover, and the row does not record for which
+	// groups. The field stays true until the transaction ends, or until the coordinator learns that
+	// no transaction was open.
 	offsetsUnknown bool
 
 	// undelivered are the decisions (commits or aborts) whose markers are not yet written to all of
@@ -338,7 +337,8 @@ type answer[T any] struct {
 type write struct{ metadata.TransactionWrite }
 
 // deliver asks the partitions' leaders to write the markers of a decision. Events of type delivered
-// then tell the machine which partitions have the marker, or do not need it any more.
+// then tell the machine which partitions are done: those that have the marker, and those that no
+// longer need it.
 type deliver struct{ metadata.Decision }
 
 // probe asks the leader of each participant whether the producer has a transaction open in that

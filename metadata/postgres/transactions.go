@@ -14,9 +14,10 @@ import (
 // LoadTransactions reads the rows of all transactional ids in a shard. The shard's new owner calls
 // it. It fails with NOT_COORDINATOR if the given epoch is no longer the shard's epoch.
 //
-// The Store keeps a copy of each loaded row that has changed recently. If a failover of Postgres
-// loses that change, the Store writes the row again. The shard's former owner has such copies, too,
-// but that broker may be down when Postgres fails over.
+// The shard's former owner may have changed some rows shortly before this load, and a failover of
+// Postgres could still lose those changes. So the new owner keeps these rows in memory, and writes
+// them again if Postgres loses the changes. It cannot leave that to the former owner, which may be
+// down when Postgres fails over.
 //
 // After a failover or a restore of Postgres, the database may lack commits or aborts that have
 // already been reported to clients. So the brokers first compare it with what they remember. That
@@ -171,7 +172,8 @@ const recallTransactions = transactionColumns + replaceTransactions
 // transactionColumns is the beginning of saveTransactions and of recallTransactions. It takes the
 // arrays of transactionRows.columns as parameters, and reads them as a table named c. In c, column
 // s is the shard, n is the epoch in which the writer owns the shard, and v is the version. pid and
-// pe are the producer's id and epoch; oid and oe are the previous id and epoch.
+// pe are the current producer id and producer epoch. oid and oe are the previous producer id and
+// producer epoch.
 const transactionColumns = `INSERT INTO txn (id, shard, version, producer_id, epoch, previous_id, previous_epoch,
 		timeout, outcome, participants, decisions, changed_at)
 	SELECT c.id, c.s, c.v, c.pid, c.pe, c.oid, c.oe, c.t, c.o, c.parts::jsonb, c.decs::jsonb, clock_timestamp()
