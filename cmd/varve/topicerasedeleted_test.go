@@ -67,6 +67,12 @@ func (r *erasureRig) expectHidden(id metadata.TopicID) {
 	if err != nil || len(described.Topics) > 0 {
 		r.t.Errorf("DescribeTopicPartitions: %+v, %v", described, err)
 	}
+	configurable := kmsg.NewPtrListConfigResourcesRequest()
+	configurable.ResourceTypes = []int8{int8(kmsg.ConfigResourceTypeTopic)}
+	resources, err := configurable.RequestWith(ctx, broker)
+	if err != nil || resources.Version == 0 || resources.ErrorCode != 0 || len(resources.ConfigResources) > 0 {
+		r.t.Errorf("ListConfigResources: %+v, %v", resources, err)
+	}
 
 	fetch := kmsg.NewPtrFetchRequest()
 	fetch.Topics = []kmsg.FetchRequestTopic{{Topic: name, TopicID: id,
@@ -134,6 +140,16 @@ func (r *erasureRig) expectUnchangeable(id metadata.TopicID) {
 		}
 		return nil
 	})
+
+	// The coordinator looks for the topic before it looks for the transaction, so none is needed.
+	pending := kmsg.NewPtrTxnOffsetCommitRequest()
+	pending.TransactionalID = "till"
+	pending.Group = "billing"
+	pending.Topics = []kmsg.TxnOffsetCommitRequestTopic{{Topic: name,
+		Partitions: []kmsg.TxnOffsetCommitRequestTopicPartition{{Offset: 1}}}}
+	if got, err := pending.RequestWith(ctx, broker); err != nil || got.Topics[0].Partitions[0].ErrorCode != unknown {
+		r.t.Errorf("TxnOffsetCommit: %+v, %v", got, err)
+	}
 
 	r.expect(false, "fork "+name+" copy", "there is no topic")
 	r.expect(false, "restore "+name+" --records --as copy", "there is no topic")

@@ -15,6 +15,8 @@ type deletedRig struct {
 	t   *testing.T
 	url string
 	id  metadata.TopicID
+
+	epoch int32 // of the coordinator of g
 }
 
 func startDeletedRig(t *testing.T) deletedRig {
@@ -23,12 +25,22 @@ func startDeletedRig(t *testing.T) deletedRig {
 	s := openKeeping(t, url, time.Hour)
 	tp, _ := led(t, s)
 	upload(t, s, tp, 0, 10)
-	commit := metadata.OffsetCommit{GroupID: "g", Offset: metadata.Offset{TopicPartition: tp, Offset: 7}}
-	r := deletedRig{s, t, url, tp.TopicID}
-	_, _, err := s.CommitOffsets(t.Context(), []metadata.ShardCommits{{Shard: 3, Epoch: shardOwner(t, s),
+	r := deletedRig{s, t, url, tp.TopicID, shardOwner(t, s)}
+	r.commit(7)
+	return r
+}
+
+// commit stores an offset of g, whatever the topic is called by now.
+func (r deletedRig) commit(offset int64) {
+	r.t.Helper()
+	commit := metadata.OffsetCommit{GroupID: "g",
+		Offset: metadata.Offset{TopicPartition: metadata.TopicPartition{TopicID: r.id}, Offset: offset}}
+	_, _, err := r.CommitOffsets(r.t.Context(), []metadata.ShardCommits{{Shard: 3, Epoch: r.epoch,
 		Commits: []metadata.OffsetCommit{commit}}})
 	r.must(err)
-	return r
+	if got, err := r.FetchOffsets(r.t.Context(), "g", nil); err != nil || len(got) != 1 || got[0].Offset != offset {
+		r.t.Fatalf("offsets: %v, %v", got, err)
+	}
 }
 
 func (r deletedRig) must(err error) {
@@ -143,6 +155,11 @@ func TestADeletedTopicOutlastsItsErasure(t *testing.T) {
 		},
 		"Postgres forgets the restore": func(r deletedRig) {
 			begin(r)
+			r.forget(func() { restore(r) })
+		},
+		"a coordinator with an old image commits, and Postgres forgets the restore": func(r deletedRig) {
+			begin(r)
+			r.commit(9)
 			r.forget(func() { restore(r) })
 		},
 	} {
