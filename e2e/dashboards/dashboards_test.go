@@ -99,12 +99,15 @@ func TestPrometheusShowsAShop(t *testing.T) {
 	s.commit("odd\xff", "orders", 0)
 	s.commit("odd\xfe", "orders", 0)
 	p.await(t, numbersOfTheShop)
+	p.await(t, numbersOfTheArchive)
 	p.awaitAlerts(t)
 
 	// A member joins the group audit. It reads from the bucket, and never commits.
 	auditor := s.client(kgo.ConsumerGroup("audit"), kgo.ConsumeTopics("history"), kgo.DisableAutoCommit())
 	must(t, auditor.PollFetches(t.Context()).Err())
+	p.await(t, numbersOfTheAudit)
 	p.awaitPanels(t)
+	p.awaitStrimzi(t)
 	p.awaitAlerts(t, "VarveGroupLags")
 	auditor.Close()
 
@@ -152,7 +155,5 @@ var numbersOfTheShop = map[string]string{
 	`floor(varve_group_lag_seconds{consumergroup="audit"} / 3600)`:                  "[5]",
 	`sum(varve_tier_fetch_bytes_total)`:                                             "[0]",
 
-	`group(kafka_server_brokertopicmetrics_remotelogmetadatacount{topic="history"} > 0)`:   "[1]",
-	`group(kafka_server_brokertopicmetrics_remotecopyrequests_total{topic="history"} > 0)`: "[1]",
-	`group(varve_server_client_request_bytes_total{client_id="shop"} > 0)`:                 "[1]",
+	`group(varve_server_client_request_bytes_total{client_id="shop"} > 0)`: "[1]",
 }

@@ -20,12 +20,17 @@ import (
 // patience is how long a step may take on a busy machine.
 const patience = 90 * time.Second
 
+// configuration gives the targets the labels that docs/metrics.md names for Strimzi's dashboards.
 const configuration = `global: {scrape_interval: 1s, evaluation_interval: 1s}
 rule_files: [rules.yml]
 scrape_configs:
   - job_name: varve
     static_configs:
       - targets: [%q, %q, %q]
+        labels: {namespace: prod, strimzi_io_cluster: shop, container: kafka}
+    relabel_configs:
+      - {source_labels: [__address__], target_label: pod, replacement: shop-$1}
+      - {source_labels: [pod], target_label: kubernetes_pod_name}
 `
 
 // waits matches the time for which a rule waits before it fires.
