@@ -6,9 +6,9 @@ import (
 	"varve/internal/testcluster"
 )
 
-// TestOnlyOneBrokerIsCutOff: the network between one broker and Postgres breaks. The others fence
-// that broker, and coordinate its groups. The cut-off broker gets no new image, so it has to learn
-// from another broker that it has been replaced. Otherwise two brokers would answer for one group.
+// TestOnlyOneBrokerIsCutOff: the network between broker 1 and Postgres breaks. Broker 2 fences
+// broker 1, and takes over its groups. Broker 1 gets no new image, so it has to learn from broker 2
+// that it has been replaced. Otherwise both brokers would answer for the same group.
 func TestOnlyOneBrokerIsCutOff(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t)
@@ -17,7 +17,7 @@ func TestOnlyOneBrokerIsCutOff(t *testing.T) {
 	await(t, "both brokers are live", func() bool { return two.sees(1) && one.sees(2) })
 
 	one.link.Cut(testcluster.Refused)
-	await(t, "the others go on without broker 1", func() bool { return !two.sees(1) })
+	await(t, "broker 2 goes on without broker 1", func() bool { return !two.sees(1) })
 	await(t, "broker 1 knows that it is replaced", one.node.Replaced)
 
 	// Broker 1's image is from before the cut, and still lists broker 1 as live. So only broker 2

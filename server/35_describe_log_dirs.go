@@ -110,7 +110,7 @@ func wantedPartitions(im *metadata.Image, req *kmsg.DescribeLogDirsRequest) []wa
 	return out
 }
 
-// A usage is what a directory has of a partition.
+// A usage gives the size and the lag of a partition's log in one directory.
 type usage struct {
 	bytes int64
 	// lag says by how many offsets the log is behind the high watermark. For a future log, it says

@@ -30,6 +30,8 @@ var noProducer = metadata.Producer{ID: -1, Epoch: -1}
 
 // A transaction is the state machine of one transactional id. It keeps track of the producer that
 // has the id now. The same machine serves all transactions of the id, one after the other.
+//
+// Each id belongs to a shard, and the broker that owns the shard is the id's coordinator.
 type transaction struct {
 	// row is the id's row, as Postgres has stored it.
 	row metadata.Transaction
@@ -54,13 +56,13 @@ type transaction struct {
 	// partition or offsets.
 	startTime time.Time
 
-	// writesUnknown is true if the transaction was only a guess at the takeover. The coordinator
-	// then has to assume that the producer has written to every participant in the row, also to
-	// those that t.touched lacks.
+	// writesUnknown is true if, when this broker took over, it could only guess that a transaction
+	// was running. The coordinator then has to assume that the producer has written to every
+	// participant in the row, also to those that t.touched lacks.
 	//
 	// writesUnknown becomes false when the transaction ends. If the producer stays silent, the
-	// coordinator asks the participants whether a transaction is open. Their answer also sets
-	// writesUnknown to false.
+	// coordinator asks the participants whether a transaction is open. A clear answer, whether yes
+	// or no, also sets writesUnknown to false.
 	writesUnknown bool
 	// probing is true while the coordinator waits for that answer (see probe).
 	probing bool
@@ -75,7 +77,8 @@ type transaction struct {
 	number int // the number of the running transaction, or else of the last one
 
 	// The running transaction may have sent offsets for consumer groups. These offsets wait in
-	// Postgres. offsetShards is the set of the group coordinator's shards that have those groups.
+	// Postgres. Each of those groups belongs to a shard, which may be on any broker. offsetShards
+	// is the set of these shards.
 	offsetShards map[int32]bool
 	// offsetsUnknown is true if t.offsetShards may be incomplete. That is so after every takeover:
 	// the producer may have sent offsets before the takeover, and the row does not record for which
@@ -96,7 +99,7 @@ type transaction struct {
 	writing     *change   // the write to Postgres that is under way, or nil
 	parked      []request // requests that wait until that write is done
 	pausedUntil time.Time // the end of the pause after a failed write (see writePause)
-	moved       bool      // Postgres has refused a write because another broker has the shard
+	moved       bool      // Postgres has refused a write because another broker owns this id's shard
 
 	// blocked are the requests that wait for markers to be written. They wait until giveUpAt at the
 	// latest. giveUpAt is zero if no request waits.

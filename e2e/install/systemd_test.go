@@ -106,7 +106,7 @@ func TestUnderSystemd(t *testing.T) {
 	// The unit confines the broker.
 	const process = "/proc/$(systemctl show --value --property MainPID varve)"
 	m.run("root", "stat -c %U "+process+"; grep NoNewPrivs "+process+"/status", "varve\n", "NoNewPrivs:\t1")
-	m.run("root", "! touch "+process+"/root/etc/written", "Read-only file system")
+	m.run("root", "! nsenter --mount="+process+"/ns/mnt touch /etc/written", "Read-only file system")
 
 	// systemd starts a broker again that was killed.
 	m.run("root", "systemctl kill --signal KILL varve")

@@ -154,8 +154,9 @@ const lockSettledTopics = `SELECT FROM topic
 
 // lockShards returns the epochs of shards, and keeps them from changing.
 //
-// The statement passes $1 through a subquery, to hide its length from the planner. If the planner
-// saw that $1 is short, a plan for just that value would look cheaper than the cached, generic one.
+// $1 is the array of shards. The statement passes it through a subquery, so that the planner cannot
+// see how many elements it has. If the planner saw that the array is short, a plan for just that
+// array would look cheaper than the cached, generic plan.
 // Postgres would then plan the statement anew at each call, and planning takes longer than running
 // it. The statements that lock topics use the same trick.
 const lockShards = `SELECT shard, epoch FROM coordinator_shard
@@ -229,7 +230,8 @@ const settleOffsets = `WITH d AS MATERIALIZED (
 const deleteTransactions = `DELETE FROM txn USING unnest($1::bytea[], $2::int[], $3::int[]) AS c (id, s, n)
 	JOIN coordinator_shard AS k ON k.kind = 'group' AND k.shard = c.s AND k.epoch = c.n WHERE txn.id = c.id`
 
-// A settledOffset is an offset that became visible when its transaction committed.
+// A settledOffset is an offset that settleOffsets has committed, and so made visible to its group.
+// Dropped offsets are not returned.
 type settledOffset struct {
 	metadata.OffsetCommit
 	// shard is the shard that has the offset's group.
