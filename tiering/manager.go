@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"maps"
 	"math/rand/v2"
 	"sync"
 	"sync/atomic"
@@ -104,8 +105,8 @@ type Manager struct {
 
 	pressed map[string]bool // log directories with too little space; of the goroutine that trims
 	// future has the first offsets of the segments of which the log has said that they wait for a
-	// record from the future.
-	future sync.Map // metadata.TopicPartition to int64
+	// record from the future; of the goroutine that retains.
+	future map[metadata.TopicPartition]int64
 }
 
 // New returns a Manager. Its reads (TieredEnd, Restored) work before Run. Partitions may be set
@@ -136,7 +137,7 @@ func New(cfg Config) *Manager {
 	}
 
 	m := &Manager{cfg: cfg, log: cfg.Logger, metrics: newMetrics(cfg.Registerer), catalog: newCatalog(cfg.Manifest),
-		pressed:  map[string]bool{},
+		pressed: map[string]bool{}, future: map[metadata.TopicPartition]int64{},
 		rebuilds: make(chan struct{}, rebuildsAtOnce)}
 
 	// An upload that failed waits for a number of passes, which begin this far apart.
@@ -271,58 +272,35 @@ func (m *Manager) packed(ctx context.Context, p partition) (*packedRows, error) 
 	return m.catalog.ensurePacked(ctx, p.Key())
 }
 
-// retainersAtOnce is how many partitions a pass of retention works on at the same time. A partition
-// that loses a segment mostly waits for Postgres, and thousands may be due in one pass.
-const retainersAtOnce = 4
-
 // retainPass applies retention to every led partition.
 func (m *Manager) retainPass(ctx context.Context) {
 	defer prometheus.NewTimer(m.metrics.retention).ObserveDuration()
 
 	// What was told of a partition that has moved to another leader is forgotten. If it
 	// comes back, the operator hears of it again.
-	for key := range m.future.Range {
-		if p, err := m.cfg.Partitions.Partition(key.(metadata.TopicPartition)); err != nil || !p.Leading() {
-			m.future.Delete(key)
+	maps.DeleteFunc(m.future, func(tp metadata.TopicPartition, _ int64) bool {
+		p, err := m.cfg.Partitions.Partition(tp)
+		return err != nil || !p.Leading()
+	})
+
+	m.cfg.Partitions.Each(func(p *replica.Partition) {
+		if ctx.Err() != nil {
+			return
 		}
-	}
 
-	due := make(chan *replica.Partition, retainersAtOnce)
-	var retainers sync.WaitGroup
-	for range retainersAtOnce {
-		retainers.Go(func() {
-			for p := range due {
-				m.retainOrLog(ctx, p)
-			}
-		})
-	}
-	m.cfg.Partitions.Each(func(p *replica.Partition) { due <- p })
-	close(due)
-	retainers.Wait()
-}
-
-// retainOrLog applies retention to p. After a failure the next pass tries again.
-func (m *Manager) retainOrLog(ctx context.Context, p *replica.Partition) {
-	if ctx.Err() != nil {
-		return
-	}
-
-	// p may have lost the lead while it waited for its turn. The epoch is read first, so that a
-	// later change of leader shows.
-	epoch := p.LeaderEpoch()
-	if !p.Leading() {
-		return
-	}
-
-	err := m.retain(ctx, p)
-	switch {
-	case err == nil || ctx.Err() != nil:
-	case overtaken(p, epoch, err):
-		m.log.Debug("retention is the new leader's", "topic", p.Topic(), "partition", p.Key().Partition, "error", err)
-	default:
-		m.metrics.errors.WithLabelValues("retention").Inc()
-		m.log.Warn("retention will be tried again", "topic", p.Topic(), "partition", p.Key().Partition, "error", err)
-	}
+		epoch := p.LeaderEpoch()
+		err := m.retain(ctx, p)
+		switch {
+		case err == nil || ctx.Err() != nil:
+		case overtaken(p, epoch, err):
+			m.log.Debug("retention is the new leader's", "topic", p.Topic(), "partition", p.Key().Partition, "error",
+				err)
+		default:
+			m.metrics.errors.WithLabelValues("retention").Inc()
+			m.log.Warn("retention will be tried again", "topic", p.Topic(), "partition", p.Key().Partition, "error",
+				err)
+		}
+	})
 }
 
 // overtaken reports whether err is because p has another leader, or another leader epoch, or is

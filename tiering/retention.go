@@ -336,13 +336,14 @@ func stamp(ms int64) string {
 // follows. s is that segment, nil: there is none.
 func (m *Manager) tellFuture(p *replica.Partition, s *span) {
 	if s == nil {
-		m.future.Delete(p.Key())
+		delete(m.future, p.Key())
 		return
 	}
-	if told, ok := m.future.Swap(p.Key(), s.base); ok && told == s.base {
+	if told, ok := m.future[p.Key()]; ok && told == s.base {
 		return
 	}
 
+	m.future[p.Key()] = s.base
 	m.log.Warn("retention waits for a record from the future", "topic", p.Topic(), "partition", p.Key().Partition,
 		"first_offset", s.base, "end_offset", s.end, "newest_record", stamp(s.maxTimestamp),
 		"hint", "kafka-delete-records up to end_offset gets past it")
