@@ -43,8 +43,9 @@ type transaction struct {
 	// Clients older than KIP-890 keep one epoch for all their transactions, so the epoch does not
 	// tell a new transaction from the last one. When such a client begins a transaction, the
 	// machine therefore marks it as open in Postgres: it sets the row's Outcome to Undecided. Newer
-	// clients get a new epoch for each transaction, and the machine writes no mark for them. Their
-	// row can look the same whether a transaction is open or not.
+	// clients get a new epoch for each transaction, so the machine does not set Outcome to
+	// Undecided when they begin one. Their row can look the same whether a transaction is open or
+	// not.
 	//
 	// In a takeover, this broker becomes the id's coordinator, and loads the row. It then always
 	// assumes that a transaction is under way. If the row's Outcome is Undecided, that is certain.

@@ -15,9 +15,9 @@ import (
 // it. It fails with NOT_COORDINATOR if the given epoch is no longer the shard's epoch.
 //
 // The shard's former owner may have changed some rows shortly before this load, and a failover of
-// Postgres could still lose those changes. So the new owner keeps these rows in memory, and writes
-// them again if Postgres loses the changes. It cannot leave that to the former owner, which may be
-// down when Postgres fails over.
+// Postgres could still lose those changes. So the new owner remembers the recently changed rows,
+// and writes them again if Postgres loses the changes. It cannot leave that to the former owner,
+// which may be down when Postgres fails over.
 //
 // After a failover or a restore of Postgres, the database may lack commits or aborts that have
 // already been reported to clients. So the brokers first compare it with what they remember. That
@@ -60,9 +60,9 @@ func scanTransaction(row pgx.CollectableRow) (metadata.Transaction, error) {
 	return t, nil
 }
 
-// SaveTransactions writes transactional ids of several shards in one SQL transaction. The write
-// of an id may carry a verdict on the offsets that the id's producer has sent. The same SQL
-// transaction then commits or drops those offsets.
+// SaveTransactions writes the rows of transactional ids, from several shards, in one SQL
+// transaction. The write of a row may carry a verdict on the offsets that the id's producer has
+// sent. The same SQL transaction then commits or drops those offsets.
 //
 // The returned slice has one entry per shard: nil, or NOT_COORDINATOR if the shard's epoch is
 // stale. Nothing is written for a refused shard; the other shards are written all the same.
