@@ -10,7 +10,7 @@ func (r *Reader) CachedBytes(row *metadata.RemoteSegment) (bytes int64) {
 		return 0
 	}
 	for i, chunk := range table.Chunks {
-		key := chunkKey{Segment: row.Objects().ID, Chunk: i}
+		key := table.keyOf(row, i)
 		if r.chunks.has(key) || r.cfg.Disk.Has(key) {
 			bytes += int64(chunk.Length)
 		}

@@ -21,7 +21,7 @@ import (
 func (r *Reader) startRun(p *place, run []Chunk, reserved bool) (started int, wait <-chan struct{}, err error) {
 	keys := make([]chunkKey, len(run))
 	for i := range keys {
-		keys[i] = chunkKey{Segment: p.row().Objects().ID, Chunk: p.chunk + i}
+		keys[i] = p.table.keyOf(p.row(), p.chunk+i)
 	}
 
 	row := p.row()

@@ -21,6 +21,9 @@ func CopySegment(ctx context.Context, b Bucket, c metadata.SegmentCopy, topic st
 	if err != nil {
 		return to, err
 	}
+	if err := bundle.settleTime(ctx, b, &c.From); err != nil {
+		return to, err
+	}
 	if err := copyLog(ctx, b, &c.From, &to); err != nil {
 		return to, err
 	}

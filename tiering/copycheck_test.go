@@ -40,8 +40,8 @@ func (w *world) readBucket(r *reading, rows []metadata.RemoteSegment, end int64)
 
 		bundle, err := Decode(w.cloud.objects[IdxKey(&row)])
 		w.must(err)
-		r.indexes[0] = append(r.indexes[0], commitlog.AbortedBelow(bundle.TxnIndex, end)...)
-		for data := w.cloud.objects[LogKey(&row)]; len(data) > 0; {
+		r.indexes[0] = append(r.indexes[0], commitlog.AbortedBelow(bundle.TxnIndex, min(end, row.EndOffset))...)
+		for data := w.cloud.objects[LogKey(&row)][:row.LogBytes]; len(data) > 0; {
 			var b record.Batch
 			b, data, err = record.Split(data)
 			w.must(err)

@@ -192,25 +192,31 @@ func (e *OpenEnds) abort(row *metadata.RemoteSegment, t transaction) {
 }
 
 // abortBehindPart is for a segment that has a part of an object, which does not tell what is open
-// there. The segment behind it ends all such transactions (Forker.Branch).
+// there. The ending of its fork aborts all such transactions (Forker.Branch). In the fork of a
+// fork, other parts may lie before that.
 func (e *OpenEnds) abortBehindPart(ctx context.Context, b Bucket, row *metadata.RemoteSegment,
 	later SegmentLister) error {
-	rows, err := later.LiveSegments(ctx, row.TopicPartition, row.EndOffset, 1)
-	if err != nil || len(rows) == 0 {
-		return err
-	}
-	next, err := fetchBundle(ctx, b, &rows[0])
-	if err != nil {
-		return err
-	}
-
-	aborted, _ := commitlog.AppendAborted(nil, next.TxnIndex, row.EndOffset, row.EndOffset)
-	for _, a := range aborted {
-		if a.FirstOffset < row.EndOffset {
-			e.abort(row, transaction{a.ProducerID, a.FirstOffset})
+	for from := row.EndOffset; ; {
+		rows, err := later.LiveSegments(ctx, row.TopicPartition, from, 1)
+		if err != nil || len(rows) == 0 {
+			return err
 		}
+		next, err := fetchBundle(ctx, b, &rows[0])
+		if err != nil {
+			return err
+		}
+
+		aborted, _ := commitlog.AppendAborted(nil, next.TxnIndex, row.EndOffset, row.EndOffset)
+		for _, a := range aborted {
+			if a.FirstOffset < row.EndOffset {
+				e.abort(row, transaction{a.ProducerID, a.FirstOffset})
+			}
+		}
+		if !next.mayLackOpen {
+			return nil
+		}
+		from = rows[0].EndOffset
 	}
-	return nil
 }
 
 type transaction struct{ producer, first int64 }

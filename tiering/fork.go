@@ -3,6 +3,7 @@ package tiering
 import (
 	"bytes"
 	"context"
+	"hash/crc32"
 	"slices"
 	"time"
 
@@ -14,8 +15,9 @@ import (
 )
 
 // A fork has the records of a partition below some offset. It shares the objects of the segments
-// before that. Of the last one it shares whole chunks, and only what is left up to the offset, less
-// than a chunk, is written to a segment of its own (an ending).
+// before that, and of the last one all batches that lie wholly below the offset (see shared.go).
+// Only a batch that the offset divides, and the markers that abort open transactions, are written
+// to a segment of its own (an ending). Without these, nothing is written.
 //
 // Compaction may have removed the last records below the offset. Then the ending gets an empty
 // batch in their place: a consumer that reads to the end has to arrive at the offset.
@@ -77,6 +79,7 @@ type Branch struct {
 // original. So the branch may end with their markers, behind end.
 func (f *Forker) Branch(ctx context.Context, rows []metadata.RemoteSegment, start, end int64, fork metadata.TopicID,
 	name string) (*Branch, error) {
+	whole := end >= tieredEnd(rows)
 	rows = rows[segmentOf(rows, start):]
 	if n := slices.IndexFunc(rows, func(r metadata.RemoteSegment) bool { return r.BaseOffset >= end }); n >= 0 {
 		rows = rows[:n]
@@ -91,8 +94,17 @@ func (f *Forker) Branch(ctx context.Context, rows []metadata.RemoteSegment, star
 		out.share(&rows[i], rows[i], fork)
 	}
 
+	// A fork ends with a part only if no transaction is open there. That spares reading the part.
+	if whole && isPart(last) {
+		out.share(last, *last, fork)
+		return out, nil
+	}
+
 	c, err := f.cut(ctx, rows, min(end, last.EndOffset))
 	if err != nil {
+		return nil, err
+	}
+	if err := c.shareBatches(); err != nil {
 		return nil, err
 	}
 	if c.shared.LogBytes > 0 {
@@ -121,15 +133,16 @@ func (b *Branch) share(row *metadata.RemoteSegment, part metadata.RemoteSegment,
 
 // A cut is the last segment of a branch in two parts.
 type cut struct {
-	shared metadata.RemoteSegment // the first chunks; without any, LogBytes is 0
+	shared metadata.RemoteSegment // the first batches; without any, LogBytes is 0
 	base   int64                  // where log begins
 	log    []byte                 // the batches behind the shared ones
+	intact int                    // how many of the first bytes of log are as in the object
 	end    int64                  // behind them
 	before []byte                 // producer snapshot at base; nil: no transaction is near
 }
 
-// cut cuts the last of rows at offset end. It also finds the producer snapshot where the shared
-// chunks end, which tells of the transactions that are open there.
+// cut cuts the last of rows at offset end, and shares whole chunks only. It also finds the producer
+// snapshot where these end, which tells of the transactions that are open there.
 func (f *Forker) cut(ctx context.Context, rows []metadata.RemoteSegment, end int64) (*cut, error) {
 	row := &rows[len(rows)-1]
 	c := &cut{shared: *row, base: row.EndOffset, end: end}
@@ -204,7 +217,7 @@ func (f *Forker) cutChunk(ctx context.Context, rows []metadata.RemoteSegment, en
 		base = table.Chunks[p.chunk].FirstOffset
 	}
 	c.shareChunks(base, table.Chunks[:p.chunk])
-	c.log, err = batchesBelow(data, end)
+	c.log, c.intact, err = batchesBelow(data, end)
 	return err
 }
 
@@ -218,6 +231,28 @@ func (c *cut) shareChunks(base int64, shared []Chunk) {
 	for i := range shared {
 		c.shared.MaxTimestamp = max(c.shared.MaxTimestamp, shared[i].MaxTimestamp)
 	}
+}
+
+// shareBatches has c share the intact batches of its log, too. The log then begins behind them.
+func (c *cut) shareBatches() error {
+	if c.intact == 0 {
+		return nil
+	}
+	batches := c.log[:c.intact]
+	x, err := commitlog.MakeIndexes(bytes.NewReader(batches), int64(c.intact), c.base, c.before, indexInterval)
+	if err != nil {
+		return err
+	}
+	c.before = x.ProducerSnapshot
+	c.base = endOfBatches(batches)
+
+	c.shared.LogCRC32C = crc32.Update(c.shared.LogCRC32C, castagnoli, batches)
+	c.shared.LogBytes += int64(c.intact)
+	c.shared.EndOffset = c.base
+	c.shared.MaxTimestamp = max(c.shared.MaxTimestamp, newestOfBatches(batches))
+	c.log = c.log[c.intact:]
+	c.intact = 0
+	return nil
 }
 
 // endOfBatches returns the offset behind the last batch in data, 0 if there is none.
@@ -243,24 +278,25 @@ func (c *cut) fillEnd(epochs []commitlog.EpochEntry) {
 }
 
 // batchesBelow returns the batches in data with the records below offset end. The one that has both
-// those and others is cut, and compressed again.
-func batchesBelow(data []byte, end int64) ([]byte, error) {
-	var out []byte
-	for len(data) > 0 {
-		b, rest, err := record.Split(data)
-		if err != nil || b.BaseOffset() >= end {
-			return out, err
+// those and others is cut, and compressed again. intact is the size of the batches before that one.
+func batchesBelow(data []byte, end int64) (out []byte, intact int, err error) {
+	for intact < len(data) {
+		b, _, err := record.Split(data[intact:])
+		if err != nil {
+			return nil, 0, err
 		}
-		data = rest
-
+		if b.BaseOffset() >= end {
+			break
+		}
 		if b.LastOffset() >= end {
-			if b, err = record.Before(b, end); err != nil {
-				return nil, err
-			}
+			b, err = record.Before(b, end)
+			return slices.Concat(data[:intact], b), intact, err
 		}
-		out = append(out, b...)
+		intact += len(b)
 	}
-	return out, nil
+
+	// The caller appends to the result, and data belongs to the cache.
+	return slices.Clone(data[:intact]), intact, nil
 }
 
 // transactionsNear reports whether a transaction may be open where c ends. If none is, nobody has

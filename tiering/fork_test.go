@@ -7,6 +7,7 @@ import (
 	"io"
 	"math/rand/v2"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -136,9 +137,8 @@ func below(t *testing.T, data []byte, end int64) []seen {
 
 // TestForkIsExact forks a partition at any offset, and the fork again. Consumers of committed
 // records see what was committed by then, also where a compressed batch or a transaction was cut.
-// Little is written for that, and no producer is passed over for good.
+// The bucket gets nothing but the cut batch and markers, and no producer is passed over for good.
 func TestForkIsExact(t *testing.T) {
-	const most = 6 << 20 // a chunk, a batch and the index
 	for seed := range uint64(4) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			t.Parallel()
@@ -150,17 +150,66 @@ func TestForkIsExact(t *testing.T) {
 
 			for range 6 {
 				end := 1 + random.Int64N(r.rows.end())
-				first := r.fork(t, end)
+				first := r.forkMeasured(t, all, end)
 				first.checkFork(t, all, end)
-				if last := first.rows.all()[len(first.rows.all())-1]; last.Shares == nil && last.LogBytes > most {
-					t.Errorf("%d bytes were written for the fork at %d", last.LogBytes, end)
-				}
 
 				again := 1 + random.Int64N(end)
-				first.fork(t, again).checkFork(t, all, again)
+				own := replay(t, first.reader, first.tp, 0, first.rows.end(), 8<<20)
+				first.forkMeasured(t, own, again).checkFork(t, all, again)
 			}
 		})
 	}
+}
+
+// forkMeasured is fork, and checks what that adds to the bucket. all is the log of r.
+func (r *rig) forkMeasured(t *testing.T, all []byte, end int64) *rig {
+	t.Helper()
+	const mostIndex = 512
+	logs, indexes := r.stored(t)
+	fork := r.fork(t, end)
+	logsAfter, indexesAfter := r.stored(t)
+
+	want := unshareable(t, all, end)
+	if logsAfter-logs != want || indexesAfter-indexes > min(want, 1)*mostIndex {
+		t.Errorf("the fork at %d adds %d bytes of batches and %d of indexes, want %d of batches", end, logsAfter-logs,
+			indexesAfter-indexes, want)
+	}
+	return fork
+}
+
+// stored returns the bytes of all .log objects in the bucket, and those of all others.
+func (r *rig) stored(t *testing.T) (logs, others int64) {
+	t.Helper()
+	must(t, r.bucket.List(t.Context(), "", "", func(o tiering.ObjectInfo) bool {
+		if strings.HasSuffix(o.Key, ".log") {
+			logs += o.Size
+		} else {
+			others += o.Size
+		}
+		return true
+	}))
+	return logs, others
+}
+
+// unshareable returns the bytes that a fork of data at offset end needs and data does not have:
+// the beginning of a divided batch, and a marker for each open transaction.
+func unshareable(t *testing.T, data []byte, end int64) int64 {
+	t.Helper()
+	size := 0
+	open := map[int64]bool{}
+	for b, rest, err := record.Split(data); err == nil && b.BaseOffset() < end; b, rest, err = record.Split(rest) {
+		if b.Control() {
+			delete(open, b.ProducerID())
+		} else if b.Transactional() {
+			open[b.ProducerID()] = true
+		}
+		if b.LastOffset() >= end {
+			divided, err := record.Before(b, end)
+			must(t, err)
+			size = len(divided)
+		}
+	}
+	return int64(size + len(open)*len(record.NewMarker(0, 0, record.Marker{}, 0)))
 }
 
 // TestForksWithoutTheProducersOfATransaction: a transaction is open where a fork ends, and nothing
@@ -243,28 +292,60 @@ func (r *rig) writeRandomly(t *testing.T, random *rand.Rand) {
 	r.seal(t)
 }
 
+// aborted returns all aborted transactions of r.
+func (r *rig) aborted(t *testing.T) []commitlog.AbortedTxn {
+	t.Helper()
+	for {
+		txns, wait, err := r.reader.Aborted(r.tp, 0, r.rows.end(), r.rows.end())
+		must(t, err)
+		if wait == nil {
+			return txns
+		}
+		await(t, wait)
+	}
+}
+
 // checkFork checks what consumers see of r, a fork at offset end of the log that is in all.
 func (r *rig) checkFork(t *testing.T, all []byte, end int64) {
 	t.Helper()
 	data := replay(t, r.reader, r.tp, 0, r.rows.end(), 1<<20)
-	var txns []commitlog.AbortedTxn
-	for {
-		var wait <-chan struct{}
-		var err error
-		if txns, wait, err = r.reader.Aborted(r.tp, 0, r.rows.end(), r.rows.end()); err != nil {
-			t.Fatal(err)
-		}
-		if wait == nil {
-			break
-		}
-		await(t, wait)
-	}
-
-	got, left := committed(t, data, txns)
+	got, left := committed(t, data, r.aborted(t))
 	if want := below(t, all, end); !slices.Equal(got, want) || left > 0 {
 		t.Errorf("the fork at %d has %d committed records of %d, or others, and %d producers are passed over", end,
 			len(got), len(want), left)
 	}
+}
+
+// copyOf is a partition with copies of rows, which are the first segments of r.
+func (r *rig) copyOf(t *testing.T, rows []metadata.RemoteSegment) *rig {
+	t.Helper()
+	a := *r
+	a.tp = metadata.TopicPartition{TopicID: uuid.New()}
+	a.rows = &manifest{}
+	r.manifests.Store(a.tp, a.rows)
+
+	for i := range rows {
+		c := metadata.SegmentCopy{From: rows[i], To: rows[i]}
+		c.To.ID = uuid.New()
+		c.To.TopicPartition = a.tp
+		var err error
+		c.To, err = tiering.CopySegment(t.Context(), r.bucket, c, "copies")
+		must(t, err)
+		if i == len(rows)-1 {
+			ends, err := tiering.FindEnds(t.Context(), r.bucket, &c.From, tiering.Original{Later: r.manifests})
+			must(t, err)
+			c.To, err = tiering.EndCopies(t.Context(), r.bucket, c, ends)
+			must(t, err)
+		}
+		must(t, r.verify(t, &c.To))
+		a.rows.add(c.To)
+	}
+	a.reader = r.newReader(t, 32<<20)
+	return &a
+}
+
+func (r *rig) verify(t *testing.T, row *metadata.RemoteSegment) error {
+	return tiering.Verify(t.Context(), r.bucket, row, func(r io.Reader) io.Reader { return r })
 }
 
 // TestCopiesOfAFork: removed records of a fork come back as another topic, which has objects of its
@@ -277,33 +358,7 @@ func TestCopiesOfAFork(t *testing.T) {
 
 	for end := r.rows.end() / 8; end < r.rows.end(); end += r.rows.end() / 8 {
 		fork := r.fork(t, end)
-		a := *r
-		a.tp = metadata.TopicPartition{TopicID: uuid.New()}
-		a.rows = &manifest{}
-		r.manifests.Store(a.tp, a.rows)
-
-		rows := fork.rows.all()
-		for i := range rows {
-			c := metadata.SegmentCopy{From: rows[i], To: rows[i]}
-			c.To.ID = uuid.New()
-			c.To.TopicPartition = a.tp
-			var err error
-			if c.To, err = tiering.CopySegment(t.Context(), r.bucket, c, "copies"); err != nil {
-				t.Fatal(err)
-			}
-			if i == len(rows)-1 {
-				ends, err := tiering.FindEnds(t.Context(), r.bucket, &c.From, tiering.Original{Later: r.manifests})
-				if err != nil {
-					t.Fatal(err)
-				}
-				if c.To, err = tiering.EndCopies(t.Context(), r.bucket, c, ends); err != nil {
-					t.Fatal(err)
-				}
-			}
-			a.rows.add(c.To)
-		}
-		a.reader = r.newReader(t, 32<<20)
-		a.checkFork(t, all, end)
+		fork.copyOf(t, fork.rows.all()).checkFork(t, all, end)
 	}
 
 	originals := r.rows.all()

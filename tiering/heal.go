@@ -163,7 +163,7 @@ func examine(ctx context.Context, b Bucket, row *metadata.RemoteSegment) (c cond
 
 	// The checksum in the row vouches for the bytes, so the index is wrong.
 	c.bytes = true
-	if c.bundle != nil && !slices.Equal(s.Chunks, c.bundle.Chunks) {
+	if c.bundle != nil && !c.bundle.describes(row, s.Chunks) {
 		c.problem = ErrDisagree
 		c.bundle = nil
 	}

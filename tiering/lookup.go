@@ -156,10 +156,13 @@ func (r *Reader) maxInSegment(ctx context.Context, p place, from int64) (found c
 		return found, false, err
 	}
 
-	// The chunks behind this one lie wholly behind from: the table tells their greatest timestamps.
-	rest := p.table.Chunks[p.chunk+1:]
-	for i := range rest {
-		best = max(best, rest[i].MaxTimestamp)
+	// The chunks behind this one lie wholly behind from, so their greatest timestamps count.
+	for i := p.chunk + 1; i < len(p.table.Chunks); i++ {
+		newest, err := r.newestOfChunk(ctx, p, i)
+		if err != nil {
+			return found, false, err
+		}
+		best = max(best, newest)
 	}
 	if best < 0 || ok && best == found.Timestamp {
 		return found, ok, nil

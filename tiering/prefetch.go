@@ -129,7 +129,7 @@ type place struct {
 }
 
 func (p *place) row() *metadata.RemoteSegment { return &p.rows[p.i] }
-func (p *place) key() chunkKey                { return chunkKey{Segment: p.row().Objects().ID, Chunk: p.chunk} }
+func (p *place) key() chunkKey                { return p.table.keyOf(p.row(), p.chunk) }
 
 // next moves p to the chunk behind it, into the next segment if it must. ok is false at the end of
 // history, and where the next table is not in memory: then wait or err is as of Reader.table, which

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"slices"
 
 	"varve/metadata"
 )
@@ -36,7 +35,7 @@ func Verify(ctx context.Context, b Bucket, row *metadata.RemoteSegment, paced fu
 	}
 
 	switch {
-	case !slices.Equal(s.Chunks, bundle.Chunks):
+	case !bundle.describes(row, s.Chunks):
 		return fmt.Errorf("%w: the index has %d chunks, the segment %d", ErrDisagree, len(bundle.Chunks), len(s.Chunks))
 	case s.MaxTimestamp != row.MaxTimestamp:
 		return fmt.Errorf("%w: the newest record is of %d, not of %d", ErrDisagree, s.MaxTimestamp, row.MaxTimestamp)

@@ -37,9 +37,9 @@ const (
 // topicForkLong is the help of varve topic fork.
 const topicForkLong = `Make a topic that has the records of another one up to a moment.
 
-Both topics share the objects in the bucket, which stay as long as one of them needs them. Only the last 4 MiB or so of
-each partition are copied, whatever the size. The fork has the same offsets, and takes new records from there on. The
-original does not change. Brokers and clients run meanwhile.
+Both topics share the objects in the bucket, which stay as long as one of them needs them. No records are copied,
+whatever the size, except those of a batch that the cut divides. The fork has the same offsets, and takes new records
+from there on. The original does not change. Brokers and clients run meanwhile.
 
 --at is a time: each partition ends before its first record that is of then or later, as kafka-consumer-groups.sh
 --to-datetime finds it. --offset PARTITION:OFFSET names the first offset that a partition does not have. Without both,
