@@ -36,7 +36,7 @@ func TestFormWaitsForAPlace(t *testing.T) {
 	r := httptest.NewRequestWithContext(ctx, http.MethodPost, Root, form)
 	r.Header.Set("Content-Type", "application/x-www-form-urlencoded")
 
-	noPlaces := make(chan struct{})
+	noPlaces := newLane(0, pageTime)
 	if err := New(Config{}).visit(httptest.NewRecorder(), r, Person{}, noPlaces, nil); err == nil || form.Len() == 0 {
 		t.Errorf("the form is read without a place: %v", err)
 	}

@@ -25,6 +25,8 @@ const (
 	mostVisits = 16
 	// mostTails is how many live tails may wait for records at a time, beside these.
 	mostTails = 32
+	// mostBulks is how many exports, replays and previews of replays run at a time, beside these.
+	mostBulks = 4
 	// mostLogins is how many logins are checked at a time. Strangers take no place of a page.
 	mostLogins = 2
 	// mostFormBytes bounds what a browser sends. A record of 1 MiB may take thrice that in a form.
@@ -55,15 +57,27 @@ type Console struct {
 	routes   http.Handler
 	sessions sessions
 	lags     lagHistory
-	visits   chan struct{} // has an element for each request that is worked on
-	tails    chan struct{} // the same for live tails
-	logins   chan struct{} // the same for logins
+	replays  replays
+
+	visits, tails, bulks, logins lane
+}
+
+// A lane bounds the requests of one kind, so that they do not hold up the others.
+type lane struct {
+	places   chan struct{} // has an element for each request that is worked on
+	workTime time.Duration // of one request, with its wait for a place
+}
+
+func newLane(places int, workTime time.Duration) lane {
+	return lane{make(chan struct{}, places), workTime}
 }
 
 // New returns a console. It starts no goroutine, and has nothing to close.
 func New(cfg Config) *Console {
-	c := &Console{cfg: cfg, visits: make(chan struct{}, mostVisits), tails: make(chan struct{}, mostTails),
-		logins: make(chan struct{}, mostLogins)}
+	// An export stops by itself after exportTime. The further time lets it get a place before that,
+	// and finish its last step after it.
+	c := &Console{cfg: cfg, visits: newLane(mostVisits, pageTime), tails: newLane(mostTails, pageTime),
+		bulks: newLane(mostBulks, exportTime+3*pageTime), logins: newLane(mostLogins, pageTime)}
 
 	mux := http.NewServeMux()
 	for pattern, answer := range map[string]func(*visit) error{
@@ -73,6 +87,7 @@ func New(cfg Config) *Console {
 		"GET /console/topics/{topic}":            (*visit).messages,
 		"GET /console/topics/{topic}/scrubber":   (*visit).scrubber,
 		"GET /console/topics/{topic}/record":     (*visit).record,
+		"GET /console/topics/{topic}/export":     (*visit).exportForm,
 		"GET /console/topics/{topic}/produce":    (*visit).produceForm,
 		"POST /console/topics/{topic}/produce":   (*visit).produce,
 		"GET /console/topics/{topic}/partitions": (*visit).partitions,
@@ -90,6 +105,9 @@ func New(cfg Config) *Console {
 		mux.Handle(pattern, c.asPerson(c.visits, answer))
 	}
 	mux.Handle("GET /console/topics/{topic}/tail", c.asPerson(c.tails, (*visit).tail))
+	mux.Handle("GET /console/topics/{topic}/export/file", c.asPerson(c.bulks, (*visit).export))
+	mux.Handle("GET /console/topics/{topic}/replay", c.asPerson(c.bulks, (*visit).previewReplay))
+	mux.Handle("POST /console/topics/{topic}/replay", outlastingBrowser(c.asPerson(c.bulks, (*visit).replay)))
 
 	mux.HandleFunc("GET /console/login", c.loginForm)
 	mux.HandleFunc("POST /console/login", c.logIn)
@@ -109,10 +127,7 @@ func (c *Console) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	w.Header().Set("Cross-Origin-Resource-Policy", "same-origin")
 
 	// A browser that stops in the middle must not keep its place among the visits for ever.
-	control := http.NewResponseController(w)
-	deadline := time.Now().Add(pageTime + sendTime)
-	_ = control.SetReadDeadline(deadline) // fails only without a connection
-	_ = control.SetWriteDeadline(deadline)
+	keepOpenFor(w, pageTime+sendTime)
 	r.Body = http.MaxBytesReader(w, r.Body, mostFormBytes)
 
 	// The page that says why the gate is closed needs the stylesheet, too.
@@ -128,9 +143,25 @@ func (c *Console) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	c.routes.ServeHTTP(w, r)
 }
 
+// keepOpenFor sets the deadlines of a browser's connection. That for reading counts also after the
+// form is read: the server ends the context of the request when it passes.
+func keepOpenFor(w http.ResponseWriter, d time.Duration) {
+	control := http.NewResponseController(w)
+	deadline := time.Now().Add(d)
+	_ = control.SetReadDeadline(deadline) // fails only without a connection
+	_ = control.SetWriteDeadline(deadline)
+}
+
+// outlastingBrowser returns a handler that goes on with its work when the browser leaves.
+func outlastingBrowser(h http.Handler) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		h.ServeHTTP(w, r.WithContext(context.WithoutCancel(r.Context())))
+	})
+}
+
 // asPerson returns a handler that has answer write a page, with a client that acts as the sender.
-// It sends a browser without a session to the login. places bounds how many run at a time.
-func (c *Console) asPerson(places chan struct{}, answer func(*visit) error) http.Handler {
+// It sends a browser without a session to the login.
+func (c *Console) asPerson(l lane, answer func(*visit) error) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		person, known := c.personOf(r)
 		if !known {
@@ -138,7 +169,7 @@ func (c *Console) asPerson(places chan struct{}, answer func(*visit) error) http
 			return
 		}
 
-		err := c.visit(w, r, person, places, answer)
+		err := c.visit(w, r, person, l, answer)
 		if errors.Is(err, kerr.SaslAuthenticationFailed) { // the password was changed, or the user deleted
 			c.endSession(w, r)
 			sendToLogin(w, r)
@@ -150,21 +181,26 @@ func (c *Console) asPerson(places chan struct{}, answer func(*visit) error) http
 	})
 }
 
-// visit waits for one of places, and then calls answer with a client that acts as a person.
-func (c *Console) visit(w http.ResponseWriter, r *http.Request, person Person, places chan struct{},
+// visit waits for a place in a lane, and then calls answer with a client that acts as a person.
+func (c *Console) visit(w http.ResponseWriter, r *http.Request, person Person, l lane,
 	answer func(*visit) error) error {
-	ctx, cancel := context.WithTimeout(r.Context(), pageTime)
+	ctx, cancel := context.WithTimeout(r.Context(), l.workTime)
 	defer cancel()
+	waiting, stopWaiting := context.WithTimeout(ctx, pageTime)
+	defer stopWaiting()
 	select {
-	case places <- struct{}{}:
-		defer func() { <-places }()
-	case <-ctx.Done():
+	case l.places <- struct{}{}:
+		defer func() { <-l.places }()
+	case <-waiting.Done():
 		return &problem{http.StatusServiceUnavailable, "The console of this broker is busy. Try again in a moment."}
 	}
 
 	// Only a request that has a place may fill memory with its form.
 	if err := r.ParseForm(); err != nil {
 		return badInput("The address or the form cannot be read: %v.", err)
+	}
+	if l.workTime > pageTime {
+		keepOpenFor(w, l.workTime+sendTime)
 	}
 
 	client, err := kgo.NewClient(append(clientOptions(ctx), c.cfg.Client(person)...)...)

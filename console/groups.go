@@ -11,8 +11,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 )
 
-// mostSorted is how many groups can be sorted by lag. The lag of each costs a query in Postgres.
-const mostSorted = 1000
+// mostMeasured is how many groups can be sorted or filtered by lag. The lag of each costs a query
+// in Postgres.
+const mostMeasured = 1000
 
 type groupsPage struct {
 	Groups []groupRow
@@ -58,7 +59,13 @@ func totalLag(all []progress) (total int64) {
 	return total
 }
 
+// groups lists the groups. The field lag leaves out those that are known to lag less.
 func (v *visit) groups() error {
+	least, err := v.number("lag", 0)
+	if err != nil {
+		return err
+	}
+
 	ctx, cancel := context.WithTimeout(v.ctx, brokerTime)
 	defer cancel()
 	all, err := kadm.NewClient(v.client).ListGroups(ctx)
@@ -81,13 +88,14 @@ func (v *visit) groups() error {
 	}
 
 	byLag := v.text("sort") == "lag"
-	if byLag && len(rows) > mostSorted {
-		return badInput("At most %s groups can be sorted by lag. Filter them first.", count(mostSorted))
+	needsAllLags := byLag || least > 0
+	if needsAllLags && len(rows) > mostMeasured {
+		return badInput("At most %s groups can be sorted or filtered by lag. Filter them by name or state first.",
+			count(mostMeasured))
 	}
-	if byLag {
+	if needsAllLags {
 		err = v.measure(rows)
-		slices.SortStableFunc(rows, func(a, b groupRow) int { return cmp.Compare(b.Lag, a.Lag) })
-		page.Groups, page.Pager = paged(v, rows, rowsPerPage)
+		page.Groups, page.Pager = paged(v, lagging(rows, least, byLag), rowsPerPage)
 	} else {
 		page.Groups, page.Pager = paged(v, rows, rowsPerPage)
 		err = v.measure(page.Groups)
@@ -96,6 +104,16 @@ func (v *visit) groups() error {
 		return err
 	}
 	return v.show("groups", "groups", "Groups", page)
+}
+
+// lagging removes the rows with less than a lag, and with byLag puts the highest lag first. A row
+// whose lag is unknown stays: its group may be the one that the person looks for.
+func lagging(rows []groupRow, least int64, byLag bool) []groupRow {
+	rows = slices.DeleteFunc(rows, func(row groupRow) bool { return row.Lag != unknown && row.Lag < least })
+	if byLag {
+		slices.SortStableFunc(rows, func(a, b groupRow) int { return cmp.Compare(b.Lag, a.Lag) })
+	}
+	return rows
 }
 
 // measure enters the lag of groups, and notes it in their histories.

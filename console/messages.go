@@ -30,6 +30,7 @@ type messagesPage struct {
 	Tail           string   // address of what comes after the newest record
 	Since          string   // the time at which the page begins, if it was asked for by time
 	SinceMillis    int64
+	Export, Replay string // addresses of the pages that take all records of the view
 }
 
 // messages shows the records of a topic: backward from the newest, or forward from the field from.
@@ -60,6 +61,14 @@ func (v *visit) messages() error {
 	if page.Newest && v.text("at") == "" {
 		page.Tail = v.tailAddress(r)
 	}
+
+	// These pages begin at the same moment as this one, also if it was asked for as -15m.
+	view := v.view()
+	if page.Since != "" {
+		view.Set("from", page.Since)
+	}
+	page.Export = v.topicPage("export", view)
+	page.Replay = v.topicPage("replay", view)
 	return v.show("messages", "topics", all[0].Topic, page)
 }
 

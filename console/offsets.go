@@ -74,7 +74,11 @@ func (v *visit) askForTopics(names []string) ([]kmsg.MetadataResponseTopic, erro
 // topic returns the partitions of the topic in the address, if the person has the right to describe
 // it, and each further one of rights.
 func (v *visit) topic(rights ...kmsg.ACLOperation) ([]partition, error) {
-	name := v.r.PathValue("topic")
+	return v.topicNamed(v.r.PathValue("topic"), rights...)
+}
+
+// topicNamed is topic for any name.
+func (v *visit) topicNamed(name string, rights ...kmsg.ACLOperation) ([]partition, error) {
 	for _, right := range append([]kmsg.ACLOperation{toDescribe}, rights...) {
 		if err := v.require(right, onTopic(name)); err != nil {
 			return nil, err

@@ -133,6 +133,13 @@ func (r *consoleRig) logIn(user, from string) *surfer {
 
 // send gets a page, or posts a form to it. headers are names and values in turn.
 func (s *surfer) send(page string, form url.Values, headers ...string) *httptest.ResponseRecorder {
+	answer := httptest.NewRecorder()
+	s.door.serveConsole(answer, s.request(page, form, headers...))
+	return answer
+}
+
+// request returns what send sends.
+func (s *surfer) request(page string, form url.Values, headers ...string) *http.Request {
 	request := httptest.NewRequest(http.MethodGet, "/console/"+strings.TrimPrefix(page, "/console/"),
 		strings.NewReader(form.Encode()))
 	if form != nil {
@@ -147,9 +154,7 @@ func (s *surfer) send(page string, form url.Values, headers ...string) *httptest
 	}
 
 	request.RemoteAddr = s.from + ":50000"
-	answer := httptest.NewRecorder()
-	s.door.serveConsole(answer, request)
-	return answer
+	return request
 }
 
 // see returns a page, which has to have a status and some texts.
@@ -167,8 +172,10 @@ func (s *surfer) see(page string, status int, texts ...string) string {
 
 // pagesOf returns the addresses of all pages, for a topic and a group.
 func pagesOf(topic, group string) (all []string) {
+	text := url.QueryEscape(hostile)
 	for _, page := range []string{"?from=start", "/record?partition=0&offset=0", "/produce?partition=0&offset=0",
-		"/partitions", "/tier", "/why", "/settings", "/scrubber", "/tail?at=0.0"} {
+		"/partitions", "/tier", "/why", "/settings", "/scrubber", "/tail?at=0.0", "/export?q=" + text,
+		"/replay?to=" + topic + "&q=" + text, "/replay?to=" + text} {
 		all = append(all, "topics/"+topic+page)
 	}
 	name := url.QueryEscape(group)
@@ -188,6 +195,12 @@ func TestConsole(t *testing.T) {
 		{"pages of records have each record once, in the order of time", consolePagesThroughRecords},
 		{"a copy of a record has the same bytes", consoleProducesCopies},
 		{"a seek is previewed, made and undone", consoleSeeks},
+		{"an export has the whole view, and an import gives the same bytes", consoleExports},
+		{"an export that fails on its way shows that", consoleExportFails},
+		{"a replay writes what its preview has counted, once", consoleReplays},
+		{"a replay needs the person's own rights", consoleReplaysWithOwnRights},
+		{"a replay that fails says how far it has come", consoleReplayFails},
+		{"groups are filtered and sorted", consoleFiltersGroups},
 		{"ACLs go by the address of the browser", consoleGoesByAddress},
 		{"logins", consoleLogsIn},
 	} {

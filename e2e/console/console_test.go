@@ -35,11 +35,12 @@ const notOnDisk = ".lanes a:has(rect.none:first-child)"
 // A shop is a cluster of two brokers with a topic whose history reaches into the bucket.
 type shop struct {
 	*browser
-	cluster *testcluster.Cluster
-	bucket  string // its directory
-	client  *kgo.Client
-	admin   *kadm.Client
-	times   []time.Time // of the orders
+	cluster   *testcluster.Cluster
+	bucket    string // its directory
+	downloads string // the directory in which the browser saves files
+	client    *kgo.Client
+	admin     *kadm.Client
+	times     []time.Time // of the orders
 }
 
 func (s *shop) must(err error) {
@@ -52,9 +53,10 @@ func (s *shop) must(err error) {
 func openShop(t *testing.T) *shop {
 	// The browser starts last and so ends first: no open page outlives its broker.
 	dir := t.TempDir()
+	downloads := t.TempDir()
 	cluster := testcluster.StartCluster(t, dir, 2, testcluster.Set("varve.console.local.enable", "true"),
 		testcluster.Set("varve.tier.merge.max.bytes.per.second", "0")) // the segments stay as they are
-	s := &shop{browser: startBrowser(t), cluster: cluster, bucket: filepath.Join(dir, "bucket")}
+	s := &shop{browser: startBrowser(t), cluster: cluster, bucket: filepath.Join(dir, "bucket"), downloads: downloads}
 	s.root = "http://" + s.cluster.Broker(1).HTTP + "/console/"
 	var err error
 	s.client, err = kgo.NewClient(kgo.SeedBrokers(s.cluster.Address(1)), kgo.DefaultProduceTopic("orders"),
@@ -119,6 +121,9 @@ func TestAPersonUsesTheConsole(t *testing.T) {
 	s.readTheTierMap()
 	s.produceAndTail()
 	s.seeWhoReads()
+	s.exportAView()
+	s.replayAView()
+	s.filterGroupsByLag()
 
 	for _, page := range []struct{ name, address, says string }{
 		{"topics", "topics", "payments"}, {"partitions", "topics/orders/partitions", "600"},

@@ -1,0 +1,170 @@
+package console
+
+import (
+	"fmt"
+	"net/http"
+	"net/url"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+)
+
+// scanBytes is about how much a scan takes of a partition at a time. It holds no more than that.
+const scanBytes = 1 << 20
+
+// A selection is all records of a view: those of its range that its filters let through. Its ends
+// are fixed when it is made, so a scan ends however fast the topic grows.
+type selection struct {
+	*reading
+	Most int64 // how many records a scan takes
+}
+
+// view returns the fields of the address that say which records a person looks at. With continued,
+// a page says that an earlier part has taken some of them.
+func (v *visit) view() url.Values {
+	fields := url.Values{}
+	for _, name := range []string{"from", "partition", "q", "in", "uncommitted", "continued"} {
+		if value := v.r.Form.Get(name); value != "" {
+			fields.Set(name, value)
+		}
+	}
+	return fields
+}
+
+// topicPage returns the address of a page of the topic in the address.
+func (v *visit) topicPage(page string, fields url.Values) string {
+	return strings.TrimSuffix(link("topics/"+v.r.PathValue("topic")+"/"+page)+"?"+fields.Encode(), "?")
+}
+
+// restPage returns the address of a page that goes on with the rest of a range.
+func (v *visit) restPage(page string, rest url.Values) string {
+	rest.Set("continued", "1")
+	return v.topicPage(page, rest)
+}
+
+// selection returns the records of the view in the address. The field limit may lower most. It
+// fails if one partition does not answer, because its records would be missing unnoticed.
+func (v *visit) selection(all []partition, most int64) (selection, error) {
+	limit, err := v.number("limit", most)
+	if err != nil || limit < 1 || limit > most {
+		return selection{}, badInput("The limit has to be from 1 to %s records.", count(most))
+	}
+	if v.text("partition") == "" && len(all) > mostMerged {
+		return selection{}, badInput("The topic has more than %d partitions. Choose one of them.", mostMerged)
+	}
+
+	var page messagesPage
+	r, err := v.newReading(all, &page)
+	if err != nil {
+		return selection{}, err
+	}
+	v.r.Form.Del("at") // how far the person has paged does not count
+	isFixed := v.text("end") != ""
+	if !isFixed {
+		if err := v.position(r, &page); err != nil {
+			return selection{}, err
+		}
+	}
+
+	for _, c := range r.cursors {
+		if c.err != nil {
+			p := problemOf(c.err)
+			return selection{}, &problem{p.status, fmt.Sprintf("Partition %d cannot be read. %s", c.Partition, p.text)}
+		}
+		if r.backward {
+			c.at = c.Start
+		}
+	}
+	r.backward = false
+	if isFixed {
+		err = v.fixRange(r)
+	}
+	return selection{r, limit}, err
+}
+
+// fixRange gives a reading the range that rest has written into an address or a form.
+func (v *visit) fixRange(r *reading) error {
+	begins, badBegin := parsePositions(v.text("begin"))
+	ends, badEnd := parsePositions(v.text("end"))
+	if badBegin != nil || badEnd != nil {
+		return badInput("The address is damaged: its range cannot be read. Open the topic again.")
+	}
+
+	for _, c := range r.cursors {
+		begin := begins[c.Partition]
+		end := ends[c.Partition]
+		isGone := begin < end && (begin < c.Start || end > c.End)
+		if isGone || c.topicID.String() != v.text("id") {
+			return &problem{http.StatusConflict, fmt.Sprintf("Partition %d no longer has all records of this range: "+
+				"some were removed, or the topic was made anew. Open the topic again.", c.Partition)}
+		}
+		c.at = begin
+		c.End = end
+	}
+	return nil
+}
+
+// rest returns the fields that name the records which no scan has passed yet.
+func (s selection) rest() url.Values {
+	fields := s.visit.view()
+	fields.Set("id", s.cursors[0].topicID.String())
+	fields.Set("begin", positions(s.cursors, func(c *cursor) int64 { return c.at }))
+	fields.Set("end", positions(s.cursors, func(c *cursor) int64 { return c.End }))
+	return fields
+}
+
+// hasRest returns true if a part of the range is still to be scanned.
+func (s selection) hasRest() bool { return slices.ContainsFunc(s.cursors, s.hasMore) }
+
+// offsets returns how many offsets are still to be scanned.
+func (s selection) offsets() (total int64) {
+	for _, c := range s.cursors {
+		total += max(c.End-c.at, 0)
+	}
+	return total
+}
+
+// scan calls take with each record, one partition after the other, and moves the cursors behind
+// those that take has accepted. It ends without an error at the limit of records, and at the first
+// fetch that would begin after patience. hasRest tells these ends from that of the range.
+func (s selection) scan(patience time.Duration, take func(*kgo.Record) error) (taken int64, err error) {
+	began := time.Now()
+	for _, c := range s.cursors {
+		for s.hasMore(c) {
+			if time.Since(began) > patience {
+				return taken, nil
+			}
+			got, err := s.fetchNext(c)
+			if err != nil {
+				return taken, err
+			}
+
+			for _, record := range got.records {
+				if record.Offset >= c.End || !s.wanted(record) {
+					continue
+				}
+				c.at = record.Offset
+				if taken == s.Most {
+					return taken, nil
+				}
+				if err := take(record); err != nil {
+					return taken, err
+				}
+				taken++
+			}
+			c.at = min(got.next, c.End)
+		}
+	}
+	return taken, nil
+}
+
+// fetchNext reads a partition once. It asks for the right each time, because a scan may outlast it,
+// and other brokers do not know the person's address.
+func (s selection) fetchNext(c *cursor) (fetched, error) {
+	if err := s.visit.require(toRead, onTopic(c.Topic)); err != nil {
+		return fetched{}, err
+	}
+	return s.visit.fetch(c.partition, c.at, scanBytes, s.committed)
+}
