@@ -14,6 +14,11 @@ const (
 	// listenInterval is how often it is asked for behind the announcements: their connection may be
 	// half open (see checkListening).
 	listenInterval = 3 * time.Second
+
+	// After a load that an announcement has caused, the next such load waits restFactor times as
+	// long as this one took, but at most longestRest.
+	restFactor  = 3
+	longestRest = 10 * time.Millisecond
 )
 
 // load loads images until ctx ends. Only its goroutine changes the image.
@@ -21,6 +26,11 @@ func (p *Publisher) load(ctx context.Context) {
 	tick := time.NewTicker(pollInterval)
 	defer tick.Stop()
 	lastPoll := time.Now()
+
+	// Each load has Postgres look at all partitions. Without a rest between loads, a stream of
+	// small changes, such as a pass of retention, would cost Postgres up to a core per broker.
+	wake := p.wake // nil during a rest
+	var rested <-chan time.Time
 
 	for {
 		select {
@@ -34,11 +44,17 @@ func (p *Publisher) load(ctx context.Context) {
 			p.hearing.again = nil
 			_ = p.lookAgain(ctx) // which sets hearing.again if that is still needed
 
-		case <-p.wake:
+		case <-wake:
 			// The listener has heard of a later version, or its connection is new (see doubt).
 			if p.doubt.Load() || p.announced.Load() > p.Image().Version {
+				began := time.Now()
 				_ = p.loadOnce(ctx) // which reports errors; the next poll tries again
+				wake = nil
+				rested = time.After(min(restFactor*time.Since(began), longestRest))
 			}
+
+		case <-rested:
+			wake = p.wake
 
 		case <-tick.C:
 			// While the listener is connected, it hears of changes. A poll then only checks that
