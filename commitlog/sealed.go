@@ -3,6 +3,7 @@ package commitlog
 import (
 	"fmt"
 	"io"
+	"math"
 	"time"
 )
 
@@ -23,20 +24,26 @@ type Sealed struct {
 // keeps. OFFSET_OUT_OF_RANGE if there is none (any more); a CorruptionError if it is known to be
 // damaged.
 func (l *Log) OpenSealed(base, from int64) (*Sealed, error) {
+	return l.OpenSealedPart(base, from, math.MaxInt64)
+}
+
+// OpenSealedPart is OpenSealed, but leaves out what lies at and above offset to. A batch has to
+// begin there, unless the segment ends before.
+func (l *Log) OpenSealedPart(base, from, to int64) (*Sealed, error) {
 	for {
 		v := l.view.Load()
 		i := v.find(base)
 		if v.segments[i].base != base || i+1 == len(v.segments) {
 			return nil, outOfRange(l, base, l.localStart(v), v.active().base)
 		}
-		sealed, err := l.openSealed(v, i, from)
+		sealed, err := l.openSealed(v, i, from, to)
 		if !l.retry(v, &err) {
 			return sealed, err
 		}
 	}
 }
 
-func (l *Log) openSealed(v *view, i int, from int64) (_ *Sealed, err error) {
+func (l *Log) openSealed(v *view, i int, from, to int64) (_ *Sealed, err error) {
 	s := v.segments[i]
 	if damage := s.damage.Load(); damage != nil {
 		return nil, damage
@@ -52,8 +59,8 @@ func (l *Log) openSealed(v *view, i int, from int64) (_ *Sealed, err error) {
 		return nil, err
 	}
 	out.Log = file.OS()
-	if err = l.readSealed(s, out); err == nil && from > s.base {
-		err = l.cutSealed(s, out, from)
+	if err = l.readSealed(s, out); err == nil && (from > s.base || to < out.EndOffset) {
+		err = l.cutSealed(s, out, from, to)
 	}
 	if err != nil {
 		s.release()
@@ -62,21 +69,51 @@ func (l *Log) openSealed(v *view, i int, from int64) (_ *Sealed, err error) {
 	return out, nil
 }
 
-// cutSealed leaves of out what lies at and above offset from, with indexes of its own.
-func (l *Log) cutSealed(s *segment, out *Sealed, from int64) error {
-	size := Position(out.Bytes)
-	at, found, err := s.locate(from, size)
+// borderAt returns where the batches from offset on begin, of those in the first size bytes.
+func (s *segment) borderAt(offset int64, size Position) (Position, error) {
+	at, found, err := s.locate(offset, size)
+	if err == nil && found && at.base < offset {
+		err = &CorruptionError{s.path(logSuffix), at.pos, at.base, fmt.Sprintf("no batch begins at offset %d", offset)}
+	}
+	return at.pos, err
+}
+
+// endSealed makes out end at offset to, in all but its indexes of offsets and times.
+func (l *Log) endSealed(s *segment, out *Sealed, to int64) error {
+	end, err := s.borderAt(to, Position(out.Bytes))
 	if err != nil {
 		return err
 	}
-	if found && at.base < from {
-		return &CorruptionError{s.path(logSuffix), at.pos, at.base, fmt.Sprintf("no batch begins at offset %d", from)}
+	state, err := l.producersAt(to, time.Now())
+	if err != nil {
+		return err
+	}
+
+	out.Bytes = int64(end)
+	out.EndOffset = to
+	out.Epochs = l.epochs.below(to)
+	out.TxnIndex = AbortedBelow(out.TxnIndex, to)
+	out.ProducerSnapshot = state.encode()
+	return nil
+}
+
+// cutSealed leaves of out the offsets [from, to), with indexes of their own.
+func (l *Log) cutSealed(s *segment, out *Sealed, from, to int64) error {
+	if to < out.EndOffset {
+		if err := l.endSealed(s, out, to); err != nil {
+			return err
+		}
+	}
+	size := Position(out.Bytes)
+	start, err := s.borderAt(from, size)
+	if err != nil {
+		return err
 	}
 
 	// Index entries count from the base of their segment, so this part needs indexes of its own.
 	rest := newSegment(s.fs, s.dir, from)
 	x := &index{}
-	h := headerScan{s: s, pos: at.pos, end: size}
+	h := headerScan{s: s, pos: start, end: size}
 	defer h.close()
 	if err := rest.countAll(x, &h, l.cfg.Load().IndexIntervalBytes); err != nil {
 		return err
@@ -91,8 +128,8 @@ func (l *Log) cutSealed(s *segment, out *Sealed, from int64) error {
 		out.TxnIndex = nil
 	}
 
-	out.Bytes = size.Sub(at.pos)
-	out.Log = io.NewSectionReader(out.Log, int64(at.pos), out.Bytes)
+	out.Bytes = size.Sub(start)
+	out.Log = io.NewSectionReader(out.Log, int64(start), out.Bytes)
 	out.BaseOffset = from
 	out.MaxTimestamp = rest.maxTs.Load()
 	out.HasTxnIndex = out.TxnIndex != nil

@@ -26,7 +26,8 @@ type RemoteReader interface {
 	Aborted(tp metadata.TopicPartition, from, upTo, local int64) (txns []commitlog.AbortedTxn, wait <-chan struct{},
 		err error)
 	// Tiered returns the first offset in the bucket and one past the highest, 0 and 0 if there is
-	// none. It may have to ask the manifest, until ctx ends.
+	// none. If the bucket lacks records that the log has, to is the first of these. It may have to
+	// ask the manifest, until ctx ends.
 	Tiered(ctx context.Context, tp metadata.TopicPartition) (from, to int64, err error)
 }
 

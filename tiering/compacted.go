@@ -265,7 +265,7 @@ func (m *Manager) sendCopy(ctx context.Context, p partition, epoch int32,
 
 	for n, s := range plan.by {
 		last := n == len(plan.by)-1
-		u, err := m.openUpload(p, epoch, segmentPart{s.BaseOffset, max(s.BaseOffset, plan.from)})
+		u, err := m.openUpload(p, epoch, restOf(s, max(s.BaseOffset, plan.from)))
 		if err != nil {
 			return by, nil, err
 		}

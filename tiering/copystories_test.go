@@ -162,7 +162,7 @@ func TestTombstonesFromTheBucketGetTheirTimeAgain(t *testing.T) {
 func (c *cloud) addAsItIs(b *broker, from int64) {
 	for _, s := range b.log.Segments() {
 		if s.Sealed && s.EndOffset > from {
-			part := segmentPart{s.BaseOffset, max(from, s.BaseOffset)}
+			part := restOf(s, max(from, s.BaseOffset))
 			b.must(b.tier.uploadSegment(b.t.Context(), b, b.epoch, part, c.live(), true))
 		}
 	}

@@ -269,6 +269,11 @@ func copyObject(ctx context.Context, b Bucket, row *metadata.RemoteSegment, w io
 func (m *Manager) remakeBundle(ctx context.Context, p partition, rows []metadata.RemoteSegment, i int,
 	c *segmentCopy) (*Bundle, error) {
 	row := &rows[i]
+	endsHere := func(g gap) bool { return g.to == row.BaseOffset }
+	if mayHaveGaps(p) && slices.ContainsFunc(passedGapsOf(p.Log(), rows), endsHere) {
+		return nil, errors.New("the index of the segment before is needed, and uploads have passed that one")
+	}
+
 	before := &Bundle{}
 	if i > 0 {
 		previous := &rows[i-1]

@@ -31,6 +31,18 @@ type coverage struct {
 	// no local segment may go, whatever the range is: beside others, it may lack a tombstone.
 	copied bool
 	seam   seam // where a log that was compacted may begin
+	// early is the range that the bucket has right before the first passed gap, which may be empty.
+	// It is nil without such a gap.
+	early *gap
+}
+
+// beforeGap returns c with the range that counts for the oldest local segments.
+func (c coverage) beforeGap() coverage {
+	if c.early != nil {
+		c.from = c.early.from
+		c.to = c.early.to
+	}
+	return c
 }
 
 // everything covers every segment: what would go if all of it were in the bucket.
@@ -135,6 +147,13 @@ func (m *Manager) updateCoverage(ctx context.Context, p partition, epoch int32,
 	}
 
 	c.from, c.to = contiguous(rows)
+	c.early = nil
+	if gaps := passedGapsOf(p.Log(), rows); len(gaps) > 0 {
+		c.early = &gap{}
+		if before := rows[:segmentOf(rows, gaps[0].from)]; len(before) > 0 {
+			c.early.from, c.early.to = contiguous(before)
+		}
+	}
 	c.settled = settledEnd(rows, m.cfg.StandbyLag, m.now())
 	c.since = epoch
 	c.copied = isCopy(rows, p.Log().FirstSegment())

@@ -2,6 +2,7 @@ package tiering
 
 import (
 	"context"
+	"math"
 
 	"varve/commitlog"
 	"varve/commitlog/record"
@@ -37,15 +38,17 @@ func (r *Reader) NewestTime(ctx context.Context, tp metadata.TopicPartition, fro
 }
 
 // OffsetForTimestamp implements fetch.RemoteReader: segments and chunks are passed over by their
-// greatest timestamps.
+// greatest timestamps. The search ends at a passed gap, which may have the record.
 func (r *Reader) OffsetForTimestamp(ctx context.Context, tp metadata.TopicPartition, ts,
 	from int64) (commitlog.TimestampOffset, bool, error) {
+	local := r.manager.boundsOf(tp)
 	rows, err := await(ctx, func() ([]metadata.RemoteSegment, <-chan struct{}, error) { return r.rows(tp) })
 	if err != nil {
 		return commitlog.TimestampOffset{}, false, err
 	}
 
-	for i := segmentOf(rows, from); i < len(rows); i++ {
+	limit := local.limit(rows, from, math.MaxInt64)
+	for i := segmentOf(rows, from); i < len(rows) && rows[i].BaseOffset < limit; i++ {
 		if rows[i].MaxTimestamp < ts {
 			continue
 		}

@@ -97,6 +97,7 @@ type Manager struct {
 
 	suspects   suspects
 	lastCopies lastCopies
+	unrepaired unrepaired
 	copies     copyStates
 	rescues    rescues
 

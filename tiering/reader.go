@@ -99,11 +99,16 @@ func (r *Reader) Close() {
 	r.running.Wait()
 }
 
-// Tiered implements fetch.RemoteReader. A new leader asks the manifest first.
+// Tiered implements fetch.RemoteReader. A new leader asks the manifest first. The range ends at
+// the first passed gap, lest somebody takes those records for uploaded.
 func (r *Reader) Tiered(ctx context.Context, tp metadata.TopicPartition) (from, to int64, err error) {
+	local := r.manager.boundsOf(tp)
 	packed, err := r.manager.catalog.ensurePacked(ctx, tp)
 	if err != nil {
 		return 0, 0, err
+	}
+	if gaps := packed.passedGaps(local.first, local.logStart); len(gaps) > 0 {
+		return packed.from, gaps[0].from, nil
 	}
 	return packed.from, packed.to, nil
 }
@@ -117,6 +122,7 @@ func (r *Reader) Read(tp metadata.TopicPartition, offset, upTo int64, maxBytes i
 		return s, nil, nil
 	}
 
+	local := r.manager.boundsOf(tp)
 	rows, wait, err := r.rowsWith(tp, offset)
 	if wait != nil || err != nil {
 		return s, wait, err
@@ -124,6 +130,12 @@ func (r *Reader) Read(tp metadata.TopicPartition, offset, upTo int64, maxBytes i
 	if offset < rows[0].BaseOffset {
 		return s, nil, kafkaerr.New(kerr.OffsetOutOfRange, "the oldest live segment of %s begins at %d, behind %d",
 			tp, rows[0].BaseOffset, offset)
+	}
+
+	// A consumer that gets the records behind a passed gap never comes back for those in it.
+	limit := local.limit(rows, offset, upTo)
+	if limit < upTo && limit <= offset {
+		return s, nil, kafkaerr.New(kerr.KafkaStorageError, "uploads have passed offset %d of %s", offset, tp)
 	}
 
 	p, data, wait, err := r.locate(tp, rows, offset)
@@ -135,7 +147,7 @@ func (r *Reader) Read(tp metadata.TopicPartition, offset, upTo int64, maxBytes i
 	// never get past it otherwise.
 	end := offset
 	if first, _, _ := record.Split(data); len(first) <= maxBytes || minOne {
-		end = r.collect(&s, p, data, max(maxBytes, len(first)), upTo)
+		end = r.collect(&s, p, data, max(maxBytes, len(first)), limit)
 		s.End = end
 	}
 

@@ -32,7 +32,7 @@ func (m *Manager) recall(ctx context.Context, p partition) error {
 		return err
 	}
 
-	missing := missingRows(rows, o, has.sharedWith(p.Log().Epochs()))
+	missing := missingRows(rows, o, has.beforeGap().sharedWith(p.Log().Epochs()))
 	if len(missing) == 0 {
 		return nil
 	}

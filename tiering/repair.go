@@ -34,6 +34,7 @@ func (m *Manager) repairPartition(ctx context.Context, p *replica.Partition) err
 		if err != nil {
 			return err
 		}
+		has.from = min(has.from, row.BaseOffset) // row may lie before a gap
 		if !has.sharedWith(p.Log().Epochs()).holds(d.BaseOffset, d.EndOffset) {
 			continue // it has other records at these offsets
 		}
@@ -168,14 +169,23 @@ func (m *Manager) patchPass(ctx context.Context) {
 		}
 	})
 	m.patches.retainOnly(func(tp metadata.TopicPartition) bool { return damaged[tp] })
+	m.unrepaired.retainOnly(func(tp metadata.TopicPartition) bool { return damaged[tp] })
 }
 
 // patch has other replicas repair the damaged segments of p, and tells the operator if they cannot.
 func (m *Manager) patch(ctx context.Context, p *replica.Partition) error {
+	// PatchDamage leaves segments for later that are not committed.
+	var tried []int64
+	for _, d := range p.Log().Damaged() {
+		if d.Sealed && d.EndOffset <= p.Offsets().HighWatermark {
+			tried = append(tried, d.BaseOffset)
+		}
+	}
 	repaired, err := p.PatchDamage(ctx)
+	passable := ctx.Err() == nil && m.unrepaired.set(p.Key(), tried)
 
 	// Uploads that have failed at the damage need not wait for the end of their pause.
-	if repaired > 0 {
+	if repaired > 0 || passable {
 		m.uploads.retainOnly(func(tp metadata.TopicPartition) bool { return tp != p.Key() })
 	}
 	if err != nil && ctx.Err() == nil {

@@ -100,7 +100,7 @@ func TestARepairThatHangsIsTriedAgain(t *testing.T) {
 }
 
 // TestDamageIsNotUploaded: what rots before its upload never reaches the bucket, whether it was
-// found before or not; after the file is restored uploads go on.
+// found before or not; after the file is restored the segment is uploaded.
 func TestDamageIsNotUploaded(t *testing.T) {
 	for name, known := range map[string]bool{"found by the upload": false, "known before": true} {
 		t.Run(name, func(t *testing.T) {
@@ -114,7 +114,7 @@ func TestDamageIsNotUploaded(t *testing.T) {
 				s.scrub()
 			}
 			stop := s.background(s.tier.Run)
-			eventually(t, func() bool { return len(s.live()) == 1 && len(s.partition.Log().Damaged()) == 1 })
+			eventually(t, func() bool { return len(s.live()) == 2 && len(s.partition.Log().Damaged()) == 1 })
 			stop()
 			s.background(s.tier.Run) // another pass or two find the same
 			if err := os.WriteFile(path, sound, 0o644); err != nil {

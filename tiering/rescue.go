@@ -131,7 +131,7 @@ func (m *Manager) uploadRemoved(ctx context.Context, p partition, epoch int32, r
 	}
 
 	s := removed[0]
-	err = m.uploadSegment(ctx, p, epoch, segmentPart{s.BaseOffset, from}, rows, false)
+	err = m.uploadSegment(ctx, p, epoch, restOf(s, from), rows, false)
 
 	// Records that clients can read must not wait behind a segment that cannot be uploaded.
 	if isLocalDamage(err) {

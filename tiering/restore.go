@@ -26,7 +26,8 @@ const (
 
 // Restored implements replica.Restorer: where the live segments of tp end, and the leader epochs
 // and producer state there, from the newest bundle. A bundle that is missing or broken is an error:
-// starting lower would give out offsets again that the bucket holds.
+// starting lower would give out offsets again that the bucket holds. Before the log may go,
+// Restored uploads what it has of passed gaps (savePassed).
 func (m *Manager) Restored(ctx context.Context, tp metadata.TopicPartition) (int64, []commitlog.EpochEntry, []byte,
 	error) {
 	select {
@@ -47,13 +48,16 @@ func (m *Manager) Restored(ctx context.Context, tp metadata.TopicPartition) (int
 		return 0, nil, nil, fmt.Errorf("the newest segment of %s, [%d, %d): %w", tp, last.BaseOffset, last.EndOffset,
 			err)
 	}
+	if err := m.savePassed(ctx, tp, rows, bundle.LeaderEpochs); err != nil {
+		return 0, nil, nil, err
+	}
 	return last.EndOffset, bundle.LeaderEpochs, producersOf(last, bundle), nil
 }
 
 // StateAt implements replica.Restorer. It finds the live segment that has the record before offset,
 // and returns where that ends, with the leader epochs and the producer state there. The end may be
 // above offset, for the bucket's segments need not end where the leader's do. If the segment
-// may not list all open transactions, StateAt takes the last live one instead.
+// may not list all open transactions, StateAt takes the last live one before any passed gap.
 //
 // If Postgres has lost the row of that segment, StateAt returns offset without any state, as if
 // there were no bucket: a replica has to begin somewhere.
@@ -79,7 +83,10 @@ func (m *Manager) StateAt(ctx context.Context, tp metadata.TopicPartition, offse
 	// A bundle has the state at the end of its segment only, so the replica begins there.
 	bundle, err := fetchState(ctx, m.cfg.Bucket, &rows[i])
 	if err == nil && bundle.mayLackOpen {
-		i = len(rows) - 1
+		// The replica has to copy a passed gap from its leader. A copy of a compacted log has none.
+		for i+1 < len(rows) && (rows[i+1].BaseOffset == rows[i].EndOffset || rows[i+1].IsOfCopy()) {
+			i++
+		}
 		bundle, err = fetchState(ctx, m.cfg.Bucket, &rows[i])
 	}
 	if err != nil {

@@ -1,9 +1,11 @@
 package tiering
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/google/uuid"
@@ -137,6 +139,9 @@ func (h holdings) keepsOldest(live *packedRows) bool {
 	if !found || live.copied || h.config.RemoteCopy { // a copy follows its log on the disk
 		return false
 	}
+	if len(h.local) > 0 && len(live.passedGaps(h.local[0].BaseOffset, h.logStart)) > 0 {
+		return false
+	}
 
 	total := live.logBytes + h.active(live.to)
 	for _, s := range h.spans(live.to) {
@@ -180,12 +185,34 @@ func (h holdings) spans(tiered int64) []span {
 	for i := range h.remote {
 		out = append(out, remoteSpan(&h.remote[i]))
 	}
+	if passed := h.passedSpans(); len(passed) > 0 {
+		out = append(out, passed...)
+		slices.SortFunc(out, func(a, b span) int { return cmp.Compare(a.base, b.base) })
+	}
 	for _, s := range h.local {
 		if s.Sealed && s.EndOffset > tiered {
 			local := spanOf(s)
 			local.bytes = beyond(s, tiered)
 			out = append(out, local)
 		}
+	}
+	return out
+}
+
+// passedSpans lists what the local segments have of passed gaps. A part of a segment has no size,
+// as in spans.
+func (h holdings) passedSpans() (out []span) {
+	if len(h.local) == 0 {
+		return nil
+	}
+	for _, part := range passedParts(h.local, passedGaps(h.remote, h.local[0].BaseOffset, h.logStart), h.logStart) {
+		s := spanOf(part.segment)
+		if part.gap != (gap{s.base, s.end}) {
+			s.base = part.from
+			s.end = part.to
+			s.bytes = 0
+		}
+		out = append(out, s)
 	}
 	return out
 }

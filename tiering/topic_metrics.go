@@ -3,6 +3,7 @@ package tiering
 import (
 	"context"
 	"maps"
+	"slices"
 	"sync"
 
 	"github.com/google/uuid"
@@ -107,17 +108,20 @@ func (m *Manager) Sizes() (byTopic map[metadata.TopicID]Sizes, total Sizes) {
 
 func (m *Manager) sizesOf(p *replica.Partition) (sizes Sizes) {
 	var tiered int64
+	var gaps []gap
 	if packed, _ := m.catalog.packed(p.Key()); packed != nil {
 		sizes.Segments = int64(packed.count)
 		sizes.Bytes = packed.ownBytes
 		tiered = packed.to
+		gaps = packed.passedGaps(p.Log().FirstSegment(), p.Log().LogStart())
 	}
 
 	if cfg := p.Config(); !cfg.InBucket() || cfg.RemoteCopyDisabled || p.Log().Sealed() == 0 {
 		return sizes
 	}
 	for _, s := range p.Log().Segments() {
-		if s.Sealed && s.EndOffset > tiered {
+		passed := slices.ContainsFunc(gaps, func(g gap) bool { return g.from < s.EndOffset && s.BaseOffset < g.to })
+		if s.Sealed && (s.EndOffset > tiered || passed) {
 			sizes.LagSegments++
 			sizes.LagBytes += s.Bytes
 		}

@@ -81,7 +81,7 @@ func (m *Manager) localHoldings(p partition) holdings {
 // again, nor while the database is refused, nor as long as the bucket has the copy of a compacted
 // log.
 func (m *Manager) covered(p partition) coverage {
-	c := m.coverages.get(p.Key())
+	c := m.coverages.get(p.Key()).beforeGap()
 	if c.since != p.LeaderEpoch() || c.copied || m.cfg.Refused() {
 		return coverage{}
 	}

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"hash/crc32"
 	"io"
+	"math"
 	"time"
 
 	"github.com/google/uuid"
@@ -92,22 +93,33 @@ func (m *Manager) uploadSealed(ctx context.Context, p partition) error {
 	return ctx.Err()
 }
 
-// uploadNext uploads the next segment behind rows, the live ones. again is false if there is none
-// yet. With copied it belongs to the copy of a compacted log. The error is errCompacted if it
-// cannot be added because the log was compacted.
+// uploadNext uploads the next segment that rows, the live ones, lack. It may pass damaged ones
+// (passed.go). again is false if there is none yet. With copied it belongs to the copy of a
+// compacted log. The error is errCompacted if it cannot be added because the log was compacted.
 func (m *Manager) uploadNext(ctx context.Context, p partition, epoch int32, rows []metadata.RemoteSegment,
 	copied bool) (again bool, err error) {
 	o := p.Offsets()
 	tiered := tieredEnd(rows)
 
-	// Removed records come first: live segments are added at the end only.
+	// Removed records come first: no upload goes back for them.
 	if !copied && m.isRescued(p.Config()) {
 		if found, err := m.uploadRemoved(ctx, p, epoch, rows, o.LogStart); found || err != nil {
 			return found, err
 		}
 	}
 
-	s, from, ok := nextUpload(p.Log().Segments(), tiered, o)
+	if !copied {
+		if found, err := m.uploadPassed(ctx, p, epoch, rows, o.LastStable); found || err != nil {
+			return found, err
+		}
+	}
+
+	local := p.Log().Segments()
+	s, from, ok := nextUpload(local, tiered, o)
+	passed := from
+	for ok && !copied && m.mayPass(p, s, from) {
+		s, from, ok = nextUpload(local, s.EndOffset, o)
+	}
 	if !ok || p.Config().RemoteCopyDisabled {
 		return false, nil
 	}
@@ -128,7 +140,11 @@ func (m *Manager) uploadNext(ctx context.Context, p partition, epoch int32, rows
 			"hint", "uploads go on after them")
 	}
 
-	err = m.uploadSegment(ctx, p, epoch, segmentPart{s.BaseOffset, from}, rows, copied)
+	err = m.uploadSegment(ctx, p, epoch, restOf(s, from), rows, copied)
+	if err == nil && passed < from {
+		m.log.Warn("uploads have passed a damaged segment", "topic", p.Topic(), "partition", p.Key().Partition,
+			"first_offset", passed, "end_offset", from, "hint", "the bucket lacks these records until it is repaired")
+	}
 	if err != nil && !errors.Is(err, errCompacted) {
 		m.catalog.doubt(p.Key()) // the commit's outcome may be unknown: read it again
 		err = fmt.Errorf("uploading [%d, %d): %w", from, s.EndOffset, err)
@@ -169,8 +185,13 @@ func (m *Manager) disown(ctx context.Context, p partition, epoch int32, rows []m
 	return m.cfg.Ledger.DisownSegments(ctx, p.Key(), m.cfg.Self, epoch, ids, "replaced by the leader's log")
 }
 
-// A segmentPart is what the sealed segment at base has from offset from on.
-type segmentPart struct{ base, from int64 }
+// A segmentPart is what the sealed segment at base has of the offsets [from, to).
+type segmentPart struct{ base, from, to int64 }
+
+// restOf returns the part of s from offset from on.
+func restOf(s commitlog.SegmentInfo, from int64) segmentPart {
+	return segmentPart{s.BaseOffset, from, math.MaxInt64}
+}
 
 // uploadSegment takes a part of a segment from intent to live. rows are the live segments.
 // copied is that of uploadNext.
@@ -206,7 +227,7 @@ func (m *Manager) uploadTime(ctx context.Context) (context.Context, context.Canc
 	return context.WithTimeout(ctx, m.cfg.IntentGrace/4*3)
 }
 
-// An upload is a sealed segment, or the end of one, on its way into the bucket.
+// An upload is a sealed segment, or a part of one, on its way into the bucket.
 type upload struct {
 	sealed  *commitlog.Sealed // to be released
 	sum     Summary
@@ -222,7 +243,7 @@ type upload struct {
 func (m *Manager) openUpload(p partition, epoch int32, part segmentPart) (*upload, error) {
 	u := &upload{started: time.Now()}
 	var err error
-	if u.sealed, err = p.Log().OpenSealed(part.base, part.from); err != nil {
+	if u.sealed, err = p.Log().OpenSealedPart(part.base, part.from, part.to); err != nil {
 		return nil, err
 	}
 
@@ -254,7 +275,7 @@ func (m *Manager) send(ctx context.Context, p partition, u *upload) error {
 	return m.putAnnounced(ctx, &u.row, &bundle, u.sealed.Log)
 }
 
-// commitUpload makes an upload live behind what ends at tiered.
+// commitUpload makes an upload live. The live segments end at tiered so far.
 func (m *Manager) commitUpload(ctx context.Context, u *upload, tiered int64) error {
 	row := u.row
 	if err := m.cfg.Manifest.CommitSegment(ctx, row, tiered); err != nil {

@@ -82,7 +82,7 @@ func (e *OverlapError) Error() string {
 // Repeating it with the same id is harmless. If the connection breaks at COMMIT, it reads what
 // became of it.
 //
-// tiered is where live segments end as far as the uploader knows, at most the base offset of seg.
+// tiered is where live segments end as far as the uploader knows. seg may fill a gap before that.
 //
 // It fails with KAFKA_STORAGE_ERROR
 //   - if another live segment covers some of the offsets (an *OverlapError);
