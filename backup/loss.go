@@ -14,11 +14,12 @@ const NoOffset = -1
 // A Loss is what a restore would lose although nothing is wrong with the bucket: records that are
 // not uploaded yet, and what groups have committed since the backup.
 type Loss struct {
-	Tails    []Tail    // by topic and partition
+	Tails    []Tail    // by topic, partition and offset
 	Setbacks []Setback // by group, topic and partition
 }
 
-// A Tail is the offsets [From, End) of a partition, which only the brokers' disks have.
+// A Tail is the offsets [From, End) of a partition, which only the brokers' disks have. It lies
+// behind the last segment, or in a gap before one. Of a gap the disks may have nothing either.
 type Tail struct {
 	Topic     string
 	Partition int32
@@ -75,7 +76,46 @@ func (d Drill) measureLoss(ctx context.Context, live standing, restored Restored
 	}
 
 	after := standing{ends: endOffsets(totals), offsets: offsets}
-	return Loss{Tails: findTails(im, live, after), Setbacks: findSetbacks(im, live, after)}, nil
+	tails := findTails(im, live, after)
+	for _, total := range totals {
+		p := im.Partition(total.TopicPartition)
+		if p == nil {
+			continue // somebody has deleted the topic meanwhile
+		}
+		gaps, err := findGaps(ctx, restored, im.Topics[total.TopicID].Name, p)
+		if err != nil {
+			return Loss{}, err
+		}
+		tails = append(tails, gaps...)
+	}
+
+	slices.SortFunc(tails, func(a, b Tail) int {
+		return cmp.Or(cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Partition, b.Partition), cmp.Compare(a.From, b.From))
+	})
+	return Loss{Tails: tails, Setbacks: findSetbacks(im, live, after)}, nil
+}
+
+// gapsPage is how many segments findGaps reads at a time.
+const gapsPage = 1000
+
+// findGaps returns the offsets of p from its log start on that lie before a restored segment, and
+// in none. Uploads leave such a gap when they pass a damaged segment.
+func findGaps(ctx context.Context, restored Segments, topic string, p *metadata.Partition) (gaps []Tail, err error) {
+	for next := p.LogStartOffset; ; {
+		rows, err := restored.LiveSegments(ctx, p.TopicPartition, next, gapsPage)
+		if err != nil {
+			return nil, err
+		}
+		for i := range rows {
+			if rows[i].BaseOffset > next {
+				gaps = append(gaps, Tail{Topic: topic, Partition: p.Partition, From: next, End: rows[i].BaseOffset})
+			}
+			next = rows[i].EndOffset
+		}
+		if len(rows) < gapsPage {
+			return gaps, nil
+		}
+	}
 }
 
 // findTails returns the partitions whose logs go on behind what a restore has, and those of which
@@ -98,10 +138,6 @@ func findTails(im *metadata.Image, live, restored standing) (tails []Tail) {
 			}
 		}
 	}
-
-	slices.SortFunc(tails, func(a, b Tail) int {
-		return cmp.Or(cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Partition, b.Partition))
-	})
 	return tails
 }
 
