@@ -2,7 +2,6 @@ package tiering
 
 import (
 	"context"
-	"fmt"
 	"time"
 
 	"varve/metadata"
@@ -36,16 +35,6 @@ func (m *Manager) promise(ctx context.Context, tp metadata.TopicPartition) error
 	if !p.Caught() {
 		return nil
 	}
-
-	// The one who asks would take the end of the bucket for proof that all records are there.
-	packed, err := m.packed(ctx, p)
-	if err != nil {
-		return err
-	}
-	if gaps := packed.passedGaps(p.Log().FirstSegment(), p.Log().LogStart()); len(gaps) > 0 && mayHaveGaps(p) {
-		return fmt.Errorf("uploads have passed [%d, %d), which the bucket still lacks", gaps[0].from, gaps[0].to)
-	}
-
 	o := p.Offsets()
 	if err := p.RollIfDue(time.Now(), 0); err != nil {
 		return err

@@ -278,9 +278,9 @@ func TestASegmentBeforeAPassedGapIsRepaired(t *testing.T) {
 }
 
 // startPassed starts a stack whose uploads have passed the second of three segments. Its tier runs.
-func startPassed(t *testing.T, adjust ...func(*tiering.Config)) (s *stack, path string, sound []byte) {
+func startPassed(t *testing.T) (s *stack, path string, sound []byte) {
 	t.Helper()
-	s = startStack(t, keepLocal, adjust...)
+	s = startStack(t, keepLocal)
 	for i := range 3 {
 		s.produce(1000 + 100*i)
 	}
@@ -290,27 +290,10 @@ func startPassed(t *testing.T, adjust ...func(*tiering.Config)) (s *stack, path 
 	return s, path, sound
 }
 
-// TestWhatNeedsAPassedGapWaitsForIt: a fork wants all records in the bucket, and the index behind
-// the gap is lost, which is made anew from the one before it.
-func TestWhatNeedsAPassedGapWaitsForIt(t *testing.T) {
-	var said log
-	s, path, sound := startPassed(t, tellingTo(&said))
-	topic := s.partition.Key().TopicID
-	promised := func() bool {
-		all, err := s.store.PromisedUploads(t.Context(), topic)
-		if err != nil {
-			t.Fatal(err)
-		}
-		return len(all) > 0
-	}
-	if err := s.store.WantUploads(t.Context(), topic, []int32{0}); err != nil {
-		t.Fatal(err)
-	}
-	eventually(t, func() bool { return said.count("which the bucket still lacks") > 0 || promised() })
-	if promised() {
-		t.Error("the leader promises all records")
-	}
-
+// TestHealingWaitsForAPassedGap: the index behind the gap is lost, which is made anew from the one
+// before it.
+func TestHealingWaitsForAPassedGap(t *testing.T) {
+	s, path, sound := startPassed(t)
 	last := s.live()[1]
 	healed := func() bool {
 		return !slices.ContainsFunc(s.live(), func(r metadata.RemoteSegment) bool { return r.ID == last.ID })
@@ -323,7 +306,7 @@ func TestWhatNeedsAPassedGapWaitsForIt(t *testing.T) {
 	}
 
 	s.putBack(path, sound)
-	eventually(t, func() bool { return promised() && healed() })
+	eventually(t, healed)
 }
 
 // TestAPassedGapIsGivenUp: the disk gets its space back when the damaged records are deleted, or

@@ -193,6 +193,9 @@ func (f *forking) run(ctx context.Context) error {
 
 	// Where the fork of a compacted topic ends is certain only when it holds the segments.
 	f.compacted = settings.CleanupCompact || slices.ContainsFunc(partitions, (*forkedPartition).hasCopy)
+	if err := f.each(ctx, partitions, f.refuseGap); err != nil {
+		return err
+	}
 	if f.dryRun || !f.compacted {
 		if err := f.print(partitions); err != nil {
 			return err
@@ -370,6 +373,9 @@ func (f *forking) announcedBranch(ctx context.Context, p *forkedPartition,
 			return nil, err
 		}
 		if err := f.followCopy(ctx, p); err != nil {
+			return nil, err
+		}
+		if err := f.refuseGap(ctx, p); err != nil {
 			return nil, err
 		}
 		if err := f.requireToShare(p); err != nil {

@@ -66,7 +66,8 @@ func (r *recovery) run(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	pending, err := r.awaitRemoved(ctx, r.cfg.WithDynamic(im.BrokerConfigs[metadata.NoBroker], nil), topic, ledger)
+	brokers := r.cfg.WithDynamic(im.BrokerConfigs[metadata.NoBroker], nil)
+	pending, err := r.awaitRemoved(ctx, brokers, topic, ledger)
 	if err != nil {
 		return err
 	}
@@ -75,6 +76,13 @@ func (r *recovery) run(ctx context.Context) error {
 	removed, err := r.store.Removed(ctx, topic.ID, within)
 	if err != nil {
 		return err
+	}
+
+	// The copies of a compacted log have gaps by design, and choosePart tells of these.
+	if brokers.Topic(topic.Configs).RemoteStorage && !isOfCopy(removed) {
+		if err := r.nameGaps(ctx, topic, ledger, within, removed); err != nil {
+			return err
+		}
 	}
 
 	removed, others := choosePart(removed, r.part)
