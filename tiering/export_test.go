@@ -15,3 +15,8 @@ func (b *Bundle) MarkMayLackOpen() { b.mayLackOpen = true }
 
 // IsOpenBelow reports whether a producer snapshot has an open transaction that began below offset.
 func IsOpenBelow(snapshot []byte, offset int64) bool { return isOpenBelow(snapshot, offset) }
+
+// KnowsCoverage reports whether trimming goes by live segments that end at offset end.
+func (m *Manager) KnowsCoverage(tp metadata.TopicPartition, end int64) bool {
+	return m.coverages.get(tp).to == end
+}

@@ -150,7 +150,8 @@ func (m *Manager) updateCoverage(ctx context.Context, p partition, epoch int32,
 	c.early = nil
 	if gaps := passedGapsOf(p.Log(), rows); len(gaps) > 0 {
 		c.early = &gap{}
-		if before := rows[:segmentOf(rows, gaps[0].from)]; len(before) > 0 {
+		before := rows[:segmentOf(rows, gaps[0].from)]
+		if len(before) > 0 && !followsOtherRecords(p.Log(), rows, gaps[0]) {
 			c.early.from, c.early.to = contiguous(before)
 		}
 	}

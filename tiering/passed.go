@@ -46,6 +46,16 @@ func (p *packedRows) passedGaps(first, logStart int64) []gap {
 	return passedGaps(p.rows(), first, logStart)
 }
 
+// followsOtherRecords reports whether the live segment before the passed gap g has other records
+// than l: l got them in a later leader epoch than that of the upload. A restore of Postgres may
+// bring back a segment that the leader has replaced. Histories are compared by the newest segment
+// only, so nobody would notice this one once the gap is filled.
+func followsOtherRecords(l *commitlog.Log, rows []metadata.RemoteSegment, g gap) bool {
+	i := segmentOf(rows, g.from) - 1
+	return i >= 0 && rows[i].EndOffset > l.LocalStart() &&
+		epochAt(l.Epochs(), rows[i].EndOffset-1) > rows[i].LeaderEpoch
+}
+
 // A passedPart is what a local segment has of a passed gap. Another leader may have sealed its
 // segments at other offsets, so that this is less than the segment.
 type passedPart struct {
@@ -158,7 +168,9 @@ func (m *Manager) mayPass(p partition, s commitlog.SegmentInfo, from int64) bool
 func (m *Manager) uploadPassed(ctx context.Context, p partition, epoch int32, rows []metadata.RemoteSegment,
 	upTo int64) (found bool, err error) {
 	l := p.Log()
-	gaps := slices.DeleteFunc(passedGapsOf(l, rows), func(g gap) bool { return g.to > upTo })
+	gaps := slices.DeleteFunc(passedGapsOf(l, rows), func(g gap) bool {
+		return g.to > upTo || followsOtherRecords(l, rows, g)
+	})
 	if len(gaps) == 0 || !mayHaveGaps(p) || p.Config().RemoteCopyDisabled {
 		return false, nil
 	}

@@ -324,3 +324,31 @@ func TestAPassedGapIsGivenUp(t *testing.T) {
 		})
 	}
 }
+
+// TestAGapBehindOtherRecordsStays: a restore has brought back a segment whose offsets the log has
+// given out again, and lacks the segment behind it. Only the disk has the right records.
+func TestAGapBehindOtherRecordsStays(t *testing.T) {
+	s := startStack(t, map[string]string{"retention.ms": "-1", "local.retention.ms": "1"})
+	s.append(1000)
+	old := s.partition.LeaderEpoch()
+	s.raiseEpochs()
+	eventually(t, func() bool { return s.partition.Leading() && s.partition.LeaderEpoch() > old })
+	for range 4 {
+		s.produce(1000)
+	}
+	s.uploadAs(s.read(0, 20), 0, 20)
+	s.uploadAs(s.read(30, 40), 30, 40)
+	testpg.Exec(t, s.database, fmt.Sprintf(`UPDATE remote_segment SET leader_epoch = %d WHERE base_offset = 0`, old))
+
+	// The leader fills gaps before it adds a segment.
+	s.background(s.tier.Run)
+	eventually(t, func() bool { return slices.Contains(s.borders(), 50) })
+	eventually(t, func() bool { return s.tier.KnowsCoverage(s.partition.Key(), 50) })
+	s.passes(3)
+	if got := s.borders(); !slices.Equal(got, []int64{0, 20, 30, 40, 40, 50}) {
+		t.Errorf("the bucket has %v", got)
+	}
+	if first := s.partition.Log().FirstSegment(); first > 0 {
+		t.Errorf("the records below offset %d have left the disk", first)
+	}
+}
