@@ -108,6 +108,11 @@ func (m *Manager) heal(ctx context.Context, p healable, epoch int32, id uuid.UUI
 		return nil
 	}
 
+	// The new segment would get this leader's epoch, which would hide that its records are others.
+	if anyFollowsOtherRecords(p.Log(), rows[i:min(i+2, len(rows))]) {
+		return errors.New("it lies before a gap, and the leader's log has other records at its offsets")
+	}
+
 	copied, err := m.copySegment(ctx, p, row, left)
 	if errors.Is(err, errNowhere) {
 		log.Error("a damaged segment in the bucket cannot be replaced", "reason", err,

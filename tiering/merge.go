@@ -100,7 +100,7 @@ func (m *Manager) mergePartition(ctx context.Context, p *replica.Partition, epoc
 		return err
 	}
 	has := coverage{to: tieredEnd(rows), epochs: epochs}
-	if shared := has.sharedWith(p.Log().Epochs()); shared.to < has.to {
+	if shared := has.sharedWith(p.Log().Epochs()); shared.to < has.to || anyFollowsOtherRecords(p.Log(), rows) {
 		return nil
 	}
 

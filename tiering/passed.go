@@ -56,6 +56,12 @@ func followsOtherRecords(l *commitlog.Log, rows []metadata.RemoteSegment, g gap)
 		epochAt(l.Epochs(), rows[i].EndOffset-1) > rows[i].LeaderEpoch
 }
 
+// anyFollowsOtherRecords reports whether followsOtherRecords holds for a passed gap of l. Then the
+// segments before the gap must not be written again, for that would give them the leader's epoch.
+func anyFollowsOtherRecords(l *commitlog.Log, rows []metadata.RemoteSegment) bool {
+	return slices.ContainsFunc(passedGapsOf(l, rows), func(g gap) bool { return followsOtherRecords(l, rows, g) })
+}
+
 // A passedPart is what a local segment has of a passed gap. Another leader may have sealed its
 // segments at other offsets, so that this is less than the segment.
 type passedPart struct {
@@ -195,7 +201,7 @@ func (m *Manager) uploadPassed(ctx context.Context, p partition, epoch int32, ro
 			m.catalog.doubt(p.Key()) // the commit's outcome may be unknown: read it again
 			return false, fmt.Errorf("uploading [%d, %d), which uploads had passed: %w", part.from, part.to, err)
 		}
-		m.log.Info("records that uploads had passed are in the bucket", "topic", p.Topic(), "partition",
+		m.log.Info("records that uploads had skipped are in the bucket", "topic", p.Topic(), "partition",
 			p.Key().Partition, "first_offset", part.from, "end_offset", part.to)
 		return true, nil
 	}

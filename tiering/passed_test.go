@@ -351,4 +351,22 @@ func TestAGapBehindOtherRecordsStays(t *testing.T) {
 	if first := s.partition.Log().FirstSegment(); first > 0 {
 		t.Errorf("the records below offset %d have left the disk", first)
 	}
+
+	// The bucket's other records do not repair the log.
+	l := s.partition.Log()
+	s.rot(l.Segments()[0])
+	s.scrub()
+	s.passes(3)
+	if len(l.Damaged()) == 0 {
+		t.Error("the log is repaired from a segment that has other records")
+	}
+
+	// Healing would give that segment the leader's epoch, and the gap would be filled then.
+	other := s.live()[0]
+	s.spoil(tiering.IdxKey(&other), gone)
+	s.report(other)
+	eventually(t, func() bool { return s.errors("heal") > 0 || s.live()[0].ID != other.ID })
+	if s.live()[0].ID != other.ID {
+		t.Error("the segment with other records is healed")
+	}
 }

@@ -34,7 +34,9 @@ func (m *Manager) repairPartition(ctx context.Context, p *replica.Partition) err
 		if err != nil {
 			return err
 		}
-		has.from = min(has.from, row.BaseOffset) // row may lie before a gap
+		if !anyFollowsOtherRecords(p.Log(), rows) {
+			has.from = min(has.from, row.BaseOffset) // row may lie before a gap
+		}
 		if !has.sharedWith(p.Log().Epochs()).holds(d.BaseOffset, d.EndOffset) {
 			continue // it has other records at these offsets
 		}

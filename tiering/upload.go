@@ -108,8 +108,10 @@ func (m *Manager) uploadNext(ctx context.Context, p partition, epoch int32, rows
 		}
 	}
 
+	// Gaps come next. Damage in one of them must not hold up the segments at the end.
 	if !copied {
-		if found, err := m.uploadPassed(ctx, p, epoch, rows, o.LastStable); found || err != nil {
+		found, err := m.uploadPassed(ctx, p, epoch, rows, o.LastStable)
+		if found || err != nil && !isLocalDamage(err) {
 			return found, err
 		}
 	}
@@ -142,7 +144,7 @@ func (m *Manager) uploadNext(ctx context.Context, p partition, epoch int32, rows
 
 	err = m.uploadSegment(ctx, p, epoch, restOf(s, from), rows, copied)
 	if err == nil && passed < from {
-		m.log.Warn("uploads have passed a damaged segment", "topic", p.Topic(), "partition", p.Key().Partition,
+		m.log.Warn("uploads have skipped a damaged segment", "topic", p.Topic(), "partition", p.Key().Partition,
 			"first_offset", passed, "end_offset", from, "hint", "the bucket lacks these records until it is repaired")
 	}
 	if err != nil && !errors.Is(err, errCompacted) {
