@@ -52,7 +52,7 @@ func topicForkCommand() *cobra.Command {
 	var place taskPlace
 	var at string
 	var offsets []string
-	var dryRun bool
+	var dryRun, allowGaps bool
 	var out output
 	cmd := &cobra.Command{
 		Use:   "fork TOPIC NEW-TOPIC",
@@ -63,7 +63,7 @@ func topicForkCommand() *cobra.Command {
   varve topic fork payments check --offset 0:4800,1:4711 --config /etc/varve/varve.yaml`,
 		Args: cobra.ExactArgs(2),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			t := &forkTask{Topic: args[0], As: args[1], DryRun: dryRun}
+			t := &forkTask{Topic: args[0], As: args[1], DryRun: dryRun, AllowGaps: allowGaps}
 			if err := out.check(); err != nil {
 				return err
 			}
@@ -92,6 +92,7 @@ func topicForkCommand() *cobra.Command {
 	cmd.Flags().StringSliceVar(&offsets, "offset", nil,
 		"PARTITION:OFFSET[,...]: leave out this offset of a partition, and what follows; goes before --at")
 	cmd.Flags().BoolVar(&dryRun, "dry-run", false, "only show what the fork would have")
+	cmd.Flags().BoolVar(&allowGaps, "allow-gaps", false, "make the fork even if the bucket lacks some of its records")
 	return cmd
 }
 
@@ -123,6 +124,7 @@ type forking struct {
 	out    io.Writer
 	shown  []shownRange // what print has printed
 
+	allowGaps bool // see refuseGap
 	compacted bool // the bucket has the copy of a compacted log; known when the uploads are done
 
 	cfg    *config.Broker
@@ -182,6 +184,7 @@ func (f *forking) run(ctx context.Context) error {
 	if err := f.findEnds(ctx, partitions); err != nil {
 		return err
 	}
+	f.compacted = settings.CleanupCompact
 
 	// A fork shares only what is in the bucket. A dry run changes nothing, and so asks for no
 	// uploads.
@@ -192,7 +195,7 @@ func (f *forking) run(ctx context.Context) error {
 	}
 
 	// Where the fork of a compacted topic ends is certain only when it holds the segments.
-	f.compacted = settings.CleanupCompact || slices.ContainsFunc(partitions, (*forkedPartition).hasCopy)
+	f.compacted = f.compacted || slices.ContainsFunc(partitions, (*forkedPartition).hasCopy)
 	if err := f.each(ctx, partitions, f.refuseGap); err != nil {
 		return err
 	}
@@ -491,6 +494,11 @@ func (f *forking) refresh(ctx context.Context, topic metadata.TopicID, partition
 			return fmt.Errorf("topic %s was deleted meanwhile", f.topic)
 		}
 		p.start = is.LogStartOffset
+
+		// p.end was found in the old rows. If these had a gap, the moment of --at may lie in it.
+		if err := f.refuseGap(ctx, p); err != nil {
+			return err
+		}
 		p.rows, err = f.forker.Segments(ctx, p.TopicPartition)
 		return err
 	})

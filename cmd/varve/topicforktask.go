@@ -21,6 +21,9 @@ type forkTask struct {
 	At     *time.Time      `json:"at"`   // nil: the fork has all records
 	Ends   map[int32]int64 `json:"ends"` // first offsets that partitions do not have; these go before At
 	DryRun bool            `json:"dry_run"`
+
+	// AllowGaps has the fork made although the bucket lacks some of its records.
+	AllowGaps bool `json:"allow_gaps,omitempty"`
 }
 
 func (*forkTask) path() string { return "topics/fork" }
@@ -44,7 +47,7 @@ func (t *forkTask) do(ctx context.Context, at site) (any, error) {
 	}
 
 	f := forking{topic: t.Topic, as: t.As, until: math.MaxInt64, ends: t.Ends, dryRun: t.DryRun, out: at.out,
-		cfg: at.cfg, store: at.store, rights: at.rights}
+		allowGaps: t.AllowGaps, cfg: at.cfg, store: at.store, rights: at.rights}
 	if t.At != nil {
 		f.until = t.At.UnixMilli()
 	}

@@ -16,7 +16,7 @@ import (
 // refuseGap fails if the fork would lack records of p that lie before one of p.rows. It does not
 // wait for them, because a repair may need an operator. followCopy checks compacted topics.
 func (f *forking) refuseGap(ctx context.Context, p *forkedPartition) error {
-	if f.compacted || len(p.rows) == 0 {
+	if f.allowGaps || f.compacted || len(p.rows) == 0 || p.hasCopy() {
 		return nil
 	}
 	end := min(p.end, p.rows[len(p.rows)-1].EndOffset)
@@ -43,7 +43,8 @@ func (f *forking) refuseGap(ctx context.Context, p *forkedPartition) error {
 	if from > start {
 		remedy += fmt.Sprintf("; --offset %d:%d ends the fork before them", p.TopicPartition.Partition, from)
 	}
-	return fmt.Errorf("the bucket lacks offsets %s, and so would the fork. %s", offsets(from, to), remedy)
+	return fmt.Errorf("the bucket lacks offsets %s, and so would the fork. %s. If they are lost for good, give "+
+		"--allow-gaps", offsets(from, to), remedy)
 }
 
 // nameGaps names the removed offsets of topic that uploads have left behind. awaitRemoved has named

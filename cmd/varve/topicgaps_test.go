@@ -7,9 +7,11 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -52,7 +54,7 @@ func TestTheOnlyReplicaHasADamagedSegment(t *testing.T) {
 	}
 	p.rot(0, 3, 1)
 	p.set("remote.log.copy.disable", "false")
-	broker.await(t, "uploads have passed a damaged segment")
+	broker.await(t, "uploads have skipped a damaged segment")
 
 	restart(func() {})
 	p.set("local.retention.ms", "1")
@@ -70,6 +72,21 @@ func TestTheOnlyReplicaHasADamagedSegment(t *testing.T) {
 		t.Errorf("a fork before the gap: %v\n%s", err, said)
 	}
 
+	// An operator may give the gap up. That fork goes on behind it.
+	if said, err := forkFlights(t, config, "gapped", "--allow-gaps"); err != nil {
+		t.Fatalf("a fork with --allow-gaps: %v\n%s", err, said)
+	}
+	reader := newClient(t, p.addr, kgo.ConsumeTopics("gapped"))
+	var got []int64
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	for !slices.Contains(got, 9) && ctx.Err() == nil {
+		reader.PollFetches(ctx).EachRecord(func(r *kgo.Record) { got = append(got, r.Offset) })
+	}
+	if want := []int64{0, 1, 2, 6, 7, 8, 9}; !slices.Equal(got, want) {
+		t.Errorf("the fork with --allow-gaps has offsets %v, want %v", got, want)
+	}
+
 	// No record has this key, but nobody can know that of the damaged batch.
 	erasure := startProgram(t, "topic", "erase", "flights", "--key", "z", "--no-confirm", "--config", config)
 	erasure.await(t, "corrupt at byte")
@@ -81,7 +98,8 @@ func TestTheOnlyReplicaHasADamagedSegment(t *testing.T) {
 	})
 	awaitOffset(t, p.client, earliestLocal, 10)
 	p.consume(0, 1, 2, 3, 4, 5, 6, 7, 8, 9)
-	for _, command := range []*program{erasure, startProgram(t, "tier", "verify", "--config", config)} {
+	verify := startProgram(t, "tier", "verify", "flights", "early", "--config", config)
+	for _, command := range []*program{erasure, verify} {
 		if err := command.end(t); err != nil {
 			t.Errorf("%v\n%s", err, command.said())
 		}
