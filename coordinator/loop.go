@@ -111,7 +111,7 @@ func (l *loop[M, E, F]) run() {
 }
 
 // work handles one thing after the other until the shell ends. After a panic it starts to load the
-// shard again, and returns early.
+// shard again, and returns. The method run then calls it again.
 func (l *loop[M, E, F]) work() {
 	defer l.survive()
 	for {
@@ -148,8 +148,9 @@ func (l *loop[M, E, F]) hear() {
 	}
 	events, broken := l.shard.takeTold()
 
-	// broken says that another goroutine of this shard has panicked, so the machines may be wrong.
-	// The loop loads them again, and drops the events.
+	// broken says that background work of this shard (see Shard.Go) has panicked. A machine may be
+	// waiting for a result that will never come. So the loop loads the machines again, and drops
+	// the events.
 	if broken {
 		l.reload()
 		return

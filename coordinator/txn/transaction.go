@@ -49,23 +49,25 @@ type transaction struct {
 	//
 	// In a takeover, this broker becomes the id's coordinator, and loads the row. It then always
 	// assumes that a transaction is under way. If the row's Outcome is Undecided, that is certain.
-	// Otherwise the transaction is only a guess, until the producer or the participants tell more.
+	// Otherwise the coordinator only guesses that a transaction is open, until a request of the
+	// producer or a probe of the participants settles the question.
 	running bool
 
 	// startTime is when the running transaction started. A takeover sets it to the current time. If
-	// the transaction is only a guess, startTime is set anew when the producer first adds a
-	// partition or offsets.
+	// the coordinator only guesses that a transaction is open, it sets startTime anew when the
+	// producer first adds a partition or offsets.
 	startTime time.Time
 
 	// writesUnknown is true if, when this broker took over, it could only guess that a transaction
 	// was running. The coordinator then has to assume that the producer has written to every
 	// participant in the row, also to those that t.touched lacks.
 	//
-	// writesUnknown becomes false when the transaction ends. If the producer stays silent, the
-	// coordinator asks the participants whether a transaction is open. A clear answer, whether yes
-	// or no, also sets writesUnknown to false.
+	// writesUnknown becomes false when the transaction ends. It also becomes false when the
+	// participants' leaders have reported whether the producer has a transaction open (see probe).
 	writesUnknown bool
-	// probing is true while the coordinator waits for that answer (see probe).
+
+	// probing is true while the coordinator waits for the participants' leaders to report whether
+	// the producer has a transaction open.
 	probing bool
 
 	// touched are the participants that the running transaction uses, as far as this coordinator
@@ -93,8 +95,8 @@ type transaction struct {
 	// machine writes the row just for that. tidyAt is zero if there is nothing to drop.
 	undelivered []metadata.Decision
 	tidyAt      time.Time
-	// A former coordinator may have left undelivered decisions. After a takeover, announced is
-	// false until the machine has sent their markers again.
+	// announced is false from a takeover until the machine has resent the markers of the decisions
+	// that the former coordinator left undelivered.
 	announced bool
 
 	writing     *change   // the write to Postgres that is under way, or nil
@@ -233,8 +235,9 @@ func (t *transaction) resume(at coordinator.Moment) {
 	}
 }
 
-// saveFor saves a change for a request, which is refused if the write fails. While Postgres is
-// away, saveFor refuses the request at once, so that the client asks again instead of waiting.
+// saveFor saves a change on behalf of a request. If the write fails, the request is refused. While
+// Postgres is away, saveFor refuses the request at once, so that the client asks again instead of
+// waiting.
 func (t *transaction) saveFor(r request, at coordinator.Moment, c *change, verdict *metadata.OffsetVerdict) {
 	if at.Outage {
 		r.refuse(t, kerr.CoordinatorNotAvailable)

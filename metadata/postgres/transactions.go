@@ -109,9 +109,9 @@ func (s *Store) SaveTransactions(ctx context.Context, shards []metadata.ShardTra
 	}
 
 	// If updateAtOnce gets no answer, it sends the statements a second time. Postgres may still
-	// apply the first attempt, even after it has applied later writes. For an insert or update that
-	// is harmless, because a row never takes an older version. But a deletion does not check the
-	// version. If it is applied late, it might delete an id that somebody has begun to use again.
+	// apply the first attempt, even after it has applied later writes. A late insert or update is
+	// harmless, because it cannot replace a row that has a newer version. But a deletion does not
+	// check the version. A late one might delete an id that somebody has begun to use again.
 	//
 	// So a batch with a deletion goes through updateBatch, which sends COMMIT only after Postgres
 	// has answered the statements. If they get no answer, COMMIT is never sent, so the deletion
@@ -196,8 +196,8 @@ const replaceTransactions = ` ORDER BY c.id
 // An attempt that got no answer may still run after later writes (see SaveTransactions). By then
 // the producer may have begun its next transaction in the same producer epoch. The late attempt
 // must not touch the offsets of that transaction. So the statement settles an id's offsets only if
-// the id's row has exactly the version of this write. An earlier statement of the batch has locked
-// that row, so the version cannot change before the SQL transaction ends.
+// the id's row has exactly the version of this write. The upsert saveTransactions runs earlier in
+// the batch, and locks that row. So the version cannot change before the SQL transaction ends.
 //
 // One batch may hold the commits of two producers, each with an offset for the same group and
 // partition. Postgres lets a statement change a row only once, so settleOffsets has to choose. It
