@@ -29,7 +29,7 @@ func TestReadsAndPrefetchesWaitForEachOther(t *testing.T) {
 		defer r.Close()
 		run := []Chunk{{Length: chunkTarget, CRC32C: crc32.Checksum(make([]byte, chunkTarget), castagnoli)}}
 		start := func(reserved bool) <-chan struct{} {
-			p := &place{rows: []metadata.RemoteSegment{{ID: uuid.New()}}}
+			p := &place{rows: []metadata.RemoteSegment{{ID: uuid.New()}}, table: &Bundle{Chunks: run}}
 			_, wait, err := r.startRun(p, run, reserved)
 			if err != nil {
 				t.Fatal(err)
