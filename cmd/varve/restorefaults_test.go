@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"errors"
+	"flag"
 	"log/slog"
 	"slices"
 	"testing"
@@ -26,6 +27,16 @@ const (
 	restoreWithDisks    typedCommand = "restore"
 	restoreWithoutDisks typedCommand = "restore --disks-lost"
 )
+
+var allRestoreFaults = flag.Bool("restore.all", false, "try every kind of fault at each write of a restore and a join")
+
+// kindsToTry returns usual, which take less time. With -restore.all it returns every kind of fault.
+func kindsToTry(usual []testfault.Kind) []testfault.Kind {
+	if *allRestoreFaults {
+		return append(slices.Clone(testfault.Failures), testfault.Stalled)
+	}
+	return usual
+}
 
 // newLostCluster returns a cluster with a fork, a deleted topic and a group. After its last backup
 // an upload has ended, and a topic was made.
@@ -105,10 +116,10 @@ func TestFaultsOfARestore(t *testing.T) {
 		{restoreWithDisks, restoreWithoutDisks, append(testfault.Kills[:2:2], testfault.PostgresGone)},
 	} {
 		t.Run(string(story.first), func(t *testing.T) {
-			testfault.Each(t, story.kinds, func(t *testing.T, p *testfault.Process) {
+			testfault.Each(t, kindsToTry(story.kinds), func(t *testing.T, p *testfault.Process) {
 				rewind()
 				c := testfault.OpenCluster(t, testpg.URL(t), lost.Bucket)
-				err := story.first.runAs(t, p, c.URL, c.Bucket, nil)
+				err := story.first.runAs(t, p, c.URL, c.Bucket, func() {})
 				if !isAccepted(t, c) {
 					if err == nil {
 						t.Fatal("the command has succeeded, and brokers refuse the database")

@@ -153,10 +153,10 @@ func TestFaultsOfAJoin(t *testing.T) {
 	} {
 		t.Run(story.name, func(t *testing.T) {
 			var undisturbed []string
-			testfault.Each(t, story.kinds, func(t *testing.T, p *testfault.Process) {
+			testfault.Each(t, kindsToTry(story.kinds), func(t *testing.T, p *testfault.Process) {
 				rewind()
 				c := story.loaded.load(t, lost.Bucket)
-				err := story.command.runAs(t, p, c.URL, c.Bucket, nil)
+				err := story.command.runAs(t, p, c.URL, c.Bucket, func() {})
 				if err == nil && !isAccepted(t, c) {
 					t.Fatal("the command has succeeded, and brokers refuse the database")
 				}
