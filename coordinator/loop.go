@@ -235,8 +235,8 @@ func (l *loop[M, E, F]) add(key string, machine M) {
 	l.note(e, machine)
 }
 
-// step gives a machine an event, carries out the effects, and forgets the machine if there is
-// nothing left to remember.
+// step gives a machine an event, and carries out the effects. If the machine is then Disposable,
+// step removes it.
 func (l *loop[M, E, F]) step(key string, event E) {
 	machine := l.machines[key]
 	e := l.entries[key]
@@ -315,9 +315,9 @@ func (l *loop[M, E, F]) ring() {
 
 		// Two cases lead here.
 		//
-		// In the first case, the shell knows that Postgres is away. The machines' Clock stands
-		// still then, so the loop cannot tell when the deadline will come. The shell asks Postgres
-		// again and again until it is back.
+		// In the first case, the shell knows that Postgres is away. The shell stops the machines'
+		// Clock during an outage, so that nothing times out. The loop therefore cannot tell when
+		// the deadline will come. The shell asks Postgres again and again until it is back.
 		//
 		// In the second case, the deadline has come, and the shell knows of no outage. But it
 		// notices an outage only when a call fails. Group members and transactions must not time

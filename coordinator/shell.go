@@ -125,8 +125,9 @@ func (s *Shell[M, E, F]) Close() {
 // Clock returns the clock from which the shell reads the time that it passes to the machines.
 func (s *Shell[M, E, F]) Clock() *Clock { return &s.clock }
 
-// Image returns the last image for which Config.Concerns returned true. With its next event, each
-// machine gets that image in Moment.Image. Until there is such an image, Image returns nil.
+// Image returns the last image for which Config.Concerns returned true. Each machine gets that
+// image in Moment.Image when it handles its next event. Until there is such an image, Image returns
+// nil.
 func (s *Shell[M, E, F]) Image() *metadata.Image { return s.concerning.Load() }
 
 // Apply follows the metadata: it takes over the shards that the image gives to this broker, and

@@ -27,7 +27,8 @@ func TestOnlyOneBrokerIsCutOff(t *testing.T) {
 	}
 
 	// Broker 1 keeps asking broker 2 whether it has been replaced. Now broker 2 stops answering
-	// that question. Broker 2 still runs and owns the groups, so broker 1 must not take them back.
+	// that question. Broker 2 is still alive, and still owns the groups, so broker 1 must not take
+	// them back.
 	two.mute.Store(true)
 	before := one.asked.Load()
 	await(t, "broker 1 asks in vain", func() bool { return one.asked.Load() >= before+3 })

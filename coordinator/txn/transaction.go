@@ -54,8 +54,8 @@ type transaction struct {
 	running bool
 
 	// startTime is when the running transaction started. A takeover sets it to the current time. If
-	// the coordinator only guesses that a transaction is open, it sets startTime anew when the
-	// producer first adds a partition or offsets.
+	// the coordinator only guesses that a transaction is open, the producer's next request to add a
+	// partition or offsets may be the real start. So that request resets startTime.
 	startTime time.Time
 
 	// writesUnknown is true if, when this broker took over, it could only guess that a transaction

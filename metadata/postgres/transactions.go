@@ -19,9 +19,10 @@ import (
 // and writes them again if Postgres loses the changes. It cannot leave that to the former owner,
 // which may be down when Postgres fails over.
 //
-// After a failover or a restore of Postgres, the database may lack commits or aborts that have
-// already been reported to clients. So the brokers first compare it with what they remember. That
-// is called a hearing (metadata.Hearing). Until it is over, all methods for transactions fail.
+// After a failover or a restore, Postgres may have lost the outcome of a Kafka transaction,
+// although the producer was already told that outcome. So after such an event, the brokers compare
+// the database with what they remember. That is called a hearing (metadata.Hearing). Until it is
+// over, LoadTransactions and all other methods for transactions fail.
 func (s *Store) LoadTransactions(ctx context.Context, shard, epoch int32) ([]metadata.Transaction, error) {
 	var out []metadata.Transaction
 	var now time.Time
@@ -70,7 +71,8 @@ func scanTransaction(row pgx.CollectableRow) (metadata.Transaction, error) {
 // If Postgres answers with an error, nothing is written. If Postgres does not answer, the caller
 // gets an error, too, but cannot know whether the write took place.
 //
-// A call without shards only asks whether Postgres is there.
+// A call without shards writes nothing, and serves as a ping. Like any other call, it fails during
+// a hearing.
 func (s *Store) SaveTransactions(ctx context.Context, shards []metadata.ShardTransactions) (refused []error,
 	err error) {
 	rows, err := newTransactionRows(shards)
