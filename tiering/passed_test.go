@@ -356,9 +356,8 @@ func TestAGapBehindOtherRecordsStays(t *testing.T) {
 	l := s.partition.Log()
 	s.rot(l.Segments()[0])
 	s.scrub()
-	s.passes(3)
-	if len(l.Damaged()) == 0 {
-		t.Error("the log is repaired from a segment that has other records")
+	if err := s.tier.RepairOnce(t.Context(), s.partition); err != nil || len(l.Damaged()) == 0 {
+		t.Errorf("the log is repaired from a segment that has other records, with error %v", err)
 	}
 
 	// Healing would give that segment the leader's epoch, and the gap would be filled then.
