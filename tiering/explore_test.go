@@ -169,7 +169,9 @@ func (p promise) forksOfTopic(i int) (all []step) {
 	}
 	bounds := slices.Clone(topic.bounds)
 	if i == 0 {
-		bounds[len(bounds)-1] -= testfault.BatchRecords / 2
+		// The batch that is cut gets a segment of its own. The fork shares the batches before it.
+		cutBatch := topic.end() - testfault.BatchRecords
+		bounds = slices.Compact(append(bounds[:len(bounds)-1], cutBatch, cutBatch+testfault.BatchRecords/2))
 	}
 	end := bounds[len(bounds)-1]
 

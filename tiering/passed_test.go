@@ -357,7 +357,7 @@ func TestAGapBehindOtherRecordsStays(t *testing.T) {
 	s.rot(l.Segments()[0])
 	s.scrub()
 	if err := s.tier.RepairOnce(t.Context(), s.partition); err != nil || len(l.Damaged()) == 0 {
-		t.Errorf("the log is repaired from a segment that has other records, with error %v", err)
+		t.Errorf("a repair is tried from a segment that has other records: %v", err)
 	}
 
 	// Healing would give that segment the leader's epoch, and the gap would be filled then.
