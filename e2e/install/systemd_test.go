@@ -16,8 +16,8 @@ import (
 )
 
 // becomeSystemd makes systemd the first process of a machine. systemd must not change the host's
-// kernel, so it gets the kernel's settings read-only, and starts no service but its journal. When
-// the input ends, the signal RTMIN+14 has systemd end at once.
+// kernel, so it gets the kernel's settings read-only, and starts no service but its journal. If
+// the test's process is killed, the input ends, and the signal RTMIN+14 ends systemd.
 const becomeSystemd = `mount --bind -o ro /proc/sys /proc/sys
 mount -t sysfs -o ro sysfs /sys
 mount -t cgroup2 cgroup2 /sys/fs/cgroup
@@ -72,6 +72,10 @@ func startMachineWithSystemd(t *testing.T, packages string) *machine {
 	m := bootMachine(t, packages, becomeSystemd, syscall.SysProcAttr{
 		Cloneflags: syscall.CLONE_NEWCGROUP | syscall.CLONE_NEWUTS, UseCgroupFD: true,
 		CgroupFD: int(newControlGroup(t).Fd())})
+
+	// An orderly end of systemd stops all processes for a moment. nsenter may then stop itself for
+	// good, and the machine would never end. So the test kills systemd.
+	t.Cleanup(func() { _ = syscall.Kill(m.pid, syscall.SIGKILL) })
 	m.awaitOutput("systemctl is-active multi-user.target", "active")
 	return m
 }
