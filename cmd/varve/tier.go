@@ -47,6 +47,7 @@ func tierVerifyCommand() *cobra.Command {
 				return err
 			}
 
+			v.hasRate = cmd.Flags().Changed("max-rate")
 			v.out = v.output.sentences(cmd)
 			problems, err := v.run(cmd.Context(), topics)
 			if err == nil && v.output.isForPrograms() {
@@ -63,7 +64,8 @@ func tierVerifyCommand() *cobra.Command {
 	v.addFlags(cmd)
 	v.output.addFlag(cmd)
 	flags := cmd.Flags()
-	flags.IntVar(&v.rate, "max-rate", 50, "most MB per second that are read; 0: as fast as it goes")
+	flags.IntVar(&v.rate, "max-rate", 0, fmt.Sprintf("most MB per second that are read; 0: as fast as it goes "+
+		"(default %d, and %d from a store on this machine)", usualPace, localPace))
 	flags.StringVar(&v.report, "report", "", "file that gets a line of JSON for each segment and unknown object")
 	return cmd
 }

@@ -52,11 +52,11 @@ func TestVerifyReadsWhatCanBeRestored(t *testing.T) {
 		return nil
 	})
 
-	// The first MiB is free, and the other 1.75 MB take their time.
+	// Only the first 20 kB are free.
 	began := time.Now()
 	o.run(`0 segments of deleted topics, 2 segments of removed records\nverified 4 segments .* 0 problems`, "tier",
 		"verify", "--max-rate", "1")
-	if took := time.Since(began); took < 1700*time.Millisecond {
+	if took := time.Since(began); took < 2700*time.Millisecond {
 		t.Errorf("2.8 MB were read in %s at 1 MB a second", took)
 	}
 

@@ -27,10 +27,11 @@ const verifyPage = 1000
 // A verification is one run of varve tier verify.
 type verification struct {
 	statusSource
-	rate   int    // MB per second, 0: no limit
-	report string // path, empty: none
-	output output
-	out    io.Writer // for people
+	rate    int    // MB per second, 0: no limit
+	hasRate bool   // whether --max-rate was given
+	report  string // path, empty: none
+	output  output
+	out     io.Writer // for people
 
 	bucket   tiering.Bucket
 	store    *postgres.Store
@@ -120,13 +121,11 @@ func (v *verification) run(ctx context.Context, names []string) (problems int, e
 		defer func() { err = errors.Join(err, v.log.Close()) }()
 	}
 
-	v.limit = rate.NewLimiter(rate.Inf, 0)
-	if v.rate > 0 {
-		v.limit = rate.NewLimiter(rate.Limit(v.rate)*1e6, 1<<20)
-	}
-
 	topics, err := v.find(ctx, cfg, names)
 	if err != nil {
+		return 0, err
+	}
+	if err := v.setPace(ctx, cfg.BucketURL); err != nil {
 		return 0, err
 	}
 
@@ -154,6 +153,23 @@ func (v *verification) run(ctx context.Context, names []string) (problems int, e
 		"MB\n", v.segments, float64(v.bytes)/1e6, time.Since(began).Round(time.Millisecond), v.problems, v.unknown,
 		float64(v.unknownBytes)/1e6)
 	return v.problems, err
+}
+
+// setPace sets the limit for the reads. If the default makes the run long, it says so.
+func (v *verification) setPace(ctx context.Context, bucketURL string) error {
+	if v.hasRate {
+		v.limit = newPace(v.rate)
+		return nil
+	}
+
+	bucket, err := parseBucketURL(bucketURL)
+	if err != nil {
+		return err
+	}
+	pace := defaultPace(ctx, bucket)
+	v.limit = newPace(pace)
+	_, err = io.WriteString(v.out, paceNotice(v.bar.GetMax64(), pace))
+	return err
 }
 
 // openReport opens the report, and reads which segments an earlier run has found to be sound.
@@ -347,27 +363,4 @@ func (v *verification) write(found verdict) error {
 		return nil
 	}
 	return json.NewEncoder(v.log).Encode(found)
-}
-
-// A pacedReader reads no faster than its limit.
-type pacedReader struct {
-	ctx   context.Context
-	r     io.Reader
-	limit *rate.Limiter
-}
-
-func (p pacedReader) Read(b []byte) (int, error) {
-	// WaitN fails for more bytes than a burst, so a single read takes no more.
-	if burst := p.limit.Burst(); burst > 0 && len(b) > burst {
-		b = b[:burst]
-	}
-
-	n, err := p.r.Read(b)
-	if n == 0 || p.limit.Burst() == 0 {
-		return n, err
-	}
-	if late := p.limit.WaitN(p.ctx, n); late != nil {
-		return n, late
-	}
-	return n, err
 }

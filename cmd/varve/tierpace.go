@@ -1,0 +1,112 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"io"
+	"net"
+	"net/netip"
+	"net/url"
+	"os"
+	"slices"
+	"strings"
+	"time"
+
+	"golang.org/x/time/rate"
+)
+
+// These are the paces of varve tier verify without --max-rate, in MB per second. A store on this
+// machine shares its cores with the command, and most likely with a broker. There the usual pace
+// delays producers (docs/backup.md).
+const (
+	usualPace = 50
+	localPace = 5
+)
+
+// defaultPace returns the MB per second at which the bucket of this URL is verified.
+func defaultPace(ctx context.Context, bucket *url.URL) int {
+	if bucket.Scheme == "file" {
+		return localPace
+	}
+
+	// A host that cannot be looked up counts as another machine. A proxy may still reach it.
+	addresses, _ := net.DefaultResolver.LookupNetIP(ctx, "ip", storeHost(bucket))
+	if slices.ContainsFunc(addresses, isOwnAddress) {
+		return localPace
+	}
+	return usualPace
+}
+
+// storeHost returns the host of the endpoint of a bucket. It is empty for AWS itself.
+func storeHost(bucket *url.URL) string {
+	endpoint := cmp.Or(bucket.Query().Get("endpoint"), os.Getenv("AWS_ENDPOINT_URL_S3"), os.Getenv("AWS_ENDPOINT_URL"))
+	if !strings.Contains(endpoint, "://") {
+		endpoint = "//" + endpoint
+	}
+
+	u, err := url.Parse(endpoint)
+	if err != nil {
+		return ""
+	}
+	return u.Hostname()
+}
+
+// isOwnAddress returns true if this machine has the address.
+func isOwnAddress(address netip.Addr) bool {
+	own, _ := net.InterfaceAddrs() // without them, loopback addresses are still known
+	return address.IsLoopback() || slices.ContainsFunc(own, func(a net.Addr) bool {
+		network, isIP := a.(*net.IPNet)
+		return isIP && network.IP.Equal(address.AsSlice())
+	})
+}
+
+// paceNotice returns a line that says how long so many bytes take at a default pace. It is empty if
+// they take less than a minute.
+func paceNotice(bytes int64, pace int) string {
+	takes := time.Duration(bytes/int64(pace*1e6)) * time.Second
+	if takes < time.Minute {
+		return ""
+	}
+
+	why := ""
+	if pace == localPace {
+		why = ", which spares the producers of a broker beside the store on this machine"
+	}
+	return fmt.Sprintf("%.1f MB take %s at %d MB a second%s: --max-rate sets another pace\n", float64(bytes)/1e6, takes,
+		pace, why)
+}
+
+// newPace returns a limit of so many MB per second. 0 is no limit.
+func newPace(megabytes int) *rate.Limiter {
+	if megabytes == 0 {
+		return rate.NewLimiter(rate.Inf, 0)
+	}
+
+	// After a pause, the reader catches up by 20 ms at most. Longer bursts delay others.
+	perSecond := megabytes * 1e6
+	return rate.NewLimiter(rate.Limit(perSecond), perSecond/50)
+}
+
+// A pacedReader reads no faster than its limit.
+type pacedReader struct {
+	ctx   context.Context
+	r     io.Reader
+	limit *rate.Limiter
+}
+
+func (p pacedReader) Read(b []byte) (int, error) {
+	// WaitN fails for more bytes than a burst, so a single read takes no more.
+	if burst := p.limit.Burst(); burst > 0 && len(b) > burst {
+		b = b[:burst]
+	}
+
+	n, err := p.r.Read(b)
+	if n == 0 || p.limit.Burst() == 0 {
+		return n, err
+	}
+	if late := p.limit.WaitN(p.ctx, n); late != nil {
+		return n, late
+	}
+	return n, err
+}

@@ -1,0 +1,53 @@
+package main
+
+import (
+	"net"
+	"net/url"
+	"testing"
+)
+
+// TestThePaceOfVerify: a store on this machine is read slowly, under each name that it may have.
+func TestThePaceOfVerify(t *testing.T) {
+	t.Setenv("AWS_ENDPOINT_URL", "")
+	t.Setenv("AWS_ENDPOINT_URL_S3", "")
+	paces := map[string]int{
+		"file:///var/lib/varve/bucket":               localPace,
+		"minio://varve?endpoint=127.0.0.1:9000":      localPace,
+		"s3://varve?endpoint=http://localhost:9000":  localPace,
+		"s3://varve?endpoint=https://[::1]:9000":     localPace,
+		"s3://varve?endpoint=https://203.0.113.7:90": usualPace,
+		"s3://varve?region=eu-central-1":             usualPace,
+	}
+	own, err := net.InterfaceAddrs()
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, a := range own {
+		paces["minio://varve?endpoint="+net.JoinHostPort(a.(*net.IPNet).IP.String(), "9000")] = localPace
+	}
+
+	for text, want := range paces {
+		bucket, err := url.Parse(text)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got := defaultPace(t.Context(), bucket); got != want {
+			t.Errorf("%s is read at %d MB a second, not at %d", text, got, want)
+		}
+	}
+
+	t.Setenv("AWS_ENDPOINT_URL", "http://127.0.0.1:9000")
+	if got := defaultPace(t.Context(), &url.URL{Scheme: "s3", Host: "varve"}); got != localPace {
+		t.Errorf("the endpoint of the environment is read at %d MB a second", got)
+	}
+}
+
+func TestALongVerifySaysHowLong(t *testing.T) {
+	if got := paceNotice(299e6, localPace); got != "" {
+		t.Errorf("less than a minute: %q", got)
+	}
+	want := "36000.0 MB take 12m0s at 50 MB a second: --max-rate sets another pace\n"
+	if got := paceNotice(36e9, usualPace); got != want {
+		t.Errorf("%q, not %q", got, want)
+	}
+}
