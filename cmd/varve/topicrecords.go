@@ -241,6 +241,8 @@ func (r *recovery) restore(ctx context.Context, topic *metadata.Topic, removed [
 		return whyNotMade(r.as, err)
 	}
 	r.say("topic %s has these records, and keeps them until you delete it", r.as)
+	r.say("to give a group its offsets there, as of a MOMENT before the removal: "+
+		"varve group seek GROUP --at-time-of MOMENT --topic %s --onto %s", r.topic, r.as)
 	return nil
 }
 

@@ -1,10 +1,12 @@
 package main
 
 import (
+	"errors"
 	"fmt"
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -101,4 +103,57 @@ func awaitStart(t *testing.T, admin *kadm.Client, at int64) {
 		}
 		return nil
 	})
+}
+
+// TestRestoredRecordsHaveSettingsAndGroups: the new topic has the settings of the original, except
+// those that would lose its records. The step that the command names brings a group there.
+func TestRestoredRecordsHaveSettingsAndGroups(t *testing.T) {
+	o := startOperator(t)
+	o.commit(10)
+	moment := backedUpMoment(t, o.broker).Format(time.RFC3339Nano)
+	o.deleteRecords(20)
+	o.commit(25)
+
+	// The first restore has the records uploaded.
+	o.run(``, "topic", "restore", "flights", "--records", "--as", "first")
+	var edits []kadm.AlterConfig
+	for name, value := range map[string]string{"max.message.bytes": "4321", "retention.ms": "86400000",
+		"retention.bytes": "1000000", "cleanup.policy": "compact,delete", "remote.log.copy.disable": "true",
+		"remote.storage.enable": "false"} {
+		edits = append(edits, kadm.AlterConfig{Name: name, Value: &value})
+	}
+	if altered, err := o.admin.AlterTopicConfigs(t.Context(), edits, "flights"); err != nil || altered[0].Err != nil {
+		t.Fatal(altered, err)
+	}
+
+	const step = "group seek GROUP --at-time-of MOMENT --topic flights --onto back"
+	o.run(": varve "+step+`\n`, "topic", "restore", "flights", "--records", "--as", "back")
+	t.Chdir(t.TempDir()) // where the command saves offsets
+	seek := strings.Fields(strings.NewReplacer("GROUP", "billing", "MOMENT", moment).Replace(step))
+
+	// A new topic has no leader for a moment.
+	eventually(t, func() error { return o.try(`back +0 +- +10 +-\nthe offsets are set`, seek...) })
+
+	described, err := o.admin.DescribeTopicConfigs(t.Context(), "back")
+	if err != nil || len(described[0].Configs) == 0 {
+		t.Fatal(described, err)
+	}
+	want := map[string]string{"max.message.bytes": "4321", "retention.ms": "-1", "retention.bytes": "-1",
+		"cleanup.policy": "delete", "remote.log.copy.disable": "false", "remote.storage.enable": "true"}
+	for _, c := range described[0].Configs {
+		if value, found := want[c.Key]; found && c.MaybeValue() != value {
+			t.Errorf("%s is %s, want %s", c.Key, c.MaybeValue(), value)
+		}
+	}
+}
+
+// deleteRecords removes the records of topic flights below offset.
+func (o *operator) deleteRecords(offset int64) {
+	o.t.Helper()
+	var upTo kadm.Offsets
+	upTo.AddOffset("flights", 0, offset, -1)
+	deleted, err := o.admin.DeleteRecords(o.t.Context(), upTo)
+	if err := errors.Join(err, deleted.Error()); err != nil {
+		o.t.Fatal(err)
+	}
 }

@@ -7,6 +7,7 @@ import (
 	"fmt"
 
 	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"varve/metadata"
 	"varve/server"
@@ -93,6 +94,11 @@ func (t *recordsTask) do(ctx context.Context, at site) (any, error) {
 	}
 	if !t.DryRun {
 		if err := checkNames(t.As); err != nil {
+			return nil, err
+		}
+
+		// The new topic gets the settings of the original.
+		if err := requireOnTopic(at.rights, t.Topic, kmsg.ACLOperationDescribeConfigs); err != nil {
 			return nil, err
 		}
 		if err := requireToFill(at.rights, t.As); err != nil {

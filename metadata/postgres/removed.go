@@ -162,13 +162,34 @@ func columnsOf(copies []metadata.SegmentCopy) (c copyColumns) {
 }
 
 // RestoreRecords makes a topic of copied segments, whose objects are in the bucket. It has as many
-// partitions as the topic of the originals, and keeps its records until it is deleted.
+// partitions as the topic of the originals, and keeps its records until it is deleted. It has the
+// settings of that topic, but is not compacted, and uses the bucket.
 //
 // It fails with the errors of CreateTopics, with UNKNOWN_TOPIC_ID if the topic of the originals is
 // gone, and with KAFKA_STORAGE_ERROR if a copy was given up (KeepCopying). Then nothing changes.
 func (s *Store) RestoreRecords(ctx context.Context, name string, copies []metadata.SegmentCopy) error {
 	return s.makeTopic(ctx, adminOp("restore records"), name, copies,
-		func(_ context.Context, _ pgx.Tx, _, _ []*metadata.Partition) error { return nil })
+		func(ctx context.Context, tx pgx.Tx, _, _ []*metadata.Partition) error {
+			return adaptRestored(ctx, tx, copies[0].From.TopicPartition.TopicID, copies[0].To.TopicPartition.TopicID)
+		})
+}
+
+// adaptRestored gives a topic of restored records its settings, as RestoreRecords says.
+func adaptRestored(ctx context.Context, tx pgx.Tx, original, topic metadata.TopicID) error {
+	// The topic needs a policy of its own, because the default of the cluster may be compact.
+	_, err := tx.Exec(ctx, `INSERT INTO topic_config (topic_id, name, value) VALUES ($1, 'cleanup.policy', 'delete')`,
+		topic)
+	if err != nil {
+		return err
+	}
+	if err := copySettings(ctx, tx, original, topic); err != nil {
+		return err
+	}
+
+	// Only the bucket has its records. A topic uses the bucket unless these settings forbid it.
+	_, err = tx.Exec(ctx, `DELETE FROM topic_config
+		WHERE topic_id = $1 AND name IN ('remote.storage.enable', 'remote.log.copy.disable')`, topic)
+	return err
 }
 
 // makeTopic creates a topic and makes its copied segments live, in one transaction. The topic gets
