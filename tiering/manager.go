@@ -67,6 +67,9 @@ type Config struct {
 	// Undelete (varve.undelete.ms) is for how long removed records can be restored. While it is not
 	// 0, those that the bucket lacks are still uploaded (rescue.go). nil: it is 0.
 	Undelete func() time.Duration
+	// WithheldPercent (varve.undelete.disk.max.percent) is how full a volume may be while it keeps
+	// removed records of topics that upload nothing (withheld.go). nil: 50.
+	WithheldPercent func() int64
 	// RescueTime is for how long uploads of removed records may hold up a segment that clients can
 	// read, default 15 min. Then the leader gives up the rest of them.
 	RescueTime time.Duration
@@ -100,11 +103,14 @@ type Manager struct {
 	unrepaired unrepaired
 	copies     copyStates
 	rescues    rescues
+	stays      stays
 
 	short   atomic.Bool // some log directory has too little space
 	evicted atomic.Bool // the bucket belongs to another cluster now
 
 	pressed map[string]bool // log directories with too little space; of the goroutine that trims
+	// dropped says when withheld segments last left a log directory early; of the same goroutine.
+	dropped map[string]time.Time
 	// future has the first offsets of the segments of which the log has said that they wait for a
 	// record from the future; of the goroutine that retains.
 	future map[metadata.TopicPartition]int64
@@ -133,13 +139,16 @@ func New(cfg Config) *Manager {
 	if cfg.Undelete == nil {
 		cfg.Undelete = func() time.Duration { return 0 }
 	}
+	if cfg.WithheldPercent == nil {
+		cfg.WithheldPercent = func() int64 { return 50 }
+	}
 	if cfg.Space == nil {
 		cfg.Space = vfs.Space
 	}
 
 	m := &Manager{cfg: cfg, log: cfg.Logger, metrics: newMetrics(cfg.Registerer), catalog: newCatalog(cfg.Manifest),
 		pressed: map[string]bool{}, future: map[metadata.TopicPartition]int64{},
-		rebuilds: make(chan struct{}, rebuildsAtOnce)}
+		dropped: map[string]time.Time{}, rebuilds: make(chan struct{}, rebuildsAtOnce)}
 
 	// An upload that failed waits for a number of passes, which begin this far apart.
 	m.uploads.pause = cfg.TaskInterval
@@ -208,12 +217,13 @@ func (m *Manager) Run(ctx context.Context) {
 		})
 	}
 
-	// These three ask neither Postgres nor the bucket, so that disks are emptied while
+	// These steps ask neither Postgres nor the bucket, so that disks are emptied while
 	// both are away.
 	every(min(m.cfg.TaskInterval, m.cfg.RetentionInterval), func() {
 		m.trimPass()
 		m.relieve()
 		m.measureLag()
+		m.measureWithheld()
 		m.metrics.activities.forgetDeleted(m.cfg.Partitions.TopicName)
 	})
 	every(m.cfg.RetentionInterval, func() { m.retainPass(ctx) })
@@ -230,6 +240,7 @@ func (m *Manager) Run(ctx context.Context) {
 	every(catalogIdle, m.catalog.closeIdle)
 	every(m.cfg.TaskInterval, func() { m.keepLastCopies(ctx) })
 	every(m.cfg.TaskInterval, func() { m.learnUploads(ctx) })
+	every(m.cfg.RetentionInterval, func() { m.learnRemovals(ctx) })
 
 	// Leaders and followers have slots of their own: what followers may trim is found out however
 	// long uploads take.

@@ -94,6 +94,9 @@ type Deletions interface {
 	// UploadedEnd returns where the segments of tp end that are live, or that retention has removed
 	// and the bucket still has.
 	UploadedEnd(ctx context.Context, tp metadata.TopicPartition) (int64, error)
+	// RemovedBefore returns for partitions an offset below which all records were removed more than
+	// age ago. Later records may be as old.
+	RemovedBefore(ctx context.Context, age time.Duration) (map[metadata.TopicPartition]int64, error)
 	// MarkGone records that the objects of doomed segments are deleted.
 	MarkGone(ctx context.Context, ids []uuid.UUID) error
 	// PruneLedger forgets up to limit segments that have been gone for longer than keep, and

@@ -16,6 +16,7 @@ type metrics struct {
 	lagBytes        prometheus.Gauge
 	lagSegments     prometheus.Gauge
 	failing         prometheus.Gauge
+	withheld        prometheus.Gauge
 	trims, trimmedB prometheus.Counter
 	relieved        prometheus.Counter
 	deleted         prometheus.Counter
@@ -47,6 +48,8 @@ func newMetrics(reg prometheus.Registerer) *metrics {
 		lagSegments: gauge("copy_lag_segments", "Sealed segments that are not in the bucket yet."),
 		failing: gauge("copy_failing_partitions",
 			"Partitions whose last upload or repair failed: they are tried again at growing intervals."),
+		withheld: gauge("local_restorable_bytes",
+			"Bytes of removed records that this broker's disks keep for varve.undelete.ms, of topics without uploads."),
 		trims: counter("local_trimmed_segments_total",
 			"Local segments removed by retention or because the bucket has them."),
 		trimmedB: counter("local_trimmed_bytes_total",
@@ -62,7 +65,7 @@ func newMetrics(reg prometheus.Registerer) *metrics {
 	}
 	if reg != nil {
 		reg.MustRegister(m.segments, m.bytes, m.seconds, m.errors, m.lagBytes, m.lagSegments, m.failing, m.trims,
-			m.trimmedB, m.relieved, m.deleted, m.healed, m.merges, m.mergedB, m.retention)
+			m.trimmedB, m.relieved, m.deleted, m.healed, m.merges, m.mergedB, m.retention, m.withheld)
 	}
 	return m
 }

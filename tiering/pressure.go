@@ -68,7 +68,7 @@ func (h holdings) copies(tp metadata.TopicPartition, has coverage) []localCopy {
 
 // relieve trims local copies where a log directory's volume has too little space left, also those
 // that local retention would keep. When there are no copies left, producing goes on until the
-// volume is full, and is refused then.
+// volume is full, and is refused then. Withheld segments go before all copies (withheld.go).
 func (m *Manager) relieve() {
 	byDir := map[string][]*replica.Partition{}
 	for _, dir := range m.cfg.Dirs {
@@ -79,7 +79,10 @@ func (m *Manager) relieve() {
 	short := false
 	for dir, partitions := range byDir {
 		total, usable := m.cfg.Space(dir)
-		need := MinFree(m.cfg.MinFree, total) - usable
+		minFree := MinFree(m.cfg.MinFree, total)
+		freed := m.dropWithheld(dir, partitions, excess(total, usable, m.cfg.WithheldPercent(), minFree))
+
+		need := minFree - usable - freed
 		low := total >= 0 && need > 0
 		if low {
 			m.relieveDir(dir, partitions, need)

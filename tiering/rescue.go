@@ -49,12 +49,20 @@ func (m *Manager) waiting(p *replica.Partition) []commitlog.SegmentInfo {
 // droppable returns the offset below which removed records may leave the disk.
 func (m *Manager) droppable(p *replica.Partition) int64 {
 	logStart := p.Log().LogStart()
-	if !m.isRescued(p.Config()) {
+
+	// The settings are read once: a topic whose uploads are switched on must not count as neither.
+	c := p.Config()
+	withheld := m.isWithheld(c)
+	if !withheld && !m.isRescued(c) {
 		return logStart
 	}
 
 	// A standby of Postgres that takes over may not know of the newest uploads.
-	return min(logStart, m.rescues.get(p.Key(), p.LeaderEpoch()).settled(m.cfg.StandbyLag, time.Now()))
+	end := m.rescues.get(p.Key(), p.LeaderEpoch()).settled(m.cfg.StandbyLag, time.Now())
+	if withheld {
+		end = max(end, m.stays.over(p.Key()))
+	}
+	return min(logStart, end)
 }
 
 // learnUploads asks Postgres which of the waiting segments the bucket has by now. Followers have no
@@ -64,7 +72,9 @@ func (m *Manager) learnUploads(ctx context.Context) {
 	var failed error
 	m.cfg.Partitions.All(func(p *replica.Partition) {
 		here[p.Key()] = true
-		if failed == nil && len(m.waiting(p)) > 0 {
+
+		// With remote.log.copy.disable, the bucket has what was uploaded before.
+		if failed == nil && (len(m.waiting(p)) > 0 || p.Config().RemoteStorage && len(m.withheldSegments(p)) > 0) {
 			failed = m.learnUploadsOf(ctx, p.Key(), p.LeaderEpoch(), p.Log().LogStart())
 		}
 	})
@@ -204,6 +214,11 @@ func (m *Manager) dropRemoved(partitions []*replica.Partition, need int64) (free
 // giveUpRemoved lets the removed records of tp below end leave the disk without an upload.
 func (m *Manager) giveUpRemoved(tp metadata.TopicPartition, epoch int32, end int64, reason string) {
 	m.rescues.finish(tp, epoch, end)
+	m.warnGivenUp(tp, end, reason)
+}
+
+// warnGivenUp logs that the removed records of tp below end leave the disk without an upload.
+func (m *Manager) warnGivenUp(tp metadata.TopicPartition, end int64, reason string) {
 	m.log.Warn("removed records leave the disk before their upload", "topic", m.topic(tp), "partition", tp.Partition,
 		"end_offset", end, "reason", reason, "hint", "they cannot be restored, unless another broker uploads them")
 }

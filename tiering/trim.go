@@ -9,15 +9,15 @@ import (
 	"varve/replica"
 )
 
-// trimPass drops local segments of every replica here: those below the log start that wait for no
-// upload, and those that the bucket has and local retention does not keep. It asks neither the
-// bucket nor Postgres, so that the disk does not fill up while these are away.
+// trimPass drops local segments of every replica here: those below the log start that are not kept
+// for a restore, and those that the bucket has and local retention does not keep. It asks neither
+// the bucket nor Postgres, so that the disk does not fill up while these are away.
 func (m *Manager) trimPass() {
 	m.cfg.Partitions.All(func(p *replica.Partition) {
 		// Kafka Streams deletes all records twice a minute. Each segment that is sealed for it
-		// would cost an upload.
+		// would cost an upload, or stay on the disk.
 		minAge := time.Duration(0)
-		if m.isRescued(p.Config()) {
+		if c := p.Config(); m.isRescued(c) || m.isWithheld(c) {
 			minAge = m.cfg.RetentionInterval
 		}
 		sealing := sealDeleted(p, minAge)
@@ -25,6 +25,7 @@ func (m *Manager) trimPass() {
 			return
 		}
 		m.limitWaiting(p)
+		m.limitWithheld(p)
 
 		// disown takes the same lock before it gives up segments. So no local copy goes
 		// because of a segment that is leaving the bucket.

@@ -444,7 +444,8 @@ func (b *broker) wireTier(ctx context.Context, self metadata.BrokerID, node *mem
 		StandbyLag: b.cfg.MetadataStandbyLag, Refused: b.publisher.Refused, Image: b.publisher.Image,
 		MergeRate: func() int64 { return b.current().TierMergeBytesPerSecond },
 		Undelete:  func() time.Duration { return b.current().Undelete },
-		Logger:    b.logOf(logging.Tiering), Registerer: b.reg})
+		Logger:    b.logOf(logging.Tiering), Registerer: b.reg,
+		WithheldPercent: func() int64 { return b.current().UndeleteDiskMaxPercent }})
 	if bucket == nil {
 		return nil
 	}

@@ -145,12 +145,9 @@ func foreseeAt(ctx context.Context, at site, im *metadata.Image, topic *metadata
 
 	// The cluster's defaults may have been changed while brokers run. Those go before the file.
 	settings := at.cfg.WithDynamic(im.BrokerConfigs[metadata.NoBroker], nil).Topic(topic.Configs)
-	f := forecaster{store: at.store, ask: at.ask, topic: topic, settings: settings, now: sessions.Now}
-	if f.ask == nil {
-		var end func()
-		f.ask, end = askAsBroker(at.cfg, im)
-		defer end()
-	}
+	ask, end := at.ask.orAsBroker(at.cfg, im)
+	defer end()
+	f := forecaster{store: at.store, ask: ask, topic: topic, settings: settings, now: sessions.Now}
 	return f.foresee(ctx, topic.Partitions)
 }
 

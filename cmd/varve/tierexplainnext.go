@@ -40,6 +40,14 @@ func askAsBroker(cfg *config.Broker, im *metadata.Image) (ask askBroker, end fun
 	return brokers.Ask, brokers.Close
 }
 
+// orAsBroker returns ask, or the results of askAsBroker if ask is nil.
+func (ask askBroker) orAsBroker(cfg *config.Broker, im *metadata.Image) (_ askBroker, end func()) {
+	if ask != nil {
+		return ask, func() {}
+	}
+	return askAsBroker(cfg, im)
+}
+
 // A forecaster foresees the retention of one topic, for the command and for the console.
 type forecaster struct {
 	store    *postgres.Store

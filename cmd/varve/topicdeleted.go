@@ -58,8 +58,8 @@ func topicDeletedCommand() *cobra.Command {
 	return cmd
 }
 
-// A deletedTask lists what the bucket keeps for a restore, and what all of it costs. It leaves out
-// the topics that the caller may not describe.
+// A deletedTask lists what the bucket and the leaders keep for a restore, and what the bucket's
+// part costs. It leaves out the topics that the caller may not describe.
 type deletedTask struct {
 	Price price `json:"price"`
 }
@@ -88,6 +88,10 @@ func (t *deletedTask) do(ctx context.Context, at site) (any, error) {
 	if err != nil {
 		return nil, err
 	}
+	withheld, err := withheldTotals(ctx, at, im)
+	if err != nil {
+		return nil, err
+	}
 	topics = slices.DeleteFunc(topics, func(k postgres.KeptTopic) bool { return !maySee(at.rights, k.Name) })
 	removed = slices.DeleteFunc(removed, func(r postgres.RemovedTotal) bool { return !maySee(at.rights, r.Topic) })
 
@@ -99,12 +103,13 @@ func (t *deletedTask) do(ctx context.Context, at site) (any, error) {
 		fmt.Fprintf(table, "\nthe bucket keeps %.1f MB for this: %.2f a month, at %v for a GiB (--price)\n",
 			float64(bytes)/1e6, p.monthly(bytes), p)
 	}
-	return showRestorable(topics, deletions, removed, p), table.Flush()
+	printWithheld(table, withheld)
+	return append(showRestorable(topics, deletions, removed, p), showWithheld(withheld)...), table.Flush()
 }
 
 // A shownRestorable is what JSON says of a deleted topic, or of the removed records of a topic.
 type shownRestorable struct {
-	Kind  string    `json:"kind"` // topic or records
+	Kind  string    `json:"kind"` // topic, records, or disks for records that only these have
 	Topic string    `json:"topic"`
 	Until time.Time `json:"until"`
 	Bytes int64     `json:"bytes"`

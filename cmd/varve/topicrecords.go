@@ -41,6 +41,7 @@ type recovery struct {
 
 	cfg   *config.Broker
 	store *postgres.Store
+	ask   askBroker // nil: no broker does the task
 }
 
 func (r *recovery) say(format string, args ...any) { _, _ = fmt.Fprintf(r.out, format+"\n", args...) }
@@ -76,6 +77,17 @@ func (r *recovery) run(ctx context.Context) error {
 	removed, err := r.store.Removed(ctx, topic.ID, within)
 	if err != nil {
 		return err
+	}
+
+	advice, err := r.adviseUploads(ctx, im, brokers, topic, ledger)
+	switch {
+	case err != nil:
+		return err
+	case advice != "" && len(removed) == 0 && !r.dryRun:
+		return errors.New(advice)
+	case advice != "":
+		r.say("%s", advice)
+		pending = true
 	}
 
 	// The copies of a compacted log have gaps by design, and choosePart tells of these.

@@ -55,6 +55,17 @@ func (r *recovery) stillLacking(ctx context.Context, topic metadata.TopicID, ran
 	return left, nil
 }
 
+// recentlyLacking returns what the bucket lacks of the records that were removed within
+// varve.undelete.ms.
+func (r *recovery) recentlyLacking(ctx context.Context, brokers *config.Broker, topic *metadata.Topic,
+	ledger []postgres.LedgerEntry) ([]unuploaded, error) {
+	sessions, err := r.store.Sessions(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return r.stillLacking(ctx, topic.ID, recentRemovals(ledger, topic, sessions.Now.Add(-brokers.Undelete)))
+}
+
 // awaitRemoved has the leaders upload the removed records that only their disks have, and waits for
 // that. It names the offsets that do not come. A dry run asks for nothing. pending is true if it
 // has named offsets that a real run would ask for.
@@ -64,11 +75,7 @@ func (r *recovery) awaitRemoved(ctx context.Context, brokers *config.Broker, top
 	if !settings.RemoteStorage || settings.RemoteCopyDisabled || brokers.Undelete == 0 {
 		return false, nil
 	}
-	sessions, err := r.store.Sessions(ctx)
-	if err != nil {
-		return false, err
-	}
-	lacking, err := r.stillLacking(ctx, topic.ID, recentRemovals(ledger, topic, sessions.Now.Add(-brokers.Undelete)))
+	lacking, err := r.recentlyLacking(ctx, brokers, topic, ledger)
 	if err != nil || len(lacking) == 0 {
 		return false, err
 	}

@@ -107,7 +107,7 @@ func (t *recordsTask) do(ctx context.Context, at site) (any, error) {
 	}
 
 	r := recovery{topic: t.Topic, as: t.As, part: max(t.Part, 1), dryRun: t.DryRun, out: at.out,
-		remote: at.remote, cfg: at.cfg, store: at.store}
+		remote: at.remote, cfg: at.cfg, store: at.store, ask: at.ask}
 	err := r.run(ctx)
 	if !t.DryRun {
 		at.rights.Made(t.As, "the removed records of "+t.Topic, err)

@@ -63,6 +63,7 @@ type Broker struct {
 	TierTaskInterval               time.Duration // remote.log.manager.task.interval.ms
 	BackupInterval                 time.Duration // varve.backup.interval.ms, 0: no backups
 	Undelete                       time.Duration // varve.undelete.ms, 0: deleted topics are gone at once
+	UndeleteDiskMaxPercent         int64         // varve.undelete.disk.max.percent
 	BackupDrillInterval            time.Duration // varve.backup.drill.interval.ms, 0: no drills
 	TierCompacted                  bool          // varve.tier.compacted
 	TierCacheBytes                 int64         // varve.tier.cache.bytes, on disk
@@ -207,6 +208,7 @@ func (b *Broker) parseNumbers(number func(name string) int64) {
 
 		"replica.alter.log.dirs.io.max.bytes.per.second": &b.AlterLogDirsRate,
 		"varve.tier.merge.max.bytes.per.second":          &b.TierMergeBytesPerSecond,
+		"varve.undelete.disk.max.percent":                &b.UndeleteDiskMaxPercent,
 	} {
 		*field = number(name)
 	}

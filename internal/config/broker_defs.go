@@ -153,7 +153,11 @@ func ownBrokerTable() []Def {
 			"For how long a deleted topic can be restored, in ms: `varve topic restore`. Its records stay on the "+
 				"disks and in the bucket until then, unless a disk is nearly full. What retention and DeleteRecords "+
 				"remove from a topic stays in the bucket for as long, and can be restored, too; what the bucket "+
-				"lacks of it is still uploaded. 0: all is gone at once."),
+				"lacks of it is still uploaded, or stays on the disks if the topic uploads nothing. 0: all is gone "+
+				"at once."),
+		brokerNumber("varve.undelete.disk.max.percent", Long, "50", true, 0, 100,
+			"How full the volume of a log directory may be, in percent, while it keeps the removed records of topics "+
+				"that upload nothing for varve.undelete.ms. Beyond it they go, the oldest first. 0: none are kept."),
 		brokerNumber("varve.backup.drill.interval.ms", Long, "0", false, 0, anyLong,
 			"How often the controller tries a restore, as `varve restore --drill` does, in ms; 604800000 is a week. "+
 				"It reads from the bucket, and the role in varve.metadata.url needs the right CREATE on the database. "+

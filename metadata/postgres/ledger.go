@@ -123,6 +123,30 @@ func (s *Store) readLedger(ctx context.Context, condition string, arg any) (out 
 	return out, err
 }
 
+// RemovedBefore returns for partitions an offset below which all records were removed more than
+// age ago. An entry grows for a day, so later records may be as old. Partitions without such an
+// entry are left out.
+func (s *Store) RemovedBefore(ctx context.Context, age time.Duration) (map[metadata.TopicPartition]int64, error) {
+	ends := map[metadata.TopicPartition]int64{}
+	err := s.query(ctx, tieringOp("find old removals"), func(ctx context.Context, q querier) error {
+		rows, err := q.Query(ctx, `SELECT topic_id, partition, max(end_offset) FROM removal
+			WHERE partition <> $1 AND last_at < statement_timestamp() - $2::interval GROUP BY topic_id, partition`,
+			WholeTopic, age)
+		if err != nil {
+			return err
+		}
+
+		var tp metadata.TopicPartition
+		var end int64
+		_, err = pgx.ForEachRow(rows, []any{&tp.TopicID, &tp.Partition, &end}, func() error {
+			ends[tp] = end
+			return nil
+		})
+		return err
+	})
+	return ends, err
+}
+
 // UploadedEnd returns where the segments of tp end that are live, or that retention has removed and
 // the bucket still has. It is 0 if there are none.
 func (s *Store) UploadedEnd(ctx context.Context, tp metadata.TopicPartition) (end int64, err error) {
