@@ -7,6 +7,7 @@ import (
 	"fmt"
 
 	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"varve/metadata"
 	"varve/server"
@@ -95,13 +96,18 @@ func (t *recordsTask) do(ctx context.Context, at site) (any, error) {
 		if err := checkNames(t.As); err != nil {
 			return nil, err
 		}
+
+		// The new topic gets the settings of the original.
+		if err := requireOnTopic(at.rights, t.Topic, kmsg.ACLOperationDescribeConfigs); err != nil {
+			return nil, err
+		}
 		if err := requireToFill(at.rights, t.As); err != nil {
 			return nil, err
 		}
 	}
 
 	r := recovery{topic: t.Topic, as: t.As, part: max(t.Part, 1), dryRun: t.DryRun, out: at.out,
-		remote: at.remote, cfg: at.cfg, store: at.store}
+		remote: at.remote, cfg: at.cfg, store: at.store, ask: at.ask}
 	err := r.run(ctx)
 	if !t.DryRun {
 		at.rights.Made(t.As, "the removed records of "+t.Topic, err)
