@@ -133,8 +133,12 @@ func (m *Manager) uploadRemoved(ctx context.Context, p partition, epoch int32, r
 
 	// Records that clients can read have no other copy than those on the disks while they wait.
 	_, _, readableWaits := nextUpload(p.Log().Segments(), tiered, p.Offsets())
-	ahead := m.rescues.get(p.Key(), epoch).ahead
-	if readableWaits && !ahead.IsZero() && time.Since(ahead) > m.cfg.RescueTime {
+	r := m.rescues.get(p.Key(), epoch)
+
+	// Those of a withheld topic have never had one. Its uploads were switched on for the removed
+	// records, which may be those of a whole day.
+	readableWaits = readableWaits && removed[0].EndOffset > r.withheld
+	if readableWaits && !r.ahead.IsZero() && time.Since(r.ahead) > m.cfg.RescueTime {
 		m.giveUpRemoved(p.Key(), epoch, removed[len(removed)-1].EndOffset,
 			"they hold up the upload of records that clients can read")
 		return true, nil

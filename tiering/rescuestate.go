@@ -23,6 +23,9 @@ type rescue struct {
 	// ahead is since when removed records are uploaded ahead of a segment that clients can read.
 	// It is zero if none waits for them.
 	ahead time.Time
+
+	// The records below withheld were removed while their topic uploaded nothing (withheld.go).
+	withheld int64
 }
 
 // A rise is a change of rescue.done.

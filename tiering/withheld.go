@@ -115,6 +115,7 @@ func (m *Manager) limitWithheld(p *replica.Partition) {
 	now := time.Now()
 	limit := m.cfg.Undelete()
 	m.stays.change(p.Key(), func(s stay) stay { return s.advance(end, now, limit) })
+	m.rescues.change(p.Key(), p.LeaderEpoch(), func(r *rescue) { r.withheld = end })
 
 	// No replica gives removed records for a repair. So the damage would raise alerts and hold up
 	// erasures until the segment has gone.

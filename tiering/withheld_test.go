@@ -28,12 +28,13 @@ func (s *stack) expectFirst(first int64) {
 
 // TestWithheldRecordsWaitForUploads: retention.bytes removes records of a topic that uploads
 // nothing. They stay on the disk, and retention does not count them. The bucket gets them only when
-// uploads are switched on.
+// uploads are switched on, and then all of them, however long later segments have to wait.
 func TestWithheldRecordsWaitForUploads(t *testing.T) {
 	for name, values := range map[string][2]string{"remote.storage.enable": {"false", "true"},
 		"remote.log.copy.disable": {"true", "false"}} {
 		t.Run(name, func(t *testing.T) {
-			s := startUndeleting(t, map[string]string{name: values[0], "retention.bytes": "1500"})
+			s := startUndeleting(t, map[string]string{name: values[0], "retention.bytes": "1500"},
+				func(c *tiering.Config) { c.RescueTime = time.Nanosecond })
 			for range 4 {
 				s.produce(1000)
 			}
