@@ -20,3 +20,6 @@ func IsOpenBelow(snapshot []byte, offset int64) bool { return isOpenBelow(snapsh
 func (m *Manager) KnowsCoverage(tp metadata.TopicPartition, end int64) bool {
 	return m.coverages.get(tp).to == end
 }
+
+// Limit has m read no more than so many chunks.
+func (m *Moment) Limit(chunks int) { m.most = chunks }

@@ -57,14 +57,6 @@ func (f *Forker) Segments(ctx context.Context, tp metadata.TopicPartition) ([]me
 	}
 }
 
-// OffsetAt returns the offset of the first record at or behind offset from that is of time ms or
-// later. found is false if the segments that Segments listed last have none.
-func (f *Forker) OffsetAt(ctx context.Context, tp metadata.TopicPartition, ms, from int64) (offset int64, found bool,
-	err error) {
-	at, found, err := f.reader.OffsetForTimestamp(ctx, tp, ms, from)
-	return at.Offset, found, err
-}
-
 // A Branch is what a fork has of a partition: segments that it shares, and perhaps an ending.
 type Branch struct {
 	Copies []metadata.SegmentCopy // by offset; the ending is the last one

@@ -41,9 +41,9 @@ Both topics share the objects in the bucket, which stay as long as one of them n
 whatever the size, except those of a batch that the cut divides. The fork has the same offsets, and takes new records
 from there on. The original does not change. Brokers and clients run meanwhile.
 
---at is a time: each partition ends before its first record that is of then or later, as kafka-consumer-groups.sh
---to-datetime finds it. --offset PARTITION:OFFSET names the first offset that a partition does not have. Without both,
-the fork has all records. Those that are not in the bucket yet are uploaded first.
+--at is a time: each partition ends before its first record that is of then or later. Transactions that are open then
+count as aborted. --offset PARTITION:OFFSET names the first offset that a partition does not have. Without both, the
+fork has all records. Those that are not in the bucket yet are uploaded first.
 
 The fork of a compacted topic is compacted, too, and its brokers load it onto their disks. With --at or --offset, keys
 that were overwritten or deleted later may be missing, or have an earlier value: compaction has removed the right one.`
@@ -143,6 +143,8 @@ type forkedPartition struct {
 	more  bool                     // the bucket lacks records that are wanted, perhaps
 	cut   bool                     // --offset or --at has set end, and later records are left out
 	stays int64                    // end of the log when its leader first promised an upload; -1: it has not
+
+	moment *tiering.Moment // finds the end for --at
 }
 
 func (f *forking) say(format string, args ...any) { _, _ = fmt.Fprintf(f.out, format+"\n", args...) }
@@ -179,7 +181,8 @@ func (f *forking) run(ctx context.Context) error {
 
 	partitions := make([]*forkedPartition, len(topic.Partitions))
 	for i, p := range topic.Partitions {
-		partitions[i] = &forkedPartition{Partition: p, start: p.LogStartOffset, stays: -1}
+		partitions[i] = &forkedPartition{Partition: p, start: p.LogStartOffset, stays: -1,
+			moment: f.forker.Moment(f.until)}
 	}
 	if err := f.findEnds(ctx, partitions); err != nil {
 		return err
@@ -264,22 +267,21 @@ func (f *forking) findEnds(ctx context.Context, partitions []*forkedPartition) e
 			return nil
 		}
 
-		offset, found, err := f.forker.OffsetAt(ctx, p.TopicPartition, f.until, p.start)
+		offset, final, err := p.moment.End(ctx, p.rows, p.start)
 		if err != nil {
 			return err
 		}
-		p.end = offset
-		p.more = false
-		p.cut = found
 
-		// All in the bucket is older than the moment. The leader may have more such records.
-		if !found {
-			p.end = uploaded
-			p.more = true
-			if p.stays >= 0 { // what came later is not wanted
-				p.end = min(uploaded, p.stays)
-				p.more = uploaded < p.stays
-			}
+		// If all records in the bucket are older than the moment, the leader may have more of them.
+		p.end = uploaded
+		p.more = !final
+		if p.stays >= 0 { // what came later is not wanted
+			p.end = min(uploaded, p.stays)
+			p.more = !final && uploaded < p.stays
+		}
+		p.cut = offset >= 0
+		if p.cut {
+			p.end = offset
 		}
 		return nil
 	})

@@ -45,12 +45,12 @@ func (f *forking) followCopy(ctx context.Context, p *forkedPartition) error {
 	// The copy may lack values in favour of records that came after the command began. So a fork
 	// that is to have all keys takes those records, too.
 	if n := len(p.rows); !p.cut && n > 0 && p.rows[n-1].EndOffset > p.end {
-		offset, found, err := f.forker.OffsetAt(ctx, p.TopicPartition, f.until, p.end)
+		offset, _, err := p.moment.End(ctx, p.rows, p.end)
 		if err != nil {
 			return err
 		}
 		p.end = p.rows[n-1].EndOffset
-		if found {
+		if offset >= 0 {
 			p.end = offset
 			p.cut = true
 		}
