@@ -28,6 +28,9 @@ type Drill struct {
 	// LogEnds returns where the logs end whose leaders say so. nil: the Outcome has no Loss, for
 	// which all offsets of all groups are in memory twice.
 	LogEnds func(ctx context.Context) map[metadata.TopicPartition]int64
+	// Compare is called once with the metadata of both databases, which has secrets. nil: that of
+	// the restored one is not read.
+	Compare func(live, restored *metadata.Image)
 	Logger  *slog.Logger
 }
 
@@ -57,6 +60,7 @@ type Live interface {
 type Restored interface {
 	Segments
 	Manifest
+	Snapshot(ctx context.Context) (*metadata.Image, error)
 	AllOffsets(ctx context.Context) (map[metadata.GroupPartition]int64, error)
 	Close()
 }
@@ -131,6 +135,9 @@ func (d Drill) Run(ctx context.Context, now time.Time) (out Outcome, err error) 
 	if out.Loss, err = d.measureLoss(ctx, live, restored); err != nil {
 		return out, err
 	}
+	if err := d.compareImages(ctx, restored); err != nil {
+		return out, err
+	}
 
 	suspects := map[uuid.UUID]string{}
 	for _, id := range differences.Missing {
@@ -141,6 +148,23 @@ func (d Drill) Run(ctx context.Context, now time.Time) (out Outcome, err error) 
 	}
 	err = d.judge(ctx, suspects, &out)
 	return out, err
+}
+
+// compareImages calls d.Compare, if there is one.
+func (d Drill) compareImages(ctx context.Context, restored Restored) error {
+	if d.Compare == nil {
+		return nil
+	}
+	now, err := d.Live.Snapshot(ctx)
+	if err != nil {
+		return err
+	}
+	then, err := restored.Snapshot(ctx)
+	if err != nil {
+		return err
+	}
+	d.Compare(now, then)
+	return nil
 }
 
 // compareEnds notes of which partitions a restore would have less history than the bucket has.

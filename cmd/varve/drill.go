@@ -44,6 +44,8 @@ func (r restoring) drill(ctx context.Context, bucket tiering.Bucket, url string,
 		}
 		return ends
 	}
+	var differences []shownDifference
+	drill.Compare = func(live, restored *metadata.Image) { differences = compareImages(live, restored) }
 	out, err := drill.Run(ctx, sessions.Now)
 
 	// What a drill has found before it failed is said, too.
@@ -58,11 +60,13 @@ func (r restoring) drill(ctx context.Context, bucket tiering.Bucket, url string,
 		out.Took.Round(time.Millisecond), out.TakenAt.UTC().Format(time.RFC3339), out.Age.Round(time.Second),
 		out.Adopted)
 	say("%d segments were read as a sample\n", out.Read)
-	if err := r.output.print(cmd.OutOrStdout(), reportDrill(out), lossTables(out.Loss)...); err != nil {
+	tables := append(lossTables(out.Loss), differenceTables(differences)...)
+	if err := r.output.print(cmd.OutOrStdout(), reportDrill(out, differences), tables...); err != nil {
 		return err
 	}
 
-	// A cluster at work always has a loss. So only findings make the drill fail.
+	// A cluster at work always has a loss, and differences for a minute after each change. So only
+	// findings make the drill fail.
 	if len(out.Findings) > 0 {
 		return fmt.Errorf("a restore would lack something of %d partitions, and %d segments cannot be read",
 			out.Partitions, out.Segments)

@@ -17,6 +17,8 @@ type drillReport struct {
 	Findings    []string       `json:"findings"`
 	NotUploaded []shownTail    `json:"not_uploaded"`
 	Groups      []shownSetback `json:"groups"`
+
+	Differences []shownDifference `json:"differences"`
 }
 
 // A shownTail is a backup.Tail. The end is one past the last offset.
@@ -39,10 +41,10 @@ type shownSetback struct {
 }
 
 // reportDrill returns the outcome of a drill for programs.
-func reportDrill(out backup.Outcome) drillReport {
+func reportDrill(out backup.Outcome, differences []shownDifference) drillReport {
 	report := drillReport{MetadataOf: out.TakenAt.UTC(), AgeSeconds: out.Age.Seconds(), Seconds: out.Took.Seconds(),
 		Adopted: out.Adopted, Read: out.Read, Findings: append([]string{}, out.Findings...),
-		NotUploaded: []shownTail{}, Groups: []shownSetback{}}
+		NotUploaded: []shownTail{}, Groups: []shownSetback{}, Differences: differences}
 	for _, tail := range out.Tails {
 		report.NotUploaded = append(report.NotUploaded, shownTail(tail))
 	}

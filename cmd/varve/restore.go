@@ -33,7 +33,8 @@ no later one, and gets that of the bucket otherwise. The segments that were uplo
 
 With --drill, the database is the live one. The command restores into a schema of its own there, which it removes in the
 end, and changes nothing else. It says which records are not uploaded yet, and how far each group would go back. For
-that it asks the brokers where their logs end, and logs in to them as the broker of --config does.`
+that it asks the brokers where their logs end, and logs in to them as the broker of --config does. It also names
+the topics, settings, users, ACLs and quotas that a restore would change.`
 
 // A restoring holds the flags of varve restore.
 type restoring struct {
