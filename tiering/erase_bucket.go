@@ -16,7 +16,6 @@ import (
 	"varve/commitlog"
 	"varve/commitlog/record"
 	"varve/metadata"
-	"varve/replica"
 )
 
 // eraseBucket goes through all objects of a partition that is led here. It deletes none: it dooms
@@ -24,7 +23,7 @@ import (
 // with them, and a standby of Postgres and the next backup hear of the new ones.
 //
 // late is the newest upload that may still bring the keys, or nil.
-func (j *erasureJob) eraseBucket(ctx context.Context, p *replica.Partition,
+func (j *erasureJob) eraseBucket(ctx context.Context, p partition,
 	erasure commitlog.Erasure) (late *metadata.RemoteSegment, err error) {
 	if j.m.cfg.Bucket == nil || erasure.End == 0 {
 		return nil, nil

@@ -1,6 +1,7 @@
 package tiering_test
 
 import (
+	"bytes"
 	"flag"
 	"fmt"
 	"slices"
@@ -10,6 +11,7 @@ import (
 
 	"github.com/google/uuid"
 
+	"varve/commitlog"
 	"varve/internal/testfault"
 	"varve/internal/testpg"
 	"varve/metadata"
@@ -34,6 +36,10 @@ var topicNames = [...]string{"a", "b", "c"}
 type promise struct {
 	topics     [len(topicNames)]promisedTopic
 	forkKilled bool
+
+	// disk is the empty log of a leader that erases. With it, erasures and new copies are among the
+	// steps, in the place of uploads and of the fork of a fork: all together would take too long.
+	disk *commitlog.Log
 }
 
 // A promisedTopic is what users may expect of one topic.
@@ -43,6 +49,8 @@ type promisedTopic struct {
 	age     int     // of the deletion, in strides
 	bounds  []int64 // the log start, and the end of each segment
 	removed []removal
+	aged    bool // time has passed since retention first removed a segment
+	erased  bool // consumers get no record with the key
 }
 
 // A removal is a segment that retention has removed, and that can be restored.
@@ -56,6 +64,14 @@ func (p promisedTopic) restorable() bool { return p.deleted && p.age < undeleteS
 func (p promisedTopic) segments() int    { return len(p.bounds) - 1 }
 func (p promisedTopic) end() int64       { return p.bounds[len(p.bounds)-1] }
 
+// keyed returns the offsets from the log start on at which records with the key were written.
+func (p promisedTopic) keyed() (offsets []int64) {
+	for offset := p.bounds[0] + testfault.Keyed; offset < p.end(); offset += testfault.BatchRecords {
+		offsets = append(offsets, offset)
+	}
+	return offsets
+}
+
 // String returns what Cluster.Read has to return.
 func (p promise) String() string {
 	var lines []string
@@ -66,6 +82,9 @@ func (p promise) String() string {
 		line := fmt.Sprintf("%s: %d-%d", topicNames[i], topic.bounds[0], topic.end())
 		if topic.deleted {
 			line = "deleted " + line
+		}
+		if topic.erased && topic.segments() > 0 {
+			line += fmt.Sprint(" without ", topic.keyed())
 		}
 		if len(topic.removed) > 0 {
 			line += fmt.Sprintf(" (removed %d-%d)", topic.removed[0].base, topic.bounds[0])
@@ -83,6 +102,7 @@ func (p promise) later() promise {
 			topic.age++
 		}
 
+		topic.aged = topic.aged || len(topic.removed) > 0
 		var removed []removal
 		for _, r := range topic.removed {
 			if r.age+1 < undeleteStrides {
@@ -115,6 +135,7 @@ func (p promise) steps() []step {
 	for i := range p.topics {
 		all = append(all, p.stepsOfTopic(i)...)
 		all = append(all, p.forksOfTopic(i)...)
+		all = append(all, p.rewritesOfTopic(i)...)
 	}
 	return all
 }
@@ -139,7 +160,7 @@ func (p promise) stepsOfTopic(i int) (all []step) {
 
 	add("delete", func(p *promisedTopic) { p.deleted = true },
 		func(t *testing.T, c *testfault.Cluster) { c.Delete(t, name) })
-	if topic.end() < mostRecords {
+	if topic.end() < mostRecords && p.disk == nil {
 		add("upload to", func(p *promisedTopic) {
 			p.bounds = append(slices.Clone(p.bounds), p.end()+testfault.BatchRecords)
 		}, func(t *testing.T, c *testfault.Cluster) { c.Upload(t, name, 0, 1) })
@@ -164,7 +185,7 @@ func (p promise) stepsOfTopic(i int) (all []step) {
 // and has objects of its own for that. The fork of b shares all of b.
 func (p promise) forksOfTopic(i int) (all []step) {
 	topic := p.topics[i]
-	if !topic.live() || topic.segments() == 0 {
+	if !topic.live() || topic.segments() == 0 || i > 0 && p.disk != nil {
 		return nil
 	}
 	bounds := slices.Clone(topic.bounds)
@@ -177,7 +198,7 @@ func (p promise) forksOfTopic(i int) (all []step) {
 
 	if i+1 < len(topicNames) && !p.topics[i+1].made {
 		after := p
-		after.topics[i+1] = promisedTopic{made: true, bounds: bounds}
+		after.topics[i+1] = promisedTopic{made: true, bounds: bounds, erased: topic.erased}
 		all = append(all, step{"fork " + topicNames[i], func(t *testing.T, c *testfault.Cluster) {
 			makeFork(t, c, topicNames[i], topicNames[i+1], end)
 		}, after})
@@ -190,6 +211,42 @@ func (p promise) forksOfTopic(i int) (all []step) {
 		}, after})
 	}
 	return all
+}
+
+// rewritesOfTopic lists the steps that give one topic other objects. Both let the time of undelete
+// begin anew for some removed segments, and which these are depends on objects. So they come only
+// while none of that time has passed.
+func (p promise) rewritesOfTopic(i int) (all []step) {
+	name := topicNames[i]
+	topic := p.topics[i]
+	if p.disk == nil || !topic.live() || topic.aged {
+		return nil
+	}
+
+	if topic.segments() > 0 {
+		all = append(all, step{"new copy of " + name,
+			func(t *testing.T, c *testfault.Cluster) { c.NewCopy(t, name, 0) }, p})
+	}
+	if !topic.erased {
+		after := p
+		after.topics[i].erased = true
+		all = append(all, step{"erase in " + name,
+			func(t *testing.T, c *testfault.Cluster) { eraseKey(t, c, name, topic.end(), p.disk) }, after})
+	}
+	return all
+}
+
+// eraseKey has the leader of a topic erase c.Key below offset end in the bucket.
+func eraseKey(t *testing.T, c *testfault.Cluster, topic string, end int64, disk *commitlog.Log) {
+	t.Helper()
+	l := c.Lead(t, topic, 0)
+	cfg := c.Sweeper()
+	cfg.Self = 1
+	cfg.ClusterID = c.Owner.Cluster
+	must(t, tiering.New(cfg).EraseBucket(t.Context(), c.Store,
+		tiering.Leader{Of: l.TopicPartition, Name: topic, Epoch: l.Epoch, Disk: disk},
+		commitlog.Erasure{End: end, LeaderEpoch: l.Epoch,
+			Matches: func(key []byte) bool { return bytes.Equal(key, c.Key) }}))
 }
 
 // beginFork does all that a fork takes, but for the last transaction. A fork of one name always has
@@ -311,9 +368,11 @@ func (e *explorer) explore(from state, n int) {
 // TestEverySequence: from a topic, and from a topic with a fork and the fork of that, all short
 // sequences of steps are tried, with the statements of brokers in a real Postgres. After each step,
 // every record can be read that a live or restorable topic has. In the end, all other objects are
-// deleted.
+// deleted. The same goes for sequences with erasures and with new copies of a compacted log, from a
+// topic, and from a topic with a fork.
 func TestEverySequence(t *testing.T) {
 	c := testfault.NewCluster(t)
+	c.Key = []byte("to be erased")
 	c.Create(t, "a", 1)
 	c.Upload(t, "a", 0, 2)
 	rewind := c.Mark(t)
@@ -324,17 +383,23 @@ func TestEverySequence(t *testing.T) {
 			t.Logf("after these steps: %s", strings.Join(e.path, ", "))
 		}
 	}()
-	for _, opening := range [][]string{nil, {"fork a", "fork b"}} {
+	began := time.Now()
+	disk := newRig(t, nil, 32<<20).log
+	for _, opening := range []struct {
+		steps []string
+		disk  *commitlog.Log
+	}{{nil, nil}, {[]string{"fork a", "fork b"}, nil}, {nil, disk}, {[]string{"fork a"}, disk}} {
 		rewind(t)
 		e.path = nil
 		e.reached = map[string]bool{}
-		var s state
+		s := state{promise: promise{disk: opening.disk}}
 		s.promise.topics[0] = promisedTopic{made: true, bounds: []int64{0, 10, 20}}
-		for _, name := range opening {
+		for _, name := range opening.steps {
 			steps := s.promise.steps()
 			s = e.take(steps[slices.IndexFunc(steps, func(s step) bool { return s.name == name })])
 		}
 		e.explore(s, *exploredSteps)
+		t.Logf("after %s, %d steps have led to %d different states", time.Since(began).Round(time.Second), e.taken,
+			len(e.verified))
 	}
-	t.Logf("%d steps have led to %d different states", e.taken, len(e.verified))
 }

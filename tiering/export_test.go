@@ -1,6 +1,15 @@
 package tiering
 
-import "varve/metadata"
+import (
+	"context"
+	"time"
+
+	"github.com/google/uuid"
+
+	"varve/commitlog"
+	"varve/internal/config"
+	"varve/metadata"
+)
 
 // Uploading reports whether an upload pass is still at work on tp.
 func (m *Manager) Uploading(tp metadata.TopicPartition) bool { return !m.uploads.idle(tp) }
@@ -23,3 +32,26 @@ func (m *Manager) KnowsCoverage(tp metadata.TopicPartition, end int64) bool {
 
 // Limit has m read no more than so many chunks.
 func (m *Moment) Limit(chunks int) { m.most = chunks }
+
+// A Leader is as much of a partition as an erasure in the bucket needs. Its Disk may be empty.
+type Leader struct {
+	partition
+	Of    metadata.TopicPartition
+	Name  string
+	Epoch int32
+	Disk  *commitlog.Log
+}
+
+func (l Leader) Key() metadata.TopicPartition { return l.Of }
+func (l Leader) Topic() string                { return l.Name }
+func (l Leader) LeaderEpoch() int32           { return l.Epoch }
+func (l Leader) Log() *commitlog.Log          { return l.Disk }
+func (l Leader) Config() *config.Topic        { return &config.Topic{IndexIntervalBytes: indexInterval} }
+
+// EraseBucket does what a leader does in the bucket in one round of an erasure.
+func (m *Manager) EraseBucket(ctx context.Context, store Erasures, l Leader, erasure commitlog.Erasure) error {
+	j := &erasureJob{m: m, store: store, objects: map[uuid.UUID]*metadata.Finding{}, saidAt: time.Now()}
+	j.ID = uuid.New()
+	_, err := j.eraseBucket(ctx, l, erasure)
+	return err
+}

@@ -34,6 +34,10 @@ type listed struct {
 // partition, in which the end is one behind the last record:
 //
 //	orders: 0-20 0-10; deleted payments: 10-30 (removed 0-10)
+//
+// Only records with c.Key may be missing. The text names those that consumers do not get:
+//
+//	orders: 0-20 without [2 12]
 func (c *Cluster) Read(t *testing.T) string {
 	t.Helper()
 	var text strings.Builder
@@ -50,10 +54,14 @@ func (c *Cluster) Read(t *testing.T) string {
 		readable := slices.DeleteFunc(c.segments(t, tp), func(s metadata.RemoteSegment) bool {
 			return s.EndOffset <= p.Start // retention has yet to take it out
 		})
-		fmt.Fprintf(&text, " %d-%d", p.Start, c.readSegments(t, p, p.Start, readable))
+		read := c.readSegments(t, p, p.Start, readable)
+		fmt.Fprintf(&text, " %d-%d", p.Start, read.next)
+		if len(read.erased) > 0 {
+			fmt.Fprint(&text, " without ", read.erased)
+		}
 		if removed := c.removed(t, tp); len(removed) > 0 {
 			first := removed[0].BaseOffset
-			fmt.Fprintf(&text, " (removed %d-%d)", first, c.readSegments(t, p, first, removed))
+			fmt.Fprintf(&text, " (removed %d-%d)", first, c.readSegments(t, p, first, removed).next)
 		}
 	}
 	return strings.TrimPrefix(text.String(), "; ")
@@ -82,26 +90,32 @@ func (c *Cluster) removed(t *testing.T, tp metadata.TopicPartition) (rows []meta
 	return rows
 }
 
-// readSegments checks that rows have every record from offset next on, and returns their end.
-func (c *Cluster) readSegments(t *testing.T, p listed, next int64, rows []metadata.RemoteSegment) int64 {
+// A reading is how far the records of a partition have been checked.
+type reading struct {
+	next   int64
+	erased []int64 // the offsets of the records with Cluster.Key that are missing
+}
+
+// readSegments checks that rows have every record from offset from on.
+func (c *Cluster) readSegments(t *testing.T, p listed, from int64, rows []metadata.RemoteSegment) reading {
 	t.Helper()
+	at := reading{next: from}
 	for i := range rows {
-		var err error
-		if next, err = c.readSegment(t, &rows[i], next); err != nil {
+		if err := c.readSegment(t, &rows[i], &at); err != nil {
 			t.Fatalf("%s-%d, segment [%d, %d): %v", p.Topic, p.Partition, rows[i].BaseOffset, rows[i].EndOffset, err)
 		}
 	}
-	return next
+	return at
 }
 
-// readSegment checks both objects of a segment, whose first record has to be at offset next.
-func (c *Cluster) readSegment(t *testing.T, row *metadata.RemoteSegment, next int64) (end int64, err error) {
+// readSegment checks both objects of a segment, whose first record has to be the next one of at.
+func (c *Cluster) readSegment(t *testing.T, row *metadata.RemoteSegment, at *reading) error {
 	if err := tiering.Verify(t.Context(), c.Bucket, row, func(r io.Reader) io.Reader { return r }); err != nil {
-		return 0, err
+		return err
 	}
 	o, err := c.Bucket.find("get", tiering.LogKey(row))
 	if err != nil {
-		return 0, err
+		return err
 	}
 
 	for log := o.data[:row.LogBytes]; len(log) > 0 && err == nil; {
@@ -110,15 +124,19 @@ func (c *Cluster) readSegment(t *testing.T, row *metadata.RemoteSegment, next in
 			break
 		}
 		err = b.Walk(0, func(r *record.Record) error {
-			if r.Offset(b) != next || string(r.Value) != value(row.TopicPartition.Partition, next) ||
-				r.Timestamp(b) != Stamp(next).UnixMilli() {
-				return fmt.Errorf("offset %d has %q where record %d belongs", r.Offset(b), r.Value, next)
+			if r.Offset(b) == at.next+1 && c.keyAt(at.next) != nil {
+				at.erased = append(at.erased, at.next)
+				at.next++
 			}
-			next++
+			if r.Offset(b) != at.next || string(r.Value) != value(row.TopicPartition.Partition, at.next) ||
+				r.Timestamp(b) != Stamp(at.next).UnixMilli() {
+				return fmt.Errorf("offset %d has %q where record %d belongs", r.Offset(b), r.Value, at.next)
+			}
+			at.next++
 			return nil
 		})
 	}
-	return next, err
+	return err
 }
 
 // Strays returns the keys of segments' objects that no live segment of an existing topic needs.

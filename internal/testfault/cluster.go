@@ -25,6 +25,8 @@ const (
 	Grace = time.Hour
 	// BatchRecords is how many records each batch of a Cluster has.
 	BatchRecords = 10
+	// Keyed is the place of the record in each batch that has Cluster.Key.
+	Keyed = 2
 )
 
 // A Cluster is a real Postgres and a bucket, with one broker that is registered and does nothing by
@@ -35,6 +37,7 @@ type Cluster struct {
 	SQL    *testpg.Session
 	Bucket *Memory
 	Owner  tiering.Owner
+	Key    []byte // of one record in each batch, which a test may erase; nil: no record has a key
 }
 
 // NewCluster returns a Cluster without topics.
@@ -147,13 +150,38 @@ func (c *Cluster) Merge(t *testing.T, topic string, partition int32) {
 	t.Helper()
 	l := c.Lead(t, topic, partition)
 	var old []uuid.UUID
+	var log []byte
 	for i := range l.Segments {
 		old = append(old, l.Segments[i].ID)
+		log = append(log, c.batchesOf(t, &l.Segments[i])...)
 	}
 
-	row := c.BeginUpload(t, l, l.Segments[0].BaseOffset, l.Segments[len(old)-1].EndOffset)
+	row := c.announce(t, l, l.Segments[0].BaseOffset, l.Segments[len(old)-1].EndOffset, log, "")
 	must(t, c.Store.ReplaceSegments(t.Context(), l.TopicPartition, 1, l.Epoch, old, []metadata.RemoteSegment{row},
 		metadata.ReasonMerged))
+}
+
+// NewCopy puts a new copy of a compacted log in the place of all segments that a partition has.
+// Compaction has removed nothing from it.
+func (c *Cluster) NewCopy(t *testing.T, topic string, partition int32) {
+	t.Helper()
+	l := c.Lead(t, topic, partition)
+	var old []uuid.UUID
+	var by []metadata.RemoteSegment
+	for i := range l.Segments {
+		s := &l.Segments[i]
+		old = append(old, s.ID)
+		by = append(by, c.announce(t, l, s.BaseOffset, s.EndOffset, c.batchesOf(t, s), metadata.CopyOfCompacted))
+	}
+	must(t, c.Store.ReplaceSegments(t.Context(), l.TopicPartition, 1, l.Epoch, old, by, metadata.ReasonNewCopy))
+}
+
+// batchesOf returns the bytes of a segment. The caller must not change them.
+func (c *Cluster) batchesOf(t *testing.T, row *metadata.RemoteSegment) []byte {
+	t.Helper()
+	o, err := c.Bucket.find("get", tiering.LogKey(row))
+	must(t, err)
+	return o.data[:row.LogBytes]
 }
 
 // Expire has retention remove the first segment of a partition.
@@ -161,8 +189,12 @@ func (c *Cluster) Expire(t *testing.T, topic string, partition int32) {
 	t.Helper()
 	l := c.Lead(t, topic, partition)
 	first := l.Segments[0]
+	reason := metadata.ReasonAge
+	if first.IsOfCopy() {
+		reason += metadata.OfCompacted
+	}
 	must(t, c.Store.DoomSegments(t.Context(), l.TopicPartition, 1, l.Epoch, first.EndOffset, []uuid.UUID{first.ID},
-		metadata.ReasonAge))
+		reason))
 }
 
 // Stamp returns the timestamp of the records at offset.
@@ -173,6 +205,14 @@ func value(partition int32, offset int64) string {
 	return fmt.Sprintf("record %d of partition %d", offset, partition)
 }
 
+// keyAt returns the key of the records at offset.
+func (c *Cluster) keyAt(offset int64) []byte {
+	if offset%BatchRecords != Keyed {
+		return nil
+	}
+	return c.Key
+}
+
 // BeginUpload announces a segment with the offsets [base, end), and stores its objects. Its batches
 // are compressed. The segment is not live yet.
 func (c *Cluster) BeginUpload(t *testing.T, l Log, base, end int64) metadata.RemoteSegment {
@@ -181,7 +221,7 @@ func (c *Cluster) BeginUpload(t *testing.T, l Log, base, end int64) metadata.Rem
 	for first := base; first < end; first += BatchRecords {
 		b := record.NewBuilder()
 		for offset := first; offset < min(first+BatchRecords, end); offset++ {
-			b.Add(Stamp(offset).UnixMilli(), nil, []byte(value(l.Partition, offset)))
+			b.Add(Stamp(offset).UnixMilli(), c.keyAt(offset), []byte(value(l.Partition, offset)))
 		}
 		batch, err := record.Rewrite(b.Build(), record.Snappy)
 		must(t, err)
@@ -189,7 +229,12 @@ func (c *Cluster) BeginUpload(t *testing.T, l Log, base, end int64) metadata.Rem
 		batch.SetLeaderEpoch(0)
 		log = append(log, batch...)
 	}
+	return c.announce(t, l, base, end, log, "")
+}
 
+// announce is BeginUpload of the batches in log, for a segment with a Reason.
+func (c *Cluster) announce(t *testing.T, l Log, base, end int64, log []byte, reason string) metadata.RemoteSegment {
+	t.Helper()
 	size := int64(len(log))
 	epochs := []commitlog.EpochEntry{{}}
 	sum, err := tiering.Summarize(bytes.NewReader(log), commitlog.SegmentInfo{BaseOffset: base, EndOffset: end,
@@ -197,7 +242,7 @@ func (c *Cluster) BeginUpload(t *testing.T, l Log, base, end int64) metadata.Rem
 	must(t, err)
 	row := metadata.RemoteSegment{ID: uuid.New(), TopicPartition: l.TopicPartition, BaseOffset: base, EndOffset: end,
 		LeaderEpoch: l.Epoch, State: metadata.SegmentLive, MaxTimestamp: sum.MaxTimestamp, LogBytes: size,
-		LogCRC32C: sum.CRC32C, Uploader: 1}
+		LogCRC32C: sum.CRC32C, Uploader: 1, Reason: reason}
 	bundle := tiering.Bundle{ClusterID: c.Owner.Cluster, Topic: l.Topic, Segment: row, Chunks: sum.Chunks,
 		LeaderEpochs: epochs}
 	idx := bundle.Encode()
