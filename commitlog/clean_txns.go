@@ -24,7 +24,11 @@ type abortingTxn struct {
 
 func newCleanTxns(aborted []AbortedTxn, history int64) *cleanTxns {
 	aborted = slices.Clone(aborted)
-	slices.SortFunc(aborted, func(a, b AbortedTxn) int { return cmp.Compare(a.FirstOffset, b.FirstOffset) })
+
+	// Segments from the bucket may list a transaction twice. The entry of its marker has to win.
+	slices.SortFunc(aborted, func(a, b AbortedTxn) int {
+		return cmp.Or(cmp.Compare(a.FirstOffset, b.FirstOffset), cmp.Compare(a.LastOffset, b.LastOffset))
+	})
 	return &cleanTxns{aborted: aborted, aborting: map[int64]*abortingTxn{}, committed: map[int64]bool{},
 		history: history}
 }

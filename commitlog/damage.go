@@ -13,6 +13,7 @@ import "varve/commitlog/record"
 type lostRange struct {
 	from, to int64
 	pos      Position
+	blind    bool // recovery could not tell what one of its batches was
 }
 
 // pass decides about what is bad at pos, where offset from was to follow. It is damage if
@@ -42,20 +43,23 @@ func (s *batchScan) pass(pos Position, from int64) (written record.Batch, damage
 	if !damaged || s.err != nil {
 		return nil, false
 	}
-	s.lose(pos, from)
+	s.lose(pos, from, written == nil)
 	s.bad = ""
 	s.blind = written == nil
 	return written, true
 }
 
 // lose notes damage at pos, for the reason that bad gives, from offset from on.
-func (s *batchScan) lose(pos Position, from int64) {
+func (s *batchScan) lose(pos Position, from int64, blind bool) {
 	if s.damage == nil {
 		s.damage = &CorruptionError{Position: pos, Offset: from, Reason: s.bad}
 	}
 	if !s.open {
 		s.lost = append(s.lost, lostRange{from: from, pos: pos})
 		s.open = true
+	}
+	if blind {
+		s.lost[len(s.lost)-1].blind = true
 	}
 }
 

@@ -162,7 +162,7 @@ func (l *Log) judgeGap(s *segment, scan *batchScan, pos Position, end, next int6
 	// Records that were durable once are lost, but those that follow them are not. That is damage.
 	if scan.complete || end < scan.durable {
 		scan.bad = "records are missing before the next segment"
-		scan.lose(pos, end)
+		scan.lose(pos, end, true)
 		scan.found(next)
 		return false
 	}

@@ -43,6 +43,7 @@ type segment struct {
 	mem      atomic.Pointer[index]
 	damage   atomic.Pointer[CorruptionError] // found in the .log
 	lost     []lostRange                     // what recovery found damaged, before the segment was anybody's
+	doubts   atomic.Pointer[doubting]        // how far Doubts has come from here on
 	verified atomic.Int64                    // unix seconds of the last scrub, 0: none
 	kept     atomic.Bool                     // one reference to the file is openFiles'
 	used     atomic.Bool                     // it was written since the clock hand came by

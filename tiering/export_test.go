@@ -20,3 +20,17 @@ func IsOpenBelow(snapshot []byte, offset int64) bool { return isOpenBelow(snapsh
 func (m *Manager) KnowsCoverage(tp metadata.TopicPartition, end int64) bool {
 	return m.coverages.get(tp).to == end
 }
+
+// GiveUpRepair has the repair of the segments at bases count as tried.
+func (m *Manager) GiveUpRepair(tp metadata.TopicPartition, bases ...int64) {
+	m.unrepaired.set(tp, bases)
+}
+
+// ErrDoubtful is the error of an upload whose transaction index may be wrong.
+var ErrDoubtful = errDoubtful
+
+// ForgetRows has the live segments of tp read anew, which a test has changed in Postgres.
+func (m *Manager) ForgetRows(tp metadata.TopicPartition) { m.catalog.forget(tp) }
+
+// MayLackOpen reports whether b says that its producer snapshot may lack an open transaction.
+func (b *Bundle) MayLackOpen() bool { return b.mayLackOpen }

@@ -282,6 +282,7 @@ func (m *Manager) join(ctx context.Context, p partition, epoch int32,
 		bundle.takeProducers(part, b)
 		bundle.LeaderEpochs = b.LeaderEpochs
 	}
+	bundle.TxnIndex = sortAborted(bundle.TxnIndex)
 
 	// Every batch is read once more, from the file: the disk may have damaged it.
 	info := commitlog.SegmentInfo{BaseOffset: row.BaseOffset, EndOffset: row.EndOffset, Bytes: row.LogBytes}

@@ -2,6 +2,7 @@ package tiering
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"math"
 	"slices"
@@ -142,30 +143,17 @@ func mayHaveGaps(p partition) bool {
 	return c.RemoteStorage && !c.CleanupCompact && p.Log().Thinned() <= p.Log().FirstSegment()
 }
 
-// mayPass reports whether uploads may go on behind the sealed segment s, of which the bucket lacks
-// the records from offset from on.
-func (m *Manager) mayPass(p partition, s commitlog.SegmentInfo, from int64) bool {
+// mayPass reports whether uploads may go on behind the sealed segment s. The upload behind it may
+// still have to wait (checkDoubts).
+func (m *Manager) mayPass(p partition, s commitlog.SegmentInfo) bool {
 	l := p.Log()
 	if !m.unrepaired.has(p.Key(), s.BaseOffset) || !isDamaged(l, s.BaseOffset) || !mayHaveGaps(p) {
 		return false
 	}
 
 	// An old broker would lead consumers past the gap, and would never fill it.
-	if _, found := m.oldBroker(); found {
-		return false
-	}
-
-	// Recovery has made the transaction indexes without the damaged batch. Those of later segments
-	// may lack its abort, and the bucket would keep them.
-	if _, lacking := l.Lacking(); lacking {
-		return false
-	}
-
-	// If the gap is lost for good, so are its markers. Aborted records before it would count as
-	// committed then.
-	aborted, err := l.Aborted(from, from)
-	return err == nil &&
-		!slices.ContainsFunc(aborted, func(a commitlog.AbortedTxn) bool { return a.LastOffset < s.EndOffset })
+	_, found := m.oldBroker()
+	return !found
 }
 
 // uploadPassed uploads the oldest sound part of the passed gaps that end at or below offset upTo.
@@ -197,7 +185,11 @@ func (m *Manager) uploadPassed(ctx context.Context, p partition, epoch int32, ro
 			continue
 		}
 
-		if err := m.uploadSegment(ctx, p, epoch, segmentPart{base, part.from, part.to}, rows, false); err != nil {
+		err = m.uploadSegment(ctx, p, epoch, segmentPart{base, part.from, part.to}, rows, false)
+		if errors.Is(err, errDoubtful) {
+			continue
+		}
+		if err != nil {
 			m.catalog.doubt(p.Key()) // the commit's outcome may be unknown: read it again
 			return false, fmt.Errorf("uploading [%d, %d), which uploads had passed: %w", part.from, part.to, err)
 		}

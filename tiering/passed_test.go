@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
+	"hash/crc32"
 	"io"
 	"math"
 	"os"
@@ -135,36 +136,86 @@ func replayOnce(t *testing.T, reader *tiering.Reader, tp metadata.TopicPartition
 	return collect(t, &got)
 }
 
-// TestUploadsWaitWhereAGapWouldDoHarm: the second of three segments is damaged for good.
-func TestUploadsWaitWhereAGapWouldDoHarm(t *testing.T) {
-	for name, aborts := range map[string]bool{"it aborts earlier records": true, "an old broker may lead": false} {
+// TestUploadsWaitForAnOldBroker: the second of three segments is damaged for good. A broker is
+// registered that would lead consumers past a gap.
+func TestUploadsWaitForAnOldBroker(t *testing.T) {
+	s := startStack(t, keepLocal, func(c *tiering.Config) {
+		im := &metadata.Image{Brokers: map[metadata.BrokerID]*metadata.Broker{2: {}}}
+		c.Image = func() *metadata.Image { return im }
+	})
+	for i := range 3 {
+		s.produce(1000 + 100*i)
+	}
+	s.giveUp(1)
+	if !s.tier.RepairWasTried(s.partition.Key(), 10) {
+		t.Fatal("uploads would wait for the repair anyway")
+	}
+	if err := s.tier.UploadOnce(t.Context(), s.partition); err == nil || !slices.Equal(s.borders(), []int64{0, 10}) {
+		t.Errorf("the bucket has %v: %v", s.borders(), err)
+	}
+}
+
+// TestNewDamageInAGapHoldsNothingUp: the upload of a gap is the first to meet the damage in it. The
+// same pass uploads the segment at the end.
+func TestNewDamageInAGapHoldsNothingUp(t *testing.T) {
+	s := startStack(t, keepLocal)
+	for i := range 4 {
+		s.produce(1000 + 100*i)
+	}
+	s.uploadAs(s.read(0, 10), 0, 10)
+	s.uploadAs(s.read(20, 30), 20, 30)
+	s.rot(s.partition.Log().Segments()[1])
+
+	err := s.tier.UploadOnce(t.Context(), s.partition)
+	if got := s.borders(); err != nil || !slices.Equal(got, []int64{0, 10, 20, 30, 30, 40}) {
+		t.Errorf("the bucket has %v: %v", got, err)
+	}
+}
+
+// moveToEpoch has a live segment count as an upload of another leader epoch, which its keys name.
+func (s *stack) moveToEpoch(row metadata.RemoteSegment, epoch int32) {
+	s.t.Helper()
+	moved := row
+	moved.LeaderEpoch = epoch
+	for _, key := range []func(*metadata.RemoteSegment) string{tiering.LogKey, tiering.IdxKey} {
+		data := s.get(key(&row))
+		err := s.bucket.Put(s.t.Context(), key(&moved), bytes.NewReader(data),
+			tiering.PutOptions{Size: int64(len(data)), CRC32C: crc32.Checksum(data, castagnoli)})
+		if err != nil {
+			s.t.Fatal(err)
+		}
+	}
+	testpg.Exec(s.t, s.database,
+		fmt.Sprintf(`UPDATE remote_segment SET leader_epoch = %d WHERE segment_id = '%s'`, epoch, row.ID))
+}
+
+// TestOtherRecordsBeforeAGapAreNotMerged: a restore has brought back small segments whose offsets
+// the log has given out again. A merged one would have the leader's epoch, which would hide that.
+func TestOtherRecordsBeforeAGapAreNotMerged(t *testing.T) {
+	for name, others := range map[string]bool{"other records": true, "the same records": false} {
 		t.Run(name, func(t *testing.T) {
-			s := startStack(t, keepLocal, func(c *tiering.Config) {
-				if !aborts {
-					im := &metadata.Image{Brokers: map[metadata.BrokerID]*metadata.Broker{2: {}}}
-					c.Image = func() *metadata.Image { return im }
+			s := startStack(t, keepLocal, mergingAtOnce)
+			old := s.partition.LeaderEpoch()
+			s.raiseEpochs()
+			eventually(t, func() bool { return s.partition.Leading() && s.partition.LeaderEpoch() > old })
+			for range 6 {
+				s.produce(1000)
+			}
+			for _, base := range []int64{0, 10, 20, 30, 50} {
+				s.uploadAs(s.read(base, base+10), base, base+10)
+			}
+			want := []int64{0, 40, 50, 60}
+			if others {
+				want = s.borders()
+				for _, row := range s.live()[:4] {
+					s.moveToEpoch(row, old)
 				}
-			})
-			if aborts {
-				s.transact(7, 0)
 			}
-			s.produce(100)
-			if aborts {
-				s.abort(7)
-			}
-			s.produce(5000)
-			s.produce(1000)
-			damaged := s.partition.Log().Segments()[1]
-			s.rot(damaged)
 
-			s.background(s.tier.Run)
-			eventually(t, func() bool { return s.tier.RepairWasTried(s.partition.Key(), damaged.BaseOffset) })
-
-			// The first pass that fails may have begun before the repair was tried.
-			failed := s.errors("copy")
-			eventually(t, func() bool { return s.errors("copy") >= failed+2 || len(s.live()) > 1 })
-			if got := s.borders(); !slices.Equal(got, []int64{0, damaged.BaseOffset}) {
-				t.Errorf("the bucket has %v", got)
+			s.tier.ForgetRows(s.partition.Key())
+			s.tier.MergeOnce(t.Context())
+			if got := s.borders(); !slices.Equal(got, want) {
+				t.Errorf("the bucket has %v, want %v", got, want)
 			}
 		})
 	}
@@ -200,8 +251,8 @@ func TestAnotherLeaderFillsAPassedGap(t *testing.T) {
 		t.Fatal(err)
 	}
 	aborted, _ := commitlog.AppendAborted(nil, bundle.TxnIndex, 0, math.MaxInt64)
-	if len(aborted) != 1 || aborted[0].ProducerID != 7 {
-		t.Errorf("aborted: %+v, want the transaction of producer 7", aborted)
+	if len(aborted) != 2 || aborted[0].ProducerID != 7 || aborted[1].ProducerID != 8 || aborted[1].LastOffset != to-1 {
+		t.Errorf("aborted: %+v, want the transaction of producer 7, and that of 8 up to the gap's end", aborted)
 	}
 	if !tiering.IsOpenBelow(bundle.Producers, to) {
 		t.Error("the transaction of producer 8 is not open where the gap ends")

@@ -209,7 +209,14 @@ func (r *Reader) collect(s *commitlog.Slice, p place, data []byte, maxBytes int,
 
 		// A fetch that has some records is answered at once. What is not in memory is
 		// for the next one.
+		before := p.row()
 		if ok, _, _ := r.next(&p); !ok {
+			return end
+		}
+
+		// A gap may have had an abort marker. Without it, a consumer would drop the later records
+		// of that producer up to the end of the answer.
+		if p.row().BaseOffset > before.EndOffset {
 			return end
 		}
 		var ok bool

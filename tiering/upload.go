@@ -119,7 +119,7 @@ func (m *Manager) uploadNext(ctx context.Context, p partition, epoch int32, rows
 	local := p.Log().Segments()
 	s, from, ok := nextUpload(local, tiered, o)
 	passed := from
-	for ok && !copied && m.mayPass(p, s, from) {
+	for ok && !copied && m.mayPass(p, s) {
 		s, from, ok = nextUpload(local, s.EndOffset, o)
 	}
 	if !ok || p.Config().RemoteCopyDisabled {
@@ -202,6 +202,11 @@ func (m *Manager) uploadSegment(ctx context.Context, p partition, epoch int32, p
 	ctx, cancel := m.uploadTime(ctx)
 	defer cancel()
 
+	at := bordersOf(p.Log(), rows, part)
+	holed, err := checkDoubts(ctx, p, at)
+	if err != nil {
+		return err
+	}
 	u, err := m.openUpload(p, epoch, part)
 	if err != nil {
 		return err
@@ -215,6 +220,12 @@ func (m *Manager) uploadSegment(ctx context.Context, p partition, epoch int32, p
 		u.row.Reason = metadata.CopyOfCompacted
 	} else if err := m.carryOpen(ctx, p.Log(), rows, u); err != nil {
 		return err
+	}
+	if mayHaveGaps(p) {
+		if err := u.listAcross(p.Log(), at); err != nil {
+			return err
+		}
+		u.mayLackOpen = u.mayLackOpen || holed
 	}
 
 	if err := m.send(ctx, p, u); err != nil {
