@@ -78,30 +78,37 @@ func (m *Manager) updateCopy(ctx context.Context, p partition, epoch int32, rows
 	if differs && o.End < tieredEnd(rows) {
 		return true, m.disown(ctx, p, epoch, rows, o.LocalStart)
 	}
+	if differs {
+		return m.replaceCopy(ctx, p, epoch, rows)
+	}
 
 	// Without RemoteCopy the topic is not compacted any more: see coverage.copied.
 	now := time.Now()
 	state := m.copies.get(p.Key(), now)
-	if differs || !cfg.RemoteCopy || hasDamaged(rows, state.damaged, o) {
-		return m.replaceCopy(ctx, p, epoch, rows)
-	}
+	urgent := !cfg.RemoteCopy || hasDamaged(rows, state.damaged, o)
 
 	// A log that is compacted all the time is not uploaded all the time.
 	rested := now.Sub(state.replaced) >= copyPause(l.Size(), config.Milliseconds(cfg.UploadMaxAgeMs))
 	readable := rows[segmentOf(rows, o.LogStart):] // retention takes out the others
 	due := hasGap(rows, o.LogStart) || outgrown(readable, l.Segments(), now.Sub(state.since))
-	if rested && o.LocalStart <= o.LogStart && due {
-		return m.replaceCopy(ctx, p, epoch, rows)
+	if urgent || rested && o.LocalStart <= o.LogStart && due {
+		// If a damaged segment prevents the new copy, the old one grows (copydamage.go).
+		if again, err = m.replaceCopy(ctx, p, epoch, rows); !isLocalDamage(err) {
+			return again, err
+		}
 	}
 
 	again, err = m.uploadNext(ctx, p, epoch, rows, true)
-	switch {
-	case !errors.Is(err, errCompacted):
-		return again, err
-	case rested:
-		return m.replaceCopy(ctx, p, epoch, rows)
+	if errors.Is(err, errCompacted) {
+		if !rested && !urgent {
+			return false, nil
+		}
+		again, err = m.replaceCopy(ctx, p, epoch, rows)
 	}
-	return false, nil
+	if isLocalDamage(err) {
+		return m.addDespiteDamage(ctx, p, epoch, rows, err)
+	}
+	return again, err
 }
 
 // oldBroker returns a registered broker whose version knows no copies. As a leader it would take a
@@ -153,6 +160,9 @@ func (m *Manager) checkAddable(ctx context.Context, p partition, rows []metadata
 // wait.
 func (m *Manager) replaceCopy(ctx context.Context, p partition, epoch int32,
 	rows []metadata.RemoteSegment) (done bool, err error) {
+	if err := m.checkSound(p); err != nil {
+		return false, err
+	}
 	ctx, release, ok := m.holdCompaction(ctx, p)
 	if !ok { // it is under way: the next pass finds its result
 		return false, nil

@@ -25,6 +25,7 @@ type copyState struct {
 	replaced time.Time   // by this broker; zero: it has not, or need not pause
 	damaged  []uuid.UUID // segments that the next copy must not keep
 	noRoom   bool        // the disk has had no room for what only the bucket has
+	unsound  bool        // a new copy has had to wait for a damaged local segment
 }
 
 // change calls f with the state of a copy. The first call for it is when this broker first looked.
@@ -71,6 +72,15 @@ func (c *copyStates) noteNoRoom(tp metadata.TopicPartition) (first bool) {
 	c.change(tp, time.Now(), func(s *copyState) {
 		first = !s.noRoom
 		s.noRoom = true
+	})
+	return first
+}
+
+// noteUnsound returns true the first time since the copy was replaced.
+func (c *copyStates) noteUnsound(tp metadata.TopicPartition) (first bool) {
+	c.change(tp, time.Now(), func(s *copyState) {
+		first = !s.unsound
+		s.unsound = true
 	})
 	return first
 }
