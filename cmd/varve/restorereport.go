@@ -106,10 +106,7 @@ func (report *restoreReport) tellDifferences(d backup.Differences) {
 // tellHoles names the offsets of each partition that the bucket lacks before its newest segment,
 // and the groups that had not read them yet.
 func (report *restoreReport) tellHoles(ctx context.Context, store *postgres.Store, d backup.Differences) error {
-	// The search goes through all segments, so it is done only if there are differences.
-	if len(d.Missing)+len(d.Unknown)+len(d.Adopted) == 0 {
-		return nil
-	}
+	// The checkpoint itself may have a hole, where uploads have passed a damaged segment.
 	holes, err := store.Holes(ctx, d.Missing)
 	if err != nil {
 		return err
