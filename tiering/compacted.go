@@ -41,7 +41,8 @@ import (
 // A restore takes one copy with what was added to it, and nothing of another (CopyChains). So does
 // whoever brings removed records back (metadata.EndOfCopy).
 //
-// Aborted transactions need rules of their own, which are in copyaborts.go.
+// Aborted transactions need rules of their own, which are in copyaborts.go. A damaged local segment
+// may leave a gap in the copy: see copydamage.go.
 
 // errCompacted says that a segment lacks records, so that it cannot be added to a copy.
 var errCompacted = errors.New("compaction was faster than the upload")

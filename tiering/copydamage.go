@@ -8,10 +8,15 @@ import (
 
 	"varve/commitlog"
 	"varve/metadata"
+	"varve/replica"
 )
 
 // A new copy needs every segment of the log. While one of them is damaged, the old copy stays, and
 // gets the segments that have all their records.
+//
+// If nobody can repair the damage, uploads pass the segments that cannot be added. The copy has a
+// gap then, as it has when the bucket has lost an object: it may lack tombstones, and whoever loads
+// it says so. The first leader with a sound log replaces it (hasGap).
 
 // damageOf returns the damaged segments of l that a new copy would need.
 func damageOf(l *commitlog.Log) []commitlog.Damage {
@@ -35,24 +40,68 @@ func (m *Manager) checkSound(p partition) error {
 	return fmt.Errorf("making a new copy: %w", damaged[0].Err)
 }
 
-// addDespiteDamage adds the next segment to the copy that rows are, although uploadNext has refused
-// that. damage is why no new copy can be made. It is returned if nothing can be added either.
+// addDespiteDamage adds a segment to the copy that rows are, although uploadNext has refused that.
+// damage is why no new copy can be made. It is returned if nothing can be added either.
 //
 // A pass of compaction that fails at the damage has changed nothing behind it. But the log counts
-// as compacted as far as that pass has read.
+// as compacted as far as that pass has read. So each segment is tried before it is passed.
 func (m *Manager) addDespiteDamage(ctx context.Context, p partition, epoch int32, rows []metadata.RemoteSegment,
 	damage error) (again bool, err error) {
 	o := p.Offsets()
-	s, from, ok := nextUpload(p.Log().Segments(), tieredEnd(rows), o)
-	if !ok || max(tieredEnd(rows), o.LogStart) < o.LocalStart {
+	if max(tieredEnd(rows), o.LogStart) < o.LocalStart {
 		return false, damage
 	}
 
-	err = m.addWhole(ctx, p, epoch, restOf(s, from), rows)
-	if errors.Is(err, errCompacted) {
-		return false, damage
+	local := p.Log().Segments()
+	s, from, ok := nextUpload(local, tieredEnd(rows), o)
+	for passed := from; ok; s, from, ok = nextUpload(local, s.EndOffset, o) {
+		err := m.addWhole(ctx, p, epoch, restOf(s, from), rows)
+		if err == nil && passed < from {
+			m.log.Warn("the copy of a compacted log has skipped records", "topic", p.Topic(), "partition",
+				p.Key().Partition, "first_offset", passed, "end_offset", from,
+				"hint", "repair the damaged segment: if the disks are lost before, deleted keys may return")
+		}
+		if !errors.Is(err, errCompacted) && !isLocalDamage(err) {
+			return err == nil, err
+		}
+		if !m.mayLeaveGap(p) {
+			break
+		}
 	}
-	return err == nil, err
+	return false, damage
+}
+
+// mayLeaveGap reports whether the copy of p's log may get a gap.
+func (m *Manager) mayLeaveGap(p partition) bool {
+	// Only a log that is on the disk as a whole fills the gap by a new copy.
+	l := p.Log()
+	if !p.Config().RemoteCopy || l.LocalStart() > l.LogStart() {
+		return false
+	}
+
+	// Recovery has made the transaction indexes without the damaged batch, and they may lack its
+	// abort.
+	if _, lacking := l.Lacking(); lacking {
+		return false
+	}
+
+	// A repair that succeeds makes the gap needless.
+	return slices.ContainsFunc(damageOf(l), func(d commitlog.Damage) bool {
+		return m.unrepaired.has(p.Key(), d.BaseOffset)
+	})
+}
+
+// warnOfGap logs, once, that consumers of p get the records of a copy that has a gap. rows are the
+// live segments. A gap at the log start or before the local log is left to closeGap.
+func (m *Manager) warnOfGap(p partition, rows []metadata.RemoteSegment, o replica.Offsets) {
+	for i := 1; i < len(rows); i++ {
+		g := gap{max(rows[i-1].EndOffset, o.LogStart), min(rows[i].BaseOffset, o.LocalStart)}
+		if g.from < g.to && m.copies.noteGap(p.Key(), g.to) {
+			m.log.Error("a compacted log has begun anew from a copy with a gap", "topic", p.Topic(), "partition",
+				p.Key().Partition, "first_offset", g.from, "end_offset", g.to,
+				"hint", "deleted keys may return, and others may be missing or have older values")
+		}
+	}
 }
 
 // addWhole adds a part of a segment to the copy that rows are, however far the log counts as
@@ -72,7 +121,7 @@ func (m *Manager) addWhole(ctx context.Context, p partition, epoch int32, part s
 	if !u.sum.Whole {
 		return errCompacted
 	}
-	if err := m.joinTransactions(ctx, p.Log(), rows, u); err != nil {
+	if err := m.joinTransactions(ctx, p, rows, u); err != nil {
 		return err
 	}
 
@@ -88,10 +137,12 @@ func (m *Manager) addWhole(ctx context.Context, p partition, epoch int32, part s
 }
 
 // joinTransactions makes u list the aborts of the transactions that are open at the end of rows,
-// because compaction may have taken these from the index of l. It returns errCompacted if it
+// because compaction may have taken these from the index of p's log. It returns errCompacted if it
 // cannot be sure of one.
-func (m *Manager) joinTransactions(ctx context.Context, l *commitlog.Log, rows []metadata.RemoteSegment,
+func (m *Manager) joinTransactions(ctx context.Context, p partition, rows []metadata.RemoteSegment,
 	u *upload) error {
+	l := p.Log()
+
 	// A restore from an older backup may put u behind segments that are not live any more.
 	if len(rows) == 0 {
 		if base := u.row.BaseOffset; base > 0 && l.Thinned() > base {
@@ -117,7 +168,25 @@ func (m *Manager) joinTransactions(ctx context.Context, l *commitlog.Log, rows [
 	if err != nil || len(open) == 0 {
 		return err
 	}
+	if last.EndOffset < u.row.BaseOffset {
+		return m.checkGap(ctx, p, rows, u.row.BaseOffset)
+	}
 	return u.takeOver(open, epochAt(state.LeaderEpochs, last.EndOffset-1))
+}
+
+// checkGap returns errCompacted if a gap from the end of rows to offset to may have the marker that
+// aborts records of rows. Without the marker they would count as committed.
+func (m *Manager) checkGap(ctx context.Context, p partition, rows []metadata.RemoteSegment, to int64) error {
+	// If a segment may be added, the log's index has all these aborts.
+	if err := m.checkAddable(ctx, p, rows); err != nil {
+		return err
+	}
+	from := tieredEnd(rows)
+	aborted, err := p.Log().Aborted(from, from)
+	if slices.ContainsFunc(aborted, func(a commitlog.AbortedTxn) bool { return a.LastOffset < to }) {
+		return errCompacted
+	}
+	return err
 }
 
 // takeOver lists in u the aborts of the transactions that are open where it begins. The record

@@ -2,6 +2,7 @@ package tiering
 
 import (
 	"fmt"
+	"log/slog"
 	"os"
 	"path/filepath"
 	"strings"
@@ -127,6 +128,117 @@ func TestADamagedLogAddsAnAbortThatItHasForgotten(t *testing.T) {
 		w.wantLive(want)
 		putBack()
 		w.check()
+		w.settle()
+	}
+}
+
+// tryRepair lets the leader find its damage, and has a repair fail. Until then uploads wait.
+func (w *world) tryRepair() {
+	w.t.Helper()
+	a := w.leader
+	w.must(a.log.Scrub(time.Now().Add(time.Hour), func(int) error { return nil }))
+	w.wantUploadsToWait()
+	a.tier.unrepaired.set(w.key, []int64{a.log.Damaged()[0].BaseOffset})
+}
+
+// wantUploadsToWait checks that a pass of uploads fails for damage, and changes nothing.
+func (w *world) wantUploadsToWait() {
+	w.t.Helper()
+	before := strings.TrimSpace(w.cloud.describe())
+	if err := w.leader.tier.uploadSealed(w.t.Context(), w.leader); !isLocalDamage(err) {
+		w.fail("the upload has ended with %v", err)
+	}
+	w.wantLive(before)
+}
+
+// storyOfAGap begins a world whose copy lacks the segment with a tombstone. Only broker b has that
+// segment undamaged.
+func storyOfAGap(t *testing.T) (w *world, b *broker, putBack func()) {
+	t.Helper()
+	w, a, b, _ := story(t)
+	w.segment("old", "key")
+	w.upload(unlimited)
+	w.segment("", "key")
+	w.segment("value", "other")
+	b.fetch(a.log.End())
+
+	putBack = a.rot(2)
+	w.tryRepair()
+	w.upload(unlimited)
+	w.wantLive("[0,2) [4,6)")
+	return w, b, putBack
+}
+
+// TestACopyPassesADamagedSegment: later segments reach the bucket. The gap goes when the file is
+// put back, or a sound replica leads.
+func TestACopyPassesADamagedSegment(t *testing.T) {
+	for _, elect := range []bool{false, true} {
+		w, b, putBack := storyOfAGap(t)
+		w.segment("value", "third")
+		w.upload(unlimited)
+		w.wantLive("[0,2) [4,6) [6,8)")
+
+		putBack()
+		if elect {
+			w.elect(b)
+		}
+		w.settle()
+	}
+}
+
+// TestALogThatBeginsAnewNamesTheGapOfItsCopy: all disks are lost, and the deleted key is back.
+func TestALogThatBeginsAnewNamesTheGapOfItsCopy(t *testing.T) {
+	w, b, _ := storyOfAGap(t)
+	w.rebuild(b)
+	var said strings.Builder
+	b.tier.log = slog.New(slog.NewTextHandler(&said, nil))
+	b.recall(unlimited)
+	b.recall(unlimited)
+	if n := strings.Count(said.String(), `first_offset=2 end_offset=4 hint="deleted keys may return`); n != 1 {
+		t.Errorf("the log has %q", said.String())
+	}
+}
+
+// TestACopyPassesWhatDamageKeepsFromIt: compaction was faster than the upload, and an older segment
+// is damaged. So the compacted one can neither be added nor be part of a new copy.
+func TestACopyPassesWhatDamageKeepsFromIt(t *testing.T) {
+	w, a, _, _ := story(t)
+	w.segment("value", "other")
+	w.upload(unlimited)
+	w.put(0, "old", "key")
+	w.segment("new", "key")
+	a.compact()
+	w.segment("value", "third")
+
+	putBack := a.rot(0)
+	w.tryRepair()
+	w.upload(unlimited)
+	w.wantLive("[0,2) [5,7)")
+	putBack()
+	w.settle()
+}
+
+// TestACopyPassesNoAbortOfItsRecords: the damaged segment has the marker of a transaction that is
+// open where the copy ends. Only a commit may be left out.
+func TestACopyPassesNoAbortOfItsRecords(t *testing.T) {
+	for _, commit := range []bool{false, true} {
+		w, a, _, _ := story(t)
+		w.put(1, "open", "key")
+		w.segment("value", "other")
+		w.endTxn(1, commit)
+		w.upload(unlimited)
+		w.segment("value", "third")
+		w.segment("value", "fourth")
+
+		putBack := a.rot(3)
+		w.tryRepair()
+		if commit {
+			w.upload(unlimited)
+			w.wantLive("[0,3) [6,8)")
+		} else {
+			w.wantUploadsToWait()
+		}
+		putBack()
 		w.settle()
 	}
 }

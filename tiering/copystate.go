@@ -26,6 +26,7 @@ type copyState struct {
 	damaged  []uuid.UUID // segments that the next copy must not keep
 	noRoom   bool        // the disk has had no room for what only the bucket has
 	unsound  bool        // a new copy has had to wait for a damaged local segment
+	gapsTold int64       // the gaps up to this offset are logged (warnOfGap)
 }
 
 // change calls f with the state of a copy. The first call for it is when this broker first looked.
@@ -81,6 +82,15 @@ func (c *copyStates) noteUnsound(tp metadata.TopicPartition) (first bool) {
 	c.change(tp, time.Now(), func(s *copyState) {
 		first = !s.unsound
 		s.unsound = true
+	})
+	return first
+}
+
+// noteGap returns true if the gap that ends at offset end lies behind all that were noted.
+func (c *copyStates) noteGap(tp metadata.TopicPartition, end int64) (first bool) {
+	c.change(tp, time.Now(), func(s *copyState) {
+		first = end > s.gapsTold
+		s.gapsTold = max(s.gapsTold, end)
 	})
 	return first
 }

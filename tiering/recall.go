@@ -27,6 +27,7 @@ func (m *Manager) recall(ctx context.Context, p partition) error {
 	if err != nil {
 		return err
 	}
+	m.warnOfGap(p, rows, o)
 	has, err := m.updateCoverage(ctx, p, epoch, rows)
 	if err != nil {
 		return err
