@@ -115,8 +115,11 @@ func (p *cleanPass) run(d Dirty) error {
 	for i := range ends {
 		ends[i] = v.endOf(i)
 	}
-	at := 0
-	for _, group := range groups(v.segments[:n], ends, p.l.cfg.Load().SegmentBytes) {
+
+	// Segments below the log start stay as they are: they may wait for their upload, and nobody
+	// reads them here.
+	at := min(v.find(p.l.LogStart()), n)
+	for _, group := range groups(v.segments[at:n], ends[at:], p.l.cfg.Load().SegmentBytes) {
 		at += len(group)
 		if err := p.rewrite(group, ends[at-1]); err != nil {
 			return err

@@ -9,6 +9,7 @@ import (
 
 	"github.com/google/uuid"
 
+	"varve/commitlog"
 	"varve/internal/config"
 	"varve/metadata"
 )
@@ -42,7 +43,7 @@ import (
 // whoever brings removed records back (metadata.EndOfCopy).
 //
 // Aborted transactions need rules of their own, which are in copyaborts.go. A damaged local segment
-// may leave a gap in the copy: see copydamage.go.
+// may leave a gap in the copy: see copydamage.go. Removed records are added by copyrescue.go.
 
 // errCompacted says that a segment lacks records, so that it cannot be added to a copy.
 var errCompacted = errors.New("compaction was faster than the upload")
@@ -91,7 +92,8 @@ func (m *Manager) updateCopy(ctx context.Context, p partition, epoch int32, rows
 	// A log that is compacted all the time is not uploaded all the time.
 	rested := now.Sub(state.replaced) >= copyPause(l.Size(), config.Milliseconds(cfg.UploadMaxAgeMs))
 	readable := rows[segmentOf(rows, o.LogStart):] // retention takes out the others
-	due := hasGap(rows, o.LogStart) || outgrown(readable, l.Segments(), now.Sub(state.since))
+	local := slices.DeleteFunc(l.Segments(), func(s commitlog.SegmentInfo) bool { return s.EndOffset <= o.LogStart })
+	due := hasGap(rows, o.LogStart) || outgrown(readable, local, now.Sub(state.since))
 	if urgent || rested && o.LocalStart <= o.LogStart && due {
 		// If a damaged segment prevents the new copy, the old one grows (copydamage.go).
 		if again, err = m.replaceCopy(ctx, p, epoch, rows); !isLocalDamage(err) {
@@ -157,8 +159,8 @@ func (m *Manager) checkAddable(ctx context.Context, p partition, rows []metadata
 	return nil
 }
 
-// replaceCopy puts the log as it is now in the place of its copy. done is false if that has to
-// wait.
+// replaceCopy puts the log as it is now in the place of its copy, or takes a step that has to come
+// before. done is false if it has to wait.
 func (m *Manager) replaceCopy(ctx context.Context, p partition, epoch int32,
 	rows []metadata.RemoteSegment) (done bool, err error) {
 	if err := m.checkSound(p); err != nil {
@@ -170,9 +172,13 @@ func (m *Manager) replaceCopy(ctx context.Context, p partition, epoch int32,
 	}
 	defer release()
 
+	// The new copy leaves removed records out, so the old one gets them first.
 	plan, ready, err := m.prepareCopy(p, rows)
-	if !ready || err != nil {
+	if err != nil {
 		return false, err
+	}
+	if found, err := m.addRemoved(ctx, p, epoch, rows, plan.logStart); found || !ready || err != nil {
+		return found, err
 	}
 	ctx, cancel := m.uploadTime(ctx)
 	defer cancel()

@@ -48,6 +48,9 @@ func (m *Manager) checkSound(p partition) error {
 func (m *Manager) addDespiteDamage(ctx context.Context, p partition, epoch int32, rows []metadata.RemoteSegment,
 	damage error) (again bool, err error) {
 	o := p.Offsets()
+	if found, err := m.addRemoved(ctx, p, epoch, rows, o.LogStart); found || err != nil {
+		return found, err
+	}
 	if max(tieredEnd(rows), o.LogStart) < o.LocalStart {
 		return false, damage
 	}

@@ -58,13 +58,15 @@ type copyPlan struct {
 	by     []commitlog.SegmentInfo
 	from   int64 // offset in the first one of by from which on it is uploaded
 	end    int64 // how far by has to reach: to the end of the copy, and as far as compaction has looked
+
+	logStart int64 // by has no segment that ends at or below it
 }
 
 // planCopy plans the replacement of rows by a log's sealed segments below its last stable offset.
 // Compaction may have removed records in favour of any below offset compacted.
 func planCopy(rows []metadata.RemoteSegment, local []commitlog.SegmentInfo, o replica.Offsets,
 	compacted int64) copyPlan {
-	plan := copyPlan{old: rows, from: local[0].BaseOffset, end: max(tieredEnd(rows), compacted)}
+	plan := copyPlan{old: rows, from: local[0].BaseOffset, end: max(tieredEnd(rows), compacted), logStart: o.LogStart}
 
 	// The new segments begin where one begins of which the log has all.
 	if o.LocalStart > o.LogStart {

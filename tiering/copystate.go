@@ -27,6 +27,10 @@ type copyState struct {
 	noRoom   bool        // the disk has had no room for what only the bucket has
 	unsound  bool        // a new copy has had to wait for a damaged local segment
 	gapsTold int64       // the gaps up to this offset are logged (warnOfGap)
+
+	// Retention has left the segment spared live from the time sparedAt on (spareEndOfCopy).
+	spared   uuid.UUID
+	sparedAt time.Time
 }
 
 // change calls f with the state of a copy. The first call for it is when this broker first looked.
@@ -93,6 +97,18 @@ func (c *copyStates) noteGap(tp metadata.TopicPartition, end int64) (first bool)
 		s.gapsTold = max(s.gapsTold, end)
 	})
 	return first
+}
+
+// spare notes that retention leaves a segment live, and returns when it first did.
+func (c *copyStates) spare(tp metadata.TopicPartition, segment uuid.UUID, now time.Time) (since time.Time) {
+	c.change(tp, now, func(s *copyState) {
+		if s.spared != segment {
+			s.spared = segment
+			s.sparedAt = now
+		}
+		since = s.sparedAt
+	})
+	return since
 }
 
 // retainOnly forgets every partition that is not wanted.

@@ -34,7 +34,8 @@ func removedSegments(local []commitlog.SegmentInfo, done, logStart int64) (remov
 
 // isRescued returns true if removed records of a topic with these settings are still uploaded.
 func (m *Manager) isRescued(c *config.Topic) bool {
-	return m.cfg.Bucket != nil && c.RemoteStorage && !c.RemoteCopyDisabled && m.cfg.Undelete() > 0
+	return m.cfg.Bucket != nil && c.RemoteStorage && !c.RemoteCopyDisabled && m.cfg.Undelete() > 0 ||
+		m.isRescuedToCopy(c)
 }
 
 // waiting returns the segments below the log start of p that may still lack in the bucket.
@@ -111,6 +112,14 @@ func (m *Manager) backlog(ctx context.Context, p partition, epoch int32, tiered,
 // segments.
 func (m *Manager) uploadRemoved(ctx context.Context, p partition, epoch int32, rows []metadata.RemoteSegment,
 	logStart int64) (found bool, err error) {
+	return m.rescueWith(ctx, p, epoch, rows, logStart, func(part segmentPart) error {
+		return m.uploadSegment(ctx, p, epoch, part, rows, false)
+	})
+}
+
+// rescueWith is uploadRemoved with the function that uploads a part of a segment.
+func (m *Manager) rescueWith(ctx context.Context, p partition, epoch int32, rows []metadata.RemoteSegment,
+	logStart int64, upload func(segmentPart) error) (found bool, err error) {
 	tiered := tieredEnd(rows)
 	removed, from, err := m.backlog(ctx, p, epoch, tiered, logStart)
 	if err != nil {
@@ -131,7 +140,11 @@ func (m *Manager) uploadRemoved(ctx context.Context, p partition, epoch int32, r
 	}
 
 	s := removed[0]
-	err = m.uploadSegment(ctx, p, epoch, restOf(s, from), rows, false)
+	err = upload(restOf(s, from))
+	if errors.Is(err, errNotAddable) {
+		m.giveUpRemoved(p.Key(), epoch, s.EndOffset, err.Error())
+		return true, nil
+	}
 
 	// Records that clients can read must not wait behind a segment that cannot be uploaded.
 	if isLocalDamage(err) {

@@ -322,6 +322,7 @@ func (m *Manager) expire(ctx context.Context, p *replica.Partition, epoch int32,
 	}
 
 	v := decide(h)
+	v.doom = m.spareEndOfCopy(p, epoch, h.remote, v)
 	m.tellFuture(p, v.future)
 	if v.logStart <= h.logStart && len(v.doom) == 0 {
 		return nil

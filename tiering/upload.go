@@ -107,6 +107,11 @@ func (m *Manager) uploadNext(ctx context.Context, p partition, epoch int32, rows
 			return found, err
 		}
 	}
+	if copied {
+		if found, err := m.addRemoved(ctx, p, epoch, rows, o.LogStart); found || err != nil {
+			return found, err
+		}
+	}
 
 	// Gaps come next. Damage in one of them must not hold up the segments at the end.
 	if !copied {

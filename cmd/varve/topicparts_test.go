@@ -94,6 +94,38 @@ func TestRemovedRecordsOfACompactedTopic(t *testing.T) {
 	restore("second", "7:c ", "--part", "2")
 }
 
+// TestRemovedRecordsThatNoCopyHad: they are in the active segment of a compacted topic when a
+// client deletes them. The command has them uploaded.
+func TestRemovedRecordsThatNoCopyHad(t *testing.T) {
+	_, addr, logDir := startBroker(t, map[string]string{"node.id": "1", "varve.metadata.url": testpg.URL(t),
+		"varve.bucket.url": "file://" + t.TempDir(), "remote.log.manager.task.interval.ms": "100"})
+	client := newClient(t, addr, kgo.DefaultProduceTopic("flights"))
+	admin := kadm.NewClient(client)
+	policy := "compact,delete"
+	if _, err := admin.CreateTopic(t.Context(), 1, 1, map[string]*string{"cleanup.policy": &policy},
+		"flights"); err != nil {
+		t.Fatal(err)
+	}
+	err := client.ProduceSync(t.Context(), kgo.KeyStringRecord("a", "1"), kgo.KeyStringRecord("b", "2")).FirstErr()
+	if err != nil {
+		t.Fatal(err)
+	}
+	var upTo kadm.Offsets
+	upTo.AddOffset("flights", 0, 2, -1)
+	if _, err := admin.DeleteRecords(t.Context(), upTo); err != nil {
+		t.Fatal(err)
+	}
+
+	command := startProgram(t, "topic", "restore", "flights", "--records", "--as", "back", "--config",
+		filepath.Join(filepath.Dir(logDir), "varve.properties"))
+	if err := command.end(t); err != nil {
+		t.Fatalf("%v\n%s", err, command.said())
+	}
+	if got := committedKeys(t, addr, "back"); got != "0:a 1:b " {
+		t.Errorf("%q has come back", got)
+	}
+}
+
 // TestOverlappingCopiesAreNotMixed: two copies have removed segments at the same offsets. Each is a
 // part, and the newer one comes first although it is shorter.
 func TestOverlappingCopiesAreNotMixed(t *testing.T) {

@@ -61,7 +61,7 @@ func (r *recovery) stillLacking(ctx context.Context, topic metadata.TopicID, ran
 func (r *recovery) awaitRemoved(ctx context.Context, brokers *config.Broker, topic *metadata.Topic,
 	ledger []postgres.LedgerEntry) (pending bool, err error) {
 	settings := brokers.Topic(topic.Configs)
-	if !settings.RemoteStorage || settings.RemoteCopyDisabled || brokers.Undelete == 0 {
+	if !settings.InBucket() || settings.RemoteCopyDisabled || brokers.Undelete == 0 {
 		return false, nil
 	}
 	sessions, err := r.store.Sessions(ctx)

@@ -19,11 +19,19 @@ const logStartOfSegment = `(SELECT log_start_offset FROM partition AS p
 	WHERE p.topic_id = s.topic_id AND p.partition = s.partition)`
 
 // lostRecords holds for a live segment s that begins below the log start, if it also ends there, or
-// if the log start has risen since its upload, within the last time of $3. Else each new copy of a
-// log that begins within a segment would count as a removal.
+// if the log start has risen into it within the last time of $3. If s was uploaded after that, no
+// removed segment may have the last removed record. Else each new copy of a log that begins within
+// a segment would count as a removal.
 const lostRecords = `(s.end_offset <= ` + logStartOfSegment + ` OR EXISTS (SELECT FROM removal AS r
 	WHERE r.topic_id = s.topic_id AND r.partition = s.partition AND r.end_offset > s.base_offset
-		AND r.last_at > greatest(s.created_at, clock_timestamp() - $3::interval)))`
+		AND r.last_at > clock_timestamp() - $3::interval AND (r.last_at > s.created_at OR NOT ` + keptBefore + `)))`
+
+// keptBefore holds if a segment that was removed from a copy has the record before the log start of
+// the partition of a segment s.
+const keptBefore = `EXISTS (SELECT FROM remote_segment AS d
+	WHERE d.topic_id = s.topic_id AND d.partition = s.partition AND d.state = 2
+		AND (d.reason LIKE '%` + metadata.OfCompacted + `' OR d.reason LIKE '%` + metadata.EndOfCopy + `')
+		AND ` + logStartOfSegment + ` BETWEEN d.base_offset + 1 AND d.end_offset)`
 
 // removedAmong returns those of the live segments old that stay restorable when they are replaced
 // for reason. A new copy need not have the records below the log start.
