@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"varve/commitlog"
+	"varve/metadata"
 )
 
 // rot inverts a bit in the last batch of the segment at base, and returns what undoes that. Nobody
@@ -106,7 +107,7 @@ func TestACopyGrowsAfterCompactionHasMetDamage(t *testing.T) {
 // marker. Compaction has taken the abort from the log's index. After an election nobody can be sure
 // that the marker is that of the record, so uploads wait.
 func TestADamagedLogAddsAnAbortThatItHasForgotten(t *testing.T) {
-	for want, elect := range map[string]bool{"[0,3) [3,8)": false, "[0,3)": true} {
+	for want, elect := range map[string]bool{"[0,3) [3,8) [8,10)": false, "[0,3)": true} {
 		w, a, _, _ := story(t)
 		w.put(1, "aborted", "key")
 		w.segment("value", "other")
@@ -120,6 +121,8 @@ func TestADamagedLogAddsAnAbortThatItHasForgotten(t *testing.T) {
 		w.put(0, "value", "third", "fourth")
 		a.roll()
 		a.compact()
+		w.segment("value", "fifth")
+		a.compact() // only a pass that finds no record of the transaction forgets its abort
 
 		putBack := a.rot(0)
 		if err := a.tier.uploadSealed(t.Context(), a); isLocalDamage(err) != elect {
@@ -241,4 +244,9 @@ func TestACopyPassesNoAbortOfItsRecords(t *testing.T) {
 		putBack()
 		w.settle()
 	}
+}
+
+// NoteDamagedCopy has the next upload replace the copy to which row belongs.
+func (m *Manager) NoteDamagedCopy(row metadata.RemoteSegment) {
+	m.copies.noteDamage(row.TopicPartition, row.ID)
 }

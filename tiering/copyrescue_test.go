@@ -2,6 +2,7 @@ package tiering_test
 
 import (
 	"log/slog"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -60,6 +61,9 @@ func TestRemovedRecordsAreAddedToACopy(t *testing.T) {
 	l.background(l.tier.Run)
 	eventually(t, func() bool { return l.partition.Offsets().LogStart == 4 })
 	l.passes(3)
+	if got := l.borders(); !slices.Equal(got, []int64{1, 2}) {
+		t.Fatalf("%v is live, want the segment to which the records are to be added", got)
+	}
 
 	goOn()
 	l.awaitRestorable(0, 4)

@@ -20,8 +20,3 @@ func IsOpenBelow(snapshot []byte, offset int64) bool { return isOpenBelow(snapsh
 func (m *Manager) KnowsCoverage(tp metadata.TopicPartition, end int64) bool {
 	return m.coverages.get(tp).to == end
 }
-
-// NoteDamagedCopy has the next upload replace the copy to which row belongs.
-func (m *Manager) NoteDamagedCopy(row metadata.RemoteSegment) {
-	m.copies.noteDamage(row.TopicPartition, row.ID)
-}
