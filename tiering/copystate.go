@@ -25,6 +25,12 @@ type copyState struct {
 	replaced time.Time   // by this broker; zero: it has not, or need not pause
 	damaged  []uuid.UUID // segments that the next copy must not keep
 	noRoom   bool        // the disk has had no room for what only the bucket has
+	unsound  bool        // a new copy has had to wait for a damaged local segment
+	gapsTold int64       // the gaps up to this offset are logged (warnOfGap)
+
+	// Retention has left the segment spared live from the time sparedAt on (spareEndOfCopy).
+	spared   uuid.UUID
+	sparedAt time.Time
 }
 
 // change calls f with the state of a copy. The first call for it is when this broker first looked.
@@ -73,6 +79,36 @@ func (c *copyStates) noteNoRoom(tp metadata.TopicPartition) (first bool) {
 		s.noRoom = true
 	})
 	return first
+}
+
+// noteUnsound returns true the first time since the copy was replaced.
+func (c *copyStates) noteUnsound(tp metadata.TopicPartition) (first bool) {
+	c.change(tp, time.Now(), func(s *copyState) {
+		first = !s.unsound
+		s.unsound = true
+	})
+	return first
+}
+
+// noteGap returns true if the gap that ends at offset end lies behind all that were noted.
+func (c *copyStates) noteGap(tp metadata.TopicPartition, end int64) (first bool) {
+	c.change(tp, time.Now(), func(s *copyState) {
+		first = end > s.gapsTold
+		s.gapsTold = max(s.gapsTold, end)
+	})
+	return first
+}
+
+// spare notes that retention leaves a segment live, and returns when it first did.
+func (c *copyStates) spare(tp metadata.TopicPartition, segment uuid.UUID, now time.Time) (since time.Time) {
+	c.change(tp, now, func(s *copyState) {
+		if s.spared != segment {
+			s.spared = segment
+			s.sparedAt = now
+		}
+		since = s.sparedAt
+	})
+	return since
 }
 
 // retainOnly forgets every partition that is not wanted.

@@ -72,7 +72,7 @@ func (r *recovery) recentlyLacking(ctx context.Context, brokers *config.Broker, 
 func (r *recovery) awaitRemoved(ctx context.Context, brokers *config.Broker, topic *metadata.Topic,
 	ledger []postgres.LedgerEntry) (pending bool, err error) {
 	settings := brokers.Topic(topic.Configs)
-	if !settings.RemoteStorage || settings.RemoteCopyDisabled || brokers.Undelete == 0 {
+	if !settings.InBucket() || settings.RemoteCopyDisabled || brokers.Undelete == 0 {
 		return false, nil
 	}
 	lacking, err := r.recentlyLacking(ctx, brokers, topic, ledger)
