@@ -57,6 +57,9 @@ func (l *Log) DirtyByClocks(stable int64, own, now time.Time) Dirty {
 	segments := 0
 	for i, s := range v.segments[:len(v.segments)-1] {
 		end := v.endOf(i)
+		if end <= l.LogStart() { // it waits for its upload, and no pass makes it smaller
+			continue
+		}
 		if end <= d.From {
 			clean += s.bytes()
 			continue

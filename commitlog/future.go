@@ -183,8 +183,9 @@ func (f *Future) append(batches []byte) error {
 }
 
 // readCopy returns a copy of the whole batches from offset at on and below end, of one segment.
+// They may lie below the log start, because a copy begins at the first segment.
 func (l *Log) readCopy(at, end int64, most int) ([]byte, error) {
-	s, err := l.Read(at, end, most, true)
+	s, err := l.ReadStored(at, end, most, true)
 	if err != nil {
 		return nil, err
 	}

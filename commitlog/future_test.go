@@ -307,6 +307,29 @@ func TestRetentionOvertakesACopy(t *testing.T) {
 	sameLog(t, takePlace(t, f), records, l)
 }
 
+// TestRemovedRecordsMoveWithTheirLog: the disk keeps whole segments and a part of one below the log
+// start. The copy gets them, and hides them as the log did.
+func TestRemovedRecordsMoveWithTheirLog(t *testing.T) {
+	l := openLog(t, openDir(t, t.TempDir(), DirOptions{NodeID: 1}), "topic-0", futureConfig())
+	for i := range int32(20) {
+		mustAppend(t, l, producerBatch{id: 7, sequence: 2 * i, n: 2}.build(), 1)
+	}
+	if err := l.SetLogStart(31); err != nil {
+		t.Fatal(err)
+	}
+	f, err := openDir(t, t.TempDir(), DirOptions{NodeID: 1}).NewFuture(l)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if n, err := f.Copy(500); n == 0 || err != nil {
+		t.Fatalf("the copy gets nowhere: %v", err)
+	}
+
+	copyAll(t, f)
+	records := contents(t, l, l.LocalStart(), l.End())
+	sameLog(t, takePlace(t, f), records, l)
+}
+
 // TestACompactedLogMoves: compaction leaves gaps, also at the end of what is sealed, and waits
 // until the log has moved.
 func TestACompactedLogMoves(t *testing.T) {

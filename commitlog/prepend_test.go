@@ -273,6 +273,23 @@ func TestNobodyCompactsALogThatIsHeld(t *testing.T) {
 	}
 }
 
+// TestRemovedSegmentsDoNotPutCompactionOff: most of the log lies below its start, and waits for an
+// upload. All that clients can read is dirty.
+func TestRemovedSegmentsDoNotPutCompactionOff(t *testing.T) {
+	l := openLog(t, openDir(t, t.TempDir(), DirOptions{NodeID: 1}), "topic-0", compacted())
+	for range 5 {
+		mustAppend(t, l, plain(1, 1_600_000_000_000), 1)
+		mustRoll(t, l)
+	}
+	waitDurable(t, l)
+	if err := l.SetLogStart(3); err != nil {
+		t.Fatal(err)
+	}
+	if d := l.Dirty(l.End(), time.Now()); d.Ratio != 1 {
+		t.Errorf("%+v", d)
+	}
+}
+
 // TestANewSegmentWaitsForItsUpload: it is compacted when the bucket had time to take all of it.
 // Many small ones are compacted together although little of the log is dirty.
 func TestANewSegmentWaitsForItsUpload(t *testing.T) {

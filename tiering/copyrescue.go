@@ -15,9 +15,13 @@ import (
 // lack the tombstones of values in the copy.
 
 // isRescuedToCopy returns true if removed records of a topic with these settings are still added to
-// its copy.
+// its copy. Nothing is added while an old broker is registered.
 func (m *Manager) isRescuedToCopy(c *config.Topic) bool {
-	return m.cfg.Bucket != nil && c.RemoteCopy && !c.RemoteCopyDisabled && m.cfg.Undelete() > 0
+	if m.cfg.Bucket == nil || !c.RemoteCopy || c.RemoteCopyDisabled || m.cfg.Undelete() <= 0 {
+		return false
+	}
+	_, old := m.oldBroker()
+	return !old
 }
 
 // addRemoved is uploadRemoved for the copy of a compacted log. logStart must be the one by which

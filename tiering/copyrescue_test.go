@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"varve/internal/blame"
+	"varve/metadata"
 	"varve/tiering"
 )
 
@@ -46,6 +47,18 @@ func (l *ledger) remove(offset int64) {
 		l.t.Fatal(err)
 	}
 	eventually(l.t, func() bool { return l.partition.Offsets().LogStart == offset })
+}
+
+// TestRemovedRecordsDoNotWaitForAnOldBroker: nothing is added to a copy while such a broker is
+// registered, which may be for weeks.
+func TestRemovedRecordsDoNotWaitForAnOldBroker(t *testing.T) {
+	l := startRescuing(t, func(c *tiering.Config) {
+		im := &metadata.Image{Brokers: map[metadata.BrokerID]*metadata.Broker{2: {}}}
+		c.Image = func() *metadata.Image { return im }
+	})
+	l.remove(2)
+	l.background(l.tier.Run)
+	l.expectFirst(2)
 }
 
 // TestRemovedRecordsAreAddedToACopy: retention overtakes the uploads while the bucket does not
