@@ -285,6 +285,7 @@ func TestRemovedSegmentsDoNotPutCompactionOff(t *testing.T) {
 	if err := l.SetLogStart(3); err != nil {
 		t.Fatal(err)
 	}
+	eventually(t, "index files", func() bool { return l.Dirty(l.End(), time.Now()).To == l.End() })
 	if d := l.Dirty(l.End(), time.Now()); d.Ratio != 1 {
 		t.Errorf("%+v", d)
 	}
