@@ -116,3 +116,88 @@ func TestDamageInTheLastSegment(t *testing.T) {
 		closeDir(t, d)
 	}
 }
+
+// TestAFileIsPutBackAfterRecovery: recovery cannot read the only batch of a transaction, so the
+// segment after the next does not list its abort. An operator puts the file back from a copy.
+func TestAFileIsPutBackAfterRecovery(t *testing.T) {
+	path := t.TempDir()
+	d := openDir(t, path, DirOptions{NodeID: 1})
+	l := openLog(t, d, "topic-0", DefaultConfig())
+	mustAppend(t, l, producerBatch{id: 7, n: 3, transactional: true}.build(), 0)
+	mustAppend(t, l, plain(1, 1_600_000_000_000), 0)
+	mustRoll(t, l)
+	mustAppend(t, l, plain(1, 1_600_000_000_000), 0)
+	mustRoll(t, l)
+	mustAppend(t, l, marker(7, 0, false, 0), 0)
+	mustRoll(t, l)
+	waitDurable(t, l)
+	if err := d.SaveHighWatermarks(map[string]int64{"topic-0": l.End()}); err != nil {
+		t.Fatal(err)
+	}
+	closeDir(t, d)
+
+	file := segmentPath(l.path, 0, logSuffix)
+	sound, err := os.ReadFile(file)
+	if err != nil {
+		t.Fatal(err)
+	}
+	abortsAfter := func(remove ...string) int {
+		t.Helper()
+		for _, name := range remove {
+			if err := os.Remove(name); err != nil {
+				t.Fatal(err)
+			}
+		}
+		d := openDir(t, path, DirOptions{NodeID: 1})
+		defer closeDir(t, d)
+		aborted, err := openLog(t, d, "topic-0", DefaultConfig()).Aborted(0, 3)
+		if err != nil {
+			t.Fatal(err)
+		}
+		return len(aborted)
+	}
+
+	// The crash has come before the indexes and the snapshots were written.
+	for at := range int64(8) {
+		flip(t, file, 40+at, 0x22)
+	}
+	unwritten := []string{segmentPath(l.path, 0, indexSuffix)}
+	for _, base := range []int64{4, 5} {
+		unwritten = append(unwritten, segmentPath(l.path, base, indexSuffix), segmentPath(l.path, base, snapshotSuffix))
+	}
+	if n := abortsAfter(unwritten...); n != 0 {
+		t.Fatalf("recovery knows %d aborts without the batch", n)
+	}
+
+	if err := os.WriteFile(file, sound, 0o644); err != nil {
+		t.Fatal(err)
+	}
+	if n := abortsAfter(); n != 1 {
+		t.Errorf("%d aborts are listed with the batch", n)
+	}
+}
+
+// TestAScanWithoutItsSnapshotChangesNoLaterIndex: the first segment that is left has lost its index
+// and the snapshot before it. So its scan does not know of a transaction that began earlier.
+func TestAScanWithoutItsSnapshotChangesNoLaterIndex(t *testing.T) {
+	path := t.TempDir()
+	d := openDir(t, path, DirOptions{NodeID: 1})
+	l := openLog(t, d, "topic-0", DefaultConfig())
+	for _, batch := range [][]byte{producerBatch{id: 7, n: 1, transactional: true}.build(),
+		plain(1, 1_600_000_000_000), marker(7, 0, false, 0)} {
+		mustAppend(t, l, batch, 0)
+		mustRoll(t, l)
+	}
+	closeDir(t, d)
+
+	for _, name := range []string{segmentPath(l.path, 0, logSuffix), segmentPath(l.path, 1, snapshotSuffix),
+		segmentPath(l.path, 1, indexSuffix)} {
+		if err := os.Remove(name); err != nil {
+			t.Fatal(err)
+		}
+	}
+	l = openLog(t, openDir(t, path, DirOptions{NodeID: 1}), "topic-0", DefaultConfig())
+	if aborted, err := l.Aborted(1, 3); err != nil || len(aborted) != 1 {
+		t.Errorf("the log lists %+v: %v", aborted, err)
+	}
+}

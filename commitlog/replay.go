@@ -81,6 +81,9 @@ func (l *Log) recover(s *segment, state *producers, next int64) (cut, changed bo
 			return cut, changed || pos < size, nil
 		}
 	}
+	if err := l.unindexIfMisled(s, state, next); err != nil {
+		return false, false, err
+	}
 	return cut, changed || pos < size, l.sealRecovered(s, x, state, next)
 }
 
