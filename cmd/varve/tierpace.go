@@ -73,8 +73,8 @@ func paceNotice(bytes int64, pace int) string {
 	if pace == localPace {
 		why = ", which spares the producers of a broker beside the store on this machine"
 	}
-	return fmt.Sprintf("%.1f MB take %s at %d MB a second%s: --max-rate sets another pace\n", float64(bytes)/1e6, takes,
-		pace, why)
+	return fmt.Sprintf("%.1f MB take up to %s at %d MB a second%s: --max-rate sets another pace\n", float64(bytes)/1e6,
+		takes, pace, why)
 }
 
 // newPace returns a limit of so many MB per second. 0 is no limit.

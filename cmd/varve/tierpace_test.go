@@ -46,7 +46,7 @@ func TestALongVerifySaysHowLong(t *testing.T) {
 	if got := paceNotice(299e6, localPace); got != "" {
 		t.Errorf("less than a minute: %q", got)
 	}
-	want := "36000.0 MB take 12m0s at 50 MB a second: --max-rate sets another pace\n"
+	want := "36000.0 MB take up to 12m0s at 50 MB a second: --max-rate sets another pace\n"
 	if got := paceNotice(36e9, usualPace); got != want {
 		t.Errorf("%q, not %q", got, want)
 	}
