@@ -119,6 +119,9 @@ func (p *cleanPass) run(d Dirty) error {
 	// Segments below the log start stay as they are: they may wait for their upload, and nobody
 	// reads them here.
 	at := min(v.find(p.l.LogStart()), n)
+	if err := p.followTransactions(v.segments[:at]); err != nil {
+		return err
+	}
 	for _, group := range groups(v.segments[at:n], ends[at:], p.l.cfg.Load().SegmentBytes) {
 		at += len(group)
 		if err := p.rewrite(group, ends[at-1]); err != nil {
@@ -126,6 +129,26 @@ func (p *cleanPass) run(d Dirty) error {
 		}
 	}
 	return p.conclude()
+}
+
+// followTransactions reads segments that the pass leaves as they are. The markers of their
+// transactions stay then: whoever reads the log from its first segment on needs them.
+func (p *cleanPass) followTransactions(segments []*segment) error {
+	follow := func(b record.Batch) (err error) {
+		if b.Control() {
+			_, _, err = p.txns.marker(b)
+		} else {
+			p.txns.data(b)
+		}
+		return err
+	}
+
+	for _, s := range segments {
+		if err := p.scan(s, s.base, follow); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // conclude notes how far the log is compacted, unless that was cut off since.
