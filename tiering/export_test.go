@@ -9,6 +9,7 @@ import (
 	"varve/commitlog"
 	"varve/internal/config"
 	"varve/metadata"
+	"varve/replica"
 )
 
 // Uploading reports whether an upload pass is still at work on tp.
@@ -69,3 +70,6 @@ func (m *Manager) ForgetRows(tp metadata.TopicPartition) { m.catalog.forget(tp) 
 
 // MayLackOpen reports whether b says that its producer snapshot may lack an open transaction.
 func (b *Bundle) MayLackOpen() bool { return b.mayLackOpen }
+
+// LimitWithheld does for the withheld segments of p what a pass of trimming does.
+func (m *Manager) LimitWithheld(p *replica.Partition) { m.limitWithheld(p) }

@@ -25,7 +25,17 @@ type rescue struct {
 	ahead time.Time
 
 	// The records below withheld were removed while their topic uploaded nothing (withheld.go).
+	// That outlasts the epoch: operators elect the replica with most of them, and then have them
+	// uploaded at once.
 	withheld int64
+}
+
+// in returns what holds of r in a leader epoch.
+func (r rescue) in(epoch int32) rescue {
+	if r.epoch == epoch {
+		return r
+	}
+	return rescue{epoch: epoch, withheld: r.withheld}
 }
 
 // A rise is a change of rescue.done.
@@ -58,10 +68,7 @@ type rescues struct {
 func (rs *rescues) get(tp metadata.TopicPartition, epoch int32) rescue {
 	rs.mu.Lock()
 	defer rs.mu.Unlock()
-	if r := rs.mu.byPartition[tp]; r.epoch == epoch {
-		return r
-	}
-	return rescue{epoch: epoch}
+	return rs.mu.byPartition[tp].in(epoch)
 }
 
 // change calls f with the rescue of tp in a leader epoch, and returns the rescue as it is
@@ -73,10 +80,7 @@ func (rs *rescues) change(tp metadata.TopicPartition, epoch int32, f func(r *res
 		rs.mu.byPartition = map[metadata.TopicPartition]rescue{}
 	}
 
-	r := rs.mu.byPartition[tp]
-	if r.epoch != epoch {
-		r = rescue{epoch: epoch}
-	}
+	r := rs.mu.byPartition[tp].in(epoch)
 	f(&r)
 	rs.mu.byPartition[tp] = r
 	return r

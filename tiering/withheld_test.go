@@ -56,6 +56,26 @@ func TestWithheldRecordsWaitForUploads(t *testing.T) {
 	}
 }
 
+// TestWithheldRecordsOutlastAnElection: uploads are switched on right after an election, before any
+// pass has looked at the partition in its new epoch. All removed records are uploaded all the same.
+func TestWithheldRecordsOutlastAnElection(t *testing.T) {
+	s := startUndeleting(t, withheld, func(c *tiering.Config) { c.RescueTime = time.Nanosecond })
+	for range 5 {
+		s.produce(1000)
+	}
+	s.deleteRecords(1, 30)
+	eventually(t, func() bool { return s.partition.Log().LogStart() == 30 })
+	s.tier.LimitWithheld(s.partition)
+
+	before := s.partition.LeaderEpoch()
+	s.raiseEpochs()
+	eventually(t, func() bool { return s.partition.LeaderEpoch() > before })
+	s.set("remote.storage.enable", "true")
+	eventually(t, func() bool { return s.partition.Config().RemoteStorage })
+	s.background(s.tier.Run)
+	s.awaitRestorable(0, 30)
+}
+
 // TestWithheldRecordsGo: they do not stay on the disk at any price.
 func TestWithheldRecordsGo(t *testing.T) {
 	for name, change := range map[string]func(s *stack){
