@@ -37,14 +37,17 @@ func (l *Log) unindexIfMisled(s *segment, state *producers, next int64) error {
 		return nil
 	}
 
-	// After a crash, the scan of the next segment must not begin with the wrong snapshot.
-	for _, path := range []string{segmentPath(l.path, next, indexSuffix), snapshot} {
-		if err := l.dir.fs.Remove(path); err != nil {
-			return storageError("recovering", err)
-		}
-		if err := l.dir.fs.SyncDir(l.path); err != nil {
-			return storageError("syncing a directory", err)
-		}
+	if err := l.dir.fs.Remove(segmentPath(l.path, next, indexSuffix)); err != nil {
+		return storageError("recovering", err)
+	}
+	if err := l.dir.fs.SyncDir(l.path); err != nil {
+		return storageError("syncing a directory", err)
+	}
+
+	// The scan of the next segment needs the right snapshot, also after a crash. Without any, it
+	// would not compare, and the chain would end.
+	if err := l.dir.fs.WriteFile(snapshot, state.encode(), true); err != nil {
+		return storageError("writing a producer snapshot", err)
 	}
 	return nil
 }
