@@ -81,6 +81,13 @@ func (l *Log) recover(s *segment, state *producers, next int64) (cut, changed bo
 			return cut, changed || pos < size, nil
 		}
 	}
+
+	// A crash must not leave the new .index beside the old .txnindex: no start would scan s again.
+	if changed {
+		if err := l.dir.fs.SyncDir(l.path); err != nil {
+			return false, false, storageError("syncing a directory", err)
+		}
+	}
 	if err := l.unindexIfMisled(s, state, next); err != nil {
 		return false, false, err
 	}
