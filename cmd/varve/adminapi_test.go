@@ -53,6 +53,7 @@ func TestAdminAPI(t *testing.T) {
 	}{
 		{"a deleted topic comes back for who has deleted it", apiRestoresTopics},
 		{"a reader forks, and gets no removed records by that", apiForksAndRestoresRecords},
+		{"removed records come back only for who may see the settings", apiWantsTheRightToSettings},
 		{"a group goes back", apiSetsAGroupBack},
 		{"strangers and browsers stay out", apiKeepsOut},
 		{"the gate of the console counts, and calls are bounded", apiHasGateAndBounds},
@@ -180,6 +181,39 @@ func apiForksAndRestoresRecords(r *apiRig) {
 	r.needs(restore, kmsg.ACLOperationWrite, topicResource("orders-removed"))
 	mustSay(t, `"first_offset": 0`, r.as("alice", restore)...)
 	r.awaitAudit(`"detail":"the removed records of orders","decision":"ALLOWED"`)
+}
+
+func apiWantsTheRightToSettings(r *apiRig) {
+	t := r.t
+	r.fill("fares", 1, threeRecords()...)
+	var upTo kadm.Offsets
+	upTo.AddOffset("fares", 0, 3, -1)
+	_, err := r.admin.DeleteRecords(t.Context(), upTo)
+	r.must(err)
+	r.allow(kmsg.ACLOperationRead, topicResource("fares"))
+	r.allow(kmsg.ACLOperationDelete, topicResource("fares"))
+	r.allow(kmsg.ACLOperationCreate, topicResource("fares-removed"))
+	r.allow(kmsg.ACLOperationWrite, topicResource("fares-removed"))
+
+	// The command prints what comes back before it copies anything. So it has not got that far.
+	restore := r.as("alice", "topic restore fares --records --as fares-removed")
+	said, err := varveSays(t, restore...)
+	const want = `User:alice lacks the right DESCRIBE_CONFIGS on topic "fares", whose settings the new topic gets. ` +
+		"An administrator can give it with varve security acl create"
+	if err == nil || err.Error() != want || said != "" {
+		t.Errorf("the command prints %q, and fails with: %v\nwant only: %s", said, err, want)
+	}
+	im, err := r.store.Snapshot(t.Context())
+	r.must(err)
+	if im.ByName["fares-removed"] != nil {
+		t.Error("the refused command has made its topic")
+	}
+	r.awaitAudit(`"User:alice".*"operation":"DESCRIBE_CONFIGS".*"resource":"fares".*"DENIED"`)
+
+	// A dry run copies no settings.
+	mustSay(t, "nothing was changed", r.as("alice", "topic restore fares --records --dry-run")...)
+	r.allow(kmsg.ACLOperationDescribeConfigs, topicResource("fares"))
+	mustSay(t, "topic fares-removed has these records", restore...)
 }
 
 func apiSetsAGroupBack(r *apiRig) {

@@ -97,9 +97,9 @@ func (t *recordsTask) do(ctx context.Context, at site) (any, error) {
 			return nil, err
 		}
 
-		// The new topic gets the settings of the original.
 		if err := requireOnTopic(at.rights, t.Topic, kmsg.ACLOperationDescribeConfigs); err != nil {
-			return nil, err
+			return nil, fmt.Errorf("%w, whose settings the new topic gets. An administrator can give it with "+
+				"varve security acl create", err)
 		}
 		if err := requireToFill(at.rights, t.As); err != nil {
 			return nil, err
