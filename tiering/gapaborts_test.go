@@ -3,6 +3,7 @@ package tiering_test
 import (
 	"errors"
 	"fmt"
+	"maps"
 	"math"
 	"os"
 	"path/filepath"
@@ -11,8 +12,11 @@ import (
 	"testing"
 	"time"
 
+	"github.com/google/uuid"
+
 	"varve/commitlog"
 	"varve/commitlog/record"
+	"varve/metadata"
 	"varve/replica"
 	"varve/tiering"
 )
@@ -26,6 +30,7 @@ func mergingAtOnce(c *tiering.Config) {
 // tell appends a batch with one offset for each word of story, and seals the segment at each bar:
 //
 //   - a, b: a record in a transaction of that producer. -: a record outside of transactions.
+//   - =: two records outside of transactions, in one batch with two offsets.
 //   - a+, a!: the producer's commit marker, and its abort marker.
 func (s *stack) tell(story string) {
 	s.t.Helper()
@@ -40,7 +45,9 @@ func (s *stack) tell(story string) {
 				commitlog.MarkerOrder{}, time.Now())
 		default:
 			b := record.NewBuilder()
-			if word != "-" {
+			if word == "=" {
+				b.Add(time.Now().UnixMilli(), nil, nil)
+			} else if word != "-" {
 				b.ProducerID = int64(producer)
 				b.ProducerEpoch = 0
 				b.BaseSequence = sequences[producer]
@@ -109,8 +116,7 @@ func (s *stack) uploadOnce(borders ...int64) {
 }
 
 // wantCommitted takes all sealed segments off the disk, so that gaps are lost for good. Then it
-// checks which offsets a consumer with read_committed gets from the bucket. The consumer begins at
-// each offset, and gets as little and as much at a time as it can.
+// checks which offsets a consumer with read_committed gets from the bucket.
 func (s *stack) wantCommitted(want ...int64) {
 	s.t.Helper()
 	end := s.partition.Offsets().End
@@ -119,13 +125,20 @@ func (s *stack) wantCommitted(want ...int64) {
 	}
 	reader := tiering.NewReader(s.tier, tiering.ReaderConfig{Bucket: s.bucket})
 	defer reader.Close()
+	s.checkCommitted(reader, s.partition.Key(), end, want)
+}
+
+// checkCommitted checks which offsets below end a consumer with read_committed gets of tp. The
+// consumer begins at each offset, and gets as little and as much at a time as it can.
+func (s *stack) checkCommitted(reader *tiering.Reader, tp metadata.TopicPartition, end int64, want []int64) {
+	s.t.Helper()
 
 	// The small reads come first, because an answer has only what is in memory.
 	for _, maxBytes := range []int{1, 1 << 20} {
 		for from := range end {
 			var got []int64
 			for next := from; next < end; {
-				got, next = s.fetchCommitted(reader, got, next, maxBytes)
+				got, next = s.fetchCommitted(reader, tp, got, next, end, maxBytes)
 			}
 			rest := slices.DeleteFunc(slices.Clone(want), func(offset int64) bool { return offset < from })
 			if !slices.Equal(got, rest) {
@@ -137,10 +150,9 @@ func (s *stack) wantCommitted(want ...int64) {
 
 // fetchCommitted adds to got what Kafka's consumers keep of one answer, and returns where they go
 // on.
-func (s *stack) fetchCommitted(reader *tiering.Reader, got []int64, from int64, maxBytes int) (_ []int64, next int64) {
+func (s *stack) fetchCommitted(reader *tiering.Reader, tp metadata.TopicPartition, got []int64, from, end int64,
+	maxBytes int) (_ []int64, next int64) {
 	s.t.Helper()
-	tp := s.partition.Key()
-	end := s.partition.Offsets().End
 	slice, err := read(s.t, reader, tp, from, end, maxBytes)
 	if err != nil {
 		s.t.Fatal(err)
@@ -165,7 +177,9 @@ func (s *stack) fetchCommitted(reader *tiering.Reader, got []int64, from int64, 
 			delete(dropping, b.ProducerID())
 		}
 		if !b.Control() && !dropping[b.ProducerID()] {
-			got = append(got, b.BaseOffset())
+			for offset := max(from, b.BaseOffset()); offset <= b.LastOffset(); offset++ {
+				got = append(got, offset)
+			}
 		}
 	}
 	return got, next
@@ -239,6 +253,41 @@ func TestAFilledGapIsMerged(t *testing.T) {
 		t.Errorf("the part below offset 2 lists %+v", below)
 	}
 	s.wantCommitted(1, 5, 7)
+}
+
+// TestForksAroundAGapHideItsAborts: the gap has the markers of two earlier transactions, and the
+// beginning of a third one. A fork ends at each offset in turn, and none shows an aborted record.
+func TestForksAroundAGapHideItsAborts(t *testing.T) {
+	s := startStack(t, keepLocal)
+	// Offsets: 0 to 2, the gap 3 to 5, 6 to 12, 13 and 14.
+	s.tell("a c - | a! c+ b | = a b b! a+ - | d d! |")
+	s.giveUp(1)
+	s.uploadOnce(0, 3, 6, 13, 13, 15)
+	forker := tiering.NewForker(s.bucket, s.store, 24*time.Hour)
+	defer forker.Close()
+
+	// Forks that end at seenFrom[offset] or later show that record. The commit of offset 1 lies in
+	// the gap. Readers know of it from the last stable offset in the entry of the abort at 10.
+	seenFrom := map[int64]int64{1: 11, 2: 3, 6: 7, 7: 8, 8: 12, 12: 13}
+	for end := int64(1); end <= 15; end++ {
+		t.Logf("the fork ends at offset %d", end)
+		tp := metadata.TopicPartition{TopicID: uuid.New()}
+		branch, err := forker.Branch(t.Context(), s.live(), 0, end, tp.TopicID, "fork")
+		must(t, err)
+		must(t, branch.Store(t.Context(), s.bucket, uuid.New()))
+		rows := &manifest{}
+		for _, c := range branch.Copies {
+			rows.add(c.To)
+		}
+		forks := &manifests{}
+		forks.Store(tp, rows)
+
+		want := slices.DeleteFunc(slices.Sorted(maps.Keys(seenFrom)), func(at int64) bool { return seenFrom[at] > end })
+		reader := tiering.NewReader(tiering.New(tiering.Config{Bucket: s.bucket, Manifest: forks}),
+			tiering.ReaderConfig{Bucket: s.bucket})
+		t.Cleanup(reader.Close)
+		s.checkCommitted(reader, tp, rows.end(), want)
+	}
 }
 
 // recovered is a partition whose log has been through a recovery.
