@@ -3,6 +3,9 @@ package tiering
 import (
 	"context"
 	"errors"
+	"fmt"
+	"sync/atomic"
+	"time"
 )
 
 // ConfirmOwnership reads the owner of the bucket, and notes and logs a change. It returns true if
@@ -10,7 +13,8 @@ import (
 // from the bucket, with another metadata database: that one goes on from what it has found, and
 // needs all of it.
 //
-// A store that does not answer has not changed hands as far as is known.
+// A store that does not answer has not changed hands as far as is known. Uploads then need a proof
+// before they begin.
 func (m *Manager) ConfirmOwnership(ctx context.Context) bool {
 	if m.cfg.Owner == (Owner{}) {
 		return true
@@ -20,6 +24,7 @@ func (m *Manager) ConfirmOwnership(ctx context.Context) bool {
 	owner, err := readOwner(ctx, m.cfg.Bucket)
 	if err != nil {
 		if !errors.Is(err, ErrNotFound) { // somebody has deleted the object: nobody else has the bucket
+			m.proofs.doubted.Store(true)
 			return !m.evicted.Load()
 		}
 		owner = m.cfg.Owner.String()
@@ -32,6 +37,13 @@ func (m *Manager) ConfirmOwnership(ctx context.Context) bool {
 		return !m.evicted.Load()
 	}
 
+	m.noteOwner(owner)
+	return !evicted
+}
+
+// noteOwner notes whose the bucket is, and logs a change.
+func (m *Manager) noteOwner(owner string) {
+	evicted := owner != m.cfg.Owner.String()
 	switch was := m.evicted.Swap(evicted); {
 	case evicted && !was:
 		m.log.Error("the bucket belongs to another cluster now", "error", &OwnerError{owner, m.cfg.Owner.String()},
@@ -39,7 +51,6 @@ func (m *Manager) ConfirmOwnership(ctx context.Context) bool {
 	case was && !evicted:
 		m.log.Info("the bucket belongs to this cluster again")
 	}
-	return !evicted
 }
 
 // ProveOwnership returns an error unless the store answers now that no other cluster has the
@@ -57,4 +68,46 @@ func (m *Manager) ProveOwnership(ctx context.Context) error {
 		return &OwnerError{owner, m.cfg.Owner.String()}
 	}
 	return err
+}
+
+// proofTime bounds a proof for uploads, because others wait for their turn meanwhile.
+const proofTime = time.Minute
+
+// proofs lets uploads share their questions about the owner of the bucket.
+type proofs struct {
+	turn    chan struct{} // has an element while an upload asks
+	begun   atomic.Int64  // how many questions were begun
+	proven  int64         // the number of the last one that proved ownership; turn guards it
+	doubted atomic.Bool   // a question has failed since then
+}
+
+// proveForUpload is ProveOwnership for uploads, and notes an eviction. Callers that wait together
+// share one question, but only one that began after their calls. A restore takes the bucket over
+// before it lists it. So any restore finds what was stored before a call that returns nil.
+func (m *Manager) proveForUpload(ctx context.Context) error {
+	p := &m.proofs
+	before := p.begun.Load()
+	select {
+	case p.turn <- struct{}{}:
+		defer func() { <-p.turn }()
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+	if p.proven > before {
+		return nil
+	}
+
+	ctx, cancel := context.WithTimeout(ctx, proofTime)
+	defer cancel()
+	number := p.begun.Add(1)
+	err := m.ProveOwnership(ctx)
+	p.doubted.Store(err != nil)
+	if other, ok := errors.AsType[*OwnerError](err); ok {
+		m.noteOwner(other.Owner)
+	}
+	if err != nil {
+		return fmt.Errorf("checking that the bucket is still this cluster's: %w", err)
+	}
+	p.proven = number
+	return nil
 }

@@ -15,6 +15,9 @@ import (
 // Uploading reports whether an upload pass is still at work on tp.
 func (m *Manager) Uploading(tp metadata.TopicPartition) bool { return !m.uploads.idle(tp) }
 
+// ProveForUpload asks for the owner of the bucket as an upload does that has stored its objects.
+func (m *Manager) ProveForUpload(ctx context.Context) error { return m.proveForUpload(ctx) }
+
 // RepairWasTried reports whether the repair of the segment at base has been tried.
 func (m *Manager) RepairWasTried(tp metadata.TopicPartition, base int64) bool {
 	return m.unrepaired.has(tp, base)

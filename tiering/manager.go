@@ -107,6 +107,7 @@ type Manager struct {
 
 	short   atomic.Bool // some log directory has too little space
 	evicted atomic.Bool // the bucket belongs to another cluster now
+	proofs  proofs
 
 	pressed map[string]bool // log directories with too little space; of the goroutine that trims
 	// dropped says when withheld segments last left a log directory early; of the same goroutine.
@@ -156,6 +157,7 @@ func New(cfg Config) *Manager {
 	m.patches.pause = cfg.TaskInterval
 	m.merges = newMerges(cfg.RetentionInterval)
 	m.rescues.lag = cfg.StandbyLag
+	m.proofs.turn = make(chan struct{}, 1)
 
 	if m.log == nil {
 		m.log = slog.New(slog.DiscardHandler)

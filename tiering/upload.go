@@ -317,9 +317,17 @@ func (m *Manager) commitUpload(ctx context.Context, u *upload, tiered int64) err
 }
 
 // putAnnounced adds the intent of row and stores both objects. It sets the size of the bundle in
-// row.
+// row. It fails unless the bucket is still this cluster's afterwards: the row must not become live,
+// and so a reason to trim the log, if a restored cluster may not have found the objects.
 func (m *Manager) putAnnounced(ctx context.Context, row *metadata.RemoteSegment, bundle *Bundle,
 	log io.ReaderAt) error {
+	// Without this question, each attempt would leave two more objects in the bucket.
+	if m.proofs.doubted.Load() || m.evicted.Load() {
+		if err := m.proveForUpload(ctx); err != nil {
+			return err
+		}
+	}
+
 	idx := bundle.Encode()
 	row.IdxBytes = int64(len(idx))
 
@@ -327,11 +335,13 @@ func (m *Manager) putAnnounced(ctx context.Context, row *metadata.RemoteSegment,
 	if err := m.cfg.Manifest.AddIntent(ctx, *row); err != nil {
 		return err
 	}
-	err := putSegment(ctx, m.cfg.Bucket, row, log, idx)
-	if err != nil {
+	if err := putSegment(ctx, m.cfg.Bucket, row, log, idx); err != nil {
 		m.discard(ctx, row)
+		return err
 	}
-	return err
+
+	// The objects stay if the proof fails, because a restore may have adopted them.
+	return m.proveForUpload(ctx)
 }
 
 // putSegment stores both objects and makes sure that the store has them.
@@ -368,7 +378,12 @@ func (m *Manager) discard(ctx context.Context, row *metadata.RemoteSegment) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), discardTime)
 	defer cancel()
 
-	if err := m.cfg.Bucket.Delete(ctx, []string{LogKey(row), IdxKey(row)}); err != nil {
+	// Both objects may be whole although the upload has failed, and a restore may have them now.
+	err := m.proveForUpload(ctx)
+	if err == nil {
+		err = m.cfg.Bucket.Delete(ctx, []string{LogKey(row), IdxKey(row)})
+	}
+	if err != nil {
 		m.log.Debug("the objects of an upload that failed are left to the sweeper", "topic",
 			m.topic(row.TopicPartition), "partition", row.TopicPartition.Partition, "error", err)
 	}
