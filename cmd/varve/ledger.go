@@ -60,20 +60,19 @@ func blameOfSegment(s postgres.Removal, ledger []postgres.LedgerEntry) blame {
 	return b
 }
 
-// printLedger prints the newest removals, at most shownRemovals: the entries of the ledger, and the
-// segments of which these do not tell. current is the topic that has the name now. It returns
-// what it has printed.
-func printLedger(table io.Writer, current metadata.TopicID, ledger []postgres.LedgerEntry,
-	segments []postgres.Removal) []shownRemoval {
-	type line struct {
-		at             time.Time
-		partition, got string
-		blame
-	}
+// A ledgerLine is a line of the table of removals.
+type ledgerLine struct {
+	at             time.Time
+	partition, got string
+	blame
+}
 
-	var lines []line
+// linesOfLedger returns lines for the entries of the ledger, and for the segments of which these do
+// not tell. The newest one comes first. current is the topic that has the name now.
+func linesOfLedger(current metadata.TopicID, ledger []postgres.LedgerEntry, segments []postgres.Removal) []ledgerLine {
+	var lines []ledgerLine
 	for _, e := range ledger {
-		l := line{e.LastAt, fmt.Sprint(e.Partition), offsets(e.BaseOffset, e.EndOffset), blameOfEntry(e)}
+		l := ledgerLine{e.LastAt, fmt.Sprint(e.Partition), offsets(e.BaseOffset, e.EndOffset), blameOfEntry(e)}
 		if e.Partition == postgres.WholeTopic {
 			l.partition = "all"
 			l.got = "all"
@@ -85,23 +84,34 @@ func printLedger(table io.Writer, current metadata.TopicID, ledger []postgres.Le
 	}
 	for _, s := range segments {
 		if _, told := entryOf(s, ledger); !told {
-			lines = append(lines, line{s.ChangedAt, fmt.Sprint(s.TopicPartition.Partition),
+			lines = append(lines, ledgerLine{s.ChangedAt, fmt.Sprint(s.TopicPartition.Partition),
 				offsets(s.BaseOffset, s.EndOffset), blameOfSegment(s, nil)})
 		}
 	}
 
-	shown := []shownRemoval{}
+	slices.SortStableFunc(lines, func(a, b ledgerLine) int { return b.at.Compare(a.at) })
+	return lines
+}
+
+// addRemovals prints the first shownRemovals lines, or all of them, and adds these to r. It says so
+// if there are more, which r may know already.
+func (r *tierReport) addRemovals(table io.Writer, lines []ledgerLine, all bool) {
 	if len(lines) == 0 {
-		return shown
+		return
+	}
+	if !all && len(lines) > shownRemovals {
+		lines = lines[:shownRemovals]
+		r.MoreRemovals = true
 	}
 
-	slices.SortStableFunc(lines, func(a, b line) int { return b.at.Compare(a.at) })
 	fmt.Fprintln(table, "\nREMOVED\tPARTITION\tOFFSETS\tBY\tWHY")
-	for _, l := range lines[:min(len(lines), shownRemovals)] {
+	for _, l := range lines {
 		fmt.Fprintf(table, "%s\t%s\t%s\t%s\t%s\n", l.when, l.partition, l.got, l.who, l.why)
-		shown = append(shown, shownRemoval{l.at.UTC(), l.partition, l.got, l.who, l.why})
+		r.Removals = append(r.Removals, shownRemoval{l.at.UTC(), l.partition, l.got, l.who, l.why})
 	}
-	return shown
+	if r.MoreRemovals {
+		fmt.Fprintln(table, "older removals are left out: --all lists them")
+	}
 }
 
 // A shownRemoval is what JSON says of a removal.

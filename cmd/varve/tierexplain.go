@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"math"
 	"text/tabwriter"
 	"time"
 
@@ -14,14 +15,21 @@ import (
 	"varve/metadata"
 )
 
-// shownRemovals is how many removals are listed.
-const shownRemovals = 50
+const (
+	// shownRemovals is how many removals are listed without --all.
+	shownRemovals = 50
+	// readRemovals is how many removed segments are read for that list. One entry of the ledger may
+	// tell of many of them, and these get no lines of their own.
+	readRemovals = 5000
+)
 
 // A tierReport is what JSON says of a topic's history.
 type tierReport struct {
 	Partitions []shownForecast `json:"partitions"`
 	Removals   []shownRemoval  `json:"removals"`
 	Erasures   []shownErasure  `json:"erasures"`
+	// MoreRemovals says that Removals has only the newest ones.
+	MoreRemovals bool `json:"more_removals"`
 }
 
 // A shownForecast says what the bucket has of a partition, and what goes next, there or on the
@@ -49,6 +57,7 @@ type shownErasure struct {
 func tierExplainCommand() *cobra.Command {
 	var out output
 	var place taskPlace
+	var all bool
 	cmd := &cobra.Command{
 		Use:   "explain TOPIC",
 		Short: "Say what retention removes next of a topic, when and why, and what was removed lately",
@@ -56,19 +65,22 @@ func tierExplainCommand() *cobra.Command {
 
 It counts what the bucket has, and what the leaders have on their disks. If a leader does not answer, the command says
 so, and foresees only what the bucket has. With --config it logs in to the leaders as the broker of that file does.
-Removals are listed for a week, with the user and the address of each client that has deleted records or the topic.
+Removals are kept for at least a week, with the user and the address of each client that has deleted records or the
+topic. The command lists the newest 50 of them, unless you ask for --all.
 
 What the topic does not set itself is as on the broker that answers, or as in --config: give the file of a broker.`,
 		Example: `  varve tier explain payments
+  varve tier explain payments --all
   varve tier explain payments --config /etc/varve/varve.yaml`,
 		Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if err := out.check(); err != nil {
 				return err
 			}
-			return place.run(cmd, &explainTask{Topic: args[0]}, out, tablesOf(cmd, out))
+			return place.run(cmd, &explainTask{Topic: args[0], All: all}, out, tablesOf(cmd, out))
 		},
 	}
+	cmd.Flags().BoolVar(&all, "all", false, "list every removal that is still known, not only the newest 50")
 	place.addFlags(cmd)
 	out.addFlag(cmd)
 	return cmd
@@ -77,6 +89,7 @@ What the topic does not set itself is as on the broker that answers, or as in --
 // An explainTask says what retention removes next of a topic, and prints its ledger.
 type explainTask struct {
 	Topic string `json:"topic"`
+	All   bool   `json:"all,omitempty"` // a broker of an older version refuses the field
 }
 
 func (*explainTask) path() string { return "topics/explain" }
@@ -85,15 +98,15 @@ func (t *explainTask) do(ctx context.Context, at site) (any, error) {
 	if err := requireOnTopic(at.rights, t.Topic, kmsg.ACLOperationDescribe); err != nil {
 		return nil, err
 	}
-	report := &tierReport{[]shownForecast{}, []shownRemoval{}, []shownErasure{}}
-	if err := explainTier(ctx, at, t.Topic, report); err != nil {
+	report := &tierReport{Partitions: []shownForecast{}, Removals: []shownRemoval{}, Erasures: []shownErasure{}}
+	if err := explainTier(ctx, at, t.Topic, t.All, report); err != nil {
 		return nil, err
 	}
 	return report, listErasures(ctx, at.out, at.store, t.Topic, report)
 }
 
 // explainTier prints the forecast and the removals of a topic, and adds them to report.
-func explainTier(ctx context.Context, at site, name string, report *tierReport) error {
+func explainTier(ctx context.Context, at site, name string, all bool, report *tierReport) error {
 	store := at.store
 	im, err := store.Snapshot(ctx)
 	if err != nil {
@@ -113,7 +126,7 @@ func explainTier(ctx context.Context, at site, name string, report *tierReport) 
 	}
 	if topic == nil {
 		fmt.Fprintf(table, "there is no topic %s now\n", name)
-		report.Removals = printLedger(table, ledger[0].TopicID, ledger, nil)
+		report.addRemovals(table, linesOfLedger(ledger[0].TopicID, ledger, nil), all)
 		return table.Flush()
 	}
 
@@ -127,8 +140,13 @@ func explainTier(ctx context.Context, at site, name string, report *tierReport) 
 		fmt.Fprintln(table, "what goes next is left out: that needs the right DESCRIBE_CONFIGS on the topic")
 	}
 
-	removals, err := store.Removals(ctx, topic.ID, shownRemovals)
-	report.Removals = printLedger(table, topic.ID, ledger, removals)
+	limit := readRemovals
+	if all {
+		limit = math.MaxInt32
+	}
+	removals, err := store.Removals(ctx, topic.ID, limit)
+	report.MoreRemovals = len(removals) == limit
+	report.addRemovals(table, linesOfLedger(topic.ID, ledger, removals), all)
 	return errors.Join(err, table.Flush())
 }
 
