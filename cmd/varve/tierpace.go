@@ -17,11 +17,12 @@ import (
 )
 
 // These are the paces of varve tier verify without --max-rate, in MB per second. A store on this
-// machine shares its cores with the command, and most likely with a broker. There the usual pace
-// delays producers (docs/backup.md).
+// machine shares its cores with the command, and most likely with a broker. MinIO holds a core for
+// over a millisecond for each MiB. The local pace lets far fewer than one in a hundred produce
+// requests meet that (docs/benchmarks.md).
 const (
 	usualPace = 50
-	localPace = 5
+	localPace = 2
 )
 
 // defaultPace returns the MB per second at which the bucket of this URL is verified.

@@ -43,7 +43,7 @@ func TestThePaceOfVerify(t *testing.T) {
 }
 
 func TestALongVerifySaysHowLong(t *testing.T) {
-	if got := paceNotice(299e6, localPace); got != "" {
+	if got := paceNotice(119e6, localPace); got != "" {
 		t.Errorf("less than a minute: %q", got)
 	}
 	want := "36000.0 MB take up to 12m0s at 50 MB a second: --max-rate sets another pace\n"
