@@ -272,6 +272,9 @@ func (r restoring) finish(ctx context.Context, bucket tiering.Bucket, owner tier
 		if err := giveUpDisks(ctx, store, report); err != nil {
 			return err
 		}
+		if err := endCutTransactions(ctx, bucket, store, d.Adopted, report); err != nil {
+			return err
+		}
 	}
 
 	// Of two restores from one bucket, the one counts that has taken it over last.

@@ -30,6 +30,7 @@ type restoreReport struct {
 	// These are empty without --disks-lost.
 	Remnants []shownRemnant  `json:"partitions"`
 	SetBack  []shownLostRead `json:"groups"`
+	Cuts     []shownCut      `json:"transactions"`
 
 	say func(format string, args ...any)
 }
@@ -65,7 +66,7 @@ type shownLostRead struct {
 // newRestoreReport returns a report whose sentences go to out.
 func newRestoreReport(out io.Writer) *restoreReport {
 	return &restoreReport{LateTopics: []string{}, Holes: []shownHole{}, Remnants: []shownRemnant{},
-		SetBack: []shownLostRead{}, say: sayTo(out)}
+		SetBack: []shownLostRead{}, Cuts: []shownCut{}, say: sayTo(out)}
 }
 
 // sayTo returns a function that writes a line to out.

@@ -12,6 +12,7 @@
 //	deadline.go     transactions that last too long, ids that nobody uses
 //	probe.go        whether a transaction is open somewhere, when only a former coordinator knew
 //	restore.go      what a new coordinator makes of a former one's row
+//	cut.go          what a restore decides of transactions whose markers are lost
 //	coordinator.go  the Kafka requests, and what is done about effects
 //	write.go        rows on their way into Postgres, those of many ids together
 //	markers.go      markers on their way to the leaders

@@ -1,0 +1,33 @@
+package backup
+
+import (
+	"context"
+	"errors"
+	"slices"
+
+	"golang.org/x/sync/errgroup"
+
+	"varve/metadata"
+	"varve/tiering"
+)
+
+// FindCuts returns the transactions that are open behind last, the last segments of partitions. It
+// passes over a segment whose bundle is missing or damaged: no log begins behind that one.
+func FindCuts(ctx context.Context, bucket tiering.Bucket,
+	last []metadata.RemoteSegment) ([]metadata.CutTransaction, error) {
+	cuts := make([][]metadata.CutTransaction, len(last))
+	readers, ctx := errgroup.WithContext(ctx)
+	readers.SetLimit(requestsAtOnce)
+	for i := range last {
+		readers.Go(func() (err error) {
+			cuts[i], err = tiering.CutAt(ctx, bucket, &last[i])
+			if errors.Is(err, tiering.ErrUnavailable) {
+				return err
+			}
+			return ctx.Err()
+		})
+	}
+
+	err := readers.Wait()
+	return slices.Concat(cuts...), err
+}

@@ -1,0 +1,71 @@
+package postgres
+
+import (
+	"context"
+
+	"github.com/google/uuid"
+	"github.com/jackc/pgx/v5"
+
+	"varve/metadata"
+)
+
+// EndsOfLogs returns the last live segment of each partition that may end inside a transaction,
+// and the names of all topics. If the database knows no transactional id, these are only among
+// adopted: the segments that were uploaded after its backup.
+func (s *Store) EndsOfLogs(ctx context.Context, adopted []uuid.UUID) (last []metadata.RemoteSegment,
+	names map[metadata.TopicID]string, err error) {
+	conn, tx, err := s.beginLong(ctx, oneMoment)
+	if err != nil {
+		return nil, nil, err
+	}
+	defer func() { _ = conn.Close(context.WithoutCancel(ctx)) }()
+
+	rows, err := tx.Query(ctx, `SELECT `+segmentColumns+` FROM remote_segment
+		WHERE (segment_id = ANY ($1) OR EXISTS (SELECT FROM txn))
+			AND segment_id IN (SELECT (SELECT segment_id FROM remote_segment AS s
+				WHERE s.topic_id = p.topic_id AND s.partition = p.partition AND state = 1
+				ORDER BY end_offset DESC LIMIT 1) FROM partition AS p)
+		ORDER BY topic_id, partition`, adopted)
+	if err == nil {
+		last, err = pgx.CollectRows(rows, scanSegment)
+	}
+	if err == nil {
+		rows, err = tx.Query(ctx, `SELECT topic_id, name FROM topic`)
+	}
+
+	names = map[metadata.TopicID]string{}
+	if err == nil {
+		var id metadata.TopicID
+		var name string
+		_, err = pgx.ForEachRow(rows, []any{&id, &name}, func() error { names[id] = name; return nil })
+	}
+	return last, names, adminOp("find the last segments").wrap(err)
+}
+
+// ChangeTransactions calls change with the rows of those producers that have a transactional id,
+// and writes the rows that it returns. Each needs a later Version. No broker may use the database
+// yet.
+func (s *Store) ChangeTransactions(ctx context.Context, producers []int64,
+	change func([]metadata.Transaction) []metadata.Transaction) error {
+	return s.updateLong(ctx, adminOp("end transactions whose markers are lost"), func(tx pgx.Tx) error {
+		rows, err := tx.Query(ctx, `SELECT id, shard, version, producer_id, epoch, previous_id, previous_epoch, timeout,
+			outcome, participants, decisions, changed_at FROM txn WHERE producer_id = ANY ($1)`, producers)
+		if err != nil {
+			return err
+		}
+		found, err := pgx.CollectRows(rows, scanTransaction)
+		if err != nil {
+			return err
+		}
+
+		var changed transactionRows
+		for _, t := range change(found) {
+			err := changed.add(metadata.ShardTransactions{Shard: t.Shard}, metadata.TransactionWrite{Transaction: t})
+			if err != nil {
+				return err
+			}
+		}
+		_, err = tx.Exec(ctx, recallTransactions, changed.columns()...)
+		return err
+	})
+}
