@@ -14,6 +14,7 @@ import (
 // aWeekBehind has new connections to a database see a clock that is a week behind.
 const aWeekBehind = `CREATE SCHEMA late;
 	CREATE FUNCTION late.clock_timestamp() RETURNS timestamptz LANGUAGE sql VOLATILE AS $$ SELECT pg_catalog.clock_timestamp() - interval '7 days' $$;
+	CREATE FUNCTION late.transaction_timestamp() RETURNS timestamptz LANGUAGE sql STABLE AS $$ SELECT pg_catalog.transaction_timestamp() - interval '7 days' $$;
 	DO $$ BEGIN EXECUTE format('ALTER DATABASE %I SET search_path = late, public, pg_catalog', current_database()); END $$`
 
 // TestABrokerAWeekAhead: it keeps records and offsets of groups that are new by all other clocks.

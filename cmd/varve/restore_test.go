@@ -9,6 +9,7 @@ import (
 	"os"
 	"regexp"
 	"strconv"
+	"strings"
 	"testing"
 	"time"
 
@@ -16,55 +17,59 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"varve/internal/testminio"
 	"varve/internal/testpg"
 	"varve/internal/testwait"
 )
 
-// TestTheBucketIsEnough: Postgres and all disks are lost. What is left is the bucket, and from it
-// the topic comes back with its settings and records, and the group with its offset.
+// TestTheBucketIsEnough: Postgres and all disks are lost. What is left is the bucket in a real
+// MinIO, and from it the topic comes back with its settings and records, and the group with its
+// offset. The backup knows half of the segments, so the restore has to list the others.
 func TestTheBucketIsEnough(t *testing.T) {
-	bucket := t.TempDir()
+	bucket := startMinIOBucket(t)
 	settings := func(url string) map[string]string {
-		return map[string]string{"node.id": "1", "varve.metadata.url": url, "varve.bucket.url": "file://" + bucket,
-			"varve.backup.interval.ms": "100", "remote.log.manager.task.interval.ms": "100"}
+		return map[string]string{"node.id": "1", "varve.metadata.url": url, "varve.bucket.url": bucket,
+			"varve.backup.interval.ms": "100", "remote.log.manager.task.interval.ms": "100",
+			"group.initial.rebalance.delay.ms": "0"}
 	}
 	p, addr, _ := startBroker(t, settings(testpg.URL(t)))
 	ctx, cancel := context.WithTimeout(t.Context(), 3*processTime)
 	defer cancel()
 
 	// Each segment has one record, and the last segment is never sealed.
-	const records = 20
+	const records = 8
 	client := newClient(t, addr, kgo.DefaultProduceTopic("flights"), kgo.ProducerBatchCompression(kgo.NoCompression()))
 	admin := kadm.NewClient(client)
 	small := "1048576"
 	if _, err := admin.CreateTopic(ctx, 1, 1, map[string]*string{"segment.bytes": &small}, "flights"); err != nil {
 		t.Fatal(err)
 	}
-	for i := range records {
-		if err := client.ProduceSync(ctx, kgo.StringRecord(large(i))).FirstErr(); err != nil {
-			t.Fatal(err)
-		}
+	for i := range records / 2 {
+		mustProduce(t, client, large(i))
 	}
 	committed := kadm.Offsets{}
-	committed.AddOffset("flights", 0, 7, -1)
+	committed.AddOffset("flights", 0, 2, -1)
 	if err := admin.CommitAllOffsets(ctx, "readers", committed); err != nil {
 		t.Fatal(err)
 	}
-	awaitTiered(t, client, records-1)
-	awaitBackup(t, p)
-	if err := p.cmd.Process.Kill(); err != nil {
-		t.Fatal(err)
+	awaitTiered(t, client, records/2-1)
+	moment := backedUpMoment(t, p)
+	for i := records / 2; i < records; i++ {
+		mustProduce(t, client, large(i))
 	}
+	awaitTiered(t, client, records-1)
+	p.kill(t)
 
 	fresh := testpg.EmptyURL(t)
-	restore := startProgram(t, "restore", "--bucket", "file://"+bucket, "--metadata", fresh, "--disks-lost")
-	if err := restore.end(t); err != nil {
+	restore := startProgram(t, "restore", "--bucket", bucket, "--metadata", fresh, "--disks-lost", "--until",
+		moment.Format(time.RFC3339Nano))
+	if err := restore.end(t); err != nil || !strings.Contains(restore.said(), "\n4 segments were uploaded after") {
 		t.Fatalf("%v\n%s", err, restore.said())
 	}
 
 	p, addr, _ = startBroker(t, settings(fresh))
 	client = newClient(t, addr, kgo.ConsumeTopics("flights"), kgo.ConsumerGroup("readers"))
-	for want := 7; want < records-1; {
+	for want := 2; want < records-1; {
 		fetches := client.PollFetches(ctx)
 		if err := fetches.Err(); err != nil {
 			t.Fatalf("after %d records: %v\n%s\n%s", want, err, restore.said(), p.said())
@@ -85,6 +90,35 @@ func TestTheBucketIsEnough(t *testing.T) {
 		if c.Key == "segment.bytes" && c.MaybeValue() != small {
 			t.Errorf("segment.bytes=%s", c.MaybeValue())
 		}
+	}
+}
+
+// startMinIOBucket returns the URL of an empty bucket, for the processes that the test starts.
+func startMinIOBucket(t *testing.T) string {
+	t.Helper()
+	s := testminio.Start(t)
+	s.Bucket(t, "logs")
+	t.Setenv("AWS_ACCESS_KEY_ID", s.AccessKey)
+	t.Setenv("AWS_SECRET_ACCESS_KEY", s.SecretKey)
+	return "s3://logs/varve?path-style=true&region=us-east-1&endpoint=http://" + s.Endpoint
+}
+
+// kill returns when the process is gone, so that it changes the bucket no more.
+func (p *program) kill(t *testing.T) {
+	t.Helper()
+	if err := p.cmd.Process.Kill(); err != nil {
+		t.Fatal(err)
+	}
+	_ = p.end(t) // its status says only that it was killed
+}
+
+// mustProduce writes a record to the client's default topic.
+func mustProduce(t *testing.T, client *kgo.Client, value string) {
+	t.Helper()
+	ctx, cancel := context.WithTimeout(t.Context(), processTime)
+	defer cancel()
+	if err := client.ProduceSync(ctx, kgo.StringRecord(value)).FirstErr(); err != nil {
+		t.Fatal(err)
 	}
 }
 
@@ -157,7 +191,13 @@ func TestNoBackupsOfTheDatabaseOfBefore(t *testing.T) {
 // awaitBackup waits until the bucket has the metadata as it is now.
 func awaitBackup(t *testing.T, p *program) {
 	t.Helper()
-	began := float64(time.Now().UnixMilli()) / 1000
+	awaitBackupAfter(t, p, time.Now())
+}
+
+// awaitBackupAfter waits for a backup that is later than moment by the clock of Postgres.
+func awaitBackupAfter(t *testing.T, p *program, moment time.Time) {
+	t.Helper()
+	began := float64(moment.UnixMilli()) / 1000
 	eventually(t, func() error {
 		// A backup of the same millisecond may have read the database before the caller's change.
 		at, err := lastBackup(p)

@@ -2,10 +2,13 @@ package main
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"flag"
 	"log/slog"
+	"reflect"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -13,6 +16,7 @@ import (
 	"varve/internal/testfault"
 	"varve/internal/testpg"
 	"varve/metadata/postgres"
+	"varve/migrations"
 	"varve/tiering"
 )
 
@@ -136,14 +140,29 @@ func TestFaultsOfARestore(t *testing.T) {
 	}
 }
 
-// TestARestoreIsKilledWhileItMakesTables: the database is really empty at first.
+// TestARestoreIsKilledWhileItMakesTables: the database is really empty at first. The command is
+// killed after each write of the first migration, and with -restore.all of every migration. Each
+// attempt goes on with what the one before it has left.
 func TestARestoreIsKilledWhileItMakesTables(t *testing.T) {
 	lost := newLostCluster(t)
 	database := testpg.EmptyURL(t)
-	for n := 1; n <= 4; n++ { // a migration has as many commits
-		p := testfault.New(testfault.KilledAfter, n)
-		if err := restoreWithDisks.runAs(t, p, database, lost.Bucket, nil); err == nil {
-			t.Fatalf("the restore has no write %d", n)
+	session := testpg.Connect(t, database)
+	last := 1
+	if *allRestoreFaults {
+		last = migrations.Version
+	}
+
+	for version := 1; version <= last; version++ {
+		for n := 1; n <= 4; n++ { // a migration has as many commits
+			p := testfault.New(testfault.KilledAfter, n)
+			if err := restoreWithDisks.runAs(t, p, database, lost.Bucket, nil); err == nil {
+				t.Fatalf("the restore has no write %d", n)
+			}
+		}
+
+		// Otherwise the kills have passed over some writes, or have not reached them.
+		if applied := testpg.Value[int](t, session, `SELECT max(version) FROM schema_applied`); applied != version {
+			t.Fatalf("the kills have reached migration %d, want %d", applied, version)
 		}
 	}
 	if err := restoreWithDisks.run(t.Context(), database, lost.Bucket); err != nil {
@@ -245,6 +264,80 @@ func TestARestoreFromABucketThatListsLate(t *testing.T) {
 	c := testfault.OpenCluster(t, testpg.URL(t), lost.Bucket)
 	restoreWithoutDisks.mustRun(t, c)
 	wantRestored(t, c, restoreWithoutDisks)
+}
+
+// reportOf runs a restore without the disks into c, and returns what it tells programs.
+func reportOf(t *testing.T, c *testfault.Cluster) (report restoreReport) {
+	t.Helper()
+	var out strings.Builder
+	cmd := root()
+	cmd.SetArgs(words("restore --disks-lost --format json --url", c.URL))
+	cmd.SetOut(&out)
+	cmd.SetErr(new(strings.Builder))
+	err := cmd.ExecuteContext(context.WithValue(t.Context(), bucketKey{}, c.Bucket))
+	if err == nil {
+		err = json.Unmarshal([]byte(out.String()), &report)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	return report
+}
+
+// TestARestoreMissesUploadsThatAreListedLate: the store does not list two uploads that the backup
+// does not know either. The command names the offsets of one as missing, and ends a partition
+// before the other. The restored cluster writes these offsets anew, and leaves the objects of both
+// alone. So a later restore fills the hole, and keeps the new records.
+func TestARestoreMissesUploadsThatAreListedLate(t *testing.T) {
+	lost := newLostCluster(t)
+	lost.Upload(t, "payments", 0, 2)
+	lost.Upload(t, "late", 0, 1)
+	var hidden []string
+	for _, row := range append(lost.Lead(t, "payments", 0).Segments[3:4], lost.Lead(t, "late", 0).Segments[1]) {
+		hidden = append(hidden, tiering.IdxKey(&row), tiering.LogKey(&row))
+	}
+	slices.Sort(hidden)
+	stat := func() (all []tiering.ObjectInfo) {
+		for _, key := range hidden {
+			info, _ := lost.Bucket.Stat(t.Context(), key) // a deleted object has none
+			all = append(all, info)
+		}
+		return all
+	}
+	uploaded := stat()
+	for _, key := range hidden {
+		lost.Bucket.Unlist(key)
+	}
+
+	c := testfault.OpenCluster(t, testpg.URL(t), lost.Bucket)
+	report := reportOf(t, c)
+	holes := []shownHole{{Topic: "payments", From: 40, To: 50, Groups: []string{"billing"}}}
+	if late := report.Remnants[1]; !reflect.DeepEqual(report.Holes, holes) || report.Adopted != 3 ||
+		late.Topic != "late" || late.End != 10 {
+		t.Errorf("the command says %+v", report)
+	}
+
+	for _, key := range hidden {
+		lost.Bucket.Relist(key)
+	}
+	c.Owner.Cluster = lost.Owner.Cluster
+	c.Upload(t, "late", 0, 1)
+	c.Owner = tiering.Owner{}
+	anew := c.Lead(t, "late", 0).Segments[1]
+	if strays := c.Settle(t); !slices.Equal(strays, hidden) || !slices.Equal(stat(), uploaded) {
+		t.Fatalf("no topic has %q, want %q\nthese are %v, and were %v", strays, hidden, stat(), uploaded)
+	}
+
+	saveBackup(t, c)
+	again := testfault.OpenCluster(t, testpg.URL(t), lost.Bucket)
+	if report := reportOf(t, again); len(report.Holes) > 0 || report.Adopted != 1 || report.Unknown != 1 {
+		t.Errorf("the second restore says %+v", report)
+	}
+	again.Settle(t)
+	again.Want(t, "check: 10-25; late: 0-20; payments: 10-60")
+	if live := again.Lead(t, "late", 0).Segments[1]; live.ID != anew.ID {
+		t.Error("the records that the first restore has given up have replaced the new ones")
+	}
 }
 
 // TestARestoreWithoutTheNewestBackup: that one is missing, damaged or not listed yet. The one
