@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"varve/backup"
+	"varve/coordinator/txn"
 	"varve/internal/config"
 	"varve/metadata/postgres"
 	"varve/tiering"
@@ -275,6 +276,10 @@ func (r restoring) finish(ctx context.Context, bucket tiering.Bucket, owner tier
 		if err := endCutTransactions(ctx, bucket, store, d.Adopted, report); err != nil {
 			return err
 		}
+	}
+
+	if err := store.ReplaceTransactions(ctx, txn.Retire); err != nil {
+		return err
 	}
 
 	// Of two restores from one bucket, the one counts that has taken it over last.

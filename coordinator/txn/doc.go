@@ -13,6 +13,7 @@
 //	probe.go        whether a transaction is open somewhere, when only a former coordinator knew
 //	restore.go      what a new coordinator makes of a former one's row
 //	cut.go          what a restore decides of transactions whose markers are lost
+//	retire.go       how a restore fences the producers of a backup
 //	coordinator.go  the Kafka requests, and what is done about effects
 //	write.go        rows on their way into Postgres, those of many ids together
 //	markers.go      markers on their way to the leaders

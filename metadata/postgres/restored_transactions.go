@@ -48,8 +48,23 @@ func (s *Store) EndsOfLogs(ctx context.Context, adopted []uuid.UUID) (last []met
 func (s *Store) ChangeTransactions(ctx context.Context, producers []int64,
 	change func([]metadata.Transaction) []metadata.Transaction) error {
 	return s.updateLong(ctx, adminOp("end transactions whose markers are lost"), func(tx pgx.Tx) error {
-		rows, err := tx.Query(ctx, `SELECT id, shard, version, producer_id, epoch, previous_id, previous_epoch, timeout,
-			outcome, participants, decisions, changed_at FROM txn WHERE producer_id = ANY ($1)`, producers)
+		rows, err := tx.Query(ctx, `SELECT `+transactionFields+` FROM txn WHERE producer_id = ANY ($1)`, producers)
+		if err != nil {
+			return err
+		}
+		found, err := pgx.CollectRows(rows, scanTransaction)
+		if err != nil {
+			return err
+		}
+		return writeTransactions(ctx, tx, change(found))
+	})
+}
+
+// ReplaceTransactions replaces the row of each transactional id by what change makes of it,
+// whatever its Version. No broker may use the database yet.
+func (s *Store) ReplaceTransactions(ctx context.Context, change func(metadata.Transaction) metadata.Transaction) error {
+	return s.updateLong(ctx, adminOp("fence the producers of transactions"), func(tx pgx.Tx) error {
+		rows, err := tx.Query(ctx, `DELETE FROM txn RETURNING `+transactionFields)
 		if err != nil {
 			return err
 		}
@@ -58,14 +73,26 @@ func (s *Store) ChangeTransactions(ctx context.Context, producers []int64,
 			return err
 		}
 
-		var changed transactionRows
-		for _, t := range change(found) {
-			err := changed.add(metadata.ShardTransactions{Shard: t.Shard}, metadata.TransactionWrite{Transaction: t})
-			if err != nil {
-				return err
-			}
+		for i := range found {
+			found[i] = change(found[i])
 		}
-		_, err = tx.Exec(ctx, recallTransactions, changed.columns()...)
-		return err
+		return writeTransactions(ctx, tx, found)
 	})
+}
+
+// transactionFields are the columns that scanTransaction reads.
+const transactionFields = `id, shard, version, producer_id, epoch, previous_id, previous_epoch, timeout, outcome,
+	participants, decisions, changed_at`
+
+// writeTransactions writes those of all that have no row, or a later Version than theirs.
+func writeTransactions(ctx context.Context, tx pgx.Tx, all []metadata.Transaction) error {
+	var rows transactionRows
+	for _, t := range all {
+		err := rows.add(metadata.ShardTransactions{Shard: t.Shard}, metadata.TransactionWrite{Transaction: t})
+		if err != nil {
+			return err
+		}
+	}
+	_, err := tx.Exec(ctx, recallTransactions, rows.columns()...)
+	return err
 }

@@ -29,9 +29,8 @@ func (s *Store) LoadTransactions(ctx context.Context, shard, epoch int32) ([]met
 	err := s.loadOwned(ctx, groupOp("load transactional ids"), shard, epoch, func(batch *pgx.Batch) {
 		batch.Queue(askHistory)
 		batch.Queue(`SELECT clock_timestamp()`).QueryRow(func(row pgx.Row) error { return row.Scan(&now) })
-		batch.Queue(
-			`SELECT id, shard, version, producer_id, epoch, previous_id, previous_epoch, timeout, outcome,
-			participants, decisions, changed_at FROM txn WHERE shard = $1`, shard).Query(func(rows pgx.Rows) (err error) {
+		ofShard := batch.Queue(`SELECT `+transactionFields+` FROM txn WHERE shard = $1`, shard)
+		ofShard.Query(func(rows pgx.Rows) (err error) {
 			out, err = pgx.CollectRows(rows, scanTransaction)
 			return err
 		})
