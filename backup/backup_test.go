@@ -164,7 +164,8 @@ func TestLaterStatesOfSegmentsCount(t *testing.T) {
 		t.Fatal(err)
 	}
 	doomed := []uuid.UUID{live[0].ID, live[2].ID}
-	if err := r.store.DoomSegments(t.Context(), r.topic, 1, 0, 30, doomed, "test"); err != nil {
+	expiry := metadata.Expiry{TopicPartition: r.topic, LogStart: 30, Doom: doomed, Reason: "test"}
+	if err := r.store.Expire(t.Context(), 1, expiry); err != nil {
 		t.Fatal(err)
 	}
 	r.upload(t, 1000, 1)

@@ -31,7 +31,9 @@ func rewriteRemoved(t *testing.T, reason string, list []uuid.UUID) {
 		r.publish(t, old[i])
 		r.put(t, tiering.Bundle{Segment: by[i], Copy: list})
 	}
-	err := r.store.DoomSegments(t.Context(), r.topic, 1, 0, 20, []uuid.UUID{old[0].ID, old[1].ID}, reason)
+	expiry := metadata.Expiry{TopicPartition: r.topic, LogStart: 20,
+		Doom: []uuid.UUID{old[0].ID, old[1].ID}, Reason: reason}
+	err := r.store.Expire(t.Context(), 1, expiry)
 	if err == nil {
 		err = r.bucket.Delete(t.Context(), []string{tiering.LogKey(&old[0]), tiering.IdxKey(&old[0])})
 	}

@@ -114,3 +114,14 @@ type SegmentTotal struct {
 	Bytes     int64 // of the .log and .idx objects
 	EndOffset int64 // highest live EndOffset
 }
+
+// An Expiry is what retention removes from one partition.
+type Expiry struct {
+	TopicPartition
+	LeaderEpoch int32       // in which the leader has decided it
+	LogStart    int64       // the new one
+	Doom        []uuid.UUID // live segments that lie wholly below LogStart
+	Reason      string      // such as ReasonAge
+	// NeedsEntry says that records go of which no doomed segment tells, so the ledger has to.
+	NeedsEntry bool
+}

@@ -295,7 +295,9 @@ func (s erasingStack) fillForErasure(topic string) {
 
 	live := s.live()
 	epoch := s.partition.LeaderEpoch()
-	err := s.store.DoomSegments(ctx, s.partition.Key(), 1, epoch, 2, []uuid.UUID{live[0].ID}, metadata.ReasonAge)
+	expiry := metadata.Expiry{TopicPartition: s.partition.Key(), LeaderEpoch: epoch, LogStart: 2,
+		Doom: []uuid.UUID{live[0].ID}, Reason: metadata.ReasonAge}
+	err := s.store.Expire(ctx, 1, expiry)
 	if err != nil {
 		s.t.Fatal(err)
 	}

@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"log/slog"
-	"maps"
 	"math/rand/v2"
 	"sync"
 	"sync/atomic"
@@ -284,37 +283,6 @@ func (m *Manager) packed(ctx context.Context, p partition) (*packedRows, error) 
 		return packRows(nil), nil
 	}
 	return m.catalog.ensurePacked(ctx, p.Key())
-}
-
-// retainPass applies retention to every led partition.
-func (m *Manager) retainPass(ctx context.Context) {
-	defer prometheus.NewTimer(m.metrics.retention).ObserveDuration()
-
-	// What was told of a partition that has moved to another leader is forgotten. If it
-	// comes back, the operator hears of it again.
-	maps.DeleteFunc(m.future, func(tp metadata.TopicPartition, _ int64) bool {
-		p, err := m.cfg.Partitions.Partition(tp)
-		return err != nil || !p.Leading()
-	})
-
-	m.cfg.Partitions.Each(func(p *replica.Partition) {
-		if ctx.Err() != nil {
-			return
-		}
-
-		epoch := p.LeaderEpoch()
-		err := m.retain(ctx, p)
-		switch {
-		case err == nil || ctx.Err() != nil:
-		case overtaken(p, epoch, err):
-			m.log.Debug("retention is the new leader's", "topic", p.Topic(), "partition", p.Key().Partition, "error",
-				err)
-		default:
-			m.metrics.errors.WithLabelValues("retention").Inc()
-			m.log.Warn("retention will be tried again", "topic", p.Topic(), "partition", p.Key().Partition, "error",
-				err)
-		}
-	})
 }
 
 // overtaken reports whether err is because p has another leader, or another leader epoch, or is

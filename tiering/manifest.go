@@ -43,9 +43,9 @@ type Ledger interface {
 	// force.
 	RaiseLogStart(ctx context.Context, tp metadata.TopicPartition, self metadata.BrokerID, leaderEpoch int32,
 		offset int64) (int64, error)
-	// DoomSegments raises the log start and dooms segments below it, in one transaction.
-	DoomSegments(ctx context.Context, tp metadata.TopicPartition, self metadata.BrokerID, leaderEpoch int32,
-		newStart int64, ids []uuid.UUID, reason string) error
+	// Expire raises log starts and dooms segments below them, in one transaction. It does nothing
+	// unless self leads all of the partitions.
+	Expire(ctx context.Context, self metadata.BrokerID, expiries ...metadata.Expiry) error
 	// DisownSegments dooms live segments whatever the log start is, because the leader's log has
 	// other records.
 	DisownSegments(ctx context.Context, tp metadata.TopicPartition, self metadata.BrokerID, leaderEpoch int32,

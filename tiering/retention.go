@@ -2,24 +2,15 @@ package tiering
 
 import (
 	"cmp"
-	"context"
-	"errors"
-	"fmt"
 	"slices"
 	"time"
 
 	"github.com/google/uuid"
 
 	"varve/commitlog"
-	"varve/internal/blame"
 	"varve/internal/config"
 	"varve/metadata"
-	"varve/replica"
 )
-
-// doomBatch is how many segments one transaction dooms at most: it locks the partition's row, and
-// elections wait for that.
-const doomBatch = 200
 
 // holdings is all that retention decides about: one partition's segments in both tiers, as of one
 // moment.
@@ -279,136 +270,4 @@ func (h holdings) expiredActive() bool {
 	}
 	s := h.local[n-1]
 	return h.age(s.MaxTimestamp, s.Modified) > config.Milliseconds(c.RetentionMs)
-}
-
-// retain applies retention to one partition. What is sealed goes even if the active segment cannot
-// be sealed because the disk is full.
-func (m *Manager) retain(ctx context.Context, p *replica.Partition) error {
-	// A deleted topic loses nothing while it is erased: who restores it may raise its retention.
-	if p.Log().Untouched() || metadata.IsHidden(p.Topic()) {
-		return nil
-	}
-
-	// The epoch is read before the offsets. If another broker takes the lead meanwhile,
-	// Postgres refuses what is decided from them.
-	epoch := p.LeaderEpoch()
-	offsets := p.Offsets()
-	h := m.localHoldings(p)
-	h.stable = offsets.LastStable
-
-	var sealing error
-	if h.expiredActive() { // as in Kafka, records go on time even when nothing comes after them
-		if err := p.RollIfDue(time.Now(), 0); err != nil {
-			sealing = fmt.Errorf("sealing an expired segment: %w", err)
-		}
-		h.local = p.Log().Segments()
-	}
-	return errors.Join(m.expire(ctx, p, epoch, h), sealing)
-}
-
-// expire deletes what retention no longer keeps: first in Postgres, then the local files. The
-// bucket's objects go later (sweep).
-func (m *Manager) expire(ctx context.Context, p *replica.Partition, epoch int32, h holdings) error {
-	if m.cfg.Bucket != nil {
-		packed, err := m.packed(ctx, p)
-		if err != nil {
-			return err
-		}
-		if h.keepsOldest(packed) {
-			m.tellFuture(p, nil)
-			return nil
-		}
-		h.remote = packed.rows()
-	}
-
-	v := decide(h)
-	v.doom = m.spareEndOfCopy(p, epoch, h.remote, v)
-	m.tellFuture(p, v.future)
-	if v.logStart <= h.logStart && len(v.doom) == 0 {
-		return nil
-	}
-
-	m.rescues.finish(p.Key(), epoch, min(tieredEnd(h.remote), v.logStart))
-
-	// The entry is written in the transaction that raises the log start. So retention waits for
-	// nothing else than it does without one.
-	if v.needsEntry() {
-		ctx = blame.WithCause(ctx, blame.Cause{Who: fmt.Sprintf("broker %d", m.cfg.Self), Why: v.reason})
-	}
-
-	// Postgres refuses this if another broker leads now. So no local file goes before
-	// it has agreed.
-	if err := m.recordVerdict(ctx, p, epoch, v); err != nil {
-		return err
-	}
-
-	if v.logStart > h.logStart {
-		if err := p.SetLogStart(v.logStart); err != nil {
-			return err
-		}
-		m.log.Info("retention", "topic", p.Topic(), "partition", p.Key().Partition, "log_start", v.logStart,
-			"reason", v.reason, "segments", len(v.doom), "newest_record", stamp(v.newest))
-	}
-	return m.trim(p, m.droppable(p))
-}
-
-// stamp is a record's timestamp for people.
-func stamp(ms int64) string {
-	if ms < 0 {
-		return "unknown"
-	}
-	return time.UnixMilli(ms).UTC().Format(time.RFC3339)
-}
-
-// tellFuture logs, once for each segment, that a record from the future keeps it and all that
-// follows. s is that segment, nil: there is none.
-func (m *Manager) tellFuture(p *replica.Partition, s *span) {
-	if s == nil {
-		delete(m.future, p.Key())
-		return
-	}
-	if told, ok := m.future[p.Key()]; ok && told == s.base {
-		return
-	}
-
-	m.future[p.Key()] = s.base
-	m.log.Warn("retention waits for a record from the future", "topic", p.Topic(), "partition", p.Key().Partition,
-		"first_offset", s.base, "end_offset", s.end, "newest_record", stamp(s.maxTimestamp),
-		"hint", "kafka-delete-records up to end_offset gets past it")
-}
-
-// recordVerdict tells Postgres what goes. It dooms segments in batches from the old end on, so that
-// a batch that fails leaves no gap.
-func (m *Manager) recordVerdict(ctx context.Context, p *replica.Partition, epoch int32, v verdict) error {
-	// Segments that are only on local disks have no rows: the log start alone changes.
-	if len(v.doom) == 0 {
-		if _, err := m.cfg.Ledger.RaiseLogStart(ctx, p.Key(), m.cfg.Self, epoch, v.logStart); err != nil {
-			return fmt.Errorf("raising the log start to %d: %w", v.logStart, err)
-		}
-		return nil
-	}
-
-	ids := make([]uuid.UUID, len(v.doom))
-	for i, s := range v.doom {
-		ids[i] = s.id
-	}
-
-	// A transaction locks the row of the partition, for which elections wait. So there
-	// are several short ones.
-	for from, to := 0, 0; from < len(ids); from = to {
-		to = min(from+doomBatch, len(ids))
-		logStart := v.doom[to-1].end
-		if to == len(ids) {
-			logStart = v.logStart // what is only local, too
-		}
-
-		if err := m.cfg.Ledger.DoomSegments(ctx, p.Key(), m.cfg.Self, epoch, logStart, ids[from:to],
-			v.reason); err != nil {
-			m.catalog.doubt(p.Key()) // they may be doomed all the same
-			return fmt.Errorf("dooming %d of %d segments below %d: %w", to-from, len(ids), logStart, err)
-		}
-	}
-
-	m.catalog.remove(p.Key(), ids)
-	return nil
 }

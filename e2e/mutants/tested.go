@@ -215,7 +215,7 @@ var testedMistakes = []testedMistake{
 			`return err`}}}},
 	{"metadata/postgres", "TestSegmentLife", mistake{
 		"retention dooms segments that can be read",
-		[]edit{{"metadata/postgres/segments.go",
+		[]edit{{"metadata/postgres/expire.go",
 			`if readable > 0 {`,
 			`if false {`}}}},
 	{"metadata/postgres", "TestNewDiskLosesLeadership", mistake{

@@ -193,8 +193,9 @@ func (c *Cluster) Expire(t *testing.T, topic string, partition int32) {
 	if first.IsOfCopy() {
 		reason += metadata.OfCompacted
 	}
-	must(t, c.Store.DoomSegments(t.Context(), l.TopicPartition, 1, l.Epoch, first.EndOffset, []uuid.UUID{first.ID},
-		reason))
+	expiry := metadata.Expiry{TopicPartition: l.TopicPartition, LeaderEpoch: l.Epoch, LogStart: first.EndOffset,
+		Doom: []uuid.UUID{first.ID}, Reason: reason}
+	must(t, c.Store.Expire(t.Context(), 1, expiry))
 }
 
 // Stamp returns the timestamp of the records at offset.

@@ -134,10 +134,16 @@ func lockLed(ctx context.Context, tx pgx.Tx, tp metadata.TopicPartition, self me
 		return kafkaerr.New(kerr.UnknownTopicOrPartition, "%s", tp)
 	}
 	if err == nil && (leader != self || epoch != leaderEpoch) {
-		return kafkaerr.New(kerr.FencedLeaderEpoch, "%s is led by broker %d in epoch %d, not by %d in %d", tp, leader,
-			epoch, self, leaderEpoch)
+		return ledByOther(tp, leader, epoch, self, leaderEpoch)
 	}
 	return err
+}
+
+// ledByOther is the answer to self, which believes that it leads tp in leaderEpoch.
+func ledByOther(tp metadata.TopicPartition, leader metadata.BrokerID, epoch int32, self metadata.BrokerID,
+	leaderEpoch int32) error {
+	return kafkaerr.New(kerr.FencedLeaderEpoch, "%s is led by broker %d in epoch %d, not by %d in %d", tp, leader,
+		epoch, self, leaderEpoch)
 }
 
 // SetRecovered ends the rebuilding after an unclean election, see metadata.Rebuilt. It fails with
@@ -207,12 +213,15 @@ func (s *Store) RaiseLogStart(ctx context.Context, tp metadata.TopicPartition, s
 	return start, err
 }
 
+// raiseStart raises the log start of a partition to $3, unless it is there.
+const raiseStart = `UPDATE partition SET log_start_offset = $3
+	WHERE topic_id = $1 AND partition = $2 AND log_start_offset < $3`
+
 // raiseLogStart raises the log start of a locked partition and reports whether it was lower.
 func (s *Store) raiseLogStart(ctx context.Context, tx pgx.Tx, tp metadata.TopicPartition, offset int64) (bool, error) {
 	if err := s.noteRemoval(ctx, tx, tp, offset); err != nil {
 		return false, err
 	}
-	tag, err := tx.Exec(ctx, `UPDATE partition SET log_start_offset = $3
-		WHERE topic_id = $1 AND partition = $2 AND log_start_offset < $3`, tp.TopicID, tp.Partition, offset)
+	tag, err := tx.Exec(ctx, raiseStart, tp.TopicID, tp.Partition, offset)
 	return tag.RowsAffected() > 0, err
 }

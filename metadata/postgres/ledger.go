@@ -17,8 +17,9 @@ import (
 const (
 	// entriesKept is how long the ledger keeps an entry, unless Config.Undelete is longer.
 	entriesKept = 7 * 24 * time.Hour
-	// entriesPruned is how many old entries a new one removes at most.
-	entriesPruned = 100
+	// entriesPruned is how many old entries a transaction that adds some removes at most. That is
+	// more than one of retention adds.
+	entriesPruned = 1000
 	// WholeTopic is the Partition of an entry that tells of the deletion of a topic.
 	WholeTopic = -1
 )
@@ -32,26 +33,33 @@ type LedgerEntry struct {
 	FirstAt, LastAt time.Time
 }
 
-// noteRemoval writes into the ledger that the log start of a locked partition is about to rise to
-// offset. It does nothing if ctx has no cause (blame.WithCause), or if the log start is there.
+// enterRemoval writes into the ledger that the log start of a locked partition is about to rise. It
+// does nothing if the log start is there. removalArgs are its arguments.
 //
 // Kafka Streams deletes records twice a minute, and every backup reads the whole table. So a
 // removal extends the entry before it if that has the same cause, and is recent.
+const enterRemoval = `WITH rising AS (SELECT name, log_start_offset AS base
+		FROM partition JOIN topic USING (topic_id) WHERE topic_id = $1 AND partition = $2 AND log_start_offset < $3),
+	extended AS (UPDATE removal SET end_offset = $3, last_at = statement_timestamp() FROM rising
+		WHERE topic_id = $1 AND partition = $2 AND end_offset = base AND who = $4 AND why = $5
+			AND last_at > statement_timestamp() - $6::interval
+			AND first_at > statement_timestamp() - interval '1 day' RETURNING 1)
+	INSERT INTO removal (topic_id, topic, partition, base_offset, end_offset, who, why)
+	SELECT $1, name, $2, base, $3, $4, $5 FROM rising WHERE NOT EXISTS (SELECT FROM extended)`
+
+func removalArgs(tp metadata.TopicPartition, logStart int64, cause blame.Cause) []any {
+	return []any{tp.TopicID, tp.Partition, logStart, storableText(cause.Who), cause.Why, longestPause(cause)}
+}
+
+// noteRemoval runs enterRemoval for a log start that is about to rise to offset. It does nothing if
+// ctx has no cause (blame.WithCause).
 func (s *Store) noteRemoval(ctx context.Context, tx pgx.Tx, tp metadata.TopicPartition, offset int64) error {
 	cause, found := blame.CauseOf(ctx)
 	if !found {
 		return nil
 	}
 
-	tag, err := tx.Exec(ctx, `WITH rising AS (SELECT name, log_start_offset AS base
-			FROM partition JOIN topic USING (topic_id) WHERE topic_id = $1 AND partition = $2 AND log_start_offset < $3),
-		extended AS (UPDATE removal SET end_offset = $3, last_at = statement_timestamp() FROM rising
-			WHERE topic_id = $1 AND partition = $2 AND end_offset = base AND who = $4 AND why = $5
-				AND last_at > statement_timestamp() - $6::interval
-				AND first_at > statement_timestamp() - interval '1 day' RETURNING 1)
-		INSERT INTO removal (topic_id, topic, partition, base_offset, end_offset, who, why)
-		SELECT $1, name, $2, base, $3, $4, $5 FROM rising WHERE NOT EXISTS (SELECT FROM extended)`,
-		tp.TopicID, tp.Partition, offset, storableText(cause.Who), cause.Why, longestPause(cause))
+	tag, err := tx.Exec(ctx, enterRemoval, removalArgs(tp, offset, cause)...)
 	if err != nil || tag.RowsAffected() == 0 {
 		return err
 	}

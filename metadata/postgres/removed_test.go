@@ -20,7 +20,9 @@ func removedFlights(t *testing.T, s *postgres.Store) (tp metadata.TopicPartition
 	for base := int64(0); base < 30; base += 10 {
 		all = append(all, upload(t, s, tp, base, base+10))
 	}
-	if err := s.DoomSegments(t.Context(), tp, 1, 0, 15, []uuid.UUID{all[0].ID}, metadata.ReasonLogStart); err != nil {
+	expiry := metadata.Expiry{TopicPartition: tp, LogStart: 15,
+		Doom: []uuid.UUID{all[0].ID}, Reason: metadata.ReasonLogStart}
+	if err := s.Expire(t.Context(), 1, expiry); err != nil {
 		t.Fatal(err)
 	}
 	return tp, all

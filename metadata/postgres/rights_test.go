@@ -178,7 +178,8 @@ func TestTriggersWorkForAnotherRole(t *testing.T) {
 
 	tp := metadata.TopicPartition{TopicID: made[0].ID}
 	seg := upload(t, s, tp, 0, 10)
-	if err := s.DoomSegments(t.Context(), tp, 1, 0, 10, segmentIDs(seg), metadata.ReasonAge); err != nil {
+	expiry := metadata.Expiry{TopicPartition: tp, LogStart: 10, Doom: segmentIDs(seg), Reason: metadata.ReasonAge}
+	if err := s.Expire(t.Context(), 1, expiry); err != nil {
 		t.Error(err)
 	}
 }

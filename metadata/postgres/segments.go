@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"time"
 
 	"github.com/google/uuid"
@@ -206,44 +205,6 @@ func (s *Store) NamedSegments(ctx context.Context, ids []uuid.UUID) (map[uuid.UU
 		return err
 	})
 	return named, err
-}
-
-// DoomSegments raises the log start of tp to newStart and makes the live segments ids doomed, in
-// one transaction fenced by the leader epoch. Segments that reach beyond the log start then in
-// force are refused, all of them, with INVALID_REQUEST: nothing readable is doomed. Ids that are
-// not live are left as they are.
-func (s *Store) DoomSegments(ctx context.Context, tp metadata.TopicPartition, self metadata.BrokerID, leaderEpoch int32,
-	newStart int64, ids []uuid.UUID, reason string) error {
-	return s.change(ctx, tieringOp("doom segments"), func(ctx context.Context, tx pgx.Tx) (bool, error) {
-		if err := lockLed(ctx, tx, tp, self, leaderEpoch, `FOR UPDATE`); err != nil {
-			return false, err
-		}
-		changed, err := s.raiseLogStart(ctx, tx, tp, newStart)
-		if err != nil {
-			return false, err
-		}
-
-		// The log start never falls, so the one in force may be above newStart.
-		var readable int
-		err = tx.QueryRow(ctx, `SELECT count(*) FROM remote_segment s
-			WHERE segment_id = ANY ($1) AND state = 1 AND NOT (topic_id = $2 AND partition = $3 AND end_offset <=
-				(SELECT log_start_offset FROM partition WHERE topic_id = $2 AND partition = $3))`,
-			ids, tp.TopicID, tp.Partition).Scan(&readable)
-		if err != nil {
-			return false, err
-		}
-		if readable > 0 {
-			return false, kafkaerr.New(kerr.InvalidRequest,
-				"%d of the segments to doom reach beyond the log start of %s", readable, tp)
-		}
-
-		_, err = tx.Exec(ctx,
-			`UPDATE remote_segment SET state = 2, changed_at = clock_timestamp(), reason = $2, doomed_by = $3,
-				claimed_until = CASE WHEN $4 THEN date_trunc('second', clock_timestamp() + $5::interval) END
-			WHERE segment_id = ANY ($1) AND state = 1`, ids, reason, self,
-			slices.Contains(reasonsToStay(), reason), s.cfg.Undelete())
-		return changed, err
-	})
 }
 
 // DisownSegments makes live segments ids of tp doomed although they may reach beyond the log start,

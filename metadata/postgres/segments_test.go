@@ -75,13 +75,15 @@ func TestSegmentLife(t *testing.T) {
 	}
 
 	// What is still readable is not doomed, and the log start stays with it.
-	err = s.DoomSegments(t.Context(), tp, 1, 0, 9, []uuid.UUID{first.ID}, "retention")
+	expiry := metadata.Expiry{TopicPartition: tp, LogStart: 9, Doom: []uuid.UUID{first.ID}, Reason: "retention"}
+	err = s.Expire(t.Context(), 1, expiry)
 	wantKafka(t, err, kerr.InvalidRequest)
 	if im := snapshot(t, s); im.Partition(tp).LogStartOffset != 0 {
 		t.Error(im.Partition(tp))
 	}
 
-	if err := s.DoomSegments(t.Context(), tp, 1, 0, 10, []uuid.UUID{first.ID}, "retention"); err != nil {
+	expiry.LogStart = 10
+	if err := s.Expire(t.Context(), 1, expiry); err != nil {
 		t.Fatal(err)
 	}
 	if im := snapshot(t, s); im.Partition(tp).LogStartOffset != 10 {
@@ -232,7 +234,8 @@ func TestLeaderFence(t *testing.T) {
 			exec(t, connect(t, url), sql)
 			wantKafka(t, s.AddIntent(t.Context(), newSegment(tp, 30, 40)), kerr.FencedLeaderEpoch)
 			wantKafka(t, s.CommitSegment(t.Context(), pending, 0), kerr.FencedLeaderEpoch)
-			wantKafka(t, s.DoomSegments(t.Context(), tp, 1, 0, 10, []uuid.UUID{live.ID}, "zombie"),
+			expiry := metadata.Expiry{TopicPartition: tp, LogStart: 10, Doom: []uuid.UUID{live.ID}, Reason: "zombie"}
+			wantKafka(t, s.Expire(t.Context(), 1, expiry),
 				kerr.FencedLeaderEpoch)
 
 			_, err := s.RaiseLogStart(t.Context(), tp, 1, 0, 10)
