@@ -5,11 +5,13 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"slices"
 	"time"
 
 	"github.com/google/uuid"
 	"github.com/prometheus/client_golang/prometheus"
 
+	"varve/internal/config"
 	"varve/metadata"
 	"varve/replica"
 )
@@ -21,7 +23,6 @@ const (
 	// changes. It locks the rows of the partitions, and elections wait for that.
 	doomBatch = 200
 	// verdictPatience is how long a pass looks for further verdicts while it has unrecorded ones.
-	// An operator may raise a topic's retention meanwhile.
 	verdictPatience = 100 * time.Millisecond
 )
 
@@ -29,9 +30,25 @@ const (
 type dueVerdict struct {
 	verdict
 	partition *replica.Partition
-	epoch     int32 // the leader epoch in which it was reached
-	raises    bool  // its log start is above the one that the partition had
+	epoch     int32         // the leader epoch in which it was reached
+	config    *config.Topic // the settings by which it was reached
+	raises    bool          // its log start is above the one that the partition had
 }
+
+// errOutdated ends the recording of a verdict that isOutdated. The next pass reaches a new one.
+var errOutdated = errors.New("the topic has changed since the verdict")
+
+// isOutdated reports whether the topic's retention has changed since v was reached, or the topic
+// was hidden. A verdict may wait long for a slow Postgres, and who takes back a mistake meanwhile
+// must not lose more.
+func (v *dueVerdict) isOutdated() bool {
+	now := v.partition.Config()
+	return now.RetentionMs != v.config.RetentionMs || now.RetentionBytes != v.config.RetentionBytes ||
+		now.CleanupDelete != v.config.CleanupDelete || metadata.IsHidden(v.partition.Topic())
+}
+
+// weight is how much of doomBatch v takes.
+func (v *dueVerdict) weight() int { return max(1, len(v.doom)) }
 
 // A docket collects the verdicts for one transaction.
 type docket struct {
@@ -39,9 +56,6 @@ type docket struct {
 	weight   int       // the sum of theirs
 	since    time.Time // when the first one was added
 }
-
-// weight is how much of doomBatch v takes.
-func (v *dueVerdict) weight() int { return max(1, len(v.doom)) }
 
 func (d *docket) add(v *dueVerdict, now time.Time) {
 	if len(d.verdicts) == 0 {
@@ -108,7 +122,7 @@ func (m *Manager) retainPass(ctx context.Context) {
 // tellRetentionError logs and counts err, which may be nil, unless nothing is wrong.
 func (m *Manager) tellRetentionError(ctx context.Context, p *replica.Partition, epoch int32, err error) {
 	switch {
-	case err == nil || ctx.Err() != nil:
+	case err == nil || ctx.Err() != nil || errors.Is(err, errOutdated):
 	case overtaken(p, epoch, err):
 		m.log.Debug("retention is the new leader's", "topic", p.Topic(), "partition", p.Key().Partition, "error", err)
 	default:
@@ -166,13 +180,15 @@ func (m *Manager) judgeBothTiers(ctx context.Context, p *replica.Partition, epoc
 	}
 
 	m.rescues.finish(p.Key(), epoch, min(tieredEnd(h.remote), v.logStart))
-	return &dueVerdict{verdict: v, partition: p, epoch: epoch, raises: v.logStart > h.logStart}, nil
+	return &dueVerdict{verdict: v, partition: p, epoch: epoch, config: h.config, raises: v.logStart > h.logStart}, nil
 }
 
 // carryOut deletes what verdicts remove: first in Postgres, then the local files. The bucket's
 // objects go later (sweep). Postgres refuses if another broker leads now, so no local file goes
 // before it has agreed.
 func (m *Manager) carryOut(ctx context.Context, verdicts []*dueVerdict) {
+	verdicts = slices.DeleteFunc(verdicts, (*dueVerdict).isOutdated)
+
 	// Postgres takes all verdicts or none. One partition that has moved must not hold up the
 	// others, so each then gets its own answer. To record a verdict twice changes nothing.
 	recorded := len(verdicts) > 1 && m.recordTogether(ctx, verdicts) == nil
@@ -222,9 +238,14 @@ func (m *Manager) recordTogether(ctx context.Context, verdicts []*dueVerdict) er
 func (m *Manager) recordAlone(ctx context.Context, v *dueVerdict) error {
 	for from := 0; from < v.weight(); from += doomBatch {
 		e := v.expiry(from, min(from+doomBatch, len(v.doom)))
-		if err := m.cfg.Ledger.Expire(ctx, m.cfg.Self, e); err != nil {
+		err := errOutdated
+		if !v.isOutdated() {
+			err = m.cfg.Ledger.Expire(ctx, m.cfg.Self, e)
+		}
+
+		if err != nil {
 			if len(v.doom) > 0 {
-				m.catalog.doubt(e.TopicPartition) // they may be doomed all the same
+				m.catalog.doubt(e.TopicPartition) // this or an earlier transaction may have doomed some
 			}
 			return fmt.Errorf("raising the log start to %d, with %d of %d segments in the bucket: %w", e.LogStart,
 				len(e.Doom), len(v.doom), err)

@@ -46,16 +46,22 @@ func startOverfull(t *testing.T, topics, segments int) (*stack, *watchedLedger, 
 	}
 	stop()
 
-	oneByte := "1"
 	for _, p := range all {
-		err := s.store.AlterConfigs(t.Context(), metadata.ConfigResource{Topic: p.Topic(), Broker: metadata.NoBroker},
-			[]metadata.ConfigEdit{{Name: "retention.bytes", Value: &oneByte}}, false)
-		if err != nil {
-			t.Fatal(err)
-		}
-		eventually(t, func() bool { return p.Config().RetentionBytes == 1 })
+		s.setRetentionBytes(p, 1)
 	}
 	return s, ledger, all
+}
+
+// setRetentionBytes changes the setting of p's topic, and waits until p has it.
+func (s *stack) setRetentionBytes(p *replica.Partition, bytes int64) {
+	s.t.Helper()
+	value := fmt.Sprint(bytes)
+	err := s.store.AlterConfigs(s.t.Context(), metadata.ConfigResource{Topic: p.Topic(), Broker: metadata.NoBroker},
+		[]metadata.ConfigEdit{{Name: "retention.bytes", Value: &value}}, false)
+	if err != nil {
+		s.t.Fatal(err)
+	}
+	eventually(s.t, func() bool { return p.Config().RetentionBytes == bytes })
 }
 
 // wantStart checks where p begins, for the broker and for Postgres, and how many live segments it
@@ -136,5 +142,22 @@ func TestALargeVerdictIsRecordedInSteps(t *testing.T) {
 	s.wantStart(all[0], 2030, 0)
 	if want := []int64{2000, 2030}; !slices.Equal(starts, want) {
 		t.Errorf("the log start rose to %v, want %v", starts, want)
+	}
+}
+
+// The operator takes back a retention that was too short, while Postgres records the first step of
+// a verdict. The rest of the verdict is dropped.
+func TestAVerdictEndsWhenRetentionIsRaised(t *testing.T) {
+	s, ledger, all := startOverfull(t, 1, 203)
+	p := all[0]
+	ledger.before = func([]metadata.Expiry) { s.setRetentionBytes(p, -1) }
+
+	s.tier.RetainOnce(t.Context())
+
+	eventually(t, func() bool { return p.Log().LogStart() >= 2000 })
+	s.tier.RetainOnce(t.Context())
+	s.wantStart(p, 2000, 3)
+	if n := s.errors("retention"); n != 0 {
+		t.Errorf("%v errors, though nothing is wrong", n)
 	}
 }
