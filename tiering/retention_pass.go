@@ -38,13 +38,12 @@ type dueVerdict struct {
 // errOutdated ends the recording of a verdict that isOutdated. The next pass reaches a new one.
 var errOutdated = errors.New("the topic has changed since the verdict")
 
-// isOutdated reports whether the topic's retention has changed since v was reached, or the topic
-// was hidden. A verdict may wait long for a slow Postgres, and who takes back a mistake meanwhile
-// must not lose more.
+// isOutdated reports whether the topic's retention has changed since v was reached. A verdict may
+// wait long for a slow Postgres, and who takes back a mistake meanwhile must not lose more.
 func (v *dueVerdict) isOutdated() bool {
 	now := v.partition.Config()
 	return now.RetentionMs != v.config.RetentionMs || now.RetentionBytes != v.config.RetentionBytes ||
-		now.CleanupDelete != v.config.CleanupDelete || metadata.IsHidden(v.partition.Topic())
+		now.CleanupDelete != v.config.CleanupDelete
 }
 
 // weight is how much of doomBatch v takes.
