@@ -52,7 +52,7 @@ func (v *dueVerdict) weight() int { return max(1, len(v.doom)) }
 // A docket collects the verdicts for one transaction.
 type docket struct {
 	verdicts []*dueVerdict
-	weight   int       // the sum of theirs
+	weight   int       // the sum of the verdicts' weights
 	since    time.Time // when the first one was added
 }
 

@@ -161,3 +161,31 @@ func TestAVerdictEndsWhenRetentionIsRaised(t *testing.T) {
 		t.Errorf("%v errors, though nothing is wrong", n)
 	}
 }
+
+// Two verdicts fill a transaction, and a third waits behind it. Meanwhile the operator raises the
+// retention of the other topics. The third verdict must not get into the next transaction.
+func TestAWaitingVerdictIsDroppedWhenRetentionIsRaised(t *testing.T) {
+	const segments = 67 // three verdicts do not fit into one transaction
+	s, ledger, all := startOverfull(t, 4, segments)
+	var raised []*replica.Partition
+	ledger.before = func(first []metadata.Expiry) {
+		ledger.before = func([]metadata.Expiry) {}
+		for _, p := range all {
+			if !slices.ContainsFunc(first, func(e metadata.Expiry) bool { return e.TopicPartition == p.Key() }) {
+				s.setRetentionBytes(p, 2000) // this keeps some of the segments
+				raised = append(raised, p)
+			}
+		}
+	}
+
+	s.tier.RetainOnce(t.Context())
+
+	if len(raised) < 2 {
+		t.Fatalf("the first transaction has left %d topics", len(raised))
+	}
+	for _, s.partition = range raised {
+		if len(s.live()) == 0 {
+			t.Errorf("%s has lost all segments after its retention was raised", s.partition.Topic())
+		}
+	}
+}

@@ -17,8 +17,8 @@ import (
 const (
 	// entriesKept is how long the ledger keeps an entry, unless Config.Undelete is longer.
 	entriesKept = 7 * 24 * time.Hour
-	// entriesPruned is how many old entries a transaction that adds some removes at most. That is
-	// more than one of retention adds.
+	// entriesPruned is how many old entries a transaction that adds some removes at most. It is
+	// above the 200 that a transaction of retention may add, so the table does not grow for ever.
 	entriesPruned = 1000
 	// WholeTopic is the Partition of an entry that tells of the deletion of a topic.
 	WholeTopic = -1
