@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"varve/internal/testwait"
+	"varve/internal/test/testwait"
 )
 
 // TestFullDisk: while the disk is full the log says so once, and counts what is missing. With room

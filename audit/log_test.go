@@ -13,7 +13,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"varve/internal/testwait"
+	"varve/internal/test/testwait"
 )
 
 const (

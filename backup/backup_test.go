@@ -21,7 +21,7 @@ import (
 	"go.uber.org/goleak"
 
 	"varve/backup"
-	"varve/internal/testpg"
+	"varve/internal/test/testpg"
 	"varve/metadata"
 	"varve/metadata/postgres"
 	"varve/tiering"

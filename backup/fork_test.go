@@ -8,7 +8,7 @@ import (
 	"github.com/google/uuid"
 
 	"varve/backup"
-	"varve/internal/testpg"
+	"varve/internal/test/testpg"
 	"varve/metadata"
 	"varve/tiering"
 )

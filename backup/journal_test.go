@@ -16,7 +16,7 @@ import (
 	"github.com/klauspost/compress/zstd"
 
 	"varve/backup"
-	"varve/internal/testfault"
+	"varve/internal/test/testfault"
 	"varve/metadata"
 	"varve/tiering"
 )

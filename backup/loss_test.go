@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"varve/backup"
-	"varve/internal/testpg"
+	"varve/internal/test/testpg"
 	"varve/metadata"
 	"varve/metadata/postgres"
 )

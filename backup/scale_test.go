@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"varve/backup"
-	"varve/internal/testpg"
+	"varve/internal/test/testpg"
 	"varve/metadata"
 	"varve/metadata/postgres"
 	"varve/tiering"

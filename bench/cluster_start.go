@@ -12,7 +12,7 @@ import (
 	"strings"
 
 	"varve/internal/pgserver"
-	"varve/internal/testcluster"
+	"varve/internal/test/testcluster"
 )
 
 // quickTier has uploads and local retention follow at once.

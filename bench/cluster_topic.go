@@ -10,7 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"varve/internal/testwait"
+	"varve/internal/test/testwait"
 )
 
 // createReplicated makes a topic with three replicas of each partition and min.insync.replicas=2,

@@ -10,7 +10,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"varve/internal/testwait"
+	"varve/internal/test/testwait"
 )
 
 const (

@@ -11,7 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"golang.org/x/sync/errgroup"
 
-	"varve/internal/testwait"
+	"varve/internal/test/testwait"
 )
 
 const (

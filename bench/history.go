@@ -16,7 +16,7 @@ import (
 	"github.com/google/uuid"
 	"github.com/twmb/franz-go/pkg/kadm"
 
-	"varve/internal/testwait"
+	"varve/internal/test/testwait"
 )
 
 // historyOptions are those of the measures with very many segments.

@@ -13,7 +13,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"varve/internal/testwait"
+	"varve/internal/test/testwait"
 )
 
 // fillBucket writes total bytes of batches to a new topic with one partition, and waits until its

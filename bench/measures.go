@@ -8,7 +8,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"varve/internal/testwait"
+	"varve/internal/test/testwait"
 )
 
 // A measure is one table of the results. One of its functions is set, and returns the figures of

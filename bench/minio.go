@@ -8,7 +8,7 @@ import (
 	"os"
 	"path/filepath"
 
-	"varve/internal/testminio"
+	"varve/internal/test/testminio"
 )
 
 // startVarveOnMinIO runs `varve broker` with a Postgres and a MinIO of its own, whose CPU is not

@@ -7,8 +7,8 @@ import (
 	"path/filepath"
 	"time"
 
-	"varve/internal/testcluster"
-	"varve/internal/testwait"
+	"varve/internal/test/testcluster"
+	"varve/internal/test/testwait"
 )
 
 // makeCertificate has Varve make a certificate for this machine, and returns its file.

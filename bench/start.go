@@ -3,7 +3,7 @@ package main
 import (
 	"time"
 
-	"varve/internal/testwait"
+	"varve/internal/test/testwait"
 )
 
 // start measures how long a user waits for the first acknowledged record: in the empty directory in

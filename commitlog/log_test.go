@@ -9,7 +9,7 @@ import (
 	"github.com/google/uuid"
 
 	"varve/commitlog/record"
-	"varve/internal/testwait"
+	"varve/internal/test/testwait"
 )
 
 var testTopic = uuid.MustParse("7b1f2a3c-0d4e-4f5a-8b6c-9d0e1f2a3b4c")

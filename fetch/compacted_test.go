@@ -8,7 +8,7 @@ import (
 
 	"varve/commitlog"
 	"varve/commitlog/record"
-	"varve/internal/testwait"
+	"varve/internal/test/testwait"
 )
 
 // TestTheBucketIsNoSubstituteForACompactedLog: the log is damaged. The bucket has a value there

@@ -9,7 +9,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
-	"varve/internal/testwait"
+	"varve/internal/test/testwait"
 	"varve/metadata"
 )
 

@@ -19,7 +19,7 @@ import (
 
 	"varve/commitlog"
 	"varve/commitlog/record"
-	"varve/internal/testwait"
+	"varve/internal/test/testwait"
 	"varve/metadata"
 	"varve/replica"
 )

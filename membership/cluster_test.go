@@ -10,9 +10,9 @@ import (
 
 	"github.com/google/uuid"
 
-	"varve/internal/testcluster"
-	"varve/internal/testpg"
-	"varve/internal/testwait"
+	"varve/internal/test/testcluster"
+	"varve/internal/test/testpg"
+	"varve/internal/test/testwait"
 	"varve/membership"
 	"varve/metadata"
 	"varve/metadata/postgres"

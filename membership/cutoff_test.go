@@ -3,7 +3,7 @@ package membership_test
 import (
 	"testing"
 
-	"varve/internal/testcluster"
+	"varve/internal/test/testcluster"
 )
 
 // TestOnlyOneBrokerIsCutOff: the network between broker 1 and Postgres breaks. Broker 2 fences

@@ -5,7 +5,7 @@ import (
 
 	"go.uber.org/goleak"
 
-	"varve/internal/testpg"
+	"varve/internal/test/testpg"
 )
 
 // TestMain: no goroutine of a Publisher or a Node outlives its Run.

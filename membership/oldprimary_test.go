@@ -5,8 +5,8 @@ import (
 	"strings"
 	"testing"
 
-	"varve/internal/testcluster"
-	"varve/internal/testpg"
+	"varve/internal/test/testcluster"
+	"varve/internal/test/testpg"
 )
 
 // TestTheOldPrimaryIsRefused: a standby has taken over, and nobody has stopped the old primary. A

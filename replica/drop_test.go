@@ -13,7 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"varve/commitlog"
-	"varve/internal/testwait"
+	"varve/internal/test/testwait"
 	"varve/internal/vfs"
 	"varve/metadata"
 )

@@ -13,7 +13,7 @@ import (
 	"varve/commitlog"
 	"varve/commitlog/record"
 	"varve/internal/config"
-	"varve/internal/testwait"
+	"varve/internal/test/testwait"
 	"varve/metadata"
 )
 

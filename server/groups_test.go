@@ -15,7 +15,7 @@ import (
 	"varve/coordinator/group"
 	"varve/coordinator/txn"
 	"varve/internal/config"
-	"varve/internal/testpg"
+	"varve/internal/test/testpg"
 	"varve/metadata"
 	"varve/metadata/postgres"
 )

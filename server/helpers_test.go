@@ -8,7 +8,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"varve/internal/testwait"
+	"varve/internal/test/testwait"
 	"varve/metadata"
 )
 

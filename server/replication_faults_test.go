@@ -15,7 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"varve/fetch"
-	"varve/internal/testwait"
+	"varve/internal/test/testwait"
 	"varve/metadata"
 )
 

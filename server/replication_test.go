@@ -13,7 +13,7 @@ import (
 
 	"varve/commitlog/record"
 	"varve/fetch"
-	"varve/internal/testwait"
+	"varve/internal/test/testwait"
 	"varve/metadata"
 )
 

@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"varve/commitlog/record"
-	"varve/internal/testpg"
+	"varve/internal/test/testpg"
 	"varve/tiering"
 )
 

@@ -16,7 +16,7 @@ import (
 
 	"varve/commitlog"
 	"varve/commitlog/record"
-	"varve/internal/testpg"
+	"varve/internal/test/testpg"
 	"varve/metadata"
 	"varve/tiering"
 )

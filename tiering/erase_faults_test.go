@@ -15,9 +15,9 @@ import (
 	"github.com/google/uuid"
 
 	"varve/commitlog"
-	"varve/internal/testcluster"
-	"varve/internal/testfault"
-	"varve/internal/testpg"
+	"varve/internal/test/testcluster"
+	"varve/internal/test/testfault"
+	"varve/internal/test/testpg"
 	"varve/metadata"
 	"varve/metadata/postgres"
 	"varve/tiering"

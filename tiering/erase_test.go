@@ -19,7 +19,7 @@ import (
 
 	"varve/commitlog"
 	"varve/commitlog/record"
-	"varve/internal/testpg"
+	"varve/internal/test/testpg"
 	"varve/metadata"
 	"varve/metadata/postgres"
 	"varve/tiering"

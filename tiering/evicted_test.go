@@ -12,7 +12,7 @@ import (
 
 	"github.com/google/uuid"
 
-	"varve/internal/testfault"
+	"varve/internal/test/testfault"
 	"varve/tiering"
 )
 

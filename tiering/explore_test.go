@@ -12,8 +12,8 @@ import (
 	"github.com/google/uuid"
 
 	"varve/commitlog"
-	"varve/internal/testfault"
-	"varve/internal/testpg"
+	"varve/internal/test/testfault"
+	"varve/internal/test/testpg"
 	"varve/metadata"
 	"varve/tiering"
 )

@@ -9,7 +9,7 @@ import (
 
 	"github.com/google/uuid"
 
-	"varve/internal/testfault"
+	"varve/internal/test/testfault"
 	"varve/metadata"
 	"varve/metadata/postgres"
 	"varve/tiering"

@@ -4,7 +4,7 @@ import (
 	"log/slog"
 	"testing"
 
-	"varve/internal/testpg"
+	"varve/internal/test/testpg"
 	"varve/tiering"
 )
 

@@ -4,7 +4,7 @@ import (
 	"testing"
 
 	"varve/internal/blame"
-	"varve/internal/testpg"
+	"varve/internal/test/testpg"
 	"varve/metadata"
 )
 

@@ -5,7 +5,7 @@ import (
 
 	"go.uber.org/goleak"
 
-	"varve/internal/testpg"
+	"varve/internal/test/testpg"
 )
 
 // No goroutine of a Manager or a Reader outlives its Run or Close.

@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"varve/commitlog/record"
-	"varve/internal/testminio"
+	"varve/internal/test/testminio"
 	"varve/metadata"
 	"varve/tiering"
 	"varve/tiering/minio"

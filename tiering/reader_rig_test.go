@@ -18,7 +18,7 @@ import (
 
 	"varve/commitlog"
 	"varve/commitlog/record"
-	"varve/internal/testwait"
+	"varve/internal/test/testwait"
 	"varve/metadata"
 	"varve/tiering"
 	"varve/tiering/file"

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"varve/internal/blame"
-	"varve/internal/testpg"
+	"varve/internal/test/testpg"
 	"varve/metadata"
 	"varve/tiering"
 )

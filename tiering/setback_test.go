@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"varve/internal/testpg"
+	"varve/internal/test/testpg"
 )
 
 // appendBeforeSetBack appends records while the broker's clock is far ahead. After a restart with a

@@ -22,7 +22,7 @@ import (
 	"varve/commitlog"
 	"varve/commitlog/record"
 	"varve/internal/config"
-	"varve/internal/testpg"
+	"varve/internal/test/testpg"
 	"varve/internal/vfs"
 	"varve/membership"
 	"varve/metadata"

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"varve/internal/blame"
-	"varve/internal/testpg"
+	"varve/internal/test/testpg"
 	"varve/tiering"
 )
 

@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"varve/commitlog/record"
-	"varve/internal/testfault"
-	"varve/internal/testpg"
+	"varve/internal/test/testfault"
+	"varve/internal/test/testpg"
 	"varve/metadata"
 	"varve/metadata/postgres"
 	"varve/tiering"

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"varve/internal/testpg"
+	"varve/internal/test/testpg"
 )
 
 // TestWhyIsWhatTheBrokerDoes: the answer follows the settings as a broker reads them.

@@ -24,7 +24,7 @@ import (
 
 	"varve/backup"
 	"varve/console"
-	"varve/internal/testwait"
+	"varve/internal/test/testwait"
 	"varve/metadata"
 	"varve/security"
 )

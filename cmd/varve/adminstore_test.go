@@ -5,7 +5,7 @@ import (
 	"errors"
 	"testing"
 
-	"varve/internal/testpg"
+	"varve/internal/test/testpg"
 	"varve/metadata/postgres"
 )
 

@@ -11,8 +11,8 @@ import (
 	"syscall"
 	"testing"
 
-	"varve/internal/testminio"
-	"varve/internal/testpg"
+	"varve/internal/test/testminio"
+	"varve/internal/test/testpg"
 	"varve/tiering"
 	"varve/tiering/buckettest"
 )

@@ -10,7 +10,7 @@ import (
 	"github.com/google/uuid"
 	"github.com/spf13/cobra"
 
-	"varve/internal/testpg"
+	"varve/internal/test/testpg"
 	"varve/metadata"
 )
 

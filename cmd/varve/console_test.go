@@ -24,8 +24,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"varve/internal/config"
-	"varve/internal/testpg"
-	"varve/internal/testwait"
+	"varve/internal/test/testpg"
+	"varve/internal/test/testwait"
 	"varve/metadata"
 	"varve/metadata/postgres"
 )

@@ -20,7 +20,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"varve/internal/testwait"
+	"varve/internal/test/testwait"
 )
 
 // oddRecords returns records of two partitions whose bytes a careless copy would change.

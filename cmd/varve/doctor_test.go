@@ -21,7 +21,7 @@ import (
 	"github.com/google/uuid"
 
 	"varve/internal/config"
-	"varve/internal/testpg"
+	"varve/internal/test/testpg"
 	"varve/metadata"
 	"varve/metadata/postgres"
 	"varve/tiering"

@@ -15,8 +15,8 @@ import (
 	"testing"
 	"time"
 
-	"varve/internal/testcluster"
-	"varve/internal/testpg"
+	"varve/internal/test/testcluster"
+	"varve/internal/test/testpg"
 )
 
 // inShell gives a line to a shell in which varve is this program. env is added to the environment.

@@ -9,7 +9,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"varve/internal/testpg"
+	"varve/internal/test/testpg"
 )
 
 // TestABrokerTriesRestores: drills find nothing wrong, until an object is deleted in the bucket.

@@ -10,7 +10,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"varve/internal/testfault"
+	"varve/internal/test/testfault"
 	"varve/metadata"
 )
 

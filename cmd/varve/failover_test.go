@@ -16,9 +16,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"varve/internal/testcluster"
-	"varve/internal/testpg"
-	"varve/internal/testwait"
+	"varve/internal/test/testcluster"
+	"varve/internal/test/testpg"
+	"varve/internal/test/testwait"
 )
 
 // TestPostgresFailsOverWithLoss: a standby takes over that does not know a topic. The brokers know

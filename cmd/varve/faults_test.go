@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"varve/internal/testfault"
+	"varve/internal/test/testfault"
 	"varve/tiering"
 )
 

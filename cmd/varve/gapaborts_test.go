@@ -14,7 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"varve/internal/testpg"
+	"varve/internal/test/testpg"
 )
 
 // TestAbortsOfAGapSurviveForksAndRestores: a damaged segment has the marker that aborts the record

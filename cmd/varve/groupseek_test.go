@@ -13,7 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"varve/internal/testpg"
+	"varve/internal/test/testpg"
 )
 
 // A safeCluster is a broker whose clients log in over TLS, and that writes backups all the time.

@@ -12,7 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"varve/internal/testpg"
+	"varve/internal/test/testpg"
 )
 
 // TestAFollowersDiskHealsTheBucket: somebody deletes the segments in the bucket. The leader keeps

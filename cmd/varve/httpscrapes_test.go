@@ -12,7 +12,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"varve/internal/testwait"
+	"varve/internal/test/testwait"
 )
 
 // beginScrape asks for the metrics, and reads no more of the answer than its beginning. A pipe has

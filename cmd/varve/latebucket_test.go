@@ -19,7 +19,7 @@ import (
 
 	"github.com/google/uuid"
 
-	"varve/internal/testpg"
+	"varve/internal/test/testpg"
 	"varve/tiering"
 	"varve/tiering/buckettest"
 )

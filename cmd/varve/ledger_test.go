@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"varve/internal/testfault"
+	"varve/internal/test/testfault"
 )
 
 // TestALongLedger: a topic has 50 removals, and then one more. The command lists the newest 50,

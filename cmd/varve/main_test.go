@@ -4,7 +4,7 @@ import (
 	"os"
 	"testing"
 
-	"varve/internal/testpg"
+	"varve/internal/test/testpg"
 )
 
 // asProgram in the environment makes the test binary be varve itself, for tests of processes.

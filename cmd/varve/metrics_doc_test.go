@@ -16,7 +16,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"varve/internal/config"
-	"varve/internal/testpg"
+	"varve/internal/test/testpg"
 )
 
 var update = flag.Bool("update", false, "write generated files anew")

@@ -11,9 +11,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"varve/internal/testcluster"
-	"varve/internal/testpg"
-	"varve/internal/testwait"
+	"varve/internal/test/testcluster"
+	"varve/internal/test/testpg"
+	"varve/internal/test/testwait"
 )
 
 // TestAcknowledgedRecordsSurviveFailover: a leader is cut off from Postgres alone, and the next one

@@ -19,7 +19,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"varve/internal/config"
-	"varve/internal/testpg"
+	"varve/internal/test/testpg"
 )
 
 // startHere is startBroker for a broker in this process. The program has only what it has logged.

@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"varve/internal/testpg"
+	"varve/internal/test/testpg"
 	"varve/metadata/postgres"
 )
 

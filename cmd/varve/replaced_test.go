@@ -21,9 +21,9 @@ import (
 
 	"varve/commitlog/record"
 	"varve/internal/config"
-	"varve/internal/testcluster"
-	"varve/internal/testpg"
-	"varve/internal/testwait"
+	"varve/internal/test/testcluster"
+	"varve/internal/test/testpg"
+	"varve/internal/test/testwait"
 	"varve/metadata"
 )
 

@@ -17,9 +17,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"varve/internal/testminio"
-	"varve/internal/testpg"
-	"varve/internal/testwait"
+	"varve/internal/test/testminio"
+	"varve/internal/test/testpg"
+	"varve/internal/test/testwait"
 )
 
 // TestTheBucketIsEnough: Postgres and all disks are lost. What is left is the bucket in a real

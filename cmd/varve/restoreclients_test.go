@@ -15,7 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kversion"
 
-	"varve/internal/testpg"
+	"varve/internal/test/testpg"
 )
 
 // TestAccessComesBackFromTheBucket: Postgres and all disks are lost. Afterwards a user logs in with

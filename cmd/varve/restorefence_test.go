@@ -18,8 +18,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"varve/internal/testfault"
-	"varve/internal/testpg"
+	"varve/internal/test/testfault"
+	"varve/internal/test/testpg"
 	"varve/metadata/postgres"
 	"varve/tiering"
 )

@@ -13,7 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"varve/backup"
-	"varve/internal/testpg"
+	"varve/internal/test/testpg"
 	"varve/metadata/postgres"
 )
 

@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"varve/backup"
-	"varve/internal/testfault"
-	"varve/internal/testpg"
+	"varve/internal/test/testfault"
+	"varve/internal/test/testpg"
 	"varve/metadata/postgres"
 )
 

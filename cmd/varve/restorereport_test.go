@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"varve/backup"
-	"varve/internal/testpg"
+	"varve/internal/test/testpg"
 )
 
 // TestARestoreNamesTheLossOfEachGroup: all disks are lost, and a group had read more than the

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"varve/internal/testpg"
+	"varve/internal/test/testpg"
 )
 
 // TestDeletingNobodyFails: an operator who mistypes a name must not believe that the user is locked

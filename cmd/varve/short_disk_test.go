@@ -13,9 +13,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"varve/internal/testcluster"
-	"varve/internal/testpg"
-	"varve/internal/testwait"
+	"varve/internal/test/testcluster"
+	"varve/internal/test/testpg"
+	"varve/internal/test/testwait"
 )
 
 // member is a broker of a test that is killed and started again on its disk.

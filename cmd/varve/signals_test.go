@@ -18,8 +18,8 @@ import (
 	"testing"
 	"time"
 
-	"varve/internal/testcluster"
-	"varve/internal/testpg"
+	"varve/internal/test/testcluster"
+	"varve/internal/test/testpg"
 	"varve/metadata/postgres"
 	"varve/tiering"
 	"varve/tiering/file"

@@ -15,7 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"varve/internal/config"
-	"varve/internal/testpg"
+	"varve/internal/test/testpg"
 	"varve/tiering"
 )
 

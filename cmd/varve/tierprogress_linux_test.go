@@ -11,7 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"golang.org/x/sys/unix"
 
-	"varve/internal/testpg"
+	"varve/internal/test/testpg"
 )
 
 // openTerminal returns a new terminal, and the screen on which its output can be read.

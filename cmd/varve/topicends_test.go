@@ -10,7 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"varve/internal/testpg"
+	"varve/internal/test/testpg"
 )
 
 // TestTransactionsOfRemovedRecords: records come back of two transactions that end in later

@@ -19,8 +19,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"varve/internal/testcluster"
-	"varve/internal/testpg"
+	"varve/internal/test/testcluster"
+	"varve/internal/test/testpg"
 )
 
 // forgotten is the key that these tests erase. Its records have it in their values, too.

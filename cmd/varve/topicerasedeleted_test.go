@@ -11,7 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"varve/commitlog/record"
-	"varve/internal/testpg"
+	"varve/internal/test/testpg"
 	"varve/metadata"
 	"varve/metadata/postgres"
 )

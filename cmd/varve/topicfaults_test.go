@@ -6,9 +6,9 @@ import (
 	"testing"
 	"time"
 
-	"varve/internal/testfault"
-	"varve/internal/testpg"
-	"varve/internal/testwait"
+	"varve/internal/test/testfault"
+	"varve/internal/test/testpg"
+	"varve/internal/test/testwait"
 )
 
 // An undoing is a command that makes a topic, and what the cluster has around it.

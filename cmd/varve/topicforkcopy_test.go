@@ -14,8 +14,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"varve/internal/config"
-	"varve/internal/testfault"
-	"varve/internal/testpg"
+	"varve/internal/test/testfault"
+	"varve/internal/test/testpg"
 	"varve/metadata"
 	"varve/metadata/postgres"
 )

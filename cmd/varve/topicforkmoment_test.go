@@ -10,7 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"varve/internal/testpg"
+	"varve/internal/test/testpg"
 )
 
 // TestAForkOfOldRecordsInTransactions: a job writes flights of half an hour ago in transactions,

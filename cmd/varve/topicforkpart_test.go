@@ -3,7 +3,7 @@ package main
 import (
 	"testing"
 
-	"varve/internal/testpg"
+	"varve/internal/test/testpg"
 )
 
 // forkBetweenBatches starts a cluster whose topic check is a fork of the first two batches of

@@ -18,7 +18,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"varve/internal/testpg"
+	"varve/internal/test/testpg"
 )
 
 // TestTheOnlyReplicaHasADamagedSegment: the batch at offset 4 rots before its upload. Later

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"varve/internal/testpg"
+	"varve/internal/test/testpg"
 )
 
 // A commandLine runs varve against a broker of its own.

@@ -10,7 +10,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"varve/internal/testpg"
+	"varve/internal/test/testpg"
 )
 
 // execute runs varve until it ends or ctx does.

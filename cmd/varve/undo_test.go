@@ -13,7 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"varve/internal/testpg"
+	"varve/internal/test/testpg"
 )
 
 // An operator gives commands to a broker that has the topic flights, with 30 records. None of them

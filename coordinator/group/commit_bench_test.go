@@ -10,7 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"varve/internal/testpg"
+	"varve/internal/test/testpg"
 )
 
 // BenchmarkCommits has the clients of 50 groups commit 10 partitions each, as fast as they are

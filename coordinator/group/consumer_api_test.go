@@ -13,7 +13,7 @@ import (
 
 	"varve/coordinator"
 	"varve/internal/config"
-	"varve/internal/testpg"
+	"varve/internal/test/testpg"
 	"varve/internal/wait"
 	"varve/metadata"
 )

@@ -14,7 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"golang.org/x/sync/errgroup"
 
-	"varve/internal/testpg"
+	"varve/internal/test/testpg"
 )
 
 var (

@@ -11,7 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"varve/coordinator"
-	"varve/internal/testwait"
+	"varve/internal/test/testwait"
 	"varve/metadata"
 	"varve/metadata/postgres"
 )

@@ -5,7 +5,7 @@ import (
 
 	"go.uber.org/goleak"
 
-	"varve/internal/testpg"
+	"varve/internal/test/testpg"
 )
 
 // No goroutine outlives Close.

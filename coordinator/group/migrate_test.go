@@ -10,7 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"varve/coordinator"
-	"varve/internal/testpg"
+	"varve/internal/test/testpg"
 )
 
 // oldConsumer is a consumer of the classic protocol that keeps its partitions in a rebalance

@@ -13,7 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"varve/e2e/compare"
-	"varve/internal/testcluster"
+	"varve/internal/test/testcluster"
 )
 
 // Super users of both brokers.

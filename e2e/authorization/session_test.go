@@ -14,7 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"varve/e2e/compare"
-	"varve/internal/testwait"
+	"varve/internal/test/testwait"
 )
 
 // A session is one user's connections to both brokers.

@@ -1,5 +1,5 @@
 // Package chaos kills a broker by SIGKILL again and again under load, and holds what clients saw
-// against the rules of internal/historycheck after every restart and at the end. It is a test
+// against the rules of internal/test/historycheck after every restart and at the end. It is a test
 // package:
 //
 //	go test -tags e2e ./e2e/chaos                     5 kills

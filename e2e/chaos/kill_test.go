@@ -13,8 +13,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"varve/internal/historycheck"
-	"varve/internal/testcluster"
+	"varve/internal/test/historycheck"
+	"varve/internal/test/testcluster"
 )
 
 var (

@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"varve/internal/testcluster"
+	"varve/internal/test/testcluster"
 )
 
 // An office has Kafka's tools for three brokers, which encrypt and want a password.

@@ -15,7 +15,7 @@ import (
 	"testing"
 	"time"
 
-	"varve/internal/testcluster"
+	"varve/internal/test/testcluster"
 )
 
 // A connectJob copies the lines of a file through a topic into a file, with Kafka's own connectors

@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"varve/internal/testcluster"
+	"varve/internal/test/testcluster"
 )
 
 var rounds = flag.Int("rounds", 10, "how often TestFirstSteps takes the first steps of each library, each time with "+

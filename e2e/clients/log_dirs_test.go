@@ -15,7 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"varve/internal/testcluster"
+	"varve/internal/test/testcluster"
 )
 
 // TestAPartitionMovesToAnotherDisk: kafka-reassign-partitions moves every replica of a partition to

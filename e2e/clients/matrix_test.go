@@ -13,7 +13,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"varve/internal/testcluster"
+	"varve/internal/test/testcluster"
 )
 
 var only = flag.String("client", "", "comma-separated names of the clients to run, all if empty")

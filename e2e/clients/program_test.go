@@ -16,8 +16,8 @@ import (
 	"testing"
 	"time"
 
-	"varve/internal/testcluster"
-	"varve/internal/testwait"
+	"varve/internal/test/testcluster"
+	"varve/internal/test/testwait"
 )
 
 // patience bounds one command of a client program. Several start at the same time, Java among them.

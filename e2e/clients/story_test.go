@@ -14,7 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"varve/internal/testwait"
+	"varve/internal/test/testwait"
 )
 
 // hows are the ways to produce: the codecs, in the order of their numbers, and with a producer id.

@@ -11,7 +11,7 @@ import (
 	"strings"
 	"testing"
 
-	"varve/internal/testcluster"
+	"varve/internal/test/testcluster"
 )
 
 var update = flag.Bool("update", false, "write the table of clients into docs/clients.md")

@@ -5,7 +5,7 @@ package cluster
 import (
 	"testing"
 
-	"varve/internal/testcluster"
+	"varve/internal/test/testcluster"
 )
 
 // TestPeersCut cuts a broker off from the other brokers; clients and Postgres still reach all of

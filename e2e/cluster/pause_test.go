@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"varve/internal/testcluster"
+	"varve/internal/test/testcluster"
 )
 
 // TestPause stops a broker by SIGSTOP and lets it go on: it wakes up believing what was so before.

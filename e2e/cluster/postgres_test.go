@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"varve/internal/testcluster"
+	"varve/internal/test/testcluster"
 )
 
 // cutFor is how long a broker is cut off: more than its session.

@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"varve/internal/testcluster"
+	"varve/internal/test/testcluster"
 )
 
 // TestPowerLoss cuts the power of one broker's machine, and of all at once: what their disks had

@@ -11,8 +11,8 @@ import (
 	"slices"
 
 	"varve/commitlog/record"
-	"varve/internal/historycheck"
-	"varve/internal/testcluster"
+	"varve/internal/test/historycheck"
+	"varve/internal/test/testcluster"
 )
 
 // compareReplicas stops the cluster cleanly and reads each replica's own log files.

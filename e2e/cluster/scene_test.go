@@ -20,9 +20,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"varve/internal/historycheck"
-	"varve/internal/testcluster"
-	"varve/internal/testminio"
+	"varve/internal/test/historycheck"
+	"varve/internal/test/testcluster"
+	"varve/internal/test/testminio"
 )
 
 var (

@@ -10,8 +10,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 
-	"varve/internal/historycheck"
-	"varve/internal/testcluster"
+	"varve/internal/test/historycheck"
+	"varve/internal/test/testcluster"
 )
 
 const (

@@ -20,7 +20,7 @@ import (
 	"github.com/chromedp/cdproto/runtime"
 	"github.com/chromedp/chromedp"
 
-	"varve/internal/testwait"
+	"varve/internal/test/testwait"
 )
 
 var pictures = flag.String("pictures", "", "directory for a picture of each page")

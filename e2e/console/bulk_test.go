@@ -11,7 +11,7 @@ import (
 	"github.com/chromedp/chromedp"
 	"github.com/chromedp/chromedp/kb"
 
-	"varve/internal/testwait"
+	"varve/internal/test/testwait"
 )
 
 // lastOrders is the view of the last 100 orders of partition 1, which fill two pages.

@@ -16,9 +16,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"varve/internal/testcluster"
-	"varve/internal/testpg"
-	"varve/internal/testwait"
+	"varve/internal/test/testcluster"
+	"varve/internal/test/testpg"
+	"varve/internal/test/testwait"
 )
 
 func TestMain(m *testing.M) { testcluster.Main(testpg.Main(m)) }

@@ -19,8 +19,8 @@ import (
 	"github.com/chromedp/chromedp/kb"
 	"github.com/twmb/franz-go/pkg/kadm"
 
-	"varve/internal/testcluster"
-	"varve/internal/testpg"
+	"varve/internal/test/testcluster"
+	"varve/internal/test/testpg"
 )
 
 // dragTheScrubber takes the slider at its right end, and lets go of it at a quarter of the history.

@@ -12,8 +12,8 @@ import (
 	"github.com/chromedp/chromedp"
 	"github.com/chromedp/chromedp/kb"
 
-	"varve/internal/testcluster"
-	"varve/internal/testwait"
+	"varve/internal/test/testcluster"
+	"varve/internal/test/testwait"
 )
 
 // An office is a broker with logins and ACLs, and an administrator's terminal.

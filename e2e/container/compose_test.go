@@ -11,7 +11,7 @@ import (
 	"strings"
 	"testing"
 
-	"varve/internal/testcluster"
+	"varve/internal/test/testcluster"
 )
 
 // TestContainers: somebody builds the image, and tries Varve with Compose. All addresses here are

@@ -11,7 +11,7 @@ import (
 	"syscall"
 	"testing"
 
-	"varve/internal/testcluster"
+	"varve/internal/test/testcluster"
 )
 
 // toolsVariable has the directory of the tools. It is set only inside the namespaces.

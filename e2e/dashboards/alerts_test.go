@@ -12,7 +12,7 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
-	"varve/internal/testcluster"
+	"varve/internal/test/testcluster"
 )
 
 // A story has the samples of two hours, one a minute, that must not set an alert off, and those

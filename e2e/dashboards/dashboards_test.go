@@ -11,7 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"varve/internal/testcluster"
+	"varve/internal/test/testcluster"
 )
 
 func TestMain(m *testing.M) { testcluster.Main(m) }

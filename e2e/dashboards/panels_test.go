@@ -11,7 +11,7 @@ import (
 	"strings"
 	"testing"
 
-	"varve/internal/testcluster"
+	"varve/internal/test/testcluster"
 )
 
 // variables puts in what Grafana would with "All" selected.

@@ -14,7 +14,7 @@ import (
 	"testing"
 	"time"
 
-	"varve/internal/testcluster"
+	"varve/internal/test/testcluster"
 )
 
 // patience is how long a step may take on a busy machine.

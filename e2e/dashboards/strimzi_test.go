@@ -12,7 +12,7 @@ import (
 	"strings"
 	"testing"
 
-	"varve/internal/testcluster"
+	"varve/internal/test/testcluster"
 )
 
 // These select what the queries of Strimzi's dashboards select, or group by. All but those on

@@ -11,9 +11,9 @@ import (
 	"path/filepath"
 	"testing"
 
-	"varve/internal/testcluster"
-	"varve/internal/testminio"
-	"varve/internal/testpg"
+	"varve/internal/test/testcluster"
+	"varve/internal/test/testminio"
+	"varve/internal/test/testpg"
 )
 
 func TestMain(m *testing.M) { os.Exit(testpg.Main(m).Run()) }

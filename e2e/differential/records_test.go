@@ -9,7 +9,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"varve/internal/testwait"
+	"varve/internal/test/testwait"
 )
 
 // A producer is an idempotent one, with the next sequence number for each partition that it wrote

@@ -11,7 +11,7 @@ import (
 
 	"varve/e2e/authorization"
 	"varve/e2e/compare"
-	"varve/internal/testwait"
+	"varve/internal/test/testwait"
 )
 
 // patience is how long an answer may take. No request of a sequence waits longer than a rebalance.

@@ -10,7 +10,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"varve/internal/testwait"
+	"varve/internal/test/testwait"
 )
 
 // A topic is one that the sequence made, or a name that it only heard of.

@@ -17,8 +17,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"varve/internal/historycheck"
-	"varve/internal/testcluster"
+	"varve/internal/test/historycheck"
+	"varve/internal/test/testcluster"
 )
 
 func TestMain(m *testing.M) { testcluster.Main(m) }

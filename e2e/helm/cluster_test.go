@@ -11,10 +11,10 @@ import (
 	"testing"
 	"time"
 
-	"varve/internal/testcluster"
-	"varve/internal/testminio"
-	"varve/internal/testpg"
-	"varve/internal/testwait"
+	"varve/internal/test/testcluster"
+	"varve/internal/test/testminio"
+	"varve/internal/test/testpg"
+	"varve/internal/test/testwait"
 )
 
 // TestSecureCluster: three pods with Secrets as docs/install.md makes them form a cluster that

@@ -17,7 +17,7 @@ import (
 	"testing"
 	"time"
 
-	"varve/internal/testcluster"
+	"varve/internal/test/testcluster"
 )
 
 const patience = time.Minute

@@ -11,7 +11,7 @@ import (
 	"testing"
 
 	"varve/internal/config"
-	"varve/internal/testcluster"
+	"varve/internal/test/testcluster"
 )
 
 // Sets of values. Every release needs required, and either secure or insecure.

@@ -13,7 +13,7 @@ import (
 	"sync"
 	"testing"
 
-	"varve/internal/testcluster"
+	"varve/internal/test/testcluster"
 )
 
 // The versions that the tests build. dpkg and rpm have to know that a release follows its

@@ -14,7 +14,7 @@ import (
 	"testing"
 	"time"
 
-	"varve/internal/testwait"
+	"varve/internal/test/testwait"
 )
 
 // patience bounds each command and each wait. No step of a newcomer may take longer.

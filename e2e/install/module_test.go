@@ -12,7 +12,7 @@ import (
 	"golang.org/x/mod/module"
 	"golang.org/x/mod/zip"
 
-	"varve/internal/testcluster"
+	"varve/internal/test/testcluster"
 )
 
 // published is what the repository is in the test, on the day of its publication.

@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"varve/internal/testwait"
+	"varve/internal/test/testwait"
 )
 
 // A newcomer has installed the package, is not root, and knows only the README.

@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"strings"
 
-	"varve/internal/testwait"
+	"varve/internal/test/testwait"
 )
 
 // standInForSystemd has the scripts of packages believe that systemd runs. The stand-in only notes

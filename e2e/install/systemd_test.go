@@ -12,7 +12,7 @@ import (
 	"syscall"
 	"testing"
 
-	"varve/internal/testwait"
+	"varve/internal/test/testwait"
 )
 
 // becomeSystemd makes systemd the first process of a machine. systemd must not change the host's

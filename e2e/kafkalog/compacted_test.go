@@ -15,7 +15,7 @@ import (
 	"github.com/google/uuid"
 
 	"varve/commitlog/record"
-	"varve/internal/testwait"
+	"varve/internal/test/testwait"
 )
 
 var compactedKinds = []kind{

@@ -12,7 +12,7 @@ import (
 
 	"github.com/google/uuid"
 
-	"varve/internal/testcluster"
+	"varve/internal/test/testcluster"
 )
 
 // emptiedBatch is a complaint that the tool has about what Kafka's own cleaner leaves, too: a batch

@@ -15,8 +15,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"varve/commitlog"
-	"varve/internal/testcluster"
-	"varve/internal/testwait"
+	"varve/internal/test/testcluster"
+	"varve/internal/test/testwait"
 )
 
 // A kafka is the reference Kafka whose log directory we write.

@@ -10,7 +10,7 @@ import (
 
 	"varve/commitlog"
 	"varve/commitlog/record"
-	"varve/internal/testwait"
+	"varve/internal/test/testwait"
 )
 
 // future is a timestamp that no retention of producers reaches (ms): 2096.

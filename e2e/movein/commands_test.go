@@ -8,7 +8,7 @@ import (
 	"regexp"
 	"strings"
 
-	"varve/internal/testcluster"
+	"varve/internal/test/testcluster"
 )
 
 // useCommandLine does a day's work with varve's commands on a cluster that is not Varve: they need

@@ -12,7 +12,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 
-	"varve/internal/testcluster"
+	"varve/internal/test/testcluster"
 )
 
 // mirrorTopics matches all topics that the test of MirrorMaker has in Kafka.

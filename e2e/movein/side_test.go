@@ -13,7 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"varve/internal/testcluster"
+	"varve/internal/test/testcluster"
 )
 
 // patience is how long a step may take on a busy machine.

@@ -11,7 +11,7 @@ import (
 	"strings"
 	"testing"
 
-	"varve/internal/testcluster"
+	"varve/internal/test/testcluster"
 )
 
 // A connectWorker is a distributed worker of Kafka Connect. All that it knows is in topics.

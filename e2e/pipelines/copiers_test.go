@@ -13,7 +13,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"varve/internal/testcluster"
+	"varve/internal/test/testcluster"
 )
 
 // TestCopiers runs org.apache.kafka.tools.TransactionalMessageCopier as Kafka's own system tests do

@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"varve/internal/testcluster"
+	"varve/internal/test/testcluster"
 )
 
 // TestFlink runs a Flink job that copies a topic with DeliveryGuarantee.EXACTLY_ONCE. Its process

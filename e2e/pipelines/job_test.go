@@ -8,7 +8,7 @@ import (
 	"path/filepath"
 	"testing"
 
-	"varve/internal/testcluster"
+	"varve/internal/test/testcluster"
 )
 
 // A job is a Java process that reads one topic and writes another.

@@ -8,8 +8,8 @@ import (
 	"testing"
 	"time"
 
-	"varve/internal/testcluster"
-	"varve/internal/testpg"
+	"varve/internal/test/testcluster"
+	"varve/internal/test/testpg"
 )
 
 func TestMain(m *testing.M) { testcluster.Main(testpg.Main(m)) }

@@ -8,8 +8,8 @@ import (
 	"path/filepath"
 	"testing"
 
-	"varve/internal/testcluster"
-	"varve/internal/testpg"
+	"varve/internal/test/testcluster"
+	"varve/internal/test/testpg"
 )
 
 // TestVersions: the oldest and the newest Postgres, as they come.

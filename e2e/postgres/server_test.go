@@ -10,8 +10,8 @@ import (
 	"strings"
 	"testing"
 
-	"varve/internal/testcluster"
-	"varve/internal/testpg"
+	"varve/internal/test/testcluster"
+	"varve/internal/test/testpg"
 )
 
 // The versions of Postgres, by their major numbers.

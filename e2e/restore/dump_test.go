@@ -12,8 +12,8 @@ import (
 	"testing"
 	"time"
 
-	"varve/internal/testcluster"
-	"varve/internal/testpg"
+	"varve/internal/test/testcluster"
+	"varve/internal/test/testpg"
 )
 
 // TestADumpIsJoined: pg_dump saves the database twice while the broker runs, before and after the

@@ -13,7 +13,7 @@ import (
 	"testing"
 	"time"
 
-	"varve/internal/testcluster"
+	"varve/internal/test/testcluster"
 )
 
 // pageMoment is the moment that the commands of the page name.

@@ -17,9 +17,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"varve/internal/historycheck"
-	"varve/internal/testcluster"
-	"varve/internal/testpg"
+	"varve/internal/test/historycheck"
+	"varve/internal/test/testcluster"
+	"varve/internal/test/testpg"
 )
 
 func TestMain(m *testing.M) { testcluster.Main(m) }

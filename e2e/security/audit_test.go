@@ -14,7 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"varve/audit"
-	"varve/internal/testcluster"
+	"varve/internal/test/testcluster"
 )
 
 // auditLog returns the file of a broker's audit log.

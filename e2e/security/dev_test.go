@@ -13,7 +13,7 @@ import (
 	"testing"
 	"time"
 
-	"varve/internal/testcluster"
+	"varve/internal/test/testcluster"
 )
 
 // A newcomer copies what `varve dev --secure` prints.

@@ -16,7 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"software.sslmate.com/src/go-pkcs12"
 
-	"varve/internal/testcluster"
+	"varve/internal/test/testcluster"
 )
 
 // A keystore is a certificate of the brokers with its key, in two files.

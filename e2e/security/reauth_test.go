@@ -12,7 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"varve/e2e/compare"
-	"varve/internal/testcluster"
+	"varve/internal/test/testcluster"
 )
 
 // TestLoginsExpire starts a broker with connections.max.reauth.ms. Clients are told how long their

@@ -20,9 +20,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/sasl/scram"
 
-	"varve/internal/testcluster"
-	"varve/internal/testminio"
-	"varve/internal/testpg"
+	"varve/internal/test/testcluster"
+	"varve/internal/test/testminio"
+	"varve/internal/test/testpg"
 )
 
 func TestMain(m *testing.M) { testcluster.Main(testpg.Main(m)) }

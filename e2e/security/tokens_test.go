@@ -14,7 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"github.com/twmb/franz-go/pkg/sasl/scram"
 
-	"varve/internal/testcluster"
+	"varve/internal/test/testcluster"
 )
 
 // checkTokens has alice make a delegation token with Kafka's tool. A Go client and a Java client do

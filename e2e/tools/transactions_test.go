@@ -16,7 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kversion"
 
 	"varve/commitlog/record"
-	"varve/internal/testcluster"
+	"varve/internal/test/testcluster"
 )
 
 // leaveTransactions makes the topic ledger, with a transaction that runs in partition 0, and one in

@@ -12,7 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"varve/internal/testcluster"
+	"varve/internal/test/testcluster"
 )
 
 // TestAbandonedOffsets: a producer sends offsets, and no records, and dies, and so does its

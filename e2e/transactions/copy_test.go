@@ -10,8 +10,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"varve/internal/historycheck"
-	"varve/internal/testcluster"
+	"varve/internal/test/historycheck"
+	"varve/internal/test/testcluster"
 )
 
 // TestCopyExactlyOnce: copiers of one group read a topic, write each record to another topic, and

@@ -20,7 +20,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"github.com/twmb/franz-go/pkg/kversion"
 
-	"varve/internal/testcluster"
+	"varve/internal/test/testcluster"
 )
 
 // The environment of a puppet: the cluster's addresses, its name, and whether it is an old client.

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"varve/internal/testcluster"
+	"varve/internal/test/testcluster"
 )
 
 // TestCommandLines gives the new build every sub-command of a release with all of its flags:

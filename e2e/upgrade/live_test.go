@@ -11,9 +11,9 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"varve/internal/historycheck"
-	"varve/internal/testcluster"
-	"varve/internal/testwait"
+	"varve/internal/test/historycheck"
+	"varve/internal/test/testcluster"
+	"varve/internal/test/testwait"
 )
 
 // liveTopic is what clients use while brokers are replaced, and how the names of their groups

@@ -10,7 +10,7 @@ import (
 	"strings"
 	"testing"
 
-	"varve/internal/testcluster"
+	"varve/internal/test/testcluster"
 )
 
 // TestMetricNames wants each metric of a release to be there with its type and labels: alarms and

@@ -15,8 +15,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"varve/internal/testcluster"
-	"varve/internal/testpg"
+	"varve/internal/test/testcluster"
+	"varve/internal/test/testpg"
 )
 
 // TestSettingsFile starts a broker of the new build with the deploy/varve.yaml of each release.

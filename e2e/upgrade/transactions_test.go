@@ -7,7 +7,7 @@ import (
 	"path/filepath"
 	"strings"
 
-	"varve/internal/testcluster"
+	"varve/internal/test/testcluster"
 )
 
 // golden is a log that Apache Kafka wrote, with committed and aborted transactions in small

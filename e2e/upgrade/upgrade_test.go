@@ -5,7 +5,7 @@ package upgrade
 import (
 	"testing"
 
-	"varve/internal/testcluster"
+	"varve/internal/test/testcluster"
 )
 
 // TestUpgrade replaces the brokers of a release by the new build, goes back, and forward again, as

@@ -18,7 +18,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"varve/e2e/compare"
-	"varve/internal/testcluster"
+	"varve/internal/test/testcluster"
 )
 
 var against = flag.String("against", "varve", "varve, kafka, or HOST:PORT of a prepared broker")

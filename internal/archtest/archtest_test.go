@@ -41,7 +41,7 @@ func TestViolationsAreCaught(t *testing.T) {
 		{"the tier itself", "backup/x.go", `import "varve/tiering"`, "", ""},
 		{"a driver in cmd", "cmd/varve/x.go", `import "varve/metadata/postgres"`, "", ""},
 		{"a driver in a test", "server/x_test.go", `import "varve/metadata/postgres"`, "", ""},
-		{"a test helper", "server/x.go", `import "varve/internal/testpg"`, "imports internal/testpg", whyFree},
+		{"a test helper", "server/x.go", `import "varve/internal/test/testpg"`, "imports internal/test/testpg", whyFree},
 		{"an unknown room", "newroom/x.go", `import "varve/metadata"`, "unknown", "every room has its place"},
 		{"pgx", "coordinator/x.go", `import "github.com/jackc/pgx/v5"`, "imports github.com/jackc/pgx/v5",
 			"SQL lives in one place"},

@@ -29,9 +29,7 @@ const whyLeaves = "only cmd builds implementations; a room that imports one cann
 
 // free are the rooms that only tests and measurements use: they stand outside of the layers, and
 // nothing else imports them.
-var free = []string{"e2e", "bench", "internal/testpg", "internal/testminio", "internal/testcluster",
-	"internal/historycheck", "internal/archtest", "internal/lint", "internal/testwait",
-	"internal/testfault", "tiering/buckettest"}
+var free = []string{"e2e", "bench", "internal/test", "internal/archtest", "internal/lint", "tiering/buckettest"}
 
 const whyFree = "a helper of tests in the product would bring test servers and their licences with it"
 
@@ -44,8 +42,8 @@ type ban struct {
 }
 
 var bans = []ban{
-	{[]string{"github.com/jackc/"}, []string{"metadata/postgres", "migrations", "internal/testpg", "internal/pgserver"},
-		false,
+	{[]string{"github.com/jackc/"}, []string{"metadata/postgres", "migrations", "internal/test/testpg",
+		"internal/pgserver"}, false,
 		"SQL lives in one place, where the order of row locks and the fences are; a query elsewhere would escape both"},
 	{[]string{"github.com/golang-migrate/"}, []string{"metadata/postgres", "migrations"}, false,
 		"the schema has one owner, which also serializes migrations"},

@@ -15,7 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"varve/internal/testcluster"
+	"varve/internal/test/testcluster"
 )
 
 var askKafka = flag.Bool("kafka", false, "ask the reference Kafka anew which topic settings it takes "+

@@ -17,7 +17,7 @@ import (
 	"github.com/jackc/pgx/v5"
 	"go.uber.org/goleak"
 
-	"varve/internal/testwait"
+	"varve/internal/test/testwait"
 )
 
 // childDir makes this test binary start a server there, say so, and wait to be killed.

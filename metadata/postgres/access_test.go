@@ -7,7 +7,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"varve/internal/testpg"
+	"varve/internal/test/testpg"
 	"varve/metadata"
 )
 

@@ -3,7 +3,7 @@ package postgres_test
 import (
 	"testing"
 
-	"varve/internal/testpg"
+	"varve/internal/test/testpg"
 	"varve/metadata"
 )
 

@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"varve/internal/testpg"
+	"varve/internal/test/testpg"
 	"varve/metadata/postgres"
 )
 

@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"varve/internal/testpg"
+	"varve/internal/test/testpg"
 	"varve/metadata"
 	"varve/metadata/postgres"
 )

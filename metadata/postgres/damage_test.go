@@ -6,7 +6,7 @@ import (
 
 	"github.com/google/uuid"
 
-	"varve/internal/testpg"
+	"varve/internal/test/testpg"
 	"varve/metadata"
 	"varve/metadata/postgres"
 )

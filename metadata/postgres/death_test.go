@@ -7,7 +7,7 @@ import (
 
 	"github.com/google/uuid"
 
-	"varve/internal/testpg"
+	"varve/internal/test/testpg"
 	"varve/membership"
 	"varve/metadata"
 	"varve/metadata/postgres"

@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"varve/internal/testpg"
+	"varve/internal/test/testpg"
 	"varve/metadata"
 )
 

@@ -10,8 +10,8 @@ import (
 	"github.com/google/uuid"
 	"github.com/twmb/franz-go/pkg/kerr"
 
-	"varve/internal/testpg"
-	"varve/internal/testwait"
+	"varve/internal/test/testpg"
+	"varve/internal/test/testwait"
 	"varve/metadata"
 	"varve/metadata/postgres"
 )

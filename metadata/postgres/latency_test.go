@@ -8,7 +8,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"varve/internal/testpg"
+	"varve/internal/test/testpg"
 	"varve/membership"
 	"varve/metadata"
 	"varve/metadata/postgres"

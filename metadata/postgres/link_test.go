@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"varve/internal/testpg"
+	"varve/internal/test/testpg"
 	"varve/membership"
 	"varve/metadata"
 	"varve/metadata/postgres"

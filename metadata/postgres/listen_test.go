@@ -8,7 +8,7 @@ import (
 	"sync"
 	"testing"
 
-	"varve/internal/testpg"
+	"varve/internal/test/testpg"
 	"varve/membership"
 	"varve/metadata"
 )

@@ -13,7 +13,7 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/prometheus/client_golang/prometheus"
 
-	"varve/internal/testpg"
+	"varve/internal/test/testpg"
 	"varve/membership"
 	"varve/metadata"
 	"varve/metadata/postgres"

@@ -8,8 +8,8 @@ import (
 
 	"github.com/google/uuid"
 
-	"varve/internal/testpg"
-	"varve/internal/testwait"
+	"varve/internal/test/testpg"
+	"varve/internal/test/testwait"
 	"varve/metadata"
 	"varve/metadata/postgres"
 )

@@ -8,7 +8,7 @@ import (
 	"github.com/google/uuid"
 	"go.uber.org/goleak"
 
-	"varve/internal/testpg"
+	"varve/internal/test/testpg"
 	"varve/metadata"
 	"varve/metadata/postgres"
 )

@@ -9,8 +9,8 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"varve/internal/testpg"
-	"varve/internal/testwait"
+	"varve/internal/test/testpg"
+	"varve/internal/test/testwait"
 	"varve/membership"
 	"varve/metadata"
 	"varve/metadata/postgres"

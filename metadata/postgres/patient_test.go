@@ -6,8 +6,8 @@ import (
 	"testing"
 	"time"
 
-	"varve/internal/testpg"
-	"varve/internal/testwait"
+	"varve/internal/test/testpg"
+	"varve/internal/test/testwait"
 )
 
 // TestUploadsLeaveRoomForCommits: uploads are many, and all of them wait in Postgres. A transaction

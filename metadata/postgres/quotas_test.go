@@ -4,7 +4,7 @@ import (
 	"maps"
 	"testing"
 
-	"varve/internal/testpg"
+	"varve/internal/test/testpg"
 	"varve/metadata"
 )
 

@@ -9,7 +9,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
-	"varve/internal/testpg"
+	"varve/internal/test/testpg"
 	"varve/membership"
 	"varve/metadata"
 )

@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"varve/internal/testpg"
+	"varve/internal/test/testpg"
 )
 
 // Postgres's clock goes back by an hour, and the controller stays. With its next renewal the

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"varve/internal/testpg"
+	"varve/internal/test/testpg"
 	"varve/metadata"
 	"varve/metadata/postgres"
 	"varve/migrations"

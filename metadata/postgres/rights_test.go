@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"varve/internal/testpg"
+	"varve/internal/test/testpg"
 	"varve/metadata"
 	"varve/metadata/postgres"
 )

@@ -5,7 +5,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
-	"varve/internal/testpg"
+	"varve/internal/test/testpg"
 )
 
 // An upload ends while another leader is being elected. Its commit waits for the outcome, and is

@@ -9,7 +9,7 @@ import (
 	"github.com/google/uuid"
 	"github.com/prometheus/client_golang/prometheus"
 
-	"varve/internal/testpg"
+	"varve/internal/test/testpg"
 	"varve/membership"
 	"varve/metadata"
 )

@@ -7,7 +7,7 @@ import (
 	"path/filepath"
 	"testing"
 
-	"varve/internal/testpg"
+	"varve/internal/test/testpg"
 	"varve/metadata/postgres"
 )
 

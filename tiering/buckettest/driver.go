@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"varve/internal/testminio"
+	"varve/internal/test/testminio"
 	"varve/tiering"
 )
 

@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"varve/internal/testwait"
+	"varve/internal/test/testwait"
 	"varve/tiering"
 )
 

@@ -13,7 +13,7 @@ import (
 
 	"github.com/minio/minio-go/v7/pkg/credentials"
 
-	"varve/internal/testwait"
+	"varve/internal/test/testwait"
 	"varve/tiering"
 	"varve/tiering/buckettest"
 )

@@ -12,8 +12,8 @@ import (
 	"syscall"
 	"testing"
 
-	"varve/internal/testminio"
-	"varve/internal/testpg"
+	"varve/internal/test/testminio"
+	"varve/internal/test/testpg"
 )
 
 // A Cluster is n real broker processes with one Postgres and one bucket. The broker with

@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"varve/commitlog/record"
-	"varve/internal/testpg"
+	"varve/internal/test/testpg"
 	"varve/metadata"
 	"varve/tiering"
 )

@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"varve/internal/testwait"
+	"varve/internal/test/testwait"
 )
 
 // patience bounds how long a process may take to serve or to end.
