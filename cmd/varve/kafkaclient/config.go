@@ -60,12 +60,13 @@ type Source struct {
 // A Config says where the brokers are, and how to log in there.
 type Config struct {
 	Brokers []string // HOST:PORT
-	options []kgo.Opt
-	secure  bool // encrypts
-	login   bool
-	set     map[string]string // Kafka's client settings
+	// Warning is one line about a setting for TLS or SASL that has no effect; empty: there is none.
+	Warning string
 
-	adminURL string // empty: none was given
+	options  []kgo.Opt
+	protocol protocol
+	set      map[string]string // Kafka's client settings
+	adminURL string            // empty: none was given
 }
 
 // Read makes a Config of what a command was told. Its errors have nothing of a password.
@@ -80,9 +81,11 @@ func (s *Source) Read() (*Config, error) {
 		given[key] = value
 	}
 
+	set := trimValues(s.File)
+
 	// The environment and the profile fill in what -X has not said. With a file of settings, only
 	// the environment's addresses count, and its brokers only if the file names none.
-	brokers := firstGiven(s.Brokers, given["brokers"], s.File["bootstrap.servers"])
+	brokers := firstGiven(s.Brokers, given["brokers"], set["bootstrap.servers"])
 	if s.OnlyProfile {
 		fillIn(given, s.Profile)
 	}
@@ -95,27 +98,20 @@ func (s *Source) Read() (*Config, error) {
 	c.adminURL = given["admin.url"]
 
 	// What -X says wins over the file.
-	set := maps.Clone(s.File)
-	if set == nil {
-		set = map[string]string{}
-	}
-	if err := translate(given, set); err != nil {
+	var err error
+	if c.protocol, err = translate(given, set); err != nil {
 		return nil, err
 	}
-
-	var err error
 	c.set = set
-	c.options, err = Options(set)
-	protocol := strings.ToUpper(set["security.protocol"])
-	c.secure = strings.HasSuffix(protocol, "SSL")
-	c.login = strings.HasPrefix(protocol, "SASL_")
+	c.Warning = ignoredSetting(s.File, c.protocol)
+	c.options, err = c.protocol.options(set)
 	return c, err
 }
 
 // Login returns the name and the password with which the client logs in. Both are empty if it does
 // not.
 func (c *Config) Login() (name, password string) {
-	if !c.login {
+	if !c.protocol.sasl {
 		return "", ""
 	}
 	options, _ := security.ParseJAAS(c.set["sasl.jaas.config"]) // Read has refused what is wrong
@@ -187,18 +183,22 @@ func addresses(list string) []string {
 	return found
 }
 
-// translate adds to set, which has Kafka's client settings, what the short names of given say.
-func translate(given, set map[string]string) error {
-	protocol := strings.ToUpper(set["security.protocol"])
+// translate adds to set, which has Kafka's client settings, what the short names of given say. It
+// returns the protocol that results.
+func translate(given, set map[string]string) (protocol, error) {
+	p, err := parseProtocol(set)
+	if err != nil {
+		return p, err
+	}
 
 	// A file for TLS turns TLS on, unless tls.enabled says otherwise.
-	encrypts := strings.HasSuffix(protocol, "SSL") || given["tls.ca"]+given["tls.cert"]+given["tls.key"] != ""
+	p.tls = p.tls || given["tls.ca"]+given["tls.cert"]+given["tls.key"] != ""
 	switch enabled := strings.ToLower(given["tls.enabled"]); enabled {
 	case "":
 	case "true", "false":
-		encrypts = enabled == "true"
+		p.tls = enabled == "true"
 	default:
-		return fmt.Errorf("tls.enabled=%s: take true or false", enabled)
+		return p, fmt.Errorf("tls.enabled=%s: take true or false", enabled)
 	}
 
 	// A file goes into the settings as its text, and replaces the store that they may name.
@@ -206,34 +206,30 @@ func translate(given, set map[string]string) error {
 		"tls.key": "ssl.keystore.key"}
 	instead := map[string]string{"tls.ca": "ssl.truststore.location", "tls.cert": "ssl.keystore.location"}
 	for key, name := range files {
-		if path := given[key]; path != "" && encrypts {
+		if path := given[key]; path != "" && p.tls {
 			text, err := os.ReadFile(path)
 			if err != nil {
-				return fmt.Errorf("%s: %w", key, err)
+				return p, fmt.Errorf("%s: %w", key, err)
 			}
 			set[name] = string(text)
 			delete(set, instead[key])
 		}
 	}
-	if encrypts && (given["tls.cert"] == "") != (given["tls.key"] == "") {
-		return errors.New("tls.cert and tls.key belong together: give both")
+	if p.tls && (given["tls.cert"] == "") != (given["tls.key"] == "") {
+		return p, errors.New("tls.cert and tls.key belong together: give both")
 	}
 
-	// security.protocol says both in one word: whether the client logs in, and whether it encrypts.
-	login := translateLogin(given, set)
-	set["security.protocol"] = map[bool]string{true: "SASL_", false: ""}[login] +
-		map[bool]string{true: "SSL", false: "PLAINTEXT"}[encrypts]
-	return nil
+	p.sasl = translateLogin(given, set) || p.sasl
+	return p, nil
 }
 
-// translateLogin is translate for the name and password. It returns true if the client has to log
-// in.
+// translateLogin is translate for the name and password. It returns true if given names a user.
 func translateLogin(given, set map[string]string) bool {
 	if mechanism := given["sasl.mechanism"]; mechanism != "" {
 		set["sasl.mechanism"] = strings.ToUpper(mechanism)
 	}
 	if given["user"] == "" {
-		return strings.HasPrefix(strings.ToUpper(set["security.protocol"]), "SASL_")
+		return false
 	}
 
 	if set["sasl.mechanism"] == "" {

@@ -65,8 +65,8 @@ func TestHowToLogIn(t *testing.T) {
 		if (said == "") != (c.wrong == "") || !strings.Contains(said, c.wrong) || strings.Contains(said, "secret") {
 			t.Errorf("%s: %v, want %q", c.x, err, c.wrong)
 		}
-		if err == nil && (got.secure != c.secure || got.login != c.login) {
-			t.Errorf("%s: encrypts %v, logs in %v", c.x, got.secure, got.login)
+		if err == nil && (got.protocol.tls != c.secure || got.protocol.sasl != c.login) {
+			t.Errorf("%s: encrypts %v, logs in %v", c.x, got.protocol.tls, got.protocol.sasl)
 		}
 	}
 }

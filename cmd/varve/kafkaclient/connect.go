@@ -22,7 +22,7 @@ const answerTime = 15 * time.Second
 // addresses were asked, why none answers, and what to do. The caller closes the client.
 func (c *Config) Connect(ctx context.Context, options ...kgo.Opt) (*kgo.Client, error) {
 	options = append(options, kgo.SeedBrokers(c.Brokers...))
-	if !c.secure { // DialOverTLS has a bound of its own
+	if !c.protocol.tls { // DialOverTLS has a bound of its own
 		options = append(options, kgo.DialTimeout(dialTime))
 	}
 	client, err := kgo.NewClient(append(options, c.options...)...)
@@ -64,12 +64,12 @@ func (c *Config) why(err error) string {
 		return otherName.Error() + ". Use a name that the certificate has"
 	case errors.Is(err, kerr.SaslAuthenticationFailed):
 		return "the login is refused. Check user, password and sasl.mechanism"
-	case closed && !c.secure && !c.login:
+	case closed && !c.protocol.tls && !c.protocol.sasl:
 		return "it closes the connection. It may want encryption (-X tls.enabled=true), a login (-X user=NAME -X " +
 			"pass.file=FILE), or both: --command-config client.properties has all of it"
-	case closed && !c.secure:
+	case closed && !c.protocol.tls:
 		return "it closes the connection. It may want encryption: -X tls.enabled=true"
-	case closed && !c.login:
+	case closed && !c.protocol.sasl:
 		return "it closes the connection. It may want a login: -X user=NAME -X pass.file=FILE"
 	case isTimeout(err):
 		return "there is no answer in time. Check the address, and what stands between: a firewall, or a broker that " +

@@ -6,9 +6,9 @@ package kafkaclient
 import (
 	"context"
 	"crypto/tls"
+	"errors"
 	"fmt"
 	"net"
-	"strings"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -23,21 +23,25 @@ import (
 // name, as a client.properties has them. It ignores other settings. Its errors name the setting
 // that is wrong, and have nothing of a password.
 func Options(set map[string]string) ([]kgo.Opt, error) {
-	protocol := strings.ToUpper(set["security.protocol"])
+	set = trimValues(set)
+	p, err := parseProtocol(set)
+	if err != nil {
+		return nil, err
+	}
+	return p.options(set)
+}
+
+// options returns the options of a client that speaks p, with the certificates and login of set.
+func (p protocol) options(set map[string]string) ([]kgo.Opt, error) {
 	var options []kgo.Opt
-	switch protocol {
-	case "", "PLAINTEXT", "SASL_PLAINTEXT":
-	case "SSL", "SASL_SSL":
+	if p.tls {
 		certificates, err := certificatesOf(set)
 		if err != nil {
 			return nil, err
 		}
 		options = append(options, DialOverTLS(certificates.Client))
-	default:
-		return nil, fmt.Errorf("security.protocol=%s: take PLAINTEXT, SSL, SASL_PLAINTEXT or SASL_SSL", protocol)
 	}
-
-	if strings.HasPrefix(protocol, "SASL_") {
+	if p.sasl {
 		login, err := loginOf(set)
 		if err != nil {
 			return nil, err
@@ -77,7 +81,10 @@ func loginOf(set map[string]string) (sasl.Mechanism, error) {
 	switch mechanism {
 	case security.Plain, security.ScramSHA256, security.ScramSHA512:
 	default:
-		return nil, fmt.Errorf("sasl.mechanism=%s: take PLAIN, SCRAM-SHA-256 or SCRAM-SHA-512", mechanism)
+		return nil, invalidValue("sasl.mechanism", mechanism, "PLAIN, SCRAM-SHA-256 or SCRAM-SHA-512")
+	}
+	if set["sasl.jaas.config"] == "" && set["sasl.username"] != "" {
+		return nil, errors.New("sasl.username is a setting of librdkafka: use sasl.jaas.config, as Kafka's tools do")
 	}
 
 	options, err := security.ParseJAAS(set["sasl.jaas.config"])
