@@ -226,8 +226,6 @@ type errand interface {
 }
 
 // A runner runs errands.
-//
-//lint:allow interface-size the compiler finds an errand that somebody does not run
 type runner interface {
 	handOver(handOver) event
 	follow(follow) event

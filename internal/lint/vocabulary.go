@@ -150,16 +150,15 @@ func isLogger(x ast.Expr) bool {
 func (f *file) checkMessage(x ast.Expr) {
 	message, ok := literal(x)
 	if ok && len(message) > maxMessage {
-		f.add(logMessage, x, nil, "the message has %d characters, of %d: say the event, and the rest in attributes "+
-			"and hint",
-			len(message), maxMessage)
+		f.report(logMessage, f.line(x.Pos()), "the message has %d characters, of %d: say the event, and the rest in "+
+			"attributes and hint", len(message), maxMessage)
 	}
 }
 
 func (f *file) checkAttribute(x ast.Expr) {
 	key, ok := literal(x)
 	if ok && vocabulary[key] == "" {
-		f.add(logAttribute, x, nil, "the attribute %s is not in the vocabulary of internal/lint", key)
+		f.report(logAttribute, f.line(x.Pos()), "the attribute %s is not in the vocabulary of internal/lint", key)
 	}
 }
 
