@@ -35,15 +35,17 @@ var searched = []string{
 	"/usr/local/pgsql/bin",
 }
 
-// findBinaries chooses the programs for dataDir. If given names a directory, it takes those in it.
-// Otherwise it looks on this machine for the major version that made dataDir, or for the newest one
-// if dataDir is new. If there is none, it fetches the pinned version, once.
-func findBinaries(ctx context.Context, given, dataDir string, logger *slog.Logger) (binaries, error) {
-	want, err := dataMajor(dataDir)
-	if err != nil {
-		return binaries{}, err
-	}
+// Find returns the directory of the programs that Start would run in a new directory, with given
+// as Options.Binaries.
+func Find(ctx context.Context, given string) (string, error) {
+	b, err := findBinaries(ctx, given, 0, slog.New(slog.DiscardHandler))
+	return b.dir, err
+}
 
+// findBinaries chooses the programs. If given names a directory, it takes those in it. Otherwise it
+// looks on this machine for the wanted major version, or for the newest one if want is 0. If there
+// is none, it fetches the pinned version, once.
+func findBinaries(ctx context.Context, given string, want int, logger *slog.Logger) (binaries, error) {
 	if given != "" {
 		return givenBinaries(ctx, given, want)
 	}

@@ -40,6 +40,8 @@ type Options struct {
 	// Binaries is the directory of the programs to run, initdb and postgres. Empty: see the
 	// package.
 	Binaries string
+	// Settings are further settings of Postgres, each as name=value. They override this package's.
+	Settings []string
 }
 
 // Server is one running Postgres.
@@ -90,8 +92,11 @@ func Start(ctx context.Context, o Options) (*Server, error) {
 }
 
 func (s *Server) start(ctx context.Context) error {
-	var err error
-	if s.binaries, err = findBinaries(ctx, s.opt.Binaries, s.dataDir(), s.opt.Logger); err != nil {
+	major, err := dataMajor(s.dataDir())
+	if err != nil {
+		return err
+	}
+	if s.binaries, err = findBinaries(ctx, s.opt.Binaries, major, s.opt.Logger); err != nil {
 		return err
 	}
 	if err := s.initialize(ctx); err != nil {
@@ -168,7 +173,7 @@ func (s *Server) arguments() []string {
 	}
 
 	args := []string{"-D", s.dataDir()}
-	for _, setting := range []string{
+	for _, setting := range append([]string{
 		"port=" + strconv.Itoa(s.port),
 		"listen_addresses=127.0.0.1",
 		"unix_socket_directories=",
@@ -177,7 +182,7 @@ func (s *Server) arguments() []string {
 		"fsync=" + fsync,
 		"log_destination=stderr",
 		"logging_collector=off",
-	} {
+	}, s.opt.Settings...) {
 		args = append(args, "-c", setting)
 	}
 	return args

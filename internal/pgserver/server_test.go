@@ -270,7 +270,7 @@ func TestChooseBinaries(t *testing.T) {
 func TestGivenBinaries(t *testing.T) {
 	dir := t.TempDir()
 	given := start(t, dir).binaries
-	again, err := findBinaries(t.Context(), given.dir, t.TempDir(), nil)
+	again, err := findBinaries(t.Context(), given.dir, 0, nil)
 	if err != nil || again != given {
 		t.Errorf("%+v, %v", again, err)
 	}
@@ -278,11 +278,15 @@ func TestGivenBinaries(t *testing.T) {
 	if err := os.WriteFile(filepath.Join(data, "PG_VERSION"), []byte("9\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := findBinaries(t.Context(), given.dir, data, nil); err == nil ||
+	major, err := dataMajor(data)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if _, err := findBinaries(t.Context(), given.dir, major, nil); err == nil ||
 		!strings.Contains(err.Error(), "made by Postgres 9") {
 		t.Error(err)
 	}
-	if _, err := findBinaries(t.Context(), t.TempDir(), data, nil); err == nil {
+	if _, err := findBinaries(t.Context(), t.TempDir(), major, nil); err == nil {
 		t.Error("a directory without programs")
 	}
 }

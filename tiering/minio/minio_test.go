@@ -13,6 +13,7 @@ import (
 	"github.com/minio/minio-go/v7"
 	"github.com/minio/minio-go/v7/pkg/credentials"
 
+	"varve/internal/test/testenv"
 	"varve/tiering"
 	"varve/tiering/buckettest"
 )
@@ -22,7 +23,10 @@ var driver = buckettest.Driver{User: "MINIO_ROOT_USER", Password: "MINIO_ROOT_PA
 		return "minio://" + bucketAndPrefix + "?secure=false&endpoint=" + endpoint
 	}}
 
-func TestBucket(t *testing.T) { driver.Served(t) }
+func TestBucket(t *testing.T) {
+	testenv.CI(t)
+	driver.Served(t)
+}
 
 // TestStoresThatPeopleHave: the driver works with what each store can do.
 func TestStoresThatPeopleHave(t *testing.T) { driver.Mocked(t) }
@@ -31,8 +35,12 @@ func TestStoresThatPeopleHave(t *testing.T) { driver.Mocked(t) }
 func TestTroubles(t *testing.T) { driver.Troubles(t) }
 
 func TestClockOffAtStart(t *testing.T) { driver.ClockOffAtStart(t) }
-func TestOutage(t *testing.T)          { driver.Outage(t) }
-func TestUnavailable(t *testing.T)     { driver.Unavailable(t) }
+func TestOutage(t *testing.T) {
+	testenv.CI(t)
+	driver.Outage(t)
+}
+
+func TestUnavailable(t *testing.T) { driver.Unavailable(t) }
 
 func TestURL(t *testing.T) {
 	driver.WrongURLs(t, "minio://varve", "minio:///p?endpoint=SERVER", "minio://varve?endpoint=http://SERVER",
@@ -42,6 +50,7 @@ func TestURL(t *testing.T) {
 // TestAWrongClock: what is signed anew for the store's time passes for signed, by a real server
 // that takes a minute for no difference.
 func TestAWrongClock(t *testing.T) {
+	testenv.CI(t)
 	s := driver.Start(t)
 	transport, err := minio.DefaultTransport(false)
 	if err != nil {

@@ -13,6 +13,7 @@ import (
 
 	"github.com/minio/minio-go/v7/pkg/credentials"
 
+	"varve/internal/test/testenv"
 	"varve/internal/test/testwait"
 	"varve/tiering"
 	"varve/tiering/buckettest"
@@ -23,7 +24,10 @@ var driver = buckettest.Driver{User: "AWS_ACCESS_KEY_ID", Password: "AWS_SECRET_
 		return "s3://" + bucketAndPrefix + "?endpoint=" + url.QueryEscape("http://"+endpoint)
 	}}
 
-func TestBucket(t *testing.T) { driver.Served(t) }
+func TestBucket(t *testing.T) {
+	testenv.CI(t)
+	driver.Served(t)
+}
 
 // TestStoresThatPeopleHave: the driver works with what each store can do.
 func TestStoresThatPeopleHave(t *testing.T) { driver.Mocked(t) }
@@ -32,9 +36,13 @@ func TestStoresThatPeopleHave(t *testing.T) { driver.Mocked(t) }
 func TestTroubles(t *testing.T) { driver.Troubles(t) }
 
 func TestClockOffAtStart(t *testing.T) { driver.ClockOffAtStart(t) }
-func TestOutage(t *testing.T)          { driver.Outage(t) }
-func TestUnavailable(t *testing.T)     { driver.Unavailable(t) }
-func TestURL(t *testing.T)             { driver.WrongURLs(t, "s3:///prefix", "s3://varve?enpoint=http://SERVER") }
+func TestOutage(t *testing.T) {
+	testenv.CI(t)
+	driver.Outage(t)
+}
+
+func TestUnavailable(t *testing.T) { driver.Unavailable(t) }
+func TestURL(t *testing.T)         { driver.WrongURLs(t, "s3:///prefix", "s3://varve?enpoint=http://SERVER") }
 
 // TestKeysAreReplaced: nobody has to restart the broker for it.
 func TestKeysAreReplaced(t *testing.T) {
@@ -91,6 +99,7 @@ func TestNoCredentials(t *testing.T) {
 // TestPolicy: the policy of docs/object-stores.md is enough, and allows nothing outside of the
 // prefix.
 func TestPolicy(t *testing.T) {
+	testenv.CI(t)
 	page, err := os.ReadFile("../../docs/object-stores.md")
 	if err != nil {
 		t.Fatal(err)

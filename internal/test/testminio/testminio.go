@@ -43,9 +43,12 @@ const (
 	startTries = 3
 )
 
-// Start runs a server until the test ends.
+// Start runs a server until the test ends. The test has to declare a level above `make test`.
 func Start(t testing.TB) *Server {
 	t.Helper()
+	if testing.Short() {
+		t.Fatal("make test has no MinIO: begin this test with testenv.CI(t) or testenv.All(t)")
+	}
 	s, err := TryStart(t.TempDir())
 	if err != nil {
 		t.Fatal(err)

@@ -1,6 +1,6 @@
 // Package testpg gives tests a real Postgres: one server per test process, started by the first
 // test that asks, with the migrations applied once to a template database; each test gets a copy of
-// it that is dropped when the test ends. The server's files are in a temporary directory; it ends
+// it that is dropped when the test ends. The server's files are in testenv.Dir; it ends
 // with the process. A package whose TestMain runs Main(m) leaves no trace of it; else the next test
 // process removes what is left.
 //
@@ -26,6 +26,7 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"varve/internal/pgserver"
+	"varve/internal/test/testenv"
 	"varve/metadata/postgres"
 )
 
@@ -37,62 +38,56 @@ const (
 	timeout  = 2 * time.Minute // generous: the first start may fetch Postgres
 )
 
-// shared is the server of this process.
-var shared = sync.OnceValues(func() (*pgserver.Server, error) {
+// A sharedServer holds the databases of all tests of a process.
+type sharedServer struct {
+	*pgserver.Server
+	strategy string         // of CREATE DATABASE
+	idle     chan *pgx.Conn // to the database that no test has
+}
+
+var shared = sync.OnceValues(func() (*sharedServer, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), timeout)
 	defer cancel()
 
-	sweep()
-
-	// An earlier process with the same id may have left its files there. sweep does not
-	// touch them, as a process with that id is alive.
-	if err := os.RemoveAll(sharedDir()); err != nil {
+	o := pgserver.Options{Dir: filepath.Join(testenv.Dir(), "postgres"), NoSync: true, Binaries: binaries(),
+		Settings: []string{"max_connections=500", "autovacuum=off", "full_page_writes=off", "log_checkpoints=off"}}
+	if err := prepare(ctx, &o, 0); err != nil {
 		return nil, err
 	}
-
-	s, err := pgserver.Start(ctx, pgserver.Options{Dir: sharedDir(), NoSync: true, Binaries: binaries()})
+	server, err := pgserver.Start(ctx, o)
 	if err != nil {
 		return nil, err
 	}
 
-	// Run stops the server also if one of the next steps fails.
+	// Main stops the server also if one of the next steps fails.
+	s := &sharedServer{Server: server, idle: make(chan *pgx.Conn, 4)}
 	running.Store(s)
-	if err := admin(ctx, s, "CREATE DATABASE "+template); err != nil {
+
+	// Copying files takes half the time of logging each page, the default since Postgres 15.
+	if s.admin(ctx, "CREATE DATABASE "+template+" STRATEGY FILE_COPY") == nil {
+		s.strategy = " STRATEGY FILE_COPY"
+	} else if err := s.admin(ctx, "CREATE DATABASE "+template); err != nil {
 		return nil, err
 	}
-	if _, err := postgres.Migrate(ctx, inDatabase(s, template), "up", nil); err != nil {
-		return nil, err
-	}
-	return s, nil
+	_, err = postgres.Migrate(ctx, s.inDatabase(template), "up", nil)
+	return s, err
 })
 
 // running is the shared server once it runs.
-var running atomic.Pointer[pgserver.Server]
+var running atomic.Pointer[sharedServer]
 
-func sharedDir() string {
-	return filepath.Join(os.TempDir(), fmt.Sprintf("%s%d", dirPrefix, os.Getpid()))
-}
-
-// Runner runs the tests of a package, then stops the shared server. It is what
-// goleak.VerifyTestMain takes.
-type Runner struct{ m *testing.M }
-
-// Main returns the Runner of m, for TestMain.
-func Main(m *testing.M) Runner { return Runner{m} }
-
-// Run runs the tests and returns the exit code.
-func (r Runner) Run() int {
-	code := r.m.Run()
-
-	s := running.Load()
-	if s == nil {
+// Main is testenv.Main for a package that uses the shared server, which it stops in the end.
+func Main(m *testing.M) testenv.Runner {
+	return testenv.Main(testenv.Runner(func() int {
+		code := m.Run()
+		if s := running.Load(); s != nil {
+			if err := s.Stop(); err != nil {
+				fmt.Fprintln(os.Stderr, "stop the tests' Postgres:", err)
+				return max(code, 1)
+			}
+		}
 		return code
-	}
-	if err := errors.Join(s.Stop(), os.RemoveAll(sharedDir())); err != nil {
-		fmt.Fprintln(os.Stderr, "stop the tests' Postgres:", err)
-		return max(code, 1)
-	}
-	return code
+	}))
 }
 
 var databases atomic.Int64
@@ -120,7 +115,7 @@ func CreateDatabase(t testing.TB, options string) string {
 	ctx, cancel := context.WithTimeout(context.Background(), timeout)
 	defer cancel()
 	name := "test_" + strconv.FormatInt(databases.Add(1), 10)
-	if err := admin(ctx, s, "CREATE DATABASE "+name+" "+options); err != nil {
+	if err := s.admin(ctx, "CREATE DATABASE "+name+" "+options+s.strategy); err != nil {
 		t.Fatalf("create a database for the test: %v", err)
 	}
 
@@ -130,11 +125,11 @@ func CreateDatabase(t testing.TB, options string) string {
 
 		// A test may have left connections open, and without FORCE Postgres keeps a
 		// database that is in use.
-		if err := admin(ctx, s, "DROP DATABASE "+name+" WITH (FORCE)"); err != nil {
+		if err := s.admin(ctx, "DROP DATABASE "+name+" WITH (FORCE)"); err != nil {
 			t.Errorf("drop the test's database: %v", err)
 		}
 	})
-	return inDatabase(s, name)
+	return s.inDatabase(name)
 }
 
 // A Private server belongs to one test, which may stop and start it. Its URL stays the same.
@@ -159,6 +154,9 @@ func Server(t testing.TB) *Private {
 func ServerOf(t testing.TB, binaries string) *Private {
 	t.Helper()
 	p := &Private{t: t, opt: pgserver.Options{Dir: t.TempDir(), NoSync: true, Binaries: binaries}}
+	if err := prepare(t.Context(), &p.opt, reserve(t)); err != nil {
+		t.Fatal(err)
+	}
 	t.Cleanup(p.Stop)
 	p.Start()
 
@@ -302,7 +300,7 @@ func (p *Private) end(how func(*pgserver.Server) error) {
 	p.mu.server = nil
 }
 
-func inDatabase(s *pgserver.Server, name string) string {
+func (s *sharedServer) inDatabase(name string) string {
 	u, err := url.Parse(s.URL())
 	if err != nil {
 		panic(err) // pgserver made it
@@ -312,8 +310,25 @@ func inDatabase(s *pgserver.Server, name string) string {
 }
 
 // admin runs one statement outside of any test's database.
-func admin(ctx context.Context, s *pgserver.Server, sql string) error {
-	return execute(ctx, s.URL(), sql)
+func (s *sharedServer) admin(ctx context.Context, sql string) (err error) {
+	var conn *pgx.Conn
+	select {
+	case conn = <-s.idle:
+	default:
+		if conn, err = pgx.Connect(ctx, s.URL()); err != nil {
+			return err
+		}
+	}
+
+	if _, err := conn.Exec(ctx, sql); err != nil {
+		return errors.Join(err, conn.Close(ctx))
+	}
+	select {
+	case s.idle <- conn:
+		return nil
+	default:
+		return conn.Close(ctx)
+	}
 }
 
 // Exec changes the database at url behind everybody's back.
