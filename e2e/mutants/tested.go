@@ -75,14 +75,14 @@ var testedMistakes = []testedMistake{
 		[]edit{{"replica/partition.go",
 			`case currentLeaderEpoch >= 0 && currentLeaderEpoch < r.epoch:`,
 			`case false:`}}}},
-	{"cmd/varve", "TestImagesOfAnEarlierProcessAreIgnored", mistake{
+	{"internal/broker", "TestImagesOfAnEarlierProcessAreIgnored", mistake{
 		"a broker acts on images from before its registration",
-		[]edit{{"cmd/varve/broker.go",
+		[]edit{{"internal/broker/wire.go",
 			`if own == nil || node.Epoch() == 0 || own.Epoch < node.Epoch() {`,
 			`if own == nil {`}}}},
-	{"cmd/varve", "TestReplacedProcessStopsAcknowledging", mistake{
+	{"internal/cli", "TestReplacedProcessStopsAcknowledging", mistake{
 		"a process that was replaced keeps its partitions",
-		[]edit{{"cmd/varve/broker.go",
+		[]edit{{"internal/broker/wire.go",
 			`b.partitions.Deposed()`,
 			``}}}},
 	{"replica", "TestRecordsOfTheLastLeaderComeTooLate", mistake{

@@ -129,7 +129,7 @@ func (f *file) checkLayers(at ast.Node, to string) {
 	switch {
 	case inAny(to, free):
 		f.add(at, whyFree, "imports %s", to)
-	case named(to, leaves) && !inAny(f.dir, []string{"cmd"}) && room(f.dir) != room(to):
+	case named(to, leaves) && !inAny(f.dir, assemblers) && room(f.dir) != room(to):
 		f.add(at, whyLeaves, "imports %s", to)
 	case from == unranked || target == unranked:
 		f.add(at, "every room has its place in the layers: add it to internal/archtest and docs/architecture.md",

@@ -9,8 +9,15 @@ var layers = []struct {
 	prefix string
 	rank   int
 }{
-	{"cmd", 5},
-	{"server", 4}, {"console", 4}, {"backup", 4}, {"exporter", 4},
+	{"cmd", 14},
+	{"internal/cli", 13},
+	{"internal/broker", 12},
+	{"console", 11}, {"exporter", 11},
+	{"internal/httpapi", 10},
+	{"internal/admin", 9},
+	{"internal/kafkaops", 8}, {"internal/buckets", 8}, {"internal/authconfig", 8},
+	{"cmd/varve/movein", 7}, {"cmd/varve/clusterfile", 7}, {"cmd/varve/kafkaclient", 7},
+	{"server", 4}, {"backup", 4},
 	{"ingest", 3}, {"fetch", 3}, {"tiering", 3}, {"coordinator", 3},
 	{"replica", 2}, {"membership", 2}, {"security", 2}, {"quota", 2}, {"audit", 2},
 	{"commitlog", 1}, {"metadata", 1},
@@ -19,13 +26,17 @@ var layers = []struct {
 }
 
 const whyLayers = "a room imports only rooms below it (docs/architecture.md): what it needs from beside or above, it " +
-	"declares as an interface that cmd fills in"
+	"declares as an interface that internal/broker fills in"
 
 // leaves are implementations that only the binary and tests may choose: packages, or with a slash
 // at the end all packages below that directory.
 var leaves = []string{"metadata/postgres", "tiering/"}
 
-const whyLeaves = "only cmd builds implementations; a room that imports one cannot be tested with, or run on, another"
+// assemblers may import leaves.
+var assemblers = []string{"cmd", "internal/cli", "internal/broker", "internal/admin", "internal/buckets"}
+
+const whyLeaves = "only assemblers build implementations; " +
+	"a package that imports one cannot be tested with, or run on, another"
 
 // free are the rooms that only tests and measurements use: they stand outside of the layers, and
 // nothing else imports them.
@@ -51,12 +62,15 @@ var bans = []ban{
 		"each object store SDK stays in its driver, or its types and retries leak into the tier"},
 	{[]string{"github.com/minio/"}, []string{"tiering/minio"}, true,
 		"each object store SDK stays in its driver, or its types and retries leak into the tier"},
-	{[]string{"github.com/spf13/"}, []string{"cmd"}, true,
-		"configuration is read once, in cmd; rooms get a Config with documented fields"},
-	{[]string{module + "membership"}, []string{"cmd", "membership"}, true,
-		"this broker's membership has one user, the binary, which gives other rooms an image or a function"},
+	{[]string{"github.com/spf13/cobra", "github.com/spf13/cobra/", "github.com/spf13/pflag"}, []string{"internal/cli"},
+		true, "only commands know flags; other packages get a Config with documented fields"},
+	{[]string{"github.com/spf13/viper"}, []string{"internal/configfile"}, true,
+		"configuration is read in one place; other packages get a Config with documented fields"},
+	{[]string{module + "membership"}, []string{"internal/broker", "membership"}, true,
+		"this broker's membership has one user, which gives other packages an image or a function"},
 	{[]string{"net", "net/http"}, []string{"server", "cmd", "replica/transport", "metadata/postgres",
-		"internal/pgserver", "tiering/s3", "tiering/minio", "security", "console"}, true,
+		"internal/pgserver", "tiering/s3", "tiering/minio", "security", "console",
+		"internal/cli", "internal/broker", "internal/httpapi", "internal/buckets"}, true,
 		"connections belong to the server and the transport, which bound, time out and close them"},
 	{[]string{"log"}, nil, false,
 		"the standard logger is global and has no levels; rooms get a *slog.Logger"},
@@ -73,7 +87,7 @@ var fileCalls = set("Chmod", "Chown", "Chtimes", "Create", "CreateTemp", "Link",
 // pgserver keeps a private Postgres's directory; security reads certificates; audit appends to its
 // log, which others may move away.
 var fileRooms = []string{"internal/vfs", "tiering/file", "tiering/cache", "internal/pgserver", "security", "audit",
-	"cmd"}
+	"cmd", "internal/cli", "internal/configfile"}
 
 const whyFiles = "files are touched through internal/vfs, so that tests can lose power, fill the disk and fail a " +
 	"sync at any operation; a bucket driver that keeps objects in files joins fileRooms in internal/archtest"
@@ -112,7 +126,7 @@ var pure = []string{
 	"replica/role_leader.go",
 	"tiering/keys.go", "tiering/bundle.go", "tiering/chunks.go",
 	"commitlog/record/batch.go", "commitlog/record/walk.go", "commitlog/record/rewrite.go",
-	"cmd/varve/clusterfindings.go", "cmd/varve/clusterfile/plan.go", "console/gate.go",
+	"internal/admin/health/report.go", "cmd/varve/clusterfile/plan.go", "console/gate.go",
 }
 
 const whyPure = "pure rules take now as a parameter: the same state and event give the same effects, in tests and in " +

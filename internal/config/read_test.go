@@ -34,7 +34,7 @@ func TestEverySettingIsRead(t *testing.T) {
 		switch known := slices.Contains(idle, d.Name); {
 		case !known && !reads(d):
 			t.Errorf("nothing reads %s: fill a field of Broker (broker.go) or Topic (topic.go) from it, and have "+
-				"cmd/varve hand that to its room", d.Name)
+				"internal/broker hand that to its package", d.Name)
 		case known && reads(d):
 			t.Errorf("%s is read: take it off the idle ones", d.Name)
 		}

@@ -1,0 +1,158 @@
+package admin
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"math"
+	"text/tabwriter"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"varve/internal/textfmt"
+	"varve/metadata"
+)
+
+const (
+	// ShownRemovals is how many removals are listed without --all.
+	ShownRemovals = 50
+	// readRemovals is how many removed segments are read for that list. One entry of the ledger may
+	// tell of many of them, and these get no lines of their own.
+	readRemovals = 5000
+)
+
+// A TierReport is what JSON says of a topic's history.
+type TierReport struct {
+	Partitions []shownForecast `json:"partitions"`
+	Removals   []shownRemoval  `json:"removals"`
+	Erasures   []shownErasure  `json:"erasures"`
+	// MoreRemovals says that Removals has only the newest ones.
+	MoreRemovals bool `json:"more_removals"`
+}
+
+// A shownForecast says what the bucket has of a partition, and what goes next, there or on the
+// disks. Each end is one past the last offset.
+type shownForecast struct {
+	Partition int    `json:"partition"`
+	Segments  int    `json:"segments"` // in the bucket; 0: First and End say nothing
+	First     int64  `json:"first_offset"`
+	End       int64  `json:"end_offset"`
+	NextFirst int64  `json:"next_first_offset"`
+	NextEnd   int64  `json:"next_end_offset"`
+	When      string `json:"when"` // empty: no record is known that could go
+	Why       string `json:"why"`
+	// DisksUnknown says why the forecast is of the bucket alone. It is empty if it is not.
+	DisksUnknown string `json:"disks_unknown"`
+}
+
+type shownErasure struct {
+	Asked   time.Time  `json:"asked"`
+	By      string     `json:"by"`
+	Ended   *time.Time `json:"ended"` // nil: not yet
+	Receipt string     `json:"receipt"`
+}
+
+// An ExplainTask says what retention removes next of a topic, and prints its ledger.
+type ExplainTask struct {
+	Topic string `json:"topic"`
+	All   bool   `json:"all,omitempty"` // a broker of an older version refuses the field
+}
+
+func (*ExplainTask) Path() string { return "topics/explain" }
+
+func (t *ExplainTask) Do(ctx context.Context, at Environment) (any, error) {
+	if err := requireOnTopic(at.Caller, t.Topic, kmsg.ACLOperationDescribe); err != nil {
+		return nil, err
+	}
+	report := &TierReport{Partitions: []shownForecast{}, Removals: []shownRemoval{}, Erasures: []shownErasure{}}
+	if err := explainTier(ctx, at, t.Topic, t.All, report); err != nil {
+		return nil, err
+	}
+	return report, listErasures(ctx, at.Out, at.Store, t.Topic, report)
+}
+
+// explainTier prints the forecast and the removals of a topic, and adds them to report.
+func explainTier(ctx context.Context, at Environment, name string, all bool, report *TierReport) error {
+	store := at.Store
+	im, err := store.Snapshot(ctx)
+	if err != nil {
+		return err
+	}
+
+	ledger, err := store.LedgerOf(ctx, name)
+	if err != nil {
+		return err
+	}
+
+	// The ledger still says who has deleted a topic.
+	table := tabwriter.NewWriter(at.Out, 0, 0, 2, ' ', 0)
+	topic := im.ByName[name]
+	if topic == nil && len(ledger) == 0 {
+		return fmt.Errorf("there is no topic %q", name)
+	}
+	if topic == nil {
+		fmt.Fprintf(table, "there is no topic %s now\n", name)
+		report.addRemovals(table, removalLines(ledger[0].TopicID, ledger, nil), all)
+		return table.Flush()
+	}
+
+	// A forecast gives away the settings of retention.
+	if at.Caller.May(kmsg.ACLOperationDescribeConfigs, TopicResource(name)) {
+		if report.Partitions, err = forecastTopic(ctx, at, im, topic); err != nil {
+			return err
+		}
+		printForecasts(table, report.Partitions)
+	} else {
+		fmt.Fprintln(table, "what goes next is left out: that needs the right DESCRIBE_CONFIGS on the topic")
+	}
+
+	limit := readRemovals
+	if all {
+		limit = math.MaxInt32
+	}
+	removals, err := store.Removals(ctx, topic.ID, limit)
+	report.MoreRemovals = len(removals) == limit
+	report.addRemovals(table, removalLines(topic.ID, ledger, removals), all)
+	return errors.Join(err, table.Flush())
+}
+
+// forecastTopic returns a forecast for each partition of a topic.
+func forecastTopic(ctx context.Context, at Environment, im *metadata.Image, topic *metadata.Topic) ([]shownForecast, error) {
+	// Brokers decide about time by Postgres's clock, so the forecast takes that one, too.
+	sessions, err := at.Store.Sessions(ctx)
+	if err != nil {
+		return nil, err
+	}
+
+	// The cluster's defaults may have been changed while brokers run. Those go before the file.
+	settings := at.Cfg.WithDynamic(im.BrokerConfigs[metadata.NoBroker], nil).Topic(topic.Configs)
+	ask, end := at.Ask.orAsBroker(at.Cfg, im)
+	defer end()
+	f := Forecaster{Store: at.Store, Ask: ask, Topic: topic, Settings: settings, Now: sessions.Now}
+	return f.Forecast(ctx, topic.Partitions)
+}
+
+func printForecasts(table io.Writer, forecasts []shownForecast) {
+	fmt.Fprintln(table, "PARTITION\tIN THE BUCKET\tGOES NEXT\tWHEN\tWHY")
+	for _, f := range forecasts {
+		inBucket := "nothing"
+		if f.Segments > 0 {
+			inBucket = fmt.Sprintf("%s in %d segments", textfmt.OffsetRange(f.First, f.End), f.Segments)
+		}
+
+		next := "nothing"
+		switch {
+		case f.When != "":
+			next = textfmt.OffsetRange(f.NextFirst, f.NextEnd)
+		case f.DisksUnknown != "":
+			next = "not known"
+		}
+		fmt.Fprintf(table, "%d\t%s\t%s\t%s\t%s\n", f.Partition, inBucket, next, f.When, f.Why)
+	}
+
+	for _, sentence := range BlindSpots(forecasts) {
+		fmt.Fprintln(table, textfmt.Printable(sentence))
+	}
+}

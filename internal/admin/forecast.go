@@ -1,0 +1,215 @@
+package admin
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"varve/internal/authconfig"
+	"varve/internal/config"
+	"varve/metadata"
+	"varve/metadata/postgres"
+	"varve/replica/transport"
+	"varve/server"
+	"varve/tiering"
+)
+
+const (
+	// explainedSegments bounds how many segments of a partition are read to foresee retention.
+	explainedSegments = 1_000_000
+	// leadersTimeout is how long a forecast waits for the leaders to say what their disks have.
+	leadersTimeout = 5 * time.Second
+)
+
+// askBroker sends a request to a broker, as another broker would. It is safe for concurrent use.
+type askBroker func(context.Context, metadata.BrokerID, kmsg.Request) (kmsg.Response, error)
+
+// askAsBroker returns an askBroker that connects as a broker with the configuration cfg does. The
+// caller calls end when it has asked. If cfg does not allow that, each question fails.
+func askAsBroker(cfg *config.Broker, im *metadata.Image) (ask askBroker, end func()) {
+	dialer, err := authconfig.DialerAsBroker(cfg)
+	if err != nil {
+		return func(context.Context, metadata.BrokerID, kmsg.Request) (kmsg.Response, error) { return nil, err },
+			func() {}
+	}
+	brokers := transport.NewPeers(dialer, "varve-tier-explain", func() *metadata.Image { return im })
+	return brokers.Ask, brokers.Close
+}
+
+// orAsBroker returns ask, or the results of askAsBroker if ask is nil.
+func (ask askBroker) orAsBroker(cfg *config.Broker, im *metadata.Image) (_ askBroker, end func()) {
+	if ask != nil {
+		return ask, func() {}
+	}
+	return askAsBroker(cfg, im)
+}
+
+// A Forecaster foresees the retention of one topic, for the command and for the console.
+type Forecaster struct {
+	Store    *postgres.Store
+	Ask      askBroker
+	Topic    *metadata.Topic
+	Settings *config.Topic
+	Now      time.Time
+}
+
+// Forecast returns a forecast for each of partitions. A leader that does not answer is no error: the
+// forecast says so.
+func (f Forecaster) Forecast(ctx context.Context, partitions []*metadata.Partition) ([]shownForecast, error) {
+	// The leaders are asked first. A segment that leaves a disk meanwhile is in the bucket by then.
+	disks := f.askLeaders(ctx, partitions)
+
+	all := []shownForecast{}
+	for i, p := range partitions {
+		rows, err := f.Store.LiveSegments(ctx, p.TopicPartition, 0, explainedSegments)
+		if err != nil {
+			return nil, err
+		}
+
+		shown := shownForecast{Partition: int(p.TopicPartition.Partition), Segments: len(rows)}
+		if len(rows) > 0 {
+			shown.First = rows[0].BaseOffset
+			shown.End = rows[len(rows)-1].EndOffset
+		}
+		if err := disks[i].err; err != nil {
+			shown.DisksUnknown = err.Error()
+		}
+		if next, found := tiering.Foresee(f.Settings, p.LogStartOffset, rows, disks[i].disk, f.Now); found {
+			shown.NextFirst = next.First
+			shown.NextEnd = next.End
+			shown.When, shown.Why = describeForecast(next, f.Settings)
+		}
+		all = append(all, shown)
+	}
+	return all, nil
+}
+
+// A leaderDisk is what a leader has on its disk, or why that is not known.
+type leaderDisk struct {
+	disk *tiering.OnDisk
+	err  error
+}
+
+// askLeaders returns a leaderDisk for each of partitions. It asks each leader once, and all at the
+// same time.
+func (f Forecaster) askLeaders(ctx context.Context, partitions []*metadata.Partition) []leaderDisk {
+	ctx, cancel := context.WithTimeout(ctx, leadersTimeout)
+	defer cancel()
+
+	told := make([]leaderDisk, len(partitions))
+	led := map[metadata.BrokerID][]int{}
+	for i, p := range partitions {
+		if p.Leader == metadata.NoBroker {
+			told[i].err = errors.New("there is no leader, and retention waits for one")
+		} else {
+			led[p.Leader] = append(led[p.Leader], i)
+		}
+	}
+
+	var asking sync.WaitGroup
+	for leader, places := range led {
+		asking.Go(func() {
+			var numbers []int32
+			for _, i := range places {
+				numbers = append(numbers, partitions[i].TopicPartition.Partition)
+			}
+
+			answers, err := f.askLeader(ctx, leader, numbers)
+			for n, i := range places {
+				told[i].err = err
+				if err == nil {
+					told[i].disk, told[i].err = server.OnDiskOf(&answers[n])
+				}
+				if told[i].err != nil {
+					told[i].err = fmt.Errorf("broker %d has not said what its disk has: %w", leader, told[i].err)
+				}
+			}
+		})
+	}
+	asking.Wait()
+	return told
+}
+
+// askLeader returns a leader's answers about some partitions, in their order.
+func (f Forecaster) askLeader(ctx context.Context, leader metadata.BrokerID,
+	numbers []int32) ([]kmsg.DescribeProducersResponseTopicPartition, error) {
+	answer, err := f.Ask(ctx, leader, server.OnDiskRequest(f.Topic, numbers))
+	if err != nil {
+		return nil, err
+	}
+	topics := answer.(*kmsg.DescribeProducersResponse).Topics
+	if len(topics) != 1 || len(topics[0].Partitions) != len(numbers) {
+		return nil, errors.New("its answer is about other partitions")
+	}
+	return topics[0].Partitions, nil
+}
+
+// BlindSpots returns a sentence for each reason why forecasts know only the bucket.
+func BlindSpots(forecasts []shownForecast) (sentences []string) {
+	const named = 10
+	var reasons []string
+	partitions := map[string][]string{}
+	for _, f := range forecasts {
+		if f.DisksUnknown == "" {
+			continue
+		}
+		if partitions[f.DisksUnknown] == nil {
+			reasons = append(reasons, f.DisksUnknown)
+		}
+		partitions[f.DisksUnknown] = append(partitions[f.DisksUnknown], fmt.Sprint(f.Partition))
+	}
+
+	for _, reason := range reasons {
+		all := partitions[reason]
+		if len(all) > named {
+			all = append(all[:named], fmt.Sprintf("and %d more", len(all)-named))
+		}
+		sentences = append(sentences, fmt.Sprintf("of partition %s, only what the bucket has is foreseen: %s",
+			strings.Join(all, ", "), reason))
+	}
+	return sentences
+}
+
+// describeForecast says when the offsets of a forecast go, and why.
+func describeForecast(f tiering.Forecast, settings *config.Topic) (when, why string) {
+	switch {
+	case f.Held:
+		return "when they are committed", f.Reason + ": an open transaction or a replica that lags holds them"
+	case f.Reason != "":
+		return "at the next check", f.Reason
+	}
+
+	var times, reasons []string
+	if !f.At.IsZero() {
+		newest := "it has no record"
+		if f.Newest >= 0 {
+			newest = "its newest record is of " + time.UnixMilli(f.Newest).UTC().Format(time.RFC3339)
+		}
+		if f.Active {
+			newest += " so far"
+		}
+		times = append(times, f.At.Format(time.RFC3339))
+		reasons = append(reasons, "retention.ms: "+newest)
+	}
+	if f.MoreBytes > 0 {
+		more := fmt.Sprintf("when %.1f MB more are written", float64(f.MoreBytes)/1e6)
+		if f.Active {
+			more += " to later segments"
+		}
+		times = append(times, more)
+		reasons = append(reasons, "retention.bytes")
+	}
+
+	switch {
+	case len(times) > 0:
+		return strings.Join(times, ", or "), strings.Join(reasons, ", or ")
+	case settings.CleanupCompact:
+		return "when the log is compacted", "cleanup.policy: only the last record of each key stays"
+	}
+	return "never", "no setting removes it"
+}

@@ -1,0 +1,104 @@
+package admin
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"math"
+	"slices"
+
+	"varve/internal/config"
+	"varve/internal/textfmt"
+	"varve/metadata"
+)
+
+// The fork of a compacted topic shares the segments of one copy in the bucket, and stays compacted.
+// To its brokers it is a topic that was in the bucket before it got cleanup.policy=compact: they
+// load it onto their disks, compact it there, and upload a copy of its own in time.
+//
+// A copy has the last value of each key only as a whole. Its beginning lacks values in favour of
+// later ones.
+
+// checkBrokersForCopy refuses a compacted topic while a broker knows no copies. Until its upgrade
+// nobody uploads the records for which the command would wait.
+func checkBrokersForCopy(im *metadata.Image, settings *config.Topic) error {
+	for _, id := range slices.Sorted(maps.Keys(im.Brokers)) {
+		if settings.CleanupCompact && im.Brokers[id].Old() {
+			return fmt.Errorf("broker %d runs a version without copies of compacted topics: upgrade it first", id)
+		}
+	}
+	return nil
+}
+
+// hasCopy reports whether the bucket has the copy of a compacted log. It has that for a while after
+// the topic was set back to cleanup.policy=delete.
+func (p *forkedPartition) hasCopy() bool {
+	return slices.ContainsFunc(p.rows, func(s metadata.RemoteSegment) bool { return s.IsOfCopy() })
+}
+
+// followCopy fits a partition of a compacted topic to p.rows, which may be a newer copy than the
+// one in which the command has found its end. It fails if that copy lacks offsets.
+func (f *forkRun) followCopy(ctx context.Context, p *forkedPartition) error {
+	if !f.compacted {
+		return nil
+	}
+
+	// The copy may lack values in favour of records that came after the command began. So a fork
+	// that is to have all keys takes those records, too.
+	if n := len(p.rows); !p.cut && n > 0 && p.rows[n-1].EndOffset > p.end {
+		offset, _, err := p.moment.End(ctx, p.rows, p.end)
+		if err != nil {
+			return err
+		}
+		p.end = p.rows[n-1].EndOffset
+		if offset >= 0 {
+			p.end = offset
+			p.cut = true
+		}
+	}
+
+	// Retention may have taken the offsets that are missing.
+	if _, _, lacks := firstGap(p.rows, p.start, p.end); !lacks {
+		return nil
+	}
+	im, err := f.store.Snapshot(ctx)
+	if err != nil {
+		return err
+	}
+	is := im.Partition(p.TopicPartition)
+	if is == nil {
+		return fmt.Errorf("topic %s was deleted meanwhile", f.topic)
+	}
+	p.start = is.LogStartOffset
+	if from, to, lacks := firstGap(p.rows, p.start, p.end); lacks {
+		return fmt.Errorf("the copy in the bucket lacks offsets %s, so a fork could lack keys, or have deleted ones. "+
+			"A leader that has these records uploads a new copy", textfmt.OffsetRange(from, to))
+	}
+	return nil
+}
+
+// firstGap returns the first offsets in [start, end) that none of rows has. rows are by offset.
+func firstGap(rows []metadata.RemoteSegment, start, end int64) (from, to int64, found bool) {
+	from = start
+	for i := range rows {
+		if rows[i].BaseOffset > from {
+			return from, min(rows[i].BaseOffset, end), from < end
+		}
+		from = max(from, rows[i].EndOffset)
+	}
+	return from, end, from < end
+}
+
+// mayLackKeys reports whether compaction may have removed values of p in favour of records that the
+// fork does not get. In a dry run the moment may lie among records that are not uploaded yet.
+func (f *forkRun) mayLackKeys(p *forkedPartition) bool {
+	return f.compacted && (p.cut || p.more && f.until != math.MaxInt64)
+}
+
+// warnOfKeys says what compaction may have taken from the partitions that print has shown.
+func (f *forkRun) warnOfKeys() {
+	if slices.ContainsFunc(f.shown, func(r ShownRange) bool { return r.MayLackKeys }) {
+		f.say("topic %s is compacted: keys that were overwritten or deleted after these offsets may be missing in "+
+			"the fork, or have an earlier value. All other keys are as they were then", f.topic)
+	}
+}

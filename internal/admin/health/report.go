@@ -1,0 +1,289 @@
+// Package health reads the state of a cluster, from Postgres or from its brokers, and says what is
+// wrong with it and why.
+package health
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"time"
+
+	"varve/metadata"
+)
+
+// A State is what `varve cluster status` judges: an image, and what it does not show.
+type State struct {
+	Image *metadata.Image
+	// MinISR is min.insync.replicas of a topic with these overrides.
+	MinISR func(overrides map[string]string) int
+	// Sessions has for each broker when its session ends or ended, as far as that is known.
+	Sessions map[metadata.BrokerID]time.Time
+	// Trouble has for some live brokers what keeps them from using Postgres.
+	Trouble map[metadata.BrokerID]string
+	// ControllerLive reports whether the controller holds its lease.
+	ControllerLive bool
+	// transactions have been open for long, and hold their partitions back. Only brokers know them.
+	transactions []OpenTransaction
+}
+
+// Conditions of a broker.
+const (
+	BrokerLive     = "live"
+	brokerFenced   = "fenced"
+	brokerStopping = "shutting down"
+	brokerStopped  = "stopped"
+	BrokerCutOff   = "live, but kept from Postgres: " // and by what
+)
+
+// Conditions of a partition that is not healthy, the worst first.
+const (
+	Leaderless      = "leaderless"
+	UnderMinISR     = "under min ISR"
+	UnderReplicated = "under-replicated"
+)
+
+// A BrokerStatus is one broker in a report.
+type BrokerStatus struct {
+	ID       metadata.BrokerID `json:"id"`
+	Address  string            `json:"address"`
+	Rack     string            `json:"rack,omitempty"`
+	State    string            `json:"state"`
+	Since    *time.Time        `json:"since,omitempty"` // of a state other than live: when its session ended
+	Leads    int               `json:"leads"`
+	Replicas int               `json:"replicas"`
+}
+
+// A finding is one partition that is not as it should be, and why.
+type finding struct {
+	Topic     string              `json:"topic"`
+	Partition int32               `json:"partition"`
+	State     string              `json:"state"`
+	Leader    metadata.BrokerID   `json:"leader"`
+	Replicas  []metadata.BrokerID `json:"replicas"`
+	ISR       []metadata.BrokerID `json:"isr"`
+	MinISR    int                 `json:"minIsr"`
+	Why       []string            `json:"why"`
+}
+
+// A Report is the judgement. Under-replicated and under-min-ISR count leaderless partitions,
+// too, as Kafka's tools do.
+type Report struct {
+	ClusterID        string            `json:"clusterId"`
+	Version          int64             `json:"metadataVersion"` // -1: not known
+	Controller       metadata.BrokerID `json:"controller"`      // -1: none holds the lease
+	Brokers          []BrokerStatus    `json:"brokers"`
+	PartitionCount   int               `json:"partitions"`
+	Leaderless       int               `json:"leaderless"`
+	UnderMinISR      int               `json:"underMinIsr"`
+	UnderReplicated  int               `json:"underReplicated"`
+	Reassigning      int               `json:"reassigning"`
+	Healthy          bool              `json:"healthy"`
+	Findings         []finding         `json:"findings"`
+	ControllerReason string            `json:"controllerReason,omitempty"` // why there is none
+	OpenTransactions []OpenTransaction `json:"openTransactions,omitempty"`
+}
+
+// Evaluate makes the report of a state.
+func Evaluate(s State) Report {
+	im := s.Image
+	r := Report{ClusterID: im.ClusterID.String(), Version: im.Version, Controller: im.Controller,
+		Findings: []finding{}, OpenTransactions: s.transactions}
+
+	// The metadata names the last controller even when its lease has ended.
+	if im.Controller == metadata.NoBroker || !s.ControllerLive {
+		r.Controller = metadata.NoBroker
+		r.ControllerReason = "no broker holds the controller lease: " +
+			"a live broker takes it within seconds, if it reaches Postgres"
+	}
+
+	brokers := map[metadata.BrokerID]*BrokerStatus{}
+	for id, b := range im.Brokers {
+		brokers[id] = s.describeBroker(b)
+	}
+
+	for _, t := range im.Topics {
+		need := s.MinISR(t.Configs)
+		for _, p := range t.Partitions {
+			countRoles(brokers, p)
+			// A partition with fewer replicas than min.insync.replicas asks for needs all of them.
+			r.evaluatePartition(s, t.Name, p, min(need, SettledReplicas(p)))
+		}
+	}
+
+	// Maps have no order, and the same state has to give the same report.
+	for _, b := range brokers {
+		r.Brokers = append(r.Brokers, *b)
+	}
+	slices.SortFunc(r.Brokers, func(a, b BrokerStatus) int { return cmp.Compare(a.ID, b.ID) })
+	rank := map[string]int{Leaderless: 0, UnderMinISR: 1, UnderReplicated: 2}
+	slices.SortFunc(r.Findings, func(a, b finding) int {
+		return cmp.Or(cmp.Compare(rank[a.State], rank[b.State]), cmp.Compare(a.Topic, b.Topic),
+			cmp.Compare(a.Partition, b.Partition))
+	})
+
+	// A stopped or fenced broker does not count by itself. If it is missed, a partition has a
+	// finding.
+	r.Healthy = len(r.Findings) == 0 && r.Controller != metadata.NoBroker && len(s.Trouble) == 0
+	return r
+}
+
+// countRoles counts p for the broker that leads it, and for each broker that has a replica. Brokers
+// that are not in the image are left out.
+func countRoles(brokers map[metadata.BrokerID]*BrokerStatus, p *metadata.Partition) {
+	if b := brokers[p.Leader]; b != nil {
+		b.Leads++
+	}
+	for _, id := range p.Replicas {
+		if b := brokers[id]; b != nil {
+			b.Replicas++
+		}
+	}
+}
+
+// SettledReplicas is how many replicas p has apart from those that a reassignment is adding.
+func SettledReplicas(p *metadata.Partition) int { return len(p.Replicas) - len(p.Adding) }
+
+// evaluatePartition counts one partition, and adds a finding to r if something is wrong with it. need
+// is how many replicas have to be in sync.
+func (r *Report) evaluatePartition(s State, topic string, p *metadata.Partition, need int) {
+	r.PartitionCount++
+	if len(p.Adding)+len(p.Removing) > 0 {
+		r.Reassigning++
+	}
+
+	// Replicas that a reassignment is adding are not missed before they are in sync. So they do not
+	// stand in for others that are missing either.
+	settled := 0
+	for _, id := range p.ISR {
+		if !slices.Contains(p.Adding, id) {
+			settled++
+		}
+	}
+
+	// A partition may have several of these conditions. All are counted, and the worst one is its
+	// state.
+	f := finding{Topic: topic, Partition: p.TopicPartition.Partition, Leader: p.Leader, Replicas: p.Replicas,
+		ISR: p.ISR, MinISR: need}
+	if settled < SettledReplicas(p) {
+		r.UnderReplicated++
+		f.State = UnderReplicated
+	}
+	if len(p.ISR) < need {
+		r.UnderMinISR++
+		f.State = UnderMinISR
+	}
+	if p.Leader == metadata.NoBroker {
+		r.Leaderless++
+		f.State = Leaderless
+	}
+
+	switch f.State {
+	case "":
+		return
+	case Leaderless:
+		f.Why = s.whyLeaderless(p)
+	default:
+		f.Why = s.whyMissing(p)
+	}
+	r.Findings = append(r.Findings, f)
+}
+
+func (s State) describeBroker(b *metadata.Broker) *BrokerStatus {
+	st := &BrokerStatus{ID: b.ID, Address: fmt.Sprintf("%s:%d", b.Host, b.Port), Rack: b.Rack, State: BrokerLive}
+	switch {
+	case b.Fenced && b.InShutdown:
+		st.State = brokerStopped
+	case b.Fenced:
+		st.State = brokerFenced
+	case b.InShutdown:
+		st.State = brokerStopping
+	}
+
+	// A live broker renews its session all the time, so the time when it would end says nothing.
+	if since, ok := s.Sessions[b.ID]; ok && st.State != BrokerLive {
+		st.Since = &since
+	}
+
+	if cause := s.Trouble[b.ID]; cause != "" && st.State == BrokerLive {
+		st.State = BrokerCutOff + cause
+	}
+	return st
+}
+
+// whyLeaderless says what keeps each broker that could lead p from it, and what can be done.
+func (s State) whyLeaderless(p *metadata.Partition) []string {
+	var why []string
+
+	// Only in-sync and eligible replicas have every committed record, so only they can lead
+	// without loss.
+	for _, id := range slices.Concat(p.ISR, p.ELR) {
+		reason := s.whyReplica(p, id)
+		if reason == "" {
+			return []string{fmt.Sprintf("broker %d can lead and is about to be elected; if it stays so, %s", id,
+				"see the controller's log")}
+		}
+		why = append(why, reason)
+	}
+
+	in := fmt.Sprintf("ISR %v", p.ISR)
+	if len(p.ELR) > 0 {
+		in += fmt.Sprintf(", eligible %v", p.ELR)
+	}
+	return append(why, fmt.Sprintf("no in-sync replica is live: %s; if none comes back, elect uncleanly with "+
+		"kafka-leader-election --election-type unclean to rebuild from the bucket", in))
+}
+
+// whyMissing says why each replica outside of the ISR is not in it.
+func (s State) whyMissing(p *metadata.Partition) []string {
+	var why []string
+	if p.Recovery == metadata.Recovering {
+		why = append(why, fmt.Sprintf("broker %d rebuilds the partition from the bucket after an unclean election",
+			p.Leader))
+	}
+
+	for _, id := range p.Replicas {
+		if slices.Contains(p.ISR, id) {
+			continue
+		}
+		reason := s.whyReplica(p, id)
+		if reason == "" {
+			reason = fmt.Sprintf("broker %d is live and not in sync: it is catching up with broker %d, or cannot "+
+				"reach it (see its log)", id, p.Leader)
+		}
+		why = append(why, reason)
+	}
+
+	if len(why) == 0 {
+		why = []string{fmt.Sprintf("the topic has %d replicas, and min.insync.replicas asks for more in sync",
+			len(p.Replicas))}
+	}
+	return why
+}
+
+// whyReplica says what keeps broker id from serving its replica of p; empty: nothing that the
+// metadata shows.
+func (s State) whyReplica(p *metadata.Partition, id metadata.BrokerID) string {
+	b := s.Image.Brokers[id]
+	if b == nil {
+		return fmt.Sprintf("broker %d is not live: start it", id)
+	}
+
+	since := ""
+	if at, ok := s.Sessions[id]; ok {
+		since = " since " + at.UTC().Format(time.RFC3339)
+	}
+
+	i := slices.Index(p.Replicas, id)
+	switch {
+	case b.Fenced && b.InShutdown:
+		return fmt.Sprintf("broker %d is stopped%s: start it", id, since)
+	case b.Fenced:
+		return fmt.Sprintf("broker %d is fenced%s: start it", id, since)
+	case b.InShutdown:
+		return fmt.Sprintf("broker %d is shutting down", id)
+	case i >= 0 && i < len(p.Dirs) && !metadata.Electable(p, i, s.Image.Brokers):
+		return fmt.Sprintf("log directory %s of broker %d is not online: repair its disk and restart the broker, or "+
+			"let it come back with an empty one", p.Dirs[i], id)
+	}
+	return ""
+}

@@ -1,0 +1,349 @@
+package admin
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"text/tabwriter"
+	"time"
+
+	"github.com/google/uuid"
+	"github.com/schollz/progressbar/v3"
+	"golang.org/x/sync/errgroup"
+
+	"varve/internal/buckets"
+	"varve/internal/config"
+	"varve/internal/textfmt"
+	"varve/metadata"
+	"varve/metadata/postgres"
+	"varve/tiering"
+)
+
+const (
+	// copyConcurrency is how many segments are copied at a time. A store that does not copy by itself
+	// takes 64 MiB of memory for each.
+	copyConcurrency = 8
+	// copiesHeld is for how long segments stay that are being copied, renewed every copiesRenewed.
+	copiesHeld    = tiering.IntentGrace
+	copiesRenewed = 10 * time.Minute
+)
+
+// A recordsRestore is one run of varve topic restore --records. It brings back what retention and
+// DeleteRecords have removed from a topic that exists, as a topic of its own.
+type recordsRestore struct {
+	topic  string
+	as     string // name of the new topic
+	part   int    // which one comes back, from 1 on (removedParts)
+	dryRun bool
+	out    io.Writer
+	remote bool         // out leads to a caller of the API, who sees no bar
+	shown  []ShownRange // what comes back
+
+	cfg   *config.Broker
+	store *postgres.Store
+	ask   askBroker // nil: no broker does the task
+}
+
+func (r *recordsRestore) say(format string, args ...any) {
+	_, _ = fmt.Fprintf(r.out, format+"\n", args...)
+}
+
+func (r *recordsRestore) run(ctx context.Context) error {
+	im, err := r.store.Snapshot(ctx)
+	if err != nil {
+		return err
+	}
+	topic := im.ByName[r.topic]
+	if !topic.IsVisible() {
+		return fmt.Errorf("there is no topic %s. If it was deleted, restore it without --records", r.topic)
+	}
+
+	// Else it would come out after the wait for uploads.
+	if !r.dryRun {
+		if err := checkNewTopic(ctx, r.store, im, r.as); err != nil {
+			return err
+		}
+	}
+
+	ledger, err := r.store.LedgerOf(ctx, r.topic)
+	if err != nil {
+		return err
+	}
+	brokers := r.cfg.WithDynamic(im.BrokerConfigs[metadata.NoBroker], nil)
+	pending, err := r.awaitRemoved(ctx, brokers, topic, ledger)
+	if err != nil {
+		return err
+	}
+
+	within := UndeleteTime(r.cfg, im)
+	removed, err := r.store.Removed(ctx, topic.ID, within)
+	if err != nil {
+		return err
+	}
+
+	advice, err := r.adviseUploads(ctx, im, brokers, topic, ledger)
+	switch {
+	case err != nil:
+		return err
+	case advice != "" && len(removed) == 0 && !r.dryRun:
+		return errors.New(advice)
+	case advice != "":
+		r.say("%s", advice)
+		pending = true
+	}
+
+	// The copies of a compacted log have gaps by design, and choosePart tells of these.
+	if brokers.Topic(topic.Configs).RemoteStorage && !isOfCopy(removed) {
+		if err := r.nameGaps(ctx, topic, ledger, within, removed); err != nil {
+			return err
+		}
+	}
+
+	removed, others := choosePart(removed, r.part)
+	for _, line := range others {
+		r.say("%s", line)
+	}
+	if len(removed) == 0 && r.part > 1 {
+		return fmt.Errorf("the removed records of topic %s have no part %d: try --dry-run without --part",
+			r.topic, r.part)
+	}
+	if len(removed) == 0 && !pending {
+		return fmt.Errorf("the bucket has nothing that was removed from topic %s in the last %s (varve.undelete.ms)",
+			r.topic, within)
+	}
+	if err := printRemoved(r.out, topic, removed, ledger); err != nil {
+		return err
+	}
+	r.shown = removedRanges(removed)
+
+	if r.dryRun {
+		r.say("nothing was changed")
+		return nil
+	}
+	return r.restore(ctx, topic, removed, within)
+}
+
+// checkNewTopic returns why a topic cannot be made. Else that would come out when its segments are
+// there, perhaps after hours of copying.
+func checkNewTopic(ctx context.Context, store *postgres.Store, im *metadata.Image, name string) error {
+	if im.ByName[name] != nil {
+		return nameTaken(name)
+	}
+	assignment, err := metadata.Place(im.Brokers, 0, 1, 1, 0)
+	if err != nil {
+		return err
+	}
+	checked, err := store.CreateTopics(ctx, []metadata.NewTopic{{Name: name, Assignment: assignment}}, true)
+	if err != nil {
+		return err
+	}
+	return checked[0].Err
+}
+
+// UndeleteTime returns for how long what was removed stays: varve.undelete.ms as the cluster has it
+// now.
+func UndeleteTime(cfg *config.Broker, im *metadata.Image) time.Duration {
+	return cfg.WithDynamic(im.BrokerConfigs[metadata.NoBroker], nil).Undelete
+}
+
+// withoutOverlaps leaves out segments that have offsets of an earlier one. all are in the order of
+// partitions and offsets.
+func withoutOverlaps(all []postgres.Removal) (out []postgres.Removal) {
+	for _, s := range all {
+		if n := len(out); n > 0 && out[n-1].TopicPartition == s.TopicPartition && s.BaseOffset < out[n-1].EndOffset {
+			continue
+		}
+		out = append(out, s)
+	}
+	return out
+}
+
+// removedRanges returns a range for each row of segments without a gap.
+func removedRanges(removed []postgres.Removal) (ranges []ShownRange) {
+	for _, s := range removed {
+		partition := s.TopicPartition.Partition
+		if n := len(ranges); n == 0 || ranges[n-1].Partition != partition || ranges[n-1].End != s.BaseOffset {
+			ranges = append(ranges, ShownRange{Partition: partition, First: s.BaseOffset})
+		}
+		ranges[len(ranges)-1].End = s.EndOffset
+		ranges[len(ranges)-1].Bytes += s.LogBytes
+	}
+	return ranges
+}
+
+// printRemoved prints a line for each range of offsets that went for one reason.
+func printRemoved(out io.Writer, topic *metadata.Topic, removed []postgres.Removal,
+	ledger []postgres.LedgerEntry) error {
+	if len(removed) == 0 {
+		return nil
+	}
+
+	table := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
+	fmt.Fprintln(table, "PARTITION\tLOG BEGINS AT\tCOMES BACK\tMB\tREMOVED\tBY\tWHY")
+	for len(removed) > 0 {
+		n := 1
+		for n < len(removed) && wentTogether(removed[n-1], removed[n], ledger) {
+			n++
+		}
+		printRange(table, topic, removed[:n], ledger)
+		removed = removed[n:]
+	}
+	return table.Flush()
+}
+
+// printRange prints a line for segments that went together.
+func printRange(table io.Writer, topic *metadata.Topic, removed []postgres.Removal, ledger []postgres.LedgerEntry) {
+	first := removed[0]
+	last := removed[len(removed)-1]
+	bytes := int64(0)
+	for _, s := range removed {
+		bytes += s.LogBytes
+	}
+
+	partition := last.TopicPartition.Partition
+	b := causeOfSegment(last, ledger)
+	fmt.Fprintf(table, "%d\t%d\t%s\t%.1f\t%s\t%s\t%s\n", partition, topic.Partitions[partition].LogStartOffset,
+		textfmt.OffsetRange(first.BaseOffset, last.EndOffset), float64(bytes)/1e6, b.when, b.who, b.why)
+}
+
+// wentTogether returns true if b follows a, and went for the same reason.
+func wentTogether(a, b postgres.Removal, ledger []postgres.LedgerEntry) bool {
+	before := causeOfSegment(a, ledger)
+	after := causeOfSegment(b, ledger)
+	return a.TopicPartition == b.TopicPartition && a.EndOffset == b.BaseOffset && before.who == after.who &&
+		before.why == after.why
+}
+
+// restore copies segments of topic in the bucket, and makes a topic of the copies. They were
+// removed within the last time of within.
+func (r *recordsRestore) restore(ctx context.Context, topic *metadata.Topic, removed []postgres.Removal,
+	within time.Duration) error {
+	bucket, err := OpenOwnBucket(ctx, r.cfg, r.store)
+	if err != nil {
+		return err
+	}
+
+	id := uuid.New()
+	copies := make([]metadata.SegmentCopy, len(removed))
+	for i, s := range removed {
+		to := s.RemoteSegment
+		to.ID = uuid.New()
+		to.TopicPartition.TopicID = id
+		to.Shares = nil // the copy has objects of its own, also if this topic is a fork
+		copies[i] = metadata.SegmentCopy{From: s.RemoteSegment, To: to}
+	}
+
+	// Else it would come out when hours of copying are over.
+	later := laterSegments{topic, r.store, removed, within}
+	if err := checkEnds(ctx, bucket, copies, later); err != nil {
+		return buckets.Explain(err)
+	}
+
+	copies, err = r.copyAll(ctx, bucket, copies)
+	if err == nil {
+		err = r.endPartitions(ctx, bucket, copies, later)
+	}
+	if err != nil {
+		return fmt.Errorf("copying segments in the bucket: %w. No topic was made; you may repeat the command",
+			buckets.Explain(err))
+	}
+	if len(copies) == 0 {
+		return errors.New("the bucket has lost all of these records")
+	}
+
+	if err := r.store.RestoreRecords(ctx, r.as, copies); err != nil {
+		return whyNotMade(r.as, err)
+	}
+	r.say("topic %s has these records, and keeps them until you delete it", r.as)
+	r.say("to give a group its offsets there, as of a MOMENT before the removal: "+
+		"varve group seek GROUP --at-time-of MOMENT --topic %s --onto %s", r.topic, r.as)
+	return nil
+}
+
+// OpenOwnBucket opens the bucket of the cluster whose metadata is in store.
+func OpenOwnBucket(ctx context.Context, cfg *config.Broker, store *postgres.Store) (tiering.Bucket, error) {
+	if cfg.BucketURL == "" {
+		return nil, errors.New("varve.bucket.url is not set: give --config FILE, or VARVE_BUCKET_URL")
+	}
+	bucket, err := buckets.Open(ctx, cfg.BucketURL)
+	if err == nil {
+		err = buckets.CheckOwner(ctx, store, bucket)
+	}
+	if err != nil {
+		return nil, buckets.Explain(err)
+	}
+	return bucket, nil
+}
+
+// copyAll copies segments, and returns those that are there.
+func (r *recordsRestore) copyAll(ctx context.Context, bucket tiering.Bucket,
+	copies []metadata.SegmentCopy) (made []metadata.SegmentCopy, err error) {
+	all := int64(0)
+	for i := range copies {
+		all += copies[i].From.LogBytes
+	}
+	bar := NewBytesBar(all)
+	if r.remote {
+		bar = progressbar.DefaultBytesSilent(all)
+	}
+	defer func() { _ = bar.Finish() }() // it only draws
+
+	var renewed time.Time
+	told := time.Now()
+	for some := range slices.Chunk(copies, copyConcurrency) {
+		if time.Since(renewed) > copiesRenewed {
+			if err := r.store.KeepCopying(ctx, copies, copiesHeld); err != nil {
+				return nil, err
+			}
+			renewed = time.Now()
+		}
+
+		there, err := r.copySome(ctx, bucket, some)
+		if err != nil {
+			return nil, err
+		}
+		made = append(made, there...)
+		for i := range some {
+			_ = bar.Add64(some[i].From.LogBytes)
+		}
+
+		if r.remote && time.Since(told) >= uploadsProgressInterval {
+			r.say("%d of %d segments are copied", len(made), len(copies))
+			told = time.Now()
+		}
+	}
+	return made, nil
+}
+
+// copySome copies segments at the same time, and returns those that are there. It names the others,
+// which the bucket has lost.
+func (r *recordsRestore) copySome(ctx context.Context, bucket tiering.Bucket,
+	copies []metadata.SegmentCopy) (made []metadata.SegmentCopy, err error) {
+	lost := make([]error, len(copies))
+	work, ctx := errgroup.WithContext(ctx)
+	for i := range copies {
+		work.Go(func() (err error) {
+			copies[i].To, err = tiering.CopySegment(ctx, bucket, copies[i], r.as)
+			if tiering.IsLost(err) {
+				lost[i] = err
+				return nil
+			}
+			return err
+		})
+	}
+	if err := work.Wait(); err != nil {
+		return nil, err
+	}
+
+	for i, c := range copies {
+		if lost[i] == nil {
+			made = append(made, c)
+			continue
+		}
+		r.say("offsets %s of partition %d do not come back: %s", textfmt.OffsetRange(c.From.BaseOffset, c.From.EndOffset),
+			c.From.TopicPartition.Partition, textfmt.OneLine(lost[i]))
+	}
+	return made, nil
+}

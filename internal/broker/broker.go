@@ -1,0 +1,328 @@
+// Package broker assembles a broker from its settings, and starts and stops its parts in order.
+package broker
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"net"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/google/uuid"
+	"github.com/prometheus/client_golang/prometheus"
+
+	"varve/audit"
+	"varve/backup"
+	"varve/commitlog"
+	"varve/console"
+	"varve/coordinator/group"
+	"varve/coordinator/txn"
+	"varve/internal/config"
+	"varve/internal/httpapi"
+	"varve/internal/logging"
+	"varve/membership"
+	"varve/metadata"
+	"varve/metadata/postgres"
+	"varve/replica"
+	"varve/replica/transport"
+	"varve/tiering"
+	"varve/tiering/cache"
+)
+
+// leaveGrace bounds how long a broker that stops takes to hand its leaderships over, and then to
+// sign off from the cluster.
+const leaveGrace = 5 * time.Second
+
+// A broker holds all rooms of one process, built from its settings.
+type broker struct {
+	cfg          *config.Broker
+	log          *slog.Logger
+	reg          prometheus.Registerer
+	store        *postgres.Store
+	cluster      uuid.UUID
+	owner        tiering.Owner // of the bucket
+	clock        *postgres.Clock
+	publisher    *membership.Publisher
+	node         *membership.Node
+	dirs         []*commitlog.Dir
+	partitions   *replica.Manager
+	groups       *group.Coordinator
+	transactions *txn.Coordinator
+	peers        *peers // for what is answered at once
+	slowPeers    *peers // for what may take long: answers come in the order of the requests
+	tier         *tiering.Manager
+	reader       *tiering.Reader      // nil without a bucket
+	cache        *cache.Disk          // nil: none
+	backups      *backup.Writer       // nil: none
+	driller      *backup.Driller      // nil: there are no backups
+	restorable   *prometheus.GaugeVec // nil without a bucket
+	listeners    []*Listener
+	dialer       transport.Dialer                     // connects to other brokers
+	audit        *audit.Log                           // nil: none
+	refusals     *console.Refusals                    // nil: the console is switched off
+	adminStore   *adminStore                          // nil: the console is switched off
+	consolePipe  *consoleListenerPipe                 // nil: the console has no clients
+	end          context.CancelCauseFunc              // ends RunBroker
+	loseDir      atomic.Pointer[func(metadata.DirID)] // tells the cluster of a failed directory; nil before node
+	dynamic      atomic.Pointer[configOf]             // what current returned last
+}
+
+// configOf is the configuration that belongs to an image.
+type configOf struct {
+	image  *metadata.Image
+	config *config.Broker
+}
+
+// RunBroker serves until ctx ends. It creates those of topics that do not exist yet, and calls
+// ready with the address of the first listener once clients are served. web learns from it who the
+// cluster's users are. The metadata schema must be up to date.
+func RunBroker(ctx context.Context, cfg *config.Broker, log *slog.Logger, reg prometheus.Registerer, topics []NewTopic,
+	web *httpapi.Guard, ready func(addr net.Addr)) (err error) {
+	b := &broker{cfg: cfg, log: log, reg: reg}
+	ctx, b.end = context.WithCancelCause(ctx)
+	defer b.end(nil)
+	defer func() { err = errors.Join(err, b.close()) }()
+
+	if err := b.build(ctx); err != nil {
+		return UnlessCanceled(ctx, log, err)
+	}
+	node := b.node
+
+	// The publisher and the clock run longer than the server: while the broker hands its
+	// leaderships over, it has to see in the image who leads now.
+	background, stop := context.WithCancel(context.WithoutCancel(ctx))
+	var running sync.WaitGroup
+	defer running.Wait()
+	defer stop()
+	running.Go(func() { b.publisher.Run(background) })
+	running.Go(func() { b.clock.Run(background) })
+
+	if err := b.join(ctx, topics); err != nil {
+		return UnlessCanceled(ctx, log, err)
+	}
+
+	// The audit log comes after join, because its client takes the brokers' addresses from the
+	// image.
+	if err := b.openAudit(); err != nil {
+		return err
+	}
+	certificates := func() *config.Listener { return b.current().InterBroker }
+	// The image has the cluster's users by now.
+	web.View.Store(&httpapi.BrokerView{Access: b.access, Audit: b.audit, Certificates: certificates, Image: b.publisher.Image, Self: metadata.BrokerID(cfg.NodeID)})
+	if err := b.openConsole(web); err != nil {
+		return err
+	}
+
+	// The node keeps the session up from now on, also while the broker waits for its leaderships.
+	// Clients are served after that, so that the first ones find leaders.
+	session, end := context.WithCancel(background)
+	ended := make(chan struct{})
+	go func() { defer close(ended); node.Run(session) }()
+	b.awaitLeadership(ctx)
+	running.Go(func() { b.tier.Run(session) })
+	if b.backups != nil {
+		running.Go(func() { b.backups.Run(session) })
+		running.Go(func() { b.driller.Run(session) })
+	}
+	if b.restorable != nil {
+		running.Go(func() { b.measureRestorable(session, node.IsController) })
+	}
+	running.Go(func() { b.sweepTokens(session) })
+	running.Go(func() { b.sweepKept(session) })
+	running.Go(func() { b.eraser().Run(session) })
+	running.Go(b.export(session))
+
+	// The sockets have been open since build. A client that connects before serveAll runs waits
+	// for a moment, and is not refused.
+	ready(b.listeners[0].Socket.Addr())
+
+	// When ctx ends, this broker goes on serving until its leaderships are handed over.
+	serving, stopServing := context.WithCancel(background)
+	defer stopServing()
+	retired := context.AfterFunc(ctx, func() {
+		b.retire(background, node)
+		stopServing()
+	})
+	defer retired()
+	err = b.serveAll(serving, b.server(node))
+
+	// The node has to have ended before close signs this broker off (see membership.Node.Leave).
+	end()
+	<-ended
+	return errors.Join(endedBy(ctx), err)
+}
+
+// build makes all rooms. Nothing of it can be seen from outside but the listeners, which
+// answer nobody yet.
+func (b *broker) build(ctx context.Context) (err error) {
+	if err := b.open(ctx); err != nil {
+		return err
+	}
+
+	// The node registers the addresses of the listeners. With port 0 they are known only when the
+	// sockets are open.
+	if err := b.listen(); err != nil {
+		return err
+	}
+
+	if b.node, err = b.membership(); err != nil {
+		return err
+	}
+
+	// The log directories are open already. If one fails from here on, the cluster hears of it.
+	lose := b.node.LoseDir
+	b.loseDir.Store(&lose)
+	return b.wire(ctx, b.node)
+}
+
+// join makes this broker a member of the cluster, and creates topics. After an error, too, the
+// broker may be a member: close signs it off.
+func (b *broker) join(ctx context.Context, topics []NewTopic) error {
+	if err := b.node.Join(ctx); err != nil {
+		return fmt.Errorf("joining the cluster as node.id %d: %w", b.cfg.NodeID, err)
+	}
+	return b.createTopics(ctx, topics)
+}
+
+// retire gives up leaderships, and returns when the new leaders know that they lead. Meanwhile this
+// broker still serves, so that clients and followers hear from it who leads now.
+func (b *broker) retire(ctx context.Context, node *membership.Node) {
+	ctx, cancel := context.WithTimeout(ctx, leaveGrace)
+	defer cancel()
+
+	led := b.led()
+	if err := node.Retire(ctx); err != nil {
+		b.log.Warn("leaderships not handed over before the stop", "error", err,
+			"hint", "their partitions wait until the others notice that this broker is gone")
+		return
+	}
+
+	// Clients that still ask this broker hear from it who leads now. A broker that gave nothing
+	// up has nothing to tell, and may stop at once.
+	b.awaitHandOver(ctx)
+	if b.led() < led {
+		select {
+		case <-time.After(redirectDelay):
+		case <-ctx.Done():
+		}
+	}
+}
+
+// open waits for Postgres, connects to it, and opens the log directories.
+func (b *broker) open(ctx context.Context) error {
+	// kafka-configs may change these settings at any time, so the store asks for them when it
+	// needs them.
+	unclean := func(overrides map[string]string) bool { return b.current().Topic(overrides).UncleanLeaderElection }
+	undelete := func() time.Duration { return b.current().Undelete }
+	minISR := func(overrides map[string]string) int { return int(b.current().Topic(overrides).MinInsyncReplicas) }
+
+	err := withPostgres(ctx, b.log, func() (err error) {
+		// withPostgres repeats this function while Postgres is away. A store that is open already
+		// is kept.
+		if b.store == nil {
+			b.store, err = postgres.Open(ctx, postgres.Config{URL: b.cfg.MetadataURL, Unclean: unclean,
+				StandbyLag: b.cfg.MetadataStandbyLag, MinISR: minISR, Undelete: undelete,
+				Application: fmt.Sprintf("varve-%d", b.cfg.NodeID), Logger: b.logOf(logging.Metadata)})
+		}
+		if err == nil {
+			err = b.store.CheckRights(ctx)
+		}
+		if err == nil {
+			b.cluster, err = b.store.ClusterID(ctx)
+		}
+		if err == nil {
+			b.owner.Cluster = b.cluster
+			b.owner.Restore, err = b.store.RestoreID(ctx)
+		}
+		if err == nil && b.cfg.BucketURL == "" {
+			err = requireNoBucket(ctx, b.store, metadata.BrokerID(b.cfg.NodeID))
+		}
+		return err
+	})
+	if err != nil {
+		return err
+	}
+
+	if err := b.openDirs(); err != nil {
+		return err
+	}
+	b.clock = postgres.NewClock(ctx, b.store, b.logOf(logging.Metadata), b.reg)
+	b.publisher = membership.NewPublisher(b.store, b.logOf(logging.Membership), b.reg)
+	b.publisher.StandbyLag = b.cfg.MetadataStandbyLag
+	b.publisher.Self = metadata.BrokerID(b.cfg.NodeID)
+
+	b.recollect()
+	return nil
+}
+
+// current is the configuration with what was set dynamically.
+func (b *broker) current() *config.Broker {
+	im := b.publisher.Image()
+
+	// Requests ask for the configuration all the time, so it is made once for each image.
+	if c := b.dynamic.Load(); c != nil && c.image == im {
+		return c.config
+	}
+
+	next := b.cfg
+	all := im.BrokerConfigs[metadata.NoBroker]
+	own := im.BrokerConfigs[metadata.BrokerID(b.cfg.NodeID)]
+	if len(all) > 0 || len(own) > 0 {
+		next = b.cfg.WithDynamic(all, own)
+	}
+
+	b.dynamic.Store(&configOf{im, next})
+	return next
+}
+
+// close ends what was built, in reverse. Then it signs this broker off from the cluster. That tells
+// the others that the broker's logs hold all that it acknowledged.
+func (b *broker) close() error {
+	b.closeListeners()
+	if b.adminStore != nil { // calls of the API write to the audit log
+		b.adminStore.Close()
+	}
+	if b.audit != nil {
+		b.audit.Close()
+	}
+
+	// All rooms end before the logs are closed, which some of them use.
+	if b.groups != nil {
+		b.groups.Close()
+	}
+	if b.transactions != nil {
+		b.transactions.Close()
+		b.peers.others.Close()
+		b.slowPeers.others.Close()
+	}
+	if b.partitions != nil {
+		b.partitions.Close()
+	}
+	if b.reader != nil {
+		b.reader.Close()
+	}
+
+	b.cache.Close()
+	errs, clean := b.closeDirs()
+
+	// Signing off needs Postgres, so the store closes last.
+	if b.node != nil && b.node.Epoch() != 0 && clean {
+		ctx, cancel := context.WithTimeout(context.Background(), leaveGrace)
+		defer cancel()
+		if err := b.node.Leave(ctx); err != nil {
+			b.log.Warn("clean end not registered", "error", err,
+				"hint", "the broker counts as killed, and its logs are checked at the next start")
+		}
+	}
+	if b.store != nil {
+		b.store.Close()
+	}
+	return errors.Join(errs...)
+}
+
+
+// logOf returns the logger of a room.
+func (b *broker) logOf(room logging.Name) *slog.Logger { return logging.ForRoom(b.log, room) }

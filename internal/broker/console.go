@@ -1,0 +1,167 @@
+package broker
+
+import (
+	"context"
+	"crypto/tls"
+	"fmt"
+	"net"
+	"net/http"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"varve/cmd/varve/kafkaclient"
+	"varve/console"
+	"varve/internal/authconfig"
+	"varve/internal/config"
+	"varve/internal/httpapi"
+	"varve/metadata"
+	"varve/security"
+)
+
+// consoleDialTimeout bounds how long the console's connection to another broker may take to begin.
+const consoleDialTimeout = 3 * time.Second
+
+// passwordMechanisms are those by which a person can log in, the best first.
+var passwordMechanisms = []string{security.ScramSHA512, security.ScramSHA256, security.Plain}
+
+// openConsole puts the console and the API behind the door of the HTTP port, unless the console is
+// switched off.
+func (b *broker) openConsole(web *httpapi.Guard) error {
+	if !b.cfg.Console.Enabled {
+		web.Console.Store(new(http.NotFoundHandler()))
+		web.API.Store(new(http.NotFoundHandler()))
+		return nil
+	}
+	settings, err := consoleListener(b.cfg)
+	if err != nil {
+		return err
+	}
+
+	b.refusals = &console.Refusals{Log: b.audit}
+	cfg := console.Config{Broker: b.cfg.NodeID, Authorizer: authconfig.AuthorizerOf(b.cfg, b.access), Refusals: b.refusals,
+		Cluster: clusterFacts{b}}
+	if b.reader != nil {
+		cfg.Tier = tierFacts{b}
+	}
+
+	// Without a listener the gate stays closed, and its page says why.
+	if i := slices.IndexFunc(b.listeners, func(l *Listener) bool { return l.Cfg == settings }); i >= 0 {
+		l := b.listeners[i]
+		at, err := l.endpoint()
+		if err != nil {
+			return err
+		}
+		b.consolePipe = newConsoleListenerPipe(l)
+
+		// A loopback port with passwords for metrics is likely to be behind a proxy.
+		cfg.Gate = GateOf(b.cfg, l, at.Host, web.Loopback && web.Passwords == nil)
+		own := net.JoinHostPort(at.Host, strconv.Itoa(int(at.Port)))
+		cfg.Client = func(p console.Person) []kgo.Opt { return b.clientOf(p, l, own) }
+	}
+
+	pages := console.New(cfg)
+	b.adminStore = NewAdminStore(b.cfg.MetadataURL, fmt.Sprintf("varve-%d-api", b.cfg.NodeID))
+	web.Console.Store(new(http.Handler(pages)))
+	web.API.Store(new(pages.API(b.adminCalls())))
+	return nil
+}
+
+// consoleListener returns the listener by which the console's clients connect; nil: none is fit.
+// Unless the operator has named one, it prefers one with a login, and then one that is not for
+// brokers.
+func consoleListener(cfg *config.Broker) (best *config.Listener, err error) {
+	rank := func(l *config.Listener) (points int) {
+		if l.LogsIn() {
+			points += 2
+		}
+		if l.Name != cfg.InterBroker.Name {
+			points++
+		}
+		return points
+	}
+
+	named := strings.ToUpper(cfg.Console.Listener)
+	for i := range cfg.Listeners {
+		l := &cfg.Listeners[i]
+		if (named == "" || named == l.Name) && admitsPeople(l) && (best == nil || rank(l) > rank(best)) {
+			best = l
+		}
+	}
+	if best == nil && named != "" {
+		return nil, fmt.Errorf("varve.console.listener: %s has to be one of listeners, require no client "+
+			"certificate, and have SCRAM or PLAIN if it has logins", named)
+	}
+	return best, nil
+}
+
+// admitsPeople returns true if a client gets in at a listener with no more than a password.
+func admitsPeople(l *config.Listener) bool {
+	if l.Encrypted() && l.Value("ssl.client.auth") == "required" {
+		return false
+	}
+	takesPassword := func(mechanism string) bool { return slices.Contains(passwordMechanisms, mechanism) }
+	return !l.LogsIn() || slices.ContainsFunc(l.List("sasl.enabled.mechanisms"), takesPassword)
+}
+
+// GateOf returns the gate of a console whose clients connect by l, which advertises a host.
+// loopback says whether the HTTP port is meant for this machine only.
+func GateOf(cfg *config.Broker, l *Listener, host string, loopback bool) console.Gate {
+	return console.Gate{Listener: l.Cfg.Name, ListenerIP: l.Socket.Addr().(*net.TCPAddr).AddrPort().Addr().Unmap(),
+		ListenerChosen: cfg.Console.Listener != "", Login: l.Cfg.LogsIn(), Loopback: loopback && cfg.Console.Local,
+		Open: cfg.Console.Open, Hosts: append([]string{host}, cfg.Console.Hosts...),
+		PlaintextLogin: cfg.Console.PlaintextLogin, Proxy: cfg.Console.Proxy}
+}
+
+// clientOf returns the options of a client that acts as a person at the listener l. own is the
+// address that this broker advertises for l.
+func (b *broker) clientOf(p console.Person, l *Listener, own string) []kgo.Opt {
+	dial := func(ctx context.Context, network, address string) (net.Conn, error) {
+		if address == own {
+			return b.consolePipe.dial(ctx, p.Address)
+		}
+		dialer := &net.Dialer{Timeout: consoleDialTimeout}
+		if l.as.TLS == nil {
+			return dialer.DialContext(ctx, network, address)
+		}
+		host, _, _ := net.SplitHostPort(address) // the client has joined them
+		encrypting := tls.Dialer{NetDialer: dialer, Config: withoutCertificate(l.as.TLS.Client(host))}
+		return encrypting.DialContext(ctx, network, address)
+	}
+
+	options := []kgo.Opt{kgo.SeedBrokers(own), kgo.Dialer(dial)}
+	if l.as.SASL == nil {
+		return options
+	}
+	mechanism := mechanismFor(b.access().Users[p.User], l.as.SASL.Enabled)
+	return append(options, kgo.SASL(kafkaclient.Mechanism(mechanism, p.User, p.Password)))
+}
+
+// withoutCertificate returns a broker's TLS configuration for a client that is not the broker. With
+// the broker's certificate, a person would have the broker's rights.
+func withoutCertificate(ofBroker *tls.Config) *tls.Config {
+	anonymous := ofBroker.Clone()
+	anonymous.Certificates = nil
+	anonymous.GetClientCertificate = nil
+	return anonymous
+}
+
+// mechanismFor returns the best of a listener's mechanisms for a user with these credentials. If
+// none fits, it returns one by which the broker refuses the user.
+func mechanismFor(credentials map[metadata.SCRAMMechanism]metadata.SCRAMCredential, enabled []string) (chosen string) {
+	kinds := map[string]metadata.SCRAMMechanism{security.ScramSHA256: metadata.SCRAMSHA256,
+		security.ScramSHA512: metadata.SCRAMSHA512}
+	for _, mechanism := range passwordMechanisms {
+		if !slices.Contains(enabled, mechanism) {
+			continue
+		}
+		chosen = mechanism
+		if _, has := credentials[kinds[mechanism]]; has {
+			break
+		}
+	}
+	return chosen
+}

@@ -1,0 +1,159 @@
+package broker
+
+import (
+	"context"
+	"encoding/base64"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"varve/console"
+	"varve/internal/admin"
+	"varve/internal/admin/health"
+	"varve/metadata"
+)
+
+// leasesTimeout is how long the console's page of the cluster waits for Postgres.
+const leasesTimeout = 2 * time.Second
+
+// clusterFacts implements console.ClusterFacts.
+type clusterFacts struct{ b *broker }
+
+// Health implements console.ClusterFacts. It judges as varve cluster status does.
+func (f clusterFacts) Health(ctx context.Context, topic string) console.Health {
+	im := f.b.publisher.Image()
+	if t := im.ByName[topic]; t != nil {
+		narrowed := *im
+		narrowed.Topics = map[metadata.TopicID]*metadata.Topic{t.ID: t}
+		im = &narrowed
+	} else if topic != "" {
+		return console.Health{}
+	}
+
+	// Without Postgres, the image still says much. People look at this page just then.
+	ctx, cancel := context.WithTimeout(ctx, leasesTimeout)
+	defer cancel()
+	leases, err := f.b.store.Sessions(ctx)
+	hlt := healthOf(health.Evaluate(health.State{Image: im, MinISR: f.minISR(), Sessions: leases.Brokers,
+		Trouble: leases.Trouble, ControllerLive: err != nil || leases.Controller.After(leases.Now)}))
+	if err != nil {
+		hlt.Reasons = append(hlt.Reasons, "Postgres does not answer this broker, so this page may be out of "+
+			"date. The broker's log says more.")
+	}
+
+	hlt.ClusterID = base64.RawURLEncoding.EncodeToString(im.ClusterID[:]) // as clients see it
+	hlt.Topics = len(im.Topics)
+	return hlt
+}
+
+// MinISR returns what tells a topic's min.insync.replicas. It works out each value once, because
+// there may be thousands of topics.
+func (f clusterFacts) minISR() func(overrides map[string]string) int {
+	known := map[string]int{}
+	return func(overrides map[string]string) int {
+		own := overrides["min.insync.replicas"]
+		if _, found := known[own]; !found {
+			known[own] = int(f.b.current().Topic(overrides).MinInsyncReplicas)
+		}
+		return known[own]
+	}
+}
+
+func healthOf(r health.Report) console.Health {
+	hlt := console.Health{Controller: int32(r.Controller), Partitions: r.PartitionCount}
+	if r.ControllerReason != "" {
+		hlt.Reasons = append(hlt.Reasons, r.ControllerReason)
+	}
+
+	for _, b := range r.Brokers {
+		hlt.Brokers = append(hlt.Brokers, console.Broker{ID: int32(b.ID), Address: b.Address, Rack: b.Rack,
+			State: b.State, Live: b.State == health.BrokerLive, Leads: b.Leads, Replicas: b.Replicas})
+		if strings.HasPrefix(b.State, health.BrokerCutOff) {
+			hlt.Reasons = append(hlt.Reasons, fmt.Sprintf("broker %d is %s", b.ID, b.State))
+		}
+	}
+	for _, f := range r.Findings {
+		hlt.Findings = append(hlt.Findings, console.Finding{Topic: f.Topic, Partition: f.Partition,
+			State: f.State, Why: f.Why})
+	}
+	return hlt
+}
+
+// Deleted implements console.ClusterFacts.
+func (f clusterFacts) Deleted(ctx context.Context) (all []console.DeletedTopic, err error) {
+	kept, err := f.b.store.KeptTopics(ctx)
+	for _, t := range kept {
+		all = append(all, console.DeletedTopic{Name: t.Name, DeletedAt: t.DeletedAt, EndsAt: t.EndsAt,
+			Partitions: t.Partitions, Bytes: t.Bytes, NameTaken: f.b.publisher.Image().ByName[t.Name] != nil})
+	}
+	return all, err
+}
+
+// tierFacts implements console.TierFacts, for a broker that has a bucket.
+type tierFacts struct{ b *broker }
+
+// Segments implements console.TierFacts.
+func (f tierFacts) Segments(ctx context.Context, tp metadata.TopicPartition, from int64,
+	limit int) ([]metadata.RemoteSegment, error) {
+	return f.b.store.LiveSegments(ctx, tp, from, limit)
+}
+
+// Restorable implements console.TierFacts.
+func (f tierFacts) Restorable(ctx context.Context, topic metadata.TopicID) (all []metadata.RemoteSegment, err error) {
+	removed, err := f.b.store.Removed(ctx, topic, f.b.current().Undelete)
+	for _, r := range removed {
+		all = append(all, r.RemoteSegment)
+	}
+	return all, err
+}
+
+// Damage implements console.TierFacts.
+func (f tierFacts) Damage(ctx context.Context, tp metadata.TopicPartition) (map[int64]string, error) {
+	return f.b.store.DamageOf(ctx, tp)
+}
+
+// CachedBytes implements console.TierFacts.
+func (f tierFacts) CachedBytes(segment *metadata.RemoteSegment) int64 {
+	return f.b.reader.CachedBytes(segment)
+}
+
+// Retention implements console.ClusterFacts. It foresees as varve tier explain does.
+func (f clusterFacts) Retention(ctx context.Context, id metadata.TopicID,
+	partitions []int32) (console.Retention, error) {
+	var r console.Retention
+	topic := f.b.publisher.Image().Topics[id]
+	if topic == nil {
+		return r, kerr.UnknownTopicOrPartition
+	}
+	shown := slices.DeleteFunc(slices.Clone(topic.Partitions),
+		func(p *metadata.Partition) bool { return !slices.Contains(partitions, p.TopicPartition.Partition) })
+
+	now, _ := f.b.clock.Now() // a forecast can do with a clock that may be wrong
+	forecasts, err := admin.Forecaster{Store: f.b.store, Ask: f.b.slowPeers.Ask, Topic: topic,
+		Settings: f.b.current().Topic(topic.Configs), Now: now}.Forecast(ctx, shown)
+	if err != nil {
+		return r, err
+	}
+	r.BlindSpots = admin.BlindSpots(forecasts)
+	for _, next := range forecasts {
+		if next.When != "" {
+			r.Next = append(r.Next, console.Removal{Partition: int32(next.Partition), First: next.NextFirst,
+				Last: next.NextEnd - 1, When: next.When, Why: next.Why})
+		}
+	}
+
+	removals, err := f.b.store.Removals(ctx, id, admin.ShownRemovals)
+	for _, gone := range removals {
+		r.Removed = append(r.Removed, removalOf(&gone.RemoteSegment, gone.ChangedAt.UTC().Format(time.RFC3339),
+			gone.PlainReason()))
+	}
+	return r, err
+}
+
+func removalOf(s *metadata.RemoteSegment, when, why string) console.Removal {
+	return console.Removal{Partition: s.TopicPartition.Partition, First: s.BaseOffset, Last: s.EndOffset - 1,
+		When: when, Why: why}
+}

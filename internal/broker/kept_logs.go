@@ -1,0 +1,77 @@
+package broker
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"varve/commitlog"
+	"varve/metadata"
+)
+
+// keptSweep is how often a broker looks for logs of topics that cannot be restored any more.
+const keptSweep = time.Minute
+
+// sweepKept removes the logs of deleted topics when these cannot be restored any more, until ctx
+// ends.
+func (b *broker) sweepKept(ctx context.Context) {
+	ticks := time.NewTicker(keptSweep)
+	defer ticks.Stop()
+	for {
+		for _, d := range b.dirs {
+			if d.Failure() != nil || d.Stuck() { // it would hold up the others
+				continue
+			}
+			if err := b.dropUnneeded(ctx, d); err != nil && ctx.Err() == nil {
+				b.log.Warn("logs of deleted topics not removed, will be tried again", "dir", d.Path(), "error", err)
+			}
+		}
+
+		select {
+		case <-ctx.Done():
+			return
+		case <-ticks.C:
+		}
+	}
+}
+
+// dropUnneeded removes those logs of a directory whose topics are gone for good.
+func (b *broker) dropUnneeded(ctx context.Context, d *commitlog.Dir) error {
+	// The logs are listed before Postgres is asked: a topic that is deleted in between is not in
+	// the answer, and its log must not be taken for an old one.
+	logs := d.Kept()
+	if len(logs) == 0 || b.publisher.Refused() { // the right database may come back, and need them
+		return nil
+	}
+	ids := make([]metadata.TopicID, len(logs))
+	for i, log := range logs {
+		ids[i] = log.TopicID
+	}
+
+	needed, err := b.store.NeededTopics(ctx, ids)
+	if err != nil {
+		return err
+	}
+	_, err = d.DropKept(slices.DeleteFunc(logs, func(log commitlog.KeptLog) bool {
+		return slices.Contains(needed, log.TopicID)
+	}))
+	return err
+}
+
+// dropKept removes the logs of deleted topics in a log directory, because its disk is nearly full.
+// It returns how many.
+func (b *broker) dropKept(path string) int {
+	i := slices.IndexFunc(b.dirs, func(d *commitlog.Dir) bool { return d.Path() == path })
+	if i < 0 {
+		return 0
+	}
+
+	// The log of a topic that was restored may not be back yet, on a full disk in particular.
+	topics := b.publisher.Image().Topics
+	logs := slices.DeleteFunc(b.dirs[i].Kept(), func(log commitlog.KeptLog) bool { return topics[log.TopicID] != nil })
+	dropped, err := b.dirs[i].DropKept(logs)
+	if err != nil {
+		b.log.Warn("logs of deleted topics not removed, will be tried again", "dir", path, "error", err)
+	}
+	return dropped
+}

@@ -1,0 +1,129 @@
+package broker
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"net"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"varve/internal/config"
+	"varve/internal/httpapi"
+	"varve/internal/logging"
+	"varve/metadata/postgres"
+)
+
+// ErrCanceled is returned by Start if its context ends before the broker is ready, and nothing
+// else has gone wrong.
+var ErrCanceled = errors.New("the broker was stopped before it was ready")
+
+// Config says what Start starts.
+type Config struct {
+	Settings *config.Broker
+	// Log gets the broker's log, at levels that kafka-configs can change. nil: none.
+	Log slog.Handler
+	// Migrate brings the metadata schema up to date first.
+	Migrate bool
+	// Topics are created before the broker is ready, unless they exist.
+	Topics []NewTopic
+}
+
+// A Broker runs in this process. Its methods are safe for concurrent use.
+type Broker struct {
+	addr     net.Addr
+	httpAddr net.Addr
+	metrics  *prometheus.Registry
+	stop     context.CancelFunc
+	done     chan struct{}
+	err      error // set before done is closed
+}
+
+// Start returns when the broker serves Kafka clients and HTTP. It waits for a Postgres that is
+// away. The broker runs until ctx ends, Stop is called, or it fails. After an error nothing runs.
+func Start(ctx context.Context, cfg Config) (*Broker, error) {
+	b := &Broker{metrics: prometheus.NewRegistry(), done: make(chan struct{})}
+	ctx, b.stop = context.WithCancel(ctx)
+	ready := make(chan struct{})
+	go func() {
+		defer close(b.done)
+		defer b.stop()
+		b.err = b.run(ctx, cfg, ready)
+	}()
+
+	select {
+	case <-ready:
+		return b, nil
+	case <-b.done:
+		return nil, cmp.Or(b.err, ErrCanceled)
+	}
+}
+
+// Addr returns the address of the first Kafka listener.
+func (b *Broker) Addr() net.Addr { return b.addr }
+
+// HTTPAddr returns the address of the HTTP port.
+func (b *Broker) HTTPAddr() net.Addr { return b.httpAddr }
+
+// Metrics returns what /metrics serves.
+func (b *Broker) Metrics() prometheus.Gatherer { return b.metrics }
+
+// Wait returns when the broker has stopped: nil if it was told to, and all went well.
+func (b *Broker) Wait() error {
+	<-b.done
+	return b.err
+}
+
+// Stop hands the broker's leaderships over, closes its logs, and returns as Wait does.
+func (b *Broker) Stop() error {
+	b.stop()
+	return b.Wait()
+}
+
+// run serves until ctx ends, and closes ready when clients are served.
+func (b *Broker) run(ctx context.Context, cfg Config, ready chan<- struct{}) (err error) {
+	if cfg.Log == nil {
+		cfg.Log = slog.DiscardHandler
+	}
+	log := logging.New(cfg.Log)
+
+	// Health checks are served from the beginning: a start may take long, and is no reason to kill
+	// the process.
+	guard, err := httpapi.NewGuard(cfg.Settings, log)
+	if err != nil {
+		return fmt.Errorf("varve.http.security.protocol: %w", err)
+	}
+	socket, err := net.Listen("tcp", cfg.Settings.HTTPListen)
+	if err != nil {
+		return fmt.Errorf("varve.http.listen: %w", err)
+	}
+	b.httpAddr = socket.Addr()
+	guard.Warn(b.httpAddr, log)
+	guard.Loopback = b.httpAddr.(*net.TCPAddr).IP.IsLoopback()
+
+	web := httpapi.NewServer(b.metrics, guard, log)
+	served := make(chan error, 1)
+	go func() { served <- web.Serve(socket) }()
+	defer func() { err = errors.Join(err, web.Close(), <-served) }()
+
+	// A load balancer sends no more clients to a broker that has begun to stop.
+	defer context.AfterFunc(ctx, func() { web.Ready.Store(false) })()
+
+	if cfg.Migrate {
+		err := withPostgres(ctx, log, func() error {
+			_, err := postgres.Migrate(ctx, cfg.Settings.MetadataURL, "up", log)
+			return err
+		})
+		if err != nil {
+			return UnlessCanceled(ctx, log, err)
+		}
+	}
+
+	return RunBroker(ctx, cfg.Settings, log, b.metrics, cfg.Topics, guard, func(addr net.Addr) {
+		b.addr = addr
+		web.Ready.Store(ctx.Err() == nil)
+		close(ready)
+	})
+}

@@ -1,0 +1,181 @@
+package broker
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"path/filepath"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+	"golang.org/x/time/rate"
+
+	"varve/backup"
+	"varve/internal/admin"
+	"varve/internal/buckets"
+	"varve/internal/logging"
+	"varve/internal/wait"
+	"varve/membership"
+	"varve/metadata"
+	"varve/metadata/postgres"
+	"varve/tiering"
+	"varve/tiering/cache"
+)
+
+// newRestorableGauge registers the metric that measureRestorable sets.
+func newRestorableGauge(reg prometheus.Registerer) *prometheus.GaugeVec {
+	gauge := prometheus.NewGaugeVec(prometheus.GaugeOpts{Name: "varve_tier_restorable_bytes",
+		Help: "Bytes that the bucket keeps for varve.undelete.ms, of deleted topics or of removed records. Only the " +
+			"controller tells it; the others have 0."}, []string{"of"})
+	reg.MustRegister(gauge)
+	return gauge
+}
+
+// measureRestorable sets the gauge at each check of retention, until ctx ends.
+func (b *broker) measureRestorable(ctx context.Context, isController func() bool) {
+	for ctx.Err() == nil {
+		var ofTopics, ofRecords int64
+		var err error
+		if isController() {
+			ofTopics, ofRecords, err = b.sumRestorable(ctx)
+		}
+
+		if err == nil {
+			b.restorable.WithLabelValues("topics").Set(float64(ofTopics))
+			b.restorable.WithLabelValues("records").Set(float64(ofRecords))
+		} else {
+			b.log.Debug("what can be restored is summed later", "error", err)
+		}
+		wait.Sleep(ctx, b.cfg.RetentionCheckInterval)
+	}
+}
+
+func (b *broker) sumRestorable(ctx context.Context) (ofTopics, ofRecords int64, err error) {
+	topics, err := b.store.KeptTopics(ctx)
+	if err != nil {
+		return 0, 0, err
+	}
+	removed, err := b.store.RemovedTotals(ctx, b.current().Undelete)
+	ofTopics, ofRecords = admin.RestorableBytes(topics, removed)
+	return ofTopics, ofRecords, err
+}
+
+// CacheDir is the disk cache's directory in the first log directory: the one name that Kafka does
+// not take for a partition's.
+const CacheDir = "remote-log-index-cache"
+
+// requireNoBucket returns an error if the cluster has a bucket. A broker without it would take its
+// local logs for all there is. As a leader it would begin anew where the history has gone on.
+func requireNoBucket(ctx context.Context, store *postgres.Store, self metadata.BrokerID) error {
+	may, err := store.DoWithoutBucket(ctx, self)
+	if err == nil && !may {
+		err = errors.New("varve.bucket.url is not set, but this cluster has a bucket: give this broker the same one")
+	}
+	return err
+}
+
+// wireTier opens the bucket, makes sure that it is this cluster's, and builds what uploads, retains
+// and reads.
+func (b *broker) wireTier(ctx context.Context, self metadata.BrokerID, node *membership.Node) error {
+	var bucket tiering.Bucket
+	var err error
+	if b.cfg.BucketURL != "" {
+		if bucket, err = OpenSoon(ctx, b.log, b.ownBucket); err != nil {
+			return err
+		}
+		bucket = tiering.Counted(bucket, b.reg)
+	}
+
+	var dirs []string
+	for _, d := range b.dirs {
+		dirs = append(dirs, d.Path())
+	}
+
+	// A cluster without a bucket has retention all the same.
+	b.tier = tiering.New(tiering.Config{Self: self, ClusterID: b.cluster, Owner: b.owner, Bucket: bucket,
+		Manifest: b.store, Ledger: b.store, Now: b.clock.Now,
+		TaskInterval: b.cfg.TierTaskInterval, RetentionInterval: b.cfg.RetentionCheckInterval,
+		MinFree: b.cfg.LogDirFreeMinBytes, DropKept: b.dropKept, Dirs: dirs,
+		StandbyLag: b.cfg.MetadataStandbyLag, Refused: b.publisher.Refused, Image: b.publisher.Image,
+		MergeRate: func() int64 { return b.current().TierMergeBytesPerSecond },
+		Undelete:  func() time.Duration { return b.current().Undelete },
+		Logger:    b.logOf(logging.Tiering), Registerer: b.reg,
+		WithheldPercent: func() int64 { return b.current().UndeleteDiskMaxPercent }})
+	if bucket == nil {
+		return nil
+	}
+	b.restorable = newRestorableGauge(b.reg)
+
+	if b.cfg.BackupInterval > 0 {
+		// After a restore, backups of the database of before would be taken for the newest.
+		onDuty := func(ctx context.Context) bool {
+			return node.IsController() && !b.publisher.Refused() && b.tier.ConfirmOwnership(ctx)
+		}
+		b.backups = backup.New(backup.Config{Bucket: bucket, Source: b.store, Interval: b.cfg.BackupInterval,
+			OnDuty: onDuty, ProveOwnership: b.tier.ProveOwnership, Now: b.clock.Now,
+			Logger: b.logOf(logging.Backup), Registerer: b.reg})
+		b.driller = b.drills(bucket, onDuty)
+	}
+
+	// A cache of no bytes drops what an earlier one has left on the disk.
+	b.cache, err = cache.Open(filepath.Join(b.cfg.LogDirs[0], CacheDir),
+		cache.Options{Capacity: b.cfg.TierCacheBytes, Logger: b.logOf(logging.Tiering)})
+	if err != nil { // its directory may be one that has failed
+		b.log.Warn("disk cache of the tier not opened", "error", err,
+			"hint", "nothing to do: reads of old records come from the bucket")
+	}
+	b.reader = tiering.NewReader(b.tier, tiering.ReaderConfig{Bucket: bucket, MemoryBytes: b.cfg.TierCacheMemoryBytes,
+		Disk: b.cache, Logger: b.logOf(logging.Tiering), Registerer: b.reg})
+	return nil
+}
+
+// ownBucket opens the bucket and makes sure that it is this cluster's.
+func (b *broker) ownBucket(ctx context.Context) (tiering.Bucket, error) {
+	bucket, err := buckets.Open(ctx, b.cfg.BucketURL)
+	if err != nil {
+		return nil, err
+	}
+
+	// An empty place belongs to nobody yet. Postgres decides which broker may claim one, so that
+	// brokers with different settings do not claim two.
+	choose := func(ctx context.Context) (chosen, claimed bool, err error) {
+		err = withPostgres(ctx, b.log, func() error {
+			chosen, claimed, err = b.store.ChooseBucket(ctx, metadata.BrokerID(b.cfg.NodeID))
+			return err
+		})
+		return chosen, claimed, err
+	}
+
+	if err := tiering.Claim(ctx, bucket, b.owner, choose); err != nil {
+		return nil, fmt.Errorf("varve.bucket.url: %w", err)
+	}
+
+	// From now on a broker can choose another place only if it is the only live one.
+	if err := withPostgres(ctx, b.log, func() error { return b.store.ClaimBucket(ctx) }); err != nil {
+		return nil, err
+	}
+	return bucket, nil
+}
+
+// drillRate is how many bytes per second a broker reads for a drill: as many as `varve tier verify`
+// does unless told otherwise, so that clients hardly notice.
+const drillRate = 50e6
+
+// drills returns what tries a restore now and then while b is the controller (onDuty).
+func (b *broker) drills(bucket tiering.Bucket, onDuty func(context.Context) bool) *backup.Driller {
+	log := b.logOf(logging.Backup)
+	limit := rate.NewLimiter(drillRate, 1<<20)
+	return backup.NewDriller(backup.DrillerConfig{
+		Drill: backup.Drill{Bucket: bucket, Live: b.store, Scratch: admin.ScratchBeside(b.cfg.MetadataURL, log),
+			Paced: func(ctx context.Context, r io.Reader) io.Reader {
+				return buckets.RateLimitedReader{Ctx: ctx, R: r, Limit: limit}
+			},
+			Logger: log},
+		Interval: b.cfg.BackupDrillInterval, OnDuty: onDuty, Now: b.clock.Now, Logger: log, Registerer: b.reg})
+}
+
+// eraser returns what does this broker's part of varve topic erase.
+func (b *broker) eraser() *tiering.Eraser {
+	return tiering.NewEraser(b.tier, tiering.EraserConfig{Store: b.store, Dirs: b.dirs, ClearCache: b.cache.Clear})
+}

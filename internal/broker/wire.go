@@ -1,0 +1,209 @@
+package broker
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/google/uuid"
+
+	"varve/coordinator/group"
+	"varve/coordinator/txn"
+	"varve/fetch"
+	"varve/ingest"
+	"varve/internal/logging"
+	"varve/internal/vfs"
+	"varve/membership"
+	"varve/metadata"
+	"varve/replica"
+	"varve/replica/transport"
+	"varve/server"
+)
+
+// membership returns this broker's node, with the address that clients are told.
+func (b *broker) membership() (*membership.Node, error) {
+	r := metadata.Registration{ID: metadata.BrokerID(b.cfg.NodeID), Incarnation: uuid.New(), Rack: b.cfg.Rack,
+		Durable: b.cfg.Durability != "async"}
+
+	for _, l := range b.listeners {
+		at, err := l.endpoint()
+		if err != nil {
+			return nil, err
+		}
+		r.Endpoints = append(r.Endpoints, at)
+		if l.Cfg.Name == b.cfg.InterBroker.Name { // brokers of a release that knows one address connect there
+			r.Host = at.Host
+			r.Port = at.Port
+		}
+	}
+
+	var disks []membership.Disk
+	for _, d := range b.dirs {
+		disks = append(disks, d)
+	}
+
+	return membership.NewNode(membership.NodeConfig{Registration: r, Disks: disks, Registry: b.store, LogDirs: b.store,
+		Controllers: b.store, Publisher: b.publisher,
+		HeartbeatInterval: b.cfg.BrokerHeartbeatInterval, SessionTimeout: b.cfg.BrokerSessionTimeout,
+		LagTimeMax: func() time.Duration { return b.current().ReplicaLagTimeMax }, Probe: b.probe,
+		Listed:  b.listsThis,
+		Balance: membership.Balance{Interval: b.cfg.ImbalanceCheckInterval, Percentage: int(b.cfg.ImbalancePercentage)},
+		Logger:  b.logOf(logging.Membership), Registerer: b.reg}), nil
+}
+
+// wire builds the tier and the rooms that follow the image.
+func (b *broker) wire(ctx context.Context, node *membership.Node) error {
+	self := metadata.BrokerID(b.cfg.NodeID)
+	if err := b.wireTier(ctx, self, node); err != nil {
+		return err
+	}
+
+	partitions := replica.Config{
+		Self:       self,
+		Dirs:       b.dirs,
+		Broker:     b.current,
+		Store:      b.store,
+		ISR:        snapshotISR{b.store, b.publisher},
+		Dialer:     b.dialer,
+		Epoch:      node.Epoch,
+		Replaced:   node.Replaced,
+		Now:        b.clock.Now,
+		OnLead:     b.tier.Led,
+		Suspect:    node.Suspect,
+		Logger:     b.logOf(logging.Replica),
+		Registerer: b.reg,
+	}
+	if b.reader != nil { // without a bucket there is nothing to restore a partition from
+		partitions.Restorer = b.tier
+	}
+	b.partitions = replica.NewManager(partitions)
+
+	// The partitions tell the tier what this broker leads, and the tier uploads from the
+	// partitions. Each needs the other, so the tier gets to know the partitions here.
+	b.tier.SetPartitions(b.partitions)
+
+	b.wireGroups(node)
+	b.wireTransactions(node)
+
+	// Images come to the rooms only now that all of them exist.
+	b.publisher.OnImage(func(im *metadata.Image) { b.applyImage(node, im) })
+	return nil
+}
+
+// applyImage brings all rooms that follow the metadata to what im says.
+func (b *broker) applyImage(node *membership.Node, im *metadata.Image) {
+	// Another process has registered as this broker since. Both must not lead the same
+	// partitions.
+	usurped := node.Usurped(im)
+	if s := b.peers.server.Load(); s != nil {
+		s.StepAside(usurped)
+	}
+	if usurped {
+		b.partitions.Deposed()
+		return
+	}
+
+	// An image from before this process registered is about an earlier process, and perhaps about
+	// another disk. So it is skipped. A later one is sure to come: it shows this broker live.
+	own := im.Brokers[metadata.BrokerID(b.cfg.NodeID)]
+	if own == nil || node.Epoch() == 0 || own.Epoch < node.Epoch() {
+		return
+	}
+
+	b.partitions.Apply(im)
+	b.groups.Apply(im)
+	b.transactions.Apply(im)
+}
+
+// wireGroups builds the coordinator of groups.
+func (b *broker) wireGroups(node *membership.Node) {
+	b.groups = group.New(group.Config{
+		Self:                   metadata.BrokerID(b.cfg.NodeID),
+		Store:                  b.store,
+		Image:                  b.publisher.Image,
+		Now:                    b.clock.Now,
+		Replaced:               func() bool { return node.Replaced() || node.Usurped(b.publisher.Image()) },
+		MinSession:             time.Duration(b.cfg.GroupMinSessionTimeoutMs) * time.Millisecond,
+		MaxSession:             time.Duration(b.cfg.GroupMaxSessionTimeoutMs) * time.Millisecond,
+		InitialRebalanceDelay:  b.cfg.GroupInitialRebalanceDelay,
+		MaxSize:                int(b.cfg.GroupMaxSize),
+		OffsetMetadataMax:      int(b.cfg.OffsetMetadataMaxBytes),
+		ClassicOnly:            !slices.Contains(b.cfg.GroupProtocols, "consumer"),
+		ConsumerSession:        b.cfg.GroupConsumerSessionTimeout,
+		ConsumerInterval:       b.cfg.GroupConsumerHeartbeatInterval,
+		ConsumerMaxSize:        int(b.cfg.GroupConsumerMaxSize),
+		ConsumerAssignors:      b.cfg.GroupConsumerAssignors,
+		MigrationPolicy:        b.cfg.GroupConsumerMigration,
+		CommitTimeout:          time.Duration(b.cfg.OffsetsCommitTimeoutMs) * time.Millisecond,
+		OffsetsRetention:       b.cfg.OffsetsRetention,
+		RetentionCheckInterval: b.cfg.OffsetsRetentionCheck,
+		Logger:                 b.logOf(logging.Coordinator),
+		Registerer:             b.reg,
+	})
+}
+
+// wireTransactions builds the coordinator of transactions, and how it reaches the leaders.
+func (b *broker) wireTransactions(node *membership.Node) {
+	self := metadata.BrokerID(b.cfg.NodeID)
+	clientID := fmt.Sprintf("varve-%d-transactions", self)
+	b.peers = &peers{self: self, others: transport.NewPeers(b.dialer, clientID, b.publisher.Image)}
+	b.slowPeers = &peers{self: self, others: transport.NewPeers(b.dialer, clientID+"-slow", b.publisher.Image)}
+	b.transactions = txn.New(txn.Config{
+		Self:       self,
+		Store:      b.store,
+		Peers:      b.peers,
+		SlowPeers:  b.slowPeers,
+		Image:      b.publisher.Image,
+		MaxTimeout: time.Duration(b.cfg.TransactionMaxTimeoutMs) * time.Millisecond,
+		Expiry:     b.cfg.TransactionalIDExpiration,
+		Now:        b.clock.Now,
+		Replaced:   func() bool { return node.Replaced() || node.Usurped(b.publisher.Image()) },
+		Logger:     b.logOf(logging.Coordinator),
+		Registerer: b.reg,
+	})
+}
+
+// server builds the server, which hands the requests of clients and brokers to the rooms.
+func (b *broker) server(node *membership.Node) *server.Server {
+	// Without a bucket both interfaces have to be nil. A nil *Reader in one would make it another
+	// value than nil.
+	var remote fetch.RemoteReader
+	var sizes server.RemoteSizes
+	if b.reader != nil {
+		remote = b.reader
+		sizes = b.tier
+	}
+
+	s := server.New(server.Config{
+		Self:           metadata.BrokerID(b.cfg.NodeID),
+		Broker:         b.current,
+		Image:          b.publisher.Image,
+		Refresh:        b.publisher.Refresh,
+		Replaced:       node.Replaced,
+		Store:          b.store,
+		Partitions:     b.partitions,
+		Dirs:           b.dirs,
+		Producer:       ingest.New(b.partitions, b.transactions, b.logOf(logging.Ingest)),
+		Fetcher:        fetch.New(b.partitions, remote),
+		Followers:      fetch.NewFollowers(b.partitions, node.Suspect),
+		Groups:         b.groups,
+		Transactions:   b.transactions,
+		Remote:         sizes,
+		Dialer:         b.dialer,
+		Authorizer:     b.authorizer(),
+		Access:         b.store,
+		Tokens:         b.tokens(),
+		Quotas:         b.store,
+		Auditor:        b.auditor(),
+		MaxConnections: vfs.MaxOpenFiles() / 2,
+		Logger:         b.logOf(logging.Server),
+		Levels:         logging.LevelsOf(b.log),
+		Registerer:     b.reg,
+
+		CheckCertificates: b.checkCertificates,
+	})
+	b.peers.server.Store(s)
+	b.slowPeers.server.Store(s)
+	return s
+}

@@ -1,0 +1,259 @@
+// Package apply has varve apply, which brings a cluster to the state of a file.
+package apply
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+	"github.com/twmb/franz-go/pkg/kadm"
+
+	"varve/cmd/varve/clusterfile"
+	"varve/internal/cli/connect"
+	"varve/internal/cli/output"
+	"varve/internal/configfile"
+	"varve/internal/kafkaops"
+	"varve/internal/textfmt"
+)
+
+const applyLong = `Make topics, settings of brokers, users, ACLs and quotas as a file says.
+
+What the file does not name stays as it is. Only "delete: true" deletes something, and only "unset" takes a setting back.
+The brokers check topics, settings and quotas before anything is changed. If a step fails all the same, the command
+stops there. Run it again to go on: a second run changes nothing that is done.
+
+  topics:
+    - name: orders
+      partitions: 12
+      settings: {retention.ms: 604800000}
+  users:
+    - name: billing
+      password: {env: BILLING_PASSWORD}
+  acls:
+    - principal: User:billing
+      allow: [read]
+      topic: orders
+      group: billing
+
+docs/cli.md has all fields.`
+
+// An applyOptions is one run of varve apply.
+type applyOptions struct {
+	connect.ClientFlags
+	sure         output.Confirmation
+	path         string
+	onlyPlan     bool
+	setPasswords bool
+
+	admin     *kadm.Client
+	passwords map[string]string // by user
+}
+
+// An AppliedStep is what varve apply says of a step.
+type AppliedStep struct {
+	clusterfile.Step
+	Done  bool   `json:"done"`
+	Error string `json:"error,omitempty"`
+}
+
+func Command() *cobra.Command {
+	var a applyOptions
+	cmd := &cobra.Command{
+		Use:   "apply -f FILE",
+		Short: "Make topics, settings, users, ACLs and quotas as a file says",
+		Long:  applyLong,
+		Example: `  varve apply -f cluster.yaml --plan
+  varve apply -f cluster.yaml --profile prod`,
+		Args: cobra.NoArgs,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			file, err := a.readFile(cmd)
+			if err != nil {
+				return err
+			}
+			return a.Ask(cmd, func(ctx context.Context, admin *kadm.Client) error {
+				a.admin = admin
+				return a.run(ctx, cmd, file)
+			})
+		},
+	}
+
+	a.AddFlags(cmd)
+	a.sure.AddFlag(cmd)
+	cmd.Flags().StringVarP(&a.path, "file", "f", "", "the file, in YAML; - is standard input")
+	cmd.Flags().BoolVar(&a.onlyPlan, "plan", false, "only show what would change")
+	cmd.Flags().BoolVar(&a.setPasswords, "set-passwords", false, "set the passwords of users who exist, too")
+	_ = cmd.MarkFlagRequired("file") // fails only for a flag that is not there
+	return cmd
+}
+
+func (a *applyOptions) readFile(cmd *cobra.Command) (*clusterfile.File, error) {
+	var text []byte
+	var err error
+	if a.path == "-" {
+		text, err = io.ReadAll(cmd.InOrStdin())
+	} else {
+		text, err = os.ReadFile(a.path)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("--file: %w", err)
+	}
+	file, mistakes := clusterfile.Parse(configfile.Decode(text))
+	return file, a.refuse(cmd, mistakes)
+}
+
+// refuse returns an error if there are mistakes. Of several, each gets a line of its own first.
+func (a *applyOptions) refuse(cmd *cobra.Command, mistakes []clusterfile.Mistake) error {
+	switch len(mistakes) {
+	case 0:
+		return nil
+	case 1:
+		return errors.New(mistakes[0].In(a.path))
+	}
+	for _, m := range mistakes {
+		fmt.Fprintln(cmd.ErrOrStderr(), textfmt.Printable(m.In(a.path)))
+	}
+	return fmt.Errorf("%d mistakes in %s: nothing was changed", len(mistakes), a.path)
+}
+
+func (a *applyOptions) run(ctx context.Context, cmd *cobra.Command, file *clusterfile.File) error {
+	now, err := a.readCluster(ctx, file)
+	if err != nil {
+		return errors.New(kafkaops.Reason(err))
+	}
+
+	connection, err := a.Read()
+	if err != nil {
+		return err
+	}
+	now.Caller, _ = connection.Login()
+
+	// All that can be known to fail is found before the first change.
+	steps, mistakes := clusterfile.Plan(file, now, a.setPasswords)
+	mistakes = append(mistakes, a.checkSteps(ctx, steps)...)
+	if !a.onlyPlan { // whoever reviews a plan need not have the secrets
+		mistakes = append(mistakes, a.findPasswords(steps)...)
+	}
+	if ctx.Err() != nil {
+		return output.ErrDeclined
+	}
+	if err := a.refuse(cmd, mistakes); err != nil {
+		return err
+	}
+
+	applied := []AppliedStep{}
+	for _, step := range steps {
+		applied = append(applied, AppliedStep{Step: step})
+	}
+	var failure error
+	if !a.onlyPlan && len(steps) > 0 {
+		if err := a.sure.AskAbout(cmd, stepTable(applied, false), "Make these changes?"); err != nil {
+			return err
+		}
+		failure = a.takeSteps(ctx, cmd, applied)
+	}
+
+	keepsPasswords := !a.setPasswords &&
+		slices.ContainsFunc(file.Users, func(u clusterfile.User) bool { return !u.Delete && now.Users[u.Name] })
+	return errors.Join(failure, a.printSteps(cmd, applied, keepsPasswords))
+}
+
+// findPasswords reads the passwords that the steps set.
+func (a *applyOptions) findPasswords(steps []clusterfile.Step) (mistakes []clusterfile.Mistake) {
+	a.passwords = map[string]string{}
+	for _, step := range steps {
+		if step.Kind != clusterfile.OfUser || step.Action == clusterfile.Delete {
+			continue
+		}
+		password, err := readSecret(step.Password, filepath.Dir(a.path))
+		if err != nil {
+			mistakes = append(mistakes, clusterfile.Mistake{Line: step.Line,
+				Text: fmt.Sprintf("the password of %s: %v", step.Name, err)})
+		}
+		a.passwords[step.Name] = password
+	}
+	return mistakes
+}
+
+// readSecret returns the value of a variable, or the first line of a file. A path that is relative
+// begins in dir.
+func readSecret(s clusterfile.Secret, dir string) (string, error) {
+	if s.Env != "" {
+		if os.Getenv(s.Env) == "" {
+			return "", fmt.Errorf("set the variable %s", s.Env)
+		}
+		return os.Getenv(s.Env), nil
+	}
+
+	path := s.File
+	if !filepath.IsAbs(path) {
+		path = filepath.Join(dir, path)
+	}
+	text, err := os.ReadFile(path)
+	line, _, _ := strings.Cut(configfile.Decode(text), "\n")
+	password := strings.TrimSuffix(line, "\r")
+	if err == nil && password == "" {
+		err = fmt.Errorf("write it into the first line of %s", path)
+	}
+	return password, err
+}
+
+// printSteps prints the steps, and below them what they come to.
+func (a *applyOptions) printSteps(cmd *cobra.Command, steps []AppliedStep, keepsPasswords bool) error {
+	count := map[clusterfile.Action]int{}
+	for _, step := range steps {
+		if step.Done || a.onlyPlan {
+			count[step.Action]++
+		}
+	}
+
+	summary := &textfmt.Table{}
+	tables := []*textfmt.Table{stepTable(steps, !a.onlyPlan), summary}
+	layout := "%d created, %d changed, %d deleted"
+	if a.onlyPlan {
+		layout = "%d to create, %d to change, %d to delete; nothing was changed"
+	}
+	if len(steps) == 0 {
+		summary.Add("nothing to change")
+		tables = tables[1:]
+	} else {
+		summary.Add(fmt.Sprintf(layout, count[clusterfile.Create], count[clusterfile.Change],
+			count[clusterfile.Delete]))
+	}
+
+	if keepsPasswords {
+		summary.Add("users who exist keep their passwords, which brokers do not tell: --set-passwords sets them")
+	}
+	return a.Print(cmd.OutOrStdout(), steps, tables...)
+}
+
+// stepTable returns steps for people, with a line for each detail.
+func stepTable(steps []AppliedStep, withStatus bool) *textfmt.Table {
+	t := &textfmt.Table{Header: []string{"STATUS", "ACTION", "KIND", "NAME", "LINE", "DETAILS"}, Wide: []string{"LINE"}}
+	for _, step := range steps {
+		status := "not done"
+		switch {
+		case step.Done:
+			status = "OK"
+		case step.Error != "":
+			status = "FAILED"
+		}
+		t.Add(status, step.Action, step.Kind, step.Name, step.Line, step.Details[0])
+		for _, detail := range step.Details[1:] {
+			t.Rows = append(t.Rows, []string{"", "", "", "", "", textfmt.Printable(detail)})
+		}
+	}
+
+	if !withStatus {
+		t.Header = t.Header[1:]
+		for i := range t.Rows {
+			t.Rows[i] = t.Rows[i][1:]
+		}
+	}
+	return t
+}

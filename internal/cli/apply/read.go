@@ -1,0 +1,124 @@
+package apply
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"varve/cmd/varve/clusterfile"
+	"varve/internal/cli/connect"
+	"varve/internal/kafkaops"
+	"varve/metadata"
+)
+
+// readCluster asks the brokers how the things are that a file names. It asks for nothing else, so a
+// file that has only topics needs only rights on these.
+func (a *applyOptions) readCluster(ctx context.Context, f *clusterfile.File) (*clusterfile.Cluster, error) {
+	ctx, cancel := context.WithTimeout(ctx, connect.RequestTimeout)
+	defer cancel()
+
+	now := &clusterfile.Cluster{Users: map[string]bool{}, ACLs: map[metadata.ACL]bool{}}
+	var err error
+	if !f.Brokers.IsEmpty() {
+		if now.Brokers, err = a.readBrokerSettings(ctx); err != nil {
+			return nil, err
+		}
+	}
+	if now.Topics, err = a.readTopics(ctx, f.Topics); err != nil {
+		return nil, err
+	}
+	if len(f.Quotas) > 0 {
+		if now.Quotas, err = kafkaops.FetchQuotas(ctx, a.admin); err != nil {
+			return nil, err
+		}
+	}
+
+	if len(f.Users) > 0 {
+		users, err := kafkaops.Users{Admin: a.admin}.List(ctx)
+		if err != nil {
+			return nil, err
+		}
+		for name := range users {
+			now.Users[name] = true
+		}
+	}
+
+	if len(f.ACLs) > 0 {
+		acls, err := kafkaops.FetchACLs(ctx, a.Client)
+		if err != nil {
+			return nil, err
+		}
+		for _, acl := range acls {
+			now.ACLs[acl] = true
+		}
+	}
+	return now, nil
+}
+
+// readBrokerSettings returns the settings that were changed for all brokers.
+func (a *applyOptions) readBrokerSettings(ctx context.Context) (map[string]string, error) {
+	described, err := a.admin.DescribeBrokerConfigs(ctx)
+	if err != nil {
+		return nil, err
+	}
+	found, err := described.On("", nil)
+	if err != nil {
+		return nil, err
+	}
+	return settingsFrom(found, kmsg.ConfigSourceDynamicDefaultBrokerConfig), kafkaops.WithMessage(found.Err, found.ErrMessage)
+}
+
+// readTopics returns those of the wanted topics that exist.
+func (a *applyOptions) readTopics(ctx context.Context, wanted []clusterfile.Topic) (map[string]clusterfile.TopicState,
+	error) {
+	var names []string
+	for _, t := range wanted {
+		names = append(names, t.Name)
+	}
+	if len(names) == 0 { // without a name, the client would list all topics
+		return nil, nil
+	}
+	topics, err := a.admin.ListTopicsWithInternal(ctx, names...)
+	if err != nil {
+		return nil, err
+	}
+
+	// A name that no topic can have is refused later, with its line, when the topic is checked.
+	for name, t := range topics {
+		if errors.Is(t.Err, kerr.UnknownTopicOrPartition) || errors.Is(t.Err, kerr.InvalidTopicException) {
+			delete(topics, name)
+		} else if t.Err != nil {
+			return nil, fmt.Errorf("topic %s: %s", name, kafkaops.Reason(t.Err))
+		}
+	}
+
+	described, err := a.admin.DescribeTopicConfigs(ctx, topics.Names()...)
+	if err != nil {
+		return nil, err
+	}
+	states := map[string]clusterfile.TopicState{}
+	for _, d := range described {
+		if d.Err != nil {
+			return nil, fmt.Errorf("topic %s: %s", d.Name, kafkaops.Reason(kafkaops.WithMessage(d.Err, d.ErrMessage)))
+		}
+		partitions := topics[d.Name].Partitions
+		states[d.Name] = clusterfile.TopicState{Partitions: len(partitions), Replicas: len(partitions[0].Replicas),
+			Settings: settingsFrom(d, kmsg.ConfigSourceDynamicTopicConfig)}
+	}
+	return states, nil
+}
+
+// settingsFrom returns those settings of a topic or broker that come from one source.
+func settingsFrom(described kadm.ResourceConfig, source kmsg.ConfigSource) map[string]string {
+	settings := map[string]string{}
+	for _, c := range described.Configs {
+		if c.Source == source {
+			settings[c.Key] = c.MaybeValue()
+		}
+	}
+	return settings
+}

@@ -1,0 +1,56 @@
+package cli
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/spf13/cobra"
+
+	"varve/internal/cli/cluster"
+	"varve/internal/test/testpg"
+)
+
+// TestMistakesAreNotAnswers: scripts go by the exit status.
+func TestMistakesAreNotAnswers(t *testing.T) {
+	mistakes := map[string]int{"stauts": 1, "cluster status more": cluster.ExitCannotTell,
+		"cluster status --no-such": cluster.ExitCannotTell}
+	var addGroups func(path string, of *cobra.Command)
+	addGroups = func(path string, of *cobra.Command) {
+		for _, cmd := range of.Commands() {
+			if inner := path + cmd.Name() + " "; cmd.HasSubCommands() {
+				mistakes[inner+"stauts"] = 1
+				addGroups(inner, cmd)
+			}
+		}
+	}
+	addGroups("", root())
+	if mistakes["security user stauts"] == 0 {
+		t.Errorf("the tree lacks commands: %v", mistakes)
+	}
+
+	for args, code := range mistakes {
+		if _, err := runVarve(t, strings.Fields(args)...); err == nil || exitCode(err) != code {
+			t.Errorf("varve %s: %v", args, err)
+		}
+	}
+}
+
+// TestUnregisterNamesTheSettingOnce: an error about the URL names the setting, as other commands
+// do.
+func TestUnregisterNamesTheSettingOnce(t *testing.T) {
+	cmd := root()
+	cmd.SetArgs([]string{"cluster", "unregister", "3", "--url",
+		"postgres://varve@" + goneServer(t) + "/varve?default_query_exec_mode=exec"})
+	if err := cmd.Execute(); err == nil || strings.Count(err.Error(), "varve.metadata.url") != 1 {
+		t.Errorf("a URL that Varve refuses: %v", err)
+	}
+}
+
+// TestUnregisterRefusesInASentence: the name of a Kafka error code means nothing to an operator.
+func TestUnregisterRefusesInASentence(t *testing.T) {
+	database := testpg.URL(t)
+	_, err := runVarve(t, "cluster", "unregister", "3", "--url", database)
+	if err == nil || err.Error() != "unregister broker: broker 3 is not registered" {
+		t.Errorf("a broker that never joined: %v", err)
+	}
+}

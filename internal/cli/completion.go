@@ -1,0 +1,114 @@
+package cli
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"varve/internal/cli/connect"
+	"varve/internal/cli/output"
+	"varve/internal/kafkaops"
+	"varve/internal/textfmt"
+)
+
+// completionTimeout is how long a shell waits for the names that brokers know.
+const completionTimeout = 3 * time.Second
+
+// A nameLister returns the names that can stand at a place of a command line.
+type nameLister func(cmd *cobra.Command) []string
+
+// addCompletion has the shell complete those arguments and flags of a command that name topics,
+// groups, users or profiles. path is the command without the word varve.
+func addCompletion(cmd *cobra.Command, path string) {
+	switch path {
+	case "topic describe", "topic delete", "topic add-partitions", "topic alter-config", "topic trim-prefix",
+		"topic consume", "topic produce", "topic fork", "tier explain":
+		cmd.ValidArgsFunction = completeWith(topicNames)
+	case "group describe", "group delete", "group seek":
+		cmd.ValidArgsFunction = completeWith(groupNames)
+	case "security user delete":
+		cmd.ValidArgsFunction = completeWith(userNames)
+	case "profile use", "profile print", "profile delete":
+		cmd.ValidArgsFunction = completeWith(profileNames)
+	}
+
+	formats := func(*cobra.Command) []string {
+		return []string{output.FormatText, output.FormatWide, output.FormatJSON, output.FormatYAML}
+	}
+	for flag, list := range map[string]nameLister{"topic": topicNames, "topics": topicNames, "group": groupNames,
+		"to-group": groupNames, "profile": profileNames, "format": formats} {
+		if cmd.Flags().Lookup(flag) != nil && path+" --"+flag != "topic produce --format" {
+			_ = cmd.RegisterFlagCompletionFunc(flag, completeWith(list)) // fails if the flag has its own
+		}
+	}
+}
+
+// completeWith offers the names that begin with what was typed. Clients choose the names of groups,
+// so those with signs that a shell obeys are left out.
+func completeWith(list nameLister) cobra.CompletionFunc {
+	return func(cmd *cobra.Command, _ []string, typed string) ([]cobra.Completion, cobra.ShellCompDirective) {
+		names := slices.DeleteFunc(list(cmd), func(name string) bool {
+			return !strings.HasPrefix(name, typed) || !textfmt.PlainWord.MatchString(name) || name[0] == '-'
+		})
+		slices.Sort(names)
+		return names, cobra.ShellCompDirectiveNoFileComp
+	}
+}
+
+// askForNames asks the brokers that the command line names so far. Completion has no place for
+// errors: after one, there are no names.
+func askForNames(cmd *cobra.Command, ask func(context.Context, *kadm.Client) []string) []string {
+	flags := cmd.Flags()
+	if flags.Lookup("X") == nil || flags.Changed("config") || flags.Changed("url") || flags.Changed("bootstrap") {
+		return nil // the command finds its cluster in another way
+	}
+	var c connect.Flags
+	c.Brokers, _ = flags.GetString("brokers")
+	c.X, _ = flags.GetStringArray("X")
+	c.Settings, _ = flags.GetString("command-config")
+	c.Profile, _ = flags.GetString("profile")
+
+	ctx, cancel := context.WithTimeout(cmd.Context(), completionTimeout)
+	defer cancel()
+	client, err := c.Open(ctx, kgo.RequestRetries(0))
+	if err != nil {
+		return nil
+	}
+	defer client.Close()
+	return ask(ctx, kadm.NewClient(client))
+}
+
+func topicNames(cmd *cobra.Command) []string {
+	return askForNames(cmd, func(ctx context.Context, admin *kadm.Client) []string {
+		topics, _ := admin.ListTopics(ctx)
+		return topics.Names()
+	})
+}
+
+func groupNames(cmd *cobra.Command) []string {
+	return askForNames(cmd, func(ctx context.Context, admin *kadm.Client) []string {
+		groups, _ := admin.ListGroups(ctx)
+		return groups.Groups()
+	})
+}
+
+func userNames(cmd *cobra.Command) []string {
+	return askForNames(cmd, func(ctx context.Context, admin *kadm.Client) []string {
+		users, _ := kafkaops.Users{Admin: admin}.List(ctx)
+		return slices.Collect(maps.Keys(users))
+	})
+}
+
+func profileNames(*cobra.Command) []string {
+	all, err := connect.ReadProfiles()
+	if err != nil {
+		return nil
+	}
+	return slices.Collect(maps.Keys(all.Profiles))
+}

@@ -1,0 +1,71 @@
+package config
+
+import (
+	"fmt"
+	"os"
+
+	"github.com/spf13/cobra"
+
+	"varve/internal/broker"
+	"varve/internal/cli/output"
+	"varve/internal/configfile"
+	"varve/internal/textfmt"
+)
+
+const configCheckLong = `Find every mistake in a configuration file for which a broker would not start.
+The exit status is 1 if there is one.
+
+The file may be a server.properties of Kafka: for names that Varve does not know, the command says what to write. It
+opens no connection. Like a broker, it takes the environment into account, and reads the certificates that the file
+names: run it where the broker runs.`
+
+func configCheckCommand() *cobra.Command {
+	var out output.Format
+	cmd := &cobra.Command{
+		Use:     "check FILE",
+		Short:   "Find every mistake in the settings of a broker, or in a server.properties of Kafka",
+		Long:    configCheckLong,
+		Example: `  varve config check /etc/kafka/server.properties`,
+		Args:    cobra.ExactArgs(1),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if err := out.Check(); err != nil {
+				return err
+			}
+			s, err := configfile.Find(args[0])
+			if err != nil {
+				return err
+			}
+
+			noteKafkaVariables(cmd)
+
+			mistakes := broker.FindMistakes(s)
+			t := &textfmt.Table{Header: []string{"SETTING", "SOURCE", "MISTAKE"}}
+			for _, m := range mistakes {
+				t.Add(m.Setting, m.Source, m.Mistake)
+			}
+			if len(mistakes) == 0 {
+				t = &textfmt.Table{Header: []string{"no mistakes found"}}
+			}
+
+			// The mistakes are printed in any case. The error after them sets the exit status for
+			// scripts.
+			if err := out.Print(cmd.OutOrStdout(), mistakes, t); err != nil {
+				return err
+			}
+			if len(mistakes) > 0 {
+				return fmt.Errorf("a broker does not start with %s: mistakes found: %d", args[0], len(mistakes))
+			}
+			return nil
+		},
+	}
+	out.AddFlag(cmd)
+	return cmd
+}
+
+// noteKafkaVariables names Kafka's variables on standard error. They are no mistakes, because a
+// broker starts in spite of them.
+func noteKafkaVariables(cmd *cobra.Command) {
+	for _, v := range configfile.KafkaVariables(os.Environ()) {
+		fmt.Fprintln(cmd.ErrOrStderr(), "note:", v)
+	}
+}

@@ -1,0 +1,43 @@
+package connect
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+)
+
+// TestClientSettings: what is wrong with the settings of a client is said by the name of the
+// setting, and without the password.
+func TestClientSettings(t *testing.T) {
+	const module = `sasl.jaas.config=org.apache.kafka.common.security.scram.ScramLoginModule required `
+	for text, wrong := range map[string]string{
+		"":                              "",
+		"security.protocol=PLAINTEXT\n": "",
+		"security.protocol=SASL_PLAINTEXT\nsasl.mechanism=SCRAM-SHA-256\n" + module +
+			`username="a" password="secret" tokenauth="true";`: "",
+		"client.id=x\nsecurity.protocol=SSL\n":                    "",
+		"security.protocol=TLS\n":                                 "security.protocol",
+		"security.protocol=SSL\nssl.truststore.location=/nowhere": "ssl.truststore.location",
+		"security.protocol=SASL_PLAINTEXT\n":                      "sasl.mechanism",
+		"security.protocol=SASL_PLAINTEXT\nsasl.mechanism=PLAIN\n" + module +
+			`username="a" password="secret`: "sasl.jaas.config",
+	} {
+		path := filepath.Join(t.TempDir(), "client.properties")
+		if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		client, err := (&BootstrapFlags{"127.0.0.1:9092", path}).Client()
+		if err == nil {
+			client.Close()
+		}
+
+		said := ""
+		if err != nil {
+			said = err.Error()
+		}
+		if (said == "") != (wrong == "") || !strings.Contains(said, wrong) || strings.Contains(said, "secret") {
+			t.Errorf("with %q: %v, want %q", text, err, wrong)
+		}
+	}
+}

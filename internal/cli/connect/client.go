@@ -1,0 +1,109 @@
+package connect
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/spf13/cobra"
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"varve/internal/cli/output"
+	"varve/internal/kafkaops"
+	"varve/internal/textfmt"
+)
+
+const (
+	// RequestTimeout bounds what a command asks the brokers about one topic or group.
+	RequestTimeout = time.Minute
+	// RequestRetries is how often a request is sent again, as while a partition has no leader. With
+	// the library's pauses between them, they take about six seconds.
+	RequestRetries = 5
+)
+
+// A ClientFlags is the flags that commands have which ask the brokers, and print what they say.
+type ClientFlags struct {
+	Flags
+	output.Format
+	Client *kgo.Client // while ask runs
+}
+
+func (a *ClientFlags) AddFlags(cmd *cobra.Command) {
+	a.Flags.AddFlags(cmd)
+	a.Format.AddFlag(cmd)
+}
+
+// Ask calls do with a client of the brokers, and closes it. The client gives each request up that
+// has no answer for long, and the context lasts as long as the command.
+func (a *ClientFlags) Ask(cmd *cobra.Command, do func(context.Context, *kadm.Client) error) error {
+	err := a.Check()
+	if err != nil {
+		return err
+	}
+	if a.Client, err = a.Open(cmd.Context(), kgo.RequestRetries(RequestRetries)); err != nil {
+		return err
+	}
+	defer a.Client.Close()
+	return do(cmd.Context(), kadm.NewClient(a.Client))
+}
+
+// AskForEach calls do for every name, and prints how each call has ended. kind is what the names
+// are, such as TOPIC.
+func (a *ClientFlags) AskForEach(cmd *cobra.Command, kind string, names []string,
+	do func(ctx context.Context, admin *kadm.Client, name string) error) error {
+	return a.Ask(cmd, func(ctx context.Context, admin *kadm.Client) error {
+		outcomes := TryEach(ctx, names, func(ctx context.Context, name string) error { return do(ctx, admin, name) })
+		return a.PrintOutcomes(cmd, kind, outcomes)
+	})
+}
+
+// An Outcome says whether something was done to a topic or group.
+type Outcome struct {
+	Name  string `json:"name"`
+	OK    bool   `json:"ok"`
+	Error string `json:"error,omitempty"`
+}
+
+// TryEach calls do for every name, also after one has failed. Each has RequestTimeout.
+func TryEach(ctx context.Context, names []string, do func(ctx context.Context, name string) error) []Outcome {
+	outcomes := []Outcome{} // JSON has a list, even if it is empty
+	for _, name := range names {
+		o := Outcome{Name: name, OK: true}
+		own, cancel := context.WithTimeout(ctx, RequestTimeout)
+		if err := do(own, name); err != nil {
+			o.OK = false
+			o.Error = kafkaops.Reason(err)
+		}
+		cancel()
+		outcomes = append(outcomes, o)
+	}
+	return outcomes
+}
+
+// PrintOutcomes writes a line for each outcome. It returns an error if one of them is a failure.
+// kind is what the names are, such as TOPIC.
+func (a *ClientFlags) PrintOutcomes(cmd *cobra.Command, kind string, outcomes []Outcome) error {
+	t := &textfmt.Table{Header: []string{kind, "STATUS"}}
+	failed := 0
+	for _, o := range outcomes {
+		if o.OK {
+			t.Add(o.Name, "OK")
+			continue
+		}
+		failed++
+		t.Add(o.Name, o.Error)
+	}
+	if err := a.Print(cmd.OutOrStdout(), outcomes, t); err != nil {
+		return err
+	}
+	return SomeFailed(failed, len(outcomes))
+}
+
+// SomeFailed returns the error of a command that was given several names; nil: none has failed.
+func SomeFailed(failed, all int) error {
+	if failed == 0 {
+		return nil
+	}
+	return fmt.Errorf("%d of %d failed", failed, all)
+}

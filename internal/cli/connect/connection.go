@@ -1,0 +1,124 @@
+// Package connect resolves flags, the environment and profiles to a connection: to brokers, to the
+// admin API, or to Postgres.
+package connect
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"varve/cmd/varve/kafkaclient"
+	"varve/internal/textfmt"
+)
+
+// A Flags has the flags of commands that ask brokers as any client does.
+type Flags struct {
+	Brokers  string
+	X        []string
+	Settings string // path of client.properties
+	Profile  string
+
+	IgnoresCurrent bool // only a profile that is named counts
+}
+
+// AddFlags adds the flags to a command.
+func (c *Flags) AddFlags(cmd *cobra.Command) {
+	c.AddOwnFlags(cmd)
+	cmd.Flags().StringVar(&c.Settings, "command-config", "",
+		"client.properties with how to log in to the brokers, as Kafka's tools take it")
+}
+
+// AddOwnFlags adds the flags that Kafka's tools do not have.
+func (c *Flags) AddOwnFlags(cmd *cobra.Command) {
+	cmd.Flags().StringVar(&c.Brokers, "brokers", "", "addresses of brokers, HOST:PORT[,HOST:PORT...] (default "+
+		kafkaclient.DefaultBrokers+") [env: VARVE_BROKERS]")
+	cmd.Flags().StringArrayVarP(&c.X, "X", "X", nil,
+		"a setting of the connection, as in -X tls.ca=ca.pem -X user=alice -X pass.file=FILE; see docs/cli.md "+
+			"[env: VARVE_TLS_CA, VARVE_USER, VARVE_PASS, ...]")
+	cmd.Flags().StringVar(&c.Profile, "profile", "", "take the connection from this profile [env: "+ProfileEnv+"]")
+}
+
+// HasFlags returns true if a flag says something about the connection.
+func (c *Flags) HasFlags() bool {
+	return c.Brokers != "" || len(c.X) > 0 || c.Settings != "" || c.Profile != ""
+}
+
+// Open returns a client of the brokers, one of which has answered. The caller closes it.
+func (c *Flags) Open(ctx context.Context, options ...kgo.Opt) (*kgo.Client, error) {
+	cfg, err := c.Read()
+	if err != nil {
+		return nil, err
+	}
+	return cfg.Connect(ctx, options...)
+}
+
+// Read returns what flags, files, the environment and a profile say about the connection.
+func (c *Flags) Read() (*kafkaclient.Config, error) {
+	source := kafkaclient.Source{Brokers: c.Brokers, X: c.X, Env: os.LookupEnv}
+	if c.Settings != "" && c.Profile != "" {
+		return nil, errors.New("--command-config and --profile both say how to log in: give one of them")
+	}
+	if c.Settings != "" {
+		set, err := ReadClientProperties(c.Settings)
+		if err != nil {
+			return nil, fmt.Errorf("--command-config %s: %w", c.Settings, err)
+		}
+		source.File = set
+	}
+
+	var err error
+	if source.Profile, source.OnlyProfile, err = c.findProfile(); err != nil {
+		return nil, err
+	}
+	return source.Read()
+}
+
+// findProfile returns the settings of the profile that counts, or nil if none does. isNamed says
+// that --profile or the environment has asked for it.
+func (c *Flags) findProfile() (settings map[string]string, isNamed bool, err error) {
+	// The password of a profile must not go to brokers that somebody has named without it in mind.
+	isAddress := func(x string) bool { return strings.HasPrefix(x, "brokers=") || strings.HasPrefix(x, "admin.url=") }
+	namesBrokers := c.Brokers != "" || c.Settings != "" || slices.ContainsFunc(c.X, isAddress)
+	name := c.Profile
+	if name == "" && !namesBrokers {
+		name = os.Getenv(ProfileEnv)
+	}
+	if name == "" && (namesBrokers || c.IgnoresCurrent || os.Getenv(kafkaclient.EnvName("brokers")) != "") {
+		return nil, false, nil
+	}
+
+	all, err := ReadProfiles()
+	if err != nil {
+		return nil, false, err
+	}
+	if name == "" {
+		return all.Profiles[all.Current], false, nil
+	}
+	settings, err = all.Find(name)
+	return settings, true, err
+}
+
+// FlagsAgain returns the flags of the connection for a command line, each after a space. A password
+// is left out.
+func (c *Flags) FlagsAgain() string {
+	var line strings.Builder
+	for _, flag := range [][2]string{{"--brokers", c.Brokers}, {"--command-config", c.Settings},
+		{"--profile", c.Profile}} {
+		if flag[1] != "" {
+			fmt.Fprintf(&line, " %s %s", flag[0], textfmt.ShellWord(flag[1]))
+		}
+	}
+	for _, x := range c.X {
+		if strings.HasPrefix(x, "pass=") {
+			x = "pass=PASSWORD"
+		}
+		fmt.Fprintf(&line, " -X %s", textfmt.ShellWord(x))
+	}
+	return line.String()
+}

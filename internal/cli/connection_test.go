@@ -1,0 +1,50 @@
+package cli
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+)
+
+// TestCommandsLogIn: a command reaches brokers over TLS with SCRAM, by a file of Kafka's tools, by
+// short settings and by the environment. Without them it says what is missing, and never a
+// password.
+func TestCommandsLogIn(t *testing.T) {
+	safe := startSafeCluster(t)
+	c := &commandLine{safe.addr}
+	dir := filepath.Dir(filepath.Dir(safe.settings))
+	text, err := os.ReadFile(filepath.Join(dir, "admin", "password"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	ca := filepath.Join(dir, "ca.pem")
+	password := string(text)
+
+	const none = "NAME  PARTITIONS  REPLICAS\n"
+	c.expect(t, none, "topic", "list", "--command-config", safe.settings)
+	c.expect(t, none, "topic", "list", "-X", "tls.ca="+ca, "-X", "user=admin", "-X", "pass="+password)
+
+	for _, wrong := range []struct{ x, want string }{
+		{"", "it may want encryption"},
+		{"tls.enabled=true", "-X tls.ca=FILE"},
+		{"tls.ca=" + ca, "-X user=NAME"},
+		{"tls.ca=" + ca + " user=admin pass=" + password + "x", "the login is refused"},
+	} {
+		args := []string{"topic", "list"}
+		for x := range strings.FieldsSeq(wrong.x) {
+			args = append(args, "-X", x)
+		}
+		out, err := c.run(t, "", args...)
+		if err == nil || !strings.Contains(strings.ToLower(err.Error()), strings.ToLower(wrong.want)) ||
+			strings.Contains(err.Error()+out, password) {
+			t.Errorf("%s: %v %s; want %s", strings.ReplaceAll(wrong.x, password, "..."), err, out, wrong.want)
+		}
+	}
+
+	t.Setenv("VARVE_TLS_CA", ca)
+	t.Setenv("VARVE_USER", "admin")
+	t.Setenv("VARVE_PASS", password)
+	t.Setenv("VARVE_SASL_MECHANISM", "SCRAM-SHA-512")
+	c.expect(t, none, "topic", "list")
+}

@@ -1,0 +1,243 @@
+package dev
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"maps"
+	"net"
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"varve/internal/broker"
+)
+
+const (
+	// maxDevBrokers bounds --brokers: more processes than that teach nothing on one machine.
+	maxDevBrokers = 9
+	// devStopGrace is how long a broker of a development cluster may take to stop.
+	devStopGrace = 30 * time.Second
+	// devTopicWait bounds how long creating the topics of --topic may take.
+	devTopicWait = 30 * time.Second
+)
+
+// runCluster runs o.brokers broker processes of this binary until the command's context ends. A
+// broker that ends does not end the others. It prints how each broker is started again by hand.
+func (o devOptions) runCluster(cmd *cobra.Command, log *slog.Logger, metadataURL string,
+	topics []broker.NewTopic) (err error) {
+	kafka, err := following("--listen", o.listen, o.brokers)
+	if err != nil {
+		return err
+	}
+	web, err := following("--http", o.http, o.brokers)
+	if err != nil {
+		return err
+	}
+
+	// All brokers are started before any is awaited: together they take no longer than one.
+	out := cmd.OutOrStdout()
+	var brokers []*child
+	defer func() { err = errors.Join(err, stopCluster(brokers)) }()
+	for i := range o.brokers {
+		b := &child{id: i + 1, dir: o.brokerDir(i + 1), kafka: kafka[i], http: web[i]}
+		if err := b.configure(o.clusterSettings(b, metadataURL)); err != nil {
+			return err
+		}
+		if err := b.start(); err != nil {
+			return fmt.Errorf("starting broker %d: %w", b.id, err)
+		}
+		brokers = append(brokers, b)
+	}
+
+	for _, b := range brokers {
+		if err := b.await(cmd.Context()); err != nil {
+			return broker.UnlessCanceled(cmd.Context(), log, err)
+		}
+		fmt.Fprintf(out, "broker id=%d pid=%d kafka=%s http=%s log=%s\n", b.id, b.process.Pid, b.kafka, b.http,
+			b.logFile())
+	}
+
+	// The brokers are processes of their own, and their command has no flag for topics. So a
+	// client creates them.
+	bootstrap := strings.Join(kafka, ",")
+	if err := o.createByClient(cmd.Context(), bootstrap, topics); err != nil {
+		return broker.UnlessCanceled(cmd.Context(), log, err)
+	}
+
+	for _, b := range brokers {
+		fmt.Fprintf(out, "restart: %s\n", b.restartCommand())
+	}
+
+	// A script that waits for the ready line finds all brokers and topics.
+	fmt.Fprintf(out, "ready kafka=%s http=%s%s", bootstrap, strings.Join(web, ","), o.welcome(bootstrap, web[0]))
+	watch(cmd, brokers)
+	return nil
+}
+
+// clusterSettings returns the settings of one broker of several. They leave unclean elections off:
+// unlike a lone broker, this one gets the records of a lost disk from other replicas.
+func (o devOptions) clusterSettings(b *child, metadataURL string) map[string]string {
+	// If one broker stops, producers with acks=all go on: the others are still as many as
+	// min.insync.replicas asks for.
+	replicas := min(o.brokers, 3)
+	set := o.settings(metadataURL)
+	maps.Copy(set, map[string]string{
+		"node.id": strconv.Itoa(b.id), "listeners": o.listener(b.kafka), "varve.http.listen": b.http,
+		"default.replication.factor": strconv.Itoa(replicas), "min.insync.replicas": strconv.Itoa(max(1, replicas-1)),
+	})
+	if b.id > 1 { // the first broker keeps the directory of a lone one, and so the records in it
+		set["log.dirs"] = filepath.Join(b.dir, "log")
+	}
+	return set
+}
+
+// watch prints a line for each broker that ends, and returns when the command's context ends.
+func watch(cmd *cobra.Command, brokers []*child) {
+	ended := make(chan *child, len(brokers)) // has room for all, so that no goroutine waits after watch has returned
+	for _, b := range brokers {
+		go func() { // ends with the broker, which ends before the command
+			<-b.ended
+			ended <- b
+		}()
+	}
+
+	for {
+		select {
+		case <-cmd.Context().Done():
+			return
+		case b := <-ended:
+			if cmd.Context().Err() == nil {
+				fmt.Fprintf(cmd.OutOrStdout(), "broker %d ended (%s), the others go on; restart: %s\n", b.id,
+					b.outcome(), b.restartCommand())
+			}
+		}
+	}
+}
+
+// following returns n addresses: addr, and those with the ports that follow. For port 0 each gets
+// any free port.
+func following(flag, addr string, n int) ([]string, error) {
+	host, text, err := net.SplitHostPort(addr)
+	if err != nil {
+		return nil, fmt.Errorf("%s %s: %w", flag, addr, err)
+	}
+	port, err := strconv.ParseUint(text, 10, 16)
+	if err != nil || int(port)+n-1 > 65535 {
+		return nil, fmt.Errorf("%s %s: want %d ports from %s on", flag, addr, n, text)
+	}
+
+	var addrs []string
+	for i := range n {
+		next := int(port) + i
+		if port == 0 {
+			next = 0 // any that is free
+		}
+
+		// If a port is taken, the operator hears of it here, before any broker has started.
+		l, err := net.Listen("tcp", net.JoinHostPort(host, strconv.Itoa(next)))
+		if err != nil {
+			return nil, fmt.Errorf("%s %s: the address of broker %d: %w", flag, addr, i+1, err)
+		}
+		defer l.Close() // all stay open until the end, so that no two get the same free port
+		addrs = append(addrs, l.Addr().String())
+	}
+	return addrs, nil
+}
+
+// createByClient creates those of topics that do not exist yet, with the brokers' defaults.
+// bootstrap has the addresses of brokers, comma-separated.
+func (o devOptions) createByClient(ctx context.Context, bootstrap string, topics []broker.NewTopic) error {
+	if len(topics) == 0 {
+		return nil
+	}
+
+	ctx, cancel := context.WithTimeout(ctx, devTopicWait)
+	defer cancel()
+
+	options := []kgo.Opt{kgo.SeedBrokers(strings.Split(bootstrap, ",")...)}
+	if o.security != nil {
+		login, err := o.security.Client()
+		if err != nil {
+			return err
+		}
+		options = append(options, login...)
+	}
+
+	cl, err := kgo.NewClient(options...)
+	if err != nil {
+		return err
+	}
+	defer cl.Close()
+
+	for _, t := range topics {
+		partitions := t.Partitions
+		if partitions == 0 {
+			partitions = -1 // the protocol's word for the broker's default
+		}
+		created, err := kadm.NewClient(cl).CreateTopic(ctx, partitions, -1, nil, t.Name)
+		if err == nil {
+			err = created.Err
+		}
+		if err != nil && !errors.Is(err, kerr.TopicAlreadyExists) {
+			return fmt.Errorf("--topic %s: %w", t.Name, err)
+		}
+	}
+	return nil
+}
+
+// stopCluster ends the first broker last. That one leads everything then, so that the next varve
+// dev can go on with it alone.
+func stopCluster(brokers []*child) error {
+	others := min(1, len(brokers))
+	return errors.Join(stopChildren(brokers[others:]), stopChildren(brokers[:others]))
+}
+
+// stopChildren ends the brokers that still run, all at the same time. If one of them takes longer
+// than devStopGrace, it kills all that are left, and the error names that one.
+func stopChildren(brokers []*child) error {
+	for _, b := range brokers {
+		b.terminate()
+	}
+
+	var errs []error
+	deadline := time.After(devStopGrace)
+	for _, b := range brokers {
+		select {
+		case <-b.ended:
+		case <-deadline:
+			errs = append(errs, fmt.Errorf("broker %d did not stop within %v and was killed", b.id, devStopGrace))
+			for _, c := range brokers {
+				_ = c.process.Kill() // has no effect on those that have ended
+			}
+			<-b.ended
+		}
+
+		// Somebody may have started the broker again with its restartCommand.
+		if c, err := net.DialTimeout("tcp", b.kafka, time.Second); err == nil {
+			_ = c.Close()
+			errs = append(errs, fmt.Errorf("broker %d at %s was started elsewhere and still runs, now without "+
+				"Postgres: stop it there", b.id, b.kafka))
+		}
+	}
+	return errors.Join(errs...)
+}
+
+// WriteProperties writes settings in Kafka's own format. Only the owner can read the file, because
+// it has a password.
+func WriteProperties(path string, set map[string]string) error {
+	var text strings.Builder
+	for _, name := range slices.Sorted(maps.Keys(set)) {
+		fmt.Fprintf(&text, "%s=%s\n", name, set[name])
+	}
+	return os.WriteFile(path, []byte(text.String()), 0o600)
+}

@@ -1,0 +1,247 @@
+// Package dev has varve dev, which runs brokers with a Postgres of their own.
+package dev
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"maps"
+	"net"
+	"net/url"
+	"os"
+	"path/filepath"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"varve/console"
+	"varve/internal/broker"
+	"varve/internal/cli/serve"
+	"varve/internal/config"
+	"varve/internal/logging"
+	"varve/internal/pgserver"
+	"varve/metadata/postgres"
+)
+
+// devOptions are the flags of `varve dev`.
+type devOptions struct {
+	data, listen, http string
+	topics             []string
+	ephemeral          bool
+	brokers            int
+	secure             bool
+
+	security *DevSecurity // nil: clients do not log in
+}
+
+func Command() *cobra.Command {
+	var o devOptions
+	cmd := &cobra.Command{
+		Use:   "dev",
+		Short: "Run a broker, or several, with their own Postgres, for development, on the loopback interface",
+		Example: `  varve dev
+  varve dev --topic orders:8 --topic clicks
+  varve dev --brokers 3
+  varve dev --secure
+  varve dev --data ./varve-data --listen 127.0.0.1:0 --http 127.0.0.1:0`,
+		Args: cobra.NoArgs,
+		RunE: func(cmd *cobra.Command, _ []string) error { return o.run(cmd) },
+	}
+
+	cmd.Flags().StringVar(&o.data, "data", "varve-data", "directory of everything that is kept")
+	cmd.Flags().IntVar(&o.brokers, "brokers", 1,
+		"how many brokers; several are processes of their own, on the ports that follow")
+	cmd.Flags().StringVar(&o.listen, "listen", "127.0.0.1:9092",
+		"address of the Kafka listener; port 0 picks a free one")
+	cmd.Flags().StringVar(&o.http, "http", "127.0.0.1:9644",
+		"address of the console, /metrics, /livez, /readyz and /debug/pprof")
+	cmd.Flags().StringArrayVar(&o.topics, "topic", nil, "create a topic, NAME or NAME:PARTITIONS; may be repeated")
+	cmd.Flags().BoolVar(&o.secure, "secure", false,
+		"encrypt, have clients log in, and decide by ACLs what they may do; prints the settings of clients")
+	cmd.Flags().BoolVar(&o.ephemeral, "ephemeral", false, "keep nothing: a temporary directory, removed at the end")
+	return cmd
+}
+
+// run starts Postgres and o.brokers brokers, and returns when the command's context has ended and
+// they have stopped.
+func (o devOptions) run(cmd *cobra.Command) (err error) {
+	// Mistakes in the flags are told before anything is written.
+	topics, err := broker.ParseTopics(o.topics)
+	if err != nil {
+		return err
+	}
+	for flag, addr := range map[string]string{"--listen": o.listen, "--http": o.http} {
+		if err := loopback(addr); err != nil {
+			return fmt.Errorf("%s %s: %w", flag, addr, err)
+		}
+	}
+	if o.brokers < 1 || o.brokers > maxDevBrokers {
+		return fmt.Errorf("--brokers %d: want 1 to %d", o.brokers, maxDevBrokers)
+	}
+
+	log := logging.NewStderr()
+	if o.ephemeral {
+		if o.data, err = os.MkdirTemp("", "varve-dev-"); err != nil {
+			return err
+		}
+		defer os.RemoveAll(o.data)
+	}
+
+	// The brokers' files and the printed lines name this directory. They are used from other
+	// directories, too.
+	if o.data, err = filepath.Abs(o.data); err != nil {
+		return err
+	}
+
+	pg, err := pgserver.Start(cmd.Context(), pgserver.Options{Dir: filepath.Join(o.data, "postgres"), Logger: log})
+	if err != nil {
+		return broker.UnlessCanceled(cmd.Context(), log, fmt.Errorf("starting Postgres in %s: %w", o.data, err))
+	}
+	defer func() { err = errors.Join(err, pg.Stop()) }()
+	defer endWithPostgres(cmd, pg, &err)()
+
+	// The brokers are started without a migration of their own, so the schema has to be there
+	// before them.
+	if _, err := postgres.Migrate(cmd.Context(), pg.URL(), "up", log); err != nil {
+		return broker.UnlessCanceled(cmd.Context(), log, err)
+	}
+
+	// The users have to exist before the first broker, because brokers log in to each other.
+	if o.secure {
+		if o.security, err = NewDevSecurity(filepath.Join(o.data, "secure"), o.listen); err != nil {
+			return fmt.Errorf("--secure: %w", err)
+		}
+		if err := o.security.Enrol(cmd.Context(), pg.URL(), log); err != nil {
+			return broker.UnlessCanceled(cmd.Context(), log, err)
+		}
+	}
+
+	if o.brokers > 1 {
+		return o.runCluster(cmd, log, pg.URL(), topics)
+	}
+
+	// Commands such as varve tier verify need to know where Postgres and the bucket are.
+	settings := o.loneSettings(pg.URL(), log)
+	if err := WriteProperties(filepath.Join(o.data, devConfigName), settings); err != nil {
+		return err
+	}
+
+	cfg, err := config.NewBroker(settings)
+	if err != nil {
+		return err
+	}
+	return serve.Run(cmd, broker.Config{Settings: cfg, Topics: topics}, o.welcome)
+}
+
+// endWithPostgres has the command's context end when Postgres ends by itself, on a full disk for
+// example: nobody would start it again, and the brokers could only wait. The returned function adds
+// that to err. Call it when the brokers have ended.
+func endWithPostgres(cmd *cobra.Command, pg *pgserver.Server, err *error) func() {
+	ctx, end := context.WithCancel(cmd.Context())
+	cmd.SetContext(ctx)
+
+	go func() { // ends with Postgres, which ends before the command
+		<-pg.Exited()
+		end()
+	}()
+
+	return func() {
+		select {
+		case <-pg.Exited():
+			*err = errors.Join(*err, errors.New("the private Postgres has ended by itself: start varve dev again"))
+		default:
+		}
+	}
+}
+
+// loneSettings returns the settings of a single broker. It has no other replica to copy from: only
+// as an unclean leader can it rebuild a lost disk from the bucket.
+//
+// If the directory is that of several brokers, the others may have records that this one lacks. An
+// unclean leader would have them deleted.
+func (o devOptions) loneSettings(metadataURL string, log *slog.Logger) map[string]string {
+	set := o.settings(metadataURL)
+	if _, err := os.Stat(o.brokerDir(2)); err == nil {
+		log.Warn("this cluster had several brokers: what only the others have waits for them", "dir", o.data,
+			"hint", "start it with --brokers, or choose another directory with --data")
+		return set
+	}
+	set["unclean.leader.election.enable"] = "true"
+	return set
+}
+
+// brokerDir returns the directory of one broker of several.
+func (o devOptions) brokerDir(id int) string {
+	return filepath.Join(o.data, fmt.Sprintf("broker-%d", id))
+}
+
+// settings returns those of a broker for development: it uploads, deletes and rebalances without
+// the usual pauses, and creates topics that clients ask for.
+func (o devOptions) settings(metadataURL string) map[string]string {
+	set := map[string]string{
+		"node.id": "1", "listeners": o.listener(o.listen), "varve.http.listen": o.http,
+		"log.dirs":           filepath.Join(o.data, "log"),
+		"varve.metadata.url": metadataURL, "varve.bucket.url": (&url.URL{Scheme: "file",
+			Path: filepath.Join(o.data, "bucket")}).String(),
+		"remote.log.manager.task.interval.ms": "1000", "log.retention.check.interval.ms": "5000",
+		"auto.create.topics.enable":        "true",
+		"group.initial.rebalance.delay.ms": "0", "varve.metadata.standby.lag.ms": "0",
+		"varve.console.local.enable": "true",
+	}
+
+	if o.security != nil {
+		maps.Copy(set, o.security.Settings())
+	}
+	return set
+}
+
+// listener returns the setting of a broker that listens at an address.
+func (o devOptions) listener(addr string) string {
+	if o.security != nil {
+		return "SASL_SSL://" + addr
+	}
+	return "PLAINTEXT://" + addr
+}
+
+// welcome returns what follows the addresses on the ready line: where the data is, and lines that a
+// person can copy. addr may be several addresses, comma-separated. web is an HTTP port.
+func (o devOptions) welcome(addr, web string) string {
+	data := " data=" + o.data + "\n"
+
+	// These steps end with lines of Go, and a line behind them would be copied with them.
+	if o.security != nil {
+		return data + consoleLine(web) + o.security.firstSteps(addr)
+	}
+	return data + firstSteps(addr) + consoleLine(web)
+}
+
+// devConfigName is the file in a broker's directory with its settings.
+const devConfigName = "varve.properties"
+
+// loopback returns an error if other machines can reach an address: by default a broker for
+// development has no logins.
+func loopback(addr string) error {
+	host, _, err := net.SplitHostPort(addr)
+	if err != nil {
+		return err
+	}
+	if ip := net.ParseIP(host); host != "localhost" && (ip == nil || !ip.IsLoopback()) {
+		return errors.New("varve dev serves this machine only: give 127.0.0.1:PORT, or use varve broker --config FILE")
+	}
+	return nil
+}
+
+// firstSteps returns lines to copy into another terminal. addr may be several addresses,
+// comma-separated.
+func firstSteps(addr string) string {
+	return fmt.Sprintf(`
+kcat:    echo hello | kcat -b %[1]s -t first -P      kcat -b %[1]s -t first -C -e
+Java:    kafka-console-producer.sh --bootstrap-server %[1]s --topic first
+Python:  confluent_kafka.Producer({"bootstrap.servers": "%[1]s"}).produce("first", b"hello")
+Go:      kgo.NewClient(kgo.SeedBrokers("%[2]s"))
+`, addr, strings.ReplaceAll(addr, ",", `", "`))
+}
+
+// consoleLine returns the line that tells where the console of a broker for development is.
+func consoleLine(web string) string { return "console: http://" + web + console.Root + "\n" }

@@ -1,0 +1,228 @@
+package dev
+
+import (
+	"context"
+	"crypto/rand"
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"io/fs"
+	"log/slog"
+	"net"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"varve/internal/cli/certs"
+	"varve/internal/cli/connect"
+	securitycmd "varve/internal/cli/security"
+	"varve/internal/kafkaops"
+	"varve/metadata"
+	"varve/metadata/postgres"
+	"varve/security"
+)
+
+const (
+	// devCertificateLife is how long a certificate of varve dev is valid.
+	devCertificateLife = 365 * 24 * time.Hour
+	// devCertificateRest is how long a certificate has to be valid yet when varve dev starts.
+	// Otherwise it makes another one.
+	devCertificateRest = 30 * 24 * time.Hour
+)
+
+// devUsers are the users of varve dev --secure. Only alice is no super user.
+var devUsers = []string{"broker", "admin", "alice"}
+
+// DevSecurity is what varve dev --secure keeps in a directory: certificates, and for each user a
+// directory with the password and the settings of clients. All of it survives a restart.
+type DevSecurity struct {
+	dir         string
+	certificate string            // file with the brokers' certificate and key
+	Passwords   map[string]string // by user
+}
+
+// NewDevSecurity reads the certificates and passwords of a directory, and makes those that are
+// missing. listen is the address of the first broker.
+func NewDevSecurity(dir, listen string) (*DevSecurity, error) {
+	host, _, err := net.SplitHostPort(listen)
+	if err != nil {
+		return nil, err
+	}
+
+	s := &DevSecurity{dir: dir, certificate: filepath.Join(dir, host+".pem"), Passwords: map[string]string{}}
+	if !holdsOn(s.certificate, devCertificateRest) {
+		// A client on this machine may write its address in any of these ways, and checks the
+		// certificate for the one that it uses.
+		names := slices.Compact(slices.Sorted(slices.Values([]string{host, "localhost", "127.0.0.1", "::1"})))
+		if _, err := certs.MakeCertificate(dir, host, names, devCertificateLife); err != nil {
+			return nil, err
+		}
+	}
+
+	for _, user := range devUsers {
+		if err := s.keepUser(user); err != nil {
+			return nil, err
+		}
+	}
+	return s, nil
+}
+
+// holdsOn returns true if a file has a certificate that stays valid for at least rest.
+func holdsOn(path string, rest time.Duration) bool {
+	pair, err := tls.LoadX509KeyPair(path, path)
+	return err == nil && time.Now().Add(rest).Before(pair.Leaf.NotAfter)
+}
+
+// keepUser reads the password of a user, or makes one. It always writes the settings of the user's
+// clients anew, because they have paths and the directory may have moved.
+func (s *DevSecurity) keepUser(user string) error {
+	if err := os.MkdirAll(filepath.Join(s.dir, user), 0o700); err != nil {
+		return err
+	}
+
+	password, err := os.ReadFile(s.File(user, "password"))
+	if errors.Is(err, fs.ErrNotExist) {
+		password = []byte(rand.Text())
+		err = certs.ReplaceFile(s.File(user, "password"), password)
+	}
+	if err != nil {
+		return err
+	}
+	s.Passwords[user] = string(password)
+
+	java := fmt.Sprintf(`security.protocol=SASL_SSL
+sasl.mechanism=SCRAM-SHA-512
+sasl.jaas.config=%s
+ssl.truststore.type=PEM
+ssl.truststore.location=%s
+`, s.loginModule(user), s.Authority())
+	librdkafka := fmt.Sprintf(`security.protocol=SASL_SSL
+sasl.mechanism=SCRAM-SHA-512
+sasl.username=%s
+sasl.password=%s
+ssl.ca.location=%s
+`, user, password, s.Authority())
+	return errors.Join(certs.ReplaceFile(s.File(user, "client.properties"), []byte(java)),
+		certs.ReplaceFile(s.File(user, "kcat.conf"), []byte(librdkafka)))
+}
+
+func (s *DevSecurity) File(user, name string) string { return filepath.Join(s.dir, user, name) }
+
+// Authority returns the file with the certificate that clients trust.
+func (s *DevSecurity) Authority() string { return filepath.Join(s.dir, "ca.pem") }
+
+// loginModule returns sasl.jaas.config for a user.
+func (s *DevSecurity) loginModule(user string) string {
+	return fmt.Sprintf(`org.apache.kafka.common.security.scram.ScramLoginModule required username="%s" password="%s";`,
+		user, s.Passwords[user])
+}
+
+// Settings returns those of each broker that make it safe, apart from its listener.
+func (s *DevSecurity) Settings() map[string]string {
+	return map[string]string{
+		"ssl.keystore.location":   s.certificate,
+		"ssl.truststore.location": s.Authority(),
+		"sasl.jaas.config":        s.loginModule("broker"),
+		"authorizer.class.name":   kafkaops.StandardAuthorizer,
+		"super.users":             "User:broker;User:admin",
+		// The key has to be secret, and has to survive a restart, as tokens do. The brokers' own
+		// password is both.
+		"delegation.token.secret.key": s.Passwords["broker"],
+	}
+}
+
+// Enrol creates the users in the cluster, and gives alice her rights. If somebody has changed a
+// password in the cluster, it is the one of the file again: the printed settings refer to the
+// files.
+func (s *DevSecurity) Enrol(ctx context.Context, metadataURL string, log *slog.Logger) error {
+	store, err := postgres.Open(ctx, postgres.Config{URL: metadataURL, Logger: log, Application: "varve-dev"})
+	if err != nil {
+		return err
+	}
+	defer store.Close()
+
+	var users []metadata.UserChange
+	for _, user := range devUsers {
+		changes, err := securitycmd.Credentials(user, s.Passwords[user], security.MinIterations)
+		if err != nil {
+			return err
+		}
+		users = append(users, changes...)
+	}
+	if err := store.AlterUsers(ctx, users); err != nil {
+		return err
+	}
+	return store.CreateACLs(ctx, devACLs())
+}
+
+// devACLs are those that kafka-acls.sh gives with --producer, --consumer and --transactional-id.
+func devACLs() []metadata.ACL {
+	var acls []metadata.ACL
+	for _, right := range []struct {
+		on         kmsg.ACLResourceType
+		operations []kmsg.ACLOperation
+	}{
+		{kmsg.ACLResourceTypeTopic, []kmsg.ACLOperation{kmsg.ACLOperationRead, kmsg.ACLOperationWrite,
+			kmsg.ACLOperationDescribe, kmsg.ACLOperationCreate}},
+		{kmsg.ACLResourceTypeGroup, []kmsg.ACLOperation{kmsg.ACLOperationRead}},
+		{kmsg.ACLResourceTypeTransactionalId, []kmsg.ACLOperation{kmsg.ACLOperationWrite,
+			kmsg.ACLOperationDescribe}},
+	} {
+		for _, operation := range right.operations {
+			acls = append(acls, metadata.ACL{Resource: right.on, Pattern: kmsg.ACLResourcePatternTypePrefixed,
+				Name: "alice.", Principal: string(security.User("alice")), Host: "*", Operation: operation,
+				Allow: true})
+		}
+	}
+	return acls
+}
+
+// Client returns the options of a client that logs in as admin.
+func (s *DevSecurity) Client() ([]kgo.Opt, error) {
+	return connect.ClientOptions(s.File("admin", "client.properties"))
+}
+
+// firstSteps returns paragraphs to copy, each as a whole, into a terminal or a program. They name
+// the files with passwords, but contain none. addr may be several addresses, comma-separated.
+func (s *DevSecurity) firstSteps(addr string) string {
+	return strings.NewReplacer(
+		"ADDRESS", addr,
+		"SEEDS", strings.ReplaceAll(addr, ",", `", "`),
+		"KCAT", quoteArgument(s.File("alice", "kcat.conf")),
+		"JAVA", quoteArgument(s.File("alice", "client.properties")),
+		"PASSWORD", fmt.Sprintf("%q", s.File("alice", "password")),
+		"AUTHORITY", fmt.Sprintf("%q", s.Authority()),
+		"USERS", s.dir,
+	).Replace(`
+Clients log in. User alice may use topics and groups whose names begin with "alice.". User admin may do everything.
+Their passwords and settings are in USERS.
+
+# kcat
+echo hello | kcat -F KCAT -b ADDRESS -t alice.first -P
+kcat -F KCAT -b ADDRESS -t alice.first -C -e
+
+# Java
+kafka-console-producer.sh --producer.config JAVA --bootstrap-server ADDRESS --topic alice.first
+
+# Python
+from confluent_kafka import Producer
+producer = Producer({"bootstrap.servers": "ADDRESS", "security.protocol": "SASL_SSL",
+    "sasl.mechanism": "SCRAM-SHA-512", "sasl.username": "alice", "sasl.password": open(PASSWORD).read(),
+    "ssl.ca.location": AUTHORITY})
+producer.produce("alice.first", b"hello")
+producer.flush()
+
+// Go
+password, _ := os.ReadFile(PASSWORD)
+authority, _ := os.ReadFile(AUTHORITY)
+trusted := x509.NewCertPool()
+trusted.AppendCertsFromPEM(authority)
+client, err := kgo.NewClient(kgo.SeedBrokers("SEEDS"), kgo.DialTLSConfig(&tls.Config{RootCAs: trusted}),
+	kgo.SASL(scram.Auth{User: "alice", Pass: string(password)}.AsSha512Mechanism()))
+`)
+}

@@ -1,0 +1,206 @@
+package cli
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"net/url"
+	"path/filepath"
+	"regexp"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"varve/internal/cli/dev"
+	"varve/internal/test/testcluster"
+	"varve/internal/test/testpg"
+	"varve/internal/test/testwait"
+)
+
+// TestPostgresFailsOverWithLoss: a standby takes over that does not know a topic. The brokers know
+// it: its records stay, and it goes on with all replicas. So do the topics that the standby knows,
+// although nobody changes any metadata.
+func TestPostgresFailsOverWithLoss(t *testing.T) {
+	pg := testpg.Server(t)
+	var brokers []*program
+	var seeds []string
+	for id := 1; id <= 2; id++ {
+		p, addr, _ := startBroker(t, map[string]string{"node.id": fmt.Sprint(id), "varve.metadata.url": pg.URL()})
+		brokers = append(brokers, p)
+		seeds = append(seeds, addr)
+	}
+
+	client, err := kgo.NewClient(kgo.SeedBrokers(seeds...), kgo.RequiredAcks(kgo.AllISRAcks()),
+		kgo.UnknownTopicRetries(-1))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer client.Close()
+	ctx, cancel := context.WithTimeout(t.Context(), 2*processTime)
+	defer cancel()
+
+	produce := func(topic string) {
+		t.Helper()
+		if err := client.ProduceSync(ctx, &kgo.Record{Topic: topic, Value: []byte("v")}).FirstErr(); err != nil {
+			t.Fatalf("%s: %v\n%s", topic, err, brokers[0].said())
+		}
+	}
+	create := func(topic string) error {
+		both := "2"
+		_, err := kadm.NewClient(client).CreateTopic(ctx, 1, 2, map[string]*string{"min.insync.replicas": &both}, topic)
+		return err
+	}
+
+	// The standby has come as far as Save, and has only one of the two topics. Postgres is just
+	// back when the other one is made, so this may take several attempts.
+	if err := create("kept"); err != nil {
+		t.Fatal(err)
+	}
+	produce("kept")
+	pg.Save()
+	for err := create("lost"); err != nil; err = create("lost") {
+		if ctx.Err() != nil {
+			t.Fatal(err)
+		}
+	}
+	produce("lost")
+
+	// Both replicas of both topics have to be in sync, or these records are not acknowledged.
+	pg.FailOver()
+	produce("lost")
+	client.AddConsumePartitions(map[string]map[int32]kgo.Offset{"lost": {0: kgo.NewOffset().AtStart()}})
+	for read := 0; read < 2; {
+		fetched := client.PollFetches(ctx)
+		if ctx.Err() != nil {
+			t.Fatalf("%d of 2 records are left\n%s", read, brokers[0].said())
+		}
+		read += fetched.NumRecords()
+	}
+	produce("kept")
+
+	for _, p := range brokers {
+		if err := p.cmd.Process.Signal(syscall.SIGTERM); err != nil {
+			t.Error(err)
+		}
+		if err := p.end(t); err != nil {
+			t.Errorf("%v\n%s", err, p.said())
+		}
+	}
+}
+
+// startBroker runs a broker and returns its address and its log directory.
+func startBroker(t *testing.T, settings map[string]string) (p *program, addr, logDir string) {
+	t.Helper()
+	dir := t.TempDir()
+	config := filepath.Join(dir, "varve.properties")
+	logDir = filepath.Join(dir, "log")
+	maps.Copy(settings, map[string]string{"listeners": "PLAINTEXT://127.0.0.1:0", "varve.http.listen": "127.0.0.1:0",
+		"log.dirs": logDir})
+	if err := dev.WriteProperties(config, settings); err != nil {
+		t.Fatal(err)
+	}
+	p, addr = startConfigured(t, config)
+	return p, addr, logDir
+}
+
+// startConfigured runs the broker of a configuration file, and returns its address.
+func startConfigured(t *testing.T, config string) (p *program, addr string) {
+	t.Helper()
+	p = startProgram(t, "broker", "--config", config)
+	p.await(t, "ready kafka=")
+	return p, regexp.MustCompile(`kafka=(\S+)`).FindStringSubmatch(p.said())[1]
+}
+
+// TestCoordinatorCutOffFromPostgres: a broker goes on coordinating its groups while Postgres is
+// away for all brokers. It stops when it alone is cut off, and the others have replaced it.
+func TestCoordinatorCutOffFromPostgres(t *testing.T) {
+	const session = 2 * time.Second
+	pg := testpg.Server(t)
+	u, err := url.Parse(pg.URL())
+	if err != nil {
+		t.Fatal(err)
+	}
+	link := testcluster.StartProxy(t, u.Host)
+	u.Host = link.Addr()
+
+	// The first broker reaches Postgres by the link, which can be cut. It is the one that is asked.
+	var first groupClient
+	for id, database := range []string{u.String(), pg.URL()} {
+		_, addr, _ := startBroker(t, map[string]string{"node.id": fmt.Sprint(id + 1), "varve.metadata.url": database,
+			"broker.session.timeout.ms": fmt.Sprint(session.Milliseconds()), "broker.heartbeat.interval.ms": "500"})
+		if id > 0 {
+			continue
+		}
+		if first.Client, err = kgo.NewClient(kgo.SeedBrokers(addr)); err != nil {
+			t.Fatal(err)
+		}
+		defer first.Close()
+	}
+
+	// A coordinator does not know the member that the heartbeats are from. Any other answer would
+	// say that it does not coordinate.
+	group := first.coordinated(t)
+	same := func() string { return group }
+	first.await(t, kerr.UnknownMemberID, same)
+	pg.Stop()
+	testwait.Throughout(t, 2*session, "it coordinates while Postgres is away for all",
+		func() bool { return first.beat(t, group) == kerr.UnknownMemberID })
+
+	pg.Start()
+	link.Cut(testcluster.Refused)
+	first.await(t, kerr.NotCoordinator, same)
+	link.Heal()
+	first.await(t, kerr.UnknownMemberID, func() string { return first.coordinated(t) })
+}
+
+// A groupClient asks one broker about groups, as whose coordinator it is addressed.
+type groupClient struct{ *kgo.Client }
+
+// ask returns the broker's answer to req.
+func (c groupClient) ask(t *testing.T, req kmsg.Request) kmsg.Response {
+	t.Helper()
+	ctx, cancel := context.WithTimeout(t.Context(), processTime)
+	defer cancel()
+	resp, err := c.SeedBrokers()[0].RetriableRequest(ctx, req)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return resp
+}
+
+// coordinated returns a group that broker 1 coordinates, as soon as brokers 1 and 2 both have their
+// share of the groups.
+func (c groupClient) coordinated(t *testing.T) string {
+	t.Helper()
+	for i, shared := 0, false; i < 100_000; i++ {
+		find := kmsg.NewPtrFindCoordinatorRequest()
+		find.CoordinatorKeys = []string{fmt.Sprint("group-", i)}
+		node := c.ask(t, find).(*kmsg.FindCoordinatorResponse).Coordinators[0].NodeID
+		if node == 1 && shared {
+			return find.CoordinatorKeys[0]
+		}
+		shared = shared || node == 2
+	}
+	t.Fatal("the brokers do not share the groups")
+	return ""
+}
+
+// beat sends the heartbeat of a member that the group does not have, and returns the answer.
+func (c groupClient) beat(t *testing.T, group string) error {
+	t.Helper()
+	req := kmsg.NewPtrHeartbeatRequest()
+	req.Group = group
+	req.MemberID = "stranger"
+	return kerr.ErrorForCode(c.ask(t, req).(*kmsg.HeartbeatResponse).ErrorCode)
+}
+
+// await sends heartbeats until the answer is want.
+func (c groupClient) await(t *testing.T, want error, group func() string) {
+	t.Helper()
+	testwait.Until(t, processTime, want.Error(), func() bool { return c.beat(t, group()) == want })
+}

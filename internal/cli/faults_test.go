@@ -1,0 +1,66 @@
+package cli
+
+import (
+	"context"
+	"net/url"
+	"strings"
+	"testing"
+
+	"varve/internal/buckets"
+	"varve/internal/test/testfault"
+	"varve/tiering"
+)
+
+// bucketKey is where the context of a command has the bucket that the command opens.
+type bucketKey struct{}
+
+// newFaultCluster returns a cluster for commands that run in this process, until the test ends.
+func newFaultCluster(t *testing.T) *testfault.Cluster {
+	t.Helper()
+	t.Setenv("VARVE_BUCKET_URL", "file:///in-memory")
+	usual := buckets.Drivers["file"]
+	t.Cleanup(func() { buckets.Drivers["file"] = usual })
+	buckets.Drivers["file"] = func(ctx context.Context, _ *url.URL) (tiering.Bucket, error) {
+		return ctx.Value(bucketKey{}).(tiering.Bucket), nil
+	}
+	return testfault.NewCluster(t)
+}
+
+// A typedCommand is what an operator types behind varve, without the places of Postgres and bucket.
+type typedCommand string
+
+// run runs the command.
+func (l typedCommand) run(ctx context.Context, database string, bucket tiering.Bucket) error {
+	cmd := root()
+	cmd.SetArgs(append(strings.Fields(string(l)), "--url", database))
+	cmd.SetOut(new(strings.Builder))
+	return cmd.ExecuteContext(context.WithValue(ctx, bucketKey{}, bucket))
+}
+
+// runAs runs the command as process p.
+func (l typedCommand) runAs(t *testing.T, p *testfault.Process, database string, bucket tiering.Bucket,
+	meanwhile func()) error {
+	t.Helper()
+	faulty := p.URL(t, database)
+	err := p.Run(t, func(ctx context.Context) error { return l.run(ctx, faulty, p.Bucket(bucket)) }, meanwhile)
+	if p.Calm() && err != nil {
+		t.Fatalf("varve %s: %v", l, err)
+	}
+	return err
+}
+
+// mustRun runs the command on c, and fails the test if it fails.
+func (l typedCommand) mustRun(t *testing.T, c *testfault.Cluster) {
+	t.Helper()
+	if err := l.run(t.Context(), c.URL, c.Bucket); err != nil {
+		t.Fatalf("varve %s: %v", l, err)
+	}
+}
+
+// wantError fails the test unless err says text.
+func wantError(t *testing.T, err error, text string) {
+	t.Helper()
+	if err == nil || !strings.Contains(err.Error(), text) {
+		t.Fatalf("error %v, want %q", err, text)
+	}
+}

@@ -1,0 +1,12 @@
+// Package group has varve group.
+package group
+
+import (
+	"github.com/spf13/cobra"
+)
+
+func Command() *cobra.Command {
+	cmd := &cobra.Command{Use: "group", Short: "See how far consumer groups have read, and change them"}
+	cmd.AddCommand(groupListCommand(), groupDescribeCommand(), groupDeleteCommand(), groupSeekCommand())
+	return cmd
+}

@@ -1,0 +1,370 @@
+package group
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"os"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"varve/internal/cli/connect"
+	"varve/internal/configfile"
+	"varve/internal/kafkaops"
+	"varve/internal/textfmt"
+)
+
+// A seekToOptions is one run of varve group seek that needs no backup, and asks only the brokers.
+type seekToOptions struct {
+	connect.ClientFlags
+	// common has the flags that --at-time-of takes, too.
+	common *seekOptions
+
+	to, toGroup, toFile string // one of them is given
+	topics              []string
+	partitions          []int32
+	allowNew            bool
+	adminURL            string
+
+	target kafkaops.SeekTarget
+	// named has the offsets of --to-group or --to-file. It is nil with --to.
+	named map[kafkaops.PartitionName]int64
+}
+
+// A ShownSeek is what varve group seek says of a partition.
+type ShownSeek struct {
+	Topic     string `json:"topic"`
+	Partition int32  `json:"partition"`
+	Before    *int64 `json:"prior_offset"` // nil: the group has none
+	After     *int64 `json:"new_offset"`   // nil: it stays
+	Remark    string `json:"remark,omitempty"`
+}
+
+func (s *seekToOptions) addFlags(cmd *cobra.Command) {
+	s.AddOwnFlags(cmd)
+	s.AddFlag(cmd)
+	connect.AddAdminFlag(cmd, &s.adminURL)
+	flags := cmd.Flags()
+	flags.StringVar(&s.to, "to", "", "start, end, an offset, +N or -N from the present offset, or a time")
+	flags.StringVar(&s.toGroup, "to-group", "", "take the offsets of this group")
+	flags.StringVar(&s.toFile, "to-file", "", "take the offsets of a file with lines TOPIC,PARTITION,OFFSET")
+	flags.StringSliceVar(&s.topics, "topics", nil, "only these topics")
+	flags.Int32SliceVarP(&s.partitions, "partitions", "p", nil, "only these partitions; not with --at-time-of")
+	flags.BoolVar(&s.allowNew, "allow-new-topics", false, "with --to: also topics in which the group has no offsets")
+}
+
+// run sets the offsets, or with --dry-run only shows them.
+func (s *seekToOptions) run(cmd *cobra.Command) error {
+	if err := s.readFlags(); err != nil {
+		return err
+	}
+	return s.Ask(cmd, func(ctx context.Context, admin *kadm.Client) error {
+		ctx, cancel := context.WithTimeout(ctx, connect.RequestTimeout)
+		defer cancel()
+		seeks, err := s.plan(ctx, admin)
+		if err != nil {
+			return errors.New(kafkaops.Reason(err))
+		}
+		if err := s.Print(cmd.OutOrStdout(), showSeeks(seeks), seekTable(seeks)); err != nil {
+			return err
+		}
+
+		if s.common.dryRun {
+			s.common.say("nothing was changed")
+			return nil
+		}
+		s.common.undo = s.undoCommand
+		s.common.Bootstrap = "the brokers"
+		return s.common.execute(ctx, admin, seeks)
+	})
+}
+
+// runAtTimeOf has the offsets of a backup set, with the connection and the format of these flags.
+func (s *seekToOptions) runAtTimeOf(cmd *cobra.Command) error {
+	if len(s.partitions) > 0 || s.allowNew {
+		return errors.New("--at-time-of sets whole topics: leave out --partitions and --allow-new-topics")
+	}
+	if err := s.Check(); err != nil {
+		return err
+	}
+	if s.common.config != "" && s.adminURL != "" {
+		return errors.New("--config reads the backup from the bucket, --admin-url asks a broker: give one of them")
+	}
+
+	knowsBucket := s.common.config != "" || os.Getenv(configfile.EnvName("varve.bucket.url")) != ""
+	if s.adminURL != "" || !knowsBucket {
+		s.UseAdminURL(s.adminURL)
+		s.common.ask = s.Call
+	}
+	if s.HasFlags() || s.common.ask != nil {
+		s.takeKafkasFlags()
+		s.common.open = s.Open
+		s.common.undo = s.undoCommand
+		s.common.Bootstrap = "the brokers"
+	}
+	if s.IsForPrograms() {
+		s.common.show = func(seeks []kafkaops.Seek) error { return s.Print(cmd.OutOrStdout(), showSeeks(seeks)) }
+	}
+	return s.common.run(cmd.Context())
+}
+
+// takeKafkasFlags adds --bootstrap and --command-config to the connection.
+func (s *seekToOptions) takeKafkasFlags() {
+	s.Settings = s.common.Settings
+	s.Brokers = cmp.Or(s.Brokers, s.common.Bootstrap)
+}
+
+func (s *seekToOptions) readFlags() (err error) {
+	if s.common.config != "" || s.common.onto != "" {
+		return errors.New("--config and --onto go with --at-time-of: name the cluster with --brokers or --profile")
+	}
+	s.takeKafkasFlags()
+
+	switch {
+	case s.toGroup != "":
+	case s.toFile != "":
+		text, err := os.ReadFile(s.toFile)
+		if err != nil {
+			return fmt.Errorf("--to-file: %w", err)
+		}
+		if s.named, err = kafkaops.ParseOffsetsFile(configfile.Decode(text)); err != nil {
+			return fmt.Errorf("--to-file %s: %w", s.toFile, err)
+		}
+	default:
+		if s.target, err = kafkaops.ParseSeekTarget(s.to, time.Now()); err != nil {
+			return fmt.Errorf("--to %s: %w", s.to, err)
+		}
+	}
+	return nil
+}
+
+// CommittedOffsets returns the offsets of a group. One that does not exist has none.
+func CommittedOffsets(ctx context.Context, admin *kadm.Client, group string) (map[kafkaops.PartitionName]int64, error) {
+	offsets := map[kafkaops.PartitionName]int64{}
+	fetched, err := admin.FetchOffsets(ctx, group)
+	if errors.Is(err, kerr.GroupIDNotFound) {
+		return offsets, nil
+	}
+	if err != nil {
+		return nil, err
+	}
+	fetched.Each(func(o kadm.OffsetResponse) {
+		if o.At >= 0 {
+			offsets[kafkaops.PartitionName{Topic: o.Topic, Partition: o.Partition}] = o.At
+		}
+	})
+	return offsets, fetched.Error()
+}
+
+// plan returns a seek for each partition that the flags choose, by topic and partition.
+func (s *seekToOptions) plan(ctx context.Context, admin *kadm.Client) ([]kafkaops.Seek, error) {
+	now, err := CommittedOffsets(ctx, admin, s.common.group)
+	if err == nil && s.toGroup != "" {
+		s.named, err = CommittedOffsets(ctx, admin, s.toGroup)
+	}
+	if err != nil {
+		return nil, err
+	}
+	names, err := s.chooseTopics(now)
+	if err != nil {
+		return nil, err
+	}
+	topics, err := kafkaops.FindTopics(ctx, admin, names...)
+	if err != nil {
+		return nil, err
+	}
+
+	// Only a time needs the brokers to say where it is.
+	whole := kafkaops.OffsetRange{To: kafkaops.Bound{Anchor: kafkaops.Nowhere}}
+	if s.target.Anchor == kafkaops.AtTime {
+		whole.From = s.target.Bound
+		s.common.say("each partition goes to its first record from %s on:", s.target.Time.UTC().Format(time.RFC3339))
+	}
+	parts, err := kafkaops.PartitionRanges(ctx, admin, whole, false, s.partitions, topics)
+	if err != nil {
+		return nil, err
+	}
+	for name := range s.named {
+		if t, isChosen := topics[name.Topic]; isChosen && int(name.Partition) >= len(t.Partitions) {
+			return nil, fmt.Errorf("topic %s has no partition %d", name.Topic, name.Partition)
+		}
+	}
+	return s.seeksIn(parts, now)
+}
+
+// chooseTopics returns the topics in which offsets are set. now has the offsets of the group.
+func (s *seekToOptions) chooseTopics(now map[kafkaops.PartitionName]int64) ([]string, error) {
+	source := now
+	whose := fmt.Sprintf("group %q", s.common.group)
+	remedy := "check the names, or give --topics and --allow-new-topics"
+	if s.named != nil {
+		source = s.named
+		whose = fmt.Sprintf("%q", s.toGroup+s.toFile)
+		remedy = "check the names"
+	}
+	known := map[string]bool{}
+	for name := range source {
+		known[name.Topic] = true
+	}
+
+	// A mistyped name would make a new group, and leave the one that was meant as it is.
+	for _, topic := range s.common.topics {
+		if !known[topic] && (!s.allowNew || s.named != nil) {
+			return nil, fmt.Errorf("%s has no offsets in topic %q: %s", whose, topic, remedy)
+		}
+	}
+	if len(s.common.topics) > 0 {
+		return s.common.topics, nil
+	}
+	if len(known) == 0 {
+		return nil, fmt.Errorf("%s has no offsets: %s", whose, remedy)
+	}
+	return slices.Sorted(maps.Keys(known)), nil
+}
+
+// seeksIn decides the offset in each part.
+func (s *seekToOptions) seeksIn(parts []kafkaops.PartitionRange, now map[kafkaops.PartitionName]int64) ([]kafkaops.Seek, error) {
+	var seeks []kafkaops.Seek
+	for _, p := range parts {
+		name := kafkaops.PartitionName{Topic: p.Topic, Partition: p.Partition}
+		k := kafkaops.Seek{Topic: p.Topic, Partition: p.Partition, Now: kafkaops.NoOffset}
+		if offset, has := now[name]; has {
+			k.Now = offset
+		}
+
+		var err error
+		if s.named == nil {
+			if k.Then, err = s.target.OffsetIn(p, k.Now); err != nil {
+				return nil, err
+			}
+		} else if offset, isNamed := s.named[name]; isNamed {
+			k.Then = offset
+		} else {
+			continue
+		}
+
+		// A consumer that finds no record at its offset would begin at either end of the log.
+		k.To = min(max(k.Then, p.Start), p.End)
+		seeks = append(seeks, k)
+	}
+	if len(seeks) == 0 {
+		return nil, fmt.Errorf("%q has no offsets in partitions %v", s.toGroup+s.toFile, s.partitions)
+	}
+	return seeks, nil
+}
+
+// showSeeks returns what JSON says of seeks.
+func showSeeks(seeks []kafkaops.Seek) []ShownSeek {
+	shown := []ShownSeek{}
+	for _, k := range seeks {
+		one := ShownSeek{Topic: k.Topic, Partition: k.Partition}
+		if k.Now != kafkaops.NoOffset {
+			one.Before = &k.Now
+		}
+		if k.To != kafkaops.NoOffset {
+			one.After = &k.To
+		}
+
+		switch {
+		case k.To == kafkaops.NoOffset:
+		case k.To > k.Then:
+			one.Remark = fmt.Sprintf("not %d: the log begins here", k.Then)
+		case k.To < k.Then:
+			one.Remark = fmt.Sprintf("not %d: the log ends here", k.Then)
+		}
+		shown = append(shown, one)
+	}
+	return shown
+}
+
+func seekTable(seeks []kafkaops.Seek) *textfmt.Table {
+	t := &textfmt.Table{Header: []string{"TOPIC", "PARTITION", "NOW", "NEW", "DIFFERENCE", "REMARK"}}
+	for _, k := range showSeeks(seeks) {
+		difference := ""
+		if k.Before != nil && k.After != nil {
+			difference = fmt.Sprint(*k.After - *k.Before)
+		}
+		t.Add(k.Topic, k.Partition, textfmt.OrDash(k.Before), textfmt.OrDash(k.After), difference, k.Remark)
+	}
+	return t
+}
+
+// undoCommand returns the command that sets the offsets which the file at path has.
+func (s *seekToOptions) undoCommand(path string) string {
+	group := textfmt.ShellWord(s.common.group)
+	if strings.HasPrefix(group, "-") { // it would be taken for a flag
+		group = "-- " + group
+	}
+	return fmt.Sprintf("varve group seek%s --to-file %s %s", s.FlagsAgain(), textfmt.ShellWord(path), group)
+}
+
+// groupSeekLong is the help of varve group seek.
+const groupSeekLong = `Set the offsets of a consumer group.
+
+  --to start, --to end     where each partition begins or ends
+  --to 4711                that offset
+  --to -100, --to +100     so far before or after the group's offset
+  --to -1h, --to TIME      the first record from then on. TIME is 2026-12-24, 2026-12-24T18:00:00Z, or since 1970
+                           a number of 10, 13 or 19 digits. For an offset of that length, write offset:N
+  --to-group, --to-file    the offsets of another group, or of a file
+  --at-time-of MOMENT      the offsets that the group had then
+
+The group must have no members: stop its consumers first. The offsets of before are saved in a file, and the command
+says how to go back to them. With --dry-run, it only shows what it would change.
+
+With --at-time-of, the offsets come from the newest backup in the bucket that is not later than the moment. The bucket
+has the offsets of each backup of the last week, which is one a minute by default, and then of one a day for 30 days.
+
+These offsets follow a topic that was restored under another name. A fork, and a topic of restored records, have the
+offsets of their original, too: name the original with --topic, and the new topic with --onto.
+
+--at-time-of has the broker at --admin-url read the backup. With --config it reads the bucket itself, finds the brokers
+in Postgres, and logs in to them as the broker of that file does, unless you give --brokers or --profile.`
+
+func groupSeekCommand() *cobra.Command {
+	var s seekOptions
+	to := seekToOptions{common: &s}
+	cmd := &cobra.Command{
+		Use:   "seek GROUP",
+		Short: "Set the offsets of a group: to either end, an offset or a time, or back to those of a moment",
+		Long:  groupSeekLong,
+		Example: `  varve group seek billing --to -1h --dry-run
+  varve group seek billing --to 4711 --topics payments -p 3
+  varve group seek billing --at-time-of 2026-12-20T14:29:00Z --dry-run
+  varve group seek billing --at-time-of 2026-12-20T14:29:00Z --topic payments --config /etc/varve/varve.yaml
+  varve group seek billing --at-time-of 2026-12-20T14:29:00Z --topic payments --onto check --config varve.yaml`,
+		Args: cobra.ExactArgs(1),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			s.group = args[0]
+			s.topics = append(s.topics, to.topics...)
+			s.out = to.Sentences(cmd)
+			if cmd.Flags().Changed("at-time-of") {
+				return to.runAtTimeOf(cmd)
+			}
+			return to.run(cmd)
+		},
+	}
+
+	flags := cmd.Flags()
+	flags.StringVar(&s.moment, "at-time-of", "", "the moment, as in 2026-12-24T18:00:00Z")
+	flags.StringArrayVar(&s.topics, "topic", nil, "only this topic, by the name that it had then; may be repeated")
+	flags.StringVar(&s.onto, "onto", "", "set the offsets of --topic in this topic instead, such as a fork of it")
+	flags.BoolVar(&s.dryRun, "dry-run", false, "only show what would change")
+	flags.StringVar(&s.save, "save", "", "file that gets the offsets of before (default GROUP-offsets-TIME.csv)")
+	flags.StringVar(&s.config, "config", "", "configuration file of a broker, .yaml or .properties")
+	flags.StringVar(&s.Bootstrap, "bootstrap", "", "ask the brokers at HOST:PORT[,HOST:PORT...]")
+	s.AddSettingsFlag(cmd)
+	to.addFlags(cmd)
+
+	cmd.MarkFlagsOneRequired("to", "to-group", "to-file", "at-time-of")
+	cmd.MarkFlagsMutuallyExclusive("to", "to-group", "to-file", "at-time-of")
+	cmd.MarkFlagsMutuallyExclusive("bootstrap", "brokers")
+	return cmd
+}

@@ -1,0 +1,357 @@
+package group
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"net/url"
+	"os"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"varve/backup"
+	"varve/internal/admin"
+	"varve/internal/admin/health"
+	"varve/internal/cli/connect"
+	"varve/internal/config"
+	"varve/internal/configfile"
+	"varve/internal/kafkaops"
+	"varve/internal/logging"
+	"varve/internal/textfmt"
+)
+
+// A seekOptions is one run of varve group seek.
+type seekOptions struct {
+	connect.BootstrapFlags
+	config string
+	group  string
+	moment string   // as the operator has written it
+	topics []string // empty: all
+	onto   string   // the topic that gets the offsets of the only one of topics; empty: that one itself
+	dryRun bool
+	save   string // path, empty: a name that tells group and time
+	out    io.Writer
+	login  string // client.properties that Kafka's tools need for these brokers; empty: none
+
+	// Each of these may be nil. open connects in place of reach, show prints in place of
+	// kafkaops.PrintSeeks, and undo returns the command that sets the offsets of a file, in place of Kafka's
+	// tool.
+	open func(context.Context, ...kgo.Opt) (*kgo.Client, error)
+	show func([]kafkaops.Seek) error
+	undo func(path string) string
+	// ask has a broker read the backup, and open is set then. Nil: the command reads it itself.
+	ask func(ctx context.Context, t admin.Task, text io.Writer, outcome any) error
+}
+
+func (s *seekOptions) run(ctx context.Context) error {
+	if s.onto != "" && len(s.topics) != 1 {
+		return errors.New("--onto takes the offsets of one topic: name that with --topic")
+	}
+	until, err := kafkaops.ParseMoment("--at-time-of", s.moment)
+	if err != nil {
+		return err
+	}
+	cfg, backedUp, err := s.readBackup(ctx, &admin.OffsetsTask{Group: s.group, At: until})
+	if err != nil {
+		return err
+	}
+	then, err := s.choose(backedUp)
+	if err != nil {
+		return err
+	}
+
+	// The time limit begins only now, because a backup may take long to read.
+	ctx, cancel := context.WithTimeout(ctx, health.StatusTimeout)
+	defer cancel()
+	client, err := s.connect(ctx, cfg)
+	if err != nil {
+		return err
+	}
+	defer client.Close()
+	adm := kadm.NewClient(client)
+
+	if err := backedUp.CheckCluster(ctx, adm); err != nil {
+		return s.Explain(err)
+	}
+	seeks, err := s.plan(ctx, adm, then)
+	if err != nil {
+		return s.Explain(err)
+	}
+	if s.show == nil {
+		s.show = func(seeks []kafkaops.Seek) error { return kafkaops.PrintSeeks(s.out, seeks) }
+	}
+	if err := s.show(seeks); err != nil {
+		return err
+	}
+
+	// A partition without an offset to go to is printed, and stays as it is.
+	seeks = slices.DeleteFunc(seeks, func(k kafkaops.Seek) bool { return k.To == kafkaops.NoOffset })
+	if s.dryRun || len(seeks) == 0 {
+		s.say("nothing was changed")
+		return nil
+	}
+	return s.execute(ctx, adm, seeks)
+}
+
+func (s *seekOptions) say(format string, args ...any) {
+	_, _ = fmt.Fprintf(s.out, format+"\n", args...)
+}
+
+// isChosen returns true if the operator wants the offsets of a topic to be set back.
+func (s *seekOptions) isChosen(topic string) bool {
+	return len(s.topics) == 0 || slices.Contains(s.topics, topic)
+}
+
+// readBackup returns the offsets of then. cfg has the settings of --config, and is nil if a broker
+// was asked.
+func (s *seekOptions) readBackup(ctx context.Context, t *admin.OffsetsTask) (cfg *config.Broker, then *admin.GroupOffsetsAt, err error) {
+	if s.ask != nil {
+		then = &admin.GroupOffsetsAt{}
+		return nil, then, s.ask(ctx, t, s.out, then)
+	}
+
+	set, err := configfile.Load(s.config)
+	if err != nil {
+		return nil, nil, err
+	}
+	configfile.AddSecrets(set)
+	if cfg, err = config.NewBroker(set); err != nil {
+		return nil, nil, err
+	}
+	then, err = t.Read(ctx, admin.Environment{Cfg: cfg, Log: logging.NewStderr(), Caller: admin.Superuser{}})
+	return cfg, then, err
+}
+
+// choose returns the offsets of a backup in the chosen topics.
+func (s *seekOptions) choose(backedUp *admin.GroupOffsetsAt) ([]backup.GroupOffset, error) {
+	then := backedUp.GroupOffsets()
+
+	// A name may be mistyped, and what it names may be younger than the backup.
+	at := textfmt.UTC(backedUp.TakenAt)
+	if len(then) == 0 {
+		return nil, fmt.Errorf("the backup of %s has no offsets of a group %q: check the name, or take a later moment",
+			at, s.group)
+	}
+	for _, topic := range s.topics {
+		if !slices.ContainsFunc(then, func(o backup.GroupOffset) bool { return o.Topic == topic }) {
+			return nil, fmt.Errorf("the backup of %s has no offsets of group %q in a topic %q: check the name, or "+
+				"take a later moment", at, s.group, topic)
+		}
+	}
+
+	s.say("offsets of group %q as of %s:", s.group, at)
+	return slices.DeleteFunc(then, func(o backup.GroupOffset) bool { return !s.isChosen(o.Topic) }), nil
+}
+
+// connect returns a client of the brokers. It logs in as the broker whose configuration is cfg,
+// unless the operator has said otherwise.
+func (s *seekOptions) connect(ctx context.Context, cfg *config.Broker) (*kgo.Client, error) {
+	switch {
+	case s.open != nil:
+		return s.open(ctx)
+	case s.Bootstrap != "":
+		s.login = s.Settings
+		return s.Client()
+	case s.Settings != "":
+		return nil, errors.New("--command-config says how to log in at the listener of --bootstrap: give both")
+	case cfg.InterBroker.Encrypted() || cfg.InterBroker.LogsIn():
+		s.login = "client.properties"
+	}
+	return s.ClientAsBroker(ctx, cfg)
+}
+
+// plan compares the offsets of then with those of now, and with what the logs still have.
+func (s *seekOptions) plan(ctx context.Context, admin *kadm.Client, then []backup.GroupOffset) ([]kafkaops.Seek, error) {
+	topics, err := listTopics(ctx, admin, then)
+	if err != nil {
+		return nil, err
+	}
+	then, others, err := s.aim(then, topics)
+	if err != nil {
+		return nil, err
+	}
+
+	now, err := admin.FetchOffsets(ctx, s.group)
+	if err != nil {
+		return nil, err
+	}
+	aimed := topicIDs(then)
+	now.KeepFunc(func(o kadm.OffsetResponse) bool {
+		_, found := aimed[o.Topic]
+		return found || s.onto == "" && s.isChosen(o.Topic) && !others[o.Topic]
+	})
+
+	// Without a name, the client would list all topics.
+	var starts, ends kadm.ListedOffsets
+	if len(then) > 0 {
+		names := slices.Collect(maps.Keys(topicIDs(then)))
+		if starts, err = admin.ListStartOffsets(ctx, names...); err == nil {
+			ends, err = kafkaops.ListWithRetry(ctx, admin.ListEndOffsets, names...)
+		}
+		if err := errors.Join(err, starts.Error(), ends.Error()); err != nil {
+			return nil, err
+		}
+	}
+	return kafkaops.PlanSeeks(then, now.Offsets(), starts.Offsets(), ends.Offsets()), nil
+}
+
+// listTopics returns all topics. It fails if a topic of then cannot be described: a list leaves out
+// what the user may not see, and that would pass for deleted.
+func listTopics(ctx context.Context, admin *kadm.Client, then []backup.GroupOffset) (kadm.TopicDetails, error) {
+	named, err := admin.ListTopics(ctx, slices.Collect(maps.Keys(topicIDs(then)))...)
+	if err != nil {
+		return nil, err
+	}
+	for _, t := range named.Sorted() {
+		if t.Err != nil && !errors.Is(t.Err, kerr.UnknownTopicOrPartition) {
+			return nil, fmt.Errorf("topic %s: %w", t.Topic, t.Err)
+		}
+	}
+
+	all, err := admin.ListTopicsWithInternal(ctx)
+	maps.DeleteFunc(all, func(_ string, t kadm.TopicDetail) bool { return t.Err != nil })
+	return all, err
+}
+
+// aim gives the offsets of then the names of the topics in which they are to be set, and says what
+// it changes. It leaves out those that have no place any more.
+//
+// others are the names that belong to another topic by now. A topic that was made again has other
+// records, among which the offsets of then mean nothing.
+func (s *seekOptions) aim(then []backup.GroupOffset, topics kadm.TopicDetails) (aimed []backup.GroupOffset,
+	others map[string]bool, err error) {
+	if _, found := topics[s.onto]; s.onto != "" && !found {
+		return nil, nil, fmt.Errorf("--onto: there is no topic %q", s.onto)
+	}
+	names := map[kadm.TopicID]string{}
+	for _, t := range topics {
+		names[t.ID] = t.Topic
+	}
+
+	ids := topicIDs(then)
+	targets := map[string]string{}
+	others = map[string]bool{}
+	for _, was := range slices.Sorted(maps.Keys(ids)) {
+		target := cmp.Or(s.onto, names[ids[was]])
+		targets[was] = target
+		others[was] = target != was
+
+		_, taken := topics[was]
+		switch {
+		case s.onto != "":
+			s.say("the offsets of topic %s go to topic %s", was, target)
+		case target == "" && taken:
+			s.say("topic %s is left out: it was deleted since, and made again with other records", was)
+		case target == "":
+			s.say("topic %s is left out: it was deleted since", was)
+		case target != was:
+			s.say("topic %s was restored as %s since: the offsets go there", was, target)
+		}
+	}
+
+	for _, o := range then {
+		o.Topic = targets[o.Topic]
+		if o.Topic == "" {
+			continue
+		}
+		if _, found := topics[o.Topic].Partitions[o.Partition]; !found {
+			s.say("partition %d is left out: topic %s does not have it", o.Partition, o.Topic)
+			continue
+		}
+		aimed = append(aimed, o)
+	}
+	return aimed, others, nil
+}
+
+// topicIDs returns the ids that topics had then, by name.
+func topicIDs(then []backup.GroupOffset) map[string]kadm.TopicID {
+	ids := map[string]kadm.TopicID{}
+	for _, o := range then {
+		ids[o.Topic] = kadm.TopicID(o.TopicID)
+	}
+	return ids
+}
+
+// execute sets the offsets, and says how to go back to the present ones.
+func (s *seekOptions) execute(ctx context.Context, admin *kadm.Client, seeks []kafkaops.Seek) error {
+	// The offsets of now are saved first: nothing else has them once they are overwritten.
+	path, err := s.saveOffsets(seeks)
+	if err != nil {
+		return fmt.Errorf("nothing was changed, because the present offsets cannot be saved: %w. --save FILE chooses "+
+			"another file", err)
+	}
+
+	offsets := kadm.Offsets{}
+	for _, k := range seeks {
+		offsets.AddOffset(k.Topic, k.Partition, k.To, -1)
+	}
+	err = admin.CommitAllOffsets(ctx, s.group, offsets)
+
+	// The coordinator takes offsets from outside of a group only while the group has no members.
+	if errors.Is(err, kerr.UnknownMemberID) {
+		if path != "" {
+			_ = os.Remove(path) // it is of no use
+		}
+		return fmt.Errorf("nothing was changed, because group %q has members: stop its consumers, and repeat the "+
+			"command when they have left", s.group)
+	}
+	if err != nil {
+		return fmt.Errorf("some offsets may be set, and others not: %w. %s", s.Explain(err), s.wayBack(path))
+	}
+
+	s.say("the offsets are set. %s", s.wayBack(path))
+	return nil
+}
+
+// saveOffsets writes the present offsets to a new file, in the format that kafka-consumer-groups.sh
+// reads, and returns its path. If the group has none, there is no file, and the path is empty.
+func (s *seekOptions) saveOffsets(seeks []kafkaops.Seek) (path string, err error) {
+	var lines strings.Builder
+	for _, k := range seeks {
+		if k.Now != kafkaops.NoOffset {
+			fmt.Fprintf(&lines, "%s,%d,%d\n", k.Topic, k.Partition, k.Now)
+		}
+	}
+	if lines.Len() == 0 {
+		return "", nil
+	}
+
+	path = s.save
+	if path == "" { // a group's name may have slashes, and whatever else
+		path = url.QueryEscape(s.group) + "-offsets-" + time.Now().UTC().Format("20060102T150405Z") + ".csv"
+	}
+
+	// An earlier run may have saved what is still needed, so no file is overwritten.
+	file, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o644)
+	if err != nil {
+		return "", err
+	}
+	_, err = file.WriteString(lines.String())
+	return path, errors.Join(err, file.Close())
+}
+
+// wayBack says how to bring back the offsets that saveOffsets has written to the file at path.
+func (s *seekOptions) wayBack(path string) string {
+	if path == "" {
+		return "The group had none there before"
+	}
+	if s.undo != nil {
+		return "This command brings back those of before:\n  " + s.undo(path)
+	}
+
+	quote := func(word string) string { return "'" + strings.ReplaceAll(word, "'", `'\''`) + "'" }
+	login := ""
+	if s.login != "" {
+		login = " --command-config " + quote(s.login)
+	}
+	return fmt.Sprintf("This command brings back those of before:\n  kafka-consumer-groups.sh --bootstrap-server %s%s "+
+		"--group %s --reset-offsets --execute --from-file %s", s.Bootstrap, login, quote(s.group), quote(path))
+}

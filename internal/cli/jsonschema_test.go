@@ -1,0 +1,210 @@
+package cli
+
+import (
+	"cmp"
+	"encoding"
+	"encoding/json"
+	"fmt"
+	"maps"
+	"os"
+	"reflect"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/spf13/cobra"
+
+	"varve/cmd/varve/movein"
+	"varve/internal/admin"
+	"varve/internal/admin/health"
+	"varve/internal/broker"
+	"varve/internal/cli/apply"
+	"varve/internal/cli/bucket"
+	"varve/internal/cli/cluster"
+	configcmd "varve/internal/cli/config"
+	"varve/internal/cli/connect"
+	"varve/internal/cli/demo"
+	"varve/internal/cli/doctor"
+	"varve/internal/cli/group"
+	"varve/internal/cli/profile"
+	"varve/internal/cli/restore"
+	securitycmd "varve/internal/cli/security"
+	"varve/internal/cli/tier"
+	"varve/internal/cli/topic"
+	"varve/internal/cli/version"
+)
+
+const schemaFile = "testdata/json-schema.txt"
+
+// printedBy has a value of the type that each command gives to output.print. A flag follows the
+// command if it leads to another type.
+var printedBy = map[string]any{
+	"--help-json":           describedCommand{},
+	"acl why":               securitycmd.Decision{},
+	"apply":                 []apply.AppliedStep{},
+	"bucket check":          bucket.CheckedBucket{},
+	"cluster health":        cluster.HealthReport{},
+	"cluster status":        health.Report{},
+	"config check":          []broker.SettingMistake{},
+	"config diff":           []configcmd.SettingDifference{},
+	"config print":          []configcmd.ShownSetting{},
+	"demo":                  demo.DemoResult{},
+	"doctor":                []doctor.Diagnosis{},
+	"group delete":          []connect.Outcome{},
+	"group describe":        []group.GroupReport{},
+	"group list":            []group.ListedGroup{},
+	"group seek":            []group.ShownSeek{},
+	"migrate from-kafka":    movein.Result{},
+	"profile list":          []profile.ShownProfile{},
+	"profile print":         profile.ShownProfile{},
+	"restore":               restore.RestoreReport{},
+	"restore --drill":       restore.DrillReport{},
+	"security acl create":   []securitycmd.ShownACL{},
+	"security acl delete":   []securitycmd.ShownACL{},
+	"security acl list":     []securitycmd.ShownACL{},
+	"security acl why":      securitycmd.Decision{},
+	"security quota alter":  []connect.Outcome{},
+	"security quota delete": []connect.Outcome{},
+	"security quota list":   []securitycmd.ShownQuota{},
+	"security user create":  []connect.Outcome{},
+	"security user delete":  []connect.Outcome{},
+	"security user list":    []securitycmd.ListedUser{},
+	"tier explain":          admin.TierReport{},
+	"tier verify":           tier.VerifiedTier{},
+	"topic add-partitions":  []connect.Outcome{},
+	"topic alter-config":    []connect.Outcome{},
+	"topic consume":         topic.ShownRecord{},
+	"topic create":          []connect.Outcome{},
+	"topic delete":          []connect.Outcome{},
+	"topic deleted":         []admin.ShownRestorable{},
+	"topic describe":        []topic.TopicReport{},
+	"topic erase":           topic.Receipt{},
+	"topic fork":            []admin.ShownRange{},
+	"topic list":            []topic.ListedTopic{},
+	"topic produce":         topic.ShownRecord{},
+	"topic restore":         []admin.ShownRange{},
+	"topic trim-prefix":     []topic.Trimmed{},
+	"version":               version.ShownBuild{},
+}
+
+// A schema has a line for each value in the JSON of a command, with its path and its type.
+type schema struct {
+	t     *testing.T
+	lines []string
+	open  map[reflect.Type]string // the paths of the objects that the current value lies in
+}
+
+// add adds the lines of a value, by the rules of encoding/json. An optional value may be missing.
+func (s *schema) add(path string, of reflect.Type, optional bool) {
+	remark := ""
+	if optional {
+		remark = ", may be missing"
+	} else if of.Kind() == reflect.Pointer {
+		remark = " or null"
+	}
+	if of.Kind() == reflect.Pointer {
+		of = of.Elem()
+	}
+	if outer, found := s.open[of]; found {
+		s.lines = append(s.lines, fmt.Sprintf("%s: as %s%s", path, outer, remark))
+		return
+	}
+
+	kind := s.kindOf(path, of)
+	s.lines = append(s.lines, path+": "+kind+remark)
+	switch kind {
+	case "list":
+		s.add(path+"[]", of.Elem(), false)
+	case "map":
+		s.add(path+".*", of.Elem(), false)
+	case "object":
+		s.open[of] = path
+		s.addFields(path, of)
+		delete(s.open, of)
+	}
+}
+
+func (s *schema) addFields(path string, of reflect.Type) {
+	for field := range of.Fields() {
+		name, options, _ := strings.Cut(field.Tag.Get("json"), ",")
+		switch {
+		case field.Anonymous && name == "":
+			s.addFields(path, field.Type)
+		case options != "" && options != "omitempty" && options != "omitzero":
+			s.t.Errorf("%s.%s: this test does not know the options %q", path, name, options)
+		case field.IsExported() && name != "-":
+			s.add(path+"."+cmp.Or(name, field.Name), field.Type, options != "")
+		}
+	}
+}
+
+// kindOf returns what JSON makes of a type.
+func (s *schema) kindOf(path string, of reflect.Type) string {
+	zero := reflect.New(of).Elem()
+	switch zero.Addr().Interface().(type) {
+	case encoding.TextMarshaler: // times and ids
+		return "string"
+	case json.Marshaler:
+		s.t.Errorf("%s: %v writes its JSON itself, so its fields say nothing", path, of)
+	}
+
+	switch kind := of.Kind(); {
+	case kind == reflect.Bool:
+		return "boolean"
+	case kind == reflect.String:
+		return "string"
+	case zero.CanInt(), zero.CanUint():
+		return "integer"
+	case zero.CanFloat():
+		return "number"
+	case kind == reflect.Slice && of.Elem().Kind() == reflect.Uint8:
+		return "base64"
+	case kind == reflect.Slice, kind == reflect.Array:
+		return "list"
+	case kind == reflect.Map:
+		return "map"
+	case kind == reflect.Struct:
+		return "object"
+	}
+	s.t.Errorf("%s: %v has no fixed type in JSON", path, of)
+	return "unknown"
+}
+
+// TestJSONSchema holds the commands to what docs/cli.md promises to scripts: fields may be added,
+// and none is renamed or removed. That is why -update only adds lines to the file.
+func TestJSONSchema(t *testing.T) {
+	eachCommand(root(), func(cmd *cobra.Command) {
+		name := strings.TrimPrefix(cmd.CommandPath(), "varve ")
+		if has := cmd.Flag("format") != nil; has != (printedBy[name] != nil) {
+			t.Errorf("varve %s has --format: %v, but printedBy has %T for it", name, has, printedBy[name])
+		}
+	})
+
+	s := schema{t: t, open: map[reflect.Type]string{}}
+	for _, name := range slices.Sorted(maps.Keys(printedBy)) {
+		s.add(name+" $", reflect.TypeOf(printedBy[name]), false)
+	}
+
+	text, err := os.ReadFile(schemaFile)
+	if err != nil {
+		t.Fatal(err)
+	}
+	promised := strings.FieldsFunc(string(text), func(char rune) bool { return char == '\n' })
+	for _, line := range promised {
+		if !slices.Contains(s.lines, line) {
+			t.Errorf("scripts rely on this, and it is printed no more: %s", line)
+		}
+	}
+
+	if *update && !t.Failed() {
+		if err := os.WriteFile(schemaFile, []byte(strings.Join(s.lines, "\n")+"\n"), 0o644); err != nil {
+			t.Fatal(err)
+		}
+		return
+	}
+	for _, line := range s.lines {
+		if !slices.Contains(promised, line) {
+			t.Errorf("%s lacks %q: run go test ./internal/cli -run TestJSONSchema -update", schemaFile, line)
+		}
+	}
+}

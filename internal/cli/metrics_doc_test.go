@@ -1,0 +1,7 @@
+package cli
+
+import (
+	"flag"
+)
+
+var update = flag.Bool("update", false, "write generated files anew")

@@ -1,0 +1,56 @@
+package cli
+
+import (
+	"encoding/pem"
+	"io"
+	"net/http"
+	"net/http/httptest"
+	"testing"
+
+	"varve/cmd/varve/kafkaclient"
+	"varve/internal/cli/connect"
+)
+
+// TestPasswordGoesOnlyToBrokers: a page of another cluster is asked for without the login.
+func TestPasswordGoesOnlyToBrokers(t *testing.T) {
+	web := httptest.NewTLSServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		_, password, _ := r.BasicAuth()
+		_, _ = io.WriteString(w, password)
+	}))
+	defer web.Close()
+	certificate := pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: web.Certificate().Raw})
+	ca := writeText(t, "ca.pem", string(certificate))
+
+	// Get dials none of the brokers.
+	for _, test := range []struct{ seed, other, want string }{
+		{"127.0.0.1:9092", "", "word"},
+		{"prod.invalid:9092", "127.0.0.1", "word"},
+		{"prod.invalid:9092", "prod-2.invalid", ""},
+	} {
+		source := kafkaclient.Source{Brokers: test.seed, X: []string{"tls.ca=" + ca, "user=alice", "pass=word"},
+			Env: func(string) (string, bool) { return "", false }}
+		client, err := source.Read()
+		if err != nil {
+			t.Fatal(err)
+		}
+		answer, err := client.Get(t.Context(), web.URL, []string{test.other})
+		if err != nil {
+			t.Fatal(err)
+		}
+		got, _ := io.ReadAll(answer.Body)
+		_ = answer.Body.Close()
+		if string(got) != test.want {
+			t.Errorf("%+v: the page gets %q", test, got)
+		}
+	}
+}
+
+// TestUserCommandsDoNotGuessTheCluster: the command ends before it connects to anything.
+func TestUserCommandsDoNotGuessTheCluster(t *testing.T) {
+	t.Setenv("VARVE_METADATA_URL", "postgres:///varve?host="+t.TempDir())
+	for _, name := range []string{connect.ProfileEnv, "VARVE_BROKERS"} {
+		t.Setenv(name, "prod")
+		mustRefuse(t, "unset one", words("security user delete alice")...)
+		t.Setenv(name, "")
+	}
+}

@@ -1,0 +1,73 @@
+package output
+
+import (
+	"bufio"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"strings"
+
+	"github.com/spf13/cobra"
+	"golang.org/x/term"
+
+	"varve/internal/textfmt"
+)
+
+// ErrDeclined ends a command that a person has not confirmed.
+var ErrDeclined = errors.New("nothing was changed")
+
+// A Confirmation is the flag of commands that ask a person before they do what cannot be undone.
+type Confirmation struct{ skip bool }
+
+func (c *Confirmation) AddFlag(cmd *cobra.Command) {
+	cmd.Flags().BoolVar(&c.skip, "no-confirm", false, "do not ask on a terminal")
+}
+
+// Ask asks a person who sits at a terminal whether to go on. It returns ErrDeclined if they say no.
+// A script is not asked.
+func (c *Confirmation) Ask(cmd *cobra.Command, question string) error {
+	if !c.isAsked(cmd) {
+		return nil
+	}
+	return confirm(cmd.Context(), cmd.InOrStdin(), cmd.ErrOrStderr(), question)
+}
+
+// AskAbout is ask for a question about a table, which the person sees first.
+func (c *Confirmation) AskAbout(cmd *cobra.Command, about *textfmt.Table, question string) error {
+	if c.isAsked(cmd) {
+		if err := about.Print(cmd.ErrOrStderr(), false); err != nil {
+			return err
+		}
+	}
+	return c.Ask(cmd, question)
+}
+
+// isAsked returns true if a person sits at a terminal, and wants to be asked.
+func (c *Confirmation) isAsked(cmd *cobra.Command) bool {
+	console, isFile := cmd.InOrStdin().(*os.File)
+	return !c.skip && isFile && term.IsTerminal(int(console.Fd()))
+}
+
+// confirm writes a question, and returns ErrDeclined unless the answer is yes. The end of ctx, as
+// by Ctrl-C, is a no.
+func confirm(ctx context.Context, in io.Reader, out io.Writer, question string) error {
+	fmt.Fprintf(out, "%s [y/N] ", textfmt.Printable(question))
+	answered := make(chan string, 1)
+	go func() {
+		answer, _ := bufio.NewReader(in).ReadString('\n') // without an answer, nothing is changed
+		answered <- answer
+	}()
+
+	select {
+	case answer := <-answered:
+		switch strings.ToLower(strings.TrimSpace(answer)) {
+		case "y", "yes":
+			return nil
+		}
+	case <-ctx.Done():
+		fmt.Fprintln(out)
+	}
+	return ErrDeclined
+}

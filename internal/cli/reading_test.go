@@ -1,0 +1,94 @@
+package cli
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"strings"
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"varve/internal/cli/connect"
+	"varve/internal/cli/topic"
+	"varve/internal/kafkaops"
+)
+
+// TestGroupsCommitWhatIsWritten: a group reads records again that could not be written out. It does
+// not wait for a topic that does not exist.
+func TestGroupsCommitWhatIsWritten(t *testing.T) {
+	c := startCommandLine(t, nil)
+	if _, err := c.run(t, "a\nb\n", "topic", "produce", "lines", "-t"); err != nil {
+		t.Fatal(err)
+	}
+	full := errors.New("the disk is full")
+	err := c.execute(t.Context(), nil, failingWriter(func() error { return full }), "topic", "consume", "lines", "-g",
+		"readers")
+	if !errors.Is(err, full) {
+		t.Error(err)
+	}
+	c.expect(t, "a\nb\n", "topic", "consume", "lines", "-g", "readers", "-n", "2", "-f", "text")
+
+	for _, args := range [][]string{{"line"}, {"line", "-r"}} {
+		out, err := c.run(t, "", append([]string{"topic", "consume", "-g", "readers"}, args...)...)
+		if err == nil || !strings.Contains(err.Error(), "no such topic") && !strings.Contains(err.Error(), "no topic") {
+			t.Errorf("%s: %v, %s", args, err, out)
+		}
+	}
+}
+
+// TestNewPartitionsAreRead: a command that waits finds partitions and topics that are added.
+func TestNewPartitionsAreRead(t *testing.T) {
+	c := startCommandLine(t, nil)
+	c.expect(t, "TOPIC  STATUS\nlines  OK\n", "topic", "create", "lines", "-p", "1")
+	var out bytes.Buffer
+	printed, err := topic.NewRecordPrinter(&out, "%t %p;")
+	if err != nil {
+		t.Fatal(err)
+	}
+	waits := writerFunc(func([]byte) {
+		c.expect(t, "TOPIC  STATUS\nlines  OK\n", "topic", "add-partitions", "lines", "--num", "1")
+		c.expect(t, "TOPIC   STATUS\nlines2  OK\n", "topic", "create", "lines2", "-p", "1")
+		for name, partition := range map[string]string{"lines": "1", "lines2": "0"} {
+			if _, err := c.run(t, "x", "topic", "produce", name, "-p", partition); err != nil {
+				t.Error(err)
+			}
+		}
+	})
+
+	consumer := topic.ConsumeOptions{Flags: connect.Flags{Brokers: c.addr}, Num: 2, Regex: true, Printed: printed, Waits: waits,
+		Wanted: kafkaops.OffsetRange{From: kafkaops.Bound{Anchor: kafkaops.AtEnd}, To: kafkaops.Bound{Anchor: kafkaops.Nowhere}}}
+	err = consumer.Run(t.Context(), []string{"lines.*"})
+	if got := out.String(); err != nil || got != "lines 1;lines2 0;" && got != "lines2 0;lines 1;" {
+		t.Errorf("%v, %q", err, got)
+	}
+}
+
+// TestRemovedWhileRead: a range ends if what is left of it is removed.
+func TestRemovedWhileRead(t *testing.T) {
+	c := startCommandLine(t, nil)
+	if _, err := c.run(t, "a\nb\n", "topic", "produce", "lines", "-t", "-p", "0"); err != nil {
+		t.Fatal(err)
+	}
+	printed, err := topic.NewRecordPrinter(writerFunc(func(text []byte) { t.Errorf("%q", text) }), "%v")
+	if err != nil {
+		t.Fatal(err)
+	}
+	consumer := &topic.ConsumeOptions{Flags: connect.Flags{Brokers: c.addr}, Printed: printed,
+		Wanted: kafkaops.OffsetRange{To: kafkaops.Bound{Anchor: kafkaops.AtEnd}}}
+	parts, err := consumer.FindParts(t.Context(), []string{"lines"})
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	if out, err := c.run(t, "", "topic", "trim-prefix", "lines", "-o", "end"); err != nil {
+		t.Fatalf("%v\n%s", err, out)
+	}
+	r := topic.Consumer{ConsumeOptions: consumer}
+	r.Client = newClient(t, c.addr, kgo.ConsumePartitions(r.Begin(parts)))
+	ctx, cancel := context.WithTimeout(t.Context(), processTime)
+	defer cancel()
+	if err := r.Run(ctx); err != nil {
+		t.Error(err)
+	}
+}

@@ -1,0 +1,122 @@
+package restore
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"strings"
+
+	"github.com/google/uuid"
+
+	"varve/backup"
+	"varve/internal/buckets"
+	"varve/internal/logging"
+	"varve/internal/textfmt"
+	"varve/metadata/postgres"
+	"varve/tiering"
+)
+
+// prepareJoin returns the cluster of the database at url, or why that cannot be joined with the
+// bucket. It changes only the schema of the database.
+func prepareJoin(ctx context.Context, bucket tiering.Bucket, url string) (uuid.UUID, error) {
+	// join meets the damaged backups again, and names them.
+	own, _, err := compareStates(ctx, bucket, url, slog.New(slog.DiscardHandler))
+	if err != nil {
+		return uuid.Nil, err
+	}
+	return own.ClusterID, postgres.PrepareRevival(ctx, url, logging.NewStderr())
+}
+
+// compareStates describes the database at url, and returns the backup in the bucket that has a
+// later state. later is nil if there is none. The error may say why the two must not be joined.
+func compareStates(ctx context.Context, bucket tiering.Bucket, url string, log *slog.Logger) (own postgres.Revival,
+	later *backup.Checkpoint, err error) {
+	if own, err = postgres.ReadRevival(ctx, url); err != nil {
+		return own, nil, err
+	}
+	if err := checkRevival(ctx, bucket, own); err != nil {
+		return own, nil, err
+	}
+
+	// The backup in the bucket is read as a whole before the database gives up anything for it.
+	c, err := backup.NewestWhole(ctx, bucket, log)
+	switch {
+	case err != nil:
+		return own, nil, err
+	case isLater(c, own):
+		return own, c, postgres.CheckCopy(c.Schema)
+	case own.GivenUp:
+		return own, nil, errors.New("an earlier restore has given up the state of this database, and the bucket has " +
+			"no backup of its cluster any more: load your backup of Postgres into an empty database again")
+	}
+	return own, nil, nil
+}
+
+// join follows prepareJoin on the database at url, which somebody has brought back from a backup of
+// Postgres. That has the later one of two states afterwards: its own, or that of the newest backup
+// in the bucket. The segments of the bucket have yet to be added. join notes in report which state
+// it is.
+func join(ctx context.Context, bucket tiering.Bucket, url string, report *RestoreReport) error {
+	log := logging.NewStderr()
+	own, c, err := compareStates(ctx, bucket, url, log)
+	if err != nil {
+		return err
+	}
+	outdated := c != nil
+	if err := postgres.AdoptRevival(ctx, url, outdated); err != nil {
+		return err
+	}
+
+	if !outdated {
+		report.tellMetadata(own.ClusterID, own.UsedAt, ": the database keeps it, for the bucket has no later backup")
+		return nil
+	}
+	c, err = backup.Rebuild(ctx, bucket, postgres.Refill{URL: url, Logger: log, Unfinished: true}, c.TakenAt, log)
+	if err != nil {
+		return err
+	}
+	origin := ", from the bucket"
+	if !own.GivenUp { // otherwise the database no longer tells its time
+		origin += ": the database was of " + textfmt.UTC(own.UsedAt)
+	}
+	report.tellMetadata(c.ClusterID, c.TakenAt, origin)
+	return nil
+}
+
+// checkRevival returns why a database must not be joined with a bucket.
+func checkRevival(ctx context.Context, bucket tiering.Bucket, own postgres.Revival) error {
+	if own.Sessions > 0 {
+		return fmt.Errorf("%d brokers use this database, or did until a moment ago: stop them, and repeat the command "+
+			"after broker.session.timeout.ms", own.Sessions)
+	}
+
+	// The cluster may have been restored since the database was saved. That changes its owner's
+	// text behind the cluster's id.
+	err := buckets.CheckClaim(ctx, bucket, tiering.Owner{Cluster: own.ClusterID})
+	other, claimed := errors.AsType[*tiering.OwnerError](err)
+	switch {
+	case claimed && strings.HasPrefix(other.Owner, own.ClusterID.String()):
+		return nil
+	case claimed || errors.Is(err, tiering.ErrElsewhere):
+		return fmt.Errorf("the database is that of cluster %s, and the bucket is not (see its object %s): check both "+
+			"URLs", own.ClusterID, tiering.OwnerKey)
+	}
+	return err
+}
+
+// isLater returns true if the backup c in the bucket has a later state than a database. c may be
+// nil. Commits of offsets do not raise the version of the metadata, so the time decides between
+// equal versions.
+func isLater(c *backup.Checkpoint, own postgres.Revival) bool {
+	if c == nil || c.ClusterID != own.ClusterID {
+		return false
+	}
+	if own.GivenUp {
+		return true
+	}
+	if int64(c.Version) != own.Version {
+		return int64(c.Version) > own.Version
+	}
+	return c.TakenAt.After(own.UsedAt)
+}

@@ -1,0 +1,172 @@
+package restore
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"strings"
+	"text/tabwriter"
+	"time"
+
+	"github.com/google/uuid"
+
+	"varve/backup"
+	"varve/internal/textfmt"
+	"varve/metadata/postgres"
+	"varve/tiering"
+)
+
+// A RestoreReport tells people what a restore does while it goes on, and is its JSON in the end.
+type RestoreReport struct {
+	Cluster    uuid.UUID `json:"cluster"`
+	MetadataOf time.Time `json:"metadata_of"`
+	Seconds    float64   `json:"seconds"`
+
+	Adopted    int         `json:"segments_taken_over"`
+	Unknown    int         `json:"segments_left_alone"`
+	Missing    int         `json:"segments_missing"`
+	LateTopics []string    `json:"late_topics"` // with partitions that the backup does not know
+	Holes      []ShownHole `json:"missing"`
+
+	// These are empty without --disks-lost.
+	Remnants []shownRemnant  `json:"partitions"`
+	SetBack  []ShownLostRead `json:"groups"`
+	Cuts     []shownCut      `json:"transactions"`
+
+	say func(format string, args ...any)
+}
+
+// A ShownHole is offsets that the bucket lacks. Each end is one past the last offset.
+type ShownHole struct {
+	Topic     string   `json:"topic"`
+	Partition int32    `json:"partition"`
+	From      int64    `json:"first_offset"`
+	To        int64    `json:"end_offset"`
+	InCopy    bool     `json:"compacted"`
+	Groups    []string `json:"unread_by"`
+}
+
+// A shownRemnant is a postgres.Remnant.
+type shownRemnant struct {
+	Topic     string `json:"topic"`
+	Partition int32  `json:"partition"`
+	Start     int64  `json:"first_offset"`
+	End       int64  `json:"end_offset"`
+	Newest    *int64 `json:"newest_timestamp"`
+}
+
+// A ShownLostRead is a postgres.SetBack.
+type ShownLostRead struct {
+	Group     string `json:"group"`
+	Topic     string `json:"topic"`
+	Partition int32  `json:"partition"`
+	From      int64  `json:"had_read_to"`
+	To        int64  `json:"goes_on_from"`
+}
+
+// newRestoreReport returns a report whose sentences go to out.
+func newRestoreReport(out io.Writer) *RestoreReport {
+	return &RestoreReport{LateTopics: []string{}, Holes: []ShownHole{}, Remnants: []shownRemnant{},
+		SetBack: []ShownLostRead{}, Cuts: []shownCut{}, say: sayTo(out)}
+}
+
+// sayTo returns a function that writes a line to out.
+func sayTo(out io.Writer) func(format string, args ...any) {
+	return func(format string, args ...any) { _, _ = fmt.Fprintf(out, format+"\n", args...) }
+}
+
+// tellMetadata says which state the database has now. remark goes on with the sentence.
+func (report *RestoreReport) tellMetadata(cluster uuid.UUID, of time.Time, remark string) {
+	report.Cluster = cluster
+	report.MetadataOf = of.UTC()
+	report.say("metadata of %s as of %s%s", cluster, textfmt.UTC(of), remark)
+}
+
+// tellDifferences says in what the bucket and the restored metadata have differed.
+func (report *RestoreReport) tellDifferences(d backup.Differences) {
+	report.Adopted = len(d.Adopted)
+	report.Unknown = len(d.Unknown)
+	report.Missing = len(d.Missing)
+	report.LateTopics = append(report.LateTopics, d.Topics...)
+
+	if n := len(d.Adopted); n > 0 {
+		report.say("%d segments were uploaded after that, and are taken over", n)
+	}
+	for _, topic := range d.Topics {
+		report.say("topic %q has partitions that were made after that. If all of it was, it keeps its records for "+
+			"ever until a broker remembers its settings or you set them; and it may have been deleted since", topic)
+	}
+	if n := len(d.Unknown); n > 0 {
+		report.say("%d segments are left alone, the first is %s: their topics are deleted, or other segments have "+
+			"their offsets", n, tiering.LogKey(&d.Unknown[0]))
+	}
+	if n := len(d.Missing); n > 0 {
+		report.say("%d segments are not in the bucket any more: they were deleted after that, or are lost", n)
+	}
+}
+
+// tellHoles names the offsets of each partition that the bucket lacks before its newest segment,
+// and the groups that had not read them yet.
+func (report *RestoreReport) tellHoles(ctx context.Context, store *postgres.Store, d backup.Differences) error {
+	// The checkpoint itself may have a hole, where uploads have passed a damaged segment.
+	holes, err := store.Holes(ctx, d.Missing)
+	if err != nil {
+		return err
+	}
+
+	for _, h := range holes {
+		shown := ShownHole{h.Topic, h.Partition, h.From, h.To, h.InCopy, []string{}}
+		report.say("%s-%d: offsets %s are not in the bucket", h.Topic, h.Partition, textfmt.OffsetRange(h.From, h.To))
+		if h.InCopy {
+			report.say("  it is compacted, and the rest of its copy is kept: unless a broker's disk has the log, " +
+				"deleted keys may return, and others may be missing or have older values")
+		}
+		for _, group := range h.Groups {
+			report.say("  group %q had not read all of them", group)
+			shown.Groups = append(shown.Groups, string(group))
+		}
+		report.Holes = append(report.Holes, shown)
+	}
+	return nil
+}
+
+// tellRemnants says where each partition ends if no disk has more of it. Nobody knows how many
+// records came later.
+func (report *RestoreReport) tellRemnants(ctx context.Context, store *postgres.Store) error {
+	all, err := store.Remnants(ctx)
+	if err != nil || len(all) == 0 {
+		return err
+	}
+
+	var text strings.Builder
+	table := tabwriter.NewWriter(&text, 0, 0, 2, ' ', 0)
+	fmt.Fprintln(table, "TOPIC\tPARTITION\tCOMES BACK\tLOST")
+	for _, r := range all {
+		back := "nothing"
+		lost := "all records, if it had any"
+		if r.Start < r.End {
+			back = textfmt.OffsetRange(r.Start, r.End)
+			lost = fmt.Sprintf("records from offset %d on, if it had any", r.End)
+		}
+		if r.Start < r.End && r.Newest >= 0 {
+			lost += ": those after " + textfmt.UTC(time.UnixMilli(r.Newest))
+		}
+		fmt.Fprintf(table, "%s\t%d\t%s\t%s\n", r.Topic, r.Partition, back, lost)
+		report.Remnants = append(report.Remnants, shownRemnant{r.Topic, r.Partition, r.Start, r.End,
+			nilIfNegative(r.Newest)})
+	}
+	if err := table.Flush(); err != nil {
+		return err
+	}
+	report.say("%s", strings.TrimSuffix(text.String(), "\n"))
+	return nil
+}
+
+// tellSetBack names the groups that had read records which are lost now.
+func (report *RestoreReport) tellSetBack(all []postgres.SetBack) {
+	for _, b := range all {
+		report.say("group %q had read %s-%d up to offset %d, and goes on from %d: %d records are not in the bucket",
+			b.Group, b.Topic, b.Partition, b.From, b.To, b.From-b.To)
+		report.SetBack = append(report.SetBack, ShownLostRead(b))
+	}
+}

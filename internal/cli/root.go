@@ -1,0 +1,110 @@
+// Package cli is the command line. Each noun has a package below it, whose commands parse flags,
+// call, and print.
+package cli
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"os/signal"
+	"slices"
+	"strings"
+	"syscall"
+
+	"github.com/spf13/cobra"
+
+	"varve/internal/cli/apply"
+	"varve/internal/cli/bucket"
+	"varve/internal/cli/certs"
+	"varve/internal/cli/cluster"
+	configcmd "varve/internal/cli/config"
+	"varve/internal/cli/debug"
+	"varve/internal/cli/demo"
+	"varve/internal/cli/dev"
+	"varve/internal/cli/doctor"
+	"varve/internal/cli/group"
+	"varve/internal/cli/log"
+	"varve/internal/cli/migrate"
+	"varve/internal/cli/output"
+	"varve/internal/cli/profile"
+	"varve/internal/cli/restore"
+	securitycmd "varve/internal/cli/security"
+	"varve/internal/cli/serve"
+	"varve/internal/cli/tier"
+	"varve/internal/cli/topic"
+	"varve/internal/cli/version"
+	"varve/internal/textfmt"
+)
+
+// Main runs the command line of this process, and returns its exit code. A signal ends the command
+// in good order. build is the version that the build has set, if any.
+func Main(build string) int {
+	version.Build = build
+	ctx, stop := signal.NotifyContext(context.Background(), endSignals()...)
+	defer stop()
+	if err := root().ExecuteContext(ctx); err != nil {
+		fmt.Fprintln(os.Stderr, "varve:", textfmt.OneLine(err))
+		return exitCode(err)
+	}
+	return 0
+}
+
+// endSignals are those that end a command in good order, the same as Kafka's. A terminal that is
+// closed sends SIGHUP. Under nohup that is ignored, and stays so.
+func endSignals() []os.Signal {
+	signals := []os.Signal{os.Interrupt, syscall.SIGTERM}
+	if !signal.Ignored(syscall.SIGHUP) {
+		signals = append(signals, syscall.SIGHUP)
+	}
+	return signals
+}
+
+// exitCode is 1 unless err says otherwise.
+func exitCode(err error) int {
+	if e := (*output.ExitError)(nil); errors.As(err, &e) {
+		return e.Code
+	}
+	return 1
+}
+
+// root is the command tree.
+func root() *cobra.Command {
+	cmd := &cobra.Command{
+		Use:           "varve",
+		Short:         "A Kafka-compatible log broker with its history in a bucket and its metadata in Postgres",
+		SilenceUsage:  true,
+		SilenceErrors: true,
+	}
+	cmd.AddCommand(securitycmd.ACLCommand(), apply.Command(), serve.BrokerCommand(), bucket.Command(), certs.Command(), cluster.Command(),
+		configcmd.Command(), debug.Command(), demo.Command(), dev.Command(), doctor.Command(), group.Command(), log.Command(),
+		migrate.Command(), profile.Command(), restore.Command(), securitycmd.Command(), tier.Command(), topic.Command(),
+		serve.HealthcheckCommand(), manPagesCommand(), version.Command())
+
+	cmd.InitDefaultCompletionCmd() // cobra would add it later, when refuseUnknown is over
+	for _, grp := range cmd.Commands() {
+		refuseUnknown(grp)
+	}
+
+	addHelpJSON(cmd)
+	eachCommand(cmd, func(inner *cobra.Command) {
+		path := strings.TrimPrefix(inner.CommandPath(), "varve ")
+		addCompletion(inner, path)
+		if slices.Contains(watchedCommands, path) {
+			addWatch(inner)
+		}
+	})
+	return cmd
+}
+
+// refuseUnknown has a command that only holds others, and those in it, fail if the next word is
+// none of them. Without RunE, cobra takes a mistyped word for a call for help, and exits with 0.
+func refuseUnknown(cmd *cobra.Command) {
+	for _, inner := range cmd.Commands() {
+		refuseUnknown(inner)
+	}
+	if !cmd.Runnable() {
+		cmd.Args = cobra.NoArgs
+		cmd.RunE = func(cmd *cobra.Command, _ []string) error { return cmd.Help() }
+	}
+}

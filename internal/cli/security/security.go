@@ -1,0 +1,136 @@
+// Package security has varve security and varve acl.
+package security
+
+import (
+	"bufio"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"strings"
+
+	"github.com/spf13/cobra"
+	"golang.org/x/term"
+
+	"varve/internal/config"
+	"varve/internal/configfile"
+	"varve/internal/logging"
+	"varve/metadata"
+	"varve/metadata/postgres"
+	"varve/security"
+)
+
+func Command() *cobra.Command {
+	cmd := &cobra.Command{Use: "security", Short: "Say who may log in, do what, and use how much"}
+	users := &cobra.Command{Use: "user", Short: "Create, delete and list the users of a cluster"}
+	users.AddCommand(createUserCommand(), deleteUserCommand(), listUsersCommand())
+	cmd.AddCommand(users, securityACLCommand(), quotaCommand())
+	return cmd
+}
+
+// A metadataPlace is where a command finds Postgres.
+type metadataPlace struct {
+	url, path string
+	// migrates has open bring the schema up to date first. A command needs that if it may run
+	// before the first broker.
+	migrates bool
+}
+
+func (p *metadataPlace) flags(cmd *cobra.Command) {
+	cmd.Flags().StringVar(&p.url, "url", "", "Postgres URL of the metadata [env: VARVE_METADATA_URL]")
+	cmd.Flags().StringVar(&p.path, "config", "", "configuration file of a broker, .yaml or .properties")
+}
+
+// open connects to Postgres itself and not to a broker, because the first user has to exist before
+// brokers can log in to each other.
+func (p *metadataPlace) open(cmd *cobra.Command) (*postgres.Store, error) {
+	set, err := configfile.Load(p.path)
+	if err != nil {
+		return nil, err
+	}
+
+	configfile.AddSecrets(set)
+	if p.url == "" {
+		p.url = set["varve.metadata.url"]
+	}
+	if p.url == "" {
+		return nil, errors.New("varve.metadata.url is not set: give --url postgres://user@host:port/database, or " +
+			"--config FILE")
+	}
+
+	url, err := config.WithPassword(p.url, set["varve.metadata.password.file"], set["varve.metadata.password.command"])
+	if err != nil {
+		return nil, err
+	}
+	if p.migrates {
+		if _, err := postgres.Migrate(cmd.Context(), url, "up", logging.NewStderr()); err != nil {
+			return nil, configfile.WrapMetadataError(err)
+		}
+	}
+
+	s, err := postgres.Open(cmd.Context(), postgres.Config{URL: url, Logger: logging.NewStderr(),
+		Application: "varve-security"})
+	if err != nil {
+		return nil, configfile.WrapMetadataError(err)
+	}
+	return s, nil
+}
+
+// Credentials returns the changes that let a user log in with a password, by both mechanisms of
+// SCRAM.
+func Credentials(user, password string, iterations int32) ([]metadata.UserChange, error) {
+	// The client chooses the mechanism, and each has a hash of its own. Only hashes are stored,
+	// so both are made while the password is known.
+	var changes []metadata.UserChange
+	for _, mechanism := range []metadata.SCRAMMechanism{metadata.SCRAMSHA256, metadata.SCRAMSHA512} {
+		c, err := security.NewCredential(mechanism, password, iterations)
+		if err != nil {
+			return nil, err
+		}
+		changes = append(changes, metadata.UserChange{User: user, Mechanism: mechanism, Credential: &c})
+	}
+	return changes, nil
+}
+
+// NewPasswordEnv has the password of a user who is created. VARVE_PASS is that of whoever does it.
+const NewPasswordEnv = "VARVE_NEW_PASS"
+
+// readPassword reads the first line of a file. Without a file, it takes the environment, reads
+// standard input, or asks a person.
+func readPassword(cmd *cobra.Command, file string) (string, error) {
+	if password := os.Getenv(NewPasswordEnv); password != "" && file == "" {
+		return password, nil
+	}
+
+	in := cmd.InOrStdin()
+	if file != "" && file != "-" {
+		f, err := os.Open(file)
+		if err != nil {
+			return "", fmt.Errorf("--password-file: %w", err)
+		}
+		defer f.Close()
+		in = f
+	}
+
+	// A person types the password, and the terminal does not show it.
+	var line string
+	var err error
+	if console, ok := in.(*os.File); ok && term.IsTerminal(int(console.Fd())) {
+		fmt.Fprint(cmd.ErrOrStderr(), "Password: ")
+		var typed []byte
+		typed, err = term.ReadPassword(int(console.Fd()))
+		fmt.Fprintln(cmd.ErrOrStderr())
+		line = string(typed)
+	} else {
+		line, err = bufio.NewReader(in).ReadString('\n')
+	}
+	if err != nil && !errors.Is(err, io.EOF) {
+		return "", err
+	}
+
+	password := strings.TrimRight(strings.TrimPrefix(line, "\ufeff"), "\r\n")
+	if password == "" {
+		return "", errors.New("the password is empty")
+	}
+	return password, nil
+}

@@ -1,0 +1,228 @@
+package security
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"os"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+	"github.com/twmb/franz-go/pkg/kadm"
+
+	"varve/cmd/varve/kafkaclient"
+	"varve/internal/cli/connect"
+	"varve/internal/configfile"
+	"varve/internal/kafkaops"
+	"varve/internal/textfmt"
+	"varve/metadata/postgres"
+	"varve/security"
+)
+
+// A userStore keeps the users of a cluster. The brokers are one, and Postgres is one.
+type userStore interface {
+	// List returns the mechanisms by which each user can log in.
+	List(ctx context.Context) (map[string][]kadm.ScramMechanism, error)
+	// SetPassword lets a user log in with this password, and no other. It creates a new user.
+	SetPassword(ctx context.Context, name, password string, iterations int32) error
+	// Remove deletes the passwords of a user, who has them for these mechanisms.
+	Remove(ctx context.Context, name string, mechanisms []kadm.ScramMechanism) error
+}
+
+// A userPlace has the flags of the commands about users.
+type userPlace struct {
+	connect.ClientFlags
+	postgres metadataPlace
+}
+
+func (p *userPlace) addFlags(cmd *cobra.Command) {
+	p.ClientFlags.AddFlags(cmd)
+	p.postgres.flags(cmd)
+}
+
+// with calls do with the users. It asks the brokers, unless it is told where Postgres is.
+func (p *userPlace) with(cmd *cobra.Command, do func(context.Context, userStore) error) error {
+	namesPostgres := p.postgres.url != "" || p.postgres.path != ""
+	if namesPostgres && p.HasFlags() {
+		return connect.ErrBothPlaces
+	}
+	if !namesPostgres && (p.HasFlags() || os.Getenv(configfile.EnvName("varve.metadata.url")) == "") {
+		return p.Ask(cmd, func(ctx context.Context, admin *kadm.Client) error {
+			ctx, cancel := context.WithTimeout(ctx, connect.RequestTimeout)
+			defer cancel()
+			return do(ctx, kafkaops.Users{Admin: admin})
+		})
+	}
+
+	if !namesPostgres && (os.Getenv(connect.ProfileEnv) != "" || os.Getenv(kafkaclient.EnvName("brokers")) != "") {
+		return errBothVariables
+	}
+	if err := p.Check(); err != nil {
+		return err
+	}
+	store, err := p.postgres.open(cmd)
+	if err != nil {
+		return err
+	}
+	defer store.Close()
+	return do(cmd.Context(), usersInPostgres{store})
+}
+
+var errBothVariables = errors.New("VARVE_METADATA_URL names one cluster, and VARVE_PROFILE or VARVE_BROKERS may " +
+	"name another: unset one, or choose with --url, --config, --profile or --brokers")
+
+// printDone says that something was done to a user.
+func (p *userPlace) printDone(cmd *cobra.Command, verb, name string) error {
+	t := &textfmt.Table{}
+	t.Add(verb + " " + name)
+	return p.Print(cmd.OutOrStdout(), []connect.Outcome{{Name: name, OK: true}}, t)
+}
+
+const createUserLong = `Create a user who logs in by SCRAM-SHA-256, SCRAM-SHA-512 or PLAIN, or change the password.
+
+The password is the first line of --password-file, or ` + NewPasswordEnv + `, or the first line of standard input. On a
+terminal it is asked for. Only salted hashes of it leave this machine.
+
+The command asks the brokers. With --config, --url or VARVE_METADATA_URL it writes to Postgres instead, and no broker
+has to run. That is how the first user is made.`
+
+func createUserCommand() *cobra.Command {
+	place := userPlace{postgres: metadataPlace{migrates: true}}
+	var file string
+	var iterations int32
+	var beforeBroker bool
+	cmd := &cobra.Command{
+		Use:   "create NAME",
+		Short: "Create a user, or give one another password",
+		Long:  createUserLong,
+		Example: `  varve security user create alice
+  varve security user create broker --url postgres://varve@db/varve --password-file /run/secrets/broker`,
+		Aliases: []string{"alter", "update"},
+		Args:    cobra.ExactArgs(1),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if err := security.CheckIterations(iterations); err != nil {
+				return fmt.Errorf("--iterations: %s: use %d to %d", err.Sentence, security.MinIterations,
+					security.MaxIterations)
+			}
+			password, err := readPassword(cmd, file)
+			if err != nil {
+				return err
+			}
+
+			return place.with(cmd, func(ctx context.Context, users userStore) error {
+				err := users.SetPassword(ctx, args[0], password, iterations)
+				if beforeBroker && waitsForBrokers(err) && hasUser(ctx, users, args[0]) {
+					return place.printDone(cmd, "kept the password of", args[0])
+				}
+				if err != nil {
+					return errors.New(kafkaops.Reason(err))
+				}
+				return place.printDone(cmd, "created", args[0])
+			})
+		},
+	}
+	place.addFlags(cmd)
+	cmd.Flags().StringVar(&file, "password-file", "", "file with the password; - is standard input")
+	cmd.Flags().Int32Var(&iterations, "iterations", security.MinIterations, "how often the password is hashed")
+	cmd.Flags().BoolVar(&beforeBroker, "before-broker", false,
+		"for a start script: leave a user as it is while Postgres waits for brokers, as after a restore")
+	return cmd
+}
+
+// waitsForBrokers returns true if Postgres has refused a change until brokers have held a hearing.
+func waitsForBrokers(err error) bool {
+	refusal, isRefusal := errors.AsType[*postgres.UnavailableError](err)
+	return isRefusal && refusal.Undecided()
+}
+
+// hasUser returns true if users are known to have one of that name.
+func hasUser(ctx context.Context, users userStore, name string) bool {
+	known, err := users.List(ctx)
+	return err == nil && len(known[name]) > 0
+}
+
+func deleteUserCommand() *cobra.Command {
+	var place userPlace
+	cmd := &cobra.Command{
+		Use:     "delete NAME",
+		Short:   "Delete a user; connections that are open stay",
+		Example: `  varve security user delete alice`,
+		Args:    cobra.ExactArgs(1),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			return place.with(cmd, func(ctx context.Context, users userStore) error {
+				if err := DeleteUser(ctx, users, args[0]); err != nil {
+					return errors.New(kafkaops.Reason(err))
+				}
+				return place.printDone(cmd, "deleted", args[0])
+			})
+		},
+	}
+	place.addFlags(cmd)
+	return cmd
+}
+
+// DeleteUser deletes a user. It returns an error if there is none of that name.
+func DeleteUser(ctx context.Context, users userStore, name string) error {
+	known, err := users.List(ctx)
+	if err != nil {
+		return err
+	}
+	if _, exists := known[name]; !exists {
+		return fmt.Errorf("there is no user %q: varve security user list names all", name)
+	}
+	return users.Remove(ctx, name, known[name])
+}
+
+// A ListedUser is what varve security user list says of a user.
+type ListedUser struct {
+	Name       string   `json:"name"`
+	Mechanisms []string `json:"mechanisms"`
+}
+
+// ListUsers returns all users, by name.
+func ListUsers(ctx context.Context, users userStore) ([]ListedUser, error) {
+	known, err := users.List(ctx)
+	all := []ListedUser{}
+	for _, name := range slices.Sorted(maps.Keys(known)) {
+		user := ListedUser{Name: name}
+		for _, mechanism := range slices.Sorted(slices.Values(known[name])) {
+			user.Mechanisms = append(user.Mechanisms, mechanism.String())
+		}
+		all = append(all, user)
+	}
+	return all, err
+}
+
+func listUsersCommand() *cobra.Command {
+	var place userPlace
+	cmd := &cobra.Command{
+		Use:     "list",
+		Short:   "List the users",
+		Aliases: []string{"ls"},
+		Args:    cobra.NoArgs,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			return place.with(cmd, func(ctx context.Context, users userStore) error {
+				all, err := ListUsers(ctx, users)
+				if err != nil {
+					return errors.New(kafkaops.Reason(err))
+				}
+
+				// Text has nothing but the names, which a script can loop over.
+				names := &textfmt.Table{}
+				wide := &textfmt.Table{Header: []string{"USER", "MECHANISMS"}}
+				for _, user := range all {
+					names.Add(user.Name)
+					wide.Add(user.Name, strings.Join(user.Mechanisms, ","))
+				}
+				if place.IsWide() {
+					return place.Print(cmd.OutOrStdout(), all, wide)
+				}
+				return place.Print(cmd.OutOrStdout(), all, names)
+			})
+		},
+	}
+	place.addFlags(cmd)
+	return cmd
+}

@@ -1,0 +1,107 @@
+package serve
+
+import (
+	"context"
+	"crypto/tls"
+	"fmt"
+	"io"
+	"net/http"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"varve/internal/configfile"
+	"varve/internal/httpapi"
+)
+
+// healthcheckTimeout is shorter than the time-out of the image's HEALTHCHECK, so that the engine
+// records the reason.
+const healthcheckTimeout = 4 * time.Second
+
+func HealthcheckCommand() *cobra.Command {
+	var path string
+	cmd := &cobra.Command{
+		Use:   "healthcheck",
+		Short: "Ask the broker on this machine whether it serves clients",
+		Long: `Ask the broker on this machine whether it serves clients. This is the container image's health check.
+
+The command finds /readyz by the broker's own settings, in the environment and in --config. It needs no login.
+Without --config, it takes the file of the broker that is the first process of this container.
+
+Exit code 0: the broker serves clients; 1: it does not.`,
+		Example: `  varve healthcheck
+  varve healthcheck --config /etc/varve/varve.yaml`,
+		Args: cobra.NoArgs,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			// The image's check cannot know the arguments that somebody has given to the container.
+			if first, err := os.ReadFile("/proc/1/cmdline"); err == nil && path == "" {
+				path = configOfBroker(strings.Split(string(first), "\x00"))
+			}
+
+			set, err := configfile.Load(path)
+			if err != nil {
+				return err
+			}
+			address, err := httpapi.ReadyzURL(set)
+			if err != nil {
+				return err
+			}
+
+			if err := askReadyz(cmd.Context(), address); err != nil {
+				return err
+			}
+			_, err = fmt.Fprintln(cmd.OutOrStdout(), "ready")
+			return err
+		},
+	}
+	cmd.Flags().StringVar(&path, "config", "", "configuration file of the broker, .yaml or .properties")
+	return cmd
+}
+
+// configOfBroker returns the file that a command line gives to varve broker. It is empty if there
+// is none, or if the line runs something else.
+func configOfBroker(line []string) string {
+	at := slices.Index(line, "broker")
+	if at < 1 || filepath.Base(line[at-1]) != "varve" {
+		return ""
+	}
+	for i, word := range line {
+		if path, found := strings.CutPrefix(word, "--config="); found {
+			return path
+		}
+		if word == "--config" && i+1 < len(line) {
+			return line[i+1]
+		}
+	}
+	return ""
+}
+
+// askReadyz returns an error unless the broker answers that it serves clients.
+func askReadyz(ctx context.Context, address string) error {
+	ctx, cancel := context.WithTimeout(ctx, healthcheckTimeout)
+	defer cancel()
+	request, err := http.NewRequestWithContext(ctx, http.MethodGet, address, nil)
+	if err != nil {
+		return fmt.Errorf("varve.http.listen: %w", err)
+	}
+
+	// A broker's certificate seldom names the loopback address. Nothing secret is sent, so any
+	// certificate will do. This transport also ignores HTTP_PROXY.
+	direct := &http.Transport{TLSClientConfig: &tls.Config{InsecureSkipVerify: true}, DisableKeepAlives: true}
+	answer, err := direct.RoundTrip(request)
+	if err != nil {
+		return fmt.Errorf("no broker answers at %s: %w; if a file sets varve.http.listen, name it with --config",
+			address, err)
+	}
+	defer answer.Body.Close()
+
+	if answer.StatusCode != http.StatusOK {
+		reason, _ := io.ReadAll(io.LimitReader(answer.Body, 200)) // the status alone says enough
+		return fmt.Errorf("%s answers %d %q", address, answer.StatusCode, strings.TrimSpace(string(reason)))
+	}
+	return nil
+}

@@ -1,0 +1,76 @@
+// Package serve has varve broker and varve healthcheck.
+package serve
+
+import (
+	"errors"
+	"fmt"
+	"os"
+
+	"github.com/spf13/cobra"
+
+	"varve/internal/broker"
+	"varve/internal/config"
+	"varve/internal/configfile"
+	"varve/internal/logging"
+)
+
+func BrokerCommand() *cobra.Command {
+	var path string
+	var migrate bool
+	cmd := &cobra.Command{
+		Use:   "broker",
+		Short: "Run a broker against a given Postgres and bucket",
+		Long: `Run a broker against a given Postgres and bucket.
+
+Settings have Kafka's names; Varve's own begin with "varve.". They come from the file, YAML or .properties, and
+from the environment, which wins: VARVE_ and the name in capitals with _ for each dot, without a second "varve":
+node.id is VARVE_NODE_ID, varve.metadata.url is VARVE_METADATA_URL. deploy/varve.yaml is a commented example.`,
+		Example: `  varve broker --config /etc/varve/varve.yaml
+  VARVE_METADATA_URL=postgres://varve@db/varve VARVE_BUCKET_URL=s3://logs VARVE_NODE_ID=1 VARVE_LOG_DIRS=/data varve broker`,
+		Args: cobra.NoArgs,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			set, err := configfile.Load(path)
+			if err != nil {
+				return err
+			}
+			configfile.AddSecrets(set)
+			for _, v := range configfile.KafkaVariables(os.Environ()) {
+				logging.NewStderr().Warn("a variable of Kafka's has no effect", "hint", v.String())
+			}
+			return serve(cmd, set, migrate)
+		},
+	}
+	cmd.Flags().StringVar(&path, "config", "", "configuration file, .yaml or .properties")
+	cmd.Flags().BoolVar(&migrate, "migrate", true, "bring the metadata schema up to date first")
+	return cmd
+}
+
+// serve runs a broker with these settings until the command's context ends.
+func serve(cmd *cobra.Command, set map[string]string, migrate bool) error {
+	cfg, err := config.NewBroker(set)
+	if err != nil {
+		return err
+	}
+	if missing := broker.MissingSettings(set); len(missing) > 0 {
+		return missing[0]
+	}
+	return Run(cmd, broker.Config{Settings: cfg, Migrate: migrate}, func(_, _ string) string { return "\n" })
+}
+
+// Run runs a broker until the command's context ends, and prints the ready line when it serves
+// clients. welcome returns, for the addresses of the Kafka listener and the HTTP port, the end of
+// that line and what follows it.
+func Run(cmd *cobra.Command, cfg broker.Config, welcome func(kafka, web string) string) error {
+	cfg.Log = logging.NewStderr().Handler()
+	b, err := broker.Start(cmd.Context(), cfg)
+	if errors.Is(err, broker.ErrCanceled) {
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+
+	kafka, web := b.Addr().String(), b.HTTPAddr().String()
+	fmt.Fprintf(cmd.OutOrStdout(), "ready kafka=%s http=%s%s", kafka, web, welcome(kafka, web))
+	return b.Wait()
+}

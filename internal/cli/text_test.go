@@ -1,0 +1,42 @@
+package cli
+
+import (
+	"bytes"
+	"errors"
+	"strings"
+	"testing"
+
+	"varve/internal/admin/health"
+	"varve/internal/cli/cluster"
+	"varve/internal/cli/tier"
+	"varve/internal/textfmt"
+)
+
+// TestClientsCannotWriteReports: what clients and the bucket say stays in its line, and a terminal
+// obeys none of it.
+func TestClientsCannotWriteReports(t *testing.T) {
+	const forged = "mine\nhealthy\x1b[2J"
+	var out bytes.Buffer
+	report := health.Report{OpenTransactions: []health.OpenTransaction{{Topic: "orders", TransactionalID: forged}},
+		Brokers: []health.BrokerStatus{{State: health.BrokerCutOff + forged, Rack: forged}}}
+	if err := cluster.PrintReport(&out, report, false); err != nil {
+		t.Fatal(err)
+	}
+	if text := out.String(); strings.Contains(text, "\nhealthy") || strings.Contains(text, "\x1b") ||
+		!strings.Contains(text, `transactional id "mine\nhealthy\x1b[2J"`) {
+		t.Errorf("the report is\n%q", text)
+	}
+
+	out.Reset()
+	v := tier.Verification{Out: &out}
+	if err := v.Note(tier.Result{Topic: "orders", Problem: forged}); err != nil {
+		t.Fatal(err)
+	}
+	if text := out.String(); strings.Count(text, "\n") != 1 || strings.Contains(text, "\x1b") {
+		t.Errorf("the problem is %q", text)
+	}
+
+	if got := textfmt.OneLine(errors.New("Grüße,\n\t" + forged)); got != `Grüße, mine healthy\x1b[2J` {
+		t.Errorf("the error is %q", got)
+	}
+}

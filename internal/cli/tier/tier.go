@@ -1,0 +1,72 @@
+// Package tier has varve tier.
+package tier
+
+import (
+	"errors"
+	"fmt"
+
+	"github.com/spf13/cobra"
+)
+
+func Command() *cobra.Command {
+	cmd := &cobra.Command{Use: "tier", Short: "Look at what is in the bucket"}
+	cmd.AddCommand(tierExplainCommand(), tierVerifyCommand())
+	return cmd
+}
+
+// tierVerifyLong is the help of varve tier verify.
+const tierVerifyLong = `Read the history of topics in the bucket, and say what is damaged or missing.
+
+Every segment that Postgres names is read once: each batch with its checksum and its offsets, and the segment's index.
+Brokers may run. They are told what is damaged or missing, and upload it again if a replica still has the records on its
+disk. Without a topic, all are read.
+
+What can still be restored is read as well, and named as such: deleted topics, and records that retention or
+DeleteRecords have removed. A name also stands for the deleted topics that had it.
+
+Then the bucket is listed, and each object is named that Postgres does not know. Such objects are no problem of the
+history, and the exit code does not count them. With topics, only the objects of these are listed.
+
+With --report, a line of JSON is written for each segment and each unknown object. The same command with the same file
+goes on where an earlier one was stopped, and reads sound segments no second time.
+
+Exit code 0: everything is there, and sound; 1: not, or it could not be read.`
+
+func tierVerifyCommand() *cobra.Command {
+	var v Verification
+	cmd := &cobra.Command{
+		Use:   "verify [TOPIC...]",
+		Short: "Read the history of topics in the bucket, and say what is damaged or missing",
+		Long:  tierVerifyLong,
+		Example: `  varve tier verify --config /etc/varve/varve.yaml
+  varve tier verify payments orders --max-rate 100 --report verified.jsonl --config /etc/varve/varve.yaml`,
+		RunE: func(cmd *cobra.Command, topics []string) error {
+			if v.rate < 0 {
+				return errors.New("--max-rate is a number of MB per second, or 0 for as fast as it goes")
+			}
+			if err := v.output.Check(); err != nil {
+				return err
+			}
+
+			v.hasRate = cmd.Flags().Changed("max-rate")
+			v.Out = v.output.Sentences(cmd)
+			problems, err := v.run(cmd.Context(), topics)
+			if err == nil && v.output.IsForPrograms() {
+				err = v.output.Print(cmd.OutOrStdout(), v.summary())
+			}
+			if err == nil && problems > 0 {
+				err = fmt.Errorf("%d problems: docs/runbooks.md says what to do about an object that the bucket has "+
+					"lost", problems)
+			}
+			return err
+		},
+	}
+
+	v.AddFlags(cmd)
+	v.output.AddFlag(cmd)
+	flags := cmd.Flags()
+	flags.IntVar(&v.rate, "max-rate", 0, fmt.Sprintf("most MB per second that are read; 0: as fast as it goes "+
+		"(default %d, and %d from a store on this machine)", usualRate, localRate))
+	flags.StringVar(&v.report, "report", "", "file that gets a line of JSON for each segment and unknown object")
+	return cmd
+}

@@ -1,0 +1,364 @@
+package tier
+
+import (
+	"bufio"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"time"
+
+	"github.com/google/uuid"
+	"github.com/schollz/progressbar/v3"
+	"golang.org/x/time/rate"
+
+	"varve/internal/admin"
+	"varve/internal/buckets"
+	"varve/internal/cli/connect"
+	"varve/internal/cli/output"
+	"varve/internal/config"
+	"varve/internal/configfile"
+	"varve/internal/textfmt"
+	"varve/metadata"
+	"varve/metadata/postgres"
+	"varve/tiering"
+)
+
+// VerifyPage is how many segments, or objects, are listed at a time.
+const VerifyPage = 1000
+
+// A Verification is one run of varve tier verify.
+type Verification struct {
+	connect.PostgresFlags
+	rate    int    // MB per second, 0: no limit
+	hasRate bool   // whether --max-rate was given
+	report  string // path, empty: none
+	output  output.Format
+	Out     io.Writer // for people
+
+	bucket   tiering.Bucket
+	Store    *postgres.Store
+	limit    *rate.Limiter
+	log      *os.File // the report; nil: none
+	sound    map[uuid.UUID]bool
+	bar      *progressbar.ProgressBar
+	segments int
+	bytes    int64
+	problems int
+
+	Undelete   time.Duration      // for how long removed records can be restored
+	damaged    map[uuid.UUID]bool // the segments that this run has named
+	restorable map[string]int     // how many of the segments are OfDeletedTopic, and OfRemovedRecords
+
+	unknown      int // objects
+	unknownBytes int64
+	findings     []Result // problems and unknown objects, kept only for JSON and YAML
+}
+
+// A VerifiedTier is what programs get of a run.
+type VerifiedTier struct {
+	Segments int      `json:"segments"` // that this run has read
+	Bytes    int64    `json:"bytes"`
+	Problems []Result `json:"problems"`
+	Unknown  []Result `json:"unknown_objects"`
+}
+
+// summary returns what the run has found.
+func (v *Verification) summary() VerifiedTier {
+	all := VerifiedTier{Segments: v.segments, Bytes: v.bytes, Problems: []Result{}, Unknown: []Result{}}
+	for _, found := range v.findings {
+		if found.Unknown {
+			all.Unknown = append(all.Unknown, found)
+		} else {
+			all.Problems = append(all.Problems, found)
+		}
+	}
+	return all
+}
+
+// A Result is a line of the report: about a segment, about offsets that no segment has, or about
+// an unknown object.
+type Result struct {
+	Topic       string    `json:"topic"`
+	Partition   int32     `json:"partition"`
+	FirstOffset int64     `json:"first_offset"`
+	EndOffset   int64     `json:"end_offset"`           // one past the last one
+	Restorable  string    `json:"restorable,omitempty"` // OfDeletedTopic or OfRemovedRecords
+	Segment     uuid.UUID `json:"segment,omitzero"`
+	Object      string    `json:"object,omitempty"`
+	Bytes       int64     `json:"bytes,omitempty"`
+	Problem     string    `json:"problem,omitempty"` // empty: none
+	Healing     string    `json:"healing,omitempty"` // whether the brokers replace the segment
+	Unknown     bool      `json:"unknown,omitempty"` // without a topic, the object is none of Varve
+	Modified    time.Time `json:"modified,omitzero"` // of an unknown object
+	CheckedAt   time.Time `json:"checked_at"`
+}
+
+// run verifies topics, all if there are none, and returns how many problems it has found.
+func (v *Verification) run(ctx context.Context, names []string) (problems int, err error) {
+	cfg, err := v.Settings()
+	if err != nil {
+		return 0, err
+	}
+	if cfg.BucketURL == "" {
+		return 0, errors.New("varve.bucket.url is not set: give --config FILE, or VARVE_BUCKET_URL")
+	}
+
+	if v.bucket, err = buckets.Open(ctx, cfg.BucketURL); err != nil {
+		return 0, buckets.Explain(err)
+	}
+	if v.Store, err = postgres.Open(ctx, postgres.Config{URL: cfg.MetadataURL}); err != nil {
+		return 0, configfile.WrapMetadataError(err)
+	}
+	defer v.Store.Close()
+
+	// In another cluster's bucket, every segment would be missing.
+	if err := buckets.CheckOwner(ctx, v.Store, v.bucket); err != nil {
+		return 0, buckets.Explain(err)
+	}
+
+	if err := v.openReport(); err != nil {
+		return 0, err
+	}
+	if v.log != nil {
+		defer func() { err = errors.Join(err, v.log.Close()) }()
+	}
+
+	topics, err := v.find(ctx, cfg, names)
+	if err != nil {
+		return 0, err
+	}
+	if err := v.setRate(ctx, cfg.BucketURL); err != nil {
+		return 0, err
+	}
+
+	began := time.Now()
+	for _, t := range topics {
+		if err := v.topic(ctx, t); err != nil {
+			return v.problems, fmt.Errorf("after %d segments: %w", v.segments, buckets.Explain(err))
+		}
+	}
+
+	_ = v.bar.Finish() // it only draws
+	if err := v.tellRestorable(); err != nil {
+		return v.problems, err
+	}
+
+	// Without names, the topics are all that exist. Unknown objects may be of others.
+	if len(names) == 0 {
+		topics = nil
+	}
+	if err := v.findUnknown(ctx, topics); err != nil {
+		return v.problems, fmt.Errorf("looking for unknown objects: %w", buckets.Explain(err))
+	}
+
+	_, err = fmt.Fprintf(v.Out, "verified %d segments with %.1f MB in %s: %d problems, %d unknown objects with %.1f "+
+		"MB\n", v.segments, float64(v.bytes)/1e6, time.Since(began).Round(time.Millisecond), v.problems, v.unknown,
+		float64(v.unknownBytes)/1e6)
+	return v.problems, err
+}
+
+// setRate sets the limit for the reads. If the default makes the run long, it says so.
+func (v *Verification) setRate(ctx context.Context, bucketURL string) error {
+	if v.hasRate {
+		v.limit = newLimiter(v.rate)
+		return nil
+	}
+
+	bucket, err := buckets.ParseURL(bucketURL)
+	if err != nil {
+		return err
+	}
+	pace := defaultRate(ctx, bucket)
+	v.limit = newLimiter(pace)
+	_, err = io.WriteString(v.Out, rateNotice(v.bar.GetMax64(), pace))
+	return err
+}
+
+// openReport opens the report, and reads which segments an earlier run has found to be sound.
+func (v *Verification) openReport() (err error) {
+	v.sound = map[uuid.UUID]bool{}
+	if v.report == "" {
+		return nil
+	}
+	if v.log, err = os.OpenFile(v.report, os.O_RDWR|os.O_CREATE|os.O_APPEND, 0o644); err != nil {
+		return err
+	}
+
+	torn := false
+	lines := bufio.NewScanner(v.log)
+	for lines.Scan() {
+		var known Result
+		torn = json.Unmarshal(lines.Bytes(), &known) != nil
+		if torn {
+			continue
+		}
+
+		// A damaged segment is read again, because somebody may have mended it since.
+		v.sound[known.Segment] = known.Problem == ""
+	}
+
+	// A run that was killed may have left half a line.
+	if torn {
+		_, err = v.log.WriteString("\n")
+	}
+	return errors.Join(lines.Err(), err)
+}
+
+// find returns the topics of these names, all if there are none, and begins the progress bar.
+func (v *Verification) find(ctx context.Context, cfg *config.Broker, names []string) ([]Subject, error) {
+	im, err := v.Store.Snapshot(ctx)
+	if err != nil {
+		return nil, err
+	}
+	v.Undelete = admin.UndeleteTime(cfg, im)
+	v.damaged = map[uuid.UUID]bool{}
+	v.restorable = map[string]int{}
+
+	topics, err := v.Subjects(ctx, im, names)
+	if err != nil {
+		return nil, err
+	}
+	all, err := v.bytesOf(ctx, topics)
+	v.bar = admin.NewBytesBar(all)
+	return topics, err
+}
+
+// partition verifies the segments of one partition.
+func (v *Verification) partition(ctx context.Context, t Subject, p *metadata.Partition) error {
+	next := p.LogStartOffset
+	for {
+		rows, err := v.Store.LiveSegments(ctx, p.TopicPartition, next, VerifyPage)
+		if err != nil {
+			return err
+		}
+		for i := range rows {
+			row := &rows[i]
+			if row.BaseOffset > next && v.isGap(ctx, t, row) {
+				err := v.Note(Result{Topic: t.Name, Partition: p.TopicPartition.Partition, FirstOffset: next,
+					EndOffset: row.BaseOffset, Restorable: t.Restorable,
+					Problem: "the bucket has no segment with these offsets"})
+				if err != nil {
+					return err
+				}
+			}
+
+			next = row.EndOffset
+			if err := v.segment(ctx, t, row); err != nil {
+				return err
+			}
+		}
+		if len(rows) < VerifyPage {
+			return nil
+		}
+	}
+}
+
+// removed returns true if the log begins at offset by now, or behind it. Retention goes on while
+// the segments are read.
+func (v *Verification) removed(ctx context.Context, tp metadata.TopicPartition, offset int64) bool {
+	im, err := v.Store.Snapshot(ctx)
+	if err != nil {
+		return false
+	}
+	p := im.Partition(tp)
+	return p == nil || p.LogStartOffset >= offset
+}
+
+// segment verifies one segment. An error says that it cannot be told whether the segment is sound.
+func (v *Verification) segment(ctx context.Context, t Subject, row *metadata.RemoteSegment) error {
+	size := row.LogBytes + row.IdxBytes
+	defer func() { _ = v.bar.Add64(size) }()
+	objects := row.Objects()
+	if v.sound[row.ID] || v.sound[objects.ID] { // forks share objects, which are read once
+		return nil
+	}
+
+	// In hours of reading some connection breaks, and the segment is read again.
+	paced := func(r io.Reader) io.Reader { return buckets.RateLimitedReader{Ctx: ctx, R: r, Limit: v.limit} }
+	err := tiering.Verify(ctx, v.bucket, row, paced)
+	for again := 0; again < 2 && errors.Is(err, tiering.ErrUnavailable); again++ {
+		err = tiering.Verify(ctx, v.bucket, row, paced)
+	}
+
+	// A store that cannot be read says nothing about the segment. So the run ends, and the report
+	// has no line about it.
+	if ctx.Err() != nil || errors.Is(err, tiering.ErrUnavailable) {
+		return err
+	}
+	if err != nil {
+		if needed, listErr := v.IsNeeded(ctx, t, row); listErr != nil || !needed {
+			return listErr
+		}
+		v.damaged[row.ID] = true
+	} else {
+		v.sound[row.ID] = true
+	}
+	if err == nil && row.LogBytes == objects.LogBytes {
+		v.sound[objects.ID] = true
+	}
+
+	v.segments++
+	v.bytes += size
+	v.restorable[t.Restorable]++
+	found := Result{Topic: t.Name, Partition: row.TopicPartition.Partition, FirstOffset: row.BaseOffset,
+		EndOffset: row.EndOffset, Restorable: t.Restorable, Segment: row.ID, Object: tiering.LogKey(row), Bytes: size}
+	if err != nil {
+		found.Problem = err.Error()
+		found.Healing = v.repairOutcome(ctx, t, row, err)
+	}
+	return v.Note(found)
+}
+
+// tell tells the brokers that a segment is damaged, and returns what comes of it. It is empty if
+// the store only refuses to give the segment out.
+func (v *Verification) tell(ctx context.Context, row *metadata.RemoteSegment, problem error) string {
+	if !tiering.Damaged(ctx, v.bucket, row, problem) {
+		return ""
+	}
+	refused, err := v.Store.ReportDamage(ctx, row.ID, problem.Error())
+	switch {
+	case err != nil:
+		return fmt.Sprintf("the brokers could not be told: %v", err)
+	case refused != "":
+		return "it cannot be replaced: " + refused
+	}
+	return "the leader replaces it if a replica has the records"
+}
+
+// Note writes a verdict to the report, and tells of a problem.
+func (v *Verification) Note(found Result) error {
+	if found.Problem != "" {
+		v.problems++
+		healing := ""
+		if found.Healing != "" {
+			healing = " (" + found.Healing + ")"
+		}
+		where := textfmt.OffsetRange(found.FirstOffset, found.EndOffset)
+		if found.Restorable != "" {
+			where += " (" + found.Restorable + ")"
+		}
+		_, err := fmt.Fprintf(v.Out, "%s-%d, offsets %s: %s%s\n", found.Topic, found.Partition, where,
+			textfmt.Printable(found.Problem), textfmt.Printable(healing))
+		if err != nil {
+			return err
+		}
+	}
+
+	return v.write(found)
+}
+
+// write writes a verdict to the report, if there is one, and keeps it if the summary needs it.
+func (v *Verification) write(found Result) error {
+	found.CheckedAt = time.Now().UTC()
+	if v.output.IsForPrograms() && (found.Problem != "" || found.Unknown) {
+		v.findings = append(v.findings, found)
+	}
+
+	if v.log == nil {
+		return nil
+	}
+	return json.NewEncoder(v.log).Encode(found)
+}

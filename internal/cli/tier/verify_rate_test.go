@@ -1,0 +1,53 @@
+package tier
+
+import (
+	"net"
+	"net/url"
+	"testing"
+)
+
+// TestThePaceOfVerify: a store on this machine is read slowly, under each name that it may have.
+func TestThePaceOfVerify(t *testing.T) {
+	t.Setenv("AWS_ENDPOINT_URL", "")
+	t.Setenv("AWS_ENDPOINT_URL_S3", "")
+	paces := map[string]int{
+		"file:///var/lib/varve/bucket":               localRate,
+		"minio://varve?endpoint=127.0.0.1:9000":      localRate,
+		"s3://varve?endpoint=http://localhost:9000":  localRate,
+		"s3://varve?endpoint=https://[::1]:9000":     localRate,
+		"s3://varve?endpoint=https://203.0.113.7:90": usualRate,
+		"s3://varve?region=eu-central-1":             usualRate,
+	}
+	own, err := net.InterfaceAddrs()
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, a := range own {
+		paces["minio://varve?endpoint="+net.JoinHostPort(a.(*net.IPNet).IP.String(), "9000")] = localRate
+	}
+
+	for text, want := range paces {
+		bucket, err := url.Parse(text)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got := defaultRate(t.Context(), bucket); got != want {
+			t.Errorf("%s is read at %d MB a second, not at %d", text, got, want)
+		}
+	}
+
+	t.Setenv("AWS_ENDPOINT_URL", "http://127.0.0.1:9000")
+	if got := defaultRate(t.Context(), &url.URL{Scheme: "s3", Host: "varve"}); got != localRate {
+		t.Errorf("the endpoint of the environment is read at %d MB a second", got)
+	}
+}
+
+func TestALongVerifySaysHowLong(t *testing.T) {
+	if got := rateNotice(119e6, localRate); got != "" {
+		t.Errorf("less than a minute: %q", got)
+	}
+	want := "36000.0 MB take up to 12m0s at 50 MB a second: --max-rate sets another pace\n"
+	if got := rateNotice(36e9, usualRate); got != want {
+		t.Errorf("%q, not %q", got, want)
+	}
+}

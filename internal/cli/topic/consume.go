@@ -1,0 +1,285 @@
+package topic
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"time"
+
+	"github.com/spf13/cobra"
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"varve/internal/admin/health"
+	"varve/internal/cli/connect"
+	"varve/internal/cli/output"
+	"varve/internal/kafkaops"
+)
+
+// A ConsumeOptions is one run of varve topic consume.
+type ConsumeOptions struct {
+	connect.Flags
+	offset     string
+	partitions []int32
+	group      string
+	format     string
+	Num        int // of records to print; 0: no limit
+	Regex      bool
+	committed  bool
+	metaOnly   bool
+	pretty     bool
+	key        *string // only records with this key are printed; nil: all
+
+	Wanted  kafkaops.OffsetRange
+	Printed *recordPrinter
+	// Waits gets a line when the command waits for new records. nil: nobody reads it.
+	Waits io.Writer
+	// Counts gets a line that says how many records are read, and how fast. nil: nobody reads it.
+	Counts io.Writer
+}
+
+// consumeLong is the help of varve topic consume.
+const consumeLong = `Print the records of topics, and go on with new ones. --offset says where to begin and end:
+
+  start      from the first record on (the default)   end        only new records
+  +N         from N behind the start on               -N         from N before the end on
+  N          from offset N on                         N:M        from offset N up to M, without M
+  :end       all that there is                        -N:end     the last N of each partition
+  @T         from a time on                           @T1:T2     from a time up to another one
+
+A time is a date (2026-12-24, from midnight UTC on), a date and time (2026-12-24T18:00:00Z), seconds or milliseconds
+since 1970, or a length of time before now (-1h). T2 may also be end, or a length of time after T1 (1h). A command with
+an end stops there.
+
+--format is json, yaml, text (the values), wide, or a layout of franz-go: '%t %p %o %k %v\n' prints topic, partition,
+offset, key and value. docs/cli.md has more.`
+
+func topicConsumeCommand() *cobra.Command {
+	var c ConsumeOptions
+	cmd := &cobra.Command{
+		Use:   "consume NAME...",
+		Short: "Print the records of topics",
+		Long:  consumeLong,
+		Example: `  varve topic consume orders -o :end
+  varve topic consume orders -o @-1h:end -f '%d %k %v\n'
+  varve topic consume orders -n 1 -p 3 -o 4711
+  varve topic consume orders -k customer-7 -o :end`,
+		Args: cobra.MinimumNArgs(1),
+		RunE: func(cmd *cobra.Command, topics []string) error {
+			if err := c.check(cmd); err != nil {
+				return err
+			}
+			return c.Run(cmd.Context(), topics)
+		},
+	}
+
+	c.AddFlags(cmd)
+	flags := cmd.Flags()
+	flags.StringVarP(&c.offset, "offset", "o", "start", "where to begin, and perhaps where to end")
+	flags.IntVarP(&c.Num, "num", "n", 0, "stop after this many records")
+	flags.Int32SliceVarP(&c.partitions, "partitions", "p", nil, "only these partitions")
+	flags.StringVarP(&c.group, "group", "g", "", "read as a member of this consumer group, and commit what was printed")
+	flags.StringVarP(&c.format, "format", "f", output.FormatJSON, "json, yaml, text, wide, or a layout")
+	flags.StringP("key", "k", "", "print only records with this key; all others are read, too")
+	flags.BoolVarP(&c.Regex, "regex", "r", false, "the names are regular expressions, for whole names")
+	flags.BoolVar(&c.committed, "read-committed", false, "leave out records of transactions that are open or aborted")
+	flags.BoolVar(&c.metaOnly, "meta-only", false, "print the size of each value, and not the value")
+	flags.BoolVar(&c.pretty, "pretty-print", true, "print JSON on several lines")
+	return cmd
+}
+
+// check reads the flags.
+func (c *ConsumeOptions) check(cmd *cobra.Command) error {
+	var err error
+	if c.Wanted, err = kafkaops.ParseRange(c.offset, time.Now()); err != nil {
+		return fmt.Errorf("--offset %s: %w", c.offset, err)
+	}
+	if c.Num < 0 {
+		return fmt.Errorf("--num %d: take 0, for no limit, or more", c.Num)
+	}
+	if c.group != "" && (len(c.partitions) > 0 || c.Wanted.To.Anchor != kafkaops.Nowhere) {
+		return errors.New("--group: a group reads all partitions and has no end: leave out --partitions, and the end " +
+			"of --offset")
+	}
+	if key := cmd.Flags().Lookup("key"); key.Changed {
+		if c.group != "" {
+			return errors.New("--group would commit the records that --key leaves out: give one of them")
+		}
+		c.key = new(key.Value.String())
+	}
+
+	if c.Printed, err = NewRecordPrinter(cmd.OutOrStdout(), c.format); err != nil {
+		return fmt.Errorf("--format: %w", err)
+	}
+	c.Printed.metaOnly = c.metaOnly
+	if c.pretty {
+		c.Printed.indent = "  "
+	}
+	if output.IsTerminal(cmd.ErrOrStderr()) {
+		c.Waits = cmd.ErrOrStderr()
+
+		// Records that run over the terminal are progress enough, also behind a pipe.
+		if isRegularFile(cmd.OutOrStdout()) || c.Printed.terminal && c.key != nil {
+			c.Counts = cmd.ErrOrStderr()
+		}
+	}
+	return nil
+}
+
+// lookTime is how often a command without an end looks for new partitions and topics.
+const lookTime = 3 * time.Second
+
+// Run prints the records. It ends with the range, after c.num records, or with ctx. The latter is
+// an error if the command has an end of its own.
+func (c *ConsumeOptions) Run(ctx context.Context, names []string) error {
+	options := []kgo.Opt{kgo.FetchMaxWait(time.Second), kgo.MetadataMinAge(lookTime)}
+	if c.committed {
+		options = append(options, kgo.FetchIsolationLevel(kgo.ReadCommitted()))
+	}
+
+	r := &Consumer{ConsumeOptions: c, left: c.Num}
+	parts, err := c.FindParts(ctx, names)
+	if err != nil {
+		return err
+	}
+	if c.group != "" {
+		joining, err := c.groupOptions(names)
+		if err != nil {
+			return err
+		}
+		options = append(options, joining...)
+	} else {
+		starts := r.Begin(parts)
+		if len(starts) == 0 {
+			return nil
+		}
+		options = append(options, kgo.ConsumePartitions(starts))
+	}
+
+	if r.Client, err = c.Open(ctx, options...); err != nil {
+		return err
+	}
+	defer r.Client.Close()
+	if c.group == "" && len(c.partitions) == 0 && c.Wanted.To.Anchor == kafkaops.Nowhere {
+		looking, stop := context.WithCancel(ctx)
+		defer stop()
+		r.found = c.look(looking, r.Client, names)
+	}
+
+	r.progress = output.NewProgress(c.Counts, c.Counts != nil, c.recordsIn(parts), "records")
+	err = r.Run(ctx)
+	r.progress.Clear()
+	if c.group != "" {
+		// What was printed is committed, also after Ctrl-C.
+		ending, cancel := context.WithTimeout(context.WithoutCancel(ctx), health.StatusTimeout)
+		defer cancel()
+		err = errors.Join(err, r.Client.CommitMarkedOffsets(ending))
+	}
+	return err
+}
+
+// recordsIn returns how many records the command reads at most, or output.UnknownTotal.
+func (c *ConsumeOptions) recordsIn(parts []kafkaops.PartitionRange) int64 {
+	if c.Wanted.To.Anchor == kafkaops.Nowhere {
+		return output.UnknownTotal
+	}
+	var total int64
+	for _, p := range parts {
+		total += p.To - p.From
+	}
+	return total
+}
+
+// groupOptions returns the options of a member of the group.
+func (c *ConsumeOptions) groupOptions(names []string) ([]kgo.Opt, error) {
+	start, err := c.groupStart()
+	if err != nil {
+		return nil, err
+	}
+	options := []kgo.Opt{kgo.ConsumerGroup(c.group), kgo.ConsumeResetOffset(start), kgo.AutoCommitMarks(),
+		kgo.MetadataMaxAge(lookTime)}
+	if c.Regex {
+		return append(options, kgo.ConsumeRegex(), kgo.ConsumeTopics(wholeNames(names)...)), nil
+	}
+	return append(options, kgo.ConsumeTopics(names...)), nil
+}
+
+// groupStart returns where a group begins that has committed nothing yet.
+func (c *ConsumeOptions) groupStart() (kgo.Offset, error) {
+	from := c.Wanted.From
+	switch from.Anchor {
+	case kafkaops.AtStart:
+		return kgo.NewOffset().AtStart().Relative(from.N), nil
+	case kafkaops.AtEnd:
+		return kgo.NewOffset().AtEnd().Relative(from.N), nil
+	case kafkaops.AtTime:
+		return kgo.NewOffset().AfterMilli(from.Time.UnixMilli()), nil
+	}
+	return kgo.Offset{}, fmt.Errorf("--offset %s: with --group take start, end, +N, -N or a time", c.offset)
+}
+
+// FindParts returns the range of records to print in each partition, and none for a group. Topics
+// that do not exist are an error.
+func (c *ConsumeOptions) FindParts(ctx context.Context, names []string) ([]kafkaops.PartitionRange, error) {
+	ctx, cancel := context.WithTimeout(ctx, connect.RequestTimeout)
+	defer cancel()
+	client, err := c.Open(ctx, kgo.RequestRetries(connect.RequestRetries))
+	if err != nil {
+		return nil, err
+	}
+	defer client.Close()
+	admin := kadm.NewClient(client)
+
+	topics, err := c.findTopics(ctx, admin, names)
+	if err != nil || c.group != "" {
+		return nil, err
+	}
+	return kafkaops.PartitionRanges(ctx, admin, c.Wanted, c.committed, c.partitions, topics)
+}
+
+// kafkaops.FindTopics returns the topics of these names, or with --regex those that match.
+func (c *ConsumeOptions) findTopics(ctx context.Context, admin *kadm.Client, names []string) (kadm.TopicDetails, error) {
+	if !c.Regex {
+		return kafkaops.FindTopics(ctx, admin, names...)
+	}
+	isWanted, err := matchNames(names)
+	if err != nil {
+		return nil, err
+	}
+	topics, err := admin.ListTopics(ctx)
+	if err != nil {
+		return nil, err
+	}
+	maps.DeleteFunc(topics, func(name string, _ kadm.TopicDetail) bool { return !isWanted(name) })
+	if len(topics) == 0 {
+		return nil, fmt.Errorf("no topic matches %q", names)
+	}
+	return topics, nil
+}
+
+// look sends the topics that there are, again and again, until ctx ends.
+func (c *ConsumeOptions) look(ctx context.Context, client *kgo.Client, names []string) <-chan kadm.TopicDetails {
+	found := make(chan kadm.TopicDetails)
+	admin := kadm.NewClient(client)
+	go func() {
+		for {
+			select {
+			case <-time.After(lookTime):
+			case <-ctx.Done():
+				return
+			}
+			topics, err := c.findTopics(ctx, admin, names)
+			if err != nil {
+				continue // the next look may find them, as when a broker is back
+			}
+			select {
+			case found <- topics:
+			case <-ctx.Done():
+				return
+			}
+		}
+	}()
+	return found
+}

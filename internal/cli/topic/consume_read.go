@@ -1,0 +1,285 @@
+package topic
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"varve/internal/cli/output"
+	"varve/internal/kafkaops"
+)
+
+// idleTimeout is how long a reading waits for records before it looks whether there are any.
+const idleTimeout = 300 * time.Millisecond
+
+// A Consumer prints the records that a client gets.
+type Consumer struct {
+	*ConsumeOptions
+	Client *kgo.Client
+	left   int // how many records may still be printed; counts only if num is not 0
+	// parts are the ranges that are not read to their end; nil for a group. The from of each is
+	// behind the last record that was printed.
+	parts map[kafkaops.PartitionName]*kafkaops.PartitionRange
+	found <-chan kadm.TopicDetails // topics that may have more partitions to read; nil: nobody looks
+	// unmarked are the records that a group has read, and that may still be in the printer.
+	unmarked []*kgo.Record
+	told     bool // that the command waits
+	progress *output.Progress
+}
+
+// Begin notes the ranges that have records, and returns where the client begins in each.
+func (r *Consumer) Begin(parts []kafkaops.PartitionRange) map[string]map[int32]kgo.Offset {
+	r.parts = map[kafkaops.PartitionName]*kafkaops.PartitionRange{}
+	starts := map[string]map[int32]kgo.Offset{}
+	for _, p := range parts {
+		if p.From == p.To {
+			continue
+		}
+		r.parts[kafkaops.PartitionName{Topic: p.Topic, Partition: p.Partition}] = &p
+		if starts[p.Topic] == nil {
+			starts[p.Topic] = map[int32]kgo.Offset{}
+		}
+
+		// The range may begin at an offset that is not written yet. A broker refuses to read there.
+		starts[p.Topic][p.Partition] = kgo.NewOffset().At(min(p.From, p.End))
+	}
+	return starts
+}
+
+// add begins to read the partitions that are new.
+func (r *Consumer) add(topics kadm.TopicDetails) {
+	starts := map[string]map[int32]kgo.Offset{}
+	topics.EachPartition(func(p kadm.PartitionDetail) {
+		name := kafkaops.PartitionName{Topic: p.Topic, Partition: p.Partition}
+		if r.parts[name] != nil {
+			return
+		}
+		r.parts[name] = &kafkaops.PartitionRange{Topic: p.Topic, Partition: p.Partition, To: kafkaops.Endless}
+		if starts[p.Topic] == nil {
+			starts[p.Topic] = map[int32]kgo.Offset{}
+		}
+		starts[p.Topic][p.Partition] = kgo.NewOffset().AtStart()
+	})
+	r.Client.AddConsumePartitions(starts)
+}
+
+// isDone returns true if all ranges are read, or as many records as were asked for.
+func (r *Consumer) isDone() bool {
+	return r.parts != nil && len(r.parts) == 0 || r.Num > 0 && r.left == 0
+}
+
+// Run prints records until it is done, or ctx ends. The latter is an error if the range has an end,
+// or a number of records was asked for.
+func (r *Consumer) Run(ctx context.Context) error {
+	for !r.isDone() {
+		if ctx.Err() != nil {
+			if r.Num > 0 || r.Wanted.To.Anchor != kafkaops.Nowhere {
+				return errors.New("interrupted, not all records are printed")
+			}
+			return nil
+		}
+		select {
+		case topics := <-r.found:
+			r.add(topics)
+		default:
+		}
+
+		// A poll waits only for a moment. Without records, the loop has to find out whether more
+		// can come.
+		waiting, cancel := context.WithTimeout(ctx, idleTimeout)
+		fetched := r.Client.PollRecords(waiting, r.maxPolled())
+		isIdle := waiting.Err() != nil
+		cancel()
+
+		for _, e := range fetched.Errors() {
+			if !isTransient(e.Err) {
+				return errors.New(kafkaops.Reason(e.Err))
+			}
+		}
+		for records := fetched.RecordIter(); !records.Done() && !r.isDone(); {
+			if err := r.printInRange(records.Next()); err != nil {
+				_ = r.Printed.flush() // err is what went wrong first
+				return err
+			}
+		}
+		if err := r.Printed.flush(); err != nil {
+			return err
+		}
+		r.progress.Add(fetched.NumRecords())
+
+		// A group commits only records that have left the printer, so none is lost with its buffer.
+		r.Client.MarkCommitRecords(r.unmarked...)
+		r.unmarked = nil
+
+		// After a poll that waited in vain, an endless reading goes on. One with an end may have
+		// reached it.
+		switch {
+		case !isIdle || fetched.NumRecords() > 0:
+		case r.Wanted.To.Anchor == kafkaops.Nowhere:
+			r.sayWaiting()
+		default:
+			if err := r.finishEmpty(ctx); err != nil && ctx.Err() == nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// maxPolled returns how many records a poll may bring; 0: any number. Of records that are searched
+// for a key, only some are printed.
+func (r *Consumer) maxPolled() int {
+	if r.key != nil {
+		return 0
+	}
+	return r.left
+}
+
+// isTransient returns true for an error after which the client goes on by itself: the end of a poll
+// without records, and a group whose coordinator or membership has to be found again.
+func isTransient(err error) bool {
+	var lost *kgo.ErrGroupSession
+	if !errors.As(err, &lost) {
+		return errors.Is(err, context.DeadlineExceeded) || errors.Is(err, context.Canceled)
+	}
+
+	var code *kerr.Error
+	if !errors.As(lost.Err, &code) {
+		return true // a connection that broke
+	}
+	rejoins := []*kerr.Error{kerr.RebalanceInProgress, kerr.IllegalGeneration, kerr.UnknownMemberID,
+		kerr.FencedMemberEpoch, kerr.StaleMemberEpoch}
+	return code.Retriable || slices.Contains(rejoins, code)
+}
+
+// printInRange prints a record if it is in the range of its partition, and finishes the range at
+// its end. A group has no ranges: it prints every record.
+func (r *Consumer) printInRange(record *kgo.Record) error {
+	name := kafkaops.PartitionName{Topic: record.Topic, Partition: record.Partition}
+	p := r.parts[name]
+	isOutside := p != nil && (record.Offset < p.From || p.To != kafkaops.Endless && record.Offset >= p.To)
+
+	// Outside a group, a partition without a part is finished. A record behind the range finishes
+	// it, too: the last offsets of a range may have no record.
+	if r.parts != nil && p == nil || isOutside {
+		if isOutside && record.Offset >= p.From {
+			r.finish(name)
+		}
+		return nil
+	}
+
+	if err := r.printIfWanted(record); err != nil {
+		return err
+	}
+	if p == nil {
+		r.unmarked = append(r.unmarked, record)
+		return nil
+	}
+	p.From = record.Offset + 1
+	if p.From == p.To {
+		r.finish(name)
+	}
+	return nil
+}
+
+// printIfWanted prints and counts a record, unless it has another key than that of --key.
+func (r *Consumer) printIfWanted(record *kgo.Record) error {
+	if r.key != nil && (record.Key == nil || string(record.Key) != *r.key) {
+		return nil
+	}
+	if r.Printed.terminal {
+		r.progress.Clear()
+	}
+	if r.Num > 0 {
+		r.left--
+	}
+	return r.Printed.print(record)
+}
+
+// finish notes that a range is read to its end.
+func (r *Consumer) finish(name kafkaops.PartitionName) {
+	delete(r.parts, name)
+	r.Client.PauseFetchPartitions(map[string][]int32{name.Topic: {name.Partition}})
+}
+
+// sayWaiting tells a person, once, that the command waits.
+func (r *Consumer) sayWaiting() {
+	if r.Waits != nil && !r.told {
+		r.progress.Clear()
+		fmt.Fprintln(r.Waits, "waiting for new records, Ctrl-C to stop")
+		r.told = true
+	}
+}
+
+// finishEmpty finishes ranges without a further record, up to the first one that has more. A range
+// may end with offsets that have no record: those of markers of transactions, of aborted records,
+// and of records that compaction has removed.
+func (r *Consumer) finishEmpty(ctx context.Context) error {
+	var topics []string
+	for name := range r.parts {
+		topics = append(topics, name.Topic)
+	}
+	details, err := kadm.NewClient(r.Client).ListTopicsWithInternal(ctx, topics...)
+	if err != nil {
+		return err
+	}
+	for name, p := range r.parts {
+		place := details[name.Topic]
+		if place.Err != nil {
+			return fmt.Errorf("topic %s: %s", name.Topic, kafkaops.Reason(place.Err))
+		}
+		if r.skipEmpty(ctx, p, place.ID, place.Partitions[name.Partition].Leader) {
+			return nil // the client is about to get the record
+		}
+		r.finish(name)
+	}
+	return nil
+}
+
+// skipEmpty moves the beginning of a range over offsets that have no record. It returns false if
+// the range ends there. While a broker does not answer, there may be more.
+func (r *Consumer) skipEmpty(ctx context.Context, p *kafkaops.PartitionRange, id kadm.TopicID, leader int32) (more bool) {
+	isolation := kgo.ReadUncommitted()
+	if r.committed {
+		isolation = kgo.ReadCommitted()
+	}
+
+	for p.From < p.To {
+		at := kafkaops.FetchPlace{Topic: p.Topic, ID: id, Partition: p.Partition, Leader: leader, Offset: p.From, MaxBytes: maxFetchBytes}
+		answer, err := kafkaops.FetchOnce(ctx, r.Client, at, r.committed)
+		if err != nil {
+			return true // the client itself goes on trying, and says what is wrong
+		}
+		if answer.ErrorCode == kerr.OffsetOutOfRange.Code {
+			starts, err := kadm.NewClient(r.Client).ListStartOffsets(ctx, p.Topic)
+			start, err := kafkaops.KnownOffset(starts, err, p.Topic, p.Partition)
+			if err != nil || *start <= p.From {
+				return true
+			}
+			p.From = *start // the records were removed meanwhile
+			continue
+		}
+
+		// The client's own decoder drops markers, and aborted records if they are not wanted. next
+		// is the offset behind all that it has looked at.
+		found, next := kgo.ProcessFetchPartition(kgo.ProcessFetchPartitionOpts{Offset: p.From,
+			IsolationLevel: isolation, Topic: p.Topic, Partition: p.Partition}, answer, kgo.DefaultDecompressor(), nil)
+		if len(found.Records) > 0 {
+			return found.Records[0].Offset < p.To
+		}
+		if found.Err != nil || next <= p.From {
+			return true
+		}
+		p.From = next
+	}
+	return false
+}
+
+// maxFetchBytes is how many bytes a look for more records asks for.
+const maxFetchBytes = 1 << 20

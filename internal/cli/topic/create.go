@@ -1,0 +1,131 @@
+package topic
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"strings"
+
+	"github.com/spf13/cobra"
+	"github.com/twmb/franz-go/pkg/kadm"
+
+	"varve/internal/cli/connect"
+	"varve/internal/cli/output"
+	"varve/internal/kafkaops"
+)
+
+func topicCreateCommand() *cobra.Command {
+	var a connect.ClientFlags
+	var partitions int32
+	var replicas int16
+	var settings []string
+	var dry bool
+	cmd := &cobra.Command{
+		Use:   "create NAME...",
+		Short: "Make topics",
+		Example: `  varve topic create orders -p 12 -r 3
+  varve topic create history -c retention.ms=-1 -c cleanup.policy=delete`,
+		Args: cobra.MinimumNArgs(1),
+		RunE: func(cmd *cobra.Command, names []string) error {
+			configs, err := parseSettings("--topic-config", settings)
+			if err != nil {
+				return err
+			}
+			return a.AskForEach(cmd, "TOPIC", names, func(ctx context.Context, admin *kadm.Client, name string) error {
+				create := admin.CreateTopics
+				if dry {
+					create = admin.ValidateCreateTopics
+				}
+				created, err := create(ctx, partitions, replicas, configs, name)
+				answer, missing := created.On(name, nil)
+				return cmp.Or(err, missing, kafkaops.WithMessage(answer.Err, answer.ErrMessage))
+			})
+		},
+	}
+
+	a.AddFlags(cmd)
+	cmd.Flags().Int32VarP(&partitions, "partitions", "p", -1,
+		"how many partitions; -1: the cluster's default")
+	cmd.Flags().Int16VarP(&replicas, "replicas", "r", -1,
+		"how many replicas of each partition; -1: the cluster's default")
+	cmd.Flags().StringArrayVarP(&settings, "topic-config", "c", nil,
+		"a setting, as in retention.ms=-1; may be repeated")
+	cmd.Flags().BoolVarP(&dry, "dry", "d", false, "only check whether the topics could be made")
+	return cmd
+}
+
+// parseSettings reads the values KEY=VALUE of a flag.
+func parseSettings(flag string, texts []string) (map[string]*string, error) {
+	set := map[string]*string{}
+	for _, text := range texts {
+		key, value, found := strings.Cut(text, "=")
+		if !found || key == "" {
+			return nil, fmt.Errorf("%s %s: write KEY=VALUE", flag, text)
+		}
+		set[key] = &value
+	}
+	return set, nil
+}
+
+func topicDeleteCommand() *cobra.Command {
+	var a connect.ClientFlags
+	var sure output.Confirmation
+	cmd := &cobra.Command{
+		Use:   "delete NAME...",
+		Short: "Delete topics with their records",
+		Long: `Delete topics with their records. For a day, or as long as varve.undelete.ms says, varve topic restore
+brings them back.`,
+		Example: `  varve topic delete orders-test
+  varve topic delete orders-test clicks-test --no-confirm`,
+		Args: cobra.MinimumNArgs(1),
+		RunE: func(cmd *cobra.Command, names []string) error {
+			if err := sure.Ask(cmd, "Delete "+strings.Join(names, ", ")+" with all records?"); err != nil {
+				return err
+			}
+			return a.AskForEach(cmd, "TOPIC", names, func(ctx context.Context, admin *kadm.Client, name string) error {
+				deleted, err := admin.DeleteTopics(ctx, name)
+				answer, missing := deleted.On(name, nil)
+				return cmp.Or(err, missing, kafkaops.WithMessage(answer.Err, answer.ErrMessage))
+			})
+		},
+	}
+
+	a.AddFlags(cmd)
+	sure.AddFlag(cmd)
+	return cmd
+}
+
+func addPartitionsCommand() *cobra.Command {
+	var a connect.ClientFlags
+	var sure output.Confirmation
+	var add int
+	cmd := &cobra.Command{
+		Use:   "add-partitions NAME...",
+		Short: "Give topics more partitions",
+		Long: `Give topics more partitions. They cannot be taken away again, and producers write many keys to other
+partitions than before.`,
+		Example: `  varve topic add-partitions orders --num 6`,
+		Args:    cobra.MinimumNArgs(1),
+		RunE: func(cmd *cobra.Command, names []string) error {
+			if add < 1 {
+				return fmt.Errorf("--num %d: take 1 or more", add)
+			}
+			question := fmt.Sprintf("Add %d partitions to %s? They cannot be taken away again, and many keys move.",
+				add, strings.Join(names, ", "))
+			if err := sure.Ask(cmd, question); err != nil {
+				return err
+			}
+			return a.AskForEach(cmd, "TOPIC", names, func(ctx context.Context, admin *kadm.Client, name string) error {
+				added, err := admin.CreatePartitions(ctx, add, name)
+				answer, missing := added.On(name, nil)
+				return cmp.Or(err, missing, kafkaops.WithMessage(answer.Err, answer.ErrMessage))
+			})
+		},
+	}
+
+	a.AddFlags(cmd)
+	sure.AddFlag(cmd)
+	cmd.Flags().IntVarP(&add, "num", "n", 0, "how many partitions to add to each topic")
+	_ = cmd.MarkFlagRequired("num") // fails only for a flag that is not there
+	return cmd
+}

@@ -1,0 +1,36 @@
+package topic
+
+import (
+	"github.com/spf13/cobra"
+
+	"varve/internal/admin"
+	"varve/internal/cli/connect"
+	"varve/internal/cli/output"
+)
+
+func topicDeletedCommand() *cobra.Command {
+	var place connect.AdminFlags
+	var out output.Format
+	var perGiB float64
+	cmd := &cobra.Command{
+		Use:   "deleted",
+		Short: "List the deleted topics and removed records that can be restored, their size and its price",
+		Example: `  varve topic deleted
+  varve topic deleted --price 0.0125 --config /etc/varve/varve.yaml`,
+		Args: cobra.NoArgs,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			if err := admin.Price(perGiB).Check(); err != nil {
+				return err
+			}
+			if err := out.Check(); err != nil {
+				return err
+			}
+			return place.Run(cmd, &admin.DeletedTask{Price: admin.Price(perGiB)}, out, connect.TablesOf(cmd, out))
+		},
+	}
+	place.AddFlags(cmd)
+	out.AddFlag(cmd)
+	cmd.Flags().Float64Var(&perGiB, "price", admin.StandardPrice,
+		"what the store takes for a GiB and a month; the default is the list price of S3 Standard in US dollars")
+	return cmd
+}

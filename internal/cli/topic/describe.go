@@ -1,0 +1,200 @@
+package topic
+
+import (
+	"context"
+	"encoding/base64"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"varve/internal/cli/connect"
+	"varve/internal/kafkaops"
+	"varve/internal/textfmt"
+)
+
+// A TopicReport is what varve topic describe says of a topic.
+type TopicReport struct {
+	Summary    TopicSummary      `json:"summary"`
+	Partitions []PartitionReport `json:"partitions"`
+	Configs    []SettingReport   `json:"configs"`
+}
+
+type TopicSummary struct {
+	Name       string `json:"name"`
+	ID         string `json:"id,omitempty"`
+	Internal   bool   `json:"internal"`
+	Partitions int    `json:"partitions"`
+	Replicas   int    `json:"replicas"`
+	Error      string `json:"error,omitempty"`
+}
+
+type PartitionReport struct {
+	Partition int32   `json:"partition"`
+	Leader    int32   `json:"leader"` // -1: none
+	Epoch     int32   `json:"epoch"`
+	Replicas  []int32 `json:"replicas"`
+	ISR       []int32 `json:"isr"`
+	// The first offset, and that of the next record. nil: nobody can say, as without a leader.
+	Start *int64 `json:"log_start_offset"`
+	End   *int64 `json:"high_watermark"`
+	Error string `json:"error,omitempty"`
+}
+
+type SettingReport struct {
+	Key    string  `json:"key"`
+	Value  *string `json:"value"` // nil: secret
+	Source string  `json:"source"`
+}
+
+// topicSections are the parts of the text that varve topic describe prints; all false: all of them.
+type topicSections struct{ summary, partitions, configs, all bool }
+
+func topicDescribeCommand() *cobra.Command {
+	var a connect.ClientFlags
+	var sections topicSections
+	cmd := &cobra.Command{
+		Use:   "describe NAME...",
+		Short: "Show the partitions of topics, their offsets and settings",
+		Example: `  varve topic describe orders
+  varve topic describe orders -p
+  varve topic describe orders --format json`,
+		Aliases: []string{"info"},
+		Args:    cobra.MinimumNArgs(1),
+		RunE: func(cmd *cobra.Command, names []string) error {
+			return a.Ask(cmd, func(ctx context.Context, admin *kadm.Client) error {
+				reports := []*TopicReport{}
+				failed := 0
+				var tables []*textfmt.Table
+
+				// Each topic has its own time limit and its own error, so that one that fails does
+				// not hide the others.
+				for _, name := range names {
+					own, cancel := context.WithTimeout(ctx, connect.RequestTimeout)
+					report, err := describeTopic(own, admin, name)
+					cancel()
+					if err != nil {
+						failed++
+						report.Summary.Error = kafkaops.Reason(err)
+					}
+					reports = append(reports, report)
+					tables = append(tables, report.tables(sections)...)
+				}
+				if err := a.Print(cmd.OutOrStdout(), reports, tables...); err != nil {
+					return err
+				}
+				return connect.SomeFailed(failed, len(names))
+			})
+		},
+	}
+
+	a.AddFlags(cmd)
+	cmd.Flags().BoolVarP(&sections.summary, "print-summary", "s", false, "print the summary")
+	cmd.Flags().BoolVarP(&sections.partitions, "print-partitions", "p", false, "print the partitions")
+	cmd.Flags().BoolVarP(&sections.configs, "print-configs", "c", false, "print the settings")
+	cmd.Flags().BoolVarP(&sections.all, "print-all", "a", false, "print all three, as without any of these flags")
+	return cmd
+}
+
+// describeTopic asks the brokers about a topic. The report has what they could say, also if there
+// is an error.
+func describeTopic(ctx context.Context, admin *kadm.Client, name string) (*TopicReport, error) {
+	report := &TopicReport{Summary: TopicSummary{Name: name}, Partitions: []PartitionReport{},
+		Configs: []SettingReport{}}
+	topics, err := admin.ListTopicsWithInternal(ctx, name)
+	if err != nil {
+		return report, err
+	}
+	topic, found := topics[name]
+	if !found {
+		return report, kerr.UnknownTopicOrPartition
+	}
+	if topic.Err != nil {
+		return report, topic.Err
+	}
+
+	report.Summary = TopicSummary{Name: name, ID: TopicID(topic.ID), Internal: topic.IsInternal,
+		Partitions: len(topic.Partitions), Replicas: topic.Partitions.NumReplicas()}
+	// Errors of partitions are among the offsets. The rest of the topic is shown without them.
+	starts, startErr := admin.ListStartOffsets(ctx, name)
+	ends, endErr := admin.ListEndOffsets(ctx, name)
+	for _, p := range topic.Partitions.Sorted() {
+		told := PartitionReport{Partition: p.Partition, Leader: p.Leader, Epoch: p.LeaderEpoch,
+			Replicas: slices.Concat([]int32{}, p.Replicas), ISR: slices.Concat([]int32{}, p.ISR)}
+		told.Start, _ = kafkaops.KnownOffset(starts, startErr, name, p.Partition)
+		told.End, err = kafkaops.KnownOffset(ends, endErr, name, p.Partition)
+		if err != nil {
+			told.Error = kafkaops.Reason(err)
+		}
+		report.Partitions = append(report.Partitions, told)
+	}
+
+	report.Configs, err = describeSettings(ctx, admin, name)
+	return report, err
+}
+
+// describeSettings returns the settings of a topic, by name.
+func describeSettings(ctx context.Context, admin *kadm.Client, topic string) ([]SettingReport, error) {
+	described, err := admin.DescribeTopicConfigs(ctx, topic)
+	if err != nil {
+		return []SettingReport{}, fmt.Errorf("its settings: %w", err)
+	}
+	found, err := described.On(topic, nil)
+	if err == nil {
+		err = kafkaops.WithMessage(found.Err, found.ErrMessage)
+	}
+
+	settings := []SettingReport{}
+	for _, c := range found.Configs {
+		settings = append(settings, SettingReport{c.Key, c.Value, c.Source.String()})
+	}
+	slices.SortFunc(settings, func(x, y SettingReport) int { return strings.Compare(x.Key, y.Key) })
+	return settings, err
+}
+
+// tables returns the parts of the report for people.
+func (r *TopicReport) tables(wanted topicSections) []*textfmt.Table {
+	all := wanted.all || wanted == topicSections{}
+	summary := &textfmt.Table{Title: "SUMMARY"}
+	summary.Add("NAME", r.Summary.Name)
+	if r.Summary.Error != "" {
+		summary.Add("ERROR", r.Summary.Error)
+	}
+
+	// Every topic has a partition. A report without one is of a topic that could not be described.
+	if r.Summary.Partitions == 0 {
+		return []*textfmt.Table{summary}
+	}
+	summary.Add("ID", r.Summary.ID)
+	summary.Add("INTERNAL", r.Summary.Internal)
+	summary.Add("PARTITIONS", r.Summary.Partitions)
+	summary.Add("REPLICAS", r.Summary.Replicas)
+
+	partitions := &textfmt.Table{Title: "PARTITIONS", Header: []string{"PARTITION", "LEADER", "EPOCH", "REPLICAS", "ISR",
+		"LOG-START-OFFSET", "HIGH-WATERMARK", "ERROR"}, Wide: []string{"ERROR"}}
+	for _, p := range r.Partitions {
+		partitions.Add(p.Partition, p.Leader, p.Epoch, p.Replicas, p.ISR, textfmt.OrDash(p.Start), textfmt.OrDash(p.End), p.Error)
+	}
+
+	configs := &textfmt.Table{Title: "CONFIGS", Header: []string{"KEY", "VALUE", "SOURCE"}}
+	for _, c := range r.Configs {
+		configs.Add(c.Key, textfmt.OrDash(c.Value), c.Source)
+	}
+
+	var shown []*textfmt.Table
+	for _, part := range []struct {
+		isWanted bool
+		*textfmt.Table
+	}{{wanted.summary, summary}, {wanted.partitions, partitions}, {wanted.configs, configs}} {
+		if all || part.isWanted {
+			shown = append(shown, part.Table)
+		}
+	}
+	return shown
+}
+
+// TopicID returns an id as Kafka's tools write it.
+func TopicID(id kadm.TopicID) string { return base64.RawURLEncoding.EncodeToString(id[:]) }

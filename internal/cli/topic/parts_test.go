@@ -1,0 +1,23 @@
+package topic
+
+import (
+	"testing"
+	"time"
+
+	"varve/internal/kafkaops"
+)
+
+// TestTrimQuestion: who is asked reads the time that was understood.
+func TestTrimQuestion(t *testing.T) {
+	for text, want := range map[string]string{
+		"@2026-12-01":                "2026-12-01 00:00:00 UTC",
+		"@2026-12-01T01:00:00+02:00": "2026-11-30 23:00:00 UTC",
+		"47":                         "47",
+	} {
+		r, err := kafkaops.ParseRange(text, time.Now())
+		got := trimQuestion("orders", text, r.From)
+		if err != nil || got != "Remove the records of orders before "+want+"?" {
+			t.Errorf("%s: %v, %s", text, err, got)
+		}
+	}
+}

@@ -1,0 +1,81 @@
+package cli
+
+import (
+	"context"
+	"errors"
+	"io"
+	"strings"
+	"syscall"
+	"testing"
+
+	"varve/internal/cli/topic"
+	"varve/internal/test/testpg"
+)
+
+// execute runs varve until it ends or ctx does.
+func (c *commandLine) execute(ctx context.Context, in io.Reader, out io.Writer, args ...string) error {
+	cmd := root()
+	cmd.SetArgs(append(args, "--brokers", c.addr))
+	cmd.SetIn(in)
+	cmd.SetOut(out)
+	cmd.SetErr(out)
+	return cmd.ExecuteContext(ctx)
+}
+
+// TestProduceEndsEarly: who presses Ctrl-C, or has no broker any more, learns that records are
+// missing, and what else went wrong. Old timestamps and large records are no failures.
+func TestProduceEndsEarly(t *testing.T) {
+	broker, addr, _ := startBroker(t, map[string]string{"node.id": "1", "varve.metadata.url": testpg.URL(t),
+		"varve.bucket.url": "file://" + t.TempDir()})
+	c := &commandLine{addr}
+	c.expect(t, "TOPIC  STATUS\nlines  OK\n", "topic", "create", "lines", "-p", "1", "-c", "max.message.bytes=3000000")
+
+	out, err := c.run(t, "1700000000000 "+strings.Repeat("x", 2_000_000), "topic", "produce", "lines", "-f", `%d %v\n`,
+		"--max-message-bytes", "3000000", "-o", "%o")
+	if err != nil || out != "0" {
+		t.Errorf("a large record of long ago: %v, %q", err, out)
+	}
+
+	// In each case, the input goes on after what is typed.
+	freeze := func() { _ = broker.cmd.Process.Signal(syscall.SIGSTOP) } // it keeps its port, and answers nobody
+	failsToPrint := errors.New("the disk is full")
+	for _, how := range []struct {
+		name    string
+		args    []string
+		printed func(interrupt func()) error // is called with the first record that was written
+		want    string
+	}{
+		{"Ctrl-C", nil, func(interrupt func()) error { interrupt(); return nil }, topic.ErrInterrupted.Error()},
+		{"Ctrl-C, and a failure", nil, func(interrupt func()) error { interrupt(); return failsToPrint },
+			failsToPrint.Error()},
+		{"a broker that hangs", []string{"--delivery-timeout", "100ms"}, func(func()) error { freeze(); return nil },
+			"the brokers have not taken a record within 100ms"},
+		{"Ctrl-C, and a broker that hangs", nil, func(interrupt func()) error { freeze(); interrupt(); return nil },
+			topic.ErrInterrupted.Error()},
+	} {
+		in, typed := io.Pipe()
+		ctx, interrupt := context.WithCancel(t.Context())
+		printed := failingWriter(func() error { return how.printed(interrupt) })
+		go func() {
+			for { // until the command has ended
+				if _, err := io.WriteString(typed, "line\n"); err != nil {
+					return
+				}
+			}
+		}()
+		err := c.execute(ctx, in, printed, append([]string{"topic", "produce", "lines"}, how.args...)...)
+		if err == nil || err.Error() != how.want {
+			t.Errorf("%s: %v, want %s", how.name, err, how.want)
+		}
+		interrupt()
+		in.Close()
+		if err := broker.cmd.Process.Signal(syscall.SIGCONT); err != nil {
+			t.Fatal(err)
+		}
+	}
+}
+
+// A failingWriter says for each write whether it fails.
+type failingWriter func() error
+
+func (f failingWriter) Write(text []byte) (int, error) { return len(text), f() }

@@ -1,0 +1,65 @@
+// Package version has varve version.
+package version
+
+import (
+	"fmt"
+	"runtime"
+	"runtime/debug"
+
+	"github.com/spf13/cobra"
+
+	"varve/internal/cli/output"
+)
+
+// Build is set by the build (-ldflags "-X main.version=…"). If it is empty, see Current.
+var Build string
+
+// A ShownBuild is what varve version says.
+type ShownBuild struct {
+	Version string `json:"version"`
+	Go      string `json:"go"`
+	OS      string `json:"os"`
+	Arch    string `json:"arch"`
+}
+
+func Command() *cobra.Command {
+	var out output.Format
+	cmd := &cobra.Command{
+		Use:   "version",
+		Short: "Print the version",
+		Args:  cobra.NoArgs,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			if err := out.Check(); err != nil {
+				return err
+			}
+			b := ShownBuild{Version: Current(), Go: runtime.Version(), OS: runtime.GOOS, Arch: runtime.GOARCH}
+			text := fmt.Sprintf("varve %s %s %s/%s\n", b.Version, b.Go, b.OS, b.Arch)
+			return out.PrintOrSay(cmd.OutOrStdout(), b, text)
+		},
+	}
+	out.AddFlag(cmd)
+	return cmd
+}
+
+// Current returns the version that the build set, or else what the go command has recorded,
+// or else "unknown".
+func Current() string {
+	if Build != "" {
+		return Build
+	}
+	info, ok := debug.ReadBuildInfo()
+	if !ok {
+		return "unknown"
+	}
+
+	// A build in a clone records the commit. `go install PATH@VERSION` records only that version.
+	for _, s := range info.Settings {
+		if s.Key == "vcs.revision" {
+			return s.Value
+		}
+	}
+	if v := info.Main.Version; v != "" && v != "(devel)" {
+		return v
+	}
+	return "unknown"
+}

@@ -1,0 +1,38 @@
+package configfile
+
+import (
+	"fmt"
+	"net/url"
+	"os"
+	"strings"
+
+	"varve/internal/config"
+)
+
+// WrapMetadataError adds varve.metadata.url to an error that does not name the setting that it is about.
+func WrapMetadataError(err error) error {
+	const setting = "varve.metadata."
+	if strings.HasPrefix(err.Error(), setting) {
+		return err
+	}
+	return fmt.Errorf(setting+"url: %w", err)
+}
+
+// AddSecrets adds the hidden settings that the environment gives, which Load leaves
+// out: sasl.jaas.config, and where the password of Postgres is. It does not add the latter if the
+// URL has a password: then the environment may be about another cluster.
+func AddSecrets(set map[string]string) {
+	urlHasPassword := false
+	if u, err := url.Parse(set["varve.metadata.url"]); err == nil && u.User != nil {
+		_, urlHasPassword = u.User.Password()
+	}
+
+	for _, d := range config.UntoldBrokerDefs() {
+		if urlHasPassword && strings.HasPrefix(d.Name, "varve.metadata.password.") {
+			continue
+		}
+		if value, ok := os.LookupEnv(EnvName(d.Name)); ok {
+			set[d.Name] = value
+		}
+	}
+}

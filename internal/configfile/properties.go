@@ -1,0 +1,115 @@
+package configfile
+
+import (
+	"encoding/binary"
+	"fmt"
+	"regexp"
+	"strconv"
+	"strings"
+	"unicode/utf16"
+	"unicode/utf8"
+
+	"github.com/magiconair/properties"
+
+	"varve/internal/config"
+)
+
+// errorLine matches the number of the line in the library's errors.
+var errorLine = regexp.MustCompile(`Line \d+`)
+
+// ParseProperties reads the format of Java's tools, which is Kafka's, into set. Errors name a line,
+// not its text, which may be secret.
+func ParseProperties(text string, set map[string]string) error {
+	text = strings.NewReplacer("\r\n", "\n", "\r", "\n").Replace(text) + "\n"
+	if line := otherEncoding(text, comment); line > 0 {
+		return fmt.Errorf("line %d is not UTF-8: save the file in that encoding", line)
+	}
+
+	// By itself, the library replaces ${name} in a value. Java's tools leave it as it is, and it
+	// may be a part of a password.
+	loader := properties.Loader{Encoding: properties.UTF8, DisableExpansion: true}
+	found, err := loader.LoadBytes([]byte(keepBackslashes(text)))
+	if err != nil { // it is dropped, because it quotes the text
+		return fmt.Errorf("%s is not name=value", strings.ToLower(errorLine.FindString(err.Error())))
+	}
+
+	for name, value := range found.Map() {
+		if _, known := config.BrokerDef(name); value == "" && !known {
+			if err := checkLine(text, name); err != nil {
+				return err
+			}
+		}
+		set[name] = value
+	}
+	return nil
+}
+
+// comment is how a comment line of a .properties file begins.
+var comment = regexp.MustCompile(`^\s*[#!]`)
+
+// otherEncoding returns the number of the first line that is not UTF-8, or 0 if all are. It skips
+// lines that match except, if that is not nil.
+func otherEncoding(text string, except *regexp.Regexp) int {
+	for i, line := range strings.Split(text, "\n") {
+		if !utf8.ValidString(line) && (except == nil || !except.MatchString(line)) {
+			return i + 1
+		}
+	}
+	return 0
+}
+
+// checkLine returns an error if a line has nothing but word. Java's tools take such a line for a
+// setting without a value. But it may be the end of a password that was broken into two lines.
+func checkLine(text, word string) error {
+	for i, line := range strings.Split(text, "\n") {
+		if strings.TrimSpace(line) == word {
+			return fmt.Errorf("line %d is not name=value", i+1)
+		}
+	}
+	return nil
+}
+
+// javaEscape matches a backslash with what Java's tools write behind it: a character that they
+// escape, a character as one or two UTF-16 units, or the end of a line that goes on in the next
+// one. It also matches a backslash alone.
+var javaEscape = regexp.MustCompile(`\\(?:[:=#! \\\n]|u[dD][89abAB][[:xdigit:]]{2}\\u[dD][c-fC-F][[:xdigit:]]{2}|` +
+	`u[[:xdigit:]]{4})?`)
+
+// keepBackslashes doubles the backslashes that Java's tools never write, so that the library keeps
+// them: people write passwords and patterns as they are. It also replaces the escape of two UTF-16
+// units by the character itself, because the library would take each unit for a character.
+func keepBackslashes(text string) string {
+	return javaEscape.ReplaceAllStringFunc(text, func(found string) string {
+		switch len(found) {
+		case 1:
+			return `\\`
+		case len(`\uD83D\uDE00`):
+			high, _ := strconv.ParseUint(found[2:6], 16, 16) // javaEscape matches only digits there
+			low, _ := strconv.ParseUint(found[8:], 16, 16)
+			return string(utf16.DecodeRune(rune(high), rune(low)))
+		}
+		return found
+	})
+}
+
+// Decode returns the text of a file as UTF-8, without a byte-order mark. Editors on Windows may
+// have written such a mark, or UTF-16.
+func Decode(file []byte) string {
+	var order binary.ByteOrder
+	switch text := string(file); {
+	case strings.HasPrefix(text, "\ufeff"):
+		return strings.TrimPrefix(text, "\ufeff")
+	case strings.HasPrefix(text, "\xff\xfe"):
+		order = binary.LittleEndian
+	case strings.HasPrefix(text, "\xfe\xff"):
+		order = binary.BigEndian
+	default:
+		return text
+	}
+
+	var units []uint16
+	for b := file[2:]; len(b) >= 2; b = b[2:] {
+		units = append(units, order.Uint16(b))
+	}
+	return string(utf16.Decode(units))
+}

@@ -1,0 +1,75 @@
+// Package textfmt formats text and tables for people. What others have written stays text: a
+// terminal obeys none of it.
+package textfmt
+
+import (
+	"fmt"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+	"unicode"
+)
+
+// Printable returns a text without line breaks and codes that a terminal would obey: they are
+// written as in Go, such as \n and \x1b. Clients, other users and the bucket choose texts, and must
+// not write into a report.
+func Printable(text string) string {
+	var b strings.Builder
+	for _, char := range text {
+		if unicode.IsPrint(char) {
+			b.WriteRune(char)
+			continue
+		}
+		quoted := strconv.QuoteRune(char)
+		b.WriteString(quoted[1 : len(quoted)-1])
+	}
+	return b.String()
+}
+
+// OneLine returns the text of an error for a report. Errors may have several lines, and quote what
+// others have written.
+func OneLine(err error) string { return Printable(strings.Join(strings.Fields(err.Error()), " ")) }
+
+// PlainWord matches a text in which a shell obeys nothing.
+var PlainWord = regexp.MustCompile(`^[\pL\pN_./@:=,+-]+$`)
+
+// SomeNames returns the first names, and how many more there are.
+func SomeNames(names []string) string {
+	const shown = 5
+	slices.Sort(names)
+	if len(names) <= shown {
+		return strings.Join(names, ", ")
+	}
+	return fmt.Sprintf("%s and %d more", strings.Join(names[:shown], ", "), len(names)-shown)
+}
+
+// ShellWord returns a text so that a shell takes it for one word, and obeys nothing in it.
+func ShellWord(text string) string {
+	if PlainWord.MatchString(text) {
+		return text
+	}
+	return "'" + strings.ReplaceAll(Printable(text), "'", `'\''`) + "'"
+}
+
+func UTC(t time.Time) string { return t.UTC().Format(time.RFC3339) }
+
+// OffsetRange names a range by its first and its last offset. end is one past the last one.
+func OffsetRange(base, end int64) string { return fmt.Sprintf("%d to %d", base, end-1) }
+
+// OrDash returns the value for people; -: it is not known.
+func OrDash[T any](value *T) string {
+	if value == nil {
+		return "-"
+	}
+	return fmt.Sprint(*value)
+}
+
+// Count returns "1 key" or "2 keys".
+func Count(n int, thing string) string {
+	if n == 1 {
+		return "1 " + thing
+	}
+	return fmt.Sprintf("%d %ss", n, thing)
+}
