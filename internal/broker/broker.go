@@ -323,6 +323,5 @@ func (b *broker) close() error {
 	return errors.Join(errs...)
 }
 
-
 // logOf returns the logger of a room.
 func (b *broker) logOf(room logging.Name) *slog.Logger { return logging.ForRoom(b.log, room) }

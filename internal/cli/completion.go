@@ -105,8 +105,8 @@ func userNames(cmd *cobra.Command) []string {
 	})
 }
 
-func profileNames(*cobra.Command) []string {
-	all, err := connect.ReadProfiles()
+func profileNames(cmd *cobra.Command) []string {
+	all, err := connect.ReadProfiles(cmd.Context())
 	if err != nil {
 		return nil
 	}

@@ -48,7 +48,7 @@ func TestProfiles(t *testing.T) {
 			if name, value, isSet := strings.Cut(c.env, "="); isSet {
 				t.Setenv(name, value)
 			}
-			cfg, err := c.flags.Read()
+			cfg, err := c.flags.Read(t.Context())
 			if err != nil {
 				t.Fatal(err)
 			}

@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"os"
 	"os/signal"
 	"slices"
@@ -34,20 +35,39 @@ import (
 	"varve/internal/cli/tier"
 	"varve/internal/cli/topic"
 	"varve/internal/cli/version"
+	"varve/internal/environ"
 	"varve/internal/textfmt"
 )
 
-// Main runs the command line of this process, and returns its exit code. A signal ends the command
-// in good order. build is the version that the build has set, if any.
-func Main(build string) int {
-	version.Build = build
-	ctx, stop := signal.NotifyContext(context.Background(), endSignals()...)
-	defer stop()
-	if err := root().ExecuteContext(ctx); err != nil {
-		fmt.Fprintln(os.Stderr, "varve:", textfmt.OneLine(err))
+// Env is what a command has of its process.
+type Env struct {
+	Stdin          io.Reader
+	Stdout, Stderr io.Writer
+	Vars           environ.Vars
+}
+
+// Run runs the command line args, without the program's name, and returns its exit code. The end
+// of ctx ends the command in good order. Several commands may run at the same time.
+func Run(ctx context.Context, args []string, env Env) int {
+	cmd := root()
+	cmd.SetArgs(append([]string{}, args...)) // cobra takes os.Args for nil
+	cmd.SetIn(env.Stdin)
+	cmd.SetOut(env.Stdout)
+	cmd.SetErr(env.Stderr)
+	if err := cmd.ExecuteContext(environ.With(ctx, env.Vars)); err != nil {
+		fmt.Fprintln(env.Stderr, "varve:", textfmt.OneLine(err))
 		return exitCode(err)
 	}
 	return 0
+}
+
+// Main is Run for this process, which a signal ends. build is the version that the build has set,
+// if any.
+func Main(ctx context.Context, build string) int {
+	version.Build = build
+	ctx, stop := signal.NotifyContext(context.Background(), endSignals()...)
+	defer stop()
+	return Run(ctx, os.Args[1:], Env{Stdin: os.Stdin, Stdout: os.Stdout, Stderr: os.Stderr, Vars: environ.From(ctx)})
 }
 
 // endSignals are those that end a command in good order, the same as Kafka's. A terminal that is
@@ -76,10 +96,11 @@ func root() *cobra.Command {
 		SilenceUsage:  true,
 		SilenceErrors: true,
 	}
-	cmd.AddCommand(securitycmd.ACLCommand(), apply.Command(), serve.BrokerCommand(), bucket.Command(), certs.Command(), cluster.Command(),
-		configcmd.Command(), debug.Command(), demo.Command(), dev.Command(), doctor.Command(), group.Command(), log.Command(),
-		migrate.Command(), profile.Command(), restore.Command(), securitycmd.Command(), tier.Command(), topic.Command(),
-		serve.HealthcheckCommand(), manPagesCommand(), version.Command())
+	cmd.AddCommand(apply.Command(), bucket.Command(), certs.Command(), cluster.Command(), configcmd.Command(),
+		debug.Command(), demo.Command(), dev.Command(), doctor.Command(), group.Command(), log.Command(),
+		migrate.Command(), profile.Command(), restore.Command(), securitycmd.ACLCommand(), securitycmd.Command(),
+		serve.BrokerCommand(), serve.HealthcheckCommand(), tier.Command(), topic.Command(), version.Command(),
+		manPagesCommand())
 
 	cmd.InitDefaultCompletionCmd() // cobra would add it later, when refuseUnknown is over
 	for _, grp := range cmd.Commands() {

@@ -2,6 +2,7 @@
 package configfile
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"os"
@@ -14,6 +15,7 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"varve/internal/config"
+	"varve/internal/environ"
 )
 
 // keyDelimiter stands between the levels of a nested setting. viper's default, the dot, is a part
@@ -23,7 +25,7 @@ const keyDelimiter = "\x00"
 // Load returns the settings of a configuration file and of the environment, which wins.
 // With an empty path there is only the environment. The file's extension tells the format: YAML,
 // JSON, TOML or .env. Every other file is read as .properties.
-func Load(path string) (map[string]string, error) {
+func Load(ctx context.Context, path string) (map[string]string, error) {
 	set := map[string]string{}
 	if path != "" {
 		var err error
@@ -31,7 +33,7 @@ func Load(path string) (map[string]string, error) {
 			return nil, fmt.Errorf("--config %w", err)
 		}
 	}
-	for _, s := range SettingsInEnvironment() {
+	for _, s := range SettingsInEnvironment(ctx) {
 		set[s.name] = s.value
 	}
 	return set, nil
@@ -156,10 +158,10 @@ type setting struct{ name, value string }
 
 // SettingsInEnvironment returns the settings that the environment gives, by the names of their
 // variables.
-func SettingsInEnvironment() map[string]setting {
+func SettingsInEnvironment(ctx context.Context) map[string]setting {
 	found := map[string]setting{}
 	for _, d := range config.BrokerDefs() {
-		if value, ok := os.LookupEnv(EnvName(d.Name)); ok {
+		if value, ok := environ.From(ctx).Lookup(EnvName(d.Name)); ok {
 			found[EnvName(d.Name)] = setting{d.Name, value}
 		}
 	}

@@ -14,7 +14,7 @@ import (
 
 // TestExampleConfig: the example in deploy is read by the loader and accepted.
 func TestExampleConfig(t *testing.T) {
-	set, err := Load("../../deploy/varve.yaml")
+	set, err := Load(t.Context(), "../../deploy/varve.yaml")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -49,7 +49,7 @@ func TestSettings(t *testing.T) {
 		write("a.properties", "# comment \\\nnode.id=3\nlog.dirs=/a,\\\n/b\nnum.partitions = "+
 			"2\nvarve.metadata.url=postgres://here\n"),
 	} {
-		set, err := Load(path)
+		set, err := Load(t.Context(), path)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -66,7 +66,7 @@ func TestSettings(t *testing.T) {
 	// The error names the flag that brought the file.
 	for _, path := range []string{filepath.Join(dir, "absent.yaml"), filepath.Join(dir, "absent.properties"),
 		write("b.yaml", "log:\n  dirs: /a\n"), write("b.properties", "what\n")} {
-		if _, err := Load(path); err == nil || !strings.Contains(err.Error(), "--config") {
+		if _, err := Load(t.Context(), path); err == nil || !strings.Contains(err.Error(), "--config") {
 			t.Errorf("%s: %v", path, err)
 		}
 	}
@@ -105,7 +105,7 @@ func TestFilesAsPeopleSaveThem(t *testing.T) {
 		if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		if set, err := Load(path); err != nil || !maps.Equal(set, want) {
+		if set, err := Load(t.Context(), path); err != nil || !maps.Equal(set, want) {
 			t.Errorf("%s: %q, %v", name, set, err)
 		}
 	}
@@ -121,7 +121,7 @@ func TestTextInYAMLStaysAsItIs(t *testing.T) {
 		if err := os.WriteFile(path, []byte(file), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		set, err := Load(path)
+		set, err := Load(t.Context(), path)
 		if err != nil || set["broker.rack"] != text || set["log.dirs"] != "/a,"+text || set["node.id"] != "8" {
 			t.Errorf("%s: %q, %v", text, set, err)
 		}
@@ -172,7 +172,7 @@ func TestSettingsThatCannotBeRead(t *testing.T) {
 		if err := os.WriteFile(path, []byte(c.text), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		_, err := Load(path)
+		_, err := Load(t.Context(), path)
 		if c.want == "" && err != nil || c.want != "" && (err == nil || !strings.Contains(err.Error(), c.want) ||
 			strings.Contains(err.Error(), "secret")) {
 			t.Errorf("%s: %v, want %q", name, err, c.want)

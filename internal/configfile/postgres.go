@@ -1,12 +1,13 @@
 package configfile
 
 import (
+	"context"
 	"fmt"
 	"net/url"
-	"os"
 	"strings"
 
 	"varve/internal/config"
+	"varve/internal/environ"
 )
 
 // WrapMetadataError adds varve.metadata.url to an error that does not name the setting that it is about.
@@ -21,7 +22,7 @@ func WrapMetadataError(err error) error {
 // AddSecrets adds the hidden settings that the environment gives, which Load leaves
 // out: sasl.jaas.config, and where the password of Postgres is. It does not add the latter if the
 // URL has a password: then the environment may be about another cluster.
-func AddSecrets(set map[string]string) {
+func AddSecrets(ctx context.Context, set map[string]string) {
 	urlHasPassword := false
 	if u, err := url.Parse(set["varve.metadata.url"]); err == nil && u.User != nil {
 		_, urlHasPassword = u.User.Password()
@@ -31,7 +32,7 @@ func AddSecrets(set map[string]string) {
 		if urlHasPassword && strings.HasPrefix(d.Name, "varve.metadata.password.") {
 			continue
 		}
-		if value, ok := os.LookupEnv(EnvName(d.Name)); ok {
+		if value, ok := environ.From(ctx).Lookup(EnvName(d.Name)); ok {
 			set[d.Name] = value
 		}
 	}

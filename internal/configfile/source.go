@@ -1,6 +1,7 @@
 package configfile
 
 import (
+	"context"
 	"fmt"
 	"os"
 	"regexp"
@@ -9,6 +10,7 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"varve/internal/config"
+	"varve/internal/environ"
 )
 
 // Settings are the settings that a broker would start with.
@@ -21,12 +23,12 @@ type Settings struct {
 }
 
 // Find reads the settings as `varve broker --config path` does.
-func Find(path string) (*Settings, error) {
-	set, err := Load(path)
+func Find(ctx context.Context, path string) (*Settings, error) {
+	set, err := Load(ctx, path)
 	if err != nil {
 		return nil, err
 	}
-	AddSecrets(set)
+	AddSecrets(ctx, set)
 
 	s := &Settings{Path: path, Set: set, Source: map[string]string{}}
 	if path != "" {
@@ -44,11 +46,11 @@ func Find(path string) (*Settings, error) {
 	}
 
 	// The environment wins over the file, so its sources are noted last.
-	for variable, one := range SettingsInEnvironment() {
+	for variable, one := range SettingsInEnvironment(ctx) {
 		s.Source[one.name] = variable
 	}
 	for _, d := range config.UntoldBrokerDefs() {
-		if value, given := os.LookupEnv(EnvName(d.Name)); given && value == set[d.Name] {
+		if value, given := environ.From(ctx).Lookup(EnvName(d.Name)); given && value == set[d.Name] {
 			s.Source[d.Name] = EnvName(d.Name)
 		}
 	}

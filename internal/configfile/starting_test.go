@@ -11,7 +11,7 @@ func TestLoginModuleComesFromTheEnvironment(t *testing.T) {
 	t.Setenv("VARVE_METADATA_PASSWORD_FILE", "file")
 	set := map[string]string{"varve.metadata.url": "postgres://varve:secret@db/varve"}
 
-	AddSecrets(set)
+	AddSecrets(t.Context(), set)
 	if set["sasl.jaas.config"] != "module" || set["varve.metadata.password.file"] != "" {
 		t.Errorf("the settings are %v", set)
 	}

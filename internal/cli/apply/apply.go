@@ -18,6 +18,7 @@ import (
 	"varve/internal/cli/connect"
 	"varve/internal/cli/output"
 	"varve/internal/configfile"
+	"varve/internal/environ"
 	"varve/internal/kafkaops"
 	"varve/internal/textfmt"
 )
@@ -127,7 +128,7 @@ func (a *applyOptions) run(ctx context.Context, cmd *cobra.Command, file *cluste
 		return errors.New(kafkaops.Reason(err))
 	}
 
-	connection, err := a.Read()
+	connection, err := a.Read(ctx)
 	if err != nil {
 		return err
 	}
@@ -137,7 +138,7 @@ func (a *applyOptions) run(ctx context.Context, cmd *cobra.Command, file *cluste
 	steps, mistakes := clusterfile.Plan(file, now, a.setPasswords)
 	mistakes = append(mistakes, a.checkSteps(ctx, steps)...)
 	if !a.onlyPlan { // whoever reviews a plan need not have the secrets
-		mistakes = append(mistakes, a.findPasswords(steps)...)
+		mistakes = append(mistakes, a.findPasswords(ctx, steps)...)
 	}
 	if ctx.Err() != nil {
 		return output.ErrDeclined
@@ -164,13 +165,13 @@ func (a *applyOptions) run(ctx context.Context, cmd *cobra.Command, file *cluste
 }
 
 // findPasswords reads the passwords that the steps set.
-func (a *applyOptions) findPasswords(steps []clusterfile.Step) (mistakes []clusterfile.Mistake) {
+func (a *applyOptions) findPasswords(ctx context.Context, steps []clusterfile.Step) (mistakes []clusterfile.Mistake) {
 	a.passwords = map[string]string{}
 	for _, step := range steps {
 		if step.Kind != clusterfile.OfUser || step.Action == clusterfile.Delete {
 			continue
 		}
-		password, err := readSecret(step.Password, filepath.Dir(a.path))
+		password, err := readSecret(ctx, step.Password, filepath.Dir(a.path))
 		if err != nil {
 			mistakes = append(mistakes, clusterfile.Mistake{Line: step.Line,
 				Text: fmt.Sprintf("the password of %s: %v", step.Name, err)})
@@ -182,12 +183,12 @@ func (a *applyOptions) findPasswords(steps []clusterfile.Step) (mistakes []clust
 
 // readSecret returns the value of a variable, or the first line of a file. A path that is relative
 // begins in dir.
-func readSecret(s clusterfile.Secret, dir string) (string, error) {
+func readSecret(ctx context.Context, s clusterfile.Secret, dir string) (string, error) {
 	if s.Env != "" {
-		if os.Getenv(s.Env) == "" {
+		if environ.From(ctx).Get(s.Env) == "" {
 			return "", fmt.Errorf("set the variable %s", s.Env)
 		}
-		return os.Getenv(s.Env), nil
+		return environ.From(ctx).Get(s.Env), nil
 	}
 
 	path := s.File

@@ -45,7 +45,7 @@ func bucketCheckCommand() *cobra.Command {
 
 			// --url goes before the configuration.
 			if address == "" {
-				set, err := configfile.Load(path)
+				set, err := configfile.Load(cmd.Context(), path)
 				if err != nil {
 					return err
 				}

@@ -59,7 +59,7 @@ joins as a new one.`,
 }
 
 func unregister(ctx context.Context, s connect.PostgresFlags, c connect.Flags, id int32) error {
-	asksBrokers, err := s.PrefersBrokers(&c)
+	asksBrokers, err := s.PrefersBrokers(ctx, &c)
 	switch {
 	case err != nil:
 		return err

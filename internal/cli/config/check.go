@@ -2,13 +2,13 @@ package config
 
 import (
 	"fmt"
-	"os"
 
 	"github.com/spf13/cobra"
 
 	"varve/internal/broker"
 	"varve/internal/cli/output"
 	"varve/internal/configfile"
+	"varve/internal/environ"
 	"varve/internal/textfmt"
 )
 
@@ -31,7 +31,7 @@ func configCheckCommand() *cobra.Command {
 			if err := out.Check(); err != nil {
 				return err
 			}
-			s, err := configfile.Find(args[0])
+			s, err := configfile.Find(cmd.Context(), args[0])
 			if err != nil {
 				return err
 			}
@@ -65,7 +65,7 @@ func configCheckCommand() *cobra.Command {
 // noteKafkaVariables names Kafka's variables on standard error. They are no mistakes, because a
 // broker starts in spite of them.
 func noteKafkaVariables(cmd *cobra.Command) {
-	for _, v := range configfile.KafkaVariables(os.Environ()) {
+	for _, v := range configfile.KafkaVariables(environ.From(cmd.Context())) {
 		fmt.Fprintln(cmd.ErrOrStderr(), "note:", v)
 	}
 }

@@ -55,7 +55,7 @@ func configPrintCommand() *cobra.Command {
 			if err := out.Check(); err != nil {
 				return err
 			}
-			s, err := configfile.Find(path)
+			s, err := configfile.Find(cmd.Context(), path)
 			if err != nil {
 				return err
 			}

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"os"
 
 	"github.com/spf13/cobra"
 
@@ -16,6 +15,7 @@ import (
 	"varve/internal/cli/output"
 	"varve/internal/config"
 	"varve/internal/configfile"
+	"varve/internal/environ"
 	"varve/internal/logging"
 	"varve/internal/textfmt"
 	"varve/metadata/postgres"
@@ -51,7 +51,7 @@ func (p *AdminFlags) Run(cmd *cobra.Command, t admin.Task, out output.Format, te
 			"give one of them")
 	}
 
-	if namesPostgres || !namesBroker && os.Getenv(configfile.EnvName("varve.metadata.url")) != "" {
+	if namesPostgres || !namesBroker && environ.From(ctx).Get(configfile.EnvName("varve.metadata.url")) != "" {
 		return p.direct.WithStore(ctx, func(cfg *config.Broker, store *postgres.Store) error {
 			outcome, err := t.Do(ctx, admin.Environment{Cfg: cfg, Store: store, Log: logging.NewStderr(), Out: text, Caller: admin.Superuser{}})
 			if err != nil {
@@ -61,7 +61,7 @@ func (p *AdminFlags) Run(cmd *cobra.Command, t admin.Task, out output.Format, te
 		})
 	}
 
-	p.brokers.UseAdminURL(p.adminURL)
+	p.brokers.UseAdminURL(ctx, p.adminURL)
 	var outcome json.RawMessage
 	if err := p.brokers.Call(ctx, t, text, &outcome); err != nil {
 		return err
@@ -79,18 +79,18 @@ func TablesOf(cmd *cobra.Command, out output.Format) io.Writer {
 
 // UseAdminURL adds the flag --admin-url to a connection. The password of the current profile must
 // not go to a port that a flag or the environment has named without it in mind.
-func (c *Flags) UseAdminURL(url string) {
+func (c *Flags) UseAdminURL(ctx context.Context, url string) {
 	if url != "" {
 		c.X = append(c.X, "admin.url="+url)
 	}
-	if os.Getenv(kafkaclient.EnvName("admin.url")) != "" {
+	if environ.From(ctx).Get(kafkaclient.EnvName("admin.url")) != "" {
 		c.IgnoresCurrent = true
 	}
 }
 
 // Call has a broker do a task. text gets what is for people, and outcome the result.
 func (c *Flags) Call(ctx context.Context, t admin.Task, text io.Writer, outcome any) error {
-	cfg, err := c.Read()
+	cfg, err := c.Read(ctx)
 	if err != nil {
 		return err
 	}

@@ -6,7 +6,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
 	"slices"
 	"strings"
 
@@ -14,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"varve/cmd/varve/kafkaclient"
+	"varve/internal/environ"
 	"varve/internal/textfmt"
 )
 
@@ -51,7 +51,7 @@ func (c *Flags) HasFlags() bool {
 
 // Open returns a client of the brokers, one of which has answered. The caller closes it.
 func (c *Flags) Open(ctx context.Context, options ...kgo.Opt) (*kgo.Client, error) {
-	cfg, err := c.Read()
+	cfg, err := c.Read(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -59,8 +59,8 @@ func (c *Flags) Open(ctx context.Context, options ...kgo.Opt) (*kgo.Client, erro
 }
 
 // Read returns what flags, files, the environment and a profile say about the connection.
-func (c *Flags) Read() (*kafkaclient.Config, error) {
-	source := kafkaclient.Source{Brokers: c.Brokers, X: c.X, Env: os.LookupEnv}
+func (c *Flags) Read(ctx context.Context) (*kafkaclient.Config, error) {
+	source := kafkaclient.Source{Brokers: c.Brokers, X: c.X, Env: environ.From(ctx).Lookup}
 	if c.Settings != "" && c.Profile != "" {
 		return nil, errors.New("--command-config and --profile both say how to log in: give one of them")
 	}
@@ -73,7 +73,7 @@ func (c *Flags) Read() (*kafkaclient.Config, error) {
 	}
 
 	var err error
-	if source.Profile, source.OnlyProfile, err = c.findProfile(); err != nil {
+	if source.Profile, source.OnlyProfile, err = c.findProfile(ctx); err != nil {
 		return nil, err
 	}
 	return source.Read()
@@ -81,19 +81,19 @@ func (c *Flags) Read() (*kafkaclient.Config, error) {
 
 // findProfile returns the settings of the profile that counts, or nil if none does. isNamed says
 // that --profile or the environment has asked for it.
-func (c *Flags) findProfile() (settings map[string]string, isNamed bool, err error) {
+func (c *Flags) findProfile(ctx context.Context) (settings map[string]string, isNamed bool, err error) {
 	// The password of a profile must not go to brokers that somebody has named without it in mind.
 	isAddress := func(x string) bool { return strings.HasPrefix(x, "brokers=") || strings.HasPrefix(x, "admin.url=") }
 	namesBrokers := c.Brokers != "" || c.Settings != "" || slices.ContainsFunc(c.X, isAddress)
 	name := c.Profile
 	if name == "" && !namesBrokers {
-		name = os.Getenv(ProfileEnv)
+		name = environ.From(ctx).Get(ProfileEnv)
 	}
-	if name == "" && (namesBrokers || c.IgnoresCurrent || os.Getenv(kafkaclient.EnvName("brokers")) != "") {
+	if name == "" && (namesBrokers || c.IgnoresCurrent || environ.From(ctx).Get(kafkaclient.EnvName("brokers")) != "") {
 		return nil, false, nil
 	}
 
-	all, err := ReadProfiles()
+	all, err := ReadProfiles(ctx)
 	if err != nil {
 		return nil, false, err
 	}

@@ -2,6 +2,7 @@ package connect
 
 import (
 	"bytes"
+	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -16,6 +17,7 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"varve/cmd/varve/kafkaclient"
+	"varve/internal/environ"
 )
 
 const (
@@ -34,8 +36,8 @@ type ProfileFile struct {
 
 // profilesPath returns where the profiles are. It is empty for a user without a home, as in many
 // containers.
-func profilesPath() string {
-	if path := os.Getenv(ProfilesFileEnv); path != "" {
+func profilesPath(ctx context.Context) string {
+	if path := environ.From(ctx).Get(ProfilesFileEnv); path != "" {
 		return path
 	}
 	dir, err := os.UserConfigDir()
@@ -49,8 +51,8 @@ func profilesPath() string {
 var lineOfError = regexp.MustCompile(`line \d+`)
 
 // ReadProfiles returns the user's profiles. Without a file there are none.
-func ReadProfiles() (*ProfileFile, error) {
-	path := profilesPath()
+func ReadProfiles(ctx context.Context) (*ProfileFile, error) {
+	path := profilesPath(ctx)
 	text, err := os.ReadFile(path)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, fmt.Errorf("the profiles cannot be read: %w", err)
@@ -95,8 +97,8 @@ func (f *ProfileFile) Find(name string) (map[string]string, error) {
 }
 
 // Write replaces the file as a whole. Only its owner can read the new one.
-func (f *ProfileFile) Write() error {
-	path := profilesPath()
+func (f *ProfileFile) Write(ctx context.Context) error {
+	path := profilesPath(ctx)
 	if path == "" {
 		return fmt.Errorf("there is no home directory for profiles: name a file with %s", ProfilesFileEnv)
 	}
@@ -129,8 +131,8 @@ func (f *ProfileFile) Write() error {
 
 // Chosen returns the name and the settings of the profile that is asked for. Without a name, that
 // is the one of the environment, or else the current one.
-func (f *ProfileFile) Chosen(asked string) (name string, settings map[string]string, err error) {
-	for _, name := range []string{asked, os.Getenv(ProfileEnv), f.Current} {
+func (f *ProfileFile) Chosen(ctx context.Context, asked string) (name string, settings map[string]string, err error) {
+	for _, name := range []string{asked, environ.From(ctx).Get(ProfileEnv), f.Current} {
 		if name != "" {
 			settings, err := f.Find(name)
 			return name, settings, err

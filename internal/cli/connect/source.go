@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
 
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -14,6 +13,7 @@ import (
 	"varve/internal/admin/health"
 	"varve/internal/config"
 	"varve/internal/configfile"
+	"varve/internal/environ"
 	"varve/metadata"
 	"varve/metadata/postgres"
 )
@@ -45,7 +45,7 @@ func (s *PostgresFlags) AddFlags(cmd *cobra.Command) {
 
 // WithStore calls f with the metadata and the settings that say where it is, and closes it.
 func (s *PostgresFlags) WithStore(ctx context.Context, f func(*config.Broker, *postgres.Store) error) error {
-	cfg, err := s.Settings()
+	cfg, err := s.Settings(ctx)
 	if err != nil {
 		return err
 	}
@@ -69,7 +69,7 @@ func (s PostgresFlags) read(ctx context.Context) (health.State, error) {
 		return s.askBroker(ctx)
 	}
 
-	cfg, err := s.Settings()
+	cfg, err := s.Settings(ctx)
 	if err != nil {
 		return health.State{}, OrAskBroker(err)
 	}
@@ -79,18 +79,18 @@ func (s PostgresFlags) read(ctx context.Context) (health.State, error) {
 // PrefersBrokers returns true if a command that can ask either Postgres or the brokers has to use
 // c. Flags count first, then the environment's Postgres, then the environment's brokers and a
 // profile. It completes c with --bootstrap and --command-config.
-func (s PostgresFlags) PrefersBrokers(c *Flags) (bool, error) {
+func (s PostgresFlags) PrefersBrokers(ctx context.Context, c *Flags) (bool, error) {
 	namesPostgres := s.Config != "" || s.URL != ""
 	switch isNamed := c.Brokers != "" || len(c.X) > 0 || c.Profile != ""; {
 	case isNamed && namesPostgres:
 		return false, ErrBothPlaces
 	case isNamed:
 		c.Brokers = cmp.Or(c.Brokers, s.Bootstrap)
-	case namesPostgres, s.Bootstrap != "", os.Getenv(configfile.EnvName("varve.metadata.url")) != "":
+	case namesPostgres, s.Bootstrap != "", environ.From(ctx).Get(configfile.EnvName("varve.metadata.url")) != "":
 		return false, nil
-	case os.Getenv(kafkaclient.EnvName("brokers")) == "":
+	case environ.From(ctx).Get(kafkaclient.EnvName("brokers")) == "":
 		c.Settings = s.BootstrapFlags.Settings // a profile does not count beside it
-		profile, _, err := c.findProfile()
+		profile, _, err := c.findProfile(ctx)
 		return profile != nil, err
 	}
 	c.Settings = s.BootstrapFlags.Settings
@@ -99,7 +99,7 @@ func (s PostgresFlags) PrefersBrokers(c *Flags) (bool, error) {
 
 // ReadBy is read for a command that has the flags of a connection, too.
 func (s PostgresFlags) ReadBy(ctx context.Context, c Flags) (health.State, error) {
-	asksBrokers, err := s.PrefersBrokers(&c)
+	asksBrokers, err := s.PrefersBrokers(ctx, &c)
 	switch {
 	case err != nil:
 		return health.State{}, err
@@ -122,8 +122,8 @@ func OrAskBroker(err error) error {
 
 // Settings returns the settings of a broker, which say where Postgres is. They come from --config,
 // --url and the environment.
-func (s PostgresFlags) Settings() (*config.Broker, error) {
-	set, err := configfile.Load(s.Config)
+func (s PostgresFlags) Settings(ctx context.Context) (*config.Broker, error) {
+	set, err := configfile.Load(ctx, s.Config)
 	if err != nil {
 		return nil, err
 	}
@@ -135,7 +135,7 @@ func (s PostgresFlags) Settings() (*config.Broker, error) {
 	}
 
 	// The environment may name a file or a command that has the password of Postgres.
-	configfile.AddSecrets(set)
+	configfile.AddSecrets(ctx, set)
 	return config.NewBroker(set)
 }
 

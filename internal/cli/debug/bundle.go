@@ -23,6 +23,7 @@ import (
 	"varve/internal/cli/version"
 	"varve/internal/config"
 	"varve/internal/configfile"
+	"varve/internal/environ"
 	"varve/internal/kafkaops"
 	"varve/internal/textfmt"
 )
@@ -78,7 +79,7 @@ func Command() *cobra.Command {
 }
 
 func (b *bundleOptions) run(cmd *cobra.Command) error {
-	settings, err := b.readSettings()
+	settings, err := b.readSettings(cmd.Context())
 	if err != nil {
 		return err
 	}
@@ -103,23 +104,23 @@ func (b *bundleOptions) run(cmd *cobra.Command) error {
 
 // readSettings reads how to connect, and learns all secrets that this machine knows. It returns the
 // settings of --config, or nil.
-func (b *bundleOptions) readSettings() (settings []configcmd.ShownSetting, err error) {
+func (b *bundleOptions) readSettings(ctx context.Context) (settings []configcmd.ShownSetting, err error) {
 	// The current profile may be that of another cluster than the one of --config. Then the bundle
 	// does not log in with its password, but still hides it.
-	if current, err := b.Read(); err == nil {
+	if current, err := b.Read(ctx); err == nil {
 		_, password := current.Login()
 		b.secrets.learn(password)
 	}
 	b.IgnoresCurrent = b.config != ""
-	if b.client, err = b.Read(); err != nil {
+	if b.client, err = b.Read(ctx); err != nil {
 		return nil, err
 	}
 	_, password := b.client.Login()
 	b.secrets.learn(password)
-	b.secrets.learnEnvironment(os.Environ())
+	b.secrets.learnEnvironment(environ.From(ctx))
 
 	// Without a file, the environment may still be that of a broker.
-	found, err := configfile.Find(b.config)
+	found, err := configfile.Find(ctx, b.config)
 	if err != nil {
 		return nil, err
 	}

@@ -16,6 +16,7 @@ import (
 	"syscall"
 
 	"varve/internal/configfile"
+	"varve/internal/environ"
 )
 
 // A child is one broker process of a development cluster.
@@ -35,9 +36,9 @@ func (b *child) logFile() string { return filepath.Join(b.dir, "broker.log") }
 
 // restartCommand returns the command that starts the broker again from another terminal. It takes
 // Varve's settings out of the environment there (see ownEnvironment).
-func (b *child) restartCommand() string {
+func (b *child) restartCommand(ctx context.Context) string {
 	var env strings.Builder
-	if set := configfile.SettingsInEnvironment(); len(set) > 0 {
+	if set := configfile.SettingsInEnvironment(ctx); len(set) > 0 {
 		env.WriteString("env ")
 		for _, name := range slices.Sorted(maps.Keys(set)) {
 			env.WriteString("-u " + name + " ")
@@ -48,9 +49,9 @@ func (b *child) restartCommand() string {
 
 // ownEnvironment returns this process's environment without Varve's settings. They would win over
 // the child's configuration file, and could lead the child to another cluster's Postgres.
-func ownEnvironment() []string {
-	set := configfile.SettingsInEnvironment()
-	return slices.DeleteFunc(os.Environ(), func(variable string) bool {
+func ownEnvironment(ctx context.Context) []string {
+	set := configfile.SettingsInEnvironment(ctx)
+	return slices.DeleteFunc(environ.From(ctx), func(variable string) bool {
 		name, _, _ := strings.Cut(variable, "=")
 		_, ok := set[name]
 		return ok
@@ -74,7 +75,7 @@ func (b *child) configure(set map[string]string) error {
 
 // start runs the process, whose log goes to a file of its own. It returns when the process has
 // begun, or cannot begin. See await for when it serves.
-func (b *child) start() error {
+func (b *child) start(ctx context.Context) error {
 	binary, err := os.Executable()
 	if err != nil {
 		return err
@@ -86,7 +87,7 @@ func (b *child) start() error {
 
 	// The parent has migrated the metadata schema once for all brokers.
 	cmd := exec.Command(binary, "broker", "--config", b.configFile(), "--migrate=false")
-	cmd.Env = ownEnvironment()
+	cmd.Env = ownEnvironment(ctx)
 	cmd.Stderr = log
 	cmd.SysProcAttr = childAttributes()
 	stdout, err := cmd.StdoutPipe()

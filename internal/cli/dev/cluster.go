@@ -53,7 +53,7 @@ func (o devOptions) runCluster(cmd *cobra.Command, log *slog.Logger, metadataURL
 		if err := b.configure(o.clusterSettings(b, metadataURL)); err != nil {
 			return err
 		}
-		if err := b.start(); err != nil {
+		if err := b.start(cmd.Context()); err != nil {
 			return fmt.Errorf("starting broker %d: %w", b.id, err)
 		}
 		brokers = append(brokers, b)
@@ -75,7 +75,7 @@ func (o devOptions) runCluster(cmd *cobra.Command, log *slog.Logger, metadataURL
 	}
 
 	for _, b := range brokers {
-		fmt.Fprintf(out, "restart: %s\n", b.restartCommand())
+		fmt.Fprintf(out, "restart: %s\n", b.restartCommand(cmd.Context()))
 	}
 
 	// A script that waits for the ready line finds all brokers and topics.
@@ -118,7 +118,7 @@ func watch(cmd *cobra.Command, brokers []*child) {
 		case b := <-ended:
 			if cmd.Context().Err() == nil {
 				fmt.Fprintf(cmd.OutOrStdout(), "broker %d ended (%s), the others go on; restart: %s\n", b.id,
-					b.outcome(), b.restartCommand())
+					b.outcome(), b.restartCommand(cmd.Context()))
 			}
 		}
 	}

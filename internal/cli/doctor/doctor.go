@@ -77,7 +77,7 @@ func Command() *cobra.Command {
 			if err := out.Check(); err != nil {
 				return err
 			}
-			s, err := configfile.Find(path)
+			s, err := configfile.Find(cmd.Context(), path)
 			if err != nil {
 				return err
 			}
@@ -247,8 +247,8 @@ func countErrors(found []Diagnosis) int {
 }
 
 // lookAtSettings says whether a broker would start with its settings.
-func (d *doctor) lookAtSettings(context.Context) []Diagnosis {
-	return append([]Diagnosis{judgeSettings(d.settings.Path, broker.FindMistakes(d.settings))}, lookAtVariables()...)
+func (d *doctor) lookAtSettings(ctx context.Context) []Diagnosis {
+	return append([]Diagnosis{judgeSettings(d.settings.Path, broker.FindMistakes(d.settings))}, lookAtVariables(ctx)...)
 }
 
 // judgeSettings judges the mistakes of the file at path, which is empty if there is only the

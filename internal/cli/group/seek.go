@@ -17,6 +17,7 @@ import (
 
 	"varve/internal/cli/connect"
 	"varve/internal/configfile"
+	"varve/internal/environ"
 	"varve/internal/kafkaops"
 	"varve/internal/textfmt"
 )
@@ -98,9 +99,9 @@ func (s *seekToOptions) runAtTimeOf(cmd *cobra.Command) error {
 		return errors.New("--config reads the backup from the bucket, --admin-url asks a broker: give one of them")
 	}
 
-	knowsBucket := s.common.config != "" || os.Getenv(configfile.EnvName("varve.bucket.url")) != ""
+	knowsBucket := s.common.config != "" || environ.From(cmd.Context()).Get(configfile.EnvName("varve.bucket.url")) != ""
 	if s.adminURL != "" || !knowsBucket {
-		s.UseAdminURL(s.adminURL)
+		s.UseAdminURL(cmd.Context(), s.adminURL)
 		s.common.ask = s.Call
 	}
 	if s.HasFlags() || s.common.ask != nil {

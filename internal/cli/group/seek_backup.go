@@ -118,11 +118,11 @@ func (s *seekOptions) readBackup(ctx context.Context, t *admin.OffsetsTask) (cfg
 		return nil, then, s.ask(ctx, t, s.out, then)
 	}
 
-	set, err := configfile.Load(s.config)
+	set, err := configfile.Load(ctx, s.config)
 	if err != nil {
 		return nil, nil, err
 	}
-	configfile.AddSecrets(set)
+	configfile.AddSecrets(ctx, set)
 	if cfg, err = config.NewBroker(set); err != nil {
 		return nil, nil, err
 	}

@@ -4,12 +4,12 @@ package migrate
 import (
 	"errors"
 	"fmt"
-	"os"
 
 	"github.com/spf13/cobra"
 
 	"varve/internal/config"
 	"varve/internal/configfile"
+	"varve/internal/environ"
 	"varve/internal/logging"
 	"varve/metadata/postgres"
 )
@@ -25,7 +25,7 @@ func Command() *cobra.Command {
 		ValidArgs: []string{"up", "down", "version"},
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if url == "" {
-				url = os.Getenv("VARVE_METADATA_URL")
+				url = environ.From(cmd.Context()).Get("VARVE_METADATA_URL")
 			}
 			if url == "" {
 				return errors.New("varve.metadata.url is not set: give --url postgres://user@host:port/database")
@@ -34,7 +34,7 @@ func Command() *cobra.Command {
 			// The command reads no configuration file, so the environment has to say where the
 			// password is.
 			set := map[string]string{"varve.metadata.url": url}
-			configfile.AddSecrets(set)
+			configfile.AddSecrets(cmd.Context(), set)
 			url, err := config.WithPassword(url, set["varve.metadata.password.file"],
 				set["varve.metadata.password.command"])
 			if err != nil {

@@ -28,14 +28,14 @@ func Command() *cobra.Command {
 
 // changeProfiles has change alter the profiles, writes them, and prints done.
 func changeProfiles(cmd *cobra.Command, done string, change func(*connect.ProfileFile) error) error {
-	all, err := connect.ReadProfiles()
+	all, err := connect.ReadProfiles(cmd.Context())
 	if err != nil {
 		return err
 	}
 	if err := change(all); err != nil {
 		return err
 	}
-	if err := all.Write(); err != nil {
+	if err := all.Write(cmd.Context()); err != nil {
 		return fmt.Errorf("the profiles cannot be written: %w", err)
 	}
 	_, err = fmt.Fprintln(cmd.OutOrStdout(), textfmt.Printable(done))
@@ -117,7 +117,7 @@ func profileSetCommand() *cobra.Command {
 		Args:    cobra.MinimumNArgs(1),
 		RunE: func(cmd *cobra.Command, changes []string) error {
 			return changeProfiles(cmd, "the profile is changed", func(f *connect.ProfileFile) error {
-				name, settings, err := f.Chosen(asked)
+				name, settings, err := f.Chosen(cmd.Context(), asked)
 				if err == nil {
 					f.Profiles[name], err = withProfileSettings(settings, changes)
 				}
@@ -189,7 +189,7 @@ func profileListCommand() *cobra.Command {
 		Aliases: []string{"ls"},
 		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			all, err := connect.ReadProfiles()
+			all, err := connect.ReadProfiles(cmd.Context())
 			if err := errors.Join(out.Check(), err); err != nil {
 				return err
 			}
@@ -215,11 +215,11 @@ func profilePrintCommand() *cobra.Command {
 		Short: "Print the settings of a profile, without its password",
 		Args:  cobra.MaximumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			all, err := connect.ReadProfiles()
+			all, err := connect.ReadProfiles(cmd.Context())
 			if err := errors.Join(out.Check(), err); err != nil {
 				return err
 			}
-			name, _, err := all.Chosen(strings.Join(args, ""))
+			name, _, err := all.Chosen(cmd.Context(), strings.Join(args, ""))
 			if err != nil {
 				return err
 			}

@@ -81,7 +81,7 @@ func (r restoreOptions) drill(ctx context.Context, bucket tiering.Bucket, url st
 // askLogEnds asks the brokers where their logs end. It logs in as the broker
 // of --config. Beside an error it returns the ends that it has learned.
 func (r restoreOptions) askLogEnds(ctx context.Context) (map[metadata.TopicPartition]int64, error) {
-	cfg, err := connect.PostgresFlags{Config: r.config, URL: r.url}.Settings()
+	cfg, err := connect.PostgresFlags{Config: r.config, URL: r.url}.Settings(ctx)
 	if err != nil {
 		return nil, err
 	}

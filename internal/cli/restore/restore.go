@@ -94,7 +94,7 @@ func (r restoreOptions) run(ctx context.Context, cmd *cobra.Command) error {
 		}
 	}
 
-	bucketURL, url, err := r.places()
+	bucketURL, url, err := r.places(ctx)
 	if err != nil {
 		return err
 	}
@@ -227,8 +227,8 @@ func (r restoreOptions) fill(ctx context.Context, bucket tiering.Bucket, url str
 }
 
 // places returns the URLs of the bucket and of the database. Flags go before the configuration.
-func (r restoreOptions) places() (bucket, url string, err error) {
-	set, err := configfile.Load(r.config)
+func (r restoreOptions) places(ctx context.Context) (bucket, url string, err error) {
+	set, err := configfile.Load(ctx, r.config)
 	if err != nil {
 		return "", "", err
 	}
@@ -247,7 +247,7 @@ func (r restoreOptions) places() (bucket, url string, err error) {
 			"--config FILE")
 	}
 
-	configfile.AddSecrets(set)
+	configfile.AddSecrets(ctx, set)
 	url, err = config.WithPassword(set["varve.metadata.url"], set["varve.metadata.password.file"],
 		set["varve.metadata.password.command"])
 	return set["varve.bucket.url"], url, err

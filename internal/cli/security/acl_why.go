@@ -1,6 +1,7 @@
 package security
 
 import (
+	"context"
 	"fmt"
 	"net/netip"
 	"strings"
@@ -105,7 +106,7 @@ func (q question) ask(cmd *cobra.Command, place *metadataPlace) (*Decision, erro
 		return nil, err
 	}
 
-	a, err := authorizerAt(place.path, im.Access)
+	a, err := authorizerAt(cmd.Context(), place.path, im.Access)
 	if err != nil {
 		return nil, err
 	}
@@ -127,8 +128,8 @@ func (q question) ask(cmd *cobra.Command, place *metadataPlace) (*Decision, erro
 
 // authorizerAt returns the authorizer that a broker with the configuration file at path has, so its
 // answers are the broker's. nil: everybody may do everything. With an empty path there is one.
-func authorizerAt(path string, access *metadata.Access) (*security.Authorizer, error) {
-	set, err := configfile.Load(path)
+func authorizerAt(ctx context.Context, path string, access *metadata.Access) (*security.Authorizer, error) {
+	set, err := configfile.Load(ctx, path)
 	if err != nil {
 		return nil, err
 	}

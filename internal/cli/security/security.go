@@ -14,6 +14,7 @@ import (
 
 	"varve/internal/config"
 	"varve/internal/configfile"
+	"varve/internal/environ"
 	"varve/internal/logging"
 	"varve/metadata"
 	"varve/metadata/postgres"
@@ -44,12 +45,12 @@ func (p *metadataPlace) flags(cmd *cobra.Command) {
 // open connects to Postgres itself and not to a broker, because the first user has to exist before
 // brokers can log in to each other.
 func (p *metadataPlace) open(cmd *cobra.Command) (*postgres.Store, error) {
-	set, err := configfile.Load(p.path)
+	set, err := configfile.Load(cmd.Context(), p.path)
 	if err != nil {
 		return nil, err
 	}
 
-	configfile.AddSecrets(set)
+	configfile.AddSecrets(cmd.Context(), set)
 	if p.url == "" {
 		p.url = set["varve.metadata.url"]
 	}
@@ -98,7 +99,7 @@ const NewPasswordEnv = "VARVE_NEW_PASS"
 // readPassword reads the first line of a file. Without a file, it takes the environment, reads
 // standard input, or asks a person.
 func readPassword(cmd *cobra.Command, file string) (string, error) {
-	if password := os.Getenv(NewPasswordEnv); password != "" && file == "" {
+	if password := environ.From(cmd.Context()).Get(NewPasswordEnv); password != "" && file == "" {
 		return password, nil
 	}
 

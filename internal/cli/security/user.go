@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"os"
 	"slices"
 	"strings"
 
@@ -15,6 +14,7 @@ import (
 	"varve/cmd/varve/kafkaclient"
 	"varve/internal/cli/connect"
 	"varve/internal/configfile"
+	"varve/internal/environ"
 	"varve/internal/kafkaops"
 	"varve/internal/textfmt"
 	"varve/metadata/postgres"
@@ -48,7 +48,7 @@ func (p *userPlace) with(cmd *cobra.Command, do func(context.Context, userStore)
 	if namesPostgres && p.HasFlags() {
 		return connect.ErrBothPlaces
 	}
-	if !namesPostgres && (p.HasFlags() || os.Getenv(configfile.EnvName("varve.metadata.url")) == "") {
+	if !namesPostgres && (p.HasFlags() || environ.From(cmd.Context()).Get(configfile.EnvName("varve.metadata.url")) == "") {
 		return p.Ask(cmd, func(ctx context.Context, admin *kadm.Client) error {
 			ctx, cancel := context.WithTimeout(ctx, connect.RequestTimeout)
 			defer cancel()
@@ -56,7 +56,7 @@ func (p *userPlace) with(cmd *cobra.Command, do func(context.Context, userStore)
 		})
 	}
 
-	if !namesPostgres && (os.Getenv(connect.ProfileEnv) != "" || os.Getenv(kafkaclient.EnvName("brokers")) != "") {
+	if !namesPostgres && (environ.From(cmd.Context()).Get(connect.ProfileEnv) != "" || environ.From(cmd.Context()).Get(kafkaclient.EnvName("brokers")) != "") {
 		return errBothVariables
 	}
 	if err := p.Check(); err != nil {

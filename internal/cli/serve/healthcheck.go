@@ -42,7 +42,7 @@ Exit code 0: the broker serves clients; 1: it does not.`,
 				path = configOfBroker(strings.Split(string(first), "\x00"))
 			}
 
-			set, err := configfile.Load(path)
+			set, err := configfile.Load(cmd.Context(), path)
 			if err != nil {
 				return err
 			}

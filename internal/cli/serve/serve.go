@@ -4,13 +4,13 @@ package serve
 import (
 	"errors"
 	"fmt"
-	"os"
 
 	"github.com/spf13/cobra"
 
 	"varve/internal/broker"
 	"varve/internal/config"
 	"varve/internal/configfile"
+	"varve/internal/environ"
 	"varve/internal/logging"
 )
 
@@ -29,12 +29,12 @@ node.id is VARVE_NODE_ID, varve.metadata.url is VARVE_METADATA_URL. deploy/varve
   VARVE_METADATA_URL=postgres://varve@db/varve VARVE_BUCKET_URL=s3://logs VARVE_NODE_ID=1 VARVE_LOG_DIRS=/data varve broker`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			set, err := configfile.Load(path)
+			set, err := configfile.Load(cmd.Context(), path)
 			if err != nil {
 				return err
 			}
-			configfile.AddSecrets(set)
-			for _, v := range configfile.KafkaVariables(os.Environ()) {
+			configfile.AddSecrets(cmd.Context(), set)
+			for _, v := range configfile.KafkaVariables(environ.From(cmd.Context())) {
 				logging.NewStderr().Warn("a variable of Kafka's has no effect", "hint", v.String())
 			}
 			return serve(cmd, set, migrate)

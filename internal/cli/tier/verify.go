@@ -98,7 +98,7 @@ type Result struct {
 
 // run verifies topics, all if there are none, and returns how many problems it has found.
 func (v *Verification) run(ctx context.Context, names []string) (problems int, err error) {
-	cfg, err := v.Settings()
+	cfg, err := v.Settings(ctx)
 	if err != nil {
 		return 0, err
 	}
