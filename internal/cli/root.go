@@ -63,11 +63,11 @@ func Run(ctx context.Context, args []string, env Env) int {
 
 // Main is Run for this process, which a signal ends. build is the version that the build has set,
 // if any.
-func Main(ctx context.Context, build string) int {
+func Main(build string) int {
 	version.Build = build
 	ctx, stop := signal.NotifyContext(context.Background(), endSignals()...)
 	defer stop()
-	return Run(ctx, os.Args[1:], Env{Stdin: os.Stdin, Stdout: os.Stdout, Stderr: os.Stderr, Vars: environ.From(ctx)})
+	return Run(ctx, os.Args[1:], Env{Stdin: os.Stdin, Stdout: os.Stdout, Stderr: os.Stderr, Vars: os.Environ()})
 }
 
 // endSignals are those that end a command in good order, the same as Kafka's. A terminal that is
