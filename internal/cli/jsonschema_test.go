@@ -27,7 +27,7 @@ import (
 	"varve/internal/cli/doctor"
 	"varve/internal/cli/group"
 	"varve/internal/cli/profile"
-	"varve/internal/cli/restore"
+	"varve/internal/admin/restore"
 	securitycmd "varve/internal/cli/security"
 	"varve/internal/cli/tier"
 	"varve/internal/cli/topic"
@@ -57,7 +57,7 @@ var printedBy = map[string]any{
 	"migrate from-kafka":    movein.Result{},
 	"profile list":          []profile.ShownProfile{},
 	"profile print":         profile.ShownProfile{},
-	"restore":               restore.RestoreReport{},
+	"restore":               restore.Report{},
 	"restore --drill":       restore.DrillReport{},
 	"security acl create":   []securitycmd.ShownACL{},
 	"security acl delete":   []securitycmd.ShownACL{},

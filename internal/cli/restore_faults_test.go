@@ -14,7 +14,7 @@ import (
 
 	"varve/backup"
 	"varve/internal/buckets"
-	"varve/internal/cli/restore"
+	"varve/internal/admin/restore"
 	"varve/internal/test/testfault"
 	"varve/internal/test/testpg"
 	"varve/metadata/postgres"
@@ -269,7 +269,7 @@ func TestARestoreFromABucketThatListsLate(t *testing.T) {
 }
 
 // reportOf runs a restore without the disks into c, and returns what it tells programs.
-func reportOf(t *testing.T, c *testfault.Cluster) (report restore.RestoreReport) {
+func reportOf(t *testing.T, c *testfault.Cluster) (report restore.Report) {
 	t.Helper()
 	var out strings.Builder
 	cmd := root()
@@ -313,7 +313,7 @@ func TestARestoreMissesUploadsThatAreListedLate(t *testing.T) {
 
 	c := testfault.OpenCluster(t, testpg.URL(t), lost.Bucket)
 	report := reportOf(t, c)
-	holes := []restore.ShownHole{{Topic: "payments", From: 40, To: 50, Groups: []string{"billing"}}}
+	holes := []restore.Hole{{Topic: "payments", From: 40, To: 50, Groups: []string{"billing"}}}
 	if late := report.Remnants[1]; !reflect.DeepEqual(report.Holes, holes) || report.Adopted != 3 ||
 		late.Topic != "late" || late.End != 10 {
 		t.Errorf("the command says %+v", report)

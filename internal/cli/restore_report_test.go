@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"varve/internal/cli/output"
-	"varve/internal/cli/restore"
+	"varve/internal/admin/restore"
 	"varve/internal/test/testpg"
 )
 
@@ -39,9 +39,9 @@ func TestARestoreNamesTheLossOfEachGroup(t *testing.T) {
 	if err != nil || !strings.Contains(said, line) {
 		t.Errorf("%v\n%s", err, said)
 	}
-	var report restore.RestoreReport
+	var report restore.Report
 	err = json.Unmarshal([]byte(printed), &report)
-	want := []restore.ShownLostRead{{Group: "billing", Topic: "payments", From: 47, To: 40}}
+	want := []restore.LostRead{{Group: "billing", Topic: "payments", From: 47, To: 40}}
 	if err != nil || !slices.Equal(report.SetBack, want) || !slices.Equal(report.LateTopics, []string{"late"}) ||
 		report.Adopted != 2 || len(report.Remnants) != 3 || report.MetadataOf.IsZero() {
 		t.Errorf("%v\n%s", err, printed)

@@ -2,7 +2,9 @@ package configfile
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"maps"
 	"net/url"
 	"strings"
 
@@ -36,4 +38,21 @@ func AddSecrets(ctx context.Context, set map[string]string) {
 			set[d.Name] = value
 		}
 	}
+}
+
+// MetadataURL returns the URL of Postgres with its password, for commands that need no other
+// setting. flag is the value of --url, which goes before set.
+func MetadataURL(ctx context.Context, set map[string]string, flag string) (string, error) {
+	set = maps.Clone(set)
+	if flag != "" {
+		set["varve.metadata.url"] = flag
+	}
+	if set["varve.metadata.url"] == "" {
+		return "", errors.New("varve.metadata.url is not set: give --url postgres://user@host:port/database, or " +
+			"--config FILE")
+	}
+
+	AddSecrets(ctx, set)
+	return config.WithPassword(set["varve.metadata.url"], set["varve.metadata.password.file"],
+		set["varve.metadata.password.command"])
 }

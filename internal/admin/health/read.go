@@ -16,7 +16,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"varve/internal/config"
-	"varve/internal/configfile"
 	"varve/metadata"
 	"varve/metadata/postgres"
 )
@@ -29,13 +28,7 @@ const troubleTimeout = 8 * time.Second
 
 // FromPostgres reads the state from the metadata. cfg has the default of min.insync.replicas, for
 // topics and clusters that do not set it.
-func FromPostgres(ctx context.Context, cfg *config.Broker) (State, error) {
-	store, err := postgres.Open(ctx, postgres.Config{URL: cfg.MetadataURL})
-	if err != nil {
-		return State{}, configfile.WrapMetadataError(err)
-	}
-	defer store.Close()
-
+func FromPostgres(ctx context.Context, cfg *config.Broker, store *postgres.Store) (State, error) {
 	im, err := store.Snapshot(ctx)
 	if err != nil {
 		return State{}, err

@@ -2,6 +2,7 @@
 package cluster
 
 import (
+	"context"
 	"encoding/json"
 	"fmt"
 	"io"
@@ -10,11 +11,14 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
+	"github.com/twmb/franz-go/pkg/kgo"
 
 	"varve/internal/admin/health"
 	"varve/internal/cli/connect"
 	"varve/internal/cli/output"
+	"varve/internal/config"
 	"varve/internal/textfmt"
+	"varve/metadata/postgres"
 )
 
 // shownFindings is how many partitions are explained without --all.
@@ -33,8 +37,7 @@ func Command() *cobra.Command {
 }
 
 func clusterStatusCommand() *cobra.Command {
-	var src connect.PostgresFlags
-	var conn connect.Flags
+	var target connect.Target
 	var out output.Format
 	var asJSON, all bool
 	cmd := &cobra.Command{
@@ -54,11 +57,11 @@ Exit code 0: every partition is led and fully replicated and there is a controll
 		Args: noArgsOrCannotTell,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if err := out.Check(); err != nil {
-				return &output.ExitError{Code: ExitCannotTell, Err: err}
+				return cannotTell(err)
 			}
-			state, err := src.ReadBy(cmd.Context(), conn)
+			state, err := readState(cmd.Context(), &target)
 			if err != nil {
-				return &output.ExitError{Code: ExitCannotTell, Err: err}
+				return cannotTell(err)
 			}
 
 			report := health.Evaluate(state)
@@ -73,7 +76,7 @@ Exit code 0: every partition is led and fully replicated and there is a controll
 				err = PrintReport(cmd.OutOrStdout(), report, all || out.IsWide())
 			}
 			if err != nil {
-				return &output.ExitError{Code: ExitCannotTell, Err: err}
+				return cannotTell(err)
 			}
 
 			if !report.Healthy {
@@ -83,19 +86,27 @@ Exit code 0: every partition is led and fully replicated and there is a controll
 		},
 	}
 
-	src.AddFlags(cmd)
-	cmd.Flags().StringVar(&src.Bootstrap, "bootstrap", "",
-		"ask the brokers at HOST:PORT[,HOST:PORT...] instead of Postgres")
-	src.AddSettingsFlag(cmd)
-	conn.AddOwnFlags(cmd)
+	target.AddFlags(cmd)
 	out.AddFlag(cmd)
 	cmd.Flags().BoolVar(&asJSON, "json", false, "print JSON, with every partition that is not healthy")
 	cmd.Flags().BoolVar(&all, "all", false, "explain every partition that is not healthy, not only the first 20")
 
 	// A mistake in the flags would otherwise end with exit code 1, which says that the cluster is
 	// unhealthy.
-	cmd.SetFlagErrorFunc(func(_ *cobra.Command, err error) error { return &output.ExitError{Code: ExitCannotTell, Err: err} })
+	cmd.SetFlagErrorFunc(func(_ *cobra.Command, err error) error { return cannotTell(err) })
 	return cmd
+}
+
+// readState reads the state of the cluster from its brokers or from Postgres.
+func readState(ctx context.Context, target *connect.Target) (state health.State, err error) {
+	err = target.Do(ctx, func(ctx context.Context, client *kgo.Client) (err error) {
+		state, err = health.FromBrokers(ctx, client)
+		return err
+	}, func(ctx context.Context, cfg *config.Broker, store *postgres.Store) (err error) {
+		state, err = health.FromPostgres(ctx, cfg, store)
+		return err
+	})
+	return state, err
 }
 
 // PrintReport writes the report for people. Without all it explains only the first findings, which

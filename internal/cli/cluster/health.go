@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"maps"
@@ -8,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/spf13/cobra"
+	"github.com/twmb/franz-go/pkg/kadm"
 
 	"varve/internal/admin/health"
 	"varve/internal/cli/connect"
@@ -43,17 +45,20 @@ Exit code 0: every partition is led and fully replicated and there is a controll
   varve cluster health --exit-when-healthy && echo restart the next broker`,
 		Args: noArgsOrCannotTell,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			if err := a.Check(); err != nil {
-				return &output.ExitError{Code: ExitCannotTell, Err: err}
-			}
-			state, err := a.ReadState(cmd.Context())
+			var state health.State
+			err := a.Ask(cmd, func(ctx context.Context, _ *kadm.Client) (err error) {
+				ctx, cancel := context.WithTimeout(ctx, health.StatusTimeout)
+				defer cancel()
+				state, err = health.FromBrokers(ctx, a.Client)
+				return err
+			})
 			if err != nil {
-				return &output.ExitError{Code: ExitCannotTell, Err: err}
+				return cannotTell(err)
 			}
 
 			report := summarizeHealth(state)
 			if err := a.Print(cmd.OutOrStdout(), report, report.table(a.IsWide())); err != nil {
-				return &output.ExitError{Code: ExitCannotTell, Err: err}
+				return cannotTell(err)
 			}
 			if !report.Healthy {
 				return errUnhealthy
@@ -63,14 +68,14 @@ Exit code 0: every partition is led and fully replicated and there is a controll
 	}
 	a.AddFlags(cmd)
 	cmd.Flags().BoolP(output.UntilHealthyFlag, "e", false, "watch until the cluster is healthy")
-	cmd.SetFlagErrorFunc(func(_ *cobra.Command, err error) error { return &output.ExitError{Code: ExitCannotTell, Err: err} })
+	cmd.SetFlagErrorFunc(func(_ *cobra.Command, err error) error { return cannotTell(err) })
 	return cmd
 }
 
 // noArgsOrCannotTell refuses arguments with the exit code that does not speak about the cluster.
 func noArgsOrCannotTell(cmd *cobra.Command, args []string) error {
 	if err := cobra.NoArgs(cmd, args); err != nil {
-		return &output.ExitError{Code: ExitCannotTell, Err: err}
+		return cannotTell(err)
 	}
 	return nil
 }
@@ -137,3 +142,6 @@ func (r HealthReport) table(all bool) *textfmt.Table {
 	addPartitions("UNDER-REPLICATED", r.UnderReplicated)
 	return t
 }
+
+// cannotTell gives err the exit code that says nothing about the cluster.
+func cannotTell(err error) error { return &output.ExitError{Code: ExitCannotTell, Err: err} }

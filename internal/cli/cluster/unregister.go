@@ -11,7 +11,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"varve/internal/admin/health"
 	"varve/internal/cli/connect"
 	"varve/internal/config"
 	"varve/internal/kafkaerr"
@@ -20,8 +19,7 @@ import (
 )
 
 func clusterUnregisterCommand() *cobra.Command {
-	var at connect.PostgresFlags
-	var conn connect.Flags
+	var target connect.Target
 	cmd := &cobra.Command{
 		Use:   "unregister ID",
 		Short: "Forget a broker that will not come back",
@@ -38,9 +36,18 @@ joins as a new one.`,
 				return fmt.Errorf("%q is no broker id", args[0])
 			}
 
-			ctx, cancel := context.WithTimeout(cmd.Context(), health.StatusTimeout)
-			defer cancel()
-			if err := unregister(ctx, at, conn, int32(id)); err != nil {
+			err = target.Do(cmd.Context(), func(ctx context.Context, client *kgo.Client) error {
+				return sendUnregister(ctx, client, int32(id))
+			}, func(ctx context.Context, _ *config.Broker, store *postgres.Store) error {
+				return store.RemoveBroker(ctx, metadata.BrokerID(id))
+			})
+
+			// The name of a refusal's code helps programmers of clients, not operators. Other errors
+			// keep their whole text, which says why Postgres cannot be used.
+			if _, isRefusal := errors.AsType[*kafkaerr.Error](err); isRefusal {
+				return errors.New(kafkaerr.Sentence(err))
+			}
+			if err != nil {
 				return err
 			}
 			_, err = fmt.Fprintf(cmd.OutOrStdout(), "broker %d is no longer registered\n", id)
@@ -48,61 +55,19 @@ joins as a new one.`,
 		},
 	}
 
-	at.AddFlags(cmd)
-	cmd.Flags().StringVar(&at.Bootstrap, "bootstrap", "",
-		"ask the brokers at HOST:PORT[,HOST:PORT...] instead of Postgres")
-	at.AddSettingsFlag(cmd)
-	conn.AddOwnFlags(cmd)
+	target.AddFlags(cmd)
 	cmd.MarkFlagsMutuallyExclusive("bootstrap", "config")
 	cmd.MarkFlagsMutuallyExclusive("bootstrap", "url")
 	return cmd
 }
 
-func unregister(ctx context.Context, s connect.PostgresFlags, c connect.Flags, id int32) error {
-	asksBrokers, err := s.PrefersBrokers(ctx, &c)
-	switch {
-	case err != nil:
-		return err
-	case asksBrokers:
-		cl, err := c.Open(ctx)
-		if err != nil {
-			return err
-		}
-		defer cl.Close()
-		return sendUnregister(ctx, cl, id, func(err error) error { return err })
-	case s.Bootstrap != "":
-		return askToUnregister(ctx, &s.BootstrapFlags, id)
-	}
-
-	err = s.WithStore(ctx, func(_ *config.Broker, store *postgres.Store) error {
-		return store.RemoveBroker(ctx, metadata.BrokerID(id))
-	})
-
-	// The name of a refusal's code helps programmers of clients, not operators. Other errors keep
-	// their whole text, which says why Postgres cannot be used.
-	var refusal *kafkaerr.Error
-	if errors.As(err, &refusal) {
-		return errors.New(kafkaerr.Sentence(err))
-	}
-	return connect.OrAskBroker(err)
-}
-
-func askToUnregister(ctx context.Context, r *connect.BootstrapFlags, id int32) error {
-	cl, err := r.Client()
-	if err != nil {
-		return err
-	}
-	defer cl.Close()
-	return sendUnregister(ctx, cl, id, r.Explain)
-}
-
-// sendUnregister has the brokers forget one of them. explain adds to the error if none answers.
-func sendUnregister(ctx context.Context, cl *kgo.Client, id int32, explain func(error) error) error {
+// sendUnregister has the brokers forget one of them.
+func sendUnregister(ctx context.Context, cl *kgo.Client, id int32) error {
 	req := kmsg.NewPtrUnregisterBrokerRequest()
 	req.BrokerID = id
 	resp, err := req.RequestWith(ctx, cl)
 	if err != nil {
-		return explain(err)
+		return err
 	}
 	if err := kerr.ErrorForCode(resp.ErrorCode); err != nil {
 		if resp.ErrorMessage != nil {

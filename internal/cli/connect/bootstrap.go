@@ -17,7 +17,6 @@ import (
 	"varve/internal/authconfig"
 	"varve/internal/config"
 	"varve/internal/configfile"
-	"varve/metadata/postgres"
 )
 
 // BootstrapFlags say how a command connects to the brokers. It takes the same file of settings as Kafka's
@@ -73,9 +72,9 @@ func liveAddresses(ctx context.Context, cfg *config.Broker) (string, error) {
 	if cfg.MetadataURL == "" {
 		return "", errors.New("varve.metadata.url is not set: give --config FILE, or --bootstrap HOST:PORT")
 	}
-	store, err := postgres.Open(ctx, postgres.Config{URL: cfg.MetadataURL})
+	store, err := OpenStore(ctx, cfg)
 	if err != nil {
-		return "", configfile.WrapMetadataError(err)
+		return "", err
 	}
 	defer store.Close()
 	im, err := store.Snapshot(ctx)

@@ -33,7 +33,12 @@ func (b *bundleOptions) clusterParts(ctx context.Context) (parts []bundlePart, d
 		parts = append(parts, bundlePart{"status-by-postgres.json", func(ctx context.Context) (any, error) {
 			ctx, cancel := context.WithTimeout(ctx, health.StatusTimeout)
 			defer cancel()
-			return judged(health.FromPostgres(ctx, b.broker))
+			store, err := connect.OpenStore(ctx, b.broker)
+			if err != nil {
+				return nil, err
+			}
+			defer store.Close()
+			return judged(health.FromPostgres(ctx, b.broker, store))
 		}})
 	}
 

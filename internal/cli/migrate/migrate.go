@@ -7,7 +7,6 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"varve/internal/config"
 	"varve/internal/configfile"
 	"varve/internal/environ"
 	"varve/internal/logging"
@@ -33,10 +32,7 @@ func Command() *cobra.Command {
 
 			// The command reads no configuration file, so the environment has to say where the
 			// password is.
-			set := map[string]string{"varve.metadata.url": url}
-			configfile.AddSecrets(cmd.Context(), set)
-			url, err := config.WithPassword(url, set["varve.metadata.password.file"],
-				set["varve.metadata.password.command"])
+			url, err := configfile.MetadataURL(cmd.Context(), map[string]string{}, url)
 			if err != nil {
 				return err
 			}

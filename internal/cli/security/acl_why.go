@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"varve/internal/authconfig"
+	"varve/internal/cli/connect"
 	"varve/internal/cli/output"
 	"varve/internal/config"
 	"varve/internal/configfile"
@@ -39,7 +40,7 @@ type Decision struct {
 }
 
 func whyCommand() *cobra.Command {
-	var place metadataPlace
+	var place connect.PostgresFlags
 	var q question
 	var out output.Format
 	cmd := &cobra.Command{
@@ -72,7 +73,7 @@ super.users and allow.everyone.if.no.acl.found. Without it, the ACLs alone decid
 	}
 
 	out.AddFlag(cmd)
-	place.flags(cmd)
+	place.AddFlags(cmd)
 	cmd.Flags().StringVar(&q.principal, "principal", "", "who, as User:alice")
 	cmd.Flags().StringVar(&q.host, "host", "127.0.0.1", "the address from which it connects")
 	cmd.Flags().StringVar(&q.operation, "operation", "", "what, as read or alter_configs")
@@ -84,7 +85,7 @@ super.users and allow.everyone.if.no.acl.found. Without it, the ACLs alone decid
 }
 
 // ask decides the question as a broker would.
-func (q question) ask(cmd *cobra.Command, place *metadataPlace) (*Decision, error) {
+func (q question) ask(cmd *cobra.Command, place *connect.PostgresFlags) (*Decision, error) {
 	operation, err := kmsg.ParseACLOperation(q.operation)
 	if err != nil {
 		return nil, fmt.Errorf("--operation %s: use one of read, write, create, delete, alter, describe, "+
@@ -96,7 +97,7 @@ func (q question) ask(cmd *cobra.Command, place *metadataPlace) (*Decision, erro
 	}
 
 	// The ACLs come from Postgres, so the question needs no broker, and no rights on one.
-	s, err := place.open(cmd)
+	s, err := openStore(cmd.Context(), *place, false)
 	if err != nil {
 		return nil, err
 	}
@@ -106,7 +107,7 @@ func (q question) ask(cmd *cobra.Command, place *metadataPlace) (*Decision, erro
 		return nil, err
 	}
 
-	a, err := authorizerAt(cmd.Context(), place.path, im.Access)
+	a, err := authorizerAt(cmd.Context(), place.Config, im.Access)
 	if err != nil {
 		return nil, err
 	}

@@ -3,6 +3,7 @@ package security
 
 import (
 	"bufio"
+	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -12,7 +13,7 @@ import (
 	"github.com/spf13/cobra"
 	"golang.org/x/term"
 
-	"varve/internal/config"
+	"varve/internal/cli/connect"
 	"varve/internal/configfile"
 	"varve/internal/environ"
 	"varve/internal/logging"
@@ -29,52 +30,30 @@ func Command() *cobra.Command {
 	return cmd
 }
 
-// A metadataPlace is where a command finds Postgres.
-type metadataPlace struct {
-	url, path string
-	// migrates has open bring the schema up to date first. A command needs that if it may run
-	// before the first broker.
-	migrates bool
-}
-
-func (p *metadataPlace) flags(cmd *cobra.Command) {
-	cmd.Flags().StringVar(&p.url, "url", "", "Postgres URL of the metadata [env: VARVE_METADATA_URL]")
-	cmd.Flags().StringVar(&p.path, "config", "", "configuration file of a broker, .yaml or .properties")
-}
-
-// open connects to Postgres itself and not to a broker, because the first user has to exist before
-// brokers can log in to each other.
-func (p *metadataPlace) open(cmd *cobra.Command) (*postgres.Store, error) {
-	set, err := configfile.Load(cmd.Context(), p.path)
+// openStore connects to Postgres itself and not to a broker, because the first user has to exist
+// before brokers can log in to each other. With migrate it brings the schema up to date first, as a
+// command has to that may run before the first broker.
+func openStore(ctx context.Context, flags connect.PostgresFlags, migrate bool) (*postgres.Store, error) {
+	set, err := configfile.Load(ctx, flags.Config)
+	if err != nil {
+		return nil, err
+	}
+	url, err := configfile.MetadataURL(ctx, set, flags.URL)
 	if err != nil {
 		return nil, err
 	}
 
-	configfile.AddSecrets(cmd.Context(), set)
-	if p.url == "" {
-		p.url = set["varve.metadata.url"]
-	}
-	if p.url == "" {
-		return nil, errors.New("varve.metadata.url is not set: give --url postgres://user@host:port/database, or " +
-			"--config FILE")
-	}
-
-	url, err := config.WithPassword(p.url, set["varve.metadata.password.file"], set["varve.metadata.password.command"])
-	if err != nil {
-		return nil, err
-	}
-	if p.migrates {
-		if _, err := postgres.Migrate(cmd.Context(), url, "up", logging.NewStderr()); err != nil {
+	log := logging.NewStderr()
+	if migrate {
+		if _, err := postgres.Migrate(ctx, url, "up", log); err != nil {
 			return nil, configfile.WrapMetadataError(err)
 		}
 	}
-
-	s, err := postgres.Open(cmd.Context(), postgres.Config{URL: url, Logger: logging.NewStderr(),
-		Application: "varve-security"})
+	store, err := postgres.Open(ctx, postgres.Config{URL: url, Logger: log, Application: "varve-security"})
 	if err != nil {
 		return nil, configfile.WrapMetadataError(err)
 	}
-	return s, nil
+	return store, nil
 }
 
 // Credentials returns the changes that let a user log in with a password, by both mechanisms of

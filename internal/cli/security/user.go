@@ -13,7 +13,6 @@ import (
 
 	"varve/cmd/varve/kafkaclient"
 	"varve/internal/cli/connect"
-	"varve/internal/configfile"
 	"varve/internal/environ"
 	"varve/internal/kafkaops"
 	"varve/internal/textfmt"
@@ -31,24 +30,25 @@ type userStore interface {
 	Remove(ctx context.Context, name string, mechanisms []kadm.ScramMechanism) error
 }
 
-// A userPlace has the flags of the commands about users.
-type userPlace struct {
+// userFlags are the flags of the commands about users.
+type userFlags struct {
 	connect.ClientFlags
-	postgres metadataPlace
+	postgres connect.PostgresFlags
+	migrates bool // see openStore
 }
 
-func (p *userPlace) addFlags(cmd *cobra.Command) {
+func (p *userFlags) addFlags(cmd *cobra.Command) {
 	p.ClientFlags.AddFlags(cmd)
-	p.postgres.flags(cmd)
+	p.postgres.AddFlags(cmd)
 }
 
 // with calls do with the users. It asks the brokers, unless it is told where Postgres is.
-func (p *userPlace) with(cmd *cobra.Command, do func(context.Context, userStore) error) error {
-	namesPostgres := p.postgres.url != "" || p.postgres.path != ""
-	if namesPostgres && p.HasFlags() {
-		return connect.ErrBothPlaces
+func (p *userFlags) with(cmd *cobra.Command, do func(context.Context, userStore) error) error {
+	direct, err := p.postgres.IsChosen(cmd.Context(), p.HasFlags())
+	if err != nil {
+		return err
 	}
-	if !namesPostgres && (p.HasFlags() || environ.From(cmd.Context()).Get(configfile.EnvName("varve.metadata.url")) == "") {
+	if !direct {
 		return p.Ask(cmd, func(ctx context.Context, admin *kadm.Client) error {
 			ctx, cancel := context.WithTimeout(ctx, connect.RequestTimeout)
 			defer cancel()
@@ -56,13 +56,14 @@ func (p *userPlace) with(cmd *cobra.Command, do func(context.Context, userStore)
 		})
 	}
 
-	if !namesPostgres && (environ.From(cmd.Context()).Get(connect.ProfileEnv) != "" || environ.From(cmd.Context()).Get(kafkaclient.EnvName("brokers")) != "") {
+	env := environ.From(cmd.Context())
+	if p.postgres == (connect.PostgresFlags{}) && env.Get(connect.ProfileEnv)+env.Get(kafkaclient.EnvName("brokers")) != "" {
 		return errBothVariables
 	}
 	if err := p.Check(); err != nil {
 		return err
 	}
-	store, err := p.postgres.open(cmd)
+	store, err := openStore(cmd.Context(), p.postgres, p.migrates)
 	if err != nil {
 		return err
 	}
@@ -74,7 +75,7 @@ var errBothVariables = errors.New("VARVE_METADATA_URL names one cluster, and VAR
 	"name another: unset one, or choose with --url, --config, --profile or --brokers")
 
 // printDone says that something was done to a user.
-func (p *userPlace) printDone(cmd *cobra.Command, verb, name string) error {
+func (p *userFlags) printDone(cmd *cobra.Command, verb, name string) error {
 	t := &textfmt.Table{}
 	t.Add(verb + " " + name)
 	return p.Print(cmd.OutOrStdout(), []connect.Outcome{{Name: name, OK: true}}, t)
@@ -89,7 +90,7 @@ The command asks the brokers. With --config, --url or VARVE_METADATA_URL it writ
 has to run. That is how the first user is made.`
 
 func createUserCommand() *cobra.Command {
-	place := userPlace{postgres: metadataPlace{migrates: true}}
+	place := userFlags{migrates: true}
 	var file string
 	var iterations int32
 	var beforeBroker bool
@@ -144,7 +145,7 @@ func hasUser(ctx context.Context, users userStore, name string) bool {
 }
 
 func deleteUserCommand() *cobra.Command {
-	var place userPlace
+	var place userFlags
 	cmd := &cobra.Command{
 		Use:     "delete NAME",
 		Short:   "Delete a user; connections that are open stay",
@@ -196,7 +197,7 @@ func ListUsers(ctx context.Context, users userStore) ([]ListedUser, error) {
 }
 
 func listUsersCommand() *cobra.Command {
-	var place userPlace
+	var place userFlags
 	cmd := &cobra.Command{
 		Use:     "list",
 		Short:   "List the users",

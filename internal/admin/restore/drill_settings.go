@@ -13,46 +13,46 @@ import (
 	"varve/security"
 )
 
-// What a restore would make of a thing that differs from the live one.
+// What a restore would make of a resource that differs from the live one.
 const (
 	wouldBeMissing   = "missing"   // only the live cluster has it
 	wouldBeBack      = "back"      // only the restored cluster has it
 	wouldBeDifferent = "different" // both have it
 )
 
-// A shownDifference is a thing that a restore would change. It has names, and no values: these may
+// A difference is a resource that a restore would change. It has names, and no values: these may
 // be secrets.
-type shownDifference struct {
+type difference struct {
 	Kind         string   `json:"kind"`
 	Name         string   `json:"name"`
 	AfterRestore string   `json:"after_restore"`
 	Settings     []string `json:"settings"` // those that differ, or that only one side has
 }
 
-// things has the settings of the things of one kind, by their names. The values are only compared.
-type things map[string]map[string]string
+// resources has the settings of the resources of one kind, by their names. The values are only compared.
+type resources map[string]map[string]string
 
-// comparedKinds are the things that a drill compares, in the order of its report.
+// comparedKinds are the resources that a drill compares, in the order of its report.
 var comparedKinds = []struct {
 	name, plural string
-	of           func(*metadata.Image) things
+	of           func(*metadata.Image) resources
 }{
-	{"topic", "topics", topicThings},
-	{"broker settings", "settings of brokers", brokerThings},
-	{"group settings", "settings of groups", func(im *metadata.Image) things { return im.GroupConfigs }},
-	{"user", "users", userThings},
-	{"acl", "ACLs", aclThings},
-	{"quota", "quotas", quotaThings},
+	{"topic", "topics", topicResources},
+	{"broker settings", "settings of brokers", brokerResources},
+	{"group settings", "settings of groups", func(im *metadata.Image) resources { return im.GroupConfigs }},
+	{"user", "users", userResources},
+	{"acl", "ACLs", aclResources},
+	{"quota", "quotas", quotaResources},
 }
 
 // compareImages returns what a restore would change, by kind and name. It never returns nil.
-func compareImages(live, restored *metadata.Image) []shownDifference {
-	all := []shownDifference{}
+func compareImages(live, restored *metadata.Image) []difference {
+	all := []difference{}
 	for _, kind := range comparedKinds {
 		now := kind.of(live)
 		then := kind.of(restored)
 		for _, name := range keysOfBoth(now, then) {
-			d := shownDifference{kind.name, name, wouldBeDifferent, differingKeys(now[name], then[name])}
+			d := difference{kind.name, name, wouldBeDifferent, differingKeys(now[name], then[name])}
 			_, isLive := now[name]
 			_, isRestored := then[name]
 			switch {
@@ -96,8 +96,8 @@ const (
 	ofCount = "partitions"
 )
 
-func topicThings(im *metadata.Image) things {
-	all := things{}
+func topicResources(im *metadata.Image) resources {
+	all := resources{}
 	for name, t := range im.ByName {
 		if t.IsVisible() {
 			all[name] = map[string]string{ofID: t.ID.String(), ofCount: fmt.Sprint(len(t.Partitions))}
@@ -107,8 +107,8 @@ func topicThings(im *metadata.Image) things {
 	return all
 }
 
-func brokerThings(im *metadata.Image) things {
-	all := things{}
+func brokerResources(im *metadata.Image) resources {
+	all := resources{}
 	for id, settings := range im.BrokerConfigs {
 		name := fmt.Sprint(id)
 		if id == metadata.NoBroker {
@@ -119,10 +119,10 @@ func brokerThings(im *metadata.Image) things {
 	return all
 }
 
-func userThings(im *metadata.Image) things {
+func userResources(im *metadata.Image) resources {
 	mechanisms := map[metadata.SCRAMMechanism]string{metadata.SCRAMSHA256: security.ScramSHA256,
 		metadata.SCRAMSHA512: security.ScramSHA512}
-	all := things{}
+	all := resources{}
 	for name, credentials := range cmp.Or(im.Access, &metadata.Access{}).Users {
 		all[name] = map[string]string{}
 		for mechanism, c := range credentials {
@@ -133,16 +133,16 @@ func userThings(im *metadata.Image) things {
 	return all
 }
 
-func aclThings(im *metadata.Image) things {
-	all := things{}
+func aclResources(im *metadata.Image) resources {
+	all := resources{}
 	for _, a := range cmp.Or(im.Access, &metadata.Access{}).ACLs {
 		all[a.Principal+": "+clusterfile.DescribeACL(a)] = nil
 	}
 	return all
 }
 
-func quotaThings(im *metadata.Image) things {
-	all := things{}
+func quotaResources(im *metadata.Image) resources {
+	all := resources{}
 	for entity, limits := range cmp.Or(im.Quotas, &metadata.Quotas{}).Limits {
 		values := map[string]string{}
 		for key, limit := range limits {
@@ -154,7 +154,7 @@ func quotaThings(im *metadata.Image) things {
 }
 
 // differenceTables returns what a restore would change, and how much of each kind, for people.
-func differenceTables(all []shownDifference) []*textfmt.Table {
+func differenceTables(all []difference) []*textfmt.Table {
 	if len(all) == 0 {
 		return []*textfmt.Table{{Header: []string{"all topics, settings, users, ACLs and quotas would be as they are"}}}
 	}

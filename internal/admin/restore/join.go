@@ -11,21 +11,20 @@ import (
 
 	"varve/backup"
 	"varve/internal/buckets"
-	"varve/internal/logging"
 	"varve/internal/textfmt"
 	"varve/metadata/postgres"
 	"varve/tiering"
 )
 
-// prepareJoin returns the cluster of the database at url, or why that cannot be joined with the
+// prepareJoin returns the cluster of the database, or why that cannot be joined with the
 // bucket. It changes only the schema of the database.
-func prepareJoin(ctx context.Context, bucket tiering.Bucket, url string) (uuid.UUID, error) {
+func (o Options) prepareJoin(ctx context.Context) (uuid.UUID, error) {
 	// join meets the damaged backups again, and names them.
-	own, _, err := compareStates(ctx, bucket, url, slog.New(slog.DiscardHandler))
+	own, _, err := compareStates(ctx, o.Bucket, o.MetadataURL, slog.New(slog.DiscardHandler))
 	if err != nil {
 		return uuid.Nil, err
 	}
-	return own.ClusterID, postgres.PrepareRevival(ctx, url, logging.NewStderr())
+	return own.ClusterID, postgres.PrepareRevival(ctx, o.MetadataURL, o.Log)
 }
 
 // compareStates describes the database at url, and returns the backup in the bucket that has a
@@ -53,26 +52,26 @@ func compareStates(ctx context.Context, bucket tiering.Bucket, url string, log *
 	return own, nil, nil
 }
 
-// join follows prepareJoin on the database at url, which somebody has brought back from a backup of
+// join follows prepareJoin on the database, which somebody has brought back from a backup of
 // Postgres. That has the later one of two states afterwards: its own, or that of the newest backup
 // in the bucket. The segments of the bucket have yet to be added. join notes in report which state
 // it is.
-func join(ctx context.Context, bucket tiering.Bucket, url string, report *RestoreReport) error {
-	log := logging.NewStderr()
-	own, c, err := compareStates(ctx, bucket, url, log)
+func (o Options) join(ctx context.Context, report *Report) error {
+	own, c, err := compareStates(ctx, o.Bucket, o.MetadataURL, o.Log)
 	if err != nil {
 		return err
 	}
 	outdated := c != nil
-	if err := postgres.AdoptRevival(ctx, url, outdated); err != nil {
+	if err := postgres.AdoptRevival(ctx, o.MetadataURL, outdated); err != nil {
 		return err
 	}
 
 	if !outdated {
-		report.tellMetadata(own.ClusterID, own.UsedAt, ": the database keeps it, for the bucket has no later backup")
+		report.addMetadata(own.ClusterID, own.UsedAt, ": the database keeps it, for the bucket has no later backup")
 		return nil
 	}
-	c, err = backup.Rebuild(ctx, bucket, postgres.Refill{URL: url, Logger: log, Unfinished: true}, c.TakenAt, log)
+	c, err = backup.Rebuild(ctx, o.Bucket, postgres.Refill{URL: o.MetadataURL, Logger: o.Log, Unfinished: true},
+		c.TakenAt, o.Log)
 	if err != nil {
 		return err
 	}
@@ -80,7 +79,7 @@ func join(ctx context.Context, bucket tiering.Bucket, url string, report *Restor
 	if !own.GivenUp { // otherwise the database no longer tells its time
 		origin += ": the database was of " + textfmt.UTC(own.UsedAt)
 	}
-	report.tellMetadata(c.ClusterID, c.TakenAt, origin)
+	report.addMetadata(c.ClusterID, c.TakenAt, origin)
 	return nil
 }
 

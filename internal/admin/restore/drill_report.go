@@ -10,20 +10,37 @@ import (
 
 // A DrillReport is what JSON says of a drill.
 type DrillReport struct {
-	MetadataOf  time.Time      `json:"metadata_of"`
-	AgeSeconds  float64        `json:"age_seconds"`
-	Seconds     float64        `json:"seconds"` // that the restore has taken
-	Adopted     int            `json:"segments_taken_over"`
-	Read        int            `json:"segments_read"`
-	Findings    []string       `json:"findings"`
-	NotUploaded []shownTail    `json:"not_uploaded"`
-	Groups      []shownSetback `json:"groups"`
+	MetadataOf  time.Time   `json:"metadata_of"`
+	AgeSeconds  float64     `json:"age_seconds"`
+	Seconds     float64     `json:"seconds"` // that the restore has taken
+	Adopted     int         `json:"segments_taken_over"`
+	Read        int         `json:"segments_read"`
+	Findings    []string    `json:"findings"`
+	NotUploaded []localTail `json:"not_uploaded"`
+	Groups      []setback   `json:"groups"`
 
-	Differences []shownDifference `json:"differences"`
+	Differences []difference `json:"differences"`
+
+	outcome backup.Outcome
 }
 
-// A shownTail is a backup.Tail. The end is one past the last offset.
-type shownTail struct {
+// Tables returns what a restore would lose and change, for people.
+func (r *DrillReport) Tables() []*textfmt.Table {
+	return append(lossTables(r.outcome.Loss), differenceTables(r.Differences)...)
+}
+
+// Err returns an error if the drill has found damage. A cluster at work always has a loss, and
+// differences for a minute after each change, so these do not count.
+func (r *DrillReport) Err() error {
+	if len(r.Findings) == 0 {
+		return nil
+	}
+	return fmt.Errorf("a restore would lack something of %d partitions, and %d segments cannot be read",
+		r.outcome.Partitions, r.outcome.Segments)
+}
+
+// A localTail is a backup.Tail. The end is one past the last offset.
+type localTail struct {
 	Topic     string `json:"topic"`
 	Partition int32  `json:"partition"`
 	From      int64  `json:"first_offset"`
@@ -31,8 +48,8 @@ type shownTail struct {
 	AtLeast   bool   `json:"at_least"`
 }
 
-// A shownSetback is a backup.Setback. nil stands for no offset.
-type shownSetback struct {
+// A setback is a backup.Setback. nil stands for no offset.
+type setback struct {
 	Group        string `json:"group"`
 	Topic        string `json:"topic"`
 	Partition    int32  `json:"partition"`
@@ -42,15 +59,15 @@ type shownSetback struct {
 }
 
 // reportDrill returns the outcome of a drill for programs.
-func reportDrill(out backup.Outcome, differences []shownDifference) DrillReport {
-	report := DrillReport{MetadataOf: out.TakenAt.UTC(), AgeSeconds: out.Age.Seconds(), Seconds: out.Took.Seconds(),
+func reportDrill(out backup.Outcome, differences []difference) *DrillReport {
+	report := &DrillReport{MetadataOf: out.TakenAt.UTC(), AgeSeconds: out.Age.Seconds(), Seconds: out.Took.Seconds(),
 		Adopted: out.Adopted, Read: out.Read, Findings: append([]string{}, out.Findings...),
-		NotUploaded: []shownTail{}, Groups: []shownSetback{}, Differences: differences}
+		NotUploaded: []localTail{}, Groups: []setback{}, Differences: differences, outcome: out}
 	for _, tail := range out.Tails {
-		report.NotUploaded = append(report.NotUploaded, shownTail(tail))
+		report.NotUploaded = append(report.NotUploaded, localTail(tail))
 	}
 	for _, b := range out.Setbacks {
-		report.Groups = append(report.Groups, shownSetback{b.Group, b.Topic, b.Partition, b.Now,
+		report.Groups = append(report.Groups, setback{b.Group, b.Topic, b.Partition, b.Now,
 			nilIfNegative(b.Restored), nilIfNegative(b.WithoutDisks)})
 	}
 	return report

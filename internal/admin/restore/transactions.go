@@ -12,8 +12,8 @@ import (
 	"varve/tiering"
 )
 
-// A shownCut is a transaction whose marker was lost with the disks.
-type shownCut struct {
+// A cutTransaction is a transaction whose marker was lost with the disks.
+type cutTransaction struct {
 	Topic     string `json:"topic"`
 	Partition int32  `json:"partition"`
 	First     int64  `json:"first_offset"`
@@ -24,7 +24,7 @@ type shownCut struct {
 // Otherwise consumers of committed records would wait there for ever. adopted are the segments that
 // were uploaded after the backup.
 func endCutTransactions(ctx context.Context, bucket tiering.Bucket, store *postgres.Store,
-	adopted []metadata.RemoteSegment, report *RestoreReport) error {
+	adopted []metadata.RemoteSegment, report *Report) error {
 	var late []uuid.UUID
 	for i := range adopted {
 		late = append(late, adopted[i].ID)
@@ -52,13 +52,13 @@ func endCutTransactions(ctx context.Context, bucket tiering.Bucket, store *postg
 	}
 
 	for i, cut := range cuts {
-		report.tellCut(shownCut{names[cut.TopicID], cut.Partition, cut.First, committed[i]})
+		report.addCut(cutTransaction{names[cut.TopicID], cut.Partition, cut.First, committed[i]})
 	}
 	return nil
 }
 
-// tellCut says what becomes of a transaction whose marker is lost.
-func (report *RestoreReport) tellCut(cut shownCut) {
+// addCut says what becomes of a transaction whose marker is lost.
+func (report *Report) addCut(cut cutTransaction) {
 	outcome := "it counts as aborted"
 	if cut.Committed {
 		outcome = "it was committed, and stays so"

@@ -16,28 +16,28 @@ import (
 	"varve/tiering"
 )
 
-// A RestoreReport tells people what a restore does while it goes on, and is its JSON in the end.
-type RestoreReport struct {
+// A Report tells people what a restore does while it goes on, and is its JSON in the end.
+type Report struct {
 	Cluster    uuid.UUID `json:"cluster"`
 	MetadataOf time.Time `json:"metadata_of"`
 	Seconds    float64   `json:"seconds"`
 
-	Adopted    int         `json:"segments_taken_over"`
-	Unknown    int         `json:"segments_left_alone"`
-	Missing    int         `json:"segments_missing"`
-	LateTopics []string    `json:"late_topics"` // with partitions that the backup does not know
-	Holes      []ShownHole `json:"missing"`
+	Adopted    int      `json:"segments_taken_over"`
+	Unknown    int      `json:"segments_left_alone"`
+	Missing    int      `json:"segments_missing"`
+	LateTopics []string `json:"late_topics"` // with partitions that the backup does not know
+	Holes      []Hole   `json:"missing"`
 
 	// These are empty without --disks-lost.
-	Remnants []shownRemnant  `json:"partitions"`
-	SetBack  []ShownLostRead `json:"groups"`
-	Cuts     []shownCut      `json:"transactions"`
+	Remnants []remnant        `json:"partitions"`
+	SetBack  []LostRead       `json:"groups"`
+	Cuts     []cutTransaction `json:"transactions"`
 
 	say func(format string, args ...any)
 }
 
-// A ShownHole is offsets that the bucket lacks. Each end is one past the last offset.
-type ShownHole struct {
+// A Hole is offsets that the bucket lacks. Each end is one past the last offset.
+type Hole struct {
 	Topic     string   `json:"topic"`
 	Partition int32    `json:"partition"`
 	From      int64    `json:"first_offset"`
@@ -46,8 +46,8 @@ type ShownHole struct {
 	Groups    []string `json:"unread_by"`
 }
 
-// A shownRemnant is a postgres.Remnant.
-type shownRemnant struct {
+// A remnant is a postgres.Remnant.
+type remnant struct {
 	Topic     string `json:"topic"`
 	Partition int32  `json:"partition"`
 	Start     int64  `json:"first_offset"`
@@ -55,8 +55,8 @@ type shownRemnant struct {
 	Newest    *int64 `json:"newest_timestamp"`
 }
 
-// A ShownLostRead is a postgres.SetBack.
-type ShownLostRead struct {
+// A LostRead is a postgres.SetBack.
+type LostRead struct {
 	Group     string `json:"group"`
 	Topic     string `json:"topic"`
 	Partition int32  `json:"partition"`
@@ -64,10 +64,10 @@ type ShownLostRead struct {
 	To        int64  `json:"goes_on_from"`
 }
 
-// newRestoreReport returns a report whose sentences go to out.
-func newRestoreReport(out io.Writer) *RestoreReport {
-	return &RestoreReport{LateTopics: []string{}, Holes: []ShownHole{}, Remnants: []shownRemnant{},
-		SetBack: []ShownLostRead{}, Cuts: []shownCut{}, say: sayTo(out)}
+// newReport returns a report whose sentences go to out.
+func newReport(out io.Writer) *Report {
+	return &Report{LateTopics: []string{}, Holes: []Hole{}, Remnants: []remnant{},
+		SetBack: []LostRead{}, Cuts: []cutTransaction{}, say: sayTo(out)}
 }
 
 // sayTo returns a function that writes a line to out.
@@ -75,15 +75,15 @@ func sayTo(out io.Writer) func(format string, args ...any) {
 	return func(format string, args ...any) { _, _ = fmt.Fprintf(out, format+"\n", args...) }
 }
 
-// tellMetadata says which state the database has now. remark goes on with the sentence.
-func (report *RestoreReport) tellMetadata(cluster uuid.UUID, of time.Time, remark string) {
+// addMetadata says which state the database has now. remark goes on with the sentence.
+func (report *Report) addMetadata(cluster uuid.UUID, of time.Time, remark string) {
 	report.Cluster = cluster
 	report.MetadataOf = of.UTC()
 	report.say("metadata of %s as of %s%s", cluster, textfmt.UTC(of), remark)
 }
 
-// tellDifferences says in what the bucket and the restored metadata have differed.
-func (report *RestoreReport) tellDifferences(d backup.Differences) {
+// addDifferences says in what the bucket and the restored metadata have differed.
+func (report *Report) addDifferences(d backup.Differences) {
 	report.Adopted = len(d.Adopted)
 	report.Unknown = len(d.Unknown)
 	report.Missing = len(d.Missing)
@@ -105,9 +105,9 @@ func (report *RestoreReport) tellDifferences(d backup.Differences) {
 	}
 }
 
-// tellHoles names the offsets of each partition that the bucket lacks before its newest segment,
+// addHoles names the offsets of each partition that the bucket lacks before its newest segment,
 // and the groups that had not read them yet.
-func (report *RestoreReport) tellHoles(ctx context.Context, store *postgres.Store, d backup.Differences) error {
+func (report *Report) addHoles(ctx context.Context, store *postgres.Store, d backup.Differences) error {
 	// The checkpoint itself may have a hole, where uploads have passed a damaged segment.
 	holes, err := store.Holes(ctx, d.Missing)
 	if err != nil {
@@ -115,7 +115,7 @@ func (report *RestoreReport) tellHoles(ctx context.Context, store *postgres.Stor
 	}
 
 	for _, h := range holes {
-		shown := ShownHole{h.Topic, h.Partition, h.From, h.To, h.InCopy, []string{}}
+		shown := Hole{h.Topic, h.Partition, h.From, h.To, h.InCopy, []string{}}
 		report.say("%s-%d: offsets %s are not in the bucket", h.Topic, h.Partition, textfmt.OffsetRange(h.From, h.To))
 		if h.InCopy {
 			report.say("  it is compacted, and the rest of its copy is kept: unless a broker's disk has the log, " +
@@ -130,9 +130,9 @@ func (report *RestoreReport) tellHoles(ctx context.Context, store *postgres.Stor
 	return nil
 }
 
-// tellRemnants says where each partition ends if no disk has more of it. Nobody knows how many
+// addRemnants says where each partition ends if no disk has more of it. Nobody knows how many
 // records came later.
-func (report *RestoreReport) tellRemnants(ctx context.Context, store *postgres.Store) error {
+func (report *Report) addRemnants(ctx context.Context, store *postgres.Store) error {
 	all, err := store.Remnants(ctx)
 	if err != nil || len(all) == 0 {
 		return err
@@ -152,7 +152,7 @@ func (report *RestoreReport) tellRemnants(ctx context.Context, store *postgres.S
 			lost += ": those after " + textfmt.UTC(time.UnixMilli(r.Newest))
 		}
 		fmt.Fprintf(table, "%s\t%d\t%s\t%s\n", r.Topic, r.Partition, back, lost)
-		report.Remnants = append(report.Remnants, shownRemnant{r.Topic, r.Partition, r.Start, r.End,
+		report.Remnants = append(report.Remnants, remnant{r.Topic, r.Partition, r.Start, r.End,
 			nilIfNegative(r.Newest)})
 	}
 	if err := table.Flush(); err != nil {
@@ -162,11 +162,11 @@ func (report *RestoreReport) tellRemnants(ctx context.Context, store *postgres.S
 	return nil
 }
 
-// tellSetBack names the groups that had read records which are lost now.
-func (report *RestoreReport) tellSetBack(all []postgres.SetBack) {
+// addSetBack names the groups that had read records which are lost now.
+func (report *Report) addSetBack(all []postgres.SetBack) {
 	for _, b := range all {
 		report.say("group %q had read %s-%d up to offset %d, and goes on from %d: %d records are not in the bucket",
 			b.Group, b.Topic, b.Partition, b.From, b.To, b.From-b.To)
-		report.SetBack = append(report.SetBack, ShownLostRead(b))
+		report.SetBack = append(report.SetBack, LostRead(b))
 	}
 }

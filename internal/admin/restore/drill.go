@@ -1,0 +1,94 @@
+package restore
+
+import (
+	"cmp"
+	"context"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"varve/backup"
+	"varve/internal/admin"
+	"varve/internal/admin/health"
+	"varve/internal/buckets"
+	"varve/internal/configfile"
+	"varve/internal/kafkaops"
+	"varve/internal/textfmt"
+	"varve/metadata"
+	"varve/metadata/postgres"
+)
+
+// Drill tries a restore in a schema of its own beside the live database, and reports what a real
+// one would take and lose. Brokers may run. connect returns a client of them, which Drill closes.
+func Drill(ctx context.Context, o Options, connect func(context.Context) (*kgo.Client, error)) (*DrillReport, error) {
+	say := sayTo(o.Progress)
+	live, err := postgres.Open(ctx, postgres.Config{URL: o.MetadataURL, Logger: o.Log})
+	if err != nil {
+		return nil, configfile.WrapMetadataError(err)
+	}
+	defer live.Close()
+
+	// The drill takes the present time from Postgres, and not from this machine's clock.
+	sessions, err := live.Sessions(ctx)
+	if err != nil {
+		return nil, err
+	}
+
+	drill := backup.Drill{Bucket: o.Bucket, Live: live, Scratch: admin.ScratchBeside(o.MetadataURL, o.Log),
+		Until: o.Until, Logger: o.Log}
+	drill.LogEnds = func(ctx context.Context) map[metadata.TopicPartition]int64 {
+		ends, err := logEnds(ctx, connect)
+		if err != nil {
+			say("not all leaders say where their logs end, so the loss may be greater: %s",
+				textfmt.Printable(err.Error()))
+		}
+		return ends
+	}
+	var differences []difference
+	drill.Compare = func(live, restored *metadata.Image) { differences = compareImages(live, restored) }
+	out, err := drill.Run(ctx, sessions.Now)
+
+	// What a drill has found before it failed is said, too.
+	for _, finding := range out.Findings {
+		say("%s", textfmt.Printable(finding))
+	}
+	if err != nil {
+		return nil, buckets.Explain(err)
+	}
+
+	say("a restore takes %s. It has the metadata as of %s, which is %s old, and %d segments that were uploaded since",
+		out.Took.Round(time.Millisecond), out.TakenAt.UTC().Format(time.RFC3339), out.Age.Round(time.Second),
+		out.Adopted)
+	say("%d segments were read as a sample\n", out.Read)
+	return reportDrill(out, differences), nil
+}
+
+// logEnds asks the brokers where their logs end. Beside an error it returns the ends that it has
+// learned.
+func logEnds(ctx context.Context,
+	connect func(context.Context) (*kgo.Client, error)) (map[metadata.TopicPartition]int64, error) {
+	ctx, cancel := context.WithTimeout(ctx, health.StatusTimeout)
+	defer cancel()
+	client, err := connect(ctx)
+	if err != nil {
+		return nil, err
+	}
+	defer client.Close()
+
+	// Leaders respond with the names of topics, and the drill knows them by their ids.
+	adm := kadm.NewClient(client)
+	topics, err := adm.ListTopicsWithInternal(ctx)
+	if err != nil || len(topics) == 0 {
+		return nil, err
+	}
+	listed, err := kafkaops.ListWithRetry(ctx, adm.ListEndOffsets, topics.Names()...)
+	ends := map[metadata.TopicPartition]int64{}
+	listed.Each(func(end kadm.ListedOffset) {
+		if end.Err == nil {
+			ends[metadata.TopicPartition{TopicID: metadata.TopicID(topics[end.Topic].ID),
+				Partition: end.Partition}] = end.Offset
+		}
+	})
+	return ends, cmp.Or(err, listed.Error())
+}

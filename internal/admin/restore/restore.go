@@ -1,0 +1,205 @@
+// Package restore brings a cluster's metadata back from its bucket, and tries that in a drill. It
+// needs no broker, only the bucket and a database.
+package restore
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"log/slog"
+	"time"
+
+	"github.com/google/uuid"
+
+	"varve/backup"
+	"varve/coordinator/txn"
+	"varve/internal/buckets"
+	"varve/internal/configfile"
+	"varve/metadata/postgres"
+	"varve/tiering"
+)
+
+// Options say what is restored, and where to.
+type Options struct {
+	Bucket      tiering.Bucket
+	MetadataURL string
+	// Until chooses the newest backup that is not later. Zero: the newest of all.
+	Until time.Time
+	// DisksLost says that no broker has its log directories any more.
+	DisksLost bool
+	// Join says that the database has a backup of Postgres, and is not empty.
+	Join bool
+
+	Progress io.Writer // gets a line for people at each step
+	Log      *slog.Logger
+}
+
+// Run takes the bucket over and fills the database. Brokers refuse that database until Run has
+// succeeded. After an error it may be repeated.
+func Run(ctx context.Context, o Options) (*Report, error) {
+	// A restore empties what an earlier one has left, so two must not work in one database.
+	began := time.Now()
+	locked, unlock, err := postgres.LockRestore(ctx, o.MetadataURL)
+	if err != nil {
+		return nil, configfile.WrapMetadataError(err)
+	}
+	defer unlock()
+
+	report := newReport(o.Progress)
+	if err := o.restore(locked, report); err != nil {
+		if locked.Err() != nil {
+			return nil, mayBeRepeated(context.Cause(locked))
+		}
+		return nil, err
+	}
+
+	took := time.Since(began).Round(time.Millisecond)
+	report.Seconds = took.Seconds()
+	report.say("restored in %s: start the brokers", took)
+	return report, nil
+}
+
+// restore is Run under the database's lock.
+func (o Options) restore(ctx context.Context, report *Report) error {
+	// All that can refuse the command comes first: a wrong URL must not stop a sound cluster.
+	cluster, err := o.prepare(ctx)
+	if isPostgresAway(err) {
+		return mayBeRepeated(configfile.WrapMetadataError(err))
+	}
+	if err != nil {
+		return buckets.Explain(err)
+	}
+
+	// The cluster may still run somewhere, with the database that it had. From here on it deletes
+	// nothing in the bucket. The new database is not the owner's either until all is done: a broker
+	// that began with half of it would take history for lost.
+	owner := tiering.Owner{Cluster: cluster, Restore: uuid.New()}
+	if err := tiering.TakeOver(ctx, o.Bucket, owner); err != nil {
+		return mayBeRepeated(buckets.Explain(err))
+	}
+	report.say("the bucket is taken over: brokers with another database may neither write nor delete there")
+
+	// The listing of the bucket needs no database, so it runs while Postgres is filled.
+	survey := backup.BeginSurvey(ctx, o.Bucket)
+	defer survey.Stop()
+
+	err = o.fill(ctx, report)
+	switch {
+	case isPostgresAway(err):
+		return mayBeRepeated(configfile.WrapMetadataError(err))
+	case err != nil:
+		return mayBeRepeated(buckets.Explain(err))
+	case report.Cluster != cluster:
+		return mayBeRepeated(fmt.Errorf("the newest backup was of cluster %s, and is of cluster %s now: stop the one "+
+			"that this bucket is not meant for", cluster, report.Cluster))
+	}
+
+	store, err := postgres.Open(ctx, postgres.Config{URL: o.MetadataURL, Logger: o.Log})
+	if err != nil {
+		return mayBeRepeated(configfile.WrapMetadataError(err))
+	}
+	defer store.Close()
+
+	differences, err := survey.Reconcile(ctx, store)
+	if err == nil {
+		err = o.finish(ctx, owner, store, differences, report)
+	}
+	if err != nil && !errors.Is(err, errOvertaken) {
+		return mayBeRepeated(buckets.Explain(err))
+	}
+	return err
+}
+
+func isPostgresAway(err error) bool {
+	_, away := errors.AsType[*postgres.UnavailableError](err)
+	return away
+}
+
+// mayBeRepeated adds the remedy to the error of a restore that has ended in the middle.
+func mayBeRepeated(err error) error { return fmt.Errorf("%w. Repeat the command", err) }
+
+// errOvertaken ends a restore that would make a database which brokers refuse.
+var errOvertaken = errors.New("another `varve restore` has taken the bucket over meanwhile, with another database: " +
+	"give the brokers that one")
+
+// prepare returns the cluster that is to be restored, or why the command has to be refused. It
+// makes the tables of the database, and changes nothing in the bucket.
+func (o Options) prepare(ctx context.Context) (uuid.UUID, error) {
+	if o.Join {
+		return o.prepareJoin(ctx)
+	}
+
+	// fill meets the damaged backups again, and names them.
+	c, err := backup.Choose(ctx, o.Bucket, o.Until, slog.New(slog.DiscardHandler))
+	if err != nil {
+		return uuid.Nil, err
+	}
+	return c.ClusterID, postgres.Refill{URL: o.MetadataURL, Logger: o.Log}.Prepare(ctx, c.Schema)
+}
+
+// fill gives the database the newest state of the metadata, and notes that in report. It
+// chooses the backup again, for the old cluster may have written one since prepare.
+func (o Options) fill(ctx context.Context, report *Report) error {
+	if o.Join {
+		return o.join(ctx, report)
+	}
+
+	c, err := backup.Rebuild(ctx, o.Bucket, postgres.Refill{URL: o.MetadataURL, Logger: o.Log, Unfinished: true},
+		o.Until, o.Log)
+	if err != nil {
+		return err
+	}
+	report.addMetadata(c.ClusterID, c.TakenAt, "")
+	return nil
+}
+
+// finish tells what is missing, and opens the database to brokers.
+func (o Options) finish(ctx context.Context, owner tiering.Owner, store *postgres.Store,
+	d backup.Differences, report *Report) error {
+	report.addDifferences(d)
+	if err := report.addHoles(ctx, store, d); err != nil {
+		return err
+	}
+
+	if o.DisksLost {
+		if err := giveUpDisks(ctx, store, report); err != nil {
+			return err
+		}
+		if err := endCutTransactions(ctx, o.Bucket, store, d.Adopted, report); err != nil {
+			return err
+		}
+	}
+
+	if err := store.ReplaceTransactions(ctx, txn.Retire); err != nil {
+		return err
+	}
+
+	// Of two restores from one bucket, the one counts that has taken it over last.
+	var other *tiering.OwnerError
+	if err := buckets.CheckClaim(ctx, o.Bucket, owner); errors.As(err, &other) {
+		return errOvertaken
+	} else if err != nil {
+		return err
+	}
+	return store.EndRestore(ctx, owner.Restore)
+}
+
+// giveUpDisks has all partitions and groups go on from what the bucket has.
+func giveUpDisks(ctx context.Context, store *postgres.Store, report *Report) error {
+	if err := store.GiveUpDisks(ctx); err != nil {
+		return err
+	}
+	if err := report.addRemnants(ctx, store); err != nil {
+		return err
+	}
+
+	// Groups may have read records that only the disks had. Their clients would ask for offsets
+	// that do not exist any more.
+	back, err := store.SetBackOffsets(ctx)
+	if err != nil {
+		return err
+	}
+	report.addSetBack(back)
+	return nil
+}
