@@ -70,7 +70,7 @@ var bans = []ban{
 		"this broker's membership has one user, which gives other packages an image or a function"},
 	{[]string{"net", "net/http"}, []string{"server", "cmd", "replica/transport", "metadata/postgres",
 		"internal/pgserver", "tiering/s3", "tiering/minio", "security", "console",
-		"internal/cli", "internal/broker", "internal/httpapi", "internal/buckets"}, true,
+		"internal/cli", "internal/broker", "internal/httpapi", "internal/buckets", "internal/admin/verify"}, true,
 		"connections belong to the server and the transport, which bound, time out and close them"},
 	{[]string{"log"}, nil, false,
 		"the standard logger is global and has no levels; rooms get a *slog.Logger"},
@@ -87,7 +87,7 @@ var fileCalls = set("Chmod", "Chown", "Chtimes", "Create", "CreateTemp", "Link",
 // pgserver keeps a private Postgres's directory; security reads certificates; audit appends to its
 // log, which others may move away.
 var fileRooms = []string{"internal/vfs", "tiering/file", "tiering/cache", "internal/pgserver", "security", "audit",
-	"cmd", "internal/cli", "internal/configfile"}
+	"cmd", "internal/cli", "internal/configfile", "internal/admin/verify"}
 
 const whyFiles = "files are touched through internal/vfs, so that tests can lose power, fill the disk and fail a " +
 	"sync at any operation; a bucket driver that keeps objects in files joins fileRooms in internal/archtest"

@@ -17,6 +17,8 @@ import (
 	"varve/cmd/varve/movein"
 	"varve/internal/admin"
 	"varve/internal/admin/health"
+	"varve/internal/admin/restore"
+	"varve/internal/admin/verify"
 	"varve/internal/broker"
 	"varve/internal/cli/apply"
 	"varve/internal/cli/bucket"
@@ -27,9 +29,7 @@ import (
 	"varve/internal/cli/doctor"
 	"varve/internal/cli/group"
 	"varve/internal/cli/profile"
-	"varve/internal/admin/restore"
 	securitycmd "varve/internal/cli/security"
-	"varve/internal/cli/tier"
 	"varve/internal/cli/topic"
 	"varve/internal/cli/version"
 )
@@ -70,7 +70,7 @@ var printedBy = map[string]any{
 	"security user delete":  []connect.Outcome{},
 	"security user list":    []securitycmd.ListedUser{},
 	"tier explain":          admin.TierReport{},
-	"tier verify":           tier.VerifiedTier{},
+	"tier verify":           verify.Summary{},
 	"topic add-partitions":  []connect.Outcome{},
 	"topic alter-config":    []connect.Outcome{},
 	"topic consume":         topic.ShownRecord{},

@@ -7,8 +7,8 @@ import (
 	"testing"
 
 	"varve/internal/admin/health"
+	"varve/internal/admin/verify"
 	"varve/internal/cli/cluster"
-	"varve/internal/cli/tier"
 	"varve/internal/textfmt"
 )
 
@@ -28,8 +28,8 @@ func TestClientsCannotWriteReports(t *testing.T) {
 	}
 
 	out.Reset()
-	v := tier.Verification{Out: &out}
-	if err := v.Note(tier.Result{Topic: "orders", Problem: forged}); err != nil {
+	v := verify.Verification{Options: verify.Options{Out: &out}}
+	if err := v.Note(verify.Result{Topic: "orders", Problem: forged}); err != nil {
 		t.Fatal(err)
 	}
 	if text := out.String(); strings.Count(text, "\n") != 1 || strings.Contains(text, "\x1b") {

@@ -13,7 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"varve/internal/cli/tier"
+	"varve/internal/admin/verify"
 	"varve/internal/test/testpg"
 	"varve/metadata"
 	"varve/metadata/postgres"
@@ -98,7 +98,7 @@ func checkRestorableDamage(o *operator, bucket string) {
 	}
 
 	lines, err := os.ReadFile(report)
-	for _, of := range []string{tier.OfDeletedTopic, tier.OfRemovedRecords} {
+	for _, of := range []string{verify.OfDeletedTopic, verify.OfRemovedRecords} {
 		if strings.Count(string(lines), `"restorable":"`+of+`"`) != 2 {
 			t.Errorf("%v, no two lines of %s in\n%s", err, of, lines)
 		}
@@ -112,7 +112,7 @@ func checkExpiry(t *testing.T, url string) {
 		t.Fatal(err)
 	}
 	defer store.Close()
-	v := &tier.Verification{Store: store, Undelete: time.Hour}
+	v := &verify.Verification{Store: store, Undelete: time.Hour}
 	topics, err := v.Subjects(t.Context(), &metadata.Image{}, nil)
 	if err != nil {
 		t.Fatal(err)
@@ -127,7 +127,7 @@ func checkExpiry(t *testing.T, url string) {
 		t.Fatal(err)
 	}
 
-	expire := func(of tier.Subject, row *metadata.RemoteSegment, statement string) {
+	expire := func(of verify.Subject, row *metadata.RemoteSegment, statement string) {
 		t.Helper()
 		before, _ := v.IsNeeded(t.Context(), of, row)
 		testpg.Exec(t, url, statement)
@@ -135,7 +135,7 @@ func checkExpiry(t *testing.T, url string) {
 			t.Errorf("%s: needed before %v, after %v, %v", statement, before, after, err)
 		}
 	}
-	records := tier.Subject{Topic: deleted.Topic, Restorable: tier.OfRemovedRecords}
+	records := verify.Subject{Topic: deleted.Topic, Restorable: verify.OfRemovedRecords}
 	expire(records, &removed[0].RemoteSegment,
 		`UPDATE remote_segment SET changed_at = now() - interval '2 hours' WHERE base_offset = 0`)
 	expire(records, &removed[1].RemoteSegment, `UPDATE remote_segment

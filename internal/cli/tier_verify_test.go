@@ -17,7 +17,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"varve/internal/cli/tier"
+	"varve/internal/admin/verify"
 	"varve/internal/test/testpg"
 	"varve/tiering/buckettest"
 )
@@ -47,13 +47,13 @@ func TestTierVerify(t *testing.T) {
 
 	t.Setenv("VARVE_BUCKET_URL", "file://"+bucket)
 	report := filepath.Join(t.TempDir(), "report")
-	verify := func(args ...string) (said string, err error) {
+	runVerify := func(args ...string) (said string, err error) {
 		t.Helper()
 		p := startProgram(t, append([]string{"tier", "verify", "flights", "--url", url}, args...)...)
 		err = p.end(t)
 		return p.said(), err
 	}
-	if said, err := verify("--report", report); err != nil || !strings.Contains(said, "verified 4 segments") {
+	if said, err := runVerify("--report", report); err != nil || !strings.Contains(said, "verified 4 segments") {
 		t.Fatalf("%v\n%s", err, said)
 	}
 
@@ -84,25 +84,25 @@ func TestTierVerify(t *testing.T) {
 	if err := os.Remove(objects[2]); err != nil {
 		t.Fatal(err)
 	}
-	said, err := verify()
+	said, err := runVerify()
 	if err == nil || !strings.Contains(said, "flights-0, offsets 1 to 1: ") ||
 		!strings.Contains(said, "flights-0, offsets 2 to 2: ") || !strings.Contains(said, "2 problems") ||
 		strings.Count(said, "(the leader replaces it if a replica has the records)") != 2 {
 		t.Errorf("%v\n%s", err, said)
 	}
 
-	var found tier.VerifiedTier
+	var found verify.Summary
 	err = printsJSON(t, &found, "tier", "verify", "flights", "--url", url)
 	if err == nil || found.Segments != 4 || len(found.Problems) != 2 || found.Problems[0].FirstOffset != 1 {
 		t.Errorf("as JSON: %+v: %v", found, err)
 	}
-	if said, err := verify("--report", report); err != nil || !strings.Contains(said, "verified 0 segments") {
+	if said, err := runVerify("--report", report); err != nil || !strings.Contains(said, "verified 0 segments") {
 		t.Errorf("what an earlier run has read: %v\n%s", err, said)
 	}
 
 	startProgram(t, "broker", "--config", filepath.Join(filepath.Dir(logDir), "varve.properties")).await(t, "ready ")
 	eventually(t, func() error {
-		said, err := verify()
+		said, err := runVerify()
 		if err != nil || !strings.Contains(said, " 0 problems") {
 			return fmt.Errorf("%v\n%s", err, said)
 		}
@@ -115,7 +115,7 @@ func TestTierVerify(t *testing.T) {
 // way, nor files of today, nor backups and the owner's mark, however old they are.
 func unknownObjects(t *testing.T, bucket, url string) {
 	t.Helper()
-	verify := func(want string, args ...string) (said string) {
+	runVerify := func(want string, args ...string) (said string) {
 		t.Helper()
 		p := startProgram(t, append([]string{"tier", "verify", "--url", url}, args...)...)
 		if err := p.end(t); err != nil || !regexp.MustCompile(want).MatchString(p.said()) {
@@ -142,7 +142,7 @@ func unknownObjects(t *testing.T, bucket, url string) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for i := range tier.VerifyPage { // a page of the listing, before all others
+	for i := range verify.PageSize { // a page of the listing, before all others
 		write(fmt.Sprintf("%s/0-fresh-%d", bucket, i), "")
 	}
 	testpg.Exec(t, url, `UPDATE remote_segment SET state = CASE base_offset WHEN 2 THEN 0 WHEN 3 THEN 3 ELSE 1 END`)
@@ -153,7 +153,7 @@ func unknownObjects(t *testing.T, bucket, url string) {
 	write(report, `{"topic":"flights","partition":0,"first_offset":0,"end_offset":1,"segment":"`+id+
 		`","object":"a.log","bytes":9,"checked_at":"2026-01-02T03:04:05Z"}`+"\n")
 
-	said := verify(`verified 1 segments .* 0 problems, 3 unknown objects with 0\.7 MB\n`, "--report", report)
+	said := runVerify(`verified 1 segments .* 0 problems, 3 unknown objects with 0\.7 MB\n`, "--report", report)
 	for _, want := range []string{`/0+3-0+4-\S+\.idx", \d+ bytes, 24h0m\d+s old: flights-0, offsets 3 to 3`,
 		`/0+3-0+4-\S+\.log", \d+ bytes, 24h0m\d+s old: flights-0, offsets 3 to 3`,
 		`"two\\nlines", 5 bytes, 24h0m\d+s old: no object of Varve`} {
@@ -170,14 +170,14 @@ func unknownObjects(t *testing.T, bucket, url string) {
 	if err := os.Rename(index, index+".old"); err != nil {
 		t.Fatal(err)
 	}
-	verify(`(?s)\.idx\.old".* no object of Varve\n.* old: [0-9a-f-]{36}-0, offsets 3 to 3\n.* 2 unknown`, "flights")
+	runVerify(`(?s)\.idx\.old".* no object of Varve\n.* old: [0-9a-f-]{36}-0, offsets 3 to 3\n.* 2 unknown`, "flights")
 	if err := os.Rename(index+".old", index); err != nil {
 		t.Fatal(err)
 	}
 
 	// That the objects were named does not mean that they were read.
 	testpg.Exec(t, url, `UPDATE remote_segment SET state = 1`)
-	verify(`verified 2 segments .* 0 problems, 1 unknown`, "--report", report)
+	runVerify(`verified 2 segments .* 0 problems, 1 unknown`, "--report", report)
 }
 
 // TestUnknownInAnothersBucket: to this cluster each object there is unknown, and none is named.

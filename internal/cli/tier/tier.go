@@ -4,8 +4,15 @@ package tier
 import (
 	"errors"
 	"fmt"
+	"io"
+	"time"
 
+	"github.com/schollz/progressbar/v3"
 	"github.com/spf13/cobra"
+
+	"varve/internal/admin/verify"
+	"varve/internal/cli/connect"
+	"varve/internal/cli/output"
 )
 
 func Command() *cobra.Command {
@@ -33,7 +40,10 @@ goes on where an earlier one was stopped, and reads sound segments no second tim
 Exit code 0: everything is there, and sound; 1: not, or it could not be read.`
 
 func tierVerifyCommand() *cobra.Command {
-	var v Verification
+	var source connect.PostgresFlags
+	var out output.Format
+	var maxRate int
+	var report string
 	cmd := &cobra.Command{
 		Use:   "verify [TOPIC...]",
 		Short: "Read the history of topics in the bucket, and say what is damaged or missing",
@@ -41,18 +51,27 @@ func tierVerifyCommand() *cobra.Command {
 		Example: `  varve tier verify --config /etc/varve/varve.yaml
   varve tier verify payments orders --max-rate 100 --report verified.jsonl --config /etc/varve/varve.yaml`,
 		RunE: func(cmd *cobra.Command, topics []string) error {
-			if v.rate < 0 {
+			if maxRate < 0 {
 				return errors.New("--max-rate is a number of MB per second, or 0 for as fast as it goes")
 			}
-			if err := v.output.Check(); err != nil {
+			if err := out.Check(); err != nil {
 				return err
 			}
 
-			v.hasRate = cmd.Flags().Changed("max-rate")
-			v.Out = v.output.Sentences(cmd)
-			problems, err := v.run(cmd.Context(), topics)
-			if err == nil && v.output.IsForPrograms() {
-				err = v.output.Print(cmd.OutOrStdout(), v.summary())
+			cfg, err := source.Settings(cmd.Context())
+			if err != nil {
+				return err
+			}
+
+			o := verify.Options{Settings: cfg, Topics: topics, Report: report, KeepFindings: out.IsForPrograms(),
+				Out:         out.Sentences(cmd),
+				NewProgress: func(bytes int64) verify.Progress { return newBytesBar(cmd.ErrOrStderr(), bytes) }}
+			if cmd.Flags().Changed("max-rate") {
+				o.MaxRate = &maxRate
+			}
+			summary, problems, err := verify.Run(cmd.Context(), o)
+			if err == nil && out.IsForPrograms() {
+				err = out.Print(cmd.OutOrStdout(), summary)
 			}
 			if err == nil && problems > 0 {
 				err = fmt.Errorf("%d problems: docs/runbooks.md says what to do about an object that the bucket has "+
@@ -62,11 +81,18 @@ func tierVerifyCommand() *cobra.Command {
 		},
 	}
 
-	v.AddFlags(cmd)
-	v.output.AddFlag(cmd)
+	source.AddFlags(cmd)
+	out.AddFlag(cmd)
 	flags := cmd.Flags()
-	flags.IntVar(&v.rate, "max-rate", 0, fmt.Sprintf("most MB per second that are read; 0: as fast as it goes "+
-		"(default %d, and %d from a store on this machine)", usualRate, localRate))
-	flags.StringVar(&v.report, "report", "", "file that gets a line of JSON for each segment and unknown object")
+	flags.IntVar(&maxRate, "max-rate", 0, fmt.Sprintf("most MB per second that are read; 0: as fast as it goes "+
+		"(default %d, and %d from a store on this machine)", verify.UsualRate, verify.LocalRate))
+	flags.StringVar(&report, "report", "", "file that gets a line of JSON for each segment and unknown object")
 	return cmd
+}
+
+// newBytesBar returns a progress bar for a number of bytes. It shows only on a terminal.
+func newBytesBar(out io.Writer, total int64) *progressbar.ProgressBar {
+	return progressbar.NewOptions64(total, progressbar.OptionSetWriter(out), progressbar.OptionShowBytes(true),
+		progressbar.OptionThrottle(100*time.Millisecond), progressbar.OptionClearOnFinish(),
+		progressbar.OptionSetVisibility(output.IsTerminal(out)))
 }

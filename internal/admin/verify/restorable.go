@@ -1,4 +1,4 @@
-package tier
+package verify
 
 import (
 	"context"
@@ -9,7 +9,7 @@ import (
 	"varve/metadata"
 )
 
-// What the records of a verdict are, if no client can read them before a restore.
+// What the records of a result are, if no client can read them before a restore.
 const (
 	OfDeletedTopic   = "deleted topic"
 	OfRemovedRecords = "removed records"
@@ -142,15 +142,15 @@ func (v *Verification) repairOutcome(ctx context.Context, t Subject, row *metada
 	if t.Restorable == OfRemovedRecords {
 		return "nothing replaces it"
 	}
-	outcome := v.tell(ctx, row, problem)
+	outcome := v.reportDamage(ctx, row, problem)
 	if t.Restorable == OfDeletedTopic && outcome != "" {
 		return "once the topic is restored: " + outcome
 	}
 	return outcome
 }
 
-// tellRestorable says how many of the verified segments wait for a restore.
-func (v *Verification) tellRestorable() error {
+// printRestorable says how many of the verified segments wait for a restore.
+func (v *Verification) printRestorable() error {
 	topics := v.restorable[OfDeletedTopic]
 	records := v.restorable[OfRemovedRecords]
 	if topics+records == 0 {

@@ -1,4 +1,6 @@
-package tier
+// Package verify reads the history of topics in the bucket, and reports what is damaged, missing or
+// unknown.
+package verify
 
 import (
 	"bufio"
@@ -11,13 +13,10 @@ import (
 	"time"
 
 	"github.com/google/uuid"
-	"github.com/schollz/progressbar/v3"
 	"golang.org/x/time/rate"
 
 	"varve/internal/admin"
 	"varve/internal/buckets"
-	"varve/internal/cli/connect"
-	"varve/internal/cli/output"
 	"varve/internal/config"
 	"varve/internal/configfile"
 	"varve/internal/textfmt"
@@ -26,24 +25,51 @@ import (
 	"varve/tiering"
 )
 
-// VerifyPage is how many segments, or objects, are listed at a time.
-const VerifyPage = 1000
+// PageSize is how many segments, or objects, are listed at a time.
+const PageSize = 1000
 
-// A Verification is one run of varve tier verify.
+// Options say what is verified, and how.
+type Options struct {
+	Settings *config.Broker // where Postgres and the bucket are
+	Topics   []string       // none: all
+	// MaxRate is in MB per second. 0: no limit; nil: UsualRate or LocalRate.
+	MaxRate *int
+	// Report is the path of a file with a Result on each line, from which a later run resumes.
+	// Empty: none.
+	Report string
+	// KeepFindings has the Summary list the problems and unknown objects, which may be millions.
+	KeepFindings bool
+
+	Out io.Writer // gets lines for people
+	// NewProgress is called once, with about the number of bytes to read.
+	NewProgress func(bytes int64) Progress
+}
+
+// A Progress shows how many bytes are verified.
+type Progress interface {
+	Add64(bytes int64) error
+	Finish() error
+}
+
+// Run verifies topics, and returns the number of problems beside the summary. An error says that it
+// could not tell.
+func Run(ctx context.Context, o Options) (summary Summary, problems int, err error) {
+	v := Verification{Options: o}
+	problems, err = v.run(ctx, o.Topics)
+	return v.summary(), problems, err
+}
+
+// A Verification is the state of one Run.
 type Verification struct {
-	connect.PostgresFlags
-	rate    int    // MB per second, 0: no limit
-	hasRate bool   // whether --max-rate was given
-	report  string // path, empty: none
-	output  output.Format
-	Out     io.Writer // for people
+	Options
 
 	bucket   tiering.Bucket
 	Store    *postgres.Store
 	limit    *rate.Limiter
 	log      *os.File // the report; nil: none
 	sound    map[uuid.UUID]bool
-	bar      *progressbar.ProgressBar
+	bar      Progress
+	total    int64 // bytes to read
 	segments int
 	bytes    int64
 	problems int
@@ -54,11 +80,11 @@ type Verification struct {
 
 	unknown      int // objects
 	unknownBytes int64
-	findings     []Result // problems and unknown objects, kept only for JSON and YAML
+	findings     []Result // problems and unknown objects, with KeepFindings
 }
 
-// A VerifiedTier is what programs get of a run.
-type VerifiedTier struct {
+// A Summary is what programs get of a run.
+type Summary struct {
 	Segments int      `json:"segments"` // that this run has read
 	Bytes    int64    `json:"bytes"`
 	Problems []Result `json:"problems"`
@@ -66,8 +92,8 @@ type VerifiedTier struct {
 }
 
 // summary returns what the run has found.
-func (v *Verification) summary() VerifiedTier {
-	all := VerifiedTier{Segments: v.segments, Bytes: v.bytes, Problems: []Result{}, Unknown: []Result{}}
+func (v *Verification) summary() Summary {
+	all := Summary{Segments: v.segments, Bytes: v.bytes, Problems: []Result{}, Unknown: []Result{}}
 	for _, found := range v.findings {
 		if found.Unknown {
 			all.Unknown = append(all.Unknown, found)
@@ -98,10 +124,7 @@ type Result struct {
 
 // run verifies topics, all if there are none, and returns how many problems it has found.
 func (v *Verification) run(ctx context.Context, names []string) (problems int, err error) {
-	cfg, err := v.Settings(ctx)
-	if err != nil {
-		return 0, err
-	}
+	cfg := v.Settings
 	if cfg.BucketURL == "" {
 		return 0, errors.New("varve.bucket.url is not set: give --config FILE, or VARVE_BUCKET_URL")
 	}
@@ -142,7 +165,7 @@ func (v *Verification) run(ctx context.Context, names []string) (problems int, e
 	}
 
 	_ = v.bar.Finish() // it only draws
-	if err := v.tellRestorable(); err != nil {
+	if err := v.printRestorable(); err != nil {
 		return v.problems, err
 	}
 
@@ -162,8 +185,8 @@ func (v *Verification) run(ctx context.Context, names []string) (problems int, e
 
 // setRate sets the limit for the reads. If the default makes the run long, it says so.
 func (v *Verification) setRate(ctx context.Context, bucketURL string) error {
-	if v.hasRate {
-		v.limit = newLimiter(v.rate)
+	if v.MaxRate != nil {
+		v.limit = newLimiter(*v.MaxRate)
 		return nil
 	}
 
@@ -171,19 +194,19 @@ func (v *Verification) setRate(ctx context.Context, bucketURL string) error {
 	if err != nil {
 		return err
 	}
-	pace := defaultRate(ctx, bucket)
-	v.limit = newLimiter(pace)
-	_, err = io.WriteString(v.Out, rateNotice(v.bar.GetMax64(), pace))
+	megabytes := defaultRate(ctx, bucket)
+	v.limit = newLimiter(megabytes)
+	_, err = io.WriteString(v.Out, rateNotice(v.total, megabytes))
 	return err
 }
 
 // openReport opens the report, and reads which segments an earlier run has found to be sound.
 func (v *Verification) openReport() (err error) {
 	v.sound = map[uuid.UUID]bool{}
-	if v.report == "" {
+	if v.Report == "" {
 		return nil
 	}
-	if v.log, err = os.OpenFile(v.report, os.O_RDWR|os.O_CREATE|os.O_APPEND, 0o644); err != nil {
+	if v.log, err = os.OpenFile(v.Report, os.O_RDWR|os.O_CREATE|os.O_APPEND, 0o644); err != nil {
 		return err
 	}
 
@@ -196,7 +219,7 @@ func (v *Verification) openReport() (err error) {
 			continue
 		}
 
-		// A damaged segment is read again, because somebody may have mended it since.
+		// A damaged segment is read again, because somebody may have repaired it since.
 		v.sound[known.Segment] = known.Problem == ""
 	}
 
@@ -221,8 +244,8 @@ func (v *Verification) find(ctx context.Context, cfg *config.Broker, names []str
 	if err != nil {
 		return nil, err
 	}
-	all, err := v.bytesOf(ctx, topics)
-	v.bar = admin.NewBytesBar(all)
+	v.total, err = v.bytesOf(ctx, topics)
+	v.bar = v.NewProgress(v.total)
 	return topics, err
 }
 
@@ -230,7 +253,7 @@ func (v *Verification) find(ctx context.Context, cfg *config.Broker, names []str
 func (v *Verification) partition(ctx context.Context, t Subject, p *metadata.Partition) error {
 	next := p.LogStartOffset
 	for {
-		rows, err := v.Store.LiveSegments(ctx, p.TopicPartition, next, VerifyPage)
+		rows, err := v.Store.LiveSegments(ctx, p.TopicPartition, next, PageSize)
 		if err != nil {
 			return err
 		}
@@ -250,7 +273,7 @@ func (v *Verification) partition(ctx context.Context, t Subject, p *metadata.Par
 				return err
 			}
 		}
-		if len(rows) < VerifyPage {
+		if len(rows) < PageSize {
 			return nil
 		}
 	}
@@ -312,9 +335,9 @@ func (v *Verification) segment(ctx context.Context, t Subject, row *metadata.Rem
 	return v.Note(found)
 }
 
-// tell tells the brokers that a segment is damaged, and returns what comes of it. It is empty if
+// reportDamage tells the brokers that a segment is damaged, and returns what comes of it. It is empty if
 // the store only refuses to give the segment out.
-func (v *Verification) tell(ctx context.Context, row *metadata.RemoteSegment, problem error) string {
+func (v *Verification) reportDamage(ctx context.Context, row *metadata.RemoteSegment, problem error) string {
 	if !tiering.Damaged(ctx, v.bucket, row, problem) {
 		return ""
 	}
@@ -328,7 +351,7 @@ func (v *Verification) tell(ctx context.Context, row *metadata.RemoteSegment, pr
 	return "the leader replaces it if a replica has the records"
 }
 
-// Note writes a verdict to the report, and tells of a problem.
+// Note writes a result to the report, and tells of a problem.
 func (v *Verification) Note(found Result) error {
 	if found.Problem != "" {
 		v.problems++
@@ -350,10 +373,10 @@ func (v *Verification) Note(found Result) error {
 	return v.write(found)
 }
 
-// write writes a verdict to the report, if there is one, and keeps it if the summary needs it.
+// write writes a result to the report, if there is one, and keeps it if the summary needs it.
 func (v *Verification) write(found Result) error {
 	found.CheckedAt = time.Now().UTC()
-	if v.output.IsForPrograms() && (found.Problem != "" || found.Unknown) {
+	if v.KeepFindings && (found.Problem != "" || found.Unknown) {
 		v.findings = append(v.findings, found)
 	}
 

@@ -1,4 +1,4 @@
-package tier
+package verify
 
 import (
 	"context"
@@ -51,7 +51,7 @@ func (v *Verification) findUnknownBelow(ctx context.Context, prefix string, now 
 		var page []tiering.ObjectInfo
 		err := v.bucket.List(ctx, prefix, after, func(o tiering.ObjectInfo) bool {
 			page = append(page, o)
-			return len(page) < VerifyPage
+			return len(page) < PageSize
 		})
 		if err != nil {
 			return err
@@ -60,7 +60,7 @@ func (v *Verification) findUnknownBelow(ctx context.Context, prefix string, now 
 		if err := v.findUnknownAmong(ctx, page, now); err != nil {
 			return err
 		}
-		if len(page) < VerifyPage {
+		if len(page) < PageSize {
 			return nil
 		}
 		after = page[len(page)-1].Key

@@ -1,4 +1,4 @@
-package tier
+package verify
 
 import (
 	"net"
@@ -6,24 +6,24 @@ import (
 	"testing"
 )
 
-// TestThePaceOfVerify: a store on this machine is read slowly, under each name that it may have.
-func TestThePaceOfVerify(t *testing.T) {
+// TestTheRateOfVerify: a store on this machine is read slowly, under each name that it may have.
+func TestTheRateOfVerify(t *testing.T) {
 	t.Setenv("AWS_ENDPOINT_URL", "")
 	t.Setenv("AWS_ENDPOINT_URL_S3", "")
 	paces := map[string]int{
-		"file:///var/lib/varve/bucket":               localRate,
-		"minio://varve?endpoint=127.0.0.1:9000":      localRate,
-		"s3://varve?endpoint=http://localhost:9000":  localRate,
-		"s3://varve?endpoint=https://[::1]:9000":     localRate,
-		"s3://varve?endpoint=https://203.0.113.7:90": usualRate,
-		"s3://varve?region=eu-central-1":             usualRate,
+		"file:///var/lib/varve/bucket":               LocalRate,
+		"minio://varve?endpoint=127.0.0.1:9000":      LocalRate,
+		"s3://varve?endpoint=http://localhost:9000":  LocalRate,
+		"s3://varve?endpoint=https://[::1]:9000":     LocalRate,
+		"s3://varve?endpoint=https://203.0.113.7:90": UsualRate,
+		"s3://varve?region=eu-central-1":             UsualRate,
 	}
 	own, err := net.InterfaceAddrs()
 	if err != nil {
 		t.Fatal(err)
 	}
 	for _, a := range own {
-		paces["minio://varve?endpoint="+net.JoinHostPort(a.(*net.IPNet).IP.String(), "9000")] = localRate
+		paces["minio://varve?endpoint="+net.JoinHostPort(a.(*net.IPNet).IP.String(), "9000")] = LocalRate
 	}
 
 	for text, want := range paces {
@@ -37,17 +37,17 @@ func TestThePaceOfVerify(t *testing.T) {
 	}
 
 	t.Setenv("AWS_ENDPOINT_URL", "http://127.0.0.1:9000")
-	if got := defaultRate(t.Context(), &url.URL{Scheme: "s3", Host: "varve"}); got != localRate {
+	if got := defaultRate(t.Context(), &url.URL{Scheme: "s3", Host: "varve"}); got != LocalRate {
 		t.Errorf("the endpoint of the environment is read at %d MB a second", got)
 	}
 }
 
 func TestALongVerifySaysHowLong(t *testing.T) {
-	if got := rateNotice(119e6, localRate); got != "" {
+	if got := rateNotice(119e6, LocalRate); got != "" {
 		t.Errorf("less than a minute: %q", got)
 	}
 	want := "36000.0 MB take up to 12m0s at 50 MB a second: --max-rate sets another pace\n"
-	if got := rateNotice(36e9, usualRate); got != want {
+	if got := rateNotice(36e9, UsualRate); got != want {
 		t.Errorf("%q, not %q", got, want)
 	}
 }

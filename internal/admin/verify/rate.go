@@ -1,4 +1,4 @@
-package tier
+package verify
 
 import (
 	"cmp"
@@ -17,25 +17,25 @@ import (
 
 // These are the paces of varve tier verify without --max-rate, in MB per second. A store on this
 // machine shares its cores with the command, and most likely with a broker. MinIO holds a core for
-// over a millisecond for each MiB. The local pace lets far fewer than one in a hundred produce
+// over a millisecond for each MiB. The local rate lets far fewer than one in a hundred produce
 // requests meet that (docs/benchmarks.md).
 const (
-	usualRate = 50
-	localRate = 2
+	UsualRate = 50
+	LocalRate = 2
 )
 
 // defaultRate returns the MB per second at which the bucket of this URL is verified.
 func defaultRate(ctx context.Context, bucket *url.URL) int {
 	if bucket.Scheme == "file" {
-		return localRate
+		return LocalRate
 	}
 
 	// A host that cannot be looked up counts as another machine. A proxy may still reach it.
 	addresses, _ := net.DefaultResolver.LookupNetIP(ctx, "ip", storeHost(bucket))
 	if slices.ContainsFunc(addresses, isOwnAddress) {
-		return localRate
+		return LocalRate
 	}
-	return usualRate
+	return UsualRate
 }
 
 // storeHost returns the host of the endpoint of a bucket. It is empty for AWS itself.
@@ -61,20 +61,20 @@ func isOwnAddress(address netip.Addr) bool {
 	})
 }
 
-// rateNotice returns a line that says how long so many bytes take at a default pace. It is empty if
+// rateNotice returns a line that says how long so many bytes take at a default rate. It is empty if
 // they take less than a minute.
-func rateNotice(bytes int64, pace int) string {
-	takes := time.Duration(bytes/int64(pace*1e6)) * time.Second
+func rateNotice(bytes int64, megabytes int) string {
+	takes := time.Duration(bytes/int64(megabytes*1e6)) * time.Second
 	if takes < time.Minute {
 		return ""
 	}
 
 	why := ""
-	if pace == localRate {
+	if megabytes == LocalRate {
 		why = ", which spares the producers of a broker beside the store on this machine"
 	}
 	return fmt.Sprintf("%.1f MB take up to %s at %d MB a second%s: --max-rate sets another pace\n", float64(bytes)/1e6,
-		takes, pace, why)
+		takes, megabytes, why)
 }
 
 // newLimiter returns a limit of so many MB per second. 0 is no limit.
