@@ -43,7 +43,7 @@ func NewTLS(cfg security.TLSConfig, listener string, log *slog.Logger) (*securit
 	}
 	return security.NewTLS(cfg, func(err error) {
 		log.Error("new certificate not taken", "listener", listener, "error", err,
-			"hint", "the old one stays in force until it expires: mend the file")
+			"hint", "the old one stays in force until it expires: fix the file")
 	})
 }
 

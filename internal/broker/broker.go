@@ -36,7 +36,7 @@ import (
 // sign off from the cluster.
 const leaveGrace = 5 * time.Second
 
-// A broker holds all rooms of one process, built from its settings.
+// A broker holds all components of one process, built from its settings.
 type broker struct {
 	cfg          *config.Broker
 	log          *slog.Logger
@@ -51,8 +51,8 @@ type broker struct {
 	partitions   *replica.Manager
 	groups       *group.Coordinator
 	transactions *txn.Coordinator
-	peers        *peers // for what is answered at once
-	slowPeers    *peers // for what may take long: answers come in the order of the requests
+	peers        *peers // for what returns at once
+	slowPeers    *peers // for what may take long: responses come in the order of the requests
 	tier         *tiering.Manager
 	reader       *tiering.Reader      // nil without a bucket
 	cache        *cache.Disk          // nil: none
@@ -111,7 +111,8 @@ func RunBroker(ctx context.Context, cfg *config.Broker, log *slog.Logger, reg pr
 	}
 	certificates := func() *config.Listener { return b.current().InterBroker }
 	// The image has the cluster's users by now.
-	web.View.Store(&httpapi.BrokerView{Access: b.access, Audit: b.audit, Certificates: certificates, Image: b.publisher.Image, Self: metadata.BrokerID(cfg.NodeID)})
+	web.View.Store(&httpapi.BrokerView{Access: b.access, Audit: b.audit, Certificates: certificates,
+		Image: b.publisher.Image, Self: metadata.BrokerID(cfg.NodeID)})
 	if err := b.openConsole(web); err != nil {
 		return err
 	}
@@ -155,7 +156,7 @@ func RunBroker(ctx context.Context, cfg *config.Broker, log *slog.Logger, reg pr
 	return errors.Join(endedBy(ctx), err)
 }
 
-// build makes all rooms. Nothing of it can be seen from outside but the listeners, which
+// build makes all components. Nothing of it can be seen from outside but the listeners, which
 // answer nobody yet.
 func (b *broker) build(ctx context.Context) (err error) {
 	if err := b.open(ctx); err != nil {
@@ -289,7 +290,7 @@ func (b *broker) close() error {
 		b.audit.Close()
 	}
 
-	// All rooms end before the logs are closed, which some of them use.
+	// All components end before the logs are closed, which some of them use.
 	if b.groups != nil {
 		b.groups.Close()
 	}
@@ -323,5 +324,5 @@ func (b *broker) close() error {
 	return errors.Join(errs...)
 }
 
-// logOf returns the logger of a room.
-func (b *broker) logOf(room logging.Name) *slog.Logger { return logging.ForRoom(b.log, room) }
+// logOf returns the logger of a component.
+func (b *broker) logOf(name logging.Name) *slog.Logger { return logging.ForRoom(b.log, name) }

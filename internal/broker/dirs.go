@@ -39,7 +39,7 @@ func (b *broker) openDirs() error {
 
 	for _, err := range broken {
 		b.log.Error("log directory failed", "error", err,
-			"hint", "replace or mount the disk, then restart the broker; replicas in it are copied anew, "+
+			"hint", "replace or mount the disk, then restart the broker; replicas in it are copied again, "+
 				"or are offline if they were the last")
 	}
 	return nil

@@ -16,7 +16,7 @@ import (
 // export registers the metrics of partitions, groups and disks. The function that it returns finds
 // out the lag of groups until ctx ends.
 func (b *broker) export(ctx context.Context) func() {
-	// On the connections of transactions, a long answer would hold up their markers.
+	// On the connections of transactions, a long response would hold up their markers.
 	self := metadata.BrokerID(b.cfg.NodeID)
 	others := transport.NewPeers(b.dialer, fmt.Sprintf("varve-%d-metrics", self), b.publisher.Image)
 	ask := func(ctx context.Context, to metadata.BrokerID, req kmsg.Request) (kmsg.Response, error) {

@@ -38,7 +38,7 @@ func (b *broker) sweepKept(ctx context.Context) {
 // dropUnneeded removes those logs of a directory whose topics are gone for good.
 func (b *broker) dropUnneeded(ctx context.Context, d *commitlog.Dir) error {
 	// The logs are listed before Postgres is asked: a topic that is deleted in between is not in
-	// the answer, and its log must not be taken for an old one.
+	// the response, and its log must not be taken for an old one.
 	logs := d.Kept()
 	if len(logs) == 0 || b.publisher.Refused() { // the right database may come back, and need them
 		return nil

@@ -27,7 +27,7 @@ type lateBucket struct {
 }
 
 // OpenSoon opens a bucket, and logs what it cannot do. If its object store cannot be reached, it
-// returns a lateBucket. Any other failure is an error, because only the operator can mend it.
+// returns a lateBucket. Any other failure is an error, because only the operator can fix it.
 func OpenSoon(ctx context.Context, log *slog.Logger,
 	open func(context.Context) (tiering.Bucket, error)) (tiering.Bucket, error) {
 	soon, cancel := context.WithTimeout(ctx, bucketTimeout)

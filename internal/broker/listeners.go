@@ -239,8 +239,8 @@ func (b *broker) checkWhoGetsIn(l *config.Listener, addr net.Addr) error {
 	return nil
 }
 
-// isUnprotected returns true if other machines reach a listener at ip, and their clients need neither
-// a login nor a certificate.
+// isUnprotected returns true if other machines reach a listener at ip, and their clients need
+// neither a login nor a certificate.
 func isUnprotected(l *config.Listener, ip net.IP) bool {
 	return !ip.IsLoopback() && !l.LogsIn() && !(l.Encrypted() && l.Value("ssl.client.auth") == "required")
 }

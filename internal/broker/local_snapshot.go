@@ -46,7 +46,7 @@ type snapshotFile struct{ dirs []*commitlog.Dir }
 func (n snapshotFile) Write(data []byte) error {
 	err := errNoDirs
 	for _, d := range n.dirs {
-		// A disk that does not answer would hold up the caller, which waits for this write.
+		// A disk that does not respond would hold up the caller, which waits for this write.
 		if d.Failure() != nil || d.Stuck() {
 			continue
 		}

@@ -26,7 +26,7 @@ type peers struct {
 
 var errStarting = errors.New("this broker is starting")
 
-// Ask sends a request to a broker, and returns the answer.
+// Ask sends a request to a broker, and returns the response.
 func (p *peers) Ask(ctx context.Context, broker metadata.BrokerID, req kmsg.Request) (kmsg.Response, error) {
 	if broker != p.self {
 		return p.others.Ask(ctx, broker, req)
@@ -45,7 +45,7 @@ func (b *broker) probe(ctx context.Context, other *metadata.Broker) membership.V
 	switch {
 	case errors.Is(err, syscall.ECONNREFUSED):
 		return membership.Dead
-	case errors.Is(err, transport.ErrNotLetIn): // the other broker has answered, if only with a refusal
+	case errors.Is(err, transport.ErrNotLetIn): // the other broker has responded, if only with a refusal
 		return membership.Alive
 	case err != nil:
 		return membership.Silent

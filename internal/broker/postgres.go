@@ -18,7 +18,7 @@ const (
 )
 
 // withPostgres calls f again and again until Postgres is there, so that brokers and their database
-// may start in any order. It returns at once an error that only the operator can mend, such as a
+// may start in any order. It returns at once an error that only the operator can fix, such as a
 // wrong password.
 func withPostgres(ctx context.Context, log *slog.Logger, f func() error) error {
 	var said time.Time
@@ -45,8 +45,8 @@ func withPostgres(ctx context.Context, log *slog.Logger, f func() error) error {
 	}
 }
 
-// UnlessCanceled returns err, with which a start failed. If ctx has ended meanwhile, that is the reason
-// for err. Then UnlessCanceled returns why ctx ended: nil if the process was told to end.
+// UnlessCanceled returns err, with which a start failed. If ctx has ended meanwhile, that is the
+// reason for err. Then UnlessCanceled returns why ctx ended: nil if the process was told to end.
 func UnlessCanceled(ctx context.Context, log *slog.Logger, err error) error {
 	if ctx.Err() == nil || err == nil {
 		return err

@@ -66,7 +66,7 @@ func (b *broker) sumRestorable(ctx context.Context) (ofTopics, ofRecords int64, 
 const CacheDir = "remote-log-index-cache"
 
 // requireNoBucket returns an error if the cluster has a bucket. A broker without it would take its
-// local logs for all there is. As a leader it would begin anew where the history has gone on.
+// local logs for all there is. As a leader it would begin again where the history has gone on.
 func requireNoBucket(ctx context.Context, store *postgres.Store, self metadata.BrokerID) error {
 	may, err := store.DoWithoutBucket(ctx, self)
 	if err == nil && !may {

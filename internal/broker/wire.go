@@ -52,7 +52,7 @@ func (b *broker) membership() (*membership.Node, error) {
 		Logger:  b.logOf(logging.Membership), Registerer: b.reg}), nil
 }
 
-// wire builds the tier and the rooms that follow the image.
+// wire builds the tier and the components that follow the image.
 func (b *broker) wire(ctx context.Context, node *membership.Node) error {
 	self := metadata.BrokerID(b.cfg.NodeID)
 	if err := b.wireTier(ctx, self, node); err != nil {
@@ -86,12 +86,12 @@ func (b *broker) wire(ctx context.Context, node *membership.Node) error {
 	b.wireGroups(node)
 	b.wireTransactions(node)
 
-	// Images come to the rooms only now that all of them exist.
+	// Images come to the components only now that all of them exist.
 	b.publisher.OnImage(func(im *metadata.Image) { b.applyImage(node, im) })
 	return nil
 }
 
-// applyImage brings all rooms that follow the metadata to what im says.
+// applyImage brings all components that follow the metadata to what im says.
 func (b *broker) applyImage(node *membership.Node, im *metadata.Image) {
 	// Another process has registered as this broker since. Both must not lead the same
 	// partitions.
@@ -164,7 +164,7 @@ func (b *broker) wireTransactions(node *membership.Node) {
 	})
 }
 
-// server builds the server, which hands the requests of clients and brokers to the rooms.
+// server builds the server, which hands the requests of clients and brokers to the components.
 func (b *broker) server(node *membership.Node) *server.Server {
 	// Without a bucket both interfaces have to be nil. A nil *Reader in one would make it another
 	// value than nil.

@@ -33,6 +33,7 @@ type CheckStep struct {
 	Err  error
 }
 
+// ErrNotGone says that a store still has an object that was deleted.
 var ErrNotGone = errors.New("the object is still there")
 
 // Check does with two small objects of its own all that Varve does with a bucket, and returns
@@ -118,7 +119,7 @@ const VersionsStay = "the bucket keeps versions: what Varve deletes stays there 
 	"rule ends noncurrent versions"
 
 // KeepsVersions returns true if b is known to keep versions of deleted objects. It returns false if
-// the credentials lack the right to ask that, which Varve does not need otherwise.
+// the credentials lack the permission to ask that, which Varve does not need otherwise.
 func KeepsVersions(ctx context.Context, b tiering.Bucket) bool {
 	v, ok := b.(tiering.Versioned)
 	if !ok {
@@ -129,7 +130,7 @@ func KeepsVersions(ctx context.Context, b tiering.Bucket) bool {
 }
 
 // Report checks the bucket and logs each step that fails. The broker goes on all the same: it
-// serves what it has, and somebody may mend the bucket meanwhile.
+// serves what it has, and somebody may fix the bucket meanwhile.
 func Report(ctx context.Context, log *slog.Logger, b tiering.Bucket) {
 	checking, cancel := context.WithTimeout(ctx, checkTimeout)
 	defer cancel()
@@ -151,7 +152,7 @@ func Report(ctx context.Context, log *slog.Logger, b tiering.Bucket) {
 	}
 }
 
-// A remedy says what to do when a store answers with one of some error codes.
+// A remedy says what to do when a store responds with one of some error codes.
 type remedy struct {
 	codes []string
 	do    string
@@ -209,29 +210,29 @@ func Explain(err error) error {
 		return fmt.Errorf("%w: %s", err, do)
 	}
 
-	var answer *tiering.Refusal
-	if !errors.As(err, &answer) {
+	var refusal *tiering.Refusal
+	if !errors.As(err, &refusal) {
 		return err
 	}
 
 	for _, r := range remedies {
-		if !slices.Contains(r.codes, answer.Code) {
+		if !slices.Contains(r.codes, refusal.Code) {
 			continue
 		}
-		if answer.Region != "" {
-			return fmt.Errorf("%w: %s", err, strings.Replace(r.do, "region=…", "region="+answer.Region, 1))
+		if refusal.Region != "" {
+			return fmt.Errorf("%w: %s", err, strings.Replace(r.do, "region=…", "region="+refusal.Region, 1))
 		}
 		return fmt.Errorf("%w: %s", err, r.do)
 	}
 
-	// The store's error code has no remedy of its own. The HTTP status still says that a right is
-	// missing, and the operation says which one.
+	// The store's error code has no remedy of its own. The HTTP status still says that a permission
+	// is missing, and the operation says which one.
 	const unauthorized, forbidden = 401, 403
 	var object *tiering.ObjectError
-	if (answer.Status == unauthorized || answer.Status == forbidden) && errors.As(err, &object) &&
+	if (refusal.Status == unauthorized || refusal.Status == forbidden) && errors.As(err, &object) &&
 		caller[object.Op] != "" {
-		return fmt.Errorf("%w: the credentials need the right %s, and those of the key if the bucket is encrypted "+
-			"with one (docs/object-stores.md)", err, caller[object.Op])
+		return fmt.Errorf("%w: the credentials need the permission %s, and those of the key if the bucket is "+
+			"encrypted with one (docs/object-stores.md)", err, caller[object.Op])
 	}
 	return err
 }

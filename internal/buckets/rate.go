@@ -14,6 +14,7 @@ type RateLimitedReader struct {
 	Limit *rate.Limiter
 }
 
+// Read implements io.Reader.
 func (p RateLimitedReader) Read(b []byte) (int, error) {
 	// WaitN fails for more bytes than a burst, so a single read takes no more.
 	if burst := p.Limit.Burst(); burst > 0 && len(b) > burst {

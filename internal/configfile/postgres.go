@@ -12,7 +12,8 @@ import (
 	"varve/internal/environ"
 )
 
-// WrapMetadataError adds varve.metadata.url to an error that does not name the setting that it is about.
+// WrapMetadataError adds varve.metadata.url to an error that does not name the setting that it is
+// about.
 func WrapMetadataError(err error) error {
 	const setting = "varve.metadata."
 	if strings.HasPrefix(err.Error(), setting) {

@@ -53,6 +53,7 @@ func ShellWord(text string) string {
 	return "'" + strings.ReplaceAll(Printable(text), "'", `'\''`) + "'"
 }
 
+// UTC returns a time as RFC 3339 in UTC, to the second.
 func UTC(t time.Time) string { return t.UTC().Format(time.RFC3339) }
 
 // OffsetRange names a range by its first and its last offset. end is one past the last one.

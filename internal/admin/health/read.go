@@ -53,12 +53,12 @@ func FromPostgres(ctx context.Context, cfg *config.Broker, store *postgres.Store
 // FromBrokers reads the state from the brokers that a client reaches.
 func FromBrokers(ctx context.Context, cl *kgo.Client) (State, error) {
 	admin := kadm.NewClient(cl)
-	told, err := admin.Metadata(ctx)
+	reported, err := admin.Metadata(ctx)
 	if err != nil {
 		return State{}, err
 	}
-	names := told.Topics.Names()
-	im := ImageFromMetadata(told)
+	names := reported.Topics.Names()
+	im := ImageFromMetadata(reported)
 	if err := addMinISR(ctx, admin, im, names); err != nil {
 		return State{}, err
 	}
@@ -68,25 +68,25 @@ func FromBrokers(ctx context.Context, cl *kgo.Client) (State, error) {
 		n, _ := strconv.Atoi(overrides["min.insync.replicas"])
 		return n
 	}
-	return State{Image: im, MinISR: minISR, ControllerLive: told.Controller >= 0,
+	return State{Image: im, MinISR: minISR, ControllerLive: reported.Controller >= 0,
 		Trouble: askForTrouble(ctx, cl, im.Brokers), transactions: askForTransactions(ctx, admin)}, nil
 }
 
 // ImageFromMetadata makes an image of what a broker tells clients.
-func ImageFromMetadata(told kadm.Metadata) *metadata.Image {
+func ImageFromMetadata(reported kadm.Metadata) *metadata.Image {
 	im := &metadata.Image{
 		Version:    -1, // brokers do not tell clients
-		Controller: metadata.BrokerID(told.Controller),
+		Controller: metadata.BrokerID(reported.Controller),
 		Brokers:    map[metadata.BrokerID]*metadata.Broker{},
 		Topics:     map[metadata.TopicID]*metadata.Topic{},
 	}
 	// Kafka writes the ids of clusters in this way. An id that is written otherwise is left out:
 	// the report only shows it.
-	if id, err := base64.RawURLEncoding.DecodeString(told.Cluster); err == nil {
+	if id, err := base64.RawURLEncoding.DecodeString(reported.Cluster); err == nil {
 		im.ClusterID, _ = uuid.FromBytes(id)
 	}
 
-	for _, b := range told.Brokers {
+	for _, b := range reported.Brokers {
 		rack := ""
 		if b.Rack != nil {
 			rack = *b.Rack
@@ -95,7 +95,7 @@ func ImageFromMetadata(told kadm.Metadata) *metadata.Image {
 		im.Brokers[id] = &metadata.Broker{ID: id, Host: b.Host, Port: b.Port, Rack: rack}
 	}
 
-	for _, t := range told.Topics {
+	for _, t := range reported.Topics {
 		topic := &metadata.Topic{ID: metadata.TopicID(t.ID), Name: t.Topic, Configs: map[string]string{}}
 		for _, p := range t.Partitions.Sorted() {
 			topic.Partitions = append(topic.Partitions, partitionFromMetadata(p))
@@ -115,7 +115,7 @@ func askForTrouble(ctx context.Context, cl *kgo.Client,
 	}
 	found.trouble = map[metadata.BrokerID]string{}
 
-	// A broker that is kept from Postgres may take troubleTimeout to answer. If they were asked
+	// A broker that is kept from Postgres may take troubleTimeout to respond. If they were asked
 	// one after the other, two of them would use up StatusTimeout.
 	var asking sync.WaitGroup
 	for id := range brokers {
@@ -133,7 +133,7 @@ func askForTrouble(ctx context.Context, cl *kgo.Client,
 
 // keptFromPostgres returns true if something keeps a broker from Postgres. To find out, it has the
 // broker check whether a topic could be made, for which the broker asks Postgres. The topic is not
-// made. It returns false for a broker that does not answer at all.
+// made. It returns false for a broker that does not respond at all.
 func keptFromPostgres(ctx context.Context, broker *kgo.Broker) bool {
 	topic := kmsg.NewCreateTopicsRequestTopic()
 	topic.Topic = "varve-cluster-status"
@@ -144,14 +144,14 @@ func keptFromPostgres(ctx context.Context, broker *kgo.Broker) bool {
 	req.ValidateOnly = true
 	req.TimeoutMillis = int32(troubleTimeout.Milliseconds())
 
-	answer, err := broker.Request(ctx, req)
+	response, err := broker.Request(ctx, req)
 	if err != nil {
 		return false
 	}
 
-	// A broker that cannot reach Postgres answers with one of these two codes. Other errors tell
+	// A broker that cannot reach Postgres responds with one of these two codes. Other errors tell
 	// nothing about Postgres.
-	for _, t := range answer.(*kmsg.CreateTopicsResponse).Topics {
+	for _, t := range response.(*kmsg.CreateTopicsResponse).Topics {
 		if err := kerr.ErrorForCode(t.ErrorCode); errors.Is(err, kerr.NotController) ||
 			errors.Is(err, kerr.RequestTimedOut) {
 			return true
@@ -160,9 +160,9 @@ func keptFromPostgres(ctx context.Context, broker *kgo.Broker) bool {
 	return false
 }
 
-// partitionFromMetadata makes a partition of what a broker tells clients. Clients do not hear of log
-// directories. So an offline replica gets the id of a directory that no broker has, and the report
-// says that its directory is not online.
+// partitionFromMetadata makes a partition of what a broker tells clients. Clients do not hear of
+// log directories. So an offline replica gets the id of a directory that no broker has, and the
+// report says that its directory is not online.
 func partitionFromMetadata(p kadm.PartitionDetail) *metadata.Partition {
 	out := &metadata.Partition{Leader: metadata.BrokerID(p.Leader), LeaderEpoch: p.LeaderEpoch}
 	out.TopicPartition.Partition = p.Partition

@@ -143,8 +143,8 @@ func countRoles(brokers map[metadata.BrokerID]*BrokerStatus, p *metadata.Partiti
 // SettledReplicas is how many replicas p has apart from those that a reassignment is adding.
 func SettledReplicas(p *metadata.Partition) int { return len(p.Replicas) - len(p.Adding) }
 
-// evaluatePartition counts one partition, and adds a finding to r if something is wrong with it. need
-// is how many replicas have to be in sync.
+// evaluatePartition counts one partition, and adds a finding to r if something is wrong with it.
+// need is how many replicas have to be in sync.
 func (r *Report) evaluatePartition(s State, topic string, p *metadata.Partition, need int) {
 	r.PartitionCount++
 	if len(p.Adding)+len(p.Removing) > 0 {

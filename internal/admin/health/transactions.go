@@ -23,7 +23,7 @@ type OpenTransaction struct {
 	// TransactionalID is empty if no coordinator has named the transaction. Then nobody will end
 	// it, unless CoordinatorsMissing is true.
 	TransactionalID string `json:"transactionalId,omitempty"`
-	// CoordinatorsMissing says that some coordinators did not answer. One of them may know the
+	// CoordinatorsMissing says that some coordinators did not respond. One of them may know the
 	// transaction.
 	CoordinatorsMissing bool `json:"coordinatorsMissing,omitempty"`
 	// Since is when the transaction began. If no coordinator knows that, it is when the producer
@@ -46,7 +46,7 @@ func (t OpenTransaction) String() string {
 }
 
 // askForTransactions returns the oldest open transaction of each partition, if it has been open for
-// long. Partitions whose brokers do not answer are left out: the rest of the report names these
+// long. Partitions whose brokers do not respond are left out: the rest of the report names these
 // brokers.
 func askForTransactions(ctx context.Context, admin *kadm.Client) []OpenTransaction {
 	suspects := heldBack(ctx, admin)
@@ -134,7 +134,7 @@ func oldestTransaction(producers kadm.DescribedProducers) (oldest kadm.Described
 }
 
 // coordinatedTransactions returns the transactions of producers that a coordinator will end, by the
-// producers' ids. complete is false if a coordinator did not answer.
+// producers' ids. complete is false if a coordinator did not respond.
 func coordinatedTransactions(ctx context.Context, admin transactionCoordinators,
 	producers []int64) (known map[int64]kadm.DescribedTransaction, complete bool) {
 	// A transaction that is decided stays open in a partition until its marker is there.

@@ -29,7 +29,8 @@ type difference struct {
 	Settings     []string `json:"settings"` // those that differ, or that only one side has
 }
 
-// resources has the settings of the resources of one kind, by their names. The values are only compared.
+// resources has the settings of the resources of one kind, by their names. The values are only
+// compared.
 type resources map[string]map[string]string
 
 // comparedKinds are the resources that a drill compares, in the order of its report.

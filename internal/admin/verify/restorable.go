@@ -136,9 +136,10 @@ func (v *Verification) isGap(ctx context.Context, t Subject, row *metadata.Remot
 	return needed || err != nil
 }
 
-// repairOutcome tells the brokers of a damaged segment if they can replace it, and returns what comes of
-// it.
-func (v *Verification) repairOutcome(ctx context.Context, t Subject, row *metadata.RemoteSegment, problem error) string {
+// repairOutcome tells the brokers of a damaged segment if they can replace it, and returns what
+// comes of it.
+func (v *Verification) repairOutcome(ctx context.Context, t Subject, row *metadata.RemoteSegment,
+	problem error) string {
 	if t.Restorable == OfRemovedRecords {
 		return "nothing replaces it"
 	}

@@ -116,7 +116,7 @@ type Result struct {
 	Object      string    `json:"object,omitempty"`
 	Bytes       int64     `json:"bytes,omitempty"`
 	Problem     string    `json:"problem,omitempty"` // empty: none
-	Healing     string    `json:"healing,omitempty"` // whether the brokers replace the segment
+	Repair      string    `json:"healing,omitempty"` // whether the brokers replace the segment
 	Unknown     bool      `json:"unknown,omitempty"` // without a topic, the object is none of Varve
 	Modified    time.Time `json:"modified,omitzero"` // of an unknown object
 	CheckedAt   time.Time `json:"checked_at"`
@@ -330,13 +330,13 @@ func (v *Verification) segment(ctx context.Context, t Subject, row *metadata.Rem
 		EndOffset: row.EndOffset, Restorable: t.Restorable, Segment: row.ID, Object: tiering.LogKey(row), Bytes: size}
 	if err != nil {
 		found.Problem = err.Error()
-		found.Healing = v.repairOutcome(ctx, t, row, err)
+		found.Repair = v.repairOutcome(ctx, t, row, err)
 	}
 	return v.Note(found)
 }
 
-// reportDamage tells the brokers that a segment is damaged, and returns what comes of it. It is empty if
-// the store only refuses to give the segment out.
+// reportDamage tells the brokers that a segment is damaged, and returns what comes of it. It is
+// empty if the store only refuses to give the segment out.
 func (v *Verification) reportDamage(ctx context.Context, row *metadata.RemoteSegment, problem error) string {
 	if !tiering.Damaged(ctx, v.bucket, row, problem) {
 		return ""
@@ -355,16 +355,16 @@ func (v *Verification) reportDamage(ctx context.Context, row *metadata.RemoteSeg
 func (v *Verification) Note(found Result) error {
 	if found.Problem != "" {
 		v.problems++
-		healing := ""
-		if found.Healing != "" {
-			healing = " (" + found.Healing + ")"
+		repair := ""
+		if found.Repair != "" {
+			repair = " (" + found.Repair + ")"
 		}
 		where := textfmt.OffsetRange(found.FirstOffset, found.EndOffset)
 		if found.Restorable != "" {
 			where += " (" + found.Restorable + ")"
 		}
 		_, err := fmt.Fprintf(v.Out, "%s-%d, offsets %s: %s%s\n", found.Topic, found.Partition, where,
-			textfmt.Printable(found.Problem), textfmt.Printable(healing))
+			textfmt.Printable(found.Problem), textfmt.Printable(repair))
 		if err != nil {
 			return err
 		}

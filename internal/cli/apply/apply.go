@@ -44,7 +44,7 @@ stops there. Run it again to go on: a second run changes nothing that is done.
 
 docs/cli.md has all fields.`
 
-// An applyOptions is one run of varve apply.
+// applyOptions are the flags and the state of varve apply.
 type applyOptions struct {
 	connect.ClientFlags
 	sure         output.Confirmation
@@ -63,6 +63,7 @@ type AppliedStep struct {
 	Error string `json:"error,omitempty"`
 }
 
+// Command returns varve apply.
 func Command() *cobra.Command {
 	var a applyOptions
 	cmd := &cobra.Command{

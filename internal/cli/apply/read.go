@@ -16,7 +16,7 @@ import (
 )
 
 // readCluster asks the brokers how the things are that a file names. It asks for nothing else, so a
-// file that has only topics needs only rights on these.
+// file that has only topics needs only permissions on these.
 func (a *applyOptions) readCluster(ctx context.Context, f *clusterfile.File) (*clusterfile.Cluster, error) {
 	ctx, cancel := context.WithTimeout(ctx, connect.RequestTimeout)
 	defer cancel()
@@ -69,7 +69,8 @@ func (a *applyOptions) readBrokerSettings(ctx context.Context) (map[string]strin
 	if err != nil {
 		return nil, err
 	}
-	return settingsFrom(found, kmsg.ConfigSourceDynamicDefaultBrokerConfig), kafkaops.WithMessage(found.Err, found.ErrMessage)
+	return settingsFrom(found, kmsg.ConfigSourceDynamicDefaultBrokerConfig),
+		kafkaops.WithMessage(found.Err, found.ErrMessage)
 }
 
 // readTopics returns those of the wanted topics that exist.

@@ -28,7 +28,7 @@ func (a *applyOptions) checkSteps(ctx context.Context, steps []clusterfile.Step)
 		}
 		err := a.take(ctx, step, true)
 
-		// Whoever only reviews a plan may lack the right to carry it out.
+		// Whoever only reviews a plan may lack the permission to carry it out.
 		if err == nil || a.onlyPlan && lacksPermission(err) {
 			continue
 		}
@@ -38,7 +38,8 @@ func (a *applyOptions) checkSteps(ctx context.Context, steps []clusterfile.Step)
 	return mistakes
 }
 
-// lacksPermission returns true if the brokers have refused a change because of who has asked for it.
+// lacksPermission returns true if the brokers have refused a change because of who has asked for
+// it.
 func lacksPermission(err error) bool {
 	return errors.Is(err, kerr.TopicAuthorizationFailed) || errors.Is(err, kerr.ClusterAuthorizationFailed)
 }
@@ -71,7 +72,7 @@ func (a *applyOptions) takeSteps(ctx context.Context, cmd *cobra.Command, steps 
 }
 
 // takeNext takes the first step, or the first few, and returns an error or nil for each of these.
-// ACLs go together in one request: a right must not count without the denial that limits it.
+// ACLs go together in one request: a permission must not count without the denial that limits it.
 func (a *applyOptions) takeNext(ctx context.Context, steps []AppliedStep) []error {
 	var acls []metadata.ACL
 	for _, step := range steps {
@@ -106,7 +107,8 @@ func (a *applyOptions) take(ctx context.Context, step clusterfile.Step, dry bool
 	case step.Kind == clusterfile.OfUser && step.Action == clusterfile.Delete:
 		return securitycmd.DeleteUser(ctx, kafkaops.Users{Admin: a.admin}, step.Name)
 	case step.Kind == clusterfile.OfUser:
-		return kafkaops.Users{Admin: a.admin}.SetPassword(ctx, step.Name, a.passwords[step.Name], security.MinIterations)
+		return kafkaops.Users{Admin: a.admin}.SetPassword(ctx, step.Name, a.passwords[step.Name],
+			security.MinIterations)
 
 	// The other steps are about topics.
 	case step.Action == clusterfile.Create:
@@ -134,8 +136,8 @@ func (a *applyOptions) createTopic(ctx context.Context, step clusterfile.Step, d
 	const byCluster = -1
 	created, err := create(ctx, int32(cmp.Or(step.Partitions, byCluster)), int16(cmp.Or(step.Replicas, byCluster)),
 		settings, step.Name)
-	answer, missing := created.On(step.Name, nil)
-	return cmp.Or(err, missing, kafkaops.WithMessage(answer.Err, answer.ErrMessage))
+	response, missing := created.On(step.Name, nil)
+	return cmp.Or(err, missing, kafkaops.WithMessage(response.Err, response.ErrMessage))
 }
 
 // addPartitions gives a topic as many partitions as the step says, if it says so.
@@ -148,8 +150,8 @@ func (a *applyOptions) addPartitions(ctx context.Context, step clusterfile.Step,
 		update = a.admin.ValidateUpdatePartitions
 	}
 	updated, err := update(ctx, step.Partitions, step.Name)
-	answer, missing := updated.On(step.Name, nil)
-	return cmp.Or(err, missing, kafkaops.WithMessage(answer.Err, answer.ErrMessage))
+	response, missing := updated.On(step.Name, nil)
+	return cmp.Or(err, missing, kafkaops.WithMessage(response.Err, response.ErrMessage))
 }
 
 // alterSettings changes those settings of a topic, or of all brokers, that the step has.

@@ -16,6 +16,7 @@ import (
 	"varve/tiering"
 )
 
+// Command returns varve bucket.
 func Command() *cobra.Command {
 	cmd := &cobra.Command{Use: "bucket", Short: "Look whether a bucket does what Varve needs"}
 	cmd.AddCommand(bucketCheckCommand())

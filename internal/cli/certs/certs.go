@@ -15,6 +15,7 @@ import (
 	"varve/security"
 )
 
+// Command returns varve certs.
 func Command() *cobra.Command {
 	var name string
 	var days int

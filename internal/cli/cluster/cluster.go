@@ -30,6 +30,7 @@ const (
 	ExitCannotTell = 2
 )
 
+// Command returns varve cluster.
 func Command() *cobra.Command {
 	cmd := &cobra.Command{Use: "cluster", Short: "Look at a cluster as a whole, and forget brokers that are gone"}
 	cmd.AddCommand(clusterHealthCommand(), clusterStatusCommand(), clusterUnregisterCommand())
@@ -141,7 +142,7 @@ func PrintReport(out io.Writer, r health.Report, all bool) error {
 		fmt.Fprintln(out, t)
 	}
 
-	// The verdict comes last, where a terminal still shows it after a long report.
+	// The conclusion comes last, where a terminal still shows it after a long report.
 	hlt := "healthy"
 	if !r.Healthy {
 		hlt = "not healthy"
@@ -164,7 +165,8 @@ func printBrokers(out io.Writer, brokers []health.BrokerStatus) error {
 		if rack == "" {
 			rack = "-"
 		}
-		fmt.Fprintf(table, "%d\t%s\t%s\t%d\t%d\t%s\n", b.ID, textfmt.Printable(b.Address), textfmt.Printable(rack), b.Leads,
+		fmt.Fprintf(table, "%d\t%s\t%s\t%d\t%d\t%s\n", b.ID, textfmt.Printable(b.Address), textfmt.Printable(rack),
+			b.Leads,
 			b.Replicas, textfmt.Printable(state))
 	}
 	return table.Flush()

@@ -80,7 +80,8 @@ func noArgsOrCannotTell(cmd *cobra.Command, args []string) error {
 	return nil
 }
 
-// summarizeHealth sums up a state that brokers have told. They name only those among them that live.
+// summarizeHealth sums up a state that brokers have told. They name only those among them that
+// live.
 func summarizeHealth(s health.State) HealthReport {
 	status := health.Evaluate(s)
 	r := HealthReport{Healthy: status.Healthy, Controller: status.Controller, Reasons: []string{},

@@ -42,8 +42,8 @@ joins as a new one.`,
 				return store.RemoveBroker(ctx, metadata.BrokerID(id))
 			})
 
-			// The name of a refusal's code helps programmers of clients, not operators. Other errors
-			// keep their whole text, which says why Postgres cannot be used.
+			// The name of a refusal's code helps programmers of clients, not operators. Other
+			// errors keep their whole text, which says why Postgres cannot be used.
 			if _, isRefusal := errors.AsType[*kafkaerr.Error](err); isRefusal {
 				return errors.New(kafkaerr.Sentence(err))
 			}

@@ -17,6 +17,7 @@ import (
 	"varve/metadata"
 )
 
+// Command returns varve config.
 func Command() *cobra.Command {
 	cmd := &cobra.Command{Use: "config", Short: "Show, check and compare the settings of brokers"}
 	cmd.AddCommand(configPrintCommand(), configCheckCommand(), configDiffCommand())

@@ -19,8 +19,8 @@ import (
 	"varve/internal/configfile"
 )
 
-// BootstrapFlags say how a command connects to the brokers. It takes the same file of settings as Kafka's
-// tools.
+// BootstrapFlags say how a command connects to the brokers. It takes the same file of settings as
+// Kafka's tools.
 type BootstrapFlags struct {
 	Bootstrap string // HOST:PORT[,HOST:PORT...]
 	Settings  string // path of client.properties; empty: no encryption and no login

@@ -22,20 +22,21 @@ const (
 	RequestRetries = 5
 )
 
-// A ClientFlags is the flags that commands have which ask the brokers, and print what they say.
+// ClientFlags are the flags that commands have which ask the brokers, and print what they say.
 type ClientFlags struct {
 	Flags
 	output.Format
 	Client *kgo.Client // while ask runs
 }
 
+// AddFlags adds the flags to a command.
 func (a *ClientFlags) AddFlags(cmd *cobra.Command) {
 	a.Flags.AddFlags(cmd)
 	a.Format.AddFlag(cmd)
 }
 
 // Ask calls do with a client of the brokers, and closes it. The client gives each request up that
-// has no answer for long, and the context lasts as long as the command.
+// has no response for long, and the context lasts as long as the command.
 func (a *ClientFlags) Ask(cmd *cobra.Command, do func(context.Context, *kadm.Client) error) error {
 	err := a.Check()
 	if err != nil {

@@ -17,7 +17,7 @@ import (
 	"varve/internal/textfmt"
 )
 
-// A Flags has the flags of commands that ask brokers as any client does.
+// Flags have the flags of commands that ask brokers as any client does.
 type Flags struct {
 	Brokers  string
 	X        []string
@@ -49,7 +49,7 @@ func (c *Flags) HasFlags() bool {
 	return c.Brokers != "" || len(c.X) > 0 || c.Settings != "" || c.Profile != ""
 }
 
-// Open returns a client of the brokers, one of which has answered. The caller closes it.
+// Open returns a client of the brokers, one of which has responded. The caller closes it.
 func (c *Flags) Open(ctx context.Context, options ...kgo.Opt) (*kgo.Client, error) {
 	cfg, err := c.Read(ctx)
 	if err != nil {

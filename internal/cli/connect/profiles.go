@@ -64,7 +64,7 @@ func ReadProfiles(ctx context.Context) (*ProfileFile, error) {
 	if err := decoder.Decode(f); err != nil && !errors.Is(err, io.EOF) {
 		// The library's own error quotes the text, which may be a password.
 		where := strings.TrimSpace(path + " " + lineOfError.FindString(err.Error()))
-		return nil, fmt.Errorf("%s is not as varve profile writes it: mend or delete the file", where)
+		return nil, fmt.Errorf("%s is not as varve profile writes it: fix or delete the file", where)
 	}
 	if f.Profiles == nil {
 		f.Profiles = map[string]map[string]string{}
@@ -79,7 +79,7 @@ func ReadProfiles(ctx context.Context) (*ProfileFile, error) {
 		}
 	}
 	if _, exists := f.Profiles[f.Current]; f.Current != "" && !exists {
-		return nil, fmt.Errorf("%s: the current profile %q is not in the file: mend the line current", path, f.Current)
+		return nil, fmt.Errorf("%s: the current profile %q is not in the file: fix the line current", path, f.Current)
 	}
 	return f, nil
 }

@@ -39,7 +39,7 @@ and --log the end of a log. What cannot be had is named, and the rest is written
 
 It has no records, and no passwords, keys or tokens. It does have the names of topics, groups, users and hosts.`
 
-// A bundleOptions is one run of varve debug bundle.
+// bundleOptions are the flags and the state of varve debug bundle.
 type bundleOptions struct {
 	connect.Flags
 	path, config string
@@ -55,6 +55,7 @@ type bundleOptions struct {
 	found   int // parts
 }
 
+// Command returns varve bundle.
 func Command() *cobra.Command {
 	var b bundleOptions
 	bundle := &cobra.Command{

@@ -125,7 +125,8 @@ func settingsOf(described kadm.ResourceConfigs, keep func(kadm.Config) bool) map
 	for _, resource := range described {
 		for _, c := range resource.Configs {
 			if keep(c) && !c.Sensitive {
-				all[resource.Name] = append(all[resource.Name], topic.SettingReport{Key: c.Key, Value: c.Value, Source: c.Source.String()})
+				all[resource.Name] = append(all[resource.Name],
+					topic.SettingReport{Key: c.Key, Value: c.Value, Source: c.Source.String()})
 			}
 		}
 	}
@@ -165,16 +166,17 @@ func bundleTopics(ctx context.Context, admin *kadm.Client) (any, error) {
 
 	reports := []topic.TopicReport{}
 	for _, t := range topics.Sorted() {
-		report := topic.TopicReport{Configs: settings[t.Topic], Summary: topic.TopicSummary{Name: t.Topic, ID: topic.TopicID(t.ID),
-			Internal: t.IsInternal, Partitions: len(t.Partitions), Replicas: t.Partitions.NumReplicas(),
-			Error: errorText(errors.Join(t.Err, settingsErr))}}
+		report := topic.TopicReport{Configs: settings[t.Topic],
+			Summary: topic.TopicSummary{Name: t.Topic, ID: topic.TopicID(t.ID),
+				Internal: t.IsInternal, Partitions: len(t.Partitions), Replicas: t.Partitions.NumReplicas(),
+				Error: errorText(errors.Join(t.Err, settingsErr))}}
 		for _, p := range t.Partitions.Sorted() {
-			told := topic.PartitionReport{Partition: p.Partition, Leader: p.Leader, Epoch: p.LeaderEpoch,
+			reported := topic.PartitionReport{Partition: p.Partition, Leader: p.Leader, Epoch: p.LeaderEpoch,
 				Replicas: p.Replicas, ISR: p.ISR}
-			told.Start, _ = kafkaops.KnownOffset(starts, startErr, t.Topic, p.Partition)
-			told.End, err = kafkaops.KnownOffset(ends, endErr, t.Topic, p.Partition)
-			told.Error = errorText(err)
-			report.Partitions = append(report.Partitions, told)
+			reported.Start, _ = kafkaops.KnownOffset(starts, startErr, t.Topic, p.Partition)
+			reported.End, err = kafkaops.KnownOffset(ends, endErr, t.Topic, p.Partition)
+			reported.Error = errorText(err)
+			report.Partitions = append(report.Partitions, reported)
 		}
 		reports = append(reports, report)
 	}
@@ -208,19 +210,19 @@ func (b *bundleOptions) pagePart(name, address, page string) bundlePart {
 		address = "http://" + address
 	}
 	return bundlePart{name, func(ctx context.Context) (any, error) {
-		answer, err := b.client.Get(ctx, strings.TrimSuffix(address, "/")+page, b.hosts)
+		response, err := b.client.Get(ctx, strings.TrimSuffix(address, "/")+page, b.hosts)
 		if err != nil {
 			return nil, err
 		}
-		defer answer.Body.Close()
-		if answer.StatusCode == http.StatusUnauthorized {
+		defer response.Body.Close()
+		if response.StatusCode == http.StatusUnauthorized {
 			return nil, fmt.Errorf("the broker answers %s: the password goes only by https, and only to hosts "+
-				"of the brokers of --brokers or --profile", answer.Status)
+				"of the brokers of --brokers or --profile", response.Status)
 		}
-		if answer.StatusCode != http.StatusOK {
-			return nil, fmt.Errorf("the broker answers %s", answer.Status)
+		if response.StatusCode != http.StatusOK {
+			return nil, fmt.Errorf("the broker answers %s", response.Status)
 		}
-		text, err := io.ReadAll(io.LimitReader(answer.Body, maxLogBytes))
+		text, err := io.ReadAll(io.LimitReader(response.Body, maxLogBytes))
 		return string(text), err
 	}}
 }

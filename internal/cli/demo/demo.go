@@ -50,6 +50,7 @@ its source:
 
 The exit status is 1 if one byte differs.`
 
+// Command returns varve demo.
 func Command() *cobra.Command {
 	d := demo{}
 	cmd := &cobra.Command{

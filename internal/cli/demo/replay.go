@@ -106,7 +106,7 @@ func (d *demo) replayByTime(ctx context.Context) error {
 			return err
 		}
 
-		// Kafka's answer is the first record, by offset, that is not older than the timestamp.
+		// Kafka's response is the first record, by offset, that is not older than the timestamp.
 		want := int64(-1)
 		for o, s := range d.source.partitions[p] {
 			if s.timestamp >= middle {

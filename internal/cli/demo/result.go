@@ -19,7 +19,7 @@ type DemoResult struct {
 	BucketUpTo    [demoPartitions]int64 `json:"bucket_last_offsets"`
 	UploadSeconds float64               `json:"produce_to_live_seconds"`
 	ReplaySeconds float64               `json:"replay_seconds"`
-	Counted       *demoCounts           `json:"counted"` // nil: the broker's metrics did not answer
+	Counted       *demoCounts           `json:"counted"` // nil: the broker's metrics did not respond
 }
 
 // demoCounts are what the broker has counted during the demo: uploaded segments, and its requests

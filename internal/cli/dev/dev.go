@@ -35,6 +35,7 @@ type devOptions struct {
 	security *DevSecurity // nil: clients do not log in
 }
 
+// Command returns varve dev.
 func Command() *cobra.Command {
 	var o devOptions
 	cmd := &cobra.Command{

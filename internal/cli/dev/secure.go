@@ -79,7 +79,7 @@ func holdsOn(path string, rest time.Duration) bool {
 }
 
 // keepUser reads the password of a user, or makes one. It always writes the settings of the user's
-// clients anew, because they have paths and the directory may have moved.
+// clients again, because they have paths and the directory may have moved.
 func (s *DevSecurity) keepUser(user string) error {
 	if err := os.MkdirAll(filepath.Join(s.dir, user), 0o700); err != nil {
 		return err
@@ -111,6 +111,7 @@ ssl.ca.location=%s
 		certs.ReplaceFile(s.File(user, "kcat.conf"), []byte(librdkafka)))
 }
 
+// File returns the path of one of a user's files.
 func (s *DevSecurity) File(user, name string) string { return filepath.Join(s.dir, user, name) }
 
 // Authority returns the file with the certificate that clients trust.
@@ -136,8 +137,8 @@ func (s *DevSecurity) Settings() map[string]string {
 	}
 }
 
-// Enrol creates the users in the cluster, and gives alice her rights. If somebody has changed a
-// password in the cluster, it is the one of the file again: the printed settings refer to the
+// Enrol creates the users in the cluster, and gives alice her permissions. If somebody has changed
+// a password in the cluster, it is the one of the file again: the printed settings refer to the
 // files.
 func (s *DevSecurity) Enrol(ctx context.Context, metadataURL string, log *slog.Logger) error {
 	store, err := postgres.Open(ctx, postgres.Config{URL: metadataURL, Logger: log, Application: "varve-dev"})
@@ -163,7 +164,7 @@ func (s *DevSecurity) Enrol(ctx context.Context, metadataURL string, log *slog.L
 // devACLs are those that kafka-acls.sh gives with --producer, --consumer and --transactional-id.
 func devACLs() []metadata.ACL {
 	var acls []metadata.ACL
-	for _, right := range []struct {
+	for _, grant := range []struct {
 		on         kmsg.ACLResourceType
 		operations []kmsg.ACLOperation
 	}{
@@ -173,8 +174,8 @@ func devACLs() []metadata.ACL {
 		{kmsg.ACLResourceTypeTransactionalId, []kmsg.ACLOperation{kmsg.ACLOperationWrite,
 			kmsg.ACLOperationDescribe}},
 	} {
-		for _, operation := range right.operations {
-			acls = append(acls, metadata.ACL{Resource: right.on, Pattern: kmsg.ACLResourcePatternTypePrefixed,
+		for _, operation := range grant.operations {
+			acls = append(acls, metadata.ACL{Resource: grant.on, Pattern: kmsg.ACLResourcePatternTypePrefixed,
 				Name: "alice.", Principal: string(security.User("alice")), Host: "*", Operation: operation,
 				Allow: true})
 		}

@@ -16,8 +16,8 @@ import (
 	"varve/tiering"
 )
 
-// lookAtBucket puts, reads and deletes two small objects and a large one in the bucket.
-func (d *doctor) lookAtBucket(ctx context.Context) []Diagnosis {
+// checkBucket puts, reads and deletes two small objects and a large one in the bucket.
+func (d *doctor) checkBucket(ctx context.Context) []Diagnosis {
 	if d.static.BucketURL == "" {
 		return []Diagnosis{{Subject: "bucket", Status: DiagnosisOK, Found: "none is set: the disks have all records"}}
 	}
@@ -93,8 +93,9 @@ func judgeBucket(steps []buckets.CheckStep, keepsVersions bool) []Diagnosis {
 	var failed []Diagnosis
 	for _, step := range steps {
 		if step.Err != nil {
-			failed = append(failed, Diagnosis{"bucket", DiagnosisError, step.What + ": " + textfmt.OneLine(buckets.Explain(step.Err)),
-				"nothing is uploaded, and the disks fill", "mend it, then run varve bucket check",
+			failed = append(failed, Diagnosis{"bucket", DiagnosisError, step.What + ": " +
+				textfmt.OneLine(buckets.Explain(step.Err)),
+				"nothing is uploaded, and the disks fill", "fix it, then run varve bucket check",
 				"docs/object-stores.md"})
 		}
 	}

@@ -42,8 +42,8 @@ func renewalOf(l *config.Listener) string {
 			hosts = append(hosts, ip.String())
 		}
 	}
-	if told, _, err := broker.Advertised(l, &net.TCPAddr{}); err == nil && !slices.Contains(hosts, told) {
-		hosts = append(hosts, told)
+	if reported, _, err := broker.Advertised(l, &net.TCPAddr{}); err == nil && !slices.Contains(hosts, reported) {
+		hosts = append(hosts, reported)
 	}
 	return commandOf("varve certs --name "+textfmt.ShellWord(name), append([]string{dir}, hosts...))
 }

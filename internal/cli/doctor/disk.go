@@ -36,8 +36,8 @@ const (
 	slowWrite = 20 * time.Millisecond
 )
 
-// lookAtDir writes a small file into a log directory, and removes it.
-func (d *doctor) lookAtDir(path string) []Diagnosis {
+// checkDir writes a small file into a log directory, and removes it.
+func (d *doctor) checkDir(path string) []Diagnosis {
 	state := dirState{path: path, user: ownUser()}
 	state.write, state.err = tryWrites(path)
 	state.total, state.usable = vfs.Space(path)
@@ -92,7 +92,7 @@ func judgeDir(s dirState) []Diagnosis {
 				commandOf("chown -R", []string{s.user, s.path})), "docs/runbooks.md#log-directory-failed"}}
 	case s.err != nil:
 		return []Diagnosis{{f.Subject, DiagnosisError, s.err.Error(), "a broker cannot use the directory",
-			"mend the disk, or correct log.dirs", "docs/runbooks.md#log-directory-failed"}}
+			"fix the disk, or correct log.dirs", "docs/runbooks.md#log-directory-failed"}}
 	case s.write > slowWrite:
 		f.Status = DiagnosisWarning
 		f.Why = "producers wait for such a write, unless varve.durability is async"
@@ -141,8 +141,8 @@ func readableBytes(n int64) string {
 	return fmt.Sprintf("%.1f %s", value, units[unit])
 }
 
-// lookAtFiles compares the limit of open files with what is in the log directories.
-func (d *doctor) lookAtFiles(ctx context.Context) []Diagnosis {
+// checkFiles compares the limit of open files with what is in the log directories.
+func (d *doctor) checkFiles(ctx context.Context) []Diagnosis {
 	most := 0
 	segments := 0
 	for _, dir := range d.static.LogDirs {

@@ -36,7 +36,7 @@ type Diagnosis struct {
 	Status  string `json:"status"`  // ok, warning or error
 	Found   string `json:"found"`   // what is so
 	Why     string `json:"why"`     // it matters; empty: all is well
-	Do      string `json:"do"`      // the command or setting that mends it
+	Do      string `json:"do"`      // the command or setting that fixes it
 	See     string `json:"see"`     // a section of the documentation
 }
 
@@ -63,6 +63,7 @@ bucket. It removes them again. It opens each of the broker's ports that is free,
 Run it as the broker's user, with the broker's environment. The exit status is 1 if there is an error, and 0 if there
 are only warnings.`
 
+// Command returns varve doctor.
 func Command() *cobra.Command {
 	var out output.Format
 	var path string
@@ -143,42 +144,42 @@ func (d *doctor) config() *config.Broker {
 
 // examinations returns everything that there is to look at.
 func (d *doctor) examinations() []examination {
-	all := []examination{{"settings", d.lookAtSettings}}
+	all := []examination{{"settings", d.checkSettings}}
 	for _, dir := range d.static.LogDirs {
 		all = append(all, examination{"log directory " + dir, func(context.Context) []Diagnosis {
-			return d.lookAtDir(dir)
+			return d.checkDir(dir)
 		}})
 	}
-	all = append(all, examination{"open files", d.lookAtFiles}, examination{"Postgres", d.lookAtPostgres},
-		examination{"bucket", d.lookAtBucket}, examination{"ports", d.lookAtPorts})
+	all = append(all, examination{"open files", d.checkFiles}, examination{"Postgres", d.checkPostgres},
+		examination{"bucket", d.checkBucket}, examination{"ports", d.checkPorts})
 	for i := range d.static.Listeners {
 		name := d.static.Listeners[i].Name
 		all = append(all, examination{"listener " + name, func(ctx context.Context) []Diagnosis {
-			return d.lookAtListener(ctx, i)
+			return d.checkListener(ctx, i)
 		}})
 	}
-	return append(all, examination{"topics", d.lookAtTopics})
+	return append(all, examination{"topics", d.checkTopics})
 }
 
 // examine runs all examinations at the same time, and returns what they say in their order. One
 // that takes longer than limit is an error, and does not hold up the others.
 func examine(ctx context.Context, limit time.Duration, all []examination) []Diagnosis {
-	answers := make([]chan []Diagnosis, len(all))
+	responses := make([]chan []Diagnosis, len(all))
 	for i, e := range all {
-		answers[i] = make(chan []Diagnosis, 1) // a check that ends too late does not wait for a reader
+		responses[i] = make(chan []Diagnosis, 1) // a check that ends too late does not wait for a reader
 		go func() {
 			ctx, cancel := context.WithTimeout(ctx, limit)
 			defer cancel()
-			answers[i] <- e.look(ctx)
+			responses[i] <- e.look(ctx)
 		}()
 	}
 
-	patience, cancel := context.WithTimeout(ctx, limit+examinationGrace)
+	timeout, cancel := context.WithTimeout(ctx, limit+examinationGrace)
 	defer cancel()
 	found := []Diagnosis{}
 	for i, e := range all {
-		said, answered := await(patience, answers[i])
-		if !answered {
+		said, responded := await(timeout, responses[i])
+		if !responded {
 			said = []Diagnosis{{Subject: e.subject, Status: DiagnosisError,
 				Found: fmt.Sprintf("no answer within %s", limit+examinationGrace),
 				Why:   "what does not answer here may hold up the broker, too",
@@ -190,14 +191,14 @@ func examine(ctx context.Context, limit time.Duration, all []examination) []Diag
 }
 
 // await returns what arrives before ctx ends, or has arrived by then.
-func await(ctx context.Context, answer <-chan []Diagnosis) (said []Diagnosis, answered bool) {
+func await(ctx context.Context, response <-chan []Diagnosis) (said []Diagnosis, responded bool) {
 	select {
-	case said = <-answer:
+	case said = <-response:
 		return said, true
 	case <-ctx.Done():
 	}
 	select {
-	case said = <-answer:
+	case said = <-response:
 		return said, true
 	default:
 		return nil, false
@@ -246,9 +247,9 @@ func countErrors(found []Diagnosis) int {
 	return count
 }
 
-// lookAtSettings says whether a broker would start with its settings.
-func (d *doctor) lookAtSettings(ctx context.Context) []Diagnosis {
-	return append([]Diagnosis{judgeSettings(d.settings.Path, broker.FindMistakes(d.settings))}, lookAtVariables(ctx)...)
+// checkSettings says whether a broker would start with its settings.
+func (d *doctor) checkSettings(ctx context.Context) []Diagnosis {
+	return append([]Diagnosis{judgeSettings(d.settings.Path, broker.FindMistakes(d.settings))}, checkVariables(ctx)...)
 }
 
 // judgeSettings judges the mistakes of the file at path, which is empty if there is only the

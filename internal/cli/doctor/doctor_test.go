@@ -149,25 +149,25 @@ func TestDiagnosesOfListeners(t *testing.T) {
 		status, want string
 	}{
 		"well":     {func(*listenerState) {}, DiagnosisOK, "this cluster answers at kafka:9092"},
-		"logins":   {func(s *listenerState) { s.answer = "" }, DiagnosisOK, "a broker answers at kafka:9092"},
+		"logins":   {func(s *listenerState) { s.response = "" }, DiagnosisOK, "a broker answers at kafka:9092"},
 		"no name":  {func(s *listenerState) { s.lookupErr = refused }, DiagnosisError, "DNS"},
 		"loopback": {func(s *listenerState) { s.ips = []string{"127.0.1.1"} }, DiagnosisWarning, "to themselves"},
 		"local": {func(s *listenerState) {
 			s.ips = []string{"::1"}
 			s.isLocal = true
 		}, DiagnosisOK, "answers"},
-		"no answer": {func(s *listenerState) { s.answerErr = refused }, DiagnosisError, "does not answer"},
+		"no answer": {func(s *listenerState) { s.responseErr = refused }, DiagnosisError, "does not answer"},
 		"stopped": {func(s *listenerState) {
-			s.answerErr = refused
+			s.responseErr = refused
 			s.runs = false
 		}, DiagnosisOK, "no broker runs"},
-		"another": {func(s *listenerState) { s.answer = "other" }, DiagnosisError, "another cluster"},
+		"another": {func(s *listenerState) { s.response = "other" }, DiagnosisError, "another cluster"},
 		"no id":   {func(s *listenerState) { s.cluster = "" }, DiagnosisOK, "a broker answers"},
-		"other name": {func(s *listenerState) { s.answerErr = x509.HostnameError{Host: "x"} }, DiagnosisError,
+		"other name": {func(s *listenerState) { s.responseErr = x509.HostnameError{Host: "x"} }, DiagnosisError,
 			"certificate is not for kafka"},
 	} {
 		s := &listenerState{name: "A", host: "kafka", port: 9092, ips: []string{"10.0.0.1"}, runs: true, cluster: "own",
-			answer: "own"}
+			response: "own"}
 		c.change(s)
 		f := judgeListener(s)
 		if f.Status != c.status || !strings.Contains(f.Found+f.Why+f.Do, c.want) {

@@ -30,8 +30,8 @@ import (
 // renewWithin is how long before its end a certificate has to be renewed.
 const renewWithin = 30 * 24 * time.Hour
 
-// lookAtListener looks at the certificate of a listener, and at the address that clients are told.
-func (d *doctor) lookAtListener(ctx context.Context, i int) []Diagnosis {
+// checkListener looks at the certificate of a listener, and at the address that clients are told.
+func (d *doctor) checkListener(ctx context.Context, i int) []Diagnosis {
 	cfg := d.config() // kafka-configs may have set other certificates
 	l := &cfg.Listeners[i]
 	var found []Diagnosis
@@ -41,7 +41,8 @@ func (d *doctor) lookAtListener(ctx context.Context, i int) []Diagnosis {
 		renewal = renewalOf(l)
 		var err error
 		var expires time.Time
-		if certificates, err = authconfig.NewTLS(authconfig.CertificatesOf(l), l.Name, logging.NewStderr()); err == nil {
+		if certificates, err = authconfig.NewTLS(authconfig.CertificatesOf(l), l.Name,
+			logging.NewStderr()); err == nil {
 			expires = certificates.Expires()
 		}
 		found = append(found, judgeCertificate(l.Name, renewal, expires, time.Now(), err))
@@ -66,7 +67,7 @@ func (d *doctor) lookAtListener(ctx context.Context, i int) []Diagnosis {
 	state.ips, state.lookupErr = net.DefaultResolver.LookupHost(ctx, state.host)
 	if state.lookupErr == nil {
 		betweenBrokers := cfg.InterBroker != nil && cfg.InterBroker.Name == l.Name
-		state.answer, state.answerErr = askListener(ctx, l, certificates, betweenBrokers, state.address())
+		state.response, state.responseErr = askListener(ctx, l, certificates, betweenBrokers, state.address())
 	}
 	return append(found, judgeListener(state))
 }
@@ -111,8 +112,8 @@ type listenerState struct {
 	runs    bool   // Postgres has the broker as live
 	cluster string // the id that Postgres has; empty: Postgres did not tell
 
-	answer    string // id of the cluster that answers; empty: it tells only those who log in
-	answerErr error  // why nobody answers
+	response    string // id of the cluster that answers; empty: it tells only those who log in
+	responseErr error  // why nobody answers
 }
 
 func (s *listenerState) address() string { return net.JoinHostPort(s.host, strconv.Itoa(int(s.port))) }
@@ -181,11 +182,11 @@ func askListener(ctx context.Context, l *config.Listener, certificates *security
 
 	request := kmsg.NewPtrMetadataRequest()
 	request.Topics = []kmsg.MetadataRequestTopic{} // none; nil would be all
-	answer, err := broker.Request(ctx, request)
+	response, err := broker.Request(ctx, request)
 	if err != nil {
 		return "", err
 	}
-	if id := answer.(*kmsg.MetadataResponse).ClusterID; id != nil {
+	if id := response.(*kmsg.MetadataResponse).ClusterID; id != nil {
 		return *id, nil
 	}
 	return "", nil
@@ -195,7 +196,7 @@ func judgeListener(s *listenerState) Diagnosis {
 	f := Diagnosis{Subject: "listener " + s.name, See: "docs/clients.md#what-the-brokers-log-says"}
 	var hostName x509.HostnameError
 
-	// The cases follow a client's steps: name, certificate, answer, cluster. The first one that
+	// The cases follow a client's steps: name, certificate, response, cluster. The first one that
 	// fails is told, because the later ones would only repeat it.
 	switch {
 	case s.lookupErr != nil:
@@ -208,21 +209,21 @@ func judgeListener(s *listenerState) Diagnosis {
 		f.Found = fmt.Sprintf("clients are told %s, which is %s here", s.address(), strings.Join(s.ips, ", "))
 		f.Why = "on another machine, this address leads clients to themselves"
 		f.Do = "set advertised.listeners to an address that other machines reach"
-	case errors.As(s.answerErr, &hostName):
+	case errors.As(s.responseErr, &hostName):
 		f.Status = DiagnosisError
 		f.Found = fmt.Sprintf("the certificate is not for %s, which clients are told", s.host)
 		f.Why = "clients refuse to connect"
 		f.Do = cmp.Or(s.renewal, "make a certificate for this name (varve certs), or correct advertised.listeners")
 		f.See = "docs/security.md#listeners"
-	case s.answerErr != nil && !isUntrusted(s.answerErr) && s.runs:
+	case s.responseErr != nil && !isUntrusted(s.responseErr) && s.runs:
 		f.Status = DiagnosisError
 		f.Found = fmt.Sprintf("broker %d runs, and does not answer at %s: %s", s.node, s.address(),
-			textfmt.OneLine(s.answerErr))
+			textfmt.OneLine(s.responseErr))
 		f.Why = "clients are told this address, and connect there"
 		f.Do = "correct advertised.listeners, or let connections to this port through"
-	case s.answer != "" && s.cluster != "" && s.answer != s.cluster:
+	case s.response != "" && s.cluster != "" && s.response != s.cluster:
 		f.Status = DiagnosisError
-		f.Found = fmt.Sprintf("another cluster answers at %s: %s, not %s", s.address(), s.answer, s.cluster)
+		f.Found = fmt.Sprintf("another cluster answers at %s: %s, not %s", s.address(), s.response, s.cluster)
 		f.Why = "clients are told this address, and get into that cluster"
 		f.Do = "give each broker its own address in listeners and advertised.listeners"
 	default:
@@ -234,9 +235,9 @@ func judgeListener(s *listenerState) Diagnosis {
 // describeResponse says what is at an address with which nothing is wrong.
 func describeResponse(s *listenerState) string {
 	switch {
-	case s.answerErr != nil && !isUntrusted(s.answerErr):
+	case s.responseErr != nil && !isUntrusted(s.responseErr):
 		return fmt.Sprintf("clients are told %s; no broker runs there", s.address())
-	case s.answer != "" && s.answer == s.cluster:
+	case s.response != "" && s.response == s.cluster:
 		return fmt.Sprintf("this cluster answers at %s", s.address())
 	}
 	return fmt.Sprintf("a broker answers at %s", s.address())

@@ -31,19 +31,19 @@ type portState struct {
 	isOwn, mayBeOwn bool
 }
 
-// lookAtPorts opens the HTTP port and the port of each listener as a broker would, and closes them
+// checkPorts opens the HTTP port and the port of each listener as a broker would, and closes them
 // at once.
-func (d *doctor) lookAtPorts(ctx context.Context) []Diagnosis {
+func (d *doctor) checkPorts(ctx context.Context) []Diagnosis {
 	web := portState{subject: "HTTP port", setting: httpListenSetting, address: d.static.HTTPListen,
 		node: d.static.NodeID, err: tryPort(ctx, d.static.HTTPListen)}
-	answers := errors.Is(web.err, syscall.EADDRINUSE) && d.brokerServesHTTP(ctx)
+	responds := errors.Is(web.err, syscall.EADDRINUSE) && d.brokerServesHTTP(ctx)
 	isLive, isKnown := d.isLive()
-	web.isOwn = answers && isLive
-	web.mayBeOwn = answers
+	web.isOwn = responds && isLive
+	web.mayBeOwn = responds
 
 	// A broker opens its HTTP port first, and answers there long before it answers Kafka's clients.
 	// If the system chooses that port, only Postgres can tell whether the broker runs.
-	mayRun := answers || isAnyPort(web.address) && !isKnown
+	mayRun := responds || isAnyPort(web.address) && !isKnown
 	var found []Diagnosis
 	for _, l := range d.static.Listeners {
 		found = append(found, judgePort(portState{subject: "port of " + l.Name, setting: "listeners",
@@ -87,14 +87,14 @@ func (d *doctor) brokerServesHTTP(ctx context.Context) bool {
 
 	// Nothing secret is sent, so any certificate will do. This transport also ignores HTTP_PROXY.
 	direct := &http.Transport{TLSClientConfig: &tls.Config{InsecureSkipVerify: true}, DisableKeepAlives: true}
-	answer, err := direct.RoundTrip(request)
+	response, err := direct.RoundTrip(request)
 	if err != nil {
 		return false
 	}
-	defer answer.Body.Close()
+	defer response.Body.Close()
 
 	// Many web servers answer every path with status 200, so the text counts.
-	text, err := io.ReadAll(io.LimitReader(answer.Body, 16))
+	text, err := io.ReadAll(io.LimitReader(response.Body, 16))
 	return err == nil && string(text) == "ok\n"
 }
 

@@ -26,8 +26,8 @@ const (
 	afterPostgres  = 190000
 )
 
-// lookAtPostgres asks Postgres about itself.
-func (d *doctor) lookAtPostgres(ctx context.Context) []Diagnosis {
+// checkPostgres asks Postgres about itself.
+func (d *doctor) checkPostgres(ctx context.Context) []Diagnosis {
 	if d.static.MetadataURL == "" { // an empty URL would lead to a Postgres of this machine
 		return nil // the examination of the settings says that it is missing
 	}
@@ -112,15 +112,15 @@ func judgeStandby(s *postgres.Server) Diagnosis {
 }
 
 // judgeConnections judges how many connections Postgres has room for.
-func judgeConnections(room, brokers int) Diagnosis {
+func judgeConnections(free, brokers int) Diagnosis {
 	const perBroker, forTools = 6, 5 // see docs/postgres.md
 	need := brokers*perBroker + forTools
 	f := Diagnosis{Subject: "connections to Postgres", Status: DiagnosisOK,
-		Found: fmt.Sprintf("there is room for %d, and brokers and tools need %d", room, need)}
-	if room < need {
+		Found: fmt.Sprintf("there is room for %d, and brokers and tools need %d", free, need)}
+	if free < need {
 		f.Status = DiagnosisWarning
 		f.Why = "a broker without a connection cannot start, or is fenced"
-		f.Do = fmt.Sprintf("raise max_connections of Postgres by %d", need-room)
+		f.Do = fmt.Sprintf("raise max_connections of Postgres by %d", need-free)
 		f.See = "docs/postgres.md#what-it-has-to-be"
 	}
 	return f
@@ -160,7 +160,7 @@ func judgeSchema(err error) Diagnosis {
 	f.Status = DiagnosisError
 	f.Found = textfmt.OneLine(err)
 	f.Why = "a broker does not start without them"
-	f.Do = "grant the right that is missing"
+	f.Do = "grant the permission that is missing"
 	f.See = "docs/postgres.md#a-role-that-may-not-change-the-schema"
 	var schema *postgres.SchemaError
 	if errors.As(err, &schema) {

@@ -11,12 +11,12 @@ import (
 	"varve/metadata"
 )
 
-// lookAtTopics looks for topics that a single broker can lose or stop.
-func (d *doctor) lookAtTopics(context.Context) []Diagnosis {
+// checkTopics looks for topics that a single broker can lose or stop.
+func (d *doctor) checkTopics(context.Context) []Diagnosis {
 	im, err := d.image()
 	if err != nil {
 		return []Diagnosis{{"topics", DiagnosisWarning, "not looked at: Postgres did not tell their settings",
-			"some may be at risk", "mend what is wrong with Postgres, then run this command again", ""}}
+			"some may be at risk", "fix what is wrong with Postgres, then run this command again", ""}}
 	}
 	return judgeTopics(im, d.static.WithDynamic(im.BrokerConfigs[metadata.NoBroker], nil))
 }
@@ -48,7 +48,8 @@ func judgeTopics(im *metadata.Image, cfg *config.Broker) []Diagnosis {
 	var found []Diagnosis
 	note := func(topics []string, what, why, do, see string) {
 		if len(topics) > 0 {
-			found = append(found, Diagnosis{"topics", DiagnosisWarning, what + ": " + textfmt.SomeNames(topics), why, do, see})
+			found = append(found, Diagnosis{"topics", DiagnosisWarning, what + ": " + textfmt.SomeNames(topics), why,
+				do, see})
 		}
 	}
 	note(single, "one replica", "while its broker is away, nobody reads or writes such a topic",

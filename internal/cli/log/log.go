@@ -18,6 +18,7 @@ import (
 	"varve/tiering"
 )
 
+// Command returns varve log.
 func Command() *cobra.Command {
 	cmd := &cobra.Command{Use: "log", Short: "Look into the files of the log"}
 	cmd.AddCommand(logDumpCommand())
@@ -48,7 +49,7 @@ const logDumpExample = `  The batches of a segment, one a line; "isvalid: false"
     varve log dump --print-data-log --skip-record-metadata --max-bytes 65536 orders-0/00000000000000000000.log
   Do the indexes lead to the right batches? (nothing but their names: yes)
     varve log dump --verify-index-only orders-0/00000000000000000000.index orders-0/00000000000000000000.timeindex
-  Would Kafka take the index at its start, or build it anew?
+  Would Kafka take the index at its start, or build it again?
     varve log dump --index-sanity-check --files orders-0/00000000000000000000.index,orders-0/00000000000000000000.timeindex
   Which transactions were aborted, and which producers does a restart know?
     varve log dump orders-0/00000000000000000000.txnindex orders-0/00000000000000001000.snapshot

@@ -178,7 +178,7 @@ func (f *fromKafkaFlags) report(cmd *cobra.Command, result movein.Result, err er
 // fromKafkaClient is the client id by which Kafka's quotas can slow the copy down.
 const fromKafkaClient = "varve-migrate"
 
-// openKafka returns a client of Kafka, which has answered. The caller closes it.
+// openKafka returns a client of Kafka, which has responded. The caller closes it.
 func (f *fromKafkaFlags) openKafka(ctx context.Context) (_ *kgo.Client, err error) {
 	// VARVE_USER and VARVE_PASS are a login of Varve, and must not go to another cluster.
 	f.kafka.Env = func(string) (string, bool) { return "", false }

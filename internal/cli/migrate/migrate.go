@@ -13,6 +13,7 @@ import (
 	"varve/metadata/postgres"
 )
 
+// Command returns varve migrate.
 func Command() *cobra.Command {
 	var url string
 	cmd := &cobra.Command{

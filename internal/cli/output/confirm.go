@@ -21,6 +21,7 @@ var ErrDeclined = errors.New("nothing was changed")
 // A Confirmation is the flag of commands that ask a person before they do what cannot be undone.
 type Confirmation struct{ skip bool }
 
+// AddFlag adds --no-confirm to a command.
 func (c *Confirmation) AddFlag(cmd *cobra.Command) {
 	cmd.Flags().BoolVar(&c.skip, "no-confirm", false, "do not ask on a terminal")
 }

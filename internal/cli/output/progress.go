@@ -10,8 +10,8 @@ import (
 // UnknownTotal is the total of work whose end is not known.
 const UnknownTotal = -1
 
-// A Progress shows in one line of a terminal how far some work is, and how fast it goes. A nil meter
-// shows nothing.
+// A Progress shows in one line of a terminal how far some work is, and how fast it goes. A nil
+// meter shows nothing.
 type Progress struct{ bar *progressbar.ProgressBar }
 
 // NewProgress returns a meter that counts units up to total, or nil unless isShown.

@@ -19,6 +19,7 @@ import (
 	"varve/internal/textfmt"
 )
 
+// Command returns varve profile.
 func Command() *cobra.Command {
 	cmd := &cobra.Command{Use: "profile", Short: "Give names to clusters and the ways to log in there"}
 	cmd.AddCommand(profileCreateCommand(), profileSetCommand(), profileUseCommand(), profileListCommand(),
@@ -50,7 +51,8 @@ func profileCreateCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "create NAME",
 		Short: "Make a profile, and use it from now on",
-		Long: "Make a profile, and use it from now on. --set takes what -X takes:\n" + connect.ConnectionKeys() + ".\n\n" +
+		Long: "Make a profile, and use it from now on. --set takes what -X takes:\n" + connect.ConnectionKeys() +
+			".\n\n" +
 			"Only you can read the file of profiles. A profile without a password takes VARVE_PASS.",
 		Example: `  varve profile create dev --set brokers=127.0.0.1:9092
   varve profile create prod -s brokers=broker-1:9092 -s tls.ca=ca.pem -s user=alice -s pass.file=alice.password`,

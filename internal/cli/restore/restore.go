@@ -48,6 +48,7 @@ type restoreOptions struct {
 	output              output.Format
 }
 
+// Command returns varve restore.
 func Command() *cobra.Command {
 	var r restoreOptions
 	cmd := &cobra.Command{

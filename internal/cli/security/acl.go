@@ -44,7 +44,10 @@ func aclCreateCommand() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			return a.Ask(cmd, func(context.Context, *kadm.Client) error { return changeACLs(&a, cmd, kafkaops.SendACLs, acls) })
+			return a.Ask(cmd, func(context.Context, *kadm.Client) error {
+				return changeACLs(&a, cmd, kafkaops.SendACLs,
+					acls)
+			})
 		},
 	}
 	a.AddFlags(cmd)
@@ -171,11 +174,13 @@ type ShownACL struct {
 	Error      string `json:"error,omitempty"`
 }
 
+// ShowACLs returns ACLs as JSON has them.
 func ShowACLs(acls []metadata.ACL) []ShownACL {
 	shown := []ShownACL{}
 	for _, a := range acls {
 		shown = append(shown, ShownACL{Principal: a.Principal, Host: a.Host, Type: a.Resource.String(), Name: a.Name,
-			Pattern: a.Pattern.String(), Operation: a.Operation.String(), Permission: kafkaops.PermissionType(a).String()})
+			Pattern: a.Pattern.String(), Operation: a.Operation.String(),
+			Permission: kafkaops.PermissionType(a).String()})
 	}
 	return shown
 }

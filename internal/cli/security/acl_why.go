@@ -20,6 +20,7 @@ import (
 	"varve/security"
 )
 
+// ACLCommand returns varve acl.
 func ACLCommand() *cobra.Command {
 	cmd := &cobra.Command{Use: "acl", Short: "Explain what the ACLs of a cluster allow"}
 	cmd.AddCommand(whyCommand())
@@ -57,16 +58,17 @@ super.users and allow.everyone.if.no.acl.found. Without it, the ACLs alone decid
 			if err := out.Check(); err != nil {
 				return err
 			}
-			answer, err := q.ask(cmd, &place)
+			result, err := q.ask(cmd, &place)
 			if err != nil {
 				return err
 			}
 
-			if err := out.PrintOrSay(cmd.OutOrStdout(), answer, textfmt.Printable(answer.Why)+"\n"); err != nil {
+			if err := out.PrintOrSay(cmd.OutOrStdout(), result, textfmt.Printable(result.Why)+"\n"); err != nil {
 				return err
 			}
-			if !answer.Allowed {
-				return &output.ExitError{Code: 1, Err: fmt.Errorf("%s may not %s %s", q.principal, q.operation, q.resource)}
+			if !result.Allowed {
+				return &output.ExitError{Code: 1, Err: fmt.Errorf("%s may not %s %s", q.principal, q.operation,
+					q.resource)}
 			}
 			return nil
 		},
@@ -96,7 +98,7 @@ func (q question) ask(cmd *cobra.Command, place *connect.PostgresFlags) (*Decisi
 		return nil, err
 	}
 
-	// The ACLs come from Postgres, so the question needs no broker, and no rights on one.
+	// The ACLs come from Postgres, so the question needs no broker, and no permissions on one.
 	s, err := openStore(cmd.Context(), *place, false)
 	if err != nil {
 		return nil, err
@@ -120,11 +122,11 @@ func (q question) ask(cmd *cobra.Command, place *connect.PostgresFlags) (*Decisi
 		q.host = address.Unmap().String() // as brokers know their clients
 	}
 	decision := a.Decide(security.Principal(q.principal), q.host, operation, resource)
-	answer := &Decision{Allowed: decision.Allowed, Why: decision.String()}
+	result := &Decision{Allowed: decision.Allowed, Why: decision.String()}
 	if decision.Because != nil {
-		answer.ACL = &ShowACLs([]metadata.ACL{*decision.Because})[0]
+		result.ACL = &ShowACLs([]metadata.ACL{*decision.Because})[0]
 	}
-	return answer, nil
+	return result, nil
 }
 
 // authorizerAt returns the authorizer that a broker with the configuration file at path has, so its

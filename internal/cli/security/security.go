@@ -22,6 +22,7 @@ import (
 	"varve/security"
 )
 
+// Command returns varve security.
 func Command() *cobra.Command {
 	cmd := &cobra.Command{Use: "security", Short: "Say who may log in, do what, and use how much"}
 	users := &cobra.Command{Use: "user", Short: "Create, delete and list the users of a cluster"}

@@ -57,7 +57,8 @@ func (p *userFlags) with(cmd *cobra.Command, do func(context.Context, userStore)
 	}
 
 	env := environ.From(cmd.Context())
-	if p.postgres == (connect.PostgresFlags{}) && env.Get(connect.ProfileEnv)+env.Get(kafkaclient.EnvName("brokers")) != "" {
+	namesBrokers := env.Get(connect.ProfileEnv) != "" || env.Get(kafkaclient.EnvName("brokers")) != ""
+	if p.postgres == (connect.PostgresFlags{}) && namesBrokers {
 		return errBothVariables
 	}
 	if err := p.Check(); err != nil {
@@ -132,7 +133,8 @@ func createUserCommand() *cobra.Command {
 	return cmd
 }
 
-// waitsForBrokers returns true if Postgres has refused a change until brokers have held a hearing.
+// waitsForBrokers returns true if Postgres has refused a change until brokers have reconciled the
+// metadata.
 func waitsForBrokers(err error) bool {
 	refusal, isRefusal := errors.AsType[*postgres.UnavailableError](err)
 	return isRefusal && refusal.Undecided()

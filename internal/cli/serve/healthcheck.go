@@ -22,6 +22,7 @@ import (
 // records the reason.
 const healthcheckTimeout = 4 * time.Second
 
+// HealthcheckCommand returns varve healthcheck.
 func HealthcheckCommand() *cobra.Command {
 	var path string
 	cmd := &cobra.Command{
@@ -92,16 +93,16 @@ func askReadyz(ctx context.Context, address string) error {
 	// A broker's certificate seldom names the loopback address. Nothing secret is sent, so any
 	// certificate will do. This transport also ignores HTTP_PROXY.
 	direct := &http.Transport{TLSClientConfig: &tls.Config{InsecureSkipVerify: true}, DisableKeepAlives: true}
-	answer, err := direct.RoundTrip(request)
+	response, err := direct.RoundTrip(request)
 	if err != nil {
 		return fmt.Errorf("no broker answers at %s: %w; if a file sets varve.http.listen, name it with --config",
 			address, err)
 	}
-	defer answer.Body.Close()
+	defer response.Body.Close()
 
-	if answer.StatusCode != http.StatusOK {
-		reason, _ := io.ReadAll(io.LimitReader(answer.Body, 200)) // the status alone says enough
-		return fmt.Errorf("%s answers %d %q", address, answer.StatusCode, strings.TrimSpace(string(reason)))
+	if response.StatusCode != http.StatusOK {
+		reason, _ := io.ReadAll(io.LimitReader(response.Body, 200)) // the status alone says enough
+		return fmt.Errorf("%s answers %d %q", address, response.StatusCode, strings.TrimSpace(string(reason)))
 	}
 	return nil
 }

@@ -14,6 +14,7 @@ import (
 	"varve/internal/logging"
 )
 
+// BrokerCommand returns varve broker.
 func BrokerCommand() *cobra.Command {
 	var path string
 	var migrate bool

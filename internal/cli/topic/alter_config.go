@@ -44,8 +44,8 @@ func alterConfigCommand() *cobra.Command {
 					alter = admin.ValidateAlterTopicConfigs
 				}
 				altered, err := alter(ctx, changes, name)
-				answer, missing := altered.On(name, nil)
-				return cmp.Or(err, missing, kafkaops.WithMessage(answer.Err, answer.ErrMessage))
+				response, missing := altered.On(name, nil)
+				return cmp.Or(err, missing, kafkaops.WithMessage(response.Err, response.ErrMessage))
 			})
 		},
 	}

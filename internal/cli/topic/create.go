@@ -37,8 +37,8 @@ func topicCreateCommand() *cobra.Command {
 					create = admin.ValidateCreateTopics
 				}
 				created, err := create(ctx, partitions, replicas, configs, name)
-				answer, missing := created.On(name, nil)
-				return cmp.Or(err, missing, kafkaops.WithMessage(answer.Err, answer.ErrMessage))
+				response, missing := created.On(name, nil)
+				return cmp.Or(err, missing, kafkaops.WithMessage(response.Err, response.ErrMessage))
 			})
 		},
 	}
@@ -84,8 +84,8 @@ brings them back.`,
 			}
 			return a.AskForEach(cmd, "TOPIC", names, func(ctx context.Context, admin *kadm.Client, name string) error {
 				deleted, err := admin.DeleteTopics(ctx, name)
-				answer, missing := deleted.On(name, nil)
-				return cmp.Or(err, missing, kafkaops.WithMessage(answer.Err, answer.ErrMessage))
+				response, missing := deleted.On(name, nil)
+				return cmp.Or(err, missing, kafkaops.WithMessage(response.Err, response.ErrMessage))
 			})
 		},
 	}
@@ -117,8 +117,8 @@ partitions than before.`,
 			}
 			return a.AskForEach(cmd, "TOPIC", names, func(ctx context.Context, admin *kadm.Client, name string) error {
 				added, err := admin.CreatePartitions(ctx, add, name)
-				answer, missing := added.On(name, nil)
-				return cmp.Or(err, missing, kafkaops.WithMessage(answer.Err, answer.ErrMessage))
+				response, missing := added.On(name, nil)
+				return cmp.Or(err, missing, kafkaops.WithMessage(response.Err, response.ErrMessage))
 			})
 		},
 	}

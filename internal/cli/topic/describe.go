@@ -23,6 +23,7 @@ type TopicReport struct {
 	Configs    []SettingReport   `json:"configs"`
 }
 
+// A TopicSummary is the first section of a TopicReport.
 type TopicSummary struct {
 	Name       string `json:"name"`
 	ID         string `json:"id,omitempty"`
@@ -32,6 +33,7 @@ type TopicSummary struct {
 	Error      string `json:"error,omitempty"`
 }
 
+// A PartitionReport is what JSON says of a partition.
 type PartitionReport struct {
 	Partition int32   `json:"partition"`
 	Leader    int32   `json:"leader"` // -1: none
@@ -44,6 +46,7 @@ type PartitionReport struct {
 	Error string `json:"error,omitempty"`
 }
 
+// A SettingReport is what JSON says of a topic's setting.
 type SettingReport struct {
 	Key    string  `json:"key"`
 	Value  *string `json:"value"` // nil: secret
@@ -122,14 +125,14 @@ func describeTopic(ctx context.Context, admin *kadm.Client, name string) (*Topic
 	starts, startErr := admin.ListStartOffsets(ctx, name)
 	ends, endErr := admin.ListEndOffsets(ctx, name)
 	for _, p := range topic.Partitions.Sorted() {
-		told := PartitionReport{Partition: p.Partition, Leader: p.Leader, Epoch: p.LeaderEpoch,
+		reported := PartitionReport{Partition: p.Partition, Leader: p.Leader, Epoch: p.LeaderEpoch,
 			Replicas: slices.Concat([]int32{}, p.Replicas), ISR: slices.Concat([]int32{}, p.ISR)}
-		told.Start, _ = kafkaops.KnownOffset(starts, startErr, name, p.Partition)
-		told.End, err = kafkaops.KnownOffset(ends, endErr, name, p.Partition)
+		reported.Start, _ = kafkaops.KnownOffset(starts, startErr, name, p.Partition)
+		reported.End, err = kafkaops.KnownOffset(ends, endErr, name, p.Partition)
 		if err != nil {
-			told.Error = kafkaops.Reason(err)
+			reported.Error = kafkaops.Reason(err)
 		}
-		report.Partitions = append(report.Partitions, told)
+		report.Partitions = append(report.Partitions, reported)
 	}
 
 	report.Configs, err = describeSettings(ctx, admin, name)
@@ -173,10 +176,12 @@ func (r *TopicReport) tables(wanted topicSections) []*textfmt.Table {
 	summary.Add("PARTITIONS", r.Summary.Partitions)
 	summary.Add("REPLICAS", r.Summary.Replicas)
 
-	partitions := &textfmt.Table{Title: "PARTITIONS", Header: []string{"PARTITION", "LEADER", "EPOCH", "REPLICAS", "ISR",
-		"LOG-START-OFFSET", "HIGH-WATERMARK", "ERROR"}, Wide: []string{"ERROR"}}
+	partitions := &textfmt.Table{Title: "PARTITIONS",
+		Header: []string{"PARTITION", "LEADER", "EPOCH", "REPLICAS", "ISR",
+			"LOG-START-OFFSET", "HIGH-WATERMARK", "ERROR"}, Wide: []string{"ERROR"}}
 	for _, p := range r.Partitions {
-		partitions.Add(p.Partition, p.Leader, p.Epoch, p.Replicas, p.ISR, textfmt.OrDash(p.Start), textfmt.OrDash(p.End), p.Error)
+		partitions.Add(p.Partition, p.Leader, p.Epoch, p.Replicas, p.ISR, textfmt.OrDash(p.Start),
+			textfmt.OrDash(p.End), p.Error)
 	}
 
 	configs := &textfmt.Table{Title: "CONFIGS", Header: []string{"KEY", "VALUE", "SOURCE"}}

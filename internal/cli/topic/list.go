@@ -62,7 +62,8 @@ func topicListCommand() *cobra.Command {
 func printTopics(a *connect.ClientFlags, cmd *cobra.Command, topics kadm.TopicDetails,
 	isWanted func(*kadm.TopicDetail) bool) error {
 	found := []ListedTopic{}
-	t := &textfmt.Table{Header: []string{"NAME", "PARTITIONS", "REPLICAS", "INTERNAL", "ID"}, Wide: []string{"INTERNAL", "ID"}}
+	t := &textfmt.Table{Header: []string{"NAME", "PARTITIONS", "REPLICAS", "INTERNAL", "ID"},
+		Wide: []string{"INTERNAL", "ID"}}
 	for _, topic := range topics.Sorted() {
 		if !isWanted(&topic) {
 			continue

@@ -20,7 +20,7 @@ import (
 	"varve/internal/kafkaops"
 )
 
-// A produceOptions is one run of varve topic produce.
+// produceOptions are the flags and the state of varve topic produce.
 type produceOptions struct {
 	connect.Flags
 	topic          string
@@ -47,6 +47,7 @@ const (
 	lastTime = 3 * time.Second
 )
 
+// ErrInterrupted ends a command that was told to end before the end of its input.
 var ErrInterrupted = errors.New("interrupted, the rest of the input is not written")
 
 // produceLong is the help of varve topic produce.
@@ -136,7 +137,8 @@ func (p *produceOptions) run(cmd *cobra.Command) error {
 	// Results that run over the terminal are progress enough, and a person who types needs none.
 	typed, _ := cmd.InOrStdin().(io.Writer)
 	isSilent := (p.result == "" || isRegularFile(cmd.OutOrStdout())) && !output.IsTerminal(typed)
-	progress := output.NewProgress(cmd.ErrOrStderr(), isSilent && output.IsTerminal(cmd.ErrOrStderr()), output.UnknownTotal, "records")
+	progress := output.NewProgress(cmd.ErrOrStderr(), isSilent && output.IsTerminal(cmd.ErrOrStderr()),
+		output.UnknownTotal, "records")
 	defer progress.Clear()
 
 	// Each result is flushed at once: a person who types records waits for it.
@@ -174,18 +176,18 @@ func (p *produceOptions) write(ctx context.Context, client *kgo.Client, in recor
 	reading, stopReading := context.WithCancel(failure)
 	defer stopReading()
 
-	// A client that is closed fails the records that have no answer.
+	// A client that is closed fails the records that have no response.
 	endSoon := func() { time.AfterFunc(lastTime, client.Close) }
 	defer context.AfterFunc(ctx, func() {
 		stopReading()
 		endSoon()
 	})()
 
-	unanswered := make(chan chan struct{}, maxUnacknowledged)
+	pending := make(chan chan struct{}, maxUnacknowledged)
 	var telling atomic.Bool
-	var answers sync.WaitGroup
-	answers.Go(func() {
-		awaitResponses(unanswered, p.timeout, func() {
+	var responses sync.WaitGroup
+	responses.Go(func() {
+		awaitResponses(pending, p.timeout, func() {
 			if !telling.Load() { // the reader of the output may be slow
 				fail(fmt.Errorf("the brokers have not taken a record within %s", p.timeout))
 				endSoon()
@@ -195,10 +197,10 @@ func (p *produceOptions) write(ctx context.Context, client *kgo.Client, in recor
 
 	for record := range readRecords(reading, in, fail) {
 		p.complete(record, headers)
-		answered := make(chan struct{})
-		unanswered <- answered
+		responded := make(chan struct{})
+		pending <- responded
 		client.Produce(context.Background(), record, func(r *kgo.Record, err error) {
-			defer close(answered)
+			defer close(responded)
 			if err == nil {
 				telling.Store(true)
 				err = tell(r)
@@ -213,8 +215,8 @@ func (p *produceOptions) write(ctx context.Context, client *kgo.Client, in recor
 		})
 	}
 	isCut := reading.Err() != nil
-	close(unanswered)
-	answers.Wait()
+	close(pending)
+	responses.Wait()
 
 	if err := context.Cause(failure); err != nil {
 		return errors.New(kafkaops.Reason(err))
@@ -225,18 +227,18 @@ func (p *produceOptions) write(ctx context.Context, client *kgo.Client, in recor
 	return nil
 }
 
-// awaitResponses waits for the answers to all records, in the order in which these were read. It
+// awaitResponses waits for the responses to all records, in the order in which these were read. It
 // calls late each time that it has waited for one as long as timeout. So the time that a record
 // waits behind others does not count. A timeout of 0 is none.
-func awaitResponses(unanswered <-chan chan struct{}, timeout time.Duration, late func()) {
-	for answered := range unanswered {
+func awaitResponses(pending <-chan chan struct{}, timeout time.Duration, late func()) {
+	for responded := range pending {
 		for isWaiting := true; isWaiting; {
 			var end <-chan time.Time
 			if timeout > 0 {
 				end = time.After(timeout)
 			}
 			select {
-			case <-answered:
+			case <-responded:
 				isWaiting = false
 			case <-end:
 				late()

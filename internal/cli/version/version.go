@@ -22,6 +22,7 @@ type ShownBuild struct {
 	Arch    string `json:"arch"`
 }
 
+// Command returns varve version.
 func Command() *cobra.Command {
 	var out output.Format
 	cmd := &cobra.Command{
