@@ -1,6 +1,7 @@
 package backup
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"log/slog"
@@ -8,6 +9,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"varve/internal/jobs"
 	"varve/tiering"
 )
 
@@ -27,12 +29,14 @@ type DrillerConfig struct {
 type Driller struct {
 	cfg     DrillerConfig
 	metrics *drillMetrics
+	runner  *jobs.Runner
 	last    *drillNote // nil: not known
 }
 
 // NewDriller returns a Driller.
 func NewDriller(cfg DrillerConfig) *Driller {
-	return &Driller{cfg: cfg, metrics: newDrillMetrics(cfg.Registerer)}
+	return &Driller{cfg: cfg, metrics: newDrillMetrics(cfg.Registerer),
+		runner: jobs.NewRunner(jobs.Config{IsController: cfg.OnDuty, Logger: cfg.Logger, Registerer: cfg.Registerer})}
 }
 
 const (
@@ -45,37 +49,27 @@ const (
 // Run does a drill at each interval until ctx ends, while this broker is on duty. It returns when
 // nothing of the last one is left.
 func (d *Driller) Run(ctx context.Context) {
-	if d.cfg.Interval == 0 {
-		return
-	}
-
-	looks := time.NewTicker(min(d.cfg.Interval, lookEvery))
-	defer looks.Stop()
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-looks.C:
-		}
-
-		// Operators watch the greatest values of all brokers. One that is not on duty reports none.
-		if !d.cfg.OnDuty(ctx) {
-			d.last = nil // another broker goes on from here
-			d.metrics.show(drillNote{})
-			continue
-		}
-		d.drillIfDue(ctx)
+	if d.cfg.Interval > 0 {
+		d.runner.Run(ctx, jobs.Job{Name: "drill", Every: min(d.cfg.Interval, lookEvery), Scope: jobs.Controller,
+			Delayed: true, RunOnce: d.drillIfDue, Standby: d.standby})
 	}
 }
 
-// drillIfDue does a drill if it is time for one.
-func (d *Driller) drillIfDue(ctx context.Context) {
+// standby leaves the work to another broker. Operators watch the greatest values of all brokers, so
+// this one reports none.
+func (d *Driller) standby() {
+	d.last = nil
+	d.metrics.show(drillNote{})
+}
+
+// drillIfDue does a drill if it is time for one. It returns jobs.ErrSkipped if it is not.
+func (d *Driller) drillIfDue(ctx context.Context) error {
 	if d.last == nil {
 		// While the store does not answer, nobody knows when the last drill was. Uploads and
 		// backups tell the operator of the outage.
 		last, err := readNote(ctx, d.cfg.Drill.Bucket)
 		if err != nil {
-			return
+			return err
 		}
 		d.last = &last
 	}
@@ -83,18 +77,18 @@ func (d *Driller) drillIfDue(ctx context.Context) {
 
 	now, sure := d.cfg.Now()
 	if !sure || !d.last.due(now, d.cfg.Interval) {
-		return
+		return jobs.ErrSkipped
 	}
 
 	// A new cluster has no backup in its first minute.
 	keys, err := list(ctx, d.cfg.Drill.Bucket)
 	if err != nil || len(keys) == 0 {
-		return
+		return cmp.Or(err, jobs.ErrSkipped)
 	}
 
 	out, err := d.cfg.Drill.Run(ctx, now)
 	if ctx.Err() != nil {
-		return // the next controller does it
+		return ctx.Err() // the next controller does it
 	}
 	d.report(out, err)
 	ended, _ := d.cfg.Now()
@@ -106,6 +100,7 @@ func (d *Driller) drillIfDue(ctx context.Context) {
 		d.cfg.Logger.Warn("time of the last drill not written", "error", err,
 			"hint", "nothing to do: another controller may repeat the drill")
 	}
+	return err
 }
 
 // report tells the operator how a drill ended.

@@ -11,6 +11,7 @@ import (
 	"github.com/google/uuid"
 	"github.com/prometheus/client_golang/prometheus"
 
+	"varve/internal/jobs"
 	"varve/metadata"
 	"varve/tiering"
 )
@@ -43,10 +44,10 @@ type Config struct {
 type Writer struct {
 	cfg     Config
 	metrics *metrics
+	runner  *jobs.Runner
 	last    *Checkpoint // nil: not known
 	later   bool        // the bucket may have checkpoints that seem newer than last
 	thinned time.Time   // when the checkpoint was taken after which older ones were thinned out
-	failing bool        // the log has said so
 
 	patience time.Duration // thinPatience, but for tests
 	behind   bool          // thinning has yet to end
@@ -57,7 +58,8 @@ func New(cfg Config) *Writer {
 	if cfg.ProveOwnership == nil {
 		cfg.ProveOwnership = func(context.Context) error { return nil }
 	}
-	return &Writer{cfg: cfg, metrics: newMetrics(cfg.Registerer), patience: thinPatience}
+	return &Writer{cfg: cfg, metrics: newMetrics(cfg.Registerer), patience: thinPatience,
+		runner: jobs.NewRunner(jobs.Config{IsController: cfg.OnDuty, Logger: cfg.Logger, Registerer: cfg.Registerer})}
 }
 
 // thinEvery is how often older checkpoints are thinned out.
@@ -65,32 +67,28 @@ const thinEvery = time.Hour
 
 // Run writes a checkpoint at each interval until ctx ends, while this broker is on duty.
 func (w *Writer) Run(ctx context.Context) {
-	ticks := time.NewTicker(w.cfg.Interval)
-	defer ticks.Stop()
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-ticks.C:
-		}
+	w.runner.Run(ctx, jobs.Job{Name: "backup", Every: w.cfg.Interval, Scope: jobs.Controller, Delayed: true,
+		RunOnce: w.runOnce, Standby: w.standby,
+		Warning: "no backup of the metadata written", Recovery: "backups of the metadata are written again",
+		Hint: "it is tried again: a restore would know less of the last minutes"})
+}
 
-		// Operators watch the greatest time of all brokers. One that is not on duty reports none.
-		if !w.cfg.OnDuty(ctx) {
-			w.last = nil // another broker goes on from here
-			w.metrics.takenAt.Set(0)
-			continue
-		}
-
-		err := w.Save(ctx)
-		if ctx.Err() == nil {
-			w.report(err)
-		}
-
-		// Old checkpoints go only after a new one was written.
-		if err == nil {
-			w.thinOut(ctx)
-		}
+// runOnce writes a checkpoint. Old ones go only after that.
+func (w *Writer) runOnce(ctx context.Context) error {
+	err := w.Save(ctx)
+	if err == nil {
+		w.thinOut(ctx)
+	} else if ctx.Err() == nil {
+		w.metrics.errors.Inc()
 	}
+	return err
+}
+
+// standby leaves the work to another broker. Operators watch the greatest time of all brokers, so
+// this one reports none.
+func (w *Writer) standby() {
+	w.last = nil
+	w.metrics.takenAt.Set(0)
 }
 
 // thinOut thins out older checkpoints once an hour. If that takes long, it goes on at the next
@@ -122,22 +120,6 @@ func (w *Writer) thinOut(ctx context.Context) {
 		w.cfg.Logger.Warn("old backups of the metadata not deleted", "error", err,
 			"hint", "it is tried again in an hour: they only take up space")
 	}
-}
-
-// report tells the operator when checkpoints begin to fail, and when they succeed again.
-func (w *Writer) report(err error) {
-	if err != nil {
-		w.metrics.errors.Inc()
-	}
-
-	switch {
-	case err != nil && !w.failing:
-		w.cfg.Logger.Warn("no backup of the metadata written", "error", err,
-			"hint", "it is tried again: a restore would know less of the last minutes")
-	case err == nil && w.failing:
-		w.cfg.Logger.Info("backups of the metadata are written again")
-	}
-	w.failing = err != nil
 }
 
 // Save stores the present state of the database, unless the last checkpoint has it.

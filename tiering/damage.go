@@ -9,6 +9,7 @@ import (
 
 	"github.com/google/uuid"
 
+	"varve/internal/jobs"
 	"varve/metadata"
 	"varve/replica"
 )
@@ -106,17 +107,14 @@ type lastCopies struct {
 
 // keepLastCopies finds out which local segments must stay because the bucket's are damaged. Healing
 // does not do that on the way: it may take hours for a segment, and more are reported meanwhile.
-func (m *Manager) keepLastCopies(ctx context.Context) {
+func (m *Manager) keepLastCopies(ctx context.Context) error {
 	if m.cfg.Refused() {
-		return
+		return jobs.ErrSkipped
 	}
-	err := m.reportSuspects(ctx)
-	if err == nil {
-		err = m.lastCopies.update(ctx, m.cfg.Ledger, m.cfg.Partitions)
+	if err := m.reportSuspects(ctx); err != nil {
+		return err
 	}
-	if err != nil {
-		m.log.Debug("which local segments are the last copies is looked up later", "error", err)
-	}
+	return m.lastCopies.update(ctx, m.cfg.Ledger, m.cfg.Partitions)
 }
 
 // update replaces what is known. With an error, that stays as it is.

@@ -8,13 +8,12 @@ import (
 	"maps"
 	"slices"
 	"strings"
-	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/google/uuid"
 
 	"varve/commitlog"
+	"varve/internal/jobs"
 	"varve/internal/wait"
 	"varve/metadata"
 	"varve/replica"
@@ -77,9 +76,11 @@ type Eraser struct {
 	m   *Manager
 	cfg EraserConfig
 
-	ends    map[erasedPartition]sampledEnd // of Run's goroutine
-	working atomic.Bool                    // a goroutine works on the jobs, which are its own then
-	jobs    map[uuid.UUID]*erasureJob
+	wake jobs.Signal // of pass
+
+	ends     map[erasedPartition]sampledEnd // poll's own
+	wasOpen  bool                           // poll's own: it has found erasures the last time
+	erasures map[uuid.UUID]*erasureJob      // pass's own
 }
 
 type erasedPartition struct {
@@ -110,39 +111,49 @@ type erasureJob struct {
 
 // NewEraser returns the eraser of m's broker.
 func NewEraser(m *Manager, cfg EraserConfig) *Eraser {
-	return &Eraser{m: m, cfg: cfg, jobs: map[uuid.UUID]*erasureJob{}}
+	return &Eraser{m: m, cfg: cfg, wake: jobs.NewSignal(), erasures: map[uuid.UUID]*erasureJob{}}
 }
 
-// Run works until ctx ends. One erasure may take hours, and the ends of a new one must not wait for
-// that. So Run sets these itself, and leaves the rest to another goroutine.
-func (e *Eraser) Run(ctx context.Context) {
-	var running sync.WaitGroup
-	defer running.Wait()
+// Run works until ctx ends.
+func (e *Eraser) Run(ctx context.Context) { e.m.runner.Run(ctx, e.jobs()...) }
 
-	for wait.Sleep(ctx, min(e.m.cfg.TaskInterval, erasureInterval)) {
-		// A list that was read while the last pass went on would not have its reports.
-		idle := !e.working.Load()
-		open, err := e.cfg.Store.OpenErasures(ctx, e.m.cfg.Self)
-		if err != nil || e.m.cfg.Refused() {
-			continue
-		}
-
-		if e.setEnds(ctx, open) {
-			open, err = e.cfg.Store.OpenErasures(ctx, e.m.cfg.Self)
-		}
-		if idle && err == nil {
-			e.working.Store(true)
-			running.Go(func() {
-				defer e.working.Store(false)
-				e.pass(ctx, open)
-			})
-		}
+// jobs are two, because one erasure may take hours, and the ends of a new one must not wait for it.
+func (e *Eraser) jobs() []jobs.Job {
+	task := e.m.cfg.TaskInterval
+	return []jobs.Job{
+		{Name: "erase-poll", Every: min(task, erasureInterval), Delayed: true, RunOnce: e.poll},
+		{Name: "erase", Every: task, Delayed: true, Wake: e.wake, RunOnce: e.pass},
 	}
 }
 
+// open returns the erasures that have not ended.
+func (e *Eraser) open(ctx context.Context) ([]metadata.Erasure, error) {
+	open, err := e.cfg.Store.OpenErasures(ctx, e.m.cfg.Self)
+	if err == nil && e.m.cfg.Refused() {
+		return nil, jobs.ErrSkipped
+	}
+	return open, err
+}
+
+// poll looks for erasures, sets their ends, and wakes pass.
+func (e *Eraser) poll(ctx context.Context) error {
+	open, err := e.open(ctx)
+	if err != nil {
+		return err
+	}
+	err = e.setEnds(ctx, open)
+
+	// One more pass after the last erasure forgets its keys.
+	if len(open) > 0 || e.wasOpen {
+		e.wake.Notify()
+	}
+	e.wasOpen = len(open) > 0
+	return errors.Join(err, e.putAway(ctx, open))
+}
+
 // setEnds tells Postgres below which offsets the erasures take records, for the partitions that are
-// led here. told is true if it has set or lowered an end.
-func (e *Eraser) setEnds(ctx context.Context, open []metadata.Erasure) (told bool) {
+// led here.
+func (e *Eraser) setEnds(ctx context.Context, open []metadata.Erasure) (failed error) {
 	waiting := map[erasedPartition]sampledEnd{}
 	for _, erasure := range open {
 		for _, part := range erasure.Partitions {
@@ -170,13 +181,13 @@ func (e *Eraser) setEnds(ctx context.Context, open []metadata.Erasure) (told boo
 				// Above the high watermark, another leader may give the offsets to later records.
 				due = p.Offsets().HighWatermark >= end.offset
 			}
-			if due && e.cfg.Store.SetErasureEnd(ctx, erasure.ID, tp, e.m.cfg.Self, epoch, end.offset) == nil {
-				told = true
+			if due {
+				failed = cmp.Or(failed, e.cfg.Store.SetErasureEnd(ctx, erasure.ID, tp, e.m.cfg.Self, epoch, end.offset))
 			}
 		}
 	}
 	e.ends = waiting
-	return told
+	return failed
 }
 
 // endInLog returns where the erasure ends in a log with these leader epochs. That is below part.End
@@ -190,37 +201,37 @@ func endInLog(part metadata.ErasurePartition, epochs []commitlog.EpochEntry) int
 }
 
 // pass does what there is to do here for each erasure.
-func (e *Eraser) pass(ctx context.Context, open []metadata.Erasure) {
-	maps.DeleteFunc(e.jobs, func(id uuid.UUID, _ *erasureJob) bool {
+func (e *Eraser) pass(ctx context.Context) error {
+	open, err := e.open(ctx)
+	if err != nil {
+		return err
+	}
+	maps.DeleteFunc(e.erasures, func(id uuid.UUID, _ *erasureJob) bool {
 		return !slices.ContainsFunc(open, func(o metadata.Erasure) bool { return o.ID == id })
 	})
 	for _, erasure := range open {
-		if err := e.step(ctx, erasure); err != nil && ctx.Err() == nil {
-			e.m.log.Debug("an erasure goes on later", "error", err)
-		}
+		err = errors.Join(err, e.step(ctx, erasure))
 	}
-	e.putAway(ctx, open)
+	return err
 }
 
 // putAway ends hidden topics whose erasures are over. The command that has asked for them may be
 // gone.
-func (e *Eraser) putAway(ctx context.Context, open []metadata.Erasure) {
+func (e *Eraser) putAway(ctx context.Context, open []metadata.Erasure) error {
 	due := false
 	e.m.cfg.Partitions.All(func(p *replica.Partition) {
 		erases := func(o metadata.Erasure) bool { return o.Topic == p.Key().TopicID }
 		due = due || metadata.IsHidden(p.Topic()) && !slices.ContainsFunc(open, erases)
 	})
 	if !due {
-		return
+		return nil
 	}
-	if err := e.cfg.Store.PutAwayErased(ctx); err != nil && ctx.Err() == nil {
-		e.m.log.Debug("an erased topic is put away later", "error", err)
-	}
+	return e.cfg.Store.PutAwayErased(ctx)
 }
 
 // step does this broker's part of the round of an erasure, and tells Postgres how that went.
 func (e *Eraser) step(ctx context.Context, erasure metadata.Erasure) error {
-	j := e.jobs[erasure.ID]
+	j := e.erasures[erasure.ID]
 	if j == nil {
 		keys, err := e.cfg.Store.ErasedKeys(ctx, erasure.ID)
 		if err != nil {
@@ -229,7 +240,7 @@ func (e *Eraser) step(ctx context.Context, erasure metadata.Erasure) error {
 		j = &erasureJob{m: e.m, store: e.cfg.Store, matches: keys.Matcher(), saidAt: time.Now(),
 			searches: map[int32]*commitlog.Search{}, objects: map[uuid.UUID]*metadata.Finding{},
 			late: map[int32]*metadata.RemoteSegment{}}
-		e.jobs[erasure.ID] = j
+		e.erasures[erasure.ID] = j
 	}
 	j.Erasure = erasure
 
@@ -352,20 +363,12 @@ func (j *erasureJob) finishBucket(ctx context.Context, p *replica.Partition, era
 // awaitTransfers waits until every upload, repair, merge and healing of p has ended that is under
 // way now. They may have read records that are gone from their source by now.
 func (j *erasureJob) awaitTransfers(ctx context.Context, p *replica.Partition) error {
-	for _, transfers := range []*attempts{&j.m.uploads, &j.m.heals, &j.m.patches, &j.m.merges.attempts} {
-		if !soon(ctx, func() bool { return transfers.idle(p.Key()) }) {
+	for _, transfers := range []*attempts{j.m.uploads, j.m.heals, j.m.patches, j.m.merges.attempts} {
+		if !soon(ctx, func() bool { return !transfers.Running(p.Key()) }) {
 			return errors.New("an upload, a repair or a merge has to end first")
 		}
 	}
 	return nil
-}
-
-// idle reports whether nothing is under way for tp.
-func (a *attempts) idle(tp metadata.TopicPartition) bool {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	at := a.mu.byPartition[tp]
-	return at == nil || !at.running
 }
 
 // soon waits until done returns true. It returns false if that takes longer than erasurePatience.

@@ -13,7 +13,7 @@ import (
 )
 
 // Uploading reports whether an upload pass is still at work on tp.
-func (m *Manager) Uploading(tp metadata.TopicPartition) bool { return !m.uploads.idle(tp) }
+func (m *Manager) Uploading(tp metadata.TopicPartition) bool { return m.uploads.Running(tp) }
 
 // ProveForUpload asks for the owner of the bucket as an upload does that has stored its objects.
 func (m *Manager) ProveForUpload(ctx context.Context) error { return m.proveForUpload(ctx) }

@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"varve/internal/jobs"
 	"varve/metadata"
 	"varve/replica"
 )
@@ -42,12 +43,6 @@ type foundGap struct {
 	closed bool // nothing is left to do: no replica has the records, or one that has them is to lead
 }
 
-// gaps remembers the gaps of led logs. It belongs to the goroutine that searches for them.
-type gaps struct {
-	found  map[metadata.TopicPartition]foundGap
-	paused time.Time // when Postgres may be asked again
-}
-
 // lostRanges are the gaps that nothing can fill. Readers pass over them.
 type lostRanges struct{ sync.Map } // gap by metadata.TopicPartition
 
@@ -65,9 +60,9 @@ func (l *lostRanges) lastLeft(tp metadata.TopicPartition, offset int64) int64 {
 }
 
 // closeGaps deals with what is missing of the logs that are led here (closeGap).
-func (m *Manager) closeGaps(ctx context.Context, g *gaps) {
-	if m.cfg.Refused() || time.Now().Before(g.paused) { // the right database may come back, and know segments there
-		return
+func (m *Manager) closeGaps(ctx context.Context) (failed error) {
+	if m.cfg.Refused() { // the right database may come back, and know segments there
+		return jobs.ErrSkipped
 	}
 	found := map[metadata.TopicPartition]foundGap{}
 	m.cfg.Partitions.Each(func(p *replica.Partition) {
@@ -78,17 +73,15 @@ func (m *Manager) closeGaps(ctx context.Context, g *gaps) {
 		}
 
 		// Nearly always the bucket has the rest. The catalog tells that without unpacking the rows.
-		now := g.found[p.Key()] // kept while Postgres is away, lest it is told again
+		now := m.gaps[p.Key()] // kept while Postgres is away, lest it is told again
 		if now == (foundGap{}) && m.catalog.covers(p.Key(), o.LogStart, o.LocalStart) {
 			return
 		}
 
-		if ctx.Err() == nil && !time.Now().Before(g.paused) {
+		if ctx.Err() == nil && failed == nil {
 			var err error
 			if now, err = m.closeGap(ctx, p, now); err != nil {
-				g.paused = time.Now().Add(m.cfg.TaskInterval)
-				m.log.Debug("whether a log has all of its records is looked up later", "topic", p.Topic(), "partition",
-					p.Key().Partition, "error", err)
+				failed = fmt.Errorf("%s-%d: %w", p.Topic(), p.Key().Partition, err)
 			}
 		}
 
@@ -104,7 +97,8 @@ func (m *Manager) closeGaps(ctx context.Context, g *gaps) {
 		}
 		return true
 	})
-	g.found = found
+	m.gaps = found
+	return failed
 }
 
 // closeGap searches p's log for a gap, and closes it if the last search has seen the same one. A

@@ -11,8 +11,10 @@ import (
 	"github.com/google/uuid"
 
 	"varve/commitlog"
+	"varve/internal/jobs"
 	"varve/internal/vfs"
 	"varve/metadata"
+	"varve/replica"
 )
 
 // A live segment whose objects are damaged or missing is uploaded again. Its bytes are whatever has
@@ -23,40 +25,37 @@ import (
 
 // healPass uploads those segments again that are damaged and whose partitions are led here, one
 // after another.
-func (m *Manager) healPass(ctx context.Context) {
+func (m *Manager) healPass(ctx context.Context) error {
 	if m.cfg.Refused() {
-		return
+		return jobs.ErrSkipped
+	}
+	if err := m.reportSuspects(ctx); err != nil {
+		return err
 	}
 
-	err := m.reportSuspects(ctx)
-	if err == nil {
-		err = eachDamaged(ctx, m.cfg.Ledger, func(row *metadata.RemoteSegment) { m.healLed(ctx, row) })
-	}
-	if err != nil {
-		m.log.Debug("damaged segments are looked up later", "error", err)
-	}
+	round := m.heals.Round()
+	err := eachDamaged(ctx, m.cfg.Ledger, func(row *metadata.RemoteSegment) {
+		p, err := m.cfg.Partitions.Partition(row.TopicPartition)
+		if err == nil && p.Leading() && p.Config().InBucket() && !p.Config().RemoteCopyDisabled &&
+			m.ConfirmOwnership(ctx) {
+			epoch := p.LeaderEpoch()
+			round.Do(ctx, p.Key(), epoch, func() error { return m.healLed(ctx, p, epoch, row) })
+		}
+	})
+	m.heals.RetainOnly(m.leads)
+	return errors.Join(err, round.Wait(ctx))
 }
 
-// healLed heals a damaged segment if its partition is led here and it is time for another attempt.
-func (m *Manager) healLed(ctx context.Context, row *metadata.RemoteSegment) {
-	tp := row.TopicPartition
-	p, err := m.cfg.Partitions.Partition(tp)
-	if err != nil || !p.Leading() || !p.Config().InBucket() || p.Config().RemoteCopyDisabled ||
-		!m.ConfirmOwnership(ctx) || !m.heals.begin(tp, time.Now()) {
-		return
+// healLed is heal for a partition that is led here. It logs and counts a failure.
+func (m *Manager) healLed(ctx context.Context, p *replica.Partition, epoch int32, row *metadata.RemoteSegment) error {
+	err := m.heal(ctx, p, epoch, row.ID)
+	if err == nil || ctx.Err() != nil || overtaken(p, epoch, err) {
+		return nil // if anything is left, the next leader does it
 	}
-
-	epoch := p.LeaderEpoch()
-	err = m.heal(ctx, p, epoch, row.ID)
-	if ctx.Err() != nil || overtaken(p, epoch, err) {
-		err = nil // the next leader does it
-	}
-	if err != nil {
-		m.metrics.errors.WithLabelValues("heal").Inc()
-		m.log.Warn("a damaged segment in the bucket is not replaced yet, will be tried again", "topic", p.Topic(),
-			"partition", tp.Partition, "first_offset", row.BaseOffset, "end_offset", row.EndOffset, "error", err)
-	}
-	m.heals.end(tp, err, time.Now())
+	m.metrics.errors.WithLabelValues("heal").Inc()
+	m.log.Warn("a damaged segment in the bucket is not replaced yet, will be tried again", "topic", p.Topic(),
+		"partition", p.Key().Partition, "first_offset", row.BaseOffset, "end_offset", row.EndOffset, "error", err)
+	return err
 }
 
 // reportSuspects tells Postgres which segments could not be read here.

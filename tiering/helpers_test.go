@@ -30,7 +30,7 @@ func testBatch(t testing.TB, offset int64, count int, timestamp int64, size int)
 func (r *Reader) KeepWanted(d time.Duration) { r.chunks.wantedFor = d }
 
 // Crowded reports whether an upload waits for others to end.
-func (m *Manager) Crowded() bool { return m.crowded.Load() }
+func (m *Manager) Crowded() bool { return m.leaderSlots.Saturated() }
 
 // KeepsLastCopy reports whether trimming knows that the bucket has a damaged segment of tp.
 func (m *Manager) KeepsLastCopy(tp metadata.TopicPartition) bool {

@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"log/slog"
-	"math/rand/v2"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -14,8 +13,8 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"varve/internal/jobs"
 	"varve/internal/vfs"
-	"varve/internal/wait"
 	"varve/metadata"
 	"varve/replica"
 )
@@ -85,17 +84,22 @@ type Manager struct {
 	log     *slog.Logger
 	metrics *metrics
 	catalog *catalog
+	runner  *jobs.Runner
 
 	rebuilds chan struct{} // one for each partition whose end is being read from the bucket
 
 	trimming  sync.Mutex // held while local copies are dropped, from the question whether the bucket has them on
 	coverages coverages
 	gone      lostRanges
-	uploads   attempts
-	heals     attempts // of damaged segments in the bucket
-	patches   attempts // of damaged local segments, from other replicas
+	gaps      map[metadata.TopicPartition]foundGap // by the last search; of the job that searches
+	uploads   *attempts
+	heals     *attempts // of damaged segments in the bucket
+	patches   *attempts // of damaged local segments, from other replicas
 	merges    merges
-	crowded   atomic.Bool // an upload waits for others to end
+
+	// Leaders and followers have slots of their own: what followers may trim is found out however
+	// long uploads take.
+	leaderSlots, followerSlots *jobs.Limit
 
 	suspects   suspects
 	lastCopies lastCopies
@@ -150,11 +154,13 @@ func New(cfg Config) *Manager {
 		pressed: map[string]bool{}, future: map[metadata.TopicPartition]int64{},
 		dropped: map[string]time.Time{}, rebuilds: make(chan struct{}, rebuildsAtOnce)}
 
-	// An upload that failed waits for a number of passes, which begin this far apart.
-	m.uploads.pause = cfg.TaskInterval
-	m.heals.pause = cfg.TaskInterval
-	m.patches.pause = cfg.TaskInterval
-	m.merges = newMerges(cfg.RetentionInterval)
+	m.runner = jobs.NewRunner(jobs.Config{Logger: cfg.Logger, Registerer: cfg.Registerer})
+	m.uploads = m.newAttempts(cfg.TaskInterval)
+	m.heals = m.newAttempts(cfg.TaskInterval)
+	m.patches = m.newAttempts(cfg.TaskInterval)
+	m.merges = newMerges(m.newAttempts(cfg.RetentionInterval))
+	m.leaderSlots = jobs.NewLimit(cfg.Uploads)
+	m.followerSlots = jobs.NewLimit(cfg.Uploads)
 	m.rescues.lag = cfg.StandbyLag
 	m.proofs.turn = make(chan struct{}, 1)
 
@@ -198,72 +204,6 @@ func (m *Manager) RemoteBytes(tp metadata.TopicPartition) int64 {
 		return packed.ownBytes
 	}
 	return 0
-}
-
-// Run works until ctx ends. Trimming, retention, uploads and sweeping go on beside each other: a
-// bucket or a database that does not answer holds up what needs it, and local disks are emptied all
-// the same.
-func (m *Manager) Run(ctx context.Context) {
-	var running sync.WaitGroup
-	defer running.Wait()
-
-	every := func(interval time.Duration, work func()) {
-		running.Go(func() {
-			for ctx.Err() == nil {
-				work()
-
-				// The pause varies by a tenth, so that brokers do not work in step.
-				wait.Sleep(ctx, interval-interval/20+rand.N(interval/10+1))
-			}
-		})
-	}
-
-	// These steps ask neither Postgres nor the bucket, so that disks are emptied while
-	// both are away.
-	every(min(m.cfg.TaskInterval, m.cfg.RetentionInterval), func() {
-		m.trimPass()
-		m.relieve()
-		m.measureLag()
-		m.measureWithheld()
-		m.metrics.activities.forgetDeleted(m.cfg.Partitions.TopicName)
-	})
-	every(m.cfg.RetentionInterval, func() { m.retainPass(ctx) })
-
-	// Consumers that reach a gap wait until it is closed, so gaps are looked for more often.
-	var missing gaps
-	every(min(m.cfg.TaskInterval, gapInterval), func() { m.closeGaps(ctx, &missing) })
-	every(m.cfg.TaskInterval, func() { m.patchPass(ctx) })
-
-	if m.cfg.Bucket == nil {
-		return
-	}
-
-	every(catalogIdle, m.catalog.closeIdle)
-	every(m.cfg.TaskInterval, func() { m.keepLastCopies(ctx) })
-	every(m.cfg.TaskInterval, func() { m.learnUploads(ctx) })
-	every(m.cfg.RetentionInterval, func() { m.learnRemovals(ctx) })
-
-	// Leaders and followers have slots of their own: what followers may trim is found out however
-	// long uploads take.
-	for _, leading := range []bool{true, false} {
-		slots := make(chan struct{}, m.cfg.Uploads)
-		every(m.cfg.TaskInterval, func() {
-			if m.ConfirmOwnership(ctx) {
-				if leading {
-					m.hurry(ctx)
-				}
-				m.uploadPass(ctx, &running, slots, leading)
-			}
-		})
-	}
-	every(m.cfg.TaskInterval, func() { m.healPass(ctx) })
-	every(m.cfg.RetentionInterval, func() { m.mergePass(ctx) })
-	every(m.cfg.RetentionInterval, func() {
-		if err := m.Sweep(ctx); err != nil && ctx.Err() == nil {
-			m.metrics.errors.WithLabelValues("sweep").Inc()
-			m.log.Warn("sweeping the bucket will be tried again", "error", err)
-		}
-	})
 }
 
 // rows returns the live segments of p.

@@ -21,7 +21,7 @@ import (
 // merges is what a Manager knows of its merges. But for attempts it belongs to the goroutine that
 // merges.
 type merges struct {
-	attempts
+	*attempts
 	limit  *rate.Limiter           // of what is read and written
 	spoilt map[uuid.UUID]time.Time // when it was found out that a segment must not be merged
 }
@@ -29,9 +29,8 @@ type merges struct {
 // mergeBurst is how many bytes are read or written at once.
 const mergeBurst = 1 << 20
 
-func newMerges(pause time.Duration) merges {
-	return merges{attempts: attempts{pause: pause}, limit: rate.NewLimiter(0, mergeBurst),
-		spoilt: map[uuid.UUID]time.Time{}}
+func newMerges(a *attempts) merges {
+	return merges{attempts: a, limit: rate.NewLimiter(0, mergeBurst), spoilt: map[uuid.UUID]time.Time{}}
 }
 
 // unfit reports whether a segment is known to be one that must not be merged.
@@ -40,33 +39,31 @@ func (g *merges) unfit(segment uuid.UUID) bool { return !g.spoilt[segment].IsZer
 // mergePass merges small segments of the partitions that are led here, one run after another. It
 // ends at the first failure that is not about a segment, for the next one would most likely fail,
 // too. The next pass goes on.
-func (m *Manager) mergePass(ctx context.Context) {
+func (m *Manager) mergePass(ctx context.Context) error {
 	// What was damaged a day ago may be whole again.
 	maps.DeleteFunc(m.merges.spoilt, func(_ uuid.UUID, since time.Time) bool { return time.Since(since) > day })
 
-	var failed error
+	round := m.merges.Round()
+	failed := false
 	m.cfg.Partitions.Each(func(p *replica.Partition) {
-		if failed != nil || ctx.Err() != nil || !m.merges.begin(p.Key(), time.Now()) {
+		if failed {
 			return
 		}
-
 		epoch := p.LeaderEpoch()
-		err := m.mergePartition(ctx, p, epoch)
-		if ctx.Err() != nil || overtaken(p, epoch, err) {
-			err = nil // the next leader does it
-		}
-		if err != nil {
+		round.Do(ctx, p.Key(), epoch, func() error {
+			err := m.mergePartition(ctx, p, epoch)
+			if err == nil || ctx.Err() != nil || overtaken(p, epoch, err) {
+				return nil // if anything is left, the next leader does it
+			}
+			failed = true
 			m.metrics.errors.WithLabelValues("merge").Inc()
 			m.log.Warn("small segments in the bucket are not merged yet, will be tried again", "topic", p.Topic(),
 				"partition", p.Key().Partition, "error", err)
-		}
-		m.merges.end(p.Key(), err, time.Now())
-		failed = err
+			return err
+		})
 	})
-	m.merges.retainOnly(func(tp metadata.TopicPartition) bool {
-		p, err := m.cfg.Partitions.Partition(tp)
-		return err == nil && p.Leading()
-	})
+	m.merges.RetainOnly(m.leads)
+	return round.Wait(ctx)
 }
 
 // mergePartition merges what planMerges says of p's live segments, as the leader in epoch epoch.
@@ -159,7 +156,8 @@ func (m *Manager) mostMerged() int64 {
 func (m *Manager) allowMerge(ctx context.Context) bool {
 	bytesPerSecond := m.cfg.MergeRate()
 	m.merges.limit.SetLimit(rate.Limit(bytesPerSecond))
-	return bytesPerSecond > 0 && !m.short.Load() && !m.crowded.Load() && !m.cfg.Refused() && m.ConfirmOwnership(ctx)
+	return bytesPerSecond > 0 && !m.short.Load() && !m.leaderSlots.Saturated() && !m.cfg.Refused() &&
+		m.ConfirmOwnership(ctx)
 }
 
 // merge puts one segment in the place of run, live segments of p without a gap. A part that is

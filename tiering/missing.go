@@ -7,6 +7,9 @@ import (
 	"github.com/google/uuid"
 )
 
+// tellAgain is how often it is said that an object is still missing.
+const tellAgain = 10 * time.Minute
+
 // mostMissing bounds how many segments are remembered whose objects are gone.
 const mostMissing = 1000
 

@@ -9,14 +9,11 @@ import (
 // EraseOnce does one pass of Run, and returns when that has ended. It fails only if Postgres does
 // not list the erasures.
 func (e *Eraser) EraseOnce(ctx context.Context) error {
-	open, err := e.cfg.Store.OpenErasures(ctx, e.m.cfg.Self)
-	if err == nil && e.setEnds(ctx, open) {
-		open, err = e.cfg.Store.OpenErasures(ctx, e.m.cfg.Self)
+	if err := e.poll(ctx); err != nil {
+		return err
 	}
-	if err == nil {
-		e.pass(ctx, open)
-	}
-	return err
+	_ = e.pass(ctx)
+	return nil
 }
 
 // RetainOnce applies retention to every partition that is led here, while Run does not.

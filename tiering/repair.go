@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"hash/crc32"
 	"io"
-	"time"
 
 	"varve/commitlog"
 	"varve/metadata"
@@ -159,19 +158,18 @@ func (c *checkedReader) Read(p []byte) (int, error) {
 
 // patchPass has other replicas repair the damaged segments of all logs here, one log after another.
 // That needs neither the bucket nor Postgres.
-func (m *Manager) patchPass(ctx context.Context) {
+func (m *Manager) patchPass(ctx context.Context) error {
+	round := m.patches.Round()
 	damaged := map[metadata.TopicPartition]bool{}
 	m.cfg.Partitions.All(func(p *replica.Partition) {
-		if ctx.Err() != nil || len(p.Log().Damaged()) == 0 {
-			return
-		}
-		damaged[p.Key()] = true
-		if m.patches.begin(p.Key(), time.Now()) {
-			m.patches.end(p.Key(), m.patch(ctx, p), time.Now())
+		if len(p.Log().Damaged()) > 0 {
+			damaged[p.Key()] = true
+			round.Do(ctx, p.Key(), p.LeaderEpoch(), func() error { return m.patch(ctx, p) })
 		}
 	})
-	m.patches.retainOnly(func(tp metadata.TopicPartition) bool { return damaged[tp] })
+	m.patches.RetainOnly(func(tp metadata.TopicPartition) bool { return damaged[tp] })
 	m.unrepaired.retainOnly(func(tp metadata.TopicPartition) bool { return damaged[tp] })
+	return round.Wait(ctx)
 }
 
 // patch has other replicas repair the damaged segments of p, and tells the operator if they cannot.
@@ -188,7 +186,7 @@ func (m *Manager) patch(ctx context.Context, p *replica.Partition) error {
 
 	// Uploads that have failed at the damage need not wait for the end of their pause.
 	if repaired > 0 || passable {
-		m.uploads.retainOnly(func(tp metadata.TopicPartition) bool { return tp != p.Key() })
+		m.uploads.RetainOnly(func(tp metadata.TopicPartition) bool { return tp != p.Key() })
 	}
 	if err != nil && ctx.Err() == nil {
 		m.log.Warn("a damaged segment is not repaired from another replica yet, will be tried again", "topic",

@@ -68,9 +68,8 @@ func (m *Manager) droppable(p *replica.Partition) int64 {
 
 // learnUploads asks Postgres which of the waiting segments the bucket has by now. Followers have no
 // other way to know.
-func (m *Manager) learnUploads(ctx context.Context) {
+func (m *Manager) learnUploads(ctx context.Context) (failed error) {
 	here := map[metadata.TopicPartition]bool{}
-	var failed error
 	m.cfg.Partitions.All(func(p *replica.Partition) {
 		here[p.Key()] = true
 
@@ -80,10 +79,7 @@ func (m *Manager) learnUploads(ctx context.Context) {
 		}
 	})
 	m.rescues.retainOnly(func(tp metadata.TopicPartition) bool { return here[tp] })
-
-	if failed != nil {
-		m.log.Debug("whether the bucket has removed records is looked up later", "error", failed)
-	}
+	return failed
 }
 
 // learnUploadsOf notes which records below logStart the bucket has. Segments above it may be of

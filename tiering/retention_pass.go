@@ -1,6 +1,7 @@
 package tiering
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -82,16 +83,13 @@ func (d *docket) take() []*dueVerdict {
 	return verdicts
 }
 
-// retainPass applies retention to every led partition.
-func (m *Manager) retainPass(ctx context.Context) {
+// retainPass applies retention to every led partition. It returns the first failure.
+func (m *Manager) retainPass(ctx context.Context) (failed error) {
 	defer prometheus.NewTimer(m.metrics.retention).ObserveDuration()
 
 	// What was told of a partition that has moved to another leader is forgotten. If it
 	// comes back, the operator hears of it again.
-	maps.DeleteFunc(m.future, func(tp metadata.TopicPartition, _ int64) bool {
-		p, err := m.cfg.Partitions.Partition(tp)
-		return err != nil || !p.Leading()
-	})
+	maps.DeleteFunc(m.future, func(tp metadata.TopicPartition, _ int64) bool { return !m.leads(tp) })
 
 	var waiting docket
 	m.cfg.Partitions.Each(func(p *replica.Partition) {
@@ -103,23 +101,23 @@ func (m *Manager) retainPass(ctx context.Context) {
 		// Postgres refuses what is decided from them.
 		epoch := p.LeaderEpoch()
 		v, err := m.reachVerdict(ctx, p, epoch)
-		m.tellRetentionError(ctx, p, epoch, err)
+		failed = cmp.Or(failed, m.tellRetentionError(ctx, p, epoch, err))
 
 		if v != nil {
 			if !waiting.hasRoomFor(v) {
-				m.carryOut(ctx, waiting.take())
+				failed = cmp.Or(failed, m.carryOut(ctx, waiting.take()))
 			}
 			waiting.add(v, time.Now())
 		}
 		if waiting.isOverdue(time.Now()) {
-			m.carryOut(ctx, waiting.take())
+			failed = cmp.Or(failed, m.carryOut(ctx, waiting.take()))
 		}
 	})
-	m.carryOut(ctx, waiting.take())
+	return cmp.Or(failed, m.carryOut(ctx, waiting.take()))
 }
 
-// tellRetentionError logs and counts err, which may be nil, unless nothing is wrong.
-func (m *Manager) tellRetentionError(ctx context.Context, p *replica.Partition, epoch int32, err error) {
+// tellRetentionError logs, counts and returns err, which may be nil, unless nothing is wrong.
+func (m *Manager) tellRetentionError(ctx context.Context, p *replica.Partition, epoch int32, err error) error {
 	switch {
 	case err == nil || ctx.Err() != nil || errors.Is(err, errOutdated):
 	case overtaken(p, epoch, err):
@@ -127,7 +125,9 @@ func (m *Manager) tellRetentionError(ctx context.Context, p *replica.Partition, 
 	default:
 		m.metrics.errors.WithLabelValues("retention").Inc()
 		m.log.Warn("retention will be tried again", "topic", p.Topic(), "partition", p.Key().Partition, "error", err)
+		return err
 	}
+	return nil
 }
 
 // reachVerdict returns what retention removes from p now; nil: nothing. There may be a verdict
@@ -185,7 +185,7 @@ func (m *Manager) judgeBothTiers(ctx context.Context, p *replica.Partition, epoc
 // carryOut deletes what verdicts remove: first in Postgres, then the local files. The bucket's
 // objects go later (sweep). Postgres refuses if another broker leads now, so no local file goes
 // before it has agreed.
-func (m *Manager) carryOut(ctx context.Context, verdicts []*dueVerdict) {
+func (m *Manager) carryOut(ctx context.Context, verdicts []*dueVerdict) (failed error) {
 	verdicts = slices.DeleteFunc(verdicts, (*dueVerdict).isOutdated)
 
 	// Postgres takes all verdicts or none. One partition that has moved must not hold up the
@@ -200,8 +200,9 @@ func (m *Manager) carryOut(ctx context.Context, verdicts []*dueVerdict) {
 		if err == nil {
 			err = m.removeLocally(v)
 		}
-		m.tellRetentionError(ctx, v.partition, v.epoch, err)
+		failed = cmp.Or(failed, m.tellRetentionError(ctx, v.partition, v.epoch, err))
 	}
+	return failed
 }
 
 // expiry returns what Postgres is told so that the segments v.doom[from:to] go. With the last of

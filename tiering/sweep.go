@@ -8,6 +8,7 @@ import (
 
 	"github.com/google/uuid"
 
+	"varve/internal/jobs"
 	"varve/metadata"
 )
 
@@ -29,6 +30,18 @@ const (
 // Sweep deletes from the bucket what may be deleted now, and forgets deletions of long ago. Run
 // calls it at each RetentionInterval. Any number of brokers may sweep at a time.
 func (m *Manager) Sweep(ctx context.Context) error { return errors.Join(m.sweep(ctx), m.prune(ctx)) }
+
+// sweepPass is Sweep as a job.
+func (m *Manager) sweepPass(ctx context.Context) error {
+	err := m.Sweep(ctx)
+	if err != nil && ctx.Err() == nil {
+		m.metrics.errors.WithLabelValues("sweep").Inc()
+	}
+	if err == nil && (m.cfg.Refused() || m.evicted.Load() || m.now().IsZero()) {
+		return jobs.ErrSkipped
+	}
+	return err
+}
 
 // prune forgets deletions of long ago.
 func (m *Manager) prune(ctx context.Context) error {

@@ -12,7 +12,7 @@ import (
 // trimPass drops local segments of every replica here: those below the log start that are not kept
 // for a restore, and those that the bucket has and local retention does not keep. It asks neither
 // the bucket nor Postgres, so that the disk does not fill up while these are away.
-func (m *Manager) trimPass() {
+func (m *Manager) trimPass() (failed error) {
 	m.cfg.Partitions.All(func(p *replica.Partition) {
 		// Kafka Streams deletes all records twice a minute. Each segment that is sealed for it
 		// would cost an upload, or stay on the disk.
@@ -40,11 +40,13 @@ func (m *Manager) trimPass() {
 		m.trimming.Unlock()
 
 		if err != nil {
+			failed = err
 			m.metrics.errors.WithLabelValues("trim").Inc()
 			m.log.Warn("local segments could not be dropped; it will be tried again", "topic", p.Topic(), "partition",
 				p.Key().Partition, "error", err)
 		}
 	})
+	return failed
 }
 
 // sealDeleted seals the active segment if all that it has is below the log start, and its first

@@ -9,6 +9,7 @@ import (
 
 	"varve/commitlog"
 	"varve/internal/config"
+	"varve/internal/jobs"
 	"varve/metadata"
 	"varve/replica"
 )
@@ -129,25 +130,28 @@ func (m *Manager) limitWithheld(p *replica.Partition) {
 
 // learnRemovals asks the ledger which withheld segments have stayed long enough. A broker forgets
 // its stays when it stops, and one that restarts every day would keep the segments for ever.
-func (m *Manager) learnRemovals(ctx context.Context) {
+func (m *Manager) learnRemovals(ctx context.Context) error {
 	var keeping []metadata.TopicPartition
 	m.cfg.Partitions.All(func(p *replica.Partition) {
 		if len(m.withheldSegments(p)) > 0 {
 			keeping = append(keeping, p.Key())
 		}
 	})
-	if len(keeping) == 0 || m.now().IsZero() || m.cfg.Refused() {
-		return
+	if len(keeping) == 0 {
+		return nil
+	}
+	if m.now().IsZero() || m.cfg.Refused() {
+		return jobs.ErrSkipped
 	}
 
 	ends, err := m.cfg.Ledger.RemovedBefore(ctx, m.cfg.Undelete())
 	if err != nil {
-		m.log.Debug("when records were removed is looked up later", "error", err)
-		return
+		return err
 	}
 	for _, tp := range keeping {
 		m.stays.end(tp, ends[tp])
 	}
+	return nil
 }
 
 // measureWithheld counts the bytes of withheld segments, and forgets the stays of other partitions.

@@ -211,6 +211,18 @@ groups:
           summary: "{{ $labels.job }} has written no backup of its metadata for ten minutes."
           runbook: docs/runbooks.md#no-backup-of-the-metadata-written
 
+      # A job that succeeds now and then is not named. One that has never succeeded has no time.
+      - alert: VarveJobFails
+        expr: |
+          increase(varve_job_failures_total[30m]) > 0
+          unless time() - varve_job_last_success_timestamp_seconds < 1800
+        for: 35m
+        labels:
+          severity: warning
+        annotations:
+          summary: The job {{ $labels.name }} keeps failing on {{ $labels.instance }}.
+          runbook: docs/operations.md#jobs
+
       # A group without members may be one that nobody needs any more. Choose the limit that suits your consumers.
       - alert: VarveGroupLags
         expr: >-

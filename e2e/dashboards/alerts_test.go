@@ -140,6 +140,13 @@ var stories = []story{
 		[]string{"varve_backup_timestamp_seconds = 0+60x20 1200x99",
 			`varve_backup_timestamp_seconds{instance="b2"} = 0x120`},
 		36, "", "shop has written no backup of its metadata for ten minutes."},
+	// A calm job fails once and has no further run, or succeeds between its failures.
+	{"VarveJobFails",
+		[]string{`varve_job_failures_total{name="drill"} = 0x9 1x110`,
+			`varve_job_failures_total{name="sweep"} = 0+1x120`,
+			`varve_job_last_success_timestamp_seconds{name="sweep"} = 0+60x120`},
+		[]string{`varve_job_failures_total{name="sweep"} = 0x9 1+1x110`},
+		45, onB1 + ", name: sweep", "The job sweep keeps failing on b1."},
 
 	// The leader tells the lag, and the coordinator the members. A group without any may lag.
 	{"VarveGroupLags",

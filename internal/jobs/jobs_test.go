@@ -304,7 +304,7 @@ func TestAPartitionBacksOffUntilItsStateEnds(t *testing.T) {
 		try := func(when string, epoch int32, result error, want bool) {
 			t.Helper()
 			round, ran := p.Round(), false
-			_ = round.Do(t.Context(), "a", epoch, func() error { ran = true; return result })
+			round.Do(t.Context(), "a", epoch, func() error { ran = true; return result })
 			err := round.Wait(t.Context())
 			if fails := result != nil || !want; ran != want || (err != nil) != fails || (p.Failing() == 1) != fails {
 				t.Fatalf("%s: ran: %t, %d failing, %v", when, ran, p.Failing(), err)

@@ -143,13 +143,11 @@ func (p *Partitions[K]) Round() *Round[K] {
 	return r
 }
 
-// Do calls work and returns its error. It returns nil at once if the partition is running or backs
-// off, or if ctx has ended.
-func (r *Round[K]) Do(ctx context.Context, key K, epoch int32, work func() error) error {
-	if !r.begin(ctx, key, epoch) {
-		return nil
+// Do calls work, unless the partition is running or backs off, or ctx has ended.
+func (r *Round[K]) Do(ctx context.Context, key K, epoch int32, work func() error) {
+	if r.begin(ctx, key, epoch) {
+		r.end(key, work())
 	}
-	return r.end(key, work())
 }
 
 // Go is Do in another goroutine. It returns when that has a slot of limit.
@@ -164,7 +162,7 @@ func (r *Round[K]) Go(ctx context.Context, limit *Limit, key K, epoch int32, wor
 	r.concurrent = true
 	r.running.Go(func() {
 		defer func() { <-limit.slots }()
-		_ = r.end(key, work()) // Wait returns it
+		r.end(key, work())
 	})
 }
 
@@ -194,10 +192,9 @@ func (r *Round[K]) begin(ctx context.Context, key K, epoch int32) bool {
 	return ok
 }
 
-func (r *Round[K]) end(key K, err error) error {
+func (r *Round[K]) end(key K, err error) {
 	r.partitions.end(key, err)
 	r.note(key, err)
-	return err
 }
 
 func (r *Round[K]) note(key K, err error) {
