@@ -128,11 +128,7 @@ func RunBroker(ctx context.Context, cfg *config.Broker, log *slog.Logger, reg pr
 		running.Go(func() { b.backups.Run(session) })
 		running.Go(func() { b.driller.Run(session) })
 	}
-	if b.restorable != nil {
-		running.Go(func() { b.measureRestorable(session, node.IsController) })
-	}
-	running.Go(func() { b.sweepTokens(session) })
-	running.Go(func() { b.sweepKept(session) })
+	running.Go(func() { b.runJobs(session, node.IsController) })
 	running.Go(func() { b.eraser().Run(session) })
 	running.Go(b.export(session))
 

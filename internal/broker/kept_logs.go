@@ -2,6 +2,8 @@ package broker
 
 import (
 	"context"
+	"errors"
+	"fmt"
 	"slices"
 	"time"
 
@@ -12,27 +14,17 @@ import (
 // keptSweep is how often a broker looks for logs of topics that cannot be restored any more.
 const keptSweep = time.Minute
 
-// sweepKept removes the logs of deleted topics when these cannot be restored any more, until ctx
-// ends.
-func (b *broker) sweepKept(ctx context.Context) {
-	ticks := time.NewTicker(keptSweep)
-	defer ticks.Stop()
-	for {
-		for _, d := range b.dirs {
-			if d.Failure() != nil || d.Stuck() { // it would hold up the others
-				continue
-			}
-			if err := b.dropUnneeded(ctx, d); err != nil && ctx.Err() == nil {
-				b.log.Warn("logs of deleted topics not removed, will be tried again", "dir", d.Path(), "error", err)
-			}
+// sweepKept removes the logs of deleted topics that cannot be restored any more.
+func (b *broker) sweepKept(ctx context.Context) (failed error) {
+	for _, d := range b.dirs {
+		if d.Failure() != nil || d.Stuck() { // it would hold up the others
+			continue
 		}
-
-		select {
-		case <-ctx.Done():
-			return
-		case <-ticks.C:
+		if err := b.dropUnneeded(ctx, d); err != nil {
+			failed = errors.Join(failed, fmt.Errorf("%s: %w", d.Path(), err))
 		}
 	}
+	return failed
 }
 
 // dropUnneeded removes those logs of a directory whose topics are gone for good.

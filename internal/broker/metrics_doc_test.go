@@ -97,6 +97,7 @@ func TestMetricsDoc(t *testing.T) {
 	}
 
 	slices.Sort(r.rows)
+	r.rows = slices.Compact(r.rows) // job runners share their metrics
 	have, err := os.ReadFile(metricsDoc)
 	if err != nil {
 		t.Fatal(err)

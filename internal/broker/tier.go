@@ -15,7 +15,6 @@ import (
 	"varve/internal/admin"
 	"varve/internal/buckets"
 	"varve/internal/logging"
-	"varve/internal/wait"
 	"varve/membership"
 	"varve/metadata"
 	"varve/metadata/postgres"
@@ -32,33 +31,21 @@ func newRestorableGauge(reg prometheus.Registerer) *prometheus.GaugeVec {
 	return gauge
 }
 
-// measureRestorable sets the gauge at each check of retention, until ctx ends.
-func (b *broker) measureRestorable(ctx context.Context, isController func() bool) {
-	for ctx.Err() == nil {
-		var ofTopics, ofRecords int64
-		var err error
-		if isController() {
-			ofTopics, ofRecords, err = b.sumRestorable(ctx)
-		}
-
-		if err == nil {
-			b.restorable.WithLabelValues("topics").Set(float64(ofTopics))
-			b.restorable.WithLabelValues("records").Set(float64(ofRecords))
-		} else {
-			b.log.Debug("what can be restored is summed later", "error", err)
-		}
-		wait.Sleep(ctx, b.cfg.RetentionCheckInterval)
-	}
-}
-
-func (b *broker) sumRestorable(ctx context.Context) (ofTopics, ofRecords int64, err error) {
+func (b *broker) measureRestorable(ctx context.Context) error {
 	topics, err := b.store.KeptTopics(ctx)
 	if err != nil {
-		return 0, 0, err
+		return err
 	}
 	removed, err := b.store.RemovedTotals(ctx, b.current().Undelete)
-	ofTopics, ofRecords = admin.RestorableBytes(topics, removed)
-	return ofTopics, ofRecords, err
+	if err == nil {
+		b.showRestorable(admin.RestorableBytes(topics, removed))
+	}
+	return err
+}
+
+func (b *broker) showRestorable(ofTopics, ofRecords int64) {
+	b.restorable.WithLabelValues("topics").Set(float64(ofTopics))
+	b.restorable.WithLabelValues("records").Set(float64(ofRecords))
 }
 
 // CacheDir is the disk cache's directory in the first log directory: the one name that Kafka does

@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"varve/internal/jobs"
 	"varve/metadata"
 	"varve/security"
 )
@@ -13,36 +14,20 @@ func (b *broker) tokens() security.Tokens {
 	return security.Tokens{Key: b.cfg.TokenKey, MaxLifetime: b.cfg.TokenMaxLifetime, RenewFor: b.cfg.TokenExpiryTime}
 }
 
-// sweepTokens deletes delegation tokens that have expired, until ctx ends. The controller does that
-// for all brokers, as in Kafka.
-func (b *broker) sweepTokens(ctx context.Context) {
-	ticks := time.NewTicker(b.cfg.TokenExpiryCheck)
-	defer ticks.Stop()
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-ticks.C:
-		}
-
-		im := b.publisher.Image()
-
-		// As long as a clock may be wrong by minutes, a token could be deleted too early.
-		now, sure := b.clock.Now()
-		if !sure || im.Controller != metadata.BrokerID(b.cfg.NodeID) {
-			continue
-		}
-
-		// The image may not show yet that a token was renewed. So the store compares the times
-		// again.
-		if !anyExpired(b.access().Tokens, now) {
-			continue
-		}
-		if err := b.store.DeleteExpiredTokens(ctx, now); err != nil && ctx.Err() == nil {
-			b.log.Warn("expired delegation tokens not deleted", "error", err,
-				"hint", "nothing to do: they let nobody in, and it is tried again")
-		}
+// sweepTokens deletes delegation tokens that have expired. The controller does that for all
+// brokers, as in Kafka.
+func (b *broker) sweepTokens(ctx context.Context) error {
+	// As long as a clock may be wrong by minutes, a token could be deleted too early.
+	now, sure := b.clock.Now()
+	if !sure {
+		return jobs.ErrSkipped
 	}
+
+	// The image may not show yet that a token was renewed. So the store compares the times again.
+	if !anyExpired(b.access().Tokens, now) {
+		return nil
+	}
+	return b.store.DeleteExpiredTokens(ctx, now)
 }
 
 func anyExpired(tokens map[string]metadata.DelegationToken, now time.Time) bool {

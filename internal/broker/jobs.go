@@ -1,0 +1,25 @@
+package broker
+
+import (
+	"context"
+
+	"varve/internal/jobs"
+)
+
+// runJobs does the periodic work that belongs to no other package, until ctx ends.
+// docs/operations.md lists the names.
+func (b *broker) runJobs(ctx context.Context, isController func() bool) {
+	all := []jobs.Job{
+		{Name: "token-expiry", Every: b.cfg.TokenExpiryCheck, Scope: jobs.Controller, RunOnce: b.sweepTokens,
+			Warning: "expired delegation tokens not deleted",
+			Hint:    "nothing to do: they let nobody in, and it is tried again"},
+		{Name: "deleted-logs", Every: keptSweep, RunOnce: b.sweepKept,
+			Warning: "logs of deleted topics not removed, will be tried again"},
+	}
+	if b.restorable != nil {
+		all = append(all, jobs.Job{Name: "restorable-bytes", Every: b.cfg.RetentionCheckInterval,
+			Scope: jobs.Controller, RunOnce: b.measureRestorable, Standby: func() { b.showRestorable(0, 0) }})
+	}
+	jobs.NewRunner(jobs.Config{IsController: func(context.Context) bool { return isController() },
+		Logger: b.log, Registerer: b.reg}).Run(ctx, all...)
+}
