@@ -121,7 +121,7 @@ func (l *loop) runOnce(ctx context.Context) {
 	default:
 		lastSuccess.WithLabelValues(l.Name).SetToCurrentTime()
 		if l.endStreak().warned {
-			l.runner.cfg.Logger.Log(ctx, slog.LevelInfo, cmp.Or(l.Recovery, "a job succeeds again"), "name", l.Name)
+			l.runner.cfg.Logger.Log(ctx, slog.LevelInfo, cmp.Or(l.Recovery, "a job succeeds again"), "job", l.Name)
 		}
 	}
 }
@@ -156,7 +156,7 @@ func (l *loop) logFailure(ctx context.Context, err error) {
 	if l.extendStreak(time.Now()) {
 		level = slog.LevelWarn
 	}
-	log := l.runner.cfg.Logger.With("name", l.Name, "error", err)
+	log := l.runner.cfg.Logger.With("job", l.Name, "error", err)
 	if l.Hint != "" {
 		log = log.With("hint", l.Hint)
 	}

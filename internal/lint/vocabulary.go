@@ -24,6 +24,7 @@ var vocabulary = map[string]string{
 	"peer":      "address of the other end of a connection",
 	"api":       "name of a Kafka API",
 	"listener":  "name of a listener",
+	"job":       "name of a periodic job",
 	"mechanism": "name of a SASL mechanism",
 	"logger":    "name of a logger: root, or a room",
 	"log_level": "level of a logger",
