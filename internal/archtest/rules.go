@@ -9,8 +9,9 @@ var layers = []struct {
 	prefix string
 	rank   int
 }{
-	{"cmd", 14},
-	{"internal/cli", 13},
+	{"cmd", 15},
+	{"internal/cli", 14},
+	{"internal/doctor", 13},
 	{"internal/broker", 12},
 	{"console", 11}, {"exporter", 11},
 	{"internal/httpapi", 10},
@@ -33,7 +34,8 @@ const whyLayers = "a room imports only rooms below it (docs/architecture.md): wh
 var leaves = []string{"metadata/postgres", "tiering/"}
 
 // assemblers may import leaves.
-var assemblers = []string{"cmd", "internal/cli", "internal/broker", "internal/admin", "internal/buckets"}
+var assemblers = []string{"cmd", "internal/cli", "internal/broker", "internal/admin", "internal/buckets",
+	"internal/doctor"}
 
 const whyLeaves = "only assemblers build implementations; " +
 	"a package that imports one cannot be tested with, or run on, another"
@@ -70,7 +72,8 @@ var bans = []ban{
 		"this broker's membership has one user, which gives other packages an image or a function"},
 	{[]string{"net", "net/http"}, []string{"server", "cmd", "replica/transport", "metadata/postgres",
 		"internal/pgserver", "tiering/s3", "tiering/minio", "security", "console",
-		"internal/cli", "internal/broker", "internal/httpapi", "internal/buckets", "internal/admin/verify"}, true,
+		"internal/cli", "internal/broker", "internal/httpapi", "internal/buckets", "internal/admin/verify",
+		"internal/doctor"}, true,
 		"connections belong to the server and the transport, which bound, time out and close them"},
 	{[]string{"log"}, nil, false,
 		"the standard logger is global and has no levels; rooms get a *slog.Logger"},
@@ -87,7 +90,7 @@ var fileCalls = set("Chmod", "Chown", "Chtimes", "Create", "CreateTemp", "Link",
 // pgserver keeps a private Postgres's directory; security reads certificates; audit appends to its
 // log, which others may move away.
 var fileRooms = []string{"internal/vfs", "tiering/file", "tiering/cache", "internal/pgserver", "security", "audit",
-	"cmd", "internal/cli", "internal/configfile", "internal/admin/verify"}
+	"cmd", "internal/cli", "internal/configfile", "internal/admin/verify", "internal/doctor"}
 
 const whyFiles = "files are touched through internal/vfs, so that tests can lose power, fill the disk and fail a " +
 	"sync at any operation; a bucket driver that keeps objects in files joins fileRooms in internal/archtest"

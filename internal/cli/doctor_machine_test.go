@@ -16,7 +16,7 @@ import (
 	"time"
 
 	"varve/internal/cli/certs"
-	"varve/internal/cli/doctor"
+	"varve/internal/doctor"
 	"varve/internal/test/testcluster"
 	"varve/internal/test/testpg"
 	"varve/internal/textfmt"

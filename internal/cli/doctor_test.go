@@ -11,8 +11,8 @@ import (
 	"testing"
 	"unicode"
 
-	"varve/internal/cli/doctor"
 	"varve/internal/configfile"
+	"varve/internal/doctor"
 	"varve/internal/test/testpg"
 )
 

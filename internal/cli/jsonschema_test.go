@@ -26,12 +26,12 @@ import (
 	configcmd "varve/internal/cli/config"
 	"varve/internal/cli/connect"
 	"varve/internal/cli/demo"
-	"varve/internal/cli/doctor"
 	"varve/internal/cli/group"
 	"varve/internal/cli/profile"
 	securitycmd "varve/internal/cli/security"
 	"varve/internal/cli/topic"
 	"varve/internal/cli/version"
+	"varve/internal/doctor"
 )
 
 const schemaFile = "testdata/json-schema.txt"

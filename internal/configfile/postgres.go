@@ -57,3 +57,6 @@ func MetadataURL(ctx context.Context, set map[string]string, flag string) (strin
 	return config.WithPassword(set["varve.metadata.url"], set["varve.metadata.password.file"],
 		set["varve.metadata.password.command"])
 }
+
+// ErrNoPostgres says that a command which asks Postgres does not know where that is.
+var ErrNoPostgres = errors.New("nowhere to look: give --config FILE, or --url postgres://user@host:port/database")

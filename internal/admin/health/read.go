@@ -16,6 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"varve/internal/config"
+	"varve/internal/configfile"
 	"varve/metadata"
 	"varve/metadata/postgres"
 )
@@ -204,4 +205,19 @@ func addMinISR(ctx context.Context, admin *kadm.Client, im *metadata.Image, name
 		t.Configs["min.insync.replicas"] = effective[t.Name]
 	}
 	return nil
+}
+
+// ReadImage returns the cluster's metadata.
+func ReadImage(ctx context.Context, cfg *config.Broker) (*metadata.Image, error) {
+	if cfg.MetadataURL == "" {
+		return nil, configfile.ErrNoPostgres
+	}
+	ctx, cancel := context.WithTimeout(ctx, StatusTimeout)
+	defer cancel()
+	store, err := postgres.Open(ctx, postgres.Config{URL: cfg.MetadataURL})
+	if err != nil {
+		return nil, configfile.WrapMetadataError(err)
+	}
+	defer store.Close()
+	return store.Snapshot(ctx)
 }

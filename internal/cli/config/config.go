@@ -9,7 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"varve/internal/cli/connect"
+	"varve/internal/admin/health"
 	"varve/internal/cli/output"
 	"varve/internal/config"
 	"varve/internal/configfile"
@@ -68,7 +68,7 @@ func configPrintCommand() *cobra.Command {
 
 			var im *metadata.Image
 			if dynamic {
-				if im, err = connect.ReadImage(cmd.Context(), cfg); err != nil {
+				if im, err = health.ReadImage(cmd.Context(), cfg); err != nil {
 					return fmt.Errorf("--dynamic: %w", err)
 				}
 			}

@@ -6,11 +6,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"varve/internal/admin/health"
 	"varve/internal/config"
 	"varve/internal/configfile"
 	"varve/internal/environ"
-	"varve/metadata"
 	"varve/metadata/postgres"
 )
 
@@ -39,9 +37,6 @@ func (s *PostgresFlags) WithStore(ctx context.Context, f func(*config.Broker, *p
 	return f(cfg, store)
 }
 
-// errNowhere says that a command which asks Postgres does not know where that is.
-var errNowhere = errors.New("nowhere to look: give --config FILE, or --url postgres://user@host:port/database")
-
 // Settings returns the settings of a broker, which say where Postgres is. They come from --config,
 // --url and the environment.
 func (s PostgresFlags) Settings(ctx context.Context) (*config.Broker, error) {
@@ -53,27 +48,12 @@ func (s PostgresFlags) Settings(ctx context.Context) (*config.Broker, error) {
 		set["varve.metadata.url"] = s.URL
 	}
 	if set["varve.metadata.url"] == "" {
-		return nil, errNowhere
+		return nil, configfile.ErrNoPostgres
 	}
 
 	// The environment may name a file or a command that has the password of Postgres.
 	configfile.AddSecrets(ctx, set)
 	return config.NewBroker(set)
-}
-
-// ReadImage returns the cluster's metadata.
-func ReadImage(ctx context.Context, cfg *config.Broker) (*metadata.Image, error) {
-	if cfg.MetadataURL == "" {
-		return nil, errNowhere
-	}
-	ctx, cancel := context.WithTimeout(ctx, health.StatusTimeout)
-	defer cancel()
-	store, err := OpenStore(ctx, cfg)
-	if err != nil {
-		return nil, err
-	}
-	defer store.Close()
-	return store.Snapshot(ctx)
 }
 
 // IsChosen returns true if a command that can ask either Postgres or the brokers has to ask

@@ -13,6 +13,7 @@ import (
 	"varve/cmd/varve/kafkaclient"
 	"varve/internal/admin/health"
 	"varve/internal/config"
+	"varve/internal/configfile"
 	"varve/internal/environ"
 	"varve/metadata/postgres"
 )
@@ -52,7 +53,7 @@ func (t *Target) Do(ctx context.Context, viaBrokers func(context.Context, *kgo.C
 	err = t.postgres.WithStore(ctx, func(cfg *config.Broker, store *postgres.Store) error {
 		return viaPostgres(ctx, cfg, store)
 	})
-	if errors.Is(err, errNowhere) {
+	if errors.Is(err, configfile.ErrNoPostgres) {
 		return fmt.Errorf("%w, or --bootstrap HOST:PORT", err)
 	}
 	return err

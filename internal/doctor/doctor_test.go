@@ -39,7 +39,7 @@ func TestExaminationsDoNotWaitForEachOther(t *testing.T) {
 		})
 		if took := time.Since(began); took != time.Second+examinationGrace || len(found) != 3 ||
 			found[0].Subject != "a" || found[0].Status != DiagnosisError || found[1].Subject != "b" ||
-			found[2].Subject != "late" || countErrors(found) != 1 {
+			found[2].Subject != "late" || CountErrors(found) != 1 {
 			t.Errorf("after %s: %+v", took, found)
 		}
 		close(hanging)
