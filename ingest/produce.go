@@ -24,6 +24,19 @@ type PartitionRequest struct {
 	TopicPartition metadata.TopicPartition
 	Records        []byte // nil: null
 	Refused        error  // why nothing is appended, such as UNKNOWN_TOPIC_OR_PARTITION; nil: nothing is known
+
+	// Unknown refuses the records with UNKNOWN_TOPIC_OR_PARTITION.
+	//
+	// Deprecated: Set Refused.
+	Unknown bool
+}
+
+// refusal returns why nothing is appended, or nil.
+func (r *PartitionRequest) refusal() error {
+	if r.Unknown {
+		return kerr.UnknownTopicOrPartition
+	}
+	return r.Refused
 }
 
 // PartitionResult is the answer for one partition, in the order of the request.
@@ -112,8 +125,8 @@ func (p *Producer) Append(ctx context.Context, acks int16, version int16, txn Tr
 // metrics. If it returns nil instead, fillError counts the request.
 func (p *Producer) appendBatch(of batchContext, part *PartitionRequest, a admission,
 	r *PartitionResult) (*replica.Partition, int64, error) {
-	if part.Refused != nil {
-		return nil, 0, part.Refused
+	if err := part.refusal(); err != nil {
+		return nil, 0, err
 	}
 	b, err := onlyBatch(part.Records, of.version)
 	if err != nil {

@@ -81,7 +81,7 @@ func (p *Producer) admit(ctx context.Context, txn Transaction, parts []Partition
 	patience, cancel := context.WithTimeout(ctx, markerWait)
 	defer cancel()
 	for i := range parts {
-		if parts[i].Refused != nil {
+		if parts[i].refusal() != nil {
 			continue // the coordinator would make it a part of the transaction
 		}
 

@@ -22,11 +22,14 @@ func (d Driver) Outage(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	outage(t, b, server.Stop, func() { server.Restart(t) })
+}
 
+func outage(t *testing.T, b tiering.Bucket, stop, restart func()) {
 	s := suite{b, true}
 	s.put(t, "before", []byte("x"))
 
-	server.Stop()
+	stop()
 	for _, c := range []struct {
 		op   string
 		call func() error
@@ -56,7 +59,7 @@ func (d Driver) Outage(t *testing.T) {
 		}
 	}
 
-	server.Restart(t)
+	restart()
 	if got := s.get(t, "before", 0, -1); string(got) != "x" {
 		t.Errorf("what was put before the outage is %q", got)
 	}
@@ -69,12 +72,19 @@ func (d Driver) Outage(t *testing.T) {
 
 // Unavailable tests that a driver says so when a proxy answers that its store is away.
 func (d Driver) Unavailable(t *testing.T) {
+	unavailable(t, func(endpoint string) error {
+		_, err := d.openMock(t, endpoint, usEast)
+		return err
+	})
+}
+
+func unavailable(t *testing.T, open func(endpoint string) error) {
 	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 		w.WriteHeader(http.StatusServiceUnavailable)
 	}))
 	defer s.Close()
 
-	if _, err := d.openMock(t, s.Listener.Addr().String(), usEast); !errors.Is(err, tiering.ErrUnavailable) {
+	if err := open(s.Listener.Addr().String()); !errors.Is(err, tiering.ErrUnavailable) {
 		t.Error(err)
 	}
 }

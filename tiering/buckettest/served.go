@@ -3,14 +3,21 @@ package buckettest
 import (
 	"strings"
 	"testing"
+
+	"varve/internal/test/testminio"
+	"varve/tiering"
 )
 
 // Served runs the suite on a real server, with a prefix and without, and checks what the server
 // then has and what is said of a bucket that it does not have.
 func (d Driver) Served(t *testing.T) {
 	s := d.Start(t)
+	served(t, s, func(name string) (tiering.Bucket, error) { return d.OpenAt(t, name, s.Endpoint, "") })
+}
+
+func served(t *testing.T, s *testminio.Server, open func(bucketAndPrefix string) (tiering.Bucket, error)) {
 	for _, prefix := range []string{"", "/a/prefix/"} {
-		b, err := d.OpenAt(t, "varve"+prefix, s.Endpoint, "")
+		b, err := open("varve" + prefix)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -21,7 +28,7 @@ func (d Driver) Served(t *testing.T) {
 			t.Errorf("%d uploads of %s were not aborted", n, key)
 		}
 	}
-	if _, err := d.OpenAt(t, "absent", s.Endpoint, ""); err == nil || !strings.Contains(err.Error(), "does not exist") {
+	if _, err := open("absent"); err == nil || !strings.Contains(err.Error(), "does not exist") {
 		t.Errorf("a bucket that does not exist: %v", err)
 	}
 }

@@ -1,0 +1,20 @@
+package tiering
+
+import (
+	"context"
+
+	"varve/metadata"
+)
+
+// Unavailable reports whether an HTTP status is 429, or at least 500.
+//
+// Deprecated: Use [StatusError], which tells 501 from the statuses that are worth a retry.
+func Unavailable(status int) bool { return StatusError(status) != nil }
+
+// TieredEnd returns the end of the range that Tiered returns; 0: nothing is in the bucket.
+//
+// Deprecated: Use [Reader.Tiered].
+func (r *Reader) TieredEnd(ctx context.Context, tp metadata.TopicPartition) (int64, error) {
+	_, end, err := r.Tiered(ctx, tp)
+	return end, err
+}
