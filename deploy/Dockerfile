@@ -19,6 +19,7 @@ ARG VERSION
 ARG TARGETARCH
 RUN if [ -z "$VERSION" ] && [ -d .git ]; then mkdir -p .git/objects .git/refs; VERSION=$(git rev-parse --short=8 HEAD); fi; \
     CGO_ENABLED=0 GOARCH=$TARGETARCH go build -buildvcs=false -ldflags "-s -w -X main.version=$VERSION" -o /varve ./cmd/varve
+RUN GOARCH=$TARGETARCH bash deploy/packages/notices.sh ./cmd/varve > /THIRD_PARTY_NOTICES
 
 # BusyBox has the shell that varve.metadata.password.command needs.
 FROM busybox:1.37
@@ -26,6 +27,7 @@ COPY --from=build /etc/ssl/certs/ca-certificates.crt /etc/ssl/certs/
 COPY --from=build /image/etc /etc
 COPY --from=build --chown=999:999 /image/volume /var/lib/varve
 COPY --from=build /varve /usr/local/bin/varve
+COPY --from=build /THIRD_PARTY_NOTICES /usr/share/doc/varve/
 USER varve
 VOLUME /var/lib/varve
 EXPOSE 9092 9644

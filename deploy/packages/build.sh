@@ -51,7 +51,7 @@ write_shared_files() {
   "$work/$host/varve" man-pages "$share/man/man1"
   gzip -9n "$share"/man/man1/*.1
 
-  cp -R README.md docs deploy/packages/varve.yaml "$share/doc/varve"
+  cp -R README.md CHANGELOG.md CONTRIBUTING.md SECURITY.md docs deploy/packages/varve.yaml "$share/doc/varve"
   chmod -R u=rwX,go=rX "$share"
 }
 
@@ -108,6 +108,7 @@ rm -f "$dist"/{varve_*.deb,varve-*.rpm,varve_*.tar.gz,SHA256SUMS}
 write_shared_files
 for target in "${targets[@]}"; do
   compile "$target"
+  GOOS=${target%/*} GOARCH=${target#*/} deploy/packages/notices.sh ./cmd/varve >"$work/share/doc/varve/THIRD_PARTY_NOTICES"
   build_archive "$target"
   if [[ $target == linux/* ]]; then
     build_linux_packages "$target"

@@ -59,7 +59,8 @@ func checkImage(e *engine, image, version string) {
 	}
 
 	// The released image got 999 from useradd, as the first system user of Debian.
-	const look = `id; stat -c %u:%g /var/lib/varve; which varve; test -s ` + certificates
+	const look = `id; stat -c %u:%g /var/lib/varve; which varve; test -s ` + certificates +
+		`; grep -q github.com/twmb/franz-go /usr/share/doc/varve/THIRD_PARTY_NOTICES`
 	const want = "uid=999(varve) gid=999(varve) groups=999(varve)\n999:999\n/usr/local/bin/varve"
 	if got := e.must("docker", "run", "--rm", "--entrypoint", "sh", image, "-ec", look); got != want {
 		e.t.Errorf("%s has\n%s\nwant\n%s", image, got, want)

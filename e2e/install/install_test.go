@@ -111,6 +111,7 @@ func (m *machine) lookAtTheFiles(k kind) {
 	m.run("root", "cat "+share+"zsh/"+k.zsh+"/_varve", "#compdef varve")
 	m.run("root", "cat "+share+"fish/vendor_completions.d/varve.fish", "complete -c varve")
 	m.run("root", "test -f "+share+"doc/varve/docs/install.md")
+	m.run("root", "grep ^==== "+share+"doc/varve/THIRD_PARTY_NOTICES", "github.com/twmb/franz-go")
 }
 
 // startForTheFirstTime returns a broker that has a record.
