@@ -107,6 +107,11 @@ const head = `# Benchmarks
 | warm-up | saturating runs first move as many MB as they measure |
 | Kafka | %s with a heap of 1 GiB; "kafka-syncing" has ` + "`flush.messages=1`" + `, which is what Varve does by default |
 | MB | 10^6 bytes |
+
+**These tables do not show that Varve is faster than Kafka.** The runs are short, and so is Kafka's warm-up. Against a
+warmed-up Kafka on a disk of 500 MB/s, Varve reaches 0.4 to 0.55 of the rate of Kafka's defaults, and 1.4 to 3.3 times
+that of a Kafka that also syncs. The measure [cold](#cold) holds only for a store without latency, and says nothing
+about a replay from a cloud's bucket.
 `
 
 // notes are the profiles of the broker, written by hand.
