@@ -16,7 +16,7 @@ var layers = []struct {
 	{"console", 11}, {"exporter", 11},
 	{"internal/httpapi", 10},
 	{"internal/admin", 9},
-	{"internal/kafkaops", 8}, {"internal/buckets", 8}, {"internal/authconfig", 8},
+	{"internal/kafkaops", 8}, {"internal/buckets", 8}, {"internal/authconfig", 8}, {"internal/logdump", 8},
 	{"cmd/varve/movein", 7}, {"cmd/varve/clusterfile", 7}, {"cmd/varve/kafkaclient", 7},
 	{"server", 4}, {"backup", 4},
 	{"ingest", 3}, {"fetch", 3}, {"tiering", 3}, {"coordinator", 3},
@@ -90,7 +90,8 @@ var fileCalls = set("Chmod", "Chown", "Chtimes", "Create", "CreateTemp", "Link",
 // pgserver keeps a private Postgres's directory; security reads certificates; audit appends to its
 // log, which others may move away.
 var fileRooms = []string{"internal/vfs", "tiering/file", "tiering/cache", "internal/pgserver", "security", "audit",
-	"cmd", "internal/cli", "internal/configfile", "internal/admin/verify", "internal/doctor"}
+	"cmd", "internal/cli", "internal/configfile", "internal/admin/verify", "internal/doctor",
+	"internal/logdump"}
 
 const whyFiles = "files are touched through internal/vfs, so that tests can lose power, fill the disk and fail a " +
 	"sync at any operation; a bucket driver that keeps objects in files joins fileRooms in internal/archtest"

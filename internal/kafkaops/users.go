@@ -2,6 +2,7 @@ package kafkaops
 
 import (
 	"context"
+	"fmt"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 )
@@ -49,4 +50,26 @@ func (u Users) alter(ctx context.Context, name string, gone []kadm.DeleteSCRAM, 
 		return err
 	}
 	return WithMessage(altered[name].Err, altered[name].ErrMessage)
+}
+
+// A UserStore keeps the users of a cluster. The brokers are one, and Postgres is one.
+type UserStore interface {
+	// List returns the mechanisms by which each user can log in.
+	List(ctx context.Context) (map[string][]kadm.ScramMechanism, error)
+	// SetPassword lets a user log in with this password, and no other. It creates a new user.
+	SetPassword(ctx context.Context, name, password string, iterations int32) error
+	// Remove deletes the passwords of a user, who has them for these mechanisms.
+	Remove(ctx context.Context, name string, mechanisms []kadm.ScramMechanism) error
+}
+
+// DeleteUser deletes a user. It returns an error if there is none of that name.
+func DeleteUser(ctx context.Context, users UserStore, name string) error {
+	known, err := users.List(ctx)
+	if err != nil {
+		return err
+	}
+	if _, exists := known[name]; !exists {
+		return fmt.Errorf("there is no user %q: varve security user list names all", name)
+	}
+	return users.Remove(ctx, name, known[name])
 }

@@ -2,6 +2,7 @@
 package apply
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -15,6 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 
 	"varve/cmd/varve/clusterfile"
+	"varve/internal/admin/apply"
 	"varve/internal/cli/connect"
 	"varve/internal/cli/output"
 	"varve/internal/configfile"
@@ -52,8 +54,7 @@ type applyOptions struct {
 	onlyPlan     bool
 	setPasswords bool
 
-	admin     *kadm.Client
-	passwords map[string]string // by user
+	cluster apply.Cluster
 }
 
 // An AppliedStep is what varve apply says of a step.
@@ -78,8 +79,8 @@ func Command() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			return a.Ask(cmd, func(ctx context.Context, admin *kadm.Client) error {
-				a.admin = admin
+			return a.Ask(cmd, func(ctx context.Context, _ *kadm.Client) error {
+				a.cluster = apply.Cluster{Client: a.Client, Timeout: connect.RequestTimeout}
 				return a.run(ctx, cmd, file)
 			})
 		},
@@ -124,7 +125,7 @@ func (a *applyOptions) refuse(cmd *cobra.Command, mistakes []clusterfile.Mistake
 }
 
 func (a *applyOptions) run(ctx context.Context, cmd *cobra.Command, file *clusterfile.File) error {
-	now, err := a.readCluster(ctx, file)
+	now, err := a.cluster.Read(ctx, file)
 	if err != nil {
 		return errors.New(kafkaops.Reason(err))
 	}
@@ -137,7 +138,7 @@ func (a *applyOptions) run(ctx context.Context, cmd *cobra.Command, file *cluste
 
 	// All that can be known to fail is found before the first change.
 	steps, mistakes := clusterfile.Plan(file, now, a.setPasswords)
-	mistakes = append(mistakes, a.checkSteps(ctx, steps)...)
+	mistakes = append(mistakes, a.cluster.Check(ctx, steps, a.onlyPlan)...)
 	if !a.onlyPlan { // whoever reviews a plan need not have the secrets
 		mistakes = append(mistakes, a.findPasswords(ctx, steps)...)
 	}
@@ -157,7 +158,7 @@ func (a *applyOptions) run(ctx context.Context, cmd *cobra.Command, file *cluste
 		if err := a.sure.AskAbout(cmd, stepTable(applied, false), "Make these changes?"); err != nil {
 			return err
 		}
-		failure = a.takeSteps(ctx, cmd, applied)
+		failure = a.takeSteps(ctx, cmd, steps, applied)
 	}
 
 	keepsPasswords := !a.setPasswords &&
@@ -167,7 +168,7 @@ func (a *applyOptions) run(ctx context.Context, cmd *cobra.Command, file *cluste
 
 // findPasswords reads the passwords that the steps set.
 func (a *applyOptions) findPasswords(ctx context.Context, steps []clusterfile.Step) (mistakes []clusterfile.Mistake) {
-	a.passwords = map[string]string{}
+	a.cluster.Passwords = map[string]string{}
 	for _, step := range steps {
 		if step.Kind != clusterfile.OfUser || step.Action == clusterfile.Delete {
 			continue
@@ -177,7 +178,7 @@ func (a *applyOptions) findPasswords(ctx context.Context, steps []clusterfile.St
 			mistakes = append(mistakes, clusterfile.Mistake{Line: step.Line,
 				Text: fmt.Sprintf("the password of %s: %v", step.Name, err)})
 		}
-		a.passwords[step.Name] = password
+		a.cluster.Passwords[step.Name] = password
 	}
 	return mistakes
 }
@@ -258,4 +259,32 @@ func stepTable(steps []AppliedStep, withStatus bool) *textfmt.Table {
 		}
 	}
 	return t
+}
+
+// takeSteps takes the steps in their order, and notes in each how it went. It stops at the first
+// failure, because later steps delete what earlier ones replace.
+func (a *applyOptions) takeSteps(ctx context.Context, cmd *cobra.Command, planned []clusterfile.Step,
+	steps []AppliedStep) error {
+	shown := output.NewProgress(cmd.ErrOrStderr(), output.IsTerminal(cmd.ErrOrStderr()), int64(len(steps)), "changes")
+	defer shown.Clear()
+
+	for len(steps) > 0 {
+		var first error
+		results := a.cluster.TakeNext(ctx, planned[len(planned)-len(steps):])
+		for i, err := range results {
+			step := &steps[i]
+			step.Done = err == nil
+			if err != nil {
+				step.Error = kafkaops.Reason(err)
+				first = cmp.Or(first, fmt.Errorf("%s:%d: %s %s: %s. Run the command again to go on", a.path, step.Line,
+					step.Kind, step.Name, step.Error))
+			}
+		}
+		if first != nil {
+			return first
+		}
+		shown.Add(len(results))
+		steps = steps[len(results):]
+	}
+	return nil
 }

@@ -20,16 +20,6 @@ import (
 	"varve/security"
 )
 
-// A userStore keeps the users of a cluster. The brokers are one, and Postgres is one.
-type userStore interface {
-	// List returns the mechanisms by which each user can log in.
-	List(ctx context.Context) (map[string][]kadm.ScramMechanism, error)
-	// SetPassword lets a user log in with this password, and no other. It creates a new user.
-	SetPassword(ctx context.Context, name, password string, iterations int32) error
-	// Remove deletes the passwords of a user, who has them for these mechanisms.
-	Remove(ctx context.Context, name string, mechanisms []kadm.ScramMechanism) error
-}
-
 // userFlags are the flags of the commands about users.
 type userFlags struct {
 	connect.ClientFlags
@@ -43,7 +33,7 @@ func (p *userFlags) addFlags(cmd *cobra.Command) {
 }
 
 // with calls do with the users. It asks the brokers, unless it is told where Postgres is.
-func (p *userFlags) with(cmd *cobra.Command, do func(context.Context, userStore) error) error {
+func (p *userFlags) with(cmd *cobra.Command, do func(context.Context, kafkaops.UserStore) error) error {
 	direct, err := p.postgres.IsChosen(cmd.Context(), p.HasFlags())
 	if err != nil {
 		return err
@@ -113,7 +103,7 @@ func createUserCommand() *cobra.Command {
 				return err
 			}
 
-			return place.with(cmd, func(ctx context.Context, users userStore) error {
+			return place.with(cmd, func(ctx context.Context, users kafkaops.UserStore) error {
 				err := users.SetPassword(ctx, args[0], password, iterations)
 				if beforeBroker && waitsForBrokers(err) && hasUser(ctx, users, args[0]) {
 					return place.printDone(cmd, "kept the password of", args[0])
@@ -141,7 +131,7 @@ func waitsForBrokers(err error) bool {
 }
 
 // hasUser returns true if users are known to have one of that name.
-func hasUser(ctx context.Context, users userStore, name string) bool {
+func hasUser(ctx context.Context, users kafkaops.UserStore, name string) bool {
 	known, err := users.List(ctx)
 	return err == nil && len(known[name]) > 0
 }
@@ -154,8 +144,8 @@ func deleteUserCommand() *cobra.Command {
 		Example: `  varve security user delete alice`,
 		Args:    cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return place.with(cmd, func(ctx context.Context, users userStore) error {
-				if err := DeleteUser(ctx, users, args[0]); err != nil {
+			return place.with(cmd, func(ctx context.Context, users kafkaops.UserStore) error {
+				if err := kafkaops.DeleteUser(ctx, users, args[0]); err != nil {
 					return errors.New(kafkaops.Reason(err))
 				}
 				return place.printDone(cmd, "deleted", args[0])
@@ -166,18 +156,6 @@ func deleteUserCommand() *cobra.Command {
 	return cmd
 }
 
-// DeleteUser deletes a user. It returns an error if there is none of that name.
-func DeleteUser(ctx context.Context, users userStore, name string) error {
-	known, err := users.List(ctx)
-	if err != nil {
-		return err
-	}
-	if _, exists := known[name]; !exists {
-		return fmt.Errorf("there is no user %q: varve security user list names all", name)
-	}
-	return users.Remove(ctx, name, known[name])
-}
-
 // A ListedUser is what varve security user list says of a user.
 type ListedUser struct {
 	Name       string   `json:"name"`
@@ -185,7 +163,7 @@ type ListedUser struct {
 }
 
 // ListUsers returns all users, by name.
-func ListUsers(ctx context.Context, users userStore) ([]ListedUser, error) {
+func ListUsers(ctx context.Context, users kafkaops.UserStore) ([]ListedUser, error) {
 	known, err := users.List(ctx)
 	all := []ListedUser{}
 	for _, name := range slices.Sorted(maps.Keys(known)) {
@@ -206,7 +184,7 @@ func listUsersCommand() *cobra.Command {
 		Aliases: []string{"ls"},
 		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			return place.with(cmd, func(ctx context.Context, users userStore) error {
+			return place.with(cmd, func(ctx context.Context, users kafkaops.UserStore) error {
 				all, err := ListUsers(ctx, users)
 				if err != nil {
 					return errors.New(kafkaops.Reason(err))

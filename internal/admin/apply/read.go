@@ -1,44 +1,55 @@
+// Package apply reads from the brokers what a cluster file names, and takes the steps of its plan.
 package apply
 
 import (
 	"context"
 	"errors"
 	"fmt"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"varve/cmd/varve/clusterfile"
-	"varve/internal/cli/connect"
 	"varve/internal/kafkaops"
 	"varve/metadata"
 )
 
-// readCluster asks the brokers how the things are that a file names. It asks for nothing else, so a
+// A Cluster is changed through a Kafka client, and so with that client's permissions.
+type Cluster struct {
+	Client    *kgo.Client
+	Timeout   time.Duration     // of each step
+	Passwords map[string]string // by user, for the steps that set one
+}
+
+func (c *Cluster) admin() *kadm.Client { return kadm.NewClient(c.Client) }
+
+// Read asks the brokers how the things are that a file names. It asks for nothing else, so a
 // file that has only topics needs only permissions on these.
-func (a *applyOptions) readCluster(ctx context.Context, f *clusterfile.File) (*clusterfile.Cluster, error) {
-	ctx, cancel := context.WithTimeout(ctx, connect.RequestTimeout)
+func (c *Cluster) Read(ctx context.Context, f *clusterfile.File) (*clusterfile.Cluster, error) {
+	ctx, cancel := context.WithTimeout(ctx, c.Timeout)
 	defer cancel()
 
 	now := &clusterfile.Cluster{Users: map[string]bool{}, ACLs: map[metadata.ACL]bool{}}
 	var err error
 	if !f.Brokers.IsEmpty() {
-		if now.Brokers, err = a.readBrokerSettings(ctx); err != nil {
+		if now.Brokers, err = c.readBrokerSettings(ctx); err != nil {
 			return nil, err
 		}
 	}
-	if now.Topics, err = a.readTopics(ctx, f.Topics); err != nil {
+	if now.Topics, err = c.readTopics(ctx, f.Topics); err != nil {
 		return nil, err
 	}
 	if len(f.Quotas) > 0 {
-		if now.Quotas, err = kafkaops.FetchQuotas(ctx, a.admin); err != nil {
+		if now.Quotas, err = kafkaops.FetchQuotas(ctx, c.admin()); err != nil {
 			return nil, err
 		}
 	}
 
 	if len(f.Users) > 0 {
-		users, err := kafkaops.Users{Admin: a.admin}.List(ctx)
+		users, err := kafkaops.Users{Admin: c.admin()}.List(ctx)
 		if err != nil {
 			return nil, err
 		}
@@ -48,7 +59,7 @@ func (a *applyOptions) readCluster(ctx context.Context, f *clusterfile.File) (*c
 	}
 
 	if len(f.ACLs) > 0 {
-		acls, err := kafkaops.FetchACLs(ctx, a.Client)
+		acls, err := kafkaops.FetchACLs(ctx, c.Client)
 		if err != nil {
 			return nil, err
 		}
@@ -60,8 +71,8 @@ func (a *applyOptions) readCluster(ctx context.Context, f *clusterfile.File) (*c
 }
 
 // readBrokerSettings returns the settings that were changed for all brokers.
-func (a *applyOptions) readBrokerSettings(ctx context.Context) (map[string]string, error) {
-	described, err := a.admin.DescribeBrokerConfigs(ctx)
+func (c *Cluster) readBrokerSettings(ctx context.Context) (map[string]string, error) {
+	described, err := c.admin().DescribeBrokerConfigs(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -74,7 +85,7 @@ func (a *applyOptions) readBrokerSettings(ctx context.Context) (map[string]strin
 }
 
 // readTopics returns those of the wanted topics that exist.
-func (a *applyOptions) readTopics(ctx context.Context, wanted []clusterfile.Topic) (map[string]clusterfile.TopicState,
+func (c *Cluster) readTopics(ctx context.Context, wanted []clusterfile.Topic) (map[string]clusterfile.TopicState,
 	error) {
 	var names []string
 	for _, t := range wanted {
@@ -83,7 +94,7 @@ func (a *applyOptions) readTopics(ctx context.Context, wanted []clusterfile.Topi
 	if len(names) == 0 { // without a name, the client would list all topics
 		return nil, nil
 	}
-	topics, err := a.admin.ListTopicsWithInternal(ctx, names...)
+	topics, err := c.admin().ListTopicsWithInternal(ctx, names...)
 	if err != nil {
 		return nil, err
 	}
@@ -97,7 +108,7 @@ func (a *applyOptions) readTopics(ctx context.Context, wanted []clusterfile.Topi
 		}
 	}
 
-	described, err := a.admin.DescribeTopicConfigs(ctx, topics.Names()...)
+	described, err := c.admin().DescribeTopicConfigs(ctx, topics.Names()...)
 	if err != nil {
 		return nil, err
 	}

@@ -6,30 +6,27 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"varve/cmd/varve/clusterfile"
-	"varve/internal/cli/connect"
-	"varve/internal/cli/output"
-	securitycmd "varve/internal/cli/security"
 	"varve/internal/kafkaops"
 	"varve/metadata"
 	"varve/security"
 )
 
-// checkSteps has the brokers check the steps without taking them, and returns what they refuse.
+// Check has the brokers check the steps without taking them, and returns what they refuse.
 // Kafka's protocol has no such check for users, ACLs and deletions.
-func (a *applyOptions) checkSteps(ctx context.Context, steps []clusterfile.Step) (mistakes []clusterfile.Mistake) {
+func (c *Cluster) Check(ctx context.Context, steps []clusterfile.Step,
+	onlyPlan bool) (mistakes []clusterfile.Mistake) {
 	for _, step := range steps {
 		if step.Action == clusterfile.Delete || step.Kind == clusterfile.OfUser || step.Kind == clusterfile.OfACL {
 			continue
 		}
-		err := a.take(ctx, step, true)
+		err := c.take(ctx, step, true)
 
 		// Whoever only reviews a plan may lack the permission to carry it out.
-		if err == nil || a.onlyPlan && lacksPermission(err) {
+		if err == nil || onlyPlan && lacksPermission(err) {
 			continue
 		}
 		mistakes = append(mistakes, clusterfile.Mistake{Line: step.Line,
@@ -44,36 +41,9 @@ func lacksPermission(err error) bool {
 	return errors.Is(err, kerr.TopicAuthorizationFailed) || errors.Is(err, kerr.ClusterAuthorizationFailed)
 }
 
-// takeSteps takes the steps in their order, and notes in each how it went. It stops at the first
-// failure, because later steps delete what earlier ones replace.
-func (a *applyOptions) takeSteps(ctx context.Context, cmd *cobra.Command, steps []AppliedStep) error {
-	shown := output.NewProgress(cmd.ErrOrStderr(), output.IsTerminal(cmd.ErrOrStderr()), int64(len(steps)), "changes")
-	defer shown.Clear()
-
-	for len(steps) > 0 {
-		var first error
-		results := a.takeNext(ctx, steps)
-		for i, err := range results {
-			step := &steps[i]
-			step.Done = err == nil
-			if err != nil {
-				step.Error = kafkaops.Reason(err)
-				first = cmp.Or(first, fmt.Errorf("%s:%d: %s %s: %s. Run the command again to go on", a.path, step.Line,
-					step.Kind, step.Name, step.Error))
-			}
-		}
-		if first != nil {
-			return first
-		}
-		shown.Add(len(results))
-		steps = steps[len(results):]
-	}
-	return nil
-}
-
-// takeNext takes the first step, or the first few, and returns an error or nil for each of these.
+// TakeNext takes the first step, or the first few, and returns an error or nil for each of these.
 // ACLs go together in one request: a permission must not count without the denial that limits it.
-func (a *applyOptions) takeNext(ctx context.Context, steps []AppliedStep) []error {
+func (c *Cluster) TakeNext(ctx context.Context, steps []clusterfile.Step) []error {
 	var acls []metadata.ACL
 	for _, step := range steps {
 		if step.Kind != clusterfile.OfACL || step.Action != steps[0].Action {
@@ -82,55 +52,55 @@ func (a *applyOptions) takeNext(ctx context.Context, steps []AppliedStep) []erro
 		acls = append(acls, step.ACL)
 	}
 	if len(acls) == 0 {
-		return []error{a.take(ctx, steps[0].Step, false)}
+		return []error{c.take(ctx, steps[0], false)}
 	}
 
-	ctx, cancel := context.WithTimeout(ctx, connect.RequestTimeout)
+	ctx, cancel := context.WithTimeout(ctx, c.Timeout)
 	defer cancel()
 	if steps[0].Action == clusterfile.Delete {
-		return kafkaops.WithdrawACLs(ctx, a.Client, acls)
+		return kafkaops.WithdrawACLs(ctx, c.Client, acls)
 	}
-	return kafkaops.SendACLs(ctx, a.Client, acls)
+	return kafkaops.SendACLs(ctx, c.Client, acls)
 }
 
 // take takes a step that is not about an ACL. With dry, the brokers only check it: that is for the
-// steps that checkSteps chooses.
-func (a *applyOptions) take(ctx context.Context, step clusterfile.Step, dry bool) error {
-	ctx, cancel := context.WithTimeout(ctx, connect.RequestTimeout)
+// steps that Check chooses.
+func (c *Cluster) take(ctx context.Context, step clusterfile.Step, dry bool) error {
+	ctx, cancel := context.WithTimeout(ctx, c.Timeout)
 	defer cancel()
 
 	switch {
 	case step.Kind == clusterfile.OfBrokers:
-		return a.alterSettings(ctx, step, dry)
+		return c.alterSettings(ctx, step, dry)
 	case step.Kind == clusterfile.OfQuota:
-		return kafkaops.AlterQuotas(ctx, a.admin, step.Entity, step.Settings.Set, step.Settings.Unset, dry)
+		return kafkaops.AlterQuotas(ctx, c.admin(), step.Entity, step.Settings.Set, step.Settings.Unset, dry)
 	case step.Kind == clusterfile.OfUser && step.Action == clusterfile.Delete:
-		return securitycmd.DeleteUser(ctx, kafkaops.Users{Admin: a.admin}, step.Name)
+		return kafkaops.DeleteUser(ctx, kafkaops.Users{Admin: c.admin()}, step.Name)
 	case step.Kind == clusterfile.OfUser:
-		return kafkaops.Users{Admin: a.admin}.SetPassword(ctx, step.Name, a.passwords[step.Name],
+		return kafkaops.Users{Admin: c.admin()}.SetPassword(ctx, step.Name, c.Passwords[step.Name],
 			security.MinIterations)
 
 	// The other steps are about topics.
 	case step.Action == clusterfile.Create:
-		return a.createTopic(ctx, step, dry)
+		return c.createTopic(ctx, step, dry)
 	case step.Action == clusterfile.Delete:
-		deleted, err := a.admin.DeleteTopic(ctx, step.Name)
+		deleted, err := c.admin().DeleteTopic(ctx, step.Name)
 		return kafkaops.WithMessage(err, deleted.ErrMessage)
 	}
-	if err := a.alterSettings(ctx, step, dry); err != nil {
+	if err := c.alterSettings(ctx, step, dry); err != nil {
 		return err
 	}
-	return a.addPartitions(ctx, step, dry)
+	return c.addPartitions(ctx, step, dry)
 }
 
-func (a *applyOptions) createTopic(ctx context.Context, step clusterfile.Step, dry bool) error {
+func (c *Cluster) createTopic(ctx context.Context, step clusterfile.Step, dry bool) error {
 	settings := map[string]*string{}
 	for name, value := range step.Settings.Set {
 		settings[name] = &value
 	}
-	create := a.admin.CreateTopics
+	create := c.admin().CreateTopics
 	if dry {
-		create = a.admin.ValidateCreateTopics
+		create = c.admin().ValidateCreateTopics
 	}
 
 	const byCluster = -1
@@ -141,13 +111,13 @@ func (a *applyOptions) createTopic(ctx context.Context, step clusterfile.Step, d
 }
 
 // addPartitions gives a topic as many partitions as the step says, if it says so.
-func (a *applyOptions) addPartitions(ctx context.Context, step clusterfile.Step, dry bool) error {
+func (c *Cluster) addPartitions(ctx context.Context, step clusterfile.Step, dry bool) error {
 	if step.Partitions == 0 {
 		return nil
 	}
-	update := a.admin.UpdatePartitions
+	update := c.admin().UpdatePartitions
 	if dry {
-		update = a.admin.ValidateUpdatePartitions
+		update = c.admin().ValidateUpdatePartitions
 	}
 	updated, err := update(ctx, step.Partitions, step.Name)
 	response, missing := updated.On(step.Name, nil)
@@ -155,7 +125,7 @@ func (a *applyOptions) addPartitions(ctx context.Context, step clusterfile.Step,
 }
 
 // alterSettings changes those settings of a topic, or of all brokers, that the step has.
-func (a *applyOptions) alterSettings(ctx context.Context, step clusterfile.Step, dry bool) error {
+func (c *Cluster) alterSettings(ctx context.Context, step clusterfile.Step, dry bool) error {
 	var changes []kadm.AlterConfig
 	for name, value := range step.Settings.Set {
 		changes = append(changes, kadm.AlterConfig{Op: kadm.SetConfig, Name: name, Value: &value})
@@ -170,13 +140,13 @@ func (a *applyOptions) alterSettings(ctx context.Context, step clusterfile.Step,
 	case len(changes) == 0:
 		return nil
 	case step.Kind == clusterfile.OfBrokers && dry:
-		altered, err = a.admin.ValidateAlterBrokerConfigs(ctx, changes)
+		altered, err = c.admin().ValidateAlterBrokerConfigs(ctx, changes)
 	case step.Kind == clusterfile.OfBrokers:
-		altered, err = a.admin.AlterBrokerConfigs(ctx, changes)
+		altered, err = c.admin().AlterBrokerConfigs(ctx, changes)
 	case dry:
-		altered, err = a.admin.ValidateAlterTopicConfigs(ctx, changes, step.Name)
+		altered, err = c.admin().ValidateAlterTopicConfigs(ctx, changes, step.Name)
 	default:
-		altered, err = a.admin.AlterTopicConfigs(ctx, changes, step.Name)
+		altered, err = c.admin().AlterTopicConfigs(ctx, changes, step.Name)
 	}
 	if err != nil || len(altered) == 0 {
 		return cmp.Or(err, kafkaops.ErrNoResponse)
