@@ -41,6 +41,7 @@ func Paths(args []string) ([]string, error) {
 	return paths, nil
 }
 
+// Dump prints the files at paths to out, and what is wrong with them to errOut.
 func Dump(ctx context.Context, out, errOut io.Writer, paths []string, o commitlog.DumpOptions) error {
 	d := commitlog.NewDumper(out, errOut, o)
 	for _, path := range paths {
