@@ -5,6 +5,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"varve/internal/feature"
 	"varve/internal/kafkaerr"
 )
 
@@ -31,7 +32,7 @@ type Endpoint struct {
 // An old broker has one listener and tells its host and port alone. That is where everybody reaches
 // it.
 func (b *Broker) Endpoint(listener string) (Endpoint, bool) {
-	if b.Old() {
+	if len(b.Endpoints) == 0 {
 		return Endpoint{Listener: listener, Host: b.Host, Port: b.Port, Security: Plaintext}, true
 	}
 
@@ -54,13 +55,17 @@ func (im *Image) Endpoint(id BrokerID, listener string) (Endpoint, bool) {
 
 // Old returns true if the version of b is from before version 16 of the schema. It knows no
 // transactions: neither their coordinators nor their markers.
-func (b *Broker) Old() bool { return len(b.Endpoints) == 0 }
+//
+// Deprecated: use Supports, which tells all versions apart.
+func (b *Broker) Old() bool { return !b.Supports(feature.Transactions) }
 
 // OldBroker returns the lowest id of a live broker that is Old, and false if there is none.
+//
+// Deprecated: use CheckLevelOfLive, which also considers the cluster's feature level.
 func (im *Image) OldBroker() (id BrokerID, found bool) {
 	id = NoBroker
 	for other, b := range im.Brokers {
-		if b.Old() && im.Live(other) && (id == NoBroker || other < id) {
+		if !b.Supports(feature.Transactions) && im.Live(other) && (id == NoBroker || other < id) {
 			id = other
 		}
 	}

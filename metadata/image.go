@@ -2,6 +2,8 @@ package metadata
 
 import (
 	"github.com/google/uuid"
+
+	"varve/internal/feature"
 )
 
 // Image is one consistent state of the cluster's metadata: everything that Postgres held at one
@@ -22,7 +24,7 @@ type Image struct {
 	ByName     map[string]*Topic
 
 	// BrokerConfigs holds the dynamic broker configurations: NoBroker's entry is the cluster-wide
-	// default.
+	// default. The entry of id -2 belongs to FeatureLevel.
 	BrokerConfigs map[BrokerID]map[string]string
 	// GroupConfigs holds the settings of groups that have any of their own.
 	GroupConfigs map[string]map[string]string
@@ -77,6 +79,9 @@ type Broker struct {
 	Dirs       []DirID
 	Fenced     bool
 	InShutdown bool
+	// MaxFeatureLevel is the highest level that the broker supports, and 0 if its version registers
+	// none. Use Supports.
+	MaxFeatureLevel feature.Level
 }
 
 // Topic is one topic with its partitions, index i being partition i, and the configuration

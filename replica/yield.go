@@ -9,6 +9,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"varve/internal/feature"
 	"varve/metadata"
 )
 
@@ -49,7 +50,7 @@ func (p *Partition) firstOf(ctx context.Context, id metadata.BrokerID) (int64, e
 
 	// Old followers leave the answer to the leader.
 	b := p.manager.image.Load().Brokers[id]
-	if b != nil && b.Old() && errors.Is(err, kerr.NotLeaderForPartition) {
+	if b != nil && !b.Supports(feature.Transactions) && errors.Is(err, kerr.NotLeaderForPartition) {
 		return 0, &OldBrokerError{id}
 	}
 	return 0, fmt.Errorf("asking broker %d where its replica begins: %w", id, err)

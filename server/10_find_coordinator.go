@@ -7,6 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"varve/coordinator"
+	"varve/internal/feature"
 	"varve/internal/kafkaerr"
 	"varve/metadata"
 )
@@ -105,20 +106,20 @@ func (s *Server) findCoordinator(im *metadata.Image, r *request, key string) kms
 	return c
 }
 
-// refuseDuringUpgrade returns COORDINATOR_NOT_AVAILABLE while a live broker is old: a transaction
-// could not end in partitions that it leads. Clients ask again until then. The log tells it once.
+// refuseDuringUpgrade returns COORDINATOR_NOT_AVAILABLE until the cluster has the feature level of
+// transactions: they could not end in partitions that an older broker leads. Clients ask again
+// until then. The log tells it once.
 func (s *Server) refuseDuringUpgrade(im *metadata.Image) error {
-	old, found := im.OldBroker()
-	if !found {
+	err := im.CheckLevelOfLive(feature.Transactions)
+	if err == nil {
 		return nil
 	}
 
 	s.upgradeTold.Do(func() {
-		s.log.Warn("transactions wait for the upgrade", "broker", old,
-			"hint", "their producers go on when all brokers run a version that has transactions")
+		s.log.Warn("transactions wait for the upgrade", "error", err,
+			"hint", "their producers go on when all brokers are upgraded, and the feature level is raised")
 	})
-	return kafkaerr.New(kerr.CoordinatorNotAvailable,
-		"Transactions wait for an upgrade: broker %d runs a version that does not have them.", old)
+	return kafkaerr.New(kerr.CoordinatorNotAvailable, "Transactions wait for an upgrade: %v.", err)
 }
 
 // coordinatorOf returns the live broker that coordinates a key, and where clients of a listener

@@ -32,7 +32,7 @@ func handleApiVersions(_ context.Context, s *Server, r *request) reply {
 	}
 
 	// Newer clients choose by these how they speak, for example in transactions (KIP-890).
-	for _, f := range features {
+	for _, f := range features(s.cfg.Image()) {
 		resp.SupportedFeatures = append(resp.SupportedFeatures,
 			kmsg.ApiVersionsResponseSupportedFeature{Name: f.name, MinVersion: f.min, MaxVersion: f.max})
 		resp.FinalizedFeatures = append(resp.FinalizedFeatures,

@@ -8,6 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"varve/internal/feature"
 	"varve/internal/kafkaerr"
 	"varve/metadata"
 )
@@ -15,9 +16,9 @@ import (
 var _ = register(api{key: kmsg.UpdateFeatures, min: 0, max: 2, needs: rights{{toAlter, onCluster}},
 	handle: handleUpdateFeatures})
 
-// A feature is a level of behaviour that all brokers of the cluster agree on (KIP-584). Varve
-// serves each at one level.
-type feature struct {
+// A kafkaFeature is a level of behaviour that all brokers of the cluster agree on (KIP-584). Varve
+// serves each of Kafka's at one level.
+type kafkaFeature struct {
 	name string
 	// min and max are what ApiVersions shows as supported. min is above 0, which clients of
 	// ApiVersions v3 cannot take (KAFKA-17011).
@@ -25,14 +26,22 @@ type feature struct {
 	level    int16 // finalized
 }
 
-// features are the finalized ones, by name. group.version 1 is the consumer group protocol
+// features returns the finalized ones, by name. group.version 1 is the consumer group protocol
 // (KIP-848), transaction.version 2 has an epoch for each transaction (KIP-890). metadata.version is
-// what tools read as "Kafka 4.3".
-var features = []feature{
-	{"eligible.leader.replicas.version", 1, 1, 1},
-	{"group.version", 1, 1, 1},
-	{"metadata.version", 7, 30, 30},
-	{"transaction.version", 1, 2, 2},
+// what tools read as "Kafka 4.3". The last one is the cluster's feature level.
+func features(im *metadata.Image) []kafkaFeature {
+	return []kafkaFeature{
+		{"eligible.leader.replicas.version", 1, 1, 1},
+		{"group.version", 1, 1, 1},
+		{"metadata.version", 7, 30, 30},
+		{"transaction.version", 1, 2, 2},
+		{feature.Name, int16(feature.Initial), int16(feature.Newest), int16(im.FeatureLevel())},
+	}
+}
+
+// levelStore is a Config.Store that can raise the feature level.
+type levelStore interface {
+	RaiseFeatureLevel(ctx context.Context, level feature.Level, validateOnly bool) (before feature.Level, err error)
 }
 
 // The upgrade types of UpdateFeatures.
@@ -42,11 +51,30 @@ const (
 	unsafeDowngrade = 3
 )
 
-// handleUpdateFeatures checks what Kafka would check. No feature has a level but the one it is at,
-// so what passes changes nothing.
-func handleUpdateFeatures(_ context.Context, s *Server, r *request) reply {
+func handleUpdateFeatures(ctx context.Context, s *Server, r *request) reply {
 	req := r.Request.(*kmsg.UpdateFeaturesRequest)
 	resp := kmsg.NewPtrUpdateFeaturesResponse()
+	ctx, cancel := adminContext(ctx, req.TimeoutMillis)
+	defer cancel()
+
+	// Kafka updates all features or none, so one error stands for all.
+	if err := s.updateFeatures(ctx, req); err != nil {
+		resp.ErrorCode = s.code(err)
+		resp.ErrorMessage = explain(err)
+		return answer(resp)
+	}
+	for _, u := range req.FeatureUpdates {
+		result := kmsg.NewUpdateFeaturesResponseResult()
+		result.Feature = u.Feature
+		resp.Results = append(resp.Results, result) // up to v1
+	}
+	return answer(resp)
+}
+
+// updateFeatures checks what Kafka would check. Only the cluster's feature level can change: each
+// other feature has no level but the one it is at.
+func (s *Server) updateFeatures(ctx context.Context, req *kmsg.UpdateFeaturesRequest) error {
+	var level feature.Level
 	for _, u := range req.FeatureUpdates {
 		// Version 0 has a flag where later versions have the type of the upgrade.
 		kind := u.UpgradeType
@@ -57,26 +85,32 @@ func handleUpdateFeatures(_ context.Context, s *Server, r *request) reply {
 			}
 		}
 
-		// Kafka updates all features or none, so one error stands for all.
-		if why := refuseFeature(s.cfg.Self, u.Feature, u.MaxVersionLevel, kind); why != "" {
-			err := kafkaerr.New(kerr.InvalidUpdateVersion,
+		if why := s.refuseFeature(u.Feature, u.MaxVersionLevel, kind); why != "" {
+			return kafkaerr.New(kerr.InvalidUpdateVersion,
 				"The update failed for all features since the following feature had an error: %s", why)
-			resp.ErrorCode = s.code(err)
-			resp.ErrorMessage = explain(err)
-			resp.Results = nil
-			return answer(resp)
 		}
-
-		result := kmsg.NewUpdateFeaturesResponseResult()
-		result.Feature = u.Feature
-		resp.Results = append(resp.Results, result) // up to v1
+		if u.Feature == feature.Name {
+			level = max(level, feature.Level(u.MaxVersionLevel))
+		}
 	}
-	return answer(resp)
+	if level == 0 {
+		return nil
+	}
+
+	store, ok := s.cfg.Store.(levelStore)
+	if !ok {
+		return kafkaerr.New(kerr.FeatureUpdateFailed, "The metadata store of this broker has no feature level.")
+	}
+	if _, err := store.RaiseFeatureLevel(ctx, level, req.ValidateOnly); err != nil {
+		return err
+	}
+	s.refresh(ctx)
+	return nil
 }
 
 // refuseFeature returns why a feature cannot be set to a level, in Kafka's words. It is empty if
-// the feature is at that level already.
-func refuseFeature(self metadata.BrokerID, name string, level int16, upgradeType int8) string {
+// it can.
+func (s *Server) refuseFeature(name string, level int16, upgradeType int8) string {
 	invalid := func(format string, args ...any) string {
 		return fmt.Sprintf("Invalid update version %d for feature %s. ", level, name) + fmt.Sprintf(format, args...)
 	}
@@ -88,20 +122,20 @@ func refuseFeature(self metadata.BrokerID, name string, level int16, upgradeType
 		return invalid("A feature version cannot be less than 0.")
 	}
 
-	i := slices.IndexFunc(features, func(f feature) bool { return f.name == name })
+	all := features(s.cfg.Image())
+	i := slices.IndexFunc(all, func(f kafkaFeature) bool { return f.name == name })
 	if i < 0 {
 		if level == 0 {
 			return invalid("Feature %s not found.", name)
 		}
-		return invalid("Local controller %d does not support this feature.", self)
+		return invalid("Local controller %d does not support this feature.", s.cfg.Self)
 	}
 
-	f := features[i]
+	f := all[i]
 	if level < f.min || level > f.max {
-		return invalid("Local controller %d only supports versions %d-%d", self, f.min, f.max)
+		return invalid("Local controller %d only supports versions %d-%d", s.cfg.Self, f.min, f.max)
 	}
 
-	// Each feature is at its highest level, so anything below that is a downgrade.
 	if level >= f.level {
 		return ""
 	}

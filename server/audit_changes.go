@@ -47,6 +47,14 @@ func changesOf(req kmsg.Request, resp kmsg.Response) []change {
 	case *kmsg.UnregisterBrokerRequest:
 		return []change{{on: kmsg.ConfigResourceTypeBroker.String(), name: strconv.Itoa(int(req.BrokerID)),
 			code: firstError(reflect.ValueOf(resp).Elem())}}
+	case *kmsg.UpdateFeaturesRequest:
+		var all []change
+		for _, u := range req.FeatureUpdates {
+			all = append(all, change{on: onCluster.String(), name: theCluster.Name,
+				detail: fmt.Sprintf("%s=%d", u.Feature, u.MaxVersionLevel),
+				code:   resp.(*kmsg.UpdateFeaturesResponse).ErrorCode})
+		}
+		return all
 	case *kmsg.OffsetDeleteRequest:
 		return []change{{on: onGroup.String(), name: req.Group, detail: "committed offsets",
 			code: firstError(reflect.ValueOf(resp).Elem())}}

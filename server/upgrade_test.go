@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"varve/internal/feature"
 	"varve/metadata"
 )
 
@@ -49,4 +50,9 @@ func TestTransactionsWaitForTheUpgrade(t *testing.T) {
 
 	im.Brokers[3] = &metadata.Broker{ID: 3, Endpoints: endpointsAt("three.test", 9092)}
 	check("after the upgrade", nil)
+
+	// A cluster that came from the first release can go back to it until its level is raised.
+	im.Brokers = map[metadata.BrokerID]*metadata.Broker{1: im.Brokers[1]}
+	im.BrokerConfigs = map[metadata.BrokerID]map[string]string{-2: {feature.Name: "1"}}
+	check("before the level is raised", kerr.CoordinatorNotAvailable)
 }

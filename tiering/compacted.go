@@ -11,6 +11,7 @@ import (
 
 	"varve/commitlog"
 	"varve/internal/config"
+	"varve/internal/feature"
 	"varve/metadata"
 )
 
@@ -66,9 +67,9 @@ func (m *Manager) updateCopy(ctx context.Context, p partition, epoch int32, rows
 	if cfg.RemoteCopyDisabled || !cfg.InBucket() {
 		return false, nil
 	}
-	if old, found := m.oldBroker(); found && cfg.RemoteCopy {
+	if err := m.checkLevel(); err != nil && cfg.RemoteCopy {
 		m.copies.upgradeTold.Do(func() {
-			m.log.Info("copies of compacted topics wait for the upgrade", "broker", old)
+			m.log.Info("copies of compacted topics wait for the upgrade", "error", err)
 		})
 		return false, nil
 	}
@@ -114,19 +115,13 @@ func (m *Manager) updateCopy(ctx context.Context, p partition, epoch int32, rows
 	return again, err
 }
 
-// oldBroker returns a registered broker whose version knows no copies. As a leader it would take a
-// copy for the topic's history, and count its bytes for retention. It need not be live: it may come
-// back as it is.
-func (m *Manager) oldBroker() (id metadata.BrokerID, found bool) {
+// checkLevel returns why the bucket must not have copies or gaps yet. An older broker would take a
+// copy for the topic's history, and count its bytes for retention.
+func (m *Manager) checkLevel() error {
 	if m.cfg.Image == nil {
-		return metadata.NoBroker, false
+		return nil
 	}
-	for id, b := range m.cfg.Image().Brokers {
-		if b.Old() {
-			return id, true
-		}
-	}
-	return metadata.NoBroker, false
+	return m.cfg.Image().CheckLevel(feature.Transactions)
 }
 
 // checkAddable returns errCompacted if the segment of p's log that follows rows, the live ones,

@@ -15,13 +15,12 @@ import (
 // lack the tombstones of values in the copy.
 
 // isRescuedToCopy returns true if removed records of a topic with these settings are still added to
-// its copy. Nothing is added while an old broker is registered.
+// its copy. Nothing is added before the upgrade that copies need.
 func (m *Manager) isRescuedToCopy(c *config.Topic) bool {
 	if m.cfg.Bucket == nil || !c.RemoteCopy || c.RemoteCopyDisabled || m.cfg.Undelete() <= 0 {
 		return false
 	}
-	_, old := m.oldBroker()
-	return !old
+	return m.checkLevel() == nil
 }
 
 // addRemoved is uploadRemoved for the copy of a compacted log. logStart must be the one by which

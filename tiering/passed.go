@@ -152,8 +152,7 @@ func (m *Manager) mayPass(p partition, s commitlog.SegmentInfo) bool {
 	}
 
 	// An old broker would lead consumers past the gap, and would never fill it.
-	_, found := m.oldBroker()
-	return !found
+	return m.checkLevel() == nil
 }
 
 // uploadPassed uploads the oldest sound part of the passed gaps that end at or below offset upTo.

@@ -9,6 +9,7 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"varve/internal/feature"
 	"varve/internal/kafkaerr"
 	"varve/metadata"
 )
@@ -21,6 +22,7 @@ const firstSession = 9 * time.Second
 const registrationLock = 0x76617276_0001
 
 // Register makes a broker known. metadata.CheckRegistration has the rule for when it is refused.
+// It also fails with UNSUPPORTED_VERSION if the cluster's feature level is too high for the broker.
 //
 // A new process gets a new epoch. It is fenced until its first heartbeat that has applied that
 // epoch, and it leads nothing: in the same transaction its partitions get other leaders, or none,
@@ -33,9 +35,19 @@ func (s *Store) Register(ctx context.Context, r metadata.Registration) (metadata
 	var epoch metadata.BrokerEpoch
 	err := s.update(ctx, brokerOp("register broker"), func(ctx context.Context, tx pgx.Tx) error {
 		// A broker that was never seen has no row to lock. So registrations go one after another.
-		if _, err := tx.Exec(ctx, `SELECT pg_advisory_xact_lock($1)`, registrationLock); err != nil {
+		im, err := lockLevel(ctx, tx)
+		if err != nil {
 			return err
 		}
+		next := &metadata.Broker{ID: r.ID, Host: r.Host, Port: r.Port, Endpoints: r.Endpoints, Rack: r.Rack,
+			Dirs: r.Dirs, Fenced: true}
+		if len(r.Endpoints) > 0 { // without them it registers as the first release did
+			next.MaxFeatureLevel = feature.Newest
+		}
+		if err := admitLevel(ctx, tx, im, next); err != nil {
+			return err
+		}
+
 		brokers, err := readBrokers(ctx, tx, `FOR UPDATE`)
 		if err != nil {
 			return err
@@ -49,8 +61,6 @@ func (s *Store) Register(ctx context.Context, r metadata.Registration) (metadata
 		if err != nil {
 			return err
 		}
-		next := &metadata.Broker{ID: r.ID, Host: r.Host, Port: r.Port, Endpoints: r.Endpoints, Rack: r.Rack,
-			Dirs: r.Dirs, Fenced: true}
 		if err := checkAddress(ctx, tx, next, brokers); err != nil {
 			return err
 		}
@@ -163,7 +173,7 @@ func saveRegistration(ctx context.Context, tx pgx.Tx, b *metadata.Broker, r meta
 		durable = b.Epoch
 	}
 
-	endpoints, err := encodeEndpoints(b.Endpoints)
+	endpoints, err := encodeEndpoints(b)
 	if err != nil {
 		return err
 	}

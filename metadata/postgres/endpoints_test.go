@@ -16,7 +16,7 @@ import (
 func TestEndpointsAreOfOneRegistration(t *testing.T) {
 	url := testpg.URL(t)
 	s := openURL(t, url)
-	b := newBroker(1)
+	b := newBroker(1).join(t, s) // the cluster begins at the level of the first release
 	b.Endpoints = []metadata.Endpoint{
 		{Listener: "INTERNAL", Host: "localhost", Port: b.Port, Security: metadata.Plaintext},
 		{Listener: "EXTERNAL", Host: "world.test", Port: 9092, Security: metadata.Plaintext}}

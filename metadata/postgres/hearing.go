@@ -228,8 +228,7 @@ func sameCluster(ctx context.Context, tx pgx.Tx, id uuid.UUID) error {
 
 // readAll reads all metadata as this transaction sees it.
 func readAll(ctx context.Context, tx pgx.Tx) (*metadata.Image, error) {
-	im := &metadata.Image{BrokerConfigs: map[metadata.BrokerID]map[string]string{},
-		GroupConfigs: map[string]map[string]string{}}
+	im := &metadata.Image{GroupConfigs: map[string]map[string]string{}}
 	return im, (&loader{}).load(ctx, tx, im)
 }
 
@@ -387,9 +386,14 @@ func (s *Store) testifyLate(ctx context.Context, tx pgx.Tx, r record, t metadata
 		}
 	}
 
+	raised, err := recallLevel(ctx, tx, t.Memory)
+	if err != nil {
+		return err
+	}
+
 	// A broker accepts no lower version than it has seen.
 	tag, err := tx.Exec(ctx, `UPDATE meta_version SET v = $1 WHERE v < $1`, t.Memory.Version)
-	if err == nil && (changed || tag.RowsAffected() > 0) {
+	if err == nil && (changed || raised || tag.RowsAffected() > 0) {
 		_, err = nextVersion(ctx, tx)
 	}
 	return err

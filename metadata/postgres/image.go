@@ -7,6 +7,7 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgtype"
 
+	"varve/internal/feature"
 	"varve/metadata"
 )
 
@@ -32,22 +33,25 @@ const selectBrokers = `SELECT broker_id, epoch, host, port, rack, dirs, fenced, 
 	CASE WHEN endpoints_epoch = epoch THEN endpoints END FROM broker `
 
 // storedEndpoint is one element of the column broker.endpoints.
+// It also has the broker's level: the released versions replace or outdate this column when they
+// register, so no level outlives a downgrade.
 type storedEndpoint struct {
 	Listener string            `json:"listener"`
 	Host     string            `json:"host"`
 	Port     int32             `json:"port"`
 	Security metadata.Security `json:"security"`
+	MaxLevel feature.Level     `json:"max_feature_level,omitempty"`
 }
 
 // encodeEndpoints returns the value of the column broker.endpoints: null if there are none.
-func encodeEndpoints(endpoints []metadata.Endpoint) ([]byte, error) {
-	if len(endpoints) == 0 {
+func encodeEndpoints(b *metadata.Broker) ([]byte, error) {
+	if len(b.Endpoints) == 0 {
 		return nil, nil
 	}
 
-	stored := make([]storedEndpoint, len(endpoints))
-	for i, e := range endpoints {
-		stored[i] = storedEndpoint(e)
+	stored := make([]storedEndpoint, len(b.Endpoints))
+	for i, e := range b.Endpoints {
+		stored[i] = storedEndpoint{e.Listener, e.Host, e.Port, e.Security, b.MaxFeatureLevel}
 	}
 	return json.Marshal(stored)
 }
@@ -61,7 +65,9 @@ func scanBrokers(rows pgx.Rows) (map[metadata.BrokerID]*metadata.Broker, error) 
 	_, err := pgx.ForEachRow(rows, row, func() error {
 		broker := b
 		for _, e := range endpoints {
-			broker.Endpoints = append(broker.Endpoints, metadata.Endpoint(e))
+			broker.Endpoints = append(broker.Endpoints,
+				metadata.Endpoint{Listener: e.Listener, Host: e.Host, Port: e.Port, Security: e.Security})
+			broker.MaxFeatureLevel = e.MaxLevel
 		}
 		brokers[b.ID] = &broker
 		b.Dirs = nil

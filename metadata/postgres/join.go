@@ -8,6 +8,8 @@ import (
 
 	"github.com/google/uuid"
 	"github.com/jackc/pgx/v5"
+
+	"varve/metadata"
 )
 
 // A Revival describes a database that somebody has brought back from a backup of Postgres.
@@ -47,6 +49,21 @@ func ReadRevival(ctx context.Context, url string) (r Revival, err error) {
 		err = errNoRevival
 	}
 	return r, err
+}
+
+// ReadRevivalBrokers returns the brokers that the database at url has registered, and changes
+// nothing. Its schema may be an older one.
+func ReadRevivalBrokers(ctx context.Context, url string) (brokers map[metadata.BrokerID]*metadata.Broker, err error) {
+	err = inLongTransaction(ctx, url, adminOp("read the database"), func(tx pgx.Tx) error {
+		rows, err := tx.Query(ctx, `SELECT broker_id, epoch, host, port, rack, dirs, fenced, in_shutdown,
+			CASE WHEN to_jsonb(b) -> 'endpoints_epoch' = to_jsonb(epoch) THEN to_jsonb(b) -> 'endpoints' END
+			FROM broker AS b`)
+		if err == nil {
+			brokers, err = scanBrokers(rows)
+		}
+		return err
+	})
+	return brokers, err
 }
 
 // PrepareRevival brings the schema of the database at url up to date, and returns an error if the

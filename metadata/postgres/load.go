@@ -50,8 +50,7 @@ func (s *Store) Load(ctx context.Context, prev *metadata.Image) (*metadata.Image
 			// transact may run this several times, each time from the beginning.
 			l.delta = metadata.Delta{}
 			l.topics = 0
-			im = &metadata.Image{BrokerConfigs: map[metadata.BrokerID]map[string]string{},
-				GroupConfigs: map[string]map[string]string{}}
+			im = &metadata.Image{GroupConfigs: map[string]map[string]string{}}
 			return l.load(ctx, tx, im)
 		})
 	return im, err
@@ -137,17 +136,23 @@ func (l *loader) queueCluster(b *pgx.Batch, im *metadata.Image) {
 		QueryRow(func(row pgx.Row) error { return l.scanHead(row, im) })
 	b.Queue(selectHistory).QueryRow(func(row pgx.Row) error { return scanHistory(row, im) })
 
-	b.Queue(selectBrokers).Query(func(rows pgx.Rows) (err error) {
-		im.Brokers, err = scanBrokers(rows)
-		return err
-	})
-	b.Queue(selectBrokerConfigs).Query(func(rows pgx.Rows) error { return scanConfigs(rows, im.BrokerConfigs) })
+	queueBrokers(b, im)
 	b.Queue(`SELECT group_id, name, value FROM group_config`).
 		Query(func(rows pgx.Rows) error { return scanConfigs(rows, im.GroupConfigs) })
 	b.Queue(selectShards).Query(func(rows pgx.Rows) (err error) {
 		im.GroupShards, err = scanShards(rows)
 		return err
 	})
+}
+
+// queueBrokers has b read the brokers and their settings into im.
+func queueBrokers(b *pgx.Batch, im *metadata.Image) {
+	im.BrokerConfigs = map[metadata.BrokerID]map[string]string{}
+	b.Queue(selectBrokers).Query(func(rows pgx.Rows) (err error) {
+		im.Brokers, err = scanBrokers(rows)
+		return err
+	})
+	b.Queue(selectBrokerConfigs).Query(func(rows pgx.Rows) error { return scanConfigs(rows, im.BrokerConfigs) })
 }
 
 // queueTopics has b read the topics that l.since selects into found, and the partitions into

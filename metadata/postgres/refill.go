@@ -1,6 +1,7 @@
 package postgres
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -44,6 +45,20 @@ func (r Refill) Fill(ctx context.Context, schema int,
 	}
 	_, err = migrateUntilDone(ctx, migration{dialer: dialer, direction: "up"}, r.Logger)
 	return err
+}
+
+// Check returns the error with which Prepare would refuse a database that has a cluster, or a copy
+// with that schema. It changes nothing.
+func (r Refill) Check(ctx context.Context, schema int) error {
+	if err := CheckCopy(schema); err != nil {
+		return err
+	}
+	var refusal error // its text needs no name of an operation
+	err := inLongTransaction(ctx, r.URL, adminOp("read the database"), func(tx pgx.Tx) error {
+		_, refusal = checkUnused(ctx, tx)
+		return nil
+	})
+	return cmp.Or(refusal, err)
 }
 
 // Prepare does the steps of Fill that need no rows, and tries the rights that the others need. So

@@ -58,6 +58,9 @@ func (s *Store) RaiseEpochs(ctx context.Context, since, known *metadata.Image, b
 			return false, err
 		}
 
+		if _, err := recallLevel(ctx, tx, known); err != nil {
+			return false, err
+		}
 		if err := raiseAll(ctx, tx, 0, missing); err != nil {
 			return false, err
 		}

@@ -15,6 +15,11 @@ import (
 // moved away first.
 func (s *Store) RemoveBroker(ctx context.Context, id metadata.BrokerID) error {
 	return s.change(ctx, adminOp("unregister broker"), func(ctx context.Context, tx pgx.Tx) (bool, error) {
+		im, err := lockLevel(ctx, tx)
+		if err != nil {
+			return false, err
+		}
+
 		// What places replicas locks the brokers, too, so this one gets none meanwhile.
 		brokers, err := readBrokers(ctx, tx, `FOR UPDATE`)
 		if err != nil {
@@ -43,6 +48,10 @@ func (s *Store) RemoveBroker(ctx context.Context, id metadata.BrokerID) error {
 					"(kafka-reassign-partitions)", id, replicas)
 		}
 
+		// The level may follow only from this broker's version.
+		if err := saveLevel(ctx, tx, im.FeatureLevel()); err != nil {
+			return false, err
+		}
 		_, err = tx.Exec(ctx, `DELETE FROM broker WHERE broker_id = $1`, id)
 		return true, err
 	})

@@ -60,6 +60,14 @@ func (s *Store) updateLong(ctx context.Context, o op, f func(tx pgx.Tx) error) e
 // database does not know of.
 func (s *Store) EndRestore(ctx context.Context, id uuid.UUID) error {
 	return s.update(ctx, adminOp("end the restore"), func(ctx context.Context, tx pgx.Tx) error {
+		// A backup has rows, and no constraints.
+		im, err := lockLevel(ctx, tx)
+		if err == nil && len(im.Brokers) > 0 {
+			err = refuseReleasedBrokers(ctx, tx, im, im.FeatureLevel())
+		}
+		if err != nil {
+			return err
+		}
 		if _, err := tx.Exec(ctx, `UPDATE cluster SET restore_id = $1`, id); err != nil {
 			return err
 		}

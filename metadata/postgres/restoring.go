@@ -134,27 +134,8 @@ func makeUnused(ctx context.Context, dialer *connector) error {
 	}
 	defer func() { _ = conn.Close(context.WithoutCancel(ctx)) }()
 
-	var tables bool
-	err = conn.QueryRow(ctx, `SELECT to_regclass('schema_applied') IS NOT NULL AND to_regclass('cluster') IS NOT NULL`).
-		Scan(&tables)
-	if err != nil || !tables {
-		return connectOp.wrap(err)
-	}
-
-	// An older schema has no column restore_id.
-	var restore uuid.NullUUID
-	err = conn.QueryRow(ctx, `SELECT to_jsonb(c) ->> 'restore_id' FROM cluster AS c`).Scan(&restore)
-	switch {
-	case errors.Is(err, pgx.ErrNoRows): // an attempt that failed has left the tables without a cluster
-		return nil
-	case err != nil:
-		return connectOp.wrap(err)
-	case !restore.Valid:
-		return errUsed
-	case restore.UUID == unfinishedJoin:
-		return errJoining
-	case restore.UUID != unfinishedRestore:
-		return errRestored
+	if unfinished, err := checkUnused(ctx, conn); err != nil || !unfinished {
+		return err
 	}
 
 	err = pgx.BeginFunc(ctx, conn, func(tx pgx.Tx) error { return emptyTables(ctx, tx, truncateTables) })
@@ -162,6 +143,34 @@ func makeUnused(ctx context.Context, dialer *connector) error {
 		err = pgx.BeginFunc(ctx, conn, func(tx pgx.Tx) error { return emptyTables(ctx, tx, deleteRows) })
 	}
 	return adminOp("remove what an earlier restore has left").wrap(err)
+}
+
+// checkUnused returns an error if the database has a cluster, unless that is the work of a restore
+// that has not ended.
+func checkUnused(ctx context.Context, conn querier) (unfinished bool, err error) {
+	var tables bool
+	err = conn.QueryRow(ctx, `SELECT to_regclass('schema_applied') IS NOT NULL AND to_regclass('cluster') IS NOT NULL`).
+		Scan(&tables)
+	if err != nil || !tables {
+		return false, connectOp.wrap(err)
+	}
+
+	// An older schema has no column restore_id.
+	var restore uuid.NullUUID
+	err = conn.QueryRow(ctx, `SELECT to_jsonb(c) ->> 'restore_id' FROM cluster AS c`).Scan(&restore)
+	switch {
+	case errors.Is(err, pgx.ErrNoRows): // an attempt that failed has left the tables without a cluster
+		return false, nil
+	case err != nil:
+		return false, connectOp.wrap(err)
+	case !restore.Valid:
+		return false, errUsed
+	case restore.UUID == unfinishedJoin:
+		return false, errJoining
+	case restore.UUID != unfinishedRestore:
+		return false, errRestored
+	}
+	return true, nil
 }
 
 // emptyTables removes all rows but that of the cluster and those that migrations have made. These

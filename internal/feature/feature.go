@@ -1,0 +1,47 @@
+// Package feature lists the feature levels of a cluster, like Kafka's metadata.version. Brokers
+// write a format that older ones cannot read only at the level that enables it, and only an
+// operator raises the level. Until then, going back to the older version is a restart.
+//
+// To add a level, add a constant and its row in steps. Code that writes the new format asks
+// metadata.Image.CheckLevel first. Code that reads it must not ask: a restore from an earlier
+// backup has the level of that time.
+package feature
+
+// Level is a feature level. Each includes those below it. 0 is unknown.
+type Level int16
+
+// The levels. Their numbers are stored, and never change.
+const (
+	// Initial is what release 4e95ecd supports.
+	Initial Level = 1
+	// Transactions is what release 86d9cafb supports.
+	Transactions Level = 2
+	// Enforced is the first level whose brokers know of levels. From here on, a broker that supports
+	// less than the cluster's level cannot register.
+	Enforced Level = 3
+)
+
+// Name is the feature in Kafka's ApiVersions and UpdateFeatures, and so in kafka-features.sh.
+const Name = "varve.version"
+
+// A Step is a level, and what it adds to the one below.
+type Step struct {
+	Level   Level  `json:"level"`
+	Enables string `json:"enables"`
+}
+
+// steps has all levels, in order.
+var steps = [...]Step{
+	{Initial, "topics, groups and tiered storage"},
+	{Transactions, "transactions, erasure, copies of compacted topics in the bucket, uploads past a damaged segment"},
+	{Enforced, "refusal of brokers that are too old for the cluster's level"},
+}
+
+// Newest is the highest level that this program supports.
+const Newest = Level(len(steps))
+
+// Above returns the steps that a cluster at level l has yet to take. It is empty, and not nil, if
+// there are none.
+func Above(l Level) []Step {
+	return append([]Step{}, steps[min(max(l, 0), Newest):]...)
+}
