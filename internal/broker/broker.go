@@ -20,6 +20,7 @@ import (
 	"varve/console"
 	"varve/coordinator/group"
 	"varve/coordinator/txn"
+	"varve/internal/admin/liveness"
 	"varve/internal/config"
 	"varve/internal/httpapi"
 	"varve/internal/logging"
@@ -59,6 +60,7 @@ type broker struct {
 	backups      *backup.Writer       // nil: none
 	driller      *backup.Driller      // nil: there are no backups
 	restorable   *prometheus.GaugeVec // nil without a bucket
+	liveness     *liveness.Responder  // nil without a bucket
 	listeners    []*Listener
 	dialer       transport.Dialer                     // connects to other brokers
 	audit        *audit.Log                           // nil: none

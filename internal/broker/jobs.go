@@ -3,6 +3,7 @@ package broker
 import (
 	"context"
 
+	"varve/internal/admin/liveness"
 	"varve/internal/jobs"
 )
 
@@ -15,6 +16,9 @@ func (b *broker) runJobs(ctx context.Context, isController func() bool) {
 			Hint:    "nothing to do: they let nobody in, and it is tried again"},
 		{Name: "deleted-logs", Every: keptSweep, RunOnce: b.sweepKept,
 			Warning: "logs of deleted topics not removed, will be tried again"},
+	}
+	if b.liveness != nil {
+		all = append(all, jobs.Job{Name: "restore-probe", Every: liveness.RespondInterval, RunOnce: b.liveness.RunOnce})
 	}
 	if b.restorable != nil {
 		all = append(all, jobs.Job{Name: "restorable-bytes", Every: b.cfg.RetentionCheckInterval,

@@ -13,6 +13,7 @@ import (
 
 	"varve/backup"
 	"varve/internal/admin"
+	"varve/internal/admin/liveness"
 	"varve/internal/buckets"
 	"varve/internal/logging"
 	"varve/membership"
@@ -93,6 +94,7 @@ func (b *broker) wireTier(ctx context.Context, self metadata.BrokerID, node *mem
 		return nil
 	}
 	b.restorable = newRestorableGauge(b.reg)
+	b.liveness = &liveness.Responder{Bucket: bucket, Self: self, IsOwner: b.tier.ConfirmOwnership}
 
 	if b.cfg.BackupInterval > 0 {
 		// After a restore, backups of the database of before would be taken for the newest.

@@ -66,7 +66,8 @@ func TestACompactedTopicSurvivesAllDisks(t *testing.T) {
 	}
 
 	fresh := testpg.EmptyURL(t)
-	restore := startProgram(t, "restore", "--bucket", "file://"+bucket, "--url", fresh, "--disks-lost")
+	restore := startProgram(t, "restore", "--wait=0",
+		"--bucket", "file://"+bucket, "--url", fresh, "--disks-lost")
 	if err := restore.end(t); err != nil {
 		t.Fatalf("%v\n%s", err, restore.said())
 	}

@@ -61,7 +61,8 @@ func TestEverybodyNamesTheGapOfACopy(t *testing.T) {
 	must(nil, p.cmd.Process.Kill())
 
 	fresh := testpg.EmptyURL(t)
-	restore := startProgram(t, "restore", "--bucket", bucket, "--url", fresh, "--disks-lost")
+	restore := startProgram(t, "restore", "--wait=0",
+		"--bucket", bucket, "--url", fresh, "--disks-lost")
 	err = restore.end(t)
 	if said := restore.said(); err != nil || !strings.Contains(said, "offsets 1 to 1 are not in the bucket") ||
 		!strings.Contains(said, "deleted keys may return") {

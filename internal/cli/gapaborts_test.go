@@ -76,7 +76,8 @@ func TestAbortsOfAGapSurviveForksAndRestores(t *testing.T) {
 	awaitBackup(t, broker)
 	stop()
 	fresh := testpg.EmptyURL(t)
-	restore := startProgram(t, "restore", "--bucket", bucket, "--metadata", fresh, "--disks-lost")
+	restore := startProgram(t, "restore", "--wait=0",
+		"--bucket", bucket, "--metadata", fresh, "--disks-lost")
 	if err := restore.end(t); err != nil {
 		t.Fatalf("%v\n%s", err, restore.said())
 	}

@@ -37,7 +37,7 @@ func TestAccessComesBackFromTheBucket(t *testing.T) {
 	if err := dev.WriteProperties(a.config, settings); err != nil {
 		t.Fatal(err)
 	}
-	mustSay(t, "start the brokers", "restore", "--disks-lost", "--config", a.config)
+	mustSay(t, "start the brokers", "restore", "--wait=0", "--disks-lost", "--config", a.config)
 	_, addr := startConfigured(t, a.config)
 
 	as := func(user, passwordOf string) []string {

@@ -30,8 +30,8 @@ const (
 )
 
 const (
-	restoreWithDisks    typedCommand = "restore"
-	restoreWithoutDisks typedCommand = "restore --disks-lost"
+	restoreWithDisks    typedCommand = "restore --take-over"
+	restoreWithoutDisks typedCommand = "restore --take-over --disks-lost"
 )
 
 var allRestoreFaults = flag.Bool("restore.all", false, "try every kind of fault at each write of a restore and a join")
@@ -273,7 +273,7 @@ func reportOf(t *testing.T, c *testfault.Cluster) (report restore.Report) {
 	t.Helper()
 	var out strings.Builder
 	cmd := root()
-	cmd.SetArgs(words("restore --disks-lost --format json --url", c.URL))
+	cmd.SetArgs(words("restore --take-over --disks-lost --format json --url", c.URL))
 	cmd.SetOut(&out)
 	cmd.SetErr(new(strings.Builder))
 	err := cmd.ExecuteContext(context.WithValue(t.Context(), bucketKey{}, c.Bucket))

@@ -174,10 +174,14 @@ func TestARefusedRestoreFencesNobody(t *testing.T) {
 		{c.database, "", "a broker has used this database already"},
 		{locked, "", "another `varve restore` is at work"},
 		{empty, "--until 2020-01-01T00:00", "no backup of the metadata is of"},
-		{asRoleWithout(t, testpg.URL(t), "INSERT ON meta_version"), "", "permission denied for table meta_version"},
+		{asRoleWithout(t, testpg.URL(t), "INSERT ON meta_version"), "--take-over",
+			"permission denied for table meta_version"},
 		{c.database, "--join", "1 brokers use this database"},
 		{empty, "--join", "has no cluster"},
-		{asRoleWithout(t, copied, "UPDATE ON grp_offset"), "--join", "lacks rights"},
+		{asRoleWithout(t, copied, "UPDATE ON grp_offset"), "--join --take-over", "lacks rights"},
+		{empty, "", "is still running: broker 1 responds at"},
+		{empty, "--disks-lost --until 2100-01-01T00:00", "--take-over"},
+		{copied, "--join", "is still running"},
 	} {
 		_, err := runRestore(t, c.bucket, mistake.database, strings.Fields(mistake.flags)...)
 		wantError(t, err, mistake.want)
@@ -185,12 +189,29 @@ func TestARefusedRestoreFencesNobody(t *testing.T) {
 			t.Fatalf("the command has taken the bucket over, and then it says: %v", err)
 		}
 	}
+	if n := testpg.Count(t, empty, `SELECT count(*) FROM pg_tables WHERE schemaname = 'public'`); n > 0 {
+		t.Errorf("the empty database has %d tables", n)
+	}
 	if said, err := runRestore(t, c.bucket, c.database, "--drill"); err != nil || c.owner() != owner {
 		t.Fatalf("the owner is %q after the drill, and was %q: %v\n%s", c.owner(), owner, err, said)
 	}
 
 	c.seal()
 	c.awaitBucket()
+}
+
+// TestARestoreFindsAnUnreachableBroker: the broker writes no backups, and no copy of the metadata
+// has its address.
+func TestARestoreFindsAnUnreachableBroker(t *testing.T) {
+	bucket, database := t.TempDir(), testpg.URL(t)
+	startBroker(t, map[string]string{"node.id": "1", "varve.metadata.url": database,
+		"varve.bucket.url": "file://" + bucket, "varve.backup.interval.ms": "0"})
+	copied := testpg.URL(t)
+	testpg.Exec(t, copied, fmt.Sprintf(`INSERT INTO cluster (id, cluster_id) VALUES (1, '%s')`,
+		testpg.Value[string](t, testpg.Connect(t, database), `SELECT cluster_id::text FROM cluster`)))
+
+	_, err := runRestore(t, bucket, copied, "--join", "--wait=2m")
+	wantError(t, err, "broker 1 responds through the bucket")
 }
 
 // TestARestoreFencesALiveBroker: a restore fails in the middle of filling the database, and the
@@ -202,7 +223,7 @@ func TestARestoreFencesALiveBroker(t *testing.T) {
 
 	fresh := testpg.URL(t)
 	testpg.Exec(t, fresh, `ALTER TABLE remote_segment ADD CONSTRAINT obstacle CHECK (false)`)
-	said, err := runRestore(t, c.bucket, fresh)
+	said, err := runRestore(t, c.bucket, fresh, "--take-over")
 	wantError(t, err, "filling table remote_segment")
 	if c.owner() == owner || !strings.Contains(said, "the bucket is taken over") {
 		t.Fatalf("the owner is %q, and was %q\n%s", c.owner(), owner, said)
@@ -213,7 +234,7 @@ func TestARestoreFencesALiveBroker(t *testing.T) {
 	c.awaitMetric(`(?m)^varve_backup_timestamp_seconds 0$`)
 
 	testpg.Exec(t, fresh, `ALTER TABLE remote_segment DROP CONSTRAINT obstacle`)
-	if said, err := runRestore(t, c.bucket, fresh); err != nil {
+	if said, err := runRestore(t, c.bucket, fresh, "--take-over"); err != nil {
 		t.Fatalf("%v\n%s", err, said)
 	}
 	found := c.objects()

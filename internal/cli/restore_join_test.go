@@ -24,7 +24,7 @@ func runRestore(t *testing.T, bucket, url string, flags ...string) (string, erro
 	var out bytes.Buffer
 	cmd := root()
 	cmd.SetOut(&out)
-	cmd.SetArgs(append([]string{"restore", "--bucket", "file://" + bucket, "--url", url}, flags...))
+	cmd.SetArgs(append([]string{"restore", "--wait=0", "--bucket", "file://" + bucket, "--url", url}, flags...))
 	err := cmd.ExecuteContext(t.Context())
 	return out.String(), err
 }

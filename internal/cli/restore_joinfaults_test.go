@@ -16,8 +16,8 @@ import (
 )
 
 const (
-	joinWithDisks    typedCommand = "restore --join"
-	joinWithoutDisks typedCommand = "restore --join --disks-lost"
+	joinWithDisks    typedCommand = "restore --take-over --join"
+	joinWithoutDisks typedCommand = "restore --take-over --join --disks-lost"
 )
 
 // A postgresBackup is the name of a database that nobody is connected to, so Postgres can copy it.

@@ -22,7 +22,7 @@ func TestARestoreNamesTheLossOfEachGroup(t *testing.T) {
 	restored := func(format string) (stdout, stderr string, err error) {
 		var out, other strings.Builder
 		cmd := root()
-		cmd.SetArgs([]string{"restore", "--disks-lost", "--url", testpg.URL(t), "--format", format})
+		cmd.SetArgs([]string{"restore", "--take-over", "--disks-lost", "--url", testpg.URL(t), "--format", format})
 		cmd.SetOut(&out)
 		cmd.SetErr(&other)
 		err = cmd.ExecuteContext(ctx)

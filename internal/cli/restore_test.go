@@ -61,7 +61,8 @@ func TestTheBucketIsEnough(t *testing.T) {
 	p.kill(t)
 
 	fresh := testpg.EmptyURL(t)
-	restore := startProgram(t, "restore", "--bucket", bucket, "--metadata", fresh, "--disks-lost", "--until",
+	restore := startProgram(t, "restore", "--wait=0",
+		"--bucket", bucket, "--metadata", fresh, "--disks-lost", "--until",
 		moment.Format(time.RFC3339Nano))
 	if err := restore.end(t); err != nil || !strings.Contains(restore.said(), "\n4 segments were uploaded after") {
 		t.Fatalf("%v\n%s", err, restore.said())

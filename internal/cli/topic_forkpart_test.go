@@ -33,7 +33,8 @@ func TestAForkWithoutObjectsIsRestored(t *testing.T) {
 	_ = r.brokers[0].end(t)
 
 	fresh := testpg.EmptyURL(t)
-	restore := startProgram(t, "restore", "--bucket", "file://"+r.bucket, "--url", fresh, "--disks-lost")
+	restore := startProgram(t, "restore", "--wait=0",
+		"--bucket", "file://"+r.bucket, "--url", fresh, "--disks-lost")
 	if err := restore.end(t); err != nil {
 		t.Fatalf("%v\n%s", err, restore.said())
 	}

@@ -114,6 +114,8 @@ func brokerResources(im *metadata.Image) resources {
 		name := fmt.Sprint(id)
 		if id == metadata.NoBroker {
 			name = clusterfile.DefaultEntity
+		} else if id < 0 {
+			name = "feature level"
 		}
 		all[name] = settings
 	}

@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"maps"
+	"slices"
 	"strings"
 
 	"github.com/google/uuid"
@@ -22,6 +24,13 @@ func (o Options) prepareJoin(ctx context.Context) (uuid.UUID, error) {
 	// join meets the damaged backups again, and names them.
 	own, _, err := compareStates(ctx, o.Bucket, o.MetadataURL, slog.New(slog.DiscardHandler))
 	if err != nil {
+		return uuid.Nil, err
+	}
+	brokers, err := postgres.ReadRevivalBrokers(ctx, o.MetadataURL)
+	if err != nil {
+		return uuid.Nil, err
+	}
+	if err := o.checkStopped(ctx, own.ClusterID, slices.Collect(maps.Values(brokers))); err != nil {
 		return uuid.Nil, err
 	}
 	return own.ClusterID, postgres.PrepareRevival(ctx, o.MetadataURL, o.Log)

@@ -30,6 +30,10 @@ type Options struct {
 	DisksLost bool
 	// Join says that the database has a backup of Postgres, and is not empty.
 	Join bool
+	// TakeOver takes the bucket without looking for signs of life of its cluster.
+	TakeOver bool
+	// Wait and BackupWait bound that look (see liveness.Check).
+	Wait, BackupWait time.Duration
 
 	Progress io.Writer // gets a line for people at each step
 	Log      *slog.Logger
@@ -71,7 +75,7 @@ func (o Options) restore(ctx context.Context, report *Report) error {
 		return buckets.Explain(err)
 	}
 
-	// The cluster may still run somewhere, with the database that it had. From here on it deletes
+	// The cluster may run unnoticed somewhere, with the database that it had. From here on it deletes
 	// nothing in the bucket. The new database is not the owner's either until all is done: a broker
 	// that began with half of it would take history for lost.
 	owner := tiering.Owner{Cluster: cluster, Restore: uuid.New()}
@@ -135,7 +139,14 @@ func (o Options) prepare(ctx context.Context) (uuid.UUID, error) {
 	if err != nil {
 		return uuid.Nil, err
 	}
-	return c.ClusterID, postgres.Refill{URL: o.MetadataURL, Logger: o.Log}.Prepare(ctx, c.Schema)
+	refill := postgres.Refill{URL: o.MetadataURL, Logger: o.Log}
+	if err := refill.Check(ctx, c.Schema); err != nil {
+		return uuid.Nil, err
+	}
+	if err := o.checkStopped(ctx, c.ClusterID, nil); err != nil {
+		return uuid.Nil, err
+	}
+	return c.ClusterID, refill.Prepare(ctx, c.Schema)
 }
 
 // fill gives the database the newest state of the metadata, and notes that in report. It

@@ -5,10 +5,12 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"time"
 
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"varve/internal/admin/liveness"
 	"varve/internal/admin/restore"
 	"varve/internal/buckets"
 	"varve/internal/cli/connect"
@@ -23,9 +25,11 @@ const restoreLong = `Make a new metadata database from the bucket.
 
 The controller writes the state of Postgres into the bucket every minute. This command fills an empty database from the
 newest of these backups, adds the segments that were uploaded after it, and says what is missing. Start the brokers
-afterwards, as always. The command first checks the database and the backup, and then takes the bucket over: brokers
-that still run with the old database may neither write nor delete there any more. If the command fails or is killed,
-repeat it.
+afterwards, as always. If the command fails or is killed, repeat it.
+
+The command first checks the database and the backup, and looks for signs of life of the cluster for a few seconds. It
+refuses a cluster that still runs, unless you give --take-over. Then it takes the bucket over: brokers with the old
+database may neither write nor delete there any more.
 
 If the brokers still have their disks, they bring back what the bucket lacks. If all disks are lost, give --disks-lost:
 each partition then begins with what the bucket has of it.
@@ -45,6 +49,8 @@ type restoreOptions struct {
 	disksLost           bool
 	drilled             bool
 	joined              bool
+	takeOver            bool
+	wait                time.Duration
 	output              output.Format
 }
 
@@ -71,7 +77,10 @@ func Command() *cobra.Command {
 	flags.BoolVar(&r.disksLost, "disks-lost", false, "no broker has its log directories any more")
 	flags.BoolVar(&r.drilled, "drill", false, "only try it, and say what it would take and lose")
 	flags.BoolVar(&r.joined, "join", false, "the database has a backup of Postgres: join it with the bucket")
+	flags.BoolVar(&r.takeOver, "take-over", false, "take the bucket even from a cluster that still runs")
+	flags.DurationVar(&r.wait, "wait", liveness.DefaultWait, "how long to watch the bucket for signs of life")
 	r.output.AddFlag(cmd)
+	cmd.MarkFlagsMutuallyExclusive("take-over", "drill")
 	cmd.MarkFlagsMutuallyExclusive("disks-lost", "drill")
 	cmd.MarkFlagsMutuallyExclusive("join", "drill")
 	cmd.MarkFlagsMutuallyExclusive("join", "until")
@@ -87,6 +96,9 @@ func (r restoreOptions) run(ctx context.Context, cmd *cobra.Command) error {
 		return err
 	}
 	o.Progress = r.output.Sentences(cmd)
+	if !cmd.Flags().Changed("wait") {
+		o.BackupWait = liveness.DefaultBackupWait
+	}
 
 	if r.drilled {
 		report, err := restore.Drill(ctx, o, r.connectAsBroker)
@@ -105,7 +117,11 @@ func (r restoreOptions) run(ctx context.Context, cmd *cobra.Command) error {
 
 // parse returns what the flags, the configuration and the environment say, with the bucket opened.
 func (r restoreOptions) parse(ctx context.Context) (o restore.Options, err error) {
-	o = restore.Options{DisksLost: r.disksLost, Join: r.joined, Log: logging.NewStderr()}
+	o = restore.Options{DisksLost: r.disksLost, Join: r.joined, TakeOver: r.takeOver, Wait: r.wait,
+		Log: logging.NewStderr()}
+	if r.wait < 0 {
+		return o, errors.New("--wait is negative: give a duration such as 70s")
+	}
 	if r.until != "" {
 		if o.Until, err = kafkaops.ParseMoment("--until", r.until); err != nil {
 			return o, err
