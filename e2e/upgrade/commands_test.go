@@ -9,11 +9,13 @@ import (
 	"testing"
 
 	"varve/internal/test/testcluster"
+	"varve/internal/test/testenv"
 )
 
 // TestCommandLines gives the new build every sub-command of a release with all of its flags:
 // scripts call them.
 func TestCommandLines(t *testing.T) {
+	testenv.CI(t)
 	eachRelease(t, func(t *testing.T, r release) {
 		lines := commandLines(t, r.program(t))
 		words := 0

@@ -11,11 +11,13 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"varve/internal/test/testcluster"
+	"varve/internal/test/testenv"
 )
 
 // TestDev opens the directory of a release's `varve dev`, with its Postgres and bucket, with the
 // new build's, and then with the release's again.
 func TestDev(t *testing.T) {
+	testenv.All(t)
 	eachRelease(t, func(t *testing.T, r release) {
 		for _, brokers := range []string{"1", "3"} {
 			t.Run("brokers-"+brokers, func(t *testing.T) {

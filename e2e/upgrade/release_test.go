@@ -10,18 +10,21 @@ import (
 	"strings"
 	"testing"
 
+	"varve/internal/feature"
 	"varve/internal/test/testcluster"
 )
 
 // A release is a version that people have stored data with.
 type release struct {
-	commit string // in full: it names the cached binary, too
-	schema int    // of the metadata in Postgres: what its own `varve migrate version` says
+	commit string        // in full: it names the cached binary, too
+	schema int           // of the metadata in Postgres: what its own `varve migrate version` says
+	level  feature.Level // that it supports
 }
 
 // releases are all of them, the oldest first. None ever leaves this list.
 var releases = []release{
-	{commit: "4e95ecd1343dac6077abe306b9fad92d7044cd80", schema: 12},
+	{commit: "4e95ecd1343dac6077abe306b9fad92d7044cd80", schema: 12, level: feature.Initial},
+	{commit: "86d9cafb5c69821a9d9fbc0e7829010fdc4d424b", schema: 28, level: feature.Transactions},
 }
 
 func (r release) String() string { return r.commit[:7] }
@@ -30,6 +33,7 @@ func (r release) String() string { return r.commit[:7] }
 func eachRelease(t *testing.T, test func(t *testing.T, r release)) {
 	for _, r := range releases {
 		t.Run(r.String(), func(t *testing.T) {
+			t.Parallel()
 			r.require(t)
 			test(t, r)
 		})

@@ -16,12 +16,14 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"varve/internal/test/testcluster"
+	"varve/internal/test/testenv"
 	"varve/internal/test/testpg"
 )
 
 // TestSettingsFile starts a broker of the new build with the deploy/varve.yaml of each release.
 // Where it would reach for what this machine does not have, the environment says otherwise.
 func TestSettingsFile(t *testing.T) {
+	testenv.CI(t)
 	eachRelease(t, func(t *testing.T, r release) {
 		text := r.file(t, "deploy/varve.yaml")
 		says := startWith(t, "varve.yaml", text)
@@ -52,6 +54,7 @@ var examples = map[string]string{
 // TestEverySetting gives the new build every setting that a release knew, with the value that was
 // its default: of a broker in a file, and of a topic when it is made.
 func TestEverySetting(t *testing.T) {
+	testenv.All(t)
 	eachRelease(t, func(t *testing.T, r release) {
 		ofBroker, ofTopic, found := strings.Cut(r.file(t, "docs/configuration.md"), "\n## Topic settings\n")
 		if !found {

@@ -14,8 +14,8 @@ import (
 // segments: testdata/golden/README.md.
 const golden = "transactional"
 
-// placeTransactions gives the cluster a partition with transactions. No release accepts any from
-// clients so far, but each opens logs that Kafka left, and keeps them as they are. The brokers are
+// placeTransactions gives the cluster a partition with transactions. The first release accepts none
+// from clients, but each opens logs that Kafka left, and keeps them as they are. The brokers are
 // restarted for it, for a log is only read when they start.
 func (c *cluster) placeTransactions(program string) {
 	c.t.Helper()

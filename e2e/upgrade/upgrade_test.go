@@ -6,12 +6,15 @@ import (
 	"testing"
 
 	"varve/internal/test/testcluster"
+	"varve/internal/test/testenv"
 )
 
 // TestUpgrade replaces the brokers of a release by the new build, goes back, and forward again, as
 // docs/operations.md says, with clients at work all the time. What was stored before each step must
-// be as it was after it, whichever version stored it.
+// be as it was after it, whichever version stored it. Then it raises the feature level, which ends
+// the way back.
 func TestUpgrade(t *testing.T) {
+	testenv.CI(t)
 	eachRelease(t, func(t *testing.T, r release) {
 		released := r.program(t)
 		built := testcluster.Binary(t)
@@ -40,6 +43,9 @@ func TestUpgrade(t *testing.T) {
 				schema = now
 			}
 
+			if step.program == built {
+				c.checkLevelWaits(r, step.name == "mixed")
+			}
 			c.repeatBatches(step.name)
 			if step.program == released {
 				before.forgetNewDefaults(known)
@@ -54,9 +60,11 @@ func TestUpgrade(t *testing.T) {
 			before = c.state()
 		}
 
+		c.raiseLevel(r)
 		clients.end()
 		c.compareStatus(released, built)
 		c.compareDumps(released, built)
 		c.judgeLogs()
+		c.checkRefused(released)
 	})
 }

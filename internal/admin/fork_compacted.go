@@ -3,11 +3,11 @@ package admin
 import (
 	"context"
 	"fmt"
-	"maps"
 	"math"
 	"slices"
 
 	"varve/internal/config"
+	"varve/internal/feature"
 	"varve/internal/textfmt"
 	"varve/metadata"
 )
@@ -19,13 +19,11 @@ import (
 // A copy has the last value of each key only as a whole. Its beginning lacks values in favour of
 // later ones.
 
-// checkBrokersForCopy refuses a compacted topic while a broker knows no copies. Until its upgrade
+// checkBrokersForCopy refuses a compacted topic below the feature level of copies. Until then
 // nobody uploads the records for which the command would wait.
 func checkBrokersForCopy(im *metadata.Image, settings *config.Topic) error {
-	for _, id := range slices.Sorted(maps.Keys(im.Brokers)) {
-		if settings.CleanupCompact && im.Brokers[id].Old() {
-			return fmt.Errorf("broker %d runs a version without copies of compacted topics: upgrade it first", id)
-		}
+	if err := im.CheckLevel(feature.Transactions); err != nil && settings.CleanupCompact {
+		return fmt.Errorf("the bucket has no copies of compacted topics yet: %w", err)
 	}
 	return nil
 }

@@ -45,6 +45,7 @@ var printedBy = map[string]any{
 	"bucket check":          bucket.CheckedBucket{},
 	"cluster health":        cluster.HealthReport{},
 	"cluster status":        health.Report{},
+	"cluster upgrade":       health.Upgrade{},
 	"config check":          []broker.SettingMistake{},
 	"config diff":           []configcmd.SettingDifference{},
 	"config print":          []configcmd.ShownSetting{},

@@ -271,7 +271,8 @@ func TestEraseInTheBucketAndAFork(t *testing.T) {
 	}
 	_ = r.brokers[0].end(t)
 	fresh := testpg.EmptyURL(t)
-	restore := startProgram(t, "restore", "--bucket", "file://"+r.bucket, "--url", fresh, "--disks-lost",
+	restore := startProgram(t, "restore", "--wait=0",
+		"--bucket", "file://"+r.bucket, "--url", fresh, "--disks-lost",
 		"--until", before)
 	if err := restore.end(t); err != nil {
 		t.Fatalf("%v\n%s", err, restore.said())
@@ -295,11 +296,13 @@ func TestEraseRefuses(t *testing.T) {
 	r.expect(false, "erase flights --receipt 7", "is no erasure")
 	r.expect(false, "erase flights --key a --deleted 7", "is no deleted topic flights")
 
-	// A released broker registers without endpoints.
+	// A released broker registers without endpoints, while Postgres lets it.
+	testpg.Exec(t, r.url, `ALTER TABLE broker
+		DROP CONSTRAINT this_version_of_varve_is_too_old_for_the_clusters_feature_level`)
 	testpg.Exec(t, r.url, `INSERT INTO broker
 			(broker_id, epoch, incarnation, host, port, rack, dirs, fenced, in_shutdown)
 		VALUES (7, 1, gen_random_uuid(), '', 0, '', '{}', true, false)`)
-	r.expect(false, "erase flights --key a", "broker 7 runs a version that cannot erase")
+	r.expect(false, "erase flights --key a", "broker 7 runs a version without feature level 2")
 	if n := testpg.Count(t, r.url, `SELECT count(*) FROM erasure`); n != 0 {
 		t.Errorf("%d erasures", n)
 	}

@@ -115,7 +115,7 @@ func TestWhatCannotBeForked(t *testing.T) {
 	refused("topic fork payments check --at 2001-01-01T00:00", "has no records before that")
 
 	setOnPayments(t, c, "cleanup.policy", "compact")
-	refused("topic fork payments check --offset 0:5", "broker 1 runs a version without copies")
+	refused("topic fork payments check --offset 0:5", "broker 1 runs a version without feature level 2")
 	setOnPayments(t, c, "remote.storage.enable", "false")
 	refused("topic fork payments check", "the bucket gets no copy of it")
 }

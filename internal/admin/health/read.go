@@ -27,6 +27,9 @@ const StatusTimeout = 15 * time.Second
 // troubleTimeout is how long a broker may take to find out whether Postgres serves it.
 const troubleTimeout = 8 * time.Second
 
+// levelTimeout is how long a broker may take to tell the feature level.
+const levelTimeout = 4 * time.Second
+
 // FromPostgres reads the state from the metadata. cfg has the default of min.insync.replicas, for
 // topics and clusters that do not set it.
 func FromPostgres(ctx context.Context, cfg *config.Broker, store *postgres.Store) (State, error) {
@@ -42,6 +45,7 @@ func FromPostgres(ctx context.Context, cfg *config.Broker, store *postgres.Store
 	effective := cfg.WithDynamic(im.BrokerConfigs[metadata.NoBroker], nil)
 	return State{
 		Image:          im,
+		level:          levelOfImage(im),
 		Sessions:       sessions.Brokers,
 		Trouble:        sessions.Trouble,
 		ControllerLive: sessions.Controller.After(sessions.Now),
@@ -69,7 +73,8 @@ func FromBrokers(ctx context.Context, cl *kgo.Client) (State, error) {
 		n, _ := strconv.Atoi(overrides["min.insync.replicas"])
 		return n
 	}
-	return State{Image: im, MinISR: minISR, ControllerLive: reported.Controller >= 0,
+	level, _ := askForLevel(ctx, admin) // the report says that it is unknown
+	return State{Image: im, MinISR: minISR, level: level, ControllerLive: reported.Controller >= 0,
 		Trouble: askForTrouble(ctx, cl, im.Brokers), transactions: askForTransactions(ctx, admin)}, nil
 }
 

@@ -24,6 +24,7 @@ type State struct {
 	ControllerLive bool
 	// transactions have been open for long, and hold their partitions back. Only brokers know them.
 	transactions []OpenTransaction
+	level        *FeatureLevel // nil: unknown
 }
 
 // Conditions of a broker.
@@ -81,13 +82,14 @@ type Report struct {
 	Findings         []finding         `json:"findings"`
 	ControllerReason string            `json:"controllerReason,omitempty"` // why there is none
 	OpenTransactions []OpenTransaction `json:"openTransactions,omitempty"`
+	FeatureLevel     *FeatureLevel     `json:"featureLevel,omitempty"` // nil: unknown
 }
 
 // Evaluate makes the report of a state.
 func Evaluate(s State) Report {
 	im := s.Image
 	r := Report{ClusterID: im.ClusterID.String(), Version: im.Version, Controller: im.Controller,
-		Findings: []finding{}, OpenTransactions: s.transactions}
+		Findings: []finding{}, OpenTransactions: s.transactions, FeatureLevel: s.level}
 
 	// The metadata names the last controller even when its lease has ended.
 	if im.Controller == metadata.NoBroker || !s.ControllerLive {

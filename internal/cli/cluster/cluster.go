@@ -32,8 +32,8 @@ const (
 
 // Command returns varve cluster.
 func Command() *cobra.Command {
-	cmd := &cobra.Command{Use: "cluster", Short: "Look at a cluster as a whole, and forget brokers that are gone"}
-	cmd.AddCommand(clusterHealthCommand(), clusterStatusCommand(), clusterUnregisterCommand())
+	cmd := &cobra.Command{Use: "cluster", Short: "Look at a cluster as a whole, raise its feature level, forget brokers"}
+	cmd.AddCommand(clusterHealthCommand(), clusterStatusCommand(), clusterUnregisterCommand(), clusterUpgradeCommand())
 	return cmd
 }
 
@@ -121,7 +121,7 @@ func PrintReport(out io.Writer, r health.Report, all bool) error {
 	if r.Version >= 0 {
 		fmt.Fprintf(out, ", metadata version %d", r.Version)
 	}
-	fmt.Fprintf(out, "\ncontroller: %s\n\n", controller)
+	fmt.Fprintf(out, "\ncontroller: %s\n%s\n\n", controller, r.FeatureLevel)
 
 	if err := printBrokers(out, r.Brokers); err != nil {
 		return err

@@ -8,7 +8,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"maps"
 	"os"
 	"os/user"
 	"slices"
@@ -22,6 +21,7 @@ import (
 	"varve/internal/cli/connect"
 	"varve/internal/cli/output"
 	"varve/internal/config"
+	"varve/internal/feature"
 	"varve/internal/textfmt"
 	"varve/internal/wait"
 	"varve/metadata"
@@ -274,10 +274,8 @@ func (e *eraseOptions) checkCluster(ctx context.Context) (topic metadata.TopicID
 	if err != nil {
 		return topic, "", err
 	}
-	for _, id := range slices.Sorted(maps.Keys(im.Brokers)) {
-		if im.Brokers[id].Old() {
-			return topic, "", fmt.Errorf("broker %d runs a version that cannot erase: upgrade all brokers first", id)
-		}
+	if err := im.CheckLevel(feature.Transactions); err != nil {
+		return topic, "", fmt.Errorf("nothing can be erased yet: %w", err)
 	}
 	if t := im.ByName[e.topic]; t != nil && e.deleted == "" {
 		return t.ID, "topic " + e.topic, nil

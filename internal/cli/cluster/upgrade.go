@@ -1,0 +1,56 @@
+package cluster
+
+import (
+	"context"
+
+	"github.com/spf13/cobra"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"varve/internal/admin/health"
+	"varve/internal/cli/connect"
+	"varve/internal/cli/output"
+	"varve/internal/config"
+	"varve/metadata/postgres"
+)
+
+func clusterUpgradeCommand() *cobra.Command {
+	var target connect.Target
+	var out output.Format
+	var dryRun bool
+	cmd := &cobra.Command{
+		Use:   "upgrade",
+		Short: "Raise the feature level, after all brokers are upgraded",
+		Long: `Raise the cluster's feature level to the newest one, after all brokers are upgraded.
+
+Until then brokers write nothing that the version before cannot read, and going back to it is a restart. Afterwards
+older versions cannot join, and the level cannot be lowered. varve cluster status says what waits for this command.
+
+It is refused while a registered broker runs an older version, also one that is stopped. Through a broker it needs
+ALTER on the cluster.`,
+		Example: `  varve cluster upgrade --brokers 127.0.0.1:9092 --dry-run
+  varve cluster upgrade --config /etc/varve/varve.yaml`,
+		Args: cobra.NoArgs,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			if err := out.Check(); err != nil {
+				return err
+			}
+			var upgrade health.Upgrade
+			err := target.Do(cmd.Context(), func(ctx context.Context, client *kgo.Client) (err error) {
+				upgrade, err = health.UpgradeByBrokers(ctx, client, dryRun)
+				return err
+			}, func(ctx context.Context, _ *config.Broker, store *postgres.Store) (err error) {
+				upgrade, err = health.UpgradeInPostgres(ctx, store, dryRun)
+				return err
+			})
+			if err != nil {
+				return err
+			}
+			return out.PrintOrSay(cmd.OutOrStdout(), upgrade, upgrade.String()+"\n")
+		},
+	}
+
+	target.AddFlags(cmd)
+	out.AddFlag(cmd)
+	cmd.Flags().BoolVar(&dryRun, "dry-run", false, "only check it, and say what it would enable")
+	return cmd
+}
