@@ -31,6 +31,13 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(testpg.Main(m)) }
 
+func must(t testing.TB, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
 // A rig is a cluster's database and its bucket.
 type rig struct {
 	store  *postgres.Store
@@ -71,9 +78,7 @@ func (r *rig) join(t *testing.T, id metadata.BrokerID) {
 	t.Helper()
 	epoch, err := r.store.Register(t.Context(), metadata.Registration{ID: id, Incarnation: uuid.New(),
 		Host: "localhost", Port: 9091 + int32(id), Dirs: []metadata.DirID{uuid.New()}})
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	if _, err := r.store.Heartbeat(t.Context(), id, epoch, int64(epoch), time.Minute); err != nil {
 		t.Fatal(err)
 	}
@@ -82,9 +87,7 @@ func (r *rig) join(t *testing.T, id metadata.BrokerID) {
 func open(t *testing.T, url string) *postgres.Store {
 	t.Helper()
 	s, err := postgres.Open(t.Context(), postgres.Config{URL: url})
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	t.Cleanup(s.Close)
 	return s
 }
@@ -101,9 +104,7 @@ func (r *rig) writerOf(source backup.Source, sure bool) *backup.Writer {
 
 func (r *rig) save(t *testing.T) {
 	t.Helper()
-	if err := r.writer.Save(t.Context()); err != nil {
-		t.Fatal(err)
-	}
+	must(t, r.writer.Save(t.Context()))
 }
 
 // upload makes n segments of ten records live, from offset on.
@@ -112,12 +113,8 @@ func (r *rig) upload(t *testing.T, offset int64, n int) {
 	for i := range int64(n) {
 		seg := metadata.RemoteSegment{ID: uuid.New(), TopicPartition: r.topic, BaseOffset: offset + 10*i,
 			EndOffset: offset + 10*(i+1), Uploader: 1, LogBytes: 100, IdxBytes: 10}
-		if err := r.store.AddIntent(t.Context(), seg); err != nil {
-			t.Fatal(err)
-		}
-		if err := r.store.CommitSegment(t.Context(), seg, 0); err != nil {
-			t.Fatal(err)
-		}
+		must(t, r.store.AddIntent(t.Context(), seg))
+		must(t, r.store.CommitSegment(t.Context(), seg, 0))
 	}
 }
 
@@ -147,27 +144,22 @@ func rowsOf(t *testing.T, s *postgres.Store) map[string][]string {
 			all[name] = slices.Sorted(strings.SplitSeq(strings.Join(columns, "\t")+"\n"+out.String(), "\n"))
 			return nil
 		})
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	return all
 }
 
 // TestLaterStatesOfSegmentsCount: what is read of many segments after the first backup is only what
 // has changed. A segment that was doomed in between is not live again.
 func TestLaterStatesOfSegmentsCount(t *testing.T) {
+	t.Parallel()
 	r := newRig(t)
 	r.upload(t, 0, 100) // more than an index holds itself
 	r.save(t)
 	live, err := r.store.LiveSegments(t.Context(), r.topic, 0, 1000)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	doomed := []uuid.UUID{live[0].ID, live[2].ID}
 	expiry := metadata.Expiry{TopicPartition: r.topic, LogStart: 30, Doom: doomed, Reason: "test"}
-	if err := r.store.Expire(t.Context(), 1, expiry); err != nil {
-		t.Fatal(err)
-	}
+	must(t, r.store.Expire(t.Context(), 1, expiry))
 	r.upload(t, 1000, 1)
 	r.save(t)
 
@@ -177,13 +169,9 @@ func TestLaterStatesOfSegmentsCount(t *testing.T) {
 	r.save(t)
 
 	restored, err := r.restore(t)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	after, err := restored.LiveSegments(t.Context(), r.topic, 0, 1000)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	if len(after) != 100 || after[0].BaseOffset != 10 || after[1].BaseOffset != 30 || after[99].EndOffset != 1020 {
 		t.Errorf("%d live segments, the first from %d on, the last up to %d", len(after), after[0].BaseOffset,
 			after[len(after)-1].EndOffset)
@@ -194,23 +182,18 @@ func TestLaterStatesOfSegmentsCount(t *testing.T) {
 // bucket. A broker that is started with this database refuses it, and the operator repeats the
 // restore.
 func TestAHalfRestoredDatabase(t *testing.T) {
+	t.Parallel()
 	r := newRig(t)
 	cluster, err := r.store.ClusterID(t.Context())
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	owner := tiering.Owner{Cluster: cluster}
-	if err := tiering.TakeOver(t.Context(), r.bucket, owner); err != nil {
-		t.Fatal(err)
-	}
+	must(t, tiering.TakeOver(t.Context(), r.bucket, owner))
 	r.save(t)
 
 	url := testpg.EmptyURL(t)
 	_, err = backup.Rebuild(t.Context(), r.bucket, postgres.Refill{URL: url, Unfinished: true}, time.Time{},
 		slog.New(slog.DiscardHandler))
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	restored := open(t, url)
 	claim := func() error {
 		id, err := restored.RestoreID(t.Context())
@@ -224,15 +207,11 @@ func TestAHalfRestoredDatabase(t *testing.T) {
 		t.Errorf("after the copy: %v", err)
 	}
 	owner.Restore = uuid.New()
-	if err := tiering.TakeOver(t.Context(), r.bucket, owner); err != nil {
-		t.Fatal(err)
-	}
+	must(t, tiering.TakeOver(t.Context(), r.bucket, owner))
 	if err := claim(); !errors.Is(err, postgres.ErrUnfinishedRestore) {
 		t.Errorf("while the bucket is looked through: %v", err)
 	}
-	if err := restored.EndRestore(t.Context(), owner.Restore); err != nil {
-		t.Fatal(err)
-	}
+	must(t, restored.EndRestore(t.Context(), owner.Restore))
 	if err := claim(); err != nil {
 		t.Errorf("at the end: %v", err)
 	}
@@ -242,6 +221,7 @@ func TestAHalfRestoredDatabase(t *testing.T) {
 // server a day ago. That one is over. Now they have to compare anew, and the first one to come does
 // not decide alone.
 func TestARestoreIntoTheSameServer(t *testing.T) {
+	t.Parallel()
 	r := newRig(t)
 	r.join(t, 2)
 	testpg.Exec(t, r.url, `UPDATE history SET opened = server_history(), opened_at = now() - interval '1 day',
@@ -251,13 +231,9 @@ func TestARestoreIntoTheSameServer(t *testing.T) {
 	url := testpg.EmptyURL(t)
 	_, err := backup.Rebuild(t.Context(), r.bucket, postgres.Refill{URL: url, Unfinished: true}, time.Time{},
 		slog.New(slog.DiscardHandler))
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	restored := open(t, url)
-	if err := restored.EndRestore(t.Context(), uuid.New()); err != nil {
-		t.Fatal(err)
-	}
+	must(t, restored.EndRestore(t.Context(), uuid.New()))
 	for i, agreed := range []bool{false, true} {
 		by := metadata.BrokerID(i + 1)
 		if settled, err := restored.Testify(t.Context(), metadata.Testimony{By: by}); err != nil || settled != agreed {
@@ -269,16 +245,13 @@ func TestARestoreIntoTheSameServer(t *testing.T) {
 // TestOneObjectOfTwoIsLost: a lifecycle rule has deleted objects. A segment without its bytes is
 // lost. One without its bundle can be read, and stays.
 func TestOneObjectOfTwoIsLost(t *testing.T) {
+	t.Parallel()
 	r := newRig(t)
 	r.upload(t, 0, 2)
 	live, err := r.store.LiveSegments(t.Context(), r.topic, 0, 10)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	for _, key := range []string{tiering.IdxKey(&live[0]), tiering.LogKey(&live[1])} {
-		if err := r.bucket.Put(t.Context(), key, strings.NewReader(""), tiering.PutOptions{}); err != nil {
-			t.Fatal(err)
-		}
+		must(t, r.bucket.Put(t.Context(), key, strings.NewReader(""), tiering.PutOptions{}))
 	}
 
 	d, err := backup.Reconcile(t.Context(), r.bucket, r.store)
@@ -295,11 +268,10 @@ func TestOneObjectOfTwoIsLost(t *testing.T) {
 // They tell its name and id, and it comes back. Topics of a cluster that had the bucket before do
 // not.
 func TestATopicMadeAfterTheBackup(t *testing.T) {
+	t.Parallel()
 	r := newRig(t)
 	cluster, err := r.store.ClusterID(t.Context())
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	orders := metadata.TopicPartition{TopicID: uuid.New(), Partition: 1}
 	r.put(t, tiering.Bundle{ClusterID: cluster, Topic: "orders", Segment: segmentOf(orders, 0)})
 	r.put(t, tiering.Bundle{ClusterID: cluster, Topic: "orders", Segment: segmentOf(orders, 10)})
@@ -314,9 +286,7 @@ func TestATopicMadeAfterTheBackup(t *testing.T) {
 		t.Errorf("%+v, %v", live, err)
 	}
 	im, err := r.store.Snapshot(t.Context())
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 
 	// Whatever a broker remembers of it is later.
 	made := im.Topics[orders.TopicID]
@@ -330,6 +300,7 @@ func TestATopicMadeAfterTheBackup(t *testing.T) {
 // backup. Without that answer the restore fails: otherwise it would lose records that the bucket
 // has. A damaged segment is left alone.
 func TestTheStoreIsAwayDuringARestore(t *testing.T) {
+	t.Parallel()
 	r := newRig(t)
 	found := segmentOf(r.topic, 0)
 	r.put(t, tiering.Bundle{Segment: found})
@@ -364,15 +335,14 @@ func (r *rig) put(t *testing.T, b tiering.Bundle) {
 	for key, data := range map[string][]byte{tiering.LogKey(&b.Segment): []byte("log"),
 		tiering.IdxKey(&b.Segment): b.Encode()} {
 		o := tiering.PutOptions{Size: int64(len(data)), CRC32C: crc32.Checksum(data, castagnoli)}
-		if err := r.bucket.Put(t.Context(), key, bytes.NewReader(data), o); err != nil {
-			t.Fatal(err)
-		}
+		must(t, r.bucket.Put(t.Context(), key, bytes.NewReader(data), o))
 	}
 }
 
 // TestADeletedTopicLeavesTheBucket: a topic was deleted some minutes before the backup, and its
 // objects were about to go. After a restore they go all the same.
 func TestADeletedTopicLeavesTheBucket(t *testing.T) {
+	t.Parallel()
 	r := newRig(t)
 	r.upload(t, 0, 100) // more than an index holds itself
 	r.save(t)
@@ -382,9 +352,7 @@ func TestADeletedTopicLeavesTheBucket(t *testing.T) {
 	testpg.Exec(t, r.url, `UPDATE deleted_topic SET deleted_at = deleted_at - interval '10 minutes'`)
 	doomed := func(s *postgres.Store, grace time.Duration) int {
 		claimed, _, err := s.SegmentsToDelete(t.Context(), grace, time.Hour, 1000)
-		if err != nil {
-			t.Fatal(err)
-		}
+		must(t, err)
 		return len(claimed)
 	}
 	for range 2 {
@@ -395,9 +363,7 @@ func TestADeletedTopicLeavesTheBucket(t *testing.T) {
 	url := testpg.EmptyURL(t)
 	_, err := backup.Rebuild(t.Context(), r.bucket, postgres.Refill{URL: url, Unfinished: true}, time.Time{},
 		slog.New(slog.DiscardHandler))
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	restored := open(t, url)
 	testpg.Exec(t, url, `UPDATE history SET server = server_history()`) // the brokers have agreed on it
 	if n := doomed(restored, 0); n != 100 {
@@ -408,6 +374,7 @@ func TestADeletedTopicLeavesTheBucket(t *testing.T) {
 // TestADamagedBackupIsPassedOver: the one before it is whole, and counts. If none is, nothing is
 // restored.
 func TestADamagedBackupIsPassedOver(t *testing.T) {
+	t.Parallel()
 	r := newRig(t)
 	r.save(t)
 	r.upload(t, 0, 1)
@@ -419,9 +386,7 @@ func TestADamagedBackupIsPassedOver(t *testing.T) {
 	}
 	buckettest.Rot(t, indexes[1])
 	restored, err := r.restore(t)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	if live, err := restored.LiveSegments(t.Context(), r.topic, 0, 10); err != nil || len(live) != 0 {
 		t.Errorf("%v, %v: these are of the damaged backup", live, err)
 	}
@@ -436,6 +401,7 @@ func TestADamagedBackupIsPassedOver(t *testing.T) {
 // TestADamagedPartIsPassedOver: an object with rows is damaged that only the newest backup has. The
 // one before it counts. While the store does not answer, none is taken: an old one would be.
 func TestADamagedPartIsPassedOver(t *testing.T) {
+	t.Parallel()
 	r := newRig(t)
 	r.upload(t, 0, 100) // more than an index holds itself
 	r.save(t)
@@ -454,9 +420,7 @@ func TestADamagedPartIsPassedOver(t *testing.T) {
 		buckettest.Rot(t, path)
 	}
 	restored, err := r.restore(t)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	if live, err := restored.LiveSegments(t.Context(), r.topic, 0, 1000); err != nil || len(live) != 100 {
 		t.Errorf("%d segments, %v", len(live), err)
 	}
@@ -485,17 +449,14 @@ func (s silent) Get(ctx context.Context, key string, offset, length int64) (io.R
 // TestABackupOfALaterVersion: this program cannot read the newest backup. An earlier one, perhaps
 // from weeks ago, does not take its place.
 func TestABackupOfALaterVersion(t *testing.T) {
+	t.Parallel()
 	r := newRig(t)
 	r.save(t)
 	later, err := zstd.NewWriter(nil)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	index := later.EncodeAll([]byte(`{"Format": 2}`), nil)
 	path := filepath.Join(r.dir, "backup", "20990101T000000.000Z-"+uuid.NewString()+".json.zst")
-	if err := os.WriteFile(path, index, 0o600); err != nil {
-		t.Fatal(err)
-	}
+	must(t, os.WriteFile(path, index, 0o600))
 	if _, err := r.restore(t); err == nil || !strings.Contains(err.Error(), "later version") {
 		t.Error(err)
 	}
@@ -503,6 +464,7 @@ func TestABackupOfALaterVersion(t *testing.T) {
 
 // TestAUsedDatabaseIsLeftAlone: a restore never overwrites what a cluster has.
 func TestAUsedDatabaseIsLeftAlone(t *testing.T) {
+	t.Parallel()
 	r := newRig(t)
 	r.save(t)
 	before := rowsOf(t, r.store)
@@ -518,13 +480,12 @@ func TestAUsedDatabaseIsLeftAlone(t *testing.T) {
 
 // TestNothingNewIsNotStored: a quiet cluster writes no object each minute.
 func TestNothingNewIsNotStored(t *testing.T) {
+	t.Parallel()
 	r := newRig(t)
 	r.save(t)
 	count := func() (n int) {
 		err := r.bucket.List(context.Background(), "", "", func(tiering.ObjectInfo) bool { n++; return true })
-		if err != nil {
-			t.Fatal(err)
-		}
+		must(t, err)
 		return n
 	}
 	before := count()
@@ -537,6 +498,7 @@ func TestNothingNewIsNotStored(t *testing.T) {
 // TestOffsetsOfThen: a backup tells the offsets of one group among many, whatever bytes its id has.
 // If it is damaged, the one before it does.
 func TestOffsetsOfThen(t *testing.T) {
+	t.Parallel()
 	r := newRig(t)
 	const group = "a\t\\N\n"
 	testpg.Exec(t, r.url, `INSERT INTO grp (group_id, shard) VALUES ('\x61095c4e0a', 0), ('others', 0)`)
@@ -579,15 +541,12 @@ func TestOffsetsOfThen(t *testing.T) {
 // and know nothing of a table that the new one has. The restored database has what every new one
 // has in that table, and works.
 func TestAnOldBrokerWritesTheBackup(t *testing.T) {
+	t.Parallel()
 	r := newRig(t)
-	if err := r.writerOf(older{r.store}, true).Save(t.Context()); err != nil {
-		t.Fatal(err)
-	}
+	must(t, r.writerOf(older{r.store}, true).Save(t.Context()))
 
 	restored, err := r.restore(t)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	if im, err := restored.Snapshot(t.Context()); err != nil || len(im.Topics) != 1 {
 		t.Errorf("%+v, %v", im, err)
 	}
@@ -609,6 +568,7 @@ func (o older) Dump(ctx context.Context, since time.Time,
 
 // TestAHugeGroup: Postgres has one row that is larger than the parts of a backup.
 func TestAHugeGroup(t *testing.T) {
+	t.Parallel()
 	r := newRig(t)
 	testpg.Exec(t, r.url, `INSERT INTO grp (group_id, shard, members)
 		SELECT 'many', 0, decode(string_agg(md5(i::text), ''), 'hex') FROM generate_series(1, 1200000) i`)

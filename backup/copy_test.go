@@ -16,18 +16,15 @@ func (r *rig) publish(t *testing.T, seg metadata.RemoteSegment) {
 	t.Helper()
 	r.put(t, tiering.Bundle{Topic: "compacted", Segment: seg})
 	seg.Uploader = 1
-	if err := r.store.AddIntent(t.Context(), seg); err != nil {
-		t.Fatal(err)
-	}
-	if err := r.store.CommitSegment(t.Context(), seg, 0); err != nil {
-		t.Fatal(err)
-	}
+	must(t, r.store.AddIntent(t.Context(), seg))
+	must(t, r.store.CommitSegment(t.Context(), seg, 0))
 }
 
 // TestACopyIsTakenOverAsAWhole: the copy of a compacted log was replaced after the backup. What is
 // live after a restore is all of the new copy, with what was added to it, or all of the old one. A
 // part of each would bring back what was deleted.
 func TestACopyIsTakenOverAsAWhole(t *testing.T) {
+	t.Parallel()
 	for name, c := range map[string]struct {
 		lost  int // index of the segment of which the bucket has nothing; -1: none
 		taken bool
@@ -60,13 +57,9 @@ func TestACopyIsTakenOverAsAWhole(t *testing.T) {
 			}
 
 			d, err := backup.Reconcile(t.Context(), r.bucket, r.store)
-			if err != nil {
-				t.Fatal(err)
-			}
+			must(t, err)
 			live, err := r.store.LiveSegments(t.Context(), r.topic, 0, 10)
-			if err != nil {
-				t.Fatal(err)
-			}
+			must(t, err)
 			var got []uuid.UUID
 			for _, seg := range live {
 				got = append(got, seg.ID)
@@ -85,6 +78,7 @@ func TestACopyIsTakenOverAsAWhole(t *testing.T) {
 // next one has added segments to the old copy, none of which begins where the other copy ends.
 // Behind a gap, a segment may lack the tombstone of a value before it.
 func TestARestoreLeavesNoGapInACopy(t *testing.T) {
+	t.Parallel()
 	r := newRig(t)
 	old := segmentOf(r.topic, 0)
 	old.Reason = metadata.CopyOfCompacted
@@ -101,13 +95,9 @@ func TestARestoreLeavesNoGapInACopy(t *testing.T) {
 	}
 
 	d, err := backup.Reconcile(t.Context(), r.bucket, r.store)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	live, err := r.store.LiveSegments(t.Context(), r.topic, 0, 10)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	same := func(seg metadata.RemoteSegment, id uuid.UUID) bool { return seg.ID == id }
 	if !slices.EqualFunc(live, want[:3], same) || len(d.Unknown) != 2 {
 		t.Errorf("live: %+v\nleft alone: %+v", live, d.Unknown)
@@ -117,11 +107,10 @@ func TestARestoreLeavesNoGapInACopy(t *testing.T) {
 // TestNoTopicIsMadeOfTheEndOfACopy: the bucket has only the last segment of a copy, as it has of a
 // fork that the backup does not know.
 func TestNoTopicIsMadeOfTheEndOfACopy(t *testing.T) {
+	t.Parallel()
 	r := newRig(t)
 	im, err := r.store.Snapshot(t.Context())
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	end := segmentOf(metadata.TopicPartition{TopicID: uuid.New()}, 10)
 	r.put(t, tiering.Bundle{ClusterID: im.ClusterID, Topic: "fork", Segment: end,
 		Copy: []uuid.UUID{uuid.New(), end.ID}})
@@ -135,6 +124,7 @@ func TestNoTopicIsMadeOfTheEndOfACopy(t *testing.T) {
 // TestWhatIsLeftOfACopyStays: the bucket has lost a segment in the middle of a copy. One that was
 // added after the backup does not take the place of all others.
 func TestWhatIsLeftOfACopyStays(t *testing.T) {
+	t.Parallel()
 	r := newRig(t)
 	var segs []metadata.RemoteSegment
 	for base := int64(0); base < 30; base += 10 {
@@ -144,9 +134,7 @@ func TestWhatIsLeftOfACopyStays(t *testing.T) {
 		segs = append(segs, seg)
 	}
 	r.put(t, tiering.Bundle{Topic: "compacted", Segment: segmentOf(r.topic, 30)})
-	if err := r.bucket.Delete(t.Context(), []string{tiering.LogKey(&segs[1])}); err != nil {
-		t.Fatal(err)
-	}
+	must(t, r.bucket.Delete(t.Context(), []string{tiering.LogKey(&segs[1])}))
 
 	d, err := backup.Reconcile(t.Context(), r.bucket, r.store)
 	if err != nil || len(d.Missing) != 1 {

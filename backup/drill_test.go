@@ -49,6 +49,7 @@ func (r *rig) drill(t *testing.T) (backup.Outcome, error) {
 // TestADrillChangesNothing: a restore would take over a segment, and the sample finds a damaged
 // one. The drill says both. The bucket and each row of the live database stay as they are.
 func TestADrillChangesNothing(t *testing.T) {
+	t.Parallel()
 	r := newRig(t)
 	saved := r.addSegment(t, 0)
 	r.save(t)
@@ -73,13 +74,12 @@ func TestADrillChangesNothing(t *testing.T) {
 // TestADrillComparesWithTheLiveCluster: the cluster counts on a segment that neither the backup nor
 // the bucket has. Only the live database tells that a restore would end too early.
 func TestADrillComparesWithTheLiveCluster(t *testing.T) {
+	t.Parallel()
 	r := newRig(t)
 	r.addSegment(t, 0)
 	r.save(t)
 	lost := r.addSegment(t, 1)
-	if err := r.bucket.Delete(t.Context(), []string{tiering.LogKey(&lost), tiering.IdxKey(&lost)}); err != nil {
-		t.Fatal(err)
-	}
+	must(t, r.bucket.Delete(t.Context(), []string{tiering.LogKey(&lost), tiering.IdxKey(&lost)}))
 
 	out, err := r.drill(t)
 	const want = "the history ends at offset 1 after a restore, and at 2 in the bucket"

@@ -68,6 +68,7 @@ func contentsOf(t *testing.T, url string) map[string]string {
 // TestEveryRowComesBack: the restored database has what the lost one had, row by row and in every
 // table, whatever the names of users hold.
 func TestEveryRowComesBack(t *testing.T) {
+	t.Parallel()
 	r := newRig(t)
 	r.upload(t, 0, 20)
 	if _, _, err := r.store.ProducerIDBlock(t.Context()); err != nil {
@@ -80,9 +81,7 @@ func TestEveryRowComesBack(t *testing.T) {
 	url := testpg.EmptyURL(t)
 	_, err := backup.Rebuild(t.Context(), r.bucket, postgres.Refill{URL: url}, time.Time{},
 		slog.New(slog.DiscardHandler))
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	got := contentsOf(t, url)
 	if !slices.Equal(slices.Sorted(maps.Keys(want)), slices.Sorted(maps.Keys(got))) {
 		t.Errorf("tables %v", slices.Sorted(maps.Keys(got)))

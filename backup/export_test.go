@@ -14,6 +14,9 @@ func Reconcile(ctx context.Context, bucket tiering.Bucket, m Manifest) (Differen
 	return survey.Reconcile(ctx, m)
 }
 
+// RunOnce does what Run repeats on the controller.
+func (d *Driller) RunOnce(ctx context.Context) error { return d.drillIfDue(ctx) }
+
 // ThinOut does what Run does after it has saved a checkpoint.
 func (w *Writer) ThinOut(ctx context.Context) { w.thinOut(ctx) }
 

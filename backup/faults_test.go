@@ -32,9 +32,7 @@ func newBackedUp(t *testing.T) backedUp {
 		INSERT INTO grp_offset (group_id, topic_id, partition, off, leader_epoch, metadata, committed_at)
 		SELECT group_id, topic_id, 0, 1, 0, '', now() FROM grp, topic`)
 	for _, ago := range []time.Duration{2 * month, month} {
-		if err := writerOn(c.Bucket, earlier{c.Store, ago}).Save(t.Context()); err != nil {
-			t.Fatal(err)
-		}
+		must(t, writerOn(c.Bucket, earlier{c.Store, ago}).Save(t.Context()))
 		c.Bucket.Age(month)
 		c.SQL.Exec(t, `UPDATE grp_offset SET off = off + 1`)
 	}
@@ -72,9 +70,7 @@ func tick(ctx context.Context, w *backup.Writer) error {
 
 func mustTick(t *testing.T, w *backup.Writer) {
 	t.Helper()
-	if err := tick(t.Context(), w); err != nil {
-		t.Fatal(err)
-	}
+	must(t, tick(t.Context(), w))
 }
 
 // offsetReader is a Target that reads all rows, and keeps only the offset that the groups have.
@@ -120,6 +116,7 @@ func (c backedUp) offsets(t *testing.T) (all []string, parts []string) {
 // bucket is whole at once, and the newest is the last one or the new one. The next controller
 // leaves no object that no checkpoint names.
 func TestFaultsOfABackup(t *testing.T) {
+	t.Parallel()
 	c := newBackedUp(t)
 	rewind := c.Mark(t)
 
@@ -152,11 +149,10 @@ func TestFaultsOfABackup(t *testing.T) {
 // TestThinningInABucketThatListsLate: the store does not list the newest checkpoint yet. It keeps
 // all of its parts, also the old one that it shares with the checkpoint before.
 func TestThinningInABucketThatListsLate(t *testing.T) {
+	t.Parallel()
 	c := newBackedUp(t)
 	w := writerOn(c.Bucket, c.Store)
-	if err := w.Save(t.Context()); err != nil {
-		t.Fatal(err)
-	}
+	must(t, w.Save(t.Context()))
 	newest := c.Bucket.Keys("backup/")[2]
 	c.Bucket.Unlist(newest)
 	w.ThinOut(t.Context())
@@ -170,6 +166,7 @@ func TestThinningInABucketThatListsLate(t *testing.T) {
 // TestAPartThatAllBackupsShareIsLost: its rows never change, so no checkpoint would store them
 // again. The controller notices it, and the next checkpoint is whole.
 func TestAPartThatAllBackupsShareIsLost(t *testing.T) {
+	t.Parallel()
 	c := newBackedUp(t)
 	rewind := c.Bucket.Mark()
 	remove := func(key string) { _ = c.Bucket.Delete(t.Context(), []string{key}) }
@@ -188,9 +185,7 @@ func TestAPartThatAllBackupsShareIsLost(t *testing.T) {
 		url := testpg.URL(t)
 		_, err := backup.Rebuild(t.Context(), c.Bucket, postgres.Refill{URL: url}, time.Time{},
 			slog.New(slog.DiscardHandler))
-		if err != nil {
-			t.Fatal(err)
-		}
+		must(t, err)
 		if n := testpg.Count(t, url, `SELECT count(*) FROM grp_offset WHERE off = 3`); n != 300 {
 			t.Errorf("%d groups have their offsets", n)
 		}

@@ -25,12 +25,8 @@ func (r *rig) fork(t *testing.T, segs []metadata.RemoteSegment) metadata.TopicPa
 		to.Shares = &segs[i]
 		copies = append(copies, metadata.SegmentCopy{From: segs[i], To: to})
 	}
-	if err := r.store.KeepCopying(t.Context(), copies, time.Hour); err != nil {
-		t.Fatal(err)
-	}
-	if err := r.store.Fork(t.Context(), "fork", nil, copies); err != nil {
-		t.Fatal(err)
-	}
+	must(t, r.store.KeepCopying(t.Context(), copies, time.Hour))
+	must(t, r.store.Fork(t.Context(), "fork", nil, copies))
 	return fork
 }
 
@@ -39,33 +35,26 @@ func (r *rig) fork(t *testing.T, segs []metadata.RemoteSegment) metadata.TopicPa
 // a restore the fork shares what it shared before, and nobody deletes that. It has lost what the
 // bucket has lost.
 func TestForksComeBack(t *testing.T) {
+	t.Parallel()
 	r := newRig(t)
 	r.upload(t, 0, 100) // more than an index holds itself
 	r.save(t)
 	live, err := r.store.LiveSegments(t.Context(), r.topic, 0, 2)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	fork := r.fork(t, live)
-	if err := r.store.DisownSegments(t.Context(), r.topic, 1, 0, []uuid.UUID{live[0].ID}, "test"); err != nil {
-		t.Fatal(err)
-	}
+	must(t, r.store.DisownSegments(t.Context(), r.topic, 1, 0, []uuid.UUID{live[0].ID}, "test"))
 	testpg.Exec(t, r.url, `UPDATE remote_segment SET changed_at = changed_at - interval '1 hour' WHERE segment_id = '`+
 		live[0].ID.String()+`'`)
 	r.upload(t, 0, 1)
 	r.save(t)
 
 	restored, err := r.restore(t)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	if gone, _, err := restored.SegmentsToDelete(t.Context(), 0, time.Hour, 10); err != nil || len(gone) > 0 {
 		t.Errorf("deleted after the restore: %+v, %v", gone, err)
 	}
 	err = r.bucket.Put(t.Context(), tiering.LogKey(&live[0]), strings.NewReader(""), tiering.PutOptions{})
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	if _, err := backup.Reconcile(t.Context(), r.bucket, restored); err != nil {
 		t.Fatal(err)
 	}
@@ -79,16 +68,13 @@ func TestForksComeBack(t *testing.T) {
 // again, and the damaged objects were deleted. A restore has the fork share the new ones. It loses
 // only what nobody has uploaded again.
 func TestForksShareWhatWasUploadedAgain(t *testing.T) {
+	t.Parallel()
 	r := newRig(t)
 	segs := []metadata.RemoteSegment{segmentOf(r.topic, 0), segmentOf(r.topic, 10)}
 	for i := range segs {
 		segs[i].Uploader = 1
-		if err := r.store.AddIntent(t.Context(), segs[i]); err != nil {
-			t.Fatal(err)
-		}
-		if err := r.store.CommitSegment(t.Context(), segs[i], 0); err != nil {
-			t.Fatal(err)
-		}
+		must(t, r.store.AddIntent(t.Context(), segs[i]))
+		must(t, r.store.CommitSegment(t.Context(), segs[i], 0))
 	}
 	fork := r.fork(t, segs)
 	again := segmentOf(r.topic, 0)

@@ -20,22 +20,19 @@ func unpack(t *testing.T, path string) (size int, content []byte) {
 	if err == nil {
 		content, err = zstd.DecodeTo(nil, packed)
 	}
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	return len(packed), content
 }
 
 // TestACheckpointIsAsThePageSays: a program that knows only docs/format/checkpoint.md finds the
 // index, knows each of its fields, and can check the rows.
 func TestACheckpointIsAsThePageSays(t *testing.T) {
+	t.Parallel()
 	r := newRig(t)
 	r.upload(t, 0, 100) // more than an index holds itself
 	r.save(t)
 	page, err := os.ReadFile("../docs/format/checkpoint.md")
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	indexes, err := filepath.Glob(filepath.Join(r.dir, "backup", "????????T??????.???Z-*.json.zst"))
 	if err != nil || len(indexes) != 1 {
 		t.Fatal(indexes, err)

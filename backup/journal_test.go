@@ -63,9 +63,7 @@ func (d *diary) save(t *testing.T, w *backup.Writer, later time.Duration) {
 	t.Helper()
 	d.now = d.now.Add(later)
 	d.Bucket.Age(later)
-	if err := w.Save(t.Context()); err != nil {
-		t.Fatal(err)
-	}
+	must(t, w.Save(t.Context()))
 	d.noted[d.now] = d.ask(t, d.now)
 }
 
@@ -111,6 +109,7 @@ func dueDiary(t *testing.T) *diary {
 // name. A week later most checkpoints of then are gone, and the bucket still tells each moment as
 // it did. After that the journals go, too.
 func TestEachMomentOfAWeekHasItsOffsets(t *testing.T) {
+	t.Parallel()
 	d := newDiary(t)
 	w := writerOn(d.Bucket, d)
 	events := map[int]string{
@@ -159,6 +158,7 @@ func TestEachMomentOfAWeekHasItsOffsets(t *testing.T) {
 // TestFaultsOfAJournal: each write of a controller that thins checkpoints out fails in each way, or
 // waits while a second controller does the same. No moment is lost, then or afterwards.
 func TestFaultsOfAJournal(t *testing.T) {
+	t.Parallel()
 	d := dueDiary(t)
 	rewind := d.Bucket.Mark()
 	kinds := append([]testfault.Kind{testfault.Stalled}, testfault.Failures...)
@@ -178,6 +178,7 @@ func TestFaultsOfAJournal(t *testing.T) {
 
 // TestJournalsOnBadDays tells its stories of one cluster.
 func TestJournalsOnBadDays(t *testing.T) {
+	t.Parallel()
 	d := dueDiary(t)
 	rewind := d.Bucket.Mark()
 	for name, tell := range map[string]func(*testing.T, *diary){
@@ -260,15 +261,11 @@ func journalAsThePageSays(t *testing.T, d *diary) {
 	mustTick(t, writerOn(d.Bucket, d))
 	key := d.Bucket.Keys(journals)[0]
 	body, err := d.Bucket.Get(t.Context(), key, 0, -1)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	packed, unread := io.ReadAll(body)
 	text, damage := zstd.DecodeTo(nil, packed)
 	page, noPage := os.ReadFile("../docs/format/checkpoint.md")
-	if err := errors.Join(unread, body.Close(), damage, noPage); err != nil {
-		t.Fatal(err)
-	}
+	must(t, errors.Join(unread, body.Close(), damage, noPage))
 
 	_, section, _ := strings.Cut(string(page), "## Journals of offsets")
 	for _, field := range regexp.MustCompile(`[{,]"([A-Z]\w+)":`).FindAllSubmatch(text, -1) {

@@ -17,6 +17,7 @@ import (
 // group has gone on, one has begun, and one has not moved. If the leader does not tell the end of
 // the log, the groups' offsets say how far it goes at least.
 func TestADrillSaysWhatWouldBeLost(t *testing.T) {
+	t.Parallel()
 	const topic = "flüge\t\\N\n"
 	r := newRig(t)
 	commit := func(offsets string) {
@@ -66,6 +67,7 @@ func (r *rig) drillWithEnds(t *testing.T, ends map[metadata.TopicPartition]int64
 
 // TestADrillNamesGaps: uploads have passed two ranges. The log start has reached the first one.
 func TestADrillNamesGaps(t *testing.T) {
+	t.Parallel()
 	r := newRig(t)
 	r.addSegment(t, 2)
 	r.save(t)

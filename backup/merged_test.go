@@ -17,6 +17,7 @@ import (
 // still has some of them. After a restore each offset is in one live segment, whichever objects are
 // left.
 func TestMergedSegmentsAndTheirParts(t *testing.T) {
+	t.Parallel()
 	for name, c := range map[string]struct {
 		gone    []int64    // first offsets of the parts that the bucket has no more
 		merged  [][2]int64 // ranges of the merged segments that it has
@@ -38,9 +39,7 @@ func TestMergedSegmentsAndTheirParts(t *testing.T) {
 				r.publish(t, seg)
 				if slices.Contains(c.gone, base) {
 					keys := []string{tiering.LogKey(&seg), tiering.IdxKey(&seg)}
-					if err := r.bucket.Delete(t.Context(), keys); err != nil {
-						t.Fatal(err)
-					}
+					must(t, r.bucket.Delete(t.Context(), keys))
 				}
 			}
 			for _, m := range c.merged {
@@ -48,13 +47,9 @@ func TestMergedSegmentsAndTheirParts(t *testing.T) {
 			}
 
 			d, err := backup.Reconcile(t.Context(), r.bucket, r.store)
-			if err != nil {
-				t.Fatal(err)
-			}
+			must(t, err)
 			live, err := r.store.LiveSegments(t.Context(), r.topic, 0, 10)
-			if err != nil {
-				t.Fatal(err)
-			}
+			must(t, err)
 			var got [][2]int64
 			for _, seg := range live {
 				got = append(got, [2]int64{seg.BaseOffset, seg.EndOffset})
@@ -72,6 +67,7 @@ func TestMergedSegmentsAndTheirParts(t *testing.T) {
 // TestRestoreBesideAMerge: the backup is from before a merge or from after it, and the objects of
 // the parts are still there or not. All records are.
 func TestRestoreBesideAMerge(t *testing.T) {
+	t.Parallel()
 	for _, after := range []bool{false, true} {
 		for _, gone := range []bool{false, true} {
 			t.Run(fmt.Sprintf("after it: %t, parts are gone: %t", after, gone), func(t *testing.T) {
@@ -100,14 +96,10 @@ func TestRestoreBesideAMerge(t *testing.T) {
 				if gone {
 					err = errors.Join(err, r.bucket.Delete(t.Context(), keys))
 				}
-				if err != nil {
-					t.Fatal(err)
-				}
+				must(t, err)
 
 				restored, err := r.restore(t)
-				if err != nil {
-					t.Fatal(err)
-				}
+				must(t, err)
 				if _, err := backup.Reconcile(t.Context(), r.bucket, restored); err != nil {
 					t.Fatal(err)
 				}
@@ -132,6 +124,7 @@ func rangeOf(tp metadata.TopicPartition, offsets [2]int64) metadata.RemoteSegmen
 // TestALaterHistoryIsNotReplaced: a larger segment of an earlier leader does not take the place of
 // what a later one has uploaded, nor of the copy of a compacted log.
 func TestALaterHistoryIsNotReplaced(t *testing.T) {
+	t.Parallel()
 	r := newRig(t)
 	later := segmentOf(r.topic, 10)
 	later.LeaderEpoch = 3

@@ -28,6 +28,7 @@ func (b busy) Dump(ctx context.Context, since time.Time,
 // TestACheckpointIsOfOneMoment: a topic is made and a segment uploaded while the tables are read.
 // The checkpoint has neither.
 func TestACheckpointIsOfOneMoment(t *testing.T) {
+	t.Parallel()
 	r := newRig(t)
 	r.writer = r.writerOf(busy{r.store, sync.OnceFunc(func() {
 		r.upload(t, 0, 1)
@@ -39,9 +40,7 @@ func TestACheckpointIsOfOneMoment(t *testing.T) {
 	r.save(t)
 
 	restored, err := r.restore(t)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	if live, err := restored.LiveSegments(t.Context(), r.topic, 0, 10); err != nil || len(live) > 0 {
 		t.Errorf("the checkpoint has the segments %+v, %v", live, err)
 	}

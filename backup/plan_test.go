@@ -9,6 +9,7 @@ import (
 // TestOlderCheckpointsAreThinnedOut: a month of checkpoints, one each minute, becomes some sixty of
 // the last hour, one for each hour of the last week and one for each day before.
 func TestOlderCheckpointsAreThinnedOut(t *testing.T) {
+	t.Parallel()
 	newest := time.Date(2026, 12, 24, 18, 30, 0, 0, time.UTC)
 	var taken []time.Time
 	for at := newest; newest.Sub(at) < 40*24*time.Hour; at = at.Add(-time.Minute) {
@@ -46,6 +47,7 @@ func TestOlderCheckpointsAreThinnedOut(t *testing.T) {
 // them out each hour. A group that is set back to any moment of the last week gets offsets that are
 // less than an hour older.
 func TestEachMomentOfAWeekHasACheckpoint(t *testing.T) {
+	t.Parallel()
 	const week = 7 * 24 * time.Hour
 	began := time.Date(2026, 12, 14, 18, 30, 0, 0, time.UTC)
 	var taken []time.Time // the newest first
@@ -71,6 +73,7 @@ func TestEachMomentOfAWeekHasACheckpoint(t *testing.T) {
 
 // TestTheOnlyCheckpointStays, however old it is.
 func TestTheOnlyCheckpointStays(t *testing.T) {
+	t.Parallel()
 	if goes := superfluous([]time.Time{time.Unix(0, 0)}); len(goes) != 0 {
 		t.Error(goes)
 	}
@@ -78,6 +81,7 @@ func TestTheOnlyCheckpointStays(t *testing.T) {
 
 // TestWhatIsReadOfSegments: changes are read as long as they are few; else the whole table.
 func TestWhatIsReadOfSegments(t *testing.T) {
+	t.Parallel()
 	began := time.Date(2026, 12, 24, 0, 0, 0, 0, time.UTC)
 	many := Part{Rows: 1000}
 	few := Part{Rows: 1}
@@ -112,6 +116,7 @@ func TestWhatIsReadOfSegments(t *testing.T) {
 // TestChangesAreReadAgainUntilTheyAreStored: few rows in the index replace many parts with changes.
 // The next checkpoint has to read those rows again, back to when all of the table was read.
 func TestChangesAreReadAgainUntilTheyAreStored(t *testing.T) {
+	t.Parallel()
 	whole := time.Date(2026, 12, 24, 0, 0, 0, 0, time.UTC)
 	base := Part{Rows: 1000}
 	last := &Checkpoint{Tables: []Table{{Name: segmentTable, Parts: []Part{base, {Rows: 1}},
@@ -128,6 +133,7 @@ func TestChangesAreReadAgainUntilTheyAreStored(t *testing.T) {
 // TestWhenADrillIsDue: it is when the interval is over since the last one. One that failed is
 // repeated sooner.
 func TestWhenADrillIsDue(t *testing.T) {
+	t.Parallel()
 	const week = 7 * 24 * time.Hour
 	now := time.Date(2026, 12, 24, 18, 30, 0, 0, time.UTC)
 	for _, c := range []struct {

@@ -15,6 +15,7 @@ import (
 // both after the backup. The first one's old object is gone, and the new one can be restored
 // instead. The second one's is still there, and its row stays.
 func TestARemovedSegmentWasRewritten(t *testing.T) {
+	t.Parallel()
 	t.Run("of a log", func(t *testing.T) { rewriteRemoved(t, metadata.ReasonAge, nil) })
 	t.Run("of the copy of a compacted log", func(t *testing.T) {
 		rewriteRemoved(t, metadata.ReasonAge+metadata.OfCompacted, []uuid.UUID{})
@@ -37,9 +38,7 @@ func rewriteRemoved(t *testing.T, reason string, list []uuid.UUID) {
 	if err == nil {
 		err = r.bucket.Delete(t.Context(), []string{tiering.LogKey(&old[0]), tiering.IdxKey(&old[0])})
 	}
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 
 	d, err := backup.Reconcile(t.Context(), r.bucket, r.store)
 	if err != nil || len(d.Unknown) != 1 || d.Unknown[0].ID != by[1].ID {

@@ -36,12 +36,11 @@ func (b hiddenOwner) Stat(ctx context.Context, key string) (tiering.ObjectInfo, 
 // TestAReplacedClusterWritesNoBackup: a restore has taken the bucket over, and the old cluster
 // cannot read who owns it. The next restore would take its checkpoint for the newest one.
 func TestAReplacedClusterWritesNoBackup(t *testing.T) {
+	t.Parallel()
 	r := newRig(t)
 	owner := tiering.Owner{Cluster: uuid.New()}
 	restored := tiering.Owner{Cluster: owner.Cluster, Restore: uuid.New()}
-	if err := tiering.TakeOver(t.Context(), r.bucket, restored); err != nil {
-		t.Fatal(err)
-	}
+	must(t, tiering.TakeOver(t.Context(), r.bucket, restored))
 
 	bucket := hiddenOwner{r.bucket}
 	tier := tiering.New(tiering.Config{Owner: owner, Bucket: bucket})

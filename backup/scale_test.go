@@ -23,15 +23,14 @@ func (r *rig) stored(t *testing.T) (bytes int64) {
 		bytes += o.Size
 		return true
 	})
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	return bytes
 }
 
 // TestAMinuteTakesFewBytes: 10,000 partitions with a million segments may cost 1 MB a minute. This
 // is a hundredth of that cluster, in which each partition uploads a segment an hour.
 func TestAMinuteTakesFewBytes(t *testing.T) {
+	t.Parallel()
 	const partitions, segments, mostBytes = 100, 100, 10_000
 	r := newRig(t)
 	assignment := make([][]metadata.BrokerID, partitions)
@@ -85,6 +84,7 @@ func (b *abreast) Get(ctx context.Context, key string, offset, length int64) (io
 // TestLateSegmentsAreReadSideBySide: each request takes its time, and thousands of segments may be
 // younger than a checkpoint. They are adopted in the order of their offsets all the same.
 func TestLateSegmentsAreReadSideBySide(t *testing.T) {
+	t.Parallel()
 	const late = 8
 	r := newRig(t)
 	for i := range int64(late) {
@@ -107,6 +107,7 @@ func TestLateSegmentsAreReadSideBySide(t *testing.T) {
 // TestIndexesComeBack: a restore makes the indexes and constraints of segments after their rows.
 // They are those that the migrations make.
 func TestIndexesComeBack(t *testing.T) {
+	t.Parallel()
 	const digest = `SELECT hashtext(string_agg(made, ';' ORDER BY made)) FROM (
 		SELECT pg_get_indexdef(indexrelid) AS made FROM pg_index WHERE indrelid = 'remote_segment'::regclass
 		UNION ALL SELECT conname || pg_get_constraintdef(oid) FROM pg_constraint
@@ -118,9 +119,7 @@ func TestIndexesComeBack(t *testing.T) {
 	url := testpg.EmptyURL(t)
 	_, err := backup.Rebuild(t.Context(), r.bucket, postgres.Refill{URL: url}, time.Time{},
 		slog.New(slog.DiscardHandler))
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	if testpg.Count(t, url, digest) != testpg.Count(t, r.url, digest) {
 		t.Error("the restored table has other indexes or constraints")
 	}

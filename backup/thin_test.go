@@ -19,6 +19,7 @@ import (
 // TestWhatThinningDeletes: an old checkpoint goes, and the parts that only it refers to. What a
 // newer one shares with it stays, and so do the parts of one that is being written.
 func TestWhatThinningDeletes(t *testing.T) {
+	t.Parallel()
 	dir := t.TempDir()
 	bucket, err := file.Open(t.Context(), &url.URL{Scheme: "file", Path: dir})
 	if err != nil {

@@ -3,7 +3,6 @@ package tiering_test
 import (
 	"bytes"
 	"fmt"
-	"log/slog"
 	"slices"
 	"strings"
 	"sync"
@@ -19,15 +18,15 @@ import (
 // TestEmptyingATopic: as in Kafka, one run of retention takes all that is old, however much, in
 // either tier.
 func TestEmptyingATopic(t *testing.T) {
+	t.Parallel()
 	const segments = 300
 	for name, tiered := range map[string]string{"tiered": "true", "not tiered": "false"} {
 		t.Run(name, func(t *testing.T) {
+			t.Parallel()
 			s := startStack(t, map[string]string{"remote.storage.enable": tiered, "retention.ms": "-1",
-				"local.retention.ms": "-2"},
-				func(c *tiering.Config) { c.RetentionInterval = time.Hour }) // one run
+				"local.retention.ms": "-2"})
 			for range segments {
-				s.write(100)
-				s.seal()
+				s.produce(100)
 			}
 			if tiered == "true" { // as uploads would leave it, but for the objects
 				testpg.Exec(t, s.database, fmt.Sprintf(`
@@ -39,12 +38,11 @@ func TestEmptyingATopic(t *testing.T) {
 			}
 
 			s.set("retention.ms", "1")
-			eventually(t, func() bool { return s.partition.Config().RetentionMs == 1 })
-			s.background(s.tier.Run)
-			eventually(t, func() bool {
-				o := s.partition.Offsets()
-				return o.LogStart == 10*segments && o.LocalStart == 10*segments
-			})
+			s.ahead.Store(int64(time.Minute))
+			s.run("retention")
+			if o := s.partition.Offsets(); o.LogStart != 10*segments || o.LocalStart != 10*segments {
+				t.Errorf("offsets: %+v", o)
+			}
 			if live := s.live(); len(live) > 0 {
 				t.Errorf("%d segments are still live in the bucket", len(live))
 			}
@@ -55,11 +53,13 @@ func TestEmptyingATopic(t *testing.T) {
 // TestNothingIsOldByAWrongClock: while the time is in doubt, nothing goes for its age, and nothing
 // by the broker's own clock if Postgres' says something else. All goes when both are right.
 func TestNothingIsOldByAWrongClock(t *testing.T) {
+	t.Parallel()
 	for name, wrong := range map[string]struct {
 		ahead time.Duration
 		sure  bool
 	}{"in doubt": {0, false}, "Postgres is behind": {-time.Hour, true}} {
 		t.Run(name, func(t *testing.T) {
+			t.Parallel()
 			var right atomic.Bool
 			s := startStack(t, map[string]string{"retention.ms": "-1", "local.retention.ms": "-2"},
 				func(c *tiering.Config) {
@@ -71,25 +71,17 @@ func TestNothingIsOldByAWrongClock(t *testing.T) {
 					}
 				})
 
-			for range 3 {
-				s.produce(1000)
-			}
-			s.background(s.tier.Run)
-			eventually(t, func() bool { return len(s.live()) == 3 })
+			s.produceSegments(3)
+			s.awaitLive(3)
 			s.set("retention.ms", "1")
 			s.set("local.retention.ms", "1")
-			eventually(t, func() bool {
-				c := s.partition.Config()
-				return c.RetentionMs == 1 && c.LocalRetentionMs == 1
-			})
-
 			s.passes(20)
 			if o := s.partition.Offsets(); len(s.live()) != 3 || o.LogStart != 0 || o.LocalStart != 0 {
 				t.Errorf("%d segments are live, log start %d, local start %d", len(s.live()), o.LogStart, o.LocalStart)
 			}
 
 			right.Store(true)
-			eventually(t, func() bool { return len(s.live()) == 0 && s.partition.Offsets().LocalStart == 30 })
+			s.runUntil(func() bool { return len(s.live()) == 0 && s.partition.Offsets().LocalStart == 30 })
 		})
 	}
 }
@@ -97,6 +89,7 @@ func TestNothingIsOldByAWrongClock(t *testing.T) {
 // TestSweepingWaitsForTheRightTime: Postgres tells the grace of deleted segments by its own clock.
 // When that may have jumped, their objects stay, and so does the ledger.
 func TestSweepingWaitsForTheRightTime(t *testing.T) {
+	t.Parallel()
 	var sure atomic.Bool
 	sure.Store(true)
 	s := startStack(t, keepLocal, func(c *tiering.Config) {
@@ -105,9 +98,7 @@ func TestSweepingWaitsForTheRightTime(t *testing.T) {
 		}
 	})
 	s.produce(1000)
-	stop := s.background(s.tier.Run)
-	eventually(t, func() bool { return len(s.live()) == 1 })
-	stop()
+	s.awaitLive(1)
 
 	// One segment was doomed yesterday, another one was deleted a year ago.
 	sure.Store(false)
@@ -117,7 +108,6 @@ func TestSweepingWaitsForTheRightTime(t *testing.T) {
 			leader_epoch, state, uploader, changed_at)
 		VALUES (gen_random_uuid(), gen_random_uuid(), 0, 0, 10, 0, 3, 1, clock_timestamp() - interval '1 year')`)
 	before := s.objects()[0]
-	s.background(s.tier.Run)
 	s.passes(20)
 	old := func() int {
 		return testpg.Count(t, s.database,
@@ -128,34 +118,31 @@ func TestSweepingWaitsForTheRightTime(t *testing.T) {
 		t.Errorf("%d of 2 rows are left, and of the objects %v", n, s.objects())
 	}
 	sure.Store(true)
-	eventually(t, func() bool { return old() == 0 })
+	s.runUntil(func() bool { return old() == 0 })
 }
 
 // TestSkewDoesNotHurryTrimming: local copies outlive their upload by the lag of a standby, also
-// when the broker's clock is a minute ahead of Postgres', or the time was not known during the
+// when the broker's clock is two hours ahead of Postgres', or the time was not known during the
 // upload.
 func TestSkewDoesNotHurryTrimming(t *testing.T) {
-	const lag = time.Second
-	for name, c := range map[string]struct {
-		ahead time.Duration
-		sure  bool // from the beginning
-	}{"a minute ahead": {-time.Minute, true}, "not known": {0, false}} {
+	t.Parallel()
+	for name, known := range map[string]bool{"two hours ahead": true, "not known": false} {
 		t.Run(name, func(t *testing.T) {
-			var sure atomic.Bool
-			sure.Store(c.sure)
-			s := startStack(t, map[string]string{"local.retention.bytes": "1"}, func(cfg *tiering.Config) {
-				cfg.StandbyLag = lag
-				cfg.Now = func() (time.Time, bool) { return time.Now().Add(c.ahead), sure.Load() }
-			})
-			s.produce(1000)
-			s.produce(1000)
-			s.background(s.tier.Run)
-			eventually(t, func() bool { return s.tier.TieredEnd(s.partition.Key()) == 20 })
-			sure.Store(true)
-			eventually(t, func() bool { return s.partition.Offsets().LocalStart > 0 })
-			if since := time.Since(s.live()[0].ChangedAt); since < lag {
-				t.Errorf("the local copy went %v after the commit", since)
+			t.Parallel()
+			sure, skew := known, time.Duration(0)
+			if known {
+				skew = -2 * time.Hour
 			}
+			s := startStack(t, map[string]string{"local.retention.bytes": "1"}, func(cfg *tiering.Config) {
+				cfg.StandbyLag = time.Hour
+				cfg.Now = func() (time.Time, bool) { return time.Now().Add(skew), sure }
+			})
+			s.produceSegments(2)
+			s.awaitLive(2)
+			sure = true
+			s.expectFirst(0)
+			skew = 2 * time.Hour
+			s.expectFirst(10)
 		})
 	}
 }
@@ -163,9 +150,10 @@ func TestSkewDoesNotHurryTrimming(t *testing.T) {
 // TestRetentionSaysWhatTimesItGoesBy: what goes is logged with its newest record's time, and what
 // waits for a record from the future once, with that time.
 func TestRetentionSaysWhatTimesItGoesBy(t *testing.T) {
+	t.Parallel()
 	var said log
 	s := startStack(t, map[string]string{"retention.ms": "1", "remote.storage.enable": "false"},
-		func(c *tiering.Config) { c.Logger = slog.New(slog.NewTextHandler(&said, nil)) })
+		tellingTo(&said))
 	for _, at := range []time.Time{time.Unix(1_700_000, 0), time.Date(2100, 1, 1, 0, 0, 0, 0, time.UTC),
 		time.Unix(1_700_000, 0)} {
 		b := record.NewBuilder()
@@ -175,11 +163,6 @@ func TestRetentionSaysWhatTimesItGoesBy(t *testing.T) {
 		}
 		s.seal()
 	}
-	s.background(s.tier.Run)
-	eventually(t, func() bool { return said.count("retention waits") > 0 })
-
-	// Retention says what waits before it asks Postgres, and what has gone only after the answer.
-	eventually(t, func() bool { return said.count("reason=retention.ms") > 0 })
 	s.passes(20)
 	if n := said.count("retention waits"); n != 1 ||
 		said.count("topic=events partition=0 first_offset=1 end_offset=2 newest_record=2100-01-01T00:00:00Z") != 1 {

@@ -14,6 +14,7 @@ import (
 
 // TestSilentBody: a store that falls silent in the middle of an object holds nobody for ever.
 func TestSilentBody(t *testing.T) {
+	t.Parallel()
 	// By the real clock, a busy machine may delay the first half for longer than the limit.
 	synctest.Test(t, func(t *testing.T) {
 		body, store := io.Pipe()
@@ -29,6 +30,7 @@ func TestSilentBody(t *testing.T) {
 
 // TestContentMD5: a store that knows only MD5 gets that of the right bytes, and then the bytes.
 func TestContentMD5(t *testing.T) {
+	t.Parallel()
 	const text, crc = "123456789", 0xe3069283 // the check value of CRC-32C
 	data := io.NewSectionReader(strings.NewReader(text), 0, int64(len(text)))
 	if sum, err := tiering.ContentMD5(data, crc); err != nil || sum != "JfnnlDI7RTiF9RgfG2JNCw==" {
@@ -47,10 +49,9 @@ func TestContentMD5(t *testing.T) {
 // TestSecretsInURL: other products take credentials in the bucket's URL. Ours says where they go,
 // and does not repeat them.
 func TestSecretsInURL(t *testing.T) {
+	t.Parallel()
 	u, err := url.Parse("s3://AKIA:hidden@logs/p?AWS_SECRET_ACCESS_KEY=hidden")
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	if err := tiering.CheckURL(u, "region"); err == nil || strings.Contains(err.Error(), "hidden") ||
 		!strings.Contains(err.Error(), "s3://logs/p") || !strings.Contains(err.Error(), "environment") {
 		t.Error(err)

@@ -31,6 +31,7 @@ func sampleBundle(txns bool) *Bundle {
 
 // TestBundle: what was encoded comes back.
 func TestBundle(t *testing.T) {
+	t.Parallel()
 	for _, txns := range []bool{false, true} {
 		want := sampleBundle(txns)
 		got, err := Decode(want.Encode())
@@ -45,6 +46,7 @@ func TestBundle(t *testing.T) {
 
 // TestBundleDamage: no flipped byte and no missing end goes unnoticed.
 func TestBundleDamage(t *testing.T) {
+	t.Parallel()
 	data := sampleBundle(true).Encode()
 	for i := range data {
 		broken := bytes.Clone(data)
@@ -61,6 +63,7 @@ func TestBundleDamage(t *testing.T) {
 // TestBundleHead: the bound holds for the longest topic name and for any size of segment, and the
 // head is checked like the whole.
 func TestBundleHead(t *testing.T) {
+	t.Parallel()
 	b := sampleBundle(true)
 	b.Topic = strings.Repeat("t", 249)
 	b.Index = make([]byte, 1<<20)
@@ -96,6 +99,7 @@ func TestBundleHead(t *testing.T) {
 // TestForReading: what is kept of a bundle for reading shares no memory with the bytes that it came
 // in, which may be many MiB.
 func TestForReading(t *testing.T) {
+	t.Parallel()
 	want := sampleBundle(true)
 	data := want.Encode()
 	b, err := Decode(data)
@@ -112,6 +116,7 @@ func TestForReading(t *testing.T) {
 // TestSummarize cuts a segment of many batches into chunks at batch boundaries, with the right
 // checksums.
 func TestSummarize(t *testing.T) {
+	t.Parallel()
 	var log []byte
 	for offset := int64(0); len(log) < 9<<20; offset += 10 {
 		log = append(log, testBatch(t, offset, 10, 1000+offset, 64<<10)...)
@@ -160,6 +165,7 @@ func whole(log []byte) commitlog.SegmentInfo {
 // TestSummarizeFindsWhatNoCRCCovers flips each bit of the base offset and of the leader epoch of a
 // batch that has neighbours: none goes to the bucket.
 func TestSummarizeFindsWhatNoCRCCovers(t *testing.T) {
+	t.Parallel()
 	var log []byte
 	for offset := int64(100); offset < 140; offset += 10 {
 		batch := record.Batch(testBatch(t, offset, 10, 1000, 100))

@@ -31,6 +31,7 @@ func (l lister) LiveSegments(ctx context.Context, _ metadata.TopicPartition, _ i
 // TestALookUpNeverHidesAChange: what became live, or was doomed, while the manifest was asked is in
 // the catalog afterwards, whatever the answer says; and what the answer has already is there once.
 func TestALookUpNeverHidesAChange(t *testing.T) {
+	t.Parallel()
 	segment := func(base int64) metadata.RemoteSegment {
 		return metadata.RemoteSegment{ID: uuid.New(), BaseOffset: base, EndOffset: base + 10}
 	}
@@ -86,6 +87,7 @@ func TestALookUpNeverHidesAChange(t *testing.T) {
 // TestReadersGoOnWithWhatIsDoubted: while Postgres is away nobody can look up what became of a
 // change, and cold reads need not wait for that.
 func TestReadersGoOnWithWhatIsDoubted(t *testing.T) {
+	t.Parallel()
 	l := lister{make(chan struct{}, 10), make(chan []metadata.RemoteSegment, 10)}
 	k := newCatalog(l)
 	tp := metadata.TopicPartition{}
@@ -110,6 +112,7 @@ func TestReadersGoOnWithWhatIsDoubted(t *testing.T) {
 // TestLookUpsTakeTurns: there is one look-up of a partition at a time, so that an older answer
 // cannot come last; who only wants what is there shares it.
 func TestLookUpsTakeTurns(t *testing.T) {
+	t.Parallel()
 	l := lister{make(chan struct{}), make(chan []metadata.RemoteSegment)}
 	k := newCatalog(l)
 	done := make(chan error)

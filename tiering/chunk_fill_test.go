@@ -24,6 +24,7 @@ func (zeros) Get(_ context.Context, _ string, _, length int64) (io.ReadCloser, e
 // TestReadsAndPrefetchesWaitForEachOther: what is fetched ahead has all the room in memory, and as
 // many reads as there are slots wait for that. It is fetched all the same, and then they are.
 func TestReadsAndPrefetchesWaitForEachOther(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		r := NewReader(New(Config{}), ReaderConfig{Bucket: zeros{}})
 		defer r.Close()

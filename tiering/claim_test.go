@@ -18,9 +18,7 @@ import (
 func openDirectory(t *testing.T) tiering.Bucket {
 	t.Helper()
 	b, err := file.Open(t.Context(), &url.URL{Scheme: "file", Path: t.TempDir()})
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	return b
 }
 
@@ -38,15 +36,14 @@ func first(context.Context) (chosen, claimed bool, err error) { return true, fal
 // TestClaim: the first cluster has the bucket, again and again; another is told whose it is and
 // what to do, on every kind of store.
 func TestClaim(t *testing.T) {
+	t.Parallel()
 	for name, b := range map[string]tiering.Bucket{"conditional": openDirectory(t),
 		"unconditional": unconditional{openDirectory(t)}} {
 		t.Run(name, func(t *testing.T) {
 			mine := uuid.New()
 			other := uuid.New()
 			for range 2 {
-				if err := tiering.Claim(t.Context(), b, tiering.Owner{Cluster: mine}, first); err != nil {
-					t.Fatal(err)
-				}
+				must(t, tiering.Claim(t.Context(), b, tiering.Owner{Cluster: mine}, first))
 			}
 
 			err := tiering.Claim(t.Context(), b, tiering.Owner{Cluster: other}, first)
@@ -70,6 +67,7 @@ func TestClaim(t *testing.T) {
 // TestClaimOfAChosenPlace: a broker whose cluster has chosen its bucket waits for that one's owner
 // object, and writes in no other place.
 func TestClaimOfAChosenPlace(t *testing.T) {
+	t.Parallel()
 	cluster := uuid.New()
 	chosen := openDirectory(t)
 	other := openDirectory(t)
@@ -96,6 +94,7 @@ func TestClaimOfAChosenPlace(t *testing.T) {
 
 // TestClaimRace: of clusters that start at once, one gets the bucket.
 func TestClaimRace(t *testing.T) {
+	t.Parallel()
 	b := openDirectory(t)
 	const clusters = 8
 	errs := make([]error, clusters)

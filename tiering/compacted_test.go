@@ -16,6 +16,7 @@ import (
 
 	"varve/commitlog"
 	"varve/commitlog/record"
+	"varve/internal/test/testenv"
 	"varve/internal/test/testpg"
 	"varve/metadata"
 	"varve/tiering"
@@ -43,7 +44,7 @@ func startLedger(t *testing.T, set map[string]string, adjust ...func(*tiering.Co
 	maps.Copy(all, set)
 
 	// Whoever reads an old copy finds its objects.
-	adjust = append([]func(*tiering.Config){func(c *tiering.Config) { c.DeleteGrace = time.Minute }}, adjust...)
+	adjust = append([]func(*tiering.Config){func(c *tiering.Config) { c.DeleteGrace = time.Hour }}, adjust...)
 	return &ledger{stack: startStack(t, all, adjust...), now: time.Now()}
 }
 
@@ -107,9 +108,7 @@ func replayed(t *testing.T, data []byte) map[string]string {
 	last := map[string]string{}
 	for len(data) > 0 {
 		b, rest, err := record.Split(data)
-		if err != nil {
-			t.Fatal(err)
-		}
+		must(t, err)
 		data = rest
 		if err := b.Walk(0, func(r *record.Record) error {
 			if r.Value == nil {
@@ -154,8 +153,8 @@ func (l *ledger) copyBytes() (n int64) {
 // TestACopyOfACompactedLog: keys are written several times, uploaded, compacted and uploaded again.
 // The bucket has their last values all the time, and what compaction removed leaves it.
 func TestACopyOfACompactedLog(t *testing.T) {
+	t.Parallel()
 	l := startLedger(t, nil)
-	l.background(l.tier.Run)
 	for round := range 4 {
 		for i := range 5 {
 			l.put(fmt.Sprint("round ", round, strings.Repeat("x", 1000)), "all", fmt.Sprint("key ", i))
@@ -163,12 +162,12 @@ func TestACopyOfACompactedLog(t *testing.T) {
 		}
 		l.put("", fmt.Sprint("key ", round))
 		l.seal()
-		eventually(t, func() bool { return l.copied("uploaded") == l.partition.Log().End() })
+		l.runUntil(func() bool { return l.copied("uploaded") == l.partition.Log().End() })
 
 		l.compact()
 		l.put("next", "another")
 		l.seal()
-		eventually(t, func() bool {
+		l.runUntil(func() bool {
 			end := l.copied("compacted")
 			return end == l.partition.Log().End() && l.copyBytes() < 2*l.partition.Log().Size()
 		})
@@ -181,11 +180,10 @@ func TestACopyOfACompactedLog(t *testing.T) {
 // TestTheCopyIsAlwaysOneState: whatever comes when, nobody finds a copy that lacks a key, or that
 // has a value again that was deleted.
 func TestTheCopyIsAlwaysOneState(t *testing.T) {
-	seed := rand.Uint64()
-	t.Logf("seed %d", seed)
-	rnd := rand.New(rand.NewPCG(seed, 0))
+	t.Parallel()
+	rnd := rand.New(rand.NewPCG(testenv.Seed(t), 0))
 	l := startLedger(t, nil)
-	l.background(l.tier.Run)
+	l.runConcurrently()
 	for step := range 150 {
 		switch n := rnd.IntN(20); {
 		case n < 12:
@@ -199,9 +197,7 @@ func TestTheCopyIsAlwaysOneState(t *testing.T) {
 		case n < 19:
 			l.compact()
 		default:
-			epoch := l.partition.LeaderEpoch()
 			l.raiseEpochs()
-			eventually(t, func() bool { return l.partition.LeaderEpoch() > epoch && l.partition.Leading() })
 		}
 		l.copied(fmt.Sprint("step ", step))
 	}
@@ -214,12 +210,11 @@ func TestTheCopyIsAlwaysOneState(t *testing.T) {
 // TestALogThatWasCompactedElsewhere: a new leader has copied its log from one that was compacted,
 // and does not know that. The copy, which has a value that was deleted there, gets no part of it.
 func TestALogThatWasCompactedElsewhere(t *testing.T) {
+	t.Parallel()
 	l := startLedger(t, nil)
-	stop := l.background(l.tier.Run)
 	l.put("old", "deleted")
 	l.seal()
-	eventually(t, func() bool { return l.copied("uploaded") == 1 })
-	stop()
+	l.runUntil(func() bool { return l.copied("uploaded") == 1 })
 
 	l.put("", "deleted")
 	for range 3 {
@@ -233,18 +228,11 @@ func TestALogThatWasCompactedElsewhere(t *testing.T) {
 	if bytes.Contains(data, []byte("deleted")) {
 		t.Fatal("the tombstone is still there")
 	}
-	if err := log.Reset(0, nil, nil); err != nil {
-		t.Fatal(err)
-	}
-	if err := log.AppendReplicated(data, l.partition.LeaderEpoch()); err != nil {
-		t.Fatal(err)
-	}
-	if err := log.Roll(); err != nil {
-		t.Fatal(err)
-	}
+	must(t, log.Reset(0, nil, nil))
+	must(t, log.AppendReplicated(data, l.partition.LeaderEpoch()))
+	must(t, log.Roll())
 
-	l.background(l.tier.Run)
-	eventually(t, func() bool { return l.copied("uploaded again") == end })
+	l.runUntil(func() bool { return l.copied("uploaded again") == end })
 }
 
 // interrupted is a manifest that does something before segments are replaced.
@@ -265,51 +253,33 @@ func (m *interrupted) ReplaceSegments(ctx context.Context, tp metadata.TopicPart
 // leader epoch begins there. The old copy counts until there is a new one, and nothing stays of the
 // attempt.
 func TestAReplacementIsInterrupted(t *testing.T) {
-	for name, breaks := range map[string]func(l *ledger, stop func()) error{
-		"killed": func(_ *ledger, stop func()) error { go stop(); return errFrail },
-		"another epoch": func(l *ledger, _ func()) error {
-			l.raiseEpochs()
-			return nil
-		},
+	t.Parallel()
+	for name, breaks := range map[string]func(l *ledger, kill func()) error{
+		"killed":        func(_ *ledger, kill func()) error { kill(); return errFrail },
+		"another epoch": func(l *ledger, _ func()) error { l.raiseEpochs(); return nil },
 	} {
 		t.Run(name, func(t *testing.T) {
-			l := startLedger(t, nil, func(c *tiering.Config) { c.DeleteGrace = time.Millisecond })
-			stop := l.background(l.tier.Run)
+			t.Parallel()
+			l := startLedger(t, nil, func(c *tiering.Config) { c.DeleteGrace = time.Nanosecond })
 			for i := range 10 {
 				l.put(fmt.Sprint(i, strings.Repeat("x", 1000)), "a", "b")
 				l.seal()
 			}
-			eventually(t, func() bool { return len(l.live()) == 10 })
+			l.awaitLive(10)
 			old := l.live()
 
-			done := make(chan struct{})
-			manifest := &interrupted{Manifest: l.bucket.Manifest}
-			manifest.before = func() error {
-				select {
-				case <-done:
-					return nil
-				default:
-				}
-				defer close(done)
-				if live := l.live(); !slices.Equal(ids(live), ids(old)) {
-					t.Errorf("before the replacement: %+v", live)
-				}
-				return breaks(l, stop)
-			}
-			stop()
-			l.bucket.Manifest = manifest
-			stop = l.background(l.tier.Run)
+			ctx, kill := context.WithCancel(t.Context())
+			defer kill()
+			l.bucket.Manifest = &interrupted{l.store, func() error { return breaks(l, kill) }}
 			l.compact()
-			<-done
-			if name == "killed" {
-				stop()
-				if end := l.copied("after the kill"); end != 20 {
-					t.Errorf("the copy ends at %d", end)
-				}
-				l.background(l.tier.Run)
+			eventually(t, func() bool { return l.tier.UploadOnce(ctx, l.partition) != nil })
+			if end := l.copied("after the attempt"); end != 20 || !slices.Equal(ids(l.live()), ids(old)) {
+				t.Errorf("the copy ends at %d: %+v", end, l.live())
 			}
 
-			eventually(t, func() bool { return l.copyBytes() < 5000 && len(l.objects()) == 2*len(l.live()) })
+			l.bucket.Manifest = l.store
+			l.expireIntents()
+			l.runUntil(func() bool { return l.copyBytes() < 5000 && len(l.objects()) == 2*len(l.live()) })
 			if end := l.copied("in the end"); end != 20 {
 				t.Errorf("the copy ends at %d", end)
 			}
@@ -327,18 +297,18 @@ func ids(rows []metadata.RemoteSegment) (out []uuid.UUID) {
 // TestWhatIsTheSameIsNotUploadedAgain: of a log that is compacted in one place, the rest stays in
 // the bucket as it is.
 func TestWhatIsTheSameIsNotUploadedAgain(t *testing.T) {
+	t.Parallel()
 	l := startLedger(t, map[string]string{"internal.segment.bytes": "3000"})
-	l.background(l.tier.Run)
 	l.put(strings.Repeat("x", 2500), "stays")
 	l.seal()
 	for range 4 {
 		l.put(strings.Repeat("y", 2500), "changes")
 		l.seal()
 	}
-	eventually(t, func() bool { return len(l.live()) == 5 })
+	l.awaitLive(5)
 	first := l.live()[0].ID
 	l.compact()
-	eventually(t, func() bool { return l.copied("compacted") == 5 && l.copyBytes() < 6000 })
+	l.runUntil(func() bool { return l.copied("compacted") == 5 && l.copyBytes() < 6000 })
 	if l.live()[0].ID != first {
 		t.Error("the first segment was uploaded again")
 	}
@@ -347,15 +317,15 @@ func TestWhatIsTheSameIsNotUploadedAgain(t *testing.T) {
 // TestACopiedSegmentStandsAlone: a segment was uploaded together with others. Another topic gets
 // it, and a restore does not look for the others there.
 func TestACopiedSegmentStandsAlone(t *testing.T) {
+	t.Parallel()
 	l := startLedger(t, nil)
-	l.background(l.tier.Run)
 	for range 4 {
 		l.put(strings.Repeat("x", 1000), "key")
 		l.seal()
 	}
-	eventually(t, func() bool { return l.copied("uploaded") == 4 })
+	l.runUntil(func() bool { return l.copied("uploaded") == 4 })
 	l.compact()
-	eventually(t, func() bool { return l.copied("compacted") == 4 && l.copyBytes() < 2000 })
+	l.runUntil(func() bool { return l.copied("compacted") == 4 && l.copyBytes() < 2000 })
 
 	rows := l.live()
 	from := rows[len(rows)-1]
@@ -366,9 +336,7 @@ func TestACopiedSegmentStandsAlone(t *testing.T) {
 	to.ID = uuid.New()
 	to.TopicPartition.TopicID = uuid.New()
 	to, err := tiering.CopySegment(t.Context(), l.bucket, metadata.SegmentCopy{From: from, To: to}, "other")
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	if b, err := tiering.Describe(t.Context(), l.bucket, to); err != nil || b.Copy != nil {
 		t.Errorf("%+v, %v", b, err)
 	}
@@ -381,16 +349,14 @@ func (l *ledger) loseDisk() {
 	if err == nil {
 		err = l.partition.Log().Reset(end, epochs, producers)
 	}
-	if err != nil {
-		l.t.Fatal(err)
-	}
+	must(l.t, err)
 }
 
 // TestALogComesBackFromItsCopy: the disk is lost. The log is on it again as soon as there is room,
 // with the last values of its keys, and is compacted and uploaded as before.
 func TestALogComesBackFromItsCopy(t *testing.T) {
+	t.Parallel()
 	l := startLedger(t, nil)
-	stop := l.background(l.tier.Run)
 	for i := range 20 {
 		l.put(fmt.Sprint(i, strings.Repeat("x", 1000)), fmt.Sprint(i%5), fmt.Sprint(i))
 		l.seal()
@@ -398,18 +364,16 @@ func TestALogComesBackFromItsCopy(t *testing.T) {
 			l.compact()
 		}
 	}
-	eventually(t, func() bool { return l.copied("uploaded") == 40 })
-	stop()
+	l.runUntil(func() bool { return l.copied("uploaded") == 40 })
 	l.loseDisk()
 
 	l.free.Store(5000)
-	l.background(l.tier.Run)
 	l.passes(5)
 	if start := l.partition.Offsets().LocalStart; start != 40 {
 		t.Errorf("there is no room, and the log begins at %d", start)
 	}
 	l.free.Store(1 << 40)
-	eventually(t, func() bool { return l.partition.Offsets().LocalStart == 0 })
+	l.runUntil(func() bool { return l.partition.Offsets().LocalStart == 0 })
 	if got := replayed(t, l.read(0, 40)); !maps.Equal(got, l.below(40)) {
 		t.Errorf("the log says %v", got)
 	}
@@ -420,7 +384,7 @@ func TestALogComesBackFromItsCopy(t *testing.T) {
 	l.compact()
 	l.put("after", "3")
 	l.seal()
-	eventually(t, func() bool { return l.copied("in the end") == 43 })
+	l.runUntil(func() bool { return l.copied("in the end") == 43 })
 	if got := replayed(t, l.read(0, 43)); !maps.Equal(got, l.below(43)) {
 		t.Errorf("after compaction the log says %v", got)
 	}
@@ -429,20 +393,18 @@ func TestALogComesBackFromItsCopy(t *testing.T) {
 // TestATopicIsNotCompactedAnyMore: a deleted key does not come back when old segments leave the
 // disk, because the bucket has the log as it is by then.
 func TestATopicIsNotCompactedAnyMore(t *testing.T) {
+	t.Parallel()
 	l := startLedger(t, nil)
-	l.background(l.tier.Run)
 	l.put("old", "deleted")
 	l.seal()
 	l.put("kept", "kept")
 	l.seal()
 	l.put("", "deleted")
 	l.seal()
-	eventually(t, func() bool { return l.copied("uploaded") == 3 })
+	l.runUntil(func() bool { return l.copied("uploaded") == 3 })
 
 	// The tombstone is gone from the disk, and the bucket has the old value still.
 	l.set("remote.log.copy.disable", "true")
-	eventually(t, func() bool { return l.partition.Config().RemoteCopyDisabled })
-	l.awaitIdleUploads() // a pass that began before may still replace the copy
 	for range 3 {
 		l.compact()
 		l.put("more", "more")
@@ -452,13 +414,12 @@ func TestATopicIsNotCompactedAnyMore(t *testing.T) {
 	l.set("local.retention.ms", "1")
 	l.set("retention.ms", "-1")
 	l.set("cleanup.policy", "delete")
-	eventually(t, func() bool { return !l.partition.Config().CleanupCompact })
 	l.passes(5)
 	if start := l.partition.Offsets().LocalStart; start > 0 {
 		t.Fatalf("the log begins at %d, and the bucket has another state", start)
 	}
 	l.set("remote.log.copy.disable", "false")
-	eventually(t, func() bool { return l.partition.Offsets().LocalStart == l.partition.Log().End() })
+	l.runUntil(func() bool { return l.partition.Offsets().LocalStart == l.partition.Log().End() })
 	if end := l.copied("the history"); end != l.partition.Log().End() {
 		t.Errorf("the bucket has it up to %d", end)
 	}
@@ -467,30 +428,29 @@ func TestATopicIsNotCompactedAnyMore(t *testing.T) {
 // TestATopicGetsCompacted: what only the bucket has comes back to the disk, and is compacted with
 // the rest.
 func TestATopicGetsCompacted(t *testing.T) {
+	t.Parallel()
 	l := startLedger(t, map[string]string{"cleanup.policy": "delete", "local.retention.ms": "1", "retention.ms": "-1"})
-	l.background(l.tier.Run)
 	for i := range 10 {
 		l.put(fmt.Sprint(i, strings.Repeat("x", 1000)), "a", "b")
 		l.seal()
 	}
-	eventually(t, func() bool { return l.partition.Offsets().LocalStart == 20 })
+	l.runUntil(func() bool { return l.partition.Offsets().LocalStart == 20 })
 	l.set("cleanup.policy", "compact")
-	eventually(t, func() bool { return l.partition.Offsets().LocalStart == 0 })
-	l.awaitIdleUploads() // the download holds up compaction for a moment longer
+	l.runUntil(func() bool { return l.partition.Offsets().LocalStart == 0 })
 	l.compact()
-	eventually(t, func() bool { return l.copied("compacted") == 20 && l.copyBytes() < 5000 })
+	l.runUntil(func() bool { return l.copied("compacted") == 20 && l.copyBytes() < 5000 })
 }
 
 // TestRetentionOfACompactedLog: with compact,delete the log decides what goes, and its copy
 // follows.
 func TestRetentionOfACompactedLog(t *testing.T) {
+	t.Parallel()
 	l := startLedger(t, map[string]string{"cleanup.policy": "compact,delete", "retention.bytes": "2500"})
-	l.background(l.tier.Run)
 	for i := range 10 {
 		l.put(strings.Repeat("x", 1000), fmt.Sprint(i))
 		l.seal()
 	}
-	eventually(t, func() bool {
+	l.runUntil(func() bool {
 		live := l.live()
 		o := l.partition.Offsets()
 		return o.LogStart == 7 && o.LocalStart == 7 && len(live) == 3 && live[0].BaseOffset == 7
@@ -500,10 +460,11 @@ func TestRetentionOfACompactedLog(t *testing.T) {
 // TestNoCopyIsWanted: a compacted topic stays out of the bucket if that is said of the broker or
 // of the topic.
 func TestNoCopyIsWanted(t *testing.T) {
+	t.Parallel()
 	for name, value := range map[string]string{tierCompacted: "false", "remote.storage.enable": "false"} {
 		t.Run(name, func(t *testing.T) {
+			t.Parallel()
 			l := startLedger(t, map[string]string{name: value})
-			l.background(l.tier.Run)
 			l.put("value", "key")
 			l.seal()
 			l.passes(5)
@@ -517,15 +478,14 @@ func TestNoCopyIsWanted(t *testing.T) {
 // TestCopiesAreSwitchedOff: the copy stays as it is while the log goes on and is compacted. When
 // copies are wanted again, it is a state of the log as before.
 func TestCopiesAreSwitchedOff(t *testing.T) {
+	t.Parallel()
 	l := startLedger(t, nil)
-	l.background(l.tier.Run)
 	l.put("old", "deleted", "kept")
 	l.seal()
-	eventually(t, func() bool { return l.copied("uploaded") == 2 })
+	l.runUntil(func() bool { return l.copied("uploaded") == 2 })
 	old := l.live()
 
 	l.switchCopies(false)
-	l.awaitIdleUploads() // a pass that began before may still upload
 	l.put("", "deleted")
 	l.seal()
 	for range 3 {
@@ -542,26 +502,26 @@ func TestCopiesAreSwitchedOff(t *testing.T) {
 	}
 
 	l.switchCopies(true)
-	eventually(t, func() bool { return l.copied("switched on") == l.partition.Log().End() })
+	l.runUntil(func() bool { return l.copied("switched on") == l.partition.Log().End() })
 }
 
 // TestADamagedCopyIsReplaced: no disk has the bytes of the damaged object any more, or the log has
 // the very same ones. Verify accepts the new copy, also its segment of which nothing is left.
 func TestADamagedCopyIsReplaced(t *testing.T) {
+	t.Parallel()
 	l := startLedger(t, map[string]string{"internal.segment.bytes": "3000"})
-	l.background(l.tier.Run)
 	for _, key := range []string{"a", "b", "c", "a"} {
 		l.put(strings.Repeat("x", 2500), key)
 		l.seal()
 	}
-	eventually(t, func() bool { return l.copied("uploaded") == 4 })
+	l.runUntil(func() bool { return l.copied("uploaded") == 4 })
 	l.compact()
 
 	for i, what := range []string{"compacted since", "still the same"} {
 		damaged := l.live()[i]
 		l.spoil(tiering.LogKey(&damaged), flipped)
 		l.report(damaged)
-		eventually(t, func() bool { return !slices.Contains(ids(l.live()), damaged.ID) })
+		l.runUntil(func() bool { return !slices.Contains(ids(l.live()), damaged.ID) })
 		l.copied(what)
 		for _, row := range l.live() {
 			err := tiering.Verify(t.Context(), l.bucket, &row, func(r io.Reader) io.Reader { return r })

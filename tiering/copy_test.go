@@ -14,6 +14,7 @@ import (
 // TestCopySegment: a copy reads as the original, whether the store copies by itself or the bytes
 // go through this process. Damaged bytes are not copied.
 func TestCopySegment(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, nil, 32<<20)
 	for range 100 { // more than is held in memory while it is copied
 		r.append(t, 10, 1000+r.log.End(), 700<<10)
@@ -37,17 +38,13 @@ func TestCopySegment(t *testing.T) {
 
 	for _, b := range []tiering.Bucket{r.bucket.Bucket, r.bucket} { // the spy does not copy by itself
 		other, err := copyBy(b)
-		if err != nil {
-			t.Fatal(err)
-		}
+		must(t, err)
 		if got := replay(t, r.newReader(t, 32<<20), other.tp, 0, row.EndOffset, 1<<20); !bytes.Equal(got, want) {
 			t.Errorf("%d bytes came back of %d, or others", len(got), len(want))
 		}
 	}
 
-	if err := os.WriteFile(r.object(t, tiering.LogKey(&row)), make([]byte, row.LogBytes), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	must(t, os.WriteFile(r.object(t, tiering.LogKey(&row)), make([]byte, row.LogBytes), 0o600))
 	if _, err := copyBy(r.bucket); !tiering.IsLost(err) {
 		t.Errorf("a damaged segment was copied: %v", err)
 	}

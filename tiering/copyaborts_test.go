@@ -60,6 +60,7 @@ func (b *broker) uploadAnew() {
 // TestASegmentWithAnotherIndexIsNotKept: the segment with the marker has the same bytes in both
 // logs.
 func TestASegmentWithAnotherIndexIsNotKept(t *testing.T) {
+	t.Parallel()
 	w, _, b, _ := historyWithoutTheAbort(t)
 	b.uploadAnew()
 	w.check()
@@ -68,6 +69,7 @@ func TestASegmentWithAnotherIndexIsNotKept(t *testing.T) {
 // TestALogIsNotTrimmedToATransactionThatNobodyLists: neither the log nor the bucket knows that a
 // transaction is open at offset 2.
 func TestALogIsNotTrimmedToATransactionThatNobodyLists(t *testing.T) {
+	t.Parallel()
 	w, _, b, c := historyWithoutTheAbort(t)
 	c.trim(c.log.Size() - c.log.Segments()[0].Bytes)
 	b.uploadAnew()
@@ -77,6 +79,7 @@ func TestALogIsNotTrimmedToATransactionThatNobodyLists(t *testing.T) {
 
 // TestAFollowerDoesNotBeginInATransactionThatNobodyLists: its leader's log begins at offset 2.
 func TestAFollowerDoesNotBeginInATransactionThatNobodyLists(t *testing.T) {
+	t.Parallel()
 	w, a, b, c := historyWithoutTheAbort(t)
 	w.elect(b)
 	a.loseDisk()
@@ -93,6 +96,7 @@ func TestAFollowerDoesNotBeginInATransactionThatNobodyLists(t *testing.T) {
 // TestAnAbortIsListedForASegmentThatStays: the log begins within the segment of the bucket that has
 // the record. So no new copy can replace that segment.
 func TestAnAbortIsListedForASegmentThatStays(t *testing.T) {
+	t.Parallel()
 	w, a, _, c := story(t)
 	w.setPolicy(false)
 	w.put(0, "", "first")
@@ -122,6 +126,7 @@ func TestAnAbortIsListedForASegmentThatStays(t *testing.T) {
 // TestAnUncleanLeaderKeepsNoRecordThatItCannotAbort: its log ends where the bucket does. It knows
 // of no open transaction, so no marker will come.
 func TestAnUncleanLeaderKeepsNoRecordThatItCannotAbort(t *testing.T) {
+	t.Parallel()
 	w, a, b, _ := story(t)
 	w.abortAcrossSegments()
 	w.upload(unlimited)

@@ -43,6 +43,7 @@ func (w *world) wantLive(want string) {
 // TestACopyGrowsWhileDamagePreventsANewOne: a new copy is due, and a compacted segment is damaged.
 // The old copy gets the new records, and is replaced when the segment is sound.
 func TestACopyGrowsWhileDamagePreventsANewOne(t *testing.T) {
+	t.Parallel()
 	for name, makeDue := range map[string]func(*world){
 		"it is outgrown": func(w *world) {
 			w.leader.tier.copies.change(w.key, w.now, func(s *copyState) { s.since = w.now.Add(-2 * copyAge) })
@@ -82,6 +83,7 @@ func TestACopyGrowsWhileDamagePreventsANewOne(t *testing.T) {
 // second. The log counts as compacted beyond the copy's end then, although the later segments have
 // all their records.
 func TestACopyGrowsAfterCompactionHasMetDamage(t *testing.T) {
+	t.Parallel()
 	w, a, _, _ := story(t)
 	w.segment("old", "key")
 	w.segment("value", "other")
@@ -107,6 +109,7 @@ func TestACopyGrowsAfterCompactionHasMetDamage(t *testing.T) {
 // marker. Compaction has taken the abort from the log's index. After an election nobody can be sure
 // that the marker is that of the record, so uploads wait.
 func TestADamagedLogAddsAnAbortThatItHasForgotten(t *testing.T) {
+	t.Parallel()
 	for want, elect := range map[string]bool{"[0,3) [3,8) [8,10)": false, "[0,3)": true} {
 		w, a, _, _ := story(t)
 		w.put(1, "aborted", "key")
@@ -175,6 +178,7 @@ func storyOfAGap(t *testing.T) (w *world, b *broker, putBack func()) {
 // TestACopyPassesADamagedSegment: later segments reach the bucket. The gap goes when the file is
 // put back, or a sound replica leads.
 func TestACopyPassesADamagedSegment(t *testing.T) {
+	t.Parallel()
 	for _, elect := range []bool{false, true} {
 		w, b, putBack := storyOfAGap(t)
 		w.segment("value", "third")
@@ -191,6 +195,7 @@ func TestACopyPassesADamagedSegment(t *testing.T) {
 
 // TestALogThatBeginsAnewNamesTheGapOfItsCopy: all disks are lost, and the deleted key is back.
 func TestALogThatBeginsAnewNamesTheGapOfItsCopy(t *testing.T) {
+	t.Parallel()
 	w, b, _ := storyOfAGap(t)
 	w.rebuild(b)
 	var said strings.Builder
@@ -205,6 +210,7 @@ func TestALogThatBeginsAnewNamesTheGapOfItsCopy(t *testing.T) {
 // TestACopyPassesWhatDamageKeepsFromIt: compaction was faster than the upload, and an older segment
 // is damaged. So the compacted one can neither be added nor be part of a new copy.
 func TestACopyPassesWhatDamageKeepsFromIt(t *testing.T) {
+	t.Parallel()
 	w, a, _, _ := story(t)
 	w.segment("value", "other")
 	w.upload(unlimited)
@@ -224,6 +230,7 @@ func TestACopyPassesWhatDamageKeepsFromIt(t *testing.T) {
 // TestACopyPassesNoAbortOfItsRecords: the damaged segment has the marker of a transaction that is
 // open where the copy ends. Only a commit may be left out.
 func TestACopyPassesNoAbortOfItsRecords(t *testing.T) {
+	t.Parallel()
 	for _, commit := range []bool{false, true} {
 		w, a, _, _ := story(t)
 		w.put(1, "open", "key")

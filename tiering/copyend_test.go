@@ -16,6 +16,7 @@ import (
 // came to the bucket. The new partition goes on behind the copy with an aborted transaction of its
 // own, and a consumer who reads across the border leaves out all that does not count.
 func TestCopiesEndInTransactions(t *testing.T) {
+	t.Parallel()
 	const aborts, isLost, commits, newer = 1, 2, 3, 4
 	r := newRig(t, nil, 32<<20)
 	begin := func(r *rig, id int64) {
@@ -72,9 +73,7 @@ func TestCopiesEndInTransactions(t *testing.T) {
 	}
 	other.rows.add(to)
 
-	if err := other.log.Reset(to.EndOffset, nil, nil); err != nil {
-		t.Fatal(err)
-	}
+	must(t, other.log.Reset(to.EndOffset, nil, nil))
 	begin(other, newer)
 	end(other, newer, false)
 	other.upload(t)

@@ -34,6 +34,7 @@ func (b *broker) crash() {
 // TestACrashForgetsNoInheritedCompaction: a follower copies a log that has lost a tombstone, and
 // crashes before its next checkpoint. Then the topic is set back to delete.
 func TestACrashForgetsNoInheritedCompaction(t *testing.T) {
+	t.Parallel()
 	w, a, b, c := story(t)
 	w.segment("old", "key")
 	w.segment("", "key")
@@ -57,6 +58,7 @@ func TestACrashForgetsNoInheritedCompaction(t *testing.T) {
 // TestALogDoesNotBeginWithinATransactionThatItLacks: a lagging follower has copied a log that had
 // lost an aborted record, but not yet the marker. The bucket gets the record from another replica.
 func TestALogDoesNotBeginWithinATransactionThatItLacks(t *testing.T) {
+	t.Parallel()
 	w, a, b, c := story(t)
 	w.put(1, "aborted", "key")
 	w.put(0, strings.Repeat("x", 200), "other")
@@ -90,6 +92,7 @@ func TestALogDoesNotBeginWithinATransactionThatItLacks(t *testing.T) {
 // TestAGapInACopyIsFilled: a restore has found that the bucket lacks the segment with a tombstone.
 // The leader still has its disk.
 func TestAGapInACopyIsFilled(t *testing.T) {
+	t.Parallel()
 	w, _, _, _ := story(t)
 	w.segment("old", "key")
 	w.segment("", "key")
@@ -117,6 +120,7 @@ func (s stalled) Put(ctx context.Context, _ string, _ io.ReaderAt, _ PutOptions)
 // TestASlowBucketDoesNotFillTheDisk: the log grows on a nearly full disk while a new copy is on its
 // way. Compaction goes on, and the copy is made later.
 func TestASlowBucketDoesNotFillTheDisk(t *testing.T) {
+	t.Parallel()
 	w, a, _, _ := story(t)
 	w.segment("old", "key")
 	w.segment("new", "key")

@@ -9,6 +9,7 @@ import (
 // leader that has never seen that record uploads a copy behind it, whose snapshots have no open
 // transaction. A topic that ends in any of these segments has the record as an aborted one.
 func TestATopicEndsInsideACopy(t *testing.T) {
+	t.Parallel()
 	w, a, _, c := story(t)
 	w.setPolicy(false)
 	w.put(0, "", "first")

@@ -20,6 +20,7 @@ func local(base, end int64, sealed bool) commitlog.SegmentInfo {
 
 // TestPlanCopy: what takes the place of what, and when the log is not ready for it.
 func TestPlanCopy(t *testing.T) {
+	t.Parallel()
 	rows := []metadata.RemoteSegment{row(0, 10), row(10, 20), row(20, 30)}
 	segments := []commitlog.SegmentInfo{local(0, 25, true), local(25, 40, true), local(40, 45, false)}
 	for name, c := range map[string]struct {
@@ -52,6 +53,7 @@ func TestPlanCopy(t *testing.T) {
 
 // TestOutgrown: a copy is made anew when it has twice what the log has, or anything more for a day.
 func TestOutgrown(t *testing.T) {
+	t.Parallel()
 	rows := []metadata.RemoteSegment{row(0, 100), row(100, 200)}
 	smaller := func(bytes int64) []commitlog.SegmentInfo {
 		s := local(0, 200, true)
@@ -79,6 +81,7 @@ func TestOutgrown(t *testing.T) {
 
 // TestWhatIsMissingOfALog: only a log without a gap, and of the same history, comes back.
 func TestWhatIsMissingOfALog(t *testing.T) {
+	t.Parallel()
 	rows := []metadata.RemoteSegment{row(0, 10), row(10, 20), row(20, 30)}
 	all := coverage{from: 0, to: 30}
 	for name, c := range map[string]struct {

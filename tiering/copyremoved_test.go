@@ -6,35 +6,26 @@ import (
 	"testing"
 	"time"
 
-	"varve/internal/blame"
 	"varve/metadata"
 )
 
-// awaitRemoved waits until the segments that can be restored have the offsets that want names. A
-// bar follows the last segment of a copy.
-func (l *ledger) awaitRemoved(want string) (rows []metadata.RemoteSegment) {
+// wantRemoved checks that the segments that can be restored have the offsets that want names. A bar
+// follows the last segment of a copy.
+func (l *ledger) wantRemoved(want string) (rows []metadata.RemoteSegment) {
 	l.t.Helper()
-	var last string
-	eventually(l.t, func() bool {
-		removed, err := l.store.Removed(l.t.Context(), l.partition.Key().TopicID, time.Hour)
-		if err != nil {
-			l.t.Fatal(err)
+	removed, err := l.store.Removed(l.t.Context(), l.partition.Key().TopicID, time.Hour)
+	must(l.t, err)
+	got := ""
+	for _, r := range removed {
+		rows = append(rows, r.RemoteSegment)
+		got += fmt.Sprintf("[%d,%d)", r.BaseOffset, r.EndOffset)
+		if r.EndsCopy() {
+			got += "|"
 		}
-		rows = nil
-		got := ""
-		for _, r := range removed {
-			rows = append(rows, r.RemoteSegment)
-			got += fmt.Sprintf("[%d,%d)", r.BaseOffset, r.EndOffset)
-			if r.EndsCopy() {
-				got += "|"
-			}
-		}
-		if got != last {
-			l.t.Log("restorable:", got)
-			last = got
-		}
-		return got == want
-	})
+	}
+	if got != want {
+		l.t.Fatalf("%s can be restored, want %s", got, want)
+	}
 	return rows
 }
 
@@ -42,6 +33,7 @@ func (l *ledger) awaitRemoved(want string) (rows []metadata.RemoteSegment) {
 // next one. Both stay when a new copy is made, and end the old one. A further copy adds nothing to
 // them. An erasure reaches them.
 func TestWhatIsRemovedFromACopyStays(t *testing.T) {
+	t.Parallel()
 	s := startErasing(t, map[string]string{"cleanup.policy": "compact,delete", "varve.upload.max.age.ms": "1"})
 	l := &ledger{stack: s.stack, now: time.Now()}
 	large := strings.Repeat("x", 1000)
@@ -49,43 +41,39 @@ func TestWhatIsRemovedFromACopyStays(t *testing.T) {
 		l.put(large, keys...)
 		l.seal()
 	}
-	l.background(l.tier.Run)
-	eventually(t, func() bool { return len(l.live()) == 3 })
+	l.awaitLive(3)
 
 	l.set("retention.bytes", "4000")
-	l.awaitRemoved("[0,2)")
+	l.passes(2)
+	l.wantRemoved("[0,2)")
 	l.set("retention.bytes", "-1")
 
-	ctx := blame.WithCause(t.Context(), blame.Cause{Who: "alice", Why: "DeleteRecords"})
-	if _, err := l.store.RaiseLogStart(ctx, l.partition.Key(), 1, l.partition.LeaderEpoch(), 3); err != nil {
-		t.Fatal(err)
-	}
-	eventually(t, func() bool { return l.partition.Offsets().LogStart == 3 })
-	l.awaitRemoved("[0,2)[2,4)")
+	l.remove(3)
+	l.passes(2)
+	l.wantRemoved("[0,2)[2,4)")
 
 	for range 2 {
 		l.put(large+large, "d", "e", "f")
 		l.seal()
 		l.put("small", "d", "e", "f")
 		l.seal()
-		eventually(t, func() bool {
+		l.runUntil(func() bool {
 			live := l.live()
 			return live[len(live)-1].EndOffset == l.partition.Log().End()
 		})
-		eventually(t, func() bool {
+		l.runUntil(func() bool {
 			l.compact()
 			return l.copyBytes() < 2000
 		})
 	}
 
-	if got := s.keysIn(l.awaitRemoved("[0,2)[2,4)|")...); got != "0:a 1:b 2:"+erasedKey+" 3:d" {
+	if got := s.keysIn(l.wantRemoved("[0,2)[2,4)|")...); got != "0:a 1:b 2:"+erasedKey+" 3:d" {
 		t.Errorf("%s can be restored", got)
 	}
 
 	id := s.ask()
-	s.background(s.erase)
-	eventually(t, func() bool { return s.state(id).DoneAt != nil })
-	if got := s.keysIn(l.awaitRemoved("[0,2)[2,4)|")...); got != "0:a 1:b 3:d" || len(s.holders()) > 0 {
+	s.erase(id)
+	if got := s.keysIn(l.wantRemoved("[0,2)[2,4)|")...); got != "0:a 1:b 3:d" || len(s.holders()) > 0 {
 		t.Errorf("after the erasure, %s can be restored, and %q have the key", got, s.holders())
 	}
 }

@@ -1,7 +1,6 @@
 package tiering_test
 
 import (
-	"log/slog"
 	"slices"
 	"strings"
 	"testing"
@@ -16,8 +15,7 @@ import (
 // hour. Its copy has the offsets [0, 1) and [1, 2). The tier does not run.
 func startRescuing(t *testing.T, adjust ...func(*tiering.Config)) *ledger {
 	t.Helper()
-	l := startLedger(t, map[string]string{"cleanup.policy": "compact,delete"},
-		append(adjust, func(c *tiering.Config) { c.IntentGrace = time.Hour })...)
+	l := startLedger(t, map[string]string{"cleanup.policy": "compact,delete"}, adjust...)
 	l.undelete.Store(int64(time.Hour))
 	l.segmentOf("a")
 	l.segmentOf("b")
@@ -34,9 +32,7 @@ func (l *ledger) segmentOf(keys ...string) {
 
 func (l *ledger) upload() {
 	l.t.Helper()
-	if err := l.tier.UploadOnce(l.t.Context(), l.partition); err != nil {
-		l.t.Fatal(err)
-	}
+	must(l.t, l.tier.UploadOnce(l.t.Context(), l.partition))
 }
 
 // remove raises the log start as the leader does for a client, with an entry in the ledger.
@@ -52,27 +48,25 @@ func (l *ledger) remove(offset int64) {
 // TestRemovedRecordsDoNotWaitForAnOldBroker: nothing is added to a copy while such a broker is
 // registered, which may be for weeks.
 func TestRemovedRecordsDoNotWaitForAnOldBroker(t *testing.T) {
+	t.Parallel()
 	l := startRescuing(t, func(c *tiering.Config) {
 		im := &metadata.Image{Brokers: map[metadata.BrokerID]*metadata.Broker{2: {}}}
 		c.Image = func() *metadata.Image { return im }
 	})
 	l.remove(2)
-	l.background(l.tier.Run)
 	l.expectFirst(2)
 }
 
 // TestRemovedRecordsAreAddedToACopy: retention overtakes the uploads while the bucket does not
 // answer. The records wait on the disk, and become one part with those that the copy had.
 func TestRemovedRecordsAreAddedToACopy(t *testing.T) {
+	t.Parallel()
 	l := startRescuing(t)
-	store := &hanging{Bucket: l.bucket.Bucket}
-	l.bucket.Bucket = store
-	goOn := store.hang()
+	goOn := l.hang()
 	l.segmentOf("c")
 	l.put("in the active segment", "d")
 	l.set("retention.ms", "1")
-	l.background(l.tier.Run)
-	eventually(t, func() bool { return l.partition.Offsets().LogStart == 4 })
+	l.runUntil(func() bool { return l.partition.Offsets().LogStart == 4 })
 	l.passes(3)
 	if got := l.borders(); !slices.Equal(got, []int64{1, 2}) {
 		t.Fatalf("%v is live, want the segment to which the records are to be added", got)
@@ -80,12 +74,13 @@ func TestRemovedRecordsAreAddedToACopy(t *testing.T) {
 
 	goOn()
 	l.awaitRestorable(0, 4)
-	l.awaitRemoved("[0,1)[1,2)[2,3)[3,4)")
+	l.wantRemoved("[0,1)[1,2)[2,3)[3,4)")
 }
 
 // TestRemovedRecordsComeBeforeANewCopy: later records overwrite a removed one, and are compacted.
 // The old copy gets the removed one as it was, and is replaced then.
 func TestRemovedRecordsComeBeforeANewCopy(t *testing.T) {
+	t.Parallel()
 	l := startRescuing(t)
 	for range 3 {
 		l.segmentOf("c")
@@ -94,15 +89,18 @@ func TestRemovedRecordsComeBeforeANewCopy(t *testing.T) {
 	l.compact()
 	l.tier.NoteDamagedCopy(l.live()[0])
 	l.upload()
-	l.awaitRemoved("[0,1)[1,2)[2,3)|")
-	l.awaitBorders(3, 5)
+	l.wantRemoved("[0,1)[1,2)[2,3)|")
+	if got := l.borders(); !slices.Equal(got, []int64{3, 5}) {
+		t.Errorf("the bucket has %v", got)
+	}
 }
 
 // TestRemovedRecordsThatWereCompactedAreGivenUp: their segment lacks the tombstone of a value in
 // the copy. The next one does not come back together with that value.
 func TestRemovedRecordsThatWereCompactedAreGivenUp(t *testing.T) {
+	t.Parallel()
 	var said log
-	l := startRescuing(t, func(c *tiering.Config) { c.Logger = slog.New(slog.NewTextHandler(&said, nil)) })
+	l := startRescuing(t, tellingTo(&said))
 	l.put("", "a")
 	for range 3 {
 		l.segmentOf("c")
@@ -111,7 +109,7 @@ func TestRemovedRecordsThatWereCompactedAreGivenUp(t *testing.T) {
 	l.segmentOf("d")
 	l.remove(7)
 	l.upload()
-	l.awaitRemoved("[0,1)[1,2)[6,7)")
+	l.wantRemoved("[0,1)[1,2)[6,7)")
 	if !strings.Contains(said.String(), "they were compacted") {
 		t.Errorf("the log has %s", said.String())
 	}
@@ -120,13 +118,14 @@ func TestRemovedRecordsThatWereCompactedAreGivenUp(t *testing.T) {
 // TestTheLogBeginsInASegmentThatTheCopyLacks: the segment can be restored when it is uploaded. A
 // new copy keeps it, and does not count as another removal.
 func TestTheLogBeginsInASegmentThatTheCopyLacks(t *testing.T) {
+	t.Parallel()
 	l := startRescuing(t)
 	l.segmentOf("c", "d")
 	l.remove(3)
 	l.upload()
-	l.awaitRemoved("[0,1)[1,2)[2,4)")
+	l.wantRemoved("[0,1)[1,2)[2,4)")
 
 	l.tier.NoteDamagedCopy(l.live()[0])
 	l.upload()
-	l.awaitRemoved("[0,1)[1,2)[2,4)|")
+	l.wantRemoved("[0,1)[1,2)[2,4)|")
 }

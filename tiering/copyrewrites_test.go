@@ -126,6 +126,7 @@ func (w *world) checkForks() {
 // segment that ends at 4 does not list its transaction. That segment is rewritten. A follower whose
 // leader's log begins at 4 must still begin later, for another replica uploads the record.
 func TestARewrittenSegmentIsNoPlaceToBegin(t *testing.T) {
+	t.Parallel()
 	for name, rewrite := range map[string]func(w *world){
 		"merged":           func(w *world) { w.merge(0) },
 		"erased":           func(w *world) { w.erase(1, "other") },
@@ -163,6 +164,7 @@ func TestARewrittenSegmentIsNoPlaceToBegin(t *testing.T) {
 // TestALogIsNotTrimmedToAHealedIndex: the uploader knew the transaction that is open at offset 2,
 // although it had removed its record. The index that is made from the bytes does not.
 func TestALogIsNotTrimmedToAHealedIndex(t *testing.T) {
+	t.Parallel()
 	w, a, b, c := story(t)
 	w.abortAcrossSegments()
 	b.fetchSegments(2, 5)
@@ -209,6 +211,7 @@ func abortBehindTheBucket(t *testing.T) (w *world, c *broker) {
 // TestWhatIsMadeOfAnUnsureSegmentHidesTheAbort: [3, 4) does not list the open transaction. Forks,
 // topics of removed records and the index of the next segment must not go by that.
 func TestWhatIsMadeOfAnUnsureSegmentHidesTheAbort(t *testing.T) {
+	t.Parallel()
 	for name, rewrite := range map[string]func(w *world){
 		"as uploaded":           func(*world) {},
 		"merged":                func(w *world) { w.merge(0) },
@@ -239,6 +242,7 @@ func TestWhatIsMadeOfAnUnsureSegmentHidesTheAbort(t *testing.T) {
 // TestRemovedRecordsListTheAbort: the records were deleted before the new leader could upload them.
 // They still come to the bucket, behind the aborted record, and may be restored together with it.
 func TestRemovedRecordsListTheAbort(t *testing.T) {
+	t.Parallel()
 	w, c := abortBehindTheBucket(t)
 	c.tier.cfg.Undelete = func() time.Duration { return time.Hour }
 	w.must(c.log.SetLogStart(7))
@@ -254,6 +258,7 @@ func TestRemovedRecordsListTheAbort(t *testing.T) {
 // TestARewrittenSegmentOfAForkSaysWhatItLacks: it gets no producers, although a transaction is open
 // at its end.
 func TestARewrittenSegmentOfAForkSaysWhatItLacks(t *testing.T) {
+	t.Parallel()
 	w, a, _, _ := story(t)
 	w.setPolicy(false)
 	w.abortAcrossSegments()
@@ -271,6 +276,7 @@ func TestARewrittenSegmentOfAForkSaysWhatItLacks(t *testing.T) {
 
 // TestALargeBundleSaysWhatItMayLack: only some of its sections are read.
 func TestALargeBundleSaysWhatItMayLack(t *testing.T) {
+	t.Parallel()
 	for _, want := range []bool{false, true} {
 		c := newCloud()
 		b := sampleBundle(false)
@@ -289,6 +295,7 @@ func TestALargeBundleSaysWhatItMayLack(t *testing.T) {
 // TestRewritesAfterAnyHistory: the topic is set back to delete after a random history. Then random
 // segments are merged, or get their indexes anew.
 func TestRewritesAfterAnyHistory(t *testing.T) {
+	t.Parallel()
 	dirs := openDirs(t)
 	for seed := range uint64(16) {
 		rnd := rand.New(rand.NewPCG(seed, 0))

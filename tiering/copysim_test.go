@@ -7,11 +7,12 @@ import (
 	"testing"
 	"time"
 
+	"varve/internal/test/testenv"
 	"varve/metadata"
 )
 
 var (
-	copiesTime = flag.Duration("copies.time", 3*time.Second, "how long TestHistoriesOfACompactedLog runs")
+	copiesTime = flag.Duration("copies.time", 0, "how long TestHistoriesOfACompactedLog runs at least")
 	copiesSeed = flag.Uint64("copies.seed", 1, "its first history")
 )
 
@@ -19,9 +20,14 @@ var (
 // finds the last value of each key below its end, no value that was deleted, and no aborted record.
 // That holds on every replica that could lead, in the bucket, and after a restore from there.
 func TestHistoriesOfACompactedLog(t *testing.T) {
+	t.Parallel()
 	dirs := openDirs(t)
 	seed := *copiesSeed
-	for began := time.Now(); time.Since(began) < *copiesTime; seed++ {
+	histories := uint64(20)
+	if testenv.IsAll() {
+		histories = 200
+	}
+	for began := time.Now(); seed < *copiesSeed+histories || time.Since(began) < *copiesTime; seed++ {
 		w := newWorld(t, dirs)
 		w.note("-copies.seed", seed)
 		w.live(rand.New(rand.NewPCG(seed, 0)))

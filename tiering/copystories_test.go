@@ -39,6 +39,7 @@ func (b *broker) expire() {
 // TestACopyReachesWhatAnotherLeaderHasCompacted: the new leader has its log from one that removed a
 // value in favour of a later one, which is in the new leader's active segment.
 func TestACopyReachesWhatAnotherLeaderHasCompacted(t *testing.T) {
+	t.Parallel()
 	w, a, b, _ := story(t)
 	w.put(0, "old", "key")
 	w.put(0, "kept", "other")
@@ -57,6 +58,7 @@ func TestACopyReachesWhatAnotherLeaderHasCompacted(t *testing.T) {
 // TestACopyHasTheMarkersOfWhatCompactionHasSeen: a value went in favour of that of a transaction,
 // whose marker is in the active segment.
 func TestACopyHasTheMarkersOfWhatCompactionHasSeen(t *testing.T) {
+	t.Parallel()
 	w, a, _, _ := story(t)
 	w.put(0, "old", "key")
 	w.put(1, "new", "key")
@@ -71,6 +73,7 @@ func TestACopyHasTheMarkersOfWhatCompactionHasSeen(t *testing.T) {
 // TestCompactionWaitsForACopyThatIsNotReady: there always is an open transaction. If compaction
 // went on, the end that the copy needs would move away from it each time.
 func TestCompactionWaitsForACopyThatIsNotReady(t *testing.T) {
+	t.Parallel()
 	w, a, _, _ := story(t)
 	w.put(0, "old", "key")
 	w.put(1, "new", "key")
@@ -94,6 +97,7 @@ func TestCompactionWaitsForACopyThatIsNotReady(t *testing.T) {
 // TestAMarkerWithoutItsRecordsIsNotAdded: the bucket has the records of a transaction. The new
 // leader has only the marker that aborts them, and so no entry for them in its index.
 func TestAMarkerWithoutItsRecordsIsNotAdded(t *testing.T) {
+	t.Parallel()
 	w, a, b, _ := story(t)
 	w.put(1, "aborted", "key")
 	w.put(0, strings.Repeat("x", 200), "other")
@@ -115,6 +119,7 @@ func TestAMarkerWithoutItsRecordsIsNotAdded(t *testing.T) {
 // TestALogComesBackFromOneCopy: a replica's download breaks off. Then a leader that has compacted
 // less replaces the copy. Its value must not come before the part that has lost the tombstone.
 func TestALogComesBackFromOneCopy(t *testing.T) {
+	t.Parallel()
 	w, a, b, c := story(t)
 	w.segment("old", "key")
 	w.segment("", "key")
@@ -139,6 +144,7 @@ func TestALogComesBackFromOneCopy(t *testing.T) {
 // TestTombstonesFromTheBucketGetTheirTimeAgain: the copy has a value, and a tombstone whose time
 // has passed in the log that it came from. A follower has just fetched the value.
 func TestTombstonesFromTheBucketGetTheirTimeAgain(t *testing.T) {
+	t.Parallel()
 	w, a, b, c := story(t)
 	w.segment("old", "key")
 	w.upload(unlimited)
@@ -171,6 +177,7 @@ func (c *cloud) addAsItIs(b *broker, from int64) {
 // TestCompactedSegmentsLeaveADiskTogether: the topic is set back to delete. The bucket has the log
 // of a replica that has compacted nothing. Another replica has lost the tombstone.
 func TestCompactedSegmentsLeaveADiskTogether(t *testing.T) {
+	t.Parallel()
 	for name, fetches := range map[string]bool{"it has compacted": false, "it has copied a compacted log": true} {
 		t.Run(name, func(t *testing.T) {
 			w, a, b, c := story(t)
@@ -206,6 +213,7 @@ func TestCompactedSegmentsLeaveADiskTogether(t *testing.T) {
 // TestACompactedSegmentIsNotAddedToAHistory: the topic had compact for a while, in which nothing
 // was uploaded.
 func TestACompactedSegmentIsNotAddedToAHistory(t *testing.T) {
+	t.Parallel()
 	w, a, _, _ := story(t)
 	w.setPolicy(false)
 	w.segment("old", "key")
@@ -223,6 +231,7 @@ func TestACompactedSegmentIsNotAddedToAHistory(t *testing.T) {
 // TestAnAbortBehindTheBucketIsNotForgotten: the log has no room for its older records, and begins
 // within a segment of the bucket. That segment stays, with the records of an aborted transaction.
 func TestAnAbortBehindTheBucketIsNotForgotten(t *testing.T) {
+	t.Parallel()
 	w, a, b, _ := story(t)
 	w.setPolicy(false)
 	w.put(0, "first", "other")
@@ -247,6 +256,7 @@ func TestAnAbortBehindTheBucketIsNotForgotten(t *testing.T) {
 // TestARestoreTakesNothingOfAnotherCopy: a leader had uploaded a whole copy when it lost the lead.
 // The next one has added segments to the old copy, which end elsewhere.
 func TestARestoreTakesNothingOfAnotherCopy(t *testing.T) {
+	t.Parallel()
 	w, a, b, _ := story(t)
 	w.put(0, "old", "key")
 	w.put(0, "old", "other")
@@ -275,6 +285,7 @@ func TestARestoreTakesNothingOfAnotherCopy(t *testing.T) {
 
 // TestCopiesWaitForTheUpgrade: there are none while a broker is registered that does not know them.
 func TestCopiesWaitForTheUpgrade(t *testing.T) {
+	t.Parallel()
 	w, a, _, _ := story(t)
 	old := &metadata.Broker{ID: 2, Fenced: true}
 	a.tier.cfg.Image = func() *metadata.Image {
@@ -292,6 +303,7 @@ func TestCopiesWaitForTheUpgrade(t *testing.T) {
 
 // TestAFullDiskDropsCompactedSegmentsTogether, although the first one would be enough.
 func TestAFullDiskDropsCompactedSegmentsTogether(t *testing.T) {
+	t.Parallel()
 	h := holdings{thinned: 20}
 	for base := int64(0); base < 40; base += 10 {
 		h.local = append(h.local, local(base, base+10, base < 30))

@@ -13,15 +13,14 @@ import (
 // or waits while a broker sweeps. The bucket has the last value of each key all the time. The next
 // leader replaces the copy, and nothing else stays in the bucket.
 func TestFaultsOfANewCopy(t *testing.T) {
+	t.Parallel()
 	const records, size = 8, 2500
 	l := startLedger(t, map[string]string{"internal.segment.bytes": "3000"})
 	for i := range records {
 		l.put(strings.Repeat(string(rune('a'+i)), size), []string{"early", "late"}[2*i/records])
 		l.seal()
 	}
-	stop := l.background(l.tier.Run)
-	eventually(t, func() bool { return len(l.live()) == records })
-	stop()
+	l.awaitLive(records)
 	l.compact()
 
 	c := testfault.OpenCluster(t, l.database, &testfault.Memory{})
@@ -49,9 +48,7 @@ func TestFaultsOfANewCopy(t *testing.T) {
 		})
 		wantWhole("after the fault")
 
-		if err := upload(t.Context(), tiering.New(cfg)); err != nil {
-			t.Fatal(err)
-		}
+		must(t, upload(t.Context(), tiering.New(cfg)))
 		if strays := c.Settle(t); len(strays) > 0 || l.copyBytes() > 3*size {
 			t.Errorf("the copy has %d bytes, and nobody needs %q", l.copyBytes(), strays)
 		}

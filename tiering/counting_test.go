@@ -38,9 +38,7 @@ func (brokenReader) Read([]byte) (int, error) { return 0, errBroken }
 func bucketSeries(t *testing.T, reg *prometheus.Registry) map[string]float64 {
 	t.Helper()
 	families, err := reg.Gather()
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	series := make(map[string]float64)
 	for _, family := range families {
 		for _, m := range family.GetMetric() {
@@ -53,21 +51,18 @@ func bucketSeries(t *testing.T, reg *prometheus.Registry) map[string]float64 {
 
 // TestCounted: calls, bytes and failures by operation; what is only an answer is no failure.
 func TestCounted(t *testing.T) {
+	t.Parallel()
 	reg := prometheus.NewRegistry()
 	b := tiering.Counted(breaking{openDirectory(t)}, reg)
 	data := []byte("four")
 	o := tiering.PutOptions{Size: 4, CRC32C: crc32.Checksum(data, crc32.MakeTable(crc32.Castagnoli)), IfNoneMatch: true}
-	if err := b.Put(t.Context(), "x", bytes.NewReader(data), o); err != nil {
-		t.Fatal(err)
-	}
+	must(t, b.Put(t.Context(), "x", bytes.NewReader(data), o))
 	if err := b.Put(t.Context(), "x", bytes.NewReader(data), o); !errors.Is(err, tiering.ErrExists) {
 		t.Fatal(err)
 	}
 
 	body, err := b.Get(t.Context(), "x", 0, -1)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	if _, err := io.ReadAll(body); !errors.Is(err, errBroken) {
 		t.Fatal(err)
 	}
@@ -82,9 +77,7 @@ func TestCounted(t *testing.T) {
 		context.Canceled) {
 		t.Fatal(err)
 	}
-	if err := b.Delete(t.Context(), []string{"x"}); err != nil {
-		t.Fatal(err)
-	}
+	must(t, b.Delete(t.Context(), []string{"x"}))
 
 	got := bucketSeries(t, reg)
 	want := map[string]float64{
@@ -108,6 +101,7 @@ func TestCounted(t *testing.T) {
 
 // TestCountedWithoutRegistry: metrics that nobody collects are no condition.
 func TestCountedWithoutRegistry(t *testing.T) {
+	t.Parallel()
 	if _, err := tiering.Counted(openDirectory(t), nil).Stat(t.Context(), "absent"); !errors.Is(err,
 		tiering.ErrNotFound) {
 		t.Error(err)

@@ -25,6 +25,7 @@ func (d manyDamages) DamagedSegments(_ context.Context, after metadata.RemoteSeg
 
 // TestEachDamaged: all damaged segments are found, in order, however many pages they fill.
 func TestEachDamaged(t *testing.T) {
+	t.Parallel()
 	for _, n := range []int64{0, 1, damagedPage, 2*damagedPage + 1} {
 		last := int64(0)
 		err := eachDamaged(t.Context(), manyDamages{n: n}, func(row *metadata.RemoteSegment) {

@@ -37,7 +37,6 @@ func startWatched(t *testing.T, database string, adjust ...func(*tiering.Config)
 	t.Helper()
 	s := startStackOn(t, database, nil, append(adjust, func(c *tiering.Config) {
 		c.MergeRate = func() int64 { return 0 }
-		c.IntentGrace = time.Hour
 	})...)
 	s.undelete.Store(int64(time.Hour))
 	w := &watchedStack{erasingStack: erasingStack{stack: s}, memory: &testfault.Memory{},
@@ -181,6 +180,7 @@ func (w *watchedStack) work(ctx context.Context, e eraser) error {
 // broker goes on with the bucket and its disk. When Postgres is back, the same process ends the
 // erasure with all that it remembers.
 func TestFaultsOfAnErasureWithoutPostgres(t *testing.T) {
+	t.Parallel()
 	w := startWatched(t, testpg.URL(t))
 	testfault.Each(t, []testfault.Kind{testfault.PostgresGone}, func(t *testing.T, p *testfault.Process) {
 		w.begin(t)
@@ -213,6 +213,7 @@ func (b beforePut) Put(ctx context.Context, key string, body io.ReaderAt, o tier
 // TestARunningEraserOutlastsPostgres: Postgres refuses all connections from the middle of the first
 // rewrite on. The eraser keeps asking, and ends the erasure by itself when Postgres is back.
 func TestARunningEraserOutlastsPostgres(t *testing.T) {
+	t.Parallel()
 	w := startWatched(t, testpg.URL(t))
 	address, err := url.Parse(w.database)
 	must(t, err)
@@ -246,6 +247,7 @@ func TestARunningEraserOutlastsPostgres(t *testing.T) {
 // works on the erasure. The receipt waits for a deletion that hangs, until the second process takes
 // it over. The write that arrives afterwards does no harm.
 func TestFaultsOfAnErasureInABucketThatStalls(t *testing.T) {
+	t.Parallel()
 	w := startWatched(t, testpg.URL(t))
 	testfault.Each(t, []testfault.Kind{testfault.Stalled}, func(t *testing.T, p *testfault.Process) {
 		w.begin(t)
@@ -282,6 +284,7 @@ func (b *lateList) List(_ context.Context, prefix, after string, f func(tiering.
 // TestErasureInABucketThatListsLate: the listing lacks objects, or still has deleted ones. The
 // erasure goes by the rows of Postgres, and waits for no object that is gone.
 func TestErasureInABucketThatListsLate(t *testing.T) {
+	t.Parallel()
 	w := startWatched(t, testpg.URL(t))
 
 	t.Run("no object is listed yet", func(t *testing.T) {

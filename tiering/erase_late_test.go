@@ -58,6 +58,7 @@ func (w *watchedStack) awaitUpload(e eraser, row metadata.RemoteSegment) {
 // TestErasureWaitsForAnUploadThatWasGivenUp: the store may complete such an upload at any time,
 // until the sweeper has deleted its objects.
 func TestErasureWaitsForAnUploadThatWasGivenUp(t *testing.T) {
+	t.Parallel()
 	w := startWatched(t, testpg.URL(t))
 
 	t.Run("it arrives late", func(t *testing.T) {
@@ -101,8 +102,7 @@ func TestErasureWaitsForAnUploadThatWasGivenUp(t *testing.T) {
 		e := w.newEraser(w.memory)
 		w.awaitUpload(e, row)
 
-		w.sql.Exec(t, `UPDATE history SET settled_at = settled_at - interval '5 hours'`)
-		w.sql.Exec(t, `UPDATE remote_segment SET changed_at = changed_at - interval '5 hours' WHERE state = 0`)
+		w.expireIntents()
 		must(t, e.tier.Sweep(t.Context()))
 		w.finish(e)
 	})

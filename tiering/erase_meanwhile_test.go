@@ -13,19 +13,17 @@ import (
 
 // TestErasureEndsAlthoughPartitionsAreAdded: the topic gets another partition after the request.
 func TestErasureEndsAlthoughPartitionsAreAdded(t *testing.T) {
+	t.Parallel()
 	s := startErasing(t, nil)
 	s.appendKeys("a", erasedKey)
 	id := s.ask()
-	if err := s.store.AddPartitions(t.Context(), "events", [][]metadata.BrokerID{{1}}, 1, false); err != nil {
-		t.Fatal(err)
-	}
+	must(t, s.store.AddPartitions(t.Context(), "events", [][]metadata.BrokerID{{1}}, 1, false))
 	eventually(t, func() bool {
 		_, err := s.replicas.Partition(metadata.TopicPartition{TopicID: s.partition.Key().TopicID, Partition: 1})
 		return err == nil
 	})
 
-	s.background(s.erase)
-	eventually(t, func() bool { return s.state(id).DoneAt != nil })
+	s.erase(id)
 }
 
 // askBeforeUncleanElection makes an erasure that ends at offset 4. The next leader has only two
@@ -35,22 +33,19 @@ func (s erasingStack) askBeforeUncleanElection() uuid.UUID {
 	s.appendKeys("a", erasedKey)
 	id := s.ask()
 	epoch := s.partition.LeaderEpoch()
-	if err := s.store.SetErasureEnd(s.t.Context(), id, s.partition.Key(), 1, epoch, 4); err != nil {
-		s.t.Fatal(err)
-	}
+	must(s.t, s.store.SetErasureEnd(s.t.Context(), id, s.partition.Key(), 1, epoch, 4))
 
 	s.raiseEpochs()
-	eventually(s.t, func() bool { return s.partition.LeaderEpoch() > epoch && s.partition.Leading() })
 	s.appendKeys(erasedKey, "b", "c")
 	return id
 }
 
 // TestErasureSparesWhatALaterLeaderWrote: the leader lowers the end to where its own records begin.
 func TestErasureSparesWhatALaterLeaderWrote(t *testing.T) {
+	t.Parallel()
 	s := startErasing(t, nil)
 	id := s.askBeforeUncleanElection()
-	s.background(s.erase)
-	eventually(t, func() bool { return s.state(id).DoneAt != nil })
+	s.erase(id)
 
 	end := s.state(id).Partitions[0].End
 	if kept := s.localKeys(); end != 2 || kept != "0:a 2:"+erasedKey+" 3:b 4:c" {
@@ -60,16 +55,17 @@ func TestErasureSparesWhatALaterLeaderWrote(t *testing.T) {
 
 // TestAFollowerWaitsForTheLowerEnd: its log has parted from the one in which the end was set.
 func TestAFollowerWaitsForTheLowerEnd(t *testing.T) {
+	t.Parallel()
 	s := startErasing(t, nil)
 	id := s.askBeforeUncleanElection()
 	s.follow()
-	s.background(s.erase)
 	s.awaitObstacle(id, "has yet to lower the end")
 }
 
 // TestAnEmptiedSegmentKeepsItsAge: the only record of a segment is two days old, and is erased.
 // When the topic is set to keep one day, the segment goes.
 func TestAnEmptiedSegmentKeepsItsAge(t *testing.T) {
+	t.Parallel()
 	s := startErasing(t, nil)
 	b := record.NewBuilder()
 	b.Add(time.Now().Add(-48*time.Hour).UnixMilli(), []byte(erasedKey), nil)
@@ -79,32 +75,31 @@ func TestAnEmptiedSegmentKeepsItsAge(t *testing.T) {
 	s.upload()
 
 	id := s.ask()
-	s.background(s.erase)
-	eventually(t, func() bool { return s.state(id).DoneAt != nil })
+	s.erase(id)
 	if live := s.live(); len(live) != 1 || live[0].MaxTimestamp != -1 {
 		t.Fatalf("live: %+v", live)
 	}
 
 	s.set("retention.ms", "86400000")
-	s.background(s.tier.Run)
-	eventually(t, func() bool { return len(s.live()) == 0 })
+	s.awaitLive(0)
 }
 
 // TestErasureSaysThatAnUnknownObjectIsDamaged: nobody can tell whether that object has the key.
 func TestErasureSaysThatAnUnknownObjectIsDamaged(t *testing.T) {
+	t.Parallel()
 	s := startErasing(t, nil)
 	s.appendKeys("a")
 	unknown := metadata.RemoteSegment{ID: uuid.New(), TopicPartition: s.partition.Key(), EndOffset: 1}
 	s.putBytes(&unknown, []byte(strings.Repeat("rot", 10)))
 
 	id := s.ask()
-	s.background(s.erase)
 	s.awaitObstacle(id, "are damaged and may have the keys")
 }
 
 // TestRetentionSparesADeletedTopicThatIsErased: its only record is older than its retention. That
 // record goes only when the topic is restored, so the operator can still save it.
 func TestRetentionSparesADeletedTopicThatIsErased(t *testing.T) {
+	t.Parallel()
 	s := startErasing(t, map[string]string{"retention.ms": "86400000"})
 	b := record.NewBuilder()
 	b.Add(time.Now().Add(-48*time.Hour).UnixMilli(), []byte("a"), nil)

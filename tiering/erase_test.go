@@ -3,7 +3,6 @@ package tiering_test
 import (
 	"bytes"
 	"context"
-	"flag"
 	"fmt"
 	"hash/crc32"
 	"io"
@@ -19,6 +18,7 @@ import (
 
 	"varve/commitlog"
 	"varve/commitlog/record"
+	"varve/internal/test/testenv"
 	"varve/internal/test/testpg"
 	"varve/metadata"
 	"varve/metadata/postgres"
@@ -27,9 +27,6 @@ import (
 
 // erasedKey is in the key and in the value of every record that these tests erase.
 const erasedKey = "ada-lovelace"
-
-var everyErasureWrite = flag.Bool("erase.all", false,
-	"TestErasureSurvivesAFailureAtEveryWrite breaks every write, not only the first of each kind")
 
 // frailErasure is Postgres and the bucket as an erasure writes to them. The stack's frail numbers
 // these writes together with its own.
@@ -82,6 +79,7 @@ func (e frailErasure) Delete(ctx context.Context, keys []string) error {
 type erasingStack struct {
 	*stack
 	writes *frailErasure
+	eraser *tiering.Eraser
 }
 
 func startErasing(t *testing.T, set map[string]string) erasingStack {
@@ -92,16 +90,32 @@ func startErasing(t *testing.T, set map[string]string) erasingStack {
 		c.Bucket = writes
 		c.Ledger = writes
 		c.MergeRate = func() int64 { return 0 }
-		c.IntentGrace = time.Hour // an upload hangs for as long as the test wants
 	})
 	s.undelete.Store(int64(time.Hour))
-	return erasingStack{s, writes}
+	e := erasingStack{stack: s, writes: writes}
+	e.restart()
+	return e
 }
 
-// erase runs a new eraser, which remembers nothing.
-func (s erasingStack) erase(ctx context.Context) {
-	tiering.NewEraser(s.tier, tiering.EraserConfig{Store: s.writes, Dirs: []*commitlog.Dir{s.partition.Log().Dir()},
-		ClearCache: func() error { return nil }}).Run(ctx)
+// restart gives the stack a new eraser, which remembers nothing.
+func (s *erasingStack) restart() {
+	s.eraser = tiering.NewEraser(s.tier, tiering.EraserConfig{Store: s.writes,
+		Dirs: []*commitlog.Dir{s.partition.Log().Dir()}, ClearCache: func() error { return nil }})
+}
+
+// eraseUntil runs the eraser's jobs until ok returns true for the state of an erasure.
+func (s erasingStack) eraseUntil(id uuid.UUID, ok func(postgres.ErasureState) bool) {
+	s.t.Helper()
+	eventually(s.t, func() bool {
+		must(s.t, s.eraser.EraseOnce(s.t.Context()))
+		return ok(s.state(id))
+	})
+}
+
+// erase runs the eraser's jobs until an erasure is done.
+func (s erasingStack) erase(id uuid.UUID) {
+	s.t.Helper()
+	s.eraseUntil(id, func(state postgres.ErasureState) bool { return state.DoneAt != nil })
 }
 
 // appendKeys appends a batch with a record for each key.
@@ -117,13 +131,12 @@ func (s erasingStack) appendKeys(keys ...string) {
 	eventually(s.t, func() bool { o := s.partition.Offsets(); return o.HighWatermark == o.End })
 }
 
-// upload seals the log, and runs the tier until the bucket has all of it.
+// upload seals the log, and uploads all of it.
 func (s erasingStack) upload() {
 	s.t.Helper()
 	s.seal()
-	stop := s.background(s.tier.Run)
-	defer stop()
 	eventually(s.t, func() bool {
+		must(s.t, s.tier.UploadOnce(s.t.Context(), s.partition))
 		live := s.live()
 		return len(live) > 0 && live[len(live)-1].EndOffset == s.partition.Offsets().End
 	})
@@ -133,25 +146,21 @@ func (s erasingStack) ask() uuid.UUID {
 	s.t.Helper()
 	id, _, err := s.store.AskErasure(s.t.Context(), postgres.ErasureRequest{Topic: s.partition.Key().TopicID,
 		Keys: [][]byte{[]byte(erasedKey)}})
-	if err != nil {
-		s.t.Fatal(err)
-	}
+	must(s.t, err)
 	return id
 }
 
 func (s erasingStack) state(id uuid.UUID) postgres.ErasureState {
 	s.t.Helper()
 	state, err := s.store.ErasureState(s.t.Context(), id)
-	if err != nil {
-		s.t.Fatal(err)
-	}
+	must(s.t, err)
 	return state
 }
 
 // awaitObstacle waits until the broker says that the erasure waits for something.
 func (s erasingStack) awaitObstacle(id uuid.UUID, text string) {
 	s.t.Helper()
-	eventually(s.t, func() bool { return strings.Contains(s.state(id).Brokers[0].Doing, text) })
+	s.eraseUntil(id, func(state postgres.ErasureState) bool { return strings.Contains(state.Brokers[0].Doing, text) })
 }
 
 // holders lists the objects and the local files that have the key.
@@ -159,9 +168,7 @@ func (s erasingStack) holders() (names []string) {
 	s.t.Helper()
 	for _, key := range s.objects() {
 		body, err := s.bucket.Get(s.t.Context(), key, 0, -1)
-		if err != nil {
-			s.t.Fatal(err)
-		}
+		must(s.t, err)
 		data, _ := io.ReadAll(body)
 		_ = body.Close()
 		if bytes.Contains(data, []byte(erasedKey)) {
@@ -183,9 +190,7 @@ func (s erasingStack) keysIn(rows ...metadata.RemoteSegment) string {
 	s.t.Helper()
 	var data []byte
 	for _, row := range rows {
-		if err := tiering.Verify(s.t.Context(), s.bucket, &row, func(r io.Reader) io.Reader { return r }); err != nil {
-			s.t.Fatal(err)
-		}
+		must(s.t, tiering.Verify(s.t.Context(), s.bucket, &row, func(r io.Reader) io.Reader { return r }))
 		data = append(data, s.object(row)...)
 	}
 	return keysOfBatches(data)
@@ -195,10 +200,8 @@ func (s erasingStack) keysIn(rows ...metadata.RemoteSegment) string {
 func (s erasingStack) localKeys() string {
 	s.t.Helper()
 	var data bytes.Buffer
-	if err := s.partition.CopyRecords(s.t.Context(), 1, s.partition.Log().FirstSegment(), s.partition.Offsets().End,
-		&data); err != nil {
-		s.t.Fatal(err)
-	}
+	must(s.t, s.partition.CopyRecords(s.t.Context(), 1, s.partition.Log().FirstSegment(), s.partition.Offsets().End,
+		&data))
 	return keysOfBatches(data.Bytes())
 }
 
@@ -217,6 +220,7 @@ func keysOfBatches(data []byte) string {
 // restored, in an upload that was given up and in the active segment. Each kind of write fails
 // once before its work. It also fails once after it, and then the eraser is killed.
 func TestErasureSurvivesAFailureAtEveryWrite(t *testing.T) {
+	t.Parallel()
 	s := startErasing(t, nil)
 	s.bucket.breakCall(-1, false)
 	writes := s.eraseWithFailure("whole", -1, false)
@@ -230,7 +234,7 @@ func TestErasureSurvivesAFailureAtEveryWrite(t *testing.T) {
 	// Later segments and rounds repeat the writes of the first ones.
 	for n, write := range writes {
 		first := !strings.HasPrefix(write, "stat") && slices.Index(writes, write) == n
-		if first || write == "replace" || *everyErasureWrite {
+		if first || write == "replace" || testenv.IsAll() {
 			s.eraseWithFailure(fmt.Sprint("before-", n), n, false)
 			s.eraseWithFailure(fmt.Sprint("after-", n), n, true)
 		}
@@ -248,22 +252,21 @@ func (s erasingStack) eraseWithFailure(topic string, n int, after bool) []string
 	defer s.bucket.breakCall(-1, false)
 
 	id := s.ask()
-	stop := s.background(func(last context.Context) {
-		defer context.AfterFunc(last, kill)()
-		s.erase(ctx)
-		s.erase(last)
-	})
+	s.restart()
 	eventually(s.t, func() bool {
-		// A deletion that has failed is repeated when its claim is over. The test skips locked
-		// rows, because the eraser may lock the same ones in another order.
+		_ = s.eraser.EraseOnce(ctx) // a write fails
+		if ctx.Err() != nil {
+			ctx = s.t.Context()
+			s.restart()
+		}
+
+		// A deletion that has failed is repeated when its claim is over.
 		if calls := s.bucket.calls(); n >= 0 && n < len(calls) && (calls[n] == "delete" || calls[n] == "gone") {
-			testpg.Exec(s.t, s.database, `UPDATE remote_segment SET claimed_until = NULL WHERE segment_id IN (
-				SELECT segment_id FROM remote_segment WHERE state = 2 AND reason = '`+metadata.ReasonErased+`'
-				FOR UPDATE SKIP LOCKED)`)
+			testpg.Exec(s.t, s.database, `UPDATE remote_segment SET claimed_until = NULL
+				WHERE state = 2 AND reason = '`+metadata.ReasonErased+`'`)
 		}
 		return s.state(id).DoneAt != nil
 	})
-	stop()
 	writes := s.bucket.calls()
 
 	removed, err := s.store.Removed(s.t.Context(), s.partition.Key().TopicID, time.Hour)
@@ -298,15 +301,11 @@ func (s erasingStack) fillForErasure(topic string) {
 	expiry := metadata.Expiry{TopicPartition: s.partition.Key(), LeaderEpoch: epoch, LogStart: 2,
 		Doom: []uuid.UUID{live[0].ID}, Reason: metadata.ReasonAge}
 	err := s.store.Expire(ctx, 1, expiry)
-	if err != nil {
-		s.t.Fatal(err)
-	}
+	must(s.t, err)
 
 	abandoned := live[1]
 	abandoned.ID = uuid.New()
-	if err := s.store.AddIntent(ctx, abandoned); err != nil {
-		s.t.Fatal(err)
-	}
+	must(s.t, s.store.AddIntent(ctx, abandoned))
 	s.putBytes(&abandoned, s.object(live[1]))
 }
 
@@ -315,15 +314,14 @@ func (s erasingStack) putBytes(row *metadata.RemoteSegment, data []byte) {
 	s.t.Helper()
 	err := s.bucket.Put(s.t.Context(), tiering.LogKey(row), bytes.NewReader(data),
 		tiering.PutOptions{Size: int64(len(data)), CRC32C: crc32.Checksum(data, crc32.MakeTable(crc32.Castagnoli))})
-	if err != nil {
-		s.t.Fatal(err)
-	}
+	must(s.t, err)
 }
 
 // TestErasureWaitsForWhatItMustNotTouch: a live object is damaged, Postgres does not know another
 // one, and an old log lies on the disk. The erasure names each in turn, and does not end before all
 // are dealt with.
 func TestErasureWaitsForWhatItMustNotTouch(t *testing.T) {
+	t.Parallel()
 	s := startErasing(t, nil)
 	s.appendKeys("a", erasedKey)
 	s.upload()
@@ -336,28 +334,21 @@ func TestErasureWaitsForWhatItMustNotTouch(t *testing.T) {
 
 	logDir := s.partition.Log().DirPath()
 	stray := filepath.Join(logDir, "events-0.0123-stray")
-	if err := os.CopyFS(stray, os.DirFS(filepath.Join(logDir, "events-0"))); err != nil {
-		t.Fatal(err)
-	}
+	must(t, os.CopyFS(stray, os.DirFS(filepath.Join(logDir, "events-0"))))
 
 	id := s.ask()
-	s.background(s.erase)
 	s.awaitObstacle(id, "damaged in the bucket")
 	if got := s.localKeys(); !strings.Contains(got, erasedKey) {
 		t.Fatalf("the log cannot heal the object any more: %s", got)
 	}
 
-	s.background(s.tier.Run) // which heals
+	s.run("repair-remote")
 	s.awaitObstacle(id, unknown.ID.String()+".{log,idx} have the keys")
-	if err := s.bucket.Delete(t.Context(), []string{tiering.LogKey(&unknown)}); err != nil {
-		t.Fatal(err)
-	}
+	must(t, s.bucket.Delete(t.Context(), []string{tiering.LogKey(&unknown)}))
 	s.awaitObstacle(id, stray)
-	if err := os.RemoveAll(stray); err != nil {
-		t.Fatal(err)
-	}
+	must(t, os.RemoveAll(stray))
 
-	eventually(t, func() bool { return s.state(id).DoneAt != nil })
+	s.erase(id)
 	if left, kept := s.holders(), s.keysIn(s.live()...); left != nil || kept != "0:a" {
 		t.Errorf("the key is in %q, and the bucket has %s", left, kept)
 	}
@@ -368,7 +359,7 @@ func TestErasureWaitsForWhatItMustNotTouch(t *testing.T) {
 	if _, err := s.store.ReportDamage(t.Context(), row.ID, "rot"); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, func() bool { return s.live()[0].ID != row.ID })
+	s.runUntil(func() bool { return s.live()[0].ID != row.ID })
 	if kept := s.keysIn(s.live()...); kept != "0:a" {
 		t.Errorf("the healed segment has %s", kept)
 	}
@@ -377,19 +368,15 @@ func TestErasureWaitsForWhatItMustNotTouch(t *testing.T) {
 // TestErasureInTheCopyOfACompactedLog: the key is in the copy and in the active segment. The copy
 // stays one, and goes on growing although the next segment lacks a record.
 func TestErasureInTheCopyOfACompactedLog(t *testing.T) {
+	t.Parallel()
 	s := startErasing(t, map[string]string{"cleanup.policy": "compact", tierCompacted: "true"})
 	s.appendKeys("a", erasedKey)
 	s.upload()
 	s.appendKeys(erasedKey, "b")
 
 	id := s.ask()
-	s.background(s.erase)
-	stopTier := s.background(s.tier.Run)
-	eventually(t, func() bool {
-		live := s.live()
-		return s.state(id).DoneAt != nil && live[len(live)-1].EndOffset == 4
-	})
-	stopTier()
+	s.erase(id)
+	s.runUntil(func() bool { return slices.Contains(s.borders(), 4) })
 	live := s.live()
 	if kept := s.keysIn(live...); kept != "0:a 3:b" || live[0].Reason != metadata.CopyOfCompacted {
 		t.Errorf("the copy has %s: %+v", kept, live)
@@ -399,14 +386,14 @@ func TestErasureInTheCopyOfACompactedLog(t *testing.T) {
 // TestErasedCopySaysWhatBelongsToIt: the key is in the middle of a copy. A restore from a backup of
 // before has to learn from the new object which segments go with it.
 func TestErasedCopySaysWhatBelongsToIt(t *testing.T) {
+	t.Parallel()
 	s := startErasing(t, map[string]string{"cleanup.policy": "compact", tierCompacted: "true"})
 	for _, key := range []string{"a", erasedKey, "b"} {
 		s.appendKeys(key)
 		s.upload()
 	}
 	id := s.ask()
-	s.background(s.erase)
-	eventually(t, func() bool { return s.state(id).DoneAt != nil })
+	s.erase(id)
 
 	live := s.live()
 	b, err := tiering.Describe(t.Context(), s.bucket, live[1])
@@ -418,18 +405,17 @@ func TestErasedCopySaysWhatBelongsToIt(t *testing.T) {
 // TestErasureFindsWhatAnUploadBringsLate: an upload has opened a segment with the key, and hangs.
 // The erasure waits for it, and then rewrites its object.
 func TestErasureFindsWhatAnUploadBringsLate(t *testing.T) {
+	t.Parallel()
 	s := startErasing(t, nil)
-	slow := &hanging{Bucket: s.bucket}
-	s.writes.Bucket = slow
-	goOn := slow.hang()
+	goOn := s.hang()
 	s.appendKeys("a", erasedKey)
 	s.seal()
-	stopTier := s.background(s.tier.Run)
-	eventually(t, func() bool { return slow.puts.Load() > 0 })
+	stopTier := s.runConcurrently()
+	eventually(t, func() bool { return s.slow.puts.Load() > 0 })
 
 	id := s.ask()
-	s.background(s.erase)
-	s.awaitObstacle(id, "an upload")
+	s.background(s.eraser.Run)
+	eventually(t, func() bool { return strings.Contains(s.state(id).Brokers[0].Doing, "an upload") })
 	goOn()
 	eventually(t, func() bool { return s.state(id).DoneAt != nil && len(s.live()) > 0 })
 	stopTier()

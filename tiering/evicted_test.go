@@ -8,7 +8,6 @@ import (
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
-	"time"
 
 	"github.com/google/uuid"
 
@@ -16,91 +15,33 @@ import (
 	"varve/tiering"
 )
 
-// ownerReaders is how many loops ask in each pass whose the bucket is: two upload, and one sweeps.
-const ownerReaders = 3
-
-// stepped is a store that can keep the loops of the tier waiting when they ask for its owner.
-type stepped struct {
-	tiering.Bucket
-	round atomic.Pointer[ownerRound] // nil: nobody waits
-}
-
-type ownerRound struct {
-	asked atomic.Int32
-	goOn  chan struct{}
-}
-
-func (b *stepped) Get(ctx context.Context, key string, offset, length int64) (io.ReadCloser, error) {
-	if r := b.round.Load(); r != nil && key == tiering.OwnerKey {
-		r.asked.Add(1)
-		select {
-		case <-r.goOn:
-		case <-ctx.Done():
-		}
-	}
-	return b.Bucket.Get(ctx, key, offset, length)
-}
-
-// awaitQuestions waits until each of these loops has asked n more times. A loop that asks has done
-// all that its last answer allowed, but for the uploads that it has begun.
-func (b *stepped) awaitQuestions(t *testing.T, n int) {
-	t.Helper()
-	for range n {
-		r := &ownerRound{goOn: make(chan struct{})}
-		b.round.Store(r)
-		eventually(t, func() bool { return r.asked.Load() >= ownerReaders })
-		close(r.goOn)
-	}
-}
-
-// awaitIdleUploads waits until the work has ended that upload passes have begun so far on the
-// partition. That work may go by settings of before, and may hold up compaction.
-func (s *stack) awaitIdleUploads() {
-	s.t.Helper()
-	eventually(s.t, func() bool { return !s.tier.Uploading(s.partition.Key()) })
-}
-
 // TestARestoredClusterKeepsItsBucket: a cluster is restored from its bucket while brokers still run
 // with the old database. From then on these upload nothing, and delete nothing that the restored
 // cluster has found there.
 func TestARestoredClusterKeepsItsBucket(t *testing.T) {
+	t.Parallel()
 	owner := tiering.Owner{Cluster: uuid.New()}
-	store := &stepped{}
-	s := startStack(t, keepLocal, func(c *tiering.Config) {
-		c.Owner = owner
-		store.Bucket = c.Bucket
-		c.Bucket = store
-	})
-	s.background(s.tier.Run)
+	s := startStack(t, keepLocal, func(c *tiering.Config) { c.Owner = owner })
 	s.produce(100)
-	eventually(t, func() bool { return len(s.live()) == 1 })
+	s.awaitLive(1)
 
 	restored := tiering.Owner{Cluster: owner.Cluster, Restore: uuid.New()}
-	if err := tiering.TakeOver(t.Context(), s.bucket, restored); err != nil {
-		t.Fatal(err)
-	}
+	must(t, tiering.TakeOver(t.Context(), s.bucket, restored))
 	found := s.objects()
-
-	// A pass that has asked before the restore still uploads what it finds.
-	store.awaitQuestions(t, 1)
-	s.awaitIdleUploads()
 
 	// Another segment waits for its upload, and then retention dooms the first one.
 	s.produce(100)
-	store.awaitQuestions(t, 2)
-	s.awaitIdleUploads()
+	s.passes(2)
 	s.set("retention.ms", "1")
-	eventually(t, func() bool { return len(s.live()) == 0 })
-	store.awaitQuestions(t, 5)
+	s.awaitLive(0)
+	s.passes(2)
 	if left := s.objects(); !slices.Equal(left, found) {
 		t.Errorf("the bucket has\n%q, and had\n%q", left, found)
 	}
 
 	// The restore was a mistake, and is taken back.
-	if err := tiering.TakeOver(t.Context(), s.bucket, owner); err != nil {
-		t.Fatal(err)
-	}
-	eventually(t, func() bool { return len(s.objects()) == 1 }) // the owner object
+	must(t, tiering.TakeOver(t.Context(), s.bucket, owner))
+	s.runUntil(func() bool { return len(s.objects()) == 1 }) // the owner object
 }
 
 // overtakenStore is a store in which something happens when it has both objects of a segment, and
@@ -124,14 +65,14 @@ func (b *overtakenStore) Stat(ctx context.Context, key string) (tiering.ObjectIn
 // live, so its local copy stays. Its objects stay, too, even if the upload fails: the restore may
 // have adopted them. The third segment is not uploaded.
 func TestABacklogEndsWithARestore(t *testing.T) {
+	t.Parallel()
 	for name, answer := range map[string]error{"the upload succeeds": nil, "the upload fails": errFrail} {
 		t.Run(name, func(t *testing.T) {
+			t.Parallel()
 			owner := tiering.Owner{Cluster: uuid.New()}
 			store := &overtakenStore{}
 			s := startStack(t, keepLocal, func(c *tiering.Config) {
 				c.Owner = owner
-				c.TaskInterval = time.Hour // only the first passes run
-				c.RetentionInterval = time.Hour
 				store.Bucket = c.Bucket
 				c.Bucket = store
 			})
@@ -151,9 +92,7 @@ func TestABacklogEndsWithARestore(t *testing.T) {
 				return answer
 			}
 
-			s.background(s.tier.Run)
-			eventually(t, func() bool { return uploads.Load() >= 2 })
-			s.awaitIdleUploads()
+			s.run("upload")
 			if live, objects := s.live(), s.objects(); len(live) != 1 || len(objects) != 5 { // one is the owner
 				t.Errorf("%d segments are live, and the bucket has %q", len(live), objects)
 			}
@@ -178,6 +117,7 @@ func (b *ownerless) Get(ctx context.Context, key string, offset, length int64) (
 // stores nothing however often it tries. Then the store says that it has no owner object, which
 // keeps nobody out, and the segment is uploaded.
 func TestUploadsWaitForTheOwner(t *testing.T) {
+	t.Parallel()
 	store := &ownerless{}
 	store.refuses.Store(true)
 	s := startStack(t, keepLocal, func(c *tiering.Config) {
@@ -186,14 +126,13 @@ func TestUploadsWaitForTheOwner(t *testing.T) {
 		c.Bucket = store
 	})
 	s.produce(100)
-	s.background(s.tier.Run)
-	eventually(t, func() bool { return s.errors("copy") >= 3 || len(s.live()) > 0 })
+	s.runUntil(func() bool { return s.errors("copy") >= 3 || len(s.live()) > 0 })
 	if objects := s.objects(); len(objects) != 0 {
 		t.Fatalf("the bucket has %q", objects)
 	}
 
 	store.refuses.Store(false)
-	eventually(t, func() bool { return len(s.live()) == 1 })
+	s.awaitLive(1)
 }
 
 // slowOwner is a store whose answers about the owner are under way until the test lets them arrive.
@@ -213,6 +152,7 @@ func (b *slowOwner) Get(ctx context.Context, key string, offset, length int64) (
 // TestUploadsShareAProof: three uploads end while the answer for an earlier one is under way. One
 // more request serves all three. They do not take the earlier answer, which misses a restore.
 func TestUploadsShareAProof(t *testing.T) {
+	t.Parallel()
 	for _, restored := range []bool{false, true} {
 		synctest.Test(t, func(t *testing.T) {
 			owner := tiering.Owner{Cluster: uuid.New()}
@@ -266,6 +206,7 @@ func (b *belated) Get(ctx context.Context, key string, offset, length int64) (io
 // TestAnOldAnswerGivesNoBucketBack: one loop has asked whose the bucket is before a restore, and
 // gets its answer when another loop has learned of that restore. The broker stays fenced.
 func TestAnOldAnswerGivesNoBucketBack(t *testing.T) {
+	t.Parallel()
 	owner := tiering.Owner{Cluster: uuid.New()}
 	store := &belated{}
 	s := startStack(t, keepLocal, func(c *tiering.Config) {
@@ -273,9 +214,7 @@ func TestAnOldAnswerGivesNoBucketBack(t *testing.T) {
 		store.Bucket = c.Bucket
 		c.Bucket = store
 	})
-	if err := tiering.TakeOver(t.Context(), s.bucket, owner); err != nil {
-		t.Fatal(err)
-	}
+	must(t, tiering.TakeOver(t.Context(), s.bucket, owner))
 
 	store.meanwhile = func() {
 		err := tiering.TakeOver(t.Context(), s.bucket, tiering.Owner{Cluster: owner.Cluster, Restore: uuid.New()})

@@ -270,7 +270,7 @@ func makeFork(t *testing.T, c *testfault.Cluster, topic, name string, end int64)
 	must(t, c.Store.Fork(t.Context(), name, []int64{0}, beginFork(t, c, topic, name, end)))
 }
 
-func must(t *testing.T, err error) {
+func must(t testing.TB, err error) {
 	t.Helper()
 	if err != nil {
 		t.Fatal(err)
@@ -371,6 +371,7 @@ func (e *explorer) explore(from state, n int) {
 // deleted. The same goes for sequences with erasures and with new copies of a compacted log, from a
 // topic, and from a topic with a fork.
 func TestEverySequence(t *testing.T) {
+	t.Parallel()
 	c := testfault.NewCluster(t)
 	c.Key = []byte("to be erased")
 	c.Create(t, "a", 1)

@@ -8,12 +8,23 @@ import (
 
 	"varve/commitlog"
 	"varve/internal/config"
+	"varve/internal/jobs"
 	"varve/metadata"
 	"varve/replica"
 )
 
-// Uploading reports whether an upload pass is still at work on tp.
-func (m *Manager) Uploading(tp metadata.TopicPartition) bool { return m.uploads.Running(tp) }
+// Jobs returns what Run repeats.
+func (m *Manager) Jobs() []jobs.Job { return m.jobs() }
+
+// Jobs returns what Run repeats.
+func (e *Eraser) Jobs() []jobs.Job { return e.jobs() }
+
+// EndBackoff has the next runs leave out no partition for its failures.
+func (m *Manager) EndBackoff() {
+	for _, a := range []*attempts{m.uploads, m.heals, m.patches, m.merges.attempts} {
+		a.RetainOnly(func(metadata.TopicPartition) bool { return false })
+	}
+}
 
 // ProveForUpload asks for the owner of the bucket as an upload does that has stored its objects.
 func (m *Manager) ProveForUpload(ctx context.Context) error { return m.proveForUpload(ctx) }
@@ -28,11 +39,6 @@ func (b *Bundle) MarkMayLackOpen() { b.mayLackOpen = true }
 
 // IsOpenBelow reports whether a producer snapshot has an open transaction that began below offset.
 func IsOpenBelow(snapshot []byte, offset int64) bool { return isOpenBelow(snapshot, offset) }
-
-// KnowsCoverage reports whether trimming goes by live segments that end at offset end.
-func (m *Manager) KnowsCoverage(tp metadata.TopicPartition, end int64) bool {
-	return m.coverages.get(tp).to == end
-}
 
 // Limit has m read no more than so many chunks.
 func (m *Moment) Limit(chunks int) { m.most = chunks }

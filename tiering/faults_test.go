@@ -58,6 +58,7 @@ func newExpiredCluster(t *testing.T) (c *testfault.Cluster, state string) {
 // more, and each write fails in each way, or waits while another broker sweeps, too. Nothing goes
 // that a topic needs, and later sweeps delete the rest.
 func TestFaultsOfTheFinalDeletion(t *testing.T) {
+	t.Parallel()
 	c, state := newExpiredCluster(t)
 	rewind := c.Mark(t)
 	testfault.Each(t, allFaults, func(t *testing.T, p *testfault.Process) {
@@ -74,6 +75,7 @@ func TestFaultsOfTheFinalDeletion(t *testing.T) {
 // TestFaultsWhileATopicIsDeleted: the topic exists or can be restored, whatever becomes of the
 // request, and also if two operators delete it at once.
 func TestFaultsWhileATopicIsDeleted(t *testing.T) {
+	t.Parallel()
 	c := testfault.NewCluster(t)
 	c.Create(t, "a", 1)
 	c.Upload(t, "a", 0, 2)
@@ -98,6 +100,7 @@ func TestFaultsWhileATopicIsDeleted(t *testing.T) {
 // TestASweeperWithAWrongClock: a broker's clock is a day or two ahead or behind, and the broker
 // does not know it. It deletes what is due by the clock of Postgres, and nothing else.
 func TestASweeperWithAWrongClock(t *testing.T) {
+	t.Parallel()
 	c, state := newExpiredCluster(t)
 	rewind := c.Mark(t)
 	c.Sweep(t)
@@ -107,9 +110,7 @@ func TestASweeperWithAWrongClock(t *testing.T) {
 		rewind(t)
 		cfg := c.Sweeper()
 		cfg.Now = func() (time.Time, bool) { return time.Now().AddDate(0, 0, days), true }
-		if err := tiering.New(cfg).Sweep(t.Context()); err != nil {
-			t.Fatal(err)
-		}
+		must(t, tiering.New(cfg).Sweep(t.Context()))
 		c.Want(t, state)
 		if left := len(c.Bucket.Keys("")); left != right {
 			t.Errorf("%d days ahead: %d objects are left, want %d", days, left, right)
@@ -121,11 +122,10 @@ func TestASweeperWithAWrongClock(t *testing.T) {
 // before still runs. The store does not tell it who the owner is, but would delete. The broker
 // deletes nothing: the restored cluster may need those objects.
 func TestAReplacedClusterWithAFailingBucket(t *testing.T) {
+	t.Parallel()
 	c, _ := newExpiredCluster(t)
 	restored := tiering.Owner{Cluster: c.Owner.Cluster, Restore: uuid.New()}
-	if err := tiering.TakeOver(t.Context(), c.Bucket, restored); err != nil {
-		t.Fatal(err)
-	}
+	must(t, tiering.TakeOver(t.Context(), c.Bucket, restored))
 	before := len(c.Bucket.Keys(""))
 
 	cfg := c.Sweeper()
@@ -147,6 +147,7 @@ func (unreadable) Get(context.Context, string, int64, int64) (io.ReadCloser, err
 // merges the same segments. A consumer reads all records at once. The next broker merges, and
 // nothing else stays in the bucket.
 func TestFaultsOfAMerge(t *testing.T) {
+	t.Parallel()
 	s := startMerging(t)
 	s.allow()
 	c := testfault.OpenCluster(t, s.database, &testfault.Memory{})

@@ -9,6 +9,7 @@ import (
 // TestWhatHasJustComeIsNotReadAgain: a reader misses chunks 2 and 3, and another reader's GET
 // brings chunk 2 before the first one begins its own.
 func TestWhatHasJustComeIsNotReadAgain(t *testing.T) {
+	t.Parallel()
 	var running sync.WaitGroup
 	defer running.Wait()
 	f := newFills(t.Context(), &running, 1, func(chunk int) bool { return chunk == 2 })

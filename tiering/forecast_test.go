@@ -12,6 +12,7 @@ import (
 // TestWhatRetentionRemovesNext: the oldest segment goes next, when its newest record is old enough,
 // or when enough has been written behind it.
 func TestWhatRetentionRemovesNext(t *testing.T) {
+	t.Parallel()
 	now := time.Date(2026, 12, 24, 18, 0, 0, 0, time.UTC)
 	hourOld := now.Add(-time.Hour).UnixMilli()
 	rows := []metadata.RemoteSegment{
@@ -59,6 +60,7 @@ func TestWhatRetentionRemovesNext(t *testing.T) {
 // TestAForecastCountsTheDisk: the leader has three segments of ten records and 100 bytes, which are
 // three, two and one hour old. The last one is active. The bucket may have the first one.
 func TestAForecastCountsTheDisk(t *testing.T) {
+	t.Parallel()
 	now := time.Date(2026, 12, 24, 18, 0, 0, 0, time.UTC)
 	ago := func(hours int64) int64 { return now.Add(-time.Duration(hours) * time.Hour).UnixMilli() }
 	var segments []commitlog.SegmentInfo

@@ -31,12 +31,8 @@ func (r *rig) fork(t *testing.T, end int64) *rig {
 	f := tiering.NewForker(r.bucket, r.manifests, 24*time.Hour)
 	defer f.Close()
 	branch, err := f.Branch(t.Context(), r.rows.all(), 0, end, a.tp.TopicID, "fork")
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := branch.Store(t.Context(), r.bucket, uuid.New()); err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
+	must(t, branch.Store(t.Context(), r.bucket, uuid.New()))
 
 	next := int64(0)
 	for i := range branch.Copies {
@@ -69,9 +65,7 @@ func committed(t *testing.T, data []byte, aborted []commitlog.AbortedTxn) (recor
 
 	for len(data) > 0 {
 		b, rest, err := record.Split(data)
-		if err != nil {
-			t.Fatal(err)
-		}
+		must(t, err)
 		data = rest
 		for len(aborted) > 0 && aborted[0].FirstOffset <= b.LastOffset() {
 			passed[aborted[0].ProducerID] = true
@@ -90,9 +84,7 @@ func committed(t *testing.T, data []byte, aborted []commitlog.AbortedTxn) (recor
 			records = append(records, seen{r.Offset(b), r.Timestamp(b), string(r.Value)})
 			return nil
 		})
-		if err != nil {
-			t.Fatal(err)
-		}
+		must(t, err)
 	}
 	return records, len(passed)
 }
@@ -105,9 +97,7 @@ func below(t *testing.T, data []byte, end int64) []seen {
 
 	for len(data) > 0 {
 		b, rest, err := record.Split(data)
-		if err != nil {
-			t.Fatal(err)
-		}
+		must(t, err)
 		data = rest
 		if b.Control() && b.BaseOffset() < end {
 			if m, _, err := record.ParseMarker(b); err == nil && m.Commit {
@@ -127,9 +117,7 @@ func below(t *testing.T, data []byte, end int64) []seen {
 			}
 			return nil
 		})
-		if err != nil {
-			t.Fatal(err)
-		}
+		must(t, err)
 	}
 	slices.SortFunc(visible, func(a, b seen) int { return cmp.Compare(a.offset, b.offset) })
 	return visible
@@ -139,6 +127,7 @@ func below(t *testing.T, data []byte, end int64) []seen {
 // records see what was committed by then, also where a compressed batch or a transaction was cut.
 // The bucket gets nothing but the cut batch and markers, and no producer is passed over for good.
 func TestForkIsExact(t *testing.T) {
+	t.Parallel()
 	for seed := range uint64(4) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			t.Parallel()
@@ -215,6 +204,7 @@ func unshareable(t *testing.T, data []byte, end int64) int64 {
 // TestForksWithoutTheProducersOfATransaction: a transaction is open where a fork ends, and nothing
 // there tells of its producer. Consumers do not see its records.
 func TestForksWithoutTheProducersOfATransaction(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, nil, 32<<20)
 	b := record.NewBuilder()
 	b.ProducerID = 7
@@ -351,6 +341,7 @@ func (r *rig) verify(t *testing.T, row *metadata.RemoteSegment) error {
 // TestCopiesOfAFork: removed records of a fork come back as another topic, which has objects of its
 // own. Those that the fork shares stay as they are.
 func TestCopiesOfAFork(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, nil, 32<<20)
 	r.writeRandomly(t, rand.New(rand.NewPCG(1, 1)))
 	r.upload(t)
@@ -374,12 +365,10 @@ func TestCopiesOfAFork(t *testing.T) {
 // lost that only the fork still needs. The fork's leader makes it anew, for an object of its own,
 // with the transaction that was aborted there.
 func TestAForkIsHealedWithoutTheOriginal(t *testing.T) {
+	t.Parallel()
 	s, live := startUploaded(t)
-	log := s.get(tiering.LogKey(&live[1]))
-	want, err := tiering.Decode(s.get(tiering.IdxKey(&live[1])))
-	if err != nil {
-		t.Fatal(err)
-	}
+	log, want := s.contents(live[1])
+	var err error
 
 	fork := metadata.TopicPartition{TopicID: uuid.New()}
 	var copies []metadata.SegmentCopy
@@ -390,12 +379,8 @@ func TestAForkIsHealedWithoutTheOriginal(t *testing.T) {
 		to.Shares = &live[i]
 		copies = append(copies, metadata.SegmentCopy{From: live[i], To: to})
 	}
-	if err := s.store.KeepCopying(t.Context(), copies, time.Hour); err != nil {
-		t.Fatal(err)
-	}
-	if err := s.store.Fork(t.Context(), "fork", nil, copies); err != nil {
-		t.Fatal(err)
-	}
+	must(t, s.store.KeepCopying(t.Context(), copies, time.Hour))
+	must(t, s.store.Fork(t.Context(), "fork", nil, copies))
 	eventually(t, func() bool {
 		s.partition, err = s.replicas.Partition(fork)
 		return err == nil && s.partition.Leading()
@@ -405,14 +390,13 @@ func TestAForkIsHealedWithoutTheOriginal(t *testing.T) {
 	if _, err := s.store.DeleteTopics(t.Context(), []metadata.TopicRef{original}); err != nil {
 		t.Fatal(err)
 	}
-	s.background(s.tier.Run)
-	eventually(t, func() bool {
+	s.runUntil(func() bool {
 		return testpg.Count(t, s.database, `SELECT count(*) FROM remote_segment WHERE claimed_until = 'infinity'`) == 3
 	})
 	s.spoil(tiering.IdxKey(&live[1]), gone)
 	s.report(copies[1].To)
 
-	eventually(t, func() bool { return s.live()[1].Shares == nil })
+	s.runUntil(func() bool { return s.live()[1].Shares == nil })
 	healed := s.live()[1]
 	got, err := tiering.Decode(s.get(tiering.IdxKey(&healed)))
 	if err != nil || !bytes.Equal(got.TxnIndex, want.TxnIndex) || !slices.Equal(got.Chunks, want.Chunks) {
@@ -426,7 +410,8 @@ func TestAForkIsHealedWithoutTheOriginal(t *testing.T) {
 // TestAForkedTopicHoldsUpNoDeletion: a topic was deleted of which a fork shares more segments than
 // one transaction looks at. The same sweep deletes the topic that was deleted after it.
 func TestAForkedTopicHoldsUpNoDeletion(t *testing.T) {
-	s, live := startUploaded(t, func(c *tiering.Config) { c.DeleteGrace = time.Nanosecond })
+	t.Parallel()
+	s, live := startUploaded(t)
 	testpg.Exec(t, s.database, `
 		WITH old AS (INSERT INTO deleted_topic VALUES (gen_random_uuid(), clock_timestamp() - interval '1 day')
 				RETURNING topic_id),
@@ -443,9 +428,7 @@ func TestAForkedTopicHoldsUpNoDeletion(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	if err := s.tier.SweepOnce(t.Context()); err != nil {
-		t.Fatal(err)
-	}
+	must(t, s.tier.SweepOnce(t.Context()))
 	if left := s.objects(); len(left) > 0 {
 		t.Errorf("%d objects are left", len(left))
 	}

@@ -133,6 +133,7 @@ func (w *world) goOnIn(f forked, dirs [3]*commitlog.Dir) *world {
 // the forks then has a random history of its own, in which its brokers load, compact, replace and
 // lose it. No key is lost there, and no deleted or aborted one comes back.
 func TestForksOfAnyCopy(t *testing.T) {
+	t.Parallel()
 	dirs := openDirs(t)
 	for seed := range *forkedHistories {
 		rnd := rand.New(rand.NewPCG(seed, 1))
@@ -170,6 +171,7 @@ func (m *replacing) LiveSegments(ctx context.Context, tp metadata.TopicPartition
 
 // TestAForkListsOneCopy: the leader replaces a copy of very many segments while they are listed.
 func TestAForkListsOneCopy(t *testing.T) {
+	t.Parallel()
 	m := &replacing{cloud: newCloud()}
 	add := func(offset int64, state metadata.SegmentState) metadata.RemoteSegment {
 		row := metadata.RemoteSegment{ID: uuid.New(), BaseOffset: offset, EndOffset: offset + 1, State: state,

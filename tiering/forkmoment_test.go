@@ -56,6 +56,7 @@ func (r *rig) moment(t *testing.T) *tiering.Moment {
 // TestWhereAMomentEndsAFork: markers of the moment or later end a fork of records that have the
 // time when they were sent, and do not end one of records that are much older than their markers.
 func TestWhereAMomentEndsAFork(t *testing.T) {
+	t.Parallel()
 	first := newRig(t, nil, 32<<20)
 	for i, c := range []struct {
 		name, batches string
@@ -90,6 +91,7 @@ func TestWhereAMomentEndsAFork(t *testing.T) {
 // chunk once, however many markers it has, and however often it is asked while uploads go on. It
 // reads again when a gap is filled, and gives up at its limit.
 func TestAMomentAmongManyMarkers(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, nil, 32<<20)
 	segment := strings.Repeat("-9 m9000 ", 100)
 	const limit = 3

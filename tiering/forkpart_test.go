@@ -52,6 +52,7 @@ func (r *rig) checkBytes(t *testing.T, reader *tiering.Reader, end int64) {
 // again. One broker serves all of them from one cache, and each gets its own records, whichever is
 // read first. No fork shows a record behind its cut.
 func TestAForkBetweenBatchesWritesNothing(t *testing.T) {
+	t.Parallel()
 	r := twoChunks(t)
 	all := r.local(t, 0, r.rows.end())
 	for end := int64(1); end < r.rows.end(); end++ {
@@ -79,6 +80,7 @@ func TestAForkBetweenBatchesWritesNothing(t *testing.T) {
 // TestTimesInAForkedChunk: the newest record of a chunk lies behind the cut. Look-ups by time find
 // only records of the fork, and so do those in a copy of it.
 func TestTimesInAForkedChunk(t *testing.T) {
+	t.Parallel()
 	fork := twoChunks(t).fork(t, insideChunk)
 	for _, r := range []*rig{fork, fork.copyOf(t, fork.rows.all())} {
 		for from, want := range []int64{0, 3, 3, 3, 4} {
@@ -100,6 +102,7 @@ func TestTimesInAForkedChunk(t *testing.T) {
 // TestDamageInAForkedChunk: a fork is read without the index of its object, and in spite of damage
 // behind its cut. Damage before the cut is noticed, also where no batch's checksum covers it.
 func TestDamageInAForkedChunk(t *testing.T) {
+	t.Parallel()
 	r := twoChunks(t)
 	fork := r.fork(t, insideChunk)
 	part := &fork.rows.all()[0]
@@ -135,6 +138,7 @@ func TestDamageInAForkedChunk(t *testing.T) {
 // that batch. So the marker is two segments behind the first records of the transaction. A copy of
 // only the first segment shows none of them.
 func TestAnAbortBehindTwoParts(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, nil, 32<<20)
 	r.append(t, 1, 1, 100)
 	for sequence := range int32(2) {
@@ -167,6 +171,7 @@ func TestAnAbortBehindTwoParts(t *testing.T) {
 // TestAForkBehindTheLastBatch: compaction has removed the last records of a segment, and a fork
 // ends among them. It shares all bytes, but not the leader epoch that began behind its cut.
 func TestAForkBehindTheLastBatch(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, nil, 32<<20)
 	r.append(t, 2, 1, 100)
 	r.seal(t)

@@ -56,9 +56,7 @@ func (s *stack) tell(story string) {
 			}
 			_, err = s.partition.Append(b.Add(time.Now().UnixMilli(), nil, make([]byte, 100)).Build(), -1, time.Now())
 		}
-		if err != nil {
-			s.t.Fatal(err)
-		}
+		must(s.t, err)
 	}
 
 	eventually(s.t, func() bool { return s.partition.Offsets().LastStable == s.partition.Offsets().End })
@@ -72,9 +70,7 @@ func (s *stack) spoilBatch(dir string, offset int64, bytes int) (path string, so
 	i := slices.IndexFunc(segments, func(g commitlog.SegmentInfo) bool { return g.EndOffset > offset })
 	path = filepath.Join(dir, s.partition.Log().Name(), fmt.Sprintf("%020d.log", segments[i].BaseOffset))
 	sound, err := os.ReadFile(path)
-	if err != nil {
-		s.t.Fatal(err)
-	}
+	must(s.t, err)
 
 	rotten := slices.Clone(sound)
 	b, rest, _ := record.Split(rotten)
@@ -84,9 +80,7 @@ func (s *stack) spoilBatch(dir string, offset int64, bytes int) (path string, so
 	for n := range bytes {
 		b[len(b)-1-n] ^= 0x55
 	}
-	if err := os.WriteFile(path, rotten, 0o644); err != nil {
-		s.t.Fatal(err)
-	}
+	must(s.t, os.WriteFile(path, rotten, 0o644))
 	return path, sound
 }
 
@@ -154,17 +148,13 @@ func (s *stack) fetchCommitted(reader *tiering.Reader, tp metadata.TopicPartitio
 	maxBytes int) (_ []int64, next int64) {
 	s.t.Helper()
 	slice, err := read(s.t, reader, tp, from, end, maxBytes)
-	if err != nil {
-		s.t.Fatal(err)
-	}
+	must(s.t, err)
 	data, next := wholeBatches(s.t, collect(s.t, &slice))
 	aborted, wait, err := reader.Aborted(tp, from, next, end)
 	for ; wait != nil; aborted, wait, err = reader.Aborted(tp, from, next, end) {
 		await(s.t, wait)
 	}
-	if err != nil {
-		s.t.Fatal(err)
-	}
+	must(s.t, err)
 
 	dropping := map[int64]bool{}
 	for b, rest, err := record.Split(data); err == nil; b, rest, err = record.Split(rest) {
@@ -189,6 +179,7 @@ func (s *stack) fetchCommitted(reader *tiering.Reader, tp metadata.TopicPartitio
 // Uploads pass them, and some are repaired. Whatever is lost for good then, consumers get no
 // aborted record, and all committed ones that the bucket has.
 func TestAbortsOutliveTheirGap(t *testing.T) {
+	t.Parallel()
 	// Offsets:    0 1 2   3 4 5    6 7  8  9 10   11 12 13 14
 	const story = "a c c+ | - b a! | - b! d d! - | a b a+ b+ |"
 	for name, c := range map[string]struct {
@@ -201,6 +192,7 @@ func TestAbortsOutliveTheirGap(t *testing.T) {
 		"both are back again": {[]int{0, 1}, []int64{0, 3, 3, 6, 6, 11, 11, 15}, []int64{1, 3, 6, 10, 11, 12}},
 	} {
 		t.Run(name, func(t *testing.T) {
+			t.Parallel()
 			s := startStack(t, keepLocal)
 			s.tell(story)
 			repair := s.giveUp(1, 2)
@@ -217,6 +209,7 @@ func TestAbortsOutliveTheirGap(t *testing.T) {
 // TestAGapIsFilledBehindALostMarker: the first file of a gap is removed, and the second one is
 // repaired. Its own abort must not end the search for the one whose marker is lost.
 func TestAGapIsFilledBehindALostMarker(t *testing.T) {
+	t.Parallel()
 	s := startStack(t, keepLocal)
 	s.tell("a - | a! | b b! | a a+ |")
 	repair := s.giveUp(1, 2)
@@ -232,6 +225,7 @@ func TestAGapIsFilledBehindALostMarker(t *testing.T) {
 // TestAFilledGapIsMerged: the merged segment lists a transaction twice. A fork that ends before the
 // marker still cuts off the entries behind its end.
 func TestAFilledGapIsMerged(t *testing.T) {
+	t.Parallel()
 	s := startStack(t, keepLocal, mergingAtOnce)
 	s.tell("a | - a! b b! | a a+ | - |")
 	repair := s.giveUp(1)
@@ -245,9 +239,7 @@ func TestAFilledGapIsMerged(t *testing.T) {
 	}
 
 	bundle, err := tiering.Decode(s.get(tiering.IdxKey(&s.live()[0])))
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	below, _ := commitlog.AppendAborted(nil, commitlog.AbortedBelow(bundle.TxnIndex, 2), 0, math.MaxInt64)
 	if len(below) != 1 || below[0].ProducerID != 'a' {
 		t.Errorf("the part below offset 2 lists %+v", below)
@@ -258,6 +250,7 @@ func TestAFilledGapIsMerged(t *testing.T) {
 // TestForksAroundAGapHideItsAborts: the gap has the markers of two earlier transactions, and the
 // beginning of a third one. A fork ends at each offset in turn, and none shows an aborted record.
 func TestForksAroundAGapHideItsAborts(t *testing.T) {
+	t.Parallel()
 	s := startStack(t, keepLocal)
 	// Offsets: 0 to 2, the gap 3 to 5, 6 to 12, 13 and 14.
 	s.tell("a c - | a! c+ b | = a b b! a+ - | d d! |")
@@ -306,9 +299,7 @@ func (s *stack) recoverWithout(offset int64, bytes int) recovered {
 	root := s.t.TempDir()
 	must := func(err error) {
 		s.t.Helper()
-		if err != nil {
-			s.t.Fatal(err)
-		}
+		must(s.t, err)
 	}
 	open := func() (*commitlog.Dir, *commitlog.Log) {
 		dir, err := commitlog.OpenDir(root, commitlog.DirOptions{NodeID: 1})
@@ -348,6 +339,7 @@ func (s *stack) recoverWithout(offset int64, bytes int) recovered {
 // opened. Uploads go on up to the first segment whose transaction index may depend on that batch.
 // Later a replica with a sound log leads, and consumers get exactly the committed records.
 func TestUploadsPassWhatRecoveryCouldNotRead(t *testing.T) {
+	t.Parallel()
 	for name, c := range map[string]struct {
 		story     string
 		lost      int64
@@ -366,6 +358,7 @@ func TestUploadsPassWhatRecoveryCouldNotRead(t *testing.T) {
 		"it may end one in the gap": {"- | a a+ - | - | a a! |", 2, 4, 5, []int64{0, 1, 3, 4}},
 	} {
 		t.Run(name, func(t *testing.T) {
+			t.Parallel()
 			s := startStack(t, keepLocal)
 			s.tell(c.story)
 			err := s.tier.UploadOnce(t.Context(), s.recoverWithout(c.lost, c.bytes))
@@ -377,16 +370,12 @@ func TestUploadsPassWhatRecoveryCouldNotRead(t *testing.T) {
 			}
 
 			bundle, err := tiering.Decode(s.get(tiering.IdxKey(&last)))
-			if err != nil {
-				t.Fatal(err)
-			}
+			must(t, err)
 			if want := c.bytes > 1 && len(rows) > 1; bundle.MayLackOpen() != want {
 				t.Errorf("the last bundle says that it may lack an open transaction: %t", !want)
 			}
 
-			if err := s.tier.UploadOnce(t.Context(), s.partition); err != nil {
-				t.Fatal(err)
-			}
+			must(t, s.tier.UploadOnce(t.Context(), s.partition))
 			s.wantCommitted(c.committed...)
 		})
 	}
@@ -396,6 +385,7 @@ func TestUploadsPassWhatRecoveryCouldNotRead(t *testing.T) {
 // abort marker rots later, and uploads pass both. The marker's segment is repaired, but its index
 // lacks the transaction, and so it stays out of the bucket.
 func TestARepairBringsADoubtToLight(t *testing.T) {
+	t.Parallel()
 	s := startStack(t, keepLocal)
 	s.tell("- | a - | - | a! - | - |")
 	p := s.recoverWithout(1, 4)
@@ -411,9 +401,7 @@ func TestARepairBringsADoubtToLight(t *testing.T) {
 	}
 	upload()
 
-	if err := os.WriteFile(path, sound, 0o644); err != nil {
-		t.Fatal(err)
-	}
+	must(t, os.WriteFile(path, sound, 0o644))
 	upload()
 	if damaged := p.log.Damaged(); len(damaged) != 1 {
 		t.Errorf("damaged: %+v, want only what recovery has met", damaged)

@@ -13,13 +13,6 @@ func tellingTo(said *log) func(*tiering.Config) {
 	return func(c *tiering.Config) { c.Logger = slog.New(slog.NewTextHandler(said, nil)) }
 }
 
-// passes waits until the loop that trims has gone round so often. It tells nothing of other loops.
-func (s *stack) passes(n int32) {
-	s.t.Helper()
-	from := s.looks.Load()
-	eventually(s.t, func() bool { return s.looks.Load() >= from+n })
-}
-
 // loseSegments has a log without its first n segments, as when their files were removed by hand
 // while the broker was down.
 func (s *stack) loseSegments(n int64) {
@@ -35,24 +28,18 @@ func (s *stack) loseSegments(n int64) {
 // TestFirstSegmentsAreRemovedByHand: nothing can bring them back, so the log begins at the first
 // offset that is left, for this broker and the next leader, and says so once.
 func TestFirstSegmentsAreRemovedByHand(t *testing.T) {
+	t.Parallel()
 	var said log
 	s := startStack(t, map[string]string{"remote.storage.enable": "false", "retention.ms": "-1"}, tellingTo(&said))
-	for range 3 {
-		s.produce(1000)
-	}
+	s.produceSegments(3)
 	s.loseSegments(2)
-	s.background(s.tier.Run)
-	eventually(t, func() bool { return s.partition.Offsets().LogStart == 20 })
+	s.runUntil(func() bool { return s.partition.Offsets().LogStart == 20 })
 	im, err := s.store.Snapshot(t.Context())
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	if p := im.Partition(s.partition.Key()); p.LogStartOffset != 20 {
 		t.Errorf("the log start is %d in Postgres", p.LogStartOffset)
 	}
 
-	// The image may bring the new log start before the tier has the answer of Postgres.
-	eventually(t, func() bool { return said.count("the first records of a log are gone") > 0 })
 	s.passes(5)
 	if n := said.count("the first records of a log are gone"); n != 1 ||
 		said.count("topic=events partition=0 first_offset=0 end_offset=20") != 1 {
@@ -64,19 +51,16 @@ func TestFirstSegmentsAreRemovedByHand(t *testing.T) {
 // uploaded and trimmed since. While the brokers refuse that database, a better one may come; then
 // the log begins with what is left.
 func TestDatabaseForgetsTheFirstSegments(t *testing.T) {
+	t.Parallel()
 	s := startStack(t, map[string]string{"retention.ms": "-1", "local.retention.ms": "1"})
-	for range 3 {
-		s.produce(1000)
-	}
-	s.background(s.tier.Run)
-	eventually(t, func() bool { return s.partition.Offsets().LocalStart == 30 })
+	s.produceSegments(3)
+	s.runUntil(func() bool { return s.partition.Offsets().LocalStart == 30 })
 	s.passes(5)
 	if start := s.partition.Offsets().LogStart; start != 0 {
 		t.Fatalf("the log start is %d, and the bucket has everything", start)
 	}
 
 	s.refused.Store(true)
-	s.passes(2)
 	testpg.Exec(t, s.database, `DELETE FROM remote_segment WHERE end_offset <= 20`)
 	s.raiseEpochs()
 	s.passes(10)
@@ -84,7 +68,7 @@ func TestDatabaseForgetsTheFirstSegments(t *testing.T) {
 		t.Fatalf("the log start is %d by a database that is refused", start)
 	}
 	s.refused.Store(false)
-	eventually(t, func() bool { return s.partition.Offsets().LogStart == 20 })
+	s.runUntil(func() bool { return s.partition.Offsets().LogStart == 20 })
 	if rows := s.live(); len(rows) != 1 {
 		t.Errorf("live segments: %v", rows)
 	}
@@ -93,19 +77,17 @@ func TestDatabaseForgetsTheFirstSegments(t *testing.T) {
 // TestAnotherReplicaMayHaveTheFirstRecords: the leader's files were removed by hand, and another
 // replica that is in sync does not answer. What it has is not deleted for that.
 func TestAnotherReplicaMayHaveTheFirstRecords(t *testing.T) {
+	t.Parallel()
 	var said log
 	s := startStack(t, map[string]string{"remote.storage.enable": "false", "retention.ms": "-1"}, tellingTo(&said))
-	for range 3 {
-		s.produce(1000)
-	}
+	s.produceSegments(3)
 	testpg.Exec(t, s.database,
 		`UPDATE partition SET partition_epoch = partition_epoch + 1, replicas = '{1,2}', isr = '{1,2}',
 			dirs = dirs || gen_random_uuid();
 		WITH next AS (UPDATE meta_version SET v = v + 1 RETURNING v) SELECT pg_notify('varve_meta', v::text) FROM next`)
 	eventually(t, s.partition.OthersCount)
 	s.loseSegments(2)
-	s.background(s.tier.Run)
-	eventually(t, func() bool { return said.count("the leader's log lacks records") == 1 })
+	s.runUntil(func() bool { return said.count("the leader's log lacks records") == 1 })
 	s.passes(5)
 	if start := s.partition.Offsets().LogStart; start != 0 || said.count("the leader's log lacks records") != 1 {
 		t.Errorf("the log start is %d; said:\n%s", start, said.String())
@@ -115,14 +97,13 @@ func TestAnotherReplicaMayHaveTheFirstRecords(t *testing.T) {
 // TestReadCommittedBeforeAGap: the records between the bucket and the log are lost for good.
 // Whoever reads what is before them learns which transactions were aborted there, and goes on.
 func TestReadCommittedBeforeAGap(t *testing.T) {
+	t.Parallel()
 	s := startStack(t, keepLocal)
 	s.transact(7, 0)
 	s.abort(7)
 	s.seal()
 	s.produce(1000)
-	stop := s.background(s.tier.Run)
-	eventually(t, func() bool { return len(s.live()) == 2 })
-	stop()
+	s.awaitLive(2)
 	lost := s.live()[1]
 	s.append(1000)
 	if _, _, err := s.partition.Trim(lost.EndOffset); err != nil {
@@ -132,22 +113,18 @@ func TestReadCommittedBeforeAGap(t *testing.T) {
 
 	// The new epoch empties the catalog. If that came late, Aborted would get the error that the
 	// reader remembers from a look-up of the gap.
-	epoch := s.partition.LeaderEpoch()
 	s.raiseEpochs()
-	eventually(t, func() bool { return s.partition.LeaderEpoch() > epoch })
-	s.background(s.tier.Run)
+	s.runConcurrently()
 
 	reader := tiering.NewReader(s.tier, tiering.ReaderConfig{Bucket: s.bucket})
 	defer reader.Close()
-	eventually(t, func() bool { // readers pass over the gap
+	s.runUntil(func() bool { // readers pass over the gap
 		got, wait, err := reader.Read(s.partition.Key(), lost.BaseOffset, lost.EndOffset, 1, true)
 		return got.Bytes == 0 && wait == nil && err == nil
 	})
 	for {
 		txns, wait, err := reader.Aborted(s.partition.Key(), 0, lost.BaseOffset, s.partition.Log().FirstSegment())
-		if err != nil {
-			t.Fatal(err)
-		}
+		must(t, err)
 		if wait == nil {
 			if len(txns) != 1 || txns[0].ProducerID != 7 {
 				t.Errorf("aborted: %+v, want the transaction of producer 7", txns)

@@ -2,13 +2,11 @@ package tiering_test
 
 import (
 	"bytes"
-	"context"
 	"encoding/binary"
 	"errors"
 	"hash/crc32"
 	"io"
 	"reflect"
-	"sync/atomic"
 	"testing"
 	"time"
 
@@ -36,9 +34,7 @@ func (s *stack) transact(producer int64, sequence int32) {
 func (s *stack) abort(producer int64) {
 	s.t.Helper()
 	_, err := s.partition.AppendMarker(producer, 0, false, record.Marker{}, commitlog.MarkerOrder{}, time.Now())
-	if err != nil {
-		s.t.Fatal(err)
-	}
+	must(s.t, err)
 	s.append(1000)
 }
 
@@ -49,14 +45,10 @@ func (s *stack) get(key string) []byte {
 	if errors.Is(err, tiering.ErrNotFound) {
 		return nil
 	}
-	if err != nil {
-		s.t.Fatal(err)
-	}
+	must(s.t, err)
 	defer body.Close()
 	data, err := io.ReadAll(body)
-	if err != nil {
-		s.t.Fatal(err)
-	}
+	must(s.t, err)
 	return data
 }
 
@@ -69,9 +61,7 @@ func (s *stack) spoil(key string, f func([]byte) []byte) {
 		err = s.bucket.Bucket.Put(s.t.Context(), key, bytes.NewReader(spoilt), tiering.PutOptions{
 			Size: int64(len(spoilt)), CRC32C: crc32.Checksum(spoilt, castagnoli)})
 	}
-	if err != nil {
-		s.t.Fatal(err)
-	}
+	must(s.t, err)
 }
 
 func gone([]byte) []byte { return nil }
@@ -87,9 +77,7 @@ func cut(b []byte) []byte { return b[:len(b)-1] }
 func (s *stack) report(row metadata.RemoteSegment) (refused string) {
 	s.t.Helper()
 	refused, err := s.store.ReportDamage(s.t.Context(), row.ID, "a test says so")
-	if err != nil {
-		s.t.Fatal(err)
-	}
+	must(s.t, err)
 	return refused
 }
 
@@ -106,10 +94,16 @@ func startUploaded(t *testing.T, adjust ...func(*tiering.Config)) (s *stack, liv
 	s.abort(8)
 	s.seal()
 	s.produce(1000)
-	stop := s.background(s.tier.Run)
-	eventually(t, func() bool { return len(s.live()) == 3 })
-	stop()
+	s.awaitLive(3)
 	return s, s.live()
+}
+
+// contents returns both objects of a segment.
+func (s *stack) contents(row metadata.RemoteSegment) (log []byte, index *tiering.Bundle) {
+	s.t.Helper()
+	index, err := tiering.Decode(s.get(tiering.IdxKey(&row)))
+	must(s.t, err)
+	return s.object(row), index
 }
 
 // awaitHealed waits until another segment has taken the place of old, and checks that it has all
@@ -117,7 +111,7 @@ func startUploaded(t *testing.T, adjust ...func(*tiering.Config)) (s *stack, liv
 func (s *stack) awaitHealed(old metadata.RemoteSegment, log []byte,
 	index *tiering.Bundle) (healed metadata.RemoteSegment) {
 	s.t.Helper()
-	eventually(s.t, func() bool {
+	s.runUntil(func() bool {
 		for _, row := range s.live() {
 			if row.BaseOffset == old.BaseOffset && row.ID != old.ID {
 				healed = row
@@ -132,9 +126,7 @@ func (s *stack) awaitHealed(old metadata.RemoteSegment, log []byte,
 		s.t.Errorf("%v; %d bytes that were %d", err, len(got), len(log))
 	}
 	got, err := tiering.Decode(s.get(tiering.IdxKey(&healed)))
-	if err != nil {
-		s.t.Fatal(err)
-	}
+	must(s.t, err)
 	got.Segment = metadata.RemoteSegment{}
 	index.Segment = metadata.RemoteSegment{}
 	if !reflect.DeepEqual(got, index) {
@@ -149,6 +141,7 @@ func (s *stack) awaitHealed(old metadata.RemoteSegment, log []byte,
 // TestDamageInTheBucketIsHealed: whatever is damaged or missing of a live segment, another one with
 // the same bytes and the same index takes its place, and the old objects go.
 func TestDamageInTheBucketIsHealed(t *testing.T) {
+	t.Parallel()
 	sound := func(b []byte) []byte { return b }
 	for name, c := range map[string]struct {
 		log, idx func([]byte) []byte
@@ -164,6 +157,7 @@ func TestDamageInTheBucketIsHealed(t *testing.T) {
 		"the index is gone, and no replica is left": {sound, gone, true},
 	} {
 		t.Run(name, func(t *testing.T) {
+			t.Parallel()
 			s, live := startUploaded(t)
 			old := live[1]
 			log := s.get(tiering.LogKey(&old))
@@ -180,9 +174,8 @@ func TestDamageInTheBucketIsHealed(t *testing.T) {
 				}
 			}
 			s.report(old)
-			s.background(s.tier.Run)
 			s.awaitHealed(old, log, index)
-			eventually(t, func() bool {
+			s.runUntil(func() bool {
 				return len(s.objects()) == 2*len(live) && s.counted("varve_tier_healed_segments_total") == 1
 			})
 		})
@@ -192,10 +185,10 @@ func TestDamageInTheBucketIsHealed(t *testing.T) {
 // TestASoundSegmentStays: a bit may have flipped on the way to a reader. The leader finds nothing
 // wrong, and the report ends.
 func TestASoundSegmentStays(t *testing.T) {
+	t.Parallel()
 	s, live := startUploaded(t)
 	s.report(live[1])
-	s.background(s.tier.Run)
-	eventually(t, func() bool {
+	s.runUntil(func() bool {
 		damaged, err := s.store.DamagedSegments(t.Context(), metadata.RemoteSegment{}, 10)
 		return err == nil && len(damaged) == 0
 	})
@@ -207,14 +200,14 @@ func TestASoundSegmentStays(t *testing.T) {
 // TestWhatNobodyHasIsNotHealed: the records are on no disk any more. Who reports that learns so,
 // and the segment stays, for its object may come back.
 func TestWhatNobodyHasIsNotHealed(t *testing.T) {
+	t.Parallel()
 	s, live := startUploaded(t)
 	if _, _, err := s.partition.Trim(live[2].EndOffset); err != nil {
 		t.Fatal(err)
 	}
 	s.spoil(tiering.LogKey(&live[1]), gone)
 	s.report(live[1])
-	s.background(s.tier.Run)
-	eventually(t, func() bool { return s.report(live[1]) != "" })
+	s.runUntil(func() bool { return s.report(live[1]) != "" })
 	if now := s.live(); !reflect.DeepEqual(now, live) {
 		t.Errorf("live: %+v", now)
 	}
@@ -223,6 +216,7 @@ func TestWhatNobodyHasIsNotHealed(t *testing.T) {
 // TestOtherRecordsHealNothing: the log has as many bytes at these offsets as the bucket had, but
 // other ones. They do not take the place of what is lost.
 func TestOtherRecordsHealNothing(t *testing.T) {
+	t.Parallel()
 	s := startStack(t, keepLocal)
 	s.produce(1000)
 	other := bytes.Clone(s.read(0, 10))
@@ -232,8 +226,7 @@ func TestOtherRecordsHealNothing(t *testing.T) {
 	lost := s.live()[0]
 	s.spoil(tiering.LogKey(&lost), gone)
 	s.report(lost)
-	s.background(s.tier.Run)
-	eventually(t, func() bool { return s.report(lost) != "" || s.live()[0].ID != lost.ID })
+	s.runUntil(func() bool { return s.report(lost) != "" || s.live()[0].ID != lost.ID })
 	if now := s.live(); len(now) != 1 || now[0].ID != lost.ID {
 		t.Errorf("live: %+v", now)
 	}
@@ -242,15 +235,12 @@ func TestOtherRecordsHealNothing(t *testing.T) {
 // TestReadersReportDamage: a consumer reads a segment whose index is gone. The next one finds an
 // index, although nobody has run varve tier verify.
 func TestReadersReportDamage(t *testing.T) {
+	t.Parallel()
 	s, live := startUploaded(t)
 	if _, _, err := s.partition.Trim(live[2].EndOffset); err != nil {
 		t.Fatal(err)
 	}
-	log := s.get(tiering.LogKey(&live[2]))
-	index, err := tiering.Decode(s.get(tiering.IdxKey(&live[2])))
-	if err != nil {
-		t.Fatal(err)
-	}
+	log, index := s.contents(live[2])
 	s.spoil(tiering.IdxKey(&live[2]), gone)
 
 	reader := tiering.NewReader(s.tier, tiering.ReaderConfig{Bucket: s.bucket})
@@ -259,193 +249,121 @@ func TestReadersReportDamage(t *testing.T) {
 	if !bytes.Equal(got, log) {
 		t.Errorf("read %d bytes of %d", len(got), len(log))
 	}
-	s.background(s.tier.Run)
+	s.runConcurrently()
 	s.awaitHealed(live[2], log, index)
 }
 
 // TestANewLeaderHeals: the leader changes while the records are on their way to the bucket. What
 // the old one uploads does not count, and the next one does it again.
 func TestANewLeaderHeals(t *testing.T) {
+	t.Parallel()
 	s, live := startUploaded(t)
-	log := s.get(tiering.LogKey(&live[1]))
-	index, err := tiering.Decode(s.get(tiering.IdxKey(&live[1])))
-	if err != nil {
-		t.Fatal(err)
-	}
+	log, index := s.contents(live[1])
 	s.spoil(tiering.LogKey(&live[1]), flipped)
-	store := &hanging{Bucket: s.bucket.Bucket}
-	s.bucket.Bucket = store
-	goOn := store.hang()
+	goOn := s.hang()
 	s.report(live[1])
-	s.background(s.tier.Run)
-	eventually(t, func() bool { return store.puts.Load() > 0 })
+	s.runUntil(func() bool { return s.slow.puts.Load() > 0 })
 
 	epoch := s.partition.LeaderEpoch()
 	s.raiseEpochs()
-	eventually(t, func() bool { return s.partition.LeaderEpoch() > epoch && s.partition.Leading() })
 	goOn()
 	if healed := s.awaitHealed(live[1], log, index); healed.LeaderEpoch <= epoch {
 		t.Errorf("healed in leader epoch %d, which ended with %d", healed.LeaderEpoch, epoch)
 	}
 }
 
-// unsweptLedger names nothing to delete until sweeps is set.
-type unsweptLedger struct {
-	tiering.Ledger
-	sweeps atomic.Bool
-}
-
-func (l *unsweptLedger) SegmentsToDelete(ctx context.Context, grace, intentGrace time.Duration,
-	limit int) ([]metadata.RemoteSegment, bool, error) {
-	if !l.sweeps.Load() {
-		return nil, false, nil
-	}
-	return l.Ledger.SegmentsToDelete(ctx, grace, intentGrace, limit)
-}
-
 // TestHealingIsInterrupted: whatever step fails, or ends without an answer, the segment is healed
 // in the end, and no object stays that belongs to nobody.
 func TestHealingIsInterrupted(t *testing.T) {
+	t.Parallel()
 	steps := []string{"intent", "put log", "put idx", "stat log", "stat idx", "replace"}
 	for i, step := range steps {
 		for _, after := range []bool{false, true} {
 			t.Run(step+map[bool]string{false: " fails", true: " ends without an answer"}[after], func(t *testing.T) {
-				// Only the second process sweeps. If the first one ended with a claim on the old
-				// objects, they would stay for five minutes.
-				ledger := &unsweptLedger{}
-				s, live := startUploaded(t, func(c *tiering.Config) {
-					ledger.Ledger = c.Ledger
-					c.Ledger = ledger
-				})
-				log := s.get(tiering.LogKey(&live[1]))
-				index, err := tiering.Decode(s.get(tiering.IdxKey(&live[1])))
-				if err != nil {
-					t.Fatal(err)
-				}
+				t.Parallel()
+				s, live := startUploaded(t)
+				log, index := s.contents(live[1])
 				s.spoil(tiering.LogKey(&live[1]), gone)
 
 				s.report(live[1])
 				s.bucket.breakCall(i, after)
-				stop := s.background(s.tier.Run)
-				eventually(t, func() bool { return len(s.bucket.calls()) > i })
-				stop() // the process ends here
+				s.run("repair-remote")
 				if calls := s.bucket.calls(); calls[i] != step {
 					t.Fatalf("%v, want %s as number %d", calls, step, i)
 				}
 
-				ledger.sweeps.Store(true)
-				s.background(s.tier.Run)
+				s.expireIntents()
 				s.awaitHealed(live[1], log, index)
-				eventually(t, func() bool { return len(s.objects()) == 2*len(live) })
+				s.runUntil(func() bool { return len(s.objects()) == 2*len(live) })
 			})
 		}
 	}
 }
 
-// awaitLastCopy waits until trimming knows of the damage. That healing has begun does not show it,
-// because another loop asks Postgres for the sake of trimming.
-func (s *stack) awaitLastCopy() {
-	s.t.Helper()
-	eventually(s.t, func() bool { return s.tier.KeepsLastCopy(s.partition.Key()) })
-}
-
 // TestTheLastCopyStays: the disk has the only sound copy of a damaged segment. Local retention
 // takes it when the bucket has it again, and not before.
 func TestTheLastCopyStays(t *testing.T) {
+	t.Parallel()
 	s, live := startUploaded(t)
 	s.spoil(tiering.LogKey(&live[1]), gone)
-	store := &hanging{Bucket: s.bucket.Bucket}
-	s.bucket.Bucket = store
-	goOn := store.hang()
+	goOn := s.hang()
 	s.report(live[1])
-	s.background(s.tier.Run)
-	eventually(t, func() bool { return store.puts.Load() > 0 })
+	s.runUntil(func() bool { return s.slow.puts.Load() > 0 })
 
-	s.awaitLastCopy()
 	s.set("local.retention.ms", "1")
-	eventually(t, func() bool { return s.partition.Offsets().LocalStart == live[1].BaseOffset })
-	looks := s.looks.Load()
-	eventually(t, func() bool { return s.looks.Load() > looks+3 }) // trimming goes on
-	if start := s.partition.Offsets().LocalStart; start != live[1].BaseOffset {
-		t.Errorf("the local log begins at %d, and nobody has the records from %d on", start, live[1].BaseOffset)
-	}
-
-	goOn()
-	eventually(t, func() bool { return s.partition.Offsets().LocalStart == live[2].EndOffset })
-}
-
-// countingLedger counts how often it is asked for damaged segments.
-type countingLedger struct {
-	tiering.Ledger
-	asked atomic.Int32
-}
-
-func (l *countingLedger) DamagedSegments(ctx context.Context, after metadata.RemoteSegment,
-	limit int) ([]metadata.RemoteSegment, error) {
-	l.asked.Add(1)
-	return l.Ledger.DamagedSegments(ctx, after, limit)
-}
-
-// TestTheLastCopyStaysWhileAnotherHeals: a segment turns out to be damaged while another one is on
-// its way to the bucket, which may take hours. Its local copy stays all the same.
-func TestTheLastCopyStaysWhileAnotherHeals(t *testing.T) {
-	ledger := &countingLedger{}
-	s, live := startUploaded(t, func(c *tiering.Config) {
-		ledger.Ledger = c.Ledger
-		c.Ledger = ledger
-	})
-	s.spoil(tiering.LogKey(&live[2]), gone)
-	store := &hanging{Bucket: s.bucket.Bucket}
-	s.bucket.Bucket = store
-	goOn := store.hang()
-	s.report(live[2])
-	s.background(s.tier.Run)
-	eventually(t, func() bool { return store.puts.Load() > 0 })
-
-	s.spoil(tiering.LogKey(&live[1]), gone)
-	s.report(live[1])
-	asked := ledger.asked.Load()
-	eventually(t, func() bool { return ledger.asked.Load() > asked+2 }) // the second of these knows of it
-	s.set("local.retention.ms", "1")
-	eventually(t, func() bool { return s.partition.Offsets().LocalStart >= live[1].BaseOffset })
+	s.runUntil(func() bool { return s.partition.Offsets().LocalStart == live[1].BaseOffset })
 	s.passes(3)
 	if start := s.partition.Offsets().LocalStart; start != live[1].BaseOffset {
 		t.Errorf("the local log begins at %d, and nobody has the records from %d on", start, live[1].BaseOffset)
 	}
 
 	goOn()
-	eventually(t, func() bool { return s.partition.Offsets().LocalStart == live[2].EndOffset })
+	s.runUntil(func() bool { return s.partition.Offsets().LocalStart == live[2].EndOffset })
+}
+
+// TestTheLastCopyStaysWhileAnotherHeals: a segment turns out to be damaged while another one is on
+// its way to the bucket, which may take hours. Its local copy stays all the same.
+func TestTheLastCopyStaysWhileAnotherHeals(t *testing.T) {
+	t.Parallel()
+	s, live := startUploaded(t)
+	s.spoil(tiering.LogKey(&live[2]), gone)
+	goOn := s.hang()
+	s.report(live[2])
+	s.runUntil(func() bool { return s.slow.puts.Load() > 0 })
+
+	s.spoil(tiering.LogKey(&live[1]), gone)
+	s.report(live[1])
+	s.run("damage-check")
+	s.set("local.retention.ms", "1")
+	s.runUntil(func() bool { return s.partition.Offsets().LocalStart >= live[1].BaseOffset })
+	s.passes(3)
+	if start := s.partition.Offsets().LocalStart; start != live[1].BaseOffset {
+		t.Errorf("the local log begins at %d, and nobody has the records from %d on", start, live[1].BaseOffset)
+	}
+
+	goOn()
+	s.runUntil(func() bool { return s.partition.Offsets().LocalStart == live[2].EndOffset })
 }
 
 // TestDamageWhereTheLogBegins: DeleteRecords has moved the log start into a damaged segment. The
 // disk has all of it still, and it stays there until the bucket has it again.
 func TestDamageWhereTheLogBegins(t *testing.T) {
+	t.Parallel()
 	s, live := startUploaded(t)
 	old := live[1]
-	log := s.get(tiering.LogKey(&old))
-	index, err := tiering.Decode(s.get(tiering.IdxKey(&old)))
-	if err != nil {
-		t.Fatal(err)
-	}
+	log, index := s.contents(old)
 	start := old.BaseOffset + 1
 	epoch := s.partition.LeaderEpoch()
 	if _, err := s.store.RaiseLogStart(t.Context(), s.partition.Key(), 1, epoch, start); err != nil {
 		t.Fatal(err)
 	}
-	if err := s.partition.SetLogStart(start); err != nil {
-		t.Fatal(err)
-	}
+	must(t, s.partition.SetLogStart(start))
 
 	s.spoil(tiering.LogKey(&old), gone)
-	store := &hanging{Bucket: s.bucket.Bucket}
-	s.bucket.Bucket = store
-	goOn := store.hang()
+	goOn := s.hang()
 	s.report(old)
-	s.background(s.tier.Run)
-	eventually(t, func() bool { return store.puts.Load() > 0 || s.report(old) != "" })
-	s.awaitLastCopy()
+	s.runUntil(func() bool { return s.slow.puts.Load() > 0 || s.report(old) != "" })
 	s.set("local.retention.ms", "1")
-	eventually(t, func() bool { return s.partition.Config().LocalRetentionMs == 1 })
 	s.passes(5)
 	if first := s.partition.Log().FirstSegment(); first != old.BaseOffset {
 		t.Errorf("the disk has records from %d on, and nobody has those from %d on", first, old.BaseOffset)
@@ -456,6 +374,7 @@ func TestDamageWhereTheLogBegins(t *testing.T) {
 
 // TestLogsThatAreCutElsewhere: the segments of the leader's log are not those in the bucket.
 func TestLogsThatAreCutElsewhere(t *testing.T) {
+	t.Parallel()
 	s := startStack(t, keepLocal)
 	for i := range 4 {
 		s.append(1000 + i)
@@ -471,8 +390,7 @@ func TestLogsThatAreCutElsewhere(t *testing.T) {
 	old := s.live()[1]
 	s.spoil(tiering.LogKey(&old), gone)
 	s.report(old)
-	s.background(s.tier.Run)
-	eventually(t, func() bool { return s.live()[1].ID != old.ID })
+	s.runUntil(func() bool { return s.live()[1].ID != old.ID })
 	if healed := s.live()[1]; !bytes.Equal(s.object(healed), log) {
 		t.Errorf("%+v has other records than %+v", healed, old)
 	}
@@ -480,6 +398,7 @@ func TestLogsThatAreCutElsewhere(t *testing.T) {
 
 // TestWhatIsDamage: only what the store has lost or changed is, not that it does not answer.
 func TestWhatIsDamage(t *testing.T) {
+	t.Parallel()
 	s, live := startUploaded(t)
 	row := live[0]
 	for name, c := range map[string]struct {

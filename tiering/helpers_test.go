@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"varve/commitlog/record"
-	"varve/metadata"
 )
 
 // testBatch is a batch of count records from offset on, one ms apart from timestamp on, of about
@@ -32,21 +31,11 @@ func (r *Reader) KeepWanted(d time.Duration) { r.chunks.wantedFor = d }
 // Crowded reports whether an upload waits for others to end.
 func (m *Manager) Crowded() bool { return m.leaderSlots.Saturated() }
 
-// KeepsLastCopy reports whether trimming knows that the bucket has a damaged segment of tp.
-func (m *Manager) KeepsLastCopy(tp metadata.TopicPartition) bool {
-	known := m.lastCopies.Load()
-	if known == nil {
-		return false
-	}
-	_, found := (*known)[tp]
-	return found
-}
-
 // SweepOnce deletes what can be deleted now.
 func (m *Manager) SweepOnce(ctx context.Context) error { return m.sweep(ctx) }
 
 // MergeOnce merges what can be merged now, while Run does not.
-func (m *Manager) MergeOnce(ctx context.Context) { m.mergePass(ctx) }
+func (m *Manager) MergeOnce(ctx context.Context) { _ = m.mergePass(ctx) }
 
 // UploadOnce uploads what p has sealed, while Run does not.
 func (m *Manager) UploadOnce(ctx context.Context, p partition) error { return m.uploadSealed(ctx, p) }

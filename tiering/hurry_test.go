@@ -13,15 +13,14 @@ import (
 // TestANewLeaderThatLagsPromisesNothing: somebody wants all records in the bucket while a new
 // leader does not know yet which were acknowledged. It answers when it does.
 func TestANewLeaderThatLagsPromisesNothing(t *testing.T) {
+	t.Parallel()
 	s := startStack(t, keepLocal)
 	epoch, err := s.store.Register(t.Context(), metadata.Registration{ID: 2, Incarnation: uuid.New(),
 		Host: "localhost", Port: 9093, Dirs: []metadata.DirID{uuid.New()}})
 	if err == nil {
 		_, err = s.store.Heartbeat(t.Context(), 2, epoch, int64(epoch), time.Hour)
 	}
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	elect := func(change string) {
 		t.Helper()
 		was := s.partition.LeaderEpoch()
@@ -40,9 +39,7 @@ func TestANewLeaderThatLagsPromisesNothing(t *testing.T) {
 	}
 
 	tp := s.partition.Key()
-	if err := s.store.WantUploads(t.Context(), tp.TopicID, []int32{tp.Partition}); err != nil {
-		t.Fatal(err)
-	}
+	must(t, s.store.WantUploads(t.Context(), tp.TopicID, []int32{tp.Partition}))
 	s.tier.HurryOnce(t.Context())
 	if promised, err := s.store.PromisedUploads(t.Context(), tp.TopicID); err != nil || len(promised) > 0 {
 		t.Errorf("promised too early: %+v, %v", promised, err)
@@ -60,6 +57,7 @@ func TestANewLeaderThatLagsPromisesNothing(t *testing.T) {
 // TestAWantedCopyDoesNotPause: compaction was faster than the upload, so the copy has to be
 // replaced. The leader has just done that, and would pause for years. But a fork waits.
 func TestAWantedCopyDoesNotPause(t *testing.T) {
+	t.Parallel()
 	l := startLedger(t, map[string]string{"varve.upload.max.age.ms": "9000000000000000"})
 	tp := l.partition.Key()
 	overwrite := func() {
@@ -72,14 +70,9 @@ func TestAWantedCopyDoesNotPause(t *testing.T) {
 	isCopied := func() bool { return l.copied("compacted") == l.partition.Log().End() }
 
 	overwrite()
-	stop := l.background(l.tier.Run)
-	eventually(t, isCopied)
-	stop()
+	l.runUntil(isCopied)
 
 	overwrite()
-	if err := l.store.WantUploads(t.Context(), tp.TopicID, []int32{tp.Partition}); err != nil {
-		t.Fatal(err)
-	}
-	l.background(l.tier.Run)
-	eventually(t, isCopied)
+	must(t, l.store.WantUploads(t.Context(), tp.TopicID, []int32{tp.Partition}))
+	l.runUntil(isCopied)
 }

@@ -12,8 +12,8 @@ import (
 // expire. The ledger says so. Removals of the same day share an entry, also after hours without
 // one, and the next day has its own.
 func TestRetentionOnDisksAloneIsInTheLedger(t *testing.T) {
+	t.Parallel()
 	s := startStack(t, map[string]string{"remote.storage.enable": "false", "retention.ms": "1"})
-	s.background(s.tier.Run)
 
 	for i, want := range []struct {
 		entries int
@@ -21,7 +21,7 @@ func TestRetentionOnDisksAloneIsInTheLedger(t *testing.T) {
 	}{{1, 0}, {1, 0}, {2, 20}} {
 		end := int64(10 * (i + 1))
 		s.append(1000)
-		eventually(t, func() bool { return s.partition.Offsets().LogStart == end })
+		s.runUntil(func() bool { return s.partition.Offsets().LogStart == end })
 
 		ledger, err := s.store.LedgerOf(t.Context(), "events")
 		if err != nil || len(ledger) != want.entries {

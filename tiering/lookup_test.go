@@ -8,14 +8,14 @@ import (
 
 	"varve/commitlog"
 	"varve/commitlog/record"
+	"varve/internal/test/testenv"
 )
 
 // TestTimestamps: for any timestamp the bucket answers what the local log answers about the same
 // records: in order, out of order, several in one batch, compressed, stamped by the broker.
 func TestTimestamps(t *testing.T) {
-	seed := rand.Uint64()
-	t.Logf("seed %d", seed)
-	rnd := rand.New(rand.NewPCG(seed, 0))
+	t.Parallel()
+	rnd := rand.New(rand.NewPCG(testenv.Seed(t), 0))
 	r := newRig(t, nil, 16<<20)
 	for segment := range 4 {
 		for i := range 25 {
@@ -40,9 +40,7 @@ func TestTimestamps(t *testing.T) {
 	for range 300 {
 		ts := rnd.Int64N(4300) - 100
 		want, wantOK, err := r.log.OffsetForTimestamp(ts, end)
-		if err != nil {
-			t.Fatal(err)
-		}
+		must(t, err)
 		got, ok, err := r.reader.OffsetForTimestamp(t.Context(), r.tp, ts, 0)
 		if err != nil || ok != wantOK || got != want {
 			t.Fatalf("timestamp %d: %+v, %v, %v; the log says %+v, %v", ts, got, ok, err, want, wantOK)
@@ -56,9 +54,7 @@ func TestTimestamps(t *testing.T) {
 	}
 
 	want, _, err := r.log.MaxTimestamp(end)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	if got, ok, err := r.reader.MaxTimestamp(t.Context(), r.tp, 0); err != nil || !ok || got != want {
 		t.Errorf("greatest timestamp: %+v, %v, %v; the log says %+v", got, ok, err, want)
 	}
@@ -70,6 +66,7 @@ func TestTimestamps(t *testing.T) {
 // TestLookupReads: to find a timestamp in a long history takes the bundle and one chunk of one
 // segment.
 func TestLookupReads(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, nil, 32<<20)
 	r.history(t, 4)
 	if at, ok, err := r.reader.OffsetForTimestamp(t.Context(), r.tp, 1000+700, 0); err != nil || !ok ||
@@ -84,6 +81,7 @@ func TestLookupReads(t *testing.T) {
 // TestMaxTimestampFrom: the greatest timestamp that is still there counts, not one below the log
 // start.
 func TestMaxTimestampFrom(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, nil, 32<<20)
 	r.append(t, 10, 9000, 1000) // [0, 10), the greatest timestamps
 	r.append(t, 10, 1000, 1000)
@@ -115,6 +113,7 @@ func TestMaxTimestampFrom(t *testing.T) {
 // TestLookupsPassALargeBatch: one that decompresses to more than readers take is found by its
 // greatest timestamp, as by the local log.
 func TestLookupsPassALargeBatch(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, nil, 32<<20)
 	r.append(t, 5, 100, 1000)
 	b := record.NewBuilder()
@@ -135,6 +134,7 @@ func TestLookupsPassALargeBatch(t *testing.T) {
 // TestAborted: the bucket lists the aborted transactions that the local log lists, and asks only
 // segments that have some.
 func TestAborted(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, nil, 32<<20)
 	txn := func(id int64, commit bool) {
 		for i := range 2 {
@@ -163,9 +163,7 @@ func TestAborted(t *testing.T) {
 	for from := int64(0); from < end; from += 3 {
 		for upTo := from + 1; upTo <= end; upTo += 7 {
 			want, err := r.log.Aborted(from, upTo)
-			if err != nil {
-				t.Fatal(err)
-			}
+			must(t, err)
 			if got := aborted(t, r, from, upTo); !slices.Equal(got, want) {
 				t.Fatalf("[%d, %d): %+v, the log says %+v", from, upTo, got, want)
 			}
@@ -177,9 +175,7 @@ func TestAborted(t *testing.T) {
 
 	// Who reads the first batch only has to know what was aborted in it.
 	s, err := read(t, r.reader, r.tp, 0, end, 1)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	told := s.End
 	if _, next := wholeBatches(t, collect(t, &s)); told != next {
 		t.Errorf("the records end at %d, the read says %d", next, told)
@@ -189,6 +185,7 @@ func TestAborted(t *testing.T) {
 // TestAbortedByAMarkerElsewhere: a reader knows the segment with the records. Another broker has
 // uploaded the next one, which has the marker, and both have left the log.
 func TestAbortedByAMarkerElsewhere(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, nil, 32<<20)
 	b := record.NewBuilder()
 	b.ProducerID = 7
@@ -217,9 +214,7 @@ func aborted(t *testing.T, r *rig, from, upTo int64) []commitlog.AbortedTxn {
 	t.Helper()
 	for {
 		txns, wait, err := r.reader.Aborted(r.tp, from, upTo, r.log.FirstSegment())
-		if err != nil {
-			t.Fatal(err)
-		}
+		must(t, err)
 		if wait == nil {
 			return txns
 		}

@@ -19,16 +19,17 @@ var uploadCalls = []string{"intent", "put log", "put idx", "stat log", "stat idx
 // TestUploadBreaksOffAnywhere: whichever step of an upload fails, before or after its work was
 // done, the segment is live once in the end, and what the attempt left in the bucket goes.
 func TestUploadBreaksOffAnywhere(t *testing.T) {
+	t.Parallel()
 	s := startStack(t, nil)
 	n := 0
 	for i, call := range uploadCalls {
 		for _, after := range []bool{false, true} {
 			s.produce(1000)
 			s.bucket.breakCall(i, after)
-			stop := s.background(s.tier.Run)
+			s.run("upload")
+			s.expireIntents()
 			n++
-			eventually(t, func() bool { return len(s.live()) == n && len(s.objects()) == 2*n })
-			stop()
+			s.runUntil(func() bool { return len(s.live()) == n && len(s.objects()) == 2*n })
 
 			if calls := s.bucket.calls(); !slices.Equal(calls[:i+1], uploadCalls[:i+1]) {
 				t.Fatalf("steps %v, want those of %v", calls, uploadCalls)
@@ -56,13 +57,12 @@ func TestUploadBreaksOffAnywhere(t *testing.T) {
 // TestStoreHoldsOtherBytes: what the store says that it holds is not what was sent: the segment
 // does not become live, and stays local.
 func TestStoreHoldsOtherBytes(t *testing.T) {
+	t.Parallel()
 	s := startStack(t, map[string]string{"local.retention.ms": "1"})
 	s.bucket.Bucket = truncating{s.bucket.Bucket}
 	s.produce(1000)
-	stop := s.background(s.tier.Run)
-	eventually(t, func() bool { return len(s.bucket.calls()) > 3*len(uploadCalls) })
-	stop()
-	if live := s.live(); len(live) > 0 || slices.Contains(s.bucket.calls(), "commit") ||
+	s.passes(3)
+	if live := s.live(); len(live) > 0 || s.errors("copy") != 3 || slices.Contains(s.bucket.calls(), "commit") ||
 		s.partition.Offsets().LocalStart != 0 {
 		t.Errorf("%d live, local start %d, %v", len(live), s.partition.Offsets().LocalStart, s.bucket.calls())
 	}
@@ -71,11 +71,10 @@ func TestStoreHoldsOtherBytes(t *testing.T) {
 // TestRetentionDeletesFromBothTiers: what is more than retention.bytes goes, first from what is
 // served, then from the bucket, and nothing else goes.
 func TestRetentionDeletesFromBothTiers(t *testing.T) {
+	t.Parallel()
 	s := startStack(t, map[string]string{"retention.bytes": "3000", "local.retention.bytes": "1"})
-	for range 10 {
-		s.produce(1000)
-	}
-	s.background(s.tier.Run)
+	s.produceSegments(10)
+	s.runConcurrently()
 	var live []metadata.RemoteSegment
 	eventually(t, func() bool { // as in Kafka, what stays is no less than the limit: locally the last segment
 		live = s.live()
@@ -96,21 +95,19 @@ func TestRetentionDeletesFromBothTiers(t *testing.T) {
 // TestNearlyFullDisk: local copies go before local retention says so, the oldest first and as few
 // as needed; what is only local stays.
 func TestNearlyFullDisk(t *testing.T) {
+	t.Parallel()
 	s := startStack(t, map[string]string{"local.retention.ms": "-1", "local.retention.bytes": "-1",
 		"retention.ms": "-1"})
-	for range 5 {
-		s.produce(1000)
-	}
-	s.background(s.tier.Run)
-	eventually(t, func() bool { return len(s.live()) == 5 })
+	s.produceSegments(5)
+	s.awaitLive(5)
 	if start := s.partition.Offsets().LocalStart; start != 0 {
 		t.Fatalf("local start %d with a disk that has room", start)
 	}
 	two := s.partition.Log().Segments()[0].Bytes + 1
 	s.free.Store(1000 - two) // two segments are missing; what the volume reports does not change
-	eventually(t, func() bool { return s.partition.Offsets().LocalStart >= 20 })
+	s.runUntil(func() bool { return s.partition.Offsets().LocalStart >= 20 })
 	// pass after pass, for the volume still says so
-	eventually(t, func() bool { return s.partition.Offsets().LocalStart == 50 })
+	s.runUntil(func() bool { return s.partition.Offsets().LocalStart == 50 })
 	if len(s.live()) != 5 || s.partition.Offsets().LogStart != 0 {
 		t.Errorf("%d live, log start %d: relief deleted history", len(s.live()), s.partition.Offsets().LogStart)
 	}
@@ -119,18 +116,16 @@ func TestNearlyFullDisk(t *testing.T) {
 // TestAnUndeletableObjectStaysAlone: an object that the store does not give up holds up the
 // deletion of no other.
 func TestAnUndeletableObjectStaysAlone(t *testing.T) {
+	t.Parallel()
 	s := startStack(t, keepLocal)
-	for range 5 {
-		s.produce(1000)
-	}
+	s.produceSegments(5)
 	s.bucket.Bucket = locked{s.bucket.Bucket, "/00000000000000000010-"}
-	s.background(s.tier.Run)
-	eventually(t, func() bool { return len(s.live()) == 5 })
+	s.awaitLive(5)
 	// as DeleteRecords does
 	if _, err := s.store.RaiseLogStart(t.Context(), s.partition.Key(), 1, s.partition.LeaderEpoch(), 40); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, func() bool { return len(s.live()) == 1 && len(s.objects()) == 4 })
+	s.runUntil(func() bool { return len(s.live()) == 1 && len(s.objects()) == 4 })
 	if left := s.objects()[0]; !strings.Contains(left, "/00000000000000000010-") {
 		t.Errorf("%s is left", left)
 	}
@@ -138,14 +133,14 @@ func TestAnUndeletableObjectStaysAlone(t *testing.T) {
 
 // TestDeletionsOfLongAgoAreForgotten: else the table of segments grows for ever.
 func TestDeletionsOfLongAgoAreForgotten(t *testing.T) {
+	t.Parallel()
 	s := startStack(t, keepLocal)
 	testpg.Exec(t, s.database, `
 		INSERT INTO remote_segment (segment_id, topic_id, partition, base_offset, end_offset,
 			leader_epoch, state, uploader, changed_at)
 		SELECT gen_random_uuid(), gen_random_uuid(), 0, 0, 10, 0, 3, 1, clock_timestamp() - days * interval '1 day'
 		FROM unnest(ARRAY[1, 6, 8, 100]) AS days`)
-	s.background(s.tier.Run)
-	eventually(t, func() bool { return testpg.Count(t, s.database, `SELECT count(*) FROM remote_segment`) == 2 })
+	s.runUntil(func() bool { return testpg.Count(t, s.database, `SELECT count(*) FROM remote_segment`) == 2 })
 	if n := testpg.Count(t, s.database,
 		`SELECT count(*) FROM remote_segment WHERE changed_at > clock_timestamp() - interval '7 days'`); n != 2 {
 		t.Errorf("%d deletions of this week are known", n)
@@ -155,15 +150,16 @@ func TestDeletionsOfLongAgoAreForgotten(t *testing.T) {
 // TestExpiredRecordsGoWithoutNewOnes: as in Kafka, the active segment is sealed when all that it
 // has is older than retention.ms, and goes.
 func TestExpiredRecordsGoWithoutNewOnes(t *testing.T) {
+	t.Parallel()
 	s := startStack(t, map[string]string{"retention.ms": "1", "remote.storage.enable": "false"})
 	s.append(1000)
-	s.background(s.tier.Run)
-	eventually(t, func() bool { o := s.partition.Offsets(); return o.LogStart == 10 && o.LocalStart == 10 })
+	s.runUntil(func() bool { o := s.partition.Offsets(); return o.LogStart == 10 && o.LocalStart == 10 })
 }
 
 // TestNoStateFromARefusedDatabase: the segment that a backup lacks may be there again with the
 // right database. A replica does not begin without its producers meanwhile.
 func TestNoStateFromARefusedDatabase(t *testing.T) {
+	t.Parallel()
 	s := startStack(t, keepLocal, func(c *tiering.Config) { c.Refused = func() bool { return true } })
 	if at, _, _, err := s.tier.StateAt(t.Context(), s.partition.Key(), 40); !errors.Is(err, kerr.KafkaStorageError) {
 		t.Errorf("state at %d, %v", at, err)
@@ -173,12 +169,10 @@ func TestNoStateFromARefusedDatabase(t *testing.T) {
 // TestStateWithinASegment: a leader's local log may begin within a segment of the bucket. A replica
 // that begins there begins at that one's end.
 func TestStateWithinASegment(t *testing.T) {
+	t.Parallel()
 	s := startStack(t, keepLocal)
-	for range 3 {
-		s.produce(1000)
-	}
-	s.background(s.tier.Run)
-	eventually(t, func() bool { return len(s.live()) == 3 })
+	s.produceSegments(3)
+	s.awaitLive(3)
 	for offset, want := range map[int64]int64{1: 10, 10: 10, 11: 20, 30: 30} {
 		if at, epochs, _, err := s.tier.StateAt(t.Context(), s.partition.Key(), offset); err != nil || at != want ||
 			len(epochs) != 1 {

@@ -8,7 +8,6 @@ import (
 	"io"
 	"reflect"
 	"slices"
-	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -57,9 +56,7 @@ func startMerging(t *testing.T, adjust ...func(*tiering.Config)) *merging {
 		s.produce(3000)
 	}
 
-	stop := s.background(s.tier.Run)
-	eventually(t, func() bool { return len(s.live()) == 7 })
-	stop()
+	s.awaitLive(7)
 	s.before = s.live()
 	s.all = s.read(0, s.before[6].EndOffset)
 	return s
@@ -68,7 +65,7 @@ func startMerging(t *testing.T, adjust ...func(*tiering.Config)) *merging {
 // awaitMerged waits until one segment has the place of all, and nothing else is in the bucket.
 func (s *merging) awaitMerged() metadata.RemoteSegment {
 	s.t.Helper()
-	eventually(s.t, func() bool { return len(s.live()) == 1 && len(s.objects()) == 2 })
+	s.runUntil(func() bool { return len(s.live()) == 1 && len(s.objects()) == 2 })
 	row := s.live()[0]
 	if row.BaseOffset != 0 || row.EndOffset != s.before[6].EndOffset || !bytes.Equal(s.object(row), s.all) {
 		s.t.Errorf("live: %+v", row)
@@ -83,10 +80,11 @@ func (s *merging) awaitMerged() metadata.RemoteSegment {
 // segment has. A consumer reads all the time, and misses nothing. The store is asked once for each
 // part and each index that is needed.
 func TestSmallSegmentsAreMerged(t *testing.T) {
+	t.Parallel()
 	s := startMerging(t)
 	reader := tiering.NewReader(s.tier, tiering.ReaderConfig{Bucket: s.bucket})
 	defer reader.Close()
-	s.background(s.tier.Run)
+	s.runConcurrently()
 	s.bucket.breakCall(-1, false)
 	s.allow()
 	for reads := 0; reads < 3 || len(s.objects()) > 2 && reads < 100; reads++ {
@@ -110,15 +108,11 @@ func TestSmallSegmentsAreMerged(t *testing.T) {
 	}
 
 	got, err := tiering.Decode(s.get(tiering.IdxKey(&row)))
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	one := s.sealedAsOne()
 	defer one.Release()
 	sum, err := tiering.Summarize(one.Log, one.SegmentInfo, one.Epochs)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	for part, same := range map[string]bool{
 		"chunks":            slices.Equal(got.Chunks, sum.Chunks),
 		"offset index":      bytes.Equal(got.Index, one.Index) && len(got.Index) > 0,
@@ -137,45 +131,25 @@ func TestSmallSegmentsAreMerged(t *testing.T) {
 // TestWhatAMergeAsksOfTheStore: one GET for each part, one for each index with aborted transactions
 // and for the last one, and what an upload takes.
 func TestWhatAMergeAsksOfTheStore(t *testing.T) {
+	t.Parallel()
 	reg := prometheus.NewRegistry()
 	s := startMerging(t, func(c *tiering.Config) { c.Bucket = tiering.Counted(c.Bucket, reg) })
-	before := requests(t, reg)
+	before := bucketSeries(t, reg)
 	s.allow()
 	s.tier.MergeOnce(t.Context())
-	after := requests(t, reg)
+	after := bucketSeries(t, reg)
 	for op, want := range map[string]float64{"get": 7 + 2 + 1, "put": 2, "stat": 2, "list": 0, "delete": 0} {
-		if got := after[op] - before[op]; got != want {
+		if got := after["requests_total "+op] - before["requests_total "+op]; got != want {
 			t.Errorf("%v requests to %s, not %v", got, op, want)
 		}
 	}
-}
-
-// requests returns how often each operation of a bucket was called.
-func requests(t *testing.T, reg *prometheus.Registry) map[string]float64 {
-	t.Helper()
-	families, err := reg.Gather()
-	if err != nil {
-		t.Fatal(err)
-	}
-	n := map[string]float64{}
-	for _, f := range families {
-		if f.GetName() != "varve_bucket_requests_total" {
-			continue
-		}
-		for _, m := range f.Metric {
-			n[m.Label[0].GetValue()] = m.Counter.GetValue()
-		}
-	}
-	return n
 }
 
 // sealedAsOne copies the uploaded records to another log, which has them in one segment.
 func (s *merging) sealedAsOne() *commitlog.Sealed {
 	s.t.Helper()
 	dir, err := commitlog.OpenDir(s.t.TempDir(), commitlog.DirOptions{NodeID: 1, Durability: commitlog.Async})
-	if err != nil {
-		s.t.Fatal(err)
-	}
+	must(s.t, err)
 	s.t.Cleanup(func() { _ = dir.Close() })
 	l, err := dir.OpenLog("events-0", uuid.New(), commitlog.DefaultConfig(), func(int64) {})
 	if err == nil {
@@ -184,34 +158,30 @@ func (s *merging) sealedAsOne() *commitlog.Sealed {
 	if err == nil {
 		err = l.Roll()
 	}
-	if err != nil {
-		s.t.Fatal(err)
-	}
+	must(s.t, err)
 	sealed, err := l.OpenSealed(0, 0)
-	if err != nil {
-		s.t.Fatal(err)
-	}
+	must(s.t, err)
 	return sealed
 }
 
 // TestAMergeIsInterrupted: each step of it fails once, before or after it has done its work. No
 // record is missing at any time, the next pass merges, and nothing stays behind in the bucket.
 func TestAMergeIsInterrupted(t *testing.T) {
+	t.Parallel()
 	for step := range 6 {
 		for _, after := range []bool{false, true} {
 			t.Run(fmt.Sprintf("step %d, after it: %t", step, after), func(t *testing.T) {
 				t.Parallel()
-				s := startMerging(t, func(c *tiering.Config) { c.IntentGrace = 2 * time.Second })
+				s := startMerging(t)
 				s.bucket.breakCall(step, after)
 				s.allow()
-				s.background(s.tier.Run)
-				eventually(t, func() bool {
-					live := s.live()
-					if n := len(live); n != 7 && n != 1 || live[n-1].EndOffset != s.before[6].EndOffset {
-						t.Fatalf("live: %+v", live)
-					}
-					return len(s.bucket.calls()) > step
-				})
+				s.run("merge")
+				live := s.live()
+				if n := len(live); n != 7 && n != 1 || live[n-1].EndOffset != s.before[6].EndOffset ||
+					len(s.bucket.calls()) <= step {
+					t.Fatalf("%q; live: %+v", s.bucket.calls(), live)
+				}
+				s.expireIntents()
 				s.awaitMerged()
 			})
 		}
@@ -221,10 +191,11 @@ func TestAMergeIsInterrupted(t *testing.T) {
 // TestABrokerIsKilledWhileItMerges: after each of its writes, no other one follows. The next broker
 // merges, and nothing stays behind in the bucket.
 func TestABrokerIsKilledWhileItMerges(t *testing.T) {
+	t.Parallel()
 	for step := range 6 {
 		t.Run(fmt.Sprintf("after step %d", step), func(t *testing.T) {
 			t.Parallel()
-			s := startMerging(t, func(c *tiering.Config) { c.IntentGrace = 2 * time.Second })
+			s := startMerging(t)
 			ctx, kill := context.WithCancel(t.Context())
 			s.bucket.breakCall(step, true)
 			s.bucket.killed = kill
@@ -237,7 +208,7 @@ func TestABrokerIsKilledWhileItMerges(t *testing.T) {
 			if live := s.live(); len(live) != 7 && (step < 5 || len(live) != 1) {
 				t.Errorf("live: %+v", live)
 			}
-			s.background(s.tier.Run)
+			s.expireIntents()
 			s.awaitMerged()
 		})
 	}
@@ -246,6 +217,7 @@ func TestABrokerIsKilledWhileItMerges(t *testing.T) {
 // TestPostgresForgetsAMerge: a standby takes over that has none of it. The objects of the parts are
 // still there, so that consumers read from them, and they are merged again.
 func TestPostgresForgetsAMerge(t *testing.T) {
+	t.Parallel()
 	s := startMerging(t)
 	s.undelete.Store(int64(time.Hour))
 	s.allow()
@@ -256,7 +228,7 @@ func TestPostgresForgetsAMerge(t *testing.T) {
 
 	testpg.Exec(t, s.database, `DELETE FROM remote_segment WHERE state = 1;
 		UPDATE remote_segment SET state = 1, reason = '' WHERE state = 2`)
-	s.beginEpoch()
+	s.raiseEpochs()
 	reader := tiering.NewReader(s.tier, tiering.ReaderConfig{Bucket: s.bucket})
 	defer reader.Close()
 	if got := replay(t, reader, s.partition.Key(), 0, s.before[6].EndOffset, 4000); !bytes.Equal(got, s.all) {
@@ -268,34 +240,20 @@ func TestPostgresForgetsAMerge(t *testing.T) {
 	}
 }
 
-// beginEpoch has the partition led in a new leader epoch.
-func (s *merging) beginEpoch() {
-	s.t.Helper()
-	epoch := s.partition.LeaderEpoch()
-	s.raiseEpochs()
-	eventually(s.t, func() bool { return s.partition.Leading() && s.partition.LeaderEpoch() > epoch })
-}
-
 // TestDeletedRecordsAreNotMerged: DeleteRecords raises the log start into a part that is just being
 // merged. The other parts would keep the deleted records for long.
 func TestDeletedRecordsAreNotMerged(t *testing.T) {
+	t.Parallel()
 	s := startMerging(t)
-	store := &hanging{Bucket: s.bucket.Bucket}
-	s.bucket.Bucket = store
-	goOn := store.hang()
+	goOn := s.hang()
 	s.allow()
-	var merging sync.WaitGroup
-	merging.Go(func() { s.tier.MergeOnce(t.Context()) })
-	eventually(t, func() bool { return store.puts.Load() > 0 })
+	s.run("merge")
 	_, err := s.store.RaiseLogStart(t.Context(), s.partition.Key(), 1, s.partition.LeaderEpoch(), 1)
 	if err == nil {
 		err = s.partition.SetLogStart(1)
 	}
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	goOn()
-	merging.Wait()
 	if now := s.live(); !reflect.DeepEqual(now, s.before) || s.errors("merge") > 0 {
 		t.Errorf("%v errors; live: %+v", s.errors("merge"), now)
 	}
@@ -308,46 +266,37 @@ func TestDeletedRecordsAreNotMerged(t *testing.T) {
 
 // TestMergesLeaveWayToUploads: while one waits for its turn, no merge begins.
 func TestMergesLeaveWayToUploads(t *testing.T) {
-	s := startMerging(t, func(c *tiering.Config) {
-		c.Uploads = 1
-		c.IntentGrace = time.Hour
-		c.RetentionInterval = time.Hour
-	})
+	t.Parallel()
+	s := startMerging(t, func(c *tiering.Config) { c.Uploads = 1 })
 	merged := s.partition
-	store := &hanging{Bucket: s.bucket.Bucket}
-	s.bucket.Bucket = store
-	goOn := store.hang()
+	goOn := s.hang()
 	for _, topic := range []string{"first", "second"} {
 		s.create(topic, keepLocal)
 		s.produce(1000)
 	}
 	s.partition = merged
 
-	s.background(s.tier.Run)
-	eventually(t, func() bool { return store.puts.Load() == 1 && s.tier.Crowded() })
+	s.run("upload")
+	eventually(t, s.tier.Crowded)
 	s.allow()
-	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second) // a merge would hang as the upload does
-	defer cancel()
-	s.tier.MergeOnce(ctx)
-	if n := store.puts.Load(); n != 1 {
+	s.run("merge")
+	if n := s.slow.puts.Load(); n != 1 {
 		t.Errorf("%d segments are on their way to the bucket, not only the upload", n)
 	}
 	goOn()
-	eventually(t, func() bool {
-		s.tier.MergeOnce(t.Context())
-		return len(s.live()) == 1
-	})
+	s.awaitLive(1)
 }
 
 // TestSlowMergesAreSmall: at a rate at which a segment could not be written in time, none is read.
 func TestSlowMergesAreSmall(t *testing.T) {
+	t.Parallel()
 	reg := prometheus.NewRegistry()
 	s := startMerging(t, func(c *tiering.Config) { c.Bucket = tiering.Counted(c.Bucket, reg) })
-	s.rate.Store(1000)
+	s.rate.Store(1)
 	s.allow()
-	before := requests(t, reg)["get"]
+	before := bucketSeries(t, reg)["requests_total get"]
 	s.tier.MergeOnce(t.Context())
-	if n := requests(t, reg)["get"] - before; n > 0 || len(s.live()) != 7 {
+	if n := bucketSeries(t, reg)["requests_total get"] - before; n > 0 || len(s.live()) != 7 {
 		t.Errorf("%v requests; live: %+v", n, s.live())
 	}
 }
@@ -355,6 +304,7 @@ func TestSlowMergesAreSmall(t *testing.T) {
 // TestAMergeIsOvertaken: while the merged segment is on its way to the bucket, the parts are
 // removed, or another leader epoch begins. What Postgres says then counts.
 func TestAMergeIsOvertaken(t *testing.T) {
+	t.Parallel()
 	for name, c := range map[string]struct {
 		meanwhile func(s *merging)
 		left      int64 // the first offset that is live then
@@ -362,26 +312,23 @@ func TestAMergeIsOvertaken(t *testing.T) {
 		"by retention": {func(s *merging) {
 			start, err := s.store.RaiseLogStart(s.t.Context(), s.partition.Key(), 1, s.partition.LeaderEpoch(),
 				s.before[2].EndOffset)
-			if err := errors.Join(err, s.partition.SetLogStart(start)); err != nil {
-				s.t.Fatal(err)
-			}
-			eventually(s.t, func() bool { return len(s.live()) == 4 })
+			must(s.t, errors.Join(err, s.partition.SetLogStart(start)))
+			s.awaitLive(4)
 		}, 3},
 		"by a new epoch": {func(s *merging) {
-			s.beginEpoch()
+			s.raiseEpochs()
 		}, 0},
 	} {
 		t.Run(name, func(t *testing.T) {
-			s := startMerging(t, func(c *tiering.Config) { c.IntentGrace = 2 * time.Second })
-			store := &hanging{Bucket: s.bucket.Bucket}
-			s.bucket.Bucket = store
-			goOn := store.hang()
+			t.Parallel()
+			s := startMerging(t)
+			goOn := s.hang()
 			s.allow()
-			s.background(s.tier.Run)
-			eventually(t, func() bool { return store.puts.Load() > 0 })
+			s.runUntil(func() bool { return s.slow.puts.Load() > 0 })
 			c.meanwhile(s)
 			goOn()
-			eventually(t, func() bool { return len(s.live()) == 1 && len(s.objects()) == 2 })
+			s.expireIntents()
+			s.runUntil(func() bool { return len(s.live()) == 1 && len(s.objects()) == 2 })
 			row := s.live()[0]
 			if from := s.before[c.left].BaseOffset; row.BaseOffset != from ||
 				!bytes.Equal(s.object(row), s.read(from, row.EndOffset)) {
@@ -394,10 +341,10 @@ func TestAMergeIsOvertaken(t *testing.T) {
 // TestADamagedPartIsHealedFirst: the damage does not get into the merged segment, which waits until
 // the part is whole again.
 func TestADamagedPartIsHealedFirst(t *testing.T) {
+	t.Parallel()
 	s := startMerging(t)
 	s.spoil(tiering.LogKey(&s.before[3]), flipped)
 	s.allow()
-	s.background(s.tier.Run)
 	s.awaitMerged()
 	if n := s.counted("varve_tier_healed_segments_total"); n != 1 {
 		t.Errorf("%v segments were healed", n)
@@ -407,11 +354,10 @@ func TestADamagedPartIsHealedFirst(t *testing.T) {
 // TestADamagedCopyIsRepairedFromAMergedSegment: the bucket has the records of a local segment in
 // the middle of a larger one.
 func TestADamagedCopyIsRepairedFromAMergedSegment(t *testing.T) {
+	t.Parallel()
 	s := startMerging(t)
 	s.allow()
-	stop := s.background(s.tier.Run)
 	s.awaitMerged()
-	stop()
 	for i, segment := range s.partition.Log().Segments()[:7] {
 		if i%3 == 0 {
 			s.rot(segment)
@@ -421,8 +367,7 @@ func TestADamagedCopyIsRepairedFromAMergedSegment(t *testing.T) {
 	if n := len(s.partition.Log().Damaged()); n != 3 {
 		t.Fatalf("%d segments are damaged", n)
 	}
-	s.background(s.tier.Run)
-	eventually(t, func() bool { return len(s.partition.Log().Damaged()) == 0 })
+	s.runUntil(func() bool { return len(s.partition.Log().Damaged()) == 0 })
 	if got := s.read(0, s.before[6].EndOffset); !bytes.Equal(got, s.all) {
 		t.Error("the log has other bytes than before")
 	}
@@ -430,9 +375,9 @@ func TestADamagedCopyIsRepairedFromAMergedSegment(t *testing.T) {
 
 // TestMergedSegmentsAreNoRemovals: nothing can be brought back that was not taken away.
 func TestMergedSegmentsAreNoRemovals(t *testing.T) {
+	t.Parallel()
 	s := startMerging(t)
 	s.allow()
-	s.background(s.tier.Run)
 	s.awaitMerged()
 	topic := s.partition.Key().TopicID
 	removed, err := s.store.Removed(t.Context(), topic, time.Hour)
@@ -445,12 +390,11 @@ func TestMergedSegmentsAreNoRemovals(t *testing.T) {
 // TestRecordsOfAnotherHistoryAreNotMerged: the log has lost its end since that was uploaded, and
 // has given its offsets out again. What the bucket has there is about to be replaced.
 func TestRecordsOfAnotherHistoryAreNotMerged(t *testing.T) {
+	t.Parallel()
 	s := startMerging(t)
 	s.allow()
 	log := s.partition.Log()
-	if err := log.TruncateTo(s.before[5].BaseOffset); err != nil {
-		t.Fatal(err)
-	}
+	must(t, log.TruncateTo(s.before[5].BaseOffset))
 	for log.End() < s.before[6].EndOffset {
 		b := record.NewBuilder().Add(time.Now().UnixMilli(), nil, []byte("another record")).Build()
 		if _, err := log.Append(b, s.partition.LeaderEpoch()+1, time.Now()); err != nil {
@@ -466,13 +410,12 @@ func TestRecordsOfAnotherHistoryAreNotMerged(t *testing.T) {
 // TestMergesAreSuspended: an operator has switched them off, the metadata database is an old one,
 // or the bucket was taken over by a restored cluster. When that is over, they go on.
 func TestMergesAreSuspended(t *testing.T) {
+	t.Parallel()
 	owner := tiering.Owner{Cluster: uuid.New()}
 	s := startMerging(t, func(c *tiering.Config) { c.Owner = owner })
 	s.allow()
 	takeOver := func(by tiering.Owner) {
-		if err := tiering.TakeOver(t.Context(), s.bucket, by); err != nil {
-			t.Fatal(err)
-		}
+		must(t, tiering.TakeOver(t.Context(), s.bucket, by))
 	}
 	for name, set := range map[string]func(suspended bool){
 		"switched off": func(suspended bool) {

@@ -72,6 +72,7 @@ func (q *quiet) retain(timestamps []int64) (late time.Duration) {
 
 // TestAYearOfHourlySegments: few are left, and each byte was written again twice at most.
 func TestAYearOfHourlySegments(t *testing.T) {
+	t.Parallel()
 	const hours = 365 * 24
 	for name, c := range map[string]struct {
 		retention time.Duration
@@ -120,6 +121,7 @@ func TestAYearOfHourlySegments(t *testing.T) {
 // TestManySegmentsADay: one transaction cannot replace all segments of a day. Their bytes are
 // written again once more than others, at most.
 func TestManySegmentsADay(t *testing.T) {
+	t.Parallel()
 	q := newQuiet(-1)
 	for range 40 * 24 * 60 {
 		q.rules.now = q.rules.now.Add(time.Minute)
@@ -139,6 +141,7 @@ func TestManySegmentsADay(t *testing.T) {
 
 // TestForksDoNotCopyByMerging: segments stay as they are whose objects another topic has.
 func TestForksDoNotCopyByMerging(t *testing.T) {
+	t.Parallel()
 	q := newQuiet(-1)
 	for range 10 {
 		q.upload(1000)
@@ -159,6 +162,7 @@ func TestForksDoNotCopyByMerging(t *testing.T) {
 // may be merged, into segments of the right size, with records of one window. Retention, and other
 // plans, lose nothing by it.
 func TestMergePlansAreSafe(t *testing.T) {
+	t.Parallel()
 	rng := rand.New(rand.NewPCG(1, 2))
 	merged := 0
 	for range 1000 {

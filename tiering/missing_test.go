@@ -10,19 +10,17 @@ import (
 // TestAMissingObjectIsNamed: a lifecycle rule expired what a topic keeps for ever. Consumers wait,
 // for nothing is skipped in silence; the log says once which topic it is, and what to do.
 func TestAMissingObjectIsNamed(t *testing.T) {
+	t.Parallel()
 	var said log
 	s := startStack(t, map[string]string{"retention.ms": "-1", "local.retention.ms": "1"})
 	s.produce(1000)
-	s.background(s.tier.Run)
-	eventually(t, func() bool { return s.partition.Offsets().LocalStart == 10 })
-	if err := s.bucket.Delete(t.Context(), s.objects()); err != nil {
-		t.Fatal(err)
-	}
+	s.runUntil(func() bool { return s.partition.Offsets().LocalStart == 10 })
+	must(t, s.bucket.Delete(t.Context(), s.objects()))
 
 	reader := tiering.NewReader(s.tier, tiering.ReaderConfig{Bucket: s.bucket,
 		Logger: slog.New(slog.NewTextHandler(&said, nil))})
 	defer reader.Close()
-	eventually(t, func() bool {
+	s.runUntil(func() bool {
 		if _, wait, _ := reader.Read(s.partition.Key(), 0, 10, 1<<20, true); wait != nil {
 			<-wait
 		}

@@ -49,6 +49,7 @@ func scramble(t *testing.T, v reflect.Value, rnd *rand.Rand) {
 
 // TestPackedRowsLoseNothing: every field of a row, and of what it shares, comes back.
 func TestPackedRowsLoseNothing(t *testing.T) {
+	t.Parallel()
 	rnd := rand.New(rand.NewPCG(1, 2))
 	rows := make([]metadata.RemoteSegment, 500)
 	for i := range rows {
@@ -121,6 +122,7 @@ func TestALiveSegmentTakesLittleMemory(t *testing.T) {
 
 // TestJoinedCRC: the checksum of chunks together is that of their bytes.
 func TestJoinedCRC(t *testing.T) {
+	t.Parallel()
 	var all []byte
 	var chunks []Chunk
 	for _, length := range []int32{61, 1, 0, 4096, chunkTarget + 12345} {

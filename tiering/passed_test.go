@@ -32,7 +32,7 @@ func (s *stack) borders() (offsets []int64) {
 
 func (s *stack) awaitBorders(offsets ...int64) {
 	s.t.Helper()
-	eventually(s.t, func() bool { return slices.Equal(s.borders(), offsets) })
+	s.runUntil(func() bool { return slices.Equal(s.borders(), offsets) })
 }
 
 // inBucket returns the bytes of all live segments.
@@ -47,9 +47,7 @@ func (s *stack) inBucket() (all []byte) {
 // putBack gives a rotten file its sound bytes, and has the log find that out.
 func (s *stack) putBack(path string, sound []byte) {
 	s.t.Helper()
-	if err := os.WriteFile(path, sound, 0o644); err != nil {
-		s.t.Fatal(err)
-	}
+	must(s.t, os.WriteFile(path, sound, 0o644))
 	s.scrub()
 }
 
@@ -57,6 +55,7 @@ func (s *stack) putBack(path string, sound []byte) {
 // bucket, and nobody takes the damaged one for uploaded. A tier that remembers nothing uploads it
 // once its file is put back.
 func TestUploadsPassADamagedSegment(t *testing.T) {
+	t.Parallel()
 	for name, c := range map[string]struct {
 		damaged int64
 		borders []int64
@@ -65,6 +64,7 @@ func TestUploadsPassADamagedSegment(t *testing.T) {
 		"the first one": {0, []int64{10, 20, 20, 30, 30, 40}},
 	} {
 		t.Run(name, func(t *testing.T) {
+			t.Parallel()
 			var cfg tiering.Config
 			s := startStack(t, map[string]string{"retention.ms": "-1", "local.retention.ms": "1"},
 				func(c *tiering.Config) { cfg = *c })
@@ -75,14 +75,12 @@ func TestUploadsPassADamagedSegment(t *testing.T) {
 			damaged := s.partition.Log().Segments()[c.damaged/10]
 			path, sound := s.rot(damaged)
 
-			stop := s.background(s.tier.Run)
 			s.awaitBorders(c.borders...)
-			eventually(t, func() bool {
+			s.runUntil(func() bool {
 				_, total := s.tier.Sizes()
 				return total.Segments == 3 && s.partition.Log().FirstSegment() == c.damaged
 			})
 			s.passes(3)
-			stop()
 			if _, total := s.tier.Sizes(); total.LagSegments != 1 || total.LagBytes != damaged.Bytes {
 				t.Errorf("sizes: %+v, want a lag of one segment of %d bytes", total, damaged.Bytes)
 			}
@@ -91,8 +89,8 @@ func TestUploadsPassADamagedSegment(t *testing.T) {
 			cfg.Registerer = prometheus.NewRegistry()
 			cfg.Partitions = s.replicas
 			s.putBack(path, sound)
-			s.background(tiering.New(cfg).Run)
-			eventually(t, func() bool { return s.partition.Log().FirstSegment() == 40 })
+			s.tier = tiering.New(cfg)
+			s.runUntil(func() bool { return s.partition.Log().FirstSegment() == 40 })
 			if got := s.inBucket(); !bytes.Equal(got, written) {
 				t.Errorf("the bucket has %v with %d bytes, want %d", s.borders(), len(got), len(written))
 			}
@@ -130,15 +128,14 @@ func (s *stack) checkReadersStopAt(offset int64) {
 func replayOnce(t *testing.T, reader *tiering.Reader, tp metadata.TopicPartition) []byte {
 	t.Helper()
 	got, err := read(t, reader, tp, 0, math.MaxInt64, 1<<20)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	return collect(t, &got)
 }
 
 // TestUploadsWaitForAnOldBroker: the second of three segments is damaged for good. A broker is
 // registered that would lead consumers past a gap.
 func TestUploadsWaitForAnOldBroker(t *testing.T) {
+	t.Parallel()
 	s := startStack(t, keepLocal, func(c *tiering.Config) {
 		im := &metadata.Image{Brokers: map[metadata.BrokerID]*metadata.Broker{2: {}}}
 		c.Image = func() *metadata.Image { return im }
@@ -158,6 +155,7 @@ func TestUploadsWaitForAnOldBroker(t *testing.T) {
 // TestNewDamageInAGapHoldsNothingUp: the upload of a gap is the first to meet the damage in it. The
 // same pass uploads the segment at the end.
 func TestNewDamageInAGapHoldsNothingUp(t *testing.T) {
+	t.Parallel()
 	s := startStack(t, keepLocal)
 	for i := range 4 {
 		s.produce(1000 + 100*i)
@@ -181,9 +179,7 @@ func (s *stack) moveToEpoch(row metadata.RemoteSegment, epoch int32) {
 		data := s.get(key(&row))
 		err := s.bucket.Put(s.t.Context(), key(&moved), bytes.NewReader(data),
 			tiering.PutOptions{Size: int64(len(data)), CRC32C: crc32.Checksum(data, castagnoli)})
-		if err != nil {
-			s.t.Fatal(err)
-		}
+		must(s.t, err)
 	}
 	testpg.Exec(s.t, s.database,
 		fmt.Sprintf(`UPDATE remote_segment SET leader_epoch = %d WHERE segment_id = '%s'`, epoch, row.ID))
@@ -192,15 +188,14 @@ func (s *stack) moveToEpoch(row metadata.RemoteSegment, epoch int32) {
 // TestOtherRecordsBeforeAGapAreNotMerged: a restore has brought back small segments whose offsets
 // the log has given out again. A merged one would have the leader's epoch, which would hide that.
 func TestOtherRecordsBeforeAGapAreNotMerged(t *testing.T) {
+	t.Parallel()
 	for name, others := range map[string]bool{"other records": true, "the same records": false} {
 		t.Run(name, func(t *testing.T) {
+			t.Parallel()
 			s := startStack(t, keepLocal, mergingAtOnce)
 			old := s.partition.LeaderEpoch()
 			s.raiseEpochs()
-			eventually(t, func() bool { return s.partition.Leading() && s.partition.LeaderEpoch() > old })
-			for range 6 {
-				s.produce(1000)
-			}
+			s.produceSegments(6)
 			for _, base := range []int64{0, 10, 20, 30, 50} {
 				s.uploadAs(s.read(base, base+10), base, base+10)
 			}
@@ -224,6 +219,7 @@ func TestOtherRecordsBeforeAGapAreNotMerged(t *testing.T) {
 // TestAnotherLeaderFillsAPassedGap: its segment begins before the gap and ends behind it. The
 // bundle tells of the transactions as they were where the gap ends.
 func TestAnotherLeaderFillsAPassedGap(t *testing.T) {
+	t.Parallel()
 	s := startStack(t, keepLocal)
 	s.append(1000)
 	s.transact(7, 0)
@@ -236,7 +232,6 @@ func TestAnotherLeaderFillsAPassedGap(t *testing.T) {
 	s.uploadAs(s.read(0, 10), 0, 10)
 	s.uploadAs(s.read(to, end), to, end)
 
-	s.background(s.tier.Run)
 	s.awaitBorders(0, 10, 10, to, to, end)
 	if !bytes.Equal(s.inBucket(), s.read(0, end)) {
 		t.Error("the bucket has other bytes than the log")
@@ -247,9 +242,7 @@ func TestAnotherLeaderFillsAPassedGap(t *testing.T) {
 		t.Error(err)
 	}
 	bundle, err := tiering.Decode(s.get(tiering.IdxKey(&row)))
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	aborted, _ := commitlog.AppendAborted(nil, bundle.TxnIndex, 0, math.MaxInt64)
 	if len(aborted) != 2 || aborted[0].ProducerID != 7 || aborted[1].ProducerID != 8 || aborted[1].LastOffset != to-1 {
 		t.Errorf("aborted: %+v, want the transaction of producer 7, and that of 8 up to the gap's end", aborted)
@@ -262,6 +255,7 @@ func TestAnotherLeaderFillsAPassedGap(t *testing.T) {
 // TestAnUncleanLeaderSavesAPassedGap: a replica that has fallen behind has the only sound copy of a
 // gap. It is elected, and gives up its log to go on where the bucket ends.
 func TestAnUncleanLeaderSavesAPassedGap(t *testing.T) {
+	t.Parallel()
 	s := startStack(t, keepLocal)
 	s.append(1000)
 	s.append(1000)
@@ -283,6 +277,7 @@ func TestAnUncleanLeaderSavesAPassedGap(t *testing.T) {
 // TestANewFollowerBeginsBeforeAPassedGap: it looks for a later segment than the one before the
 // leader's log, because that one may not know all open transactions.
 func TestANewFollowerBeginsBeforeAPassedGap(t *testing.T) {
+	t.Parallel()
 	s := startStack(t, keepLocal)
 	for range 4 {
 		s.append(1000)
@@ -293,9 +288,7 @@ func TestANewFollowerBeginsBeforeAPassedGap(t *testing.T) {
 	first := s.live()[0]
 	s.spoil(tiering.IdxKey(&first), func(idx []byte) []byte {
 		bundle, err := tiering.Decode(idx)
-		if err != nil {
-			t.Fatal(err)
-		}
+		must(t, err)
 		bundle.MarkMayLackOpen()
 		idx = bundle.Encode()
 		testpg.Exec(t, s.database,
@@ -310,6 +303,7 @@ func TestANewFollowerBeginsBeforeAPassedGap(t *testing.T) {
 
 // TestASegmentBeforeAPassedGapIsRepaired: it rots as well, and the bucket has it.
 func TestASegmentBeforeAPassedGapIsRepaired(t *testing.T) {
+	t.Parallel()
 	s := startStack(t, keepLocal)
 	for i := range 3 {
 		s.produce(1000 + 100*i)
@@ -321,14 +315,13 @@ func TestASegmentBeforeAPassedGapIsRepaired(t *testing.T) {
 	s.rot(l.Segments()[1])
 	s.scrub()
 
-	s.background(s.tier.Run)
-	eventually(t, func() bool {
+	s.runUntil(func() bool {
 		damaged := l.Damaged()
 		return len(damaged) == 1 && damaged[0].BaseOffset == 10
 	})
 }
 
-// startPassed starts a stack whose uploads have passed the second of three segments. Its tier runs.
+// startPassed starts a stack whose uploads have passed the second of three segments.
 func startPassed(t *testing.T) (s *stack, path string, sound []byte) {
 	t.Helper()
 	s = startStack(t, keepLocal)
@@ -336,7 +329,6 @@ func startPassed(t *testing.T) (s *stack, path string, sound []byte) {
 		s.produce(1000 + 100*i)
 	}
 	path, sound = s.rot(s.partition.Log().Segments()[1])
-	s.background(s.tier.Run)
 	s.awaitBorders(0, 10, 20, 30)
 	return s, path, sound
 }
@@ -344,6 +336,7 @@ func startPassed(t *testing.T) (s *stack, path string, sound []byte) {
 // TestHealingWaitsForAPassedGap: the index behind the gap is lost, which is made anew from the one
 // before it.
 func TestHealingWaitsForAPassedGap(t *testing.T) {
+	t.Parallel()
 	s, path, sound := startPassed(t)
 	last := s.live()[1]
 	healed := func() bool {
@@ -351,27 +344,29 @@ func TestHealingWaitsForAPassedGap(t *testing.T) {
 	}
 	s.spoil(tiering.IdxKey(&last), gone)
 	s.report(last)
-	eventually(t, func() bool { return s.errors("heal") > 0 || healed() })
+	s.runUntil(func() bool { return s.errors("heal") > 0 || healed() })
 	if healed() {
 		t.Error("the index is made from one before the gap")
 	}
 
 	s.putBack(path, sound)
-	eventually(t, healed)
+	s.runUntil(healed)
 }
 
 // TestAPassedGapIsGivenUp: the disk gets its space back when the damaged records are deleted, or
 // their file is removed.
 func TestAPassedGapIsGivenUp(t *testing.T) {
+	t.Parallel()
 	for name, giveUp := range map[string]func(*stack){
 		"deleted": func(s *stack) { s.deleteRecords(1, 20) },
 		"removed": func(s *stack) { s.loseSegments(2) },
 	} {
 		t.Run(name, func(t *testing.T) {
+			t.Parallel()
 			s, _, _ := startPassed(t)
 			giveUp(s)
 			s.set("local.retention.ms", "1")
-			eventually(t, func() bool { return s.partition.Log().FirstSegment() == 30 })
+			s.runUntil(func() bool { return s.partition.Log().FirstSegment() == 30 })
 		})
 	}
 }
@@ -379,22 +374,18 @@ func TestAPassedGapIsGivenUp(t *testing.T) {
 // TestAGapBehindOtherRecordsStays: a restore has brought back a segment whose offsets the log has
 // given out again, and lacks the segment behind it. Only the disk has the right records.
 func TestAGapBehindOtherRecordsStays(t *testing.T) {
+	t.Parallel()
 	s := startStack(t, map[string]string{"retention.ms": "-1", "local.retention.ms": "1"})
 	s.append(1000)
 	old := s.partition.LeaderEpoch()
 	s.raiseEpochs()
-	eventually(t, func() bool { return s.partition.Leading() && s.partition.LeaderEpoch() > old })
-	for range 4 {
-		s.produce(1000)
-	}
+	s.produceSegments(4)
 	s.uploadAs(s.read(0, 20), 0, 20)
 	s.uploadAs(s.read(30, 40), 30, 40)
 	testpg.Exec(t, s.database, fmt.Sprintf(`UPDATE remote_segment SET leader_epoch = %d WHERE base_offset = 0`, old))
 
 	// The leader fills gaps before it adds a segment.
-	s.background(s.tier.Run)
-	eventually(t, func() bool { return slices.Contains(s.borders(), 50) })
-	eventually(t, func() bool { return s.tier.KnowsCoverage(s.partition.Key(), 50) })
+	s.runUntil(func() bool { return slices.Contains(s.borders(), 50) })
 	s.passes(3)
 	if got := s.borders(); !slices.Equal(got, []int64{0, 20, 30, 40, 40, 50}) {
 		t.Errorf("the bucket has %v", got)
@@ -415,7 +406,7 @@ func TestAGapBehindOtherRecordsStays(t *testing.T) {
 	other := s.live()[0]
 	s.spoil(tiering.IdxKey(&other), gone)
 	s.report(other)
-	eventually(t, func() bool { return s.errors("heal") > 0 || s.live()[0].ID != other.ID })
+	s.runUntil(func() bool { return s.errors("heal") > 0 || s.live()[0].ID != other.ID })
 	if s.live()[0].ID != other.ID {
 		t.Error("the segment with other records is healed")
 	}

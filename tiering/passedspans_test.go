@@ -12,6 +12,7 @@ import (
 // TestRetentionJudgesAPassedSegment: the bucket lacks one of three segments. That one goes when its
 // own records are old, whatever the age of its neighbours is.
 func TestRetentionJudgesAPassedSegment(t *testing.T) {
+	t.Parallel()
 	now := time.Now()
 	young := now.UnixMilli()
 	old := now.Add(-2 * time.Hour).UnixMilli()

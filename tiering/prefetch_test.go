@@ -8,6 +8,7 @@ import (
 
 	"github.com/google/uuid"
 
+	"varve/internal/test/testenv"
 	"varve/metadata"
 )
 
@@ -15,6 +16,7 @@ import (
 // readers of one partition do not disturb each other; all of them share the room, and who has gone
 // has no share.
 func TestWindows(t *testing.T) {
+	t.Parallel()
 	s := newStreams(32 << 20)
 	now := time.Unix(1000, 0)
 	tp := metadata.TopicPartition{Partition: 1}
@@ -52,6 +54,7 @@ func TestWindows(t *testing.T) {
 
 // TestStreamsAreBounded: however readers jump, few are remembered, and none when they have gone.
 func TestStreamsAreBounded(t *testing.T) {
+	t.Parallel()
 	s := newStreams(32 << 20)
 	now := time.Unix(1000, 0)
 	for i := range int64(1000) {
@@ -72,6 +75,7 @@ func chunkNo(i int) chunkKey { return chunkKey{Segment: uuid.UUID{}, Chunk: i} }
 // end, however often others are read; then the one that was used longest ago goes first. Without
 // such a one a new chunk waits.
 func TestChunkCacheKeepsWhatIsWanted(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		c := newChunkCache(16 << 20) // of chunks of 2 MiB
 		const size = 2 << 20
@@ -139,9 +143,8 @@ func TestChunkCacheKeepsWhatIsWanted(t *testing.T) {
 // TestChunkCacheIsBounded: what is in memory and on its way is never more than the capacity, and
 // what is on its way never more than half.
 func TestChunkCacheIsBounded(t *testing.T) {
-	seed := rand.Uint64()
-	t.Logf("seed %d", seed)
-	rnd := rand.New(rand.NewPCG(seed, 0))
+	t.Parallel()
+	rnd := rand.New(rand.NewPCG(testenv.Seed(t), 0))
 	c := newChunkCache(64 << 20)
 	var underWay []int64
 

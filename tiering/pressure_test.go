@@ -12,6 +12,7 @@ import (
 
 // TestRelief: the oldest copies of all partitions go, whole segments, until there is enough.
 func TestRelief(t *testing.T) {
+	t.Parallel()
 	a := metadata.TopicPartition{Partition: 0}
 	b := metadata.TopicPartition{Partition: 1}
 	copies := []localCopy{{a, 10, 100, 1}, {a, 20, 100, 3}, {a, 30, 100, 5}, {b, 7, 50, 2}, {b, 9, 50, 4}}
@@ -34,6 +35,7 @@ func TestRelief(t *testing.T) {
 
 // TestMinFree: a setting counts as it is; without one, a tenth of the volume and at most 10 GiB.
 func TestMinFree(t *testing.T) {
+	t.Parallel()
 	for _, c := range []struct{ configured, total, want int64 }{{5, 100, 5}, {0, 100, 0}, {-1, 100, 10},
 		{-1, 1 << 50, 10 << 30}} {
 		if got := MinFree(c.configured, c.total); got != c.want {
@@ -45,6 +47,7 @@ func TestMinFree(t *testing.T) {
 // TestADiskFullOfDeletedTopics: a log directory has no partition, and no room for one either. What
 // is left of deleted topics makes way.
 func TestADiskFullOfDeletedTopics(t *testing.T) {
+	t.Parallel()
 	broker, err := config.NewBroker(map[string]string{"node.id": "1"})
 	if err != nil {
 		t.Fatal(err)

@@ -27,9 +27,7 @@ func (s minioServer) bucket(t testing.TB) tiering.Bucket {
 	t.Helper()
 	b, err := minio.Open(t.Context(), &url.URL{Scheme: "minio", Host: "varve", RawQuery: "secure=false&endpoint=" +
 		s.Endpoint})
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	return b
 }
 
@@ -63,9 +61,7 @@ func BenchmarkReplay(b *testing.B) {
 func drain(t testing.TB, reader *tiering.Reader, tp metadata.TopicPartition, from, upTo int64) (bytes int64) {
 	for from < upTo {
 		s, err := read(t, reader, tp, from, upTo, 1<<20)
-		if err != nil {
-			t.Fatal(err)
-		}
+		must(t, err)
 		for _, p := range s.Pieces {
 			for data := p.Mem; ; {
 				batch, rest, err := record.Split(data)

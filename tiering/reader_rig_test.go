@@ -51,9 +51,7 @@ func newRig(t testing.TB, b tiering.Bucket, memory int64) *rig {
 		}
 	}
 	logs, err := commitlog.OpenDir(t.TempDir(), commitlog.DirOptions{NodeID: 1, Durability: commitlog.Async})
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	t.Cleanup(func() { _ = logs.Close() })
 	first := &rig{bucket: &spy{Bucket: b}, dir: dir, logs: logs, manifests: &manifests{}}
 	r := first.another(t, 0)
@@ -71,9 +69,7 @@ func (r *rig) another(t testing.TB, partition int) *rig {
 	var err error
 	a.log, err = r.logs.OpenLog(fmt.Sprintf("events-%d", partition), uuid.UUID(a.tp.TopicID), commitlog.DefaultConfig(),
 		func(int64) {})
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	return &a
 }
 
@@ -85,22 +81,6 @@ func (r *rig) newReader(t testing.TB, memory int64) *tiering.Reader {
 		tiering.ReaderConfig{Bucket: r.bucket, MemoryBytes: memory, Registerer: r.reg})
 	t.Cleanup(reader.Close)
 	return reader
-}
-
-// metric is the value of a counter of the newest reader.
-func (r *rig) metric(t testing.TB, name string) float64 {
-	t.Helper()
-	families, err := r.reg.Gather()
-	if err != nil {
-		t.Fatal(err)
-	}
-	for _, f := range families {
-		if f.GetName() == name {
-			return f.Metric[0].Counter.GetValue()
-		}
-	}
-	t.Fatalf("no metric %s", name)
-	return 0
 }
 
 // object is the file of an object in a directory's bucket.
@@ -130,9 +110,7 @@ func (r *rig) appendBatch(t testing.TB, b record.Batch) {
 // seal ends the active segment.
 func (r *rig) seal(t testing.TB) {
 	t.Helper()
-	if err := r.log.Roll(); err != nil {
-		t.Fatal(err)
-	}
+	must(t, r.log.Roll())
 }
 
 // upload brings the sealed segments that are not there yet to the bucket and makes them live.
@@ -143,13 +121,9 @@ func (r *rig) upload(t testing.TB) {
 			continue
 		}
 		s, err := r.log.OpenSealed(info.BaseOffset, info.BaseOffset)
-		if err != nil {
-			t.Fatal(err)
-		}
+		must(t, err)
 		sum, err := tiering.Summarize(s.Log, s.SegmentInfo, s.Epochs)
-		if err != nil {
-			t.Fatal(err)
-		}
+		must(t, err)
 		row := metadata.RemoteSegment{ID: uuid.New(), TopicPartition: r.tp, BaseOffset: s.BaseOffset,
 			EndOffset: s.EndOffset, LeaderEpoch: 3, State: metadata.SegmentLive, MaxTimestamp: sum.MaxTimestamp,
 			LogBytes: s.Bytes, LogCRC32C: sum.CRC32C, HasTxnIndex: s.TxnIndex != nil,
@@ -167,9 +141,7 @@ func (r *rig) upload(t testing.TB) {
 
 func (r *rig) put(t testing.TB, key string, body io.ReaderAt, size int64, crc uint32) {
 	t.Helper()
-	if err := r.bucket.Put(t.Context(), key, body, tiering.PutOptions{Size: size, CRC32C: crc}); err != nil {
-		t.Fatal(err)
-	}
+	must(t, r.bucket.Put(t.Context(), key, body, tiering.PutOptions{Size: size, CRC32C: crc}))
 }
 
 // local is what the log's own files hold in [from, upTo).
@@ -178,9 +150,7 @@ func (r *rig) local(t testing.TB, from, upTo int64) []byte {
 	var all []byte
 	for from < upTo {
 		s, err := r.log.Read(from, upTo, 1<<20, true)
-		if err != nil {
-			t.Fatal(err)
-		}
+		must(t, err)
 		if s.Bytes == 0 {
 			t.Fatalf("nothing at %d", from)
 		}
@@ -251,11 +221,14 @@ func read(t testing.TB, reader *tiering.Reader, tp metadata.TopicPartition, offs
 	}
 }
 
+// timeout only ends a test that hangs.
+const timeout = time.Minute
+
 func await(t testing.TB, c <-chan struct{}) {
 	t.Helper()
 	select {
 	case <-c:
-	case <-time.After(30 * time.Second):
+	case <-time.After(timeout):
 		t.Fatal("it did not come to an end")
 	}
 }
@@ -263,7 +236,7 @@ func await(t testing.TB, c <-chan struct{}) {
 // eventually waits until f is true.
 func eventually(t testing.TB, f func() bool) {
 	t.Helper()
-	testwait.Until(t, 30*time.Second, "what this line expects", f)
+	testwait.Until(t, timeout, "what this line expects", f)
 }
 
 // replay reads [from, upTo) as a consumer does.

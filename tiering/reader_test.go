@@ -33,6 +33,7 @@ func (r *rig) history(t testing.TB, segments int) {
 // history asks for each chunk and each bundle once, also when the history is several times the
 // cache.
 func TestReplay(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, nil, 32<<20)
 	r.history(t, 6)
 	end := r.rows.end()
@@ -73,6 +74,7 @@ func TestReplayMinIO(t *testing.T) {
 // TestReadDoesNotWait: while the bucket is silent a read answers at once with something to wait
 // for; all who want a chunk wait for one GET, and it goes on when they have gone.
 func TestReadDoesNotWait(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, nil, 32<<20)
 	r.history(t, 1)
 	if _, wait, err := r.reader.Read(r.tp, 0, 10, 1, true); err != nil || wait == nil { // the rows
@@ -143,6 +145,7 @@ func TestReadDoesNotCopy(t *testing.T) {
 // TestReadLimits: the first batch is the one that holds the offset, nothing from upTo on, no more
 // than maxBytes, but one batch when minOne.
 func TestReadLimits(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, nil, 32<<20)
 	for range 20 {
 		r.append(t, 10, 1000, 100<<10)
@@ -187,6 +190,7 @@ func TestReadLimits(t *testing.T) {
 // TestDamage: a flipped byte in an object fails the reads of its chunk, with a retriable error, and
 // no other; it is counted; what is repaired is read.
 func TestDamage(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, nil, 32<<20)
 	r.history(t, 2)
 	end := r.rows.end()
@@ -194,13 +198,9 @@ func TestDamage(t *testing.T) {
 	object := r.object(t, tiering.LogKey(&r.rows.all()[0]))
 	flip := func() {
 		data, err := os.ReadFile(object)
-		if err != nil {
-			t.Fatal(err)
-		}
+		must(t, err)
 		data[6<<20] ^= 1 // in the second chunk, [60, 120)
-		if err := os.WriteFile(object, data, 0o644); err != nil {
-			t.Fatal(err)
-		}
+		must(t, os.WriteFile(object, data, 0o644))
 	}
 
 	flip()
@@ -212,7 +212,7 @@ func TestDamage(t *testing.T) {
 			t.Errorf("offset %d: %d bytes, %v", offset, s.Bytes, err)
 		}
 	}
-	if got := r.metric(t, "varve_tier_corrupt_chunks_total"); got < 1 {
+	if got := metric(t, r.reg, "varve_tier_corrupt_chunks_total", ""); got < 1 {
 		t.Errorf("%v damaged chunks were counted", got)
 	}
 
@@ -226,21 +226,18 @@ func TestDamage(t *testing.T) {
 
 // TestDamagedBundle: no byte of a segment whose bundle is damaged, or another one's, is believed.
 func TestDamagedBundle(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, nil, 32<<20)
 	r.history(t, 2)
 	rows := r.rows.all()
 	first := r.object(t, tiering.IdxKey(&rows[0]))
 	second := r.object(t, tiering.IdxKey(&rows[1]))
 	data, err := os.ReadFile(second)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	flipped := bytes.Clone(data)
 	flipped[200] ^= 4
 	for what, content := range map[string][]byte{"another segment's": data, "damaged": flipped, "empty": nil} {
-		if err := os.WriteFile(first, content, 0o644); err != nil {
-			t.Fatal(err)
-		}
+		must(t, os.WriteFile(first, content, 0o644))
 		reader := r.newReader(t, 32<<20)
 		if _, err := read(t, reader, r.tp, 0, r.rows.end(), 1); !errors.Is(err, kerr.KafkaStorageError) {
 			t.Errorf("%s bundle: %v", what, err)
@@ -254,11 +251,10 @@ func TestDamagedBundle(t *testing.T) {
 // TestHistoryWithoutALostIndex: a lifecycle rule has expired the index of a segment and not its
 // bytes. Consumers get all that the bucket has.
 func TestHistoryWithoutALostIndex(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, nil, 32<<20)
 	r.history(t, 2)
-	if err := r.bucket.Delete(t.Context(), []string{tiering.IdxKey(&r.rows.all()[0])}); err != nil {
-		t.Fatal(err)
-	}
+	must(t, r.bucket.Delete(t.Context(), []string{tiering.IdxKey(&r.rows.all()[0])}))
 	end := r.rows.end()
 	if got := replay(t, r.reader, r.tp, 0, end, 1<<20); !bytes.Equal(got, r.local(t, 0, end)) {
 		t.Errorf("%d bytes came back, or others", len(got))
@@ -268,12 +264,11 @@ func TestHistoryWithoutALostIndex(t *testing.T) {
 // TestObjectsGone: a segment whose objects are not there fails alone; when the manifest says that
 // it is not live any more, and so that history begins later, the answer is OFFSET_OUT_OF_RANGE.
 func TestObjectsGone(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, nil, 32<<20)
 	r.history(t, 2)
 	rows := r.rows.all()
-	if err := r.bucket.Delete(t.Context(), []string{tiering.LogKey(&rows[0])}); err != nil {
-		t.Fatal(err)
-	}
+	must(t, r.bucket.Delete(t.Context(), []string{tiering.LogKey(&rows[0])}))
 	if _, err := read(t, r.reader, r.tp, 0, r.rows.end(), 1); !errors.Is(err, kerr.KafkaStorageError) ||
 		!errors.Is(err, tiering.ErrNotFound) {
 		t.Errorf("a missing object: %v", err)
@@ -291,6 +286,7 @@ func TestObjectsGone(t *testing.T) {
 // TestBeyond: an offset that no known segment holds makes the reader look again, but not for each
 // request; not knowing is retriable and never OFFSET_OUT_OF_RANGE.
 func TestBeyond(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, nil, 32<<20)
 	r.rows.fail(errors.New("the database is away"))
 	if _, err := read(t, r.reader, r.tp, 0, 10, 1); !errors.Is(err, kerr.KafkaStorageError) {
@@ -320,6 +316,7 @@ func TestBeyond(t *testing.T) {
 // TestGaps: offsets that compaction left out are passed over, also where they are the end of a
 // chunk or of a segment.
 func TestGaps(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, nil, 32<<20)
 	for _, offset := range []int64{0, 10, 100, 110, 500} {
 		b := record.NewBuilder()
@@ -328,9 +325,7 @@ func TestGaps(t *testing.T) {
 		for range 10 {
 			b.Add(1000, nil, bytes.Repeat([]byte{byte(offset)}, 420<<10)) // a chunk each
 		}
-		if err := r.log.AppendReplicated(b.Build(), 3); err != nil {
-			t.Fatal(err)
-		}
+		must(t, r.log.AppendReplicated(b.Build(), 3))
 		if offset == 110 {
 			r.seal(t)
 		}
@@ -349,6 +344,7 @@ func TestGaps(t *testing.T) {
 // TestCloseEndsFills: a reader whose bucket does not answer closes all the same, and those who wait
 // are woken.
 func TestCloseEndsFills(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, nil, 32<<20)
 	r.history(t, 1)
 	if _, err := read(t, r.reader, r.tp, 0, 10, 1); err != nil {
@@ -366,6 +362,7 @@ func TestCloseEndsFills(t *testing.T) {
 // TestManyReaders: sixteen partitions replayed at once, each in order, push nothing out of memory
 // that another one still wants, and no more bytes than half the cache are ever on their way.
 func TestManyReaders(t *testing.T) {
+	t.Parallel()
 	const memory = 64 << 20
 	rigs := make([]*rig, 16)
 	rigs[0] = newRig(t, nil, memory)

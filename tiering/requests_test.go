@@ -68,6 +68,7 @@ func (b *oneGiB) Get(_ context.Context, key string, offset, length int64) (io.Re
 // TestRequestsOfReaders: stores charge for each request. The first record at any offset takes at
 // most 3, and a consumer that reads a GiB in order at most 64.
 func TestRequestsOfReaders(t *testing.T) {
+	t.Parallel()
 	r := newOneGiB(t)
 	end := r.rows.end()
 	if s, err := read(t, r.reader, r.tp, 137, end, 1<<20); err != nil || s.End != 138 {
@@ -105,6 +106,7 @@ func (r *rig) putLargeBundle(t *testing.T) *tiering.Bundle {
 // TestARebuildReadsNoIndexes: a broker that has lost its disk needs the state at the end of each of
 // its partitions. The indexes beside that would be GBs for some thousand partitions.
 func TestARebuildReadsNoIndexes(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, nil, 0)
 	want := r.putLargeBundle(t)
 	m := tiering.New(tiering.Config{Bucket: r.bucket, Manifest: r.manifests})
@@ -128,6 +130,7 @@ func TestARebuildReadsNoIndexes(t *testing.T) {
 
 // TestRebuildsTakeTurns: while 32 rebuilds wait for the store, the next one asks nobody.
 func TestRebuildsTakeTurns(t *testing.T) {
+	t.Parallel()
 	const atOnce = 32
 	r := newRig(t, nil, 0)
 	r.putLargeBundle(t)

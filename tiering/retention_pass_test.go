@@ -34,17 +34,15 @@ func startOverfull(t *testing.T, topics, segments int) (*stack, *watchedLedger, 
 	})
 
 	var all []*replica.Partition
-	stop := s.background(s.tier.Run)
 	for i := range topics {
 		s.create(fmt.Sprint("overfull-", i), nil)
 		for range segments {
 			s.produce(100)
 		}
 		s.append(100)
-		eventually(t, func() bool { return s.tier.TieredEnd(s.partition.Key()) == int64(10*segments) })
+		must(t, s.tier.UploadOnce(t.Context(), s.partition))
 		all = append(all, s.partition)
 	}
-	stop()
 
 	for _, p := range all {
 		s.setRetentionBytes(p, 1)
@@ -58,9 +56,7 @@ func (s *stack) setRetentionBytes(p *replica.Partition, bytes int64) {
 	value := fmt.Sprint(bytes)
 	err := s.store.AlterConfigs(s.t.Context(), metadata.ConfigResource{Topic: p.Topic(), Broker: metadata.NoBroker},
 		[]metadata.ConfigEdit{{Name: "retention.bytes", Value: &value}}, false)
-	if err != nil {
-		s.t.Fatal(err)
-	}
+	must(s.t, err)
 	eventually(s.t, func() bool { return p.Config().RetentionBytes == bytes })
 }
 
@@ -69,9 +65,7 @@ func (s *stack) setRetentionBytes(p *replica.Partition, bytes int64) {
 func (s *stack) wantStart(p *replica.Partition, start int64, live int) {
 	s.t.Helper()
 	im, err := s.store.Load(s.t.Context(), nil)
-	if err != nil {
-		s.t.Fatal(err)
-	}
+	must(s.t, err)
 	s.partition = p
 	if stored := im.Partition(p.Key()).LogStartOffset; stored != start || p.Log().LogStart() != start ||
 		len(s.live()) != live {
@@ -82,6 +76,7 @@ func (s *stack) wantStart(p *replica.Partition, start int64, live int) {
 
 // Each transaction makes all brokers load an image, so a pass must not need one for each partition.
 func TestPartitionsShareATransactionOfRetention(t *testing.T) {
+	t.Parallel()
 	const topics = 12
 	s, ledger, all := startOverfull(t, topics, 2)
 	transactions := 0
@@ -100,6 +95,7 @@ func TestPartitionsShareATransactionOfRetention(t *testing.T) {
 // A partition gets a new leader epoch after its verdict. It loses nothing, and the others do not
 // wait for the next pass.
 func TestAFencedVerdictHoldsUpNoOther(t *testing.T) {
+	t.Parallel()
 	s, ledger, all := startOverfull(t, 6, 2)
 	var fenced metadata.TopicPartition
 	ledger.before = func(expiries []metadata.Expiry) {
@@ -133,6 +129,7 @@ func TestAFencedVerdictHoldsUpNoOther(t *testing.T) {
 // Elections wait for a transaction, so a partition that loses many segments does so in steps. After
 // each of them, the log begins where its live segments do.
 func TestALargeVerdictIsRecordedInSteps(t *testing.T) {
+	t.Parallel()
 	s, ledger, all := startOverfull(t, 1, 203)
 	var starts []int64
 	ledger.before = func(expiries []metadata.Expiry) { starts = append(starts, expiries[0].LogStart) }
@@ -148,6 +145,7 @@ func TestALargeVerdictIsRecordedInSteps(t *testing.T) {
 // The operator takes back a retention that was too short, while Postgres records the first step of
 // a verdict. The rest of the verdict is dropped.
 func TestAVerdictEndsWhenRetentionIsRaised(t *testing.T) {
+	t.Parallel()
 	s, ledger, all := startOverfull(t, 1, 203)
 	p := all[0]
 	ledger.before = func([]metadata.Expiry) { s.setRetentionBytes(p, -1) }
@@ -165,6 +163,7 @@ func TestAVerdictEndsWhenRetentionIsRaised(t *testing.T) {
 // Two verdicts fill a transaction, and a third waits behind it. Meanwhile the operator raises the
 // retention of the other topics. The third verdict must not get into the next transaction.
 func TestAWaitingVerdictIsDroppedWhenRetentionIsRaised(t *testing.T) {
+	t.Parallel()
 	const segments = 67 // three verdicts do not fit into one transaction
 	s, ledger, all := startOverfull(t, 4, segments)
 	var raised []*replica.Partition

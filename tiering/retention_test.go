@@ -41,6 +41,7 @@ func tenMinutes(remote, local int) holdings {
 
 // TestDecide walks through retention of ten minutes of records.
 func TestDecide(t *testing.T) {
+	t.Parallel()
 	topic := config.Topic{CleanupDelete: true, RemoteStorage: true, RetentionMs: -1, RetentionBytes: -1,
 		LocalRetentionMs: -1, LocalRetentionBytes: -1}
 	for _, c := range []struct {
@@ -116,6 +117,7 @@ func TestDecide(t *testing.T) {
 // TestTheShortcutOfRetentionMissesNothing: whenever a look at the oldest segment ends a pass, the
 // whole decision would have changed and told nothing. Without a copy, the reverse holds, too.
 func TestTheShortcutOfRetentionMissesNothing(t *testing.T) {
+	t.Parallel()
 	random := rand.New(rand.NewPCG(1, 2))
 	orNone := func(n int64) int64 { return max(-1, random.Int64N(2*n)-n) }
 	shortcuts := 0
@@ -151,6 +153,7 @@ func TestTheShortcutOfRetentionMissesNothing(t *testing.T) {
 // TestRetentionOfACopy: the bucket has an old copy of a compacted log, which is larger. The log
 // decides what goes, also when no copies are made any more. The reason says that it was a copy.
 func TestRetentionOfACopy(t *testing.T) {
+	t.Parallel()
 	h := tenMinutes(8, 0)
 	for i := range h.remote {
 		h.remote[i].LogBytes *= 10
@@ -168,6 +171,7 @@ func TestRetentionOfACopy(t *testing.T) {
 // TestRetentionAfterAChangeOfLeaders: the new leader has in one large active segment what its
 // predecessor sealed and uploaded hour by hour. It counts once.
 func TestRetentionAfterAChangeOfLeaders(t *testing.T) {
+	t.Parallel()
 	cfg := &config.Topic{CleanupDelete: true, RemoteStorage: true, RetentionMs: -1, RetentionBytes: 2000,
 		LocalRetentionMs: -1, LocalRetentionBytes: -1}
 	h := holdings{now: time.Now(), config: cfg, stable: 2100}
@@ -190,6 +194,7 @@ func TestRetentionAfterAChangeOfLeaders(t *testing.T) {
 // TestNothingIsOldAtNoTime: while the time is not known, nothing goes for its age in either tier;
 // sizes and the log start count all the same.
 func TestNothingIsOldAtNoTime(t *testing.T) {
+	t.Parallel()
 	cfg := &config.Topic{CleanupDelete: true, RemoteStorage: true, RetentionMs: 0, RetentionBytes: -1,
 		LocalRetentionMs: 0, LocalRetentionBytes: -1}
 	h := holdings{config: cfg, stable: 1000, remote: []metadata.RemoteSegment{{ID: uuid.New(), EndOffset: 100,
@@ -215,6 +220,7 @@ func TestNothingIsOldAtNoTime(t *testing.T) {
 // TestRecordsFromTheFuture: they keep their segment, and all behind it. It is told when the segment
 // would have gone otherwise.
 func TestRecordsFromTheFuture(t *testing.T) {
+	t.Parallel()
 	now := time.UnixMilli(1_700_000_000_000)
 	cfg := &config.Topic{CleanupDelete: true, RetentionMs: 60_000, RetentionBytes: -1}
 	for _, c := range []struct {
@@ -250,6 +256,7 @@ func TestRecordsFromTheFuture(t *testing.T) {
 
 // TestAHoleKeepsTheLocalCopy: of a segment that the bucket has in part.
 func TestAHoleKeepsTheLocalCopy(t *testing.T) {
+	t.Parallel()
 	h := holdings{now: time.Now(), config: &config.Topic{CleanupDelete: true, RemoteStorage: true, RetentionMs: -1,
 		RetentionBytes: -1, LocalRetentionMs: 1, LocalRetentionBytes: -1},
 		local: []commitlog.SegmentInfo{{BaseOffset: 0, EndOffset: 200, MaxTimestamp: 1, Sealed: true},
@@ -265,6 +272,7 @@ func TestAHoleKeepsTheLocalCopy(t *testing.T) {
 // TestSettled: a segment that Postgres has known for less time than a standby may lag does not
 // count.
 func TestSettled(t *testing.T) {
+	t.Parallel()
 	rows := []metadata.RemoteSegment{{EndOffset: 100, ChangedAt: time.Now().Add(-time.Hour)},
 		{BaseOffset: 100, EndOffset: 200, ChangedAt: time.Now()}}
 	for lag, want := range map[time.Duration]int64{0: 200, time.Minute: 100, 2 * time.Hour: 0} {
@@ -276,6 +284,7 @@ func TestSettled(t *testing.T) {
 
 // TestSharedWith: what the bucket has is also in a log as far as both name the same leader epochs.
 func TestSharedWith(t *testing.T) {
+	t.Parallel()
 	bucket := []commitlog.EpochEntry{{Epoch: 1, StartOffset: 0}, {Epoch: 3, StartOffset: 50}}
 	for _, c := range []struct {
 		name string
@@ -303,6 +312,7 @@ func TestSharedWith(t *testing.T) {
 // TestNextUpload: in order, sealed, and wholly below the last stable offset. Where another leader
 // sealed its segments elsewhere, the rest of one.
 func TestNextUpload(t *testing.T) {
+	t.Parallel()
 	local := []commitlog.SegmentInfo{{BaseOffset: 0, EndOffset: 100, Sealed: true},
 		{BaseOffset: 100, EndOffset: 200, Sealed: true}, {BaseOffset: 200, EndOffset: 250}}
 	for _, c := range []struct {

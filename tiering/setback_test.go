@@ -17,6 +17,7 @@ func (s *stack) appendBeforeSetBack(keys ...string) {
 // TestErasureAfterTheClockWasSetBack: the key is in an active segment that seems to be from the
 // future. The erasure does not wait for that day.
 func TestErasureAfterTheClockWasSetBack(t *testing.T) {
+	t.Parallel()
 	w := startWatched(t, testpg.URL(t))
 	w.appendBeforeSetBack("a", erasedKey)
 	w.erasure = w.ask()
@@ -29,6 +30,7 @@ func TestErasureAfterTheClockWasSetBack(t *testing.T) {
 // TestForkAfterTheClockWasSetBack: a fork needs the records of an active segment that seems to be
 // from the future. The leader uploads them as it has promised.
 func TestForkAfterTheClockWasSetBack(t *testing.T) {
+	t.Parallel()
 	w := startWatched(t, testpg.URL(t))
 	w.appendBeforeSetBack("a", "b")
 	w.uploadForFork()

@@ -49,6 +49,7 @@ func (b *slowBody) Read(p []byte) (int, error) {
 // TestASlowLineBringsHistory: a chunk may take longer than the store may be silent. One that falls
 // silent is given up, and that is an error which operators see.
 func TestASlowLineBringsHistory(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, nil, 0)
 	r.append(t, 10, 1, 1000)
 	r.seal(t)

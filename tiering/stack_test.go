@@ -35,17 +35,20 @@ import (
 // A stack is a broker without its server: Postgres, a log on disk, a directory as bucket, and the
 // tier at work on one topic of one partition.
 type stack struct {
+	driver
 	t         *testing.T
 	database  string
 	store     *postgres.Store
 	bucket    *frail
 	tier      *tiering.Manager
+	publisher *membership.Publisher
 	replicas  *replica.Manager
 	settings  atomic.Pointer[config.Broker]
 	partition *replica.Partition
 	reg       *prometheus.Registry
 	refused   atomic.Bool  // the metadata database is
-	looks     atomic.Int32 // for space
+	ahead     atomic.Int64 // how far the tier's clock is ahead, as a time.Duration
+	applied   atomic.Int64 // the version of the last image that the partitions have
 	free      atomic.Int64 // bytes on the volume of the log directory
 	full      atomic.Bool  // it takes no more segments
 	undelete  atomic.Int64 // varve.undelete.ms, as a time.Duration
@@ -70,10 +73,10 @@ func startStackOn(t *testing.T, database string, set map[string]string, adjust .
 	}
 	t.Cleanup(s.store.Close)
 	directory, err := file.Open(t.Context(), &url.URL{Scheme: "file", Path: t.TempDir()})
-	if err != nil {
-		t.Fatal(err)
-	}
-	s.bucket = &frail{Bucket: directory, Manifest: s.store}
+	must(t, err)
+	s.slow = hanging{Bucket: directory, reached: make(chan struct{}, 1)}
+	s.hung = map[string]chan struct{}{}
+	s.bucket = &frail{Bucket: &s.slow, Manifest: s.store}
 	s.bucket.breakCall(-1, false)
 	dir, err := commitlog.OpenDir(t.TempDir(), commitlog.DirOptions{NodeID: 1, Durability: commitlog.Async,
 		FS: vfs.Hooked(func(op vfs.Op) error {
@@ -82,19 +85,15 @@ func startStackOn(t *testing.T, database string, set map[string]string, adjust .
 			}
 			return nil
 		})})
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	t.Cleanup(func() { _ = dir.Close() })
 
 	tier := tiering.Config{Self: 1, Bucket: s.bucket, Manifest: s.bucket, Ledger: s.store, Registerer: s.reg,
 		TaskInterval: 5 * time.Millisecond, RetentionInterval: 5 * time.Millisecond,
-		DeleteGrace: time.Millisecond, IntentGrace: 5 * time.Second, Refused: s.refused.Load, MinFree: 1000,
+		DeleteGrace: time.Nanosecond, IntentGrace: time.Hour, Refused: s.refused.Load, MinFree: 1000,
 		Undelete: func() time.Duration { return time.Duration(s.undelete.Load()) },
-		Space: func(string) (int64, int64) {
-			s.looks.Add(1)
-			return 1 << 40, s.free.Load()
-		}}
+		Now:      func() (time.Time, bool) { return time.Now().Add(time.Duration(s.ahead.Load())), true },
+		Space:    func(string) (int64, int64) { return 1 << 40, s.free.Load() }}
 	for _, f := range adjust {
 		f(&tier)
 	}
@@ -106,15 +105,14 @@ func startStackOn(t *testing.T, database string, set map[string]string, adjust .
 		delete(set, tierCompacted)
 	}
 	cfg, err := config.NewBroker(own)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	s.settings.Store(cfg)
 	s.replicas = replica.NewManager(replica.Config{Self: 1, Dirs: []*commitlog.Dir{dir},
 		Broker: s.settings.Load, Store: s.store, Restorer: s.tier, OnLead: s.tier.Led})
 	t.Cleanup(s.replicas.Close)
 	s.tier.SetPartitions(s.replicas)
 	s.join(dir)
+	t.Cleanup(s.running.Wait)
 	s.create("events", set)
 	return s
 }
@@ -124,9 +122,7 @@ func (s *stack) create(topic string, set map[string]string) {
 	s.t.Helper()
 	made, err := s.store.CreateTopics(s.t.Context(), []metadata.NewTopic{{Name: topic,
 		Assignment: [][]metadata.BrokerID{{1}}, Configs: set}}, false)
-	if err := errors.Join(err, made[0].Err); err != nil {
-		s.t.Fatal(err)
-	}
+	must(s.t, errors.Join(err, made[0].Err))
 	tp := metadata.TopicPartition{TopicID: made[0].ID}
 	eventually(s.t, func() bool {
 		s.partition, err = s.replicas.Partition(tp)
@@ -137,15 +133,17 @@ func (s *stack) create(topic string, set map[string]string) {
 // join makes the broker a member of its cluster, until the test ends.
 func (s *stack) join(dir *commitlog.Dir) {
 	s.t.Helper()
-	publisher := membership.NewPublisher(s.store, nil, nil)
-	publisher.OnImage(s.replicas.Apply)
+	s.publisher = membership.NewPublisher(s.store, nil, nil)
+	s.publisher.OnImage(func(im *metadata.Image) {
+		s.replicas.Apply(im)
+		s.applied.Store(int64(im.Version))
+	})
 	node := membership.NewNode(membership.NodeConfig{Registration: metadata.Registration{ID: 1, Incarnation: uuid.New(),
 		Host: "localhost", Port: 9092},
-		Disks: []membership.Disk{dir}, Registry: s.store, LogDirs: s.store, Controllers: s.store, Publisher: publisher})
-	s.background(publisher.Run)
-	if err := node.Join(s.t.Context()); err != nil {
-		s.t.Fatal(err)
-	}
+		Disks: []membership.Disk{dir}, Registry: s.store, LogDirs: s.store, Controllers: s.store,
+		Publisher: s.publisher})
+	s.background(s.publisher.Run)
+	must(s.t, node.Join(s.t.Context()))
 	s.background(node.Run)
 }
 
@@ -164,6 +162,14 @@ func (s *stack) produce(size int) {
 	s.t.Helper()
 	s.append(size)
 	s.seal()
+}
+
+// produceSegments produces n segments of about 1000 bytes.
+func (s *stack) produceSegments(n int) {
+	s.t.Helper()
+	for range n {
+		s.produce(1000)
+	}
 }
 
 // append appends a batch of ten records, of about size bytes, stamped now.
@@ -188,18 +194,17 @@ func (s *stack) write(size int) (end int64) {
 
 func (s *stack) seal() {
 	s.t.Helper()
-	if err := s.partition.RollIfDue(time.Now().Add(time.Hour), time.Minute); err != nil {
-		s.t.Fatal(err)
-	}
+	must(s.t, s.partition.RollIfDue(time.Now().Add(time.Hour), time.Minute))
 }
 
-// set changes a setting of the topic.
+// set changes a setting of the topic "events", and waits until its partition has it.
 func (s *stack) set(name, value string) {
 	s.t.Helper()
-	if err := s.store.AlterConfigs(s.t.Context(), metadata.ConfigResource{Topic: "events", Broker: metadata.NoBroker},
-		[]metadata.ConfigEdit{{Name: name, Value: &value}}, false); err != nil {
-		s.t.Fatal(err)
-	}
+	must(s.t, s.store.AlterConfigs(s.t.Context(), metadata.ConfigResource{Topic: "events", Broker: metadata.NoBroker},
+		[]metadata.ConfigEdit{{Name: name, Value: &value}}, false))
+	must(s.t, s.publisher.Refresh(s.t.Context()))
+	version := int64(s.publisher.Image().Version)
+	eventually(s.t, func() bool { return s.applied.Load() >= version })
 }
 
 // tierCompacted is the broker's setting for copies of compacted topics.
@@ -211,10 +216,8 @@ func (s *stack) switchCopies(on bool) {
 	s.t.Helper()
 	value := strconv.FormatBool(on)
 	s.settings.Store(s.settings.Load().WithDynamic(map[string]string{tierCompacted: value}, nil))
-	if err := s.store.AlterConfigs(s.t.Context(), metadata.ConfigResource{Broker: metadata.NoBroker},
-		[]metadata.ConfigEdit{{Name: tierCompacted, Value: &value}}, false); err != nil {
-		s.t.Fatal(err)
-	}
+	must(s.t, s.store.AlterConfigs(s.t.Context(), metadata.ConfigResource{Broker: metadata.NoBroker},
+		[]metadata.ConfigEdit{{Name: tierCompacted, Value: &value}}, false))
 	eventually(s.t, func() bool { return s.partition.Config().RemoteCopy == on })
 }
 
@@ -222,9 +225,7 @@ func (s *stack) switchCopies(on bool) {
 func (s *stack) live() []metadata.RemoteSegment {
 	s.t.Helper()
 	rows, err := s.store.LiveSegments(s.t.Context(), s.partition.Key(), 0, 1000)
-	if err != nil {
-		s.t.Fatal(err)
-	}
+	must(s.t, err)
 	return rows
 }
 
@@ -241,50 +242,39 @@ func (s *stack) objects() []string {
 	return keys
 }
 
-// errors is how many passes of a task failed.
-func (s *stack) errors(task string) float64 {
-	s.t.Helper()
-	families, err := s.reg.Gather()
-	if err != nil {
-		s.t.Fatal(err)
-	}
+// metric returns the value of a counter or a gauge, of the series with a label if that is not
+// empty. A series that is absent counts as 0, but the metric of an empty label has to exist.
+func metric(t testing.TB, reg *prometheus.Registry, name, label string) float64 {
+	t.Helper()
+	families, err := reg.Gather()
+	must(t, err)
 	for _, f := range families {
 		for _, m := range f.Metric {
-			if f.GetName() == "varve_tier_errors_total" && m.Label[0].GetValue() == task {
-				return m.Counter.GetValue()
+			if f.GetName() == name && (label == "" || m.Label[0].GetValue() == label) {
+				return m.GetCounter().GetValue() + m.GetGauge().GetValue()
 			}
 		}
+	}
+	if label == "" {
+		t.Fatalf("no metric %s", name)
 	}
 	return 0
 }
 
-// counted is the value of a counter.
-func (s *stack) counted(name string) float64 {
-	s.t.Helper()
-	families, err := s.reg.Gather()
-	if err != nil {
-		s.t.Fatal(err)
-	}
-	for _, f := range families {
-		if f.GetName() == name {
-			return f.Metric[0].Counter.GetValue()
-		}
-	}
-	s.t.Fatalf("no metric %s", name)
-	return 0
+// errors is how many passes of a task failed.
+func (s *stack) errors(task string) float64 {
+	return metric(s.t, s.reg, "varve_tier_errors_total", task)
 }
+
+// counted is the value of a metric without labels.
+func (s *stack) counted(name string) float64 { return metric(s.t, s.reg, name, "") }
 
 // object reads the bytes of a live segment from the bucket.
 func (s *stack) object(row metadata.RemoteSegment) []byte {
 	s.t.Helper()
-	body, err := s.bucket.Get(s.t.Context(), tiering.LogKey(&row), 0, -1)
-	if err != nil {
-		s.t.Fatal(err)
-	}
-	defer body.Close()
-	data, err := io.ReadAll(body)
-	if err != nil {
-		s.t.Fatal(err)
+	data := s.get(tiering.LogKey(&row))
+	if data == nil {
+		s.t.Fatalf("the bucket lacks %s", tiering.LogKey(&row))
 	}
 	return data
 }
@@ -387,40 +377,11 @@ func (b locked) Delete(ctx context.Context, keys []string) error {
 	return errFrail
 }
 
-// hanging is a store that does not answer a Put while it hangs: what it was sent is there when the
-// caller has gone, or when it goes on.
-type hanging struct {
-	tiering.Bucket
-	hangs atomic.Pointer[chan struct{}] // closed when it goes on; nil: it answers
-	puts  atomic.Int32                  // that hang, or did
-}
+// silent is a store that falls silent when it is asked for a segment.
+type silent struct{ tiering.Bucket }
 
-func (b *hanging) hang() (goOn func()) {
-	c := make(chan struct{})
-	b.hangs.Store(&c)
-	return func() { b.hangs.Store(nil); close(c) }
-}
-
-func (b *hanging) Put(ctx context.Context, key string, body io.ReaderAt, o tiering.PutOptions) error {
-	if c := b.hangs.Load(); c != nil {
-		b.puts.Add(1)
-		select {
-		case <-*c:
-		case <-ctx.Done():
-			return ctx.Err()
-		}
-	}
-	return b.Bucket.Put(ctx, key, body, o)
-}
-
-// silent is a store that falls silent when it is first asked for a segment.
-type silent struct {
-	tiering.Bucket
-	asked atomic.Int32
-}
-
-func (b *silent) Get(ctx context.Context, key string, offset, length int64) (io.ReadCloser, error) {
-	if !strings.HasSuffix(key, ".log") || b.asked.Add(1) > 1 {
+func (b silent) Get(ctx context.Context, key string, offset, length int64) (io.ReadCloser, error) {
+	if !strings.HasSuffix(key, ".log") {
 		return b.Bucket.Get(ctx, key, offset, length)
 	}
 	return io.NopCloser(silence{ctx}), nil
@@ -442,9 +403,7 @@ func (s *stack) follow() {
 	if err == nil {
 		_, err = s.store.Heartbeat(s.t.Context(), 2, epoch, int64(epoch), time.Hour)
 	}
-	if err != nil {
-		s.t.Fatal(err)
-	}
+	must(s.t, err)
 	testpg.Exec(s.t, s.database,
 		`UPDATE partition SET leader = 2, leader_epoch = leader_epoch + 1, partition_epoch = partition_epoch + 1,
 			replicas = '{1,2}', isr = '{1,2}', dirs = dirs || gen_random_uuid();
@@ -452,14 +411,15 @@ func (s *stack) follow() {
 	eventually(s.t, func() bool { return !s.partition.Leading() })
 }
 
-// raiseEpochs has every partition begin a new leader epoch, as after a failover of Postgres.
+// raiseEpochs has every partition begin a new leader epoch, as after a failover of Postgres, and
+// waits until the stack's is led in it.
 func (s *stack) raiseEpochs() {
 	s.t.Helper()
+	was := s.partition.LeaderEpoch()
 	im, err := s.store.Snapshot(s.t.Context())
 	if err == nil {
 		err = s.store.RaiseEpochs(s.t.Context(), im, im, metadata.EpochGap)
 	}
-	if err != nil {
-		s.t.Fatal(err)
-	}
+	must(s.t, err)
+	eventually(s.t, func() bool { return s.partition.LeaderEpoch() > was && s.partition.Leading() })
 }

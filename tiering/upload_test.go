@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"context"
 	"hash/crc32"
-	"io"
 	"slices"
 	"sync/atomic"
 	"testing"
@@ -23,24 +22,19 @@ import (
 // TestAStoreThatHangsHoldsUpNothingLocal: while the bucket does not answer, retention deletes and a
 // nearly full disk is relieved.
 func TestAStoreThatHangsHoldsUpNothingLocal(t *testing.T) {
+	t.Parallel()
 	s := startStack(t, map[string]string{"local.retention.ms": "-1", "local.retention.bytes": "-1",
 		"retention.bytes": "4500"})
-	store := &hanging{Bucket: s.bucket.Bucket}
-	s.bucket.Bucket = store
-	for range 3 {
-		s.produce(1000)
-	}
-	s.background(s.tier.Run)
+	s.produceSegments(3)
+	s.runConcurrently()
 	eventually(t, func() bool { return len(s.live()) == 3 })
-	goOn := store.hang()
+	goOn := s.hang()
 	s.produce(1000)
-	eventually(t, func() bool { return store.puts.Load() > 0 })
+	eventually(t, func() bool { return s.slow.puts.Load() > 0 })
 	s.free.Store(0)
 	eventually(t, func() bool { return s.partition.Offsets().LocalStart == 30 })
 	s.free.Store(1 << 40)
-	for range 4 {
-		s.produce(1000)
-	}
+	s.produceSegments(4)
 	eventually(t, func() bool { return s.partition.Offsets().LogStart >= 30 })
 	goOn()
 	eventually(t, func() bool { live := s.live(); return len(live) > 0 && live[len(live)-1].EndOffset == 80 })
@@ -49,56 +43,63 @@ func TestAStoreThatHangsHoldsUpNothingLocal(t *testing.T) {
 // TestCopyingIsDisabled: nothing more is uploaded, and what is only local stays; the local copies
 // of what the bucket has go all the same. Uploads go on when it is enabled again.
 func TestCopyingIsDisabled(t *testing.T) {
+	t.Parallel()
 	s := startStack(t, keepLocal)
-	for range 3 {
-		s.produce(1000)
-	}
-	s.background(s.tier.Run)
-	eventually(t, func() bool { return len(s.live()) == 3 })
+	s.produceSegments(3)
+	s.awaitLive(3)
 	s.set("remote.log.copy.disable", "true")
-	eventually(t, func() bool { return s.partition.Config().RemoteCopyDisabled })
-	s.produce(1000)
-	s.produce(1000)
+	s.produceSegments(2)
 	s.set("local.retention.ms", "1")
-	eventually(t, func() bool { return s.partition.Offsets().LocalStart == 30 })
+	s.runUntil(func() bool { return s.partition.Offsets().LocalStart == 30 })
+	s.passes(2)
 	if live := s.live(); len(live) != 3 || s.partition.Offsets().LocalStart != 30 {
 		t.Errorf("%d live, local start %d", len(live), s.partition.Offsets().LocalStart)
 	}
 	s.set("remote.log.copy.disable", "false")
-	eventually(t, func() bool { return len(s.live()) == 5 && s.partition.Offsets().LocalStart == 50 })
+	s.runUntil(func() bool { return len(s.live()) == 5 && s.partition.Offsets().LocalStart == 50 })
+}
+
+// hasty returns another tier for the stack, which gives a transfer up after a moment.
+func (s *stack) hasty(cfg tiering.Config) *tiering.Manager {
+	cfg.IntentGrace = 100 * time.Millisecond
+	cfg.Partitions = s.replicas
+	cfg.Registerer = nil
+	return tiering.New(cfg)
 }
 
 // TestASlowUploadLeavesNothingBehind: an upload that takes so long that the sweeper takes it for
 // given up ends before that; what came to the bucket later nobody would delete.
 func TestASlowUploadLeavesNothingBehind(t *testing.T) {
-	s := startStack(t, keepLocal)
-	store := &hanging{Bucket: s.bucket.Bucket}
-	s.bucket.Bucket = store
-	goOn := store.hang()
+	t.Parallel()
+	var cfg tiering.Config
+	s := startStack(t, keepLocal, func(c *tiering.Config) { cfg = *c })
 	s.produce(1000)
-	s.background(s.tier.Run)
-	eventually(t, func() bool { return store.puts.Load() > 1 }) // the first was given up
+	goOn := s.hang()
+	eventually(t, func() bool { // on a busy machine the time may be over before the store is asked
+		if err := s.hasty(cfg).UploadOnce(t.Context(), s.partition); err == nil {
+			t.Fatal("the upload has succeeded")
+		}
+		return s.slow.puts.Load() > 0
+	})
 	goOn()
-	eventually(t, func() bool { return len(s.live()) == 1 && len(s.objects()) == 2 })
+	s.expireIntents()
+	s.runUntil(func() bool { return len(s.live()) == 1 && len(s.objects()) == 2 })
 }
 
 // TestALongUploadIsNoOldCommit: a standby of Postgres that takes over may lack the last commits,
 // however long the uploads before them took.
 func TestALongUploadIsNoOldCommit(t *testing.T) {
-	const lag = 300 * time.Millisecond
-	s := startStack(t, map[string]string{"local.retention.ms": "1"}, func(c *tiering.Config) { c.StandbyLag = lag })
-	store := &hanging{Bucket: s.bucket.Bucket}
-	s.bucket.Bucket = store
-	goOn := store.hang()
+	t.Parallel()
+	s := startStack(t, map[string]string{"local.retention.ms": "1"},
+		func(c *tiering.Config) { c.StandbyLag = time.Hour })
+	goOn := s.hang()
 	s.produce(1000)
-	s.background(s.tier.Run)
-	eventually(t, func() bool { return store.puts.Load() > 0 })
-	<-time.After(lag)
+	s.run("upload")
+	s.ahead.Store(int64(2 * time.Hour))
 	goOn()
-	eventually(t, func() bool { return s.partition.Offsets().LocalStart == 10 })
-	if since := time.Since(s.live()[0].ChangedAt); since < lag {
-		t.Errorf("the local copy went %v after the commit", since)
-	}
+	s.expectFirst(0)
+	s.ahead.Store(int64(4 * time.Hour))
+	s.expectFirst(10)
 }
 
 // deposed is a manifest in which another broker leads.
@@ -112,17 +113,14 @@ func (deposed) AddIntent(context.Context, metadata.RemoteSegment) error {
 // last commit. The sweeper will delete that segment's objects, and nobody else has its records once
 // the local copy is trimmed.
 func TestASegmentWhoseCommitWasLostIsUploadedAgain(t *testing.T) {
+	t.Parallel()
 	s := startStack(t, keepLocal)
-	s.produce(1000)
-	s.produce(1000)
-	stop := s.background(s.tier.Run)
-	eventually(t, func() bool { return len(s.live()) == 2 })
-	stop()
+	s.produceSegments(2)
+	s.awaitLive(2)
 	testpg.Exec(t, s.database,
 		`UPDATE remote_segment SET state = 0, changed_at = clock_timestamp() WHERE base_offset = 10`)
 	s.produce(1000)
-	s.background(s.tier.Run)
-	eventually(t, func() bool {
+	s.runUntil(func() bool {
 		live := s.live()
 		return len(live) > 0 && live[len(live)-1].EndOffset == 30
 	})
@@ -135,19 +133,18 @@ func TestASegmentWhoseCommitWasLostIsUploadedAgain(t *testing.T) {
 // copy, which may come back, has other segments live than the backup, and others than this broker
 // uploads meanwhile.
 func TestNothingIsDeletedWhileTheDatabaseIsRefused(t *testing.T) {
+	t.Parallel()
 	s := startStack(t, keepLocal)
 	s.produce(1000)
-	stop := s.background(s.tier.Run)
-	eventually(t, func() bool { return len(s.live()) == 1 })
-	stop()
+	s.awaitLive(1)
 	before := s.objects()
-	testpg.Exec(t, s.database, `UPDATE remote_segment SET state = 0, changed_at = clock_timestamp() - interval '1 day'`)
+	testpg.Exec(t, s.database, `UPDATE remote_segment SET state = 0`)
+	s.expireIntents()
 
 	s.refused.Store(true)
 	s.free.Store(0)
 	s.produce(1000)
-	s.background(s.tier.Run)
-	eventually(t, func() bool { return len(s.live()) == 2 })
+	s.awaitLive(2)
 	s.passes(5)
 	if start := s.partition.Offsets().LocalStart; start > 0 {
 		t.Errorf("local copies below offset %d are gone", start)
@@ -157,7 +154,7 @@ func TestNothingIsDeletedWhileTheDatabaseIsRefused(t *testing.T) {
 	}
 
 	s.refused.Store(false)
-	eventually(t, func() bool {
+	s.runUntil(func() bool {
 		return s.partition.Offsets().LocalStart == 20 && !slices.Contains(s.objects(), before[0])
 	})
 }
@@ -165,34 +162,30 @@ func TestNothingIsDeletedWhileTheDatabaseIsRefused(t *testing.T) {
 // TestNothingIsTrimmedForWhatAnEarlierEpochKnew: a new leader epoch may have begun because Postgres
 // lost commits. What was live before is no reason to trim until Postgres has said so again.
 func TestNothingIsTrimmedForWhatAnEarlierEpochKnew(t *testing.T) {
+	t.Parallel()
 	s := startStack(t, keepLocal)
 	s.produce(1000)
-	stop := s.background(s.tier.Run)
-	eventually(t, func() bool { return len(s.live()) == 1 })
-	stop()
+	s.awaitLive(1)
 	testpg.Exec(t, s.database, `UPDATE remote_segment SET state = 0, changed_at = clock_timestamp()`)
-	epoch := s.partition.LeaderEpoch()
 	s.raiseEpochs()
-	eventually(t, func() bool { return s.partition.LeaderEpoch() > epoch && s.partition.Leading() })
 	manifest := &unsure{Manifest: s.bucket.Manifest}
 	s.bucket.Manifest = manifest
 	s.free.Store(0)
-	s.background(s.tier.Run)
-	eventually(t, func() bool { return manifest.refused.Load() > 5 })
+	s.runUntil(func() bool { return manifest.refused.Load() > 5 })
 	if start := s.partition.Offsets().LocalStart; start > 0 {
 		t.Errorf("nobody has the records below offset %d", start)
 	}
 	manifest.sure.Store(true)
-	eventually(t, func() bool { return s.partition.Offsets().LocalStart == 10 && len(s.live()) == 1 })
+	s.runUntil(func() bool { return s.partition.Offsets().LocalStart == 10 && len(s.live()) == 1 })
 }
 
 // TestAnOvertakenUploadIsNoError: that another broker leads is not for the operator to look at.
 func TestAnOvertakenUploadIsNoError(t *testing.T) {
+	t.Parallel()
 	s := startStack(t, keepLocal)
 	s.produce(1000)
 	s.bucket.Manifest = deposed{s.store}
-	s.background(s.tier.Run)
-	eventually(t, func() bool { return len(s.bucket.calls()) > 3 })
+	s.runUntil(func() bool { return len(s.bucket.calls()) > 3 })
 	if n := s.errors("copy"); n > 0 {
 		t.Errorf("%v errors", n)
 	}
@@ -202,21 +195,22 @@ func TestAnOvertakenUploadIsNoError(t *testing.T) {
 // and gave its offsets out again. The bucket has these offsets, but other records: the local ones
 // are uploaded in their place before they are trimmed.
 func TestReplacedRecordsStayLocalUntilTheyAreUploaded(t *testing.T) {
+	t.Parallel()
+	t.Run("they are on the disk", func(t *testing.T) { replaceRecords(t, false) })
+	t.Run("they were trimmed", func(t *testing.T) { replaceRecords(t, true) })
+}
+
+func replaceRecords(t *testing.T, trimmed bool) {
 	s := startStack(t, map[string]string{"local.retention.ms": "1", "retention.ms": "-1"})
-	for range 3 {
-		s.produce(1000)
-	}
-	stop := s.background(s.tier.Run)
-	eventually(t, func() bool { return len(s.live()) == 3 })
-	stop()
+	s.produceSegments(3)
+	s.awaitLive(3)
 
 	log := s.partition.Log()
-	if log.LocalStart() == 30 { // all of it was trimmed: begin where the second segment did
-		if err := log.Reset(10, log.Epochs(), nil); err != nil {
-			t.Fatal(err)
-		}
-	} else if err := log.TruncateTo(10); err != nil {
-		t.Fatal(err)
+	if trimmed { // begin where the second segment did
+		s.expectFirst(30)
+		must(t, log.Reset(10, log.Epochs(), nil))
+	} else {
+		must(t, log.TruncateTo(10))
 	}
 
 	var want []byte
@@ -231,14 +225,11 @@ func TestReplacedRecordsStayLocalUntilTheyAreUploaded(t *testing.T) {
 		}
 		want = append(want, batch...)
 		if i%2 == 1 {
-			if err := log.Roll(); err != nil {
-				t.Fatal(err)
-			}
+			must(t, log.Roll())
 		}
 	}
 
-	s.background(s.tier.Run)
-	eventually(t, func() bool {
+	s.runUntil(func() bool {
 		live := s.live()
 		return len(live) > 0 && live[len(live)-1].EndOffset == 50 && log.LocalStart() == 50
 	})
@@ -275,6 +266,7 @@ func (u *unsure) LiveSegments(ctx context.Context, tp metadata.TopicPartition, f
 // ends with others. It is given up, Postgres goes away, and the disk is full: the log has the only
 // copy of the beginning.
 func TestWhatIsDisownedIsNotTrimmed(t *testing.T) {
+	t.Parallel()
 	s := startStack(t, keepLocal)
 	s.append(1000)
 	s.seal()
@@ -283,29 +275,24 @@ func TestWhatIsDisownedIsNotTrimmed(t *testing.T) {
 	s.uploadAs(s.read(0, 30), 0, 30)
 
 	log := s.partition.Log()
-	if err := log.TruncateTo(20); err != nil {
-		t.Fatal(err)
-	}
+	must(t, log.TruncateTo(20))
 	if _, err := log.Append(record.NewBuilder().Add(time.Now().UnixMilli(), nil, []byte("another record")).Build(),
 		s.partition.LeaderEpoch()+1, time.Now()); err != nil {
 		t.Fatal(err)
 	}
-	if err := log.Roll(); err != nil {
-		t.Fatal(err)
-	}
+	must(t, log.Roll())
 
 	manifest := &unsure{Manifest: s.bucket.Manifest}
 	s.bucket.Manifest = manifest
-	s.background(s.tier.Run)
-	eventually(t, func() bool { return manifest.refused.Load() > 0 })
+	s.runUntil(func() bool { return manifest.refused.Load() > 0 })
 	s.free.Store(0)
-	eventually(t, func() bool { return manifest.refused.Load() > 5 })
+	s.runUntil(func() bool { return manifest.refused.Load() > 5 })
 	if log.LocalStart() > 0 {
 		t.Errorf("nobody has the records below offset %d", log.LocalStart())
 	}
 
 	manifest.sure.Store(true)
-	eventually(t, func() bool { return log.LocalStart() == 21 })
+	s.runUntil(func() bool { return log.LocalStart() == 21 })
 	if live := s.live(); len(live) != 2 || live[0].BaseOffset != 0 {
 		t.Errorf("in the bucket: %+v", live)
 	}
@@ -314,6 +301,7 @@ func TestWhatIsDisownedIsNotTrimmed(t *testing.T) {
 // TestAnotherLeaderSealedElsewhere: the segments of a new leader do not end where those of the last
 // one did. It uploads the rest of one that is partly in the bucket.
 func TestAnotherLeaderSealedElsewhere(t *testing.T) {
+	t.Parallel()
 	s := startStack(t, map[string]string{"local.retention.ms": "1", "retention.ms": "-1"})
 	for i := range 3 {
 		s.append(1000 + i)
@@ -324,14 +312,11 @@ func TestAnotherLeaderSealedElsewhere(t *testing.T) {
 
 	log := s.partition.Log()
 	slice, err := log.Read(0, 10, 1<<20, true)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	s.uploadAs(collect(t, &slice), 0, 10)
 	whole := s.read(0, 40)
 
-	s.background(s.tier.Run)
-	eventually(t, func() bool { return len(s.live()) == 3 && log.LocalStart() == 40 })
+	s.runUntil(func() bool { return len(s.live()) == 3 && log.LocalStart() == 40 })
 	var got []byte
 	for _, row := range s.live() {
 		got = append(got, s.object(row)...)
@@ -352,9 +337,7 @@ func (s *stack) read(from, upTo int64) (all []byte) {
 	s.t.Helper()
 	for from < upTo {
 		slice, err := s.partition.Log().Read(from, upTo, 1<<20, true)
-		if err != nil {
-			s.t.Fatal(err)
-		}
+		must(s.t, err)
 		whole, next := wholeBatches(s.t, collect(s.t, &slice))
 		all = append(all, whole...)
 		from = next
@@ -367,9 +350,7 @@ func (s *stack) uploadAs(data []byte, base, end int64) {
 	s.t.Helper()
 	sum, err := tiering.Summarize(bytes.NewReader(data), commitlog.SegmentInfo{BaseOffset: base, EndOffset: end,
 		Bytes: int64(len(data))}, nil)
-	if err != nil {
-		s.t.Fatal(err)
-	}
+	must(s.t, err)
 	row := metadata.RemoteSegment{ID: uuid.New(), TopicPartition: s.partition.Key(), BaseOffset: base, EndOffset: end,
 		LeaderEpoch: s.partition.LeaderEpoch(), State: metadata.SegmentLive, Uploader: 1,
 		MaxTimestamp: sum.MaxTimestamp, LogBytes: int64(len(data)), LogCRC32C: sum.CRC32C}
@@ -389,103 +370,79 @@ func (s *stack) uploadAs(data []byte, base, end int64) {
 		},
 		func() error { return s.store.CommitSegment(s.t.Context(), row, 0) },
 	} {
-		if err := step(); err != nil {
-			s.t.Fatal(err)
-		}
+		must(s.t, step())
 	}
-}
-
-// unread is a store from which nothing can be read.
-type unread struct{ tiering.Bucket }
-
-func (unread) Get(context.Context, string, int64, int64) (io.ReadCloser, error) {
-	return nil, errFrail
 }
 
 // TestTrimmingAfterARestartNeedsNoBucket: what an earlier process uploaded is known by its row and
 // the log's own history to be the same, so that a full disk can be relieved.
 func TestTrimmingAfterARestartNeedsNoBucket(t *testing.T) {
+	t.Parallel()
 	s := startStack(t, map[string]string{"local.retention.ms": "1", "retention.ms": "-1"})
 	s.append(1000)
 	s.seal()
 	s.uploadAs(s.read(0, 10), 0, 10)
-	s.bucket.Bucket = unread{s.bucket.Bucket}
-	s.background(s.tier.Run)
-	eventually(t, func() bool { return s.partition.Offsets().LocalStart == 10 })
+	s.bucket.Bucket = unreadable{s.bucket.Bucket}
+	s.runUntil(func() bool { return s.partition.Offsets().LocalStart == 10 })
 }
 
 // TestAFullDiskIsEmptied: there is no room to seal the active segment. What is sealed goes to the
 // bucket all the same, and its local copy goes; and so does what expires.
 func TestAFullDiskIsEmptied(t *testing.T) {
+	t.Parallel()
 	s := startStack(t, map[string]string{"local.retention.ms": "1", "retention.ms": "-1",
 		"varve.upload.max.age.ms": "1"})
-	s.produce(1000)
-	s.produce(1000)
+	s.produceSegments(2)
 	s.append(1000)
 	s.full.Store(true)
-	stop := s.background(s.tier.Run)
-	eventually(t, func() bool { return len(s.live()) == 2 && s.partition.Offsets().LocalStart == 20 })
-	stop()
+	s.runUntil(func() bool { return len(s.live()) == 2 && s.partition.Offsets().LocalStart == 20 })
 	s.full.Store(false)
 	s.produce(1000)
 	s.append(1000)
 	s.full.Store(true)
 	s.set("retention.ms", "1")
-	eventually(t, func() bool { return s.partition.Config().RetentionMs == 1 })
-	s.background(s.tier.Run)
-	eventually(t, func() bool { return s.partition.Offsets().LogStart == 40 })
+	s.runUntil(func() bool { return s.partition.Offsets().LogStart == 40 })
 }
 
 // TestUploadsGoOnWithoutALostIndex: the bucket has lost the index of its newest segment, whose
 // local copies are gone. A new leader finds in the segment's bytes whose history the bucket has,
 // and uploads what follows. Else its disk filled up.
 func TestUploadsGoOnWithoutALostIndex(t *testing.T) {
+	t.Parallel()
 	s := startStack(t, keepLocal)
 	s.produce(1000)
-	epoch := s.partition.LeaderEpoch()
 	s.raiseEpochs()
-	eventually(t, func() bool { return s.partition.LeaderEpoch() > epoch && s.partition.Leading() })
 	s.uploadAs(s.read(0, 10), 0, 10)
-	if err := s.bucket.Delete(t.Context(), []string{tiering.IdxKey(&s.live()[0])}); err != nil {
-		t.Fatal(err)
-	}
+	must(t, s.bucket.Delete(t.Context(), []string{tiering.IdxKey(&s.live()[0])}))
 	if _, _, err := s.partition.Trim(10); err != nil {
 		t.Fatal(err)
 	}
 	s.produce(1000)
-	s.background(s.tier.Run)
-	eventually(t, func() bool { live := s.live(); return len(live) == 2 && live[1].EndOffset == 20 })
+	s.runUntil(func() bool { live := s.live(); return len(live) == 2 && live[1].EndOffset == 20 })
 }
 
 // TestALostIndexIsUploadedAgain: without the index of its newest segment the bucket does not say
 // whose history it has. The log has that segment still: it is uploaded again, and what follows, but
 // only once the bucket is known to be the cluster's own. The cluster was restored from it.
 func TestALostIndexIsUploadedAgain(t *testing.T) {
+	t.Parallel()
 	owner := tiering.Owner{Cluster: uuid.New(), Restore: uuid.New()}
 	s := startStack(t, keepLocal, func(c *tiering.Config) {
 		c.ClusterID = owner.Cluster
 		c.Owner = owner
 	})
 
-	s.produce(1000)
-	s.produce(1000)
-	epoch := s.partition.LeaderEpoch()
+	s.produceSegments(2)
 	s.raiseEpochs()
-	eventually(t, func() bool { return s.partition.LeaderEpoch() > epoch && s.partition.Leading() })
 	s.uploadAs(s.read(0, 10), 0, 10)
 	lost := s.live()[0]
-	if err := s.bucket.Delete(t.Context(), []string{tiering.IdxKey(&lost)}); err != nil {
-		t.Fatal(err)
-	}
-	s.background(s.tier.Run)
-	eventually(t, func() bool { return s.errors("copy") > 2 })
+	must(t, s.bucket.Delete(t.Context(), []string{tiering.IdxKey(&lost)}))
+	s.runUntil(func() bool { return s.errors("copy") > 2 })
 	if live := s.live(); len(live) != 1 || live[0].ID != lost.ID {
 		t.Fatalf("replaced in a bucket that may be another one: %+v", live)
 	}
-	if err := tiering.Claim(t.Context(), s.bucket, owner, first); err != nil {
-		t.Fatal(err)
-	}
-	eventually(t, func() bool {
+	must(t, tiering.Claim(t.Context(), s.bucket, owner, first))
+	s.runUntil(func() bool {
 		live := s.live()
 		return len(live) == 2 && live[0].ID != lost.ID && live[1].EndOffset == 20
 	})

@@ -44,6 +44,7 @@ func (f failing) Read([]byte) (int, error) { return 0, f.err }
 // TestOnlyDamageIsDamage: a segment is sound, and a store that cannot be read does not make it look
 // damaged. Then it is damaged.
 func TestOnlyDamageIsDamage(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, nil, 0)
 	r.append(t, 10, 1, 1000)
 	r.seal(t)
@@ -52,9 +53,7 @@ func TestOnlyDamageIsDamage(t *testing.T) {
 	verify := func(b tiering.Bucket) error {
 		return tiering.Verify(t.Context(), b, row, func(r io.Reader) io.Reader { return r })
 	}
-	if err := verify(r.bucket); err != nil {
-		t.Fatal(err)
-	}
+	must(t, verify(r.bucket))
 
 	for name, line := range map[string]badLine{
 		"nobody is there":         {err: syscall.ECONNREFUSED},
@@ -84,15 +83,11 @@ func TestOnlyDamageIsDamage(t *testing.T) {
 	if err := verify(r.bucket); err == nil || errors.Is(err, tiering.ErrUnavailable) {
 		t.Errorf("a bit has changed: %v", err)
 	}
-	if err := os.Truncate(object, 100); err != nil {
-		t.Fatal(err)
-	}
+	must(t, os.Truncate(object, 100))
 	if err := verify(r.bucket); err == nil || errors.Is(err, tiering.ErrUnavailable) {
 		t.Errorf("the end is missing: %v", err)
 	}
-	if err := os.Truncate(r.object(t, tiering.IdxKey(row)), 0); err != nil {
-		t.Fatal(err)
-	}
+	must(t, os.Truncate(r.object(t, tiering.IdxKey(row)), 0))
 	if err := verify(r.bucket); err == nil || errors.Is(err, tiering.ErrUnavailable) {
 		t.Errorf("the index is empty: %v", err)
 	}

@@ -16,10 +16,10 @@ var withheld = map[string]string{"remote.storage.enable": "false", "retention.ms
 // halfFull is what is free on the volume of a stack when withheld segments begin to go.
 const halfFull = 1 << 40 / 100 * 50
 
-// expectFirst lets trimming go round, and fails unless the disk has the log from first on.
+// expectFirst runs the jobs, and fails unless the disk has the log from first on.
 func (s *stack) expectFirst(first int64) {
 	s.t.Helper()
-	eventually(s.t, func() bool { return s.partition.Log().FirstSegment() >= first })
+	s.runUntil(func() bool { return s.partition.Log().FirstSegment() >= first })
 	s.passes(3)
 	if got := s.partition.Log().FirstSegment(); got != first {
 		s.t.Fatalf("the disk has the log from %d on, want %d", got, first)
@@ -30,18 +30,17 @@ func (s *stack) expectFirst(first int64) {
 // nothing. They stay on the disk, and retention does not count them. The bucket gets them only when
 // uploads are switched on, and then all of them, however long later segments have to wait.
 func TestWithheldRecordsWaitForUploads(t *testing.T) {
+	t.Parallel()
 	for name, values := range map[string][2]string{"remote.storage.enable": {"false", "true"},
 		"remote.log.copy.disable": {"true", "false"}} {
 		t.Run(name, func(t *testing.T) {
+			t.Parallel()
 			s := startUndeleting(t, map[string]string{name: values[0], "retention.bytes": "1500"},
 				func(c *tiering.Config) { c.RescueTime = time.Nanosecond })
-			for range 4 {
-				s.produce(1000)
-			}
-			s.background(s.tier.Run)
-			eventually(t, func() bool { return s.partition.Offsets().LogStart >= 20 })
+			s.produceSegments(4)
+			s.runUntil(func() bool { return s.partition.Offsets().LogStart >= 20 })
 			s.produce(1000)
-			eventually(t, func() bool { return s.partition.Offsets().LogStart >= 30 })
+			s.runUntil(func() bool { return s.partition.Offsets().LogStart >= 30 })
 			s.expectFirst(0)
 			if start := s.partition.Offsets().LogStart; start != 30 {
 				t.Errorf("the log begins at %d", start)
@@ -59,25 +58,22 @@ func TestWithheldRecordsWaitForUploads(t *testing.T) {
 // TestWithheldRecordsOutlastAnElection: uploads are switched on right after an election, before any
 // pass has looked at the partition in its new epoch. All removed records are uploaded all the same.
 func TestWithheldRecordsOutlastAnElection(t *testing.T) {
+	t.Parallel()
 	s := startUndeleting(t, withheld, func(c *tiering.Config) { c.RescueTime = time.Nanosecond })
-	for range 5 {
-		s.produce(1000)
-	}
+	s.produceSegments(5)
 	s.deleteRecords(1, 30)
 	eventually(t, func() bool { return s.partition.Log().LogStart() == 30 })
 	s.tier.LimitWithheld(s.partition)
 
-	before := s.partition.LeaderEpoch()
 	s.raiseEpochs()
-	eventually(t, func() bool { return s.partition.LeaderEpoch() > before })
 	s.set("remote.storage.enable", "true")
-	eventually(t, func() bool { return s.partition.Config().RemoteStorage })
-	s.background(s.tier.Run)
+	s.runConcurrently()
 	s.awaitRestorable(0, 30)
 }
 
 // TestWithheldRecordsGo: they do not stay on the disk at any price.
 func TestWithheldRecordsGo(t *testing.T) {
+	t.Parallel()
 	for name, change := range map[string]func(s *stack){
 		"they have stayed long": func(s *stack) {
 			testpg.Exec(s.t, s.database, `DELETE FROM removal`)
@@ -93,6 +89,7 @@ func TestWithheldRecordsGo(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
+			t.Parallel()
 			s := startUndeleting(t, withheld)
 			s.produce(1000)
 			s.produce(2000)
@@ -101,7 +98,6 @@ func TestWithheldRecordsGo(t *testing.T) {
 				t.Fatal(err)
 			}
 			eventually(t, func() bool { return s.partition.Offsets().LogStart == 10 })
-			s.background(s.tier.Run)
 			s.expectFirst(0)
 
 			change(s)
@@ -112,6 +108,7 @@ func TestWithheldRecordsGo(t *testing.T) {
 
 // TestNothingIsWithheld: a cluster has no bucket, or its disks are to keep nothing.
 func TestNothingIsWithheld(t *testing.T) {
+	t.Parallel()
 	for _, adjust := range []func(*tiering.Config){
 		func(c *tiering.Config) { c.Bucket = nil },
 		func(c *tiering.Config) { c.WithheldPercent = func() int64 { return 0 } },
@@ -119,7 +116,6 @@ func TestNothingIsWithheld(t *testing.T) {
 		s := startUndeleting(t, withheld, adjust)
 		s.produce(1000)
 		s.deleteRecords(1, 10)
-		s.background(s.tier.Run)
 		s.expectFirst(10)
 	}
 }
@@ -128,33 +124,27 @@ func TestNothingIsWithheld(t *testing.T) {
 // many as have to, and the log says so once. When it is nearly full, the rest of them go, and the
 // local copy of another topic stays.
 func TestWithheldRecordsMakeWay(t *testing.T) {
+	t.Parallel()
 	var said log
 	var s *stack
 	s = startUndeleting(t, keepLocal, tellingTo(&said), func(c *tiering.Config) {
 		c.Space = func(string) (total, usable int64) {
-			s.looks.Add(1)
 			return 1 << 40, s.free.Load() - s.partition.Log().Size()
 		}
 	})
 	s.produce(1000)
 	tiered := s.partition
-	stop := s.background(s.tier.Run)
-	eventually(t, func() bool { return s.tier.KnowsCoverage(tiered.Key(), 10) })
-	stop()
+	s.awaitLive(1)
 
 	s.create("private", withheld)
-	for range 4 {
-		s.produce(1000)
-	}
+	s.produceSegments(4)
 	s.deleteRecords(1, 30)
-	stop = s.background(s.tier.Run)
 	s.expectFirst(0)
 	for _, step := range []struct{ free, first int64 }{{halfFull, 10}, {halfFull, 20}, {1000, 30}} {
 		s.free.Store(step.free + s.partition.Log().Size() - 1)
 		s.expectFirst(step.first)
 	}
 
-	stop()
 	if first := tiered.Log().FirstSegment(); first != 0 {
 		t.Errorf("the other topic has its log from %d on", first)
 	}
@@ -166,13 +156,12 @@ func TestWithheldRecordsMakeWay(t *testing.T) {
 // TestAFollowerWithholdsWhatTheBucketLacks: uploads were switched off after the first segment. A
 // follower drops that one, and keeps the other.
 func TestAFollowerWithholdsWhatTheBucketLacks(t *testing.T) {
+	t.Parallel()
 	s := startUndeleting(t, map[string]string{"remote.log.copy.disable": "true", "retention.ms": "-1",
 		"local.retention.ms": "-1"})
-	s.produce(1000)
-	s.produce(1000)
+	s.produceSegments(2)
 	s.uploadAs(s.read(0, 10), 0, 10)
 	s.follow()
 	s.deleteRecords(2, 20)
-	s.background(s.tier.Run)
 	s.expectFirst(10)
 }

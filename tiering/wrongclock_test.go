@@ -100,6 +100,7 @@ func (s *stack) uploadForFork() {
 // object, and so the receipt waits. It says done when a broker with a right clock has swept. What
 // retention has removed can still be restored then.
 func TestErasureByABrokerWithAWrongClock(t *testing.T) {
+	t.Parallel()
 	withWrongClocks(t, func(t *testing.T, s *misledStack) {
 		s.begin(t)
 		e := s.newEraser(s.memory, func(c *tiering.Config) { c.Now = s.clock.Now })
@@ -118,6 +119,7 @@ func TestErasureByABrokerWithAWrongClock(t *testing.T) {
 // deletes it and restores it. After each step it applies retention, and it sweeps, as does a broker
 // with a right clock. Both topics keep all their records.
 func TestForkAndUndeleteWithAWrongClock(t *testing.T) {
+	t.Parallel()
 	withWrongClocks(t, func(t *testing.T, s *misledStack) {
 		ctx := t.Context()
 		c := testfault.OpenCluster(t, s.database, s.memory)
