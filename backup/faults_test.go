@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"varve/backup"
+	"varve/internal/test/testenv"
 	"varve/internal/test/testfault"
 	"varve/internal/test/testpg"
 	"varve/metadata"
@@ -116,6 +117,7 @@ func (c backedUp) offsets(t *testing.T) (all []string, parts []string) {
 // bucket is whole at once, and the newest is the last one or the new one. The next controller
 // leaves no object that no checkpoint names.
 func TestFaultsOfABackup(t *testing.T) {
+	testenv.CI(t)
 	t.Parallel()
 	c := newBackedUp(t)
 	rewind := c.Mark(t)

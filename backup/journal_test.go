@@ -16,6 +16,7 @@ import (
 	"github.com/klauspost/compress/zstd"
 
 	"varve/backup"
+	"varve/internal/test/testenv"
 	"varve/internal/test/testfault"
 	"varve/metadata"
 	"varve/tiering"
@@ -158,6 +159,7 @@ func TestEachMomentOfAWeekHasItsOffsets(t *testing.T) {
 // TestFaultsOfAJournal: each write of a controller that thins checkpoints out fails in each way, or
 // waits while a second controller does the same. No moment is lost, then or afterwards.
 func TestFaultsOfAJournal(t *testing.T) {
+	testenv.CI(t)
 	t.Parallel()
 	d := dueDiary(t)
 	rewind := d.Bucket.Mark()

@@ -297,7 +297,7 @@ func TestALargeBundleSaysWhatItMayLack(t *testing.T) {
 func TestRewritesAfterAnyHistory(t *testing.T) {
 	t.Parallel()
 	dirs := openDirs(t)
-	for seed := range uint64(16) {
+	for seed := range histories(16) {
 		rnd := rand.New(rand.NewPCG(seed, 0))
 		w := newWorld(t, dirs)
 		w.note("seed", seed)

@@ -16,6 +16,18 @@ var (
 	copiesSeed = flag.Uint64("copies.seed", 1, "its first history")
 )
 
+// histories returns how many random histories a test tries: n in CI, a quarter of that in
+// `make test`, and five times as many in `make test-all`.
+func histories(n uint64) uint64 {
+	switch {
+	case testing.Short():
+		return n / 4
+	case testenv.IsAll():
+		return 5 * n
+	}
+	return n
+}
+
 // TestHistoriesOfACompactedLog: whatever happens in whatever order, a reader from the log start
 // finds the last value of each key below its end, no value that was deleted, and no aborted record.
 // That holds on every replica that could lead, in the bucket, and after a restore from there.
@@ -23,11 +35,7 @@ func TestHistoriesOfACompactedLog(t *testing.T) {
 	t.Parallel()
 	dirs := openDirs(t)
 	seed := *copiesSeed
-	histories := uint64(20)
-	if testenv.IsAll() {
-		histories = 200
-	}
-	for began := time.Now(); seed < *copiesSeed+histories || time.Since(began) < *copiesTime; seed++ {
+	for began := time.Now(); seed < *copiesSeed+histories(40) || time.Since(began) < *copiesTime; seed++ {
 		w := newWorld(t, dirs)
 		w.note("-copies.seed", seed)
 		w.live(rand.New(rand.NewPCG(seed, 0)))

@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"varve/internal/test/testenv"
 	"varve/internal/test/testfault"
 	"varve/tiering"
 )
@@ -13,6 +14,7 @@ import (
 // or waits while a broker sweeps. The bucket has the last value of each key all the time. The next
 // leader replaces the copy, and nothing else stays in the bucket.
 func TestFaultsOfANewCopy(t *testing.T) {
+	testenv.CI(t)
 	t.Parallel()
 	const records, size = 8, 2500
 	l := startLedger(t, map[string]string{"internal.segment.bytes": "3000"})

@@ -16,6 +16,7 @@ import (
 
 	"varve/commitlog"
 	"varve/internal/test/testcluster"
+	"varve/internal/test/testenv"
 	"varve/internal/test/testfault"
 	"varve/internal/test/testpg"
 	"varve/metadata"
@@ -180,6 +181,7 @@ func (w *watchedStack) work(ctx context.Context, e eraser) error {
 // broker goes on with the bucket and its disk. When Postgres is back, the same process ends the
 // erasure with all that it remembers.
 func TestFaultsOfAnErasureWithoutPostgres(t *testing.T) {
+	testenv.CI(t)
 	t.Parallel()
 	w := startWatched(t, testpg.URL(t))
 	testfault.Each(t, []testfault.Kind{testfault.PostgresGone}, func(t *testing.T, p *testfault.Process) {
@@ -247,6 +249,7 @@ func TestARunningEraserOutlastsPostgres(t *testing.T) {
 // works on the erasure. The receipt waits for a deletion that hangs, until the second process takes
 // it over. The write that arrives afterwards does no harm.
 func TestFaultsOfAnErasureInABucketThatStalls(t *testing.T) {
+	testenv.CI(t)
 	t.Parallel()
 	w := startWatched(t, testpg.URL(t))
 	testfault.Each(t, []testfault.Kind{testfault.Stalled}, func(t *testing.T, p *testfault.Process) {

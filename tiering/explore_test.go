@@ -12,6 +12,7 @@ import (
 	"github.com/google/uuid"
 
 	"varve/commitlog"
+	"varve/internal/test/testenv"
 	"varve/internal/test/testfault"
 	"varve/internal/test/testpg"
 	"varve/metadata"
@@ -371,6 +372,7 @@ func (e *explorer) explore(from state, n int) {
 // deleted. The same goes for sequences with erasures and with new copies of a compacted log, from a
 // topic, and from a topic with a fork.
 func TestEverySequence(t *testing.T) {
+	testenv.CI(t)
 	t.Parallel()
 	c := testfault.NewCluster(t)
 	c.Key = []byte("to be erased")

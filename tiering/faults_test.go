@@ -9,6 +9,7 @@ import (
 
 	"github.com/google/uuid"
 
+	"varve/internal/test/testenv"
 	"varve/internal/test/testfault"
 	"varve/metadata"
 	"varve/metadata/postgres"
@@ -58,6 +59,7 @@ func newExpiredCluster(t *testing.T) (c *testfault.Cluster, state string) {
 // more, and each write fails in each way, or waits while another broker sweeps, too. Nothing goes
 // that a topic needs, and later sweeps delete the rest.
 func TestFaultsOfTheFinalDeletion(t *testing.T) {
+	testenv.CI(t)
 	t.Parallel()
 	c, state := newExpiredCluster(t)
 	rewind := c.Mark(t)
@@ -75,6 +77,7 @@ func TestFaultsOfTheFinalDeletion(t *testing.T) {
 // TestFaultsWhileATopicIsDeleted: the topic exists or can be restored, whatever becomes of the
 // request, and also if two operators delete it at once.
 func TestFaultsWhileATopicIsDeleted(t *testing.T) {
+	testenv.CI(t)
 	t.Parallel()
 	c := testfault.NewCluster(t)
 	c.Create(t, "a", 1)
@@ -147,6 +150,7 @@ func (unreadable) Get(context.Context, string, int64, int64) (io.ReadCloser, err
 // merges the same segments. A consumer reads all records at once. The next broker merges, and
 // nothing else stays in the bucket.
 func TestFaultsOfAMerge(t *testing.T) {
+	testenv.CI(t)
 	t.Parallel()
 	s := startMerging(t)
 	s.allow()

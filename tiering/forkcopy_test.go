@@ -2,7 +2,6 @@ package tiering
 
 import (
 	"context"
-	"flag"
 	"fmt"
 	"maps"
 	"math/rand/v2"
@@ -16,8 +15,6 @@ import (
 	"varve/commitlog/record"
 	"varve/metadata"
 )
-
-var forkedHistories = flag.Uint64("forks.histories", 12, "how many histories TestForksOfAnyCopy tries")
 
 // A forked log is a branch of a world, in a cloud of its own.
 type forked struct {
@@ -135,7 +132,7 @@ func (w *world) goOnIn(f forked, dirs [3]*commitlog.Dir) *world {
 func TestForksOfAnyCopy(t *testing.T) {
 	t.Parallel()
 	dirs := openDirs(t)
-	for seed := range *forkedHistories {
+	for seed := range histories(12) {
 		rnd := rand.New(rand.NewPCG(seed, 1))
 		w := newWorld(t, dirs)
 		w.note("seed", seed)

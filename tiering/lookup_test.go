@@ -16,6 +16,7 @@ import (
 func TestTimestamps(t *testing.T) {
 	t.Parallel()
 	rnd := rand.New(rand.NewPCG(testenv.Seed(t), 0))
+	noise := rand.NewChaCha8([32]byte{})
 	r := newRig(t, nil, 16<<20)
 	for segment := range 4 {
 		for i := range 25 {
@@ -25,9 +26,7 @@ func TestTimestamps(t *testing.T) {
 			at := int64(1000*segment + 40*i)
 			for range 5 {
 				value := make([]byte, 100<<10)
-				for j := range value {
-					value[j] = byte(rnd.Uint32())
-				}
+				_, _ = noise.Read(value) // it never fails
 				b.Add(at+rnd.Int64N(100), nil, value)
 			}
 			r.appendBatch(t, b.Build())
@@ -37,7 +36,11 @@ func TestTimestamps(t *testing.T) {
 	r.upload(t)
 
 	end := r.rows.end()
-	for range 300 {
+	lookups := 50
+	if testenv.IsAll() {
+		lookups = 300
+	}
+	for range lookups {
 		ts := rnd.Int64N(4300) - 100
 		want, wantOK, err := r.log.OffsetForTimestamp(ts, end)
 		must(t, err)

@@ -8,6 +8,7 @@ import (
 
 	"github.com/google/uuid"
 
+	"varve/internal/test/testenv"
 	"varve/metadata"
 )
 
@@ -91,7 +92,10 @@ func TestAYearOfHourlySegments(t *testing.T) {
 			q := newQuiet(c.retention)
 			var timestamps []int64
 			var late time.Duration
-			for range hours {
+			for hour := range hours {
+				if len(q.rows) == hour && hour > 60*24 && !testenv.IsAll() {
+					break // nothing is merged, and plans over so many segments take long
+				}
 				q.rules.now = q.rules.now.Add(time.Hour)
 				timestamps = append(timestamps, q.rules.now.UnixMilli())
 				q.upload(c.bytes)

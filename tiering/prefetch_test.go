@@ -146,6 +146,7 @@ func TestChunkCacheIsBounded(t *testing.T) {
 	t.Parallel()
 	rnd := rand.New(rand.NewPCG(testenv.Seed(t), 0))
 	c := newChunkCache(64 << 20)
+	data := make([]byte, 5<<20)
 	var underWay []int64
 
 	for i := range 10_000 {
@@ -158,7 +159,7 @@ func TestChunkCacheIsBounded(t *testing.T) {
 			}
 		case len(underWay) > 0:
 			c.release(underWay[0])
-			c.put(chunkNo(rnd.IntN(100)), make([]byte, underWay[0]))
+			c.put(chunkNo(rnd.IntN(100)), data[:underWay[0]:underWay[0]])
 			underWay = underWay[1:]
 		default:
 			c.get(chunkNo(rnd.IntN(100)))

@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"varve/commitlog/record"
+	"varve/internal/test/testenv"
 	"varve/tiering"
 )
 
@@ -52,6 +53,7 @@ func TestReplay(t *testing.T) {
 // TestReplayMinIO is TestReplay on a real store, with fetches that cut batches and with ones that
 // span chunks; then the store goes away and comes back.
 func TestReplayMinIO(t *testing.T) {
+	testenv.All(t)
 	store := startMinIO(t)
 	r := newRig(t, store.bucket(t), 32<<20)
 	r.history(t, 2)
@@ -362,6 +364,7 @@ func TestCloseEndsFills(t *testing.T) {
 // TestManyReaders: sixteen partitions replayed at once, each in order, push nothing out of memory
 // that another one still wants, and no more bytes than half the cache are ever on their way.
 func TestManyReaders(t *testing.T) {
+	testenv.All(t)
 	t.Parallel()
 	const memory = 64 << 20
 	rigs := make([]*rig, 16)
