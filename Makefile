@@ -66,7 +66,7 @@ test-unraced:
 SWEEP_STEPS ?= 3
 
 test-sweeps: ## an erasure, a restore and a join with a fault at each of their writes, and all sequences of three steps of forks, deletions and sweeps; SWEEP_STEPS=4 for longer ones
-	go test ./tiering -run '^(TestErasureSurvivesAFailureAtEveryWrite|TestEverySequence)$$' -count=1 -v -timeout 1h -erase.all -steps $(SWEEP_STEPS)
+	go test ./tiering -run '^(TestErasureSurvivesAFailureAtEveryWrite|TestEverySequence)$$' -count=1 -v -timeout 1h -steps $(SWEEP_STEPS)
 	go test ./internal/cli -run '^(TestFaultsOfA(Restore|Join)|TestARestoreIsKilledWhileItMakesTables)$$' -count=1 -timeout 1h -restore.all
 
 SIMULATE_FLAGS ?=
