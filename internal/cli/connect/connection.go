@@ -25,6 +25,8 @@ type Flags struct {
 	Profile  string
 
 	IgnoresCurrent bool // only a profile that is named counts
+
+	cmd *cobra.Command // prints warnings; nil: the flags belong to no command
 }
 
 // AddFlags adds the flags to a command.
@@ -36,6 +38,7 @@ func (c *Flags) AddFlags(cmd *cobra.Command) {
 
 // AddOwnFlags adds the flags that Kafka's tools do not have.
 func (c *Flags) AddOwnFlags(cmd *cobra.Command) {
+	c.cmd = cmd
 	cmd.Flags().StringVar(&c.Brokers, "brokers", "", "addresses of brokers, HOST:PORT[,HOST:PORT...] (default "+
 		kafkaclient.DefaultBrokers+") [env: VARVE_BROKERS]")
 	cmd.Flags().StringArrayVarP(&c.X, "X", "X", nil,
@@ -76,7 +79,11 @@ func (c *Flags) Read(ctx context.Context) (*kafkaclient.Config, error) {
 	if source.Profile, source.OnlyProfile, err = c.findProfile(ctx); err != nil {
 		return nil, err
 	}
-	return source.Read()
+	cfg, err := source.Read()
+	if err == nil && cfg.Warning != "" && c.cmd != nil {
+		c.cmd.PrintErrln("warning:", cfg.Warning)
+	}
+	return cfg, err
 }
 
 // findProfile returns the settings of the profile that counts, or nil if none does. isNamed says

@@ -156,7 +156,7 @@ func (f *fromKafkaFlags) move(cmd *cobra.Command, m *movein.Move) (err error) {
 	if m.Bucket, err = admin.OpenOwnBucket(cmd.Context(), m.Broker, m.Store); err != nil {
 		return err
 	}
-	if m.Kafka, err = f.openKafka(cmd.Context()); err != nil {
+	if m.Kafka, err = f.openKafka(cmd.Context(), cmd); err != nil {
 		return err
 	}
 	defer m.Kafka.Close()
@@ -179,7 +179,7 @@ func (f *fromKafkaFlags) report(cmd *cobra.Command, result movein.Result, err er
 const fromKafkaClient = "varve-migrate"
 
 // openKafka returns a client of Kafka, which has responded. The caller closes it.
-func (f *fromKafkaFlags) openKafka(ctx context.Context) (_ *kgo.Client, err error) {
+func (f *fromKafkaFlags) openKafka(ctx context.Context, cmd *cobra.Command) (_ *kgo.Client, err error) {
 	// VARVE_USER and VARVE_PASS are a login of Varve, and must not go to another cluster.
 	f.kafka.Env = func(string) (string, bool) { return "", false }
 	if f.properties != "" {
@@ -190,6 +190,9 @@ func (f *fromKafkaFlags) openKafka(ctx context.Context) (_ *kgo.Client, err erro
 	cfg, err := f.kafka.Read()
 	if err != nil {
 		return nil, err
+	}
+	if cfg.Warning != "" {
+		cmd.PrintErrln("warning:", cfg.Warning)
 	}
 
 	// The advice of Connect names the flags of commands that ask Varve.
