@@ -39,6 +39,7 @@ func bucketCheck(t *testing.T, url string) (said string, err error) {
 
 // TestBucketCheck: each store that people have passes, and is left as it was.
 func TestBucketCheck(t *testing.T) {
+	useProcesses(t)
 	for _, kind := range buckettest.Kinds {
 		t.Run(kind.Name, func(t *testing.T) {
 			s := kind.Start(t)
@@ -57,6 +58,7 @@ func TestBucketCheck(t *testing.T) {
 // TestBrokerAtB2: a store that knows no if-none-match is one that a broker can claim, not one that
 // is away.
 func TestBrokerAtB2(t *testing.T) {
+	useProcesses(t)
 	s := buckettest.B2.Start(t)
 	t.Setenv("VARVE_BUCKET_URL", urlOf(t, s))
 	p := startProgram(t, brokerArguments(t, t.TempDir(), testpg.URL(t))...)
@@ -73,6 +75,7 @@ func TestBrokerAtB2(t *testing.T) {
 
 // TestBucketCheckOfMinIO: the real server passes, by either driver.
 func TestBucketCheckOfMinIO(t *testing.T) {
+	useProcesses(t)
 	s := testminio.Start(t)
 	s.Bucket(t, "logs")
 	t.Setenv("AWS_ACCESS_KEY_ID", s.AccessKey)
@@ -97,6 +100,7 @@ func forbids(method string) func(*http.Request) *buckettest.Answer {
 // TestBucketCheckSaysWhatToDo: a failure names the cause, and the right or the setting that mends
 // it.
 func TestBucketCheckSaysWhatToDo(t *testing.T) {
+	useProcesses(t)
 	answers := func(status int, code string) func(*http.Request) *buckettest.Answer {
 		return func(*http.Request) *buckettest.Answer {
 			return &buckettest.Answer{Status: status, Code: code, Message: "No."}
@@ -126,6 +130,7 @@ func TestBucketCheckSaysWhatToDo(t *testing.T) {
 // TestStartSaysWhatTheBucketCannotDo: a broker starts with a bucket that refuses deletions, as it
 // always did, and its log says so at once.
 func TestStartSaysWhatTheBucketCannotDo(t *testing.T) {
+	useProcesses(t)
 	s := buckettest.Kind{Refuse: forbids(http.MethodPost)}.Start(t)
 	var said bytes.Buffer
 	log := slog.New(slog.NewTextHandler(&said, nil))

@@ -18,6 +18,7 @@ import (
 // before and after the log is on the new disk, and none that was deleted. varve tier verify
 // finds nothing wrong with the copy.
 func TestACompactedTopicSurvivesAllDisks(t *testing.T) {
+	useProcesses(t)
 	bucket := t.TempDir()
 	settings := func(url string) map[string]string {
 		return map[string]string{"node.id": "1", "varve.metadata.url": url, "varve.bucket.url": "file://" + bucket,
@@ -59,7 +60,7 @@ func TestACompactedTopicSurvivesAllDisks(t *testing.T) {
 		write(fmt.Sprint("key ", round), "")
 		awaitTiered(t, client, end)
 	}
-	awaitSaid(t, p, "the bucket has a new copy of a compacted log")
+	p.await(t, "the bucket has a new copy of a compacted log")
 	awaitBackup(t, p)
 	if err := p.cmd.Process.Kill(); err != nil {
 		t.Fatal(err)
@@ -82,7 +83,7 @@ func TestACompactedTopicSurvivesAllDisks(t *testing.T) {
 	if got := lastValues(ctx, t, addr, end); !maps.Equal(got, want) {
 		t.Errorf("from the bucket: %d keys, want %d", len(got), len(want))
 	}
-	awaitSaid(t, p, "a compacted log is whole again")
+	p.await(t, "a compacted log is whole again")
 	if got := lastValues(ctx, t, addr, end); !maps.Equal(got, want) {
 		t.Errorf("from the disk: %d keys, want %d", len(got), len(want))
 	}
@@ -122,15 +123,4 @@ func lastValues(ctx context.Context, t *testing.T, addr string, end int64) map[s
 	}
 	delete(values, "the end")
 	return values
-}
-
-// awaitSaid waits until the program has logged text.
-func awaitSaid(t *testing.T, p *program, text string) {
-	t.Helper()
-	eventually(t, func() error {
-		if !strings.Contains(p.said(), text) {
-			return fmt.Errorf("it does not say %q:\n%s", text, p.said())
-		}
-		return nil
-	})
 }

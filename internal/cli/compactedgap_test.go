@@ -15,6 +15,7 @@ import (
 // TestEverybodyNamesTheGapOfACopy: the only replica of a compacted topic has a damaged segment, and
 // uploads pass it. Then Postgres and the disk are lost. Nobody takes the copy for a whole one.
 func TestEverybodyNamesTheGapOfACopy(t *testing.T) {
+	useProcesses(t)
 	bucket := "file://" + t.TempDir()
 	settings := func(url string) map[string]string {
 		return map[string]string{"node.id": "1", "varve.metadata.url": url, "varve.bucket.url": bucket,
@@ -53,7 +54,7 @@ func TestEverybodyNamesTheGapOfACopy(t *testing.T) {
 	must(nil, file.Close())
 	upload := []kadm.AlterConfig{{Op: kadm.DeleteConfig, Name: "remote.log.copy.disable"}}
 	must(admin.AlterTopicConfigs(t.Context(), upload, "flights"))
-	awaitSaid(t, p, "the copy of a compacted log has skipped records")
+	p.await(t, "the copy of a compacted log has skipped records")
 
 	refuses("1 to 1", "tier", "verify", "flights")
 	refuses("the copy in the bucket lacks offsets 1 to 1", "topic", "fork", "flights", "forked")
@@ -69,5 +70,5 @@ func TestEverybodyNamesTheGapOfACopy(t *testing.T) {
 		t.Fatalf("%v\n%s", err, said)
 	}
 	p, _, _ = startBroker(t, settings(fresh))
-	awaitSaid(t, p, "a compacted log has begun anew from a copy with a gap")
+	p.await(t, "a compacted log has begun anew from a copy with a gap")
 }

@@ -55,6 +55,7 @@ func useFastLogDir(t *testing.T) string {
 // TestDoctor: it finds nothing that keeps a sound broker from its work, before the first start and
 // while the broker runs. It leaves nothing behind.
 func TestDoctor(t *testing.T) {
+	useProcesses(t)
 	args := brokerArguments(t, t.TempDir(), testpg.URL(t))
 	t.Setenv("VARVE_LISTENERS", "PLAINTEXT://127.0.0.1:0,SASL_PLAINTEXT://127.0.0.1:0")
 	logs := useFastLogDir(t)
@@ -97,6 +98,7 @@ func TestDoctor(t *testing.T) {
 
 // TestDoctorWithoutPostgres: what fails does not keep it from looking at the rest.
 func TestDoctorWithoutPostgres(t *testing.T) {
+	useProcesses(t)
 	args := brokerArguments(t, t.TempDir(), "postgres://varve:hunter2@"+goneServer(t)+"/varve")
 	logs := useFastLogDir(t)
 	if err := os.Mkdir(logs, 0o700); err != nil {
@@ -114,6 +116,7 @@ func TestDoctorWithoutPostgres(t *testing.T) {
 // TestDoctorAsksNobodyUnasked: what the settings do not name is not looked for at a default
 // address.
 func TestDoctorAsksNobodyUnasked(t *testing.T) {
+	useProcesses(t)
 	if _, err := doctor.NewDoctor(t.Context(), &configfile.Settings{}); err == nil {
 		t.Error("there is a doctor for no settings")
 	}
@@ -130,6 +133,7 @@ func TestDoctorAsksNobodyUnasked(t *testing.T) {
 // TestDoctorNamesSectionsThatExist: each section of the documentation that a diagnosis names is
 // there.
 func TestDoctorNamesSectionsThatExist(t *testing.T) {
+	useProcesses(t)
 	files, err := filepath.Glob("doctor*.go")
 	if err != nil || len(files) < 2 {
 		t.Fatal(files, err)

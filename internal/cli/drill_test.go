@@ -16,6 +16,7 @@ import (
 // The operator's own drill names it. The broker stops, and leaves nothing of its drills in the
 // database.
 func TestABrokerTriesRestores(t *testing.T) {
+	useProcesses(t)
 	bucket := t.TempDir()
 	url := testpg.URL(t)
 	p, addr, _ := startBroker(t, map[string]string{"node.id": "1", "varve.metadata.url": url,

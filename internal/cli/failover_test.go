@@ -3,10 +3,7 @@ package cli
 import (
 	"context"
 	"fmt"
-	"maps"
 	"net/url"
-	"path/filepath"
-	"regexp"
 	"syscall"
 	"testing"
 	"time"
@@ -16,7 +13,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"varve/internal/cli/dev"
 	"varve/internal/test/testcluster"
 	"varve/internal/test/testpg"
 	"varve/internal/test/testwait"
@@ -26,6 +22,7 @@ import (
 // it: its records stay, and it goes on with all replicas. So do the topics that the standby knows,
 // although nobody changes any metadata.
 func TestPostgresFailsOverWithLoss(t *testing.T) {
+	useProcesses(t)
 	pg := testpg.Server(t)
 	var brokers []*program
 	var seeds []string
@@ -93,32 +90,10 @@ func TestPostgresFailsOverWithLoss(t *testing.T) {
 	}
 }
 
-// startBroker runs a broker and returns its address and its log directory.
-func startBroker(t *testing.T, settings map[string]string) (p *program, addr, logDir string) {
-	t.Helper()
-	dir := t.TempDir()
-	config := filepath.Join(dir, "varve.properties")
-	logDir = filepath.Join(dir, "log")
-	maps.Copy(settings, map[string]string{"listeners": "PLAINTEXT://127.0.0.1:0", "varve.http.listen": "127.0.0.1:0",
-		"log.dirs": logDir})
-	if err := dev.WriteProperties(config, settings); err != nil {
-		t.Fatal(err)
-	}
-	p, addr = startConfigured(t, config)
-	return p, addr, logDir
-}
-
-// startConfigured runs the broker of a configuration file, and returns its address.
-func startConfigured(t *testing.T, config string) (p *program, addr string) {
-	t.Helper()
-	p = startProgram(t, "broker", "--config", config)
-	p.await(t, "ready kafka=")
-	return p, regexp.MustCompile(`kafka=(\S+)`).FindStringSubmatch(p.said())[1]
-}
-
 // TestCoordinatorCutOffFromPostgres: a broker goes on coordinating its groups while Postgres is
 // away for all brokers. It stops when it alone is cut off, and the others have replaced it.
 func TestCoordinatorCutOffFromPostgres(t *testing.T) {
+	useProcesses(t)
 	const session = 2 * time.Second
 	pg := testpg.Server(t)
 	u, err := url.Parse(pg.URL())

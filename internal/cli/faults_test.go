@@ -2,27 +2,17 @@ package cli
 
 import (
 	"context"
-	"net/url"
 	"strings"
 	"testing"
 
-	"varve/internal/buckets"
 	"varve/internal/test/testfault"
 	"varve/tiering"
 )
-
-// bucketKey is where the context of a command has the bucket that the command opens.
-type bucketKey struct{}
 
 // newFaultCluster returns a cluster for commands that run in this process, until the test ends.
 func newFaultCluster(t *testing.T) *testfault.Cluster {
 	t.Helper()
 	t.Setenv("VARVE_BUCKET_URL", "file:///in-memory")
-	usual := buckets.Drivers["file"]
-	t.Cleanup(func() { buckets.Drivers["file"] = usual })
-	buckets.Drivers["file"] = func(ctx context.Context, _ *url.URL) (tiering.Bucket, error) {
-		return ctx.Value(bucketKey{}).(tiering.Bucket), nil
-	}
 	return testfault.NewCluster(t)
 }
 

@@ -21,6 +21,7 @@ import (
 // at offset 0, and uploads pass it. No consumer of committed records gets that record: not from a
 // fork, not when the topic is deleted and restored, and not when only the bucket is left.
 func TestAbortsOfAGapSurviveForksAndRestores(t *testing.T) {
+	useProcesses(t)
 	bucket := "file://" + t.TempDir()
 	settings := func(url string) map[string]string {
 		return map[string]string{"node.id": "1", "varve.metadata.url": url, "varve.bucket.url": bucket,

@@ -16,6 +16,7 @@ import (
 
 // TestNoDiskCache: who gives the tier's cache no bytes gets back those that it had.
 func TestNoDiskCache(t *testing.T) {
+	useProcesses(t)
 	dir := t.TempDir()
 	left := filepath.Join(dir, "log", broker.CacheDir, uuid.NewString()+"-0.chunk")
 	err := errors.Join(os.MkdirAll(filepath.Dir(left), 0o755), os.WriteFile(left, []byte("old"), 0o600))

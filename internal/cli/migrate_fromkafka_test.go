@@ -161,6 +161,7 @@ func (v *removalVan) restartOld(losesLog bool) {
 // and the sweeper leaves it alone. The topic is made only when Kafka stands still. Then its group
 // and a transactional producer go on.
 func TestMoveInWhileKafkaIsInUse(t *testing.T) {
+	useProcesses(t)
 	v := startRemovalVan(t)
 	v.create("flights", 2, "max.message.bytes", "2000000")
 	v.restartOld(false) // so that the records have a later leader epoch than a new topic
@@ -293,6 +294,7 @@ func (v *removalVan) goesOn(first *kgo.Record) {
 // retention overtakes a copy, and its cleaner removes a tombstone that was never copied. In the end
 // Varve has what Kafka has.
 func TestKafkaChangesBetweenPasses(t *testing.T) {
+	useProcesses(t)
 	v := startRemovalVan(t)
 	v.create("truncated", 1)
 	v.write(v.producer(v.from), "truncated", "lost", "lost, too")
@@ -339,6 +341,7 @@ func TestKafkaChangesBetweenPasses(t *testing.T) {
 // TestMovesThatAreRefusedOrGivenUp: no topic of Varve is overwritten, and none is made of a copy
 // with a hole. A copy that is discarded leaves the bucket.
 func TestMovesThatAreRefusedOrGivenUp(t *testing.T) {
+	useProcesses(t)
 	v := startRemovalVan(t)
 	v.create("flights", 1)
 	v.create("taken", 1)
@@ -371,6 +374,7 @@ func TestMovesThatAreRefusedOrGivenUp(t *testing.T) {
 // TestClientsThatWereForgottenInKafka: a consumer that is no member of its group holds the switch
 // up while it commits. A producer that writes after the switch is reported by the next run.
 func TestClientsThatWereForgottenInKafka(t *testing.T) {
+	useProcesses(t)
 	v := startRemovalVan(t)
 	v.create("flights", 1)
 	plain := v.producer(v.from)

@@ -1,9 +1,7 @@
 package cli
 
 import (
-	"os"
 	"path/filepath"
-	"regexp"
 	"strings"
 	"testing"
 
@@ -27,48 +25,6 @@ func startAdministrator(t *testing.T) *administrator {
 		"tls.ca="+filepath.Join(a.dir, "ca.pem"), "-s", "user=admin", "-s",
 		"pass.file="+filepath.Join(a.dir, "admin", "password"))
 	return a
-}
-
-// tableGaps matches what aligns the columns of a table.
-var tableGaps = regexp.MustCompile(` {2,}`)
-
-// varveSays runs varve, and returns what it prints and its error. Columns are one space apart.
-func varveSays(t *testing.T, args ...string) (string, error) {
-	t.Helper()
-	out, err := runVarve(t, args...)
-	return tableGaps.ReplaceAllString(out, " "), err
-}
-
-// mustSay runs varve, and wants it to succeed and to print want among other things.
-func mustSay(t *testing.T, want string, args ...string) string {
-	t.Helper()
-	out, err := varveSays(t, args...)
-	if err != nil || !strings.Contains(out, want) {
-		t.Fatalf("varve %s: %v\n%s\nwant\n%s", strings.Join(args, " "), err, out, want)
-	}
-	return out
-}
-
-// mustRefuse runs varve, and wants it to fail with want in its output or its error.
-func mustRefuse(t *testing.T, want string, args ...string) {
-	t.Helper()
-	out, err := varveSays(t, args...)
-	if err == nil || !strings.Contains(out+err.Error(), want) {
-		t.Fatalf("varve %s: %v\n%s\nwant an error with\n%s", strings.Join(args, " "), err, out, want)
-	}
-}
-
-// words splits a command line that needs no quotes.
-func words(line string, more ...string) []string { return append(strings.Fields(line), more...) }
-
-// writeText writes a new file, and returns its path.
-func writeText(t *testing.T, name, text string) string {
-	t.Helper()
-	path := filepath.Join(t.TempDir(), name)
-	if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	return path
 }
 
 // TestOperatorsDay: an operator with a profile does everyday work on a cluster that wants

@@ -25,6 +25,7 @@ import (
 // back. The leader repairs its own from that and fills the gap, and a consumer reads each record
 // once from the bucket.
 func TestAllReplicasHaveTheSameDamage(t *testing.T) {
+	useProcesses(t)
 	p := &pair{t: t, url: testpg.URL(t)}
 	bucket := t.TempDir()
 	for i := range p.brokers {
@@ -134,6 +135,7 @@ func (p *pair) makeLeader(broker int32) {
 // command finds its end behind the gap. The gap is filled while it waits for another partition.
 // The fork would have records from after the moment.
 func TestAGapIsFilledWhileAForkWaits(t *testing.T) {
+	useProcesses(t)
 	c := newFaultCluster(t)
 	c.Create(t, "payments", 2)
 	c.Upload(t, "payments", 0, 3)

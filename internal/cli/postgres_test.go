@@ -1,8 +1,6 @@
 package cli
 
 import (
-	"bytes"
-	"context"
 	"net/url"
 	"os"
 	"path/filepath"
@@ -14,19 +12,6 @@ import (
 	"varve/internal/test/testpg"
 	"varve/metadata/postgres"
 )
-
-// runVarve runs a command in this process and returns what it printed.
-func runVarve(t *testing.T, args ...string) (string, error) {
-	t.Helper()
-	var out bytes.Buffer
-	cmd := root()
-	cmd.SetArgs(args)
-	cmd.SetOut(&out)
-	ctx, cancel := context.WithTimeout(t.Context(), processTime)
-	defer cancel()
-	err := cmd.ExecuteContext(ctx)
-	return out.String(), err
-}
 
 // TestStatusShowsAnOutage: a broker answers for itself while Postgres is away, and says so when it
 // is asked.

@@ -3,58 +3,18 @@ package cli
 import (
 	"bytes"
 	"context"
-	"errors"
 	"fmt"
-	"log/slog"
-	"maps"
-	"net"
 	"os"
 	"path/filepath"
 	"slices"
 	"testing"
 
-	"github.com/prometheus/client_golang/prometheus"
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"varve/internal/broker"
-	"varve/internal/cli/dev"
-	"varve/internal/config"
-	"varve/internal/httpapi"
 	"varve/internal/test/testpg"
 )
-
-// startHere is startBroker for a broker in this process. The program has only what it has logged.
-func startHere(t *testing.T, settings map[string]string) (p *program, addr, logDir string) {
-	t.Helper()
-	dir := t.TempDir()
-	logDir = filepath.Join(dir, "log")
-	maps.Copy(settings, map[string]string{"listeners": "PLAINTEXT://127.0.0.1:0", "log.dirs": logDir})
-	cfg, err := config.NewBroker(settings)
-	if err := errors.Join(err, dev.WriteProperties(filepath.Join(dir, "varve.properties"), settings)); err != nil {
-		t.Fatal(err)
-	}
-
-	p = &program{}
-	p.text.grown = make(chan struct{})
-	ready := make(chan net.Addr, 1)
-	ended := make(chan struct{})
-	go func() {
-		defer close(ended)
-		err = broker.RunBroker(t.Context(), cfg, slog.New(slog.NewTextHandler(p, nil)), prometheus.NewRegistry(), nil, &httpapi.Guard{},
-			func(a net.Addr) { ready <- a })
-	}()
-	t.Cleanup(func() { <-ended })
-
-	select {
-	case a := <-ready:
-		addr = a.String()
-	case <-ended:
-		t.Fatalf("%v\n%s", err, p.said())
-	}
-	return p, addr, logDir
-}
 
 // A pair is two brokers with the topic flights, which the first one leads.
 type pair struct {
@@ -82,7 +42,7 @@ func startPair(t *testing.T, bucket string, topicSettings map[string]string, doz
 			settings["log.cleaner.backoff.ms"] = "86400000"
 			settings["varve.scrub.interval.ms"] = "86400000"
 		}
-		p.brokers[i], p.addr, p.dirs[i] = startHere(t, settings)
+		p.brokers[i], p.addr, p.dirs[i] = startBroker(t, settings)
 	}
 	p.client = newClient(t, p.addr, kgo.DefaultProduceTopic("flights"),
 		kgo.ProducerBatchCompression(kgo.NoCompression()))

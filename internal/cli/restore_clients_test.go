@@ -23,6 +23,7 @@ import (
 // TestAccessComesBackFromTheBucket: Postgres and all disks are lost. Afterwards a user logs in with
 // her password and no other, may do what she was allowed and no more, and has her quota.
 func TestAccessComesBackFromTheBucket(t *testing.T) {
+	useProcesses(t)
 	a := startAdministrator(t)
 	mustSay(t, "OK", words("security quota alter --name user=alice --add producer_byte_rate=20000000")...)
 	awaitBackup(t, a.program)
@@ -143,6 +144,7 @@ func mustEnd(t *testing.T, producer *kgo.Client, how kgo.TransactionEndTry) {
 // of committed records get what is known to be committed, and wait for none of the others. New
 // producers go on with the same transactional ids.
 func TestTransactionsComeBackFromTheBucket(t *testing.T) {
+	useProcesses(t)
 	c := startLosable(t, testpg.URL(t), map[string]*string{})
 	plain := c.client()
 	producer := func(id string, options ...kgo.Opt) *kgo.Client {
@@ -206,6 +208,7 @@ func TestTransactionsComeBackFromTheBucket(t *testing.T) {
 // have the time of Postgres all the same, so --until finds the right one. Records and a deleted
 // topic that are kept for a day come back, and stay.
 func TestARestoreWithAWrongClock(t *testing.T) {
+	useProcesses(t)
 	const week = 7 * 24 * time.Hour
 	for name, clock := range map[string]struct {
 		postgres string

@@ -17,6 +17,7 @@ import (
 // transaction is open when Postgres is lost. It holds up no consumer, and a new producer with the
 // same transactional id commits at its first try.
 func TestProducersGoOnAfterARestore(t *testing.T) {
+	useProcesses(t)
 	for name, disksLost := range map[string]bool{"the disk survives": false, "the disk is lost": true} {
 		t.Run(name, func(t *testing.T) {
 			c := startLosable(t, testpg.URL(t), map[string]*string{})

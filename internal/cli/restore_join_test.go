@@ -48,6 +48,7 @@ func oldCopy(t *testing.T, dir string) (url string) {
 // was written. It gets the later offsets from the bucket's backups, and the segments also if the
 // bucket has no backups. The command says what is missing, of each partition and group.
 func TestAnOldCopyOfPostgresIsJoined(t *testing.T) {
+	useProcesses(t)
 	const records = 5
 	bucket := t.TempDir()
 	settings := map[string]string{"node.id": "1", "varve.metadata.url": testpg.URL(t),

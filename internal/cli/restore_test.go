@@ -4,11 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
-	"net/http"
 	"os"
-	"regexp"
-	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -19,13 +15,13 @@ import (
 
 	"varve/internal/test/testminio"
 	"varve/internal/test/testpg"
-	"varve/internal/test/testwait"
 )
 
 // TestTheBucketIsEnough: Postgres and all disks are lost. What is left is the bucket in a real
 // MinIO, and from it the topic comes back with its settings and records, and the group with its
 // offset. The backup knows half of the segments, so the restore has to list the others.
 func TestTheBucketIsEnough(t *testing.T) {
+	useProcesses(t)
 	bucket := startMinIOBucket(t)
 	settings := func(url string) map[string]string {
 		return map[string]string{"node.id": "1", "varve.metadata.url": url, "varve.bucket.url": bucket,
@@ -104,37 +100,8 @@ func startMinIOBucket(t *testing.T) string {
 	return "s3://logs/varve?path-style=true&region=us-east-1&endpoint=http://" + s.Endpoint
 }
 
-// kill returns when the process is gone, so that it changes the bucket no more.
-func (p *program) kill(t *testing.T) {
-	t.Helper()
-	if err := p.cmd.Process.Kill(); err != nil {
-		t.Fatal(err)
-	}
-	_ = p.end(t) // its status says only that it was killed
-}
-
-// mustProduce writes a record to the client's default topic.
-func mustProduce(t *testing.T, client *kgo.Client, value string) {
-	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), processTime)
-	defer cancel()
-	if err := client.ProduceSync(ctx, kgo.StringRecord(value)).FirstErr(); err != nil {
-		t.Fatal(err)
-	}
-}
-
 // large returns a value that no other one shares a segment with.
 func large(i int) string { return fmt.Sprintf("%-700000d", i) }
-
-func newClient(t *testing.T, addr string, options ...kgo.Opt) *kgo.Client {
-	t.Helper()
-	client, err := kgo.NewClient(append(options, kgo.SeedBrokers(addr))...)
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(client.Close)
-	return client
-}
 
 // awaitTiered waits until the bucket has the first records of topic flights up to offset end.
 func awaitTiered(t *testing.T, client *kgo.Client, end int64) {
@@ -172,6 +139,7 @@ func awaitOffset(t *testing.T, client *kgo.Client, timestamp, offset int64) {
 // database of before still runs. It writes no more backups, from which the next restore would
 // begin.
 func TestNoBackupsOfTheDatabaseOfBefore(t *testing.T) {
+	useProcesses(t)
 	bucket := t.TempDir()
 	p, _, _ := startBroker(t, map[string]string{"node.id": "1", "varve.metadata.url": testpg.URL(t),
 		"varve.bucket.url": "file://" + bucket, "varve.backup.interval.ms": "100",
@@ -223,31 +191,4 @@ func backedUpMoment(t *testing.T, p *program) time.Time {
 // lastBackup returns of when the last backup is, in seconds since 1970; 0: the broker writes none.
 func lastBackup(p *program) (at float64, err error) {
 	return metricOf(p, "varve_backup_timestamp_seconds")
-}
-
-// metricOf returns the value of a broker's metric that has no labels.
-func metricOf(p *program, name string) (float64, error) {
-	web := regexp.MustCompile(`http=(\S+)`).FindStringSubmatch(p.said())[1]
-	resp, err := http.Get("http://" + web + "/metrics")
-	if err != nil {
-		return 0, err
-	}
-	defer func() { _ = resp.Body.Close() }()
-	text, err := io.ReadAll(resp.Body)
-	if err != nil {
-		return 0, err
-	}
-
-	shown := regexp.MustCompile(`(?m)^` + name + ` (\S+)$`).FindSubmatch(text)
-	if shown == nil {
-		return 0, fmt.Errorf("the broker has no metric %s", name)
-	}
-	return strconv.ParseFloat(string(shown[1]), 64)
-}
-
-func eventually(t *testing.T, done func() error) {
-	t.Helper()
-	if err := testwait.Retry(processTime, 10*time.Millisecond, done); err != nil {
-		t.Fatal(err)
-	}
 }

@@ -34,6 +34,7 @@ func (m *member) start(t *testing.T) {
 // does not give back what was acknowledged: here one bit is wrong, but a disk that ignored a flush
 // looks the same. The broker with that disk is the first one that is back.
 func TestOneDamagedDiskKeepsRecordsOfOthers(t *testing.T) {
+	useProcesses(t)
 	const records = 100
 	members, seeds := startMembers(t)
 	ctx, cancel := context.WithTimeout(t.Context(), 2*processTime)

@@ -1,19 +1,16 @@
 package cli
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"flag"
 	"net"
 	"net/url"
 	"os"
-	"os/exec"
 	"os/signal"
 	"path/filepath"
 	"slices"
 	"strings"
-	"sync"
 	"syscall"
 	"testing"
 	"time"
@@ -21,7 +18,6 @@ import (
 	"varve/internal/broker"
 	"varve/internal/cli/dev"
 	"varve/internal/logging"
-	"varve/internal/test/testcluster"
 	"varve/internal/test/testpg"
 	"varve/metadata/postgres"
 	"varve/tiering"
@@ -29,86 +25,6 @@ import (
 )
 
 var moments = flag.Int("moments", 6, "at how many moments of its start TestToldToEndWhileItStarts ends a broker")
-
-// processTime is how long a process of a test may take for whatever it does.
-const processTime = time.Minute
-
-// A program is a varve process of a test, with a process group of its own as from a shell.
-type program struct {
-	cmd  *exec.Cmd
-	text struct {
-		sync.Mutex
-		bytes.Buffer
-		grown chan struct{} // closed and replaced with each write
-	}
-}
-
-func (p *program) Write(b []byte) (int, error) {
-	p.text.Lock()
-	defer p.text.Unlock()
-	close(p.text.grown)
-	p.text.grown = make(chan struct{})
-	return p.text.Buffer.Write(b)
-}
-
-// said is all that the process has written.
-func (p *program) said() string {
-	p.text.Lock()
-	defer p.text.Unlock()
-	return p.text.String()
-}
-
-func startProgram(t *testing.T, args ...string) *program {
-	t.Helper()
-	self, err := os.Executable()
-	if err != nil {
-		t.Fatal(err)
-	}
-	p := &program{cmd: exec.Command(self, args...)}
-	p.text.grown = make(chan struct{})
-	p.cmd.Env = append(os.Environ(), asProgram+"=1")
-	p.cmd.Stdout = p
-	p.cmd.Stderr = p
-	p.cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
-	if err := p.cmd.Start(); err != nil {
-		t.Fatal(err)
-	}
-
-	// A process that is still ending may add a file to a directory that the test removes.
-	t.Cleanup(func() {
-		_ = p.cmd.Process.Kill()
-		_, _ = p.cmd.Process.Wait() // fails if the test has waited already
-	})
-	return p
-}
-
-// await waits until the process has written text.
-func (p *program) await(t *testing.T, text string) {
-	t.Helper()
-	late := time.After(processTime)
-	for {
-		p.text.Lock()
-		written := strings.Contains(p.text.String(), text)
-		grown := p.text.grown
-		p.text.Unlock()
-		if written {
-			return
-		}
-		select {
-		case <-grown:
-		case <-late:
-			t.Fatalf("no %q in\n%s", text, p.said())
-		}
-	}
-}
-
-// end waits for the process and returns its exit status.
-func (p *program) end(t *testing.T) error {
-	t.Helper()
-	late := time.AfterFunc(processTime, func() { _ = p.cmd.Process.Signal(syscall.SIGQUIT) })
-	defer late.Stop()
-	return p.cmd.Wait()
-}
 
 // brokerArguments configures a broker of its own directory.
 func brokerArguments(t *testing.T, dir, url string) []string {
@@ -124,18 +40,10 @@ func brokerArguments(t *testing.T, dir, url string) []string {
 	return []string{"broker", "--config", config}
 }
 
-// goneServer returns an address at which connections end at once, as with a server that is away.
-// The test holds it, so that nobody else listens there.
-func goneServer(t *testing.T) string {
-	t.Helper()
-	p := testcluster.StartProxy(t, "")
-	p.Cut(testcluster.Refused)
-	return p.Addr()
-}
-
 // TestCtrlC: a terminal sends it to every process of the group. The broker ends in good order, and
 // takes its leave of a Postgres that is still there.
 func TestCtrlC(t *testing.T) {
+	useProcesses(t)
 	p := startProgram(t, "dev", "--data", filepath.Join(t.TempDir(), "data"), "--listen", "127.0.0.1:0", "--http",
 		"127.0.0.1:0", "--topic", "flights")
 	p.await(t, "ready ")
@@ -150,6 +58,7 @@ func TestCtrlC(t *testing.T) {
 // TestTerminalCloses: that ends a broker as SIGTERM does, and not as a crash. A broker under nohup
 // goes on.
 func TestTerminalCloses(t *testing.T) {
+	useProcesses(t)
 	// These tests may run under nohup themselves. A program inherits what is ignored, but nothing
 	// of what is handled.
 	hangUps := make(chan os.Signal, 1)
@@ -173,6 +82,7 @@ func TestTerminalCloses(t *testing.T) {
 // TestToldToEndWhileItStarts: at whatever moment SIGTERM comes, the exit status is 0, and nobody
 // has to wait for the end of a session.
 func TestToldToEndWhileItStarts(t *testing.T) {
+	useProcesses(t)
 	url := testpg.EmptyURL(t)
 	args := brokerArguments(t, t.TempDir(), url)
 	began := time.Now()
@@ -217,6 +127,7 @@ func checkNoSession(t *testing.T, url string) {
 // TestStartBeforePostgres: a broker waits for its database, and says so. What waiting does not mend
 // ends it.
 func TestStartBeforePostgres(t *testing.T) {
+	useProcesses(t)
 	pg := testpg.Server(t)
 	pg.Stop()
 	p := startProgram(t, brokerArguments(t, t.TempDir(), pg.URL())...)
@@ -236,6 +147,7 @@ func TestStartBeforePostgres(t *testing.T) {
 // TestStartWithoutObjectStore: a broker whose object store is away serves what it has, and goes on
 // with the store when that is back.
 func TestStartWithoutObjectStore(t *testing.T) {
+	useProcesses(t)
 	args := brokerArguments(t, t.TempDir(), testpg.URL(t))
 	t.Setenv("VARVE_BUCKET_URL", "minio://logs?secure=false&endpoint="+goneServer(t))
 	t.Setenv("MINIO_ROOT_USER", "nobody")

@@ -40,6 +40,7 @@ func (o *operator) awaitLogStart(want int64) {
 // for the size of the log, one for its age, and then the active one. Each time the command has said
 // which offsets go, when and why. Without the broker it says that it does not know.
 func TestWhatIsOnlyOnDisksGoesAsForeseen(t *testing.T) {
+	useProcesses(t)
 	broker, addr, logDir := startBroker(t, map[string]string{"node.id": "1", "varve.metadata.url": testpg.URL(t),
 		"varve.bucket.url": "file://" + t.TempDir(), "log.retention.check.interval.ms": "50"})
 	client := newClient(t, addr, kgo.DefaultProduceTopic("flights"), kgo.ProducerBatchCompression(kgo.NoCompression()))
@@ -112,6 +113,7 @@ func (o *operator) keepFor(d time.Duration) {
 
 // TestAClusterWithoutABucketHasForecasts: the API and the console foresee each partition.
 func TestAClusterWithoutABucketHasForecasts(t *testing.T) {
+	useProcesses(t)
 	r := startConsoleRig(t, map[string]string{"varve.bucket.url": ""})
 	web := httptest.NewServer(httpapi.NewServer(prometheus.NewRegistry(), r.door, slog.New(slog.DiscardHandler)).Server.Handler)
 	t.Cleanup(web.Close)
@@ -127,6 +129,7 @@ func TestAClusterWithoutABucketHasForecasts(t *testing.T) {
 // TestAForecastLogsInAsTheBroker: with --config, the command learns of records that are not
 // uploaded yet from a leader that wants TLS and a login.
 func TestAForecastLogsInAsTheBroker(t *testing.T) {
+	useProcesses(t)
 	c := startSafeCluster(t)
 	c.makeFlights(t)
 	(&operator{t: t, config: c.config}).foresees(`0 +nothing +0 to 29 +\S+Z +retention.ms`)

@@ -26,7 +26,7 @@ import (
 func TestVerifyReadsWhatCanBeRestored(t *testing.T) {
 	bucket := t.TempDir()
 	url := testpg.URL(t)
-	broker, addr, logDir := startHere(t, map[string]string{"node.id": "1", "varve.metadata.url": url,
+	broker, addr, logDir := startBroker(t, map[string]string{"node.id": "1", "varve.metadata.url": url,
 		"varve.bucket.url": "file://" + bucket, "remote.log.manager.task.interval.ms": "100",
 		"log.retention.check.interval.ms": "100", "log.segment.bytes": "1048576"})
 	client := newClient(t, addr, kgo.DefaultProduceTopic("flights"), kgo.ProducerBatchCompression(kgo.NoCompression()))

@@ -26,6 +26,7 @@ import (
 // deleted by somebody: the command names both, and the offsets that they held. It reads what was
 // sound no second time. The next broker to lead has the records on its disk, and brings both back.
 func TestTierVerify(t *testing.T) {
+	useProcesses(t)
 	const records = 5
 	bucket := t.TempDir()
 	url := testpg.URL(t)
@@ -182,6 +183,7 @@ func unknownObjects(t *testing.T, bucket, url string) {
 
 // TestUnknownInAnothersBucket: to this cluster each object there is unknown, and none is named.
 func TestUnknownInAnothersBucket(t *testing.T) {
+	useProcesses(t)
 	bucket := t.TempDir()
 	t.Setenv("VARVE_BUCKET_URL", "file://"+bucket)
 	if err := os.WriteFile(bucket+"/varve-owner", []byte(uuid.NewString()), 0o600); err != nil {

@@ -176,6 +176,7 @@ func (r *erasureRig) expectRecords(topic string, want ...string) {
 // an open one, on two brokers of which one is away. The command is interrupted, and repeated by two
 // operators. When the broker is back, no file has the key, and the transaction can be committed.
 func TestEraseWaitsForABrokerThatIsAway(t *testing.T) {
+	useProcesses(t)
 	r := startErasureRig(t, 2, nil)
 	r.produce(r.client, "a", forgotten, "b")
 	writer := r.producer(kgo.TransactionalID("writer"), kgo.TransactionTimeout(10*time.Minute))
@@ -230,6 +231,7 @@ func TestEraseWaitsForABrokerThatIsAway(t *testing.T) {
 // and in the caches. The first erasure names the fork, and the second leaves nothing. A restore
 // from a backup of before has all other records.
 func TestEraseInTheBucketAndAFork(t *testing.T) {
+	useProcesses(t)
 	r := startErasureRig(t, 1, map[string]*string{"local.retention.ms": new("1")})
 	r.produce(r.client, "a", forgotten, "b")
 	r.expect(true, "fork flights check --offset 0:3")
@@ -284,6 +286,7 @@ func TestEraseInTheBucketAndAFork(t *testing.T) {
 
 // TestEraseRefuses: what cannot work is refused with its remedy, and nothing is asked for.
 func TestEraseRefuses(t *testing.T) {
+	useProcesses(t)
 	r := startErasureRig(t, 1, nil)
 	keys := filepath.Join(t.TempDir(), "keys")
 	if err := os.WriteFile(keys, []byte("\uFEFF6162\r\n\n"+forgotten+"\n"), 0o600); err != nil {

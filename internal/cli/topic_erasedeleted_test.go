@@ -160,6 +160,7 @@ func (r *erasureRig) expectUnchangeable(id metadata.TopicID) {
 // topic meanwhile. The brokers end the erasure by themselves, and the topic can be restored with
 // all other records.
 func TestEraseInADeletedTopic(t *testing.T) {
+	useProcesses(t)
 	r := startErasureRig(t, 2, map[string]*string{"varve.upload.max.age.ms": new("100")})
 	r.produce(r.client, "a", forgotten, "b")
 	r.produce(r.client, forgotten, "c")
@@ -193,6 +194,7 @@ func TestEraseInADeletedTopic(t *testing.T) {
 // TestEraseInADeletedNamesake: another topic has the name by now. Its receipt tells how to reach
 // the deleted one, which is a deleted topic again when the command ends.
 func TestEraseInADeletedNamesake(t *testing.T) {
+	useProcesses(t)
 	r := startErasureRig(t, 1, map[string]*string{"varve.upload.max.age.ms": new("100")})
 	r.produce(r.client, "a", forgotten, "b")
 	awaitTiered(t, r.client, 3)

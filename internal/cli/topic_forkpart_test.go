@@ -25,6 +25,7 @@ func forkBetweenBatches(t *testing.T) *erasureRig {
 // TestAForkWithoutObjectsIsRestored: a fork has written nothing to the bucket, and Postgres and the
 // disk are lost. It comes back with its records, and with none behind its cut.
 func TestAForkWithoutObjectsIsRestored(t *testing.T) {
+	useProcesses(t)
 	r := forkBetweenBatches(t)
 	awaitBackup(t, r.brokers[0])
 	if err := r.brokers[0].cmd.Process.Kill(); err != nil {
@@ -45,6 +46,7 @@ func TestAForkWithoutObjectsIsRestored(t *testing.T) {
 // TestEraseBehindTheCutOfAFork: the fork does not have the key, but keeps an object that has it.
 // The erasure in the original says so. That in the fork leaves nothing of the key, and all else.
 func TestEraseBehindTheCutOfAFork(t *testing.T) {
+	useProcesses(t)
 	r := forkBetweenBatches(t)
 	r.expect(false, "erase flights --key "+forgotten, "stay for topic check", "NOT COMPLETE")
 	r.expect(true, "erase check --key "+forgotten)

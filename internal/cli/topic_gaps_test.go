@@ -25,6 +25,7 @@ import (
 // segments reach the bucket, but no consumer, fork or erasure gets past the damage. When the
 // operator has put the file back, the bucket gets all records.
 func TestTheOnlyReplicaHasADamagedSegment(t *testing.T) {
+	useProcesses(t)
 	url := testpg.URL(t)
 	broker, addr, logDir := startBroker(t, map[string]string{"node.id": "1", "varve.metadata.url": url,
 		"varve.bucket.url": "file://" + t.TempDir(), "remote.log.manager.task.interval.ms": "100",
@@ -143,6 +144,7 @@ func (p *pair) wantStorageError(offset int64) {
 // TestRemovedRecordsWithGaps: uploads have passed two segments, and the log begins behind the
 // second one by now.
 func TestRemovedRecordsWithGaps(t *testing.T) {
+	useProcesses(t)
 	c := newFaultCluster(t)
 	c.Create(t, "payments", 1)
 	c.Upload(t, "payments", 0, 5)

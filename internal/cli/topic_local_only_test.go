@@ -15,6 +15,7 @@ import (
 // of the bucket. They outlast a restart, and an erasure reaches them. They come back once the
 // operator has run the command that the restore names.
 func TestATrimOfATopicWithoutUploadsIsUndone(t *testing.T) {
+	useProcesses(t)
 	r := startErasureRig(t, 1, map[string]*string{"remote.storage.enable": new("false")})
 	o := &operator{t, r.brokers[0], r.addr, r.config(0), kadm.NewClient(r.client)}
 

@@ -81,7 +81,7 @@ func TestRemovedRecordsOfACompactedTopic(t *testing.T) {
 	awaitTiered(t, client, 8)
 	compact := []kadm.AlterConfig{{Op: kadm.DeleteConfig, Name: "min.compaction.lag.ms"}}
 	must(admin.AlterTopicConfigs(t.Context(), compact, "flights"))
-	awaitSaid(t, p, "the bucket has a new copy of a compacted log")
+	p.await(t, "the bucket has a new copy of a compacted log")
 	restore("replaced", first)
 
 	deleteBefore(8)

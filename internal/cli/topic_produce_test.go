@@ -25,6 +25,7 @@ func (c *commandLine) execute(ctx context.Context, in io.Reader, out io.Writer, 
 // TestProduceEndsEarly: who presses Ctrl-C, or has no broker any more, learns that records are
 // missing, and what else went wrong. Old timestamps and large records are no failures.
 func TestProduceEndsEarly(t *testing.T) {
+	useProcesses(t)
 	broker, addr, _ := startBroker(t, map[string]string{"node.id": "1", "varve.metadata.url": testpg.URL(t),
 		"varve.bucket.url": "file://" + t.TempDir()})
 	c := &commandLine{addr}

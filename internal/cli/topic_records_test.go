@@ -18,6 +18,7 @@ import (
 // records. They come back as another topic, and a consumer reads them from the first one on. The
 // broker is killed before it has made the logs of that topic.
 func TestRemovedRecordsComeBack(t *testing.T) {
+	useProcesses(t)
 	const records, removed = 6, 4
 	url := testpg.URL(t)
 	p, addr, logDir := startBroker(t, map[string]string{"node.id": "1", "varve.metadata.url": url,
@@ -108,6 +109,7 @@ func awaitStart(t *testing.T, admin *kadm.Client, at int64) {
 // TestRestoredRecordsHaveSettingsAndGroups: the new topic has the settings of the original, except
 // those that would lose its records. The step that the command names brings a group there.
 func TestRestoredRecordsHaveSettingsAndGroups(t *testing.T) {
+	useProcesses(t)
 	o := startOperator(t)
 	o.commit(10)
 	moment := backedUpMoment(t, o.broker).Format(time.RFC3339Nano)

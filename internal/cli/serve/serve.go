@@ -36,7 +36,7 @@ node.id is VARVE_NODE_ID, varve.metadata.url is VARVE_METADATA_URL. deploy/varve
 			}
 			configfile.AddSecrets(cmd.Context(), set)
 			for _, v := range configfile.KafkaVariables(environ.From(cmd.Context())) {
-				logging.NewStderr().Warn("a variable of Kafka's has no effect", "hint", v.String())
+				logging.NewWriter(cmd.ErrOrStderr()).Warn("a variable of Kafka's has no effect", "hint", v.String())
 			}
 			return serve(cmd, set, migrate)
 		},
@@ -62,7 +62,7 @@ func serve(cmd *cobra.Command, set map[string]string, migrate bool) error {
 // clients. welcome returns, for the addresses of the Kafka listener and the HTTP port, the end of
 // that line and what follows it.
 func Run(cmd *cobra.Command, cfg broker.Config, welcome func(kafka, web string) string) error {
-	cfg.Log = logging.NewStderr().Handler()
+	cfg.Log = logging.NewWriter(cmd.ErrOrStderr()).Handler()
 	b, err := broker.Start(cmd.Context(), cfg)
 	if errors.Is(err, broker.ErrCanceled) {
 		return nil
