@@ -18,7 +18,7 @@ RUN mkdir -p /image/etc /image/volume \
 ARG VERSION
 ARG TARGETARCH
 RUN if [ -z "$VERSION" ] && [ -d .git ]; then mkdir -p .git/objects .git/refs; VERSION=$(git rev-parse --short=8 HEAD); fi; \
-    CGO_ENABLED=0 GOARCH=$TARGETARCH go build -buildvcs=false -ldflags "-s -w -X main.version=$VERSION" -o /varve ./cmd/varve
+    CGO_ENABLED=0 GOARCH=$TARGETARCH go build -trimpath -buildvcs=false -ldflags "-s -w -X main.version=$VERSION" -o /varve ./cmd/varve
 RUN GOARCH=$TARGETARCH bash deploy/packages/notices.sh ./cmd/varve > /THIRD_PARTY_NOTICES
 
 # BusyBox has the shell that varve.metadata.password.command needs.

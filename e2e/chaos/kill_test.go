@@ -15,11 +15,11 @@ import (
 
 	"varve/internal/test/historycheck"
 	"varve/internal/test/testcluster"
+	"varve/internal/test/testenv"
 )
 
 var (
 	kills   = flag.Int("kills", 5, "how often the broker is killed")
-	seed    = flag.Uint64("seed", 0, "seed of the random choices; 0 takes the clock's")
 	against = flag.String("against", "varve", "varve or kafka")
 )
 
@@ -30,11 +30,8 @@ const partitions = 6
 // TestNothingAcknowledgedIsLostOrDoubled kills the broker at random moments while producers write,
 // and reads everything.
 func TestNothingAcknowledgedIsLostOrDoubled(t *testing.T) {
-	if *seed == 0 {
-		*seed = uint64(time.Now().UnixNano())
-	}
-	t.Logf("seed %d", *seed)
-	random := rand.New(rand.NewPCG(*seed, 0))
+	seed := testenv.Seed(t)
+	random := rand.New(rand.NewPCG(seed, 0))
 	b := start(t)
 	configs := map[string]*string{"segment.bytes": text("1048576")}
 	if *against == "varve" { // sealed segments move to the bucket and leave the disk meanwhile
@@ -44,7 +41,7 @@ func TestNothingAcknowledgedIsLostOrDoubled(t *testing.T) {
 
 	h := historycheck.New()
 	load, err := historycheck.StartLoad(h, historycheck.LoadConfig{Addr: b.Addr, Topic: "chaos", Partitions: partitions,
-		Producers: 3, PerSecond: 4000, Size: 300, Seed: *seed, Prefix: "p"})
+		Producers: 3, PerSecond: 4000, Size: 300, Seed: seed, Prefix: "p"})
 	if err != nil {
 		t.Fatal(err)
 	}

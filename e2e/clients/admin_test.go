@@ -9,6 +9,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"varve/internal/test/testenv"
 )
 
 const tools = "org.apache.kafka.tools."
@@ -28,6 +30,7 @@ type kafkaTool func(t *testing.T, class string, args ...string) string
 
 // TestAdminTools runs Kafka's own tools, one after the other, on one topic.
 func TestAdminTools(t *testing.T) {
+	testenv.All(t)
 	b := start(t)
 	at := []string{"--bootstrap-server", b.Addr}
 	run := func(t *testing.T, class string, args ...string) string {
@@ -156,6 +159,7 @@ func lag(t *testing.T, out string) {
 
 // TestDumpLogReadsOurSegments lets Kafka's DumpLogSegments check every file that the broker wrote.
 func TestDumpLogReadsOurSegments(t *testing.T) {
+	testenv.All(t)
 	b := start(t)
 	small := "1048576"
 	makeTopic(t, b.Addr, "dumped", 1, map[string]*string{"segment.bytes": &small})

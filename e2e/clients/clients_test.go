@@ -11,6 +11,8 @@ import (
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"varve/internal/test/testenv"
 )
 
 var codecs = []string{"none", "gzip", "snappy", "lz4", "zstd"}
@@ -27,6 +29,7 @@ func values(from, to int, words ...string) []string {
 
 // TestAutoCreation produces to a topic that nobody created.
 func TestAutoCreation(t *testing.T) {
+	testenv.All(t)
 	b := start(t)
 	kcatProduce(t, b.Addr, "unheard-of", "none", values(0, 5, "kcat"))
 	equal(t, values(0, 5, "kcat"), kcatRead(t, b.Addr, "unheard-of", 5))

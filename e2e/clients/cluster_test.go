@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"varve/internal/test/testcluster"
+	"varve/internal/test/testenv"
 )
 
 // An office has Kafka's tools for three brokers, which encrypt and want a password.
@@ -56,6 +57,7 @@ const reassign = tools + "reassign.ReassignPartitionsCommand"
 
 // TestAdminToolsOfACluster runs the tools that move replicas and leaders on three brokers.
 func TestAdminToolsOfACluster(t *testing.T) {
+	testenv.All(t)
 	safety := secure(t, 3, byPassword)
 	racks := []testcluster.ClusterOption{testcluster.SetBroker(1, "broker.rack", "a"),
 		testcluster.SetBroker(2, "broker.rack", "b"), testcluster.SetBroker(3, "broker.rack", "c")}

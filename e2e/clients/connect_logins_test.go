@@ -8,12 +8,15 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"varve/internal/test/testenv"
 )
 
 // TestConnectLogsIn has a worker of Connect and its connectors prove who they are to three brokers,
 // by a password, a token and a certificate. The sink begins when the brokers have another
 // certificate.
 func TestConnectLogsIn(t *testing.T) {
+	testenv.All(t)
 	if *against != "varve" || *only != "" && *only != "java-connect" {
 		t.Skip("only Varve is set up for logins, and only Connect is asked here")
 	}

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"varve/internal/test/testcluster"
+	"varve/internal/test/testenv"
 )
 
 var rounds = flag.Int("rounds", 10, "how often TestFirstSteps takes the first steps of each library, each time with "+
@@ -19,6 +20,7 @@ var rounds = flag.Int("rounds", 10, "how often TestFirstSteps takes the first st
 // new topic: made by request or by its first producer, written to, read and asked for its offsets
 // at once. The libraries have their defaults, and some of them do not retry: nothing may fail.
 func TestFirstSteps(t *testing.T) {
+	testenv.All(t)
 	for name, bootstrap := range map[string]func(t *testing.T) string{
 		"one broker":    func(t *testing.T) string { return start(t).Addr },
 		"three brokers": func(t *testing.T) string { return testcluster.StartCluster(t, t.TempDir(), 3).Bootstrap() },

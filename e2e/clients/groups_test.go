@@ -17,6 +17,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"varve/internal/test/testcluster"
+	"varve/internal/test/testenv"
 )
 
 // groupTool runs kafka-consumer-groups for one group.
@@ -46,6 +47,7 @@ func committedOffsets(t *testing.T, adm *kadm.Client, group, topic string) map[i
 // TestGroupTools runs Kafka's tools for groups: every way to reset offsets, what they tell of
 // members, and deletion.
 func TestGroupTools(t *testing.T) {
+	testenv.All(t)
 	b := start(t)
 	makeTopic(t, b.Addr, "read", 2, nil)
 	makeTopic(t, b.Addr, "other", 1, nil)

@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"varve/internal/test/testcluster"
+	"varve/internal/test/testenv"
 )
 
 const groupCommand = "org.apache.kafka.tools.consumer.group.ConsumerGroupCommand"
@@ -55,6 +56,7 @@ func serverSide(group string) []kgo.Opt {
 // as one group: each goes on where the former one committed. Then a client of the classic protocol
 // takes the empty group over, and Kafka's tools see both kinds.
 func TestConsumerProtocol(t *testing.T) {
+	testenv.All(t)
 	b := start(t)
 	makeTopic(t, b.Addr, "modern", 3, nil)
 	want := values(0, 20*len(newProtocol)+20, "modern")
@@ -82,6 +84,7 @@ func TestConsumerProtocol(t *testing.T) {
 // TestConsumerProtocolMembers has two members share a topic, shows them to Kafka's tool, and has
 // one of them leave.
 func TestConsumerProtocolMembers(t *testing.T) {
+	testenv.All(t)
 	b := start(t)
 	makeTopic(t, b.Addr, "shared", 4, nil)
 	one := joinModern(t, b.Addr, "one")

@@ -16,12 +16,14 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"varve/internal/test/testcluster"
+	"varve/internal/test/testenv"
 )
 
 // TestAPartitionMovesToAnotherDisk: kafka-reassign-partitions moves every replica of a partition to
 // the other log directory of its broker, and back, while records are produced and consumed. Nobody
 // sees an error, and every record is read once and in order.
 func TestAPartitionMovesToAnotherDisk(t *testing.T) {
+	testenv.All(t)
 	for _, brokers := range []int{1, 3} {
 		t.Run(fmt.Sprint(brokers, " brokers"), func(t *testing.T) { movesToAnotherDisk(t, brokers) })
 	}

@@ -5,11 +5,14 @@ package clients
 import (
 	"fmt"
 	"testing"
+
+	"varve/internal/test/testenv"
 )
 
 // TestLogins has each client prove who it is in each way that it has, to one broker and to three,
 // and go on when the brokers have another certificate. TestClients has the password on three.
 func TestLogins(t *testing.T) {
+	testenv.All(t)
 	if *against != "varve" {
 		t.Skip("only Varve is set up for logins")
 	}
@@ -18,15 +21,15 @@ func TestLogins(t *testing.T) {
 		brokers int
 	}{{byPassword, 1}, {byToken, 1}, {byToken, 3}, {byCertificate, 1}, {byCertificate, 3}} {
 		t.Run(fmt.Sprintf("%s at %d", way.by, way.brokers), func(t *testing.T) {
-			run(t, acrossRenewal, func() site { return safeSite(t, way.brokers, way.by) })
+			run(t, acrossRenewal, safeSite(t, way.brokers, way.by))
 		})
 	}
 }
 
 // acrossRenewal is the short story. Each client produces, and reads in a group. After the renewal
 // its producer goes on, and a new member, whose connections are new, reads on from the commits.
-func acrossRenewal(t *testing.T, s site, with func(name string) bool) []*contender {
-	all := enter(t, s, with)
+func acrossRenewal(t *testing.T, s site) []*contender {
+	all := enter(t, s)
 	each(all, (*contender).produceAndJoin)()
 	s.renew(t)
 	each(all, (*contender).resume)()

@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"varve/internal/test/testcluster"
+	"varve/internal/test/testenv"
 )
 
 var only = flag.String("client", "", "comma-separated names of the clients to run, all if empty")
@@ -71,17 +72,17 @@ func (s site) bootstrap() string {
 func TestClients(t *testing.T) {
 	passed := table{}
 	t.Run("one broker", func(t *testing.T) {
-		passed.add(run(t, wholeStory, func() site { return site{"one", []*testcluster.Broker{start(t)}, 1, nil} }))
+		passed.add(run(t, wholeStory, site{"one", []*testcluster.Broker{start(t)}, 1, nil}))
 	})
 	if *against == "varve" {
 		t.Run("three brokers", func(t *testing.T) {
-			all := run(t, wholeStory, func() site { return safeSite(t, 3, byPassword) })
+			all := run(t, wholeStory, safeSite(t, 3, byPassword))
 			passed.add(all)
 			passed.alsoSafe(all)
 		})
 	}
 
-	if *only == "" || *only == "java-connect" {
+	if isChosen("java-connect") {
 		t.Run("java-connect", func(t *testing.T) {
 			found := connect(t)
 			connectExactlyOnce(t)
@@ -89,40 +90,28 @@ func TestClients(t *testing.T) {
 			passed.rows = append(passed.rows, found)
 		})
 	}
-	if !t.Failed() && *only == "" && *against == "varve" {
+	if !t.Failed() && *only == "" && testenv.IsAll() && *against == "varve" {
 		passed.check(t)
 	}
 }
 
-// A story takes the clients for which with is true through its chapters, and returns what each has
-// passed.
-type story func(t *testing.T, s site, with func(name string) bool) []*contender
+// A story takes the chosen clients through its chapters, and returns what each has passed.
+type story func(t *testing.T, s site) []*contender
 
-// run takes all clients through a story. Libraries have bugs of their own that show now and then
-// when a broker dies under them, so one that fails gets a second chance, beside franz-go at a site
-// of its own; why it failed at first is printed all the same.
-func run(t *testing.T, tell story, open func() site) []*contender {
-	all := tell(t, open(), func(name string) bool {
-		return *only == "" ||
-			slices.Contains(strings.Split(*only, ","), name)
-	})
+// ciClients are of the three families that most programs use: Java's, librdkafka and franz-go.
+var ciClients = []string{"java", "java-consumer-protocol", "confluent-kafka", "franz-go"}
 
-	failed := map[string]bool{}
-	for _, c := range all {
-		if c.err != nil {
-			failed[c.name] = true
-			t.Logf("%s FAILED AT FIRST: %v\nits standard error:\n%s", c.name, c.err, c.stderr())
-		}
+// isChosen returns true if the client takes part in this run.
+func isChosen(name string) bool {
+	if *only != "" {
+		return slices.Contains(strings.Split(*only, ","), name)
 	}
-	if len(failed) > 0 {
-		for _, c := range tell(t, open(), func(name string) bool { return failed[name] || name == "franz-go" }) {
-			if i := slices.IndexFunc(all, func(first *contender) bool { return first.name == c.name }); i >= 0 &&
-				failed[c.name] {
-				all[i] = c
-			}
-		}
-	}
+	return testenv.IsAll() || slices.Contains(ciClients, name)
+}
 
+// run takes the chosen clients through a story.
+func run(t *testing.T, tell story, s site) []*contender {
+	all := tell(t, s)
 	for _, c := range all {
 		t.Run(c.name, func(t *testing.T) {
 			if c.err != nil {
@@ -134,11 +123,11 @@ func run(t *testing.T, tell story, open func() site) []*contender {
 }
 
 // wholeStory takes clients from their first topic to the deletion of it.
-func wholeStory(t *testing.T, s site, with func(name string) bool) []*contender {
+func wholeStory(t *testing.T, s site) []*contender {
 	for _, how := range hows {
 		makeTopicBy(t, s.franz(t), "how-"+how, 3, nil)
 	}
-	all := enter(t, s, with)
+	all := enter(t, s)
 	each(all, (*contender).produceAll)()
 	logs := readLogs(t, s)
 	each(all, func(c *contender) error { return c.readAll(logs) })()
@@ -153,14 +142,14 @@ func wholeStory(t *testing.T, s site, with func(name string) bool) []*contender 
 	return all
 }
 
-func enter(t *testing.T, s site, with func(name string) bool) []*contender {
+func enter(t *testing.T, s site) []*contender {
 	out, err := exec.Command(clientScript(t), "list").Output()
 	if err != nil {
 		t.Fatal(err)
 	}
 	var all []*contender
 	for _, name := range strings.Fields(string(out)) {
-		if with(name) && !(s.safety != nil && slices.Contains(cannot[protection(s.name)], name)) {
+		if isChosen(name) && !(s.safety != nil && slices.Contains(cannot[protection(s.name)], name)) {
 			all = append(all, &contender{site: s, name: name, helper: s.franz(t)})
 		}
 	}

@@ -92,7 +92,7 @@ func (t *table) String() string {
 	return out.String()
 }
 
-const tableBegin, tableEnd = "<!-- clients: make test-clients CLIENT_FLAGS=-update -->\n", "<!-- /clients -->"
+const tableBegin, tableEnd = "<!-- clients: make test-clients FLAGS=-update -->\n", "<!-- /clients -->"
 
 // check compares the table with the one of docs/clients.md, but for the versions. With -update it
 // writes that one anew.
@@ -112,7 +112,7 @@ func (t *table) check(tb testing.TB) {
 			tb.Fatal(err)
 		}
 	} else if withoutVersions(old) != withoutVersions(t.String()) {
-		tb.Errorf("the table of docs/clients.md is not what this run found (make test-clients CLIENT_FLAGS=-update "+
+		tb.Errorf("the table of docs/clients.md is not what this run found (make test-clients FLAGS=-update "+
 			"writes it):\n%s", t)
 	}
 }

@@ -16,11 +16,13 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"varve/internal/test/testcluster"
+	"varve/internal/test/testenv"
 )
 
 // TestDevBrokers: `varve dev --brokers 3` is one cluster; a killed broker ends nothing else, comes
 // back by the printed command, and all of it ends together.
 func TestDevBrokers(t *testing.T) {
+	testenv.All(t)
 	dev := testcluster.StartDev(t, t.TempDir(), "--brokers", "3", "--topic", "orders:4")
 	cl, err := kgo.NewClient(kgo.SeedBrokers(strings.Split(dev.Addr, ",")...))
 	if err != nil {
@@ -98,6 +100,7 @@ func TestDevBrokers(t *testing.T) {
 // TestDevGrows: what one broker for development keeps is there when it comes back as three, and
 // what three keep when it is one again.
 func TestDevGrows(t *testing.T) {
+	testenv.All(t)
 	data := t.TempDir()
 	for i, flags := range [][]string{{}, {"--brokers", "3"}, {}} {
 		dev := testcluster.StartDev(t, data, append(flags, "--topic", fmt.Sprintf("topic-%d", i))...)

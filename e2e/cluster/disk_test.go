@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 
 	"varve/internal/test/testcluster"
+	"varve/internal/test/testenv"
 )
 
 // TestDiskReplaced gives a broker an empty disk: it fills it from the other replicas and is in sync
@@ -62,6 +63,7 @@ func (s *scene) electPreferred(id int) {
 // much longer than a follower may lag. The broker leads partitions and follows others: none loses a
 // record, and a disk that hangs does not hold up what others can lead until it answers.
 func TestSlowDisk(t *testing.T) {
+	testenv.All(t)
 	for name, hang := range map[string]struct{ least, most time.Duration }{
 		"slow":  {100 * time.Millisecond, 500 * time.Millisecond},
 		"hangs": {28 * time.Second, 32 * time.Second},

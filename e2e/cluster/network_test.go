@@ -6,11 +6,13 @@ import (
 	"testing"
 
 	"varve/internal/test/testcluster"
+	"varve/internal/test/testenv"
 )
 
 // TestPeersCut cuts a broker off from the other brokers; clients and Postgres still reach all of
 // them.
 func TestPeersCut(t *testing.T) {
+	testenv.All(t)
 	for name, how := range map[string]testcluster.Cut{"refused": testcluster.Refused, "silent": testcluster.Silent} {
 		// in: the others cannot connect to it, so nobody follows what it leads; out: it cannot
 		// connect to them; one: a single other cannot connect to it.
@@ -19,7 +21,6 @@ func TestPeersCut(t *testing.T) {
 			peers   int
 		}{"in": {true, false, 2}, "out": {false, true, 2}, "both": {true, true, 2}, "one": {true, false, 1}} {
 			t.Run(direction+"-"+name, func(t *testing.T) {
-				t.Parallel() // it waits for sessions to expire most of the time
 				s := begin(t, 3, testcluster.Proxies())
 				s.perform(func(int) {
 					id, led := s.aLeader()

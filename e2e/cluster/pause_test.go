@@ -8,10 +8,12 @@ import (
 	"time"
 
 	"varve/internal/test/testcluster"
+	"varve/internal/test/testenv"
 )
 
 // TestPause stops a broker by SIGSTOP and lets it go on: it wakes up believing what was so before.
 func TestPause(t *testing.T) {
+	testenv.All(t)
 	// The long form goes on for more than a session, and than clients' and followers' time-outs.
 	pauses := []time.Duration{5 * time.Second}
 	if *long > 0 {

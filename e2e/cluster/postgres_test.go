@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"varve/internal/test/testcluster"
+	"varve/internal/test/testenv"
 )
 
 // cutFor is how long a broker is cut off: more than its session.
@@ -17,9 +18,9 @@ const cutFor = 15 * time.Second
 // TestPostgresCut cuts one broker off from Postgres: its connections end, or nothing comes through.
 // It loses its leaderships and must not acknowledge what the next leader does not have.
 func TestPostgresCut(t *testing.T) {
+	testenv.All(t)
 	for name, how := range map[string]testcluster.Cut{"refused": testcluster.Refused, "silent": testcluster.Silent} {
 		t.Run(name, func(t *testing.T) {
-			t.Parallel() // it waits for the session to expire most of the time
 			s := begin(t, 3, testcluster.Proxies())
 			s.perform(func(int) {
 				id, led := s.aLeader()
@@ -39,6 +40,7 @@ func TestPostgresCut(t *testing.T) {
 // TestPostgresDown stops Postgres for a while: producing and replicating go on all the time.
 // Transactions wait, and none of their producers has to be started anew.
 func TestPostgresDown(t *testing.T) {
+	testenv.All(t)
 	s := begin(t, 3)
 	s.perform(func(int) {
 		s.history.Mark()
@@ -62,6 +64,7 @@ func TestPostgresDown(t *testing.T) {
 // TestPostgresSlow holds up every answer of Postgres, and a broker dies meanwhile: before that
 // nobody loses a leadership, and later others take over.
 func TestPostgresSlow(t *testing.T) {
+	testenv.All(t)
 	s := begin(t, 3, testcluster.Proxies())
 	s.perform(func(int) {
 		s.history.Mark()
@@ -92,6 +95,7 @@ func TestPostgresSlow(t *testing.T) {
 // TestPostgresFull has others take every connection that Postgres has room for: brokers go on with
 // those that they have, and one that is started waits for its turn.
 func TestPostgresFull(t *testing.T) {
+	testenv.All(t)
 	s := begin(t, 3)
 	s.perform(func(int) {
 		leave := s.Postgres.Crowd()
@@ -168,6 +172,7 @@ func TestPostgresForgets(t *testing.T) {
 
 // TestPostgresCrash lets Postgres crash and recover in the middle of what the brokers write to it.
 func TestPostgresCrash(t *testing.T) {
+	testenv.All(t)
 	// crash waits a little, by the seed, so that it hits another moment each time.
 	crash := func(s *scene, within time.Duration) {
 		moment := time.Duration(s.random.Int64N(int64(within)))

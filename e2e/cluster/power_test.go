@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"varve/internal/test/testcluster"
+	"varve/internal/test/testenv"
 )
 
 // TestPowerLoss cuts the power of one broker's machine, and of all at once: what their disks had
@@ -47,6 +48,7 @@ func TestPowerLoss(t *testing.T) {
 // TestFlappingLinks cuts a broker off and lets it back, again and again, faster than anybody gives
 // it up.
 func TestFlappingLinks(t *testing.T) {
+	testenv.All(t)
 	s := begin(t, 3, testcluster.Proxies())
 	s.perform(func(int) {
 		id, led := s.aLeader()

@@ -12,11 +12,13 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"varve/internal/test/testcluster"
+	"varve/internal/test/testenv"
 )
 
 // TestReassign moves every partition to other brokers of four while it is written and read, once
 // undisturbed and once while a broker is killed in the middle.
 func TestReassign(t *testing.T) {
+	testenv.All(t)
 	for _, name := range []string{"calm", "kill"} {
 		t.Run(name, func(t *testing.T) {
 			s := begin(t, 4)

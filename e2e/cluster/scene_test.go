@@ -22,11 +22,11 @@ import (
 
 	"varve/internal/test/historycheck"
 	"varve/internal/test/testcluster"
+	"varve/internal/test/testenv"
 	"varve/internal/test/testminio"
 )
 
 var (
-	seed   = flag.Uint64("seed", 0, "seed of the random choices; 0 takes the clock's")
 	rounds = flag.Int("rounds", 1, "how often each fault is repeated")
 	minio  = flag.Bool("minio", false, "keep the bucket in MinIO instead of a directory")
 	logs   = flag.Bool("logs", false, "print what the brokers said, whatever the outcome")
@@ -49,6 +49,7 @@ const (
 type scene struct {
 	*testcluster.Cluster
 	t       *testing.T
+	seed    uint64
 	random  *rand.Rand
 	history *historycheck.History
 	load    *historycheck.Load
@@ -82,12 +83,9 @@ func begin(t *testing.T, brokers int, options ...testcluster.ClusterOption) *sce
 // stage is a cluster without topics.
 func stage(t *testing.T, brokers int, options ...testcluster.ClusterOption) *scene {
 	t.Helper()
-	if *seed == 0 {
-		*seed = uint64(time.Now().UnixNano())
-	}
-	t.Logf("seed %d", *seed)
-
-	s := &scene{t: t, random: rand.New(rand.NewPCG(*seed, named(t.Name()))), history: historycheck.New()}
+	t.Parallel() // a scene waits most of the time
+	seed := testenv.Seed(t)
+	s := &scene{t: t, seed: seed, random: rand.New(rand.NewPCG(seed, named(t.Name()))), history: historycheck.New()}
 	if *minio {
 		server := testminio.Start(t)
 		server.Bucket(t, "cluster")
@@ -159,7 +157,7 @@ func (s *scene) startLoad(prefix string) {
 	var err error
 	s.load, err = historycheck.StartLoad(s.history, historycheck.LoadConfig{Addr: s.Bootstrap(), Topic: topic,
 		Partitions: partitions,
-		Producers:  3, PerSecond: 3000, Size: 1000, Seed: *seed, Prefix: prefix})
+		Producers:  3, PerSecond: 3000, Size: 1000, Seed: s.seed, Prefix: prefix})
 	if err != nil {
 		s.t.Fatal(err)
 	}

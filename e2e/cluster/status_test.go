@@ -15,11 +15,13 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 
 	"varve/internal/test/testcluster"
+	"varve/internal/test/testenv"
 )
 
 // TestStatus: `varve cluster status` tells a healthy cluster from one with a dead broker, says why,
 // and says when it cannot tell.
 func TestStatus(t *testing.T) {
+	testenv.All(t)
 	c := testcluster.StartCluster(t, t.TempDir(), 3)
 	if _, err := kadm.NewClient(connect(t, c.Bootstrap())).CreateTopic(t.Context(), 3, 3, nil, "orders"); err != nil {
 		t.Fatal(err)

@@ -34,7 +34,7 @@ const (
 func (s *scene) startWriters() {
 	s.t.Helper()
 	s.writers = historycheck.StartWriters(s.history, historycheck.WritersConfig{Addr: s.Bootstrap(), Topic: transacted,
-		Partitions: transactedPartitions, Writers: 4, PerSecond: 40, Seed: *seed, Logf: s.t.Logf})
+		Partitions: transactedPartitions, Writers: 4, PerSecond: 40, Seed: s.seed, Logf: s.t.Logf})
 	s.t.Cleanup(s.writers.Stop)
 }
 

@@ -17,6 +17,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"varve/internal/test/testcluster"
+	"varve/internal/test/testenv"
 	"varve/internal/test/testpg"
 	"varve/internal/test/testwait"
 )
@@ -110,6 +111,7 @@ func (s *shop) knowEachOther() bool {
 
 // TestAPersonUsesTheConsole goes through a day's work on one cluster.
 func TestAPersonUsesTheConsole(t *testing.T) {
+	testenv.All(t)
 	s := openShop(t)
 	s.countWithoutReading()
 	s.findARecordByTime()

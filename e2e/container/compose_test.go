@@ -12,11 +12,13 @@ import (
 	"testing"
 
 	"varve/internal/test/testcluster"
+	"varve/internal/test/testenv"
 )
 
 // TestContainers: somebody builds the image, and tries Varve with Compose. All addresses here are
 // in the test's own network.
 func TestContainers(t *testing.T) {
+	testenv.All(t)
 	e := startEngine(t)
 	e.importStandIns()
 

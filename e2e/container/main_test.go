@@ -3,6 +3,7 @@
 package container
 
 import (
+	"flag"
 	"fmt"
 	"os"
 	"os/exec"
@@ -12,6 +13,7 @@ import (
 	"testing"
 
 	"varve/internal/test/testcluster"
+	"varve/internal/test/testenv"
 )
 
 // toolsVariable has the directory of the tools. It is set only inside the namespaces.
@@ -24,7 +26,7 @@ func TestMain(m *testing.M) {
 	switch {
 	case filepath.Base(os.Args[0]) == "runc":
 		err = lendAndRun(os.Args[1:])
-	case os.Getenv(toolsVariable) == "" && os.Geteuid() == 0:
+	case os.Getenv(toolsVariable) == "" && os.Geteuid() == 0 && isAll():
 		err = runInNamespaces()
 	default:
 		testcluster.Main(m)
@@ -34,6 +36,12 @@ func TestMain(m *testing.M) {
 		fmt.Fprintln(os.Stderr, err)
 		os.Exit(1)
 	}
+}
+
+// isAll is testenv.IsAll before the tests have begun.
+func isAll() bool {
+	flag.Parse()
+	return testenv.IsAll()
 }
 
 // tool returns the path of something that tools.sh has got.

@@ -13,6 +13,7 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"varve/internal/test/testcluster"
+	"varve/internal/test/testenv"
 )
 
 // A story has the samples of two hours, one a minute, that must not set an alert off, and those
@@ -171,6 +172,7 @@ type fields = map[string]any
 // TestEachAlertFiresInItsMinute has promtool play the stories against the rules as they are, with
 // their waits. A calm story sets off no alert at all, and a fault sets off its own.
 func TestEachAlertFiresInItsMinute(t *testing.T) {
+	testenv.All(t)
 	program, err := exec.LookPath("promtool")
 	if err != nil {
 		t.Fatalf("%v: install Debian's package prometheus", err)

@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"varve/internal/test/testcluster"
+	"varve/internal/test/testenv"
 )
 
 func TestMain(m *testing.M) { testcluster.Main(m) }
@@ -84,6 +85,7 @@ func (s *shop) archive() {
 
 // TestPrometheusShowsAShop follows a cluster from its first records to the death of a broker.
 func TestPrometheusShowsAShop(t *testing.T) {
+	testenv.All(t)
 	c := testcluster.StartCluster(t, t.TempDir(), 3, testcluster.Set("varve.metrics.lag.interval.ms", "300"),
 		testcluster.Set("group.initial.rebalance.delay.ms", "0"))
 	s := &shop{t: t, cluster: c}

@@ -12,6 +12,7 @@ import (
 	"testing"
 
 	"varve/internal/test/testcluster"
+	"varve/internal/test/testenv"
 	"varve/internal/test/testminio"
 	"varve/internal/test/testpg"
 )
@@ -43,6 +44,7 @@ func TestDev(t *testing.T) { runDemo(t, testcluster.StartDev(t, t.TempDir())) }
 
 // TestBuckets: `varve broker` with a given Postgres, on every driver against a real store.
 func TestBuckets(t *testing.T) {
+	testenv.All(t)
 	s := testminio.Start(t)
 	s.Bucket(t, "varve")
 	for name, bucket := range map[string]string{

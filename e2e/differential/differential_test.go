@@ -19,6 +19,7 @@ import (
 
 	"varve/e2e/compare"
 	"varve/internal/test/testcluster"
+	"varve/internal/test/testenv"
 	"varve/internal/test/testpg"
 )
 
@@ -136,6 +137,7 @@ func newPair(t *testing.T) *pair {
 
 // TestSequences plays sequences on both brokers until all are done.
 func TestSequences(t *testing.T) {
+	testenv.All(t)
 	p := newPair(t)
 	if p.kafka == "" {
 		p.kafka = testcluster.StartKafka(t, t.TempDir(), kafkaProperties...).Addr

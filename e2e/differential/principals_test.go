@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"varve/e2e/authorization"
+	"varve/internal/test/testenv"
 )
 
 var guardedCount = flag.Int("guarded", 300, "how many sequences under several principals")
@@ -52,6 +53,7 @@ var userNames = slices.Sorted(maps.Keys(users))
 // seed picks a user, who takes turns with the administrator: so the user meets records, members and
 // transactions that it could not have made.
 func TestSequencesOfPrincipals(t *testing.T) {
+	testenv.All(t)
 	if *runningKafka != "" || *runningHere != "" {
 		t.Skip("brokers that run already do not have the users")
 	}

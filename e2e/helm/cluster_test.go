@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"varve/internal/test/testcluster"
+	"varve/internal/test/testenv"
 	"varve/internal/test/testminio"
 	"varve/internal/test/testpg"
 	"varve/internal/test/testwait"
@@ -20,6 +21,7 @@ import (
 // TestSecureCluster: three pods with Secrets as docs/install.md makes them form a cluster that
 // keeps strangers out. They get ready again after all of them were stopped.
 func TestSecureCluster(t *testing.T) {
+	testenv.All(t)
 	store := testminio.Start(t)
 	store.Bucket(t, "varve")
 	certs := t.TempDir()
@@ -81,6 +83,7 @@ func TestSecureCluster(t *testing.T) {
 // TestUpdateWaitsForReplicas: Kubernetes restarts the next pod when the last one is ready. So a pod
 // that has just started must not be ready while any replica is missing.
 func TestUpdateWaitsForReplicas(t *testing.T) {
+	testenv.All(t)
 	pods := podsOf(t, render(t, required, insecure, `bucket: {enabled: false}`),
 		map[secretKey]string{{"postgres", "url"}: testpg.EmptyURL(t)})
 	startAll(t, pods)

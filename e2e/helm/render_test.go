@@ -12,6 +12,7 @@ import (
 
 	"varve/internal/config"
 	"varve/internal/test/testcluster"
+	"varve/internal/test/testenv"
 )
 
 // Sets of values. Every release needs required, and either secure or insecure.
@@ -54,6 +55,7 @@ clusterDomain: example.internal`
 // TestManifestsAreKubernetesTypes: what the chart renders has no field that Kubernetes lacks, and
 // no value of a wrong type.
 func TestManifestsAreKubernetesTypes(t *testing.T) {
+	testenv.All(t)
 	strict := filepath.Join(t.TempDir(), "strict")
 	build := exec.Command("go", "build", "-o", strict, ".")
 	build.Dir = filepath.Join(testcluster.Root(t), "testdata/containers/strict")
@@ -98,6 +100,7 @@ func TestManifestsAreKubernetesTypes(t *testing.T) {
 // TestPodsAreConfined: without any value about it, brokers are no root, write to their volumes
 // alone, and do not share a node.
 func TestPodsAreConfined(t *testing.T) {
+	testenv.All(t)
 	manifests := render(t, required, secure)
 	for line, want := range map[string]int{
 		"runAsNonRoot: true":                              1,
@@ -115,6 +118,7 @@ func TestPodsAreConfined(t *testing.T) {
 
 // TestSettingsReachTheFile: numbers stay as they are written, and a change restarts the pods.
 func TestSettingsReachTheFile(t *testing.T) {
+	testenv.All(t)
 	manifests := render(t, required, secure, everything)
 	file := objectsOf(t, manifests)["ConfigMap"].Data["varve.yaml"]
 	for _, line := range []string{"log.segment.bytes: 1073741824\n", "min.insync.replicas: 3\n",
@@ -135,6 +139,7 @@ func TestSettingsReachTheFile(t *testing.T) {
 
 // TestRefusals: values that are incomplete or not safe get a message that names what to change.
 func TestRefusals(t *testing.T) {
+	testenv.All(t)
 	for want, values := range map[string][]string{
 		"set image.repository":          {},
 		"set postgres.existingSecret":   {},
@@ -158,6 +163,7 @@ func TestRefusals(t *testing.T) {
 
 // TestNoSecretInTheConfigMap: the chart knows every setting that the broker holds for a secret.
 func TestNoSecretInTheConfigMap(t *testing.T) {
+	testenv.All(t)
 	var names []string
 	values := "settings:\n"
 	for _, d := range slices.Concat(config.BrokerDefs(), config.UntoldBrokerDefs()) {

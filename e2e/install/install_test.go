@@ -5,6 +5,8 @@ package install
 import (
 	"strings"
 	"testing"
+
+	"varve/internal/test/testenv"
 )
 
 // A kind is one way to install Varve.
@@ -52,6 +54,9 @@ func (m *machine) install(k kind, version string) string {
 func TestTheLifeOfAnInstallation(t *testing.T) {
 	for _, k := range []kind{deb, rpm, archive} {
 		t.Run(k.name, func(t *testing.T) {
+			if k.name != deb.name {
+				testenv.All(t)
+			}
 			t.Parallel()
 			need(t, k.program, "systemd-analyze", "man")
 			m := startMachine(t, packages(t))

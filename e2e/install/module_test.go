@@ -13,6 +13,7 @@ import (
 	"golang.org/x/mod/zip"
 
 	"varve/internal/test/testcluster"
+	"varve/internal/test/testenv"
 )
 
 // published is what the repository is in the test, on the day of its publication.
@@ -21,6 +22,7 @@ var published = module.Version{Path: "example.com/varve", Version: "v0.1.0"}
 // TestGoInstallAfterPublication gives a copy of the repository an address as the manual says, and
 // installs it from there.
 func TestGoInstallAfterPublication(t *testing.T) {
+	testenv.All(t)
 	clone := copyOfTheRepository(t)
 
 	mistaken := exec.Command("deploy/set-module-path.sh", "https://"+published.Path)

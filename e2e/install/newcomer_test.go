@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"varve/internal/test/testenv"
 	"varve/internal/test/testwait"
 )
 
@@ -29,6 +30,7 @@ func (n newcomer) does(what string, wanted ...string) string {
 
 // TestANewcomersDay goes through the README's table. Each step has two minutes: see patience.
 func TestANewcomersDay(t *testing.T) {
+	testenv.All(t)
 	t.Parallel()
 	need(t, deb.program)
 	m := startMachine(t, packages(t))

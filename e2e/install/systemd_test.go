@@ -12,6 +12,7 @@ import (
 	"syscall"
 	"testing"
 
+	"varve/internal/test/testenv"
 	"varve/internal/test/testwait"
 )
 
@@ -97,6 +98,7 @@ func (m *machine) awaitStarts(n string) {
 
 // TestUnderSystemd: the operator types the manual's commands, and systemd itself runs the broker.
 func TestUnderSystemd(t *testing.T) {
+	testenv.All(t)
 	t.Parallel()
 	need(t, deb.program, "systemctl", "findmnt")
 	m := startMachineWithSystemd(t, packages(t))

@@ -5,11 +5,14 @@ package install
 import (
 	"path/filepath"
 	"testing"
+
+	"varve/internal/test/testenv"
 )
 
 // TestOtherSystems builds the packages for every system. Of the foreign ones, only that for Linux
 // on arm64 can run here, in an emulator.
 func TestOtherSystems(t *testing.T) {
+	testenv.All(t)
 	t.Parallel()
 	need(t, "qemu-aarch64", deb.program, rpm.program)
 	dir := t.TempDir()

@@ -15,6 +15,7 @@ import (
 	"github.com/google/uuid"
 
 	"varve/commitlog/record"
+	"varve/internal/test/testenv"
 	"varve/internal/test/testwait"
 )
 
@@ -28,6 +29,7 @@ var compactedKinds = []kind{
 // keys, tombstones, committed and aborted transactions and markers, and which batches stay empty
 // for their producers' sake. Four rounds of new records, so that delete horizons pass.
 func TestCompactionLeavesWhatKafkasLeaves(t *testing.T) {
+	testenv.All(t)
 	for i := range compactedKinds {
 		maps.Copy(compactedKinds[i].config, map[string]string{"cleanup.policy": "compact",
 			"min.cleanable.dirty.ratio": "0", "internal.segment.bytes": "3000"})

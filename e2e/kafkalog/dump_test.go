@@ -13,6 +13,7 @@ import (
 	"github.com/google/uuid"
 
 	"varve/internal/test/testcluster"
+	"varve/internal/test/testenv"
 )
 
 // emptiedBatch is a complaint that the tool has about what Kafka's own cleaner leaves, too: a batch
@@ -26,6 +27,7 @@ var dumpedRecord = regexp.MustCompile(`(?m)^\| offset: `)
 // and finds nothing wrong with any: batches, records, indexes against segments, aborted
 // transactions, producer snapshots.
 func TestDumpLogSegmentsReadsOurDirectories(t *testing.T) {
+	testenv.All(t)
 	path := t.TempDir()
 	records := writeKinds(t, path)
 	suffixes := map[string]int{}

@@ -18,6 +18,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"varve/internal/test/testcluster"
+	"varve/internal/test/testenv"
 )
 
 const (
@@ -29,6 +30,7 @@ const (
 // does not know. Java's consumer, librdkafka and Kafka's dump tool read such batches: of every
 // codec, of committed and aborted transactions, and those of which only the header is left.
 func TestOtherClientsReadAnErasedTopic(t *testing.T) {
+	testenv.All(t)
 	c := testcluster.StartCluster(t, t.TempDir(), 1)
 	addr := c.Address(1)
 	committed, aborted := writeCustomers(t, addr)

@@ -18,6 +18,7 @@ import (
 	"varve/commitlog"
 	"varve/commitlog/record"
 	"varve/internal/test/testcluster"
+	"varve/internal/test/testenv"
 	"varve/internal/test/testpg"
 	"varve/internal/test/testwait"
 )
@@ -45,6 +46,7 @@ type producerState struct {
 // TestKafkaServesOurDirectories: what our log serves of each kind of directory, Kafka serves of a
 // copy; and what either serves after it had to recover every log, so does the other.
 func TestKafkaServesOurDirectories(t *testing.T) {
+	testenv.All(t)
 	k := startKafka(t, kinds)
 	ours := t.TempDir()
 	d := openDir(t, ours)

@@ -18,6 +18,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"varve/internal/test/testcluster"
+	"varve/internal/test/testenv"
 	"varve/internal/test/testpg"
 )
 
@@ -34,6 +35,7 @@ const (
 // records. Afterwards three brokers have every record as Kafka has it. A group goes on with Kafka's
 // own consumer, and a producer appends. Meanwhile MirrorMaker 2 copies in both directions.
 func TestMoveFromKafka(t *testing.T) {
+	testenv.All(t)
 	ctx, cancel := context.WithTimeout(t.Context(), 3*patience)
 	defer cancel()
 	cluster := testcluster.StartCluster(t, t.TempDir(), 3, testcluster.Set("min.insync.replicas", "1"),

@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"varve/internal/test/testcluster"
+	"varve/internal/test/testenv"
 )
 
 // TestCopiers runs org.apache.kafka.tools.TransactionalMessageCopier as Kafka's own system tests do
@@ -21,6 +22,7 @@ import (
 // three. Both are killed in the middle, and so is a broker. Each partition of the copy equals the
 // original.
 func TestCopiers(t *testing.T) {
+	testenv.All(t)
 	t.Parallel() // each spends most of its time waiting for sessions to expire
 	cluster := testcluster.StartCluster(t, t.TempDir(), 3)
 	makeTopics(t, cluster, "from", "to")

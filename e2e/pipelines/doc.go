@@ -5,7 +5,7 @@
 // Streams and Connect also have to find their state again when a broker has lost its disk.
 //
 //	make test-pipelines
-//	make test-pipelines PIPELINE_FLAGS="-run TestCopiers -records 1000000 -timeout 2h"
+//	make test-pipelines FLAGS="-run TestCopiers -records 1000000 -timeout 2h"
 //
 // It needs what `testdata/clients/clients.sh install` and `testdata/kafka/kafka.sh install`
 // install.

@@ -9,12 +9,14 @@ import (
 	"time"
 
 	"varve/internal/test/testcluster"
+	"varve/internal/test/testenv"
 )
 
 // TestFlink runs a Flink job that copies a topic with DeliveryGuarantee.EXACTLY_ONCE. Its process
 // is killed, which leaves transactions that only its last checkpoint knows of, and a broker dies.
 // The copy has each record once.
 func TestFlink(t *testing.T) {
+	testenv.All(t)
 	t.Parallel()
 	cluster := testcluster.StartCluster(t, t.TempDir(), 3)
 	makeTopics(t, cluster, "from", "to")

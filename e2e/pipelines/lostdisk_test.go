@@ -17,6 +17,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"varve/internal/test/testcluster"
+	"varve/internal/test/testenv"
 	"varve/internal/test/testpg"
 )
 
@@ -32,6 +33,7 @@ const (
 // state. The operator does what the runbook says. Then Streams goes on from its counts, Connect has
 // its connector and goes on from its offsets, and _schemas reads as before.
 func TestStateComesBackFromTheBucket(t *testing.T) {
+	testenv.All(t)
 	t.Parallel()
 	cluster := testcluster.StartCluster(t, t.TempDir(), 1, testcluster.Set("varve.upload.max.age.ms", "500"),
 		testcluster.Set("log.cleaner.backoff.ms", "200"))

@@ -13,12 +13,14 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 
 	"varve/internal/test/testcluster"
+	"varve/internal/test/testenv"
 )
 
 // TestStreams runs instances of a Kafka Streams application that counts words with
 // exactly_once_v2, while words come. Instances are killed, come back and join, and a broker dies.
 // Each count of each word is written once, in order.
 func TestStreams(t *testing.T) {
+	testenv.All(t)
 	t.Parallel()
 	cluster := testcluster.StartCluster(t, t.TempDir(), 3)
 	makeTopics(t, cluster, "words", "counts")

@@ -9,11 +9,13 @@ import (
 	"testing"
 
 	"varve/internal/test/testcluster"
+	"varve/internal/test/testenv"
 	"varve/internal/test/testpg"
 )
 
 // TestVersions: the oldest and the newest Postgres, as they come.
 func TestVersions(t *testing.T) {
+	testenv.All(t)
 	for _, major := range []string{oldest, newest} {
 		t.Run(major, func(t *testing.T) {
 			s := begin(t, startServer(t, major, ""))
@@ -25,6 +27,7 @@ func TestVersions(t *testing.T) {
 
 // TestPooler: PgBouncer gives each connection a session of its own, and refuses most parameters.
 func TestPooler(t *testing.T) {
+	testenv.All(t)
 	server := startServer(t, newest, "")
 	pooled, err := url.Parse(testpg.Pooled(t, server.url.String(), "session"))
 	if err != nil {
@@ -39,6 +42,7 @@ func TestPooler(t *testing.T) {
 // TestPasswordIsRotated: whoever changes the password writes it into a file, and connections are
 // replaced all the time.
 func TestPasswordIsRotated(t *testing.T) {
+	testenv.All(t)
 	server := startServer(t, oldest, "")
 	file := filepath.Join(t.TempDir(), "password")
 	rotate := func(password string) {
@@ -63,6 +67,7 @@ func TestPasswordIsRotated(t *testing.T) {
 // TestSettingsForOthers: server and role are set up for other applications, which end what is slow
 // or idle, want strict isolation and little durability, and write dates and bytes in their own way.
 func TestSettingsForOthers(t *testing.T) {
+	testenv.All(t)
 	settings := map[string]string{
 		"synchronous_commit":                  "off",
 		"statement_timeout":                   "500ms",
@@ -107,6 +112,7 @@ func TestSettingsForOthers(t *testing.T) {
 // TestNarrowRole: brokers have a role that may use the tables and nothing else, in a schema of
 // their own beside another cluster's, over verified connections, with the password in a passfile.
 func TestNarrowRole(t *testing.T) {
+	testenv.All(t)
 	server := startServer(t, newest, "")
 	for _, statement := range []string{
 		`CREATE SCHEMA extensions`, `CREATE EXTENSION btree_gist SCHEMA extensions`,
@@ -148,6 +154,7 @@ func TestNarrowRole(t *testing.T) {
 // TestSlowLogin: logging in begins to take longer than brokers wait for unless they are told, and a
 // broker is started then.
 func TestSlowLogin(t *testing.T) {
+	testenv.All(t)
 	server := startServer(t, oldest, "")
 	server.add("connect_timeout", "10")
 	s := begin(t, server)
@@ -163,6 +170,7 @@ func TestSlowLogin(t *testing.T) {
 // its synchronous standby, which the URL names first, becomes the primary. Nothing that was
 // committed is missing.
 func TestStandbyTakesOver(t *testing.T) {
+	testenv.All(t)
 	server := startServer(t, newest, "")
 	standby := server.Standby()
 	server.Set("synchronous_standby_names", "standby")

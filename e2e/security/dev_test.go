@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"varve/internal/test/testcluster"
+	"varve/internal/test/testenv"
 )
 
 // A newcomer copies what `varve dev --secure` prints.
@@ -109,6 +110,7 @@ func main() {
 // TestDevSecure: each client works with the lines that are printed for it, and alice has nothing
 // but what is hers. Another start keeps passwords and certificates.
 func TestDevSecure(t *testing.T) {
+	testenv.All(t)
 	data := t.TempDir()
 	path := t.TempDir()
 	n := &newcomer{t: t, path: path,

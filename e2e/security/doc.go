@@ -4,5 +4,5 @@
 // than his quota. The page's first steps, and what `varve dev --secure` prints, are run as they are
 // written.
 //
-//	make test-e2e
+//	make test-security
 package security

@@ -17,6 +17,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"varve/internal/test/testcluster"
+	"varve/internal/test/testenv"
 	"varve/internal/test/testpg"
 )
 
@@ -67,6 +68,7 @@ var hosts = []string{"localhost", "127.0.0.1"}
 // hosts, ports, paths and passwords. At the end alice writes to both brokers, and reads in her
 // group.
 func TestTenMinutes(t *testing.T) {
+	testenv.All(t)
 	steps := readSteps(t)
 	postgres := testpg.Server(t)
 	f := &fortress{t: t, certs: filepath.Join(t.TempDir(), "certs"),

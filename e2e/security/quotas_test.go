@@ -18,6 +18,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"varve/internal/test/testcluster"
+	"varve/internal/test/testenv"
 )
 
 // quotaRate is what the producer and the consumer of TestQuotas may use, in bytes per second.
@@ -26,6 +27,7 @@ const quotaRate = 8_000_000
 // TestQuotas: a producer and a consumer that take what they can get keep to their quotas, and
 // nobody beside them waits for that. Who has created too much is refused.
 func TestQuotas(t *testing.T) {
+	testenv.All(t)
 	broker := testcluster.StartDev(t, t.TempDir())
 	client := func(name string, options ...kgo.Opt) *kgo.Client {
 		t.Helper()

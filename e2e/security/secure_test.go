@@ -21,6 +21,7 @@ import (
 	"github.com/twmb/franz-go/pkg/sasl/scram"
 
 	"varve/internal/test/testcluster"
+	"varve/internal/test/testenv"
 	"varve/internal/test/testminio"
 	"varve/internal/test/testpg"
 )
@@ -200,6 +201,7 @@ func (f *fortress) clientBy(auth scram.Auth, options ...kgo.Opt) *kgo.Client {
 // topics. It can do that, also when a broker dies and after the certificate was renewed, and
 // nothing else. At the end no secret is anywhere to be seen.
 func TestSafeCluster(t *testing.T) {
+	testenv.All(t)
 	f := build(t)
 	f.varve(adminPassword+"\n", "security", "user", "create", "admin", "--url", f.Postgres.URL())
 	for _, step := range [][]string{

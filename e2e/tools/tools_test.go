@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"varve/internal/test/testcluster"
+	"varve/internal/test/testenv"
 	"varve/internal/test/testpg"
 )
 
@@ -22,6 +23,7 @@ func TestMain(m *testing.M) { testcluster.Main(testpg.Main(m)) }
 
 // TestSameOutput runs all commands against both systems.
 func TestSameOutput(t *testing.T) {
+	testenv.All(t)
 	kafka := testcluster.StartKafka(t, t.TempDir())
 	varve := testcluster.StartDev(t, t.TempDir())
 	tools := startTools(t)

@@ -17,6 +17,7 @@ import (
 
 	"varve/commitlog/record"
 	"varve/internal/test/testcluster"
+	"varve/internal/test/testenv"
 )
 
 // leaveTransactions makes the topic ledger, with a transaction that runs in partition 0, and one in
@@ -119,6 +120,7 @@ func setVerification(t *testing.T, cl *kgo.Client, value string) {
 // TestStatusTellsWhoHoldsAPartitionBack: the transaction that nobody coordinates is told, with the
 // way out; the one that has just begun is not.
 func TestStatusTellsWhoHoldsAPartitionBack(t *testing.T) {
+	testenv.All(t)
 	varve := testcluster.StartDev(t, t.TempDir())
 	leaveTransactions(t, varve.Addr)
 	out, err := exec.Command(testcluster.Binary(t), "cluster", "status", "--bootstrap", varve.Addr).CombinedOutput()

@@ -16,6 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"varve/internal/test/testcluster"
+	"varve/internal/test/testenv"
 )
 
 var total = flag.Int64("records", 10_000_000, "records to send")
@@ -67,6 +68,7 @@ func connect(t *testing.T, addr string, opts ...kgo.Opt) *kgo.Client {
 }
 
 func TestTenMillionRecords(t *testing.T) {
+	testenv.All(t)
 	b := testcluster.StartDev(t, t.TempDir())
 	admin := kadm.NewClient(connect(t, b.Addr))
 	configs := map[string]*string{"segment.bytes": new("4194304"), "remote.storage.enable": new("false"),

@@ -29,19 +29,24 @@ install_rust() {
   cargo build --quiet --release --manifest-path "$cache/rust/Cargo.toml" --target-dir "$cache/cargo"
 }
 
+install_java() { # DIRECTORY
+  once "$1" "$here/$1/pom.xml" -- \
+    mvn -q -B -f "$here/$1/pom.xml" dependency:copy-dependencies -DoutputDirectory="$cache/$1" -DincludeScope=runtime
+  once "$1-classes" "$here/$1"/* -- javac -d "$cache/$1-classes" -cp "$cache/$1/*" "$here/$1"/*.java
+}
+
 install() {
   once python "$here/python/requirements.txt" -- \
     python3 -m pip install --quiet --root-user-action=ignore --target "$cache/python" -r "$here/python/requirements.txt"
+  install_java java
+  mkdir -p "$cache/go"
+  go build -C "$here/go" -buildvcs=false -o "$cache/go/" ./...
+  [[ ${VARVE_TEST_LEVEL:-} == ci ]] && return # CI runs none of the others
+
+  install_java flink
   once node "$here"/node/package*.json -- install_node
   cp "$here"/node/*.js "$cache/node"
-  for jars in java flink; do
-    once "$jars" "$here/$jars/pom.xml" -- \
-      mvn -q -B -f "$here/$jars/pom.xml" dependency:copy-dependencies -DoutputDirectory="$cache/$jars" -DincludeScope=runtime
-    once "$jars-classes" "$here/$jars"/* -- javac -d "$cache/$jars-classes" -cp "$cache/$jars/*" "$here/$jars"/*.java
-  done
   once rust "$here"/rust/Cargo.toml "$here"/rust/src/* -- install_rust
-  mkdir -p "$cache/go"
-  GOFLAGS= go build -C "$here/go" -o "$cache/go/" ./...
 }
 
 python() { PYTHONPATH=$cache/python exec python3 "$here/python/$1.py" "${@:2}"; }
