@@ -39,6 +39,17 @@ func (l typedCommand) runAs(t *testing.T, p *testfault.Process, database string,
 	return err
 }
 
+// killUntil runs the command again and again, and kills it one write later each time, until it has
+// left what reached looks for.
+func (l typedCommand) killUntil(t *testing.T, database string, bucket tiering.Bucket, reached func() bool) {
+	t.Helper()
+	for n := 1; !reached(); n++ {
+		if l.runAs(t, testfault.New(testfault.KilledAfter, n), database, bucket, nil) == nil || n == 100 {
+			t.Fatalf("none of %d writes of varve %s leaves that state", n, l)
+		}
+	}
+}
+
 // mustRun runs the command on c, and fails the test if it fails.
 func (l typedCommand) mustRun(t *testing.T, c *testfault.Cluster) {
 	t.Helper()

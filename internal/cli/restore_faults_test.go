@@ -4,7 +4,6 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
-	"flag"
 	"log/slog"
 	"reflect"
 	"slices"
@@ -15,6 +14,7 @@ import (
 	"varve/backup"
 	"varve/internal/buckets"
 	"varve/internal/admin/restore"
+	"varve/internal/test/testenv"
 	"varve/internal/test/testfault"
 	"varve/internal/test/testpg"
 	"varve/metadata/postgres"
@@ -34,11 +34,9 @@ const (
 	restoreWithoutDisks typedCommand = "restore --take-over --disks-lost"
 )
 
-var allRestoreFaults = flag.Bool("restore.all", false, "try every kind of fault at each write of a restore and a join")
-
-// kindsToTry returns usual, which take less time. With -restore.all it returns every kind of fault.
+// kindsToTry returns usual, which take less time. At the level all it returns every kind of fault.
 func kindsToTry(usual []testfault.Kind) []testfault.Kind {
-	if *allRestoreFaults {
+	if testenv.IsAll() {
 		return append(slices.Clone(testfault.Failures), testfault.Stalled)
 	}
 	return usual
@@ -143,28 +141,27 @@ func TestFaultsOfARestore(t *testing.T) {
 }
 
 // TestARestoreIsKilledWhileItMakesTables: the database is really empty at first. The command is
-// killed after each write of the first migration, and with -restore.all of every migration. Each
+// killed after each write of the first migration, and at the level all of every migration. Each
 // attempt goes on with what the one before it has left.
 func TestARestoreIsKilledWhileItMakesTables(t *testing.T) {
 	lost := newLostCluster(t)
 	database := testpg.EmptyURL(t)
 	session := testpg.Connect(t, database)
-	last := 1
-	if *allRestoreFaults {
+	applied := func() int {
+		if testpg.Value[bool](t, session, `SELECT to_regclass('schema_applied') IS NULL`) {
+			return 0
+		}
+		return testpg.Value[int](t, session, `SELECT coalesce(max(version), 0) FROM schema_applied`)
+	}
+	last := 2 // the first migration has writes after the one that applies it
+	if testenv.IsAll() {
 		last = migrations.Version
 	}
 
 	for version := 1; version <= last; version++ {
-		for n := 1; n <= 4; n++ { // a migration has as many commits
-			p := testfault.New(testfault.KilledAfter, n)
-			if err := restoreWithDisks.runAs(t, p, database, lost.Bucket, nil); err == nil {
-				t.Fatalf("the restore has no write %d", n)
-			}
-		}
-
-		// Otherwise the kills have passed over some writes, or have not reached them.
-		if applied := testpg.Value[int](t, session, `SELECT max(version) FROM schema_applied`); applied != version {
-			t.Fatalf("the kills have reached migration %d, want %d", applied, version)
+		restoreWithDisks.killUntil(t, database, lost.Bucket, func() bool { return applied() >= version })
+		if got := applied(); got != version {
+			t.Fatalf("the kills have passed over writes: they have reached migration %d, want %d", got, version)
 		}
 	}
 	if err := restoreWithDisks.run(t.Context(), database, lost.Bucket); err != nil {

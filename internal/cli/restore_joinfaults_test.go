@@ -180,11 +180,9 @@ func TestFaultsOfAJoin(t *testing.T) {
 func TestAJoinKeepsNoEmptiedDatabase(t *testing.T) {
 	lost, older, _ := newJoinableCluster(t)
 	c := older.load(t, lost.Bucket)
-	const emptying = 5 // after those that read the database twice, take the bucket and set the mark
-	_ = joinWithDisks.runAs(t, testfault.New(testfault.KilledAfter, emptying), c.URL, c.Bucket, nil)
-	if n := testpg.Value[int](t, c.SQL, `SELECT count(*) FROM topic`); n != 0 {
-		t.Fatalf("write %d does not empty the database: it has %d topics", emptying, n)
-	}
+	joinWithDisks.killUntil(t, c.URL, c.Bucket, func() bool {
+		return testpg.Value[bool](t, c.SQL, `SELECT NOT EXISTS (SELECT FROM topic)`)
+	})
 
 	if err := c.Bucket.Delete(t.Context(), c.Bucket.Keys("backup/")); err != nil {
 		t.Fatal(err)
