@@ -11,6 +11,7 @@ import (
 // TestWhatClientsAreTold: the address of advertised.listeners, or of listeners with the port that
 // it became; without a host the machine's name.
 func TestWhatClientsAreTold(t *testing.T) {
+	t.Parallel()
 	name, err := os.Hostname()
 	if err != nil {
 		t.Fatal(err)

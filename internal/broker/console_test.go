@@ -9,6 +9,7 @@ import (
 )
 
 func TestConsoleListener(t *testing.T) {
+	t.Parallel()
 	for _, test := range []struct {
 		listeners, more, want string
 	}{
@@ -42,6 +43,7 @@ func TestConsoleListener(t *testing.T) {
 }
 
 func TestConsoleShowsNoCertificateOfTheBroker(t *testing.T) {
+	t.Parallel()
 	ofBroker := &tls.Config{Certificates: make([]tls.Certificate, 1), ServerName: "two.test"}
 	got := withoutCertificate(ofBroker)
 	if len(got.Certificates) > 0 || got.ServerName != "two.test" || len(ofBroker.Certificates) != 1 {

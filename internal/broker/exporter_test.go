@@ -1,9 +1,6 @@
 package broker
 
 import (
-	"context"
-	"log/slog"
-	"net"
 	"testing"
 	"time"
 
@@ -12,48 +9,39 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"varve/internal/config"
-	"varve/internal/httpapi"
 	"varve/internal/test/testpg"
 	"varve/internal/test/testwait"
 )
 
 // startScraped runs a broker until the test ends, and returns its metrics and a transactional
 // producer for it.
-func startScraped(t *testing.T) (*prometheus.Registry, *kgo.Client) {
+func startScraped(t *testing.T) (prometheus.Gatherer, *kgo.Client) {
 	cfg, err := config.NewBroker(map[string]string{"node.id": "1", "listeners": "PLAINTEXT://127.0.0.1:0",
-		"log.dirs": t.TempDir(), "varve.metadata.url": testpg.URL(t), "varve.metrics.lag.interval.ms": "100"})
+		"varve.http.listen": "127.0.0.1:0", "log.dirs": t.TempDir(), "varve.metadata.url": testpg.URL(t),
+		"varve.metrics.lag.interval.ms": "100"})
 	if err != nil {
 		t.Fatal(err)
 	}
-
-	reg := prometheus.NewRegistry()
-	ctx, stop := context.WithCancel(context.Background())
-	ready := make(chan net.Addr, 1)
-	ended := make(chan struct{})
-	go func() {
-		defer close(ended)
-		defer close(ready)
-		err := RunBroker(ctx, cfg, slog.New(slog.DiscardHandler), reg, nil, &httpapi.Guard{}, func(a net.Addr) { ready <- a })
-		if err != nil {
+	b, err := Start(t.Context(), Config{Settings: cfg})
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() {
+		if err := b.Stop(); err != nil {
 			t.Error(err)
 		}
-	}()
-	t.Cleanup(func() { stop(); <-ended })
+	})
 
-	addr := <-ready
-	if addr == nil {
-		t.FailNow()
-	}
-	client, err := kgo.NewClient(kgo.SeedBrokers(addr.String()), kgo.TransactionalID("till"))
+	client, err := kgo.NewClient(kgo.SeedBrokers(b.Addr().String()), kgo.TransactionalID("till"))
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(client.Close)
-	return reg, client
+	return b.Metrics(), client
 }
 
 // gaugesByGroup scrapes a metric whose first label is the group.
-func gaugesByGroup(t *testing.T, reg *prometheus.Registry, name string) map[string]float64 {
+func gaugesByGroup(t *testing.T, reg prometheus.Gatherer, name string) map[string]float64 {
 	families, err := reg.Gather()
 	if err != nil {
 		t.Fatal(err)
@@ -72,6 +60,7 @@ func gaugesByGroup(t *testing.T, reg *prometheus.Registry, name string) map[stri
 // TestTheLagInSecondsPassesOverMarkers: a group that has read a transaction stands before its
 // marker. It lags by the age of the next record, if there is one.
 func TestTheLagInSecondsPassesOverMarkers(t *testing.T) {
+	t.Parallel()
 	reg, client := startScraped(t)
 	admin := kadm.NewClient(client)
 	check := func(err error) {

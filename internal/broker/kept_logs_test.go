@@ -33,6 +33,7 @@ func (s plainSource) Listen(ctx context.Context, _ func(int64)) error {
 // TestAFullDiskKeepsTheLogOfARestoredTopic: two topics were deleted, and one of them is restored.
 // Before its log is back, the disk is nearly full. Only the other log makes way.
 func TestAFullDiskKeepsTheLogOfARestoredTopic(t *testing.T) {
+	t.Parallel()
 	d, err := commitlog.OpenDir(t.TempDir(), commitlog.DirOptions{NodeID: 1})
 	if err != nil {
 		t.Fatal(err)

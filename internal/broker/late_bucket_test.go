@@ -3,10 +3,12 @@ package broker
 import (
 	"context"
 	"crypto/tls"
+	"errors"
 	"hash/crc32"
 	"io"
 	"io/fs"
 	"log/slog"
+	"net"
 	"net/http"
 	"net/http/httptest"
 	"net/url"
@@ -25,6 +27,7 @@ import (
 // A directory that cannot be made is no store that comes back: a broker that started without it
 // would fill its disks.
 func TestABucketThatOnlyTheOperatorCanMend(t *testing.T) {
+	t.Parallel()
 	taken := filepath.Join(t.TempDir(), "taken")
 	if err := os.WriteFile(taken, nil, 0o600); err != nil {
 		t.Fatal(err)
@@ -105,5 +108,28 @@ func TestAStoreOfOnesOwnAuthority(t *testing.T) {
 				t.Errorf("read %q, %v", got, err)
 			}
 		})
+	}
+}
+
+// The bucket that a broker gets while the store is away works once the store is back.
+func TestAStoreThatComesBack(t *testing.T) {
+	t.Parallel()
+	directory := "file://" + t.TempDir()
+	away := true
+	b, err := OpenSoon(t.Context(), logging.NewStderr(), func(ctx context.Context) (tiering.Bucket, error) {
+		if away {
+			return nil, &net.OpError{Op: "dial", Err: syscall.ECONNREFUSED}
+		}
+		return buckets.Open(ctx, directory)
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := b.Delete(t.Context(), []string{"a"}); !errors.Is(err, syscall.ECONNREFUSED) {
+		t.Error(err)
+	}
+	away = false
+	if err := b.Delete(t.Context(), []string{"a"}); err != nil {
+		t.Error(err)
 	}
 }

@@ -75,6 +75,7 @@ func secureBy(a testAuthority, further map[string]string) (server.Listener, erro
 // TestPublicAuthoritiesLetNobodyIn: without a truststore a broker trusts the authorities of the
 // system. It does not start where that would let in whoever has a certificate of theirs.
 func TestPublicAuthoritiesLetNobodyIn(t *testing.T) {
+	t.Parallel()
 	authority := newTestAuthority(t)
 	for _, set := range []map[string]string{{"ssl.client.auth": "required"},
 		{"listener.name.ssl.ssl.client.auth": "requested"}, {"ssl.endpoint.identification.algorithm": ""}} {
@@ -95,6 +96,7 @@ func TestPublicAuthoritiesLetNobodyIn(t *testing.T) {
 // TestInlinePEMAndMappingRules: certificates that stand in the settings make a handshake, and the
 // rules there name the client.
 func TestInlinePEMAndMappingRules(t *testing.T) {
+	t.Parallel()
 	authority := newTestAuthority(t)
 	as, err := secureBy(authority, map[string]string{"ssl.truststore.certificates": string(authority.pem),
 		"ssl.client.auth": "required", "ssl.principal.mapping.rules": `RULE:^CN=([^,]*).*$/$1@tests/L,DEFAULT`})
@@ -125,6 +127,7 @@ func TestInlinePEMAndMappingRules(t *testing.T) {
 // TestOpenDoor: a broker with any setting that keeps strangers out does not start with a listener
 // that lets them in. One without such settings, as those of the first release, warns.
 func TestOpenDoor(t *testing.T) {
+	t.Parallel()
 	const refused, warned, silent = "refused", "warned", ""
 	authorizer := map[string]string{"authorizer.class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer"}
 	certificates := map[string]string{"ssl.client.auth": "required"}

@@ -43,6 +43,7 @@ func (f forgetful) Testify(_ context.Context, t metadata.Testimony) (settled boo
 // other one, for weeks. It is started again with a disk in that place which has an old memory, or
 // none, when Postgres loses commits.
 func TestABrokerRemembersWithoutItsFirstDisk(t *testing.T) {
+	t.Parallel()
 	for name, left := range map[string]string{"an old memory": `{"Format":1,"Version":5}`, "no memory": ""} {
 		t.Run(name, func(t *testing.T) {
 			b := &broker{log: logging.NewStderr()}

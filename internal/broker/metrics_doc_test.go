@@ -81,6 +81,7 @@ func kind(c prometheus.Collector, name string) string {
 
 // TestMetricsDoc starts a broker with a tier and keeps docs/metrics.md equal to what it registers.
 func TestMetricsDoc(t *testing.T) {
+	t.Parallel()
 	cfg, err := config.NewBroker(map[string]string{"node.id": "1", "listeners": "PLAINTEXT://127.0.0.1:0",
 		"log.dirs": t.TempDir(), "varve.audit.log": "stderr",
 		"varve.metadata.url": testpg.URL(t), "varve.bucket.url": "file://" + t.TempDir()})

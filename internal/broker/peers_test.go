@@ -43,6 +43,7 @@ func answerBroker(l net.Listener, answers map[int16]kmsg.Response) {
 // started in its place. The others list that one, under the same node.id. So the groups are not
 // this broker's any more.
 func TestASuccessorIsNotTakenForThisBroker(t *testing.T) {
+	t.Parallel()
 	cfg, err := config.NewBroker(map[string]string{"node.id": "1"})
 	if err != nil {
 		t.Fatal(err)

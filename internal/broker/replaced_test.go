@@ -5,6 +5,7 @@ import (
 	"errors"
 	"log/slog"
 	"maps"
+	"os"
 	"sync"
 	"testing"
 
@@ -17,9 +18,12 @@ import (
 	"varve/metadata"
 )
 
+func TestMain(m *testing.M) { os.Exit(testpg.Main(m).Run()) }
+
 // TestImagesOfAnEarlierProcessAreIgnored: an image from before a broker registered may say that it
 // leads. The broker would lead in its predecessor's leader epoch, perhaps with a shorter log.
 func TestImagesOfAnEarlierProcessAreIgnored(t *testing.T) {
+	t.Parallel()
 	b := joinedBroker(t)
 	tp := metadata.TopicPartition{TopicID: uuid.New()}
 	led := &metadata.Partition{TopicPartition: tp, Leader: 1, Replicas: []metadata.BrokerID{1},

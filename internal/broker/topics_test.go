@@ -6,6 +6,7 @@ import (
 
 // TestParseTopics: names as Kafka allows them, with or without a number of partitions.
 func TestParseTopics(t *testing.T) {
+	t.Parallel()
 	got, err := ParseTopics([]string{"orders:8", "clicks"})
 	if err != nil || len(got) != 2 || got[0] != (NewTopic{"orders", 8}) || got[1] != (NewTopic{"clicks", 0}) {
 		t.Errorf("%v, %v", got, err)

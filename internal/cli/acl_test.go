@@ -12,6 +12,7 @@ import (
 
 // TestWhyIsWhatTheBrokerDoes: the answer follows the settings as a broker reads them.
 func TestWhyIsWhatTheBrokerDoes(t *testing.T) {
+	t.Parallel()
 	database := testpg.URL(t)
 	for _, c := range []struct {
 		name string
@@ -27,13 +28,10 @@ func TestWhyIsWhatTheBrokerDoes(t *testing.T) {
 			"super.users": "User:admin; User:alice"}, "allowed: a super user"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			args := []string{"acl", "why", "--principal", "User:alice", "--operation", "write", "--resource",
-				"topic:orders", "--url", database}
+			args := words("acl why --principal User:alice --operation write --resource topic:orders --url", database)
 			if c.set != nil {
 				path := filepath.Join(t.TempDir(), "varve.properties")
-				if err := dev.WriteProperties(path, c.set); err != nil {
-					t.Fatal(err)
-				}
+				check(t, dev.WriteProperties(path, c.set))
 				args = append(args, "--config", path)
 			}
 

@@ -29,7 +29,7 @@ func (a *administrator) appliesFiles(t *testing.T) {
 	// Without a password nothing is changed, not even what comes before the user.
 	mustRefuse(t, "set the variable BILLING_PASSWORD", apply...)
 	mustSay(t, plan, append(apply, "--plan")...)
-	t.Setenv("BILLING_PASSWORD", "first of billing")
+	setenv(t, "BILLING_PASSWORD", "first of billing")
 	if out := mustSay(t, "1 changed, 1 deleted\n", apply...); strings.Contains(out, "first of billing") {
 		t.Error(out)
 	}
@@ -55,9 +55,7 @@ acls: [{principal: billing, allow: read, group: billing, delete: true}]
 quotas: [{user: billing, delete: true}]
 `)
 	beside := filepath.Join(filepath.Dir(path), "billing.password")
-	if err := os.WriteFile(beside, []byte("second\n"), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	check(t, os.WriteFile(beside, []byte("second\n"), 0o600))
 	mustSay(t, "0 created, 3 changed, 3 deleted\n", "apply", "-f", path, "--set-passwords")
 	mustSay(t, "nothing to change", "apply", "-f", path)
 	mustSay(t, "orders 13 1\n", words("topic list -X user=billing -X pass=second")...)

@@ -1,49 +1,30 @@
 package cli
 
 import (
-	"bytes"
-	"context"
-	"log/slog"
 	"net/http"
 	"net/url"
+	"regexp"
 	"slices"
 	"strings"
-	"syscall"
 	"testing"
 
-	"varve/internal/broker"
-	"varve/internal/buckets"
+	"varve/internal/test/testenv"
 	"varve/internal/test/testminio"
-	"varve/internal/test/testpg"
-	"varve/tiering"
 	"varve/tiering/buckettest"
 )
 
-// urlOf is the URL of a mock's bucket, for whose credentials the environment is set.
-func urlOf(t *testing.T, s *buckettest.Store) string {
-	t.Setenv("AWS_ACCESS_KEY_ID", "x")
-	t.Setenv("AWS_SECRET_ACCESS_KEY", "x")
+// urlOf is the URL of a mock's bucket.
+func urlOf(s *buckettest.Store) string {
 	return "s3://varve/p?region=" + s.Region + "&endpoint=" + url.QueryEscape("http://"+s.Endpoint)
-}
-
-// bucketCheck runs varve bucket check.
-func bucketCheck(t *testing.T, url string) (said string, err error) {
-	t.Helper()
-	var out bytes.Buffer
-	cmd := root()
-	cmd.SetOut(&out)
-	cmd.SetArgs([]string{"bucket", "check", "--url", url})
-	err = cmd.ExecuteContext(t.Context())
-	return out.String(), err
 }
 
 // TestBucketCheck: each store that people have passes, and is left as it was.
 func TestBucketCheck(t *testing.T) {
-	useProcesses(t)
+	t.Parallel()
 	for _, kind := range buckettest.Kinds {
 		t.Run(kind.Name, func(t *testing.T) {
 			s := kind.Start(t)
-			said, err := bucketCheck(t, urlOf(t, s))
+			said, err := runVarve(t, "bucket", "check", "--url", urlOf(s))
 			if err != nil || strings.Count(said, " ok\n") != 4 ||
 				strings.Contains(said, "versions") != (kind.Versioning != "") {
 				t.Errorf("%v\n%s", err, said)
@@ -58,31 +39,27 @@ func TestBucketCheck(t *testing.T) {
 // TestBrokerAtB2: a store that knows no if-none-match is one that a broker can claim, not one that
 // is away.
 func TestBrokerAtB2(t *testing.T) {
-	useProcesses(t)
+	t.Parallel()
 	s := buckettest.B2.Start(t)
-	t.Setenv("VARVE_BUCKET_URL", urlOf(t, s))
-	p := startProgram(t, brokerArguments(t, t.TempDir(), testpg.URL(t))...)
-	p.await(t, "ready ")
+	p, _, _ := startBroker(t, map[string]string{"varve.bucket.url": urlOf(s)})
 	if keys := s.Keys(); !slices.Equal(keys, []string{"p/varve-owner"}) ||
 		strings.Contains(p.said(), "not reachable") {
 		t.Errorf("%q\n%s", keys, p.said())
 	}
-	_ = p.cmd.Process.Signal(syscall.SIGTERM)
-	if err := p.end(t); err != nil {
-		t.Error(err)
-	}
+	p.stop(t)
 }
 
 // TestBucketCheckOfMinIO: the real server passes, by either driver.
 func TestBucketCheckOfMinIO(t *testing.T) {
-	useProcesses(t)
+	testenv.All(t)
 	s := testminio.Start(t)
 	s.Bucket(t, "logs")
 	t.Setenv("AWS_ACCESS_KEY_ID", s.AccessKey)
 	t.Setenv("AWS_SECRET_ACCESS_KEY", s.SecretKey)
 	for _, address := range []string{"s3://logs/p?endpoint=http://" + s.Endpoint,
 		"minio://logs/p?secure=false&endpoint=" + s.Endpoint} {
-		if said, err := bucketCheck(t, address); err != nil || strings.Count(said, " ok\n") != 4 {
+		if said, err := runVarve(t, "bucket", "check", "--url", address); err != nil ||
+			strings.Count(said, " ok\n") != 4 {
 			t.Errorf("%s: %v\n%s", address, err, said)
 		}
 	}
@@ -100,7 +77,7 @@ func forbids(method string) func(*http.Request) *buckettest.Answer {
 // TestBucketCheckSaysWhatToDo: a failure names the cause, and the right or the setting that mends
 // it.
 func TestBucketCheckSaysWhatToDo(t *testing.T) {
-	useProcesses(t)
+	t.Parallel()
 	answers := func(status int, code string) func(*http.Request) *buckettest.Answer {
 		return func(*http.Request) *buckettest.Answer {
 			return &buckettest.Answer{Status: status, Code: code, Message: "No."}
@@ -119,10 +96,7 @@ func TestBucketCheckSaysWhatToDo(t *testing.T) {
 		{"clock", answers(403, "RequestTimeTooSkewed"), "clock"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			said, err := bucketCheck(t, urlOf(t, buckettest.Kind{Refuse: c.refuse}.Start(t)))
-			if err == nil || !strings.Contains(said+err.Error(), c.want) {
-				t.Errorf("%v\n%s", err, said)
-			}
+			mustRefuse(t, c.want, "bucket", "check", "--url", urlOf(buckettest.Kind{Refuse: c.refuse}.Start(t)))
 		})
 	}
 }
@@ -130,18 +104,10 @@ func TestBucketCheckSaysWhatToDo(t *testing.T) {
 // TestStartSaysWhatTheBucketCannotDo: a broker starts with a bucket that refuses deletions, as it
 // always did, and its log says so at once.
 func TestStartSaysWhatTheBucketCannotDo(t *testing.T) {
-	useProcesses(t)
+	t.Parallel()
 	s := buckettest.Kind{Refuse: forbids(http.MethodPost)}.Start(t)
-	var said bytes.Buffer
-	log := slog.New(slog.NewTextHandler(&said, nil))
-	address := urlOf(t, s)
-	if _, err := broker.OpenSoon(t.Context(), log, func(ctx context.Context) (tiering.Bucket,
-		error) {
-		return buckets.Open(ctx, address)
-	}); err != nil {
-		t.Fatal(err)
-	}
-	if !strings.Contains(said.String(), "level=ERROR") || !strings.Contains(said.String(), "s3:DeleteObject") {
-		t.Error(said.String())
+	p, _, _ := startBroker(t, map[string]string{"varve.bucket.url": urlOf(s)})
+	if !regexp.MustCompile(`"level":"ERROR".*s3:DeleteObject`).MatchString(p.said()) {
+		t.Error(p.said())
 	}
 }

@@ -3,37 +3,25 @@ package cli
 import (
 	"os"
 	"path/filepath"
-	"strings"
 	"testing"
 )
 
 // TestTheAuthorityKeepsItsName: a certificate named ca would take the place of the authority's, and
 // no client would trust the cluster any more.
 func TestTheAuthorityKeepsItsName(t *testing.T) {
+	t.Parallel()
 	dir := filepath.Join(t.TempDir(), "certs")
-	run := func(args ...string) error {
-		_, err := runVarve(t, append([]string{"certs", dir}, args...)...)
-		return err
-	}
-
-	if err := run("ca"); err == nil {
-		t.Error("the first certificate is named as the authority")
-	}
+	const refusal = "is that of the authority"
+	mustRefuse(t, refusal, "certs", dir, "ca")
 	if _, err := os.Stat(dir); err == nil {
 		t.Error("a refused name has left files")
 	}
 
-	if err := run("broker.test"); err != nil {
-		t.Fatal(err)
-	}
+	mustSay(t, "", "certs", dir, "broker.test")
 	before, err := os.ReadFile(filepath.Join(dir, "ca.pem"))
-	if err != nil {
-		t.Fatal(err)
-	}
+	check(t, err)
 	for _, args := range [][]string{{"ca"}, {"CA", "10.0.0.1"}, {"--name", "Ca"}} {
-		if err := run(args...); err == nil || !strings.Contains(err.Error(), "is that of the authority") {
-			t.Errorf("varve certs DIR %v: %v", args, err)
-		}
+		mustRefuse(t, refusal, append([]string{"certs", dir}, args...)...)
 	}
 	if after, err := os.ReadFile(filepath.Join(dir, "ca.pem")); err != nil || string(after) != string(before) {
 		t.Errorf("the authority has another certificate: %v", err)
@@ -42,10 +30,8 @@ func TestTheAuthorityKeepsItsName(t *testing.T) {
 
 // TestNoCertificateIsBornExpired: such a one would replace the file of a broker.
 func TestNoCertificateIsBornExpired(t *testing.T) {
+	t.Parallel()
 	for _, days := range []string{"0", "-1", "200000"} {
-		_, err := runVarve(t, "certs", t.TempDir(), "broker.test", "--days", days)
-		if err == nil || !strings.Contains(err.Error(), "--days") {
-			t.Errorf("--days %s: %v", days, err)
-		}
+		mustRefuse(t, "--days", "certs", t.TempDir(), "broker.test", "--days", days)
 	}
 }

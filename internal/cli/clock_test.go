@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"varve/internal/test/testpg"
+	"varve/internal/test/testwait"
 )
 
 // aWeekBehind has new connections to a database see a clock that is a week behind.
@@ -20,25 +21,19 @@ const aWeekBehind = `CREATE SCHEMA late;
 // TestABrokerAWeekAhead: it keeps records and offsets of groups that are new by all other clocks.
 // What goes for its size goes on.
 func TestABrokerAWeekAhead(t *testing.T) {
+	t.Parallel()
 	database := testpg.URL(t)
 	testpg.Exec(t, database, aWeekBehind)
-	p, addr, _ := startBroker(t, map[string]string{"node.id": "1", "varve.metadata.url": database,
+	p, addr, _ := startBroker(t, map[string]string{"varve.metadata.url": database,
 		"log.retention.check.interval.ms": "20",
 		"offsets.retention.minutes":       "1440", "offsets.retention.check.interval.ms": "20"})
-	client, err := kgo.NewClient(kgo.SeedBrokers(addr))
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer client.Close()
+	client := newClient(t, addr)
 	admin := kadm.NewClient(client)
 	ctx, cancel := context.WithTimeout(t.Context(), processTime)
 	defer cancel()
 
-	day := "86400000"
-	none := "0"
-	now := "1"
-	for topic, settings := range map[string]map[string]*string{"aged": {"retention.ms": &day},
-		"sized": {"retention.bytes": &none, "segment.ms": &now}} {
+	for topic, settings := range map[string]map[string]*string{"aged": {"retention.ms": new("86400000")},
+		"sized": {"retention.bytes": new("0"), "segment.ms": new("1")}} {
 		if _, err := admin.CreateTopic(ctx, 1, 1, settings, topic); err != nil {
 			t.Fatal(err)
 		}
@@ -54,23 +49,18 @@ func TestABrokerAWeekAhead(t *testing.T) {
 	produce("aged", rightTime)
 	var offsets kadm.Offsets
 	offsets.AddOffset("aged", 0, 1, -1)
-	if err := admin.CommitAllOffsets(ctx, "idle", offsets); err != nil {
-		t.Fatal(err)
-	}
+	check(t, admin.CommitAllOffsets(ctx, "idle", offsets))
 	p.await(t, "nothing is deleted for its age")
 
 	for i := range 5 { // runs of retention
 		produce("sized", rightTime.Add(time.Duration(2*i)*time.Second))
 		produce("sized", rightTime.Add(time.Duration(2*i+1)*time.Second))
-		for {
+		testwait.Until(t, processTime, "a run of retention", func() bool {
 			starts, err := admin.ListStartOffsets(ctx, "sized")
-			if err != nil {
-				t.Fatalf("%v\n%s", err, p.said())
-			}
-			if o, _ := starts.Lookup("sized", 0); o.Offset > int64(2*i) {
-				break
-			}
-		}
+			check(t, err)
+			o, _ := starts.Lookup("sized", 0)
+			return o.Offset > int64(2*i)
+		})
 	}
 	starts, err := admin.ListStartOffsets(ctx, "aged")
 	if o, ok := starts.Lookup("aged", 0); err != nil || !ok || o.Offset != 0 {

@@ -31,6 +31,7 @@ func (a *administrator) looksAtHealth(t *testing.T) {
 
 // TestWatch: a watch prints what has changed, outlasts errors, and ends with Ctrl-C or health.
 func TestWatch(t *testing.T) {
+	t.Parallel()
 	for flag, want := range map[string]string{"--watch": "varve: down\nup\n\nbusy\n\n", "-e": "varve: down\nup\n\n"} {
 		ctx, interrupt := context.WithCancel(t.Context())
 		looks := []string{"", "", "up", "up", "busy", "cut short"}
@@ -64,6 +65,7 @@ func TestWatch(t *testing.T) {
 // TestHelpJSON: a program learns all commands and flags. Asking runs nothing, and needs no
 // arguments.
 func TestHelpJSON(t *testing.T) {
+	t.Parallel()
 	var top, apply describedCommand
 	for into, line := range map[*describedCommand]string{&top: "--help-json", &apply: "apply --help-json"} {
 		if out, err := runVarve(t, words(line)...); errors.Join(err, json.Unmarshal([]byte(out), into)) != nil {
@@ -85,9 +87,7 @@ func (a *administrator) completesNames(t *testing.T) {
 	offsets := kadm.Offsets{}
 	offsets.AddOffset("tabbed", 0, 1, -1)
 	for _, group := range []string{"tab-readers", "tab-$(date)"} {
-		if err := kadm.NewClient(a.client(t)).CommitAllOffsets(t.Context(), group, offsets); err != nil {
-			t.Fatal(err)
-		}
+		check(t, kadm.NewClient(a.client(t)).CommitAllOffsets(t.Context(), group, offsets))
 	}
 	for line, want := range map[string]string{"topic consume tab": "tabbed\n", "group seek tab": "tab-readers\n",
 		"group seek x --topics tab": "tabbed\n", "topic list --profile a": "admin\n", "profile use a": "admin\n",

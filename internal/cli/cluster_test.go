@@ -12,6 +12,7 @@ import (
 
 // TestMistakesAreNotAnswers: scripts go by the exit status.
 func TestMistakesAreNotAnswers(t *testing.T) {
+	t.Parallel()
 	mistakes := map[string]int{"stauts": 1, "cluster status more": cluster.ExitCannotTell,
 		"cluster status --no-such": cluster.ExitCannotTell}
 	var addGroups func(path string, of *cobra.Command)
@@ -38,16 +39,17 @@ func TestMistakesAreNotAnswers(t *testing.T) {
 // TestUnregisterNamesTheSettingOnce: an error about the URL names the setting, as other commands
 // do.
 func TestUnregisterNamesTheSettingOnce(t *testing.T) {
-	cmd := root()
-	cmd.SetArgs([]string{"cluster", "unregister", "3", "--url",
-		"postgres://varve@" + goneServer(t) + "/varve?default_query_exec_mode=exec"})
-	if err := cmd.Execute(); err == nil || strings.Count(err.Error(), "varve.metadata.url") != 1 {
+	t.Parallel()
+	_, err := runVarve(t, "cluster", "unregister", "3", "--url",
+		"postgres://varve@"+goneServer(t)+"/varve?default_query_exec_mode=exec")
+	if err == nil || strings.Count(err.Error(), "varve.metadata.url") != 1 {
 		t.Errorf("a URL that Varve refuses: %v", err)
 	}
 }
 
 // TestUnregisterRefusesInASentence: the name of a Kafka error code means nothing to an operator.
 func TestUnregisterRefusesInASentence(t *testing.T) {
+	t.Parallel()
 	database := testpg.URL(t)
 	_, err := runVarve(t, "cluster", "unregister", "3", "--url", database)
 	if err == nil || err.Error() != "unregister broker: broker 3 is not registered" {

@@ -16,6 +16,7 @@ const allCommands = "\n## All commands\n\n"
 
 // TestCommandsDoc keeps the table of commands in docs/cli.md equal to what varve has.
 func TestCommandsDoc(t *testing.T) {
+	t.Parallel()
 	var b strings.Builder
 	b.WriteString("Generated from the commands' own help: `go test ./internal/cli -run TestCommandsDoc -update`.\n\n" +
 		"| command | |\n|---|---|\n")
@@ -34,17 +35,13 @@ func TestCommandsDoc(t *testing.T) {
 	list(root())
 
 	have, err := os.ReadFile(cliDoc)
-	if err != nil {
-		t.Fatal(err)
-	}
+	check(t, err)
 	manual, table, found := strings.Cut(string(have), allCommands)
 	if !found {
 		t.Fatalf("%s has no part %q", cliDoc, allCommands)
 	}
 	if *update {
-		if err := os.WriteFile(cliDoc, []byte(manual+allCommands+b.String()), 0o644); err != nil {
-			t.Fatal(err)
-		}
+		check(t, os.WriteFile(cliDoc, []byte(manual+allCommands+b.String()), 0o644))
 		return
 	}
 	if table != b.String() {

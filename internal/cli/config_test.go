@@ -2,8 +2,7 @@ package cli
 
 import (
 	"encoding/json"
-	"os"
-	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -13,24 +12,15 @@ import (
 	"varve/internal/configfile"
 )
 
-// writeSettings writes a configuration file, and returns its path.
-func writeSettings(t *testing.T, name, text string) string {
-	t.Helper()
-	path := filepath.Join(t.TempDir(), name)
-	if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	return path
-}
-
 // TestConfigPrint: each setting is there with its value and where it was written, and no secret is.
 func TestConfigPrint(t *testing.T) {
-	t.Setenv("VARVE_NUM_PARTITIONS", "7")
-	t.Setenv("VARVE_METADATA_PASSWORD_FILE", "/run/password")
-	properties := writeSettings(t, "a.properties", "# a comment \\\nnode.id=3\nlog.dirs=/a,\\\nnum.partitions,/b\n"+
+	t.Parallel()
+	setenv(t, "VARVE_NUM_PARTITIONS", "7")
+	setenv(t, "VARVE_METADATA_PASSWORD_FILE", "/run/password")
+	properties := writeText(t, "a.properties", "# a comment \\\nnode.id=3\nlog.dirs=/a,\\\nnum.partitions,/b\n"+
 		"num.partitions=2\nfetch.max.bytes=57671680\nvarve.metadata.url=postgres://u@db/secret\n"+
 		"listener.name.INSIDE.ssl.client.auth=none\n")
-	yaml := writeSettings(t, "a.yaml", "# a comment\nnode.id: 3\nlog.dirs: [/a,\n  num.partitions, /b]\n"+
+	yaml := writeText(t, "a.yaml", "# a comment\nnode.id: 3\nlog.dirs: [/a,\n  num.partitions, /b]\n"+
 		"num.partitions: 2\nfetch.max.bytes: 57671680\nVarve.Metadata.URL: postgres://u@db/secret\n"+
 		"listener.name.INSIDE.ssl.client.auth: none\n")
 	for _, path := range []string{properties, yaml} {
@@ -90,7 +80,8 @@ log.retention.check.interval.ms=300000
 
 // TestConfigCheckOfKafka: whoever comes from Kafka learns of each line what to do about it.
 func TestConfigCheckOfKafka(t *testing.T) {
-	path := writeSettings(t, "server.properties", kafkaSettings)
+	t.Parallel()
+	path := writeText(t, "server.properties", kafkaSettings)
 	said, err := runVarve(t, "config", "check", path, "--format", "json")
 	var mistakes []broker.SettingMistake
 	if err == nil || json.Unmarshal([]byte(said), &mistakes) != nil || len(mistakes) != 13 {
@@ -109,7 +100,8 @@ func TestConfigCheckOfKafka(t *testing.T) {
 // TestConfigCheckFindsAll: what a broker refuses at its start is found without a connection, and
 // nothing is said twice.
 func TestConfigCheckFindsAll(t *testing.T) {
-	path := writeSettings(t, "varve.yaml", `node.id: 70000000000
+	t.Parallel()
+	path := writeText(t, "varve.yaml", `node.id: 70000000000
 log.dirs: /data
 listeners: INSIDE://:9092,WEB://127.0.0.1:9093,OPEN://0.0.0.0:9094,TOLD://127.0.0.1:9095
 advertised.listeners: OPEN://kafka:9094
@@ -145,23 +137,21 @@ num.partitons: 3
 
 // TestConfigDiff: only what has another effect is a difference.
 func TestConfigDiff(t *testing.T) {
-	a := writeSettings(t, "a.yaml", "node.id: 1\nlog.retention.hours: 1\nnum.partitions: 1\n"+
+	t.Parallel()
+	a := writeText(t, "a.yaml", "node.id: 1\nlog.retention.hours: 1\nnum.partitions: 1\n"+
 		"varve.metadata.url: postgres://one\nlistener.name.inside.ssl.client.auth: none\n")
-	b := writeSettings(t, "b.properties", "node.id=2\nlog.retention.ms=3600000\nvarve.metadata.url=postgres://two\n"+
+	b := writeText(t, "b.properties", "node.id=2\nlog.retention.ms=3600000\nvarve.metadata.url=postgres://two\n"+
 		"listener.name.INSIDE.ssl.client.auth=required\n")
 	said, err := runVarve(t, "config", "diff", a, b, "--format", "json")
 	var differences []configcmd.SettingDifference
 	if err != nil || json.Unmarshal([]byte(said), &differences) != nil {
 		t.Fatalf("%v\n%s", err, said)
 	}
-	want := []configcmd.SettingDifference{{Name: "listener.name.inside.ssl.client.auth", First: "none", Second: "required"}, {Name: "node.id", First: "1", Second: "2"},
+	want := []configcmd.SettingDifference{
+		{Name: "listener.name.inside.ssl.client.auth", First: "none", Second: "required"},
+		{Name: "node.id", First: "1", Second: "2"},
 		{Name: "varve.metadata.url", First: configfile.HiddenValue, Second: configfile.HiddenValue}}
-	if len(differences) != len(want) {
-		t.Fatalf("%s", said)
-	}
-	for i, d := range differences {
-		if d != want[i] {
-			t.Errorf("%+v, want %+v", d, want[i])
-		}
+	if !slices.Equal(differences, want) {
+		t.Errorf("%s", said)
 	}
 }

@@ -3,18 +3,19 @@ package cli
 import (
 	"strings"
 	"testing"
-
-	"varve/internal/textfmt"
 )
 
 // TestComingWithKafkasVariables: who brings the environment of Kafka's image sees that it does not
 // count, and learns what to write. With that the setting is in force, and the note is gone.
 func TestComingWithKafkasVariables(t *testing.T) {
-	path := textfmt.ShellWord(machineSettings(t, "varve.metadata.url=postgres://varve@"+goneServer(t)+"/varve"))
-	env := []string{"KAFKA_NUM_PARTITIONS=7", "KAFKA_SSL_KEY_PASSWORD=hunter2", "KAFKA_HEAP_OPTS=-Xmx1G"}
+	t.Parallel()
+	path := writeBrokerConfig(t, map[string]string{"varve.metadata.url": "postgres://varve@" + goneServer(t) + "/varve"})
+	setenv(t, "KAFKA_NUM_PARTITIONS", "7")
+	setenv(t, "KAFKA_SSL_KEY_PASSWORD", "hunter2")
+	setenv(t, "KAFKA_HEAP_OPTS", "-Xmx1G")
 	const note = "note: KAFKA_NUM_PARTITIONS is not read; write VARVE_NUM_PARTITIONS\n"
 
-	shown, notes, err := inShell(t, "varve config print --config "+path, env...)
+	shown, notes, err := runWithStderr(t, "config", "print", "--config", path)
 	if err != nil || !strings.Contains(shown, "node.id") || strings.Contains(shown, "num.partitions") ||
 		strings.Contains(shown, "KAFKA_") || strings.Contains(shown+notes, "hunter2") {
 		t.Errorf("%v\n%s%s", err, shown, notes)
@@ -25,16 +26,13 @@ func TestComingWithKafkasVariables(t *testing.T) {
 		}
 	}
 
-	if _, notes, err := inShell(t, "varve config check "+path, env...); err != nil || !strings.Contains(notes, note) {
+	if _, notes, err := runWithStderr(t, "config", "check", path); err != nil || !strings.Contains(notes, note) {
 		t.Errorf("config check: %v\n%s", err, notes)
 	}
-	if said, _, _ := inShell(t, "varve doctor --config "+path, env...); !strings.Contains(said,
-		"do:  write VARVE_NUM_PARTITIONS") {
-		t.Errorf("doctor:\n%s", said)
-	}
+	mustRefuse(t, "do: write VARVE_NUM_PARTITIONS", "doctor", "--config", path)
 
-	shown, notes, err = inShell(t, "varve config print --config "+path,
-		append(env, "VARVE_NUM_PARTITIONS=7")...)
+	setenv(t, "VARVE_NUM_PARTITIONS", "7")
+	shown, notes, err = runWithStderr(t, "config", "print", "--config", path)
 	if words := strings.Join(strings.Fields(shown), " "); err != nil || strings.Contains(notes, note) ||
 		!strings.Contains(words, "num.partitions 7 VARVE_NUM_PARTITIONS") {
 		t.Errorf("%v\n%s%s", err, shown, notes)

@@ -7,22 +7,17 @@ import (
 	"testing"
 )
 
-// TestCommandsLogIn: a command reaches brokers over TLS with SCRAM, by a file of Kafka's tools, by
-// short settings and by the environment. Without them it says what is missing, and never a
-// password.
-func TestCommandsLogIn(t *testing.T) {
-	safe := startSafeCluster(t)
-	c := &commandLine{safe.addr}
-	dir := filepath.Dir(filepath.Dir(safe.settings))
-	text, err := os.ReadFile(filepath.Join(dir, "admin", "password"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	ca := filepath.Join(dir, "ca.pem")
+// logsIn: a command reaches brokers over TLS with SCRAM, by a file of Kafka's tools, by short
+// settings and by the environment. Without them it says what is missing, and never a password.
+func (a *administrator) logsIn(t *testing.T) {
+	c := &commandLine{a.addr} // with --brokers, the profile does not count
+	text, err := os.ReadFile(filepath.Join(a.dir, "admin", "password"))
+	check(t, err)
+	ca := filepath.Join(a.dir, "ca.pem")
 	password := string(text)
 
 	const none = "NAME  PARTITIONS  REPLICAS\n"
-	c.expect(t, none, "topic", "list", "--command-config", safe.settings)
+	c.expect(t, none, "topic", "list", "--command-config", a.settings)
 	c.expect(t, none, "topic", "list", "-X", "tls.ca="+ca, "-X", "user=admin", "-X", "pass="+password)
 
 	for _, wrong := range []struct{ x, want string }{
@@ -42,9 +37,9 @@ func TestCommandsLogIn(t *testing.T) {
 		}
 	}
 
-	t.Setenv("VARVE_TLS_CA", ca)
-	t.Setenv("VARVE_USER", "admin")
-	t.Setenv("VARVE_PASS", password)
-	t.Setenv("VARVE_SASL_MECHANISM", "SCRAM-SHA-512")
+	setenv(t, "VARVE_TLS_CA", ca)
+	setenv(t, "VARVE_USER", "admin")
+	setenv(t, "VARVE_PASS", password)
+	setenv(t, "VARVE_SASL_MECHANISM", "SCRAM-SHA-512")
 	c.expect(t, none, "topic", "list")
 }

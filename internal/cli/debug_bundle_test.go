@@ -7,7 +7,6 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"regexp"
 	"strings"
 	"testing"
 
@@ -21,9 +20,7 @@ import (
 func unzipped(t *testing.T, path string) map[string]string {
 	t.Helper()
 	archive, err := zip.OpenReader(path)
-	if err != nil {
-		t.Fatal(err)
-	}
+	check(t, err)
 	defer archive.Close()
 
 	files := map[string]string{}
@@ -45,25 +42,17 @@ func (a *administrator) makesBundle(t *testing.T) {
 	offsets := kadm.Offsets{}
 	offsets.Add(kadm.Offset{Topic: "bundled", At: 1, LeaderEpoch: -1, Metadata: "planted-offset"})
 	record := &kgo.Record{Topic: "bundled", Key: []byte("planted-key"), Value: []byte("planted-value")}
-	if err := client.ProduceSync(t.Context(), record).FirstErr(); err != nil {
-		t.Fatal(err)
-	}
-	if err := kadm.NewClient(client).CommitAllOffsets(t.Context(), "bundlers", offsets); err != nil {
-		t.Fatal(err)
-	}
+	check(t, client.ProduceSync(t.Context(), record).FirstErr())
+	check(t, kadm.NewClient(client).CommitAllOffsets(t.Context(), "bundlers", offsets))
 
 	settings, err := configfile.SettingsInFile(a.config)
-	if err != nil {
-		t.Fatal(err)
-	}
+	check(t, err)
 	ofBroker := settings["delegation.token.secret.key"] // is its password, too
 	ofAdmin, err := os.ReadFile(filepath.Join(a.dir, "admin", "password"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Setenv("VARVE_BUCKET_URL", "minio://key:planted-bucket@store.invalid/logs")
-	t.Setenv("VARVE_SSL_KEY_PASSWORD", `planted "key" word`)
-	t.Setenv("AWS_SECRET_ACCESS_KEY", "planted/aws")
+	check(t, err)
+	setenv(t, "VARVE_BUCKET_URL", "minio://key:planted-bucket@store.invalid/logs")
+	setenv(t, "VARVE_SSL_KEY_PASSWORD", `planted "key" word`)
+	setenv(t, "AWS_SECRET_ACCESS_KEY", "planted/aws")
 
 	// The log has the secrets that the command knows in any place, and others in their usual ones.
 	log := writeText(t, "varve.log", a.said()+fmt.Sprintln("said", ofBroker, string(ofAdmin), "planted-bucket")+
@@ -77,7 +66,7 @@ planted
 the last line
 `)
 	path := filepath.Join(t.TempDir(), "bundle.zip")
-	web := regexp.MustCompile(`http=(\S+)`).FindStringSubmatch(a.said())[1]
+	web := a.address("http")
 	line := words("debug bundle -o", path, "--config", a.config, "--http", web, "--log", log, "--log", log+".gone")
 	mustSay(t, "1 missing", line...)
 	mustRefuse(t, "file exists", line...)

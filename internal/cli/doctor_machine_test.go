@@ -18,6 +18,7 @@ import (
 	"varve/internal/cli/certs"
 	"varve/internal/doctor"
 	"varve/internal/test/testcluster"
+	"varve/internal/test/testenv"
 	"varve/internal/test/testpg"
 	"varve/internal/textfmt"
 )
@@ -25,16 +26,15 @@ import (
 // inShell gives a line to a shell in which varve is this program. env is added to the environment.
 func inShell(t *testing.T, line string, env ...string) (stdout, stderr string, err error) {
 	t.Helper()
+	testenv.CI(t)
 	self, err := os.Executable()
-	if err != nil {
-		t.Fatal(err)
-	}
+	check(t, err)
 	ctx, cancel := context.WithTimeout(t.Context(), processTime)
 	defer cancel()
 
 	var out, errs bytes.Buffer
 	shell := exec.CommandContext(ctx, "sh", "-c", `varve() { "$0" "$@"; }; `+line, self)
-	shell.Env = slices.Concat(os.Environ(), env, []string{asProgram + "=1"})
+	shell.Env = slices.Concat(environment(t), env, []string{asProgram + "=1"})
 	shell.Stdout = &out
 	shell.Stderr = &errs
 	shell.WaitDelay = processTime // the shell's children may outlive it
@@ -46,7 +46,7 @@ func inShell(t *testing.T, line string, env ...string) (stdout, stderr string, e
 // lines may set these and other settings.
 func machineSettings(t *testing.T, lines ...string) string {
 	t.Helper()
-	return writeSettings(t, "varve.properties", strings.Join(append([]string{"node.id=1", "log.dirs=" + t.TempDir(),
+	return writeText(t, "varve.properties", strings.Join(append([]string{"node.id=1", "log.dirs=" + t.TempDir(),
 		"listeners=PLAINTEXT://127.0.0.1:0", "varve.http.listen=127.0.0.1:0"}, lines...), "\n")+"\n")
 }
 
@@ -73,6 +73,7 @@ func obey(t *testing.T, f doctor.Diagnosis) {
 // TestDoctorTriesThePorts: it tells a port that another program holds from a free one, and from one
 // that the broker holds itself.
 func TestDoctorTriesThePorts(t *testing.T) {
+	t.Parallel()
 	const kafkaPort, httpPort = "port of PLAINTEXT", "HTTP port"
 	database := "varve.metadata.url=" + testpg.URL(t)
 	at := func(kafka, web string, more ...string) string {
@@ -116,6 +117,8 @@ func TestDoctorTriesThePorts(t *testing.T) {
 // TestDoctorReadsCertificates: it finds a certificate that is missing, over, near its end or for
 // another host, and the command that it prints mends each of them.
 func TestDoctorReadsCertificates(t *testing.T) {
+	testenv.CI(t)
+	t.Parallel()
 	const subject = "certificate of SSL"
 	dir := filepath.Join(t.TempDir(), "the broker's")
 	file := filepath.Join(dir, "broker.pem")
@@ -142,9 +145,7 @@ func TestDoctorReadsCertificates(t *testing.T) {
 
 	issue(-time.Hour, "127.0.0.1")
 	mend(doctor.DiagnosisError, "it ended on")
-	if err := os.Remove(file); err != nil {
-		t.Fatal(err)
-	}
+	check(t, os.Remove(file))
 	mend(doctor.DiagnosisError, "broker.pem")
 	issue(10*24*time.Hour, "broker.invalid", "127.0.0.1")
 	mend(doctor.DiagnosisWarning, "valid until")
@@ -177,6 +178,8 @@ func TestDoctorReadsCertificates(t *testing.T) {
 
 // TestDoctorUnderALimitOfFiles: it judges the limit of its shell by the partitions on the disk.
 func TestDoctorUnderALimitOfFiles(t *testing.T) {
+	testenv.CI(t)
+	t.Parallel()
 	logs := filepath.Join(t.TempDir(), "my logs")
 	path := machineSettings(t, "log.dirs="+logs)
 	under := func(limit int) map[string]doctor.Diagnosis {
@@ -201,12 +204,8 @@ func TestDoctorUnderALimitOfFiles(t *testing.T) {
 	addPartition := func(number int) {
 		t.Helper()
 		dir := filepath.Join(logs, fmt.Sprint("flights-", number))
-		if err := os.Mkdir(dir, 0o700); err != nil {
-			t.Fatal(err)
-		}
-		if err := os.WriteFile(filepath.Join(dir, "00000000000000000000.log"), nil, 0o600); err != nil {
-			t.Fatal(err)
-		}
+		check(t, os.Mkdir(dir, 0o700))
+		check(t, os.WriteFile(filepath.Join(dir, "00000000000000000000.log"), nil, 0o600))
 	}
 	for number := range 512 {
 		addPartition(number)

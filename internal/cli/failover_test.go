@@ -2,9 +2,8 @@ package cli
 
 import (
 	"context"
+	"errors"
 	"fmt"
-	"net/url"
-	"syscall"
 	"testing"
 	"time"
 
@@ -14,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"varve/internal/test/testcluster"
+	"varve/internal/test/testenv"
 	"varve/internal/test/testpg"
 	"varve/internal/test/testwait"
 )
@@ -22,7 +22,8 @@ import (
 // it: its records stay, and it goes on with all replicas. So do the topics that the standby knows,
 // although nobody changes any metadata.
 func TestPostgresFailsOverWithLoss(t *testing.T) {
-	useProcesses(t)
+	testenv.CI(t)
+	t.Parallel()
 	pg := testpg.Server(t)
 	var brokers []*program
 	var seeds []string
@@ -32,12 +33,7 @@ func TestPostgresFailsOverWithLoss(t *testing.T) {
 		seeds = append(seeds, addr)
 	}
 
-	client, err := kgo.NewClient(kgo.SeedBrokers(seeds...), kgo.RequiredAcks(kgo.AllISRAcks()),
-		kgo.UnknownTopicRetries(-1))
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer client.Close()
+	client := newClient(t, seeds[0], kgo.SeedBrokers(seeds...), kgo.UnknownTopicRetries(-1))
 	ctx, cancel := context.WithTimeout(t.Context(), 2*processTime)
 	defer cancel()
 
@@ -55,16 +51,15 @@ func TestPostgresFailsOverWithLoss(t *testing.T) {
 
 	// The standby has come as far as Save, and has only one of the two topics. Postgres is just
 	// back when the other one is made, so this may take several attempts.
-	if err := create("kept"); err != nil {
-		t.Fatal(err)
-	}
+	check(t, create("kept"))
 	produce("kept")
 	pg.Save()
-	for err := create("lost"); err != nil; err = create("lost") {
-		if ctx.Err() != nil {
-			t.Fatal(err)
+	eventually(t, func() error {
+		if err := create("lost"); !errors.Is(err, kerr.TopicAlreadyExists) { // an attempt has lost its response
+			return err
 		}
-	}
+		return nil
+	})
 	produce("lost")
 
 	// Both replicas of both topics have to be in sync, or these records are not acknowledged.
@@ -81,40 +76,27 @@ func TestPostgresFailsOverWithLoss(t *testing.T) {
 	produce("kept")
 
 	for _, p := range brokers {
-		if err := p.cmd.Process.Signal(syscall.SIGTERM); err != nil {
-			t.Error(err)
-		}
-		if err := p.end(t); err != nil {
-			t.Errorf("%v\n%s", err, p.said())
-		}
+		p.stop(t)
 	}
 }
 
 // TestCoordinatorCutOffFromPostgres: a broker goes on coordinating its groups while Postgres is
 // away for all brokers. It stops when it alone is cut off, and the others have replaced it.
 func TestCoordinatorCutOffFromPostgres(t *testing.T) {
-	useProcesses(t)
-	const session = 2 * time.Second
+	testenv.CI(t)
+	t.Parallel()
+	const session = 3 * time.Second
 	pg := testpg.Server(t)
-	u, err := url.Parse(pg.URL())
-	if err != nil {
-		t.Fatal(err)
-	}
-	link := testcluster.StartProxy(t, u.Host)
-	u.Host = link.Addr()
+	link, linked := proxiedDatabase(t, pg.URL())
 
 	// The first broker reaches Postgres by the link, which can be cut. It is the one that is asked.
 	var first groupClient
-	for id, database := range []string{u.String(), pg.URL()} {
+	for id, database := range []string{linked, pg.URL()} {
 		_, addr, _ := startBroker(t, map[string]string{"node.id": fmt.Sprint(id + 1), "varve.metadata.url": database,
 			"broker.session.timeout.ms": fmt.Sprint(session.Milliseconds()), "broker.heartbeat.interval.ms": "500"})
-		if id > 0 {
-			continue
+		if id == 0 {
+			first.Client = newClient(t, addr)
 		}
-		if first.Client, err = kgo.NewClient(kgo.SeedBrokers(addr)); err != nil {
-			t.Fatal(err)
-		}
-		defer first.Close()
 	}
 
 	// A coordinator does not know the member that the heartbeats are from. Any other answer would
@@ -142,9 +124,7 @@ func (c groupClient) ask(t *testing.T, req kmsg.Request) kmsg.Response {
 	ctx, cancel := context.WithTimeout(t.Context(), processTime)
 	defer cancel()
 	resp, err := c.SeedBrokers()[0].RetriableRequest(ctx, req)
-	if err != nil {
-		t.Fatal(err)
-	}
+	check(t, err)
 	return resp
 }
 

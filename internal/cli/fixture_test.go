@@ -9,7 +9,8 @@ package cli
 //
 // Their environment has no profiles and no VARVE_* of whoever runs the tests. setenv adds to it,
 // for one test and its subtests. Libraries read AWS_*, MINIO_* and PG* from the real process: a
-// test that sets those needs useProcesses, or t.Setenv and no t.Parallel.
+// test that sets those needs useProcesses, or t.Setenv and no t.Parallel. The process has a made-up
+// AWS key, which is good for the mocks of buckettest.
 //
 // A broker is the program `varve broker`. startBroker makes its directories and its configuration
 // file; startConfigured starts it from that file, also again after stop.
@@ -20,6 +21,7 @@ package cli
 import (
 	"context"
 	"errors"
+	"flag"
 	"fmt"
 	"io"
 	"maps"
@@ -56,6 +58,8 @@ const processTime = time.Minute
 // asProgram in the environment makes the test binary be varve itself.
 const asProgram = "VARVE_TEST_AS_PROGRAM"
 
+var update = flag.Bool("update", false, "write generated files anew")
+
 // bucketKey is where a command's context may have the bucket that it gets for any file:// URL.
 type bucketKey struct{}
 
@@ -73,6 +77,8 @@ func TestMain(m *testing.M) {
 	_ = os.Setenv(connect.ProfilesFileEnv, os.DevNull)
 	// Without credentials, the SDK of S3 would ask the machine's cloud for some.
 	_ = os.Setenv("AWS_EC2_METADATA_DISABLED", "true")
+	_ = os.Setenv("AWS_ACCESS_KEY_ID", "key-of-the-mocks")
+	_ = os.Setenv("AWS_SECRET_ACCESS_KEY", "secret-of-the-mocks")
 
 	openFile := buckets.Drivers["file"]
 	buckets.Drivers["file"] = func(ctx context.Context, u *url.URL) (tiering.Bucket, error) {
@@ -142,11 +148,17 @@ func executeIn(ctx context.Context, in io.Reader, stdout, stderr io.Writer, args
 
 // runVarve runs a command, and returns its standard output.
 func runVarve(t *testing.T, args ...string) (string, error) {
+	out, _, err := runWithStderr(t, args...)
+	return out, err
+}
+
+// runWithStderr runs a command, and returns both of its outputs.
+func runWithStderr(t *testing.T, args ...string) (stdout, stderr string, err error) {
 	ctx, cancel := context.WithTimeout(t.Context(), processTime)
 	defer cancel()
-	var out transcript
-	err := execute(ctx, t, nil, &out, nil, args...)
-	return out.said(), err
+	var out, errs transcript
+	err = execute(ctx, t, nil, &out, &errs, args...)
+	return out.said(), errs.said(), err
 }
 
 // tableGaps matches what aligns the columns of a table.
@@ -389,6 +401,16 @@ func goneServer(t *testing.T) string {
 	p := testcluster.StartProxy(t, "")
 	p.Cut(testcluster.Refused)
 	return p.Addr()
+}
+
+// proxiedDatabase returns a proxy to a database, which the test can cut, and the URL that leads through it.
+func proxiedDatabase(t *testing.T, database string) (*testcluster.Proxy, string) {
+	t.Helper()
+	u, err := url.Parse(database)
+	check(t, err)
+	link := testcluster.StartProxy(t, u.Host)
+	u.Host = link.Addr()
+	return link, u.String()
 }
 
 // writeText writes a new file, and returns its path.

@@ -42,6 +42,7 @@ var withoutFormat = map[string]string{
 
 // TestEveryCommandTakesFormat: a command has --format with all four values, or a reason why not.
 func TestEveryCommandTakesFormat(t *testing.T) {
+	t.Parallel()
 	exceptions := 0
 	eachCommand(root(), func(cmd *cobra.Command) {
 		works := !cmd.HasSubCommands() || len(cmd.ValidArgs) > 0
@@ -82,6 +83,7 @@ func printsJSON(t *testing.T, value any, args ...string) error {
 
 // TestChecksAsJSON: a program gets the answer also when the exit code says no.
 func TestChecksAsJSON(t *testing.T) {
+	t.Parallel()
 	var checked bucket.CheckedBucket
 	err := printsJSON(t, &checked, "bucket", "check", "--url", "file://"+t.TempDir())
 	if err != nil || len(checked.Steps) != 4 || !checked.Steps[3].OK {
@@ -90,15 +92,11 @@ func TestChecksAsJSON(t *testing.T) {
 
 	database := testpg.URL(t)
 	store, err := postgres.Open(t.Context(), postgres.Config{URL: database})
-	if err != nil {
-		t.Fatal(err)
-	}
+	check(t, err)
 	defer store.Close()
 	denial := metadata.ACL{Resource: kmsg.ACLResourceTypeTopic, Pattern: kmsg.ACLResourcePatternTypeLiteral,
 		Name: "orders", Principal: "User:alice", Host: "*", Operation: kmsg.ACLOperationAll}
-	if err := store.CreateACLs(t.Context(), []metadata.ACL{denial}); err != nil {
-		t.Fatal(err)
-	}
+	check(t, store.CreateACLs(t.Context(), []metadata.ACL{denial}))
 
 	var why securitycmd.Decision
 	err = printsJSON(t, &why, "acl", "why", "--principal", "User:alice", "--operation", "write", "--resource",

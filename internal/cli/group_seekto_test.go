@@ -12,6 +12,7 @@ import (
 
 	"varve/internal/cli/group"
 	"varve/internal/cli/topic"
+	"varve/internal/environ"
 	"varve/internal/kafkaops"
 )
 
@@ -92,7 +93,7 @@ func (a *administrator) consumesByKey(t *testing.T) {
 		t.Fatal(err)
 	}
 	consumer := topic.ConsumeOptions{Printed: printed, Counts: &progress, Wanted: kafkaops.OffsetRange{To: kafkaops.Bound{Anchor: kafkaops.AtEnd}}}
-	err = consumer.Run(t.Context(), []string{"keyed"})
+	err = consumer.Run(environ.With(t.Context(), environment(t)), []string{"keyed"})
 	if err != nil || !strings.Contains(progress.String(), "/10,") || !strings.Contains(progress.String(), "records/") {
 		t.Errorf("%v, %q", err, progress.String())
 	}

@@ -1,12 +1,10 @@
 package cli
 
 import (
-	"io"
 	"log/slog"
 	"net"
 	"net/http"
 	"net/http/httptest"
-	"strings"
 	"testing"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -17,6 +15,7 @@ import (
 // TestHealthcheck: the command tells a broker that starts from one that serves, with and without
 // TLS.
 func TestHealthcheck(t *testing.T) {
+	t.Parallel()
 	for protocol, start := range map[string]func(http.Handler) *httptest.Server{
 		"PLAINTEXT": httptest.NewServer,
 		"SASL_SSL":  httptest.NewTLSServer,
@@ -28,22 +27,11 @@ func TestHealthcheck(t *testing.T) {
 
 			// In a container the broker listens on all addresses.
 			_, number, _ := net.SplitHostPort(port.Listener.Addr().String())
-			t.Setenv("VARVE_HTTP_LISTEN", "0.0.0.0:"+number)
-			t.Setenv("VARVE_HTTP_SECURITY_PROTOCOL", protocol)
-			check := func() error {
-				cmd := root()
-				cmd.SetArgs([]string{"healthcheck"})
-				cmd.SetOut(io.Discard)
-				return cmd.ExecuteContext(t.Context())
-			}
-
-			if err := check(); err == nil || !strings.Contains(err.Error(), "not serving Kafka clients yet") {
-				t.Errorf("while the broker starts: %v", err)
-			}
+			setenv(t, "VARVE_HTTP_LISTEN", "0.0.0.0:"+number)
+			setenv(t, "VARVE_HTTP_SECURITY_PROTOCOL", protocol)
+			mustRefuse(t, "not serving Kafka clients yet", "healthcheck")
 			h.Ready.Store(true)
-			if err := check(); err != nil {
-				t.Errorf("while the broker serves: %v", err)
-			}
+			mustSay(t, "", "healthcheck")
 		})
 	}
 }

@@ -174,6 +174,7 @@ func (s *schema) kindOf(path string, of reflect.Type) string {
 // TestJSONSchema holds the commands to what docs/cli.md promises to scripts: fields may be added,
 // and none is renamed or removed. That is why -update only adds lines to the file.
 func TestJSONSchema(t *testing.T) {
+	t.Parallel()
 	eachCommand(root(), func(cmd *cobra.Command) {
 		name := strings.TrimPrefix(cmd.CommandPath(), "varve ")
 		if has := cmd.Flag("format") != nil; has != (printedBy[name] != nil) {
@@ -187,9 +188,7 @@ func TestJSONSchema(t *testing.T) {
 	}
 
 	text, err := os.ReadFile(schemaFile)
-	if err != nil {
-		t.Fatal(err)
-	}
+	check(t, err)
 	promised := strings.FieldsFunc(string(text), func(char rune) bool { return char == '\n' })
 	for _, line := range promised {
 		if !slices.Contains(s.lines, line) {
@@ -198,9 +197,7 @@ func TestJSONSchema(t *testing.T) {
 	}
 
 	if *update && !t.Failed() {
-		if err := os.WriteFile(schemaFile, []byte(strings.Join(s.lines, "\n")+"\n"), 0o644); err != nil {
-			t.Fatal(err)
-		}
+		check(t, os.WriteFile(schemaFile, []byte(strings.Join(s.lines, "\n")+"\n"), 0o644))
 		return
 	}
 	for _, line := range s.lines {

@@ -1,8 +1,6 @@
 package cli
 
 import (
-	"bytes"
-	"context"
 	"encoding/binary"
 	"os"
 	"path/filepath"
@@ -18,14 +16,7 @@ import (
 
 // runLog runs varve log dump.
 func runLog(t *testing.T, args ...string) (out, errs string, err error) {
-	t.Helper()
-	var stdout, stderr bytes.Buffer
-	cmd := root()
-	cmd.SetArgs(append([]string{"log", "dump"}, args...))
-	cmd.SetOut(&stdout)
-	cmd.SetErr(&stderr)
-	err = cmd.ExecuteContext(context.Background())
-	return stdout.String(), stderr.String(), err
+	return runWithStderr(t, words("log dump", args...)...)
 }
 
 const goldenPartition = "../../testdata/golden/transactional/transactional-0"
@@ -33,11 +24,10 @@ const goldenPartition = "../../testdata/golden/transactional/transactional-0"
 // TestLogDumpBundle: head, chunks and every index, in the form of the files; of a damaged bundle
 // what its checksums vouch for.
 func TestLogDumpBundle(t *testing.T) {
+	t.Parallel()
 	read := func(name string) []byte {
 		b, err := os.ReadFile(filepath.Join(goldenPartition, name))
-		if err != nil {
-			t.Fatal(err)
-		}
+		check(t, err)
 		return b
 	}
 	b := &tiering.Bundle{
@@ -54,9 +44,7 @@ func TestLogDumpBundle(t *testing.T) {
 	}
 	path := filepath.Join(t.TempDir(), "x.idx")
 	data := b.Encode()
-	if err := os.WriteFile(path, data, 0o600); err != nil {
-		t.Fatal(err)
-	}
+	check(t, os.WriteFile(path, data, 0o600))
 	head := "Dumping " + path + "\n" +
 		"clusterId: 01000000-0000-0000-0000-000000000000 topic: events topicId: 02000000-0000-0000-0000-000000000000 " +
 		"partition: 5 " +
@@ -87,9 +75,7 @@ func TestLogDumpBundle(t *testing.T) {
 		{data[:40], "Dumping " + path + "\n", "header: too short"},
 		{binary.BigEndian.AppendUint64(nil, 1<<63-1), "Dumping " + path + "\n", "prefix: too short"},
 	} {
-		if err := os.WriteFile(path, c.data, 0o600); err != nil {
-			t.Fatal(err)
-		}
+		check(t, os.WriteFile(path, c.data, 0o600))
 		if got, errs, err := runLog(t, path); got != c.want ||
 			!strings.Contains(errs, path+": segment bundle: "+c.errs) || err == nil {
 			t.Errorf("%v, %s\ngot  %s\nwant %s", err, errs, got, c.want)
@@ -100,6 +86,7 @@ func TestLogDumpBundle(t *testing.T) {
 // TestLogDumpArguments: a directory is its files, --files is as good as naming them, options do
 // what they say.
 func TestLogDumpArguments(t *testing.T) {
+	t.Parallel()
 	log := filepath.Join(goldenPartition, "00000000000000000000.log")
 	index := filepath.Join(goldenPartition, "00000000000000000000.index")
 	named, _, err := runLog(t, log, index)

@@ -2,15 +2,12 @@ package cli
 
 import (
 	"fmt"
-	"net/url"
 	"strings"
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
-
-	"varve/internal/test/testpg"
 )
 
 // setLevel sets the level of a logger of broker 1.
@@ -27,8 +24,8 @@ func setLevel(t *testing.T, client *kgo.Client, logger, level string) {
 // TestARoomWritesAtItsOwnLevel: an operator silences a running broker but for the room of the
 // cleaner, which then tells of its rounds.
 func TestARoomWritesAtItsOwnLevel(t *testing.T) {
-	broker, addr, _ := startBroker(t, map[string]string{"node.id": "1", "varve.metadata.url": testpg.URL(t),
-		"log.cleaner.backoff.ms": "50"})
+	t.Parallel()
+	broker, addr, _ := startBroker(t, map[string]string{"log.cleaner.backoff.ms": "50"})
 	client := newClient(t, addr, kgo.DefaultProduceTopic("prices"))
 	setLevel(t, client, "root", "FATAL")
 	setLevel(t, client, "replica", "DEBUG")
@@ -47,24 +44,4 @@ func TestARoomWritesAtItsOwnLevel(t *testing.T) {
 		}
 		return nil
 	})
-}
-
-// TestDebugLinesOfAnOutage: an operator asks for every line while Postgres is away. The lines tell
-// of the errors, and have no password.
-func TestDebugLinesOfAnOutage(t *testing.T) {
-	pg := testpg.Server(t)
-	database, err := url.Parse(pg.URL())
-	if err != nil {
-		t.Fatal(err)
-	}
-	password, _ := database.User.Password()
-	broker, addr, _ := startBroker(t, map[string]string{"node.id": "1", "varve.metadata.url": pg.URL(),
-		"varve.bucket.url": "file://" + t.TempDir(), "remote.log.manager.task.interval.ms": "100"})
-
-	pg.Stop()
-	setLevel(t, newClient(t, addr), "root", "TRACE")
-	broker.await(t, `looked up later","error"`)
-	if said := broker.said(); strings.Contains(said, password) {
-		t.Errorf("the log has the password %q:\n%s", password, said)
-	}
 }

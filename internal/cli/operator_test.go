@@ -18,7 +18,7 @@ type administrator struct {
 // startAdministrator starts a safe cluster, and makes a profile admin for it.
 func startAdministrator(t *testing.T) *administrator {
 	t.Helper()
-	t.Setenv(connect.ProfilesFileEnv, filepath.Join(t.TempDir(), "varve", "profiles.yaml"))
+	setenv(t, connect.ProfilesFileEnv, filepath.Join(t.TempDir(), "varve", "profiles.yaml"))
 	a := &administrator{safeCluster: startSafeCluster(t)}
 	a.dir = filepath.Dir(filepath.Dir(a.settings))
 	mustSay(t, "created profile admin", "profile", "create", "admin", "-s", "brokers="+a.addr, "-s",
@@ -30,7 +30,9 @@ func startAdministrator(t *testing.T) *administrator {
 // TestOperatorsDay: an operator with a profile does everyday work on a cluster that wants
 // encryption, a login and rights. The stories share its broker.
 func TestOperatorsDay(t *testing.T) {
+	t.Parallel()
 	a := startAdministrator(t)
+	t.Run("login", a.logsIn)
 	t.Run("users", a.managesUsers)
 	t.Run("ACLs", a.managesACLs)
 	t.Run("quotas", a.managesQuotas)
@@ -52,7 +54,7 @@ func (a *administrator) managesUsers(t *testing.T) {
 	mustSay(t, "bob SCRAM-SHA-256,SCRAM-SHA-512\n", words("security user list --format wide")...)
 
 	// A new password replaces the old one for every mechanism.
-	t.Setenv(securitycmd.NewPasswordEnv, "second one")
+	setenv(t, securitycmd.NewPasswordEnv, "second one")
 	mustSay(t, `"ok": true`, words("security user alter bob --format json")...)
 	for _, mechanism := range []string{"SCRAM-SHA-256", "SCRAM-SHA-512"} {
 		mustSay(t, "NAME", asBob("second one", mechanism)...)

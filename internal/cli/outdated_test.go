@@ -3,15 +3,14 @@ package cli
 import (
 	"context"
 	"fmt"
-	"net/url"
 	"slices"
 	"testing"
-	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"varve/internal/test/testcluster"
+	"varve/internal/test/testenv"
 	"varve/internal/test/testpg"
 	"varve/internal/test/testwait"
 )
@@ -20,16 +19,13 @@ import (
 // acknowledges records. Then a standby takes over that lacks the election. The outdated broker is
 // the first to reach it, and must not decide for the others.
 func TestAcknowledgedRecordsSurviveFailover(t *testing.T) {
+	testenv.CI(t)
+	t.Parallel()
 	pg := testpg.Server(t)
 	links, seeds := startLinkedBrokers(t, pg)
 	ctx, cancel := context.WithTimeout(t.Context(), 3*processTime)
 	defer cancel()
-	client, err := kgo.NewClient(kgo.SeedBrokers(seeds...), kgo.UnknownTopicRetries(-1),
-		kgo.MetadataMinAge(100*time.Millisecond))
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer client.Close()
+	client := newClient(t, seeds[0], kgo.SeedBrokers(seeds...), kgo.UnknownTopicRetries(-1))
 
 	settings := map[string]*string{"min.insync.replicas": kadm.StringPtr("2")}
 	if _, err := kadm.NewClient(client).CreateTopic(ctx, 1, 3, settings, "t"); err != nil {
@@ -38,9 +34,7 @@ func TestAcknowledgedRecordsSurviveFailover(t *testing.T) {
 	var acknowledged []string
 	produce := func(value string) {
 		t.Helper()
-		if err := client.ProduceSync(ctx, &kgo.Record{Topic: "t", Value: []byte(value)}).FirstErr(); err != nil {
-			t.Fatal(err)
-		}
+		check(t, client.ProduceSync(ctx, &kgo.Record{Topic: "t", Value: []byte(value)}).FirstErr())
 		acknowledged = append(acknowledged, value)
 	}
 	number := func(query string) int { return testpg.Count(t, pg.URL(), query) }
@@ -89,18 +83,12 @@ func TestAcknowledgedRecordsSurviveFailover(t *testing.T) {
 // addresses.
 func startLinkedBrokers(t *testing.T, pg *testpg.Private) (links map[int]*testcluster.Proxy, seeds []string) {
 	t.Helper()
-	database, err := url.Parse(pg.URL())
-	if err != nil {
-		t.Fatal(err)
-	}
-	target := database.Host
-
 	links = map[int]*testcluster.Proxy{}
 	for id := 1; id <= 3; id++ {
-		links[id] = testcluster.StartProxy(t, target)
-		database.Host = links[id].Addr()
+		link, database := proxiedDatabase(t, pg.URL())
+		links[id] = link
 		_, addr, _ := startBroker(t, map[string]string{"node.id": fmt.Sprint(id),
-			"varve.metadata.url": database.String(), "varve.metadata.standby.lag.ms": "600000",
+			"varve.metadata.url": database, "varve.metadata.standby.lag.ms": "600000",
 			"broker.session.timeout.ms": "3000", "broker.heartbeat.interval.ms": "500"})
 		seeds = append(seeds, addr)
 	}

@@ -1,99 +1,83 @@
 package cli
 
 import (
+	"fmt"
 	"net/url"
-	"os"
-	"path/filepath"
 	"strings"
 	"testing"
 	"time"
 
 	"varve/internal/admin/health"
+	"varve/internal/test/testcluster"
 	"varve/internal/test/testpg"
+	"varve/internal/test/testwait"
 	"varve/metadata/postgres"
 )
 
 // TestStatusShowsAnOutage: a broker answers for itself while Postgres is away, and says so when it
-// is asked.
+// is asked. Its log tells of the errors, and has no password at any level.
 func TestStatusShowsAnOutage(t *testing.T) {
+	t.Parallel()
 	// The password is in a file: the broker has to read it again when Postgres is back.
-	pg := testpg.Server(t)
-	password := filepath.Join(t.TempDir(), "password")
-	u, err := url.Parse(pg.URL())
-	if err != nil {
-		t.Fatal(err)
-	}
-	secret, _ := u.User.Password()
-	if err := os.WriteFile(password, []byte(secret+"\n"), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	link, database := proxiedDatabase(t, testpg.URL(t))
+	u, err := url.Parse(database)
+	check(t, err)
+	password, _ := u.User.Password()
 	u.User = url.User(u.User.Username())
-	_, addr, _ := startBroker(t, map[string]string{"node.id": "1", "varve.metadata.url": u.String(),
-		"varve.metadata.password.file": password})
+	broker, addr, _ := startBroker(t, map[string]string{"varve.metadata.url": u.String(),
+		"varve.metadata.password.file": writeText(t, "password", password+"\n"),
+		"varve.bucket.url":             "file://" + t.TempDir(), "remote.log.manager.task.interval.ms": "100"})
 
 	awaitStatus := func(want string) {
 		t.Helper()
-		for end := time.Now().Add(processTime); ; {
-			out, err := runVarve(t, "cluster", "status", "--bootstrap", addr)
-			if strings.Contains(out, want) {
-				return
+		check(t, testwait.Retry(processTime, 100*time.Millisecond, func() error {
+			if out, err := runVarve(t, "cluster", "status", "--bootstrap", addr); !strings.Contains(out, want) {
+				return fmt.Errorf("no %q in\n%s%v", want, out, err)
 			}
-			if time.Now().After(end) {
-				t.Fatalf("no %q in\n%s%v", want, out, err)
-			}
-		}
+			return nil
+		}))
 	}
 
 	awaitStatus("\nhealthy")
-	pg.Stop()
+	link.Cut(testcluster.Refused)
+	setLevel(t, newClient(t, addr), "root", "TRACE")
+	broker.await(t, `looked up later","error"`)
 	awaitStatus(health.BrokerCutOff)
-	pg.Start()
+	link.Heal()
 	awaitStatus("\nhealthy")
+	if said := broker.said(); strings.Contains(said, password) {
+		t.Errorf("the log has the password %q:\n%s", password, said)
+	}
 }
 
 // TestWhatEndsAStart: what only an operator can mend is said, with the remedy, and not waited for.
 func TestWhatEndsAStart(t *testing.T) {
-	t.Setenv("VARVE_NODE_ID", "1")
-	t.Setenv("VARVE_LOG_DIRS", t.TempDir())
-	t.Setenv("VARVE_LISTENERS", "PLAINTEXT://127.0.0.1:0")
-	t.Setenv("VARVE_HTTP_LISTEN", "127.0.0.1:0")
+	t.Parallel()
+	setenv(t, "VARVE_NODE_ID", "1")
+	setenv(t, "VARVE_LOG_DIRS", t.TempDir())
+	setenv(t, "VARVE_LISTENERS", "PLAINTEXT://127.0.0.1:0")
+	setenv(t, "VARVE_HTTP_LISTEN", "127.0.0.1:0")
 	good := testpg.URL(t)
 	if _, err := postgres.Migrate(t.Context(), good, "down", nil); err != nil {
 		t.Fatal(err)
 	}
-	t.Setenv("VARVE_METADATA_URL", good)
-	if _, err := runVarve(t, "broker", "--migrate=false"); err == nil ||
-		!strings.Contains(err.Error(), "varve migrate up") {
-		t.Errorf("an old schema: %v", err)
-	}
+	setenv(t, "VARVE_METADATA_URL", good)
+	mustRefuse(t, "varve migrate up", "broker", "--migrate=false")
 
-	wrong := filepath.Join(t.TempDir(), "password")
-	if err := os.WriteFile(wrong, []byte("wrong"), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	t.Setenv("VARVE_METADATA_PASSWORD_FILE", wrong)
+	setenv(t, "VARVE_METADATA_PASSWORD_FILE", writeText(t, "password", "wrong"))
 	bare, err := url.Parse(good)
-	if err != nil {
-		t.Fatal(err)
-	}
+	check(t, err)
 	bare.User = url.User(bare.User.Username())
-	t.Setenv("VARVE_METADATA_URL", bare.String())
-	for _, args := range [][]string{{"broker"}, {"migrate", "up"}} {
-		if _, err := runVarve(t, args...); err == nil || !strings.Contains(err.Error(), "28P01") {
-			t.Errorf("a wrong password for varve %v: %v", args, err)
-		}
-	}
+	setenv(t, "VARVE_METADATA_URL", bare.String())
+	mustRefuse(t, "28P01", "broker")
+	mustRefuse(t, "28P01", "migrate", "up")
 
 	reader, err := url.Parse(testpg.URL(t))
-	if err != nil {
-		t.Fatal(err)
-	}
-	testpg.Exec(t, reader.String(), `CREATE ROLE reader LOGIN PASSWORD 'secret'`)
-	testpg.Exec(t, reader.String(), `GRANT SELECT ON ALL TABLES IN SCHEMA public TO reader`)
-	reader.User = url.UserPassword("reader", "secret")
-	t.Setenv("VARVE_METADATA_URL", reader.String())
-	if _, err := runVarve(t, "broker"); err == nil || !strings.Contains(err.Error(),
-		"GRANT SELECT, INSERT, UPDATE, DELETE ON ALL TABLES IN SCHEMA public TO reader") {
-		t.Errorf("a role that may only read: %v", err)
-	}
+	check(t, err)
+	role := "reader_" + reader.Path[1:] // all databases have the same roles
+	testpg.Exec(t, reader.String(), `CREATE ROLE `+role+` LOGIN PASSWORD 'secret';
+		GRANT SELECT ON ALL TABLES IN SCHEMA public TO `+role)
+	reader.User = url.UserPassword(role, "secret")
+	setenv(t, "VARVE_METADATA_URL", reader.String())
+	mustRefuse(t, "GRANT SELECT, INSERT, UPDATE, DELETE ON ALL TABLES IN SCHEMA public TO "+role, "broker")
 }

@@ -8,13 +8,15 @@ import (
 	"testing"
 
 	"varve/internal/cli/connect"
+	"varve/internal/environ"
 )
 
 // TestProfiles: a person keeps two clusters apart. Nobody else can read the passwords, and no
 // command prints one.
 func TestProfiles(t *testing.T) {
+	t.Parallel()
 	path := filepath.Join(t.TempDir(), "varve", "profiles.yaml")
-	t.Setenv(connect.ProfilesFileEnv, path)
+	setenv(t, connect.ProfilesFileEnv, path)
 	mustSay(t, "current", words("profile create staging -s brokers=staging.invalid")...)
 	mustSay(t, "current", words("profile create prod -s brokers=prod.invalid -s user=alice -s pass=wonder-land")...)
 	if info, err := os.Stat(path); err != nil || info.Mode().Perm() != 0o600 {
@@ -46,12 +48,10 @@ func TestProfiles(t *testing.T) {
 	} {
 		t.Run(c.want, func(t *testing.T) {
 			if name, value, isSet := strings.Cut(c.env, "="); isSet {
-				t.Setenv(name, value)
+				setenv(t, name, value)
 			}
-			cfg, err := c.flags.Read(t.Context())
-			if err != nil {
-				t.Fatal(err)
-			}
+			cfg, err := c.flags.Read(environ.With(t.Context(), environment(t)))
+			check(t, err)
 			if user, _ := cfg.Login(); fmt.Sprint(cfg.Brokers, " ", user) != c.want {
 				t.Errorf("%+v with %s: %v as %q", c.flags, c.env, cfg.Brokers, user)
 			}
@@ -62,7 +62,7 @@ func TestProfiles(t *testing.T) {
 	mustRefuse(t, "no profile is in use", "profile", "print")
 	mustSay(t, "staging", words("profile use staging")...)
 
-	t.Setenv(connect.ProfilesFileEnv, writeText(t, "profiles.yaml", "profiles:\n  prod: wonder\n"))
+	setenv(t, connect.ProfilesFileEnv, writeText(t, "profiles.yaml", "profiles:\n  prod: wonder\n"))
 	if _, err := runVarve(t, "profile", "list"); !strings.Contains(fmt.Sprint(err), "line 2") ||
 		strings.Contains(fmt.Sprint(err), "wonder") {
 		t.Error(err)

@@ -17,13 +17,14 @@ import (
 // TestGroupsCommitWhatIsWritten: a group reads records again that could not be written out. It does
 // not wait for a topic that does not exist.
 func TestGroupsCommitWhatIsWritten(t *testing.T) {
+	t.Parallel()
 	c := startCommandLine(t, nil)
 	if _, err := c.run(t, "a\nb\n", "topic", "produce", "lines", "-t"); err != nil {
 		t.Fatal(err)
 	}
 	full := errors.New("the disk is full")
-	err := c.execute(t.Context(), nil, failingWriter(func() error { return full }), "topic", "consume", "lines", "-g",
-		"readers")
+	err := execute(t.Context(), t, nil, failingWriter(func() error { return full }), nil,
+		words("topic consume lines -g readers --brokers", c.addr)...)
 	if !errors.Is(err, full) {
 		t.Error(err)
 	}
@@ -39,13 +40,12 @@ func TestGroupsCommitWhatIsWritten(t *testing.T) {
 
 // TestNewPartitionsAreRead: a command that waits finds partitions and topics that are added.
 func TestNewPartitionsAreRead(t *testing.T) {
+	t.Parallel()
 	c := startCommandLine(t, nil)
 	c.expect(t, "TOPIC  STATUS\nlines  OK\n", "topic", "create", "lines", "-p", "1")
 	var out bytes.Buffer
 	printed, err := topic.NewRecordPrinter(&out, "%t %p;")
-	if err != nil {
-		t.Fatal(err)
-	}
+	check(t, err)
 	waits := writerFunc(func([]byte) {
 		c.expect(t, "TOPIC  STATUS\nlines  OK\n", "topic", "add-partitions", "lines", "--num", "1")
 		c.expect(t, "TOPIC   STATUS\nlines2  OK\n", "topic", "create", "lines2", "-p", "1")
@@ -66,20 +66,17 @@ func TestNewPartitionsAreRead(t *testing.T) {
 
 // TestRemovedWhileRead: a range ends if what is left of it is removed.
 func TestRemovedWhileRead(t *testing.T) {
+	t.Parallel()
 	c := startCommandLine(t, nil)
 	if _, err := c.run(t, "a\nb\n", "topic", "produce", "lines", "-t", "-p", "0"); err != nil {
 		t.Fatal(err)
 	}
 	printed, err := topic.NewRecordPrinter(writerFunc(func(text []byte) { t.Errorf("%q", text) }), "%v")
-	if err != nil {
-		t.Fatal(err)
-	}
+	check(t, err)
 	consumer := &topic.ConsumeOptions{Flags: connect.Flags{Brokers: c.addr}, Printed: printed,
 		Wanted: kafkaops.OffsetRange{To: kafkaops.Bound{Anchor: kafkaops.AtEnd}}}
 	parts, err := consumer.FindParts(t.Context(), []string{"lines"})
-	if err != nil {
-		t.Fatal(err)
-	}
+	check(t, err)
 
 	if out, err := c.run(t, "", "topic", "trim-prefix", "lines", "-o", "end"); err != nil {
 		t.Fatalf("%v\n%s", err, out)

@@ -3,8 +3,7 @@ package cli
 import (
 	"context"
 	"errors"
-	"os/exec"
-	"path/filepath"
+	"os"
 	"slices"
 	"testing"
 	"time"
@@ -15,8 +14,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"varve/commitlog/record"
-	"varve/internal/cli/dev"
-	"varve/internal/test/testcluster"
 	"varve/internal/test/testpg"
 	"varve/internal/test/testwait"
 )
@@ -25,6 +22,7 @@ import (
 // takes its place. The topic has one replica, so the first process needs nobody to acknowledge a
 // record. It refuses a client that still talks to it: no consumer would see that record.
 func TestReplacedProcessStopsAcknowledging(t *testing.T) {
+	t.Parallel()
 	database := testpg.URL(t)
 	ctx, cancel := context.WithTimeout(t.Context(), 2*processTime)
 	defer cancel()
@@ -38,18 +36,14 @@ func TestReplacedProcessStopsAcknowledging(t *testing.T) {
 
 	// The copy is made again if the running broker renames a file under it.
 	clone := t.TempDir()
-	testwait.Until(t, processTime, "a copy of the disk", func() bool {
-		return exec.Command("cp", "-a", filepath.Join(original, "log"), clone).Run() == nil
-	})
+	eventually(t, func() error { return errors.Join(os.RemoveAll(clone), os.CopyFS(clone, os.DirFS(original))) })
 	second := startBrokerOne(t, database, clone)
 	testwait.Until(t, processTime, "the clone leads", func() bool { return produceToSeed(ctx, second, "after") == nil })
 
 	// The first process hears of its successor with its next image, and never leads again.
 	refuses := func() bool { return errors.Is(produceToSeed(ctx, first, "lost"), kerr.NotLeaderForPartition) }
 	testwait.Until(t, processTime, "a refusal of the first process", refuses)
-	if err := produceToSeed(ctx, second, "last"); err != nil {
-		t.Fatal(err)
-	}
+	check(t, produceToSeed(ctx, second, "last"))
 	if !refuses() {
 		t.Error("the first process takes records again")
 	}
@@ -64,25 +58,11 @@ func TestReplacedProcessStopsAcknowledging(t *testing.T) {
 	}
 }
 
-// startBrokerOne runs a process with node.id 1 and its files in dir, and returns a client of it.
+// startBrokerOne runs a broker with node.id 1 and its logs in dir, and returns a client of it.
 func startBrokerOne(t *testing.T, database, dir string) *kgo.Client {
 	t.Helper()
-	addr := testcluster.FreeAddress(t)
-	m := &member{config: filepath.Join(dir, "varve.properties")}
-	if err := dev.WriteProperties(m.config, map[string]string{"node.id": "1", "varve.metadata.url": database,
-		"listeners": "PLAINTEXT://" + addr, "varve.http.listen": "127.0.0.1:0",
-		"log.dirs": filepath.Join(dir, "log")}); err != nil {
-		t.Fatal(err)
-	}
-	m.start(t)
-	m.await(t, "ready ")
-
-	client, err := kgo.NewClient(kgo.SeedBrokers(addr))
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(client.Close)
-	return client
+	_, addr, _ := startBroker(t, map[string]string{"varve.metadata.url": database, "log.dirs": dir})
+	return newClient(t, addr)
 }
 
 // produceToSeed sends a record with acks=all to topic t at the client's first address, whoever

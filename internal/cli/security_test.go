@@ -1,9 +1,6 @@
 package cli
 
 import (
-	"os"
-	"path/filepath"
-	"strings"
 	"testing"
 
 	"varve/internal/test/testpg"
@@ -12,23 +9,12 @@ import (
 // TestDeletingNobodyFails: an operator who mistypes a name must not believe that the user is locked
 // out.
 func TestDeletingNobodyFails(t *testing.T) {
+	t.Parallel()
 	database := testpg.URL(t)
-	password := filepath.Join(t.TempDir(), "password")
-	if err := os.WriteFile(password, []byte("wonder-land\n"), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	if out, err := runVarve(t, "security", "user", "create", "alice", "--url", database, "--password-file",
-		password); err != nil {
-		t.Fatal(out, err)
-	}
-
-	if out, err := runVarve(t, "security", "user", "delete", "alcie", "--url", database); err == nil ||
-		!strings.Contains(err.Error(), `no user "alcie"`) {
-		t.Errorf("%s%v", out, err)
-	}
-	if out, err := runVarve(t, "security", "user", "delete", "alice", "--url", database); err != nil {
-		t.Errorf("%s%v", out, err)
-	}
+	password := writeText(t, "password", "wonder-land\n")
+	mustSay(t, "", words("security user create alice --url", database, "--password-file", password)...)
+	mustRefuse(t, `no user "alcie"`, words("security user delete alcie --url", database)...)
+	mustSay(t, "", words("security user delete alice --url", database)...)
 	if out, err := runVarve(t, "security", "user", "list", "--url", database); out != "" || err != nil {
 		t.Errorf("%s%v", out, err)
 	}

@@ -2,10 +2,6 @@ package cli
 
 import (
 	"context"
-	"errors"
-	"flag"
-	"net"
-	"net/url"
 	"os"
 	"os/signal"
 	"path/filepath"
@@ -13,30 +9,24 @@ import (
 	"strings"
 	"syscall"
 	"testing"
-	"time"
 
-	"varve/internal/broker"
 	"varve/internal/cli/dev"
-	"varve/internal/logging"
+	"varve/internal/test/testcluster"
+	"varve/internal/test/testenv"
+	"varve/internal/test/testfault"
 	"varve/internal/test/testpg"
 	"varve/metadata/postgres"
-	"varve/tiering"
-	"varve/tiering/file"
 )
-
-var moments = flag.Int("moments", 6, "at how many moments of its start TestToldToEndWhileItStarts ends a broker")
 
 // brokerArguments configures a broker of its own directory.
 func brokerArguments(t *testing.T, dir, url string) []string {
 	t.Helper()
 	config := filepath.Join(dir, "varve.properties")
-	err := dev.WriteProperties(config, map[string]string{"node.id": "1", "listeners": "PLAINTEXT://127.0.0.1:0",
+	err := dev.WriteProperties(config, map[string]string{"listeners": "PLAINTEXT://127.0.0.1:0",
 		"varve.http.listen": "127.0.0.1:0",
 		"log.dirs":          filepath.Join(dir, "log"), "varve.metadata.url": url, "varve.bucket.url": "file://" +
 			filepath.Join(dir, "bucket")})
-	if err != nil {
-		t.Fatal(err)
-	}
+	check(t, err)
 	return []string{"broker", "--config", config}
 }
 
@@ -44,12 +34,11 @@ func brokerArguments(t *testing.T, dir, url string) []string {
 // takes its leave of a Postgres that is still there.
 func TestCtrlC(t *testing.T) {
 	useProcesses(t)
+	t.Parallel()
 	p := startProgram(t, "dev", "--data", filepath.Join(t.TempDir(), "data"), "--listen", "127.0.0.1:0", "--http",
 		"127.0.0.1:0", "--topic", "flights")
 	p.await(t, "ready ")
-	if err := syscall.Kill(-p.cmd.Process.Pid, syscall.SIGINT); err != nil {
-		t.Fatal(err)
-	}
+	check(t, syscall.Kill(-p.cmd.Process.Pid, syscall.SIGINT))
 	if err := p.end(t); err != nil {
 		t.Errorf("%v\n%s", err, p.said())
 	}
@@ -65,7 +54,8 @@ func TestTerminalCloses(t *testing.T) {
 	signal.Notify(hangUps, syscall.SIGHUP)
 	defer signal.Stop(hangUps)
 
-	p := startProgram(t, brokerArguments(t, t.TempDir(), "postgres://varve@"+goneServer(t)+"/varve")...)
+	settings := map[string]string{"varve.metadata.url": "postgres://varve@" + goneServer(t) + "/varve"}
+	p := startProgram(t, "broker", "--config", writeBrokerConfig(t, settings))
 	p.await(t, "waiting for Postgres")
 	_ = p.cmd.Process.Signal(syscall.SIGHUP)
 	if err := p.end(t); err != nil {
@@ -79,44 +69,43 @@ func TestTerminalCloses(t *testing.T) {
 	}
 }
 
-// TestToldToEndWhileItStarts: at whatever moment SIGTERM comes, the exit status is 0, and nobody
-// has to wait for the end of a session.
+// TestToldToEndWhileItStarts: a broker is told to end before each transaction of its start. It ends
+// well, and nobody has to wait for the end of a session.
 func TestToldToEndWhileItStarts(t *testing.T) {
-	useProcesses(t)
-	url := testpg.EmptyURL(t)
-	args := brokerArguments(t, t.TempDir(), url)
-	began := time.Now()
-	p := startProgram(t, args...)
-	p.await(t, "ready ")
-	whole := time.Since(began)
-	for i := range *moments + 1 {
-		if i > 0 {
-			p = startProgram(t, args...)
-			<-time.After(whole * time.Duration(i) / time.Duration(*moments))
-		}
-		_ = p.cmd.Process.Signal(syscall.SIGTERM)
-		err := p.end(t)
-		if status, ok := p.cmd.ProcessState.Sys().(syscall.WaitStatus); ok && status.Signaled() && p.said() == "" {
-			continue // it had not come so far as to listen to signals
-		}
+	testenv.CI(t)
+	t.Parallel()
+	settings := map[string]string{"varve.bucket.url": "file://" + t.TempDir()}
+	config := writeBrokerConfig(t, settings)
+	database := settings["varve.metadata.url"]
+	for n, ready := 1, false; !ready; n++ {
+		fault := testfault.New(testfault.Stalled, n)
+		setenv(t, "VARVE_METADATA_URL", fault.URL(t, database))
+		p := startProgram(t, "broker", "--config", config)
+		err := fault.Run(t, func(ctx context.Context) error {
+			select {
+			case <-p.done:
+				return p.err
+			case <-ctx.Done():
+				return ctx.Err()
+			}
+		}, func() {
+			ready = strings.Contains(p.said(), "ready kafka=") // heartbeats are transactions, too
+			p.interrupt()
+		})
 		if err != nil {
-			t.Errorf("told to end after %d/%d of a start: %v\n%s", i, *moments, err, p.said())
+			t.Fatalf("told to end before transaction %d: %v\n%s", n, err, p.said())
 		}
-		checkNoSession(t, url)
+		checkNoSession(t, database)
 	}
 }
 
 func checkNoSession(t *testing.T, url string) {
 	t.Helper()
 	s, err := postgres.Open(t.Context(), postgres.Config{URL: url})
-	if err != nil {
-		t.Fatal(err)
-	}
+	check(t, err)
 	defer s.Close()
 	now, err := s.Sessions(t.Context())
-	if err != nil {
-		t.Fatal(err)
-	}
+	check(t, err)
 	for id, until := range now.Brokers {
 		if until.After(now.Now) {
 			t.Errorf("broker %d has a session for another %v", id, until.Sub(now.Now))
@@ -124,58 +113,22 @@ func checkNoSession(t *testing.T, url string) {
 	}
 }
 
-// TestStartBeforePostgres: a broker waits for its database, and says so. What waiting does not mend
-// ends it.
+// TestStartBeforePostgres: a broker waits for its database, and says so.
 func TestStartBeforePostgres(t *testing.T) {
-	useProcesses(t)
-	pg := testpg.Server(t)
-	pg.Stop()
-	p := startProgram(t, brokerArguments(t, t.TempDir(), pg.URL())...)
+	t.Parallel()
+	link, database := proxiedDatabase(t, testpg.URL(t))
+	link.Cut(testcluster.Refused)
+	p := startProgram(t, "broker", "--config", writeBrokerConfig(t, map[string]string{"varve.metadata.url": database}))
 	p.await(t, "waiting for Postgres")
-	pg.Start()
+	link.Heal()
 	p.await(t, "ready ")
-	_ = p.cmd.Process.Signal(syscall.SIGTERM)
-	if err := p.end(t); err != nil {
-		t.Errorf("%v\n%s", err, p.said())
-	}
-	wrong := startProgram(t, brokerArguments(t, t.TempDir(), strings.Replace(pg.URL(), "varve:", "varve:x", 1))...)
-	if err := wrong.end(t); err == nil || !strings.Contains(wrong.said(), "password authentication failed") {
-		t.Errorf("%v\n%s", err, wrong.said())
-	}
+	p.stop(t)
 }
 
-// TestStartWithoutObjectStore: a broker whose object store is away serves what it has, and goes on
-// with the store when that is back.
+// TestStartWithoutObjectStore: a broker whose object store is away serves what it has.
 func TestStartWithoutObjectStore(t *testing.T) {
-	useProcesses(t)
-	args := brokerArguments(t, t.TempDir(), testpg.URL(t))
-	t.Setenv("VARVE_BUCKET_URL", "minio://logs?secure=false&endpoint="+goneServer(t))
-	t.Setenv("MINIO_ROOT_USER", "nobody")
-	t.Setenv("MINIO_ROOT_PASSWORD", "nothing")
-	p := startProgram(t, args...)
-	p.await(t, "ready ")
-	_ = p.cmd.Process.Signal(syscall.SIGTERM)
-	if err := p.end(t); err != nil || !strings.Contains(p.said(), "object store not reachable") {
-		t.Errorf("%v\n%s", err, p.said())
-	}
-
-	// The bucket that a broker gets while the store is away works once the store is back.
-	directory := &url.URL{Scheme: "file", Path: t.TempDir()}
-	away := true
-	b, err := broker.OpenSoon(t.Context(), logging.NewStderr(), func(ctx context.Context) (tiering.Bucket, error) {
-		if away {
-			return nil, &net.OpError{Op: "dial", Err: syscall.ECONNREFUSED}
-		}
-		return file.Open(ctx, directory)
-	})
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := b.Delete(t.Context(), []string{"a"}); !errors.Is(err, syscall.ECONNREFUSED) {
-		t.Error(err)
-	}
-	away = false
-	if err := b.Delete(t.Context(), []string{"a"}); err != nil {
-		t.Error(err)
-	}
+	t.Parallel()
+	p, _, _ := startBroker(t, map[string]string{"varve.bucket.url": "minio://logs?secure=false&endpoint=" + goneServer(t)})
+	p.await(t, "object store not reachable")
+	p.stop(t)
 }

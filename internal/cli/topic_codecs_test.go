@@ -18,6 +18,7 @@ import (
 // TestEachCodecAndTheCount: produce packs its records as -z says, and consume reads all of them. A
 // terminal is told how many records are read, and how fast.
 func TestEachCodecAndTheCount(t *testing.T) {
+	t.Parallel()
 	c := startCommandLine(t, nil)
 	c.expect(t, "TOPIC   STATUS\npacked  OK\n", "topic", "create", "packed")
 	ctx, cancel := context.WithTimeout(t.Context(), processTime)
@@ -41,13 +42,9 @@ func TestEachCodecAndTheCount(t *testing.T) {
 
 	var terminal strings.Builder
 	printed, err := topic.NewRecordPrinter(io.Discard, "%v")
-	if err != nil {
-		t.Fatal(err)
-	}
+	check(t, err)
 	wanted, err := kafkaops.ParseRange(":end", time.Now())
-	if err != nil {
-		t.Fatal(err)
-	}
+	check(t, err)
 	consumer := topic.ConsumeOptions{Flags: connect.Flags{Brokers: c.addr}, Printed: printed, Counts: &terminal, Wanted: wanted}
 	err = consumer.Run(ctx, []string{"packed"})
 	if err != nil || !regexp.MustCompile(`5/5, \d+ records/`).MatchString(terminal.String()) {

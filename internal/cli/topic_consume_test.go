@@ -18,6 +18,7 @@ import (
 
 // TestRecordsThereAndBack: what produce writes, consume prints, in the range that was asked for.
 func TestRecordsThereAndBack(t *testing.T) {
+	t.Parallel()
 	c := startCommandLine(t, nil)
 	c.expect(t, "TOPIC  STATUS\nlines  OK\n", "topic", "create", "lines", "-p", "2")
 	produce := func(in, want string, args ...string) {
@@ -84,6 +85,7 @@ func TestRecordsThereAndBack(t *testing.T) {
 // TestRangesEndWithoutRecords: a range ends by itself, also if its last offsets have no record that
 // can be printed.
 func TestRangesEndWithoutRecords(t *testing.T) {
+	t.Parallel()
 	c := startCommandLine(t, nil)
 	c.expect(t, "TOPIC  STATUS\npaid   OK\n", "topic", "create", "paid", "-p", "2")
 
@@ -91,14 +93,10 @@ func TestRangesEndWithoutRecords(t *testing.T) {
 	client := newClient(t, c.addr, kgo.TransactionalID("shop"), kgo.DefaultProduceTopic("paid"),
 		kgo.RecordPartitioner(kgo.ManualPartitioner()))
 	for _, end := range []kgo.TransactionEndTry{kgo.TryCommit, kgo.TryAbort} {
-		if err := client.BeginTransaction(); err != nil {
-			t.Fatal(err)
-		}
+		check(t, client.BeginTransaction())
 		err := client.ProduceSync(t.Context(), kgo.StringRecord(map[kgo.TransactionEndTry]string{kgo.TryCommit: "kept;",
 			kgo.TryAbort: "aborted;"}[end])).FirstErr()
-		if err := errors.Join(err, client.EndTransaction(t.Context(), end)); err != nil {
-			t.Fatal(err)
-		}
+		check(t, errors.Join(err, client.EndTransaction(t.Context(), end)))
 	}
 
 	c.expect(t, "kept;aborted;", "topic", "consume", "paid", "-o", ":end", "-f", "%v")
@@ -108,6 +106,7 @@ func TestRangesEndWithoutRecords(t *testing.T) {
 
 // TestWaitingIsSaid: who sees a command wait for new records reads so, once.
 func TestWaitingIsSaid(t *testing.T) {
+	t.Parallel()
 	c := startCommandLine(t, nil)
 	c.expect(t, "TOPIC  STATUS\nquiet  OK\n", "topic", "create", "quiet")
 	ctx, stop := context.WithCancel(t.Context())
@@ -116,9 +115,7 @@ func TestWaitingIsSaid(t *testing.T) {
 	// The line is written when no record has come for a while. Then a record comes.
 	var out bytes.Buffer
 	printed, err := topic.NewRecordPrinter(&out, "%v")
-	if err != nil {
-		t.Fatal(err)
-	}
+	check(t, err)
 	said := writerFunc(func(text []byte) {
 		if string(text) != "waiting for new records, Ctrl-C to stop\n" {
 			t.Errorf("%q", text)

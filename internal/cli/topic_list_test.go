@@ -1,13 +1,11 @@
 package cli
 
 import (
-	"bytes"
 	"context"
+	"maps"
 	"regexp"
 	"strings"
 	"testing"
-
-	"varve/internal/test/testpg"
 )
 
 // A commandLine runs varve against a broker of its own.
@@ -16,11 +14,8 @@ type commandLine struct{ addr string }
 // startCommandLine starts a broker. settings are added to those that it needs.
 func startCommandLine(t *testing.T, settings map[string]string) *commandLine {
 	t.Helper()
-	all := map[string]string{"node.id": "1", "varve.metadata.url": testpg.URL(t), "varve.bucket.url": "file://" +
-		t.TempDir(), "group.initial.rebalance.delay.ms": "0"}
-	for name, value := range settings {
-		all[name] = value
-	}
+	all := map[string]string{"varve.bucket.url": "file://" + t.TempDir()}
+	maps.Copy(all, settings)
 	_, addr, _ := startBroker(t, all)
 	return &commandLine{addr}
 }
@@ -30,14 +25,9 @@ func (c *commandLine) run(t *testing.T, in string, args ...string) (string, erro
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), processTime)
 	defer cancel()
-	var out bytes.Buffer
-	cmd := root()
-	cmd.SetArgs(append(args, "--brokers", c.addr))
-	cmd.SetIn(strings.NewReader(in))
-	cmd.SetOut(&out)
-	cmd.SetErr(&out)
-	err := cmd.ExecuteContext(ctx)
-	return out.String(), err
+	var out transcript
+	err := execute(ctx, t, strings.NewReader(in), &out, &out, append(args, "--brokers", c.addr)...)
+	return out.said(), err
 }
 
 // expect runs varve, and wants it to print exactly something. anID in want stands for any id of a
@@ -58,6 +48,7 @@ var topicIDPattern = regexp.MustCompile(`[\w-]{22}`)
 // TestTopics: topics are made, shown, changed and deleted. The fields of JSON and YAML are those of
 // docs/cli.md, and do not change.
 func TestTopics(t *testing.T) {
+	t.Parallel()
 	c := startCommandLine(t, nil)
 	c.expect(t, "TOPIC   STATUS\norders  OK\nclicks  OK\n", "topic", "create", "orders", "clicks", "-p", "2", "-c",
 		"retention.ms=-1")

@@ -6,11 +6,13 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+	"time"
 )
 
 // TestProduceShowsItsProgress: a terminal shows the count and the rate while no results run over
 // it, and the line is empty at the end.
 func TestProduceShowsItsProgress(t *testing.T) {
+	t.Parallel()
 	c := startCommandLine(t, nil)
 	c.expect(t, "TOPIC  STATUS\nlines  OK\n", "topic", "create", "lines", "-p", "1")
 	progress := regexp.MustCompile(`\([1-9]\d*(/-)?, \d+ records/`)
@@ -23,14 +25,14 @@ func TestProduceShowsItsProgress(t *testing.T) {
 		in, lines := io.Pipe()
 		defer in.Close()
 		go func() {
-			for err := error(nil); err == nil; {
+			for err := error(nil); err == nil; time.Sleep(5 * time.Millisecond) { // a flood would keep a core busy
 				_, err = io.WriteString(lines, "line\n")
 			}
 		}()
 
 		ended := make(chan error, 1)
 		go func() {
-			ended <- c.execute(ctx, in, terminal, append([]string{"topic", "produce", "lines"}, args...)...)
+			ended <- execute(ctx, t, in, terminal, terminal, words("topic produce lines --brokers "+c.addr, args...)...)
 			_ = terminal.Close() // this ends the reading of the screen
 		}()
 		var shown []byte

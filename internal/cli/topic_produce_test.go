@@ -5,30 +5,20 @@ import (
 	"errors"
 	"io"
 	"strings"
-	"syscall"
 	"testing"
 
 	"varve/internal/cli/topic"
-	"varve/internal/test/testpg"
+	"varve/internal/test/testcluster"
 )
-
-// execute runs varve until it ends or ctx does.
-func (c *commandLine) execute(ctx context.Context, in io.Reader, out io.Writer, args ...string) error {
-	cmd := root()
-	cmd.SetArgs(append(args, "--brokers", c.addr))
-	cmd.SetIn(in)
-	cmd.SetOut(out)
-	cmd.SetErr(out)
-	return cmd.ExecuteContext(ctx)
-}
 
 // TestProduceEndsEarly: who presses Ctrl-C, or has no broker any more, learns that records are
 // missing, and what else went wrong. Old timestamps and large records are no failures.
 func TestProduceEndsEarly(t *testing.T) {
-	useProcesses(t)
-	broker, addr, _ := startBroker(t, map[string]string{"node.id": "1", "varve.metadata.url": testpg.URL(t),
-		"varve.bucket.url": "file://" + t.TempDir()})
-	c := &commandLine{addr}
+	t.Parallel()
+	link := testcluster.StartProxy(t, "")
+	_, addr, _ := startBroker(t, map[string]string{"advertised.listeners": "PLAINTEXT://" + link.Addr()})
+	link.Forward(addr)
+	c := &commandLine{link.Addr()}
 	c.expect(t, "TOPIC  STATUS\nlines  OK\n", "topic", "create", "lines", "-p", "1", "-c", "max.message.bytes=3000000")
 
 	out, err := c.run(t, "1700000000000 "+strings.Repeat("x", 2_000_000), "topic", "produce", "lines", "-f", `%d %v\n`,
@@ -38,7 +28,7 @@ func TestProduceEndsEarly(t *testing.T) {
 	}
 
 	// In each case, the input goes on after what is typed.
-	freeze := func() { _ = broker.cmd.Process.Signal(syscall.SIGSTOP) } // it keeps its port, and answers nobody
+	freeze := func() { link.Cut(testcluster.Silent) }
 	failsToPrint := errors.New("the disk is full")
 	for _, how := range []struct {
 		name    string
@@ -64,15 +54,13 @@ func TestProduceEndsEarly(t *testing.T) {
 				}
 			}
 		}()
-		err := c.execute(ctx, in, printed, append([]string{"topic", "produce", "lines"}, how.args...)...)
+		err := execute(ctx, t, in, printed, nil, words("topic produce lines --brokers "+c.addr, how.args...)...)
 		if err == nil || err.Error() != how.want {
 			t.Errorf("%s: %v, want %s", how.name, err, how.want)
 		}
 		interrupt()
 		in.Close()
-		if err := broker.cmd.Process.Signal(syscall.SIGCONT); err != nil {
-			t.Fatal(err)
-		}
+		link.Heal()
 	}
 }
 

@@ -24,6 +24,7 @@ func recordsAsText(records []*kgo.Record) (lines []string) {
 // TestExportAndImport: what consume prints, produce writes again byte for byte. Input that is no
 // such record ends the command, after the records before it.
 func TestExportAndImport(t *testing.T) {
+	t.Parallel()
 	c := startCommandLine(t, map[string]string{"log.retention.hours": "-1"})
 	if out, err := c.run(t, "", "topic", "create", "orders", "piped", "lines", "strict", "-p", "2"); err != nil {
 		t.Fatal(err, out)
@@ -40,9 +41,7 @@ func TestExportAndImport(t *testing.T) {
 		{Timestamp: at(1700000000000), Partition: 1},
 	}
 	client := newClient(t, c.addr, kgo.DefaultProduceTopic("orders"), kgo.RecordPartitioner(kgo.ManualPartitioner()))
-	if err := client.ProduceSync(t.Context(), records...).FirstErr(); err != nil {
-		t.Fatal(err)
-	}
+	check(t, client.ProduceSync(t.Context(), records...).FirstErr())
 	wantCopy := func(topic string) {
 		t.Helper()
 		reader := newClient(t, c.addr, kgo.ConsumeTopics(topic))
@@ -51,9 +50,7 @@ func TestExportAndImport(t *testing.T) {
 		var got []*kgo.Record
 		for len(got) < len(records) {
 			fetches := reader.PollFetches(ctx)
-			if err := fetches.Err(); err != nil {
-				t.Fatal(err)
-			}
+			check(t, fetches.Err())
 			got = append(got, fetches.Records()...)
 		}
 		if got, want := recordsAsText(got), recordsAsText(records); !slices.Equal(got, want) {
@@ -61,15 +58,16 @@ func TestExportAndImport(t *testing.T) {
 		}
 	}
 
-	out, stderr, err := inShell(t, "varve topic consume orders -n 5 --format json | "+
-		"varve topic produce piped --format json --keep-partitions -o .", "VARVE_BROKERS="+c.addr)
+	export, err := runVarve(t, words("topic consume orders -n 5 --format json --brokers", c.addr)...)
+	check(t, err)
+	out, err := c.run(t, export, words("topic produce piped --format json --keep-partitions -o .")...)
 	if err != nil || out != "....." {
-		t.Fatal(err, out, stderr)
+		t.Fatal(err, out)
 	}
 	wantCopy("piped")
 
 	// Without a name, each record goes to the topic that it names.
-	export, err := c.run(t, "", "topic", "consume", "orders", "-n", "5", "--pretty-print=false")
+	export, err = c.run(t, "", "topic", "consume", "orders", "-n", "5", "--pretty-print=false")
 	if err != nil {
 		t.Fatal(err, export)
 	}

@@ -9,6 +9,7 @@ import (
 
 // Without user namespaces, root gives the directory to the user nobody, if that user can enter it.
 func TestGiveTo(t *testing.T) {
+	t.Parallel()
 	if os.Geteuid() != 0 {
 		t.Skip("only root gives files away")
 	}
@@ -35,6 +36,7 @@ func TestGiveTo(t *testing.T) {
 
 // In the namespace we are somebody else, and the files we make are still our own outside.
 func TestUserNamespace(t *testing.T) {
+	t.Parallel()
 	if os.Geteuid() != 0 || !namespacesWork() {
 		t.Skip("needs root and user namespaces")
 	}

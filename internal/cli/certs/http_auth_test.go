@@ -12,6 +12,7 @@ import (
 // TestHTTPFollowsTheListener: when kafka-configs names another certificate for the listener of
 // brokers, the HTTP port has that as well. Otherwise it would go on with one that expires.
 func TestHTTPFollowsTheListener(t *testing.T) {
+	t.Parallel()
 	dir := t.TempDir()
 	file := func(name string, life time.Duration) string {
 		path, err := MakeCertificate(dir, name, []string{"127.0.0.1"}, life)

@@ -34,6 +34,7 @@ func state(change func(s *health.State, p *metadata.Partition)) health.State {
 // TestPrintReport shows what people read, and that only the first partitions are explained unless
 // all are asked for.
 func TestPrintReport(t *testing.T) {
+	t.Parallel()
 	// One broker of three is fenced, and 30 partitions lack it.
 	r := health.Evaluate(state(func(s *health.State, p *metadata.Partition) {
 		s.Image.Brokers[2].Fenced = true

@@ -12,6 +12,7 @@ import (
 
 // TestHealthNamesWhatIsDown: brokers do not tell of one that is down, but the replicas do.
 func TestHealthNamesWhatIsDown(t *testing.T) {
+	t.Parallel()
 	told := kadm.Metadata{Controller: 1, Brokers: kadm.BrokerDetails{{NodeID: 1}}, Topics: kadm.TopicDetails{"orders": {
 		Topic: "orders", Partitions: kadm.PartitionDetails{0: {Leader: 1, Replicas: []int32{1, 2}, ISR: []int32{1}}}}}}
 	r := summarizeHealth(health.State{Image: health.ImageFromMetadata(told), ControllerLive: true,

@@ -12,6 +12,7 @@ import (
 // TestDynamicSettingsInForce: what kafka-configs has set goes before the file, unless a broker
 // would ignore it.
 func TestDynamicSettingsInForce(t *testing.T) {
+	t.Parallel()
 	set := map[string]string{"node.id": "3", "num.partitions": "2", "varve.undelete.ms": "5"}
 	cfg, err := config.NewBroker(set)
 	if err != nil {

@@ -10,6 +10,7 @@ import (
 // TestClientSettings: what is wrong with the settings of a client is said by the name of the
 // setting, and without the password.
 func TestClientSettings(t *testing.T) {
+	t.Parallel()
 	const module = `sasl.jaas.config=org.apache.kafka.common.security.scram.ScramLoginModule required `
 	for text, wrong := range map[string]string{
 		"":                              "",

@@ -9,6 +9,7 @@ import (
 
 // TestEachNameHasItsTime: a slow answer for one name takes no time from the others.
 func TestEachNameHasItsTime(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		outcomes := TryEach(t.Context(), []string{"a", "b", "c"}, func(ctx context.Context, name string) error {
 			select {

@@ -10,6 +10,7 @@ import (
 
 // TestLoopbackAloneOpensNoConsole: a proxy that adds no header may be in front of a loopback port.
 func TestLoopbackAloneOpensNoConsole(t *testing.T) {
+	t.Parallel()
 	socket, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)

@@ -9,11 +9,13 @@ import (
 	"github.com/spf13/cobra"
 
 	"varve/internal/pgserver"
+	"varve/internal/test/testenv"
 )
 
 // A lone broker rebuilds a lost disk as an unclean leader. Where there were several, it does not:
 // the others may have acknowledged records since it stopped.
 func TestOnlyABrokerThatWasAlwaysAloneLeadsUncleanly(t *testing.T) {
+	t.Parallel()
 	o := devOptions{data: t.TempDir(), listen: "127.0.0.1:0", http: "127.0.0.1:0"}
 	unclean := func() string {
 		return o.loneSettings("postgres://", slog.New(slog.DiscardHandler))["unclean.leader.election.enable"]
@@ -31,6 +33,8 @@ func TestOnlyABrokerThatWasAlwaysAloneLeadsUncleanly(t *testing.T) {
 
 // Nobody starts the Postgres of varve dev again, so the brokers do not wait for it.
 func TestDevEndsWithItsPostgres(t *testing.T) {
+	testenv.CI(t)
+	t.Parallel()
 	pg, err := pgserver.Start(t.Context(), pgserver.Options{Dir: t.TempDir(), NoSync: true})
 	if err != nil {
 		t.Fatal(err)
@@ -57,6 +61,8 @@ func TestDevEndsWithItsPostgres(t *testing.T) {
 // The first broker of several is the one that varve dev goes on with when it is alone. So it has to
 // be the last one to end: it is in sync then, and leads.
 func TestTheFirstBrokerEndsLast(t *testing.T) {
+	testenv.CI(t)
+	t.Parallel()
 	ends := make(chan int, 3)
 	begin := func(id int, script string) *child {
 		cmd := exec.Command("sh", "-c", script)

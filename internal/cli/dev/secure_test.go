@@ -11,6 +11,7 @@ import (
 
 // TestDevCertificate: a start keeps the certificate of the last one, unless it is about to expire.
 func TestDevCertificate(t *testing.T) {
+	t.Parallel()
 	dir := filepath.Join(t.TempDir(), "secure")
 	start := func() string {
 		t.Helper()

@@ -7,6 +7,7 @@ import (
 
 // TestTheCheckFindsTheFileOfAContainersBroker: the file may name another port than the default.
 func TestTheCheckFindsTheFileOfAContainersBroker(t *testing.T) {
+	t.Parallel()
 	for line, want := range map[string]string{
 		"varve broker --config /a.yaml":                             "/a.yaml",
 		"/sbin/docker-init -- /usr/bin/varve broker --config=b.yml": "b.yml",

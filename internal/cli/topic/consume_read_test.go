@@ -9,6 +9,7 @@ import (
 
 // TestReadingEndsEarly: Ctrl-C is an error to a command that would have ended by itself.
 func TestReadingEndsEarly(t *testing.T) {
+	t.Parallel()
 	ended, end := context.WithCancel(t.Context())
 	end()
 	parts := map[kafkaops.PartitionName]*kafkaops.PartitionRange{{Topic: "orders"}: {}}

@@ -12,6 +12,7 @@ import (
 // TestGroupsGoOn: a reader in a group outlives a broker that goes and comes back, and stops when it
 // may not read.
 func TestGroupsGoOn(t *testing.T) {
+	t.Parallel()
 	for err, want := range map[error]bool{
 		context.DeadlineExceeded:                                 true,
 		&kgo.ErrGroupSession{Err: io.EOF}:                        true,

@@ -9,6 +9,7 @@ import (
 
 // TestDescribedFields: the fields of a description are those of docs/cli.md, and do not change.
 func TestDescribedFields(t *testing.T) {
+	t.Parallel()
 	start := int64(3)
 	end := int64(5)
 	value := "a\x1b[2J\u009b"

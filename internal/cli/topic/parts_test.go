@@ -9,6 +9,7 @@ import (
 
 // TestTrimQuestion: who is asked reads the time that was understood.
 func TestTrimQuestion(t *testing.T) {
+	t.Parallel()
 	for text, want := range map[string]string{
 		"@2026-12-01":                "2026-12-01 00:00:00 UTC",
 		"@2026-12-01T01:00:00+02:00": "2026-11-30 23:00:00 UTC",

@@ -9,6 +9,7 @@ import (
 // TestWaitingBehindOthersIsNotLate: the time limit of a record begins when those before it have
 // their answers.
 func TestWaitingBehindOthersIsNotLate(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		unanswered := make(chan chan struct{}, 4)
 		for i := range 4 {

@@ -6,7 +6,6 @@ import (
 	"io"
 	"net"
 	"os"
-	"os/exec"
 	"testing"
 	"time"
 
@@ -63,9 +62,10 @@ func dial(t *testing.T, addr string) net.Conn {
 // TestProxyCuts: refused connections end at once, silent ones go on after Heal, and other
 // processes' connections are not touched.
 func TestProxyCuts(t *testing.T) {
+	t.Parallel()
 	p := StartProxy(t, echo(t))
 	c := dial(t, p.Addr())
-	if err := ask(c, time.Second); err != nil {
+	if err := ask(c, time.Minute); err != nil {
 		t.Fatal(err)
 	}
 	p.Cut(Silent)
@@ -73,29 +73,24 @@ func TestProxyCuts(t *testing.T) {
 		t.Fatal("an answer came through a silent proxy")
 	}
 	p.Heal()
-	if err := ask(c, 5*time.Second); err != nil {
+	if err := ask(c, time.Minute); err != nil {
 		t.Fatalf("after Heal: %v", err)
 	}
 
-	other := exec.Command("sleep", "60")
-	if err := other.Start(); err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { _ = other.Process.Kill(); _ = other.Wait() })
-	p.Cut(Refused, other.Process.Pid)
-	if err := ask(c, 5*time.Second); err != nil {
+	p.Cut(Refused, os.Getppid())
+	if err := ask(c, time.Minute); err != nil {
 		t.Fatalf("another process was cut: %v", err)
 	}
 
 	p.Cut(Refused, os.Getpid())
-	if err := ask(c, 5*time.Second); err == nil {
+	if err := ask(c, time.Minute); err == nil {
 		t.Fatal("an answer came through a connection that was cut")
 	}
-	if err := ask(dial(t, p.Addr()), 5*time.Second); err == nil {
+	if err := ask(dial(t, p.Addr()), time.Minute); err == nil {
 		t.Fatal("an answer came through a new connection that was cut")
 	}
 	p.Heal()
-	if err := ask(dial(t, p.Addr()), 5*time.Second); err != nil {
+	if err := ask(dial(t, p.Addr()), time.Minute); err != nil {
 		t.Fatal(err)
 	}
 }

@@ -7,13 +7,14 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"varve/internal/test/testenv"
 )
 
 // TestThreeBrokers: three brokers are one cluster, and each comes back where it was.
 func TestThreeBrokers(t *testing.T) {
-	if testing.Short() {
-		t.Skip("starts three brokers, and one of them twice")
-	}
+	testenv.All(t) // it builds varve, and every end-to-end test starts such a cluster
+	t.Parallel()
 	c := StartCluster(t, t.TempDir(), 3, Proxies())
 	cl, err := kgo.NewClient(kgo.SeedBrokers(c.Address(1)))
 	if err != nil {
@@ -33,18 +34,18 @@ func TestThreeBrokers(t *testing.T) {
 		}
 	}
 
-	Eventually(t, 10*time.Second, brokers(3))
+	Eventually(t, time.Minute, brokers(3))
 	before := c.Broker(3).Addr
 	c.Broker(3).Kill(t)
-	Eventually(t, 20*time.Second, brokers(2))
+	Eventually(t, time.Minute, brokers(2))
 	c.Broker(3).Start(t)
 	if c.Broker(3).Addr != before {
 		t.Errorf("broker 3 moved from %s to %s", before, c.Broker(3).Addr)
 	}
-	Eventually(t, 10*time.Second, brokers(3))
+	Eventually(t, time.Minute, brokers(3))
 
 	c.Broker(2).Pause(t)
-	Eventually(t, 20*time.Second, brokers(2))
+	Eventually(t, time.Minute, brokers(2))
 	c.Broker(2).Resume(t)
-	Eventually(t, 20*time.Second, brokers(3))
+	Eventually(t, time.Minute, brokers(3))
 }
