@@ -1,7 +1,6 @@
 package cli
 
 import (
-	"context"
 	"encoding/json"
 	"errors"
 	"reflect"
@@ -20,15 +19,11 @@ func drillOutput(t *testing.T, c *testfault.Cluster, format string) string {
 
 	// Nobody listens for the broker of c, so the drill must not ask it where its logs end.
 	c.SQL.Exec(t, `DELETE FROM broker`)
-	var out strings.Builder
-	cmd := root()
-	cmd.SetArgs([]string{"restore", "--drill", "--url", c.URL, "--format", format})
-	cmd.SetOut(&out)
-	cmd.SetErr(new(strings.Builder))
-	if err := cmd.ExecuteContext(context.WithValue(t.Context(), bucketKey{}, c.Bucket)); err != nil {
-		t.Fatalf("%v\n%s", err, out.String())
+	out, err := typedCommand("restore --drill --format "+format).output(t, c)
+	if err != nil {
+		t.Fatalf("%v\n%s", err, out)
 	}
-	return out.String()
+	return out
 }
 
 // changeSettings gives a topic, the brokers, a group, a user and a quota the values of a number,
@@ -51,9 +46,7 @@ func changeSettings(t *testing.T, c *testfault.Cluster, number string) {
 		c.Store.CreateACLs(t.Context(), []metadata.ACL{readingACL("User:bob" + number)}),
 		c.Store.AlterQuotas(t.Context(), []metadata.QuotaChange{{Key: "producer_byte_rate",
 			Entity: metadata.QuotaEntity{User: metadata.QuotaPart{Name: "alice"}}, Value: new(float64(number[0]))}}))
-	if err != nil {
-		t.Fatal(err)
-	}
+	check(t, err)
 }
 
 func readingACL(principal string) metadata.ACL {
@@ -65,6 +58,7 @@ func readingACL(principal string) metadata.ACL {
 // The drill names these and no others, shows no value, and succeeds. After the next backup it finds
 // no difference.
 func TestADrillNamesWhatDiffers(t *testing.T) {
+	t.Parallel()
 	c := newFaultCluster(t)
 	for _, name := range []string{"payments", "same", "again", "gone"} {
 		c.Create(t, name, 1)
@@ -77,9 +71,7 @@ func TestADrillNamesWhatDiffers(t *testing.T) {
 	c.Delete(t, "again")
 	c.Create(t, "again", 2)
 	c.Create(t, "late", 1)
-	if err := c.Store.DeleteACLs(t.Context(), []metadata.ACL{readingACL("User:bob1")}); err != nil {
-		t.Fatal(err)
-	}
+	check(t, c.Store.DeleteACLs(t.Context(), []metadata.ACL{readingACL("User:bob1")}))
 
 	const want = `
 KIND             NAME                                     AFTER A RESTORE  SETTINGS

@@ -2,17 +2,19 @@ package cli
 
 import (
 	"context"
+	"io"
+	"os"
 	"strings"
 	"testing"
 
+	"varve/internal/environ"
 	"varve/internal/test/testfault"
 	"varve/tiering"
 )
 
-// newFaultCluster returns a cluster for commands that run in this process, until the test ends.
+// newFaultCluster returns a cluster without brokers, for typed commands.
 func newFaultCluster(t *testing.T) *testfault.Cluster {
 	t.Helper()
-	t.Setenv("VARVE_BUCKET_URL", "file:///in-memory")
 	return testfault.NewCluster(t)
 }
 
@@ -21,10 +23,20 @@ type typedCommand string
 
 // run runs the command.
 func (l typedCommand) run(ctx context.Context, database string, bucket tiering.Bucket) error {
-	cmd := root()
-	cmd.SetArgs(append(strings.Fields(string(l)), "--url", database))
-	cmd.SetOut(new(strings.Builder))
-	return cmd.ExecuteContext(context.WithValue(ctx, bucketKey{}, bucket))
+	return l.print(ctx, database, bucket, nil, nil)
+}
+
+// print runs the command with these outputs, of which nil ones discard.
+func (l typedCommand) print(ctx context.Context, database string, bucket tiering.Bucket, stdout, stderr io.Writer) error {
+	ctx = environ.With(ctx, append(os.Environ(), "VARVE_BUCKET_URL=file:///in-memory"))
+	return executeIn(context.WithValue(ctx, bucketKey{}, bucket), nil, stdout, stderr, words(string(l), "--url", database))
+}
+
+// output runs the command on c, and returns its standard output.
+func (l typedCommand) output(t *testing.T, c *testfault.Cluster) (string, error) {
+	var out transcript
+	err := l.print(t.Context(), c.URL, c.Bucket, &out, nil)
+	return out.said(), err
 }
 
 // runAs runs the command as process p.

@@ -3,80 +3,71 @@ package cli
 import (
 	"context"
 	"fmt"
-	"maps"
 	"os"
-	"path/filepath"
 	"slices"
 	"strings"
-	"sync"
 	"testing"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
-
-	"varve/internal/cli/dev"
-	"varve/internal/test/testcluster"
-	"varve/internal/test/testpg"
 )
 
 // A removalVan moves topics from one Varve, which stands in for Kafka, to another.
 type removalVan struct {
-	t        *testing.T
-	ctx      context.Context
-	from, to string // addresses
-	old, new *kadm.Client
-	url      string // of the new cluster's Postgres
-	bucket   string
-	args     []string
-
-	oldBroker         *program
-	oldConfig, oldLog string
+	t              *testing.T
+	ctx            context.Context
+	from, to       string // addresses
+	old, new       *kadm.Client
+	source, target *tieredCluster
+	args           []string
 }
 
 func startRemovalVan(t *testing.T) *removalVan {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
 	t.Cleanup(cancel)
-	v := &removalVan{t: t, ctx: ctx, from: testcluster.FreeAddress(t), url: testpg.URL(t), bucket: t.TempDir()}
+	source := startTiered(t, "varve.bucket.url=", keepRecords, fastCleaner, "unclean.leader.election.enable=true")
+	target := startTiered(t, noUndelete, fastRetention, "varve.tier.compacted=true")
+	return &removalVan{t: t, ctx: ctx, from: source.addr, to: target.addr, old: source.admin, new: target.admin,
+		source: source, target: target, args: words("migrate from-kafka --quiet-for 0s", "--from", source.addr,
+			"--scratch", t.TempDir(), "--config", target.config)}
+}
 
-	dir := t.TempDir()
-	v.oldConfig = filepath.Join(dir, "varve.properties")
-	v.oldLog = filepath.Join(dir, "log")
-	if err := dev.WriteProperties(v.oldConfig, map[string]string{"node.id": "1", "varve.metadata.url": testpg.URL(t),
-		"listeners": "PLAINTEXT://" + v.from, "varve.http.listen": "127.0.0.1:0", "log.dirs": v.oldLog,
-		"log.retention.hours": "-1", "log.cleaner.backoff.ms": "50", "unclean.leader.election.enable": "true",
-		"group.initial.rebalance.delay.ms": "0"}); err != nil {
-		t.Fatal(err)
+// afterPlan is the output of a run. It holds the run up for do, when that has shown its plan.
+type afterPlan struct {
+	transcript
+	do func()
+}
+
+func (w *afterPlan) Write(b []byte) (int, error) {
+	n, err := w.transcript.Write(b)
+	if do := w.do; do != nil && strings.Contains(w.said(), "OFFSETS TO COPY") {
+		w.do = nil
+		do()
 	}
-	v.oldBroker, _ = startConfigured(t, v.oldConfig)
+	return n, err
+}
 
-	_, to, logDir := startBroker(t, map[string]string{"node.id": "1", "varve.metadata.url": v.url,
-		"varve.bucket.url": "file://" + v.bucket, "varve.undelete.ms": "0", "varve.tier.compacted": "true",
-		"remote.log.manager.task.interval.ms": "100", "log.retention.check.interval.ms": "100"})
-	v.to = to
-	v.old = kadm.NewClient(newClient(t, v.from, kgo.MetadataMinAge(50*time.Millisecond)))
-	v.new = kadm.NewClient(newClient(t, to, kgo.MetadataMinAge(50*time.Millisecond)))
-	v.args = []string{"migrate", "from-kafka", "--from", v.from, "--scratch", t.TempDir(), "--quiet-for", "0s",
-		"--config", filepath.Join(filepath.Dir(logDir), "varve.properties")}
-	return v
+// refusesAfter wants a run to fail with want, because of what happens behind its plan.
+func (v *removalVan) refusesAfter(happens func(), want string, args ...string) {
+	v.t.Helper()
+	wantError(v.t, execute(v.ctx, v.t, nil, &afterPlan{do: happens}, nil, slices.Concat(v.args, args)...), want)
 }
 
 // says runs the command, which has to succeed, or to fail, and to say want.
 func (v *removalVan) says(succeeds bool, want string, args ...string) {
 	v.t.Helper()
-	p := startProgram(v.t, slices.Concat(v.args, args)...)
-	if err := p.end(v.t); (err == nil) != succeeds || !strings.Contains(p.said(), want) {
-		v.t.Fatalf("%q: %v, want %q in\n%s", args, err, want, p.said())
+	said, err := allOutput(v.t, slices.Concat(v.args, args)...)
+	if (err == nil) != succeeds || !strings.Contains(said, want) {
+		v.t.Fatalf("%q: %v, want %q in\n%s", args, err, want, said)
 	}
 }
 
 func (v *removalVan) must(_ any, err error) {
 	v.t.Helper()
-	if err != nil {
-		v.t.Fatal(err)
-	}
+	check(v.t, err)
 }
 
 // create makes a topic in the old cluster. settings are names and values in turn.
@@ -91,8 +82,7 @@ func (v *removalVan) create(topic string, partitions int32, settings ...string) 
 
 // producer returns a client that writes to partition 0.
 func (v *removalVan) producer(addr string, options ...kgo.Opt) *kgo.Client {
-	return newClient(v.t, addr, append(options, kgo.RecordPartitioner(kgo.ManualPartitioner()),
-		kgo.MetadataMinAge(50*time.Millisecond))...)
+	return v.source.newClient(append(options, kgo.SeedBrokers(addr), kgo.RecordPartitioner(kgo.ManualPartitioner()))...)
 }
 
 // write writes one record for each value, which is also its key.
@@ -149,19 +139,18 @@ func (v *removalVan) hasMoved(topic string, want ...string) {
 // restartOld ends the old cluster's broker, and starts it again: with its log, or without.
 func (v *removalVan) restartOld(losesLog bool) {
 	v.t.Helper()
-	v.must(nil, v.oldBroker.cmd.Process.Signal(os.Interrupt))
-	v.must(nil, v.oldBroker.end(v.t))
+	v.source.lose()
 	if losesLog {
-		v.must(nil, os.RemoveAll(v.oldLog))
+		v.must(nil, os.RemoveAll(v.source.logDirs[0]))
 	}
-	v.oldBroker, _ = startConfigured(v.t, v.oldConfig)
+	v.source.start(0)
 }
 
 // TestMoveInWhileKafkaIsInUse: a pass ends where two transactions are open. Nobody sees the copy,
 // and the sweeper leaves it alone. The topic is made only when Kafka stands still. Then its group
 // and a transactional producer go on.
 func TestMoveInWhileKafkaIsInUse(t *testing.T) {
-	useProcesses(t)
+	t.Parallel()
 	v := startRemovalVan(t)
 	v.create("flights", 2, "max.message.bytes", "2000000")
 	v.restartOld(false) // so that the records have a later leader epoch than a new topic
@@ -172,7 +161,7 @@ func TestMoveInWhileKafkaIsInUse(t *testing.T) {
 	v.trim("flights", 1, 1)
 
 	aborts := v.producer(v.from, kgo.TransactionalID("aborts"))
-	commits := v.producer(v.from, kgo.TransactionalID("commits"), kgo.TransactionTimeout(10*time.Minute))
+	commits := v.producer(v.from, kgo.TransactionalID("commits"))
 	v.must(nil, aborts.BeginTransaction())
 	v.write(aborts, "flights", "aborted")
 	v.must(nil, commits.BeginTransaction())
@@ -181,7 +170,7 @@ func TestMoveInWhileKafkaIsInUse(t *testing.T) {
 	v.awaitStable("flights", 3)
 
 	v.says(true, "nothing was changed", "--dry-run")
-	if n := countLogs(t, v.bucket); n != 0 {
+	if n := len(v.target.objects(".log")); n != 0 {
 		t.Fatalf("a dry run has uploaded %d segments", n)
 	}
 	v.says(true, "the copy is 2 offsets behind")
@@ -193,12 +182,7 @@ func TestMoveInWhileKafkaIsInUse(t *testing.T) {
 	v.must(nil, commits.EndTransaction(v.ctx, kgo.TryCommit))
 	v.awaitStable("flights", 6)
 
-	late := startProgram(t, slices.Concat(v.args, []string{"--finish", "--quiet-for", "1h"})...)
-	late.await(t, "OFFSETS TO COPY")
-	v.write(plain, "flights", "late")
-	if err := late.end(t); err == nil || !strings.Contains(late.said(), "stop the producers") {
-		t.Fatalf("finished beside a producer: %v\n%s", err, late.said())
-	}
+	v.refusesAfter(func() { v.write(plain, "flights", "late") }, "stop the producers", "--finish", "--quiet-for", "1h")
 
 	member := newClient(t, v.from, kgo.ConsumerGroup("billing"), kgo.ConsumeTopics("flights"), kgo.DisableAutoCommit())
 	first := member.PollRecords(v.ctx, 1).Records()[0]
@@ -229,13 +213,13 @@ func (v *removalVan) sweep(left int) {
 	v.t.Helper()
 
 	// An upload that was given up tells that the sweeper has come by.
-	testpg.Exec(v.t, v.url, `UPDATE history SET settled_at = '-infinity'; INSERT INTO remote_segment
+	v.target.sql.Exec(v.t, `UPDATE history SET settled_at = '-infinity'; INSERT INTO remote_segment
 		(segment_id, topic_id, partition, base_offset, end_offset, leader_epoch, state, uploader)
 		VALUES (gen_random_uuid(), gen_random_uuid(), 0, 0, 1, 0, 0, -1)`)
 	eventually(v.t, func() error {
-		ageSegments(v.t, v.url, "1 day", `changed_at > now() - interval '1 day'`)
-		rows := testpg.Count(v.t, v.url, `SELECT count(*) FROM remote_segment WHERE state <> 3`)
-		if n := countLogs(v.t, v.bucket); n != left || rows != left {
+		v.target.ageSegments("1 day", "true")
+		rows := v.target.count(`SELECT count(*) FROM remote_segment WHERE state <> 3`)
+		if n := len(v.target.objects(".log")); n != left || rows != left {
 			return fmt.Errorf("%d segments are in the bucket, and %d in the manifest; want %d", n, rows, left)
 		}
 		return nil
@@ -257,15 +241,7 @@ func (v *removalVan) goesOn(first *kgo.Record) {
 		t.Errorf("the group has %+v: %v", o, err)
 	}
 
-	described, err := v.new.DescribeTopicConfigs(v.ctx, "flights")
-	v.must(nil, err)
-	settings := map[string]string{"retention.ms": "-1", "max.message.bytes": "2000000"}
-	for _, c := range described[0].Configs {
-		maps.DeleteFunc(settings, func(name, value string) bool { return c.Key == name && c.MaybeValue() == value })
-	}
-	if len(settings) > 0 {
-		t.Errorf("the topic lacks %v", settings)
-	}
+	v.target.wantSettings("flights", "retention.ms=-1", "max.message.bytes=2000000")
 
 	// The partition has forgotten Kafka's producers, whose ids a new one might get.
 	if known, err := v.new.DescribeProducers(v.ctx, kadm.TopicsSet{"flights": {0: {}}}); err != nil ||
@@ -294,7 +270,7 @@ func (v *removalVan) goesOn(first *kgo.Record) {
 // retention overtakes a copy, and its cleaner removes a tombstone that was never copied. In the end
 // Varve has what Kafka has.
 func TestKafkaChangesBetweenPasses(t *testing.T) {
-	useProcesses(t)
+	t.Parallel()
 	v := startRemovalVan(t)
 	v.create("truncated", 1)
 	v.write(v.producer(v.from), "truncated", "lost", "lost, too")
@@ -327,7 +303,7 @@ func TestKafkaChangesBetweenPasses(t *testing.T) {
 	// Tombstones stay for a day from now on, and the last pass was two days ago.
 	day := []kadm.AlterConfig{{Name: "delete.retention.ms", Value: new("86400000")}}
 	v.must(v.old.AlterTopicConfigs(v.ctx, day, "compacted"))
-	testpg.Exec(t, v.url, `UPDATE kept_topic SET deleted_at = deleted_at - interval '2 days'`)
+	v.target.sql.Exec(t, `UPDATE kept_topic SET deleted_at = deleted_at - interval '2 days'`)
 	v.says(true, "Kafka may have removed tombstones", "compacted")
 	v.says(true, "Kafka has removed the offsets below 2", "--finish")
 
@@ -341,15 +317,15 @@ func TestKafkaChangesBetweenPasses(t *testing.T) {
 // TestMovesThatAreRefusedOrGivenUp: no topic of Varve is overwritten, and none is made of a copy
 // with a hole. A copy that is discarded leaves the bucket.
 func TestMovesThatAreRefusedOrGivenUp(t *testing.T) {
-	useProcesses(t)
+	t.Parallel()
 	v := startRemovalVan(t)
 	v.create("flights", 1)
 	v.create("taken", 1)
 	v.must(v.new.CreateTopic(v.ctx, 1, 1, nil, "taken"))
 
 	// This login is Varve's. The old cluster takes none, and would refuse a client that sends it.
-	t.Setenv("VARVE_USER", "alice")
-	t.Setenv("VARVE_PASS", "wonderland")
+	setenv(t, "VARVE_USER", "alice")
+	setenv(t, "VARVE_PASS", "wonderland")
 	v.says(false, "--from: no broker answers", "-X", "user=alice", "-X", "pass=wonderland")
 	v.says(false, "another topic is called taken in Varve")
 	v.says(false, `topic "trains" is not in Kafka`, "trains")
@@ -362,7 +338,7 @@ func TestMovesThatAreRefusedOrGivenUp(t *testing.T) {
 	v.write(plain, "flights", "second")
 	v.says(true, "copied 1 offsets", "--exclude", "t.*")
 
-	testpg.Exec(t, v.url, `UPDATE remote_segment SET state = 2 WHERE base_offset = 0`)
+	v.target.sql.Exec(t, `UPDATE remote_segment SET state = 2 WHERE base_offset = 0`)
 	v.says(false, "the copy has to be discarded", "flights", "--finish")
 	if topics, err := v.new.ListTopics(v.ctx, "flights"); topics["flights"].Err != kerr.UnknownTopicOrPartition {
 		t.Fatalf("clients see %+v: %v", topics, err)
@@ -374,34 +350,14 @@ func TestMovesThatAreRefusedOrGivenUp(t *testing.T) {
 // TestClientsThatWereForgottenInKafka: a consumer that is no member of its group holds the switch
 // up while it commits. A producer that writes after the switch is reported by the next run.
 func TestClientsThatWereForgottenInKafka(t *testing.T) {
-	useProcesses(t)
+	t.Parallel()
 	v := startRemovalVan(t)
 	v.create("flights", 1)
 	plain := v.producer(v.from)
 	v.write(plain, "flights", "first", "second")
 
-	commit := func(ctx context.Context, offset int64) error {
-		var reached kadm.Offsets
-		reached.AddOffset("flights", 0, offset, -1)
-		return v.old.CommitAllOffsets(ctx, "assigned", reached)
-	}
-	v.must(nil, commit(v.ctx, 0)) // the first one waits for the coordinator
-
-	// The consumer commits until the run has ended, however long that takes.
-	run := startProgram(t, slices.Concat(v.args, []string{"--finish", "--quiet-for", "4s"})...)
-	reading, stop := context.WithCancel(v.ctx)
-	var consumer sync.WaitGroup
-	consumer.Go(func() {
-		for offset := int64(1); reading.Err() == nil; offset++ {
-			_ = commit(reading, offset) // the next commit follows
-		}
-	})
-	err := run.end(t)
-	stop()
-	consumer.Wait()
-	if err == nil || !strings.Contains(run.said(), `groups still commit offsets in Kafka: ["assigned"]`) {
-		t.Fatalf("finished beside a consumer: %v\n%s", err, run.said())
-	}
+	v.source.commit(0)
+	v.refusesAfter(func() { v.source.commit(1) }, `groups still commit offsets in Kafka: ["billing"]`, "--finish")
 
 	v.says(true, "made 1 topics, with the offsets of 1 groups", "--finish", "--running-groups")
 	v.says(true, "switch now", "--finish")

@@ -11,14 +11,15 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"varve/internal/cli/output"
-	"varve/internal/textfmt"
 )
 
 // reports runs the command with a format, and wants all of its standard output to be the report
 // want. That is JSON with sorted names, in which N stands for a number of bytes above 0.
 func (v *removalVan) reports(format, want string, args ...string) (sentences string) {
 	v.t.Helper()
-	out, sentences, err := inShell(v.t, commandLineOf(slices.Concat(v.args, args, []string{"--format", format})))
+	var stdout, stderr transcript
+	err := execute(v.ctx, v.t, nil, &stdout, &stderr, slices.Concat(v.args, args, []string{"--format", format})...)
+	out, sentences := stdout.said(), stderr.said()
 	var report map[string]any
 	read := map[string]func([]byte, any) error{output.FormatJSON: json.Unmarshal, output.FormatYAML: yaml.Unmarshal}[format]
 	if broken := read([]byte(out), &report); broken != nil || strings.HasPrefix(out, "{") != (format == output.FormatJSON) {
@@ -26,7 +27,7 @@ func (v *removalVan) reports(format, want string, args ...string) (sentences str
 	}
 
 	failure, hasFailed := report["error"].(string)
-	if hasFailed != (err != nil) || !strings.Contains(sentences, failure) {
+	if hasFailed != (err != nil) || hasFailed && !strings.Contains(err.Error(), failure) {
 		v.t.Errorf("%q: %v, and the report has the error %q\n%s", args, err, failure, sentences)
 	}
 	delete(report, "error")
@@ -38,17 +39,9 @@ func (v *removalVan) reports(format, want string, args ...string) (sentences str
 	return sentences
 }
 
-// commandLineOf returns the line by which a shell runs varve with arguments.
-func commandLineOf(args []string) string {
-	line := "varve"
-	for _, word := range args {
-		line += " " + textfmt.ShellWord(word)
-	}
-	return line
-}
-
 // TestAScriptMovesIn: each run ends with one report, which says what was done and what comes next.
 func TestAScriptMovesIn(t *testing.T) {
+	t.Parallel()
 	v := startRemovalVan(t)
 	v.create("flights", 2)
 	producer := v.producer(v.from)

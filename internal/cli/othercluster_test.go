@@ -13,6 +13,7 @@ import (
 
 // TestPasswordGoesOnlyToBrokers: a page of another cluster is asked for without the login.
 func TestPasswordGoesOnlyToBrokers(t *testing.T) {
+	t.Parallel()
 	web := httptest.NewTLSServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		_, password, _ := r.BasicAuth()
 		_, _ = io.WriteString(w, password)
@@ -30,13 +31,9 @@ func TestPasswordGoesOnlyToBrokers(t *testing.T) {
 		source := kafkaclient.Source{Brokers: test.seed, X: []string{"tls.ca=" + ca, "user=alice", "pass=word"},
 			Env: func(string) (string, bool) { return "", false }}
 		client, err := source.Read()
-		if err != nil {
-			t.Fatal(err)
-		}
+		check(t, err)
 		answer, err := client.Get(t.Context(), web.URL, []string{test.other})
-		if err != nil {
-			t.Fatal(err)
-		}
+		check(t, err)
 		got, _ := io.ReadAll(answer.Body)
 		_ = answer.Body.Close()
 		if string(got) != test.want {
@@ -47,10 +44,11 @@ func TestPasswordGoesOnlyToBrokers(t *testing.T) {
 
 // TestUserCommandsDoNotGuessTheCluster: the command ends before it connects to anything.
 func TestUserCommandsDoNotGuessTheCluster(t *testing.T) {
-	t.Setenv("VARVE_METADATA_URL", "postgres:///varve?host="+t.TempDir())
+	t.Parallel()
+	setenv(t, "VARVE_METADATA_URL", "postgres:///varve?host="+t.TempDir())
 	for _, name := range []string{connect.ProfileEnv, "VARVE_BROKERS"} {
-		t.Setenv(name, "prod")
+		setenv(t, name, "prod")
 		mustRefuse(t, "unset one", words("security user delete alice")...)
-		t.Setenv(name, "")
+		setenv(t, name, "")
 	}
 }

@@ -6,17 +6,13 @@ import (
 	"fmt"
 	"io"
 	"os"
-	"path/filepath"
-	"syscall"
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kadm"
-	"github.com/twmb/franz-go/pkg/kgo"
 
 	"varve/internal/admin"
 	"varve/internal/config"
 	"varve/internal/test/testfault"
-	"varve/internal/test/testpg"
 	"varve/metadata"
 )
 
@@ -25,106 +21,60 @@ import (
 // back. The leader repairs its own from that and fills the gap, and a consumer reads each record
 // once from the bucket.
 func TestAllReplicasHaveTheSameDamage(t *testing.T) {
-	useProcesses(t)
-	p := &pair{t: t, url: testpg.URL(t)}
-	bucket := t.TempDir()
-	for i := range p.brokers {
-		p.brokers[i], p.addr, p.dirs[i] = startBroker(t, map[string]string{"node.id": fmt.Sprint(i + 1),
-			"varve.metadata.url": p.url, "varve.bucket.url": "file://" + bucket, "log.segment.bytes": "1048576",
-			"remote.log.manager.task.interval.ms": "100", "log.retention.ms": "-1", "log.local.retention.ms": "-1",
-			"varve.metadata.standby.lag.ms": "0", "auto.leader.rebalance.enable": "false"})
-	}
-	p.connect()
-	eventually(t, func() error { // the first broker may not be known yet
-		_, err := kadm.NewClient(p.client).CreateTopic(t.Context(), 1, 2,
-			map[string]*string{"remote.log.copy.disable": new("true")}, "flights")
-		return err
-	})
-	p.produce("abcdefghij")
-	sound, err := os.ReadFile(p.file(0, 3))
-	if err != nil {
-		t.Fatal(err)
-	}
+	t.Parallel()
+	c := startTiered(t, keepRecords, "auto.leader.rebalance.enable=false").addBroker()
+	c.create(smallSegments, noUploads)
+	c.fill(third, 0, 10)
+	sound, err := os.ReadFile(c.file(0, 3))
+	check(t, err)
 
 	// A running broker has the batch in memory, and would repair the other one from there.
-	for i, broker := range p.brokers {
-		if err := errors.Join(broker.cmd.Process.Signal(syscall.SIGTERM), broker.end(t)); err != nil {
-			t.Fatalf("%v\n%s", err, broker.said())
-		}
-		p.rot(i, 3, 1)
-	}
-	for i, dir := range p.dirs {
-		p.brokers[i], p.addr = startConfigured(t, filepath.Join(filepath.Dir(dir), "varve.properties"))
-	}
-	p.connect()
-	p.makeLeader(0)
-	p.set("remote.log.copy.disable", "false")
-	p.awaitLive("0-3 6-9")
+	c.lose()
+	c.rot(0, 3, 1)
+	c.rot(1, 3, 1)
+	c.start(0)
+	c.start(1)
+	c.makeLeader(0)
+	c.set("flights", "remote.log.copy.disable=false")
+	c.awaitLive("0-3 6-9")
 
-	p.makeLeader(1)
-	for offset := 10; offset < 13; offset++ {
-		p.produceAt(offset)
-	}
-	p.awaitLive("0-3 6-9 9-12")
-	p.consume(0, 1, 2, 3)
+	c.makeLeader(1)
+	c.fill(third, 10, 13)
+	c.awaitLive("0-3 6-9 9-12")
+	c.wantOffsets("flights", third, offsetsIn(0, 4))
 
-	file, err := os.OpenFile(p.file(0, 3), os.O_WRONLY, 0)
-	if err != nil {
-		t.Fatal(err)
-	}
+	file, err := os.OpenFile(c.file(0, 3), os.O_WRONLY, 0)
+	check(t, err)
 	_, err = file.WriteAt(sound, 0)
-	if err := errors.Join(err, file.Close()); err != nil {
-		t.Fatal(err)
-	}
-	p.awaitLive("0-3 3-6 6-9 9-12")
-	p.awaitSound(1, 3, 4)
+	check(t, errors.Join(err, file.Close()))
+	c.awaitLive("0-3 3-6 6-9 9-12")
+	c.awaitSound(1, 3, 4)
 
-	p.set("local.retention.ms", "1")
-	const earliestLocal = -4 // KIP-405
-	awaitOffset(t, p.client, earliestLocal, 12)
-	p.consume(0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12)
-}
-
-// connect gives p a client of the broker at addr.
-func (p *pair) connect() {
-	p.client = newClient(p.t, p.addr, kgo.DefaultProduceTopic("flights"),
-		kgo.ProducerBatchCompression(kgo.NoCompression()))
-}
-
-// produceAt sends the batch whose value tells offset.
-func (p *pair) produceAt(offset int) {
-	p.t.Helper()
-	if err := p.client.ProduceSync(p.t.Context(), kgo.KeyStringRecord("z", third(offset))).FirstErr(); err != nil {
-		p.t.Fatal(err)
-	}
+	c.set("flights", "local.retention.ms=1")
+	awaitOffset(t, c.client, earliestLocal, 12)
+	c.wantOffsets("flights", third, offsetsIn(0, 13))
 }
 
 // awaitLive waits until the live segments have these ranges of offsets.
-func (p *pair) awaitLive(ranges string) {
-	p.t.Helper()
+func (c *tieredCluster) awaitLive(ranges string) {
+	c.t.Helper()
 	query := fmt.Sprintf(`SELECT count(*) FROM (SELECT string_agg(base_offset || '-' || end_offset, ' '
 		ORDER BY base_offset) AS ranges FROM remote_segment WHERE state = %d) AS live WHERE ranges = '%s'`,
 		metadata.SegmentLive, ranges)
-	eventually(p.t, func() error {
-		if testpg.Count(p.t, p.url, query) != 1 {
-			return fmt.Errorf("the bucket does not have %s:\n%s\n%s", ranges, p.brokers[0].said(), p.brokers[1].said())
-		}
-		return nil
-	})
+	c.awaitCount(1, query)
 }
 
 // makeLeader has the first broker (0) or the second one (1) lead.
-func (p *pair) makeLeader(broker int32) {
-	p.t.Helper()
-	admin := kadm.NewClient(p.client)
+func (c *tieredCluster) makeLeader(broker int32) {
+	c.t.Helper()
 	var order kadm.AlterPartitionAssignmentsReq
 	order.Assign("flights", 0, []int32{broker + 1, 2 - broker})
-	eventually(p.t, func() error {
-		_, err := admin.AlterPartitionAssignments(p.t.Context(), order)
+	eventually(c.t, func() error {
+		_, err := c.admin.AlterPartitionAssignments(c.t.Context(), order)
 		if err == nil {
-			_, err = admin.ElectLeaders(p.t.Context(), kadm.ElectPreferredReplica, kadm.TopicsSet{"flights": {0: {}}})
+			_, err = c.admin.ElectLeaders(c.t.Context(), kadm.ElectPreferredReplica, kadm.TopicsSet{"flights": {0: {}}})
 		}
-		if testpg.Count(p.t, p.url, fmt.Sprintf(`SELECT count(*) FROM partition WHERE leader = %d`, broker+1)) != 1 {
+		if c.count(fmt.Sprintf(`SELECT count(*) FROM partition WHERE leader = %d`, broker+1)) != 1 {
 			return fmt.Errorf("broker %d does not lead: %v", broker+1, err)
 		}
 		return nil
@@ -135,16 +85,14 @@ func (p *pair) makeLeader(broker int32) {
 // command finds its end behind the gap. The gap is filled while it waits for another partition.
 // The fork would have records from after the moment.
 func TestAGapIsFilledWhileAForkWaits(t *testing.T) {
-	useProcesses(t)
+	t.Parallel()
 	c := newFaultCluster(t)
 	c.Create(t, "payments", 2)
 	c.Upload(t, "payments", 0, 3)
 	c.SQL.Exec(t, `DELETE FROM remote_segment WHERE base_offset = 10`)
 	c.Upload(t, "payments", 1, 1)
 	cfg, err := config.NewBroker(map[string]string{"varve.bucket.url": "file:///in-memory"})
-	if err != nil {
-		t.Fatal(err)
-	}
+	check(t, err)
 
 	ended := make(chan error, 1)
 	go func() {

@@ -7,8 +7,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"varve/internal/cli/dev"
-	"varve/internal/configfile"
+	"varve/internal/test/testenv"
 	"varve/internal/test/testpg"
 )
 
@@ -17,14 +16,14 @@ import (
 // transaction is open when Postgres is lost. It holds up no consumer, and a new producer with the
 // same transactional id commits at its first try.
 func TestProducersGoOnAfterARestore(t *testing.T) {
-	useProcesses(t)
+	testenv.CI(t)
+	t.Parallel()
 	for name, disksLost := range map[string]bool{"the disk survives": false, "the disk is lost": true} {
 		t.Run(name, func(t *testing.T) {
-			c := startLosable(t, testpg.URL(t), map[string]*string{})
-			producer := func() *kgo.Client {
-				// No time-out may end a transaction for the test.
-				return c.client(kgo.TransactionalID("till"), kgo.TransactionTimeout(10*time.Minute))
-			}
+			t.Parallel()
+			c := startKillable(t, fastRetention)
+			c.create(smallSegments)
+			producer := func() *kgo.Client { return c.newClient(kgo.TransactionalID("till")) }
 			var want []string
 			commit := func(p *kgo.Client, value string) {
 				t.Helper()
@@ -35,16 +34,16 @@ func TestProducersGoOnAfterARestore(t *testing.T) {
 
 			old := producer()
 			commit(old, "before the backup")
-			awaitBackup(t, c.broker)
+			awaitBackup(t, c.brokers[0])
 			backup := time.Now()
-			awaitBackupAfter(t, c.broker, backup)
+			awaitBackupAfter(t, c.brokers[0], backup)
 			for i := range 5 {
 				commit(old, fmt.Sprint("after the backup: ", i))
 			}
 
 			// The first segment has six records with their markers, and the first large record.
 			c.wantCommitted(want...)
-			plain := c.client()
+			plain := c.client
 			mustProduce(t, plain, large(1))
 			mustProduce(t, plain, large(2))
 			beginWith(t, old, "open")
@@ -59,7 +58,7 @@ func TestProducersGoOnAfterARestore(t *testing.T) {
 				want = append(want, "1", "2")
 			}
 
-			mustProduce(t, c.client(), "later")
+			mustProduce(t, c.client, "later")
 			want = append(want, "later")
 			c.wantCommitted(want...)
 			commit(producer(), "after the restore")
@@ -69,20 +68,13 @@ func TestProducersGoOnAfterARestore(t *testing.T) {
 }
 
 // restoreBesideTheDisk is restore for a broker that keeps its disk.
-func (c *losable) restoreBesideTheDisk(database string, flags ...string) {
+func (c *tieredCluster) restoreBesideTheDisk(database string, flags ...string) {
 	c.t.Helper()
-	c.broker.kill(c.t)
-	if said, err := runRestore(c.t, c.bucket, database, flags...); err != nil {
+	c.lose()
+	if said, err := c.tryRestore(database, flags...); err != nil {
 		c.t.Fatalf("%v\n%s", err, said)
 	}
-
-	settings, err := configfile.SettingsInFile(c.config)
-	if err != nil {
-		c.t.Fatal(err)
-	}
-	settings["varve.metadata.url"] = database
-	if err := dev.WriteProperties(c.config, settings); err != nil {
-		c.t.Fatal(err)
-	}
-	c.broker, c.addr = startConfigured(c.t, c.config)
+	setenv(c.t, "VARVE_METADATA_URL", database)
+	c.start(0)
+	c.client = c.newClient()
 }

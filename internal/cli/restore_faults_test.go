@@ -7,13 +7,12 @@ import (
 	"log/slog"
 	"reflect"
 	"slices"
-	"strings"
 	"testing"
 	"time"
 
 	"varve/backup"
-	"varve/internal/buckets"
 	"varve/internal/admin/restore"
+	"varve/internal/buckets"
 	"varve/internal/test/testenv"
 	"varve/internal/test/testfault"
 	"varve/internal/test/testpg"
@@ -61,9 +60,7 @@ func newLostCluster(t *testing.T) *testfault.Cluster {
 
 	underWay := c.BeginUpload(t, c.Lead(t, "payments", 0), 30, 40)
 	saveBackup(t, c)
-	if err := c.Store.CommitSegment(t.Context(), underWay, 30); err != nil {
-		t.Fatal(err)
-	}
+	check(t, c.Store.CommitSegment(t.Context(), underWay, 30))
 	c.Create(t, "late", 1)
 	c.Upload(t, "late", 0, 1)
 	c.Want(t, lostTopics)
@@ -74,9 +71,7 @@ func saveBackup(t *testing.T, c *testfault.Cluster) {
 	t.Helper()
 	w := backup.New(backup.Config{Bucket: c.Bucket, Source: c.Store, Logger: slog.New(slog.DiscardHandler),
 		Now: func() (time.Time, bool) { return time.Now(), true }})
-	if err := w.Save(t.Context()); err != nil {
-		t.Fatal(err)
-	}
+	check(t, w.Save(t.Context()))
 }
 
 // isAccepted reports whether a broker would start with the database and the bucket of c. A database
@@ -109,6 +104,7 @@ func wantRestored(t *testing.T, c *testfault.Cluster, command typedCommand) {
 // answer. Brokers refuse the database unless it is complete. The operator repeats the command, with
 // the other flag, and needs to do nothing else.
 func TestFaultsOfARestore(t *testing.T) {
+	t.Parallel()
 	lost := newLostCluster(t)
 	rewind := lost.Bucket.Mark()
 	for _, story := range []struct {
@@ -144,6 +140,7 @@ func TestFaultsOfARestore(t *testing.T) {
 // killed after each write of the first migration, and at the level all of every migration. Each
 // attempt goes on with what the one before it has left.
 func TestARestoreIsKilledWhileItMakesTables(t *testing.T) {
+	t.Parallel()
 	lost := newLostCluster(t)
 	database := testpg.EmptyURL(t)
 	session := testpg.Connect(t, database)
@@ -164,9 +161,7 @@ func TestARestoreIsKilledWhileItMakesTables(t *testing.T) {
 			t.Fatalf("the kills have passed over writes: they have reached migration %d, want %d", got, version)
 		}
 	}
-	if err := restoreWithDisks.run(t.Context(), database, lost.Bucket); err != nil {
-		t.Fatal(err)
-	}
+	check(t, restoreWithDisks.run(t.Context(), database, lost.Bucket))
 	wantRestored(t, testfault.OpenCluster(t, database, lost.Bucket), restoreWithDisks)
 }
 
@@ -189,15 +184,14 @@ func (b pausing) List(ctx context.Context, prefix, after string, f func(tiering.
 // TestTwoOperatorsRestoreIntoOneDatabase: the second one is told to wait, and the first one is not
 // disturbed.
 func TestTwoOperatorsRestoreIntoOneDatabase(t *testing.T) {
+	t.Parallel()
 	c := testfault.OpenCluster(t, testpg.URL(t), newLostCluster(t).Bucket)
 	var second error
 	err := restoreWithDisks.run(t.Context(), c.URL, pausing{c.Bucket, func() error {
 		second = restoreWithoutDisks.run(t.Context(), c.URL, c.Bucket)
 		return nil
 	}})
-	if err != nil {
-		t.Fatal(err)
-	}
+	check(t, err)
 	wantError(t, second, "another `varve restore` is at work")
 	wantRestored(t, c, restoreWithDisks)
 }
@@ -205,11 +199,10 @@ func TestTwoOperatorsRestoreIntoOneDatabase(t *testing.T) {
 // TestARestoreThatLosesItsLock: Postgres ends the session that keeps other restores away. The
 // command ends, for another one may empty the database from now on.
 func TestARestoreThatLosesItsLock(t *testing.T) {
+	t.Parallel()
 	database := testpg.URL(t)
 	locked, unlock, err := postgres.LockRestore(t.Context(), database)
-	if err != nil {
-		t.Fatal(err)
-	}
+	check(t, err)
 	defer unlock()
 	testpg.Exec(t, database, `SELECT pg_terminate_backend(pid) FROM pg_locks WHERE locktype = 'advisory'
 		AND database = (SELECT oid FROM pg_database WHERE datname = current_database())`)
@@ -224,6 +217,7 @@ func TestARestoreThatLosesItsLock(t *testing.T) {
 // TestTwoOperatorsRestoreIntoTwoDatabases: the one who takes the bucket over last has it. The other
 // one is not told to start brokers.
 func TestTwoOperatorsRestoreIntoTwoDatabases(t *testing.T) {
+	t.Parallel()
 	bucket := newLostCluster(t).Bucket
 	first := testfault.OpenCluster(t, testpg.URL(t), bucket)
 	second := testfault.OpenCluster(t, testpg.URL(t), bucket)
@@ -240,6 +234,7 @@ func TestTwoOperatorsRestoreIntoTwoDatabases(t *testing.T) {
 // TestNoBrokerStartsWithHalfARestore: the restore fails because the bucket is away. A broker cannot
 // ask the bucket whose it is either, and refuses the database all the same.
 func TestNoBrokerStartsWithHalfARestore(t *testing.T) {
+	t.Parallel()
 	c := testfault.OpenCluster(t, testpg.URL(t), newLostCluster(t).Bucket)
 	err := restoreWithDisks.run(t.Context(), c.URL, pausing{c.Bucket, func() error { return tiering.ErrUnavailable }})
 	wantError(t, err, "Repeat the command")
@@ -252,6 +247,7 @@ func TestNoBrokerStartsWithHalfARestore(t *testing.T) {
 // TestARestoreFromABucketThatListsLate: the store lists no object of the segments that the backup
 // knows. The restore does not take them for lost.
 func TestARestoreFromABucketThatListsLate(t *testing.T) {
+	t.Parallel()
 	lost := newLostCluster(t)
 	late := lost.Lead(t, "late", 0).TopicID
 	for _, key := range lost.Bucket.Keys("") {
@@ -268,18 +264,9 @@ func TestARestoreFromABucketThatListsLate(t *testing.T) {
 // reportOf runs a restore without the disks into c, and returns what it tells programs.
 func reportOf(t *testing.T, c *testfault.Cluster) (report restore.Report) {
 	t.Helper()
-	var out strings.Builder
-	cmd := root()
-	cmd.SetArgs(words("restore --take-over --disks-lost --format json --url", c.URL))
-	cmd.SetOut(&out)
-	cmd.SetErr(new(strings.Builder))
-	err := cmd.ExecuteContext(context.WithValue(t.Context(), bucketKey{}, c.Bucket))
-	if err == nil {
-		err = json.Unmarshal([]byte(out.String()), &report)
-	}
-	if err != nil {
-		t.Fatal(err)
-	}
+	out, err := (restoreWithoutDisks + " --format json").output(t, c)
+	check(t, err)
+	check(t, json.Unmarshal([]byte(out), &report))
 	return report
 }
 
@@ -288,6 +275,7 @@ func reportOf(t *testing.T, c *testfault.Cluster) (report restore.Report) {
 // before the other. The restored cluster writes these offsets anew, and leaves the objects of both
 // alone. So a later restore fills the hole, and keeps the new records.
 func TestARestoreMissesUploadsThatAreListedLate(t *testing.T) {
+	t.Parallel()
 	lost := newLostCluster(t)
 	lost.Upload(t, "payments", 0, 2)
 	lost.Upload(t, "late", 0, 1)
@@ -342,6 +330,7 @@ func TestARestoreMissesUploadsThatAreListedLate(t *testing.T) {
 // TestARestoreWithoutTheNewestBackup: that one is missing, damaged or not listed yet. The one
 // before it and the segments bring back all records. Without any backup, the command says so.
 func TestARestoreWithoutTheNewestBackup(t *testing.T) {
+	t.Parallel()
 	lost := newLostCluster(t)
 	older := lost.Bucket.Keys("backup/")
 	saveBackup(t, lost)
@@ -367,6 +356,7 @@ func TestARestoreWithoutTheNewestBackup(t *testing.T) {
 // TestASlowRestore: each write waits. Brokers refuse the database meanwhile, and the command brings
 // back everything.
 func TestASlowRestore(t *testing.T) {
+	t.Parallel()
 	lost := newLostCluster(t)
 	rewind := lost.Bucket.Mark()
 	testfault.Each(t, []testfault.Kind{testfault.Stalled}, func(t *testing.T, p *testfault.Process) {
@@ -377,9 +367,7 @@ func TestASlowRestore(t *testing.T) {
 				t.Error("brokers start with half of a restore")
 			}
 		})
-		if err != nil {
-			t.Fatal(err)
-		}
+		check(t, err)
 		wantRestored(t, c, restoreWithoutDisks)
 	})
 }

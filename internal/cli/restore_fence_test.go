@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"io/fs"
 	"net/url"
 	"os"
 	"path/filepath"
@@ -15,130 +14,42 @@ import (
 	"testing"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kadm"
-	"github.com/twmb/franz-go/pkg/kgo"
-
 	"varve/internal/test/testfault"
 	"varve/internal/test/testpg"
 	"varve/metadata/postgres"
 	"varve/tiering"
 )
 
-// An oldCluster is a broker that still runs while somebody restores from its bucket. Each record of
-// its topic flights has a segment of its own.
-type oldCluster struct {
-	operator
-	client   *kgo.Client
-	bucket   string // directory
-	database string // URL
-	records  int
-}
-
-func startOldCluster(t *testing.T) *oldCluster {
+// startOldCluster starts a broker that still runs while somebody restores from its bucket. It has
+// uploaded one segment.
+func startOldCluster(t *testing.T) *tieredCluster {
 	t.Helper()
-	c := &oldCluster{bucket: t.TempDir(), database: testpg.URL(t)}
-	p, addr, _ := startBroker(t, map[string]string{"node.id": "1", "varve.metadata.url": c.database,
-		"varve.bucket.url": "file://" + c.bucket, "varve.backup.interval.ms": "100", "varve.undelete.ms": "0",
-		"remote.log.manager.task.interval.ms": "100", "log.retention.check.interval.ms": "100"})
-	c.client = newClient(t, addr, kgo.DefaultProduceTopic("flights"), kgo.ProducerBatchCompression(kgo.NoCompression()))
-	c.operator = operator{t: t, broker: p, admin: kadm.NewClient(c.client)}
-
-	_, err := c.admin.CreateTopic(t.Context(), 1, 1, map[string]*string{"segment.bytes": new("1048576")}, "flights")
-	if err != nil {
-		t.Fatal(err)
-	}
-	c.seal()
-	c.seal()
-	c.awaitBucket()
+	c := startTiered(t, fastBackups, fastRetention, noUndelete)
+	c.create(smallSegments)
+	c.fill(large, 0, 2)
+	c.awaitBucket(1)
 	return c
 }
 
-// seal writes a record, which seals the segment of the one before.
-func (c *oldCluster) seal() {
+// awaitBucket waits until the bucket has the records up to offset end, and a backup that knows them.
+func (c *tieredCluster) awaitBucket(end int64) {
 	c.t.Helper()
-	if err := c.client.ProduceSync(c.t.Context(), kgo.StringRecord(large(c.records))).FirstErr(); err != nil {
-		c.t.Fatal(err)
-	}
-	c.records++
+	awaitTiered(c.t, c.client, end)
+	awaitBackup(c.t, c.brokers[0])
 }
 
-// awaitBucket waits until the bucket has all sealed segments, and a backup that knows them.
-func (c *oldCluster) awaitBucket() {
-	c.t.Helper()
-	awaitTiered(c.t, c.client, int64(c.records-1))
-	awaitBackup(c.t, c.broker)
-}
-
-func (c *oldCluster) owner() string {
+func (c *tieredCluster) owner() string {
 	c.t.Helper()
 	text, err := os.ReadFile(filepath.Join(c.bucket, tiering.OwnerKey))
-	if err != nil {
-		c.t.Fatal(err)
-	}
+	check(c.t, err)
 	return string(text)
-}
-
-// objects returns the paths of all objects in the bucket.
-func (c *oldCluster) objects() (paths []string) {
-	c.t.Helper()
-	err := filepath.WalkDir(c.bucket, func(path string, entry fs.DirEntry, err error) error {
-		if err == nil && !entry.IsDir() {
-			paths = append(paths, path)
-		}
-		return err
-	})
-	if err != nil {
-		c.t.Fatal(err)
-	}
-	return paths
-}
-
-// doomFirstSegment returns when nothing but the owner of the bucket keeps the broker from deleting
-// that segment.
-func (c *oldCluster) doomFirstSegment() {
-	c.t.Helper()
-	upTo := kadm.Offsets{}
-	upTo.AddOffset("flights", 0, 1, -1)
-	if deleted, err := c.admin.DeleteRecords(c.t.Context(), upTo); err != nil || deleted.Error() != nil {
-		c.t.Fatal(err, deleted.Error())
-	}
-
-	database := testpg.Connect(c.t, c.database)
-	eventually(c.t, func() error {
-		aged := testpg.Value[int](c.t, database, `WITH aged AS (UPDATE remote_segment
-			SET changed_at = now() - interval '1 hour' WHERE state = 2 RETURNING 1) SELECT count(*) FROM aged`)
-		if aged == 0 {
-			return errors.New("no segment is doomed")
-		}
-		return nil
-	})
-}
-
-// awaitPasses waits for n more passes of retention. Uploads, sweeps and backups have its interval.
-func (c *oldCluster) awaitPasses(n float64) {
-	c.t.Helper()
-	const passes = "varve_tier_retention_seconds_count"
-	var first float64
-	eventually(c.t, func() (err error) {
-		first, err = metricOf(c.broker, passes)
-		return err
-	})
-	eventually(c.t, func() error {
-		now, err := metricOf(c.broker, passes)
-		if err == nil && now < first+n {
-			err = fmt.Errorf("the broker has made %v passes", now-first)
-		}
-		return err
-	})
 }
 
 // changedURL returns the URL of a database as change leaves it.
 func changedURL(t *testing.T, database string, change func(u *url.URL)) string {
 	t.Helper()
 	u, err := url.Parse(database)
-	if err != nil {
-		t.Fatal(err)
-	}
+	check(t, err)
 	change(u)
 	return u.String()
 }
@@ -157,33 +68,32 @@ func asRoleWithout(t *testing.T, database, right string) string {
 // TestARefusedRestoreFencesNobody: an operator restores from the bucket of a sound cluster, with
 // one mistake after the other, and makes a drill. The broker goes on with uploads and backups.
 func TestARefusedRestoreFencesNobody(t *testing.T) {
+	t.Parallel()
 	c := startOldCluster(t)
 	owner := c.owner()
 
 	locked := testpg.EmptyURL(t)
 	_, unlock, err := postgres.LockRestore(t.Context(), locked)
-	if err != nil {
-		t.Fatal(err)
-	}
+	check(t, err)
 	defer unlock()
 	empty := testpg.EmptyURL(t)
 	copied := oldCopy(t, c.bucket)
 
 	for _, mistake := range []struct{ database, flags, want string }{
 		{changedURL(t, empty, func(u *url.URL) { u.Path += "_misspelt" }), "", "does not exist"},
-		{c.database, "", "a broker has used this database already"},
+		{c.url, "", "a broker has used this database already"},
 		{locked, "", "another `varve restore` is at work"},
 		{empty, "--until 2020-01-01T00:00", "no backup of the metadata is of"},
 		{asRoleWithout(t, testpg.URL(t), "INSERT ON meta_version"), "--take-over",
 			"permission denied for table meta_version"},
-		{c.database, "--join", "1 brokers use this database"},
+		{c.url, "--join", "1 brokers use this database"},
 		{empty, "--join", "has no cluster"},
 		{asRoleWithout(t, copied, "UPDATE ON grp_offset"), "--join --take-over", "lacks rights"},
 		{empty, "", "is still running: broker 1 responds at"},
 		{empty, "--disks-lost --until 2100-01-01T00:00", "--take-over"},
 		{copied, "--join", "is still running"},
 	} {
-		_, err := runRestore(t, c.bucket, mistake.database, strings.Fields(mistake.flags)...)
+		_, err := c.tryRestore(mistake.database, strings.Fields(mistake.flags)...)
 		wantError(t, err, mistake.want)
 		if c.owner() != owner {
 			t.Fatalf("the command has taken the bucket over, and then it says: %v", err)
@@ -192,25 +102,24 @@ func TestARefusedRestoreFencesNobody(t *testing.T) {
 	if n := testpg.Count(t, empty, `SELECT count(*) FROM pg_tables WHERE schemaname = 'public'`); n > 0 {
 		t.Errorf("the empty database has %d tables", n)
 	}
-	if said, err := runRestore(t, c.bucket, c.database, "--drill"); err != nil || c.owner() != owner {
+	if said, err := c.tryRestore(c.url, "--drill"); err != nil || c.owner() != owner {
 		t.Fatalf("the owner is %q after the drill, and was %q: %v\n%s", c.owner(), owner, err, said)
 	}
 
-	c.seal()
-	c.awaitBucket()
+	c.fill(large, 2, 3)
+	c.awaitBucket(2)
 }
 
 // TestARestoreFindsAnUnreachableBroker: the broker writes no backups, and no copy of the metadata
 // has its address.
 func TestARestoreFindsAnUnreachableBroker(t *testing.T) {
-	bucket, database := t.TempDir(), testpg.URL(t)
-	startBroker(t, map[string]string{"node.id": "1", "varve.metadata.url": database,
-		"varve.bucket.url": "file://" + bucket, "varve.backup.interval.ms": "0"})
+	t.Parallel()
+	c := startTiered(t, "varve.backup.interval.ms=0")
 	copied := testpg.URL(t)
 	testpg.Exec(t, copied, fmt.Sprintf(`INSERT INTO cluster (id, cluster_id) VALUES (1, '%s')`,
-		testpg.Value[string](t, testpg.Connect(t, database), `SELECT cluster_id::text FROM cluster`)))
+		testpg.Value[string](t, c.sql, `SELECT cluster_id::text FROM cluster`)))
 
-	_, err := runRestore(t, bucket, copied, "--join", "--wait=2m")
+	_, err := c.tryRestore(copied, "--join", "--wait=2m")
 	wantError(t, err, "broker 1 responds through the bucket")
 }
 
@@ -218,40 +127,40 @@ func TestARestoreFindsAnUnreachableBroker(t *testing.T) {
 // old broker is fenced already. After the repeated restore it leaves the bucket as it is, although
 // it has a segment to upload, one to delete, and a change to back up.
 func TestARestoreFencesALiveBroker(t *testing.T) {
+	t.Parallel()
 	c := startOldCluster(t)
 	owner := c.owner()
 
 	fresh := testpg.URL(t)
 	testpg.Exec(t, fresh, `ALTER TABLE remote_segment ADD CONSTRAINT obstacle CHECK (false)`)
-	said, err := runRestore(t, c.bucket, fresh, "--take-over")
+	said, err := c.tryRestore(fresh, "--take-over")
 	wantError(t, err, "filling table remote_segment")
 	if c.owner() == owner || !strings.Contains(said, "the bucket is taken over") {
 		t.Fatalf("the owner is %q, and was %q\n%s", c.owner(), owner, said)
 	}
-	c.broker.await(t, "the bucket belongs to another cluster now")
+	c.brokers[0].await(t, "the bucket belongs to another cluster now")
 
 	// A backup that was under way has ended when the broker reports none.
-	c.awaitMetric(`(?m)^varve_backup_timestamp_seconds 0$`)
+	c.awaitMetric(lastBackup, isZero)
 
 	testpg.Exec(t, fresh, `ALTER TABLE remote_segment DROP CONSTRAINT obstacle`)
-	if said, err := runRestore(t, c.bucket, fresh, "--take-over"); err != nil {
+	if said, err := c.tryRestore(fresh, "--take-over"); err != nil {
 		t.Fatalf("%v\n%s", err, said)
 	}
-	found := c.objects()
-	c.seal()
+	found := c.objects("")
+	c.fill(large, 2, 3)
 	c.commit(1)
-	c.doomFirstSegment()
-	c.awaitPasses(5)
-	if left := c.objects(); !slices.Equal(left, found) {
+	c.deleteRecords(1)
+	c.awaitSwept(1, `SELECT count(*) FROM remote_segment WHERE state = 2 AND changed_at < now() - interval '1 hour'`)
+	c.awaitPasses(10) // uploads, sweeps and backups come by several times meanwhile
+	if left := c.objects(""); !slices.Equal(left, found) {
 		t.Fatalf("the bucket has\n%q, and had\n%q", left, found)
 	}
 
 	// Only the fence has held that work up: the broker does it when it gets the bucket back.
-	if err := os.WriteFile(filepath.Join(c.bucket, tiering.OwnerKey), []byte(owner), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	c.awaitBucket()
-	c.awaitMetric(`(?m)^varve_tier_delete_segments_total 1$`)
+	check(t, os.WriteFile(filepath.Join(c.bucket, tiering.OwnerKey), []byte(owner), 0o600))
+	c.awaitBucket(2)
+	c.awaitMetric("varve_tier_delete_segments_total", func(n float64) bool { return n == 1 })
 }
 
 // beforeTakeOver is a bucket that calls do before the owner object is written.
@@ -270,6 +179,7 @@ func (b beforeTakeOver) Put(ctx context.Context, key string, body io.ReaderAt, o
 // TestARestoreTakesTheLastBackupBeforeTheFence: the old cluster writes a backup when the command
 // has made its checks. The command takes that one, also for a database that was later until then.
 func TestARestoreTakesTheLastBackupBeforeTheFence(t *testing.T) {
+	t.Parallel()
 	lost, _, newer := newJoinableCluster(t)
 	rewind := lost.Bucket.Mark()
 	lost.SQL.Exec(t, `UPDATE grp_offset SET off = 49`)
@@ -306,6 +216,7 @@ func (b *beforeFilling) List(ctx context.Context, prefix, after string, f func(t
 // TestASlowRestoreTakesNoBucketBack: a second operator restores into another database before the
 // first database is filled. The second one keeps the bucket, for its brokers may run by then.
 func TestASlowRestoreTakesNoBucketBack(t *testing.T) {
+	t.Parallel()
 	bucket := newLostCluster(t).Bucket
 	first := testfault.OpenCluster(t, testpg.URL(t), bucket)
 	second := testfault.OpenCluster(t, testpg.URL(t), bucket)
@@ -319,32 +230,21 @@ func TestASlowRestoreTakesNoBucketBack(t *testing.T) {
 	wantRestored(t, second, restoreWithDisks)
 }
 
-// onSegmentListing is a bucket that calls do before it lists the first prefix of segments.
-type onSegmentListing struct {
-	tiering.Bucket
-	do func()
-}
-
-func (b onSegmentListing) List(ctx context.Context, prefix, after string, f func(tiering.ObjectInfo) bool) error {
-	if prefix == tiering.Spread()[0] {
-		b.do()
-	}
-	return b.Bucket.List(ctx, prefix, after, f)
-}
-
 // TestARestoreListsWhileItFills: both steps take long for a large cluster, so the listing of
 // segments does not wait for the database. But it waits for the fence: otherwise it would miss what
 // the old cluster uploads until then.
 func TestARestoreListsWhileItFills(t *testing.T) {
+	t.Parallel()
 	lost := newLostCluster(t)
 	c := testfault.OpenCluster(t, testpg.URL(t), lost.Bucket)
 
 	listing := make(chan struct{})
-	listed := onSegmentListing{lost.Bucket, func() {
+	listed := pausing{lost.Bucket, func() error {
 		if isAccepted(t, lost) {
 			t.Error("the listing has begun, and the bucket still belongs to the old cluster")
 		}
 		close(listing)
+		return nil
 	}}
 	err := restoreWithDisks.run(t.Context(), c.URL, &beforeFilling{Bucket: listed, do: func() error {
 		select {
@@ -354,14 +254,13 @@ func TestARestoreListsWhileItFills(t *testing.T) {
 			return errors.New("the listing of segments has not begun")
 		}
 	}})
-	if err != nil {
-		t.Fatal(err)
-	}
+	check(t, err)
 	wantRestored(t, c, restoreWithDisks)
 }
 
 // TestDamagedBackupsFenceNobody: the bucket lists backups, and none of them can be read.
 func TestDamagedBackupsFenceNobody(t *testing.T) {
+	t.Parallel()
 	lost := newLostCluster(t)
 	for _, key := range lost.Bucket.Keys("backup/") {
 		lost.Bucket.Damage(key)

@@ -33,13 +33,9 @@ func backUpPostgres(t *testing.T, c *testfault.Cluster) postgresBackup {
 	database := testpg.URL(t)
 	_, err := backup.Rebuild(t.Context(), aside.Bucket, postgres.Refill{URL: database}, time.Time{},
 		slog.New(slog.DiscardHandler))
-	if err != nil {
-		t.Fatal(err)
-	}
+	check(t, err)
 	parsed, err := url.Parse(database)
-	if err != nil {
-		t.Fatal(err)
-	}
+	check(t, err)
 	return postgresBackup(strings.TrimPrefix(parsed.Path, "/"))
 }
 
@@ -136,6 +132,7 @@ func wantRows(t *testing.T, got, want []string) {
 // at each write, or that write fails. The operator repeats the command, and gets the database that
 // an undisturbed join makes.
 func TestFaultsOfAJoin(t *testing.T) {
+	t.Parallel()
 	lost, older, newer := newJoinableCluster(t)
 	rewind := lost.Bucket.Mark()
 	for _, story := range []struct {
@@ -178,15 +175,14 @@ func TestFaultsOfAJoin(t *testing.T) {
 // in the bucket. Then the bucket loses its backups. The repeated join does not take the empty
 // tables for the later state.
 func TestAJoinKeepsNoEmptiedDatabase(t *testing.T) {
+	t.Parallel()
 	lost, older, _ := newJoinableCluster(t)
 	c := older.load(t, lost.Bucket)
 	joinWithDisks.killUntil(t, c.URL, c.Bucket, func() bool {
 		return testpg.Value[bool](t, c.SQL, `SELECT NOT EXISTS (SELECT FROM topic)`)
 	})
 
-	if err := c.Bucket.Delete(t.Context(), c.Bucket.Keys("backup/")); err != nil {
-		t.Fatal(err)
-	}
+	check(t, c.Bucket.Delete(t.Context(), c.Bucket.Keys("backup/")))
 	wantError(t, joinWithDisks.run(t.Context(), c.URL, c.Bucket), "into an empty database again")
 	if isAccepted(t, c) {
 		t.Error("brokers start with the emptied database")

@@ -1,14 +1,13 @@
 package cli
 
 import (
-	"context"
 	"encoding/json"
 	"slices"
 	"strings"
 	"testing"
 
-	"varve/internal/cli/output"
 	"varve/internal/admin/restore"
+	"varve/internal/cli/output"
 	"varve/internal/test/testpg"
 )
 
@@ -16,16 +15,13 @@ import (
 // bucket has. People read that in a sentence. A program finds it in JSON, and nothing else on
 // standard output.
 func TestARestoreNamesTheLossOfEachGroup(t *testing.T) {
+	t.Parallel()
 	const line = `group "billing" had read payments-0 up to offset 47, and goes on from 40: 7 records are not in ` +
 		"the bucket\n"
-	ctx := context.WithValue(t.Context(), bucketKey{}, newLostCluster(t).Bucket)
-	restored := func(format string) (stdout, stderr string, err error) {
+	bucket := newLostCluster(t).Bucket
+	restored := func(format typedCommand) (stdout, stderr string, err error) {
 		var out, other strings.Builder
-		cmd := root()
-		cmd.SetArgs([]string{"restore", "--take-over", "--disks-lost", "--url", testpg.URL(t), "--format", format})
-		cmd.SetOut(&out)
-		cmd.SetErr(&other)
-		err = cmd.ExecuteContext(ctx)
+		err = (restoreWithoutDisks + " --format " + format).print(t.Context(), testpg.URL(t), bucket, &out, &other)
 		return out.String(), other.String(), err
 	}
 

@@ -1,7 +1,6 @@
 package cli
 
 import (
-	"bytes"
 	"encoding/json"
 	"strings"
 	"testing"
@@ -13,6 +12,7 @@ import (
 // TestALongLedger: a topic has 50 removals, and then one more. The command lists the newest 50,
 // and says so only when it leaves one out. With --all it lists the oldest one, too.
 func TestALongLedger(t *testing.T) {
+	t.Parallel()
 	c := testfault.NewCluster(t)
 	c.Create(t, "flights", 1)
 	c.Upload(t, "flights", 0, 2)
@@ -20,14 +20,9 @@ func TestALongLedger(t *testing.T) {
 
 	explain := func(flags ...string) string {
 		t.Helper()
-		var out bytes.Buffer
-		cmd := root()
-		cmd.SetOut(&out)
-		cmd.SetArgs(append([]string{"tier", "explain", "flights", "--url", c.URL}, flags...))
-		if err := cmd.ExecuteContext(t.Context()); err != nil {
-			t.Fatal(err)
-		}
-		return out.String()
+		out, err := runVarve(t, append(words("tier explain flights --url", c.URL), flags...)...)
+		check(t, err)
+		return out
 	}
 	want := func(lines int, more bool, flags ...string) {
 		t.Helper()

@@ -8,10 +8,9 @@ import (
 	"regexp"
 	"testing"
 
-	"github.com/twmb/franz-go/pkg/kgo"
 	"golang.org/x/sys/unix"
 
-	"varve/internal/test/testpg"
+	"varve/internal/test/testenv"
 )
 
 // openTerminal returns a new terminal, and the screen on which its output can be read.
@@ -22,48 +21,32 @@ func openTerminal(t *testing.T) (terminal, screen *os.File) {
 		t.Skip("this machine has no terminals:", err)
 	}
 	t.Cleanup(func() { _ = screen.Close() })
-	if err := unix.IoctlSetPointerInt(int(screen.Fd()), unix.TIOCSPTLCK, 0); err != nil {
-		t.Fatal(err)
-	}
+	check(t, unix.IoctlSetPointerInt(int(screen.Fd()), unix.TIOCSPTLCK, 0))
 	number, err := unix.IoctlGetUint32(int(screen.Fd()), unix.TIOCGPTN)
-	if err != nil {
-		t.Fatal(err)
-	}
+	check(t, err)
 
 	terminal, err = os.OpenFile(fmt.Sprint("/dev/pts/", number), os.O_RDWR|unix.O_NOCTTY, 0)
-	if err != nil {
-		t.Fatal(err)
-	}
+	check(t, err)
 	return terminal, screen
 }
 
 // TestVerifyShowsItsProgress: at its pace, the command takes a moment for four segments. A terminal
 // shows how far it has come.
 func TestVerifyShowsItsProgress(t *testing.T) {
+	testenv.CI(t)
+	t.Parallel()
 	terminal, screen := openTerminal(t)
-	url := testpg.URL(t)
-	bucket := "file://" + t.TempDir()
-	_, addr, _ := startBroker(t, map[string]string{"node.id": "1", "varve.metadata.url": url,
-		"varve.bucket.url": bucket, "remote.log.manager.task.interval.ms": "100", "log.segment.bytes": "1048576"})
-	client := newClient(t, addr, kgo.DefaultProduceTopic("flights"), kgo.AllowAutoTopicCreation(), soonAgain,
-		kgo.ProducerBatchCompression(kgo.NoCompression()))
-	for i := range 5 {
-		if err := client.ProduceSync(t.Context(), kgo.StringRecord(large(i))).FirstErr(); err != nil {
-			t.Fatal(err)
-		}
-	}
-	awaitTiered(t, client, 4)
+	c := startTiered(t)
+	c.create(smallSegments)
+	c.fill(large, 0, 5)
+	awaitTiered(t, c.client, 4)
 
 	self, err := os.Executable()
-	if err != nil {
-		t.Fatal(err)
-	}
-	verify := exec.CommandContext(t.Context(), self, "tier", "verify", "--url", url, "--max-rate", "2")
-	verify.Env = append(os.Environ(), asProgram+"=1", "VARVE_BUCKET_URL="+bucket)
+	check(t, err)
+	verify := exec.CommandContext(t.Context(), self, "tier", "verify", "--config", c.config, "--max-rate", "2")
+	verify.Env = append(os.Environ(), asProgram+"=1")
 	verify.Stderr = terminal
-	if err := verify.Start(); err != nil {
-		t.Fatal(err)
-	}
+	check(t, verify.Start())
 
 	// Reading ends with an error when the command has closed the terminal, too.
 	_ = terminal.Close()

@@ -1,22 +1,21 @@
 package cli
 
 import (
-	"fmt"
+	"context"
+	"io"
 	"os"
 	"path/filepath"
 	"regexp"
-	"slices"
 	"strings"
 	"testing"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kadm"
-	"github.com/twmb/franz-go/pkg/kgo"
-
 	"varve/internal/admin/verify"
+	"varve/internal/buckets"
 	"varve/internal/test/testpg"
 	"varve/metadata"
 	"varve/metadata/postgres"
+	"varve/tiering"
 	"varve/tiering/buckettest"
 )
 
@@ -24,78 +23,67 @@ import (
 // topic. The command reads all four at its pace, and names the damaged ones as what they are. What
 // cannot be restored any more is no problem.
 func TestVerifyReadsWhatCanBeRestored(t *testing.T) {
-	bucket := t.TempDir()
-	url := testpg.URL(t)
-	broker, addr, logDir := startBroker(t, map[string]string{"node.id": "1", "varve.metadata.url": url,
-		"varve.bucket.url": "file://" + bucket, "remote.log.manager.task.interval.ms": "100",
-		"log.retention.check.interval.ms": "100", "log.segment.bytes": "1048576"})
-	client := newClient(t, addr, kgo.DefaultProduceTopic("flights"), kgo.ProducerBatchCompression(kgo.NoCompression()))
-	o := &operator{t, broker, addr, filepath.Join(filepath.Dir(logDir), "varve.properties"), kadm.NewClient(client)}
-	if _, err := o.admin.CreateTopic(t.Context(), 1, 1, nil, "flights"); err != nil {
-		t.Fatal(err)
-	}
-	for i := range 5 {
-		if err := client.ProduceSync(t.Context(), kgo.StringRecord(large(i))).FirstErr(); err != nil {
-			t.Fatal(err)
-		}
-	}
-	awaitTiered(t, client, 4)
+	t.Parallel()
+	c := startTiered(t, fastRetention)
+	c.create(smallSegments)
+	c.fill(large, 0, 5)
+	awaitTiered(t, c.client, 4)
+	c.deleteRecords(2)
+	c.awaitCount(2, `SELECT count(*) FROM remote_segment WHERE state = 2`)
 
-	var upTo kadm.Offsets
-	upTo.AddOffset("flights", 0, 2, -1)
-	if _, err := o.admin.DeleteRecords(t.Context(), upTo); err != nil {
-		t.Fatal(err)
-	}
-	eventually(t, func() error {
-		if n := testpg.Count(t, url, `SELECT count(*) FROM remote_segment WHERE state = 2`); n != 2 {
-			return fmt.Errorf("retention has removed %d segments", n)
-		}
-		return nil
-	})
-
-	// Only the first 20 kB are free.
-	began := time.Now()
-	o.run(`0 segments of deleted topics, 2 segments of removed records\nverified 4 segments .* 0 problems`, "tier",
-		"verify", "--max-rate", "1")
-	if took := time.Since(began); took < 2700*time.Millisecond {
-		t.Errorf("2.8 MB were read in %s at 1 MB a second", took)
+	// The limiter lets a fiftieth of a second pass at once. Package verify tests its pace.
+	bucket, err := buckets.Open(t.Context(), "file://"+c.bucket)
+	check(t, err)
+	var said transcript
+	var largest int
+	err = typedCommand("tier verify --max-rate 10").print(t.Context(), c.url, readSizes{bucket, &largest}, &said, nil)
+	const want = `0 segments of deleted topics, 2 segments of removed records\nverified 4 segments .* 0 problems`
+	if err != nil || !regexp.MustCompile(want).MatchString(said.said()) || largest == 0 || largest > 200_000 {
+		t.Errorf("%v, the largest read has %d bytes\n%s", err, largest, said.said())
 	}
 
-	if _, err := o.admin.DeleteTopic(t.Context(), "flights"); err != nil {
-		t.Fatal(err)
-	}
-	o.run(`2 segments of deleted topics, 2 segments of removed records\nverified 4 segments .* 0 problems`, "tier",
-		"verify", "flights")
+	c.deleteTopic("flights")
+	c.says("tier verify flights --max-rate 0",
+		`2 segments of deleted topics, 2 segments of removed records\nverified 4 segments .* 0 problems`)
+	checkRestorableDamage(t, c)
+	checkExpiry(t, c.url)
+	c.says("tier verify", `^verified 0 segments .* 0 problems`)
+}
 
-	checkRestorableDamage(o, bucket)
-	checkExpiry(t, url)
-	o.run(`^verified 0 segments .* 0 problems`, "tier", "verify")
+// readSizes is a bucket that notes the largest read of a segment. It is not safe for concurrent use.
+type readSizes struct {
+	tiering.Bucket
+	largest *int
+}
+
+func (b readSizes) Get(ctx context.Context, key string, offset, length int64) (io.ReadCloser, error) {
+	body, err := b.Bucket.Get(ctx, key, offset, length)
+	if err == nil && strings.HasSuffix(key, ".log") {
+		body = measuredBody{body, b.largest}
+	}
+	return body, err
+}
+
+type measuredBody struct {
+	io.ReadCloser
+	largest *int
+}
+
+func (b measuredBody) Read(p []byte) (int, error) {
+	*b.largest = max(*b.largest, len(p))
+	return b.ReadCloser.Read(p)
 }
 
 // checkRestorableDamage spoils a removed segment and one of the deleted topic.
-func checkRestorableDamage(o *operator, bucket string) {
-	t := o.t
-	var objects []string
-	err := filepath.WalkDir(bucket, func(path string, _ os.DirEntry, err error) error {
-		if strings.HasSuffix(path, ".log") {
-			objects = append(objects, path)
-		}
-		return err
-	})
-	if err != nil {
-		t.Fatal(err)
-	}
-	slices.Sort(objects)
+func checkRestorableDamage(t *testing.T, c *tieredCluster) {
+	objects := c.objects(".log")
 	buckettest.Rot(t, objects[0])
 	buckettest.Rot(t, objects[3])
 
 	report := filepath.Join(t.TempDir(), "report")
-	failure := o.try("", "tier", "verify", "--report", report, "--max-rate", "0")
-	want := `(?m)^flights-0, offsets 3 to 3 \(deleted topic\): .*\(once the topic is restored: the leader .*\n` +
-		`flights-0, offsets 0 to 0 \(removed records\): .*\(nothing replaces it\)\n.*\n.* 2 problems`
-	if failure == nil || !regexp.MustCompile(want).MatchString(failure.Error()) {
-		t.Errorf("%v\nwant %s", failure, want)
-	}
+	c.refuses("tier verify --max-rate 0 --report "+report,
+		`(?m)^flights-0, offsets 3 to 3 \(deleted topic\): .*\(once the topic is restored: the leader .*\n`+
+			`flights-0, offsets 0 to 0 \(removed records\): .*\(nothing replaces it\)\n.*\n.* 2 problems`)
 
 	lines, err := os.ReadFile(report)
 	for _, of := range []string{verify.OfDeletedTopic, verify.OfRemovedRecords} {
@@ -108,24 +96,16 @@ func checkRestorableDamage(o *operator, bucket string) {
 // checkExpiry lets the time of both damaged segments end after a run has listed them.
 func checkExpiry(t *testing.T, url string) {
 	store, err := postgres.Open(t.Context(), postgres.Config{URL: url})
-	if err != nil {
-		t.Fatal(err)
-	}
+	check(t, err)
 	defer store.Close()
 	v := &verify.Verification{Store: store, Undelete: time.Hour}
 	topics, err := v.Subjects(t.Context(), &metadata.Image{}, nil)
-	if err != nil {
-		t.Fatal(err)
-	}
+	check(t, err)
 	deleted := topics[0]
 	live, err := store.LiveSegments(t.Context(), deleted.Partitions[0].TopicPartition, 3, 1)
-	if err != nil {
-		t.Fatal(err)
-	}
+	check(t, err)
 	removed, err := store.Removed(t.Context(), deleted.ID, v.Undelete)
-	if err != nil {
-		t.Fatal(err)
-	}
+	check(t, err)
 
 	expire := func(of verify.Subject, row *metadata.RemoteSegment, statement string) {
 		t.Helper()
