@@ -7,6 +7,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"varve/internal/test/testenv"
 	"varve/internal/test/testpg"
 )
 
@@ -15,6 +16,7 @@ import (
 // before and after the log is on the new disk, and none that was deleted. varve tier verify
 // finds nothing wrong with the copy.
 func TestACompactedTopicSurvivesAllDisks(t *testing.T) {
+	testenv.CI(t)
 	t.Parallel()
 	c := startKillable(t, fastCleaner)
 	c.create(smallSegments, fastUploads, "cleanup.policy=compact", "min.cleanable.dirty.ratio=0.01",

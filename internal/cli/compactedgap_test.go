@@ -4,12 +4,14 @@ import (
 	"strings"
 	"testing"
 
+	"varve/internal/test/testenv"
 	"varve/internal/test/testpg"
 )
 
 // TestEverybodyNamesTheGapOfACopy: the only replica of a compacted topic has a damaged segment, and
 // uploads pass it. Then Postgres and the disk are lost. Nobody takes the copy for a whole one.
 func TestEverybodyNamesTheGapOfACopy(t *testing.T) {
+	testenv.CI(t)
 	t.Parallel()
 	c := startKillable(t)
 	c.create(smallSegments, fastUploads, noUploads, "cleanup.policy=compact", "min.compaction.lag.ms=3600000")

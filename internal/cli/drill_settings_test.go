@@ -9,6 +9,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"varve/internal/test/testenv"
 	"varve/internal/test/testfault"
 	"varve/metadata"
 )
@@ -58,6 +59,7 @@ func readingACL(principal string) metadata.ACL {
 // The drill names these and no others, shows no value, and succeeds. After the next backup it finds
 // no difference.
 func TestADrillNamesWhatDiffers(t *testing.T) {
+	testenv.CI(t)
 	t.Parallel()
 	c := newFaultCluster(t)
 	for _, name := range []string{"payments", "same", "again", "gone"} {

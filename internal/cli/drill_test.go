@@ -3,12 +3,15 @@ package cli
 import (
 	"os"
 	"testing"
+
+	"varve/internal/test/testenv"
 )
 
 // TestABrokerTriesRestores: drills find nothing wrong, until an object is deleted in the bucket.
 // The operator's own drill names it. The broker stops, and leaves nothing of its drills in the
 // database.
 func TestABrokerTriesRestores(t *testing.T) {
+	testenv.CI(t)
 	t.Parallel()
 	c := startTiered(t, fastBackups)
 	c.create(smallSegments)

@@ -8,6 +8,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"varve/internal/test/testenv"
 	"varve/internal/test/testpg"
 )
 
@@ -15,6 +16,7 @@ import (
 // at offset 0, and uploads pass it. No consumer of committed records gets that record: not from a
 // fork, not when the topic is deleted and restored, and not when only the bucket is left.
 func TestAbortsOfAGapSurviveForksAndRestores(t *testing.T) {
+	testenv.CI(t)
 	t.Parallel()
 	c := startTiered(t, fastBackups, keepRecords)
 	c.endTransactionsInOneSegment()

@@ -12,6 +12,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"varve/internal/test/testenv"
 )
 
 // A removalVan moves topics from one Varve, which stands in for Kafka, to another.
@@ -150,6 +152,7 @@ func (v *removalVan) restartOld(losesLog bool) {
 // and the sweeper leaves it alone. The topic is made only when Kafka stands still. Then its group
 // and a transactional producer go on.
 func TestMoveInWhileKafkaIsInUse(t *testing.T) {
+	testenv.CI(t)
 	t.Parallel()
 	v := startRemovalVan(t)
 	v.create("flights", 2, "max.message.bytes", "2000000")
@@ -270,6 +273,7 @@ func (v *removalVan) goesOn(first *kgo.Record) {
 // retention overtakes a copy, and its cleaner removes a tombstone that was never copied. In the end
 // Varve has what Kafka has.
 func TestKafkaChangesBetweenPasses(t *testing.T) {
+	testenv.CI(t)
 	t.Parallel()
 	v := startRemovalVan(t)
 	v.create("truncated", 1)

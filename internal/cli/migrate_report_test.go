@@ -20,6 +20,9 @@ func (v *removalVan) reports(format, want string, args ...string) (sentences str
 	var stdout, stderr transcript
 	err := execute(v.ctx, v.t, nil, &stdout, &stderr, slices.Concat(v.args, args, []string{"--format", format})...)
 	out, sentences := stdout.said(), stderr.said()
+	if err != nil {
+		sentences += err.Error() // as Run prints it
+	}
 	var report map[string]any
 	read := map[string]func([]byte, any) error{output.FormatJSON: json.Unmarshal, output.FormatYAML: yaml.Unmarshal}[format]
 	if broken := read([]byte(out), &report); broken != nil || strings.HasPrefix(out, "{") != (format == output.FormatJSON) {
@@ -27,7 +30,7 @@ func (v *removalVan) reports(format, want string, args ...string) (sentences str
 	}
 
 	failure, hasFailed := report["error"].(string)
-	if hasFailed != (err != nil) || hasFailed && !strings.Contains(err.Error(), failure) {
+	if hasFailed != (err != nil) || !strings.Contains(sentences, failure) {
 		v.t.Errorf("%q: %v, and the report has the error %q\n%s", args, err, failure, sentences)
 	}
 	delete(report, "error")

@@ -12,6 +12,7 @@ import (
 
 	"varve/internal/admin"
 	"varve/internal/config"
+	"varve/internal/test/testenv"
 	"varve/internal/test/testfault"
 	"varve/metadata"
 )
@@ -21,6 +22,7 @@ import (
 // back. The leader repairs its own from that and fills the gap, and a consumer reads each record
 // once from the bucket.
 func TestAllReplicasHaveTheSameDamage(t *testing.T) {
+	testenv.CI(t)
 	t.Parallel()
 	c := startTiered(t, keepRecords, "auto.leader.rebalance.enable=false").addBroker()
 	c.create(smallSegments, noUploads)

@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"varve/internal/test/testenv"
 	"varve/internal/test/testpg"
 )
 
@@ -83,6 +84,7 @@ func TestReplicasRepairEachOther(t *testing.T) {
 // TestADamagedCompactedLogIsCopiedAnew: a cluster has no bucket. A batch rots on one replica while
 // the other one compacts it away. The damaged replica is copied anew, and is in sync again.
 func TestADamagedCompactedLogIsCopiedAnew(t *testing.T) {
+	testenv.CI(t)
 	t.Parallel()
 	for damaged, role := range []string{"leader", "follower"} {
 		t.Run(role, func(t *testing.T) {

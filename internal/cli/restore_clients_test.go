@@ -21,7 +21,6 @@ import (
 // TestAccessComesBackFromTheBucket: Postgres and all disks are lost. Afterwards a user logs in with
 // her password and no other, may do what she was allowed and no more, and has her quota.
 func TestAccessComesBackFromTheBucket(t *testing.T) {
-	t.Parallel()
 	useProcesses(t)
 	a := startAdministrator(t)
 	mustSay(t, "OK", words("security quota alter --name user=alice --add producer_byte_rate=20000000")...)
@@ -62,6 +61,7 @@ func (c *tieredCluster) wantCommitted(want ...string) {
 // of committed records get what is known to be committed, and wait for none of the others. New
 // producers go on with the same transactional ids.
 func TestTransactionsComeBackFromTheBucket(t *testing.T) {
+	testenv.CI(t)
 	t.Parallel()
 	c := startKillable(t, fastRetention)
 	c.create(smallSegments)

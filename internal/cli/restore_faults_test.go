@@ -33,12 +33,13 @@ const (
 	restoreWithoutDisks typedCommand = "restore --take-over --disks-lost"
 )
 
-// kindsToTry returns usual, which take less time. At the level all it returns every kind of fault.
-func kindsToTry(usual []testfault.Kind) []testfault.Kind {
+// kindsToTry returns the faults for each write. Below the level all that is the kill after it, which
+// leaves what the loss of the next write does.
+func kindsToTry() []testfault.Kind {
 	if testenv.IsAll() {
 		return append(slices.Clone(testfault.Failures), testfault.Stalled)
 	}
-	return usual
+	return []testfault.Kind{testfault.KilledAfter}
 }
 
 // newLostCluster returns a cluster with a fork, a deleted topic and a group. After its last backup
@@ -104,19 +105,20 @@ func wantRestored(t *testing.T, c *testfault.Cluster, command typedCommand) {
 // answer. Brokers refuse the database unless it is complete. The operator repeats the command, with
 // the other flag, and needs to do nothing else.
 func TestFaultsOfARestore(t *testing.T) {
+	testenv.CI(t)
 	t.Parallel()
 	lost := newLostCluster(t)
 	rewind := lost.Bucket.Mark()
-	for _, story := range []struct {
-		first, second typedCommand
-		kinds         []testfault.Kind
-	}{
-		// A restore without the disks has all writes of one with them.
-		{restoreWithoutDisks, restoreWithDisks, append(testfault.Kills[:2:2], testfault.Refused, testfault.Unanswered)},
-		{restoreWithDisks, restoreWithoutDisks, append(testfault.Kills[:2:2], testfault.PostgresGone)},
-	} {
+	stories := []struct{ first, second typedCommand }{
+		{restoreWithoutDisks, restoreWithDisks}, // it has all writes of a restore with the disks
+		{restoreWithDisks, restoreWithoutDisks},
+	}
+	if !testenv.IsAll() {
+		stories = stories[:1]
+	}
+	for _, story := range stories {
 		t.Run(string(story.first), func(t *testing.T) {
-			testfault.Each(t, kindsToTry(story.kinds), func(t *testing.T, p *testfault.Process) {
+			testfault.Each(t, kindsToTry(), func(t *testing.T, p *testfault.Process) {
 				rewind()
 				c := testfault.OpenCluster(t, testpg.URL(t), lost.Bucket)
 				err := story.first.runAs(t, p, c.URL, c.Bucket, func() {})
@@ -140,6 +142,7 @@ func TestFaultsOfARestore(t *testing.T) {
 // killed after each write of the first migration, and at the level all of every migration. Each
 // attempt goes on with what the one before it has left.
 func TestARestoreIsKilledWhileItMakesTables(t *testing.T) {
+	testenv.CI(t)
 	t.Parallel()
 	lost := newLostCluster(t)
 	database := testpg.EmptyURL(t)
@@ -217,6 +220,7 @@ func TestARestoreThatLosesItsLock(t *testing.T) {
 // TestTwoOperatorsRestoreIntoTwoDatabases: the one who takes the bucket over last has it. The other
 // one is not told to start brokers.
 func TestTwoOperatorsRestoreIntoTwoDatabases(t *testing.T) {
+	testenv.CI(t)
 	t.Parallel()
 	bucket := newLostCluster(t).Bucket
 	first := testfault.OpenCluster(t, testpg.URL(t), bucket)
@@ -275,6 +279,7 @@ func reportOf(t *testing.T, c *testfault.Cluster) (report restore.Report) {
 // before the other. The restored cluster writes these offsets anew, and leaves the objects of both
 // alone. So a later restore fills the hole, and keeps the new records.
 func TestARestoreMissesUploadsThatAreListedLate(t *testing.T) {
+	testenv.CI(t)
 	t.Parallel()
 	lost := newLostCluster(t)
 	lost.Upload(t, "payments", 0, 2)
@@ -330,6 +335,7 @@ func TestARestoreMissesUploadsThatAreListedLate(t *testing.T) {
 // TestARestoreWithoutTheNewestBackup: that one is missing, damaged or not listed yet. The one
 // before it and the segments bring back all records. Without any backup, the command says so.
 func TestARestoreWithoutTheNewestBackup(t *testing.T) {
+	testenv.CI(t)
 	t.Parallel()
 	lost := newLostCluster(t)
 	older := lost.Bucket.Keys("backup/")
@@ -356,6 +362,7 @@ func TestARestoreWithoutTheNewestBackup(t *testing.T) {
 // TestASlowRestore: each write waits. Brokers refuse the database meanwhile, and the command brings
 // back everything.
 func TestASlowRestore(t *testing.T) {
+	testenv.All(t)
 	t.Parallel()
 	lost := newLostCluster(t)
 	rewind := lost.Bucket.Mark()

@@ -14,6 +14,7 @@ import (
 	"testing"
 	"time"
 
+	"varve/internal/test/testenv"
 	"varve/internal/test/testfault"
 	"varve/internal/test/testpg"
 	"varve/metadata/postgres"
@@ -68,6 +69,7 @@ func asRoleWithout(t *testing.T, database, right string) string {
 // TestARefusedRestoreFencesNobody: an operator restores from the bucket of a sound cluster, with
 // one mistake after the other, and makes a drill. The broker goes on with uploads and backups.
 func TestARefusedRestoreFencesNobody(t *testing.T) {
+	testenv.CI(t)
 	t.Parallel()
 	c := startOldCluster(t)
 	owner := c.owner()
@@ -113,6 +115,7 @@ func TestARefusedRestoreFencesNobody(t *testing.T) {
 // TestARestoreFindsAnUnreachableBroker: the broker writes no backups, and no copy of the metadata
 // has its address.
 func TestARestoreFindsAnUnreachableBroker(t *testing.T) {
+	testenv.CI(t)
 	t.Parallel()
 	c := startTiered(t, "varve.backup.interval.ms=0")
 	copied := testpg.URL(t)
@@ -127,6 +130,7 @@ func TestARestoreFindsAnUnreachableBroker(t *testing.T) {
 // old broker is fenced already. After the repeated restore it leaves the bucket as it is, although
 // it has a segment to upload, one to delete, and a change to back up.
 func TestARestoreFencesALiveBroker(t *testing.T) {
+	testenv.CI(t)
 	t.Parallel()
 	c := startOldCluster(t)
 	owner := c.owner()
@@ -179,6 +183,7 @@ func (b beforeTakeOver) Put(ctx context.Context, key string, body io.ReaderAt, o
 // TestARestoreTakesTheLastBackupBeforeTheFence: the old cluster writes a backup when the command
 // has made its checks. The command takes that one, also for a database that was later until then.
 func TestARestoreTakesTheLastBackupBeforeTheFence(t *testing.T) {
+	testenv.CI(t)
 	t.Parallel()
 	lost, _, newer := newJoinableCluster(t)
 	rewind := lost.Bucket.Mark()
@@ -216,6 +221,7 @@ func (b *beforeFilling) List(ctx context.Context, prefix, after string, f func(t
 // TestASlowRestoreTakesNoBucketBack: a second operator restores into another database before the
 // first database is filled. The second one keeps the bucket, for its brokers may run by then.
 func TestASlowRestoreTakesNoBucketBack(t *testing.T) {
+	testenv.CI(t)
 	t.Parallel()
 	bucket := newLostCluster(t).Bucket
 	first := testfault.OpenCluster(t, testpg.URL(t), bucket)

@@ -12,6 +12,7 @@ import (
 
 	"varve/backup"
 	"varve/internal/buckets"
+	"varve/internal/test/testenv"
 	"varve/internal/test/testpg"
 	"varve/metadata/postgres"
 )
@@ -34,6 +35,7 @@ func oldCopy(t *testing.T, dir string) (url string) {
 // was written. It gets the later offsets from the bucket's backups, and the segments also if the
 // bucket has no backups. The command says what is missing, of each partition and group.
 func TestAnOldCopyOfPostgresIsJoined(t *testing.T) {
+	testenv.CI(t)
 	t.Parallel()
 	c := startKillable(t)
 	bucket := c.bucket

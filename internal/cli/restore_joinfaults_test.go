@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"varve/backup"
+	"varve/internal/test/testenv"
 	"varve/internal/test/testfault"
 	"varve/internal/test/testpg"
 	"varve/metadata/postgres"
@@ -132,6 +133,7 @@ func wantRows(t *testing.T, got, want []string) {
 // at each write, or that write fails. The operator repeats the command, and gets the database that
 // an undisturbed join makes.
 func TestFaultsOfAJoin(t *testing.T) {
+	testenv.CI(t)
 	t.Parallel()
 	lost, older, newer := newJoinableCluster(t)
 	rewind := lost.Bucket.Mark()
@@ -140,17 +142,13 @@ func TestFaultsOfAJoin(t *testing.T) {
 		loaded  postgresBackup
 		command typedCommand
 		offsets string
-		kinds   []testfault.Kind
 	}{
-		// A kill before a write leaves what one after the write before it does.
-		{"the bucket is later", older, joinWithDisks, "audit 12, billing 47",
-			[]testfault.Kind{testfault.KilledAfter}},
-		{"the database is later", newer, joinWithoutDisks, "billing 40",
-			[]testfault.Kind{testfault.KilledAfter, testfault.Refused}},
+		{"the bucket is later", older, joinWithDisks, "audit 12, billing 47"},
+		{"the database is later", newer, joinWithoutDisks, "billing 40"},
 	} {
 		t.Run(story.name, func(t *testing.T) {
 			var undisturbed []string
-			testfault.Each(t, kindsToTry(story.kinds), func(t *testing.T, p *testfault.Process) {
+			testfault.Each(t, kindsToTry(), func(t *testing.T, p *testfault.Process) {
 				rewind()
 				c := story.loaded.load(t, lost.Bucket)
 				err := story.command.runAs(t, p, c.URL, c.Bucket, func() {})
@@ -175,6 +173,7 @@ func TestFaultsOfAJoin(t *testing.T) {
 // in the bucket. Then the bucket loses its backups. The repeated join does not take the empty
 // tables for the later state.
 func TestAJoinKeepsNoEmptiedDatabase(t *testing.T) {
+	testenv.CI(t)
 	t.Parallel()
 	lost, older, _ := newJoinableCluster(t)
 	c := older.load(t, lost.Bucket)

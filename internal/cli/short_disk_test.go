@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"varve/internal/test/testenv"
 	"varve/internal/test/testwait"
 )
 
@@ -26,6 +27,7 @@ func (m *member) start(t *testing.T) {
 // does not give back what was acknowledged: here one bit is wrong, but a disk that ignored a flush
 // looks the same. The broker with that disk is the first one that is back.
 func TestOneDamagedDiskKeepsRecordsOfOthers(t *testing.T) {
+	testenv.CI(t)
 	t.Parallel()
 	const records = 100
 	c := startKillable(t, "varve.bucket.url=", "broker.session.timeout.ms=3000", "broker.heartbeat.interval.ms=500",

@@ -18,6 +18,7 @@ import (
 
 	"varve/internal/broker"
 	"varve/internal/cli/topic"
+	"varve/internal/test/testenv"
 	"varve/internal/test/testpg"
 )
 
@@ -105,6 +106,7 @@ func (c *tieredCluster) expectRecords(topic string, want ...string) {
 // an open one, on two brokers of which one is away. The command is interrupted, and repeated by two
 // operators. When the broker is back, no file has the key, and the transaction can be committed.
 func TestEraseWaitsForABrokerThatIsAway(t *testing.T) {
+	testenv.CI(t)
 	t.Parallel()
 	c := startErasurePair(t)
 	c.produce(c.client, "a", forgotten, "b")
@@ -146,6 +148,7 @@ func TestEraseWaitsForABrokerThatIsAway(t *testing.T) {
 // and in the caches. The first erasure names the fork, and the second leaves nothing. A restore
 // from a backup of before has all other records.
 func TestEraseInTheBucketAndAFork(t *testing.T) {
+	testenv.CI(t)
 	t.Parallel()
 	c := startKillable(t)
 	c.create("local.retention.ms=1")

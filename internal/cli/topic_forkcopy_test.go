@@ -14,6 +14,7 @@ import (
 
 	"varve/internal/admin"
 	"varve/internal/config"
+	"varve/internal/test/testenv"
 	"varve/internal/test/testfault"
 	"varve/metadata"
 	"varve/metadata/postgres"
@@ -101,6 +102,7 @@ const keysMayBeMissing = "keys that were overwritten or deleted after these offs
 // transaction. The original is compacted, gets a new copy, has a key erased, and is deleted for
 // good. The fork has its records and its objects all the time. Then it is compacted itself.
 func TestAForkOfAChangelog(t *testing.T) {
+	testenv.CI(t)
 	t.Parallel()
 	c := startChangelog(t)
 	writer := c.newClient(kgo.TransactionalID("writer"))
@@ -198,6 +200,7 @@ func replaceCopy(t *testing.T, c *testfault.Cluster) {
 // TestFaultsOfACopyThatIsReplacedDuringAFork: the leader makes a new copy before each write of the
 // command. The fork has all of the old copy, or all of the new one, and the command says which.
 func TestFaultsOfACopyThatIsReplacedDuringAFork(t *testing.T) {
+	testenv.CI(t)
 	t.Parallel()
 	c := newCopyCluster(t)
 	rewind := c.Mark(t)

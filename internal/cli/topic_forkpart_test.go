@@ -3,6 +3,7 @@ package cli
 import (
 	"testing"
 
+	"varve/internal/test/testenv"
 	"varve/internal/test/testpg"
 )
 
@@ -25,6 +26,7 @@ func forkBetweenBatches(t *testing.T, c *tieredCluster) *tieredCluster {
 // TestAForkWithoutObjectsIsRestored: a fork has written nothing to the bucket, and Postgres and the
 // disk are lost. It comes back with its records, and with none behind its cut.
 func TestAForkWithoutObjectsIsRestored(t *testing.T) {
+	testenv.CI(t)
 	t.Parallel()
 	c := forkBetweenBatches(t, startKillable(t))
 	awaitBackup(t, c.brokers[0])

@@ -8,12 +8,15 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"varve/internal/test/testenv"
 )
 
 // TestTheOnlyReplicaHasADamagedSegment: the batch at offset 4 rots before its upload. Later
 // segments reach the bucket, but no consumer, fork or erasure gets past the damage. When the
 // operator has put the file back, the bucket gets all records.
 func TestTheOnlyReplicaHasADamagedSegment(t *testing.T) {
+	testenv.CI(t)
 	t.Parallel()
 	c := startTiered(t, keepRecords)
 	c.create(smallSegments, noUploads)

@@ -4,12 +4,15 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+
+	"varve/internal/test/testenv"
 )
 
 // TestATrimOfATopicWithoutUploadsIsUndone: somebody deletes the records of a topic that is kept out
 // of the bucket. They outlast a restart, and an erasure reaches them. They come back once the
 // operator has run the command that the restore names.
 func TestATrimOfATopicWithoutUploadsIsUndone(t *testing.T) {
+	testenv.CI(t)
 	t.Parallel()
 	// The disk of the test may be more than half full.
 	c := startTiered(t, fastRetention, "varve.undelete.disk.max.percent=100", "varve.log.dir.free.min.bytes=0")

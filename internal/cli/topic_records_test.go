@@ -4,12 +4,15 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"varve/internal/test/testenv"
 )
 
 // TestRemovedRecordsComeBack: somebody shortens a topic's retention by mistake, and then deletes
 // records. They come back as another topic, and a consumer reads them from the first one on. The
 // broker is killed before it has made the logs of that topic.
 func TestRemovedRecordsComeBack(t *testing.T) {
+	testenv.CI(t)
 	t.Parallel()
 	c := startKillable(t, fastRetention)
 	c.create(smallSegments)

@@ -9,6 +9,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"varve/internal/test/testenv"
 )
 
 // startQuiet starts a broker whose topic flights has 30 records. None of them is in the bucket.
@@ -61,6 +63,7 @@ func TestATrimOfAQuietTopicIsUndone(t *testing.T) {
 // TestAGroupGoesBackWithItsTopic: the offsets of then are set in a fork, and in the topic after it
 // was restored under another name.
 func TestAGroupGoesBackWithItsTopic(t *testing.T) {
+	testenv.CI(t)
 	t.Parallel()
 	c := startQuiet(t, fastBackups)
 	c.commit(10)

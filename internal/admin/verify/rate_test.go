@@ -1,9 +1,15 @@
 package verify
 
 import (
+	"bytes"
+	"io"
 	"net"
 	"net/url"
 	"testing"
+	"testing/synctest"
+	"time"
+
+	"varve/internal/buckets"
 )
 
 // TestTheRateOfVerify: a store on this machine is read slowly, under each name that it may have.
@@ -50,4 +56,16 @@ func TestALongVerifySaysHowLong(t *testing.T) {
 	if got := rateNotice(36e9, UsualRate); got != want {
 		t.Errorf("%q, not %q", got, want)
 	}
+}
+
+// TestThePaceOfALimiter: only the first 20 kB are free. The clock is that of synctest.
+func TestThePaceOfALimiter(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		began := time.Now()
+		_, err := io.Copy(io.Discard, buckets.RateLimitedReader{Ctx: t.Context(),
+			R: bytes.NewReader(make([]byte, 2_020_000)), Limit: newLimiter(1)})
+		if took := time.Since(began).Round(time.Millisecond); err != nil || took != 2*time.Second {
+			t.Errorf("2 MB take %s at 1 MB a second: %v", took, err)
+		}
+	})
 }
