@@ -83,25 +83,3 @@ func visible(text string) string {
 	}
 	return out.String()
 }
-
-// timeLayouts are the ways to write a time. Those without a zone are in UTC.
-var timeLayouts = []string{time.RFC3339, time.DateTime, "2006-01-02T15:04:05", "2006-01-02 15:04",
-	"2006-01-02T15:04", time.DateOnly}
-
-// parseTime reads a time, or how long ago it was: -15m, -2h, -7d. A time before 1970 counts as the
-// beginning of 1970, because negative timestamps have other meanings for brokers.
-func parseTime(text string, now time.Time) (time.Time, bool) {
-	notBefore1970 := func(t time.Time) time.Time { return time.UnixMilli(max(t.UnixMilli(), 0)) }
-	for _, layout := range timeLayouts {
-		if t, err := time.Parse(layout, text); err == nil {
-			return notBefore1970(t), true
-		}
-	}
-
-	if digits, inDays := strings.CutSuffix(text, "d"); inDays {
-		days, err := strconv.ParseInt(digits, 10, 16)
-		return notBefore1970(now.AddDate(0, 0, int(days))), err == nil && days < 0
-	}
-	back, err := time.ParseDuration(text)
-	return notBefore1970(now.Add(back)), err == nil && back < 0
-}

@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"varve/internal/kafkaops"
 )
 
 const (
@@ -122,7 +124,8 @@ func (v *visit) position(r *reading, page *messagesPage) error {
 	from := v.text("from")
 	r.backward = from == ""
 	offset, notOffset := strconv.ParseUint(from, 10, 63)
-	since, isTime := parseTime(from, time.Now())
+	since, notTime := kafkaops.ParseTime(from, time.Now().Truncate(time.Millisecond))
+	isTime := notTime == nil && notOffset != nil
 	if !r.backward && from != "start" && notOffset != nil && !isTime {
 		return badInput("%q is no place to begin. Write start, an offset, a time such as 2026-01-31 14:00, or how "+
 			"long ago, such as -15m.", from)

@@ -6,6 +6,7 @@ import (
 	"sort"
 	"time"
 
+	"varve/internal/kafkaops"
 	"varve/metadata"
 )
 
@@ -110,7 +111,7 @@ func (v *visit) scrubber() error {
 		page.Note = fmt.Sprintf("in %d of %d partitions", len(c.extents), len(chosen))
 	}
 	page.Max = time.Now().UnixMilli()
-	if since, given := parseTime(v.text("span"), time.Now()); given {
+	if since, err := kafkaops.ParseTime(v.text("span"), time.Now()); err == nil {
 		page.Min = since.UnixMilli()
 	} else {
 		page.Min, page.Max = c.history()

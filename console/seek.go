@@ -11,6 +11,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
+
+	"varve/internal/kafkaops"
 )
 
 type seekPage struct {
@@ -85,7 +87,7 @@ func (v *visit) previewSeek() error {
 func (v *visit) seekTarget(chosen []progress) (func(progress) int64, error) {
 	to := v.text("to")
 	number, notNumber := strconv.ParseInt(to, 10, 62) // so that the sum with an offset fits
-	since, isTime := parseTime(to, time.Now())
+	since, notTime := kafkaops.ParseTime(to, time.Now())
 	switch {
 	case to == "":
 		offsets, err := parseOffsets(v.text("offsets"))
@@ -98,7 +100,7 @@ func (v *visit) seekTarget(chosen []progress) (func(progress) int64, error) {
 		return func(p progress) int64 { return shifted(p.Committed, number) }, nil
 	case notNumber == nil:
 		return func(progress) int64 { return number }, nil
-	case isTime:
+	case notTime == nil:
 		return v.offsetsByTime(chosen, since), nil
 	}
 	return nil, badInput("%q is no place to go to. Write start, end, an offset, a shift such as -100, a time such as "+

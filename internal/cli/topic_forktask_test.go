@@ -92,7 +92,7 @@ func TestAForkAtAMinute(t *testing.T) {
 
 	// The record at offset 40 is of 22:14:00 UTC.
 	for _, at := range []string{"2023-11-14T22:14:00", "2023-11-14T22:14Z", "2023-11-14T23:14+01:00"} {
-		if got, err := kafkaops.ParseMoment("--at", at); err != nil || !got.Equal(testfault.Stamp(40)) {
+		if got, err := kafkaops.ParseTime(at, time.Now()); err != nil || !got.Equal(testfault.Stamp(40)) {
 			t.Errorf("%s is %s, %v", at, got.Format(time.RFC3339), err)
 		}
 	}

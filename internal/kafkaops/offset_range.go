@@ -2,7 +2,6 @@ package kafkaops
 
 import (
 	"errors"
-	"regexp"
 	"strconv"
 	"strings"
 	"time"
@@ -94,7 +93,7 @@ func parseOffset(text string) (Bound, error) {
 // colon may be the one between them.
 func parseTimes(text string, now time.Time) (OffsetRange, error) {
 	r := OffsetRange{To: Bound{Anchor: Nowhere}}
-	if at, ok := parseTime(text, now); ok {
+	if at, err := ParseTime(text, now); err == nil {
 		r.From = Bound{Anchor: AtTime, Time: at}
 		return r, nil
 	}
@@ -106,8 +105,8 @@ func parseTimes(text string, now time.Time) (OffsetRange, error) {
 		}
 		first := text[:i]
 		last := text[i+1:]
-		begin, ok := parseTime(first, now)
-		if !ok && first != "" || first+last == "" {
+		begin, err := ParseTime(first, now)
+		if err != nil && first != "" || first+last == "" {
 			continue
 		}
 		if first != "" {
@@ -134,35 +133,11 @@ func parseEnd(text string, begin, now time.Time) (Bound, bool) {
 	case "end":
 		return Bound{Anchor: AtEnd}, true
 	}
-	if length, err := time.ParseDuration(text); err == nil && length >= 0 {
+	if length, ok := parseDuration(text); ok && length >= 0 {
 		return Bound{Anchor: AtTime, Time: begin.Add(length)}, !begin.IsZero()
 	}
-	at, ok := parseTime(text, now)
-	return Bound{Anchor: AtTime, Time: at}, ok
-}
-
-// unixTime matches seconds and milliseconds since 1970.
-var unixTime = regexp.MustCompile(`^(\d{9,10}|\d{13})$`)
-
-// parseTime reads one time.
-func parseTime(text string, now time.Time) (time.Time, bool) {
-	if unixTime.MatchString(text) {
-		n, _ := strconv.ParseInt(text, 10, 64) // unixTime matches only digits
-		if len(text) == len("1700000000000") {
-			return time.UnixMilli(n), true
-		}
-		return time.Unix(n, 0), true
-	}
-
-	if before, err := time.ParseDuration(text); err == nil && before <= 0 {
-		return now.Add(before), true
-	}
-	for _, layout := range []string{time.DateOnly, time.RFC3339} {
-		if at, err := time.Parse(layout, text); err == nil {
-			return at, true
-		}
-	}
-	return time.Time{}, false
+	at, err := ParseTime(text, now)
+	return Bound{Anchor: AtTime, Time: at}, err == nil
 }
 
 // A partitionEnds is what the brokers say of a partition: its first offset and its end, and for the

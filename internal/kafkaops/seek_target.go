@@ -41,8 +41,8 @@ func ParseSeekTarget(text string, now time.Time) (SeekTarget, error) {
 		return SeekTarget{Bound: Bound{Anchor: atOffset, N: n}}, nil
 	}
 
-	at, isTime := parseTime(strings.TrimPrefix(text, "@"), now)
-	if !isTime {
+	at, err := ParseTime(strings.TrimPrefix(text, "@"), now)
+	if err != nil {
 		return SeekTarget{}, errSeekTarget
 	}
 	return SeekTarget{Bound: Bound{Anchor: AtTime, N: n, Time: at}, isBare: isNumber}, nil

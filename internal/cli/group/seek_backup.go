@@ -55,9 +55,9 @@ func (s *seekOptions) run(ctx context.Context) error {
 	if s.onto != "" && len(s.topics) != 1 {
 		return errors.New("--onto takes the offsets of one topic: name that with --topic")
 	}
-	until, err := kafkaops.ParseMoment("--at-time-of", s.moment)
+	until, err := kafkaops.ParseTime(s.moment, time.Now())
 	if err != nil {
-		return err
+		return fmt.Errorf("--at-time-of %w", err)
 	}
 	cfg, backedUp, err := s.readBackup(ctx, &admin.OffsetsTask{Group: s.group, At: until})
 	if err != nil {

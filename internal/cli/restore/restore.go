@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -123,8 +124,8 @@ func (r restoreOptions) parse(ctx context.Context) (o restore.Options, err error
 		return o, errors.New("--wait is negative: give a duration such as 70s")
 	}
 	if r.until != "" {
-		if o.Until, err = kafkaops.ParseMoment("--until", r.until); err != nil {
-			return o, err
+		if o.Until, err = kafkaops.ParseTime(r.until, time.Now()); err != nil {
+			return o, fmt.Errorf("--until %w", err)
 		}
 	}
 

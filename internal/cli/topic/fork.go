@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -51,9 +52,9 @@ func topicForkCommand() *cobra.Command {
 				return err
 			}
 			if at != "" {
-				moment, err := kafkaops.ParseMoment("--at", at)
+				moment, err := kafkaops.ParseTime(at, time.Now())
 				if err != nil {
-					return err
+					return fmt.Errorf("--at %w", err)
 				}
 				t.At = &moment
 			}

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"math"
+	"reflect"
 	"strings"
 	"time"
 	"unicode/utf8"
@@ -111,7 +112,8 @@ func parseImported(text []byte) (in importedRecord, err error) {
 	fields.DisallowUnknownFields()
 	err = fields.Decode(&in)
 	if wrong := (*json.UnmarshalTypeError)(nil); errors.As(err, &wrong) { // its own text names types of Go
-		return in, fmt.Errorf("%s cannot be this JSON %s", strings.TrimPrefix(wrong.Field, "shownRecord."), wrong.Value)
+		field := strings.TrimPrefix(wrong.Field, reflect.TypeFor[ShownRecord]().Name()+".")
+		return in, fmt.Errorf("%s cannot be this JSON %s", field, wrong.Value)
 	}
 	return in, err
 }
