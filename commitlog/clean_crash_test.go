@@ -44,33 +44,9 @@ func TestPowerLossUnderCompaction(t *testing.T) {
 	end := l.End()
 	dirtyEnd := l.view.Load().active().base
 
-	seed := uint64(time.Now().UnixNano())
-	t.Logf("seed %d, operations %d to %d", seed, from, to)
-	if shm := "/dev/shm"; dirExists(shm) {
-		t.Setenv("TMPDIR", shm)
-	}
-
-	for n := from + int(seed%crashStep); n <= to; n += crashStep {
-		for way, rng := range []*rand.Rand{nil, rand.New(rand.NewPCG(seed, uint64(n))),
-			rand.New(rand.NewPCG(seed, uint64(n+1<<20)))} {
-			dir, err := os.MkdirTemp("", "varve-crash")
-			if err != nil {
-				t.Fatal(err)
-			}
-			path := filepath.Join(dir, "dir")
-			if err := j.Crash(n, path, rng); err != nil {
-				t.Fatal(err)
-			}
-			when := fmt.Sprintf("operation %d, way %d", n, way)
-			checkCompactionCrashed(t, when, path, all, n == to, end, dirtyEnd)
-			if err := os.RemoveAll(dir); err != nil {
-				t.Fatal(err)
-			}
-			if t.Failed() {
-				return
-			}
-		}
-	}
+	crashEach(t, j, from, func(when, path string, n int) {
+		checkCompactionCrashed(t, when, path, all, n >= to, end, dirtyEnd)
+	})
 }
 
 func checkCompactionCrashed(t *testing.T, when, path string, all []item, last bool, end, dirtyEnd int64) {
@@ -128,7 +104,7 @@ func TestACrashBetweenCompactionAndATruncation(t *testing.T) {
 		Throttle: func(int) error { return nil }}); err != nil {
 		t.Fatal(err)
 	}
-	crashEach(t, j, from, func(when, path string, _ bool) {
+	crashEach(t, j, from, func(when, path string, _ int) {
 		l, closeAll := openCrashed(t, when, path, cfg)
 		defer closeAll()
 		if err := l.TruncateTo(3); err != nil {

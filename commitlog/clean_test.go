@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"varve/commitlog/record"
+	"varve/internal/test/testenv"
 	"varve/internal/vfs"
 )
 
@@ -120,9 +121,7 @@ func writeKeys(t testing.TB, l *Log, rnd *rand.Rand, n int) {
 func TestCompactionKeepsTheLastOfEachKey(t *testing.T) {
 	for _, mapBytes := range []int64{1 << 20, 1} {
 		t.Run(fmt.Sprint(mapBytes), func(t *testing.T) {
-			seed := rand.Uint64()
-			t.Logf("seed %d", seed)
-			rnd := rand.New(rand.NewPCG(seed, 0))
+			rnd := rand.New(rand.NewPCG(testenv.Seed(t), 0))
 			path := t.TempDir()
 			now := time.UnixMilli(1_700_000_000_000)
 			d := openDir(t, path, DirOptions{NodeID: 1})

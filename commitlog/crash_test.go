@@ -4,14 +4,12 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
-	"math/rand/v2"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
 	"testing"
-	"time"
 
 	"github.com/google/uuid"
 
@@ -169,32 +167,7 @@ func testPowerLoss(t *testing.T, syncWhole bool, ahead aheadRule) {
 	end := r.l.End()
 	r.note(crashEvent{truncate: -1, durable: end})
 
-	seed := uint64(time.Now().UnixNano())
-	t.Logf("seed %d, %d operations", seed, r.j.Len())
-	if shm := "/dev/shm"; dirExists(shm) {
-		t.Setenv("TMPDIR", shm) // thousands of syncs
-	}
-	for n := int(seed % crashStep); n <= r.j.Len(); n += crashStep {
-		m := modelAt(r.events, n)
-		for i, rng := range []*rand.Rand{nil, rand.New(rand.NewPCG(seed, uint64(n))),
-			rand.New(rand.NewPCG(seed, uint64(n+1<<20)))} {
-			to, err := os.MkdirTemp("", "varve-crash")
-			if err != nil {
-				t.Fatal(err)
-			}
-			path := filepath.Join(to, "dir")
-			if err := r.j.Crash(n, path, rng); err != nil {
-				t.Fatal(err)
-			}
-			checkCrashed(t, fmt.Sprintf("operation %d, way %d", n, i), path, cfg, m)
-			if err := os.RemoveAll(to); err != nil {
-				t.Fatal(err)
-			}
-			if t.Failed() {
-				return
-			}
-		}
-	}
+	crashEach(t, r.j, 0, func(when, path string, n int) { checkCrashed(t, when, path, cfg, modelAt(r.events, n)) })
 }
 
 func dirExists(path string) bool {

@@ -17,6 +17,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"varve/commitlog/record"
+	"varve/internal/test/testenv"
 	"varve/internal/vfs"
 )
 
@@ -91,9 +92,7 @@ func flip(t *testing.T, path string, at int64, mask byte) {
 func TestNoFlippedBitIsServed(t *testing.T) {
 	l := onDisk(t, nil)
 	all, _ := readSound(t, l)
-	seed := uint64(time.Now().UnixNano())
-	t.Logf("seed %d", seed)
-	rnd := rand.New(rand.NewPCG(seed, 0))
+	rnd := rand.New(rand.NewPCG(testenv.Seed(t), 0))
 	segments := l.view.Load().segments
 
 	flips := 0
@@ -427,20 +426,14 @@ func TestPowerLossUnderRepair(t *testing.T) {
 	}
 	eventually(t, "index files", func() bool { return l.view.Load().segments[1].sealedOnDisk() })
 
-	seed := uint64(time.Now().UnixNano())
-	t.Logf("seed %d, operations %d to %d", seed, from, j.Len())
-	for n := from; n <= j.Len(); n++ {
-		path := filepath.Join(t.TempDir(), "dir")
-		if err := j.Crash(n, path, rand.New(rand.NewPCG(seed, uint64(n)))); err != nil {
-			t.Fatal(err)
-		}
+	crashEach(t, j, from, func(when, path string, _ int) {
 		d := openDir(t, path, DirOptions{ClusterID: "c", NodeID: 1})
 		l := openLog(t, d, "topic-0", smallSegments())
 		if l.End() != end || !bytes.Equal(contents(t, l, 0, end), want) {
-			t.Fatalf("operation %d: the log ends at %d of %d, or has other bytes", n, l.End(), end)
+			t.Fatalf("%s: the log ends at %d of %d, or has other bytes", when, l.End(), end)
 		}
 		closeDir(t, d)
-	}
+	})
 }
 
 // TestScrubIsThrottledAndKeepsItsInterval: the scrub tells what it reads, ends with the throttle's

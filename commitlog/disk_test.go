@@ -12,6 +12,7 @@ import (
 	"sync/atomic"
 	"syscall"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -488,9 +489,11 @@ func TestGroupCommit(t *testing.T) {
 	}
 }
 
-// TestASlowDisk: with a disk that takes 300 ms to sync, appends and reads do not wait, and many
-// logs become durable together, not one after the other.
-func TestASlowDisk(t *testing.T) {
+// TestASlowDisk: appends and reads do not wait for a sync, and many logs become durable together,
+// not one after the other.
+func TestASlowDisk(t *testing.T) { synctest.Test(t, testASlowDisk) }
+
+func testASlowDisk(t *testing.T) {
 	const logs, sync = 40, 300 * time.Millisecond
 	var slow atomic.Bool
 	disk := vfs.Hooked(func(op vfs.Op) error {
@@ -515,7 +518,7 @@ func TestASlowDisk(t *testing.T) {
 			t.Fatalf("%d bytes are readable, the durable end is %d", len(b), l.Durable())
 		}
 	}
-	if took := time.Since(start); took > sync {
+	if took := time.Since(start); took > 0 {
 		t.Errorf("%d appends took %v: they waited for the disk", logs, took)
 	}
 

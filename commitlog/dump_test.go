@@ -11,12 +11,14 @@ import (
 	"testing"
 
 	"varve/commitlog/record"
+	"varve/internal/test/testenv"
 )
 
 // kafkaLibs returns the class path of the reference Kafka (testdata/kafka/kafka.sh install), or
 // skips the test.
 func kafkaLibs(t *testing.T) string {
 	t.Helper()
+	testenv.All(t)
 	home := os.Getenv("KAFKA_HOME")
 	if home == "" {
 		user, err := os.UserHomeDir()

@@ -17,9 +17,10 @@ import (
 	"go.uber.org/goleak"
 
 	"varve/commitlog/record"
+	"varve/internal/test/testenv"
 )
 
-func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
+func TestMain(m *testing.M) { goleak.VerifyTestMain(testenv.Main(m)) }
 
 func smallSegments() Config {
 	cfg := DefaultConfig()

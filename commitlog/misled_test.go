@@ -104,9 +104,6 @@ func (m *misledLog) checkOpened(t *testing.T, when, path string) {
 // the indexes of three later segments anew. It fails at each of its operations in turn. The start
 // after that lists the aborted transactions as they were before the damage.
 func TestFaultsWhileLaterSegmentsAreIndexedAnew(t *testing.T) {
-	if shm := "/dev/shm"; dirExists(shm) {
-		t.Setenv("TMPDIR", shm) // thousands of syncs
-	}
 	m := mislead(t)
 	stopped := m.journal.Len()
 	d := openDir(t, m.root, DirOptions{NodeID: 1, FS: m.journal.FS()})

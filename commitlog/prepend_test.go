@@ -3,11 +3,9 @@ package commitlog
 import (
 	"bytes"
 	"errors"
-	"fmt"
 	"io"
 	"iter"
 	"math/rand/v2"
-	"os"
 	"path/filepath"
 	"slices"
 	"testing"
@@ -199,23 +197,7 @@ func TestPowerLossWhileALogComesBack(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	seed := uint64(time.Now().UnixNano())
-	t.Logf("seed %d, operations %d to %d", seed, from, j.Len())
-	for n := from; n <= j.Len(); n += 1 + int(seed%3) {
-		for way, rng := range []*rand.Rand{nil, rand.New(rand.NewPCG(seed, uint64(n)))} {
-			dir := filepath.Join(t.TempDir(), "dir")
-			if err := j.Crash(n, dir, rng); err != nil {
-				t.Fatal(err)
-			}
-			checkComesBack(t, fmt.Sprintf("operation %d, way %d", n, way), dir, all, b.end, end)
-			if err := os.RemoveAll(dir); err != nil {
-				t.Fatal(err)
-			}
-			if t.Failed() {
-				return
-			}
-		}
-	}
+	crashEach(t, j, from, func(when, path string, _ int) { checkComesBack(t, when, path, all, b.end, end) })
 }
 
 func checkComesBack(t *testing.T, when, path string, all []item, first, end int64) {

@@ -2,7 +2,4 @@
 
 package commitlog
 
-const (
-	raceEnabled = false
-	crashStep   = 1
-)
+const raceEnabled = false

@@ -8,12 +8,14 @@ import (
 	"testing"
 
 	"varve/commitlog/record"
+	"varve/internal/test/testenv"
 )
 
 // TestRecoveryReadsTheDisk: after a failed write the page cache has a record that the disk does not
 // have. A restart does not take it for durable.
 func TestRecoveryReadsTheDisk(t *testing.T) {
-	image := filepath.Join(t.TempDir(), "image")
+	testenv.CI(t)
+	image := filepath.Join(testenv.DiskDir(t), "image")
 	mounted := t.TempDir()
 	if err := os.WriteFile(image, make([]byte, 16<<20), 0o600); err != nil {
 		t.Fatal(err)

@@ -12,6 +12,7 @@ import (
 	"testing"
 
 	"varve/commitlog/record"
+	"varve/internal/test/testenv"
 	"varve/internal/vfs"
 )
 
@@ -90,17 +91,16 @@ func (k *killed) lacksOnly(t *testing.T, l *Log, lost ...int) {
 // bit of the active segment is wrong: any of a header, or one of the records. One batch is lost,
 // and the log goes on: also when it is killed again, and after a clean stop.
 func TestOneFlippedBitCostsOneBatch(t *testing.T) {
-	if shm := "/dev/shm"; dirExists(shm) {
-		t.Setenv("TMPDIR", shm) // hundreds of starts
-	}
 	k := kill(t, DefaultConfig(), 0)
 	const batch = 20
 	at := k.positions[batch]
 	size := k.positions[batch+1] - k.positions[batch]
-	for bit := range record.HeaderSize*8 + 40 {
+	rnd := rand.New(rand.NewPCG(testenv.Seed(t), 0))
+	// The short form flips one bit of each byte at least, and not the same one.
+	for bit := 0; bit < record.HeaderSize*8+40; bit += testenv.Size(7, 1) {
 		place := int64(bit / 8)
 		if bit >= record.HeaderSize*8 {
-			place = record.HeaderSize + rand.Int64N(size-record.HeaderSize)
+			place = record.HeaderSize + rnd.Int64N(size-record.HeaderSize)
 		}
 		t.Run(fmt.Sprintf("byte %d bit %d", place, bit%8), func(t *testing.T) {
 			l := k.opened(t, DirOptions{}, func(path string) { flip(t, path, at+place, 1<<(bit%8)) })

@@ -8,15 +8,14 @@ import (
 	"time"
 
 	"varve/commitlog/record"
+	"varve/internal/test/testenv"
 )
 
 // TestLookupsByTime: whatever retention, DeleteRecords and compaction have left of a log, a look-up
 // by time answers the first record there is with such a timestamp, and the greatest timestamp is
 // that of a record that there is.
 func TestLookupsByTime(t *testing.T) {
-	seed := rand.Uint64()
-	t.Logf("seed %d", seed)
-	rnd := rand.New(rand.NewPCG(seed, 0))
+	rnd := rand.New(rand.NewPCG(testenv.Seed(t), 0))
 	path := t.TempDir()
 
 	for round := range 6 {

@@ -2,30 +2,35 @@ package commitlog
 
 import (
 	"bytes"
+	"errors"
 	"fmt"
 	"math/rand/v2"
+	"os"
 	"path/filepath"
 	"strings"
 	"testing"
-	"time"
 
+	"varve/internal/test/testenv"
 	"varve/internal/vfs"
 )
 
-// crashEach cuts the power after each operation of j from from on, with the unsynced rest lost, or
-// kept by chance, and calls check with the directory that is left.
-func crashEach(t *testing.T, j *vfs.Journal, from int, check func(when, path string, last bool)) {
+// crashEach cuts the power after each operation of j from from on, and calls check with the
+// directory that is left and the number of operations that were done. What was not synced is lost,
+// or kept by chance. The short form takes turns among these ways; the long one tries each.
+func crashEach(t *testing.T, j *vfs.Journal, from int, check func(when, path string, n int)) {
 	t.Helper()
-	seed := uint64(time.Now().UnixNano())
-	t.Logf("seed %d, operations %d to %d", seed, from, j.Len())
-	for n := from; n <= j.Len(); n++ {
+	seed := testenv.Seed(t)
+	path := filepath.Join(t.TempDir(), "dir")
+	for n, to := from, j.Len(); n <= to; n++ {
 		for way, rng := range []*rand.Rand{nil, rand.New(rand.NewPCG(seed, uint64(n))),
 			rand.New(rand.NewPCG(seed, uint64(n+1<<20)))} {
-			path := filepath.Join(t.TempDir(), "dir")
-			if err := j.Crash(n, path, rng); err != nil {
+			if !testenv.IsAll() && n < to && uint64(way) != (seed+uint64(n))%3 {
+				continue
+			}
+			if err := errors.Join(os.RemoveAll(path), j.Crash(n, path, rng)); err != nil {
 				t.Fatal(err)
 			}
-			if check(fmt.Sprintf("operation %d, way %d", n, way), path, n == j.Len()); t.Failed() {
+			if check(fmt.Sprintf("operation %d, way %d", n, way), path, n); t.Failed() {
 				return
 			}
 		}
@@ -36,9 +41,6 @@ func crashEach(t *testing.T, j *vfs.Journal, from int, check func(when, path str
 // journal.
 func crashable(t *testing.T) (*vfs.Journal, *Dir, *Log) {
 	t.Helper()
-	if shm := "/dev/shm"; dirExists(shm) {
-		t.Setenv("TMPDIR", shm) // thousands of syncs
-	}
 	root := t.TempDir()
 	j := vfs.NewJournal(root)
 	d := openDir(t, root, DirOptions{ClusterID: "c", NodeID: 1, FS: j.FS()})
@@ -77,7 +79,7 @@ func TestPowerLossUnderTrimming(t *testing.T) {
 	}
 	closeDir(t, d)
 
-	crashEach(t, j, from, func(when, path string, last bool) {
+	crashEach(t, j, from, func(when, path string, n int) {
 		d := openDir(t, path, DirOptions{ClusterID: "c", NodeID: 1})
 		l := openLog(t, d, "topic-0", smallSegments())
 		if err := l.SetLogStart(103); err != nil { // as Postgres has it
@@ -90,7 +92,7 @@ func TestPowerLossUnderTrimming(t *testing.T) {
 		if p := l.Producers(); len(p) != 1 || p[0].LastSequence != 199 {
 			t.Errorf("%s: producers %+v", when, p)
 		}
-		if l.EpochAt(103) != 1 || last && l.LocalStart() != 103 {
+		if l.EpochAt(103) != 1 || n == j.Len() && l.LocalStart() != 103 {
 			t.Errorf("%s: epoch %d at 103, local start %d", when, l.EpochAt(103), l.LocalStart())
 		}
 
@@ -123,11 +125,11 @@ func TestPowerLossUnderTruncationToTheBase(t *testing.T) {
 		t.Fatal(err)
 	}
 	closeDir(t, d)
-	crashEach(t, j, from, func(when, path string, last bool) {
+	crashEach(t, j, from, func(when, path string, n int) {
 		d := openDir(t, path, DirOptions{ClusterID: "c", NodeID: 1})
 		defer d.Close()
 		l := openLog(t, d, "topic-0", smallSegments())
-		if l.view.Load().base() > base || l.End() < base || last && l.End() != base || l.End() > end {
+		if l.view.Load().base() > base || l.End() < base || n == j.Len() && l.End() != base || l.End() > end {
 			t.Errorf("%s: the log has [%d, %d), and was cut at %d", when, l.view.Load().base(), l.End(), base)
 		}
 		if p := l.Producers(); len(p) != 1 || int64(p[0].LastSequence) != l.End()-1 {
@@ -148,10 +150,10 @@ func TestPowerLossUnderRemoval(t *testing.T) {
 	}
 	closeDir(t, d)
 
-	crashEach(t, j, from, func(when, path string, last bool) {
+	crashEach(t, j, from, func(when, path string, n int) {
 		d := openDir(t, path, DirOptions{ClusterID: "c", NodeID: 1})
 		defer d.Close()
-		if last && d.Has("topic-0") {
+		if n == j.Len() && d.Has("topic-0") {
 			t.Errorf("%s: the partition is back", when)
 		}
 
@@ -186,16 +188,16 @@ func TestPowerLossUnderReset(t *testing.T) {
 	waitDurable(t, l)
 	closeDir(t, d)
 
-	crashEach(t, j, from, func(when, path string, last bool) {
+	crashEach(t, j, from, func(when, path string, n int) {
 		d := openDir(t, path, DirOptions{ClusterID: "c", NodeID: 1})
 		defer d.Close()
 		l := openLog(t, d, "topic-0", smallSegments())
 		switch {
 		case l.LocalStart() == 77 && (l.End() == 77 || l.End() == 82) && l.EpochAt(77) <= 5: // the new one
-			if last && (l.End() != 82 || len(l.Producers()) != 1) {
+			if n == j.Len() && (l.End() != 82 || len(l.Producers()) != 1) {
 				t.Errorf("%s: ends at %d, producers %+v", when, l.End(), l.Producers())
 			}
-		case l.LocalStart() >= 0 && l.End() <= end && !last:
+		case l.LocalStart() >= 0 && l.End() <= end && n < j.Len():
 			// It is the old one, or what is left of it: Postgres still says that it is to be begun
 			// anew.
 			for _, b := range batchesIn(t, contents(t, l, l.LocalStart(), l.End())) {

@@ -18,6 +18,7 @@ import (
 	"varve/commitlog"
 	"varve/commitlog/record"
 	"varve/internal/config"
+	"varve/internal/test/testenv"
 	"varve/internal/vfs"
 	"varve/metadata"
 )
@@ -365,12 +366,8 @@ func TestPowerLossWhileALogMoves(t *testing.T) {
 	to := j.Len()
 	x.finish()
 
-	seed := uint64(time.Now().UnixNano())
-	t.Logf("seed %d, operations %d to %d, the copy took over at %d, and Postgres knew at %d", seed, from, to, tookOver,
-		told)
-	if info, err := os.Stat("/dev/shm"); err == nil && info.IsDir() {
-		t.Setenv("TMPDIR", "/dev/shm") // thousands of syncs
-	}
+	seed := testenv.Seed(t)
+	t.Logf("operations %d to %d, the copy took over at %d, and Postgres knew at %d", from, to, tookOver, told)
 
 	for n := from; n <= to; n++ {
 		if (n < tookOver-20 || n > told) && uint64(n)%10 != seed%10 {

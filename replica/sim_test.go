@@ -1,21 +1,27 @@
 package replica
 
 import (
+	"cmp"
 	"flag"
 	"fmt"
+	"os"
 	"runtime"
 	"slices"
 	"strings"
 	"sync"
 	"testing"
 	"time"
+
+	"varve/internal/test/testenv"
 )
 
 var (
-	histories     = flag.Int("histories", 4000, "histories of TestSimulate")
+	histories     = flag.Int("histories", 0, "histories of TestSimulate; 0: by the level of the run")
 	historiesSeed = flag.Uint64("seed", 1, "seed of the first history of TestSimulate; the next one has the next seed")
 	historiesFor  = flag.Duration("for", 0, "how long TestSimulate goes on, whatever -histories says")
 )
+
+func TestMain(m *testing.M) { os.Exit(testenv.Main(m).Run()) }
 
 // TestSimulate plays seeded histories of one partition: brokers that crash, stop, are fenced while
 // they live, see old images and lose answers. The production code decides who leads, who is in
@@ -52,7 +58,7 @@ func simulate(t *testing.T, transactions bool) {
 // A history is the same every time: nothing in it depends on the order of a map, on a clock or on
 // another history.
 func TestHistoriesRepeat(t *testing.T) {
-	for seed := range uint64(200) {
+	for seed := range testenv.Size[uint64](40, 200) {
 		h := newSimHistory(seed, seed%2 == 0)
 		first := h.play(true).story
 		second := h.play(true).story
@@ -94,7 +100,7 @@ type simSearch struct {
 func (s *simSearch) play() {
 	for {
 		s.mu.Lock()
-		enough := s.next >= uint64(*histories)
+		enough := s.next >= uint64(cmp.Or(*histories, testenv.Size(500, 4000)))
 		if *historiesFor > 0 {
 			enough = time.Since(s.began) > *historiesFor
 		}

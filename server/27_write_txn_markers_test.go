@@ -42,7 +42,7 @@ func TestAStuckMarkerHoldsUpNobodyForLong(t *testing.T) {
 	m.nodes[2].disk.Lock()
 	began := time.Now()
 	checkCode(t, "a marker that waits for the follower", order(2), kerr.RequestTimedOut, nil)
-	if took := time.Since(began); took > 4*time.Second {
+	if took := time.Since(began); took >= markerTimeout {
 		t.Errorf("the coordinator heard nothing for %v", took)
 	}
 	m.nodes[2].disk.Unlock()

@@ -105,7 +105,7 @@ func create(p *peer, validateOnly bool, topics ...kmsg.CreateTopicsRequestTopic)
 	p.t.Helper()
 	req := kmsg.NewPtrCreateTopicsRequest()
 	req.Topics = topics
-	req.TimeoutMillis = 5000
+	req.TimeoutMillis = int32(testTimeout.Milliseconds())
 	req.ValidateOnly = validateOnly
 	return ask[*kmsg.CreateTopicsResponse](p, req, 7).Topics
 }

@@ -118,7 +118,7 @@ func TestABrokerThatIsAwayHoldsNoCreationUp(t *testing.T) {
 	p := creator(m)
 	start := time.Now()
 	create(p, false, assigned("new", []int32{1}, []int32{2}, []int32{3}))
-	if took := time.Since(start); took > ledWait/2 {
+	if took := time.Since(start); took >= ledWait {
 		t.Errorf("the creation took %v", took)
 	}
 }

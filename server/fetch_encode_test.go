@@ -15,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"varve/commitlog"
+	"varve/internal/test/testenv"
 )
 
 // sentBody sends resp over a socket as a fetch body and returns what arrived.
@@ -137,9 +138,7 @@ func randomFetch(t *testing.T, rng *rand.Rand) (*kmsg.FetchResponse, []*commitlo
 // TestFetchBody: in every version, the bytes on the socket are those that kmsg makes of the same
 // response.
 func TestFetchBody(t *testing.T) {
-	seed := rand.Uint64()
-	t.Logf("seed %d", seed)
-	rng := rand.New(rand.NewPCG(seed, 0))
+	rng := rand.New(rand.NewPCG(testenv.Seed(t), 0))
 	for version := int16(4); version <= 18; version++ {
 		for range 8 {
 			resp, records := randomFetch(t, rng)

@@ -14,6 +14,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -361,10 +362,12 @@ func (w *witness) AllowsSome(Principal, string, kmsg.ACLOperation, kmsg.ACLResou
 
 // TestADeafClientHoldsUpNoStop: a server that stops closes one connection after the other, and
 // waits for no client that takes nothing any more.
-func TestADeafClientHoldsUpNoStop(t *testing.T) {
+func TestADeafClientHoldsUpNoStop(t *testing.T) { synctest.Test(t, testADeafClientHoldsUpNoStop) }
+
+func testADeafClientHoldsUpNoStop(t *testing.T) {
 	client, broker := net.Pipe()
 	defer client.Close()
-	s, _ := startServer(t, Config{})
+	s, _ := unplugged(t, imageOf())
 	c := s.newConn(t.Context(), broker, Listener{Name: "CLIENTS", TLS: newTLS(t, newAuthority(t), "broker", nil)})
 	ended := make(chan struct{})
 	go func() {
@@ -376,7 +379,7 @@ func TestADeafClientHoldsUpNoStop(t *testing.T) {
 
 	begun := time.Now()
 	c.kill()
-	if took := time.Since(begun); took > time.Second {
+	if took := time.Since(begun); took > 0 {
 		t.Errorf("closing one connection takes %v", took)
 	}
 	<-ended

@@ -68,6 +68,23 @@ func newMiniature(t testing.TB, n int, settings map[string]string) *miniature {
 // start runs a broker over the log directory at path.
 func (m *miniature) start(id metadata.BrokerID, path string, settings map[string]string) *miniBroker {
 	m.t.Helper()
+	n := m.open(id, path, settings)
+	server, addr := startServer(m.t, Config{Self: id, Image: m.image, Partitions: n.parts, Dirs: []*commitlog.Dir{n.dir},
+		Producer: ingest.New(n.parts, nil, nil), Fetcher: fetch.New(n.parts, nil),
+		Followers: fetch.NewFollowers(n.parts, nil)})
+	n.server = server
+
+	host, port, _ := net.SplitHostPort(addr)
+	number, _ := strconv.Atoi(port)
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.mu.im.Brokers[id].Host, m.mu.im.Brokers[id].Port = host, int32(number)
+	return n
+}
+
+// open is start without a socket, so that a test can have a time of its own (package synctest).
+func (m *miniature) open(id metadata.BrokerID, path string, settings map[string]string) *miniBroker {
+	m.t.Helper()
 	n := &miniBroker{id: id}
 	d, err := commitlog.OpenDir(path, commitlog.DirOptions{ClusterID: "c", NodeID: int32(id),
 		FS: vfs.Hooked(func(op vfs.Op) error {
@@ -99,19 +116,10 @@ func (m *miniature) start(id metadata.BrokerID, path string, settings map[string
 		}
 	})
 
-	server, addr := startServer(m.t, Config{Self: id, Image: m.image, Partitions: n.parts, Dirs: []*commitlog.Dir{d},
-		Producer: ingest.New(n.parts, nil, nil), Fetcher: fetch.New(n.parts, nil),
-		Followers: fetch.NewFollowers(n.parts, nil)})
-
-	host, port, _ := net.SplitHostPort(addr)
-	number, _ := strconv.Atoi(port)
 	m.mu.Lock()
-	m.mu.im.Brokers[id] = &metadata.Broker{ID: id, Epoch: 1, Host: host, Port: int32(number),
-		Dirs: []metadata.DirID{d.ID()}}
-	m.mu.Unlock()
-
+	defer m.mu.Unlock()
+	m.mu.im.Brokers[id] = &metadata.Broker{ID: id, Epoch: 1, Dirs: []metadata.DirID{d.ID()}}
 	m.nodes[id] = n
-	n.server = server
 	return n
 }
 

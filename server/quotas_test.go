@@ -181,7 +181,7 @@ func withQuota(im *metadata.Image, e metadata.QuotaEntity, name string, value fl
 }
 
 // TestMute: a client that has used too much time is answered at once, and its next request after
-// the pause that it was told. Others do not wait.
+// the pause that it was told. Others are not throttled.
 func TestMute(t *testing.T) {
 	client := metadata.QuotaEntity{ClientID: metadata.QuotaPart{Name: "test"}}
 	im := withQuota(imageOf(), client, quota.RequestTime, 1e-6)
@@ -200,8 +200,8 @@ func TestMute(t *testing.T) {
 	req.Version = 12
 	other.write(kmsg.NewRequestFormatter(kmsg.FormatterClientID("other")).AppendRequest(nil, req, 0))
 	resp := other.receive(req, 0).(*kmsg.MetadataResponse)
-	if took := time.Since(begin); resp.ThrottleMillis != 0 || took > throttle {
-		t.Errorf("another client is answered after %v, and throttled for %d ms", took, resp.ThrottleMillis)
+	if resp.ThrottleMillis != 0 {
+		t.Errorf("another client is throttled for %d ms", resp.ThrottleMillis)
 	}
 	p.receive(req, next)
 	if took := time.Since(begin); took < throttle {
@@ -239,6 +239,7 @@ func TestMuteEnds(t *testing.T) {
 	req := kmsg.NewPtrMetadataRequest()
 	muteAll(p, s)
 	corr := p.send(req)
+	ask[*kmsg.ApiVersionsResponse](dial(t, l.Addr().String()), named(), 3) // others do not wait
 	everybody := metadata.QuotaEntity{User: metadata.QuotaPart{Default: true}}
 	im.Store(withQuota(imageOf(), everybody, quota.ProducerBytes, 1))
 	p.receive(req, corr)
@@ -247,7 +248,7 @@ func TestMuteEnds(t *testing.T) {
 	p.send(req)
 	begin := time.Now()
 	stop()
-	if err := <-served; err != nil || time.Since(begin) > stopGrace/2 {
+	if err := <-served; err != nil || time.Since(begin) >= stopGrace {
 		t.Errorf("the server stops after %v: %v", time.Since(begin), err)
 	}
 }

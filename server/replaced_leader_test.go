@@ -3,6 +3,7 @@ package server
 import (
 	"errors"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -16,8 +17,11 @@ import (
 // TestMarkersThatDoNotCome: a leader that is cut off does not get the markers of a producer's last
 // transaction. The producer's next request is for several partitions. Its client must have an
 // answer before it gives the request up, or it sends it there again and again.
-func TestMarkersThatDoNotCome(t *testing.T) {
-	m := newMiniature(t, 1, nil)
+func TestMarkersThatDoNotCome(t *testing.T) { synctest.Test(t, testMarkersThatDoNotCome) }
+
+func testMarkersThatDoNotCome(t *testing.T) {
+	m := newMiniature(t, 0, nil)
+	m.open(1, t.TempDir(), nil)
 	const partitions = 3
 	topic := m.create("wire", partitions, nil, 1)
 	producer := ingest.New(m.nodes[1].parts, &scriptedJoin{join: func() error { return nil }}, nil)
@@ -46,15 +50,12 @@ func TestMarkersThatDoNotCome(t *testing.T) {
 		{"an epoch for each transaction", true, kerr.ConcurrentTransactions},
 		{"a client of Kafka 3.7, which takes the other error for final", false, kerr.NotEnoughReplicas},
 	} {
-		t.Run(c.name, func(t *testing.T) {
-			t.Parallel() // both wait most of the time
-			write(t, metadata.Producer{ID: int64(i)}, c.implied, nil)
-			began := time.Now()
-			write(t, metadata.Producer{ID: int64(i), Epoch: 1}, c.implied, c.want)
-			if took := time.Since(began); took > 8*time.Second {
-				t.Errorf("the answer took %v", took)
-			}
-		})
+		write(t, metadata.Producer{ID: int64(i)}, c.implied, nil)
+		began := time.Now()
+		write(t, metadata.Producer{ID: int64(i), Epoch: 1}, c.implied, c.want)
+		if took := time.Since(began); took > 8*time.Second {
+			t.Errorf("%s: the answer took %v", c.name, took)
+		}
 	}
 }
 

@@ -240,8 +240,8 @@ func TestASuccessorDoesNotWaitForItsDisk(t *testing.T) {
 		})
 	}
 
-	quickest := time.Hour
-	for range 5 {
+	// A successor that waits for its disk takes a second in every round, on any machine.
+	eventually(t, "a resignation in half a second", func() bool {
 		p := m.leader(moves, 0)
 		acked(t, p, produce(t, p, "x")) // it is followed
 		m.nodes[2].disk.Lock()
@@ -254,14 +254,11 @@ func TestASuccessorDoesNotWaitForItsDisk(t *testing.T) {
 		began := time.Now()
 		lead(2)
 		eventually(t, "the resignation", func() bool { return !p.Leading() })
-		quickest = min(quickest, time.Since(began))
+		took := time.Since(began)
 		m.nodes[2].disk.Unlock()
 		lead(1)
-	}
-
-	if quickest > 500*time.Millisecond {
-		t.Errorf("the old leader resigned after %v", quickest)
-	}
+		return took < 500*time.Millisecond
+	})
 }
 
 // TestATruncationHoldsUpNoOtherLog: it takes as long as a large segment takes to be synced and

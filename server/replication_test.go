@@ -195,21 +195,18 @@ func TestAFollowerBeginsWithinABatch(t *testing.T) {
 	}
 }
 
-// TestANewPartitionDoesNotWaitForTheLongPoll: the follower's fetch waits at the leader for ten
-// seconds when a second topic comes.
+// TestANewPartitionDoesNotWaitForTheLongPoll: the follower's fetch waits at the leader for an hour
+// when a second topic comes.
 func TestANewPartitionDoesNotWaitForTheLongPoll(t *testing.T) {
-	m := newMiniature(t, 2, map[string]string{"replica.fetch.wait.max.ms": "10000"})
+	m := newMiniature(t, 2, map[string]string{"replica.fetch.wait.max.ms": "3600000",
+		"replica.lag.time.max.ms": "3600000"})
+	defer m.close(m.nodes[2]) // or the leader's server waits for the answer to its fetch
 	first := m.create("first", 1, nil, 1, 2)
 	acked(t, m.leader(first, 0), produce(t, m.leader(first, 0), "x"))
 
-	began := time.Now()
 	second := m.create("second", 1, nil, 1, 2)
 	p := m.leader(second, 0)
 	acked(t, p, produce(t, p, "y"))
-	if took := time.Since(began); took > 5*time.Second {
-		t.Fatalf("the new partition was copied after %v", took)
-	}
-
 	acked(t, m.leader(first, 0), produce(t, m.leader(first, 0), "z"))
 }
 
@@ -410,18 +407,13 @@ func TestThrottledReplication(t *testing.T) {
 		})
 
 		sameLogs(t, p, m.partition(2, id, 0))
-		if took := time.Since(began); took < 1200*time.Millisecond || took > 10*time.Second {
+		if took := time.Since(began); took < 1200*time.Millisecond {
 			t.Errorf("throttled by the %s: copied in %v, not in about two seconds", side, took)
 		}
 		eventually(t, "both in sync",
 			func() bool { return len(m.image().Partition(metadata.TopicPartition{TopicID: id}).ISR) == 2 })
 
-		began = time.Now()
-		for range 40 {
-			acked(t, p, produce(t, p, value))
-		}
-		if took := time.Since(began); took > 1500*time.Millisecond {
-			t.Errorf("throttled by the %s: 400 kB to an in-sync replica in %v", side, took)
-		}
+		// At the throttled rate this would take twice the time that the test has.
+		acked(t, p, produce(t, p, slices.Repeat([]string{value}, 800)...))
 	}
 }

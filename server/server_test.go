@@ -6,6 +6,7 @@ import (
 	"io"
 	"log/slog"
 	"net"
+	"os"
 	"testing"
 	"time"
 
@@ -14,10 +15,13 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"varve/internal/config"
+	"varve/internal/test/testpg"
 	"varve/metadata"
 )
 
 const testTimeout = 20 * time.Second
+
+func TestMain(m *testing.M) { os.Exit(testpg.Main(m).Run()) }
 
 // newBroker parses settings on top of what a broker must have.
 func newBroker(t testing.TB, set map[string]string) *config.Broker {

@@ -6,8 +6,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
+	"varve/internal/test/testenv"
 	"varve/metadata"
 )
 
@@ -112,7 +112,7 @@ func readTopics(text string) map[string]topicSize {
 // TestAssignorsAlwaysShareEverything checks, for random groups, that every partition has one owner
 // who subscribes to it, that uniform is balanced, and that asking again moves nothing.
 func TestAssignorsAlwaysShareEverything(t *testing.T) {
-	seed := uint64(time.Now().UnixNano())
+	seed := testenv.Seed(t)
 	r := rand.New(rand.NewPCG(seed, 0))
 	for range 3000 {
 		name := []string{"uniform", "range"}[r.IntN(2)]

@@ -13,6 +13,7 @@ import (
 
 	"varve/coordinator"
 	"varve/internal/config"
+	"varve/internal/test/testenv"
 	"varve/metadata"
 )
 
@@ -21,7 +22,7 @@ import (
 // coordinators move to what was written last. At no time may two clients own a partition. When the
 // trouble ends, the group settles with every partition owned.
 func TestNoPartitionHasTwoOwners(t *testing.T) {
-	seed := uint64(time.Now().UnixNano())
+	seed := testenv.Seed(t)
 	for i := range uint64(400) {
 		ok := t.Run(fmt.Sprintf("seed=%d", seed+i), func(t *testing.T) { newChaos(t, seed+i).run() })
 		if !ok {

@@ -2,7 +2,6 @@ package group
 
 import (
 	"context"
-	"flag"
 	"fmt"
 	"math/rand/v2"
 	"slices"
@@ -17,11 +16,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"varve/coordinator"
+	"varve/internal/test/testenv"
 	"varve/internal/test/testpg"
 	"varve/metadata"
 )
-
-var failoverSeed = flag.Uint64("failover-seed", 0, "seed of TestFailover; 0: by the clock")
 
 // TestFailover moves the shards between two coordinators while members join, commit, leave, crash
 // and take over static places. Each coordinator learns of a move late, and the members ask the
@@ -29,11 +27,8 @@ var failoverSeed = flag.Uint64("failover-seed", 0, "seed of TestFailover; 0: by 
 // never decrease; every acknowledged commit is there. When nobody comes or goes, moves cost nobody
 // its place: the generations stay.
 func TestFailover(t *testing.T) {
-	seed := *failoverSeed
-	if seed == 0 {
-		seed = uint64(time.Now().UnixNano())
-	}
-	t.Logf("-failover-seed=%d", seed)
+	t.Parallel()
+	seed := testenv.Seed(t)
 	f := newFailover(t, newHouse(t, testpg.URL(t)), seed, nil)
 	ctx, stop := context.WithCancel(t.Context())
 	defer stop()

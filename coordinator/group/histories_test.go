@@ -1,6 +1,7 @@
 package group
 
 import (
+	"cmp"
 	"context"
 	"flag"
 	"fmt"
@@ -14,13 +15,11 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"golang.org/x/sync/errgroup"
 
+	"varve/internal/test/testenv"
 	"varve/internal/test/testpg"
 )
 
-var (
-	histories     = flag.Int("histories", 20, "histories of each kind in TestHistories")
-	historiesSeed = flag.Uint64("histories-seed", 0, "first seed of TestHistories; 0: by the clock")
-)
+var histories = flag.Int("histories", 0, "histories of each kind in TestHistories; 0: by the level of the run")
 
 const (
 	historyRecords = 40              // of each of the three partitions
@@ -36,11 +35,9 @@ const (
 //
 // -histories=200 is the long form.
 func TestHistories(t *testing.T) {
-	seed := *historiesSeed
-	if seed == 0 {
-		seed = uint64(time.Now().UnixNano())
-	}
-	t.Logf("-histories=%d -histories-seed=%d", *histories, seed)
+	testenv.CI(t) // it waits for sessions to end
+	t.Parallel()
+	seed := testenv.Seed(t)
 	f := newFailover(t, newHouse(t, testpg.URL(t)), seed,
 		func(cfg *Config) { cfg.ConsumerSession.Default = historySession })
 	ctx, stop := context.WithCancel(t.Context())
@@ -54,7 +51,7 @@ func TestHistories(t *testing.T) {
 
 	var work errgroup.Group
 	work.SetLimit(60)
-	for i := range uint64(*histories) {
+	for i := range uint64(cmp.Or(*histories, testenv.Size(3, 20))) {
 		for _, kind := range []string{"classic", "consumer", "both"} {
 			work.Go(func() error {
 				h := &history{f: f, name: fmt.Sprintf("%s-%d", kind, seed+i), kind: kind, owners: map[string]string{}}

@@ -13,6 +13,7 @@ import (
 
 	"varve/coordinator"
 	"varve/internal/config"
+	"varve/internal/test/testenv"
 	"varve/metadata"
 )
 
@@ -30,7 +31,7 @@ func imageOf(names []string) *metadata.Image {
 
 // What is remembered of one image gives the right answer for the next.
 func TestPatternsFollowTheImage(t *testing.T) {
-	seed := uint64(time.Now().UnixNano())
+	seed := testenv.Seed(t)
 	r := rand.New(rand.NewPCG(seed, 0))
 	var p patterns
 	for range 200 {

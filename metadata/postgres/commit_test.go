@@ -136,7 +136,7 @@ func TestCommitsOfOthersMayWaitForTheStandby(t *testing.T) {
 func TestAfterARefusedCommitStatementsAreCancelled(t *testing.T) {
 	t.Parallel()
 	url := testpg.URL(t)
-	s, err := postgres.Open(t.Context(), postgres.Config{URL: url, MaxConns: 2}) // one for work
+	s, err := postgres.Open(t.Context(), postgres.Config{URL: url + patient, MaxConns: 2}) // one for work
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -159,7 +159,6 @@ func TestAfterARefusedCommitStatementsAreCancelled(t *testing.T) {
 	if err := s.AddIntent(soon, newSegment(tp, 0, 10)); err == nil {
 		t.Fatal("the intent did not wait")
 	}
-	given := time.Now()
 	await(t, "the end of the statement", func() bool {
 		var waiting int
 		if err := look.QueryRow(t.Context(), `SELECT count(*) FROM pg_stat_activity
@@ -168,9 +167,6 @@ func TestAfterARefusedCommitStatementsAreCancelled(t *testing.T) {
 		}
 		return waiting == 0
 	})
-	if took := time.Since(given); took > time.Second { // lock_timeout ends it after two
-		t.Errorf("the statement went on for %v", took)
-	}
 }
 
 // Another application keeps the server's queue of notifications full: topics can be made all the

@@ -4,6 +4,7 @@ import (
 	"testing"
 	"time"
 
+	"varve/internal/test/testenv"
 	"varve/internal/test/testpg"
 	"varve/metadata"
 )
@@ -17,9 +18,7 @@ func transactions(t *testing.T, url string) (ended int) {
 
 // An idle cluster leaves Postgres alone: two transactions per broker and second at most.
 func TestIdle(t *testing.T) {
-	if testing.Short() {
-		t.Skip("takes 22 s")
-	}
+	testenv.All(t) // it counts for 21 s
 	t.Parallel()
 	const brokers, seconds = 2, 10
 	// A connection that does nothing any more reports what it did after 10 s at the latest.

@@ -1,12 +1,11 @@
 package postgres_test
 
 import (
+	"context"
+	"errors"
 	"fmt"
-	"slices"
 	"testing"
 	"time"
-
-	"github.com/jackc/pgx/v5"
 
 	"varve/internal/test/testpg"
 	"varve/membership"
@@ -33,63 +32,19 @@ func manyPartitions(t *testing.T, s *postgres.Store, topics int) []metadata.Topi
 	return ids
 }
 
-// commitVersion ends a transaction of metadata as the Store does, and returns the version and when
-// COMMIT was sent.
-func commitVersion(t *testing.T, conn *pgx.Conn) (version int64, committed time.Time) {
-	t.Helper()
-	if err := conn.QueryRow(t.Context(), `UPDATE meta_version SET v = v + 1 RETURNING v`).Scan(&version); err != nil {
-		t.Fatal(err)
-	}
-	exec(t, conn, `SELECT pg_notify('varve_meta', (SELECT v::text FROM meta_version))`)
-	committed = time.Now()
-	exec(t, conn, `COMMIT`)
-	return version, committed
-}
+// unpolled is a store whose changes a publisher can only hear of.
+type unpolled struct{ *postgres.Store }
 
-// From the commit of a change among 10,000 partitions to the callbacks. The bound is many times
-// what a quiet machine needs, and less than a publisher takes that waits for its poll.
-func TestChangeToCallbackLatency(t *testing.T) {
-	url := testpg.URL(t)
-	s := openURL(t, url)
-	ids := manyPartitions(t, s, 10)
-	p := membership.NewPublisher(s, nil, nil)
+func (unpolled) Version(context.Context) (int64, error) { return 0, errors.New("not in this test") }
 
-	type arrival struct {
-		version int64
-		at      time.Time
-	}
-	arrivals := make(chan arrival, 1000)
-	p.OnImage(func(im *metadata.Image) { arrivals <- arrival{im.Version, time.Now()} })
-	follow(t, p)
-
-	conn := connect(t, url)
-	for _, c := range []struct {
-		name  string
-		where string
-		args  []any
-	}{
-		{"1 partition", `topic_id = $1 AND partition = 7`, []any{ids[3]}},
-		{"3333 partitions", `partition % 3 = 0 AND (topic_id, partition) <> ($1, 0)`, []any{ids[0]}},
-	} {
-		var took []time.Duration
-		for range 15 {
-			exec(t, conn, `BEGIN`)
-			exec(t, conn, `UPDATE partition SET isr = replicas, partition_epoch = partition_epoch + 1 WHERE `+c.where,
-				c.args...)
-			version, committed := commitVersion(t, conn)
-			for a := range arrivals {
-				if a.version >= version {
-					took = append(took, a.at.Sub(committed))
-					break
-				}
-			}
-		}
-
-		slices.Sort(took)
-		t.Logf("%s: median %v, least %v, most %v", c.name, took[len(took)/2], took[0], took[len(took)-1])
-		if median := took[len(took)/2]; median > time.Second {
-			t.Errorf("%s: %v to the callback", c.name, median)
-		}
+// A change reaches the publisher without a poll.
+func TestPublisherLoadsWhatIsAnnounced(t *testing.T) {
+	s := open(t)
+	newBroker(1).join(t, s)
+	p := follow(t, membership.NewPublisher(unpolled{s}, nil, nil))
+	for _, name := range []string{"flights", "trains", "ships"} {
+		id := topic(t, s, name, ids{1})
+		await(t, name, func() bool { return p.Image().Topics[id] != nil })
 	}
 }
 

@@ -24,6 +24,7 @@ type link struct {
 	url       string // of the database, through the link
 	delay     time.Duration
 	received  atomic.Int64 // bytes from Postgres
+	requests  atomic.Int64 // writes to Postgres
 	forgotten atomic.Int32 // grows with forget
 }
 
@@ -64,8 +65,8 @@ func passOn(t *testing.T, listener net.Listener, target string, delay time.Durat
 			}
 			born := l.forgotten.Load()
 			stop := context.AfterFunc(ctx, func() { _ = client.Close(); _ = server.Close() })
-			wg.Go(func() { l.carry(server, client, born, nil) })
-			wg.Go(func() { defer stop(); l.carry(client, server, born, &l.received) })
+			wg.Go(func() { l.carry(server, client, born, func(int) { l.requests.Add(1) }) })
+			wg.Go(func() { defer stop(); l.carry(client, server, born, func(n int) { l.received.Add(int64(n)) }) })
 		}
 	})
 	return l
@@ -75,7 +76,7 @@ func passOn(t *testing.T, listener net.Listener, target string, delay time.Durat
 func (l *link) forget() { l.forgotten.Add(1) }
 
 // carry passes on what src says, late, until it ends.
-func (l *link) carry(dst, src net.Conn, born int32, count *atomic.Int64) {
+func (l *link) carry(dst, src net.Conn, born int32, count func(bytes int)) {
 	type chunk struct {
 		due  time.Time
 		data []byte
@@ -99,9 +100,7 @@ func (l *link) carry(dst, src net.Conn, born int32, count *atomic.Int64) {
 		buf := make([]byte, 64<<10)
 		n := 0
 		if n, err = src.Read(buf); n > 0 {
-			if count != nil {
-				count.Add(int64(n))
-			}
+			count(n)
 			chunks <- chunk{time.Now().Add(l.delay), buf[:n]}
 		}
 	}
@@ -167,10 +166,8 @@ func TestElectionOnASlowNetwork(t *testing.T) {
 	b2 := newBroker(2).join(t, s)
 	id := topic(t, s, "flights", ids{1, 2})
 	far := openURL(t, newLink(t, direct, 150*time.Millisecond).url)
-	began := time.Now()
 	fenced, err := far.FenceSuspect(t.Context(), metadata.Suspicion{By: 2, ByEpoch: b2.epoch, Suspect: 1,
 		Epoch: b1.epoch})
-	t.Logf("took %v", time.Since(began))
 	if err != nil || !fenced {
 		t.Fatal(fenced, err)
 	}

@@ -7,12 +7,13 @@ import (
 	"math/rand/v2"
 	"reflect"
 	"sync"
+	"sync/atomic"
 	"testing"
-	"time"
 
 	"github.com/jackc/pgx/v5"
 	"github.com/prometheus/client_golang/prometheus"
 
+	"varve/internal/test/testenv"
 	"varve/internal/test/testpg"
 	"varve/membership"
 	"varve/metadata"
@@ -159,17 +160,17 @@ func (c *churner) changeInSubtransaction(ctx context.Context, tx pgx.Tx) error {
 // Whatever happens at the same time, an incremental reader sees what a full load shows at that
 // version.
 func TestIncrementalEqualsFull(t *testing.T) {
-	seed := uint64(time.Now().UnixNano())
-	t.Logf("seed %d", seed)
+	seed := testenv.Seed(t)
 	url := testpg.URL(t)
 	s := openURL(t, url)
 
+	var enough atomic.Bool
 	var writers sync.WaitGroup
 	for i := range uint64(4) {
 		c := &churner{rand.New(rand.NewPCG(seed, i)), connect(t, url), fmt.Sprintf("flights-%d", i)}
 		exec(t, c.conn, `SET lock_timeout = '30ms'`) // nobody waits for a deadlock to be noticed
 		writers.Go(func() {
-			for end := time.Now().Add(4 * time.Second); time.Now().Before(end); {
+			for !enough.Load() {
 				var pg interface{ SQLState() string }
 				// lock timeouts, deadlocks and duplicates happen
 				if err := c.transaction(t.Context()); err != nil && !errors.As(err, &pg) {
@@ -182,7 +183,7 @@ func TestIncrementalEqualsFull(t *testing.T) {
 
 	ended := make(chan struct{})
 	go func() { writers.Wait(); close(ended) }()
-	defer func() { <-ended }()
+	defer func() { enough.Store(true); <-ended }()
 
 	// The reader loads at any moment, also while writers are in the midst of a transaction. A full
 	// load is comparable if nothing was committed in between.
@@ -212,13 +213,13 @@ func TestIncrementalEqualsFull(t *testing.T) {
 			compared++
 			sameTopics(t, im, full)
 		}
+		if min(changed, compared) >= testenv.Size(40, 200) && most >= 2 {
+			enough.Store(true)
+		}
 	}
 
 	t.Logf("%d incremental loads, %d with news, %d compared, version %d, up to %d topics", loads, changed, compared,
 		im.Version, most)
-	if changed < 20 || compared < 20 || most < 2 {
-		t.Error("too little happened")
-	}
 }
 
 // prev is refused as a base when the differences from it cannot be told.

@@ -9,7 +9,6 @@ import (
 	"github.com/google/uuid"
 
 	"varve/internal/test/testpg"
-	"varve/internal/test/testwait"
 	"varve/metadata"
 	"varve/metadata/postgres"
 )
@@ -33,7 +32,7 @@ func looksOf(s *postgres.Store) map[string]func(context.Context) error {
 func TestLooksLeaveConnectionsToClients(t *testing.T) {
 	t.Parallel()
 	url := testpg.URL(t)
-	s := openURL(t, url+"&statement_timeout=20s&lock_timeout=20s") // the test decides when the wait ends
+	s := openURL(t, url+patient)
 	tp, _ := led(t, s)
 
 	// The lock holds up no query, so a look that gets a connection is answered.
@@ -41,10 +40,7 @@ func TestLooksLeaveConnectionsToClients(t *testing.T) {
 	other.Exec(t, `BEGIN; LOCK TABLE remote_segment IN SHARE MODE`)
 	uploaded := make(chan error, 1)
 	go func() { uploaded <- s.AddIntent(t.Context(), newSegment(tp, 0, 1)) }()
-	testwait.Until(t, 30*time.Second, "an upload that waits", func() bool {
-		return testpg.Value[bool](t, other, `SELECT EXISTS (SELECT FROM pg_locks
-			WHERE NOT granted AND pg_backend_pid() = ANY (pg_blocking_pids(pid)))`)
-	})
+	awaitWaiting(t, url, 1)
 
 	for name, look := range looksOf(s) {
 		ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)

@@ -1,7 +1,6 @@
 package postgres_test
 
 import (
-	"flag"
 	"testing"
 	"time"
 
@@ -14,14 +13,10 @@ import (
 )
 
 // No goroutine of a Store, a Publisher or a Node outlives its Close or Run.
-func TestMain(m *testing.M) {
-	// These tests wait for Postgres and for time-outs most of the time: more of them than there are
-	// cores end sooner. A -parallel of the command line is read later, and prevails.
-	if err := flag.Set("test.parallel", "8"); err != nil {
-		panic(err)
-	}
-	goleak.VerifyTestMain(testpg.Main(m))
-}
+func TestMain(m *testing.M) { goleak.VerifyTestMain(testpg.Main(m)) }
+
+// patient ends the URL of a Store that waits for a lock until the test releases it.
+const patient = "&statement_timeout=0&lock_timeout=0"
 
 // open returns a Store on a database of its own.
 func open(t *testing.T) *postgres.Store {

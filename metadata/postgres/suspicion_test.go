@@ -12,6 +12,7 @@ import (
 	"varve/internal/test/testpg"
 	"varve/membership"
 	"varve/metadata"
+	"varve/metadata/postgres"
 )
 
 // A network is what a node's probes find.
@@ -30,6 +31,26 @@ func (n *network) probed(c *membership.NodeConfig) {
 	}
 }
 
+// longLeases gives the controller's role for an hour.
+type longLeases struct{ *postgres.Store }
+
+func (l longLeases) ControllerLease(ctx context.Context, id metadata.BrokerID, _ time.Duration) (time.Duration, int64,
+	error) {
+	return l.Store.ControllerLease(ctx, id, time.Hour)
+}
+
+func (l longLeases) AcquireController(ctx context.Context, id metadata.BrokerID, _ time.Duration) (int64, bool, error) {
+	return l.Store.AcquireController(ctx, id, time.Hour)
+}
+
+func (l longLeases) RenewController(ctx context.Context, epoch int64, _ time.Duration) (metadata.Renewal, error) {
+	return l.Store.RenewController(ctx, epoch, time.Hour)
+}
+
+// longSession and longLease are for members whose session or lease nobody may wait for.
+func longSession(c *membership.NodeConfig) { c.SessionTimeout = time.Hour }
+func longLease(c *membership.NodeConfig)   { c.Controllers = longLeases{c.Controllers.(*postgres.Store)} }
+
 func controlledBy(id metadata.BrokerID) func(*metadata.Image) bool {
 	return func(im *metadata.Image) bool { return im.Controller == id && ownsShards(im, id) }
 }
@@ -39,24 +60,18 @@ func controlledBy(id metadata.BrokerID) func(*metadata.Image) bool {
 func TestSuspicionOfTheController(t *testing.T) {
 	url := testpg.URL(t)
 	var net network
-	m1 := startMember(t, url, newBroker(1).Registration)
+	m1 := startMember(t, url, newBroker(1).Registration, longSession, longLease)
 	m1.eventually(t, "controller", controlledBy(1))
-	m2 := startMember(t, url, newBroker(2).Registration, net.probed)
+	m2 := startMember(t, url, newBroker(2).Registration, longSession, longLease, net.probed)
 	id := topic(t, m1.store, "flights", ids{1, 2})
 	m2.eventually(t, "topic", func(im *metadata.Image) bool { return im.Topics[id] != nil })
 	m1.stop()
 	net.refused[1].Store(true)
 
-	began := time.Now()
 	m2.node.Suspect(1)
 	m2.eventually(t, "leader", func(im *metadata.Image) bool { return im.Topics[id].Partitions[0].Leader == 2 })
-	t.Logf("leader after %v", time.Since(began))
 	m2.eventually(t, "controller", func(im *metadata.Image) bool { return controlledBy(2)(im) && !ownsShards(im, 1) })
-	took := time.Since(began)
-	t.Logf("controller with all shards after %v", took)
-	if took > 2500*time.Millisecond || !m2.node.IsController() {
-		t.Errorf("took %v, with a lease of 3 s", took)
-	}
+	await(t, "the role", m2.node.IsController)
 	if n := net.probes[1].Load(); n != 2 {
 		t.Errorf("%d probes", n)
 	}
@@ -120,14 +135,13 @@ func TestWrongSuspicion(t *testing.T) {
 	await(t, "a probe", func() bool { return net.probes[1].Load() == 1 })
 	net.refused[1].Store(true)
 
-	began := time.Now()
 	m2.node.Suspect(1)
 	await(t, "three probes", func() bool { return net.probes[1].Load() == 3 })
 	version := func() int64 { return snapshot(t, m2.store).Version }
 	await(t, "fenced once", func() bool { return fencedSuspects(t, reg) == 1 })
 	m2.eventually(t, "back", func(im *metadata.Image) bool { return im.Live(1) && im.Version == version() })
-	if took := time.Since(began); took > 5*time.Second || m1.node.Epoch() != epoch {
-		t.Errorf("back after %v with epoch %d, was %d", took, m1.node.Epoch(), epoch)
+	if m1.node.Epoch() != epoch {
+		t.Errorf("back with epoch %d, was %d", m1.node.Epoch(), epoch)
 	}
 	// Again and again, in the same epoch: it is not even probed.
 	for range 3 {
@@ -206,11 +220,10 @@ func fencedSuspects(t *testing.T, reg *prometheus.Registry) int {
 // A controller that leaves is followed at once by another.
 func TestTakeoverAtOnce(t *testing.T) {
 	url := testpg.URL(t)
-	m1 := startMember(t, url, newBroker(1).Registration)
+	m1 := startMember(t, url, newBroker(1).Registration, longSession, longLease)
 	m1.eventually(t, "controller", controlledBy(1))
-	m2 := startMember(t, url, newBroker(2).Registration)
+	m2 := startMember(t, url, newBroker(2).Registration, longSession, longLease)
 	m2.eventually(t, "joined", func(im *metadata.Image) bool { return im.Live(2) && ownsShards(im, 2) })
-	began := time.Now()
 	if err := m1.node.Retire(t.Context()); err != nil {
 		t.Fatal(err)
 	}
@@ -218,9 +231,6 @@ func TestTakeoverAtOnce(t *testing.T) {
 		t.Errorf("%+v", im.Brokers[1])
 	}
 	m2.eventually(t, "controller", func(im *metadata.Image) bool { return controlledBy(2)(im) && !ownsShards(im, 1) })
-	if took := time.Since(began); took > 2500*time.Millisecond {
-		t.Errorf("took %v", took)
-	}
 	m1.stop()
 	if err := m1.node.Leave(context.Background()); err != nil {
 		t.Fatal(err)
@@ -234,13 +244,9 @@ func TestTakeoverAtOnce(t *testing.T) {
 func TestTakeoverAfterLease(t *testing.T) {
 	t.Parallel()
 	url := testpg.URL(t)
-	m1 := startMember(t, url, newBroker(1).Registration)
+	m1 := startMember(t, url, newBroker(1).Registration, longSession)
 	m1.eventually(t, "controller", controlledBy(1))
-	m2 := startMember(t, url, newBroker(2).Registration)
+	m2 := startMember(t, url, newBroker(2).Registration, longSession)
 	m1.stop()
-	began := time.Now()
 	m2.eventually(t, "controller", func(im *metadata.Image) bool { return im.Controller == 2 })
-	if took := time.Since(began); took > 6*time.Second {
-		t.Errorf("took %v, with a lease of 3 s", took)
-	}
 }

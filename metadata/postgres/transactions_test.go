@@ -231,13 +231,13 @@ func TestALateDecisionSparesTheNextTransaction(t *testing.T) {
 
 // TestFarDecisions: a decision costs one round trip to Postgres.
 func TestFarDecisions(t *testing.T) {
-	const there = 100 * time.Millisecond
-	s := newTxnSceneOf(t, openURL(t, newLink(t, testpg.URL(t), there).url))
-	s.save(nil) // prepares the statement
+	l := newLink(t, testpg.URL(t), 0)
+	s := newTxnSceneOf(t, openURL(t, l.url))
 
-	began := time.Now()
-	s.save(nil)
-	if took := time.Since(began); took >= 4*there {
-		t.Errorf("%v for one write, with %v to Postgres and back", took, 2*there)
-	}
+	// The first decision on a connection also prepares its statement.
+	await(t, "a decision with one request", func() bool {
+		before := l.requests.Load()
+		s.save(nil)
+		return l.requests.Load() == before+1
+	})
 }

@@ -24,7 +24,7 @@ var driver = buckettest.Driver{User: "MINIO_ROOT_USER", Password: "MINIO_ROOT_PA
 	}}
 
 func TestBucket(t *testing.T) {
-	testenv.CI(t)
+	testenv.All(t)
 	driver.Served(t)
 }
 
@@ -36,7 +36,7 @@ func TestTroubles(t *testing.T) { driver.Troubles(t) }
 
 func TestClockOffAtStart(t *testing.T) { driver.ClockOffAtStart(t) }
 func TestOutage(t *testing.T) {
-	testenv.CI(t)
+	testenv.All(t)
 	driver.Outage(t)
 }
 
@@ -50,7 +50,7 @@ func TestURL(t *testing.T) {
 // TestAWrongClock: what is signed anew for the store's time passes for signed, by a real server
 // that takes a minute for no difference.
 func TestAWrongClock(t *testing.T) {
-	testenv.CI(t)
+	testenv.All(t)
 	s := driver.Start(t)
 	transport, err := minio.DefaultTransport(false)
 	if err != nil {

@@ -25,7 +25,7 @@ var driver = buckettest.Driver{User: "AWS_ACCESS_KEY_ID", Password: "AWS_SECRET_
 	}}
 
 func TestBucket(t *testing.T) {
-	testenv.CI(t)
+	testenv.All(t)
 	driver.Served(t)
 }
 
@@ -37,7 +37,7 @@ func TestTroubles(t *testing.T) { driver.Troubles(t) }
 
 func TestClockOffAtStart(t *testing.T) { driver.ClockOffAtStart(t) }
 func TestOutage(t *testing.T) {
-	testenv.CI(t)
+	testenv.All(t)
 	driver.Outage(t)
 }
 
@@ -99,7 +99,7 @@ func TestNoCredentials(t *testing.T) {
 // TestPolicy: the policy of docs/object-stores.md is enough, and allows nothing outside of the
 // prefix.
 func TestPolicy(t *testing.T) {
-	testenv.CI(t)
+	testenv.All(t)
 	page, err := os.ReadFile("../../docs/object-stores.md")
 	if err != nil {
 		t.Fatal(err)

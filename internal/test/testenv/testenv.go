@@ -31,6 +31,14 @@ func All(t testing.TB) {
 // the long one then.
 func IsAll() bool { return !testing.Short() && os.Getenv("VARVE_TEST_LEVEL") != "ci" }
 
+// Size returns long if IsAll, and else short. It is for how many cases or rounds a test has.
+func Size[T any](short, long T) T {
+	if IsAll() {
+		return long
+	}
+	return short
+}
+
 // Seed returns the seed of a test that makes random choices: VARVE_TEST_SEED, or else 1. It logs
 // the seed, so that a failure says how to repeat it.
 func Seed(t testing.TB) uint64 {
