@@ -127,7 +127,7 @@ func (v *visit) describeMembers(admin *kadm.Client, page *groupPage) (readers ma
 func (v *visit) findAges(all []progress) {
 	var partitions []partition
 	for _, p := range all {
-		if p.Lag() > 0 && v.may(toRead, onTopic(p.Topic)) {
+		if p.Lag() > p.Expired() && v.may(toRead, onTopic(p.Topic)) {
 			partitions = append(partitions, p.partition)
 		}
 	}
@@ -136,7 +136,7 @@ func (v *visit) findAges(all []progress) {
 	var asking errgroup.Group
 	asking.SetLimit(fetchesAtOnce)
 	for i, p := range all {
-		if p.Lag() == 0 {
+		if p.Lag() == p.Expired() {
 			all[i].Age = 0
 		}
 		localStart := local.at(p.place)

@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
+
+	"varve/internal/kafkaops"
 )
 
 // mostMeasured is how many groups can be sorted or filtered by lag. The lag of each costs a query
@@ -41,12 +43,20 @@ type progress struct {
 // next returns the offset at which the group goes on. Nobody reads what retention has removed.
 func (p progress) next() int64 { return max(p.Committed, p.Start) }
 
-// Lag returns how many offsets the group has yet to read, or unknown.
+// Lag returns how far the group is behind the end, or unknown.
 func (p progress) Lag() int64 {
 	if p.err != nil || p.Committed == unknown {
 		return unknown
 	}
-	return max(p.End-p.next(), 0)
+	return kafkaops.Lag(p.Committed, p.End)
+}
+
+// Expired returns how much of the lag retention has removed.
+func (p progress) Expired() int64 {
+	if p.Lag() == unknown {
+		return 0
+	}
+	return p.next() - p.Committed
 }
 
 // totalLag returns the lag in all partitions in which a group has an offset, or unknown.

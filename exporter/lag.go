@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"varve/coordinator"
+	"varve/internal/kafkaops"
 	"varve/internal/metriclabel"
 	"varve/metadata"
 )
@@ -59,9 +60,8 @@ func (e *Exporter) addOffsets(s *scrape, im *metadata.Image, found *survey) {
 		s.add(groupOffset, l, float64(at.Offset))
 		sum.offset += float64(at.Offset)
 
-		// A client may commit any offset, also one behind the end.
 		if end, known := found.ends[at.TopicPartition]; known {
-			lag := float64(max(end-at.Offset, 0))
+			lag := float64(kafkaops.Lag(at.Offset, end))
 			s.add(groupLag, l, lag)
 			sum.lag += lag
 			sum.hasLag = true

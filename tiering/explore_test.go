@@ -2,6 +2,7 @@ package tiering_test
 
 import (
 	"bytes"
+	"cmp"
 	"flag"
 	"fmt"
 	"slices"
@@ -19,7 +20,7 @@ import (
 	"varve/tiering"
 )
 
-var exploredSteps = flag.Int("steps", 2, "length of the sequences that TestEverySequence tries")
+var exploredSteps = flag.Int("steps", 0, "length of the sequences that TestEverySequence tries; 0: by the level")
 
 const (
 	// stride is how much time passes in one step. After one stride all claims and graces are over,
@@ -401,7 +402,7 @@ func TestEverySequence(t *testing.T) {
 			steps := s.promise.steps()
 			s = e.take(steps[slices.IndexFunc(steps, func(s step) bool { return s.name == name })])
 		}
-		e.explore(s, *exploredSteps)
+		e.explore(s, cmp.Or(*exploredSteps, testenv.Size(2, 3)))
 		t.Logf("after %s, %d steps have led to %d different states", time.Since(began).Round(time.Second), e.taken,
 			len(e.verified))
 	}

@@ -7,6 +7,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
+// Lag returns how far a committed offset is behind the end of its partition. As in Kafka's tools,
+// records that retention has removed count too. A client may commit beyond the end: that is no lag.
+func Lag(committed, end int64) int64 { return max(end-committed, 0) }
+
 // maxSkipped is over how many batches without a record the search for the next one goes.
 const maxSkipped = 3
 

@@ -51,7 +51,7 @@ func (r *GroupReport) measure(ctx context.Context, client *kgo.Client, admin *ka
 				p.Error = kafkaops.Reason(err)
 			}
 			if p.Current != nil && p.End != nil {
-				lag := max(*p.End-*p.Current, 0)
+				lag := kafkaops.Lag(*p.Current, *p.End)
 				p.Lag = &lag
 			}
 			r.Partitions = append(r.Partitions, p)
