@@ -10,11 +10,12 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"varve/internal/httpapi"
 	"varve/security"
 )
 
 // Root is the path below which all pages are.
-const Root = "/console/"
+const Root = httpapi.ConsoleRoot
 
 const (
 	// pageTime bounds the work for one page, and sendTime how long a browser may take on top of
@@ -36,6 +37,11 @@ const (
 // policy is the Content-Security-Policy. It allows nothing inline, and nothing from elsewhere.
 const policy = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; " +
 	"form-action 'self'; base-uri 'none'; frame-ancestors 'none'"
+
+// A Gate decides which browsers get pages. Its zero value lets nobody in. Listener, ListenerIP and
+// Login describe the Kafka listener by which the console's clients connect. The other fields stand
+// for the settings varve.console.* (docs/console.md).
+type Gate httpapi.Gate
 
 // Config of a Console.
 type Config struct {
@@ -136,7 +142,7 @@ func (c *Console) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 
 	w.Header().Set("Cache-Control", "no-store")
-	if why := c.cfg.Gate.whyClosed(arrivalOf(r)); why != "" {
+	if why := httpapi.Gate(c.cfg.Gate).WhyClosed(r); why != "" {
 		show(w, http.StatusForbidden, "problem", frame{Title: "The console is closed", Page: why})
 		return
 	}

@@ -10,6 +10,8 @@ import (
 	"unicode"
 
 	"github.com/twmb/franz-go/pkg/kerr"
+
+	"varve/internal/httpapi"
 )
 
 // mostLoginBytes bounds the form of somebody who has not logged in yet.
@@ -24,7 +26,7 @@ func (c *Console) cookieName() string { return fmt.Sprintf("varve-session-%d", c
 
 // personOf returns who has sent a request. It returns false if that person has to log in first.
 func (c *Console) personOf(r *http.Request) (Person, bool) {
-	person := Person{Address: arrivalOf(r).from}
+	person := Person{Address: httpapi.ClientAddress(r)}
 	if !c.cfg.Gate.Login {
 		return person, true
 	}
@@ -60,7 +62,8 @@ func (c *Console) logIn(w http.ResponseWriter, r *http.Request) {
 	}
 
 	r.Body = http.MaxBytesReader(w, r.Body, mostLoginBytes)
-	person := Person{User: r.PostFormValue("user"), Password: r.PostFormValue("password"), Address: arrivalOf(r).from}
+	person := Person{User: r.PostFormValue("user"), Password: r.PostFormValue("password"),
+		Address: httpapi.ClientAddress(r)}
 	next := r.PostFormValue("next")
 
 	// PLAIN separates name and password by a control character. A name with one could log in as

@@ -1,32 +1,22 @@
 // Package admin validates, authorizes and audits the operations that need Postgres or the bucket.
 // The command line, the console and the HTTP API all call it.
+//
+// It writes to no stream and knows no flags of its operations. Errors and events name a field of
+// the request in backquotes, as in `dry_run`, and a front end may put its own word there.
 package admin
 
 import (
-	"context"
-	"io"
 	"log/slog"
 
 	"varve/internal/config"
 	"varve/metadata/postgres"
 )
 
-// A Task is the work of a command that needs Postgres or the bucket. The command does it itself if
-// it knows where those are. Otherwise it sends the task's JSON to a broker, which does the same.
-type Task interface {
-	// Path returns the name of the call, below console.APIRoot.
-	Path() string
-	// Do checks the task's fields and the rights, and returns what JSON says of the outcome.
-	Do(ctx context.Context, at Environment) (any, error)
-}
-
-// An Environment is what a task is done with, and for whom.
-type Environment struct {
-	Cfg    *config.Broker
-	Store  *postgres.Store
+// A Service has the admin operations of one cluster. Its methods are safe for concurrent use. Those
+// that take a Caller return a *PermissionError, perhaps wrapped, if an ACL refuses that caller.
+type Service struct {
+	Config *config.Broker
+	Store  *postgres.Store // only GroupOffsets works without one
 	Log    *slog.Logger
-	Out    io.Writer // gets the text for people
-	Caller Caller
-	Remote bool      // Out leads to a caller of the API
-	Ask    askBroker // nil: no broker does the task
+	Ask    askBroker // nil: connect to the brokers as the broker of Config would
 }

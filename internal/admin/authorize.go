@@ -12,32 +12,15 @@ import (
 	"varve/security"
 )
 
-// Caller decide what a task may do. A *console.Caller has them by ACLs, and says what each
-// method does.
-type Caller interface {
-	Principal() security.Principal
-	May(kmsg.ACLOperation, security.Resource) bool
-	Require(kmsg.ACLOperation, security.Resource) error
-	Made(topic, how string, err error)
-}
+// ClusterResource is the cluster in ACLs.
+var ClusterResource = security.Resource{Type: kmsg.ACLResourceTypeCluster, Name: "kafka-cluster"}
 
-// Superuser are those of somebody who has the password of Postgres.
-type Superuser struct{}
-
-func (Superuser) Principal() security.Principal { return security.Anonymous }
-
-func (Superuser) May(kmsg.ACLOperation, security.Resource) bool { return true }
-
-func (Superuser) Require(kmsg.ACLOperation, security.Resource) error { return nil }
-
-func (Superuser) Made(string, string, error) {}
-
-var clusterResource = security.Resource{Type: kmsg.ACLResourceTypeCluster, Name: "kafka-cluster"}
-
+// TopicResource returns a topic as ACLs name it.
 func TopicResource(name string) security.Resource {
 	return security.Resource{Type: kmsg.ACLResourceTypeTopic, Name: name}
 }
 
+// GroupResource returns a group as ACLs name it.
 func GroupResource(name string) security.Resource {
 	return security.Resource{Type: kmsg.ACLResourceTypeGroup, Name: name}
 }
@@ -47,7 +30,7 @@ func maySee(r Caller, topic string) bool {
 	return r.May(kmsg.ACLOperationDescribe, TopicResource(topic))
 }
 
-// requireOnTopic returns an error unless the caller has all of these rights on a topic.
+// requireOnTopic returns an error unless the caller has all of these permissions on a topic.
 func requireOnTopic(r Caller, topic string, operations ...kmsg.ACLOperation) error {
 	for _, operation := range operations {
 		if err := r.Require(operation, TopicResource(topic)); err != nil {
@@ -60,7 +43,7 @@ func requireOnTopic(r Caller, topic string, operations ...kmsg.ACLOperation) err
 // requireToFill returns an error unless a Kafka client of the caller could make a topic, and write
 // records to it.
 func requireToFill(r Caller, topic string) error {
-	if r.May(kmsg.ACLOperationCreate, clusterResource) {
+	if r.May(kmsg.ACLOperationCreate, ClusterResource) {
 		return requireOnTopic(r, topic, kmsg.ACLOperationWrite)
 	}
 	return requireOnTopic(r, topic, kmsg.ACLOperationCreate, kmsg.ACLOperationWrite)
@@ -77,13 +60,13 @@ func requireToUndo(r Caller, topic string) error {
 // newest one of deletions comes first.
 func requireDeleter(r Caller, topic metadata.TopicID, deletions []postgres.LedgerEntry) error {
 	if i := slices.IndexFunc(deletions, func(e postgres.LedgerEntry) bool { return e.TopicID == topic }); i >= 0 {
-		// The ledger has the principal, and then the address. An address has no space.
+		// The deletion log has the principal, and then the address. An address has no space.
 		address, isCaller := strings.CutPrefix(deletions[i].Who, string(r.Principal())+" from ")
 		if isCaller && !strings.Contains(address, " ") {
 			return nil
 		}
 	}
-	if err := r.Require(kmsg.ACLOperationAlter, clusterResource); err != nil {
+	if err := r.Require(kmsg.ACLOperationAlter, ClusterResource); err != nil {
 		return fmt.Errorf("%w, and is not who has deleted the topic: ask that user, or an administrator", err)
 	}
 	return nil

@@ -25,58 +25,58 @@ func (p Price) monthly(bytes int64) float64 { return float64(p) * float64(bytes)
 // Check returns an error if no store could take this price.
 func (p Price) Check() error {
 	if p < 0 || math.IsNaN(float64(p)) || p > math.MaxFloat32 {
-		return fmt.Errorf("--price %v is no price: give what a GiB costs for a month, such as %v", p, StandardPrice)
+		return fmt.Errorf("`price` %v is no price: give what a GiB costs for a month, such as %v", p, StandardPrice)
 	}
 	return nil
 }
 
-// A DeletedTask lists what the bucket and the leaders keep for a restore, and what the bucket's
-// part costs. It leaves out the topics that the caller may not describe.
-type DeletedTask struct {
+// A DeletedRequest asks what can be restored.
+type DeletedRequest struct {
 	Price Price `json:"price"`
 }
 
-func (*DeletedTask) Path() string { return "topics/deleted" }
-
-func (t *DeletedTask) Do(ctx context.Context, at Environment) (any, error) {
-	p := t.Price
+// Deleted lists what the bucket and the leaders keep for a restore, and what the bucket's part
+// costs. It leaves out the topics that the caller may not describe.
+func (s *Service) Deleted(ctx context.Context, who Caller, req DeletedRequest,
+	progress Progress) ([]ShownRestorable, error) {
+	p := req.Price
 	if err := p.Check(); err != nil {
 		return nil, err
 	}
-	im, err := at.Store.Snapshot(ctx)
+	im, err := s.Store.Snapshot(ctx)
 	if err != nil {
 		return nil, err
 	}
-	topics, err := at.Store.KeptTopics(ctx)
+	topics, err := s.Store.KeptTopics(ctx)
 	if err != nil {
 		return nil, err
 	}
 
-	deletions, err := at.Store.TopicDeletions(ctx)
+	deletions, err := s.Store.TopicDeletions(ctx)
 	if err != nil {
 		return nil, err
 	}
-	removed, err := at.Store.RemovedTotals(ctx, UndeleteTime(at.Cfg, im))
+	removed, err := s.Store.RemovedTotals(ctx, UndeleteTime(s.Config, im))
 	if err != nil {
 		return nil, err
 	}
-	withheld, err := localOnlyTotals(ctx, at, im)
+	localOnly, err := s.localOnlyTotals(ctx, who, im)
 	if err != nil {
 		return nil, err
 	}
-	topics = slices.DeleteFunc(topics, func(k postgres.KeptTopic) bool { return !maySee(at.Caller, k.Name) })
-	removed = slices.DeleteFunc(removed, func(r postgres.RemovedTotal) bool { return !maySee(at.Caller, r.Topic) })
+	topics = slices.DeleteFunc(topics, func(k postgres.KeptTopic) bool { return !maySee(who, k.Name) })
+	removed = slices.DeleteFunc(removed, func(r postgres.RemovedTotal) bool { return !maySee(who, r.Topic) })
 
-	table := tabwriter.NewWriter(at.Out, 0, 0, 2, ' ', 0)
+	table := tabwriter.NewWriter(progress.Lines(), 0, 0, 2, ' ', 0)
 	printDeleted(table, topics, deletions, p)
 	printRemovedTotals(table, removed, p)
 	if ofTopics, ofRecords := RestorableBytes(topics, removed); ofTopics+ofRecords > 0 {
 		bytes := ofTopics + ofRecords
-		fmt.Fprintf(table, "\nthe bucket keeps %.1f MB for this: %.2f a month, at %v for a GiB (--price)\n",
+		fmt.Fprintf(table, "\nthe bucket keeps %.1f MB for this: %.2f a month, at %v for a GiB (`price`)\n",
 			float64(bytes)/1e6, p.monthly(bytes), p)
 	}
-	printLocalOnly(table, withheld)
-	return append(showRestorable(topics, deletions, removed, p), showLocalOnly(withheld)...), table.Flush()
+	printLocalOnly(table, localOnly)
+	return append(showRestorable(topics, deletions, removed, p), showLocalOnly(localOnly)...), table.Flush()
 }
 
 // A ShownRestorable is what JSON says of a deleted topic, or of the removed records of a topic.

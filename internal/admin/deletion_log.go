@@ -92,14 +92,14 @@ func removalLines(current metadata.TopicID, ledger []postgres.LedgerEntry, segme
 	return lines
 }
 
-// addRemovals prints the first ShownRemovals lines, or all of them, and adds these to r. It says so
+// addRemovals prints the first shownRemovals lines, or all of them, and adds these to r. It says so
 // if there are more, which r may know already.
 func (r *TierReport) addRemovals(table io.Writer, lines []removalLine, all bool) {
 	if len(lines) == 0 {
 		return
 	}
-	if !all && len(lines) > ShownRemovals {
-		lines = lines[:ShownRemovals]
+	if !all && len(lines) > shownRemovals {
+		lines = lines[:shownRemovals]
 		r.MoreRemovals = true
 	}
 
@@ -109,7 +109,7 @@ func (r *TierReport) addRemovals(table io.Writer, lines []removalLine, all bool)
 		r.Removals = append(r.Removals, shownRemoval{l.at.UTC(), l.partition, l.got, l.who, l.why})
 	}
 	if r.MoreRemovals {
-		fmt.Fprintln(table, "older removals are left out: --all lists them")
+		fmt.Fprintln(table, "older removals are left out: `all` lists them")
 	}
 }
 

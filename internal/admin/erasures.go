@@ -12,10 +12,16 @@ import (
 	"varve/metadata/postgres"
 )
 
-// DeletedTopics lists the deleted topics of a name that can be restored, the newest deletion first.
-func DeletedTopics(ctx context.Context, store *postgres.Store, name string) ([]postgres.KeptTopic, error) {
+// deletedTopics lists the deleted topics of a name that can be restored, the newest deletion first.
+func deletedTopics(ctx context.Context, store *postgres.Store, name string) ([]postgres.KeptTopic, error) {
 	kept, err := store.KeptTopics(ctx)
 	return slices.DeleteFunc(kept, func(t postgres.KeptTopic) bool { return t.Name != name }), err
+}
+
+// DeletedTopics lists the deleted topics that can be restored. It is for the console, which leaves
+// out those that its user may not describe.
+func (s *Service) DeletedTopics(ctx context.Context) ([]postgres.KeptTopic, error) {
+	return s.Store.KeptTopics(ctx)
 }
 
 // listErasures prints the newest erasures of a topic, if it has any, and adds them to report. If
@@ -28,13 +34,13 @@ func listErasures(ctx context.Context, out io.Writer, store *postgres.Store, nam
 	}
 	topic := im.ByName[name]
 	if topic == nil {
-		deleted, err := DeletedTopics(ctx, store, name)
+		deleted, err := deletedTopics(ctx, store, name)
 		if err != nil || len(deleted) == 0 {
 			return err
 		}
 		topic = &metadata.Topic{ID: deleted[0].ID}
 	}
-	erasures, err := store.Erasures(ctx, topic.ID, ShownRemovals)
+	erasures, err := store.Erasures(ctx, topic.ID, shownRemovals)
 	if err != nil || len(erasures) == 0 {
 		return err
 	}

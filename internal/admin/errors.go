@@ -10,6 +10,8 @@ import (
 	"varve/metadata/postgres"
 )
 
+var errNoBucket = errors.New("varve.bucket.url is not set: give it in the configuration file, or as VARVE_BUCKET_URL")
+
 // whyNotMade explains err, with which the transaction has failed that makes topic name.
 func whyNotMade(name string, err error) error {
 	switch {

@@ -11,13 +11,15 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"varve/internal/config"
 	"varve/internal/textfmt"
 	"varve/metadata"
+	"varve/metadata/postgres"
 )
 
 const (
-	// ShownRemovals is how many removals are listed without --all.
-	ShownRemovals = 50
+	// shownRemovals is how many removals are listed without ExplainRequest.All.
+	shownRemovals = 50
 	// readRemovals is how many removed segments are read for that list. One entry of the ledger may
 	// tell of many of them, and these get no lines of their own.
 	readRemovals = 5000
@@ -54,28 +56,29 @@ type shownErasure struct {
 	Receipt string     `json:"receipt"`
 }
 
-// An ExplainTask says what retention removes next of a topic, and prints its ledger.
-type ExplainTask struct {
+// An ExplainRequest asks for the retention and the deletion log of a topic.
+type ExplainRequest struct {
 	Topic string `json:"topic"`
 	All   bool   `json:"all,omitempty"` // a broker of an older version refuses the field
 }
 
-func (*ExplainTask) Path() string { return "topics/explain" }
-
-func (t *ExplainTask) Do(ctx context.Context, at Environment) (any, error) {
-	if err := requireOnTopic(at.Caller, t.Topic, kmsg.ACLOperationDescribe); err != nil {
+// Explain says what retention removes next of a topic, and lists its removals and erasures.
+func (s *Service) Explain(ctx context.Context, who Caller, req ExplainRequest, progress Progress) (*TierReport, error) {
+	if err := requireOnTopic(who, req.Topic, kmsg.ACLOperationDescribe); err != nil {
 		return nil, err
 	}
 	report := &TierReport{Partitions: []shownForecast{}, Removals: []shownRemoval{}, Erasures: []shownErasure{}}
-	if err := explainTier(ctx, at, t.Topic, t.All, report); err != nil {
+	out := progress.Lines()
+	if err := s.explainTier(ctx, who, req, out, report); err != nil {
 		return nil, err
 	}
-	return report, listErasures(ctx, at.Out, at.Store, t.Topic, report)
+	return report, listErasures(ctx, out, s.Store, req.Topic, report)
 }
 
 // explainTier prints the forecast and the removals of a topic, and adds them to report.
-func explainTier(ctx context.Context, at Environment, name string, all bool, report *TierReport) error {
-	store := at.Store
+func (s *Service) explainTier(ctx context.Context, who Caller, req ExplainRequest, out io.Writer,
+	report *TierReport) error {
+	store, name, all := s.Store, req.Topic, req.All
 	im, err := store.Snapshot(ctx)
 	if err != nil {
 		return err
@@ -87,7 +90,7 @@ func explainTier(ctx context.Context, at Environment, name string, all bool, rep
 	}
 
 	// The ledger still says who has deleted a topic.
-	table := tabwriter.NewWriter(at.Out, 0, 0, 2, ' ', 0)
+	table := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
 	topic := im.ByName[name]
 	if topic == nil && len(ledger) == 0 {
 		return fmt.Errorf("there is no topic %q", name)
@@ -99,8 +102,8 @@ func explainTier(ctx context.Context, at Environment, name string, all bool, rep
 	}
 
 	// A forecast gives away the settings of retention.
-	if at.Caller.May(kmsg.ACLOperationDescribeConfigs, TopicResource(name)) {
-		if report.Partitions, err = forecastTopic(ctx, at, im, topic); err != nil {
+	if who.May(kmsg.ACLOperationDescribeConfigs, TopicResource(name)) {
+		if report.Partitions, err = s.forecastTopic(ctx, im, topic); err != nil {
 			return err
 		}
 		printForecasts(table, report.Partitions)
@@ -119,19 +122,33 @@ func explainTier(ctx context.Context, at Environment, name string, all bool, rep
 }
 
 // forecastTopic returns a forecast for each partition of a topic.
-func forecastTopic(ctx context.Context, at Environment, im *metadata.Image, topic *metadata.Topic) ([]shownForecast, error) {
+func (s *Service) forecastTopic(ctx context.Context, im *metadata.Image,
+	topic *metadata.Topic) ([]shownForecast, error) {
 	// Brokers decide about time by Postgres's clock, so the forecast takes that one, too.
-	sessions, err := at.Store.Sessions(ctx)
+	sessions, err := s.Store.Sessions(ctx)
 	if err != nil {
 		return nil, err
 	}
 
 	// The cluster's defaults may have been changed while brokers run. Those go before the file.
-	settings := at.Cfg.WithDynamic(im.BrokerConfigs[metadata.NoBroker], nil).Topic(topic.Configs)
-	ask, end := at.Ask.orAsBroker(at.Cfg, im)
+	settings := s.Config.WithDynamic(im.BrokerConfigs[metadata.NoBroker], nil).Topic(topic.Configs)
+	ask, end := s.Ask.orAsBroker(s.Config, im)
 	defer end()
-	f := Forecaster{Store: at.Store, Ask: ask, Topic: topic, Settings: settings, Now: sessions.Now}
+	f := forecaster{Store: s.Store, Ask: ask, Topic: topic, Settings: settings, Now: sessions.Now}
 	return f.Forecast(ctx, topic.Partitions)
+}
+
+// Retention returns forecasts for some partitions of a topic, and its newest removed segments. It
+// is for the console, which has authorized its user, and needs Service.Ask. settings are the topic's.
+func (s *Service) Retention(ctx context.Context, topic *metadata.Topic, settings *config.Topic,
+	partitions []*metadata.Partition, now time.Time) ([]shownForecast, []postgres.Removal, error) {
+	f := forecaster{Store: s.Store, Ask: s.Ask, Topic: topic, Settings: settings, Now: now}
+	forecasts, err := f.Forecast(ctx, partitions)
+	if err != nil {
+		return nil, nil, err
+	}
+	removals, err := s.Store.Removals(ctx, topic.ID, shownRemovals)
+	return forecasts, removals, err
 }
 
 func printForecasts(table io.Writer, forecasts []shownForecast) {

@@ -49,8 +49,8 @@ func (ask askBroker) orAsBroker(cfg *config.Broker, im *metadata.Image) (_ askBr
 	return askAsBroker(cfg, im)
 }
 
-// A Forecaster foresees the retention of one topic, for the command and for the console.
-type Forecaster struct {
+// A forecaster foresees the retention of one topic.
+type forecaster struct {
 	Store    *postgres.Store
 	Ask      askBroker
 	Topic    *metadata.Topic
@@ -60,7 +60,7 @@ type Forecaster struct {
 
 // Forecast returns a forecast for each of partitions. A leader that does not answer is no error: the
 // forecast says so.
-func (f Forecaster) Forecast(ctx context.Context, partitions []*metadata.Partition) ([]shownForecast, error) {
+func (f forecaster) Forecast(ctx context.Context, partitions []*metadata.Partition) ([]shownForecast, error) {
 	// The leaders are asked first. A segment that leaves a disk meanwhile is in the bucket by then.
 	disks := f.askLeaders(ctx, partitions)
 
@@ -97,7 +97,7 @@ type leaderDisk struct {
 
 // askLeaders returns a leaderDisk for each of partitions. It asks each leader once, and all at the
 // same time.
-func (f Forecaster) askLeaders(ctx context.Context, partitions []*metadata.Partition) []leaderDisk {
+func (f forecaster) askLeaders(ctx context.Context, partitions []*metadata.Partition) []leaderDisk {
 	ctx, cancel := context.WithTimeout(ctx, leadersTimeout)
 	defer cancel()
 
@@ -136,7 +136,7 @@ func (f Forecaster) askLeaders(ctx context.Context, partitions []*metadata.Parti
 }
 
 // askLeader returns a leader's answers about some partitions, in their order.
-func (f Forecaster) askLeader(ctx context.Context, leader metadata.BrokerID,
+func (f forecaster) askLeader(ctx context.Context, leader metadata.BrokerID,
 	numbers []int32) ([]kmsg.DescribeProducersResponseTopicPartition, error) {
 	answer, err := f.Ask(ctx, leader, server.OnDiskRequest(f.Topic, numbers))
 	if err != nil {

@@ -33,7 +33,7 @@ const (
 	branchTries = 5
 )
 
-// A forkRun is one run of varve topic fork.
+// A forkRun is one run of Fork.
 type forkRun struct {
 	topic  string
 	as     string          // name of the fork
@@ -60,10 +60,10 @@ type forkedPartition struct {
 	start int64                    // of the original's log, which retention may raise meanwhile
 	end   int64                    // of what is in the bucket if more is wanted
 	more  bool                     // the bucket lacks records that are wanted, perhaps
-	cut   bool                     // --offset or --at has set end, and later records are left out
+	cut   bool                     // an offset or the moment has set end, and later records are left out
 	stays int64                    // end of the log when its leader first promised an upload; -1: it has not
 
-	moment *tiering.Moment // finds the end for --at
+	moment *tiering.Moment // finds the end for until
 }
 
 func (f *forkRun) say(format string, args ...any) { _, _ = fmt.Fprintf(f.out, format+"\n", args...) }
@@ -178,7 +178,7 @@ func (f *forkRun) findEnds(ctx context.Context, partitions []*forkedPartition) e
 			uploaded = max(uploaded, p.rows[n-1].EndOffset)
 		}
 
-		// --offset goes before --at.
+		// An offset goes before the moment.
 		if end, named := f.ends[p.TopicPartition.Partition]; named {
 			p.end = min(end, uploaded)
 			p.more = end > uploaded
@@ -416,7 +416,7 @@ func (f *forkRun) refresh(ctx context.Context, topic metadata.TopicID, partition
 		}
 		p.start = is.LogStartOffset
 
-		// p.end was found in the old rows. If these had a gap, the moment of --at may lie in it.
+		// p.end was found in the old rows. If these had a gap, the moment may lie in it.
 		if err := f.refuseGap(ctx, p); err != nil {
 			return err
 		}
@@ -456,7 +456,7 @@ func (f *forkRun) takeAcknowledgements(ctx context.Context, lacking []*forkedPar
 
 		a := promised[i]
 		if end, named := f.ends[number]; named && end > a.End {
-			return "", fmt.Errorf("partition %d ends at offset %d, before --offset %d:%d", number, a.End, number, end)
+			return "", fmt.Errorf("partition %d ends at offset %d, before `ends` %d:%d", number, a.End, number, end)
 		}
 		why = fmt.Sprintf("partition %d uploads up to offset %d", number, a.End-1)
 		if a.Stable < a.End {

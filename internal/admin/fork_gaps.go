@@ -42,10 +42,10 @@ func (f *forkRun) refuseGap(ctx context.Context, p *forkedPartition) error {
 
 	remedy := "If a broker logs a damaged segment, its repair brings them there"
 	if from > start {
-		remedy += fmt.Sprintf("; --offset %d:%d ends the fork before them", p.TopicPartition.Partition, from)
+		remedy += fmt.Sprintf("; `ends` %d:%d ends the fork before them", p.TopicPartition.Partition, from)
 	}
 	return fmt.Errorf("the bucket lacks offsets %s, and so would the fork. %s. If they are lost for good, give "+
-		"--allow-gaps", textfmt.OffsetRange(from, to), remedy)
+		"`allow_gaps`", textfmt.OffsetRange(from, to), remedy)
 }
 
 // nameGaps names the removed offsets of topic that uploads have left behind. awaitRemoved has named

@@ -14,8 +14,8 @@ import (
 	"varve/metadata/postgres"
 )
 
-// A ForkTask makes a topic that has the records of another one up to a moment.
-type ForkTask struct {
+// A ForkRequest says which records of Topic the new topic As gets.
+type ForkRequest struct {
 	Topic  string          `json:"topic"`
 	As     string          `json:"as"`
 	At     *time.Time      `json:"at"`   // nil: the fork has all records
@@ -26,34 +26,34 @@ type ForkTask struct {
 	AllowGaps bool `json:"allow_gaps,omitempty"`
 }
 
-func (*ForkTask) Path() string { return "topics/fork" }
-
-func (t *ForkTask) Do(ctx context.Context, at Environment) (any, error) {
-	if err := CheckNames(t.As); err != nil {
+// Fork makes a topic that has the records of another one up to a moment. It waits for the uploads
+// of these records. After a failure the new topic is there whole, or not at all.
+func (s *Service) Fork(ctx context.Context, who Caller, req ForkRequest, progress Progress) ([]ShownRange, error) {
+	if err := CheckNames(req.As); err != nil {
 		return nil, err
 	}
-	for partition, end := range t.Ends {
+	for partition, end := range req.Ends {
 		if partition < 0 || end < 0 {
 			return nil, fmt.Errorf("partition %d cannot end at offset %d: neither may be negative", partition, end)
 		}
 	}
 
 	// The fork gets the records and the settings of the original.
-	if err := requireOnTopic(at.Caller, t.Topic, kmsg.ACLOperationRead, kmsg.ACLOperationDescribeConfigs); err != nil {
+	if err := requireOnTopic(who, req.Topic, kmsg.ACLOperationRead, kmsg.ACLOperationDescribeConfigs); err != nil {
 		return nil, err
 	}
-	if err := requireToFill(at.Caller, t.As); err != nil {
+	if err := requireToFill(who, req.As); err != nil {
 		return nil, err
 	}
 
-	f := forkRun{topic: t.Topic, as: t.As, until: math.MaxInt64, ends: t.Ends, dryRun: t.DryRun, out: at.Out,
-		allowGaps: t.AllowGaps, cfg: at.Cfg, store: at.Store, caller: at.Caller}
-	if t.At != nil {
-		f.until = t.At.UnixMilli()
+	f := forkRun{topic: req.Topic, as: req.As, until: math.MaxInt64, ends: req.Ends, dryRun: req.DryRun,
+		out: progress.Lines(), allowGaps: req.AllowGaps, cfg: s.Config, store: s.Store, caller: who}
+	if req.At != nil {
+		f.until = req.At.UnixMilli()
 	}
 	err := f.run(ctx)
-	if !t.DryRun {
-		at.Caller.Made(t.As, "a fork of "+t.Topic, err)
+	if !req.DryRun {
+		who.Audit(kmsg.ACLOperationCreate, TopicResource(req.As), "a fork of "+req.Topic, err)
 	}
 	return f.shown, err
 }
@@ -81,7 +81,7 @@ func (f *forkRun) makeTopic(ctx context.Context, starts []int64, copies []metada
 		return err
 	}
 
-	// The audit log gets each right that is refused. So the command asks only when it has to.
+	// The audit log gets each permission that is refused. So the command asks only when it has to.
 	if err := requireToUndo(f.caller, f.topic); err != nil {
 		return fmt.Errorf("records of topic %s were removed meanwhile, and the fork would share them: %w. No topic "+
 			"was made; you may repeat the command", f.topic, err)

@@ -3,7 +3,6 @@ package admin
 import (
 	"context"
 	"encoding/base64"
-	"errors"
 	"fmt"
 	"time"
 
@@ -15,8 +14,8 @@ import (
 	"varve/metadata"
 )
 
-// An OffsetsTask reads the offsets that a group had at a moment, from a backup.
-type OffsetsTask struct {
+// An OffsetsRequest names a group and a moment.
+type OffsetsRequest struct {
 	Group string    `json:"group"`
 	At    time.Time `json:"at"`
 }
@@ -35,43 +34,37 @@ type groupOffsetAt struct {
 	Offset    int64            `json:"offset"`
 }
 
-func (*OffsetsTask) Path() string { return "groups/offsets-at" }
-
-func (t *OffsetsTask) Do(ctx context.Context, at Environment) (any, error) {
-	then, err := t.Read(ctx, at)
-	if err != nil {
+// GroupOffsets reads from a backup the offsets that a group had at a moment. It leaves out the topics
+// that the caller may not describe, as OffsetFetch does.
+func (s *Service) GroupOffsets(ctx context.Context, who Caller, req OffsetsRequest,
+	_ Progress) (*GroupOffsetsAt, error) {
+	if err := who.Require(kmsg.ACLOperationDescribe, GroupResource(req.Group)); err != nil {
 		return nil, err
 	}
-	cluster, err := at.Store.ClusterID(ctx)
-	then.Cluster = base64.RawURLEncoding.EncodeToString(cluster[:])
-	return then, err
-}
-
-// Read returns the offsets in those topics that the caller may describe, as OffsetFetch does. It
-// needs no store.
-func (t *OffsetsTask) Read(ctx context.Context, at Environment) (*GroupOffsetsAt, error) {
-	if err := at.Caller.Require(kmsg.ACLOperationDescribe, GroupResource(t.Group)); err != nil {
-		return nil, err
+	if s.Config.BucketURL == "" {
+		return nil, errNoBucket
 	}
-	if at.Cfg.BucketURL == "" {
-		return nil, errors.New("varve.bucket.url is not set: give --config FILE, or VARVE_BUCKET_URL")
-	}
-	bucket, err := buckets.Open(ctx, at.Cfg.BucketURL)
+	bucket, err := buckets.Open(ctx, s.Config.BucketURL)
 	if err != nil {
 		return nil, buckets.Explain(err)
 	}
-	all, takenAt, err := backup.OffsetsOf(ctx, bucket, t.Group, t.At, at.Log)
+	all, takenAt, err := backup.OffsetsOf(ctx, bucket, req.Group, req.At, s.Log)
 	if err != nil {
 		return nil, buckets.Explain(err)
 	}
 
 	then := &GroupOffsetsAt{TakenAt: takenAt.UTC(), Offsets: []groupOffsetAt{}}
 	for _, o := range all {
-		if maySee(at.Caller, o.Topic) {
+		if maySee(who, o.Topic) {
 			then.Offsets = append(then.Offsets, groupOffsetAt{o.Topic, o.TopicID, o.Partition, o.Offset})
 		}
 	}
-	return then, nil
+	if s.Store == nil {
+		return then, nil
+	}
+	cluster, err := s.Store.ClusterID(ctx)
+	then.Cluster = base64.RawURLEncoding.EncodeToString(cluster[:])
+	return then, err
 }
 
 // GroupOffsets returns the offsets as a backup has them.
@@ -90,7 +83,7 @@ func (o *GroupOffsetsAt) CheckCluster(ctx context.Context, admin *kadm.Client) e
 	}
 	told, err := admin.BrokerMetadata(ctx)
 	if err == nil && told.Cluster != o.Cluster {
-		return fmt.Errorf("they are cluster %s, and --admin-url leads to cluster %s: name the same one with both",
+		return fmt.Errorf("they are cluster %s, and the admin URL leads to cluster %s: name the same one with both",
 			told.Cluster, o.Cluster)
 	}
 	return err

@@ -27,7 +27,7 @@ func isLocalOnly(brokers *config.Broker, topic *metadata.Topic) bool {
 	return brokers.BucketURL != "" && brokers.Undelete > 0 && tiering.Withholds(brokers.Topic(topic.Configs))
 }
 
-// adviseUploads returns a line that says how the removed records of a withheld topic come back. It
+// adviseUploads returns a line that says how the removed records of a local-only topic come back. It
 // is empty if the disks have none that the bucket lacks. A leader that does not answer may have
 // them.
 func (r *recordsRestore) adviseUploads(ctx context.Context, im *metadata.Image, brokers *config.Broker,
@@ -42,7 +42,7 @@ func (r *recordsRestore) adviseUploads(ctx context.Context, im *metadata.Image, 
 
 	ask, end := r.ask.orAsBroker(r.cfg, im)
 	defer end()
-	disks := Forecaster{Ask: ask, Topic: topic}.askLeaders(ctx, topic.Partitions)
+	disks := forecaster{Ask: ask, Topic: topic}.askLeaders(ctx, topic.Partitions)
 	if !slices.ContainsFunc(lacking, func(u unuploaded) bool {
 		d := disks[u.partition].disk
 		return d == nil || len(d.Segments) > 0 && d.Segments[0].BaseOffset < u.to
@@ -62,7 +62,7 @@ func (r *recordsRestore) adviseUploads(ctx context.Context, im *metadata.Image, 
 		"topic go to the bucket, and then repeat this command: %s", topic.Name, strings.Join(command, " ")), nil
 }
 
-// A localOnlyTotal sums the segments below the log starts of a withheld topic, on the disks of its
+// A localOnlyTotal sums the segments below the log starts of a local-only topic, on the disks of its
 // leaders.
 type localOnlyTotal struct {
 	topic    string
@@ -72,15 +72,15 @@ type localOnlyTotal struct {
 	silent   bool // a leader has not said what it has
 }
 
-// localOnlyTotals asks the leaders what they keep of the withheld topics that the caller may see.
+// localOnlyTotals asks the leaders what they keep of the local-only topics that the caller may see.
 // It leaves out topics of which they keep nothing.
-func localOnlyTotals(ctx context.Context, at Environment, im *metadata.Image) ([]localOnlyTotal, error) {
-	brokers := at.Cfg.WithDynamic(im.BrokerConfigs[metadata.NoBroker], nil)
+func (s *Service) localOnlyTotals(ctx context.Context, who Caller, im *metadata.Image) ([]localOnlyTotal, error) {
+	brokers := s.Config.WithDynamic(im.BrokerConfigs[metadata.NoBroker], nil)
 	var topics []*metadata.Topic
 	for _, name := range slices.Sorted(maps.Keys(im.ByName)) {
 		t := im.ByName[name]
 		trimmed := slices.ContainsFunc(t.Partitions, func(p *metadata.Partition) bool { return p.LogStartOffset > 0 })
-		if trimmed && t.IsVisible() && isLocalOnly(brokers, t) && maySee(at.Caller, name) {
+		if trimmed && t.IsVisible() && isLocalOnly(brokers, t) && maySee(who, name) {
 			topics = append(topics, t)
 		}
 	}
@@ -88,7 +88,7 @@ func localOnlyTotals(ctx context.Context, at Environment, im *metadata.Image) ([
 		return nil, nil
 	}
 
-	ask, end := at.Ask.orAsBroker(at.Cfg, im)
+	ask, end := s.Ask.orAsBroker(s.Config, im)
 	defer end()
 
 	// A broker that is away must not cost its time for each topic.
@@ -100,11 +100,11 @@ func localOnlyTotals(ctx context.Context, at Environment, im *metadata.Image) ([
 	work.SetLimit(topicsPerRequest)
 	for i, t := range topics {
 		work.Go(func() error {
-			totals[i] = sumLocalOnly(t, Forecaster{Ask: ask, Topic: t}.askLeaders(asking, t.Partitions))
+			totals[i] = sumLocalOnly(t, forecaster{Ask: ask, Topic: t}.askLeaders(asking, t.Partitions))
 			if totals[i].segments == 0 {
 				return nil
 			}
-			ledger, err := at.Store.LedgerOf(ctx, t.Name)
+			ledger, err := s.Store.LedgerOf(ctx, t.Name)
 			totals[i].endsAt = lastRemoval(ledger, t.ID).Add(brokers.Undelete)
 			return err
 		})

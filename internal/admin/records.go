@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"github.com/google/uuid"
-	"github.com/schollz/progressbar/v3"
 	"golang.org/x/sync/errgroup"
 
 	"varve/internal/buckets"
@@ -30,20 +29,20 @@ const (
 	copiesRenewed = 10 * time.Minute
 )
 
-// A recordsRestore is one run of varve topic restore --records. It brings back what retention and
+// A recordsRestore is one run of RestoreRecords. It brings back what retention and
 // DeleteRecords have removed from a topic that exists, as a topic of its own.
 type recordsRestore struct {
-	topic  string
-	as     string // name of the new topic
-	part   int    // which one comes back, from 1 on (removedParts)
-	dryRun bool
-	out    io.Writer
-	remote bool         // out leads to a caller of the API, who sees no bar
-	shown  []ShownRange // what comes back
+	topic    string
+	as       string // name of the new topic
+	part     int    // which one comes back, from 1 on (removedParts)
+	dryRun   bool
+	out      io.Writer
+	progress Progress
+	shown    []ShownRange // what comes back
 
 	cfg   *config.Broker
 	store *postgres.Store
-	ask   askBroker // nil: no broker does the task
+	ask   askBroker // may be nil
 }
 
 func (r *recordsRestore) say(format string, args ...any) {
@@ -57,7 +56,7 @@ func (r *recordsRestore) run(ctx context.Context) error {
 	}
 	topic := im.ByName[r.topic]
 	if !topic.IsVisible() {
-		return fmt.Errorf("there is no topic %s. If it was deleted, restore it without --records", r.topic)
+		return fmt.Errorf("there is no topic %s. If it was deleted, restore it without `records`", r.topic)
 	}
 
 	// Else it would come out after the wait for uploads.
@@ -106,7 +105,7 @@ func (r *recordsRestore) run(ctx context.Context) error {
 		r.say("%s", line)
 	}
 	if len(removed) == 0 && r.part > 1 {
-		return fmt.Errorf("the removed records of topic %s have no part %d: try --dry-run without --part",
+		return fmt.Errorf("the removed records of topic %s have no part %d: try `dry_run` without `part`",
 			r.topic, r.part)
 	}
 	if len(removed) == 0 && !pending {
@@ -265,7 +264,7 @@ func (r *recordsRestore) restore(ctx context.Context, topic *metadata.Topic, rem
 // OpenOwnBucket opens the bucket of the cluster whose metadata is in store.
 func OpenOwnBucket(ctx context.Context, cfg *config.Broker, store *postgres.Store) (tiering.Bucket, error) {
 	if cfg.BucketURL == "" {
-		return nil, errors.New("varve.bucket.url is not set: give --config FILE, or VARVE_BUCKET_URL")
+		return nil, errNoBucket
 	}
 	bucket, err := buckets.Open(ctx, cfg.BucketURL)
 	if err == nil {
@@ -280,18 +279,13 @@ func OpenOwnBucket(ctx context.Context, cfg *config.Broker, store *postgres.Stor
 // copyAll copies segments, and returns those that are there.
 func (r *recordsRestore) copyAll(ctx context.Context, bucket tiering.Bucket,
 	copies []metadata.SegmentCopy) (made []metadata.SegmentCopy, err error) {
-	all := int64(0)
+	done := CopyProgress{TotalSegments: len(copies)}
 	for i := range copies {
-		all += copies[i].From.LogBytes
+		done.TotalBytes += copies[i].From.LogBytes
 	}
-	bar := NewBytesBar(all)
-	if r.remote {
-		bar = progressbar.DefaultBytesSilent(all)
-	}
-	defer func() { _ = bar.Finish() }() // it only draws
+	r.progress.send(Event{Copy: new(done)})
 
 	var renewed time.Time
-	told := time.Now()
 	for some := range slices.Chunk(copies, copyConcurrency) {
 		if time.Since(renewed) > copiesRenewed {
 			if err := r.store.KeepCopying(ctx, copies, copiesHeld); err != nil {
@@ -306,13 +300,10 @@ func (r *recordsRestore) copyAll(ctx context.Context, bucket tiering.Bucket,
 		}
 		made = append(made, there...)
 		for i := range some {
-			_ = bar.Add64(some[i].From.LogBytes)
+			done.Bytes += some[i].From.LogBytes
 		}
-
-		if r.remote && time.Since(told) >= uploadsProgressInterval {
-			r.say("%d of %d segments are copied", len(made), len(copies))
-			told = time.Now()
-		}
+		done.Segments = len(made)
+		r.progress.send(Event{Copy: new(done)})
 	}
 	return made, nil
 }

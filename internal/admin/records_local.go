@@ -13,7 +13,7 @@ import (
 	"varve/metadata/postgres"
 )
 
-// uploadsTimeout is how long varve topic restore --records waits for the next upload, beyond the
+// uploadsTimeout is how long RestoreRecords waits for the next upload, beyond the
 // time in which leaders look for work. Their disks may not have the records any more.
 const uploadsTimeout = time.Minute
 
@@ -81,7 +81,7 @@ func (r *recordsRestore) awaitRemoved(ctx context.Context, brokers *config.Broke
 		return false, err
 	}
 
-	remark := "without --dry-run, the command has them uploaded first"
+	remark := "without `dry_run`, the command has them uploaded first"
 	if !r.dryRun {
 		r.say("waiting until the removed records of %d partitions are in the bucket", len(lacking))
 		lacking, err = r.awaitUploads(ctx, topic.ID, lacking, 2*brokers.TierTaskInterval+uploadsTimeout)

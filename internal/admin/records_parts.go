@@ -35,7 +35,7 @@ func choosePart(all []postgres.Removal, n int) (chosen []postgres.Removal, other
 				continue
 			}
 			others = append(others, fmt.Sprintf("offsets %s of partition %d come back only apart from the rest: "+
-				"use --part %d", textfmt.OffsetRange(part.base(), part.end()), tp.Partition, i+1))
+				"use `part` %d", textfmt.OffsetRange(part.base(), part.end()), tp.Partition, i+1))
 		}
 		all = all[count:]
 	}

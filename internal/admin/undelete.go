@@ -27,36 +27,36 @@ func CheckNames(as string, others ...string) error {
 	return nil
 }
 
-// A RestoreTask undoes the deletion of a topic.
-type RestoreTask struct {
+// A RestoreRequest names a deleted topic.
+type RestoreRequest struct {
 	Topic string `json:"topic"`
 	As    string `json:"as"` // its new name; empty: the one that it had
 }
 
-func (*RestoreTask) Path() string { return "topics/restore" }
-
-func (t *RestoreTask) Do(ctx context.Context, at Environment) (any, error) {
-	as := cmp.Or(t.As, t.Topic)
-	if err := CheckNames(as, t.Topic); err != nil {
+// Restore undoes the deletion of a topic. Its list of ranges is always empty.
+func (s *Service) Restore(ctx context.Context, who Caller, req RestoreRequest,
+	progress Progress) ([]ShownRange, error) {
+	as := cmp.Or(req.As, req.Topic)
+	if err := CheckNames(as, req.Topic); err != nil {
 		return nil, err
 	}
-	if err := requireToUndo(at.Caller, t.Topic); err != nil {
+	if err := requireToUndo(who, req.Topic); err != nil {
 		return nil, err
 	}
-	if err := requireToFill(at.Caller, as); err != nil {
+	if err := requireToFill(who, as); err != nil {
 		return nil, err
 	}
-	deletions, err := at.Store.TopicDeletions(ctx)
+	deletions, err := s.Store.TopicDeletions(ctx)
 	if err != nil {
 		return nil, err
 	}
 
 	// The store asks while it holds the topic, so no other one of that name can take its place.
 	var refusal error
-	err = at.Store.RestoreTopicIf(ctx, t.Topic, as, func(id metadata.TopicID, groups []string) error {
-		refusal = requireDeleter(at.Caller, id, deletions)
+	err = s.Store.RestoreTopicIf(ctx, req.Topic, as, func(id metadata.TopicID, groups []string) error {
+		refusal = requireDeleter(who, id, deletions)
 		if refusal == nil {
-			refusal = requireToCommit(at.Caller, as, groups)
+			refusal = requireToCommit(who, as, groups)
 		}
 		return refusal
 	})
@@ -64,53 +64,54 @@ func (t *RestoreTask) Do(ctx context.Context, at Environment) (any, error) {
 		return nil, refusal
 	}
 
-	at.Caller.Made(as, "the deleted topic "+t.Topic, err)
+	who.Audit(kmsg.ACLOperationCreate, TopicResource(as), "the deleted topic "+req.Topic, err)
 	if errors.Is(err, kerr.UnknownTopicOrPartition) {
-		return nil, whyNotRestorable(ctx, at.Store, t.Topic, as)
+		return nil, whyNotRestorable(ctx, s.Store, req.Topic, as)
 	}
 	if err != nil {
 		return nil, whyNotMade(as, err)
 	}
-	_, err = fmt.Fprintf(at.Out, "topic %s is back\n", as)
-	return []ShownRange{}, err
+	progress.send(Event{Text: "topic " + as + " is back"})
+	return []ShownRange{}, nil
 }
 
-// A RecordsTask makes a topic of what was removed from another one.
-type RecordsTask struct {
+// A RecordsRequest names a topic whose removed records are to come back as the topic As.
+type RecordsRequest struct {
 	Topic  string `json:"topic"`
 	As     string `json:"as"`             // a dry run needs none
 	Part   int    `json:"part,omitempty"` // of a compacted topic; 0: the first one
 	DryRun bool   `json:"dry_run"`
 }
 
-func (*RecordsTask) Path() string { return "topics/restore-records" }
-
-func (t *RecordsTask) Do(ctx context.Context, at Environment) (any, error) {
-	if err := requireToUndo(at.Caller, t.Topic); err != nil {
+// RestoreRecords makes a topic of what was removed from another one. It waits for the uploads of
+// these records, and copies them in the bucket.
+func (s *Service) RestoreRecords(ctx context.Context, who Caller, req RecordsRequest,
+	progress Progress) ([]ShownRange, error) {
+	if err := requireToUndo(who, req.Topic); err != nil {
 		return nil, err
 	}
-	if t.Part < 0 {
-		return nil, fmt.Errorf("there is no part %d: the first one is 1", t.Part)
+	if req.Part < 0 {
+		return nil, fmt.Errorf("there is no part %d: the first one is 1", req.Part)
 	}
-	if !t.DryRun {
-		if err := CheckNames(t.As); err != nil {
+	if !req.DryRun {
+		if err := CheckNames(req.As); err != nil {
 			return nil, err
 		}
 
-		if err := requireOnTopic(at.Caller, t.Topic, kmsg.ACLOperationDescribeConfigs); err != nil {
+		if err := requireOnTopic(who, req.Topic, kmsg.ACLOperationDescribeConfigs); err != nil {
 			return nil, fmt.Errorf("%w, whose settings the new topic gets. An administrator can give it with "+
 				"varve security acl create", err)
 		}
-		if err := requireToFill(at.Caller, t.As); err != nil {
+		if err := requireToFill(who, req.As); err != nil {
 			return nil, err
 		}
 	}
 
-	r := recordsRestore{topic: t.Topic, as: t.As, part: max(t.Part, 1), dryRun: t.DryRun, out: at.Out,
-		remote: at.Remote, cfg: at.Cfg, store: at.Store, ask: at.Ask}
+	r := recordsRestore{topic: req.Topic, as: req.As, part: max(req.Part, 1), dryRun: req.DryRun,
+		progress: progress, out: progress.Lines(), cfg: s.Config, store: s.Store, ask: s.Ask}
 	err := r.run(ctx)
-	if !t.DryRun {
-		at.Caller.Made(t.As, "the removed records of "+t.Topic, err)
+	if !req.DryRun {
+		who.Audit(kmsg.ACLOperationCreate, TopicResource(req.As), "the removed records of "+req.Topic, err)
 	}
 	return append([]ShownRange{}, r.shown...), err
 }

@@ -130,7 +130,7 @@ var pure = []string{
 	"replica/role_leader.go",
 	"tiering/keys.go", "tiering/bundle.go", "tiering/chunks.go",
 	"commitlog/record/batch.go", "commitlog/record/walk.go", "commitlog/record/rewrite.go",
-	"internal/admin/health/report.go", "cmd/varve/clusterfile/plan.go", "console/gate.go",
+	"internal/admin/health/report.go", "cmd/varve/clusterfile/plan.go", "internal/httpapi/gate.go",
 }
 
 const whyPure = "pure rules take now as a parameter: the same state and event give the same effects, in tests and in " +

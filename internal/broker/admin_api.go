@@ -1,18 +1,18 @@
 package broker
 
 import (
-	"bytes"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"math"
+	"net/http"
 
+	"github.com/twmb/franz-go/pkg/kgo"
 	"golang.org/x/sync/semaphore"
 
 	"varve/console"
 	"varve/internal/admin"
+	"varve/internal/httpapi"
 	"varve/metadata/postgres"
 )
 
@@ -78,32 +78,19 @@ func (s *adminStore) Close() {
 	}
 }
 
-// adminCalls returns the calls of this broker's API.
-func (b *broker) adminCalls() map[string]console.Call {
-	calls := map[string]console.Call{}
-	add := func(long bool, blank func() admin.Task) {
-		answer := func(ctx context.Context, caller *console.Caller, body []byte, out io.Writer) (any, error) {
-			t := blank()
+// adminService returns the admin operations on a store.
+func (b *broker) adminService(store *postgres.Store) *admin.Service {
+	return &admin.Service{Config: b.cfg, Store: store, Log: b.log, Ask: b.slowPeers.Ask}
+}
 
-			// A mistyped dry_run must not make a topic.
-			decoder := json.NewDecoder(bytes.NewReader(body))
-			decoder.DisallowUnknownFields()
-			if err := decoder.Decode(t); err != nil {
-				return nil, fmt.Errorf("the body is not as docs/admin-api.md says: %w", err)
-			}
-			return b.adminStore.Use(ctx, func(ctx context.Context, store *postgres.Store) (any, error) {
-				return t.Do(ctx, admin.Environment{Cfg: b.cfg, Store: store, Log: b.log, Out: out, Caller: caller, Remote: true,
-					Ask: b.slowPeers.Ask})
-			})
-		}
-		calls[blank().Path()] = console.Call{Long: long, Answer: answer}
-	}
-
-	add(false, func() admin.Task { return &admin.DeletedTask{Price: admin.StandardPrice} })
-	add(false, func() admin.Task { return &admin.RestoreTask{} })
-	add(false, func() admin.Task { return &admin.ExplainTask{} })
-	add(false, func() admin.Task { return &admin.OffsetsTask{} })
-	add(true, func() admin.Task { return &admin.RecordsTask{} })
-	add(true, func() admin.Task { return &admin.ForkTask{} })
-	return calls
+// openAPI returns the handler of the admin API. It lets in whom a console with cfg lets in.
+func (b *broker) openAPI(cfg console.Config) http.Handler {
+	b.adminStore = NewAdminStore(b.cfg.MetadataURL, fmt.Sprintf("varve-%d-api", b.cfg.NodeID))
+	auth := httpapi.Auth{Gate: httpapi.Gate(cfg.Gate), Authorizer: cfg.Authorizer, Record: cfg.Refusals.Record,
+		Client: func(c httpapi.Credentials) []kgo.Opt { return cfg.Client(console.Person(c)) }}
+	return httpapi.NewAPI(auth, b.cfg.API.Erase, func(ctx context.Context, call httpapi.ServiceCall) (any, error) {
+		return b.adminStore.Use(ctx, func(ctx context.Context, store *postgres.Store) (any, error) {
+			return call(ctx, b.adminService(store))
+		})
+	})
 }

@@ -65,7 +65,7 @@ type broker struct {
 	dialer       transport.Dialer                     // connects to other brokers
 	audit        *audit.Log                           // nil: none
 	refusals     *console.Refusals                    // nil: the console is switched off
-	adminStore   *adminStore                          // nil: the console is switched off
+	adminStore   *adminStore                          // nil: the API is switched off
 	consolePipe  *consoleListenerPipe                 // nil: the console has no clients
 	end          context.CancelCauseFunc              // ends RunBroker
 	loseDir      atomic.Pointer[func(metadata.DirID)] // tells the cluster of a failed directory; nil before node

@@ -28,12 +28,15 @@ const consoleDialTimeout = 3 * time.Second
 // passwordMechanisms are those by which a person can log in, the best first.
 var passwordMechanisms = []string{security.ScramSHA512, security.ScramSHA256, security.Plain}
 
-// openConsole puts the console and the API behind the door of the HTTP port, unless the console is
-// switched off.
+// openConsole puts the console and the API on the HTTP port, each unless it is switched off.
 func (b *broker) openConsole(web *httpapi.Guard) error {
 	if !b.cfg.Console.Enabled {
 		web.Console.Store(new(http.NotFoundHandler()))
+	}
+	if !b.cfg.API.Enabled {
 		web.API.Store(new(http.NotFoundHandler()))
+	}
+	if !b.cfg.Console.Enabled && !b.cfg.API.Enabled {
 		return nil
 	}
 	settings, err := consoleListener(b.cfg)
@@ -63,10 +66,12 @@ func (b *broker) openConsole(web *httpapi.Guard) error {
 		cfg.Client = func(p console.Person) []kgo.Opt { return b.clientOf(p, l, own) }
 	}
 
-	pages := console.New(cfg)
-	b.adminStore = NewAdminStore(b.cfg.MetadataURL, fmt.Sprintf("varve-%d-api", b.cfg.NodeID))
-	web.Console.Store(new(http.Handler(pages)))
-	web.API.Store(new(pages.API(b.adminCalls())))
+	if b.cfg.Console.Enabled {
+		web.Console.Store(new(http.Handler(console.New(cfg))))
+	}
+	if b.cfg.API.Enabled {
+		web.API.Store(new(b.openAPI(cfg)))
+	}
 	return nil
 }
 

@@ -84,7 +84,7 @@ func healthOf(r health.Report) console.Health {
 
 // Deleted implements console.ClusterFacts.
 func (f clusterFacts) Deleted(ctx context.Context) (all []console.DeletedTopic, err error) {
-	kept, err := f.b.store.KeptTopics(ctx)
+	kept, err := f.b.adminService(f.b.store).DeletedTopics(ctx)
 	for _, t := range kept {
 		all = append(all, console.DeletedTopic{Name: t.Name, DeletedAt: t.DeletedAt, EndsAt: t.EndsAt,
 			Partitions: t.Partitions, Bytes: t.Bytes, NameTaken: f.b.publisher.Image().ByName[t.Name] != nil})
@@ -132,8 +132,8 @@ func (f clusterFacts) Retention(ctx context.Context, id metadata.TopicID,
 		func(p *metadata.Partition) bool { return !slices.Contains(partitions, p.TopicPartition.Partition) })
 
 	now, _ := f.b.clock.Now() // a forecast can do with a clock that may be wrong
-	forecasts, err := admin.Forecaster{Store: f.b.store, Ask: f.b.slowPeers.Ask, Topic: topic,
-		Settings: f.b.current().Topic(topic.Configs), Now: now}.Forecast(ctx, shown)
+	forecasts, removals, err := f.b.adminService(f.b.store).Retention(ctx, topic, f.b.current().Topic(topic.Configs),
+		shown, now)
 	if err != nil {
 		return r, err
 	}
@@ -145,12 +145,11 @@ func (f clusterFacts) Retention(ctx context.Context, id metadata.TopicID,
 		}
 	}
 
-	removals, err := f.b.store.Removals(ctx, id, admin.ShownRemovals)
 	for _, gone := range removals {
 		r.Removed = append(r.Removed, removalOf(&gone.RemoteSegment, gone.ChangedAt.UTC().Format(time.RFC3339),
 			gone.PlainReason()))
 	}
-	return r, err
+	return r, nil
 }
 
 func removalOf(s *metadata.RemoteSegment, when, why string) console.Removal {

@@ -42,16 +42,23 @@ type apiRig struct {
 	bucket string // its URL
 }
 
+// startAPIRig starts the broker. more has further settings.
+func startAPIRig(t *testing.T, more map[string]string) *apiRig {
+	r := &apiRig{audit: filepath.Join(t.TempDir(), "audit.log"), bucket: "file://" + t.TempDir()}
+	r.consoleRig = startConsoleRig(t, map[string]string{"varve.audit.log": r.audit, "varve.bucket.url": r.bucket,
+		"varve.backup.interval.ms": "300", "remote.log.manager.task.interval.ms": "100",
+		"log.retention.check.interval.ms": "100"}, more)
+	server := httpapi.NewServer(prometheus.NewRegistry(), r.door, slog.New(slog.DiscardHandler))
+	web := httptest.NewServer(server.Server.Handler)
+	t.Cleanup(web.Close)
+	r.url = web.URL
+	return r
+}
+
 // TestAdminAPI tells its stories on one broker.
 func TestAdminAPI(t *testing.T) {
-	audit := filepath.Join(t.TempDir(), "audit.log")
-	bucket := "file://" + t.TempDir()
-	r := startConsoleRig(t, map[string]string{"varve.audit.log": audit, "varve.bucket.url": bucket,
-		"varve.backup.interval.ms": "300", "remote.log.manager.task.interval.ms": "100",
-		"log.retention.check.interval.ms": "100"})
-	web := httptest.NewServer(httpapi.NewServer(prometheus.NewRegistry(), r.door, slog.New(slog.DiscardHandler)).Server.Handler)
-	t.Cleanup(web.Close)
-
+	t.Parallel()
+	r := startAPIRig(t, nil)
 	for _, story := range []struct {
 		name string
 		tell func(*apiRig)
@@ -60,13 +67,14 @@ func TestAdminAPI(t *testing.T) {
 		{"a reader forks, and gets no removed records by that", apiForksAndRestoresRecords},
 		{"removed records come back only for who may see the settings", apiWantsTheRightToSettings},
 		{"a group goes back", apiSetsAGroupBack},
+		{"erasure is off", apiErasesNothingByDefault},
 		{"strangers and browsers stay out", apiKeepsOut},
 		{"the gate of the console counts, and calls are bounded", apiHasGateAndBounds},
 	} {
 		t.Run(story.name, func(t *testing.T) {
-			own := *r
+			own := *r.consoleRig
 			own.t = t
-			story.tell(&apiRig{&own, web.URL, audit, bucket})
+			story.tell(&apiRig{&own, r.url, r.audit, r.bucket})
 		})
 	}
 }
@@ -92,7 +100,8 @@ func (r *apiRig) allow(operation kmsg.ACLOperation, on security.Resource) {
 func (r *apiRig) needs(command string, operation kmsg.ACLOperation, on security.Resource) {
 	r.t.Helper()
 	what := map[kmsg.ACLResourceType]string{kmsg.ACLResourceTypeTopic: fmt.Sprintf("topic %q", on.Name),
-		kmsg.ACLResourceTypeGroup: "a group, which the audit log names"}[on.Type]
+		kmsg.ACLResourceTypeCluster: "the cluster",
+		kmsg.ACLResourceTypeGroup:   "a group, which the audit log names"}[on.Type]
 	mustRefuse(r.t, fmt.Sprintf("User:alice lacks the right %s on %s", operation, what), r.as("alice", command)...)
 	r.awaitAudit(fmt.Sprintf(`"User:alice".*"HTTP".*"operation":"%s".*"resource":"%s".*"DENIED"`, operation, on.Name))
 	r.allow(operation, on)
@@ -223,7 +232,6 @@ func apiWantsTheRightToSettings(r *apiRig) {
 
 func apiSetsAGroupBack(r *apiRig) {
 	t := r.t
-	t.Chdir(t.TempDir()) // where the command saves offsets
 	r.fill("trips", 1, threeRecords()...)
 	r.commit("billing", "trips", 1)
 	seek := "group seek billing --at-time-of " + r.awaitBackupOf("billing").Format(time.RFC3339Nano)
@@ -232,7 +240,8 @@ func apiSetsAGroupBack(r *apiRig) {
 
 	r.needs(seek, kmsg.ACLOperationDescribe, admin.GroupResource("billing"))
 	mustRefuse(t, `has no offsets of a group "billing"`, r.as("alice", seek)...)
-	mustSay(t, "trips 0 3 1 -2\nthe offsets are set", r.as("admin", seek)...)
+	mustSay(t, "trips 0 3 1 -2\nthe offsets are set",
+		append(r.as("admin", seek), "--save", filepath.Join(t.TempDir(), "offsets"))...)
 
 	if err := (&admin.GroupOffsetsAt{Cluster: "another"}).CheckCluster(t.Context(), r.admin); err == nil {
 		t.Error("offsets of another cluster are taken")
@@ -328,13 +337,14 @@ func apiHasGateAndBounds(r *apiRig) {
 // TestAPasswordGoesOnlyWhereItIsMeant: the port in this test answers as a broker does, with text
 // that a terminal would obey.
 func TestAPasswordGoesOnlyWhereItIsMeant(t *testing.T) {
+	t.Parallel()
 	web := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		user, _, _ := r.BasicAuth()
 		w.Header().Set("Content-Type", "application/x-ndjson")
 		fmt.Fprintf(w, `{"text": "user=%s;\u001b[2J"} {"result": []}`, user)
 	}))
 	t.Cleanup(web.Close)
-	t.Setenv(connect.ProfilesFileEnv, filepath.Join(t.TempDir(), "profiles.yaml"))
+	setenv(t, connect.ProfilesFileEnv, filepath.Join(t.TempDir(), "profiles.yaml"))
 	kafka := web.Listener.Addr().String() // no command here asks it
 	mustSay(t, "", words("profile create prod -s user=alice -s pass=secret -s brokers="+kafka)...)
 	mustSay(t, "", words("profile set admin.url="+web.URL)...)
@@ -347,6 +357,6 @@ func TestAPasswordGoesOnlyWhereItIsMeant(t *testing.T) {
 	elsewhere := strings.Replace(web.URL, "127.0.0.1", "0.0.0.0", 1)
 	mustRefuse(t, "in clear text", words("topic deleted --profile prod --admin-url", elsewhere)...)
 
-	t.Setenv("VARVE_ADMIN_URL", web.URL)
+	setenv(t, "VARVE_ADMIN_URL", web.URL)
 	mustSay(t, "user=;", words("topic deleted")...)
 }

@@ -13,6 +13,7 @@ import (
 // TestAStopWaitsForCallsOfTheAPI: a call that runs when the broker stops is ended and awaited, so
 // that its line reaches the audit log. A later call is refused.
 func TestAStopWaitsForCallsOfTheAPI(t *testing.T) {
+	t.Parallel()
 	url := testpg.URL(t)
 	startBroker(t, map[string]string{"node.id": "1", "varve.metadata.url": url}) // makes the schema
 	s := broker.NewAdminStore(url, "the-api")

@@ -45,6 +45,8 @@ type consoleRig struct {
 	addr  string
 	reach []kgo.Opt // of the user admin
 	admin *kadm.Client
+
+	database string // its URL
 }
 
 // startConsoleRig starts the broker. more has further settings.
@@ -52,7 +54,7 @@ func startConsoleRig(t *testing.T, more ...map[string]string) *consoleRig {
 	dir := t.TempDir()
 	database := testpg.URL(t)
 	users, err := dev.NewDevSecurity(filepath.Join(dir, "secure"), "127.0.0.1:0")
-	r := &consoleRig{t: t, door: &httpapi.Guard{Loopback: true}, users: users}
+	r := &consoleRig{t: t, door: &httpapi.Guard{Loopback: true}, users: users, database: database}
 	r.must(err)
 	r.must(users.Enrol(t.Context(), database, nil))
 	r.store, err = postgres.Open(t.Context(), postgres.Config{URL: database})

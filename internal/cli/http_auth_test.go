@@ -96,6 +96,7 @@ func startFortress(t *testing.T, database string) (*program, *dev.DevSecurity) {
 // TestMetricsForUsers: with varve.http.security.protocol=SASL_SSL everybody may ask for health, and
 // metrics and profiles are for users who may describe the cluster.
 func TestMetricsForUsers(t *testing.T) {
+	t.Parallel()
 	useProcesses(t)
 	database := testpg.EmptyURL(t)
 	p, users := startFortress(t, database)

@@ -79,7 +79,7 @@ var printedBy = map[string]any{
 	"topic delete":          []connect.Outcome{},
 	"topic deleted":         []admin.ShownRestorable{},
 	"topic describe":        []topic.TopicReport{},
-	"topic erase":           topic.Receipt{},
+	"topic erase":           admin.Receipt{},
 	"topic fork":            []admin.ShownRange{},
 	"topic list":            []topic.ListedTopic{},
 	"topic produce":         topic.ShownRecord{},

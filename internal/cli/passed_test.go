@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"os"
 	"testing"
 
@@ -98,9 +97,9 @@ func TestAGapIsFilledWhileAForkWaits(t *testing.T) {
 
 	ended := make(chan error, 1)
 	go func() {
-		_, err := (&admin.ForkTask{Topic: "payments", As: "check", At: new(testfault.Stamp(15))}).Do(
-			context.WithValue(t.Context(), bucketKey{}, c.Bucket),
-			admin.Environment{Cfg: cfg, Store: c.Store, Out: io.Discard, Caller: admin.Superuser{}})
+		_, err := (&admin.Service{Config: cfg, Store: c.Store}).Fork(
+			context.WithValue(t.Context(), bucketKey{}, c.Bucket), admin.Superuser{},
+			admin.ForkRequest{Topic: "payments", As: "check", At: new(testfault.Stamp(15))}, nil)
 		ended <- err
 	}()
 	eventually(t, func() error {

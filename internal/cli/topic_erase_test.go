@@ -16,8 +16,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"varve/internal/admin"
 	"varve/internal/broker"
-	"varve/internal/cli/topic"
 	"varve/internal/test/testenv"
 	"varve/internal/test/testpg"
 )
@@ -171,7 +171,7 @@ func TestEraseInTheBucketAndAFork(t *testing.T) {
 	}
 
 	id := regexp.MustCompile(`erasure (\S+) has begun`).FindStringSubmatch(said)[1]
-	var got topic.Receipt
+	var got admin.Receipt
 	err := json.Unmarshal([]byte(c.expect(true, "erase flights --format json --receipt "+id)), &got)
 	if err != nil || !got.Complete || len(got.Places) != 1 || got.Places[0].Records != 1 ||
 		got.Places[0].FirstOffset != 1 || got.Partitions[0].Below != 3 {

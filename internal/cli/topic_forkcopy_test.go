@@ -3,7 +3,6 @@ package cli
 import (
 	"context"
 	"fmt"
-	"io"
 	"slices"
 	"strings"
 	"testing"
@@ -210,11 +209,11 @@ func TestFaultsOfACopyThatIsReplacedDuringAFork(t *testing.T) {
 	testfault.Each(t, []testfault.Kind{testfault.Stalled}, func(t *testing.T, p *testfault.Process) {
 		rewind(t)
 		old := c.Lead(t, "payments", 0).Segments
-		var shown any
+		var shown []admin.ShownRange
 		err := p.RunWithStore(t, c.URL, func(ctx context.Context, store *postgres.Store) (err error) {
-			shown, err = (&admin.ForkTask{Topic: "payments", As: "check"}).Do(
-				context.WithValue(ctx, bucketKey{}, p.Bucket(c.Bucket)),
-				admin.Environment{Cfg: cfg, Store: store, Out: io.Discard, Caller: admin.Superuser{}})
+			shown, err = (&admin.Service{Config: cfg, Store: store}).Fork(
+				context.WithValue(ctx, bucketKey{}, p.Bucket(c.Bucket)), admin.Superuser{},
+				admin.ForkRequest{Topic: "payments", As: "check"}, nil)
 			return err
 		}, func() { replaceCopy(t, c) })
 		check(t, err)
@@ -223,7 +222,7 @@ func TestFaultsOfACopyThatIsReplacedDuringAFork(t *testing.T) {
 		}
 
 		want := c.Lead(t, "payments", 0).Segments
-		said := shown.([]admin.ShownRange)[0]
+		said := shown[0]
 		if said.End == 30 {
 			want = old
 		}

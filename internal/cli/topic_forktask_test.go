@@ -3,7 +3,6 @@ package cli
 import (
 	"context"
 	"errors"
-	"io"
 	"testing"
 	"time"
 
@@ -18,7 +17,7 @@ import (
 	"varve/security"
 )
 
-// withoutDelete are the rights of somebody who may do all but DELETE.
+// withoutDelete is a caller who may do all but DELETE.
 type withoutDelete struct{ admin.Superuser }
 
 var errNoDelete = errors.New("lacks the right DELETE")
@@ -33,6 +32,7 @@ func (withoutDelete) Require(operation kmsg.ACLOperation, _ security.Resource) e
 // TestRecordsAreRemovedDuringAFork: DeleteRecords comes before each write of a fork. The owner of
 // the fork could restore what it shares of these records. So only who may do that gets a fork.
 func TestRecordsAreRemovedDuringAFork(t *testing.T) {
+	t.Parallel()
 	c := newFaultCluster(t)
 	c.Create(t, "payments", 1)
 	c.Upload(t, "payments", 0, 3)
@@ -42,12 +42,12 @@ func TestRecordsAreRemovedDuringAFork(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	fork := func(t *testing.T, p *testfault.Process, rights admin.Caller) error {
+	fork := func(t *testing.T, p *testfault.Process, who admin.Caller) error {
 		rewind(t)
 		return p.RunWithStore(t, c.URL, func(ctx context.Context, store *postgres.Store) error {
-			task := &admin.ForkTask{Topic: "payments", As: "check", Ends: map[int32]int64{0: 25}}
-			_, err := task.Do(context.WithValue(ctx, bucketKey{}, p.Bucket(c.Bucket)),
-				admin.Environment{Cfg: cfg, Store: store, Out: io.Discard, Caller: rights})
+			service := &admin.Service{Config: cfg, Store: store}
+			_, err := service.Fork(context.WithValue(ctx, bucketKey{}, p.Bucket(c.Bucket)), who,
+				admin.ForkRequest{Topic: "payments", As: "check", Ends: map[int32]int64{0: 25}}, nil)
 			return err
 		}, func() {
 			l := c.Lead(t, "payments", 0)
@@ -83,6 +83,7 @@ func TestRecordsAreRemovedDuringAFork(t *testing.T) {
 
 // TestAForkAtAMinute: the time has neither seconds nor a zone, and lies within a compressed batch.
 func TestAForkAtAMinute(t *testing.T) {
+	t.Parallel()
 	c := newFaultCluster(t)
 	c.Create(t, "payments", 1)
 	if err := c.Store.CommitSegment(t.Context(), c.BeginUpload(t, c.Lead(t, "payments", 0), 0, 5), 0); err != nil {
@@ -102,6 +103,7 @@ func TestAForkAtAMinute(t *testing.T) {
 
 // TestWhatCannotBeForked: the command says why, and makes no topic.
 func TestWhatCannotBeForked(t *testing.T) {
+	t.Parallel()
 	c := newFaultCluster(t)
 	c.Create(t, "payments", 1)
 	c.Upload(t, "payments", 0, 1)

@@ -17,6 +17,7 @@ type Broker struct {
 	InterBroker                    *Listener     // the one of Listeners by which brokers reach each other
 	OpenListeners                  bool          // varve.open.listeners.enable
 	Console                        Console       // varve.console.*
+	API                            API           // varve.api.*
 	HTTPListen                     string        // varve.http.listen
 	HTTPSecurity                   string        // varve.http.security.protocol: PLAINTEXT, SASL_PLAINTEXT or SASL_SSL
 	AuditLog                       string        // varve.audit.log: a path, stderr, or empty
@@ -134,6 +135,7 @@ func (b *Broker) parse() (mistakes []error) {
 	b.LogDirs = splitList(text("log.dirs"))
 	b.HTTPSecurity = text("varve.http.security.protocol")
 	b.Console = consoleOf(text)
+	b.API = apiOf(text)
 	b.OpenListeners = text("varve.open.listeners.enable") == "true"
 	b.AuditLog = text("varve.audit.log")
 	b.AuditTopic = text("varve.audit.topic")

@@ -39,7 +39,8 @@ func brokerFlag(name, value string, dynamic bool, doc string) Def {
 // and those that tools look for.
 func brokerTable() []Def {
 	return slices.Concat(ownBrokerTable(), tierTable(), behindTopics(), unitTable(), kafkaBrokerTable(), groupTable(),
-		producerTable(), replicationTable(), quotaTable(), securityTable(), consoleTable(), metricsTable())
+		producerTable(), replicationTable(), quotaTable(), securityTable(), consoleTable(), apiTable(),
+		metricsTable())
 }
 
 // behindTopics makes the broker settings that are defaults of topic settings: bounds and text are
@@ -99,7 +100,8 @@ func ownBrokerTable() []Def {
 		Check: oneOf("varve.durability", false, "fsync", "async")}
 
 	// An empty address would mean any free port, on every address of the machine.
-	web := brokerText("varve.http.listen", "127.0.0.1:9644", "Address of the console, metrics and health checks.")
+	web := brokerText("varve.http.listen", "127.0.0.1:9644",
+		"Address of the console, the admin API, metrics and health checks.")
 	web.Check = func(value string) error {
 		if value == "" {
 			return &InvalidValueError{web.Name, value, "Value must be an address such as 127.0.0.1:9644"}

@@ -56,7 +56,8 @@ func (c *Config) Call(ctx context.Context, path string, request any, say func(st
 	defer func() { _ = answer.Body.Close() }()
 	if answer.Header.Get("Content-Type") != "application/x-ndjson" {
 		return fmt.Errorf("%s answers %q and has no API: its broker is starting, is older, has "+
-			"varve.console.enable=false, or wants https. Check --admin-url, or give --config FILE", base, answer.Status)
+			"it switched off (varve.api.enable, varve.console.enable), or wants https. Check --admin-url, or give "+
+			"--config FILE", base, answer.Status)
 	}
 	return readAnswer(answer, say, result)
 }

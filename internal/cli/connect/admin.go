@@ -1,27 +1,29 @@
 package connect
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
 
+	"github.com/schollz/progressbar/v3"
 	"github.com/spf13/cobra"
 
 	"varve/cmd/varve/kafkaclient"
-	"varve/console"
 	"varve/internal/admin"
 	"varve/internal/cli/output"
 	"varve/internal/config"
 	"varve/internal/configfile"
 	"varve/internal/environ"
+	"varve/internal/httpapi"
 	"varve/internal/logging"
 	"varve/internal/textfmt"
 	"varve/metadata/postgres"
 )
 
-// An AdminFlags has the flags that say who does a task: the command itself, or a broker.
+// An AdminFlags has the flags that say who runs an admin operation: the command itself, or a broker.
 type AdminFlags struct {
 	direct   PostgresFlags
 	brokers  Flags
@@ -39,11 +41,18 @@ func AddAdminFlag(cmd *cobra.Command, url *string) {
 		kafkaclient.DefaultAdminURL+" with the default --brokers) [env: VARVE_ADMIN_URL]")
 }
 
-// Run has a task done. text gets what is for people, and the outcome is printed if the format is
-// one for programs. Flags count first, then the environment's Postgres, then its broker and a
-// profile.
-func (p *AdminFlags) Run(cmd *cobra.Command, t admin.Task, out output.Format, text io.Writer) error {
-	ctx := cmd.Context()
+// An Admin runs admin operations: in this process as the superuser, or through a broker.
+type Admin struct {
+	service *admin.Service // nil: ask the broker
+	broker  *kafkaclient.Config
+}
+
+// IsLocal reports whether operations run in this process.
+func (a Admin) IsLocal() bool { return a.service != nil }
+
+// With calls f with the Admin that the flags choose. Flags count first, then the environment's
+// Postgres, then its broker and a profile.
+func (p *AdminFlags) With(ctx context.Context, f func(Admin) error) error {
 	namesPostgres := p.direct.Config != "" || p.direct.URL != ""
 	namesBroker := p.adminURL != "" || p.brokers.HasFlags()
 	if namesPostgres && namesBroker {
@@ -53,20 +62,71 @@ func (p *AdminFlags) Run(cmd *cobra.Command, t admin.Task, out output.Format, te
 
 	if namesPostgres || !namesBroker && environ.From(ctx).Get(configfile.EnvName("varve.metadata.url")) != "" {
 		return p.direct.WithStore(ctx, func(cfg *config.Broker, store *postgres.Store) error {
-			outcome, err := t.Do(ctx, admin.Environment{Cfg: cfg, Store: store, Log: logging.NewStderr(), Out: text, Caller: admin.Superuser{}})
-			if err != nil {
-				return err
-			}
-			return out.Print(cmd.OutOrStdout(), outcome)
+			return f(Admin{service: &admin.Service{Config: cfg, Store: store, Log: logging.NewStderr()}})
 		})
 	}
 
 	p.brokers.UseAdminURL(ctx, p.adminURL)
-	var outcome json.RawMessage
-	if err := p.brokers.Call(ctx, t, text, &outcome); err != nil {
+	broker, err := p.brokers.Read(ctx)
+	if err != nil {
 		return err
 	}
-	return out.Print(cmd.OutOrStdout(), outcome)
+	return f(Admin{broker: broker})
+}
+
+// Do runs an operation, and discards its text.
+func Do[Req, Res any](ctx context.Context, a Admin, op httpapi.Operation[Req, Res], req Req) (result Res, err error) {
+	if a.IsLocal() {
+		return op.Run(ctx, a.service, admin.Superuser{}, req, func(admin.Event) {})
+	}
+	err = op.Call(ctx, a.broker, req, func(string) {}, &result)
+	return result, err
+}
+
+// Run runs an operation where the flags say. text gets what is for people, and the result is
+// printed if the format is one for programs.
+func Run[Req, Res any](cmd *cobra.Command, flags *AdminFlags, op httpapi.Operation[Req, Res], req Req,
+	out output.Format, text io.Writer) error {
+	return flags.With(cmd.Context(), func(a Admin) (err error) {
+		p := eventPrinter{text: text, terminal: cmd.ErrOrStderr()}
+		var result any
+		if a.IsLocal() {
+			result, err = op.Run(cmd.Context(), a.service, admin.Superuser{}, req, p.print)
+		} else {
+			result = new(json.RawMessage) // keeps the fields that a newer broker adds
+			err = op.Call(cmd.Context(), a.broker, req, p.say, result)
+		}
+		if p.bar != nil {
+			_ = p.bar.Finish() // it only draws
+		}
+		if err := cmp.Or(err, p.err); err != nil {
+			return err
+		}
+		return out.Print(cmd.OutOrStdout(), result)
+	})
+}
+
+// An eventPrinter prints the lines of an operation, and a bar while it copies.
+type eventPrinter struct {
+	text, terminal io.Writer
+	bar            *progressbar.ProgressBar
+	err            error // of the first write that has failed
+}
+
+func (p *eventPrinter) say(line string) {
+	_, err := fmt.Fprintln(p.text, textfmt.Printable(line))
+	p.err = cmp.Or(p.err, err)
+}
+
+func (p *eventPrinter) print(e admin.Event) {
+	if e.Copy == nil {
+		p.say(e.Text)
+		return
+	}
+	if p.bar == nil {
+		p.bar = output.NewBytesBar(p.terminal, e.Copy.TotalBytes)
+	}
+	_ = p.bar.Set64(e.Copy.Bytes) // it only draws
 }
 
 // TablesOf returns where a command writes text that says no more than its JSON does.
@@ -88,12 +148,11 @@ func (c *Flags) UseAdminURL(ctx context.Context, url string) {
 	}
 }
 
-// Call has a broker do a task. text gets what is for people, and outcome the result.
-func (c *Flags) Call(ctx context.Context, t admin.Task, text io.Writer, outcome any) error {
-	cfg, err := c.Read(ctx)
+// GroupOffsets has a broker read the offsets of a group from a backup.
+func (c *Flags) GroupOffsets(ctx context.Context, req admin.OffsetsRequest) (*admin.GroupOffsetsAt, error) {
+	broker, err := c.Read(ctx)
 	if err != nil {
-		return err
+		return nil, err
 	}
-	say := func(line string) { fmt.Fprintln(text, textfmt.Printable(line)) }
-	return cfg.Call(ctx, console.APIRoot+t.Path(), t, say, outcome)
+	return Do(ctx, Admin{broker: broker}, httpapi.GroupOffsets, req)
 }

@@ -102,7 +102,7 @@ func (s *seekToOptions) runAtTimeOf(cmd *cobra.Command) error {
 	knowsBucket := s.common.config != "" || environ.From(cmd.Context()).Get(configfile.EnvName("varve.bucket.url")) != ""
 	if s.adminURL != "" || !knowsBucket {
 		s.UseAdminURL(cmd.Context(), s.adminURL)
-		s.common.ask = s.Call
+		s.common.ask = s.GroupOffsets
 	}
 	if s.HasFlags() || s.common.ask != nil {
 		s.takeKafkasFlags()

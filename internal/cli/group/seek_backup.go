@@ -48,7 +48,7 @@ type seekOptions struct {
 	show func([]kafkaops.Seek) error
 	undo func(path string) string
 	// ask has a broker read the backup, and open is set then. Nil: the command reads it itself.
-	ask func(ctx context.Context, t admin.Task, text io.Writer, outcome any) error
+	ask func(context.Context, admin.OffsetsRequest) (*admin.GroupOffsetsAt, error)
 }
 
 func (s *seekOptions) run(ctx context.Context) error {
@@ -59,7 +59,7 @@ func (s *seekOptions) run(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("--at-time-of %w", err)
 	}
-	cfg, backedUp, err := s.readBackup(ctx, &admin.OffsetsTask{Group: s.group, At: until})
+	cfg, backedUp, err := s.readBackup(ctx, admin.OffsetsRequest{Group: s.group, At: until})
 	if err != nil {
 		return err
 	}
@@ -112,10 +112,11 @@ func (s *seekOptions) isChosen(topic string) bool {
 
 // readBackup returns the offsets of then. cfg has the settings of --config, and is nil if a broker
 // was asked.
-func (s *seekOptions) readBackup(ctx context.Context, t *admin.OffsetsTask) (cfg *config.Broker, then *admin.GroupOffsetsAt, err error) {
+func (s *seekOptions) readBackup(ctx context.Context,
+	t admin.OffsetsRequest) (cfg *config.Broker, then *admin.GroupOffsetsAt, err error) {
 	if s.ask != nil {
-		then = &admin.GroupOffsetsAt{}
-		return nil, then, s.ask(ctx, t, s.out, then)
+		then, err = s.ask(ctx, t)
+		return nil, then, err
 	}
 
 	set, err := configfile.Load(ctx, s.config)
@@ -126,7 +127,7 @@ func (s *seekOptions) readBackup(ctx context.Context, t *admin.OffsetsTask) (cfg
 	if cfg, err = config.NewBroker(set); err != nil {
 		return nil, nil, err
 	}
-	then, err = t.Read(ctx, admin.Environment{Cfg: cfg, Log: logging.NewStderr(), Caller: admin.Superuser{}})
+	then, err = (&admin.Service{Config: cfg, Log: logging.NewStderr()}).GroupOffsets(ctx, admin.Superuser{}, t, nil)
 	return cfg, then, err
 }
 

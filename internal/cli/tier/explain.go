@@ -6,6 +6,7 @@ import (
 	"varve/internal/admin"
 	"varve/internal/cli/connect"
 	"varve/internal/cli/output"
+	"varve/internal/httpapi"
 )
 
 func tierExplainCommand() *cobra.Command {
@@ -31,7 +32,8 @@ What the topic does not set itself is as on the broker that answers, or as in --
 			if err := out.Check(); err != nil {
 				return err
 			}
-			return place.Run(cmd, &admin.ExplainTask{Topic: args[0], All: all}, out, connect.TablesOf(cmd, out))
+			req := admin.ExplainRequest{Topic: args[0], All: all}
+			return connect.Run(cmd, &place, httpapi.Explain, req, out, connect.TablesOf(cmd, out))
 		},
 	}
 	cmd.Flags().BoolVar(&all, "all", false, "list every removal that is still known, not only the newest 50")

@@ -4,10 +4,7 @@ package tier
 import (
 	"errors"
 	"fmt"
-	"io"
-	"time"
 
-	"github.com/schollz/progressbar/v3"
 	"github.com/spf13/cobra"
 
 	"varve/internal/admin/verify"
@@ -65,7 +62,7 @@ func tierVerifyCommand() *cobra.Command {
 
 			o := verify.Options{Settings: cfg, Topics: topics, Report: report, KeepFindings: out.IsForPrograms(),
 				Out:         out.Sentences(cmd),
-				NewProgress: func(bytes int64) verify.Progress { return newBytesBar(cmd.ErrOrStderr(), bytes) }}
+				NewProgress: func(bytes int64) verify.Progress { return output.NewBytesBar(cmd.ErrOrStderr(), bytes) }}
 			if cmd.Flags().Changed("max-rate") {
 				o.MaxRate = &maxRate
 			}
@@ -88,11 +85,4 @@ func tierVerifyCommand() *cobra.Command {
 		"(default %d, and %d from a store on this machine)", verify.UsualRate, verify.LocalRate))
 	flags.StringVar(&report, "report", "", "file that gets a line of JSON for each segment and unknown object")
 	return cmd
-}
-
-// newBytesBar returns a progress bar for a number of bytes. It shows only on a terminal.
-func newBytesBar(out io.Writer, total int64) *progressbar.ProgressBar {
-	return progressbar.NewOptions64(total, progressbar.OptionSetWriter(out), progressbar.OptionShowBytes(true),
-		progressbar.OptionThrottle(100*time.Millisecond), progressbar.OptionClearOnFinish(),
-		progressbar.OptionSetVisibility(output.IsTerminal(out)))
 }

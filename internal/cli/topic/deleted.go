@@ -6,6 +6,7 @@ import (
 	"varve/internal/admin"
 	"varve/internal/cli/connect"
 	"varve/internal/cli/output"
+	"varve/internal/httpapi"
 )
 
 func topicDeletedCommand() *cobra.Command {
@@ -19,13 +20,14 @@ func topicDeletedCommand() *cobra.Command {
   varve topic deleted --price 0.0125 --config /etc/varve/varve.yaml`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			if err := admin.Price(perGiB).Check(); err != nil {
-				return err
+			req := admin.DeletedRequest{Price: admin.Price(perGiB)}
+			if err := req.Price.Check(); err != nil {
+				return httpapi.WithFlagNames(err)
 			}
 			if err := out.Check(); err != nil {
 				return err
 			}
-			return place.Run(cmd, &admin.DeletedTask{Price: admin.Price(perGiB)}, out, connect.TablesOf(cmd, out))
+			return connect.Run(cmd, &place, httpapi.Deleted, req, out, connect.TablesOf(cmd, out))
 		},
 	}
 	place.AddFlags(cmd)

@@ -9,19 +9,15 @@ import (
 	"fmt"
 	"io"
 	"os"
-	"os/user"
-	"slices"
 	"strings"
 	"time"
 
-	"github.com/google/uuid"
 	"github.com/spf13/cobra"
 
 	"varve/internal/admin"
 	"varve/internal/cli/connect"
 	"varve/internal/cli/output"
-	"varve/internal/config"
-	"varve/internal/feature"
+	"varve/internal/httpapi"
 	"varve/internal/textfmt"
 	"varve/internal/wait"
 	"varve/metadata"
@@ -29,10 +25,12 @@ import (
 )
 
 const (
-	// maxErasedKeys bounds the keys of one erasure: every broker holds their sums in memory.
-	maxErasedKeys = 100_000
-	// erasurePollInterval is how often the command asks Postgres how far the brokers have come.
-	erasurePollInterval = 200 * time.Millisecond
+	// How often the command asks Postgres, or a broker, how far the erasure has come. A broker checks
+	// the password each time.
+	erasurePollInterval       = 200 * time.Millisecond
+	erasureBrokerPollInterval = time.Second
+	// erasureCloseTimeout bounds the cleanup, which also follows an interrupt.
+	erasureCloseTimeout = 10 * time.Second
 	// The command says what it waits for when that changes, but at most every erasureProgressMin.
 	// It repeats itself after erasureProgressMax.
 	erasureProgressMin = time.Second
@@ -52,6 +50,9 @@ is done, and prints a receipt. If it is interrupted, the brokers go on. The same
 If no topic has the name, the keys are erased in the deleted one that varve topic restore would bring back. It stays
 deleted, and no client can read it meanwhile.
 
+Without --config the command asks a broker, which needs varve.api.erase.enable=true. The user needs ALTER on the cluster
+and DELETE on the topic.
+
 Exit code 0: the topic has none of these records any more; 1: not yet, or another topic still needs an object that has
 some.`
 
@@ -69,18 +70,18 @@ type eraseOptions struct {
 	output   output.Format
 
 	cmd   *cobra.Command
-	store *postgres.Store
+	admin connect.Admin
 }
 
 func topicEraseCommand() *cobra.Command {
-	var src connect.PostgresFlags
+	var src connect.AdminFlags
 	var e eraseOptions
 	cmd := &cobra.Command{
 		Use:   "erase TOPIC",
 		Short: "Erase all records with some keys for good, on the brokers' disks and in the bucket",
 		Long:  topicEraseLong,
 		Example: `  varve topic erase customers --key customer-4711 --dry-run --config /etc/varve/varve.yaml
-  varve topic erase customers --key customer-4711 --key customer-815 --config /etc/varve/varve.yaml
+  varve topic erase customers --key customer-4711 --key customer-815 --admin-url https://broker-1:9644
   varve topic erase customers --keys-file keys.txt --key-encoding hex --format json --config /etc/varve/varve.yaml`,
 		Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -90,8 +91,8 @@ func topicEraseCommand() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			return src.WithStore(cmd.Context(), func(_ *config.Broker, store *postgres.Store) error {
-				e.store = store
+			return src.With(cmd.Context(), func(a connect.Admin) error {
+				e.admin = a
 				return e.run(cmd.Context(), keys)
 			})
 		},
@@ -167,13 +168,10 @@ func (e *eraseOptions) readKeys() (keys [][]byte, err error) {
 		}
 	}
 
-	switch {
-	case len(keys) == 0:
+	if len(keys) == 0 {
 		return nil, errors.New("no key is given: name one with --key, or a file that has some with --keys-file")
-	case len(keys) > maxErasedKeys:
-		return nil, fmt.Errorf("%d keys are too many: erase at most %d at a time", len(keys), maxErasedKeys)
 	}
-	return keys, nil
+	return keys, admin.EraseRequest{Keys: keys}.Validate()
 }
 
 // readKeysFile returns the lines of --keys-file, if it is given.
@@ -198,20 +196,17 @@ func (e *eraseOptions) tell(format string, args ...any) {
 }
 
 func (e *eraseOptions) run(ctx context.Context, keys [][]byte) error {
-	id, err := e.begin(ctx, keys)
+	ref, err := e.begin(ctx, keys)
 	if err != nil {
 		return err
 	}
-	defer func() { _ = e.store.PutAwayErased(context.WithoutCancel(ctx)) }() // else the brokers do it
-	if e.dryRun {
-		defer func() { _ = e.store.DropDryRun(context.WithoutCancel(ctx), id) }() // else a later erasure does it
-	}
+	defer func() {
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), erasureCloseTimeout)
+		defer cancel()
+		_, _ = connect.Do(ctx, e.admin, httpapi.CloseErasure, ref) // else the brokers or a later erasure do it
+	}()
 
-	state, err := e.await(ctx, id)
-	if err != nil {
-		return err
-	}
-	r, err := readReceipt(ctx, e.store, state)
+	r, err := e.await(ctx, ref)
 	if err != nil {
 		return err
 	}
@@ -221,161 +216,86 @@ func (e *eraseOptions) run(ctx context.Context, keys [][]byte) error {
 	return r.failure()
 }
 
-// begin returns the id of the erasure to wait for: that of --receipt, or one for keys.
-func (e *eraseOptions) begin(ctx context.Context, keys [][]byte) (uuid.UUID, error) {
+// begin returns the erasure to wait for: that of --receipt, or a new one for keys.
+func (e *eraseOptions) begin(ctx context.Context, keys [][]byte) (admin.ErasureRef, error) {
+	ref := admin.ErasureRef{Topic: e.topic, ID: e.receipt}
 	if e.receipt != "" {
-		return e.findReceipt(ctx)
+		_, err := connect.Do(ctx, e.admin, httpapi.ErasureStatus,
+			admin.ErasureStatusRequest{ErasureRef: ref, Brief: true})
+		return ref, err
 	}
-	topic, called, err := e.checkCluster(ctx)
+
+	req := admin.EraseRequest{Topic: e.topic, TopicID: e.deleted, Keys: keys, DryRun: e.dryRun, ValidateOnly: true}
+	target, err := connect.Do(ctx, e.admin, httpapi.Erase, req)
 	if err != nil {
-		return uuid.Nil, err
+		return ref, err
+	}
+	called := "topic " + e.topic
+	if target.DeletedAt != nil {
+		called = fmt.Sprintf("the topic %s that was deleted at %s", e.topic, textfmt.UTC(*target.DeletedAt))
+	} else if e.deleted != "" {
+		return ref, fmt.Errorf("--deleted %s is no deleted topic %s: it exists, so leave out --deleted", e.deleted,
+			e.topic)
 	}
 	if !e.dryRun {
 		err := e.confirm.Ask(e.cmd, fmt.Sprintf("Erase all records of %s from %s? Nothing brings them back.",
 			textfmt.Count(metadata.NewKeySet(nil, keys).Len(), "key"), called))
 		if err != nil {
-			return uuid.Nil, err
+			return ref, err
 		}
 	}
 
-	id, joined, err := e.store.AskErasure(ctx, postgres.ErasureRequest{Topic: topic, Keys: keys, DryRun: e.dryRun,
-		By: whoAsks()})
+	// The name may have gone to another topic while the person was asked.
+	req.TopicID, req.ValidateOnly = target.TopicID.String(), false
+	started, err := connect.Do(ctx, e.admin, httpapi.Erase, req)
+	ref.ID = started.ID.String()
 	switch {
 	case err != nil:
-		return id, err
-	case joined:
-		e.tell("erasure %s of these keys is under way already; records that were written since it began stay", id)
+	case started.Joined:
+		e.tell("erasure %s of these keys is under way already; records that were written since it began stay", ref.ID)
 	case !e.dryRun:
-		e.tell("erasure %s has begun; the brokers go on with it if this command ends", id)
+		e.tell("erasure %s has begun; the brokers go on with it if this command ends", ref.ID)
 	}
-	return id, nil
+	return ref, err
 }
 
-// findReceipt returns the id that --receipt names. Its topic may be gone, or have another name.
-func (e *eraseOptions) findReceipt(ctx context.Context) (uuid.UUID, error) {
-	unknown := fmt.Errorf("--receipt %s is no erasure: varve tier explain %s lists them", e.receipt, e.topic)
-	id, err := uuid.Parse(e.receipt)
-	if err != nil {
-		return id, unknown
+// await returns the receipt when an erasure has ended, or the time of --timeout is over. With
+// --config it outlasts an outage of Postgres, as the brokers do.
+func (e *eraseOptions) await(ctx context.Context, ref admin.ErasureRef) (*receipt, error) {
+	interval := erasureBrokerPollInterval
+	if e.admin.IsLocal() {
+		interval = erasurePollInterval
 	}
-	state, err := e.store.ErasureState(ctx, id)
-	switch {
-	case errors.Is(err, postgres.ErrNoErasure):
-		return id, unknown
-	case err == nil && state.Topic != e.topic:
-		return id, fmt.Errorf("erasure %s was asked for in topic %s: give that name", id, state.Topic)
-	}
-	return id, err
-}
-
-// CheckCluster returns the topic and what people call it, or why nothing can be erased in it.
-func (e *eraseOptions) checkCluster(ctx context.Context) (topic metadata.TopicID, called string, err error) {
-	im, err := e.store.Snapshot(ctx)
-	if err != nil {
-		return topic, "", err
-	}
-	if err := im.CheckLevel(feature.Transactions); err != nil {
-		return topic, "", fmt.Errorf("nothing can be erased yet: %w", err)
-	}
-	if t := im.ByName[e.topic]; t != nil && e.deleted == "" {
-		return t.ID, "topic " + e.topic, nil
-	}
-
-	deleted, err := admin.DeletedTopics(ctx, e.store, e.topic)
-	if err != nil {
-		return topic, "", err
-	}
-	for _, t := range deleted {
-		if e.deleted == "" || e.deleted == t.ID.String() {
-			return t.ID, fmt.Sprintf("the topic %s that was deleted at %s", e.topic, textfmt.UTC(t.DeletedAt)), nil
-		}
-	}
-	if e.deleted != "" {
-		return topic, "", fmt.Errorf("--deleted %s is no deleted topic %s that can be restored", e.deleted, e.topic)
-	}
-	return topic, "", fmt.Errorf("there is no topic %s", e.topic)
-}
-
-// whoAsks names who runs the command, as the machine says it.
-func whoAsks() string {
-	name := "unknown"
-	if u, err := user.Current(); err == nil {
-		name = u.Username
-	}
-	host, _ := os.Hostname() // the name alone has to do
-	return textfmt.Printable(name + "@" + host)
-}
-
-// await waits until an erasure has ended, or the time of --timeout is over, and returns how far it
-// has come. It outlasts an outage of Postgres, as the brokers do.
-func (e *eraseOptions) await(ctx context.Context, id uuid.UUID) (postgres.ErasureState, error) {
+	resume := fmt.Sprintf("varve topic erase %s --receipt %s waits for them", ref.Topic, ref.ID)
 	began := time.Now()
 	toldAt := began
 	told := ""
 	for {
-		state, err := e.store.ErasureState(ctx, id)
-		_, away := errors.AsType[*postgres.UnavailableError](err)
 		late := e.timeout > 0 && time.Since(began) >= e.timeout
+		status, err := connect.Do(ctx, e.admin, httpapi.ErasureStatus,
+			admin.ErasureStatusRequest{ErasureRef: ref, Brief: !late})
+		_, away := errors.AsType[*postgres.UnavailableError](err)
 		switch {
+		case ctx.Err() != nil && e.dryRun:
+			return nil, output.ErrDeclined
 		case ctx.Err() != nil:
-			return state, e.interrupted(id)
-		case errors.Is(err, postgres.ErrNoErasure):
-			return state, fmt.Errorf("erasure %s is gone from Postgres, as by a failover: repeat the command", id)
-		case err != nil && !away, late, err == nil && state.DoneAt != nil:
-			return state, err
+			return nil, errors.New("the brokers go on: " + resume)
+		case err != nil && !e.admin.IsLocal() && !e.dryRun:
+			return nil, fmt.Errorf("%w. If the brokers go on, %s", err, resume)
+		case err != nil && !away, late, status.Receipt != nil:
+			return (*receipt)(status.Receipt), err
 		}
 
 		news := "waiting for Postgres"
 		if !away {
-			news = fmt.Sprintf("round %d, %s found: %s", state.Round, textfmt.Count(int(state.Found), "segment"),
-				strings.Join(awaited(state), "; "))
+			news = fmt.Sprintf("round %d, %s found: %s", status.Round, textfmt.Count(int(status.Found), "segment"),
+				strings.Join(status.WaitingFor, "; "))
 		}
 		if since := time.Since(toldAt); news != told && since >= erasureProgressMin || since >= erasureProgressMax {
 			e.tell("%s", news)
 			told = news
 			toldAt = time.Now()
 		}
-		wait.Sleep(ctx, erasurePollInterval)
+		wait.Sleep(ctx, interval)
 	}
-}
-
-// interrupted is the error of a command that was told to end while it waited.
-func (e *eraseOptions) interrupted(id uuid.UUID) error {
-	if e.dryRun {
-		return output.ErrDeclined
-	}
-	return fmt.Errorf("the brokers go on: varve topic erase %s --receipt %s waits for them", e.topic, id)
-}
-
-// awaited says what an erasure that is under way waits for.
-func awaited(s postgres.ErasureState) (what []string) {
-	if !s.TopicExists {
-		return []string{"the topic was deleted: if it can be restored, repeat the command with the keys"}
-	}
-
-	for _, b := range s.Brokers {
-		switch {
-		case b.Away && b.Round < s.Round && !s.DryRun:
-			what = append(what, fmt.Sprintf("broker %d is away: start it, or destroy its disks and unregister it",
-				b.ID))
-		case b.Away:
-		case b.Doing != "":
-			what = append(what, fmt.Sprintf("broker %d, %s", b.ID, b.Doing))
-		case b.Round < s.Round:
-			what = append(what, fmt.Sprintf("broker %d has yet to answer", b.ID))
-		}
-	}
-
-	behind := func(p metadata.ErasurePartition) bool { return p.BucketRound < s.Round }
-	if i := slices.IndexFunc(s.Partitions, behind); i >= 0 && len(what) == 0 {
-		what = append(what, fmt.Sprintf("partition %d has no leader that has answered", s.Partitions[i].Partition))
-	}
-	if s.Undeleted > 0 && !s.DryRun {
-		what = append(what, fmt.Sprintf("the bucket still has the old objects of %s, which go 2 minutes after they "+
-			"were replaced (or varve.metadata.standby.lag.ms)", textfmt.Count(int(s.Undeleted), "segment")))
-	}
-	if len(what) == 0 {
-		what = append(what, "all brokers have finished this round")
-	}
-	return what
 }

@@ -11,6 +11,7 @@ import (
 	"varve/internal/admin"
 	"varve/internal/cli/connect"
 	"varve/internal/cli/output"
+	"varve/internal/httpapi"
 	"varve/internal/kafkaops"
 )
 
@@ -44,7 +45,7 @@ func topicForkCommand() *cobra.Command {
   varve topic fork payments check --offset 0:4800,1:4711 --config /etc/varve/varve.yaml`,
 		Args: cobra.ExactArgs(2),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			t := &admin.ForkTask{Topic: args[0], As: args[1], DryRun: dryRun, AllowGaps: allowGaps}
+			t := admin.ForkRequest{Topic: args[0], As: args[1], DryRun: dryRun, AllowGaps: allowGaps}
 			if err := out.Check(); err != nil {
 				return err
 			}
@@ -63,7 +64,7 @@ func topicForkCommand() *cobra.Command {
 			if t.Ends, err = parseEnds(offsets); err != nil {
 				return err
 			}
-			return place.Run(cmd, t, out, out.Sentences(cmd))
+			return connect.Run(cmd, &place, httpapi.Fork, t, out, out.Sentences(cmd))
 		},
 	}
 

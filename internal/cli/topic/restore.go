@@ -9,6 +9,7 @@ import (
 	"varve/internal/admin"
 	"varve/internal/cli/connect"
 	"varve/internal/cli/output"
+	"varve/internal/httpapi"
 )
 
 // topicRestoreLong is the help of varve topic restore.
@@ -59,10 +60,11 @@ func topicRestoreCommand() *cobra.Command {
 			}
 
 			if records {
-				task := &admin.RecordsTask{Topic: name, As: as, Part: part, DryRun: dryRun}
-				return place.Run(cmd, task, out, out.Sentences(cmd))
+				req := admin.RecordsRequest{Topic: name, As: as, Part: part, DryRun: dryRun}
+				return connect.Run(cmd, &place, httpapi.RestoreRecords, req, out, out.Sentences(cmd))
 			}
-			return place.Run(cmd, &admin.RestoreTask{Topic: name, As: as}, out, out.Sentences(cmd))
+			req := admin.RestoreRequest{Topic: name, As: as}
+			return connect.Run(cmd, &place, httpapi.Restore, req, out, out.Sentences(cmd))
 		},
 	}
 

@@ -1,4 +1,4 @@
-package console
+package httpapi
 
 import (
 	"net"
@@ -8,7 +8,7 @@ import (
 	"strings"
 )
 
-// A Gate decides which browsers get pages. Its zero value lets nobody in.
+// A Gate decides which requests reach the console and the API. Its zero value lets nobody in.
 type Gate struct {
 	// Listener is the Kafka listener by which the console's clients connect. Empty: there is none
 	// that a browser could use.
@@ -77,9 +77,13 @@ func ipOf(address string) netip.Addr {
 	return parsed.Addr().Unmap().WithZone("")
 }
 
-// whyClosed returns why a request gets no page, and which setting changes that. It returns nothing
+// ClientAddress returns the address by which ACLs know the sender of r: 0.0.0.0 behind a proxy.
+func ClientAddress(r *http.Request) netip.Addr { return arrivalOf(r).from }
+
+// WhyClosed returns why a request is refused, and which setting changes that. It returns nothing
 // if the request may go on.
-func (g Gate) whyClosed(a arrival) string {
+func (g Gate) WhyClosed(r *http.Request) string {
+	a := arrivalOf(r)
 	isLocal := a.from.IsLoopback()
 	switch {
 	case g.Listener == "":

@@ -1,0 +1,411 @@
+openapi: 3.1.0
+info:
+  title: Varve admin API
+  version: "1"
+  description: |
+    Operations for which Kafka's protocol has no request. docs/admin-api.md has the permissions and the limits.
+
+    A response has one JSON object a line, and its schema here is that of one line. Lines with `text` are for people,
+    and come while the work goes on. The last line has `result` or `error`. Without such a line, the response has
+    broken off. Fields may be added to results. A request with an unknown field is refused.
+servers:
+  - url: /api/v1
+security:
+  - basic: []
+  - {} # a cluster without logins
+paths:
+  /topics/deleted:
+    post:
+      operationId: listDeleted
+      summary: List the deleted topics and removed records that can be restored
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              properties:
+                price: {type: number, default: 0.023, description: Of a GiB for a month.}
+      responses:
+        "200":
+          description: What the caller may describe.
+          content:
+            application/x-ndjson:
+              schema:
+                oneOf:
+                  - $ref: "#/components/schemas/Text"
+                  - $ref: "#/components/schemas/Error"
+                  - type: object
+                    required: [result]
+                    properties:
+                      result: {type: array, items: {$ref: "#/components/schemas/Restorable"}}
+        default: {$ref: "#/components/responses/Error"}
+  /topics/restore:
+    post:
+      operationId: restoreTopic
+      summary: Undo the deletion of a topic
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              required: [topic]
+              properties:
+                topic: {type: string}
+                as: {type: string, description: Its new name. By default the one that it had.}
+      responses:
+        "200": {$ref: "#/components/responses/Ranges"}
+        default: {$ref: "#/components/responses/Error"}
+  /topics/restore-records:
+    post:
+      operationId: restoreRecords
+      summary: Make a topic of the records that were removed from another one
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              required: [topic]
+              properties:
+                topic: {type: string}
+                as: {type: string, description: The new topic. Only a dry run needs none.}
+                part: {type: integer, default: 1, description: Which part of a compacted topic comes back.}
+                dry_run: {type: boolean}
+      responses:
+        "200": {$ref: "#/components/responses/Ranges"}
+        default: {$ref: "#/components/responses/Error"}
+  /topics/fork:
+    post:
+      operationId: forkTopic
+      summary: Make a topic that has the records of another one up to a moment
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              required: [topic, as]
+              properties:
+                topic: {type: string}
+                as: {type: string, description: The new topic.}
+                at: {type: [string, "null"], format: date-time, description: Leave out records of this time or later.}
+                ends:
+                  type: object
+                  additionalProperties: {type: integer}
+                  description: By partition, the first offset that the fork does not have. Goes before `at`.
+                dry_run: {type: boolean}
+                allow_gaps: {type: boolean, description: Fork even if the bucket lacks some of the records.}
+      responses:
+        "200": {$ref: "#/components/responses/Ranges"}
+        default: {$ref: "#/components/responses/Error"}
+  /topics/explain:
+    post:
+      operationId: explainTopic
+      summary: Say what retention removes next, and what was removed lately
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              required: [topic]
+              properties:
+                topic: {type: string}
+                all: {type: boolean, description: List more than the newest 50 removals.}
+      responses:
+        "200":
+          description: Forecasts, removals and erasures.
+          content:
+            application/x-ndjson:
+              schema:
+                oneOf:
+                  - $ref: "#/components/schemas/Text"
+                  - $ref: "#/components/schemas/Error"
+                  - type: object
+                    required: [result]
+                    properties:
+                      result: {$ref: "#/components/schemas/TierReport"}
+        default: {$ref: "#/components/responses/Error"}
+  /topics/erase:
+    post:
+      operationId: startErasure
+      summary: Start to erase all records with some keys, for good
+      description: Needs varve.api.erase.enable=true, ALTER on the cluster and DELETE on the topic. Does not wait.
+      requestBody:
+        required: true
+        description: At most 1 MiB.
+        content:
+          application/json:
+            schema:
+              type: object
+              required: [topic, keys]
+              properties:
+                topic: {type: string}
+                topic_id:
+                  type: string
+                  description: Which topic of this name. By default the one that exists, or else the last one deleted.
+                keys: {type: array, minItems: 1, maxItems: 100000, items: {type: string, contentEncoding: base64}}
+                dry_run: {type: boolean, description: The brokers only search.}
+                validate_only: {type: boolean, description: "Check the request and find the topic, but start nothing."}
+      responses:
+        "200":
+          description: The erasure and its topic.
+          content:
+            application/x-ndjson:
+              schema:
+                type: object
+                required: [result]
+                properties:
+                  result:
+                    type: object
+                    required: [joined, topic_id, deleted_at]
+                    properties:
+                      id: {type: string, format: uuid, description: Missing with `validate_only`.}
+                      joined: {type: boolean, description: "An erasure of the same keys was under way, and has this id."}
+                      topic_id: {type: string, format: uuid}
+                      deleted_at: {type: [string, "null"], format: date-time, description: Null if the topic exists.}
+        default: {$ref: "#/components/responses/Error"}
+  /topics/erase-status:
+    post:
+      operationId: getErasure
+      summary: Say how far an erasure has come, with its receipt
+      description: Needs the same setting and permissions as startErasure.
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              required: [topic, id]
+              properties:
+                topic: {type: string}
+                id: {type: string}
+                brief: {type: boolean, description: Leave out the receipt until the erasure has ended.}
+      responses:
+        "200":
+          description: The state at this moment.
+          content:
+            application/x-ndjson:
+              schema:
+                type: object
+                required: [result]
+                properties:
+                  result:
+                    type: object
+                    required: [round, found, waiting_for]
+                    properties:
+                      round: {type: integer}
+                      found: {type: integer, description: Files and objects that have such records.}
+                      waiting_for: {type: array, items: {type: string}, description: Empty when it has ended.}
+                      receipt: {$ref: "#/components/schemas/Receipt"}
+        default: {$ref: "#/components/responses/Error"}
+  /topics/erase-close:
+    post:
+      operationId: closeErasure
+      summary: Forget a dry run, whether it has ended or not
+      description: Needs the same setting and permissions as startErasure. A real erasure goes on, and keeps its receipt.
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              required: [topic, id]
+              properties:
+                topic: {type: string}
+                id: {type: string}
+      responses:
+        "200":
+          description: Done.
+          content:
+            application/x-ndjson:
+              schema:
+                type: object
+                required: [result]
+                properties:
+                  result: {type: object}
+        default: {$ref: "#/components/responses/Error"}
+  /groups/offsets-at:
+    post:
+      operationId: getGroupOffsetsAt
+      summary: Read from a backup the offsets that a group had at a moment
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              required: [group]
+              properties:
+                group: {type: string}
+                at: {type: string, format: date-time}
+      responses:
+        "200":
+          description: The offsets in the topics that the caller may describe.
+          content:
+            application/x-ndjson:
+              schema:
+                type: object
+                required: [result]
+                properties:
+                  result: {$ref: "#/components/schemas/GroupOffsets"}
+        default: {$ref: "#/components/responses/Error"}
+components:
+  securitySchemes:
+    basic: {type: http, scheme: basic, description: A user of the cluster.}
+  responses:
+    Error:
+      description: |
+        * 401: name or password is missing or wrong.
+        * 403: the API or the route is closed to this request, or the user lacks a permission.
+        * 400, 404, 405, 415, 422: the request is wrong, or the work has failed.
+        * 502, 503, 504: the login could not be checked, the broker is starting or busy, or the time is over.
+      content:
+        application/x-ndjson:
+          schema: {$ref: "#/components/schemas/Error"}
+        text/plain:
+          schema: {type: string, description: The broker is starting (503) or its API is switched off (404).}
+    Ranges:
+      description: The records of the new topic. The list is empty for a deleted topic that is back.
+      content:
+        application/x-ndjson:
+          schema:
+            oneOf:
+              - $ref: "#/components/schemas/Text"
+              - $ref: "#/components/schemas/Error"
+              - type: object
+                required: [result]
+                properties:
+                  result: {type: array, items: {$ref: "#/components/schemas/Range"}}
+  schemas:
+    Text:
+      type: object
+      required: [text]
+      properties:
+        text: {type: string}
+    Error:
+      type: object
+      required: [error]
+      properties:
+        error: {type: string}
+    Range:
+      type: object
+      required: [partition, first_offset, end_offset, bytes]
+      properties:
+        partition: {type: integer}
+        first_offset: {type: integer}
+        end_offset: {type: integer, description: One past the last offset.}
+        bytes: {type: integer}
+        more: {type: boolean, description: "Later records belong to it, which are not in the bucket yet."}
+        may_lack_keys: {type: boolean, description: Compaction may have removed values in favour of later ones.}
+    Restorable:
+      type: object
+      required: [kind, topic, until, bytes, price_a_month]
+      properties:
+        kind: {type: string, enum: [topic, records, disks], description: "disks: records that only the leaders have."}
+        topic: {type: string}
+        until: {type: string, format: date-time}
+        bytes: {type: integer}
+        price_a_month: {type: number}
+        deleted: {type: string, format: date-time}
+        by: {type: string}
+    TierReport:
+      type: object
+      required: [partitions, removals, erasures, more_removals]
+      properties:
+        partitions:
+          type: array
+          items:
+            type: object
+            required: [partition, segments, first_offset, end_offset, next_first_offset, next_end_offset, when, why,
+              disks_unknown]
+            properties:
+              partition: {type: integer}
+              segments: {type: integer, description: "In the bucket. With 0, first_offset and end_offset say nothing."}
+              first_offset: {type: integer}
+              end_offset: {type: integer}
+              next_first_offset: {type: integer}
+              next_end_offset: {type: integer}
+              when: {type: string, description: For people. Empty if no record is known that could go.}
+              why: {type: string}
+              disks_unknown: {type: string, description: "Why the forecast is of the bucket alone, or empty."}
+        removals:
+          type: array
+          items:
+            type: object
+            required: [at, partition, offsets, by, why]
+            properties:
+              at: {type: string, format: date-time}
+              partition: {type: string, description: "A number, or all."}
+              offsets: {type: string}
+              by: {type: string}
+              why: {type: string}
+        erasures:
+          type: array
+          items:
+            type: object
+            required: [asked, by, ended, receipt]
+            properties:
+              asked: {type: string, format: date-time}
+              by: {type: string}
+              ended: {type: [string, "null"], format: date-time}
+              receipt: {type: string, description: The id of the erasure.}
+        more_removals: {type: boolean}
+    Receipt:
+      type: object
+      required: [id, topic, keys, dry_run, asked_by, asked_at, done_at, complete, partitions, brokers, places, left,
+        other_topics]
+      properties:
+        id: {type: string, format: uuid}
+        topic: {type: string}
+        keys: {type: integer, description: How many. A receipt has neither keys nor their hashes.}
+        dry_run: {type: boolean}
+        asked_by: {type: string}
+        asked_at: {type: string, format: date-time}
+        done_at: {type: [string, "null"], format: date-time}
+        complete: {type: boolean, description: No file and no object of the topic has such records any more.}
+        partitions:
+          type: array
+          items:
+            type: object
+            required: [partition, below_offset]
+            properties:
+              partition: {type: integer}
+              below_offset: {type: integer, description: Later records stay. -1 until the leader has said.}
+        brokers: {type: array, items: {type: integer}}
+        places:
+          type: array
+          items:
+            type: object
+            required: [partition, records, first_offset, last_offset, state]
+            properties:
+              partition: {type: integer}
+              object: {type: string}
+              broker: {type: integer}
+              file: {type: string}
+              records: {type: integer}
+              first_offset: {type: integer}
+              last_offset: {type: integer}
+              state: {type: string, enum: [found, rewritten, deleted, kept]}
+              needed_by: {type: array, items: {type: string}}
+        left: {type: array, items: {type: string}, description: Why it is not complete.}
+        other_topics: {type: array, items: {type: string}, description: Topics that may have the same records.}
+        deleted_namesakes: {type: array, items: {type: string, format: uuid}, description: Values for `topic_id`.}
+    GroupOffsets:
+      type: object
+      required: [taken_at, offsets]
+      properties:
+        cluster_id: {type: string}
+        taken_at: {type: string, format: date-time}
+        offsets:
+          type: array
+          items:
+            type: object
+            required: [topic, topic_id, partition, offset]
+            properties:
+              topic: {type: string, description: Its name then.}
+              topic_id: {type: string, format: uuid}
+              partition: {type: integer}
+              offset: {type: integer}
