@@ -198,7 +198,7 @@ func (v *visit) send(to partition, batch record.Batch) error {
 	request := kmsg.NewPtrProduceRequest()
 	request.Acks = -1
 	request.TimeoutMillis = int32(ackTime.Milliseconds())
-	request.Topics = []kmsg.ProduceRequestTopic{{Topic: to.Topic, TopicID: to.topicID,
+	request.Topics = []kmsg.ProduceRequestTopic{{Topic: to.Topic, TopicID: to.TopicID,
 		Partitions: []kmsg.ProduceRequestTopicPartition{{Partition: to.Partition, Records: batch}}}}
 
 	answer, err := request.RequestWith(v.ctx, v.broker(to.Leader))

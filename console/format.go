@@ -7,10 +7,12 @@ import (
 	"time"
 	"unicode"
 	"unicode/utf8"
+
+	"varve/internal/kafkaops"
 )
 
 // unknown stands for a number or an offset that is not known.
-const unknown = -1
+const unknown = kafkaops.Unknown
 
 // count writes an integer with commas between the thousands, or a dash if it is unknown.
 func count(integer any) string {

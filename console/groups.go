@@ -4,9 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"maps"
 	"slices"
-	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 
@@ -25,48 +23,9 @@ type groupsPage struct {
 }
 
 type groupRow struct {
-	Name, State string
-	Topics      int
-	Lag         int64
-}
-
-// A progress is how far a group has read a partition.
-type progress struct {
-	partition
-	extent
-	Committed int64         // unknown: the group has no offset
-	Age       time.Duration // of the next record; unknown if that is not cheap to find out
-	MayBeMore bool          // Age is that of the newest record in the next record's segment
-	Member    string        // the client id of the member that reads it
-}
-
-// next returns the offset at which the group goes on. Nobody reads what retention has removed.
-func (p progress) next() int64 { return max(p.Committed, p.Start) }
-
-// Lag returns how far the group is behind the end, or unknown.
-func (p progress) Lag() int64 {
-	if p.err != nil || p.Committed == unknown {
-		return unknown
-	}
-	return kafkaops.Lag(p.Committed, p.End)
-}
-
-// Expired returns how much of the lag retention has removed.
-func (p progress) Expired() int64 {
-	if p.Lag() == unknown {
-		return 0
-	}
-	return p.next() - p.Committed
-}
-
-// totalLag returns the lag in all partitions in which a group has an offset, or unknown.
-func totalLag(all []progress) (total int64) {
-	for _, p := range all {
-		if p.Committed != unknown {
-			total = sumOfKnown(total, p.Lag())
-		}
-	}
-	return total
+	Name, State  string
+	Topics       int
+	Lag, Expired int64
 }
 
 // groups lists the groups. The field lag leaves out those that are known to lag less.
@@ -131,71 +90,69 @@ func (v *visit) measure(rows []groupRow) error {
 	if len(rows) == 0 {
 		return nil
 	}
-	var names []string
-	for _, row := range rows {
-		names = append(names, row.Name)
+	var groups, withMembers []*kafkaops.Group
+	for i, row := range rows {
+		groups = append(groups, &kafkaops.Group{Name: row.Name})
+		if row.State != "Empty" {
+			withMembers = append(withMembers, groups[i])
+		}
 	}
-	offsets := kadm.NewClient(v.client).FetchManyOffsets(v.ctx, names...)
+	admin := kadm.NewClient(v.client)
+	kafkaops.DescribeGroups(v.ctx, admin, withMembers...)
+	kafkaops.FetchOffsets(v.ctx, admin, groups...)
 
-	known, err := v.surveyTopics(offsets.CommittedPartitions().Topics())
+	progress, err := v.progressOf(groups...)
 	if err != nil {
 		return err
 	}
-	for i, row := range rows {
-		fetched, answered := offsets[row.Name]
-		if !answered || fetched.Err != nil {
-			rows[i].Lag = unknown
+	for i, g := range groups {
+		rows[i].Topics = len(topicsOf(progress[i]))
+		rows[i].Lag, rows[i].Expired = kafkaops.TotalLag(progress[i])
+		if g.Err != nil {
+			rows[i].Topics, rows[i].Lag, rows[i].Expired = unknown, unknown, unknown
 			continue
 		}
-
-		topics := slices.DeleteFunc(slices.Sorted(maps.Keys(fetched.Fetched)),
-			func(topic string) bool { return known[topic] == nil })
-		rows[i].Topics = len(topics)
-		rows[i].Lag = totalLag(known.progressOf(topics, fetched.Fetched))
-		v.noteLag(row.Name, rows[i].Lag)
+		v.noteLag(g.Name, rows[i].Lag)
 	}
 	return nil
 }
 
-// A survey has the partitions of topics with their extents, by topic.
-type survey map[string][]progress
-
-// surveyTopics surveys those of some topics that exist, and that the person may describe.
-func (v *visit) surveyTopics(names []string) (survey, error) {
-	// A broker would write to the audit log that the person has asked for a hidden topic.
-	allowed := []string{}
-	for _, name := range names {
-		if v.may(toDescribe, onTopic(name)) {
-			allowed = append(allowed, name)
-		}
+// progressOf returns the progress of each group in all partitions of its topics. It leaves out the
+// topics that the person may not describe.
+func (v *visit) progressOf(groups ...*kafkaops.Group) ([][]kafkaops.Progress, error) {
+	names := []string{}
+	for _, g := range groups {
+		names = append(names, g.Topics()...)
 	}
-	topics, err := v.askForTopics(allowed)
+	slices.Sort(names)
+	// A broker would write to the audit log that the person has asked for a hidden topic.
+	names = slices.DeleteFunc(slices.Compact(names), func(name string) bool {
+		return !v.may(toDescribe, onTopic(name))
+	})
+	topics, err := v.askForTopics(names)
 	if err != nil {
 		return nil, err
 	}
 
+	byTopic := map[string][]partition{}
 	var partitions []partition
-	for i := range topics {
-		partitions = append(partitions, partitionsOf(&topics[i])...)
+	for _, t := range topics {
+		byTopic[*t.Topic] = partitionsOf(&t)
+		partitions = append(partitions, byTopic[*t.Topic]...)
 	}
-	extents := v.extents(partitions, false)
-	all := survey{}
-	for _, p := range partitions {
-		all[p.Topic] = append(all[p.Topic], progress{partition: p, extent: extents[p.place], Committed: unknown,
-			Age: unknown})
+	logs := v.logRanges(partitions, false)
+	all := make([][]kafkaops.Progress, len(groups))
+	for i, g := range groups {
+		for _, topic := range g.Topics() {
+			all[i] = append(all[i], g.Progress(byTopic[topic], logs)...)
+		}
 	}
 	return all, nil
 }
 
-// progressOf returns the progress of a group with these offsets in each partition of some topics.
-func (s survey) progressOf(topics []string, offsets kadm.OffsetResponses) (all []progress) {
-	for _, topic := range topics {
-		for _, p := range s[topic] {
-			if committed, found := offsets.Lookup(topic, p.Partition); found && committed.Err == nil {
-				p.Committed = max(committed.At, unknown)
-			}
-			all = append(all, p)
-		}
+func topicsOf(progress []kafkaops.Progress) (names []string) {
+	for _, p := range progress {
+		names = append(names, p.Topic)
 	}
-	return all
+	return slices.Compact(names)
 }

@@ -2,10 +2,10 @@ package console
 
 import (
 	"bytes"
+	"cmp"
 	"fmt"
 	"maps"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
@@ -91,9 +91,9 @@ func (v *visit) newReading(all []partition, page *messagesPage) (*reading, error
 
 	r := &reading{visit: v, backward: true, committed: v.text("uncommitted") == "",
 		wanted: search(v.r.Form.Get("q"), v.text("in"))}
-	extents := v.extents(partitions, r.committed)
+	logs := v.logRanges(partitions, r.committed)
 	for _, p := range partitions {
-		r.cursors = append(r.cursors, &cursor{partition: p, extent: extents[p.place], at: extents[p.place].End,
+		r.cursors = append(r.cursors, &cursor{partition: p, LogRange: logs[p.PartitionName], at: logs[p.PartitionName].End,
 			window: int64(1 + recordsPerPage/len(partitions))})
 	}
 	return r, nil
@@ -123,16 +123,17 @@ func (v *visit) position(r *reading, page *messagesPage) error {
 
 	from := v.text("from")
 	r.backward = from == ""
-	offset, notOffset := strconv.ParseUint(from, 10, 63)
-	since, notTime := kafkaops.ParseTime(from, time.Now().Truncate(time.Millisecond))
-	isTime := notTime == nil && notOffset != nil
-	if !r.backward && from != "start" && notOffset != nil && !isTime {
+	target, err := kafkaops.ParseSeekTarget(cmp.Or(from, "start"), time.Now().Truncate(time.Millisecond))
+	if err != nil || target.IsShift || target.Anchor == kafkaops.AtEnd {
 		return badInput("%q is no place to begin. Write start, an offset, a time such as 2026-01-31 14:00, or how "+
 			"long ago, such as -15m.", from)
 	}
 
-	var byTime listed
-	if isTime {
+	// Links have plain offsets, so a number that the log has reached is one, however long it is.
+	isOffset := func(c *cursor) bool { return target.IsAmbiguous && target.N <= c.End }
+	isTime := target.Anchor == kafkaops.AtTime && !slices.ContainsFunc(r.cursors, isOffset)
+	var byTime kafkaops.ListedOffsets
+	if since := target.Time; isTime {
 		page.Since = since.UTC().Format(time.RFC3339Nano)
 		page.SinceMillis = since.UnixMilli()
 		var partitions []partition
@@ -147,17 +148,17 @@ func (v *visit) position(r *reading, page *messagesPage) error {
 	for _, c := range r.cursors {
 		earlier, known := at[c.Partition]
 		switch {
-		case c.err != nil:
+		case c.Err != nil:
 		case known:
 			c.at = earlier
-		case isTime && byTime[c.place].err != nil:
-			c.err = byTime[c.place].err
+		case isTime && byTime[c.PartitionName].Err != nil:
+			c.Err = byTime[c.PartitionName].Err
 			c.at = unknown
 			continue
-		case isTime && byTime.at(c.place) != unknown:
-			c.at = byTime.at(c.place)
+		case isTime && byTime.At(c.PartitionName) != unknown:
+			c.at = byTime.At(c.PartitionName)
 		case !isTime && !r.backward:
-			c.at = int64(offset) // 0 for start
+			c.at = target.N // 0 for start
 		}
 		c.at = min(max(c.at, c.Start), c.End)
 	}
@@ -172,8 +173,8 @@ func (page *messagesPage) read(r *reading) {
 
 	failed := map[string][]int32{}
 	for _, c := range r.cursors {
-		if c.err != nil {
-			why := problemOf(c.err).text
+		if c.Err != nil {
+			why := problemOf(c.Err).text
 			failed[why] = append(failed[why], c.Partition)
 		}
 	}
@@ -257,7 +258,7 @@ func (r *reading) leaveOut(seen map[int32]int64) {
 	for _, c := range r.cursors {
 		offset, known := seen[c.Partition]
 		switch {
-		case known && c.err != nil:
+		case known && c.Err != nil:
 			c.End = offset
 		case known:
 			c.Start = max(c.Start, offset)

@@ -3,50 +3,33 @@ package console
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"net/http"
 	"slices"
-	"sync"
 
-	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"varve/internal/kafkaerr"
+	"varve/internal/kafkaops"
 	"varve/metadata"
 )
 
-// What ListOffsets takes in the place of a time.
-const (
-	latest        = -1
-	earliest      = -2
-	newestRecord  = -3
-	earliestLocal = -4
-)
+// partition is short for what nearly every page is about.
+type partition = kafkaops.PartitionInfo
 
-// A place names a partition.
-type place struct {
-	Topic     string
-	Partition int32
-}
-
-// A partition is what a broker tells clients of one.
-type partition struct {
-	place
-	topicID       metadata.TopicID
-	Leader        int32 // -1: none
-	Replicas, ISR []int32
-}
-
-func (p partition) topicPartition() metadata.TopicPartition {
-	return metadata.TopicPartition{TopicID: p.topicID, Partition: p.Partition}
+func topicPartition(p partition) metadata.TopicPartition {
+	return metadata.TopicPartition{TopicID: p.TopicID, Partition: p.Partition}
 }
 
 // partitionsOf returns the partitions of a topic in a broker's answer, by number.
 func partitionsOf(t *kmsg.MetadataResponseTopic) []partition {
 	var all []partition
 	for _, p := range t.Partitions {
-		all = append(all, partition{place: place{*t.Topic, p.Partition}, topicID: t.TopicID, Leader: p.Leader,
-			Replicas: p.Replicas, ISR: p.ISR})
+		name := kafkaops.PartitionName{Topic: *t.Topic, Partition: p.Partition}
+		all = append(all, partition{PartitionName: name, TopicID: t.TopicID, Leader: p.Leader, Replicas: p.Replicas,
+			ISR: p.ISR})
 	}
 	slices.SortFunc(all, func(a, b partition) int { return cmp.Compare(a.Partition, b.Partition) })
 	return all
@@ -108,64 +91,6 @@ func (v *visit) chosen(all []partition) ([]partition, error) {
 	return all[number : number+1], nil
 }
 
-// A listedOffset is a leader's answer about one partition.
-type listedOffset struct {
-	offset    int64 // unknown: no record is that new
-	timestamp int64
-	err       error
-}
-
-// listed has an entry for each partition that was asked for.
-type listed map[place]listedOffset
-
-// at returns the offset in a partition, or unknown.
-func (l listed) at(p place) int64 {
-	if found, asked := l[p]; asked && found.err == nil {
-		return found.offset
-	}
-	return unknown
-}
-
-// listOffsets asks the leaders of partitions for the offsets at a time in ms, or at one of the
-// constants above. It asks each leader once, so that a partition in trouble does not hold up the
-// page. With committed, a partition ends where its first open transaction begins.
-func (v *visit) listOffsets(partitions []partition, timestamp int64, committed bool) listed {
-	all := listed{}
-	requests := map[int32]*kmsg.ListOffsetsRequest{}
-	for _, p := range partitions {
-		all[p.place] = listedOffset{err: kerr.LeaderNotAvailable}
-		if p.Leader < 0 {
-			continue
-		}
-		if requests[p.Leader] == nil {
-			requests[p.Leader] = kmsg.NewPtrListOffsetsRequest()
-			requests[p.Leader].IsolationLevel = isolationLevel(committed)
-		}
-		addLookUp(requests[p.Leader], p.place, timestamp)
-	}
-
-	// A look-up by time may have to wait for the bucket. The others are answered at once.
-	patience := brokerTime
-	if timestamp >= 0 {
-		patience = pageTime
-	}
-	ctx, cancel := context.WithTimeout(v.ctx, patience)
-	defer cancel()
-
-	var noting sync.Mutex
-	var asking sync.WaitGroup
-	for leader, request := range requests {
-		asking.Go(func() {
-			answer, err := request.RequestWith(ctx, v.broker(leader))
-			noting.Lock()
-			defer noting.Unlock()
-			all.note(request, answer, err)
-		})
-	}
-	asking.Wait()
-	return all
-}
-
 // broker returns the broker with an id. For this broker it uses the connection that is open.
 func (v *visit) broker(id int32) kmsg.Requestor {
 	if id == v.console.cfg.Broker {
@@ -174,72 +99,38 @@ func (v *visit) broker(id int32) kmsg.Requestor {
 	return v.client.Broker(int(id))
 }
 
-func isolationLevel(committed bool) int8 {
-	if committed {
-		return 1
+// listOffsets asks each leader once, so that a partition in trouble does not hold up the page.
+func (v *visit) listOffsets(partitions []partition, timestamp int64, committed bool) kafkaops.ListedOffsets {
+	timeout := brokerTime
+	if timestamp >= 0 { // a look-up by time may have to wait for the bucket
+		timeout = pageTime
 	}
-	return 0
+	ctx, cancel := context.WithTimeout(v.ctx, timeout)
+	defer cancel()
+	return kafkaops.ListOffsets(ctx, v.broker, partitions, timestamp, committed)
 }
 
-// addLookUp adds a partition to a request. The partitions of a topic have to come in a row.
-func addLookUp(request *kmsg.ListOffsetsRequest, p place, timestamp int64) {
-	if n := len(request.Topics); n == 0 || request.Topics[n-1].Topic != p.Topic {
-		request.Topics = append(request.Topics, kmsg.ListOffsetsRequestTopic{Topic: p.Topic})
-	}
-
-	lookUp := kmsg.NewListOffsetsRequestTopicPartition()
-	lookUp.Partition = p.Partition
-	lookUp.Timestamp = timestamp
-	topic := &request.Topics[len(request.Topics)-1]
-	topic.Partitions = append(topic.Partitions, lookUp)
+// logRanges asks each leader once where its partitions begin and end.
+func (v *visit) logRanges(partitions []partition, committed bool) map[kafkaops.PartitionName]kafkaops.LogRange {
+	ctx, cancel := context.WithTimeout(v.ctx, brokerTime)
+	defer cancel()
+	return kafkaops.LogRanges(ctx, v.broker, partitions, committed)
 }
 
-// note enters the answer to a request, or err for all of its partitions.
-func (l listed) note(request *kmsg.ListOffsetsRequest, answer *kmsg.ListOffsetsResponse, err error) {
-	if err != nil {
-		for _, t := range request.Topics {
-			for _, p := range t.Partitions {
-				l[place{t.Topic, p.Partition}] = listedOffset{err: err}
-			}
-		}
-		return
-	}
+// maxEmptyResponses is after how many responses without records the console gives up.
+const maxEmptyResponses = 8
 
-	for _, t := range answer.Topics {
-		for _, p := range t.Partitions {
-			l[place{t.Topic, p.Partition}] = listedOffset{p.Offset, p.Timestamp, kerr.ErrorForCode(p.ErrorCode)}
+// fetch reads about maxBytes of a partition, and waits some seconds for the bucket.
+func (v *visit) fetch(p partition, offset int64, maxBytes int32, committed bool) (got kafkaops.Fetched, err error) {
+	options := kafkaops.FetchOptions{Offset: offset, MaxBytes: maxBytes, Committed: committed, Limits: v.limits()}
+	for range maxEmptyResponses {
+		if got, err = kafkaops.Fetch(v.ctx, v.broker(p.Leader), p, options); !errors.Is(err, kafkaops.ErrNoRecords) {
+			break
 		}
 	}
+	return got, err
 }
 
-// An extent is where a partition begins and ends. Both are unknown if err is set.
-type extent struct {
-	Start, End int64
-	err        error
-}
-
-// Records returns how many offsets the partition has, or unknown.
-func (e extent) Records() int64 {
-	if e.err != nil {
-		return unknown
-	}
-	return max(e.End-e.Start, 0)
-}
-
-// extents asks where partitions begin and end.
-func (v *visit) extents(partitions []partition, committed bool) map[place]extent {
-	var starts listed
-	var asking sync.WaitGroup
-	asking.Go(func() { starts = v.listOffsets(partitions, earliest, committed) })
-	ends := v.listOffsets(partitions, latest, committed)
-	asking.Wait()
-
-	all := map[place]extent{}
-	for at, end := range ends {
-		all[at] = extent{Start: starts[at].offset, End: end.offset}
-		if err := cmp.Or(end.err, starts[at].err); err != nil {
-			all[at] = extent{Start: unknown, End: unknown, err: err}
-		}
-	}
-	return all
+func (v *visit) limits() *kafkaops.Limits {
+	return &kafkaops.Limits{Decompressor: v.client.OptValue(kgo.WithDecompressor).(kgo.Decompressor)}
 }

@@ -8,14 +8,12 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"net/netip"
-	"slices"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/google/uuid"
 	"github.com/twmb/franz-go/pkg/kgo"
-	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"varve/fetch"
 	"varve/internal/config"
@@ -160,20 +158,5 @@ func TestDeepJSONIsNotIndented(t *testing.T) {
 	deep := strings.Repeat("[", 2000) + strings.Repeat("]", 2000)
 	if shown := payloadOf([]byte(deep), alone.value).As("json"); shown != deep {
 		t.Errorf("%d bytes have become %d", len(deep), len(shown))
-	}
-}
-
-// TestFewRecordsAreDecodedAtOnce: a small compressed batch can have millions.
-func TestFewRecordsAreDecodedAtOnce(t *testing.T) {
-	batch := func(records int32) []byte {
-		const emptyLength = 49
-		return (&kmsg.RecordBatch{Length: emptyLength, Magic: 2, NumRecords: records}).AppendTo(nil)
-	}
-	half := batch(mostDecoded / 2)
-	if kept, err := fewBatches(slices.Concat(half, half, batch(1))); err != nil || len(kept) != 2*len(half) {
-		t.Errorf("%d bytes are kept of batches with %d each: %v", len(kept), len(half), err)
-	}
-	if _, err := fewBatches(batch(mostDecoded + 1)); err == nil {
-		t.Error("a huge batch is decoded")
 	}
 }

@@ -8,6 +8,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 	"golang.org/x/sync/errgroup"
+
+	"varve/internal/kafkaops"
 )
 
 const (
@@ -36,7 +38,7 @@ type reading struct {
 // A cursor is how far a reading has come in one partition.
 type cursor struct {
 	partition
-	extent
+	kafkaops.LogRange
 	at     int64  // all from here on, or backward all below, is still to be shown
 	window int64  // how many offsets the next step back takes
 	ahead  []stop // what was fetched, in the order of the reading
@@ -53,9 +55,9 @@ type stop struct {
 // hasMore returns true if a cursor has not reached the end of its partition.
 func (r *reading) hasMore(c *cursor) bool {
 	if r.backward {
-		return c.err == nil && c.at > c.Start
+		return c.Err == nil && c.at > c.Start
 	}
-	return c.err == nil && c.at < c.End
+	return c.Err == nil && c.at < c.End
 }
 
 // run returns a page of records. It returns fewer if the partitions end, or if it has searched for
@@ -106,9 +108,9 @@ func (r *reading) fill(cursors []*cursor) {
 	for _, c := range cursors {
 		fetching.Go(func() error {
 			if r.backward {
-				c.err = r.stepBack(c)
+				c.Err = r.stepBack(c)
 			} else {
-				c.err = r.stepForward(c)
+				c.Err = r.stepForward(c)
 			}
 			return nil
 		})
@@ -117,12 +119,12 @@ func (r *reading) fill(cursors []*cursor) {
 }
 
 // fetchBelow reads a partition once, from an offset on, and drops the records from end on.
-func (r *reading) fetchBelow(c *cursor, offset, end int64) (fetched, error) {
+func (r *reading) fetchBelow(c *cursor, offset, end int64) (kafkaops.Fetched, error) {
 	got, err := r.visit.fetch(c.partition, offset, windowBytes, r.committed)
-	got.records = slices.DeleteFunc(got.records, func(record *kgo.Record) bool { return record.Offset >= end })
-	got.next = min(got.next, end)
-	r.records.Add(int64(len(got.records)))
-	r.bytes.Add(got.bytes)
+	got.Records = slices.DeleteFunc(got.Records, func(record *kgo.Record) bool { return record.Offset >= end })
+	got.Next = min(got.Next, end)
+	r.records.Add(int64(len(got.Records)))
+	r.bytes.Add(got.Bytes)
 	return got, err
 }
 
@@ -132,8 +134,8 @@ func (r *reading) stepForward(c *cursor) error {
 		return err
 	}
 
-	end := stop{millis: math.MinInt64, next: got.next}
-	for _, record := range got.records {
+	end := stop{millis: math.MinInt64, next: got.Next}
+	for _, record := range got.Records {
 		end.millis = record.Timestamp.UnixMilli()
 		if r.wanted(record) {
 			c.ahead = append(c.ahead, stop{end.millis, record.Offset + 1, messageOf(record, inList)})
@@ -155,7 +157,7 @@ func (r *reading) stepBack(c *cursor) error {
 	fetches := 0
 	for offset := end.next; offset < c.at; fetches++ {
 		// The window has reached records that are much denser than those before.
-		if bytes > mostUnpacked && c.window > 1 {
+		if bytes > kafkaops.MaxDecompressed && c.window > 1 {
 			c.window = max(1, c.window/16)
 			return r.stepBack(c)
 		}
@@ -164,13 +166,13 @@ func (r *reading) stepBack(c *cursor) error {
 		if err != nil {
 			return err
 		}
-		if len(got.records) > 0 {
-			end.millis = min(end.millis, got.records[0].Timestamp.UnixMilli())
+		if len(got.Records) > 0 {
+			end.millis = min(end.millis, got.Records[0].Timestamp.UnixMilli())
 		}
-		stops = append(r.newestWanted(got.records), stops...)
+		stops = append(r.newestWanted(got.Records), stops...)
 		stops = stops[:min(len(stops), recordsPerPage)]
-		bytes += got.bytes
-		offset = got.next
+		bytes += got.Bytes
+		offset = got.Next
 	}
 
 	if fetches <= 2 && c.window < c.at-c.Start {

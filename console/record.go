@@ -44,17 +44,17 @@ func (v *visit) chosenRecord() (*kgo.Record, error) {
 	}
 
 	p := chosen[0]
-	has := v.extents(chosen[:1], false)[p.place]
-	if has.err != nil {
-		return nil, has.err
+	has := v.logRanges(chosen[:1], false)[p.PartitionName]
+	if has.Err != nil {
+		return nil, has.Err
 	}
 	if offset >= has.Start && offset < has.End {
 		got, err := v.fetch(p, offset, 1, false)
 		if err != nil {
 			return nil, err
 		}
-		if len(got.records) > 0 && got.records[0].Offset == offset {
-			return got.records[0], nil
+		if len(got.Records) > 0 && got.Records[0].Offset == offset {
+			return got.Records[0], nil
 		}
 	}
 	return nil, &problem{http.StatusNotFound, fmt.Sprintf("Partition %d has no record at offset %d. It begins at %d, "+

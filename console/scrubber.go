@@ -87,8 +87,8 @@ func (l timeline) offsetAt(millis int64) int64 {
 type census struct {
 	visit      *visit
 	partitions []partition
-	extents    map[place]extent
-	timelines  map[place]timeline
+	logs       map[kafkaops.PartitionName]kafkaops.LogRange
+	timelines  map[kafkaops.PartitionName]timeline
 }
 
 // scrubber answers with the picture of the records per time, which the script puts into a page.
@@ -107,8 +107,8 @@ func (v *visit) scrubber() error {
 	}
 
 	page := scrubberPage{Spans: spans}
-	if len(c.extents) < len(chosen) {
-		page.Note = fmt.Sprintf("in %d of %d partitions", len(c.extents), len(chosen))
+	if len(c.logs) < len(chosen) {
+		page.Note = fmt.Sprintf("in %d of %d partitions", len(c.logs), len(chosen))
 	}
 	page.Max = time.Now().UnixMilli()
 	if since, err := kafkaops.ParseTime(v.text("span"), time.Now()); err == nil {
@@ -127,24 +127,24 @@ func (v *visit) scrubber() error {
 
 // newCensus returns a census of those partitions whose leaders answer.
 func (v *visit) newCensus(partitions []partition) (*census, error) {
-	c := &census{visit: v, extents: v.extents(partitions, false), timelines: map[place]timeline{}}
-	local := v.listOffsets(partitions, earliestLocal, false)
+	c := &census{visit: v, logs: v.logRanges(partitions, false), timelines: map[kafkaops.PartitionName]timeline{}}
+	local := v.listOffsets(partitions, kafkaops.EarliestLocal, false)
 	for _, p := range partitions {
-		has := c.extents[p.place]
-		if has.err != nil {
-			delete(c.extents, p.place)
+		has := c.logs[p.PartitionName]
+		if has.Err != nil {
+			delete(c.logs, p.PartitionName)
 		}
 		if has.Records() <= 0 {
 			continue
 		}
 		c.partitions = append(c.partitions, p)
 
-		if tier := v.console.cfg.Tier; tier != nil && local.at(p.place) > has.Start {
-			segments, err := tier.Segments(v.ctx, p.topicPartition(), 0, mostSegments)
+		if tier := v.console.cfg.Tier; tier != nil && local.At(p.PartitionName) > has.Start {
+			segments, err := tier.Segments(v.ctx, topicPartition(p), 0, mostSegments)
 			if err != nil {
 				return nil, err
 			}
-			c.timelines[p.place] = timelineOf(segments, has.Start, local.at(p.place))
+			c.timelines[p.PartitionName] = timelineOf(segments, has.Start, local.At(p.PartitionName))
 		}
 	}
 	return c, nil
@@ -156,7 +156,7 @@ func (c *census) history() (first, last int64) {
 	first = math.MaxInt64
 	var onlyLocal, withLocal []partition
 	for _, p := range c.partitions {
-		line := c.timelines[p.place]
+		line := c.timelines[p.PartitionName]
 		if len(line) == 0 {
 			onlyLocal = append(onlyLocal, p)
 			withLocal = append(withLocal, p)
@@ -164,18 +164,18 @@ func (c *census) history() (first, last int64) {
 		}
 		first = min(first, line[0].millis)
 		last = max(last, line[len(line)-1].millis)
-		if line[len(line)-1].offset < c.extents[p.place].End {
+		if line[len(line)-1].offset < c.logs[p.PartitionName].End {
 			withLocal = append(withLocal, p)
 		}
 	}
 
 	for _, found := range c.visit.listOffsets(onlyLocal, 0, false) {
-		if found.err == nil && found.offset != unknown {
-			first = min(first, found.timestamp)
+		if found.Err == nil && found.Offset != unknown {
+			first = min(first, found.Timestamp)
 		}
 	}
-	for _, found := range c.visit.listOffsets(withLocal, newestRecord, false) {
-		last = max(last, found.timestamp)
+	for _, found := range c.visit.listOffsets(withLocal, kafkaops.MaxTimestamp, false) {
+		last = max(last, found.Timestamp)
 	}
 	return first, min(last, math.MaxInt64/2) // producers may write any time
 }
@@ -184,7 +184,7 @@ func (c *census) history() (first, last int64) {
 func (c *census) before(millis int64) (sum int64, err error) {
 	var asked []partition
 	for _, p := range c.partitions {
-		if line := c.timelines[p.place]; line.covers(millis) {
+		if line := c.timelines[p.PartitionName]; line.covers(millis) {
 			sum += line.offsetAt(millis)
 		} else {
 			asked = append(asked, p)
@@ -192,13 +192,13 @@ func (c *census) before(millis int64) (sum int64, err error) {
 	}
 
 	for at, found := range c.visit.listOffsets(asked, millis, false) {
-		if found.err != nil {
-			return 0, found.err
+		if found.Err != nil {
+			return 0, found.Err
 		}
-		if found.offset == unknown {
-			found.offset = c.extents[at].End
+		if found.Offset == unknown {
+			found.Offset = c.logs[at].End
 		}
-		sum += found.offset
+		sum += found.Offset
 	}
 	return sum, nil
 }

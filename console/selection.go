@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"varve/internal/kafkaops"
 )
 
 // scanBytes is about how much a scan takes of a partition at a time. It holds no more than that.
@@ -69,8 +71,8 @@ func (v *visit) selection(all []partition, most int64) (selection, error) {
 	}
 
 	for _, c := range r.cursors {
-		if c.err != nil {
-			p := problemOf(c.err)
+		if c.Err != nil {
+			p := problemOf(c.Err)
 			return selection{}, &problem{p.status, fmt.Sprintf("Partition %d cannot be read. %s", c.Partition, p.text)}
 		}
 		if r.backward {
@@ -96,7 +98,7 @@ func (v *visit) fixRange(r *reading) error {
 		begin := begins[c.Partition]
 		end := ends[c.Partition]
 		isGone := begin < end && (begin < c.Start || end > c.End)
-		if isGone || c.topicID.String() != v.text("id") {
+		if isGone || c.TopicID.String() != v.text("id") {
 			return &problem{http.StatusConflict, fmt.Sprintf("Partition %d no longer has all records of this range: "+
 				"some were removed, or the topic was made anew. Open the topic again.", c.Partition)}
 		}
@@ -109,7 +111,7 @@ func (v *visit) fixRange(r *reading) error {
 // rest returns the fields that name the records which no scan has passed yet.
 func (s selection) rest() url.Values {
 	fields := s.visit.view()
-	fields.Set("id", s.cursors[0].topicID.String())
+	fields.Set("id", s.cursors[0].TopicID.String())
 	fields.Set("begin", positions(s.cursors, func(c *cursor) int64 { return c.at }))
 	fields.Set("end", positions(s.cursors, func(c *cursor) int64 { return c.End }))
 	return fields
@@ -141,7 +143,7 @@ func (s selection) scan(patience time.Duration, take func(*kgo.Record) error) (t
 				return taken, err
 			}
 
-			for _, record := range got.records {
+			for _, record := range got.Records {
 				if record.Offset >= c.End || !s.wanted(record) {
 					continue
 				}
@@ -154,7 +156,7 @@ func (s selection) scan(patience time.Duration, take func(*kgo.Record) error) (t
 				}
 				taken++
 			}
-			c.at = min(got.next, c.End)
+			c.at = min(got.Next, c.End)
 		}
 	}
 	return taken, nil
@@ -162,9 +164,9 @@ func (s selection) scan(patience time.Duration, take func(*kgo.Record) error) (t
 
 // fetchNext reads a partition once. It asks for the right each time, because a scan may outlast it,
 // and other brokers do not know the person's address.
-func (s selection) fetchNext(c *cursor) (fetched, error) {
+func (s selection) fetchNext(c *cursor) (kafkaops.Fetched, error) {
 	if err := s.visit.require(toRead, onTopic(c.Topic)); err != nil {
-		return fetched{}, err
+		return kafkaops.Fetched{}, err
 	}
 	return s.visit.fetch(c.partition, c.at, scanBytes, s.committed)
 }

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"varve/internal/kafkaops"
 	"varve/metadata"
 )
 
@@ -96,7 +97,7 @@ func (v *visit) tierMap() error {
 
 	var removed []metadata.RemoteSegment
 	if tier := v.console.cfg.Tier; tier != nil {
-		if removed, err = tier.Restorable(v.ctx, all[0].topicID); err != nil {
+		if removed, err = tier.Restorable(v.ctx, all[0].TopicID); err != nil {
 			return err
 		}
 	}
@@ -106,18 +107,18 @@ func (v *visit) tierMap() error {
 		page.Restore = restoreCommand(all[0].Topic, "--records", "--as="+all[0].Topic+"-removed")
 	}
 	chosen, page.Pager = paged(v, chosen, mapsPerPage)
-	extents := v.extents(chosen, false)
-	local := v.listOffsets(chosen, earliestLocal, false)
+	logs := v.logRanges(chosen, false)
+	local := v.listOffsets(chosen, kafkaops.EarliestLocal, false)
 
 	for _, p := range chosen {
 		blocks, err := v.blocksOf(p, removed)
 		if err != nil {
 			return err
 		}
-		blocks = addDisk(blocks, local.at(p.place), extents[p.place].End)
+		blocks = addDisk(blocks, local.At(p.PartitionName), logs[p.PartitionName].End)
 		m := mapOf(slices.DeleteFunc(blocks, func(b block) bool { return b.Last < first || b.First > last }))
 		m.Partition = p.Partition
-		if err := extents[p.place].err; err != nil {
+		if err := logs[p.PartitionName].Err; err != nil {
 			m.Trouble = problemOf(err).text
 		}
 		page.Maps = append(page.Maps, m)
@@ -132,11 +133,11 @@ func (v *visit) blocksOf(p partition, removed []metadata.RemoteSegment) (blocks 
 	if tier == nil {
 		return nil, nil
 	}
-	live, err := tier.Segments(v.ctx, p.topicPartition(), 0, mostSegments)
+	live, err := tier.Segments(v.ctx, topicPartition(p), 0, mostSegments)
 	if err != nil {
 		return nil, err
 	}
-	damage, err := tier.Damage(v.ctx, p.topicPartition())
+	damage, err := tier.Damage(v.ctx, topicPartition(p))
 	if err != nil {
 		return nil, err
 	}

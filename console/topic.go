@@ -5,6 +5,8 @@ import (
 	"slices"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"varve/internal/kafkaops"
 )
 
 type partitionsPage struct {
@@ -14,7 +16,7 @@ type partitionsPage struct {
 
 type partitionRow struct {
 	partition
-	extent
+	kafkaops.LogRange
 	LocalStart int64
 }
 
@@ -26,10 +28,10 @@ func (v *visit) partitions() error {
 
 	var page partitionsPage
 	all, page.Pager = paged(v, all, rowsPerPage)
-	extents := v.extents(all, false)
-	local := v.listOffsets(all, earliestLocal, false)
+	logs := v.logRanges(all, false)
+	local := v.listOffsets(all, kafkaops.EarliestLocal, false)
 	for _, p := range all {
-		page.Partitions = append(page.Partitions, partitionRow{p, extents[p.place], local.at(p.place)})
+		page.Partitions = append(page.Partitions, partitionRow{p, logs[p.PartitionName], local.At(p.PartitionName)})
 	}
 	return v.show("partitions", "topics", all[0].Topic, page)
 }
@@ -117,7 +119,7 @@ func (v *visit) why() error {
 	// A forecast gives away the settings of retention.
 	if !v.may(toDescribeConfigs, onTopic(name)) {
 		page.NoRetention = "This needs the right DESCRIBE_CONFIGS on the topic."
-	} else if page.Retention, err = v.console.cfg.Cluster.Retention(v.ctx, all[0].topicID, numbers); err != nil {
+	} else if page.Retention, err = v.console.cfg.Cluster.Retention(v.ctx, all[0].TopicID, numbers); err != nil {
 		page.NoRetention = problemOf(err).text
 	}
 	return v.show("why", "topics", name, page)

@@ -5,6 +5,8 @@ import (
 	"strings"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"varve/internal/kafkaops"
 )
 
 // rowsPerPage bounds the long tables.
@@ -44,13 +46,13 @@ func (v *visit) topics() error {
 	for _, t := range wanted {
 		partitions = append(partitions, partitionsOf(t)...)
 	}
-	extents := v.extents(partitions, false)
+	logs := v.logRanges(partitions, false)
 
 	for _, t := range wanted {
 		row := topicRow{Name: *t.Topic, Partitions: len(t.Partitions), Trouble: troubleOf(t)}
 		for _, p := range t.Partitions {
 			row.Replicas = max(row.Replicas, len(p.Replicas))
-			row.Records = sumOfKnown(row.Records, extents[place{row.Name, p.Partition}].Records())
+			row.Records = sumOfKnown(row.Records, logs[kafkaops.PartitionName{Topic: row.Name, Partition: p.Partition}].Records())
 		}
 		page.Topics = append(page.Topics, row)
 	}

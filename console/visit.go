@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"varve/audit"
+	"varve/internal/kafkaops"
 	"varve/security"
 )
 
@@ -62,7 +63,7 @@ type visit struct {
 // clientOptions returns those of a client that lives for one page, and ends with ctx.
 func clientOptions(ctx context.Context) []kgo.Opt {
 	return []kgo.Opt{kgo.WithContext(ctx), kgo.ClientID(clientID), kgo.DisableClientMetrics(),
-		kgo.RequestRetries(3), kgo.RetryTimeout(brokerTime), kgo.MaxDecompressBatchBytes(mostUnpacked),
+		kgo.RequestRetries(3), kgo.RetryTimeout(brokerTime), kgo.MaxDecompressBatchBytes(kafkaops.MaxDecompressed),
 		kgo.RecordPartitioner(kgo.ManualPartitioner()),
 		// A record is sent once. If its answer is lost, the person decides whether to repeat it.
 		kgo.DisableIdempotentWrite(), kgo.RecordRetries(1), kgo.ProducerLinger(0),

@@ -4,13 +4,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"sync"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"varve/fetch"
+	"varve/internal/kafkaops"
 	"varve/internal/wait"
 	"varve/metadata"
 	"varve/replica"
@@ -117,86 +115,44 @@ func (e *Exporter) surveyGroups(ctx context.Context, found *survey, limit int) (
 	if err != nil {
 		return err
 	}
-	found.ends, err = e.askEnds(ctx, im, endRequests(im, found.offsets))
+	found.ends, err = e.listEnds(ctx, im, found.offsets)
 	return err
 }
 
-// endRequests returns for each leader the request for the ends of its partitions among offsets.
-func endRequests(im *metadata.Image, offsets []metadata.Position) map[metadata.BrokerID]*kmsg.ListOffsetsRequest {
-	type leaderTopic struct {
-		leader metadata.BrokerID
-		topic  string
-	}
-	asked := map[metadata.TopicPartition]bool{}
-	partitions := map[leaderTopic][]kmsg.ListOffsetsRequestTopicPartition{}
-	for _, at := range offsets {
-		state := im.Partition(at.TopicPartition)
-		if state == nil || state.Leader == metadata.NoBroker || asked[at.TopicPartition] {
-			continue
-		}
-		asked[at.TopicPartition] = true
-
-		p := kmsg.NewListOffsetsRequestTopicPartition()
-		p.Partition = at.Partition
-		p.Timestamp = fetch.Latest
-		key := leaderTopic{state.Leader, im.Topics[at.TopicID].Name}
-		partitions[key] = append(partitions[key], p)
-	}
-
-	requests := map[metadata.BrokerID]*kmsg.ListOffsetsRequest{}
-	for key, some := range partitions {
-		req := requests[key.leader]
-		if req == nil {
-			req = kmsg.NewPtrListOffsetsRequest()
-			req.Version = listOffsetsVersion
-			requests[key.leader] = req
-		}
-		req.Topics = append(req.Topics, kmsg.ListOffsetsRequestTopic{Topic: key.topic, Partitions: some})
-	}
-	return requests
-}
-
-// askEnds asks all leaders at once. With an error it also returns the ends that others have told.
-func (e *Exporter) askEnds(ctx context.Context, im *metadata.Image,
-	requests map[metadata.BrokerID]*kmsg.ListOffsetsRequest) (map[metadata.TopicPartition]int64, error) {
+// listEnds returns the ends of the partitions among offsets that have a leader. With an error it
+// also returns the ends that other leaders have told.
+func (e *Exporter) listEnds(ctx context.Context, im *metadata.Image,
+	offsets []metadata.Position) (ends map[metadata.TopicPartition]int64, err error) {
 	ctx, cancel := context.WithTimeout(ctx, leaderTimeout)
 	defer cancel()
 
-	ends := map[metadata.TopicPartition]int64{}
-	var failures error
-	var mu sync.Mutex // guards these two
-	var asking sync.WaitGroup
-	for leader, req := range requests {
-		asking.Go(func() {
-			resp, err := e.cfg.Ask(ctx, leader, req)
-			mu.Lock()
-			defer mu.Unlock()
-			if err == nil {
-				err = noteEnds(ends, im, resp.(*kmsg.ListOffsetsResponse))
-			}
-			if err != nil {
-				failures = errors.Join(failures, fmt.Errorf("asking broker %d: %w", leader, err))
-			}
-		})
-	}
-	asking.Wait()
-	return ends, failures
-}
-
-// noteEnds puts the ends of an answer into ends. It returns the error of some partition, if any has
-// one.
-func noteEnds(ends map[metadata.TopicPartition]int64, im *metadata.Image, resp *kmsg.ListOffsetsResponse) (err error) {
-	for _, answered := range resp.Topics {
-		t := im.ByName[answered.Topic]
-		for _, p := range answered.Partitions {
-			if p.ErrorCode != 0 {
-				err = kerr.ErrorForCode(p.ErrorCode)
-			} else if t != nil {
-				ends[metadata.TopicPartition{TopicID: t.ID, Partition: p.Partition}] = p.Offset
-			}
+	var partitions []kafkaops.PartitionInfo
+	for _, at := range offsets {
+		if state := im.Partition(at.TopicPartition); state != nil && state.Leader != metadata.NoBroker {
+			name := kafkaops.PartitionName{Topic: im.Topics[at.TopicID].Name, Partition: at.Partition}
+			partitions = append(partitions,
+				kafkaops.PartitionInfo{PartitionName: name, TopicID: at.TopicID, Leader: int32(state.Leader)})
 		}
 	}
-	return err
+	listed := kafkaops.ListOffsets(ctx, e.leader, partitions, kafkaops.Latest, false)
+
+	ends = map[metadata.TopicPartition]int64{}
+	for _, p := range partitions {
+		if end := listed[p.PartitionName]; end.Err == nil {
+			ends[metadata.TopicPartition{TopicID: p.TopicID, Partition: p.Partition}] = end.Offset
+		} else if err == nil {
+			err = fmt.Errorf("asking broker %d: %w", p.Leader, end.Err)
+		}
+	}
+	return ends, err
+}
+
+// leader is a kafkaops.Leaders over the connections between brokers.
+func (e *Exporter) leader(id int32) kmsg.Requestor {
+	return kafkaops.RequestFunc(func(ctx context.Context, req kmsg.Request) (kmsg.Response, error) {
+		req.SetVersion(listOffsetsVersion)
+		return e.cfg.Ask(ctx, metadata.BrokerID(id), req)
+	})
 }
 
 // surveyAges finds the lag in seconds of all groups in the partitions that this broker leads. The

@@ -13,79 +13,118 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
-// startBilling starts a broker whose topic bills has a record for each of ages. The group billing
-// has committed the offset 1.
-func startBilling(t *testing.T, now time.Time, ages ...time.Duration) (p *program, addr string, admin *kadm.Client) {
-	t.Helper()
-	p, addr, _ = startBroker(t, map[string]string{"log.retention.ms": "-1", "varve.console.local.enable": "true"})
-	client := newClient(t, addr, kgo.DefaultProduceTopic("bills"))
-	admin = kadm.NewClient(client)
-	_, err := admin.CreateTopic(t.Context(), 1, 1, nil, "bills")
-	check(t, err)
-	for _, age := range ages {
-		check(t, client.ProduceSync(t.Context(), &kgo.Record{Timestamp: now.Add(-age)}).FirstErr())
-	}
-	check(t, admin.CommitAllOffsets(t.Context(), "billing", offsetInBills(1)))
-	return p, addr, admin
+// frontEnds is a broker as the command line, the console and Prometheus see it.
+type frontEnds struct {
+	*program
+	addr  string
+	admin *kadm.Client
 }
 
-func offsetInBills(offset int64) kadm.Offsets {
+// startFrontEnds starts a broker whose topic bills has a record for each time. The group billing has
+// committed offset 1.
+func startFrontEnds(t *testing.T, times ...time.Time) *frontEnds {
+	p, addr, _ := startBroker(t, map[string]string{"varve.metrics.lag.interval.ms": "100",
+		"varve.console.local.enable": "true"})
+	client := newClient(t, addr, kgo.DefaultProduceTopic("bills"))
+	f := &frontEnds{p, addr, kadm.NewClient(client)}
+	_, err := f.admin.CreateTopic(t.Context(), 1, 1, nil, "bills")
+	check(t, err)
+	for i, at := range times {
+		record := &kgo.Record{Value: fmt.Appendf(nil, "n%d ", i), Timestamp: at}
+		check(t, client.ProduceSync(t.Context(), record).FirstErr())
+	}
+	check(t, f.admin.CommitAllOffsets(t.Context(), "billing", billsAt(1)))
+	return f
+}
+
+func billsAt(offset int64) kadm.Offsets {
 	offsets := kadm.Offsets{}
 	offsets.AddOffset("bills", 0, offset, -1)
 	return offsets
 }
 
-// wantOnPage returns an error unless a page of a broker's HTTP port has all of texts.
-func wantOnPage(p *program, path string, texts ...string) error {
-	resp, err := http.Get("http://" + p.address("http") + path)
-	if err != nil {
-		return err
-	}
+// mustShow wants a page of the console to have some texts, and returns it.
+func (f *frontEnds) mustShow(t *testing.T, page string, texts ...string) string {
+	t.Helper()
+	resp, err := http.Get("http://" + f.address("http") + "/console/" + page)
+	check(t, err)
 	defer resp.Body.Close()
-	page, err := io.ReadAll(resp.Body)
+	body, err := io.ReadAll(resp.Body)
+	check(t, err)
 	for _, text := range texts {
-		if err == nil && !strings.Contains(string(page), text) {
-			err = fmt.Errorf("%s lacks %q:\n%s", path, text, page)
+		if !strings.Contains(string(body), text) {
+			t.Fatalf("%s lacks %q:\n%s", page, text, body)
 		}
 	}
-	return err
+	return string(body)
 }
 
+// TestLagIsTheSameEverywhere: the lag counts from the committed offset, also when the log begins
+// behind it. A consumer that has never committed has no lag, and not one of 0.
 func TestLagIsTheSameEverywhere(t *testing.T) {
 	t.Parallel()
-	p, addr, admin := startBilling(t, time.Now(), make([]time.Duration, 10)...)
-	deleted, err := admin.DeleteRecords(t.Context(), offsetInBills(4))
+	old := time.Now().Add(-time.Hour)
+	f := startFrontEnds(t, old, old, old, old, old, old)
+	_, err := f.admin.DeleteRecords(t.Context(), billsAt(4))
 	check(t, err)
-	check(t, deleted.Error())
 
-	mustSay(t, `"total_lag": 9`, "group", "describe", "billing", "--format", "json", "--brokers", addr)
-	check(t, wantOnPage(p, "/console/group?name=billing", `<dd id="lag">9</dd>`, "9 (3 expired)"))
-	eventually(t, func() error { // the first scrape starts the survey
-		return wantOnPage(p, "/metrics",
-			`kafka_consumergroup_lag{consumergroup="billing",partition="0",topic="bills"} 9`+"\n")
-	})
+	describe := words("group describe --brokers", f.addr)
+	mustSay(t, "TOTAL-LAG 5\nTOTAL-EXPIRED 3\n", append(describe, "billing")...)
+	mustSay(t, "\"lag\": 5,\n \"expired\": 3,\n \"lag_seconds\": 3",
+		append(describe, "billing", "--format", "json")...)
+	f.mustShow(t, "group?name=billing", `id="lag">5<`, `id="expired">3<`, `<td class="n">5<td class="n">3<`)
+	f.mustShow(t, "groups?lag=5", `<td class="n">5<td class="n">3`+"\n")
+	for _, metric := range []string{`kafka_consumergroup_lag{consumergroup="billing",partition="0",topic="bills"}`,
+		`kafka_consumergroup_lag_sum{consumergroup="billing",topic="bills"}`} {
+		var lag float64
+		eventually(t, func() (err error) { // the first scrape only starts the survey
+			lag, err = metricOf(f.program, metric)
+			return err
+		})
+		if lag != 5 {
+			t.Errorf("%s is %v", metric, lag)
+		}
+	}
+
+	stuck := newClient(t, f.addr, kgo.ConsumerGroup("stuck"), kgo.ConsumeTopics("bills"), kgo.DisableAutoCommit())
+	check(t, stuck.PollFetches(t.Context()).Err())
+	mustSay(t, "TOTAL-LAG -\n", append(describe, "stuck")...)
+	f.mustShow(t, "group?name=stuck", `id="lag">–<`)
+	f.mustShow(t, "groups?lag=1000", `>stuck</a>`, `<td class="n">1<td class="n">–`)
 }
 
+// TestTimesAreReadAlike: each spelling leads to the same record in group seek, in topic consume, and
+// in the console's fields To and From.
 func TestTimesAreReadAlike(t *testing.T) {
 	t.Parallel()
-	const day = 24 * time.Hour
 	now := time.Now().UTC()
-	p, addr, admin := startBilling(t, now, 9*day, 7*day, day, 0)
+	noon := now.Truncate(24 * time.Hour).Add(-60 * time.Hour)
+	east := noon.In(time.FixedZone("", 3600))
+	f := startFrontEnds(t, noon.Add(-13*time.Hour), noon.Add(-12*time.Hour), noon.Add(-time.Second), noon,
+		noon.Add(time.Second), now.Add(-12*time.Hour), now)
 
-	// Each spelling is of a time between the second and the third record.
-	at := now.Add(-4 * day)
-	for _, text := range []string{"-4d", "-96h", at.Format(time.RFC3339), at.Format(time.RFC3339Nano),
-		at.Format(time.DateTime), at.Format(time.DateOnly), at.Format("2006-01-02 15:04"),
-		at.Format("2006-01-02T15:04"), at.In(time.FixedZone("", 3600)).Format("2006-01-02T15:04Z07:00"),
+	seek := words("group seek billing --dry-run --format json --brokers", f.addr, "--to")
+	for text, want := range map[string]int{
+		noon.Format(time.DateOnly): 1, noon.Format(time.RFC3339): 3, east.Format(time.RFC3339): 3,
+		noon.Format("2006-01-02T15:04Z"): 3, east.Format("2006-01-02T15:04Z07:00"): 3,
+		noon.Format("2006-01-02T15:04:05"): 3, noon.Format("2006-01-02T15:04:05") + ".500": 4,
+		noon.Format("2006-01-02T15:04"): 3, noon.Format(time.DateTime): 3, noon.Format("2006-01-02 15:04"): 3,
+		fmt.Sprint(noon.Unix()): 3, fmt.Sprint(noon.UnixMilli()): 3, fmt.Sprint(noon.UnixNano()): 3,
+		"-15m": 6, "-12h30m": 5, "-1d": 5, "-9d": 0, "1969-12-31T23:59:59.999Z": 0,
 	} {
-		check(t, wantOnPage(p, "/console/group/seek?name=billing&to="+url.QueryEscape(text), `value="bills:0:2"`))
-
-		check(t, admin.CommitAllOffsets(t.Context(), "billing", offsetInBills(0)))
-		mustSay(t, "", "group", "seek", "billing", "--to", text, "--save", t.TempDir()+"/before.csv", "--brokers", addr)
-		offsets, err := admin.FetchOffsets(t.Context(), "billing")
-		check(t, err)
-		if got, _ := offsets.Lookup("bills", 0); got.At != 2 {
-			t.Errorf("group seek --to %q commits %d, want 2", text, got.At)
+		mustSay(t, fmt.Sprintf(`"new_offset": %d`, want), append(seek, text)...)
+		mustSay(t, fmt.Sprintf("n%d ", want), words("topic consume bills -n 1 -f %v --brokers", f.addr,
+			"-o", "@"+text)...)
+		f.mustShow(t, "group/seek?name=billing&to="+url.QueryEscape(text), fmt.Sprintf(`value="bills:0:%d"`, want))
+		first := shownValue.FindStringSubmatch(f.mustShow(t, "topics/bills?from="+url.QueryEscape(text)))
+		if first == nil || first[1] != fmt.Sprint(want) {
+			t.Errorf("from %s, the console shows %v first, want record %d", text, first, want)
 		}
+	}
+
+	for _, text := range []string{"yesterday", "1h", "+1d", "2026-13-01"} {
+		mustRefuse(t, "or a time", append(seek, text)...)
+		f.mustShow(t, "group/seek?name=billing&to="+url.QueryEscape(text), "is no place to go to")
+		f.mustShow(t, "topics/bills?from="+url.QueryEscape(text), "is no place to begin")
 	}
 }

@@ -6,13 +6,13 @@ import (
 	"testing"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
 // TestTheConsoleTellsHowFarBehindAGroupIs: the lag has its time wherever the next record is, and
 // also if the group's offset was removed.
 func TestTheConsoleTellsHowFarBehindAGroupIs(t *testing.T) {
+	t.Parallel()
 	r := startConsoleRig(t, map[string]string{"varve.metadata.standby.lag.ms": "0",
 		"remote.log.manager.task.interval.ms": "100", "log.retention.check.interval.ms": "100"})
 	ctx := t.Context()
@@ -26,16 +26,11 @@ func TestTheConsoleTellsHowFarBehindAGroupIs(t *testing.T) {
 		record := &kgo.Record{Value: make([]byte, 600), Timestamp: time.Now().Add(-age)}
 		r.must(producer.ProduceSync(ctx, record).FirstErr())
 	}
-	at := func(offset int64) kadm.Offsets {
-		offsets := kadm.Offsets{}
-		offsets.AddOffset("bills", 0, offset, -1)
-		return offsets
-	}
 
 	admin := r.logIn("admin", "127.0.0.1")
 	isBehindBy := func(offset int64, want string) {
 		t.Helper()
-		r.must(r.admin.CommitAllOffsets(ctx, "billing", at(offset)))
+		r.must(r.admin.CommitAllOffsets(ctx, "billing", billsAt(offset)))
 		eventually(t, func() error {
 			page := admin.send("group?name=billing", nil).Body.String()
 			if !regexp.MustCompile(`<td class="n">` + want + `\n`).MatchString(page) {
@@ -47,7 +42,7 @@ func TestTheConsoleTellsHowFarBehindAGroupIs(t *testing.T) {
 	isBehindBy(0, "at least 9 h")
 	isBehindBy(2, "at least 5 h")
 
-	_, err = r.admin.DeleteRecords(ctx, at(1))
+	_, err = r.admin.DeleteRecords(ctx, billsAt(1))
 	r.must(err)
 	isBehindBy(0, "at least 7 h")
 	isBehindBy(3, `\d+ (s|min)`)

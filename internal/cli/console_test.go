@@ -191,6 +191,7 @@ func pagesOf(topic, group string) (all []string) {
 
 // TestConsole tells its stories on one broker.
 func TestConsole(t *testing.T) {
+	t.Parallel()
 	r := startConsoleRig(t)
 	for _, story := range []struct {
 		name string

@@ -14,6 +14,7 @@ import (
 // TestGroups: a group's lag is told in records and seconds, and a dash stands for what is not
 // known. A group that has members is not deleted.
 func TestGroups(t *testing.T) {
+	t.Parallel()
 	c := startCommandLine(t, nil)
 	c.expect(t, "TOPIC  STATUS\nbills  OK\n", "topic", "create", "bills", "-p", "3")
 	client := newClient(t, c.addr, kgo.RecordPartitioner(kgo.ManualPartitioner()))
@@ -72,6 +73,7 @@ func TestGroups(t *testing.T) {
 // TestLagOfAGroupThatReadsHistory: the lag has its seconds also if only the bucket has the next
 // record.
 func TestLagOfAGroupThatReadsHistory(t *testing.T) {
+	t.Parallel()
 	c := startCommandLine(t, map[string]string{"varve.metadata.standby.lag.ms": "0",
 		"remote.log.manager.task.interval.ms": "100", "log.retention.check.interval.ms": "100"})
 	c.expect(t, "TOPIC  STATUS\nbills  OK\n", "topic", "create", "bills", "-c", "internal.segment.bytes=1024",

@@ -1,7 +1,6 @@
 package cli
 
 import (
-	"bytes"
 	"log/slog"
 	"os"
 	"path/filepath"
@@ -87,14 +86,9 @@ func (c *safeCluster) makeFlights(t *testing.T) *kadm.Client {
 }
 
 // seek runs varve group seek, and returns what it prints.
-func (c *safeCluster) seek(group string, at time.Time, flags ...string) (string, error) {
-	var out bytes.Buffer
-	cmd := root()
-	cmd.SetOut(&out)
-	cmd.SetArgs(append([]string{"group", "seek", group, "--at-time-of", at.Format(time.RFC3339Nano), "--config",
-		c.config}, flags...))
-	err := cmd.Execute()
-	return out.String(), err
+func (c *safeCluster) seek(t *testing.T, group string, at time.Time, flags ...string) (string, error) {
+	return runVarve(t, append([]string{"group", "seek", group, "--at-time-of", at.Format(time.RFC3339Nano), "--config",
+		c.config}, flags...)...)
 }
 
 // mustSeek runs varve group seek. What it prints has to match want, and the group has to be at an
@@ -102,7 +96,7 @@ func (c *safeCluster) seek(group string, at time.Time, flags ...string) (string,
 func (c *safeCluster) mustSeek(t *testing.T, admin *kadm.Client, at time.Time, want string, offset int64,
 	flags ...string) {
 	t.Helper()
-	said, err := c.seek("billing", at, flags...)
+	said, err := c.seek(t, "billing", at, flags...)
 	if err != nil || !regexp.MustCompile(want).MatchString(said) {
 		t.Fatalf("%v\n%s\nwant %s", err, said, want)
 	}
@@ -115,6 +109,7 @@ func (c *safeCluster) mustSeek(t *testing.T, admin *kadm.Client, at time.Time, w
 // TestAGroupGoesBack: a group has read on since a backup, and goes back to where it was then. The
 // command logs in as the broker does, and changes nothing while the group has members.
 func TestAGroupGoesBack(t *testing.T) {
+	t.Parallel()
 	c := startSafeCluster(t)
 	admin := c.makeFlights(t)
 	reader := c.client(t, kgo.ConsumeTopics("flights"), kgo.ConsumerGroup("billing"), kgo.DisableAutoCommit())
@@ -134,7 +129,7 @@ func TestAGroupGoesBack(t *testing.T) {
 	commit(20)
 
 	saved := filepath.Join(t.TempDir(), "saved.csv")
-	_, err := c.seek("billing", then, "--save", saved)
+	_, err := c.seek(t, "billing", then, "--save", saved)
 	if err == nil || !strings.Contains(err.Error(), "stop its consumers") {
 		t.Fatalf("the group has a member: %v", err)
 	}
@@ -155,6 +150,7 @@ func TestAGroupGoesBack(t *testing.T) {
 // TestWhatIsLeftOfThen: since the backup, some records were removed, and then the whole topic was
 // made again. The operator logs in by a name of its own.
 func TestWhatIsLeftOfThen(t *testing.T) {
+	t.Parallel()
 	c := startSafeCluster(t)
 	admin := c.makeFlights(t)
 	offsets := kadm.Offsets{}
@@ -165,13 +161,12 @@ func TestWhatIsLeftOfThen(t *testing.T) {
 	awaitBackup(t, c.program)
 	then := time.Now()
 
-	t.Chdir(t.TempDir()) // where the command saves offsets
 	offsets.AddOffset("flights", 0, 15, -1)
 	if _, err := admin.DeleteRecords(t.Context(), offsets); err != nil {
 		t.Fatal(err)
 	}
 	c.mustSeek(t, admin, then, `goes to 15, where the log begins now`, 15, "--bootstrap", c.addr, "--command-config",
-		c.settings)
+		c.settings, "--save", filepath.Join(t.TempDir(), "saved.csv"))
 
 	if _, err := admin.DeleteTopic(t.Context(), "flights"); err != nil {
 		t.Fatal(err)
@@ -186,7 +181,7 @@ func TestWhatIsLeftOfThen(t *testing.T) {
 		`is not a time such as`:          {"billing", "--at-time-of", "yesterday"},
 		`--bootstrap: give both`:         {"billing", "--command-config", c.settings},
 	} {
-		if _, err := c.seek(args[0], then, args[1:]...); err == nil || !strings.Contains(err.Error(), want) {
+		if _, err := c.seek(t, args[0], then, args[1:]...); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: %v", args, err)
 		}
 	}

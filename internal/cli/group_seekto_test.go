@@ -10,7 +10,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"varve/internal/cli/group"
 	"varve/internal/cli/topic"
 	"varve/internal/environ"
 	"varve/internal/kafkaops"
@@ -39,7 +38,7 @@ func (a *administrator) seeksGroups(t *testing.T) {
 	}
 	isAt := func(grp string, want int64) {
 		t.Helper()
-		got, err := group.CommittedOffsets(t.Context(), admin, grp)
+		got, err := kafkaops.CommittedOffsets(t.Context(), admin, grp)
 		if err != nil || got[kafkaops.PartitionName{Topic: "hours", Partition: 0}] != want {
 			t.Fatalf("%s is at %v, want %d: %v", grp, got, want, err)
 		}

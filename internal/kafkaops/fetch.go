@@ -1,69 +1,80 @@
 package kafkaops
 
 import (
+	"cmp"
 	"context"
 	"errors"
-	"time"
 
-	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// A PartitionName names a partition of a topic.
-type PartitionName struct {
-	Topic     string
-	Partition int32
+// fetchMaxWaitMillis is how long a broker may wait for the bucket before it responds without records.
+const fetchMaxWaitMillis = 1000
+
+// ErrNoRecords means that a response was empty. A later one may not be.
+var ErrNoRecords = errors.New("the leader has sent no records. It may be waiting for the bucket")
+
+// FetchOptions say what Fetch reads.
+type FetchOptions struct {
+	Offset    int64   // below the end of the partition
+	MaxBytes  int32   // the first batch comes whole, even if it has more
+	Committed bool    // leave out aborted records, and stop at the first open transaction
+	Limits    *Limits // nil: a response is decoded however large it grows
 }
 
-// A FetchPlace is where to fetch records.
-type FetchPlace struct {
-	Topic     string
-	ID        kadm.TopicID
-	Partition int32
-	Leader    int32
-	Offset    int64
-	MaxBytes  int32 // the first batch comes whole, even if it has more
+// Fetched is what one response has of a partition.
+type Fetched struct {
+	Records []*kgo.Record // without the markers of transactions
+	Next    int64         // the offset behind all that the response had
+	Bytes   int64         // read, or decompressed if that is more
 }
 
-// fetchMaxWait is how long a broker may wait for records before it answers without any.
-const fetchMaxWait = time.Second
-
-// FetchOnce sends one request for the records of a partition. With committed, the answer ends where
-// the first open transaction begins.
-func FetchOnce(ctx context.Context, client *kgo.Client, at FetchPlace,
-	committed bool) (*kmsg.FetchResponseTopicPartition, error) {
-	partition := kmsg.NewFetchRequestTopicPartition()
-	partition.Partition = at.Partition
-	partition.FetchOffset = at.Offset
-	partition.PartitionMaxBytes = at.MaxBytes
-
-	topic := kmsg.NewFetchRequestTopic()
-	topic.Topic = at.Topic
-	topic.TopicID = at.ID
-	topic.Partitions = append(topic.Partitions, partition)
-
-	request := kmsg.NewPtrFetchRequest()
-	request.MaxWaitMillis = int32(fetchMaxWait.Milliseconds())
-	request.MinBytes = 1
-	request.MaxBytes = partition.PartitionMaxBytes
-	request.SessionEpoch = -1 // a request for itself
-	request.Topics = append(request.Topics, topic)
-	if committed {
-		request.IsolationLevel = 1
-	}
-
-	answer, err := client.Broker(int(at.Leader)).Request(ctx, request)
+// Fetch sends one request to the leader of a partition. Without an error, Next is above the offset.
+func Fetch(ctx context.Context, leader kmsg.Requestor, p PartitionInfo, o FetchOptions) (Fetched, error) {
+	resp, err := fetchRequest(p, o).RequestWith(ctx, leader)
 	if err != nil {
-		return nil, err
+		return Fetched{}, err
 	}
-	response := answer.(*kmsg.FetchResponse)
-	if err := kerr.ErrorForCode(response.ErrorCode); err != nil {
-		return nil, err
+	if resp.ErrorCode != 0 || len(resp.Topics) == 0 || len(resp.Topics[0].Partitions) == 0 {
+		return Fetched{}, cmp.Or(kerr.ErrorForCode(resp.ErrorCode), ErrNoRecords)
 	}
-	if len(response.Topics) == 0 || len(response.Topics[0].Partitions) == 0 {
-		return nil, errors.New("the broker has not answered for the partition")
+
+	raw := &resp.Topics[0].Partitions[0]
+	d := &decompressor{Decompressor: kgo.DefaultDecompressor()}
+	if o.Limits != nil {
+		d = &decompressor{Decompressor: o.Limits.Decompressor, isLimited: true}
+		if raw.RecordBatches, err = limitBatches(raw.RecordBatches); err != nil {
+			return Fetched{}, err
+		}
 	}
-	return &response.Topics[0].Partitions[0], nil
+	options := kgo.ProcessFetchPartitionOpts{Offset: o.Offset, Topic: p.Topic, Partition: p.Partition}
+	if o.Committed {
+		options.IsolationLevel = kgo.ReadCommitted()
+	}
+
+	// The batches before one that cannot be read still count. The next fetch meets the error.
+	found, next := kgo.ProcessFetchPartition(options, raw, d, nil)
+	if next <= o.Offset {
+		return Fetched{}, cmp.Or(found.Err, ErrNoRecords)
+	}
+	return Fetched{found.Records, next, max(int64(len(raw.RecordBatches)), d.bytes)}, nil
+}
+
+func fetchRequest(p PartitionInfo, o FetchOptions) *kmsg.FetchRequest {
+	wanted := kmsg.NewFetchRequestTopicPartition()
+	wanted.Partition = p.Partition
+	wanted.FetchOffset = o.Offset
+	wanted.PartitionMaxBytes = o.MaxBytes
+
+	req := kmsg.NewPtrFetchRequest()
+	req.MaxWaitMillis = fetchMaxWaitMillis
+	req.MinBytes = 1
+	req.MaxBytes = o.MaxBytes
+	req.SessionEpoch = -1 // no fetch session
+	req.IsolationLevel = isolationLevel(o.Committed)
+	req.Topics = []kmsg.FetchRequestTopic{{Topic: p.Topic, TopicID: p.TopicID,
+		Partitions: []kmsg.FetchRequestTopicPartition{wanted}}}
+	return req
 }

@@ -10,10 +10,11 @@ import (
 // An anchor is what an end of a range is measured from.
 type anchor uint8
 
+// The anchors of a Bound.
 const (
 	AtStart  anchor = iota // of the partition
 	AtEnd                  // of the partition, as it is when the command starts
-	atOffset               // an offset of the operator's
+	AtOffset               // an offset of the operator's
 	AtTime                 // the first record that is not older
 	Nowhere                // the range has no end: new records are in it
 )
@@ -28,7 +29,7 @@ type Bound struct {
 // An OffsetRange is the records from one bound up to another one, which is not in it.
 type OffsetRange struct{ From, To Bound }
 
-// errOffset says what the flag --offset takes.
+// errOffset says what ParseRange takes.
 var errOffset = errors.New("take start, end, :end, +N, -N, N, N:M, @TIME or @TIME:TIME, where a time is " +
 	"2026-12-24, 2026-12-24T18:00:00Z, milliseconds since 1970, or -1h")
 
@@ -62,7 +63,7 @@ func ParseRange(text string, now time.Time) (OffsetRange, error) {
 	if err == nil && r.To.Anchor == AtStart {
 		err = errOffset
 	}
-	if err == nil && r.From.Anchor == atOffset && r.To.Anchor == atOffset && r.To.N < r.From.N {
+	if err == nil && r.From.Anchor == AtOffset && r.To.Anchor == AtOffset && r.To.N < r.From.N {
 		err = errBackwards
 	}
 	return r, err
@@ -86,7 +87,7 @@ func parseOffset(text string) (Bound, error) {
 	case text[0] == '-':
 		return Bound{Anchor: AtEnd, N: n}, nil
 	}
-	return Bound{Anchor: atOffset, N: n}, nil
+	return Bound{Anchor: AtOffset, N: n}, nil
 }
 
 // parseTimes reads TIME, TIME:, :TIME and TIME:TIME. Times may have colons of their own, so each
@@ -140,43 +141,43 @@ func parseEnd(text string, begin, now time.Time) (Bound, bool) {
 	return Bound{Anchor: AtTime, Time: at}, err == nil
 }
 
-// A partitionEnds is what the brokers say of a partition: its first offset and its end, and for the
-// bounds of a range that are times the first offset that is not older.
-type partitionEnds struct{ start, end, fromTime, toTime int64 }
-
 // Endless is the end of a range that new records are in.
 const Endless = -1
 
 // offsets returns the first offset of the range in a partition, and the end that is not in it. to
-// is endless if the range has none.
-func (r OffsetRange) offsets(p partitionEnds) (from, to int64) {
-	from = min(max(r.From.offset(p, p.fromTime), p.start), max(p.end, r.From.exact()))
+// is Endless if the range has none. fromTime and toTime are the offsets of the bounds' times.
+func (r OffsetRange) offsets(p LogRange, fromTime, toTime int64) (from, to int64) {
+	from = min(max(r.From.offset(p, fromTime), p.Start), max(p.End, r.From.exact()))
 	if r.To.Anchor == Nowhere {
 		return from, Endless
 	}
 
 	// What is not written yet is not waited for.
-	to = min(r.To.offset(p, p.toTime), p.end)
-	return min(from, p.end), max(to, min(from, p.end))
+	to = min(r.To.offset(p, toTime), p.End)
+	return min(from, p.End), max(to, min(from, p.End))
 }
 
 // exact returns the offset that the operator has named, or 0.
 func (b Bound) exact() int64 {
-	if b.Anchor == atOffset {
+	if b.Anchor == AtOffset {
 		return b.N
 	}
 	return 0
 }
 
-// offset returns where the bound is in a partition. byTime is the offset of its time.
-func (b Bound) offset(p partitionEnds, byTime int64) int64 {
+// offset returns where the bound is in a partition. byTime is the offset of its time, or Unknown
+// if no record is that new.
+func (b Bound) offset(p LogRange, byTime int64) int64 {
 	switch b.Anchor {
 	case AtStart:
-		return p.start + b.N
+		return p.Start + b.N
 	case AtEnd:
-		return p.end + b.N
-	case atOffset:
+		return p.End + b.N
+	case AtOffset:
 		return b.N
+	}
+	if byTime == Unknown {
+		return p.End
 	}
 	return byTime
 }

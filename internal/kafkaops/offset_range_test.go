@@ -16,7 +16,7 @@ func TestOffsetRanges(t *testing.T) {
 				return i
 			}
 		}
-		return end
+		return Unknown
 	}
 
 	for text, want := range map[string][2]int64{
@@ -30,15 +30,17 @@ func TestOffsetRanges(t *testing.T) {
 		"@2026-12-24T15:00:00Z":    {13, Endless},
 		"@2026-12-24T15:00:00Z:1h": {13, 16},
 		"@2026-12-24T16:00:00+01:00:2026-12-24T16:00:00Z": {13, 16},
-		"@1798124400000":  {13, Endless},
-		"@1798124400:end": {13, 20},
+		"@1798124400000":          {13, Endless},
+		"@2026-12-24 15:00:1h":    {13, 16},
+		"@2026-12-24T15:00:00:1d": {13, 20},
+		"@1798124400:end":         {13, 20},
 	} {
 		r, err := ParseRange(text, now)
 		if err != nil {
 			t.Errorf("%s: %v", text, err)
 			continue
 		}
-		from, to := r.offsets(partitionEnds{start, end, offsetAt(r.From.Time), offsetAt(r.To.Time)})
+		from, to := r.offsets(LogRange{Start: start, End: end}, offsetAt(r.From.Time), offsetAt(r.To.Time))
 		if from != want[0] || to != want[1] {
 			t.Errorf("%s: [%d, %d), want [%d, %d)", text, from, to, want[0], want[1])
 		}

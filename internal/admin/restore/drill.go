@@ -82,13 +82,15 @@ func logEnds(ctx context.Context,
 	if err != nil || len(topics) == 0 {
 		return nil, err
 	}
-	listed, err := kafkaops.ListWithRetry(ctx, adm.ListEndOffsets, topics.Names()...)
+	partitions := kafkaops.Partitions(topics)
+	listed := kafkaops.ListOffsets(ctx, kafkaops.Retrying(client), partitions, kafkaops.Latest, false)
 	ends := map[metadata.TopicPartition]int64{}
-	listed.Each(func(end kadm.ListedOffset) {
+	for _, p := range partitions {
+		end := listed[p.PartitionName]
 		if end.Err == nil {
-			ends[metadata.TopicPartition{TopicID: metadata.TopicID(topics[end.Topic].ID),
-				Partition: end.Partition}] = end.Offset
+			ends[metadata.TopicPartition{TopicID: p.TopicID, Partition: p.Partition}] = end.Offset
 		}
-	})
-	return ends, cmp.Or(err, listed.Error())
+		err = cmp.Or(err, end.Err)
+	}
+	return ends, cmp.Or(err, topics.Error())
 }

@@ -51,7 +51,7 @@ func (b *bundleOptions) clusterParts(ctx context.Context) (parts []bundlePart, d
 	return append(parts, []bundlePart{
 		{"status.json", func(ctx context.Context) (any, error) { return judged(health.FromBrokers(ctx, client)) }},
 		{"brokers.json", func(ctx context.Context) (any, error) { return bundleBrokers(ctx, admin) }},
-		{"topics.json", func(ctx context.Context) (any, error) { return bundleTopics(ctx, admin) }},
+		{"topics.json", func(ctx context.Context) (any, error) { return bundleTopics(ctx, client) }},
 		{"groups.json", func(ctx context.Context) (any, error) { return bundleGroups(ctx, admin) }},
 		{"users.json", func(ctx context.Context) (any, error) {
 			return securitycmd.ListUsers(ctx, kafkaops.Users{Admin: admin})
@@ -153,13 +153,13 @@ func bundleBrokers(ctx context.Context, admin *kadm.Client) (any, error) {
 
 // bundleTopics returns the topics with their partitions and their own settings. It asks about all
 // of them at once, because there may be thousands.
-func bundleTopics(ctx context.Context, admin *kadm.Client) (any, error) {
+func bundleTopics(ctx context.Context, client *kgo.Client) (any, error) {
+	admin := kadm.NewClient(client)
 	topics, err := admin.ListTopicsWithInternal(ctx)
 	if err != nil {
 		return nil, err
 	}
-	starts, startErr := admin.ListStartOffsets(ctx, topics.Names()...)
-	ends, endErr := admin.ListEndOffsets(ctx, topics.Names()...)
+	logs := kafkaops.LogRanges(ctx, kafkaops.Retrying(client), kafkaops.Partitions(topics), false)
 	described, settingsErr := admin.DescribeTopicConfigs(ctx, topics.Names()...)
 	isOwn := func(c kadm.Config) bool { return c.Source == kmsg.ConfigSourceDynamicTopicConfig }
 	settings := settingsOf(described, isOwn)
@@ -173,9 +173,9 @@ func bundleTopics(ctx context.Context, admin *kadm.Client) (any, error) {
 		for _, p := range t.Partitions.Sorted() {
 			reported := topic.PartitionReport{Partition: p.Partition, Leader: p.Leader, Epoch: p.LeaderEpoch,
 				Replicas: p.Replicas, ISR: p.ISR}
-			reported.Start, _ = kafkaops.KnownOffset(starts, startErr, t.Topic, p.Partition)
-			reported.End, err = kafkaops.KnownOffset(ends, endErr, t.Topic, p.Partition)
-			reported.Error = errorText(err)
+			log := logs[kafkaops.PartitionName{Topic: t.Topic, Partition: p.Partition}]
+			reported.Start, reported.End = kafkaops.OrNil(log.Start), kafkaops.OrNil(log.End)
+			reported.Error = errorText(log.Err)
 			report.Partitions = append(report.Partitions, reported)
 		}
 		reports = append(reports, report)

@@ -20,109 +20,72 @@ const (
 	ageConcurrency = 8
 )
 
-// measure finds out how far the group has read each partition that it has committed or owns.
-func (r *GroupReport) measure(ctx context.Context, client *kgo.Client, admin *kadm.Client) error {
-	committed, err := admin.FetchOffsets(ctx, r.Name)
-	if err != nil {
-		return err
-	}
-	all := committed.Partitions()
-	for _, o := range r.owners {
-		all.Merge(o.partitions)
-	}
-	topics := all.Topics()
-	if len(topics) == 0 {
-		r.TotalLag = totalLag(nil)
-		return nil
+// describeGroup returns the report about a group. With an error, it has what is known.
+func describeGroup(ctx context.Context, client *kgo.Client, name string) (*GroupReport, error) {
+	admin := kadm.NewClient(client)
+	g := &kafkaops.Group{Name: name}
+	kafkaops.DescribeGroups(ctx, admin, g)
+	kafkaops.FetchOffsets(ctx, admin, g)
+	r := &GroupReport{Name: name, Coordinator: g.Coordinator, State: g.State, Balancer: g.Balancer,
+		Members: len(g.Members), Partitions: []groupLag{}}
+	if g.Err != nil {
+		return r, g.Err
 	}
 
-	// Errors of partitions are among the offsets. The other partitions are shown without them.
-	starts, startErr := admin.ListStartOffsets(ctx, topics...)
-	ends, endErr := admin.ListEndOffsets(ctx, topics...)
-	for _, t := range all.Sorted() {
-		for _, partition := range t.Partitions {
-			p := groupLag{Topic: t.Topic, Partition: partition, owner: r.ownerOf(t.Topic, partition)}
-			if c, found := committed.Lookup(t.Topic, partition); found && c.At >= 0 {
-				p.Current = &c.At
-			}
-			p.Start, _ = kafkaops.KnownOffset(starts, startErr, t.Topic, partition)
-			p.End, err = kafkaops.KnownOffset(ends, endErr, t.Topic, partition)
-			if err != nil {
-				p.Error = kafkaops.Reason(err)
-			}
-			if p.Current != nil && p.End != nil {
-				lag := kafkaops.Lag(*p.Current, *p.End)
-				p.Lag = &lag
-			}
-			r.Partitions = append(r.Partitions, p)
+	progress, err := g.ReadProgress(ctx, client)
+	lag, expired := kafkaops.TotalLag(progress)
+	r.TotalLag, r.TotalExpired = kafkaops.OrNil(lag), kafkaops.OrNil(expired)
+	seconds := agesInSeconds(ctx, client, progress)
+	for i, p := range progress {
+		shown := groupLag{Topic: p.Topic, Partition: p.Partition, Current: kafkaops.OrNil(p.Committed),
+			Start: kafkaops.OrNil(p.Start), End: kafkaops.OrNil(p.End), Lag: kafkaops.OrNil(p.Lag()),
+			Expired: kafkaops.OrNil(p.Expired()), Seconds: seconds[i]}
+		if m := p.Member; m != nil {
+			shown.owner = owner{m.ID, m.Instance, m.Client, m.Host}
 		}
+		if p.Err != nil {
+			shown.Error = kafkaops.Reason(p.Err)
+		}
+		r.Partitions = append(r.Partitions, shown)
 	}
-	r.TotalLag = totalLag(r.Partitions)
-	return r.findAges(ctx, client, admin, topics)
+	return r, err
 }
 
-// totalLag returns the sum of all lags, or nil if one of them is not known.
-func totalLag(partitions []groupLag) *int64 {
-	var total int64
-	for _, p := range partitions {
-		if p.Lag == nil {
-			return nil
-		}
-		total += *p.Lag
-	}
-	return &total
-}
-
-// ownerOf returns the member that reads a partition; zero: there is none.
-func (r *GroupReport) ownerOf(topic string, partition int32) owner {
-	for _, o := range r.owners {
-		if o.partitions.Lookup(topic, partition) {
-			return o
+// agesInSeconds returns how old the next record of each partition is, or nil where that is not
+// cheap to find out.
+func agesInSeconds(ctx context.Context, client *kgo.Client, progress []kafkaops.Progress) []*int64 {
+	var lagging []kafkaops.PartitionInfo
+	for _, p := range progress {
+		if p.Lag() > 0 {
+			lagging = append(lagging, p.PartitionInfo)
 		}
 	}
-	return owner{}
-}
+	local := kafkaops.ListOffsets(ctx, kafkaops.Retrying(client), lagging, kafkaops.EarliestLocal, false)
 
-// findAges sets how old the next record of each partition is, where that is cheap to find out.
-func (r *GroupReport) findAges(ctx context.Context, client *kgo.Client, admin *kadm.Client, topics []string) error {
-	places, err := admin.ListTopicsWithInternal(ctx, topics...)
-	if err != nil {
-		return err
-	}
-
-	// Without an answer, no record is known to be on a disk.
-	local, _ := admin.ListLocalLogStartOffsets(ctx, topics...)
-
-	var asking errgroup.Group
-	asking.SetLimit(ageConcurrency)
+	seconds := make([]*int64, len(progress))
+	var requests errgroup.Group
+	requests.SetLimit(ageConcurrency)
 	var asked, cold int
-	for i := range r.Partitions {
-		p := &r.Partitions[i]
-		if p.Lag == nil {
-			continue
+	for i, p := range progress {
+		if p.Lag() == 0 {
+			seconds[i] = new(int64)
 		}
-		if *p.Lag == 0 {
-			p.Seconds = new(int64)
-			continue
-		}
-
-		first, found := local.Lookup(p.Topic, p.Partition)
-		isLocal := found && first.Err == nil && first.Offset >= 0 && first.Offset <= *p.Current
-		if asked == maxAges || !isLocal && cold == maxColdAges {
+		localStart := local.At(p.PartitionName)
+		isLocal := localStart != kafkaops.Unknown && localStart <= p.Next()
+		if p.Lag() <= 0 || asked == maxAges || !isLocal && cold == maxColdAges {
 			continue
 		}
 		asked++
 		if !isLocal {
 			cold++
 		}
-
-		place := places[p.Topic]
-		at := kafkaops.FetchPlace{Topic: p.Topic, ID: place.ID, Partition: p.Partition,
-			Leader: place.Partitions[p.Partition].Leader, Offset: *p.Current, MaxBytes: 1}
-		asking.Go(func() error {
-			p.Seconds = kafkaops.AgeAt(ctx, client, at, *p.End)
+		requests.Go(func() error {
+			if age := p.Age(ctx, client.Broker(int(p.Leader)), nil); age != kafkaops.Unknown {
+				seconds[i] = new(int64(age.Seconds()))
+			}
 			return nil
 		})
 	}
-	return asking.Wait()
+	_ = requests.Wait() // an age that cannot be found stays nil
+	return seconds
 }

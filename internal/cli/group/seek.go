@@ -13,7 +13,7 @@ import (
 
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kadm"
-	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
 
 	"varve/internal/cli/connect"
 	"varve/internal/configfile"
@@ -35,8 +35,6 @@ type seekToOptions struct {
 	adminURL            string
 
 	target kafkaops.SeekTarget
-	// named has the offsets of --to-group or --to-file. It is nil with --to.
-	named map[kafkaops.PartitionName]int64
 }
 
 // A ShownSeek is what varve group seek says of a partition.
@@ -135,7 +133,7 @@ func (s *seekToOptions) readFlags() (err error) {
 		if err != nil {
 			return fmt.Errorf("--to-file: %w", err)
 		}
-		if s.named, err = kafkaops.ParseOffsetsFile(configfile.Decode(text)); err != nil {
+		if s.target.Offsets, err = kafkaops.ParseOffsetsFile(configfile.Decode(text)); err != nil {
 			return fmt.Errorf("--to-file %s: %w", s.toFile, err)
 		}
 	default:
@@ -146,29 +144,11 @@ func (s *seekToOptions) readFlags() (err error) {
 	return nil
 }
 
-// CommittedOffsets returns the offsets of a group. One that does not exist has none.
-func CommittedOffsets(ctx context.Context, admin *kadm.Client, group string) (map[kafkaops.PartitionName]int64, error) {
-	offsets := map[kafkaops.PartitionName]int64{}
-	fetched, err := admin.FetchOffsets(ctx, group)
-	if errors.Is(err, kerr.GroupIDNotFound) {
-		return offsets, nil
-	}
-	if err != nil {
-		return nil, err
-	}
-	fetched.Each(func(o kadm.OffsetResponse) {
-		if o.At >= 0 {
-			offsets[kafkaops.PartitionName{Topic: o.Topic, Partition: o.Partition}] = o.At
-		}
-	})
-	return offsets, fetched.Error()
-}
-
 // plan returns a seek for each partition that the flags choose, by topic and partition.
 func (s *seekToOptions) plan(ctx context.Context, admin *kadm.Client) ([]kafkaops.Seek, error) {
-	now, err := CommittedOffsets(ctx, admin, s.common.group)
+	now, err := kafkaops.CommittedOffsets(ctx, admin, s.common.group)
 	if err == nil && s.toGroup != "" {
-		s.named, err = CommittedOffsets(ctx, admin, s.toGroup)
+		s.target.Offsets, err = kafkaops.CommittedOffsets(ctx, admin, s.toGroup)
 	}
 	if err != nil {
 		return nil, err
@@ -182,31 +162,46 @@ func (s *seekToOptions) plan(ctx context.Context, admin *kadm.Client) ([]kafkaop
 		return nil, err
 	}
 
-	// Only a time needs the brokers to say where it is.
-	whole := kafkaops.OffsetRange{To: kafkaops.Bound{Anchor: kafkaops.Nowhere}}
-	if s.target.Anchor == kafkaops.AtTime {
-		whole.From = s.target.Bound
-		s.common.say("each partition goes to its first record from %s on:", s.target.Time.UTC().Format(time.RFC3339))
-	}
-	parts, err := kafkaops.PartitionRanges(ctx, admin, whole, false, s.partitions, topics)
+	partitions, err := kafkaops.ChoosePartitions(topics, s.partitions)
 	if err != nil {
 		return nil, err
 	}
-	for name := range s.named {
+	for name := range s.target.Offsets {
 		if t, isChosen := topics[name.Topic]; isChosen && int(name.Partition) >= len(t.Partitions) {
 			return nil, fmt.Errorf("topic %s has no partition %d", name.Topic, name.Partition)
 		}
 	}
-	return s.seeksIn(parts, now)
+	if s.target.Offsets != nil {
+		partitions = slices.DeleteFunc(partitions, func(p kafkaops.PartitionInfo) bool {
+			return s.target.Offsets.At(p.PartitionName) == kafkaops.Unknown
+		})
+	}
+	if len(partitions) == 0 {
+		return nil, fmt.Errorf("%q has no offsets in partitions %v", s.toGroup+s.toFile, s.partitions)
+	}
+
+	if s.target.Anchor == kafkaops.AtTime {
+		s.common.say("each partition goes to its first record from %s on:", s.target.Time.UTC().Format(time.RFC3339))
+	}
+	return planSeeks(ctx, s.Client, partitions, now, s.target)
+}
+
+// planSeeks plans the way from the offsets of now to a target. One partition that fails stops it.
+func planSeeks(ctx context.Context, client *kgo.Client, partitions []kafkaops.PartitionInfo, now kafkaops.Offsets,
+	target kafkaops.SeekTarget) ([]kafkaops.Seek, error) {
+	leaders := kafkaops.Retrying(client)
+	g := kafkaops.Group{Committed: now}
+	logs := kafkaops.LogRanges(ctx, leaders, partitions, false)
+	return kafkaops.PlanSeeks(ctx, leaders, g.Progress(partitions, logs), target)
 }
 
 // chooseTopics returns the topics in which offsets are set. now has the offsets of the group.
-func (s *seekToOptions) chooseTopics(now map[kafkaops.PartitionName]int64) ([]string, error) {
+func (s *seekToOptions) chooseTopics(now kafkaops.Offsets) ([]string, error) {
 	source := now
 	whose := fmt.Sprintf("group %q", s.common.group)
 	remedy := "check the names, or give --topics and --allow-new-topics"
-	if s.named != nil {
-		source = s.named
+	if s.target.Offsets != nil {
+		source = s.target.Offsets
 		whose = fmt.Sprintf("%q", s.toGroup+s.toFile)
 		remedy = "check the names"
 	}
@@ -217,7 +212,7 @@ func (s *seekToOptions) chooseTopics(now map[kafkaops.PartitionName]int64) ([]st
 
 	// A mistyped name would make a new group, and leave the one that was meant as it is.
 	for _, topic := range s.common.topics {
-		if !known[topic] && (!s.allowNew || s.named != nil) {
+		if !known[topic] && (!s.allowNew || s.target.Offsets != nil) {
 			return nil, fmt.Errorf("%s has no offsets in topic %q: %s", whose, topic, remedy)
 		}
 	}
@@ -230,57 +225,12 @@ func (s *seekToOptions) chooseTopics(now map[kafkaops.PartitionName]int64) ([]st
 	return slices.Sorted(maps.Keys(known)), nil
 }
 
-// seeksIn decides the offset in each part.
-func (s *seekToOptions) seeksIn(parts []kafkaops.PartitionRange, now map[kafkaops.PartitionName]int64) ([]kafkaops.Seek, error) {
-	var seeks []kafkaops.Seek
-	for _, p := range parts {
-		name := kafkaops.PartitionName{Topic: p.Topic, Partition: p.Partition}
-		k := kafkaops.Seek{Topic: p.Topic, Partition: p.Partition, Now: kafkaops.NoOffset}
-		if offset, has := now[name]; has {
-			k.Now = offset
-		}
-
-		var err error
-		if s.named == nil {
-			if k.Then, err = s.target.OffsetIn(p, k.Now); err != nil {
-				return nil, err
-			}
-		} else if offset, isNamed := s.named[name]; isNamed {
-			k.Then = offset
-		} else {
-			continue
-		}
-
-		// A consumer that finds no record at its offset would begin at either end of the log.
-		k.To = min(max(k.Then, p.Start), p.End)
-		seeks = append(seeks, k)
-	}
-	if len(seeks) == 0 {
-		return nil, fmt.Errorf("%q has no offsets in partitions %v", s.toGroup+s.toFile, s.partitions)
-	}
-	return seeks, nil
-}
-
 // showSeeks returns what JSON says of seeks.
 func showSeeks(seeks []kafkaops.Seek) []ShownSeek {
 	shown := []ShownSeek{}
 	for _, k := range seeks {
-		one := ShownSeek{Topic: k.Topic, Partition: k.Partition}
-		if k.Now != kafkaops.NoOffset {
-			one.Before = &k.Now
-		}
-		if k.To != kafkaops.NoOffset {
-			one.After = &k.To
-		}
-
-		switch {
-		case k.To == kafkaops.NoOffset:
-		case k.To > k.Then:
-			one.Remark = fmt.Sprintf("not %d: the log begins here", k.Then)
-		case k.To < k.Then:
-			one.Remark = fmt.Sprintf("not %d: the log ends here", k.Then)
-		}
-		shown = append(shown, one)
+		shown = append(shown, ShownSeek{k.Topic, k.Partition, kafkaops.OrNil(k.Committed), kafkaops.OrNil(k.To),
+			k.Remark()})
 	}
 	return shown
 }
@@ -312,7 +262,7 @@ const groupSeekLong = `Set the offsets of a consumer group.
   --to start, --to end     where each partition begins or ends
   --to 4711                that offset
   --to -100, --to +100     so far before or after the group's offset
-  --to -1h, --to TIME      the first record from then on. TIME is 2026-12-24, 2026-12-24T18:00:00Z, or since 1970
+  --to -1h, --to TIME      the first record from then on. TIME is 2026-12-24, 2026-12-24T18:00:00Z, -7d, or since 1970
                            a number of 10, 13 or 19 digits. For an offset of that length, write offset:N
   --to-group, --to-file    the offsets of another group, or of a file
   --at-time-of MOMENT      the offsets that the group had then

@@ -11,6 +11,7 @@ import (
 	"os"
 	"slices"
 	"strings"
+	"text/tabwriter"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -42,7 +43,7 @@ type seekOptions struct {
 	login  string // client.properties that Kafka's tools need for these brokers; empty: none
 
 	// Each of these may be nil. open connects in place of reach, show prints in place of
-	// kafkaops.PrintSeeks, and undo returns the command that sets the offsets of a file, in place of Kafka's
+	// printSeeks, and undo returns the command that sets the offsets of a file, in place of Kafka's
 	// tool.
 	open func(context.Context, ...kgo.Opt) (*kgo.Client, error)
 	show func([]kafkaops.Seek) error
@@ -81,19 +82,19 @@ func (s *seekOptions) run(ctx context.Context) error {
 	if err := backedUp.CheckCluster(ctx, adm); err != nil {
 		return s.Explain(err)
 	}
-	seeks, err := s.plan(ctx, adm, then)
+	seeks, err := s.plan(ctx, client, then)
 	if err != nil {
 		return s.Explain(err)
 	}
 	if s.show == nil {
-		s.show = func(seeks []kafkaops.Seek) error { return kafkaops.PrintSeeks(s.out, seeks) }
+		s.show = func(seeks []kafkaops.Seek) error { return printSeeks(s.out, seeks) }
 	}
 	if err := s.show(seeks); err != nil {
 		return err
 	}
 
 	// A partition without an offset to go to is printed, and stays as it is.
-	seeks = slices.DeleteFunc(seeks, func(k kafkaops.Seek) bool { return k.To == kafkaops.NoOffset })
+	seeks = slices.DeleteFunc(seeks, func(k kafkaops.Seek) bool { return k.To == kafkaops.Unknown })
 	if s.dryRun || len(seeks) == 0 {
 		s.say("nothing was changed")
 		return nil
@@ -170,7 +171,9 @@ func (s *seekOptions) connect(ctx context.Context, cfg *config.Broker) (*kgo.Cli
 }
 
 // plan compares the offsets of then with those of now, and with what the logs still have.
-func (s *seekOptions) plan(ctx context.Context, admin *kadm.Client, then []backup.GroupOffset) ([]kafkaops.Seek, error) {
+func (s *seekOptions) plan(ctx context.Context, client *kgo.Client,
+	then []backup.GroupOffset) ([]kafkaops.Seek, error) {
+	admin := kadm.NewClient(client)
 	topics, err := listTopics(ctx, admin, then)
 	if err != nil {
 		return nil, err
@@ -180,28 +183,49 @@ func (s *seekOptions) plan(ctx context.Context, admin *kadm.Client, then []backu
 		return nil, err
 	}
 
-	now, err := admin.FetchOffsets(ctx, s.group)
+	now, err := kafkaops.CommittedOffsets(ctx, admin, s.group)
 	if err != nil {
 		return nil, err
 	}
-	aimed := topicIDs(then)
-	now.KeepFunc(func(o kadm.OffsetResponse) bool {
-		_, found := aimed[o.Topic]
-		return found || s.onto == "" && s.isChosen(o.Topic) && !others[o.Topic]
-	})
-
-	// Without a name, the client would list all topics.
-	var starts, ends kadm.ListedOffsets
-	if len(then) > 0 {
-		names := slices.Collect(maps.Keys(topicIDs(then)))
-		if starts, err = admin.ListStartOffsets(ctx, names...); err == nil {
-			ends, err = kafkaops.ListWithRetry(ctx, admin.ListEndOffsets, names...)
-		}
-		if err := errors.Join(err, starts.Error(), ends.Error()); err != nil {
-			return nil, err
-		}
+	target := kafkaops.SeekTarget{Offsets: kafkaops.Offsets{}}
+	for _, o := range then {
+		target.Offsets[kafkaops.PartitionName{Topic: o.Topic, Partition: o.Partition}] = max(o.Offset, 0)
 	}
-	return kafkaops.PlanSeeks(then, now.Offsets(), starts.Offsets(), ends.Offsets()), nil
+
+	// A chosen partition that has only an offset of now is shown, and stays.
+	aimed := topicIDs(then)
+	partitions := slices.DeleteFunc(kafkaops.Partitions(topics), func(p kafkaops.PartitionInfo) bool {
+		_, isAimed := aimed[p.Topic]
+		isShown := isAimed || s.onto == "" && s.isChosen(p.Topic) && !others[p.Topic]
+		return !isShown || max(now.At(p.PartitionName), target.Offsets.At(p.PartitionName)) == kafkaops.Unknown
+	})
+	return planSeeks(ctx, client, partitions, now, target)
+}
+
+// printSeeks prints the table of --at-time-of.
+func printSeeks(out io.Writer, seeks []kafkaops.Seek) error {
+	if len(seeks) == 0 {
+		return nil
+	}
+	table := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
+	_, _ = fmt.Fprintln(table, "TOPIC\tPARTITION\tNOW\tTHEN\tDIFFERENCE")
+	for _, k := range seeks {
+		rest := "-"
+		if k.Committed != kafkaops.Unknown && k.To != kafkaops.Unknown {
+			rest = fmt.Sprint(k.To - k.Committed)
+		}
+		switch {
+		case k.To == kafkaops.Unknown:
+			rest += "\tstays: there is no offset of then"
+		case k.To > k.Wanted:
+			rest += fmt.Sprintf("\tgoes to %d, where the log begins now: the records before it are gone", k.To)
+		case k.To < k.Wanted:
+			rest += fmt.Sprintf("\tgoes to %d, where the log ends now: it has no later records", k.To)
+		}
+		_, _ = fmt.Fprintf(table, "%s\t%d\t%s\t%s\t%s\n", k.Topic, k.Partition,
+			textfmt.OrDash(kafkaops.OrNil(k.Committed)), textfmt.OrDash(kafkaops.OrNil(k.Wanted)), rest)
+	}
+	return table.Flush()
 }
 
 // listTopics returns all topics. It fails if a topic of then cannot be described: a list leaves out
@@ -284,20 +308,15 @@ func topicIDs(then []backup.GroupOffset) map[string]kadm.TopicID {
 // execute sets the offsets, and says how to go back to the present ones.
 func (s *seekOptions) execute(ctx context.Context, admin *kadm.Client, seeks []kafkaops.Seek) error {
 	// The offsets of now are saved first: nothing else has them once they are overwritten.
-	path, err := s.saveOffsets(seeks)
+	before, after := kafkaops.SeekOffsets(seeks)
+	path, err := s.saveOffsets(before)
 	if err != nil {
 		return fmt.Errorf("nothing was changed, because the present offsets cannot be saved: %w. --save FILE chooses "+
 			"another file", err)
 	}
 
-	offsets := kadm.Offsets{}
-	for _, k := range seeks {
-		offsets.AddOffset(k.Topic, k.Partition, k.To, -1)
-	}
-	err = admin.CommitAllOffsets(ctx, s.group, offsets)
-
-	// The coordinator takes offsets from outside of a group only while the group has no members.
-	if errors.Is(err, kerr.UnknownMemberID) {
+	err = kafkaops.CommitOffsets(ctx, admin, s.group, after)
+	if errors.Is(err, kafkaops.ErrGroupHasMembers) {
 		if path != "" {
 			_ = os.Remove(path) // it is of no use
 		}
@@ -314,12 +333,10 @@ func (s *seekOptions) execute(ctx context.Context, admin *kadm.Client, seeks []k
 
 // saveOffsets writes the present offsets to a new file, in the format that kafka-consumer-groups.sh
 // reads, and returns its path. If the group has none, there is no file, and the path is empty.
-func (s *seekOptions) saveOffsets(seeks []kafkaops.Seek) (path string, err error) {
+func (s *seekOptions) saveOffsets(offsets kafkaops.Offsets) (path string, err error) {
 	var lines strings.Builder
-	for _, k := range seeks {
-		if k.Now != kafkaops.NoOffset {
-			fmt.Fprintf(&lines, "%s,%d,%d\n", k.Topic, k.Partition, k.Now)
-		}
+	for _, p := range slices.SortedFunc(maps.Keys(offsets), kafkaops.PartitionName.Compare) {
+		fmt.Fprintf(&lines, "%s,%d,%d\n", p.Topic, p.Partition, offsets[p])
 	}
 	if lines.Len() == 0 {
 		return "", nil

@@ -236,10 +236,10 @@ func (c *ConsumeOptions) FindParts(ctx context.Context, names []string) ([]kafka
 	if err != nil || c.group != "" {
 		return nil, err
 	}
-	return kafkaops.PartitionRanges(ctx, admin, c.Wanted, c.committed, c.partitions, topics)
+	return kafkaops.PartitionRanges(ctx, kafkaops.Retrying(client), c.Wanted, c.committed, c.partitions, topics)
 }
 
-// kafkaops.FindTopics returns the topics of these names, or with --regex those that match.
+// findTopics returns the topics of these names, or with --regex those that match.
 func (c *ConsumeOptions) findTopics(ctx context.Context, admin *kadm.Client, names []string) (kadm.TopicDetails, error) {
 	if !c.Regex {
 		return kafkaops.FindTopics(ctx, admin, names...)

@@ -234,7 +234,9 @@ func (r *Consumer) finishEmpty(ctx context.Context) error {
 		if place.Err != nil {
 			return fmt.Errorf("topic %s: %s", name.Topic, kafkaops.Reason(place.Err))
 		}
-		if r.skipEmpty(ctx, p, place.ID, place.Partitions[name.Partition].Leader) {
+		info := kafkaops.PartitionInfo{PartitionName: name, TopicID: [16]byte(place.ID),
+			Leader: place.Partitions[name.Partition].Leader}
+		if r.skipEmpty(ctx, p, info) {
 			return nil // the client is about to get the record
 		}
 		r.finish(name)
@@ -244,39 +246,21 @@ func (r *Consumer) finishEmpty(ctx context.Context) error {
 
 // skipEmpty moves the beginning of a range over offsets that have no record. It returns false if
 // the range ends there. While a broker does not answer, there may be more.
-func (r *Consumer) skipEmpty(ctx context.Context, p *kafkaops.PartitionRange, id kadm.TopicID, leader int32) (more bool) {
-	isolation := kgo.ReadUncommitted()
-	if r.committed {
-		isolation = kgo.ReadCommitted()
-	}
-
+func (r *Consumer) skipEmpty(ctx context.Context, p *kafkaops.PartitionRange, info kafkaops.PartitionInfo) (more bool) {
 	for p.From < p.To {
-		at := kafkaops.FetchPlace{Topic: p.Topic, ID: id, Partition: p.Partition, Leader: leader, Offset: p.From, MaxBytes: maxFetchBytes}
-		answer, err := kafkaops.FetchOnce(ctx, r.Client, at, r.committed)
-		if err != nil {
+		got, err := kafkaops.Fetch(ctx, r.Client.Broker(int(info.Leader)), info,
+			kafkaops.FetchOptions{Offset: p.From, MaxBytes: maxFetchBytes, Committed: r.committed})
+		if errors.Is(err, kerr.OffsetOutOfRange) { // the records may have been removed meanwhile
+			got.Next = kafkaops.ListOffsets(ctx, kafkaops.Retrying(r.Client), []kafkaops.PartitionInfo{info},
+				kafkaops.Earliest, false).At(info.PartitionName)
+		}
+		if len(got.Records) > 0 {
+			return got.Records[0].Offset < p.To
+		}
+		if got.Next <= p.From {
 			return true // the client itself goes on trying, and says what is wrong
 		}
-		if answer.ErrorCode == kerr.OffsetOutOfRange.Code {
-			starts, err := kadm.NewClient(r.Client).ListStartOffsets(ctx, p.Topic)
-			start, err := kafkaops.KnownOffset(starts, err, p.Topic, p.Partition)
-			if err != nil || *start <= p.From {
-				return true
-			}
-			p.From = *start // the records were removed meanwhile
-			continue
-		}
-
-		// The client's own decoder drops markers, and aborted records if they are not wanted. next
-		// is the offset behind all that it has looked at.
-		found, next := kgo.ProcessFetchPartition(kgo.ProcessFetchPartitionOpts{Offset: p.From,
-			IsolationLevel: isolation, Topic: p.Topic, Partition: p.Partition}, answer, kgo.DefaultDecompressor(), nil)
-		if len(found.Records) > 0 {
-			return found.Records[0].Offset < p.To
-		}
-		if found.Err != nil || next <= p.From {
-			return true
-		}
-		p.From = next
+		p.From = got.Next
 	}
 	return false
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
 
 	"varve/internal/cli/connect"
 	"varve/internal/kafkaops"
@@ -68,7 +69,7 @@ func topicDescribeCommand() *cobra.Command {
 		Aliases: []string{"info"},
 		Args:    cobra.MinimumNArgs(1),
 		RunE: func(cmd *cobra.Command, names []string) error {
-			return a.Ask(cmd, func(ctx context.Context, admin *kadm.Client) error {
+			return a.Ask(cmd, func(ctx context.Context, _ *kadm.Client) error {
 				reports := []*TopicReport{}
 				failed := 0
 				var tables []*textfmt.Table
@@ -77,7 +78,7 @@ func topicDescribeCommand() *cobra.Command {
 				// not hide the others.
 				for _, name := range names {
 					own, cancel := context.WithTimeout(ctx, connect.RequestTimeout)
-					report, err := describeTopic(own, admin, name)
+					report, err := describeTopic(own, a.Client, name)
 					cancel()
 					if err != nil {
 						failed++
@@ -104,7 +105,8 @@ func topicDescribeCommand() *cobra.Command {
 
 // describeTopic asks the brokers about a topic. The report has what they could say, also if there
 // is an error.
-func describeTopic(ctx context.Context, admin *kadm.Client, name string) (*TopicReport, error) {
+func describeTopic(ctx context.Context, client *kgo.Client, name string) (*TopicReport, error) {
+	admin := kadm.NewClient(client)
 	report := &TopicReport{Summary: TopicSummary{Name: name}, Partitions: []PartitionReport{},
 		Configs: []SettingReport{}}
 	topics, err := admin.ListTopicsWithInternal(ctx, name)
@@ -122,15 +124,14 @@ func describeTopic(ctx context.Context, admin *kadm.Client, name string) (*Topic
 	report.Summary = TopicSummary{Name: name, ID: TopicID(topic.ID), Internal: topic.IsInternal,
 		Partitions: len(topic.Partitions), Replicas: topic.Partitions.NumReplicas()}
 	// Errors of partitions are among the offsets. The rest of the topic is shown without them.
-	starts, startErr := admin.ListStartOffsets(ctx, name)
-	ends, endErr := admin.ListEndOffsets(ctx, name)
+	logs := kafkaops.LogRanges(ctx, kafkaops.Retrying(client), kafkaops.Partitions(topics), false)
 	for _, p := range topic.Partitions.Sorted() {
 		reported := PartitionReport{Partition: p.Partition, Leader: p.Leader, Epoch: p.LeaderEpoch,
 			Replicas: slices.Concat([]int32{}, p.Replicas), ISR: slices.Concat([]int32{}, p.ISR)}
-		reported.Start, _ = kafkaops.KnownOffset(starts, startErr, name, p.Partition)
-		reported.End, err = kafkaops.KnownOffset(ends, endErr, name, p.Partition)
-		if err != nil {
-			reported.Error = kafkaops.Reason(err)
+		log := logs[kafkaops.PartitionName{Topic: name, Partition: p.Partition}]
+		reported.Start, reported.End = kafkaops.OrNil(log.Start), kafkaops.OrNil(log.End)
+		if log.Err != nil {
+			reported.Error = kafkaops.Reason(log.Err)
 		}
 		report.Partitions = append(report.Partitions, reported)
 	}

@@ -56,7 +56,7 @@ are.`,
 				if err != nil {
 					return err
 				}
-				parts, err := kafkaops.PartitionRanges(ctx, admin, r, false, partitions, topics)
+				parts, err := kafkaops.PartitionRanges(ctx, kafkaops.Retrying(a.Client), r, false, partitions, topics)
 				if err != nil {
 					return err
 				}
