@@ -35,6 +35,7 @@ func fileSize(t *testing.T, path string) int64 {
 // TestZerosAhead: a log that is synced often for a little has zeros behind its end, which readers,
 // a roll, a clean stop and a kill do not show.
 func TestZerosAhead(t *testing.T) {
+	t.Parallel()
 	dir := t.TempDir()
 	d := openDir(t, dir, DirOptions{NodeID: 1})
 	l := openLog(t, d, "topic-0", DefaultConfig())

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"varve/commitlog/record"
+	"varve/internal/test/testenv"
 	"varve/internal/vfs"
 )
 
@@ -17,6 +18,8 @@ import (
 // compaction: every key that was durable is there with its last value, nothing is there that was
 // not written, and compaction goes on.
 func TestPowerLossUnderCompaction(t *testing.T) {
+	t.Parallel()
+	testenv.CI(t)
 	root := t.TempDir()
 	now := time.UnixMilli(1_700_000_000_000)
 	j := vfs.NewJournal(root)
@@ -28,7 +31,7 @@ func TestPowerLossUnderCompaction(t *testing.T) {
 	from := 0
 	for range 2 {
 		old := len(all)
-		writeKeys(t, l, rnd, 40)
+		writeKeys(t, l, rnd, testenv.Size(24, 40))
 		waitDurable(t, l)
 		for _, i := range items(t, l) {
 			if old == 0 || i.offset > all[old-1].offset {
@@ -81,6 +84,7 @@ func checkCompactionCrashed(t *testing.T, when, path string, all []item, last bo
 // segments, and a new leader lacks the last value of a key. Its older values are there, or the log
 // is begun anew to be copied whole.
 func TestACrashBetweenCompactionAndATruncation(t *testing.T) {
+	t.Parallel()
 	cfg := compacted()
 	cfg.SegmentBytes = 100 // a batch each
 	root := t.TempDir()

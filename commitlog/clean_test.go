@@ -359,6 +359,7 @@ func TestCompactionMeetsDamage(t *testing.T) {
 // TestLogChangesUnderCompaction: a truncation or a trim at any step of a pass wins, whether its
 // segments stay apart or become one.
 func TestLogChangesUnderCompaction(t *testing.T) {
+	t.Parallel()
 	for name, change := range map[string]func(l *Log) error{
 		"truncated": func(l *Log) error { return l.TruncateTo(l.view.Load().segments[1].base + 3) },
 		"trimmed":   func(l *Log) error { _, _, err := l.DeleteBefore(l.view.Load().segments[2].base); return err },
@@ -368,7 +369,7 @@ func TestLogChangesUnderCompaction(t *testing.T) {
 			at := 1
 			for changeUnderCompaction(t, fmt.Sprintf("%s at step %d, segments of %d bytes", name, at, segmentBytes),
 				segmentBytes, at, change) {
-				at += 7
+				at += testenv.Size(19, 7)
 			}
 		}
 	}

@@ -115,6 +115,7 @@ func (r *crashRun) save() {
 // leaders, truncations and a clean stop, with the unsynced rest lost, kept, or torn by chance.
 // Whatever was durable must be there, and the log must go on.
 func TestPowerLossAtAnyOperation(t *testing.T) {
+	t.Parallel()
 	t.Run("fdatasync", func(t *testing.T) { testPowerLoss(t, false, aheadDefault) })
 	t.Run("syncfs", func(t *testing.T) { testPowerLoss(t, true, aheadDefault) })
 	t.Run("zeros ahead", func(t *testing.T) { testPowerLoss(t, false, aheadRule{bytes: 400}) })

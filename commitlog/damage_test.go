@@ -172,7 +172,8 @@ func TestNoFlippedBitOfAnIndexIsServed(t *testing.T) {
 	if err != nil || len(sound) < 3*offsetEntrySize {
 		t.Fatalf("%d bytes, %v", len(sound), err)
 	}
-	for bit := range len(sound) * 8 {
+	step := testenv.Size(7, 1)
+	for bit := 0; bit < len(sound)*8; bit += step {
 		flip(t, path, int64(bit/8), 1<<(bit%8))
 		check(fmt.Sprintf("bit %d of a sealed segment", bit))
 		flip(t, path, int64(bit/8), 1<<(bit%8))
@@ -196,7 +197,7 @@ func TestNoFlippedBitOfAnIndexIsServed(t *testing.T) {
 	if err != nil || x.loaded < offsetEntrySize {
 		t.Fatalf("%d bytes loaded, %v", x.loaded, err)
 	}
-	for bit := range x.loaded * 8 {
+	for bit := 0; bit < int(x.loaded)*8; bit += step {
 		x.offsets[bit/8] ^= 1 << (bit % 8)
 		check(fmt.Sprintf("bit %d of the active segment", bit))
 		x.offsets[bit/8] ^= 1 << (bit % 8)

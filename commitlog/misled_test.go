@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"varve/commitlog/record"
+	"varve/internal/test/testenv"
 	"varve/internal/vfs"
 )
 
@@ -104,6 +105,7 @@ func (m *misledLog) checkOpened(t *testing.T, when, path string) {
 // the indexes of three later segments anew. It fails at each of its operations in turn. The start
 // after that lists the aborted transactions as they were before the damage.
 func TestFaultsWhileLaterSegmentsAreIndexedAnew(t *testing.T) {
+	t.Parallel()
 	m := mislead(t)
 	stopped := m.journal.Len()
 	d := openDir(t, m.root, DirOptions{NodeID: 1, FS: m.journal.FS()})
@@ -115,7 +117,7 @@ func TestFaultsWhileLaterSegmentsAreIndexedAnew(t *testing.T) {
 		for n := from; n <= to; n++ {
 			// By chance, and several times, a part of what was not synced survives.
 			chance := rand.New(rand.NewPCG(uint64(n-from), 1))
-			for i, rng := range []*rand.Rand{nil, chance, chance} {
+			for i, rng := range []*rand.Rand{nil, chance, chance}[:testenv.Size(2, 3)] {
 				m.checkOpened(t, fmt.Sprintf("operation %d, crash %d", n-from, i), m.afterCrash(t, n, rng))
 			}
 		}

@@ -13,6 +13,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"varve/internal/test/testenv"
 	"varve/internal/vfs"
 )
 
@@ -174,6 +175,8 @@ func TestDamageIsNotBroughtBack(t *testing.T) {
 // TestPowerLossWhileALogComesBack cuts the power after every file operation: the log has all of
 // the segments or none, and compaction takes every key into account.
 func TestPowerLossWhileALogComesBack(t *testing.T) {
+	t.Parallel()
+	testenv.CI(t)
 	b := upload(t, compactedLog(t))
 	root := t.TempDir()
 	now := time.UnixMilli(1_700_000_000_000)

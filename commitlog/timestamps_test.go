@@ -18,7 +18,7 @@ func TestLookupsByTime(t *testing.T) {
 	rnd := rand.New(rand.NewPCG(testenv.Seed(t), 0))
 	path := t.TempDir()
 
-	for round := range 6 {
+	for round := range testenv.Size(3, 6) {
 		d := openDir(t, path, DirOptions{NodeID: 1})
 		name := fmt.Sprintf("t-%d", round)
 		l := openLog(t, d, name, compacted())

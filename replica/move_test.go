@@ -342,6 +342,8 @@ type acknowledged struct {
 // lost, kept or torn by chance. The next start has one whole log: it leads with all that was
 // acknowledged.
 func TestPowerLossWhileALogMoves(t *testing.T) {
+	testenv.CI(t)
+	t.Parallel()
 	root := t.TempDir()
 	j := vfs.NewJournal(root)
 
@@ -369,8 +371,9 @@ func TestPowerLossWhileALogMoves(t *testing.T) {
 	seed := testenv.Seed(t)
 	t.Logf("operations %d to %d, the copy took over at %d, and Postgres knew at %d", from, to, tookOver, told)
 
+	step := testenv.Size(max(10, uint64(to-from)/20), 10)
 	for n := from; n <= to; n++ {
-		if (n < tookOver-20 || n > told) && uint64(n)%10 != seed%10 {
+		if (n < tookOver-20 || n > told) && uint64(n)%step != seed%step {
 			continue // there is little to go wrong
 		}
 		durable := int64(0)

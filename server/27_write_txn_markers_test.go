@@ -17,6 +17,7 @@ import (
 // order of the requests. So it is told soon to ask again. When it does, it hears that the marker is
 // there, and not what has been written since.
 func TestAStuckMarkerHoldsUpNobodyForLong(t *testing.T) {
+	t.Parallel()
 	m := newMiniature(t, 2, nil)
 	topic := m.create("wire", 1, nil, 1, 2)
 	own := metadata.Producer{ID: 7}

@@ -17,6 +17,7 @@ import (
 // TestUsers: a user gets a password by Kafka's API, logs in with it, and loses it again. What is
 // wrong with one user does not keep the others from theirs.
 func TestUsers(t *testing.T) {
+	t.Parallel()
 	c := startCluster(t, nil)
 	p := dial(t, c.addr)
 	const mechanism = 2 // SCRAM-SHA-512
@@ -70,6 +71,7 @@ func TestUsers(t *testing.T) {
 
 // TestACLs are made, found by filters, in force at once, and removed.
 func TestACLs(t *testing.T) {
+	t.Parallel()
 	c := startCluster(t, nil)
 	rules := &security.Authorizer{Access: func() *metadata.Access { return c.image.Load().Access },
 		SuperUsers: []Principal{anonymous}}

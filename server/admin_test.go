@@ -305,6 +305,7 @@ func (away) CreateTopics(ctx context.Context, _ []metadata.NewTopic, _ bool) ([]
 // TestAutoCreateHoldsNobody: while the metadata store is away, a client that asks for topics that
 // are not there gets its answers all the same.
 func TestAutoCreateHoldsNobody(t *testing.T) {
+	t.Parallel()
 	b := newBroker(t, map[string]string{"auto.create.topics.enable": "true"})
 	_, addr := startServer(t, Config{Broker: func() *config.Broker { return b }, Store: away{}})
 	p := dial(t, addr)
@@ -397,6 +398,7 @@ func describeTopics(p *peer, names ...string) []kmsg.MetadataResponseTopic {
 
 // TestProducerIDs: every id is handed out once, over several blocks and connections.
 func TestProducerIDs(t *testing.T) {
+	t.Parallel()
 	c := startCluster(t, nil)
 	seen := map[int64]bool{}
 	for range 4 {
@@ -448,6 +450,7 @@ func TestElectLeaders(t *testing.T) {
 // TestChangesStandOnTheCurrentImage: what another broker has made a moment ago, and this one has
 // not heard of, counts for every change.
 func TestChangesStandOnTheCurrentImage(t *testing.T) {
+	t.Parallel()
 	c := startCluster(t, map[string]string{"auto.create.topics.enable": "true", "default.replication.factor": "2"})
 	p := dial(t, c.addr)
 	elsewhere := func(name string) { // another broker does it: the image stays as it is
@@ -524,6 +527,7 @@ func TestChangesStandOnTheCurrentImage(t *testing.T) {
 // TestUnregisterBroker: Kafka's answer for a broker that is not there; a refusal that says what to
 // do; and a broker that is gone from the list.
 func TestUnregisterBroker(t *testing.T) {
+	t.Parallel()
 	c := startCluster(t, nil, 2)
 	p := dial(t, c.addr)
 	unregister := func(id int32) *kmsg.UnregisterBrokerResponse {

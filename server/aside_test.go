@@ -17,6 +17,7 @@ import (
 // are connected are sent there. Those that come all the same are told where the brokers are, and
 // sent away, too, until the other process is gone.
 func TestStepAside(t *testing.T) {
+	t.Parallel()
 	s, addr := startServer(t, Config{})
 	old := dial(t, addr)
 	ask[*kmsg.MetadataResponse](old, kmsg.NewPtrMetadataRequest(), 12)

@@ -35,6 +35,7 @@ var notAdministrative = []kmsg.Key{
 // TestEveryAdministrativeAPIIsAudited: a user who may do everything sends each version of each API
 // that changes something. The audit log names him and the API, whether or not the change succeeds.
 func TestEveryAdministrativeAPIIsAudited(t *testing.T) {
+	t.Parallel()
 	notes := &notebook{}
 	s, _ := transactionServerWith(t, func(c *Config) {
 		c.Auditor = notes
@@ -114,6 +115,7 @@ func TestAnOperatorsAbortIsAudited(t *testing.T) {
 // TestChangesOfTokensAreAudited: the log says who has renewed or ended whose token, and who has
 // tried to.
 func TestChangesOfTokensAreAudited(t *testing.T) {
+	t.Parallel()
 	o := openOffice(t)
 	token := o.create(userOf("alice"), "", "bob")
 	o.notes.take()

@@ -101,6 +101,7 @@ func TestACreationWaitsForALeaderOnAnotherBroker(t *testing.T) {
 // TestABrokerThatIsAwayHoldsNoCreationUp for long: one whose port is closed, and one that accepts
 // and is silent.
 func TestABrokerThatIsAwayHoldsNoCreationUp(t *testing.T) {
+	t.Parallel()
 	m := newMiniature(t, 1, nil)
 	silent, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {

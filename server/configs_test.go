@@ -195,6 +195,7 @@ func TestSettingsThatMirrorMakerCopies(t *testing.T) {
 // TestBrokerConfigs: what kafka-ui asks is there; dynamic settings show with their source; fixed
 // ones cannot be changed.
 func TestBrokerConfigs(t *testing.T) {
+	t.Parallel()
 	const secret = "hunter2"
 	c := startCluster(t, map[string]string{"varve.metadata.url": "postgres://varve:" + secret + "@db/varve",
 		"varve.bucket.url": "s3://key:" + secret + "@logs", "log.retention.ms": "5000"})
@@ -334,6 +335,7 @@ func TestBlanksInSettings(t *testing.T) {
 
 // TestAppendsAtTheSameTime: what several clients add to a list at the same time is all there.
 func TestAppendsAtTheSameTime(t *testing.T) {
+	t.Parallel()
 	c := startCluster(t, nil)
 	p := dial(t, c.addr)
 	create(p, false, topicRequest("flights", 1, 1))

@@ -31,6 +31,7 @@ type lie struct {
 // records, and the high watermark and the in-sync replicas stay as they are. Then a user who has
 // the right sends the same fetch, which shows what it can do.
 func TestAFalseFollowerChangesNothing(t *testing.T) {
+	t.Parallel()
 	both := []metadata.BrokerID{1, 2}
 	alone := []metadata.BrokerID{1}
 	for _, l := range []lie{

@@ -140,7 +140,7 @@ func randomFetch(t *testing.T, rng *rand.Rand) (*kmsg.FetchResponse, []*commitlo
 func TestFetchBody(t *testing.T) {
 	rng := rand.New(rand.NewPCG(testenv.Seed(t), 0))
 	for version := int16(4); version <= 18; version++ {
-		for range 8 {
+		for range testenv.Size(3, 8) {
 			resp, records := randomFetch(t, rng)
 			resp.Version = version
 			want := resp.AppendTo(nil)

@@ -106,6 +106,7 @@ func (stuckBucket) OffsetForTimestamp(ctx context.Context, _ metadata.TopicParti
 // TestASlowLookUpHoldsUpNoOther: partition 0 has to be looked for in the bucket, partition 1 has
 // not.
 func TestASlowLookUpHoldsUpNoOther(t *testing.T) {
+	t.Parallel()
 	m := newMiniature(t, 1, nil)
 	id := m.create("t", 2, nil, 1)
 	for i := range int32(2) {
@@ -137,6 +138,7 @@ func TestASlowLookUpHoldsUpNoOther(t *testing.T) {
 // TestOnlyBrokersAcknowledge: a fetch that names a broker, and not as what that is registered, is
 // no word of its disk.
 func TestOnlyBrokersAcknowledge(t *testing.T) {
+	t.Parallel()
 	m := newMiniature(t, 2, map[string]string{"replica.lag.time.max.ms": "600000"})
 	id := m.create("t", 1, nil, 1, 2)
 	p := m.leader(id, 0)

@@ -35,6 +35,7 @@ var otherwise = map[string]string{
 // TestGroupsGolden replays what clients asked Kafka 4.3.1's group coordinator, in order, and wants
 // the same bytes, but for ids that the broker chooses.
 func TestGroupsGolden(t *testing.T) {
+	t.Parallel()
 	s, topic := groupServer(t)
 	text, err := os.ReadFile("../testdata/wire/exchanges.txt")
 	if err != nil {

@@ -32,6 +32,7 @@ func (k *keepsMarkers) Ask(ctx context.Context, id metadata.BrokerID, req kmsg.R
 // transaction has begun. The client has one epoch for all, so that the marker looks like that of
 // the new transaction. It must not commit records that are about to be aborted.
 func TestLateMarker(t *testing.T) {
+	t.Parallel()
 	leader := &keepsMarkers{kept: make(chan kmsg.Request, 100)}
 	s, addr := transactionServerWith(t, func(c *Config) { coordinate(t, c, txn.Config{Peers: leader}) })
 	leader.server = s

@@ -309,7 +309,9 @@ func TestNothingBeforeTheLogin(t *testing.T) {
 		!strings.Contains(text, "sasl.mechanism") {
 		t.Errorf("the log does not say what is wrong: %s", text)
 	}
-	if answer := talk(t, addr, binary.BigEndian.AppendUint32(nil, 50<<20)); answer != "" {
+	huge := encode(named(), 1)
+	binary.BigEndian.PutUint32(huge, 50<<20)
+	if answer := talk(t, addr, huge); answer != "" {
 		t.Errorf("answer %x", answer)
 	}
 }

@@ -18,6 +18,7 @@ import (
 // TestALeaderLeavesTheLeadForRecordsThatItLost: somebody removed the leader's old segment files. It
 // finds out that the others have the records, one of them leads, and it copies them again.
 func TestALeaderLeavesTheLeadForRecordsThatItLost(t *testing.T) {
+	t.Parallel()
 	m := newMiniature(t, 3, nil)
 	id := m.create("t", 1, map[string]string{"internal.segment.bytes": "300"}, 1, 2, 3)
 	lead := m.leader(id, 0)
@@ -78,6 +79,7 @@ func TestAnOldReplicaDoesNotTellWhereItBegins(t *testing.T) {
 // TestAReplicasRecordsAreCopied: a log has lost its first records. They come from a follower's
 // disk, byte for byte, and no more of them than were asked for.
 func TestAReplicasRecordsAreCopied(t *testing.T) {
+	t.Parallel()
 	m := newMiniature(t, 3, nil)
 	id := m.create("t", 1, map[string]string{"internal.segment.bytes": "300"}, 1, 2, 3)
 	lead := m.leader(id, 0)
@@ -118,6 +120,7 @@ func TestAReplicasRecordsAreCopied(t *testing.T) {
 // TestDeletedRecordsAreCopied: what DeleteRecords has taken out of a segment that stays comes from
 // the disk here. Others may have it, too, and do not give it.
 func TestDeletedRecordsAreCopied(t *testing.T) {
+	t.Parallel()
 	m := newMiniature(t, 2, nil)
 	id := m.create("t", 1, nil, 1, 2)
 	lead := m.leader(id, 0)

@@ -103,6 +103,7 @@ func TestSlowClientsGetLargeAnswers(t *testing.T) {
 // TestProducesGiveTheirMemoryBack: what is appended and waits for its acknowledgement holds no
 // memory, so it does not keep the next from being appended.
 func TestProducesGiveTheirMemoryBack(t *testing.T) {
+	t.Parallel()
 	m := newMiniature(t, 2, map[string]string{"replica.lag.time.max.ms": "600000"})
 	id := m.create("t", 1, nil, 1, 2)
 	leader := m.leader(id, 0)
@@ -334,6 +335,7 @@ func TestLongPollsEndWithTheServer(t *testing.T) {
 // TestWhoLeadsAndWhere: who asks a broker that does not lead is told who does, and where that is
 // (KIP-951).
 func TestWhoLeadsAndWhere(t *testing.T) {
+	t.Parallel()
 	m := newMiniature(t, 2, nil)
 	id := m.create("t", 1, nil, 1, 2)
 	m.partition(2, id, 0)

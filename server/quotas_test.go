@@ -74,6 +74,7 @@ func describeQuotas(p *peer, strict bool, filter ...kmsg.DescribeClientQuotasReq
 // TestQuotasAreKept: quotas of all kinds are set, found by filters and removed, and what Kafka
 // refuses is refused and changes nothing.
 func TestQuotasAreKept(t *testing.T) {
+	t.Parallel()
 	p := dial(t, startCluster(t, nil).addr)
 	rate := setQuota(quota.ProducerBytes, 1000)
 	const invalid = 42
@@ -138,6 +139,7 @@ func TestQuotasAreKept(t *testing.T) {
 // TestMutationQuota: who has used up his quota creates nothing until it is there again, and hears
 // how long that takes. Clients that do not know the error are served, and throttled after it.
 func TestMutationQuota(t *testing.T) {
+	t.Parallel()
 	c := startCluster(t, nil)
 	alterQuotas(dial(t, c.addr), quotaOf([]string{"client-id", "test"}, setQuota(quota.Mutations, 0.1)))
 	create := func(name string, version int16) (throttle time.Duration, err error) {
@@ -183,6 +185,7 @@ func withQuota(im *metadata.Image, e metadata.QuotaEntity, name string, value fl
 // TestMute: a client that has used too much time is answered at once, and its next request after
 // the pause that it was told. Others are not throttled.
 func TestMute(t *testing.T) {
+	t.Parallel()
 	client := metadata.QuotaEntity{ClientID: metadata.QuotaPart{Name: "test"}}
 	im := withQuota(imageOf(), client, quota.RequestTime, 1e-6)
 	_, addr := startServer(t, Config{Image: func() *metadata.Image { return im }})
@@ -223,6 +226,7 @@ func muteAll(p *peer, s *Server) {
 // TestMuteEnds: a connection that is muted for an hour is served when the quotas change, and holds
 // up no server that stops.
 func TestMuteEnds(t *testing.T) {
+	t.Parallel()
 	var im atomic.Pointer[metadata.Image]
 	im.Store(imageOf())
 	settings := newBroker(t, nil)
@@ -256,6 +260,7 @@ func TestMuteEnds(t *testing.T) {
 // TestLongMute: the connection of a client that is muted for longer than it may be idle ends. The
 // client may have left, which nobody would see.
 func TestLongMute(t *testing.T) {
+	t.Parallel()
 	settings := newBroker(t, map[string]string{"connections.max.idle.ms": "500"})
 	s, addr := startServer(t, Config{Broker: func() *config.Broker { return settings }})
 	p := dial(t, addr)
@@ -329,6 +334,7 @@ func TestASessionEndsBeyondTheQuota(t *testing.T) {
 // TestConnectionQuota: of an address that connects too often, the connections beyond its quota end
 // after a pause, and those of others are served.
 func TestConnectionQuota(t *testing.T) {
+	t.Parallel()
 	im := withQuota(imageOf(), metadata.QuotaEntity{IP: metadata.QuotaPart{Name: "127.0.0.1"}}, quota.Connections, 0.2)
 	s, addr := startServer(t, Config{Image: func() *metadata.Image { return im }})
 	for range 2 { // of ten seconds

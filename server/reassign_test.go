@@ -80,6 +80,7 @@ func reassignments(p *peer, topic string, partitions ...int32) string {
 
 // TestReassignmentErrors: what Kafka 4.3.1 answers, in its words.
 func TestReassignmentErrors(t *testing.T) {
+	t.Parallel()
 	c := startCluster(t, nil, 2, 3)
 	p := dial(t, c.addr)
 	create(p, false, assigned("flights", []int32{1, 2}, []int32{2, 1}))
@@ -136,6 +137,7 @@ func TestReassignmentErrors(t *testing.T) {
 // TestReassignmentOverTheWire: started, listed, seen in Metadata; another one cancelled. Partitions
 // added meanwhile have as many replicas as the moving one will have.
 func TestReassignmentOverTheWire(t *testing.T) {
+	t.Parallel()
 	c := startCluster(t, nil, 2, 3)
 	p := dial(t, c.addr)
 	create(p, false, assigned("flights", []int32{1, 2}, []int32{2, 1}), assigned("wire", []int32{1}))
@@ -202,6 +204,7 @@ func TestListOfNoTopics(t *testing.T) {
 
 // TestThrottles: what kafka-reassign-partitions --throttle sets and --verify removes.
 func TestThrottles(t *testing.T) {
+	t.Parallel()
 	c := startCluster(t, nil)
 	p := dial(t, c.addr)
 	create(p, false, topicRequest("flights", 2, 1))
@@ -239,6 +242,7 @@ func (c *cluster) fence(t *testing.T, id metadata.BrokerID) {
 // TestFencedBrokersInAssignments: a fenced broker may have replicas, not all of them; words as
 // Kafka's.
 func TestFencedBrokersInAssignments(t *testing.T) {
+	t.Parallel()
 	c := startCluster(t, nil, 2)
 	c.fence(t, 3)
 	p := dial(t, c.addr)

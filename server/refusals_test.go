@@ -22,6 +22,7 @@ const refusalsFile = "testdata/golden/refusals.txt"
 // TestWordsOfRefusals: tools show these sentences to people, and scripts look for them. The golden
 // file has what released brokers say; -update writes it anew.
 func TestWordsOfRefusals(t *testing.T) {
+	t.Parallel()
 	c := startCluster(t, nil, 2, 3)
 	p := dial(t, c.addr)
 	create(p, false, assigned("flights", []int32{1, 2}, []int32{3, 1}), topicRequest("a.b", 1, 1))

@@ -133,6 +133,7 @@ func TestLateBatchBeginsNothing(t *testing.T) {
 // about the first one, this broker becomes the leader of the second one, about which it has not
 // asked. If it took the batch there, no marker would come for it.
 func TestLeaderSinceTheQuestion(t *testing.T) {
+	t.Parallel()
 	m := newMiniature(t, 2, nil)
 	led := m.create("led", 1, nil, 1)
 	moving := m.create("moving", 1, nil, 2, 1)
@@ -177,6 +178,7 @@ func TestLeaderSinceTheQuestion(t *testing.T) {
 // partition changes. The next leader refuses the first one, as it does not lead yet. It must not
 // take the second one then, or the client could never send the first one again.
 func TestNewLeaderKeepsTheOrder(t *testing.T) {
+	t.Parallel()
 	m := newMiniature(t, 2, nil)
 	topic := m.create("wire", 1, nil, 2, 1)
 	m.partition(1, topic, 0) // it has to know which batch it refuses
@@ -207,6 +209,7 @@ func TestNewLeaderKeepsTheOrder(t *testing.T) {
 // transactional id has yet to hear. If that said yes, it would send the topic no marker, and nobody
 // could read what was committed there.
 func TestCoordinatorBehindTheLeader(t *testing.T) {
+	t.Parallel()
 	p := dial(t, transactionServer(t))
 	own := takeID(p, "writer")
 	join := kmsg.NewPtrAddPartitionsToTxnRequest()
@@ -269,6 +272,7 @@ func TestALateCoordinatorReadsTheRightID(t *testing.T) {
 // TestOneProducerInARequest: the coordinator is asked about one producer. A batch in the name of
 // another one must not pass with it: nobody would end the transaction that it begins.
 func TestOneProducerInARequest(t *testing.T) {
+	t.Parallel()
 	p := dial(t, transactionServer(t))
 	own := takeID(p, "writer")
 	other := takeID(p, "other")
@@ -295,6 +299,7 @@ func transactionalBatch(as metadata.Producer, sequence int32) []byte {
 // TestRefusedOffsets: offsets of a group that the client has not added to its transaction do not
 // become a part of it.
 func TestRefusedOffsets(t *testing.T) {
+	t.Parallel()
 	p := dial(t, transactionServer(t))
 	own := takeID(p, "writer")
 	commit := kmsg.NewPtrTxnOffsetCommitRequest()

@@ -22,6 +22,7 @@ import (
 // TestALaggardLeavesWhileOthersAreShort: a partition that lacks a replica for long keeps who alters
 // in-sync sets busy with every fetch. The others have to be looked at all the same.
 func TestALaggardLeavesWhileOthersAreShort(t *testing.T) {
+	t.Parallel()
 	m := newMiniature(t, 3, map[string]string{"replica.lag.time.max.ms": "2000"})
 	short := m.create("short", 1, nil, 1, 2)
 	id := m.create("t", 1, nil, 1, 3)
@@ -47,6 +48,7 @@ func TestALaggardLeavesWhileOthersAreShort(t *testing.T) {
 // TestWhoGaveUpItsStuckDiskStaysOutOfSync: a replica that has all there is on its disk would be in
 // sync again as soon as it asks for more, and could lead.
 func TestWhoGaveUpItsStuckDiskStaysOutOfSync(t *testing.T) {
+	t.Parallel()
 	m := newMiniature(t, 2, nil)
 	busy := m.create("busy", 1, nil, 2, 1)
 	idle := m.create("idle", 1, nil, 2, 1)
@@ -177,6 +179,7 @@ func beginAnew(m *miniature, topic string, partitions int, leader metadata.Broke
 // TestASilentLeaderHoldsUpNobodyElse: more replicas than can ask at a time wait for it, and those
 // of another leader begin anew all the same.
 func TestASilentLeaderHoldsUpNobodyElse(t *testing.T) {
+	t.Parallel()
 	m, _, _ := behindASilentLeader(t, 20*time.Minute, 20)
 	id := beginAnew(m, "healthy", 1, 3)
 	eventually(t, "a replica of the healthy leader", func() bool {
@@ -199,6 +202,7 @@ func TestASilentLeaderDoesNotHoldUpTheEnd(t *testing.T) {
 
 // TestAReplicaAsksASilentLeaderAgain: what was asked while it was silent is never answered.
 func TestAReplicaAsksASilentLeaderAgain(t *testing.T) {
+	t.Parallel()
 	m, id, deaf := behindASilentLeader(t, 200*time.Millisecond, 1)
 	deaf.Store(false)
 	p := m.leader(id, 0)
@@ -212,6 +216,7 @@ func TestAReplicaAsksASilentLeaderAgain(t *testing.T) {
 // TestANewPartitionDoesNotWaitForAnIdleSession: the follower has just connected for a partition
 // that nobody writes to, and cannot add to the session before it has been answered.
 func TestANewPartitionDoesNotWaitForAnIdleSession(t *testing.T) {
+	t.Parallel()
 	// an hour
 	m := newMiniature(t, 2, map[string]string{"replica.fetch.wait.max.ms": "3600000",
 		"replica.lag.time.max.ms": "3600000"})
@@ -230,6 +235,7 @@ func TestANewPartitionDoesNotWaitForAnIdleSession(t *testing.T) {
 // the disk when it is to lead one. The old leader hears at once that it is followed no more, and
 // sends its clients on.
 func TestASuccessorDoesNotWaitForItsDisk(t *testing.T) {
+	t.Parallel()
 	m := newMiniature(t, 2, nil)
 	moves := m.create("moves", 1, nil, 1, 2)
 	busy := m.create("busy", 1, nil, 1, 2)
@@ -264,6 +270,7 @@ func TestASuccessorDoesNotWaitForItsDisk(t *testing.T) {
 // TestATruncationHoldsUpNoOtherLog: it takes as long as a large segment takes to be synced and
 // read, and all logs that follow the same leader share a fetcher.
 func TestATruncationHoldsUpNoOtherLog(t *testing.T) {
+	t.Parallel()
 	m := newMiniature(t, 2, map[string]string{"replica.lag.time.max.ms": "600000"})
 	id := m.create("t", 1, nil, 1, 2)
 	other := m.create("other", 1, nil, 2, 1)
@@ -306,6 +313,7 @@ func TestATruncationHoldsUpNoOtherLog(t *testing.T) {
 // that came with the records. When it asks from behind them it is told again, though nothing has
 // moved.
 func TestAFollowerIsToldTheHighWatermarkAgain(t *testing.T) {
+	t.Parallel()
 	m := newMiniature(t, 1, nil)
 	id := m.create("t", 1, nil, 1)
 	p := m.leader(id, 0)

@@ -10,6 +10,7 @@ import (
 // TestAThrottleThatIsTakenAway: what was copied at a rate that was set too low is not paid for any
 // more.
 func TestAThrottleThatIsTakenAway(t *testing.T) {
+	t.Parallel()
 	for _, side := range []string{"leader", "follower"} {
 		t.Run(side, func(t *testing.T) {
 			// eight minutes for each answer
@@ -50,6 +51,7 @@ func TestAThrottleThatIsTakenAway(t *testing.T) {
 // TestABrokerThatStopsCopiesOnlyWhatNeedsIt: it leaves the ISR of what others can lead, and goes on
 // with the rest until it ends.
 func TestABrokerThatStopsCopiesOnlyWhatNeedsIt(t *testing.T) {
+	t.Parallel()
 	m := newMiniature(t, 3, nil)
 	left := m.create("left", 1, nil, 1, 2, 3)
 	kept := m.create("kept", 1, nil, 1, 2)

@@ -20,6 +20,7 @@ import (
 // TestAcknowledgedIsOnEveryInSyncDisk: what is acknowledged is durable on all three; followers
 // learn the high watermark.
 func TestAcknowledgedIsOnEveryInSyncDisk(t *testing.T) {
+	t.Parallel()
 	m := newMiniature(t, 3, nil)
 	id := m.create("t", 1, nil, 1, 2, 3)
 	p := m.leader(id, 0)
@@ -43,6 +44,7 @@ func TestAcknowledgedIsOnEveryInSyncDisk(t *testing.T) {
 
 // TestAnAcknowledgementWaitsForTheFollowersDisk: that a follower has the bytes is not enough.
 func TestAnAcknowledgementWaitsForTheFollowersDisk(t *testing.T) {
+	t.Parallel()
 	m := newMiniature(t, 2, nil)
 	id := m.create("t", 1, nil, 1, 2)
 	p := m.leader(id, 0)
@@ -64,6 +66,7 @@ func TestAnAcknowledgementWaitsForTheFollowersDisk(t *testing.T) {
 // TestAFollowerWhoseDiskHangsLeavesTheISR: acknowledgements go on without it, and it returns with
 // all records when its disk does.
 func TestAFollowerWhoseDiskHangsLeavesTheISR(t *testing.T) {
+	t.Parallel()
 	m := newMiniature(t, 3, map[string]string{"replica.lag.time.max.ms": "500"})
 	id := m.create("t", 1, nil, 1, 2, 3)
 	p := m.leader(id, 0)
@@ -93,6 +96,7 @@ func TestAFollowerWhoseDiskHangsLeavesTheISR(t *testing.T) {
 // TestADeposedLeaderIsTruncatedToItsSuccessor: the old leader took records that nobody copied; it
 // acknowledges none of them, and as a follower drops them.
 func TestADeposedLeaderIsTruncatedToItsSuccessor(t *testing.T) {
+	t.Parallel()
 	m := newMiniature(t, 2, map[string]string{"replica.lag.time.max.ms": "600000"})
 	id := m.create("t", 1, nil, 1, 2)
 	old := m.leader(id, 0)
@@ -132,6 +136,7 @@ func TestADeposedLeaderIsTruncatedToItsSuccessor(t *testing.T) {
 
 // TestAFollowerBeginsWhereItsLeadersLogBegins: an empty replica of a log whose beginning is gone.
 func TestAFollowerBeginsWhereItsLeadersLogBegins(t *testing.T) {
+	t.Parallel()
 	m := newMiniature(t, 2, nil)
 	id := m.create("t", 1, map[string]string{"segment.bytes": "1048576"}, 1)
 	p := m.leader(id, 0)
@@ -166,6 +171,7 @@ func TestAFollowerBeginsWhereItsLeadersLogBegins(t *testing.T) {
 // TestAFollowerBeginsWithinABatch: DeleteRecords has left a log start in the middle of a batch, as
 // Kafka Streams does all the time.
 func TestAFollowerBeginsWithinABatch(t *testing.T) {
+	t.Parallel()
 	m := newMiniature(t, 2, nil)
 	id := m.create("t", 1, nil, 1)
 	p := m.leader(id, 0)
@@ -212,6 +218,7 @@ func TestANewPartitionDoesNotWaitForTheLongPoll(t *testing.T) {
 
 // TestBusyPartitionsShareAnAnswer: with answers that hold two batches, no partition starves.
 func TestBusyPartitionsShareAnAnswer(t *testing.T) {
+	t.Parallel()
 	m := newMiniature(t, 2, map[string]string{"replica.fetch.response.max.bytes": "2500"})
 	const partitions = 20
 	id := m.create("t", partitions, nil, 1, 2)
@@ -349,6 +356,7 @@ func TestStaleFollowersAreRefused(t *testing.T) {
 // TestReadersFindANearReplica: a leader sends a reader on another rack to the in-sync follower
 // there, which serves it up to its own high watermark (KIP-392).
 func TestReadersFindANearReplica(t *testing.T) {
+	t.Parallel()
 	m := newMiniature(t, 2, nil)
 	m.mu.Lock()
 	m.mu.im.Brokers[1].Rack = "a"
@@ -389,6 +397,7 @@ func TestReadersFindANearReplica(t *testing.T) {
 // TestThrottledReplication: a new replica that a reassignment throttles is copied at the rate, on
 // either side; one in sync is not throttled.
 func TestThrottledReplication(t *testing.T) {
+	t.Parallel()
 	for _, side := range []string{"leader", "follower"} {
 		m := newMiniature(t, 2, map[string]string{side + ".replication.throttled.rate": "200000",
 			"replica.fetch.max.bytes": "50000"})

@@ -3,9 +3,11 @@ package server
 import (
 	"bytes"
 	"encoding/binary"
+	"errors"
 	"io"
 	"log/slog"
 	"net"
+	"os"
 	"strings"
 	"sync"
 	"testing"
@@ -46,7 +48,10 @@ func talk(t *testing.T, addr string, b []byte) string {
 	if _, err := c.Write(b); err != nil {
 		t.Fatal(err)
 	}
-	answer, _ := io.ReadAll(c)
+	answer, err := io.ReadAll(c)
+	if errors.Is(err, os.ErrDeadlineExceeded) {
+		t.Errorf("the connection stays open after %q", b)
+	}
 	return string(answer)
 }
 

@@ -102,6 +102,7 @@ func TestRaftVoters(t *testing.T) {
 // TestDescribeQuorum: kafka-metadata-quorum shows the controller as the leader, and all brokers as
 // voters, with how far they follow the metadata.
 func TestDescribeQuorum(t *testing.T) {
+	t.Parallel()
 	c := startCluster(t, nil, 2, 3)
 	p := dial(t, c.addr)
 	req := kmsg.NewPtrDescribeQuorumRequest()

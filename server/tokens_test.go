@@ -121,6 +121,7 @@ func (o *office) wantAudited(want audit.Event) {
 // TestATokenOfAUser: alice gets a token and gives it away. Its holder is alice, but for tokens. Bob
 // may renew it, carol may not, and once alice has ended it nobody is let in by it.
 func TestATokenOfAUser(t *testing.T) {
+	t.Parallel()
 	o := openOffice(t)
 	alice := userOf("alice")
 	bob := userOf("bob")
@@ -171,6 +172,7 @@ func TestATokenOfAUser(t *testing.T) {
 
 // TestATokenForAnother takes the right to make tokens for that user, and to see them another one.
 func TestATokenForAnother(t *testing.T) {
+	t.Parallel()
 	o := openOffice(t)
 	bob := userOf("bob")
 	carol := userOf("carol")

@@ -9,6 +9,7 @@ import (
 
 	"varve/commitlog"
 	"varve/internal/config"
+	"varve/internal/test/testenv"
 	"varve/metadata"
 )
 
@@ -84,6 +85,7 @@ func TestWhatKafkaConfigsAsks(t *testing.T) {
 
 // TestDescribeConfigsIsBounded: one request cannot make the broker fill its memory with settings.
 func TestDescribeConfigsIsBounded(t *testing.T) {
+	testenv.CI(t)
 	im := imageOf()
 	_, addr := startServer(t, Config{Image: func() *metadata.Image { return im }})
 	req := kmsg.NewPtrDescribeConfigsRequest()
@@ -158,6 +160,7 @@ func TestAPartitionIsListedOnce(t *testing.T) {
 // TestProducersOfAReplica: any broker that has a replica tells who writes to it; others do not
 // know.
 func TestProducersOfAReplica(t *testing.T) {
+	t.Parallel()
 	m := newMiniature(t, 3, nil)
 	id := m.create("t", 1, nil, 1, 2)
 	m.partition(2, id, 0)

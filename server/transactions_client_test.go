@@ -22,6 +22,7 @@ import (
 // aborted. A group copies what it can read, and then goes on where its transactions have left its
 // offsets.
 func TestTransactionsOfBothProtocols(t *testing.T) {
+	t.Parallel()
 	for _, c := range []struct {
 		name     string
 		versions *kversion.Versions

@@ -15,6 +15,7 @@ import (
 // its records. The member and its producer live, so only the generation tells that somebody else
 // may have processed these records meanwhile (KIP-447).
 func TestOffsetsOfAnOldGeneration(t *testing.T) {
+	t.Parallel()
 	p := dial(t, transactionServer(t))
 	member, old := joinAndSync(t, p, "")
 	_, current := joinAndSync(t, p, member)
@@ -32,6 +33,7 @@ func TestOffsetsOfAnOldGeneration(t *testing.T) {
 // partition that the member has had ever since (KIP-1251). The refusal is ILLEGAL_GENERATION here,
 // too, because producers do not know STALE_MEMBER_EPOCH.
 func TestOffsetsOfAnOldMemberEpoch(t *testing.T) {
+	t.Parallel()
 	p := dial(t, transactionServer(t))
 	first := memberBeat(t, p, "first", 0, nil)
 	old := first.MemberEpoch

@@ -13,6 +13,7 @@ import (
 // TestCommittedRecordsAtANearReplica: a follower serves a reader of committed records as its leader
 // would. It stops before an open transaction, and names the aborted ones.
 func TestCommittedRecordsAtANearReplica(t *testing.T) {
+	t.Parallel()
 	m := newMiniature(t, 2, nil)
 	id := m.create("t", 1, nil, 1, 2)
 	leader := m.leader(id, 0)

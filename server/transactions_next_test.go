@@ -77,6 +77,7 @@ func (p *rawProducer) end(what string, commit bool) {
 // TestNextTransactionBeginsAtOnce: a producer begins each transaction as soon as the last one is
 // decided, in the same partitions. It never hears CONCURRENT_TRANSACTIONS, nor any other error.
 func TestNextTransactionBeginsAtOnce(t *testing.T) {
+	t.Parallel()
 	for name, renews := range map[string]bool{"an epoch for each transaction": true, "the same epoch": false} {
 		t.Run(name, func(t *testing.T) {
 			s, addr := transactionServerWith(t, func(*Config) {})

@@ -41,6 +41,7 @@ func beginWriting(ctx context.Context, t *testing.T, addr, id string, options ..
 // coordinator changes. The next one tells tools of it all the same. Else they would advise to abort
 // it in one partition, and its producer could commit it in the other.
 func TestToolsAtAnotherCoordinator(t *testing.T) {
+	t.Parallel()
 	s, addr := transactionServerWith(t, func(*Config) {})
 	ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
 	defer cancel()

@@ -89,6 +89,7 @@ func initTransactional(t *testing.T, s *Server, id string, timeout int32, versio
 // TestExpiredTransactionalID: an id that nobody uses goes, from Postgres, too. Its producer, which
 // comes back after all, hears what Kafka says: it has to be started anew.
 func TestExpiredTransactionalID(t *testing.T) {
+	t.Parallel()
 	s, _ := groupServer(t, func(cfg *Config) { expireSoon(t, cfg) })
 	producer := initTransactional(t, s, "payments", 60_000, 5)
 	store := s.cfg.Store.(txn.Store)
@@ -156,6 +157,7 @@ func (a *another) Ask(ctx context.Context, _ metadata.BrokerID, req kmsg.Request
 // the partition for that of the deleted topic, it would send the new one no marker, and nobody
 // could read what was committed there.
 func TestCoordinatorThatKnowsTheTopicBefore(t *testing.T) {
+	t.Parallel()
 	s, _ := groupServer(t)
 	own := initTransactional(t, s, "payments", 60_000, 5)
 	m := newMiniature(t, 1, nil)

@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"varve/internal/test/testenv"
 	"varve/internal/test/testpg"
 	"varve/metadata/postgres"
 )
@@ -17,6 +18,7 @@ import (
 // waited: the standby may take over, and would not have it. Nor do brokers take more and more of
 // the server's sessions for it.
 func TestCommitsWaitForTheStandby(t *testing.T) {
+	testenv.CI(t)
 	t.Parallel()
 	pg := testpg.Server(t)
 	s := openURL(t, pg.URL())
@@ -63,6 +65,7 @@ func TestCommitsWaitForTheStandby(t *testing.T) {
 // Decisions about transactions are committed without a COMMIT of their own. They wait for the
 // standby all the same, and take no more sessions than others.
 func TestDecisionsWaitForTheStandby(t *testing.T) {
+	testenv.CI(t)
 	t.Parallel()
 	pg := testpg.Server(t)
 	s := newTxnSceneOf(t, openURL(t, pg.URL()))
@@ -93,6 +96,7 @@ func TestDecisionsWaitForTheStandby(t *testing.T) {
 // A broker has lost the answer to a COMMIT, and finds that a commit of somebody else waits for the
 // synchronous standby. They all do, for a moment: that is no reason to refuse its own.
 func TestCommitsOfOthersMayWaitForTheStandby(t *testing.T) {
+	testenv.CI(t)
 	t.Parallel()
 	pg := testpg.Server(t)
 	s := openURL(t, pg.URL()+"&synchronous_commit=local")
@@ -172,6 +176,7 @@ func TestAfterARefusedCommitStatementsAreCancelled(t *testing.T) {
 // Another application keeps the server's queue of notifications full: topics can be made all the
 // same, and there is a controller.
 func TestChangesDoWithoutNotifications(t *testing.T) {
+	testenv.CI(t)
 	t.Parallel()
 	change := func(t *testing.T, url string) {
 		s := openURL(t, url)

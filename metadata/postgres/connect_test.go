@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"varve/internal/test/testenv"
 	"varve/internal/test/testpg"
 	"varve/metadata"
 	"varve/metadata/postgres"
@@ -198,6 +199,7 @@ func TestErrorsKeepSecrets(t *testing.T) {
 
 // A server that takes long to log in is waited for as long as the URL says.
 func TestConnectTimeoutOfTheURL(t *testing.T) {
+	testenv.CI(t)
 	t.Parallel()
 	l := newLink(t, testpg.URL(t), 250*time.Millisecond)
 	if _, err := postgres.Open(t.Context(), postgres.Config{URL: l.url}); err == nil {

@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"varve/internal/test/testenv"
 	"varve/internal/test/testpg"
 )
 
@@ -21,6 +22,7 @@ func parse(t *testing.T, text string) *url.URL {
 // In a planned switchover the server that was the primary goes on accepting connections, and is the
 // first that the URL names: a broker goes to the one that takes writes now.
 func TestSwitchover(t *testing.T) {
+	testenv.CI(t)
 	t.Parallel()
 	old := parse(t, testpg.Server(t).URL())
 	next := parse(t, testpg.Server(t).URL())

@@ -156,6 +156,7 @@ func TestFullSessionsAfterOutage(t *testing.T) {
 // unclean.leader.election.enable lets the controller elect by itself: on the topic, as the
 // cluster's dynamic default, or as the broker's own settings say.
 func TestUncleanByConfiguration(t *testing.T) {
+	t.Parallel()
 	yes := "true"
 	for name, enable := range map[string]func(*testing.T, *postgres.Store, *postgres.Config){
 		"topic": func(t *testing.T, s *postgres.Store, _ *postgres.Config) {

@@ -115,6 +115,7 @@ func (r deletedRig) forget(change func()) {
 // TestADeletedTopicOutlastsItsErasure: whatever happens while keys are erased in a deleted topic,
 // it comes back under its name, with the offsets of its group.
 func TestADeletedTopicOutlastsItsErasure(t *testing.T) {
+	t.Parallel()
 	begin := func(r deletedRig) {
 		deleteTopic(r.t, r.Store, r.id)
 		r.ask()

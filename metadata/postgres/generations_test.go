@@ -29,6 +29,7 @@ func openDisk(t *testing.T, path string) *commitlog.Dir {
 // A copy of a broker's disk is told from the disk, whenever it was made; its replicas count as
 // lost. The right disk may still be put back.
 func TestStaleDisk(t *testing.T) {
+	t.Parallel()
 	for name, c := range map[string]struct {
 		leave bool // the broker takes its leave after the copy was made
 		again bool // and runs once more

@@ -12,6 +12,7 @@ import (
 	"github.com/google/uuid"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"varve/internal/test/testenv"
 	"varve/internal/test/testpg"
 	"varve/membership"
 	"varve/metadata"
@@ -204,6 +205,7 @@ func (o *outage) hurry(t *testing.T) {
 // Whoever reaches the standby first, what the broker remembers counts that has seen most, and
 // nothing is agreed on before it was heard.
 func TestTheLatestMemoryCountsInAnyOrder(t *testing.T) {
+	testenv.CI(t)
 	for name, order := range map[string]ids{"outdated first": {1, 3, 2}, "outdated last": {2, 3, 1}} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -228,6 +230,7 @@ func TestTheLatestMemoryCountsInAnyOrder(t *testing.T) {
 // others come later, and what they remember counts all the same, as nothing can have been committed
 // without them.
 func TestWhoComesLateIsHeard(t *testing.T) {
+	testenv.CI(t)
 	t.Parallel()
 	o := standbyForgetsAFencing(t)
 	failOver(t, o.pg)
@@ -283,6 +286,7 @@ func TestAMemoryOfAnUnknownHistory(t *testing.T) {
 // The power fails for all brokers when Postgres loses its last commits. Started again, they know
 // from their notes what they had seen.
 func TestRestartedBrokersRemember(t *testing.T) {
+	testenv.CI(t)
 	t.Parallel()
 	o := standbyForgetsAFencing(t)
 	for _, w := range o.witnesses {
@@ -301,6 +305,7 @@ func TestRestartedBrokersRemember(t *testing.T) {
 // Until the brokers have agreed on the standby nothing is elected, registered or changed in it: who
 // asks is told to come later.
 func TestNothingIsDecidedBeforeTheHearingIsOver(t *testing.T) {
+	testenv.CI(t)
 	t.Parallel()
 	o := standbyForgetsAFencing(t)
 	failOver(t, o.pg)
@@ -352,6 +357,7 @@ func TestNothingIsDecidedBeforeTheHearingIsOver(t *testing.T) {
 // A standby lacks that a topic was created, another one deleted, and a third one configured. The
 // brokers know it, and the database does again.
 func TestTopicsAreRemembered(t *testing.T) {
+	testenv.CI(t)
 	t.Parallel()
 	pg := testpg.Server(t)
 	s := openURL(t, pg.URL())
@@ -400,6 +406,7 @@ func TestTopicsAreRemembered(t *testing.T) {
 
 // A standby lacks that a user was locked out. The brokers know it: he does not come in again.
 func TestAccessIsRemembered(t *testing.T) {
+	testenv.CI(t)
 	t.Parallel()
 	pg := testpg.Server(t)
 	s := openURL(t, pg.URL())
@@ -446,6 +453,7 @@ func TestAccessIsRemembered(t *testing.T) {
 // was cut off since before has accepted the backup; and while a broker objects that is sure, nobody
 // agrees.
 func TestABackupIsRefusedWhoeverAcceptsIt(t *testing.T) {
+	testenv.CI(t)
 	t.Parallel()
 	pg := testpg.Server(t)
 	s := openURL(t, pg.URL())
@@ -479,6 +487,7 @@ func TestABackupIsRefusedWhoeverAcceptsIt(t *testing.T) {
 // The database's disk was put back from a snapshot while no broker ran: the server cannot tell that
 // it forgot something. The brokers' notes can.
 func TestASnapshotOfTheDisk(t *testing.T) {
+	testenv.CI(t)
 	t.Parallel()
 	o := standbyForgetsAFencing(t)
 	for _, w := range o.witnesses {
@@ -497,6 +506,7 @@ func TestASnapshotOfTheDisk(t *testing.T) {
 // A backup was restored into a server that does not tell its history. What the brokers wrote down
 // counts there, too.
 func TestARestoreWhereNoHistoryIsTold(t *testing.T) {
+	testenv.CI(t)
 	t.Parallel()
 	o := standbyForgetsAFencing(t)
 	young := topic(t, openURL(t, o.pg.URL()), "young", ids{2, 3})

@@ -10,6 +10,7 @@ import (
 	"github.com/google/uuid"
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"varve/internal/test/testenv"
 	"varve/internal/test/testpg"
 	"varve/internal/test/testwait"
 	"varve/metadata"
@@ -246,6 +247,7 @@ func TestPostgresForgetsARestore(t *testing.T) {
 // TestPostgresForgetsNewNames: topics were restored under other names, which had been those of
 // other topics, and new topics have got theirs. The brokers remember who has which name.
 func TestPostgresForgetsNewNames(t *testing.T) {
+	testenv.CI(t)
 	t.Parallel()
 	pg := testpg.Server(t)
 	s := openKeeping(t, pg.URL(), time.Hour)

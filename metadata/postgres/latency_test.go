@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"varve/internal/test/testenv"
 	"varve/internal/test/testpg"
 	"varve/membership"
 	"varve/metadata"
@@ -50,6 +51,7 @@ func TestPublisherLoadsWhatIsAnnounced(t *testing.T) {
 
 // With 160 ms to Postgres and back, a broker joins, becomes the controller and stays a member.
 func TestFarFromPostgres(t *testing.T) {
+	testenv.All(t)
 	t.Parallel()
 	url := testpg.URL(t)
 	l := newLink(t, url, 80*time.Millisecond)

@@ -143,6 +143,7 @@ func TestFenceSuspectRefuses(t *testing.T) {
 // A silent broker is fenced only when its heartbeats stay away as well. That new controllers gave
 // it a full session meanwhile says nothing.
 func TestFenceSilent(t *testing.T) {
+	t.Parallel()
 	s := open(t)
 	b1 := newBroker(1).join(t, s)
 	b2 := newBroker(2).join(t, s)

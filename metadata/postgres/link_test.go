@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"varve/internal/test/testenv"
 	"varve/internal/test/testpg"
 	"varve/membership"
 	"varve/metadata"
@@ -159,6 +160,7 @@ func TestWorkOutlivesHalfOpenConnections(t *testing.T) {
 // it takes longer than any single statement may: it gets through all the same. With 0.2 s there is
 // a controller, and it stays.
 func TestElectionOnASlowNetwork(t *testing.T) {
+	testenv.All(t)
 	t.Parallel()
 	direct := testpg.URL(t)
 	s := openURL(t, direct)

@@ -132,6 +132,7 @@ func TestPublisherRefusesThePast(t *testing.T) {
 
 // Without notifications the poll finds the change: LISTEN may be lost in a pooler.
 func TestPublisherPolls(t *testing.T) {
+	t.Parallel()
 	url := testpg.URL(t)
 	s := openURL(t, url)
 	p := follow(t, membership.NewPublisher(s, nil, nil))

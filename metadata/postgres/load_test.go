@@ -49,6 +49,8 @@ func sameTopics(t *testing.T, got, want *metadata.Image) {
 
 // Of 10,000 partitions in 1000 topics one has changed: the others are neither read nor made anew.
 func TestIncrementalLoadReadsWhatChanged(t *testing.T) {
+	testenv.CI(t)
+	t.Parallel()
 	url := testpg.URL(t)
 	ids := manyPartitions(t, openURL(t, url), 1000)
 	l := newLink(t, url, 0)
@@ -160,6 +162,7 @@ func (c *churner) changeInSubtransaction(ctx context.Context, tx pgx.Tx) error {
 // Whatever happens at the same time, an incremental reader sees what a full load shows at that
 // version.
 func TestIncrementalEqualsFull(t *testing.T) {
+	t.Parallel()
 	seed := testenv.Seed(t)
 	url := testpg.URL(t)
 	s := openURL(t, url)
@@ -224,6 +227,7 @@ func TestIncrementalEqualsFull(t *testing.T) {
 
 // prev is refused as a base when the differences from it cannot be told.
 func TestLoadAsksForReload(t *testing.T) {
+	testenv.CI(t)
 	t.Parallel()
 	pg := testpg.Server(t)
 	s := openURL(t, pg.URL())

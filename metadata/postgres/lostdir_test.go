@@ -73,6 +73,7 @@ func TestALogThatWasMovedInTimeIsNotLost(t *testing.T) {
 // A directory that does not answer keeps its registration, but what others can lead goes to them,
 // and nothing of the other directory.
 func TestAStuckDirectoryIsGivenUp(t *testing.T) {
+	t.Parallel()
 	url := testpg.URL(t)
 	b := newBroker(1)
 	b.Dirs = append(b.Dirs, uuid.New())

@@ -9,12 +9,15 @@ import (
 	"testing"
 	"time"
 
+	"varve/internal/test/testenv"
 	"varve/internal/test/testpg"
 	"varve/metadata/postgres"
 	"varve/migrations"
 )
 
 func TestMigrateUpAndDown(t *testing.T) {
+	testenv.CI(t)
+	t.Parallel()
 	url := testpg.EmptyURL(t)
 	migrate := func(direction string, want int) {
 		t.Helper()
@@ -80,6 +83,7 @@ func TestMigrateInterrupted(t *testing.T) {
 // Several brokers start at once on an empty database: each waits for the one that migrates, and
 // does not take its half-done work for an interrupted one.
 func TestBrokersMigrateTogether(t *testing.T) {
+	t.Parallel()
 	for range 5 {
 		url := testpg.EmptyURL(t)
 		var wg sync.WaitGroup
@@ -117,6 +121,7 @@ func (l lines) Write(line []byte) (int, error) {
 // Somebody reads a table that a migration changes, for as long as a dump takes: the migration
 // waits, and nobody waits for it.
 func TestMigrateBehindADump(t *testing.T) {
+	testenv.CI(t)
 	t.Parallel()
 	url := testpg.URL(t)
 	newBroker(1).join(t, openURL(t, url))

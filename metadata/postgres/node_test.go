@@ -9,6 +9,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"varve/internal/test/testenv"
 	"varve/internal/test/testpg"
 	"varve/internal/test/testwait"
 	"varve/membership"
@@ -63,7 +64,10 @@ func (m *member) eventually(t *testing.T, what string, ok func(*metadata.Image) 
 
 func await(t *testing.T, what string, ok func() bool) {
 	t.Helper()
-	testwait.Until(t, 30*time.Second, what, ok)
+	// Most conditions are queries, which cost more than testwait.Until expects.
+	if !testwait.Poll(time.Minute, 20*time.Millisecond, ok) {
+		t.Fatalf("not within a minute: %s", what)
+	}
 }
 
 // A broker joins, becomes controller, is killed and comes back at once: with the same directories
@@ -100,6 +104,7 @@ func TestNodeComesBackAtOnce(t *testing.T) {
 // Postgres goes away for longer than a session and comes back: nobody is fenced, the image stays,
 // work goes on.
 func TestNodeSurvivesOutage(t *testing.T) {
+	testenv.CI(t)
 	t.Parallel()
 	pg := testpg.Server(t)
 	b := newBroker(1)

@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"varve/internal/test/testenv"
 	"varve/internal/test/testpg"
 	"varve/metadata"
 	"varve/metadata/postgres"
@@ -27,6 +28,7 @@ func migrateDown(t *testing.T, url string, version int) {
 // An upgrade of the operating system changes the order of text under a database: topics are found
 // by their names, and none is made twice.
 func TestOrderOfTextChanges(t *testing.T) {
+	testenv.CI(t)
 	t.Parallel()
 	if serverMajor(t, testpg.EmptyURL(t)) < 15 {
 		t.Skip("Postgres before 15 has only the operating system's orders, and this machine has one")
@@ -74,6 +76,7 @@ func TestOrderOfTextChanges(t *testing.T) {
 // Brokers of the version before go on while the order of the indexes changes, with the statements
 // that they have prepared.
 func TestOlderBrokersOutliveTheNewOrder(t *testing.T) {
+	testenv.CI(t)
 	t.Parallel()
 	url := testpg.URL(t)
 	id := topic(t, openURL(t, url), "flights")

@@ -13,6 +13,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"varve/internal/test/testenv"
 	"varve/internal/test/testpg"
 	"varve/metadata"
 	"varve/metadata/postgres"
@@ -21,6 +22,7 @@ import (
 // TestOutageAndReturn: every method fails at once with the retriable error of its kind, and works
 // again when Postgres does.
 func TestOutageAndReturn(t *testing.T) {
+	testenv.CI(t)
 	t.Parallel()
 	pg := testpg.Server(t)
 	s := openURL(t, pg.URL())

@@ -4,6 +4,7 @@ import (
 	"strings"
 	"testing"
 
+	"varve/internal/test/testenv"
 	"varve/internal/test/testpg"
 	"varve/metadata/postgres"
 )
@@ -11,6 +12,7 @@ import (
 // A pooler that keeps sessions is no obstacle: neither to a migration, nor to a broker that hears
 // of changes.
 func TestPoolerInSessionMode(t *testing.T) {
+	testenv.CI(t)
 	t.Parallel()
 	through := testpg.Pooled(t, testpg.EmptyURL(t), "session")
 	if _, err := postgres.Migrate(t.Context(), through, "up", nil); err != nil {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"varve/internal/test/testenv"
 	"varve/internal/test/testpg"
 	"varve/membership"
 	"varve/metadata"
@@ -19,6 +20,7 @@ import (
 // when it has made as many other commits; and who leads and is in sync is again what the broker had
 // seen.
 func TestLostEpochsAreNotGivenOutAgain(t *testing.T) {
+	t.Parallel()
 	// election, with the same leader epoch
 	const another = `UPDATE partition SET leader = 2, isr = '{1,2}', leader_epoch = 8, partition_epoch = 10`
 	for name, failOver := range map[string]func(*testing.T, *membership.Publisher, func(string)){
@@ -71,6 +73,7 @@ func TestLostEpochsAreNotGivenOutAgain(t *testing.T) {
 // A standby takes over that lacks a topic, and commits more than was lost before this broker looks:
 // nothing shows that the topic was not deleted, but that the database has another history.
 func TestAStandbyTakesOver(t *testing.T) {
+	testenv.CI(t)
 	t.Parallel()
 	pg := testpg.Server(t)
 	s := openURL(t, pg.URL())
@@ -93,6 +96,7 @@ func TestAStandbyTakesOver(t *testing.T) {
 // lacks the last moments: it would accept it for all brokers. Started again, it goes on with the
 // backup.
 func TestANewBrokerRefusesABackup(t *testing.T) {
+	testenv.CI(t)
 	t.Parallel()
 	pg := testpg.Server(t)
 	s := openURL(t, pg.URL())
@@ -172,6 +176,7 @@ func TestEpochsAreRaisedOnce(t *testing.T) {
 // A database that was refused has as many commits as the broker knows, and no more come: it is
 // accepted all the same.
 func TestARefusedDatabaseCatchesUp(t *testing.T) {
+	t.Parallel()
 	url := testpg.URL(t)
 	s := openURL(t, url)
 	newBroker(1).join(t, s)

@@ -9,6 +9,7 @@ import (
 	"github.com/google/uuid"
 	"github.com/prometheus/client_golang/prometheus"
 
+	"varve/internal/test/testenv"
 	"varve/internal/test/testpg"
 	"varve/membership"
 	"varve/metadata"
@@ -91,6 +92,7 @@ func (f *fencings) FenceSuspect(ctx context.Context, s metadata.Suspicion) (bool
 // A broker dies while Postgres is away, for longer than a suspicion lasts otherwise. Whoever found
 // out, and hears of it only once, fences it when Postgres is back.
 func TestASuspicionOutlivesAnOutage(t *testing.T) {
+	testenv.CI(t)
 	t.Parallel()
 	pg := testpg.Server(t)
 	var net network
@@ -122,6 +124,7 @@ func TestASuspicionOutlivesAnOutage(t *testing.T) {
 
 // A suspicion that is wrong, though probes confirmed it, costs a heartbeat, and is not repeated.
 func TestWrongSuspicion(t *testing.T) {
+	t.Parallel()
 	url := testpg.URL(t)
 	var net network
 	reg := prometheus.NewRegistry()
@@ -180,6 +183,7 @@ func TestWrongSuspicion(t *testing.T) {
 // live. It fences one only when its heartbeats fail to come as well, and looks again by itself
 // until then.
 func TestCutOff(t *testing.T) {
+	t.Parallel()
 	url := testpg.URL(t)
 	var net network
 	reg := prometheus.NewRegistry()

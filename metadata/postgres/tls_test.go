@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 	"testing"
 
+	"varve/internal/test/testenv"
 	"varve/internal/test/testpg"
 	"varve/metadata/postgres"
 )
@@ -14,6 +15,7 @@ import (
 // A certificate that nobody here vouches for does not get better by waiting, and one that is
 // replaced while a broker runs is taken from its file.
 func TestCertificates(t *testing.T) {
+	testenv.CI(t)
 	t.Parallel()
 	pg := testpg.Server(t)
 	certificate, key := testpg.NewCertificate(t)
@@ -59,6 +61,7 @@ func TestCertificates(t *testing.T) {
 // TestACertificateThatTheServerDoesNotTake: the server does not know the authority of the
 // certificate that a broker shows. That does not get better by waiting, either.
 func TestACertificateThatTheServerDoesNotTake(t *testing.T) {
+	testenv.CI(t)
 	t.Parallel()
 	pg := testpg.Server(t)
 	pg.Set("ssl_ca_file", "server.crt")

@@ -4,6 +4,7 @@ import (
 	"testing"
 	"time"
 
+	"varve/internal/test/testenv"
 	"varve/internal/test/testpg"
 	"varve/metadata"
 	"varve/metadata/postgres"
@@ -13,6 +14,7 @@ import (
 // transactions. The brokers put it back, whoever owns the shards, and only what is not decided goes
 // on waiting.
 func TestPostgresForgetsTransactions(t *testing.T) {
+	testenv.CI(t)
 	for _, story := range []struct {
 		name string
 		// happens is what the standby lacks, unless it has everything. groups is the broker that
@@ -179,6 +181,7 @@ func TestOldOffsetsAreForgotten(t *testing.T) {
 // and that one comes too late to tell. Without the latest row, markers of an earlier decision would
 // be sent once more, and end a transaction that runs.
 func TestANewOwnerRemembersWhatTheLastOneWrote(t *testing.T) {
+	testenv.CI(t)
 	t.Parallel()
 	pg := testpg.Server(t)
 	first := newTxnSceneOf(t, openURL(t, pg.URL()))
@@ -222,6 +225,7 @@ func TestANewOwnerRemembersWhatTheLastOneWrote(t *testing.T) {
 // and never comes back. Then a standby takes over that lacks the decision, and has the offsets that
 // waited for it. The group does not process again what was committed.
 func TestTheNextOwnerRemembersACommit(t *testing.T) {
+	testenv.CI(t)
 	t.Parallel()
 	pg := testpg.Server(t)
 	first := newTxnSceneOf(t, openURL(t, pg.URL()))

@@ -15,6 +15,7 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"varve/internal/test/testenv"
 	"varve/tiering"
 )
 
@@ -24,17 +25,19 @@ var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 const large = 66<<20 + 12345
 
 // Run tests the driver whose Bucket is b, which must be empty.
-func Run(t *testing.T, b tiering.Bucket) { suite{b, true}.run(t) }
+func Run(t *testing.T, b tiering.Bucket) { suite{b, true}.run(t, func(testing.TB) {}) }
 
-func (s suite) run(t *testing.T) {
+// run runs the suite. Its costly tests call level first.
+func (s suite) run(t *testing.T, level func(testing.TB)) {
+	costly := func(test func(*testing.T)) func(*testing.T) { return func(t *testing.T) { level(t); test(t) } }
 	for _, c := range []struct {
 		name string
 		test func(t *testing.T)
 	}{
 		{"put and get", s.putAndGet}, {"ranges", s.ranges}, {"missing", s.missing}, {"if none match", s.ifNoneMatch},
-		{"overwrite", s.overwrite}, {"copy", s.copy}, {"list", s.list}, {"delete", s.delete}, {"many", s.many},
-		{"wrong checksum", s.wrongChecksum},
-		{"large", s.large}, {"concurrent", s.concurrent}, {"cancelled", s.cancelled},
+		{"overwrite", s.overwrite}, {"copy", s.copy}, {"list", s.list}, {"delete", s.delete},
+		{"many", costly(s.many)}, {"wrong checksum", s.wrongChecksum},
+		{"large", costly(s.large)}, {"concurrent", s.concurrent}, {"cancelled", s.cancelled},
 	} {
 		t.Run(c.name, c.test)
 	}
@@ -387,8 +390,7 @@ func (s suite) large(t *testing.T) {
 
 // concurrent has eight writers that store objects of their own, and then all want to create one.
 func (s suite) concurrent(t *testing.T) {
-	seed := rand.Uint64()
-	t.Logf("seed %d", seed)
+	seed := testenv.Seed(t)
 
 	var wg sync.WaitGroup
 	var won atomic.Int32

@@ -9,10 +9,12 @@ import (
 
 	"github.com/google/uuid"
 
+	"varve/internal/test/testenv"
 	"varve/tiering"
 )
 
-// Mocked runs the suite against a mock of each Kind.
+// Mocked runs the suite against a mock of each Kind. With -short it leaves out large objects and
+// long listings.
 func (d Driver) Mocked(t *testing.T) {
 	for _, kind := range Kinds {
 		t.Run(kind.Name, func(t *testing.T) {
@@ -24,7 +26,11 @@ func (d Driver) Mocked(t *testing.T) {
 
 			t.Run("claim", func(t *testing.T) { claimed(t, b) })
 			t.Run("small parts", func(t *testing.T) { smallParts(t, b) })
-			suite{b, kind.Conditions}.run(t)
+			level := testenv.All
+			if kind.Name == Amazon.Name {
+				level = testenv.CI
+			}
+			suite{b, kind.Conditions}.run(t, level)
 
 			if n := s.Unfinished(); n != 0 {
 				t.Errorf("%d uploads were not aborted", n)
