@@ -69,7 +69,8 @@ func newMiniature(t testing.TB, n int, settings map[string]string) *miniature {
 func (m *miniature) start(id metadata.BrokerID, path string, settings map[string]string) *miniBroker {
 	m.t.Helper()
 	n := m.open(id, path, settings)
-	server, addr := startServer(m.t, Config{Self: id, Image: m.image, Partitions: n.parts, Dirs: []*commitlog.Dir{n.dir},
+	server, addr := startServer(m.t, Config{Self: id, Image: m.image, Partitions: n.parts,
+		Dirs:     []*commitlog.Dir{n.dir},
 		Producer: ingest.New(n.parts, nil, nil), Fetcher: fetch.New(n.parts, nil),
 		Followers: fetch.NewFollowers(n.parts, nil)})
 	n.server = server

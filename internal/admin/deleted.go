@@ -135,7 +135,8 @@ func printDeleted(table io.Writer, topics []postgres.KeptTopic, deletions []post
 		if i := slices.IndexFunc(deletions, func(e postgres.LedgerEntry) bool { return e.TopicID == t.ID }); i >= 0 {
 			who = textfmt.Printable(deletions[i].Who)
 		}
-		fmt.Fprintf(table, "%s\t%s\t%s\t%s\t%d\t%d\t%.1f\t%.2f\n", t.Name, textfmt.UTC(t.DeletedAt), who, textfmt.UTC(t.EndsAt),
+		fmt.Fprintf(table, "%s\t%s\t%s\t%s\t%d\t%d\t%.1f\t%.2f\n", t.Name, textfmt.UTC(t.DeletedAt), who,
+			textfmt.UTC(t.EndsAt),
 			t.Partitions, t.Groups, float64(t.Bytes)/1e6, p.monthly(t.Bytes))
 	}
 }

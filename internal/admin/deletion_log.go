@@ -71,7 +71,8 @@ type removalLine struct {
 func removalLines(current metadata.TopicID, ledger []postgres.LedgerEntry, segments []postgres.Removal) []removalLine {
 	var lines []removalLine
 	for _, e := range ledger {
-		l := removalLine{e.LastAt, fmt.Sprint(e.Partition), textfmt.OffsetRange(e.BaseOffset, e.EndOffset), causeOfEntry(e)}
+		l := removalLine{e.LastAt, fmt.Sprint(e.Partition), textfmt.OffsetRange(e.BaseOffset, e.EndOffset),
+			causeOfEntry(e)}
 		if e.Partition == postgres.WholeTopic {
 			l.partition = "all"
 			l.got = "all"

@@ -82,7 +82,8 @@ func (r *recordsRestore) nameGaps(ctx context.Context, topic *metadata.Topic, le
 		}
 		end := min(p.LogStartOffset, uploaded)
 		for from, to, lacks := firstGap(rows, next, end); lacks; from, to, lacks = firstGap(rows, to, end) {
-			r.say("offsets %s of partition %d are not in the bucket: they do not come back", textfmt.OffsetRange(from, to),
+			r.say("offsets %s of partition %d are not in the bucket: they do not come back",
+				textfmt.OffsetRange(from, to),
 				p.Partition)
 		}
 	}

@@ -152,7 +152,8 @@ func printLocalOnly(table io.Writer, totals []localOnlyTotal) {
 			silent = append(silent, t.topic)
 		}
 		if t.segments > 0 {
-			fmt.Fprintf(table, "%s%s\t%s\t%d\t%.1f\n", header, t.topic, textfmt.UTC(t.endsAt), t.segments, float64(t.bytes)/1e6)
+			fmt.Fprintf(table, "%s%s\t%s\t%d\t%.1f\n", header, t.topic, textfmt.UTC(t.endsAt), t.segments,
+				float64(t.bytes)/1e6)
 			header = ""
 		}
 	}

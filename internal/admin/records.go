@@ -333,7 +333,8 @@ func (r *recordsRestore) copySome(ctx context.Context, bucket tiering.Bucket,
 			made = append(made, c)
 			continue
 		}
-		r.say("offsets %s of partition %d do not come back: %s", textfmt.OffsetRange(c.From.BaseOffset, c.From.EndOffset),
+		r.say("offsets %s of partition %d do not come back: %s",
+			textfmt.OffsetRange(c.From.BaseOffset, c.From.EndOffset),
 			c.From.TopicPartition.Partition, textfmt.OneLine(lost[i]))
 	}
 	return made, nil

@@ -41,7 +41,8 @@ func recentRemovals(ledger []postgres.LedgerEntry, topic *metadata.Topic, after 
 }
 
 // stillLacking returns what the bucket lacks of ranges by now.
-func (r *recordsRestore) stillLacking(ctx context.Context, topic metadata.TopicID, ranges []unuploaded) (left []unuploaded,
+func (r *recordsRestore) stillLacking(ctx context.Context, topic metadata.TopicID,
+	ranges []unuploaded) (left []unuploaded,
 	err error) {
 	for _, u := range ranges {
 		end, err := r.store.UploadedEnd(ctx, metadata.TopicPartition{TopicID: topic, Partition: u.partition})
@@ -88,7 +89,8 @@ func (r *recordsRestore) awaitRemoved(ctx context.Context, brokers *config.Broke
 		remark = "they do not come back. If uploads only lag (varve_tier_copy_lag_bytes), repeat the command later"
 	}
 	for _, u := range lacking {
-		r.say("offsets %s of partition %d are not in the bucket: %s", textfmt.OffsetRange(u.from, u.to), u.partition, remark)
+		r.say("offsets %s of partition %d are not in the bucket: %s", textfmt.OffsetRange(u.from, u.to),
+			u.partition, remark)
 	}
 	return r.dryRun, err
 }

@@ -102,7 +102,8 @@ func unusableSettings(cfg *config.Broker) []error {
 	}
 	_, err := authconfig.Dialer(cfg.InterBroker, nil)
 	note(err)
-	if _, err := httpapi.NewGuard(cfg, b.log); err != nil && !cfg.InterBroker.Encrypted() { // otherwise it is known already
+	// With encryption between brokers, that error is known already.
+	if _, err := httpapi.NewGuard(cfg, b.log); err != nil && !cfg.InterBroker.Encrypted() {
 		note(fmt.Errorf("varve.http.security.protocol: %w", err))
 	}
 	return wrong

@@ -45,8 +45,9 @@ func (b *broker) openConsole(web *httpapi.Guard) error {
 	}
 
 	b.refusals = &console.Refusals{Log: b.audit}
-	cfg := console.Config{Broker: b.cfg.NodeID, Authorizer: authconfig.AuthorizerOf(b.cfg, b.access), Refusals: b.refusals,
-		Cluster: clusterFacts{b}}
+	cfg := console.Config{Broker: b.cfg.NodeID, Authorizer: authconfig.AuthorizerOf(b.cfg, b.access),
+		Refusals: b.refusals,
+		Cluster:  clusterFacts{b}}
 	if b.reader != nil {
 		cfg.Tier = tierFacts{b}
 	}

@@ -112,6 +112,7 @@ func TestMetricsDoc(t *testing.T) {
 			t.Fatal(err)
 		}
 	} else if string(have) != want {
-		t.Errorf("%s does not show what is registered: run go test ./internal/broker -run TestMetricsDoc -update", metricsDoc)
+		t.Errorf("%s does not show what is registered: run go test ./internal/broker -run TestMetricsDoc -update",
+			metricsDoc)
 	}
 }

@@ -62,7 +62,8 @@ func TestACompactedTopicSurvivesAllDisks(t *testing.T) {
 			}
 		}
 		if !maps.Equal(got, want) || next < end {
-			t.Errorf("from the %s: %s; the log goes on at %d, and had come to %d", from, listRecords(records), next, end)
+			t.Errorf("from the %s: %s; the log goes on at %d, and had come to %d", from, listRecords(records),
+				next, end)
 		}
 	}
 	wantValues("bucket")

@@ -9,7 +9,8 @@ import (
 // count, and learns what to write. With that the setting is in force, and the note is gone.
 func TestComingWithKafkasVariables(t *testing.T) {
 	t.Parallel()
-	path := writeBrokerConfig(t, map[string]string{"varve.metadata.url": "postgres://varve@" + goneServer(t) + "/varve"})
+	path := writeBrokerConfig(t, map[string]string{
+		"varve.metadata.url": "postgres://varve@" + goneServer(t) + "/varve"})
 	setenv(t, "KAFKA_NUM_PARTITIONS", "7")
 	setenv(t, "KAFKA_SSL_KEY_PASSWORD", "hunter2")
 	setenv(t, "KAFKA_HEAP_OPTS", "-Xmx1G")

@@ -27,9 +27,11 @@ func (l typedCommand) run(ctx context.Context, database string, bucket tiering.B
 }
 
 // print runs the command with these outputs, of which nil ones discard.
-func (l typedCommand) print(ctx context.Context, database string, bucket tiering.Bucket, stdout, stderr io.Writer) error {
+func (l typedCommand) print(ctx context.Context, database string, bucket tiering.Bucket, stdout,
+	stderr io.Writer) error {
 	ctx = environ.With(ctx, append(os.Environ(), "VARVE_BUCKET_URL=file:///in-memory"))
-	return executeIn(context.WithValue(ctx, bucketKey{}, bucket), nil, stdout, stderr, words(string(l), "--url", database))
+	return executeIn(context.WithValue(ctx, bucketKey{}, bucket), nil, stdout, stderr,
+		words(string(l), "--url", database))
 }
 
 // output runs the command on c, and returns its standard output.

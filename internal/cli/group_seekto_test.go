@@ -91,7 +91,8 @@ func (a *administrator) consumesByKey(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	consumer := topic.ConsumeOptions{Printed: printed, Counts: &progress, Wanted: kafkaops.OffsetRange{To: kafkaops.Bound{Anchor: kafkaops.AtEnd}}}
+	consumer := topic.ConsumeOptions{Printed: printed, Counts: &progress,
+		Wanted: kafkaops.OffsetRange{To: kafkaops.Bound{Anchor: kafkaops.AtEnd}}}
 	err = consumer.Run(environ.With(t.Context(), environment(t)), []string{"keyed"})
 	if err != nil || !strings.Contains(progress.String(), "/10,") || !strings.Contains(progress.String(), "records/") {
 		t.Errorf("%v, %q", err, progress.String())

@@ -24,8 +24,10 @@ func (v *removalVan) reports(format, want string, args ...string) (sentences str
 		sentences += err.Error() // as Run prints it
 	}
 	var report map[string]any
-	read := map[string]func([]byte, any) error{output.FormatJSON: json.Unmarshal, output.FormatYAML: yaml.Unmarshal}[format]
-	if broken := read([]byte(out), &report); broken != nil || strings.HasPrefix(out, "{") != (format == output.FormatJSON) {
+	read := map[string]func([]byte, any) error{output.FormatJSON: json.Unmarshal,
+		output.FormatYAML: yaml.Unmarshal}[format]
+	if broken := read([]byte(out), &report); broken != nil ||
+		strings.HasPrefix(out, "{") != (format == output.FormatJSON) {
 		v.t.Fatalf("%q: %v: %v in\n%s%s", args, err, broken, out, sentences)
 	}
 
@@ -62,8 +64,9 @@ func TestAScriptMovesIn(t *testing.T) {
 
 	v.reports(output.FormatYAML, nothing+`"discarded":[],"dry_run":true,"groups":1,"moved_before":0,"next":"",`+
 		`"offsets_behind":null,`+flights, "--dry-run")
-	sentences := v.reports(output.FormatJSON, three+`"groups":null,"moved_before":0,"next":"finish","offsets_behind":0,`+
-		flights)
+	sentences := v.reports(output.FormatJSON,
+		three+`"groups":null,"moved_before":0,"next":"finish","offsets_behind":0,`+
+			flights)
 	if !strings.Contains(sentences, "next: stop the producers") {
 		t.Errorf("a person reads\n%s", sentences)
 	}
@@ -77,6 +80,7 @@ func TestAScriptMovesIn(t *testing.T) {
 
 	v.reports(output.FormatJSON, three+`"groups":1,"moved_before":0,"next":"switch","offsets_behind":0,`+
 		strings.Replace(flights, "false", "true", 1), "--finish")
-	v.reports(output.FormatJSON, nothing+`"discarded":[],"dry_run":false,"groups":null,"moved_before":1,"next":"switch",`+
-		`"offsets_behind":null,"topics":[]}`, "--finish")
+	v.reports(output.FormatJSON,
+		nothing+`"discarded":[],"dry_run":false,"groups":null,"moved_before":1,"next":"switch",`+
+			`"offsets_behind":null,"topics":[]}`, "--finish")
 }

@@ -56,8 +56,10 @@ func TestNewPartitionsAreRead(t *testing.T) {
 		}
 	})
 
-	consumer := topic.ConsumeOptions{Flags: connect.Flags{Brokers: c.addr}, Num: 2, Regex: true, Printed: printed, Waits: waits,
-		Wanted: kafkaops.OffsetRange{From: kafkaops.Bound{Anchor: kafkaops.AtEnd}, To: kafkaops.Bound{Anchor: kafkaops.Nowhere}}}
+	consumer := topic.ConsumeOptions{Flags: connect.Flags{Brokers: c.addr}, Num: 2, Regex: true, Printed: printed,
+		Waits: waits,
+		Wanted: kafkaops.OffsetRange{From: kafkaops.Bound{Anchor: kafkaops.AtEnd},
+			To: kafkaops.Bound{Anchor: kafkaops.Nowhere}}}
 	err = consumer.Run(t.Context(), []string{"lines.*"})
 	if got := out.String(); err != nil || got != "lines 1;lines2 0;" && got != "lines2 0;lines 1;" {
 		t.Errorf("%v, %q", err, got)

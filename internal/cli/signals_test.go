@@ -128,7 +128,8 @@ func TestStartBeforePostgres(t *testing.T) {
 // TestStartWithoutObjectStore: a broker whose object store is away serves what it has.
 func TestStartWithoutObjectStore(t *testing.T) {
 	t.Parallel()
-	p, _, _ := startBroker(t, map[string]string{"varve.bucket.url": "minio://logs?secure=false&endpoint=" + goneServer(t)})
+	p, _, _ := startBroker(t, map[string]string{
+		"varve.bucket.url": "minio://logs?secure=false&endpoint=" + goneServer(t)})
 	p.await(t, "object store not reachable")
 	p.stop(t)
 }

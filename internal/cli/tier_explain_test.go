@@ -72,7 +72,8 @@ func TestWhatIsOnlyOnDisksGoesAsForeseen(t *testing.T) {
 func TestAClusterWithoutABucketHasForecasts(t *testing.T) {
 	t.Parallel()
 	r := startConsoleRig(t, map[string]string{"varve.bucket.url": ""})
-	web := httptest.NewServer(httpapi.NewServer(prometheus.NewRegistry(), r.door, slog.New(slog.DiscardHandler)).Server.Handler)
+	web := httptest.NewServer(httpapi.NewServer(prometheus.NewRegistry(), r.door,
+		slog.New(slog.DiscardHandler)).Server.Handler)
 	t.Cleanup(web.Close)
 	stamp := time.Now().UTC()
 	r.fill("orders", 2, &kgo.Record{Partition: 1, Timestamp: stamp}, &kgo.Record{Partition: 1, Timestamp: stamp})

@@ -45,7 +45,8 @@ func TestEachCodecAndTheCount(t *testing.T) {
 	check(t, err)
 	wanted, err := kafkaops.ParseRange(":end", time.Now())
 	check(t, err)
-	consumer := topic.ConsumeOptions{Flags: connect.Flags{Brokers: c.addr}, Printed: printed, Counts: &terminal, Wanted: wanted}
+	consumer := topic.ConsumeOptions{Flags: connect.Flags{Brokers: c.addr}, Printed: printed, Counts: &terminal,
+		Wanted: wanted}
 	err = consumer.Run(ctx, []string{"packed"})
 	if err != nil || !regexp.MustCompile(`5/5, \d+ records/`).MatchString(terminal.String()) {
 		t.Errorf("%v, %q", err, terminal.String())

@@ -79,7 +79,8 @@ func TestRetentionWhileAForkWaits(t *testing.T) {
 	}
 
 	p := startProgram(t, "topic", "fork", "trains", "later", "--config", c.config)
-	c.awaitCount(1, `SELECT least(count(*), 1) FROM remote_segment WHERE partition = 1 AND state = 1 AND end_offset = 2`)
+	c.awaitCount(1,
+		`SELECT least(count(*), 1) FROM remote_segment WHERE partition = 1 AND state = 1 AND end_offset = 2`)
 	var all kadm.Offsets
 	all.AddOffset("trains", 1, 2, -1)
 	_, err = c.admin.DeleteRecords(t.Context(), all)

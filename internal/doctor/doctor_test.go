@@ -100,11 +100,13 @@ func TestDiagnoses(t *testing.T) {
 		"no tables yet":   {one(judgeSchema(&postgres.SchemaError{})), DiagnosisWarning, "--migrate=false"},
 		"no rights":       {one(judgeSchema(errors.New("role x lacks rights"))), DiagnosisError, "lacks rights"},
 
-		"a bucket":      {judgeBucket([]buckets.CheckStep{{What: "put", Err: nil}}, false), DiagnosisOK, "what Varve needs"},
+		"a bucket": {judgeBucket([]buckets.CheckStep{{What: "put", Err: nil}}, false), DiagnosisOK,
+			"what Varve needs"},
 		"with versions": {judgeBucket([]buckets.CheckStep{{What: "put", Err: nil}}, true), DiagnosisOK, "lifecycle"},
 		"a small limit": {[]Diagnosis{judgeLargeObject(0, 0, tiering.ErrChecksum)}, DiagnosisError, "8.0 MiB"},
 		"a slow line":   {[]Diagnosis{judgeLargeObject(0, 0, context.DeadlineExceeded)}, DiagnosisWarning, "within"},
-		"a bucket that refuses": {judgeBucket([]buckets.CheckStep{{What: "put", Err: nil}, {What: "delete", Err: buckets.ErrNotGone}}, false),
+		"a bucket that refuses": {judgeBucket([]buckets.CheckStep{{What: "put", Err: nil},
+			{What: "delete", Err: buckets.ErrNotGone}}, false),
 			DiagnosisError, "delete: the object is still there"},
 
 		"a certificate":    {one(judgeCertificate("A", "", now.Add(31*day), now, nil)), DiagnosisOK, "2026-02-02"},

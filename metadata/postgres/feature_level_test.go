@@ -172,7 +172,8 @@ func TestRestoredClusterRefusesReleases(t *testing.T) {
 	url := testpg.URL(t)
 	s := openURL(t, url)
 	newBroker(1).upgrade(t, s)
-	testpg.Exec(t, url, `ALTER TABLE broker DROP CONSTRAINT this_version_of_varve_is_too_old_for_the_clusters_feature_level`)
+	testpg.Exec(t, url,
+		`ALTER TABLE broker DROP CONSTRAINT this_version_of_varve_is_too_old_for_the_clusters_feature_level`)
 	if err := s.EndRestore(t.Context(), uuid.New()); err != nil {
 		t.Fatal(err)
 	}

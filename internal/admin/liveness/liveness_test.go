@@ -116,7 +116,8 @@ func TestAskingTheAddresses(t *testing.T) {
 	cluster := uuid.UUID{1}
 	versions := &kmsg.ApiVersionsResponse{}
 	of := func(id uuid.UUID) kmsg.Response {
-		return &kmsg.MetadataResponse{Version: 4, ClusterID: kmsg.StringPtr(base64.RawURLEncoding.EncodeToString(id[:]))}
+		return &kmsg.MetadataResponse{Version: 4,
+			ClusterID: kmsg.StringPtr(base64.RawURLEncoding.EncodeToString(id[:]))}
 	}
 	for name, c := range map[string]struct {
 		responses []kmsg.Response

@@ -25,7 +25,8 @@ busy     a      0          7    4 (-3)           2 (-5)
 \x1b[2J  b      0          7    no offset        no offset
 `
 	var got strings.Builder
-	if err := (&output.Format{Name: output.FormatText}).Print(&got, nil, lossTables(loss)...); err != nil || got.String() != want {
+	if err := (&output.Format{Name: output.FormatText}).Print(&got, nil, lossTables(loss)...); err != nil ||
+		got.String() != want {
 		t.Errorf("%v\n%s", err, got.String())
 	}
 }

@@ -32,7 +32,8 @@ const (
 
 // Command returns varve cluster.
 func Command() *cobra.Command {
-	cmd := &cobra.Command{Use: "cluster", Short: "Look at a cluster as a whole, raise its feature level, forget brokers"}
+	cmd := &cobra.Command{Use: "cluster",
+		Short: "Look at a cluster as a whole, raise its feature level, forget brokers"}
 	cmd.AddCommand(clusterHealthCommand(), clusterStatusCommand(), clusterUnregisterCommand(), clusterUpgradeCommand())
 	return cmd
 }

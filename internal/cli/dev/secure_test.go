@@ -30,7 +30,8 @@ func TestDevCertificate(t *testing.T) {
 	if start() != first {
 		t.Error("another start made another certificate")
 	}
-	if _, err := certs.MakeCertificate(dir, "127.0.0.1", []string{"127.0.0.1"}, devCertificateRest-time.Hour); err != nil {
+	if _, err := certs.MakeCertificate(dir, "127.0.0.1", []string{"127.0.0.1"},
+		devCertificateRest-time.Hour); err != nil {
 		t.Fatal(err)
 	}
 	start()

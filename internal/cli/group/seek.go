@@ -97,7 +97,8 @@ func (s *seekToOptions) runAtTimeOf(cmd *cobra.Command) error {
 		return errors.New("--config reads the backup from the bucket, --admin-url asks a broker: give one of them")
 	}
 
-	knowsBucket := s.common.config != "" || environ.From(cmd.Context()).Get(configfile.EnvName("varve.bucket.url")) != ""
+	knowsBucket := s.common.config != "" ||
+		environ.From(cmd.Context()).Get(configfile.EnvName("varve.bucket.url")) != ""
 	if s.adminURL != "" || !knowsBucket {
 		s.UseAdminURL(cmd.Context(), s.adminURL)
 		s.common.ask = s.GroupOffsets

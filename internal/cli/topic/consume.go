@@ -240,7 +240,8 @@ func (c *ConsumeOptions) FindParts(ctx context.Context, names []string) ([]kafka
 }
 
 // findTopics returns the topics of these names, or with --regex those that match.
-func (c *ConsumeOptions) findTopics(ctx context.Context, admin *kadm.Client, names []string) (kadm.TopicDetails, error) {
+func (c *ConsumeOptions) findTopics(ctx context.Context, admin *kadm.Client,
+	names []string) (kadm.TopicDetails, error) {
 	if !c.Regex {
 		return kafkaops.FindTopics(ctx, admin, names...)
 	}

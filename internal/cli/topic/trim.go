@@ -83,7 +83,8 @@ func trimQuestion(topic, text string, before kafkaops.Bound) string {
 }
 
 // trim removes the records before each part, and prints where its partition starts then.
-func trim(ctx context.Context, a *connect.ClientFlags, cmd *cobra.Command, admin *kadm.Client, parts []kafkaops.PartitionRange) error {
+func trim(ctx context.Context, a *connect.ClientFlags, cmd *cobra.Command, admin *kadm.Client,
+	parts []kafkaops.PartitionRange) error {
 	done := []Trimmed{}
 	failed := 0
 	for _, p := range parts {
