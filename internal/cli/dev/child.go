@@ -51,7 +51,7 @@ func (b *child) restartCommand(ctx context.Context) string {
 // the child's configuration file, and could lead the child to another cluster's Postgres.
 func ownEnvironment(ctx context.Context) []string {
 	set := configfile.SettingsInEnvironment(ctx)
-	return slices.DeleteFunc(environ.From(ctx), func(variable string) bool {
+	return slices.DeleteFunc(slices.Clone(environ.From(ctx)), func(variable string) bool {
 		name, _, _ := strings.Cut(variable, "=")
 		_, ok := set[name]
 		return ok
