@@ -6,12 +6,14 @@ import (
 	"testing"
 
 	"varve/internal/test/testcluster"
+	"varve/internal/test/testenv"
 	"varve/internal/test/testpg"
 )
 
 // TestTheOldPrimaryIsRefused: a standby has taken over, and nobody has stopped the old primary. A
 // broker that reaches that one again goes on with what it knew, until the new primary is back.
 func TestTheOldPrimaryIsRefused(t *testing.T) {
+	testenv.CI(t)
 	old := testpg.Server(t)
 	standby := old.Standby()
 	m := (&cluster{t: t, url: old.URL()}).start(1)

@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"varve/internal/test/testenv"
 	"varve/internal/test/testpg"
 	"varve/metadata"
 )
@@ -39,6 +40,7 @@ func freezeCommits(c *Coordinator) {
 
 // A client that commits and then asks for the offsets hears of that commit, answered or not.
 func TestFetchAfterCommit(t *testing.T) {
+	t.Parallel()
 	h := newHouse(t, testpg.URL(t))
 	c := h.own(t, nil)
 	for offset := range int64(5) {
@@ -141,6 +143,8 @@ func TestSavesDoNotWaitForThePaceOfCommits(t *testing.T) {
 // What waits while Postgres is away is bounded in bytes, and all of it is answered. Then there is
 // room again.
 func TestWaitingCommitsAreBounded(t *testing.T) {
+	testenv.CI(t)
+	t.Parallel()
 	server := testpg.Server(t)
 	h := newHouse(t, server.URL())
 	const timeout = 5 * time.Second

@@ -13,6 +13,7 @@ import (
 
 	"varve/coordinator"
 	"varve/internal/config"
+	"varve/internal/test/testenv"
 	"varve/internal/test/testpg"
 	"varve/internal/wait"
 	"varve/metadata"
@@ -260,6 +261,8 @@ func TestClassicOnly(t *testing.T) {
 // While Postgres is away members of consumer groups keep their sessions, and afterwards go on where
 // they were.
 func TestConsumerGroupWhilePostgresIsAway(t *testing.T) {
+	testenv.CI(t)
+	t.Parallel()
 	server := testpg.Server(t)
 	h := newHouse(t, server.URL())
 	c := h.own(t, func(cfg *Config) {
@@ -284,6 +287,7 @@ func TestConsumerGroupWhilePostgresIsAway(t *testing.T) {
 // A group's own session and heartbeat interval go before the broker's, within the bounds that the
 // broker has.
 func TestGroupSettings(t *testing.T) {
+	t.Parallel()
 	h := newHouse(t, testpg.URL(t))
 	for name, value := range map[string]string{config.GroupSession: "1500", config.GroupHeartbeat: "20000"} {
 		err := h.store.AlterConfigs(t.Context(), metadata.ConfigResource{Group: "g"},

@@ -114,7 +114,7 @@ func readTopics(text string) map[string]topicSize {
 func TestAssignorsAlwaysShareEverything(t *testing.T) {
 	seed := testenv.Seed(t)
 	r := rand.New(rand.NewPCG(seed, 0))
-	for range 3000 {
+	for range testenv.Size(1000, 3000) {
 		name := []string{"uniform", "range"}[r.IntN(2)]
 		members, sizes := randomClaimants(r)
 		targets := assignors[name](members, sizes)

@@ -23,7 +23,7 @@ import (
 // trouble ends, the group settles with every partition owned.
 func TestNoPartitionHasTwoOwners(t *testing.T) {
 	seed := testenv.Seed(t)
-	for i := range uint64(400) {
+	for i := range testenv.Size[uint64](60, 400) {
 		ok := t.Run(fmt.Sprintf("seed=%d", seed+i), func(t *testing.T) { newChaos(t, seed+i).run() })
 		if !ok {
 			return

@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"varve/coordinator"
+	"varve/internal/test/testenv"
 	"varve/internal/test/testpg"
 	"varve/internal/wait"
 	"varve/metadata"
@@ -74,6 +75,8 @@ func TestWaitingJoinIsAnsweredWhenTheShardIsLost(t *testing.T) {
 // While Postgres is away members keep their sessions, commits and joins are refused after their
 // time, and afterwards everything goes on without a rebalance.
 func TestPostgresAway(t *testing.T) {
+	testenv.CI(t)
+	t.Parallel()
 	server := testpg.Server(t)
 	h := newHouse(t, server.URL())
 	c := h.own(t, func(cfg *Config) { cfg.CommitTimeout = 500 * time.Millisecond })

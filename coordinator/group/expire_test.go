@@ -29,6 +29,7 @@ func listed(t testing.TB, c *Coordinator) []string {
 // Offsets of a simple consumer expire one by one, and the group goes with the last. What a consumer
 // reads stays.
 func TestExpiry(t *testing.T) {
+	t.Parallel()
 	h := newHouse(t, testpg.URL(t))
 	c := h.own(t, func(cfg *Config) {
 		cfg.OffsetsRetention = 1500 * time.Millisecond

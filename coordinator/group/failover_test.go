@@ -45,7 +45,7 @@ func TestFailover(t *testing.T) {
 		}
 	}
 	work.Go(func() { f.watch(ctx) })
-	for range 15 {
+	for range testenv.Size(6, 15) {
 		f.move(ctx)
 	}
 
@@ -53,7 +53,7 @@ func TestFailover(t *testing.T) {
 	eventually(t, "all members to be in one generation", f.settled)
 	before := f.generations()
 	acks := f.acks.Load()
-	for range 5 {
+	for range testenv.Size(2, 5) {
 		f.move(ctx)
 	}
 	eventually(t, "commits after the last move", func() bool { return f.acks.Load() > acks+20 })

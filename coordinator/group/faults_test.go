@@ -126,6 +126,7 @@ func TestGroupGoesOnAfterAFailedWrite(t *testing.T) {
 // The last member leaves, and Postgres does not hear of it. It is told again: the next coordinator
 // finds nobody.
 func TestMembersThatHaveLeftDoNotComeBack(t *testing.T) {
+	t.Parallel()
 	h := newHouse(t, testpg.URL(t))
 	var fail atomic.Bool
 	c := h.own(t, func(cfg *Config) {

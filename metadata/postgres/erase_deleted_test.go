@@ -4,6 +4,7 @@ import (
 	"testing"
 	"time"
 
+	"varve/internal/test/testenv"
 	"varve/internal/test/testpg"
 	"varve/metadata"
 	"varve/metadata/postgres"
@@ -115,6 +116,7 @@ func (r deletedRig) forget(change func()) {
 // TestADeletedTopicOutlastsItsErasure: whatever happens while keys are erased in a deleted topic,
 // it comes back under its name, with the offsets of its group.
 func TestADeletedTopicOutlastsItsErasure(t *testing.T) {
+	testenv.CI(t)
 	t.Parallel()
 	begin := func(r deletedRig) {
 		deleteTopic(r.t, r.Store, r.id)

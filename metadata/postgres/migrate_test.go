@@ -83,6 +83,7 @@ func TestMigrateInterrupted(t *testing.T) {
 // Several brokers start at once on an empty database: each waits for the one that migrates, and
 // does not take its half-done work for an interrupted one.
 func TestBrokersMigrateTogether(t *testing.T) {
+	testenv.CI(t)
 	t.Parallel()
 	for range 5 {
 		url := testpg.EmptyURL(t)
@@ -205,6 +206,7 @@ func TestAnOlderSchemaIsRefused(t *testing.T) {
 
 // Many applications have a table schema_migrations: that of another one is left as it is.
 func TestAnotherApplicationsMigrationsStay(t *testing.T) {
+	testenv.CI(t)
 	t.Parallel()
 	for _, table := range []string{`(version bigint NOT NULL PRIMARY KEY, dirty boolean NOT NULL)`,
 		`(version varchar PRIMARY KEY, done boolean)`} {

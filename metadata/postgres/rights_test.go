@@ -4,6 +4,7 @@ import (
 	"strings"
 	"testing"
 
+	"varve/internal/test/testenv"
 	"varve/internal/test/testpg"
 	"varve/metadata"
 	"varve/metadata/postgres"
@@ -116,6 +117,7 @@ func TestOnlyTheOwnerMigrates(t *testing.T) {
 // Postgres looks first in a schema with the role's name. When somebody makes one, brokers go on
 // with the tables that they have.
 func TestSchemaWithTheRolesName(t *testing.T) {
+	testenv.CI(t)
 	t.Parallel()
 	direct := testpg.URL(t)
 	id := topic(t, openURL(t, direct), "flights")
@@ -151,6 +153,7 @@ func TestSchemaWithTheRolesName(t *testing.T) {
 // The owner finds the tables in the schema with its name, without a search_path. Brokers of another
 // role name that schema: triggers find the tables for them, too.
 func TestTriggersWorkForAnotherRole(t *testing.T) {
+	testenv.CI(t)
 	t.Parallel()
 	owner := testpg.EmptyURL(t)
 	testpg.Exec(t, owner, `CREATE SCHEMA varve`)
