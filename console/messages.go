@@ -93,8 +93,8 @@ func (v *visit) newReading(all []partition, page *messagesPage) (*reading, error
 		wanted: search(v.r.Form.Get("q"), v.text("in"))}
 	logs := v.logRanges(partitions, r.committed)
 	for _, p := range partitions {
-		r.cursors = append(r.cursors, &cursor{partition: p, LogRange: logs[p.PartitionName],
-			at:     logs[p.PartitionName].End,
+		log := logs[p.PartitionName]
+		r.cursors = append(r.cursors, &cursor{partition: p, LogRange: log, at: log.End,
 			window: int64(1 + recordsPerPage/len(partitions))})
 	}
 	return r, nil

@@ -52,8 +52,8 @@ func (v *visit) topics() error {
 		row := topicRow{Name: *t.Topic, Partitions: len(t.Partitions), Trouble: troubleOf(t)}
 		for _, p := range t.Partitions {
 			row.Replicas = max(row.Replicas, len(p.Replicas))
-			row.Records = sumOfKnown(row.Records,
-				logs[kafkaops.PartitionName{Topic: row.Name, Partition: p.Partition}].Records())
+			log := logs[kafkaops.PartitionName{Topic: row.Name, Partition: p.Partition}]
+			row.Records = sumOfKnown(row.Records, log.Records())
 		}
 		page.Topics = append(page.Topics, row)
 	}

@@ -11,6 +11,7 @@ import (
 // mechanism, because Kafka refuses two changes of a user in one.
 type Users struct{ Admin *kadm.Client }
 
+// List returns the SCRAM mechanisms of each user.
 func (u Users) List(ctx context.Context) (map[string][]kadm.ScramMechanism, error) {
 	described, err := u.Admin.DescribeUserSCRAMs(ctx)
 	if err != nil {
@@ -25,6 +26,7 @@ func (u Users) List(ctx context.Context) (map[string][]kadm.ScramMechanism, erro
 	return known, described.Error()
 }
 
+// SetPassword creates a user, or replaces its password.
 func (u Users) SetPassword(ctx context.Context, name, password string, iterations int32) error {
 	for _, mechanism := range []kadm.ScramMechanism{kadm.ScramSha256, kadm.ScramSha512} {
 		change := kadm.UpsertSCRAM{User: name, Mechanism: mechanism, Iterations: iterations, Password: password}
@@ -35,6 +37,7 @@ func (u Users) SetPassword(ctx context.Context, name, password string, iteration
 	return nil
 }
 
+// Remove deletes a user's credentials of these mechanisms.
 func (u Users) Remove(ctx context.Context, name string, mechanisms []kadm.ScramMechanism) error {
 	for _, mechanism := range mechanisms {
 		if err := u.alter(ctx, name, []kadm.DeleteSCRAM{{User: name, Mechanism: mechanism}}, nil); err != nil {

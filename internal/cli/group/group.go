@@ -5,6 +5,7 @@ import (
 	"github.com/spf13/cobra"
 )
 
+// Command returns varve group.
 func Command() *cobra.Command {
 	cmd := &cobra.Command{Use: "group", Short: "See how far consumer groups have read, and change them"}
 	cmd.AddCommand(groupListCommand(), groupDescribeCommand(), groupDeleteCommand(), groupSeekCommand())
