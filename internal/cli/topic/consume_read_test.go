@@ -14,8 +14,6 @@ func TestReadingEndsEarly(t *testing.T) {
 	t.Parallel()
 	ended, end := context.WithCancel(t.Context())
 	end()
-	endless := kafkaops.OffsetRange{To: kafkaops.Bound{Anchor: kafkaops.Nowhere}}
-	toEnd := kafkaops.OffsetRange{To: kafkaops.Bound{Anchor: kafkaops.AtEnd}}
 	parts := map[kafkaops.PartitionName]*kafkaops.PartitionRange{{Topic: "orders"}: {}}
 	for _, c := range []struct {
 		reading Consumer
