@@ -197,7 +197,7 @@ func TestNoFlippedBitOfAnIndexIsServed(t *testing.T) {
 	if err != nil || x.loaded < offsetEntrySize {
 		t.Fatalf("%d bytes loaded, %v", x.loaded, err)
 	}
-	for bit := 0; bit < int(x.loaded)*8; bit += step {
+	for bit := 0; bit < x.loaded*8; bit += step {
 		x.offsets[bit/8] ^= 1 << (bit % 8)
 		check(fmt.Sprintf("bit %d of the active segment", bit))
 		x.offsets[bit/8] ^= 1 << (bit % 8)
