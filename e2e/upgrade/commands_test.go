@@ -39,8 +39,8 @@ var (
 )
 
 // flagValues are values for the types of flags that the help names.
-var flagValues = map[string]string{"int": "1", "string": "x", "strings": "x", "stringArray": "x", "duration": "1s",
-	"float": "1"}
+var flagValues = map[string]string{"int": "1", "int16": "1", "int32": "1", "int32Slice": "1", "float": "1",
+	"string": "x", "strings": "x", "stringArray": "x", "duration": "1s"}
 
 // commandLines asks a program's help for the sub-commands below a path, each with all of its flags.
 func commandLines(t *testing.T, program string, path ...string) (lines [][]string) {
