@@ -47,7 +47,7 @@ func TestAnswersNotTakenAreBounded(t *testing.T) {
 			_, addr := startServer(t, Config{})
 			p := dial(t, addr)
 			var corrs []int32
-			for range 3 * maxInFlight {
+			for range 3 * c.most {
 				corrs = append(corrs, p.send(kmsg.NewPtrDescribeClusterRequest()))
 			}
 

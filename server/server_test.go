@@ -19,7 +19,8 @@ import (
 	"varve/metadata"
 )
 
-const testTimeout = 20 * time.Second
+// testTimeout only ends a test that hangs. With the race detector, large responses take long.
+const testTimeout = 2 * time.Minute
 
 func TestMain(m *testing.M) { os.Exit(testpg.Main(m).Run()) }
 

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -28,6 +29,8 @@ const relapse = 3 * time.Second
 
 // health keeps the last failure of each use, as long as it lasts. It is safe for concurrent use.
 type health struct {
+	relapse atomic.Int64 // a time.Duration; tests change it
+
 	mu struct {
 		sync.Mutex
 		trouble map[use]trouble
@@ -110,7 +113,7 @@ func (h *health) describe() string {
 func (s *Store) Trouble(ctx context.Context) error {
 	if t := s.health.of(forWork); t.err != nil {
 		err := s.transact(ctx, forWork, connectOp, pgx.TxOptions{}, touch)
-		if err == nil && (refusedConnection(t.err) || time.Since(t.at) > relapse) {
+		if err == nil && (refusedConnection(t.err) || time.Since(t.at) > time.Duration(s.health.relapse.Load())) {
 			s.health.forget(forWork, t)
 		}
 	}

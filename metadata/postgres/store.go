@@ -96,6 +96,7 @@ func Open(ctx context.Context, cfg Config) (*Store, error) {
 	working := max(cfg.MaxConns-1, 1)
 	s := &Store{cfg: cfg, dialer: dialer, transactions: newTransactionMemory(cfg.StandbyLag),
 		patient: make(chan struct{}, max(working/2, 1))}
+	s.health.relapse.Store(int64(relapse))
 	if s.work, err = newPool(ctx, dialer, working); err != nil {
 		return nil, err
 	}
