@@ -4,13 +4,14 @@
 export CGO_ENABLED := 0
 export GOFLAGS := $(filter-out -trimpath,$(shell go env GOFLAGS)) -trimpath
 
-# Tests mostly wait, so more of them run at once than there are cores.
-GO_TEST = go test -vet=off -count=1 -p 4 -parallel 8
+# Tests often wait, so more of them run at once than there are cores. With many more, they would starve each other until
+# the brokers' own timeouts expire.
+GO_TEST = go test -vet=off -count=1 -parallel 4
 PACKAGES = ./... ./testdata/flights
 
 .NOTPARALLEL:
 .PHONY: run build packages help lint test test-all test-race test-long test-sql test-e2e test-bench fuzz
-.PHONY: vet staticcheck simulate simulate-mutants bench
+.PHONY: vet staticcheck golangci-lint apidiff simulate simulate-mutants bench
 
 run: build ## build varve and start a broker for development
 	bin/varve dev
@@ -24,8 +25,12 @@ packages: ## .deb, .rpm and archives in dist/; TARGETS=linux/amd64 for one syste
 help: ## list the targets
 	@sed -n 's/^\([a-z0-9-]*\):.*## /\1\t/p' $(MAKEFILE_LIST) | expand -t 18
 
-lint: vet staticcheck ## go vet, staticcheck, golangci-lint on new lines, and the Go API against the releases
+lint: vet staticcheck golangci-lint apidiff ## go vet, staticcheck, golangci-lint on new lines, and the Go API against the releases
+
+golangci-lint:
 	.ci/lint
+
+apidiff:
 	.ci/apidiff
 
 vet:
@@ -36,12 +41,14 @@ staticcheck:
 	go run honnef.co/go/tools/cmd/staticcheck@v0.8.2 ./...
 
 test: ## logic, simulations, SQL and in-process brokers; needs only Go
-	$(GO_TEST) -short $(PACKAGES)
+	$(GO_TEST) -short -timeout 20m $(PACKAGES)
 
 test-all: lint test-long test-race test-sql test-e2e test-bench fuzz ## everything; .ci/install installs what it needs
 
-test-race: ## the tests of make test and of CI, with the race detector
-	CGO_ENABLED=1 VARVE_TEST_LEVEL=ci $(GO_TEST) -race -timeout 20m $(PACKAGES)
+RACE_LEVEL ?= ci
+
+test-race: ## the tests of make test and of CI, with the race detector; RACE_LEVEL= for those of make test alone
+	CGO_ENABLED=1 VARVE_TEST_LEVEL=$(RACE_LEVEL) $(GO_TEST) -short -race -timeout 30m $(PACKAGES)
 
 test-long: ## all tests but the end-to-end ones, in their long forms, with MinIO
 	$(GO_TEST) -timeout 30m $(PACKAGES)

@@ -118,6 +118,7 @@ func (c backedUp) offsets(t *testing.T) (all []string, parts []string) {
 // leaves no object that no checkpoint names.
 func TestFaultsOfABackup(t *testing.T) {
 	testenv.CI(t)
+	testenv.NoRace(t)
 	t.Parallel()
 	c := newBackedUp(t)
 	rewind := c.Mark(t)

@@ -160,6 +160,7 @@ func TestEachMomentOfAWeekHasItsOffsets(t *testing.T) {
 // waits while a second controller does the same. No moment is lost, then or afterwards.
 func TestFaultsOfAJournal(t *testing.T) {
 	testenv.CI(t)
+	testenv.NoRace(t)
 	t.Parallel()
 	d := dueDiary(t)
 	rewind := d.Bucket.Mark()

@@ -20,6 +20,7 @@ import (
 func TestPowerLossUnderCompaction(t *testing.T) {
 	t.Parallel()
 	testenv.CI(t)
+	testenv.NoRace(t)
 	root := t.TempDir()
 	now := time.UnixMilli(1_700_000_000_000)
 	j := vfs.NewJournal(root)

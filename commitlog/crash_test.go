@@ -14,6 +14,7 @@ import (
 	"github.com/google/uuid"
 
 	"varve/commitlog/record"
+	"varve/internal/test/testenv"
 	"varve/internal/vfs"
 )
 
@@ -115,6 +116,7 @@ func (r *crashRun) save() {
 // leaders, truncations and a clean stop, with the unsynced rest lost, kept, or torn by chance.
 // Whatever was durable must be there, and the log must go on.
 func TestPowerLossAtAnyOperation(t *testing.T) {
+	testenv.NoRace(t)
 	t.Parallel()
 	t.Run("fdatasync", func(t *testing.T) { testPowerLoss(t, false, aheadDefault) })
 	t.Run("syncfs", func(t *testing.T) { testPowerLoss(t, true, aheadDefault) })

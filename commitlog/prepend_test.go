@@ -177,6 +177,7 @@ func TestDamageIsNotBroughtBack(t *testing.T) {
 func TestPowerLossWhileALogComesBack(t *testing.T) {
 	t.Parallel()
 	testenv.CI(t)
+	testenv.NoRace(t)
 	b := upload(t, compactedLog(t))
 	root := t.TempDir()
 	now := time.UnixMilli(1_700_000_000_000)

@@ -91,6 +91,7 @@ func (k *killed) lacksOnly(t *testing.T, l *Log, lost ...int) {
 // bit of the active segment is wrong: any of a header, or one of the records. One batch is lost,
 // and the log goes on: also when it is killed again, and after a clean stop.
 func TestOneFlippedBitCostsOneBatch(t *testing.T) {
+	testenv.NoRace(t)
 	k := kill(t, DefaultConfig(), 0)
 	const batch = 20
 	at := k.positions[batch]

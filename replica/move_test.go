@@ -343,6 +343,7 @@ type acknowledged struct {
 // acknowledged.
 func TestPowerLossWhileALogMoves(t *testing.T) {
 	testenv.CI(t)
+	testenv.NoRace(t)
 	t.Parallel()
 	root := t.TempDir()
 	j := vfs.NewJournal(root)

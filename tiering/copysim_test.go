@@ -20,7 +20,7 @@ var (
 // `make test`, and five times as many in `make test-all`.
 func histories(n uint64) uint64 {
 	switch {
-	case testing.Short():
+	case testing.Short() && !testenv.IsCI():
 		return n / 4
 	case testenv.IsAll():
 		return 5 * n

@@ -15,6 +15,7 @@ import (
 // leader replaces the copy, and nothing else stays in the bucket.
 func TestFaultsOfANewCopy(t *testing.T) {
 	testenv.CI(t)
+	testenv.NoRace(t)
 	t.Parallel()
 	const records, size = 8, 2500
 	l := startLedger(t, map[string]string{"internal.segment.bytes": "3000"})

@@ -182,6 +182,7 @@ func (w *watchedStack) work(ctx context.Context, e eraser) error {
 // erasure with all that it remembers.
 func TestFaultsOfAnErasureWithoutPostgres(t *testing.T) {
 	testenv.CI(t)
+	testenv.NoRace(t)
 	t.Parallel()
 	w := startWatched(t, testpg.URL(t))
 	testfault.Each(t, []testfault.Kind{testfault.PostgresGone}, func(t *testing.T, p *testfault.Process) {
@@ -250,6 +251,7 @@ func TestARunningEraserOutlastsPostgres(t *testing.T) {
 // it over. The write that arrives afterwards does no harm.
 func TestFaultsOfAnErasureInABucketThatStalls(t *testing.T) {
 	testenv.CI(t)
+	testenv.NoRace(t)
 	t.Parallel()
 	w := startWatched(t, testpg.URL(t))
 	testfault.Each(t, []testfault.Kind{testfault.Stalled}, func(t *testing.T, p *testfault.Process) {

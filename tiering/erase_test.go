@@ -221,6 +221,7 @@ func keysOfBatches(data []byte) string {
 // once before its work. It also fails once after it, and then the eraser is killed.
 func TestErasureSurvivesAFailureAtEveryWrite(t *testing.T) {
 	testenv.CI(t)
+	testenv.NoRace(t)
 	t.Parallel()
 	s := startErasing(t, nil)
 	s.bucket.breakCall(-1, false)

@@ -374,6 +374,7 @@ func (e *explorer) explore(from state, n int) {
 // topic, and from a topic with a fork.
 func TestEverySequence(t *testing.T) {
 	testenv.CI(t)
+	testenv.NoRace(t)
 	t.Parallel()
 	c := testfault.NewCluster(t)
 	c.Key = []byte("to be erased")

@@ -60,6 +60,7 @@ func newExpiredCluster(t *testing.T) (c *testfault.Cluster, state string) {
 // that a topic needs, and later sweeps delete the rest.
 func TestFaultsOfTheFinalDeletion(t *testing.T) {
 	testenv.CI(t)
+	testenv.NoRace(t)
 	t.Parallel()
 	c, state := newExpiredCluster(t)
 	rewind := c.Mark(t)
@@ -78,6 +79,7 @@ func TestFaultsOfTheFinalDeletion(t *testing.T) {
 // request, and also if two operators delete it at once.
 func TestFaultsWhileATopicIsDeleted(t *testing.T) {
 	testenv.CI(t)
+	testenv.NoRace(t)
 	t.Parallel()
 	c := testfault.NewCluster(t)
 	c.Create(t, "a", 1)
@@ -151,6 +153,7 @@ func (unreadable) Get(context.Context, string, int64, int64) (io.ReadCloser, err
 // nothing else stays in the bucket.
 func TestFaultsOfAMerge(t *testing.T) {
 	testenv.CI(t)
+	testenv.NoRace(t)
 	t.Parallel()
 	s := startMerging(t)
 	s.allow()

@@ -73,6 +73,7 @@ func (q *quiet) retain(timestamps []int64) (late time.Duration) {
 
 // TestAYearOfHourlySegments: few are left, and each byte was written again twice at most.
 func TestAYearOfHourlySegments(t *testing.T) {
+	testenv.NoRace(t)
 	t.Parallel()
 	const hours = 365 * 24
 	for name, c := range map[string]struct {

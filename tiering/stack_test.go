@@ -136,7 +136,7 @@ func (s *stack) join(dir *commitlog.Dir) {
 	s.publisher = membership.NewPublisher(s.store, nil, nil)
 	s.publisher.OnImage(func(im *metadata.Image) {
 		s.replicas.Apply(im)
-		s.applied.Store(int64(im.Version))
+		s.applied.Store(im.Version)
 	})
 	node := membership.NewNode(membership.NodeConfig{Registration: metadata.Registration{ID: 1, Incarnation: uuid.New(),
 		Host: "localhost", Port: 9092},
@@ -203,7 +203,7 @@ func (s *stack) set(name, value string) {
 	must(s.t, s.store.AlterConfigs(s.t.Context(), metadata.ConfigResource{Topic: "events", Broker: metadata.NoBroker},
 		[]metadata.ConfigEdit{{Name: name, Value: &value}}, false))
 	must(s.t, s.publisher.Refresh(s.t.Context()))
-	version := int64(s.publisher.Image().Version)
+	version := s.publisher.Image().Version
 	eventually(s.t, func() bool { return s.applied.Load() >= version })
 }
 

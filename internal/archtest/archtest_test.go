@@ -6,9 +6,12 @@ import (
 	"strings"
 	"testing"
 	"testing/fstest"
+
+	"varve/internal/test/testenv"
 )
 
 func TestRepositoryKeepsTheArchitecture(t *testing.T) {
+	testenv.NoRace(t)
 	root := "../.."
 	if _, err := os.Stat(filepath.Join(root, "go.mod")); err != nil {
 		t.Fatal(err)

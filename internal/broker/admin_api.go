@@ -31,7 +31,7 @@ type adminStore struct {
 	store   *postgres.Store     // nil: no call has connected yet
 }
 
-func NewAdminStore(url, application string) *adminStore {
+func newAdminStore(url, application string) *adminStore {
 	s := &adminStore{cfg: postgres.Config{URL: url, Application: application},
 		calls: semaphore.NewWeighted(math.MaxInt64), opening: semaphore.NewWeighted(1)}
 	s.life, s.end = context.WithCancel(context.Background())
@@ -85,7 +85,7 @@ func (b *broker) adminService(store *postgres.Store) *admin.Service {
 
 // openAPI returns the handler of the admin API. It lets in whom a console with cfg lets in.
 func (b *broker) openAPI(cfg console.Config) http.Handler {
-	b.adminStore = NewAdminStore(b.cfg.MetadataURL, fmt.Sprintf("varve-%d-api", b.cfg.NodeID))
+	b.adminStore = newAdminStore(b.cfg.MetadataURL, fmt.Sprintf("varve-%d-api", b.cfg.NodeID))
 	auth := httpapi.Auth{Gate: httpapi.Gate(cfg.Gate), Authorizer: cfg.Authorizer, Record: cfg.Refusals.Record,
 		Client: func(c httpapi.Credentials) []kgo.Opt { return cfg.Client(console.Person(c)) }}
 	return httpapi.NewAPI(auth, b.cfg.API.Erase, func(ctx context.Context, call httpapi.ServiceCall) (any, error) {

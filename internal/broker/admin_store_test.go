@@ -1,11 +1,10 @@
-package cli
+package broker
 
 import (
 	"context"
 	"errors"
 	"testing"
 
-	"varve/internal/broker"
 	"varve/internal/test/testpg"
 	"varve/metadata/postgres"
 )
@@ -15,18 +14,18 @@ import (
 func TestAStopWaitsForCallsOfTheAPI(t *testing.T) {
 	t.Parallel()
 	url := testpg.URL(t)
-	startBroker(t, map[string]string{"node.id": "1", "varve.metadata.url": url}) // makes the schema
-	s := broker.NewAdminStore(url, "the-api")
+	s := newAdminStore(url, "the-api")
 
 	running := make(chan struct{})
 	var ended error
-	go s.Use(t.Context(), func(ctx context.Context, store *postgres.Store) (any, error) {
+	call := func(ctx context.Context, store *postgres.Store) (any, error) {
 		close(running)
 		<-ctx.Done()
 		_, ended = store.Snapshot(context.Background())
 		ended = errors.Join(ended, ctx.Err())
 		return nil, nil
-	})
+	}
+	go func() { _, _ = s.Use(t.Context(), call) }() // ended has the result
 	<-running
 	if testpg.Count(t, url, `SELECT count(*) FROM pg_stat_activity WHERE application_name LIKE 'the-api%'`) == 0 {
 		t.Error("the call has no connection of its own")
@@ -36,7 +35,7 @@ func TestAStopWaitsForCallsOfTheAPI(t *testing.T) {
 	if ended == nil || ended.Error() != context.Canceled.Error() {
 		t.Errorf("when the stop was over, the call had ended with: %v", ended)
 	}
-	if _, err := s.Use(t.Context(), nil); !errors.Is(err, broker.ErrStopping) {
+	if _, err := s.Use(t.Context(), nil); !errors.Is(err, ErrStopping) {
 		t.Errorf("a call after the stop: %v", err)
 	}
 }

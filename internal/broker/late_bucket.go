@@ -26,9 +26,9 @@ type lateBucket struct {
 	opened atomic.Pointer[tiering.Bucket]
 }
 
-// OpenSoon opens a bucket, and logs what it cannot do. If its object store cannot be reached, it
+// openSoon opens a bucket, and logs what it cannot do. If its object store cannot be reached, it
 // returns a lateBucket. Any other failure is an error, because only the operator can fix it.
-func OpenSoon(ctx context.Context, log *slog.Logger,
+func openSoon(ctx context.Context, log *slog.Logger,
 	open func(context.Context) (tiering.Bucket, error)) (tiering.Bucket, error) {
 	soon, cancel := context.WithTimeout(ctx, bucketTimeout)
 	defer cancel()

@@ -32,7 +32,7 @@ func TestABucketThatOnlyTheOperatorCanMend(t *testing.T) {
 	if err := os.WriteFile(taken, nil, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	b, err := OpenSoon(t.Context(), logging.NewStderr(), func(ctx context.Context) (tiering.Bucket, error) {
+	b, err := openSoon(t.Context(), logging.NewStderr(), func(ctx context.Context) (tiering.Bucket, error) {
 		return buckets.Open(ctx, "file://"+taken+"/bucket")
 	})
 	if err == nil {
@@ -57,7 +57,7 @@ func TestAStoreThatIsNotTrusted(t *testing.T) {
 		secure.URL: "AWS_CA_BUNDLE",
 	} {
 		address := "s3://varve/p?endpoint=" + url.QueryEscape(endpoint)
-		_, err := OpenSoon(t.Context(), logging.NewStderr(), func(ctx context.Context) (tiering.Bucket, error) {
+		_, err := openSoon(t.Context(), logging.NewStderr(), func(ctx context.Context) (tiering.Bucket, error) {
 			return buckets.Open(ctx, address)
 		})
 		if err == nil || !strings.Contains(err.Error(), remedy) {
@@ -116,7 +116,7 @@ func TestAStoreThatComesBack(t *testing.T) {
 	t.Parallel()
 	directory := "file://" + t.TempDir()
 	away := true
-	b, err := OpenSoon(t.Context(), logging.NewStderr(), func(ctx context.Context) (tiering.Bucket, error) {
+	b, err := openSoon(t.Context(), logging.NewStderr(), func(ctx context.Context) (tiering.Bucket, error) {
 		if away {
 			return nil, &net.OpError{Op: "dial", Err: syscall.ECONNREFUSED}
 		}

@@ -69,7 +69,7 @@ func (b *broker) wireTier(ctx context.Context, self metadata.BrokerID, node *mem
 	var bucket tiering.Bucket
 	var err error
 	if b.cfg.BucketURL != "" {
-		if bucket, err = OpenSoon(ctx, b.log, b.ownBucket); err != nil {
+		if bucket, err = openSoon(ctx, b.log, b.ownBucket); err != nil {
 			return err
 		}
 		bucket = tiering.Counted(bucket, b.reg)

@@ -106,6 +106,7 @@ func wantRestored(t *testing.T, c *testfault.Cluster, command typedCommand) {
 // the other flag, and needs to do nothing else.
 func TestFaultsOfARestore(t *testing.T) {
 	testenv.CI(t)
+	testenv.NoRace(t)
 	t.Parallel()
 	lost := newLostCluster(t)
 	rewind := lost.Bucket.Mark()
@@ -143,6 +144,7 @@ func TestFaultsOfARestore(t *testing.T) {
 // attempt goes on with what the one before it has left.
 func TestARestoreIsKilledWhileItMakesTables(t *testing.T) {
 	testenv.CI(t)
+	testenv.NoRace(t)
 	t.Parallel()
 	lost := newLostCluster(t)
 	database := testpg.EmptyURL(t)

@@ -134,6 +134,7 @@ func wantRows(t *testing.T, got, want []string) {
 // an undisturbed join makes.
 func TestFaultsOfAJoin(t *testing.T) {
 	testenv.CI(t)
+	testenv.NoRace(t)
 	t.Parallel()
 	lost, older, newer := newJoinableCluster(t)
 	rewind := lost.Bucket.Mark()

@@ -12,17 +12,6 @@ import (
 	"varve/internal/test/testwait"
 )
 
-// member is a broker of a test that is killed and started again on its disk.
-type member struct {
-	*program
-	config, dir string
-}
-
-func (m *member) start(t *testing.T) {
-	t.Helper()
-	m.program = startProgram(t, "broker", "--config", m.config)
-}
-
 // TestOneDamagedDiskKeepsRecordsOfOthers: all brokers are killed at once. One of the three disks
 // does not give back what was acknowledged: here one bit is wrong, but a disk that ignored a flush
 // looks the same. The broker with that disk is the first one that is back.

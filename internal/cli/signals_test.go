@@ -10,25 +10,12 @@ import (
 	"syscall"
 	"testing"
 
-	"varve/internal/cli/dev"
 	"varve/internal/test/testcluster"
 	"varve/internal/test/testenv"
 	"varve/internal/test/testfault"
 	"varve/internal/test/testpg"
 	"varve/metadata/postgres"
 )
-
-// brokerArguments configures a broker of its own directory.
-func brokerArguments(t *testing.T, dir, url string) []string {
-	t.Helper()
-	config := filepath.Join(dir, "varve.properties")
-	err := dev.WriteProperties(config, map[string]string{"listeners": "PLAINTEXT://127.0.0.1:0",
-		"varve.http.listen": "127.0.0.1:0",
-		"log.dirs":          filepath.Join(dir, "log"), "varve.metadata.url": url, "varve.bucket.url": "file://" +
-			filepath.Join(dir, "bucket")})
-	check(t, err)
-	return []string{"broker", "--config", config}
-}
 
 // TestCtrlC: a terminal sends it to every process of the group. The broker ends in good order, and
 // takes its leave of a Postgres that is still there.

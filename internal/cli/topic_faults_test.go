@@ -86,6 +86,7 @@ func (u undoing) wantWhole(t *testing.T, c *testfault.Cluster) {
 // What the first attempt has left goes by itself.
 func TestFaultsWhileATopicIsMade(t *testing.T) {
 	testenv.CI(t)
+	testenv.NoRace(t)
 	c, rewind := newUndoCluster(t)
 	for name, u := range undoings {
 		t.Run(name, func(t *testing.T) {
@@ -137,6 +138,7 @@ func TestTwoOperatorsMakeATopic(t *testing.T) {
 // segment, and brokers sweep. The command makes a whole topic, or none.
 func TestASlowCommand(t *testing.T) {
 	testenv.CI(t)
+	testenv.NoRace(t)
 	const (
 		hours = 3 * time.Hour // less than commands hold what they need
 		days  = 3 * testfault.Undelete

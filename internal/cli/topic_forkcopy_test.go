@@ -200,6 +200,7 @@ func replaceCopy(t *testing.T, c *testfault.Cluster) {
 // command. The fork has all of the old copy, or all of the new one, and the command says which.
 func TestFaultsOfACopyThatIsReplacedDuringAFork(t *testing.T) {
 	testenv.CI(t)
+	testenv.NoRace(t)
 	t.Parallel()
 	c := newCopyCluster(t)
 	rewind := c.Mark(t)

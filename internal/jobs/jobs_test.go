@@ -151,9 +151,9 @@ func TestFailuresBackOffUntilASuccess(t *testing.T) {
 
 func TestBackoffDoublesUpToABound(t *testing.T) {
 	t.Parallel()
-	for failures, limit := range map[int]time.Duration{1: 0, 2: 1, 3: 2, 5: 8, 6: 16, 1000: 16} {
+	for failures, limit := range map[int]float64{1: 0, 2: 1, 3: 2, 5: 8, 6: 16, 1000: 16} {
 		for range 100 {
-			if d := backoff(failures, time.Minute); d < limit*time.Minute/2 || d > limit*time.Minute {
+			if d := backoff(failures, time.Minute); d.Minutes() < limit/2 || d.Minutes() > limit {
 				t.Fatalf("%v after %d failures", d, failures)
 			}
 			if d := min(backoff(max(2, failures), math.MaxInt64), jitter(math.MaxInt64)); d < math.MaxInt64/2 {

@@ -8,11 +8,14 @@ import (
 	"strings"
 	"testing"
 	"testing/fstest"
+
+	"varve/internal/test/testenv"
 )
 
 const root = "../.."
 
 func TestRepository(t *testing.T) {
+	testenv.NoRace(t)
 	t.Parallel()
 	found, err := Check(os.DirFS(root), sources(t))
 	if err != nil {

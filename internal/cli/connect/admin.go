@@ -30,12 +30,14 @@ type AdminFlags struct {
 	adminURL string
 }
 
+// AddFlags adds the flags to a command.
 func (p *AdminFlags) AddFlags(cmd *cobra.Command) {
 	p.direct.AddFlags(cmd)
 	p.brokers.AddFlags(cmd)
 	AddAdminFlag(cmd, &p.adminURL)
 }
 
+// AddAdminFlag adds --admin-url to a command.
 func AddAdminFlag(cmd *cobra.Command, url *string) {
 	cmd.Flags().StringVar(url, "admin-url", "", "HTTP port of a broker, as https://broker-1:9644 (default "+
 		kafkaclient.DefaultAdminURL+" with the default --brokers) [env: VARVE_ADMIN_URL]")

@@ -12,6 +12,7 @@ import (
 	"varve/internal/cli/output"
 )
 
+// Command returns `varve tier`.
 func Command() *cobra.Command {
 	cmd := &cobra.Command{Use: "tier", Short: "Look at what is in the bucket"}
 	cmd.AddCommand(tierExplainCommand(), tierVerifyCommand())

@@ -1,11 +1,14 @@
 // Package testenv holds what a run tells its tests: how much to test, and with which seed.
 //
 // There are three levels. A test that declares none belongs to the lowest, `make test`, which
-// passes -short. The others say so in their first line, with CI or All.
+// passes -short. The others say so in their first line, with CI or All. VARVE_TEST_LEVEL=ci selects
+// the middle level, with or without -short.
 package testenv
 
 import (
 	"os"
+	"runtime/debug"
+	"slices"
 	"strconv"
 	"testing"
 )
@@ -14,7 +17,7 @@ import (
 // processes, or take long, and that guard records, upgrades, restores or permissions.
 func CI(t testing.TB) {
 	t.Helper()
-	if testing.Short() {
+	if testing.Short() && !IsCI() {
 		t.Skip("runs in .ci/run and make test-all")
 	}
 }
@@ -29,7 +32,20 @@ func All(t testing.TB) {
 
 // IsAll returns true if the run is to test everything. A test with a short and a long form takes
 // the long one then.
-func IsAll() bool { return !testing.Short() && os.Getenv("VARVE_TEST_LEVEL") != "ci" }
+func IsAll() bool { return !testing.Short() && !IsCI() }
+
+// IsCI returns true if the run has the middle level.
+func IsCI() bool { return os.Getenv("VARVE_TEST_LEVEL") == "ci" }
+
+// NoRace skips the test under the race detector. It is for tests that take one step after the
+// other, many times: they would take minutes, and show no race that other tests do not.
+func NoRace(t testing.TB) {
+	t.Helper()
+	if info, ok := debug.ReadBuildInfo(); ok && slices.Contains(info.Settings, debug.BuildSetting{Key: "-race",
+		Value: "true"}) {
+		t.Skip("runs without the race detector")
+	}
+}
 
 // Size returns long if IsAll, and else short. It is for how many cases or rounds a test has.
 func Size[T any](short, long T) T {
