@@ -57,7 +57,7 @@ func (h *lagHistory) note(w watch, sample lagSample) []lagSample {
 }
 
 func (v *visit) noteLag(group string, lag int64) []lagSample {
-	return v.console.lags.note(watch{v.person.principal(), strings.Clone(group)}, lagSample{time.Now(), lag})
+	return v.console.lags.note(watch{v.user().Principal(), strings.Clone(group)}, lagSample{time.Now(), lag})
 }
 
 // A lagChart is a history as a line in a square of 100.

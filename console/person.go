@@ -4,11 +4,9 @@ import (
 	"fmt"
 	"net/netip"
 	"strings"
-	"time"
-
-	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"varve/audit"
+	"varve/internal/admin"
 	"varve/internal/kafkaerr"
 	"varve/security"
 )
@@ -19,30 +17,13 @@ type Person struct {
 	Address        netip.Addr
 }
 
-// principal returns who the person is for ACLs.
-func (p Person) principal() security.Principal {
-	if p.User == "" {
-		return security.Anonymous
-	}
-	return security.User(p.User)
-}
-
-// allows returns true if a person has a right from the person's address.
-func (c *Console) allows(p Person, operation kmsg.ACLOperation, on security.Resource) bool {
-	return c.cfg.Authorizer == nil || c.cfg.Authorizer.Allows(p.principal(), p.Address.String(), operation, on)
-}
-
-// record tells the audit log that a person has asked for an operation. e has what only the caller
-// knows: the API and the outcome.
-func (c *Console) record(p Person, operation kmsg.ACLOperation, on security.Resource, e audit.Event) {
-	e.Time = time.Now()
-	e.Principal = string(p.principal())
-	e.ClientHost = p.Address.String()
-	e.Listener = "HTTP"
-	e.Operation = operation.String()
-	e.ResourceType = on.Type.String()
-	e.Resource = kafkaerr.Shorten(on.Name)
-	c.cfg.Refusals.Record(e)
+// user returns the person as the admin layer authorizes and audits them.
+func (v *visit) user() *admin.User {
+	return &admin.User{Name: v.person.User, Address: v.person.Address, API: v.r.Pattern,
+		Authorizer: v.console.cfg.Authorizer, Record: func(e audit.Event) {
+			e.ClientID = clientID
+			v.console.cfg.Refusals.Record(e)
+		}}
 }
 
 // inWords names a resource in a sentence.

@@ -12,7 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"varve/audit"
+	"varve/internal/admin"
 	"varve/internal/kafkaops"
 	"varve/security"
 )
@@ -31,15 +31,12 @@ const (
 	toWrite           = kmsg.ACLOperationWrite
 )
 
-var theCluster = security.Resource{Type: kmsg.ACLResourceTypeCluster, Name: "kafka-cluster"}
-
-func onTopic(name string) security.Resource {
-	return security.Resource{Type: kmsg.ACLResourceTypeTopic, Name: name}
-}
-
-func onGroup(name string) security.Resource {
-	return security.Resource{Type: kmsg.ACLResourceTypeGroup, Name: name}
-}
+// The resources that pages need.
+var (
+	theCluster = admin.ClusterResource
+	onTopic    = admin.TopicResource
+	onGroup    = admin.GroupResource
+)
 
 // missingRights are the errors of clients that lack a right, by the type of the resource.
 var missingRights = map[kmsg.ACLResourceType]*kerr.Error{
@@ -80,20 +77,17 @@ func (v *visit) greet() error {
 
 // may returns true if the person has a right from the address of the browser.
 func (v *visit) may(operation kmsg.ACLOperation, on security.Resource) bool {
-	return v.console.allows(v.person, operation, on)
+	return v.user().May(operation, on)
 }
 
 // require returns an error if the person lacks a right, and tells the audit log of that. The error
 // does not say whether the resource exists.
 func (v *visit) require(operation kmsg.ACLOperation, on security.Resource) error {
-	if v.may(operation, on) {
+	if v.user().Require(operation, on) == nil {
 		return nil
 	}
-
-	v.console.record(v.person, operation, on, audit.Event{ClientID: clientID, API: v.r.Pattern,
-		Decision: audit.Denied, ErrorCode: missingRights[on.Type].Message})
 	return &problem{http.StatusForbidden, fmt.Sprintf("%s lacks the right %s on %s. An administrator can give it "+
-		"with varve security acl create.", v.person.principal(), operation, inWords(on))}
+		"with varve security acl create.", v.user().Principal(), operation, inWords(on))}
 }
 
 // text returns a field of the address or the form, without spaces around it.
