@@ -74,8 +74,8 @@ func forbids(method string) func(*http.Request) *buckettest.Answer {
 	}
 }
 
-// TestBucketCheckSaysWhatToDo: a failure names the cause, and the right or the setting that mends
-// it.
+// TestBucketCheckSaysWhatToDo: a failure names the cause, and the permission or the setting that
+// fixes it.
 func TestBucketCheckSaysWhatToDo(t *testing.T) {
 	t.Parallel()
 	answers := func(status int, code string) func(*http.Request) *buckettest.Answer {
