@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"os"
 	"strings"
 	"time"
@@ -138,12 +137,13 @@ func read(topic string, from time.Time, n int) ([]contract.Record, error) {
 func join(group, topic string, got func([]contract.Record)) (func() error, error) {
 	r := kafka.NewReader(kafka.ReaderConfig{Brokers: brokers, Dialer: dialer, GroupID: group, Topic: topic, StartOffset: kafka.FirstOffset, MaxWait: 500 * time.Millisecond,
 		HeartbeatInterval: 500 * time.Millisecond, SessionTimeout: 10 * time.Second, JoinGroupBackoff: 500 * time.Millisecond})
+	fetching, stop := context.WithCancel(ctx)
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
 		for {
-			m, err := r.FetchMessage(ctx)
-			if errors.Is(err, io.EOF) {
+			m, err := r.FetchMessage(fetching)
+			if errors.Is(err, context.Canceled) {
 				return
 			}
 			if err == nil {
@@ -155,7 +155,8 @@ func join(group, topic string, got func([]contract.Record)) (func() error, error
 			}
 		}
 	}()
-	return func() error { err := r.Close(); <-done; return err }, nil
+	// The loop ends first: a commit that comes while the reader closes may wait for ever.
+	return func() error { stop(); <-done; return r.Close() }, nil
 }
 
 func ours(m kafka.Message) contract.Record {
