@@ -43,7 +43,10 @@ const (
 type Checkpoint struct {
 	Format int
 	metadata.Moment
-	Tables []Table // those that others refer to come first
+	// Renewed is when the last checkpoint was taken that shared no part with an earlier one. It is
+	// zero in the checkpoints of 86d9cafb.
+	Renewed time.Time `json:",omitzero"`
+	Tables  []Table   // those that others refer to come first
 }
 
 // A Table has the rows of one table, in the text format of Postgres's COPY: a line a row. Parts

@@ -74,7 +74,8 @@ type Outcome struct {
 	Read       int           // segments that were read as a sample
 	Partitions int           // those that would have less history
 	Segments   int           // those that the bucket has lost, or that cannot be read
-	Findings   []string      // a line for each of these partitions and segments
+	Fallbacks  int           // damaged backups that are newer than the one that was taken
+	Findings   []string      // a line for each of these partitions and segments, and one for the backups
 	Loss
 }
 
@@ -112,7 +113,11 @@ func (d Drill) Run(ctx context.Context, now time.Time) (out Outcome, err error) 
 	began := time.Now()
 	survey := BeginSurvey(ctx, d.Bucket)
 	defer survey.Stop()
-	c, err := Rebuild(ctx, d.Bucket, scratch, d.Until, d.Logger)
+	var damage []error
+	c, err := rebuild(ctx, d.Bucket, scratch, d.Until, func(err error) {
+		warnOfDamage(d.Logger)(err)
+		damage = append(damage, err)
+	})
 	if err != nil {
 		return out, err
 	}
@@ -128,7 +133,11 @@ func (d Drill) Run(ctx context.Context, now time.Time) (out Outcome, err error) 
 
 	// A backup may be written while the drill begins. It is not from the future.
 	out = Outcome{TakenAt: c.TakenAt, Age: max(now.Sub(c.TakenAt), 0), Took: time.Since(began),
-		Adopted: len(differences.Adopted)}
+		Adopted: len(differences.Adopted), Fallbacks: len(damage)}
+	if len(damage) > 0 {
+		out.Findings = append(out.Findings, fmt.Sprintf("a restore falls back to the backup of %s, because the %d "+
+			"after it cannot be read: %v", c.TakenAt.UTC().Format(time.RFC3339), len(damage), damage[0]))
+	}
 	if err := d.compareEnds(ctx, before, restored, &out); err != nil {
 		return out, err
 	}

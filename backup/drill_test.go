@@ -87,3 +87,22 @@ func TestADrillComparesWithTheLiveCluster(t *testing.T) {
 		t.Errorf("%+v, %v", out, err)
 	}
 }
+
+// TestADrillThatFallsBackFails: the newest backup is damaged, and the one before it lacks no record.
+// A restore would still lose the topics, users and offsets in between.
+func TestADrillThatFallsBackFails(t *testing.T) {
+	t.Parallel()
+	r := newRig(t)
+	r.save(t)
+	r.addSegment(t, 0)
+	r.save(t)
+	indexes, err := filepath.Glob(filepath.Join(r.dir, "backup", "*"))
+	must(t, err)
+	buckettest.Rot(t, indexes[1])
+
+	out, err := r.drill(t)
+	if err != nil || out.Fallbacks != 1 || len(out.Findings) != 1 ||
+		!strings.Contains(out.Findings[0], filepath.Base(indexes[1])) {
+		t.Errorf("%+v, %v", out, err)
+	}
+}

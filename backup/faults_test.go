@@ -23,8 +23,8 @@ const month = 31 * 24 * time.Hour
 // A backedUp cluster has so many offsets that its checkpoints have parts.
 type backedUp struct{ *testfault.Cluster }
 
-// newBackedUp returns one with two checkpoints of long ago, which have other offsets each. All
-// checkpoints share the part with the groups. Since then the offsets have become 3.
+// newBackedUp returns one with two checkpoints of long ago, which have other offsets each. Since
+// then the offsets have become 3. The groups never change.
 func newBackedUp(t *testing.T) backedUp {
 	t.Helper()
 	c := backedUp{testfault.NewCluster(t)}
@@ -54,8 +54,16 @@ func (e earlier) Dump(ctx context.Context, since time.Time,
 }
 
 func writerOn(bucket tiering.Bucket, source backup.Source) *backup.Writer {
-	w := backup.New(backup.Config{Bucket: bucket, Source: source, Logger: slog.New(slog.DiscardHandler),
-		Now: func() (time.Time, bool) { return time.Now(), true }})
+	now := func() (time.Time, bool) {
+		switch source := source.(type) {
+		case earlier:
+			return time.Now().Add(-source.ago), true
+		case *diary:
+			return source.now, true
+		}
+		return time.Now(), true
+	}
+	w := backup.New(backup.Config{Bucket: bucket, Source: source, Logger: slog.New(slog.DiscardHandler), Now: now})
 	w.SetPatience(time.Hour) // one call thins all out, even on a slow machine
 	return w
 }
@@ -150,7 +158,7 @@ func TestFaultsOfABackup(t *testing.T) {
 }
 
 // TestThinningInABucketThatListsLate: the store does not list the newest checkpoint yet. It keeps
-// all of its parts, also the old one that it shares with the checkpoint before.
+// all of its parts.
 func TestThinningInABucketThatListsLate(t *testing.T) {
 	t.Parallel()
 	c := newBackedUp(t)
@@ -166,31 +174,96 @@ func TestThinningInABucketThatListsLate(t *testing.T) {
 	}
 }
 
-// TestAPartThatAllBackupsShareIsLost: its rows never change, so no checkpoint would store them
-// again. The controller notices it, and the next checkpoint is whole.
-func TestAPartThatAllBackupsShareIsLost(t *testing.T) {
+// groupParts returns the objects that have the groups.
+func (c backedUp) groupParts() []string {
+	return slices.DeleteFunc(c.Bucket.Keys("backup-parts/"), func(key string) bool {
+		return !strings.Contains(key, "/grp-")
+	})
+}
+
+// TestDailyBackupsShareNothing: else a part whose rows never change would be in every backup, and
+// its loss would leave none. Backups of the same day do share it.
+func TestDailyBackupsShareNothing(t *testing.T) {
 	t.Parallel()
 	c := newBackedUp(t)
-	rewind := c.Bucket.Mark()
-	remove := func(key string) { _ = c.Bucket.Delete(t.Context(), []string{key}) }
-	for _, spoil := range []func(string){remove, c.Bucket.Damage} {
-		rewind()
-		parts := c.Bucket.Keys("backup-parts/")
-		spoil(parts[slices.IndexFunc(parts, func(key string) bool { return strings.Contains(key, "/grp-") })])
-
-		w := writerOn(c.Bucket, c.Store)
-		mustTick(t, w)
-		if n := len(c.Bucket.Keys("backup/")); n != 3 {
-			t.Errorf("%d checkpoints are left: older ones went while the newest was damaged", n)
+	before := len(c.groupParts())
+	for _, step := range []struct {
+		ago   time.Duration
+		parts int
+	}{{24 * time.Hour, 1}, {12 * time.Hour, 1}, {2 * time.Hour, 1}, {0, 2}} {
+		must(t, writerOn(c.Bucket, earlier{c.Store, step.ago}).Save(t.Context()))
+		if n := len(c.groupParts()) - before; n != step.parts {
+			t.Errorf("%v ago the groups were stored %d times, want %d", step.ago, n, step.parts)
 		}
-		mustTick(t, w)
+	}
+}
 
-		url := testpg.URL(t)
-		_, err := backup.Rebuild(t.Context(), c.Bucket, postgres.Refill{URL: url}, time.Time{},
-			slog.New(slog.DiscardHandler))
-		must(t, err)
-		if n := testpg.Count(t, url, `SELECT count(*) FROM grp_offset WHERE off = 3`); n != 300 {
-			t.Errorf("%d groups have their offsets", n)
-		}
+// archive is a bucket in which a lifecycle rule has archived some objects: they are listed, and
+// cannot be read.
+type archive struct {
+	tiering.Bucket
+	keys []string
+}
+
+func (a archive) Get(ctx context.Context, key string, offset, length int64) (io.ReadCloser, error) {
+	if slices.Contains(a.keys, key) {
+		return nil, &tiering.ObjectError{Op: "get", Key: key,
+			Err: &tiering.Refusal{Status: 403, Code: "InvalidObjectState"}}
+	}
+	return a.Bucket.Get(ctx, key, offset, length)
+}
+
+// TestAPartThatAllBackupsShareIsLost: its rows never change, so no checkpoint of the day would
+// store them again. The controller notices it, and the next checkpoint is whole.
+func TestAPartThatAllBackupsShareIsLost(t *testing.T) {
+	t.Parallel()
+	for name, spoil := range map[string]func(c backedUp, keys []string) tiering.Bucket{
+		"deleted": func(c backedUp, keys []string) tiering.Bucket {
+			_ = c.Bucket.Delete(context.Background(), keys)
+			return c.Bucket
+		},
+		"damaged": func(c backedUp, keys []string) tiering.Bucket {
+			for _, key := range keys {
+				c.Bucket.Damage(key)
+			}
+			return c.Bucket
+		},
+		"archived": func(c backedUp, keys []string) tiering.Bucket { return archive{c.Bucket, keys} },
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			c := newBackedUp(t)
+			must(t, writerOn(c.Bucket, earlier{c.Store, 2 * time.Hour}).Save(t.Context()))
+			bucket := spoil(c, c.groupParts())
+
+			w := writerOn(bucket, c.Store)
+			mustTick(t, w)
+			if n := len(c.Bucket.Keys("backup/")); n != 4 {
+				t.Errorf("%d checkpoints are left: older ones went while the newest was damaged", n)
+			}
+			mustTick(t, w)
+			wantGroupsRestored(t, bucket)
+		})
+	}
+}
+
+// TestTheLastBackupIsArchived: brokers were stopped for so long that a lifecycle rule has archived
+// all objects. They write backups again all the same.
+func TestTheLastBackupIsArchived(t *testing.T) {
+	t.Parallel()
+	c := newBackedUp(t)
+	bucket := archive{c.Bucket, c.Bucket.Keys("backup")}
+	must(t, writerOn(bucket, c.Store).Save(t.Context()))
+	wantGroupsRestored(t, bucket)
+}
+
+// wantGroupsRestored restores the newest backup of a backedUp cluster.
+func wantGroupsRestored(t *testing.T, bucket tiering.Bucket) {
+	t.Helper()
+	url := testpg.URL(t)
+	_, err := backup.Rebuild(t.Context(), bucket, postgres.Refill{URL: url}, time.Time{}, slog.New(slog.DiscardHandler))
+	must(t, err)
+	if n := testpg.Count(t, url, `SELECT count(*) FROM grp_offset WHERE off = 3`); n != 300 {
+		t.Errorf("%d groups have their offsets", n)
 	}
 }

@@ -35,7 +35,7 @@ func OffsetsOf(ctx context.Context, bucket tiering.Bucket, group string, until t
 	log *slog.Logger) (offsets []GroupOffset, takenAt time.Time, err error) {
 	id := hex.EncodeToString([]byte(group))
 	var then allOffsets
-	c, none := useNewest(ctx, bucket, until, log, func(c *Checkpoint) (err error) {
+	c, none := useNewest(ctx, bucket, until, warnOfDamage(log), func(c *Checkpoint) (err error) {
 		then, err = c.offsetsOf(ctx, bucket, func(group string) bool { return group == id })
 		return err
 	})

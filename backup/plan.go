@@ -11,9 +11,9 @@ const (
 	// overlap is for how long a row may be written before others see it: longer than any
 	// transaction of a broker.
 	overlap = time.Minute
-	// wholeEvery is how often the table is read as a whole all the same. Rows that were deleted are
-	// gone from the checkpoint then.
-	wholeEvery = 24 * time.Hour
+	// renewEvery is how often a checkpoint stores all rows again. It is less than the time between
+	// two daily checkpoints, so one lost part spoils only one of those.
+	renewEvery = 23 * time.Hour
 	// mostChanges is how many parts with changes there are before one takes their place.
 	mostChanges = 60
 )
@@ -35,7 +35,7 @@ func planReading(last *Checkpoint) reading {
 	// Changes need parts to which they are added. Rows that were deleted go only when
 	// the whole table is read again.
 	t := last.table(segmentTable)
-	if t == nil || t.Since == nil || len(t.Parts) == 0 || last.TakenAt.Sub(t.Since.Whole) > wholeEvery {
+	if t == nil || t.Since == nil || len(t.Parts) == 0 {
 		return reading{}
 	}
 
@@ -63,6 +63,15 @@ func countRows(parts []Part) (n int64) {
 func (c *Checkpoint) follows(last *Checkpoint) bool {
 	return c.ClusterID == last.ClusterID && c.History == last.History && c.Schema == last.Schema &&
 		!c.TakenAt.Before(last.TakenAt)
+}
+
+// isDueForRenewal returns true if the checkpoint after c has to store all rows again. A clock that
+// is not sure might have that happen at every checkpoint, so c's own time counts then.
+func (c *Checkpoint) isDueForRenewal(now time.Time, sure bool) bool {
+	if !sure {
+		now = c.TakenAt
+	}
+	return now.Sub(c.Renewed).Abs() >= renewEvery
 }
 
 // restless are tables that change all the time, and of which an hour-old state is as good. Leases

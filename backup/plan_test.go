@@ -105,7 +105,6 @@ func TestWhatIsReadOfSegments(t *testing.T) {
 		"few changes":          {checkpoint(2*time.Hour, few), reading{began.Add(time.Hour - overlap), 2}},
 		"many small parts":     {checkpoint(2*time.Hour, sixty...), reading{began.Add(-overlap), 1}},
 		"many changes":         {checkpoint(2*time.Hour, many), reading{}},
-		"a day later":          {checkpoint(25*time.Hour, few), reading{}},
 	} {
 		if got := planReading(c.last); got != c.want {
 			t.Errorf("%s: %+v, want %+v", name, got, c.want)

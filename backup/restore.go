@@ -35,7 +35,20 @@ func (e *tooEarlyError) Error() string {
 // stands for now. If that one is damaged, the one before it is taken, and log says so.
 func Rebuild(ctx context.Context, bucket tiering.Bucket, target Target, until time.Time, log *slog.Logger) (*Checkpoint,
 	error) {
-	return useNewest(ctx, bucket, until, log, func(c *Checkpoint) error {
+	return rebuild(ctx, bucket, target, until, warnOfDamage(log))
+}
+
+// warnOfDamage returns a function that logs why a checkpoint is passed over.
+func warnOfDamage(log *slog.Logger) func(error) {
+	return func(err error) {
+		log.Warn("a backup of the metadata is damaged", "error", err, "hint", "the one before it is taken")
+	}
+}
+
+// rebuild is Rebuild that calls damaged for each checkpoint that it passes over.
+func rebuild(ctx context.Context, bucket tiering.Bucket, target Target, until time.Time,
+	damaged func(error)) (*Checkpoint, error) {
+	return useNewest(ctx, bucket, until, damaged, func(c *Checkpoint) error {
 		return target.Fill(ctx, c.Schema, func(load func(string, []string, io.Reader) error) error {
 			return c.load(ctx, bucket, load)
 		})
@@ -43,8 +56,8 @@ func Rebuild(ctx context.Context, bucket tiering.Bucket, target Target, until ti
 }
 
 // useNewest calls use with the newest checkpoint that was taken at or before until, and returns it.
-// If use finds that it is damaged, use is called again with the one before it.
-func useNewest(ctx context.Context, bucket tiering.Bucket, until time.Time, log *slog.Logger,
+// If use finds that it is damaged, damaged gets the error, and use the one before it.
+func useNewest(ctx context.Context, bucket tiering.Bucket, until time.Time, damaged func(error),
 	use func(c *Checkpoint) error) (*Checkpoint, error) {
 	keys, err := list(ctx, bucket)
 	if err != nil {
@@ -72,7 +85,7 @@ func useNewest(ctx context.Context, bucket tiering.Bucket, until time.Time, log 
 			return nil, err
 		}
 
-		log.Warn("a backup of the metadata is damaged", "error", err, "hint", "the one before it is taken")
+		damaged(err)
 		none = err
 	}
 	return nil, none

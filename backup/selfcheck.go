@@ -2,6 +2,7 @@ package backup
 
 import (
 	"context"
+	"errors"
 
 	"varve/tiering"
 )
@@ -9,20 +10,28 @@ import (
 // checkLast reads the parts of the last checkpoint, and returns true if all are sound.
 //
 // Each checkpoint refers to the parts of the one before that have not changed. So one lost part
-// would spoil all later checkpoints. If checkLast finds one, it has the next checkpoint store all
+// would spoil those of the rest of the day. If checkLast finds one, it has the next checkpoint store all
 // rows again.
 func (w *Writer) checkLast(ctx context.Context) bool {
 	err := w.last.readParts(ctx, w.cfg.Bucket)
 	switch {
-	case isBroken(err):
+	case isUnreadable(err):
 		w.cfg.Logger.Warn("a backup of the metadata is damaged", "error", err,
-			"hint", "the next one stores everything again: find out what deletes or changes objects in the bucket")
-		w.last = &Checkpoint{Moment: w.last.Moment}
+			"hint", "the next one stores everything again: find out what deletes, changes or archives objects in the bucket")
+		w.last = &Checkpoint{Moment: w.last.Moment, Renewed: w.last.TakenAt}
 	case err != nil && ctx.Err() == nil:
 		w.cfg.Logger.Warn("old backups of the metadata not deleted", "error", err,
 			"hint", "it is tried again in an hour: they only take up space")
 	}
 	return err == nil
+}
+
+// isUnreadable returns true if err says that an object of a checkpoint is broken, or that the store
+// refuses to hand it out, as after a lifecycle rule has archived it. A store that is busy or away
+// says nothing about the object.
+func isUnreadable(err error) bool {
+	_, refused := errors.AsType[*tiering.Refusal](err)
+	return isBroken(err) || refused && !errors.Is(err, tiering.ErrUnavailable)
 }
 
 // readParts returns a *CheckpointError if a part of c is missing or damaged.

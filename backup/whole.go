@@ -13,7 +13,7 @@ import (
 // Choose returns the checkpoint that Rebuild would take now, or why there is none. It reads all of
 // its rows. log names the checkpoints that are damaged.
 func Choose(ctx context.Context, bucket tiering.Bucket, until time.Time, log *slog.Logger) (*Checkpoint, error) {
-	return useNewest(ctx, bucket, until, log, func(c *Checkpoint) error {
+	return useNewest(ctx, bucket, until, warnOfDamage(log), func(c *Checkpoint) error {
 		return c.load(ctx, bucket, func(_ string, _ []string, rows io.Reader) error {
 			_, err := io.Copy(io.Discard, rows)
 			return err

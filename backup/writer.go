@@ -137,12 +137,17 @@ func (w *Writer) Save(ctx context.Context) error {
 		w.last = last
 	}
 
+	base := w.last
+	if base != nil && base.isDueForRenewal(w.cfg.Now()) {
+		base = nil
+	}
+
 	// If the database was put back to an earlier state, its changes since the last
 	// checkpoint do not lead to what it is now. Then all of it is read.
-	segments := planReading(w.last)
-	next, err := w.makeCheckpoint(ctx, segments)
-	if err == nil && !segments.since.IsZero() && !next.follows(w.last) {
-		next, err = w.makeCheckpoint(ctx, reading{})
+	segments := planReading(base)
+	next, err := w.makeCheckpoint(ctx, base, segments)
+	if err == nil && !segments.since.IsZero() && !next.follows(base) {
+		next, err = w.makeCheckpoint(ctx, base, reading{})
 	}
 	if err != nil {
 		return err
@@ -175,8 +180,8 @@ func (w *Writer) Save(ctx context.Context) error {
 	return nil
 }
 
-// newest returns the newest checkpoint. It returns nil if there is none, or if the newest one is
-// damaged or of a later version. It does not try an older one.
+// newest returns the newest checkpoint. It returns nil if there is none, or if the newest one
+// cannot be read. It does not try an older one.
 func newest(ctx context.Context, bucket tiering.Bucket) (*Checkpoint, error) {
 	keys, err := list(ctx, bucket)
 	if err != nil || len(keys) == 0 {
@@ -184,15 +189,15 @@ func newest(ctx context.Context, bucket tiering.Bucket) (*Checkpoint, error) {
 	}
 
 	c, err := read(ctx, bucket, keys[0])
-	if isBroken(err) {
+	if isUnreadable(err) {
 		return nil, nil // the next one does not build on it
 	}
 	return c, err
 }
 
-// makeCheckpoint reads the database, and stores what the last checkpoint does not have of it. The
+// makeCheckpoint reads the database, and stores what last does not have of it. last may be nil. The
 // result counts once it is written.
-func (w *Writer) makeCheckpoint(ctx context.Context, segments reading) (*Checkpoint, error) {
+func (w *Writer) makeCheckpoint(ctx context.Context, last *Checkpoint, segments reading) (*Checkpoint, error) {
 	c := &Checkpoint{Format: formatVersion}
 	id := uuid.New()
 	storedSegments := false
@@ -201,8 +206,8 @@ func (w *Writer) makeCheckpoint(ctx context.Context, segments reading) (*Checkpo
 		func(name string, columns []string, rows func(io.Writer) error) error {
 			table := Table{Name: name, Columns: columns}
 			cut := &cutter{ctx: ctx, bucket: w.cfg.Bucket, id: id, table: &table, known: map[string]Part{}}
-			if w.last != nil {
-				if before := w.last.table(name); before != nil {
+			if last != nil {
+				if before := last.table(name); before != nil {
 					// A part with the same rows is in the bucket already: the new
 					// checkpoint refers to it.
 					for _, part := range before.Parts {
@@ -233,8 +238,11 @@ func (w *Writer) makeCheckpoint(ctx context.Context, segments reading) (*Checkpo
 		return nil, err
 	}
 
-	c.Moment = moment
-	c.markSegments(w.last, segments, storedSegments)
+	c.Moment, c.Renewed = moment, moment.TakenAt
+	if last != nil {
+		c.Renewed = last.Renewed
+	}
+	c.markSegments(last, segments, storedSegments)
 	return c, nil
 }
 

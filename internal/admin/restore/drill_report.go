@@ -1,6 +1,7 @@
 package restore
 
 import (
+	"errors"
 	"fmt"
 	"time"
 
@@ -34,6 +35,10 @@ func (r *DrillReport) Tables() []*textfmt.Table {
 func (r *DrillReport) Err() error {
 	if len(r.Findings) == 0 {
 		return nil
+	}
+	if r.outcome.Partitions+r.outcome.Segments == 0 {
+		return errors.New("the newest backup is damaged: the controller replaces it within an hour; find out what " +
+			"deletes or changes objects in the bucket")
 	}
 	return fmt.Errorf("a restore would lack something of %d partitions, and %d segments cannot be read",
 		r.outcome.Partitions, r.outcome.Segments)
