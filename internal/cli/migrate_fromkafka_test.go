@@ -351,6 +351,23 @@ func TestMovesThatAreRefusedOrGivenUp(t *testing.T) {
 	v.sweep(0)
 }
 
+// TestThePlanNamesWhatMayNotMove: an expression takes in a topic that begins like Kafka's own, and
+// a compacted topic keeps its tombstones too briefly for a copy.
+func TestThePlanNamesWhatMayNotMove(t *testing.T) {
+	t.Parallel()
+	v := startRemovalVan(t)
+	v.create("shop.orders", 1, "cleanup.policy", "compact", "delete.retention.ms", "0")
+	v.create("__heartbeat.shop", 1)
+	v.create("__other", 1)
+
+	both := words(`--dry-run --include shop\..*|__heartbeat.*`)
+	v.says(true, `too: ["__heartbeat.shop"]. To copy one`, both...)
+	v.says(true, "topic shop.orders: its tombstones stay for 0s", both...)
+	v.says(true, "\"left_out\": [\n    \"__heartbeat.shop\",\n    \"__other\"\n  ]",
+		words("--dry-run --format json")...)
+	v.says(true, `"left_out": []`, append(both, "--format=json", "__heartbeat.shop")...)
+}
+
 // TestClientsThatWereForgottenInKafka: a consumer that is no member of its group holds the switch
 // up while it commits. A producer that writes after the switch is reported by the next run.
 func TestClientsThatWereForgottenInKafka(t *testing.T) {

@@ -83,13 +83,16 @@ func (k mark) isIn(id metadata.TopicID) bool { return bytes.HasSuffix(id[:], k[:
 // selects reports whether a topic is among those that the operator means. Kafka does not call all
 // of its own topics internal: __remote_log_metadata is known by its name only.
 func (o *Options) selects(name string, internal bool) bool {
+	return !internal && o.matches(name) && (slices.Contains(o.Topics, name) || !strings.HasPrefix(name, "__"))
+}
+
+// matches reports whether the names and the expressions of the options take a topic in.
+func (o *Options) matches(name string) bool {
 	switch {
-	case internal || o.Exclude != nil && o.Exclude.MatchString(name):
+	case o.Exclude != nil && o.Exclude.MatchString(name):
 		return false
 	case slices.Contains(o.Topics, name):
 		return true
-	case strings.HasPrefix(name, "__"):
-		return false
 	case o.Include != nil:
 		return o.Include.MatchString(name)
 	}
@@ -145,11 +148,22 @@ func (m *Move) makePlan(ctx context.Context) (*plan, error) {
 	return p, m.source.updateBounds(ctx, p.topics)
 }
 
-// selectTopics returns the topics of Kafka that the operator means.
+// selectTopics returns the topics of Kafka that the operator means. It names those that are left
+// out only because of how their names begin.
 func (m *Move) selectTopics(ctx context.Context) ([]*topic, error) {
-	selected, err := m.source.topics(ctx, nil, m.selects)
+	selected, err := m.source.topics(ctx, nil, func(name string, internal bool) bool {
+		selects := m.selects(name, internal)
+		if !selects && !internal && m.matches(name) {
+			m.result.LeftOut = append(m.result.LeftOut, name)
+		}
+		return selects
+	})
 	if err != nil {
 		return nil, err
+	}
+	if slices.Sort(m.result.LeftOut); len(m.result.LeftOut) > 0 {
+		m.say("left out, because Kafka's own topics begin with __, too: %s. To copy one, give its name as an argument",
+			someOf(m.result.LeftOut))
 	}
 
 	for _, name := range m.Topics {

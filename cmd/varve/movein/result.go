@@ -12,6 +12,7 @@ type Result struct {
 	DryRun      bool          `json:"dry_run"`
 	Topics      []TopicResult `json:"topics"`       // that no earlier run has made
 	MovedBefore int           `json:"moved_before"` // topics that earlier runs have made
+	LeftOut     []string      `json:"left_out"`     // topics that begin with __, and are copied only by name
 	Discarded   []string      `json:"discarded"`    // topics whose copies are given up, or would be
 
 	CopiedOffsets int64 `json:"copied_offsets"`
@@ -46,6 +47,7 @@ func (m *Move) Result() Result {
 
 	// JSON has lists, even if they are empty.
 	r.Topics = append([]TopicResult{}, r.Topics...)
+	r.LeftOut = append([]string{}, r.LeftOut...)
 	r.Discarded = append([]string{}, r.Discarded...)
 	return r
 }

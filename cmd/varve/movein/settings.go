@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"varve/internal/config"
 )
@@ -15,6 +16,9 @@ type setting struct {
 	value string
 	own   bool // the topic has it, and not its brokers
 }
+
+// kafkaTombstonesKept is Kafka's default of delete.retention.ms.
+const kafkaTombstonesKept = 24 * time.Hour
 
 var (
 	// alwaysSet decide which records stay. Each topic gets them as its own, so that no default of
@@ -55,6 +59,10 @@ func (t *topic) fitSettings(kafka map[string]setting, given map[string]string, b
 	t.compacted = strings.Contains(kafka["cleanup.policy"].value, "compact")
 	kept, _ := strconv.ParseInt(kafka["delete.retention.ms"].value, 10, 64) // 0 is the safe side
 	t.tombstonesKept = config.Milliseconds(kept)
+	if t.compacted && t.tombstonesKept < kafkaTombstonesKept {
+		t.note("its tombstones stay for %s, so a pass that takes more than half of that may fail: raise its "+
+			"delete.retention.ms in Kafka", t.tombstonesKept)
+	}
 
 	t.settings = map[string]string{}
 	for _, name := range slices.Sorted(maps.Keys(kafka)) {
