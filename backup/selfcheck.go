@@ -17,7 +17,7 @@ func (w *Writer) checkLast(ctx context.Context) bool {
 	switch {
 	case isUnreadable(err):
 		w.cfg.Logger.Warn("a backup of the metadata is damaged", "error", err,
-			"hint", "the next one stores everything again: find out what deletes, changes or archives objects in the bucket")
+			"hint", "the next one stores everything again: find out what deletes, changes or archives objects")
 		w.last = &Checkpoint{Moment: w.last.Moment, Renewed: w.last.TakenAt}
 	case err != nil && ctx.Err() == nil:
 		w.cfg.Logger.Warn("old backups of the metadata not deleted", "error", err,
