@@ -8,6 +8,7 @@ import (
 	"net/url"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -49,7 +50,16 @@ var examples = map[string]string{
 	"log.roll.jitter.ms":                      "0",
 	"replica.selector.class":                  "org.apache.kafka.common.replica.RackAwareReplicaSelector",
 	"follower.replication.throttled.replicas": "*", "leader.replication.throttled.replicas": "*",
+	"super.users": "User:admin", "varve.console.hosts": "console.example.com",
 }
+
+// givenEmpty are the beginnings of names whose values would need logins, certificates or other
+// files. The suites security and postgres give them real ones.
+var givenEmpty = regexp.MustCompile(`^(ssl\.|sasl\.|authorizer\.|delegation\.|inter\.broker\.|` +
+	`varve\.(audit\.|console\.listener|metadata\.password\.))`)
+
+// hidden are the settings that a broker describes to no client.
+var hidden = []string{"sasl.jaas.config", "varve.metadata.password.command", "varve.metadata.password.file"}
 
 // TestEverySetting gives the new build every setting that a release knew, with the value that was
 // its default: of a broker in a file, and of a topic when it is made.
@@ -68,7 +78,7 @@ func TestEverySetting(t *testing.T) {
 		}
 		says := startWith(t, "varve.properties", file.String())
 		for name := range broker {
-			if _, told := says[name]; !told {
+			if _, told := says[name]; !told && !slices.Contains(hidden, name) {
 				t.Errorf("the broker does not tell its %s", name)
 			}
 		}
@@ -104,7 +114,7 @@ func defaults(t *testing.T, page string) map[string]string {
 		if value == "" {
 			value = examples[name]
 		}
-		if value == "" {
+		if value == "" && !givenEmpty.MatchString(name) {
 			t.Errorf("%s has no default: give it a value in examples", name)
 		}
 		set[name] = value
