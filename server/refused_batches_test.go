@@ -14,6 +14,7 @@ import (
 	"varve/coordinator/txn"
 	"varve/ingest"
 	"varve/metadata"
+	"varve/replica"
 )
 
 // TestRefusedTransactionalBatches: a producer whose batch no transaction takes reads why. One
@@ -126,6 +127,27 @@ func TestLateBatchBeginsNothing(t *testing.T) {
 	}
 	if _, open := m.leader(topic, 0).Log().FirstUnstable(); open {
 		t.Error("the late batch has begun a transaction that nobody ends")
+	}
+}
+
+// TestAMarkerOvertakesAFirstBatch: the coordinator has allowed the first batch of a transaction, and
+// the transaction is aborted before the batch is appended. No marker would come for that batch.
+func TestAMarkerOvertakesAFirstBatch(t *testing.T) {
+	t.Parallel()
+	m := newMiniature(t, 1, nil)
+	topic := m.create("wire", 1, nil, 1)
+	leader := m.leader(topic, 0)
+	own := metadata.Producer{ID: 1}
+	_, pass := leader.Log().Gate(own.ID, own.Epoch)
+
+	abort := []ingest.Marker{{TopicPartition: leader.Key(), Producer: own}}
+	markers := ingest.New(m.nodes[1].parts, nil, nil)
+	if err := markers.WriteMarkers(t.Context(), abort, testTimeout, time.Now())[0]; err != nil {
+		t.Fatal(err)
+	}
+
+	if _, err := leader.AppendFirst(transactionalBatch(own, 0), 1, pass, time.Now()); !errors.Is(err, replica.ErrPass) {
+		t.Errorf("the late batch: %v, want that the coordinator is asked again", err)
 	}
 }
 

@@ -14,6 +14,11 @@ var testedMistakes = []testedMistake{
 		[]edit{{"replica/role_leader.go",
 			`if !m.leads() || m.epoch != leaderEpoch {`,
 			`if !m.leads() {`}}}},
+	{"server", "TestAMarkerOvertakesAFirstBatch", mistake{
+		"a late batch begins a transaction that has ended",
+		[]edit{{"replica/transactions.go",
+			`gate.Begins() && current == pass`,
+			`gate.Begins() && current >= pass`}}}},
 	{"metadata", "TestStartReassignment", mistake{
 		"the leader epoch stays when a reassignment takes a replica away",
 		[]edit{{"metadata/reassign.go",
