@@ -58,14 +58,14 @@ func TestAScriptMovesIn(t *testing.T) {
 
 	const nothing = `{"acls":0,"copied_bytes":0,"copied_offsets":0,`
 	const three = `{"acls":0,"copied_bytes":N,"copied_offsets":3,"discarded":[],"dry_run":false,`
-	const none = `"groups":null,"moved_before":0,"next":"","offsets_behind":null,"topics":[]}`
+	const none = `"groups":null,"left_out":[],"moved_before":0,"next":"","offsets_behind":null,"topics":[]}`
 	const flights = `"topics":[{"cleanup_policy":"delete","made":false,"name":"flights","notes":[],` +
 		`"offsets_to_copy":3,"partitions":2,"replicas":1}]}`
 
-	v.reports(output.FormatYAML, nothing+`"discarded":[],"dry_run":true,"groups":1,"moved_before":0,"next":"",`+
-		`"offsets_behind":null,`+flights, "--dry-run")
+	v.reports(output.FormatYAML, nothing+`"discarded":[],"dry_run":true,"groups":1,"left_out":[],"moved_before":0,`+
+		`"next":"","offsets_behind":null,`+flights, "--dry-run")
 	sentences := v.reports(output.FormatJSON,
-		three+`"groups":null,"moved_before":0,"next":"finish","offsets_behind":0,`+
+		three+`"groups":null,"left_out":[],"moved_before":0,"next":"finish","offsets_behind":0,`+
 			flights)
 	if !strings.Contains(sentences, "next: stop the producers") {
 		t.Errorf("a person reads\n%s", sentences)
@@ -78,9 +78,9 @@ func TestAScriptMovesIn(t *testing.T) {
 		t.Errorf("a second --discard says\n%s", sentences)
 	}
 
-	v.reports(output.FormatJSON, three+`"groups":1,"moved_before":0,"next":"switch","offsets_behind":0,`+
-		strings.Replace(flights, "false", "true", 1), "--finish")
+	v.reports(output.FormatJSON, three+`"groups":1,"left_out":[],"moved_before":0,"next":"switch",`+
+		`"offsets_behind":0,`+strings.Replace(flights, "false", "true", 1), "--finish")
 	v.reports(output.FormatJSON,
-		nothing+`"discarded":[],"dry_run":false,"groups":null,"moved_before":1,"next":"switch",`+
+		nothing+`"discarded":[],"dry_run":false,"groups":null,"left_out":[],"moved_before":1,"next":"switch",`+
 			`"offsets_behind":null,"topics":[]}`, "--finish")
 }
