@@ -1,0 +1,164 @@
+package postgres
+
+import (
+	"context"
+	"errors"
+
+	"github.com/google/uuid"
+	"github.com/jackc/pgx/v5"
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"varve/metadata"
+)
+
+// AdoptPartitions gives a topic n partitions, of which the bucket has segments: they were created
+// after the copy was made. If there is no such topic, it creates that, too, with the name that the
+// segments say. Its configuration is not known, so nothing of it is deleted for its age or size.
+//
+// A broker that remembers such a partition knows more: its memory is of a later partition epoch.
+//
+// It returns false if there is nothing to create, if the segments are another cluster's, if the
+// topic was deleted before the copy was made, or if another topic has its name.
+func (s *Store) AdoptPartitions(ctx context.Context, cluster uuid.UUID, topic metadata.TopicID, name string,
+	n int) (adopted bool, err error) {
+	err = s.update(ctx, adminOp("adopt partitions"), func(ctx context.Context, tx pgx.Tx) error {
+		brokers, err := readBrokers(ctx, tx, ``)
+		if err != nil {
+			return err
+		}
+		for _, b := range brokers { // it is not known yet which of them live
+			b.Fenced = false
+			b.InShutdown = false
+		}
+
+		// A topic without partitions gets the most frequent factor, or 3 if there is none.
+		var ours, exists, deleted bool
+		var from, factor int
+		err = tx.QueryRow(ctx, `SELECT EXISTS (SELECT FROM cluster WHERE cluster_id = $2),
+				EXISTS (SELECT FROM topic WHERE topic_id = $1),
+				EXISTS (SELECT FROM remote_segment WHERE topic_id = $1)
+					OR EXISTS (SELECT FROM deleted_topic WHERE topic_id = $1)
+					OR EXISTS (SELECT FROM kept_topic WHERE topic_id = $1),
+				(SELECT count(*) FROM partition WHERE topic_id = $1),
+				coalesce((SELECT cardinality(replicas) - cardinality(removing) FROM partition
+						WHERE topic_id = $1 AND partition = 0),
+					(SELECT mode() WITHIN GROUP (ORDER BY cardinality(replicas)) FROM partition), 3)`, topic, cluster).
+			Scan(&ours, &exists, &deleted, &from, &factor)
+		if err != nil || !ours || !exists && deleted || from >= n {
+			return err
+		}
+
+		assignment, err := metadata.Place(brokers, from, n-from, min(factor, len(brokers)), 0)
+		if err == nil && !exists {
+			err = insertFoundTopic(ctx, tx, topic, name)
+		}
+
+		// A Kafka error is about this topic alone, as when another one has its name.
+		var refused *kerr.Error
+		if errors.As(err, &refused) {
+			return nil
+		}
+		if err != nil {
+			return err
+		}
+
+		// No disk has these logs. So the first replica begins with what the bucket has.
+		partitions := make([]*metadata.Partition, len(assignment))
+		for i, replicas := range assignment {
+			partitions[i] = metadata.WithoutDisks(&metadata.Partition{
+				TopicPartition: metadata.TopicPartition{TopicID: topic, Partition: int32(from + i)},
+				PartitionEpoch: -2, // -1 then: brokers begin with 0
+				Replicas:       replicas,
+				Dirs:           make([]metadata.DirID, len(replicas)),
+			})
+		}
+		adopted = true
+		if err := insertPartitions(ctx, tx, partitions); err != nil {
+			return err
+		}
+
+		// insertPartitions writes no epochs, nor that the log has to be rebuilt.
+		return savePartitions(ctx, tx, partitions)
+	})
+	return adopted && err == nil, err
+}
+
+func insertFoundTopic(ctx context.Context, tx pgx.Tx, id metadata.TopicID, name string) error {
+	if err := insertTopic(ctx, tx, id, name); err != nil {
+		return err
+	}
+	_, err := tx.Exec(ctx, `INSERT INTO topic_config (topic_id, name, value)
+		VALUES ($1, 'retention.ms', '-1'), ($1, 'retention.bytes', '-1')`, id)
+	return err
+}
+
+// GiveUpDisks has every partition begin anew from the bucket: no broker has its logs any more. See
+// metadata.WithoutDisks.
+func (s *Store) GiveUpDisks(ctx context.Context) error {
+	return s.updateLong(ctx, adminOp("give up the disks"), func(tx pgx.Tx) error {
+		partitions, err := lockPartitions(ctx, tx, ``)
+		if err != nil {
+			return err
+		}
+		for i, p := range partitions {
+			partitions[i] = metadata.WithoutDisks(p)
+		}
+		if err := savePartitions(ctx, tx, partitions); err != nil {
+			return err
+		}
+
+		// Nobody waits for the ends of sessions that the brokers had with these disks. What a
+		// transaction wrote that was open is lost with them: its offsets must not count if it is
+		// committed now.
+		for _, end := range []string{`DELETE FROM txn_offset`, `UPDATE broker SET fenced = true`, `UPDATE broker_lease
+			SET expires_at = '-infinity', extended_to = '-infinity', heard_at = '-infinity'`} {
+			if _, err := tx.Exec(ctx, end); err != nil {
+				return err
+			}
+		}
+
+		// No broker remembers more than the bucket has. So there is no hearing, only new epochs.
+		r, err := readRecord(ctx, tx)
+		if err != nil {
+			return err
+		}
+		return beginHistory(ctx, tx, r)
+	})
+}
+
+// A SetBack is a committed offset of a group that was beyond the end of what is left of the log.
+type SetBack struct {
+	Group     string
+	Topic     string
+	Partition int32
+	From, To  int64
+}
+
+// SetBackOffsets has groups go on from the end of what the bucket has, where they had read more.
+// Their clients would find no such offset, and begin anew or leave records out.
+func (s *Store) SetBackOffsets(ctx context.Context) (all []SetBack, err error) {
+	err = s.updateLong(ctx, adminOp("set offsets back"), func(tx pgx.Tx) error {
+		rows, err := tx.Query(ctx, `WITH log AS (
+				SELECT topic_id, partition, greatest(log_start_offset, (SELECT max(end_offset) FROM remote_segment s
+					WHERE s.topic_id = p.topic_id AND s.partition = p.partition AND state = 1)) AS ends
+				FROM partition p),
+			beyond AS (SELECT group_id, topic_id, partition, off, ends FROM grp_offset JOIN log USING (topic_id, partition)
+				WHERE off > ends FOR UPDATE OF grp_offset),
+			mended AS (UPDATE grp_offset o SET off = ends, leader_epoch = -1 FROM beyond b
+				WHERE o.group_id = b.group_id AND o.topic_id = b.topic_id AND o.partition = b.partition)
+			SELECT group_id, name, partition, off, ends FROM beyond JOIN topic USING (topic_id)
+			ORDER BY group_id, name, partition`)
+		if err != nil {
+			return err
+		}
+
+		all, err = pgx.CollectRows(rows, func(row pgx.CollectableRow) (b SetBack, err error) {
+			var group []byte
+			err = row.Scan(&group, &b.Topic, &b.Partition, &b.From, &b.To)
+			b.Group = string(group)
+			return b, err
+		})
+		return err
+	})
+	return all, err
+}
