@@ -18,7 +18,7 @@ import (
 
 // TestADumpIsJoined: pg_dump saves the database twice while the broker runs, before and after the
 // last backup in the bucket. An operator loads each dump into another server, and joins it, with
-// the commands of docs/backup.md. The later state wins, and all records come back.
+// the commands of docs/disaster-recovery.md. The later state wins, and all records come back.
 func TestADumpIsJoined(t *testing.T) {
 	o := newOperator(t)
 	o.create(topic, map[string]*string{"varve.upload.max.age.ms": new("1000")})
@@ -79,7 +79,7 @@ func TestADumpIsJoined(t *testing.T) {
 // database. It takes the program that belongs to the cluster's server: an older pg_dump refuses.
 func (o *operator) typePostgresCommand(program, file, database string) {
 	o.t.Helper()
-	page, err := os.ReadFile(filepath.Join(testcluster.Root(o.t), "docs/backup.md"))
+	page, err := os.ReadFile(filepath.Join(testcluster.Root(o.t), "docs/disaster-recovery.md"))
 	o.must(err)
 	command := strings.TrimSpace(regexp.MustCompile(`(?m)^    ` + program + ` .*`).FindString(string(page)))
 	if command == "" {

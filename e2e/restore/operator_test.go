@@ -19,7 +19,7 @@ import (
 // pageMoment is the moment that the commands of the page name.
 const pageMoment = "2026-12-20T14:29:00Z"
 
-// An operator types the commands of docs/backup.md, beside a cluster of one broker.
+// An operator types the commands of the manual, beside a cluster of one broker.
 type operator struct {
 	*testcluster.Cluster
 	t      *testing.T
@@ -50,12 +50,16 @@ func newOperator(t *testing.T) *operator {
 	return o
 }
 
-// readCommands returns the commands in the blocks of the page, by heading.
+// readCommands returns the commands in the blocks of the pages on history, by heading.
 func readCommands(t *testing.T) map[string][]string {
 	t.Helper()
-	page, err := os.ReadFile(filepath.Join(testcluster.Root(t), "docs/backup.md"))
-	if err != nil {
-		t.Fatal(err)
+	var page []byte
+	for _, name := range []string{"disaster-recovery.md", "undo.md", "erasure.md", "verification.md"} {
+		text, err := os.ReadFile(filepath.Join(testcluster.Root(t), "docs", name))
+		if err != nil {
+			t.Fatal(err)
+		}
+		page = append(page, text...)
 	}
 
 	all := map[string][]string{}

@@ -23,7 +23,7 @@ import (
 	"varve/tiering/file"
 )
 
-// TestABadDay takes every command from docs/backup.md, and gives it a moment of its own and
+// TestABadDay takes every command from the pages on history, and gives it a moment of its own and
 // --config. After each one, clients find what the page has promised.
 func TestABadDay(t *testing.T) {
 	o := newOperator(t)
