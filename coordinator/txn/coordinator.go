@@ -141,7 +141,8 @@ type Initialization struct {
 }
 
 // Initialize makes the client the only producer with the transactional id (InitProducerId). Its
-// predecessor is fenced, and its transaction aborted.
+// predecessor is fenced, and its transaction aborted. Initialize returns when all partitions have
+// their markers, or fails with CONCURRENT_TRANSACTIONS if one of them takes too long.
 func (c *Coordinator) Initialize(ctx context.Context, i Initialization) (metadata.Producer, *kerr.Error) {
 	if i.Timeout <= 0 || i.Timeout > c.cfg.MaxTimeout {
 		return noProducer, kerr.InvalidTransactionTimeout

@@ -35,7 +35,7 @@ func (e delivered) applyTo(t *transaction, at coordinator.Moment) {
 		t.tidyAt = at.Now.Add(tidyPause)
 	}
 
-	// Partitions that had to wait for this marker may join the next transaction.
+	// Requests that have waited for this marker may go on.
 	for _, r := range t.unblock() {
 		r.applyTo(t, at)
 	}

@@ -31,5 +31,7 @@
 //   - Two transactions of one producer never mix in a log: either their epochs differ, and the
 //     leader keeps them apart, or a partition joins the second one only when it has the marker of
 //     the first.
+//   - A producer hears its epoch from InitProducerId only when no partition lacks a marker of the
+//     id. From then on no leader acknowledges a batch of its predecessor.
 //   - An id has one write under way. Requests that come meanwhile wait for it.
 package txn

@@ -35,7 +35,7 @@ func (e initialize) applyTo(t *transaction, at coordinator.Moment) {
 	t.idleAt = at.Now
 
 	if e.repeats(t) {
-		t.do(answer[metadata.Producer]{to: e.reply, value: t.row.Producer})
+		handOver{e, t.row.Producer}.applyTo(t, at)
 		return
 	}
 	if !e.mayTakeOver(t) {
@@ -47,7 +47,7 @@ func (e initialize) applyTo(t *transaction, at coordinator.Moment) {
 }
 
 // takeOver makes the client the producer of the id. The same write ends its predecessor and aborts
-// the running transaction, so that the client does not have to ask again.
+// the running transaction.
 func (e initialize) takeOver(t *transaction, at coordinator.Moment) {
 	row := t.next()
 	var abort *metadata.Decision
@@ -80,11 +80,28 @@ func (e initialize) takeOver(t *transaction, at coordinator.Moment) {
 
 	t.saveFor(e, at, &change{
 		row: row,
-		then: func(t *transaction, _ coordinator.Moment) {
+		then: func(t *transaction, at coordinator.Moment) {
 			t.end(abort)
-			t.do(answer[metadata.Producer]{to: e.reply, value: t.row.Producer})
+			handOver{e, t.row.Producer}.applyTo(t, at)
 		},
 	}, verdict)
+}
+
+// handOver tells the client which producer it has become, once all markers are written. Until a
+// leader has its marker, it acknowledges the predecessor's batches without asking the coordinator.
+// That also holds for the marker of a time-out or a commit, and for a leader that is yet to be
+// elected.
+type handOver struct {
+	initialize
+	producer metadata.Producer // the row may name a later client's by the time of the answer
+}
+
+func (e handOver) applyTo(t *transaction, at coordinator.Moment) {
+	if len(t.undelivered) > 0 {
+		t.block(e, at)
+		return
+	}
+	t.do(answer[metadata.Producer]{to: e.reply, value: e.producer})
 }
 
 // repeats returns true if the client asks again because it has not heard the answer, to this

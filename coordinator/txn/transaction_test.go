@@ -93,10 +93,23 @@ func heard[T any](reply *coordinator.Reply[T]) outcome[T] {
 	return outcome[T]{value, err, !ok}
 }
 
-func (s *stage) initialize(known metadata.Producer) outcome[metadata.Producer] {
+// askToInitialize sends InitProducerId, whose answer may have to wait for markers.
+func (s *stage) askToInitialize(known metadata.Producer) *coordinator.Reply[metadata.Producer] {
 	s.t.Helper()
 	reply := coordinator.NewReply[metadata.Producer]()
 	s.send(initialize{reply: reply, timeout: time.Minute, known: known, freshID: 7})
+	return reply
+}
+
+// initialize is askToInitialize with leaders that write the markers which the answer waits for.
+func (s *stage) initialize(known metadata.Producer) outcome[metadata.Producer] {
+	s.t.Helper()
+	reply := s.askToInitialize(known)
+	if at := heard(reply); !at.waits {
+		return at
+	}
+	s.send(tick{})
+	s.takeMarkers()
 	return heard(reply)
 }
 
@@ -371,7 +384,7 @@ func TestMarkersKeepTheirOrder(t *testing.T) {
 			s.machine = restore(s.postgres, s.now, expiry, s.moment())
 			s.delivered = nil
 			s.send(tick{})
-			s.initialize(noID)
+			s.askToInitialize(noID)
 			want(t, "partitions that get the commit at once", s.delivered[0].Left, []metadata.TopicPartition{p0, p1})
 			want(t, "orders", len(s.delivered), 1)
 
