@@ -43,6 +43,10 @@ type Transaction struct {
 	Timeout time.Duration
 	Outcome Outcome
 
+	// StartedAt is when the running transaction began, by Postgres' clock. It is zero if none runs,
+	// and may be zero during a transaction's first second.
+	StartedAt time.Time
+
 	// Participants are the partitions that transactions of this id may have written to. They stay
 	// from one transaction to the next.
 	Participants []TopicPartition

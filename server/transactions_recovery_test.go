@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"github.com/twmb/franz-go/pkg/kversion"
 
+	"varve/coordinator"
 	"varve/coordinator/txn"
 	"varve/metadata"
 )
@@ -37,6 +38,26 @@ func beginWriting(ctx context.Context, t *testing.T, addr, id string, options ..
 	return producer
 }
 
+// beginUnrecorded is beginWriting with a coordinator that dies before it has recorded the start.
+func beginUnrecorded(ctx context.Context, t *testing.T, s *Server, addr, id string) {
+	t.Helper()
+	beginWriting(ctx, t, addr, id, kgo.TransactionTimeout(10*time.Minute))
+
+	store := s.cfg.Store.(txn.Store)
+	shard := metadata.ShardTransactions{Shard: coordinator.ShardOf(id)}
+	shard.Epoch = s.cfg.Image().GroupShards[shard.Shard].Epoch
+	rows, err := store.LoadTransactions(ctx, shard.Shard, shard.Epoch)
+	if err != nil {
+		t.Fatal(err)
+	}
+	rows[0].Version++
+	rows[0].StartedAt = time.Time{}
+	shard.Writes = []metadata.TransactionWrite{{Transaction: rows[0]}}
+	if _, err := store.SaveTransactions(ctx, []metadata.ShardTransactions{shard}); err != nil {
+		t.Fatal(err)
+	}
+}
+
 // TestToolsAtAnotherCoordinator: Postgres does not know that a transaction runs, and its
 // coordinator changes. The next one tells tools of it all the same. Else they would advise to abort
 // it in one partition, and its producer could commit it in the other.
@@ -45,7 +66,7 @@ func TestToolsAtAnotherCoordinator(t *testing.T) {
 	s, addr := transactionServerWith(t, func(*Config) {})
 	ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
 	defer cancel()
-	beginWriting(ctx, t, addr, "running", kgo.TransactionTimeout(10*time.Minute))
+	beginUnrecorded(ctx, t, s, addr, "running")
 	if err := beginWriting(ctx, t, addr, "idle").EndTransaction(ctx, kgo.TryCommit); err != nil {
 		t.Fatal(err)
 	}
@@ -64,6 +85,35 @@ func TestToolsAtAnotherCoordinator(t *testing.T) {
 	if refusal != nil || len(listed) != 1 || listed[0].ID != "running" {
 		t.Errorf("listed as running: %+v, %v", listed, refusal)
 	}
+}
+
+// TestStartAtAnotherCoordinator: the next coordinator counts the time-out from the start of the
+// transaction, by Postgres' clock. That clock is a day ahead of the brokers' clocks here.
+func TestStartAtAnotherCoordinator(t *testing.T) {
+	t.Parallel()
+	takeOver := func(cfg *Config, leader *loopback, later time.Duration) {
+		coordinate(t, cfg, txn.Config{Peers: leader,
+			Now: func() (time.Time, bool) { return time.Now().Add(24*time.Hour + later), true }})
+	}
+	leader := &loopback{}
+	s, addr := transactionServerWith(t, func(c *Config) { takeOver(c, leader, 0) })
+	leader.server = s
+	ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
+	defer cancel()
+	beginWriting(ctx, t, addr, "long", kgo.TransactionTimeout(10*time.Minute))
+
+	next := s.cfg
+	takeOver(&next, leader, 5*time.Minute)
+	described, _ := next.Transactions.Describe(ctx, "long")
+	if d := described[0]; d.State != "Ongoing" || time.Since(d.Began).Truncate(5*time.Minute) != 5*time.Minute {
+		t.Errorf("after half of its time: %+v", d)
+	}
+
+	takeOver(&next, leader, 10*time.Minute)
+	eventually(t, "the time-out", func() bool {
+		described, _ := next.Transactions.Describe(ctx, "long")
+		return described[0].State == "CompleteAbort"
+	})
 }
 
 // countingPeers counts the questions that a coordinator asks leaders.
@@ -86,7 +136,7 @@ func TestHiddenTransactionsCostNoQuestions(t *testing.T) {
 	s, addr := transactionServerWith(t, func(*Config) {})
 	ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
 	defer cancel()
-	beginWriting(ctx, t, addr, "running", kgo.TransactionTimeout(10*time.Minute))
+	beginUnrecorded(ctx, t, s, addr, "running")
 
 	next := s.cfg
 	peers := &countingPeers{Peers: &loopback{server: s}}

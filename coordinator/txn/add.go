@@ -138,6 +138,9 @@ func (e add) remember(t *transaction, at coordinator.Moment) {
 	if e.hasOneEpoch(t) {
 		row.Outcome = metadata.Undecided
 	}
+	if !t.ongoing() {
+		row.StartedAt = at.Now
+	}
 
 	t.saveFor(e, at, &change{
 		row: row,
@@ -151,10 +154,8 @@ func (e add) remember(t *transaction, at coordinator.Moment) {
 func (t *transaction) touch(partitions []metadata.TopicPartition, at coordinator.Moment) {
 	t.idleAt = at.Now
 
-	// A former coordinator may have left a transaction. That counts as begun when the present
-	// coordinator first hears of it.
-	firstSign := !t.running || t.writesUnknown && !t.heardOf()
-	if firstSign {
+	// A transaction that is only a guess counts as begun now: no probe has found one open.
+	if !t.ongoing() {
 		t.running = true
 		t.startTime = at.Now
 		t.number++

@@ -110,6 +110,9 @@ func (c *Coordinator) load(ctx context.Context, shard, epoch int32) (func(coordi
 	return func(at coordinator.Moment) map[string]*transaction {
 		machines := make(map[string]*transaction, len(rows))
 		for _, row := range rows {
+			if !row.StartedAt.IsZero() {
+				row.StartedAt = c.shell.Clock().FromPostgres(row.StartedAt)
+			}
 			machines[row.ID] = restore(row, c.shell.Clock().FromPostgres(row.ChangedAt), c.cfg.Expiry, at)
 		}
 		return machines

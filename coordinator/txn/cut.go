@@ -102,5 +102,6 @@ func endCut(row *metadata.Transaction, cut metadata.CutTransaction, commit bool)
 		}
 		row.Producer = marker
 		row.Outcome = metadata.Aborted
+		row.StartedAt = time.Time{}
 	}
 }

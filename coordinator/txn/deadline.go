@@ -15,6 +15,10 @@ import (
 // again.
 const writePause = time.Second
 
+// startDelay is for how long a transaction runs before its start gets a write of its own. Shorter
+// transactions cost none.
+const startDelay = time.Second
+
 // Deadline implements coordinator.Machine.
 func (t *transaction) Deadline() time.Time {
 	switch {
@@ -25,10 +29,7 @@ func (t *transaction) Deadline() time.Time {
 		return time.Time{}.Add(1) // at once
 	}
 
-	next := earlier(t.expires(), t.tidyAt)
-	if t.running && !t.probing {
-		next = earlier(next, t.startTime.Add(t.row.Timeout))
-	}
+	next := earlier(earlier(t.expires(), t.writeDue()), earlier(t.timeoutDue(), t.probeDue()))
 
 	// Only writes are held back after a failure. A request that waits for markers still hears in
 	// time.
@@ -36,6 +37,31 @@ func (t *transaction) Deadline() time.Time {
 		next = t.pausedUntil
 	}
 	return earlier(next, t.giveUpAt)
+}
+
+// timeoutDue returns when the running transaction is aborted; zero: none is known to run.
+func (t *transaction) timeoutDue() time.Time {
+	if !t.ongoing() {
+		return time.Time{}
+	}
+	return t.startTime.Add(t.row.Timeout)
+}
+
+// writeDue returns when the row is written without a request: to record the start of the running
+// transaction, or to drop delivered decisions. Zero: it is up to date.
+func (t *transaction) writeDue() time.Time {
+	if t.ongoing() && t.row.StartedAt.IsZero() {
+		return earlier(t.tidyAt, t.startTime.Add(startDelay))
+	}
+	return t.tidyAt
+}
+
+// probeDue returns when a transaction that is only a guess is looked for; zero: there is no need.
+func (t *transaction) probeDue() time.Time {
+	if !t.running || t.ongoing() || t.probing {
+		return time.Time{}
+	}
+	return t.probeAt
 }
 
 // expires returns when the id is forgotten unless somebody uses it; zero: it is in use.
@@ -81,34 +107,22 @@ func (tick) applyTo(t *transaction, at coordinator.Moment) {
 	}
 
 	switch {
-	case t.running && !t.probing && due(t.startTime.Add(t.row.Timeout)):
+	case due(t.timeoutDue()):
 		t.timeOut()
-	case due(t.tidyAt):
+	case due(t.probeDue()):
+		t.probe(at)
+	case due(t.writeDue()):
 		t.save(&change{row: t.next()}, nil)
 	case due(t.expires()):
 		t.save(&change{row: t.next(), gone: true}, nil)
 	}
 }
 
-// timeOut aborts the transaction, and ends its producer's epoch. If nobody knows whether anything
-// is open, the participants are asked first: an idle producer must not be fenced.
+// timeOut aborts the transaction, and ends its producer's epoch.
 func (t *transaction) timeOut() {
-	if !t.mayRun() {
-		t.end(nil)
-		return
-	}
-
-	if t.writesUnknown && !t.heardOf() {
-		t.probing = true
-		t.do(probe{t.row.Producer, t.row.Participants})
-		return
-	}
-
 	abort := t.abortDecision()
-	row := t.next()
-	if len(abort.Left) > 0 {
-		row.Decisions = append(row.Decisions, *abort)
-	}
+	row := t.nextAfter(abort)
+
 	// The row takes the epoch of the markers, which fences the producer. If its id has no epochs
 	// left then, the next InitProducerId gives another id.
 	row.Producer = abort.Producer
@@ -126,6 +140,18 @@ func (t *transaction) timeOut() {
 		&metadata.OffsetVerdict{Producer: t.row.Producer})
 }
 
+// probe finds out whether a former coordinator has left a transaction. An idle producer must not
+// be fenced. A transaction that is open must have its start recorded, or each further coordinator
+// would begin its time-out anew.
+func (t *transaction) probe(at coordinator.Moment) {
+	if !t.mayRun() {
+		probed{known: true}.applyTo(t, at)
+		return
+	}
+	t.probing = true
+	t.do(probe{t.row.Producer, t.row.Participants})
+}
+
 // probed is the answer to probe.
 type probed struct {
 	// open says that a transaction is open somewhere, or has offsets that wait. known is false if
@@ -135,20 +161,26 @@ type probed struct {
 
 func (e probed) applyTo(t *transaction, at coordinator.Moment) {
 	t.probing = false
+	timeout := t.startTime.Add(t.row.Timeout)
 	switch {
 	case !t.writesUnknown, t.heardOf():
 		// The producer has begun or ended a transaction since the leaders were asked.
 	case e.open:
-		// The time-out is still due, so the next tick aborts the transaction.
+		// It began before the takeover, and counts from then.
 		t.writesUnknown = false
 		for _, p := range t.row.Participants {
 			t.touched[p] = true
 		}
 	case !e.known:
-		t.startTime = at.Now // ask again after another timeout
+		// The pause doubles, for a partition may be offline for days.
+		t.probeAt = at.Now.Add(min(max(at.Now.Sub(t.startTime), startDelay), t.row.Timeout))
+		if at.Now.Before(timeout) {
+			t.probeAt = earlier(t.probeAt, timeout)
+		}
+	case t.probeAt.Before(timeout):
+		// A batch that the former coordinator has allowed may still be on its way into a log.
+		t.probeAt = timeout
 	default:
-		t.writesUnknown = false
-		t.running = false
-		t.offsetsUnknown = false
+		t.end(nil)
 	}
 }

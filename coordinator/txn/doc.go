@@ -33,5 +33,6 @@
 //     the first.
 //   - A producer hears its epoch from InitProducerId only when no partition lacks a marker of the
 //     id. From then on no leader acknowledges a batch of its predecessor.
+//   - A second after a transaction began, its start is on its way into Postgres.
 //   - An id has one write under way. Requests that come meanwhile wait for it.
 package txn

@@ -112,11 +112,7 @@ func (e finish) outcome() metadata.Outcome {
 // decide writes the decision. When Postgres has it, nothing undoes it any more.
 func (e finish) decide(t *transaction, at coordinator.Moment) {
 	decision := t.decision(e.commit, e.renews)
-	row := t.next()
-	if len(decision.Left) > 0 {
-		row.Decisions = append(row.Decisions, *decision)
-	}
-
+	row := t.nextAfter(decision)
 	row.Outcome = e.outcome()
 	row.Previous = noProducer
 

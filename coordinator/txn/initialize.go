@@ -49,14 +49,11 @@ func (e initialize) applyTo(t *transaction, at coordinator.Moment) {
 // takeOver makes the client the producer of the id. The same write ends its predecessor and aborts
 // the running transaction.
 func (e initialize) takeOver(t *transaction, at coordinator.Moment) {
-	row := t.next()
 	var abort *metadata.Decision
 	if t.running {
 		abort = t.abortDecision()
-		if len(abort.Left) > 0 {
-			row.Decisions = append(row.Decisions, *abort)
-		}
 	}
+	row := t.nextAfter(abort)
 
 	// Offsets are dropped even if no transaction runs. A client with one epoch for all transactions
 	// may have ended one while some of its offsets were still on their way to Postgres: the group

@@ -23,8 +23,8 @@ type Description struct {
 	State    string
 	Producer metadata.Producer
 	Timeout  time.Duration
-	// Began is when the running transaction began; zero: none runs. If it began under a former
-	// coordinator, Began is later than that.
+	// Began is when the running transaction began; zero: none runs. If its coordinator has changed
+	// in its first second, Began may be the time of the takeover.
 	Began time.Time
 	// Partitions are those that will get a marker of the running transaction or an earlier one.
 	Partitions []metadata.TopicPartition

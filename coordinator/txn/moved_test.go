@@ -34,7 +34,7 @@ func TestBegunWhileLeadersAreAsked(t *testing.T) {
 			want(t, "questions", s.probes, 1)
 			begin(s, producer)
 			s.send(probed{known: true})
-			want(t, "deadline", s.machine.Deadline(), s.now.Add(time.Minute))
+			want(t, "time-out", s.machine.timeoutDue(), s.now.Add(time.Minute))
 			return s, producer
 		}
 

@@ -11,7 +11,7 @@ import (
 )
 
 // carryOut asks Postgres for offsets, and the leaders one after the other. It need not be fast: it
-// happens once for an id whose coordinator has changed, when a transaction would have timed out.
+// happens twice for an id whose coordinator has changed, and no client waits for it.
 func (e probe) carryOut(c *Coordinator, s *coordinator.Shard[event], id string) {
 	s.Go(func(ctx context.Context) {
 		select {

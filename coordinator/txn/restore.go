@@ -9,10 +9,10 @@ import (
 )
 
 // restore makes the machine of a row that a former coordinator has left. changed is when the row
-// was written, by the same clock as at.Now.
+// was written. It and the row's StartedAt are by the same clock as at.Now.
 //
-// If the client has an epoch for each transaction, the row does not say whether one runs: nothing
-// is written when it begins. So one may be running, in any of the participants.
+// If the client has an epoch for each transaction, the row need not say that one runs: nothing is
+// written in its first second. So one may be running, in any of the participants.
 func restore(row metadata.Transaction, changed time.Time, expiry time.Duration, at coordinator.Moment) *transaction {
 	t := newTransaction(row.ID, row.Shard, expiry, at)
 	t.row = row
@@ -29,11 +29,12 @@ func restore(row metadata.Transaction, changed time.Time, expiry time.Duration, 
 
 	t.running = true
 	t.offsetsUnknown = true
-	t.startTime = at.Now
+	t.startTime = earlier(row.StartedAt, at.Now) // Postgres' clock may have been set back
+	t.probeAt = at.Now.Add(min(startDelay, row.Timeout))
 
-	// Postgres knows of a running transaction only if its client has one epoch for all. Whether it
-	// knows or not, the producer may have written to every participant in the row.
-	t.writesUnknown = row.Outcome != metadata.Undecided
+	// Whether Postgres knows of a running transaction or not, the producer may have written to
+	// every participant in the row.
+	t.writesUnknown = row.Outcome != metadata.Undecided && row.StartedAt.IsZero()
 	if !t.writesUnknown {
 		for _, p := range row.Participants {
 			t.touched[p] = true

@@ -2,6 +2,7 @@ package txn
 
 import (
 	"slices"
+	"time"
 
 	"varve/metadata"
 )
@@ -22,6 +23,7 @@ func Retire(row metadata.Transaction) metadata.Transaction {
 	row.Producer.Epoch = lastEpoch + 1
 	row.Previous = noProducer
 	row.Outcome = metadata.Aborted
+	row.StartedAt = time.Time{}
 
 	// Earlier decisions reach their partitions first. These markers end what is open after that.
 	if len(row.Participants) > 0 {

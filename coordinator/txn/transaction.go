@@ -33,7 +33,7 @@ var noProducer = metadata.Producer{ID: -1, Epoch: -1}
 //
 // Each id belongs to a shard, and the broker that owns the shard is the id's coordinator.
 type transaction struct {
-	// row is the id's row, as Postgres has stored it.
+	// row is the id's row, as Postgres has stored it. Its StartedAt is by the machine's clock.
 	row metadata.Transaction
 	// stored is false if Postgres has no row for the id.
 	stored bool
@@ -48,14 +48,15 @@ type transaction struct {
 	// not.
 	//
 	// In a takeover, this broker becomes the id's coordinator, and loads the row. It then always
-	// assumes that a transaction is under way. If the row's Outcome is Undecided, that is certain.
-	// Otherwise the coordinator only guesses that a transaction is open, until a request of the
-	// producer or a probe of the participants settles the question.
+	// assumes that a transaction is under way. If the row has a start, or its Outcome is Undecided,
+	// that is certain. Otherwise the coordinator only guesses that a transaction is open, until a
+	// request of the producer or a probe of the participants settles the question.
 	running bool
 
-	// startTime is when the running transaction started. A takeover sets it to the current time. If
-	// the coordinator only guesses that a transaction is open, the producer's next request to add a
-	// partition or offsets may be the real start. So that request resets startTime.
+	// startTime is when the running transaction started. A takeover reads it from the row, or else
+	// sets it to the current time. If the coordinator only guesses that a transaction is open, the
+	// producer's next request to add a partition or offsets may be the real start. So that request
+	// resets startTime.
 	startTime time.Time
 
 	// writesUnknown is true if, when this broker took over, it could only guess that a transaction
@@ -66,8 +67,9 @@ type transaction struct {
 	// participants' leaders have reported whether the producer has a transaction open (see probe).
 	writesUnknown bool
 
-	// probing is true while the coordinator waits for the participants' leaders to report whether
-	// the producer has a transaction open.
+	// probeAt is when a coordinator that only guesses asks the participants' leaders whether the
+	// producer has a transaction open. probing is true while it waits for their answers.
+	probeAt time.Time
 	probing bool
 
 	// touched are the participants that the running transaction uses, as far as this coordinator
@@ -269,10 +271,23 @@ func (t *transaction) participantsWorthKeeping(all []metadata.TopicPartition) []
 }
 
 // next returns a copy of the row, to be changed and saved. It lists only the decisions that are
-// undelivered now.
+// undelivered now. Each write during a transaction records its start.
 func (t *transaction) next() metadata.Transaction {
 	row := t.row
 	row.Decisions = slices.Clone(t.undelivered)
+	if t.ongoing() {
+		row.StartedAt = t.startTime
+	}
+	return row
+}
+
+// nextAfter is next for a write that ends the running transaction with d. d is nil if none runs.
+func (t *transaction) nextAfter(d *metadata.Decision) metadata.Transaction {
+	row := t.next()
+	row.StartedAt = time.Time{}
+	if d != nil && len(d.Left) > 0 {
+		row.Decisions = append(row.Decisions, *d)
+	}
 	return row
 }
 

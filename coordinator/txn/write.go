@@ -35,6 +35,9 @@ type rowWrite struct {
 }
 
 func (e write) carryOut(c *Coordinator, s *coordinator.Shard[event], id string) {
+	if !e.StartedAt.IsZero() {
+		e.StartedAt = c.shell.Clock().ToPostgres(e.StartedAt)
+	}
 	if !s.Write(&rowWrite{c, s, e.TransactionWrite}) {
 		s.Tell(id, written{kerr.CoordinatorNotAvailable})
 	}

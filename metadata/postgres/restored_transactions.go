@@ -82,7 +82,7 @@ func (s *Store) ReplaceTransactions(ctx context.Context, change func(metadata.Tr
 
 // transactionFields are the columns that scanTransaction reads.
 const transactionFields = `id, shard, version, producer_id, epoch, previous_id, previous_epoch, timeout, outcome,
-	participants, decisions, changed_at`
+	participants, decisions, changed_at, CASE WHEN started_version = version THEN started_at END`
 
 // writeTransactions writes those of all that have no row, or a later Version than theirs.
 func writeTransactions(ctx context.Context, tx pgx.Tx, all []metadata.Transaction) error {

@@ -19,6 +19,7 @@ type transactionRows struct {
 	timeouts                []time.Duration
 	outcomes                []int16
 	participants, decisions []string
+	starts                  []*time.Time // nil: none is recorded
 
 	settled settledRows
 	deleted struct {
@@ -46,8 +47,7 @@ func (r *settledRows) columns() []any {
 
 func (r *transactionRows) columns() []any {
 	return []any{r.ids, r.shards, r.fences, r.versions, r.producers, r.epochs, r.previous, r.previousEpochs, r.timeouts,
-		r.outcomes,
-		r.participants, r.decisions}
+		r.outcomes, r.participants, r.decisions, r.starts}
 }
 
 func newTransactionRows(shards []metadata.ShardTransactions) (*transactionRows, error) {
@@ -101,5 +101,11 @@ func (r *transactionRows) add(s metadata.ShardTransactions, w metadata.Transacti
 	r.outcomes = append(r.outcomes, int16(w.Outcome))
 	r.participants = append(r.participants, string(participants))
 	r.decisions = append(r.decisions, string(decisions))
+
+	var start *time.Time
+	if !w.StartedAt.IsZero() {
+		start = &w.StartedAt
+	}
+	r.starts = append(r.starts, start)
 	return nil
 }

@@ -44,13 +44,17 @@ func (s *Store) LoadTransactions(ctx context.Context, shard, epoch int32) ([]met
 func scanTransaction(row pgx.CollectableRow) (metadata.Transaction, error) {
 	var t metadata.Transaction
 	var id, participants, decisions []byte
+	var started *time.Time
 	err := row.Scan(&id, &t.Shard, &t.Version, &t.Producer.ID, &t.Producer.Epoch, &t.Previous.ID, &t.Previous.Epoch,
-		&t.Timeout, &t.Outcome, &participants, &decisions, &t.ChangedAt)
+		&t.Timeout, &t.Outcome, &participants, &decisions, &t.ChangedAt, &started)
 	if err != nil {
 		return t, err
 	}
 
 	t.ID = string(id)
+	if started != nil {
+		t.StartedAt = *started
+	}
 	if err := json.Unmarshal(participants, &t.Participants); err != nil {
 		return t, fmt.Errorf("participants of transactional id %q: %w", id, err)
 	}
@@ -177,17 +181,19 @@ const recallTransactions = transactionColumns + replaceTransactions
 // pe are the current producer id and producer epoch. oid and oe are the previous producer id and
 // producer epoch.
 const transactionColumns = `INSERT INTO txn (id, shard, version, producer_id, epoch, previous_id, previous_epoch,
-		timeout, outcome, participants, decisions, changed_at)
-	SELECT c.id, c.s, c.v, c.pid, c.pe, c.oid, c.oe, c.t, c.o, c.parts::jsonb, c.decs::jsonb, clock_timestamp()
+		timeout, outcome, participants, decisions, changed_at, started_at, started_version)
+	SELECT c.id, c.s, c.v, c.pid, c.pe, c.oid, c.oe, c.t, c.o, c.parts::jsonb, c.decs::jsonb, clock_timestamp(),
+		c.started, c.v
 	FROM unnest($1::bytea[], $2::int[], $3::int[], $4::bigint[], $5::bigint[], $6::smallint[], $7::bigint[],
-		$8::smallint[], $9::interval[], $10::smallint[], $11::text[], $12::text[]) AS c (id, s, n, v, pid, pe, oid, oe, t, o, parts, decs)`
+		$8::smallint[], $9::interval[], $10::smallint[], $11::text[], $12::text[], $13::timestamptz[])
+		AS c (id, s, n, v, pid, pe, oid, oe, t, o, parts, decs, started)`
 
 // replaceTransactions changes a row only if the write brings a later version.
 const replaceTransactions = ` ORDER BY c.id
 	ON CONFLICT (id) DO UPDATE SET version = excluded.version, producer_id = excluded.producer_id, epoch = excluded.epoch,
 		previous_id = excluded.previous_id, previous_epoch = excluded.previous_epoch, timeout = excluded.timeout,
 		outcome = excluded.outcome, participants = excluded.participants, decisions = excluded.decisions,
-		changed_at = excluded.changed_at
+		changed_at = excluded.changed_at, started_at = excluded.started_at, started_version = excluded.started_version
 	WHERE txn.version < excluded.version`
 
 // settleOffsets moves the offsets of committed transactions to where groups read them. It deletes

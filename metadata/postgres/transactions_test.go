@@ -90,6 +90,22 @@ func TestTransactionRows(t *testing.T) {
 	wantKafka(t, err, kerr.NotCoordinator)
 }
 
+// TestStartOfATransaction: the start comes back, unless a broker that does not know its columns has
+// written the row since. That one may have ended the transaction.
+func TestStartOfATransaction(t *testing.T) {
+	url := testpg.URL(t)
+	s := newTxnSceneOf(t, openURL(t, url))
+	s.row.StartedAt = time.Unix(1e9, 0)
+	s.save(nil)
+	for _, want := range []time.Time{s.row.StartedAt, {}} {
+		found, err := s.store.LoadTransactions(t.Context(), 3, s.epoch)
+		if err != nil || !found[0].StartedAt.Equal(want) {
+			t.Errorf("found %+v, %v; want the start %v", found, err, want)
+		}
+		testpg.Exec(t, url, `UPDATE txn SET version = version + 1`)
+	}
+}
+
 // TestOffsetsMoveWithTheirTransaction: groups see the offsets of a committed transaction, and no
 // others.
 func TestOffsetsMoveWithTheirTransaction(t *testing.T) {
