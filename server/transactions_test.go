@@ -37,7 +37,7 @@ func inner[T kmsg.Response](t *testing.T, s *Server, req kmsg.Request, version i
 // TestTransactionalID: a producer gets the id, shows up in the tools, and is fenced by the next
 // one. Older versions hear older names of errors.
 func TestTransactionalID(t *testing.T) {
-	s, _ := groupServer(t)
+	s, _ := transactionServerWith(t, func(*Config) {})
 	first := initTransactional(t, s, "payments", 60_000, 5)
 	checkCode(t, "first producer", first.ErrorCode, nil, nil)
 
