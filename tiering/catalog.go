@@ -1,7 +1,6 @@
 package tiering
 
 import (
-	"cmp"
 	"context"
 	"slices"
 	"sort"
@@ -213,18 +212,6 @@ func (c *catalog) change(tp metadata.TopicPartition, f func(rows []metadata.Remo
 	}
 }
 
-// add notes a segment that became live. A look-up may have found it already.
-func (c *catalog) add(s metadata.RemoteSegment) {
-	c.change(s.TopicPartition, func(rows []metadata.RemoteSegment) []metadata.RemoteSegment {
-		i, found := slices.BinarySearchFunc(rows, s.EndOffset,
-			func(r metadata.RemoteSegment, end int64) int { return cmp.Compare(r.EndOffset, end) })
-		if found {
-			return rows
-		}
-		return slices.Insert(slices.Clip(rows), i, s) // a copy: others read rows
-	})
-}
-
 // remove notes segments that are live no longer.
 func (c *catalog) remove(tp metadata.TopicPartition, ids []uuid.UUID) {
 	gone := setOf(ids)
@@ -243,7 +230,7 @@ func setOf(ids []uuid.UUID) map[uuid.UUID]bool {
 }
 
 // replace notes that s has taken the place of the segments old. Readers see either all of them or
-// s.
+// s. A look-up may have found s already.
 func (c *catalog) replace(old []uuid.UUID, s metadata.RemoteSegment) {
 	gone := setOf(append(slices.Clip(old), s.ID))
 	c.change(s.TopicPartition, func(rows []metadata.RemoteSegment) []metadata.RemoteSegment {

@@ -45,8 +45,8 @@ func TestALookUpNeverHidesAChange(t *testing.T) {
 		before, after []metadata.RemoteSegment // the manifest's answers
 		want          []metadata.RemoteSegment
 	}{
-		{"uploaded", func(k *catalog) { k.add(c) }, []metadata.RemoteSegment{a, b}, []metadata.RemoteSegment{a, b, c},
-			[]metadata.RemoteSegment{a, b, c}},
+		{"uploaded", func(k *catalog) { k.replace(nil, c) }, []metadata.RemoteSegment{a, b},
+			[]metadata.RemoteSegment{a, b, c}, []metadata.RemoteSegment{a, b, c}},
 		{"doomed", func(k *catalog) { k.remove(tp, []uuid.UUID{a.ID}) }, []metadata.RemoteSegment{a, b},
 			[]metadata.RemoteSegment{b}, []metadata.RemoteSegment{b}},
 		{"another leader", func(k *catalog) { k.forget(tp) }, []metadata.RemoteSegment{a},
@@ -77,7 +77,7 @@ func TestALookUpNeverHidesAChange(t *testing.T) {
 			t.Errorf("%s: %+v", test.name, have)
 		}
 
-		k.add(test.want[len(test.want)-1]) // the commit's own note comes late
+		k.replace(nil, test.want[len(test.want)-1]) // the commit's own note comes late
 		if rows, ok := k.get(tp); !ok || !slices.Equal(rows, test.want) {
 			t.Errorf("%s: the catalog has %+v", test.name, rows)
 		}

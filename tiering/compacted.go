@@ -179,28 +179,20 @@ func (m *Manager) replaceCopy(ctx context.Context, p partition, epoch int32,
 	defer cancel()
 
 	started := time.Now()
-	by, same, err := m.sendCopy(ctx, p, epoch, plan)
-	if err != nil {
+	edit := m.editOf(p, epoch, metadata.CauseSnapshot, idsOf(plan.old)...)
+	if err := m.stageCopy(ctx, p, plan, &edit); err != nil {
+		for _, row := range edit.Add {
+			m.publisher.discard(ctx, row)
+		}
 		return false, whyGivenUp(ctx, err)
 	}
-
-	var old []uuid.UUID
-	for i := range plan.old {
-		if !slices.Contains(same, plan.old[i].ID) {
-			old = append(old, plan.old[i].ID)
-		}
-	}
-
-	// Whatever the outcome is, the live segments are looked up again.
-	defer m.catalog.forget(p.Key())
-	err = m.cfg.Manifest.ReplaceSegments(ctx, p.Key(), m.cfg.Self, epoch, old, by, metadata.ReasonNewCopy)
-	if err != nil {
+	if err := m.publisher.commit(ctx, edit); err != nil {
 		return false, fmt.Errorf("replacing the copy of a compacted log: %w", err)
 	}
 
 	m.copies.noteReplaced(p.Key(), time.Now())
 	m.log.Info("the bucket has a new copy of a compacted log", "topic", p.Topic(), "partition", p.Key().Partition,
-		"end_offset", by[len(by)-1].EndOffset, "segments", len(by), "took", time.Since(started))
+		"end_offset", tieredEnd(edit.Add), "segments", len(edit.Add), "took", time.Since(started))
 	return true, nil
 }
 
@@ -252,74 +244,64 @@ func planOf(p partition, rows []metadata.RemoteSegment) (plan copyPlan, ready bo
 	return plan, !isOpenBelow(last.ProducerSnapshot, l.Thinned()), nil
 }
 
-// sendCopy stores the segments of a plan, and returns the rows for them. What the bucket has
-// already is not uploaded again, except for the last segment: its bundle lists all of them, from
-// which a restore knows that they are complete. same are the live segments that stay.
+// stageCopy stages the segments of a plan for edit, which removes plan.old so far. What the bucket
+// has already stays, except for the last segment: its bundle lists all of them, from which a restore
+// knows that they are complete.
 //
 // REQUIRES: the log is not compacted meanwhile.
-func (m *Manager) sendCopy(ctx context.Context, p partition, epoch int32,
-	plan copyPlan) (by []metadata.RemoteSegment, same []uuid.UUID, err error) {
-	defer func() {
-		if err == nil {
-			return
-		}
-		for i := range by {
-			m.discard(ctx, &by[i])
-		}
-	}()
-
+func (m *Manager) stageCopy(ctx context.Context, p partition, plan copyPlan, edit *metadata.SegmentEdit) error {
 	open, err := m.openBehind(ctx, p.Log(), plan.before)
 	if err != nil {
-		return nil, nil, err
+		return err
 	}
 	damaged := m.copies.get(p.Key(), time.Now()).damaged
 	all := idsOf(plan.before)
 
 	for n, s := range plan.by {
 		last := n == len(plan.by)-1
-		u, err := m.openUpload(p, epoch, restOf(s, max(s.BaseOffset, plan.from)))
+		u, err := openUpload(p, restOf(s, max(s.BaseOffset, plan.from)))
 		if err != nil {
-			return by, nil, err
+			return err
 		}
 		if open, err = u.listAborts(open); err != nil {
-			u.sealed.Release()
-			return by, nil, err
+			u.release()
+			return err
 		}
 
 		// Once the topic is not compacted any more, the new segments are no copy but its history.
 		if p.Config().RemoteCopy {
-			u.row.Reason = metadata.CopyOfCompacted
+			u.Segment.Reason = metadata.CopyOfCompacted
 		}
 
 		// A segment with removed records stays with the removed ones before it, to be restored.
 		mayStay := !last && s.BaseOffset >= p.Offsets().LogStart
 		i := slices.IndexFunc(plan.old, u.sameAs)
 		if i >= 0 && mayStay && !slices.Contains(damaged, plan.old[i].ID) && m.tellsTheSame(ctx, &plan.old[i], u) {
-			u.sealed.Release()
-			same = append(same, plan.old[i].ID)
+			u.release()
+			edit.Remove = slices.DeleteFunc(edit.Remove, func(id uuid.UUID) bool { return id == plan.old[i].ID })
 			all = append(all, plan.old[i].ID)
 			continue
 		}
 
-		all = append(all, u.row.ID)
-		u.copy = []uuid.UUID{}
+		all = append(all, u.Segment.ID)
+		u.Copy = []uuid.UUID{}
 		if last {
-			u.copy = all
+			u.Copy = all
 		}
 
-		err = m.send(ctx, p, u)
-		u.sealed.Release()
+		err = m.publisher.stage(ctx, edit, u.built)
+		u.release()
 		if err != nil {
-			return by, nil, fmt.Errorf("uploading [%d, %d): %w", u.row.BaseOffset, u.row.EndOffset, err)
+			return fmt.Errorf("uploading [%d, %d): %w", u.Segment.BaseOffset, u.Segment.EndOffset, err)
 		}
-		by = append(by, u.row)
-		m.metrics.uploaded(u.row, time.Since(u.started))
+		m.metrics.uploaded(u.Segment, time.Since(u.started))
 	}
-	return by, same, nil
+	return nil
 }
 
 // sameAs reports whether a live segment has the same bytes, and counts as the same.
 func (u *upload) sameAs(row metadata.RemoteSegment) bool {
-	return row.BaseOffset == u.row.BaseOffset && row.EndOffset == u.row.EndOffset && row.LogBytes == u.row.LogBytes &&
-		row.LogCRC32C == u.row.LogCRC32C && row.Reason == u.row.Reason
+	s := &u.Segment
+	return row.BaseOffset == s.BaseOffset && row.EndOffset == s.EndOffset && row.LogBytes == s.LogBytes &&
+		row.LogCRC32C == s.LogCRC32C && row.Reason == s.Reason
 }

@@ -1,10 +1,8 @@
 package tiering
 
 import (
-	"bytes"
 	"context"
 	"errors"
-	"hash/crc32"
 	"io"
 	"sync"
 
@@ -14,17 +12,15 @@ import (
 // CopySegment writes the objects of c.To, which have the records of c.From, and returns c.To with
 // the size of its bundle. topic is the name of its topic. A copy that fails may leave objects.
 // They are the copy's own, also if c.From shares those of another segment.
-func CopySegment(ctx context.Context, b Bucket, c metadata.SegmentCopy, topic string) (metadata.RemoteSegment, error) {
+func (p *Publisher) CopySegment(ctx context.Context, c metadata.SegmentCopy, topic string) (metadata.RemoteSegment,
+	error) {
 	to := c.To
 	to.Shares = nil
-	bundle, err := fetchBundle(ctx, b, &c.From)
+	bundle, err := fetchBundle(ctx, p.bucket, &c.From)
 	if err != nil {
 		return to, err
 	}
-	if err := bundle.settleTime(ctx, b, &c.From); err != nil {
-		return to, err
-	}
-	if err := copyLog(ctx, b, &c.From, &to); err != nil {
+	if err := bundle.settleTime(ctx, p.bucket, &c.From); err != nil {
 		return to, err
 	}
 
@@ -32,19 +28,15 @@ func CopySegment(ctx context.Context, b Bucket, c metadata.SegmentCopy, topic st
 	bundle.Topic = topic
 	bundle.Segment = to
 	bundle.Copy = nil
-	err = putBundle(ctx, b, &to, bundle)
-	return to, err
+	return p.stageClone(ctx, &built{Bundle: *bundle, original: &c.From})
 }
 
-// putBundle writes the bundle of a copy, and notes its size in to.
-func putBundle(ctx context.Context, b Bucket, to *metadata.RemoteSegment, bundle *Bundle) error {
-	idx := bundle.Encode()
-	crc := crc32.Checksum(idx, castagnoli)
-	to.IdxBytes = int64(len(idx))
-	if err := b.Put(ctx, IdxKey(to), bytes.NewReader(idx), PutOptions{Size: to.IdxBytes, CRC32C: crc}); err != nil {
-		return err
-	}
-	return checkStored(ctx, b, IdxKey(to), to.IdxBytes, crc)
+// stageClone stages a segment of a topic that is made of copies, and returns its row.
+func (p *Publisher) stageClone(ctx context.Context, b *built) (metadata.RemoteSegment, error) {
+	edit := metadata.SegmentEdit{Partition: b.Segment.TopicPartition, Fence: metadata.Unfenced(),
+		Cause: metadata.CauseClone}
+	err := p.stage(ctx, &edit, b)
+	return b.Segment, err
 }
 
 // IsLost reports whether err, of CopySegment, says that the original is missing or damaged.
@@ -54,22 +46,6 @@ func IsLost(err error) bool {
 		return false
 	}
 	return errors.Is(err, ErrNotFound) || errors.Is(err, ErrChecksum) || object.Op == "decode"
-}
-
-// copyLog copies the bytes of a segment, which are the same for any topic.
-func copyLog(ctx context.Context, b Bucket, from, to *metadata.RemoteSegment) error {
-	check := func() error { return checkStored(ctx, b, LogKey(to), from.LogBytes, from.LogCRC32C) }
-
-	// The store is faster, and the bytes need not travel. If it cannot, they do.
-	if store, ok := b.(Copier); ok && store.Copy(ctx, LogKey(from), LogKey(to)) == nil && check() == nil {
-		return nil
-	}
-
-	object := &objectBytes{ctx: ctx, bucket: b, key: LogKey(from), size: from.LogBytes}
-	if err := b.Put(ctx, LogKey(to), object, PutOptions{Size: from.LogBytes, CRC32C: from.LogCRC32C}); err != nil {
-		return err
-	}
-	return check()
 }
 
 // copyWindow is how much of an object is held in memory while it is copied, in bytes. Drivers read

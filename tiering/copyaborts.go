@@ -55,7 +55,7 @@ func (b *Bundle) takeProducers(old *metadata.RemoteSegment, from *Bundle) {
 // transactions. It is false if the bucket does not say.
 func (m *Manager) tellsTheSame(ctx context.Context, row *metadata.RemoteSegment, u *upload) bool {
 	live, err := fetchBundle(ctx, m.cfg.Bucket, row)
-	if err != nil || !bytes.Equal(live.TxnIndex, u.sealed.TxnIndex) {
+	if err != nil || !bytes.Equal(live.TxnIndex, u.TxnIndex) {
 		return false
 	}
 
@@ -63,7 +63,7 @@ func (m *Manager) tellsTheSame(ctx context.Context, row *metadata.RemoteSegment,
 	if err != nil {
 		return false
 	}
-	here, err := openTransactions(&u.row, &Bundle{Producers: u.sealed.ProducerSnapshot})
+	here, err := openTransactions(&u.Segment, &u.Bundle)
 	return err == nil && len(here) == len(there) &&
 		!slices.ContainsFunc(here, func(t transaction) bool { return !slices.Contains(there, t) })
 }
@@ -91,7 +91,7 @@ func (m *Manager) openBehind(ctx context.Context, l *commitlog.Log,
 // checkAddable no longer prevents the upload, but the records in rows can still be restored.
 func (m *Manager) carryOpen(ctx context.Context, l *commitlog.Log, rows []metadata.RemoteSegment, u *upload) error {
 	// A broker knows all transactions that were open while it led.
-	if u.row.BaseOffset > ledFrom(l.Epochs()) {
+	if u.Segment.BaseOffset > ledFrom(l.Epochs()) {
 		return nil
 	}
 
@@ -110,12 +110,12 @@ func (u *upload) listAborts(open []transaction) (left []transaction, err error) 
 	if len(open) == 0 {
 		return nil, nil
 	}
-	index, _ := commitlog.AppendAborted(nil, u.sealed.TxnIndex, 0, math.MaxInt64)
+	index, _ := commitlog.AppendAborted(nil, u.TxnIndex, 0, math.MaxInt64)
 	left = slices.Clone(open)
 
 	header := make(record.Batch, record.HeaderSize)
-	for at := int64(0); at < u.sealed.Bytes && len(left) > 0; at += header.Size() {
-		if _, err := u.sealed.Log.ReadAt(header, at); err != nil {
+	for at := int64(0); at < u.Segment.LogBytes && len(left) > 0; at += header.Size() {
+		if _, err := u.log.ReadAt(header, at); err != nil {
 			return nil, err
 		}
 		i := slices.IndexFunc(left, func(t transaction) bool { return t.producer == header.ProducerID() })
@@ -124,7 +124,7 @@ func (u *upload) listAborts(open []transaction) (left []transaction, err error) 
 		}
 
 		batch := make(record.Batch, header.Size())
-		if _, err := u.sealed.Log.ReadAt(batch, at); err != nil {
+		if _, err := u.log.ReadAt(batch, at); err != nil {
 			return nil, err
 		}
 		marker, isMarker, err := record.ParseMarker(batch)
@@ -143,8 +143,7 @@ func (u *upload) listAborts(open []transaction) (left []transaction, err error) 
 			index[i].LastStableOffset = min(index[i].LastStableOffset, t.first)
 		}
 	}
-	u.sealed.TxnIndex = commitlog.EncodeAborted(index)
-	u.row.HasTxnIndex = len(index) > 0
+	u.TxnIndex = commitlog.EncodeAborted(index)
 	return left, nil
 }
 

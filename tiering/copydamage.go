@@ -115,11 +115,11 @@ func (m *Manager) addWhole(ctx context.Context, p partition, epoch int32, part s
 	ctx, cancel := m.uploadTime(ctx)
 	defer cancel()
 
-	u, err := m.openUpload(p, epoch, part)
+	u, err := openUpload(p, part)
 	if err != nil {
 		return err
 	}
-	defer u.sealed.Release()
+	defer u.release()
 
 	if !u.sum.Whole {
 		return errCompacted
@@ -128,13 +128,9 @@ func (m *Manager) addWhole(ctx context.Context, p partition, epoch int32, part s
 		return err
 	}
 
-	u.row.Reason = metadata.CopyOfCompacted
-	if err = m.send(ctx, p, u); err == nil {
-		err = m.commitUpload(ctx, u, tieredEnd(rows))
-	}
-	if err != nil {
-		m.catalog.doubt(p.Key()) // the commit's outcome may be unknown: read it again
-		return fmt.Errorf("uploading [%d, %d): %w", u.row.BaseOffset, u.row.EndOffset, err)
+	u.Segment.Reason = metadata.CopyOfCompacted
+	if err := m.addUpload(ctx, p, epoch, u, rows); err != nil {
+		return fmt.Errorf("uploading [%d, %d): %w", u.Segment.BaseOffset, u.Segment.EndOffset, err)
 	}
 	return nil
 }
@@ -148,7 +144,7 @@ func (m *Manager) joinTransactions(ctx context.Context, p partition, rows []meta
 
 	// A restore from an older backup may put u behind segments that are not live any more.
 	if len(rows) == 0 {
-		if base := u.row.BaseOffset; base > 0 && l.Thinned() > base {
+		if base := u.Segment.BaseOffset; base > 0 && l.Thinned() > base {
 			return errCompacted
 		}
 		return nil
@@ -156,7 +152,7 @@ func (m *Manager) joinTransactions(ctx context.Context, p partition, rows []meta
 
 	// The records of rows are all removed then, and never come back together with those of u.
 	last := &rows[len(rows)-1]
-	if last.EndOffset < u.row.BaseOffset && u.row.BaseOffset <= l.LogStart() {
+	if last.EndOffset < u.Segment.BaseOffset && u.Segment.BaseOffset <= l.LogStart() {
 		return nil
 	}
 
@@ -171,8 +167,8 @@ func (m *Manager) joinTransactions(ctx context.Context, p partition, rows []meta
 	if err != nil || len(open) == 0 {
 		return err
 	}
-	if last.EndOffset < u.row.BaseOffset {
-		return m.checkGap(ctx, p, rows, u.row.BaseOffset)
+	if last.EndOffset < u.Segment.BaseOffset {
+		return m.checkGap(ctx, p, rows, u.Segment.BaseOffset)
 	}
 	return u.takeOver(open, epochAt(state.LeaderEpochs, last.EndOffset-1))
 }
@@ -196,7 +192,7 @@ func (m *Manager) checkGap(ctx context.Context, p partition, rows []metadata.Rem
 // before u is of leader epoch before. The error is errCompacted if u may lack one of them.
 func (u *upload) takeOver(open []transaction, before int32) error {
 	// An unclean election may have lost a marker. The producer's next one would be taken for it.
-	if epochAt(u.sum.Epochs, u.row.EndOffset-1) != before {
+	if epochAt(u.sum.Epochs, u.Segment.EndOffset-1) != before {
 		return errCompacted
 	}
 
@@ -206,7 +202,7 @@ func (u *upload) takeOver(open []transaction, before int32) error {
 	}
 
 	// Whoever adds the next segment learns from this one what is open.
-	known, err := openTransactions(&u.row, &Bundle{Producers: u.sealed.ProducerSnapshot})
+	known, err := openTransactions(&u.Segment, &u.Bundle)
 	if err != nil || slices.ContainsFunc(left, func(t transaction) bool { return !slices.Contains(known, t) }) {
 		return errCompacted
 	}

@@ -241,9 +241,10 @@ func openTransactions(row *metadata.RemoteSegment, b *Bundle) (open []transactio
 //
 // The new partition knows no producers: what they sent to the original says nothing of what they
 // send to this one, and no marker will come for their transactions.
-func EndCopies(ctx context.Context, b Bucket, c metadata.SegmentCopy, ends OpenEnds) (metadata.RemoteSegment, error) {
+func (p *Publisher) EndCopies(ctx context.Context, c metadata.SegmentCopy, ends OpenEnds) (metadata.RemoteSegment,
+	error) {
 	to := c.To
-	bundle, err := fetchBundle(ctx, b, &to)
+	bundle, err := fetchBundle(ctx, p.bucket, &to)
 	if err != nil {
 		return to, err
 	}
@@ -251,8 +252,6 @@ func EndCopies(ctx context.Context, b Bucket, c metadata.SegmentCopy, ends OpenE
 	bundle.Producers = nil
 	bundle.mayLackOpen = false
 	bundle.TxnIndex = append(bundle.TxnIndex, commitlog.EncodeAborted(ends.Aborted)...)
-	to.HasTxnIndex = len(bundle.TxnIndex) > 0
-	bundle.Segment.HasTxnIndex = to.HasTxnIndex
-	err = putBundle(ctx, b, &to, bundle)
-	return to, err
+	bundle.Segment = to
+	return p.stageClone(ctx, &built{Bundle: *bundle})
 }

@@ -128,7 +128,7 @@ func TestASlowBucketDoesNotFillTheDisk(t *testing.T) {
 
 	a.full = true
 	a.tier.cfg.TaskInterval = time.Millisecond
-	a.tier.cfg.Bucket = stalled{w.cloud, func() { w.segment("newer", "key") }}
+	a.tier.publisher.bucket = stalled{w.cloud, func() { w.segment("newer", "key") }}
 	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
 	defer cancel()
 	if err := a.tier.uploadSealed(ctx, a); !errors.Is(err, errDiskFills) {
@@ -138,6 +138,6 @@ func TestASlowBucketDoesNotFillTheDisk(t *testing.T) {
 		t.Errorf("%+v is not due", d)
 	}
 
-	a.tier.cfg.Bucket = w.cloud
+	a.tier.publisher.bucket = w.cloud
 	w.settle()
 }

@@ -105,9 +105,9 @@ func (w *world) checkForks() {
 		w.must(err)
 		var fork reading
 		shared := end
-		if branch.bundle != nil {
-			shared = branch.bundle.Segment.BaseOffset
-			fork.indexes[1] = branch.bundle.TxnIndex
+		if branch.ending != nil {
+			shared = branch.ending.Segment.BaseOffset
+			fork.indexes[1] = branch.ending.TxnIndex
 		}
 		w.readBucket(&fork, rows, shared)
 
@@ -282,8 +282,8 @@ func TestALargeBundleSaysWhatItMayLack(t *testing.T) {
 		b := sampleBundle(false)
 		b.Index = make([]byte, smallBundle)
 		b.mayLackOpen = want
-		row := b.Segment
-		if err := putBundle(t.Context(), c, &row, b); err != nil {
+		row, err := unguardedPublisher(c).stageClone(t.Context(), &built{Bundle: *b})
+		if err != nil {
 			t.Fatal(err)
 		}
 		if got, err := fetchState(t.Context(), c, &row); err != nil || got.mayLackOpen != want {

@@ -279,23 +279,29 @@ func (j *erasureJob) rewrite(ctx context.Context, p partition, epoch int32, old 
 		return err
 	}
 
-	row := metadata.RemoteSegment{ID: j.newSegmentID(), TopicPartition: old.TopicPartition,
-		BaseOffset: old.BaseOffset, EndOffset: old.EndOffset, LeaderEpoch: epoch, State: metadata.SegmentLive,
-		LogBytes: size, Uploader: m.cfg.Self}
+	// All batches have stayed, and with them the aborted transactions and the leader epochs.
+	src := source{log: file, reindex: true, indexInterval: p.Config().IndexIntervalBytes,
+		Bundle: Bundle{Topic: p.Topic(), TxnIndex: bundle.TxnIndex, LeaderEpochs: bundle.LeaderEpochs}}
+	src.takeProducers(old, bundle)
+	row := &src.Segment
+	*row = metadata.RemoteSegment{ID: j.newSegmentID(), TopicPartition: old.TopicPartition,
+		BaseOffset: old.BaseOffset, EndOffset: old.EndOffset, LogBytes: size}
+	edit := m.editOf(p, epoch, metadata.CauseEraseRemoved, old.ID)
 	if old.State == metadata.SegmentLive {
 		row.Reason = old.Reason
+		edit.Cause = metadata.CauseErase
 	}
 
 	// The errors of the new objects are not wrapped: they must not pass for damage of the old ones.
-	made, err := m.bundleOfErased(p, file, &row, bundle)
+	made, err := build(src)
 	if err != nil {
 		return fmt.Errorf("the rewritten segment [%d, %d): %v", row.BaseOffset, row.EndOffset, err)
 	}
-	made.takeProducers(old, bundle)
 	if made.Copy, err = m.copyWith(ctx, p, old, row.ID); err != nil {
 		return err
 	}
-	if err := m.putAnnounced(ctx, &row, made, file); err != nil {
+	publisher := m.publisher.through(leaderEditor{manifest: m.cfg.Manifest, erased: j.store})
+	if err := publisher.stage(ctx, &edit, made); err != nil {
 		return fmt.Errorf("uploading [%d, %d): %v", row.BaseOffset, row.EndOffset, err)
 	}
 
@@ -303,10 +309,7 @@ func (j *erasureJob) rewrite(ctx context.Context, p partition, epoch int32, old 
 	if err := j.store.NoteFinding(ctx, j.ID, *j.objects[old.ID]); err != nil {
 		return err
 	}
-
-	// Whatever the outcome is, the live segments are looked up again.
-	defer m.catalog.forget(p.Key())
-	if err := j.store.ReplaceErased(ctx, *old, row); err != nil {
+	if err := publisher.commit(ctx, edit); err != nil {
 		return err
 	}
 	j.objects[row.ID] = nil
@@ -359,26 +362,4 @@ func (j *erasureJob) copyWithout(ctx context.Context, row *metadata.RemoteSegmen
 		return 0, err
 	}
 	return size, out.Flush()
-}
-
-// bundleOfErased returns the bundle of a rewritten segment, whose bytes are in log, and completes
-// its row. All batches have stayed. So the aborted transactions and the leader epochs are those of
-// the old bundle. The caller adds the producers.
-func (m *Manager) bundleOfErased(p partition, log io.ReaderAt, row *metadata.RemoteSegment,
-	old *Bundle) (*Bundle, error) {
-	info := commitlog.SegmentInfo{BaseOffset: row.BaseOffset, EndOffset: row.EndOffset, Bytes: row.LogBytes}
-	sum, err := Summarize(log, info, old.LeaderEpochs)
-	if err != nil {
-		return nil, err
-	}
-	x, err := commitlog.MakeIndexes(log, row.LogBytes, row.BaseOffset, nil, p.Config().IndexIntervalBytes)
-	if err != nil {
-		return nil, err
-	}
-
-	row.LogCRC32C = sum.CRC32C
-	row.MaxTimestamp = sum.MaxTimestamp
-	row.HasTxnIndex = old.TxnIndex != nil
-	return &Bundle{ClusterID: m.cfg.ClusterID, Topic: p.Topic(), Segment: *row, Chunks: sum.Chunks, Index: x.Index,
-		TimeIndex: x.TimeIndex, TxnIndex: old.TxnIndex, LeaderEpochs: old.LeaderEpochs}, nil
 }

@@ -59,13 +59,17 @@ func (m *Manager) ProveOwnership(ctx context.Context) error {
 	if m.cfg.Owner == (Owner{}) {
 		return nil
 	}
+	return proveOwner(ctx, m.cfg.Bucket, m.cfg.Owner)
+}
 
-	owner, err := readOwner(ctx, m.cfg.Bucket)
+// proveOwner is ProveOwnership for the cluster self.
+func proveOwner(ctx context.Context, b Bucket, self Owner) error {
+	owner, err := readOwner(ctx, b)
 	switch {
 	case errors.Is(err, ErrNotFound):
 		return nil
-	case err == nil && owner != m.cfg.Owner.String():
-		return &OwnerError{owner, m.cfg.Owner.String()}
+	case err == nil && owner != self.String():
+		return &OwnerError{owner, self.String()}
 	}
 	return err
 }

@@ -60,8 +60,7 @@ func (f *Forker) Segments(ctx context.Context, tp metadata.TopicPartition) ([]me
 // A Branch is what a fork has of a partition: segments that it shares, and perhaps an ending.
 type Branch struct {
 	Copies []metadata.SegmentCopy // by offset; the ending is the last one
-	log    []byte                 // of the ending
-	bundle *Bundle                // of the ending; nil: there is none
+	ending *built                 // nil: there is none
 }
 
 // Branch returns what topic fork, which is called name, has of a partition with the live segments
@@ -376,11 +375,6 @@ func (c *cut) indexes() (commitlog.Indexes, error) {
 // end adds the ending, whose records are those of c. row is the segment that was cut.
 func (b *Branch) end(row *metadata.RemoteSegment, c *cut, epochs []commitlog.EpochEntry, fork metadata.TopicID,
 	name string) error {
-	segment := commitlog.SegmentInfo{BaseOffset: c.base, EndOffset: c.end, Bytes: int64(len(c.log))}
-	sum, err := Summarize(bytes.NewReader(c.log), segment, epochs)
-	if err != nil {
-		return err
-	}
 	x, err := c.indexes()
 	if err != nil {
 		return err
@@ -391,35 +385,32 @@ func (b *Branch) end(row *metadata.RemoteSegment, c *cut, epochs []commitlog.Epo
 	to.TopicPartition.TopicID = fork
 	to.BaseOffset = c.base
 	to.EndOffset = c.end
-	to.LogBytes = segment.Bytes
-	to.LogCRC32C = sum.CRC32C
-	to.MaxTimestamp = sum.MaxTimestamp
-	to.HasTxnIndex = x.TxnIndex != nil
-	to.Shares = nil
+	to.LogBytes = int64(len(c.log))
 
 	// Without a producer snapshot, the fork knows no producers: what they sent to the original says
 	// nothing of what they send to the fork.
-	b.bundle = &Bundle{Topic: name, Segment: to, Chunks: sum.Chunks, Index: x.Index, TimeIndex: x.TimeIndex,
-		TxnIndex: x.TxnIndex, LeaderEpochs: epochs}
+	src := source{log: bytes.NewReader(c.log), Bundle: Bundle{Topic: name, Segment: to, Index: x.Index,
+		TimeIndex: x.TimeIndex, TxnIndex: x.TxnIndex, LeaderEpochs: epochs}}
 
 	// A restore from a backup that does not know the fork must not make a topic of its end alone.
 	if n := len(b.Copies); n > 0 {
-		b.bundle.Copy = []uuid.UUID{b.Copies[n-1].To.ID, to.ID}
+		src.Copy = []uuid.UUID{b.Copies[n-1].To.ID, to.ID}
 	}
-	to.IdxBytes = int64(len(b.bundle.Encode()))
-	b.Copies = append(b.Copies, metadata.SegmentCopy{From: *row, To: to})
-	b.log = c.log
+	if b.ending, err = build(src); err != nil {
+		return err
+	}
+	b.Copies = append(b.Copies, metadata.SegmentCopy{From: *row, To: sizedRow(b.ending)})
 	return nil
 }
 
 // indexInterval is index.interval.bytes of endings: Kafka's default.
 const indexInterval = 4096
 
-// Store writes the objects of the ending, if there is one. cluster is the id of the cluster.
-func (b *Branch) Store(ctx context.Context, bucket Bucket, cluster uuid.UUID) error {
-	if b.bundle == nil {
-		return nil
+// StoreBranch writes the objects of the ending of b, if there is one, and notes the size of its
+// bundle in b.Copies. The manifest must have the intents of these.
+func (p *Publisher) StoreBranch(ctx context.Context, b *Branch) (err error) {
+	if b.ending != nil {
+		b.Copies[len(b.Copies)-1].To, err = p.stageClone(ctx, b.ending)
 	}
-	b.bundle.ClusterID = cluster
-	return putSegment(ctx, bucket, &b.Copies[len(b.Copies)-1].To, bytes.NewReader(b.log), b.bundle.Encode())
+	return err
 }

@@ -95,14 +95,13 @@ func (u *upload) listAcross(l *commitlog.Log, b borders) error {
 	}
 
 	// A later segment may list aborts of the gap before u which l has lost. Readers must get there.
-	own, _ := commitlog.AppendAborted(nil, u.sealed.TxnIndex, 0, math.MaxInt64)
+	own, _ := commitlog.AppendAborted(nil, u.TxnIndex, 0, math.MaxInt64)
 	if b.fills && b.gapFrom < l.FirstSegment() {
 		for i := range own {
 			own[i].LastStableOffset = 0
 		}
 	}
-	u.sealed.TxnIndex = commitlog.EncodeAborted(slices.Concat(before, own, behind))
-	u.row.HasTxnIndex = u.sealed.TxnIndex != nil
+	u.TxnIndex = commitlog.EncodeAborted(slices.Concat(before, own, behind))
 	return nil
 }
 

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io"
 	"slices"
-	"time"
 
 	"github.com/google/uuid"
 
@@ -128,7 +127,6 @@ func (m *Manager) heal(ctx context.Context, p healable, epoch int32, id uuid.UUI
 			return err
 		}
 	}
-	left.bundle.Chunks = copied.Chunks
 	if err := m.replaceSegment(ctx, p, epoch, row, left.bundle, copied); err != nil {
 		return err
 	}
@@ -322,29 +320,18 @@ func joinEpochs(first, second []commitlog.EpochEntry) []commitlog.EpochEntry {
 // take the place of the old ones.
 func (m *Manager) replaceSegment(ctx context.Context, p partition, epoch int32, old *metadata.RemoteSegment,
 	bundle *Bundle, log io.ReaderAt) error {
-	now := time.Now()
-	row := *old
-	row.ID = uuid.New()
-	row.Shares = nil
-	row.LeaderEpoch = epoch
-	row.Uploader = m.cfg.Self
-	row.HasTxnIndex = bundle.TxnIndex != nil
-	row.CreatedAt = now
-	row.ChangedAt = now
-
-	bundle.ClusterID = m.cfg.ClusterID
-	bundle.Topic = p.Topic()
-	bundle.Segment = row
-	bundle.takeProducers(old, bundle)
-	if row.Reason == metadata.CopyOfCompacted { // a restore must not add it to another copy
-		bundle.Copy = []uuid.UUID{}
+	src := source{Bundle: *bundle, log: log}
+	src.Topic = p.Topic()
+	src.Segment = *old
+	src.Segment.ID = uuid.Nil
+	src.takeProducers(old, bundle)
+	if old.Reason == metadata.CopyOfCompacted { // a restore must not add it to another copy
+		src.Copy = []uuid.UUID{}
 	}
-	if err := m.putAnnounced(ctx, &row, bundle, log); err != nil {
+
+	b, err := build(src)
+	if err != nil {
 		return err
 	}
-
-	// The old objects stay for a while, for readers that have begun with them.
-	defer m.catalog.forget(p.Key())
-	return m.cfg.Manifest.ReplaceSegments(ctx, p.Key(), m.cfg.Self, epoch, []uuid.UUID{old.ID},
-		[]metadata.RemoteSegment{row}, "damaged or missing in the bucket")
+	return m.publisher.publish(ctx, m.editOf(p, epoch, metadata.CauseRepair, old.ID), b)
 }

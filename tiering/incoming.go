@@ -2,7 +2,6 @@ package tiering
 
 import (
 	"context"
-	"io"
 	"slices"
 
 	"github.com/google/uuid"
@@ -17,23 +16,17 @@ type Incoming struct {
 	Row   metadata.RemoteSegment
 	Whole bool // every offset has its record: compaction has taken none
 
-	log io.ReaderAt
-	idx []byte
+	built *built
 }
 
 // NewIncoming reads and checks a sealed segment of partition tp, and makes its row and its bundle.
-// epoch is the latest leader epoch in the segment's log. The caller releases sealed after Put.
+// epoch is the latest leader epoch in the segment's log. The caller releases sealed after Import.
 func NewIncoming(cluster uuid.UUID, topic string, tp metadata.TopicPartition, epoch int32,
 	sealed *commitlog.Sealed) (*Incoming, error) {
-	sum, err := Summarize(sealed.Log, sealed.SegmentInfo, sealed.Epochs)
-	if err != nil {
-		return nil, err
-	}
-	row := metadata.RemoteSegment{ID: uuid.New(), TopicPartition: tp, BaseOffset: sealed.BaseOffset,
-		EndOffset: sealed.EndOffset, LeaderEpoch: epoch, State: metadata.SegmentLive, MaxTimestamp: sum.MaxTimestamp,
-		LogBytes: sealed.Bytes, LogCRC32C: sum.CRC32C, HasTxnIndex: sealed.TxnIndex != nil, Uploader: metadata.NoBroker}
-	bundle := Bundle{ClusterID: cluster, Topic: topic, Segment: row, Chunks: sum.Chunks, Index: sealed.Index,
-		TimeIndex: sealed.TimeIndex, TxnIndex: sealed.TxnIndex, LeaderEpochs: sealed.Epochs}
+	src := sealedSource(topic, tp, sealed)
+	src.ClusterID = cluster
+	src.Segment.LeaderEpoch = epoch
+	src.Segment.Uploader = metadata.NoBroker
 
 	// The next segment needs the producers only to index transactions that are open here. So the
 	// last segment has none, and no id or epoch of the other cluster holds up a producer.
@@ -41,22 +34,38 @@ func NewIncoming(cluster uuid.UUID, topic string, tp metadata.TopicPartition, ep
 	if err != nil {
 		return nil, err
 	}
-	if slices.ContainsFunc(producers, func(p commitlog.ProducerInfo) bool { return p.TxnStartOffset >= 0 }) {
-		bundle.Producers = sealed.ProducerSnapshot
+	if !slices.ContainsFunc(producers, openThere) {
+		src.Producers = nil
 	}
 
-	idx := bundle.Encode()
-	row.IdxBytes = int64(len(idx))
-	return &Incoming{Row: row, Whole: sum.Whole, log: sealed.Log, idx: idx}, nil
+	b, err := build(src)
+	if err != nil {
+		return nil, err
+	}
+	return &Incoming{Row: sizedRow(b), Whole: b.sum.Whole, built: b}, nil
 }
 
-// Put stores both objects, and makes sure that the store has them. The manifest must have the
-// intent of Row, which may be older than this call by a moment only.
-func (s *Incoming) Put(ctx context.Context, b Bucket) error {
+// Import takes s from intent to live in store, and notes the size of its bundle in s.Row.
+func (p *Publisher) Import(ctx context.Context, store Imports, s *Incoming) error {
+	p = p.through(importEditor{store})
+	edit, err := s.stage(ctx, p)
+	if err != nil {
+		return err
+	}
+	return p.commit(ctx, edit)
+}
+
+// stage returns the edit that adds s.
+func (s *Incoming) stage(ctx context.Context, p *Publisher) (metadata.SegmentEdit, error) {
 	// The sweeper takes the objects of an older intent for orphans. What came later would stay.
 	ctx, cancel := context.WithTimeout(ctx, IntentGrace/4*3)
 	defer cancel()
-	return putSegment(ctx, b, &s.Row, s.log, s.idx)
+
+	edit := metadata.SegmentEdit{Partition: s.Row.TopicPartition, Fence: metadata.Unfenced(),
+		Cause: metadata.CauseImport}
+	err := p.stage(ctx, &edit, s.built)
+	s.Row.IdxBytes = s.built.Segment.IdxBytes
+	return edit, err
 }
 
 // StateBehind returns the leader epochs and the producer snapshot with which a log goes on behind

@@ -86,6 +86,8 @@ type Manager struct {
 	catalog *catalog
 	runner  *jobs.Runner
 
+	publisher *Publisher
+
 	rebuilds chan struct{} // one for each partition whose end is being read from the bucket
 
 	trimming  sync.Mutex // held while local copies are dropped, from the question whether the bucket has them on
@@ -167,7 +169,16 @@ func New(cfg Config) *Manager {
 	if m.log == nil {
 		m.log = slog.New(slog.DiscardHandler)
 	}
+	m.publisher = &Publisher{bucket: cfg.Bucket, owner: &Owner{cfg.ClusterID, cfg.Owner.Restore}, log: m.log,
+		guard:    guard{m.proveForUpload, func() bool { return m.proofs.doubted.Load() || m.evicted.Load() }},
+		manifest: leaderEditor{manifest: cfg.Manifest, ledger: cfg.Ledger}, catalog: m.catalog, now: m.now}
 	return m
+}
+
+// editOf returns an edit of p's segments that this broker makes as the leader in epoch epoch.
+func (m *Manager) editOf(p partition, epoch int32, cause metadata.Cause, remove ...uuid.UUID) metadata.SegmentEdit {
+	return metadata.SegmentEdit{Partition: p.Key(), Fence: metadata.Fence{Leader: m.cfg.Self, Epoch: epoch},
+		Cause: cause, Remove: remove}
 }
 
 // Led is to be called when a partition takes up a new leader epoch here. What is known of its live

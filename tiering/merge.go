@@ -13,7 +13,7 @@ import (
 	"github.com/google/uuid"
 	"golang.org/x/time/rate"
 
-	"varve/commitlog"
+	"varve/internal/vfs"
 	"varve/metadata"
 	"varve/replica"
 )
@@ -167,7 +167,17 @@ func (m *Manager) merge(ctx context.Context, p partition, epoch int32, run []met
 	defer cancel()
 
 	started := time.Now()
-	merged, err := m.join(ctx, p, epoch, run)
+	size := int64(0)
+	for i := range run {
+		size += run[i].LogBytes
+	}
+	file, err := m.scratchFor(p, size)
+	if err != nil {
+		return err
+	}
+	defer func() { _ = file.Close() }() // it has no name any more
+
+	merged, err := m.join(ctx, p, run, file)
 	var damaged *partError
 	if errors.As(err, &damaged) && Damaged(ctx, m.cfg.Bucket, damaged.row, damaged.error) {
 		m.merges.spoilt[damaged.row.ID] = time.Now()
@@ -177,32 +187,21 @@ func (m *Manager) merge(ctx context.Context, p partition, epoch int32, run []met
 	if err != nil {
 		return err
 	}
-	defer func() { _ = merged.log.Close() }() // it has no name any more
 
-	row := merged.bundle.Segment
-	log := pacedAt{ctx, merged.log, m.merges.limit}
-	if err := m.putAnnounced(ctx, &row, &merged.bundle, log); err != nil {
+	row := &merged.Segment
+	merged.log = pacedAt{ctx, file, m.merges.limit}
+	edit := m.editOf(p, epoch, metadata.CauseMerge, idsOf(run)...)
+	if err := m.publisher.stage(ctx, &edit, merged); err != nil {
 		return err
 	}
-
-	// The old objects stay for a while, for readers that have begun with them.
-	ids := idsOf(run)
-	err = m.cfg.Manifest.ReplaceSegments(ctx, p.Key(), m.cfg.Self, epoch, ids, []metadata.RemoteSegment{row},
-		metadata.ReasonMerged)
-	if err != nil {
-		m.catalog.doubt(p.Key()) // the outcome may be unknown: read it again
+	if err := m.publisher.commit(ctx, edit); err != nil {
 		if p.Offsets().LogStart > row.BaseOffset {
 			return nil // retention or DeleteRecords was faster, and the next pass plans without what is gone
 		}
 		return err
 	}
 
-	row.ChangedAt = m.now()
-	m.catalog.replace(ids, row)
-	if row.ChangedAt.IsZero() {
-		m.catalog.doubt(p.Key()) // only Postgres can say when that was
-	}
-	m.metrics.merged(len(run), row)
+	m.metrics.merged(len(run), *row)
 	m.log.Info("merged small segments in the bucket", "topic", p.Topic(), "partition", p.Key().Partition,
 		"first_offset", row.BaseOffset, "end_offset", row.EndOffset, "segments", len(run), "bytes", row.LogBytes,
 		"took", time.Since(started))
@@ -217,18 +216,6 @@ func idsOf(rows []metadata.RemoteSegment) []uuid.UUID {
 	return ids
 }
 
-// A joined is what a run of segments is as one segment.
-type joined struct {
-	log    scratch
-	bundle Bundle
-}
-
-// A scratch is a file that is gone when it is closed.
-type scratch interface {
-	io.ReaderAt
-	io.Closer
-}
-
 // A partError says which part of a merged segment could not be read, and why.
 type partError struct {
 	row *metadata.RemoteSegment
@@ -237,37 +224,23 @@ type partError struct {
 
 func (e *partError) Unwrap() error { return e.error }
 
-// join reads run from the bucket into a file, and makes of it what an upload of one such segment
-// has. The caller closes the file. The error may be a *partError.
-func (m *Manager) join(ctx context.Context, p partition, epoch int32,
-	run []metadata.RemoteSegment) (j *joined, err error) {
-	first := &run[0]
+// join reads run from the bucket into file, and builds one segment of it. The error may be a
+// *partError.
+func (m *Manager) join(ctx context.Context, p partition, run []metadata.RemoteSegment, file *vfs.File) (*built, error) {
 	last := &run[len(run)-1]
-	row := metadata.RemoteSegment{ID: uuid.New(), TopicPartition: p.Key(), BaseOffset: first.BaseOffset,
-		EndOffset: last.EndOffset, LeaderEpoch: epoch, State: metadata.SegmentLive, Uploader: m.cfg.Self}
-	for i := range run {
-		row.LogBytes += run[i].LogBytes
-	}
-	file, err := m.scratchFor(p, row.LogBytes)
-	if err != nil {
-		return nil, err
-	}
-	defer func() {
-		if err != nil {
-			_ = file.Close() // it has no name any more
-		}
-	}()
+	src := source{log: file, reindex: true, indexInterval: p.Config().IndexIntervalBytes}
+	src.Topic = p.Topic()
+	src.Segment = metadata.RemoteSegment{TopicPartition: p.Key(), BaseOffset: run[0].BaseOffset,
+		EndOffset: last.EndOffset}
 
 	// The bytes follow one another, and so do the aborted transactions, whose offsets are absolute.
 	// What is known at the end of the last part is known at the end of all.
-	bundle := Bundle{ClusterID: m.cfg.ClusterID, Topic: p.Topic()}
-	at := int64(0)
 	for i := range run {
 		part := &run[i]
-		if err := m.fetchPart(ctx, part, io.NewOffsetWriter(file, at)); err != nil {
+		if err := m.fetchPart(ctx, part, io.NewOffsetWriter(file, src.Segment.LogBytes)); err != nil {
 			return nil, &partError{part, err}
 		}
-		at += part.LogBytes
+		src.Segment.LogBytes += part.LogBytes
 		if !part.HasTxnIndex && part != last {
 			continue
 		}
@@ -276,30 +249,14 @@ func (m *Manager) join(ctx context.Context, p partition, epoch int32,
 		if err != nil {
 			return nil, &partError{part, err}
 		}
-		bundle.TxnIndex = append(bundle.TxnIndex, b.TxnIndex...)
-		bundle.takeProducers(part, b)
-		bundle.LeaderEpochs = b.LeaderEpochs
+		src.TxnIndex = append(src.TxnIndex, b.TxnIndex...)
+		src.takeProducers(part, b)
+		src.LeaderEpochs = b.LeaderEpochs
 	}
-	bundle.TxnIndex = sortAborted(bundle.TxnIndex)
+	src.TxnIndex = sortAborted(src.TxnIndex)
 
 	// Every batch is read once more, from the file: the disk may have damaged it.
-	info := commitlog.SegmentInfo{BaseOffset: row.BaseOffset, EndOffset: row.EndOffset, Bytes: row.LogBytes}
-	sum, err := Summarize(file, info, bundle.LeaderEpochs)
-	if err != nil {
-		return nil, err
-	}
-	x, err := commitlog.MakeIndexes(file, row.LogBytes, row.BaseOffset, nil, p.Config().IndexIntervalBytes)
-	if err != nil {
-		return nil, err
-	}
-	row.LogCRC32C = sum.CRC32C
-	row.MaxTimestamp = sum.MaxTimestamp
-	row.HasTxnIndex = bundle.TxnIndex != nil
-	bundle.Chunks = sum.Chunks
-	bundle.Index = x.Index
-	bundle.TimeIndex = x.TimeIndex
-	bundle.Segment = row
-	return &joined{file, bundle}, nil
+	return build(src)
 }
 
 // fetchPart copies the bytes of a live segment to w, and checks that they are all there.

@@ -189,7 +189,6 @@ func (m *Manager) uploadPassed(ctx context.Context, p partition, epoch int32, ro
 			continue
 		}
 		if err != nil {
-			m.catalog.doubt(p.Key()) // the commit's outcome may be unknown: read it again
 			return false, fmt.Errorf("uploading [%d, %d), which uploads had passed: %w", part.from, part.to, err)
 		}
 		m.log.Info("records that uploads had skipped are in the bucket", "topic", p.Topic(), "partition",

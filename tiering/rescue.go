@@ -162,7 +162,6 @@ func (m *Manager) rescueWith(ctx context.Context, p partition, epoch int32, rows
 		return true, nil
 	}
 	if err != nil {
-		m.catalog.doubt(p.Key()) // the commit's outcome may be unknown: read it again
 		return false, fmt.Errorf("uploading the removed records [%d, %d): %w", from, s.EndOffset, err)
 	}
 

@@ -1,16 +1,12 @@
 package tiering
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
-	"hash/crc32"
-	"io"
 	"math"
 	"time"
 
-	"github.com/google/uuid"
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"varve/commitlog"
@@ -153,7 +149,6 @@ func (m *Manager) uploadNext(ctx context.Context, p partition, epoch int32, rows
 			"first_offset", passed, "end_offset", from, "hint", "the bucket lacks these records until it is repaired")
 	}
 	if err != nil && !errors.Is(err, errCompacted) {
-		m.catalog.doubt(p.Key()) // the commit's outcome may be unknown: read it again
 		err = fmt.Errorf("uploading [%d, %d): %w", from, s.EndOffset, err)
 	}
 	return err == nil, err
@@ -181,15 +176,10 @@ func (m *Manager) disown(ctx context.Context, p partition, epoch int32, rows []m
 				"replace them: uploads go on when retention has passed them", offset, o.LocalStart)
 	}
 
-	ids := make([]uuid.UUID, len(others))
-	for i := range ids {
-		ids[i] = others[i].ID
-	}
 	m.log.Warn("segments in the bucket are not the leader's: replacing them", "topic", p.Topic(),
-		"partition", p.Key().Partition, "offset", offset, "end_offset", tieredEnd(rows), "segments", len(ids))
-	defer m.catalog.forget(p.Key())
+		"partition", p.Key().Partition, "offset", offset, "end_offset", tieredEnd(rows), "segments", len(others))
 	defer m.rescues.forget(p.Key())
-	return m.cfg.Ledger.DisownSegments(ctx, p.Key(), m.cfg.Self, epoch, ids, "replaced by the leader's log")
+	return m.publisher.commit(ctx, m.editOf(p, epoch, metadata.CauseDisown, idsOf(others)...))
 }
 
 // A segmentPart is what the sealed segment at base has of the offsets [from, to).
@@ -212,17 +202,17 @@ func (m *Manager) uploadSegment(ctx context.Context, p partition, epoch int32, p
 	if err != nil {
 		return err
 	}
-	u, err := m.openUpload(p, epoch, part)
+	u, err := openUpload(p, part)
 	if err != nil {
 		return err
 	}
-	defer u.sealed.Release()
+	defer u.release()
 
 	if copied && !u.sum.Whole {
 		return errCompacted
 	}
 	if copied {
-		u.row.Reason = metadata.CopyOfCompacted
+		u.Segment.Reason = metadata.CopyOfCompacted
 	} else if err := m.carryOpen(ctx, p.Log(), rows, u); err != nil {
 		return err
 	}
@@ -232,11 +222,7 @@ func (m *Manager) uploadSegment(ctx context.Context, p partition, epoch int32, p
 		}
 		u.mayLackOpen = u.mayLackOpen || holed
 	}
-
-	if err := m.send(ctx, p, u); err != nil {
-		return err
-	}
-	return m.commitUpload(ctx, u, tieredEnd(rows))
+	return m.addUpload(ctx, p, epoch, u, rows)
 }
 
 // uploadTime bounds uploads that begin now. The sweeper takes the objects of an intent older than
@@ -245,161 +231,48 @@ func (m *Manager) uploadTime(ctx context.Context) (context.Context, context.Canc
 	return context.WithTimeout(ctx, m.cfg.IntentGrace/4*3)
 }
 
-// An upload is a sealed segment, or a part of one, on its way into the bucket.
+// An upload is a sealed segment, or a part of one, on its way into the bucket. Its batches are sent
+// from the segment's own file.
 type upload struct {
-	sealed  *commitlog.Sealed // to be released
-	sum     Summary
-	row     metadata.RemoteSegment // without IdxBytes, which send fills in
+	*built
+	release func() // lets go of the file
 	started time.Time
-
-	// These become the fields Copy and mayLackOpen of the bundle.
-	copy        []uuid.UUID
-	mayLackOpen bool
 }
 
 // openUpload opens a part of a segment, and reads it once.
-func (m *Manager) openUpload(p partition, epoch int32, part segmentPart) (*upload, error) {
-	u := &upload{started: time.Now()}
-	var err error
-	if u.sealed, err = p.Log().OpenSealedPart(part.base, part.from, part.to); err != nil {
+func openUpload(p partition, part segmentPart) (*upload, error) {
+	started := time.Now()
+	sealed, err := p.Log().OpenSealedPart(part.base, part.from, part.to)
+	if err != nil {
 		return nil, err
 	}
 
 	// When the bytes are damaged, Verify notes that of the segment, and it is repaired.
-	if u.sum, err = Summarize(u.sealed.Log, u.sealed.SegmentInfo, u.sealed.Epochs); err != nil {
-		u.sealed.Release()
+	b, err := build(sealedSource(p.Topic(), p.Key(), sealed))
+	if err != nil {
+		sealed.Release()
 		return nil, errors.Join(p.Log().Verify(part.base), err)
 	}
 
 	// A log forgets the leader epochs below its start. The batches still have them.
-	if len(u.sealed.Epochs) == 0 {
-		u.sealed.Epochs = u.sum.Epochs
+	if len(b.LeaderEpochs) == 0 {
+		b.LeaderEpochs = b.sum.Epochs
 	}
-
-	u.row = metadata.RemoteSegment{ID: uuid.New(), TopicPartition: p.Key(), BaseOffset: u.sealed.BaseOffset,
-		EndOffset: u.sealed.EndOffset, LeaderEpoch: epoch, State: metadata.SegmentLive,
-		MaxTimestamp: u.sum.MaxTimestamp, LogBytes: u.sealed.Bytes, LogCRC32C: u.sum.CRC32C,
-		HasTxnIndex: u.sealed.TxnIndex != nil, Uploader: m.cfg.Self, CreatedAt: u.started, ChangedAt: u.started}
-	return u, nil
+	return &upload{built: b, release: sealed.Release, started: started}, nil
 }
 
-// send records the intent of an upload, and stores its objects.
-func (m *Manager) send(ctx context.Context, p partition, u *upload) error {
-	// The bundle repeats the row. From there a restore gets back a row that the
-	// database has lost.
-	bundle := Bundle{ClusterID: m.cfg.ClusterID, Topic: p.Topic(), Segment: u.row, Chunks: u.sum.Chunks,
-		Index: u.sealed.Index, TimeIndex: u.sealed.TimeIndex, TxnIndex: u.sealed.TxnIndex,
-		Producers: u.sealed.ProducerSnapshot, LeaderEpochs: u.sealed.Epochs, Copy: u.copy, mayLackOpen: u.mayLackOpen}
-	return m.putAnnounced(ctx, &u.row, &bundle, u.sealed.Log)
-}
-
-// commitUpload makes an upload live. The live segments end at tiered so far.
-func (m *Manager) commitUpload(ctx context.Context, u *upload, tiered int64) error {
-	row := u.row
-	if err := m.cfg.Manifest.CommitSegment(ctx, row, tiered); err != nil {
+// addUpload makes u live beside rows, the live segments.
+func (m *Manager) addUpload(ctx context.Context, p partition, epoch int32, u *upload,
+	rows []metadata.RemoteSegment) error {
+	edit := m.editOf(p, epoch, metadata.CauseUpload)
+	edit.Tiered = tieredEnd(rows)
+	if err := m.publisher.publish(ctx, edit, u.built); err != nil {
 		return err
 	}
-
-	// The row is live since now. The standby lag counts from here: a standby that takes over may be
-	// from before.
-	row.ChangedAt = m.now()
-	row.CreatedAt = row.ChangedAt // retention must not go by this broker's clock
-	m.catalog.add(row)
-	m.rescues.finish(row.TopicPartition, row.LeaderEpoch, row.EndOffset)
-	if row.ChangedAt.IsZero() {
-		m.catalog.doubt(row.TopicPartition) // only Postgres can say when that was
-	}
+	m.rescues.finish(p.Key(), epoch, u.Segment.EndOffset)
 
 	// updateCoverage fills in the range.
-	m.coverages.set(row.TopicPartition, coverage{newest: row.ID, epochs: u.sealed.Epochs})
-	m.metrics.uploaded(row, time.Since(u.started))
-	return nil
-}
-
-// putAnnounced adds the intent of row and stores both objects. It sets the size of the bundle in
-// row. It fails unless the bucket is still this cluster's afterwards: the row must not become live,
-// and so a reason to trim the log, if a restored cluster may not have found the objects.
-func (m *Manager) putAnnounced(ctx context.Context, row *metadata.RemoteSegment, bundle *Bundle,
-	log io.ReaderAt) error {
-	// Without this question, each attempt would leave two more objects in the bucket.
-	if m.proofs.doubted.Load() || m.evicted.Load() {
-		if err := m.proveForUpload(ctx); err != nil {
-			return err
-		}
-	}
-
-	idx := bundle.Encode()
-	row.IdxBytes = int64(len(idx))
-
-	// Postgres knows of the objects before they are there: whatever fails, the sweeper finds them.
-	if err := m.cfg.Manifest.AddIntent(ctx, *row); err != nil {
-		return err
-	}
-	if err := putSegment(ctx, m.cfg.Bucket, row, log, idx); err != nil {
-		m.discard(ctx, row)
-		return err
-	}
-
-	// The objects stay if the proof fails, because a restore may have adopted them.
-	return m.proveForUpload(ctx)
-}
-
-// putSegment stores both objects and makes sure that the store has them.
-func putSegment(ctx context.Context, b Bucket, row *metadata.RemoteSegment, log io.ReaderAt, idx []byte) error {
-	idxCRC := crc32.Checksum(idx, castagnoli)
-	if err := b.Put(ctx, LogKey(row), log, PutOptions{Size: row.LogBytes,
-		CRC32C: row.LogCRC32C}); err != nil {
-		return err
-	}
-	if err := b.Put(ctx, IdxKey(row), bytes.NewReader(idx),
-		PutOptions{Size: row.IdxBytes, CRC32C: idxCRC}); err != nil {
-		return err
-	}
-
-	// Local copies may go once Postgres calls the segment live. So the store has to
-	// show first that it has both objects whole.
-	if err := checkStored(ctx, b, LogKey(row), row.LogBytes, row.LogCRC32C); err != nil {
-		return err
-	}
-	return checkStored(ctx, b, IdxKey(row), row.IdxBytes, idxCRC)
-}
-
-// discardTime bounds how long an upload that failed cleans up after itself.
-const discardTime = 10 * time.Second
-
-// discard deletes the objects of an upload that will not be committed. If it cannot, the sweeper
-// does it when the intent is old.
-func (m *Manager) discard(ctx context.Context, row *metadata.RemoteSegment) {
-	if errors.Is(ctx.Err(), context.Canceled) {
-		return // the broker is stopping
-	}
-
-	// The upload may have failed because ctx ran out of time. The clean-up gets time of its own.
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), discardTime)
-	defer cancel()
-
-	// Both objects may be whole although the upload has failed, and a restore may have them now.
-	err := m.proveForUpload(ctx)
-	if err == nil {
-		err = m.cfg.Bucket.Delete(ctx, []string{LogKey(row), IdxKey(row)})
-	}
-	if err != nil {
-		m.log.Debug("the objects of an upload that failed are left to the sweeper", "topic",
-			m.topic(row.TopicPartition), "partition", row.TopicPartition.Partition, "error", err)
-	}
-}
-
-// checkStored checks that the store has the whole object, before Postgres says so.
-func checkStored(ctx context.Context, b Bucket, key string, size int64, crc uint32) error {
-	info, err := b.Stat(ctx, key)
-	if err != nil {
-		return err
-	}
-
-	// Not every store keeps a checksum. Then the size has to do.
-	if info.Size != size || info.CRC32C != nil && *info.CRC32C != crc {
-		return &ObjectError{"verify", key, fmt.Errorf("%w: the store holds %d bytes of %d", ErrChecksum, info.Size,
-			size)}
-	}
+	m.coverages.set(p.Key(), coverage{newest: u.Segment.ID, epochs: u.LeaderEpochs})
+	m.metrics.uploaded(u.Segment, time.Since(u.started))
 	return nil
 }

@@ -205,22 +205,22 @@ var testedMistakes = []testedMistake{
 			``}}}},
 	{"metadata/postgres", "TestLeaderFence", mistake{
 		"the upload of a deposed leader becomes live",
-		[]edit{{"metadata/postgres/segments.go",
-			"lockLed(ctx, tx, tp, seg.Uploader, seg.LeaderEpoch, `FOR SHARE`)",
+		[]edit{{"metadata/postgres/segment_edits.go",
+			"lockLed(ctx, tx, e.Partition, e.Fence.Leader, e.Fence.Epoch, `FOR SHARE`)",
 			`error(nil)`}}}},
 	{"metadata/postgres", "TestCommitSegmentAgainstAnElection", mistake{
 		"a leader changes while its upload is being committed",
-		[]edit{{"metadata/postgres/segments.go",
-			"tp, seg.Uploader, seg.LeaderEpoch, `FOR SHARE`",
-			"tp, seg.Uploader, seg.LeaderEpoch, ``"}}}},
+		[]edit{{"metadata/postgres/segment_edits.go",
+			"e.Fence.Epoch, `FOR SHARE`",
+			"e.Fence.Epoch, ``"}}}},
 	{"metadata/postgres", "TestCommitAnswerLost", mistake{
 		"nobody asks what became of an upload whose COMMIT was not answered",
-		[]edit{{"metadata/postgres/segments.go",
-			`return s.resolveCommit(ctx, o, seg, err)`,
+		[]edit{{"metadata/postgres/segment_edits.go",
+			`return s.resolveCommit(ctx, o, e.Add[0], err)`,
 			`return err`}}}},
 	{"metadata/postgres", "TestSegmentLife", mistake{
 		"retention dooms segments that can be read",
-		[]edit{{"metadata/postgres/expire.go",
+		[]edit{{"metadata/postgres/segment_edits.go",
 			`if readable > 0 {`,
 			`if false {`}}}},
 	{"metadata/postgres", "TestNewDiskLosesLeadership", mistake{

@@ -239,7 +239,7 @@ func (f *forkRun) print(partitions []*forkedPartition) error {
 
 // fork makes the topic.
 func (f *forkRun) fork(ctx context.Context, partitions []*forkedPartition) error {
-	cluster, err := f.store.ClusterID(ctx)
+	owner, err := buckets.OwnerOf(ctx, f.store)
 	if err != nil {
 		return err
 	}
@@ -255,7 +255,7 @@ func (f *forkRun) fork(ctx context.Context, partitions []*forkedPartition) error
 			return err
 		}
 		starts[p.TopicPartition.Partition] = p.start
-		if err := branch.Store(ctx, f.bucket, cluster); err != nil {
+		if err := tiering.NewPublisher(f.bucket, owner).StoreBranch(ctx, branch); err != nil {
 			return err
 		}
 		branches[p.TopicPartition.Partition] = decisive(branch.Copies)

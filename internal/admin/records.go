@@ -43,6 +43,8 @@ type recordsRestore struct {
 	cfg   *config.Broker
 	store *postgres.Store
 	ask   askBroker // may be nil
+
+	publisher *tiering.Publisher // set by restore
 }
 
 func (r *recordsRestore) say(format string, args ...any) {
@@ -224,6 +226,12 @@ func (r *recordsRestore) restore(ctx context.Context, topic *metadata.Topic, rem
 		return err
 	}
 
+	owner, err := buckets.OwnerOf(ctx, r.store)
+	if err != nil {
+		return err
+	}
+	r.publisher = tiering.NewPublisher(bucket, owner)
+
 	id := uuid.New()
 	copies := make([]metadata.SegmentCopy, len(removed))
 	for i, s := range removed {
@@ -240,7 +248,7 @@ func (r *recordsRestore) restore(ctx context.Context, topic *metadata.Topic, rem
 		return buckets.Explain(err)
 	}
 
-	copies, err = r.copyAll(ctx, bucket, copies)
+	copies, err = r.copyAll(ctx, copies)
 	if err == nil {
 		err = r.endPartitions(ctx, bucket, copies, later)
 	}
@@ -277,7 +285,7 @@ func OpenOwnBucket(ctx context.Context, cfg *config.Broker, store *postgres.Stor
 }
 
 // copyAll copies segments, and returns those that are there.
-func (r *recordsRestore) copyAll(ctx context.Context, bucket tiering.Bucket,
+func (r *recordsRestore) copyAll(ctx context.Context,
 	copies []metadata.SegmentCopy) (made []metadata.SegmentCopy, err error) {
 	done := CopyProgress{TotalSegments: len(copies)}
 	for i := range copies {
@@ -294,7 +302,7 @@ func (r *recordsRestore) copyAll(ctx context.Context, bucket tiering.Bucket,
 			renewed = time.Now()
 		}
 
-		there, err := r.copySome(ctx, bucket, some)
+		there, err := r.copySome(ctx, some)
 		if err != nil {
 			return nil, err
 		}
@@ -310,13 +318,13 @@ func (r *recordsRestore) copyAll(ctx context.Context, bucket tiering.Bucket,
 
 // copySome copies segments at the same time, and returns those that are there. It names the others,
 // which the bucket has lost.
-func (r *recordsRestore) copySome(ctx context.Context, bucket tiering.Bucket,
+func (r *recordsRestore) copySome(ctx context.Context,
 	copies []metadata.SegmentCopy) (made []metadata.SegmentCopy, err error) {
 	lost := make([]error, len(copies))
 	work, ctx := errgroup.WithContext(ctx)
 	for i := range copies {
 		work.Go(func() (err error) {
-			copies[i].To, err = tiering.CopySegment(ctx, bucket, copies[i], r.as)
+			copies[i].To, err = r.publisher.CopySegment(ctx, copies[i], r.as)
 			if tiering.IsLost(err) {
 				lost[i] = err
 				return nil

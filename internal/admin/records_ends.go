@@ -105,7 +105,7 @@ func (r *recordsRestore) endPartitions(ctx context.Context, bucket tiering.Bucke
 				"Consumers with isolation.level=read_uncommitted see their records", tp.Partition, ends.Unknown, why)
 			saying.Unlock()
 		}
-		c.To, err = tiering.EndCopies(ctx, bucket, *c, ends)
+		c.To, err = r.publisher.EndCopies(ctx, *c, ends)
 		return err
 	})
 }

@@ -10,15 +10,19 @@ import (
 // CheckOwner returns an error if the bucket is not this cluster's. Every object of another cluster
 // would be unknown here, and somebody might delete them.
 func CheckOwner(ctx context.Context, store *postgres.Store, bucket tiering.Bucket) error {
-	cluster, err := store.ClusterID(ctx)
+	owner, err := OwnerOf(ctx, store)
 	if err != nil {
 		return err
 	}
-	restore, err := store.RestoreID(ctx)
-	if err != nil {
-		return err
+	return CheckClaim(ctx, bucket, owner)
+}
+
+// OwnerOf returns the cluster whose metadata is in store, as its bucket names it.
+func OwnerOf(ctx context.Context, store *postgres.Store) (owner tiering.Owner, err error) {
+	if owner.Cluster, err = store.ClusterID(ctx); err == nil {
+		owner.Restore, err = store.RestoreID(ctx)
 	}
-	return CheckClaim(ctx, bucket, tiering.Owner{Cluster: cluster, Restore: restore})
+	return owner, err
 }
 
 // CheckClaim returns an error unless the bucket belongs to owner.

@@ -2,14 +2,11 @@ package postgres
 
 import (
 	"context"
-	"fmt"
 	"slices"
 
 	"github.com/jackc/pgx/v5"
-	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/twmb/franz-go/pkg/kerr"
 
-	"varve/internal/blame"
 	"varve/internal/kafkaerr"
 	"varve/metadata"
 )
@@ -24,43 +21,27 @@ import (
 //
 // Elections of these partitions wait meanwhile, so a caller names some hundred segments at most.
 func (s *Store) Expire(ctx context.Context, self metadata.BrokerID, expiries ...metadata.Expiry) error {
+	edits := make([]metadata.SegmentEdit, len(expiries))
+	for i, e := range expiries {
+		edits[i] = metadata.SegmentEdit{Partition: e.TopicPartition, Cause: metadata.CauseRetention, Reason: e.Reason,
+			Fence: metadata.Fence{Leader: self, Epoch: e.LeaderEpoch}, LogStart: e.LogStart, Remove: e.Doom,
+			NeedsEntry: e.NeedsEntry}
+	}
+
 	return s.change(ctx, tieringOp("apply retention"), func(ctx context.Context, tx pgx.Tx) (bool, error) {
-		if err := lockExpiring(ctx, tx, self, expiries); err != nil {
-			return false, err
+		raised, err := s.applyEdits(ctx, tx, edits...)
+		if err == nil && slices.ContainsFunc(expiries, func(e metadata.Expiry) bool { return e.NeedsEntry }) {
+			err = s.pruneEntries(ctx, tx)
 		}
-
-		// One round trip does the rest, so the locks last no longer where Postgres is far away.
-		var batch pgx.Batch
-		raised := false
-		for _, e := range expiries {
-			if e.NeedsEntry {
-				cause := blame.Cause{Who: fmt.Sprintf("broker %d", self), Why: e.Reason}
-				batch.Queue(enterRemoval, removalArgs(e.TopicPartition, e.LogStart, cause)...)
-			}
-			batch.Queue(raiseStart, e.TopicID, e.Partition, e.LogStart).Exec(func(tag pgconn.CommandTag) error {
-				raised = raised || tag.RowsAffected() > 0
-				return nil
-			})
-			if len(e.Doom) > 0 {
-				s.queueDoom(&batch, self, e)
-			}
-		}
-		if err := tx.SendBatch(ctx, &batch).Close(); err != nil {
-			return false, err
-		}
-
-		if slices.ContainsFunc(expiries, func(e metadata.Expiry) bool { return e.NeedsEntry }) {
-			return raised, s.pruneEntries(ctx, tx)
-		}
-		return raised, nil
+		return raised, err
 	})
 }
 
-// lockExpiring is lockLed for the partitions of all expiries.
-func lockExpiring(ctx context.Context, tx pgx.Tx, self metadata.BrokerID, expiries []metadata.Expiry) error {
-	keys := make([]metadata.TopicPartition, len(expiries))
-	for i, e := range expiries {
-		keys[i] = e.TopicPartition
+// lockExpiring is lockLed for the partitions of all edits, whose log starts may rise.
+func lockExpiring(ctx context.Context, tx pgx.Tx, edits []metadata.SegmentEdit) error {
+	keys := make([]metadata.TopicPartition, len(edits))
+	for i, e := range edits {
+		keys[i] = e.Partition
 	}
 	locked, err := lockSome(ctx, tx, keys)
 	if err != nil {
@@ -71,40 +52,14 @@ func lockExpiring(ctx context.Context, tx pgx.Tx, self metadata.BrokerID, expiri
 	for _, p := range locked {
 		byKey[p.TopicPartition] = p
 	}
-	for _, e := range expiries {
-		p := byKey[e.TopicPartition]
+	for _, e := range edits {
+		p := byKey[e.Partition]
 		if p == nil {
-			return kafkaerr.New(kerr.UnknownTopicOrPartition, "%s", e.TopicPartition)
+			return kafkaerr.New(kerr.UnknownTopicOrPartition, "%s", e.Partition)
 		}
-		if p.Leader != self || p.LeaderEpoch != e.LeaderEpoch {
-			return ledByOther(e.TopicPartition, p.Leader, p.LeaderEpoch, self, e.LeaderEpoch)
+		if p.Leader != e.Fence.Leader || p.LeaderEpoch != e.Fence.Epoch {
+			return ledByOther(e.Partition, p.Leader, p.LeaderEpoch, e.Fence.Leader, e.Fence.Epoch)
 		}
 	}
 	return nil
-}
-
-// queueDoom adds the statements that doom the segments of e, whose log start is raised before them.
-// The batch fails if one of the segments can still be read, and the transaction must not commit.
-func (s *Store) queueDoom(batch *pgx.Batch, self metadata.BrokerID, e metadata.Expiry) {
-	// The log start never falls, so the one in force may be above that of e.
-	count := batch.Queue(`SELECT count(*) FROM remote_segment s
-		WHERE segment_id = ANY ($1) AND state = 1 AND NOT (topic_id = $2 AND partition = $3 AND end_offset <=
-			(SELECT log_start_offset FROM partition WHERE topic_id = $2 AND partition = $3))`,
-		e.Doom, e.TopicID, e.Partition)
-	count.QueryRow(func(row pgx.Row) error {
-		var readable int
-		if err := row.Scan(&readable); err != nil {
-			return err
-		}
-		if readable > 0 {
-			return kafkaerr.New(kerr.InvalidRequest,
-				"%d of the segments to doom reach beyond the log start of %s", readable, e.TopicPartition)
-		}
-		return nil
-	})
-
-	batch.Queue(`UPDATE remote_segment SET state = 2, changed_at = clock_timestamp(), reason = $2, doomed_by = $3,
-			claimed_until = CASE WHEN $4 THEN date_trunc('second', clock_timestamp() + $5::interval) END
-		WHERE segment_id = ANY ($1) AND state = 1`, e.Doom, e.Reason, self,
-		slices.Contains(reasonsToStay(), e.Reason), s.cfg.Undelete())
 }

@@ -116,11 +116,7 @@ func (s *Store) LastSegments(ctx context.Context, topic metadata.TopicID,
 func (s *Store) AnnounceIncoming(ctx context.Context, seg metadata.RemoteSegment) error {
 	tp := seg.TopicPartition
 	return s.updateIncoming(ctx, "announce a segment", tp.TopicID, func(ctx context.Context, tx pgx.Tx) error {
-		_, err := tx.Exec(ctx, `INSERT INTO remote_segment
-			(segment_id, topic_id, partition, base_offset, end_offset, leader_epoch, state, uploader)
-			VALUES ($1, $2, $3, $4, $5, $6, 0, -1) ON CONFLICT (segment_id) DO NOTHING`,
-			seg.ID, tp.TopicID, tp.Partition, seg.BaseOffset, seg.EndOffset, seg.LeaderEpoch)
-		return err
+		return insertIntent(ctx, tx, seg, metadata.NoBroker)
 	})
 }
 
@@ -141,11 +137,8 @@ func (s *Store) CommitIncoming(ctx context.Context, seg metadata.RemoteSegment) 
 				seg.BaseOffset)
 		}
 
-		live, err := makeLive(ctx, tx, seg)
-		if err != nil || live {
-			return err
-		}
-		return checkCommitted(ctx, tx, seg)
+		_, err = s.applyEdits(ctx, tx, unfencedEdit(tp, metadata.CauseImport, seg))
+		return err
 	})
 }
 
@@ -153,9 +146,11 @@ func (s *Store) CommitIncoming(ctx context.Context, seg metadata.RemoteSegment) 
 // with ErrGivenUp.
 func (s *Store) DropIncoming(ctx context.Context, tp metadata.TopicPartition, offset int64) error {
 	return s.updateIncoming(ctx, "drop copied segments", tp.TopicID, func(ctx context.Context, tx pgx.Tx) error {
-		_, err := tx.Exec(ctx, `UPDATE remote_segment
-			SET state = 2, changed_at = clock_timestamp(), reason = 'copy given up'
-			WHERE topic_id = $1 AND partition = $2 AND end_offset > $3 AND state = 1`, tp.TopicID, tp.Partition, offset)
+		var err error
+		e := unfencedEdit(tp, metadata.CauseAbandon)
+		if e.Remove, err = liveIDs(ctx, tx, tp, `end_offset > $3`, offset); err == nil {
+			_, err = s.applyEdits(ctx, tx, e)
+		}
 		return err
 	})
 }

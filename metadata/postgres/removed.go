@@ -132,8 +132,10 @@ func (s *Store) GiveUpCopies(ctx context.Context, copies []metadata.SegmentCopy)
 		return nil
 	}
 	return s.update(ctx, tieringOp("give up copied segments"), func(ctx context.Context, tx pgx.Tx) error {
-		_, err := tx.Exec(ctx, `UPDATE remote_segment SET state = 2, changed_at = clock_timestamp(),
-				reason = 'copy given up' WHERE segment_id = ANY ($1) AND state = 1`, columnsOf(copies).to)
+		edits := editsOf(copies, metadata.CauseAbandon, func(e *metadata.SegmentEdit, to *metadata.RemoteSegment) {
+			e.Remove = append(e.Remove, to.ID)
+		})
+		_, err := s.applyEdits(ctx, tx, edits...)
 		return err
 	})
 }
@@ -244,7 +246,8 @@ func (s *Store) makeTopic(ctx context.Context, o op, name string, copies []metad
 		if err := noteFirstEpochs(ctx, tx, topic); err != nil {
 			return false, err
 		}
-		return true, makeCopiesLive(ctx, tx, copies)
+		_, err = s.applyEdits(ctx, tx, editsOf(copies, metadata.CauseClone, addUnshared)...)
+		return true, err
 	})
 }
 
@@ -319,30 +322,22 @@ func endUnfinished(ctx context.Context, tx pgx.Tx, copies []metadata.SegmentCopy
 	return err
 }
 
-// makeCopiesLive makes copied segments live that have objects of their own. It fails if one of them
-// was given up.
-func makeCopiesLive(ctx context.Context, tx pgx.Tx, copies []metadata.SegmentCopy) error {
-	var ids []uuid.UUID
-	var sizes []int64
-	var txns []bool
+// editsOf returns an edit for each partition of copies. enter enters a copy in its edit.
+func editsOf(copies []metadata.SegmentCopy, cause metadata.Cause,
+	enter func(e *metadata.SegmentEdit, to *metadata.RemoteSegment)) (edits []metadata.SegmentEdit) {
 	for i := range copies {
 		to := &copies[i].To
-		if to.Shares == nil {
-			ids = append(ids, to.ID)
-			sizes = append(sizes, to.IdxBytes)
-			txns = append(txns, to.HasTxnIndex)
+		if n := len(edits); n == 0 || edits[n-1].Partition != to.TopicPartition {
+			edits = append(edits, unfencedEdit(to.TopicPartition, cause))
 		}
+		enter(&edits[len(edits)-1], to)
 	}
+	return edits
+}
 
-	tag, err := tx.Exec(ctx, `UPDATE remote_segment SET state = 1, changed_at = clock_timestamp(), idx_bytes = size,
-			has_txn_index = txns
-		FROM unnest($1::uuid[], $2::bigint[], $3::boolean[]) AS c (id, size, txns) WHERE segment_id = id AND state = 0`,
-		ids, sizes, txns)
-	if err != nil {
-		return err
+// addUnshared has e add a copy that has objects of its own. The others are live since KeepCopying.
+func addUnshared(e *metadata.SegmentEdit, to *metadata.RemoteSegment) {
+	if to.Shares == nil {
+		e.Add = append(e.Add, *to)
 	}
-	if given := int64(len(ids)) - tag.RowsAffected(); given > 0 {
-		return kafkaerr.New(kerr.KafkaStorageError, "%d of %d copied segments were given up", given, len(ids))
-	}
-	return nil
 }

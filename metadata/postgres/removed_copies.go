@@ -33,15 +33,14 @@ const keptBefore = `EXISTS (SELECT FROM remote_segment AS d
 		AND (d.reason LIKE '%` + metadata.OfCompacted + `' OR d.reason LIKE '%` + metadata.EndOfCopy + `')
 		AND ` + logStartOfSegment + ` BETWEEN d.base_offset + 1 AND d.end_offset)`
 
-// removedAmong returns those of the live segments old that stay restorable when they are replaced
-// for reason. A new copy need not have the records below the log start.
-func (s *Store) removedAmong(ctx context.Context, tx pgx.Tx, tp metadata.TopicPartition, old []uuid.UUID,
-	reason string) ([]uuid.UUID, error) {
-	if reason != metadata.ReasonNewCopy {
+// removedAmong returns those of the live segments e.Remove that stay restorable when they are
+// replaced. A new copy need not have the records below the log start.
+func (s *Store) removedAmong(ctx context.Context, tx pgx.Tx, e metadata.SegmentEdit) ([]uuid.UUID, error) {
+	if e.Cause != metadata.CauseSnapshot {
 		return nil, nil
 	}
 	rows, err := tx.Query(ctx, `SELECT segment_id FROM remote_segment AS s WHERE segment_id = ANY ($1) AND topic_id = $2
-		AND base_offset < `+logStartOfSegment+` AND `+lostRecords, old, tp.TopicID, s.cfg.Undelete())
+		AND base_offset < `+logStartOfSegment+` AND `+lostRecords, e.Remove, e.Partition.TopicID, s.cfg.Undelete())
 	if err != nil {
 		return nil, err
 	}

@@ -3,7 +3,6 @@ package postgres
 import (
 	"cmp"
 	"context"
-	"errors"
 	"slices"
 
 	"github.com/google/uuid"
@@ -34,102 +33,83 @@ import (
 //   - if another live segment covers some of the offsets of by (an *OverlapError).
 func (s *Store) ReplaceSegments(ctx context.Context, tp metadata.TopicPartition, self metadata.BrokerID,
 	leaderEpoch int32, old []uuid.UUID, by []metadata.RemoteSegment, reason string) error {
-	o := tieringOp("replace segments")
-	err := s.update(ctx, o, func(ctx context.Context, tx pgx.Tx) error {
-		if err := lockLed(ctx, tx, tp, self, leaderEpoch, `FOR SHARE`); err != nil {
-			return err
-		}
-		err := s.replaceSegments(ctx, tx, tp, self, old, by, reason)
-		if err == nil && reason == metadata.ReasonNewCopy {
-			err = s.endRemovedCopy(ctx, tx, tp, "", metadata.OfCompacted)
-		}
-		return err
-	})
-
-	// All of them became live or none, so the first tells what became of the rest.
-	var unknown errCommitUnknown
-	if len(by) > 0 && errors.As(err, &unknown) && !retriable(unknown.error) {
-		return s.resolveCommit(ctx, o, by[0], err)
+	e := metadata.SegmentEdit{Partition: tp, Fence: metadata.Fence{Leader: self, Epoch: leaderEpoch},
+		Cause: metadata.CauseRepair, Reason: reason, Remove: old, Add: by}
+	switch reason {
+	case metadata.ReasonMerged:
+		e.Cause = metadata.CauseMerge
+	case metadata.ReasonNewCopy:
+		e.Cause = metadata.CauseSnapshot
 	}
-	return err
+	return s.commitEdit(ctx, tieringOp("replace segments"), e)
 }
 
-// replaceSegments is the transaction of ReplaceSegments, once the leader's row is locked.
-func (s *Store) replaceSegments(ctx context.Context, tx pgx.Tx, tp metadata.TopicPartition, self metadata.BrokerID,
-	old []uuid.UUID, by []metadata.RemoteSegment, reason string) error {
-	removed, err := s.removedAmong(ctx, tx, tp, old, reason)
-	if err != nil {
-		return err
-	}
-
-	// The old ones go first: the database lets no two live segments cover one offset. For the
-	// reasons in reasonsToStay, claimed_until holds their objects in the bucket for the time of
-	// Config.Undelete. The whole second tells that hold from a claim (see claim).
-	rows, err := tx.Query(ctx, `UPDATE remote_segment
-		SET state = 2, changed_at = clock_timestamp(), doomed_by = $5,
-			reason = CASE WHEN segment_id = ANY ($8) THEN $9::text ELSE $4::text END,
-			claimed_until = CASE WHEN $6 OR segment_id = ANY ($8)
-				THEN date_trunc('second', clock_timestamp() + $7::interval) END
-		WHERE segment_id = ANY ($1) AND topic_id = $2 AND partition = $3 AND state = 1
-		RETURNING `+segmentColumns, old, tp.TopicID, tp.Partition, reason, self,
-		slices.Contains(reasonsToStay(), reason), s.cfg.Undelete(), removed,
-		metadata.ReasonLogStart+metadata.OfCompacted)
-	if err != nil {
-		return err
-	}
-	doomed, err := pgx.CollectRows(rows, scanSegment)
-	if err != nil {
-		return err
-	}
-
-	if len(doomed) == 0 && len(by) > 0 && checkCommitted(ctx, tx, by[0]) == nil {
-		return errRollback // an earlier call has done it
-	}
-	if len(doomed) < len(old) {
-		return kafkaerr.New(kerr.KafkaStorageError, "%d of the %d segments of %s to replace are not live",
-			len(old)-len(doomed), len(old), tp)
+// checkReplacement returns KAFKA_STORAGE_ERROR if a replacement with this effect has lost an offset,
+// or if its segments were not all live.
+func checkReplacement(e metadata.SegmentEdit, effect editEffect) error {
+	if gone := len(e.Remove) - len(effect.removed); gone > 0 {
+		return kafkaerr.New(kerr.KafkaStorageError, "%d of the %d segments of %s to replace are not live", gone,
+			len(e.Remove), e.Partition)
 	}
 
 	// The new segments need not cover offsets below the log start. Nobody can read those, and
 	// retention may have deleted them from the disks.
-	var logStart int64
-	err = tx.QueryRow(ctx, `SELECT log_start_offset FROM partition WHERE topic_id = $1 AND partition = $2`,
-		tp.TopicID, tp.Partition).Scan(&logStart)
+	if offset, missing := firstUncovered(effect.removed, e.Add, effect.logStart); missing {
+		return kafkaerr.New(kerr.KafkaStorageError, "no new segment of %s has offset %d, which an old one has",
+			e.Partition, offset)
+	}
+	if e.Cause == metadata.CauseMerge && len(e.Add) > 0 {
+		return checkMerge(e.Add[0], effect.logStart)
+	}
+	return nil
+}
+
+// ReplaceErased puts the segment by, whose intent was added, in the place of old, in one
+// transaction fenced by the leader epoch of by. old is live, or retention has removed it and its
+// records can be restored. by becomes the same, and counts as created when old was. If by has no
+// record left, retention goes by that time. So it is no later than the newest record of old then.
+//
+// It fails as ReplaceSegments does, and with KAFKA_STORAGE_ERROR if old is in another state by now.
+func (s *Store) ReplaceErased(ctx context.Context, old, by metadata.RemoteSegment) error {
+	e := metadata.SegmentEdit{Partition: by.TopicPartition, Fence: uploaderOf(by), Cause: metadata.CauseEraseRemoved,
+		Remove: []uuid.UUID{old.ID}, Add: []metadata.RemoteSegment{by}}
+	if old.State == metadata.SegmentLive {
+		e.Cause = metadata.CauseErase
+	}
+	return s.commitEdit(ctx, tieringOp("replace a segment with erased keys"), e)
+}
+
+// inheritAge has the segment by count as created when old was, as ReplaceErased says.
+func inheritAge(ctx context.Context, tx pgx.Tx, old, by uuid.UUID) error {
+	_, err := tx.Exec(ctx, `UPDATE remote_segment AS n SET created_at = CASE
+			WHEN n.max_timestamp < 0 AND o.max_timestamp BETWEEN 0 AND extract(epoch FROM o.created_at) * 1000
+			THEN to_timestamp(o.max_timestamp / 1000.0) ELSE o.created_at END
+		FROM remote_segment AS o WHERE n.segment_id = $1 AND o.segment_id = $2`, by, old)
+	return err
+}
+
+// replaceRemoved is ReplaceErased for a segment that retention has removed. The time of undelete
+// begins anew, because a backup reads only the rows that have changed lately.
+func (s *Store) replaceRemoved(ctx context.Context, tx pgx.Tx, old uuid.UUID, by metadata.RemoteSegment,
+	self metadata.BrokerID) error {
+	tag, err := tx.Exec(ctx, `WITH was AS (SELECT reason, doomed_by FROM remote_segment
+			WHERE segment_id = $1 AND state = 2 AND reason = ANY ($2) FOR UPDATE)
+		UPDATE remote_segment SET state = 2, changed_at = clock_timestamp(), reason = was.reason,
+			doomed_by = was.doomed_by, claimed_until = date_trunc('second', clock_timestamp() + $3::interval),
+			max_timestamp = $5, log_bytes = $6, idx_bytes = $7, log_crc32c = $8, has_txn_index = $9
+		FROM was WHERE segment_id = $4 AND state = 0`, old, metadata.RetentionReasons(), s.cfg.Undelete(),
+		by.ID, by.MaxTimestamp, by.LogBytes, by.IdxBytes, int64(by.LogCRC32C), by.HasTxnIndex)
 	if err != nil {
 		return err
 	}
-	if offset, missing := firstUncovered(doomed, by, logStart); missing {
-		return kafkaerr.New(kerr.KafkaStorageError, "no new segment of %s has offset %d, which an old one has", tp,
-			offset)
+	if tag.RowsAffected() == 0 {
+		return kafkaerr.New(kerr.KafkaStorageError, "segment %s of %s cannot be restored any more", old,
+			by.TopicPartition)
 	}
-
-	if reason == metadata.ReasonMerged && len(by) > 0 {
-		if err := checkMerge(by[0], logStart); err != nil {
-			return err
-		}
+	if err := doomErased(ctx, tx, old, self); err != nil {
+		return err
 	}
-
-	for _, seg := range by {
-		seg.TopicPartition = tp
-		live, err := makeLive(ctx, tx, seg)
-		if sqlState(err) == exclusionViolation {
-			return kafkaerr.New(kerr.KafkaStorageError, "%w", &OverlapError{Segment: seg})
-		}
-		if err != nil {
-			return err
-		}
-		if !live {
-			return kafkaerr.New(kerr.KafkaStorageError, "segment %s of %s [%d,%d) has no intent", seg.ID, tp,
-				seg.BaseOffset, seg.EndOffset)
-		}
-	}
-
-	// A segment of a new copy may have the same bytes and another index. That need not list the
-	// aborts of records which the new copy lacks, and which a fork still has.
-	if reason == metadata.ReasonNewCopy {
-		return nil
-	}
-	return shareInstead(ctx, tx, old)
+	return inheritAge(ctx, tx, old, by.ID)
 }
 
 // shareInstead has those who share the objects of old, which are doomed, share live ones with the

@@ -3,6 +3,7 @@ package postgres
 import (
 	"context"
 	"errors"
+	"slices"
 
 	"github.com/google/uuid"
 	"github.com/jackc/pgx/v5"
@@ -51,83 +52,99 @@ func (s *Store) SegmentsByID(ctx context.Context, ids []uuid.UUID) (out []metada
 // segments have all of its offsets, or if one of them reaches beyond it or is of a later leader.
 func (s *Store) Adopt(ctx context.Context, seg metadata.RemoteSegment) (adopted bool, err error) {
 	err = s.update(ctx, segmentOp("adopt a segment"), func(ctx context.Context, tx pgx.Tx) error {
-		adopted = false
-		room, err := makeRoom(ctx, tx, seg)
-		if err != nil || !room {
-			return err
-		}
-		if adopted, err = adopt(ctx, tx, seg); err == nil && !adopted {
-			return errRollback
+		e := unfencedEdit(seg.TopicPartition, metadata.CauseRestore, seg)
+		e.Reason = metadata.ReasonMerged
+		if e.Remove, adopted, err = mergedInto(ctx, tx, seg); err == nil && adopted {
+			adopted, err = s.adopt(ctx, tx, e)
 		}
 		return err
 	})
-
-	// A constraint of the table refuses live segments that overlap.
-	if sqlState(err) == exclusionViolation {
-		return false, nil
-	}
-	return adopted, err
+	return adoption(adopted, err)
 }
 
-// makeRoom dooms the live segments that overlap seg. It returns true if none is in seg's way any
-// more, also if there was none.
+// adoption returns the outcome of a transaction that has called adopt. A constraint of the table
+// refuses live segments that overlap, which is no failure.
+func adoption(adopted bool, err error) (bool, error) {
+	if _, overlaps := errors.AsType[*OverlapError](err); overlaps {
+		return false, nil
+	}
+	return adopted && err == nil, err
+}
+
+// mergedInto returns the live segments that overlap seg, and whether seg may take their place. It
+// may if there are none.
 //
-// It changes nothing and returns false if one of them has to stay. Such a segment reaches beyond
-// seg, is of a later leader epoch, or belongs to the copy of a compacted log. It does the same if
-// those segments have all offsets of seg from the log start on: then seg adds nothing.
-func makeRoom(ctx context.Context, tx pgx.Tx, seg metadata.RemoteSegment) (bool, error) {
+// It may not if one of them reaches beyond seg, is of a later leader epoch, or belongs to the copy of
+// a compacted log. Nor if they have all offsets of seg from the log start on: then seg adds nothing.
+func mergedInto(ctx context.Context, tx pgx.Tx, seg metadata.RemoteSegment) (ids []uuid.UUID, may bool, err error) {
 	tp := seg.TopicPartition
 	rows, err := tx.Query(ctx, `SELECT `+segmentColumns+` FROM remote_segment
 		WHERE topic_id = $1 AND partition = $2 AND state = 1 AND end_offset > $3 AND base_offset < $4`,
 		tp.TopicID, tp.Partition, seg.BaseOffset, seg.EndOffset)
 	if err != nil {
-		return false, err
+		return nil, false, err
 	}
 	live, err := pgx.CollectRows(rows, scanSegment)
 	if err != nil || len(live) == 0 {
-		return err == nil, err
+		return nil, err == nil, err
 	}
 
-	ids := make([]uuid.UUID, len(live))
+	ids = make([]uuid.UUID, len(live))
 	for i, was := range live {
 		if was.BaseOffset < seg.BaseOffset || was.EndOffset > seg.EndOffset || was.LeaderEpoch > seg.LeaderEpoch ||
 			was.Reason == metadata.CopyOfCompacted {
-			return false, nil
+			return nil, false, nil
 		}
 		ids[i] = was.ID
 	}
 
-	var logStart int64
+	logStart, _, err := logStartOf(ctx, tx, tp)
+	_, adds := firstUncovered([]metadata.RemoteSegment{seg}, live, logStart)
+	return ids, adds, err
+}
+
+// logStartOf returns the log start of a partition, if that exists.
+func logStartOf(ctx context.Context, tx pgx.Tx, tp metadata.TopicPartition) (offset int64, exists bool, err error) {
 	err = tx.QueryRow(ctx, `SELECT log_start_offset FROM partition WHERE topic_id = $1 AND partition = $2`,
-		tp.TopicID, tp.Partition).Scan(&logStart)
+		tp.TopicID, tp.Partition).Scan(&offset)
 	if errors.Is(err, pgx.ErrNoRows) {
-		return false, nil
+		return 0, false, nil
 	}
-	if err != nil {
+	return offset, err == nil, err
+}
+
+// adopt applies an edit whose segments may have no intents yet. Those that end below the log start
+// are not needed. It changes nothing and returns false if that leaves none, or if the partition does
+// not exist.
+func (s *Store) adopt(ctx context.Context, tx pgx.Tx, e metadata.SegmentEdit) (adopted bool, err error) {
+	logStart, exists, err := logStartOf(ctx, tx, e.Partition)
+	removed := func(s metadata.RemoteSegment) bool { return s.EndOffset <= logStart }
+	e.Add = slices.DeleteFunc(slices.Clone(e.Add), removed)
+	if !exists || len(e.Add) == 0 {
 		return false, err
 	}
-	if _, missing := firstUncovered([]metadata.RemoteSegment{seg}, live, logStart); !missing {
-		return false, nil
-	}
 
-	_, err = tx.Exec(ctx, `UPDATE remote_segment SET state = 2, changed_at = clock_timestamp(), reason = $2
-		WHERE segment_id = ANY ($1)`, ids, metadata.ReasonMerged)
+	for _, seg := range e.Add {
+		if err := insertIntent(ctx, tx, seg, metadata.NoBroker); err != nil {
+			return false, err
+		}
+	}
+	_, err = s.applyEdits(ctx, tx, e)
 	return err == nil, err
 }
 
-// adopt is the statement of Adopt.
-func adopt(ctx context.Context, tx pgx.Tx, seg metadata.RemoteSegment) (adopted bool, err error) {
-	tp := seg.TopicPartition
-	tag, err := tx.Exec(ctx, `INSERT INTO remote_segment (segment_id, topic_id, partition, base_offset, end_offset,
-			leader_epoch, state, max_timestamp, log_bytes, idx_bytes, log_crc32c, has_txn_index, uploader, reason)
-		SELECT $1, topic_id, partition, $4, $5, $6, 1, $7, $8, $9, $10, $11, -1, $12
-		FROM partition WHERE topic_id = $2 AND partition = $3 AND log_start_offset < $5
-		ON CONFLICT (segment_id) DO UPDATE SET state = 1, changed_at = clock_timestamp(), max_timestamp = $7,
-			log_bytes = $8, idx_bytes = $9, log_crc32c = $10, has_txn_index = $11
-			WHERE remote_segment.state = 0`,
-		seg.ID, tp.TopicID, tp.Partition, seg.BaseOffset, seg.EndOffset, seg.LeaderEpoch, seg.MaxTimestamp,
-		seg.LogBytes, seg.IdxBytes, int64(seg.LogCRC32C), seg.HasTxnIndex, seg.Reason)
-	return tag.RowsAffected() > 0, err
+// AdoptRemoved puts the segment by in the place of old, which retention had removed, and which was
+// rewritten after the copy was made.
+func (s *Store) AdoptRemoved(ctx context.Context, old, by metadata.RemoteSegment) error {
+	e := unfencedEdit(old.TopicPartition, metadata.CauseEraseRemoved, by)
+	e.Remove = []uuid.UUID{old.ID}
+	return s.update(ctx, segmentOp("adopt a removed segment"), func(ctx context.Context, tx pgx.Tx) error {
+		err := insertIntent(ctx, tx, by, metadata.NoBroker)
+		if err == nil {
+			_, err = s.applyEdits(ctx, tx, e)
+		}
+		return err
+	})
 }
 
 // AdoptCopy makes the copy of a compacted log live that was made after the copy of the database, in
@@ -154,31 +171,15 @@ func (s *Store) AdoptCopy(ctx context.Context, all []uuid.UUID, segs []metadata.
 			return err
 		}
 
-		_, err = tx.Exec(ctx, `UPDATE remote_segment SET state = 2, changed_at = clock_timestamp(), reason = $5
-			WHERE topic_id = $1 AND partition = $2 AND state = 1 AND base_offset < $3 AND segment_id <> ALL ($4)`,
-			tp.TopicID, tp.Partition, end, all, metadata.ReasonNewCopy)
-		if err == nil {
-			err = s.endRemovedCopy(ctx, tx, tp, "", metadata.OfCompacted)
-		}
-		if err != nil {
+		e := unfencedEdit(tp, metadata.CauseRestore, segs...)
+		e.Reason = metadata.ReasonNewCopy
+		if e.Remove, err = liveIDs(ctx, tx, tp, `base_offset < $3 AND segment_id <> ALL ($4)`, end, all); err != nil {
 			return err
 		}
-
-		// Those that end below the log start are not needed.
-		for i := range segs {
-			live, err := adopt(ctx, tx, segs[i])
-			if err != nil {
-				return err
-			}
-			adopted = adopted || live
+		if adopted, err = s.adopt(ctx, tx, e); !adopted {
+			return err
 		}
-		if !adopted {
-			return errRollback
-		}
-		return nil
+		return s.endRemovedCopy(ctx, tx, tp, "", metadata.OfCompacted)
 	})
-	if sqlState(err) == exclusionViolation {
-		return false, nil
-	}
-	return adopted && err == nil, err
+	return adoption(adopted, err)
 }

@@ -56,12 +56,7 @@ func (s *Store) AddIntent(ctx context.Context, seg metadata.RemoteSegment) error
 		if err := lockLed(ctx, tx, seg.TopicPartition, seg.Uploader, seg.LeaderEpoch, `FOR SHARE`); err != nil {
 			return err
 		}
-		_, err := tx.Exec(ctx, `INSERT INTO remote_segment
-			(segment_id, topic_id, partition, base_offset, end_offset, leader_epoch, state, uploader, reason)
-			VALUES ($1, $2, $3, $4, $5, $6, $7, $8, $9) ON CONFLICT (segment_id) DO NOTHING`,
-			seg.ID, seg.TopicPartition.TopicID, seg.TopicPartition.Partition, seg.BaseOffset, seg.EndOffset,
-			seg.LeaderEpoch, metadata.SegmentIntent, seg.Uploader, seg.Reason)
-		return err
+		return insertIntent(ctx, tx, seg, seg.Uploader)
 	})
 }
 
@@ -89,62 +84,13 @@ func (e *OverlapError) Error() string {
 //   - if live segments and the log start do not reach tiered, because Postgres lost a commit: what
 //     comes before seg has to be uploaded again first.
 func (s *Store) CommitSegment(ctx context.Context, seg metadata.RemoteSegment, tiered int64) error {
-	o := tieringOp("commit segment")
-	err := s.update(ctx, o, func(ctx context.Context, tx pgx.Tx) error { return s.commitSegment(ctx, tx, seg, tiered) })
-
-	var unknown errCommitUnknown
-	if errors.As(err, &unknown) && !retriable(unknown.error) {
-		return s.resolveCommit(ctx, o, seg, err)
-	}
-
-	if sqlState(err) == exclusionViolation {
-		return kafkaerr.New(kerr.KafkaStorageError, "%w", &OverlapError{Segment: seg})
-	}
-	return err
+	return s.commitEdit(ctx, tieringOp("commit segment"), metadata.SegmentEdit{Partition: seg.TopicPartition,
+		Fence: uploaderOf(seg), Cause: metadata.CauseUpload, Add: []metadata.RemoteSegment{seg}, Tiered: tiered})
 }
 
-// commitSegment is the transaction of CommitSegment.
-func (s *Store) commitSegment(ctx context.Context, tx pgx.Tx, seg metadata.RemoteSegment, tiered int64) error {
-	tp := seg.TopicPartition
-	if err := lockLed(ctx, tx, tp, seg.Uploader, seg.LeaderEpoch, `FOR SHARE`); err != nil {
-		return err
-	}
-
-	// If live segments do not reach tiered any more, Postgres lost commits.
-	var reached int64
-	err := tx.QueryRow(ctx,
-		`SELECT greatest(log_start_offset, (SELECT max(end_offset) FROM remote_segment
-			WHERE topic_id = $1 AND partition = $2 AND state = 1))
-		FROM partition WHERE topic_id = $1 AND partition = $2`, tp.TopicID, tp.Partition).Scan(&reached)
-	if err != nil {
-		return err
-	}
-	if reached < tiered {
-		return kafkaerr.New(kerr.KafkaStorageError,
-			"live segments of %s reach offset %d, not %d: the metadata database lost commits", tp, reached, tiered)
-	}
-
-	live, err := makeLive(ctx, tx, seg)
-	if live && tiered == 0 {
-		return s.beginAnew(ctx, tx, seg)
-	}
-	if err != nil || live {
-		return err
-	}
-
-	// No intent was left to change. An earlier call may have made the segment live.
-	return checkCommitted(ctx, tx, seg)
-}
-
-// makeLive makes the intent of seg live, and reports whether there was one. It fails with
-// exclusionViolation if another live segment covers some of the offsets.
-func makeLive(ctx context.Context, tx pgx.Tx, seg metadata.RemoteSegment) (bool, error) {
-	tag, err := tx.Exec(ctx, `UPDATE remote_segment SET state = 1, changed_at = clock_timestamp(), max_timestamp = $6,
-		log_bytes = $7, idx_bytes = $8, log_crc32c = $9, has_txn_index = $10
-		WHERE segment_id = $1 AND topic_id = $2 AND partition = $3 AND base_offset = $4 AND end_offset = $5 AND state = 0`,
-		seg.ID, seg.TopicPartition.TopicID, seg.TopicPartition.Partition, seg.BaseOffset, seg.EndOffset,
-		seg.MaxTimestamp, seg.LogBytes, seg.IdxBytes, int64(seg.LogCRC32C), seg.HasTxnIndex)
-	return tag.RowsAffected() > 0, err
+// uploaderOf returns the leader that has uploaded seg.
+func uploaderOf(seg metadata.RemoteSegment) metadata.Fence {
+	return metadata.Fence{Leader: seg.Uploader, Epoch: seg.LeaderEpoch}
 }
 
 // checkCommitted returns nil if seg's row is live already, else why it cannot become so.
@@ -212,15 +158,9 @@ func (s *Store) NamedSegments(ctx context.Context, ids []uuid.UUID) (map[uuid.UU
 // uploaded in their place. Ids that are not live, or not of tp, are left as they are.
 func (s *Store) DisownSegments(ctx context.Context, tp metadata.TopicPartition, self metadata.BrokerID,
 	leaderEpoch int32, ids []uuid.UUID, reason string) error {
-	return s.update(ctx, tieringOp("disown segments"), func(ctx context.Context, tx pgx.Tx) error {
-		if err := lockLed(ctx, tx, tp, self, leaderEpoch, `FOR SHARE`); err != nil {
-			return err
-		}
-		_, err := tx.Exec(ctx,
-			`UPDATE remote_segment SET state = 2, changed_at = clock_timestamp(), reason = $4, doomed_by = $5
-			WHERE segment_id = ANY ($1) AND topic_id = $2 AND partition = $3 AND state = 1`, ids, tp.TopicID, tp.Partition, reason, self)
-		return err
-	})
+	return s.commitEdit(ctx, tieringOp("disown segments"), metadata.SegmentEdit{Partition: tp,
+		Fence: metadata.Fence{Leader: self, Epoch: leaderEpoch}, Cause: metadata.CauseDisown, Reason: reason,
+		Remove: ids})
 }
 
 // doomDeleted dooms up to limit live segments of topics that were deleted, as of their deletion,

@@ -7,7 +7,6 @@ import (
 	"regexp"
 	"time"
 
-	"github.com/google/uuid"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"varve/internal/config"
@@ -46,7 +45,7 @@ type Move struct {
 	// Say shows a line, which may have any text of Kafka's users. Several goroutines call it.
 	Say func(line string)
 
-	cluster  uuid.UUID // Varve's
+	owner    tiering.Owner // Varve's cluster
 	source   source
 	progress progress
 	result   Result // only the goroutine of Run writes it
@@ -61,7 +60,10 @@ func (m *Move) Run(ctx context.Context) (err error) {
 	if m.Discard {
 		return m.discard(ctx)
 	}
-	if m.cluster, err = m.Store.ClusterID(ctx); err != nil {
+	if m.owner.Cluster, err = m.Store.ClusterID(ctx); err != nil {
+		return err
+	}
+	if m.owner.Restore, err = m.Store.RestoreID(ctx); err != nil {
 		return err
 	}
 

@@ -35,7 +35,9 @@ func isLasting(err error) bool {
 		kafka != kerr.FencedLeaderEpoch {
 		return true
 	}
-	return errors.As(err, new(lasting)) || errors.Is(err, errOverdue) || errors.Is(err, postgres.ErrGivenUp)
+	_, evicted := errors.AsType[*tiering.OwnerError](err)
+	return evicted || errors.As(err, new(lasting)) ||
+		errors.Is(err, errOverdue) || errors.Is(err, postgres.ErrGivenUp)
 }
 
 // A partitionCopy is the work of a pass on one partition.
@@ -230,7 +232,7 @@ func (c *partitionCopy) upload(ctx context.Context, log *commitlog.Log, base int
 
 	// The log's last epoch reaches to the segment's end in Kafka, also over a gap that compaction
 	// has left there. stillHas relies on that.
-	segment, err := tiering.NewIncoming(c.cluster, c.topic.name, c.key(), max(0, log.LastEpoch()), sealed)
+	segment, err := tiering.NewIncoming(c.owner.Cluster, c.topic.name, c.key(), max(0, log.LastEpoch()), sealed)
 	if err != nil {
 		return lasting{err}
 	}
@@ -238,14 +240,7 @@ func (c *partitionCopy) upload(ctx context.Context, log *commitlog.Log, base int
 		return errOverdue
 	}
 
-	// Postgres knows of the objects before they are there: after a kill, the sweeper finds them.
-	if err := c.Store.AnnounceIncoming(ctx, segment.Row); err != nil {
-		return err
-	}
-	if err := segment.Put(ctx, c.Bucket); err != nil {
-		return err
-	}
-	if err := c.Store.CommitIncoming(ctx, segment.Row); err != nil {
+	if err := tiering.NewPublisher(c.Bucket, c.owner).Import(ctx, c.Store, segment); err != nil {
 		return err
 	}
 
