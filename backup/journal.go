@@ -201,8 +201,9 @@ func listJournals(ctx context.Context, bucket tiering.Bucket) (keys []journalKey
 	return keys, err
 }
 
-// deleteJournals deletes the journals for whose last moment goes returns true.
-func deleteJournals(ctx context.Context, bucket tiering.Bucket, goes func(last time.Time) bool) error {
+// deleteJournals deletes the journals for whose last moment goes returns true, unless pending holds them.
+func deleteJournals(ctx context.Context, bucket tiering.Bucket, pending *metadata.PendingRestore,
+	goes func(last time.Time) bool) error {
 	journals, err := listJournals(ctx, bucket)
 	if err != nil {
 		return err
@@ -210,7 +211,7 @@ func deleteJournals(ctx context.Context, bucket tiering.Bucket, goes func(last t
 
 	var keys []string
 	for _, k := range journals {
-		if goes(k.last) {
+		if goes(k.last) && !pending.Holds(k.last) {
 			keys = append(keys, k.key)
 		}
 	}

@@ -103,3 +103,19 @@ func (c *Checkpoint) load(ctx context.Context, bucket tiering.Bucket,
 	}
 	return nil
 }
+
+// Previous returns the metadata.PendingRestore.Previous of a restore that has taken bucket over.
+func Previous(ctx context.Context, bucket tiering.Bucket) ([]time.Time, error) {
+	var times []time.Time
+	_, err := useNewest(ctx, bucket, time.Time{}, func(error) {}, func(c *Checkpoint) error {
+		times = append(times, c.TakenAt)
+		if c.PendingRestore != nil {
+			times = append(times, c.PendingRestore.Previous...)
+		}
+		return nil
+	})
+	if errors.Is(err, ErrNone) || isBroken(err) {
+		return nil, nil
+	}
+	return times, err
+}

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"varve/metadata"
 	"varve/tiering"
 )
 
@@ -21,8 +22,9 @@ const deleteBatch = 500
 const thinPatience = 20 * time.Second
 
 // thin deletes superfluous checkpoints. It first copies the offsets of those of the last week into
-// journals. behind is true if its time was over before it had done all of them.
-func (w *Writer) thin(ctx context.Context) (behind bool, err error) {
+// journals. behind is true if its time was over before it had done all of them. What pending holds
+// stays.
+func (w *Writer) thin(ctx context.Context, pending *metadata.PendingRestore) (behind bool, err error) {
 	keys, err := list(ctx, w.cfg.Bucket)
 	if err != nil || len(keys) == 0 {
 		return false, err
@@ -38,9 +40,11 @@ func (w *Writer) thin(ctx context.Context) (behind bool, err error) {
 	var old, recent []string // the oldest first
 	isOld := func(at time.Time) bool { return taken[0].Sub(at) > lastWeek }
 	for _, i := range slices.Backward(superfluous(taken)) {
-		if isOld(taken[i]) {
+		switch {
+		case pending.Holds(taken[i]):
+		case isOld(taken[i]):
 			old = append(old, keys[i])
-		} else {
+		default:
 			recent = append(recent, keys[i])
 		}
 	}
@@ -52,7 +56,7 @@ func (w *Writer) thin(ctx context.Context) (behind bool, err error) {
 	if err := deleteAll(ctx, w.cfg.Bucket, old); err != nil {
 		return false, err
 	}
-	if err := deleteJournals(ctx, w.cfg.Bucket, isOld); err != nil {
+	if err := deleteJournals(ctx, w.cfg.Bucket, pending, isOld); err != nil {
 		return false, err
 	}
 
@@ -135,7 +139,7 @@ func sweepParts(ctx context.Context, bucket tiering.Bucket, last *Checkpoint) er
 		}
 		use(c)
 	}
-	return deleteUnused(ctx, bucket, used)
+	return deleteUnused(ctx, bucket, used, last.PendingRestore)
 }
 
 // dropLater deletes the checkpoints that were taken later than c by their keys. c is the last one,
@@ -150,13 +154,13 @@ func (c *Checkpoint) dropLater(ctx context.Context, bucket tiering.Bucket) error
 
 	var later []string
 	for _, key := range keys {
-		if at, err := takenAt(key); err == nil && at.After(c.TakenAt) {
+		if at, err := takenAt(key); err == nil && at.After(c.TakenAt) && !c.PendingRestore.Holds(at) {
 			later = append(later, key)
 		}
 	}
 
 	// The journals go first: only a later checkpoint tells the next controller to look for them.
-	if err := deleteJournals(ctx, bucket, func(last time.Time) bool { return last.After(c.TakenAt) }); err != nil {
+	if err := deleteJournals(ctx, bucket, c.PendingRestore, c.TakenAt.Before); err != nil {
 		return err
 	}
 	return deleteAll(ctx, bucket, later)
@@ -164,7 +168,10 @@ func (c *Checkpoint) dropLater(ctx context.Context, bucket tiering.Bucket) error
 
 // deleteUnused deletes the parts that are not in used, and are older than unfinished. A younger
 // part may belong to a checkpoint that a broker is still writing.
-func deleteUnused(ctx context.Context, bucket tiering.Bucket, used map[string]bool) error {
+//
+// The parts that pending holds stay, too: their index may only be away for a while.
+func deleteUnused(ctx context.Context, bucket tiering.Bucket, used map[string]bool,
+	pending *metadata.PendingRestore) error {
 	var parts []tiering.ObjectInfo
 	err := bucket.List(ctx, partsPrefix, "", func(o tiering.ObjectInfo) bool {
 		parts = append(parts, o)
@@ -185,7 +192,8 @@ func deleteUnused(ctx context.Context, bucket tiering.Bucket, used map[string]bo
 
 	var goes []string
 	for _, o := range parts {
-		if !used[o.Key] && newest.Sub(o.Modified) > unfinished {
+		// The store's clock may be somewhat ahead of Postgres's.
+		if !used[o.Key] && newest.Sub(o.Modified) > unfinished && !pending.Holds(o.Modified.Add(-unfinished)) {
 			goes = append(goes, o.Key)
 		}
 	}

@@ -48,7 +48,7 @@ func TestWhatThinningDeletes(t *testing.T) {
 		}
 	}
 
-	if _, err := New(Config{Bucket: bucket}).thin(t.Context()); err != nil {
+	if _, err := New(Config{Bucket: bucket}).thin(t.Context(), nil); err != nil {
 		t.Fatal(err)
 	}
 	if err := sweepParts(t.Context(), bucket, &Checkpoint{}); err != nil {

@@ -112,7 +112,7 @@ func (w *Writer) thinOut(ctx context.Context) {
 
 	// The sweep reads all indexes, so it is left out of the calls between the first and the last.
 	var err error
-	w.behind, err = w.thin(ctx)
+	w.behind, err = w.thin(ctx, w.last.PendingRestore)
 	if err == nil && (due || !w.behind) {
 		err = sweepParts(ctx, w.cfg.Bucket, w.last)
 	}
@@ -173,7 +173,7 @@ func (w *Writer) Save(ctx context.Context) error {
 		if err := w.last.dropLater(ctx, w.cfg.Bucket); err != nil {
 			return err
 		}
-		w.later = false
+		w.later = w.last.PendingRestore.Holds(w.last.TakenAt) // those from before a restore go once it is accepted
 	}
 
 	w.metrics.takenAt.Set(float64(next.TakenAt.UnixMilli()) / 1000)

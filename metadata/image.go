@@ -35,6 +35,8 @@ type Image struct {
 	Access *Access
 	// Quotas is how much clients may use. Nil: nothing is set.
 	Quotas *Quotas
+	// PendingRestore is the restore that waits to be accepted. Nil: none does.
+	PendingRestore *PendingRestore
 
 	// Timeline names the history that the database server writes. A standby that takes over, and a
 	// backup that was restored, begin another one, and may lack commits. Empty: unknown.

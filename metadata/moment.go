@@ -13,4 +13,6 @@ type Moment struct {
 	Schema    int       // number of the newest migration
 	Version   int64     // of the metadata, as in an Image
 	TakenAt   time.Time // by Postgres's clock
+
+	PendingRestore *PendingRestore `json:",omitempty"` // nil: there is none
 }

@@ -16,7 +16,7 @@ import (
 
 // A store may complete an upload long after the broker has given it up. Nobody can read its object
 // until then, and its source may have changed since. So it counts as one that has the keys, and the
-// erasure waits until the object arrives, or until the sweeper is done with its intent.
+// erasure waits until the object arrives, or until its intent is older than IntentGrace.
 
 // markBytes is how many bytes of its id an erasure gives to the segments that it uploads.
 const markBytes = 6
@@ -46,7 +46,13 @@ func (j *erasureJob) eraseArrived(ctx context.Context, p *replica.Partition,
 	late = j.late[p.Key().Partition]
 	for {
 		if late != nil {
-			if missing, err := j.isMissing(ctx, late); missing || err != nil {
+			missing, err := j.isMissing(ctx, late)
+
+			// Once its time is over, nothing waits for the sweeper: a pending restore would hold that up.
+			if now := j.m.now(); missing && !now.IsZero() && now.Sub(late.ChangedAt) > j.m.cfg.IntentGrace {
+				missing, err = false, j.store.DoomErased(ctx, late.ID, j.m.cfg.Self)
+			}
+			if missing || err != nil {
 				return late, err
 			}
 		}
@@ -85,7 +91,7 @@ func (j *erasureJob) describeLate() string {
 		return ""
 	}
 	return fmt.Sprintf("partition %d: an upload of offsets %d to %d was given up, and the store may still complete it "+
-		"with the keys (%s): the erasure waits until it arrives, or until it is swept after %s",
+		"with the keys (%s): the erasure waits until it arrives, or until %s",
 		last.TopicPartition.Partition, last.BaseOffset, last.EndOffset-1, LogKey(last),
 		last.ChangedAt.Add(j.m.cfg.IntentGrace).UTC().Format(time.RFC3339))
 }

@@ -106,4 +106,17 @@ func TestErasureWaitsForAnUploadThatWasGivenUp(t *testing.T) {
 		must(t, e.tier.Sweep(t.Context()))
 		w.finish(e)
 	})
+
+	t.Run("it never arrives, and a pending restore holds it", func(t *testing.T) {
+		row, _ := w.abandon(t, "held")
+		_, err := w.store.ClusterID(t.Context())
+		must(t, err)
+		_, err = w.store.HoldObjects(t.Context(), nil)
+		must(t, err)
+		w.erasure = w.ask()
+		w.awaitUpload(w.newEraser(w.memory), row)
+
+		w.expireIntents()
+		w.finish(w.newEraser(w.memory))
+	})
 }

@@ -211,6 +211,15 @@ groups:
           summary: "{{ $labels.job }} has written no backup of its metadata for ten minutes."
           runbook: docs/runbooks.md#no-backup-of-the-metadata-written
 
+      - alert: VarveRestoreNotAccepted
+        expr: max by (job) (varve_restore_pending_timestamp_seconds) > 0
+        for: 1h
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.job }} was restored, and deletes no older objects until that is accepted."
+          runbook: docs/runbooks.md#a-restore-is-not-accepted-yet
+
       # A job that succeeds now and then is not named. One that has never succeeded has no time.
       - alert: VarveJobFails
         expr: |

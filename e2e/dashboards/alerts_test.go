@@ -141,6 +141,10 @@ var stories = []story{
 		[]string{"varve_backup_timestamp_seconds = 0+60x20 1200x99",
 			`varve_backup_timestamp_seconds{instance="b2"} = 0x120`},
 		36, "", "shop has written no backup of its metadata for ten minutes."},
+	{"VarveRestoreNotAccepted",
+		[]string{"varve_restore_pending_timestamp_seconds = 0x9 600x50 0x59"},
+		[]string{"varve_restore_pending_timestamp_seconds = 0x9 600x110"},
+		70, "", "shop was restored, and deletes no older objects until that is accepted."},
 	// A calm job fails once and has no further run, or succeeds between its failures.
 	{"VarveJobFails",
 		[]string{`varve_job_failures_total{name="drill"} = 0x9 1x110`,

@@ -49,6 +49,13 @@ func (b *broker) showRestorable(ofTopics, ofRecords int64) {
 	b.restorable.WithLabelValues("records").Set(float64(ofRecords))
 }
 
+func (b *broker) pendingRestoreTime() float64 {
+	if pending := b.publisher.Image().PendingRestore; pending != nil {
+		return float64(pending.At.Unix())
+	}
+	return 0
+}
+
 // CacheDir is the disk cache's directory in the first log directory: the one name that Kafka does
 // not take for a partition's.
 const CacheDir = "remote-log-index-cache"
@@ -94,6 +101,9 @@ func (b *broker) wireTier(ctx context.Context, self metadata.BrokerID, node *mem
 		return nil
 	}
 	b.restorable = newRestorableGauge(b.reg)
+	b.reg.MustRegister(prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: "varve_restore_pending_timestamp_seconds",
+		Help: "When the cluster was restored from the bucket, until `varve restore accept`; otherwise 0."},
+		b.pendingRestoreTime))
 	b.liveness = &liveness.Responder{Bucket: bucket, Self: self, IsOwner: b.tier.ConfirmOwnership}
 
 	if b.cfg.BackupInterval > 0 {

@@ -60,6 +60,7 @@ var printedBy = map[string]any{
 	"profile print":         profile.ShownProfile{},
 	"restore":               restore.Report{},
 	"restore --drill":       restore.DrillReport{},
+	"restore accept":        admin.Acceptance{},
 	"security acl create":   []securitycmd.ShownACL{},
 	"security acl delete":   []securitycmd.ShownACL{},
 	"security acl list":     []securitycmd.ShownACL{},

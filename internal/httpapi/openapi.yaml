@@ -252,6 +252,33 @@ paths:
                 properties:
                   result: {$ref: "#/components/schemas/GroupOffsets"}
         default: {$ref: "#/components/responses/Error"}
+  /restore/accept:
+    post:
+      operationId: acceptRestore
+      summary: Let a restored cluster delete objects from before the restore
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema: {type: object}
+      responses:
+        "200":
+          description: No restore is pending any more.
+          content:
+            application/x-ndjson:
+              schema:
+                oneOf:
+                  - $ref: "#/components/schemas/Text"
+                  - $ref: "#/components/schemas/Error"
+                  - type: object
+                    required: [result]
+                    properties:
+                      result:
+                        type: object
+                        required: [restored_at]
+                        properties:
+                          restored_at: {type: [string, "null"], format: date-time, description: Null if none was pending.}
+        default: {$ref: "#/components/responses/Error"}
 components:
   securitySchemes:
     basic: {type: http, scheme: basic, description: A user of the cluster.}

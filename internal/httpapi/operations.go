@@ -29,6 +29,8 @@ var (
 	Explain      = register((*admin.Service).Explain, admin.ExplainRequest{}, endpoint{path: "topics/explain"})
 	GroupOffsets = register((*admin.Service).GroupOffsets, admin.OffsetsRequest{}, endpoint{path: "groups/offsets-at"})
 
+	AcceptRestore = register((*admin.Service).AcceptRestore, admin.AcceptRequest{}, endpoint{path: "restore/accept"})
+
 	Erase = register((*admin.Service).Erase, admin.EraseRequest{},
 		endpoint{path: "topics/erase", erase: true, maxBody: maxEraseBody})
 	ErasureStatus = register((*admin.Service).ErasureStatus, admin.ErasureStatusRequest{},

@@ -132,7 +132,8 @@ func (l *loader) queueCluster(b *pgx.Batch, im *metadata.Image) {
 	// a plan for millions.
 	b.Queue(`SELECT (SELECT v FROM meta_version), (SELECT broker_id FROM controller_epoch),
 		(SELECT cluster_id FROM cluster), (SELECT count(*) FROM topic), pg_current_snapshot()::text,
-		pg_postmaster_start_time(), pg_is_in_recovery(), (SELECT v FROM access), (SELECT v FROM quotas)`).
+		pg_postmaster_start_time(), pg_is_in_recovery(), (SELECT v FROM access), (SELECT v FROM quotas),
+		` + selectPendingRestore).
 		QueryRow(func(row pgx.Row) error { return l.scanHead(row, im) })
 	b.Queue(selectHistory).QueryRow(func(row pgx.Row) error { return scanHistory(row, im) })
 
@@ -177,7 +178,7 @@ func (l *loader) scanHead(row pgx.Row, im *metadata.Image) error {
 	var m mark
 	var standby bool
 	if err := row.Scan(&im.Version, &im.Controller, &cluster, &l.topics, &m.snapshot, &m.server, &standby,
-		&l.access, &l.quotas); err != nil {
+		&l.access, &l.quotas, &im.PendingRestore); err != nil {
 		return err
 	}
 

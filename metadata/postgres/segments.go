@@ -228,6 +228,10 @@ var dueSegments = []string{
 // claimDue claims up to limit of dueSegments. args are their arguments.
 func claimDue(ctx context.Context, tx pgx.Tx, limit int, args pgx.NamedArgs) (out []metadata.RemoteSegment, err error) {
 	args["claimTime"] = claimTime
+	free, err := notHeld(ctx, tx, args)
+	if err != nil {
+		return nil, err
+	}
 	for _, due := range dueSegments {
 		if len(out) >= limit {
 			break
@@ -239,7 +243,8 @@ func claimDue(ctx context.Context, tx pgx.Tx, limit int, args pgx.NamedArgs) (ou
 			SET claimed_until = clock_timestamp() + @claimTime::interval, state = 2,
 				changed_at = CASE state WHEN 0 THEN clock_timestamp() ELSE changed_at END,
 				reason = CASE state WHEN 0 THEN 'upload given up' ELSE reason END
-			WHERE segment_id IN (SELECT segment_id FROM remote_segment WHERE `+due+` LIMIT @limit FOR UPDATE SKIP LOCKED)
+			WHERE segment_id IN (SELECT segment_id FROM remote_segment WHERE `+free+due+`
+				LIMIT @limit FOR UPDATE SKIP LOCKED)
 			RETURNING `+segmentColumns, args)
 		if err != nil {
 			return nil, err
@@ -267,7 +272,7 @@ func claimDue(ctx context.Context, tx pgx.Tx, limit int, args pgx.NamedArgs) (ou
 // objects.
 //
 // A segment whose objects another topic shares stays. One that shares objects (Shares) has none to
-// delete.
+// delete. What a pending restore holds stays, too (HoldObjects).
 //
 // A claim that is not followed by MarkGone expires. Such a segment comes after those that nobody
 // has claimed yet.

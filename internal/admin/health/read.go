@@ -73,6 +73,7 @@ func FromBrokers(ctx context.Context, cl *kgo.Client) (State, error) {
 		n, _ := strconv.Atoi(overrides["min.insync.replicas"])
 		return n
 	}
+	im.PendingRestore = askForPendingRestore(ctx, cl)
 	level, _ := askForLevel(ctx, admin) // the report says that it is unknown
 	return State{Image: im, MinISR: minISR, level: level, ControllerLive: reported.Controller >= 0,
 		Trouble: askForTrouble(ctx, cl, im.Brokers), transactions: askForTransactions(ctx, admin)}, nil

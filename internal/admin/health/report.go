@@ -83,13 +83,17 @@ type Report struct {
 	ControllerReason string            `json:"controllerReason,omitempty"` // why there is none
 	OpenTransactions []OpenTransaction `json:"openTransactions,omitempty"`
 	FeatureLevel     *FeatureLevel     `json:"featureLevel,omitempty"` // nil: unknown
+
+	// PendingRestore does not make a cluster unhealthy: scripts wait for health before they accept.
+	PendingRestore *metadata.PendingRestore `json:"pendingRestore,omitempty"`
 }
 
 // Evaluate makes the report of a state.
 func Evaluate(s State) Report {
 	im := s.Image
 	r := Report{ClusterID: im.ClusterID.String(), Version: im.Version, Controller: im.Controller,
-		Findings: []finding{}, OpenTransactions: s.transactions, FeatureLevel: s.level}
+		Findings: []finding{}, OpenTransactions: s.transactions, FeatureLevel: s.level,
+		PendingRestore: im.PendingRestore}
 
 	// The metadata names the last controller even when its lease has ended.
 	if im.Controller == metadata.NoBroker || !s.ControllerLive {

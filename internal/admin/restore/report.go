@@ -12,6 +12,7 @@ import (
 
 	"varve/backup"
 	"varve/internal/textfmt"
+	"varve/metadata"
 	"varve/metadata/postgres"
 	"varve/tiering"
 )
@@ -33,7 +34,10 @@ type Report struct {
 	SetBack  []LostRead       `json:"groups"`
 	Cuts     []cutTransaction `json:"transactions"`
 
-	say func(format string, args ...any)
+	Pending *metadata.PendingRestore `json:"pending_restore"`
+
+	admitsOldBrokers bool // those that know no pending restore
+	say              func(format string, args ...any)
 }
 
 // A Hole is offsets that the bucket lacks. Each end is one past the last offset.

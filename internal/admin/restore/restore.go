@@ -61,6 +61,7 @@ func Run(ctx context.Context, o Options) (*Report, error) {
 	took := time.Since(began).Round(time.Millisecond)
 	report.Seconds = took.Seconds()
 	report.say("restored in %s: start the brokers", took)
+	report.sayPending()
 	return report, nil
 }
 
@@ -183,6 +184,10 @@ func (o Options) finish(ctx context.Context, owner tiering.Owner, store *postgre
 	}
 
 	if err := store.ReplaceTransactions(ctx, txn.Retire); err != nil {
+		return err
+	}
+
+	if err := holdObjects(ctx, o.Bucket, store, report); err != nil {
 		return err
 	}
 

@@ -142,6 +142,9 @@ func PrintReport(out io.Writer, r health.Report, all bool) error {
 	for _, t := range r.OpenTransactions {
 		fmt.Fprintln(out, t)
 	}
+	if r.PendingRestore != nil {
+		fmt.Fprintln(out, health.DescribePending(r.PendingRestore))
+	}
 
 	// The conclusion comes last, where a terminal still shows it after a long report.
 	hlt := "healthy"

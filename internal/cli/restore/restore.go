@@ -32,6 +32,9 @@ The command first checks the database and the backup, and looks for signs of lif
 refuses a cluster that still runs, unless you give --take-over. Then it takes the bucket over: brokers with the old
 database may neither write nor delete there any more.
 
+The restored cluster deletes nothing that the bucket had before, until you run varve restore accept. Until then another
+restore can take this one back. The command prints the --until for that.
+
 If the brokers still have their disks, they bring back what the bucket lacks. If all disks are lost, give --disks-lost:
 each partition then begins with what the bucket has of it.
 
@@ -85,6 +88,7 @@ func Command() *cobra.Command {
 	cmd.MarkFlagsMutuallyExclusive("disks-lost", "drill")
 	cmd.MarkFlagsMutuallyExclusive("join", "drill")
 	cmd.MarkFlagsMutuallyExclusive("join", "until")
+	cmd.AddCommand(acceptCommand())
 	return cmd
 }
 

@@ -154,9 +154,17 @@ func (c *Cluster) Strays(t *testing.T) []string {
 // deleted fork, one forgets them, and one deletes what they shared.
 const settleSweeps = 3
 
-// Settle lets time pass and a broker sweep until nothing can be restored any more, and returns the
-// Strays that are left then.
+// Settle accepts a pending restore, and is Wait then.
 func (c *Cluster) Settle(t *testing.T) []string {
+	t.Helper()
+	_, err := c.Store.AcceptRestore(t.Context())
+	must(t, err)
+	return c.Wait(t)
+}
+
+// Wait lets time pass and a broker sweep until nothing can be restored any more, and returns the
+// Strays that are left then.
+func (c *Cluster) Wait(t *testing.T) []string {
 	t.Helper()
 	for range settleSweeps {
 		c.Pass(t, Undelete+Grace)
