@@ -181,7 +181,7 @@ func (d *Dir) compactedBytes() int {
 	return len(encodeOffsets(d.listed.compacted))
 }
 
-// keepThinned is l.thin that is durable on return. After an error nothing is noted.
+// keepThinned raises l.Thinned, durably on return. After an error nothing is noted.
 func (d *Dir) keepThinned(l *Log, offset int64) error {
 	d.checkpoints.Lock()
 	defer d.checkpoints.Unlock()
@@ -190,7 +190,7 @@ func (d *Dir) keepThinned(l *Log, offset int64) error {
 			return err
 		}
 	}
-	l.thin(offset) // not after the lock: writeCheckpoints would write what was before
+	raise(&l.thinned, offset) // not after the lock: writeCheckpoints would write what was before
 	return nil
 }
 

@@ -11,6 +11,8 @@ import (
 type CleanOptions struct {
 	Now      time.Time // zero: nobody knows the time, so tombstones and markers stay
 	MapBytes int64     // log.cleaner.dedupe.buffer.size: memory for the keys of one pass
+	// KeepTombstones has tombstones and markers stay even if their time is over.
+	KeepTombstones bool
 	// Throttle is told how many bytes were read or written, and waits as it likes
 	// (log.cleaner.io.max.bytes.per.second). Its error ends the pass, which leaves the log as it
 	// was. nil: no limit.
@@ -70,6 +72,7 @@ type cleanPass struct {
 	upTo    int64 // keys of [done.From, upTo) are in the map
 	roundTo int64 // the end of the last batch that is: it stays, if empty, so that the log's end is known
 	txns    *cleanTxns
+	purged  int64 // one beyond the last tombstone or marker that the current replacement leaves out; 0: none
 }
 
 // run reads the log twice: first the keys of what is dirty, then all segments up to there, which it

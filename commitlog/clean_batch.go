@@ -37,13 +37,16 @@ func (p *cleanPass) filter(b record.Batch) (out record.Batch, aborted *AbortedTx
 	now := p.o.Now.UnixMilli()
 	expiring := p.history == 0 && !p.o.Now.IsZero() // tombstones and markers grow older in this pass
 	horizon, counting := p.horizonOf(b)
-	passed := counting && horizon <= now && expiring
+	passed := counting && horizon <= now && expiring && !p.o.KeepTombstones
 
 	discard := false
 	emptyTxn := false
 	if b.Control() {
 		emptyTxn, aborted, err = p.txns.marker(b)
 		discard = emptyTxn && passed
+		if discard {
+			p.purged = b.LastOffset() + 1
+		}
 	} else {
 		discard = p.txns.data(b)
 	}
@@ -100,8 +103,13 @@ func (p *cleanPass) keeps(b record.Batch, r *record.Record, passed bool) bool {
 		return true
 	case r.Key == nil: // no compacted topic takes it; it was there before
 		return false
+	case offset < p.keys.get(r.Key):
+		return false
+	case r.Value == nil && passed:
+		p.purged = offset + 1
+		return false
 	}
-	return offset >= p.keys.get(r.Key) && (r.Value != nil || !passed)
+	return true
 }
 
 func (p *cleanPass) count(b, out record.Batch) {

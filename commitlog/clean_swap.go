@@ -37,6 +37,7 @@ func (p *cleanPass) rewrite(olds []*segment, end int64) error {
 			return errChanged
 		}
 		r.pass = p
+		p.purged = 0
 		for _, s := range olds {
 			if err := p.scan(s, s.base, func(b record.Batch) error { return p.copy(r, b) }); err != nil {
 				return err
@@ -183,7 +184,12 @@ func (l *Log) swap(olds []*segment, r *replacement) (taken bool, err error) {
 		s.sealing.Lock()
 		l.change(func(v *view) *view {
 			i := slices.Index(v.segments, olds[0])
-			return v.with(slices.Concat(v.segments[:i], []*segment{s}, v.segments[i+len(olds):])...)
+			segments := slices.Concat(v.segments[:i], []*segment{s}, v.segments[i+len(olds):])
+			if r.pass == nil || r.pass.purged == 0 {
+				return v.with(segments...)
+			}
+			raise(&l.purged, r.pass.purged)
+			return v.purgedTo(segments...)
 		})
 		err = l.takeNames(olds, s)
 		s.sealing.Unlock()

@@ -24,6 +24,7 @@ type Log struct {
 	rewriting     sync.Mutex   // held, also over I/O, while a replacement of segments is written
 	compacted     atomic.Int64 // compaction has looked at all keys below
 	thinned       atomic.Int64 // see Thinned
+	purged        atomic.Int64 // see Purge
 	cleaning      sync.Mutex   // held, also over I/O, by a pass of compaction, or to keep others from one
 	held          atomic.Bool  // cleaning is held to keep others from a pass
 	delayed       atomic.Int64 // compaction is not due before, in ms since 1970
@@ -148,10 +149,17 @@ func (l *Log) Compacted() int64 { return l.compacted.Load() }
 // from Thinned on, every offset has its record.
 func (l *Log) Thinned() int64 { return l.thinned.Load() }
 
-// thin notes that records below offset may be missing. A crash before the next checkpoint forgets
-// it (Dir.keepThinned), unless the gap lies above the recovery point: recovery finds it there.
+// thin notes that records of any kind may be missing below offset. A crash before the next
+// checkpoint forgets it (Dir.keepThinned), unless the gap lies above the recovery point: recovery
+// finds it there.
 func (l *Log) thin(offset int64) {
-	for was := l.thinned.Load(); was < offset && !l.thinned.CompareAndSwap(was, offset); was = l.thinned.Load() {
+	raise(&l.thinned, offset)
+	raise(&l.purged, offset)
+}
+
+// raise makes a at least offset.
+func raise(a *atomic.Int64, offset int64) {
+	for was := a.Load(); was < offset && !a.CompareAndSwap(was, offset); was = a.Load() {
 	}
 }
 

@@ -193,7 +193,8 @@ func (p *prepending) take() error {
 	}
 
 	slices.Reverse(p.segments)
-	l.change(func(v *view) *view { return v.with(slices.Concat(p.segments, v.segments)...) })
+	l.thin(p.first)
+	l.change(func(v *view) *view { return v.purgedTo(slices.Concat(p.segments, v.segments)...) })
 	return nil
 }
 

@@ -24,7 +24,7 @@ func (l *Log) load(fresh bool, now time.Time) error {
 		l.dir.mu.Unlock()
 		l.logStart.Store(start)
 		l.compacted.Store(compacted)
-		l.thinned.Store(thinned)
+		l.thin(thinned)
 	}
 
 	known := l.loadEpochs()

@@ -49,6 +49,7 @@ func (l *Log) TruncateTo(offset int64) error {
 func (l *Log) lowerCompacted(end int64) error {
 	l.compacted.Store(min(l.compacted.Load(), end))
 	l.thinned.Store(min(l.thinned.Load(), end))
+	l.purged.Store(min(l.purged.Load(), end))
 	return l.dir.lowerCompacted(l.name, end)
 }
 

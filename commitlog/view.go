@@ -14,6 +14,7 @@ import (
 // replaces it, readers load it.
 type view struct {
 	segments []*segment
+	purges   int // see Purge
 }
 
 func (v *view) active() *segment { return v.segments[len(v.segments)-1] }
@@ -35,7 +36,12 @@ func (v *view) find(offset int64) int {
 }
 
 // with returns a view of these segments.
-func (v *view) with(segments ...*segment) *view { return &view{segments: segments} }
+func (v *view) with(segments ...*segment) *view { return &view{segments: segments, purges: v.purges} }
+
+// purgedTo returns a view of these segments, which may lack tombstones or markers that v has.
+func (v *view) purgedTo(segments ...*segment) *view {
+	return &view{segments: segments, purges: v.purges + 1}
+}
 
 // damaged returns the index of the segment of which err says that it is damaged, and what is wrong
 // with it; -1 if that is none of v.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"varve/commitlog"
 	"varve/metadata"
 )
 
@@ -166,6 +167,16 @@ func (s *FollowerSession) readRecords(e *followed, left int, first bool, now tim
 	records, err := log.Read(e.request.Offset, end, min(e.request.MaxBytes, left), first)
 	if err != nil {
 		return empty, nothing, err
+	}
+
+	// This comes after the read, which compaction may have overtaken. To the follower it is a
+	// history that has differed from the first offset on, so released versions obey, too.
+	if e.partition.ReplicaMissedPurge(s.broker, e.epoch, e.request.Offset) {
+		records.Release()
+		e.problem = &PartitionResult{Diverging: &commitlog.EpochEntry{Epoch: e.request.LastFetchedEpoch},
+			HighWatermark: o.HighWatermark, LastStable: o.LastStable, LogStart: o.LogStart}
+		s.remove(e.request.TopicPartition)
+		return *e.problem, something, nil
 	}
 	if records.Bytes == 0 {
 		// Compaction has left nothing up to the end: the follower waits for what comes.

@@ -168,6 +168,11 @@ func (s *FollowerSession) acknowledge(e *followed, now time.Time) (p *replica.Pa
 		return p, nil, err
 	}
 
+	// Only an empty log has no leader epoch.
+	if e.request.LastFetchedEpoch < 0 {
+		p.ReplicaBegins(s.broker, e.epoch)
+	}
+
 	o := p.Offsets()
 	at, err := findDivergence(p.Log(), &e.request, o.LogStart)
 	if err != nil {

@@ -83,8 +83,9 @@ func (c *cleaner) cleanDirtiest(now time.Time) (goOn bool) {
 	broker := c.m.cfg.Broker()
 	start := time.Now()
 	l := p.log.Load()
+	throttle := c.m.throttle(c.m.ctx, &quota{}, func(b *config.Broker) float64 { return b.CleanerBytesPerSecond })
 	done, err := l.Clean(dirty, commitlog.CleanOptions{Now: now, MapBytes: broker.CleanerMapBytes,
-		Throttle: c.m.throttle(c.m.ctx, &quota{}, func(b *config.Broker) float64 { return b.CleanerBytesPerSecond })})
+		KeepTombstones: p.awaitsCopy(dirty.To), Throttle: throttle})
 	c.metrics.count(done, time.Since(start))
 
 	log := c.m.cfg.Logger.With("topic", p.topic, "partition", p.key.Partition)

@@ -46,4 +46,6 @@
 //     while there are others in sync or eligible: they may have it.
 //  7. A process that another one has replaced as this broker leads nothing until it is registered
 //     again (Manager.Deposed).
+//  8. A follower gets no records behind a tombstone or marker that it lacks and its leader has
+//     removed, unless it has nothing that these were about (purge.go).
 package replica

@@ -37,6 +37,7 @@ type progress struct {
 	behindSince time.Time
 	fetched     time.Time // when it fetched last
 	leaderEnd   int64     // the leader's log end at that time
+	copy        copyStart
 }
 
 // behindForever marks a follower that the high watermark never waits for: it is longer ago than any

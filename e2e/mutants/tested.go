@@ -179,6 +179,16 @@ var testedMistakes = []testedMistake{
 		[]edit{{"replica/cleaner.go",
 			`if !sure {`,
 			`if !sure && false {`}}}},
+	{"server", "TestAReturningReplicaHasNoDeletedKey", mistake{
+		"a follower goes on although it has missed a tombstone",
+		[]edit{{"replica/purge.go",
+			`return m.followers.followers[id].copy != now`,
+			`return false`}}}},
+	{"server", "TestTombstonesStayWhileAReplicaCopies", mistake{
+		"tombstones go while a follower copies the log",
+		[]edit{{"replica/purge.go",
+			`return id != metadata.NoBroker`,
+			`return false`}}}},
 
 	// What the bucket lets a broker drop.
 	{"tiering", "TestNothingIsTrimmedForWhatAnEarlierEpochKnew", mistake{
