@@ -91,12 +91,13 @@ func takenAt(key string) (time.Time, error) {
 	return time.Parse(timeInKey, stamp)
 }
 
-// IsKey returns true if key is that of a checkpoint, of a part of one, of a journal of offsets, or
-// of the last drill.
+// IsKey returns true if key is that of a checkpoint, of a part of one, of a journal of offsets, of
+// the last drill, or of the record of a restore.
 func IsKey(key string) bool {
 	_, err := takenAt(key)
 	_, isJournal := parseJournalKey(key)
-	return err == nil || isJournal || key == noteKey || strings.HasPrefix(key, partsPrefix)
+	return err == nil || isJournal || key == noteKey || strings.HasPrefix(key, partsPrefix) ||
+		strings.HasPrefix(key, restoresPrefix)
 }
 
 // table returns the table of that name, nil if there is none.

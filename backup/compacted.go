@@ -1,6 +1,7 @@
 package backup
 
 import (
+	"cmp"
 	"context"
 	"slices"
 
@@ -14,16 +15,23 @@ import (
 const livePage = 10_000
 
 // findCompacted sorts out the uploads to partitions that have, or had, the copy of a compacted log.
-// others are the single segments of other partitions. The manifest must not have forgotten its lost
-// segments yet.
-func findCompacted(ctx context.Context, m Manifest, single, copies []*tiering.Bundle,
+// others are the uploads to other partitions. All keep their order. The manifest must not have
+// forgotten its lost segments yet.
+func findCompacted(ctx context.Context, m Manifest, uploads []*tiering.Bundle,
 	lost func(uuid.UUID) bool) (compacted []tiering.Found, others []*tiering.Bundle, err error) {
 	const none = -1
 	index := map[metadata.TopicPartition]int{} // in compacted
-	for _, b := range slices.Concat(copies, single) {
+	copies := map[metadata.TopicPartition]*tiering.Bundle{}
+	for _, b := range uploads {
+		if b.Copy != nil {
+			copies[b.Segment.TopicPartition] = b
+		}
+	}
+
+	for _, b := range uploads {
 		tp := b.Segment.TopicPartition
 		if _, seen := index[tp]; !seen {
-			live, copied, err := liveCopy(ctx, m, b)
+			live, copied, err := liveCopy(ctx, m, cmp.Or(copies[tp], b))
 			if err != nil {
 				return nil, nil, err
 			}
@@ -63,7 +71,20 @@ func liveCopy(ctx context.Context, m Manifest, b *tiering.Bundle) (live []metada
 // adoptCompacted makes the best state of a compacted log live that the manifest accepts. The
 // uploads that do not belong to it are added to d.Unknown.
 func (a *adoption) adoptCompacted(ctx context.Context, f tiering.Found, d *Differences) error {
-	before := len(d.Adopted)
+	uploads, before := f.Uploads, len(d.Adopted)
+
+	// What was written before a live segment with its offsets belongs to no later state. Of states
+	// that are equally good otherwise, the latest upload decides, for it comes first.
+	var failed error
+	p := a.planner(ctx, metadata.PartitionSegments{}, &failed)
+	f.Uploads = without(uploads, func(u *tiering.Bundle) bool {
+		return a.hasLineage(u) && slices.ContainsFunc(overlapping(f.Live, &u.Segment),
+			func(row metadata.RemoteSegment) bool { return !f.Lost(row.ID) && p.precedes(u, &row) })
+	})
+	if failed != nil {
+		return failed
+	}
+
 	for _, chain := range tiering.CopyChains(f) {
 		c := candidateOf(chain, f.Uploads)
 		if len(c.segments) == 0 { // it is live already
@@ -77,16 +98,34 @@ func (a *adoption) adoptCompacted(ctx context.Context, f tiering.Found, d *Diffe
 		}
 	}
 
-	adopted := map[uuid.UUID]bool{}
-	for _, row := range d.Adopted[before:] {
-		adopted[row.ID] = true
-	}
-	for _, b := range f.Uploads {
-		if !adopted[b.Segment.ID] {
-			d.Unknown = append(d.Unknown, b.Segment)
+	// No state has a segment that was rewritten in a copy with a hole, or after the topic was set back
+	// to cleanup.policy=delete. It takes the place of its original all the same.
+	adopted := setOf(d.Adopted[before:])
+	for _, u := range uploads {
+		if !adopted[u.Segment.ID] && a.hasLineage(u) && isRewrite(u) && u.Lineage.Cause != metadata.CauseSnapshot {
+			if err := a.adoptRewrite(ctx, u, d); err != nil {
+				return err
+			}
 		}
 	}
+	d.leaveOthers(uploads, before)
 	return nil
+}
+
+// adoptRewrite has u take the place of live segments of a compacted log, if it replaces any.
+func (a *adoption) adoptRewrite(ctx context.Context, u *tiering.Bundle, d *Differences) error {
+	tp := u.Segment.TopicPartition
+	partition, err := a.editor.PartitionSegments(ctx, tp, u.Segment.BaseOffset)
+	if err != nil || !covers(partition.Live, &u.Segment, partition.LogStart) {
+		return err
+	}
+
+	var failed error
+	steps := a.planner(ctx, partition, &failed).plan([]*tiering.Bundle{u}).steps
+	if failed != nil {
+		return failed
+	}
+	return a.follow(ctx, tp, plan{steps: steps}, d)
 }
 
 // candidateOf returns a chain as a candidate. Its segments are those among uploads.

@@ -73,7 +73,7 @@ type Outcome struct {
 	Adopted    int           // segments that were uploaded after TakenAt, and would be there
 	Read       int           // segments that were read as a sample
 	Partitions int           // those that would have less history
-	Segments   int           // those that the bucket has lost, or that cannot be read
+	Segments   int           // those that the bucket has lost, that cannot be read, or would be others
 	Fallbacks  int           // damaged backups that are newer than the one that was taken
 	Findings   []string      // a line for each of these partitions and segments, and one for the backups
 	Loss
@@ -91,6 +91,10 @@ const (
 // then.
 func (d Drill) Run(ctx context.Context, now time.Time) (out Outcome, err error) {
 	before, err := d.Live.SegmentTotals(ctx)
+	if err != nil {
+		return out, err
+	}
+	segments, err := liveIDs(ctx, d.Live)
 	if err != nil {
 		return out, err
 	}
@@ -151,6 +155,9 @@ func (d Drill) Run(ctx context.Context, now time.Time) (out Outcome, err error) 
 	suspects := map[uuid.UUID]string{}
 	for _, id := range differences.Missing {
 		suspects[id] = fmt.Sprintf("segment %s is not in the bucket", id)
+	}
+	if err := d.compareSegments(ctx, segments, restored, suspects); err != nil {
+		return out, err
 	}
 	if err := d.readSample(ctx, restored, suspects, &out); err != nil {
 		return out, err

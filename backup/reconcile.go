@@ -39,8 +39,13 @@ type Losses interface {
 type Differences struct {
 	Adopted []metadata.RemoteSegment // uploaded after the checkpoint, and live now
 	Topics  []string                 // have partitions that were created after the checkpoint
-	Unknown []metadata.RemoteSegment // left alone: see Manifest.Adopt
+	Unknown []metadata.RemoteSegment // whole in the bucket, not live, and left as they are
 	Missing []uuid.UUID              // live by the checkpoint, and not in the bucket any more
+
+	// Replaced were uploaded after the checkpoint, and replaced or removed since. They are doomed now.
+	Replaced []metadata.RemoteSegment
+	// LeftAlone are the uploads whose records may be wanted, by topic, partition and offset.
+	LeftAlone []LeftAlone
 }
 
 // forgetBatch is how many segments one transaction forgets.
@@ -86,21 +91,19 @@ func (s *Survey) Reconcile(ctx context.Context, m Manifest) (d Differences, err 
 		}
 	}
 
-	// The database has no partitions that were created after the checkpoint. The
-	// highest one with a segment says how many the topic has at least.
-	segments := unknown(found, states)
-	a := adoption{bucket: s.bucket, manifest: m, partitions: map[metadata.TopicID]int{}}
-	for _, seg := range segments {
-		tp := seg.TopicPartition
-		a.partitions[tp.TopicID] = max(a.partitions[tp.TopicID], int(tp.Partition)+1)
+	a := adoption{bucket: s.bucket, manifest: m, states: states, partitions: map[metadata.TopicID]int{},
+		causes: map[uuid.UUID]Obstacle{}, givenUp: map[uuid.UUID]bool{}}
+	a.editor, _ = m.(editable)
+	if a.succession, err = readSuccession(ctx, s.bucket); err != nil {
+		return d, err
 	}
-
-	single, copies, err := a.describe(ctx, segments, &d)
+	described, err := a.describe(ctx, unknown(found, states), &d)
 	if err != nil {
 		return d, err
 	}
 
-	compacted, single, err := findCompacted(ctx, m, single, copies, func(id uuid.UUID) bool { return lost[id] })
+	uploads := without(described, func(b *tiering.Bundle) bool { return a.causes[b.Segment.ID] == Abandoned })
+	compacted, single, err := findCompacted(ctx, m, uploads, func(id uuid.UUID) bool { return lost[id] })
 	if err != nil {
 		return d, err
 	}
@@ -118,7 +121,13 @@ func (s *Survey) Reconcile(ctx context.Context, m Manifest) (d Differences, err 
 			return d, err
 		}
 	}
-	for _, b := range single {
+
+	// Offsets and epochs decide only for what states no lineage.
+	unstated := without(single, a.hasLineage)
+	if err := a.adoptByLineage(ctx, single[:len(single)-len(unstated)], &d); err != nil {
+		return d, err
+	}
+	for _, b := range unstated {
 		if err := a.adopt(ctx, candidate{segments: []*tiering.Bundle{b}}, &d); err != nil {
 			return d, err
 		}
@@ -134,64 +143,87 @@ func (s *Survey) Reconcile(ctx context.Context, m Manifest) (d Differences, err 
 		d.Missing = append(d.Missing, forgotten...)
 	}
 	if len(lost) > 0 {
-		err = a.adoptRefused(ctx, single, &d)
+		err = a.adoptRefused(ctx, unstated, &d)
 	}
 	if err == nil {
-		err = a.adoptRemoved(ctx, slices.Concat(single, copies), &d)
+		err = a.adoptRemoved(ctx, uploads, &d)
+	}
+	if err == nil {
+		err = a.settleRest(ctx, described, halvesOf(found, states), &d)
 	}
 	return d, err
 }
 
 // An adoption makes segments live of which the manifest knows nothing.
 type adoption struct {
-	bucket   tiering.Bucket
-	manifest Manifest
+	bucket     tiering.Bucket
+	manifest   Manifest
+	editor     editable // the manifest; nil: it is none
+	succession succession
+	states     map[uuid.UUID]metadata.SegmentState // by the checkpoint
+	causes     map[uuid.UUID]Obstacle              // of the uploads that are of another history
+	givenUp    map[uuid.UUID]bool                  // the uploads in plan.givenUp
 	// partitions is how many partitions a topic has at least. Topics that were looked at have none.
 	partitions map[metadata.TopicID]int
 }
 
 // A candidate is what may become live together: one segment, or the copy of a compacted log.
 type candidate struct {
-	segments []*tiering.Bundle // of one partition, which the manifest does not know
-	all      []uuid.UUID       // the segments of the copy; nil: it is none
+	segments []*tiering.Bundle     // of one partition, which the manifest does not know
+	all      []uuid.UUID           // the segments of the copy; nil: it is none
+	edit     *metadata.SegmentEdit // that adds the segment; nil: the manifest finds out what it replaces
 	// fragment is true if it is only the end of a copy, as the end of a fork is. No topic is made
 	// for it.
 	fragment bool
 }
 
-// describe reads what the bucket says of segments. Those that belong to the copy of a compacted log
-// are in copies, the others in single. One that cannot be described is not worth a failure: it was
-// never live, or is damaged.
-func (a *adoption) describe(ctx context.Context, segments []metadata.RemoteSegment, d *Differences) (single,
-	copies []*tiering.Bundle, err error) {
+// describe returns what the bucket says of segments, the latest first. It adds those to d.Unknown
+// that an abandoned incarnation has written, and those that cannot be described. Such a one is not
+// worth a failure: it was never live, or is damaged.
+func (a *adoption) describe(ctx context.Context, segments []metadata.RemoteSegment,
+	d *Differences) (described []*tiering.Bundle, err error) {
 	bundles, err := describeAll(ctx, a.bucket, segments)
 	if err != nil {
-		return nil, nil, err
+		return nil, err
 	}
 
 	for i, seg := range segments {
-		switch b := bundles[i]; {
-		case b == nil || b.Segment.LogBytes != seg.LogBytes:
+		b := bundles[i]
+		if b == nil || b.Segment.LogBytes != seg.LogBytes {
 			d.Unknown = append(d.Unknown, seg)
-		case b.Copy == nil:
-			single = append(single, b)
-		default:
-			b.Segment.Reason = metadata.CopyOfCompacted
-			copies = append(copies, b)
+		} else {
+			if b.Copy != nil {
+				b.Segment.Reason = metadata.CopyOfCompacted
+			}
+			described = append(described, b)
+			if b.Lineage != nil &&
+				a.succession.isAbandoned(tiering.Owner{Cluster: b.ClusterID, Restore: b.Lineage.Incarnation}) {
+				a.causes[seg.ID] = Abandoned
+				d.Unknown = append(d.Unknown, b.Segment)
+				continue
+			}
 		}
+
+		// The database has no partitions that were created after the checkpoint. The highest one
+		// with a segment says how many the topic has at least.
+		tp := seg.TopicPartition
+		a.partitions[tp.TopicID] = max(a.partitions[tp.TopicID], int(tp.Partition)+1)
 	}
-	return single, copies, nil
+	return a.latestFirst(described), nil
 }
 
 // adopt makes the segments of c live if the manifest accepts them, and adds them to d.Adopted. It
-// adds a single segment that the manifest refuses to d.Unknown. adoptCompacted does that for
-// the segments of a refused copy.
+// adds a segment without a lineage that the manifest refuses to d.Unknown. For the others, its caller
+// does that.
 func (a *adoption) adopt(ctx context.Context, c candidate, d *Differences) error {
 	rows := make([]metadata.RemoteSegment, len(c.segments))
 	for i, b := range c.segments {
 		rows[i] = b.Segment
 	}
 	try := func() (bool, error) {
+		if c.edit != nil {
+			return a.editor.AdoptEdit(ctx, *c.edit)
+		}
 		if c.all != nil {
 			return a.manifest.AdoptCopy(ctx, c.all, rows)
 		}
@@ -219,7 +251,7 @@ func (a *adoption) adopt(ctx context.Context, c candidate, d *Differences) error
 		return err
 	case adopted:
 		d.Adopted = append(d.Adopted, rows...)
-	case c.all == nil:
+	case c.all == nil && c.edit == nil:
 		d.Unknown = append(d.Unknown, rows...)
 	}
 	return nil

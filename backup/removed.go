@@ -18,17 +18,22 @@ type Removals interface {
 }
 
 // adoptRemoved deals with those of uploads that the manifest has refused. An erasure also rewrites
-// segments that retention has removed. The new one takes the place of the one whose object is gone,
-// so that its records can be restored, and brokers delete it in the end.
+// segments that retention has removed. The new one takes the place of the one that its lineage
+// names, or whose object is gone, so that its records can be restored, and brokers delete it in the
+// end. The latest of uploads is the first.
 func (a *adoption) adoptRemoved(ctx context.Context, uploads []*tiering.Bundle, d *Differences) error {
 	unknown := map[uuid.UUID]bool{}
 	for i := range d.Unknown {
 		unknown[d.Unknown[i].ID] = true
 	}
+	replaced := map[uuid.UUID]bool{}
 	refused := map[metadata.TopicPartition][]metadata.RemoteSegment{}
 	for _, b := range uploads {
-		if tp := b.Segment.TopicPartition; unknown[b.Segment.ID] {
+		if tp := b.Segment.TopicPartition; unknown[b.Segment.ID] && a.causes[b.Segment.ID] == "" {
 			refused[tp] = append(refused[tp], b.Segment)
+			if a.hasLineage(b) && len(b.Lineage.Replaces) == 1 {
+				replaced[b.Lineage.Replaces[0]] = true
+			}
 		}
 	}
 
@@ -45,7 +50,10 @@ func (a *adoption) adoptRemoved(ctx context.Context, uploads []*tiering.Bundle, 
 				continue
 			}
 
-			if _, err = a.bucket.Stat(ctx, tiering.LogKey(&old)); errors.Is(err, tiering.ErrNotFound) {
+			if !replaced[old.ID] {
+				_, err = a.bucket.Stat(ctx, tiering.LogKey(&old))
+			}
+			if replaced[old.ID] || errors.Is(err, tiering.ErrNotFound) {
 				err = a.manifest.AdoptRemoved(ctx, old, segments[i])
 				delete(unknown, segments[i].ID)
 			}

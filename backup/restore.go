@@ -23,6 +23,11 @@ type Target interface {
 var ErrNone = errors.New("the bucket has no backup of the metadata: it is another bucket or prefix, its cluster " +
 	"never ran a version that makes them, or varve.backup.interval.ms is 0")
 
+// errAbandoned says that all checkpoints are of abandoned incarnations.
+var errAbandoned = errors.New("the backups of the metadata are all of a restored cluster from which the bucket was " +
+	"taken back: to restore that one, write its id and that of its restore (below " + restoresPrefix + ") into the " +
+	"object " + tiering.OwnerKey)
+
 // A tooEarlyError says that all checkpoints were taken after until.
 type tooEarlyError struct{ until, oldest time.Time }
 
@@ -56,10 +61,16 @@ func rebuild(ctx context.Context, bucket tiering.Bucket, target Target, until ti
 }
 
 // useNewest calls use with the newest checkpoint that was taken at or before until, and returns it.
-// If use finds that it is damaged, damaged gets the error, and use the one before it.
+// If use finds that it is damaged, damaged gets the error, and use the one before it. Those of
+// abandoned incarnations do not count.
 func useNewest(ctx context.Context, bucket tiering.Bucket, until time.Time, damaged func(error),
 	use func(c *Checkpoint) error) (*Checkpoint, error) {
 	keys, err := list(ctx, bucket)
+	if err != nil {
+		return nil, err
+	}
+
+	incarnations, err := readSuccession(ctx, bucket)
 	if err != nil {
 		return nil, err
 	}
@@ -72,7 +83,17 @@ func useNewest(ctx context.Context, bucket tiering.Bucket, until time.Time, dama
 			continue
 		}
 
+		var writer tiering.Owner
 		c, err := read(ctx, bucket, key)
+		if err == nil {
+			writer, err = c.writer(ctx, bucket)
+		}
+		if err == nil && incarnations.isAbandoned(writer) {
+			if errors.Is(none, ErrNone) {
+				none = errAbandoned
+			}
+			continue
+		}
 		if err == nil {
 			err = use(c)
 		}

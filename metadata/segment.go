@@ -125,3 +125,15 @@ type Expiry struct {
 	// NeedsEntry says that records go of which no doomed segment tells, so the ledger has to.
 	NeedsEntry bool
 }
+
+// ReasonReplaced is why a restore has doomed a segment whose place a later upload had taken.
+const ReasonReplaced = "replaced by a later upload"
+
+// PartitionSegments is what a restored database has of a partition.
+type PartitionSegments struct {
+	Topic    string // its name; empty: there is no such topic
+	Deleted  bool   // there is no such topic because it was deleted for good
+	Exists   bool   // the partition does
+	LogStart int64
+	Live     []RemoteSegment // by offset
+}

@@ -33,6 +33,8 @@ type Bundle struct {
 	// live with it, and its own. In the others it is empty, but not nil. Only Describe reads it:
 	// whatever else is made of a bundle is another segment, which no list names.
 	Copy []uuid.UUID
+	// Lineage is nil in the objects of 4e95ecd and 86d9cafb. The Publisher sets it.
+	Lineage *Lineage
 	// mayLackOpen is true if Producers may lack a transaction that is open at the segment's end.
 	// Unlike Copy, it passes to every bundle that is made from this one (see copyaborts.go).
 	mayLackOpen bool
@@ -77,6 +79,7 @@ const (
 	sectionEpochs
 	sectionCopy
 	sectionMayLackOpen
+	sectionLineage
 )
 
 type section struct {
@@ -92,8 +95,13 @@ func (b *Bundle) Encode() []byte {
 		kind uint32
 		data []byte
 	}
-	bodies := []part{{sectionChunks, encodeChunks(b.Chunks)}, {sectionIndex, b.Index}, {sectionTimeIndex, b.TimeIndex},
-		{sectionProducers, b.Producers}, {sectionEpochs, encodeEpochs(b.LeaderEpochs)}}
+	// What a restore reads comes before the large indexes.
+	bodies := []part{{sectionChunks, encodeChunks(b.Chunks)}, {sectionEpochs, encodeEpochs(b.LeaderEpochs)}}
+	if b.Lineage != nil {
+		bodies = append(bodies, part{sectionLineage, b.Lineage.encode()})
+	}
+	bodies = append(bodies, part{sectionIndex, b.Index}, part{sectionTimeIndex, b.TimeIndex},
+		part{sectionProducers, b.Producers})
 	if b.TxnIndex != nil {
 		bodies = append(bodies, part{sectionTxnIndex, b.TxnIndex})
 	}
@@ -208,6 +216,8 @@ func Decode(data []byte) (*Bundle, error) {
 			b.mayLackOpen = b.mayLackOpen || isInsideCopy(body, b.Segment.ID)
 		case sectionMayLackOpen:
 			b.mayLackOpen = true
+		case sectionLineage:
+			b.Lineage, err = decodeLineage(body)
 		}
 
 		if err != nil {

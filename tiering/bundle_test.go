@@ -25,6 +25,8 @@ func sampleBundle(txns bool) *Bundle {
 			EndOffset: 1000, LeaderEpoch: 7, MaxTimestamp: 1700000000000, LogBytes: 4<<20 + 500, LogCRC32C: 99}}
 	if txns {
 		b.TxnIndex = []byte("aborted")
+		b.Lineage = &Lineage{Incarnation: uuid.New(), Sequence: 1 << 60, Cause: metadata.CauseMerge,
+			Replaces: []uuid.UUID{uuid.New(), uuid.New()}}
 	}
 	return b
 }
@@ -198,7 +200,13 @@ func TestSummarizeFindsWhatNoCRCCovers(t *testing.T) {
 func FuzzBundle(f *testing.F) {
 	f.Add(sampleBundle(true).Encode())
 	f.Add(sampleBundle(false).Encode())
+	f.Add(sampleBundle(true).Lineage.encode())
 	f.Fuzz(func(t *testing.T, data []byte) {
+		// Within a bundle, hardly any change of a section would get past its checksum.
+		if l, err := decodeLineage(data); err == nil && !bytes.HasPrefix(data, l.encode()) {
+			t.Errorf("%x is read as %+v", data, l)
+		}
+
 		b, err := Decode(data)
 		if err != nil {
 			_, _ = DecodeHead(data) // may read less, must not panic
@@ -209,7 +217,8 @@ func FuzzBundle(f *testing.F) {
 			t.Errorf("head: %+v, %v", head, err)
 		}
 		again, err := Decode(b.Encode())
-		if err != nil || !reflect.DeepEqual(again.Segment, b.Segment) {
+		if err != nil || !reflect.DeepEqual(again.Segment, b.Segment) ||
+			!reflect.DeepEqual(again.Lineage, b.Lineage) {
 			t.Errorf("%v\n%+v\n%+v", err, again, b)
 		}
 	})

@@ -335,7 +335,7 @@ func TestACopiedSegmentStandsAlone(t *testing.T) {
 	to := from
 	to.ID = uuid.New()
 	to.TopicPartition.TopicID = uuid.New()
-	to, err := tiering.CopySegment(t.Context(), l.bucket, metadata.SegmentCopy{From: from, To: to}, "other")
+	to, err := publisherOf(l.bucket).CopySegment(t.Context(), metadata.SegmentCopy{From: from, To: to}, "other")
 	must(t, err)
 	if b, err := tiering.Describe(t.Context(), l.bucket, to); err != nil || b.Copy != nil {
 		t.Errorf("%+v, %v", b, err)

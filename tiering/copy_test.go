@@ -31,7 +31,7 @@ func TestCopySegment(t *testing.T) {
 		to := row
 		to.ID = uuid.New()
 		to.TopicPartition = other.tp
-		to, err := tiering.CopySegment(t.Context(), b, metadata.SegmentCopy{From: row, To: to}, "removed")
+		to, err := publisherOf(b).CopySegment(t.Context(), metadata.SegmentCopy{From: row, To: to}, "removed")
 		other.rows.add(to)
 		return other, err
 	}

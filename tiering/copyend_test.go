@@ -65,10 +65,10 @@ func TestCopiesEndInTransactions(t *testing.T) {
 	to.ID = uuid.New()
 	to.TopicPartition = other.tp
 	copied := metadata.SegmentCopy{From: from, To: to}
-	if copied.To, err = tiering.CopySegment(t.Context(), r.bucket, copied, "new"); err != nil {
+	if copied.To, err = publisherOf(r.bucket).CopySegment(t.Context(), copied, "new"); err != nil {
 		t.Fatal(err)
 	}
-	if to, err = tiering.EndCopies(t.Context(), r.bucket, copied, ends); err != nil {
+	if to, err = publisherOf(r.bucket).EndCopies(t.Context(), copied, ends); err != nil {
 		t.Fatal(err)
 	}
 	other.rows.add(to)

@@ -21,22 +21,22 @@ func (r *Reader) TieredEnd(ctx context.Context, tp metadata.TopicPartition) (int
 	return end, err
 }
 
-// CopySegment is [Publisher.CopySegment] without a check of the bucket's owner.
+// CopySegment is [Publisher.CopySegment] without a lineage, or a check of the bucket's owner.
 //
 // Deprecated: Use [Publisher.CopySegment].
 func CopySegment(ctx context.Context, b Bucket, c metadata.SegmentCopy, topic string) (metadata.RemoteSegment, error) {
 	return unguardedPublisher(b).CopySegment(ctx, c, topic)
 }
 
-// EndCopies is [Publisher.EndCopies] without a check of the bucket's owner.
+// EndCopies is [Publisher.EndCopies] without a lineage, or a check of the bucket's owner.
 //
 // Deprecated: Use [Publisher.EndCopies].
 func EndCopies(ctx context.Context, b Bucket, c metadata.SegmentCopy, ends OpenEnds) (metadata.RemoteSegment, error) {
 	return unguardedPublisher(b).EndCopies(ctx, c, ends)
 }
 
-// Store is [Publisher.StoreBranch] without a check of the bucket's owner. cluster is the id of the
-// cluster.
+// Store is [Publisher.StoreBranch] without a lineage, or a check of the bucket's owner.
+// cluster is the id of the cluster.
 //
 // Deprecated: Use [Publisher.StoreBranch].
 func (b *Branch) Store(ctx context.Context, bucket Bucket, cluster uuid.UUID) error {

@@ -17,6 +17,9 @@
 //  5. an object that is damaged or missing is replaced by one with the same bytes, if a replica has
 //     them, and what only a local disk has of it stays there until then.
 //
+// All segments take one way into the bucket: build makes one of a source, and a Publisher stages and
+// commits it. Its bundle states its Lineage.
+//
 // An Eraser rewrites objects and local segments without the records of some keys.
 //
 // Of compacted topics the bucket can have copies, which follow other rules: see updateCopy.

@@ -32,7 +32,7 @@ func (r *rig) fork(t *testing.T, end int64) *rig {
 	defer f.Close()
 	branch, err := f.Branch(t.Context(), r.rows.all(), 0, end, a.tp.TopicID, "fork")
 	must(t, err)
-	must(t, branch.Store(t.Context(), r.bucket, uuid.New()))
+	must(t, publisherOf(r.bucket).StoreBranch(t.Context(), branch))
 
 	next := int64(0)
 	for i := range branch.Copies {
@@ -319,12 +319,12 @@ func (r *rig) copyOf(t *testing.T, rows []metadata.RemoteSegment) *rig {
 		c.To.ID = uuid.New()
 		c.To.TopicPartition = a.tp
 		var err error
-		c.To, err = tiering.CopySegment(t.Context(), r.bucket, c, "copies")
+		c.To, err = publisherOf(r.bucket).CopySegment(t.Context(), c, "copies")
 		must(t, err)
 		if i == len(rows)-1 {
 			ends, err := tiering.FindEnds(t.Context(), r.bucket, &c.From, tiering.Original{Later: r.manifests})
 			must(t, err)
-			c.To, err = tiering.EndCopies(t.Context(), r.bucket, c, ends)
+			c.To, err = publisherOf(r.bucket).EndCopies(t.Context(), c, ends)
 			must(t, err)
 		}
 		must(t, r.verify(t, &c.To))

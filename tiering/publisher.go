@@ -20,7 +20,7 @@ import (
 // removes.
 type Publisher struct {
 	bucket Bucket
-	owner  *Owner // who writes; nil: not known
+	owner  *Owner // who writes; nil: not known, and objects state no lineage
 	guard  guard
 	log    *slog.Logger
 
@@ -119,8 +119,12 @@ func (p *Publisher) encode(e *metadata.SegmentEdit, b *built) []byte {
 	if row.HasTxnIndex = len(b.TxnIndex) > 0; !row.HasTxnIndex {
 		b.TxnIndex = nil
 	}
+
+	// The bundle may have been made from that of another segment.
+	b.Lineage = nil
 	if p.owner != nil {
 		b.ClusterID = p.owner.Cluster
+		b.Lineage = &Lineage{Incarnation: p.owner.Restore, Sequence: nextSequence(), Cause: e.Cause, Replaces: e.Remove}
 	}
 
 	idx := b.Encode()

@@ -262,14 +262,18 @@ func brokenIdx(row *metadata.RemoteSegment, err error) error {
 	return kafkaerr.New(kerr.KafkaStorageError, "%w", &ObjectError{"decode", IdxKey(row), err})
 }
 
-// Describe reads the head of the bundle of an object that no row names, and its Copy. Its Segment
-// is the row that the object had. s is what its key says (ParseKey), with the size of the object in
-// IdxBytes.
+// describedBytes is how much of a bundle Describe reads first. For a segment of 1 GiB that mostly
+// includes its leader epochs and its lineage.
+const describedBytes = 16 << 10
+
+// Describe reads the head of the bundle of an object that no row names, its Copy and its Lineage, and
+// with that its LeaderEpochs. Its Segment is the row that the object had. s is what its key says
+// (ParseKey), with the size of the object in IdxBytes.
 func Describe(ctx context.Context, b Bucket, s metadata.RemoteSegment) (*Bundle, error) {
 	b = judge{b} // a restore leaves out what it takes for damaged
 
 	// The size of the segment is not known yet, and its table of chunks is not needed.
-	data, err := readIdx(ctx, b, &s, 0, min(s.IdxBytes, HeadBytes(0)))
+	data, err := readIdx(ctx, b, &s, 0, min(s.IdxBytes, describedBytes))
 	if err != nil {
 		return nil, err
 	}
@@ -289,12 +293,29 @@ func Describe(ctx context.Context, b Bucket, s metadata.RemoteSegment) (*Bundle,
 	row.IdxBytes = s.IdxBytes
 	row.HasTxnIndex = slices.ContainsFunc(sections, func(s section) bool { return s.kind == sectionTxnIndex })
 
-	ids, found, err := fetchSection(ctx, b, row, sections, sectionCopy)
-	if !found || err != nil {
-		return bundle, err
-	}
-	if bundle.Copy, err = decodeIDs(ids); err != nil {
-		return nil, brokenIdx(row, err)
+	stated := slices.ContainsFunc(sections, func(s section) bool { return s.kind == sectionLineage })
+	for _, part := range sections {
+		if part.kind != sectionCopy && part.kind != sectionLineage && (part.kind != sectionEpochs || !stated) {
+			continue
+		}
+		body, err := sectionOf(data, part)
+		if err != nil { // it lies behind data, or is damaged
+			if body, _, err = fetchSection(ctx, b, row, sections, part.kind); err != nil {
+				return nil, err
+			}
+		}
+
+		switch part.kind {
+		case sectionCopy:
+			bundle.Copy, err = decodeIDs(body)
+		case sectionLineage:
+			bundle.Lineage, err = decodeLineage(body)
+		default:
+			bundle.LeaderEpochs, err = decodeEpochs(body)
+		}
+		if err != nil {
+			return nil, brokenIdx(row, err)
+		}
 	}
 	return bundle, nil
 }

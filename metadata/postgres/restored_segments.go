@@ -45,8 +45,9 @@ func (s *Store) SegmentsByID(ctx context.Context, ids []uuid.UUID) (out []metada
 	return out, err
 }
 
-// Adopt makes a segment live that was uploaded after the copy was made. Live segments make room for
-// it if it has all that they have and more, as one does into which they were merged.
+// Adopt makes a segment live that was uploaded after the copy was made, and states no lineage. Live
+// segments make room for it if it has all that they have and more, as one does into which they were
+// merged.
 //
 // It returns false if the partition does not exist, if the log begins behind the segment, if live
 // segments have all of its offsets, or if one of them reaches beyond it or is of a later leader.
@@ -118,9 +119,10 @@ func logStartOf(ctx context.Context, tx pgx.Tx, tp metadata.TopicPartition) (off
 // not exist.
 func (s *Store) adopt(ctx context.Context, tx pgx.Tx, e metadata.SegmentEdit) (adopted bool, err error) {
 	logStart, exists, err := logStartOf(ctx, tx, e.Partition)
+	wanted := len(e.Add)
 	removed := func(s metadata.RemoteSegment) bool { return s.EndOffset <= logStart }
 	e.Add = slices.DeleteFunc(slices.Clone(e.Add), removed)
-	if !exists || len(e.Add) == 0 {
+	if !exists || wanted > 0 && len(e.Add) == 0 {
 		return false, err
 	}
 
@@ -183,3 +185,76 @@ func (s *Store) AdoptCopy(ctx context.Context, all []uuid.UUID, segs []metadata.
 	})
 	return adoption(adopted, err)
 }
+
+// PartitionSegments returns what the database has of a partition. Its live segments are those that
+// end above offset from, and always the last one.
+func (s *Store) PartitionSegments(ctx context.Context, tp metadata.TopicPartition,
+	from int64) (p metadata.PartitionSegments, err error) {
+	var end int64
+	err = s.query(ctx, segmentOp("describe a partition"), func(ctx context.Context, q querier) error {
+		return q.QueryRow(ctx, `SELECT coalesce(name, ''), log_start_offset IS NOT NULL, coalesce(log_start_offset, 0),
+				CASE WHEN name IS NULL THEN EXISTS (SELECT FROM deleted_topic WHERE topic_id = $1)
+					OR EXISTS (SELECT FROM remote_segment WHERE topic_id = $1 AND reason = 'topic deleted')
+					OR EXISTS (SELECT FROM removal WHERE topic_id = $1 AND partition = $3)
+						AND NOT EXISTS (SELECT FROM kept_topic WHERE topic_id = $1) ELSE false END,
+				coalesce((SELECT max(end_offset) FROM remote_segment
+					WHERE topic_id = $1 AND partition = $2 AND state = 1), 0)
+			FROM (SELECT) AS one LEFT JOIN topic AS t ON t.topic_id = $1
+				LEFT JOIN partition AS p ON p.topic_id = $1 AND p.partition = $2`,
+			tp.TopicID, tp.Partition, WholeTopic).Scan(&p.Topic, &p.Exists, &p.LogStart, &p.Deleted, &end)
+	})
+
+	const page = 10_000
+	for from = min(from, end-1); err == nil && end > 0 && from < end; {
+		var rows []metadata.RemoteSegment
+		if rows, err = s.LiveSegments(ctx, tp, from, page); len(rows) == 0 {
+			break
+		}
+		p.Live = append(p.Live, rows...)
+		from = rows[len(rows)-1].EndOffset
+	}
+	return p, err
+}
+
+// AdoptEdit applies an edit that was made after the copy of the database. Its segments need no
+// intents. Topics that share what it removes share the same bytes in what it adds.
+//
+// It changes nothing and returns false if the partition does not exist, if the log begins behind
+// all that e adds, or if a live segment that stays has some of these offsets.
+func (s *Store) AdoptEdit(ctx context.Context, e metadata.SegmentEdit) (adopted bool, err error) {
+	err = s.update(ctx, segmentOp("adopt a segment"), func(ctx context.Context, tx pgx.Tx) error {
+		if adopted, err = s.adopt(ctx, tx, e); !adopted || len(e.Remove) == 0 {
+			return err
+		}
+		return shareInstead(ctx, tx, e.Remove)
+	})
+	return adoption(adopted, err)
+}
+
+// AdoptDoomed gives rows to segments that were uploaded after the copy was made, and replaced or
+// removed since. They are doomed for their Reason, so that brokers delete their objects.
+func (s *Store) AdoptDoomed(ctx context.Context, segs []metadata.RemoteSegment) error {
+	for some := range slices.Chunk(segs, 500) {
+		err := s.update(ctx, segmentOp("adopt replaced segments"), func(ctx context.Context, tx pgx.Tx) error {
+			var batch pgx.Batch
+			for _, seg := range some {
+				batch.Queue(insertDoomed, seg.ID, seg.TopicPartition.TopicID, seg.TopicPartition.Partition,
+					seg.BaseOffset, seg.EndOffset, seg.LeaderEpoch, seg.MaxTimestamp, seg.LogBytes, seg.IdxBytes,
+					int64(seg.LogCRC32C), seg.HasTxnIndex, seg.Reason)
+			}
+			return tx.SendBatch(ctx, &batch).Close()
+		})
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// insertDoomed is the statement of AdoptDoomed. The copy may have the intent of the segment.
+const insertDoomed = `INSERT INTO remote_segment (segment_id, topic_id, partition, base_offset, end_offset,
+		leader_epoch, state, max_timestamp, log_bytes, idx_bytes, log_crc32c, has_txn_index, uploader, reason)
+	VALUES ($1, $2, $3, $4, $5, $6, 2, $7, $8, $9, $10, $11, -1, $12)
+	ON CONFLICT (segment_id) DO UPDATE SET state = 2, changed_at = clock_timestamp(), max_timestamp = $7,
+		log_bytes = $8, idx_bytes = $9, log_crc32c = $10, has_txn_index = $11, reason = $12
+		WHERE remote_segment.state = 0`

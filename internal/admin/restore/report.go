@@ -14,7 +14,6 @@ import (
 	"varve/internal/textfmt"
 	"varve/metadata"
 	"varve/metadata/postgres"
-	"varve/tiering"
 )
 
 // A Report tells people what a restore does while it goes on, and is its JSON in the end.
@@ -23,11 +22,12 @@ type Report struct {
 	MetadataOf time.Time `json:"metadata_of"`
 	Seconds    float64   `json:"seconds"`
 
-	Adopted    int      `json:"segments_taken_over"`
-	Unknown    int      `json:"segments_left_alone"`
-	Missing    int      `json:"segments_missing"`
-	LateTopics []string `json:"late_topics"` // with partitions that the backup does not know
-	Holes      []Hole   `json:"missing"`
+	Adopted    int         `json:"segments_taken_over"`
+	Unknown    int         `json:"segments_left_alone"`
+	Missing    int         `json:"segments_missing"`
+	LateTopics []string    `json:"late_topics"` // with partitions that the backup does not know
+	Holes      []Hole      `json:"missing"`
+	LeftAlone  []leftAlone `json:"left_alone"`
 
 	// These are empty without --disks-lost.
 	Remnants []remnant        `json:"partitions"`
@@ -70,8 +70,9 @@ type LostRead struct {
 
 // newReport returns a report whose sentences go to out.
 func newReport(out io.Writer) *Report {
-	return &Report{LateTopics: []string{}, Holes: []Hole{}, Remnants: []remnant{},
-		SetBack: []LostRead{}, Cuts: []cutTransaction{}, say: sayTo(out)}
+	return &Report{LateTopics: []string{}, Holes: []Hole{}, LeftAlone: []leftAlone{},
+		Remnants: []remnant{},
+		SetBack:  []LostRead{}, Cuts: []cutTransaction{}, say: sayTo(out)}
 }
 
 // sayTo returns a function that writes a line to out.
@@ -100,10 +101,7 @@ func (report *Report) addDifferences(d backup.Differences) {
 		report.say("topic %q has partitions that were made after that. If all of it was, it keeps its records for "+
 			"ever until a broker remembers its settings or you set them; and it may have been deleted since", topic)
 	}
-	if n := len(d.Unknown); n > 0 {
-		report.say("%d segments are left alone, the first is %s: their topics are deleted, or other segments have "+
-			"their offsets", n, tiering.LogKey(&d.Unknown[0]))
-	}
+	report.addLeftAlone(d.LeftAlone)
 	if n := len(d.Missing); n > 0 {
 		report.say("%d segments are not in the bucket any more: they were deleted after that, or are lost", n)
 	}

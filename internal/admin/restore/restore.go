@@ -80,7 +80,7 @@ func (o Options) restore(ctx context.Context, report *Report) error {
 	// nothing in the bucket. The new database is not the owner's either until all is done: a broker
 	// that began with half of it would take history for lost.
 	owner := tiering.Owner{Cluster: cluster, Restore: uuid.New()}
-	if err := tiering.TakeOver(ctx, o.Bucket, owner); err != nil {
+	if err := backup.TakeOver(ctx, o.Bucket, owner); err != nil {
 		return mayBeRepeated(buckets.Explain(err))
 	}
 	report.say("the bucket is taken over: brokers with another database may neither write nor delete there")

@@ -1,0 +1,39 @@
+package restore
+
+import (
+	"varve/backup"
+	"varve/internal/textfmt"
+	"varve/tiering"
+)
+
+// A leftAlone is a backup.LeftAlone. To is one past the last offset.
+type leftAlone struct {
+	Topic     string `json:"topic"`
+	Partition int32  `json:"partition"`
+	From      int64  `json:"first_offset"`
+	To        int64  `json:"end_offset"`
+	Key       string `json:"key"`
+	Reason    string `json:"reason"`
+}
+
+// addLeftAlone names the uploads that are not taken over. Those that follow each other share a line.
+func (report *Report) addLeftAlone(all []backup.LeftAlone) {
+	var lines []leftAlone
+	for _, l := range all {
+		s := leftAlone{l.Topic, l.Segment.TopicPartition.Partition, l.Segment.BaseOffset, l.Segment.EndOffset,
+			tiering.LogKey(&l.Segment), string(l.Why)}
+		report.LeftAlone = append(report.LeftAlone, s)
+
+		if n := len(lines) - 1; n >= 0 && lines[n].Topic == s.Topic && lines[n].Partition == s.Partition &&
+			lines[n].Reason == s.Reason && lines[n].To >= s.From {
+			lines[n].To = max(lines[n].To, s.To)
+			continue
+		}
+		lines = append(lines, s)
+	}
+
+	for _, l := range lines {
+		report.say("%s-%d: offsets %s were uploaded, and are left alone: %s. The first object is %s", l.Topic,
+			l.Partition, textfmt.OffsetRange(l.From, l.To), l.Reason, l.Key)
+	}
+}
