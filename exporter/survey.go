@@ -159,7 +159,11 @@ func (e *Exporter) leader(id int32) kmsg.Requestor {
 // leader has the records, so that none has to be sent to a coordinator.
 func (e *Exporter) surveyAges(ctx context.Context, found *survey, limit int) error {
 	var led []metadata.TopicPartition
-	e.cfg.Partitions.Each(func(p *replica.Partition) { led = append(led, p.Key()) })
+	e.cfg.Partitions.Each(func(p *replica.Partition) {
+		if !metadata.IsHidden(p.Topic()) {
+			led = append(led, p.Key())
+		}
+	})
 	if len(led) == 0 {
 		return nil
 	}

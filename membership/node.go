@@ -154,7 +154,7 @@ func (n *Node) offlinePartitions() float64 {
 	offline := 0
 	for _, t := range n.cfg.Publisher.Image().Topics {
 		for _, p := range t.Partitions {
-			if p.Leader == metadata.NoBroker {
+			if p.Leader == metadata.NoBroker && t.IsVisible() {
 				offline++
 			}
 		}

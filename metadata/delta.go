@@ -81,7 +81,8 @@ type edits struct {
 // addTopic takes over name and configurations of t, and keeps the partitions that prev has.
 func (e edits) addTopic(t *Topic) {
 	old := e.prev.Topics[t.ID]
-	if old != nil && old.Name == t.Name && maps.Equal(old.Configs, t.Configs) {
+	if old != nil && old.Name == t.Name && maps.Equal(old.Configs, t.Configs) &&
+		slices.Equal(old.FirstEpochs, t.FirstEpochs) {
 		return
 	}
 

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"crypto/sha256"
 	"slices"
-	"strings"
 
 	"github.com/google/uuid"
 )
@@ -12,19 +11,6 @@ import (
 // ReasonErased is why a segment was doomed that had records of erased keys. Its objects do not stay
 // for the time of undelete.
 const ReasonErased = "rewritten without erased keys"
-
-// HiddenPrefix begins the names of deleted topics while keys are erased in them. Brokers have
-// replicas of such a topic, but clients can neither list, read nor write it.
-const HiddenPrefix = "__varve-erasing-"
-
-// HiddenName returns the name that a deleted topic has while keys are erased in it.
-func HiddenName(id TopicID) string { return HiddenPrefix + id.String() }
-
-// IsHidden reports whether a name is reserved for HiddenName.
-func IsHidden(topic string) bool { return strings.HasPrefix(topic, HiddenPrefix) }
-
-// IsVisible returns true if t exists for clients: it is not nil, and not hidden.
-func (t *Topic) IsVisible() bool { return t != nil && !IsHidden(t.Name) }
 
 // A KeySet recognizes the keys of records without holding them.
 type KeySet struct {

@@ -93,6 +93,18 @@ type Topic struct {
 	Name       string
 	Partitions []*Partition
 	Configs    map[string]string // only overrides; see internal/config for defaults
+	// FirstEpochs has for each partition the leader epoch from which on producers have written to it
+	// under this name. Earlier batches went to another name: the topic is a fork, or was restored as
+	// another one. Partitions beyond its length have 0.
+	FirstEpochs []int32 `json:",omitempty"`
+}
+
+// FirstEpoch returns the entry of FirstEpochs for a partition.
+func (t *Topic) FirstEpoch(partition int32) int32 {
+	if int(partition) >= len(t.FirstEpochs) {
+		return 0
+	}
+	return t.FirstEpochs[partition]
 }
 
 // Partition is the state of one partition as Postgres holds it. All of it but LogStartOffset is

@@ -143,7 +143,7 @@ func shareTopic(old, t *Topic) *Topic {
 	// Equal partitions are the same pointers by now, so this compares their content.
 	switch {
 	case next.Name == old.Name && maps.Equal(next.Configs, old.Configs) &&
-		slices.Equal(next.Partitions, old.Partitions):
+		slices.Equal(next.FirstEpochs, old.FirstEpochs) && slices.Equal(next.Partitions, old.Partitions):
 		return old
 	case slices.Equal(next.Partitions, t.Partitions):
 		return t

@@ -107,6 +107,13 @@ type OriginStore interface {
 	IsFirstEpoch(ctx context.Context, tp metadata.TopicPartition, epoch int32) (bool, error)
 }
 
+// GroupStore is a Store that has the offsets of groups. Implemented by metadata/postgres.
+type GroupStore interface {
+	// SetRecoveredAt is SetRecovered, and sets groups back to end where they had read more.
+	SetRecoveredAt(ctx context.Context, tp metadata.TopicPartition, self metadata.BrokerID, leaderEpoch int32,
+		end int64) error
+}
+
 func (r *errands) reportRebuilt(e reportRebuilt) event {
 	isNew := false
 	if store, ok := r.m.cfg.Store.(OriginStore); ok && !r.m.retry(r.p, e.epoch, "asking whether the partition is new",
@@ -117,7 +124,13 @@ func (r *errands) reportRebuilt(e reportRebuilt) event {
 		return nil
 	}
 
+	if !r.m.retry(r.p, e.epoch, "writing lost markers", func() error { return r.m.writeLostMarkers(r.p, e.epoch) }) {
+		return nil
+	}
 	if !r.m.retry(r.p, e.epoch, "recording the rebuilt log", func() error {
+		if store, ok := r.m.cfg.Store.(GroupStore); ok {
+			return store.SetRecoveredAt(r.m.ctx, r.p.key, r.m.cfg.Self, e.epoch, e.lostFrom)
+		}
 		return r.m.cfg.Store.SetRecovered(r.m.ctx, r.p.key, r.m.cfg.Self, e.epoch)
 	}) {
 		return nil

@@ -342,7 +342,7 @@ func (m *Manager) compareTopic(d *difference, here map[metadata.TopicPartition]*
 
 		// Each changed partition costs a goroutine that reconciles it. So a change that
 		// does not concern this replica is only remembered.
-		if w := p.want.Swap(&wanted{state, cfg}); w == nil || !same(w, state, cfg) {
+		if w := p.want.Swap(&wanted{state, cfg, t.FirstEpoch(state.Partition)}); w == nil || !same(w, state, cfg) {
 			p.cfg.Store(cfg)
 			d.changed = append(d.changed, p)
 		}

@@ -54,8 +54,9 @@ type Partition struct {
 
 // wanted is what the image says of a partition.
 type wanted struct {
-	state  *metadata.Partition
-	config *config.Topic
+	state      *metadata.Partition
+	config     *config.Topic
+	firstEpoch int32 // see metadata.Topic.FirstEpochs
 }
 
 // Key returns the partition's identity.

@@ -133,6 +133,7 @@ func (h *hand) lead(e lead) event {
 
 	err := l.BecomeLeader(e.p.LeaderEpoch)
 	if err == nil {
+		l.ForgetSequences(p.want.Load().firstEpoch)
 		if p.manager.cfg.OnLead != nil {
 			p.manager.cfg.OnLead(p.key)
 		}

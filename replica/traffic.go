@@ -117,11 +117,14 @@ func (c *collector) sumTraffic() map[string]*counts {
 	all.add(c.manager.Elsewhere())
 	byTopic := map[string]*counts{"": &all}
 	for _, p := range here {
+		all.add(&p.traffic)
+		if metadata.IsHidden(p.topic) {
+			continue
+		}
 		if byTopic[p.topic] == nil {
 			byTopic[p.topic] = new(c.mu.left[p.topic])
 		}
 		byTopic[p.topic].add(&p.traffic)
-		all.add(&p.traffic)
 	}
 
 	// The series of a topic ends with its last partition.
@@ -133,7 +136,9 @@ func (c *collector) sumTraffic() map[string]*counts {
 func (c *collector) Collect(ch chan<- prometheus.Metric) {
 	var state partitionCounts
 	for _, p := range *c.manager.partitions.Load() {
-		state.add(p)
+		if !metadata.IsHidden(p.topic) { // deleting a topic ends its alerts
+			state.add(p)
+		}
 	}
 
 	// Directories that failed before the broker started are not among cfg.Dirs.

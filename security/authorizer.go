@@ -52,7 +52,7 @@ type Decision struct {
 	SuperUser bool
 	// Unmentioned is true if no ACL is about the resource, for any principal.
 	Unmentioned bool
-	// Hidden is true if the resource is a deleted topic in which keys are being erased.
+	// Hidden is true if the resource is a deleted topic, under its hidden name.
 	Hidden bool
 }
 
@@ -96,7 +96,7 @@ func (d Decision) String() string {
 	case d.SuperUser:
 		return verdict + ": a super user may do everything"
 	case d.Hidden:
-		return verdict + ": this is a deleted topic in which keys are being erased"
+		return verdict + ": this is a deleted topic"
 	case d.Because != nil:
 		return verdict + " by " + Describe(*d.Because)
 	case d.Unmentioned && d.Allowed:

@@ -47,7 +47,7 @@ func handleProduce(ctx context.Context, s *Server, r *request) reply {
 	req := r.Request.(*kmsg.ProduceRequest)
 	x := &pendingProduce{acks: req.Acks, version: req.Version, listener: r.listener,
 		resp: kmsg.NewPtrProduceResponse()}
-	parts := x.layOut(req, s.cfg.Image())
+	parts := x.layOut(req, s.clientImage())
 
 	if s.hasACLs {
 		s.refuseForbidden(r, x, parts)
@@ -84,9 +84,6 @@ func (x *pendingProduce) layOut(req *kmsg.ProduceRequest, im *metadata.Image) (p
 		t := &req.Topics[i]
 		rt := &x.resp.Topics[i]
 		topic := topicOf(im, t.Topic, t.TopicID, req.Version >= produceTopicIDVersion)
-		if topic != nil && metadata.IsHidden(topic.Name) { // a producer of the deleted topic still has its id
-			topic = nil
-		}
 		rt.TopicID = t.TopicID
 		if topic != nil {
 			rt.Topic = topic.Name
@@ -165,7 +162,7 @@ func (s *Server) answerProduce(x *pendingProduce, results []ingest.PartitionResu
 		return reply{noAnswer: true, close: failed}
 	}
 
-	im := s.cfg.Image()
+	im := s.clientImage()
 	var leaders []kmsg.FetchResponseBroker
 	n := 0
 	for i := range x.resp.Topics {

@@ -66,6 +66,7 @@ func handleFetch(ctx context.Context, s *Server, r *request) reply {
 		return handleFollowerFetch(s, r, x.im)
 	}
 
+	x.im = s.visible.Image(x.im) // a consumer of a deleted topic still has its id
 	if err := s.openSession(x); err != nil {
 		resp := kmsg.NewPtrFetchResponse()
 		resp.ErrorCode = s.code(err)
@@ -145,11 +146,6 @@ func (s *Server) consumerFetch(x *pendingFetch, most int) *fetch.Request {
 
 	for i := range x.entries {
 		q.Partitions[i] = x.entries[i].Request
-
-		// A consumer of a deleted topic still has its id.
-		if topic := x.im.Topics[q.Partitions[i].TopicPartition.TopicID]; topic != nil && metadata.IsHidden(topic.Name) {
-			q.Partitions[i].Refused = kerr.UnknownTopicOrPartition
-		}
 	}
 	return q
 }
@@ -291,7 +287,7 @@ func (s *Server) answerFetch(x *pendingFetch, results []fetch.PartitionResult) r
 		news = x.session.MarkTold(x.entries, results)
 	}
 
-	im := s.cfg.Image() // leaders may have changed since the fetch began to wait
+	im := s.clientImage() // leaders may have changed since the fetch began to wait
 	records := make([]*commitlog.Slice, 0, len(x.entries))
 	for i := range x.entries {
 		if x.incremental && news != nil && !news[i] {

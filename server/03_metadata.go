@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"varve/internal/visible"
 	"varve/metadata"
 )
 
@@ -142,7 +143,7 @@ func (s *Server) describeMetadata(r *request) (resp *kmsg.MetadataResponse, miss
 	resp.Topics = make([]kmsg.MetadataResponseTopic, 0, len(wanted))
 	for _, w := range wanted {
 		// A client that asks for all topics does not hear of those that it may not see.
-		if w.listed && (s.hidden(r, w) || metadata.IsHidden(w.called())) {
+		if w.listed && s.hidden(r, w) {
 			continue
 		}
 		rt, toBeMade := s.describeWanted(r, im, w)
@@ -229,9 +230,12 @@ func forbiddenTopic(w topicRef) kmsg.MetadataResponseTopic {
 func wantedTopics(im *metadata.Image, req *kmsg.MetadataRequest) []topicRef {
 	// Null asks for all topics. Version 0 cannot send null: there an empty list does.
 	if req.Topics == nil || req.Version == 0 && len(req.Topics) == 0 {
+		withDeleted := visible.AsksForDeleted(&req.UnknownTags)
 		all := make([]topicRef, 0, len(im.ByName))
 		for _, name := range slices.Sorted(maps.Keys(im.ByName)) {
-			all = append(all, topicRef{topic: im.ByName[name], listed: true})
+			if withDeleted || !metadata.IsHidden(name) {
+				all = append(all, topicRef{topic: im.ByName[name], listed: true})
+			}
 		}
 		return all
 	}
@@ -251,7 +255,10 @@ func wantedTopics(im *metadata.Image, req *kmsg.MetadataRequest) []topicRef {
 			w = topicRef{name: t.Topic, topic: im.ByName[*t.Topic]}
 			k = key{name: *t.Topic}
 		case t.TopicID != uuid.Nil:
-			w = topicRef{id: t.TopicID, topic: im.Topics[t.TopicID]}
+			w = topicRef{id: t.TopicID}
+			if topic := im.Topics[t.TopicID]; topic.IsVisible() {
+				w.topic = topic
+			}
 			k = key{id: t.TopicID}
 		default:
 			continue

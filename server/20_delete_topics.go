@@ -186,7 +186,7 @@ func (s *Server) checkDeletion(im *metadata.Image, t *deletion, version int16) (
 	var topic *metadata.Topic
 	unknown := kerr.UnknownTopicID
 	if hasID {
-		topic = im.Topics[t.TopicID]
+		topic = s.visible.Image(im).Topics[t.TopicID]
 	} else {
 		topic = im.ByName[*t.Topic]
 		unknown = kerr.UnknownTopicOrPartition

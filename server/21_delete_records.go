@@ -30,7 +30,7 @@ func handleDeleteRecords(_ context.Context, s *Server, r *request) reply {
 		ctx, cancel := adminContext(withCause(ctx, r), req.TimeoutMillis)
 		defer cancel()
 		resp := kmsg.NewPtrDeleteRecordsResponse()
-		im := s.cfg.Image()
+		im := s.clientImage()
 		for _, t := range req.Topics {
 			rt := kmsg.NewDeleteRecordsResponseTopic()
 			rt.Topic = t.Topic
@@ -57,7 +57,7 @@ func withCause(ctx context.Context, r *request) context.Context {
 // deleteRecords raises the log start of one partition, and returns the low watermark: where it
 // starts then. It is -1 if nothing was changed.
 func (s *Server) deleteRecords(ctx context.Context, t *metadata.Topic, partition int32, offset int64) (int64, error) {
-	if !t.IsVisible() {
+	if t == nil {
 		return -1, kerr.UnknownTopicOrPartition
 	}
 

@@ -34,7 +34,7 @@ func handleDescribeConfigs(_ context.Context, s *Server, r *request) reply {
 	req := r.Request.(*kmsg.DescribeConfigsRequest)
 	resp := kmsg.NewPtrDescribeConfigsResponse()
 
-	d := configDescriber{s: s, im: s.cfg.Image(), broker: s.cfg.Broker(), req: req}
+	d := configDescriber{s: s, im: s.clientImage(), broker: s.cfg.Broker(), req: req}
 	for i := range req.Resources {
 		want := &req.Resources[i]
 		rr := kmsg.NewDescribeConfigsResponseResource()

@@ -3,7 +3,6 @@ package server
 import (
 	"cmp"
 	"context"
-	"maps"
 	"net/url"
 	"slices"
 
@@ -70,7 +69,7 @@ type wantedTopic struct {
 func wantedPartitions(im *metadata.Image, req *kmsg.DescribeLogDirsRequest) []wantedTopic {
 	var out []wantedTopic
 	if req.Topics == nil {
-		for _, name := range slices.Sorted(maps.Keys(im.ByName)) {
+		for _, name := range visibleNames(im) {
 			out = append(out, wantedTopic{im.ByName[name], im.ByName[name].Partitions})
 		}
 		return out

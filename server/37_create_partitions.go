@@ -28,7 +28,7 @@ func handleCreatePartitions(ctx context.Context, s *Server, r *request) reply {
 	ctx, cancel := adminContext(ctx, req.TimeoutMillis)
 	defer cancel()
 
-	im := s.cfg.Image()
+	im := s.clientImage()
 	var made []newPartitions
 	for t, n := range distinct(req.Topics, func(t *kmsg.CreatePartitionsRequestTopic) string { return t.Topic }) {
 		var err error
@@ -62,7 +62,7 @@ func handleCreatePartitions(ctx context.Context, s *Server, r *request) reply {
 func (s *Server) addPartitions(ctx context.Context, r *request, im *metadata.Image,
 	t *kmsg.CreatePartitionsRequestTopic) error {
 	topic := im.ByName[t.Topic]
-	if !topic.IsVisible() {
+	if topic == nil {
 		return kerr.UnknownTopicOrPartition
 	}
 

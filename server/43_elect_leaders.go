@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"maps"
 	"slices"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -95,7 +94,7 @@ func answerElections(elections []election, codeOf func(error) int16) *kmsg.Elect
 func askedElections(im *metadata.Image, req *kmsg.ElectLeadersRequest) []election {
 	var out []election
 	if req.Topics == nil {
-		for _, name := range slices.Sorted(maps.Keys(im.ByName)) {
+		for _, name := range visibleNames(im) {
 			for p := range im.ByName[name].Partitions {
 				out = append(out, election{topic: name, partition: int32(p)})
 			}

@@ -2,8 +2,6 @@ package server
 
 import (
 	"context"
-	"maps"
-	"slices"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -22,7 +20,7 @@ func handleListPartitionReassignments(_ context.Context, s *Server, r *request) 
 	im := s.cfg.Image()
 
 	if req.Topics == nil {
-		for _, name := range slices.Sorted(maps.Keys(im.ByName)) {
+		for _, name := range visibleNames(im) {
 			resp.Topics = appendReassigning(resp.Topics, name, im.ByName[name].Partitions)
 		}
 		return answer(resp)

@@ -75,7 +75,7 @@ func (s *Server) transactionState(r *request, d txn.Description) kmsg.DescribeTr
 	state.ProducerID = d.Producer.ID
 	state.ProducerEpoch = d.Producer.Epoch
 
-	im := s.cfg.Image()
+	im := s.clientImage()
 	for _, tp := range d.Partitions {
 		topic := im.Topics[tp.TopicID]
 

@@ -38,7 +38,7 @@ func handleListConfigResources(_ context.Context, s *Server, r *request) reply {
 		asked[kind] = true
 	}
 
-	im := s.cfg.Image()
+	im := s.clientImage()
 	for _, kind := range configResourceTypes {
 		if len(asked) > 0 && !asked[kind] {
 			continue
@@ -58,7 +58,7 @@ func handleListConfigResources(_ context.Context, s *Server, r *request) reply {
 func configResources(im *metadata.Image, t kmsg.ConfigResourceType) (names []string) {
 	switch t {
 	case kmsg.ConfigResourceTypeTopic:
-		return slices.DeleteFunc(slices.Sorted(maps.Keys(im.ByName)), metadata.IsHidden)
+		return slices.Sorted(maps.Keys(im.ByName))
 	case kmsg.ConfigResourceTypeBroker, kmsg.ConfigResourceTypeBrokerLogger:
 		for _, id := range slices.Sorted(maps.Keys(im.Brokers)) {
 			names = append(names, strconv.Itoa(int(id)))

@@ -2,7 +2,6 @@ package server
 
 import (
 	"context"
-	"maps"
 	"slices"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -73,7 +72,7 @@ func describedTopics(im *metadata.Image, req *kmsg.DescribeTopicPartitionsReques
 		names = append(names, t.Topic)
 	}
 	if len(req.Topics) == 0 {
-		names = slices.DeleteFunc(slices.Collect(maps.Keys(im.ByName)), metadata.IsHidden)
+		names = visibleNames(im)
 	}
 
 	// The client's cursor is a place in this order, so each request must find the same one.

@@ -83,7 +83,7 @@ func (s *Server) authorizeConfigs(r *request, operation kmsg.ACLOperation, name 
 // alterable resolves a resource whose configuration may be changed. current is what is set on it
 // now.
 func (s *Server) alterable(name resourceName) (res metadata.ConfigResource, current map[string]string, err error) {
-	im := s.cfg.Image()
+	im := s.clientImage()
 	res.Broker = metadata.NoBroker
 	switch name.kind {
 	case kmsg.ConfigResourceTypeTopic:
@@ -92,7 +92,7 @@ func (s *Server) alterable(name resourceName) (res metadata.ConfigResource, curr
 		}
 
 		t := im.ByName[name.name]
-		if !t.IsVisible() {
+		if t == nil {
 			return res, nil, kafkaerr.New(kerr.UnknownTopicOrPartition, "The topic '%s' does not exist.", name.name)
 		}
 		res.Topic = t.Name

@@ -20,7 +20,7 @@ func (s *Server) hideOffsets(r *request, req *kmsg.OffsetFetchRequest, resp *kms
 		all := req.Groups[i].Topics == nil
 		g.Topics = slices.DeleteFunc(g.Topics, func(t kmsg.OffsetFetchResponseGroupTopic) bool {
 			name := t.Topic
-			if topic := s.cfg.Image().Topics[t.TopicID]; topic != nil {
+			if topic := s.clientImage().Topics[t.TopicID]; topic != nil {
 				name = topic.Name
 			}
 

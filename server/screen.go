@@ -144,7 +144,7 @@ func (s *Server) nameOf(item reflect.Value, field string) (name string, known bo
 		return name, true
 	}
 
-	topic := s.cfg.Image().Topics[item.FieldByName("TopicID").Interface().([16]byte)]
+	topic := s.clientImage().Topics[item.FieldByName("TopicID").Interface().([16]byte)]
 	if topic == nil {
 		return "", false
 	}

@@ -18,6 +18,7 @@ import (
 	"varve/ingest"
 	"varve/internal/config"
 	"varve/internal/logging"
+	"varve/internal/visible"
 	"varve/metadata"
 	"varve/replica"
 	"varve/replica/transport"
@@ -115,12 +116,17 @@ type Server struct {
 	rates       *connectionRates
 	aside       atomic.Bool // see StepAside
 	upgradeTold sync.Once   // see refuseDuringUpgrade
+	visible     visible.Cache
 
 	// largeSlot holds the one large request without records that is decoded and handled, slowSlot
 	// the one of APIs that are slow.
 	largeSlot chan struct{}
 	slowSlot  chan struct{}
 }
+
+// clientImage returns the metadata without deleted topics. Only brokers, and operators who move
+// replicas, have to do with those.
+func (s *Server) clientImage() *metadata.Image { return s.visible.Image(s.cfg.Image()) }
 
 // New returns a server that listens nowhere yet.
 func New(cfg Config) *Server {

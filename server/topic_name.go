@@ -1,6 +1,8 @@
 package server
 
 import (
+	"maps"
+	"slices"
 	"strings"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -54,7 +56,7 @@ func checkNewTopicName(im *metadata.Image, metricNames map[string]string, name s
 	}
 
 	if metadata.IsHidden(name) {
-		return kafkaerr.New(kerr.InvalidTopicException, "Topic '%s' is reserved for varve topic erase", name)
+		return kafkaerr.New(kerr.InvalidTopicException, "Topic '%s' is reserved for deleted topics", name)
 	}
 
 	if im.ByName[name] != nil {
@@ -70,3 +72,8 @@ func checkNewTopicName(im *metadata.Image, metricNames map[string]string, name s
 
 // metricName returns what a topic is called in the names of Kafka's metrics.
 func metricName(topic string) string { return strings.ReplaceAll(topic, ".", "_") }
+
+// visibleNames lists the topics of a request that asks for all, in order.
+func visibleNames(im *metadata.Image) []string {
+	return slices.DeleteFunc(slices.Sorted(maps.Keys(im.ByName)), metadata.IsHidden)
+}

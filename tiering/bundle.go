@@ -38,6 +38,8 @@ type Bundle struct {
 	// mayLackOpen is true if Producers may lack a transaction that is open at the segment's end.
 	// Unlike Copy, it passes to every bundle that is made from this one (see copyaborts.go).
 	mayLackOpen bool
+	// txnEnds tell how the open transactions of Producers have ended, as far as that is known.
+	txnEnds []commitlog.TxnEnd
 }
 
 // A BundleError says which part of a bundle is broken.
@@ -80,6 +82,7 @@ const (
 	sectionCopy
 	sectionMayLackOpen
 	sectionLineage
+	sectionTxnEnds
 )
 
 type section struct {
@@ -104,6 +107,9 @@ func (b *Bundle) Encode() []byte {
 		part{sectionProducers, b.Producers})
 	if b.TxnIndex != nil {
 		bodies = append(bodies, part{sectionTxnIndex, b.TxnIndex})
+	}
+	if b.txnEnds != nil {
+		bodies = append(bodies, part{sectionTxnEnds, encodeTxnEnds(b.txnEnds)})
 	}
 	if b.Copy != nil {
 		bodies = append(bodies, part{sectionCopy, encodeIDs(b.Copy)})
@@ -208,6 +214,8 @@ func Decode(data []byte) (*Bundle, error) {
 			b.TxnIndex = body
 		case sectionProducers:
 			b.Producers = body
+		case sectionTxnEnds:
+			b.txnEnds, err = decodeTxnEnds(body)
 		case sectionEpochs:
 			b.LeaderEpochs, err = decodeEpochs(body)
 		case sectionChunks:

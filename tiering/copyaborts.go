@@ -49,6 +49,7 @@ func (b *Bundle) takeProducers(old *metadata.RemoteSegment, from *Bundle) {
 	losesOpen := old.Shares != nil && isOpenBelow(from.Producers, old.EndOffset)
 	b.mayLackOpen = from.mayLackOpen || losesOpen
 	b.Producers = producersOf(old, from)
+	b.txnEnds = from.txnEnds
 }
 
 // tellsTheSame reports whether row, which has the bytes of u, also has the same aborted and open

@@ -148,7 +148,7 @@ func (e *Eraser) poll(ctx context.Context) error {
 		e.wake.Notify()
 	}
 	e.wasOpen = len(open) > 0
-	return errors.Join(err, e.putAway(ctx, open))
+	return err
 }
 
 // setEnds tells Postgres below which offsets the erasures take records, for the partitions that are
@@ -213,20 +213,6 @@ func (e *Eraser) pass(ctx context.Context) error {
 		err = errors.Join(err, e.step(ctx, erasure))
 	}
 	return err
-}
-
-// putAway ends hidden topics whose erasures are over. The command that has asked for them may be
-// gone.
-func (e *Eraser) putAway(ctx context.Context, open []metadata.Erasure) error {
-	due := false
-	e.m.cfg.Partitions.All(func(p *replica.Partition) {
-		erases := func(o metadata.Erasure) bool { return o.Topic == p.Key().TopicID }
-		due = due || metadata.IsHidden(p.Topic()) && !slices.ContainsFunc(open, erases)
-	})
-	if !due {
-		return nil
-	}
-	return e.cfg.Store.PutAwayErased(ctx)
 }
 
 // step does this broker's part of the round of an erasure, and tells Postgres how that went.

@@ -101,7 +101,7 @@ func fetchBundle(ctx context.Context, b Bucket, row *metadata.RemoteSegment) (*B
 }
 
 // fetchState reads and checks what a log needs to go on behind a live segment: the leader epochs,
-// the producers and mayLackOpen of its bundle. The result may lack all else.
+// the producers, txnEnds and mayLackOpen of its bundle. The result may lack all else.
 func fetchState(ctx context.Context, b Bucket, row *metadata.RemoteSegment) (*Bundle, error) {
 	if row.IdxBytes <= smallBundle {
 		return fetchBundle(ctx, b, row)
@@ -132,10 +132,18 @@ func fetchState(ctx context.Context, b Bucket, row *metadata.RemoteSegment) (*Bu
 		return nil, brokenIdx(row, err)
 	}
 
+	if body, _, err = fetchSection(ctx, b, row, sections, sectionTxnEnds); err != nil {
+		return nil, err
+	}
+	ends, err := decodeTxnEnds(body)
+	if err != nil {
+		return nil, brokenIdx(row, err)
+	}
+
 	ids, copied, err := fetchSection(ctx, b, row, sections, sectionCopy)
 	inside := copied && isInsideCopy(ids, row.Objects().ID)
 	marked := slices.ContainsFunc(sections, func(s section) bool { return s.kind == sectionMayLackOpen })
-	return &Bundle{Producers: producers, LeaderEpochs: below(epochs, row.EndOffset),
+	return &Bundle{Producers: producers, txnEnds: ends, LeaderEpochs: below(epochs, row.EndOffset),
 		mayLackOpen: inside || marked || isPart(row)}, err
 }
 

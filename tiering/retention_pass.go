@@ -134,7 +134,7 @@ func (m *Manager) tellRetentionError(ctx context.Context, p *replica.Partition, 
 // beside an error: what is sealed goes even if the active segment cannot be sealed because the disk
 // is full.
 func (m *Manager) reachVerdict(ctx context.Context, p *replica.Partition, epoch int32) (*dueVerdict, error) {
-	// A deleted topic loses nothing while it is erased: who restores it may raise its retention.
+	// A deleted topic loses nothing: who restores it may raise its retention.
 	if p.Log().Untouched() || metadata.IsHidden(p.Topic()) {
 		return nil, nil
 	}

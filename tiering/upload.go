@@ -254,6 +254,8 @@ func openUpload(p partition, part segmentPart) (*upload, error) {
 		return nil, errors.Join(p.Log().Verify(part.base), err)
 	}
 
+	b.txnEnds = p.Log().TxnEnds(b.Producers, b.Segment.EndOffset)
+
 	// A log forgets the leader epochs below its start. The batches still have them.
 	if len(b.LeaderEpochs) == 0 {
 		b.LeaderEpochs = b.sum.Epochs

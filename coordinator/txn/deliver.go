@@ -23,6 +23,7 @@ func (e delivered) applyTo(t *transaction, at coordinator.Moment) {
 	for _, p := range e.partitions {
 		if t.strike(e.producer, p) {
 			freed = append(freed, p)
+			delete(t.deleted, p)
 		}
 	}
 	t.undelivered = slices.DeleteFunc(t.undelivered, func(d metadata.Decision) bool { return len(d.Left) == 0 })
@@ -39,6 +40,30 @@ func (e delivered) applyTo(t *transaction, at coordinator.Moment) {
 	for _, r := range t.unblock() {
 		r.applyTo(t, at)
 	}
+}
+
+// inDeletedTopics says that partitions whose markers are on their way belong to deleted topics.
+type inDeletedTopics struct{ partitions []metadata.TopicPartition }
+
+func (e inDeletedTopics) applyTo(t *transaction, at coordinator.Moment) {
+	known := len(t.deleted)
+	for _, p := range e.partitions {
+		if t.firstLeft(p) >= 0 {
+			t.deleted[p] = true
+		}
+	}
+	if len(t.deleted) > known {
+		for _, r := range t.unblock() {
+			r.applyTo(t, at)
+		}
+	}
+}
+
+// lacksMarkers reports whether a partition lacks a marker that clients can write to.
+func (t *transaction) lacksMarkers() bool {
+	return slices.ContainsFunc(t.undelivered, func(d metadata.Decision) bool {
+		return slices.ContainsFunc(d.Left, func(p metadata.TopicPartition) bool { return !t.deleted[p] })
+	})
 }
 
 // deliver asks for the markers of an undelivered decision in those of the given partitions that

@@ -64,6 +64,18 @@ func TestSuccessorAndAnOfflinePartition(t *testing.T) {
 	}
 }
 
+// TestSuccessorAndADeletedTopic: nobody writes to a deleted topic, so the successor does not wait
+// for its marker. The marker stays due.
+func TestSuccessorAndADeletedTopic(t *testing.T) {
+	s := newStage(t)
+	s.add(implied, s.initialize(noID).value, p0)
+	reply := s.askToInitialize(noID)
+	want(t, "waits while the topic exists", heard(reply).waits, true)
+	s.send(inDeletedTopics{[]metadata.TopicPartition{p0}})
+	want(t, "when it is deleted", heard(reply), outcome[metadata.Producer]{value: s.postgres.Producer})
+	want(t, "decisions in the row", len(s.postgres.Decisions), 1)
+}
+
 // TestTwoSuccessors: two clients wait for the same marker. Only the later one gets the epoch in force.
 func TestTwoSuccessors(t *testing.T) {
 	s := newStage(t)

@@ -94,7 +94,7 @@ type handOver struct {
 }
 
 func (e handOver) applyTo(t *transaction, at coordinator.Moment) {
-	if len(t.undelivered) > 0 {
+	if t.lacksMarkers() {
 		t.block(e, at)
 		return
 	}

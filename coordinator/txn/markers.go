@@ -76,15 +76,20 @@ func (e deliver) carryOut(c *Coordinator, s *coordinator.Shard[event], id string
 	c.postman.send(order{decision: e.Decision, shard: s, id: id, number: number})
 }
 
-// send hands an order to the leaders of its partitions. Those of deleted topics need no marker.
+// send hands an order to the leaders of its partitions. Those that no longer exist need no marker.
 func (p *postman) send(o order) {
-	if gone := p.enqueue(o); len(gone) > 0 {
+	gone, deleted := p.enqueue(o)
+	if len(gone) > 0 {
 		o.shard.Tell(o.id, delivered{o.decision.Producer, gone})
+	}
+	if len(deleted) > 0 {
+		o.shard.Tell(o.id, inDeletedTopics{deleted})
 	}
 }
 
-// enqueue splits an order by the leaders of its partitions, and returns those of deleted topics.
-func (p *postman) enqueue(o order) (gone []metadata.TopicPartition) {
+// enqueue splits an order by the leaders of its partitions, and returns those that do not exist.
+// deleted are those of topics that can be restored, which get their markers.
+func (p *postman) enqueue(o order) (gone, deleted []metadata.TopicPartition) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 
@@ -97,6 +102,9 @@ func (p *postman) enqueue(o order) (gone []metadata.TopicPartition) {
 		if partition == nil {
 			gone = append(gone, tp)
 			continue
+		}
+		if !image.Topics[tp.TopicID].IsVisible() {
+			deleted = append(deleted, tp)
 		}
 		byLeader[partition.Leader] = append(byLeader[partition.Leader], tp)
 	}
@@ -121,7 +129,7 @@ func (p *postman) enqueue(o order) (gone []metadata.TopicPartition) {
 			p.c.work.Go(func() { p.deliverAll(to) })
 		}
 	}
-	return gone
+	return gone, deleted
 }
 
 // imageChanged sends the orders again whose partitions had no leader.

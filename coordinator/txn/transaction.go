@@ -97,6 +97,9 @@ type transaction struct {
 	// machine writes the row just for that. tidyAt is zero if there is nothing to drop.
 	undelivered []metadata.Decision
 	tidyAt      time.Time
+	// deleted has the partitions of undelivered that belong to deleted topics. No producer waits for
+	// these: deleting a topic that is offline has to end the wait.
+	deleted map[metadata.TopicPartition]bool
 	// announced is false from a takeover until the machine has resent the markers of the decisions
 	// that the former coordinator left undelivered.
 	announced bool
@@ -141,6 +144,7 @@ func newTransaction(id string, shard int32, expiry time.Duration, at coordinator
 	return &transaction{
 		row:          metadata.Transaction{ID: id, Shard: shard, Producer: noProducer, Previous: noProducer},
 		touched:      map[metadata.TopicPartition]bool{},
+		deleted:      map[metadata.TopicPartition]bool{},
 		usedIn:       map[metadata.TopicPartition]int{},
 		offsetShards: map[int32]bool{},
 		announced:    true,

@@ -159,8 +159,8 @@ func (s *Service) ErasureStatus(ctx context.Context, who Caller, req ErasureStat
 	return status, err
 }
 
-// CloseErasure cleans up when a caller has stopped waiting. It forgets a dry run, ended or not, and
-// puts away deleted topics whose erasures have ended. A real erasure goes on, and keeps its receipt.
+// CloseErasure cleans up when a caller has stopped waiting. It forgets a dry run, ended or not.
+// A real erasure goes on, and keeps its receipt.
 func (s *Service) CloseErasure(ctx context.Context, who Caller, req ErasureRef, _ Progress) (struct{}, error) {
 	state, err := s.findErasure(ctx, who, req)
 	if err != nil {
@@ -169,7 +169,7 @@ func (s *Service) CloseErasure(ctx context.Context, who Caller, req ErasureRef, 
 	if state.DryRun {
 		err = s.Store.DropDryRun(ctx, state.ID)
 	}
-	return struct{}{}, errors.Join(err, s.Store.PutAwayErased(ctx))
+	return struct{}{}, err
 }
 
 // findErasure returns an erasure that the caller may see. Its topic may be gone, or have another name.

@@ -17,7 +17,7 @@ import (
 // the name of a topic.
 func CheckNames(as string, others ...string) error {
 	if metadata.IsHidden(as) {
-		return fmt.Errorf("topic name %q is reserved for varve topic erase: choose another name", as)
+		return fmt.Errorf("topic name %q is reserved for deleted topics: choose another name", as)
 	}
 	for _, name := range append([]string{as}, others...) {
 		if err := server.CheckTopicName(name); err != nil {

@@ -23,7 +23,9 @@ import (
 	"varve/internal/admin/liveness"
 	"varve/internal/config"
 	"varve/internal/httpapi"
+	"varve/internal/jobs"
 	"varve/internal/logging"
+	"varve/internal/visible"
 	"varve/membership"
 	"varve/metadata"
 	"varve/metadata/postgres"
@@ -70,7 +72,13 @@ type broker struct {
 	end          context.CancelCauseFunc              // ends RunBroker
 	loseDir      atomic.Pointer[func(metadata.DirID)] // tells the cluster of a failed directory; nil before node
 	dynamic      atomic.Pointer[configOf]             // what current returned last
+	visible      visible.Cache
+	shortOfSpace sync.Map    // paths of the log directories that need the space of deleted topics
+	keptWake     jobs.Signal // has sweepKept run
 }
+
+// clientImage returns the metadata without deleted topics.
+func (b *broker) clientImage() *metadata.Image { return b.visible.Image(b.publisher.Image()) }
 
 // configOf is the configuration that belongs to an image.
 type configOf struct {
@@ -83,7 +91,7 @@ type configOf struct {
 // cluster's users are. The metadata schema must be up to date.
 func RunBroker(ctx context.Context, cfg *config.Broker, log *slog.Logger, reg prometheus.Registerer, topics []NewTopic,
 	web *httpapi.Guard, ready func(addr net.Addr)) (err error) {
-	b := &broker{cfg: cfg, log: log, reg: reg}
+	b := &broker{cfg: cfg, log: log, reg: reg, keptWake: jobs.NewSignal()}
 	ctx, b.end = context.WithCancelCause(ctx)
 	defer b.end(nil)
 	defer func() { err = errors.Join(err, b.close()) }()

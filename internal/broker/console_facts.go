@@ -45,7 +45,7 @@ func (f clusterFacts) Health(ctx context.Context, topic string) console.Health {
 	}
 
 	hlt.ClusterID = base64.RawURLEncoding.EncodeToString(im.ClusterID[:]) // as clients see it
-	hlt.Topics = len(im.Topics)
+	hlt.Topics = len(f.b.visible.Image(im).Topics)
 	return hlt
 }
 
@@ -124,7 +124,7 @@ func (f tierFacts) CachedBytes(segment *metadata.RemoteSegment) int64 {
 func (f clusterFacts) Retention(ctx context.Context, id metadata.TopicID,
 	partitions []int32) (console.Retention, error) {
 	var r console.Retention
-	topic := f.b.publisher.Image().Topics[id]
+	topic := f.b.clientImage().Topics[id]
 	if topic == nil {
 		return r, kerr.UnknownTopicOrPartition
 	}

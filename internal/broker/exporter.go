@@ -26,7 +26,7 @@ func (b *broker) export(ctx context.Context) func() {
 		return others.Ask(ctx, to, req)
 	}
 
-	cfg := exporter.Config{Self: self, Broker: b.current, Image: b.publisher.Image,
+	cfg := exporter.Config{Self: self, Broker: b.current, Image: b.clientImage,
 		Replaced:   func() bool { return b.node.Replaced() || b.node.Usurped(b.publisher.Image()) },
 		Partitions: b.partitions, Offsets: b.store, Members: b.groups.Members, Ask: ask, Logger: b.log}
 	if b.reader != nil {

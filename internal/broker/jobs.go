@@ -2,6 +2,7 @@ package broker
 
 import (
 	"context"
+	"time"
 
 	"varve/internal/admin/liveness"
 	"varve/internal/jobs"
@@ -10,11 +11,14 @@ import (
 // runJobs does the periodic work that belongs to no other package, until ctx ends.
 // docs/operations.md lists the names.
 func (b *broker) runJobs(ctx context.Context, isController func() bool) {
+	absent := &absentBrokers{image: b.publisher.Image, replace: b.replaceAbsent}
 	all := []jobs.Job{
+		{Name: "absent-brokers", Every: time.Second, Scope: jobs.Controller, RunOnce: absent.runOnce,
+			Warning: "partitions of absent brokers not taken over, will be tried again"},
 		{Name: "token-expiry", Every: b.cfg.TokenExpiryCheck, Scope: jobs.Controller, RunOnce: b.sweepTokens,
 			Warning: "expired delegation tokens not deleted",
 			Hint:    "nothing to do: they let nobody in, and it is tried again"},
-		{Name: "deleted-logs", Every: keptSweep, RunOnce: b.sweepKept,
+		{Name: "deleted-logs", Every: keptSweep, Wake: b.keptWake, RunOnce: b.sweepKept,
 			Warning: "logs of deleted topics not removed, will be tried again"},
 	}
 	if b.liveness != nil {

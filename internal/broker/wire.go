@@ -112,7 +112,7 @@ func (b *broker) applyImage(node *membership.Node, im *metadata.Image) {
 	}
 
 	b.partitions.Apply(im)
-	b.groups.Apply(im)
+	b.groups.Apply(b.visible.Image(im))
 	b.transactions.Apply(im)
 }
 
@@ -121,7 +121,7 @@ func (b *broker) wireGroups(node *membership.Node) {
 	b.groups = group.New(group.Config{
 		Self:                   metadata.BrokerID(b.cfg.NodeID),
 		Store:                  b.store,
-		Image:                  b.publisher.Image,
+		Image:                  b.clientImage,
 		Now:                    b.clock.Now,
 		Replaced:               func() bool { return node.Replaced() || node.Usurped(b.publisher.Image()) },
 		MinSession:             time.Duration(b.cfg.GroupMinSessionTimeoutMs) * time.Millisecond,

@@ -2,6 +2,7 @@ package cli
 
 import (
 	"errors"
+	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -10,12 +11,12 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
-	"github.com/twmb/franz-go/pkg/kversion"
 
 	"varve/internal/cli/dev"
 	"varve/internal/configfile"
 	"varve/internal/test/testenv"
 	"varve/internal/test/testpg"
+	"varve/tiering"
 )
 
 // TestAccessComesBackFromTheBucket: Postgres and all disks are lost. Afterwards a user logs in with
@@ -63,13 +64,35 @@ func (c *tieredCluster) wantCommitted(want ...string) {
 func TestTransactionsComeBackFromTheBucket(t *testing.T) {
 	testenv.CI(t)
 	t.Parallel()
+	t.Run("segments of this version", func(t *testing.T) { testTransactionsComeBack(t, false) })
+	t.Run("segments of the releases", func(t *testing.T) { testTransactionsComeBack(t, true) })
+}
+
+// dropNewSections leaves in all bundles only what the releases wrote.
+func (c *tieredCluster) dropNewSections() {
+	c.t.Helper()
+	for _, path := range c.objects(".idx") {
+		data, err := os.ReadFile(path)
+		check(c.t, err)
+		b, err := tiering.Decode(data)
+		check(c.t, err)
+		data = (&tiering.Bundle{ClusterID: b.ClusterID, Topic: b.Topic, Segment: b.Segment, Chunks: b.Chunks,
+			Index: b.Index, TimeIndex: b.TimeIndex, TxnIndex: b.TxnIndex, Producers: b.Producers,
+			LeaderEpochs: b.LeaderEpochs}).Encode()
+		check(c.t, os.WriteFile(path, data, 0o600))
+		c.sql.Exec(c.t, `UPDATE remote_segment SET idx_bytes = $2, changed_at = clock_timestamp() WHERE segment_id = $1`,
+			b.Segment.ID, len(data))
+	}
+}
+
+func testTransactionsComeBack(t *testing.T, released bool) {
+	t.Parallel()
 	c := startKillable(t, fastRetention)
 	c.create(smallSegments)
 	plain := c.client
 	producer := func(id string, options ...kgo.Opt) *kgo.Client {
 		return c.newClient(append(options, kgo.TransactionalID(id))...)
 	}
-	oneEpoch := kgo.MaxVersions(kversion.V3_9_0())
 
 	commits := producer("commits")
 	aborts := producer("aborts")
@@ -97,6 +120,9 @@ func TestTransactionsComeBackFromTheBucket(t *testing.T) {
 	// While a row lists a decision, the next coordinator sends its markers again anyway.
 	c.awaitCount(0, `SELECT count(*) FROM txn WHERE decisions NOT IN ('[]', 'null')`)
 	c.sql.Exec(t, `DELETE FROM txn WHERE id = 'unknown'`)
+	if released {
+		c.dropNewSections()
+	}
 	awaitBackup(t, c.brokers[0])
 
 	said := c.restore(testpg.URL(t))

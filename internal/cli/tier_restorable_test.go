@@ -45,9 +45,28 @@ func TestVerifyReadsWhatCanBeRestored(t *testing.T) {
 	c.deleteTopic("flights")
 	c.says("tier verify flights --max-rate 0",
 		`2 segments of deleted topics, 2 segments of removed records\nverified 4 segments .* 0 problems`)
+	c.deleteTopic(c.hiddenName()) // without replicas, nobody repairs it
 	checkRestorableDamage(t, c)
 	checkExpiry(t, c.url)
 	c.says("tier verify", `^verified 0 segments .* 0 problems`)
+}
+
+// TestADeletedTopicIsRepaired: its leader uploads a damaged segment again. When its time is over, it
+// ends.
+func TestADeletedTopicIsRepaired(t *testing.T) {
+	t.Parallel()
+	c := startTiered(t, fastRetention)
+	c.create(smallSegments)
+	c.fill(large, 0, 2)
+	awaitTiered(t, c.client, 1)
+	c.deleteTopic("flights")
+
+	buckettest.Rot(t, c.objects(".log")[0])
+	c.refuses("tier verify --max-rate 0", `offsets 0 to 0 \(deleted topic\)`)
+	c.awaitSays("tier verify --max-rate 0", `1 segment of deleted topics.*\n.* 0 problems`)
+
+	c.sql.Exec(t, `UPDATE kept_topic SET ends_at = now()`)
+	c.awaitCount(0, `SELECT (SELECT count(*) FROM topic) + (SELECT count(*) FROM remote_segment WHERE state = 1)`)
 }
 
 // readSizes is a bucket that notes the largest read of a segment. It is not safe for concurrent use.

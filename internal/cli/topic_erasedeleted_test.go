@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/google/uuid"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -36,7 +37,7 @@ func (c *tieredCluster) expectHidden(id metadata.TopicID) {
 	c.t.Helper()
 	ctx := c.t.Context()
 	broker := c.newClient().SeedBrokers()[0]
-	name := metadata.HiddenName(id)
+	name := metadata.DeletedPrefix + id.String()
 	unknown := func(code int16) bool {
 		return code == kerr.UnknownTopicID.Code || code == kerr.UnknownTopicOrPartition.Code
 	}
@@ -83,7 +84,7 @@ func (c *tieredCluster) expectUnchangeable(id metadata.TopicID) {
 	ctx := c.t.Context()
 	client := c.newClient()
 	broker := client.SeedBrokers()[0]
-	name := metadata.HiddenName(id)
+	name := metadata.DeletedPrefix + id.String()
 	unknown := kerr.UnknownTopicOrPartition.Code
 
 	trim := kmsg.NewPtrDeleteRecordsRequest()
@@ -162,7 +163,7 @@ func TestEraseInADeletedTopic(t *testing.T) {
 	c.expect(false, "erase flights --timeout 1ms --key "+forgotten, "under way already", "NOT COMPLETE")
 
 	c.start(1)
-	c.awaitSwept(0, `SELECT count(*) FROM topic`)
+	c.awaitSwept(0, `SELECT count(*) FROM erasure WHERE done_at IS NULL`)
 	if left := c.holders(); left != nil {
 		t.Errorf("the key is in %q", left)
 	}
@@ -171,7 +172,7 @@ func TestEraseInADeletedTopic(t *testing.T) {
 }
 
 // TestEraseInADeletedNamesake: another topic has the name by now. Its receipt tells how to reach
-// the deleted one, which is a deleted topic again when the command ends.
+// the deleted one, which stays deleted.
 func TestEraseInADeletedNamesake(t *testing.T) {
 	t.Parallel()
 	c := startTiered(t)
@@ -180,16 +181,18 @@ func TestEraseInADeletedNamesake(t *testing.T) {
 	awaitTiered(t, c.client, 3)
 	id := c.deleteFlights()
 	c.create()
+	c.deleteTopic(c.hiddenName()) // archived, as the releases leave it
 
 	flag := " --deleted " + id.String()
 	c.expect(true, "erase flights --dry-run --key "+forgotten, "flights (deleted)", flag, "no record has")
 	c.expect(true, "erase flights --dry-run --key "+forgotten+flag, "1 to 1", "nothing was changed")
 	c.expect(true, "erase flights --key "+forgotten+flag, "bucket", "broker 1", "the topic has no such record")
-	if n := c.count(`SELECT count(*) FROM topic`); n != 1 || c.holders() != nil {
+	if n := c.count(`SELECT count(*) FROM topic WHERE topic_id NOT IN (SELECT topic_id FROM kept_topic)`); n != 1 ||
+		c.holders() != nil {
 		t.Errorf("%d topics exist, and the key is in %q", n, c.holders())
 	}
 
-	hidden := metadata.HiddenName(id)
+	hidden := metadata.DeletedPrefix + uuid.NewString()
 	if _, err := c.admin.CreateTopic(t.Context(), 1, 1, nil, hidden); err == nil {
 		t.Errorf("a client has made %s", hidden)
 	}

@@ -8,6 +8,7 @@ import (
 	"varve/internal/admin/health"
 	"varve/internal/config"
 	"varve/internal/textfmt"
+	"varve/internal/visible"
 	"varve/metadata"
 )
 
@@ -18,7 +19,7 @@ func (d *doctor) checkTopics(context.Context) []Diagnosis {
 		return []Diagnosis{{"topics", DiagnosisWarning, "not looked at: Postgres did not tell their settings",
 			"some may be at risk", "fix what is wrong with Postgres, then run this command again", ""}}
 	}
-	return judgeTopics(im, d.static.WithDynamic(im.BrokerConfigs[metadata.NoBroker], nil))
+	return judgeTopics(visible.Image(im), d.static.WithDynamic(im.BrokerConfigs[metadata.NoBroker], nil))
 }
 
 // judgeTopics returns a diagnosis for each risk that some topics have. cfg has the settings of

@@ -5,6 +5,7 @@ import (
 	"net/http"
 	"slices"
 
+	"varve/internal/visible"
 	"varve/metadata"
 )
 
@@ -38,7 +39,7 @@ func whyNotSynced(im *metadata.Image, self metadata.BrokerID, wasSynced bool) st
 
 	own := 0
 	all := 0
-	for _, t := range im.Topics {
+	for _, t := range visible.Image(im).Topics {
 		for _, p := range t.Partitions {
 			// A replica that a reassignment adds may copy for hours, and nothing relies on it yet.
 			isBehind := func(id metadata.BrokerID) bool {

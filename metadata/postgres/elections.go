@@ -3,6 +3,7 @@ package postgres
 import (
 	"context"
 	"errors"
+	"math"
 
 	"github.com/jackc/pgx/v5"
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -150,7 +151,15 @@ func ledByOther(tp metadata.TopicPartition, leader metadata.BrokerID, epoch int3
 // FENCED_LEADER_EPOCH or UNKNOWN_TOPIC_OR_PARTITION.
 func (s *Store) SetRecovered(ctx context.Context, tp metadata.TopicPartition, self metadata.BrokerID,
 	leaderEpoch int32) error {
-	return s.change(ctx, brokerOp("set recovered"), func(ctx context.Context, tx pgx.Tx) (bool, error) {
+	return s.SetRecoveredAt(ctx, tp, self, leaderEpoch, math.MaxInt64)
+}
+
+// SetRecoveredAt is SetRecovered for a log that goes on from offset end. Groups that had read more go
+// on from there, too. Otherwise they would skip the new records that get these offsets.
+func (s *Store) SetRecoveredAt(ctx context.Context, tp metadata.TopicPartition, self metadata.BrokerID,
+	leaderEpoch int32, end int64) error {
+	var back []SetBack
+	err := s.change(ctx, brokerOp("set recovered"), func(ctx context.Context, tx pgx.Tx) (bool, error) {
 		brokers, err := readBrokers(ctx, tx, `FOR SHARE`)
 		if err != nil {
 			return false, err
@@ -167,9 +176,26 @@ func (s *Store) SetRecovered(ctx context.Context, tp metadata.TopicPartition, se
 		if err != nil {
 			return false, err
 		}
+
+		// After an attempt whose response was lost, the log may have grown.
+		back = nil
+		if locked[0].Recovery == metadata.Recovering {
+			back, err = setBack(ctx, tx, `SELECT $1::uuid, $2::int, $3::bigint`, tp.TopicID, tp.Partition, end)
+			if err != nil {
+				return false, err
+			}
+		}
 		return true, savePartitions(ctx, tx, []*metadata.Partition{metadata.Rebuilt(locked[0], brokers,
 			minISR(tp.TopicID))})
 	})
+	if err != nil {
+		return err
+	}
+	for _, b := range back {
+		s.cfg.Logger.Warn("a group had read records that are lost, and goes on from the end of the log",
+			"group", b.Group, "topic", b.Topic, "partition", b.Partition, "first_offset", b.To, "end_offset", b.From)
+	}
+	return nil
 }
 
 // RaiseLeaderEpoch begins a leader epoch above known with the same leader. The leader's log has

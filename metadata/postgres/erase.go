@@ -16,7 +16,7 @@ import (
 // repeated.
 
 // OpenErasures lists the erasures that have not ended, as broker self sees them, the oldest first.
-// Those of deleted topics are left out until the topic is restored, or is hidden by AskErasure.
+// Those of archived topics are left out until the topic is restored, or is hidden by AskErasure.
 func (s *Store) OpenErasures(ctx context.Context, self metadata.BrokerID) (open []metadata.Erasure, err error) {
 	err = s.query(ctx, tieringOp("list erasures"), func(ctx context.Context, q querier) error {
 		rows, err := q.Query(ctx, `SELECT erasure_id, topic_id, dry_run, round,

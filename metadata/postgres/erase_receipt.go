@@ -27,11 +27,11 @@ type ErasureRequest struct {
 // under way in the topic, it returns that one, and joined is true. It fails with UNKNOWN_TOPIC_ID
 // if the topic is gone for good.
 //
-// A deleted topic that can be restored exists as a hidden one from then on, until PutAwayErased.
+// An archived topic gets its replicas back, as a hidden one.
 func (s *Store) AskErasure(ctx context.Context, r ErasureRequest) (id uuid.UUID, joined bool, err error) {
 	keys := metadata.NewKeySet([]byte(rand.Text()), r.Keys)
 	err = s.change(ctx, adminOp("ask for an erasure"), func(ctx context.Context, tx pgx.Tx) (bool, error) {
-		revived, err := s.reviveHidden(ctx, tx, r.Topic)
+		revived, err := s.lockHidden(ctx, tx, r.Topic)
 		if err != nil {
 			return false, err
 		}

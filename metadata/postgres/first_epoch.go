@@ -24,3 +24,33 @@ func (s *Store) IsFirstEpoch(ctx context.Context, tp metadata.TopicPartition, ep
 	})
 	return first, err
 }
+
+// beginFirstEpochs has the leaders of a locked topic forget the sequences of all producers
+// (metadata.Topic.FirstEpochs). The noted epoch is one that no leader has, so IsFirstEpoch stays false.
+func beginFirstEpochs(ctx context.Context, tx pgx.Tx, topic metadata.TopicID) error {
+	next := func() error {
+		_, err := tx.Exec(ctx, nextEpochs, []metadata.TopicID{topic})
+		return err
+	}
+	if err := next(); err != nil {
+		return err
+	}
+	if err := noteFirstEpochs(ctx, tx, topic); err != nil {
+		return err
+	}
+	return next()
+}
+
+// rememberFirstEpochs writes the first epochs that a broker remembers of topics.
+func rememberFirstEpochs(ctx context.Context, tx pgx.Tx, topics []*metadata.Topic) error {
+	var b pgx.Batch
+	for _, t := range topics {
+		if t.FirstEpochs != nil {
+			b.Queue(`UPDATE topic SET first_epochs = $2 WHERE topic_id = $1`, t.ID, t.FirstEpochs)
+		}
+	}
+	if b.Len() == 0 {
+		return nil
+	}
+	return tx.SendBatch(ctx, &b).Close()
+}

@@ -237,7 +237,7 @@ func readAll(ctx context.Context, tx pgx.Tx) (*metadata.Image, error) {
 func (s *Store) remember(ctx context.Context, tx pgx.Tx, found, memory *metadata.Image, f metadata.Forgotten) error {
 	// Deletions come first, then renames: a topic that is created below may have the name of one.
 	if len(f.Deleted) > 0 {
-		if err := deleteTopics(ctx, tx, f.Deleted, s.cfg.Undelete()); err != nil {
+		if err := s.rememberRemoval(ctx, tx, f.Deleted); err != nil {
 			return err
 		}
 	}
@@ -272,14 +272,11 @@ func (s *Store) remember(ctx context.Context, tx pgx.Tx, found, memory *metadata
 		return err
 	}
 
-	// The database may have forgotten that a topic was restored. A hidden one is still deleted.
-	for _, t := range f.Topics {
-		if metadata.IsHidden(t.Name) {
-			continue
-		}
-		if err := putBackOffsets(ctx, tx, t.ID); err != nil {
-			return err
-		}
+	if err := rememberFirstEpochs(ctx, tx, slices.Concat(f.Renamed, f.Topics)); err != nil {
+		return err
+	}
+	if err := s.rememberKept(ctx, tx, f.Topics); err != nil {
+		return err
 	}
 	if err := rememberAccess(ctx, tx, f); err != nil {
 		return err

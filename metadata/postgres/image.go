@@ -78,7 +78,7 @@ func scanBrokers(rows pgx.Rows) (map[metadata.BrokerID]*metadata.Broker, error) 
 }
 
 const (
-	selectTopics        = `SELECT topic_id, name FROM topic `
+	selectTopics        = `SELECT topic_id, name, first_epochs FROM topic `
 	selectTopicConfigs  = `SELECT topic_id, c.name, c.value FROM topic_config AS c `
 	selectBrokerConfigs = `SELECT broker_id, name, value FROM broker_config `
 	selectShards        = `SELECT owner, epoch FROM coordinator_shard WHERE kind = 'group' ORDER BY shard`
@@ -87,8 +87,10 @@ const (
 func scanTopics(rows pgx.Rows, im *metadata.Image) error {
 	var id metadata.TopicID
 	var name string
-	_, err := pgx.ForEachRow(rows, []any{&id, &name}, func() error {
-		t := &metadata.Topic{ID: id, Name: name, Configs: map[string]string{}}
+	var firstEpochs []int32
+	_, err := pgx.ForEachRow(rows, []any{&id, &name, &firstEpochs}, func() error {
+		t := &metadata.Topic{ID: id, Name: name, Configs: map[string]string{}, FirstEpochs: firstEpochs}
+		firstEpochs = nil
 		im.Topics[id] = t
 		im.ByName[name] = t
 		return nil

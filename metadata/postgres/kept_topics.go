@@ -3,8 +3,6 @@ package postgres
 import (
 	"context"
 	"errors"
-	"fmt"
-	"strings"
 	"time"
 
 	"github.com/google/uuid"
@@ -25,34 +23,41 @@ type KeptTopic struct {
 	Bytes             int64 // of its objects in the bucket
 }
 
-// keepTopics copies the rows of topics that are about to be deleted, and says until when they can
-// be restored. Their live segments stay live. REQUIRES: none of them is kept already.
+// canBeRestored holds for a row k of kept_topic that is a deleted topic whose time is not over. A
+// row without partitions is a topic under construction.
+const canBeRestored = `k.ends_at > clock_timestamp() AND k.partitions <> '[]'`
+
+// keepTopics notes until when topics can be restored that are about to be hidden or archived, and
+// takes their offsets from the groups. Their live segments stay live.
 func keepTopics(ctx context.Context, tx pgx.Tx, ids []metadata.TopicID, keep time.Duration) error {
-	_, err := tx.Exec(ctx, `INSERT INTO kept_topic (topic_id, name, ends_at, configs, partitions)
+	var b pgx.Batch
+	// A topic may be kept already if Postgres has forgotten that it was restored.
+	b.Queue(`DELETE FROM kept_topic WHERE topic_id = ANY ($1)`, ids)
+	b.Queue(`INSERT INTO kept_topic (topic_id, name, ends_at, configs, partitions)
 		SELECT topic_id, name, clock_timestamp() + $2::interval,
 			(SELECT coalesce(jsonb_object_agg(c.name, c.value), '{}') FROM topic_config AS c WHERE c.topic_id = t.topic_id),
 			(SELECT coalesce(jsonb_agg(to_jsonb(p)), '[]') FROM partition AS p WHERE p.topic_id = t.topic_id)
 		FROM topic AS t WHERE topic_id = ANY ($1)`, ids, keep)
-	if err != nil {
-		return err
-	}
+	queueKeepOffsets(&b, ids)
+	return tx.SendBatch(ctx, &b).Close()
+}
 
-	// One statement for the offsets of many topics might take longer than a statement may. ids may
-	// name a topic twice, as a client's request does.
+// queueKeepOffsets has b move the offsets of kept topics from grp_offset to kept_offset. A hidden
+// topic gets some there when a transaction is committed that had sent them before the deletion.
+func queueKeepOffsets(b *pgx.Batch, ids []metadata.TopicID) {
+	// One statement for the offsets of many topics might take longer than a statement may.
 	for _, id := range ids {
-		_, err := tx.Exec(ctx, `INSERT INTO kept_offset
-				(topic_id, partition, group_id, shard, off, leader_epoch, metadata)
-			SELECT topic_id, partition, group_id, shard, off, leader_epoch, metadata
-			FROM grp_offset JOIN grp USING (group_id) WHERE topic_id = $1 ON CONFLICT DO NOTHING`, id)
-		if err != nil {
-			return err
-		}
+		b.Queue(`WITH moved AS (DELETE FROM grp_offset
+				WHERE topic_id = $1 AND EXISTS (SELECT FROM kept_topic WHERE topic_id = $1) RETURNING *)
+			INSERT INTO kept_offset (topic_id, partition, group_id, shard, off, leader_epoch, metadata)
+			SELECT topic_id, partition, group_id, shard, off, leader_epoch, metadata FROM moved JOIN grp USING (group_id)
+			ON CONFLICT (topic_id, partition, group_id) DO UPDATE
+			SET off = excluded.off, leader_epoch = excluded.leader_epoch, metadata = excluded.metadata`, id)
 	}
-	return nil
 }
 
 // endKept lets go of deleted topics that can no longer be restored: their segments are doomed next.
-// It waits for nobody who restores one, and passes over one in which keys are being erased.
+// It waits for nobody who restores one, and passes over hidden ones: see PutAwayErased.
 //
 // If Postgres has forgotten that a topic was restored, and brokers have remembered it, the topic
 // exists although it is among the deleted ones.
@@ -75,7 +80,7 @@ func (s *Store) KeptTopics(ctx context.Context) ([]KeptTopic, error) {
 				(SELECT count(DISTINCT group_id) FROM kept_offset AS o WHERE o.topic_id = k.topic_id),
 				(SELECT coalesce(sum(log_bytes + idx_bytes), 0)::bigint FROM remote_segment AS s
 					WHERE s.topic_id = k.topic_id AND state = 1 AND shares IS NULL)
-			FROM kept_topic AS k WHERE ends_at > clock_timestamp() AND partitions <> '[]' ORDER BY deleted_at DESC`)
+			FROM kept_topic AS k WHERE `+canBeRestored+` ORDER BY deleted_at DESC`)
 		if err != nil {
 			return err
 		}
@@ -90,6 +95,9 @@ func (s *Store) KeptTopics(ctx context.Context) ([]KeptTopic, error) {
 //
 // It also lets go of topics whose time is over: in a cluster without a bucket nobody else does.
 func (s *Store) NeededTopics(ctx context.Context, ids []metadata.TopicID) ([]metadata.TopicID, error) {
+	if err := s.PutAwayErased(ctx); err != nil {
+		return nil, err
+	}
 	var needed []metadata.TopicID
 	err := s.update(ctx, brokerOp("ask for deleted topics"), func(ctx context.Context, tx pgx.Tx) error {
 		if _, err := tx.Exec(ctx, askHistory); err != nil {
@@ -110,8 +118,8 @@ func (s *Store) NeededTopics(ctx context.Context, ids []metadata.TopicID) ([]met
 }
 
 // RestoreTopic undoes the last deletion of a topic: its records, settings, partitions and the
-// offsets of its groups. as is its new name, empty: the one that it had. Its partitions have
-// leaders as soon as the controller has elected them. An erasure that is under way in it goes on.
+// offsets of its groups. as is its new name, empty: the one that it had. An erasure that is
+// under way in it goes on.
 //
 // It fails with UNKNOWN_TOPIC_OR_PARTITION if no topic of the name can be restored, and if another
 // topic has the name with the errors of CreateTopics.
@@ -127,13 +135,12 @@ func (s *Store) RestoreTopicIf(ctx context.Context, name, as string,
 		as = name
 	}
 	return s.change(ctx, adminOp("restore a topic"), func(ctx context.Context, tx pgx.Tx) (bool, error) {
-		brokers, err := readBrokers(ctx, tx, `FOR SHARE`)
-		if err != nil {
+		if _, err := readBrokers(ctx, tx, `FOR SHARE`); err != nil { // they come first in the order of locks
 			return false, err
 		}
 		var id metadata.TopicID
-		err = tx.QueryRow(ctx, `SELECT topic_id FROM kept_topic WHERE name = $1 AND ends_at > clock_timestamp()
-			AND partitions <> '[]' ORDER BY deleted_at DESC LIMIT 1 FOR UPDATE`, name).Scan(&id)
+		err := tx.QueryRow(ctx, `SELECT topic_id FROM kept_topic AS k WHERE name = $1 AND `+canBeRestored+`
+			ORDER BY deleted_at DESC LIMIT 1 FOR UPDATE`, name).Scan(&id)
 		if errors.Is(err, pgx.ErrNoRows) {
 			return false, kafkaerr.New(kerr.UnknownTopicOrPartition, "no deleted topic %q can be restored", name)
 		}
@@ -149,35 +156,36 @@ func (s *Store) RestoreTopicIf(ctx context.Context, name, as string,
 			return false, err
 		}
 
-		if _, err := putAwayHidden(ctx, tx, []metadata.TopicID{id}); err != nil {
+		if _, err := s.lockHidden(ctx, tx, id); err != nil {
 			return false, err
 		}
-		if err := s.revive(ctx, tx, id, as, brokers); err != nil {
+		if err := unhideTopic(ctx, tx, id, as); err != nil {
+			return false, err
+		}
+		if err := forgetSequencesIfRenamed(ctx, tx, id, as); err != nil {
 			return false, err
 		}
 		return true, putBackOffsets(ctx, tx, id)
 	})
 }
 
-// revive has a kept topic exist under a name, with its partitions and settings. It stays kept.
-func (s *Store) revive(ctx context.Context, tx pgx.Tx, id metadata.TopicID, name string, brokers brokersByID) error {
-	if err := insertTopic(ctx, tx, id, name); err != nil {
+// forgetSequencesIfRenamed is for a kept topic that has just got a name. Producers number their
+// batches by name. So the log's sequences count only if it had that name, and no other topic since.
+func forgetSequencesIfRenamed(ctx context.Context, tx pgx.Tx, id metadata.TopicID, name string) error {
+	var renamed bool
+	err := tx.QueryRow(ctx, `SELECT name <> $2 OR EXISTS (SELECT FROM removal AS r
+			WHERE r.topic = $2 AND r.topic_id <> $1 AND r.first_at > k.deleted_at)
+		FROM kept_topic AS k WHERE topic_id = $1`, id, name).Scan(&renamed)
+	if err != nil || !renamed {
 		return err
 	}
-	if err := putBackPartitions(ctx, tx, id); err != nil {
-		return err
-	}
-	_, err := tx.Exec(ctx, `INSERT INTO topic_config (topic_id, name, value)
-		SELECT topic_id, key, value FROM kept_topic, jsonb_each_text(configs) WHERE topic_id = $1`, id)
-	if err != nil {
-		return err
-	}
-	return s.takeFromAbsent(ctx, tx, id, brokers)
+	return beginFirstEpochs(ctx, tx, id)
 }
 
 // keptGroups lists the groups that had offsets in a kept topic.
 func keptGroups(ctx context.Context, tx pgx.Tx, id uuid.UUID) ([]string, error) {
-	rows, err := tx.Query(ctx, `SELECT DISTINCT group_id FROM kept_offset WHERE topic_id = $1`, id)
+	rows, err := tx.Query(ctx, `SELECT group_id FROM kept_offset WHERE topic_id = $1
+		UNION SELECT group_id FROM grp_offset WHERE topic_id = $1`, id)
 	if err != nil {
 		return nil, err
 	}
@@ -188,56 +196,10 @@ func keptGroups(ctx context.Context, tx pgx.Tx, id uuid.UUID) ([]string, error) 
 	})
 }
 
-// putBackPartitions inserts the partitions of a kept topic, without leaders and in later epochs
-// than they had. The database may have lost the latest ones before the topic was deleted, and logs
-// may have them.
-func putBackPartitions(ctx context.Context, tx pgx.Tx, id uuid.UUID) error {
-	// The table may have got columns since the topic was deleted. They have their defaults then, so
-	// only those are named that were there. Which transaction has changed a row is another one now.
-	var columns []string
-	err := tx.QueryRow(ctx, `SELECT array_agg(quote_ident(key))
-		FROM kept_topic, jsonb_object_keys(partitions -> 0) AS key
-		WHERE topic_id = $1 AND key <> 'changed'`, id).Scan(&columns)
-	if err != nil {
-		return err
-	}
-
-	_, err = tx.Exec(ctx, fmt.Sprintf(`INSERT INTO partition (%s) SELECT r.%s
-		FROM kept_topic AS k CROSS JOIN jsonb_array_elements(k.partitions) AS p
-			CROSS JOIN jsonb_populate_record(NULL::partition, p || jsonb_build_object('leader', -1,
-				'leader_epoch', (p ->> 'leader_epoch')::int + $2,
-				'partition_epoch', (p ->> 'partition_epoch')::int + $2)) AS r
-		WHERE k.topic_id = $1`, strings.Join(columns, ", "), strings.Join(columns, ", r.")), id, metadata.EpochGap)
-	return err
-}
-
-// takeFromAbsent has a restored topic do without brokers that are away now. Of those that were
-// removed, or lost their disks, nobody has told its partitions while it was deleted.
-func (s *Store) takeFromAbsent(ctx context.Context, tx pgx.Tx, id uuid.UUID, brokers brokersByID) error {
-	rows, err := tx.Query(ctx, `SELECT DISTINCT unnest(replicas) FROM partition WHERE topic_id = $1`, id)
-	if err != nil {
-		return err
-	}
-	replicas, err := pgx.CollectRows(rows, pgx.RowTo[metadata.BrokerID])
-	if err != nil {
-		return err
-	}
-
-	for _, replica := range replicas {
-		partitions, err := lockPartitions(ctx, tx, `WHERE topic_id = $1 AND replicas @> ARRAY[$2::int]`, id, replica)
-		if err != nil {
-			return err
-		}
-		if err := s.takeAway(ctx, tx, partitions, replica, brokers, cleanEnd); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
 // putBackOffsets inserts the offsets that groups had for a kept topic, and ends its stay.
 func putBackOffsets(ctx context.Context, tx pgx.Tx, id uuid.UUID) error {
 	var batch pgx.Batch
+	queueKeepOffsets(&batch, []metadata.TopicID{id})
 	batch.Queue(`INSERT INTO grp (group_id, shard) SELECT DISTINCT group_id, shard FROM kept_offset WHERE topic_id = $1
 		ORDER BY group_id ON CONFLICT DO NOTHING`, id)
 

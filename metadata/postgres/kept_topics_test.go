@@ -39,6 +39,11 @@ func deleteTopic(t *testing.T, s *postgres.Store, id metadata.TopicID) {
 // TestRestoreTopic: a topic that was deleted comes back with its segments, settings and offsets.
 // Its epochs are later ones, so that no leader of before counts.
 func TestRestoreTopic(t *testing.T) {
+	t.Run("hidden", func(t *testing.T) { testRestoreTopic(t, false, 1, 2) })
+	t.Run("archived", func(t *testing.T) { testRestoreTopic(t, true, metadata.NoBroker, metadata.EpochGap) })
+}
+
+func testRestoreTopic(t *testing.T, archived bool, leader metadata.BrokerID, minEpoch int32) {
 	s := openKeeping(t, testpg.URL(t), time.Hour)
 	tp, _ := led(t, s)
 	upload(t, s, tp, 0, 10)
@@ -51,6 +56,11 @@ func TestRestoreTopic(t *testing.T) {
 	}
 
 	deleteTopic(t, s, tp.TopicID)
+	if archived {
+		if err := s.ArchiveTopics(t.Context(), []metadata.TopicID{tp.TopicID}); err != nil {
+			t.Fatal(err)
+		}
+	}
 	doomed, _, err := s.SegmentsToDelete(t.Context(), 0, time.Hour, 10)
 	if err != nil || len(doomed) > 0 {
 		t.Errorf("doomed although the topic can be restored: %v, %v", doomed, err)
@@ -72,8 +82,8 @@ func TestRestoreTopic(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if p := im.ByName["flights"].Partitions[0]; p.TopicID != tp.TopicID || p.Leader != metadata.NoBroker ||
-		p.LeaderEpoch != metadata.EpochGap || p.PartitionEpoch != metadata.EpochGap || len(p.ISR) != 1 {
+	if p := im.ByName["flights"].Partitions[0]; p.TopicID != tp.TopicID || p.Leader != leader ||
+		p.LeaderEpoch < minEpoch || p.PartitionEpoch < minEpoch || len(p.ISR) != 1 {
 		t.Errorf("%+v", p)
 	}
 	offsets, err := s.FetchOffsets(t.Context(), "g", nil)

@@ -76,7 +76,7 @@ func longestPause(cause blame.Cause) time.Duration {
 }
 
 // noteDeletions writes into the ledger that topics are about to be deleted. It does nothing if ctx
-// has no cause. A hidden topic has its entry already.
+// has no cause.
 func (s *Store) noteDeletions(ctx context.Context, tx pgx.Tx, ids []metadata.TopicID) error {
 	cause, found := blame.CauseOf(ctx)
 	if !found {
@@ -84,7 +84,7 @@ func (s *Store) noteDeletions(ctx context.Context, tx pgx.Tx, ids []metadata.Top
 	}
 
 	_, err := tx.Exec(ctx, `INSERT INTO removal (topic_id, topic, partition, base_offset, end_offset, who, why)
-		SELECT topic_id, name, $2, 0, 0, $3, $4 FROM topic AS t WHERE topic_id = ANY ($1) AND NOT `+isHidden,
+		SELECT topic_id, name, $2, 0, 0, $3, $4 FROM topic WHERE topic_id = ANY ($1)`,
 		ids, WholeTopic, storableText(cause.Who), cause.Why)
 	if err != nil {
 		return err

@@ -34,7 +34,8 @@ func (s *Store) CommitOffsets(ctx context.Context, shards []metadata.ShardCommit
 	gone map[metadata.TopicID]bool, err error) {
 	rows := newOffsetRows(shards)
 	topics := rows.topicSet()
-	lockTopics := `SELECT topic_id FROM topic WHERE topic_id = ANY ($1) ORDER BY topic_id FOR KEY SHARE`
+	lockTopics := `SELECT topic_id FROM topic AS t WHERE topic_id = ANY ($1) AND NOT ` + isHidden + `
+		ORDER BY topic_id FOR KEY SHARE`
 	if len(shards) > 1 {
 		lockTopics += ` NOWAIT`
 	}
@@ -177,7 +178,8 @@ const updateOffsets = committedRows +
 // from a transaction of the same owner that was given up while it committed.
 const insertOffsets = committedRows +
 	`INSERT INTO grp_offset (group_id, topic_id, partition, off, leader_epoch, metadata, committed_at, expire_at)
-	SELECT c.g, c.t, c.p, c.o, c.e, c.m, c.at, c.expires FROM c JOIN topic ON topic.topic_id = c.t
+	SELECT c.g, c.t, c.p, c.o, c.e, c.m, c.at, c.expires FROM c JOIN topic AS t ON t.topic_id = c.t
+	WHERE NOT ` + isHidden + `
 	ORDER BY c.g, c.t, c.p ON CONFLICT (group_id, topic_id, partition) DO UPDATE
 	SET off = excluded.off, leader_epoch = excluded.leader_epoch, metadata = excluded.metadata, committed_at = excluded.committed_at, expire_at = excluded.expire_at
 	WHERE (grp_offset.off, grp_offset.leader_epoch, grp_offset.metadata) IS DISTINCT FROM (excluded.off, excluded.leader_epoch, excluded.metadata)`

@@ -31,11 +31,12 @@ func (s *Store) Holes(ctx context.Context, lost []uuid.UUID) (holes []Hole, err 
 					greatest(log_start_offset, max(end_offset) OVER (PARTITION BY topic_id, partition
 						ORDER BY base_offset, end_offset ROWS BETWEEN UNBOUNDED PRECEDING AND 1 PRECEDING)) AS begins
 				FROM ranges JOIN partition USING (topic_id, partition))
-			SELECT name, partition, begins, ends, ARRAY(SELECT group_id FROM grp_offset AS o
+			SELECT `+shownName+`, partition, begins, ends,
+				ARRAY(SELECT group_id FROM grp_offset AS o
 					WHERE o.topic_id = b.topic_id AND o.partition = b.partition AND off < ends ORDER BY group_id),
 				EXISTS (SELECT FROM remote_segment AS s
 					WHERE s.topic_id = b.topic_id AND s.partition = b.partition AND state = 1 AND reason = $2)
-			FROM between_ranges AS b JOIN topic USING (topic_id) WHERE begins < ends ORDER BY 1, 2, 3`, lost,
+			FROM between_ranges AS b JOIN topic AS t USING (topic_id) WHERE begins < ends ORDER BY 1, 2, 3`, lost,
 			metadata.CopyOfCompacted)
 		if err != nil {
 			return err
@@ -57,9 +58,9 @@ type Remnant struct {
 // Remnants lists all partitions, by topic and number.
 func (s *Store) Remnants(ctx context.Context) (all []Remnant, err error) {
 	err = s.updateLong(ctx, adminOp("find what is left"), func(tx pgx.Tx) error {
-		rows, err := tx.Query(ctx, `SELECT name, partition, log_start_offset, greatest(log_start_offset, end_offset),
-				coalesce(max_timestamp, -1)
-			FROM partition AS p JOIN topic USING (topic_id)
+		rows, err := tx.Query(ctx, `SELECT `+shownName+`, partition, log_start_offset,
+				greatest(log_start_offset, end_offset), coalesce(max_timestamp, -1)
+			FROM partition AS p JOIN topic AS t USING (topic_id)
 				LEFT JOIN LATERAL (SELECT end_offset, max_timestamp FROM remote_segment AS s
 					WHERE s.topic_id = p.topic_id AND s.partition = p.partition AND state = 1
 					ORDER BY end_offset DESC LIMIT 1) AS last ON true

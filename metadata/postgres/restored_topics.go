@@ -3,6 +3,7 @@ package postgres
 import (
 	"context"
 	"errors"
+	"time"
 
 	"github.com/google/uuid"
 	"github.com/jackc/pgx/v5"
@@ -17,8 +18,11 @@ import (
 //
 // A broker that remembers such a partition knows more: its memory is of a later partition epoch.
 //
-// It returns false if there is nothing to create, if the segments are another cluster's, if the
-// topic was deleted before the copy was made, or if another topic has its name.
+// If another topic has that name, it gets metadata.SpareName. With a hidden name it is a deleted
+// topic, which can be restored for a day.
+//
+// It returns false if there is nothing to create, if the segments are another cluster's, or if the
+// topic was deleted before the copy was made.
 func (s *Store) AdoptPartitions(ctx context.Context, cluster uuid.UUID, topic metadata.TopicID, name string,
 	n int) (adopted bool, err error) {
 	err = s.update(ctx, adminOp("adopt partitions"), func(ctx context.Context, tx pgx.Tx) error {
@@ -51,9 +55,12 @@ func (s *Store) AdoptPartitions(ctx context.Context, cluster uuid.UUID, topic me
 		assignment, err := metadata.Place(brokers, from, n-from, min(factor, len(brokers)), 0)
 		if err == nil && !exists {
 			err = insertFoundTopic(ctx, tx, topic, name)
+			if errors.Is(err, kerr.TopicAlreadyExists) || errors.Is(err, kerr.InvalidTopicException) {
+				err = insertFoundTopic(ctx, tx, topic, metadata.SpareName(name, topic))
+			}
 		}
 
-		// A Kafka error is about this topic alone, as when another one has its name.
+		// A Kafka error is about this topic alone.
 		var refused *kerr.Error
 		if errors.As(err, &refused) {
 			return nil
@@ -78,7 +85,10 @@ func (s *Store) AdoptPartitions(ctx context.Context, cluster uuid.UUID, topic me
 		}
 
 		// insertPartitions writes no epochs, nor that the log has to be rebuilt.
-		return savePartitions(ctx, tx, partitions)
+		if err := savePartitions(ctx, tx, partitions); err != nil || exists || !metadata.IsHidden(name) {
+			return err
+		}
+		return keepTopics(ctx, tx, []metadata.TopicID{topic}, 24*time.Hour)
 	})
 	return adopted && err == nil, err
 }
@@ -111,7 +121,8 @@ func (s *Store) GiveUpDisks(ctx context.Context) error {
 		// transaction wrote that was open is lost with them: its offsets must not count if it is
 		// committed now.
 		for _, end := range []string{`DELETE FROM txn_offset`, `UPDATE broker SET fenced = true`, `UPDATE broker_lease
-			SET expires_at = '-infinity', extended_to = '-infinity', heard_at = '-infinity'`} {
+			SET expires_at = '-infinity', extended_to = '-infinity', heard_at = '-infinity',
+				applied_version = ` + disksLost} {
 			if _, err := tx.Exec(ctx, end); err != nil {
 				return err
 			}
@@ -126,39 +137,32 @@ func (s *Store) GiveUpDisks(ctx context.Context) error {
 	})
 }
 
-// A SetBack is a committed offset of a group that was beyond the end of what is left of the log.
-type SetBack struct {
-	Group     string
-	Topic     string
-	Partition int32
-	From, To  int64
-}
+// disksLost is the applied_version of a broker that has not registered since GiveUpDisks.
+const disksLost = `-2`
 
-// SetBackOffsets has groups go on from the end of what the bucket has, where they had read more.
-// Their clients would find no such offset, and begin anew or leave records out.
-func (s *Store) SetBackOffsets(ctx context.Context) (all []SetBack, err error) {
-	err = s.updateLong(ctx, adminOp("set offsets back"), func(tx pgx.Tx) error {
-		rows, err := tx.Query(ctx, `WITH log AS (
-				SELECT topic_id, partition, greatest(log_start_offset, (SELECT max(end_offset) FROM remote_segment s
-					WHERE s.topic_id = p.topic_id AND s.partition = p.partition AND state = 1)) AS ends
-				FROM partition p),
-			beyond AS (SELECT group_id, topic_id, partition, off, ends FROM grp_offset JOIN log USING (topic_id, partition)
-				WHERE off > ends FOR UPDATE OF grp_offset),
-			mended AS (UPDATE grp_offset o SET off = ends, leader_epoch = -1 FROM beyond b
-				WHERE o.group_id = b.group_id AND o.topic_id = b.topic_id AND o.partition = b.partition)
-			SELECT group_id, name, partition, off, ends FROM beyond JOIN topic USING (topic_id)
-			ORDER BY group_id, name, partition`)
+// ReplaceAbsent goes on without the brokers that have not started since GiveUpDisks, as
+// metadata.WithoutAbsent plans. It returns how many partitions it has changed.
+func (s *Store) ReplaceAbsent(ctx context.Context, evict bool) (changed int, err error) {
+	err = s.change(ctx, adminOp("replace absent brokers"), func(ctx context.Context, tx pgx.Tx) (bool, error) {
+		changed = 0
+		brokers, err := readBrokers(ctx, tx, `FOR SHARE`)
 		if err != nil {
-			return err
+			return false, err
+		}
+		var absent []int32
+		err = tx.QueryRow(ctx, `SELECT ARRAY(SELECT broker_id FROM broker_lease JOIN broker USING (broker_id)
+			WHERE fenced AND applied_version = `+disksLost+`)`).Scan(&absent)
+		if err != nil || len(absent) == 0 {
+			return false, err
 		}
 
-		all, err = pgx.CollectRows(rows, func(row pgx.CollectableRow) (b SetBack, err error) {
-			var group []byte
-			err = row.Scan(&group, &b.Topic, &b.Partition, &b.From, &b.To)
-			b.Group = string(group)
-			return b, err
-		})
-		return err
+		partitions, err := lockPartitions(ctx, tx, ``)
+		if err != nil {
+			return false, err
+		}
+		next := metadata.WithoutAbsent(partitions, brokers, brokerIDs(absent), evict)
+		changed = len(next)
+		return changed > 0, savePartitions(ctx, tx, next)
 	})
-	return all, err
+	return changed, err
 }

@@ -30,7 +30,7 @@ func (s *Store) EndsOfLogs(ctx context.Context, adopted []uuid.UUID) (last []met
 		last, err = pgx.CollectRows(rows, scanSegment)
 	}
 	if err == nil {
-		rows, err = tx.Query(ctx, `SELECT topic_id, name FROM topic`)
+		rows, err = tx.Query(ctx, `SELECT topic_id, `+shownName+` FROM topic AS t`)
 	}
 
 	names = map[metadata.TopicID]string{}
@@ -40,6 +40,18 @@ func (s *Store) EndsOfLogs(ctx context.Context, adopted []uuid.UUID) (last []met
 		_, err = pgx.ForEachRow(rows, []any{&id, &name}, func() error { names[id] = name; return nil })
 	}
 	return last, names, adminOp("find the last segments").wrap(err)
+}
+
+// AllTransactions returns the rows of all transactional ids, in order.
+func (s *Store) AllTransactions(ctx context.Context) (all []metadata.Transaction, err error) {
+	err = s.updateLong(ctx, adminOp("read the transactional ids"), func(tx pgx.Tx) error {
+		rows, err := tx.Query(ctx, `SELECT `+transactionFields+` FROM txn ORDER BY id`)
+		if err == nil {
+			all, err = pgx.CollectRows(rows, scanTransaction)
+		}
+		return err
+	})
+	return all, err
 }
 
 // ChangeTransactions calls change with the rows of those producers that have a transactional id,

@@ -281,6 +281,9 @@ func claimDue(ctx context.Context, tx pgx.Tx, limit int, args pgx.NamedArgs) (ou
 // holds also if out is empty: other topics may share all objects of those that this call looked at.
 func (s *Store) SegmentsToDelete(ctx context.Context, grace, intentGrace time.Duration,
 	limit int) (out []metadata.RemoteSegment, more bool, err error) {
+	if err := s.PutAwayErased(ctx); err != nil {
+		return nil, false, err
+	}
 	err = s.update(ctx, tieringOp("claim segments to delete"), func(ctx context.Context, tx pgx.Tx) error {
 		// A doomed segment may be live again in what the database has forgotten.
 		if _, err := tx.Exec(ctx, `SELECT settled_history()`); err != nil {

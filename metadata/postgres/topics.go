@@ -5,7 +5,6 @@ import (
 	"errors"
 	"slices"
 	"strings"
-	"time"
 	"unicode/utf8"
 
 	"github.com/google/uuid"
@@ -188,38 +187,6 @@ func insertPartitions(ctx context.Context, tx pgx.Tx, partitions []*metadata.Par
 	return err
 }
 
-// DeleteTopics deletes topics with their partitions, configurations and committed offsets. When
-// they cannot be restored any more (Config.Undelete), SegmentsToDelete dooms their segments in the
-// bucket. Errors per topic: UNKNOWN_TOPIC_OR_PARTITION for a name, UNKNOWN_TOPIC_ID for an id.
-// The ledger gets the cause that ctx has (blame.WithCause).
-func (s *Store) DeleteTopics(ctx context.Context, topics []metadata.TopicRef) ([]error, error) {
-	var out []error
-	err := s.change(ctx, adminOp("delete topics"), func(ctx context.Context, tx pgx.Tx) (bool, error) {
-		out = make([]error, len(topics))
-		ids := make([]metadata.TopicID, 0, len(topics))
-		for i, ref := range topics {
-			id, err := findTopic(ctx, tx, ref)
-			if err != nil {
-				return false, err
-			}
-			if id == uuid.Nil {
-				out[i] = unknownTopic(ref)
-				continue
-			}
-			ids = append(ids, id)
-		}
-
-		if len(ids) == 0 {
-			return false, nil
-		}
-		if err := s.noteDeletions(ctx, tx, ids); err != nil {
-			return false, err
-		}
-		return true, deleteTopics(ctx, tx, ids, s.cfg.Undelete())
-	})
-	return out, err
-}
-
 // findTopic returns the id of an existing topic, Nil when there is none.
 func findTopic(ctx context.Context, q querier, ref metadata.TopicRef) (id metadata.TopicID, err error) {
 	switch {
@@ -239,40 +206,6 @@ func unknownTopic(ref metadata.TopicRef) error {
 		return kafkaerr.New(kerr.UnknownTopicID, "%s", ref.ID)
 	}
 	return kafkaerr.New(kerr.UnknownTopicOrPartition, "topic %q", ref.Name)
-}
-
-// deleteTopics deletes topics. For the time of keep they can be restored. A hidden topic becomes
-// the deleted one that it was.
-func deleteTopics(ctx context.Context, tx pgx.Tx, ids []metadata.TopicID, keep time.Duration) error {
-	if _, err := putAwayHidden(ctx, tx, ids); err != nil {
-		return err
-	}
-
-	// The partitions come before the segments: a commit of a segment holds its partition, so none
-	// becomes live after this. A topic may be kept already if Postgres has forgotten that it was
-	// restored. What is kept of one that no longer exists stays: somebody else has just deleted it.
-	var locks pgx.Batch
-	locks.Queue(`DELETE FROM kept_topic k WHERE topic_id = ANY ($1)
-		AND EXISTS (SELECT FROM topic t WHERE t.topic_id = k.topic_id AND NOT `+isHidden+`)`, ids)
-	locks.Queue(`SELECT FROM topic WHERE topic_id = ANY ($1) ORDER BY topic_id FOR UPDATE`, ids)
-	locks.Queue(`SELECT FROM partition WHERE topic_id = ANY ($1) ORDER BY topic_id, partition FOR UPDATE`, ids)
-	if err := tx.SendBatch(ctx, &locks).Close(); err != nil {
-		return err
-	}
-
-	if keep > 0 {
-		if err := keepTopics(ctx, tx, ids, keep); err != nil {
-			return err
-		}
-	} else {
-		_, err := tx.Exec(ctx, `INSERT INTO deleted_topic (topic_id) SELECT topic_id FROM topic
-			WHERE topic_id = ANY ($1) ON CONFLICT DO NOTHING`, ids)
-		if err != nil {
-			return err
-		}
-	}
-	_, err := tx.Exec(ctx, `DELETE FROM topic WHERE topic_id = ANY ($1)`, ids)
-	return err
 }
 
 // lockTopic locks a topic by name FOR UPDATE.

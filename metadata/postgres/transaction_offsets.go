@@ -68,8 +68,8 @@ func (s *Store) CommitTransactionOffsets(ctx context.Context, shard, epoch int32
 }
 
 // lockOffsetTopics keeps topics from being deleted. See lockShards for the subquery.
-const lockOffsetTopics = `SELECT FROM topic WHERE topic_id = ANY (ARRAY(SELECT unnest($1::uuid[])))
-	ORDER BY topic_id FOR KEY SHARE`
+const lockOffsetTopics = `SELECT FROM topic AS t WHERE topic_id = ANY (ARRAY(SELECT unnest($1::uuid[])))
+	AND NOT ` + isHidden + ` ORDER BY topic_id FOR KEY SHARE`
 
 // checkRuns refuses offsets that would wait for a decision which has been made. It returns the
 // version of the transactional id.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/base64"
 	"errors"
+	"maps"
 	"slices"
 	"strconv"
 	"sync"
@@ -17,6 +18,7 @@ import (
 
 	"varve/internal/config"
 	"varve/internal/configfile"
+	"varve/internal/visible"
 	"varve/metadata"
 	"varve/metadata/postgres"
 )
@@ -68,6 +70,10 @@ func FromBrokers(ctx context.Context, cl *kgo.Client) (State, error) {
 		return State{}, err
 	}
 
+	if err := addDeleted(ctx, cl, im); err != nil {
+		return State{}, err
+	}
+
 	// addMinISR has put the effective value of each topic among its overrides.
 	minISR := func(overrides map[string]string) int {
 		n, _ := strconv.Atoi(overrides["min.insync.replicas"])
@@ -77,6 +83,33 @@ func FromBrokers(ctx context.Context, cl *kgo.Client) (State, error) {
 	level, _ := askForLevel(ctx, admin) // the report says that it is unknown
 	return State{Image: im, MinISR: minISR, level: level, ControllerLive: reported.Controller >= 0,
 		Trouble: askForTrouble(ctx, cl, im.Brokers), transactions: askForTransactions(ctx, admin)}, nil
+}
+
+// addDeleted adds the deleted topics that still have replicas to im.
+func addDeleted(ctx context.Context, cl *kgo.Client, im *metadata.Image) (err error) {
+	req := kmsg.NewPtrMetadataRequest()
+	visible.AskForDeleted(&req.UnknownTags)
+
+	// The client would rebuild the request without its tags, unless it goes to a certain broker.
+	for _, id := range slices.Sorted(maps.Keys(im.Brokers)) {
+		var resp *kmsg.MetadataResponse
+		if resp, err = req.RequestWith(ctx, cl.Broker(int(id))); err != nil {
+			continue
+		}
+		for _, t := range resp.Topics {
+			if t.Topic == nil || !metadata.IsHidden(*t.Topic) {
+				continue
+			}
+			topic := &metadata.Topic{ID: t.TopicID, Name: *t.Topic}
+			for _, p := range t.Partitions {
+				topic.Partitions = append(topic.Partitions,
+					partitionFromMetadata(kadm.PartitionDetail{Partition: p.Partition, Leader: p.Leader, Replicas: p.Replicas}))
+			}
+			im.Topics[topic.ID] = topic
+		}
+		return nil
+	}
+	return err
 }
 
 // ImageFromMetadata makes an image of what a broker tells clients.

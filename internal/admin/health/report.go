@@ -52,6 +52,9 @@ type BrokerStatus struct {
 	Since    *time.Time        `json:"since,omitempty"` // of a state other than live: when its session ended
 	Leads    int               `json:"leads"`
 	Replicas int               `json:"replicas"`
+	// Deleted are the hidden names of deleted topics that have replicas here. These count as Replicas.
+	Deleted []string `json:"deletedTopics,omitempty"`
+	visible bool     // it has a replica of another topic
 }
 
 // A finding is one partition that is not as it should be, and why.
@@ -107,12 +110,14 @@ func Evaluate(s State) Report {
 		brokers[id] = s.describeBroker(b)
 	}
 
-	for _, t := range im.Topics {
+	for _, t := range metadata.TopicsByName(im.Topics) {
 		need := s.MinISR(t.Configs)
 		for _, p := range t.Partitions {
-			countRoles(brokers, p)
-			// A partition with fewer replicas than min.insync.replicas asks for needs all of them.
-			r.evaluatePartition(s, t.Name, p, min(need, SettledReplicas(p)))
+			countRoles(brokers, t, p)
+			if t.IsVisible() { // deleting a topic ends its findings
+				// A partition with fewer replicas than min.insync.replicas asks for needs all of them.
+				r.evaluatePartition(s, t.Name, p, min(need, SettledReplicas(p)))
+			}
 		}
 	}
 
@@ -135,16 +140,26 @@ func Evaluate(s State) Report {
 
 // countRoles counts p for the broker that leads it, and for each broker that has a replica. Brokers
 // that are not in the image are left out.
-func countRoles(brokers map[metadata.BrokerID]*BrokerStatus, p *metadata.Partition) {
+func countRoles(brokers map[metadata.BrokerID]*BrokerStatus, t *metadata.Topic, p *metadata.Partition) {
 	if b := brokers[p.Leader]; b != nil {
 		b.Leads++
 	}
 	for _, id := range p.Replicas {
-		if b := brokers[id]; b != nil {
-			b.Replicas++
+		b := brokers[id]
+		if b == nil {
+			continue
+		}
+		b.Replicas++
+		if t.IsVisible() {
+			b.visible = true
+		} else if n := len(b.Deleted); n == 0 || b.Deleted[n-1] != t.Name {
+			b.Deleted = append(b.Deleted, t.Name)
 		}
 	}
 }
+
+// HasOnlyDeleted reports whether the broker is drained but for replicas of deleted topics.
+func (b BrokerStatus) HasOnlyDeleted() bool { return len(b.Deleted) > 0 && !b.visible }
 
 // SettledReplicas is how many replicas p has apart from those that a reassignment is adding.
 func SettledReplicas(p *metadata.Partition) int { return len(p.Replicas) - len(p.Adding) }

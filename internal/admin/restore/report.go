@@ -29,10 +29,14 @@ type Report struct {
 	Holes      []Hole      `json:"missing"`
 	LeftAlone  []leftAlone `json:"left_alone"`
 
+	Renamed []renamedTopic `json:"renamed_topics,omitempty"`
+
 	// These are empty without --disks-lost.
 	Remnants []remnant        `json:"partitions"`
 	SetBack  []LostRead       `json:"groups"`
 	Cuts     []cutTransaction `json:"transactions"`
+
+	Incomplete []incompleteID `json:"incomplete_transactions,omitempty"`
 
 	Pending *metadata.PendingRestore `json:"pending_restore"`
 

@@ -106,7 +106,7 @@ func (o Options) restore(ctx context.Context, report *Report) error {
 	}
 	defer store.Close()
 
-	differences, err := survey.Reconcile(ctx, store)
+	differences, err := o.reconcile(ctx, survey, store, report)
 	if err == nil {
 		err = o.finish(ctx, owner, store, differences, report)
 	}
@@ -217,5 +217,7 @@ func giveUpDisks(ctx context.Context, store *postgres.Store, report *Report) err
 		return err
 	}
 	report.addSetBack(back)
+	report.say("restart the producers that have kept running: idempotent ones may be refused with " +
+		"OUT_OF_ORDER_SEQUENCE_NUMBER, because their last batches are lost")
 	return nil
 }

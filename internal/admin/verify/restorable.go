@@ -19,6 +19,7 @@ const (
 type Subject struct {
 	*metadata.Topic
 	Restorable string // empty: those that clients can read
+	archived   bool   // the topic has no replicas
 }
 
 // Subjects lists the topics of these names, all if there are none: those that exist, and then the
@@ -26,7 +27,7 @@ type Subject struct {
 func (v *Verification) Subjects(ctx context.Context, im *metadata.Image, names []string) (all []Subject, err error) {
 	wanted := func(name string) bool { return len(names) == 0 || slices.Contains(names, name) }
 	for _, t := range metadata.TopicsByName(im.Topics) {
-		if wanted(t.Name) {
+		if wanted(t.Name) && t.IsVisible() {
 			all = append(all, Subject{Topic: t})
 		}
 	}
@@ -36,9 +37,14 @@ func (v *Verification) Subjects(ctx context.Context, im *metadata.Image, names [
 		return nil, err
 	}
 	for _, k := range kept {
-		// The list may have the topic already: it is hidden, or it was deleted a moment ago.
+		// A topic that is visible in im was deleted a moment ago, and the list has it already.
 		existing := im.Topics[k.ID]
-		if !wanted(k.Name) || existing != nil && (wanted(existing.Name) || !metadata.IsHidden(existing.Name)) {
+		if !wanted(k.Name) || existing.IsVisible() {
+			continue
+		}
+		if existing != nil {
+			all = append(all, Subject{Restorable: OfDeletedTopic,
+				Topic: &metadata.Topic{ID: k.ID, Name: k.Name, Partitions: existing.Partitions}})
 			continue
 		}
 		starts, err := v.Store.KeptLogStarts(ctx, k.ID)
@@ -51,7 +57,7 @@ func (v *Verification) Subjects(ctx context.Context, im *metadata.Image, names [
 			t.Partitions = append(t.Partitions, &metadata.Partition{LogStartOffset: start,
 				TopicPartition: metadata.TopicPartition{TopicID: k.ID, Partition: int32(i)}})
 		}
-		all = append(all, Subject{t, OfDeletedTopic})
+		all = append(all, Subject{Topic: t, Restorable: OfDeletedTopic, archived: true})
 	}
 
 	// A mistyped topic ends the command here, and not after hours of reading others.
@@ -110,7 +116,7 @@ func (v *Verification) topic(ctx context.Context, t Subject) error {
 		if v.sound[row.ID] || v.damaged[row.ID] {
 			continue
 		}
-		if err := v.segment(ctx, Subject{t.Topic, OfRemovedRecords}, row); err != nil {
+		if err := v.segment(ctx, Subject{Topic: t.Topic, Restorable: OfRemovedRecords}, row); err != nil {
 			return err
 		}
 	}
@@ -144,7 +150,7 @@ func (v *Verification) repairOutcome(ctx context.Context, t Subject, row *metada
 		return "nothing replaces it"
 	}
 	outcome := v.reportDamage(ctx, row, problem)
-	if t.Restorable == OfDeletedTopic && outcome != "" {
+	if t.archived && outcome != "" {
 		return "once the topic is restored: " + outcome
 	}
 	return outcome

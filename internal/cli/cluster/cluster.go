@@ -173,5 +173,15 @@ func printBrokers(out io.Writer, brokers []health.BrokerStatus) error {
 			b.Leads,
 			b.Replicas, textfmt.Printable(state))
 	}
-	return table.Flush()
+	if err := table.Flush(); err != nil {
+		return err
+	}
+
+	for _, b := range brokers {
+		if b.HasOnlyDeleted() {
+			fmt.Fprintf(out, "the replicas of broker %d are of deleted topics that can be restored: %s\n", b.ID,
+				textfmt.Printable(strings.Join(b.Deleted, ", ")))
+		}
+	}
+	return nil
 }

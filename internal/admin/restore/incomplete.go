@@ -1,0 +1,142 @@
+package restore
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"varve/commitlog"
+	"varve/internal/textfmt"
+	"varve/metadata"
+	"varve/tiering"
+)
+
+// Partitions are uploaded each by itself. So the bucket may have a committed transaction in one, and
+// none of its records in another. Nothing records which partitions a single transaction has used.
+// But the backup has those of the id's recent transactions, and each bundle has the time of the
+// producer's last marker.
+
+const (
+	// markerSpread is by how much the markers of one transaction may differ in time.
+	markerSpread = 50 * time.Millisecond
+	// rowDelay is how long after a transaction's markers its row may be written once more.
+	rowDelay = 1500 * time.Millisecond
+	// bundlesAtOnce bounds the requests to the bucket.
+	bundlesAtOnce = 32
+)
+
+// An incompleteID is a transactional id whose transactions went on after the bucket's logs end.
+type incompleteID struct {
+	ID         string    `json:"transactional_id"`
+	Until      time.Time `json:"ended_until"`
+	Partitions []string  `json:"may_lack_records"`
+}
+
+// A logEnd is what the last segment of a partition says of producers.
+type logEnd struct {
+	producers []commitlog.ProducerInfo
+	ends      []commitlog.TxnEnd
+	newest    int64 // ms
+}
+
+// wholeUntil returns up to when the log has all of a producer's transactions. isMarker is true if one
+// of them ended then.
+func (e logEnd) wholeUntil(producer int64) (at time.Time, isMarker bool) {
+	i := slices.IndexFunc(e.producers, func(p commitlog.ProducerInfo) bool { return p.ProducerID == producer })
+	if i < 0 { // it has expired, or never wrote here
+		return time.UnixMilli(e.newest), false
+	}
+	if p := e.producers[i]; p.TxnStartOffset < 0 {
+		return time.UnixMilli(p.LastTimestamp), true
+	}
+	for _, end := range e.ends {
+		if end.ProducerID == producer && end.MarkerTime >= 0 {
+			return time.UnixMilli(end.MarkerTime), true
+		}
+	}
+	return time.Time{}, false
+}
+
+// behind returns the participants of row that may lack records of a transaction which has ended, and
+// when the last such transaction is known to have ended.
+func behind(row metadata.Transaction, logs map[metadata.TopicPartition]logEnd) ([]metadata.TopicPartition, time.Time) {
+	var last, needed time.Time
+	if row.Outcome == metadata.Committed {
+		last, needed = row.ChangedAt, row.ChangedAt.Add(-rowDelay)
+	}
+	for _, tp := range row.Participants {
+		if at, isMarker := logs[tp].wholeUntil(row.Producer.ID); isMarker && at.Add(-markerSpread).After(needed) {
+			last, needed = at, at.Add(-markerSpread)
+		}
+	}
+	return slices.DeleteFunc(slices.Clone(row.Participants), func(tp metadata.TopicPartition) bool {
+		at, _ := logs[tp].wholeUntil(row.Producer.ID)
+		return !at.Before(needed)
+	}), last
+}
+
+// addIncomplete names the transactional ids of rows whose committed transactions may lack records.
+// last are the last segments of partitions, and names those of all topics.
+func (report *Report) addIncomplete(ctx context.Context, bucket tiering.Bucket, rows []metadata.Transaction,
+	last []metadata.RemoteSegment, names map[metadata.TopicID]string) error {
+	logs, err := readLogEnds(ctx, bucket, rows, last)
+	if err != nil {
+		return err
+	}
+	for _, row := range rows {
+		partitions, until := behind(row, logs)
+		id := incompleteID{ID: row.ID, Until: until.UTC()}
+		for _, tp := range partitions {
+			if name, exists := names[tp.TopicID]; exists {
+				id.Partitions = append(id.Partitions, fmt.Sprintf("%s-%d", name, tp.Partition))
+			}
+		}
+		if len(id.Partitions) == 0 {
+			continue
+		}
+		slices.Sort(id.Partitions)
+		report.say("committed transactions of %q may lack records in %s: they went on until %s, and the bucket has "+
+			"less of these", row.ID, strings.Join(id.Partitions, ", "), textfmt.UTC(until))
+		report.Incomplete = append(report.Incomplete, id)
+	}
+	return nil
+}
+
+// readLogEnds reads those of the segments last whose partitions are participants of rows. A bundle
+// that is missing or damaged tells of no producer.
+func readLogEnds(ctx context.Context, bucket tiering.Bucket, rows []metadata.Transaction,
+	last []metadata.RemoteSegment) (map[metadata.TopicPartition]logEnd, error) {
+	wanted := map[metadata.TopicPartition]bool{}
+	for _, row := range rows {
+		for _, tp := range row.Participants {
+			wanted[tp] = true
+		}
+	}
+
+	var noting sync.Mutex
+	logs := map[metadata.TopicPartition]logEnd{}
+	readers, ctx := errgroup.WithContext(ctx)
+	readers.SetLimit(bundlesAtOnce)
+	for i := range last {
+		if !wanted[last[i].TopicPartition] {
+			continue
+		}
+		readers.Go(func() error {
+			producers, ends, err := tiering.ProducersAt(ctx, bucket, &last[i])
+			if errors.Is(err, tiering.ErrUnavailable) {
+				return err
+			}
+			noting.Lock()
+			defer noting.Unlock()
+			logs[last[i].TopicPartition] = logEnd{producers, ends, last[i].MaxTimestamp}
+			return ctx.Err()
+		})
+	}
+	return logs, readers.Wait()
+}

@@ -1,0 +1,44 @@
+package restore
+
+import (
+	"slices"
+	"testing"
+	"time"
+
+	"varve/commitlog"
+	"varve/metadata"
+)
+
+func TestBehind(t *testing.T) {
+	t.Parallel()
+	a, b := metadata.TopicPartition{Partition: 0}, metadata.TopicPartition{Partition: 1}
+	const commit = 1_000_000 // ms
+	closed := func(at int64) logEnd {
+		return logEnd{producers: []commitlog.ProducerInfo{{ProducerID: 7, TxnStartOffset: -1, LastTimestamp: at}}}
+	}
+	open := func(markerTime int64) logEnd {
+		return logEnd{producers: []commitlog.ProducerInfo{{ProducerID: 7, TxnStartOffset: 3}},
+			ends: []commitlog.TxnEnd{{ProducerID: 7, FirstOffset: 3, Commit: true, MarkerTime: markerTime}}}
+	}
+
+	for name, test := range map[string]struct {
+		a, b logEnd
+		want []metadata.TopicPartition
+	}{
+		"both have the last marker":       {closed(commit), closed(commit + 3), nil},
+		"one lacks only its marker":       {closed(commit), open(commit), nil},
+		"one lacks later records":         {closed(commit), open(-1), []metadata.TopicPartition{b}},
+		"one has uploaded nothing":        {closed(commit), logEnd{}, []metadata.TopicPartition{b}},
+		"one ends a transaction earlier":  {closed(commit - 200), closed(commit), []metadata.TopicPartition{a}},
+		"only the backup knows of it":     {closed(commit - 5000), closed(commit - 5000), []metadata.TopicPartition{a, b}},
+		"the logs have forgotten it":      {logEnd{newest: 2 * commit}, logEnd{newest: 2 * commit}, nil},
+		"one has a commit since a backup": {closed(commit + 9000), closed(commit), []metadata.TopicPartition{b}},
+	} {
+		row := metadata.Transaction{Producer: metadata.Producer{ID: 7}, Outcome: metadata.Committed,
+			ChangedAt: time.UnixMilli(commit + 1000), Participants: []metadata.TopicPartition{a, b}}
+		got, _ := behind(row, map[metadata.TopicPartition]logEnd{a: test.a, b: test.b})
+		if !slices.Equal(got, test.want) {
+			t.Errorf("%s: %v, want %v", name, got, test.want)
+		}
+	}
+}

@@ -1,0 +1,51 @@
+package restore
+
+import (
+	"context"
+	"slices"
+	"strings"
+
+	"varve/backup"
+	"varve/metadata"
+	"varve/metadata/postgres"
+)
+
+// A renamedTopic was made after the backup, under the name of a topic that the backup has.
+type renamedTopic struct {
+	Was   string `json:"was"`
+	Topic string `json:"topic"`
+}
+
+// reconcile takes over what was uploaded after the backup, also to deleted topics.
+func (o Options) reconcile(ctx context.Context, survey *backup.Survey, store *postgres.Store,
+	report *Report) (d backup.Differences, err error) {
+	archived, err := store.UnarchiveTopics(ctx)
+	if err == nil {
+		d, err = survey.Reconcile(ctx, store)
+	}
+	if err == nil && !o.DisksLost {
+		err = store.RearchiveTopics(ctx, archived)
+	}
+	if err != nil || len(d.Topics) == 0 {
+		return d, err
+	}
+
+	im, err := store.Snapshot(ctx)
+	if err != nil {
+		return d, err
+	}
+	for _, t := range metadata.TopicsByName(im.Topics) {
+		i := slices.IndexFunc(d.Topics, func(name string) bool {
+			return strings.Contains(t.Name, "-restored-") && t.Name == metadata.SpareName(name, t.ID)
+		})
+		if i < 0 {
+			continue
+		}
+		report.Renamed = append(report.Renamed, renamedTopic{d.Topics[i], t.Name})
+		report.say("another topic %q was made after that: it comes back as %q, unless a broker's disk remembers "+
+			"its name. To give it that name, delete both topics and run `varve topic restore %[2]s --as %[1]s`",
+			d.Topics[i], t.Name)
+		d.Topics[i] = t.Name
+	}
+	return d, nil
+}

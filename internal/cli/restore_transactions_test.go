@@ -1,0 +1,87 @@
+package cli
+
+import (
+	"os"
+	"strings"
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"varve/internal/test/testpg"
+)
+
+// cutInside ends a transaction whose one record in topic flights is in the bucket, and whose marker
+// there is not.
+func (c *tieredCluster) cutInside(producer *kgo.Client, how kgo.TransactionEndTry) {
+	c.t.Helper()
+	mustProduce(c.t, producer, "credit")
+	c.fill(large, 1, 3) // the second one begins the segment that is lost
+	c.endAt(producer, how, 3)
+	awaitTiered(c.t, c.client, 2)
+}
+
+// The bucket has all records of a transaction, but its marker in one topic only. Nothing in Postgres
+// tells how a transaction of a client with one epoch has ended.
+func TestATransactionIsWholeAfterLostDisks(t *testing.T) {
+	t.Parallel()
+	c := startTiered(t, fastBackups)
+	c.create(smallSegments)
+	c.createOn("debits", []int32{1}, fastUploads)
+	producer := c.newClient(oneEpoch, kgo.TransactionalID("till"))
+	check(t, producer.BeginTransaction())
+	c.write(producer, valueTo("debits", "debit"))
+	c.cutInside(producer, kgo.TryCommit)
+	c.awaitCount(1, `SELECT count(*) FROM remote_segment JOIN topic USING (topic_id)
+		WHERE name = 'debits' AND state = 1 AND end_offset = 2`)
+	awaitBackup(t, c.brokers[0])
+
+	said := c.restore(testpg.URL(t))
+	if !strings.Contains(said, "it was committed, and stays so") || strings.Contains(said, "later records there") ||
+		!strings.Contains(said, "restart the producers") {
+		t.Errorf("the command says\n%s", said)
+	}
+	c.wantValues("debits", "debit")
+	c.wantValues("flights", "credit 1")
+}
+
+// A committed transaction has records in a topic that uploaded nothing.
+func TestARestoreNamesIncompleteTransactions(t *testing.T) {
+	t.Parallel()
+	c := startTiered(t, fastBackups)
+	c.create(fastUploads)
+	c.createOn("credits", []int32{1})
+	producer := c.newClient(oneEpoch, kgo.TransactionalID("till"))
+	check(t, producer.BeginTransaction())
+	c.write(producer, valueTo("flights", "debit"), valueTo("credits", "credit"))
+	mustEnd(t, producer, kgo.TryCommit)
+	awaitTiered(t, c.client, 2)
+	awaitBackup(t, c.brokers[0])
+
+	said := c.restore(testpg.URL(t))
+	if _, line, _ := strings.Cut(said, `committed transactions of "till" may lack records in `); !strings.HasPrefix(line, "credits-0") {
+		t.Errorf("the command says\n%s", said)
+	}
+}
+
+// A partition loses its only disk, and with it a marker. The producer's next marker must not decide
+// the transaction in which the bucket ends.
+func TestAnUncleanElectionKeepsTheOutcome(t *testing.T) {
+	t.Parallel()
+	for want, how := range map[string]kgo.TransactionEndTry{"credit 1": kgo.TryCommit, "1": kgo.TryAbort} {
+		t.Run(want, func(t *testing.T) {
+			t.Parallel()
+			c := startTiered(t)
+			c.create(smallSegments, "unclean.leader.election.enable=true")
+			producer := c.newClient(kgo.TransactionalID("till"))
+			check(t, producer.BeginTransaction())
+			c.cutInside(producer, how)
+			c.awaitCount(0, `SELECT count(*) FROM txn WHERE decisions NOT IN ('[]', 'null')`)
+
+			c.lose()
+			check(t, os.RemoveAll(c.logDirs[0]))
+			c.start(0)
+			c.client = c.newClient()
+			c.wantValues("flights", want)
+		})
+	}
+}
