@@ -153,7 +153,7 @@ func (r *Reader) failed(row *metadata.RemoteSegment, err error) error {
 		r.manager.catalog.forget(row.TopicPartition)
 		if r.missing.again(row.ID, time.Now()) {
 			log.Error("the bucket has lost an object", "hint", "consumers wait for it. The leader uploads it again if "+
-				"a replica has its records; else bring it back, or give them up with kafka-delete-records; let no "+
+				"a replica has its records; else bring it back, or give them up with varve tier accept-loss; let no "+
 				"lifecycle rule expire objects")
 		}
 	}

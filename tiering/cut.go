@@ -47,7 +47,7 @@ func (m *Manager) RestoredTxnEnds(ctx context.Context, tp metadata.TopicPartitio
 	if err != nil || len(rows) == 0 {
 		return nil, err
 	}
-	bundle, err := fetchState(ctx, m.cfg.Bucket, &rows[len(rows)-1])
+	bundle, err := m.stateOfLast(ctx, rows)
 	if err != nil {
 		return nil, err
 	}

@@ -39,7 +39,7 @@ func gapOf(rows []metadata.RemoteSegment, o replica.Offsets) gap {
 // foundGap is the gap that the last search has found in a partition.
 type foundGap struct {
 	gap
-	told   bool // it was logged that another replica may have the records
+	told   bool // it was logged why the gap stays
 	closed bool // nothing is left to do: no replica has the records, or one that has them is to lead
 }
 
@@ -107,8 +107,8 @@ func (m *Manager) closeGaps(ctx context.Context) (failed error) {
 //
 //   - If another replica has the records, it is to lead, and this one copies them.
 //   - While a replica that is in sync or eligible does not answer, the gap stays: it may have them.
-//   - If nobody has them, the log start rises to the end of a gap that begins there. Readers pass
-//     over any other gap.
+//   - If nobody has them, the log start rises to the end of a gap that begins there. While a
+//     restore is pending, that waits for an operator. Readers pass over any other gap.
 //
 // Offsets of segments that Postgres knows are no gap, whether the bucket answers or not. Postgres
 // refuses to raise the log start for a leader epoch that is over, and while brokers compare the
@@ -159,6 +159,19 @@ func (m *Manager) closeGap(ctx context.Context, p *replica.Partition, seen found
 		return found, nil
 	}
 
+	// A restore has not found the first segments, and their objects may come back.
+	if ledger, knows := m.cfg.Ledger.(restoreLedger); knows && len(rows) > 0 && m.isRestorePending() {
+		accepted, err := ledger.IsLossAccepted(ctx, p.Key(), found.from, found.to)
+		if err == nil && !accepted && !found.told {
+			found.told = true
+			log.Warn("consumers wait for the first records of a log", "hint",
+				"bring their objects back and restore again, or give them up with varve tier accept-loss")
+		}
+		if !accepted {
+			return found, err
+		}
+	}
+
 	if _, err := m.cfg.Ledger.RaiseLogStart(ctx, p.Key(), m.cfg.Self, epoch, found.to); err != nil {
 		return found, fmt.Errorf("raising the log start to %d: %w", found.to, err)
 	}
@@ -194,4 +207,9 @@ func (m *Manager) tellOnce(p *replica.Partition, found *foundGap, err error) {
 	m.log.Error("the leader's log lacks records", "topic", p.Topic(), "partition", p.Key().Partition, "first_offset",
 		found.from, "end_offset", found.to, "error", err,
 		"hint", help+"; or give the records up with kafka-delete-records up to end_offset")
+}
+
+// isRestorePending reports whether the cluster was restored, and no operator has accepted that yet.
+func (m *Manager) isRestorePending() bool {
+	return m.cfg.Image != nil && m.cfg.Image().PendingRestore != nil
 }

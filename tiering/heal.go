@@ -114,7 +114,7 @@ func (m *Manager) heal(ctx context.Context, p healable, epoch int32, id uuid.UUI
 	copied, err := m.copySegment(ctx, p, row, left)
 	if errors.Is(err, errNowhere) {
 		log.Error("a damaged segment in the bucket cannot be replaced", "reason", err,
-			"hint", "bring its object back, or give its records up with kafka-delete-records")
+			"hint", "bring its object back, or give its records up with varve tier accept-loss")
 		return m.cfg.Ledger.SettleDamage(ctx, id, err.Error())
 	}
 	if err != nil {

@@ -29,7 +29,7 @@ func TestAMissingObjectIsNamed(t *testing.T) {
 
 	if said.count("the bucket has lost an object") != 1 ||
 		said.count("topic=events partition=0 first_offset=0 end_offset=10") != 1 ||
-		said.count("kafka-delete-records") != 1 {
+		said.count("varve tier accept-loss") != 1 {
 		t.Errorf("said:\n%s", said.String())
 	}
 	if start := s.partition.Offsets().LogStart; start != 0 {

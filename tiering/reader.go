@@ -128,7 +128,12 @@ func (r *Reader) Read(tp metadata.TopicPartition, offset, upTo int64, maxBytes i
 		return s, wait, err
 	}
 	if offset < rows[0].BaseOffset {
-		return s, nil, kafkaerr.New(kerr.OffsetOutOfRange, "the oldest live segment of %s begins at %d, behind %d",
+		// The consumer must keep its offset if the log start stays (closeGap).
+		code := kerr.OffsetOutOfRange
+		if offset >= local.logStart && r.manager.isRestorePending() {
+			code = kerr.KafkaStorageError
+		}
+		return s, nil, kafkaerr.New(code, "the oldest live segment of %s begins at %d, behind %d",
 			tp, rows[0].BaseOffset, offset)
 	}
 

@@ -25,7 +25,7 @@ const (
 )
 
 // Restored implements replica.Restorer: where the live segments of tp end, and the leader epochs
-// and producer state there, from the newest bundle. A bundle that is missing or broken is an error:
+// and producer state there, from the newest bundle. A bundle that is broken is an error:
 // starting lower would give out offsets again that the bucket holds. Before the log may go,
 // Restored uploads what it has of passed gaps (savePassed).
 func (m *Manager) Restored(ctx context.Context, tp metadata.TopicPartition) (int64, []commitlog.EpochEntry, []byte,
@@ -43,7 +43,7 @@ func (m *Manager) Restored(ctx context.Context, tp metadata.TopicPartition) (int
 	}
 
 	last := &rows[len(rows)-1]
-	bundle, err := fetchState(ctx, m.cfg.Bucket, last)
+	bundle, err := m.stateOfLast(ctx, rows)
 	if err != nil {
 		return 0, nil, nil, fmt.Errorf("the newest segment of %s, [%d, %d): %w", tp, last.BaseOffset, last.EndOffset,
 			err)
@@ -81,13 +81,13 @@ func (m *Manager) StateAt(ctx context.Context, tp metadata.TopicPartition, offse
 	}
 
 	// A bundle has the state at the end of its segment only, so the replica begins there.
-	bundle, err := fetchState(ctx, m.cfg.Bucket, &rows[i])
+	bundle, err := m.stateBehind(ctx, &rows[i])
 	if err == nil && bundle.mayLackOpen {
 		// The replica has to copy a passed gap from its leader. A copy of a compacted log has none.
 		for i+1 < len(rows) && (rows[i+1].BaseOffset == rows[i].EndOffset || rows[i+1].IsOfCopy()) {
 			i++
 		}
-		bundle, err = fetchState(ctx, m.cfg.Bucket, &rows[i])
+		bundle, err = m.stateBehind(ctx, &rows[i])
 	}
 	if err != nil {
 		return 0, nil, nil, err

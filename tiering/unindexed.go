@@ -2,6 +2,7 @@ package tiering
 
 import (
 	"context"
+	"errors"
 	"io"
 
 	"varve/commitlog"
@@ -67,6 +68,12 @@ func (m *Manager) epochsOfBytes(ctx context.Context, p partition,
 	rows []metadata.RemoteSegment) ([]commitlog.EpochEntry, error) {
 	row := &rows[len(rows)-1]
 	s, err := summarizeBytes(ctx, m.cfg.Bucket, row)
+
+	// Nothing is left to compare the log with, and later records must not wait for the lost ones.
+	if errors.Is(err, ErrNotFound) && m.lost(ctx, err) {
+		m.suspects.add(row.ID, err)
+		return nil, nil
+	}
 	if err != nil {
 		return nil, err
 	}

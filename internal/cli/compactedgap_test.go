@@ -5,7 +5,6 @@ import (
 	"testing"
 
 	"varve/internal/test/testenv"
-	"varve/internal/test/testpg"
 )
 
 // TestEverybodyNamesTheGapOfACopy: the only replica of a compacted topic has a damaged segment, and
@@ -24,7 +23,7 @@ func TestEverybodyNamesTheGapOfACopy(t *testing.T) {
 	c.refuses("topic fork flights forked", "the copy in the bucket lacks offsets 1 to 1")
 	awaitBackup(t, c.brokers[0])
 
-	said := c.restore(testpg.URL(t))
+	said := c.restoreWithLoss()
 	if !strings.Contains(said, "offsets 1 to 1 are not in the bucket") ||
 		!strings.Contains(said, "deleted keys may return") {
 		t.Errorf("the command says\n%s", said)

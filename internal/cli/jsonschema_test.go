@@ -71,6 +71,7 @@ var printedBy = map[string]any{
 	"security user create":  []connect.Outcome{},
 	"security user delete":  []connect.Outcome{},
 	"security user list":    []securitycmd.ListedUser{},
+	"tier accept-loss":      []admin.ShownRange{},
 	"tier explain":          admin.TierReport{},
 	"tier verify":           verify.Summary{},
 	"topic add-partitions":  []connect.Outcome{},

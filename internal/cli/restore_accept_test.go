@@ -26,7 +26,9 @@ func restoreInto(t *testing.T, bucket *testfault.Memory, flags string) (*testfau
 }
 
 // waysBack returns the flags that a restore names to take it back, the latest state first.
-func waysBack(said string) []string { return regexp.MustCompile(`--until \S+Z`).FindAllString(said, -1) }
+func waysBack(said string) []string {
+	return regexp.MustCompile(`--until \S+Z`).FindAllString(said, -1)
+}
 
 // TestARestoreIsTakenBack: a topic was deleted by mistake, restored, and used. The cluster is restored
 // to a moment in between, twice, and runs for days each time. The flag that the command has named
@@ -96,6 +98,24 @@ func TestAcceptanceEndsTheHold(t *testing.T) {
 	if held := c.Wait(t); len(held) > 0 {
 		t.Errorf("the bucket still keeps %q", held)
 	}
+}
+
+// TestADeletedTopicOutlastsItsDeadline: it can be restored until the restore of the cluster is accepted.
+func TestADeletedTopicOutlastsItsDeadline(t *testing.T) {
+	t.Parallel()
+	lost := newFaultCluster(t)
+	for _, topic := range []string{"orders", "payments"} {
+		lost.Create(t, topic, 1)
+		lost.Upload(t, topic, 0, 1)
+		lost.Delete(t, topic)
+	}
+	lost.Pass(t, 2*testfault.Undelete)
+	saveBackup(t, lost)
+
+	c, _ := restoreInto(t, lost.Bucket, "")
+	c.Wait(t)
+	typedCommand("topic restore orders").mustRun(t, c)
+	c.WantSettled(t, "orders: 0-10")
 }
 
 // TestARestoreWarnsOfOldBrokers: only the feature level keeps out brokers that know no hold.

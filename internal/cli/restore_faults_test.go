@@ -271,8 +271,10 @@ func TestARestoreFromABucketThatListsLate(t *testing.T) {
 func reportOf(t *testing.T, c *testfault.Cluster) (report restore.Report) {
 	t.Helper()
 	out, err := (restoreWithoutDisks + " --format json").output(t, c)
-	check(t, err)
 	check(t, json.Unmarshal([]byte(out), &report))
+	if (err != nil) != (len(report.Holes) > 0) {
+		t.Fatalf("%v, and the bucket lacks %v", err, report.Holes)
+	}
 	return report
 }
 

@@ -57,7 +57,7 @@ func TestAnOldCopyOfPostgresIsJoined(t *testing.T) {
 	joined := func(url, want string, offset int) {
 		t.Helper()
 		said, err := c.tryRestore(url, "--join", "--disks-lost")
-		if err != nil || !regexp.MustCompile(want).MatchString(said) {
+		if exitCode(err) != exitMissing || !regexp.MustCompile(want).MatchString(said) {
 			t.Fatalf("%v\n%s\nwant %s", err, said, want)
 		}
 		if at := testpg.Count(t, url, `SELECT off FROM grp_offset`); int(at) != offset {
@@ -69,7 +69,7 @@ func TestAnOldCopyOfPostgresIsJoined(t *testing.T) {
 		t.Fatalf("the segment of offset 2 is in %q", lost)
 	}
 	joined(first, `from the bucket: the database was of (?s:.*)flights-0: offsets 2 to 2 are not in the bucket\n`+
-		`  group "billing" had not read(?s:.*)flights +0 +0 to 3 +records from offset 4 on`, 1)
+		`  group "billing" had not read(?s:.*)flights +0 +0 to 1, 3 to 3 +2 to 2 unless .*records from offset 4 on`, 1)
 
 	check(t, os.RemoveAll(filepath.Join(bucket, "backup")))
 	joined(second, `the database keeps it.*\n3 segments were uploaded after that(?s:.*)offsets 2 to 2 are not`, 0)

@@ -252,6 +252,23 @@ paths:
                 properties:
                   result: {$ref: "#/components/schemas/GroupOffsets"}
         default: {$ref: "#/components/responses/Error"}
+  /topics/accept-loss:
+    post:
+      operationId: acceptLoss
+      summary: Give up the records of a topic that the bucket has lost
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              required: [topic]
+              properties:
+                topic: {type: string}
+                dry_run: {type: boolean}
+      responses:
+        "200": {$ref: "#/components/responses/Ranges"}
+        default: {$ref: "#/components/responses/Error"}
   /restore/accept:
     post:
       operationId: acceptRestore
@@ -295,7 +312,7 @@ components:
         text/plain:
           schema: {type: string, description: The broker is starting (503) or its API is switched off (404).}
     Ranges:
-      description: The records of the new topic. The list is empty for a deleted topic that is back.
+      description: The records of the new topic, or those that are given up. The list is empty for a deleted topic that is back.
       content:
         application/x-ndjson:
           schema:

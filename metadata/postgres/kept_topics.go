@@ -25,7 +25,7 @@ type KeptTopic struct {
 
 // canBeRestored holds for a row k of kept_topic that is a deleted topic whose time is not over. A
 // row without partitions is a topic under construction.
-const canBeRestored = `k.ends_at > clock_timestamp() AND k.partitions <> '[]'`
+const canBeRestored = isKept + ` AND k.partitions <> '[]'`
 
 // keepTopics notes until when topics can be restored that are about to be hidden or archived, and
 // takes their offsets from the groups. Their live segments stay live.
@@ -63,7 +63,7 @@ func queueKeepOffsets(b *pgx.Batch, ids []metadata.TopicID) {
 // exists although it is among the deleted ones.
 func endKept(ctx context.Context, tx pgx.Tx) error {
 	_, err := tx.Exec(ctx, `WITH ended AS (DELETE FROM kept_topic WHERE topic_id IN (
-				SELECT topic_id FROM kept_topic AS k WHERE ends_at < clock_timestamp()
+				SELECT topic_id FROM kept_topic AS k WHERE NOT `+isKept+`
 					AND NOT EXISTS (SELECT FROM topic AS t WHERE t.topic_id = k.topic_id AND `+isHidden+`)
 				FOR UPDATE SKIP LOCKED)
 			RETURNING topic_id)

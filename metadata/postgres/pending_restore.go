@@ -13,6 +13,11 @@ import (
 const selectPendingRestore = `(SELECT jsonb_build_object('at', restored_at, 'previous', previous_backups)
 	FROM cluster WHERE restored_at IS NOT NULL)`
 
+// isKept holds for a kept_topic k whose time is not over. That of a topic which was deleted before a
+// pending restore lasts until the acceptance.
+const isKept = `(k.ends_at > clock_timestamp()
+	OR k.partitions <> '[]' AND k.deleted_at <= coalesce((SELECT held_until FROM cluster), '-infinity'))`
+
 // HoldObjects has the database of a restore delete no object that it knows now, until AcceptRestore.
 // previous is metadata.PendingRestore.Previous.
 func (s *Store) HoldObjects(ctx context.Context, previous []time.Time) (pending *metadata.PendingRestore, err error) {

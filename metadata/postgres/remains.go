@@ -20,11 +20,13 @@ type Hole struct {
 
 // Holes lists the holes of all partitions, in the order of topics, partitions and offsets. A log
 // counts up to its last live segment, or to the last one of the segments lost if that is further.
+// An accepted loss is no hole.
 func (s *Store) Holes(ctx context.Context, lost []uuid.UUID) (holes []Hole, err error) {
 	err = s.updateLong(ctx, adminOp("find what is missing"), func(tx pgx.Tx) error {
 		// An empty range marks the end of what is lost, so that the hole before it is found, too.
 		rows, err := tx.Query(ctx, `WITH ranges AS (
-				SELECT topic_id, partition, base_offset, end_offset FROM remote_segment WHERE state = 1
+				SELECT topic_id, partition, base_offset, end_offset FROM remote_segment AS o
+					WHERE state = 1 OR `+isAcceptedLoss+`
 				UNION ALL SELECT topic_id, partition, max(end_offset), max(end_offset) FROM remote_segment
 					WHERE segment_id = ANY ($1) GROUP BY topic_id, partition),
 			between_ranges AS (SELECT topic_id, partition, base_offset AS ends,

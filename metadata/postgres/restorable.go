@@ -35,7 +35,7 @@ func (s *Store) IsRestorable(ctx context.Context, segment *metadata.RemoteSegmen
 		rows, err := q.Query(ctx, `SELECT EXISTS (SELECT FROM remote_segment AS s
 			WHERE segment_id = $1 AND coalesce(shares, segment_id) = $2
 				AND (EXISTS (SELECT FROM topic AS t WHERE t.topic_id = s.topic_id AND NOT `+isHidden+`)
-					OR EXISTS (SELECT FROM kept_topic AS k WHERE k.topic_id = s.topic_id AND ends_at > clock_timestamp()))
+					OR EXISTS (SELECT FROM kept_topic AS k WHERE k.topic_id = s.topic_id AND `+isKept+`))
 				AND (state = 1 OR state = 2 AND reason = ANY ($3) AND changed_at > clock_timestamp() - $4::interval
 					AND (`+claim+` IS NULL OR claimed_until > clock_timestamp() + $5::interval)))`,
 			segment.ID, segment.Objects().ID, metadata.RetentionReasons(), within, claimTime)

@@ -319,13 +319,13 @@ func (s *Store) MarkGone(ctx context.Context, ids []uuid.UUID) error {
 
 // PruneLedger forgets up to limit segments that have been gone for longer than keep, and returns
 // how many. One that another segment still names stays (RemoteSegment.Shares): a restored database
-// may have lost that the objects are gone for both.
+// may have lost that the objects are gone for both. So does an accepted loss.
 func (s *Store) PruneLedger(ctx context.Context, keep time.Duration, limit int) (int, error) {
 	var n int
 	err := s.update(ctx, tieringOp("prune deletion ledger"), func(ctx context.Context, tx pgx.Tx) error {
 		tag, err := tx.Exec(ctx, `DELETE FROM remote_segment WHERE segment_id IN (
 			SELECT segment_id FROM remote_segment AS o WHERE state = 3 AND changed_at < clock_timestamp() - $1::interval
-				AND NOT EXISTS (SELECT FROM remote_segment AS f WHERE f.shares = o.segment_id)
+				AND NOT EXISTS (SELECT FROM remote_segment AS f WHERE f.shares = o.segment_id) AND NOT `+isAcceptedLoss+`
 			ORDER BY changed_at LIMIT $2 FOR UPDATE SKIP LOCKED)`, keep, limit)
 		n = int(tag.RowsAffected())
 		return err

@@ -1,6 +1,7 @@
 package restore
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -95,7 +96,6 @@ func (report *Report) addMetadata(cluster uuid.UUID, of time.Time, remark string
 func (report *Report) addDifferences(d backup.Differences) {
 	report.Adopted = len(d.Adopted)
 	report.Unknown = len(d.Unknown)
-	report.Missing = len(d.Missing)
 	report.LateTopics = append(report.LateTopics, d.Topics...)
 
 	if n := len(d.Adopted); n > 0 {
@@ -106,9 +106,6 @@ func (report *Report) addDifferences(d backup.Differences) {
 			"ever until a broker remembers its settings or you set them; and it may have been deleted since", topic)
 	}
 	report.addLeftAlone(d.LeftAlone)
-	if n := len(d.Missing); n > 0 {
-		report.say("%d segments are not in the bucket any more: they were deleted after that, or are lost", n)
-	}
 }
 
 // addHoles names the offsets of each partition that the bucket lacks before its newest segment,
@@ -144,20 +141,32 @@ func (report *Report) addRemnants(ctx context.Context, store *postgres.Store) er
 		return err
 	}
 
+	type partition struct {
+		topic  string
+		number int32
+	}
+	holes := map[partition][]Hole{}
+	for _, h := range report.Holes {
+		p := partition{h.Topic, h.Partition}
+		holes[p] = append(holes[p], h)
+	}
+
 	var text strings.Builder
 	table := tabwriter.NewWriter(&text, 0, 0, 2, ' ', 0)
 	fmt.Fprintln(table, "TOPIC\tPARTITION\tCOMES BACK\tLOST")
 	for _, r := range all {
-		back := "nothing"
+		back, missing := splitByHoles(r.Start, r.End, holes[partition{r.Topic, r.Partition}])
 		lost := "all records, if it had any"
 		if r.Start < r.End {
-			back = textfmt.OffsetRange(r.Start, r.End)
 			lost = fmt.Sprintf("records from offset %d on, if it had any", r.End)
 		}
 		if r.Start < r.End && r.Newest >= 0 {
 			lost += ": those after " + textfmt.UTC(time.UnixMilli(r.Newest))
 		}
-		fmt.Fprintf(table, "%s\t%d\t%s\t%s\n", r.Topic, r.Partition, back, lost)
+		if missing != "" {
+			lost = missing + " unless their objects return; " + lost
+		}
+		fmt.Fprintf(table, "%s\t%d\t%s\t%s\n", r.Topic, r.Partition, cmp.Or(back, "nothing"), lost)
 		report.Remnants = append(report.Remnants, remnant{r.Topic, r.Partition, r.Start, r.End,
 			nilIfNegative(r.Newest)})
 	}

@@ -173,6 +173,9 @@ func (o Options) finish(ctx context.Context, owner tiering.Owner, store *postgre
 	if err := report.addHoles(ctx, store, d); err != nil {
 		return err
 	}
+	if err := keepMissing(ctx, store, d, report); err != nil {
+		return err
+	}
 
 	if o.DisksLost {
 		if err := giveUpDisks(ctx, store, report); err != nil {

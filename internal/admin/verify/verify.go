@@ -252,6 +252,10 @@ func (v *Verification) find(ctx context.Context, cfg *config.Broker, names []str
 // partition verifies the segments of one partition.
 func (v *Verification) partition(ctx context.Context, t Subject, p *metadata.Partition) error {
 	next := p.LogStartOffset
+	reported, err := v.Store.DamageOf(ctx, p.TopicPartition)
+	if err != nil {
+		return err
+	}
 	for {
 		rows, err := v.Store.LiveSegments(ctx, p.TopicPartition, next, PageSize)
 		if err != nil {
@@ -259,7 +263,7 @@ func (v *Verification) partition(ctx context.Context, t Subject, p *metadata.Par
 		}
 		for i := range rows {
 			row := &rows[i]
-			if row.BaseOffset > next && v.isGap(ctx, t, row) {
+			if row.BaseOffset > next && v.isGap(ctx, t, row) && !v.isAccepted(ctx, next, row) {
 				err := v.Note(Result{Topic: t.Name, Partition: p.TopicPartition.Partition, FirstOffset: next,
 					EndOffset: row.BaseOffset, Restorable: t.Restorable,
 					Problem: "the bucket has no segment with these offsets"})
@@ -269,14 +273,29 @@ func (v *Verification) partition(ctx context.Context, t Subject, p *metadata.Par
 			}
 
 			next = row.EndOffset
+			if reported[row.BaseOffset] != "" { // what an earlier run has found counts no longer
+				delete(v.sound, row.ID)
+				delete(v.sound, row.Objects().ID)
+			}
 			if err := v.segment(ctx, t, row); err != nil {
 				return err
+			}
+			if reported[row.BaseOffset] != "" && v.sound[row.ID] { // its objects are back
+				if err := v.Store.SettleDamage(ctx, row.ID, ""); err != nil {
+					return err
+				}
 			}
 		}
 		if len(rows) < PageSize {
 			return nil
 		}
 	}
+}
+
+// isAccepted returns true if an operator has given up the offsets from from on that lie before row.
+func (v *Verification) isAccepted(ctx context.Context, from int64, row *metadata.RemoteSegment) bool {
+	accepted, err := v.Store.IsLossAccepted(ctx, row.TopicPartition, from, row.BaseOffset)
+	return accepted && err == nil
 }
 
 // removed returns true if the log begins at offset by now, or behind it. Retention goes on while

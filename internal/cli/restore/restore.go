@@ -44,7 +44,12 @@ no later one, and gets that of the bucket otherwise. The segments that were uplo
 With --drill, the database is the live one. The command restores into a schema of its own there, which it removes in the
 end, and changes nothing else. It says which records are not uploaded yet, and how far each group would go back. For
 that it asks the brokers where their logs end, and logs in to them as the broker of --config does. It also names
-the topics, settings, users, ACLs and quotas that a restore would change.`
+the topics, settings, users, ACLs and quotas that a restore would change.
+
+Exit code 0: restored; 3: restored, and brokers may start, but the bucket lacks records that were uploaded; 1: failed.`
+
+// exitMissing is the exit code of a complete restore from a bucket that lacks records.
+const exitMissing = 3
 
 // restoreOptions are the flags of varve restore.
 type restoreOptions struct {
@@ -117,7 +122,13 @@ func (r restoreOptions) run(ctx context.Context, cmd *cobra.Command) error {
 	if err != nil {
 		return err
 	}
-	return r.output.Print(cmd.OutOrStdout(), report) // people have had their sentences
+	if err := r.output.Print(cmd.OutOrStdout(), report); err != nil { // people have had their sentences
+		return err
+	}
+	if err := report.Err(); err != nil {
+		return &output.ExitError{Code: exitMissing, Err: err}
+	}
+	return nil
 }
 
 // parse returns what the flags, the configuration and the environment say, with the bucket opened.

@@ -1,0 +1,181 @@
+package admin
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"strings"
+
+	"github.com/google/uuid"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"varve/internal/buckets"
+	"varve/internal/textfmt"
+	"varve/metadata"
+	"varve/metadata/postgres"
+	"varve/tiering"
+)
+
+// A LossRequest names a topic of which the bucket has lost records.
+type LossRequest struct {
+	Topic  string `json:"topic"`
+	DryRun bool   `json:"dry_run"`
+}
+
+// AcceptLoss gives up the segments of a topic that are missing or damaged in the bucket, and that no
+// replica has. Consumers pass over their offsets from then on. It gives up all of them or none.
+func (s *Service) AcceptLoss(ctx context.Context, who Caller, req LossRequest, progress Progress) ([]ShownRange, error) {
+	if err := CheckNames(req.Topic); err != nil {
+		return nil, err
+	}
+	if err := requireOnTopic(who, req.Topic, kmsg.ACLOperationDelete); err != nil {
+		return nil, err
+	}
+	lost, err := s.findLosses(ctx, req.Topic)
+	if err != nil {
+		return nil, err
+	}
+
+	shown, names := []ShownRange{}, []string{}
+	for i := range lost {
+		l := &lost[i]
+		shown = append(shown, ShownRange{Partition: l.TopicPartition.Partition, First: l.BaseOffset, End: l.EndOffset,
+			Bytes: l.LogBytes})
+		names = append(names, nameOffsets(l))
+		text := names[i] + " are lost"
+		if l.IsOfCopy() {
+			text += ": keys that were deleted there may return, and others may have older values"
+		}
+		progress.send(Event{Text: text})
+	}
+
+	switch {
+	case len(lost) == 0:
+		progress.send(Event{Text: "no loss is known: `varve tier verify` finds and reports one"})
+		return shown, nil
+	case req.DryRun:
+		progress.send(Event{Text: "nothing was changed"})
+		return shown, nil
+	}
+	err = s.Store.AcceptLoss(ctx, lost)
+	who.Audit(kmsg.ACLOperationDelete, TopicResource(req.Topic), "the loss of "+strings.Join(names, ", "), err)
+	if err != nil {
+		return nil, err
+	}
+	progress.send(Event{Text: "they are given up: consumers pass over them"})
+	return shown, nil
+}
+
+func nameOffsets(s *metadata.RemoteSegment) string {
+	return fmt.Sprintf("offsets %s of partition %d", textfmt.OffsetRange(s.BaseOffset, s.EndOffset),
+		s.TopicPartition.Partition)
+}
+
+// findLosses returns the lost segments of a topic, and one with a new id for each gap between others.
+func (s *Service) findLosses(ctx context.Context, name string) ([]metadata.RemoteSegment, error) {
+	im, err := s.Store.Snapshot(ctx)
+	if err != nil {
+		return nil, err
+	}
+	topic := im.ByName[name]
+	if topic == nil {
+		return nil, fmt.Errorf("there is no topic %q", name)
+	}
+
+	search := lossSearch{store: s.Store}
+	if search.bucket, err = OpenOwnBucket(ctx, s.Config, s.Store); err != nil {
+		return nil, err
+	}
+	if search.irreplaceable, err = s.Store.ReportedSegments(ctx, topic.ID); err != nil {
+		return nil, err
+	}
+	for _, p := range topic.Partitions {
+		if err := search.partition(ctx, p); err != nil {
+			return nil, buckets.Explain(err)
+		}
+	}
+	return search.lost, nil
+}
+
+// A lossSearch collects the losses of a topic.
+type lossSearch struct {
+	store         *postgres.Store
+	bucket        tiering.Bucket
+	irreplaceable map[uuid.UUID]bool // of the segments that were reported
+	lost          []metadata.RemoteSegment
+}
+
+// lossPage is how many segments a lossSearch reads at a time.
+const lossPage = 1000
+
+func (s *lossSearch) partition(ctx context.Context, p *metadata.Partition) error {
+	var before *metadata.RemoteSegment // the last segment that stays
+	for next := p.LogStartOffset; ; {
+		rows, err := s.store.LiveSegments(ctx, p.TopicPartition, next, lossPage)
+		if err != nil || len(rows) == 0 {
+			return err
+		}
+		for i := range rows {
+			row := &rows[i]
+			if err := s.addGap(ctx, p.TopicPartition, next, row.BaseOffset); err != nil {
+				return err
+			}
+			next = row.EndOffset
+
+			lost, err := s.isLost(ctx, row)
+			if err == nil && lost {
+				s.lost = append(s.lost, *row)
+				err = s.checkAborts(ctx, before, row)
+			} else {
+				before = row
+			}
+			if err != nil {
+				return err
+			}
+		}
+	}
+}
+
+// addGap adds the offsets [from, to), which no segment has, unless their loss is accepted already.
+func (s *lossSearch) addGap(ctx context.Context, tp metadata.TopicPartition, from, to int64) error {
+	if from >= to {
+		return nil
+	}
+	accepted, err := s.store.IsLossAccepted(ctx, tp, from, to)
+	if !accepted {
+		s.lost = append(s.lost, metadata.RemoteSegment{ID: uuid.New(), TopicPartition: tp, BaseOffset: from,
+			EndOffset: to})
+	}
+	return err
+}
+
+// isLost reads a segment that was reported, because its objects may be back.
+func (s *lossSearch) isLost(ctx context.Context, row *metadata.RemoteSegment) (bool, error) {
+	irreplaceable, reported := s.irreplaceable[row.ID]
+	if !reported {
+		return false, nil
+	}
+	err := tiering.Verify(ctx, s.bucket, row, func(r io.Reader) io.Reader { return r })
+	if !tiering.Damaged(ctx, s.bucket, row, err) {
+		return false, err
+	}
+	if !irreplaceable {
+		return false, fmt.Errorf("a replica may still have %s, and their leader has yet to find out: start the brokers, "+
+			"and repeat the command after remote.log.manager.task.interval.ms", nameOffsets(row))
+	}
+	return true, nil
+}
+
+// checkAborts returns an error if lost may be all that says of records before it that they are aborted.
+func (s *lossSearch) checkAborts(ctx context.Context, before, lost *metadata.RemoteSegment) error {
+	if before == nil || !lost.HasTxnIndex {
+		return nil
+	}
+	open, err := tiering.CutAt(ctx, s.bucket, before)
+	if err != nil || len(open) == 0 {
+		return err
+	}
+	return fmt.Errorf("%s may have the abort of a transaction from offset %d on, whose records would count as "+
+		"committed: bring the objects back, or give up all before offset %d with `varve topic trim-prefix`",
+		nameOffsets(lost), open[0].First, lost.EndOffset)
+}

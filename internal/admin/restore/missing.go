@@ -1,0 +1,61 @@
+package restore
+
+import (
+	"context"
+	"fmt"
+	"strings"
+
+	"github.com/google/uuid"
+
+	"varve/backup"
+	"varve/internal/textfmt"
+	"varve/metadata/postgres"
+)
+
+// keepMissing has the cluster wait for the segments that the bucket lacks, and that no upload has
+// replaced. Logs go on behind them.
+func keepMissing(ctx context.Context, store *postgres.Store, d backup.Differences, report *Report) (err error) {
+	if len(d.Missing) == 0 {
+		return nil
+	}
+	adopted := make([]uuid.UUID, len(d.Adopted))
+	for i := range d.Adopted {
+		adopted[i] = d.Adopted[i].ID
+	}
+	if report.Missing, err = store.KeepMissing(ctx, adopted); report.Missing > 0 {
+		report.say("%d segments are not in the bucket: they were deleted after that, or are lost. Consumers wait there, "+
+			"and go on when the objects are back", report.Missing)
+	}
+	return err
+}
+
+// Err returns an error if the restored cluster lacks records that were uploaded. Its database is
+// complete all the same.
+func (report *Report) Err() error {
+	if len(report.Holes) == 0 {
+		return nil
+	}
+	h := report.Holes[0]
+	what := fmt.Sprintf("offsets %s of %s-%d", textfmt.OffsetRange(h.From, h.To), h.Topic, h.Partition)
+	if n := len(report.Holes) - 1; n > 0 {
+		what += fmt.Sprintf(", and %d more ranges", n)
+	}
+	return fmt.Errorf("the restore is complete, but the bucket lacks %s: bring the objects back, or start the brokers "+
+		"and give the records up with `varve tier accept-loss`", what)
+}
+
+// splitByHoles returns for people which of the offsets [from, to) the bucket has, and which it lacks.
+// holes are in that range, and in order.
+func splitByHoles(from, to int64, holes []Hole) (has, lacks string) {
+	var there, missing []string
+	for _, h := range append(holes[:len(holes):len(holes)], Hole{From: to, To: to}) {
+		if from < h.From {
+			there = append(there, textfmt.OffsetRange(from, h.From))
+		}
+		if h.From < h.To {
+			missing = append(missing, textfmt.OffsetRange(h.From, h.To))
+		}
+		from = h.To
+	}
+	return strings.Join(there, ", "), strings.Join(missing, ", ")
+}
