@@ -65,7 +65,24 @@ type ErasurePartition struct {
 	End         int64 // records below it are erased; -1: the leader has yet to say
 	EndEpoch    int32 // of the leader that said so first; records of later epochs stay
 	BucketRound int   // the last round in which a leader has been through the bucket, 0: none
+
+	Versions        VersionsStep
+	VersionsUnknown string // why the versions could not be listed; empty if they could
 }
+
+// A VersionsStep is how far an erasure has come with the old versions of a partition's objects.
+type VersionsStep int16
+
+const (
+	// VersionsUnchecked: the bucket cannot have any, or no leader has said that it will look.
+	VersionsUnchecked VersionsStep = 0
+	// VersionsPlanned: the leader looks when the old objects are deleted.
+	VersionsPlanned VersionsStep = 1
+	// VersionsDue: they are deleted.
+	VersionsDue VersionsStep = 2
+	// VersionsChecked: the leader has deleted what it could.
+	VersionsChecked VersionsStep = 3
+)
 
 // A Finding is a file on a broker's disk, or an object in the bucket, with records of erased keys.
 type Finding struct {
@@ -77,4 +94,7 @@ type Finding struct {
 	// because it may have some.
 	Records                 int64
 	FirstOffset, LastOffset int64 // of these records
+
+	Version string // the id, if the finding is one version of the object
+	Kept    string // why that version is still there; empty: it is deleted
 }

@@ -19,6 +19,7 @@ type counting struct {
 // Counted returns b with metrics of its requests by operation: put, get, stat, list, delete. Bytes
 // of a Get are those that were read. A body that breaks off is an error of its Get; ErrExists,
 // which is an answer, and a context that was cancelled are none, unless a silent store is why.
+// The result is a VersionStore if b is one.
 func Counted(b Bucket, reg prometheus.Registerer) Bucket {
 	vec := func(name, help string) *prometheus.CounterVec {
 		return prometheus.NewCounterVec(prometheus.CounterOpts{Name: "varve_bucket_" + name, Help: help},
@@ -34,6 +35,9 @@ func Counted(b Bucket, reg prometheus.Registerer) Bucket {
 			Buckets: prometheus.ExponentialBuckets(.001, 2, 15)}, []string{"op"})}
 	if reg != nil {
 		reg.MustRegister(c.requests, c.errors, c.bytes, c.seconds)
+	}
+	if store, ok := b.(VersionStore); ok {
+		return countingVersions{c, store}
 	}
 	return c
 }
@@ -105,6 +109,44 @@ func (c *counting) List(ctx context.Context, prefix, after string, f func(Object
 func (c *counting) Delete(ctx context.Context, keys []string) error {
 	started := time.Now()
 	err := c.Bucket.Delete(ctx, keys)
+	c.done(ctx, "delete", started, err)
+	return err
+}
+
+// countingVersions is counting for a bucket that may keep versions. Their requests count as those
+// of objects, but a refusal is no error: many stores and policies allow none of them.
+type countingVersions struct {
+	*counting
+	VersionStore
+}
+
+func (c countingVersions) done(ctx context.Context, op string, started time.Time, err error) {
+	if isFinal(err) {
+		err = nil
+	}
+	c.counting.done(ctx, op, started, err)
+}
+
+func (c countingVersions) ListVersions(ctx context.Context, prefix string) ([]ObjectVersion, error) {
+	started := time.Now()
+	all, err := c.VersionStore.ListVersions(ctx, prefix)
+	c.done(ctx, "list", started, err)
+	return all, err
+}
+
+func (c countingVersions) GetVersion(ctx context.Context, key, id string) (io.ReadCloser, error) {
+	started := time.Now()
+	body, err := c.VersionStore.GetVersion(ctx, key, id)
+	c.done(ctx, "get", started, err)
+	if err != nil {
+		return nil, err
+	}
+	return &countedBody{body, ctx, c.counting}, nil
+}
+
+func (c countingVersions) DeleteVersion(ctx context.Context, key, id string) error {
+	started := time.Now()
+	err := c.VersionStore.DeleteVersion(ctx, key, id)
 	c.done(ctx, "delete", started, err)
 	return err
 }

@@ -287,6 +287,11 @@ func (j *erasureJob) erasePartition(ctx context.Context, part metadata.ErasurePa
 	p, err := j.m.cfg.Partitions.Partition(metadata.TopicPartition{TopicID: j.Topic, Partition: part.Partition})
 	bucketDue := err == nil && p.Leading() && part.BucketRound < j.Round
 	diskDue := !j.DryRun && j.Reported < j.Round
+	if err == nil && p.Leading() && part.Versions == metadata.VersionsDue && !bucketDue && !diskDue {
+		if versions := j.versionsOf(p.Key()); versions != nil {
+			return versions.erase(ctx)
+		}
+	}
 	if !bucketDue {
 		delete(j.late, part.Partition)
 	}
@@ -342,6 +347,11 @@ func (j *erasureJob) finishBucket(ctx context.Context, p *replica.Partition, era
 	}
 	if err != nil || late != nil {
 		return err
+	}
+	if versions := j.versionsOf(p.Key()); versions != nil {
+		if err := versions.plan(ctx); err != nil {
+			return err
+		}
 	}
 	return j.store.ReportBucketErased(ctx, j.ID, p.Key().Partition, j.Round)
 }

@@ -216,13 +216,17 @@ func eachBatch(ctx context.Context, bucket Bucket, row *metadata.RemoteSegment, 
 	if row.LogBytes > 0 {
 		all = &checkedReader{r: body, want: row.LogCRC32C, key: LogKey(row)}
 	}
+	return readBatches(all, LogKey(row), f)
+}
 
-	in := bufio.NewReaderSize(all, 256<<10)
+// readBatches calls f with every batch in the body of the object with this key.
+func readBatches(body io.Reader, key string, f func(b record.Batch) error) error {
+	in := bufio.NewReaderSize(body, 256<<10)
 	var buf bytes.Buffer
 	for {
 		b, err := readBatch(in, &buf)
 		if err != nil {
-			return &ObjectError{"get", LogKey(row), err}
+			return &ObjectError{"get", key, err}
 		}
 		if b == nil {
 			return nil

@@ -154,7 +154,7 @@ func (s *Service) ErasureStatus(ctx context.Context, who Caller, req ErasureStat
 		status.WaitingFor = awaited(state)
 	}
 	if state.DoneAt != nil || !req.Brief {
-		status.Receipt, err = readReceipt(ctx, s.Store, state)
+		status.Receipt, err = s.readReceipt(ctx, state)
 	}
 	return status, err
 }
@@ -214,6 +214,11 @@ func awaited(s postgres.ErasureState) (what []string) {
 	behind := func(p metadata.ErasurePartition) bool { return p.BucketRound < s.Round }
 	if i := slices.IndexFunc(s.Partitions, behind); i >= 0 && len(what) == 0 {
 		what = append(what, fmt.Sprintf("partition %d has no leader that has answered", s.Partitions[i].Partition))
+	}
+	due := func(p metadata.ErasurePartition) bool { return p.Versions == metadata.VersionsDue }
+	if i := slices.IndexFunc(s.Partitions, due); i >= 0 && len(what) == 0 {
+		what = append(what, fmt.Sprintf("the leader of partition %d has yet to look for old versions in the bucket",
+			s.Partitions[i].Partition))
 	}
 	if s.Undeleted > 0 && !s.DryRun {
 		what = append(what, fmt.Sprintf("the bucket still has the old objects of %s, which go 2 minutes after they "+

@@ -9,6 +9,7 @@ import (
 
 	"github.com/google/uuid"
 
+	"varve/internal/buckets"
 	"varve/metadata"
 	"varve/metadata/postgres"
 )
@@ -22,7 +23,7 @@ type Receipt struct {
 	AskedBy string     `json:"asked_by"`
 	AskedAt time.Time  `json:"asked_at"`
 	DoneAt  *time.Time `json:"done_at"` // nil: it is under way
-	// Complete is true if no file and no object of the topic has such records any more.
+	// Complete is true if no file, no object and no version of the topic has such records any more.
 	Complete   bool                `json:"complete"`
 	Partitions []receiptPartition  `json:"partitions"`
 	Brokers    []metadata.BrokerID `json:"brokers"` // that have finished
@@ -38,47 +39,93 @@ type receiptPartition struct {
 	Below     int64 `json:"below_offset"` // -1: its leader has yet to say
 }
 
-// A receiptPlace is an object in the bucket, or a file of a broker, that had such records.
+// A receiptPlace is an object in the bucket, one version of it, or a file of a broker, that had such
+// records.
 type receiptPlace struct {
 	Partition   int32              `json:"partition"`
 	Object      string             `json:"object,omitempty"`
+	Version     string             `json:"version,omitempty"`
 	Broker      *metadata.BrokerID `json:"broker,omitempty"`
 	File        string             `json:"file,omitempty"`
 	Records     int64              `json:"records"`
 	FirstOffset int64              `json:"first_offset"`
 	LastOffset  int64              `json:"last_offset"`
-	State       string             `json:"state"` // found, rewritten, deleted or kept
+	State       string             `json:"state"` // found, rewritten, deleted, kept or unknown
+	KeptBecause string             `json:"kept_because,omitempty"`
 	NeededBy    []string           `json:"needed_by,omitempty"`
 }
 
 // readReceipt makes the receipt of an erasure, as far as it has come.
-func readReceipt(ctx context.Context, store *postgres.Store, s postgres.ErasureState) (*Receipt, error) {
-	places, err := store.ErasedPlaces(ctx, s.ID)
+func (s *Service) readReceipt(ctx context.Context, state postgres.ErasureState) (*Receipt, error) {
+	places, err := s.Store.ErasedPlaces(ctx, state.ID)
 	if err != nil {
 		return nil, err
 	}
-	related, err := store.RelatedTopics(ctx, s.TopicID)
+	related, err := s.Store.RelatedTopics(ctx, state.TopicID)
 	if err != nil {
 		return nil, err
 	}
-	deleted, err := deletedTopics(ctx, store, s.Topic)
+	deleted, err := deletedTopics(ctx, s.Store, state.Topic)
 	if err != nil {
 		return nil, err
 	}
 
-	r := newReceipt(s, places, related)
+	r := newReceipt(state, byVersion(places), related, s.unknownVersions(state))
 	for _, t := range deleted {
-		if t.ID != s.TopicID {
+		if t.ID != state.TopicID {
 			r.Namesakes = append(r.Namesakes, t.ID)
 		}
 	}
-	if name := s.Topic + " (deleted)"; r.Namesakes != nil && !slices.Contains(r.Related, name) {
+	if name := state.Topic + " (deleted)"; r.Namesakes != nil && !slices.Contains(r.Related, name) {
 		r.Related = append(r.Related, name)
 	}
 	return r, nil
 }
 
-func newReceipt(s postgres.ErasureState, places []postgres.ErasedPlace, related []string) *Receipt {
+// unknownVersions returns, by partition, why an erasure that has ended cannot tell which old
+// versions the bucket has.
+func (s *Service) unknownVersions(state postgres.ErasureState) map[int32]string {
+	u, err := buckets.ParseURL(s.Config.BucketURL)
+	hasNone := s.Config.BucketURL == "" || err == nil && u.Scheme == "file"
+
+	unknown := map[int32]string{}
+	for _, p := range state.Partitions {
+		switch {
+		case state.DoneAt == nil:
+		case p.VersionsUnknown != "":
+			unknown[p.Partition] = p.VersionsUnknown
+		case p.Versions != metadata.VersionsChecked && !hasNone:
+			unknown[p.Partition] = "brokers of an earlier release have not looked for them: upgrade all brokers"
+		}
+	}
+	return unknown
+}
+
+// byVersion replaces each object whose versions were found by these versions.
+func byVersion(places []postgres.ErasedPlace) (out []postgres.ErasedPlace) {
+	objects := map[string]postgres.ErasedPlace{}
+	versioned := map[string]bool{}
+	for _, p := range places {
+		if p.Version == "" {
+			objects[p.Name] = p
+		} else {
+			versioned[p.Name] = true
+		}
+	}
+
+	for _, p := range places {
+		if object := objects[p.Name]; p.Kept != "" && object.Exists {
+			p.Exists, p.NeededBy = true, object.NeededBy
+		}
+		if p.Version != "" || !versioned[p.Name] {
+			out = append(out, p)
+		}
+	}
+	return out
+}
+
+func newReceipt(s postgres.ErasureState, places []postgres.ErasedPlace, related []string,
+	unknown map[int32]string) *Receipt {
 	r := &Receipt{ID: s.ID, Topic: s.Topic, Keys: s.Keys, DryRun: s.DryRun, AskedBy: s.AskedBy,
 		AskedAt: s.AskedAt.UTC(), Brokers: []metadata.BrokerID{}, Places: []receiptPlace{}, Left: []string{},
 		Partitions: []receiptPartition{}, Related: append([]string{}, related...)}
@@ -89,8 +136,16 @@ func newReceipt(s postgres.ErasureState, places []postgres.ErasedPlace, related 
 	}
 	erased := s.DoneAt != nil && !s.DryRun
 
+	leave := func(why string) {
+		if why != "" && !slices.Contains(r.Left, why) {
+			r.Left = append(r.Left, why)
+		}
+	}
 	for _, p := range s.Partitions {
 		r.Partitions = append(r.Partitions, receiptPartition{p.Partition, p.End})
+		if why := unknown[p.Partition]; why != "" {
+			leave("the bucket may have old versions with such records, and " + why + repeatLater)
+		}
 	}
 	for _, b := range s.Brokers {
 		if erased {
@@ -98,20 +153,22 @@ func newReceipt(s postgres.ErasureState, places []postgres.ErasedPlace, related 
 		}
 	}
 
-	for _, place := range places {
-		r.Places = append(r.Places, describePlace(place, erased))
-		if why := whyKept(place); erased && place.Exists && !slices.Contains(r.Left, why) {
-			r.Left = append(r.Left, why)
-		}
+	for _, p := range places {
+		place := describePlace(p, erased, unknown[p.Partition] != "")
+		r.Places = append(r.Places, place)
+		leave(place.KeptBecause)
 	}
 	r.Complete = erased && len(r.Left) == 0
 	return r
 }
 
-// describePlace says what has become of a place. erased is true if the erasure has ended.
-func describePlace(p postgres.ErasedPlace, erased bool) receiptPlace {
-	out := receiptPlace{Partition: p.Partition, Object: p.Name, Records: p.Records, FirstOffset: p.FirstOffset,
-		LastOffset: p.LastOffset, State: "deleted", NeededBy: p.NeededBy}
+const repeatLater = ". Then repeat the command"
+
+// describePlace says what has become of a place. erased is true if the erasure has ended, and
+// unknown if the versions in its partition are not known.
+func describePlace(p postgres.ErasedPlace, erased, unknown bool) receiptPlace {
+	out := receiptPlace{Partition: p.Partition, Object: p.Name, Version: p.Version, Records: p.Records,
+		FirstOffset: p.FirstOffset, LastOffset: p.LastOffset, State: "deleted", NeededBy: p.NeededBy}
 	if p.Broker != metadata.NoBroker {
 		out.Object = ""
 		out.Broker = &p.Broker
@@ -123,7 +180,11 @@ func describePlace(p postgres.ErasedPlace, erased bool) receiptPlace {
 	case !erased:
 		out.State = "found"
 	case p.Exists:
-		out.State = "kept"
+		out.State, out.KeptBecause = "kept", whyKept(p)
+	case unknown && out.Object != "":
+		out.State = "unknown"
+	case p.Kept != "":
+		out.State, out.KeptBecause = "kept", "versions with such records stay because "+p.Kept+repeatLater
 	}
 	return out
 }

@@ -2,6 +2,7 @@ package buckets
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/tls"
 	"crypto/x509"
@@ -129,6 +130,29 @@ func KeepsVersions(ctx context.Context, b tiering.Bucket) bool {
 	return err == nil && kept
 }
 
+// CheckVersions returns an error if an erasure could not delete old versions in b, or could not
+// tell that there are none. It tries that with a small object of its own.
+func CheckVersions(ctx context.Context, b tiering.Bucket) error {
+	store, ok := b.(tiering.VersionStore)
+	if !ok {
+		return nil
+	}
+	key := CheckPrefix + uuid.NewString()
+	if err := errors.Join(PutAndCompare(ctx, b, key, []byte(key), false), remove(ctx, b, key)); err != nil {
+		return err
+	}
+	versions, err := tiering.Versions(ctx, store, key)
+	if err != nil || len(versions) == 0 {
+		return err
+	}
+
+	body, unread := store.GetVersion(ctx, key, versions[0].ID)
+	if unread == nil {
+		_ = body.Close()
+	}
+	return cmp.Or(store.DeleteVersion(ctx, key, versions[0].ID), unread)
+}
+
 // Report checks the bucket and logs each step that fails. The broker goes on all the same: it
 // serves what it has, and somebody may fix the bucket meanwhile.
 func Report(ctx context.Context, log *slog.Logger, b tiering.Bucket) {
@@ -176,7 +200,9 @@ var remedies = []remedy{
 var caller = map[string]string{"head": "s3:ListBucket", "list": "s3:ListBucket",
 	"get":  "s3:GetObject, and s3:ListBucket to hear that an object is missing",
 	"stat": "s3:GetObject, and s3:ListBucket to hear that an object is missing",
-	"put":  "s3:PutObject and s3:AbortMultipartUpload", "delete": "s3:DeleteObject"}
+	"put":  "s3:PutObject and s3:AbortMultipartUpload", "delete": "s3:DeleteObject",
+	"list versions": "s3:ListBucketVersions", "get version": "s3:GetObjectVersion",
+	"delete version": "s3:DeleteObjectVersion (Object Lock refuses, too)"}
 
 // SecureRemedy says what to do when a store is there, and no secure connection to it comes about.
 // It returns an empty string if err says something else.

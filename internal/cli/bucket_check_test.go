@@ -25,7 +25,7 @@ func TestBucketCheck(t *testing.T) {
 		t.Run(kind.Name, func(t *testing.T) {
 			s := kind.Start(t)
 			said, err := runVarve(t, "bucket", "check", "--url", urlOf(s))
-			if err != nil || strings.Count(said, " ok\n") != 4 ||
+			if err != nil || strings.Count(said, " ok\n") != 4 || strings.Contains(said, "warning") ||
 				strings.Contains(said, "versions") != (kind.Versioning != "") {
 				t.Errorf("%v\n%s", err, said)
 			}
@@ -33,6 +33,22 @@ func TestBucketCheck(t *testing.T) {
 				t.Errorf("left: %q", keys)
 			}
 		})
+	}
+}
+
+// TestBucketCheckOfVersions: the check names the permission that an erasure would lack.
+func TestBucketCheckOfVersions(t *testing.T) {
+	t.Parallel()
+	for want, refuse := range map[string]func(*http.Request) *buckettest.Answer{
+		"s3:ListBucketVersions":  buckettest.Forbids("versions"),
+		"s3:GetObjectVersion":    forbidsVersions(http.MethodGet),
+		"s3:DeleteObjectVersion": forbidsVersions(http.MethodDelete),
+	} {
+		s := buckettest.Kind{Versioning: "Enabled", Refuse: refuse}.Start(t)
+		said, err := runVarve(t, "bucket", "check", "--url", urlOf(s))
+		if err != nil || !strings.Contains(said, "warning: varve topic erase") || !strings.Contains(said, want) {
+			t.Errorf("%v, want %s in\n%s", err, want, said)
+		}
 	}
 }
 

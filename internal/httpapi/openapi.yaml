@@ -409,7 +409,7 @@ components:
         asked_by: {type: string}
         asked_at: {type: string, format: date-time}
         done_at: {type: [string, "null"], format: date-time}
-        complete: {type: boolean, description: No file and no object of the topic has such records any more.}
+        complete: {type: boolean, description: "No file, no object and no version of the topic has such records any more."}
         partitions:
           type: array
           items:
@@ -427,12 +427,14 @@ components:
             properties:
               partition: {type: integer}
               object: {type: string}
+              version: {type: string, description: The id of one version of the object.}
               broker: {type: integer}
               file: {type: string}
               records: {type: integer}
               first_offset: {type: integer}
               last_offset: {type: integer}
-              state: {type: string, enum: [found, rewritten, deleted, kept]}
+              state: {type: string, enum: [found, rewritten, deleted, kept, unknown]}
+              kept_because: {type: string}
               needed_by: {type: array, items: {type: string}}
         left: {type: array, items: {type: string}, description: Why it is not complete.}
         other_topics: {type: array, items: {type: string}, description: Topics that may have the same records.}

@@ -23,7 +23,7 @@ func (s *Store) OpenErasures(ctx context.Context, self metadata.BrokerID) (open 
 				coalesce((SELECT round FROM erasure_broker AS b WHERE b.erasure_id = e.erasure_id AND broker_id = $1), 0),
 				(SELECT count(*)::int FROM erasure_partition AS ep WHERE ep.erasure_id = e.erasure_id),
 				(SELECT jsonb_agg(jsonb_build_object('Partition', partition, 'End', end_offset, 'EndEpoch', end_epoch,
-						'BucketRound', bucket_round) ORDER BY partition)
+						'BucketRound', bucket_round, 'Versions', versions) ORDER BY partition)
 					FROM erasure_partition AS ep JOIN partition AS p USING (partition)
 					WHERE ep.erasure_id = e.erasure_id AND p.topic_id = e.topic_id AND $1 = ANY (replicas))
 			FROM erasure AS e WHERE done_at IS NULL AND topic_id IN (SELECT topic_id FROM topic)
@@ -108,7 +108,8 @@ const undeleted = `SELECT FROM remote_segment AS o
 
 // AdvanceErasure begins the next round of an erasure if all have finished this one, or ends the
 // erasure. It ends after a round in which nobody has found anything, but not after the first, and
-// when the old objects are deleted. deleting is true if only that is left.
+// when the old objects are deleted, and then their versions. deleting is true if it waits for the
+// deletion of the objects.
 //
 // A dry run has one round, in which only leaders take part.
 func (s *Store) AdvanceErasure(ctx context.Context, id uuid.UUID) (deleting bool, err error) {
@@ -137,6 +138,9 @@ func (s *Store) AdvanceErasure(ctx context.Context, id uuid.UUID) (deleting bool
 			deleting = false
 			_, err = tx.Exec(ctx, `UPDATE erasure SET round = round + 1 WHERE erasure_id = $1`, id)
 		case !deleting:
+			if awaits, err := awaitsVersions(ctx, tx, id); awaits || err != nil {
+				return err
+			}
 			_, err = tx.Exec(ctx, `UPDATE erasure SET done_at = clock_timestamp(), salt = '', sums = ''
 				WHERE erasure_id = $1`, id)
 		}

@@ -152,7 +152,8 @@ func (s *Store) ErasureState(ctx context.Context, id uuid.UUID) (state ErasureSt
 		state.ErasureEntry = entries[0]
 
 		state.Partitions, err = collectByPos[metadata.ErasurePartition](ctx, tx, `SELECT partition, end_offset,
-			end_epoch, bucket_round FROM erasure_partition WHERE erasure_id = $1 ORDER BY partition`, id)
+			end_epoch, bucket_round, versions, versions_unknown
+			FROM erasure_partition WHERE erasure_id = $1 ORDER BY partition`, id)
 		if err != nil {
 			return err
 		}
@@ -188,11 +189,10 @@ type ErasedPlace struct {
 const topicName = `coalesce((SELECT name FROM topic AS t WHERE t.topic_id = r.topic_id AND NOT ` + isHidden + `),
 	coalesce((SELECT nullif(name, '') FROM kept_topic AS k WHERE k.topic_id = r.topic_id), r.topic_id::text) || ' (deleted)')`
 
-// ErasedPlaces lists the files and objects in which an erasure has found records.
+// ErasedPlaces lists the files, objects and versions in which an erasure has found records.
 func (s *Store) ErasedPlaces(ctx context.Context, id uuid.UUID) (out []ErasedPlace, err error) {
 	err = s.update(ctx, adminOp("list erased records"), func(ctx context.Context, tx pgx.Tx) error {
-		out, err = collectByPos[ErasedPlace](ctx, tx, `SELECT partition, broker_id, name, segment_id, records,
-				first_offset, last_offset,
+		out, err = collectByPos[ErasedPlace](ctx, tx, `SELECT `+findingColumns+`, kept,
 				EXISTS (SELECT FROM remote_segment AS o WHERE o.segment_id = f.segment_id AND state <> 3),
 				ARRAY(SELECT DISTINCT `+topicName+` FROM remote_segment AS r
 					WHERE (r.segment_id = f.segment_id OR r.shares = f.segment_id) AND r.topic_id <> e.topic_id

@@ -48,9 +48,14 @@ func (d Driver) OpenAt(t *testing.T, bucketAndPrefix, endpoint, parameters strin
 // openMock opens bucket "varve" on a server that takes any credentials.
 func (d Driver) openMock(t *testing.T, endpoint, parameters string) (tiering.Bucket, error) {
 	t.Helper()
-	t.Setenv(d.User, "x") // else the driver would look for credentials elsewhere
-	t.Setenv(d.Password, "xxxxxxxx")
+	d.setMockCredentials(t)
 	return d.OpenAt(t, "varve", endpoint, parameters)
+}
+
+// setMockCredentials keeps the driver from looking for credentials elsewhere.
+func (d Driver) setMockCredentials(t *testing.T) {
+	t.Setenv(d.User, "x")
+	t.Setenv(d.Password, "xxxxxxxx")
 }
 
 // stayHere has a driver ask a server of the test where it would ask others for credentials, or use

@@ -22,6 +22,10 @@ type Kind struct {
 	MissesDeleted bool
 	// Versioning is the bucket's: "", "Enabled" or "Suspended".
 	Versioning string
+	// NoVersions is that the requests about versions are not implemented.
+	NoVersions bool
+	// Generations is that versions are listed in Google's format, which has no version ids.
+	Generations bool
 }
 
 type checksums int
@@ -49,6 +53,7 @@ var Amazon = Kind{Name: "Amazon S3", Conditions: true, Refuse: func(r *http.Requ
 // its users (earth-mover/icechunk 2003, benbjohnson/litestream 1386) deletions of several objects
 // are refused, and so is a signature over Accept-Encoding, which Google's front end rewrites.
 var Google = Kind{Name: "Google Cloud Storage", Checksums: noChecksums, Singly: true, MissesDeleted: true,
+	Generations: true,
 	Refuse: func(r *http.Request) *Answer {
 		if strings.Contains(r.Header.Get("Authorization"), "accept-encoding") {
 			return &Answer{Status: 403, Code: "SignatureDoesNotMatch", Message: "Access denied."}
@@ -58,7 +63,7 @@ var Google = Kind{Name: "Google Cloud Storage", Checksums: noChecksums, Singly: 
 
 // R2 is Cloudflare R2 by the page "S3 API compatibility": the region is auto, which us-east-1
 // stands for, and CRC32C is COMPOSITE.
-var R2 = Kind{Name: "Cloudflare R2", Conditions: true, Refuse: func(r *http.Request) *Answer {
+var R2 = Kind{Name: "Cloudflare R2", Conditions: true, NoVersions: true, Refuse: func(r *http.Request) *Answer {
 	if !signedFor(r, "auto") && !signedFor(r, "us-east-1") {
 		return &Answer{Status: 400, Code: "InvalidRegionName",
 			Message: "The region name is not valid. Must be one of: wnam, enam, weur, eeur, apac, oc, auto"}
@@ -83,8 +88,11 @@ var B2 = Kind{Name: "Backblaze B2", Checksums: noChecksums, Versioning: "Enabled
 
 // Garage is Garage 1 and 2 by its source: src/api/common/signature/checksum.rs makes the checksum
 // of parts without their number, src/api/s3/put.rs reads no condition, and the region is the one of
-// its configuration, by default garage.
+// its configuration, by default garage. By its page on S3 compatibility, ListObjectVersions is missing.
 var Garage = Kind{Name: "Garage", Region: "garage", Checksums: bareChecksums, Refuse: func(r *http.Request) *Answer {
+	if r.URL.Query().Has("versions") {
+		return notImplemented
+	}
 	if !signedFor(r, "garage") {
 		return &Answer{Status: 400, Code: "AuthorizationHeaderMalformed",
 			Message: "Authorization header malformed, unexpected scope: us-east-1/s3/aws4_request"}

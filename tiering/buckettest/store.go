@@ -33,6 +33,9 @@ type Store struct {
 	uploads map[string]map[int]part
 	begun   int // uploads in parts so far
 	singly  int // requests so far that deleted one object
+
+	noncurrent map[string][]object // the newest first
+	versioned  int                 // version ids so far
 }
 
 // object is what the store has under a key.
@@ -40,6 +43,7 @@ type object struct {
 	data                []byte
 	etag, crc, crcOfAll string // crc is what HEAD says; crcOfAll the type that it names
 	modified            time.Time
+	version             string
 }
 
 type part struct {
@@ -49,7 +53,8 @@ type part struct {
 
 // NewStore returns an empty store of this kind, for a caller that serves it itself.
 func (k Kind) NewStore() *Store {
-	return &Store{Kind: k, objects: map[string]object{}, uploads: map[string]map[int]part{}}
+	return &Store{Kind: k, objects: map[string]object{}, uploads: map[string]map[int]part{},
+		noncurrent: map[string][]object{}}
 }
 
 // Start runs a store of this kind until the test ends.
@@ -148,6 +153,8 @@ func (s *Store) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		refusal = s.serveBucket(w, r, body)
 	case r.URL.Query().Has("uploads"), r.URL.Query().Has("uploadId"):
 		refusal = s.serveUpload(w, r, key, body)
+	case r.URL.Query().Has("versionId"):
+		refusal = s.serveVersion(w, r, key)
 	default:
 		refusal = s.serveObject(w, r, key, body)
 	}
@@ -163,6 +170,10 @@ func (s *Store) serveBucket(w http.ResponseWriter, r *http.Request, body []byte)
 	case r.Method == http.MethodHead:
 	case q.Has("location"):
 		fmt.Fprint(w, `<LocationConstraint xmlns="http://s3.amazonaws.com/doc/2006-03-01/"></LocationConstraint>`)
+	case s.NoVersions && (q.Has("versions") || q.Has("versioning")):
+		return notImplemented
+	case q.Has("versions"):
+		s.listVersions(w, r)
 	case q.Has("versioning"):
 		fmt.Fprintf(w, `<VersioningConfiguration><Status>%s</Status></VersioningConfiguration>`, s.Versioning)
 	case q.Has("delete") && s.Singly:
@@ -187,7 +198,7 @@ func (s *Store) deleteObjects(w http.ResponseWriter, h http.Header, body []byte)
 	}
 
 	for _, o := range in.Object {
-		delete(s.objects, o.Key)
+		s.retire(o.Key)
 	}
 	fmt.Fprint(w, `<DeleteResult></DeleteResult>`)
 	return nil
@@ -251,7 +262,7 @@ func (s *Store) putObject(w http.ResponseWriter, h http.Header, key string, body
 		o.crc = h.Get("x-amz-checksum-crc32c")
 		o.crcOfAll = "FULL_OBJECT"
 	}
-	s.objects[key] = o
+	s.store(key, o)
 	w.Header().Set("ETag", o.etag)
 	return nil
 }
@@ -268,7 +279,7 @@ func (s *Store) copyObject(w http.ResponseWriter, source, key string) *Answer {
 	}
 
 	o.modified = time.Now()
-	s.objects[key] = o
+	s.store(key, o)
 	fmt.Fprintf(w, `<CopyObjectResult><ETag>%s</ETag></CopyObjectResult>`, o.etag)
 	return nil
 }
@@ -284,7 +295,7 @@ func (s *Store) deleteObject(w http.ResponseWriter, key string) *Answer {
 	if _, found := s.objects[key]; !found && s.MissesDeleted {
 		return noSuchKey
 	}
-	delete(s.objects, key)
+	s.retire(key)
 	w.WriteHeader(http.StatusNoContent)
 	return nil
 }
@@ -349,7 +360,7 @@ func (s *Store) completeUpload(w http.ResponseWriter, h http.Header, key, id str
 	if refusal != nil {
 		return refusal
 	}
-	s.objects[key] = o
+	s.store(key, o)
 	delete(s.uploads, id)
 	fmt.Fprintf(w, `<CompleteMultipartUploadResult><Bucket>varve</Bucket><Key>%s</Key>`+
 		`<ETag>%s</ETag></CompleteMultipartUploadResult>`, key, o.etag)

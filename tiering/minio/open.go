@@ -91,12 +91,6 @@ func (b *bucket) reach(ctx context.Context) error {
 	return nil
 }
 
-// KeepsVersions implements tiering.Versioned.
-func (b *bucket) KeepsVersions(ctx context.Context) (bool, error) {
-	config, err := b.client.GetBucketVersioning(ctx, b.name)
-	return config.Enabled(), failed("versioning", "", err)
-}
-
 // prefixOf is the path of a URL as what keys begin with.
 func prefixOf(path string) string {
 	path = strings.Trim(path, "/")

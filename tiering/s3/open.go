@@ -17,7 +17,6 @@ import (
 	awshttp "github.com/aws/aws-sdk-go-v2/aws/transport/http"
 	"github.com/aws/aws-sdk-go-v2/config"
 	"github.com/aws/aws-sdk-go-v2/service/s3"
-	"github.com/aws/aws-sdk-go-v2/service/s3/types"
 	"github.com/aws/smithy-go/middleware"
 
 	"varve/tiering"
@@ -119,15 +118,6 @@ func unopened(err error) error {
 		return nil
 	}
 	return fmt.Errorf("cannot be opened: %w", err)
-}
-
-// KeepsVersions implements tiering.Versioned.
-func (b *bucket) KeepsVersions(ctx context.Context) (bool, error) {
-	out, err := b.client.GetBucketVersioning(ctx, &s3.GetBucketVersioningInput{Bucket: &b.name})
-	if err != nil {
-		return false, failed("versioning", "", err)
-	}
-	return out.Status == types.BucketVersioningStatusEnabled, nil
 }
 
 // setOptions sets what the URL and our kind of use ask for.

@@ -35,6 +35,13 @@ func TestStoresThatPeopleHave(t *testing.T) { driver.Mocked(t) }
 // TestTroubles: what a store or a proxy does wrong is bridged, or told.
 func TestTroubles(t *testing.T) { driver.Troubles(t) }
 
+func TestVersions(t *testing.T) { driver.Versions(t) }
+
+func TestVersionsOfARealServer(t *testing.T) {
+	testenv.All(t)
+	driver.ServedVersions(t)
+}
+
 func TestClockOffAtStart(t *testing.T) { driver.ClockOffAtStart(t) }
 func TestOutage(t *testing.T) {
 	testenv.All(t)

@@ -24,8 +24,9 @@ func Command() *cobra.Command {
 }
 
 // bucketCheckLong is the help of varve bucket check.
-const bucketCheckLong = `Put, read and delete two small objects in a bucket, and say what fails, why, and what to do.
+const bucketCheckLong = `Put, read and delete a few small objects in a bucket, and say what fails, why, and what to do.
 Nothing else in the bucket is touched, and brokers may use it meanwhile. The exit status is 1 if anything failed.
+A warning says if varve topic erase could not delete old versions. Nothing else needs that, so the exit status stays 0.
 
 The credentials are found as a broker finds them: run this where the broker runs, as its user and with its environment.`
 
@@ -73,6 +74,8 @@ func bucketCheckCommand() *cobra.Command {
 type CheckedBucket struct {
 	Steps         []connect.Outcome `json:"steps"`
 	KeepsVersions bool              `json:"keeps_versions"` // false also if the store does not tell
+	// ErasureProblem says why an erasure could not list, read or delete old versions.
+	ErasureProblem string `json:"erasure_problem,omitempty"`
 }
 
 // printBucketCheck prints the outcome of each step. The error counts those that failed.
@@ -96,6 +99,13 @@ func printBucketCheck(cmd *cobra.Command, out *output.Format, b tiering.Bucket) 
 	found.KeepsVersions = buckets.KeepsVersions(cmd.Context(), b)
 	if found.KeepsVersions {
 		fmt.Fprintln(&text, "note:", buckets.VersionsStay)
+	}
+	if failed == 0 {
+		if err := buckets.CheckVersions(cmd.Context(), b); err != nil {
+			found.ErasureProblem = textfmt.OneLine(buckets.Explain(err))
+			fmt.Fprintln(&text, "warning: varve topic erase has to list, read and delete old versions:",
+				found.ErasureProblem)
+		}
 	}
 	if err := out.PrintOrSay(cmd.OutOrStdout(), found, text.String()); err != nil {
 		return err

@@ -53,8 +53,10 @@ deleted, and no client can read it meanwhile.
 Without --config the command asks a broker, which needs varve.api.erase.enable=true. The user needs ALTER on the cluster
 and DELETE on the topic.
 
-Exit code 0: the topic has none of these records any more; 1: not yet, or another topic still needs an object that has
-some.`
+In a bucket with versioning, the brokers also delete the old versions that have such records.
+
+Exit code 0: the topic has none of these records any more; 1: not yet, or the receipt says what stays: an object that
+another topic needs, or versions that the store does not delete or list. Repeat the command when that has changed.`
 
 // An eraseOptions is one run of varve topic erase.
 type eraseOptions struct {

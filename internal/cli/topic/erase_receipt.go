@@ -69,14 +69,21 @@ func (r *receipt) placesTable() *textfmt.Table {
 		if p.Records == 0 {
 			between = "damaged"
 		}
-		t.Add(p.Partition, where, p.Records, between, p.State, p.Object+p.File)
+		name := p.Object + p.File
+		if p.Version != "" {
+			name += "?versionId=" + p.Version
+		}
+		if p.Version != "" && p.Records == 0 {
+			between = "unreadable"
+		}
+		t.Add(p.Partition, where, p.Records, between, p.State, textfmt.Printable(name))
 	}
 	return t
 }
 
 // conclusion returns the last lines of the receipt for people.
 func (r *receipt) conclusion() (lines []string) {
-	if len(r.Places) == 0 && r.DoneAt != nil {
+	if len(r.Places) == 0 && r.DoneAt != nil && len(r.Left) == 0 {
 		lines = append(lines, "no record has these keys: a key has to match byte for byte (see --key-encoding)")
 	}
 	if len(r.Related) > 0 {

@@ -153,10 +153,33 @@ func (s *Server) Stop() {
 	s.cmd = nil
 }
 
+// Dir returns where the server keeps its data, in a directory for each bucket.
+func (s *Server) Dir() string { return s.dir }
+
 // Bucket makes a bucket.
 func (s *Server) Bucket(t testing.TB, name string) {
 	t.Helper()
 	if err := s.client(t).MakeBucket(context.Background(), name, minio.MakeBucketOptions{}); err != nil {
+		t.Fatal(err)
+	}
+}
+
+// SetVersioning sets the versioning of a bucket to "Enabled" or "Suspended".
+func (s *Server) SetVersioning(t testing.TB, bucket, status string) {
+	t.Helper()
+	err := s.client(t).SetBucketVersioning(t.Context(), bucket, minio.BucketVersioningConfiguration{Status: status})
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+// LockedBucket makes a bucket with Object Lock, which keeps each version for a day.
+func (s *Server) LockedBucket(t testing.TB, name string) {
+	t.Helper()
+	c := s.client(t)
+	err := errors.Join(c.MakeBucket(t.Context(), name, minio.MakeBucketOptions{ObjectLocking: true}),
+		c.SetObjectLockConfig(t.Context(), name, new(minio.Compliance), new(uint(1)), new(minio.Days)))
+	if err != nil {
 		t.Fatal(err)
 	}
 }
