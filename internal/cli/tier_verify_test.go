@@ -25,10 +25,10 @@ import (
 // sound no second time. The next broker to lead has the records on its disk, and brings both back.
 func TestTierVerify(t *testing.T) {
 	t.Parallel()
-	c := startTiered(t)
+	c := startTiered(t, fastBackups)
 	c.create(smallSegments)
 	c.fill(large, 0, 5)
-	awaitTiered(t, c.client, 4)
+	c.awaitBucket(4)
 
 	const command = "tier verify flights --max-rate 0"
 	resuming := command + " --report " + filepath.Join(t.TempDir(), "report")
@@ -113,6 +113,45 @@ func unknownObjects(t *testing.T, c *tieredCluster) {
 	// That the objects were named does not mean that they were read.
 	c.sql.Exec(t, `UPDATE remote_segment SET state = 1`)
 	runVerify(`verified 2 segments .* 0 problems, 1 unknown`, "--report", report)
+}
+
+// TestVerifyReadsTheNewestBackup: the command fails if a restore would fall back, or would fail.
+func TestVerifyReadsTheNewestBackup(t *testing.T) {
+	t.Parallel()
+	c := startTiered(t, fastBackups)
+	awaitBackup(t, c.brokers[0])
+	c.create()
+	awaitBackup(t, c.brokers[0])
+	c.brokers[0].stop(t)
+	const command = "tier verify --max-rate 0"
+	c.says(command, "the newest backup of the metadata, of .*, is whole")
+
+	// Only backups from after the topic's creation have a part with partitions.
+	parts, err := filepath.Glob(filepath.Join(c.bucket, "backup-parts", "*", "partition-*"))
+	check(t, err)
+	for _, part := range parts {
+		check(t, os.Remove(part))
+	}
+	c.refuses(command, "the newest backup of the metadata: .*partition.*would fall back to the backup of", "1 problems")
+	c.says(command + " flights")
+	var found verify.Summary
+	err = printsJSON(t, &found, words(command, "--config", c.config)...)
+	if err == nil || len(found.Problems) != 1 || !found.Problems[0].Backup {
+		t.Errorf("as JSON: %+v: %v", found, err)
+	}
+
+	check(t, os.RemoveAll(filepath.Join(c.bucket, "backup-parts")))
+	c.refuses(command, "a restore would fail")
+
+	check(t, os.RemoveAll(filepath.Join(c.bucket, "backup")))
+	setAge := func(age time.Duration) {
+		at := time.Now().Add(-age)
+		check(t, os.Chtimes(filepath.Join(c.bucket, tiering.OwnerKey), at, at))
+	}
+	setAge(-time.Hour)
+	c.says(command, "no backup of the metadata yet")
+	setAge(time.Hour)
+	c.refuses(command, "the bucket has none")
 }
 
 // TestUnknownInAnothersBucket: to this cluster each object there is unknown, and none is named.

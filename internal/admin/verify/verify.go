@@ -104,8 +104,8 @@ func (v *Verification) summary() Summary {
 	return all
 }
 
-// A Result is a line of the report: about a segment, about offsets that no segment has, or about
-// an unknown object.
+// A Result is a line of the report: about a segment, about offsets that no segment has, about an
+// unknown object, or about the backups.
 type Result struct {
 	Topic       string    `json:"topic"`
 	Partition   int32     `json:"partition"`
@@ -118,6 +118,7 @@ type Result struct {
 	Problem     string    `json:"problem,omitempty"` // empty: none
 	Repair      string    `json:"healing,omitempty"` // whether the brokers replace the segment
 	Unknown     bool      `json:"unknown,omitempty"` // without a topic, the object is none of Varve
+	Backup      bool      `json:"backup,omitempty"`  // the problem is with the newest backup of the metadata
 	Modified    time.Time `json:"modified,omitzero"` // of an unknown object
 	CheckedAt   time.Time `json:"checked_at"`
 }
@@ -157,7 +158,13 @@ func (v *Verification) run(ctx context.Context, names []string) (problems int, e
 		return 0, err
 	}
 
+	// The segments may take days, so the backup comes first.
 	began := time.Now()
+	if len(names) == 0 {
+		if err := v.backup(ctx); err != nil {
+			return v.problems, fmt.Errorf("reading the newest backup: %w", buckets.Explain(err))
+		}
+	}
 	for _, t := range topics {
 		if err := v.topic(ctx, t); err != nil {
 			return v.problems, fmt.Errorf("after %d segments: %w", v.segments, buckets.Explain(err))
@@ -378,12 +385,15 @@ func (v *Verification) Note(found Result) error {
 		if found.Repair != "" {
 			repair = " (" + found.Repair + ")"
 		}
-		where := textfmt.OffsetRange(found.FirstOffset, found.EndOffset)
+		where := fmt.Sprintf("%s-%d, offsets %s", found.Topic, found.Partition,
+			textfmt.OffsetRange(found.FirstOffset, found.EndOffset))
+		if found.Backup {
+			where = "the newest backup of the metadata"
+		}
 		if found.Restorable != "" {
 			where += " (" + found.Restorable + ")"
 		}
-		_, err := fmt.Fprintf(v.Out, "%s-%d, offsets %s: %s%s\n", found.Topic, found.Partition, where,
-			textfmt.Printable(found.Problem), textfmt.Printable(repair))
+		_, err := fmt.Fprintf(v.Out, "%s: %s%s\n", where, textfmt.Printable(found.Problem), textfmt.Printable(repair))
 		if err != nil {
 			return err
 		}

@@ -24,7 +24,8 @@ const tierVerifyLong = `Read the history of topics in the bucket, and say what i
 
 Every segment that Postgres names is read once: each batch with its checksum and its offsets, and the segment's index.
 Brokers may run. They are told what is damaged or missing, and upload it again if a replica still has the records on its
-disk. Without a topic, all are read.
+disk. Without a topic, all are read, and the newest backup of the metadata with all of its parts: it is a problem if a
+restore would fail, or would fall back to an older one.
 
 What can still be restored is read as well, and named as such: deleted topics, and records that retention or
 DeleteRecords have removed. A name also stands for the deleted topics that had it.
