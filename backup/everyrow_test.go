@@ -31,6 +31,7 @@ const rowsForAllTables = `
 
 	INSERT INTO scram_credential SELECT bytes, 2, bytes, 4096, sha512(bytes), sha256(bytes) FROM odd;
 	INSERT INTO acl SELECT sha256(bytes), 2, 3, bytes, 'User:' || bytes, '*', 3, false FROM odd;
+	INSERT INTO imported SELECT 'acl', sha256(bytes) FROM odd;
 	INSERT INTO client_quota SELECT bytes, 'request_percentage', 0.1::float8 + 0.2::float8, bytes, '', NULL FROM odd;
 	INSERT INTO delegation_token SELECT 'token', bytes, bytes, ARRAY[bytes, ''], moment, moment, 'infinity' FROM odd;
 

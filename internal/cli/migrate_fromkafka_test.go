@@ -26,12 +26,14 @@ type removalVan struct {
 	args           []string
 }
 
-func startRemovalVan(t *testing.T) *removalVan {
+// startRemovalVan starts both clusters, whose brokers also get settings.
+func startRemovalVan(t *testing.T, settings ...string) *removalVan {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
 	t.Cleanup(cancel)
-	source := startTiered(t, "varve.bucket.url=", keepRecords, fastCleaner, "unclean.leader.election.enable=true")
-	target := startTiered(t, noUndelete, fastRetention, "varve.tier.compacted=true")
+	source := startTiered(t, append(settings, "varve.bucket.url=", keepRecords, fastCleaner,
+		"unclean.leader.election.enable=true")...)
+	target := startTiered(t, append(settings, noUndelete, fastRetention, "varve.tier.compacted=true")...)
 	return &removalVan{t: t, ctx: ctx, from: source.addr, to: target.addr, old: source.admin, new: target.admin,
 		source: source, target: target, args: words("migrate from-kafka --quiet-for 0s", "--from", source.addr,
 			"--scratch", t.TempDir(), "--config", target.config)}
@@ -366,6 +368,36 @@ func TestThePlanNamesWhatMayNotMove(t *testing.T) {
 	v.says(true, "\"left_out\": [\n    \"__heartbeat.shop\",\n    \"__other\"\n  ]",
 		words("--dry-run --format json")...)
 	v.says(true, `"left_out": []`, append(both, "--format=json", "__heartbeat.shop")...)
+}
+
+// TestALaterRoundUndoesNothing: an ACL and a topic that the first round has brought are deleted in
+// Varve. The second round brings only what is new, and names both kinds.
+func TestALaterRoundUndoesNothing(t *testing.T) {
+	t.Parallel()
+	authorizer := []string{"authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer",
+		"super.users=User:ANONYMOUS"}
+	v := startRemovalVan(t, authorizer...)
+	mayRead := func(user string) *kadm.ACLBuilder {
+		return kadm.NewACLs().Allow("User:" + user).AllowHosts("*").Topics("salaries").
+			ResourcePatternType(kadm.ACLPatternLiteral).Operations(kadm.OpRead)
+	}
+	v.create("salaries", 1)
+	v.create("clicks", 1)
+	v.must(v.old.CreateACLs(v.ctx, mayRead("leaver")))
+	v.must(v.old.CreateACLs(v.ctx, mayRead("stayer")))
+	v.says(true, "ACL to add: User:leaver: allow read on topic salaries", "salaries", "--dry-run")
+	v.says(true, "and 2 ACLs", "salaries", "--finish")
+
+	v.must(v.new.DeleteACLs(v.ctx, mayRead("leaver")))
+	v.target.deleteTopic("salaries")
+	v.must(v.old.CreateACLs(v.ctx, mayRead("joiner")))
+	v.says(true, "adds 1 of Kafka's 3 ACLs", "--dry-run")
+	v.says(true, "deleted in Varve since: User:leaver: allow read on topic salaries", "--dry-run")
+	v.says(true, `deleted in Varve since: ["salaries"]`, "--dry-run")
+	v.says(true, "made 1 topics, with the offsets of 0 groups and 1 ACLs", "--finish")
+	v.says(true, "made 1 topics, with the offsets of 0 groups and 0 ACLs", "salaries", "--finish")
+	check(t, v.target.checkCount(0, `SELECT count(*) FROM acl WHERE principal = 'User:leaver'`))
+	check(t, v.target.checkCount(2, `SELECT count(*) FROM acl`))
 }
 
 // TestClientsThatWereForgottenInKafka: a consumer that is no member of its group holds the switch

@@ -27,15 +27,17 @@ func queueACL(b *pgx.Batch, a metadata.ACL) {
 
 // DeleteACLs removes access control lists. Those that are gone already do not matter.
 func (s *Store) DeleteACLs(ctx context.Context, acls []metadata.ACL) error {
+	return s.changeAccess(ctx, "delete ACLs", func(b *pgx.Batch) {
+		b.Queue(`DELETE FROM acl WHERE id = ANY ($1)`, idsOfACLs(acls))
+	})
+}
+
+func idsOfACLs(acls []metadata.ACL) [][]byte {
 	ids := make([][]byte, len(acls))
 	for i, a := range acls {
 		ids[i] = idOf(a)
 	}
-
-	return s.changeAccess(ctx, "delete ACLs", func(b *pgx.Batch) {
-		b.Queue(`DELETE FROM acl WHERE id = ANY ($1)`,
-			ids)
-	})
+	return ids
 }
 
 // AlterUsers sets and removes credentials, all or none.
@@ -105,11 +107,14 @@ func rememberAccess(ctx context.Context, tx pgx.Tx, f metadata.Forgotten) error 
 func (s *Store) changeAccess(ctx context.Context, what string, queue func(*pgx.Batch)) error {
 	return s.change(ctx, adminOp(what), func(ctx context.Context, tx pgx.Tx) (bool, error) {
 		var b pgx.Batch
-		b.Queue(`UPDATE access SET v = v + 1`) // first: it is the lock that keeps two changes apart
+		b.Queue(lockAccess)
 		queue(&b)
 		return true, tx.SendBatch(ctx, &b).Close()
 	})
 }
+
+// lockAccess begins each change of access: it is the lock that keeps two of them apart.
+const lockAccess = `UPDATE access SET v = v + 1`
 
 // idOf returns a hash of all that an ACL says: two with the same one are the same.
 func idOf(a metadata.ACL) []byte {

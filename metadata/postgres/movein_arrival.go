@@ -148,6 +148,7 @@ func (a *Arrival) lastSteps() *pgx.Batch {
 
 	var b pgx.Batch
 	b.Queue(`DELETE FROM kept_topic WHERE topic_id = $1`, a.ID)
+	b.Queue(`INSERT INTO imported VALUES ('topic', $1) ON CONFLICT DO NOTHING`, a.ID[len(a.ID)-markBytes:])
 	b.Queue(`INSERT INTO topic_config (topic_id, name, value) SELECT $1, * FROM unnest($2::text[], $3::text[])`,
 		a.ID, names(a.Settings), values(a.Settings))
 	if a.Compacted {

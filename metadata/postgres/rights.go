@@ -34,6 +34,7 @@ var rights = map[string][]string{
 	"grp":               allRights,
 	"grp_offset":        allRights,
 	"history":           {"SELECT", "UPDATE"},
+	"imported":          {"SELECT", "INSERT"},
 	"kept_offset":       allRights,
 	"kept_topic":        allRights,
 	"log_dir":           {"SELECT", "INSERT", "UPDATE"},

@@ -33,9 +33,10 @@ func (m *Move) finish(ctx context.Context, p *plan) error {
 
 	// The ACLs come first, so that no topic is without them for a moment.
 	if len(p.acls) > 0 {
-		if err := m.Store.CreateACLs(ctx, p.acls); err != nil {
+		if p.access, err = m.Store.ImportACLs(ctx, p.acls); err != nil {
 			return err
 		}
+		m.noteACLs(p)
 	}
 
 	// Coordinators are told also after a failure: the topics before it are in use.
@@ -58,9 +59,10 @@ func (m *Move) finish(ctx context.Context, p *plan) error {
 	// Nothing keeps a producer from Kafka, so one may have come in the last moment.
 	if err := m.checkStill(ctx, p.topics); err != nil {
 		return fmt.Errorf("the topics were made, but Kafka may have more by now: %w. If so, delete that topic in "+
-			"Varve first", err)
+			"Varve first, and give its name as an argument", err)
 	}
-	m.say("made %d topics, with the offsets of %d groups and %d ACLs", len(p.topics), groups.count, len(p.acls))
+	m.say("made %d topics, with the offsets of %d groups and %d ACLs", len(p.topics), groups.count,
+		len(p.access.Added))
 	m.result.OffsetsBehind = new(int64)
 	m.result.Next = nextSwitch
 	m.Say(switchNow)

@@ -33,7 +33,7 @@ func (m *Move) checkLeft(ctx context.Context, t *topic, here *metadata.Topic) er
 		if p.end > max(known, p.start) {
 			return fmt.Errorf("topic %s has moved, but Kafka has got records since, up to offset %d of partition %d: "+
 				"stop their producer, and leave the topic out with --exclude. Only if nothing was written to it in "+
-				"Varve, you may delete it there to copy it again",
+				"Varve, you may delete it there, and give its name as an argument to copy it again",
 				t.name, p.end-1, p.number)
 		}
 	}

@@ -22,9 +22,10 @@ import (
 type plan struct {
 	topics []*topic           // to be copied, by name
 	moved  []metadata.TopicID // that an earlier run has made
-	acls   []metadata.ACL
-	groups *groups   // before the last pass; nil: this run need not know whether they commit
-	listed time.Time // just before Kafka was asked where the partitions end
+	acls   []metadata.ACL     // all of Kafka's
+	access postgres.ACLImport // those that Varve lacks
+	groups *groups            // before the last pass; nil: this run need not know whether they commit
+	listed time.Time          // just before Kafka was asked where the partitions end
 }
 
 // A topic is one of Kafka's, and what becomes of it.
@@ -111,9 +112,16 @@ func (m *Move) makePlan(ctx context.Context) (*plan, error) {
 		return nil, err
 	}
 
+	imported, err := m.Store.ImportedTopics(ctx)
+	if err != nil {
+		return nil, err
+	}
+
 	p := &plan{}
 	for _, t := range selected {
 		switch there := im.ByName[t.name]; {
+		case there == nil && imported[t.mark] && !slices.Contains(m.Topics, t.name):
+			m.result.DeletedSince = append(m.result.DeletedSince, t.name)
 		case there == nil:
 			p.topics = append(p.topics, t)
 		case t.mark.isIn(there.ID):
@@ -136,6 +144,9 @@ func (m *Move) makePlan(ctx context.Context) (*plan, error) {
 	if m.ACLs {
 		if p.acls, err = m.source.acls(ctx); err != nil {
 			return nil, fmt.Errorf("reading Kafka's ACLs: %w. --acls=false leaves them out", err)
+		}
+		if p.access, err = m.Store.PlanACLImport(ctx, p.acls); err != nil {
+			return nil, err
 		}
 	}
 	if m.Finish && !m.DryRun && !m.RunningGroups && len(p.topics) > 0 {

@@ -9,6 +9,9 @@ import (
 	"sync/atomic"
 	"text/tabwriter"
 	"time"
+
+	"varve/cmd/varve/clusterfile"
+	"varve/metadata"
 )
 
 const (
@@ -24,6 +27,10 @@ const (
 func (m *Move) showPlan(ctx context.Context, p *plan) error {
 	if len(p.moved) > 0 {
 		m.say("%d topics have moved already, and stay as they are", len(p.moved))
+	}
+	if len(m.result.DeletedSince) > 0 {
+		m.say("left out, because they have moved before and were deleted in Varve since: %s. To copy one again, give "+
+			"its name as an argument", someOf(m.result.DeletedSince))
 	}
 	if len(p.topics) == 0 {
 		return nil
@@ -82,7 +89,15 @@ func (m *Move) noteExpired(ctx context.Context, topics []*topic) error {
 // showAccess says what becomes of Kafka's ACLs and users, and in a dry run of its groups.
 func (m *Move) showAccess(ctx context.Context, p *plan) error {
 	if len(p.acls) > 0 {
-		m.say("--finish copies all %d ACLs of Kafka, whichever topics they are about", len(p.acls))
+		m.say("--finish adds %d of Kafka's %d ACLs, whichever topics they are about", len(p.access.Added), len(p.acls))
+		if m.DryRun || m.Finish {
+			for _, acl := range describeACLs(p.access.Added) {
+				m.say("ACL to add: %s", acl)
+			}
+		}
+		for _, acl := range describeACLs(p.access.Deleted) {
+			m.say("ACL left out, because it has moved before and was deleted in Varve since: %s", acl)
+		}
 		if authorizer, _ := m.Broker.Value("authorizer.class.name"); authorizer == "" {
 			m.say("Varve's brokers have no authorizer.class.name, without which ACLs keep nobody out")
 		}
@@ -108,6 +123,15 @@ func (m *Move) showAccess(ctx context.Context, p *plan) error {
 	m.result.Groups = &groups.count
 	m.say("--finish copies the offsets of %d groups, of which %d have members now", groups.count, len(groups.running))
 	return nil
+}
+
+// describeACLs returns acls in words, sorted.
+func describeACLs(acls []metadata.ACL) (described []string) {
+	for _, a := range acls {
+		described = append(described, a.Principal+": "+clusterfile.DescribeACL(a))
+	}
+	slices.Sort(described)
+	return described
 }
 
 // someOf lists the first ones of names.

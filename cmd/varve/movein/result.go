@@ -14,6 +14,8 @@ type Result struct {
 	MovedBefore int           `json:"moved_before"` // topics that earlier runs have made
 	LeftOut     []string      `json:"left_out"`     // topics that begin with __, and are copied only by name
 	Discarded   []string      `json:"discarded"`    // topics whose copies are given up, or would be
+	// DeletedSince are the topics that an earlier run has made, and that Varve no longer has.
+	DeletedSince []string `json:"deleted_since,omitempty"`
 
 	CopiedOffsets int64 `json:"copied_offsets"`
 	CopiedBytes   int64 `json:"copied_bytes"`
@@ -22,6 +24,9 @@ type Result struct {
 	// Groups and ACLs count what the run that finishes copies. Groups is nil unless they were read.
 	Groups *int `json:"groups"`
 	ACLs   int  `json:"acls"`
+	// ACLsToAdd names those ACLs. ACLsDeletedSince are left out: an earlier run has copied them.
+	ACLsToAdd        []string `json:"acls_to_add,omitempty"`
+	ACLsDeletedSince []string `json:"acls_deleted_since,omitempty"`
 
 	Next  string `json:"next"` // pass, finish or switch; empty: the run gives no advice
 	Error string `json:"error,omitempty"`
@@ -55,10 +60,18 @@ func (m *Move) Result() Result {
 // notePlan enters a plan into the result, with the topics in the plan's order.
 func (m *Move) notePlan(p *plan) {
 	m.result.MovedBefore = len(p.moved)
-	m.result.ACLs = len(p.acls)
+	if len(p.topics) > 0 {
+		m.noteACLs(p)
+	}
 	for _, t := range p.topics {
 		m.result.Topics = append(m.result.Topics, TopicResult{Name: t.name, Partitions: len(t.partitions),
 			Replicas: t.replicas, Cleanup: t.settings["cleanup.policy"], OffsetsToCopy: t.behind(),
 			Notes: append([]string{}, t.notes...)})
 	}
+}
+
+func (m *Move) noteACLs(p *plan) {
+	m.result.ACLs = len(p.access.Added)
+	m.result.ACLsToAdd = describeACLs(p.access.Added)
+	m.result.ACLsDeletedSince = describeACLs(p.access.Deleted)
 }
