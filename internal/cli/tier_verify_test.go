@@ -119,28 +119,28 @@ func unknownObjects(t *testing.T, c *tieredCluster) {
 func TestVerifyReadsTheNewestBackup(t *testing.T) {
 	t.Parallel()
 	c := startTiered(t, fastBackups)
-	awaitBackup(t, c.brokers[0])
 	c.create()
+	awaitBackup(t, c.brokers[0])
+
+	// Only a large table has parts.
+	c.sql.Exec(t, `INSERT INTO imported SELECT 'acl', sha256(int4send(n)) FROM generate_series(1, 5000) AS n`)
 	awaitBackup(t, c.brokers[0])
 	c.brokers[0].stop(t)
 	const command = "tier verify --max-rate 0"
 	c.says(command, "the newest backup of the metadata, of .*, is whole")
 
-	// Only backups from after the topic's creation have a part with partitions.
-	parts, err := filepath.Glob(filepath.Join(c.bucket, "backup-parts", "*", "partition-*"))
-	check(t, err)
-	for _, part := range parts {
-		check(t, os.Remove(part))
-	}
-	c.refuses(command, "the newest backup of the metadata: .*partition.*would fall back to the backup of", "1 problems")
+	check(t, os.RemoveAll(filepath.Join(c.bucket, "backup-parts")))
+	c.refuses(command, "the newest backup of the metadata: .*imported.*would fall back to the backup of", "1 problems")
 	c.says(command + " flights")
 	var found verify.Summary
-	err = printsJSON(t, &found, words(command, "--config", c.config)...)
+	err := printsJSON(t, &found, words(command, "--config", c.config)...)
 	if err == nil || len(found.Problems) != 1 || !found.Problems[0].Backup {
 		t.Errorf("as JSON: %+v: %v", found, err)
 	}
 
-	check(t, os.RemoveAll(filepath.Join(c.bucket, "backup-parts")))
+	for _, index := range c.objects(".json.zst") {
+		buckettest.Rot(t, index)
+	}
 	c.refuses(command, "a restore would fail")
 
 	check(t, os.RemoveAll(filepath.Join(c.bucket, "backup")))

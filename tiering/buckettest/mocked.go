@@ -86,3 +86,8 @@ func Rights(t *testing.T, b tiering.Bucket) {
 	s.list(t)
 	s.delete(t)
 }
+
+// VersionRights tests that credentials allow what an erasure does in a bucket with versioning.
+func VersionRights(t *testing.T, b tiering.Bucket, setVersioning func(status string)) {
+	versioned(t, b, setVersioning)
+}

@@ -143,6 +143,7 @@ func TestPolicy(t *testing.T) {
 		t.Fatal(err)
 	}
 	buckettest.Rights(t, mine)
+	buckettest.VersionRights(t, mine, func(status string) { s.SetVersioning(t, "varve", status) })
 
 	others, err := driver.OpenAt(t, "varve/others", s.Endpoint, "")
 	if err != nil {
