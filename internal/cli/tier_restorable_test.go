@@ -48,7 +48,7 @@ func TestVerifyReadsWhatCanBeRestored(t *testing.T) {
 	c.deleteTopic(c.hiddenName()) // without replicas, nobody repairs it
 	checkRestorableDamage(t, c)
 	checkExpiry(t, c.url)
-	c.says("tier verify", `^verified 0 segments .* 0 problems`)
+	c.says("tier verify", `(?m)^verified 0 segments .* 0 problems`)
 }
 
 // TestADeletedTopicIsRepaired: its leader uploads a damaged segment again. When its time is over, it
