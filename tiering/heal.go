@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"slices"
+	"time"
 
 	"github.com/google/uuid"
 
@@ -113,8 +114,10 @@ func (m *Manager) heal(ctx context.Context, p healable, epoch int32, id uuid.UUI
 
 	copied, err := m.copySegment(ctx, p, row, left)
 	if errors.Is(err, errNowhere) {
-		log.Error("a damaged segment in the bucket cannot be replaced", "reason", err,
-			"hint", "bring its object back, or give its records up with varve tier accept-loss")
+		if !isWithdrawn(row) || m.awaited.again(id, time.Now()) {
+			log.Error("a damaged segment in the bucket cannot be replaced", "reason", err,
+				"hint", "bring its object back, or give its records up with varve tier accept-loss")
+		}
 		return m.cfg.Ledger.SettleDamage(ctx, id, err.Error())
 	}
 	if err != nil {
@@ -122,10 +125,17 @@ func (m *Manager) heal(ctx context.Context, p healable, epoch int32, id uuid.UUI
 	}
 	defer func() { _ = copied.Close() }() // it has no name any more
 
-	if left.bundle == nil || isPart(row) {
-		if left.bundle, err = m.remakeBundle(ctx, p, rows, i, copied); err != nil {
-			return err
-		}
+	if isWithdrawn(row) {
+		left.bundle, err = withdrawnBundle(ctx, m.cfg.Bucket, row)
+	}
+	if err == nil && (left.bundle == nil || isPart(row)) {
+		left.bundle, err = m.remakeBundle(ctx, p, rows, i, copied)
+	}
+	if err == nil && isWithdrawn(row) {
+		err = left.bundle.abortOpen(row)
+	}
+	if err != nil {
+		return err
 	}
 	if err := m.replaceSegment(ctx, p, epoch, row, left.bundle, copied); err != nil {
 		return err

@@ -104,6 +104,7 @@ type Manager struct {
 	leaderSlots, followerSlots *jobs.Limit
 
 	suspects   suspects
+	awaited    missing // segments with withdrawn bundles, which each pass of healing looks for
 	lastCopies lastCopies
 	unrepaired unrepaired
 	copies     copyStates

@@ -319,7 +319,7 @@ func (r *Reader) table(row *metadata.RemoteSegment) (*Bundle, <-chan struct{}, e
 
 		// The bytes of the segment can stand in for a lost index. They do not tell which
 		// transactions were aborted, so a segment with such transactions needs its index.
-		if errors.Is(err, ErrNotFound) && !row.HasTxnIndex {
+		if errors.Is(err, ErrNotFound) && !row.HasTxnIndex && !isWithdrawn(row) {
 			b, err = r.tableOfBytes(row, err)
 		}
 

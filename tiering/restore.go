@@ -251,6 +251,9 @@ const idxTimeout = time.Minute
 
 // readIdx reads [offset, offset+size) of a bundle.
 func readIdx(ctx context.Context, b Bucket, row *metadata.RemoteSegment, offset, size int64) ([]byte, error) {
+	if isWithdrawn(row) {
+		return nil, &ObjectError{"get", IdxKey(row), ErrNotFound}
+	}
 	ctx, cancel := context.WithTimeout(ctx, idxTimeout) // a store may fall silent in the middle
 	defer cancel()
 	body, err := b.Get(ctx, IdxKey(row), offset, size)

@@ -2,6 +2,7 @@ package admin
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"strings"
@@ -158,6 +159,11 @@ func (s *lossSearch) isLost(ctx context.Context, row *metadata.RemoteSegment) (b
 	err := tiering.Verify(ctx, s.bucket, row, func(r io.Reader) io.Reader { return r })
 	if !tiering.Damaged(ctx, s.bucket, row, err) {
 		return false, err
+	}
+	if row.IdxBytes == 0 { // its index is withdrawn, so it cannot be read even if it is back
+		if _, err := s.bucket.Stat(ctx, tiering.LogKey(row)); !errors.Is(err, tiering.ErrNotFound) {
+			return false, err
+		}
 	}
 	if !irreplaceable {
 		return false, fmt.Errorf("a replica may still have %s, and their leader has yet to find out: start the brokers, "+

@@ -46,7 +46,7 @@ func (c *tieredCluster) takeAway(offset int, suffix string) (putBack func()) {
 		check(c.t, os.Rename(path, filepath.Join(away, filepath.Base(path))))
 	}
 	return func() {
-		for _, path := range paths {
+		for _, path := range paths { // the bundle comes first
 			check(c.t, os.Rename(filepath.Join(away, filepath.Base(path)), path))
 		}
 	}
@@ -139,6 +139,31 @@ func TestALossMustNotRevealAbortedRecords(t *testing.T) {
 		_, err := c.try(false, "tier accept-loss flights", "would count as committed")
 		return err
 	})
+}
+
+// TestTransactionsInAReturningSegmentKeepTheirOutcome: the bucket's log ends inside two transactions, and
+// its newest segment is absent at the restore. So no marker is written for them.
+func TestTransactionsInAReturningSegmentKeepTheirOutcome(t *testing.T) {
+	testenv.CI(t)
+	t.Parallel()
+	c := startTiered(t, fastBackups)
+	c.create(smallSegments)
+	aborting, committing := c.newClient(kgo.TransactionalID("aborting")), c.newClient(kgo.TransactionalID("committing"))
+	beginWith(t, aborting, large(0))
+	mustProduce(t, aborting, large(1))
+	beginWith(t, committing, "committed")
+	c.fill(large, 3, 4)
+	c.endAt(aborting, kgo.TryAbort, 4)
+	c.endAt(committing, kgo.TryCommit, 5)
+	c.awaitBucket(3)
+
+	putBack := c.takeAway(1, "")
+	c.restoreWithLoss()
+	c.awaitCount(1, `SELECT count(*) FROM damaged_segment WHERE refused <> ''`)
+	c.refuses("tier accept-loss flights", "would count as committed")
+	putBack()
+	c.wantAll("flights", "2:=committed")
+	c.awaitSays("tier verify --max-rate 0", "0 problems")
 }
 
 // TestALeaderNeedsNoNewestIndex: the bucket has only the records of the newest segment.

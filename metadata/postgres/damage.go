@@ -48,13 +48,14 @@ func (s *Store) ReportDamage(ctx context.Context, id uuid.UUID, problem string) 
 
 // DamagedSegments lists live segments that were reported and may be uploaded again, of all
 // partitions, by offset: at most limit of those that come after the segment after. The zero value
-// comes before all.
+// comes before all. One whose index is withdrawn is always listed: nobody else notices its return.
 func (s *Store) DamagedSegments(ctx context.Context, after metadata.RemoteSegment,
 	limit int) ([]metadata.RemoteSegment, error) {
 	var out []metadata.RemoteSegment
 	err := s.query(ctx, tieringOp("list damaged segments"), func(ctx context.Context, q querier) error {
 		rows, err := q.Query(ctx, `SELECT `+segmentColumns+` FROM remote_segment
-			WHERE state = 1 AND segment_id IN (SELECT segment_id FROM damaged_segment WHERE refused = '')
+			WHERE state = 1 AND segment_id IN (SELECT segment_id FROM damaged_segment AS d
+					WHERE refused = '' OR at_restore AND (SELECT idx_bytes = 0 FROM remote_segment WHERE segment_id = d.segment_id))
 				AND (topic_id, partition, base_offset) > ($2, $3, $4)
 			ORDER BY topic_id, partition, base_offset LIMIT $1`,
 			limit, after.TopicPartition.TopicID, after.TopicPartition.Partition, after.BaseOffset)

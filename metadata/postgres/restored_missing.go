@@ -77,6 +77,18 @@ func (s *Store) KeepMissing(ctx context.Context, adopted []uuid.UUID) (kept int,
 	return kept, err
 }
 
+// WithdrawIndex has the index of a live segment count as lost until healing has replaced it (see
+// tiering/withdrawn.go). With mayAbort, consumers of committed records wait for it from earlier segments on.
+func (s *Store) WithdrawIndex(ctx context.Context, id uuid.UUID, mayAbort bool) error {
+	return s.update(ctx, segmentOp("withdraw an index"), func(ctx context.Context, tx pgx.Tx) error {
+		_, err := tx.Exec(ctx, `WITH withdrawn AS (UPDATE remote_segment SET idx_bytes = 0, changed_at = clock_timestamp(),
+				has_txn_index = has_txn_index OR $2 WHERE segment_id = $1 AND state = 1 RETURNING segment_id)
+			INSERT INTO damaged_segment (segment_id, problem, at_restore) SELECT segment_id, rtrim($3, ': '), true
+			FROM withdrawn ON CONFLICT (segment_id) DO UPDATE SET at_restore = true`, id, mayAbort, setAside)
+		return err
+	})
+}
+
 // IsMissingSinceRestore reports whether a restore has not found a segment, nor anybody since.
 func (s *Store) IsMissingSinceRestore(ctx context.Context, id uuid.UUID) (missing bool, err error) {
 	err = s.query(ctx, segmentOp("ask for a missing segment"), func(ctx context.Context, q querier) error {

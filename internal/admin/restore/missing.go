@@ -2,14 +2,18 @@ package restore
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"strings"
 
 	"github.com/google/uuid"
+	"golang.org/x/sync/errgroup"
 
 	"varve/backup"
 	"varve/internal/textfmt"
+	"varve/metadata"
 	"varve/metadata/postgres"
+	"varve/tiering"
 )
 
 // keepMissing has the cluster wait for the segments that the bucket lacks, and that no upload has
@@ -27,6 +31,39 @@ func keepMissing(ctx context.Context, store *postgres.Store, d backup.Difference
 			"and go on when the objects are back", report.Missing)
 	}
 	return err
+}
+
+// withdrawMissingIndexes deals with those of last, the last segments of partitions, whose bundles are not
+// there to say which transactions are open (postgres.Store.WithdrawIndex). It updates their rows in last.
+func withdrawMissingIndexes(ctx context.Context, bucket tiering.Bucket, store *postgres.Store,
+	last []metadata.RemoteSegment) error {
+	asking, ctx := errgroup.WithContext(ctx)
+	asking.SetLimit(bundlesAtOnce)
+	for i := range last {
+		row := &last[i]
+		asking.Go(func() error {
+			// No transaction is open behind a segment that a fork shares.
+			if _, err := bucket.Stat(ctx, tiering.IdxKey(row)); row.Shares != nil || !errors.Is(err, tiering.ErrNotFound) {
+				if errors.Is(err, tiering.ErrUnavailable) {
+					return err
+				}
+				return nil
+			}
+
+			before, err := store.LiveSegments(ctx, row.TopicPartition, row.BaseOffset-1, 1)
+			if err != nil {
+				return err
+			}
+			mayAbort := false
+			if len(before) > 0 && before[0].ID != row.ID {
+				open, err := tiering.CutAt(ctx, bucket, &before[0])
+				mayAbort = err != nil || len(open) > 0
+			}
+			row.IdxBytes = 0
+			return store.WithdrawIndex(ctx, row.ID, mayAbort)
+		})
+	}
+	return asking.Wait()
 }
 
 // Err returns an error if the restored cluster lacks records that were uploaded. Its database is

@@ -40,6 +40,9 @@ func endCutTransactions(ctx context.Context, bucket tiering.Bucket, store *postg
 	if err != nil {
 		return err
 	}
+	if err := withdrawMissingIndexes(ctx, bucket, store, last); err != nil {
+		return err
+	}
 	cuts, err := backup.FindCuts(ctx, bucket, last)
 	if err == nil {
 		err = decideUnknown(ctx, store, cuts)
