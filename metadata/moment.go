@@ -15,4 +15,5 @@ type Moment struct {
 	TakenAt   time.Time // by Postgres's clock
 
 	PendingRestore *PendingRestore `json:",omitempty"` // nil: there is none
+	ClonedFrom     uuid.UUID       `json:",omitzero"`  // the cluster from whose bucket a clone reads segments
 }

@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"net/url"
 	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -48,6 +49,11 @@ func TestABadDay(t *testing.T) {
 	o.drillAndVerify()
 	o.restoreDeletedTopic()
 	o.restoreCluster()
+	o.enter(o.commands("Accept it, or take it back", 1)[0], "is accepted")
+	for _, command := range o.commands("Missing segments", 2) {
+		o.enter(strings.Replace(command, topic, yesterday, 1), "no loss is known")
+	}
+	o.clone()
 
 	if len(o.unread) > 0 {
 		t.Errorf("nobody has tried these commands of the page: %q", o.unread)
@@ -165,6 +171,20 @@ func (o *operator) restoreCluster() {
 	o.wantRecords("payments-check", 0, 10)
 	o.wantRecords("customers", 4712, 4714)
 	o.wantOffset(yesterday, 20)
+}
+
+// clone runs beside the broker.
+func (o *operator) clone() {
+	testpg.Exec(o.t, o.Postgres.URL(), `CREATE DATABASE staging`)
+	database, err := url.Parse(o.Postgres.URL())
+	o.must(err)
+	database.Path = "/staging"
+	staging := filepath.Join(o.home, "staging.yaml")
+	o.must(os.WriteFile(staging, fmt.Appendf(nil,
+		"varve.metadata.url: %q\nvarve.bucket.url: file://%s\nvarve.bucket.source.url: file://%s\n",
+		database, o.t.TempDir(), o.Dir+"/bucket"), 0o600))
+	command := strings.Replace(o.commands("Clone a cluster", 1)[0], "--config varve.yaml", "", 1)
+	o.enter(command, "payments-check 0 0 to 9", "is a clone of")
 }
 
 // killBroker returns when Postgres has done all that the broker has sent it.

@@ -156,6 +156,9 @@ func (s *Service) ErasureStatus(ctx context.Context, who Caller, req ErasureStat
 	if state.DoneAt != nil || !req.Brief {
 		status.Receipt, err = s.readReceipt(ctx, state)
 	}
+	if err == nil && status.Receipt != nil {
+		err = s.addSource(ctx, status.Receipt)
+	}
 	return status, err
 }
 

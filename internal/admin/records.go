@@ -274,7 +274,7 @@ func OpenOwnBucket(ctx context.Context, cfg *config.Broker, store *postgres.Stor
 	if cfg.BucketURL == "" {
 		return nil, errNoBucket
 	}
-	bucket, err := buckets.Open(ctx, cfg.BucketURL)
+	bucket, err := buckets.OpenCluster(ctx, cfg.BucketURL, cfg.BucketSourceURL)
 	if err == nil {
 		err = buckets.CheckOwner(ctx, store, bucket)
 	}

@@ -84,6 +84,9 @@ func unusableSettings(cfg *config.Broker) []error {
 	}
 	if cfg.BucketURL != "" {
 		_, err := buckets.ParseURL(cfg.BucketURL)
+		if cfg.BucketSourceURL != "" {
+			err = buckets.CheckApart(cfg.BucketURL, cfg.BucketSourceURL)
+		}
 		note(err)
 	}
 	if cfg.AuditTopic != "" {

@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"time"
 
+	"github.com/google/uuid"
 	"github.com/prometheus/client_golang/prometheus"
 	"golang.org/x/time/rate"
 
@@ -131,7 +132,18 @@ func (b *broker) wireTier(ctx context.Context, self metadata.BrokerID, node *mem
 
 // ownBucket opens the bucket and makes sure that it is this cluster's.
 func (b *broker) ownBucket(ctx context.Context) (tiering.Bucket, error) {
-	bucket, err := buckets.Open(ctx, b.cfg.BucketURL)
+	bucket, err := buckets.OpenCluster(ctx, b.cfg.BucketURL, b.cfg.BucketSourceURL)
+	if err != nil {
+		return nil, err
+	}
+	var clonedFrom uuid.UUID
+	err = withPostgres(ctx, b.log, func() error {
+		clonedFrom, err = b.store.ClonedFrom(ctx)
+		return err
+	})
+	if err == nil {
+		err = buckets.CheckSource(ctx, bucket, clonedFrom)
+	}
 	if err != nil {
 		return nil, err
 	}

@@ -14,7 +14,14 @@ func CheckOwner(ctx context.Context, store *postgres.Store, bucket tiering.Bucke
 	if err != nil {
 		return err
 	}
-	return CheckClaim(ctx, bucket, owner)
+	if err := CheckClaim(ctx, bucket, owner); err != nil {
+		return err
+	}
+	clonedFrom, err := store.ClonedFrom(ctx)
+	if err != nil {
+		return err
+	}
+	return CheckSource(ctx, bucket, clonedFrom)
 }
 
 // OwnerOf returns the cluster whose metadata is in store, as its bucket names it.

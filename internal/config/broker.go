@@ -29,6 +29,7 @@ type Broker struct {
 	LogDirs                        []string
 	MetadataURL                    string // varve.metadata.url, with where the password is (see WithPassword)
 	BucketURL                      string // varve.bucket.url, empty: no tier
+	BucketSourceURL                string // varve.bucket.source.url, empty: the cluster is no clone
 	Rack                           string
 	Durability                     string // varve.durability: fsync | async
 	AutoCreateTopics               bool
@@ -141,6 +142,7 @@ func (b *Broker) parse() (mistakes []error) {
 	b.AuditTopic = text("varve.audit.topic")
 	b.TokenKey = text("delegation.token.secret.key")
 	b.BucketURL = text("varve.bucket.url")
+	b.BucketSourceURL = text("varve.bucket.source.url")
 
 	// A password file may change while the broker runs. So the URL gets only its name.
 	var err error
@@ -168,6 +170,10 @@ func (b *Broker) parse() (mistakes []error) {
 	b.QuotaSamples = quotaSamples("", number)
 	b.ControllerQuotaSamples = quotaSamples("controller.", number)
 	b.parseNumbers(number)
+	if b.BucketSourceURL != "" && b.BucketURL == "" {
+		mistakes = append(mistakes, errors.New("varve.bucket.source.url is set, but varve.bucket.url is not: a clone "+
+			"needs a bucket or a prefix of its own"))
+	}
 	if b.BackupDrillInterval > 0 && (b.BackupInterval == 0 || b.BucketURL == "") {
 		mistakes = append(mistakes, errors.New("varve.backup.drill.interval.ms is set, but there are no backups, so "+
 			"no restore to try: they need varve.bucket.url, and a varve.backup.interval.ms that is not 0"))

@@ -132,6 +132,8 @@ func ownBrokerTable() []Def {
 			"How far behind a standby of Postgres may be when it takes over, in ms. Local copies of segments stay "+
 				"that long after their upload. 0: there is no standby, or it is synchronous."),
 		brokerSecret("varve.bucket.url", "Bucket of the tier: s3://, minio:// or file://; empty: no tier."),
+		brokerSecret("varve.bucket.source.url", "Only of a clone (`varve restore --clone`): the bucket of the cluster "+
+			"that it was cloned from, which it only reads."),
 		web,
 		choice("varve.http.security.protocol", "PLAINTEXT",
 			"Who sees metrics and profiles at varve.http.listen. PLAINTEXT: everybody. SASL_SSL: users who may "+

@@ -22,7 +22,7 @@ func (d *doctor) checkBucket(ctx context.Context) []Diagnosis {
 		return []Diagnosis{{Subject: "bucket", Status: DiagnosisOK, Found: "none is set: the disks have all records"}}
 	}
 
-	b, err := buckets.Open(ctx, d.static.BucketURL)
+	b, err := buckets.OpenCluster(ctx, d.static.BucketURL, d.static.BucketSourceURL)
 	if err != nil {
 		return judgeBucket([]buckets.CheckStep{{What: "open it", Err: err}}, false)
 	}

@@ -91,9 +91,9 @@ func (s *Store) beginLong(ctx context.Context, opts pgx.TxOptions) (*pgx.Conn, p
 
 func readMoment(ctx context.Context, tx pgx.Tx) (m metadata.Moment, err error) {
 	err = tx.QueryRow(ctx, `SELECT cluster_id, history_id, (SELECT max(version) FROM schema_applied), v,
-			transaction_timestamp(), `+selectPendingRestore+`
+			transaction_timestamp(), `+selectPendingRestore+`, `+selectClonedFrom+`
 		FROM cluster, history, meta_version WHERE settled_history()`).
-		Scan(&m.ClusterID, &m.History, &m.Schema, &m.Version, &m.TakenAt, &m.PendingRestore)
+		Scan(&m.ClusterID, &m.History, &m.Schema, &m.Version, &m.TakenAt, &m.PendingRestore, &m.ClonedFrom)
 	// The table cluster is empty until the first broker makes its row.
 	if errors.Is(err, pgx.ErrNoRows) {
 		err = errors.New("no broker has used this database yet")

@@ -19,6 +19,8 @@ type Revival struct {
 	UsedAt    time.Time // of the last heartbeat or committed offset that it has
 	Sessions  int       // brokers whose sessions have not ended
 	GivenUp   bool      // a restore has begun to replace its state, and may have emptied it
+
+	ClonedFrom uuid.UUID // as Store.ClonedFrom
 }
 
 // errNoRevival refuses a database that has nothing to join.
@@ -37,9 +39,9 @@ func ReadRevival(ctx context.Context, url string) (r Revival, err error) {
 				greatest('epoch', (SELECT max(greatest(heard_at, expires_at - ttl)) FROM broker_lease),
 					(SELECT max(committed_at) FROM grp_offset)),
 				(SELECT count(*) FROM broker_lease WHERE expires_at > clock_timestamp()),
-				(to_jsonb(c) ->> 'restore_id')::uuid IS NOT DISTINCT FROM $1
+				(to_jsonb(c) ->> 'restore_id')::uuid IS NOT DISTINCT FROM $1, `+selectClonedFrom+`
 			FROM cluster AS c, meta_version`, unfinishedRestore).
-			Scan(&r.ClusterID, &r.Version, &r.UsedAt, &r.Sessions, &r.GivenUp)
+			Scan(&r.ClusterID, &r.Version, &r.UsedAt, &r.Sessions, &r.GivenUp, &r.ClonedFrom)
 		if errors.Is(err, pgx.ErrNoRows) {
 			return nil
 		}

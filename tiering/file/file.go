@@ -38,14 +38,10 @@ type bucket struct{ root string }
 
 // Open returns the bucket of a file:// URL and makes its directory.
 func Open(_ context.Context, u *url.URL) (tiering.Bucket, error) {
-	if u.Scheme != "file" || u.Host != "" || !filepath.IsAbs(u.Path) {
-		return nil, fmt.Errorf("bucket %s: want file:///absolute/directory", tiering.Place(u))
-	}
-	if err := tiering.CheckURL(u); err != nil {
+	b, err := parse(u)
+	if err != nil {
 		return nil, err
 	}
-
-	b := &bucket{filepath.Clean(u.Path)}
 	if err := os.MkdirAll(filepath.Join(b.root, temporary), 0o755); err != nil {
 		return nil, fmt.Errorf("bucket %s: %w", tiering.Place(u), err)
 	}
@@ -53,6 +49,25 @@ func Open(_ context.Context, u *url.URL) (tiering.Bucket, error) {
 		return nil, fmt.Errorf("bucket %s: %w", tiering.Place(u), err)
 	}
 	return b, nil
+}
+
+// OpenExisting is Open for a directory that is a bucket already. It changes nothing there.
+func OpenExisting(_ context.Context, u *url.URL) (tiering.Bucket, error) {
+	b, err := parse(u)
+	if err != nil {
+		return nil, err
+	}
+	if _, err := os.Stat(filepath.Join(b.root, temporary)); err != nil {
+		return nil, fmt.Errorf("bucket %s is not the directory of a cluster: %w", tiering.Place(u), err)
+	}
+	return b, nil
+}
+
+func parse(u *url.URL) (*bucket, error) {
+	if u.Scheme != "file" || u.Host != "" || !filepath.IsAbs(u.Path) {
+		return nil, fmt.Errorf("bucket %s: want file:///absolute/directory", tiering.Place(u))
+	}
+	return &bucket{filepath.Clean(u.Path)}, tiering.CheckURL(u)
 }
 
 // clean removes the temporary files that were last written before the time.

@@ -30,7 +30,7 @@ func open(ctx context.Context, u *url.URL, transport http.RoundTripper) (tiering
 		return nil, fmt.Errorf("bucket %s: want minio://bucket/prefix?endpoint=host:port, and secure=false for http",
 			tiering.Place(u))
 	}
-	if err := tiering.CheckURL(u, "endpoint", "secure", "region"); err != nil {
+	if err := tiering.CheckURL(u, "endpoint", "secure", "region", "profile"); err != nil {
 		return nil, err
 	}
 
@@ -40,6 +40,9 @@ func open(ctx context.Context, u *url.URL, transport http.RoundTripper) (tiering
 		&credentials.EnvMinio{}, &credentials.EnvAWS{}, &credentials.FileAWSCredentials{},
 		&credentials.FileMinioClient{}, &credentials.IAM{},
 	})
+	if profile := q.Get("profile"); profile != "" {
+		creds = credentials.NewFileAWSCredentials("", profile)
+	}
 
 	secure := q.Get("secure") != "false"
 	if transport == nil {

@@ -47,7 +47,7 @@ func open(ctx context.Context, u *url.URL, wait timing) (tiering.Bucket, error) 
 	if u.Host == "" {
 		return nil, fmt.Errorf("bucket %s: want s3://bucket/prefix", tiering.Place(u))
 	}
-	if err := tiering.CheckURL(u, "endpoint", "region", "path-style"); err != nil {
+	if err := tiering.CheckURL(u, "endpoint", "region", "path-style", "profile"); err != nil {
 		return nil, err
 	}
 
@@ -59,6 +59,9 @@ func open(ctx context.Context, u *url.URL, wait timing) (tiering.Bucket, error) 
 	load := []func(*config.LoadOptions) error{config.WithHTTPClient(transport)}
 	if region := q.Get("region"); region != "" {
 		load = append(load, config.WithRegion(region))
+	}
+	if profile := q.Get("profile"); profile != "" { // it counts before keys in the environment
+		load = append(load, config.WithSharedConfigProfile(profile))
 	}
 
 	cfg, err := config.LoadDefaultConfig(ctx, load...)

@@ -55,7 +55,9 @@ func (t *brokerTable) Fill(_ context.Context, _ int,
 			if err != nil {
 				return fmt.Errorf("reading the brokers of the newest backup: %w", err)
 			}
-			*t = append(*t, b)
+			if b.Port != 0 { // a clone has forgotten the addresses of its source's brokers
+				*t = append(*t, b)
+			}
 		}
 		return nil
 	})

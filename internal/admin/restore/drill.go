@@ -29,6 +29,14 @@ func Drill(ctx context.Context, o Options, connect func(context.Context) (*kgo.C
 	}
 	defer live.Close()
 
+	clonedFrom, err := live.ClonedFrom(ctx)
+	if err == nil {
+		err = buckets.CheckSource(ctx, o.Bucket, clonedFrom)
+	}
+	if err != nil {
+		return nil, buckets.Explain(err)
+	}
+
 	// The drill takes the present time from Postgres, and not from this machine's clock.
 	sessions, err := live.Sessions(ctx)
 	if err != nil {

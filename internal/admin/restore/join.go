@@ -7,7 +7,6 @@ import (
 	"log/slog"
 	"maps"
 	"slices"
-	"strings"
 
 	"github.com/google/uuid"
 
@@ -99,18 +98,15 @@ func checkRevival(ctx context.Context, bucket tiering.Bucket, own postgres.Reviv
 			"after broker.session.timeout.ms", own.Sessions)
 	}
 
-	// The cluster may have been restored since the database was saved. That changes its owner's
-	// text behind the cluster's id.
-	err := buckets.CheckClaim(ctx, bucket, tiering.Owner{Cluster: own.ClusterID})
-	other, claimed := errors.AsType[*tiering.OwnerError](err)
-	switch {
-	case claimed && strings.HasPrefix(other.Owner, own.ClusterID.String()):
-		return nil
-	case claimed || errors.Is(err, tiering.ErrElsewhere):
+	is, err := buckets.BelongsTo(ctx, bucket, own.ClusterID)
+	if err != nil {
+		return err
+	}
+	if !is {
 		return fmt.Errorf("the database is that of cluster %s, and the bucket is not (see its object %s): check both "+
 			"URLs", own.ClusterID, tiering.OwnerKey)
 	}
-	return err
+	return buckets.CheckSource(ctx, bucket, own.ClonedFrom)
 }
 
 // isLater returns true if the backup c in the bucket has a later state than a database. c may be

@@ -22,5 +22,6 @@ func (o Options) checkStopped(ctx context.Context, cluster uuid.UUID, brokers []
 		return err
 	}
 	return fmt.Errorf("the cluster that has this bucket is still running: %s. Stop its brokers, also if they have "+
-		"lost their Postgres. To try a restore beside it, give --drill; to take the bucket from it, --take-over", sign)
+		"lost their Postgres. To get a copy beside it, give --clone; to only try a restore, --drill; to take the "+
+		"bucket from it, --take-over", sign)
 }

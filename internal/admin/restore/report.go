@@ -39,7 +39,8 @@ type Report struct {
 
 	Incomplete []incompleteID `json:"incomplete_transactions,omitempty"`
 
-	Pending *metadata.PendingRestore `json:"pending_restore"`
+	Pending    *metadata.PendingRestore `json:"pending_restore"` // nil for a clone
+	ClonedFrom *uuid.UUID               `json:"cloned_from,omitempty"`
 
 	admitsOldBrokers bool // those that know no pending restore
 	say              func(format string, args ...any)

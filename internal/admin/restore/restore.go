@@ -32,16 +32,26 @@ type Options struct {
 	Join bool
 	// TakeOver takes the bucket without looking for signs of life of its cluster.
 	TakeOver bool
+	// Clone makes another cluster of the source of Bucket (buckets.OpenCluster), and only reads that.
+	Clone bool
 	// Wait and BackupWait bound that look (see liveness.Check).
 	Wait, BackupWait time.Duration
 
 	Progress io.Writer // gets a line for people at each step
 	Log      *slog.Logger
+
+	own tiering.Bucket // of a clone, for which Bucket is the source
 }
 
 // Run takes the bucket over and fills the database. Brokers refuse that database until Run has
 // succeeded. After an error it may be repeated.
-func Run(ctx context.Context, o Options) (*Report, error) {
+func Run(ctx context.Context, o Options) (_ *Report, err error) {
+	if o.Clone {
+		if o, err = o.asClone(); err != nil {
+			return nil, err
+		}
+	}
+
 	// A restore empties what an earlier one has left, so two must not work in one database.
 	began := time.Now()
 	locked, unlock, err := postgres.LockRestore(ctx, o.MetadataURL)
@@ -61,7 +71,11 @@ func Run(ctx context.Context, o Options) (*Report, error) {
 	took := time.Since(began).Round(time.Millisecond)
 	report.Seconds = took.Seconds()
 	report.say("restored in %s: start the brokers", took)
-	report.sayPending()
+	if o.Clone {
+		report.sayCloned()
+	} else {
+		report.sayPending()
+	}
 	return report, nil
 }
 
@@ -80,10 +94,12 @@ func (o Options) restore(ctx context.Context, report *Report) error {
 	// nothing in the bucket. The new database is not the owner's either until all is done: a broker
 	// that began with half of it would take history for lost.
 	owner := tiering.Owner{Cluster: cluster, Restore: uuid.New()}
-	if err := backup.TakeOver(ctx, o.Bucket, owner); err != nil {
-		return mayBeRepeated(buckets.Explain(err))
+	if !o.Clone {
+		if err := backup.TakeOver(ctx, o.Bucket, owner); err != nil {
+			return mayBeRepeated(buckets.Explain(err))
+		}
+		report.say("the bucket is taken over: brokers with another database may neither write nor delete there")
 	}
-	report.say("the bucket is taken over: brokers with another database may neither write nor delete there")
 
 	// The listing of the bucket needs no database, so it runs while Postgres is filled.
 	survey := backup.BeginSurvey(ctx, o.Bucket)
@@ -137,6 +153,9 @@ func (o Options) prepare(ctx context.Context) (uuid.UUID, error) {
 
 	// fill meets the damaged backups again, and names them.
 	c, err := backup.Choose(ctx, o.Bucket, o.Until, slog.New(slog.DiscardHandler))
+	if errors.Is(err, backup.ErrNone) && buckets.SourceOf(o.Bucket) != nil {
+		err = fmt.Errorf("%w. To make a clone of %s, give --clone", err, buckets.SourceSetting)
+	}
 	if err != nil {
 		return uuid.Nil, err
 	}
@@ -144,7 +163,12 @@ func (o Options) prepare(ctx context.Context) (uuid.UUID, error) {
 	if err := refill.Check(ctx, c.Schema); err != nil {
 		return uuid.Nil, err
 	}
-	if err := o.checkStopped(ctx, c.ClusterID, nil); err != nil {
+	if o.Clone {
+		err = o.checkClonable(ctx, c.ClonedFrom)
+	} else if err = buckets.CheckSource(ctx, o.Bucket, c.ClonedFrom); err == nil {
+		err = o.checkStopped(ctx, c.ClusterID, nil)
+	}
+	if err != nil {
 		return uuid.Nil, err
 	}
 	return c.ClusterID, refill.Prepare(ctx, c.Schema)
@@ -190,6 +214,9 @@ func (o Options) finish(ctx context.Context, owner tiering.Owner, store *postgre
 		return err
 	}
 
+	if o.Clone {
+		return o.finishClone(ctx, store, report)
+	}
 	if err := holdObjects(ctx, o.Bucket, store, report); err != nil {
 		return err
 	}

@@ -130,7 +130,7 @@ func (v *Verification) run(ctx context.Context, names []string) (problems int, e
 		return 0, errors.New("varve.bucket.url is not set: give --config FILE, or VARVE_BUCKET_URL")
 	}
 
-	if v.bucket, err = buckets.Open(ctx, cfg.BucketURL); err != nil {
+	if v.bucket, err = buckets.OpenCluster(ctx, cfg.BucketURL, cfg.BucketSourceURL); err != nil {
 		return 0, buckets.Explain(err)
 	}
 	if v.Store, err = postgres.Open(ctx, postgres.Config{URL: cfg.MetadataURL}); err != nil {

@@ -38,6 +38,10 @@ restore can take this one back. The command prints the --until for that.
 If the brokers still have their disks, they bring back what the bucket lacks. If all disks are lost, give --disks-lost:
 each partition then begins with what the bucket has of it.
 
+With --clone, the command makes another cluster, such as one for staging, while the first one runs. It only reads the
+bucket of that one (varve.bucket.source.url), and so do the clone's brokers. They write to varve.bucket.url, which has
+to be empty.
+
 With --join, the database is not empty: you have loaded a backup of Postgres into it. It keeps its state if the bucket has
 no later one, and gets that of the bucket otherwise. The segments that were uploaded since are added in both cases.
 
@@ -54,7 +58,8 @@ const exitMissing = 3
 // restoreOptions are the flags of varve restore.
 type restoreOptions struct {
 	config, bucket, url string
-	until               string
+	source, until       string
+	cloned              bool
 	disksLost           bool
 	drilled             bool
 	joined              bool
@@ -71,7 +76,8 @@ func Command() *cobra.Command {
 		Short: "Make a new metadata database from the bucket",
 		Long:  restoreLong,
 		Example: `  varve restore --config /etc/varve/varve.yaml
-  varve restore --bucket 's3://logs/varve?region=eu-central-1' --metadata postgres://varve@db/varve --disks-lost`,
+  varve restore --bucket 's3://logs/varve?region=eu-central-1' --metadata postgres://varve@db/varve --disks-lost
+  varve restore --clone --config staging.yaml`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error { return r.run(cmd.Context(), cmd) },
 	}
@@ -86,6 +92,8 @@ func Command() *cobra.Command {
 	flags.BoolVar(&r.disksLost, "disks-lost", false, "no broker has its log directories any more")
 	flags.BoolVar(&r.drilled, "drill", false, "only try it, and say what it would take and lose")
 	flags.BoolVar(&r.joined, "join", false, "the database has a backup of Postgres: join it with the bucket")
+	flags.BoolVar(&r.cloned, "clone", false, "make another cluster of the source's backup, and only read the source")
+	flags.StringVar(&r.source, "source", "", "URL of the bucket that a clone reads [env: VARVE_BUCKET_SOURCE_URL]")
 	flags.BoolVar(&r.takeOver, "take-over", false, "take the bucket even from a cluster that still runs")
 	flags.DurationVar(&r.wait, "wait", liveness.DefaultWait, "how long to watch the bucket for signs of life")
 	r.output.AddFlag(cmd)
@@ -93,6 +101,9 @@ func Command() *cobra.Command {
 	cmd.MarkFlagsMutuallyExclusive("disks-lost", "drill")
 	cmd.MarkFlagsMutuallyExclusive("join", "drill")
 	cmd.MarkFlagsMutuallyExclusive("join", "until")
+	for _, other := range []string{"drill", "join", "take-over"} {
+		cmd.MarkFlagsMutuallyExclusive("clone", other)
+	}
 	cmd.AddCommand(acceptCommand())
 	return cmd
 }
@@ -133,7 +144,7 @@ func (r restoreOptions) run(ctx context.Context, cmd *cobra.Command) error {
 
 // parse returns what the flags, the configuration and the environment say, with the bucket opened.
 func (r restoreOptions) parse(ctx context.Context) (o restore.Options, err error) {
-	o = restore.Options{DisksLost: r.disksLost, Join: r.joined, TakeOver: r.takeOver, Wait: r.wait,
+	o = restore.Options{DisksLost: r.disksLost, Join: r.joined, TakeOver: r.takeOver, Wait: r.wait, Clone: r.cloned,
 		Log: logging.NewStderr()}
 	if r.wait < 0 {
 		return o, errors.New("--wait is negative: give a duration such as 70s")
@@ -156,7 +167,7 @@ func (r restoreOptions) parse(ctx context.Context) (o restore.Options, err error
 		return o, err
 	}
 
-	if o.Bucket, err = buckets.Open(ctx, bucketURL); err != nil {
+	if o.Bucket, err = buckets.OpenCluster(ctx, bucketURL, cmp.Or(r.source, set[buckets.SourceSetting])); err != nil {
 		return o, buckets.Explain(err)
 	}
 	return o, nil

@@ -1,0 +1,78 @@
+package restore
+
+import (
+	"context"
+	"fmt"
+	"strings"
+
+	"github.com/google/uuid"
+
+	"varve/internal/buckets"
+	"varve/metadata/postgres"
+	"varve/tiering"
+)
+
+// asClone returns the options with which a clone is restored: from the source of o.Bucket, in which
+// nothing can be written, and without the disks, which are those of the source.
+func (o Options) asClone() (Options, error) {
+	o.own, o.Bucket, o.DisksLost = o.Bucket, buckets.SourceOf(o.Bucket), true
+	if o.Bucket == nil {
+		return o, fmt.Errorf("%s is not set: give the bucket to clone there or as --source, and an empty place for the "+
+			"clone as varve.bucket.url", buckets.SourceSetting)
+	}
+	return o, nil
+}
+
+// checkClonable returns why no clone can be made of a backup. clonedFrom is that of the backup.
+func (o Options) checkClonable(ctx context.Context, clonedFrom uuid.UUID) error {
+	if clonedFrom != uuid.Nil {
+		return fmt.Errorf("the source is a clone itself, and lacks the segments of cluster %s: clone that one",
+			clonedFrom)
+	}
+
+	// An attempt that was killed at its very end has claimed the place for a database that nobody can use.
+	earlier, err := postgres.ReadRevival(ctx, o.MetadataURL)
+	if err == nil && earlier.GivenUp && earlier.ClonedFrom != uuid.Nil {
+		claimed, err := buckets.BelongsTo(ctx, o.own, earlier.ClusterID)
+		if claimed {
+			err = o.own.Delete(ctx, []string{tiering.OwnerKey})
+		}
+		if err != nil {
+			return err
+		}
+	}
+
+	var found string
+	err = o.own.List(ctx, "", "", func(object tiering.ObjectInfo) bool {
+		if !strings.HasPrefix(object.Key, buckets.CheckPrefix) {
+			found = object.Key // empty for the folder that consoles of stores make
+		}
+		return found == ""
+	})
+	if err == nil && found != "" {
+		err = fmt.Errorf("varve.bucket.url has the object %q already: give the clone an empty bucket or prefix. To "+
+			"restore a clone from its own backups, leave out --clone", found)
+	}
+	return err
+}
+
+// finishClone makes the database that of a new cluster, gives that its place, and opens it to brokers.
+func (o Options) finishClone(ctx context.Context, store *postgres.Store, report *Report) error {
+	owner := tiering.Owner{Cluster: uuid.New(), Restore: uuid.New()}
+	if err := store.MakeClone(ctx, owner.Cluster); err != nil {
+		return err
+	}
+	chosen := func(context.Context) (chosen, claimed bool, err error) { return true, false, nil }
+	if err := tiering.Claim(ctx, o.own, owner, chosen); err != nil {
+		return err
+	}
+	report.ClonedFrom, report.Cluster = new(report.Cluster), owner.Cluster
+	return store.EndRestore(ctx, owner.Restore)
+}
+
+// sayCloned says what a clone depends on.
+func (report *Report) sayCloned() {
+	report.say("cluster %s is a clone of %s, and has changed nothing in that one's bucket. Its brokers need empty log "+
+		"directories, and %s. It loses the segments that its source deletes", report.Cluster, report.ClonedFrom,
+		buckets.SourceSetting)
+}

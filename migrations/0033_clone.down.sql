@@ -1,0 +1,4 @@
+BEGIN;
+ALTER TABLE cluster DROP COLUMN cloned_from;
+DELETE FROM schema_applied WHERE version = 33;
+COMMIT;
