@@ -27,7 +27,7 @@ const (
 	Abandoned  Obstacle = "a restored cluster wrote them, and the bucket was given back since"
 	Diverged   Obstacle = "the cluster has other records at these offsets since a restore"
 	Unreadable Obstacle = "an object of theirs is missing, damaged or archived"
-	Unplaced   Obstacle = "their topic is another cluster's, or was not complete"
+	Unplaced   Obstacle = "their topic is an unknown fork, an unfinished import, or another cluster's"
 	Conflicts  Obstacle = "they do not fit the segments that are taken over"
 )
 
@@ -103,7 +103,7 @@ func (r rest) settle(ctx context.Context, segs []metadata.RemoteSegment, d *Diff
 		case why != "":
 		case b != nil && r.hasLineage(b) && p.isOverwritten(b):
 			why = Diverged
-		case r.givenUp[seg.ID], covered && (r.named[seg.ID] || b != nil && r.hasLineage(b)):
+		case partition.Exists && r.givenUp[seg.ID], covered && (r.named[seg.ID] || b != nil && r.hasLineage(b)):
 			doomed = append(doomed, seg)
 			continue
 		case covered && (twice || r.halves[seg.ID] || seg.EndOffset <= partition.LogStart):

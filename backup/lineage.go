@@ -105,7 +105,11 @@ func (p planner) settleHistory(uploads []*tiering.Bundle, out *plan) []*tiering.
 			continue
 		}
 		disowned = append(disowned, live[i].ID)
-		if !ofOther(p.describe(&live[i])) {
+		b := p.describe(&live[i])
+		disowns := func(u *tiering.Bundle) bool {
+			return u.Lineage.Incarnation == b.Lineage.Incarnation && refutes(u, &live[i])
+		}
+		if !ofOther(b) || slices.ContainsFunc(uploads, disowns) {
 			continue
 		}
 

@@ -215,6 +215,14 @@ func TestAdoptionByLineage(t *testing.T) {
 			h.upload("d", 10, 15)
 			return outcome{live: "a d", doomed: "b c"}
 		},
+		"it has, and a restored cluster has gone on from there": func(h *history) outcome {
+			h.elect(1, 12)
+			h.upload("c", 10, 15)
+			h.takeOver()
+			h.elect(1000, 15)
+			h.upload("d", 15, 30)
+			return outcome{live: "a c d", doomed: "b"}
+		},
 		"the next leader has uploaded less than one that was given up": func(h *history) outcome {
 			h.upload("c", 20, 40)
 			h.elect(1, 50)
