@@ -127,8 +127,11 @@ func (s *stack) awaitHealed(old metadata.RemoteSegment, log []byte,
 	}
 	got, err := tiering.Decode(s.get(tiering.IdxKey(&healed)))
 	must(s.t, err)
-	got.Segment = metadata.RemoteSegment{}
-	index.Segment = metadata.RemoteSegment{}
+	if l := got.Lineage; l.Cause != metadata.CauseRepair || len(l.Replaces) != 1 || l.Replaces[0] != old.ID {
+		s.t.Errorf("the lineage is %+v, want the repair of %s", l, old.ID)
+	}
+	got.Segment, got.Lineage = metadata.RemoteSegment{}, nil
+	index.Segment, index.Lineage = metadata.RemoteSegment{}, nil
 	if !reflect.DeepEqual(got, index) {
 		s.t.Errorf("the index is\n%+v, and was\n%+v", got, index)
 	}
