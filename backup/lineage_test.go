@@ -332,7 +332,7 @@ func TestAdoptionByLineage(t *testing.T) {
 			h.commit("n1 n2 n3", "a b")
 			h.inCopy("e1", 0, 10, erase, "n1", "e1 n2 n3")
 			h.sweep("n2")
-			return outcome{live: "e1 n3", doomed: "a b n1"}
+			return outcome{live: "e1 n3", doomed: "a b n1 n2"} // n2 is set aside until KeepMissing
 		},
 		"a replica of the bucket has kept an earlier copy": func(h *history) outcome {
 			h.inCopy("n", 0, 20, snapshot, "a b", "n")
