@@ -65,6 +65,9 @@ type Decision struct {
 	Fences   bool
 	Commit   bool
 	Left     []TopicPartition // whose markers may be missing
+	// Restored is set if the decision comes from a backup: then Left is as of that time, and later
+	// transactions may have followed.
+	Restored time.Time `json:",omitzero"`
 }
 
 // An OffsetVerdict decides what becomes of the offsets that producers of an id and up to an epoch

@@ -124,7 +124,7 @@ func (r *errands) reportRebuilt(e reportRebuilt) event {
 		return nil
 	}
 
-	if !r.m.retry(r.p, e.epoch, "writing lost markers", func() error { return r.m.writeLostMarkers(r.p, e.epoch) }) {
+	if !r.writeLostMarkers(e.epoch, true) {
 		return nil
 	}
 	if !r.m.retry(r.p, e.epoch, "recording the rebuilt log", func() error {

@@ -9,6 +9,11 @@ import (
 	"varve/metadata"
 )
 
+// A log may have missed markers of transactions: it was rebuilt after an unclean election, or it was
+// closed while its topic was archived or the cluster was restored. Its leader ends these transactions
+// before it takes any record. Otherwise they would stay open, or the next marker of each producer would
+// decide them.
+
 // TxnRestorer is a Restorer that knows how the transactions have ended in which the bucket's log
 // ends. Implemented by tiering.
 type TxnRestorer interface {
@@ -18,32 +23,101 @@ type TxnRestorer interface {
 // markerSyncWait is how long one attempt waits until markers are durable.
 const markerSyncWait = 30 * time.Second
 
-// writeLostMarkers ends the transactions of a rebuilt log whose markers were lost with the disks, as
-// they had ended there. Otherwise the next marker of each producer would decide them. The markers are
-// durable on return, and so before the partition takes any record. REQUIRES: p.work.
-func (m *Manager) writeLostMarkers(p *Partition, epoch int32) error {
-	l := p.log.Load()
-	restorer, ok := m.cfg.Restorer.(TxnRestorer)
-	if _, open := l.FirstUnstable(); ok && open {
-		ends, err := restorer.RestoredTxnEnds(m.ctx, p.key)
-		if err != nil {
+// suspectFrom returns from which leader epoch on a log that was just opened may have missed markers,
+// -1: in none. Epochs rise by metadata.EpochGap after a restore, and for an archived topic.
+func suspectFrom(l *commitlog.Log) int32 {
+	if _, open := l.FirstUnstable(); !open {
+		return -1
+	}
+	return max(l.LastEpoch(), 0) + metadata.EpochGap/2
+}
+
+func (r *errands) endOrphans(e endOrphans) event {
+	// A replica that has followed meanwhile has the markers that its leader has written.
+	if from := suspectFrom(r.p.log.Load()); from >= 0 && from <= e.epoch && !r.writeLostMarkers(e.epoch, false) {
+		return nil
+	}
+	return orphansEndedEvent{}
+}
+
+// writeLostMarkers ends the open transactions that no coordinator will end as it should, as the leader
+// of an epoch. rebuilt says that the log goes on from the bucket. The markers are durable on return. It
+// returns false if it gives up (Manager.retry).
+func (r *errands) writeLostMarkers(epoch int32, rebuilt bool) bool {
+	m, p, l := r.m, r.p, r.p.log.Load()
+	written := lastWrite(l) // by others
+	return m.retry(p, epoch, "writing lost markers", func() error {
+		if restorer, ok := m.cfg.Restorer.(TxnRestorer); ok && rebuilt && len(openIn(p)) > 0 {
+			ends, err := restorer.RestoredTxnEnds(m.ctx, p.key)
+			if err == nil {
+				err = p.endTxns(ends, epoch)
+			}
+			if err != nil {
+				return err
+			}
+		}
+		if err := m.endByRows(p, epoch, time.Since(written)); err != nil {
 			return err
 		}
-		p.mu.Lock()
-		n, err := l.EndTxns(ends, epoch, time.Now())
-		p.mu.Unlock()
-		if err != nil {
-			return err
+
+		isDurable := func() bool { return l.Durable() >= l.End() }
+		if !m.waiters.Await(m.ctx, markerSyncWait, []metadata.TopicPartition{p.key}, isDurable) {
+			return errors.New("the log is not durable yet")
 		}
-		if n > 0 {
-			m.cfg.Logger.Info("lost markers of transactions are written again", "topic", p.topic,
-				"partition", p.key.Partition, "end_offset", l.End())
-		}
+		return nil
+	})
+}
+
+// endByRows ends the open transactions of p that Config.EndOrphans decides.
+func (m *Manager) endByRows(p *Partition, epoch int32, idle time.Duration) error {
+	open := openIn(p)
+	if len(open) == 0 || m.cfg.EndOrphans == nil {
+		return nil
+	}
+	if err := m.cfg.EndOrphans(m.ctx, open, idle); err != nil {
+		return err
 	}
 
-	isDurable := func() bool { return l.Durable() >= l.End() }
-	if !m.waiters.Await(m.ctx, markerSyncWait, []metadata.TopicPartition{p.key}, isDurable) {
-		return errors.New("the log is not durable yet")
+	var ends []commitlog.TxnEnd
+	for _, t := range open {
+		if t.Outcome == metadata.Aborted {
+			m.cfg.Logger.Warn("a transaction whose marker is lost counts as aborted", "topic", p.topic,
+				"partition", p.key.Partition, "producer", t.Producer.ID, "first_offset", t.First,
+				"hint", "it may have been committed; consumers with isolation.level=read_uncommitted see its records")
+		}
+		if t.Outcome != metadata.Undecided {
+			ends = append(ends, commitlog.TxnEnd{ProducerID: t.Producer.ID, FirstOffset: t.First,
+				Commit: t.Outcome == metadata.Committed})
+		}
 	}
-	return nil
+	return p.endTxns(ends, epoch)
+}
+
+func (p *Partition) endTxns(ends []commitlog.TxnEnd, epoch int32) error {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	_, err := p.log.Load().EndTxns(ends, epoch, time.Now())
+	return err
+}
+
+// openIn lists the transactions that are open in the log of p.
+func openIn(p *Partition) (open []metadata.CutTransaction) {
+	for _, producer := range p.log.Load().Producers() {
+		if producer.TxnStartOffset >= 0 {
+			open = append(open, metadata.CutTransaction{TopicPartition: p.key, First: producer.TxnStartOffset,
+				Producer: metadata.Producer{ID: producer.ProducerID, Epoch: producer.Epoch}})
+		}
+	}
+	return open
+}
+
+// lastWrite returns when l took its last batch. A log without any counts as written now.
+func lastWrite(l *commitlog.Log) time.Time {
+	at := time.Now()
+	for _, s := range l.Segments() {
+		if s.Bytes > 0 {
+			at = s.Modified
+		}
+	}
+	return at
 }

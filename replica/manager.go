@@ -84,6 +84,9 @@ type Config struct {
 	Now func() (now time.Time, sure bool)
 	// OnLead is called before a partition leads in a new epoch. It may be nil, and must not block.
 	OnLead func(metadata.TopicPartition)
+	// EndOrphans sets the Outcome of the transactions that are open in a log which may have missed
+	// markers. idle is for how long that was not written. Undecided leaves one open. Nil: all stay so.
+	EndOrphans func(ctx context.Context, open []metadata.CutTransaction, idle time.Duration) error
 	// Suspect is called with brokers that refuse or break a connection, or do not answer. It may be
 	// nil, and must not block.
 	Suspect    func(metadata.BrokerID)

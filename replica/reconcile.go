@@ -176,7 +176,8 @@ func (m *Manager) openLog(p *Partition, w *wanted) error {
 			"to", dir.Path())
 	}
 
-	p.note(openedEvent{end: l.End(), saved: saved, lacking: lacking(l, w.state.LogStartOffset, saved)})
+	p.note(openedEvent{end: l.End(), saved: saved, lacking: lacking(l, w.state.LogStartOffset, saved),
+		suspect: suspectFrom(l)})
 	p.log.Store(l) // last: readers that find the log find its high watermark, too
 	m.fulfil(p)
 	return nil

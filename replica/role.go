@@ -17,7 +17,7 @@ const (
 	modeFollowing                 // copies its leader, or waits for one (leader: NoBroker)
 	modeTruncating                // the log is being cut: until that is done its offsets mean nothing
 	modeBootstrapping             // follows, and waits for the bucket to tell how a log begins where the leader's does
-	modeRebuilding                // was elected uncleanly, and makes a log to lead with
+	modeRebuilding                // was elected, and makes a log to lead with, or writes the markers that it lacks
 	modeLeading
 )
 
@@ -57,6 +57,7 @@ type state struct {
 	handedOver bool  // leading: handOver has ended, and nothing keeps this replica from resigning
 	recorded   int32 // partition epoch in which Postgres was told the log's directory, -1: not told
 	rebuilt    int32 // leader epoch in which the log was made after an unclean election, -1: none
+	suspect    int32 // first leader epoch in which the log may have missed markers, 0 or less: none
 	deposed    bool  // another process is registered as this broker
 	refuted    bool  // following: the leader lacks some of what was committed here, and has yet to say how far it is
 }
@@ -111,6 +112,7 @@ type (
 		end     int64 // of the log
 		saved   int64 // high watermark that the disk remembers
 		lacking int64 // first offset that the log had durably once and cannot give back, -1: none
+		suspect int32 // see suspectFrom
 	}
 	// failedEvent says that the log cannot be used. lost: Postgres knows it to be in a directory
 	// that is there, and it is not.
@@ -132,6 +134,8 @@ type (
 	handedOverEvent struct{}
 	recordedEvent   struct{ partitionEpoch int32 }
 	rebuiltEvent    struct{ epoch int32 }
+	// orphansEndedEvent answers endOrphans.
+	orphansEndedEvent struct{}
 	// bucketEvent answers readBucket: where the bucket's segments end, 0 if there are none, with
 	// the leader epochs and the producer state there. The rest is of the own log.
 	bucketEvent struct {
@@ -237,6 +241,7 @@ type runner interface {
 	readBucket(readBucket) event
 	reportRebuilt(reportRebuilt) event
 	readState(readState) event
+	endOrphans(endOrphans) event
 }
 
 // Errands.
@@ -274,6 +279,8 @@ type (
 		epoch    int32
 		lostFrom int64
 	}
+	// endOrphans ends the transactions whose markers the log has missed: orphansEndedEvent.
+	endOrphans struct{ epoch int32 }
 	// readState asks the bucket how a log begins at or above offset at: stateEvent.
 	readState struct {
 		epoch int32
@@ -291,6 +298,7 @@ func (e raiseEpoch) by(r runner) event    { return r.raiseEpoch(e) }
 func (e readBucket) by(r runner) event    { return r.readBucket(e) }
 func (e reportRebuilt) by(r runner) event { return r.reportRebuilt(e) }
 func (e readState) by(r runner) event     { return r.readState(e) }
+func (e endOrphans) by(r runner) event    { return r.endOrphans(e) }
 
 // Step applies an event at time now and returns what is to be done, in order: first the edits,
 // whose answers are the next events, then the errands.

@@ -12,6 +12,7 @@ func (e openedEvent) step(m *machine, _ time.Time) {
 	m.hw = min(e.saved, e.end)
 	m.promised = e.saved
 	m.lacking = e.lacking
+	m.suspect = e.suspect
 }
 
 func (e failedEvent) step(m *machine, _ time.Time) {
@@ -133,9 +134,17 @@ func (m *machine) proceedToLead(p *metadata.Partition, now time.Time) {
 		m.alone = len(p.Replicas) == 1
 		m.followers.adopt(p, now)
 		m.raise(m.facts, now)
+	case !m.leads() && m.suspect > 0 && m.suspect <= p.LeaderEpoch:
+		m.become(role{mode: modeRebuilding, epoch: p.LeaderEpoch, leader: metadata.NoBroker})
+		m.run(endOrphans{p.LeaderEpoch})
 	default:
 		m.edit(lead{p})
 	}
+}
+
+func (orphansEndedEvent) step(m *machine, now time.Time) {
+	m.suspect = 0
+	m.proceed(now)
 }
 
 func (e ledEvent) step(m *machine, now time.Time) {

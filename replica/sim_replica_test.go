@@ -226,6 +226,9 @@ func (p *simProcess) readBucket(e readBucket) event {
 	return bucketEvent{epoch: e.epoch, own: slices.Clone(p.disk.log.epochs)}
 }
 
+// endOrphans is never asked for: no log of the simulation is suspect.
+func (p *simProcess) endOrphans(endOrphans) event { return orphansEndedEvent{} }
+
 func (p *simProcess) reportRebuilt(e reportRebuilt) event {
 	p.w.postgres.rebuilt(p.id, e.epoch)
 	return rebuiltEvent{e.epoch}

@@ -20,6 +20,13 @@ func Retire(row metadata.Transaction) metadata.Transaction {
 		return row
 	}
 
+	row.Decisions = slices.Clone(row.Decisions)
+	for i, d := range row.Decisions {
+		if !d.Fences { // its marker would end any transaction of the epoch (see EndOrphan)
+			row.Decisions[i].Restored = row.ChangedAt
+		}
+	}
+
 	row.Producer.Epoch = lastEpoch + 1
 	row.Previous = noProducer
 	row.Outcome = metadata.Aborted

@@ -51,6 +51,11 @@ func (s *Service) Restore(ctx context.Context, who Caller, req RestoreRequest,
 		return nil, err
 	}
 
+	archived, err := s.Store.MayLackMarkers(ctx, req.Topic)
+	if err != nil {
+		return nil, err
+	}
+
 	// The store asks while it holds the topic, so no other one of that name can take its place.
 	var refusal error
 	err = s.Store.RestoreTopicIf(ctx, req.Topic, as, func(id metadata.TopicID, groups []string) error {
@@ -72,6 +77,10 @@ func (s *Service) Restore(ctx context.Context, who Caller, req RestoreRequest,
 		return nil, whyNotMade(as, err)
 	}
 	progress.send(Event{Text: "topic " + as + " is back"})
+	if archived {
+		progress.send(Event{Text: "it had no replicas meanwhile: a transaction that ended in that time counts as " +
+			"aborted in it, unless Postgres still proves its commit. Its leader logs each"})
+	}
 	return []ShownRange{}, nil
 }
 

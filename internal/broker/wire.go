@@ -70,6 +70,7 @@ func (b *broker) wire(ctx context.Context, node *membership.Node) error {
 		Replaced:   node.Replaced,
 		Now:        b.clock.Now,
 		OnLead:     b.tier.Led,
+		EndOrphans: b.endOrphans,
 		Suspect:    node.Suspect,
 		Logger:     b.logOf(logging.Replica),
 		Registerer: b.reg,

@@ -7,6 +7,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"varve/internal/cli/dev"
+	"varve/internal/configfile"
 	"varve/internal/test/testpg"
 )
 
@@ -84,4 +86,35 @@ func TestAnUncleanElectionKeepsTheOutcome(t *testing.T) {
 			c.wantValues("flights", want)
 		})
 	}
+}
+
+// Postgres is lost, and the disks survive with two open transactions. The backup does not know the id
+// of one. Of the other id it lists a commit, which was that of an earlier transaction.
+func TestOpenTransactionsAfterARestoreWithDisks(t *testing.T) {
+	t.Parallel()
+	c := startTiered(t, fastBackups)
+	c.create()
+	known := c.newClient(oneEpoch, kgo.TransactionalID("known"))
+	beginWith(t, known, "committed")
+	c.endAt(known, kgo.TryCommit, 1)
+	c.awaitCount(0, `SELECT count(*) FROM txn WHERE decisions NOT IN ('[]', 'null')`)
+	c.sql.Exec(t, `UPDATE txn SET decisions = jsonb_build_array(jsonb_build_object('Commit', true, 'Left', participants,
+		'Producer', jsonb_build_object('ID', producer_id, 'Epoch', epoch)))`)
+	moment := backedUpMoment(t, c.brokers[0])
+
+	beginWith(t, known, "open")
+	beginWith(t, c.newClient(kgo.TransactionalID("unknown")), "open")
+	c.lose()
+	c.removeBackupsAfter(moment)
+	database := testpg.URL(t)
+	if said, err := c.tryRestore(database); err != nil {
+		t.Fatalf("%v\n%s", err, said)
+	}
+
+	settings, err := configfile.SettingsInFile(c.config)
+	check(t, err)
+	settings["varve.metadata.url"] = database
+	check(t, dev.WriteProperties(c.config, settings))
+	c.start(0)
+	c.wantValues("flights", "committed")
 }

@@ -114,6 +114,37 @@ func TestATransactionEndsInADeletedTopic(t *testing.T) {
 	}
 }
 
+// An archived topic gets no markers. Its leader ends what is open before the producer goes on.
+func TestATransactionEndsInAnArchivedTopic(t *testing.T) {
+	t.Parallel()
+	for name, test := range map[string]struct {
+		first   kgo.TransactionEndTry
+		options []kgo.Opt
+		want    string
+	}{
+		"abort in one epoch": {kgo.TryAbort, []kgo.Opt{oneEpoch}, "second"},
+		"commit":             {kgo.TryCommit, nil, "first second"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			c := startTiered(t)
+			c.create()
+			producer := c.newClient(append(test.options, kgo.TransactionalID("till"))...)
+			beginWith(t, producer, "first")
+			c.deleteTopic("flights")
+			c.deleteTopic(c.hiddenName())
+			mustEnd(t, producer, test.first)
+			c.awaitCount(0, `SELECT count(*) FROM txn WHERE decisions NOT IN ('[]', 'null')`)
+
+			c.says("topic restore flights", "is back", "counts as aborted")
+			awaitOffset(t, c.client, latest, 2)
+			beginWith(t, producer, "second")
+			mustEnd(t, producer, kgo.TryCommit)
+			c.wantValues("flights", test.want)
+		})
+	}
+}
+
 // A producer's first batches to a new name have the sequences of those that it sent to the old one.
 func TestAProducerGoesOnUnderANewName(t *testing.T) {
 	t.Parallel()

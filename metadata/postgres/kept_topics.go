@@ -90,6 +90,17 @@ func (s *Store) KeptTopics(ctx context.Context) ([]KeptTopic, error) {
 	return out, err
 }
 
+// MayLackMarkers reports whether the topic that RestoreTopic would bring back is archived, in a cluster
+// that has transactions.
+func (s *Store) MayLackMarkers(ctx context.Context, name string) (may bool, err error) {
+	err = s.query(ctx, adminOp("ask for an archived topic"), func(ctx context.Context, q querier) error {
+		return q.QueryRow(ctx, `SELECT EXISTS (SELECT FROM txn) AND coalesce((SELECT topic_id NOT IN (SELECT topic_id FROM topic)
+			FROM kept_topic AS k WHERE name = $1 AND `+canBeRestored+` ORDER BY deleted_at DESC LIMIT 1), false)`,
+			name).Scan(&may)
+	})
+	return may, err
+}
+
 // NeededTopics returns those of ids whose topics exist, or can be restored. Brokers may remove
 // their logs of the others. It fails while the database may lack commits.
 //

@@ -41,6 +41,23 @@ func (s *Store) LoadTransactions(ctx context.Context, shard, epoch int32) ([]met
 	return out, err
 }
 
+// TransactionsOf returns at least the rows that name one of producers, also in a decision. It reads
+// all rows, and fails while the database may lack commits.
+func (s *Store) TransactionsOf(ctx context.Context, producers []int64) (all []metadata.Transaction, err error) {
+	err = s.update(ctx, groupOp("find the transactions of producers"), func(ctx context.Context, tx pgx.Tx) error {
+		if _, err := tx.Exec(ctx, askHistory); err != nil {
+			return err
+		}
+		rows, err := tx.Query(ctx, `SELECT `+transactionFields+` FROM txn WHERE producer_id = ANY ($1)
+			OR previous_id = ANY ($1) OR decisions::text LIKE ANY (SELECT '%' || unnest($1::bigint[]) || '%')`, producers)
+		if err == nil {
+			all, err = pgx.CollectRows(rows, scanTransaction)
+		}
+		return err
+	})
+	return all, err
+}
+
 func scanTransaction(row pgx.CollectableRow) (metadata.Transaction, error) {
 	var t metadata.Transaction
 	var id, participants, decisions []byte

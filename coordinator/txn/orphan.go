@@ -1,0 +1,38 @@
+package txn
+
+import (
+	"slices"
+	"time"
+
+	"varve/metadata"
+)
+
+// clockSlack is by how much a file's time may be off when it is converted to Postgres's clock.
+const clockSlack = 100 * time.Millisecond
+
+// EndOrphan decides about a transaction that is open in a log which may have missed markers: it comes
+// back from an archived topic, a stale replica or a restore. rows are those that name its producer.
+// written is when the log was written last, by Postgres's clock.
+//
+// It returns Undecided if the transaction may still run, or if its marker is on its way. Otherwise the
+// leader has to end it, or the producer's next marker would. That is Committed only if a row proves it.
+func EndOrphan(rows []metadata.Transaction, open metadata.CutTransaction, written time.Time) metadata.Outcome {
+	for _, row := range rows {
+		isOwn := func(d metadata.Decision) bool {
+			// A log that was written after the backup has got the marker that the backup lists.
+			outdated := !d.Restored.IsZero() && written.After(d.Restored)
+			return slices.Contains(d.Left, open.TopicPartition) &&
+				(isAbout(d, open) || !d.Fences && d.Producer == open.Producer && !outdated)
+		}
+		isLater := row.Outcome == metadata.Undecided && row.StartedAt.After(written.Add(clockSlack))
+		mayRun := row.Outcome == metadata.NoTransaction || row.Outcome == metadata.Undecided || row.Previous.ID >= 0
+
+		switch {
+		case slices.ContainsFunc(row.Decisions, isOwn), row.Producer == open.Producer && mayRun && !isLater:
+			return metadata.Undecided
+		case isCommitted(&row, open):
+			return metadata.Committed
+		}
+	}
+	return metadata.Aborted
+}
