@@ -40,7 +40,7 @@ func (r *DrillReport) Err() error {
 		return errors.New("the newest backup is damaged: the controller replaces it within an hour; find out what " +
 			"deletes or changes objects in the bucket")
 	}
-	return fmt.Errorf("a restore would lack something of %d partitions, and %d segments cannot be read",
+	return fmt.Errorf("a restore would lack something of %d partitions, and %d segments are unreadable or differ",
 		r.outcome.Partitions, r.outcome.Segments)
 }
 
