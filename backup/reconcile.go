@@ -94,9 +94,6 @@ func (s *Survey) Reconcile(ctx context.Context, m Manifest) (d Differences, err 
 	a := adoption{bucket: s.bucket, manifest: m, states: states, partitions: map[metadata.TopicID]int{},
 		causes: map[uuid.UUID]Obstacle{}, givenUp: map[uuid.UUID]bool{}}
 	a.editor, _ = m.(editable)
-	if a.succession, err = readSuccession(ctx, s.bucket); err != nil {
-		return d, err
-	}
 	described, err := a.describe(ctx, unknown(found, states), &d)
 	if err != nil {
 		return d, err
@@ -183,6 +180,10 @@ type candidate struct {
 func (a *adoption) describe(ctx context.Context, segments []metadata.RemoteSegment,
 	d *Differences) (described []*tiering.Bundle, err error) {
 	bundles, err := describeAll(ctx, a.bucket, segments)
+	statesLineage := func(b *tiering.Bundle) bool { return b != nil && b.Lineage != nil }
+	if err == nil && slices.ContainsFunc(bundles, statesLineage) {
+		a.succession, err = readSuccession(ctx, a.bucket)
+	}
 	if err != nil {
 		return nil, err
 	}
