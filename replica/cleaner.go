@@ -1,6 +1,7 @@
 package replica
 
 import (
+	"context"
 	"errors"
 	"maps"
 	"sync"
@@ -22,7 +23,9 @@ import (
 type cleaner struct {
 	m       *Manager
 	metrics *cleanerMetrics
-	full    map[*commitlog.Log]time.Time // until when logs wait that had no room; of the cleaner's goroutine
+
+	passing sync.Mutex                   // held during a pass
+	full    map[*commitlog.Log]time.Time // until when logs wait that had no room; guarded by passing
 
 	mu       sync.Mutex
 	setAside map[*commitlog.Log]error
@@ -46,6 +49,14 @@ func (c *cleaner) run() {
 		}
 		c.pause()
 	}
+}
+
+// CompactOnce compacts the logs that are due, without waiting for log.cleaner.backoff.ms. It returns
+// an error only if ctx ends.
+func (m *Manager) CompactOnce(ctx context.Context) error {
+	for ctx.Err() == nil && m.cleaner.cleanDirtiest(m.cleaner.now()) {
+	}
+	return ctx.Err()
 }
 
 // now returns the time by which the cleaner tells the age of records. It is zero while a clock may
@@ -74,6 +85,8 @@ func (c *cleaner) pause() {
 // cleanDirtiest compacts the dirtiest of the logs that are due. goOn is false if the cleaner is to
 // pause: no log was due, or compaction changed nothing.
 func (c *cleaner) cleanDirtiest(now time.Time) (goOn bool) {
+	c.passing.Lock()
+	defer c.passing.Unlock()
 	c.metrics.lastRun.SetToCurrentTime()
 	p, dirty := c.dirtiest(now)
 	if p == nil {
@@ -171,7 +184,7 @@ type cleanerMetrics struct {
 	lastRun, maxDirty, longest prometheus.Gauge
 	passes, removed            prometheus.Counter
 	read, written              prometheus.Counter
-	slowest                    time.Duration // of the cleaner's goroutine
+	slowest                    time.Duration // guarded by cleaner.passing
 }
 
 func newCleanerMetrics(reg prometheus.Registerer, c *cleaner) *cleanerMetrics {

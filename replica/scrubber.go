@@ -39,10 +39,17 @@ func (s scrubber) pause() time.Duration {
 
 // pass checks, log by log, the segments that were last scrubbed more than an interval ago. All logs
 // share one rate. A log that fails to be scrubbed does not end the pass.
-func (s scrubber) pass() {
-	broker := s.m.cfg.Broker()
-	due := time.Now().Add(-broker.ScrubInterval)
-	throttle := s.m.throttle(s.m.ctx, &quota{}, func(b *config.Broker) float64 { return b.ScrubBytesPerSecond })
+func (s scrubber) pass() { s.scrub(s.m.ctx, time.Now().Add(-s.m.cfg.Broker().ScrubInterval)) }
+
+// ScrubOnce checks all segments, whenever that was done last. It returns an error only if ctx ends.
+func (m *Manager) ScrubOnce(ctx context.Context) error {
+	scrubber{m}.scrub(ctx, time.Now().Add(time.Second)) // logs note whole seconds
+	return ctx.Err()
+}
+
+// scrub checks the segments that were last scrubbed before due.
+func (s scrubber) scrub(ctx context.Context, due time.Time) {
+	throttle := s.m.throttle(ctx, &quota{}, func(b *config.Broker) float64 { return b.ScrubBytesPerSecond })
 
 	for _, p := range *s.m.partitions.Load() {
 		l := p.log.Load()
@@ -51,7 +58,7 @@ func (s scrubber) pass() {
 		}
 
 		if err := l.Scrub(due, throttle); err != nil {
-			if s.m.ctx.Err() != nil {
+			if ctx.Err() != nil {
 				return
 			}
 			s.m.cfg.Logger.Warn("a log could not be scrubbed; it has its turn again", "topic", p.topic, "partition",

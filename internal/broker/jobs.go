@@ -28,6 +28,10 @@ func (b *broker) runJobs(ctx context.Context, isController func() bool) {
 		all = append(all, jobs.Job{Name: "restorable-bytes", Every: b.cfg.RetentionCheckInterval,
 			Scope: jobs.Controller, RunOnce: b.measureRestorable, Standby: func() { b.showRestorable(0, 0) }})
 	}
+	if jobs.IsManual(ctx) { // the replicas' own loops go by settings that may change
+		all = append(all, jobs.Job{Name: "compaction", RunOnce: b.partitions.CompactOnce},
+			jobs.Job{Name: "scrub", RunOnce: b.partitions.ScrubOnce})
+	}
 	jobs.NewRunner(jobs.Config{IsController: func(context.Context) bool { return isController() },
 		Logger: b.log, Registerer: b.reg}).Run(ctx, all...)
 }

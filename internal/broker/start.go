@@ -12,6 +12,7 @@ import (
 
 	"varve/internal/config"
 	"varve/internal/httpapi"
+	"varve/internal/jobs"
 	"varve/internal/logging"
 	"varve/metadata/postgres"
 )
@@ -29,6 +30,8 @@ type Config struct {
 	Migrate bool
 	// Topics are created before the broker is ready, unless they exist.
 	Topics []NewTopic
+	// Jobs gets the broker's periodic work, which then runs only on request. nil: it is repeated.
+	Jobs *jobs.Manual
 }
 
 // A Broker runs in this process. Its methods are safe for concurrent use.
@@ -45,6 +48,9 @@ type Broker struct {
 // away. The broker runs until ctx ends, Stop is called, or it fails. After an error nothing runs.
 func Start(ctx context.Context, cfg Config) (*Broker, error) {
 	b := &Broker{metrics: prometheus.NewRegistry(), done: make(chan struct{})}
+	if cfg.Jobs != nil {
+		ctx = jobs.WithManual(ctx, cfg.Jobs)
+	}
 	ctx, b.stop = context.WithCancel(ctx)
 	ready := make(chan struct{})
 	go func() {

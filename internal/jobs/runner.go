@@ -37,12 +37,28 @@ func NewRunner(cfg Config) *Runner {
 // Run repeats the jobs until ctx ends, and returns when all runs have. Each job has its own
 // goroutine, so one that hangs holds up no other.
 func (r *Runner) Run(ctx context.Context, jobs ...Job) {
+	if m, ok := ctx.Value(manualKey{}).(*Manual); ok {
+		m.hold(ctx, r, jobs)
+		return
+	}
+
 	var running sync.WaitGroup
 	for _, job := range jobs {
 		l := &loop{Job: job, runner: r, failed: r.metrics.failures.WithLabelValues(job.Name)}
 		running.Go(func() { l.run(ctx) })
 	}
 	running.Wait()
+}
+
+// standsBy reports whether job is for another broker now, and calls its Standby then.
+func (r *Runner) standsBy(ctx context.Context, job Job) bool {
+	if job.Scope != Controller || r.cfg.IsController(ctx) {
+		return false
+	}
+	if job.Standby != nil {
+		job.Standby()
+	}
+	return true
 }
 
 // A loop is a job that is being repeated.
@@ -104,12 +120,9 @@ func (l *loop) pause(ctx context.Context) {
 
 func (l *loop) runOnce(ctx context.Context) {
 	lastSuccess := l.runner.metrics.lastSuccess
-	if l.Scope == Controller && !l.runner.cfg.IsController(ctx) {
+	if l.runner.standsBy(ctx, l.Job) {
 		l.endStreak()
 		lastSuccess.DeleteLabelValues(l.Name) // it would only grow old here
-		if l.Standby != nil {
-			l.Standby()
-		}
 		return
 	}
 
