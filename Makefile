@@ -11,7 +11,7 @@ PACKAGES = ./... ./testdata/flights
 
 .NOTPARALLEL:
 .PHONY: run build packages help lint test test-all test-race test-long test-sql test-e2e test-bench fuzz
-.PHONY: vet staticcheck golangci-lint apidiff simulate simulate-mutants bench
+.PHONY: vet staticcheck golangci-lint apidiff model simulate simulate-mutants bench
 
 run: build ## build varve and start a broker for development
 	bin/varve dev
@@ -78,6 +78,9 @@ fuzz: ## each fuzz target for some thousand inputs
 	@grep -ro --include='*_test.go' '^func Fuzz[A-Za-z0-9]*' . | sed 's|/[^/]*:func | |' | while read -r pkg target; do \
 	  n=$(FUZZ_INPUTS); case $$pkg.$$target in *.FuzzRecovery|./security.*) n=2000;; esac; echo "fuzzing $$pkg $$target"; \
 	  go test -vet=off $$pkg -run '^$$' -fuzz "^$$target$$" -fuzztime $${n}x -fuzzminimizetime 10x || exit 1; done
+
+model: ## 300 sequences of all features against a model; FLAGS="-sequences 1000 -steps 60"
+	go test ./internal/test/historymodel -run '^TestDrawnSequences$$' -count=1 -timeout 0 -parallel 4 $(or $(FLAGS),-sequences 300)
 
 simulate: ## one partition under simulated faults, without and with transactions, a minute each; FLAGS="-for 8h", or "-histories 100000 -seed 7"
 	go test ./replica -run '^TestSimulate' -count=1 -v -timeout 0 $(or $(FLAGS),-for 1m)

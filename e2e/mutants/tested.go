@@ -184,6 +184,11 @@ var testedMistakes = []testedMistake{
 		[]edit{{"replica/purge.go",
 			`return m.followers.followers[id].copy != now`,
 			`return false`}}}},
+	{"internal/test/historymodel", "TestRecordedSequences", mistake{
+		"a replica that was away serves deleted and aborted records",
+		[]edit{{"replica/purge.go",
+			`return m.followers.followers[id].copy != now`,
+			`return false`}}}},
 	{"server", "TestTombstonesStayWhileAReplicaCopies", mistake{
 		"tombstones go while a follower copies the log",
 		[]edit{{"replica/purge.go",

@@ -1,0 +1,276 @@
+package historymodel
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"varve/internal/broker"
+	"varve/internal/cli"
+	"varve/internal/config"
+	"varve/internal/jobs"
+	"varve/internal/test/testcluster"
+	"varve/internal/test/testpg"
+)
+
+// A cluster is two brokers, each with a replica of all partitions.
+type cluster struct {
+	t        *testing.T
+	dir      string
+	database string
+	sql      *testpg.Session
+	nodes    [2]*node
+	log      transcript // of brokers, commands and steps
+}
+
+type node struct {
+	id     int32
+	addr   string
+	logDir string
+	broker *broker.Broker // nil: it is away
+	jobs   *jobs.Manual
+	conn   *connection
+}
+
+// A transcript is safe for concurrent use.
+type transcript struct {
+	mu   sync.Mutex
+	text bytes.Buffer
+}
+
+func (s *transcript) Write(b []byte) (int, error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.text.Write(b)
+}
+
+func (s *transcript) String() string {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.text.String()
+}
+
+// newCluster returns a cluster whose brokers have yet to be started.
+func newCluster(t *testing.T) *cluster {
+	c := &cluster{t: t, dir: t.TempDir()}
+	for i := range c.nodes {
+		c.nodes[i] = &node{id: int32(i + 1), addr: testcluster.FreeAddress(t),
+			logDir: filepath.Join(c.dir, fmt.Sprint("broker-", i+1))}
+	}
+	c.useDatabase(testpg.URL(t))
+	return c
+}
+
+func (c *cluster) bucket() string     { return filepath.Join(c.dir, "bucket") }
+func (c *cluster) configFile() string { return filepath.Join(c.dir, "varve.properties") }
+
+func (c *cluster) settings(n *node) map[string]string {
+	return map[string]string{
+		"node.id": strconv.Itoa(int(n.id)), "listeners": "PLAINTEXT://" + n.addr, "varve.http.listen": "127.0.0.1:0",
+		"log.dirs": n.logDir, "varve.metadata.url": c.database, "varve.bucket.url": "file://" + c.bucket(),
+		"default.replication.factor": "2", "min.insync.replicas": "1", "auto.create.topics.enable": "false",
+		"varve.console.enable": "false", "varve.log.dir.free.min.bytes": "0",
+
+		// Nothing happens by itself, and what a step asks for is due at once.
+		"log.retention.ms": "-1", "auto.leader.rebalance.enable": "false", "log.cleaner.backoff.ms": "3600000",
+		"varve.upload.max.age.ms": "1", "varve.metadata.standby.lag.ms": "0", "log.segment.delete.delay.ms": "0",
+		"remote.log.manager.task.interval.ms": "1", "log.retention.check.interval.ms": "1",
+	}
+}
+
+// useDatabase is for brokers that are started and commands that are given from now on.
+func (c *cluster) useDatabase(url string) {
+	c.database, c.sql = url, testpg.Connect(c.t, url)
+	var text strings.Builder
+	for name, value := range c.settings(c.nodes[0]) {
+		fmt.Fprintf(&text, "%s=%s\n", name, value)
+	}
+	must(os.WriteFile(c.configFile(), []byte(text.String()), 0o600))
+}
+
+func (c *cluster) running() []*node {
+	return slices.DeleteFunc(slices.Clone(c.nodes[:]), func(n *node) bool { return n.broker == nil })
+}
+
+func (c *cluster) whole() bool { return len(c.running()) == len(c.nodes) }
+
+// together calls f for all nodes at the same time.
+func together(nodes []*node, f func(*node) error) error {
+	errs := make([]error, len(nodes))
+	var calls sync.WaitGroup
+	for i, n := range nodes {
+		calls.Go(func() { errs[i] = f(n) })
+	}
+	calls.Wait()
+	return errors.Join(errs...)
+}
+
+// start starts the brokers that are away.
+func (c *cluster) start() {
+	err := together(c.nodes[:], func(n *node) error {
+		if n.broker != nil {
+			return nil
+		}
+		settings, err := config.NewBroker(c.settings(n))
+		if err != nil {
+			return err
+		}
+		n.jobs = &jobs.Manual{}
+		log := slog.NewTextHandler(&c.log, nil).WithAttrs([]slog.Attr{slog.Int("broker", int(n.id))})
+		n.broker, err = broker.Start(context.Background(), broker.Config{Settings: settings, Log: log, Jobs: n.jobs})
+		return err
+	})
+	if err != nil {
+		failf("a broker does not start: %v", err)
+	}
+
+	// Each of these is of another runner.
+	c.await("the brokers' jobs", func() error {
+		for _, n := range c.nodes {
+			for _, name := range []string{"upload", "erase", "backup", "compaction"} {
+				if !slices.Contains(n.jobs.Names(), name) {
+					return fmt.Errorf("there is no job %s", name)
+				}
+			}
+		}
+		return nil
+	})
+}
+
+func (c *cluster) stop(nodes ...*node) error {
+	return together(nodes, func(n *node) error {
+		b := n.broker
+		n.broker = nil
+		n.hangUp()
+		return b.Stop()
+	})
+}
+
+// stepJobs run only in steps that name them. The others run whenever the test waits.
+var stepJobs = []string{"upload", "trim", "retention", "merge", "sweep", "backup", "drill", "compaction",
+	"scrub", "repair-local", "repair-remote"}
+
+// work runs jobs on all brokers, one after the other.
+func (c *cluster) work(names ...string) {
+	for _, name := range names {
+		for _, n := range c.running() {
+			_ = c.workOn(n, name) // what counts is what clients see
+		}
+	}
+}
+
+func (c *cluster) workOn(n *node, job string) error {
+	err := n.jobs.RunOnce(job)
+	if err != nil && !errors.Is(err, jobs.ErrSkipped) {
+		fmt.Fprintf(&c.log, "job %s of broker %d: %v\n", job, n.id, err)
+	}
+	return err
+}
+
+// background runs the jobs that belong to no step.
+func (c *cluster) background() {
+	for _, n := range c.running() {
+		for _, name := range n.jobs.Names() {
+			if !slices.Contains(stepJobs, name) {
+				_ = c.workOn(n, name)
+			}
+		}
+	}
+}
+
+// await waits until done returns nil. Most waits are for a request between brokers, so the pauses
+// begin short.
+func (c *cluster) await(what string, done func() error) {
+	began := time.Now()
+	for pause := time.Millisecond; ; pause = min(pause*3/2, 50*time.Millisecond) {
+		err := done()
+		if err == nil {
+			return
+		}
+		if time.Since(began) > *patience {
+			panic(failure{what, fmt.Sprintf("waited in vain for %s: %v", what, err)})
+		}
+		<-time.After(pause)
+		if pause > 10*time.Millisecond {
+			c.background()
+		}
+	}
+}
+
+// A result is what a command has left.
+type result struct {
+	status         int
+	stdout, stderr string
+}
+
+func (r result) String() string {
+	return fmt.Sprintf("exit status %d\n%s%s", r.status, r.stdout, r.stderr)
+}
+
+// varve runs a command. While that lasts it calls meanwhile again and again, unless it is nil.
+func (c *cluster) varve(meanwhile func(), args ...string) (r result) {
+	fmt.Fprintln(&c.log, "$ varve", strings.Join(args, " "))
+	ctx, cancel := context.WithTimeout(context.Background(), *patience)
+	var stdout, stderr transcript
+	done := make(chan struct{})
+	go func() {
+		defer close(done)
+		r.status = cli.Run(ctx, args, cli.Env{Stdin: strings.NewReader(""), Stdout: &stdout, Stderr: &stderr})
+	}()
+	defer func() { cancel(); <-done }()
+
+	for pause := 10 * time.Millisecond; ; pause = min(pause*5/4, 100*time.Millisecond) {
+		select {
+		case <-done:
+			r.stdout, r.stderr = stdout.String(), stderr.String()
+			fmt.Fprintln(&c.log, r)
+			if ctx.Err() != nil {
+				failf("a command does not end: varve %s: %v", strings.Join(args, " "), r)
+			}
+			return r
+		case <-time.After(pause):
+			if meanwhile != nil {
+				meanwhile()
+			}
+		}
+	}
+}
+
+// admin runs a command that asks Postgres, and client one that asks the brokers.
+func (c *cluster) admin(meanwhile func(), args ...string) result {
+	return c.varve(meanwhile, append(args, "--config", c.configFile())...)
+}
+
+func (c *cluster) client(args ...string) result {
+	return c.varve(nil, append(args, "--brokers", c.running()[0].addr)...)
+}
+
+// expect fails unless the command has succeeded, or has not, as it should.
+func (r result) expect(success bool, what string) {
+	if success != (r.status == 0) {
+		panic(failure{what, fmt.Sprintf("%s: %v", what, r)})
+	}
+}
+
+// age makes segments in the bucket older, in place of a wait. Brokers go by Postgres's clock.
+func (c *cluster) age(by, condition string) {
+	c.sql.Exec(c.t, `UPDATE remote_segment SET changed_at = changed_at - $1::interval WHERE segment_id IN
+		(SELECT segment_id FROM remote_segment WHERE changed_at > now() - $1::interval AND `+condition+`
+		FOR UPDATE SKIP LOCKED)`, by)
+}
+
+// sweep deletes the objects that only wait for their last readers.
+func (c *cluster) sweep() {
+	c.age("5 minutes", "state = 2")
+	c.work("sweep")
+}

@@ -1,0 +1,103 @@
+package historymodel
+
+import (
+	"errors"
+	"fmt"
+	"maps"
+	"time"
+
+	"varve/internal/test/testpg"
+)
+
+// backup has the controller write one. Each sequence has one from before its first step.
+var _ = register(operation{name: "backup", weight: 3, always: true, draw: noArguments,
+	run: func(w *world, _ []string) { w.backUp() }})
+
+func (w *world) backUp() {
+	w.await("a backup", func() (err error) {
+		for _, n := range w.running() {
+			if err = w.workOn(n, "backup"); err == nil {
+				break
+			}
+		}
+		return err
+	})
+	w.backups = append(w.backups, time.Now())
+	w.model.backUp(w.openTransactions())
+}
+
+// restore BACK kept|lost loses Postgres, and goes on from the newest backup but BACK, with the
+// brokers' disks or without.
+var _ = register(operation{name: "restore", weight: 3,
+	draw: func(d drawer) []string {
+		return []string{fmt.Sprint(d.IntN(2) * d.IntN(len(d.w.backups))), d.oneOf("kept", "lost")}
+	},
+	run: func(w *world, args []string) {
+		i, disksLost := len(w.backups)-1-number(args[0]), args[1] == "lost"
+		need(i >= 0)
+		must(w.stop(w.running()...))
+		w.useDatabase(testpg.EmptyURL(w.t))
+
+		command := []string{"restore", "--wait", "0"}
+		if i < len(w.backups)-1 || w.restore == len(w.backups) {
+			command = append(command, "--until", w.backups[i].UTC().Format(time.RFC3339Nano))
+		}
+		if disksLost {
+			command = append(command, "--disks-lost")
+			w.loseDisks()
+		}
+		w.admin(nil, command...).expect(true, "restore")
+		w.restore = len(w.backups)
+
+		w.start()
+		w.awaitInSync()
+		if err := w.model.restore(w.model.backups[i], disksLost, w.awaitAgreement()); err != nil {
+			fail("after the restore", err)
+		}
+		w.completeTopics()
+		w.resumeProducers()
+	}})
+
+// accept lets a restored cluster delete what is from before the restore.
+var _ = register(operation{name: "accept", weight: 4, draw: noArguments,
+	run: func(w *world, _ []string) {
+		need(w.restore > 0)
+		w.admin(nil, "restore", "accept").expect(true, "restore accept")
+		w.sweep()
+	}})
+
+// awaitAgreement returns the topics that the brokers serve, once they have brought back what they
+// remember. Requests that change the metadata wait for that.
+func (w *world) awaitAgreement() (names map[[16]byte]string) {
+	w.await("brokers that agree", func() error {
+		if names = w.served(w.nodes[0]); !maps.Equal(names, w.served(w.nodes[1])) {
+			return errors.New("they serve different topics")
+		}
+		return nil
+	})
+	return names
+}
+
+// completeTopics does what an operator does for topics of which a restore has found only segments:
+// they may lack settings, partitions and replicas.
+func (w *world) completeTopics() {
+	if w.restore == 0 {
+		return
+	}
+	incomplete := false
+	for _, served := range w.metadata(w.running()[0]).Topics {
+		t := w.model.named(*served.Topic)
+		if t == nil {
+			continue // the check names it
+		}
+		w.client(withSettings(t.kind, "--set", "topic", "alter-config", t.name)...).expect(true, "topic alter-config")
+		if missing := partitionsPerTopic - len(served.Partitions); missing > 0 {
+			w.client("topic", "add-partitions", t.name, "-n", fmt.Sprint(missing)).expect(true, "topic add-partitions")
+			w.setRetention(t, "-1")
+		}
+		incomplete = incomplete || len(served.Partitions[0].Replicas) < len(w.nodes)
+	}
+	if incomplete && w.whole() {
+		w.lead(func(partition int32) int32 { return partition + 1 })
+	}
+}
