@@ -69,7 +69,7 @@ func (p *Partition) ReplicaMissedPurge(id metadata.BrokerID, epoch metadata.Brok
 	p.unlockMachine()
 	if missed {
 		p.manager.cfg.Logger.Warn("a replica may have missed tombstones or transaction markers, and begins anew",
-			"topic", p.topic, "partition", p.key.Partition, "replica", id, "offset", offset, "purged_below", purge.End,
+			"topic", p.topic, "partition", p.key.Partition, "replica", id, "offset", offset, "end_offset", purge.End,
 			"hint", "nothing to do: it is in sync again when it has copied the log")
 	}
 	return missed

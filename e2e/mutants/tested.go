@@ -64,8 +64,10 @@ var testedMistakes = []testedMistake{
 	{"replica", "TestALeaderResignsBeforeItRebuilds", mistake{
 		"a leader leads on while its log is rebuilt",
 		[]edit{{"replica/role_image.go",
-			`m.become(role{mode: modeRebuilding, epoch: p.LeaderEpoch, leader: metadata.NoBroker})`,
-			`if !m.leads() {
+			`thrown away.
+		m.become(role{mode: modeRebuilding, epoch: p.LeaderEpoch, leader: metadata.NoBroker})`,
+			`thrown away.
+			if !m.leads() {
 				m.become(role{mode: modeRebuilding, epoch: p.LeaderEpoch, leader: metadata.NoBroker})
 			}`}}}},
 	{"replica", "TestALeaderResignsBeforeItRebuilds", mistake{

@@ -48,7 +48,12 @@ func TestAbortsOfAGapSurviveForksAndRestores(t *testing.T) {
 	c.wantAll("back", committed["back"])
 
 	awaitBackup(t, c.brokers[0])
-	c.restore(testpg.URL(t))
+	c.lose()
+	database := testpg.URL(t)
+	if said, err := c.tryRestore(database, "--disks-lost"); !strings.Contains(said, "the restore is complete, but") {
+		t.Fatalf("%v\n%s", err, said)
+	}
+	c.startAnew(database)
 	for topic, want := range committed {
 		c.wantAll(topic, want)
 	}

@@ -50,7 +50,7 @@ func TestTierVerify(t *testing.T) {
 	if err == nil || found.Segments != 4 || len(found.Problems) != 2 || found.Problems[0].FirstOffset != 1 {
 		t.Errorf("as JSON: %+v: %v", found, err)
 	}
-	c.says(resuming, "verified 0 segments")
+	c.refuses(resuming, "verified 2 segments", "2 problems") // what is known to be damaged is read again
 
 	c.start(0)
 	c.awaitSays(command, " 0 problems")

@@ -31,6 +31,7 @@ var vocabulary = map[string]string{
 
 	"broker":           "id of a broker",
 	"leader":           "id of the broker that leads a partition",
+	"replica":          "id of the broker that has a replica",
 	"isr":              "ids of the in-sync replicas",
 	"replicas":         "ids of all replicas",
 	"role":             "what this replica is to its partition",

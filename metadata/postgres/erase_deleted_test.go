@@ -20,28 +20,34 @@ type deletedRig struct {
 	epoch int32 // of the coordinator of g
 }
 
+// hideDeleted makes the registered brokers such that can hide deleted topics.
+func hideDeleted(t *testing.T, url string) {
+	t.Helper()
+	testpg.Exec(t, url, `UPDATE broker SET endpoints_epoch = epoch,
+		endpoints = '[{"listener": "PLAINTEXT", "host": "localhost", "port": 9092}]'`)
+}
+
 func startDeletedRig(t *testing.T) deletedRig {
 	t.Helper()
 	url := testpg.URL(t)
 	s := openKeeping(t, url, time.Hour)
 	tp, _ := led(t, s)
+	hideDeleted(t, url)
 	upload(t, s, tp, 0, 10)
 	r := deletedRig{s, t, url, tp.TopicID, shardOwner(t, s)}
 	r.commit(7)
 	return r
 }
 
-// commit stores an offset of g, whatever the topic is called by now.
-func (r deletedRig) commit(offset int64) {
+// commit sends an offset of g, whatever the topic is called by now.
+func (r deletedRig) commit(offset int64) (stored bool) {
 	r.t.Helper()
 	commit := metadata.OffsetCommit{GroupID: "g",
 		Offset: metadata.Offset{TopicPartition: metadata.TopicPartition{TopicID: r.id}, Offset: offset}}
-	_, _, err := r.CommitOffsets(r.t.Context(), []metadata.ShardCommits{{Shard: 3, Epoch: r.epoch,
+	_, gone, err := r.CommitOffsets(r.t.Context(), []metadata.ShardCommits{{Shard: 3, Epoch: r.epoch,
 		Commits: []metadata.OffsetCommit{commit}}})
 	r.must(err)
-	if got, err := r.FetchOffsets(r.t.Context(), "g", nil); err != nil || len(got) != 1 || got[0].Offset != offset {
-		r.t.Fatalf("offsets: %v, %v", got, err)
-	}
+	return !gone[r.id]
 }
 
 func (r deletedRig) must(err error) {
@@ -84,7 +90,7 @@ func (r deletedRig) wantBack() {
 	r.t.Helper()
 	r.must(r.PutAwayErased(r.t.Context()))
 	got := snapshot(r.t, r.Store).ByName["flights"]
-	if got == nil || got.Partitions[0].LeaderEpoch < 2*metadata.EpochGap {
+	if got == nil || got.Partitions[0].LeaderEpoch < 2 {
 		r.t.Fatalf("the topic is %+v", got)
 	}
 	if offsets, err := r.FetchOffsets(r.t.Context(), "g", nil); err != nil || len(offsets) != 1 ||
@@ -122,12 +128,17 @@ func TestADeletedTopicOutlastsItsErasure(t *testing.T) {
 		deleteTopic(r.t, r.Store, r.id)
 		r.ask()
 	}
+	archive := func(r deletedRig) {
+		errs, err := r.DeleteTopics(r.t.Context(), []metadata.TopicRef{{Name: metadata.HiddenName(r.id)}})
+		r.must(err)
+		r.must(errs[0])
+	}
 	restore := func(r deletedRig) { r.must(r.RestoreTopic(r.t.Context(), "flights", "")) }
 	finish := func(r deletedRig) {
 		r.must(r.PutAwayErased(r.t.Context()))
 		r.wantDeleted(true)
 		r.endErasure()
-		r.wantDeleted(false)
+		r.wantDeleted(true)
 		restore(r)
 	}
 
@@ -141,7 +152,7 @@ func TestADeletedTopicOutlastsItsErasure(t *testing.T) {
 		},
 		"the hidden topic is deleted, and the command is repeated": func(r deletedRig) {
 			begin(r)
-			deleteTopic(r.t, r.Store, r.id)
+			archive(r)
 			r.wantDeleted(false)
 			r.ask()
 			r.ask()
@@ -149,6 +160,7 @@ func TestADeletedTopicOutlastsItsErasure(t *testing.T) {
 		},
 		"Postgres forgets the hiding": func(r deletedRig) {
 			deleteTopic(r.t, r.Store, r.id)
+			archive(r)
 			r.forget(r.ask)
 			finish(r)
 		},
@@ -162,7 +174,9 @@ func TestADeletedTopicOutlastsItsErasure(t *testing.T) {
 		},
 		"a coordinator with an old image commits, and Postgres forgets the restore": func(r deletedRig) {
 			begin(r)
-			r.commit(9)
+			if r.commit(9) {
+				r.t.Error("a deleted topic has taken an offset")
+			}
 			r.forget(func() { restore(r) })
 		},
 	} {

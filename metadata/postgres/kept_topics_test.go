@@ -44,8 +44,10 @@ func TestRestoreTopic(t *testing.T) {
 }
 
 func testRestoreTopic(t *testing.T, archived bool, leader metadata.BrokerID, minEpoch int32) {
-	s := openKeeping(t, testpg.URL(t), time.Hour)
+	url := testpg.URL(t)
+	s := openKeeping(t, url, time.Hour)
 	tp, _ := led(t, s)
+	hideDeleted(t, url)
 	upload(t, s, tp, 0, 10)
 	epoch := shardOwner(t, s)
 	commit := metadata.OffsetCommit{GroupID: "g", Offset: metadata.Offset{TopicPartition: tp, Offset: 7}}

@@ -157,8 +157,10 @@ const settleSweeps = 3
 // Settle accepts a pending restore, and is Wait then.
 func (c *Cluster) Settle(t *testing.T) []string {
 	t.Helper()
-	_, err := c.Store.AcceptRestore(t.Context())
-	must(t, err)
+	if testpg.Value[bool](t, c.SQL, `SELECT EXISTS (SELECT FROM cluster WHERE restored_at IS NOT NULL)`) {
+		_, err := c.Store.AcceptRestore(t.Context())
+		must(t, err)
+	}
 	return c.Wait(t)
 }
 
