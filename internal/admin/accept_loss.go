@@ -25,7 +25,8 @@ type LossRequest struct {
 
 // AcceptLoss gives up the segments of a topic that are missing or damaged in the bucket, and that no
 // replica has. Consumers pass over their offsets from then on. It gives up all of them or none.
-func (s *Service) AcceptLoss(ctx context.Context, who Caller, req LossRequest, progress Progress) ([]ShownRange, error) {
+func (s *Service) AcceptLoss(ctx context.Context, who Caller, req LossRequest,
+	progress Progress) ([]ShownRange, error) {
 	if err := CheckNames(req.Topic); err != nil {
 		return nil, err
 	}
@@ -166,8 +167,8 @@ func (s *lossSearch) isLost(ctx context.Context, row *metadata.RemoteSegment) (b
 		}
 	}
 	if !irreplaceable {
-		return false, fmt.Errorf("a replica may still have %s, and their leader has yet to find out: start the brokers, "+
-			"and repeat the command after remote.log.manager.task.interval.ms", nameOffsets(row))
+		return false, fmt.Errorf("a replica may still have %s, and their leader has yet to find out: start the "+
+			"brokers, and repeat the command after remote.log.manager.task.interval.ms", nameOffsets(row))
 	}
 	return true, nil
 }

@@ -77,7 +77,8 @@ func TestACloneOnlyReadsItsSource(t *testing.T) {
 		if want := "0:a=about a 1:b=about b 2:c=about c 3:test=about test"; listRecords(got) != want {
 			t.Fatalf("the clone has %s", listRecords(got))
 		}
-		if end := awaitOffset(t, staging.client, latest, 4); end != 4 || staging.count(`SELECT off FROM grp_offset`) != 1 {
+		end := awaitOffset(t, staging.client, latest, 4)
+		if end != 4 || staging.count(`SELECT off FROM grp_offset`) != 1 {
 			t.Fatalf("the clone ends at %d, or its group has moved", end)
 		}
 		staging.says("tier verify --max-rate 0", "verified 2 segments", "0 problems")
@@ -117,6 +118,23 @@ func TestAnErasureInACloneNamesItsSource(t *testing.T) {
 	other.refuses("tier verify --max-rate 0", "offsets 0 to 2")
 }
 
+// TestACloneOfMoreBrokers: the source has two brokers, and the clone one. That one leads, and never
+// reaches those of the source, whose ids are the same.
+func TestACloneOfMoreBrokers(t *testing.T) {
+	testenv.CI(t)
+	t.Parallel()
+	production, source := startProduction(t)
+	production.addBroker().create(fastUploads)
+	production.produce(production.client, "a")
+	production.awaitBucket(1)
+
+	staging := startClone(t, source)
+	staging.produce(staging.client, "test")
+	staging.expectRecords("flights", "0:a", "1:test")
+	production.wantAll("flights", "0:a=about a")
+	production.awaitSays("cluster status")
+}
+
 // TestACloneIsAnotherCluster: it has another id, and neither addresses, logins nor unfinished uploads of
 // its source. Mistakes with the two places are refused, and the source's directory stays as it is.
 func TestACloneIsAnotherCluster(t *testing.T) {
@@ -125,8 +143,8 @@ func TestACloneIsAnotherCluster(t *testing.T) {
 	production.create(fastUploads)
 	production.sql.Exec(t, `INSERT INTO broker_config VALUES (1, 'num.io.threads', '4');
 		INSERT INTO delegation_token SELECT 'token', 'a', 'a', '{}', now(), 'tomorrow', 'tomorrow';
-		INSERT INTO remote_segment (segment_id, topic_id, partition, base_offset, end_offset, leader_epoch, state, uploader)
-		SELECT gen_random_uuid(), topic_id, 0, 0, 1, 0, 0, 1 FROM topic`)
+		INSERT INTO remote_segment (segment_id, topic_id, partition, base_offset, end_offset, leader_epoch, state,
+			uploader) SELECT gen_random_uuid(), topic_id, 0, 0, 1, 0, 0, 1 FROM topic`)
 	awaitBackup(t, production.brokers[0])
 	source := "file://" + production.bucket
 	_, err := production.tryRestore(testpg.URL(t))

@@ -30,7 +30,8 @@ var (
 	GroupOffsets = register((*admin.Service).GroupOffsets, admin.OffsetsRequest{}, endpoint{path: "groups/offsets-at"})
 
 	AcceptRestore = register((*admin.Service).AcceptRestore, admin.AcceptRequest{}, endpoint{path: "restore/accept"})
-	AcceptLoss    = register((*admin.Service).AcceptLoss, admin.LossRequest{}, endpoint{path: "topics/accept-loss", long: true})
+	AcceptLoss    = register((*admin.Service).AcceptLoss, admin.LossRequest{},
+		endpoint{path: "topics/accept-loss", long: true})
 
 	Erase = register((*admin.Service).Erase, admin.EraseRequest{},
 		endpoint{path: "topics/erase", erase: true, maxBody: maxEraseBody})

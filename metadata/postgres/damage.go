@@ -55,7 +55,8 @@ func (s *Store) DamagedSegments(ctx context.Context, after metadata.RemoteSegmen
 	err := s.query(ctx, tieringOp("list damaged segments"), func(ctx context.Context, q querier) error {
 		rows, err := q.Query(ctx, `SELECT `+segmentColumns+` FROM remote_segment
 			WHERE state = 1 AND segment_id IN (SELECT segment_id FROM damaged_segment AS d
-					WHERE refused = '' OR at_restore AND (SELECT idx_bytes = 0 FROM remote_segment WHERE segment_id = d.segment_id))
+					WHERE refused = ''
+						OR at_restore AND (SELECT idx_bytes = 0 FROM remote_segment WHERE segment_id = d.segment_id))
 				AND (topic_id, partition, base_offset) > ($2, $3, $4)
 			ORDER BY topic_id, partition, base_offset LIMIT $1`,
 			limit, after.TopicPartition.TopicID, after.TopicPartition.Partition, after.BaseOffset)

@@ -5,6 +5,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/google/uuid"
+
 	"varve/internal/test/testpg"
 	"varve/metadata"
 	"varve/metadata/postgres"
@@ -40,5 +42,28 @@ func TestAnErasureInAForkOverridesTheHold(t *testing.T) {
 
 	if gone := toDelete(t, s, time.Hour); !slices.Equal(segmentIDs(gone...), segmentIDs(withKeys)) {
 		t.Errorf("to be deleted: %+v", gone)
+	}
+}
+
+// TestAMissingSegmentOfAnOldCopyIsNotKept: a new copy of a compacted log may lack its tombstones. A
+// segment that an erasure has rewritten is no new copy.
+func TestAMissingSegmentOfAnOldCopyIsNotKept(t *testing.T) {
+	t.Parallel()
+	for end, want := range map[int64]int{20: 1, 25: 0} {
+		url := testpg.URL(t)
+		s := openURL(t, url)
+		tp, _ := led(t, s)
+		missing, replaced := upload(t, s, tp, 0, 10), upload(t, s, tp, 10, 20)
+		if err := s.Forget(t.Context(), segmentIDs(missing, replaced)); err != nil {
+			t.Fatal(err)
+		}
+		adopted := replaced
+		adopted.ID, adopted.EndOffset, adopted.Reason = uuid.New(), end, metadata.CopyOfCompacted
+		if is, err := s.AdoptCopy(t.Context(), segmentIDs(adopted), []metadata.RemoteSegment{adopted}); !is {
+			t.Fatal(err)
+		}
+		if kept, err := s.KeepMissing(t.Context(), segmentIDs(adopted)); err != nil || kept != want {
+			t.Errorf("beside offsets 10 to %d: %d are kept, want %d; %v", end, kept, want, err)
+		}
 	}
 }

@@ -27,8 +27,8 @@ func keepMissing(ctx context.Context, store *postgres.Store, d backup.Difference
 		adopted[i] = d.Adopted[i].ID
 	}
 	if report.Missing, err = store.KeepMissing(ctx, adopted); report.Missing > 0 {
-		report.say("%d segments are not in the bucket: they were deleted after that, or are lost. Consumers wait there, "+
-			"and go on when the objects are back", report.Missing)
+		report.say("%d segments are not in the bucket: they were deleted after that, or are lost. Consumers wait "+
+			"there, and go on when the objects are back", report.Missing)
 	}
 	return err
 }
@@ -42,11 +42,12 @@ func withdrawMissingIndexes(ctx context.Context, bucket tiering.Bucket, store *p
 	for i := range last {
 		row := &last[i]
 		asking.Go(func() error {
+			_, err := bucket.Stat(ctx, tiering.IdxKey(row))
+			if errors.Is(err, tiering.ErrUnavailable) {
+				return err
+			}
 			// No transaction is open behind a segment that a fork shares.
-			if _, err := bucket.Stat(ctx, tiering.IdxKey(row)); row.Shares != nil || !errors.Is(err, tiering.ErrNotFound) {
-				if errors.Is(err, tiering.ErrUnavailable) {
-					return err
-				}
+			if !errors.Is(err, tiering.ErrNotFound) || row.Shares != nil {
 				return nil
 			}
 
