@@ -14,9 +14,12 @@ import (
 func TestSuccessorWaitsForMarkers(t *testing.T) {
 	for name, before := range map[string]func(s *stage, old metadata.Producer){
 		"the successor aborts it": func(*stage, metadata.Producer) {},
-		"it has timed out":        func(s *stage, _ metadata.Producer) { s.now = s.now.Add(time.Minute); s.send(tick{}) },
-		"it is committed":         func(s *stage, old metadata.Producer) { s.finish(old, true, false) },
-		"another one aborted it":  func(s *stage, _ metadata.Producer) { s.askToInitialize(noID) },
+		"it has timed out": func(s *stage, _ metadata.Producer) {
+			s.now = s.now.Add(time.Minute)
+			s.send(tick{})
+		},
+		"it is committed":        func(s *stage, old metadata.Producer) { s.finish(old, true, false) },
+		"another one aborted it": func(s *stage, _ metadata.Producer) { s.askToInitialize(noID) },
 		"the coordinator is new": func(s *stage, _ metadata.Producer) {
 			s.machine = restore(s.postgres, s.now, expiry, s.moment())
 		},

@@ -80,8 +80,8 @@ func (c *tieredCluster) dropNewSections() {
 			Index: b.Index, TimeIndex: b.TimeIndex, TxnIndex: b.TxnIndex, Producers: b.Producers,
 			LeaderEpochs: b.LeaderEpochs}).Encode()
 		check(c.t, os.WriteFile(path, data, 0o600))
-		c.sql.Exec(c.t, `UPDATE remote_segment SET idx_bytes = $2, changed_at = clock_timestamp() WHERE segment_id = $1`,
-			b.Segment.ID, len(data))
+		c.sql.Exec(c.t, `UPDATE remote_segment SET idx_bytes = $2, changed_at = clock_timestamp()
+			WHERE segment_id = $1`, b.Segment.ID, len(data))
 	}
 }
 

@@ -60,7 +60,7 @@ func TestARestoreNamesIncompleteTransactions(t *testing.T) {
 	awaitBackup(t, c.brokers[0])
 
 	said := c.restore(testpg.URL(t))
-	if _, line, _ := strings.Cut(said, `committed transactions of "till" may lack records in `); !strings.HasPrefix(line, "credits-0") {
+	if !strings.Contains(said, `committed transactions of "till" may lack records in credits-0`) {
 		t.Errorf("the command says\n%s", said)
 	}
 }

@@ -113,12 +113,12 @@ func TestEraseClaimsNothingOfUnknownVersions(t *testing.T) {
 	}
 
 	// This store takes the deletion of a version for that of the object.
-	c.refuse.Store(new(refusal(func(r *http.Request) *buckettest.Answer {
+	c.refuse.Store(new(func(r *http.Request) *buckettest.Answer {
 		if r.Method == http.MethodDelete {
 			r.URL.RawQuery = ""
 		}
 		return nil
-	})))
+	}))
 	c.expect(false, erase, "still lists them")
 
 	// What cannot be read may have the key.

@@ -32,7 +32,8 @@ func (c *tieredCluster) createOn(topic string, brokers []int32, settings ...stri
 		ReplicaAssignment: []kmsg.CreateTopicsRequestTopicReplicaAssignment{{Replicas: brokers}}}}
 	for _, setting := range settings {
 		name, value, _ := strings.Cut(setting, "=")
-		req.Topics[0].Configs = append(req.Topics[0].Configs, kmsg.CreateTopicsRequestTopicConfig{Name: name, Value: &value})
+		req.Topics[0].Configs = append(req.Topics[0].Configs,
+			kmsg.CreateTopicsRequestTopicConfig{Name: name, Value: &value})
 	}
 	eventually(c.t, func() error { // the last broker may not be known yet
 		resp, err := req.RequestWith(c.t.Context(), c.client)
@@ -322,7 +323,8 @@ func TestAnUncleanElectionSetsGroupsBack(t *testing.T) {
 func (c *tieredCluster) removeBackupsAfter(moment time.Time) {
 	c.t.Helper()
 	for _, path := range c.objects(".json.zst") {
-		if filepath.Base(filepath.Dir(path)) == "backup" && filepath.Base(path) > moment.UTC().Format("20060102T150405.000Z") {
+		if filepath.Base(filepath.Dir(path)) == "backup" &&
+			filepath.Base(path) > moment.UTC().Format("20060102T150405.000Z") {
 			check(c.t, os.Remove(path))
 		}
 	}
@@ -366,7 +368,7 @@ func TestAnyBrokerStartsAfterLostDisks(t *testing.T) {
 			c.createOn("flights", []int32{2, 1}, fastUploads)
 			mustProduce(t, c.client, "uploaded")
 			awaitTiered(t, c.client, 1)
-			eventually(t, func() error { return c.checkCount(1, `SELECT count(*) FROM controller_epoch WHERE broker_id = 1`) })
+			c.awaitCount(1, `SELECT count(*) FROM controller_epoch WHERE broker_id = 1`)
 			awaitBackup(t, c.brokers[0])
 
 			c.settings = append(c.settings, id)

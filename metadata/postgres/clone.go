@@ -24,7 +24,8 @@ func (s *Store) ClonedFrom(ctx context.Context) (source uuid.UUID, err error) {
 func (s *Store) MakeClone(ctx context.Context, cluster uuid.UUID) error {
 	return s.updateLong(ctx, adminOp("make a clone"), func(tx pgx.Tx) error {
 		var batch pgx.Batch
-		batch.Queue(`UPDATE cluster SET cloned_from = cluster_id, cluster_id = $1, restored_at = NULL, held_until = NULL,
+		batch.Queue(`UPDATE cluster SET cloned_from = cluster_id, cluster_id = $1, restored_at = NULL,
+			held_until = NULL,
 			previous_backups = NULL`, cluster)
 
 		// The brokers stay, because replicas name them. Their endpoints also tell their feature levels.

@@ -37,7 +37,8 @@ func (s *Store) PlanVersions(ctx context.Context, id uuid.UUID, partition int32)
 // awaitsVersions is for an erasure that has nothing else left to do. It has the leaders look at the
 // versions, and reports whether one of them has yet to.
 func awaitsVersions(ctx context.Context, tx pgx.Tx, id uuid.UUID) (awaits bool, err error) {
-	err = tx.QueryRow(ctx, `WITH due AS (UPDATE erasure_partition SET versions = $3 WHERE erasure_id = $1 AND versions = $2)
+	err = tx.QueryRow(ctx, `WITH due AS (UPDATE erasure_partition SET versions = $3
+			WHERE erasure_id = $1 AND versions = $2)
 		SELECT EXISTS (SELECT FROM erasure_partition WHERE erasure_id = $1 AND versions IN ($2, $3))`,
 		id, metadata.VersionsPlanned, metadata.VersionsDue).Scan(&awaits)
 	return awaits, err
@@ -108,7 +109,8 @@ func (s *Store) ReportVersions(ctx context.Context, id uuid.UUID, partition int3
 		var batch pgx.Batch
 		batch.Queue(`UPDATE erasure_finding SET kept = '' WHERE erasure_id = $1 AND partition = $2 AND kept <> ''`,
 			id, partition)
-		batch.Queue(`UPDATE erasure_finding AS f SET kept = k.reason FROM unnest($3::text[], $4::text[]) AS k (name, reason)
+		batch.Queue(`UPDATE erasure_finding AS f SET kept = k.reason
+			FROM unnest($3::text[], $4::text[]) AS k (name, reason)
 			WHERE erasure_id = $1 AND partition = $2 AND broker_id = $5 AND f.name = k.name`,
 			id, partition, names, reasons, metadata.NoBroker)
 

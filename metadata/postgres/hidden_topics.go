@@ -86,7 +86,8 @@ func (s *Store) lockHidden(ctx context.Context, tx pgx.Tx, id metadata.TopicID) 
 	if err != nil {
 		return false, err
 	}
-	err = tx.QueryRow(ctx, `SELECT FROM kept_topic AS k WHERE topic_id = $1 AND `+canBeRestored+` FOR UPDATE`, id).Scan()
+	err = tx.QueryRow(ctx, `SELECT FROM kept_topic AS k WHERE topic_id = $1 AND `+canBeRestored+` FOR UPDATE`,
+		id).Scan()
 	if errors.Is(err, pgx.ErrNoRows) {
 		return false, nil
 	}

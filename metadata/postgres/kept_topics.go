@@ -50,7 +50,8 @@ func queueKeepOffsets(b *pgx.Batch, ids []metadata.TopicID) {
 		b.Queue(`WITH moved AS (DELETE FROM grp_offset
 				WHERE topic_id = $1 AND EXISTS (SELECT FROM kept_topic WHERE topic_id = $1) RETURNING *)
 			INSERT INTO kept_offset (topic_id, partition, group_id, shard, off, leader_epoch, metadata)
-			SELECT topic_id, partition, group_id, shard, off, leader_epoch, metadata FROM moved JOIN grp USING (group_id)
+			SELECT topic_id, partition, group_id, shard, off, leader_epoch, metadata
+			FROM moved JOIN grp USING (group_id)
 			ON CONFLICT (topic_id, partition, group_id) DO UPDATE
 			SET off = excluded.off, leader_epoch = excluded.leader_epoch, metadata = excluded.metadata`, id)
 	}
@@ -94,7 +95,8 @@ func (s *Store) KeptTopics(ctx context.Context) ([]KeptTopic, error) {
 // that has transactions.
 func (s *Store) MayLackMarkers(ctx context.Context, name string) (may bool, err error) {
 	err = s.query(ctx, adminOp("ask for an archived topic"), func(ctx context.Context, q querier) error {
-		return q.QueryRow(ctx, `SELECT EXISTS (SELECT FROM txn) AND coalesce((SELECT topic_id NOT IN (SELECT topic_id FROM topic)
+		return q.QueryRow(ctx, `SELECT EXISTS (SELECT FROM txn)
+			AND coalesce((SELECT topic_id NOT IN (SELECT topic_id FROM topic)
 			FROM kept_topic AS k WHERE name = $1 AND `+canBeRestored+` ORDER BY deleted_at DESC LIMIT 1), false)`,
 			name).Scan(&may)
 	})

@@ -325,7 +325,8 @@ func (s *Store) PruneLedger(ctx context.Context, keep time.Duration, limit int) 
 	err := s.update(ctx, tieringOp("prune deletion ledger"), func(ctx context.Context, tx pgx.Tx) error {
 		tag, err := tx.Exec(ctx, `DELETE FROM remote_segment WHERE segment_id IN (
 			SELECT segment_id FROM remote_segment AS o WHERE state = 3 AND changed_at < clock_timestamp() - $1::interval
-				AND NOT EXISTS (SELECT FROM remote_segment AS f WHERE f.shares = o.segment_id) AND NOT `+isAcceptedLoss+`
+				AND NOT EXISTS (SELECT FROM remote_segment AS f WHERE f.shares = o.segment_id)
+				AND NOT `+isAcceptedLoss+`
 			ORDER BY changed_at LIMIT $2 FOR UPDATE SKIP LOCKED)`, keep, limit)
 		n = int(tag.RowsAffected())
 		return err

@@ -38,7 +38,8 @@ func setBack(ctx context.Context, tx pgx.Tx, ends string, args ...any) ([]SetBac
 
 	// The last SELECT sees the offsets as they were before the statement.
 	rows, err := tx.Query(ctx, `WITH log (topic_id, partition, ends) AS (`+ends+`),
-			committed AS (`+lower("grp_offset")+`), kept AS (`+lower("kept_offset")+`), pending AS (`+lower("txn_offset")+`)
+			committed AS (`+lower("grp_offset")+`), kept AS (`+lower("kept_offset")+`),
+			pending AS (`+lower("txn_offset")+`)
 		SELECT group_id, `+shownName+`, partition, off, ends
 		FROM (SELECT group_id, topic_id, partition, off FROM grp_offset
 			UNION ALL SELECT group_id, topic_id, partition, off FROM kept_offset) AS o

@@ -49,7 +49,8 @@ func (s *Store) TransactionsOf(ctx context.Context, producers []int64) (all []me
 			return err
 		}
 		rows, err := tx.Query(ctx, `SELECT `+transactionFields+` FROM txn WHERE producer_id = ANY ($1)
-			OR previous_id = ANY ($1) OR decisions::text LIKE ANY (SELECT '%' || unnest($1::bigint[]) || '%')`, producers)
+			OR previous_id = ANY ($1) OR decisions::text LIKE ANY (SELECT '%' || unnest($1::bigint[]) || '%')`,
+			producers)
 		if err == nil {
 			all, err = pgx.CollectRows(rows, scanTransaction)
 		}

@@ -102,8 +102,8 @@ func addDeleted(ctx context.Context, cl *kgo.Client, im *metadata.Image) (err er
 			}
 			topic := &metadata.Topic{ID: t.TopicID, Name: *t.Topic}
 			for _, p := range t.Partitions {
-				topic.Partitions = append(topic.Partitions,
-					partitionFromMetadata(kadm.PartitionDetail{Partition: p.Partition, Leader: p.Leader, Replicas: p.Replicas}))
+				detail := kadm.PartitionDetail{Partition: p.Partition, Leader: p.Leader, Replicas: p.Replicas}
+				topic.Partitions = append(topic.Partitions, partitionFromMetadata(detail))
 			}
 			im.Topics[topic.ID] = topic
 		}

@@ -17,8 +17,8 @@ import (
 func (o Options) asClone() (Options, error) {
 	o.own, o.Bucket, o.DisksLost = o.Bucket, buckets.SourceOf(o.Bucket), true
 	if o.Bucket == nil {
-		return o, fmt.Errorf("%s is not set: give the bucket to clone there or as --source, and an empty place for the "+
-			"clone as varve.bucket.url", buckets.SourceSetting)
+		return o, fmt.Errorf("%s is not set: give the bucket to clone there or as --source, and an empty place for "+
+			"the clone as varve.bucket.url", buckets.SourceSetting)
 	}
 	return o, nil
 }

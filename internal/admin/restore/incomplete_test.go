@@ -25,12 +25,13 @@ func TestBehind(t *testing.T) {
 		a, b logEnd
 		want []metadata.TopicPartition
 	}{
-		"both have the last marker":       {closed(commit), closed(commit + 3), nil},
-		"one lacks only its marker":       {closed(commit), open(commit), nil},
-		"one lacks later records":         {closed(commit), open(-1), []metadata.TopicPartition{b}},
-		"one has uploaded nothing":        {closed(commit), logEnd{}, []metadata.TopicPartition{b}},
-		"one ends a transaction earlier":  {closed(commit - 200), closed(commit), []metadata.TopicPartition{a}},
-		"only the backup knows of it":     {closed(commit - 5000), closed(commit - 5000), []metadata.TopicPartition{a, b}},
+		"both have the last marker":      {closed(commit), closed(commit + 3), nil},
+		"one lacks only its marker":      {closed(commit), open(commit), nil},
+		"one lacks later records":        {closed(commit), open(-1), []metadata.TopicPartition{b}},
+		"one has uploaded nothing":       {closed(commit), logEnd{}, []metadata.TopicPartition{b}},
+		"one ends a transaction earlier": {closed(commit - 200), closed(commit), []metadata.TopicPartition{a}},
+		"only the backup knows of it": {closed(commit - 5000), closed(commit - 5000),
+			[]metadata.TopicPartition{a, b}},
 		"the logs have forgotten it":      {logEnd{newest: 2 * commit}, logEnd{newest: 2 * commit}, nil},
 		"one has a commit since a backup": {closed(commit + 9000), closed(commit), []metadata.TopicPartition{b}},
 	} {
