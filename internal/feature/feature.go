@@ -25,6 +25,8 @@ const (
 	Tail = Enforced
 	// CompressedSegments lets segments be compressed in the bucket, where no older broker can read them.
 	CompressedSegments = Enforced
+	// ShareGroups lets clients form share groups, which older brokers can neither load nor serve.
+	ShareGroups = Enforced
 )
 
 // Name is the feature in Kafka's ApiVersions and UpdateFeatures, and so in kafka-features.sh.
