@@ -135,7 +135,7 @@ func (d *configDescriber) describeResource(want *kmsg.DescribeConfigsRequestReso
 		if name == "" {
 			return nil, kafkaerr.New(kerr.InvalidRequest, "Group name must not be empty")
 		}
-		return wireConfigs(groupConfigs(d.broker, d.im.GroupConfigs[name]), want.ConfigNames, false, d.req), nil
+		return wireConfigs(groupConfigs(d.broker, d.im, d.s.cfg.Self, name), want.ConfigNames, false, d.req), nil
 
 	case kmsg.ConfigResourceTypeBrokerLogger:
 		return d.s.describeLoggers(name, want.ConfigNames)

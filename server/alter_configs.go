@@ -1,6 +1,7 @@
 package server
 
 import (
+	"cmp"
 	"context"
 	"maps"
 	"slices"
@@ -136,7 +137,7 @@ func (s *Server) checkConfigs(res metadata.ConfigResource, current, next map[str
 	case res.Topic != "":
 		err = s.cfg.Broker().CheckTopic(next)
 	default:
-		if err := checkBrokerConfigs(current, next); err != nil {
+		if err := checkBrokerConfigs(s.cfg.Broker(), current, next); err != nil {
 			return err
 		}
 		if err := s.checkCordoned(res.Broker, current, next); err != nil {
@@ -175,7 +176,7 @@ func (s *Server) checkConnectionLimits(id metadata.BrokerID, next map[string]str
 
 // checkBrokerConfigs checks what changes: a setting that is stored and no longer known must not
 // keep others from being set.
-func checkBrokerConfigs(current, next map[string]string) error {
+func checkBrokerConfigs(b *config.Broker, current, next map[string]string) error {
 	var fixed []string
 	for _, name := range slices.Sorted(maps.Keys(next)) {
 		if old, set := current[name]; set && old == next[name] {
@@ -191,7 +192,7 @@ func checkBrokerConfigs(current, next map[string]string) error {
 		case !d.Dynamic:
 			fixed = append(fixed, name)
 		case d.Check != nil:
-			if err := d.Check(next[name]); err != nil {
+			if err := cmp.Or(d.Check(next[name]), b.CheckShareDefault(name, next[name])); err != nil {
 				return kafkaerr.New(kerr.InvalidConfig, "%w", err)
 			}
 		}

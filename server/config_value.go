@@ -136,12 +136,15 @@ func defaultConfigs(im *metadata.Image) []configValue {
 
 // groupConfigs lists the settings of a group: its own where it has any, else those that hold for
 // every group.
-func groupConfigs(b *config.Broker, own map[string]string) []configValue {
+func groupConfigs(b *config.Broker, im *metadata.Image, self metadata.BrokerID, group string) []configValue {
 	var values []configValue
+	own := im.GroupConfigs[group]
 	for _, d := range config.GroupDefs() {
-		name := "group." + d.Name
-		value, _ := b.Value(name)
-		v := configValue{def: d, value: value, synonyms: []synonym{{name, value, kmsg.ConfigSourceDefaultConfig}}}
+		v := configValue{def: d, value: d.Default, synonyms: []synonym{defaultSynonym(d)}}
+		if d.TopicOf != "" {
+			v.value, _ = b.Value(d.TopicOf)
+			v.synonyms = brokerSynonyms(b, im, self, d.TopicOf)
+		}
 
 		if set, ok := own[d.Name]; ok {
 			v.value = set

@@ -115,7 +115,10 @@ type Broker struct {
 	AlterLogDirsRate int64
 	// varve.balance* and varve.replace.after.ms
 	Balance Balance
+	// group.share.max.share.sessions. ShareGroup returns the other settings of share groups.
+	ShareMaxSessions int
 
+	share  shareSettings
 	values map[string]string // the settings that are not left to their defaults, dynamic ones included
 	static map[string]string // those of file and environment alone
 }
@@ -153,6 +156,7 @@ func (b *Broker) parse() (mistakes []error) {
 	b.Console = consoleOf(text)
 	b.API = apiOf(text)
 	b.Balance = balanceOf(text, number)
+	b.parseShare(text, number)
 	b.OpenListeners = text("varve.open.listeners.enable") == "true"
 	b.AuditLog = text("varve.audit.log")
 	b.AuditTopic = text("varve.audit.topic")
@@ -281,6 +285,9 @@ func (b *Broker) parseNumbers(number func(name string) int64) {
 
 // Value returns the effective value of a broker setting and whether it was set (not the default).
 func (b *Broker) Value(name string) (value string, set bool) {
+	if v, ok := b.share.adjusted[name]; ok {
+		return v, true
+	}
 	if v, ok := b.values[name]; ok {
 		return v, true
 	}

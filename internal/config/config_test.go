@@ -26,8 +26,8 @@ func TestDefaults(t *testing.T) {
 			}
 		}
 	}
-	if n := len(TopicDefs()); n != 37 {
-		t.Errorf("%d topic settings listed, Kafka 4.3 has 33 and Varve four: count a new one of Varve here", n)
+	if n := len(TopicDefs()); n != 38 {
+		t.Errorf("%d topic settings listed, Kafka 4.3 has 33, 4.4 one more, and Varve four: count a new one here", n)
 	}
 }
 

@@ -28,8 +28,8 @@ type Def struct {
 	Doc     string
 	Topic   bool // a topic configuration
 	Broker  bool // a broker configuration
-	// TopicOf is, for a topic setting, the broker setting that is its default (log.segment.bytes
-	// for segment.bytes); empty: none.
+	// TopicOf is, for a topic or group setting, the broker setting that is its default
+	// (log.segment.bytes for segment.bytes); empty: none.
 	TopicOf string
 	Dynamic bool // may change without a restart
 	// Hidden settings are accepted but not listed by DescribeConfigs (Kafka's internal ones, and
@@ -47,6 +47,7 @@ type Def struct {
 
 	refused     bool // Check refuses the values that would change something in Kafka
 	takesPrefix bool // like PerListener, but no part of a listener's security settings
+	adjustable  bool // a file may have any value of the type: see parseShare
 }
 
 // A table holds the settings of one scope, by name and in order.

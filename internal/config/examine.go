@@ -19,6 +19,9 @@ func Examine(set map[string]string) (b *Broker, mistakes []error) {
 		}
 
 		value := d.Clean(set[name])
+		if d.adjustable {
+			d.Check = d.checkType
+		}
 		if d.Check != nil {
 			if err := d.Check(value); err != nil {
 				mistakes = append(mistakes, err)
@@ -51,7 +54,7 @@ func (b *Broker) Given() []string { return slices.Sorted(maps.Keys(b.values)) }
 // Effective returns what a broker goes by for a setting: in ms where the setting has coarser forms,
 // and the value for all listeners where one has none of its own.
 func (b *Broker) Effective(name string) string {
-	if value, set := b.values[name]; set {
+	if value, set := b.Value(name); set {
 		return value
 	}
 	if general, of := settingOfListener(name); of {

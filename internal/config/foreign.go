@@ -6,7 +6,7 @@ import "strings"
 // of Varve's own, or a value that only Varve takes. A tool that copies topics to Kafka has to leave
 // it out, or the copy has none of the others either.
 func Foreign(overrides map[string]string, name string) bool {
-	if strings.HasPrefix(name, "varve.") {
+	if strings.HasPrefix(name, "varve.") || name == TopicDeadLetters { // Kafka has the latter from 4.4 on
 		return true
 	}
 	value, set := overrides[name]

@@ -15,27 +15,29 @@ const (
 	GroupHeartbeat = "consumer.heartbeat.interval.ms"
 )
 
-// GroupDefs lists the settings that a group may have of its own, by name.
-func GroupDefs() []Def {
-	var out []Def
+var groups = newTable(ownGroupTable())
+
+// ownGroupTable is the settings that a group may have of its own.
+func ownGroupTable() []Def {
+	defs := shareGroupTable()
 	for _, name := range []string{GroupHeartbeat, GroupSession} {
-		d, _ := BrokerDef("group." + name)
+		d := brokers.byName["group."+name]
 		d.Name = name
-		d.Dynamic = true
-		out = append(out, d)
+		defs = append(defs, d)
 	}
-	return out
+	for i := range defs {
+		d := &defs[i]
+		d.Broker, d.Dynamic, d.TopicOf = false, true, brokers.byName["group."+d.Name].Name
+	}
+	return defs
 }
 
+// GroupDefs lists the settings that a group may have of its own, by name. The caller must not
+// change the slice.
+func GroupDefs() []Def { return groups.listed }
+
 // GroupDef finds a setting that a group may have of its own.
-func GroupDef(name string) (Def, bool) {
-	for _, d := range GroupDefs() {
-		if d.Name == name {
-			return d, true
-		}
-	}
-	return Def{}, false
-}
+func GroupDef(name string) (Def, bool) { d, ok := groups.byName[name]; return d, ok }
 
 // CheckGroup reports why a group may not have these settings, given the broker's for those that are
 // not set.
@@ -58,7 +60,7 @@ func (b *Broker) CheckGroup(overrides map[string]string) error {
 	if len(mistakes) > 0 {
 		return mistakes[0] // the client's answer has room for one
 	}
-	return nil
+	return b.checkShareGroup(overrides)
 }
 
 // checkGroupTimes checks a heartbeat interval and a session timeout against each other and against

@@ -130,7 +130,7 @@ func topicCases() []string {
 		Def{Name: "no.such.setting", Type: String}) {
 		values := numbers
 		switch {
-		case strings.HasPrefix(d.Name, "varve."):
+		case Foreign(nil, d.Name):
 			continue
 		case d.Type == Double:
 			values = doubles

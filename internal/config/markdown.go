@@ -26,6 +26,9 @@ func Markdown() string {
 		"set`).", settings)
 	section(&b, "Topic settings", "Without a value of its own a topic takes that of the broker setting named under "+
 		"*broker default*.", TopicDefs())
+	section(&b, "Group settings", "A group's own number must lie between the broker's `min` and `max` settings for "+
+		"it. If a broker's `group.share` setting is out of bounds, the nearest valid value is used; "+
+		"`varve config check` and the starting broker say so.", GroupDefs())
 	unsupportedSections(&b, slices.Concat(settings, UnsupportedBrokerDefs(), TopicDefs()))
 	return b.String()
 }

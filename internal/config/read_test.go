@@ -21,6 +21,12 @@ func TestEverySettingIsRead(t *testing.T) {
 	for _, d := range TopicDefs() {
 		defaults[d.TopicOf] = true
 	}
+	// TestShareBounds checks these, whose names are composed.
+	for _, s := range shareNumbers {
+		for _, infix := range []string{"", "min.", "max."} {
+			defaults[s.brokerName(infix)] = true
+		}
+	}
 	settings := slices.Clone(TopicDefs())
 	for _, d := range slices.Concat(BrokerDefs(), UntoldBrokerDefs()) {
 		if !defaults[d.Name] {

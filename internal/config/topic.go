@@ -39,6 +39,7 @@ type Topic struct {
 	FollowerThrottled ThrottledReplicas // follower.replication.throttled.replicas
 	TierCompression   bool              // varve.tier.compression is zstd
 	StorageClass      string            // varve.tier.storage.class; empty: the bucket's default
+	DeadLetters       bool              // errors.deadletterqueue.group.enable
 }
 
 // localDay is the longest time that local.retention.ms = -2 stands for, in ms. Once a segment is in
@@ -165,6 +166,7 @@ func (b *Broker) Topic(overrides map[string]string) *Topic {
 		UploadMaxAgeMs:     number("varve.upload.max.age.ms"),
 		TierCompression:    text("varve.tier.compression") == "zstd",
 		StorageClass:       text("varve.tier.storage.class"),
+		DeadLetters:        text(TopicDeadLetters) == "true",
 		MinCompactionLagMs: number("min.compaction.lag.ms"),
 		MaxCompactionLagMs: number("max.compaction.lag.ms"),
 		DeleteRetentionMs:  number("delete.retention.ms"),

@@ -41,7 +41,8 @@ func topicThrottled(name, doc string) Def {
 // placeholders.
 func topicTable() []Def {
 	return slices.Concat(recordTopicTable(), fileTopicTable(), cleanupTopicTable(), replicaTopicTable(),
-		tierTopicTable())
+		tierTopicTable(), []Def{topicFlag(TopicDeadLetters, "", "false",
+			"Whether share groups may write their dead letters to this topic.")})
 }
 
 // recordTopicTable is what Kafka has for the records of a topic: their size, compression and time.

@@ -85,13 +85,13 @@ func (b *Broker) Notes() []string {
 			notes = append(notes, name+" has no effect: "+reason)
 		}
 	}
+	reasons := map[string]string{"share": "share groups need no entry there", "streams": "there are no streams groups"}
 	for _, protocol := range b.GroupProtocols {
-		if protocol == "share" || protocol == "streams" {
-			notes = append(notes, fmt.Sprintf("%s in group.coordinator.rebalance.protocols has no effect: there are "+
-				"no %[1]s groups", protocol))
+		if reason := reasons[protocol]; reason != "" {
+			notes = append(notes, protocol+" in group.coordinator.rebalance.protocols has no effect: "+reason)
 		}
 	}
-	return notes
+	return append(notes, b.share.notes...)
 }
 
 func (b *Broker) whyNoEffect(name string) string {

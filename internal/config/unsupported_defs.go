@@ -43,7 +43,7 @@ var harmless = []rule{
 		"initial.broker.registration.timeout.ms", reason: inPostgres},
 	{names: "offsets.topic.* offsets.load.buffer.size transaction.state.log.* group.coordinator.*",
 		reason: "groups, offsets and transactions are in Postgres, and as durable as that is"},
-	{names: "group.share.* share.*", reason: "there are no share groups"},
+	{names: "share.coordinator.*", reason: "partition leaders write the state of share groups to Postgres"},
 	{names: "group.streams.*", reason: "there are no streams groups; Kafka Streams works with classic groups"},
 	{names: "group.consumer.*assignment.interval.ms", reason: "assignments are computed without delay"},
 
@@ -78,6 +78,7 @@ var placeholders = []rule{
 	{names: "compression.*.level", reason: "brokers compress at the codec's default level"},
 	{names: "flush.messages flush.ms log.flush.interval.messages", reason: noFlush},
 	{names: "preallocate log.preallocate", reason: "up to 128 KiB are preallocated automatically"},
+	{names: "group.share.assignors", reason: "share groups always use the assignor simple"},
 	{names: "log.cleaner.threads", reason: "a broker compacts one log at a time"},
 	{names: "inter.broker.protocol.version", reason: "it is only reported to tools"},
 	{names: "remote.log.delete.on.disable", reason: "uploaded segments stay readable until retention removes them"},

@@ -43,7 +43,7 @@ var steps = [...]Step{
 	{Initial, "topics, groups and tiered storage"},
 	{Transactions, "transactions, erasure, copies of compacted topics in the bucket, uploads past a damaged segment"},
 	{Enforced, "refusal of brokers that are too old for the cluster's level, the journal for small appends" +
-		", tail objects, compressed segments"},
+		", tail objects, compressed segments, share groups"},
 }
 
 // Newest is the highest level that this program supports.
