@@ -26,6 +26,7 @@ var layers = []struct {
 	{"internal/balancer", 3}, {"internal/planner", 2},
 	{"internal/loadreport", 2},
 	{"commitlog", 1}, {"metadata", 1}, {"internal/keyfile", 1},
+	{"internal/share/sharestate", 1}, {"internal/share/persister", 2},
 	{"commitlog/record", 0}, {"internal", 0}, {"migrations", 0}, {"testdata/flights", 0},
 	{"internal/kafkaerr", -1}, // every room may refuse something
 }
@@ -52,9 +53,9 @@ const whyFree = "a helper of tests in the product would bring test servers and t
 
 // partOrder ranks the packages below two directories. Each imports only those of lower rank.
 var partOrder = map[string]map[string]int{
-	"metadata/postgres/internal": {"db": 1, "schema": 2, "access": 3, "groups": 4, "txn": 5, "image": 6,
-		"deletions": 7, "cluster": 8, "topics": 9, "manifest": 10, "erase": 11, "clone": 12, "reconcile": 13,
-		"restore": 14},
+	"metadata/postgres/internal": {"db": 1, "schema": 2, "access": 3, "shares": 3, "groups": 4, "txn": 5,
+		"image": 6, "deletions": 7, "cluster": 8, "topics": 9, "manifest": 10, "erase": 11, "clone": 12,
+		"reconcile": 13, "restore": 14},
 	"tiering/internal": {"objstore": 1, "segment": 2, "manifest": 3, "tail": 3, "reader": 4, "tier": 4,
 		"replay": 4, "upload": 5, "retention": 5, "rewrite": 5, "rebuild": 5, "clone": 5, "ship": 5},
 }

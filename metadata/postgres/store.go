@@ -19,6 +19,7 @@ import (
 	"varve/metadata/postgres/internal/reconcile"
 	"varve/metadata/postgres/internal/restore"
 	"varve/metadata/postgres/internal/schema"
+	"varve/metadata/postgres/internal/shares"
 	"varve/metadata/postgres/internal/topics"
 	"varve/metadata/postgres/internal/txn"
 )
@@ -30,11 +31,12 @@ const defaultMaxConns = 4
 //
 // Most methods come from the embedded parts, and are documented there: [access.Store],
 // [groups.Store], [txn.Store], [image.Store], [deletions.Store], [cluster.Store], [topics.Store],
-// [manifest.Store], [erase.Store], [clone.Store], [reconcile.Store], [restore.Store].
+// [manifest.Store], [erase.Store], [clone.Store], [reconcile.Store], [restore.Store], [shares.Store].
 type Store struct {
 	db *db.DB
 
 	*accessStore
+	*sharesStore
 	*groupsStore
 	*txnStore
 	*imageStore
@@ -51,6 +53,7 @@ type Store struct {
 // These aliases keep the embedded fields unexported.
 type (
 	accessStore    = access.Store
+	sharesStore    = shares.Store
 	groupsStore    = groups.Store
 	txnStore       = txn.Store
 	imageStore     = image.Store
@@ -70,7 +73,7 @@ type Config struct {
 	MaxConns int32  // at most, default 4, at least 2; two more are opened, for LISTEN and for images
 	Logger   *slog.Logger
 	// StandbyLag is how far behind a standby of Postgres may be that takes over. What was written
-	// for transactions is remembered for that long. 0: a minute.
+	// for transactions and share groups is remembered for that long. 0: a minute.
 	StandbyLag time.Duration
 	// Undelete returns for how long a deleted topic can be restored, and what retention has removed
 	// can be brought back. nil: all is gone at once.
@@ -112,19 +115,21 @@ func Open(ctx context.Context, cfg Config) (*Store, error) {
 	}
 
 	transactions := txn.NewMemory(cfg.StandbyLag)
+	recentShares := shares.NewMemory()
 	return &Store{
 		db:             pg,
 		accessStore:    access.New(pg),
-		groupsStore:    groups.New(pg),
+		groupsStore:    groups.New(pg, recentShares),
+		sharesStore:    shares.New(pg, recentShares),
 		txnStore:       txn.New(pg, transactions),
 		imageStore:     image.New(pg),
 		deletionsStore: deletions.New(pg),
-		clusterStore:   cluster.New(pg, transactions),
+		clusterStore:   cluster.New(pg, transactions, recentShares),
 		topicsStore:    topics.New(pg),
 		manifestStore:  manifest.New(pg),
 		eraseStore:     erase.New(pg),
 		cloneStore:     clone.New(pg),
-		reconcileStore: reconcile.New(pg, transactions),
+		reconcileStore: reconcile.New(pg, transactions, recentShares),
 		restoreStore:   restore.New(pg),
 	}, nil
 }

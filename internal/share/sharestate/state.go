@@ -4,6 +4,7 @@ package sharestate
 
 import (
 	"errors"
+	"time"
 
 	"varve/metadata"
 )
@@ -59,7 +60,10 @@ type State struct {
 	Progress
 	StateEpoch  int64 // new with each reset of the offset, and each re-creation
 	LeaderEpoch int32 // of the leader that has claimed the row
-	Sequence    int64 // grows with each write
+	Sequence    int64 // grows with each claim and each write
+	// ResetAt is the moment as of which share.auto.offset.reset applies to an Uninitialized row; zero: now.
+	// It is set if Postgres may have lost the offset that a leader had chosen.
+	ResetAt time.Time
 }
 
 // The errors of claims and writes.

@@ -232,7 +232,7 @@ func (s *Store) Heartbeat(ctx context.Context, id metadata.BrokerID, epoch metad
 	if err != nil {
 		history = nil
 	}
-	s.transactions.Confirm(history, time.Now())
+	s.shares.Forget(s.transactions.Confirm(history, time.Now()))
 	if err != nil || !fenced || inShutdown || applied < int64(epoch) {
 		return fenced, err
 	}

@@ -10,6 +10,7 @@ import (
 
 	"varve/metadata"
 	"varve/metadata/postgres/internal/db"
+	"varve/metadata/postgres/internal/shares"
 )
 
 // LoadShard reads the groups of a shard for its new owner. NOT_COORDINATOR when epoch is stale.
@@ -90,14 +91,10 @@ func (s *Store) DeleteGroups(ctx context.Context, epoch int32, shard int32, grou
 		ids[i] = []byte(g)
 	}
 
-	return s.db.Update(ctx, db.GroupOp("delete groups"), func(ctx context.Context, tx pgx.Tx) error {
-		if err := fenceShard(ctx, tx, shard, epoch); err != nil {
-			return err
-		}
-		// Postgres deletes the offsets of the groups with them (ON DELETE CASCADE).
-		_, err := tx.Exec(ctx, `DELETE FROM grp WHERE shard = $1 AND group_id = ANY ($2)`, shard, ids)
-		return err
-	})
+	return s.changeShares(ctx, "delete groups", shard, epoch,
+		func(ctx context.Context, tx pgx.Tx) (shares.Change, error) {
+			return shares.DeleteGroups(ctx, tx, shard, ids)
+		})
 }
 
 // memberRecord is a member as stored: clients choose these strings, and JSON would alter what is

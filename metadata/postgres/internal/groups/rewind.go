@@ -7,6 +7,7 @@ import (
 
 	"varve/metadata/postgres/internal/db"
 	"varve/metadata/postgres/internal/schema"
+	"varve/metadata/postgres/internal/shares"
 )
 
 // A SetBack is a committed offset of a group that was beyond the end of what is left of the log.
@@ -32,7 +33,7 @@ func (s *Store) SetBackOffsets(ctx context.Context) (all []SetBack, err error) {
 
 // Rewind lowers all offsets that lie beyond the ends of logs: those of groups, also in deleted topics
 // and in open transactions. ends selects topic id, partition and end offset. The result has the
-// committed ones, in order.
+// committed ones, in order, and then the progress of share groups.
 func Rewind(ctx context.Context, tx pgx.Tx, ends string, args ...any) ([]SetBack, error) {
 	lower := func(table string) string {
 		return `UPDATE ` + table + ` AS o SET off = ends, leader_epoch = -1 FROM log
@@ -51,10 +52,19 @@ func Rewind(ctx context.Context, tx pgx.Tx, ends string, args ...any) ([]SetBack
 	if err != nil {
 		return nil, err
 	}
-	return pgx.CollectRows(rows, func(row pgx.CollectableRow) (b SetBack, err error) {
+	all, err := pgx.CollectRows(rows, func(row pgx.CollectableRow) (b SetBack, err error) {
 		var group []byte
 		err = row.Scan(&group, &b.Topic, &b.Partition, &b.From, &b.To)
 		b.Group = string(group)
 		return b, err
 	})
+	if err != nil {
+		return nil, err
+	}
+
+	truncated, err := shares.Truncate(ctx, tx, ends, args...)
+	for _, t := range truncated {
+		all = append(all, SetBack(t))
+	}
+	return all, err
 }

@@ -18,7 +18,7 @@ import (
 // partition epoch of every partition, and the epochs of the coordinator shards and of the
 // controller, which is elected anew. They rise by by, and numbers near their end by half of what is
 // left. Before that, partitions become again what known, the image that the caller had, has of
-// them: see metadata.Recalled. What this broker remembers of transactions is put back, too.
+// them: see metadata.Recalled. What this broker remembers of transactions and share groups is put back, too.
 //
 // The version rises, too. Otherwise brokers that had seen more of what was lost than the caller
 // would go on refusing it, with epochs that nobody else has any more.
@@ -48,8 +48,8 @@ func (s *Store) RaiseEpochs(ctx context.Context, since, known *metadata.Image, b
 			return false, err
 		}
 		missing := by - (shards[0].Epoch - since.GroupShards[0].Epoch)
-		if missing <= 0 {
-			return false, nil
+		if replayed, err := s.shares.Replay(ctx, tx, missing <= 0); err != nil || missing <= 0 {
+			return replayed, err
 		}
 
 		var forgotten []*metadata.Partition

@@ -68,6 +68,9 @@ func (s *Store) Testify(ctx context.Context, t metadata.Testimony) (settled bool
 			if err := s.transactions.Snapshot().Replay(ctx, tx, r.round.OpenedAt); err != nil {
 				return err
 			}
+			if _, err := s.shares.Replay(ctx, tx, false); err != nil {
+				return err
+			}
 		}
 
 		// Only a memory raises Known.
@@ -294,6 +297,9 @@ func (s *Store) compareLate(ctx context.Context, tx pgx.Tx, r History, t metadat
 	if err := s.transactions.Snapshot().ReplayLate(ctx, tx, r.round.OpenedAt); err != nil {
 		return false, err
 	}
+	if changed, err = s.shares.Replay(ctx, tx, true); err != nil {
+		return false, err
+	}
 
 	found, err := image.Read(ctx, tx)
 	if err != nil {
@@ -311,7 +317,7 @@ func (s *Store) compareLate(ctx context.Context, tx pgx.Tx, r History, t metadat
 	}
 
 	if f.Empty() {
-		return false, nil
+		return changed, nil
 	}
 	s.db.Logger.Warn("later changes of this broker taken over", "partitions", len(f.Partitions),
 		"topics", len(f.Topics))

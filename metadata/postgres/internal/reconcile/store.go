@@ -2,6 +2,7 @@ package reconcile
 
 import (
 	"varve/metadata/postgres/internal/db"
+	"varve/metadata/postgres/internal/shares"
 	"varve/metadata/postgres/internal/txn"
 )
 
@@ -9,9 +10,10 @@ import (
 type Store struct {
 	db           *db.DB
 	transactions *txn.Memory
+	shares       *shares.Memory
 }
 
 // New returns a Store that uses the connections of pg.
-func New(pg *db.DB, transactions *txn.Memory) *Store {
-	return &Store{db: pg, transactions: transactions}
+func New(pg *db.DB, transactions *txn.Memory, shares *shares.Memory) *Store {
+	return &Store{db: pg, transactions: transactions, shares: shares}
 }

@@ -49,6 +49,8 @@ var Privileges = map[string][]string{
 	"schema_applied":    {"SELECT", "UPDATE"},
 	"scram_credential":  allPrivileges,
 	"settled_partition": allPrivileges,
+	"share_deletion":    {"SELECT", "INSERT", "DELETE"},
+	"share_partition":   allPrivileges,
 	"tail_stream":       {"SELECT", "INSERT", "UPDATE"},
 	"topic":             allPrivileges,
 	"topic_config":      allPrivileges,

@@ -14,6 +14,7 @@ import (
 	"varve/metadata/postgres/internal/db"
 	"varve/metadata/postgres/internal/image"
 	"varve/metadata/postgres/internal/schema"
+	"varve/metadata/postgres/internal/shares"
 )
 
 // A KeptTopic was deleted, and can be restored until EndsAt.
@@ -73,7 +74,10 @@ func EndKept(ctx context.Context, tx pgx.Tx) error {
 			RETURNING topic_id)
 		INSERT INTO deleted_topic (topic_id) SELECT topic_id FROM ended
 		WHERE NOT EXISTS (SELECT FROM topic WHERE topic.topic_id = ended.topic_id) ON CONFLICT DO NOTHING`)
-	return err
+	if err != nil {
+		return err
+	}
+	return shares.Purge(ctx, tx)
 }
 
 // KeptTopics lists the deleted topics that can be restored, the newest deletion first.
@@ -81,7 +85,8 @@ func (s *Store) KeptTopics(ctx context.Context) ([]KeptTopic, error) {
 	var out []KeptTopic
 	err := s.db.Query(ctx, db.AdminOp("list deleted topics"), func(ctx context.Context, q db.Querier) error {
 		rows, err := q.Query(ctx, `SELECT topic_id, name, deleted_at, ends_at, jsonb_array_length(partitions),
-				(SELECT count(DISTINCT group_id) FROM kept_offset AS o WHERE o.topic_id = k.topic_id),
+				(SELECT count(*) FROM (SELECT group_id FROM kept_offset WHERE topic_id = k.topic_id
+					UNION SELECT group_id FROM share_partition WHERE topic_id = k.topic_id) AS o),
 				(SELECT coalesce(sum(coalesce(stored_bytes, log_bytes) + idx_bytes), 0)::bigint FROM remote_segment AS s
 					WHERE s.topic_id = k.topic_id AND state = 1 AND shares IS NULL)
 			FROM kept_topic AS k WHERE `+canBeRestored+` ORDER BY deleted_at DESC`)
@@ -213,7 +218,8 @@ func forgetSequencesIfRenamed(ctx context.Context, tx pgx.Tx, id metadata.TopicI
 // keptGroups lists the groups that had offsets in a kept topic.
 func keptGroups(ctx context.Context, tx pgx.Tx, id uuid.UUID) ([]string, error) {
 	rows, err := tx.Query(ctx, `SELECT group_id FROM kept_offset WHERE topic_id = $1
-		UNION SELECT group_id FROM grp_offset WHERE topic_id = $1`, id)
+		UNION SELECT group_id FROM grp_offset WHERE topic_id = $1
+		UNION SELECT group_id FROM share_partition WHERE topic_id = $1`, id)
 	if err != nil {
 		return nil, err
 	}
@@ -231,10 +237,12 @@ func putBackOffsets(ctx context.Context, tx pgx.Tx, id uuid.UUID) error {
 	batch.Queue(`INSERT INTO grp (group_id, shard) SELECT DISTINCT group_id, shard FROM kept_offset WHERE topic_id = $1
 		ORDER BY group_id ON CONFLICT DO NOTHING`, id)
 
-	// The offsets count as committed now, so that they do not expire at once.
+	// The offsets count as committed now, so that they do not expire at once. A share group may
+	// have taken the id of their group.
 	batch.Queue(`INSERT INTO grp_offset (group_id, topic_id, partition, off, leader_epoch, metadata, committed_at)
 		SELECT group_id, topic_id, partition, off, leader_epoch, metadata, clock_timestamp()
-		FROM kept_offset WHERE topic_id = $1 ORDER BY group_id, partition`, id)
+		FROM kept_offset JOIN grp USING (group_id) WHERE topic_id = $1 AND share = ''
+		ORDER BY group_id, partition`, id)
 	batch.Queue(`DELETE FROM kept_topic WHERE topic_id = $1`, id)
 	return tx.SendBatch(ctx, &batch).Close()
 }

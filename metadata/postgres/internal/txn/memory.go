@@ -140,7 +140,9 @@ func (m *Memory) tidy(now time.Time) {
 //
 // Time in which Postgres did not answer does not count: no standby has got anything then. Nor does
 // the time after a failover, in which this broker may have yet to say what it remembers.
-func (m *Memory) Confirm(history *uuid.UUID, now time.Time) {
+//
+// It returns the moment before which every standby has all writes, or the zero time.
+func (m *Memory) Confirm(history *uuid.UUID, now time.Time) (replicated time.Time) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 
@@ -152,7 +154,9 @@ func (m *Memory) Confirm(history *uuid.UUID, now time.Time) {
 		m.mu.since = now
 	case now.Sub(m.mu.since) >= m.lasts:
 		m.forgetOld(now)
+		return now.Add(-m.lasts)
 	}
+	return time.Time{}
 }
 
 // forgetOld forgets what is older than a standby may be behind. m.mu is held.
