@@ -118,7 +118,7 @@ var clockCalls = set("Now", "Since", "Until", "Sleep", "After", "AfterFunc", "Ne
 
 // pureRooms are the directories, without those below them, in which all but the tests is pure: no
 // clock, no goroutine, no log.
-var pureRooms = []string{"metadata", "quota", "internal/planner"}
+var pureRooms = []string{"metadata", "quota", "internal/planner", "internal/share/delivery"}
 
 // impureImports bring what a pure room must not have.
 var impureImports = set("context", "log/slog", "sync", "sync/atomic", "github.com/prometheus/client_golang/prometheus")

@@ -38,7 +38,7 @@ func (p *Partition) NextOffset() (offset int64, ok bool) {
 			return p.spans[i].First, !p.Paused()
 		}
 	}
-	return p.end, !p.Paused() && p.width() < int64(p.settings.MaxRecordLocks)
+	return p.end, !p.Paused() && p.width(p.end) < int64(p.settings.MaxRecordLocks)
 }
 
 // Acquire locks records of f.Batches for a member, and returns their ranges in ascending order. If there are
@@ -75,12 +75,12 @@ type acquisition struct {
 func (p *Partition) acquire(f Fetch, skipAborted bool, now time.Time) []sharestate.Range {
 	a := acquisition{Fetch: f, window: &p.window, deadline: p.lockDeadline(now)}
 	end, last := p.end, f.Batches[len(f.Batches)-1].Last
-	if a.room = min(int64(f.MaxRecords), int64(p.settings.MaxRecordLocks)-p.width()); a.room <= 0 {
+	p.extend(last + 1)
+	firstHole := p.skipHoles(f, skipAborted)
+	if a.room = min(int64(f.MaxRecords), int64(p.settings.MaxRecordLocks)-p.width(end)); a.room <= 0 {
 		// A full window still delivers what is inside it.
 		a.room, last = min(int64(f.MaxRecords), end-f.Offset), min(last, end-1)
 	}
-	p.extend(last + 1)
-	firstHole := p.skipHoles(f, skipAborted)
 	for next := max(p.start, f.Batches[0].First); next <= last && a.room > 0; {
 		s := p.spans[p.find(next)]
 		to := min(s.Last, last)

@@ -189,10 +189,10 @@ func mergeable(a, b *span) bool {
 		a.deadline.Equal(b.deadline) && a.member == b.member && a.ack == b.ack && a.repeatable == b.repeatable
 }
 
-// width returns what counts against MaxRecordLocks: all but holes, from the first unfinished record on.
-func (w *window) width() (n int64) {
-	for i := range w.spans {
-		if s := &w.spans[i]; !s.finished() || n > 0 && !s.hole() {
+// width returns what counts against MaxRecordLocks: all but holes, from the first unfinished record up to end.
+func (w *window) width(end int64) (n int64) {
+	for s := range w.overlapping(w.start, end-1) {
+		if !s.finished() || n > 0 && !s.hole() {
 			n += s.size()
 		}
 	}
