@@ -34,13 +34,22 @@ func (v *visit) consumers() error {
 
 	groups := v.describeGroups(rows)
 	logs := v.logRanges(partitions, false)
+	progress := make([][]kafkaops.Progress, len(groups))
+	for i, g := range groups {
+		if slices.Contains(g.Topics(), topic) {
+			progress[i] = g.Progress(partitions, logs)
+		}
+	}
+	v.readShareStats(groups, progress)
+
 	var readers []groupRow
 	var failed []string
 	for i, g := range groups {
 		if g.Err != nil {
 			failed = append(failed, g.Name)
-		} else if slices.Contains(g.Topics(), topic) {
-			rows[i].Lag, rows[i].Expired = kafkaops.TotalLag(g.Progress(partitions, logs))
+		} else if progress[i] != nil {
+			rows[i].Lag, rows[i].Expired = kafkaops.TotalLag(progress[i])
+			rows[i].Share = kafkaops.TotalShareStats(progress[i])
 			readers = append(readers, rows[i])
 		}
 	}

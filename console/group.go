@@ -22,6 +22,7 @@ type groupPage struct {
 	Pager        pager
 	Lag, Expired int64
 	History      lagChart
+	Queue        *queueView // nil unless it is a share group
 }
 
 type progressRow struct {
@@ -37,8 +38,12 @@ func (v *visit) group() error {
 	}
 	page.Lag, page.Expired = kafkaops.TotalLag(progress)
 	page.History = chartOf(v.noteLag(page.Name, page.Lag))
-	progress, page.Pager = paged(v, progress, rowsPerPage)
-	page.Rows = v.withAges(progress)
+	v.readShareStats([]*kafkaops.Group{page.Group}, [][]kafkaops.Progress{progress})
+	shown, pages := paged(v, progress, rowsPerPage)
+	page.Rows, page.Pager = v.withAges(shown), pages
+	if page.IsShare {
+		page.Queue = v.queueOf(page.Name, progress, page.Rows)
+	}
 	return v.show("group", "groups", page.Name, page)
 }
 

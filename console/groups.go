@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 
 	"varve/internal/kafkaops"
+	"varve/internal/share/sharestats"
 )
 
 // mostMeasured is how many groups can be sorted or filtered by lag. The lag of each costs a query
@@ -26,6 +27,8 @@ type groupRow struct {
 	Name, State  string
 	Topics       int
 	Lag, Expired int64
+	IsShare      bool
+	Share        *sharestats.Stats // nil: unknown
 }
 
 // groups lists the groups. The field lag leaves out those that are known to lag less.
@@ -77,7 +80,7 @@ func (v *visit) listGroups() (rows []groupRow, notes []string, err error) {
 	state := v.text("state")
 	for _, g := range all.Sorted() {
 		if v.may(toDescribe, onGroup(g.Group)) && v.matches(g.Group) && (state == "" || state == g.State) {
-			rows = append(rows, groupRow{Name: g.Group, State: g.State})
+			rows = append(rows, groupRow{Name: g.Group, State: g.State, IsShare: kafkaops.IsShareGroup(g)})
 		}
 	}
 	return rows, notes, nil
@@ -87,7 +90,7 @@ func (v *visit) listGroups() (rows []groupRow, notes []string, err error) {
 func (v *visit) describeGroups(rows []groupRow) []*kafkaops.Group {
 	var groups, withMembers []*kafkaops.Group
 	for i, row := range rows {
-		groups = append(groups, &kafkaops.Group{Name: row.Name})
+		groups = append(groups, &kafkaops.Group{Name: row.Name, IsShare: row.IsShare})
 		if row.State != "Empty" {
 			withMembers = append(withMembers, groups[i])
 		}
@@ -118,6 +121,7 @@ func (v *visit) measure(rows []groupRow) error {
 	if err != nil {
 		return err
 	}
+	v.readShareStats(groups, progress)
 	for i, g := range groups {
 		rows[i].Topics = len(topicsOf(progress[i]))
 		rows[i].Lag, rows[i].Expired = kafkaops.TotalLag(progress[i])
@@ -125,6 +129,7 @@ func (v *visit) measure(rows []groupRow) error {
 			rows[i].Topics, rows[i].Lag, rows[i].Expired = unknown, unknown, unknown
 			continue
 		}
+		rows[i].Share = kafkaops.TotalShareStats(progress[i])
 		v.noteLag(g.Name, rows[i].Lag)
 	}
 	return nil

@@ -141,13 +141,14 @@ func (v *visit) seek() error {
 	}
 
 	admin := kadm.NewClient(v.client)
-	before, err := kafkaops.CommittedOffsets(v.ctx, admin, name)
+	g, err := kafkaops.FindOffsets(v.ctx, admin, name)
 	if err != nil {
 		return err
 	}
+	before := g.Committed
 	maps.DeleteFunc(before, func(at kafkaops.PartitionName, _ int64) bool { return offsets.At(at) == unknown })
 
-	err = kafkaops.CommitOffsets(v.ctx, admin, name, offsets)
+	err = g.SetOffsets(v.ctx, admin, offsets)
 	if errors.Is(err, kafkaops.ErrGroupHasMembers) {
 		return &problem{http.StatusConflict, "Nothing was changed, because the group has members. Stop its " +
 			"consumers, and try again when they have left."}

@@ -6,6 +6,7 @@
 //	partitions.go  series of the cluster and of partitions
 //	tier.go        series of the bucket (KIP-405)
 //	lag.go         series of groups
+//	queues.go      series of share groups
 //	survey.go      how the lag is found out, between scrapes
 //	written.go     when the record at an offset was written
 //
@@ -28,12 +29,13 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"varve/internal/config"
+	"varve/internal/share/sharestats"
 	"varve/metadata"
 	"varve/replica"
 	"varve/tiering"
 )
 
-// Config of an Exporter. All fields but Tier are required.
+// Config of an Exporter. All fields but Tier and ShareStats are required.
 type Config struct {
 	Self   metadata.BrokerID
 	Broker func() *config.Broker  // current settings, dynamic ones included
@@ -44,6 +46,7 @@ type Config struct {
 	Partitions *replica.Manager
 	Tier       *tiering.Manager // nil without a bucket
 	Offsets    OffsetStore
+	ShareStats sharestats.Source
 	// Members returns how many members each group has that this broker coordinates.
 	Members func(ctx context.Context) (map[string]int, error)
 	// Ask sends a request to a broker, which may be this one.

@@ -15,6 +15,9 @@ const (
 	groupLagSum
 	groupOffsetSum
 	groupLagSeconds
+	shareDeadLettersFailing
+	shareOldest
+	shareBacklog
 
 	remoteSize
 	remoteSegments
@@ -41,6 +44,10 @@ const (
 	partitionPreferred
 	partitionStart
 	groupOffset
+	shareInFlight
+	shareAwaitingDeadLetter
+	shareRedeliveries
+	shareAwaitingRedelivery
 
 	replicasCount
 	inSyncCount
@@ -87,6 +94,20 @@ var definitions = [familyCount]struct {
 		"Lag of a group in those partitions of a topic whose leaders answer."},
 	groupLagSeconds: {"varve_group_lag_seconds", byGroupPartition,
 		"Age of the first batch of records that a group has not committed. 0: there is none."},
+
+	shareBacklog: {"varve_share_group_backlog", byGroupPartition,
+		"Offsets in the log that a share group has not finished."},
+	shareOldest: {"varve_share_group_oldest_record_age_seconds", byGroupPartition,
+		"Age of the first batch with a record that a share group has not finished. 0: there is none."},
+	shareInFlight: {"varve_share_group_in_flight", byGroupPartition, "Records that members of a share group hold."},
+	shareAwaitingRedelivery: {"varve_share_group_awaiting_redelivery", byGroupPartition,
+		"Records that were released or timed out, and will be delivered again."},
+	shareRedeliveries: {"varve_share_group_redeliveries_total", byGroupPartition,
+		"Deliveries of records that were delivered before."},
+	shareAwaitingDeadLetter: {"varve_share_group_awaiting_dead_letter", byGroupPartition,
+		"Records whose dead letters are not written yet."},
+	shareDeadLettersFailing: {"varve_share_group_dead_letters_failing", byGroupPartition,
+		"1 if the last attempt to write dead letters has failed."},
 
 	partitionEnd:      {"kafka_topic_partition_current_offset", byPartition, "High watermark of a partition."},
 	partitionStart:    {"kafka_topic_partition_oldest_offset", byPartition, "First offset, on disk or in the bucket."},

@@ -25,6 +25,7 @@ func (e *Exporter) addLag(s *scrape, im *metadata.Image) {
 	}
 	e.addOffsets(s, im, found)
 	e.addAges(s, im, found)
+	e.addQueues(s, im, found)
 
 	// Each offset that was not read stands for one series of these families.
 	s.unread[groupOffset] = found.unreadOffsets

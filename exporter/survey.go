@@ -40,6 +40,7 @@ type survey struct {
 	// These are about the partitions that this broker leads.
 	ages       []age
 	unreadAges int
+	queues     []queue
 	written    map[place]time.Time // spares the next survey the reads for groups that stand still
 }
 
@@ -85,10 +86,14 @@ func (e *Exporter) survey(ctx context.Context, limit int) *survey {
 	ctx, cancel := context.WithTimeout(ctx, surveyTimeout)
 	defer cancel()
 
+	times := newTimes(e.cfg.Tier, e.latest.Load())
+	found.written = times.found
+
 	// Each step is tried even if the one before it fails.
 	var err error
 	found.members, err = e.cfg.Members(ctx)
-	err = errors.Join(err, e.surveyGroups(ctx, found, limit), e.surveyAges(ctx, found, limit))
+	err = errors.Join(err, e.surveyGroups(ctx, found, limit), e.surveyAges(ctx, found, times, limit),
+		e.surveyQueues(ctx, found, times))
 	if err != nil {
 		// Those who use Postgres, brokers and disks for clients log their failures already.
 		e.cfg.Logger.Debug("lag of some groups is not known", "error", err)
@@ -157,7 +162,7 @@ func (e *Exporter) leader(id int32) kmsg.Requestor {
 
 // surveyAges finds the lag in seconds of all groups in the partitions that this broker leads. The
 // leader has the records, so that none has to be sent to a coordinator.
-func (e *Exporter) surveyAges(ctx context.Context, found *survey, limit int) error {
+func (e *Exporter) surveyAges(ctx context.Context, found *survey, times *times, limit int) error {
 	var led []metadata.TopicPartition
 	e.cfg.Partitions.Each(func(p *replica.Partition) {
 		if !metadata.IsHidden(p.Topic()) {
@@ -176,8 +181,6 @@ func (e *Exporter) surveyAges(ctx context.Context, found *survey, limit int) err
 	}
 	found.unreadAges = unread
 
-	times := newTimes(e.cfg.Tier, e.latest.Load())
-	found.written = times.found
 	var failure error
 	for _, at := range offsets {
 		p := e.led(at.TopicPartition)

@@ -40,7 +40,9 @@ func handleListOffsets(_ context.Context, s *Server, r *request) reply {
 	return later(func(ctx context.Context) reply {
 		ctx, cancel := context.WithTimeout(ctx, timeout)
 		defer cancel()
-		return answer(s.listOffsets(ctx, req))
+		resp := s.listOffsets(ctx, req)
+		s.addShareStats(ctx, r, resp)
+		return answer(resp)
 	})
 }
 

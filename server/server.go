@@ -20,6 +20,7 @@ import (
 	"varve/internal/healthtag"
 	"varve/internal/logging"
 	"varve/internal/memory"
+	"varve/internal/share/sharestats"
 	"varve/internal/visible"
 	"varve/metadata"
 	"varve/replica"
@@ -62,6 +63,8 @@ type Config struct {
 
 	// Health assesses the cluster for Varve's own commands. Nil: such requests are ignored.
 	Health healthtag.Source
+	// ShareStats has the figures of share groups for them. Nil: such requests are ignored.
+	ShareStats sharestats.Source
 
 	// Authorizer decides what clients may do. Nil: everybody may do everything.
 	Authorizer Authorizer

@@ -32,7 +32,8 @@ func addCompletion(cmd *cobra.Command, path string) {
 		"cluster partitions list", "cluster partitions elect", "cluster partitions move",
 		"cluster partitions move-status", "cluster partitions move-cancel":
 		cmd.ValidArgsFunction = completeWith(topicNames)
-	case "group describe", "group delete", "group seek", "group offset-delete":
+	case "group describe", "group delete", "group seek", "group offset-delete", "group alter-config",
+		"group describe-config", "group redrive":
 		cmd.ValidArgsFunction = completeWith(groupNames)
 	case "security user delete":
 		cmd.ValidArgsFunction = completeWith(userNames)
@@ -44,7 +45,7 @@ func addCompletion(cmd *cobra.Command, path string) {
 		return []string{output.FormatText, output.FormatWide, output.FormatJSON, output.FormatYAML}
 	}
 	for flag, list := range map[string]nameLister{"topic": topicNames, "topics": topicNames, "group": groupNames,
-		"to-group": groupNames, "profile": profileNames, "format": formats} {
+		"to-group": groupNames, "share-group": groupNames, "profile": profileNames, "format": formats} {
 		if cmd.Flags().Lookup(flag) != nil && path+" --"+flag != "topic produce --format" {
 			_ = cmd.RegisterFlagCompletionFunc(flag, completeWith(list)) // fails if the flag has its own
 		}

@@ -14,8 +14,13 @@ import (
 // BrokerConfigs returns a broker's settings or, which kadm cannot, the levels of its loggers.
 func BrokerConfigs(ctx context.Context, client kmsg.Requestor, kind kmsg.ConfigResourceType,
 	broker int32) ([]kmsg.DescribeConfigsResponseResourceConfig, error) {
+	return describeConfigs(ctx, client, kind, strconv.Itoa(int(broker)))
+}
+
+func describeConfigs(ctx context.Context, client kmsg.Requestor, kind kmsg.ConfigResourceType,
+	name string) ([]kmsg.DescribeConfigsResponseResourceConfig, error) {
 	req := kmsg.NewPtrDescribeConfigsRequest()
-	req.Resources = []kmsg.DescribeConfigsRequestResource{{ResourceType: kind, ResourceName: strconv.Itoa(int(broker))}}
+	req.Resources = []kmsg.DescribeConfigsRequestResource{{ResourceType: kind, ResourceName: name}}
 	resp, err := req.RequestWith(ctx, client)
 	if err != nil {
 		return nil, err
@@ -31,10 +36,16 @@ func BrokerConfigs(ctx context.Context, client kmsg.Requestor, kind kmsg.ConfigR
 // for the cluster-wide defaults, which loggers do not have.
 func AlterBrokerConfigs(ctx context.Context, client kmsg.Requestor, kind kmsg.ConfigResourceType, broker int32,
 	values map[string]*string, validateOnly bool) error {
-	resource := kmsg.IncrementalAlterConfigsRequestResource{ResourceType: kind}
+	name := ""
 	if broker >= 0 {
-		resource.ResourceName = strconv.Itoa(int(broker))
+		name = strconv.Itoa(int(broker))
 	}
+	return alterConfigs(ctx, client, kind, name, values, validateOnly)
+}
+
+func alterConfigs(ctx context.Context, client kmsg.Requestor, kind kmsg.ConfigResourceType, resourceName string,
+	values map[string]*string, validateOnly bool) error {
+	resource := kmsg.IncrementalAlterConfigsRequestResource{ResourceType: kind, ResourceName: resourceName}
 	for name, value := range values {
 		change := kmsg.IncrementalAlterConfigsRequestResourceConfig{Name: name, Value: value}
 		if value == nil {

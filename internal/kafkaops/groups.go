@@ -22,15 +22,19 @@ func (o Offsets) At(p PartitionName) int64 {
 	return Unknown
 }
 
-// A Group is a consumer group of either protocol. DescribeGroups and FetchOffsets fill it in.
+// A Group is a consumer group of either protocol, or a share group. DescribeGroups and FetchOffsets
+// fill it in.
 type Group struct {
 	Name            string
+	IsShare         bool
 	Coordinator     int32
 	State, Balancer string
 	Members         []Member
-	Assigned        map[PartitionName]*Member
-	Committed       Offsets
-	Err             error // kerr.GroupIDNotFound: there is no such group
+	Assigned        map[PartitionName]*Member // in a share group, one of several
+	Committed       Offsets                   // of a share group, the start offsets
+	Err             error                     // kerr.GroupIDNotFound: there is no such group
+
+	backlog Offsets // of each partition in which a share group has state
 }
 
 // A Member is a consumer in a group.
@@ -42,6 +46,7 @@ type Member struct {
 // Partitions returns those in which the group has an offset or an assignment, by topic and number.
 func (g *Group) Partitions() []PartitionName {
 	all := slices.AppendSeq(slices.Collect(maps.Keys(g.Committed)), maps.Keys(g.Assigned))
+	all = slices.AppendSeq(all, maps.Keys(g.backlog))
 	slices.SortFunc(all, PartitionName.Compare)
 	return slices.Compact(all)
 }
@@ -54,8 +59,14 @@ func (g *Group) Topics() (names []string) {
 	return slices.Compact(names)
 }
 
-// DescribeGroups sets the state and the members of each group, or its Err.
+// DescribeGroups sets the type, the state and the members of each group, or its Err.
 func DescribeGroups(ctx context.Context, admin *kadm.Client, groups ...*Group) {
+	describeConsumerGroups(ctx, admin, groupsWhere(groups, func(g *Group) bool { return !g.IsShare }))
+	describeShareGroups(ctx, admin,
+		groupsWhere(groups, func(g *Group) bool { return g.IsShare || errors.Is(g.Err, kerr.GroupIDNotFound) }))
+}
+
+func describeConsumerGroups(ctx context.Context, admin *kadm.Client, groups []*Group) {
 	if len(groups) == 0 { // the client would describe all
 		return
 	}
@@ -116,9 +127,10 @@ func (g *Group) add(m Member, instance *string, assigned kadm.TopicsSet) {
 }
 
 // FetchOffsets sets Committed or Err of each group that has no error yet. A group that does not
-// exist has no offsets.
+// exist has no offsets. It goes by IsShare.
 func FetchOffsets(ctx context.Context, admin *kadm.Client, groups ...*Group) {
-	groups = slices.DeleteFunc(slices.Clone(groups), func(g *Group) bool { return g.Err != nil })
+	fetchShareOffsets(ctx, admin, groupsWhere(groups, func(g *Group) bool { return g.Err == nil && g.IsShare }))
+	groups = groupsWhere(groups, func(g *Group) bool { return g.Err == nil && !g.IsShare })
 	if len(groups) == 0 {
 		return
 	}
@@ -139,11 +151,26 @@ func FetchOffsets(ctx context.Context, admin *kadm.Client, groups ...*Group) {
 	}
 }
 
-// CommittedOffsets is FetchOffsets for one group.
+// CommittedOffsets is FetchOffsets for one consumer group.
 func CommittedOffsets(ctx context.Context, admin *kadm.Client, group string) (Offsets, error) {
 	g := &Group{Name: group}
 	FetchOffsets(ctx, admin, g)
 	return g.Committed, g.Err
+}
+
+// FindOffsets is FetchOffsets for one group whose type is not known. It also sets IsShare.
+func FindOffsets(ctx context.Context, admin *kadm.Client, group string) (*Group, error) {
+	g := &Group{Name: group}
+	if FetchOffsets(ctx, admin, g); g.Err == nil && len(g.Committed) == 0 {
+		if describeShareGroups(ctx, admin, []*Group{g}); g.IsShare {
+			FetchOffsets(ctx, admin, g)
+		}
+	}
+	return g, g.Err
+}
+
+func groupsWhere(groups []*Group, keep func(*Group) bool) []*Group {
+	return slices.DeleteFunc(slices.Clone(groups), func(g *Group) bool { return !keep(g) })
 }
 
 func groupNames(groups []*Group) (names []string) {

@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"varve/internal/share/sharestats"
 	"varve/metadata"
 )
 
@@ -25,15 +26,28 @@ func Lag(committed, end int64) int64 {
 type Progress struct {
 	PartitionInfo
 	LogRange
-	Committed int64   // Unknown: the group has no offset
-	Member    *Member // nil: the partition is not assigned
+	Committed int64             // Unknown: the group has no offset
+	Member    *Member           // nil: the partition is not assigned
+	Share     *sharestats.Stats // nil: unknown, or no share group
+
+	backlog *int64 // nil unless a share group has state in the partition
+}
+
+// isConsumed reports whether the partition counts in the group's totals.
+func (p Progress) isConsumed() bool {
+	return p.Committed != Unknown || p.Member != nil || p.backlog != nil
 }
 
 // Progress returns how far the group has read each of some partitions. logs is of LogRanges.
 func (g *Group) Progress(partitions []PartitionInfo, logs map[PartitionName]LogRange) (all []Progress) {
 	for _, p := range partitions {
 		name := p.PartitionName
-		all = append(all, Progress{p, logs[name], g.Committed.At(name), g.Assigned[name]})
+		one := Progress{PartitionInfo: p, LogRange: logs[name], Committed: g.Committed.At(name),
+			Member: g.Assigned[name]}
+		if backlog, found := g.backlog[name]; found {
+			one.backlog = &backlog
+		}
+		all = append(all, one)
 	}
 	return all
 }
@@ -59,15 +73,22 @@ func (g *Group) ReadProgress(ctx context.Context, client *kgo.Client) ([]Progres
 	for i, p := range all {
 		all[i].Err = cmp.Or(topics[p.Topic].Err, err, p.Err)
 	}
+	g.ReadShareStats(ctx, Direct(client), all)
 	return all, err
 }
 
-// Lag returns the group's Lag in the partition, or Unknown.
-func (p Progress) Lag() int64 { return Lag(p.Committed, p.End) }
+// Lag returns the group's Lag in the partition, or Unknown. That of a share group leaves out the
+// records that are finished.
+func (p Progress) Lag() int64 {
+	if p.backlog != nil && p.End != Unknown {
+		return *p.backlog
+	}
+	return Lag(p.Committed, p.End)
+}
 
 // Expired returns how many offsets of the lag are below the log start, or Unknown. The group will
 // never read them.
-func (p Progress) Expired() int64 { return Lag(p.Committed, p.Start) }
+func (p Progress) Expired() int64 { return min(Lag(p.Committed, p.Start), p.Lag()) }
 
 // Next returns the first offset that the group can still read.
 func (p Progress) Next() int64 { return max(p.Committed, p.Start) }
@@ -76,7 +97,7 @@ func (p Progress) Next() int64 { return max(p.Committed, p.Start) }
 // Both are Unknown if one lag is, as for a consumer that has never committed.
 func TotalLag(all []Progress) (lag, expired int64) {
 	for _, p := range all {
-		if p.Committed == Unknown && p.Member == nil {
+		if !p.isConsumed() {
 			continue
 		}
 		if p.Lag() == Unknown {

@@ -2,18 +2,12 @@ package kafkaops
 
 import (
 	"context"
-	"sync"
-	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
-	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"varve/internal/sizetag"
 )
-
-// sizeTimeout is how long a leader may take to report sizes.
-const sizeTimeout = 5 * time.Second
 
 // A PartitionSize is in bytes, and nil if unknown. Disk is the leader's replica. Bucket leaves out
 // what a fork shares with its source. A segment that is in both places counts in both.
@@ -32,47 +26,20 @@ func Sizes(ctx context.Context, client *kgo.Client, topics ...string) (map[strin
 
 // SizesOf is Sizes for partitions that the caller has listed.
 func SizesOf(ctx context.Context, client *kgo.Client, partitions []PartitionInfo) map[string]map[int32]PartitionSize {
+	return sizesOf(ctx, Direct(client), partitions)
+}
+
+func sizesOf(ctx context.Context, leaders Leaders, partitions []PartitionInfo) map[string]map[int32]PartitionSize {
+	tags := listTags(ctx, leaders, partitions, sizetag.Request)
 	sizes := map[string]map[int32]PartitionSize{}
-	led := map[int32][]PartitionName{}
 	for _, p := range partitions {
 		if sizes[p.Topic] == nil {
 			sizes[p.Topic] = map[int32]PartitionSize{}
 		}
-		sizes[p.Topic][p.Partition] = PartitionSize{}
-		if p.Leader >= 0 {
-			led[p.Leader] = append(led[p.Leader], p.PartitionName)
-		}
+		disk, bucket := sizetag.Get(new(tags[p.PartitionName]))
+		sizes[p.Topic][p.Partition] = PartitionSize{OrNil(disk), OrNil(bucket)}
 	}
-
-	ctx, cancel := context.WithTimeout(ctx, sizeTimeout)
-	defer cancel()
-	var mu sync.Mutex // guards sizes
-	var requests sync.WaitGroup
-	for leader, names := range led {
-		requests.Go(func() {
-			req := listOffsetsRequest(names, EarliestLocal, false)
-			req.TimeoutMillis = int32(sizeTimeout.Milliseconds() / 2)
-			sizetag.Request(&req.UnknownTags)
-			if resp, err := req.RequestWith(ctx, client.Broker(int(leader))); err == nil {
-				mu.Lock()
-				defer mu.Unlock()
-				readSizes(resp, sizes)
-			}
-		})
-	}
-	requests.Wait()
 	return sizes
-}
-
-func readSizes(resp *kmsg.ListOffsetsResponse, sizes map[string]map[int32]PartitionSize) {
-	for _, t := range resp.Topics {
-		for _, p := range t.Partitions {
-			if _, isRequested := sizes[t.Topic][p.Partition]; isRequested {
-				disk, bucket := sizetag.Get(&p.UnknownTags)
-				sizes[t.Topic][p.Partition] = PartitionSize{OrNil(disk), OrNil(bucket)}
-			}
-		}
-	}
 }
 
 // TotalSize adds the partitions of a topic. A sum is unknown if one of its parts is, or if there

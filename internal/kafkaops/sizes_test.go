@@ -1,6 +1,7 @@
 package kafkaops
 
 import (
+	"context"
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -14,9 +15,13 @@ func TestUnknownSizesAreNotZero(t *testing.T) {
 	partitions := []kmsg.ListOffsetsResponseTopicPartition{{Partition: 0}, {Partition: 1}, {Partition: 2}}
 	sizetag.Set(&partitions[0].UnknownTags, 3, 50)
 	sizetag.Set(&partitions[1].UnknownTags, 4, Unknown)
-	sizes := map[string]map[int32]PartitionSize{"new": {0: {}, 1: {}}, "old": {2: {}}}
-	readSizes(&kmsg.ListOffsetsResponse{Topics: []kmsg.ListOffsetsResponseTopic{{Topic: "new", Partitions: partitions},
-		{Topic: "old", Partitions: partitions}, {Topic: "other", Partitions: partitions}}}, sizes)
+	respond := RequestFunc(func(context.Context, kmsg.Request) (kmsg.Response, error) {
+		return &kmsg.ListOffsetsResponse{Topics: []kmsg.ListOffsetsResponseTopic{{Topic: "new", Partitions: partitions},
+			{Topic: "old", Partitions: partitions}, {Topic: "other", Partitions: partitions}}}, nil
+	})
+	sizes := sizesOf(t.Context(), func(int32) kmsg.Requestor { return respond }, []PartitionInfo{
+		{PartitionName: PartitionName{"new", 0}}, {PartitionName: PartitionName{"new", 1}},
+		{PartitionName: PartitionName{"old", 2}}})
 
 	if total := TotalSize(sizes["new"]); *total.Disk != 7 || total.Bucket != nil || *sizes["new"][0].Bucket != 50 {
 		t.Errorf("%+v", total)

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -53,6 +54,17 @@ func (s source) groups(ctx context.Context, topics []*topic) (*groups, error) {
 	}
 	slices.Sort(all.running)
 	return all, nil
+}
+
+// shareGroups returns the names of Kafka's share groups, in order.
+func (s source) shareGroups(ctx context.Context) (names []string) {
+	listed, _ := kadm.NewClient(s.client).ListGroups(ctx) // --finish fails if groups cannot be listed
+	for _, g := range listed.Sorted() {
+		if strings.EqualFold(g.GroupType, "share") {
+			names = append(names, g.Group)
+		}
+	}
+	return names
 }
 
 // add takes the offsets of one group. partitions says how many each topic has that is copied.

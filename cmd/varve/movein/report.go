@@ -112,6 +112,12 @@ func (m *Move) showAccess(ctx context.Context, p *plan) error {
 		m.say("%s. They are %s", notCopied, someOf(users))
 	}
 
+	if m.result.ShareGroups = m.source.shareGroups(ctx); len(m.result.ShareGroups) > 0 {
+		m.say("share groups are not copied, and would skip their backlogs: let them finish in Kafka, or set their "+
+			"start offsets with varve group seek --share before their consumers start. They are %s",
+			someOf(m.result.ShareGroups))
+	}
+
 	if !m.DryRun {
 		return nil
 	}

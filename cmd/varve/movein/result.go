@@ -29,6 +29,8 @@ type Result struct {
 	// ACLsToAdd names those ACLs. ACLsDeletedSince are left out: an earlier run has copied them.
 	ACLsToAdd        []string `json:"acls_to_add,omitempty"`
 	ACLsDeletedSince []string `json:"acls_deleted_since,omitempty"`
+	// ShareGroups are those of Kafka. They are not copied.
+	ShareGroups []string `json:"share_groups_left_out,omitempty"`
 
 	Next  string `json:"next"` // pass, finish or switch; empty: the run gives no advice
 	Error string `json:"error,omitempty"`

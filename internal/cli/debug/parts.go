@@ -59,7 +59,7 @@ func (b *bundleOptions) clusterParts(ctx context.Context) (parts []bundlePart, d
 		{"status.json", func(ctx context.Context) (any, error) { return health.WithTransactions(ctx, client) }},
 		{"brokers.json", func(ctx context.Context) (any, error) { return bundleBrokers(ctx, admin) }},
 		{"topics.json", func(ctx context.Context) (any, error) { return bundleTopics(ctx, client) }},
-		{"groups.json", func(ctx context.Context) (any, error) { return bundleGroups(ctx, admin) }},
+		{"groups.json", func(ctx context.Context) (any, error) { return bundleGroups(ctx, client) }},
 		{"users.json", func(ctx context.Context) (any, error) {
 			return securitycmd.ListUsers(ctx, kafkaops.Users{Admin: admin})
 		}},
@@ -186,21 +186,32 @@ func bundleTopics(ctx context.Context, client *kgo.Client) (any, error) {
 
 // bundleGroups returns the groups with their offsets. It leaves out the texts that clients commit
 // with offsets, which may be anything.
-func bundleGroups(ctx context.Context, admin *kadm.Client) (any, error) {
+func bundleGroups(ctx context.Context, client *kgo.Client) (any, error) {
+	admin := kadm.NewClient(client)
 	groups, listErr := admin.ListGroups(ctx)
 	if len(groups) == 0 {
 		return []any{}, listErr
 	}
-	fetched := admin.FetchManyOffsets(ctx, groups.Groups()...)
+	var fetched []*kafkaops.Group
+	for _, g := range groups.Sorted() {
+		fetched = append(fetched, &kafkaops.Group{Name: g.Group, IsShare: kafkaops.IsShareGroup(g)})
+	}
+	kafkaops.FetchOffsets(ctx, admin, fetched...)
 
 	all := []map[string]any{}
-	for _, g := range groups.Sorted() {
+	for _, g := range fetched {
 		offsets := map[string]int64{}
-		fetched[g.Group].Fetched.Each(func(o kadm.OffsetResponse) {
-			offsets[fmt.Sprintf("%s-%d", o.Topic, o.Partition)] = o.At
-		})
-		all = append(all, map[string]any{"name": g.Group, "broker": g.Coordinator, "state": g.State,
-			"type": g.GroupType, "offsets": offsets, "error": errorText(errors.Join(fetched[g.Group].Err, listErr))})
+		for p, offset := range g.Committed {
+			offsets[fmt.Sprintf("%s-%d", p.Topic, p.Partition)] = offset
+		}
+		listed := groups[g.Name]
+		entry := map[string]any{"name": g.Name, "broker": listed.Coordinator, "state": listed.State,
+			"type": listed.GroupType, "offsets": offsets, "error": errorText(errors.Join(g.Err, listErr))}
+		if g.IsShare && g.Err == nil {
+			progress, _ := g.ReadProgress(ctx, client) // after an error the total is null
+			entry["share"] = kafkaops.TotalShareStats(progress)
+		}
+		all = append(all, entry)
 	}
 	return all, nil
 }

@@ -9,6 +9,7 @@ import (
 
 	"varve/internal/cli/connect"
 	"varve/internal/kafkaops"
+	"varve/internal/share/sharestats"
 	"varve/internal/textfmt"
 )
 
@@ -24,6 +25,8 @@ type GroupReport struct {
 	TotalExpired *int64     `json:"total_expired"`
 	Partitions   []groupLag `json:"partitions"`
 	Error        string     `json:"error,omitempty"`
+	// Share is nil unless it is a share group.
+	Share *shareReport `json:"share,omitempty"`
 }
 
 // A groupLag is how far a group has read a partition.
@@ -39,6 +42,8 @@ type groupLag struct {
 	Expired *int64 `json:"expired"`
 	// Seconds is the age of the next record to be read; 0: there is none.
 	Seconds *int64 `json:"lag_seconds"`
+	// Share is nil if it is not known, or the group is no share group.
+	Share *sharestats.Stats `json:"share,omitempty"`
 	owner
 	Error string `json:"error,omitempty"`
 }
@@ -59,7 +64,10 @@ func groupDescribeCommand() *cobra.Command {
 		Short: "Show how far groups have read, and who their members are",
 		Long: `Show how far groups have read, and who their members are. LAG is the end offset minus the committed one.
 EXPIRED is how much of it was deleted before the group has read it. LAG-SECONDS is the age of the next record that the
-group will read. - stands for what is not known.`,
+group will read. - stands for what is not known.
+
+A share group has a BACKLOG of unfinished records instead. Of these, members hold IN-FLIGHT, TO-REDELIVER were released
+or timed out, and TO-DEAD-LETTER wait until their dead letters are written.`,
 		Example: `  varve group describe billing
   varve group describe billing --format json`,
 		Aliases: []string{"info"},
@@ -108,6 +116,9 @@ func (r *GroupReport) tables(onlySummary bool) []*textfmt.Table {
 	}
 	summary.Add("COORDINATOR", r.Coordinator)
 	summary.Add("STATE", r.State)
+	if r.Share != nil {
+		return r.shareTables(summary, onlySummary)
+	}
 	summary.Add("BALANCER", r.Balancer)
 	summary.Add("MEMBERS", r.Members)
 	summary.Add("TOTAL-LAG", textfmt.OrDash(r.TotalLag))

@@ -7,8 +7,9 @@ import (
 
 // Command returns varve group.
 func Command() *cobra.Command {
-	cmd := &cobra.Command{Use: "group", Short: "See how far consumer groups have read, and change them"}
+	cmd := &cobra.Command{Use: "group", Short: "See how far consumer and share groups have read, and change them"}
 	cmd.AddCommand(groupListCommand(), groupDescribeCommand(), groupDeleteCommand(), groupSeekCommand(),
 		offsetDeleteCommand())
+	cmd.AddCommand(describeConfigCommand(), alterConfigCommand())
 	return cmd
 }

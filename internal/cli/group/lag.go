@@ -28,6 +28,12 @@ func describeGroup(ctx context.Context, client *kgo.Client, name string) (*Group
 	kafkaops.FetchOffsets(ctx, admin, g)
 	r := &GroupReport{Name: name, Coordinator: g.Coordinator, State: g.State, Balancer: g.Balancer,
 		Members: len(g.Members), Partitions: []groupLag{}}
+	if g.IsShare {
+		r.Share = &shareReport{Members: []shareMember{}}
+		for _, m := range g.Members {
+			r.Share.Members = append(r.Share.Members, shareMember{owner{m.ID, "", m.Client, m.Host}, m.Partitions})
+		}
+	}
 	if g.Err != nil {
 		return r, g.Err
 	}
@@ -35,12 +41,15 @@ func describeGroup(ctx context.Context, client *kgo.Client, name string) (*Group
 	progress, err := g.ReadProgress(ctx, client)
 	lag, expired := kafkaops.TotalLag(progress)
 	r.TotalLag, r.TotalExpired = kafkaops.OrNil(lag), kafkaops.OrNil(expired)
+	if g.IsShare {
+		r.Share.Total = kafkaops.TotalShareStats(progress)
+	}
 	seconds := agesInSeconds(ctx, client, progress)
 	for i, p := range progress {
 		shown := groupLag{Topic: p.Topic, Partition: p.Partition, Current: kafkaops.OrNil(p.Committed),
 			Start: kafkaops.OrNil(p.Start), End: kafkaops.OrNil(p.End), Lag: kafkaops.OrNil(p.Lag()),
-			Expired: kafkaops.OrNil(p.Expired()), Seconds: seconds[i]}
-		if m := p.Member; m != nil {
+			Expired: kafkaops.OrNil(p.Expired()), Seconds: seconds[i], Share: p.Share}
+		if m := p.Member; m != nil && !g.IsShare {
 			shown.owner = owner{m.ID, m.Instance, m.Client, m.Host}
 		}
 		if p.Err != nil {

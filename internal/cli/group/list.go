@@ -11,6 +11,7 @@ import (
 
 	"varve/internal/cli/connect"
 	"varve/internal/cli/output"
+	"varve/internal/kafkaops"
 	"varve/internal/textfmt"
 )
 
@@ -19,7 +20,7 @@ type ListedGroup struct {
 	Name     string `json:"name"`
 	Broker   int32  `json:"broker"` // its coordinator
 	State    string `json:"state"`
-	Type     string `json:"type"`     // classic or consumer
+	Type     string `json:"type"`     // classic, consumer or share
 	Protocol string `json:"protocol"` // consumer, connect, ...
 }
 
@@ -48,6 +49,9 @@ func groupListCommand() *cobra.Command {
 
 				t := &textfmt.Table{Header: []string{"BROKER", "GROUP", "STATE", "TYPE", "PROTOCOL"},
 					Wide: []string{"TYPE", "PROTOCOL"}}
+				if slices.ContainsFunc(listed.Sorted(), kafkaops.IsShareGroup) {
+					t.Wide = []string{"PROTOCOL"}
+				}
 				for _, g := range groups {
 					t.Add(g.Broker, g.Name, g.State, g.Type, g.Protocol)
 				}

@@ -112,12 +112,15 @@ func parseSelection(text string) (selected []kafkaops.PartitionName, ok bool) {
 // deleteOffsets reports a selection without an offset as a failure. Brokers would call it deleted.
 func deleteOffsets(ctx context.Context, admin *kadm.Client, group string,
 	selected []kafkaops.PartitionName) (outcomes []connect.Outcome, err error) {
-	committed, err := kafkaops.CommittedOffsets(ctx, admin, group)
+	g, err := kafkaops.FindOffsets(ctx, admin, group)
 	if err != nil {
 		return nil, err
 	}
+	if g.IsShare {
+		return deleteShareOffsets(ctx, admin, g, selected)
+	}
 	var existing, set kadm.TopicsSet
-	for p := range committed {
+	for p := range g.Committed {
 		existing.Add(p.Topic, p.Partition)
 	}
 	for _, p := range selected {
@@ -142,5 +145,30 @@ func deleteOffsets(ctx context.Context, admin *kadm.Client, group string,
 		p := kafkaops.PartitionName{Topic: name, Partition: partition}
 		outcomes = append(outcomes, connect.NewOutcome(p.Label(), result))
 	})
+	return outcomes, err
+}
+
+// deleteShareOffsets is deleteOffsets for a share group, whose API takes only whole topics.
+func deleteShareOffsets(ctx context.Context, admin *kadm.Client, g *kafkaops.Group,
+	selected []kafkaops.PartitionName) (outcomes []connect.Outcome, err error) {
+	var topics []string
+	for _, p := range selected {
+		switch {
+		case p.Partition != allPartitions:
+			return nil, errors.New("the offsets of a share group are deleted by topic: give --topic without partitions")
+		case !slices.Contains(g.Topics(), p.Topic):
+			outcomes = append(outcomes, connect.NewOutcome(p.Topic, errNoOffset))
+		case !slices.Contains(topics, p.Topic):
+			topics = append(topics, p.Topic)
+		}
+	}
+	deleted, err := admin.DeleteShareGroupOffsets(ctx, g.Name, topics...)
+	for _, name := range topics {
+		result, found := deleted[name]
+		if !found {
+			result = kafkaops.ErrNoResponse
+		}
+		outcomes = append(outcomes, connect.NewOutcome(name, result))
+	}
 	return outcomes, err
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"varve/internal/cli/connect"
 	"varve/internal/configfile"
@@ -141,9 +142,11 @@ func (s *seekToOptions) readFlags() (err error) {
 
 // plan returns a seek for each partition that the flags choose, by topic and partition.
 func (s *seekToOptions) plan(ctx context.Context, admin *kadm.Client) ([]kafkaops.Seek, error) {
-	now, err := kafkaops.CommittedOffsets(ctx, admin, s.common.group)
+	now, err := s.common.currentOffsets(ctx, s.Client)
 	if err == nil && s.toGroup != "" {
-		s.target.Offsets, err = kafkaops.CommittedOffsets(ctx, admin, s.toGroup)
+		var other *kafkaops.Group
+		other, err = kafkaops.FindOffsets(ctx, admin, s.toGroup)
+		s.target.Offsets = other.Committed
 	}
 	if err != nil {
 		return nil, err
@@ -243,7 +246,7 @@ func seekTable(seeks []kafkaops.Seek) *textfmt.Table {
 }
 
 // groupSeekLong is the help of varve group seek.
-const groupSeekLong = `Set the offsets of a consumer group.
+const groupSeekLong = `Set the offsets of a consumer group, or the start offsets of a share group.
 
   --to start, --to end     where each partition begins or ends
   --to 4711                that offset
@@ -255,6 +258,9 @@ const groupSeekLong = `Set the offsets of a consumer group.
 
 The group must have no members: stop its consumers first. The offsets of before are saved in a file, and the command
 says how to go back to them. With --dry-run, it only shows what it would change.
+
+A share group gets every record from its new start offset on, also those that it had finished. To create one at a
+position, give --share, --topics and --allow-new-topics.
 
 With --at-time-of, the offsets come from the newest backup in the bucket that is not later than the moment. The bucket
 has the offsets of each backup of the last week, which is one a minute by default, and then of one a day for 30 days.
@@ -293,6 +299,7 @@ func groupSeekCommand() *cobra.Command {
 	flags.StringVar(&s.moment, "at-time-of", "", "the moment, as in 2026-12-24T18:00:00Z")
 	flags.StringArrayVar(&s.topics, "topic", nil, "only this topic, by the name that it had then; may be repeated")
 	flags.StringVar(&s.onto, "onto", "", "set the offsets of --topic in this topic instead, such as a fork of it")
+	flags.BoolVar(&s.share, "share", false, "if the group does not exist, create a share group")
 	flags.BoolVar(&s.dryRun, "dry-run", false, "only show what would change")
 	flags.StringVar(&s.save, "save", "", "file that gets the offsets of before (default GROUP-offsets-TIME.csv)")
 	flags.StringVar(&s.config, "config", "", "configuration file of a broker, .yaml or .properties")
@@ -304,4 +311,28 @@ func groupSeekCommand() *cobra.Command {
 	cmd.MarkFlagsMutuallyExclusive("to", "to-group", "to-file", "at-time-of")
 	cmd.MarkFlagsMutuallyExclusive("bootstrap", "brokers")
 	return cmd
+}
+
+// currentOffsets returns the offsets of the group, and finds out its type.
+func (s *seekOptions) currentOffsets(ctx context.Context, client *kgo.Client) (kafkaops.Offsets, error) {
+	g, err := kafkaops.FindOffsets(ctx, kadm.NewClient(client), s.group)
+	switch {
+	case err != nil:
+		return nil, err
+	case g.IsShare:
+		s.share = true
+		s.say("a share group forgets acknowledgements, delivery counts and unwritten dead letters in these partitions")
+	case s.share && len(g.Committed) > 0:
+		return nil, fmt.Errorf("--share: %q is a consumer group: choose another name, or delete it", s.group)
+	case !s.share && len(g.Committed) == 0:
+		// A consumer group would take the name that was prepared for a queue.
+		configs, _ := kafkaops.GroupConfigs(ctx, client, s.group) // a seek needs no permission for them
+		for _, c := range configs {
+			if c.Source == kmsg.ConfigSourceGroupConfig && kafkaops.IsShareSetting(c.Name) {
+				return nil, fmt.Errorf("%q has %s, a setting of share groups: give --share, or delete the setting",
+					s.group, c.Name)
+			}
+		}
+	}
+	return g.Committed, nil
 }

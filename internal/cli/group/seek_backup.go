@@ -37,6 +37,7 @@ type seekOptions struct {
 	moment string   // as the operator has written it
 	topics []string // empty: all
 	onto   string   // the topic that gets the offsets of the only one of topics; empty: that one itself
+	share  bool     // it is a share group, or is to become one
 	dryRun bool
 	save   string // path, empty: a name that tells group and time
 	out    io.Writer
@@ -182,7 +183,7 @@ func (s *seekOptions) plan(ctx context.Context, client *kgo.Client,
 		return nil, err
 	}
 
-	now, err := kafkaops.CommittedOffsets(ctx, admin, s.group)
+	now, err := s.currentOffsets(ctx, client)
 	if err != nil {
 		return nil, err
 	}
@@ -314,7 +315,7 @@ func (s *seekOptions) execute(ctx context.Context, admin *kadm.Client, seeks []k
 			"another file", err)
 	}
 
-	err = kafkaops.CommitOffsets(ctx, admin, s.group, after)
+	err = (&kafkaops.Group{Name: s.group, IsShare: s.share}).SetOffsets(ctx, admin, after)
 	if errors.Is(err, kafkaops.ErrGroupHasMembers) {
 		if path != "" {
 			_ = os.Remove(path) // it is of no use

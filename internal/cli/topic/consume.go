@@ -24,6 +24,8 @@ type ConsumeOptions struct {
 	offset     string
 	partitions []int32
 	group      string
+	shareGroup string
+	ack        string // a key of ackTypes
 	format     string
 	Num        int // of records to print; 0: no limit
 	Regex      bool
@@ -65,7 +67,8 @@ func topicConsumeCommand() *cobra.Command {
 		Example: `  varve topic consume orders -o :end
   varve topic consume orders -o @-1h:end -f '%d %k %v\n'
   varve topic consume orders -n 1 -p 3 -o 4711
-  varve topic consume orders -k customer-7 -o :end`,
+  varve topic consume orders -k customer-7 -o :end
+  varve topic consume jobs --share-group workers -n 1 --ack reject`,
 		Args: cobra.MinimumNArgs(1),
 		RunE: func(cmd *cobra.Command, topics []string) error {
 			if err := c.check(cmd); err != nil {
@@ -81,6 +84,8 @@ func topicConsumeCommand() *cobra.Command {
 	flags.IntVarP(&c.Num, "num", "n", 0, "stop after this many records")
 	flags.Int32SliceVarP(&c.partitions, "partitions", "p", nil, "only these partitions")
 	flags.StringVarP(&c.group, "group", "g", "", "read as a member of this consumer group, and commit what was printed")
+	flags.StringVar(&c.shareGroup, "share-group", "", "work a queue as a member of this share group")
+	flags.StringVar(&c.ack, "ack", "accept", "with --share-group: accept, release or reject what was printed")
 	flags.StringVarP(&c.format, "format", "f", output.FormatJSON, "json, yaml, text, wide, or a layout")
 	flags.StringP("key", "k", "", "print only records with this key; all others are read, too")
 	flags.BoolVarP(&c.Regex, "regex", "r", false, "the names are regular expressions, for whole names")
@@ -92,7 +97,10 @@ func topicConsumeCommand() *cobra.Command {
 
 // check reads the flags.
 func (c *ConsumeOptions) check(cmd *cobra.Command) error {
-	var err error
+	err := c.checkShareFlags(cmd)
+	if err != nil {
+		return err
+	}
 	if c.Wanted, err = kafkaops.ParseRange(c.offset, time.Now()); err != nil {
 		return fmt.Errorf("--offset %s: %w", c.offset, err)
 	}
@@ -143,6 +151,9 @@ func (c *ConsumeOptions) Run(ctx context.Context, names []string) error {
 	parts, err := c.FindParts(ctx, names)
 	if err != nil {
 		return err
+	}
+	if c.shareGroup != "" {
+		return c.runShared(ctx, names)
 	}
 	if c.group != "" {
 		joining, err := c.groupOptions(names)
@@ -198,12 +209,15 @@ func (c *ConsumeOptions) groupOptions(names []string) ([]kgo.Opt, error) {
 	if err != nil {
 		return nil, err
 	}
-	options := []kgo.Opt{kgo.ConsumerGroup(c.group), kgo.ConsumeResetOffset(start), kgo.AutoCommitMarks(),
-		kgo.MetadataMaxAge(lookTime)}
+	return append(c.subscription(names), kgo.ConsumerGroup(c.group), kgo.ConsumeResetOffset(start),
+		kgo.AutoCommitMarks(), kgo.MetadataMaxAge(lookTime)), nil
+}
+
+func (c *ConsumeOptions) subscription(names []string) []kgo.Opt {
 	if c.Regex {
-		return append(options, kgo.ConsumeRegex(), kgo.ConsumeTopics(wholeNames(names)...)), nil
+		return []kgo.Opt{kgo.ConsumeRegex(), kgo.ConsumeTopics(wholeNames(names)...)}
 	}
-	return append(options, kgo.ConsumeTopics(names...)), nil
+	return []kgo.Opt{kgo.ConsumeTopics(names...)}
 }
 
 // groupStart returns where a group begins that has committed nothing yet.
@@ -233,8 +247,11 @@ func (c *ConsumeOptions) FindParts(ctx context.Context, names []string) ([]kafka
 	admin := kadm.NewClient(client)
 
 	topics, err := c.findTopics(ctx, admin, names)
-	if err != nil || c.group != "" {
+	if err != nil {
 		return nil, err
+	}
+	if c.group != "" || c.shareGroup != "" {
+		return nil, c.checkGroupType(ctx, admin)
 	}
 	return kafkaops.PartitionRanges(ctx, kafkaops.Retrying(client), c.Wanted, c.committed, c.partitions, topics)
 }

@@ -115,6 +115,9 @@ func (r *Consumer) Run(ctx context.Context) error {
 
 		// A group commits only records that have left the printer, so none is lost with its buffer.
 		r.Client.MarkCommitRecords(r.unmarked...)
+		for _, record := range r.unmarked {
+			record.Ack(ackTypes[r.ack]) // only in a share group
+		}
 		r.unmarked = nil
 
 		// After a poll that waited in vain, an endless reading goes on. One with an end may have

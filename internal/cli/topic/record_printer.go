@@ -28,6 +28,8 @@ type ShownRecord struct {
 	Timestamp int64         `json:"timestamp"` // milliseconds since 1970
 	Partition int32         `json:"partition"`
 	Offset    int64         `json:"offset"`
+	// DeliveryCount is missing outside of share groups.
+	DeliveryCount int32 `json:"delivery_count,omitempty"`
 }
 
 type shownHeader struct {
@@ -52,6 +54,7 @@ func textOrBytes(data []byte) (*string, []byte) {
 // not the value.
 func showRecord(r *kgo.Record, metaOnly bool) ShownRecord {
 	s := ShownRecord{Topic: r.Topic, Timestamp: r.Timestamp.UnixMilli(), Partition: r.Partition, Offset: r.Offset}
+	s.DeliveryCount = r.DeliveryCount()
 	s.Key, s.KeyBytes = textOrBytes(r.Key)
 	if metaOnly {
 		size := len(r.Value)
