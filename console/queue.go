@@ -8,6 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"golang.org/x/sync/errgroup"
 
+	"varve/internal/config"
 	"varve/internal/kafkaops"
 	"varve/internal/share/sharestats"
 )
@@ -84,7 +85,7 @@ func (v *visit) queueOf(group string, all []kafkaops.Progress, rows []progressRo
 			continue
 		}
 		q.Settings = append(q.Settings, groupSetting{c.Name, *c.Value, c.Source == kmsg.ConfigSourceGroupConfig})
-		if c.Name == "errors.deadletterqueue.topic.name" {
+		if c.Name == config.DeadLetterTopic {
 			q.DeadLetterTopic = *c.Value
 		}
 	}

@@ -8,7 +8,6 @@
 //	lag.go         series of groups
 //	queues.go      series of share groups
 //	survey.go      how the lag is found out, between scrapes
-//	written.go     when the record at an offset was written
 //
 // # Invariants
 //

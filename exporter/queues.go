@@ -8,6 +8,7 @@ import (
 
 	"varve/internal/kafkaops"
 	"varve/internal/metriclabel"
+	"varve/internal/recordage"
 	"varve/internal/share/sharestats"
 	"varve/metadata"
 )
@@ -19,7 +20,7 @@ type queue struct {
 }
 
 // surveyQueues finds the share partitions that this broker leads, also those without consumers.
-func (e *Exporter) surveyQueues(ctx context.Context, found *survey, times *times) error {
+func (e *Exporter) surveyQueues(ctx context.Context, found *survey) error {
 	if e.cfg.ShareStats == nil {
 		return nil
 	}
@@ -28,9 +29,9 @@ func (e *Exporter) surveyQueues(ctx context.Context, found *survey, times *times
 	for _, at := range all {
 		q := queue{at, kafkaops.Unknown}
 		if p := e.led(at.TopicPartition); p != nil && at.Oldest >= 0 {
-			if age, err := times.age(ctx, p, at.Oldest, asked); err == nil {
+			if age, err := found.times.Age(ctx, p, at.Oldest, asked); err == nil {
 				q.age = age
-			} else if !errors.Is(err, errNoTime) {
+			} else if !errors.Is(err, recordage.ErrUnknown) {
 				failure = err
 			}
 		}

@@ -1,6 +1,7 @@
 package exporter
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -9,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"varve/internal/kafkaops"
+	"varve/internal/recordage"
 	"varve/internal/wait"
 	"varve/metadata"
 	"varve/replica"
@@ -41,7 +43,7 @@ type survey struct {
 	ages       []age
 	unreadAges int
 	queues     []queue
-	written    map[place]time.Time // spares the next survey the reads for groups that stand still
+	times      *recordage.Finder // spares the next survey the reads for groups that stand still
 }
 
 // Run finds out the lag of groups again and again, for as long as somebody scrapes. It returns when
@@ -86,14 +88,13 @@ func (e *Exporter) survey(ctx context.Context, limit int) *survey {
 	ctx, cancel := context.WithTimeout(ctx, surveyTimeout)
 	defer cancel()
 
-	times := newTimes(e.cfg.Tier, e.latest.Load())
-	found.written = times.found
+	found.times = recordage.New(e.cfg.Tier, cmp.Or(e.latest.Load(), found).times)
 
 	// Each step is tried even if the one before it fails.
 	var err error
 	found.members, err = e.cfg.Members(ctx)
-	err = errors.Join(err, e.surveyGroups(ctx, found, limit), e.surveyAges(ctx, found, times, limit),
-		e.surveyQueues(ctx, found, times))
+	err = errors.Join(err, e.surveyGroups(ctx, found, limit), e.surveyAges(ctx, found, limit),
+		e.surveyQueues(ctx, found))
 	if err != nil {
 		// Those who use Postgres, brokers and disks for clients log their failures already.
 		e.cfg.Logger.Debug("lag of some groups is not known", "error", err)
@@ -162,7 +163,7 @@ func (e *Exporter) leader(id int32) kmsg.Requestor {
 
 // surveyAges finds the lag in seconds of all groups in the partitions that this broker leads. The
 // leader has the records, so that none has to be sent to a coordinator.
-func (e *Exporter) surveyAges(ctx context.Context, found *survey, times *times, limit int) error {
+func (e *Exporter) surveyAges(ctx context.Context, found *survey, limit int) error {
 	var led []metadata.TopicPartition
 	e.cfg.Partitions.Each(func(p *replica.Partition) {
 		if !metadata.IsHidden(p.Topic()) {
@@ -188,10 +189,10 @@ func (e *Exporter) surveyAges(ctx context.Context, found *survey, times *times, 
 			continue
 		}
 
-		lag, err := times.age(ctx, p, at.Offset, asked)
+		lag, err := found.times.Age(ctx, p, at.Offset, asked)
 		if err == nil {
 			found.ages = append(found.ages, age{at, lag})
-		} else if !errors.Is(err, errNoTime) {
+		} else if !errors.Is(err, recordage.ErrUnknown) {
 			failure = err
 		}
 	}

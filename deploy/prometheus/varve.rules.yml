@@ -280,6 +280,25 @@ groups:
           summary: "{{ $labels.consumergroup }} is {{ $value | humanizeDuration }} behind in {{ $labels.topic }}."
           runbook: docs/runbooks.md#varve_group_lag_seconds
 
+      - alert: VarveDeadLettersStuck
+        expr: max by (job, consumergroup, topic) (varve_share_group_dead_letters_failing) == 1
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The dead letters of {{ $labels.consumergroup }} from {{ $labels.topic }} cannot be written."
+          runbook: docs/runbooks.md#varve_share_group_dead_letters_failing
+
+      # Also without members: all workers may have died.
+      - alert: VarveQueueOld
+        expr: max by (job, consumergroup, topic) (varve_share_group_oldest_record_age_seconds) > 3600
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.consumergroup }} has unfinished records over an hour old in {{ $labels.topic }}."
+          runbook: docs/runbooks.md#varve_share_group_oldest_record_age_seconds
+
       - alert: VarveGroupLagUnknown
         expr: varve_exporter_lag_incomplete == 1
         for: 15m

@@ -174,6 +174,15 @@ var stories = []story{
 		[]string{`varve_group_lag_seconds{consumergroup="billing", topic="orders", partition="0"} = 0+60x120`,
 			`kafka_consumergroup_members{instance="b2", consumergroup="billing"} = 2x120`},
 		26, "consumergroup: billing, topic: orders", "billing is 26m 0s behind in orders."},
+
+	{"VarveDeadLettersStuck",
+		[]string{`varve_share_group_dead_letters_failing{consumergroup="workers", topic="jobs"} = 0x9 1x4 0x105`},
+		[]string{`varve_share_group_dead_letters_failing{consumergroup="workers", topic="jobs"} = 0x9 1x110`},
+		15, "consumergroup: workers, topic: jobs", "The dead letters of workers from jobs cannot be written."},
+	{"VarveQueueOld",
+		[]string{`varve_share_group_oldest_record_age_seconds{consumergroup="workers", topic="jobs"} = 3600x120`},
+		[]string{`varve_share_group_oldest_record_age_seconds{consumergroup="workers", topic="jobs"} = 0+60x120`},
+		71, "consumergroup: workers, topic: jobs", "workers has unfinished records over an hour old in jobs."},
 }
 
 // An alertRule is what the test takes over from the file of rules.

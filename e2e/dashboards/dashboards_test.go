@@ -50,6 +50,14 @@ func (s *shop) commit(group, topic string, offsets ...int64) {
 	must(s.t, s.admin.CommitAllOffsets(s.t.Context(), group, all))
 }
 
+// startQueue creates a share group at the end of a partition of orders.
+func (s *shop) startQueue() {
+	var end kadm.Offsets
+	end.AddOffset("orders", 0, 20, -1)
+	_, err := s.admin.AlterShareGroupOffsets(s.t.Context(), "packers", end)
+	must(s.t, err)
+}
+
 // takeOrders writes 20 records to each partition of orders: ten are three hours old, and ten one
 // hour. Those of partition 2 are in transactions, so that it has two markers more.
 func (s *shop) takeOrders() {
@@ -108,6 +116,7 @@ func TestPrometheusShowsAShop(t *testing.T) {
 	auditor := s.client(kgo.ConsumerGroup("audit"), kgo.ConsumeTopics("history"), kgo.DisableAutoCommit())
 	must(t, auditor.PollFetches(t.Context()).Err())
 	p.await(t, numbersOfTheAudit)
+	s.startQueue()
 	p.awaitPanels(t)
 	p.awaitStrimzi(t)
 	p.awaitAlerts(t, "VarveGroupLags")

@@ -18,7 +18,7 @@ var layers = []struct {
 	{"internal/admin", 9},
 	{"internal/kafkaops", 8}, {"internal/buckets", 8}, {"internal/authconfig", 8}, {"internal/logdump", 8},
 	{"cmd/varve/movein", 7}, {"cmd/varve/clusterfile", 7}, {"cmd/varve/kafkaclient", 7},
-	{"internal/aclcheck", 5}, {"internal/kube", 5},
+	{"internal/recordage", 5}, {"internal/aclcheck", 5}, {"internal/kube", 5},
 	{"server", 4}, {"backup", 4}, {"internal/clienttls", 4},
 	{"ingest", 3}, {"fetch", 3}, {"tiering", 3}, {"coordinator", 3},
 	{"replica", 2}, {"membership", 2}, {"security", 2}, {"quota", 2}, {"audit", 2}, {"internal/visible", 2},

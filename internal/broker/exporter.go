@@ -28,7 +28,8 @@ func (b *broker) export(ctx context.Context) func() {
 
 	cfg := exporter.Config{Self: self, Broker: b.current, Image: b.clientImage,
 		Replaced:   func() bool { return b.node.Replaced() || b.node.Usurped(b.publisher.Image()) },
-		Partitions: b.partitions, Offsets: b.store, Members: b.groups.Members, Ask: ask, Logger: b.log}
+		Partitions: b.partitions, Offsets: b.store, Members: b.groups.Members, Ask: ask, Logger: b.log,
+		ShareStats: b.shareStats}
 	if b.reader != nil {
 		cfg.Tier = b.tier
 	}

@@ -133,6 +133,11 @@ func (a assessor) ownFacts() *health.BrokerFacts {
 	if err := b.publisher.Err(); err != nil {
 		facts.PostgresError = err.Error()
 	}
+
+	// Beside the probe of the bucket: one after the other, they could outlast peerProbeTimeout.
+	var probing sync.WaitGroup
+	defer probing.Wait()
+	probing.Go(func() { facts.Queues, _ = sharedProbe(&b.healthProbes, "queues", storeProbeTimeout, b.queueFacts) })
 	if b.bucket != nil {
 		_, sizes := b.tier.Sizes()
 		facts.Bucket = &health.BucketFacts{BacklogSegments: sizes.LagSegments, BacklogBytes: sizes.LagBytes,

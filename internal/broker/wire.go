@@ -204,6 +204,7 @@ func (b *broker) server(node *membership.Node) *server.Server {
 		Groups:         b.groups,
 		Transactions:   b.transactions,
 		Health:         assessor{b},
+		ShareStats:     b.shareStats,
 		Remote:         sizes,
 		Dialer:         b.dialer,
 		Authorizer:     b.authorizer(),

@@ -38,7 +38,8 @@ func (a *administrator) seeksGroups(t *testing.T) {
 	}
 	isAt := func(grp string, want int64) {
 		t.Helper()
-		got, err := kafkaops.CommittedOffsets(t.Context(), admin, grp)
+		g, err := kafkaops.FindOffsets(t.Context(), admin, grp)
+		got := g.Committed
 		if err != nil || got[kafkaops.PartitionName{Topic: "hours", Partition: 0}] != want {
 			t.Fatalf("%s is at %v, want %d: %v", grp, got, want, err)
 		}

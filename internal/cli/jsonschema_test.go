@@ -53,6 +53,8 @@ var printedBy = map[string]any{
 	"config print":          []configcmd.ShownSetting{},
 	"demo":                  demo.DemoResult{},
 	"doctor":                []doctor.Diagnosis{},
+	"group alter-config":    []connect.Outcome{},
+	"group describe-config": []topic.SettingReport{},
 	"group delete":          []connect.Outcome{},
 	"group describe":        []group.GroupReport{},
 	"group list":            []group.ListedGroup{},

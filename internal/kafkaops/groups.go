@@ -151,13 +151,6 @@ func FetchOffsets(ctx context.Context, admin *kadm.Client, groups ...*Group) {
 	}
 }
 
-// CommittedOffsets is FetchOffsets for one consumer group.
-func CommittedOffsets(ctx context.Context, admin *kadm.Client, group string) (Offsets, error) {
-	g := &Group{Name: group}
-	FetchOffsets(ctx, admin, g)
-	return g.Committed, g.Err
-}
-
 // FindOffsets is FetchOffsets for one group whose type is not known. It also sets IsShare.
 func FindOffsets(ctx context.Context, admin *kadm.Client, group string) (*Group, error) {
 	g := &Group{Name: group}

@@ -9,8 +9,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// tagTimeout is how long a leader may take to respond to a tagged field.
-const tagTimeout = 5 * time.Second
+// reportTimeout is how long a leader may take to report sizes and other figures.
+const reportTimeout = 5 * time.Second
 
 // Direct sends requests to the leaders unchanged, and without retries.
 func Direct(client *kgo.Client) Leaders {
@@ -28,7 +28,7 @@ func listTags(ctx context.Context, leaders Leaders, partitions []PartitionInfo,
 		}
 	}
 
-	ctx, cancel := context.WithTimeout(ctx, tagTimeout)
+	ctx, cancel := context.WithTimeout(ctx, reportTimeout)
 	defer cancel()
 	tags := map[PartitionName]kmsg.Tags{}
 	var mu sync.Mutex // guards tags
@@ -36,7 +36,7 @@ func listTags(ctx context.Context, leaders Leaders, partitions []PartitionInfo,
 	for leader, names := range led {
 		requests.Go(func() {
 			req := listOffsetsRequest(names, EarliestLocal, false)
-			req.TimeoutMillis = int32(tagTimeout.Milliseconds() / 2)
+			req.TimeoutMillis = int32(reportTimeout.Milliseconds() / 2)
 			add(&req.UnknownTags)
 			resp, err := req.RequestWith(ctx, leaders(leader))
 			if err != nil {

@@ -101,7 +101,7 @@ func ReplicationFactors(ctx context.Context, client kmsg.Requestor, topics kadm.
 		}
 	}
 	if len(mayMove) > 0 {
-		ctx, cancel := context.WithTimeout(ctx, sizeTimeout)
+		ctx, cancel := context.WithTimeout(ctx, reportTimeout)
 		defer cancel()
 		moves, _ := ListMoves(ctx, client, mayMove)
 		for _, m := range moves {
@@ -137,7 +137,7 @@ func MeasureMoves(ctx context.Context, admin *kadm.Client, moves []Move) []MoveP
 		}
 	}
 
-	ctx, cancel := context.WithTimeout(ctx, sizeTimeout)
+	ctx, cancel := context.WithTimeout(ctx, reportTimeout)
 	defer cancel()
 	dirs := map[int32]kadm.DescribedLogDirs{}
 	var mu sync.Mutex // guards dirs

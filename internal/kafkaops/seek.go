@@ -78,11 +78,6 @@ func SeekOffsets(seeks []Seek) (before, after Offsets) {
 // of a group only while the group is empty.
 var ErrGroupHasMembers = errors.New("the group has members")
 
-// CommitOffsets sets offsets of a consumer group, as SetOffsets does.
-func CommitOffsets(ctx context.Context, admin *kadm.Client, group string, offsets Offsets) error {
-	return (&Group{Name: group}).SetOffsets(ctx, admin, offsets)
-}
-
 // SetOffsets sets offsets of the group, and creates it if it does not exist. After an error other than
 // ErrGroupHasMembers, some of them may be set.
 func (g *Group) SetOffsets(ctx context.Context, admin *kadm.Client, offsets Offsets) error {

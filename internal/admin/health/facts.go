@@ -11,6 +11,7 @@ type BrokerFacts struct {
 	Backup        *BackupFacts  `json:"backup,omitempty"`        // nil: backups are off
 	Certificates  []Certificate `json:"certificates,omitempty"`
 	StalledMoves  int           `json:"stalledMoves,omitempty"` // only the controller counts them
+	Queues        *QueueFacts   `json:"queues,omitempty"`       // nil: unknown
 }
 
 // BucketFacts says whether a broker can read the bucket, and what it has yet to upload.

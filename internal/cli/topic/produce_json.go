@@ -31,6 +31,7 @@ type importedRecord struct {
 	Timestamp *int64            `json:"timestamp"`
 	Partition *int32            `json:"partition"`
 	Offset    int64             `json:"offset"`
+	Delivery  int32             `json:"delivery_count"`
 
 	Payload json.RawMessage `json:"payload"` // kcat's name for Value
 	TS      *int64          `json:"ts"`      // and for Timestamp

@@ -1,4 +1,5 @@
-package exporter
+// Package recordage finds out at a leader how old the record at an offset is, without reading the bucket.
+package recordage
 
 import (
 	"context"
@@ -16,8 +17,8 @@ import (
 // maxSkipped is over how many batches without records the search for the next record goes.
 const maxSkipped = 100
 
-// errNoTime says that there are records to read, but nothing tells cheaply how old they are.
-var errNoTime = errors.New("the time of the next record is not known")
+// ErrUnknown says that there are records to read, but nothing tells cheaply how old they are.
+var ErrUnknown = errors.New("the time of the next record is not known")
 
 // A place is an offset of a partition.
 type place struct {
@@ -25,8 +26,8 @@ type place struct {
 	offset    int64
 }
 
-// times finds out for one survey when records were written.
-type times struct {
+// A Finder caches times for one pass over many groups. It is not safe for concurrent use.
+type Finder struct {
 	tier   *tiering.Manager // nil without a bucket
 	before map[place]time.Time
 	found  map[place]time.Time
@@ -34,18 +35,18 @@ type times struct {
 	segments map[metadata.TopicPartition][]tiering.SegmentTime
 }
 
-// newTimes returns times that know what the survey before has found. That may be nil.
-func newTimes(tier *tiering.Manager, before *survey) *times {
-	t := &times{tier: tier, found: map[place]time.Time{},
+// New returns a Finder that knows what the one before has found. That may be nil.
+func New(tier *tiering.Manager, before *Finder) *Finder {
+	t := &Finder{tier: tier, found: map[place]time.Time{},
 		segments: map[metadata.TopicPartition][]tiering.SegmentTime{}}
 	if before != nil {
-		t.before = before.written
+		t.before = before.found
 	}
 	return t
 }
 
-// age returns how old the first record from offset on was at now, and 0 if there is none.
-func (t *times) age(ctx context.Context, p *replica.Partition, offset int64, now time.Time) (time.Duration, error) {
+// Age returns how old the first record from offset on was at now, and 0 if there is none.
+func (t *Finder) Age(ctx context.Context, p *replica.Partition, offset int64, now time.Time) (time.Duration, error) {
 	// Nobody can read any more what retention has removed.
 	offsets := p.Offsets()
 	at := place{p.Key(), max(offset, offsets.LogStart)}
@@ -70,7 +71,7 @@ func (t *times) age(ctx context.Context, p *replica.Partition, offset int64, now
 }
 
 // lookUp returns the time of the first records from offset on, and the zero time if there are none.
-func (t *times) lookUp(ctx context.Context, p *replica.Partition, offset int64, offsets replica.Offsets) (time.Time,
+func (t *Finder) lookUp(ctx context.Context, p *replica.Partition, offset int64, offsets replica.Offsets) (time.Time,
 	error) {
 	if err := ctx.Err(); err != nil {
 		return time.Time{}, err
@@ -79,7 +80,7 @@ func (t *times) lookUp(ctx context.Context, p *replica.Partition, offset int64, 
 		return firstBatchTime(p.Log(), offset, offsets.HighWatermark)
 	}
 	if t.tier == nil {
-		return time.Time{}, errNoTime
+		return time.Time{}, ErrUnknown
 	}
 
 	// The record's own time would cost a read of the bucket. The manifest has that of its segment.
@@ -94,7 +95,7 @@ func (t *times) lookUp(ctx context.Context, p *replica.Partition, offset int64, 
 
 	i := sort.Search(len(segments), func(i int) bool { return segments[i].EndOffset > offset })
 	if i == len(segments) {
-		return time.Time{}, errNoTime
+		return time.Time{}, ErrUnknown
 	}
 	return timeOf(segments[i].MaxTimestamp)
 }
@@ -113,7 +114,7 @@ func firstBatchTime(log *commitlog.Log, offset, end int64) (time.Time, error) {
 		}
 		offset = header.LastOffset() + 1
 	}
-	return time.Time{}, errNoTime
+	return time.Time{}, ErrUnknown
 }
 
 // readHeader returns the header of the first batch between offset and end, without its records. It
@@ -147,7 +148,7 @@ func readHeader(log *commitlog.Log, offset, end int64) (record.Batch, error) {
 // timeOf returns the time of a record's timestamp, which is negative if the record has none.
 func timeOf(millis int64) (time.Time, error) {
 	if millis < 0 {
-		return time.Time{}, errNoTime
+		return time.Time{}, ErrUnknown
 	}
 	return time.UnixMilli(millis), nil
 }

@@ -1,0 +1,58 @@
+package health
+
+import (
+	"time"
+
+	"varve/internal/feature"
+	"varve/internal/textfmt"
+)
+
+// MaxQueueAge is how old an unfinished record may be, as in the alert VarveQueueOld.
+const MaxQueueAge = time.Hour
+
+// QueueFacts counts the share partitions that a broker leads.
+type QueueFacts struct {
+	Partitions int `json:"partitions"`
+	Old        int `json:"old"` // with an unfinished record beyond MaxQueueAge
+	AgeUnknown int `json:"ageUnknown"`
+	// StuckDeadLetters counts the records in partitions whose last write of dead letters failed.
+	StuckDeadLetters int64 `json:"stuckDeadLetters"`
+}
+
+// checkQueues never fails: one application's queue must not hold up an upgrade of the cluster.
+func (r *Report) checkQueues(s State) Check {
+	c := Check{Name: "queues"}
+	if len(s.Facts) > 0 && s.Image.FeatureLevel() < feature.ShareGroups {
+		return c.orElse(Off, "share groups need varve cluster upgrade")
+	}
+	var sum QueueFacts
+	for _, b := range r.reporting(s, &c) {
+		f := b.Facts.Queues
+		if f == nil {
+			c.add(Unknown, "broker %d does not report it", b.ID)
+			continue
+		}
+		sum.Partitions += f.Partitions
+		sum.Old += f.Old
+		sum.AgeUnknown += f.AgeUnknown
+		sum.StuckDeadLetters += f.StuckDeadLetters
+	}
+
+	if sum.StuckDeadLetters > 0 {
+		c.add(Warning, "%s cannot be written: varve group describe says why",
+			textfmt.Count(int(sum.StuckDeadLetters), "dead letter"))
+	}
+	if sum.Old > 0 {
+		c.add(Warning, "unfinished records are over an hour old in %s", textfmt.Count(sum.Old, "partition"))
+	}
+	if sum.AgeUnknown > 0 {
+		c.add(Unknown, "the age of records is unknown in %s", textfmt.Count(sum.AgeUnknown, "partition"))
+	}
+	if r.Leaderless > 0 {
+		c.add(Unknown, "nobody reports %s without a leader", textfmt.Count(r.Leaderless, "partition"))
+	}
+	if sum.Partitions == 0 {
+		return c.orElse(Off, "no share group reads a topic")
+	}
+	return c.orElse(OK, "no stuck dead letters or old records in %s", textfmt.Count(sum.Partitions, "partition"))
+}

@@ -1,0 +1,61 @@
+package broker
+
+import (
+	"context"
+	"time"
+
+	"varve/internal/admin/health"
+	"varve/internal/recordage"
+	"varve/internal/share/sharestate"
+	"varve/internal/share/sharestats"
+)
+
+// shareStats is a sharestats.Source. It begins with the stored states, because a share partition
+// without consumers is not in memory.
+func (b *broker) shareStats(ctx context.Context, group string) (led []sharestats.Partition, err error) {
+	var states []sharestate.State
+	if group == sharestats.AllGroups {
+		states, err = b.store.AllShareStates(ctx)
+	} else {
+		states, err = b.store.ShareStates(ctx, group)
+	}
+	for _, state := range states {
+		p, err := b.partitions.Partition(state.TopicPartition)
+		if err != nil || !p.Leading() {
+			continue
+		}
+		offsets := p.Offsets()
+		found := sharestats.FromState(state, offsets.LogStart, offsets.HighWatermark)
+		if !p.Caught() { // a new leader's high watermark may be behind
+			found.Oldest, found.Backlog = -1, -1
+		}
+		led = append(led, found)
+	}
+	return led, err
+}
+
+// queueFacts sums up the share partitions that this broker leads.
+func (b *broker) queueFacts(ctx context.Context) (*health.QueueFacts, error) {
+	led, err := b.shareStats(ctx, sharestats.AllGroups)
+	if err != nil {
+		return nil, err
+	}
+	ages := recordage.New(nil, nil)
+	if b.reader != nil {
+		ages = recordage.New(b.tier, nil)
+	}
+	facts := &health.QueueFacts{Partitions: len(led)}
+	for _, q := range led {
+		if q.DeadLetterError != "" {
+			facts.StuckDeadLetters += q.AwaitingDeadLetter
+		}
+		if p, err := b.partitions.Partition(q.TopicPartition); err != nil || q.Oldest < 0 {
+			facts.AgeUnknown++
+		} else if age, err := ages.Age(ctx, p, q.Oldest, time.Now()); err != nil {
+			facts.AgeUnknown++
+		} else if age > health.MaxQueueAge {
+			facts.Old++
+		}
+	}
+	return facts, nil
+}
