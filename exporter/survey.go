@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -132,25 +131,11 @@ func (e *Exporter) listEnds(ctx context.Context, im *metadata.Image,
 	ctx, cancel := context.WithTimeout(ctx, leaderTimeout)
 	defer cancel()
 
-	var partitions []kafkaops.PartitionInfo
+	var tps []metadata.TopicPartition
 	for _, at := range offsets {
-		if state := im.Partition(at.TopicPartition); state != nil && state.Leader != metadata.NoBroker {
-			name := kafkaops.PartitionName{Topic: im.Topics[at.TopicID].Name, Partition: at.Partition}
-			partitions = append(partitions,
-				kafkaops.PartitionInfo{PartitionName: name, TopicID: at.TopicID, Leader: int32(state.Leader)})
-		}
+		tps = append(tps, at.TopicPartition)
 	}
-	listed := kafkaops.ListOffsets(ctx, e.leader, partitions, kafkaops.Latest, false)
-
-	ends = map[metadata.TopicPartition]int64{}
-	for _, p := range partitions {
-		if end := listed[p.PartitionName]; end.Err == nil {
-			ends[metadata.TopicPartition{TopicID: p.TopicID, Partition: p.Partition}] = end.Offset
-		} else if err == nil {
-			err = fmt.Errorf("asking broker %d: %w", p.Leader, end.Err)
-		}
-	}
-	return ends, err
+	return kafkaops.HighWatermarks(ctx, e.leader, im, tps)
 }
 
 // leader is a kafkaops.Leaders over the connections between brokers.

@@ -35,6 +35,9 @@ func handleApiVersions(_ context.Context, s *Server, r *request) reply {
 	for _, f := range features(s.cfg.Image()) {
 		resp.SupportedFeatures = append(resp.SupportedFeatures,
 			kmsg.ApiVersionsResponseSupportedFeature{Name: f.name, MinVersion: f.min, MaxVersion: f.max})
+		if f.level == 0 {
+			continue
+		}
 		resp.FinalizedFeatures = append(resp.FinalizedFeatures,
 			kmsg.ApiVersionsResponseFinalizedFeature{Name: f.name, MinVersionLevel: f.level, MaxVersionLevel: f.level})
 	}

@@ -23,17 +23,25 @@ type kafkaFeature struct {
 	// min and max are what ApiVersions shows as supported. min is above 0, which clients of
 	// ApiVersions v3 cannot take (KAFKA-17011).
 	min, max int16
-	level    int16 // finalized
+	level    int16 // finalized; 0: off
 }
 
-// features returns the finalized ones, by name. group.version 1 is the consumer group protocol
+// shareFeature is 1 if share groups are served, which follows the cluster's feature level.
+const shareFeature = "share.version"
+
+// features returns the supported ones, by name. group.version 1 is the consumer group protocol
 // (KIP-848), transaction.version 2 has an epoch for each transaction (KIP-890). metadata.version is
 // what tools read as "Kafka 4.3". The last one is the cluster's feature level.
 func features(im *metadata.Image) []kafkaFeature {
+	var share int16
+	if im.FeatureLevel() >= feature.ShareGroups {
+		share = 1
+	}
 	return []kafkaFeature{
 		{"eligible.leader.replicas.version", 1, 1, 1},
 		{"group.version", 1, 1, 1},
 		{"metadata.version", 7, 30, 30},
+		{shareFeature, 1, 1, share},
 		{"transaction.version", 1, 2, 2},
 		{feature.Name, int16(feature.Initial), int16(feature.Newest), int16(im.FeatureLevel())},
 	}
@@ -132,7 +140,10 @@ func (s *Server) refuseFeature(name string, level int16, upgradeType int8) strin
 	}
 
 	f := all[i]
-	if level < f.min || level > f.max {
+	if name == shareFeature && f.level == 0 && level == 1 {
+		return invalid("It comes with %s %d: run `varve cluster upgrade`.", feature.Name, feature.ShareGroups)
+	}
+	if level != f.level && (level < f.min || level > f.max) {
 		return invalid("Local controller %d only supports versions %d-%d", s.cfg.Self, f.min, f.max)
 	}
 

@@ -4,6 +4,8 @@ import (
 	"context"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"varve/internal/kafkaerr"
 )
 
 var _ = register(api{key: kmsg.ConsumerGroupHeartbeat, asks: true, min: 0, max: 1,
@@ -12,11 +14,8 @@ var _ = register(api{key: kmsg.ConsumerGroupHeartbeat, asks: true, min: 0, max: 
 // handleConsumerGroupHeartbeat hands heartbeats over in the order of the requests.
 func handleConsumerGroupHeartbeat(_ context.Context, s *Server, r *request) reply {
 	req := r.Request.(*kmsg.ConsumerGroupHeartbeatRequest)
-	if err := s.authorizeMember(r, req); err != nil {
-		resp := kmsg.NewPtrConsumerGroupHeartbeatResponse()
-		resp.ErrorCode = s.code(err)
-		resp.ErrorMessage = explain(err)
-		return answer(resp)
+	if err := s.authorizeMember(r, req.Group, req.SubscribedTopicNames); err != nil {
+		return answer(refuseWhole(req, err))
 	}
 
 	// The coordinator has the heartbeat when this returns, so the next one cannot overtake it.
@@ -37,11 +36,11 @@ func (s *Server) describedBy(r *request) func(topic string) bool {
 
 // authorizeMember refuses a member that has no right to its group, or to a topic that it subscribes
 // to by name.
-func (s *Server) authorizeMember(r *request, req *kmsg.ConsumerGroupHeartbeatRequest) error {
-	if !s.enforce(r, toRead, aGroup(req.Group)) {
-		return forbid(r, toRead, aGroup(req.Group))
+func (s *Server) authorizeMember(r *request, group string, topics []string) *kafkaerr.Error {
+	if !s.enforce(r, toRead, aGroup(group)) {
+		return forbid(r, toRead, aGroup(group))
 	}
-	for _, name := range req.SubscribedTopicNames {
+	for _, name := range topics {
 		if !s.enforce(r, toDescribe, aTopic(name)) {
 			return forbid(r, toDescribe, aTopic(name))
 		}

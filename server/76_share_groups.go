@@ -10,18 +10,8 @@ import (
 // There are no share groups (KIP-932). The answers are those of a Kafka with share.version 0, from
 // which share consumers and tools learn that.
 var (
-	_ = switchedOff(api{key: kmsg.ShareGroupHeartbeat, min: 1, max: 1, needs: rights{}, lacks: shareGroups},
-		errNoShareGroups)
-	_ = switchedOff(api{key: kmsg.ShareGroupDescribe, min: 1, max: 1, needs: rights{}, lacks: shareGroups,
-		refuse: refuseShareGroupDescribe}, errNoShareGroups)
 	_ = switchedOff(api{key: kmsg.ShareFetch, min: 1, max: 2, needs: rights{}, lacks: shareGroups}, errNoShareGroups)
 	_ = switchedOff(api{key: kmsg.ShareAcknowledge, min: 1, max: 2, needs: rights{}, lacks: shareGroups},
-		errNoShareGroups)
-	_ = switchedOff(api{key: kmsg.DescribeShareGroupOffsets, min: 0, max: 1, needs: rights{}, lacks: shareGroups,
-		refuse: refuseShareGroupOffsets}, errNoShareGroups)
-	_ = switchedOff(api{key: kmsg.AlterShareGroupOffsets, min: 0, max: 0, needs: rights{}, lacks: shareGroups},
-		errNoShareGroups)
-	_ = switchedOff(api{key: kmsg.DeleteShareGroupOffsets, min: 0, max: 0, needs: rights{}, lacks: shareGroups},
 		errNoShareGroups)
 )
 
@@ -45,27 +35,3 @@ var (
 	errNoShareGroups      = kafkaerr.New(kerr.UnsupportedVersion, "Varve has no share groups.")
 	errNoShareCoordinator = kafkaerr.New(kerr.NotCoordinator, "Varve has no share groups, and no coordinator of them.")
 )
-
-func refuseShareGroupDescribe(req kmsg.Request, err *kafkaerr.Error) kmsg.Response {
-	resp := kmsg.NewPtrShareGroupDescribeResponse()
-	for _, id := range req.(*kmsg.ShareGroupDescribeRequest).GroupIDs {
-		group := kmsg.NewShareGroupDescribeResponseGroup()
-		group.GroupID = id
-		group.ErrorCode = err.Code.Code
-		group.ErrorMessage = &err.Sentence
-		resp.Groups = append(resp.Groups, group)
-	}
-	return resp
-}
-
-func refuseShareGroupOffsets(req kmsg.Request, err *kafkaerr.Error) kmsg.Response {
-	resp := kmsg.NewPtrDescribeShareGroupOffsetsResponse()
-	for _, g := range req.(*kmsg.DescribeShareGroupOffsetsRequest).Groups {
-		group := kmsg.NewDescribeShareGroupOffsetsResponseGroup()
-		group.GroupID = g.GroupID
-		group.ErrorCode = err.Code.Code
-		group.ErrorMessage = &err.Sentence
-		resp.Groups = append(resp.Groups, group)
-	}
-	return resp
-}

@@ -104,6 +104,11 @@ func (s *Server) operationOfChange(a *api, r *request) (operation kmsg.ACLOperat
 		return toAlter, !areNumbered(markers) || !s.allows(r, toActAsBroker, theCluster)
 	}
 
+	// Kafka asks only for READ, but a reset skips or repeats a queue's records.
+	if a.key == kmsg.AlterShareGroupOffsets {
+		return toRead, true
+	}
+
 	// The first right that an API needs is the one to make its change.
 	if len(a.needs) == 0 || !slices.Contains(changingOperations, a.needs[0].operation) {
 		return 0, false

@@ -58,6 +58,10 @@ func changesOf(req kmsg.Request, resp kmsg.Response) []change {
 	case *kmsg.OffsetDeleteRequest:
 		return []change{{on: onGroup.String(), name: req.Group, detail: "committed offsets",
 			code: firstError(reflect.ValueOf(resp).Elem())}}
+	case *kmsg.AlterShareGroupOffsetsRequest:
+		return changedShareOffsets(req.GroupID, resp)
+	case *kmsg.DeleteShareGroupOffsetsRequest:
+		return changedShareOffsets(req.GroupID, resp)
 	case *kmsg.WriteTxnMarkersRequest:
 		return endedTransactions(req, resp.(*kmsg.WriteTxnMarkersResponse))
 	}
@@ -83,6 +87,18 @@ func listedChanges(resp reflect.Value) []change {
 
 	if len(all) == 0 {
 		all = append(all, change{on: onCluster.String(), name: theCluster.Name, code: firstError(resp)})
+	}
+	return all
+}
+
+// changedShareOffsets has one change for each topic, so that a refused one hides no other.
+func changedShareOffsets(group string, resp kmsg.Response) []change {
+	all := listedChanges(reflect.ValueOf(resp).Elem())
+	for i, c := range all {
+		all[i] = change{onGroup.String(), group, "share group offsets", c.code}
+		if c.on == onTopic.String() {
+			all[i].detail += " of topic " + c.name
+		}
 	}
 	return all
 }

@@ -26,7 +26,9 @@ var notAdministrative = []kmsg.Key{
 	kmsg.DescribeLogDirs, kmsg.DescribeDelegationToken, kmsg.ListPartitionReassignments, kmsg.DescribeClientQuotas,
 	kmsg.DescribeUserSCRAMCredentials, kmsg.DescribeQuorum, kmsg.DescribeCluster, kmsg.DescribeProducers,
 	kmsg.DescribeTransactions, kmsg.ListTransactions, kmsg.ListConfigResources, kmsg.DescribeTopicPartitions,
+	kmsg.ShareGroupDescribe, kmsg.DescribeShareGroupOffsets,
 
+	kmsg.ShareGroupHeartbeat,
 	kmsg.Produce, kmsg.Fetch, kmsg.OffsetCommit, kmsg.JoinGroup, kmsg.Heartbeat, kmsg.LeaveGroup, kmsg.SyncGroup,
 	kmsg.ConsumerGroupHeartbeat, kmsg.InitProducerID, kmsg.AddPartitionsToTxn, kmsg.AddOffsetsToTxn, kmsg.EndTxn,
 	kmsg.TxnOffsetCommit,

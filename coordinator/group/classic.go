@@ -176,7 +176,7 @@ func (g *classicGroup) enter(s classicState, now time.Time) {
 func (g *classicGroup) save(assignments map[string][]byte, now time.Time) int64 {
 	g.lastSave++
 	g.stored = true
-	g.do(saveEffect{g.lastSave, g.snapshot(assignments, now)})
+	g.do(saveEffect{id: g.lastSave, state: g.snapshot(assignments, now)})
 	return g.lastSave
 }
 

@@ -63,15 +63,7 @@ type consumerGroup struct {
 	busy  bool
 	crowd []visitor // heartbeats that wait for an assignment, in their order
 
-	// What is on its way into Postgres.
-	version       int64 // of the state in memory
-	savedVersion  int64 // of what Postgres has
-	savingVersion int64 // of what is being written; 0: nothing is
-	lastSave      int64 // id of the last saveEffect
-	stored        bool  // Postgres has the group, or is about to
-	saveFailed    bool  // in the current Step
-	saveDue       time.Time
-	promises      []promised // answers that wait for their version
+	saves[promise]
 
 	dead    bool                        // being deleted
 	gone    bool                        // deleted

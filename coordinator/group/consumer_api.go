@@ -129,9 +129,12 @@ func (c *Coordinator) newBeatEvent(req *kmsg.ConsumerGroupHeartbeatRequest, clie
 const maxBeat = 1 << 20
 
 func beatSize(req *kmsg.ConsumerGroupHeartbeatRequest) int {
-	n := len(req.MemberID) + len(valueOf(req.InstanceID)) + len(valueOf(req.RackID)) +
-		len(valueOf(req.SubscribedTopicRegex))
-	for _, name := range req.SubscribedTopicNames {
+	return len(req.MemberID) + len(valueOf(req.InstanceID)) + len(valueOf(req.RackID)) +
+		len(valueOf(req.SubscribedTopicRegex)) + sizeOfNames(req.SubscribedTopicNames)
+}
+
+func sizeOfNames(names []string) (n int) {
+	for _, name := range names {
 		n += 16 + len(name)
 	}
 	return n

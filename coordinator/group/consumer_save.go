@@ -20,7 +20,7 @@ func (g *consumerGroup) changed(m *consumerMember) {
 // save writes what has changed, unless a write is under way. While the shard is busy it waits for
 // what else may change.
 func (g *consumerGroup) save() {
-	if g.dead || g.savingVersion != 0 || g.version == g.savedVersion {
+	if g.dead || !g.needsSave() {
 		return
 	}
 	if g.busy {
@@ -28,48 +28,18 @@ func (g *consumerGroup) save() {
 		return
 	}
 
-	g.lastSave++
-	g.stored = true
-	g.savingVersion = g.version
-	g.do(saveEffect{g.lastSave, g.snapshot()})
+	g.do(saveEffect{id: g.beginSave(), state: g.snapshot()})
 }
 
 // saved gives the answers that waited for the write.
 func (g *consumerGroup) saved(e savedEvent, now time.Time) {
-	if e.id != g.lastSave || g.savingVersion == 0 {
-		return // of the classic group that this one has replaced
-	}
-
-	done := g.savingVersion
-	g.savingVersion = 0
-
-	if e.err == nil {
-		g.savedVersion = done
-	} else {
-		g.saveFailed = true
-		g.saveDue = now.Add(saveAgain)
-		g.alarm.by(g.saveDue)
-	}
-
-	promises := g.promises
-	g.promises = nil
-	for _, p := range promises {
-		switch {
-		case p.version > done:
-			// The answer shows a change that came after the write had begun.
-			g.promises = append(g.promises, p)
-		case e.err != nil:
+	for _, p := range g.endSave(e, now, &g.alarm) {
+		if e.err != nil {
 			p.breakFor(g, e.err)
-		default:
+		} else {
 			p.keep(g)
 		}
 	}
-}
-
-// A promised answer waits until Postgres has that version of the group.
-type promised struct {
-	promise
-	version int64
 }
 
 // A promise is an answer that shows something which is not durable yet.
@@ -91,7 +61,7 @@ func (g *consumerGroup) promise(p promise, version int64) {
 		p.keep(g)
 		return
 	}
-	g.promises = append(g.promises, promised{p, version})
+	g.promises = append(g.promises, promised[promise]{p, version})
 }
 
 // A plainPromise is a promise about nothing in particular.
@@ -174,8 +144,7 @@ func (g *consumerGroup) deleted(e deletedEvent, now time.Time) {
 		return
 	}
 
-	for _, p := range g.promises {
+	for _, p := range g.takePromises(g.version) {
 		p.keep(g)
 	}
-	g.promises = nil
 }

@@ -39,6 +39,12 @@ type Config struct {
 	// group.consumer.migration.policy: bidirectional, upgrade, downgrade or disabled
 	MigrationPolicy string
 
+	// Broker returns the current settings, of which those of share groups are used. nil: defaults.
+	Broker func() *config.Broker
+	// EndOffsets asks the leaders for high watermarks, for the lag of share groups. It leaves out
+	// those that it cannot learn. nil: lag is unknown.
+	EndOffsets func(ctx context.Context, tps []metadata.TopicPartition) map[metadata.TopicPartition]int64
+
 	// Committed offsets. OffsetsRetention is how long an empty group is kept with its offsets, and
 	// RetentionCheckInterval how often that is looked at.
 	OffsetMetadataMax      int           // offset.metadata.max.bytes, 4096
@@ -68,6 +74,7 @@ type Coordinator struct {
 	metrics  *metrics
 	shell    *coordinator.Shell[*group, event, effect]
 	commits  committer
+	shares   shareStore // nil: cfg.Store cannot keep share groups
 
 	ctx    context.Context // of the work outside of the shell; ends with Close
 	cancel context.CancelFunc
@@ -90,11 +97,13 @@ func New(cfg Config) *Coordinator {
 			maxSize:   cfg.ConsumerMaxSize,
 			assignors: cfg.ConsumerAssignors,
 		},
+		broker:     cfg.Broker,
 		upgrades:   !cfg.ClassicOnly && (policy == "bidirectional" || policy == "upgrade"),
 		downgrades: policy == "bidirectional" || policy == "downgrade",
 	}}
 
 	c.ctx, c.cancel = context.WithCancel(context.Background())
+	c.shares, _ = cfg.Store.(shareStore)
 	c.commits.c = c
 	c.commits.sooner = make(chan struct{}, 1)
 
@@ -138,6 +147,10 @@ func (cfg Config) withDefaults() Config {
 	cfg.CommitTimeout = cmp.Or(cfg.CommitTimeout, 5*time.Second)
 	cfg.OffsetsRetention = cmp.Or(cfg.OffsetsRetention, 7*24*time.Hour)
 	cfg.RetentionCheckInterval = cmp.Or(cfg.RetentionCheckInterval, 10*time.Minute)
+	if cfg.Broker == nil {
+		defaults, _ := config.Examine(nil)
+		cfg.Broker = func() *config.Broker { return defaults }
+	}
 	if cfg.Logger == nil {
 		cfg.Logger = slog.New(slog.DiscardHandler)
 	}
@@ -177,6 +190,9 @@ func (c *Coordinator) load(ctx context.Context, shard, epoch int32) (func(coordi
 
 // restore makes a group of what a former coordinator has persisted.
 func restore(state metadata.GroupState, s *settings, at coordinator.Moment) *group {
+	if state.Consumer != nil && state.ProtocolType == shareType {
+		return &group{restoreShare(state, s, at)}
+	}
 	if state.Consumer != nil {
 		return &group{restoreConsumer(state, s, at.Image, at.Now)}
 	}

@@ -1,13 +1,14 @@
 // Package group coordinates consumer groups of both protocols, the classic one and that of KIP-848:
-// membership, generations or epochs, assignments and committed offsets. It is a room in the sense
-// of package coordinator, whose shell runs its groups.
+// membership, generations or epochs, assignments and committed offsets. It also has the members of
+// share groups. It is a room in the sense of package coordinator, whose shell runs its groups.
 //
 // # Layout
 //
-//	group.go    what both kinds of group have in common
+//	group.go    what all kinds of group have in common
 //	event.go    what can happen to a group, and which of its methods that calls
 //	effect.go   what a group can want to have done, and how that is done
 //	migrate.go  how a group changes its kind
+//	saves.go    responses that wait until a consumer or share group is written
 //
 // The group of the classic protocol:
 //
@@ -31,6 +32,14 @@
 //	consumer_old_members.go  members that speak the classic protocol
 //	consumer_save.go         answers that wait for a write, and how a group is deleted
 //	consumer_state.go        what is persisted, and what the next coordinator makes of it
+//
+// The share group:
+//
+//	share.go         state, deadlines, what is persisted, and how a group is deleted
+//	share_beat.go    heartbeats
+//	share_assign.go  the assignor simple
+//	share_event.go   its events, and how it refuses those of other kinds
+//	share_api.go, share_offsets.go, share_lag.go  the Kafka requests
 //
 // Committed offsets:
 //
@@ -62,6 +71,8 @@
 //     by, two of its members.
 //   - A member of a consumer group whose rack alone changes begins no epoch, as in Kafka: the next
 //     assignment goes by its new rack.
+//   - A share group never changes its kind and never expires. A partition has its state in Postgres
+//     before a member hears of it.
 //   - An offset commit that was accepted before the deletion of its group cannot bring the group
 //     back, since the writes of a shard keep their order, and a deletion waits for offsets in
 //     transactions, which are written beside them.

@@ -15,7 +15,7 @@ type effect interface {
 	carryOut(c *Coordinator, s *shard, group string)
 }
 
-// effects collects those of one Step. Both kinds of group have it.
+// effects collects those of one Step. Each kind of group has it.
 type effects struct{ list []effect }
 
 func (e *effects) do(next effect) { e.list = append(e.list, next) }
@@ -76,6 +76,8 @@ func conclude(g actor, to *coordinator.Reply[nothing], err *kerr.Error) {
 type saveEffect struct {
 	id    int64
 	state metadata.GroupState
+
+	initialize []metadata.TopicPartition // of a share group: these get state unless they have it
 }
 
 func (e saveEffect) carryOut(c *Coordinator, s *shard, group string) {

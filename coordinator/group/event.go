@@ -14,6 +14,7 @@ import (
 type event interface {
 	applyToClassic(g *classicGroup, at coordinator.Moment)
 	applyToConsumer(g *consumerGroup, at coordinator.Moment)
+	applyToShare(g *shareGroup, at coordinator.Moment)
 
 	// create returns the group that the event creates if there is none with this id, or the error
 	// that the client hears instead.

@@ -13,7 +13,7 @@ import (
 // A group is what a group id stands for. It is of one kind at a time, and can change it.
 type group struct{ kind }
 
-// A kind of group is a *classicGroup or a *consumerGroup.
+// A kind of group is a *classicGroup, a *consumerGroup or a *shareGroup.
 type kind interface {
 	coordinator.Machine[event, effect]
 	actor
@@ -50,9 +50,15 @@ type description interface {
 type settings struct {
 	classic  classicSettings
 	consumer consumerSettings
+	broker   func() *config.Broker // for share groups
 
 	// group.consumer.migration.policy: whether a group with members may change its kind.
 	upgrades, downgrades bool
+}
+
+// share returns the configuration of a share group.
+func (s *settings) share(id string, image *metadata.Image) config.ShareGroup {
+	return s.broker().ShareGroup(image.GroupConfigs[id])
 }
 
 // classicSettings are for groups of the classic protocol.

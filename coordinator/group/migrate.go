@@ -201,7 +201,7 @@ func (g *consumerGroup) downgrade(epoch int32, now time.Time) {
 
 	// This group is not saved any more, so nobody else would give these answers.
 	for _, p := range g.promises {
-		p.handOver(g, next)
+		p.promise.handOver(g, next)
 	}
 	g.promises = nil
 

@@ -3,6 +3,7 @@ package group
 import (
 	"context"
 
+	"varve/internal/share/sharestate"
 	"varve/metadata"
 )
 
@@ -51,4 +52,16 @@ type TransactionStore interface {
 	// PendingOffsets returns the partitions for which a group has offsets in transactions that are
 	// not decided.
 	PendingOffsets(ctx context.Context, group string) ([]metadata.TopicPartition, error)
+}
+
+// shareStore is a Store that keeps the state of share partitions. Its DeleteGroups deletes that,
+// too. Deleted topics are left out everywhere.
+type shareStore interface {
+	// CreateShareStates adds the rows that are missing.
+	CreateShareStates(ctx context.Context, shard, epoch int32, group string, tps []metadata.TopicPartition) error
+	// ResetShareStates sets start offsets, and creates the group and rows if they are missing.
+	ResetShareStates(ctx context.Context, shard, epoch int32, group string,
+		offsets map[metadata.TopicPartition]int64) error
+	DeleteShareStates(ctx context.Context, shard, epoch int32, group string, topics []metadata.TopicID) error
+	ShareStates(ctx context.Context, group string) ([]sharestate.State, error)
 }

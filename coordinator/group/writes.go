@@ -74,7 +74,11 @@ func (w *saveWrite) Perform(queue *coordinator.Queue) {
 	}
 
 	err := w.c.shell.Try(func(ctx context.Context) error {
-		return w.c.cfg.Store.SaveGroup(ctx, w.shard.Epoch, last.state)
+		err := w.c.cfg.Store.SaveGroup(ctx, w.shard.Epoch, last.state)
+		if err != nil || len(last.initialize) == 0 || w.c.shares == nil {
+			return err
+		}
+		return w.c.shares.CreateShareStates(ctx, w.shard.Index, w.shard.Epoch, last.state.GroupID, last.initialize)
 	})
 	for _, id := range ids {
 		w.shard.Tell(w.state.GroupID, savedEvent{id: id, err: err})

@@ -138,6 +138,8 @@ var pure = []string{
 	"coordinator/group/consumer_old_members.go", "coordinator/group/consumer_subscribe.go",
 	"coordinator/group/consumer_reconcile.go", "coordinator/group/consumer_assign.go",
 	"coordinator/group/consumer_save.go", "coordinator/group/consumer_state.go",
+	"coordinator/group/saves.go", "coordinator/group/share.go", "coordinator/group/share_beat.go",
+	"coordinator/group/share_assign.go", "coordinator/group/share_event.go",
 	"coordinator/txn/add.go", "coordinator/txn/deadline.go", "coordinator/txn/deliver.go",
 	"coordinator/txn/end.go", "coordinator/txn/identity.go", "coordinator/txn/initialize.go",
 	"coordinator/txn/list.go", "coordinator/txn/parts.go", "coordinator/txn/probe.go",

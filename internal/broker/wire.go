@@ -143,6 +143,8 @@ func (b *broker) wireGroups(node *membership.Node) {
 		ConsumerInterval:       b.cfg.GroupConsumerHeartbeatInterval,
 		ConsumerMaxSize:        int(b.cfg.GroupConsumerMaxSize),
 		ConsumerAssignors:      b.cfg.GroupConsumerAssignors,
+		Broker:                 b.current,
+		EndOffsets:             b.endOffsets,
 		MigrationPolicy:        b.cfg.GroupConsumerMigration,
 		CommitTimeout:          time.Duration(b.cfg.OffsetsCommitTimeoutMs) * time.Millisecond,
 		OffsetsRetention:       b.cfg.OffsetsRetention,

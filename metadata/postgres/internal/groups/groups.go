@@ -13,12 +13,15 @@ import (
 	"varve/metadata/postgres/internal/shares"
 )
 
+// shareProtocol marks a GroupState whose Consumer has the members of a share group.
+const shareProtocol = "share"
+
 // LoadShard reads the groups of a shard for its new owner. NOT_COORDINATOR when epoch is stale.
 func (s *Store) LoadShard(ctx context.Context, shard, epoch int32) ([]metadata.GroupState, error) {
 	var out []metadata.GroupState
 	err := LoadOwned(ctx, s.db, db.GroupOp("load group shard"), shard, epoch, func(batch *pgx.Batch) {
 		batch.Queue(
-			`SELECT group_id, shard, generation, protocol_type, protocol, leader, members, state_since, consumer
+			`SELECT group_id, shard, generation, protocol_type, protocol, leader, members, state_since, consumer, share
 			FROM grp WHERE shard = $1 ORDER BY group_id`, shard).Query(func(rows pgx.Rows) (err error) {
 			out, err = pgx.CollectRows(rows, scanGroup)
 			return err
@@ -29,8 +32,9 @@ func (s *Store) LoadShard(ctx context.Context, shard, epoch int32) ([]metadata.G
 
 func scanGroup(row pgx.CollectableRow) (metadata.GroupState, error) {
 	var g metadata.GroupState
-	var id, protocolType, protocol, leader, members, consumer []byte
-	err := row.Scan(&id, &g.Shard, &g.Generation, &protocolType, &protocol, &leader, &members, &g.StateSince, &consumer)
+	var id, protocolType, protocol, leader, members, consumer, share []byte
+	err := row.Scan(&id, &g.Shard, &g.Generation, &protocolType, &protocol, &leader, &members, &g.StateSince, &consumer,
+		&share)
 	if err != nil {
 		return g, err
 	}
@@ -39,6 +43,9 @@ func scanGroup(row pgx.CollectableRow) (metadata.GroupState, error) {
 	g.ProtocolType = string(protocolType)
 	g.Protocol = string(protocol)
 	g.Leader = string(leader)
+	if len(share) > 0 {
+		g.ProtocolType, members, consumer = shareProtocol, nil, share
+	}
 
 	if g.Members, err = decodeMembers(members); err != nil {
 		return g, fmt.Errorf("members of group %q: %w", g.GroupID, err)
@@ -65,6 +72,10 @@ func (s *Store) SaveGroup(ctx context.Context, epoch int32, g metadata.GroupStat
 	if err != nil {
 		return err
 	}
+	share := []byte{}
+	if g.ProtocolType == shareProtocol {
+		consumer, share = share, consumer
+	}
 
 	return s.db.Update(ctx, db.GroupOp("save group"), func(ctx context.Context, tx pgx.Tx) error {
 		if err := fenceShard(ctx, tx, g.Shard, epoch); err != nil {
@@ -73,12 +84,12 @@ func (s *Store) SaveGroup(ctx context.Context, epoch int32, g metadata.GroupStat
 
 		_, err := tx.Exec(ctx,
 			`INSERT INTO grp (group_id, shard, generation, protocol_type, protocol, leader, members, state_since,
-				consumer)
-			VALUES ($1, $2, $3, $4, $5, $6, $7, $8, $9)
+				consumer, share)
+			VALUES ($1, $2, $3, $4, $5, $6, $7, $8, $9, $10)
 			ON CONFLICT (group_id) DO UPDATE SET generation = $3, protocol_type = $4, protocol = $5, leader = $6,
-				members = $7, state_since = $8, consumer = $9`,
+				members = $7, state_since = $8, consumer = $9, share = $10`,
 			[]byte(g.GroupID), g.Shard, g.Generation, []byte(g.ProtocolType), []byte(g.Protocol), []byte(g.Leader),
-			members, g.StateSince, consumer)
+			members, g.StateSince, consumer, share)
 		return err
 	})
 }
