@@ -131,6 +131,9 @@ func findTails(im *metadata.Image, live, restored standing) (tails []Tail) {
 	}
 
 	for _, topic := range im.Topics {
+		if topic.IsInternal() { // it is written again from Postgres
+			continue
+		}
 		for _, p := range topic.Partitions {
 			from := restored.endOf(p)
 			end, told := live.ends[p.TopicPartition]

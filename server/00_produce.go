@@ -108,6 +108,8 @@ func (x *pendingProduce) layOut(req *kmsg.ProduceRequest, im *metadata.Image) (p
 			// Only this partition is refused. The others of the request are appended.
 			if im.Partition(part.TopicPartition) == nil {
 				part.Refused = kerr.UnknownTopicOrPartition
+			} else if topic.IsInternal() {
+				part.Refused = errInternalAppend
 			}
 
 			parts = append(parts, part)

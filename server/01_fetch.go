@@ -83,6 +83,14 @@ func handleFetch(ctx context.Context, s *Server, r *request) reply {
 		s.refuseForbiddenFetch(r, x, q)
 	}
 
+	if behind := s.noteOffsetsFetch(x, q); len(behind) > 0 {
+		q.MaxWait = time.Duration(max(x.req.MaxWaitMillis, 0)) * time.Millisecond
+		return reply{forNews: true, wait: func(ctx context.Context) reply {
+			s.cfg.OffsetsFeed.CatchUp(ctx, behind)
+			return s.answerFetch(x, s.cfg.Fetcher.Fetch(ctx, q))
+		}}
+	}
+
 	// q has no time to wait yet: this read returns what there is.
 	results := s.cfg.Fetcher.Fetch(ctx, q)
 	if x.req.MaxWaitMillis <= 0 || fetch.Enough(q, results) {

@@ -38,6 +38,7 @@ func handleListOffsets(_ context.Context, s *Server, r *request) reply {
 	}
 
 	return later(func(ctx context.Context) reply {
+		s.catchUpListed(ctx, r, req)
 		ctx, cancel := context.WithTimeout(ctx, timeout)
 		defer cancel()
 		resp := s.listOffsets(ctx, req)

@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"varve/internal/offsetsfeed"
 	"varve/metadata"
 )
 
@@ -176,6 +177,11 @@ func (s *Server) describeWanted(r *request, im *metadata.Image, w topicRef) (rt 
 		return forbiddenTopic(w), false
 	}
 
+	// Monitors expect the offsets topic to exist, so they neither ask for its creation nor may create it.
+	if w.topic == nil && s.readsOffsetsTopic(r, w.called()) {
+		toBeMade = offsetsfeed.CanCreate(im)
+	}
+
 	if req.IncludeTopicAuthorizedOperations && rt.Topic != nil {
 		rt.AuthorizedOperations = s.authorizedOperations(r, aTopic(*rt.Topic))
 	}
@@ -294,6 +300,7 @@ func describeTopic(im *metadata.Image, t *metadata.Topic, listener string,
 	rt := kmsg.NewMetadataResponseTopic()
 	rt.Topic = &t.Name
 	rt.TopicID = t.ID
+	rt.IsInternal = t.IsInternal()
 	rt.Partitions = make([]kmsg.MetadataResponseTopicPartition, len(t.Partitions))
 	for i, p := range t.Partitions {
 		rp := &rt.Partitions[i]

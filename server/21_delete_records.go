@@ -60,6 +60,9 @@ func (s *Server) deleteRecords(ctx context.Context, t *metadata.Topic, partition
 	if t == nil {
 		return -1, kerr.UnknownTopicOrPartition
 	}
+	if t.IsInternal() {
+		return -1, kerr.InvalidTopicException
+	}
 
 	p, err := s.cfg.Partitions.Partition(metadata.TopicPartition{TopicID: t.ID, Partition: partition})
 	if err != nil {

@@ -44,7 +44,7 @@ func (s *Server) declarePartitions(ctx context.Context, r *request) *kmsg.AddPar
 		rt.Topic = t.Topic
 		rt.Partitions = make([]kmsg.AddPartitionsToTxnResponseTopicPartition, len(t.Partitions))
 
-		allowed := s.enforce(r, toWrite, aTopic(t.Topic))
+		allowed := s.enforce(r, toWrite, aTopic(t.Topic)) && !im.ByName[t.Topic].IsInternal()
 		for i, p := range t.Partitions {
 			tp, exists := partitionOf(im.ByName[t.Topic], p)
 			rt.Partitions[i].Partition = p
@@ -99,7 +99,7 @@ func (s *Server) joinForLeaders(ctx context.Context,
 		var parts txn.Parts
 		unknown := false
 		for _, topic := range t.Topics {
-			// A group coordinator asks by this name for offsets of groups. There is no such topic.
+			// A group coordinator asks by this name for offsets of groups. The topic gets no markers.
 			if topic.Topic == txn.OffsetsTopic {
 				parts.Offsets = append(parts.Offsets, topic.Partitions...)
 				continue

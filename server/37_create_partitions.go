@@ -74,6 +74,9 @@ func (s *Server) addPartitions(ctx context.Context, r *request, im *metadata.Ima
 	case added < 0:
 		return kafkaerr.New(kerr.InvalidPartitions,
 			"The topic %s currently has %d partition(s); %d would not be an increase.", t.Topic, now, t.Count)
+	case topic.IsInternal():
+		return kafkaerr.New(kerr.InvalidPartitions,
+			"Internal topic %s must keep its %d partitions, one for each coordinator shard.", t.Topic, now)
 	case added > maxNewPartitions:
 		return errExcessive
 	}

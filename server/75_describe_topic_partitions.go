@@ -115,6 +115,7 @@ func describedTopic(im *metadata.Image, t *metadata.Topic, listener string, from
 	rt := kmsg.NewDescribeTopicPartitionsResponseTopic()
 	rt.Topic = &t.Name
 	rt.TopicID = t.ID
+	rt.IsInternal = t.IsInternal()
 
 	for i := from; i < min(len(t.Partitions), from+limit); i++ {
 		p := t.Partitions[i]

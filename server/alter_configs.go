@@ -135,6 +135,9 @@ func (s *Server) checkConfigs(res metadata.ConfigResource, current, next map[str
 	case res.Group != "":
 		err = s.cfg.Broker().CheckGroup(next)
 	case res.Topic != "":
+		if err := checkInternalConfigs(s.cfg.Image().ByName[res.Topic], next); err != nil {
+			return err
+		}
 		err = s.cfg.Broker().CheckTopic(next)
 	default:
 		if err := checkBrokerConfigs(s.cfg.Broker(), current, next); err != nil {

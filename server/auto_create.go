@@ -9,6 +9,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"varve/metadata"
 )
 
 const (
@@ -156,7 +158,11 @@ func (s *Server) autoCreate(ctx context.Context, names map[string]bool, failed n
 	im := s.cfg.Image()
 	plan := newTopicPlan(im, s.cfg.Broker(), 0)
 	for name := range names {
-		if im.ByName[name] == nil {
+		switch {
+		case im.ByName[name] != nil:
+		case name == metadata.OffsetsTopic:
+			plan.addOffsetsTopic()
+		default:
 			t := kmsg.NewCreateTopicsRequestTopic()
 			t.Topic = name
 			t.NumPartitions = -1

@@ -20,6 +20,7 @@ import (
 	"varve/internal/healthtag"
 	"varve/internal/logging"
 	"varve/internal/memory"
+	"varve/internal/offsetsfeed"
 	"varve/internal/share/sharestats"
 	"varve/internal/visible"
 	"varve/metadata"
@@ -60,6 +61,9 @@ type Config struct {
 	// Transactions coordinates them. It asks this server, among others: see Answer.
 	Transactions *txn.Coordinator
 	Remote       RemoteSizes // nil without a bucket
+
+	// OffsetsFeed writes __consumer_offsets. Nil: that topic is not created.
+	OffsetsFeed *offsetsfeed.Feed
 
 	// Health assesses the cluster for Varve's own commands. Nil: such requests are ignored.
 	Health healthtag.Source

@@ -14,8 +14,8 @@ import (
 // maxTopicName is Kafka's limit, in bytes: a directory name "topic-partition" fits then.
 const maxTopicName = 249
 
-// reservedTopics are Kafka's own topics. Varve keeps offsets and transactions in Postgres: these
-// topics do not exist, and nobody may make them.
+// reservedTopics are Kafka's own topics. Varve keeps offsets and transactions in Postgres, and no
+// client may create these. Brokers create the first when a client wants to read it.
 var reservedTopics = map[string]bool{"__consumer_offsets": true, "__transaction_state": true,
 	"__share_group_state": true, "__cluster_metadata": true}
 
@@ -50,7 +50,7 @@ func checkNewTopicName(im *metadata.Image, metricNames map[string]string, name s
 		return err
 	}
 
-	if reservedTopics[name] {
+	if reservedTopics[name] && im.ByName[name] == nil {
 		return kafkaerr.New(kerr.InvalidTopicException,
 			"Topic '%s' is reserved: offsets and transactions are kept in the metadata store", name)
 	}

@@ -6,7 +6,7 @@ import (
 )
 
 // OffsetsTopic stands for the offsets of groups in the requests by which brokers ask about parts of
-// a transaction, as it does in Kafka. There is no such topic here.
+// a transaction, as it does in Kafka. The topic of this name takes no part in transactions.
 const OffsetsTopic = "__consumer_offsets"
 
 // Parts are what a transaction may write to.

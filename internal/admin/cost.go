@@ -96,7 +96,7 @@ func (c *costing) topics(names []string) (topics []*metadata.Topic, err error) {
 	if len(names) == 0 {
 		for _, t := range c.image.Topics {
 			switch {
-			case !t.IsVisible():
+			case !t.IsVisible() || t.IsInternal():
 			case maySee(c.who, t.Name) && c.who.May(kmsg.ACLOperationDescribeConfigs, TopicResource(t.Name)):
 				topics = append(topics, t)
 			default:

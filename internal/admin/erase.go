@@ -117,6 +117,10 @@ func (s *Service) findErasable(ctx context.Context, req EraseRequest) (found Era
 
 	// The hidden name of a deleted topic would escape the ACLs of its real one.
 	if t := im.ByName[req.Topic]; t.IsVisible() && isMeant(t.ID) {
+		if t.IsInternal() {
+			return found, fmt.Errorf("topic %s is internal, and brokers would write the keys again: delete the "+
+				"groups, then delete the topic", t.Name)
+		}
 		return EraseResult{TopicID: t.ID}, nil
 	}
 	deleted, err := deletedTopics(ctx, s.Store, req.Topic)

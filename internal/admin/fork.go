@@ -135,6 +135,9 @@ func (f *forkRun) run(ctx context.Context) error {
 
 // checkOriginal returns why a topic cannot be forked.
 func (f *forkRun) checkOriginal(topic *metadata.Topic, settings *config.Topic) error {
+	if topic.IsInternal() {
+		return fmt.Errorf("topic %s is internal, and has no records in the bucket, which a fork would share", f.topic)
+	}
 	if settings.CleanupCompact && !settings.RemoteCopy {
 		return fmt.Errorf("topic %s is compacted, and the bucket gets no copy of it, which a fork would share: see "+
 			"remote.storage.enable of the topic, and varve.tier.compacted", f.topic)

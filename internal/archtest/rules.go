@@ -23,7 +23,7 @@ var layers = []struct {
 	{"ingest", 3}, {"fetch", 3}, {"tiering", 3}, {"coordinator", 3},
 	{"replica", 2}, {"membership", 2}, {"security", 2}, {"quota", 2}, {"audit", 2}, {"internal/visible", 2},
 	{"internal/commitsearch", 2}, {"internal/tombstone", 2}, {"internal/userlock", 2},
-	{"internal/balancer", 3}, {"internal/planner", 2},
+	{"internal/offsetsfeed", 3}, {"internal/balancer", 3}, {"internal/planner", 2},
 	{"internal/loadreport", 2},
 	{"commitlog", 1}, {"metadata", 1}, {"internal/keyfile", 1},
 	{"internal/share/sharestate", 1}, {"internal/share/persister", 2},

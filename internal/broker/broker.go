@@ -29,6 +29,7 @@ import (
 	"varve/internal/jobs"
 	"varve/internal/logging"
 	"varve/internal/memory"
+	"varve/internal/offsetsfeed"
 	"varve/internal/visible"
 	"varve/membership"
 	"varve/metadata"
@@ -84,6 +85,7 @@ type broker struct {
 	visible      visible.Cache
 	shortOfSpace sync.Map // paths of the log directories that need the space of deleted topics
 	balancer     *balancer.Balancer
+	offsetsFeed  *offsetsfeed.Feed
 	keptWake     jobs.Signal // has sweepKept run
 
 	commitSearches singleflight.Group // by producer

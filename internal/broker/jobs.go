@@ -16,6 +16,7 @@ func (b *broker) runJobs(ctx context.Context, isController func() bool) {
 	all := []jobs.Job{
 		b.balancer.Job(),
 		b.loadJob(),
+		b.offsetsFeed.Job(),
 		{Name: "dead-brokers", Every: time.Second, Scope: jobs.Controller, RunOnce: dead.runOnce, Standby: dead.reset},
 		{Name: "absent-brokers", Every: time.Second, Scope: jobs.Controller, RunOnce: absent.runOnce,
 			Warning: "partitions of absent brokers not taken over, will be tried again"},

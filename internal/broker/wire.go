@@ -14,6 +14,7 @@ import (
 	"varve/ingest"
 	"varve/internal/feature"
 	"varve/internal/logging"
+	"varve/internal/offsetsfeed"
 	"varve/internal/vfs"
 	"varve/membership"
 	"varve/metadata"
@@ -88,6 +89,8 @@ func (b *broker) wire(ctx context.Context, node *membership.Node) error {
 	b.wireGroups(node)
 	b.wireTransactions(node)
 	b.wireBalancer(node)
+	b.offsetsFeed = offsetsfeed.New(offsetsfeed.Config{Store: b.store, Image: b.publisher.Image,
+		Partitions: b.partitions, CacheBytes: b.memory.OffsetsTopicBytes, Now: time.Now})
 
 	// Images come to the components only now that all of them exist.
 	b.publisher.OnImage(func(im *metadata.Image) { b.applyImage(node, im) })
@@ -205,6 +208,7 @@ func (b *broker) server(node *membership.Node) *server.Server {
 		Followers:      fetch.NewFollowers(b.partitions, node.Suspect),
 		Groups:         b.groups,
 		Transactions:   b.transactions,
+		OffsetsFeed:    b.offsetsFeed,
 		Health:         assessor{b},
 		ShareStats:     b.shareStats,
 		Remote:         sizes,

@@ -27,6 +27,9 @@ func (d *doctor) checkTopics(context.Context) []Diagnosis {
 func judgeTopics(im *metadata.Image, cfg *config.Broker) []Diagnosis {
 	var single, alone, spare, unclean []string
 	for _, t := range im.Topics {
+		if t.IsInternal() { // Postgres has what it may lose
+			continue
+		}
 		settings := cfg.Topic(t.Configs)
 		replicas := fewestReplicas(t)
 

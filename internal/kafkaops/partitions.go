@@ -35,7 +35,10 @@ type PartitionInfo struct {
 
 // FindTopics returns the topics of these names, or an error if one of them does not exist.
 func FindTopics(ctx context.Context, admin *kadm.Client, names ...string) (kadm.TopicDetails, error) {
-	topics, err := admin.ListTopics(ctx, names...)
+	topics, err := admin.ListTopicsWithInternal(ctx, names...)
+	if len(names) == 0 {
+		topics.FilterInternal()
+	}
 	if err = cmp.Or(err, TopicError(topics)); err != nil {
 		return nil, err
 	}

@@ -30,6 +30,8 @@ type Budget struct {
 
 	HistoryBytes int64 // chunks from the bucket: cached, read ahead, or unsent
 	TailBytes    int64 // the newest bytes of all logs
+
+	OffsetsTopicBytes int64 // the keys of __consumer_offsets; taken from the rest, and only while it is read
 }
 
 // NewBudget divides the limit, and registers the metrics of the shares.
@@ -56,6 +58,8 @@ func NewBudget(cfg Config) Budget {
 		Responses:     newMeasuredPool(f, "responses", history/2),
 		HistoryBytes:  history,
 		TailBytes:     share(0, 16),
+
+		OffsetsTopicBytes: share(0, 32),
 	}
 }
 

@@ -86,7 +86,7 @@ func ReadTails(ctx context.Context, store *postgres.Store, im *metadata.Image, c
 			c := cfg.Topic(t.Configs)
 			isLocal[key] = c.RemoteCopyDisabled || !c.InBucket() && (cfg.BucketURL != "" || enable == "false")
 		}
-		if isLocal[key] && t.IsVisible() {
+		if isLocal[key] && t.IsVisible() && !t.IsInternal() {
 			tails.LocalTopics++
 		}
 	}

@@ -125,7 +125,7 @@ func logEnds(ctx context.Context,
 
 	// Leaders respond with the names of topics, and the drill knows them by their ids.
 	adm := kadm.NewClient(client)
-	topics, err := adm.ListTopicsWithInternal(ctx)
+	topics, err := adm.ListTopics(ctx)
 	if err != nil || len(topics) == 0 {
 		return nil, err
 	}

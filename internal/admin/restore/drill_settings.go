@@ -101,7 +101,7 @@ const (
 func topicResources(im *metadata.Image) resources {
 	all := resources{}
 	for name, t := range im.ByName {
-		if t.IsVisible() {
+		if t.IsVisible() && !t.IsInternal() {
 			all[name] = map[string]string{ofID: t.ID.String(), ofCount: fmt.Sprint(len(t.Partitions))}
 			maps.Copy(all[name], t.Configs)
 		}

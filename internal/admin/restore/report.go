@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 	"text/tabwriter"
 	"time"
@@ -146,7 +147,12 @@ func (report *Report) addHoles(ctx context.Context, store *postgres.Store, d bac
 // addRemnants says where each partition ends if no disk has more of it. Nobody knows how many
 // records came later.
 func (report *Report) addRemnants(ctx context.Context, store *postgres.Store) error {
+	im, err := store.Snapshot(ctx)
+	if err != nil {
+		return err
+	}
 	all, err := store.Remnants(ctx)
+	all = slices.DeleteFunc(all, func(r postgres.Remnant) bool { return im.ByName[r.Topic].IsInternal() })
 	if err != nil || len(all) == 0 {
 		return err
 	}

@@ -20,14 +20,19 @@ const shareProtocol = "share"
 func (s *Store) LoadShard(ctx context.Context, shard, epoch int32) ([]metadata.GroupState, error) {
 	var out []metadata.GroupState
 	err := LoadOwned(ctx, s.db, db.GroupOp("load group shard"), shard, epoch, func(batch *pgx.Batch) {
-		batch.Queue(
-			`SELECT group_id, shard, generation, protocol_type, protocol, leader, members, state_since, consumer, share
-			FROM grp WHERE shard = $1 ORDER BY group_id`, shard).Query(func(rows pgx.Rows) (err error) {
-			out, err = pgx.CollectRows(rows, scanGroup)
-			return err
-		})
+		queueGroups(batch, shard, &out)
 	})
 	return out, err
+}
+
+// queueGroups has batch read the groups of a shard.
+func queueGroups(batch *pgx.Batch, shard int32, out *[]metadata.GroupState) {
+	batch.Queue(
+		`SELECT group_id, shard, generation, protocol_type, protocol, leader, members, state_since, consumer, share
+		FROM grp WHERE shard = $1 ORDER BY group_id`, shard).Query(func(rows pgx.Rows) (err error) {
+		*out, err = pgx.CollectRows(rows, scanGroup)
+		return err
+	})
 }
 
 func scanGroup(row pgx.CollectableRow) (metadata.GroupState, error) {
