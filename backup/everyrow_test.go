@@ -49,6 +49,7 @@ const rowsForAllTables = `
 	INSERT INTO erasure_broker SELECT erasure_id, 1, 1, topic FROM erasure;
 	INSERT INTO erasure_finding SELECT erasure_id, 0, 1, topic, gen_random_uuid(), 2, 3, 4, 1, asked_by FROM erasure;
 	UPDATE erasure_finding SET keys_noted = true;
+	INSERT INTO dead_letter_copy SELECT topic, id FROM odd;
 	DROP VIEW odd`
 
 // contentsOf returns the rows of each table that the database at url has, sorted. It asks Postgres'

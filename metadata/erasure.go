@@ -112,3 +112,17 @@ type Finding struct {
 	// elsewhere, and else 0. Empty: unknown. It is written to the store, and not read back.
 	Matched string `db:"-"`
 }
+
+// An ErasureSummary is what all erasures, without dry runs, have done to a partition.
+type ErasureSummary struct {
+	Count   int
+	Running bool
+	End     int64 // no record was erased from this offset on
+}
+
+// A DeadLetterTopic may have copies of another topic's records.
+type DeadLetterTopic struct {
+	ID      TopicID
+	Name    string
+	Deleted bool // and can be restored
+}

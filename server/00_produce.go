@@ -132,7 +132,8 @@ func (s *Server) refuseForbidden(r *request, x *pendingProduce, parts []ingest.P
 	n := 0
 	for i := range x.resp.Topics {
 		t := &x.resp.Topics[i]
-		allowed := t.Topic == "" || s.enforceWrite(r, t.Topic) // without a name: an id that nobody has
+		// A topic without a name has an id that nobody has.
+		allowed := t.Topic == "" || s.writesDeadLetters(r, t.Topic) || s.enforceWrite(r, t.Topic)
 		refusal := forbiddenID
 		if refusal == nil && !allowed {
 			refusal = forbidTopic(r, toWrite, req.Topics[i].Topic)

@@ -8,6 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"varve/internal/erasuretag"
 	"varve/internal/kafkaerr"
 )
 
@@ -55,6 +56,9 @@ func handleDescribeCluster(_ context.Context, s *Server, r *request) reply {
 		rb.Rack = optional(b.Rack)
 		rb.IsFenced = b.Fenced
 		resp.Brokers = append(resp.Brokers, rb)
+	}
+	if tp, asked := erasuretag.Asked(req); asked {
+		return s.withErasures(r, resp, tp)
 	}
 	return s.withHealth(r, resp)
 }

@@ -7,6 +7,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"varve/internal/peerclient"
 )
 
 // A bill is what one request uses of its client's quotas. nil: there is no quota for the client, or
@@ -44,6 +46,9 @@ func (c *conn) billFor(x *exchange) *bill {
 func (a *api) isOfBrokers(r kmsg.Request) bool {
 	if fetch, ok := r.(*kmsg.FetchRequest); ok {
 		return isFollowers(fetch)
+	}
+	if produce, ok := r.(*kmsg.ProduceRequest); ok {
+		return peerclient.Marked(produce)
 	}
 	return a.brokersFrom > 0 && r.GetVersion() >= a.brokersFrom || a.needs.has(toActAsBroker)
 }

@@ -69,6 +69,8 @@ type Config struct {
 	Health healthtag.Source
 	// ShareStats has the figures of share groups for them. Nil: such requests are ignored.
 	ShareStats sharestats.Source
+	// Erasures summarizes those of a partition, for varve group redrive. Nil: such requests are ignored.
+	Erasures func(context.Context, metadata.TopicPartition) (metadata.ErasureSummary, error)
 
 	// Authorizer decides what clients may do. Nil: everybody may do everything.
 	Authorizer Authorizer

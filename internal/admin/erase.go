@@ -55,6 +55,8 @@ type EraseResult struct {
 	KeyIndexes []int `json:"key_indexes,omitempty"`
 	// ColdBytes is how much the brokers read of objects in colder storage classes, also in a dry run.
 	ColdBytes int64 `json:"cold_bytes,omitempty"`
+	// DeadLetterTopics may have copies of the records, and are not erased with this topic.
+	DeadLetterTopics []DeadLetterTopic `json:"dead_letter_topics,omitempty"`
 }
 
 // requireToErase returns an error unless the caller may start and see erasures of a topic. DELETE
@@ -78,6 +80,9 @@ func (s *Service) Erase(ctx context.Context, who Caller, req EraseRequest, _ Pro
 	result, err := s.findErasable(ctx, req)
 	if err == nil {
 		result.ColdBytes, err = s.Store.ColdBytes(ctx, result.TopicID)
+	}
+	if err == nil {
+		result.DeadLetterTopics, err = s.deadLetterTopics(ctx, result.TopicID)
 	}
 	if err != nil || req.ValidateOnly {
 		return result, err

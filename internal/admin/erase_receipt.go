@@ -34,6 +34,8 @@ type Receipt struct {
 	Related    []string            `json:"other_topics"` // that may have the same records
 	// Namesakes are the ids of the other deleted topics of this name, for EraseRequest.TopicID.
 	Namesakes []uuid.UUID `json:"deleted_namesakes,omitempty"`
+	// DeadLetterTopics may have copies of the records, and are not erased with this topic.
+	DeadLetterTopics []DeadLetterTopic `json:"dead_letter_topics,omitempty"`
 }
 
 type receiptPartition struct {
@@ -81,7 +83,8 @@ func (s *Service) readReceipt(ctx context.Context, state postgres.ErasureState) 
 	if name := state.Topic + " (deleted)"; r.Namesakes != nil && !slices.Contains(r.Related, name) {
 		r.Related = append(r.Related, name)
 	}
-	return r, nil
+	r.DeadLetterTopics, err = s.deadLetterTopics(ctx, state.TopicID)
+	return r, err
 }
 
 // unknownVersions returns, by partition, why an erasure that has ended cannot tell which old

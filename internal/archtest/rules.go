@@ -25,6 +25,7 @@ var layers = []struct {
 	{"internal/commitsearch", 2}, {"internal/tombstone", 2}, {"internal/userlock", 2},
 	{"internal/offsetsfeed", 3}, {"internal/balancer", 3}, {"internal/planner", 2},
 	{"internal/loadreport", 2},
+	{"internal/peerclient", 2}, {"internal/erasuretag", 2}, {"internal/share/deadletter", 2},
 	{"commitlog", 1}, {"metadata", 1}, {"internal/keyfile", 1},
 	{"internal/share/sharestate", 1}, {"internal/share/persister", 2},
 	{"commitlog/record", 0}, {"internal", 0}, {"migrations", 0}, {"testdata/flights", 0},

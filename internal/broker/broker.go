@@ -30,6 +30,7 @@ import (
 	"varve/internal/logging"
 	"varve/internal/memory"
 	"varve/internal/offsetsfeed"
+	"varve/internal/share/deadletter"
 	"varve/internal/visible"
 	"varve/membership"
 	"varve/metadata"
@@ -64,6 +65,8 @@ type broker struct {
 	transactions *txn.Coordinator
 	peers        *peers // for what returns at once
 	slowPeers    *peers // for what may take long: responses come in the order of the requests
+	letterPeers  *peers // for dead letters
+	deadLetters  *deadletter.Writer
 	tier         *tiering.Manager
 	bucket       tiering.Bucket       // nil: none
 	reader       *tiering.Reader      // nil without a bucket
@@ -347,6 +350,7 @@ func (b *broker) close() error {
 		b.transactions.Close()
 		b.peers.others.Close()
 		b.slowPeers.others.Close()
+		b.letterPeers.others.Close()
 	}
 	if b.partitions != nil {
 		b.partitions.Close()

@@ -216,5 +216,6 @@ func (b *broker) drills(bucket tiering.Bucket, onDuty func(context.Context) bool
 
 // eraser returns what does this broker's part of varve topic erase.
 func (b *broker) eraser() *tiering.Eraser {
-	return tiering.NewEraser(b.tier, tiering.EraserConfig{Store: b.store, Dirs: b.dirs, ClearCache: b.cache.Clear})
+	return tiering.NewEraser(b.tier, tiering.EraserConfig{Store: b.store, Dirs: b.dirs, ClearCache: b.cache.Clear,
+		AwaitCopies: b.deadLetters.AwaitCopies})
 }

@@ -60,6 +60,7 @@ func (b *broker) wire(ctx context.Context, node *membership.Node) error {
 	if err := b.wireTier(ctx, self, node); err != nil {
 		return err
 	}
+	b.wireDeadLetters(self)
 
 	partitions := replica.Config{
 		Self:       self,
@@ -211,6 +212,7 @@ func (b *broker) server(node *membership.Node) *server.Server {
 		OffsetsFeed:    b.offsetsFeed,
 		Health:         assessor{b},
 		ShareStats:     b.shareStats,
+		Erasures:       b.store.SummarizeErasures,
 		Remote:         sizes,
 		Dialer:         b.dialer,
 		Authorizer:     b.authorizer(),
@@ -229,5 +231,6 @@ func (b *broker) server(node *membership.Node) *server.Server {
 	})
 	b.peers.server.Store(s)
 	b.slowPeers.server.Store(s)
+	b.letterPeers.server.Store(s)
 	return s
 }

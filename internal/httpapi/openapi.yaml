@@ -246,6 +246,7 @@ paths:
                     properties:
                       id: {type: string, format: uuid, description: Missing with `validate_only`.}
                       joined: {type: boolean, description: "An erasure of the same keys was under way, and has this id."}
+                      dead_letter_topics: {$ref: '#/components/schemas/DeadLetterTopics'}
                       cold_bytes: {type: integer, description: What the brokers read in colder storage classes.}
                       key_indexes:
                         {type: array, items: {type: integer}, description: "For each key, its number in `unmatched_indexes`."}
@@ -668,6 +669,18 @@ components:
         left: {type: array, items: {type: string}, description: Why it is not complete.}
         other_topics: {type: array, items: {type: string}, description: Topics that may have the same records.}
         deleted_namesakes: {type: array, items: {type: string, format: uuid}, description: Values for `topic_id`.}
+        dead_letter_topics: {$ref: '#/components/schemas/DeadLetterTopics'}
+    DeadLetterTopics:
+      type: array
+      description: Topics whose dead letters may be copies of the records. Erase there afterwards.
+      items:
+        type: object
+        required: [topic, topic_id, deleted, command]
+        properties:
+          topic: {type: string}
+          topic_id: {type: string, format: uuid}
+          deleted: {type: boolean}
+          command: {type: string, description: Erases there once the keys are added.}
     GroupOffsets:
       type: object
       required: [taken_at, offsets]

@@ -26,6 +26,7 @@ type Budget struct {
 	Decompression           *Pool // of produced batches
 	Console                 *Pool // batches that the console decodes
 	Shipping                *Pool // tail objects on their way to the bucket
+	DeadLetters             *Pool // records on their way to a dead-letter topic
 	Responses               *Pool // unsent records from the bucket, which are a part of HistoryBytes
 
 	HistoryBytes int64 // chunks from the bucket: cached, read ahead, or unsent
@@ -55,6 +56,7 @@ func NewBudget(cfg Config) Budget {
 		Decompression: newMeasuredPool(f, "decompression", share(0, 16)),
 		Console:       newMeasuredPool(f, "console", share(0, 16)),
 		Shipping:      newMeasuredPool(f, "shipping", share(0, 32)),
+		DeadLetters:   newMeasuredPool(f, "dead_letters", share(0, 64)),
 		Responses:     newMeasuredPool(f, "responses", history/2),
 		HistoryBytes:  history,
 		TailBytes:     share(0, 16),

@@ -185,6 +185,9 @@ func (e *eraseOptions) begin(ctx context.Context, keys [][]byte) (admin.ErasureR
 			"dearer tier", float64(target.ColdBytes)/1e6)
 	}
 	if !e.dryRun {
+		for _, t := range target.DeadLetterTopics {
+			e.tell("%s", deadLetterAdvice(t))
+		}
 		err := e.confirm.Ask(e.cmd, fmt.Sprintf("Erase all records of %s from %s? Nothing brings them back.",
 			textfmt.Count(metadata.NewKeySet(nil, keys).Len(), "key"), called))
 		if err != nil {

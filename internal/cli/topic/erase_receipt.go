@@ -155,6 +155,9 @@ func (r *ShownReceipt) conclusion() (lines []string) {
 		lines = append(lines, fmt.Sprintf("to erase in a deleted topic %s, repeat the command with --deleted %s",
 			r.Topic, id))
 	}
+	for _, t := range r.DeadLetterTopics {
+		lines = append(lines, deadLetterAdvice(t))
+	}
 
 	switch {
 	case r.DryRun:
@@ -164,4 +167,9 @@ func (r *ShownReceipt) conclusion() (lines []string) {
 	}
 	return append(lines, fmt.Sprintf("done at %s: the topic has no such record below these offsets, in the bucket or "+
 		"on the brokers %v", r.DoneAt.Format(time.RFC3339), r.Brokers))
+}
+
+func deadLetterAdvice(t admin.DeadLetterTopic) string {
+	return fmt.Sprintf("dead-letter topic %s may have copies: after this erasure, give the same keys to %s", t.Topic,
+		t.Command)
 }

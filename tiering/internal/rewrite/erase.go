@@ -54,6 +54,8 @@ type EraserConfig struct {
 	Store      Erasures
 	Dirs       []*commitlog.Dir
 	ClearCache func() error // empties the disk cache
+	// AwaitCopies waits until the records of a topic that were read for dead letters have left memory. May be nil.
+	AwaitCopies func(context.Context, metadata.TopicID) error
 }
 
 const (
@@ -486,6 +488,13 @@ func (e *Eraser) clearRest(ctx context.Context, j *erasureJob) error {
 	}
 	if err := e.cfg.ClearCache(); err != nil {
 		return fmt.Errorf("emptying the disk cache: %w", err)
+	}
+
+	// This comes last: whatever is read from now on lacks the keys.
+	ctx, cancel := context.WithTimeout(ctx, erasureTimeout)
+	defer cancel()
+	if e.cfg.AwaitCopies != nil && e.cfg.AwaitCopies(ctx, j.Topic) != nil {
+		return errors.New("dead letters with records of the topic are being written")
 	}
 	return nil
 }

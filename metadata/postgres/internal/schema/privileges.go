@@ -26,6 +26,7 @@ var Privileges = map[string][]string{
 	"controller_lease":  {"SELECT", "UPDATE"},
 	"coordinator_shard": {"SELECT", "UPDATE"},
 	"damaged_segment":   allPrivileges,
+	"dead_letter_copy":  {"SELECT", "INSERT"},
 	"delegation_token":  allPrivileges,
 	"deleted_topic":     allPrivileges,
 	"erasure":           allPrivileges,

@@ -1,0 +1,185 @@
+// Package deadletter writes the records that a share group has given up on to its dead-letter topic (KIP-1191).
+package deadletter
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"log/slog"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+	"github.com/prometheus/client_golang/prometheus/promauto"
+
+	"varve/commitlog/record"
+	"varve/internal/config"
+	"varve/internal/memory"
+	"varve/internal/share/sharestate"
+	"varve/metadata"
+)
+
+const (
+	// logInterval is how often a group's failure of one kind is logged.
+	logInterval = time.Minute
+	// maxLogged bounds the failures that are remembered for that.
+	maxLogged = 1000
+)
+
+// Read returns whole batches of the source partition, from the one that holds offset or else the next one. The
+// first may exceed maxBytes. Below the log start it fails with OFFSET_OUT_OF_RANGE.
+type Read = func(ctx context.Context, offset int64, maxBytes int) ([]byte, error)
+
+// Producer reaches the leaders of dead-letter topics; see peerclient.Client.
+type Producer interface {
+	Produce(ctx context.Context, tp metadata.TopicPartition, batch record.Batch) error
+	CreateTopic(ctx context.Context, name string, partitions int32, configs map[string]string) error
+}
+
+// Config configures a Writer.
+type Config struct {
+	Image    func() *metadata.Image // without deleted topics
+	Broker   func() *config.Broker
+	Producer Producer
+	// NoteCopies stores, for the receipts of erasures, that destination may have records of source.
+	NoteCopies func(ctx context.Context, source, destination metadata.TopicID) error
+	Memory     memory.Budget
+	Now        func() time.Time
+	Logger     *slog.Logger
+	Registerer prometheus.Registerer // may be nil
+}
+
+// A Writer writes the dead letters of one broker. It is safe for concurrent use.
+type Writer struct {
+	cfg                        Config
+	written, uncopied, skipped prometheus.Counter
+	failures                   *prometheus.CounterVec
+
+	mu struct {
+		sync.Mutex
+		copying map[chan struct{}]metadata.TopicID // each closes when its copies have left memory
+		logged  map[loggedFailure]time.Time
+	}
+}
+
+type loggedFailure struct{ group, reason string }
+
+// NewWriter returns a Writer, and registers its metrics.
+func NewWriter(cfg Config) *Writer {
+	f := promauto.With(cfg.Registerer)
+	w := &Writer{cfg: cfg,
+		written: f.NewCounter(prometheus.CounterOpts{Name: "varve_dead_letters_written_total",
+			Help: "Dead letters that their topic has acknowledged."}),
+		uncopied: f.NewCounter(prometheus.CounterOpts{Name: "varve_dead_letters_without_copy_total",
+			Help: "Dead letters written without key and value because their record had been removed."}),
+		skipped: f.NewCounter(prometheus.CounterOpts{Name: "varve_dead_letters_skipped_total",
+			Help: "Records archived without their dead letter because the group's setting was removed."}),
+		failures: f.NewCounterVec(prometheus.CounterOpts{Name: "varve_dead_letter_failures_total",
+			Help: "Attempts to write dead letters that have failed, and will be retried."}, []string{"reason"}),
+	}
+	for _, reason := range []string{misconfigured, tooLarge, unavailable, unreadable} {
+		w.failures.WithLabelValues(reason)
+	}
+	w.mu.copying = map[chan struct{}]metadata.TopicID{}
+	w.mu.logged = map[loggedFailure]time.Time{}
+	return w
+}
+
+// Write writes a dead letter for each offset of ranges, which ascend. It returns the parts of ranges that may be
+// archived, and for the rest an error with cause and remedy, which it has logged. A retry may repeat dead letters.
+func (w *Writer) Write(ctx context.Context, key sharestate.Key, settings config.ShareGroup,
+	ranges []sharestate.Range, read Read) ([]sharestate.Range, error) {
+	if len(ranges) == 0 {
+		return nil, nil
+	}
+	source := w.cfg.Image().Topics[key.TopicID]
+	if source == nil {
+		return nil, errors.New("the topic was deleted")
+	}
+	log := w.cfg.Logger.With("group", key.Group, "topic", source.Name, "partition", key.Partition)
+
+	// Removing the setting is how an operator gives up on dead letters that cannot be written.
+	if settings.DeadLetter.Topic == "" {
+		w.skipped.Add(float64(count(ranges)))
+		log.Warn("records archived without dead letters", "records", count(ranges), "first_offset", ranges[0].First,
+			"last_offset", ranges[len(ranges)-1].Last,
+			"hint", "the group no longer has "+config.DeadLetterTopic+"; the records stay in their topic")
+		return ranges, nil
+	}
+
+	a := &attempt{Writer: w, origin: Origin{Key: key, Topic: source.Name}, read: read,
+		withCopy: settings.DeadLetter.CopyRecord, pending: slices.Clone(ranges)}
+	var err error
+	a.to, err = w.findDestination(ctx, key, source, settings.DeadLetter)
+	for err == nil && len(a.pending) > 0 {
+		err = a.writeBatch(ctx)
+	}
+	err = cmp.Or(err, a.heldBack)
+	if f, failed := errors.AsType[*writeError](err); failed && ctx.Err() == nil {
+		w.failures.WithLabelValues(f.reason).Inc()
+		if w.shouldLog(loggedFailure{key.Group, f.reason}) {
+			log.Error("dead letters not written", "records", count(ranges)-count(a.done), "error", f.cause,
+				"hint", f.remedy)
+		}
+	}
+	slices.SortFunc(a.done, func(a, b sharestate.Range) int { return cmp.Compare(a.First, b.First) })
+	return a.done, err
+}
+
+func (w *Writer) shouldLog(f loggedFailure) bool {
+	now := w.cfg.Now()
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if now.Sub(w.mu.logged[f]) < logInterval {
+		return false
+	}
+	if len(w.mu.logged) >= maxLogged {
+		clear(w.mu.logged)
+	}
+	w.mu.logged[f] = now
+	return true
+}
+
+// beginCopy makes AwaitCopies wait until end is called.
+func (w *Writer) beginCopy(source metadata.TopicID) (end func()) {
+	ended := make(chan struct{})
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.mu.copying[ended] = source
+	return func() {
+		w.mu.Lock()
+		defer w.mu.Unlock()
+		delete(w.mu.copying, ended)
+		close(ended)
+	}
+}
+
+// AwaitCopies waits until all that was read of a topic before the call is written or dropped, or ctx ends.
+// Every later dead letter reads its record again, and so sees what an erasure has done.
+func (w *Writer) AwaitCopies(ctx context.Context, source metadata.TopicID) error {
+	var running []chan struct{}
+	w.mu.Lock()
+	for ended, topic := range w.mu.copying {
+		if topic == source {
+			running = append(running, ended)
+		}
+	}
+	w.mu.Unlock()
+
+	for _, ended := range running {
+		select {
+		case <-ended:
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+	}
+	return nil
+}
+
+func count(ranges []sharestate.Range) (n int64) {
+	for _, r := range ranges {
+		n += r.Last - r.First + 1
+	}
+	return n
+}
