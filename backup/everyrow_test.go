@@ -25,6 +25,9 @@ const rowsForAllTables = `
 
 	INSERT INTO grp (group_id, shard, members, consumer) SELECT bytes, 4, bytes, bytes FROM odd;
 	INSERT INTO grp_offset SELECT bytes, topic, 0, 9223372036854775807, -1, bytes, moment, NULL FROM odd;
+	INSERT INTO share_partition SELECT bytes, topic, 0, 3, 9, moment, '{1,3}', '{0,7}', 4294967297, 5, true, bytes
+		FROM odd;
+	INSERT INTO share_deletion SELECT bytes, topic, 8, moment FROM odd;
 	INSERT INTO txn SELECT bytes, 5, 2, 1000, 1, -1, -1, '15 minutes 0.001 seconds', 0, jsonb_build_array(words),
 		'[]', moment, moment, 2 FROM odd;
 	INSERT INTO txn_offset SELECT 1000, 1, bytes, topic, 0, 17, 0, '' FROM odd;

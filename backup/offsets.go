@@ -20,7 +20,7 @@ import (
 	"varve/tiering"
 )
 
-// A GroupOffset is the offset that a group had committed in a partition.
+// A GroupOffset is the offset that a group had committed in a partition, or a share group's start offset.
 type GroupOffset struct {
 	Topic string // its name: another topic may have it by now
 	metadata.TopicPartition
@@ -128,6 +128,7 @@ func (a allOffsets) list() (all []GroupOffset) {
 const (
 	topicTable  = "topic"
 	offsetTable = "grp_offset"
+	shareTable  = "share_partition" // backups of earlier versions lack it
 )
 
 // offsetsOf returns the offsets of the groups for whose hexadecimal id wanted returns true.
@@ -143,8 +144,7 @@ func (c *Checkpoint) offsetsOf(ctx context.Context, bucket tiering.Bucket,
 	}
 
 	all := allOffsets{}
-	columns := []string{"group_id", "topic_id", "partition", "off"}
-	err = c.eachRow(ctx, bucket, offsetTable, columns, func(committed []string) error {
+	add := func(committed []string) error {
 		// Postgres writes bytes, which group ids are, in this way.
 		group := strings.TrimPrefix(committed[0], `\x`)
 		if !wanted(group) {
@@ -156,14 +156,27 @@ func (c *Checkpoint) offsetsOf(ctx context.Context, bucket tiering.Bucket,
 		offset, noOffset := strconv.ParseInt(committed[3], 10, 64)
 		all.of(reader{group, topic}, names[committed[1]])[int32(partition)] = offset
 		return errors.Join(noID, noPartition, noOffset)
+	}
+	err = c.eachRow(ctx, bucket, offsetTable, []string{"group_id", "topic_id", "partition", "off"}, add)
+	if err != nil || c.table(shareTable) == nil {
+		return all, err
+	}
+
+	columns := []string{"group_id", "topic_id", "partition", "start_offset"}
+	return all, c.eachRow(ctx, bucket, shareTable, columns, func(state []string) error {
+		if name, exists := names[state[1]]; !exists || metadata.IsHidden(name) || state[3] == "-1" {
+			return nil // the topic is deleted, or the group has not begun
+		}
+		return add(state)
 	})
-	return all, err
 }
 
 // hasOffsetsOf returns true if c tells the offsets of groups by the same rows as other does.
 func (c *Checkpoint) hasOffsetsOf(other *Checkpoint) bool {
+	shares, otherShares := c.table(shareTable), other.table(shareTable)
 	return c.table(topicTable).hasRowsOf(other.table(topicTable)) &&
-		c.table(offsetTable).hasRowsOf(other.table(offsetTable))
+		c.table(offsetTable).hasRowsOf(other.table(offsetTable)) &&
+		(shares == nil && otherShares == nil || shares.hasRowsOf(otherShares))
 }
 
 // copied turns a value in the text format of COPY into what it stands for.

@@ -7,14 +7,15 @@ import (
 
 	"varve/metadata"
 	"varve/metadata/postgres/internal/db"
+	"varve/metadata/postgres/internal/schema"
 )
 
 // AllOffsets returns the committed offsets of all groups as of one moment. There may be millions,
-// which take longer than a broker's statement may.
+// which take longer than a broker's statement may. Of share groups it returns the start offsets.
 func (s *Store) AllOffsets(ctx context.Context) (map[metadata.GroupPartition]int64, error) {
 	all := map[metadata.GroupPartition]int64{}
 	err := s.db.UpdateLong(ctx, db.AdminOp("read all offsets"), func(tx pgx.Tx) error {
-		rows, err := tx.Query(ctx, `SELECT group_id, topic_id, partition, off FROM grp_offset`)
+		rows, err := tx.Query(ctx, `SELECT group_id, topic_id, partition, off FROM `+schema.GroupOffsets+` AS o`)
 		if err != nil {
 			return err
 		}

@@ -37,7 +37,7 @@ func (s *Store) Holes(ctx context.Context, lost []uuid.UUID) (holes []Hole, err 
 						ORDER BY base_offset, end_offset ROWS BETWEEN UNBOUNDED PRECEDING AND 1 PRECEDING)) AS begins
 				FROM ranges JOIN partition USING (topic_id, partition))
 			SELECT `+schema.ShownName+`, partition, begins, ends,
-				ARRAY(SELECT group_id FROM grp_offset AS o
+				ARRAY(SELECT group_id FROM `+schema.GroupOffsets+` AS o
 					WHERE o.topic_id = b.topic_id AND o.partition = b.partition AND off < ends ORDER BY group_id),
 				EXISTS (SELECT FROM remote_segment AS s
 					WHERE s.topic_id = b.topic_id AND s.partition = b.partition AND state = 1 AND reason = $2)

@@ -21,7 +21,8 @@ import (
 // meta_version, which tells leaders and is the new state epoch. Nothing may be locked after them.
 
 // insertGroup makes the empty share group $1 in shard $2.
-const insertGroup = `INSERT INTO grp (group_id, shard, share) VALUES ($1, $2, '{}') ON CONFLICT (group_id) DO `
+const insertGroup = `INSERT INTO grp (group_id, shard, protocol_type, share) VALUES ($1, $2, 'share', '{}')
+	ON CONFLICT (group_id) DO `
 
 // Create inserts the rows that a group lacks, uninitialized, and leaves out partitions that do not exist.
 func Create(ctx context.Context, tx pgx.Tx, shard int32, group string, tps []metadata.TopicPartition) (Change, error) {
