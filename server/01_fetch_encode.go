@@ -143,19 +143,25 @@ func appendEndpoints(out []byte, brokers []kmsg.FetchResponseBroker) []byte {
 	// The length of a tagged field stands before it, so the field is built apart.
 	field := appendLength(nil, len(brokers), true)
 	for _, b := range brokers {
-		field = binary.BigEndian.AppendUint32(field, uint32(b.NodeID))
-		field = append(appendLength(field, len(b.Host), true), b.Host...)
-		field = binary.BigEndian.AppendUint32(field, uint32(b.Port))
-		if b.Rack == nil {
-			field = appendLength(field, -1, true)
-		} else {
-			field = append(appendLength(field, len(*b.Rack), true), *b.Rack...)
-		}
-		field = append(field, 0)
+		field = appendEndpoint(field, b)
 	}
 
 	out = append(out, 1, 0) // one field, number 0
 	return append(binary.AppendUvarint(out, uint64(len(field))), field...)
+}
+
+func appendEndpoint(out []byte, b kmsg.FetchResponseBroker) []byte {
+	out = appendCompactString(binary.BigEndian.AppendUint32(out, uint32(b.NodeID)), &b.Host)
+	out = appendCompactString(binary.BigEndian.AppendUint32(out, uint32(b.Port)), b.Rack)
+	return append(out, 0)
+}
+
+// appendCompactString writes a string of a flexible version; nil is null.
+func appendCompactString(out []byte, s *string) []byte {
+	if s == nil {
+		return appendLength(out, -1, true)
+	}
+	return append(appendLength(out, len(*s), true), *s...)
 }
 
 // appendFetched writes what stands before the records of a partition.

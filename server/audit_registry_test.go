@@ -28,7 +28,7 @@ var notAdministrative = []kmsg.Key{
 	kmsg.DescribeTransactions, kmsg.ListTransactions, kmsg.ListConfigResources, kmsg.DescribeTopicPartitions,
 	kmsg.ShareGroupDescribe, kmsg.DescribeShareGroupOffsets,
 
-	kmsg.ShareGroupHeartbeat,
+	kmsg.ShareGroupHeartbeat, kmsg.ShareFetch, kmsg.ShareAcknowledge,
 	kmsg.Produce, kmsg.Fetch, kmsg.OffsetCommit, kmsg.JoinGroup, kmsg.Heartbeat, kmsg.LeaveGroup, kmsg.SyncGroup,
 	kmsg.ConsumerGroupHeartbeat, kmsg.InitProducerID, kmsg.AddPartitionsToTxn, kmsg.AddOffsetsToTxn, kmsg.EndTxn,
 	kmsg.TxnOffsetCommit,

@@ -70,10 +70,17 @@ func (c *conn) handleCharged(ctx context.Context, x *exchange) reply {
 
 	r := c.handle(ctx, x)
 	if b.time != nil {
-		now := c.server.now()
-		b.pause(b.time, min(b.time.spend(now.Sub(began).Seconds(), now), b.longestTimePause), now)
+		b.chargeTime(c.server.now().Sub(began))
 	}
 	return r
+}
+
+// chargeTime charges time in which the broker has worked on the request. b may be nil.
+func (b *bill) chargeTime(d time.Duration) {
+	if b != nil && b.time != nil {
+		now := b.conn.server.now()
+		b.pause(b.time, min(b.time.spend(d.Seconds(), now), b.longestTimePause), now)
+	}
 }
 
 // chargeFetched charges an answer with records, by its size in bytes. b may be nil.

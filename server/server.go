@@ -21,6 +21,7 @@ import (
 	"varve/internal/logging"
 	"varve/internal/memory"
 	"varve/internal/offsetsfeed"
+	"varve/internal/share"
 	"varve/internal/share/sharestats"
 	"varve/internal/visible"
 	"varve/metadata"
@@ -56,6 +57,7 @@ type Config struct {
 	Dialer     replica.Dialer   // connects to other brokers; nil: transport.Dialer{}
 	Producer   *ingest.Producer
 	Fetcher    *fetch.Fetcher
+	Shares     *share.Manager
 	Followers  *fetch.Followers // nil: this broker has no followers
 	Groups     *group.Coordinator
 	// Transactions coordinates them. It asks this server, among others: see Answer.

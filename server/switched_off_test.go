@@ -35,8 +35,6 @@ func TestSwitchedOffFeatures(t *testing.T) {
 		kmsg.DescribeDelegationToken:    kerr.DelegationTokenRequestNotAllowed,
 		kmsg.ShareGroupHeartbeat:        kerr.UnsupportedVersion,
 		kmsg.ShareGroupDescribe:         kerr.UnsupportedVersion,
-		kmsg.ShareFetch:                 kerr.UnsupportedVersion,
-		kmsg.ShareAcknowledge:           kerr.UnsupportedVersion,
 		kmsg.DescribeShareGroupOffsets:  kerr.UnsupportedVersion,
 		kmsg.AlterShareGroupOffsets:     kerr.UnsupportedVersion,
 		kmsg.DeleteShareGroupOffsets:    kerr.UnsupportedVersion,

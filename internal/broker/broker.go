@@ -21,6 +21,7 @@ import (
 	"varve/console"
 	"varve/coordinator/group"
 	"varve/coordinator/txn"
+	"varve/fetch"
 	"varve/internal/admin/liveness"
 	"varve/internal/balancer"
 	"varve/internal/config"
@@ -30,7 +31,9 @@ import (
 	"varve/internal/logging"
 	"varve/internal/memory"
 	"varve/internal/offsetsfeed"
+	"varve/internal/share"
 	"varve/internal/share/deadletter"
+	"varve/internal/share/persister"
 	"varve/internal/visible"
 	"varve/membership"
 	"varve/metadata"
@@ -61,6 +64,9 @@ type broker struct {
 	node         *membership.Node
 	dirs         []*commitlog.Dir
 	partitions   *replica.Manager
+	fetcher      *fetch.Fetcher
+	shares       *share.Manager
+	persister    *persister.Persister
 	groups       *group.Coordinator
 	transactions *txn.Coordinator
 	peers        *peers // for what returns at once
@@ -132,6 +138,7 @@ func RunBroker(ctx context.Context, cfg *config.Broker, log *slog.Logger, reg pr
 	defer stop()
 	running.Go(func() { b.publisher.Run(background) })
 	running.Go(func() { b.clock.Run(background) })
+	running.Go(func() { b.persister.Run(background) })
 
 	if err := b.join(ctx, topics); err != nil {
 		return UnlessCanceled(ctx, log, err)
@@ -185,6 +192,7 @@ func RunBroker(ctx context.Context, cfg *config.Broker, log *slog.Logger, reg pr
 	defer stopServing()
 	retired := context.AfterFunc(ctx, func() {
 		b.retire(background, node)
+		b.shares.Drain()
 		stopServing()
 	})
 	defer retired()
@@ -343,6 +351,9 @@ func (b *broker) close() error {
 	}
 
 	// All components end before the logs are closed, which some of them use.
+	if b.shares != nil {
+		b.shares.Close()
+	}
 	if b.groups != nil {
 		b.groups.Close()
 	}

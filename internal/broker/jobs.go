@@ -17,6 +17,7 @@ func (b *broker) runJobs(ctx context.Context, isController func() bool) {
 		b.balancer.Job(),
 		b.loadJob(),
 		b.offsetsFeed.Job(),
+		b.persister.Job(),
 		{Name: "dead-brokers", Every: time.Second, Scope: jobs.Controller, RunOnce: dead.runOnce, Standby: dead.reset},
 		{Name: "absent-brokers", Every: time.Second, Scope: jobs.Controller, RunOnce: absent.runOnce,
 			Warning: "partitions of absent brokers not taken over, will be tried again"},
@@ -26,6 +27,7 @@ func (b *broker) runJobs(ctx context.Context, isController func() bool) {
 		{Name: "deleted-logs", Every: keptSweep, Wake: b.keptWake, RunOnce: b.sweepKept,
 			Warning: "logs of deleted topics not removed, will be tried again"},
 	}
+	all = append(all, b.shares.Jobs()...)
 	if b.liveness != nil {
 		all = append(all, jobs.Job{Name: "restore-probe", Every: liveness.RespondInterval, RunOnce: b.liveness.RunOnce})
 	}

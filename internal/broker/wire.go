@@ -72,7 +72,7 @@ func (b *broker) wire(ctx context.Context, node *membership.Node) error {
 		Epoch:      node.Epoch,
 		Replaced:   node.Replaced,
 		Now:        b.clock.Now,
-		OnLead:     b.tier.Led,
+		OnLead:     func(tp metadata.TopicPartition) { b.tier.Led(tp); b.shares.OnLead() },
 		EndOrphans: b.endOrphans,
 		Suspect:    node.Suspect,
 		Logger:     b.logOf(logging.Replica),
@@ -87,6 +87,7 @@ func (b *broker) wire(ctx context.Context, node *membership.Node) error {
 	// partitions. Each needs the other, so the tier gets to know the partitions here.
 	b.tier.SetPartitions(b.partitions)
 
+	b.wireConsumers(self)
 	b.wireGroups(node)
 	b.wireTransactions(node)
 	b.wireBalancer(node)
@@ -127,6 +128,8 @@ func (b *broker) applyImage(node *membership.Node, im *metadata.Image) {
 	b.partitions.Apply(im)
 	b.groups.Apply(b.visible.Image(im))
 	b.transactions.Apply(im)
+	b.persister.OnImage(im)
+	b.shares.OnImage(im)
 }
 
 // wireGroups builds the coordinator of groups.
@@ -181,19 +184,14 @@ func (b *broker) wireTransactions(node *membership.Node) {
 
 // server builds the server, which hands the requests of clients and brokers to the components.
 func (b *broker) server(node *membership.Node) *server.Server {
-	// Without a bucket both interfaces have to be nil. A nil *Reader in one would make it another
-	// value than nil.
-	var remote fetch.RemoteReader
+	// Without a bucket the interface has to be nil.
 	var sizes server.RemoteSizes
 	if b.reader != nil {
-		remote = b.reader
 		sizes = b.tier
 	}
 
 	producer := ingest.New(b.partitions, b.transactions, b.logOf(logging.Ingest))
 	producer.Decompression = b.memory.Decompression
-	fetcher := fetch.New(b.partitions, remote)
-	fetcher.Unsent = b.memory.Responses
 
 	s := server.New(server.Config{
 		Self:           metadata.BrokerID(b.cfg.NodeID),
@@ -205,7 +203,8 @@ func (b *broker) server(node *membership.Node) *server.Server {
 		Partitions:     b.partitions,
 		Dirs:           b.dirs,
 		Producer:       producer,
-		Fetcher:        fetcher,
+		Fetcher:        b.fetcher,
+		Shares:         b.shares,
 		Followers:      fetch.NewFollowers(b.partitions, node.Suspect),
 		Groups:         b.groups,
 		Transactions:   b.transactions,

@@ -18,7 +18,7 @@ type Config struct {
 	Registerer   prometheus.Registerer // may be nil
 }
 
-// A Budget has the shares of one broker. Together they are 19/32 of the limit: the rest is for
+// A Budget has the shares of one broker. Together they are 43/64 of the limit: the rest is for
 // connections, partitions and garbage. The zero Budget limits nothing.
 type Budget struct {
 	// Requests and LargeRequests are apart, so that a few huge requests hold up no ordinary ones.
@@ -28,6 +28,8 @@ type Budget struct {
 	Shipping                *Pool // tail objects on their way to the bucket
 	DeadLetters             *Pool // records on their way to a dead-letter topic
 	Responses               *Pool // unsent records from the bucket, which are a part of HistoryBytes
+	ShareSessions           *Pool // sessions of share consumers
+	ShareWindows            *Pool // delivery states of share partitions
 
 	HistoryBytes int64 // chunks from the bucket: cached, read ahead, or unsent
 	TailBytes    int64 // the newest bytes of all logs
@@ -58,6 +60,8 @@ func NewBudget(cfg Config) Budget {
 		Shipping:      newMeasuredPool(f, "shipping", share(0, 32)),
 		DeadLetters:   newMeasuredPool(f, "dead_letters", share(0, 64)),
 		Responses:     newMeasuredPool(f, "responses", history/2),
+		ShareSessions: newMeasuredPool(f, "share_sessions", share(0, 64)),
+		ShareWindows:  newMeasuredPool(f, "share_windows", share(0, 64)),
 		HistoryBytes:  history,
 		TailBytes:     share(0, 16),
 

@@ -90,6 +90,14 @@ func (p *Purgatory[K]) AwaitNews(ctx context.Context, timeout, pause time.Durati
 	}
 }
 
+// Watch has every Touch of key leave a signal in wake, which has room for one, until stop is called.
+// Meanwhile it counts as a waiter.
+func (p *Purgatory[K]) Watch(key K, wake chan struct{}) (stop func()) {
+	w := &waiter{wake: wake}
+	p.add(w, []K{key})
+	return func() { p.remove(w, []K{key}) }
+}
+
 // Touch wakes the waiters of key. It never blocks.
 func (p *Purgatory[K]) Touch(key K) {
 	p.mu.Lock()
