@@ -1,6 +1,7 @@
 package server
 
 import (
+	"cmp"
 	"context"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -16,10 +17,7 @@ var _ = register(api{key: kmsg.ShareGroupHeartbeat, asks: true, min: 1, max: 1,
 // handleShareGroupHeartbeat hands heartbeats over in the order of the requests.
 func handleShareGroupHeartbeat(_ context.Context, s *Server, r *request) reply {
 	req := r.Request.(*kmsg.ShareGroupHeartbeatRequest)
-	err := s.checkShareGroups()
-	if err == nil {
-		err = s.authorizeMember(r, req.GroupID, req.SubscribedTopicNames)
-	}
+	err := cmp.Or(s.authorizeMember(r, req.GroupID, req.SubscribedTopicNames), s.checkShareGroups())
 	if err != nil {
 		return answer(refuseWhole(req, err))
 	}
@@ -37,13 +35,10 @@ func (s *Server) checkShareGroups() *kafkaerr.Error {
 	return nil
 }
 
-// authorizeShareGroup is checkShareGroups, and then checks a permission on the group.
+// authorizeShareGroup checks a permission on the group, and then the feature level.
 func (s *Server) authorizeShareGroup(r *request, operation kmsg.ACLOperation, group string) *kafkaerr.Error {
-	if err := s.checkShareGroups(); err != nil {
-		return err
-	}
 	if !s.enforce(r, operation, aGroup(group)) {
 		return forbid(r, operation, aGroup(group))
 	}
-	return nil
+	return s.checkShareGroups()
 }

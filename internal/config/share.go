@@ -156,7 +156,7 @@ func (b *Broker) parseShare(text func(name string) string, number func(name stri
 		var n bounded
 		var floor int64
 		if s.name == ShareSession {
-			floor = min(b.share.numbers[ShareHeartbeat].value+1, NoLimit)
+			floor = b.share.numbers[ShareHeartbeat].value + 1
 		}
 		n.low = within(s.brokerName("min."), s.min.low, s.min.high)
 		n.high = within(s.brokerName("max."), max(s.max.low, n.low, floor), s.max.high)

@@ -23,7 +23,7 @@ func (s shareNumber) brokerName(infix string) string {
 
 // shareNumbers are in the order in which Kafka checks them.
 var shareNumbers = []shareNumber{
-	{ShareHeartbeat, bounded{5000, 1, NoLimit}, bounded{5000, 1, NoLimit}, bounded{15_000, 1, NoLimit},
+	{ShareHeartbeat, bounded{5000, 1, NoLimit - 1}, bounded{5000, 1, NoLimit - 1}, bounded{15_000, 1, NoLimit},
 		"How often members of a share group are told to send heartbeats, in ms."},
 	{ShareSession, bounded{45_000, 1, NoLimit}, bounded{45_000, 1, NoLimit}, bounded{60_000, 1, NoLimit},
 		"Session timeout of a share group's members, in ms."},
