@@ -17,7 +17,9 @@ type GroupState struct {
 	Leader       string // member id
 	Members      []GroupMember
 	StateSince   time.Time
-	Consumer     *ConsumerGroup // of a group of the newer protocol, whose Generation is its epoch; nil: classic
+	// Consumer is set for a group of the newer protocol, and for a share group, whose ProtocolType is
+	// "share". Generation is then the group epoch. nil: classic.
+	Consumer *ConsumerGroup
 }
 
 // GroupMember is one member of a persisted generation. Metadata and Assignment are opaque to the

@@ -1,4 +1,4 @@
-package config
+package config_test
 
 import (
 	"context"
@@ -15,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"varve/internal/config"
 	"varve/internal/test/testcluster"
 )
 
@@ -61,7 +62,7 @@ func (c kafkaCluster) compareAnswers(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	b, err := NewBroker(c.varve)
+	b, err := config.NewBroker(c.varve)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -71,7 +72,7 @@ func (c kafkaCluster) compareAnswers(t *testing.T) {
 		quoted, answer, _ := strings.Cut(line, "\t")
 		set := parseCase(t, quoted)
 		for name, value := range set { // the server cleans what clients give
-			if d, ok := TopicDef(name); ok {
+			if d, ok := config.TopicDef(name); ok {
 				set[name] = d.Clean(value)
 			}
 		}
@@ -98,7 +99,7 @@ func TestWhatKafkaRefusesIsNotCopied(t *testing.T) {
 		set := parseCase(t, quoted)
 		var copied []string
 		for _, setting := range strings.Fields(quoted) {
-			if name, _, _ := strings.Cut(setting, "="); !Foreign(set, name) {
+			if name, _, _ := strings.Cut(setting, "="); !config.Foreign(set, name) {
 				copied = append(copied, setting)
 			}
 		}
@@ -107,7 +108,8 @@ func TestWhatKafkaRefusesIsNotCopied(t *testing.T) {
 			t.Errorf("of %s this is copied, which Kafka refuses: %s", quoted, rest)
 		}
 	}
-	if Foreign(map[string]string{"retention.ms": "-1"}, "retention.ms") || !Foreign(nil, "varve.upload.max.age.ms") {
+	if config.Foreign(map[string]string{"retention.ms": "-1"}, "retention.ms") ||
+		!config.Foreign(nil, "varve.upload.max.age.ms") {
 		t.Error("a setting of Kafka's is foreign, or one of Varve's is not")
 	}
 }
@@ -126,15 +128,16 @@ func topicCases() []string {
 		"delete,none", "producer", "Producer", "uncompressed", "gzip", "zstd", "lz4", "snappy", "CreateTime",
 		"LogAppendTime", "createtime", "*", "0:1", "0:1,1:1", "0:1,", "0:1,0:1", "0", "a:b"}
 	var out []string
-	for _, d := range append(slices.Clone(TopicDefs()), Def{Name: "internal.segment.bytes", Type: Int},
-		Def{Name: "no.such.setting", Type: String}) {
+	for _, d := range append(slices.Clone(config.TopicDefs()),
+		config.Def{Name: "internal.segment.bytes", Type: config.Int},
+		config.Def{Name: "no.such.setting", Type: config.String}) {
 		values := numbers
 		switch {
-		case Foreign(nil, d.Name):
+		case config.Foreign(nil, d.Name):
 			continue
-		case d.Type == Double:
+		case d.Type == config.Double:
 			values = doubles
-		case d.Type == Boolean || d.Type == String || d.Type == List:
+		case d.Type == config.Boolean || d.Type == config.String || d.Type == config.List:
 			values = words
 		}
 		for _, value := range values {

@@ -162,6 +162,14 @@ func (a *Arrival) lastSteps() *pgx.Batch {
 	// The offsets count as committed now, so that they do not expire at once.
 	b.Queue(`INSERT INTO grp (group_id, shard) SELECT DISTINCT g, s FROM unnest($1::bytea[], $2::int[]) AS c (g, s)
 		ORDER BY g ON CONFLICT DO NOTHING`, groups, shards)
+	b.Queue(`SELECT group_id FROM grp WHERE group_id = ANY ($1) AND share <> '' LIMIT 1`, groups).
+		Query(func(rows pgx.Rows) error {
+			taken, err := pgx.CollectRows(rows, pgx.RowTo[[]byte])
+			if len(taken) > 0 {
+				return fmt.Errorf("consumer group %q is a share group in this cluster: delete one of the two", taken[0])
+			}
+			return err
+		})
 	b.Queue(`INSERT INTO grp_offset (topic_id, committed_at, group_id, partition, off, leader_epoch, metadata)
 		SELECT $1, clock_timestamp(), * FROM unnest($2::bytea[], $3::int[], $4::bigint[], $5::int[], $6::bytea[])`,
 		a.ID, groups, partitions, offsets, epochs, texts)
