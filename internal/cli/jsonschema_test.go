@@ -34,6 +34,7 @@ import (
 	"varve/internal/cost"
 	"varve/internal/doctor"
 	"varve/internal/kafkaops"
+	"varve/internal/kafkaops/redrive"
 )
 
 const schemaFile = "testdata/json-schema.txt"
@@ -58,6 +59,7 @@ var printedBy = map[string]any{
 	"group delete":          []connect.Outcome{},
 	"group describe":        []group.GroupReport{},
 	"group list":            []group.ListedGroup{},
+	"group redrive":         redrive.Result{},
 	"group seek":            []group.ShownSeek{},
 	"migrate from-kafka":    movein.Result{},
 	"profile list":          []profile.ShownProfile{},

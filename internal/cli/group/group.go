@@ -9,7 +9,7 @@ import (
 func Command() *cobra.Command {
 	cmd := &cobra.Command{Use: "group", Short: "See how far consumer and share groups have read, and change them"}
 	cmd.AddCommand(groupListCommand(), groupDescribeCommand(), groupDeleteCommand(), groupSeekCommand(),
-		offsetDeleteCommand())
+		offsetDeleteCommand(), groupRedriveCommand())
 	cmd.AddCommand(describeConfigCommand(), alterConfigCommand())
 	return cmd
 }

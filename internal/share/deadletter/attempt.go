@@ -140,6 +140,9 @@ func (a *attempt) readNext(ctx context.Context) error {
 	if errors.Is(err, kerr.OffsetOutOfRange) {
 		return a.addBelow(offset + 1)
 	}
+	if err == nil && len(data) == 0 {
+		return a.passGap(offset + 1)
+	}
 	excess := int64(max(0, len(data)-batchBytes))
 	a.cfg.Memory.DeadLetters.Charge(excess)
 	defer a.cfg.Memory.DeadLetters.Release(excess)

@@ -27,8 +27,8 @@ const (
 	maxLogged = 1000
 )
 
-// Read returns whole batches of the source partition, from the one that holds offset or else the next one. The
-// first may exceed maxBytes. Below the log start it fails with OFFSET_OUT_OF_RANGE.
+// Read returns whole batches of the source partition, from the one that holds offset or else the next one, if any.
+// The first may exceed maxBytes. Below the log start it fails with OFFSET_OUT_OF_RANGE.
 type Read = func(ctx context.Context, offset int64, maxBytes int) ([]byte, error)
 
 // Producer reaches the leaders of dead-letter topics; see peerclient.Client.

@@ -80,9 +80,12 @@ func beginAt(p *metadata.Partition, start int64) *metadata.Partition {
 }
 
 // copySettings gives a topic the settings of another one that it has not yet. Which replicas are
-// throttled is not among them: the topics are on other brokers.
+// throttled is not among them: the topics are on other brokers. If the other has dead letters, erasures
+// in their sources name the new topic too.
 func copySettings(ctx context.Context, tx pgx.Tx, from, to metadata.TopicID) error {
-	_, err := tx.Exec(ctx, `INSERT INTO topic_config (topic_id, name, value)
+	_, err := tx.Exec(ctx, `WITH noted AS (INSERT INTO dead_letter_copy (source_id, destination_id)
+			SELECT source_id, $1 FROM dead_letter_copy WHERE destination_id = $2 ON CONFLICT DO NOTHING)
+		INSERT INTO topic_config (topic_id, name, value)
 		SELECT $1, name, value FROM topic_config WHERE topic_id = $2 AND name NOT LIKE '%.throttled.replicas'
 		ON CONFLICT DO NOTHING`, to, from)
 	return err
