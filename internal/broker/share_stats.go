@@ -8,6 +8,7 @@ import (
 	"varve/internal/recordage"
 	"varve/internal/share/sharestate"
 	"varve/internal/share/sharestats"
+	"varve/internal/textfmt"
 )
 
 // shareStats is a sharestats.Source. It begins with the stored states, because a share partition
@@ -28,6 +29,13 @@ func (b *broker) shareStats(ctx context.Context, group string) (led []sharestats
 		found := sharestats.FromState(state, offsets.LogStart, offsets.HighWatermark)
 		if !p.Caught() { // a new leader's high watermark may be behind
 			found.Oldest, found.Backlog = -1, -1
+		}
+		if live, loaded := b.shares.Stats(state.Key); loaded {
+			found.Stats = sharestats.Stats{InFlight: live.Acquired, AwaitingRedelivery: live.AwaitingRedelivery,
+				Redeliveries: live.Redelivered, AwaitingDeadLetter: live.Archiving}
+			if live.DeadLetterErr != nil && live.Archiving > 0 {
+				found.DeadLetterError = textfmt.OneLine(live.DeadLetterErr)
+			}
 		}
 		led = append(led, found)
 	}

@@ -88,7 +88,14 @@ func (p Progress) Lag() int64 {
 
 // Expired returns how many offsets of the lag are below the log start, or Unknown. The group will
 // never read them.
-func (p Progress) Expired() int64 { return min(Lag(p.Committed, p.Start), p.Lag()) }
+func (p Progress) Expired() int64 {
+	expired := Lag(p.Committed, p.Start)
+	if p.backlog != nil && expired > 0 {
+		// The share group may have finished some of them. What the log cannot hold has surely expired.
+		return min(expired, Lag(p.Records(), p.Lag()))
+	}
+	return expired
+}
 
 // Next returns the first offset that the group can still read.
 func (p Progress) Next() int64 { return max(p.Committed, p.Start) }

@@ -21,3 +21,11 @@ func TestShareTotalsAreUnknownIfOnePartitionIs(t *testing.T) {
 		t.Errorf("both: backlog %d, %+v", lag, TotalShareStats(all))
 	}
 }
+
+func TestFinishedRecordsDoNotExpire(t *testing.T) {
+	t.Parallel()
+	p := Progress{LogRange: LogRange{Start: 100, End: 110}, backlog: new(int64(11))} // 1 to 99 are finished
+	if p.Expired() != 1 {
+		t.Errorf("%d have expired", p.Expired())
+	}
+}
