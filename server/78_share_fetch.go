@@ -111,7 +111,7 @@ func (s *Server) shareFetchSession(conn context.Context, r *request, acks *share
 func (s *Server) shareFetchRequest(r *request, session *share.Session, deadline time.Time) *share.FetchRequest {
 	req := r.Request.(*kmsg.ShareFetchRequest)
 	most := min(r.bill.mostFetched(), s.fetchBytes(req.MaxBytes))
-	q := &share.FetchRequest{Session: session, Epoch: req.ShareSessionEpoch, Superseded: session.Superseded(),
+	q := &share.FetchRequest{Session: session, Superseded: session.Superseded(),
 		Deadline: deadline, MinBytes: min(int(req.MinBytes), most), MaxBytes: most, MaxRecords: int(req.MaxRecords),
 		BatchSize: int(req.BatchSize), RecordLimit: req.ShareAcquireMode == recordLimit}
 	if req.IsRenewAck || req.ShareSessionEpoch == share.FinalEpoch || r.bill.pauseIfOwing() {

@@ -17,16 +17,15 @@ import (
 // maxShareMemberID is the length of a UUID as text.
 const maxShareMemberID = 36
 
-// shareMember checks what ShareFetch and ShareAcknowledge have in common, in Kafka's order.
+// shareMember checks what ShareFetch and ShareAcknowledge have in common.
 func (s *Server) shareMember(r *request, group, id *string) (member share.Member, err error) {
-	if err := s.checkShareGroups(); err != nil {
+	if group == nil {
+		return member, kafkaerr.New(kerr.InvalidRequest, "The group id is missing.")
+	}
+	if err := s.authorizeShareGroup(r, toRead, *group); err != nil {
 		return member, err
 	}
 	switch {
-	case group == nil:
-		return member, kafkaerr.New(kerr.InvalidRequest, "The group id is missing.")
-	case !s.enforce(r, toRead, aGroup(*group)):
-		return member, forbid(r, toRead, aGroup(*group))
 	case id == nil || *id == "" || utf8.RuneCountInString(*id) > maxShareMemberID:
 		return member, kafkaerr.New(kerr.InvalidRequest, "The member id must have 1 to %d characters.",
 			maxShareMemberID)

@@ -20,10 +20,10 @@ func (m *Manager) OnLead() { m.scanned.Store(nil) }
 // loadArchiving loads the partitions with records that await their dead letters, since no fetch may come.
 func (m *Manager) loadArchiving(ctx context.Context) error {
 	last := m.scanned.Load()
-	if last != nil && m.now().Sub(*last) < archivingScan || m.cfg.Image().FeatureLevel() < feature.ShareGroups {
+	if last != nil && time.Since(*last) < archivingScan || m.cfg.Image().FeatureLevel() < feature.ShareGroups {
 		return nil
 	}
-	m.scanned.Store(new(m.now()))
+	m.scanned.Store(new(time.Now()))
 	keys, err := m.cfg.Store.Archiving(ctx, m.cfg.Self)
 	for _, key := range keys {
 		_, openErr := m.open(key)

@@ -17,7 +17,6 @@ import (
 // FetchRequest is a member's request for records.
 type FetchRequest struct {
 	Session    *Session
-	Epoch      int32
 	Superseded <-chan struct{} // the session's, as of this request
 	Partitions []metadata.TopicPartition
 	Refused    map[metadata.TopicPartition]error // of Partitions, those that are not to be read
@@ -71,10 +70,6 @@ func (m *Manager) Fetch(ctx context.Context, req *FetchRequest) (results []Resul
 			f.waiters = append(f.waiters, w)
 		}
 	}
-	if n := len(f.waiters); n > 1 && req.Epoch > 0 { // each partition gets to be the first
-		at := int(req.Epoch) % n
-		f.waiters = slices.Concat(f.waiters[at:], f.waiters[:at])
-	}
 
 	busy = f.run(ctx)
 	for _, w := range f.waiters {
@@ -83,7 +78,7 @@ func (m *Manager) Fetch(ctx context.Context, req *FetchRequest) (results []Resul
 			results = append(results, w.Result)
 		}
 	}
-	return slices.DeleteFunc(results, func(r Result) bool { return !req.Session.report(&r, req.Epoch) }), busy
+	return slices.DeleteFunc(results, func(r Result) bool { return !req.Session.report(&r) }), busy
 }
 
 func (f *pendingFetch) run(ctx context.Context) (busy time.Duration) {

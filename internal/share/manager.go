@@ -54,8 +54,8 @@ type Store interface {
 // Config of a Manager. All but Memory and Registerer are required.
 type Config struct {
 	Self        metadata.BrokerID
-	Image       func() *metadata.Image // without deleted topics
-	Settings    func(group string) config.ShareGroup
+	Image       func() *metadata.Image               // without deleted topics
+	Settings    func(group string) config.ShareGroup // changes only with the image
 	MaxSessions func() int
 	Partitions  *replica.Manager
 	Fetcher     *fetch.Fetcher
@@ -72,7 +72,6 @@ type Config struct {
 type Manager struct {
 	cfg      Config
 	metrics  *metrics
-	now      func() time.Time // of locks and idle times
 	running  sync.WaitGroup
 	draining atomic.Bool
 	scanned  atomic.Pointer[time.Time] // when loadArchiving last ran; nil: it is due
@@ -91,7 +90,7 @@ type Manager struct {
 
 // NewManager returns a Manager. Its Jobs have to run, and Close ends it.
 func NewManager(cfg Config) *Manager {
-	m := &Manager{cfg: cfg, now: time.Now}
+	m := &Manager{cfg: cfg}
 	m.sessions.all = map[Member]*Session{}
 	m.partitions.all = map[sharestate.Key]*partition{}
 	m.metrics = newMetrics(m)

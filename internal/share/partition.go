@@ -12,6 +12,7 @@ import (
 	"varve/internal/config"
 	"varve/internal/share/delivery"
 	"varve/internal/share/sharestate"
+	"varve/metadata"
 	"varve/replica"
 )
 
@@ -26,10 +27,7 @@ type partition struct {
 	wake        chan struct{} // has run call tick
 	timer       *time.Timer   // so does this
 	tailBytes   atomic.Int64  // what there is to read, if a fetch has found that too little; else 0
-
-	// The average sizes in the last read. They belong to the fetch that has the turn.
-	offsetBytes float64
-	batchBytes  int
+	sizes       batchSizes    // belongs to the fetch that has the turn
 
 	mu struct {
 		sync.Mutex
@@ -37,11 +35,12 @@ type partition struct {
 		machine   *delivery.Partition // nil until it is loaded, and once it is closed
 		claim     sharestate.State    // without Progress
 		settings  config.ShareGroup
-		attempted bool      // the first attempt to load it has ended
-		closed    error     // for clients
-		deadline  time.Time // of timer
-		used      time.Time // when the last fetch ended
-		bytes     int64     // charged for the window
+		image     *metadata.Image // that settings are of
+		attempted bool            // the first attempt to load it has ended
+		closed    error           // for clients
+		deadline  time.Time       // of timer
+		used      time.Time       // when the last fetch ended
+		bytes     int64           // charged for the window
 		counted   delivery.Totals
 
 		deadLetterErr     error
@@ -53,7 +52,7 @@ func newPartition(m *Manager, key sharestate.Key, r *replica.Partition) *partiti
 	p := &partition{Manager: m, key: key, replica: r, leaderEpoch: r.LeaderEpoch(), wake: make(chan struct{}, 1),
 		timer: time.NewTimer(idleTimeout)}
 	p.ctx, p.cancel = context.WithCancel(context.Background())
-	p.mu.used = m.now()
+	p.mu.used = time.Now()
 	m.cfg.Memory.ShareWindows.Charge(partitionBytes)
 	return p
 }
@@ -119,7 +118,7 @@ func (p *partition) step(event func(*delivery.Partition, time.Time) delivery.Eff
 	}
 
 	p.configureLocked()
-	now := p.now()
+	now := time.Now()
 	e = event(machine, now)
 	if e.Write != nil {
 		state := p.mu.claim
@@ -142,14 +141,18 @@ func (p *partition) step(event func(*delivery.Partition, time.Time) delivery.Eff
 }
 
 func (p *partition) configureLocked() {
+	im := p.cfg.Image()
+	if im == p.mu.image {
+		return
+	}
 	s := p.cfg.Settings(p.key.Group)
-	p.mu.settings = s
+	p.mu.settings, p.mu.image = s, im
 	p.mu.machine.Configure(delivery.Settings{LockDuration: s.LockDuration, DeliveryLimit: int(s.DeliveryLimit),
 		MaxRecordLocks: s.MaxRecordLocks, Renew: s.RenewEnabled, DeadLetters: s.DeadLetter.Topic != ""})
 }
 
 func (p *partition) writeDone(err error, began time.Time) {
-	p.metrics.writes.Observe(p.now().Sub(began).Seconds())
+	p.metrics.writes.Observe(time.Since(began).Seconds())
 	if isPermanent(err) {
 		p.close(err)
 		return
@@ -170,7 +173,7 @@ func isPermanent(err error) bool {
 
 // warn logs why a partition has stopped, once a minute for the whole broker: outages stop them all.
 func (p *partition) warn(message string, err error) {
-	last, now := p.warned.Load(), p.now()
+	last, now := p.warned.Load(), time.Now()
 	if (last == nil || now.Sub(*last) >= time.Minute) && p.warned.CompareAndSwap(last, &now) {
 		p.cfg.Logger.Warn(message, "group", p.key.Group, "topic", p.replica.Topic(), "partition", p.key.Partition,
 			"error", err, "hint", "it delivers no records meanwhile; check Postgres and the bucket")
@@ -200,7 +203,7 @@ func (p *partition) close(err error) {
 func (p *partition) closeIfIdle(timeout time.Duration) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if len(p.mu.waiters) == 0 && p.now().Sub(p.mu.used) >= timeout && (p.mu.machine == nil || p.mu.machine.Idle()) {
+	if len(p.mu.waiters) == 0 && time.Since(p.mu.used) >= timeout && (p.mu.machine == nil || p.mu.machine.Idle()) {
 		p.closeLocked(kerr.NotLeaderForPartition) // no request waits
 	}
 }

@@ -35,7 +35,7 @@ func (p *partition) enqueue(w *waiter) {
 func (p *partition) dequeue(w *waiter) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.mu.used = p.now()
+	p.mu.used = time.Now()
 	p.dequeueLocked(w)
 	p.grantLocked()
 }

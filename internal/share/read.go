@@ -3,6 +3,7 @@ package share
 import (
 	"context"
 	"errors"
+	"math"
 	"slices"
 	"time"
 
@@ -32,12 +33,28 @@ type read struct {
 	ends    []int // of batches in Records, in bytes
 }
 
+// batchSizes describes the batches of a partition's previous read.
+type batchSizes struct {
+	bytes   int   // average
+	offsets int64 // average
+	last    delivery.Batch
+}
+
+// estimate returns how many bytes to read for the offsets from first to last. Half a batch to spare costs little,
+// since the log checks only whole ones.
+func (s batchSizes) estimate(first, last int64) int {
+	if s.last.First < first && first <= s.last.Last {
+		first = s.last.First
+	}
+	batches := (last-first)/max(s.offsets, 1) + 1
+	return int(min((float64(batches)+0.5)*float64(s.bytes), math.MaxInt32))
+}
+
 // read fills r without waiting for the bucket. Members limit records, and logs are read by bytes. So it estimates
 // the size from the previous read, and reads again if that was too little. REQUIRES: the turn.
 func (p *partition) read(r *read) {
 	for previous := 0; ; previous = r.Records.Bytes {
-		estimate := int(min(p.offsetBytes*float64(r.last-r.from), float64(r.maxBytes)))
-		size := min(max(estimate+p.batchBytes, r.minBytes, 2*previous), r.maxBytes)
+		size := min(max(p.sizes.estimate(r.from, r.last), r.minBytes, 2*previous), r.maxBytes)
 		r.Records.Release()
 		r.PartitionResult = p.readAt(r.from, size, r.committed, r.remoteBytes)
 		enough := r.scan()
@@ -47,8 +64,7 @@ func (p *partition) read(r *read) {
 			break
 		}
 		end := r.batches[n-1].Last + 1
-		p.batchBytes = r.ends[n-1] / n
-		p.offsetBytes = float64(r.ends[n-1]) / float64(max(end-r.batches[0].First, 1))
+		p.sizes = batchSizes{r.ends[n-1] / n, (end - r.batches[0].First) / int64(n), r.batches[n-1]}
 		if enough || end >= r.to || size == r.maxBytes || r.Records.Bytes <= previous {
 			return
 		}

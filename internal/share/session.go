@@ -179,7 +179,8 @@ func (s *Session) advanceLocked(add, forget []metadata.TopicPartition) {
 	}
 }
 
-// Partitions returns the session's partitions. Those that had records most recently come last.
+// Partitions returns the session's partitions. Those that had records most recently come last. Kafka also
+// rotates them by the epoch, which starves one of two if fetches and acknowledgements alternate.
 func (s *Session) Partitions() []metadata.TopicPartition {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -201,13 +202,13 @@ func (s *Session) hasFailed(tp metadata.TopicPartition) bool {
 	return s.mu.entries[tp].failed
 }
 
-// report notes the result of a partition in a request of an epoch, and returns true if the response has to name it.
-func (s *Session) report(r *Result, epoch int32) bool {
+// report notes the result of a partition, and returns true if the response has to name it.
+func (s *Session) report(r *Result) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	e, known := s.mu.entries[r.TopicPartition]
 	news := e.added || e.failed || r.Err != nil || len(r.Acquired) > 0
-	if len(r.Acquired) > 0 && epoch != InitialEpoch {
+	if len(r.Acquired) > 0 {
 		s.mu.lastRank++
 		e.rank = s.mu.lastRank
 	}
