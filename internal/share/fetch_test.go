@@ -54,7 +54,7 @@ func TestFullWindowAndLockTimeout(t *testing.T) {
 		h.equal(ready(poll), "0:2-3*1@[2]")
 
 		poll = h.poll(a, 9)
-		time.Sleep(lockTime)
+		advance(lockTime)
 		h.equal(ready(poll), "0:2-3*2@[2]")
 	})
 }
@@ -141,7 +141,7 @@ func TestFailingBucket(t *testing.T) {
 		h.equal(h.fetch(a, 9), "KAFKA_STORAGE_ERROR")
 		poll := h.poll(a, 9)
 		h.with(func() { h.equal(h.reads, 1); h.bucketErr = nil })
-		time.Sleep(readBackoff)
+		advance(readBackoff)
 		h.equal(ready(poll), "0:0-0*1@[0]")
 	})
 }

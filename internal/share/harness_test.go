@@ -111,9 +111,12 @@ func (h *harness) equal(got, want any) {
 	}
 }
 
+// advance moves the fake clock.
+func advance(d time.Duration) { <-time.After(d) }
+
 // pass lets time pass, and then runs the jobs.
 func (h *harness) pass(d time.Duration) {
-	time.Sleep(d)
+	advance(d)
 	for _, job := range h.m.Jobs() {
 		h.is(job.RunOnce(h.Context()), nil)
 	}
@@ -139,7 +142,7 @@ func (h *harness) elect(leader metadata.BrokerID, epoch int32) {
 	h.image.Store(&metadata.Image{Topics: map[metadata.TopicID]*metadata.Topic{topic.ID: topic}})
 	h.m.cfg.Partitions.Apply(h.image.Load())
 	h.m.OnLead()
-	time.Sleep(100 * time.Millisecond)
+	advance(100 * time.Millisecond)
 }
 
 func (h *harness) replica(i int) *replica.Partition {
@@ -166,14 +169,14 @@ func (h *harness) append(partition int, batches ...record.Batch) {
 		_, err := h.replica(partition).Append(b, -1, time.Now())
 		h.is(err, nil)
 	}
-	time.Sleep(100 * time.Millisecond)
+	advance(100 * time.Millisecond)
 }
 
 // upload empties the local log of partition 0, and puts batches into the bucket.
 func (h *harness) upload(batches ...record.Batch) {
 	p := h.replica(0)
 	h.is(p.RollIfDue(time.Now().Add(time.Hour), time.Millisecond), nil)
-	time.Sleep(time.Second)
+	advance(time.Second)
 	_, _, err := p.Trim(p.Log().End())
 	h.is(err, nil)
 	h.equal(p.Log().LocalStart(), p.Log().End())

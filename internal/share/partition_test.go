@@ -34,7 +34,7 @@ func TestOffsetReset(t *testing.T) {
 			simulate(t, func(h *harness) {
 				h.settings.OffsetReset = c.reset
 				old := h.produce(0, 1)
-				time.Sleep(time.Minute)
+				advance(time.Minute)
 				if row := h.rows[h.key(0)]; c.forgotten {
 					row.ResetAt = time.Now()
 					h.rows[row.Key] = row
@@ -53,7 +53,7 @@ func TestFirstResponseWaitsForTheStartOffset(t *testing.T) {
 		poll := h.poll(h.join("a", 1), 1, func(r *FetchRequest) { r.Deadline = time.Now() })
 		h.produce(0, 1)
 		h.equal(ready(poll), "waits")
-		time.Sleep(storeTimeout)
+		advance(storeTimeout)
 		h.equal(ready(poll), "")
 	})
 }
