@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"sync/atomic"
+	"time"
 
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -15,6 +16,9 @@ import (
 	"varve/internal/cli/output"
 	"varve/internal/kafkaops"
 )
+
+// shareFetchWait is short because brokers are asked in turn: an idle one delays the records of the others.
+const shareFetchWait = 20 * time.Millisecond
 
 var ackTypes = map[string]kgo.AckStatus{"accept": kgo.AckAccept, "release": kgo.AckRelease, "reject": kgo.AckReject}
 
@@ -57,7 +61,7 @@ func (c *ConsumeOptions) runShared(ctx context.Context, names []string) (err err
 	// ahead, and with --num only one record at a time.
 	var ackErr atomic.Pointer[error]
 	options := append(c.subscription(names), kgo.ShareGroup(c.shareGroup), kgo.ShareMaxRecordsStrict(),
-		kgo.MetadataMinAge(lookTime), kgo.MetadataMaxAge(lookTime),
+		kgo.MetadataMinAge(lookTime), kgo.MetadataMaxAge(lookTime), kgo.FetchMaxWait(shareFetchWait),
 		kgo.ShareAckCallback(func(_ *kgo.Client, results kgo.ShareAckResults) {
 			if err := results.Error(); err != nil {
 				ackErr.CompareAndSwap(nil, &err)
