@@ -159,6 +159,9 @@ func endsLedBy(im *metadata.Image, id metadata.BrokerID, made []newPartitions) *
 				rp := kmsg.NewListOffsetsRequestTopicPartition()
 				rp.Partition = int32(i)
 				rp.Timestamp = fetch.Latest
+				if t.IsInternal() { // its end would be known only after it was written
+					rp.Timestamp = fetch.Earliest
+				}
 				rt.Partitions = append(rt.Partitions, rp)
 			}
 		}
