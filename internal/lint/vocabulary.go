@@ -51,6 +51,7 @@ var vocabulary = map[string]string{
 	"high_watermark": "one beyond the last offset that consumers can read",
 	"log_end_before": "end of a log before it was cut",
 	"newest_record":  "time of the newest record, as the record has it",
+	"records":        "how many records",
 
 	"path":          "a file or directory",
 	"dir":           "a log directory, by path or id",

@@ -103,7 +103,7 @@ func (w *Writer) Write(ctx context.Context, key sharestate.Key, settings config.
 	if settings.DeadLetter.Topic == "" {
 		w.skipped.Add(float64(count(ranges)))
 		log.Warn("records archived without dead letters", "records", count(ranges), "first_offset", ranges[0].First,
-			"last_offset", ranges[len(ranges)-1].Last,
+			"end_offset", ranges[len(ranges)-1].Last+1,
 			"hint", "the group no longer has "+config.DeadLetterTopic+"; the records stay in their topic")
 		return ranges, nil
 	}
