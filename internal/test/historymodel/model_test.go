@@ -62,6 +62,7 @@ type partition struct {
 	inherited                    int64              // a fork has the records below from its original
 	restorable                   int64              // removed records from here on can be restored
 	groups                       map[string][]int64 // the offsets of which each group has one
+	queue                        *queue             // of the share group; nil: it has no state
 }
 
 // A record is what a consumer gets. An empty value stands for a tombstone.
@@ -324,8 +325,13 @@ func (m *model) loseDisks(producersGoOn bool) {
 		}
 
 		setBack(p.groups, p.shipped)
+		p.queue = p.queue.below(p.shipped)
 		for _, b := range m.backups {
-			setBack(b.partitions[p].groups, p.shipped)
+			if then, ok := b.partitions[p]; ok {
+				setBack(then.groups, p.shipped)
+				then.queue = then.queue.below(p.shipped)
+				b.partitions[p] = then
+			}
 		}
 	})
 }
@@ -374,7 +380,7 @@ func (m *model) backUp(open []*transaction) {
 		}
 		b.topics[t] = *t
 		for _, p := range t.partitions {
-			b.partitions[p] = partition{minStart: p.minStart, groups: maps.Clone(p.groups)}
+			b.partitions[p] = partition{minStart: p.minStart, groups: maps.Clone(p.groups), queue: p.queue}
 		}
 	}
 	m.backups = append(m.backups, b)
@@ -399,6 +405,7 @@ func (m *model) restore(b backup, disksLost bool, names map[[16]byte]string) err
 			}
 			p.groups = map[string][]int64{}
 			maps.Copy(p.groups, then.groups)
+			p.queue = then.queue
 
 			// The logs may prove a commit of which the backup has only the beginning.
 			for _, txn := range b.open {

@@ -32,6 +32,7 @@ var _ = register(operation{name: "clone", weight: 1, draw: noArguments,
 		for _, t := range clone.model.in(live) {
 			clone.writeKeys(&clone.idempotent, t, filler)
 		}
+		clone.drainQueues()
 		clone.upload()
 		clone.sweep()
 		clone.check()

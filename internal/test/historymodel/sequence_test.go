@@ -295,6 +295,7 @@ func (w *world) finish() {
 		w.lead(func(int32) int32 { return n.id })
 		w.check()
 	}
+	w.drainQueues()
 	w.verify().expect(true, "tier verify of a sound bucket")
 	w.checkTailsGo()
 }
