@@ -60,10 +60,10 @@ test-sql: ## the SQL tests on the oldest and the newest Postgres
 	  VARVE_TEST_POSTGRES=$$(testdata/postgres/postgres.sh programs $$major) $(GO_TEST) ./metadata/postgres/... || exit 1; done
 
 # The longest suites begin first.
-SUITES = cluster clients differential pipelines install upgrade ...
+SUITES = cluster clients differential pipelines install upgrade queues ...
 
 test-e2e: build ## the binary with real clients, Kafka and faults; one suite of e2e/: make test-cluster FLAGS="-v -run TestKill"
-	$(if $(filter clients pipelines movein,$(SUITES)),testdata/clients/clients.sh install)
+	$(if $(filter clients pipelines movein queues,$(SUITES)),testdata/clients/clients.sh install)
 	VARVE_BINARY=$(CURDIR)/bin/varve go test -tags e2e -vet=off -count=1 -p 2 -timeout 45m $(addprefix ./e2e/,$(SUITES)) $(FLAGS)
 
 test-%:
@@ -89,5 +89,5 @@ simulate: ## one partition under simulated faults, without and with transactions
 simulate-mutants: ## whether the simulation and the tests find mistakes that are planted in the code; FLAGS="-only eligible -histories 1000000"
 	go test ./e2e/mutants -run '^TestMistakesAreFound$$' -count=1 -v -timeout 0 -find $(FLAGS)
 
-bench: build ## Varve and Kafka in turns, then operations: about 35 minutes; writes docs/benchmarks.md
+bench: build ## Varve and Kafka in turns, then operations: about 40 minutes; writes docs/benchmarks.md
 	go run ./bench -size 4096 -out docs/benchmarks.md $(FLAGS)

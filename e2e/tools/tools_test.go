@@ -22,7 +22,9 @@ import (
 func TestMain(m *testing.M) { testcluster.Main(testpg.Main(m)) }
 
 // TestSameOutput runs all commands against both systems.
-func TestSameOutput(t *testing.T) {
+func TestSameOutput(t *testing.T) { compareOutput(t, append(commands, quotas()...)) }
+
+func compareOutput(t *testing.T, commands []command) {
 	testenv.All(t)
 	kafka := testcluster.StartKafka(t, t.TempDir())
 	varve := testcluster.StartDev(t, t.TempDir())
@@ -34,7 +36,7 @@ func TestSameOutput(t *testing.T) {
 		}
 	}
 
-	for _, c := range append(commands, quotas()...) {
+	for _, c := range commands {
 		t.Run(c.name(), func(t *testing.T) {
 			if c.before != nil {
 				c.before(t, kafka.Addr)
@@ -47,6 +49,8 @@ func TestSameOutput(t *testing.T) {
 				t.Errorf("Varve:\n%s\nKafka:\n%s", got, want)
 			case c.differs != "" && got == want:
 				t.Errorf("there is no difference: %s", c.differs)
+			default:
+				t.Log(got)
 			}
 		})
 	}
@@ -79,6 +83,7 @@ var (
 	}{
 		{regexp.MustCompile(`127\.0\.0\.1:\d+`), "ADDRESS"},
 		{regexp.MustCompile(`\d{4}-\d\d-\d\dT[\d:.]+Z`), "TIME"},
+		{regexp.MustCompile(`"timestamp":\d+`), `"timestamp":TIME`},
 		{regexp.MustCompile(`TopicId: \S+`), "TopicId: ID"},
 		{regexp.MustCompile(`ClusterId: +\S+`), "ClusterId: ID"},
 		{regexp.MustCompile(`(?m)^(\d+\s+)[\w-]{22}\s`), "${1}ID "}, // of a broker's directory

@@ -45,6 +45,7 @@ func TestUpgrade(t *testing.T) {
 
 			if step.program == built {
 				c.checkLevelWaits(r, step.name == "mixed")
+				c.checkQueuesRefused()
 			}
 			c.repeatBatches(step.name)
 			if step.program == released {
@@ -61,6 +62,7 @@ func TestUpgrade(t *testing.T) {
 		}
 
 		c.raiseLevel(r)
+		c.checkQueuesWork()
 		clients.end()
 		c.compareStatus(released, built)
 		c.compareDumps(released, built)

@@ -5,7 +5,7 @@ set -euo pipefail
 here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
 cache=${VARVE_CLIENTS:-$HOME/.cache/varve-clients}
 
-usage() { echo "usage: clients.sh install | list | run NAME ADDRESS | first NAME ADDRESS TIMES | python NAME ARGS... | connect PROPERTIES | mirror PROPERTIES | streams ADDRESS DIRECTORY | flink ADDRESS DIRECTORY" >&2; exit 2; }
+usage() { echo "usage: clients.sh install | list | run NAME ADDRESS | first NAME ADDRESS TIMES | queue NAME ADDRESS GROUP TOPIC MODE | python NAME ARGS... | connect PROPERTIES | mirror PROPERTIES | streams ADDRESS DIRECTORY | flink ADDRESS DIRECTORY" >&2; exit 2; }
 
 # once NAME FILE... -- COMMAND...: runs the command into $cache/NAME unless it did so for the same files.
 once() {
@@ -91,6 +91,15 @@ first() {
   esac
 }
 
+queue() {
+  case $1 in
+    franz-go) exec "$cache/go/queue-franz" "${@:2}" ;;
+    java) java QueueWorker "${@:2}" ;;
+    confluent-kafka) python queue_confluent "${@:2}" ;;
+    *) usage ;;
+  esac
+}
+
 case ${1:-} in
   install) install ;;
   list) sed -n '/^run() {/,/^}/s/^    \([a-z-]*\)) .*;;$/\1/p' "$here/clients.sh" ;;
@@ -100,6 +109,7 @@ case ${1:-} in
   streams) java StreamsCounter "${@:2}" ;;
   flink) java_of flink FlinkCopier "${@:2}" ;;
   first) (($# == 4)) || usage; first "${@:2}" ;;
+  queue) (($# == 6)) || usage; queue "${@:2}" ;;
   run) (($# == 3)) || usage; run "$2" "$3" ;;
   *) usage ;;
 esac
