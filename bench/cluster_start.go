@@ -105,7 +105,8 @@ func startKafkaCluster(script, dir string, configs map[string]*string) (*cluster
 		n.start = func() (*broker, error) {
 			b, err := startKafka(script, n.dir, "--port", fmt.Sprint(port), "--node-id", fmt.Sprint(i+1),
 				"--voters", strings.Join(voters, ","), "transaction.state.log.replication.factor=3",
-				"transaction.state.log.min.isr=2")
+				"transaction.state.log.min.isr=2", "offsets.topic.replication.factor=3",
+				"share.coordinator.state.topic.replication.factor=3", "share.coordinator.state.topic.min.isr=2")
 			if err != nil { // the process may run although it does not answer
 				_ = exec.Command(script, "kill", "--dir", n.dir).Run()
 			}

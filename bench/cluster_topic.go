@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"maps"
+	"slices"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -132,7 +133,7 @@ func (c *cluster) await(within time.Duration, ok func(n *node, cl *client) error
 
 // led returns who leads which partitions of the topic.
 func (c *cluster) led(topic string) ([]target, error) {
-	cl, err := dial(c.nodes[0].addr)
+	cl, err := dial(c.nodes[slices.IndexFunc(c.nodes, func(n *node) bool { return n.broker != nil })].addr)
 	if err != nil {
 		return nil, err
 	}

@@ -108,7 +108,7 @@ func (s *deployments) prepare(name string, r *result) (err error) {
 		s.running[name] = d
 		cold = max(cold, 2)
 	}
-	if l.on == onSlowStore { // each turn restarts the broker
+	if l.on == onSlowStore || l.restarts { // each turn restarts the broker
 		return nil
 	}
 
@@ -119,8 +119,12 @@ func (s *deployments) prepare(name string, r *result) (err error) {
 	if err != nil || !strings.HasPrefix(name, "kafka") {
 		return err
 	}
-	least := time.Duration(cold) * s.warm
-	r.warmUp, err = warmUp(turn, least, max(s.warm, least+s.warm/2))
+	warm := s.warm
+	if l.queue { // these loads repeat a single kind of request
+		warm = warm * 2 / 3
+	}
+	least := time.Duration(cold) * warm
+	r.warmUp, err = warmUp(turn, least, max(warm, least+warm/2))
 	fmt.Printf("%s: warm-up of %s: %s\n", r.measure.name, name, r.warmUp)
 	return err
 }
@@ -131,6 +135,8 @@ func (s *deployments) turn(d *deployment, l *load) (figures, error) {
 	bytesPerSecond := 100e6
 	if l.bulk {
 		bytesPerSecond = 1e9
+	} else if l.queue {
+		bytesPerSecond = 10e6
 	}
 	if err := pretouch(s.base, min(s.pretouchMB*1e6, int64(bytesPerSecond*s.length.Seconds()))); err != nil {
 		return nil, err

@@ -15,6 +15,9 @@ type load struct {
 	shown  []string // the figures on the page
 	cold   int      // Kafka has not run this code yet, and warms up at least so many times -warm
 	bulk   bool     // a turn writes gigabytes
+
+	queue    bool // it belongs to the table of queues
+	restarts bool // each turn restarts a broker, so a warm-up would be lost
 }
 
 type turnFunc func(*deployment) (figures, error)

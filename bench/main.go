@@ -54,7 +54,7 @@ func main() {
 	flag.StringVar(&o.varve, "varve", "bin/varve", "the varve binary")
 	flag.StringVar(&o.kafka, "kafka", "testdata/kafka/kafka.sh", "the script that runs the reference Kafka")
 	flag.StringVar(&o.measures, "measures", "",
-		"comma-separated measures; operations: all of that table (default: those of docs/benchmarks.md)")
+		"comma-separated measures; queues, operations: all of that table (default: those of docs/benchmarks.md)")
 	flag.StringVar(&o.systems, "systems", "", "comma-separated systems (default: all of the measure)")
 	flag.IntVar(&o.pairs, "pairs", 5, "runs of each system, alternating")
 	flag.Int64Var(&o.sizeMB, "size", 2048, "MB that a saturating run moves; a replay reads half as many")
@@ -113,7 +113,11 @@ func (o options) run() (err error) {
 		var r result
 		if m.load != nil {
 			r = shared.measure(m)
-			p.results = append(p.results, r)
+			if m.load.queue {
+				p.queues = append(p.queues, r)
+			} else {
+				p.results = append(p.results, r)
+			}
 		} else {
 			err = errors.Join(err, shared.end())
 			var failed error
@@ -141,9 +145,11 @@ func (o options) selected() ([]measure, error) {
 	if o.pairs < 1 {
 		return nil, errors.New("-pairs must be at least 1")
 	}
-	all := slices.Concat(published(), operations())
+	all := slices.Concat(published(), queues(), operations())
 	if o.measures == "operations" {
 		all = operations()
+	} else if o.measures == "queues" {
+		all = queues()
 	} else if o.measures != "" {
 		all = allMeasures()
 		names := strings.Split(o.measures, ",")

@@ -24,6 +24,7 @@ var pageText string
 type page struct {
 	facts      map[string]any
 	results    []result
+	queues     []result
 	operations []result
 }
 
@@ -104,8 +105,8 @@ func (c comparison) Ahead() string {
 	return name
 }
 
-func (p *page) comparisons(on setup) (all []comparison) {
-	for _, r := range p.results {
+func comparisons(results []result, on setup) (all []comparison) {
+	for _, r := range results {
 		if r.measure.load.on != on {
 			continue
 		}
@@ -144,7 +145,7 @@ func (p *page) disk(on setup) string {
 // absolutePath matches directories, which mean nothing to a reader of the page.
 var absolutePath = regexp.MustCompile(`\B/\S*/`)
 
-// write updates the page at path. Its two parts, the loads and the operations, name their own runs,
+// write updates the page at path. Its parts, the loads, queues and operations, name their own runs,
 // so one without new results stays as it is.
 func (p *page) write(path string) error {
 	old, err := os.ReadFile(path)
@@ -152,9 +153,16 @@ func (p *page) write(path string) error {
 		return err
 	}
 	loads, table, _ := strings.Cut(string(old), operationsHeading)
-	var loadsErr, tableErr error
+	loads, queueTable, _ := strings.Cut(loads, queuesHeading)
+	var loadsErr, queuesErr, tableErr error
 	if len(p.results) > 0 {
 		loads, loadsErr = p.renderLoads(filepath.Dir(path))
+	}
+	if len(p.queues) > 0 {
+		queueTable, queuesErr = p.renderQueues()
+	}
+	if queueTable != "" {
+		loads += queuesHeading + queueTable
 	}
 	if len(p.operations) > 0 {
 		table, tableErr = p.renderOperations()
@@ -162,7 +170,7 @@ func (p *page) write(path string) error {
 	if table != "" {
 		table = operationsHeading + table
 	}
-	return errors.Join(loadsErr, tableErr, os.WriteFile(path, []byte(loads+table), 0o644))
+	return errors.Join(loadsErr, queuesErr, tableErr, os.WriteFile(path, []byte(loads+table), 0o644))
 }
 
 // failuresOf returns one line for each result that lacks runs.
@@ -176,12 +184,36 @@ func failuresOf(results []result) (lines []string) {
 	return lines
 }
 
+func warmUpsOf(results []result) string {
+	var warmUps []string
+	for _, r := range results {
+		if r.warmUp != "" {
+			warmUps = append(warmUps, fmt.Sprintf("`%s` %s", r.measure.name, r.warmUp))
+		}
+	}
+	return cmp.Or(strings.Join(warmUps, "; "), "none")
+}
+
+const queuesHeading = "\n## Queues\n"
+
+//go:embed queues.tmpl
+var queuesText string
+
+// renderQueues returns what follows queuesHeading.
+func (p *page) renderQueues() (string, error) {
+	var b strings.Builder
+	err := template.Must(template.New("").Parse(queuesText)).Execute(&b, map[string]any{
+		"Run": p.facts, "Rows": append(comparisons(p.queues, oneBroker), comparisons(p.queues, threeBrokers)...),
+		"WarmUps": warmUpsOf(p.queues), "Failures": failuresOf(p.queues)})
+	return b.String(), err
+}
+
 // renderLoads returns the first part of the page, and writes its charts below dir.
 func (p *page) renderLoads(dir string) (string, error) {
 	err := os.MkdirAll(filepath.Join(dir, "pictures"), 0o755)
 	var tables []map[string]any
 	for _, on := range []setup{oneBroker, threeBrokers, onSlowDisk, onSlowStore} {
-		s, rows := sections[on], p.comparisons(on)
+		s, rows := sections[on], comparisons(p.results, on)
 		if len(rows) == 0 {
 			continue
 		}
@@ -191,16 +223,9 @@ func (p *page) renderLoads(dir string) (string, error) {
 		}
 	}
 
-	var warmUps []string
-	for _, r := range p.results {
-		if r.warmUp != "" {
-			warmUps = append(warmUps, fmt.Sprintf("`%s` %s", r.measure.name, r.warmUp))
-		}
-	}
-
 	var b strings.Builder
 	err = errors.Join(err, template.Must(template.New("").Parse(pageText)).Execute(&b, map[string]any{
 		"Run": p.facts, "Tables": tables, "Disk": p.disk(oneBroker), "SlowDisk": p.disk(onSlowDisk),
-		"WarmUps": strings.Join(warmUps, "; "), "Failures": failuresOf(p.results)}))
+		"WarmUps": warmUpsOf(p.results), "Failures": failuresOf(p.results)}))
 	return b.String(), err
 }
