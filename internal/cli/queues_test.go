@@ -71,7 +71,8 @@ func TestShareGroupCommands(t *testing.T) {
 	check(t, execute(t.Context(), t, strings.NewReader("a\nb\nc\n"), nil, nil, on("topic produce jobs")...))
 
 	mustRefuse(t, "share.delivery.count.limit", on("group alter-config q -s share.delivery.count.limit=99")...)
-	mustSay(t, "OK", on("group alter-config q -s share.record.lock.duration.ms=1m -s share.assignment.interval.ms=0")...)
+	mustSay(t, "OK",
+		on("group alter-config q -s share.record.lock.duration.ms=1m -s share.assignment.interval.ms=0")...)
 	mustSay(t, "share.record.lock.duration.ms 60000", on("group describe-config q")...)
 
 	const create = " --to start --topics jobs --allow-new-topics"
