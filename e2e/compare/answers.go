@@ -18,7 +18,8 @@ func (d Difference) String() string {
 }
 
 // blank are the fields whose content is free.
-var blank = []string{"ThrottleMillis", "Host", "Port", "ClusterID", "ErrorMessage", "Dir", "TotalBytes", "UsableBytes"}
+var blank = []string{"ThrottleMillis", "Host", "Port", "ClusterID", "ErrorMessage", "AcknowledgeErrorMessage", "Dir",
+	"TotalBytes", "UsableBytes"}
 
 // roughly are numbers of which only "none" (negative) or "some" is compared.
 var roughly = []string{"LeaderEpoch", "LogAppendTime", "StartTimestamp", "LastTimestamp", "CoordinatorEpoch",
@@ -30,7 +31,8 @@ var ofTokens = []string{"IssueTimestamp", "ExpiryTimestamp", "MaxTimestamp"}
 // unordered are lists in which a broker may choose the order.
 var unordered = []string{"Topics", "Brokers", "ApiKeys", "Configs", "Groups", "SupportedFeatures", "FinalizedFeatures",
 	"Partitions", "TopicPartitions", "Members", "Results", "ConfigResources", "Resources", "ACLs", "SubscribedTopics",
-	"TransactionStates", "AbortedTransactions", "ActiveProducers", "Entries", "Entity", "Values", "TokenDetails"}
+	"TransactionStates", "AbortedTransactions", "ActiveProducers", "Entries", "Entity", "Values", "TokenDetails",
+	"SubscribedTopicNames"}
 
 // comparison walks Kafka's answer and the broker's side by side.
 type comparison struct {
@@ -189,7 +191,7 @@ func (c *comparison) bytes(path, field string, want, got []byte) {
 	}
 
 	// Equal batches have other bytes in each cluster, so descriptions of them are compared.
-	if field == "RecordBatches" {
+	if field == "RecordBatches" || field == "Records" {
 		w := c.ids.batches(want, true)
 		g := c.ids.batches(got, false)
 		if len(w) != len(g) {
@@ -313,7 +315,7 @@ func (c *comparison) name(v reflect.Value, kafkas bool) string {
 
 	// An element is named by the first of these fields that it has.
 	for _, field := range []string{"Partition", "Topic", "Name", "User", "Group", "TransactionalID", "ApiKey", "NodeID",
-		"Key"} {
+		"Key", "GroupID"} {
 		f := v.FieldByName(field)
 		if !f.IsValid() {
 			continue

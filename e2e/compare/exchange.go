@@ -13,6 +13,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kbin"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"varve/commitlog/record"
 )
 
 // The words for an exchange without an answer.
@@ -118,6 +120,9 @@ func Replies(ids *IDs, key, version int16, kafka, here Reply, scope Scope) []Dif
 			dropUnread(fetched)
 		}
 	}
+	if fetched, ok := want.(*kmsg.ShareFetchResponse); ok {
+		dropUnacquired(fetched)
+	}
 	c := &comparison{ids: ids, scope: scope}
 	c.values("", "", reflect.ValueOf(want), reflect.ValueOf(got))
 	return c.found
@@ -133,6 +138,24 @@ func dropUnread(r *kmsg.FetchResponse) {
 				func(a kmsg.FetchResponseTopicPartitionAbortedTransaction) bool {
 					return p.LastStableOffset >= 0 && a.FirstOffset >= p.LastStableOffset
 				})
+		}
+	}
+}
+
+// dropUnacquired leaves out the batches that Kafka sends between those with acquired records. Clients skip them.
+func dropUnacquired(r *kmsg.ShareFetchResponse) {
+	for _, t := range r.Topics {
+		for i, p := range t.Partitions {
+			kept := p.Records[:0:0]
+			for b, rest, err := record.Split(p.Records); err == nil; b, rest, err = record.Split(rest) {
+				overlaps := func(a kmsg.ShareFetchResponseTopicPartitionAcquiredRecord) bool {
+					return a.FirstOffset <= b.LastOffset() && b.BaseOffset() <= a.LastOffset
+				}
+				if slices.ContainsFunc(p.AcquiredRecords, overlaps) {
+					kept = append(kept, b...)
+				}
+			}
+			t.Partitions[i].Records = kept
 		}
 	}
 }

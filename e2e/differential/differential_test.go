@@ -29,6 +29,8 @@ var (
 	one   = flag.Uint64("seed", 0, "replay the sequence of this seed alone")
 	only  = flag.Bool("transactions", false, "only sequences about transactions")
 
+	shareCount = flag.Int("shares", 150, "how many more sequences about share groups")
+
 	runningKafka = flag.String("kafka", "", "HOST:PORT of a Kafka that runs already, to try one sequence after the "+
 		"other")
 	runningHere = flag.String("here", "", "HOST:PORT of a Varve that runs already")
@@ -147,6 +149,7 @@ func TestSequences(t *testing.T) {
 	}
 	p.negotiate(t)
 	p.warm(t)
+	p.warmShares(t)
 	p.playAsked(t, *count)
 	for _, line := range p.intended.Unused() {
 		t.Logf("no answer needed this entry: %s", line)
@@ -242,6 +245,11 @@ func (p *pair) play(t *testing.T, n int) {
 	for seed := *from; len(seeds) < n; seed++ {
 		if !*only || aboutTransactions(seed) {
 			seeds = append(seeds, seed)
+		}
+	}
+	if !*only && p.administrator == "" {
+		for i := range uint64(*shareCount) {
+			seeds = append(seeds, shareSeeds+*from+i)
 		}
 	}
 	t.Logf("%d sequences from seed %d on", len(seeds), *from)

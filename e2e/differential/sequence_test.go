@@ -47,6 +47,8 @@ type sequence struct {
 	busy    func(kmsg.Response) bool // the request is sent again after such an answer; nil: never
 
 	sentOffsets bool // in a transaction
+
+	queue *queue // of sequences about share groups
 }
 
 // A finding is an answer that differs.
@@ -96,11 +98,17 @@ func (s *sequence) run() (err error) {
 		s.denySome()
 	}
 
-	all := operations
-	if aboutTransactions(s.seed) {
+	all, length := operations, 5
+	switch {
+	case s.seed >= shareSeeds:
+		all, length = shareOperations, 30
+		s.queue = &queue{group: s.group().name}
+		defer s.queue.disconnect()
+		s.makeQueue()
+	case aboutTransactions(s.seed):
 		all = transactionalOperations
 		s.makeLedger()
-	} else {
+	default:
 		s.createTopic()
 	}
 	total := 0
@@ -108,7 +116,7 @@ func (s *sequence) run() (err error) {
 		total += o.weight
 	}
 
-	for range 5 + s.IntN(36) {
+	for range length + s.IntN(36) {
 		s.takeTurns()
 		at := s.IntN(total)
 		for _, o := range all {
