@@ -99,6 +99,7 @@ func (p *pair) play(u *user, found *findings) error {
 // questions are those that are special, and before them one for each other API that is advertised.
 func (p *pair) questions() []question {
 	var all []question
+	special := slices.Concat(shareQuestions, special)
 	for _, key := range slices.Sorted(maps.Keys(p.versions)) {
 		if !slices.ContainsFunc(special, func(q question) bool { return q.key == key }) {
 			all = append(all, question{key: key, adjust: func(*session, kmsg.Request) {}})

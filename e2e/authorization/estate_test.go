@@ -38,7 +38,9 @@ type estate struct {
 func newEstate(t *testing.T, users ...string) *estate {
 	t.Helper()
 	cluster := startVarve(t, users, testcluster.Set("group.consumer.max.session.timeout.ms", "600000"),
-		testcluster.Set("group.consumer.session.timeout.ms", "600000"))
+		testcluster.Set("group.consumer.session.timeout.ms", "600000"),
+		testcluster.Set("group.share.max.session.timeout.ms", "600000"),
+		testcluster.Set("group.share.session.timeout.ms", "600000"))
 	e := &estate{t: t, pair: &pair{here: cluster.Address(1), topics: map[string][16]byte{}},
 		postgres: testpg.Connect(t, cluster.Postgres.URL())}
 	e.owner = e.pair.session(&user{on: onCluster, grant: nothing})
@@ -96,9 +98,11 @@ func (e *estate) makeTopicsAndGroups() {
 	join.RebalanceTimeoutMillis = 600_000
 	join.Topics = []kmsg.ConsumerGroupHeartbeatRequestTopic{}
 	join.SubscribedTopicNames = []string{e.owner.user.own(unasked)}
-	_, err := e.root.until(join, func(r kmsg.Response) bool { return !compare.Busy(r) })
-	e.must(err)
-	e.secrets = append(e.secrets, content, join.Group, join.MemberID)
+	for _, req := range append(e.owner.shareSetup(), join) {
+		_, err := e.root.until(req, func(r kmsg.Response) bool { return !compare.Busy(r) })
+		e.must(err)
+	}
+	e.secrets = append(e.secrets, content, join.Group, join.MemberID, e.owner.user.own(busyQueue))
 }
 
 // beginTransaction writes a record in a transaction, and leaves that open.
@@ -146,7 +150,7 @@ func (e *estate) makeUsers() {
 // tablesOfClients are those in Postgres that requests can change.
 var tablesOfClients = []string{"topic", "topic_config", "partition", "deleted_topic", "removal", "broker_config",
 	"group_config", "grp", "grp_offset", "txn", "txn_offset", "acl", "scram_credential", "client_quota",
-	"delegation_token"}
+	"delegation_token", "share_partition"}
 
 // state returns what the cluster has, part by part: the rows in Postgres, and the administrator's
 // view of what the broker keeps on its disk and in its memory.

@@ -35,7 +35,9 @@ func start(t *testing.T, users []*user) *pair {
 
 	// The heartbeat that asks Kafka for an assignment gets it.
 	p := &pair{tokens: map[string]tokens{}}
-	p.kafka, p.here = Start(t, names, "group.consumer.assignment.interval.ms=0")
+	p.kafka, p.here = Start(t, names, "group.consumer.assignment.interval.ms=0",
+		"share.coordinator.state.topic.num.partitions=1", "share.coordinator.state.topic.replication.factor=1",
+		"share.coordinator.state.topic.min.isr=1")
 	if err := p.prepare(users); err != nil {
 		t.Fatal(err)
 	}
@@ -70,7 +72,7 @@ func (p *pair) prepare(users []*user) error {
 
 	root := p.session(administrator)
 	defer root.close()
-	if err := switchOff(root.kafka, "share.version", "streams.version"); err != nil {
+	if err := switchOff(root.kafka, "streams.version"); err != nil {
 		return err
 	}
 	var known []map[string][16]byte
@@ -222,7 +224,7 @@ func (l *link) awaitReady(acls int, topics []kmsg.CreateTopicsRequestTopic) (map
 }
 
 // furnish makes what a user's questions are about, in the name of the administrator: a group with
-// offsets, one with a member, and a transactional id with a producer.
+// offsets, one with a member, share groups, and a transactional id with a producer.
 func (p *pair) furnish(s *session) error {
 	root := p.session(administrator)
 	root.ids = s.ids
@@ -249,7 +251,7 @@ func (p *pair) furnish(s *session) error {
 	begin.TransactionTimeoutMillis = 60_000
 	begin.ProducerID = -1
 	begin.ProducerEpoch = -1
-	for _, req := range []kmsg.Request{commit, join, begin} {
+	for _, req := range append(s.shareSetup(), commit, join, begin) {
 		answer, err := root.prepared(req)
 		if err != nil {
 			return err

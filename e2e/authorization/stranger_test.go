@@ -49,7 +49,8 @@ func TestAStrangerGetsNothing(t *testing.T) {
 var changing = []kmsg.Key{kmsg.Produce, kmsg.OffsetCommit, kmsg.CreateTopics, kmsg.DeleteTopics, kmsg.DeleteRecords,
 	kmsg.CreateACLs, kmsg.DeleteACLs, kmsg.AlterConfigs, kmsg.CreatePartitions, kmsg.CreateDelegationToken,
 	kmsg.DeleteGroups, kmsg.OffsetDelete, kmsg.AlterClientQuotas, kmsg.AlterUserSCRAMCredentials,
-	kmsg.ConsumerGroupHeartbeat, kmsg.InitProducerID, kmsg.EndTxn, kmsg.WriteTxnMarkers}
+	kmsg.ConsumerGroupHeartbeat, kmsg.InitProducerID, kmsg.EndTxn, kmsg.WriteTxnMarkers,
+	kmsg.ShareGroupHeartbeat, kmsg.ShareFetch, kmsg.AlterShareGroupOffsets, kmsg.DeleteShareGroupOffsets}
 
 // checkThatRequestsChange has the super user ask each question in the newest version.
 func (e *estate) checkThatRequestsChange() {

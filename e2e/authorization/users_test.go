@@ -93,6 +93,8 @@ const (
 	used      = "used"
 	missing   = "missing" // it is not there
 	joined    = "joined"  // a group with a member
+	idleQueue = "idle"    // a share group with offsets
+	busyQueue = "busy"    // one with a member, too
 	made      = "made"    // with a version of Metadata behind it: it is made when it is asked for
 	forbidden = "forbidden"
 )
@@ -142,7 +144,7 @@ func (u *user) resources(issued tokens) []string {
 	case onToken:
 		return []string{issued[u.own(used)].TokenID}
 	}
-	return []string{u.own(used), u.own(missing), u.own(joined), u.own(made + "0")}
+	return []string{u.own(used), u.own(missing), u.own(joined), u.own(idleQueue), u.own(busyQueue), u.own(made + "0")}
 }
 
 // prefix is the name in the ACL of a user who is allowed something by prefix.
