@@ -4,12 +4,14 @@ import (
 	"errors"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/google/uuid"
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"varve/internal/feature"
 	"varve/internal/test/testpg"
+	"varve/internal/test/testwait"
 	"varve/metadata"
 	"varve/metadata/postgres"
 )
@@ -178,4 +180,30 @@ func TestRestoredClusterRefusesReleases(t *testing.T) {
 		t.Fatal(err)
 	}
 	checkReleasesRefused(t, url)
+}
+
+// The first registration alters table broker. Another that waited with a lock on it would deadlock.
+func TestWaitingRegistrationLocksNoTable(t *testing.T) {
+	t.Parallel()
+	url := testpg.URL(t)
+	s, first := openURL(t, url), connect(t, url)
+	if _, err := first.Exec(t.Context(), `BEGIN; SELECT pg_advisory_xact_lock(x'766172760001'::bigint)`); err != nil {
+		t.Fatal(err)
+	}
+	registered := make(chan error, 1)
+	go func() {
+		_, err := s.Register(t.Context(), newBroker(2).Registration)
+		registered <- err
+	}()
+	testwait.Until(t, time.Minute, "the registration waits", func() (waits bool) {
+		err := first.QueryRow(t.Context(), `SELECT EXISTS (SELECT FROM pg_locks
+			WHERE NOT granted AND pg_backend_pid() = ANY (pg_blocking_pids(pid)))`).Scan(&waits)
+		return err == nil && waits
+	})
+	if _, err := first.Exec(t.Context(), `LOCK TABLE broker NOWAIT; COMMIT`); err != nil {
+		t.Fatal(err)
+	}
+	if err := <-registered; err != nil {
+		t.Fatal(err)
+	}
 }

@@ -49,9 +49,13 @@ func (s *Store) RaiseFeatureLevel(ctx context.Context, level feature.Level,
 // LockLevel keeps registrations and changes of the feature level away until tx ends. The image has
 // only what the level depends on.
 func LockLevel(ctx context.Context, tx pgx.Tx) (*metadata.Image, error) {
+	// Not in the batch: pgx prepares all its statements first, which locks their tables. Waiting with
+	// those locks would deadlock with RefuseReleasedBrokers.
+	if _, err := tx.Exec(ctx, `SELECT pg_advisory_xact_lock($1)`, registrationLock); err != nil {
+		return nil, err
+	}
 	im := &metadata.Image{}
 	var b pgx.Batch
-	b.Queue(`SELECT pg_advisory_xact_lock($1)`, registrationLock)
 	image.QueueBrokers(&b, im)
 	return im, tx.SendBatch(ctx, &b).Close()
 }
