@@ -24,7 +24,7 @@ func TestClients(t *testing.T) {
 		runClients(t, testcluster.StartKafka(t, t.TempDir(), minLock+"=1000").Addr)
 		return
 	}
-	for _, brokers := range []int{1, 3} {
+	for _, brokers := range testenv.Size([]int{3}, []int{1, 3}) {
 		t.Run(fmt.Sprint(brokers), func(t *testing.T) {
 			c := testcluster.StartCluster(t, t.TempDir(), brokers, testcluster.Set(minLock, "1000"))
 			runClients(t, c.Bootstrap())
