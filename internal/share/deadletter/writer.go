@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"maps"
 	"slices"
 	"sync"
 	"time"
@@ -23,8 +24,10 @@ import (
 const (
 	// logInterval is how often a group's failure of one kind is logged.
 	logInterval = time.Minute
-	// maxLogged bounds the failures that are remembered for that.
-	maxLogged = 1000
+	// logDelay is how long a failure has to last before it is logged, if a failover can cause it.
+	logDelay = 15 * time.Second
+	// maxRetryGap is the longest time from a failure to an attempt that counts as its retry.
+	maxRetryGap = 3 * time.Second
 )
 
 // Read returns whole batches of the source partition, from the one that holds offset or else the next one, if any.
@@ -59,11 +62,14 @@ type Writer struct {
 	mu struct {
 		sync.Mutex
 		copying map[chan struct{}]metadata.TopicID // each closes when its copies have left memory
-		logged  map[loggedFailure]time.Time
+		logged  map[loggedFailure]failureTimes
 	}
 }
 
 type loggedFailure struct{ group, reason string }
+
+// failureTimes describes a series of failed attempts.
+type failureTimes struct{ first, last, logged time.Time }
 
 // NewWriter returns a Writer, and registers its metrics.
 func NewWriter(cfg Config) *Writer {
@@ -82,12 +88,12 @@ func NewWriter(cfg Config) *Writer {
 		w.failures.WithLabelValues(reason)
 	}
 	w.mu.copying = map[chan struct{}]metadata.TopicID{}
-	w.mu.logged = map[loggedFailure]time.Time{}
+	w.mu.logged = map[loggedFailure]failureTimes{}
 	return w
 }
 
 // Write writes a dead letter for each offset of ranges, which ascend. It returns the parts of ranges that may be
-// archived, and for the rest an error with cause and remedy, which it has logged. A retry may repeat dead letters.
+// archived, and for the rest an error with cause and remedy, logged if it lasts. A retry may repeat dead letters.
 func (w *Writer) Write(ctx context.Context, key sharestate.Key, settings config.ShareGroup,
 	ranges []sharestate.Range, read Read) ([]sharestate.Range, error) {
 	if len(ranges) == 0 {
@@ -110,6 +116,7 @@ func (w *Writer) Write(ctx context.Context, key sharestate.Key, settings config.
 
 	a := &attempt{Writer: w, origin: Origin{Key: key, Topic: source.Name}, read: read,
 		withCopy: settings.DeadLetter.CopyRecord, pending: slices.Clone(ranges)}
+	began := w.cfg.Now()
 	var err error
 	a.to, err = w.findDestination(ctx, key, source, settings.DeadLetter)
 	for err == nil && len(a.pending) > 0 {
@@ -118,7 +125,7 @@ func (w *Writer) Write(ctx context.Context, key sharestate.Key, settings config.
 	err = cmp.Or(err, a.heldBack)
 	if f, failed := errors.AsType[*writeError](err); failed && ctx.Err() == nil {
 		w.failures.WithLabelValues(f.reason).Inc()
-		if w.shouldLog(loggedFailure{key.Group, f.reason}) {
+		if w.shouldLog(loggedFailure{key.Group, f.reason}, began) {
 			log.Error("dead letters not written", "records", count(ranges)-count(a.done), "error", f.cause,
 				"hint", f.remedy)
 		}
@@ -127,18 +134,29 @@ func (w *Writer) Write(ctx context.Context, key sharestate.Key, settings config.
 	return a.done, err
 }
 
-func (w *Writer) shouldLog(f loggedFailure) bool {
+// shouldLog notes the failure of an attempt that started at began.
+func (w *Writer) shouldLog(f loggedFailure, began time.Time) bool {
 	now := w.cfg.Now()
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if now.Sub(w.mu.logged[f]) < logInterval {
-		return false
+	times, known := w.mu.logged[f]
+	if !known {
+		maps.DeleteFunc(w.mu.logged, func(_ loggedFailure, t failureTimes) bool {
+			return now.Sub(t.last) > logInterval
+		})
 	}
-	if len(w.mu.logged) >= maxLogged {
-		clear(w.mu.logged)
+	if began.Sub(times.last) > maxRetryGap {
+		times.first = began
 	}
-	w.mu.logged[f] = now
-	return true
+	times.last = now
+
+	transient := (f.reason == unavailable || f.reason == unreadable) && now.Sub(times.first) < logDelay
+	due := !transient && now.Sub(times.logged) >= logInterval
+	if due {
+		times.logged = now
+	}
+	w.mu.logged[f] = times
+	return due
 }
 
 // beginCopy makes AwaitCopies wait until end is called.

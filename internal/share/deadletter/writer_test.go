@@ -30,6 +30,7 @@ type fixture struct {
 	key      sharestate.Key
 	settings config.ShareGroup
 	log      bytes.Buffer
+	now      time.Time
 
 	source                       []record.Batch
 	logStart                     int64
@@ -47,13 +48,13 @@ func newFixture(t *testing.T) *fixture {
 	if err != nil {
 		t.Fatal(err)
 	}
-	f := &fixture{t: t, onProduce: func() {},
+	f := &fixture{t: t, now: time.UnixMilli(777), onProduce: func() {},
 		image: metadata.Image{Topics: map[metadata.TopicID]*metadata.Topic{}, ByName: map[string]*metadata.Topic{}}}
 	f.key = sharestate.Key{Group: "workers", TopicPartition: f.addTopic("jobs", 4, nil).Partitions[3].TopicPartition}
 	f.addTopic("dlq.jobs", 2, map[string]string{config.TopicDeadLetters: "true", "max.message.bytes": "10000"})
 	f.settings.DeadLetter = config.DeadLetter{Topic: "dlq.jobs", Prefix: "dlq.", CopyRecord: true}
 	f.Writer = NewWriter(Config{Image: func() *metadata.Image { return &f.image }, Producer: f,
-		Broker: func() *config.Broker { return broker }, Now: func() time.Time { return time.UnixMilli(777) },
+		Broker: func() *config.Broker { return broker }, Now: func() time.Time { return f.now },
 		NoteCopies: func(context.Context, metadata.TopicID, metadata.TopicID) error { return f.noteErr },
 		Memory:     memory.NewBudget(memory.Config{Limit: 64}), Logger: slog.New(slog.NewTextHandler(&f.log, nil))})
 	return f
@@ -76,7 +77,8 @@ func (f *fixture) CreateTopic(_ context.Context, name string, _ int32, configs m
 
 func (f *fixture) Produce(_ context.Context, tp metadata.TopicPartition, b record.Batch) error {
 	f.onProduce()
-	if used := f.cfg.Memory.DeadLetters.Used(); tp.Partition != 1 || b.MaxTimestamp() != 777 || used < b.Size() {
+	used := f.cfg.Memory.DeadLetters.Used()
+	if tp.Partition != 1 || b.MaxTimestamp() != f.now.UnixMilli() || used < b.Size() {
 		f.t.Errorf("partition %d, time %d, %d bytes reserved", tp.Partition, b.MaxTimestamp(), used)
 	}
 	if f.produceErr != nil {
@@ -158,6 +160,27 @@ func TestHeadersAndBatches(t *testing.T) {
 	}
 }
 
+// failFor retries the dead letter of offset 0 every second.
+func (f *fixture) failFor(d time.Duration, want string) {
+	for range d / time.Second {
+		f.write(0, sharestate.Rejected, "", want)
+		f.now = f.now.Add(time.Second)
+	}
+}
+
+func TestFailoversAreNotLogged(t *testing.T) {
+	f := newFixture(t)
+	f.append(0, nil)
+	f.produceErr = kerr.NotLeaderForPartition
+	for range 2 {
+		f.failFor(logDelay, "NOT_LEADER")
+		f.now = f.now.Add(logDelay)
+	}
+	if f.log.Len() > 0 {
+		t.Error(f.log.String())
+	}
+}
+
 func TestFailureKeepsTheRecord(t *testing.T) {
 	t.Parallel()
 	for want, change := range map[string]func(*fixture){
@@ -177,8 +200,7 @@ func TestFailureKeepsTheRecord(t *testing.T) {
 			f := newFixture(t)
 			f.append(0, nil)
 			change(f)
-			f.write(0, sharestate.Rejected, "", want)
-			f.write(0, sharestate.Rejected, "", want)
+			f.failFor(2*logDelay, want)
 			f.settings.DeadLetter.Topic = ""
 			f.write(0, sharestate.Rejected, "[0 0]", "")
 			if log := f.log.String(); strings.Count(log, "=ERROR") != 1 || !strings.Contains(log, "=WARN") {
