@@ -18,7 +18,7 @@ type Config struct {
 	Registerer   prometheus.Registerer // may be nil
 }
 
-// A Budget has the shares of one broker. Together they are 43/64 of the limit: the rest is for
+// A Budget has the shares of one broker. Together they are 23/32 of the limit: the rest is for
 // connections, partitions and garbage. The zero Budget limits nothing.
 type Budget struct {
 	// Requests and LargeRequests are apart, so that a few huge requests hold up no ordinary ones.
@@ -61,7 +61,7 @@ func NewBudget(cfg Config) Budget {
 		DeadLetters:   newMeasuredPool(f, "dead_letters", share(0, 64)),
 		Responses:     newMeasuredPool(f, "responses", history/2),
 		ShareSessions: newMeasuredPool(f, "share_sessions", share(0, 64)),
-		ShareWindows:  newMeasuredPool(f, "share_windows", share(0, 64)),
+		ShareWindows:  newMeasuredPool(f, "share_windows", share(0, 16)),
 		HistoryBytes:  history,
 		TailBytes:     share(0, 16),
 
