@@ -25,10 +25,14 @@ type PendingAck struct {
 	deadline time.Time
 }
 
+func newPendingAck() (a *PendingAck, done func(error)) {
+	a = &PendingAck{done: make(chan error, 1), deadline: time.Now().Add(storeTimeout)}
+	return a, func(err error) { a.done <- err }
+}
+
 // Acknowledge applies all of a member's acknowledgements for a partition, or none. It does not wait.
 func (m *Manager) Acknowledge(member Member, tp metadata.TopicPartition, acks []delivery.Ack) *PendingAck {
-	a := &PendingAck{done: make(chan error, 1), deadline: time.Now().Add(storeTimeout)}
-	done := func(err error) { a.done <- err }
+	a, done := newPendingAck()
 	event := func(machine *delivery.Partition, now time.Time) delivery.Effects {
 		return machine.Acknowledge(member.ID, acks, done, now)
 	}

@@ -59,6 +59,7 @@ type waiter struct {
 // more once ctx has ended. It returns the partitions that the response has to name, and for how long it has
 // worked rather than waited.
 func (m *Manager) Fetch(ctx context.Context, req *FetchRequest) (results []Result, busy time.Duration) {
+	m.verifyClaims(ctx, req)
 	f := &pendingFetch{FetchRequest: req, wake: make(chan struct{}, 1)}
 	f.minBytes.Store(int64(req.MinBytes))
 	for _, tp := range req.Partitions {

@@ -1,6 +1,7 @@
 package share
 
 import (
+	"context"
 	"errors"
 	"time"
 
@@ -8,6 +9,7 @@ import (
 
 	"varve/fetch"
 	"varve/internal/config"
+	"varve/internal/share/delivery"
 	"varve/internal/share/sharestate"
 	"varve/metadata"
 )
@@ -98,5 +100,24 @@ func (p *partition) writeAndWait(state sharestate.State) error {
 		return err
 	case <-p.ctx.Done():
 		return p.ctx.Err()
+	}
+}
+
+// verifyClaims writes the rows of the loaded partitions that are new to a session. That unloads those which were
+// reset or deleted just before the member joined, even if this broker has not been notified yet.
+func (m *Manager) verifyClaims(ctx context.Context, req *FetchRequest) {
+	var writes []*PendingAck
+	for _, tp := range req.Partitions {
+		if req.Refused[tp] != nil || !m.cfg.Store.Reachable() || !req.Session.firstUse(tp) {
+			continue
+		}
+		write, done := newPendingAck()
+		event := func(machine *delivery.Partition, now time.Time) delivery.Effects { return machine.Rewrite(done, now) }
+		if p := m.lookup(req.Session.Group, tp); p != nil && p.step(event) {
+			writes = append(writes, write)
+		}
+	}
+	for _, write := range writes {
+		_ = write.Wait(ctx) // a failure closes or pauses the partition
 	}
 }

@@ -229,3 +229,18 @@ func TestSettingsChangeWithTheImage(t *testing.T) {
 		h.equal(ready(poll), "0:1-1*1@[1]")
 	})
 }
+
+func TestNewMemberSeesAResetBeforeTheLeaderIsNotified(t *testing.T) {
+	simulate(t, func(h *harness) {
+		h.produce(0, 1, 1, 1)
+		a := h.join("a", 1)
+		h.fetch(a, 1)
+		h.is(h.ack(a, 0, 0, delivery.Accept), nil)
+		h.m.CloseSession(a)
+		h.with(func() {
+			h.rows[h.key(0)] = sharestate.State{Key: h.key(0), StateEpoch: 1,
+				Progress: sharestate.Progress{StartOffset: 2}}
+		})
+		h.equal(h.fetch(h.join("b", 1), 9), "0:2-2*1@[2]")
+	})
+}

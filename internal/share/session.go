@@ -57,6 +57,7 @@ type sessionEntry struct {
 	rank   int64 // in the order of fetching
 	added  bool  // no response has named it yet
 	failed bool  // in the last response
+	used   bool  // a fetch has begun to read it
 }
 
 // OpenSession opens a session, which ends with conn. It replaces one of the same member, who keeps its records.
@@ -196,6 +197,19 @@ func (s *Session) Superseded() <-chan struct{} {
 	return s.mu.superseded
 }
 
+// firstUse returns true once after tp was added.
+func (s *Session) firstUse(tp metadata.TopicPartition) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	e, known := s.mu.entries[tp]
+	if !known || e.used {
+		return false
+	}
+	e.used = true
+	s.mu.entries[tp] = e
+	return true
+}
+
 func (s *Session) hasFailed(tp metadata.TopicPartition) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -213,7 +227,7 @@ func (s *Session) report(r *Result) bool {
 		e.rank = s.mu.lastRank
 	}
 	if known {
-		s.mu.entries[r.TopicPartition] = sessionEntry{rank: e.rank, failed: r.Err != nil}
+		s.mu.entries[r.TopicPartition] = sessionEntry{rank: e.rank, failed: r.Err != nil, used: e.used}
 	}
 	return news
 }

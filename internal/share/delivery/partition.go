@@ -102,6 +102,12 @@ func (p *Partition) ReleaseMember(member string, done func(error), now time.Time
 	return p.respondWhenStored(done, now)
 }
 
+// Rewrite stores the state even if it is unchanged, and completes done with the result.
+func (p *Partition) Rewrite(done func(error), now time.Time) Effects {
+	p.dirty = true
+	return p.respondWhenStored(done, now)
+}
+
 // LogStartMoved gives up the records below offset. Those that a member holds can still be acknowledged, and
 // those that await a dead letter still get it.
 func (p *Partition) LogStartMoved(offset int64, now time.Time) Effects {
