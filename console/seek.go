@@ -153,6 +153,9 @@ func (v *visit) seek() error {
 		return &problem{http.StatusConflict, "Nothing was changed, because the group has members. Stop its " +
 			"consumers, and try again when they have left."}
 	}
+	if errors.Is(err, kafkaops.ErrDeadLetters) {
+		return &problem{http.StatusConflict, "Nothing was changed, because " + err.Error() + "."}
+	}
 	if err != nil {
 		return fmt.Errorf("%w. Some offsets may be set. Before, they were %s", err, writeOffsets(before))
 	}

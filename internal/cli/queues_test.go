@@ -213,6 +213,14 @@ func TestConsoleShowsAQueue(t *testing.T) {
 		t.Errorf("a seek with a member has status %d", status)
 	}
 	member.Close()
+	const cause = "dead letters are not written yet"
+	if refused := admin.send("group/seek?name=workers", seek); !strings.Contains(refused.Body.String(), cause) {
+		t.Errorf("a seek past an unwritten dead letter: %v", refused)
+	}
+	mustRefuse(t, cause, as("admin", "group seek workers --to end --save "+filepath.Join(t.TempDir(), "before"))...)
+	mustRefuse(t, cause, as("admin", "group offset-delete workers -t jobs")...)
+	mustSay(t, "OK", as("admin", "group alter-config workers --delete errors.deadletterqueue.topic.name")...)
+	eventuallySays(t, "BACKLOG 8\n", as("admin", "group describe workers")...)
 	admin.send("group/seek?name=workers", seek)
 	admin.see("group?name=workers", http.StatusOK, `id="lag">2<`)
 }

@@ -79,7 +79,7 @@ func SeekOffsets(seeks []Seek) (before, after Offsets) {
 var ErrGroupHasMembers = errors.New("the group has members")
 
 // SetOffsets sets offsets of the group, and creates it if it does not exist. After an error other than
-// ErrGroupHasMembers, some of them may be set.
+// ErrGroupHasMembers and ErrDeadLetters, some of them may be set.
 func (g *Group) SetOffsets(ctx context.Context, admin *kadm.Client, offsets Offsets) error {
 	commit := kadm.Offsets{}
 	for p, offset := range offsets {

@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"varve/internal/share/sharestate"
 	"varve/internal/share/sharestats"
 )
 
@@ -67,6 +68,17 @@ func alterShareOffsets(ctx context.Context, admin *kadm.Client, group string, of
 	altered, err := admin.AlterShareGroupOffsets(ctx, group, offsets)
 	if err = cmp.Or(err, altered.Error()); errors.Is(err, kerr.NonEmptyGroup) {
 		return ErrGroupHasMembers
+	}
+	return ShareOffsetsError(err)
+}
+
+// ErrDeadLetters says that a share group's offsets were left as they are.
+var ErrDeadLetters = sharestate.ErrDeadLetters
+
+// ShareOffsetsError explains the error of a change of a share group's offsets, since kadm drops its message.
+func ShareOffsetsError(err error) error {
+	if errors.Is(err, kerr.PolicyViolation) {
+		return ErrDeadLetters
 	}
 	return err
 }

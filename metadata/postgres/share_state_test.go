@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"reflect"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -158,6 +159,20 @@ func TestShareWritesAreFenced(t *testing.T) {
 	wantKafka(t, r.reset(0), kerr.NotCoordinator)
 }
 
+func TestShareOffsetsDoNotSkipDeadLetters(t *testing.T) {
+	t.Parallel()
+	r := newQueueRig(t, testpg.URL(t))
+	r.consume(3, archiving(5, 6))
+	for i, err := range []error{r.reset(6), r.reset(9), r.reset(sharestate.Uninitialized), r.deleteState()} {
+		if e, ok := errors.AsType[*kerr.Error](err); !ok || !strings.Contains(e.Description, "dead letters") {
+			t.Errorf("change %d: %v", i, err)
+		}
+	}
+	r.want(3, archiving(5, 6))
+	r.must(r.reset(5))
+	r.want(5)
+}
+
 func TestShareStateIsCutToTheLog(t *testing.T) {
 	t.Parallel()
 	r := newQueueRig(t, testpg.URL(t))
@@ -168,6 +183,7 @@ func TestShareStateIsCutToTheLog(t *testing.T) {
 	r.claim(0, 0, 1, 30, 3, 120, 4, 200)
 	r.want(10, archiving(20, 29))
 
+	r.must(r.reset(20))
 	r.must(r.reset(250))
 	r.sql(`UPDATE partition SET leader_epoch = 6`)
 	state := r.claim(4, 200, 5, 210, 6, 300)

@@ -170,5 +170,5 @@ func deleteShareOffsets(ctx context.Context, admin *kadm.Client, g *kafkaops.Gro
 		}
 		outcomes = append(outcomes, connect.NewOutcome(name, result))
 	}
-	return outcomes, err
+	return outcomes, kafkaops.ShareOffsetsError(err)
 }

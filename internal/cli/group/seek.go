@@ -321,7 +321,7 @@ func (s *seekOptions) currentOffsets(ctx context.Context, client *kgo.Client) (k
 		return nil, err
 	case g.IsShare:
 		s.share = true
-		s.say("a share group forgets acknowledgements, delivery counts and unwritten dead letters in these partitions")
+		s.say("a share group forgets acknowledgements and delivery counts in these partitions")
 	case s.share && len(g.Committed) > 0:
 		return nil, fmt.Errorf("--share: %q is a consumer group: choose another name, or delete it", s.group)
 	case !s.share && len(g.Committed) == 0:

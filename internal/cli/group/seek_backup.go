@@ -316,9 +316,13 @@ func (s *seekOptions) execute(ctx context.Context, admin *kadm.Client, seeks []k
 	}
 
 	err = (&kafkaops.Group{Name: s.group, IsShare: s.share}).SetOffsets(ctx, admin, after)
-	if errors.Is(err, kafkaops.ErrGroupHasMembers) {
+	hasMembers := errors.Is(err, kafkaops.ErrGroupHasMembers)
+	if hasMembers || errors.Is(err, kafkaops.ErrDeadLetters) {
 		if path != "" {
 			_ = os.Remove(path) // it is of no use
+		}
+		if !hasMembers {
+			return fmt.Errorf("nothing was changed, because %w", err)
 		}
 		return fmt.Errorf("nothing was changed, because group %q has members: stop its consumers, and repeat the "+
 			"command when they have left", s.group)

@@ -71,3 +71,8 @@ var (
 	ErrNotFound = errors.New("the share group has no state for the partition")
 	ErrFenced   = errors.New("the share partition has a later state epoch or leader epoch")
 )
+
+// ErrDeadLetters refuses a reset or deletion of offsets. Clients get it as POLICY_VIOLATION.
+var ErrDeadLetters = errors.New("this would discard records whose dead letters are not written yet: retry once they " +
+	"are (varve group describe says why they wait), or give them up by removing the group's " +
+	"errors.deadletterqueue.topic.name")

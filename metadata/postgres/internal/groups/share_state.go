@@ -22,7 +22,7 @@ func (s *Store) CreateShareStates(ctx context.Context, shard, epoch int32, group
 }
 
 // ResetShareStates is CreateShareStates, but the group begins anew at these start offsets. Leaders are
-// fenced and notified. INVALID_REQUEST for an offset below -1.
+// fenced and notified. INVALID_REQUEST for an offset below -1; POLICY_VIOLATION if it skips unwritten dead letters.
 func (s *Store) ResetShareStates(ctx context.Context, shard, epoch int32, group string,
 	offsets map[metadata.TopicPartition]int64) error {
 	return s.changeShares(ctx, "reset share partitions", shard, epoch,
@@ -32,7 +32,7 @@ func (s *Store) ResetShareStates(ctx context.Context, shard, epoch int32, group 
 }
 
 // DeleteShareStates deletes the state of a share group in topics; absent state is no error. Leaders are
-// fenced and notified. NOT_COORDINATOR when epoch is stale.
+// fenced and notified. NOT_COORDINATOR when epoch is stale; POLICY_VIOLATION if dead letters are unwritten.
 func (s *Store) DeleteShareStates(ctx context.Context, shard, epoch int32, group string,
 	topics []metadata.TopicID) error {
 	return s.changeShares(ctx, "delete share partitions", shard, epoch,

@@ -20,6 +20,18 @@ import (
 // The functions here run in a transaction that is fenced by the group's shard. Resets and deletions raise
 // meta_version, which tells leaders and is the new state epoch. Nothing may be locked after them.
 
+// errDeadLetters is a kerr.Error, since the coordinator passes on no other text.
+var errDeadLetters = &kerr.Error{Message: kerr.PolicyViolation.Message, Code: kerr.PolicyViolation.Code,
+	Description: sharestate.ErrDeadLetters.Error()}
+
+// skipsDeadLetters reports whether a record that awaits its dead letter might not be delivered again from start on.
+func (r row) skipsDeadLetters(start int64) bool {
+	if start != sharestate.Uninitialized {
+		r.Progress = r.Truncate(start)
+	}
+	return r.Count(sharestate.Archiving) > 0
+}
+
 // insertGroup makes the empty share group $1 in shard $2.
 const insertGroup = `INSERT INTO grp (group_id, shard, protocol_type, share) VALUES ($1, $2, 'share', '{}')
 	ON CONFLICT (group_id) DO `
@@ -80,6 +92,9 @@ func Reset(ctx context.Context, tx pgx.Tx, shard int32, group string,
 		if err := state.Validate(); err != nil {
 			return Change{}, kafkaerr.New(kerr.InvalidRequest, "%v", err)
 		}
+		if r.skipsDeadLetters(state.StartOffset) {
+			return Change{}, errDeadLetters
+		}
 		rows[i] = row{State: state, shard: shard, createdAt: now}
 	}
 	return Change{rows: rows}, saveRows(ctx, tx, rows)
@@ -89,9 +104,15 @@ func Reset(ctx context.Context, tx pgx.Tx, shard int32, group string,
 func Delete(ctx context.Context, tx pgx.Tx, group string, topics []metadata.TopicID) (Change, error) {
 	var b pgx.Batch
 	b.Queue(`SELECT FROM grp WHERE group_id = $1 FOR NO KEY UPDATE`, []byte(group))
-	b.Queue(deleteRows(`group_id = $1 AND topic_id = ANY ($2)`), []byte(group), topics)
+	var archiving bool
+	b.Queue(`WITH gone AS (`+deleteRows(`group_id = $1 AND topic_id = ANY ($2)`)+` RETURNING archiving)
+		SELECT EXISTS (SELECT FROM gone WHERE archiving)`, []byte(group), topics).
+		QueryRow(func(result pgx.Row) error { return result.Scan(&archiving) })
 	if err := tx.SendBatch(ctx, &b).Close(); err != nil {
 		return Change{}, err
+	}
+	if archiving {
+		return Change{}, errDeadLetters
 	}
 	var deletions []deletion
 	for _, topic := range topics {
