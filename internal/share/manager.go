@@ -139,10 +139,14 @@ func (m *Manager) Jobs() []jobs.Job {
 
 // sweep unloads idle partitions, and tells the others whether Postgres can be reached.
 func (m *Manager) sweep(context.Context) error {
+	active := m.groupsWithSessions()
 	for _, p := range m.loaded() {
 		timeout := idleTimeout
 		if m.cfg.Memory.ShareWindows.Free() < partitionBytes {
 			timeout = time.Second
+		}
+		if !active[p.key.Group] {
+			p.skipTrailingMarkers()
 		}
 		p.closeIfIdle(timeout)
 		p.tick()

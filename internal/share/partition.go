@@ -28,6 +28,7 @@ type partition struct {
 	timer       *time.Timer   // so does this
 	tailBytes   atomic.Int64  // what there is to read, if a fetch has found that too little; else 0
 	sizes       batchSizes    // belongs to the fetch that has the turn
+	recordsUpTo int64         // the end of the last records that skipTrailingMarkers has found
 
 	mu struct {
 		sync.Mutex

@@ -1,0 +1,34 @@
+package share
+
+import (
+	"testing"
+	"time"
+
+	"varve/commitlog/record"
+	"varve/internal/share/delivery"
+)
+
+func TestDrainedQueueSkipsTrailingMarkers(t *testing.T) {
+	simulate(t, func(h *harness) {
+		mark := func() { h.append(0, record.NewMarker(7, 0, record.Marker{Commit: true}, time.Now().UnixMilli())) }
+		wantStart := func(offset int64) {
+			h.pass(time.Second)
+			h.is(h.m.sweep(t.Context()), nil)
+			h.pass(time.Second)
+			h.equal(h.row().StartOffset, offset)
+		}
+		a := h.join("a", 1)
+		h.produce(0, 1)
+		mark()
+		h.equal(h.fetch(a, 1), "0:0-0*1@[0]")
+		h.is(h.ack(a, 0, 0, delivery.Accept), nil)
+		wantStart(1) // a member gets the marker, as in Kafka
+		h.m.CloseSession(a)
+		wantStart(2)
+
+		mark()
+		h.produce(0, 1)
+		mark()
+		wantStart(2)
+	})
+}
