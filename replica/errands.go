@@ -143,6 +143,12 @@ func (r *errands) reportRebuilt(e reportRebuilt) event {
 		return rebuiltEvent{e.epoch}
 	}
 
+	if r.m.image.Load().Topics[r.p.key.TopicID].IsInternal() {
+		r.m.cfg.Logger.Info("partition will be written again from Postgres", "topic", r.p.topic,
+			"partition", r.p.key.Partition, "leader_epoch", e.epoch, "offset", e.lostFrom)
+		return rebuiltEvent{e.epoch}
+	}
+
 	r.m.metrics.recoveries.Inc()
 	r.m.metrics.unclean.Inc()
 	r.m.metrics.lostFrom.WithLabelValues(r.p.topic, fmt.Sprint(r.p.key.Partition)).Set(float64(e.lostFrom))
