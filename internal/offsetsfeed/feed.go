@@ -28,8 +28,8 @@ const (
 	maxWait     = 3 * time.Second  // of a request in CatchUp
 	maxLongPoll = 5 * time.Minute  // a fetch that asks to wait longer may have lost its client
 
-	// The job works for one part in dutyCycle of the time. It may save up for maxCredit, and pauses
-	// for maxPause at most.
+	// The jobs of all brokers together work for one part in dutyCycle of the time, since they share
+	// one Postgres. Each may save up for maxCredit, and pauses for maxPause at most.
 	dutyCycle = 10
 	maxCredit = 30 * time.Second
 	maxPause  = 10 * time.Second
@@ -151,13 +151,24 @@ func (f *Feed) runOnce(ctx context.Context) error {
 	if err := f.update(ctx, f.led(fetched)); err != nil {
 		return err
 	}
-	f.nextRun = nextRun(f.nextRun, start, f.cfg.Now())
+	f.nextRun = nextRun(f.nextRun, start, f.cfg.Now(), countLeaders(f.cfg.Image()))
 	return nil
 }
 
+// countLeaders returns how many brokers write the topic, and at least 1.
+func countLeaders(im *metadata.Image) int {
+	leaders := map[metadata.BrokerID]bool{}
+	if topic := im.ByName[metadata.OffsetsTopic]; topic != nil {
+		for _, p := range topic.Partitions {
+			leaders[p.Leader] = true
+		}
+	}
+	return max(len(leaders), 1)
+}
+
 // nextRun returns when the job may work again, after a run that was allowed from last on.
-func nextRun(last, start, end time.Time) time.Time {
-	next := latest(last, start.Add(-maxCredit)).Add(dutyCycle * end.Sub(start))
+func nextRun(last, start, end time.Time, leaders int) time.Time {
+	next := latest(last, start.Add(-maxCredit)).Add(dutyCycle * time.Duration(leaders) * end.Sub(start))
 	return end.Add(min(next.Sub(end), maxPause))
 }
 

@@ -191,10 +191,19 @@ func TestSlowRunsAreSpacedOut(t *testing.T) {
 	now := time.Now()
 	for i, want := range []time.Duration{0, 0, 0, 6 * time.Second, 9 * time.Second, 9 * time.Second} {
 		end := now.Add(time.Second)
-		next = nextRun(next, now, end)
+		next = nextRun(next, now, end, 1)
 		if now = latest(next, end); now.Sub(end) != want {
 			t.Errorf("pause %d is %v, want %v", i, now.Sub(end), want)
 		}
+	}
+}
+
+func TestLeadersShareTheDutyCycle(t *testing.T) {
+	t.Parallel()
+	f := newFixture(t, 0) // with two leaders
+	const work = 100 * time.Millisecond
+	if got := nextRun(f.now, f.now, f.now.Add(work), countLeaders(f.image)).Sub(f.now); got != 2*dutyCycle*work {
+		t.Errorf("the next run is after %v", got)
 	}
 }
 
