@@ -9,6 +9,7 @@ import (
 	"varve/internal/share/sharestate"
 	"varve/internal/share/sharestats"
 	"varve/internal/textfmt"
+	"varve/metadata"
 )
 
 // shareStats is a sharestats.Source. It begins with the stored states, because a share partition
@@ -16,7 +17,7 @@ import (
 func (b *broker) shareStats(ctx context.Context, group string) (led []sharestats.Partition, err error) {
 	var states []sharestate.State
 	if group == sharestats.AllGroups {
-		states, err = b.store.AllShareStates(ctx)
+		states, err = b.store.LedShareStates(ctx, metadata.BrokerID(b.cfg.NodeID))
 	} else {
 		states, err = b.store.ShareStates(ctx, group)
 	}

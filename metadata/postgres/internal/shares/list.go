@@ -13,9 +13,12 @@ func (s *Store) ShareStates(ctx context.Context, group string) ([]sharestate.Sta
 	return s.list(ctx, `s.group_id = $1`, []byte(group))
 }
 
-// AllShareStates is ShareStates for all groups.
-func (s *Store) AllShareStates(ctx context.Context) ([]sharestate.State, error) {
-	return s.list(ctx, `true`)
+const isLedBy = `EXISTS (SELECT FROM partition AS p
+	WHERE p.topic_id = s.topic_id AND p.partition = s.partition AND p.leader = $1)`
+
+// LedShareStates is ShareStates for all groups in the partitions of a leader.
+func (s *Store) LedShareStates(ctx context.Context, leader metadata.BrokerID) ([]sharestate.State, error) {
+	return s.list(ctx, isLedBy, int32(leader))
 }
 
 // ShareStatesByKey is ShareStates for keys. It fails while the database may lack commits.
@@ -29,8 +32,7 @@ func (s *Store) ShareStatesByKey(ctx context.Context, keys []sharestate.Key) ([]
 
 // ArchivingShareStates is ShareStates for the rows with Archiving records in the partitions of a leader.
 func (s *Store) ArchivingShareStates(ctx context.Context, leader metadata.BrokerID) ([]sharestate.State, error) {
-	return s.list(ctx, `s.archiving AND EXISTS (SELECT FROM partition AS p
-		WHERE p.topic_id = s.topic_id AND p.partition = s.partition AND p.leader = $1)`, int32(leader))
+	return s.list(ctx, `s.archiving AND `+isLedBy, int32(leader))
 }
 
 // list returns a damaged row without its ranges: the tools that reset it read it first.
