@@ -117,7 +117,8 @@ func TestRedrive(t *testing.T) {
 	}
 	check(t, q.checkCount(0, `SELECT count(*) FROM topic WHERE name LIKE '%.redrives'`))
 	for flags, want := range map[string]string{"--cause x": "want rejected", "--limit 0": "at least 1",
-		"--topics=": "is empty", "--topics x": "no offsets in", "-p 7": "no partitions", "--from x": "no such topic"} {
+		"--topics=": "is empty", "--topics x": "no offsets in", "-p 7": "no partitions",
+		"--from x": "dead-letter topic x: .*no such topic"} {
 		q.redrive(false, flags, want)
 	}
 

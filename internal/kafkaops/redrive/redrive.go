@@ -122,7 +122,7 @@ func Prepare(ctx context.Context, client *kgo.Client, o Options) (*Redrive, erro
 
 	topics, err := kafkaops.FindTopics(ctx, kadm.NewClient(client), o.From)
 	if err != nil {
-		return nil, err
+		return nil, fmt.Errorf("dead-letter topic %s: %w", o.From, err)
 	}
 	r.from = kafkaops.Partitions(topics)
 	r.ranges = kafkaops.LogRanges(ctx, kafkaops.Retrying(client), r.from, true)
@@ -143,11 +143,12 @@ func (r *Redrive) findSources(ctx context.Context) error {
 	}
 	names := slices.DeleteFunc(g.Topics(), func(name string) bool { return name == r.Result.From })
 	if len(names) == 0 {
-		return fmt.Errorf("share group %q has no offsets: check its name, or start its consumers first", g.Name)
+		return fmt.Errorf("share group %q has no offsets in topics that you may describe: check its name and your "+
+			"ACLs, or start its consumers first", g.Name)
 	}
 	for _, name := range r.options.Topics {
 		if !slices.Contains(names, name) {
-			return fmt.Errorf("share group %q has no offsets in topic %q: check the names", g.Name, name)
+			return fmt.Errorf("share group %q has no offsets in topic %q: check the names and your ACLs", g.Name, name)
 		}
 	}
 	topics, err := kafkaops.FindTopics(ctx, admin, names...)
@@ -244,8 +245,8 @@ func (r *Redrive) choose(dead *kgo.Record) (*source, int64) {
 	case err != nil:
 		r.skip(dead, Invalid, err.Error())
 	case s == nil:
-		r.skip(dead, Invalid, fmt.Sprintf("partition %d of topic %.249q was deleted, or the group does not read it",
-			origin.Partition, origin.Topic))
+		r.skip(dead, Invalid, fmt.Sprintf("partition %d of topic %.249q was deleted, or the group does not read it, "+
+			"or you may not describe it", origin.Partition, origin.Topic))
 	default:
 		return s, origin.Offset
 	}
