@@ -232,6 +232,18 @@ func TestShareStateStaysWithADeletedTopic(t *testing.T) {
 	}
 }
 
+func TestShareStateIsCreatedInATopicThatCanBeRestored(t *testing.T) {
+	t.Parallel()
+	r := newQueueRig(t, testpg.URL(t))
+	deleteTopic(t, r.coordinator, r.key.TopicID)
+	r.create()
+	r.want(noShareState)
+	r.must(r.coordinator.RestoreTopicIf(t.Context(), "flights", "",
+		func(metadata.TopicID, []string) error { return nil }))
+	r.want(sharestate.Uninitialized)
+	r.claim(snapshot(t, r.leader).Partition(r.key.TopicPartition).LeaderEpoch, 0)
+}
+
 // TestShareRowsAreLockedInKeyOrder: who waits for the first row holds no other, so nobody deadlocks.
 func TestShareRowsAreLockedInKeyOrder(t *testing.T) {
 	t.Parallel()

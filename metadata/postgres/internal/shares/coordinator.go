@@ -37,6 +37,7 @@ const insertGroup = `INSERT INTO grp (group_id, shard, protocol_type, share) VAL
 	ON CONFLICT (group_id) DO `
 
 // Create inserts the rows that a group lacks, uninitialized, and leaves out partitions that do not exist.
+// A deleted topic gets rows while it can be restored: the group may never notice that it was gone.
 func Create(ctx context.Context, tx pgx.Tx, shard int32, group string, tps []metadata.TopicPartition) (Change, error) {
 	keys, err := insertMissing(ctx, tx, shard, group, tps)
 	if err != nil {
@@ -58,11 +59,12 @@ func insertMissing(ctx context.Context, tx pgx.Tx, shard int32, group string,
 	b.Queue(insertGroup+`UPDATE SET share = excluded.share WHERE false`, []byte(group), shard)
 	b.Queue(`INSERT INTO share_partition (group_id, topic_id, partition, leader_epoch, state_epoch, sequence,
 			created_at, start_offset, ranges, archiving)
-		SELECT group_id, topic_id, partition, p.leader_epoch, (SELECT v FROM meta_version), 0, clock_timestamp(), -1,
-			'', false
+		SELECT group_id, topic_id, partition, coalesce(p.leader_epoch, 0), (SELECT v FROM meta_version), 0,
+			clock_timestamp(), -1, '', false
 		FROM unnest($1::bytea[], $2::uuid[], $3::int[]) AS s (group_id, topic_id, partition)
-		JOIN partition AS p USING (topic_id, partition)
-		WHERE `+isVisible+inKeyOrder+` ON CONFLICT DO NOTHING`, keys.args()...)
+		LEFT JOIN partition AS p USING (topic_id, partition) LEFT JOIN kept_topic AS k USING (topic_id)
+		WHERE p.leader_epoch IS NOT NULL OR partition < jsonb_array_length(k.partitions)`+
+		inKeyOrder+` ON CONFLICT DO NOTHING`, keys.args()...)
 	return keys, tx.SendBatch(ctx, &b).Close()
 }
 
