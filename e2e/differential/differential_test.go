@@ -29,7 +29,7 @@ var (
 	one   = flag.Uint64("seed", 0, "replay the sequence of this seed alone")
 	only  = flag.Bool("transactions", false, "only sequences about transactions")
 
-	shareCount = flag.Int("shares", 150, "how many more sequences about share groups")
+	shareCount = flag.Int("shares", 200, "how many more sequences about share groups")
 
 	runningKafka = flag.String("kafka", "", "HOST:PORT of a Kafka that runs already, to try one sequence after the "+
 		"other")
@@ -102,6 +102,8 @@ type pair struct {
 	intended      compare.Intended
 	refusals      compare.Intended // intended too, in answers to users
 	administrator string           // a super user; empty: the brokers let everybody in
+
+	completed atomic.Int64 // sequences that no difference has ended early
 
 	mu       sync.Mutex
 	failures []string // what the test reports at its end
@@ -259,6 +261,7 @@ func (p *pair) play(t *testing.T, n int) {
 		failed = p.round(seeds, attempt)
 		seeds = slices.Sorted(maps.Keys(failed))
 		if len(seeds) == 0 {
+			t.Logf("%d sequences ran to their end", p.completed.Load())
 			return
 		}
 		t.Logf("attempt %d: %d sequences failed, the first with %v", attempt+1, len(seeds), failed[seeds[0]])

@@ -129,6 +129,7 @@ func (s *sequence) run() (err error) {
 	}
 	s.speaker = s.admin
 	s.cleanUp()
+	s.pair.completed.Add(1)
 	return nil
 }
 

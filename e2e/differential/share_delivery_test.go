@@ -5,16 +5,13 @@ package differential
 import (
 	"fmt"
 	"slices"
-	"time"
 
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"varve/commitlog/record"
 	"varve/internal/share/delivery"
 )
-
-// releaseWait is for a broker to release the records of a session that has ended.
-const releaseWait = 100 * time.Millisecond
 
 type ackBatch = kmsg.ShareAcknowledgeRequestTopicPartitionAcknowledgementBatch
 
@@ -22,9 +19,30 @@ func (m *shareMember) endSession() {
 	m.session, m.partitions, m.held = 0, nil, [ledgerPartitions][]int64{}
 }
 
-// awaitReleases waits for what brokers do after a session's last response. No request shows it without
-// acquiring the records. If the wait was too short, the sequence is played again.
-func (s *sequence) awaitReleases() { time.Sleep(releaseWait) }
+// awaitReleases waits until the members' sessions are gone, and the release of their records is stored.
+func (s *sequence) awaitReleases(members ...*shareMember) {
+	q := s.queue
+	for _, m := range members {
+		probe := &kmsg.ShareAcknowledgeRequest{Version: 1, GroupID: &q.group, MemberID: &m.id, ShareSessionEpoch: 1e6}
+		for _, l := range s.admin.each() {
+			must(l.await(probe, func(r kmsg.Response) bool {
+				return r.(*kmsg.ShareAcknowledgeResponse).ErrorCode == kerr.ShareSessionNotFound.Code
+			}))
+		}
+	}
+
+	// Kafka's read of the state queues behind its writes. Here any acknowledgement does, even of no record.
+	for p := range int32(ledgerPartitions) {
+		must(s.admin.kafka.try(&kmsg.DescribeShareGroupOffsetsRequest{
+			Groups: []kmsg.DescribeShareGroupOffsetsRequestGroup{{GroupID: q.group}}}))
+		must(s.admin.here.try(&kmsg.ShareFetchRequest{Version: 1, GroupID: &q.group, MemberID: &q.keeper.id}))
+		last := s.acknowledgeOf(q.keeper, p,
+			[]ackBatch{{FirstOffset: -1, LastOffset: -1, AcknowledgeTypes: []int8{delivery.Gap}}})
+		last.ShareSessionEpoch = -1
+		s.ids.Substitute(last)
+		must(s.admin.here.try(last))
+	}
+}
 
 // queuePartition is mostly the first, so that members compete.
 func (s *sequence) queuePartition() int32 { return pick[int32](s, 0, 0, 0, 0, 1) }
@@ -171,7 +189,7 @@ func (s *sequence) sendAs(m *shareMember, req kmsg.Request, what string) kmsg.Re
 func (s *sequence) advanceSession(m *shareMember, sent int32) {
 	if m.session = sent + 1; sent == -1 {
 		m.endSession()
-		s.awaitReleases()
+		s.awaitReleases(m)
 	}
 }
 

@@ -281,7 +281,7 @@ func (s *sequence) emptyShareGroup() {
 	for _, m := range q.all() {
 		s.beat(m, s.heartbeatOf(m), [2]int32{-1, -1}, "leave")
 	}
-	s.awaitReleases()
+	s.awaitReleases(q.all()...)
 	s.changeShareOffsets()
 	switch s.IntN(3) {
 	case 0:

@@ -55,7 +55,7 @@ type Session struct {
 
 type sessionEntry struct {
 	rank   int64 // in the order of fetching
-	added  bool  // no response has named it yet
+	added  bool  // after the first request, and no response has named it yet
 	failed bool  // in the last response
 	used   bool  // a fetch has begun to read it
 }
@@ -169,7 +169,7 @@ func (s *Session) advanceLocked(add, forget []metadata.TopicPartition) {
 	for _, tp := range add {
 		if _, ok := s.mu.entries[tp]; !ok {
 			s.mu.lastRank++
-			s.mu.entries[tp] = sessionEntry{rank: s.mu.lastRank, added: true}
+			s.mu.entries[tp] = sessionEntry{rank: s.mu.lastRank, added: s.mu.epoch > 1}
 		}
 	}
 	for _, tp := range forget {
@@ -221,7 +221,8 @@ func (s *Session) report(r *Result) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	e, known := s.mu.entries[r.TopicPartition]
-	news := e.added || e.failed || r.Err != nil || len(r.Acquired) > 0
+	first := s.mu.epoch == 1
+	news := first || e.added || e.failed || r.Err != nil || len(r.Acquired) > 0
 	if len(r.Acquired) > 0 {
 		s.mu.lastRank++
 		e.rank = s.mu.lastRank
