@@ -36,7 +36,10 @@ func (d *delivery) ack() kgo.AckStatus {
 
 func (d *delivery) isFinal() bool { return d.confirmed != 0 && d.ack() != kgo.AckRelease }
 
-func (d *delivery) String() string { return fmt.Sprintf("%+v", *d) }
+func (d *delivery) String() string {
+	return fmt.Sprintf("delivery %d of %q to %s, requested at %d, confirmed at %d",
+		d.count, d.value, d.consumer, d.requested, d.confirmed)
+}
 
 func kindOf(value string) string {
 	kind, _, _ := strings.Cut(value, "-")
