@@ -5,7 +5,7 @@ set -euo pipefail
 here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
 cache=${VARVE_CLIENTS:-$HOME/.cache/varve-clients}
 
-usage() { echo "usage: clients.sh install | list | run NAME ADDRESS | first NAME ADDRESS TIMES | queue NAME ADDRESS GROUP TOPIC MODE | python NAME ARGS... | connect PROPERTIES | mirror PROPERTIES | streams ADDRESS DIRECTORY | flink ADDRESS DIRECTORY" >&2; exit 2; }
+usage() { echo "usage: clients.sh install | list | run NAME ADDRESS | first NAME ADDRESS TIMES | queue NAME ADDRESS GROUP TOPIC MODE | python NAME ARGS... | connect PROPERTIES | mirror PROPERTIES | streams ADDRESS DIRECTORY | flink ADDRESS DIRECTORY | avro CLASS ARGS..." >&2; exit 2; }
 
 # once NAME FILE... -- COMMAND...: runs the command into $cache/NAME unless it did so for the same files.
 once() {
@@ -39,6 +39,7 @@ install() {
   once python "$here/python/requirements.txt" -- \
     python3 -m pip install --quiet --root-user-action=ignore --target "$cache/python" -r "$here/python/requirements.txt"
   install_java java
+  install_java avro
   mkdir -p "$cache/go"
   go build -C "$here/go" -buildvcs=false -o "$cache/go/" ./...
   [[ ${VARVE_TEST_LEVEL:-} == ci ]] && return # CI runs none of the others
@@ -108,6 +109,7 @@ case ${1:-} in
   mirror) java org.apache.kafka.connect.mirror.MirrorMaker "$2" ;;
   streams) java StreamsCounter "${@:2}" ;;
   flink) java_of flink FlinkCopier "${@:2}" ;;
+  avro) java_of avro "${@:2}" ;;
   first) (($# == 4)) || usage; first "${@:2}" ;;
   queue) (($# == 6)) || usage; queue "${@:2}" ;;
   run) (($# == 3)) || usage; run "$2" "$3" ;;
