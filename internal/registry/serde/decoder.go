@@ -1,0 +1,205 @@
+package serde
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math/bits"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"varve/internal/lru"
+	"varve/internal/registry/formats"
+	"varve/internal/registry/schema"
+)
+
+// A Resolver finds schemas, with their dependencies. An error that wraps neither ErrNotFound nor ErrForbidden means
+// that the registry is unavailable.
+type Resolver interface {
+	// SchemaByID takes subject as a hint for the context: the schema need not be registered under it.
+	SchemaByID(ctx context.Context, id int32, subject string) (schema.Source, error)
+	// SchemaByGUID takes a UUID in lower case.
+	SchemaByGUID(ctx context.Context, guid string) (schema.Source, error)
+}
+
+// The errors of a Resolver.
+var (
+	ErrNotFound  = errors.New("not in the registry")
+	ErrForbidden = errors.New("no permission to read it")
+)
+
+// ErrSkipped says that an id was not looked up, since the data seems to be binary that only looks framed.
+var ErrSkipped = errors.New("not looked up after too many unknown ids")
+
+const (
+	cacheBytes   = 16 << 20 // of parsed schemas, estimated
+	parsedFactor = 16       // bytes of a parsed schema per byte of its text
+	cachedMisses = 4096
+	missTTL      = 10 * time.Second
+	maxMisses    = 32 // of a missClass within missTTL
+)
+
+// Decoded is a key or value as JSON.
+type Decoded struct {
+	JSON []byte // compact
+	ID   ID
+	Type schema.Type
+	Name string // of the record or message; may be empty
+}
+
+// A Decoder turns keys and values into JSON. It caches what its Resolver returns, so callers with different
+// permissions must not share one. It is safe for concurrent use.
+type Decoder struct {
+	resolver Resolver
+	now      func() time.Time
+	schemas  *lru.Cache[cacheKey, parsed]
+	misses   *lru.Cache[cacheKey, miss]
+	counts   *lru.Cache[missClass, missCount]
+	outage   atomic.Pointer[miss]
+}
+
+// A cacheKey has the topic because an id means another schema in another context.
+type cacheKey struct {
+	id    ID
+	topic string
+	field Field
+}
+
+type parsed struct {
+	schema.Schema
+	format schema.Type
+}
+
+type miss struct {
+	err   error
+	until time.Time
+}
+
+// A missClass is the ids of one magnitude. Binary data yields a new large id with each record, which must neither
+// cost a request each nor keep real ids from being looked up.
+type missClass struct {
+	topic   string
+	field   Field
+	idBytes int
+}
+
+type missCount struct {
+	n     int
+	until time.Time
+}
+
+// NewDecoder returns a Decoder with empty caches.
+func NewDecoder(r Resolver) *Decoder {
+	return &Decoder{resolver: r, now: time.Now, schemas: lru.NewCache[cacheKey, parsed](cacheBytes),
+		misses: lru.NewCache[cacheKey, miss](cachedMisses), counts: lru.NewCache[missClass, missCount](cachedMisses)}
+}
+
+// Decode returns a field of r, which needs its Topic and Headers, as JSON. The error is ErrNotFramed for null and
+// for data without a schema id. Any other names the schema, and the result then has the ID. See also IsPlain.
+func (d *Decoder) Decode(ctx context.Context, r *kgo.Record, field Field) (Decoded, error) {
+	var frame Frame
+	if !frame.Parse(*field.Of(r), lastHeader(r, field)) {
+		return Decoded{}, ErrNotFramed
+	}
+	s, err := d.schema(ctx, cacheKey{frame.ID, r.Topic, field})
+	out := Decoded{ID: frame.ID, Type: s.format}
+	if err != nil {
+		return out, fmt.Errorf("schema %s: %w", frame.ID, err)
+	}
+	payload, message, err := frame.Payload(s.format, nil)
+	if err == nil {
+		out.Name = s.Name(message)
+		out.JSON, err = s.Decode(payload, message)
+	}
+	if err != nil {
+		return out, fmt.Errorf("does not fit schema %s: %w", frame.ID, err)
+	}
+	return out, nil
+}
+
+// IsPlain reports whether an error of Decode is what data that no serializer wrote would cause.
+func IsPlain(err error) bool {
+	return errors.Is(err, ErrNotFramed) || errors.Is(err, ErrNotFound) || errors.Is(err, ErrSkipped)
+}
+
+// Of returns the address of the field in r.
+func (f Field) Of(r *kgo.Record) *[]byte {
+	if f == Key {
+		return &r.Key
+	}
+	return &r.Value
+}
+
+func lastHeader(r *kgo.Record, field Field) []byte {
+	for _, h := range slices.Backward(r.Headers) {
+		if h.Key == field.Header() {
+			return h.Value
+		}
+	}
+	return nil
+}
+
+func (d *Decoder) schema(ctx context.Context, key cacheKey) (parsed, error) {
+	if s, ok := d.schemas.Get(key); ok {
+		return s, nil
+	}
+	now := d.now()
+	if m, ok := d.misses.Get(key); ok && now.Before(m.until) {
+		return parsed{}, m.err
+	}
+	if m := d.outage.Load(); m != nil && now.Before(m.until) {
+		return parsed{}, m.err
+	}
+	class := missClass{key.topic, key.field, (bits.Len32(uint32(key.id.Number)) + 7) / 8}
+	count, _ := d.counts.Get(class)
+	if !now.Before(count.until) {
+		count = missCount{until: now.Add(missTTL)}
+	}
+	if count.n >= maxMisses {
+		return parsed{}, ErrSkipped
+	}
+
+	source, err := d.resolve(ctx, key)
+	if err != nil && !errors.Is(err, ErrNotFound) && !errors.Is(err, ErrForbidden) {
+		if ctx.Err() == nil { // a registry that times out takes at most a tenth of the time
+			d.outage.Store(&miss{err, now.Add(max(time.Second, 10*d.now().Sub(now)))})
+		}
+		return parsed{}, err
+	}
+	s := parsed{format: source.Type}
+	if err == nil {
+		s.Schema, err = parse(source)
+	}
+	if err != nil {
+		d.misses.Put(key, miss{err, now.Add(missTTL)}, 1)
+		d.counts.Put(class, missCount{count.n + 1, count.until}, 1)
+		return parsed{}, err
+	}
+	d.schemas.Put(key, s, weight(source))
+	return s, nil
+}
+
+func (d *Decoder) resolve(ctx context.Context, key cacheKey) (schema.Source, error) {
+	if key.id.IsGUID {
+		return d.resolver.SchemaByGUID(ctx, key.id.String())
+	}
+	return d.resolver.SchemaByID(ctx, key.id.Number, key.field.Subject(key.topic))
+}
+
+// parse parses a schema that a registry has accepted.
+func parse(source schema.Source) (schema.Schema, error) {
+	source.Lenient = true
+	return formats.Parse(source)
+}
+
+func weight(source schema.Source) int64 {
+	const overhead = 1 << 10
+	size := len(source.Text)
+	for _, d := range source.Dependencies {
+		size += len(d.Text)
+	}
+	return overhead + parsedFactor*int64(size)
+}
