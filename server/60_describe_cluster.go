@@ -10,6 +10,7 @@ import (
 
 	"varve/internal/erasuretag"
 	"varve/internal/kafkaerr"
+	"varve/internal/registrytag"
 )
 
 // Every client may ask which brokers there are. One without a right on the cluster learns that it
@@ -56,6 +57,9 @@ func handleDescribeCluster(_ context.Context, s *Server, r *request) reply {
 		rb.Rack = optional(b.Rack)
 		rb.IsFenced = b.Fenced
 		resp.Brokers = append(resp.Brokers, rb)
+	}
+	if s.cfg.RegistryURL != nil && registrytag.Asked(req) {
+		registrytag.Respond(resp, s.cfg.RegistryURL(r.listener))
 	}
 	if tp, asked := erasuretag.Asked(req); asked {
 		return s.withErasures(r, resp, tp)

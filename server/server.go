@@ -73,6 +73,8 @@ type Config struct {
 	ShareStats sharestats.Source
 	// Erasures summarizes those of a partition, for varve group redrive. Nil: such requests are ignored.
 	Erasures func(context.Context, metadata.TopicPartition) (metadata.ErasureSummary, error)
+	// RegistryURL returns where a listener's clients reach the schema registry. Nil: such requests are ignored.
+	RegistryURL func(listener string) string
 
 	// Authorizer decides what clients may do. Nil: everybody may do everything.
 	Authorizer Authorizer

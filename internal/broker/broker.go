@@ -83,6 +83,7 @@ type broker struct {
 	meter        *cost.Meter          // nil without a bucket
 	liveness     *liveness.Responder  // nil without a bucket
 	listeners    []*Listener
+	registryPort *registryPort                        // nil: none
 	dialer       transport.Dialer                     // connects to other brokers
 	audit        *audit.Log                           // nil: none
 	refusals     *console.Refusals                    // nil: the console is switched off
@@ -157,7 +158,8 @@ func RunBroker(ctx context.Context, cfg *config.Broker, log *slog.Logger, reg pr
 	certificates := func() *config.Listener { return b.current().InterBroker }
 	// The image has the cluster's users by now.
 	web.View.Store(&httpapi.BrokerView{Access: b.access, Audit: b.audit, Certificates: certificates,
-		Image: b.publisher.Image, Health: assessor{b}.localReport, Self: metadata.BrokerID(b.cfg.NodeID)})
+		Image: b.publisher.Image, Health: assessor{b}.localReport, Self: metadata.BrokerID(b.cfg.NodeID),
+		RegistryURL: b.registryURL(b.listeners[0].Cfg.Name)})
 	if web.TLS != nil {
 		if err := web.TLS.Enforce(false); err != nil {
 			return fmt.Errorf("varve.http.security.protocol: %w", err)
@@ -215,6 +217,9 @@ func (b *broker) build(ctx context.Context) (err error) {
 	// The node registers the addresses of the listeners. With port 0 they are known only when the
 	// sockets are open.
 	if err := b.listen(); err != nil {
+		return err
+	}
+	if err := b.listenRegistry(); err != nil {
 		return err
 	}
 

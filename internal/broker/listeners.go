@@ -81,6 +81,9 @@ func (b *broker) closeListeners() {
 	for _, l := range b.listeners {
 		_ = l.Socket.Close()
 	}
+	if b.registryPort != nil {
+		_ = b.registryPort.socket.Close()
+	}
 }
 
 // secured returns how a listener encrypts, and how its clients log in.
@@ -219,5 +222,10 @@ func (b *broker) checkWhoGetsIn(l *config.Listener, addr net.Addr) error {
 // isUnprotected returns true if other machines reach a listener at ip, and their clients need
 // neither a login nor a certificate.
 func isUnprotected(l *config.Listener, ip net.IP) bool {
-	return !ip.IsLoopback() && !l.LogsIn() && !(l.Encrypted() && l.Value("ssl.client.auth") == "required")
+	return !ip.IsLoopback() && !authenticates(l)
+}
+
+// authenticates returns true if a listener's clients need a login or a certificate.
+func authenticates(l *config.Listener) bool {
+	return l.LogsIn() || l.Encrypted() && l.Value("ssl.client.auth") == "required"
 }

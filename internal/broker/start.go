@@ -39,6 +39,7 @@ type Broker struct {
 	nodeID   int32
 	addr     net.Addr
 	httpAddr net.Addr
+	registry string
 	metrics  *prometheus.Registry
 	stop     context.CancelFunc
 	done     chan struct{}
@@ -76,6 +77,9 @@ func (b *Broker) Addr() net.Addr { return b.addr }
 
 // HTTPAddr returns the address of the HTTP port.
 func (b *Broker) HTTPAddr() net.Addr { return b.httpAddr }
+
+// RegistryURL returns that of the schema registry's REST API; empty: varve.registry.listen is not set.
+func (b *Broker) RegistryURL() string { return b.registry }
 
 // Metrics returns what /metrics serves.
 func (b *Broker) Metrics() prometheus.Gatherer { return b.metrics }
@@ -133,6 +137,7 @@ func (b *Broker) run(ctx context.Context, cfg Config, ready chan<- struct{}) (er
 
 	return RunBroker(ctx, cfg.Settings, log, b.metrics, cfg.Topics, guard, func(addr net.Addr) {
 		b.addr, b.nodeID = addr, int32(guard.View.Load().Self)
+		b.registry = guard.View.Load().RegistryURL
 		web.Ready.Store(ctx.Err() == nil)
 		close(ready)
 	})

@@ -212,6 +212,7 @@ func (b *broker) server(node *membership.Node) *server.Server {
 		Health:         assessor{b},
 		ShareStats:     b.shareStats,
 		Erasures:       b.store.SummarizeErasures,
+		RegistryURL:    b.registryURL,
 		Remote:         sizes,
 		Dialer:         b.dialer,
 		Authorizer:     b.authorizer(),

@@ -21,6 +21,7 @@ type Broker struct {
 	OpenListeners                  bool          // varve.open.listeners.enable
 	Console                        Console       // varve.console.*
 	API                            API           // varve.api.*
+	Registry                       Registry      // varve.registry.*
 	HTTPListen                     string        // varve.http.listen
 	HTTPSecurity                   string        // varve.http.security.protocol: PLAINTEXT, SASL_PLAINTEXT or SASL_SSL
 	AuditLog                       string        // varve.audit.log: a path, stderr, or empty
@@ -155,6 +156,7 @@ func (b *Broker) parse() (mistakes []error) {
 	b.HTTPSecurity = text("varve.http.security.protocol")
 	b.Console = consoleOf(text)
 	b.API = apiOf(text)
+	b.Registry = registryOf(text)
 	b.Balance = balanceOf(text, number)
 	b.parseShare(text, number)
 	b.OpenListeners = text("varve.open.listeners.enable") == "true"

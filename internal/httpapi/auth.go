@@ -44,6 +44,7 @@ type BrokerView struct {
 	Image        func() *metadata.Image
 	Health       func() health.Report // from memory only
 	Self         metadata.BrokerID
+	RegistryURL  string // empty: the broker does not serve the schema registry
 }
 
 // NewGuard returns the door that the settings ask for. Its certificate is that of the listener by

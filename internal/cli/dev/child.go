@@ -23,6 +23,8 @@ import (
 type child struct {
 	id               int
 	dir, kafka, http string
+	registry         string // the address that it is given
+	registryURL      string // where it serves; read after ready
 
 	process *os.Process
 	ready   chan struct{} // closed when it serves
@@ -126,6 +128,7 @@ func (b *child) follow(stdout io.Reader) {
 	for ready := false; lines.Scan(); {
 		if !ready && strings.HasPrefix(lines.Text(), "ready ") {
 			ready = true
+			_, b.registryURL, _ = strings.Cut(lines.Text(), " registry=")
 			close(b.ready)
 		}
 	}

@@ -43,13 +43,17 @@ func (o devOptions) runCluster(cmd *cobra.Command, log *slog.Logger, metadataURL
 	if err != nil {
 		return err
 	}
+	registry, err := o.registryAddresses()
+	if err != nil {
+		return err
+	}
 
 	// All brokers are started before any is awaited: together they take no longer than one.
 	out := cmd.OutOrStdout()
 	var brokers []*child
 	defer func() { err = errors.Join(err, stopCluster(brokers)) }()
 	for i := range o.brokers {
-		b := &child{id: i + 1, dir: o.brokerDir(i + 1), kafka: kafka[i], http: web[i]}
+		b := &child{id: i + 1, dir: o.brokerDir(i + 1), kafka: kafka[i], http: web[i], registry: registry[i]}
 		if err := b.configure(o.clusterSettings(b, metadataURL)); err != nil {
 			return err
 		}
@@ -85,7 +89,8 @@ func (o devOptions) runCluster(cmd *cobra.Command, log *slog.Logger, metadataURL
 	}
 
 	// A script that waits for the ready line finds all brokers and topics.
-	fmt.Fprintf(out, "ready kafka=%s http=%s%s", bootstrap, strings.Join(web, ","), o.welcome(bootstrap, web[0]))
+	fmt.Fprintf(out, "ready kafka=%s http=%s%s", bootstrap, strings.Join(web, ","),
+		o.welcome(bootstrap, web[0], brokers[0].registryURL))
 	watch(cmd, brokers)
 	return nil
 }
@@ -100,6 +105,7 @@ func (o devOptions) clusterSettings(b *child, metadataURL string) map[string]str
 	maps.Copy(set, map[string]string{
 		"node.id": strconv.Itoa(b.id), "listeners": o.listener(b.kafka), "varve.http.listen": b.http,
 		"default.replication.factor": strconv.Itoa(replicas), "min.insync.replicas": strconv.Itoa(max(1, replicas-1)),
+		"varve.registry.listen": b.registry,
 	})
 	if b.id > 1 { // the first broker keeps the directory of a lone one, and so the records in it
 		set["log.dirs"] = filepath.Join(b.dir, "log")
@@ -128,6 +134,18 @@ func watch(cmd *cobra.Command, brokers []*child) {
 			}
 		}
 	}
+}
+
+// registryAddresses returns varve.registry.listen of each broker.
+func (o devOptions) registryAddresses() ([]string, error) {
+	if o.registry == "" {
+		return make([]string, o.brokers), nil
+	}
+	addrs, err := following("--registry", o.registry, o.brokers)
+	if err != nil && o.registryFallback {
+		return following("--registry", "127.0.0.1:0", o.brokers)
+	}
+	return addrs, err
 }
 
 // following returns n addresses: addr, and those with the ports that follow. For port 0 each gets

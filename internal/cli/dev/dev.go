@@ -27,6 +27,8 @@ import (
 // devOptions are the flags of `varve dev`.
 type devOptions struct {
 	data, listen, http string
+	registry           string // empty: no port
+	registryFallback   bool   // any port will do if that one is in use
 	topics             []string
 	ephemeral          bool
 	brokers            int
@@ -57,6 +59,8 @@ func Command() *cobra.Command {
 		"address of the Kafka listener; port 0 picks a free one")
 	cmd.Flags().StringVar(&o.http, "http", "127.0.0.1:9644",
 		"address of the console, /metrics, /livez, /readyz and /debug/pprof")
+	cmd.Flags().StringVar(&o.registry, "registry", "127.0.0.1:8081",
+		"address of the schema registry; without this flag, any free port if 8081 is in use; empty: none")
 	cmd.Flags().StringArrayVar(&o.topics, "topic", nil, "create a topic, NAME or NAME:PARTITIONS; may be repeated")
 	cmd.Flags().BoolVar(&o.secure, "secure", false,
 		"encrypt, have clients log in, and decide by ACLs what they may do; prints the settings of clients")
@@ -77,6 +81,10 @@ func (o devOptions) run(cmd *cobra.Command) (err error) {
 			return fmt.Errorf("%s %s: %w", flag, addr, err)
 		}
 	}
+	if err := loopback(o.registry); o.registry != "" && err != nil {
+		return fmt.Errorf("--registry %s: %w", o.registry, err)
+	}
+	o.registryFallback = !cmd.Flags().Changed("registry")
 	if o.brokers < 1 || o.brokers > maxDevBrokers {
 		return fmt.Errorf("--brokers %d: want 1 to %d", o.brokers, maxDevBrokers)
 	}
@@ -191,7 +199,10 @@ func (o devOptions) settings(metadataURL string) map[string]string {
 		"remote.log.manager.task.interval.ms": "1000", "log.retention.check.interval.ms": "5000",
 		"auto.create.topics.enable":        "true",
 		"group.initial.rebalance.delay.ms": "0", "varve.metadata.standby.lag.ms": "0",
-		"varve.console.local.enable": "true",
+		"varve.console.local.enable": "true", "varve.registry.listen": o.registry,
+	}
+	if o.registryFallback {
+		set["varve.registry.port.fallback.enable"] = "true"
 	}
 
 	if o.security != nil {
@@ -211,15 +222,19 @@ func (o devOptions) listener(addr string) string {
 }
 
 // welcome returns what follows the addresses on the ready line: where the data is, and lines that a
-// person can copy. addr may be several addresses, comma-separated. web is an HTTP port.
-func (o devOptions) welcome(addr, web string) string {
+// person can copy. addr may be several addresses, comma-separated. web is an HTTP port, registry a URL.
+func (o devOptions) welcome(addr, web, registry string) string {
 	data := " data=" + o.data + "\n" + o.missingBrokersWarning()
+	urls := consoleLine(web)
+	if registry != "" {
+		urls = "registry: " + registry + "\n" + urls
+	}
 
 	// These steps end with lines of Go, and a line behind them would be copied with them.
 	if o.security != nil {
-		return data + consoleLine(web) + o.security.firstSteps(addr)
+		return data + urls + o.security.firstSteps(addr)
 	}
-	return data + firstSteps(addr) + consoleLine(web)
+	return data + firstSteps(addr) + urls
 }
 
 // devConfigName is the file in a broker's directory with its settings.

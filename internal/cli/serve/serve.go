@@ -58,13 +58,13 @@ func serve(cmd *cobra.Command, set map[string]string, migrate bool) error {
 	if missing := broker.MissingSettings(set); len(missing) > 0 {
 		return missing[0]
 	}
-	return Run(cmd, broker.Config{Settings: cfg, Migrate: migrate}, func(_, _ string) string { return "\n" })
+	return Run(cmd, broker.Config{Settings: cfg, Migrate: migrate}, endReadyLine)
 }
 
 // Run runs a broker until the command's context ends, and prints the ready line when it serves
 // clients. welcome returns, for the addresses of the Kafka listener and the HTTP port, the end of
 // that line and what follows it.
-func Run(cmd *cobra.Command, cfg broker.Config, welcome func(kafka, web string) string) error {
+func Run(cmd *cobra.Command, cfg broker.Config, welcome func(kafka, web, registry string) string) error {
 	cfg.Log = logging.NewWriter(cmd.ErrOrStderr()).Handler()
 	b, err := broker.Start(cmd.Context(), cfg)
 	if errors.Is(err, broker.ErrCanceled) {
@@ -75,6 +75,14 @@ func Run(cmd *cobra.Command, cfg broker.Config, welcome func(kafka, web string) 
 	}
 
 	kafka, web := b.Addr().String(), b.HTTPAddr().String()
-	fmt.Fprintf(cmd.OutOrStdout(), "ready kafka=%s http=%s%s", kafka, web, welcome(kafka, web))
+	fmt.Fprintf(cmd.OutOrStdout(), "ready kafka=%s http=%s%s", kafka, web, welcome(kafka, web, b.RegistryURL()))
 	return b.Wait()
+}
+
+// endReadyLine returns what follows the addresses on the ready line of varve broker.
+func endReadyLine(_, _, registry string) string {
+	if registry == "" {
+		return "\n"
+	}
+	return " registry=" + registry + "\n"
 }

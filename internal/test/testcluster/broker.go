@@ -21,6 +21,8 @@ type Broker struct {
 	HTTP string // host:port of the metrics listener, empty for Kafka
 	Dir  string // everything the process writes
 	Log  string // path of what the process said
+	// Registry is the schema registry's URL: after StartDev, or with varve.registry.listen.
+	Registry string
 
 	system system
 	up     bool

@@ -8,6 +8,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"syscall"
@@ -22,7 +23,13 @@ const devBrokers = 3
 // given.
 func StartDev(t testing.TB, dir string, args ...string) *Broker {
 	t.Helper()
-	return StartDevOf(t, Binary(t), dir, args...)
+	scheme, registry := "http://", freeAddresses(t, devBrokers)
+	if slices.Contains(args, "--secure") {
+		scheme = "https://"
+	}
+	b := StartDevOf(t, Binary(t), dir, append([]string{"--registry", registry}, args...)...)
+	b.Registry = scheme + registry
+	return b
 }
 
 // StartDevOf is StartDev with another varve than this tree's. See Broker.SetProgram.
@@ -160,6 +167,8 @@ func (b *Broker) read(line string) error {
 			b.Addr = value
 		case "http":
 			b.HTTP = value
+		case "registry":
+			b.Registry = value
 		}
 	}
 	if b.Addr == "" {
