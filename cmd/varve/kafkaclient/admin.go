@@ -37,15 +37,8 @@ func (c *Config) Call(ctx context.Context, path string, request any, say func(st
 		return err
 	}
 	post.Header.Set("Content-Type", "application/json")
-	if name, password := c.Login(); name != "" {
-		post.SetBasicAuth(name, password)
-	}
-	if login, ok := c.login.(*oauthLogin); ok {
-		token, err := login.token(ctx)
-		if err != nil {
-			return withProfile(err, c.profile)
-		}
-		post.Header.Set("Authorization", "Bearer "+token)
+	if err := c.authorize(post); err != nil {
+		return err
 	}
 
 	transport := &http.Transport{DisableKeepAlives: true, TLSHandshakeTimeout: answerTime,
@@ -76,6 +69,21 @@ func (c *Config) Call(ctx context.Context, path string, request any, say func(st
 		err = fmt.Errorf("%w Check -X user=NAME and VARVE_PASS, or the profile", err)
 	}
 	return withProfile(err, c.profile)
+}
+
+// authorize adds the password or the token to a request.
+func (c *Config) authorize(request *http.Request) error {
+	if name, password := c.Login(); name != "" {
+		request.SetBasicAuth(name, password)
+	}
+	if login, ok := c.login.(*oauthLogin); ok {
+		token, err := login.token(request.Context())
+		if err != nil {
+			return withProfile(err, c.profile)
+		}
+		request.Header.Set("Authorization", "Bearer "+token)
+	}
+	return nil
 }
 
 // adminBase returns the address of the HTTP port, if the password can go there safely.

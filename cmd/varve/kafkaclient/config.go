@@ -24,6 +24,7 @@ const defaultPort = "9092"
 var Keys = map[string]string{
 	"brokers":        "addresses of brokers, HOST:PORT[,HOST:PORT...]",
 	"admin.url":      "HTTP port of a broker, as https://HOST:9644, for what Kafka's protocol does not have",
+	"registry.url":   "schema registry, as https://HOST:8081 (default: the one that the brokers name)",
 	"tls.enabled":    "true: encrypt. The other tls settings imply it",
 	"tls.ca":         "PEM file with the authorities that sign the brokers' certificates (default: the system's)",
 	"tls.cert":       "PEM file with the client's own certificate",
@@ -80,6 +81,9 @@ type Config struct {
 	profile  string            // the name of the one in use
 	set      map[string]string // Kafka's client settings
 	adminURL string            // empty: none was given
+
+	registryURL   string
+	otherRegistry bool // registryURL was named without the current profile, which has the login, in mind
 }
 
 // Read makes a Config of what a command was told. Its errors have nothing of a password.
@@ -105,11 +109,14 @@ func (s *Source) Read() (_ *Config, err error) {
 		fillIn(given, s.Profile)
 	}
 	fillIn(given, s.environment(given))
+	otherRegistry := !s.OnlyProfile && len(loginsOf(s.Profile)) > 0 &&
+		given["registry.url"] != "" && given["registry.url"] != s.Profile["registry.url"]
 	fillIn(given, s.Profile)
 	if err := readSecretFiles(given); err != nil {
 		return nil, err
 	}
-	c := &Config{adminURL: given["admin.url"], profile: s.ProfileName, set: set}
+	c := &Config{adminURL: given["admin.url"], profile: s.ProfileName, set: set,
+		registryURL: given["registry.url"], otherRegistry: otherRegistry}
 
 	// What -X says wins over the file.
 	if c.protocol, err = translate(given, set); err != nil {
@@ -142,7 +149,8 @@ func (s *Source) environment(given map[string]string) map[string]string {
 	for key := range Keys {
 		secret := strings.TrimSuffix(key, ".file")
 		mayLack := IsSecret(secret) && (secret != "oauth.token" || wantsToken)
-		isLeftOut := s.File != nil && key != "brokers" && key != "admin.url" || s.OnlyProfile && !mayLack
+		isAddress := key == "brokers" || key == "admin.url" || key == "registry.url"
+		isLeftOut := s.File != nil && !isAddress || s.OnlyProfile && !mayLack
 		if value, isSet := s.Env(EnvName(key)); isSet && !isLeftOut {
 			found[key] = value
 		}

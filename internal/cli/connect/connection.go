@@ -25,6 +25,8 @@ type Flags struct {
 	Settings string // path of client.properties
 	Profile  string
 
+	RegistryURL string // of AddRegistryFlag
+
 	IgnoresCurrent bool // only a profile that is named counts
 
 	cmd *cobra.Command // prints warnings; nil: the flags belong to no command
