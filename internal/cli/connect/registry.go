@@ -10,6 +10,7 @@ import (
 
 	"varve/cmd/varve/kafkaclient"
 	"varve/internal/registry/client"
+	"varve/internal/registrytag"
 )
 
 // ErrNoRegistry says that neither the user nor the cluster names a schema registry.
@@ -61,5 +62,8 @@ func discoverRegistry(ctx context.Context, cfg *kafkaclient.Config, kafka *kgo.C
 		}
 		defer kafka.Close()
 	}
-	return "", ErrNoRegistry
+	if address, err = registrytag.Ask(ctx, kafka); errors.Is(err, registrytag.ErrNotServed) {
+		return "", ErrNoRegistry
+	}
+	return address, err
 }
