@@ -43,7 +43,7 @@ func Qualify(context, subject string) string {
 }
 
 // ParseScope checks what a config or a mode is for, and returns its canonical form: a subject, a context as
-// ":.name:", or "" for the registry.
+// ":.name:", or "" for the default context.
 func ParseScope(scope string) (string, error) {
 	context, name := Split(scope)
 	badInContext := func(r rune) bool {

@@ -30,8 +30,12 @@ type Schema struct {
 	Content
 	// Targets has the schema of each reference. After a permanent deletion, its subject and version may mean another.
 	Targets []SchemaKey `json:"targets,omitempty"`
-	// Normalized is the hash of the normalized content, by which look-ups find the schema without parsing it.
+	// Normalized is the hash of the normalized text, by which look-ups find the schema without parsing it.
 	Normalized string `json:"normalized,omitempty"`
+	// Inlined is the hash of the text with its references written out, if the format has such a form.
+	Inlined string `json:"inlined,omitempty"`
+	// Imported means that another registry has printed the text.
+	Imported bool `json:"imported,omitempty"`
 }
 
 // A SchemaKey names a Schema.
