@@ -4,6 +4,7 @@ package formats
 import (
 	"fmt"
 
+	"varve/internal/registry/avro"
 	"varve/internal/registry/schema"
 )
 
@@ -13,6 +14,8 @@ func Parse(source schema.Source) (schema.Schema, error) {
 		return nil, err
 	}
 	switch source.Type {
+	case schema.Avro:
+		return asSchema(avro.Parse(source))
 	default:
 		return nil, fmt.Errorf("unknown schema type %.40q: use AVRO, PROTOBUF or JSON", source.Type)
 	}
