@@ -53,6 +53,7 @@ const rowsForAllTables = `
 	INSERT INTO erasure_finding SELECT erasure_id, 0, 1, topic, gen_random_uuid(), 2, 3, 4, 1, asked_by FROM erasure;
 	UPDATE erasure_finding SET keys_noted = true;
 	INSERT INTO dead_letter_copy SELECT topic, id FROM odd;
+	INSERT INTO registry_entry SELECT 1, 1, bytes FROM odd;
 	DROP VIEW odd`
 
 // contentsOf returns the rows of each table that the database at url has, sorted. It asks Postgres'

@@ -103,6 +103,9 @@ func (m *Manager) ConfirmOwnership(ctx context.Context) bool { return m.state.Ow
 // ProveOwnership returns an error unless the store answers now that no other cluster has the bucket.
 func (m *Manager) ProveOwnership(ctx context.Context) error { return m.state.Ownership.Prove(ctx) }
 
+// Evicted reports whether the store has last said that the bucket belongs to another cluster.
+func (m *Manager) Evicted() bool { return m.state.Ownership.Evicted() }
+
 // Sweep deletes from the bucket what may be deleted now, and forgets deletions of long ago. Run
 // calls it at each RetentionInterval. Any number of brokers may sweep at a time.
 func (m *Manager) Sweep(ctx context.Context) error { return m.sweeper.Sweep(ctx) }

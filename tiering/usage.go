@@ -11,6 +11,9 @@ import (
 	"varve/tiering/internal/tail"
 )
 
+// SchemaPrefix begins the keys of the schema registry's objects.
+const SchemaPrefix = "schemas/"
+
 // AccountPrefixes returns the key prefix of each account that has objects and is no topic.
 func AccountPrefixes() map[string]string {
 	return map[string]string{cost.Tails: tail.Prefix, cost.Backups: "backup"}

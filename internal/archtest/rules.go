@@ -26,6 +26,7 @@ var layers = []struct {
 	{"internal/offsetsfeed", 3}, {"internal/balancer", 3}, {"internal/planner", 2},
 	{"internal/loadreport", 2},
 	{"internal/peerclient", 2}, {"internal/erasuretag", 2}, {"internal/share/deadletter", 2},
+	{"internal/registry/changelog", 4}, {"internal/registry/changelog/logstore", 0},
 	{"commitlog", 1}, {"metadata", 1}, {"internal/keyfile", 1},
 	{"internal/share/sharestate", 1}, {"internal/share/persister", 2},
 	{"commitlog/record", 0}, {"internal", 0}, {"migrations", 0}, {"testdata/flights", 0},
@@ -56,7 +57,7 @@ const whyFree = "a helper of tests in the product would bring test servers and t
 var partOrder = map[string]map[string]int{
 	"metadata/postgres/internal": {"db": 1, "schema": 2, "access": 3, "shares": 3, "groups": 4, "txn": 5,
 		"image": 6, "deletions": 7, "cluster": 8, "topics": 9, "manifest": 10, "erase": 11, "clone": 12,
-		"reconcile": 13, "restore": 14},
+		"reconcile": 13, "restore": 14, "schemas": 3},
 	"tiering/internal": {"objstore": 1, "segment": 2, "manifest": 3, "tail": 3, "reader": 4, "tier": 4,
 		"replay": 4, "upload": 5, "retention": 5, "rewrite": 5, "rebuild": 5, "clone": 5, "ship": 5},
 }

@@ -31,6 +31,7 @@ import (
 	"varve/internal/logging"
 	"varve/internal/memory"
 	"varve/internal/offsetsfeed"
+	"varve/internal/registry/changelog"
 	"varve/internal/share"
 	"varve/internal/share/deadletter"
 	"varve/internal/share/persister"
@@ -74,10 +75,11 @@ type broker struct {
 	letterPeers  *peers // for dead letters
 	deadLetters  *deadletter.Writer
 	tier         *tiering.Manager
-	bucket       tiering.Bucket       // nil: none
-	reader       *tiering.Reader      // nil without a bucket
-	cache        *cache.Disk          // nil: none
-	backups      *backup.Writer       // nil: none
+	bucket       tiering.Bucket  // nil: none
+	reader       *tiering.Reader // nil without a bucket
+	cache        *cache.Disk     // nil: none
+	backups      *backup.Writer  // nil: none
+	schemaLog    *changelog.Log
 	driller      *backup.Driller      // nil: there are no backups
 	restorable   *prometheus.GaugeVec // nil without a bucket
 	meter        *cost.Meter          // nil without a bucket

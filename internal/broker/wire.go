@@ -60,6 +60,9 @@ func (b *broker) wire(ctx context.Context, node *membership.Node) error {
 	if err := b.wireTier(ctx, self, node); err != nil {
 		return err
 	}
+	if err := b.wireSchemaLog(ctx); err != nil {
+		return err
+	}
 	b.wireDeadLetters(self)
 
 	partitions := replica.Config{

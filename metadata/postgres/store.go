@@ -7,6 +7,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"varve/internal/registry/changelog/logstore"
 	"varve/metadata/postgres/internal/access"
 	"varve/metadata/postgres/internal/clone"
 	"varve/metadata/postgres/internal/cluster"
@@ -19,6 +20,7 @@ import (
 	"varve/metadata/postgres/internal/reconcile"
 	"varve/metadata/postgres/internal/restore"
 	"varve/metadata/postgres/internal/schema"
+	"varve/metadata/postgres/internal/schemas"
 	"varve/metadata/postgres/internal/shares"
 	"varve/metadata/postgres/internal/topics"
 	"varve/metadata/postgres/internal/txn"
@@ -33,7 +35,8 @@ const defaultMaxConns = 4
 // [groups.Store], [txn.Store], [image.Store], [deletions.Store], [cluster.Store], [topics.Store],
 // [manifest.Store], [erase.Store], [clone.Store], [reconcile.Store], [restore.Store], [shares.Store].
 type Store struct {
-	db *db.DB
+	db       *db.DB
+	registry *schemas.Store
 
 	*accessStore
 	*sharesStore
@@ -116,7 +119,9 @@ func Open(ctx context.Context, cfg Config) (*Store, error) {
 
 	transactions := txn.NewMemory(cfg.StandbyLag)
 	recentShares := shares.NewMemory()
+	registry := schemas.New(pg)
 	return &Store{
+		registry:       registry,
 		db:             pg,
 		accessStore:    access.New(pg),
 		groupsStore:    groups.New(pg, recentShares),
@@ -129,10 +134,13 @@ func Open(ctx context.Context, cfg Config) (*Store, error) {
 		manifestStore:  manifest.New(pg),
 		eraseStore:     erase.New(pg),
 		cloneStore:     clone.New(pg),
-		reconcileStore: reconcile.New(pg, transactions, recentShares),
+		reconcileStore: reconcile.New(pg, transactions, recentShares, registry.Memory),
 		restoreStore:   restore.New(pg),
 	}, nil
 }
+
+// Registry returns the change log of the schema registry.
+func (s *Store) Registry() logstore.Store { return s.registry }
 
 // Close closes all connections and waits for the calls that use them.
 func (s *Store) Close() { s.db.Close() }

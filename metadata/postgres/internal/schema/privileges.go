@@ -45,6 +45,8 @@ var Privileges = map[string][]string{
 	"partition":         {"SELECT", "INSERT", "UPDATE"},
 	"producer_id_block": {"SELECT", "UPDATE"},
 	"quotas":            {"SELECT", "UPDATE"},
+	"registry_entry":    {"SELECT", "INSERT"},
+	"registry_head":     {"SELECT", "UPDATE"},
 	"remote_segment":    allPrivileges,
 	"removal":           allPrivileges,
 	"schema_applied":    {"SELECT", "UPDATE"},
