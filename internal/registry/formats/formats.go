@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"varve/internal/registry/avro"
+	"varve/internal/registry/protobuf"
 	"varve/internal/registry/schema"
 )
 
@@ -16,6 +17,8 @@ func Parse(source schema.Source) (schema.Schema, error) {
 	switch source.Type {
 	case schema.Avro:
 		return asSchema(avro.Parse(source))
+	case schema.Protobuf:
+		return asSchema(protobuf.Parse(source))
 	default:
 		return nil, fmt.Errorf("unknown schema type %.40q: use AVRO, PROTOBUF or JSON", source.Type)
 	}
