@@ -18,7 +18,7 @@ type Config struct {
 	Registerer   prometheus.Registerer // may be nil
 }
 
-// A Budget has the shares of one broker. Together they are 23/32 of the limit: the rest is for
+// A Budget has the shares of one broker. Together they are 26/32 of the limit: the rest is for
 // connections, partitions and garbage. The zero Budget limits nothing.
 type Budget struct {
 	// Requests and LargeRequests are apart, so that a few huge requests hold up no ordinary ones.
@@ -30,6 +30,7 @@ type Budget struct {
 	Responses               *Pool // unsent records from the bucket, which are a part of HistoryBytes
 	ShareSessions           *Pool // sessions of share consumers
 	ShareWindows            *Pool // delivery states of share partitions
+	Schemas                 *Pool // the schema registry; its parsed schemas take half as much in addition
 
 	HistoryBytes int64 // chunks from the bucket: cached, read ahead, or unsent
 	TailBytes    int64 // the newest bytes of all logs
@@ -62,6 +63,7 @@ func NewBudget(cfg Config) Budget {
 		Responses:     newMeasuredPool(f, "responses", history/2),
 		ShareSessions: newMeasuredPool(f, "share_sessions", share(0, 64)),
 		ShareWindows:  newMeasuredPool(f, "share_windows", share(0, 16)),
+		Schemas:       newMeasuredPool(f, "schemas", share(0, 16)),
 		HistoryBytes:  history,
 		TailBytes:     share(0, 16),
 

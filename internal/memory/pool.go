@@ -91,6 +91,9 @@ func (p *Pool) Contended() bool { return p != nil && p.waiting.Load() > 0 }
 // Waiters returns how many wait. p is not nil.
 func (p *Pool) Waiters() int64 { return p.waiting.Load() }
 
+// Limit returns the size of the pool in bytes. p is not nil.
+func (p *Pool) Limit() int64 { return p.limit }
+
 // Used returns how many bytes are held. p is not nil.
 func (p *Pool) Used() int64 { return p.used.Load() }
 

@@ -87,5 +87,10 @@ func (d *draft) compare(old *Schema, number int32, level Level) ([]string, error
 			messages = append(messages, fmt.Sprintf("and %d more", len(found)-maxMessages))
 		}
 	}
+	if len(messages) > 0 { // they may name the fields of the old version's references
+		if _, denied := d.state.source(old, d.env.AuthorizeReference); denied != nil {
+			messages = []string{fmt.Sprintf("incompatible with version %d; the reasons are hidden: %v", number, denied)}
+		}
+	}
 	return messages, nil
 }

@@ -65,3 +65,11 @@ func CodeOf(err error) int {
 
 // IsNotFound reports whether err has the status 404.
 func IsNotFound(err error) bool { return CodeOf(err)/100 == 404 }
+
+// missError marks an *Error with another status than 404 whose cause is that something does not exist.
+type missError struct{ error }
+
+func (e missError) Unwrap() error { return e.error }
+
+// IsMiss reports whether err says that something does not exist, which only an up-to-date State can know.
+func IsMiss(err error) bool { return IsNotFound(err) || errors.As(err, new(missError)) }

@@ -150,6 +150,15 @@ func (s *State) inUse(key SchemaKey, upTo Deletion) bool {
 	return false
 }
 
+// versionsOrContext is VersionsOf, but lets the context stand in for the subject of a schema that never had one. A
+// recovery leaves those when two histories gave one version to different schemas.
+func (s *State) versionsOrContext(key SchemaKey, upTo Deletion) iter.Seq[Version] {
+	if s.Schema(key) != nil && len(get(s, s.users, key)) == 0 {
+		return slices.Values([]Version{{Subject: Qualify(key.Context, ""), ID: key.ID}})
+	}
+	return s.VersionsOf(key, upTo)
+}
+
 // ByID is VersionsOf for the schema that an id means to a client of a subject, whose own versions come first. The
 // subject may be empty or just a context. An unqualified one that lacks the id is also tried in the other contexts.
 func (s *State) ByID(id int32, subject string, upTo Deletion) iter.Seq[Version] {
@@ -167,8 +176,8 @@ func (s *State) ByID(id int32, subject string, upTo Deletion) iter.Seq[Version] 
 		if !s.yieldUses(qualified, id, upTo, yield) {
 			return
 		}
-		for v := range s.VersionsOf(SchemaKey{ContextOf(qualified), id}, upTo) {
-			if v.Subject != qualified && !yield(v) {
+		for v := range s.versionsOrContext(SchemaKey{ContextOf(qualified), id}, upTo) {
+			if (v.Subject != qualified || !IsSubject(qualified)) && !yield(v) {
 				return
 			}
 		}
@@ -179,7 +188,7 @@ func (s *State) ByID(id int32, subject string, upTo Deletion) iter.Seq[Version] 
 func (s *State) ByGUID(guid string, upTo Deletion) iter.Seq[Version] {
 	return func(yield func(Version) bool) {
 		for _, sc := range get(s, s.byGUID, strings.ToLower(guid)) {
-			for v := range s.VersionsOf(sc.Key(), upTo) {
+			for v := range s.versionsOrContext(sc.Key(), upTo) {
 				if !yield(v) {
 					return
 				}

@@ -46,8 +46,9 @@ func (s *State) requireLiveTargets(sc *Schema) error {
 }
 
 func missingReference(ref schema.Reference) error {
-	return Errorf(InvalidSchema, "Invalid schema: reference %q needs version %d of subject '%s': register that first",
-		ref.Name, ref.Version, ref.Subject)
+	return missError{Errorf(InvalidSchema,
+		"Invalid schema: reference %q needs version %d of subject '%s': register that first",
+		ref.Name, ref.Version, ref.Subject)}
 }
 
 func tooManyReferences() error {
