@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"varve/internal/registry/avro"
+	"varve/internal/registry/jsonschema"
 	"varve/internal/registry/protobuf"
 	"varve/internal/registry/schema"
 )
@@ -19,6 +20,8 @@ func Parse(source schema.Source) (schema.Schema, error) {
 		return asSchema(avro.Parse(source))
 	case schema.Protobuf:
 		return asSchema(protobuf.Parse(source))
+	case schema.JSON:
+		return asSchema(jsonschema.Parse(source))
 	default:
 		return nil, fmt.Errorf("unknown schema type %.40q: use AVRO, PROTOBUF or JSON", source.Type)
 	}
