@@ -30,7 +30,7 @@ COPY --from=build /varve /usr/local/bin/varve
 COPY --from=build /THIRD_PARTY_NOTICES /usr/share/doc/varve/
 USER varve
 VOLUME /var/lib/varve
-EXPOSE 9092 9644
+EXPOSE 8081 9092 9644
 # After a crash a broker checks its logs before it serves. Failures do not count in that time.
 HEALTHCHECK --interval=10s --timeout=5s --start-period=10m CMD ["varve", "healthcheck"]
 ENTRYPOINT ["varve"]

@@ -1,5 +1,6 @@
 # Postgres, an S3 server and one broker: docker compose -f deploy/compose.yaml up --build --wait
 # Clients on this machine connect to 127.0.0.1:9092. The console and /metrics are at http://127.0.0.1:9644.
+# The schema registry is at http://127.0.0.1:8081.
 # This is for trials: nobody has to log in, so keep the ports on 127.0.0.1.
 services:
   postgres:
@@ -47,6 +48,7 @@ services:
       VARVE_LISTENERS: PLAINTEXT://0.0.0.0:9092
       VARVE_ADVERTISED_LISTENERS: PLAINTEXT://127.0.0.1:9092
       VARVE_HTTP_LISTEN: 0.0.0.0:9644
+      VARVE_REGISTRY_LISTEN: 0.0.0.0:8081
       VARVE_CONSOLE_OPEN_ENABLE: "true" # to the container, a browser on this machine comes from elsewhere
       VARVE_LOG_DIRS: /var/lib/varve/log
       VARVE_LOG_RETENTION_MS: "-1" # topics are kept for ever
@@ -54,7 +56,7 @@ services:
       VARVE_BUCKET_URL: s3://varve?endpoint=http%3A%2F%2Fs3%3A7070&region=us-east-1&path-style=true
       AWS_ACCESS_KEY_ID: varve
       AWS_SECRET_ACCESS_KEY: varve-secret
-    ports: ["127.0.0.1:9092:9092", "127.0.0.1:9644:9644"]
+    ports: ["127.0.0.1:9092:9092", "127.0.0.1:9644:9644", "127.0.0.1:8081:8081"]
     volumes: [varve:/var/lib/varve]
     healthcheck:
       interval: 2s # the image's own check, more often

@@ -14,6 +14,9 @@ advertised.listeners: PLAINTEXT://127.0.0.1:9092
 #   varve.http.security.protocol: SASL_SSL
 varve.http.listen: 127.0.0.1:9644
 
+# The schema registry, with the TLS and logins of the listener:
+#   varve.registry.listen: 127.0.0.1:8081
+
 # Directories of the logs. A directory that is lost is rebuilt from the bucket after an unclean election.
 log.dirs: /var/lib/varve
 

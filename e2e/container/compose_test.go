@@ -55,7 +55,7 @@ func commitOf(e *engine) string {
 func checkImage(e *engine, image, version string) {
 	e.t.Helper()
 	const fields = `{{with .Config}}{{.User}} {{.Entrypoint}} {{.Cmd}} {{.Volumes}} {{.ExposedPorts}}{{end}}`
-	const released = `varve [varve] [broker] map[/var/lib/varve:{}] map[9092/tcp:{} 9644/tcp:{}]`
+	const released = `varve [varve] [broker] map[/var/lib/varve:{}] map[8081/tcp:{} 9092/tcp:{} 9644/tcp:{}]`
 	if got := e.must("docker", "inspect", "-f", fields, image); got != released {
 		e.t.Errorf("%s has %s, want %s", image, got, released)
 	}
@@ -91,6 +91,9 @@ func tryCompose(e *engine) {
 	e.must("sh", "-c", "echo lamp | varve topic produce orders -z none")
 	if page := get(t, "http://127.0.0.1:9644/console/topics"); !strings.Contains(page, "orders") {
 		t.Errorf("the console shows\n%s", page)
+	}
+	if subjects := get(t, "http://127.0.0.1:8081/subjects"); subjects != "[]" {
+		t.Errorf("the schema registry lists %s", subjects)
 	}
 
 	// The S3 server keeps each object as a file, and segments are not compressed here.

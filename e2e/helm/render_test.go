@@ -43,6 +43,7 @@ audit: {enabled: true}`
 	everything = `
 image: {pullSecrets: [{name: registry}]}
 replicas: 5
+schemaRegistry: {enabled: true}
 bucket: {existingSecret: bucket}
 sasl: {superUsers: ["User:CN=alice,O=shop"]}
 settings: {log.segment.bytes: 1073741824, min.insync.replicas: 3, auto.create.topics.enable: false}
@@ -109,6 +110,24 @@ func TestManifestsAreKubernetesTypes(t *testing.T) {
 	out, err := decode(render(t, required, secure, `tolerations: [{kee: logs}]`))
 	if err == nil || !strings.Contains(out, "unknown field") {
 		t.Errorf("a mistyped field: %v: %s", err, out)
+	}
+}
+
+// TestSchemaRegistryIsOptIn: null stands for the reused values of an older release.
+func TestSchemaRegistryIsOptIn(t *testing.T) {
+	for _, off := range []string{`{}`, `schemaRegistry: null`} {
+		if got := render(t, required, secure, exposed, off); strings.Contains(got, ": 8081") ||
+			strings.Contains(got, "varve.registry") {
+			t.Errorf("%s opens the port:\n%s", off, got)
+		}
+	}
+	const on = `schemaRegistry: {enabled: true}`
+	manifests := render(t, required, secure, exposed, on) + render(t, required, insecure, on)
+	for _, want := range []string{`varve.registry.listen: ":8081"`, `varve.registry.listener: "SASL_SSL"`,
+		"containerPort: 8081", "port: 8081, targetPort: registry", "{port: 8081}", "varve.registry.hosts"} {
+		if !strings.Contains(manifests, want) {
+			t.Errorf("no %s in\n%s", want, manifests)
+		}
 	}
 }
 

@@ -13,7 +13,7 @@ var layers = []struct {
 	{"internal/cli", 14},
 	{"internal/doctor", 13},
 	{"internal/broker", 12},
-	{"console", 11}, {"exporter", 11},
+	{"console", 11}, {"exporter", 11}, {"internal/registry/rest", 11},
 	{"internal/httpapi", 10},
 	{"internal/admin", 9},
 	{"internal/kafkaops", 8}, {"internal/buckets", 8}, {"internal/authconfig", 8}, {"internal/logdump", 8},

@@ -31,6 +31,7 @@ import (
 	"varve/internal/logging"
 	"varve/internal/memory"
 	"varve/internal/offsetsfeed"
+	"varve/internal/registry"
 	"varve/internal/registry/changelog"
 	"varve/internal/share"
 	"varve/internal/share/deadletter"
@@ -85,6 +86,7 @@ type broker struct {
 	meter        *cost.Meter          // nil without a bucket
 	liveness     *liveness.Responder  // nil without a bucket
 	listeners    []*Listener
+	registry     *registry.Service
 	registryPort *registryPort                        // nil: none
 	dialer       transport.Dialer                     // connects to other brokers
 	audit        *audit.Log                           // nil: none

@@ -73,6 +73,9 @@ func (b *broker) serveAll(ctx context.Context, s *server.Server) error {
 	if b.consolePipe != nil {
 		all.Go(func() error { return b.consolePipe.serve(ctx, s) })
 	}
+	if b.registryPort != nil {
+		all.Go(func() error { return b.serveRegistry(ctx) })
+	}
 	return all.Wait()
 }
 

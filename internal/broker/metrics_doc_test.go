@@ -83,7 +83,7 @@ func kind(c prometheus.Collector, name string) string {
 func TestMetricsDoc(t *testing.T) {
 	t.Parallel()
 	cfg, err := config.NewBroker(map[string]string{"node.id": "1", "listeners": "PLAINTEXT://127.0.0.1:0",
-		"log.dirs": t.TempDir(), "varve.audit.log": "stderr",
+		"log.dirs": t.TempDir(), "varve.audit.log": "stderr", "varve.registry.listen": "127.0.0.1:0",
 		"varve.metadata.url": testpg.URL(t), "varve.bucket.url": "file://" + t.TempDir()})
 	if err != nil {
 		t.Fatal(err)

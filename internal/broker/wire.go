@@ -63,6 +63,7 @@ func (b *broker) wire(ctx context.Context, node *membership.Node) error {
 	if err := b.wireSchemaLog(ctx); err != nil {
 		return err
 	}
+	b.wireRegistry()
 	b.wireDeadLetters(self)
 
 	partitions := replica.Config{

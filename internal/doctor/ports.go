@@ -49,6 +49,11 @@ func (d *doctor) checkPorts(ctx context.Context) []Diagnosis {
 		found = append(found, judgePort(portState{subject: "port of " + l.Name, setting: "listeners",
 			address: l.Address, node: web.node, err: tryPort(ctx, l.Address), isOwn: isLive, mayBeOwn: mayRun}))
 	}
+	if registry := d.static.Registry; registry.Listen != "" && !registry.Fallback {
+		found = append(found, judgePort(portState{subject: "registry port", setting: "varve.registry.listen",
+			address: registry.Listen, node: web.node, err: tryPort(ctx, registry.Listen), isOwn: isLive,
+			mayBeOwn: mayRun}))
+	}
 	return append(found, judgePort(web))
 }
 

@@ -12,6 +12,8 @@ import (
 
 var errInvalidToken = &statusError{http.StatusUnauthorized, "The token is invalid. The broker's log has the reason."}
 
+var errBusy = &statusError{http.StatusServiceUnavailable, "This broker is busy. Try again in a moment."}
+
 // A login has a name and password, or an OAuth token.
 type login struct {
 	Credentials
@@ -25,13 +27,11 @@ func (a *router) credentialsOf(r *http.Request) (login, error) {
 		return c, nil
 	}
 
-	words := strings.Fields(r.Header.Get("Authorization"))
-	if len(words) == 2 && strings.EqualFold(words[0], "Bearer") {
+	if c.token = bearerToken(r); c.token != "" {
 		if a.auth.OAuth == nil {
 			return c, &statusError{http.StatusUnauthorized, "The API takes no tokens here. Log in with name and " +
 				"password, or enable OAUTHBEARER on its listener (varve.console.listener)."}
 		}
-		c.token = words[1]
 		return c, nil
 	}
 
@@ -41,6 +41,15 @@ func (a *router) credentialsOf(r *http.Request) (login, error) {
 		return c, &statusError{http.StatusUnauthorized, "Log in with name and password of a user of the cluster."}
 	}
 	return c, nil
+}
+
+// bearerToken returns "" if r has none.
+func bearerToken(r *http.Request) string {
+	if words := strings.Fields(r.Header.Get("Authorization")); len(words) == 2 &&
+		strings.EqualFold(words[0], "Bearer") {
+		return words[1]
+	}
+	return ""
 }
 
 // clientOptions returns those of a Kafka client that logs in with c.

@@ -68,6 +68,11 @@ func arrivalOf(r *http.Request) arrival {
 	return a
 }
 
+// isFromBrowser goes by headers that a web page cannot remove.
+func isFromBrowser(r *http.Request) bool {
+	return r.Header.Get("Origin")+r.Header.Get("Sec-Fetch-Site") != ""
+}
+
 // ipOf returns the IP address of host:port, as brokers know their clients.
 func ipOf(address string) netip.Addr {
 	parsed, err := netip.ParseAddrPort(address)

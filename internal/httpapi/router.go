@@ -131,7 +131,7 @@ func (a *router) serve(w http.ResponseWriter, r *http.Request, progress admin.Pr
 // admit returns an error if the gate is closed to a request, or if a web page may have sent it.
 func (a *router) admit(r *http.Request) error {
 	why := a.auth.Gate.WhyClosed(r)
-	if why == "" && r.Header.Get("Origin")+r.Header.Get("Sec-Fetch-Site") != "" {
+	if why == "" && isFromBrowser(r) {
 		why = "Browsers cannot use this API."
 	}
 	if why != "" {
@@ -170,7 +170,7 @@ func (a *router) authenticate(r *http.Request) (*admin.User, error) {
 	case a.logins <- struct{}{}:
 		defer func() { <-a.logins }()
 	case <-ctx.Done():
-		return nil, &statusError{http.StatusServiceUnavailable, "This broker is busy. Try again in a moment."}
+		return nil, errBusy
 	}
 
 	switch err := a.logIn(ctx, c); {

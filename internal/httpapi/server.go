@@ -1,5 +1,5 @@
 // Package httpapi serves a broker's HTTP port: health checks, metrics, profiles, the admin API and
-// the console.
+// the console. The schema registry's port has its server and authentication from here, too.
 package httpapi
 
 import (
@@ -52,10 +52,8 @@ type server struct {
 func NewServer(reg *prometheus.Registry, d *Guard, log *slog.Logger) *server {
 	reg.MustRegister(collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
 
-	// Kafka clients may take half of the files, and the logs need most of the rest. Of 1024 files
-	// these are 128, where scrapers and load balancers bring a few.
-	h := &server{guard: d, limit: vfs.MaxOpenFiles() / 8}
 	mux := http.NewServeMux()
+	h := newServer(mux, d, log)
 	mux.Handle("/metrics", d.protect(metricsHandler(reg)))
 	mux.HandleFunc("/livez", func(w http.ResponseWriter, _ *http.Request) { fmt.Fprintln(w, "ok") })
 	mux.HandleFunc("/readyz", func(w http.ResponseWriter, _ *http.Request) {
@@ -74,10 +72,17 @@ func NewServer(reg *prometheus.Registry, d *Guard, log *slog.Logger) *server {
 	mux.Handle("/debug/pprof/", d.protect(http.HandlerFunc(pprof.Index)))
 	mux.Handle("/debug/pprof/profile", d.protect(http.HandlerFunc(pprof.Profile)))
 	mux.Handle("/debug/pprof/trace", d.protect(http.HandlerFunc(pprof.Trace)))
+	return h
+}
+
+func newServer(handler http.Handler, d *Guard, log *slog.Logger) *server {
+	// Kafka clients may take half of the files, and the logs need most of the rest. Of 1024 files
+	// these are 128, where scrapers and load balancers bring a few.
+	h := &server{guard: d, limit: vfs.MaxOpenFiles() / 8}
 
 	// A client that never completes its request, or sends no further one, would otherwise keep its
 	// connection for ever.
-	h.Server = &http.Server{Handler: mux, ReadHeaderTimeout: 5 * time.Second, IdleTimeout: time.Minute}
+	h.Server = &http.Server{Handler: handler, ReadHeaderTimeout: 5 * time.Second, IdleTimeout: time.Minute}
 	if d.TLS != nil { // at the usual level, strangers could fill the log with handshakes that fail
 		h.Server.ErrorLog = slog.NewLogLogger(log.Handler(), slog.LevelDebug)
 	}

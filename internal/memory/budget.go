@@ -31,6 +31,7 @@ type Budget struct {
 	ShareSessions           *Pool // sessions of share consumers
 	ShareWindows            *Pool // delivery states of share partitions
 	Schemas                 *Pool // the schema registry; its parsed schemas take half as much in addition
+	RegistryRequests        *Pool // large bodies, apart so that they hold up no producer; taken from the rest
 
 	HistoryBytes int64 // chunks from the bucket: cached, read ahead, or unsent
 	TailBytes    int64 // the newest bytes of all logs
@@ -68,6 +69,7 @@ func NewBudget(cfg Config) Budget {
 		TailBytes:     share(0, 16),
 
 		OffsetsTopicBytes: share(0, 32),
+		RegistryRequests:  newMeasuredPool(f, "registry_requests", share(0, 64)),
 	}
 }
 

@@ -75,10 +75,14 @@ external:
   # A Secret with tls.crt and tls.key for *.DOMAIN. Empty: the certificate above, which then needs that name, too.
   existingSecret: ""
 
+schemaRegistry:
+  # true: every broker serves it on port 8081, with the clients' TLS, users and ACLs.
+  enabled: false
+
 networkPolicy:
   # true: only brokers and these peers reach the pods. The port of external stays open.
   enabled: false
-  clients: [] # port 9092, such as [{namespaceSelector: {matchLabels: {team: shop}}}]
+  clients: [] # ports 9092 and 8081, such as [{namespaceSelector: {matchLabels: {team: shop}}}]
   http: [] # metrics, the console and the admin API
 
 audit:

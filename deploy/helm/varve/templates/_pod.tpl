@@ -104,6 +104,9 @@ spec:
         - {name: {{ .portName }}, containerPort: {{ .port }}}
         {{- end }}
         - {name: http, containerPort: 9644}
+        {{- if .Values.schemaRegistry.enabled }}
+        - {name: registry, containerPort: 8081}
+        {{- end }}
       # /livez answers also while the broker waits for Postgres or checks its logs. A restart would help neither.
       livenessProbe:
         httpGet: {path: /livez, port: http, scheme: {{ $scheme }}}

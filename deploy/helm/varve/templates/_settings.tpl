@@ -22,6 +22,10 @@ listener.name.external.varve.ssl.key.location: /etc/varve/external/tls.key
 authorizer.class.name: org.apache.kafka.metadata.authorizer.StandardAuthorizer
 super.users: {{ concat (list "User:broker" "User:admin") .Values.sasl.superUsers | join ";" | quote }}
 {{- end }}
+{{- if .Values.schemaRegistry.enabled }}
+varve.registry.listen: ":8081"
+varve.registry.listener: {{ include "varve.protocol" . }}
+{{- end }}
 {{- if .Values.audit.enabled }}
 varve.audit.log: stderr
 {{- end }}
@@ -39,6 +43,9 @@ default.replication.factor: {{ min 3 .Values.replicas }}
 min.insync.replicas: {{ ge (int .Values.replicas) 3 | ternary 2 1 }}
 {{- if .Values.insecure }}
 varve.console.open.enable: true
+{{- if .Values.schemaRegistry.enabled }}
+varve.registry.hosts: {{ include "varve.name" . }}.{{ .Release.Namespace }},{{ include "varve.domain" . }}
+{{- end }}
 {{- end }}
 {{- if gt (include "varve.listeners" . | fromYamlArray | len) 1 }}
 varve.console.listener: {{ include "varve.protocol" . }}

@@ -19,6 +19,7 @@ rack: {source: node, label: topology.kubernetes.io/zone}
 interBrokerListener: shared
 external: {type: LoadBalancer, annotations: {}}
 networkPolicy: {}
+schemaRegistry: {}
 audit: {}
 settings: {}
 {{- end -}}

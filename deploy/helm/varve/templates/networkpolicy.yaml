@@ -16,7 +16,7 @@ spec:
               {{- include "varve.selector" . | nindent 14 }}
     {{- /* A rule without peers would admit everybody. */}}
     {{- with .Values.networkPolicy.clients }}
-    - ports: [{port: 9092}]
+    - ports: [{port: 9092}{{ if $.Values.schemaRegistry.enabled }}, {port: 8081}{{ end }}]
       from: {{ toJson . }}
     {{- end }}
     {{- with .Values.networkPolicy.http }}

@@ -1,3 +1,4 @@
+{{- include "varve.defaults" . -}}
 apiVersion: v1
 kind: Service
 metadata:
@@ -11,3 +12,6 @@ spec:
   ports:
     - {name: kafka, port: 9092, targetPort: kafka}
     - {name: http, port: 9644, targetPort: http}
+    {{- if .Values.schemaRegistry.enabled }}
+    - {name: registry, port: 8081, targetPort: registry}
+    {{- end }}

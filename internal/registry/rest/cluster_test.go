@@ -1,0 +1,53 @@
+package rest_test
+
+import (
+	"errors"
+	"net"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"varve/internal/registrytag"
+	"varve/internal/test/testpg"
+	"varve/internal/test/testwait"
+)
+
+func TestBrokersShareSchemasAndNameTheirPorts(t *testing.T) {
+	t.Parallel()
+	cluster := settings{"varve.metadata.url": testpg.URL(t), "varve.bucket.url": "file://" + t.TempDir()}
+	closed := start(t, cluster, settings{"varve.registry.listen": ""})
+	kafka, err := kgo.NewClient(kgo.SeedBrokers(closed.broker.Addr().String()))
+	check(t, err)
+	defer kafka.Close()
+	if url, err := registrytag.Ask(t.Context(), kafka); !errors.Is(err, registrytag.ErrNotServed) {
+		t.Errorf("without a port: %q, %v", url, err)
+	}
+
+	a, b := start(t, cluster, settings{"node.id": "2"}), start(t, cluster, settings{"node.id": "3"})
+	a.want("POST /subjects/a/versions "+first, 200, `"id":1`)
+	b.want("GET /schemas/ids/1", 200, "Order")
+	b.want("POST /subjects/a/versions "+second, 200, `"version":2`)
+	a.want("GET /subjects/a/versions/2", 200, "note")
+
+	check(t, testwait.Retry(time.Minute, 10*time.Millisecond, func() error {
+		url, err := registrytag.Ask(t.Context(), kafka)
+		if err == nil && url != a.broker.RegistryURL() && url != b.broker.RegistryURL() {
+			t.Errorf("discovered %q", url)
+		}
+		return err
+	}))
+}
+
+func TestPortInUse(t *testing.T) {
+	t.Parallel()
+	taken, err := net.Listen("tcp", "127.0.0.1:0")
+	check(t, err)
+	defer taken.Close()
+	set := settings{"varve.registry.listen": taken.Addr().String()}
+	if _, err := tryStart(t, set); err == nil || !strings.Contains(err.Error(), "varve.registry.listen") {
+		t.Errorf("the start ends with %v", err)
+	}
+	start(t, set, settings{"varve.registry.port.fallback.enable": "true"}).want("GET /subjects", 200, "[]")
+}

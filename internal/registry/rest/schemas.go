@@ -1,0 +1,101 @@
+package rest
+
+import (
+	"context"
+	"slices"
+
+	"varve/internal/registry/catalog"
+	"varve/internal/registry/schema"
+)
+
+// formatted applies the parameter format to the result of a look-up.
+func (r *request) formatted(ctx context.Context, e catalog.Entry, err error) (catalog.Entry, error) {
+	if format := r.query.Get("format"); err == nil && format != "" {
+		e.Text, err = r.Service.Format(ctx, e, format)
+	}
+	return e, err
+}
+
+func (r *request) scan(ctx context.Context, f catalog.Filter) ([]catalog.Entry, error) {
+	if err := r.beginScan(ctx); err != nil {
+		return nil, err
+	}
+	return r.Service.Schemas(ctx, r.caller, f)
+}
+
+func (r *request) getSchema(ctx context.Context) (any, error) {
+	e, err := r.Service.SchemaByID(ctx, r.caller, r.id, r.subjectHint())
+	if e, err = r.formatted(ctx, e, err); err != nil || !r.flag("fetchMaxId") {
+		return e, err
+	}
+	all, err := r.scan(ctx, catalog.Filter{Prefix: catalog.Qualify(e.Key().Context, ""), Deleted: true})
+	maxID := e.ID
+	for _, other := range all {
+		maxID = max(maxID, other.ID)
+	}
+	return struct {
+		catalog.Entry
+		MaxID int32 `json:"maxId"`
+	}{e, maxID}, err
+}
+
+func (r *request) getSchemaText(ctx context.Context) (any, error) {
+	e, err := r.Service.SchemaByID(ctx, r.caller, r.id, r.subjectHint())
+	e, err = r.formatted(ctx, e, err)
+	return rawText(e.Text), err
+}
+
+func (r *request) listSubjectsOfID(ctx context.Context) (any, error) {
+	subjects, err := r.Service.SubjectsByID(ctx, r.caller, r.id, r.subjectHint(), r.flag("deleted"))
+	return page(r, subjects), err
+}
+
+func (r *request) listVersionsOfID(ctx context.Context) (any, error) {
+	type subjectVersion struct {
+		Subject string `json:"subject"`
+		Version int32  `json:"version"`
+	}
+	versions, err := r.Service.VersionsByID(ctx, r.caller, r.id, r.subjectHint(), r.flag("deleted"))
+	items := make([]subjectVersion, len(versions))
+	for i, v := range versions {
+		items[i] = subjectVersion{v.Subject, v.Version}
+	}
+	return page(r, items), err
+}
+
+func (r *request) getSchemaByGUID(ctx context.Context) (any, error) {
+	e, err := r.Service.SchemaByGUID(ctx, r.caller, r.pathValue("{guid}"))
+	return r.formatted(ctx, e, err)
+}
+
+func (r *request) listIDsOfGUID(ctx context.Context) (any, error) {
+	found, err := r.Service.SchemaByGUID(ctx, r.caller, r.pathValue("{guid}"))
+	if err != nil {
+		return nil, err
+	}
+	all, err := r.scan(ctx, catalog.Filter{Prefix: catalog.AllContexts, Deleted: true})
+	keys := []catalog.SchemaKey{found.Key()}
+	for _, e := range all {
+		if e.GUID == found.GUID && !slices.Contains(keys, e.Key()) {
+			keys = append(keys, e.Key())
+		}
+	}
+	return page(r, keys), err
+}
+
+func (r *request) listTypes(context.Context) (any, error) {
+	return []schema.Type{schema.JSON, schema.Protobuf, schema.Avro}, nil
+}
+
+func (r *request) listSchemas(ctx context.Context) (any, error) {
+	all, err := r.scan(ctx, r.filter(""))
+	if kind := r.query.Get("ruleType"); kind != "" {
+		all = slices.DeleteFunc(all, func(e catalog.Entry) bool { return !hasRule(e.RuleSet, kind) })
+	}
+	return page(r, all), err
+}
+
+func hasRule(set *catalog.RuleSet, kind string) bool {
+	return set != nil && slices.ContainsFunc(slices.Concat(set.MigrationRules, set.DomainRules, set.EncodingRules),
+		func(rule catalog.Rule) bool { return rule.Type == kind })
+}
