@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"varve/console/internal/display"
+	"varve/internal/where"
 )
 
 // A Query has conditions that a record has to meet all of. An empty field is no condition.
@@ -24,7 +25,7 @@ type Filter struct {
 	query     Query
 	text      search
 	binaryKey []byte // nil: Key is not how a binary key is shown
-	where     []comparison
+	where     where.Clause
 }
 
 // New parses a query. The error says what to write instead.
@@ -32,11 +33,11 @@ func New(q Query) (*Filter, error) {
 	if q.Text != "" && !slices.Contains([]string{"", "key", "value", "headers"}, q.In) {
 		return nil, fmt.Errorf("%q is no part of a record: choose key, value or headers", q.In)
 	}
-	where, err := parseWhere(q.Where)
+	clause, err := where.Parse(q.Where)
 	if err != nil {
 		return nil, err
 	}
-	f := &Filter{query: q, text: newSearch(q.Text), where: where}
+	f := &Filter{query: q, text: newSearch(q.Text), where: clause}
 	if key := parseHex(q.Key); !display.IsText(key) {
 		f.binaryKey = key
 	}
@@ -46,6 +47,13 @@ func New(q Query) (*Filter, error) {
 // Match reports whether a record meets all conditions.
 func (f *Filter) Match(r *kgo.Record) bool {
 	return f.matchKey(r.Key) && f.matchText(r) && matchWhere(f.where, r.Value)
+}
+
+func matchWhere(clause where.Clause, value []byte) bool {
+	if clause != nil && display.SchemaID(value) != 0 {
+		value = value[display.SchemaPrefixLen:]
+	}
+	return clause.Match(value)
 }
 
 func (f *Filter) matchKey(key []byte) bool {

@@ -1,4 +1,5 @@
-package filter
+// Package where selects JSON values by comparisons of their fields, for the console and the command line.
+package where
 
 import (
 	"bytes"
@@ -8,8 +9,6 @@ import (
 	"regexp"
 	"strconv"
 	"strings"
-
-	"varve/console/internal/display"
 )
 
 const (
@@ -41,7 +40,11 @@ type comparison struct {
 	number   *big.Float // nil: the text is quoted, or no number
 }
 
-func parseWhere(text string) (all []comparison, err error) {
+// A Clause is comparisons that must all hold, such as: status = FAILED and items[0].cents > 500. Nil matches all.
+type Clause []comparison
+
+// Parse parses a Clause. The error says what to write instead.
+func Parse(text string) (all Clause, err error) {
 	if len(text) > maxWhereLen {
 		return nil, fmt.Errorf("the comparisons are longer than %d bytes", maxWhereLen)
 	}
@@ -90,13 +93,10 @@ func parseNumber(text string) *big.Float {
 	return number
 }
 
-// matchWhere reports whether a value meets all comparisons. A field that is missing meets none.
-func matchWhere(all []comparison, value []byte) bool {
+// Match reports whether a value meets all comparisons. A field that is missing meets none.
+func (all Clause) Match(value []byte) bool {
 	if len(all) == 0 {
 		return true
-	}
-	if display.SchemaID(value) != 0 {
-		value = value[display.SchemaPrefixLen:]
 	}
 	for _, c := range all {
 		field := value
