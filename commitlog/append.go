@@ -22,6 +22,12 @@ type Appended struct {
 	Duplicate              bool  // an idempotent producer sent it before: nothing was written
 }
 
+// Duplicate returns where b went, if its idempotent producer has sent it before.
+func (l *Log) Duplicate(b record.Batch) (done Appended, ok bool) {
+	m, ok := l.producers.duplicate(b)
+	return Appended{m.lastOffset - int64(m.offsetDelta), m.lastOffset, m.timestamp, ok}, ok
+}
+
 // Append (W) appends one batch that ingest has validated: checks the producer's sequence, stamps
 // base offset and leader epoch into the batch in place (outside its CRC), writes, indexes, may
 // roll. Not durable yet: see Dir's syncer. b is not retained.
@@ -39,8 +45,8 @@ func (l *Log) Append(b record.Batch, leaderEpoch int32, now time.Time) (Appended
 	l.expireProducers(now)
 
 	// A producer that got no answer sends its batch again, and is told what came of the first one.
-	if m, ok := l.producers.duplicate(b); ok {
-		return Appended{m.lastOffset - int64(m.offsetDelta), m.lastOffset, m.timestamp, true}, nil
+	if done, ok := l.Duplicate(b); ok {
+		return done, nil
 	}
 	if err := l.producers.check(b); err != nil {
 		return Appended{}, err

@@ -9,9 +9,11 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"varve/commitlog"
 	"varve/commitlog/record"
 	"varve/internal/kafkaerr"
 	"varve/internal/memory"
+	"varve/internal/registry/validation"
 	"varve/metadata"
 	"varve/replica"
 )
@@ -57,6 +59,8 @@ type Producer struct {
 	// Decompression bounds the memory of the batches that are being validated. It is set before the
 	// first Append; nil: no bound.
 	Decompression *memory.Pool
+	// Schemas validates the records of topics that ask for it. It is set before the first Append; nil: none are.
+	Schemas *validation.Validator
 
 	partitions   *replica.Manager
 	coordinators Coordinators
@@ -89,9 +93,10 @@ type wait struct {
 
 // A batchContext is what holds for all batches of a request.
 type batchContext struct {
-	acks    int16
-	version int16 // of the Produce request
-	now     time.Time
+	acks     int16
+	version  int16 // of the Produce request
+	now      time.Time
+	registry catchUp
 }
 
 // Append validates and appends each partition's batch, in order. It does not wait for
@@ -99,7 +104,7 @@ type batchContext struct {
 // partitions, for some seconds at most. A transactional batch is refused if txn has no id.
 func (p *Producer) Append(ctx context.Context, acks int16, version int16, txn Transaction, parts []PartitionRequest,
 	now time.Time) *Pending {
-	of := batchContext{acks, version, now}
+	of := batchContext{acks: acks, version: version, now: now}
 	w := &Pending{producer: p, acks: acks, results: make([]PartitionResult, len(parts))}
 
 	admissions := p.admit(ctx, txn, parts, now)
@@ -107,7 +112,7 @@ func (p *Producer) Append(ctx context.Context, acks int16, version int16, txn Tr
 	for i := range parts {
 		r := &w.results[i]
 		*r = PartitionResult{BaseOffset: -1, LogAppendTime: -1, LogStart: -1, LeaderEpoch: -1}
-		partition, end, err := p.appendBatch(ctx, of, &parts[i], admissions.of(i), r)
+		partition, end, err := p.appendBatch(ctx, &of, &parts[i], admissions.of(i), r)
 		if err == nil {
 			// With acks=0 the producer reads no answer.
 			if acks != 0 {
@@ -129,7 +134,7 @@ func (p *Producer) Append(ctx context.Context, acks int16, version int16, txn Tr
 // appendBatch appends the batch of one partition, and returns one beyond its last offset. It
 // returns the partition, also with an error, once it has counted the request in that partition's
 // metrics. If it returns nil instead, fillError counts the request.
-func (p *Producer) appendBatch(ctx context.Context, of batchContext, part *PartitionRequest, a admission,
+func (p *Producer) appendBatch(ctx context.Context, of *batchContext, part *PartitionRequest, a admission,
 	r *PartitionResult) (*replica.Partition, int64, error) {
 	if err := part.refusal(); err != nil {
 		return nil, 0, err
@@ -160,28 +165,44 @@ func (p *Producer) appendBatch(ctx context.Context, of batchContext, part *Parti
 	traffic := partition.Traffic()
 	size := len(b)
 	traffic.Produces.Add(1)
-	b, err = p.validate(ctx, check{partition.Log().Name(), partition.Config(), of.now}, b)
+	log := partition.Log()
+	c := check{name: log.Name(), cfg: partition.Config(), now: of.now}
+	if !c.cfg.Schemas.Enabled() || p.Schemas == nil {
+		b, err = p.validate(ctx, c, b)
+	} else if done, ok := log.Duplicate(b); ok && c.checkHeader(b) == nil {
+		// The batch is in the log, whatever has become of its schemas or the topic's settings since.
+		return partition, r.fill(done, log), nil
+	} else {
+		b, err = p.validateWithSchemas(ctx, c, b, partition.Topic(), log, &of.registry)
+	}
 	if err != nil {
 		return partition, 0, err
 	}
 
 	count := b.Count()
-	done, err := appendAdmitted(partition, b, a, of)
+	done, err := appendAdmitted(partition, b, a, *of)
 	if err != nil {
 		return partition, 0, err
 	}
 	traffic.BytesIn.Add(int64(size))
 	traffic.MessagesIn.Add(int64(count))
+	return partition, r.fill(done, partition.Log()), nil
+}
 
+// fill notes where a batch is, and returns one beyond its last offset.
+func (r *PartitionResult) fill(done commitlog.Appended, log *commitlog.Log) int64 {
 	r.BaseOffset = done.BaseOffset
 	r.LogAppendTime = done.LogAppendTime
-	r.LogStart = partition.Log().LogStart()
-	return partition, done.LastOffset + 1, nil
+	r.LogStart = log.LogStart()
+	return done.LastOffset + 1
 }
 
 // validate runs c on b once there is memory to decompress it.
 func (p *Producer) validate(ctx context.Context, c check, b record.Batch) (record.Batch, error) {
 	bytes := b.DecoderBytes()
+	if c.schemas != nil {
+		bytes += c.schemas.MemoryBytes()
+	}
 	if p.Decompression.Acquire(ctx, bytes) != nil {
 		return nil, kerr.RequestTimedOut
 	}

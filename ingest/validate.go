@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"math"
 	"runtime"
+	"strconv"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -11,6 +12,7 @@ import (
 	"varve/commitlog/record"
 	"varve/internal/config"
 	"varve/internal/kafkaerr"
+	"varve/internal/registry/validation"
 )
 
 const (
@@ -34,7 +36,9 @@ type RecordError struct {
 type recordsError struct {
 	code    *kerr.Error
 	records []RecordError
-	total   int // more than len(records) if there are many
+	total   int               // more than len(records) if there are many
+	partial bool              // not all records were checked
+	reason  validation.Reason // of the first record that failed schema validation
 }
 
 // Error returns Kafka's summary.
@@ -50,8 +54,12 @@ func (e *recordsError) Error() string {
 		}
 		text += fmt.Sprintf("RecordError(batchIndex=%d, message='%s')", r.Index, r.Message)
 	}
-	return fmt.Sprintf("One or more records have been rejected due to %d record errors in total, and only showing the "+
-		"first three errors at most: [%s]", e.total, text)
+	total := strconv.Itoa(e.total)
+	if e.partial {
+		total = "at least " + total
+	}
+	return fmt.Sprintf("One or more records have been rejected due to %s record errors in total, and only showing the "+
+		"first three errors at most: [%s]", total, text)
 }
 
 func (e *recordsError) Unwrap() error { return e.code }
@@ -130,6 +138,8 @@ type check struct {
 	name string // of the partition, for messages
 	cfg  *config.Topic
 	now  time.Time
+
+	schemas *validation.Checker // nil: the topic has no schema validation
 }
 
 // batch validates b and returns what is to be appended: b, changed in place, or a rebuilt batch.
@@ -216,7 +226,7 @@ func (c check) checkRecords(b record.Batch) (maxTime int64, ordered bool, err er
 	ordered = true
 	base := b.BaseTimestamp()
 	index := int32(0)
-	err = b.Skim(func(r *record.Record) error {
+	visit := func(r *record.Record) error {
 		// A timestamp of -1 says that the record has none.
 		ts := base + r.TimestampDelta
 		switch {
@@ -227,13 +237,24 @@ func (c check) checkRecords(b record.Batch) (maxTime int64, ordered bool, err er
 			refused.add(kerr.InvalidTimestamp, index,
 				"Timestamp %d of message with offset %d is out of range. The timestamp should be within [%d, %d]",
 				ts, r.OffsetDelta, earliest, latest)
+		case c.schemas != nil:
+			if err := c.schemas.Check(r); err != nil {
+				if err := refused.addSchemaError(index, err); err != nil {
+					return err
+				}
+			}
 		}
 
 		maxTime = max(maxTime, ts)
 		ordered = ordered && r.OffsetDelta == index
 		index++
 		return nil
-	})
+	}
+	if c.schemas == nil {
+		err = b.Skim(visit)
+	} else {
+		err = c.schemas.Walk(b, visit)
+	}
 	if err == nil && refused.total > 0 {
 		err = &refused
 	}

@@ -3,6 +3,7 @@ package server
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"maps"
 	"slices"
 	"strings"
@@ -11,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"varve/internal/config"
+	"varve/internal/feature"
 	"varve/internal/kafkaerr"
 	"varve/metadata"
 )
@@ -138,7 +140,7 @@ func (s *Server) checkConfigs(res metadata.ConfigResource, current, next map[str
 		if err := checkInternalConfigs(s.cfg.Image().ByName[res.Topic], next); err != nil {
 			return err
 		}
-		err = s.cfg.Broker().CheckTopic(next)
+		err = checkTopicConfigs(s.cfg.Image(), s.cfg.Broker(), next)
 	default:
 		if err := checkBrokerConfigs(s.cfg.Broker(), current, next); err != nil {
 			return err
@@ -153,6 +155,17 @@ func (s *Server) checkConfigs(res metadata.ConfigResource, current, next map[str
 	}
 	if err != nil {
 		return kafkaerr.New(kerr.InvalidConfig, "%w", err)
+	}
+	return nil
+}
+
+// checkTopicConfigs refuses settings that a topic cannot have, or that some brokers would ignore.
+func checkTopicConfigs(im *metadata.Image, b *config.Broker, configs map[string]string) error {
+	if err := b.CheckTopic(configs); err != nil || !b.Topic(configs).Schemas.Enabled() {
+		return err
+	}
+	if err := im.CheckLevel(feature.SchemaValidation); err != nil {
+		return fmt.Errorf("schema validation: %w", err)
 	}
 	return nil
 }

@@ -169,7 +169,8 @@ func TestSettingsThatMirrorMakerCopies(t *testing.T) {
 	p := dial(t, startCluster(t, nil).addr)
 	made := create(p, false, topicRequest("orders", 1, 1, "retention.ms=-1", "varve.upload.max.age.ms=60000"))[0]
 	for _, c := range made.Configs {
-		if own := strings.HasPrefix(c.Name, "varve.") || strings.HasPrefix(c.Name, "errors."); c.ReadOnly != own {
+		prefix, _, _ := strings.Cut(c.Name, ".")
+		if own := prefix == "varve" || prefix == "errors" || prefix == "confluent"; c.ReadOnly != own {
 			t.Errorf("CreateTopics: %s is read-only: %v", c.Name, c.ReadOnly)
 		}
 	}

@@ -92,7 +92,7 @@ func (p *topicPlan) plan(t kmsg.CreateTopicsRequestTopic) (n metadata.NewTopic, 
 		n.Configs[c.Name] = cleanValue(metadata.ConfigResource{Topic: t.Topic}, c.Name, *c.Value)
 	}
 
-	if err := p.broker.CheckTopic(n.Configs); err != nil {
+	if err := checkTopicConfigs(p.image, p.broker, n.Configs); err != nil {
 		return n, kafkaerr.New(kerr.InvalidConfig, "%w", err)
 	}
 

@@ -303,7 +303,7 @@ func TestAGiBInThirtyKB(t *testing.T) {
 	}
 
 	b := raw(Zstd, 1, frame)
-	if err := b.walkCompressed(2*zeros, true, func(*Record) error { return nil }); err != nil {
+	if err := b.walkCompressed(2*zeros, &excerpt{}, func(*Record) error { return nil }); err != nil {
 		t.Fatalf("the batch is not sound: %v", err)
 	}
 

@@ -12,13 +12,13 @@ import (
 var errNoRecord = kafkaerr.New(kerr.InvalidRecord, "it does not parse")
 
 // skim reads a record of size bytes as parse does, but lets keys, values and headers pass by.
-func (s *stream) skim(r *Record, size int64) error {
+func (s *stream) skim(r *Record, size int64, e *excerpt) error {
 	f := fields{s: s, left: size}
 	r.Attributes = int8(f.byte())
 	r.TimestampDelta = f.varint()
 	r.OffsetDelta = f.varint32()
-	r.Key = f.pass()
-	r.Value = f.pass()
+	r.Key = f.pass(&e.key, e.n)
+	r.Value = f.pass(&e.value, e.n)
 
 	r.HeaderCount = f.varint32()
 	r.Headers = nil
@@ -26,10 +26,10 @@ func (s *stream) skim(r *Record, size int64) error {
 		f.fail(errNoRecord)
 	}
 	for i := int32(0); i < r.HeaderCount && f.err == nil; i++ {
-		if key := f.pass(); key == nil {
-			f.fail(errNoRecord)
-		}
-		f.pass()
+		e.passHeader(&f)
+	}
+	if e.n > 0 {
+		r.Headers, r.HeaderCount = e.takeHeaders()
 	}
 	if f.left > 0 {
 		f.fail(errNoRecord)
@@ -102,12 +102,10 @@ func (f *fields) varint32() int32 {
 	return int32(v)
 }
 
-// passed stands for bytes that are not null.
-var passed = []byte{}
-
-// pass skips bytes with a varint length, and returns nil for null, else passed.
-func (f *fields) pass() []byte {
+// pass skips bytes with a varint length, and returns nil for null, else the first keep of them, in k.
+func (f *fields) pass(k *keptBytes, keep int) []byte {
 	n := int64(f.varint32())
+	k.buf, k.present = k.buf[:0], n != -1
 	if n == -1 {
 		return nil
 	}
@@ -118,6 +116,7 @@ func (f *fields) pass() []byte {
 	// The bytes are dropped as they come out of the decoder, so a large value takes no memory.
 	for f.err == nil {
 		have := min(n, int64(len(f.ahead())))
+		k.buf = append(k.buf, f.ahead()[:min(int(have), keep-len(k.buf))]...)
 		f.advance(int(have))
 		n -= have
 		if n == 0 {
@@ -125,7 +124,7 @@ func (f *fields) pass() []byte {
 		}
 		f.fail(f.s.fill())
 	}
-	return passed
+	return k.bytes()
 }
 
 var errEnough = errors.New("enough")

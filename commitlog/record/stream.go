@@ -56,7 +56,7 @@ func (s *stream) close() {
 
 // next reads the next record into r, which is valid until the following call. With skim, a record
 // that does not fit into the buffer passes by.
-func (s *stream) next(r *Record, skim bool) error {
+func (s *stream) next(r *Record, skim *excerpt) error {
 	n, size := binary.Varint(s.buf[s.start:])
 	for size == 0 { // more bytes needed
 		if err := s.fill(); err != nil {
@@ -69,9 +69,9 @@ func (s *stream) next(r *Record, skim bool) error {
 	}
 
 	// Skim does not look at the bytes, so the buffer need not grow for them.
-	if skim && int64(size)+n > int64(cap(s.buf)) {
+	if skim != nil && int64(size)+n > int64(cap(s.buf)) {
 		s.start += size
-		return s.skim(r, n)
+		return s.skim(r, n, skim)
 	}
 	for int64(len(s.buf)-s.start) < int64(size)+n {
 		if err := s.fill(); err != nil {

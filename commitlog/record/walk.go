@@ -50,15 +50,15 @@ func (r *Record) Timestamp(b Batch) int64 {
 //	UNSUPPORTED_COMPRESSION_TYPE  there is no such codec
 //	INVALID_RECORD                the records do not parse, or their number is not Count
 func (b Batch) Walk(maxBytes int64, visit func(r *Record) error) error {
-	return b.walk(maxBytes, false, visit)
+	return b.walk(maxBytes, nil, visit)
 }
 
 // Skim is Walk for callers that do not read the records' bytes. Key and Value only tell whether
 // they are nil, and Headers are undefined. However large a record is, its bytes are checked while
 // they pass by and never held: a call takes the memory of a decoder and a buffer.
-func (b Batch) Skim(visit func(r *Record) error) error { return b.walk(0, true, visit) }
+func (b Batch) Skim(visit func(r *Record) error) error { return b.walk(0, &excerpt{}, visit) }
 
-func (b Batch) walk(maxBytes int64, skim bool, visit func(r *Record) error) error {
+func (b Batch) walk(maxBytes int64, skim *excerpt, visit func(r *Record) error) error {
 	if b.Codec() == None {
 		return b.walkPlain(visit)
 	}
@@ -96,7 +96,7 @@ func (b Batch) walkPlain(visit func(r *Record) error) error {
 	return nil
 }
 
-func (b Batch) walkCompressed(maxBytes int64, skim bool, visit func(r *Record) error) error {
+func (b Batch) walkCompressed(maxBytes int64, skim *excerpt, visit func(r *Record) error) error {
 	if b.Count() == 0 && len(b.Records()) == 0 {
 		return nil // compaction left an empty batch
 	}

@@ -27,7 +27,7 @@ var layers = []struct {
 	{"internal/loadreport", 2},
 	{"internal/peerclient", 2}, {"internal/erasuretag", 2}, {"internal/share/deadletter", 2},
 	{"internal/registry/changelog", 4}, {"internal/registry/changelog/logstore", 0},
-	{"commitlog", 1}, {"metadata", 1}, {"internal/keyfile", 1},
+	{"commitlog", 1}, {"metadata", 1}, {"internal/keyfile", 1}, {"internal/registry/validation", 2},
 	{"internal/share/sharestate", 1}, {"internal/share/persister", 2},
 	{"commitlog/record", 0}, {"internal", 0}, {"migrations", 0}, {"testdata/flights", 0},
 	{"internal/kafkaerr", -1}, // every room may refuse something

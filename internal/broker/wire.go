@@ -15,6 +15,7 @@ import (
 	"varve/internal/feature"
 	"varve/internal/logging"
 	"varve/internal/offsetsfeed"
+	"varve/internal/registry/validation"
 	"varve/internal/vfs"
 	"varve/membership"
 	"varve/metadata"
@@ -196,6 +197,7 @@ func (b *broker) server(node *membership.Node) *server.Server {
 
 	producer := ingest.New(b.partitions, b.transactions, b.logOf(logging.Ingest))
 	producer.Decompression = b.memory.Decompression
+	producer.Schemas = validation.New(b.registry.ForValidation(), b.reg)
 
 	s := server.New(server.Config{
 		Self:           metadata.BrokerID(b.cfg.NodeID),

@@ -26,8 +26,9 @@ func TestDefaults(t *testing.T) {
 			}
 		}
 	}
-	if n := len(TopicDefs()); n != 38 {
-		t.Errorf("%d topic settings listed, Kafka 4.3 has 33, 4.4 one more, and Varve four: count a new one here", n)
+	if n := len(TopicDefs()); n != 44 {
+		t.Errorf("%d topic settings listed, Kafka 4.3 has 33, 4.4 one more, Confluent five, and Varve five: "+
+			"count a new one here", n)
 	}
 }
 

@@ -3,10 +3,11 @@ package config
 import "strings"
 
 // Foreign reports whether Kafka refuses a topic for a setting that is among its overrides here: one
-// of Varve's own, or a value that only Varve takes. A tool that copies topics to Kafka has to leave
+// of Varve's or Confluent's, or a value that only Varve takes. A tool that copies topics to Kafka has to leave
 // it out, or the copy has none of the others either.
 func Foreign(overrides map[string]string, name string) bool {
-	if strings.HasPrefix(name, "varve.") || name == TopicDeadLetters { // Kafka has the latter from 4.4 on
+	if strings.HasPrefix(name, "varve.") || strings.HasPrefix(name, "confluent.") ||
+		name == TopicDeadLetters { // Kafka has the latter from 4.4 on
 		return true
 	}
 	value, set := overrides[name]

@@ -40,6 +40,7 @@ type Topic struct {
 	TierCompression   bool              // varve.tier.compression is zstd
 	StorageClass      string            // varve.tier.storage.class; empty: the bucket's default
 	DeadLetters       bool              // errors.deadletterqueue.group.enable
+	Schemas           SchemaValidation
 }
 
 // localDay is the longest time that local.retention.ms = -2 stands for, in ms. Once a segment is in
@@ -76,6 +77,9 @@ func (b *Broker) CheckTopic(overrides map[string]string) error {
 // takes the broker's.
 func (b *Broker) checkTogether(overrides map[string]string) error {
 	t := b.Topic(overrides)
+	if err := t.checkSchemaValidation(); err != nil {
+		return err
+	}
 	tiered := overrides["remote.storage.enable"] == "true"
 	if tiered && t.CleanupCompact {
 		return fmt.Errorf("remote.storage.enable=true and cleanup.policy with compact exclude each other: " +
@@ -167,6 +171,7 @@ func (b *Broker) Topic(overrides map[string]string) *Topic {
 		TierCompression:    text("varve.tier.compression") == "zstd",
 		StorageClass:       text("varve.tier.storage.class"),
 		DeadLetters:        text(TopicDeadLetters) == "true",
+		Schemas:            parseSchemaValidation(text),
 		MinCompactionLagMs: number("min.compaction.lag.ms"),
 		MaxCompactionLagMs: number("max.compaction.lag.ms"),
 		DeleteRetentionMs:  number("delete.retention.ms"),

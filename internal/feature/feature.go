@@ -27,6 +27,8 @@ const (
 	CompressedSegments = Enforced
 	// ShareGroups lets clients form share groups, which older brokers can neither load nor serve.
 	ShareGroups = Enforced
+	// SchemaValidation lets topics demand schemas, which older brokers would not check.
+	SchemaValidation = Enforced
 )
 
 // Name is the feature in Kafka's ApiVersions and UpdateFeatures, and so in kafka-features.sh.

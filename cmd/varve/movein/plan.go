@@ -220,6 +220,9 @@ func (m *Move) fitTopics(ctx context.Context, im *metadata.Image, topics []*topi
 		if err := t.fitSettings(described[t.name], m.Settings, brokers); err != nil {
 			return fmt.Errorf("topic %s: %w. Give another value with --set", t.name, err)
 		}
+		if err := im.CheckLevel(feature.SchemaValidation); err != nil && t.effective.Schemas.Enabled() {
+			return fmt.Errorf("topic %s: schema validation: %w", t.name, err)
+		}
 		trials = append(trials, metadata.NewTopic{Name: t.name, Assignment: assignment, Configs: t.settings})
 	}
 

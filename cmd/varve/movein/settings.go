@@ -101,6 +101,8 @@ func (t *topic) whyLeftOut(name, value string) string {
 		return "Varve has no such setting"
 	case isAboutKafka(name):
 		return "it is about Kafka's own brokers or tier"
+	case (name == config.KeyValidation || name == config.ValueValidation) && value == "true":
+		return "set it after varve registry import, or the topic would refuse all records"
 	}
 
 	if def.Check != nil {

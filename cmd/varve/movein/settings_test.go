@@ -22,7 +22,8 @@ func TestSettingsThatATopicGets(t *testing.T) {
 		"retention.bytes": {value: "-1"}, "max.message.bytes": {value: "5000000"},
 		"compression.type": {value: "producer"}, "segment.ms": {value: "1000"}, "flush.ms": {"5", true},
 		"segment.bytes": {"1024", true}, "message.format.version": {"2.8", true},
-		"min.insync.replicas": {"2", true}, "remote.storage.enable": {"false", true}}
+		"min.insync.replicas": {"2", true}, "remote.storage.enable": {"false", true},
+		config.ValueValidation: {"true", true}}
 
 	moved := &topic{replicas: 1}
 	if err := moved.fitSettings(kafka, map[string]string{"flush.ms": "7"}, brokers); err != nil {
@@ -39,7 +40,8 @@ func TestSettingsThatATopicGets(t *testing.T) {
 		name, _, _ := strings.Cut(note, "=")
 		named = append(named, name)
 	}
-	lost := []string{"message.format.version", "min.insync.replicas", "remote.storage.enable", "segment.bytes"}
+	lost := []string{config.ValueValidation, "message.format.version", "min.insync.replicas", "remote.storage.enable",
+		"segment.bytes"}
 	if !slices.Equal(named, lost) {
 		t.Errorf("the notes are %q, want one for each of %q", moved.notes, lost)
 	}

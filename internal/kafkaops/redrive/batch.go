@@ -12,6 +12,7 @@ import (
 
 	"varve/internal/erasuretag"
 	"varve/internal/kafkaops"
+	"varve/internal/registry/serde"
 	"varve/metadata"
 )
 
@@ -120,7 +121,7 @@ func (r *Redrive) add(ctx context.Context, b *batch, l letter) error {
 		return skip(MaybeErased, "may have been erased: erase the same keys in "+r.Result.From+
 			", then add --copies-erased")
 	case expired:
-		b.append(l, &kgo.Record{Key: l.Key, Value: l.Value})
+		b.append(l, &kgo.Record{Key: l.Key, Value: l.Value, Headers: serde.SchemaHeaders(l.Record)})
 		return nil
 	}
 

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"math/bits"
-	"slices"
 	"sync/atomic"
 	"time"
 
@@ -101,10 +100,10 @@ func NewDecoder(r Resolver) *Decoder {
 // for data without a schema id. Any other names the schema, and the result then has the ID. See also IsPlain.
 func (d *Decoder) Decode(ctx context.Context, r *kgo.Record, field Field) (Decoded, error) {
 	var frame Frame
-	if !frame.Parse(*field.Of(r), lastHeader(r, field)) {
+	if !frame.Parse(*field.Of(r), lastHeader(r, field.Header())) {
 		return Decoded{}, ErrNotFramed
 	}
-	s, err := d.schema(ctx, cacheKey{frame.ID, r.Topic, field})
+	s, err := d.schema(ctx, cacheKey{frame.ID, sourceTopic(r), field})
 	out := Decoded{ID: frame.ID, Type: s.format}
 	if err != nil {
 		return out, fmt.Errorf("schema %s: %w", frame.ID, err)
@@ -123,23 +122,6 @@ func (d *Decoder) Decode(ctx context.Context, r *kgo.Record, field Field) (Decod
 // IsPlain reports whether an error of Decode is what data that no serializer wrote would cause.
 func IsPlain(err error) bool {
 	return errors.Is(err, ErrNotFramed) || errors.Is(err, ErrNotFound) || errors.Is(err, ErrSkipped)
-}
-
-// Of returns the address of the field in r.
-func (f Field) Of(r *kgo.Record) *[]byte {
-	if f == Key {
-		return &r.Key
-	}
-	return &r.Value
-}
-
-func lastHeader(r *kgo.Record, field Field) []byte {
-	for _, h := range slices.Backward(r.Headers) {
-		if h.Key == field.Header() {
-			return h.Value
-		}
-	}
-	return nil
 }
 
 func (d *Decoder) schema(ctx context.Context, key cacheKey) (parsed, error) {
@@ -201,5 +183,6 @@ func weight(source schema.Source) int64 {
 	for _, d := range source.Dependencies {
 		size += len(d.Text)
 	}
-	return overhead + parsedFactor*int64(size)
+	// However large they are, the schemas of a key and a value must not evict each other.
+	return min(overhead+parsedFactor*int64(size), cacheBytes/4)
 }

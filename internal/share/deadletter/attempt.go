@@ -11,6 +11,7 @@ import (
 
 	"varve/commitlog/record"
 	"varve/internal/config"
+	"varve/internal/registry/serde"
 	"varve/internal/share/sharestate"
 )
 
@@ -172,7 +173,7 @@ func (a *attempt) addFrom(ctx context.Context, source record.Batch) error {
 		if !a.withCopy {
 			return a.add(nil, nil)
 		}
-		return a.add(r.Key, r.Value)
+		return a.add(r.Key, r.Value, schemaHeaders(r)...)
 	}
 	if source.Count() > 0 && !source.Control() {
 		if err := a.walk(ctx, source, visit); err != nil {
@@ -180,6 +181,16 @@ func (a *attempt) addFrom(ctx context.Context, source record.Batch) error {
 		}
 	}
 	return a.passGap(source.LastOffset() + 1)
+}
+
+// schemaHeaders returns the headers of r without which its key and value cannot be decoded.
+func schemaHeaders(r *record.Record) (headers []record.Header) {
+	for _, name := range []string{serde.Key.Header(), serde.Value.Header()} {
+		if id := r.LastHeader(name); id != nil {
+			headers = append(headers, record.Header{Key: name, Value: id})
+		}
+	}
+	return headers
 }
 
 // passGap takes the pending offsets below end, which have no record. A consumer has seen those that it rejected.
@@ -240,10 +251,10 @@ func (a *attempt) addBelow(end int64) error {
 }
 
 // add moves the first pending offset to a.batch, or returns errFull. An empty batch takes any size.
-func (a *attempt) add(key, value []byte) error {
+func (a *attempt) add(key, value []byte, copied ...record.Header) error {
 	one := a.pending[0]
 	a.origin.Offset, a.origin.DeliveryCount, a.origin.Cause = one.First, one.DeliveryCount, one.Cause
-	headers := a.origin.Headers()
+	headers := append(a.origin.Headers(), copied...)
 	size := recordOverhead + len(key) + len(value)
 	for _, h := range headers {
 		size += headerOverhead + len(h.Key) + len(h.Value)
