@@ -180,6 +180,8 @@ func (s *schema) kindOf(path string, of reflect.Type) string {
 	switch zero.Addr().Interface().(type) {
 	case encoding.TextMarshaler: // times and ids
 		return "string"
+	case *json.RawMessage: // the user's own
+		return "any"
 	case json.Marshaler:
 		s.t.Errorf("%s: %v writes its JSON itself, so its fields say nothing", path, of)
 	}

@@ -1,6 +1,7 @@
 package topic
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -16,6 +17,7 @@ import (
 	"varve/internal/cli/connect"
 	"varve/internal/cli/output"
 	"varve/internal/kafkaops"
+	"varve/internal/where"
 )
 
 // A ConsumeOptions is one run of varve topic consume.
@@ -32,7 +34,9 @@ type ConsumeOptions struct {
 	committed  bool
 	metaOnly   bool
 	pretty     bool
-	key        *string // only records with this key are printed; nil: all
+	key        *keyFilter   // only records with this key are printed; nil: all
+	where      where.Clause // of the values that are printed
+	decoding   decodeOptions
 
 	Wanted  kafkaops.OffsetRange
 	Printed *recordPrinter
@@ -56,7 +60,10 @@ since 1970, or a length of time before now (-1h). T2 may also be end, or a lengt
 an end stops there.
 
 --format is json, yaml, text (the values), wide, or a layout of franz-go: '%t %p %o %k %v\n' prints topic, partition,
-offset, key and value. docs/cli.md has more.`
+offset, key and value. docs/cli.md has more.
+
+Keys and values with a schema are decoded: json and yaml add key_decoded and value_decoded, and text and wide show JSON
+on a terminal. --use-schema-registry prints JSON in place of the bytes in every format.`
 
 func topicConsumeCommand() *cobra.Command {
 	var c ConsumeOptions
@@ -68,6 +75,7 @@ func topicConsumeCommand() *cobra.Command {
   varve topic consume orders -o @-1h:end -f '%d %k %v\n'
   varve topic consume orders -n 1 -p 3 -o 4711
   varve topic consume orders -k customer-7 -o :end
+  varve topic consume orders --where 'cents > 500' -o :end -f text --use-schema-registry
   varve topic consume jobs --share-group workers -n 1 --ack reject`,
 		Args: cobra.MinimumNArgs(1),
 		RunE: func(cmd *cobra.Command, topics []string) error {
@@ -79,6 +87,8 @@ func topicConsumeCommand() *cobra.Command {
 	}
 
 	c.AddFlags(cmd)
+	c.AddRegistryFlag(cmd)
+	c.decoding.addFlag(cmd)
 	flags := cmd.Flags()
 	flags.StringVarP(&c.offset, "offset", "o", "start", "where to begin, and perhaps where to end")
 	flags.IntVarP(&c.Num, "num", "n", 0, "stop after this many records")
@@ -87,7 +97,8 @@ func topicConsumeCommand() *cobra.Command {
 	flags.StringVar(&c.shareGroup, "share-group", "", "work a queue as a member of this share group")
 	flags.StringVar(&c.ack, "ack", "accept", "with --share-group: accept, release or reject what was printed")
 	flags.StringVarP(&c.format, "format", "f", output.FormatJSON, "json, yaml, text, wide, or a layout")
-	flags.StringP("key", "k", "", "print only records with this key; all others are read, too")
+	flags.StringP("key", "k", "", "print only records with this key, as stored or decoded; all others are read, too")
+	flags.String("where", "", "print only records whose JSON or decoded value matches, as: status = PAID and n > 5")
 	flags.BoolVarP(&c.Regex, "regex", "r", false, "the names are regular expressions, for whole names")
 	flags.BoolVar(&c.committed, "read-committed", false, "leave out records of transactions that are open or aborted")
 	flags.BoolVar(&c.metaOnly, "meta-only", false, "print the size of each value, and not the value")
@@ -97,7 +108,8 @@ func topicConsumeCommand() *cobra.Command {
 
 // check reads the flags.
 func (c *ConsumeOptions) check(cmd *cobra.Command) error {
-	err := c.checkShareFlags(cmd)
+	c.decoding.notes = cmd.ErrOrStderr()
+	err := cmp.Or(c.checkShareFlags(cmd), c.decoding.check())
 	if err != nil {
 		return err
 	}
@@ -115,7 +127,13 @@ func (c *ConsumeOptions) check(cmd *cobra.Command) error {
 		if c.group != "" {
 			return errors.New("--group would commit the records that --key leaves out: give one of them")
 		}
-		c.key = new(key.Value.String())
+		c.key = newKeyFilter(key.Value.String())
+	}
+	if c.where, err = where.Parse(cmd.Flag("where").Value.String()); err != nil {
+		return fmt.Errorf("--where: %w", err)
+	}
+	if c.where != nil && (c.group != "" || c.shareGroup != "") {
+		return errors.New("a group would consume the records that --where leaves out: give one of them")
 	}
 
 	if c.Printed, err = NewRecordPrinter(cmd.OutOrStdout(), c.format); err != nil {
@@ -129,12 +147,14 @@ func (c *ConsumeOptions) check(cmd *cobra.Command) error {
 		c.Waits = cmd.ErrOrStderr()
 
 		// Records that run over the terminal are progress enough, also behind a pipe.
-		if isRegularFile(cmd.OutOrStdout()) || c.Printed.terminal && c.key != nil {
+		if isRegularFile(cmd.OutOrStdout()) || c.Printed.terminal && c.filters() {
 			c.Counts = cmd.ErrOrStderr()
 		}
 	}
 	return nil
 }
+
+func (c *ConsumeOptions) filters() bool { return c.key != nil || c.where != nil }
 
 // lookTime is how often a command without an end looks for new partitions and topics.
 const lookTime = 3 * time.Second

@@ -31,6 +31,7 @@ type Consumer struct {
 	unmarked []*kgo.Record
 	told     bool // that the command waits
 	progress *output.Progress
+	decoder  *recordDecoder
 }
 
 // Begin notes the ranges that have records, and returns where the client begins in each.
@@ -77,6 +78,8 @@ func (r *Consumer) isDone() bool {
 // Run prints records until it is done, or ctx ends. The latter is an error if the range has an end,
 // or a number of records was asked for.
 func (r *Consumer) Run(ctx context.Context) error {
+	r.decoder = newRecordDecoder(r.ConsumeOptions, r.Client)
+	defer r.decoder.registry.close()
 	for !r.isDone() {
 		if ctx.Err() != nil {
 			if r.Num > 0 || r.Wanted.To.Anchor != kafkaops.Nowhere {
@@ -103,7 +106,7 @@ func (r *Consumer) Run(ctx context.Context) error {
 			}
 		}
 		for records := fetched.RecordIter(); !records.Done() && !r.isDone(); {
-			if err := r.printInRange(records.Next()); err != nil {
+			if err := r.printInRange(ctx, records.Next()); err != nil {
 				_ = r.Printed.flush() // err is what went wrong first
 				return err
 			}
@@ -135,10 +138,10 @@ func (r *Consumer) Run(ctx context.Context) error {
 	return nil
 }
 
-// maxPolled returns how many records a poll may bring; 0: any number. Of records that are searched
-// for a key, only some are printed.
+// maxPolled returns how many records a poll may bring; 0: any number. Of records that are filtered,
+// only some are printed.
 func (r *Consumer) maxPolled() int {
-	if r.key != nil {
+	if r.filters() {
 		return 0
 	}
 	return r.left
@@ -163,7 +166,7 @@ func isTransient(err error) bool {
 
 // printInRange prints a record if it is in the range of its partition, and finishes the range at
 // its end. A group has no ranges: it prints every record.
-func (r *Consumer) printInRange(record *kgo.Record) error {
+func (r *Consumer) printInRange(ctx context.Context, record *kgo.Record) error {
 	name := kafkaops.PartitionName{Topic: record.Topic, Partition: record.Partition}
 	p := r.parts[name]
 	isOutside := p != nil && (record.Offset < p.From || p.To != kafkaops.Endless && record.Offset >= p.To)
@@ -177,7 +180,7 @@ func (r *Consumer) printInRange(record *kgo.Record) error {
 		return nil
 	}
 
-	if err := r.printIfWanted(record); err != nil {
+	if err := r.printIfWanted(ctx, record); err != nil {
 		return err
 	}
 	if p == nil {
@@ -191,10 +194,11 @@ func (r *Consumer) printInRange(record *kgo.Record) error {
 	return nil
 }
 
-// printIfWanted prints and counts a record, unless it has another key than that of --key.
-func (r *Consumer) printIfWanted(record *kgo.Record) error {
-	if r.key != nil && (record.Key == nil || string(record.Key) != *r.key) {
-		return nil
+// printIfWanted prints and counts a record, unless --key or --where leaves it out.
+func (r *Consumer) printIfWanted(ctx context.Context, record *kgo.Record) error {
+	decoded, wanted, err := r.decoder.prepare(ctx, record)
+	if !wanted {
+		return err
 	}
 	if r.Printed.terminal {
 		r.progress.Clear()
@@ -202,7 +206,7 @@ func (r *Consumer) printIfWanted(record *kgo.Record) error {
 	if r.Num > 0 {
 		r.left--
 	}
-	return r.Printed.print(record)
+	return r.Printed.print(decoded)
 }
 
 // finish notes that a range is read to its end.

@@ -51,6 +51,10 @@ and DELETE on the topic.
 The receipt says which keys matched no record. Quotes and spaces are part of a key: if a line of --keys-file has them
 and matches nothing, the exit code is 1.
 
+A key with a schema has other bytes for each version of it. Let varve topic consume find them:
+  varve topic consume TOPIC -k '{"id": 7}' -o :end -f '%k{hex}\n' | sort -u > keys.txt
+and give that file with --key-encoding hex.
+
 In a bucket with versioning, the brokers also delete the old versions that have such records.
 
 Exit code 0: the topic has none of these records any more; 1: not yet, or the receipt says what stays: an object that

@@ -145,7 +145,8 @@ func (r *ShownReceipt) conclusion() (lines []string) {
 		lines = append(lines, r.matches())
 	}
 	if len(r.Places) == 0 && r.DoneAt != nil && len(r.Left) == 0 {
-		lines = append(lines, "no record has these keys: a key has to match byte for byte (see --key-encoding)")
+		lines = append(lines, "no record has these keys: a key has to match byte for byte (see --key-encoding)",
+			"if the keys have a schema, varve topic erase --help says how to find their bytes")
 	}
 	if len(r.Related) > 0 {
 		lines = append(lines, "these topics may have the same records, and are not erased with this one: "+

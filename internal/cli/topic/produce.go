@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"varve/internal/cli/connect"
@@ -38,6 +39,7 @@ type produceOptions struct {
 	acks           int
 	maxBytes       int32         // of a batch, which has at least one record
 	timeout        time.Duration // 0: no limit
+	schemas        encodeOptions
 }
 
 const (
@@ -63,7 +65,9 @@ Lines may be UTF-8 or UTF-16, and end as on Windows. One that does not fit the l
 layouts with sizes, and all input with --encoding binary are read byte for byte.
 
 --format json reads the records that varve topic consume or kcat -J prints. Without NAME, each record
-goes to the topic that it names. docs/cli.md has more.`
+goes to the topic that it names. docs/cli.md has more.
+
+With --schema-id, each value is JSON, and is encoded by that schema of the registry; --schema-key-id does so for keys.`
 
 func topicProduceCommand() *cobra.Command {
 	var p produceOptions
@@ -73,6 +77,7 @@ func topicProduceCommand() *cobra.Command {
 		Long:  produceLong,
 		Example: `  echo hello | varve topic produce greetings
   varve topic produce orders -k customer-7 -H source:shop < orders.jsonl
+  varve topic produce orders --schema-id topic < orders.jsonl
   echo customer-7 | varve topic produce customers -f '%k\n' -Z
   varve topic consume orders -o :end | varve topic produce orders-copy -f json`,
 		Args: cobra.MaximumNArgs(1),
@@ -80,11 +85,16 @@ func topicProduceCommand() *cobra.Command {
 			if len(args) > 0 {
 				p.topic = args[0]
 			}
+			if err := p.schemas.check(cmd); err != nil {
+				return err
+			}
 			return p.run(cmd)
 		},
 	}
 
 	p.AddFlags(cmd)
+	p.AddRegistryFlag(cmd)
+	p.schemas.addFlags(cmd)
 	flags := cmd.Flags()
 	flags.StringVarP(&p.key, "key", "k", "", "key of each record that has none in the input")
 	flags.StringArrayVarP(&p.headers, "header", "H", nil, "header of each record, as NAME:VALUE; may be repeated")
@@ -141,6 +151,17 @@ func (p *produceOptions) run(cmd *cobra.Command) error {
 		return err
 	}
 	defer client.Close()
+	if p.schemas.key.id != "" || p.schemas.value.id != "" {
+		encoded := &encodedRecords{produceOptions: p, ctx: cmd.Context(), in: in, kafka: client}
+		if encoded.registry, err = p.Registry(cmd.Context(), client); err != nil {
+			return err
+		}
+		defer encoded.registry.Close()
+		if err := encoded.prefetch(); err != nil {
+			return err
+		}
+		in = encoded
+	}
 
 	// Results that run over the terminal are progress enough, and a person who types needs none.
 	typed, _ := cmd.InOrStdin().(io.Writer)
@@ -152,7 +173,7 @@ func (p *produceOptions) run(cmd *cobra.Command) error {
 	// Each result is flushed at once: a person who types records waits for it.
 	return p.write(cmd.Context(), client, in, headers, func(r *kgo.Record) error {
 		progress.Add(1)
-		return errors.Join(printed.print(r), printed.flush())
+		return errors.Join(printed.print(decodedRecord{Record: r}), printed.flush())
 	})
 }
 
@@ -168,7 +189,7 @@ func (p *produceOptions) reader(input io.Reader, warnings io.Writer) (recordRead
 	}
 	if p.layout == output.FormatJSON {
 		return &jsonRecords{in: json.NewDecoder(textinput.NewReader(input)), topic: p.topic,
-			needsPartition: p.keepPartitions}, nil
+			needsPartition: p.keepPartitions, schemas: &p.schemas}, nil
 	}
 	if p.encoding != "binary" && linesPerRecord(p.layout) > 0 {
 		return newLineRecords(input, p.layout, warnings)
@@ -233,7 +254,10 @@ func (p *produceOptions) write(ctx context.Context, client *kgo.Client, in recor
 	close(pending)
 	responses.Wait()
 
-	if err := context.Cause(failure); err != nil {
+	if err := context.Cause(failure); errors.Is(err, kerr.InvalidRecord) { // the client drops the broker's reason
+		return errors.New("INVALID_RECORD: a compacted topic needs keys, and one with schema validation needs a " +
+			"schema of its subject, as with --schema-id topic: varve topic describe shows its settings")
+	} else if err != nil {
 		return errors.New(kafkaops.Reason(err))
 	}
 	if isCut {
@@ -275,7 +299,10 @@ func readRecords(ctx context.Context, in recordReader, fail func(error)) iter.Se
 				return
 			}
 			if err != nil {
-				fail(fmt.Errorf("the input is not written as --format says: %w", err))
+				if _, isRead := errors.AsType[encodeError](err); !isRead {
+					err = fmt.Errorf("the input is not written as --format says: %w", err)
+				}
+				fail(err)
 				return
 			}
 			select {

@@ -32,6 +32,7 @@ type importedRecord struct {
 	Partition *int32            `json:"partition"`
 	Offset    int64             `json:"offset"`
 	Delivery  int32             `json:"delivery_count"`
+	decodedFields
 
 	Payload json.RawMessage `json:"payload"` // kcat's name for Value
 	TS      *int64          `json:"ts"`      // and for Timestamp
@@ -45,6 +46,7 @@ type jsonRecords struct {
 	in             *json.Decoder
 	topic          string // of all records; empty: each names its own
 	needsPartition bool
+	schemas        *encodeOptions
 	count          int // of the records that were begun
 }
 
@@ -95,14 +97,26 @@ func (j *jsonRecords) recordOf(text []byte) (*kgo.Record, error) {
 		r.Timestamp = time.UnixMilli(*in.Timestamp)
 	}
 
-	if r.Key, err = dataOf("key", in.Key, in.KeyBytes); err != nil {
+	if r.Key, err = j.schemas.key.inputOf(in.Key, in.KeyBytes, in.KeyDecoded); err != nil {
 		return nil, err
 	}
-	if r.Value, err = dataOf("value", in.Value, in.Bytes); err != nil {
+	if r.Value, err = j.schemas.value.inputOf(in.Value, in.Bytes, in.ValueDecoded); err != nil {
 		return nil, err
 	}
 	r.Headers, err = headersOf(in.Headers)
 	return r, err
+}
+
+// inputOf returns the decoded form of a field that is to be encoded, and else its bytes.
+func (f *fieldSchema) inputOf(text json.RawMessage, data []byte, decoded json.RawMessage) ([]byte, error) {
+	if decoded != nil && f.id != "" {
+		return decoded, nil
+	}
+	data, err := dataOf(string(f.field), text, data)
+	if err == nil && data == nil && decoded != nil { // it would become a tombstone
+		return nil, fmt.Errorf("it has only %s_decoded: give --%s-id to encode that", f.field, f.flag)
+	}
+	return data, err
 }
 
 // headersOf reads a list of objects, or of names and values in turn as kcat prints them.

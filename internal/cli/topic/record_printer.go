@@ -2,6 +2,7 @@ package topic
 
 import (
 	"bufio"
+	"encoding/json"
 	"fmt"
 	"io"
 	"os"
@@ -30,6 +31,17 @@ type ShownRecord struct {
 	Offset    int64         `json:"offset"`
 	// DeliveryCount is missing outside of share groups.
 	DeliveryCount int32 `json:"delivery_count,omitempty"`
+	decodedFields
+}
+
+// decodedFields are what JSON and YAML add for keys and values with a schema.
+type decodedFields struct {
+	KeySchema    *shownSchema    `json:"key_schema,omitempty"`
+	KeyDecoded   json.RawMessage `json:"key_decoded,omitempty"`
+	KeyError     string          `json:"key_error,omitempty"`
+	ValueSchema  *shownSchema    `json:"value_schema,omitempty"`
+	ValueDecoded json.RawMessage `json:"value_decoded,omitempty"`
+	ValueError   string          `json:"value_error,omitempty"`
 }
 
 type shownHeader struct {
@@ -52,9 +64,11 @@ func textOrBytes(data []byte) (*string, []byte) {
 
 // showRecord returns what JSON says of a record. With metaOnly, it has the size of the value, and
 // not the value.
-func showRecord(r *kgo.Record, metaOnly bool) ShownRecord {
+func showRecord(r decodedRecord, metaOnly bool) ShownRecord {
 	s := ShownRecord{Topic: r.Topic, Timestamp: r.Timestamp.UnixMilli(), Partition: r.Partition, Offset: r.Offset}
 	s.DeliveryCount = r.DeliveryCount()
+	s.KeySchema, s.KeyDecoded, s.KeyError = r.key.schema, r.key.json, r.key.failure
+	s.ValueSchema, s.ValueDecoded, s.ValueError = r.value.schema, r.value.json, r.value.failure
 	s.Key, s.KeyBytes = textOrBytes(r.Key)
 	if metaOnly {
 		size := len(r.Value)
@@ -115,7 +129,7 @@ func isRegularFile(out io.Writer) bool {
 }
 
 // print writes a record. It may stay in the printer until flush is called.
-func (p *recordPrinter) print(r *kgo.Record) error {
+func (p *recordPrinter) print(r decodedRecord) error {
 	text, err := p.text(r)
 	if err != nil {
 		return err
@@ -133,10 +147,10 @@ func (p *recordPrinter) flush() error {
 	return p.out.Flush()
 }
 
-func (p *recordPrinter) text(r *kgo.Record) ([]byte, error) {
+func (p *recordPrinter) text(r decodedRecord) ([]byte, error) {
 	switch {
 	case p.layout != nil:
-		text := p.layout.AppendRecord(nil, r)
+		text := p.layout.AppendRecord(nil, r.Record)
 		if p.terminal {
 			text = []byte(textfmt.PrintableLines(string(text)))
 		}
