@@ -24,7 +24,7 @@ const completionTimeout = 3 * time.Second
 type nameLister func(cmd *cobra.Command) []string
 
 // addCompletion has the shell complete those arguments and flags of a command that name topics,
-// groups, users or profiles. path is the command without the word varve.
+// groups, subjects, users or profiles. path is the command without the word varve.
 func addCompletion(cmd *cobra.Command, path string) {
 	switch path {
 	case "topic describe", "topic delete", "topic add-partitions", "topic alter-config", "topic trim-prefix",
@@ -39,6 +39,10 @@ func addCompletion(cmd *cobra.Command, path string) {
 		cmd.ValidArgsFunction = completeWith(userNames)
 	case "profile use", "profile print", "profile delete":
 		cmd.ValidArgsFunction = completeWith(profileNames)
+	}
+
+	if strings.HasPrefix(path, "registry ") && strings.Contains(cmd.Use, "SUBJECT") {
+		cmd.ValidArgsFunction = completeWith(subjectNames)
 	}
 
 	formats := func(*cobra.Command) []string {
@@ -71,20 +75,38 @@ func askForNames(cmd *cobra.Command, ask func(context.Context, *kadm.Client) []s
 	if flags.Lookup("X") == nil || flags.Changed("config") || flags.Changed("url") || flags.Changed("bootstrap") {
 		return nil // the command finds its cluster in another way
 	}
-	var c connect.Flags
-	c.Brokers, _ = flags.GetString("brokers")
-	c.X, _ = flags.GetStringArray("X")
-	c.Settings, _ = flags.GetString("command-config")
-	c.Profile, _ = flags.GetString("profile")
 
 	ctx, cancel := context.WithTimeout(cmd.Context(), completionTimeout)
 	defer cancel()
-	client, err := c.Open(ctx, kgo.RequestRetries(0))
+	client, err := connectionOf(cmd).Open(ctx, kgo.RequestRetries(0))
 	if err != nil {
 		return nil
 	}
 	defer client.Close()
 	return ask(ctx, kadm.NewClient(client))
+}
+
+func connectionOf(cmd *cobra.Command) *connect.Flags {
+	flags := cmd.Flags()
+	var c connect.Flags
+	c.Brokers, _ = flags.GetString("brokers")
+	c.X, _ = flags.GetStringArray("X")
+	c.Settings, _ = flags.GetString("command-config")
+	c.Profile, _ = flags.GetString("profile")
+	c.RegistryURL, _ = flags.GetString("registry")
+	return &c
+}
+
+func subjectNames(cmd *cobra.Command) []string {
+	ctx, cancel := context.WithTimeout(cmd.Context(), completionTimeout)
+	defer cancel()
+	client, err := connectionOf(cmd).Registry(ctx, nil)
+	if err != nil {
+		return nil
+	}
+	defer client.Close()
+	subjects, _ := client.Subjects(ctx, "", false)
+	return subjects
 }
 
 func topicNames(cmd *cobra.Command) []string {

@@ -28,6 +28,7 @@ import (
 	"varve/internal/cli/demo"
 	"varve/internal/cli/group"
 	"varve/internal/cli/profile"
+	registrycmd "varve/internal/cli/registry"
 	securitycmd "varve/internal/cli/security"
 	"varve/internal/cli/topic"
 	"varve/internal/cli/version"
@@ -121,6 +122,22 @@ var printedBy = map[string]any{
 	"cluster partitions move-cancel": []connect.Outcome{},
 	"cluster partitions move-status": []kafkaops.MoveProgress{},
 	"cluster plan":                   admin.Plan{},
+
+	"registry compatibility-level get":    []registrycmd.ShownSetting{},
+	"registry compatibility-level set":    []registrycmd.ShownSetting{},
+	"registry contexts":                   []string{},
+	"registry import":                     registrycmd.ImportResult{},
+	"registry mode get":                   []registrycmd.ShownSetting{},
+	"registry mode reset":                 []registrycmd.ShownSetting{},
+	"registry mode set":                   []registrycmd.ShownSetting{},
+	"registry schema check-compatibility": registrycmd.Compatibility{},
+	"registry schema create":              registrycmd.ShownSchema{},
+	"registry schema delete":              []connect.Outcome{},
+	"registry schema get":                 []registrycmd.ShownSchema{},
+	"registry schema list":                []registrycmd.ShownSchema{},
+	"registry schema references":          []registrycmd.ShownSchema{},
+	"registry subject delete":             []connect.Outcome{},
+	"registry subject list":               []string{},
 }
 
 // A schema has a line for each value in the JSON of a command, with its path and its type.

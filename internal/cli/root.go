@@ -31,6 +31,7 @@ import (
 	"varve/internal/cli/migrate"
 	"varve/internal/cli/output"
 	"varve/internal/cli/profile"
+	"varve/internal/cli/registry"
 	"varve/internal/cli/restore"
 	securitycmd "varve/internal/cli/security"
 	"varve/internal/cli/serve"
@@ -104,7 +105,7 @@ func root() *cobra.Command {
 		debug.Command(), demo.Command(), dev.Command(), doctor.Command(), group.Command(), log.Command(),
 		migrate.Command(), profile.Command(), restore.Command(), securitycmd.ACLCommand(), securitycmd.Command(),
 		serve.BrokerCommand(), serve.HealthcheckCommand(), tier.Command(), topic.Command(), version.Command(),
-		kubernetes.Command(), manPagesCommand())
+		kubernetes.Command(), registry.Command(), manPagesCommand())
 
 	cmd.InitDefaultCompletionCmd() // cobra would add it later, when refuseUnknown is over
 	for _, grp := range cmd.Commands() {

@@ -15,6 +15,7 @@ type File struct {
 	Users   []User
 	ACLs    []ACL
 	Quotas  []Quota
+	Schemas []Schema
 }
 
 // An Entry is what all entries of a file have.

@@ -48,7 +48,7 @@ func Parse(text string) (*File, []Mistake) {
 }
 
 func (p *parser) document(root *yaml.Node) {
-	top, _ := p.fields(root, "the file", "settings", "unset", "topics", "users", "acls", "quotas")
+	top, _ := p.fields(root, "the file", "settings", "unset", "topics", "users", "acls", "quotas", "schemas")
 	p.addBrokerSettings(p.settings(top))
 	p.refuseSecrets(p.mapping(top["settings"], "settings"))
 	for _, n := range p.list(top["topics"], "topics") {
@@ -62,6 +62,9 @@ func (p *parser) document(root *yaml.Node) {
 	}
 	for _, n := range p.list(top["quotas"], "quotas") {
 		p.quota(n)
+	}
+	for _, n := range p.list(top["schemas"], "schemas") {
+		p.schema(n)
 	}
 }
 

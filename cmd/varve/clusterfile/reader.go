@@ -56,7 +56,7 @@ func (r *reader) documents(text string) (found []*yaml.Node) {
 		err := decoder.Decode(&next)
 		switch {
 		case errors.Is(err, io.EOF) && found == nil:
-			r.note(0, "the file is empty: write settings, topics, users, acls or quotas")
+			r.note(0, "the file is empty: write settings, topics, schemas, users, acls or quotas")
 			return nil
 		case errors.Is(err, io.EOF):
 			return found

@@ -14,6 +14,7 @@ import (
 
 	"varve/cmd/varve/clusterfile"
 	"varve/internal/kafkaops"
+	"varve/internal/registry/client"
 	"varve/metadata"
 )
 
@@ -22,6 +23,9 @@ type Cluster struct {
 	Client    *kgo.Client
 	Timeout   time.Duration     // of each step
 	Passwords map[string]string // by user, for the steps that set one
+	Registry  *client.Client    // for a file with schemas
+
+	schemas map[string]schemaChange // by subject, from PlanSchemas
 }
 
 func (c *Cluster) admin() *kadm.Client { return kadm.NewClient(c.Client) }

@@ -72,6 +72,10 @@ func (c *Cluster) take(ctx context.Context, step clusterfile.Step, dry bool) err
 	switch {
 	case step.Kind == clusterfile.OfBrokers:
 		return c.alterSettings(ctx, step, dry)
+	case step.Kind == clusterfile.OfSchema && dry:
+		return nil // PlanSchemas has checked it
+	case step.Kind == clusterfile.OfSchema:
+		return c.changeSchema(ctx, step)
 	case step.Kind == clusterfile.OfQuota:
 		return kafkaops.AlterQuotas(ctx, c.admin(), step.Entity, step.Settings.Set, step.Settings.Unset, dry)
 	case step.Kind == clusterfile.OfUser && step.Action == clusterfile.Delete:

@@ -24,10 +24,10 @@ import (
 	"varve/internal/textinput"
 )
 
-const applyLong = `Make topics, settings of brokers, users, ACLs and quotas as a file says.
+const applyLong = `Make topics, schemas, settings of brokers, users, ACLs and quotas as a file says.
 
 What the file does not name stays as it is. Only "delete: true" deletes something, and only "unset" takes a setting back.
-The brokers check topics, settings and quotas before anything is changed. If a step fails all the same, the command
+Topics, schemas, settings and quotas are checked before anything is changed. If a step fails all the same, the command
 stops there. Run it again to go on: a second run changes nothing that is done.
 
 The file may have several YAML documents, and KafkaTopic resources of Strimzi.
@@ -36,6 +36,9 @@ The file may have several YAML documents, and KafkaTopic resources of Strimzi.
     - name: orders
       partitions: 12
       settings: {retention.ms: 7d}
+  schemas:
+    - subject: orders-value
+      file: order.avsc
   users:
     - name: billing
       password: {env: BILLING_PASSWORD}
@@ -70,7 +73,7 @@ func Command() *cobra.Command {
 	var a applyOptions
 	cmd := &cobra.Command{
 		Use:   "apply -f FILE",
-		Short: "Make topics, settings, users, ACLs and quotas as a file says",
+		Short: "Make topics, schemas, settings, users, ACLs and quotas as a file says",
 		Long:  applyLong,
 		Example: `  varve apply -f cluster.yaml --plan
   varve apply -f cluster.yaml --profile prod`,
@@ -82,12 +85,19 @@ func Command() *cobra.Command {
 			}
 			return a.Ask(cmd, func(ctx context.Context, _ *kadm.Client) error {
 				a.cluster = apply.Cluster{Client: a.Client, Timeout: connect.RequestTimeout}
+				if len(file.Schemas) > 0 {
+					if a.cluster.Registry, err = a.Registry(ctx, a.Client); err != nil {
+						return err
+					}
+					defer a.cluster.Registry.Close()
+				}
 				return a.run(ctx, cmd, file)
 			})
 		},
 	}
 
 	a.AddFlags(cmd)
+	a.AddRegistryFlag(cmd)
 	a.sure.AddFlag(cmd)
 	cmd.Flags().StringVarP(&a.path, "file", "f", "", "the file, in YAML; - is standard input")
 	cmd.Flags().BoolVar(&a.onlyPlan, "plan", false, "only show what would change")
@@ -112,7 +122,36 @@ func (a *applyOptions) readFile(cmd *cobra.Command) (*clusterfile.File, error) {
 		return nil, err
 	}
 	file, mistakes := clusterfile.Parse(text)
+	if len(mistakes) == 0 {
+		mistakes = readSchemas(file.Schemas, filepath.Dir(a.path))
+	}
 	return file, a.refuse(cmd, mistakes)
+}
+
+// readSchemas replaces the files of schemas by their text. A path that is relative begins in dir.
+func readSchemas(schemas []clusterfile.Schema, dir string) (mistakes []clusterfile.Mistake) {
+	for i, s := range schemas {
+		if s.File == "" {
+			continue
+		}
+		text, err := textinput.ReadFile(resolve(s.File, dir))
+		if err == nil && text == "" {
+			err = fmt.Errorf("%s is empty", s.File)
+		}
+		if err != nil {
+			mistakes = append(mistakes, clusterfile.Mistake{Line: s.Line,
+				Text: fmt.Sprintf("schema %s: %v", s.Subject, err)})
+		}
+		schemas[i].Text, schemas[i].File = text, ""
+	}
+	return mistakes
+}
+
+func resolve(path, dir string) string {
+	if filepath.IsAbs(path) {
+		return path
+	}
+	return filepath.Join(dir, path)
 }
 
 // refuse returns an error if there are mistakes. Of several, each gets a line of its own first.
@@ -143,7 +182,8 @@ func (a *applyOptions) run(ctx context.Context, cmd *cobra.Command, file *cluste
 
 	// All that can be known to fail is found before the first change.
 	steps, mistakes := clusterfile.Plan(file, now, a.setPasswords)
-	mistakes = append(mistakes, a.cluster.Check(ctx, steps, a.onlyPlan)...)
+	steps, refused := a.cluster.PlanSchemas(ctx, file.Schemas, steps)
+	mistakes = slices.Concat(mistakes, refused, a.cluster.Check(ctx, steps, a.onlyPlan))
 	if !a.onlyPlan { // whoever reviews a plan need not have the secrets
 		mistakes = append(mistakes, a.findPasswords(ctx, steps)...)
 	}
@@ -198,10 +238,7 @@ func readSecret(ctx context.Context, s clusterfile.Secret, dir string) (string, 
 		return environ.From(ctx).Get(s.Env), nil
 	}
 
-	path := s.File
-	if !filepath.IsAbs(path) {
-		path = filepath.Join(dir, path)
-	}
+	path := resolve(s.File, dir)
 	data, err := os.ReadFile(path)
 	if err != nil {
 		return "", err

@@ -92,6 +92,12 @@ func (c *Client) Entries(ctx context.Context, subject string, deleted bool) ([]c
 	return entries, nil
 }
 
+// Schema returns the schema with an id. Varve also returns one that is permanently deleted.
+func (c *Client) Schema(ctx context.Context, key catalog.SchemaKey) (catalog.Entry, error) {
+	return typed(get[catalog.Entry](ctx, c, fmt.Sprintf("/schemas/ids/%d", key.ID),
+		"subject", catalog.Qualify(key.Context, ""), "permanent", true))
+}
+
 // EntriesByID returns the versions that have an id. subject chooses the context, and may be empty.
 func (c *Client) EntriesByID(ctx context.Context, id int32, subject string, deleted bool) ([]catalog.Entry, error) {
 	entries, err := get[[]catalog.Entry](ctx, c, fmt.Sprintf("/schemas/ids/%d/versions", id), "subject", subject,

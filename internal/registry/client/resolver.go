@@ -22,10 +22,16 @@ func (c *Client) SchemaByGUID(ctx context.Context, guid string) (schema.Source, 
 }
 
 func (c *Client) resolve(ctx context.Context, path, subject string) (source schema.Source, err error) {
-	e, err := typed(get[catalog.Entry](ctx, c, path, "subject", subject))
+	// Varve also returns a permanently deleted schema, with its dependencies in place of references.
+	found, err := get[struct {
+		catalog.Entry
+		Dependencies []schema.Dependency `json:"dependencies"`
+	}](ctx, c, path, "subject", subject, "permanent", true)
+	e, err := typed(found.Entry, err)
 	if err == nil {
 		e.Subject = cmp.Or(e.Subject, subject)
 		source, err = c.Source(ctx, e)
+		source.Dependencies = append(source.Dependencies, found.Dependencies...)
 	}
 	switch {
 	case catalog.IsNotFound(err):
@@ -38,13 +44,6 @@ func (c *Client) resolve(ctx context.Context, path, subject string) (source sche
 
 // Source fetches the dependencies of a registered schema.
 func (c *Client) Source(ctx context.Context, e catalog.Entry) (schema.Source, error) {
-	return SourceOf(e, func(subject string, version int32) (catalog.Entry, error) {
-		return c.Version(ctx, subject, version, true)
-	})
-}
-
-// SourceOf returns the lenient Source of a schema. find returns the version that a reference names.
-func SourceOf(e catalog.Entry, find func(subject string, version int32) (catalog.Entry, error)) (schema.Source, error) {
 	source := schema.Source{Type: e.Type, Text: e.Text, Lenient: true}
 	seen, size := map[string]bool{}, len(e.Text)
 
@@ -56,7 +55,7 @@ func SourceOf(e catalog.Entry, find func(subject string, version int32) (catalog
 			}
 			seen[r.Name] = true
 			r.Subject = catalog.Qualify(catalog.ContextOf(subject), r.Subject)
-			target, err := find(r.Subject, r.Version)
+			target, err := c.Version(ctx, r.Subject, r.Version, true)
 			if err != nil {
 				return fmt.Errorf("reference to version %d of %s: %w", r.Version, r.Subject, err)
 			}

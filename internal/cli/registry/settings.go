@@ -1,0 +1,117 @@
+package registry
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+
+	"github.com/spf13/cobra"
+
+	"varve/internal/cli/connect"
+	"varve/internal/registry/catalog"
+	"varve/internal/registry/client"
+	"varve/internal/textfmt"
+)
+
+// globalName stands for the whole registry in place of a subject, as in rpk.
+const globalName = "{GLOBAL}"
+
+// A ShownSetting is the level or the mode that is in effect for a subject.
+type ShownSetting struct {
+	Subject string        `json:"subject"`
+	Level   catalog.Level `json:"level,omitempty"`
+	Mode    catalog.Mode  `json:"mode,omitempty"`
+	Error   string        `json:"error,omitempty"`
+}
+
+// forScopes has cmd call do for each argument, or for the whole registry, and print the results under column.
+func forScopes(cmd *cobra.Command, column string,
+	do func(ctx context.Context, c *client.Client, scope string) (ShownSetting, error)) *cobra.Command {
+	global := cmd.Flags().Bool("global", false, "the whole registry in addition to the subjects")
+
+	return withRegistry(cmd, func(ctx context.Context, r *run, scopes []string) error {
+		if *global || len(scopes) == 0 {
+			scopes = append([]string{""}, scopes...)
+		}
+		var shown []ShownSetting
+		t := &textfmt.Table{Header: []string{"SUBJECT", column, "ERROR"}, Wide: []string{"ERROR"}}
+		failed := 0
+		for _, scope := range scopes {
+			s, err := do(ctx, r.registry, scope)
+			if err != nil {
+				s, t.Wide = ShownSetting{Error: err.Error()}, nil
+				failed++
+			}
+			s.Subject = cmp.Or(scope, globalName)
+			shown = append(shown, s)
+			t.Add(s.Subject, cmp.Or(string(s.Level), string(s.Mode)), s.Error)
+		}
+		return cmp.Or(r.Print(cmd.OutOrStdout(), shown, t), connect.SomeFailed(failed, len(scopes)))
+	})
+}
+
+// addChoice adds a required flag that takes one of known.
+func addChoice[T ~string](cmd *cobra.Command, flag string, known []T) *T {
+	value := new(T)
+	cmd.Flags().Func(flag, fmt.Sprintf("one of %v", known), func(text string) (err error) {
+		*value, err = client.OneOf(text, known)
+		return err
+	})
+	require(cmd, flag)
+	offer(cmd, flag, known...)
+	return value
+}
+
+func levelGetCommand() *cobra.Command {
+	cmd := &cobra.Command{Use: "get [SUBJECT...]", Short: "Show the compatibility level of subjects, or the global one"}
+	return forScopes(cmd, "LEVEL", func(ctx context.Context, c *client.Client, scope string) (ShownSetting, error) {
+		config, err := c.Config(ctx, scope, true)
+		return ShownSetting{Level: config.Level}, err
+	})
+}
+
+func levelSetCommand() *cobra.Command {
+	cmd := &cobra.Command{
+		Use:     "set [SUBJECT...] --level LEVEL",
+		Short:   "Set the compatibility level of subjects, or the global one",
+		Example: `  varve registry compatibility-level set orders-value --level FULL_TRANSITIVE`,
+	}
+	level := addChoice(cmd, "level", catalog.Levels)
+	return forScopes(cmd, "LEVEL", func(ctx context.Context, c *client.Client, scope string) (ShownSetting, error) {
+		return ShownSetting{Level: *level}, c.SetConfig(ctx, scope, catalog.Config{Level: *level})
+	})
+}
+
+func modeOf(ctx context.Context, c *client.Client, scope string) (ShownSetting, error) {
+	mode, err := c.Mode(ctx, scope, true)
+	return ShownSetting{Mode: mode}, err
+}
+
+func modeGetCommand() *cobra.Command {
+	cmd := &cobra.Command{Use: "get [SUBJECT...]", Short: "Show the mode of subjects, or the global one"}
+	return forScopes(cmd, "MODE", modeOf)
+}
+
+func modeSetCommand() *cobra.Command {
+	cmd := &cobra.Command{
+		Use:     "set [SUBJECT...] --mode MODE",
+		Short:   "Set the mode of subjects, or the global one",
+		Example: `  varve registry mode set orders-value --mode READONLY`,
+	}
+	mode := addChoice(cmd, "mode", catalog.Modes)
+	force := cmd.Flags().Bool("force", false, "enter IMPORT although there are schemas")
+	return forScopes(cmd, "MODE", func(ctx context.Context, c *client.Client, scope string) (ShownSetting, error) {
+		return ShownSetting{Mode: *mode}, c.SetMode(ctx, scope, *mode, *force)
+	})
+}
+
+func modeResetCommand() *cobra.Command {
+	cmd := &cobra.Command{Use: "reset SUBJECT...", Short: "Have subjects follow the global mode again",
+		Args: cobra.MinimumNArgs(1)}
+	return forScopes(cmd, "MODE", func(ctx context.Context, c *client.Client, scope string) (ShownSetting, error) {
+		if err := c.SetMode(ctx, scope, "", false); err != nil {
+			return ShownSetting{}, err
+		}
+		return modeOf(ctx, c, scope)
+	})
+}

@@ -1,0 +1,148 @@
+// Package importer copies a schema registry into another over REST, keeping ids, versions and guids.
+//
+// It keeps no state: each run reads both registries, and plans what the target lacks.
+package importer
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"regexp"
+	"slices"
+	"sync"
+
+	"golang.org/x/sync/errgroup"
+
+	"varve/internal/registry/catalog"
+	"varve/internal/registry/client"
+)
+
+const parallelReads = 8
+
+// Progress is called after each unit of work, by one goroutine at a time.
+type Progress func(done, total int)
+
+// Read reads a registry, except for the subjects that exclude matches; it may be nil. The API does not list scopes
+// that have only settings: more names those to ask for.
+func Read(ctx context.Context, c *client.Client, exclude *regexp.Regexp, progress Progress,
+	more ...string) (Snapshot, error) {
+	names, err := listScopes(ctx, c)
+	if err != nil {
+		return Snapshot{}, err
+	}
+	names = slices.DeleteFunc(append(names, more...), func(name string) bool {
+		return exclude != nil && name != "" && exclude.MatchString(name)
+	})
+	slices.Sort(names)
+	names = slices.Compact(names)
+
+	scopes, err := readEach(ctx, names, progress, func(ctx context.Context, name string) (scope, error) {
+		s, err := readScope(ctx, c, name)
+		if err != nil {
+			return s, fmt.Errorf("%s: %w", describe(name), err)
+		}
+		return s, nil
+	})
+	return Snapshot{scopes: scopes}, err
+}
+
+func describe(scope string) string {
+	if scope == "" {
+		return "the global settings"
+	}
+	return scope
+}
+
+func listScopes(ctx context.Context, c *client.Client) ([]string, error) {
+	names, err := c.Subjects(ctx, "", true)
+	if err != nil {
+		return nil, err
+	}
+	contexts, err := c.Contexts(ctx)
+	if err != nil && !client.IsAbsent(err) {
+		return nil, err
+	}
+	for _, name := range contexts {
+		if name == catalog.DefaultContext || name == ":.:" { // the latter is Apicurio's
+			continue
+		}
+		prefix := catalog.Qualify(name, "")
+		subjects, err := c.Subjects(ctx, prefix, true)
+		if err != nil {
+			return nil, err
+		}
+		names = append(append(names, prefix), subjects...)
+	}
+	return append(names, "", catalog.GlobalScope), nil
+}
+
+func readScope(ctx context.Context, c *client.Client, name string) (s scope, err error) {
+	isMissing := func(err error) bool { // a name that the registry refuses has nothing in it
+		return client.IsAbsent(err) || catalog.CodeOf(err) == catalog.InvalidSubject ||
+			name == catalog.GlobalScope && client.Status(err)/100 == 4
+	}
+	if s.config, err = c.Config(ctx, name, false); err != nil && !isMissing(err) {
+		return s, err
+	}
+	if s.mode, err = c.Mode(ctx, name, false); err != nil && !isMissing(err) {
+		return s, err
+	}
+	if !catalog.IsSubject(name) {
+		return s, nil
+	}
+	s.versions, err = c.Entries(ctx, name, true)
+	if _, ofList := err.(*catalog.Error); ofList && isMissing(err) { //nolint:errorlint // a version's error is wrapped
+		return s, nil
+	}
+	return s, err
+}
+
+// ReadTarget is Read for the registry that source is to be copied into.
+func ReadTarget(ctx context.Context, c *client.Client, source Snapshot, subjects, ids Progress) (Snapshot, error) {
+	s, err := Read(ctx, c, nil, subjects, source.Scopes()...)
+	if err != nil {
+		return s, err
+	}
+
+	// No list has permanently deleted schemas, but they keep their ids.
+	unlisted := map[catalog.SchemaKey]bool{}
+	for _, e := range source.ordered() {
+		unlisted[e.Key()] = true
+	}
+	for _, e := range s.ordered() {
+		delete(unlisted, e.Key())
+	}
+	s.retired, err = readEach(ctx, slices.Collect(maps.Keys(unlisted)), ids,
+		func(ctx context.Context, key catalog.SchemaKey) (catalog.Entry, error) {
+			e, err := c.Schema(ctx, key)
+			if client.IsAbsent(err) {
+				err = nil
+			}
+			return e, err
+		})
+	maps.DeleteFunc(s.retired, func(_ catalog.SchemaKey, e catalog.Entry) bool { return e.Text == "" })
+	return s, err
+}
+
+// readEach calls read for several of the distinct keys at a time.
+func readEach[K comparable, V any](ctx context.Context, keys []K, progress Progress,
+	read func(context.Context, K) (V, error)) (map[K]V, error) {
+	found := map[K]V{}
+	var mu sync.Mutex
+	group, ctx := errgroup.WithContext(ctx)
+	group.SetLimit(parallelReads)
+	for _, key := range keys {
+		group.Go(func() error {
+			value, err := read(ctx, key)
+			if err != nil {
+				return err
+			}
+			mu.Lock()
+			defer mu.Unlock()
+			found[key] = value
+			progress(len(found), len(keys))
+			return nil
+		})
+	}
+	return found, group.Wait()
+}
