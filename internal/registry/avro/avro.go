@@ -2,7 +2,7 @@
 // from JSON.
 //
 // It has its own type graph, because twmb/avro's drops the order of properties and the spelling of defaults, which
-// decide a schema's guid, and refuses schemas that other registries hold. The tests check payloads against that library.
+// decide a schema's guid, and refuses schemas that other registries hold. Tests compare payloads with that library.
 package avro
 
 import (

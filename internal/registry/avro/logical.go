@@ -3,6 +3,7 @@ package avro
 import (
 	"encoding/hex"
 	"fmt"
+	"math"
 	"math/big"
 	"regexp"
 	"strconv"
@@ -35,6 +36,22 @@ func logicalTypeOf(n *node) logicalType {
 		}
 	}
 	return logicalType{uuid: text == "uuid" && n.size == 16}
+}
+
+// logicalKeys returns the properties of a logical type that Java finds valid. Normalization puts them first.
+func logicalKeys(n *node) []string {
+	text, _ := attribute[string](n.props, "logicalType")
+	fits := n.kind == kindBytes || float64(n.logical.precision) <= math.Log10(2)*float64(8*n.size-1)
+	switch decimal := n.logical.precision > 0 && fits; {
+	case decimal && n.logical.scale > 0:
+		return []string{"logicalType", "precision", "scale"}
+	case decimal:
+		return []string{"logicalType", "precision"}
+	case n.logical.time != nil, n.logical.uuid, text == "uuid" && n.kind == kindString,
+		text == "duration" && n.size == 12, text == "big-decimal" && n.kind == kindBytes:
+		return []string{"logicalType"}
+	}
+	return nil
 }
 
 type timeType struct {

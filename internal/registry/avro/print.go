@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"varve/internal/registry/schema"
 )
 
 // Text returns the schema as Confluent's Java client prints it. The types of references appear by name.
@@ -16,12 +18,24 @@ func (s *Schema) Normalized() string {
 	return (&printer{imported: s.imported, normalize: true}).print(s.root)
 }
 
+// Inlined is like Text, with the types of references written out, as a client with generated classes sends it. If that
+// would be nested too deep to be parsed, it returns Text.
+func (s *Schema) Inlined() string {
+	var p printer
+	if text := p.print(s.root); !p.tooDeep {
+		return text
+	}
+	return s.text
+}
+
 // outline prints the definition of n alone, with the named types in it by name.
 func outline(n *node) string { return (&printer{shallow: true}).print(n) }
 
 type printer struct {
 	normalize, shallow bool
 	imported, printed  map[name]bool
+	depth              int
+	tooDeep            bool
 }
 
 func (p *printer) print(n *node) string {
@@ -33,8 +47,13 @@ func (p *printer) known(n name) bool { return p.imported[n] || p.printed[n] }
 
 // node returns the JSON value of a type that stands within a namespace.
 func (p *printer) node(n *node, space string) any {
+	p.depth++
+	defer func() { p.depth-- }()
 	o := object{{"type", kindNames[n.kind]}}
 	switch {
+	case p.depth > schema.MaxDepth+1:
+		p.tooDeep = true
+		return nil
 	case n.named() && (p.known(n.name) || p.shallow && len(p.printed) > 0):
 		if n.name.space == "" && !p.known(name{space, n.name.short}) {
 			return n.name.short // parsers fall back to the null namespace
@@ -51,7 +70,7 @@ func (p *printer) node(n *node, space string) any {
 	case len(n.props) == 0:
 		return kindNames[n.kind]
 	}
-	return append(o, p.props(n.props)...)
+	return append(o, p.props(n.props, logicalKeys(n)...)...)
 }
 
 func (p *printer) definition(n *node, o object, space string) object {
@@ -64,7 +83,9 @@ func (p *printer) definition(n *node, o object, space string) object {
 		space = n.name.space
 		o = append(o, member{"namespace", space})
 	}
-	o = o.withOptional("doc", n.doc)
+	if n.doc != nil && (*n.doc != "" || !p.normalize) {
+		o = append(o, member{"doc", *n.doc})
+	}
 	switch n.kind {
 	case kindRecord:
 		o = append(o, member{"fields", jsonArray(n.fields, func(f *field) any { return p.field(f, space) })})
@@ -73,7 +94,7 @@ func (p *printer) definition(n *node, o object, space string) object {
 	default:
 		o = append(o, member{"size", json.Number(strconv.Itoa(n.size))})
 	}
-	o = append(o, p.props(n.props)...)
+	o = append(o, p.props(n.props, logicalKeys(n)...)...)
 	if aliases := slices.Clone(n.aliases); len(aliases) > 0 {
 		if p.normalize {
 			slices.SortFunc(aliases, compareNames)
@@ -101,11 +122,15 @@ func (p *printer) field(f *field, space string) object {
 	return append(o, p.props(f.props)...)
 }
 
-func (p *printer) props(props object) object {
-	if p.normalize {
-		return sortKeys(props).(object)
+func (p *printer) props(props object, first ...string) (sorted object) {
+	if !p.normalize {
+		return props
 	}
-	return props
+	for _, key := range first {
+		value, _ := props.lookup(key)
+		sorted = append(sorted, member{key, value})
+	}
+	return append(sorted, sortKeys(props.without(first...)).(object)...)
 }
 
 // within returns the shortest text that means n within a namespace.

@@ -32,6 +32,7 @@ public class AvroOracle {
         try {
             schema = new AvroSchema(source.get("Text").asText(), List.of(), dependencies, null, !source.get("Lenient").asBoolean());
             result.put("Text", schema.canonicalString());
+            result.put("Inlined", schema.rawSchema().toString());
             result.put("Normalized", schema.normalize().canonicalString());
         } catch (RuntimeException e) {
             result.put("Error", e.toString());
