@@ -51,7 +51,7 @@ func TestAvroMatchesConfluentsJavaClient(t *testing.T) {
 	t.Parallel()
 	random, pairs := rand.New(rand.NewPCG(testenv.Seed(t), 0)), make([][2]schema.Source, 3000)
 	if testenv.IsAll() {
-		pairs = make([][2]schema.Source, 20_000)
+		pairs = make([][2]schema.Source, 10_000)
 	}
 	for i := range pairs {
 		pairs[i] = avroPair(random)

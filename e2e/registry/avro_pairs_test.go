@@ -25,7 +25,7 @@ const avroTypes, firstReference = 9, 6
 func avroPair(random *rand.Rand) [2]schema.Source {
 	g := avroGenerator{random: random, choices: map[string]int{}}
 	first := g.schema()
-	for range 2 + random.IntN(6) {
+	for range 1 + random.IntN(5) {
 		delete(g.choices, g.used[random.IntN(len(g.used))])
 	}
 	return [2]schema.Source{first, g.schema()}

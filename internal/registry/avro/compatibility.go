@@ -195,6 +195,9 @@ func (c *comparison) field(r *result, f *field, writer *node, depth int) {
 	case len(matches) > 1:
 		c.fail(r, "."+f.name, "NAME_MISMATCH",
 			"the name and aliases of the reader's field match the writer's fields more than once: %s", list(matches))
+	case !f.hasDefault && f.typ.defaultSymbol != nil: // the kind that Java reports
+		c.fail(r, "."+f.name, "TYPE_MISMATCH",
+			"the reader's field %s has no default, and the writer lacks it; the enum's default does not count", f.name)
 	case !f.hasDefault:
 		c.fail(r, "."+f.name, "READER_FIELD_MISSING_DEFAULT_VALUE",
 			"the reader's field %s has no default, and the writer lacks it", f.name)

@@ -47,7 +47,7 @@ func logicalKeys(n *node) []string {
 		return []string{"logicalType", "precision", "scale"}
 	case decimal:
 		return []string{"logicalType", "precision"}
-	case n.logical.time != nil, n.logical.uuid, text == "uuid" && n.kind == kindString,
+	case n.logical.time != nil, text == "uuid",
 		text == "duration" && n.size == 12, text == "big-decimal" && n.kind == kindBytes:
 		return []string{"logicalType"}
 	}

@@ -40,6 +40,10 @@ func Parse(source schema.Source) (*Schema, error) {
 		return nil, err
 	}
 	s.text = (&printer{imported: s.imported}).print(s.root)
+	if len(s.text) > schema.MaxBytes && !source.Lenient { // it could be stored, but not parsed again
+		return nil, fmt.Errorf("the schema is %w: reprinted, it has %d bytes, and the limit is %d",
+			schema.ErrTooLarge, len(s.text), schema.MaxBytes)
+	}
 	return s, nil
 }
 

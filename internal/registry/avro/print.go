@@ -13,9 +13,13 @@ import (
 // Text returns the schema as Confluent's Java client prints it. The types of references appear by name.
 func (s *Schema) Text() string { return s.text }
 
-// Normalized is like Text, with properties and aliases sorted, and defaults rounded to their types.
+// Normalized is like Text, with properties and aliases sorted, and defaults rounded to their types. If that
+// would be too long to be parsed, it returns Text.
 func (s *Schema) Normalized() string {
-	return (&printer{imported: s.imported, normalize: true}).print(s.root)
+	if text := (&printer{imported: s.imported, normalize: true}).print(s.root); len(text) <= schema.MaxBytes {
+		return text
+	}
+	return s.text
 }
 
 // Inlined is like Text, with the types of references written out, as a client with generated classes sends it. If that

@@ -172,6 +172,7 @@ func TestLimits(t *testing.T) {
 	for name, err := range map[string]error{
 		"deep text":           errorOf(Parse(source(strings.Repeat("[", 201) + strings.Repeat("]", 201)))),
 		"deeper text":         errorOf(Parse(source(strings.Repeat("[", 20_000)))),
+		"long reprint":        errorOf(Parse(source(`{"type":"int","p":[` + strings.Repeat("1e6,", 110_000) + "0]}"))),
 		"long name":           errorOf(Parse(source(record(strings.Repeat("a", 1001))))),
 		"unions in a default": errorOf(Parse(source(record("R", "a "+forks+`,"default":`+deep)))),
 		"unions in JSON":      errorOf(parse(t, forks).Encode([]byte(deep), nil)),
