@@ -1,11 +1,13 @@
 package main
 
 import (
+	"bytes"
 	"encoding/binary"
 	"hash/crc32"
 	"math/rand/v2"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
@@ -21,12 +23,19 @@ func newBatch(count int) []byte { return newBatchOf(count, recordSize) }
 func newBatchOf(count, size int) []byte {
 	rng := rand.NewChaCha8([32]byte{1})
 	value := make([]byte, size)
+	return buildBatch(count, nil, func() []byte {
+		rng.Read(value)
+		return value
+	})
+}
+
+// buildBatch builds a batch of count values from next. compressor may be nil.
+func buildBatch(count int, compressor kgo.Compressor, next func() []byte) []byte {
 	var records []byte
 	for i := range count {
-		rng.Read(value)
 		r := kmsg.NewRecord()
 		r.OffsetDelta = int32(i)
-		r.Value = value
+		r.Value = next()
 		body := r.AppendTo(nil)[1:] // without the length of an unset Length
 		records = binary.AppendVarint(records, int64(len(body)))
 		records = append(records, body...)
@@ -44,6 +53,10 @@ func newBatchOf(count, size int) []byte {
 	b.FirstSequence = -1
 	b.NumRecords = int32(count)
 	b.Records = records
+	if compressor != nil {
+		compressed, codec := compressor.Compress(new(bytes.Buffer), records)
+		b.Records, b.Attributes = compressed, int16(codec)
+	}
 
 	// The encoder leaves the length and the checksum to us.
 	raw := b.AppendTo(nil)

@@ -30,12 +30,14 @@ type system struct {
 type broker struct {
 	addr string
 	http string // where Varve serves its metrics
+	// The URLs of its schema registry and of its Postgres; empty: unknown.
+	registry, postgres string
 	// encrypted is where it speaks TLS, and login where clients log in; empty: nowhere.
 	encrypted, login string
 	pid              int
 	stop             func() error
 	kill             func() error // by SIGKILL
-	restart          func() error // changes addr and pid
+	restart          func() error // changes addresses, pid and ready
 	// ready is the time from exec to serving.
 	ready time.Duration
 	// provider signs the tokens that the broker takes; nil: it takes none.
@@ -102,12 +104,14 @@ func launch(process *testcluster.Broker) (*broker, error) {
 		return nil, err
 	}
 	b := &broker{addr: process.Addr, http: process.HTTP, ready: time.Since(started), pid: process.Pid(),
-		stop: process.TryStop, kill: process.TryKill}
+		stop: process.TryStop, kill: process.TryKill, registry: process.Registry}
 	b.restart = func() error {
 		if err := process.TryStop(); err != nil {
 			return err
 		}
+		started := time.Now()
 		err := process.TryStart()
+		b.ready, b.registry = time.Since(started), process.Registry
 		b.addr, b.http, b.pid = process.Addr, process.HTTP, process.Pid()
 		return err
 	}
@@ -147,6 +151,7 @@ func startVarve(binary, dir string, settings []string, env ...string) (*broker, 
 	if err != nil {
 		return nil, errors.Join(err, pg.Stop())
 	}
+	b.postgres = pg.URL()
 	b.afterStop(pg.Stop)
 	return b, nil
 }

@@ -227,8 +227,8 @@ func (d *deployment) topic(name string, partitions int, extra map[string]*string
 	return targets, err
 }
 
-func (d *deployment) deleteTopic(name string) error {
-	cl, err := kgo.NewClient(kgo.SeedBrokers(d.addr))
+func (b *broker) deleteTopic(name string) error {
+	cl, err := kgo.NewClient(kgo.SeedBrokers(b.addr))
 	if err != nil {
 		return err
 	}

@@ -123,7 +123,9 @@ func (o options) run() (err error) {
 			var failed error
 			r, failed = o.measure(base, m)
 			r.err = failed
-			if m.operation != nil {
+			if m.name == registryMeasure {
+				p.registry = append(p.registry, r)
+			} else if m.operation != nil {
 				p.operations = append(p.operations, r)
 			}
 		}
@@ -145,7 +147,7 @@ func (o options) selected() ([]measure, error) {
 	if o.pairs < 1 {
 		return nil, errors.New("-pairs must be at least 1")
 	}
-	all := slices.Concat(published(), queues(), operations())
+	all := slices.Concat(published(), queues(), registryMeasures(), operations())
 	if o.measures == "operations" {
 		all = operations()
 	} else if o.measures == "queues" {

@@ -25,6 +25,7 @@ type page struct {
 	facts      map[string]any
 	results    []result
 	queues     []result
+	registry   []result
 	operations []result
 }
 
@@ -145,32 +146,38 @@ func (p *page) disk(on setup) string {
 // absolutePath matches directories, which mean nothing to a reader of the page.
 var absolutePath = regexp.MustCompile(`\B/\S*/`)
 
-// write updates the page at path. Its parts, the loads, queues and operations, name their own runs,
-// so one without new results stays as it is.
+// write updates the page at path. Its parts name their own runs, so one without new results stays as it is.
 func (p *page) write(path string) error {
 	old, err := os.ReadFile(path)
 	if err != nil && !errors.Is(err, os.ErrNotExist) {
 		return err
 	}
-	loads, table, _ := strings.Cut(string(old), operationsHeading)
-	loads, queueTable, _ := strings.Cut(loads, queuesHeading)
-	var loadsErr, queuesErr, tableErr error
+	loads, tables := string(old), ""
+	var failures []error
+	for _, part := range []struct { // from the end of the page
+		heading string
+		results []result
+		render  func() (string, error)
+	}{
+		{operationsHeading, p.operations, p.renderOperations},
+		{registryHeading, p.registry, p.renderRegistry},
+		{queuesHeading, p.queues, p.renderQueues},
+	} {
+		var table string
+		loads, table, _ = strings.Cut(loads, part.heading)
+		if len(part.results) > 0 {
+			table, err = part.render()
+			failures = append(failures, err)
+		}
+		if table != "" {
+			tables = part.heading + table + tables
+		}
+	}
 	if len(p.results) > 0 {
-		loads, loadsErr = p.renderLoads(filepath.Dir(path))
+		loads, err = p.renderLoads(filepath.Dir(path))
+		failures = append(failures, err)
 	}
-	if len(p.queues) > 0 {
-		queueTable, queuesErr = p.renderQueues()
-	}
-	if queueTable != "" {
-		loads += queuesHeading + queueTable
-	}
-	if len(p.operations) > 0 {
-		table, tableErr = p.renderOperations()
-	}
-	if table != "" {
-		table = operationsHeading + table
-	}
-	return errors.Join(loadsErr, queuesErr, tableErr, os.WriteFile(path, []byte(loads+table), 0o644))
+	return errors.Join(append(failures, os.WriteFile(path, []byte(loads+tables), 0o644))...)
 }
 
 // failuresOf returns one line for each result that lacks runs.

@@ -47,14 +47,14 @@ func TestEachPartOfThePageIsUpdatedAlone(t *testing.T) {
 		return []result{{measure: m, bySystem: map[string][]figures{"varve": {{p50: v}}}}}
 	}
 	path := filepath.Join(t.TempDir(), "page.md")
-	for i, p := range []page{{results: of(100)}, {operations: of(101)}, {queues: of(102)},
-		{results: of(103)}, {operations: of(104)}, {queues: of(105)}} {
+	for i, p := range []page{{results: of(100)}, {operations: of(101)}, {queues: of(102)}, {registry: of(103)},
+		{results: of(104)}, {operations: of(105)}, {queues: of(106)}, {registry: of(107)}} {
 		if err := p.write(path); err != nil {
 			t.Fatal(err)
 		}
 		got, _ := os.ReadFile(path)
 		for j := range i + 1 {
-			if has := strings.Contains(string(got), "**"+number(float64(100+j))); has != (j >= i-2) {
+			if has := strings.Contains(string(got), "**"+number(float64(100+j))); has != (j >= i-3) {
 				t.Errorf("after run %d, has run %d: %v\n%s", i, j, has, got)
 			}
 		}

@@ -99,9 +99,9 @@ func (s *slowStore) bucketURL() string { return minioBucketURL(s.proxy.Listener.
 // env returns the store's credentials as environment variables.
 func (s *slowStore) env() []string { return minioEnv(s.minio) }
 
-func startVarveOnSlowStore(binary, dir string) (*broker, *slowStore, error) {
+func startVarveOnSlowStore(binary, dir string, settings ...string) (*broker, *slowStore, error) {
 	s := newSlowStore()
-	b, err := startVarveOnMinIOAt(binary, dir, s.serve, "varve.tier.cache.bytes=0")
+	b, err := startVarveOnMinIOAt(binary, dir, s.serve, append(settings, "varve.tier.cache.bytes=0")...)
 	if err != nil {
 		s.proxy.Close()
 		return nil, nil, err
