@@ -81,6 +81,8 @@ type Outcome struct {
 	Fallbacks  int           // damaged backups that are newer than the one that was taken
 	Findings   []string      // a line for each of these partitions and segments, and one for the backups
 	Loss
+
+	SchemaChanges int // those of the registry that would be lost; Findings has a line for them
 }
 
 const (
@@ -150,6 +152,9 @@ func (d Drill) Run(ctx context.Context, now time.Time) (out Outcome, err error) 
 		return out, err
 	}
 	if out.Loss, err = d.measureLoss(ctx, live, restored, shipped); err != nil {
+		return out, err
+	}
+	if err := d.compareSchemas(ctx, restored, &out); err != nil {
 		return out, err
 	}
 	if err := d.compareImages(ctx, restored); err != nil {

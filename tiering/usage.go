@@ -16,7 +16,7 @@ const SchemaPrefix = "schemas/"
 
 // AccountPrefixes returns the key prefix of each account that has objects and is no topic.
 func AccountPrefixes() map[string]string {
-	return map[string]string{cost.Tails: tail.Prefix, cost.Backups: "backup"}
+	return map[string]string{cost.Tails: tail.Prefix, cost.Backups: "backup", cost.Schemas: SchemaPrefix}
 }
 
 // Metered is Counted, and also counts the requests of each account in meter.

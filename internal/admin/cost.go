@@ -187,6 +187,7 @@ func (c *costing) addRest(ctx context.Context) {
 		c.report.Add(cost.Deleted, "", deleted)
 	}
 
+	other := c.account(cost.Other)
 	for kind, prefix := range tiering.AccountPrefixes() {
 		var bytes float64
 		err := c.bucket.List(ctx, prefix, "", func(o tiering.ObjectInfo) bool { bytes += float64(o.Size); return true })
@@ -194,7 +195,11 @@ func (c *costing) addRest(ctx context.Context) {
 			bytes = math.NaN()
 			c.report.Note(fmt.Sprintf("The size of the %s is unknown: %s", kind, textfmt.OneLine(err)))
 		}
+		if kind == cost.Schemas && bytes == 0 { // an unused registry gets no row
+			other.Requests = other.Requests.Plus(c.counts.ByAccount[kind])
+			continue
+		}
 		c.report.Add(kind, "", c.account(kind, cost.Cohort{LogBytes: bytes, StoredBytes: bytes}))
 	}
-	c.report.Add(cost.Other, "", c.account(cost.Other))
+	c.report.Add(cost.Other, "", other)
 }

@@ -9,6 +9,7 @@ import (
 const (
 	Tails   = "tails"
 	Backups = "backups"
+	Schemas = "schemas"
 	Other   = "other"
 )
 

@@ -40,6 +40,8 @@ type Report struct {
 
 	Tails tailReport `json:"tails"`
 
+	LostSchemas []string `json:"lost_schema_objects,omitempty"`
+
 	Incomplete []incompleteID `json:"incomplete_transactions,omitempty"`
 
 	Pending    *metadata.PendingRestore `json:"pending_restore"` // nil for a clone

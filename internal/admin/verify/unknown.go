@@ -11,6 +11,7 @@ import (
 
 	"varve/backup"
 	"varve/internal/buckets"
+	"varve/internal/registry/changelog"
 	"varve/internal/textfmt"
 	"varve/internal/tombstone"
 	"varve/metadata"
@@ -107,12 +108,12 @@ func (v *Verification) findUnknownAmong(ctx context.Context, page []tiering.Obje
 	return nil
 }
 
-// isBesideSegments returns true for the key of what Varve keeps in the bucket beside segments: tail objects,
+// isBesideSegments returns true for the key of what Varve keeps in the bucket beside segments: tail objects, schemas,
 // backups, tombstones, the owner's mark, and what checks of the bucket have left. The empty key is that of the
 // folder that the bucket's URL names: consoles of stores make an object of it.
 func isBesideSegments(key string) bool {
 	return key == "" || key == tiering.OwnerKey || strings.HasPrefix(key, buckets.CheckPrefix) || backup.IsKey(key) ||
-		strings.HasPrefix(key, tombstone.Prefix) || tiering.IsTailKey(key)
+		strings.HasPrefix(key, tombstone.Prefix) || tiering.IsTailKey(key) || changelog.IsKey(key)
 }
 
 // unknownSegment names an object of a segment without a row, and the offsets that the segment has.

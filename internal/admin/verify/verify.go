@@ -136,6 +136,7 @@ type Result struct {
 	Unknown     bool      `json:"unknown,omitempty"` // without a topic, the object is none of Varve
 	Backup      bool      `json:"backup,omitempty"`  // the problem is with the newest backup of the metadata
 	Tail        bool      `json:"tail,omitempty"`    // the problem is with a tail object
+	Schema      bool      `json:"schema,omitempty"`  // the problem is with an object of the schema registry
 	Modified    time.Time `json:"modified,omitzero"` // of an unknown object
 	CheckedAt   time.Time `json:"checked_at"`
 }
@@ -180,6 +181,9 @@ func (v *Verification) run(ctx context.Context, names []string) (problems int, e
 	if len(names) == 0 {
 		if err := v.backup(ctx); err != nil {
 			return v.problems, fmt.Errorf("reading the newest backup: %w", buckets.Explain(err))
+		}
+		if err := v.schemas(ctx); err != nil {
+			return v.problems, fmt.Errorf("reading schemas: %w", buckets.Explain(err))
 		}
 	}
 	if err := v.tails(ctx, topics); err != nil {
@@ -414,6 +418,9 @@ func (v *Verification) Note(found Result) error {
 			textfmt.OffsetRange(found.FirstOffset, found.EndOffset))
 		if found.Tail {
 			where = "a tail object"
+		}
+		if found.Schema {
+			where = "the schema registry"
 		}
 		if found.Backup {
 			where = "the newest backup of the metadata"

@@ -30,6 +30,8 @@ restore would fail, or would fall back to an older one.
 What can still be restored is read as well, and named as such: deleted topics, and records that retention or
 DeleteRecords have removed. A name also stands for the deleted topics that had it.
 
+Without topics, the objects of the schema registry are read, too. Missing and damaged ones are repaired from Postgres.
+
 Then the bucket is listed, and each object is named that Postgres does not know. Such objects are no problem of the
 history, and the exit code does not count them. With topics, only the objects of these are listed.
 

@@ -37,7 +37,7 @@ func Fetch(ctx context.Context, store logstore.Store, bucket tiering.Bucket) (f 
 	}
 	f.last = listed.last()
 	for _, p := range stored {
-		if _, ok := listed[p]; !ok {
+		if !listed[p] {
 			f.uncopied = append(f.uncopied, p)
 		}
 		delete(listed, p)

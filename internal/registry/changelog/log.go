@@ -9,6 +9,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -125,16 +126,22 @@ func (l *Log) advance(ctx context.Context, to position) error {
 	if !to.After(v.position) {
 		return nil
 	}
-	newEpoch := to.Epoch != v.Epoch
+	after, newEpoch := v.position, to.Epoch != v.Epoch
 	if newEpoch { // a recovery may have inserted entries anywhere
-		v.position = position{}
+		after = position{}
 	}
-	rows, entries, err := l.read(ctx, v.position, to)
+	rows, entries, err := l.read(ctx, after, to)
 	if err != nil {
 		return err
 	}
 	if len(rows) == 0 || rows[len(rows)-1].Position != to {
 		return errFailover
+	}
+
+	if newEpoch && v.Seq > 0 && !slices.ContainsFunc(entries, func(e entry) bool { return e.position == v.position }) {
+		// The others have recovered without this broker, which has served more. Another recovery keeps those ids.
+		l.idle.Store(false)
+		return cmp.Or(l.cfg.Store.Insert(ctx, l.cfg.Store.Remembered()), errFailover)
 	}
 
 	l.cfg.Store.Remember(rows)

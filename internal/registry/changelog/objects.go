@@ -37,8 +37,8 @@ func IsKey(key string) bool {
 
 func justBefore(p position) position { return position{Epoch: p.Epoch, Seq: max(p.Seq-1, 0)} }
 
-// A listing has the sizes of objects, in bytes.
-type listing map[position]int64
+// A listing is a set of objects.
+type listing map[position]bool
 
 func (l listing) last() (last position) {
 	for p := range l {
@@ -60,7 +60,7 @@ func list(ctx context.Context, bucket tiering.Bucket, from position) (listing, e
 	err := bucket.List(ctx, tiering.SchemaPrefix, keyOf(justBefore(from)), func(o tiering.ObjectInfo) bool {
 		silence.Reset(requestTimeout)
 		if p, ok := parseKey(o.Key); ok {
-			found[p] = o.Size
+			found[p] = true
 		}
 		return true
 	})

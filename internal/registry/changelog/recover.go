@@ -24,7 +24,7 @@ func (l *Log) compare(ctx context.Context, head logstore.Head) error {
 	if err != nil {
 		return err
 	}
-	if _, copied := listed[head.Published]; !copied && head.Published.Seq > 0 || listed.last().After(now.Last) {
+	if !listed[head.Published] && head.Published.Seq > 0 || listed.last().After(now.Last) {
 		return l.recover(ctx, head)
 	}
 	l.compared.Store(head.StartedAt.UnixMicro())

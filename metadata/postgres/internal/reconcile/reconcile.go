@@ -71,7 +71,7 @@ func (s *Store) Testify(ctx context.Context, t metadata.Testimony) (settled bool
 			if _, err := s.shares.Replay(ctx, tx, false); err != nil {
 				return err
 			}
-			if _, err := s.schemas.Replay(ctx, tx); err != nil {
+			if err := s.schemas.Replay(ctx, tx); err != nil {
 				return err
 			}
 		}
@@ -262,14 +262,9 @@ func (s *Store) reportLate(ctx context.Context, tx pgx.Tx, r History, t metadata
 		return err
 	}
 
-	recovered, err := s.schemas.Replay(ctx, tx)
-	if err != nil {
-		return err
-	}
-
 	// A broker accepts no lower version than it has seen.
 	tag, err := tx.Exec(ctx, `UPDATE meta_version SET v = $1 WHERE v < $1`, t.Memory.Version)
-	if err == nil && (changed || raised || recovered || tag.RowsAffected() > 0) {
+	if err == nil && (changed || raised || tag.RowsAffected() > 0) {
 		_, err = db.NextVersion(ctx, tx)
 	}
 	return err

@@ -38,7 +38,7 @@ func (m *Memory) Remembered() []logstore.Row {
 	return slices.Clone(m.mu.rows)
 }
 
-// Replay inserts the entries that the database has lost, and reports whether there were any.
-func (m *Memory) Replay(ctx context.Context, tx pgx.Tx) (bool, error) {
+// Replay inserts the entries that the database has lost.
+func (m *Memory) Replay(ctx context.Context, tx pgx.Tx) error {
 	return insertMissing(ctx, tx, m.Remembered())
 }

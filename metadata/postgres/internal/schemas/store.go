@@ -126,18 +126,17 @@ func (s *Store) Publish(ctx context.Context, p logstore.Position) (ok bool, err 
 // Insert implements logstore.Store.
 func (s *Store) Insert(ctx context.Context, rows []logstore.Row) error {
 	return s.db.Update(ctx, db.BrokerOp("recover schemas"), func(ctx context.Context, tx pgx.Tx) error {
-		_, err := insertMissing(ctx, tx, rows)
-		return err
+		return insertMissing(ctx, tx, rows)
 	})
 }
 
-// insertMissing inserts the rows that the database lacks, and reports whether there were any.
-func insertMissing(ctx context.Context, tx pgx.Tx, rows []logstore.Row) (bool, error) {
+// insertMissing inserts the rows that the database lacks, and then marks the log as stale.
+func insertMissing(ctx context.Context, tx pgx.Tx, rows []logstore.Row) error {
 	if len(rows) == 0 {
-		return false, nil
+		return nil
 	}
 	if _, err := tx.Exec(ctx, `SELECT FROM registry_head FOR UPDATE`); err != nil {
-		return false, err
+		return err
 	}
 
 	// Of a broker's report hardly any row is missing, so the data is sent only for those.
@@ -150,7 +149,7 @@ func insertMissing(ctx context.Context, tx pgx.Tx, rows []logstore.Row) (bool, e
 		WHERE (SELECT true FROM registry_entry AS e WHERE e.epoch = p.epoch AND e.seq = p.seq) IS NULL`, epochs, seqs).
 		Scan(&missing)
 	if err != nil || len(missing) == 0 {
-		return false, err
+		return err
 	}
 
 	var b pgx.Batch
@@ -159,5 +158,5 @@ func insertMissing(ctx context.Context, tx pgx.Tx, rows []logstore.Row) (bool, e
 			rows[i].Epoch, rows[i].Seq, []byte(rows[i].Data))
 	}
 	b.Queue(`UPDATE registry_head SET revision = revision + 1, history_id = NULL`)
-	return true, tx.SendBatch(ctx, &b).Close()
+	return tx.SendBatch(ctx, &b).Close()
 }

@@ -1,0 +1,28 @@
+package backup
+
+import (
+	"context"
+	"fmt"
+
+	"varve/internal/registry/changelog"
+	"varve/internal/registry/changelog/logstore"
+	"varve/internal/textfmt"
+)
+
+// withRegistry is a Live or a Restored that has schemas, as postgres.Store does.
+type withRegistry interface{ Registry() logstore.Store }
+
+// compareSchemas notes whether a restore would lack changes of the schema registry.
+func (d Drill) compareSchemas(ctx context.Context, restored Restored, out *Outcome) error {
+	live, _ := d.Live.(withRegistry)
+	scratch, _ := restored.(withRegistry)
+	if live == nil || scratch == nil {
+		return nil
+	}
+	lacking, err := changelog.Drill(ctx, live.Registry(), scratch.Registry(), d.Bucket)
+	if out.SchemaChanges = len(lacking); len(lacking) > 0 {
+		out.Findings = append(out.Findings, fmt.Sprintf("a restore would lack %s of the schema registry, such as %s: "+
+			"`varve tier verify` repairs that", textfmt.Count(len(lacking), "change"), lacking[0]))
+	}
+	return err
+}

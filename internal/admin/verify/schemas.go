@@ -1,0 +1,31 @@
+package verify
+
+import (
+	"context"
+	"fmt"
+
+	"varve/internal/buckets"
+	"varve/internal/registry/changelog"
+)
+
+// schemas verifies the objects of the schema registry, and repairs them from Postgres.
+func (v *Verification) schemas(ctx context.Context) error {
+	report := func(done, total int, problems []changelog.Problem) error {
+		for _, p := range problems {
+			found := Result{Schema: true, Object: p.Key, Problem: p.Key + " is damaged",
+				Repair: "repaired from Postgres"}
+			if p.Missing {
+				found.Problem = p.Key + " is missing"
+			}
+			if p.RepairErr != nil {
+				found.Repair = fmt.Sprintf("not repaired: %v", buckets.Explain(p.RepairErr))
+			}
+			if err := v.Note(found); err != nil {
+				return err
+			}
+		}
+		_, err := fmt.Fprintf(v.Out, "checked %d of %d objects of the schema registry\n", done, total)
+		return err
+	}
+	return changelog.Verify(ctx, v.Store.Registry(), pacedBucket{v.bucket, v.limit}, v.Sample.next, report)
+}
