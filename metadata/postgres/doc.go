@@ -5,7 +5,8 @@
 // controller, the broker, the leader or the shard) in its WHERE clause, and all clocks are
 // Postgres's. Transactions are READ COMMITTED with explicit row locks in one order: history,
 // controller_epoch, broker (by id), kept_topic, topic, partition (topic id, partition),
-// coordinator_shard, group rows, meta_version last. A transaction that changes what an Image shows
+// coordinator_shard, group rows, registry_head, meta_version last.
+// A transaction that changes what an Image shows
 // increments meta_version as its last statement and notifies with the number alone; offsets and
 // leases do not. That statement refuses a database that may have forgotten something, until the
 // brokers have said what they remember (see Testify).

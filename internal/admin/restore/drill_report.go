@@ -41,6 +41,9 @@ func (r *DrillReport) Err() error {
 		return errors.New("tail objects are damaged, so a restore would lack their records until segments have them: " +
 			"find out what changes objects in the bucket")
 	}
+	if r.outcome.Partitions+r.outcome.Segments == 0 && r.outcome.SchemaChanges > 0 {
+		return errors.New("a restore would lack schemas: run `varve tier verify`, which repairs their objects")
+	}
 	if r.outcome.Partitions+r.outcome.Segments == 0 {
 		return errors.New("the newest backup is damaged: the controller replaces it within an hour; find out what " +
 			"deletes or changes objects in the bucket")

@@ -28,7 +28,7 @@ type entry struct {
 
 const magic = "VSR1"
 
-// The kinds of items. Plain schemas and versions are not JSON, whose parsing would dominate a broker's start.
+// The kinds of items. Schemas and versions are not JSON, whose parsing would dominate a broker's start.
 const (
 	itemJSON = iota
 	itemSchema
@@ -47,31 +47,49 @@ func (e entry) encode() (logstore.Row, error) {
 		b = appendStrings(appendInts(b, itemFloor, e.floors[name]), name)
 	}
 	for _, c := range e.changes {
-		switch s, v := c.Schema, c.Version; {
-		case s != nil && isPlain(*s):
-			b = appendStrings(appendInts(b, itemSchema, s.ID), s.Context, s.GUID, s.Normalized, s.Inlined,
-				string(s.Type), s.Text)
+		var err error
+		switch v := c.Version; {
+		case c.Schema != nil:
+			b, err = appendSchema(b, *c.Schema)
 		case v != nil && *v == catalog.Version{Subject: v.Subject, Version: v.Version, ID: v.ID}:
 			b = appendStrings(appendInts(b, itemVersion, v.Version, v.ID), v.Subject)
 		default:
-			text, err := json.Marshal(c)
-			if err != nil {
-				return logstore.Row{}, err
-			}
-			b = appendStrings(binary.AppendVarint(b, itemJSON), string(text))
+			b, err = appendJSON(binary.AppendVarint(b, itemJSON), c)
+		}
+		if err != nil {
+			return logstore.Row{}, err
 		}
 	}
 	b = binary.BigEndian.AppendUint32(b, crc32.Checksum(b, castagnoli))
 	return logstore.Row{Position: e.position, Data: string(b)}, nil
 }
 
-// isPlain reports whether s has only the fields of an itemSchema.
-func isPlain(s catalog.Schema) bool {
-	s.ID, s.Context, s.GUID, s.Normalized, s.Inlined, s.Type, s.Text = 0, "", "", "", "", "", ""
+// appendSchema writes the rare fields as JSON, and then those that most schemas have.
+func appendSchema(b []byte, s catalog.Schema) (_ []byte, err error) {
+	rare := s
+	rare.ID, rare.Imported, rare.Context, rare.GUID = 0, false, "", ""
+	rare.Normalized, rare.Inlined, rare.Type, rare.Text = "", "", "", ""
 	if len(s.References)+len(s.Targets) == 0 {
-		s.References, s.Targets = nil, nil
+		rare.References, rare.Targets = nil, nil
 	}
-	return reflect.ValueOf(s).IsZero()
+	b = binary.AppendVarint(b, itemSchema)
+	if reflect.ValueOf(rare).IsZero() {
+		b = appendStrings(b, "")
+	} else {
+		b, err = appendJSON(b, rare)
+	}
+
+	var imported int32
+	if s.Imported {
+		imported = 1
+	}
+	b = appendInts(b, s.ID, imported)
+	return appendStrings(b, s.Context, s.GUID, s.Normalized, s.Inlined, string(s.Type), s.Text), err
+}
+
+func appendJSON(b []byte, value any) ([]byte, error) {
+	text, err := json.Marshal(value)
+	return appendStrings(b, string(text)), err
 }
 
 func appendInts[T int32 | int64](b []byte, values ...T) []byte {
@@ -121,13 +139,13 @@ func (d *decoder) item(e *entry) {
 	switch d.int64() {
 	case itemJSON:
 		var c catalog.Change
-		if json.Unmarshal([]byte(d.string()), &c) != nil {
-			d.bad = true
-		}
+		d.json(&c)
 		e.changes = append(e.changes, c)
 	case itemSchema:
-		s := &catalog.Schema{ID: d.int32(), Context: d.string(), GUID: d.string(), Normalized: d.string()}
-		s.Inlined, s.Type, s.Text = d.string(), schema.Type(d.string()), d.string()
+		s := &catalog.Schema{}
+		d.json(s)
+		s.ID, s.Imported, s.Context, s.GUID = d.int32(), d.int32() == 1, d.string(), d.string()
+		s.Normalized, s.Inlined, s.Type, s.Text = d.string(), d.string(), schema.Type(d.string()), d.string()
 		e.changes = append(slices.Grow(e.changes, 2), catalog.Change{Schema: s}) // its version follows
 	case itemVersion:
 		v := &catalog.Version{Version: d.int32(), ID: d.int32(), Subject: d.string()}
@@ -163,4 +181,10 @@ func (d *decoder) string() (s string) {
 	}
 	s, d.rest = d.rest[:n], d.rest[n:]
 	return s
+}
+
+func (d *decoder) json(into any) {
+	if text := d.string(); text != "" && json.Unmarshal([]byte(text), into) != nil {
+		d.bad = true
+	}
 }

@@ -15,7 +15,7 @@ import (
 var example = entry{position: position{Epoch: 9, Seq: 3}, base: position{Epoch: 1, Seq: 2},
 	floors: map[string]int32{anyContext: 5},
 	changes: []catalog.Change{
-		{Schema: &catalog.Schema{Context: ".", ID: 7, GUID: "g", Normalized: "n", Inlined: "i",
+		{Schema: &catalog.Schema{Context: ".", ID: 7, GUID: "g", Normalized: "n", Inlined: "i", Imported: true,
 			Content: catalog.Content{Type: schema.Avro, Text: "\x00"}}},
 		{Version: &catalog.Version{Subject: "s", Version: 1, ID: 7}},
 		{Schema: &catalog.Schema{ID: 8, Targets: []catalog.SchemaKey{{Context: ".", ID: 7}}}},
@@ -28,8 +28,8 @@ func TestEntryFormat(t *testing.T) {
 	t.Parallel()
 	row, err := example.encode()
 	must(t, err)
-	const start = "VSR1\x12\x06\x02\x04" + "\x06\x0a\x02*" + "\x02\x0e\x02.\x02g\x02n\x02i\x08AVRO\x02\x00" +
-		"\x04\x02\x0e\x02s" + "\x00"
+	const start = "VSR1\x12\x06\x02\x04" + "\x06\x0a\x02*" +
+		"\x02\x00\x0e\x02\x02.\x02g\x02n\x02i\x08AVRO\x02\x00" + "\x04\x02\x0e\x02s"
 	if row.Data[:len(start)] != start {
 		t.Errorf("the format has changed: %q", row.Data)
 	}

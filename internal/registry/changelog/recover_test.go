@@ -7,10 +7,12 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
+	"time"
 
 	"varve/internal/registry/catalog"
 	"varve/internal/test/testenv"
 	"varve/internal/test/testpg"
+	"varve/internal/test/testwait"
 	"varve/metadata"
 	"varve/tiering/buckettest"
 )
@@ -154,6 +156,10 @@ func TestLateBrokerKeepsItsIDsWithoutABucket(t *testing.T) {
 	for _, each := range []broker{other, late} {
 		each.has(a, "a")
 		each.has(b, "b")
+		each.lists("b")
+		if versions, _ := each.State().Uses("s", a); len(versions) != 1 {
+			t.Errorf("the subject's readers cannot resolve id %d", a)
+		}
 	}
 }
 
@@ -176,6 +182,9 @@ func TestLossyFailover(t *testing.T) {
 			must(t, err)
 
 			server.FailOver()
+			testwait.Until(t, time.Minute, "the promotion", func() bool {
+				return testpg.Count(t, r.url, `SELECT pg_is_in_recovery()::int`) == 0
+			})
 			b := r.start()
 			if b.State().Stats().Schemas != 0 || b.CatchUp(t.Context()) == nil {
 				t.Fatal("nothing was lost, or that went unnoticed")

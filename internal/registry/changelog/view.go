@@ -61,25 +61,19 @@ func withoutDangling(changes []catalog.Change) (kept []catalog.Change) {
 		if c.Schema != nil {
 			known[c.Schema.Key()] = true
 		}
-		if v := c.Version; v == nil || known[catalog.SchemaKey{Context: catalog.ContextOf(v.Subject), ID: v.ID}] {
+		if v := c.Version; v == nil || known[schemaOf(v)] {
 			kept = append(kept, c)
 		}
 	}
 	return kept
 }
 
-// startEpoch returns the entry that continues entries in a new epoch, where new ids are above minID. It keeps the
-// schemas of superseded entries if their ids are free, because records may have them.
+// startEpoch returns the entry that continues entries in a new epoch, where new ids are above minID.
 func startEpoch(entries []entry, epoch int64, minID int32) entry {
 	v, superseded := replay(entries)
 	start := entry{position: position{Epoch: epoch, Seq: v.Seq + 1}, base: v.position}
 	for _, e := range superseded {
-		for _, c := range e.changes {
-			if c.Schema != nil && v.state.Schema(c.Schema.Key()) == nil {
-				v.state.Apply(c)
-				start.changes = append(start.changes, c)
-			}
-		}
+		start.changes = append(start.changes, keepIDs(v.state, e)...)
 	}
 
 	start.floors = map[string]int32{anyContext: skipIDs(max(v.floors[anyContext], minID))}
@@ -91,6 +85,33 @@ func startEpoch(entries []entry, epoch int64, minID int32) entry {
 		}
 	}
 	return start
+}
+
+// keepIDs applies and returns the schemas of a superseded entry whose ids are free, because records may have them.
+// Each becomes a soft-deleted version: the readers of its subject can resolve it, and it displaces nothing.
+func keepIDs(state *catalog.State, e entry) (kept []catalog.Change) {
+	added := map[catalog.SchemaKey]bool{}
+	for _, c := range e.changes {
+		switch v := c.Version; {
+		case c.Schema != nil && state.Schema(c.Schema.Key()) == nil:
+			added[c.Schema.Key()] = true
+		case v != nil && added[schemaOf(v)]:
+			last, _ := state.Version(v.Subject, catalog.Latest, true) // zero if there is none
+			if last.Version == math.MaxInt32 {
+				continue
+			}
+			c.Version = &catalog.Version{Subject: v.Subject, Version: last.Version + 1, ID: v.ID, Deleted: catalog.Soft}
+		default:
+			continue
+		}
+		state.Apply(c)
+		kept = append(kept, c)
+	}
+	return kept
+}
+
+func schemaOf(v *catalog.Version) catalog.SchemaKey {
+	return catalog.SchemaKey{Context: catalog.ContextOf(v.Subject), ID: v.ID}
 }
 
 // skipIDs adds idGap, or half of the ids that are left.
