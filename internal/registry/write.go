@@ -40,8 +40,8 @@ func write[T any](ctx context.Context, s *Service, a *action, decide rule[T]) (r
 	})
 	if err != nil && catalog.CodeOf(err) == 0 {
 		s.logger.Warn("a change of the schema registry failed", "subject", scope, "error", err)
-		err = catalog.Errorf(catalog.Unavailable,
-			"Postgres or the bucket did not confirm the change, which may still take effect: retry, or see the broker's log")
+		err = catalog.Errorf(catalog.Unavailable, "Postgres or the bucket did not confirm the change, "+
+			"which may still take effect: retry, or see the broker's log")
 	}
 	if err != nil || len(changes) > 0 {
 		s.record(a, err)

@@ -76,6 +76,9 @@ func (s *State) newGUID(sc *Schema) string {
 
 // sameAnnotations compares all but text and references.
 func sameAnnotations(a, b Content) bool {
+	if a.Metadata != nil && b.Metadata != nil && !maps.Equal(a.Metadata.Properties, b.Metadata.Properties) {
+		return false // the usual difference among many schemas of one text, found without encoding
+	}
 	return a.Type == b.Type && encode(a.Metadata) == encode(b.Metadata) && encode(a.RuleSet) == encode(b.RuleSet)
 }
 
@@ -138,11 +141,11 @@ func (d *draft) findVersion(deleted bool) (Version, error) {
 		if len(versions) == 0 || d.request.ID > 0 && sc.ID != d.request.ID {
 			continue
 		}
-		stored := sc.Content
-		if d.Metadata.property(versionProperty) == "" {
-			stored.Metadata = stored.Metadata.withoutVersion()
+		sent, stored := d.Content, sc.Content
+		if number := sent.Metadata.property(versionProperty); number == "" || number == "0" {
+			sent.Metadata, stored.Metadata = sent.Metadata.withoutVersion(), stored.Metadata.withoutVersion()
 		}
-		if !sameAnnotations(d.Content, stored) {
+		if !sameAnnotations(sent, stored) {
 			continue
 		}
 		same, err := d.sameDefinition(sc)
@@ -161,14 +164,14 @@ func (d *draft) findVersion(deleted bool) (Version, error) {
 func (d *draft) findSchema() (*Schema, error) {
 	var best *Schema
 	for _, sc := range d.similar() {
-		if best != nil && best.ID <= sc.ID || !d.state.inUse(sc.Key(), Soft) {
+		if best != nil && best.ID <= sc.ID {
 			continue
 		}
 		same, err := d.equals(sc)
 		if err != nil {
 			return nil, err
 		}
-		if same {
+		if same && d.state.inUse(sc.Key(), Soft) {
 			best = sc
 		}
 	}

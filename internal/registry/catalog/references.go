@@ -16,8 +16,8 @@ func (s *State) resolve(sc *Schema, authorize func(subject string) error) error 
 	for i, ref := range sc.References {
 		subject, err := ParseSubject(Qualify(sc.Context, ref.Subject))
 		if err != nil || ref.Name == "" || len(ref.Name) > MaxSubjectBytes {
-			return Errorf(InvalidSchema, "Invalid schema: reference %d needs a valid subject, and a name of 1 to %d bytes",
-				i+1, MaxSubjectBytes)
+			return Errorf(InvalidSchema,
+				"Invalid schema: reference %d needs a valid subject, and a name of 1 to %d bytes", i+1, MaxSubjectBytes)
 		}
 		if err := authorize(subject); err != nil { // first, so that the error does not tell what exists
 			return err
@@ -82,10 +82,11 @@ func (s *State) source(root *Schema, authorize func(subject string) error) (sche
 				return missingReference(ref)
 			}
 			if target.Type != root.Type {
-				return Errorf(InvalidSchema, "Invalid schema: reference %q is %s, not %s", ref.Name, target.Type, root.Type)
+				return Errorf(InvalidSchema, "Invalid schema: reference %q is %s, not %s",
+					ref.Name, target.Type, root.Type)
 			}
 			if size += len(target.Text); size > schema.MaxTotalBytes {
-				return Errorf(TooLarge, "The schema and its references exceed the limit of %d bytes", schema.MaxTotalBytes)
+				return Errorf(TooLarge, "The schema and its references exceed %d bytes", schema.MaxTotalBytes)
 			}
 			if err := visit(target); err != nil {
 				return err

@@ -76,7 +76,8 @@ func Register(s *State, env Env, nextID NextID, subject string, r Request) (Entr
 // admit checks that the draft may become the next version, and returns its number.
 func (d *draft) admit() (int32, error) {
 	if d.state.effectiveMode(d.subject) == Import {
-		return 0, Errorf(NotPermitted, "Subject '%s' is in import mode: send an id, or set the mode READWRITE", d.subject)
+		return 0, Errorf(NotPermitted, "Subject '%s' is in import mode: send an id, or set the mode READWRITE",
+			d.subject)
 	}
 	number, err := d.nextNumber()
 	if err = cmp.Or(d.state.requireWritable(d.subject), err, d.validateNew()); err != nil {

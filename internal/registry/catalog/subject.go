@@ -46,6 +46,9 @@ func Qualify(context, subject string) string {
 // ":.name:", or "" for the default context.
 func ParseScope(scope string) (string, error) {
 	context, name := Split(scope)
+	if context != DefaultContext && name == "" {
+		scope = Qualify(context, "") // with its closing colon
+	}
 	badInContext := func(r rune) bool {
 		return !unicode.IsLetter(r) && !unicode.IsDigit(r) && !strings.ContainsRune("._-", r)
 	}
