@@ -29,6 +29,9 @@ var layers = []struct {
 	{"internal/registry/changelog", 4}, {"internal/registry/changelog/logstore", 0},
 	{"commitlog", 1}, {"metadata", 1}, {"internal/keyfile", 1}, {"internal/registry/validation", 2},
 	{"internal/share/sharestate", 1}, {"internal/share/persister", 2},
+	{"internal/registry", 3}, {"internal/registry/client", 1}, {"internal/registry/serde", 1},
+	{"internal/registry/catalog", 0}, {"internal/registry/schema", 0}, {"internal/registry/formats", 0},
+	{"internal/registry/avro", 0}, {"internal/registry/protobuf", 0}, {"internal/registry/jsonschema", 0},
 	{"commitlog/record", 0}, {"internal", 0}, {"migrations", 0}, {"testdata/flights", 0},
 	{"internal/kafkaerr", -1}, // every room may refuse something
 }

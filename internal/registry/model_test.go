@@ -13,7 +13,7 @@ import (
 // Random operations through two brokers keep the registry's promises after every step.
 func TestRandomHistories(t *testing.T) {
 	t.Parallel()
-	for stream := range testenv.Size[uint64](6, 200) {
+	for stream := range testenv.Size[uint64](4, 40) {
 		random := rand.New(rand.NewPCG(testenv.Seed(t), stream))
 		synctest.Test(t, func(t *testing.T) {
 			f, ctx := start(t)

@@ -292,7 +292,8 @@ func TestInvalidRequests(t *testing.T) {
 	wide := wrapper("R", "chain", 1)
 	wide.References = slices.Repeat(wide.References, schema.MaxReferences+1)
 	long := strings.Repeat("a", schema.MaxBytes+1)
-	for _, r := range []catalog.Request{wide, wrapper("R", "chain", -1), text(long), withProperty(record(), "a", long)} {
+	for _, r := range []catalog.Request{wide, wrapper("R", "chain", -1), text(long),
+		withProperty(record(), "a", long)} {
 		f.fails(catalog.TooLarge)(f.Register(ctx, root, "s", r))
 	}
 	f.is(len(f.log.db.changes), 0)
