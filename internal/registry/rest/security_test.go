@@ -200,3 +200,15 @@ func TestReadsAndLoginsOutlastPostgres(t *testing.T) {
 	s.postgres.Heal()
 	alice.await(register+second, 200)
 }
+
+func TestRenewedCertificate(t *testing.T) {
+	testenv.CI(t)
+	t.Parallel()
+	s := startSecured(t)
+	s.transport.TLSClientConfig.ServerName = "renewed.test"
+	s.want("GET /", 0, "certificate")
+	_, err := certs.MakeCertificate(filepath.Dir(s.files.Authority()), "127.0.0.1",
+		[]string{"127.0.0.1", "renewed.test"}, time.Hour)
+	check(t, err)
+	s.as("alice").await("GET /", 200)
+}
