@@ -93,7 +93,7 @@ var bans = []ban{
 	{[]string{module + "membership"}, []string{"internal/broker", "membership"}, true,
 		"this broker's membership has one user, which gives other packages an image or a function"},
 	{[]string{"net", "net/http"}, []string{"server", "cmd", "replica/transport", "metadata/postgres",
-		"internal/pgserver", "tiering/s3", "tiering/minio", "security", "console",
+		"internal/pgserver", "tiering/s3", "tiering/minio", "security", "console", "internal/registry/rest",
 		"internal/cli", "internal/broker", "internal/httpapi", "internal/buckets", "internal/admin/verify",
 		"internal/doctor", "internal/kube"}, true,
 		"connections belong to the server and the transport, which bound, time out and close them"},

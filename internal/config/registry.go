@@ -1,7 +1,6 @@
 package config
 
 import (
-	"net"
 	"net/url"
 	"strconv"
 	"strings"
@@ -33,7 +32,7 @@ func registryTable() []Def {
 	listen := brokerText("varve.registry.listen", "",
 		"Address of the schema registry's REST API, such as 0.0.0.0:8081. Empty: this broker does not serve it.")
 	listen.Check = func(value string) error {
-		_, port, _ := net.SplitHostPort(value) // empty after an error
+		port := (&url.URL{Host: value}).Port()
 		if _, err := strconv.ParseUint(port, 10, 16); value != "" && err != nil {
 			return &InvalidValueError{listen.Name, value, "Value must be an address such as 127.0.0.1:8081"}
 		}

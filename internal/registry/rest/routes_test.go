@@ -71,6 +71,9 @@ func TestRoutes(t *testing.T) {
 	c.want("GET /subjects?deletedOnly=true", 200, `["r"]`)
 	c.want("DELETE /subjects/r?permanent=True", 200, "[1]")
 	c.want("GET /subjects/r/versions?deleted=true", 404, "40401")
+	c.want("GET /schemas/ids/3", 404, "40403")
+	c.want("GET /schemas/ids/3?permanent=true", 200, `"dependencies":[{"name":"Order","text":`)
+	c.want("GET /schemas/ids/9?permanent=true", 404, "40403")
 
 	c.want("GET /config/new", 404, "40408")
 	c.want("GET /mode/new", 404, "40409")

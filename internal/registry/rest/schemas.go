@@ -2,10 +2,12 @@ package rest
 
 import (
 	"context"
+	"errors"
 	"slices"
 
 	"varve/internal/registry/catalog"
 	"varve/internal/registry/schema"
+	"varve/internal/registry/serde"
 )
 
 // formatted applies the parameter format to the result of a look-up.
@@ -25,6 +27,9 @@ func (r *request) scan(ctx context.Context, f catalog.Filter) ([]catalog.Entry, 
 
 func (r *request) getSchema(ctx context.Context) (any, error) {
 	e, err := r.Service.SchemaByID(ctx, r.caller, r.id, r.subjectHint())
+	if catalog.IsNotFound(err) && r.flag("permanent") {
+		return deletedSchema(r.Service.Resolver(r.caller).SchemaByID(ctx, r.id, r.subjectHint()))
+	}
 	if e, err = r.formatted(ctx, e, err); err != nil || !r.flag("fetchMaxId") {
 		return e, err
 	}
@@ -65,7 +70,26 @@ func (r *request) listVersionsOfID(ctx context.Context) (any, error) {
 
 func (r *request) getSchemaByGUID(ctx context.Context) (any, error) {
 	e, err := r.Service.SchemaByGUID(ctx, r.caller, r.pathValue("{guid}"))
+	if catalog.IsNotFound(err) && r.flag("permanent") {
+		return deletedSchema(r.Service.Resolver(r.caller).SchemaByGUID(ctx, r.pathValue("{guid}")))
+	}
 	return r.formatted(ctx, e, err)
+}
+
+// deletedSchema is the response for a permanently deleted schema. It has the texts of its references, since their
+// versions may be gone, too.
+func deletedSchema(src schema.Source, err error) (any, error) {
+	switch {
+	case errors.Is(err, serde.ErrNotFound):
+		return nil, catalog.Errorf(catalog.SchemaNotFound, "Schema not found")
+	case errors.Is(err, serde.ErrForbidden):
+		return nil, catalog.Errorf(catalog.Forbidden, "%v", err)
+	}
+	dependencies := []object{}
+	for _, d := range src.Dependencies {
+		dependencies = append(dependencies, object{"name": d.Name, "text": d.Text})
+	}
+	return object{"schemaType": src.Type, "schema": src.Text, "dependencies": dependencies}, err
 }
 
 func (r *request) listIDsOfGUID(ctx context.Context) (any, error) {

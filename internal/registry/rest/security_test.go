@@ -163,6 +163,13 @@ func TestPermissions(t *testing.T) {
 			t.Errorf("%s shows %s", line, got)
 		}
 	}
+
+	users["delete"].want("DELETE /subjects/t-value", 200, "")
+	users["delete"].want("DELETE /subjects/t-value?permanent=true", 200, "")
+	for _, line := range []string{"GET /schemas/ids/1", "GET /schemas/guids/" + guid} {
+		users["read"].want(line+"?permanent=true", 200, "Order")
+		users["other"].want(line+"?permanent=true", 403, "40301")
+	}
 }
 
 func TestClientCertificates(t *testing.T) {
@@ -208,7 +215,7 @@ func TestRenewedCertificate(t *testing.T) {
 	s.transport.TLSClientConfig.ServerName = "renewed.test"
 	s.want("GET /", 0, "certificate")
 	_, err := certs.MakeCertificate(filepath.Dir(s.files.Authority()), "127.0.0.1",
-		[]string{"127.0.0.1", "renewed.test"}, time.Hour)
+		[]string{"127.0.0.1", "::1", "localhost", "renewed.test"}, time.Hour)
 	check(t, err)
 	s.as("alice").await("GET /", 200)
 }
