@@ -8,6 +8,7 @@ import (
 	"errors"
 	"flag"
 	"fmt"
+	"hash/crc32"
 	"io"
 	"math/rand/v2"
 	"net/http"
@@ -190,7 +191,7 @@ func (r *registryRun) registrations(f figures) error {
 		}
 		registered := time.Now()
 		err := r.bucket.Put(context.Background(), fmt.Sprint("probe/", r.serial), strings.NewReader(text),
-			tiering.PutOptions{Size: int64(len(text))})
+			tiering.PutOptions{Size: int64(len(text)), CRC32C: crc32.Checksum([]byte(text), castagnoli)})
 		if err != nil {
 			return err
 		}
