@@ -56,9 +56,9 @@ func (r result) table() string {
 
 func number(v float64) string {
 	switch {
-	case v >= 100:
+	case v >= 100 || v <= -100:
 		return fmt.Sprintf("%.0f", v)
-	case v >= 10:
+	case v >= 10 || v <= -10:
 		return fmt.Sprintf("%.1f", v)
 	default:
 		return fmt.Sprintf("%.2f", v)
