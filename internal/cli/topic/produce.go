@@ -189,7 +189,7 @@ func (p *produceOptions) reader(input io.Reader, warnings io.Writer) (recordRead
 	}
 	if p.layout == output.FormatJSON {
 		return &jsonRecords{in: json.NewDecoder(textinput.NewReader(input)), topic: p.topic,
-			needsPartition: p.keepPartitions, schemas: &p.schemas}, nil
+			needsPartition: p.keepPartitions, schemas: p.schemas}, nil
 	}
 	if p.encoding != "binary" && linesPerRecord(p.layout) > 0 {
 		return newLineRecords(input, p.layout, warnings)

@@ -46,7 +46,7 @@ type jsonRecords struct {
 	in             *json.Decoder
 	topic          string // of all records; empty: each names its own
 	needsPartition bool
-	schemas        *encodeOptions
+	schemas        encodeOptions
 	count          int // of the records that were begun
 }
 
