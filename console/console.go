@@ -13,6 +13,7 @@ import (
 	"varve/internal/config"
 	"varve/internal/httpapi"
 	"varve/internal/memory"
+	"varve/internal/registry"
 	"varve/metadata"
 	"varve/security"
 )
@@ -65,6 +66,8 @@ type Config struct {
 	Settings func() *config.Broker
 	// Image returns the broker's metadata. Nil: replicas that a move adds count as out of sync.
 	Image func() *metadata.Image
+	// Registry has the schemas. Nil: records are not decoded.
+	Registry *registry.Service
 }
 
 // A Console answers the requests below Root. It is safe for concurrent use.
@@ -126,6 +129,10 @@ func New(cfg Config) *Console {
 		"GET /console/group":                     (*visit).group,
 		"GET /console/group/seek":                (*visit).previewSeek,
 		"POST /console/group/seek":               (*visit).seek,
+		"GET /console/schemas":                   withRegistry((*visit).subjects),
+		"GET /console/topics/{topic}/schemas":    withRegistry((*visit).subjects),
+		"GET /console/subject":                   withRegistry((*visit).subject),
+		"GET /console/schema":                    (*visit).schemaByID,
 		"GET /console/security":                  (*visit).security,
 		"GET /console/refusals":                  (*visit).refusals,
 		"GET /console/deleted":                   (*visit).deleted,
@@ -245,5 +252,6 @@ func (c *Console) visit(w http.ResponseWriter, r *http.Request, person Person, l
 	if err := v.greet(); err != nil {
 		return err
 	}
+	v.decoder = v.newDecoder()
 	return answer(v)
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"varve/console/internal/recordcsv"
+	"varve/internal/registry/serde"
 )
 
 const (
@@ -41,6 +42,7 @@ type exportedRecord struct {
 	Timestamp  int64            `json:"timestamp"`
 	Partition  int32            `json:"partition"`
 	Offset     int64            `json:"offset"`
+	serde.JSONFields
 }
 
 type exportedHeader struct {
@@ -64,12 +66,15 @@ type recordWriter interface {
 	WriteIncomplete(why string, records int64, rest string) error
 }
 
-type jsonLines struct{ encoder *json.Encoder }
+type jsonLines struct {
+	visit   *visit
+	encoder *json.Encoder
+}
 
-func newJSONLines(w io.Writer) jsonLines {
+func (v *visit) newJSONLines(w io.Writer) jsonLines {
 	encoder := json.NewEncoder(w)
 	encoder.SetEscapeHTML(false)
-	return jsonLines{encoder}
+	return jsonLines{v, encoder}
 }
 
 // Write implements recordWriter.
@@ -78,12 +83,39 @@ func (l jsonLines) Write(r *kgo.Record) error {
 	if err != nil {
 		return err
 	}
+	line.KeySchema, line.KeyDecoded, line.KeyError = l.decode(r, serde.Key)
+	line.ValueSchema, line.ValueDecoded, line.ValueError = l.decode(r, serde.Value)
 	return l.encoder.Encode(line)
+}
+
+func (l jsonLines) decode(r *kgo.Record, field serde.Field) (_ *serde.SchemaInfo, text []byte, failure string) {
+	decoded, err := l.visit.decode(r, field)
+	if err != nil && !serde.IsPlain(err) {
+		return nil, nil, err.Error()
+	}
+	return decoded.Schema(), decoded.JSON, ""
 }
 
 // WriteIncomplete implements recordWriter.
 func (l jsonLines) WriteIncomplete(why string, records int64, rest string) error {
 	return l.encoder.Encode(earlyEnd{why, records, rest})
+}
+
+// decodedRows writes keys and values that have a schema as JSON.
+type decodedRows struct {
+	recordWriter
+	visit *visit
+}
+
+// Write implements recordWriter.
+func (d decodedRows) Write(r *kgo.Record) error {
+	row := *r
+	for _, field := range []serde.Field{serde.Key, serde.Value} {
+		if decoded, _ := d.visit.decode(r, field); decoded.JSON != nil { // otherwise the row has the bytes
+			*field.Of(&row) = decoded.JSON
+		}
+	}
+	return d.recordWriter.Write(&row)
 }
 
 // exportForm says what an export would have, and what its limits are.
@@ -118,9 +150,12 @@ func (v *visit) export() error {
 	var out recordWriter
 	switch format {
 	case "jsonl":
-		out, file.contentType = newJSONLines(buffer), "application/x-ndjson"
+		out, file.contentType = v.newJSONLines(buffer), "application/x-ndjson"
 	case "csv":
 		out, file.contentType = recordcsv.NewWriter(buffer), "text/csv; charset=utf-8"
+		if v.text("decode") != "" {
+			out = decodedRows{out, v}
+		}
 	default:
 		return badInput("The format has to be jsonl or csv.")
 	}
@@ -132,7 +167,7 @@ func (v *visit) export() error {
 	// These writes fail only if the browser has left.
 	if s.hasRest() {
 		rest := s.rest()
-		rest["format"] = v.r.Form["format"]
+		rest["format"], rest["decode"] = v.r.Form["format"], v.r.Form["decode"]
 		_ = out.WriteIncomplete(whyEarly(err, taken == s.Most), taken, v.restPage("export", rest))
 	}
 	file.begin() // an empty file needs its headers, too

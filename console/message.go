@@ -10,12 +10,14 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"varve/console/internal/display"
+	"varve/internal/registry/serde"
 )
 
 // A measure says how much of a record a page shows.
 type measure struct {
 	value, other int // bytes of the value; of the key, and of each name and value of a header
 	headers      int
+	raw          bool // no key or value is replaced by its JSON
 }
 
 var (
@@ -47,13 +49,18 @@ type header struct{ Name, Value payload }
 // A payload is the beginning of a key or a value.
 type payload struct {
 	Null bool
-	Size int64 // of the whole
+	Size int64 // of the whole, as stored
+	Cut  bool  // the page lacks a part
 	data []byte
+
+	Decoded bool        // data is the JSON of what is stored
+	Schema  *schemaLink // nil: none is known
+	Failure string      // why data with a schema id is not decoded
 }
 
-func messageOf(r *kgo.Record, m measure) *message {
+func (v *visit) messageOf(r *kgo.Record, m measure) *message {
 	out := &message{Partition: r.Partition, Offset: r.Offset, Time: r.Timestamp.UTC(),
-		Key: payloadOf(r.Key, m.other), Value: payloadOf(r.Value, m.value)}
+		Key: v.decodedPayload(r, serde.Key, m.other, m.raw), Value: v.decodedPayload(r, serde.Value, m.value, m.raw)}
 	for _, h := range r.Headers[:min(len(r.Headers), m.headers)] {
 		out.Headers = append(out.Headers, header{payloadOf([]byte(h.Key), m.other), payloadOf(h.Value, m.other)})
 	}
@@ -62,7 +69,8 @@ func messageOf(r *kgo.Record, m measure) *message {
 }
 
 func payloadOf(data []byte, most int) payload {
-	return payload{Null: data == nil, Size: int64(len(data)), data: bytes.Clone(beginning(data, most))}
+	return payload{Null: data == nil, Size: int64(len(data)), Cut: len(data) > most,
+		data: bytes.Clone(beginning(data, most))}
 }
 
 // beginning returns up to most bytes of data, and does not cut a character of UTF-8 in two.
@@ -77,11 +85,8 @@ func beginning(data []byte, most int) []byte {
 	return data[:end]
 }
 
-// Cut returns true if the page lacks a part of the payload.
-func (p payload) Cut() bool { return int64(len(p.data)) < p.Size }
-
 // Binary reports whether Line is in hex.
-func (p payload) Binary() bool { return !display.IsText(p.data) }
+func (p payload) Binary() bool { return !p.Decoded && !display.IsText(p.data) }
 
 // SchemaID returns the id that a schema registry's serializer has written, or 0.
 func (p payload) SchemaID() int { return display.SchemaID(p.data) }
@@ -89,11 +94,11 @@ func (p payload) SchemaID() int { return display.SchemaID(p.data) }
 // Line returns the beginning of the payload, as text or in hex.
 func (p payload) Line() string {
 	shown := beginning(p.data, lineBytes)
-	line := display.Text(shown)
+	line := display.Visible(string(display.UnescapeJSON(shown)))
 	if p.Binary() {
 		line = display.Hex(shown)
 	}
-	if int64(len(shown)) < p.Size {
+	if p.Cut || len(shown) < len(p.data) {
 		line += "…"
 	}
 	return line

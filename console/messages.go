@@ -95,7 +95,7 @@ func (v *visit) newReading(all []partition, page *messagesPage) (*reading, error
 		return nil, badInput("The filter cannot be read: %v.", err)
 	}
 
-	r := &reading{visit: v, backward: true, committed: v.text("uncommitted") == "", wanted: wanted.Match}
+	r := &reading{visit: v, backward: true, committed: v.text("uncommitted") == "", filter: wanted}
 	logs := v.logRanges(partitions, r.committed)
 	for _, p := range partitions {
 		log := logs[p.PartitionName]
@@ -110,6 +110,9 @@ func (page *messagesPage) read(r *reading) {
 	page.Messages = r.run()
 	page.Records = r.records.Load()
 	page.Bytes = r.bytes.Load()
+	if err := r.undecoded.Load(); err != nil {
+		page.Notes = append(page.Notes, fmt.Sprintf("The filter saw only the bytes of some records: %v.", *err))
+	}
 
 	failed := map[string][]int32{}
 	for _, c := range r.cursors {

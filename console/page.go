@@ -20,6 +20,7 @@ import (
 
 	"varve/console/internal/display"
 	"varve/internal/cost"
+	"varve/internal/registry/catalog"
 )
 
 //go:embed pages static
@@ -91,9 +92,12 @@ func badInput(format string, args ...any) error {
 // problemOf puts any error into words for the person.
 func problemOf(err error) *problem {
 	var known *problem
+	var ofRegistry *catalog.Error
 	switch {
 	case errors.As(err, &known):
 		return known
+	case errors.As(err, &ofRegistry):
+		return &problem{ofRegistry.Status(), ofRegistry.Message}
 	case errors.Is(err, context.DeadlineExceeded):
 		return &problem{http.StatusGatewayTimeout, "A broker, Postgres or the bucket has not answered in time."}
 	}

@@ -1,6 +1,7 @@
 package console
 
 import (
+	"errors"
 	"math"
 	"slices"
 	"sync/atomic"
@@ -9,7 +10,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"golang.org/x/sync/errgroup"
 
+	"varve/console/internal/filter"
 	"varve/internal/kafkaops"
+	"varve/internal/registry/serde"
 )
 
 const (
@@ -29,10 +32,37 @@ type reading struct {
 	visit     *visit
 	backward  bool
 	committed bool
-	wanted    func(*kgo.Record) bool
+	filter    *filter.Filter
 	cursors   []*cursor
 
-	records, bytes atomic.Int64 // that were looked at
+	records, bytes atomic.Int64          // that were looked at
+	undecoded      atomic.Pointer[error] // why the filter has dropped a record that it could not decode
+}
+
+// match applies the filter. It fails if the result depends on a schema that the registry cannot supply now.
+func (r *reading) match(record *kgo.Record) (bool, error) {
+	var failure, outage error
+	if r.filter.MatchDecoded(record, func(field serde.Field) []byte {
+		decoded, err := r.visit.decode(record, field)
+		if err != nil && !serde.IsPlain(err) {
+			failure = err
+			if decoded.Type == "" && !errors.Is(err, serde.ErrForbidden) {
+				outage = err
+			}
+		}
+		return decoded.JSON
+	}) {
+		return true, nil
+	}
+	if failure != nil {
+		r.undecoded.Store(new(failure))
+	}
+	return false, outage
+}
+
+func (r *reading) wanted(record *kgo.Record) bool {
+	matches, _ := r.match(record) // a page reports r.undecoded
+	return matches
 }
 
 // A cursor is how far a reading has come in one partition.
@@ -138,7 +168,7 @@ func (r *reading) stepForward(c *cursor) error {
 	for _, record := range got.Records {
 		end.millis = record.Timestamp.UnixMilli()
 		if r.wanted(record) {
-			c.ahead = append(c.ahead, stop{end.millis, record.Offset + 1, messageOf(record, inList)})
+			c.ahead = append(c.ahead, stop{end.millis, record.Offset + 1, r.visit.messageOf(record, inList)})
 		}
 		if len(c.ahead) == recordsPerPage {
 			return nil
@@ -189,7 +219,8 @@ func (r *reading) stepBack(c *cursor) error {
 func (r *reading) newestWanted(records []*kgo.Record) (stops []stop) {
 	for _, record := range slices.Backward(records) {
 		if len(stops) < recordsPerPage && r.wanted(record) {
-			stops = append(stops, stop{record.Timestamp.UnixMilli(), record.Offset, messageOf(record, inList)})
+			stops = append(stops, stop{record.Timestamp.UnixMilli(), record.Offset,
+				r.visit.messageOf(record, inList)})
 		}
 	}
 	return stops

@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"varve/console/internal/display"
+	"varve/internal/registry/serde"
 )
 
 // record shows one record, or sends the bytes of its value as a file.
@@ -20,7 +21,9 @@ func (v *visit) record() error {
 		return err
 	}
 	if v.text("view") != "file" {
-		return v.show("record", "topics", record.Topic, messageOf(record, alone))
+		m := alone
+		m.raw = v.text("view") == "hex" || v.text("view") == "text"
+		return v.show("record", "topics", record.Topic, v.messageOf(record, m))
 	}
 
 	v.w.Header().Set("Content-Type", "application/octet-stream")
@@ -69,9 +72,10 @@ const nullHeader = " (null)"
 // A draft is what the form for a new record has.
 type draft struct {
 	Partition, Key, Value, Headers string
-	Hex                            bool // key, value and the values of headers are written in hex
-	Tombstone                      bool // the value is null
-	EmptyKey                       bool // a blank key is empty, and not null
+	Hex                            bool     // key, value and the values of headers are written in hex
+	Tombstone                      bool     // the value is null
+	EmptyKey                       bool     // a blank key is empty, and not null
+	KeyEncoding, ValueEncoding     encoding // what has a schema is JSON, never hex
 	Mistake                        string
 }
 
@@ -88,8 +92,18 @@ func (v *visit) produceForm() error {
 		if err != nil {
 			return err
 		}
+		var key, value encoding
+		if v.text("decode") != "" {
+			key, value = v.decodeForEditing(record, serde.Key), v.decodeForEditing(record, serde.Value)
+		}
 		if d, err = draftOf(record); err != nil {
 			return err
+		}
+		if d.KeyEncoding = key; key.Schema != "" {
+			d.Key = string(record.Key)
+		}
+		if d.ValueEncoding = value; value.Schema != "" {
+			d.Value = string(record.Value)
 		}
 	}
 	return v.show("produce", "topics", all[0].Topic, d)
@@ -129,8 +143,8 @@ func draftOf(r *kgo.Record) (draft, error) {
 // record returns the record of a draft, without its topic and partition.
 func (d draft) record() (*kgo.Record, error) {
 	var mistake error
-	decode := func(text string) []byte {
-		if !d.Hex {
+	decode := func(text string, e encoding) []byte {
+		if !d.Hex || e.Schema != "" {
 			return []byte(text)
 		}
 		data, err := hex.DecodeString(strings.Join(strings.Fields(text), ""))
@@ -142,10 +156,10 @@ func (d draft) record() (*kgo.Record, error) {
 
 	r := &kgo.Record{}
 	if d.Key != "" || d.EmptyKey {
-		r.Key = decode(d.Key)
+		r.Key = decode(d.Key, d.KeyEncoding)
 	}
 	if !d.Tombstone {
-		r.Value = decode(d.Value)
+		r.Value = decode(d.Value, d.ValueEncoding)
 	}
 	for line := range strings.FieldsFuncSeq(d.Headers, func(r rune) bool { return r == '\n' }) {
 		name, value, found := strings.Cut(line, "=")
@@ -156,7 +170,7 @@ func (d draft) record() (*kgo.Record, error) {
 		if !found {
 			return nil, badInput("Write each header on a line of its own, as name=value or name%s.", nullHeader)
 		}
-		r.Headers = append(r.Headers, kgo.RecordHeader{Key: name, Value: decode(value)})
+		r.Headers = append(r.Headers, kgo.RecordHeader{Key: name, Value: decode(value, encoding{})})
 	}
 	return r, mistake
 }
@@ -172,13 +186,18 @@ func (v *visit) produce() error {
 	// Browsers send the end of each line as CR LF.
 	field := func(name string) string { return strings.ReplaceAll(v.r.PostForm.Get(name), "\r\n", "\n") }
 	d := draft{Partition: v.text("partition"), Key: field("key"), Value: field("value"), Headers: field("headers"),
-		Hex: field("hex") != "", Tombstone: field("tombstone") != "", EmptyKey: field("emptykey") != ""}
+		Hex: field("hex") != "", Tombstone: field("tombstone") != "", EmptyKey: field("emptykey") != "",
+		KeyEncoding:   encoding{v.text("keyschema"), v.text("keymessage")},
+		ValueEncoding: encoding{v.text("valueschema"), v.text("valuemessage")}}
 
 	record, unreadable := d.record()
 	chosen, missing := v.chosen(all)
 	err = cmp.Or(unreadable, missing)
 	if err == nil {
 		record.Topic = name
+		err = cmp.Or(v.encode(record, serde.Key, d.KeyEncoding), v.encode(record, serde.Value, d.ValueEncoding))
+	}
+	if err == nil {
 		record.Partition = chosen[indexByKey(record, len(chosen))].Partition
 		err = v.client.ProduceSync(v.ctx, record).FirstErr()
 	}

@@ -144,10 +144,15 @@ func (s selection) scan(patience time.Duration, take func(*kgo.Record) error) (t
 			}
 
 			for _, record := range got.Records {
-				if record.Offset >= c.End || !s.wanted(record) {
+				if record.Offset >= c.End {
 					continue
 				}
 				c.at = record.Offset
+				if matches, err := s.match(record); err != nil {
+					return taken, err
+				} else if !matches {
+					continue
+				}
 				if taken == s.Most {
 					return taken, nil
 				}

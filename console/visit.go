@@ -14,6 +14,7 @@ import (
 
 	"varve/internal/admin"
 	"varve/internal/kafkaops"
+	"varve/internal/registry/serde"
 	"varve/security"
 )
 
@@ -57,7 +58,8 @@ type visit struct {
 	r       *http.Request
 	person  Person
 	client  *kgo.Client
-	here    *kgo.Broker // the broker that serves the console
+	here    *kgo.Broker    // the broker that serves the console
+	decoder *serde.Decoder // nil: there is no registry
 }
 
 // clientOptions returns those of a client that lives for one page, and ends with ctx.

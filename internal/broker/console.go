@@ -48,6 +48,7 @@ func (b *broker) openConsole(web *httpapi.Guard) error {
 	cfg := console.Config{Broker: b.cfg.NodeID, Authorizer: authconfig.AuthorizerOf(b.cfg, b.access),
 		Refusals: b.refusals,
 		Settings: b.current,
+		Registry: b.registry,
 		Image:    b.clientImage,
 		Memory:   b.memory.Console,
 		Cluster:  clusterFacts{b}}

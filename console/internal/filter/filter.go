@@ -3,12 +3,14 @@ package filter
 
 import (
 	"bytes"
+	"encoding/json"
 	"fmt"
 	"slices"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"varve/console/internal/display"
+	"varve/internal/registry/serde"
 	"varve/internal/where"
 )
 
@@ -44,9 +46,26 @@ func New(q Query) (*Filter, error) {
 	return f, nil
 }
 
-// Match reports whether a record meets all conditions.
+// Match reports whether a record without a schema meets all conditions.
 func (f *Filter) Match(r *kgo.Record) bool {
-	return f.matchKey(r.Key) && f.matchText(r) && matchWhere(f.where, r.Value)
+	return f.MatchDecoded(r, func(serde.Field) []byte { return nil })
+}
+
+// MatchDecoded is Match, but each condition may also be met by the JSON of the key or value. decode returns that, or
+// nil, and is called only if the stored bytes do not meet a condition.
+func (f *Filter) MatchDecoded(r *kgo.Record, decode func(serde.Field) []byte) bool {
+	inDecoded := func(field serde.Field) bool {
+		return (f.query.In == "" || f.query.In == string(field)) && f.text.in(decode(field))
+	}
+	return (f.matchKey(r.Key) || f.matchDecodedKey(decode(serde.Key))) &&
+		(matchWhere(f.where, r.Value) || matchWhere(f.where, decode(serde.Value))) &&
+		(f.matchText(r) || inDecoded(serde.Key) || inDecoded(serde.Value))
+}
+
+// matchDecodedKey also takes a string without its quotes.
+func (f *Filter) matchDecodedKey(key []byte) bool {
+	var text string
+	return key != nil && (f.matchKey(key) || json.Unmarshal(key, &text) == nil && text == f.query.Key)
 }
 
 func matchWhere(clause where.Clause, value []byte) bool {

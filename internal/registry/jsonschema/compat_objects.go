@@ -68,7 +68,9 @@ func (c *comparison) written(w writer, name string) (schemas []*node) {
 }
 
 func isOpen(written []*node) bool {
-	return !slices.ContainsFunc(written, func(n *node) bool { return n.digest != anything.digest || len(n.children) > 0 })
+	return !slices.ContainsFunc(written, func(n *node) bool {
+		return n.digest != anything.digest || len(n.children) > 0
+	})
 }
 
 // property compares a property that the reader or the writer declares.
