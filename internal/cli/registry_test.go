@@ -141,7 +141,8 @@ func TestApplySchemas(t *testing.T) {
 	} {
 		mustRefuse(t, want, apply("schemas: [{"+entry+"}]", "--plan")...)
 	}
-	mustSay(t, "2 deleted", apply("schemas: [{subject: money, delete: true}, {subject: orders-value, delete: true}]")...)
+	mustSay(t, "2 deleted",
+		apply("schemas: [{subject: money, delete: true}, {subject: orders-value, delete: true}]")...)
 }
 
 // TestSchemasPage runs the commands of the manual. The import goes from their broker to a new one.
@@ -152,7 +153,8 @@ func TestSchemasPage(t *testing.T) {
 	page, err := os.ReadFile("../../docs/schemas.md")
 	check(t, err)
 	actual := []string{"http://old-registry:8081", b.url(), "'", ""}
-	for _, file := range regexp.MustCompile("(?s)Save this as `(.*?)`:\n\n```json\n(.*?)```").FindAllSubmatch(page, -1) {
+	files := regexp.MustCompile("(?s)Save this as `(.*?)`:\n\n```json\n(.*?)```")
+	for _, file := range files.FindAllSubmatch(page, -1) {
 		actual = append(actual, string(file[1]), writeText(t, string(file[1]), string(file[2])))
 	}
 
@@ -181,7 +183,7 @@ func TestSchemasPage(t *testing.T) {
 		}
 	}
 
-	response, err := http.Get("http://" + b.address("http") + "/topics/orders/messages")
+	response, err := http.Get("http://" + b.address("http") + "/console/topics/orders")
 	check(t, err)
 	defer response.Body.Close()
 	if html, err := io.ReadAll(response.Body); !strings.Contains(string(html), "&#34;lamp&#34;") {

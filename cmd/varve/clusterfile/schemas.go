@@ -7,7 +7,6 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"varve/internal/registry/catalog"
-	"varve/internal/registry/client"
 	"varve/internal/registry/schema"
 )
 
@@ -49,7 +48,7 @@ func (p *parser) schema(n *yaml.Node) {
 		p.once(n.Line, "subject "+s.Subject)
 	}
 
-	kind, err := client.TypeOf(p.text(fields["type"], "type"), s.File)
+	kind, err := catalog.TypeOf(p.text(fields["type"], "type"), s.File)
 	s.Type = string(cmp.Or(kind, schema.Avro))
 	switch {
 	case err != nil:
@@ -62,7 +61,7 @@ func (p *parser) schema(n *yaml.Node) {
 	}
 
 	if text := p.text(fields["compatibility"], "compatibility"); text != "" {
-		level, err := client.OneOf(text, catalog.Levels)
+		level, err := catalog.OneOf(text, catalog.Levels)
 		if err != nil {
 			p.note(fields["compatibility"].Line, "compatibility: %v", err)
 		}

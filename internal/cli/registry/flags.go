@@ -12,7 +12,6 @@ import (
 	"github.com/spf13/cobra"
 
 	"varve/internal/registry/catalog"
-	"varve/internal/registry/client"
 	"varve/internal/registry/schema"
 	"varve/internal/textinput"
 )
@@ -70,7 +69,7 @@ func (f *schemaFlags) add(cmd *cobra.Command) {
 
 func (f *schemaFlags) read(cmd *cobra.Command) (r catalog.Request, err error) {
 	r.Normalize = f.normalize
-	if r.Type, err = client.TypeOf(f.kind, f.path); err != nil {
+	if r.Type, err = catalog.TypeOf(f.kind, f.path); err != nil {
 		return r, fmt.Errorf("--type: %w", err)
 	}
 	if r.Type == "" {

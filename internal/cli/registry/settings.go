@@ -54,7 +54,7 @@ func forScopes(cmd *cobra.Command, column string,
 func addChoice[T ~string](cmd *cobra.Command, flag string, known []T) *T {
 	value := new(T)
 	cmd.Flags().Func(flag, fmt.Sprintf("one of %v", known), func(text string) (err error) {
-		*value, err = client.OneOf(text, known)
+		*value, err = catalog.OneOf(text, known)
 		return err
 	})
 	require(cmd, flag)
