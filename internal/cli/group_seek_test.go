@@ -38,7 +38,7 @@ func startSafeCluster(t *testing.T) *safeCluster {
 		"listener.security.protocol.map": "SAFE:SASL_SSL", "varve.http.listen": "127.0.0.1:0",
 		"log.dirs": filepath.Join(dir, "log"), "varve.metadata.url": database,
 		"varve.bucket.url": "file://" + t.TempDir(), "varve.backup.interval.ms": "50",
-		"group.initial.rebalance.delay.ms": "0"} {
+		"group.initial.rebalance.delay.ms": "0", "varve.registry.listen": "127.0.0.1:0"} {
 		settings[name] = value
 	}
 

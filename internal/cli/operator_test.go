@@ -37,6 +37,7 @@ func TestOperatorsDay(t *testing.T) {
 	t.Run("ACLs", a.managesACLs)
 	t.Run("quotas", a.managesQuotas)
 	t.Run("apply", a.appliesFiles)
+	t.Run("schemas", a.managesSchemas)
 	t.Run("seek", a.seeksGroups)
 	t.Run("consume by key", a.consumesByKey)
 	t.Run("health", a.looksAtHealth)

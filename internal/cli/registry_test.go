@@ -24,9 +24,7 @@ func startRegistryBroker(t *testing.T) registryBroker {
 	return registryBroker{p, t}
 }
 
-func (b registryBroker) url() string {
-	return "http://" + strings.TrimPrefix(b.address("registry"), "http://")
-}
+func (b registryBroker) url() string { return b.address("registry") }
 
 func (b registryBroker) on(line string, more ...string) []string {
 	return words(line, append(more, "--brokers", b.address("kafka"))...)
@@ -99,6 +97,13 @@ func TestRegistryCommands(t *testing.T) {
 	b.says("OK", "subject delete ..", "a/b c", "money")
 	b.says("DELETED\nmoney 1 1 AVRO true\n", "schema list money --deleted")
 	b.refuses("not found", "schema get money --schema-version 2 --deleted")
+}
+
+// managesSchemas needs no setting beside those of the Kafka connection.
+func (a *administrator) managesSchemas(t *testing.T) {
+	create := words("registry schema create sums-value --schema", writeText(t, "a.avsc", oneFieldRecord("A", "int")))
+	mustSay(t, "sums-value 1 1", create...)
+	mustRefuse(t, "wants a valid login", append(create, "--registry", a.address("registry"), "-X", "pass=wrong")...)
 }
 
 func TestApplySchemas(t *testing.T) {

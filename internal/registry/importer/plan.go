@@ -70,6 +70,8 @@ func NewPlan(source, target Snapshot, progress Progress) *Plan {
 			if other := versions[0].Subject; other != name {
 				p.conflict(name, "the source returns the versions of %q for it: remove its alias there", other)
 			}
+		} else if catalog.IsSubject(name) {
+			p.conflict(name, "the source lists it, but returns no versions")
 		}
 		p.addConfig(name)
 	}
