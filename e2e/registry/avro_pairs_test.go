@@ -207,7 +207,8 @@ func (g *avroGenerator) body(key, kind string, in avroScope) string {
 		}
 		if g.choose(key+"mistake", 100) == 0 {
 			value = g.pick(key+"which", `"default":null`, `"order":"up"`, `"name":"f0"`, `"aliases":["f0","f1"]`)
-			if t.name == "" && !g.source.Lenient { // this Java still ties a union's default to the first branch
+			// Unlike this client, Varve lets a default fit any branch, and does not check references' defaults again.
+			if value == `"default":null` && !g.source.Lenient && (t.name == "" || in.owner >= firstReference) {
 				value = ""
 			}
 		}
