@@ -50,6 +50,10 @@ func (s *Service) find(ctx context.Context, c Caller, name any, hint string, upT
 
 func (s *Service) byID(ctx context.Context, c Caller, id int32, subject string,
 	upTo catalog.Deletion) (catalog.Entry, error) {
+	if state := s.log.State(); state.IsAmbiguous(id, state.ResolveAlias(subject)) && !s.syncer.sync(ctx, true) {
+		s.metrics.unconfirmed.Inc()
+		return catalog.Entry{}, errUnavailable
+	}
 	return s.find(ctx, c, id, subject, upTo, func(state *catalog.State) iter.Seq[catalog.Version] {
 		return state.ByID(id, state.ResolveAlias(subject), upTo)
 	})
@@ -104,8 +108,8 @@ func (s *Service) SubjectsByID(ctx context.Context, c Caller, id int32, subject 
 	return slices.Compact(subjects), err
 }
 
-// Resolver returns the schemas that a caller may read, for decoding. Records outlive the permanent deletion of their
-// schema, so it finds those, too.
+// Resolver returns the schemas that a caller may read with their references, for decoding. Records outlive the
+// permanent deletion of their schema, so it finds those, too.
 func (s *Service) Resolver(c Caller) serde.Resolver { return resolver{s, c} }
 
 type resolver struct {
@@ -131,6 +135,11 @@ func (r resolver) source(e catalog.Entry, err error) (schema.Source, error) {
 	case err != nil || sc == nil:
 		return schema.Source{}, cmp.Or(err, errUnavailable)
 	default:
-		return state.Source(sc)
+		return state.AuthorizedSource(sc, func(subject string) error {
+			if require(r.caller, opRead, subject) != nil {
+				return serde.ErrForbidden
+			}
+			return nil
+		})
 	}
 }

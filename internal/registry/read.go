@@ -45,6 +45,18 @@ func readSubject[T any](ctx context.Context, s *Service, c Caller, subject strin
 	})
 }
 
+// readEntry is readSubject for the look-ups of serializers, which also search other contexts. A name has the same
+// permissions in all of them.
+func (s *Service) readEntry(ctx context.Context, c Caller, subject string,
+	query func(state *catalog.State, subject string) (catalog.Entry, error)) (catalog.Entry, error) {
+	if _, name := catalog.Split(subject); name != subject {
+		return readSubject(ctx, s, c, subject, query)
+	}
+	return readSubject(ctx, s, c, subject, func(state *catalog.State, subject string) (catalog.Entry, error) {
+		return state.SearchContexts(subject, func(in string) (catalog.Entry, error) { return query(state, in) })
+	})
+}
+
 // Subjects lists the subjects that the caller may read.
 func (s *Service) Subjects(ctx context.Context, c Caller, f catalog.Filter) ([]string, error) {
 	return read(ctx, s, func(state *catalog.State) ([]string, error) {
@@ -86,7 +98,7 @@ func (s *Service) Versions(ctx context.Context, c Caller, subject string, f cata
 // Version returns a version, which may be catalog.Latest, and with deleted, soft-deleted.
 func (s *Service) Version(ctx context.Context, c Caller, subject string, version int32,
 	deleted bool) (catalog.Entry, error) {
-	return readSubject(ctx, s, c, subject, func(state *catalog.State, subject string) (catalog.Entry, error) {
+	return s.readEntry(ctx, c, subject, func(state *catalog.State, subject string) (catalog.Entry, error) {
 		v, err := state.Version(subject, version, deleted)
 		return state.Entry(v), err
 	})
@@ -113,7 +125,7 @@ func (s *Service) ReferencedBy(ctx context.Context, c Caller, subject string, ve
 // LatestWithMetadata returns the highest version whose metadata has all the properties.
 func (s *Service) LatestWithMetadata(ctx context.Context, c Caller, subject string, properties map[string]string,
 	deleted bool) (catalog.Entry, error) {
-	return readSubject(ctx, s, c, subject, func(state *catalog.State, subject string) (catalog.Entry, error) {
+	return s.readEntry(ctx, c, subject, func(state *catalog.State, subject string) (catalog.Entry, error) {
 		return state.LatestWithMetadata(subject, properties, deleted)
 	})
 }
@@ -121,7 +133,7 @@ func (s *Service) LatestWithMetadata(ctx context.Context, c Caller, subject stri
 // Lookup returns the version of a subject that has a schema.
 func (s *Service) Lookup(ctx context.Context, c Caller, subject string, r catalog.Request,
 	deleted bool) (catalog.Entry, error) {
-	return readSubject(ctx, s, c, subject, func(state *catalog.State, subject string) (catalog.Entry, error) {
+	return s.readEntry(ctx, c, subject, func(state *catalog.State, subject string) (catalog.Entry, error) {
 		return catalog.Lookup(state, s.newEnv(ctx, c), subject, r, deleted)
 	})
 }

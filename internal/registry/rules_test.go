@@ -298,3 +298,35 @@ func TestInvalidRequests(t *testing.T) {
 	}
 	f.is(len(f.log.db.changes), 0)
 }
+
+func TestReservedFields(t *testing.T) {
+	t.Parallel()
+	for kind, definition := range map[schema.Type]string{
+		schema.Avro:     record("a").Text,
+		schema.Protobuf: `syntax = "proto3"; message M {} message N { int32 a = 1; }`,
+		schema.JSON:     `{"type": "object", "properties": {"a": {}}}`,
+	} {
+		f, ctx := start(t)
+		reserving := func(names string) catalog.Request {
+			r := withProperty(text(definition), "confluent:reserved", names)
+			r.Type = kind
+			return r
+		}
+		f.registers("unchecked", reserving("a"), 1, 1)
+		check(f.SetConfig(ctx, root, "s", catalog.Config{ValidateFields: new(true), Level: catalog.None}))
+		f.fails(catalog.Incompatible)(f.Register(ctx, root, "s", reserving("b, a")))
+		f.registers("s", reserving("b"), 2, 1)
+		f.is(len(must(f.CheckCompatibility(ctx, root, "s", 0, reserving("c")))), 1)
+		f.registers("s", reserving("c,b"), 3, 2)
+	}
+}
+
+func TestImportedGUIDKeepsItsFormat(t *testing.T) {
+	t.Parallel()
+	f, ctx := start(t)
+	check(f.SetMode(ctx, root, "", catalog.Import, false))
+	r := text(`{"type":"string"}`)
+	r.GUID = f.registers("a", withID(r, 1, 1), 1, 1).GUID
+	r.Type = schema.JSON
+	f.fails(catalog.NotPermitted)(f.Register(ctx, root, "b", withID(r, 2, 1)))
+}

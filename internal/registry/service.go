@@ -18,6 +18,8 @@ import (
 // defaultMemoryBytes is the limit of a Service without a pool.
 const defaultMemoryBytes = 1 << 30
 
+const fullRemedy = "raise the memory budget of all brokers; deleting schemas frees none, since records may need them"
+
 // A Log stores changes, and applies those of all brokers to a state.
 type Log interface {
 	// State returns the current state. A recovery may replace it.
@@ -70,6 +72,10 @@ func (s *Service) account() catalog.Stats {
 		s.memory.Charge(grown)
 	} else {
 		s.memory.Release(-grown)
+	}
+	if high := s.memory.Limit() / 10 * 9; s.charged <= high && stats.Bytes > high {
+		s.logger.Warn("the schema registry has over 90% of its memory: at the limit, new versions are refused",
+			"bytes", stats.Bytes, "limit", s.memory.Limit(), "hint", fullRemedy)
 	}
 	s.charged = stats.Bytes
 	return stats

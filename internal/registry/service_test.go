@@ -4,7 +4,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"runtime"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -169,6 +171,44 @@ func TestFullRegistryRefusesOnlyGrowth(t *testing.T) {
 	must(f.DeleteSubject(ctx, root, "s", false))
 	check(f.SetMode(ctx, root, "", catalog.ReadOnly, false))
 	f.is(pool.Used(), f.log.state.Stats().Bytes)
+}
+
+func TestRegistryBeyondItsMemoryWarnsAndCanBeAdministered(t *testing.T) {
+	t.Parallel()
+	f, ctx := start(t)
+	f.registers("s", record(), 1, 1)
+	var log strings.Builder
+	small := f.log.db.broker(t,
+		registry.Config{Memory: memory.NewPool(100), Logger: slog.New(slog.NewTextHandler(&log, nil))})
+	must(small.SchemaByID(ctx, root, 1, ""))
+	f.fails(0)(nil, small.SetConfig(ctx, root, "s", catalog.Config{Level: catalog.FullTransitive}))
+	large := catalog.Config{DefaultMetadata: property("k", strings.Repeat("v", 1000))}
+	f.fails(catalog.TooLarge)(nil, small.SetConfig(ctx, root, "s", large))
+	f.fails(0)(nil, small.SetMode(ctx, root, "s", catalog.ReadOnly, false))
+	f.fails(catalog.TooLarge)(nil, small.SetMode(ctx, root, "new", catalog.ReadOnly, false))
+	f.is(strings.Count(log.String(), "level=WARN"), 1)
+}
+
+func TestReplacedConfigsCountTowardsTheLimit(t *testing.T) {
+	t.Parallel()
+	f := new(database).broker(t, registry.Config{Memory: memory.NewPool(300_000)})
+	var err error
+	for i := 0; i < 30 && err == nil; i++ {
+		large := property(fmt.Sprint(i), strings.Repeat("v", 10_000))
+		err = f.SetConfig(t.Context(), root, "s", catalog.Config{DefaultMetadata: large})
+	}
+	f.fails(catalog.TooLarge)(nil, err)
+}
+
+func TestResolverNeedsPermissionOnReferences(t *testing.T) {
+	t.Parallel()
+	f, ctx := start(t)
+	f.registers("secret", record("salary"), 1, 1)
+	f.registers("mine", wrapper("R", "secret", 1), 2, 1)
+	f.deletePermanently("mine")
+	_, err := f.Resolver(allowed("READ mine")).SchemaByID(ctx, 2, "")
+	f.is(errors.Is(err, serde.ErrForbidden), true)
+	must(f.Resolver(allowed("READ mine", "READ secret")).SchemaByID(ctx, 2, ""))
 }
 
 func BenchmarkHundredThousandVersions(b *testing.B) {

@@ -15,6 +15,9 @@ import (
 // writeTimeout bounds a write with its wait for others.
 const writeTimeout = 15 * time.Second
 
+// smallSettingBytes is the memory, beside the subject's name, of a mode or a config without metadata and rules.
+const smallSettingBytes = 2 << 10
+
 // An action is a write as the audit log sees it.
 type action struct {
 	caller Caller
@@ -60,15 +63,19 @@ func write[T any](ctx context.Context, s *Service, a *action, decide rule[T]) (r
 	return result, nil
 }
 
-// requireRoom lets deletions pass, and the settings of contexts, so that a full registry can be administered.
+// requireRoom lets deletions pass, the settings of contexts, and small ones of existing subjects, so that a full
+// registry can be administered.
 func (s *Service) requireRoom(a *action, changes []catalog.Change) error {
 	var bytes int64
 	for _, c := range changes {
-		bytes += c.Bytes()
+		small := (c.Config != nil || c.Mode != nil) && c.Bytes() <= int64(smallSettingBytes+len(a.scope))
+		if !small || !s.log.State().HasSubject(a.scope, true) {
+			bytes += c.Bytes()
+		}
 	}
 	if s.account(); bytes > max(0, s.memory.Free()) && catalog.IsSubject(a.scope) {
 		return catalog.Errorf(catalog.TooLarge,
-			"The registry has used up its %d MiB of this broker's memory: give the brokers more", s.memory.Limit()>>20)
+			"The registry has used up its %d MiB of this broker's memory: %s", s.memory.Limit()>>20, fullRemedy)
 	}
 	return nil
 }

@@ -42,8 +42,8 @@ func CheckCompatibility(s *State, env Env, subject string, number int32, r Reque
 
 // incompatibilities returns the messages about the first of the versions, newest first, that the level rules out.
 func (d *draft) incompatibilities(versions iter.Seq[Version]) ([]string, error) {
-	if d.config.Level == None {
-		return nil, nil
+	if messages := d.checkReservedFields(); len(messages) > 0 || d.config.Level == None {
+		return messages, nil
 	}
 	base, transitive := strings.CutSuffix(string(d.config.Level), "_TRANSITIVE")
 	for v := range versions {
@@ -88,7 +88,7 @@ func (d *draft) compare(old *Schema, number int32, level Level) ([]string, error
 		}
 	}
 	if len(messages) > 0 { // they may name the fields of the old version's references
-		if _, denied := d.state.source(old, d.env.AuthorizeReference); denied != nil {
+		if _, denied := d.state.AuthorizedSource(old, d.env.AuthorizeReference); denied != nil {
 			messages = []string{fmt.Sprintf("incompatible with version %d; the reasons are hidden: %v", number, denied)}
 		}
 	}

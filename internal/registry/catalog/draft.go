@@ -89,7 +89,7 @@ func (c Content) validate() error {
 }
 
 func (d *draft) parse() error {
-	src, err := d.state.source(&d.Schema, d.env.AuthorizeReference)
+	src, err := d.state.AuthorizedSource(&d.Schema, d.env.AuthorizeReference)
 	if err != nil {
 		return err
 	}

@@ -162,16 +162,7 @@ func (s *State) versionsOrContext(key SchemaKey, upTo Deletion) iter.Seq[Version
 // ByID is VersionsOf for the schema that an id means to a client of a subject, whose own versions come first. The
 // subject may be empty or just a context. An unqualified one that lacks the id is also tried in the other contexts.
 func (s *State) ByID(id int32, subject string, upTo Deletion) iter.Seq[Version] {
-	has := func(subject string) bool { return !s.yieldUses(subject, id, upTo, func(Version) bool { return false }) }
-	qualified := Qualify(DefaultContext, subject)
-	if _, name := Split(subject); name != "" && name == subject && !has(subject) {
-		for _, context := range keys(s, s.maxIDs) {
-			if other := Qualify(context, name); has(other) {
-				qualified = other
-				break
-			}
-		}
-	}
+	qualified := s.subjectOfID(id, subject, upTo)
 	return func(yield func(Version) bool) {
 		if !s.yieldUses(qualified, id, upTo, yield) {
 			return

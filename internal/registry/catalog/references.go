@@ -57,11 +57,12 @@ func tooManyReferences() error {
 
 // Source returns what a parser needs for a stored schema, also if its references are permanently deleted.
 func (s *State) Source(sc *Schema) (schema.Source, error) {
-	return s.source(sc, func(string) error { return nil })
+	return s.AuthorizedSource(sc, func(string) error { return nil })
 }
 
-// source collects dependencies depth first. The first use of a name wins, as it does in Confluent's clients.
-func (s *State) source(root *Schema, authorize func(subject string) error) (schema.Source, error) {
+// AuthorizedSource is Source, but fails with the error of authorize for a referenced subject. It collects
+// dependencies depth first. The first use of a name wins, as it does in Confluent's clients.
+func (s *State) AuthorizedSource(root *Schema, authorize func(subject string) error) (schema.Source, error) {
 	src := schema.Source{Type: root.Type, Text: root.Text, Lenient: true}
 	seen, size := map[string]bool{}, len(root.Text)
 	var visit func(*Schema) error

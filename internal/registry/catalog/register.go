@@ -179,7 +179,8 @@ func (d *draft) importGUID() error {
 		return Errorf(InvalidSchema, "Invalid guid %.60q: it must be a UUID", d.request.GUID)
 	}
 	d.GUID = guid.String()
-	if holders := get(d.state, d.state.byGUID, d.GUID); len(holders) > 0 && holders[0].Text != d.Text {
+	if holders := get(d.state, d.state.byGUID, d.GUID); len(holders) > 0 &&
+		(holders[0].Text != d.Text || !sameAnnotations(holders[0].Content, d.Content)) {
 		return Errorf(NotPermitted, "The guid %s belongs to another schema: import without it", d.GUID)
 	}
 	return nil

@@ -7,13 +7,10 @@ import (
 
 // SchemasWithID returns what an id means in each context that has it, in the order in which ByID tries them.
 func (s *State) SchemasWithID(id int32) (found []*Schema) {
-	s.mu.RLock()
-	for context := range s.maxIDs {
-		if sc := s.schemas[SchemaKey{context, id}]; sc != nil {
-			found = append(found, sc)
-		}
+	if sc := s.Schema(SchemaKey{DefaultContext, id}); sc != nil {
+		found = append(found, sc)
 	}
-	s.mu.RUnlock()
+	found = append(found, get(s, s.byID, id)...)
 	slices.SortFunc(found, func(a, b *Schema) int { return strings.Compare(a.Context, b.Context) })
 	return found
 }

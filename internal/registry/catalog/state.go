@@ -37,6 +37,7 @@ type State struct {
 	maxIDs   map[string]int32     // by context
 	configs  map[string]*Config
 	modes    map[string]Mode
+	indexed  map[string]bool // the subjects in byName
 	stats    Stats
 
 	// These slices only grow, so readers may keep them after unlocking.
@@ -44,6 +45,9 @@ type State struct {
 	byHash    map[string][]*Schema
 	referrers map[versionKey][]*Schema
 	users     map[SchemaKey][]string // every subject that ever had the schema
+	// These have only what is outside the default context, so that no look-up visits every context.
+	byID   map[int32][]*Schema
+	byName map[string][]string // every subject that ever existed
 }
 
 // Stats are the figures of a State.
@@ -58,7 +62,8 @@ func NewState() *State {
 	return &State{schemas: map[SchemaKey]*Schema{}, subjects: map[string][]Version{}, uses: map[useKey][]int32{},
 		maxIDs: map[string]int32{DefaultContext: 0}, configs: map[string]*Config{}, modes: map[string]Mode{},
 		byGUID: map[string][]*Schema{}, byHash: map[string][]*Schema{}, referrers: map[versionKey][]*Schema{},
-		users: map[SchemaKey][]string{}}
+		users: map[SchemaKey][]string{}, byID: map[int32][]*Schema{}, byName: map[string][]string{},
+		indexed: map[string]bool{}}
 }
 
 // Apply makes changes visible together, and takes ownership of them. It is idempotent, and never replaces a Schema.
@@ -75,6 +80,7 @@ func (s *State) Apply(changes ...Change) {
 		case c.Config != nil:
 			scope := c.Config.Scope
 			s.stats.Bytes += c.Bytes() - Change{Config: &ConfigChange{scope, s.configs[scope]}}.Bytes()
+			s.stats.Bytes += int64(len(encode(s.configs[scope]))) // still in the log, which each start reads whole
 			putOrDelete(s.configs, scope, c.Config.Config)
 		case c.Mode != nil:
 			scope := c.Mode.Scope
@@ -97,6 +103,9 @@ func (s *State) addSchema(sc *Schema) {
 	}
 	s.schemas[sc.Key()] = sc
 	s.maxIDs[sc.Context] = max(s.maxIDs[sc.Context], sc.ID)
+	if sc.Context != DefaultContext {
+		s.byID[sc.ID] = append(s.byID[sc.ID], sc)
+	}
 	s.byGUID[sc.GUID] = append(s.byGUID[sc.GUID], sc)
 	for _, hash := range []string{sc.Normalized, sc.Inlined} {
 		if hash != "" {
@@ -111,6 +120,10 @@ func (s *State) addSchema(sc *Schema) {
 }
 
 func (s *State) putVersion(v Version) {
+	if context, name := Split(v.Subject); context != DefaultContext && !s.indexed[v.Subject] {
+		s.indexed[v.Subject] = true
+		s.byName[name] = append(s.byName[name], v.Subject)
+	}
 	use := useKey{v.Subject, v.ID}
 	if _, known := s.uses[use]; !known {
 		s.uses[use] = nil

@@ -15,6 +15,7 @@ const (
 	// abandonedAfter is how long a pending entry is left to its writer. Completing it earlier only wastes a PUT.
 	abandonedAfter = time.Second
 	pollInterval   = 5 * time.Millisecond // while another broker's entry is pending
+	gracePeriod    = 3 * time.Second      // of a write whose caller is gone
 	maxBurst       = 250 * time.Millisecond
 )
 
@@ -117,6 +118,9 @@ func (l *Log) write(ctx context.Context, head logstore.Head, e entry) (bool, err
 	if err != nil {
 		return false, err
 	}
+	// A pending entry blocks the writers of all brokers, so a client that disconnects must not leave one.
+	ctx, cancel := withGracePeriod(ctx)
+	defer cancel()
 	appended, err := l.cfg.Store.Append(ctx, head, &row)
 	if appended {
 		err = l.publish(ctx, row)
@@ -126,6 +130,20 @@ func (l *Log) write(ctx context.Context, head logstore.Head, e entry) (bool, err
 		l.idle.Store(false) // the job completes the entry
 	}
 	return appended, err
+}
+
+// withGracePeriod returns a context with the deadline of parent, that outlasts its cancellation by gracePeriod.
+func withGracePeriod(parent context.Context) (context.Context, context.CancelFunc) {
+	deadline, ok := parent.Deadline()
+	if !ok { // the job, which only a shutdown cancels
+		return parent, func() {}
+	}
+	ctx, cancel := context.WithDeadline(context.WithoutCancel(parent), deadline)
+	stop := context.AfterFunc(parent, func() {
+		pause(ctx, gracePeriod)
+		cancel()
+	})
+	return ctx, func() { stop(); cancel() }
 }
 
 // complete publishes an entry whose writer has failed.

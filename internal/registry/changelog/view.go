@@ -95,6 +95,7 @@ func keepIDs(state *catalog.State, e entry) (kept []catalog.Change) {
 		switch v := c.Version; {
 		case c.Schema != nil && state.Schema(c.Schema.Key()) == nil:
 			added[c.Schema.Key()] = true
+			c.Schema = renumberReferences(state, *c.Schema)
 		case v != nil && added[schemaOf(v)]:
 			last, _ := state.Version(v.Subject, catalog.Latest, true) // zero if there is none
 			if last.Version == math.MaxInt32 {
@@ -108,6 +109,20 @@ func keepIDs(state *catalog.State, e entry) (kept []catalog.Change) {
 		kept = append(kept, c)
 	}
 	return kept
+}
+
+// renumberReferences gives the references of a superseded schema the versions that their targets have now. Clients
+// resolve them by number, and the new epoch may have given the old one to another schema.
+func renumberReferences(state *catalog.State, sc catalog.Schema) *catalog.Schema {
+	sc.References = slices.Clone(sc.References)
+	for i, target := range sc.Targets {
+		ref := &sc.References[i]
+		versions, _ := state.Uses(catalog.Qualify(sc.Context, ref.Subject), target.ID)
+		if len(versions) > 0 && !slices.Contains(catalog.Numbers(versions), ref.Version) {
+			ref.Version = versions[0].Version
+		}
+	}
+	return &sc
 }
 
 func schemaOf(v *catalog.Version) catalog.SchemaKey {
