@@ -22,8 +22,9 @@ const (
 )
 
 var (
-	knownDraft = regexp.MustCompile(`^https?://json-schema\.org/(draft-0[467]|draft/(2019-09|2020-12))/schema#?$`)
-	ownURL     = regexp.MustCompile(`(` + strictBase + `|` + lenientBase + `)(\(root\)|\(\d+\))?`)
+	knownDraft      = regexp.MustCompile(`^https?://json-schema\.org/(draft-0[467]|draft/(2019-09|2020-12))/schema#?$`)
+	ownURL          = regexp.MustCompile(`(` + strictBase + `|` + lenientBase + `)(\(root\)|\(\d+\))?`)
+	indexedFragment = regexp.MustCompile(`^(/(properties|definitions|\$defs)/[^/]*)*$`)
 
 	// The keywords that hold subschemas by name, lists of subschemas, and data.
 	mapKeywords = []string{"properties", "patternProperties", "definitions", "$defs", "dependencies",
@@ -34,10 +35,11 @@ var (
 
 // A compiler passes the documents of one schema to the library, within the limits.
 type compiler struct {
-	library  *lib.Compiler
-	lenient  bool
-	urls     map[string]string // of the dependencies so far, by name and by $id
-	patterns map[string]*pattern
+	library   *lib.Compiler
+	lenient   bool
+	urls      map[string]string // of the dependencies so far, by name and by $id
+	patterns  map[string]*pattern
+	unindexed map[string]bool // targets of references, see maxIndexCopies
 
 	subschemas, pathBytes, longestID, patternWeight int
 }
@@ -45,7 +47,7 @@ type compiler struct {
 // compile changes document.
 func compile(document any, src schema.Source) (*node, error) {
 	c := &compiler{library: lib.NewCompiler(), lenient: src.Lenient, urls: map[string]string{},
-		patterns: map[string]*pattern{}}
+		patterns: map[string]*pattern{}, unindexed: map[string]bool{}}
 	c.library.DefaultDraft(lib.Draft7)
 	c.library.UseLoader(lib.SchemeURLLoader{}) // the default one opens files
 	c.library.UseRegexpEngine(c.pattern)
@@ -53,11 +55,11 @@ func compile(document any, src schema.Source) (*node, error) {
 	// A vocabulary is the only way to see the subschemas that just a dynamic reference leads to.
 	var all []*lib.Schema
 	c.library.AssertVocabs()
-	c.library.RegisterVocabulary(&lib.Vocabulary{URL: strictBase,
+	vocabulary := &lib.Vocabulary{URL: strictBase,
 		Compile: func(ctx *lib.CompilerContext, _ map[string]any) (lib.SchemaExt, error) {
 			all = append(all, ctx.Enqueue(nil))
 			return nil, nil
-		}})
+		}}
 
 	for i, d := range src.Dependencies {
 		// A dependency is registered already, perhaps by an import.
@@ -77,6 +79,11 @@ func compile(document any, src schema.Source) (*node, error) {
 	if err := c.add(location, "", document); err != nil {
 		return nil, err
 	}
+	if c.subschemas*c.subschemas > maxIndexCopies {
+		// Old drafts lack $defs. This indexes them, at the price of their check against the metaschema.
+		vocabulary.Subschemas = []lib.SchemaPath{{lib.Prop("$defs"), lib.AllProp{}}}
+	}
+	c.library.RegisterVocabulary(vocabulary)
 	root, err := c.library.Compile(location)
 	if c.patternWeight > maxPatternWeight {
 		return nil, fmt.Errorf("%w: the schema's patterns are too many or too complex", schema.ErrTooLarge)
@@ -97,6 +104,8 @@ func (c *compiler) add(location, name string, document any) error {
 	case c.subschemas > maxSubschemas:
 		return fmt.Errorf("%w: the schema and its references have more than %d subschemas", schema.ErrTooLarge,
 			maxSubschemas)
+	case len(c.unindexed)*c.subschemas > maxIndexCopies:
+		return fmt.Errorf("%w: too many references lead outside of definitions and $defs", schema.ErrTooLarge)
 	case c.pathBytes > maxPathBytes || c.longestID > maxIDBytes:
 		return fmt.Errorf("%w: the schema's names or ids are too long", schema.ErrTooLarge)
 	}
@@ -166,6 +175,10 @@ func (c *compiler) link(value any, base string) {
 
 func (c *compiler) target(ref, base string) string {
 	name, fragment, _ := strings.Cut(ref, "#")
+	if strings.ContainsAny(fragment, "/%") && (!indexedFragment.MatchString(fragment) ||
+		strings.Contains(strings.ToLower(fragment), "%2f")) {
+		c.unindexed[base+ref] = true
+	}
 	if name == "" {
 		return ref
 	}

@@ -112,6 +112,7 @@ func TestReferences(t *testing.T) {
 	for _, c := range [][]string{
 		{`{items:{$ref:a.json}}`, "a.json", `I`},
 		{`{items:{$ref:"./a.json#/$defs/x"}}`, "a.json", `{$defs:{x:I}}`},
+		{`{items:{$ref:#/$defs/d7},$defs:{` + repeat(2001, "dTHIS:I") + `}}`},
 		{`{$id:"urn:x:y",items:{$ref:a.json}}`, "a.json", `I`},
 		{`{$id:"x://h/d/r",items:{$ref:a}}`, "x://h/d/a", `I`},
 		{`{$id:"x://h/d/r",items:{$ref:"x://h/d/a"}}`, "a", `I`},
@@ -183,6 +184,7 @@ func TestLimits(t *testing.T) {
 		`{allOf:[` + repeat(maxSubschemas+1, "true") + `]}`,
 		`{properties:{` + strings.Repeat("a", 10_000) + `:{allOf:[` + repeat(1000, "true") + `]}}}`,
 		`{allOf:[` + repeat(300, `{pattern:"THISa{1000}"}`) + `]}`,
+		`{allOf:[` + repeat(2001, `{$ref:#/x/THIS}`) + `]}`,
 		`{$id:` + strings.Repeat("a", maxIDBytes+1) + `}`, `{minimum:1e1000000}`,
 	} {
 		if _, err := Parse(schema.Source{Text: expand(text)}); !errors.Is(err, schema.ErrTooLarge) {

@@ -8,6 +8,9 @@ const (
 	maxPathBytes     = 8 << 20 // of all subschemas' paths, which the library keeps
 	maxIDBytes       = 2048
 	maxPatternWeight = 1 << 18 // of all patterns, as package regex counts
+
+	// The library copies its index of subschemas for each target of a reference that is not in it.
+	maxIndexCopies = 4_000_000 // such targets times subschemas
 )
 
 // The limits of a number, which is expanded for exact arithmetic.
