@@ -49,18 +49,10 @@ func (o *decodeOptions) check() error {
 
 func (o *decodeOptions) isOff() bool { return len(o.fields) == 1 && o.fields[0] == "none" }
 
-// A shownSchema is the schema by which a key or value was decoded.
-type shownSchema struct {
-	ID   *int32      `json:"id,omitempty"`
-	GUID string      `json:"guid,omitempty"`
-	Type schema.Type `json:"type"`
-	Name string      `json:"name,omitempty"`
-}
-
 // A decodedField is zero if the field has no known schema.
 type decodedField struct {
 	json    json.RawMessage
-	schema  *shownSchema
+	schema  *serde.SchemaInfo
 	failure string
 }
 
@@ -141,11 +133,7 @@ func (d *recordDecoder) decode(ctx context.Context, r *kgo.Record, field serde.F
 	}
 	got, err := d.decoder.Decode(ctx, r, field)
 	if err == nil {
-		s := &shownSchema{ID: new(got.ID.Number), Type: got.Type, Name: got.Name}
-		if got.ID.IsGUID {
-			s.ID, s.GUID = nil, got.ID.String()
-		}
-		return decodedField{json: got.JSON, schema: s}, nil
+		return decodedField{json: got.JSON, schema: got.Schema()}, nil
 	}
 	if errors.Is(err, serde.ErrNotFramed) {
 		return decodedField{}, nil

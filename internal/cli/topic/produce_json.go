@@ -13,6 +13,8 @@ import (
 	"unicode/utf8"
 
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"varve/internal/registry/serde"
 )
 
 // latestTimestamp is a day of the year 2262. The client counts in nanoseconds, and would write
@@ -32,7 +34,7 @@ type importedRecord struct {
 	Partition *int32            `json:"partition"`
 	Offset    int64             `json:"offset"`
 	Delivery  int32             `json:"delivery_count"`
-	decodedFields
+	serde.JSONFields
 
 	Payload json.RawMessage `json:"payload"` // kcat's name for Value
 	TS      *int64          `json:"ts"`      // and for Timestamp

@@ -2,7 +2,6 @@ package topic
 
 import (
 	"bufio"
-	"encoding/json"
 	"fmt"
 	"io"
 	"os"
@@ -12,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"varve/internal/cli/output"
+	"varve/internal/registry/serde"
 	"varve/internal/textfmt"
 )
 
@@ -31,17 +31,7 @@ type ShownRecord struct {
 	Offset    int64         `json:"offset"`
 	// DeliveryCount is missing outside of share groups.
 	DeliveryCount int32 `json:"delivery_count,omitempty"`
-	decodedFields
-}
-
-// decodedFields are what JSON and YAML add for keys and values with a schema.
-type decodedFields struct {
-	KeySchema    *shownSchema    `json:"key_schema,omitempty"`
-	KeyDecoded   json.RawMessage `json:"key_decoded,omitempty"`
-	KeyError     string          `json:"key_error,omitempty"`
-	ValueSchema  *shownSchema    `json:"value_schema,omitempty"`
-	ValueDecoded json.RawMessage `json:"value_decoded,omitempty"`
-	ValueError   string          `json:"value_error,omitempty"`
+	serde.JSONFields
 }
 
 type shownHeader struct {

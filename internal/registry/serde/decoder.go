@@ -103,7 +103,7 @@ func (d *Decoder) Decode(ctx context.Context, r *kgo.Record, field Field) (Decod
 	if !frame.Parse(*field.Of(r), lastHeader(r, field.Header())) {
 		return Decoded{}, ErrNotFramed
 	}
-	s, err := d.schema(ctx, cacheKey{frame.ID, sourceTopic(r), field})
+	s, err := d.schema(ctx, cacheKey{frame.ID, SourceTopic(r), field})
 	out := Decoded{ID: frame.ID, Type: s.format}
 	if err != nil {
 		return out, fmt.Errorf("schema %s: %w", frame.ID, err)

@@ -3,8 +3,6 @@ package serde
 import (
 	"encoding/json"
 
-	"github.com/twmb/franz-go/pkg/kgo"
-
 	"varve/internal/registry/schema"
 )
 
@@ -36,6 +34,3 @@ func (d Decoded) Schema() *SchemaInfo {
 	}
 	return &SchemaInfo{ID: new(d.ID.Number), Type: d.Type, Name: d.Name}
 }
-
-// SourceTopic returns the topic in whose context a Decoder looks up the ids of r.
-func SourceTopic(r *kgo.Record) string { return sourceTopic(r) }

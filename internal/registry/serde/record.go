@@ -36,8 +36,8 @@ func lastHeader(r *kgo.Record, name string) []byte {
 	return nil
 }
 
-// sourceTopic returns the topic for which r was serialized. A dead letter names it (KIP-1191).
-func sourceTopic(r *kgo.Record) string {
+// SourceTopic returns the topic for which r was serialized. A dead letter names it (KIP-1191).
+func SourceTopic(r *kgo.Record) string {
 	const maxTopicLen = 249
 	if name := lastHeader(r, "__dlq.errors.topic"); len(name) > 0 && len(name) <= maxTopicLen {
 		return string(name)
