@@ -20,7 +20,8 @@ type registryBroker struct {
 }
 
 func startRegistryBroker(t *testing.T) registryBroker {
-	p, _, _ := startBroker(t, map[string]string{"varve.registry.listen": "127.0.0.1:0"})
+	p, _, _ := startBroker(t, map[string]string{"varve.registry.listen": "127.0.0.1:0",
+		"varve.console.local.enable": "true"})
 	return registryBroker{p, t}
 }
 
