@@ -97,14 +97,15 @@ func TestRegistryImportQuirks(t *testing.T) {
 		return fmt.Sprintf(`{"subject":"a/b","version":%d,"id":%d,"schema":%q,%s}`, number, id, text, more)
 	}
 	responses := map[string]string{
-		"/subjects":                  `["a/b","unreadable"]`,
-		"/subjects/a%2Fb/versions":   `[7,3]`,
-		"/subjects/a%2Fb/versions/3": version(3, 100001, `"references":[],"metadata":null,"ts":1`),
-		"/subjects/a%2Fb/versions/7": version(7, 100005, `"metadata":{},"guid":"`+guid+`"`),
-		"/config":                    `{"compatibility":"FULL"}`,
-		"/config/a%2Fb":              `{"compatibilityLevel":"FULL"}`,
-		"/mode":                      `{"mode":"READONLY"}`,
-		"/mode/a%2Fb":                `{"mode":"READONLY"}`,
+		"/subjects":                     `["a/b","unreadable"]`,
+		"/subjects/a%2Fb/versions":      `[7,3]`,
+		"/subjects/a%2Fb/versions/3":    version(3, 100001, `"references":[],"metadata":null,"ts":1`),
+		"/subjects/a%2Fb/versions/7":    version(7, 100005, `"metadata":{},"guid":"`+guid+`"`),
+		"/subjects/unreadable/versions": `[1]`,
+		"/config":                       `{"compatibility":"FULL"}`,
+		"/config/a%2Fb":                 `{"compatibilityLevel":"FULL"}`,
+		"/mode":                         `{"mode":"READONLY"}`,
+		"/mode/a%2Fb":                   `{"mode":"READONLY"}`,
 	}
 	var throttled atomic.Bool
 	source := httptest.NewTLSServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -135,7 +136,7 @@ func TestRegistryImportQuirks(t *testing.T) {
 	to.refuses("--from-opt user", importing)
 	setenv(t, "VARVE_FROM_PASS", "secret")
 	importing += " --from-opt user=key"
-	to.refuses("unreadable: the source lists it, but returns no versions", importing)
+	to.refuses("unreadable: the source lists it, but does not return", importing)
 	importing += " --exclude ^unreadable$"
 
 	to.says("2 versions imported, 0 already here, 0 soft-deleted, 1 setting changed", importing)

@@ -43,7 +43,7 @@ func createCommand() *cobra.Command {
 		if err != nil {
 			return err
 		}
-		e.Subject = args[0]
+		e.Subject, e.Type = args[0], request.Type // not every registry repeats them
 		shown, table := show([]catalog.Entry{e}, false)
 		return r.Print(cmd.OutOrStdout(), shown[0], table)
 	})

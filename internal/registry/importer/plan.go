@@ -71,7 +71,7 @@ func NewPlan(source, target Snapshot, progress Progress) *Plan {
 				p.conflict(name, "the source returns the versions of %q for it: remove its alias there", other)
 			}
 		} else if catalog.IsSubject(name) {
-			p.conflict(name, "the source lists it, but returns no versions")
+			p.conflict(name, "the source lists it, but does not return all its versions")
 		}
 		p.addConfig(name)
 	}

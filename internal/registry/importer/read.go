@@ -90,9 +90,8 @@ func readScope(ctx context.Context, c *client.Client, name string) (s scope, err
 	if !catalog.IsSubject(name) {
 		return s, nil
 	}
-	s.versions, err = c.Entries(ctx, name, true)
-	if _, ofList := err.(*catalog.Error); ofList && isMissing(err) { //nolint:errorlint // a version's error is wrapped
-		return s, nil
+	if s.versions, err = c.Entries(ctx, name, true); isMissing(err) {
+		return s, nil // in a source, that is a conflict
 	}
 	return s, err
 }
