@@ -44,7 +44,8 @@ type Options struct {
 	Progress io.Writer // gets a line for people at each step
 	Log      *slog.Logger
 
-	own tiering.Bucket // of a clone, for which Bucket is the source
+	own       tiering.Bucket // of a clone, for which Bucket is the source
+	takenOver time.Time      // zero for a clone
 }
 
 // Run takes the bucket over and fills the database. Brokers refuse that database until Run has
@@ -104,6 +105,7 @@ func (o Options) restore(ctx context.Context, report *Report) error {
 		if err := backup.TakeOver(ctx, o.Bucket, owner); err != nil {
 			return mayBeRepeated(buckets.Explain(err))
 		}
+		o.takenOver = time.Now()
 		report.say("the bucket is taken over: brokers with another database may neither write nor delete there")
 	}
 

@@ -12,6 +12,7 @@ import (
 // fetchSchemas adds the registry's changes that are later than the backup. It comes after segments and tail objects
 // are listed: the source of a clone goes on, and each record's schema is in the bucket before the record.
 func (o Options) fetchSchemas(ctx context.Context, store *postgres.Store, report *Report) error {
+	changelog.AwaitWriters(ctx, o.takenOver)
 	found, err := changelog.Fetch(ctx, store.Registry(), o.Bucket)
 	if err != nil {
 		return fmt.Errorf("reading schemas: %w", err)

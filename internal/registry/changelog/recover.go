@@ -66,7 +66,7 @@ func (l *Log) exchange(ctx context.Context) (found Fetched, err error) {
 		return found, err
 	}
 	if len(found.uncopied) > 0 {
-		l.cfg.Logger.Info("copying schemas to the bucket", "count", len(found.uncopied))
+		l.cfg.Logger.Info("copying schemas to the bucket", "records", len(found.uncopied))
 	}
 	return found, upload(ctx, l.cfg.Store, l.cfg.Bucket, found.uncopied)
 }
@@ -101,7 +101,7 @@ func (l *Log) writeEpoch(ctx context.Context, head logstore.Head, found Fetched)
 	}
 	done, err := l.write(ctx, head, start)
 	if done && len(found.Lost) > 0 {
-		l.cfg.Logger.Error("changes of schemas are lost", "count", len(found.Lost), "example", found.Lost[0],
+		l.cfg.Logger.Error("changes of schemas are lost", "example", found.Lost[0],
 			"hint", "their objects are missing or damaged, and Postgres lacks them: import the schemas with their ids")
 	}
 	return done, err

@@ -7,9 +7,11 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"varve/internal/registry/catalog"
+	"varve/internal/registry/changelog/logstore"
 	"varve/internal/test/testenv"
 	"varve/internal/test/testpg"
 	"varve/internal/test/testwait"
@@ -123,6 +125,23 @@ func TestFenceAndTakingARestoreBack(t *testing.T) {
 	old.register("c")
 	old.lists("abc")
 	restored.restore().lists("abc")
+}
+
+// TestRestoreDuringASlowPut: the owner was read before the restore, and the PUT lands after its listing.
+func TestRestoreDuringASlowPut(t *testing.T) {
+	t.Parallel()
+	bucket := rigOn(t, "").bucket
+	synctest.Test(t, func(t *testing.T) {
+		bucket.onPut = func(func() error) error {
+			synctest.Wait()
+			bucket.taken = true
+			AwaitWriters(t.Context(), time.Now())
+			return nil
+		}
+		if New(Config{Bucket: bucket, Owner: bucket}).putAsOwner(t.Context(), logstore.Row{}) == nil {
+			t.Error("acknowledged")
+		}
+	})
 }
 
 func TestBucketThatComesLater(t *testing.T) {

@@ -1,6 +1,7 @@
 package changelog
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"time"
@@ -17,6 +18,8 @@ const (
 	pollInterval   = 5 * time.Millisecond // while another broker's entry is pending
 	gracePeriod    = 3 * time.Second      // of a write whose caller is gone
 	maxBurst       = 250 * time.Millisecond
+	// ownerLease is how long a read of the bucket's owner counts. Restores of other versions rely on it.
+	ownerLease = 250 * time.Millisecond
 )
 
 // Decide returns the changes of a request. nextID returns an id that was never used in a context.
@@ -157,11 +160,7 @@ func (l *Log) complete(ctx context.Context, p position) error {
 
 func (l *Log) publish(ctx context.Context, row logstore.Row) error {
 	if l.cfg.Bucket != nil {
-		if err := put(ctx, l.cfg.Bucket, row); err != nil {
-			return err
-		}
-		// A restore takes the bucket before it lists it. So any restore finds what was stored before this check.
-		if err := l.proveOwnership(ctx); err != nil {
+		if err := l.putAsOwner(ctx, row); err != nil {
 			return err
 		}
 	}
@@ -173,6 +172,26 @@ func (l *Log) publish(ctx context.Context, row logstore.Row) error {
 		return errFailover
 	}
 	return l.advance(ctx, row.Position)
+}
+
+// putAsOwner returns nil only if every restore finds the object. The owner is read during the PUT, to save a round
+// trip, and once more if the PUT has outlasted that read's lease.
+func (l *Log) putAsOwner(ctx context.Context, row logstore.Row) error {
+	began := time.Now()
+	proof := make(chan error, 1)
+	go func() { proof <- l.proveOwnership(ctx) }()
+	err := put(ctx, l.cfg.Bucket, row)
+	inTime := time.Since(began) < ownerLease
+	if err = cmp.Or(<-proof, err); err != nil || inTime {
+		return err
+	}
+	return l.proveOwnership(ctx)
+}
+
+// AwaitWriters waits until brokers can acknowledge no further PUT, or ctx ends. A restore calls it before Fetch, with
+// the time at which it had taken the bucket.
+func AwaitWriters(ctx context.Context, takenOver time.Time) {
+	pause(ctx, ownerLease+ownerLease/5-time.Since(takenOver)) // clocks differ in speed
 }
 
 func (l *Log) proveOwnership(ctx context.Context) error {
