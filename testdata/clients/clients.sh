@@ -5,7 +5,7 @@ set -euo pipefail
 here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
 cache=${VARVE_CLIENTS:-$HOME/.cache/varve-clients}
 
-usage() { echo "usage: clients.sh install | list | run NAME ADDRESS | first NAME ADDRESS TIMES | queue NAME ADDRESS GROUP TOPIC MODE | python NAME ARGS... | connect PROPERTIES | mirror PROPERTIES | streams ADDRESS DIRECTORY | flink ADDRESS DIRECTORY | avro CLASS ARGS..." >&2; exit 2; }
+usage() { echo "usage: clients.sh install | list | run NAME ADDRESS | first NAME ADDRESS TIMES | queue NAME ADDRESS GROUP TOPIC MODE | python NAME ARGS... | connect PROPERTIES | mirror PROPERTIES | streams ADDRESS DIRECTORY | flink ADDRESS DIRECTORY | avro CLASS ARGS... | registry NAME" >&2; exit 2; }
 
 # once NAME FILE... -- COMMAND...: runs the command into $cache/NAME unless it did so for the same files.
 once() {
@@ -22,7 +22,17 @@ once() {
   echo "$sum" > "$cache/$name.sum"
 }
 
-install_node() { cp "$here"/node/package*.json "$cache/node" && npm ci --prefix "$cache/node" --no-audit --no-fund --loglevel error; }
+npm_ci() { cp "$here/$2"/package*.json "$cache/$1" && npm ci --prefix "$cache/$1" --no-audit --no-fund --loglevel error; }
+
+install_node() { # NAME DIRECTORY
+  once "$1" "$here/$2"/package*.json -- npm_ci "$@"
+  cp "$here/$2"/*.js "$cache/$1"
+}
+
+install_python() { # NAME DIRECTORY
+  once "$1" "$here/$2/requirements.txt" -- \
+    python3 -m pip install --quiet --root-user-action=ignore --target "$cache/$1" -r "$here/$2/requirements.txt"
+}
 
 install_rust() {
   cp -r "$here/rust/." "$cache/rust" # cargo writes beside its manifest
@@ -36,8 +46,10 @@ install_java() { # DIRECTORY
 }
 
 install() {
-  once python "$here/python/requirements.txt" -- \
-    python3 -m pip install --quiet --root-user-action=ignore --target "$cache/python" -r "$here/python/requirements.txt"
+  install_python python python
+  install_python registry-python registry
+  install_node node node
+  install_node registry-node registry
   install_java java
   install_java avro
   mkdir -p "$cache/go"
@@ -45,8 +57,6 @@ install() {
   [[ ${VARVE_TEST_LEVEL:-} == ci ]] && return # CI runs none of the others
 
   install_java flink
-  once node "$here"/node/package*.json -- install_node
-  cp "$here"/node/*.js "$cache/node"
   once rust "$here"/rust/Cargo.toml "$here"/rust/src/* -- install_rust
 }
 
@@ -101,6 +111,15 @@ queue() {
   esac
 }
 
+registry() {
+  case $1 in
+    python) PYTHONPATH=$cache/registry-python exec python3 "$here/registry/serializers.py" ;;
+    javascript | kafkajs) NODE_EXTRA_CA_CERTS=$KAFKA_CA node "../registry-node/$1" ;;
+    java) java_of avro AvroRecords ;;
+    *) usage ;;
+  esac
+}
+
 case ${1:-} in
   install) install ;;
   list) sed -n '/^run() {/,/^}/s/^    \([a-z-]*\)) .*;;$/\1/p' "$here/clients.sh" ;;
@@ -112,6 +131,7 @@ case ${1:-} in
   avro) java_of avro "${@:2}" ;;
   first) (($# == 4)) || usage; first "${@:2}" ;;
   queue) (($# == 6)) || usage; queue "${@:2}" ;;
+  registry) (($# == 2)) || usage; registry "$2" ;;
   run) (($# == 3)) || usage; run "$2" "$3" ;;
   *) usage ;;
 esac
