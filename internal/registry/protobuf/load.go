@@ -27,7 +27,7 @@ type loader struct {
 	units             map[string]*unit  // nil while a file's imports are loading
 	symbols           linker.Symbols
 	files             *protoregistry.Files
-	lookups           int // see maxLookups
+	budget            budget
 }
 
 // A unit is a compiled file.
@@ -95,10 +95,7 @@ func (l *loader) imports(file *descriptorpb.FileDescriptorProto, names int) (lin
 		files = append(files, u.linked)
 		cost = min(cost+1+u.publicCost, maxLookups)
 	}
-	if l.lookups += cost * (names + 1); l.lookups > maxLookups {
-		return nil, fmt.Errorf("%w: too many names to resolve in too many imports", schema.ErrTooLarge)
-	}
-	return files, nil
+	return files, l.budget.charge(cost * (names + 1))
 }
 
 func (l *loader) imported(name string) (*unit, error) {
@@ -188,6 +185,9 @@ func (l *loader) compile(name, text string) (*unit, error) {
 	}
 	linked, err := linker.Link(parsed.Result, imports, &l.symbols, handler)
 	if err != nil {
+		return nil, err
+	}
+	if err := l.budget.chargeSearches(linked, parsed.options); err != nil {
 		return nil, err
 	}
 	if _, err := options.InterpretOptions(linked, handler); err != nil {

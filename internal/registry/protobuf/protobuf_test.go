@@ -237,6 +237,7 @@ func TestSchemaLimits(t *testing.T) {
 		text := fmt.Sprintf(`import public "a%d"; import public "b%[1]d";`, i)
 		diamonds = append(diamonds, fmt.Sprint("a", i+1), text, fmt.Sprint("b", i+1), text)
 	}
+	parse(t, fmt.Sprintf("// %s\n/* %[1]s */ option java_package = '%[1]s';", strings.Repeat("{", 1000)))
 	long := strings.Repeat("n", 400)
 	for name, s := range map[string]schema.Source{
 		"messages": source(strings.Repeat("message A {", 5000) + strings.Repeat("}", 5000)),
@@ -244,6 +245,11 @@ func TestSchemaLimits(t *testing.T) {
 		"path":     source("option (a)" + strings.Repeat(".a", 5000) + " = 1;"),
 		"name":     source("package " + long + "; message " + long + " {}"),
 		"fields":   source(proto3 + "message A {" + numbered(maxElements+1, "bool f%[1]d = %[1]d;") + "}"),
+		"options": source(proto3 + `import "google/protobuf/descriptor.proto";
+			extend google.protobuf.FileOptions { O o = 5000; } message O { repeated O o = 5000;` +
+			numbered(2000, "bool f%[1]d = %[1]d;") + "} option (o) = {" + strings.Repeat("o {}", 6000) + "};"),
+		"unclosed": source("option a = " + strings.Repeat(`{a: "}\"}" /* } */ b`, 5000)),
+		"value":    source("option a = /**/ {" + strings.Repeat("a: 1;", maxElements)),
 		"diamonds": source(`import "a60";`, diamonds...),
 		"reprinted": source("message " + long + " { extensions 1 to max; } extend " + long + " {" +
 			numbered(3000, "optional bool f%[1]d = %[1]d;") + "}"),

@@ -21,17 +21,21 @@ import (
 type parsedText struct {
 	parser.Result
 	names    int // to resolve, times the scopes that each may be in
+	options  int // names and values in options
 	entries  map[ast.Node]bool
 	usesMeta bool
 }
 
 func parseText(name, text string, dropCustomOptions bool, handler *reporter.Handler) (*parsedText, error) {
+	if err := checkBrackets(text); err != nil {
+		return nil, err
+	}
 	tree, err := parser.Parse(name, strings.NewReader(text), handler)
 	if err != nil {
 		return nil, err
 	}
 	p := &parsedText{entries: map[ast.Node]bool{}}
-	if err := p.inspect(tree, 0); err != nil {
+	if err := p.inspect(tree); err != nil {
 		return nil, err
 	}
 	// Validation builds every full name, so the limits come first.
@@ -56,38 +60,39 @@ func parseText(name, text string, dropCustomOptions bool, handler *reporter.Hand
 	return p, nil
 }
 
-// inspect bounds the tree before anything recurses into it, and hides the option map_entry from the compiler.
-func (p *parsedText) inspect(node ast.Node, depth int) error {
+// inspect bounds and counts the parts of the tree, and hides the option map_entry from the compiler.
+func (p *parsedText) inspect(node ast.Node) error {
 	switch n := node.(type) {
 	case ast.IdentValueNode:
 		if len(n.AsIdentifier()) > maxNameBytes {
 			return errLongName
 		}
 	case *ast.MessageNode:
-		depth++
 		before := len(n.Decls)
 		n.Decls = slices.DeleteFunc(n.Decls, isMapEntryOption)
 		p.entries[n] = len(n.Decls) < before
-	case *ast.GroupNode, *ast.MessageLiteralNode:
-		depth++
+	case *ast.MessageLiteralNode:
+		p.options++
+	case *ast.ArrayLiteralNode:
+		p.options += len(n.Elements)
 	case *ast.OptionNameNode:
-		depth += len(n.Parts)
+		if len(n.Parts) > schema.MaxDepth {
+			return errDeep
+		}
 	case *ast.FieldReferenceNode:
 		p.names++
+		p.options++
 		name := strings.TrimPrefix(string(n.Name.AsIdentifier()), ".")
 		p.usesMeta = p.usesMeta || strings.HasPrefix(name, "confluent.") && strings.HasSuffix(name, "_meta")
 	case *ast.FieldNode, *ast.MapFieldNode, *ast.RPCTypeNode:
 		p.names++
-	}
-	if depth > schema.MaxDepth {
-		return errDeep
 	}
 	if parent, ok := node.(ast.CompositeNode); ok {
 		if len(parent.Children()) > 2*maxElements { // with their separators
 			return fmt.Errorf("%w: more than %d elements in one declaration", schema.ErrTooLarge, maxElements)
 		}
 		for _, child := range parent.Children() {
-			if err := p.inspect(child, depth); err != nil {
+			if err := p.inspect(child); err != nil {
 				return err
 			}
 		}
