@@ -96,6 +96,7 @@ func TestRegistryCommands(t *testing.T) {
 
 	b.says("OK", "schema delete money --schema-version latest --permanent")
 	b.says("OK", "subject delete ..", "a/b c", "money")
+	b.refuses("not found", "schema delete money --schema-version latest --permanent") // .eu has a latest one
 	b.says("DELETED\nmoney 1 1 AVRO true\n", "schema list money --deleted")
 	b.refuses("not found", "schema get money --schema-version 2 --deleted")
 }

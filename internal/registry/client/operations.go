@@ -141,11 +141,11 @@ func (c *Client) CheckCompatibility(ctx context.Context, subject string, version
 func (c *Client) Delete(ctx context.Context, subject string, version int32, permanent bool) error {
 	path := "/subjects" + segment(subject)
 	if version == catalog.Latest { // the soft deletion changes which one that is
-		latest, err := c.Version(ctx, subject, version, false)
+		live, err := c.Versions(ctx, subject, false) // unlike Version, it searches no other context
 		if err != nil {
 			return err
 		}
-		path = versionPath(subject, cmp.Or(latest.Version, version))
+		path = versionPath(subject, slices.Max(append(live, version)))
 	} else if version != 0 {
 		path = versionPath(subject, version)
 	}
