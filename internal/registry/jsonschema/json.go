@@ -64,6 +64,33 @@ func checkText(text []byte) error {
 	return nil
 }
 
+// countColons counts the properties of all objects in valid JSON, duplicates included.
+func countColons(text []byte) (count int) {
+	for i := 0; i < len(text); i++ {
+		switch text[i] {
+		case '"':
+			i = closingQuote(text, i)
+		case ':':
+			count++
+		}
+	}
+	return count
+}
+
+func countProperties(value any) (count int) {
+	switch value := value.(type) {
+	case []any:
+		for _, item := range value {
+			count += countProperties(item)
+		}
+	case map[string]any:
+		for _, item := range value {
+			count += 1 + countProperties(item)
+		}
+	}
+	return count
+}
+
 func closingQuote[T string | []byte](text T, opening int) int {
 	i := opening + 1
 	for ; i < len(text) && text[i] != '"'; i++ {

@@ -7,6 +7,7 @@ package jsonschema
 import (
 	"bytes"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"strings"
 
@@ -53,6 +54,9 @@ func (s *Schema) Validate(payload []byte, _ []int) error {
 	value, err := parseJSON(payload)
 	if err != nil {
 		return err
+	}
+	if countProperties(value) != countColons(payload) { // only the last value would be checked
+		return errors.New("an object has a duplicate property name")
 	}
 	v := validator{budget: &budget{steps: baseValidationSteps + validationStepsPerByte*len(payload)}}
 	failure := v.validate(s.root, value, nil)
