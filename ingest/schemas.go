@@ -19,6 +19,10 @@ const firstPayloadBytes = 16 << 10
 var errRegistryUnavailable = kafkaerr.New(kerr.NotEnoughReplicas,
 	"A record's schema cannot be checked while the registry's Postgres is unavailable. Send the batch again.")
 
+// errValidationTimeout is retriable, since the broker may only have been busy.
+var errValidationTimeout = kafkaerr.New(kerr.RequestTimedOut,
+	"Checking the batch's payloads timed out. Send smaller batches, or simplify the schema.")
+
 // A catchUp is the one time that a request asks Postgres for new schemas, however many batches it has.
 type catchUp struct {
 	tried bool
@@ -29,7 +33,7 @@ type catchUp struct {
 func (p *Producer) validateWithSchemas(ctx context.Context, c check, b record.Batch, topic string, log *commitlog.Log,
 	registry *catchUp) (record.Batch, error) {
 	valid, err := p.checkSchemas(ctx, c, b, topic, registry)
-	retriable := errors.Is(err, errRegistryUnavailable)
+	retriable := errors.Is(err, kerr.NotEnoughReplicas) || errors.Is(err, kerr.RequestTimedOut)
 	if retriable {
 		p.Schemas.CountRefusal(validation.Unavailable)
 	} else if refused, ok := errors.AsType[*recordsError](err); ok && refused.reason != "" {
@@ -80,6 +84,9 @@ func (e *recordsError) addSchemaError(index int32, err error) error {
 	if !ok {
 		if errors.Is(err, validation.ErrStale) || errors.Is(err, validation.ErrLargePayload) {
 			return err
+		}
+		if errors.Is(err, validation.ErrTimeout) {
+			return errValidationTimeout
 		}
 		return kafkaerr.New(kerr.NotEnoughReplicas, "A record's schema cannot be loaded: %v", err)
 	}

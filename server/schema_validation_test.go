@@ -39,6 +39,7 @@ type validatedTopic struct {
 	parsed   schema.Schema
 	unseen   []catalog.Change // only in Postgres
 	outage   error
+	parseErr error
 	catchUps int
 }
 
@@ -73,7 +74,7 @@ func registered(subject string, id int32) []catalog.Change {
 func (v *validatedTopic) State() *catalog.State { return v.state }
 
 func (v *validatedTopic) ParsedSchema(context.Context, *catalog.Schema) (schema.Schema, error) {
-	return v.parsed, nil
+	return v.parsed, v.parseErr
 }
 
 func (v *validatedTopic) CatchUp(context.Context) error {
@@ -172,6 +173,29 @@ func TestSchemaValidationKeepsOrderAndDuplicates(t *testing.T) {
 	alias := &catalog.Config{Alias: new("other")}
 	v.state.Apply(catalog.Change{Config: &catalog.ConfigChange{Scope: "t-value", Config: alias}})
 	send("an alias", 3, 2, nil)
+}
+
+func TestEachRetriableValidationErrorKeepsOrder(t *testing.T) {
+	t.Parallel()
+	v := newValidatedTopic(t, validatesPayloads)
+	send := func(producer int64, sequence int32, want error) {
+		t.Helper()
+		b := notes(record.None, note(1, 1))
+		b.ProducerID, b.ProducerEpoch, b.BaseSequence = producer, 0, sequence
+		if got := v.send(b.Build()); !errors.Is(got.Err, want) {
+			t.Errorf("producer %d, sequence %d: %v, want %v", producer, sequence, got.Err, want)
+		}
+	}
+	v.parseErr = context.DeadlineExceeded
+	send(0, 0, kerr.NotEnoughReplicas)
+	v.parseErr, v.producer.Schemas.Timeout = nil, 0
+	send(1, 0, kerr.RequestTimedOut)
+	v.producer.Schemas.Timeout = time.Hour
+	for producer := range int64(2) {
+		send(producer, 1, kerr.OutOfOrderSequenceNumber)
+		send(producer, 0, nil)
+		send(producer, 1, nil)
+	}
 }
 
 func TestInvalidRecordsCostBoundedWork(t *testing.T) {

@@ -3,6 +3,7 @@ package validation
 import (
 	"cmp"
 	"context"
+	"time"
 
 	"varve/commitlog/record"
 	"varve/internal/config"
@@ -35,6 +36,8 @@ type Checker struct {
 	ctx        context.Context
 	registry   Registry
 	options    Options
+	timeout    time.Duration
+	started    time.Time // of Walk
 	key, value field
 	message    []int  // scratch
 	frame      []byte // scratch
@@ -58,8 +61,8 @@ type match struct {
 
 // NewChecker returns a Checker, which lives no longer than ctx.
 func (v *Validator) NewChecker(ctx context.Context, o Options) *Checker {
-	return &Checker{ctx: ctx, registry: v.Registry, options: o, key: field{name: serde.Key, strategy: o.Key},
-		value: field{name: serde.Value, strategy: o.Value}}
+	return &Checker{ctx: ctx, registry: v.Registry, options: o, timeout: v.Timeout,
+		key: field{name: serde.Key, strategy: o.Key}, value: field{name: serde.Value, strategy: o.Value}}
 }
 
 // MemoryBytes estimates what Walk and Check take besides the batch's DecoderBytes.
@@ -67,6 +70,7 @@ func (c *Checker) MemoryBytes() int64 { return decodeFactor * int64(c.options.Pa
 
 // Walk is b.Skim, with as much of each record as Check needs.
 func (c *Checker) Walk(b record.Batch, visit func(*record.Record) error) error {
+	c.started = time.Now()
 	return b.Peek(max(serde.MaxFrameBytes, c.options.PayloadBytes+1), schemaHeaders, visit)
 }
 
@@ -105,6 +109,8 @@ func (c *Checker) check(f *field, data, header []byte) error {
 		return c.miss(WrongSubject, "Schema %s of the %s is not registered under the subject that %s gives it",
 			m.id, f.name, f.strategy)
 	case !o.Payload:
+	case time.Since(c.started) >= c.timeout:
+		return ErrTimeout
 	case len(data) <= o.PayloadBytes:
 		err = m.parsed.Validate(payload, message)
 	case o.PayloadBytes < o.MaxPayloadBytes:

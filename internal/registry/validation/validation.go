@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/promauto"
@@ -57,15 +58,23 @@ var (
 	ErrLargePayload = errors.New("a payload is larger than the memory reserved for it")
 )
 
+// ErrTimeout says that a batch has used up Validator.Timeout. Its records may be valid.
+var ErrTimeout = errors.New("checking the batch's payloads timed out")
+
+const defaultTimeout = 10 * time.Second
+
 // A Validator is safe for concurrent use.
 type Validator struct {
 	Registry
+	// Timeout bounds one pass over a batch's payloads, which holds memory that other producers wait for. The formats
+	// bound only the work per record, and a batch can have millions. It must not change once checks run.
+	Timeout time.Duration
 	refused *prometheus.CounterVec
 }
 
 // New returns a Validator. metrics may be nil.
 func New(r Registry, metrics prometheus.Registerer) *Validator {
-	v := &Validator{r, promauto.With(metrics).NewCounterVec(prometheus.CounterOpts{
+	v := &Validator{r, defaultTimeout, promauto.With(metrics).NewCounterVec(prometheus.CounterOpts{
 		Name: "varve_schema_validation_failures_total",
 		Help: "Batches that schema validation refused, by the first reason. Producers retry after unavailable.",
 	}, []string{"reason"})}
