@@ -46,6 +46,7 @@ type Writer struct {
 	cfg     Config
 	metrics *metrics
 	runner  *jobs.Runner
+	wake    jobs.Signal
 	last    *Checkpoint // nil: not known
 	later   bool        // the bucket may have checkpoints that seem newer than last
 	thinned time.Time   // when the checkpoint was taken after which older ones were thinned out
@@ -71,7 +72,7 @@ func New(cfg Config) *Writer {
 	if cfg.ProveOwnership == nil {
 		cfg.ProveOwnership = func(context.Context) error { return nil }
 	}
-	return &Writer{cfg: cfg, metrics: newMetrics(cfg.Registerer), patience: thinPatience,
+	return &Writer{cfg: cfg, metrics: newMetrics(cfg.Registerer), patience: thinPatience, wake: jobs.NewSignal(),
 		runner: jobs.NewRunner(jobs.Config{IsController: cfg.OnDuty, Logger: cfg.Logger, Registerer: cfg.Registerer})}
 }
 
@@ -81,10 +82,13 @@ const thinEvery = time.Hour
 // Run writes a checkpoint at each interval until ctx ends, while this broker is on duty.
 func (w *Writer) Run(ctx context.Context) {
 	w.runner.Run(ctx, jobs.Job{Name: "backup", Every: w.cfg.Interval, Scope: jobs.Controller, Delayed: true,
-		RunOnce: w.runOnce, Standby: w.standby,
+		RunOnce: w.runOnce, Standby: w.standby, Wake: w.wake,
 		Warning: "no backup of the metadata written", Recovery: "backups of the metadata are written again",
 		Hint: "it is tried again: a restore would know less of the last minutes"})
 }
+
+// Wake has Run write a checkpoint now, if this broker is on duty. It does not block, and is safe for concurrent use.
+func (w *Writer) Wake() { w.wake.Notify() }
 
 // runOnce writes a checkpoint. Old ones go only after that.
 func (w *Writer) runOnce(ctx context.Context) error {

@@ -30,12 +30,13 @@ type schemaScene struct {
 	ids     []int
 }
 
-func startSchemaScene(t *testing.T) *schemaScene {
+func startSchemaScene(t *testing.T, backupInterval time.Duration) *schemaScene {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), 5*patience)
 	t.Cleanup(cancel)
 	s := &schemaScene{scene: &scene{ctx: ctx}}
-	s.Cluster = testcluster.StartCluster(t, t.TempDir(), 1, testcluster.Set("varve.backup.interval.ms", "1000"),
+	s.Cluster = testcluster.StartCluster(t, t.TempDir(), 1,
+		testcluster.Set("varve.backup.interval.ms", fmt.Sprint(backupInterval.Milliseconds())),
 		testcluster.Set("varve.tail.interval.ms", "200"), testcluster.Set("varve.registry.listen", "127.0.0.1:0"))
 	created, err := kadm.NewClient(connect(t, s.Bootstrap())).CreateTopic(ctx, partitions, 1, nil, topic)
 	if err != nil {
@@ -106,21 +107,38 @@ func (s *schemaScene) awaitBackup(t *testing.T) string {
 	return time.Now().UTC().Format(time.RFC3339Nano)
 }
 
+// destroy removes Postgres's data and the disk as soon as the records are shipped.
+func (s *schemaScene) destroy(t *testing.T) {
+	t.Helper()
+	s.awaitShipped(t, s.topicID, s.awaitEnds(t, connect(t, s.Bootstrap()))[topic])
+	killAll(t, s.Cluster)
+	testpg.Exec(t, s.Postgres.URL(), "DROP SCHEMA public CASCADE; CREATE SCHEMA public")
+	if err := os.RemoveAll(s.LogDir(1)); err != nil {
+		t.Fatal(err)
+	}
+}
+
+func TestFirstSchemaNeedsNoScheduledBackup(t *testing.T) {
+	t.Parallel()
+	s := startSchemaScene(t, time.Hour)
+	s.write(t)
+	s.awaitBackup(t)
+	s.destroy(t)
+	s.restore(t, "--disks-lost", "--wait", "0")
+	s.write(t)
+	s.decodeAll(t)
+}
+
 // TestSchemasSurviveTwoDisasters: Postgres and the disk are destroyed right after a registration, as soon as its record
 // is shipped. Both restores take a backup without schemas. Every record decodes, and new schemas get new ids.
 func TestSchemasSurviveTwoDisasters(t *testing.T) {
 	t.Parallel()
-	s := startSchemaScene(t)
+	s := startSchemaScene(t, time.Second)
 	until := s.awaitBackup(t)
 	s.write(t)
 	for range 2 {
 		s.write(t)
-		s.awaitShipped(t, s.topicID, s.awaitEnds(t, connect(t, s.Bootstrap()))[topic])
-		killAll(t, s.Cluster)
-		testpg.Exec(t, s.Postgres.URL(), "DROP SCHEMA public CASCADE; CREATE SCHEMA public")
-		if err := os.RemoveAll(s.LogDir(1)); err != nil {
-			t.Fatal(err)
-		}
+		s.destroy(t)
 		s.restore(t, "--disks-lost", "--wait", "0", "--until", until)
 		s.decodeAll(t)
 	}
@@ -131,7 +149,7 @@ func TestSchemasSurviveTwoDisasters(t *testing.T) {
 // TestSchemasSurviveALossyFailover: the broker dies with the primary, so only the bucket has the second schema.
 func TestSchemasSurviveALossyFailover(t *testing.T) {
 	t.Parallel()
-	s := startSchemaScene(t)
+	s := startSchemaScene(t, time.Second)
 	s.write(t)
 	s.Postgres.Save()
 	s.write(t)
@@ -144,7 +162,7 @@ func TestSchemasSurviveALossyFailover(t *testing.T) {
 
 func TestSchemasInDrillVerifyCostAndClone(t *testing.T) {
 	t.Parallel()
-	s := startSchemaScene(t)
+	s := startSchemaScene(t, time.Second)
 	until := s.awaitBackup(t)
 	s.write(t)
 	objects, _ := filepath.Glob(s.Dir + "/bucket/schemas/*")

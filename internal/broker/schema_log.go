@@ -3,6 +3,7 @@ package broker
 import (
 	"context"
 
+	"varve/internal/jobs"
 	"varve/internal/registry/changelog"
 	"varve/metadata"
 )
@@ -13,4 +14,21 @@ func (b *broker) wireSchemaLog(ctx context.Context) error {
 		Refused: b.publisher.Refused, Logger: b.log})
 	b.publisher.OnImage(func(*metadata.Image) { b.schemaLog.Notify() })
 	return withPostgres(ctx, b.log, func() error { return b.schemaLog.Load(ctx) })
+}
+
+// schemaLogJob is the log's job. The first schema also triggers a backup: a restore needs one, and a new cluster
+// would have none for a whole interval.
+func (b *broker) schemaLogJob() jobs.Job {
+	isEmpty := func() bool { return b.schemaLog.State().Stats().Versions == 0 }
+	job, wasEmpty := b.schemaLog.Job(), isEmpty()
+	follow := job.RunOnce
+	job.RunOnce = func(ctx context.Context) error {
+		err := follow(ctx)
+		if wasEmpty && !isEmpty() && b.backups != nil {
+			wasEmpty = false
+			b.backups.Wake()
+		}
+		return err
+	}
+	return job
 }
