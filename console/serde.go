@@ -18,7 +18,9 @@ func (v *visit) newDecoder() *serde.Decoder {
 	if v.console.cfg.Registry == nil {
 		return nil
 	}
-	return serde.NewDecoder(serde.WithTopicContexts(v.console.cfg.Registry.Resolver(v.user()), v.client))
+	d := serde.NewDecoder(serde.WithTopicContexts(v.console.cfg.Registry.Resolver(v.user()), v.client))
+	d.Parse = v.console.cfg.Registry.ParseStored
+	return d
 }
 
 // decode returns neither JSON nor an error for data without a schema.

@@ -98,11 +98,16 @@ func (s *Service) newEnv(ctx context.Context, c Caller) *env {
 	return &env{ctx, s, c, map[[sha256.Size]byte]schema.Schema{}, map[catalog.Comparison][]schema.Incompatibility{}}
 }
 
-func (e *env) Parse(src schema.Source) (schema.Schema, error) {
+func hashSource(src schema.Source) [sha256.Size]byte {
 	key := sha256.Sum256(fmt.Appendf(nil, "%s %t %s", src.Type, src.Lenient, src.Text))
 	for _, d := range src.Dependencies {
 		key = sha256.Sum256(fmt.Appendf(nil, "%x %q %s", key, d.Name, d.Text))
 	}
+	return key
+}
+
+func (e *env) Parse(src schema.Source) (schema.Schema, error) {
+	key := hashSource(src)
 	if parsed, ok := e.parsed[key]; ok {
 		return parsed, nil
 	}
@@ -143,6 +148,12 @@ func (s *Service) Parsed(ctx context.Context, e catalog.Entry) (schema.Schema, e
 		return nil, errUnavailable
 	}
 	return s.parser.stored(ctx, state, sc)
+}
+
+// ParseStored parses what a Resolver has returned, with the Service's cache and within its memory.
+func (s *Service) ParseStored(ctx context.Context, src schema.Source) (schema.Schema, error) {
+	src.Lenient = true
+	return s.parser.get(ctx, hashSource(src), src)
 }
 
 // Format returns the text of an entry as Protobuf's "serialized" descriptor. Any other format gets the stored text.

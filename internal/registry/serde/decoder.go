@@ -52,6 +52,9 @@ type Decoded struct {
 // A Decoder turns keys and values into JSON. It caches what its Resolver returns, so callers with different
 // permissions must not share one. It is safe for concurrent use.
 type Decoder struct {
+	// Parse may be replaced before the first Decode, so that decoders share parsed schemas and the limits of parsing.
+	Parse func(context.Context, schema.Source) (schema.Schema, error)
+
 	resolver Resolver
 	now      func() time.Time
 	schemas  *lru.Cache[cacheKey, parsed]
@@ -93,7 +96,8 @@ type missCount struct {
 // NewDecoder returns a Decoder with empty caches.
 func NewDecoder(r Resolver) *Decoder {
 	return &Decoder{resolver: r, now: time.Now, schemas: lru.NewCache[cacheKey, parsed](cacheBytes),
-		misses: lru.NewCache[cacheKey, miss](cachedMisses), counts: lru.NewCache[missClass, missCount](cachedMisses)}
+		misses: lru.NewCache[cacheKey, miss](cachedMisses), counts: lru.NewCache[missClass, missCount](cachedMisses),
+		Parse: func(_ context.Context, s schema.Source) (schema.Schema, error) { return parse(s) }}
 }
 
 // Decode returns a field of r, which needs its Topic and Headers, as JSON. The error is ErrNotFramed for null and
@@ -153,7 +157,7 @@ func (d *Decoder) schema(ctx context.Context, key cacheKey) (parsed, error) {
 	}
 	s := parsed{format: source.Type}
 	if err == nil {
-		s.Schema, err = parse(source)
+		s.Schema, err = d.Parse(ctx, source)
 	}
 	if err != nil {
 		d.misses.Put(key, miss{err, now.Add(missTTL)}, 1)
