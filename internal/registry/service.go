@@ -74,8 +74,8 @@ func (s *Service) account() catalog.Stats {
 		s.memory.Release(-grown)
 	}
 	if high := s.memory.Limit() / 10 * 9; s.charged <= high && stats.Bytes > high {
-		s.logger.Warn("the schema registry has over 90% of its memory: at the limit, new versions are refused",
-			"bytes", stats.Bytes, "limit", s.memory.Limit(), "hint", fullRemedy)
+		s.logger.Warn("the schema registry is over 90% full, and will refuse new versions",
+			"bytes", stats.Bytes, "max_bytes", s.memory.Limit(), "hint", fullRemedy)
 	}
 	s.charged = stats.Bytes
 	return stats
