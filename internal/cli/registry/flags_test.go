@@ -1,6 +1,7 @@
 package registry
 
 import (
+	"strings"
 	"testing"
 
 	"varve/internal/registry/schema"
@@ -25,4 +26,17 @@ func FuzzParseReference(f *testing.F) {
 			t.Error(r)
 		}
 	})
+}
+
+func TestEmptyFlagsAreNotTakenAsAbsent(t *testing.T) {
+	t.Parallel()
+	// Each has a second mistake, so that it never connects.
+	for _, args := range []string{"schema get __GLOBAL --schema=", "import --context="} {
+		cmd := Command()
+		cmd.SilenceErrors, cmd.SilenceUsage = true, true
+		cmd.SetArgs(strings.Fields(args))
+		if err := cmd.ExecuteContext(t.Context()); err == nil || !strings.Contains(err.Error(), "cannot be empty") {
+			t.Errorf("%s: %v", args, err)
+		}
+	}
 }

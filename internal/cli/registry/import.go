@@ -69,6 +69,9 @@ func importCommand() *cobra.Command {
 		return err
 	})
 	flags.Func("context", "put the source's default context into the one with this `name`", func(text string) error {
+		if text == "" { // an unset shell variable must not take ids of the default context
+			return errors.New("it cannot be empty")
+		}
 		o.context = "." + strings.TrimPrefix(strings.Trim(text, ":"), ".")
 		if scope, err := catalog.ParseScope(catalog.Qualify(o.context, "")); err != nil || catalog.IsSubject(scope) {
 			return errors.New("take letters, digits, dots, hyphens and underscores")

@@ -48,6 +48,11 @@ func withRegistry(cmd *cobra.Command, do func(ctx context.Context, r *run, subje
 		if err := r.Check(); err != nil {
 			return err
 		}
+		for _, name := range []string{"schema", "from"} {
+			if f := cmd.Flags().Lookup(name); f != nil && f.Changed && f.Value.String() == "" {
+				return errors.New("--" + name + " cannot be empty")
+			}
+		}
 		for i, arg := range args {
 			if arg == "" { // an unset shell variable must not mean the whole registry
 				return errors.New("a subject cannot be empty")
