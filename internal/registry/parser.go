@@ -10,14 +10,11 @@ import (
 	"varve/internal/lru"
 	"varve/internal/memory"
 	"varve/internal/registry/catalog"
+	"varve/internal/registry/formats"
 	"varve/internal/registry/schema"
 )
 
-const (
-	maxParsers = 4 // that parse or compare at once
-	// A parsed schema is estimated at parsedOverhead bytes, and parsedExpansion times its source.
-	parsedOverhead, parsedExpansion = 4 << 10, 32
-)
+const maxParsers = 4 // that parse or compare at once
 
 // A parser bounds the CPU and the memory of parsing, and caches its results.
 type parser struct {
@@ -52,16 +49,11 @@ func (p *parser) get(ctx context.Context, key any, src schema.Source) (schema.Sc
 	if ok {
 		return result.schema, result.err
 	}
-	size := len(src.Text)
-	for _, d := range src.Dependencies {
-		size += len(d.Text)
-	}
-	bytes := int64(parsedOverhead + parsedExpansion*size)
-	if err := p.run(ctx, bytes, func() {
+	if err := p.run(ctx, formats.PeakMemory(src), func() {
 		if result, ok = p.cache.Get(key); !ok { // else another request has parsed it meanwhile
 			p.parses.Inc()
 			result.schema, result.err = p.parse(src)
-			p.cache.Put(key, result, bytes)
+			p.cache.Put(key, result, formats.ParsedMemory(src, result.schema))
 		}
 	}); err != nil {
 		return nil, err

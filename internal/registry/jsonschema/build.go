@@ -54,6 +54,14 @@ func (b builder) node(subschema any) *node {
 	n.itemCount, n.uniqueItems = newSpan(s.MinItems, s.MaxItems), s.UniqueItems
 	n.contains, n.matchCount = b.node(s.Contains), newSpan(cmp.Or(s.MinContains, new(1)), s.MaxContains)
 
+	n.isConnectBytes = slices.Contains(s.Extensions, lib.SchemaExt(connectBytes{}))
+	if len(n.names) > 0 {
+		n.impliedTypes |= objectType
+	}
+	if n.items != nil || n.prefixItems != nil {
+		n.impliedTypes |= arrayType
+	}
+
 	n.allOf, n.anyOf, n.oneOf = b.nodes(s.AllOf), b.nodes(s.AnyOf), b.nodes(s.OneOf)
 	n.ref, n.not = b.node(s.Ref), b.node(s.Not)
 	n.hasDefault = n.hasDefault || n.ref != nil && n.ref.hasDefault

@@ -17,7 +17,8 @@ const (
 )
 
 // CanRead returns why a value that is valid for the writer may be invalid for s. Like Confluent, it lets pass a
-// newly required property with a default, and alternatives of oneOf that overlap.
+// newly required property with a default, alternatives of oneOf that overlap, a type that the writer only implies,
+// and another type for Kafka Connect's bytes.
 func (s *Schema) CanRead(writer schema.Schema, policy schema.Policy) []schema.Incompatibility {
 	c := comparison{budget: &budget{steps: comparisonSteps}, lenient: policy == schema.Lenient,
 		results: map[string]findings{}, equals: map[pair]bool{}}
@@ -93,6 +94,10 @@ func (c *comparison) compare(r *node, written ...*node) findings {
 		!w.some(func(n *node) bool { return n.oneOf != nil }) {
 		return finding("COMBINED_TYPE_CHANGED", "", "the reader has oneOf where the writer has anyOf")
 	}
+	if c.lenient && w.width() > c.with(writer{}, r).width() { // else a removed object would fit almost any other
+		c.lenient = false
+		defer func() { c.lenient = true }()
+	}
 	return c.fitOnce(r, w)
 }
 
@@ -101,7 +106,7 @@ func (c *comparison) fitOnce(r *node, w writer) findings {
 	if r == nil || !c.spend(callSteps*len(w.parts)) || c.isPart(r, w) {
 		return nil
 	}
-	text := fmt.Appendf(nil, "%t%p %d ", c.exact, r, w.types)
+	text := fmt.Appendf(nil, "%t%t%p %d ", c.exact, c.lenient, r, w.types)
 	for _, part := range w.parts {
 		if part.digest != anything.digest || c.exact { // the others only lead to parts and unions
 			text = fmt.Appendf(text, "%p", part)
@@ -156,6 +161,9 @@ func (c *comparison) fit(r *node, w writer) (found findings) {
 	if i := slices.IndexFunc(w.parts, func(part *node) bool { return part.enum != nil }); i >= 0 {
 		return c.values(r, w, w.parts[i].enum)
 	}
+	if !c.exact {
+		w.types = w.impliedTypes()
+	}
 	if len(w.unions) == 0 || len(w.unions) > maxEagerUnions {
 		if found = c.charge(c.keywords(r, w)); found == nil || len(w.unions) == 0 {
 			return found
@@ -190,8 +198,18 @@ func (c *comparison) values(r *node, w writer, enum map[string]any) (found findi
 	return c.charge(found)
 }
 
+// isDecimalFormatChange reports whether only the JSON type of Kafka Connect's bytes differs. Its converter writes a
+// decimal as a string or as a number, and reads both.
+func (c *comparison) isDecimalFormatChange(r *node, w writer) bool {
+	return r.isConnectBytes && !c.exact && r.types&w.types == 0 && (r.types|w.types)&^(stringType|numberType) == 0 &&
+		w.some(func(n *node) bool { return n.isConnectBytes })
+}
+
 // keywords checks each keyword of the reader.
 func (c *comparison) keywords(r *node, w writer) (found findings) {
+	if c.isDecimalFormatChange(r, w) {
+		return nil
+	}
 	if w.types&^r.types != 0 {
 		kind := "TYPE_CHANGED"
 		if w.types&r.types != 0 {
@@ -256,7 +274,7 @@ types:
 		}
 		var nearest findings
 		for i, alternative := range alternatives {
-			if c.with(writer{types: t}, alternative).types == 0 {
+			if c.with(writer{types: t}, alternative).types == 0 && !c.isDecimalFormatChange(alternative, w) {
 				continue
 			}
 			found := c.fit(alternative, writer{t, w.parts, w.unions})

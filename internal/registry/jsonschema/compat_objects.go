@@ -49,6 +49,10 @@ func (c *comparison) objects(r *node, w writer) findings {
 		}
 	}
 	others := c.undeclared(r.additionalProperties, w, func(p *pattern) bool { return r.patternSchema(p.text) != nil })
+	if c.lenient && !c.exact && (r.additionalProperties.isFalse() ||
+		len(w.unions) == 0 && isOpen(w.collect(func(n *node) *node { return n.additionalProperties }))) {
+		others = nil
+	}
 	found.add(additional("properties", r.additionalProperties, others).below("/additionalProperties"))
 
 	writtenNames := append(w.collect(func(n *node) *node { return n.propertyNames }), anyString)
@@ -100,13 +104,13 @@ func (c *comparison) property(r *node, w writer, name string) (found findings) {
 	case found == nil:
 	case r.properties[name] == nil:
 		closed := slices.ContainsFunc(read, (*node).isFalse)
-		if tolerated && closed && !w.requires(name) {
+		if tolerated && closed {
 			return nil
 		}
 		return removed("property", closed, found)
 	case !w.some(func(n *node) bool { return n.properties[name] != nil }):
 		// An alternative of a union that is being ignored may declare the property.
-		if tolerated && isOpen(written) && !r.requires(name) && len(w.unions) == 0 {
+		if tolerated && isOpen(written) && len(w.unions) == 0 {
 			return nil
 		}
 		return added("property", isOpen(written), found)

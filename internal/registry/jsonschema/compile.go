@@ -44,8 +44,8 @@ type compiler struct {
 	subschemas, pathBytes, longestID, patternWeight int
 }
 
-// compile changes document.
-func compile(document any, src schema.Source) (*node, error) {
+// compile sets root and patternWeight. It changes document.
+func (s *Schema) compile(document any, src schema.Source) error {
 	c := &compiler{library: lib.NewCompiler(), lenient: src.Lenient, urls: map[string]string{},
 		patterns: map[string]*pattern{}, unindexed: map[string]bool{}}
 	c.library.DefaultDraft(lib.Draft7)
@@ -56,8 +56,11 @@ func compile(document any, src schema.Source) (*node, error) {
 	var all []*lib.Schema
 	c.library.AssertVocabs()
 	vocabulary := &lib.Vocabulary{URL: strictBase,
-		Compile: func(ctx *lib.CompilerContext, _ map[string]any) (lib.SchemaExt, error) {
+		Compile: func(ctx *lib.CompilerContext, keywords map[string]any) (lib.SchemaExt, error) {
 			all = append(all, ctx.Enqueue(nil))
+			if keywords["connect.type"] == "bytes" {
+				return connectBytes{}, nil
+			}
 			return nil, nil
 		}}
 
@@ -69,7 +72,7 @@ func compile(document any, src schema.Source) (*node, error) {
 				d.Name, dependency)
 		}
 		if err != nil {
-			return nil, fmt.Errorf("reference %q: %w", d.Name, err)
+			return fmt.Errorf("reference %q: %w", d.Name, err)
 		}
 	}
 	location := strictBase + rootName
@@ -77,7 +80,7 @@ func compile(document any, src schema.Source) (*node, error) {
 		location = lenientBase + rootName
 	}
 	if err := c.add(location, "", document); err != nil {
-		return nil, err
+		return err
 	}
 	if c.subschemas*c.subschemas > maxIndexCopies {
 		// Old drafts lack $defs. This indexes them, at the price of their check against the metaschema.
@@ -86,13 +89,19 @@ func compile(document any, src schema.Source) (*node, error) {
 	c.library.RegisterVocabulary(vocabulary)
 	root, err := c.library.Compile(location)
 	if c.patternWeight > maxPatternWeight {
-		return nil, fmt.Errorf("%w: the schema's patterns are too many or too complex", schema.ErrTooLarge)
+		return fmt.Errorf("%w: the schema's patterns are too many or too complex", schema.ErrTooLarge)
 	}
 	if err != nil {
-		return nil, explain(err)
+		return explain(err)
 	}
-	return build(root, all), nil
+	s.root, s.patternWeight = build(root, all), c.patternWeight
+	return nil
 }
+
+// connectBytes marks a subschema with "connect.type": "bytes".
+type connectBytes struct{}
+
+func (connectBytes) Validate(*lib.ValidatorContext, any) {}
 
 func (c *compiler) add(location, name string, document any) error {
 	if typeOf(document)&(objectType|booleanType) == 0 {

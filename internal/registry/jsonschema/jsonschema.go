@@ -18,6 +18,7 @@ import (
 type Schema struct {
 	text, normalized, title string
 	root                    *node
+	patternWeight           int
 }
 
 var _ schema.Schema = (*Schema)(nil)
@@ -25,16 +26,22 @@ var _ schema.Schema = (*Schema)(nil)
 // Parse reads a schema. Its references resolve only to src.Dependencies and to the drafts' built-in metaschemas.
 // With src.Lenient, keywords with invalid values are ignored.
 func Parse(src schema.Source) (*Schema, error) {
+	if err := checkMemory(src); err != nil {
+		return nil, err
+	}
 	text := strings.TrimPrefix(src.Text, "\ufeff")
 	document, err := parseJSON([]byte(text))
 	if err != nil {
 		return nil, err
 	}
 	s := &Schema{text: reprint(text), normalized: marshal(document)}
+	if len(s.text) > schema.MaxBytes && !src.Lenient { // it could be stored, but not parsed again
+		return nil, fmt.Errorf("%w: the reprinted schema has more than %d bytes", schema.ErrTooLarge, schema.MaxBytes)
+	}
 	if object, ok := document.(map[string]any); ok {
 		s.title, _ = object["title"].(string)
 	}
-	if s.root, err = compile(document, src); err != nil {
+	if err := s.compile(document, src); err != nil {
 		return nil, err
 	}
 	return s, nil

@@ -13,6 +13,10 @@ type node struct {
 	enum       map[string]any // with const, by appendKey; nil: any value
 	hasDefault bool
 
+	// For the changes of type that Confluent's registry allows.
+	impliedTypes   typeSet // an object if there are properties, an array if there are items
+	isConnectBytes bool
+
 	minimum, maximum bound
 	multipleOf       *big.Rat
 	length           span

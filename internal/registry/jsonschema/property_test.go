@@ -93,6 +93,16 @@ func validValues(t *testing.T, s *Schema, values []any) (valid []bool) {
 	return valid
 }
 
+// clearImpliedTypes turns off an exception to the property, so that it is still checked for schemas without a type.
+func clearImpliedTypes(n *node, seen map[*node]bool) {
+	if n != nil && !seen[n] {
+		n.impliedTypes, seen[n] = 0, true
+		for _, child := range n.children {
+			clearImpliedTypes(child, seen)
+		}
+	}
+}
+
 func TestCompatibleReadersAcceptWrittenValues(t *testing.T) {
 	t.Parallel()
 	r := rand.New(rand.NewPCG(testenv.Seed(t), 0))
@@ -108,6 +118,7 @@ func TestCompatibleReadersAcceptWrittenValues(t *testing.T) {
 		for i, noise := range []*rand.Rand{nil, r} {
 			g := generator{slices.Concat(commonKeywords, draftKeywords[draft]), noise}
 			schemas[i] = mustParse(t, "{"+draft+","+g.fill("@", seed, 1+int(seed%3))[1:])
+			clearImpliedTypes(schemas[i].root, map[*node]bool{})
 			valid[i] = validValues(t, schemas[i], values)
 		}
 		for i, reader := range schemas {

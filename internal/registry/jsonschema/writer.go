@@ -73,3 +73,22 @@ func (n *node) patternSchema(text string) *node {
 	}
 	return n.patterns[i].schema
 }
+
+// impliedTypes returns the writer's types or, if it states none, those that its keywords are meant for.
+func (w writer) impliedTypes() (types typeSet) {
+	if w.types == anyType && len(w.unions) == 0 {
+		for _, part := range w.parts {
+			types |= part.impliedTypes
+		}
+	}
+	return cmp.Or(types, w.types)
+}
+
+// width returns the number of alternatives of the largest union, or 1.
+func (w writer) width() int {
+	width := 1
+	for _, union := range w.unions {
+		width = max(width, len(union))
+	}
+	return width
+}

@@ -20,9 +20,12 @@ var deterministic = proto.MarshalOptions{Deterministic: true}
 // Decode returns ProtoJSON with the schema's own field names, and with the zero values of fields without presence.
 func (s *Schema) Decode(payload []byte, message []int) (text []byte, err error) {
 	defer recoverWellKnown(&err)
-	descriptor, err := s.message(message)
+	descriptor, other, err := s.choose(payload, message)
 	if err != nil {
 		return nil, err
+	} else if other != nil {
+		return nil, fmt.Errorf("the message may be %s or %s, since serializers count maps differently: declare "+
+			"nested messages before map fields", descriptor.FullName(), other.FullName())
 	}
 	m, r := dynamicpb.NewMessage(descriptor), s.newResolver()
 	if err := r.unmarshal(payload, m); err != nil {
@@ -42,7 +45,7 @@ func (s *Schema) Decode(payload []byte, message []int) (text []byte, err error) 
 // Encode reads ProtoJSON, with either spelling of field names. It refuses unknown fields.
 func (s *Schema) Encode(text []byte, message []int) (payload []byte, err error) {
 	defer recoverWellKnown(&err)
-	descriptor, err := s.message(message)
+	descriptor, _, err := s.candidates(message)
 	if err != nil {
 		return nil, err
 	}
@@ -54,7 +57,8 @@ func (s *Schema) Encode(text []byte, message []int) (payload []byte, err error) 
 	if payload, err = deterministic.Marshal(m); err != nil {
 		return nil, withoutPrefix(err)
 	}
-	return payload, s.Validate(payload, message) // maps nest deeper on the wire than in JSON
+	// Maps nest deeper on the wire than in JSON.
+	return payload, (&validator{types: s.types}).message(descriptor, payload, 1)
 }
 
 // recoverWellKnown handles the panic of protojson at a schema's own google.protobuf.Timestamp, or the like, that has

@@ -108,8 +108,9 @@ func checkLimits(file *descriptorpb.FileDescriptorProto) (scopes int, err error)
 	return scopes, err
 }
 
-// A budget counts the compiler's lookups for a schema and its imports.
+// A budget counts the compiler's lookups and memory for a schema and its imports.
 type budget struct {
+	memory       int
 	lookups      int
 	widest       int                            // the most fields or enum values in any type
 	optionTypes  map[protoreflect.FullName]bool // the messages that extensions can contain

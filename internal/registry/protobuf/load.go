@@ -72,7 +72,10 @@ func (l *loader) root(source schema.Source) (*Schema, error) {
 	if l.lenient {
 		p.limit = schema.MaxTotalBytes
 	}
-	s.text, err = p.print(s.file)
+	s.textMemory = maxMemory - l.budget.memory + Memory(source.Text)
+	if s.text, err = p.print(s.file); err == nil && textMemory(s.text) > s.textMemory {
+		return nil, errMemory // it could be stored, but not parsed again
+	}
 	return s, err
 }
 
@@ -156,6 +159,9 @@ func unmarshalFile(raw []byte) (*descriptorpb.FileDescriptorProto, error) {
 }
 
 func (l *loader) descriptor(name string, raw []byte) (protoreflect.FileDescriptor, error) {
+	if err := l.budget.reserve(descriptorMemory(raw)); err != nil {
+		return nil, err
+	}
 	file, err := unmarshalFile(raw)
 	if err != nil || len(file.ProtoReflect().GetUnknown()) == len(raw) {
 		return nil, errors.New("the schema is neither a .proto file nor a FileDescriptorProto in base64")
@@ -174,6 +180,9 @@ func (l *loader) descriptor(name string, raw []byte) (protoreflect.FileDescripto
 }
 
 func (l *loader) compile(name, text string) (*unit, error) {
+	if err := l.budget.reserve(textMemory(text)); err != nil {
+		return nil, err
+	}
 	handler := reporter.NewHandler(reporter.NewReporter(positioned, nil))
 	parsed, err := parseText(name, text, l.dropCustomOptions, handler)
 	if err != nil {

@@ -5,7 +5,6 @@ import (
 	"encoding/base64"
 	"errors"
 	"fmt"
-	"slices"
 	"strings"
 
 	"google.golang.org/protobuf/reflect/protoreflect"
@@ -25,6 +24,7 @@ type Schema struct {
 	types      *dynamicpb.Types     // of files
 	text       string
 	serialized []byte
+	textMemory int // what the imports leave of maxMemory
 }
 
 // Parse reads the text of a .proto file, or a FileDescriptorProto in base64. Dependencies may have either form too.
@@ -73,10 +73,10 @@ func sameIndexes(a, b protoreflect.MessageDescriptors) bool {
 func (s *Schema) Text() string { return s.text }
 
 // Normalized returns Text with fully qualified type names, and all but messages sorted. If that would exceed
-// [schema.MaxBytes], and so could not be parsed again, it returns Text.
+// a limit, and so could not be parsed again, it returns Text.
 func (s *Schema) Normalized() string {
 	text, err := (&printer{types: s.types, normalize: true, limit: schema.MaxBytes}).print(s.file)
-	if err != nil {
+	if err != nil || textMemory(text) > s.textMemory {
 		return s.text
 	}
 	return text
@@ -87,7 +87,7 @@ func (s *Schema) Serialized() string { return base64.StdEncoding.EncodeToString(
 
 // Name returns the full name of a message, or "" if the index path leads to none.
 func (s *Schema) Name(message []int) string {
-	m, err := s.message(message)
+	m, _, err := s.candidates(message)
 	if err != nil {
 		return ""
 	}
@@ -101,43 +101,7 @@ func (s *Schema) MessageIndex(name string) ([]int, bool) {
 		if m, ok := d.(protoreflect.MessageDescriptor); !ok || m.IsMapEntry() || m.ParentFile() != s.file {
 			continue
 		}
-		var path []int
-		for ; d.Parent() != nil; d = d.Parent() {
-			path = append(path, d.Index())
-		}
-		slices.Reverse(path)
-		return path, true
+		return indexPath(d), true
 	}
 	return nil, false
-}
-
-func (s *Schema) message(path []int) (protoreflect.MessageDescriptor, error) {
-	if len(path) == 0 {
-		path = []int{0}
-	}
-	var m protoreflect.MessageDescriptor
-	messages := s.file.Messages()
-	for depth, index := range path {
-		if m = messageAt(messages, index); m == nil {
-			return nil, fmt.Errorf("the schema has no message with the index %v", slices.Clone(path[:depth+1]))
-		}
-		messages = m.Messages()
-	}
-	return m, nil
-}
-
-// messageAt counts as descriptors do, with the entry types of maps. No record is such an entry, so an index that
-// points at one comes from a client that skips them, as Confluent's does in JavaScript.
-func messageAt(messages protoreflect.MessageDescriptors, index int) protoreflect.MessageDescriptor {
-	if index < 0 || index >= messages.Len() {
-		return nil
-	}
-	if m := messages.Get(index); !m.IsMapEntry() {
-		return m
-	}
-	declared := slices.DeleteFunc(slices.Collect(each(messages)), protoreflect.MessageDescriptor.IsMapEntry)
-	if index >= len(declared) {
-		return nil
-	}
-	return declared[index]
 }

@@ -14,7 +14,7 @@ import (
 // Validate checks the wire format, the wire types of known fields, UTF-8 and required fields, without building the
 // message. Unknown fields pass, as in every Protobuf reader.
 func (s *Schema) Validate(payload []byte, message []int) error {
-	m, err := s.message(message)
+	m, _, err := s.choose(payload, message)
 	if err != nil {
 		return err
 	}
@@ -25,6 +25,8 @@ type validator struct {
 	types    *dynamicpb.Types
 	decoding bool // whether size is limited
 	size     int  // the estimated bytes of the decoded message and its JSON
+
+	hasUnknown bool // whether it has seen a field that the schema lacks
 }
 
 func (v *validator) message(m protoreflect.MessageDescriptor, data []byte, depth int) error {
@@ -46,6 +48,7 @@ func (v *validator) message(m protoreflect.MessageDescriptor, data []byte, depth
 		data = data[n:]
 		f := v.field(m, number)
 		if f == nil {
+			v.hasUnknown = true
 			continue
 		}
 		if f.Cardinality() == protoreflect.Required {

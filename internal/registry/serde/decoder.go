@@ -35,7 +35,6 @@ var ErrSkipped = errors.New("not looked up after too many unknown ids")
 
 const (
 	cacheBytes   = 16 << 20 // of parsed schemas, estimated
-	parsedFactor = 16       // bytes of a parsed schema per byte of its text
 	cachedMisses = 4096
 	missTTL      = 10 * time.Second
 	maxMisses    = 32 // of a missClass within missTTL
@@ -114,13 +113,22 @@ func (d *Decoder) Decode(ctx context.Context, r *kgo.Record, field Field) (Decod
 	}
 	payload, message, err := frame.Payload(s.format, nil)
 	if err == nil {
-		out.Name = s.Name(message)
 		out.JSON, err = s.Decode(payload, message)
 	}
 	if err != nil {
 		return out, fmt.Errorf("does not fit schema %s: %w", frame.ID, err)
 	}
+	out.Name = s.Name(resolveMessage(s.Schema, payload, message))
 	return out, nil
+}
+
+// resolveMessage returns the index path for s.Name. A Protobuf record's own path can mean two messages, between which
+// its payload decides.
+func resolveMessage(s schema.Schema, payload []byte, message []int) []int {
+	if p, ok := s.(interface{ ResolveMessage([]byte, []int) []int }); ok {
+		return p.ResolveMessage(payload, message)
+	}
+	return message
 }
 
 // IsPlain reports whether an error of Decode is what data that no serializer wrote would cause.
@@ -164,7 +172,7 @@ func (d *Decoder) schema(ctx context.Context, key cacheKey) (parsed, error) {
 		d.counts.Put(class, missCount{count.n + 1, count.until}, 1)
 		return parsed{}, err
 	}
-	d.schemas.Put(key, s, weight(source))
+	d.schemas.Put(key, s, weight(source, s.Schema))
 	return s, nil
 }
 
@@ -181,12 +189,7 @@ func parse(source schema.Source) (schema.Schema, error) {
 	return formats.Parse(source)
 }
 
-func weight(source schema.Source) int64 {
-	const overhead = 1 << 10
-	size := len(source.Text)
-	for _, d := range source.Dependencies {
-		size += len(d.Text)
-	}
+func weight(source schema.Source, s schema.Schema) int64 {
 	// However large they are, the schemas of a key and a value must not evict each other.
-	return min(overhead+parsedFactor*int64(size), cacheBytes/4)
+	return min(formats.ParsedMemory(source, s), cacheBytes/4)
 }
