@@ -24,7 +24,7 @@ func newBatchOf(count, size int) []byte {
 	rng := rand.NewChaCha8([32]byte{1})
 	value := make([]byte, size)
 	return buildBatch(count, nil, func() []byte {
-		rng.Read(value)
+		_, _ = rng.Read(value) // never fails
 		return value
 	})
 }
