@@ -2,7 +2,12 @@
 // from JSON.
 //
 // It has its own type graph, because twmb/avro's drops the order of properties and the spelling of defaults, which
-// decide a schema's guid, and refuses schemas that other registries hold. Tests compare payloads with that library.
+// decide a schema's guid, and refuses schemas that other registries hold.
+//
+// It reads and writes payloads itself, because that library has no limit on the total of values (with a schema of
+// 1.6 KB, an empty payload allocates 100 MB), accepts strings that are not UTF-8, rounds a long given for
+// ["double","long"], and writes maps in random order, so that equal keys would go to different partitions. Tests
+// compare payloads with the library's.
 package avro
 
 import (
