@@ -75,7 +75,7 @@ func TestRegistryCommands(t *testing.T) {
 	b.refuses("amount", "schema check-compatibility money --schema", breaking)
 	b.refuses("amount", "schema create money --schema", breaking)
 	b.says("money NONE", "compatibility-level set money --level none")
-	b.says("{GLOBAL} BACKWARD\nmoney NONE", "compatibility-level get money --global")
+	b.says("{GLOBAL} BACKWARD STRICT\nmoney NONE STRICT", "compatibility-level get money --global")
 	b.says(`"compatible": true`, "schema check-compatibility money --format json --schema", breaking)
 	b.says("READONLY", "mode set money --mode readonly")
 	b.refuses("read-only", "schema create money --schema", breaking)
@@ -99,6 +99,24 @@ func TestRegistryCommands(t *testing.T) {
 	b.refuses("not found", "schema delete money --schema-version latest --permanent") // .eu has a latest one
 	b.says("DELETED\nmoney 1 1 AVRO true\n", "schema list money --deleted")
 	b.refuses("not found", "schema get money --schema-version 2 --deleted")
+}
+
+func TestRegistryCompatibilityPolicy(t *testing.T) {
+	t.Parallel()
+	b := startRegistryBroker(t)
+	const create = "schema create clicks --type json --schema"
+	b.says("clicks 1", create, writeText(t, "a.json", `{"type": "object"}`))
+	added := writeText(t, "b.json", `{"type": "object", "properties": {"page": {"type": "string"}}}`)
+	b.refuses("page", create, added)
+
+	b.says("clicks FULL STRICT", "compatibility-level set clicks --level full --policy strict")
+	b.says(`"policy": "LENIENT"`, "compatibility-level set clicks --policy lenient --format json")
+	b.says("{GLOBAL} BACKWARD STRICT\nclicks FULL LENIENT", "compatibility-level get clicks --global")
+	b.says("clicks BACKWARD", "compatibility-level set clicks --level backward") // keeps the policy
+	b.says("clicks 2", create, added)
+
+	b.refuses("LENIENT", "compatibility-level set clicks --policy loose")
+	b.refuses("policy", "compatibility-level set clicks")
 }
 
 // managesSchemas needs no setting beside those of the Kafka connection.

@@ -4,28 +4,36 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"slices"
 
 	"github.com/spf13/cobra"
 
 	"varve/internal/cli/connect"
 	"varve/internal/registry/catalog"
 	"varve/internal/registry/client"
+	"varve/internal/registry/schema"
 	"varve/internal/textfmt"
 )
 
 // globalName stands for the whole registry in place of a subject, as in rpk.
 const globalName = "{GLOBAL}"
 
-// A ShownSetting is the level or the mode that is in effect for a subject.
+// A ShownSetting is the level and policy, or the mode, that is in effect for a subject.
 type ShownSetting struct {
 	Subject string        `json:"subject"`
 	Level   catalog.Level `json:"level,omitempty"`
+	Policy  schema.Policy `json:"policy,omitempty"`
 	Mode    catalog.Mode  `json:"mode,omitempty"`
 	Error   string        `json:"error,omitempty"`
 }
 
-// forScopes has cmd call do for each argument, or for the whole registry, and print the results under column.
-func forScopes(cmd *cobra.Command, column string,
+var (
+	levelHeader = []string{"SUBJECT", "LEVEL", "POLICY", "ERROR"}
+	modeHeader  = []string{"SUBJECT", "MODE", "ERROR"}
+)
+
+// forScopes has cmd call do for each argument, or for the whole registry, and print the results under header.
+func forScopes(cmd *cobra.Command, header []string,
 	do func(ctx context.Context, c *client.Client, scope string) (ShownSetting, error)) *cobra.Command {
 	global := cmd.Flags().Bool("global", false, "the whole registry in addition to the subjects")
 
@@ -34,7 +42,7 @@ func forScopes(cmd *cobra.Command, column string,
 			scopes = append([]string{""}, scopes...)
 		}
 		var shown []ShownSetting
-		t := &textfmt.Table{Header: []string{"SUBJECT", column, "ERROR"}, Wide: []string{"ERROR"}}
+		t := &textfmt.Table{Header: header, Wide: []string{"ERROR"}}
 		failed := 0
 		for _, scope := range scopes {
 			s, err := do(ctx, r.registry, scope)
@@ -44,41 +52,48 @@ func forScopes(cmd *cobra.Command, column string,
 			}
 			s.Subject = cmp.Or(scope, globalName)
 			shown = append(shown, s)
-			t.Add(s.Subject, cmp.Or(string(s.Level), string(s.Mode)), s.Error)
+			if slices.Contains(header, "MODE") {
+				t.Add(s.Subject, string(s.Mode), s.Error)
+			} else {
+				t.Add(s.Subject, string(s.Level), string(s.Policy), s.Error)
+			}
 		}
 		return cmp.Or(r.Print(cmd.OutOrStdout(), shown, t), connect.SomeFailed(failed, len(scopes)))
 	})
 }
 
-// addChoice adds a required flag that takes one of known.
+// addChoice adds a flag that takes one of known.
 func addChoice[T ~string](cmd *cobra.Command, flag string, known []T) *T {
 	value := new(T)
 	cmd.Flags().Func(flag, fmt.Sprintf("one of %v", known), func(text string) (err error) {
 		*value, err = catalog.OneOf(text, known)
 		return err
 	})
-	require(cmd, flag)
 	offer(cmd, flag, known...)
 	return value
 }
 
 func levelGetCommand() *cobra.Command {
 	cmd := &cobra.Command{Use: "get [SUBJECT...]", Short: "Show the compatibility level of subjects, or the global one"}
-	return forScopes(cmd, "LEVEL", func(ctx context.Context, c *client.Client, scope string) (ShownSetting, error) {
+	return forScopes(cmd, levelHeader, func(ctx context.Context, c *client.Client, scope string) (ShownSetting, error) {
 		config, err := c.Config(ctx, scope, true)
-		return ShownSetting{Level: config.Level}, err
+		return ShownSetting{Level: config.Level, Policy: cmp.Or(config.Policy, schema.Strict)}, err
 	})
 }
 
 func levelSetCommand() *cobra.Command {
 	cmd := &cobra.Command{
-		Use:     "set [SUBJECT...] --level LEVEL",
-		Short:   "Set the compatibility level of subjects, or the global one",
-		Example: `  varve registry compatibility-level set orders-value --level FULL_TRANSITIVE`,
+		Use:   "set [SUBJECT...] [--level LEVEL] [--policy POLICY]",
+		Short: "Set the compatibility level or policy of subjects, or the global one",
+		Example: `  varve registry compatibility-level set orders-value --level FULL_TRANSITIVE
+  varve registry compatibility-level set clicks-value --policy LENIENT   # affects only JSON Schema`,
 	}
 	level := addChoice(cmd, "level", catalog.Levels)
-	return forScopes(cmd, "LEVEL", func(ctx context.Context, c *client.Client, scope string) (ShownSetting, error) {
-		return ShownSetting{Level: *level}, c.SetConfig(ctx, scope, catalog.Config{Level: *level})
+	policy := addChoice(cmd, "policy", []schema.Policy{schema.Strict, schema.Lenient})
+	cmd.MarkFlagsOneRequired("level", "policy")
+	return forScopes(cmd, levelHeader, func(ctx context.Context, c *client.Client, scope string) (ShownSetting, error) {
+		err := c.SetConfig(ctx, scope, catalog.Config{Level: *level, Policy: *policy})
+		return ShownSetting{Level: *level, Policy: *policy}, err
 	})
 }
 
@@ -89,7 +104,7 @@ func modeOf(ctx context.Context, c *client.Client, scope string) (ShownSetting, 
 
 func modeGetCommand() *cobra.Command {
 	cmd := &cobra.Command{Use: "get [SUBJECT...]", Short: "Show the mode of subjects, or the global one"}
-	return forScopes(cmd, "MODE", modeOf)
+	return forScopes(cmd, modeHeader, modeOf)
 }
 
 func modeSetCommand() *cobra.Command {
@@ -99,8 +114,9 @@ func modeSetCommand() *cobra.Command {
 		Example: `  varve registry mode set orders-value --mode READONLY`,
 	}
 	mode := addChoice(cmd, "mode", catalog.Modes)
+	require(cmd, "mode")
 	force := cmd.Flags().Bool("force", false, "enter IMPORT although there are schemas")
-	return forScopes(cmd, "MODE", func(ctx context.Context, c *client.Client, scope string) (ShownSetting, error) {
+	return forScopes(cmd, modeHeader, func(ctx context.Context, c *client.Client, scope string) (ShownSetting, error) {
 		return ShownSetting{Mode: *mode}, c.SetMode(ctx, scope, *mode, *force)
 	})
 }
@@ -108,7 +124,7 @@ func modeSetCommand() *cobra.Command {
 func modeResetCommand() *cobra.Command {
 	cmd := &cobra.Command{Use: "reset SUBJECT...", Short: "Have subjects follow the global mode again",
 		Args: cobra.MinimumNArgs(1)}
-	return forScopes(cmd, "MODE", func(ctx context.Context, c *client.Client, scope string) (ShownSetting, error) {
+	return forScopes(cmd, modeHeader, func(ctx context.Context, c *client.Client, scope string) (ShownSetting, error) {
 		if err := c.SetMode(ctx, scope, "", false); err != nil {
 			return ShownSetting{}, err
 		}
