@@ -92,7 +92,7 @@ func tryCompose(e *engine) {
 	if page := get(t, "http://127.0.0.1:9644/console/topics"); !strings.Contains(page, "orders") {
 		t.Errorf("the console shows\n%s", page)
 	}
-	if subjects := get(t, "http://127.0.0.1:8081/subjects"); subjects != "[]" {
+	if subjects := get(t, "http://127.0.0.1:8081/subjects"); subjects != "200 OK\n[]" {
 		t.Errorf("the schema registry lists %s", subjects)
 	}
 

@@ -18,11 +18,11 @@ import (
 
 const queue = "queue" // a topic and its share group
 
-// checkQueuesRefused wants no broker to begin a share group, which the release could not read.
-func (c *cluster) checkQueuesRefused() {
+// checkQueuesRefused wants no upgraded broker to begin a share group, which the release could not read.
+func (c *cluster) checkQueuesRefused(upgraded []int) {
 	c.t.Helper()
 	ctx := c.t.Context()
-	for id := 1; id <= brokers; id++ {
+	for _, id := range upgraded {
 		join := kmsg.ShareGroupHeartbeatRequest{GroupID: queue, MemberID: "m", SubscribedTopicNames: []string{queue}}
 		joined, err := join.RequestWith(ctx, c.client.Broker(id))
 		c.must(err)

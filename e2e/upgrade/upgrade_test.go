@@ -45,7 +45,7 @@ func TestUpgrade(t *testing.T) {
 
 			if step.program == built {
 				c.checkLevelWaits(r, step.name == "mixed")
-				c.checkQueuesRefused()
+				c.checkQueuesRefused(step.brokers)
 			}
 			c.repeatBatches(step.name)
 			if step.program == released {
