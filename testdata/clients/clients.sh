@@ -5,7 +5,7 @@ set -euo pipefail
 here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
 cache=${VARVE_CLIENTS:-$HOME/.cache/varve-clients}
 
-usage() { echo "usage: clients.sh install | list | run NAME ADDRESS | first NAME ADDRESS TIMES | queue NAME ADDRESS GROUP TOPIC MODE | python NAME ARGS... | connect PROPERTIES | mirror PROPERTIES | streams ADDRESS DIRECTORY | flink ADDRESS DIRECTORY | avro CLASS ARGS... | registry NAME" >&2; exit 2; }
+usage() { echo "usage: clients.sh install | list | run NAME ADDRESS | first NAME ADDRESS TIMES | queue NAME ADDRESS GROUP TOPIC MODE | python NAME ARGS... | connect PROPERTIES | mirror PROPERTIES | streams ADDRESS DIRECTORY | flink ADDRESS DIRECTORY | avro CLASS ARGS... | registry NAME | install-tables | duckdb ARGS... | duckdb-home | table ENGINE SETUP TABLE OUTPUT" >&2; exit 2; }
 
 # once NAME FILE... -- COMMAND...: runs the command into $cache/NAME unless it did so for the same files.
 once() {
@@ -29,9 +29,15 @@ install_node() { # NAME DIRECTORY
   cp "$here/$2"/*.js "$cache/$1"
 }
 
-install_python() { # NAME DIRECTORY
+install_duckdb() { HOME=$cache/duckdb exec "$cache/duckdb/duckdb" "$@"; }
+
+table() {
+  HOME=$cache/duckdb SPARK_JARS=$cache/spark PYTHONPATH=$cache/tables:$cache/engines exec python3 "$here/tables/read.py" "$@"
+}
+
+python() { # NAME DIRECTORY
   once "$1" "$here/$2/requirements.txt" -- \
-    python3 -m pip install --quiet --root-user-action=ignore --target "$cache/$1" -r "$here/$2/requirements.txt"
+    python3 -m pip install --quiet --no-warn-conflicts --root-user-action=ignore --target "$cache/$1" -r "$here/$2/requirements.txt"
 }
 
 install_rust() {
@@ -39,13 +45,32 @@ install_rust() {
   cargo build --quiet --release --manifest-path "$cache/rust/Cargo.toml" --target-dir "$cache/cargo"
 }
 
+install_jars() { # NAME DIRECTORY
+  once "$1" "$here/$2/pom.xml" -- \
+    mvn -q -B -f "$here/$2/pom.xml" dependency:copy-dependencies -DoutputDirectory="$cache/$1" -DincludeScope=runtime
+}
+
 install_java() { # DIRECTORY
-  once "$1" "$here/$1/pom.xml" -- \
-    mvn -q -B -f "$here/$1/pom.xml" dependency:copy-dependencies -DoutputDirectory="$cache/$1" -DincludeScope=runtime
+  install_jars "$1" "$1"
   once "$1-classes" "$here/$1"/* -- javac -d "$cache/$1-classes" -cp "$cache/$1/*" "$here/$1"/*.java
 }
 
+# DuckDB gets a home directory with its extensions, so that it downloads nothing.
+install_duckdb() {
+  cp "$cache/tables/duckdb_cli/duckdb" "$cache/duckdb"
+  chmod +x "$cache/duckdb/duckdb"
+  for file in "$cache"/tables/duckdb_extension_*/extensions/*/*.duckdb_extension; do
+    (duckdb -c "INSTALL '$file'")
+  done
+}
+
+install_tables() {
+  install_python tables tables
+  once duckdb "$here/tables/requirements.txt" -- install_duckdb
+}
+
 install() {
+  install_tables
   install_python python python
   install_python registry-python registry
   install_node node node
@@ -57,6 +82,8 @@ install() {
   [[ ${VARVE_TEST_LEVEL:-} == ci ]] && return # CI runs none of the others
 
   install_java flink
+  install_python engines engines
+  install_jars spark engines
   once rust "$here"/rust/Cargo.toml "$here"/rust/src/* -- install_rust
 }
 
@@ -122,6 +149,10 @@ registry() {
 
 case ${1:-} in
   install) install ;;
+  install-tables) install_tables ;;
+  duckdb) duckdb "${@:2}" ;;
+  duckdb-home) echo "$cache/duckdb" ;;
+  table) (($# == 5)) || usage; table "${@:2}" ;;
   list) sed -n '/^run() {/,/^}/s/^    \([a-z-]*\)) .*;;$/\1/p' "$here/clients.sh" ;;
   python) python "${@:2}" ;;
   connect) java org.apache.kafka.connect.cli.ConnectDistributed "$2" ;;
