@@ -1,0 +1,176 @@
+package table
+
+import (
+	"context"
+	"errors"
+	"iter"
+	"time"
+
+	"github.com/google/uuid"
+
+	"varve/internal/table/iceberg"
+	"varve/metadata"
+)
+
+// The refusals of a Store. Nothing has changed after one: read the table again, and begin anew.
+var (
+	ErrNotFound    = errors.New("the table does not exist")
+	ErrFenced      = errors.New("the table was rebuilt, repaired or restored after this work began")
+	ErrConflict    = errors.New("the table was changed concurrently")
+	ErrOverlap     = errors.New("the offsets are already converted")
+	ErrLeaderEpoch = errors.New("the partition's leader has changed")
+	ErrLapsed      = errors.New("the upload took too long, and its object may be deleted")
+)
+
+// IsRefusal reports whether err is one of the refusals above.
+func IsRefusal(err error) bool {
+	return errors.Is(err, ErrNotFound) || errors.Is(err, ErrFenced) || errors.Is(err, ErrConflict) ||
+		errors.Is(err, ErrOverlap) || errors.Is(err, ErrLeaderEpoch) || errors.Is(err, ErrLapsed)
+}
+
+// A State is a step in the life of an object.
+type State int16
+
+// The states, as Postgres stores them.
+const (
+	Intent   State = iota // may be uploaded until DeleteAt
+	Staged                // a data file whose ranges are claimed, and which no snapshot has yet
+	Live                  // in the current snapshot
+	Retired               // only in older snapshots
+	Doomed                // deleted from DeleteAt on
+	SetAside              // as Doomed, but it has records that the log has lost
+)
+
+// An Object is a data file or a metadata file. Only data files have Ranges.
+type Object struct {
+	File
+	Table    uuid.UUID
+	State    State
+	Sequence int64     // of the commit that added it; 0: none did
+	DeleteAt time.Time // zero if it is staged, live or retired
+}
+
+// A Filter selects objects. Zero fields select all.
+type Filter struct {
+	Prefix   string // of the keys: [Table.Prefix], [TopicPrefix] or a whole key
+	States   []State
+	DataOnly bool
+	MaxBytes int64
+	Overlaps []Range // data files with an offset in one of these
+}
+
+// A Position is the state of a partition's log that conversions relied on.
+type Position struct {
+	Partition     int32
+	LeaderEpoch   int32
+	HighWatermark int64
+}
+
+// Claims is what has been converted.
+type Claims struct {
+	Ranges    []Range    // normalized
+	Positions []Position // by partition
+}
+
+// A Conversion is the result of converting some ranges.
+type Conversion struct {
+	File  *File   // uploaded under an intent; nil if there are no rows
+	Empty []Range // claimed without a file
+	// Positions must have the partitions' current leader epochs. Within an epoch the high watermark only grows.
+	Positions []Position
+	// Checked are the positions of [Claims] that the caller has compared with its log. A position of an earlier
+	// epoch is only replaced if it is among them, since the previous leader may have staged more meanwhile.
+	Checked []Position
+}
+
+// An Edit is one commit.
+type Edit struct {
+	MetadataKey string // the new metadata file; the previous one is doomed, after Grace
+	Sequence    int64  // the last sequence number in it
+	// Add become live: staged files (only Key is read), and intents. These are the metadata file, manifests and the
+	// manifest list (Key and Bytes), and rewritten data files, whose Ranges must lie within those of Remove.
+	Add []File
+	// Remove are staged or live objects that snapshot Sequence does not name. They are retired. Those of their ranges
+	// that neither Add nor Empty has are released, and converted again if the log has them.
+	Remove []string
+	Empty  []Range
+	// Full says that the metadata was made anew from the live data files. All other metadata objects are retired.
+	Full bool
+	// Oldest is the sequence number of the oldest snapshot kept. What only earlier ones name is doomed, after Grace.
+	Oldest int64
+	Grace  time.Duration
+}
+
+// A Discard takes objects out of a table without a commit. The ranges of its data files are released.
+type Discard struct {
+	Keys []string // missing or damaged objects of any kind; only staged, live and retired ones count
+	// Ranges are released, and every file with an offset in them is discarded. Positions that reach into one are
+	// lowered to its start.
+	Ranges   []Range
+	SetAside bool          // the files may be the last copy of their records
+	Grace    time.Duration // until they are deleted
+}
+
+// A Store keeps the state of all tables. It is safe for concurrent use, and every write may be repeated after an
+// error. Writes fail while the history of Postgres is unsettled.
+//
+// Writes that take a Table return ErrNotFound if it was dropped, and ErrFenced if its Fence is out of date. They do
+// not update it. The schemas that a Store returns are shared, and must not be modified.
+type Store interface {
+	// List returns all tables, in one query.
+	List(ctx context.Context) ([]Table, error)
+	// Get returns the table of a topic, or ErrNotFound.
+	Get(ctx context.Context, topic metadata.TopicID) (Table, error)
+	// Create returns the table of a topic, which it creates if there is none. ErrNotFound: no such topic.
+	Create(ctx context.Context, topic metadata.TopicID, infer bool) (Table, error)
+	// Drop removes a table, if it exists, and dooms its objects.
+	Drop(ctx context.Context, t Table) error
+	// Evolve replaces t.Schema by next, whose ID is greater. ErrConflict: the table has another schema by now.
+	Evolve(ctx context.Context, t Table, next iceberg.Schema) error
+	// Refence replaces the Fence, so that work in progress is refused.
+	Refence(ctx context.Context, t Table) error
+	// Rebuild discards all objects, releases all ranges and returns to the base columns. The table is Stale.
+	Rebuild(ctx context.Context, t Table, infer bool, grace time.Duration) error
+	// MarkChecked clears Unchecked, and raises Sequence above all that lost commits can have used.
+	MarkChecked(ctx context.Context, t Table) error
+
+	// Claims returns what is converted.
+	Claims(ctx context.Context, t Table) (Claims, error)
+	// Intend records keys before their upload. Unless staged or committed within ttl, the objects are deleted.
+	Intend(ctx context.Context, t Table, ttl time.Duration, keys ...string) error
+	// Abandon dooms those of keys that are still intents. Their uploads must have ended.
+	Abandon(ctx context.Context, keys ...string) error
+	// Stage claims the ranges of c. t.Schema is the schema of the file; ErrFenced if the table never had it.
+	// Other refusals: ErrOverlap, ErrLeaderEpoch, ErrLapsed.
+	Stage(ctx context.Context, t Table, c Conversion) error
+	// Commit applies e if t.MetadataKey is still the current one. Refusals: ErrConflict, ErrLapsed.
+	Commit(ctx context.Context, t Table, e Edit) error
+	// Discard applies d. It replaces the Fence, and the table is Stale if a snapshot names one of the objects.
+	Discard(ctx context.Context, t Table, d Discard) error
+	// Trim releases the claims without a file that lie below both the log start and the partition's first file.
+	Trim(ctx context.Context, t Table) error
+
+	// Objects yields objects in the byte order of their keys. It reads them in pages, not at one moment, and holds
+	// no connection while the caller works. An error is the last thing yielded.
+	Objects(ctx context.Context, f Filter) iter.Seq2[Object, error]
+	// Adopt dooms, after grace, those objects of a listing (Key and Bytes) that have no row. It ignores keys that
+	// [ParseKey] refuses.
+	Adopt(ctx context.Context, listed []File, grace time.Duration) error
+	// Expedite ends the grace of the doomed and set-aside objects of all tables that a topic has had.
+	Expedite(ctx context.Context, topic metadata.TopicID) error
+	// Due returns up to limit keys to delete, of all tables, dropped ones too. Each has been doomed for at least
+	// standbyLag, so that no standby of Postgres can still take it for live.
+	Due(ctx context.Context, standbyLag time.Duration, limit int) ([]string, error)
+	// Forget removes the rows of objects that were due, and are deleted.
+	Forget(ctx context.Context, keys []string) error
+
+	// Report stores what leaders know of their partitions. It ignores the Fence, and reports of earlier epochs.
+	Report(ctx context.Context, t Table, reports []Report) error
+	// ReportError stores the last error of a job, such as "commit". An empty message clears it. It ignores the Fence.
+	// Messages must not quote keys or payloads.
+	ReportError(ctx context.Context, t Table, job, message string) error
+	// Status returns the state of a topic's table, or ErrNotFound. It reads the row of every object.
+	Status(ctx context.Context, topic metadata.TopicID) (Status, error)
+	// Secret returns 32 random bytes that all brokers share. Backups leave them out: a restored cluster has others.
+	Secret(ctx context.Context) ([]byte, error)
+}
