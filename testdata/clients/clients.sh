@@ -5,7 +5,7 @@ set -euo pipefail
 here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
 cache=${VARVE_CLIENTS:-$HOME/.cache/varve-clients}
 
-usage() { echo "usage: clients.sh install | list | run NAME ADDRESS | first NAME ADDRESS TIMES | queue NAME ADDRESS GROUP TOPIC MODE | python NAME ARGS... | connect PROPERTIES | mirror PROPERTIES | streams ADDRESS DIRECTORY | flink ADDRESS DIRECTORY | avro CLASS ARGS... | registry NAME | install-tables | duckdb ARGS... | duckdb-home | table ENGINE SETUP TABLE OUTPUT" >&2; exit 2; }
+usage() { echo "usage: clients.sh install | list | run NAME ADDRESS | first NAME ADDRESS TIMES | queue NAME ADDRESS GROUP TOPIC MODE | python NAME ARGS... | connect PROPERTIES | mirror PROPERTIES | streams ADDRESS DIRECTORY | flink ADDRESS DIRECTORY | avro CLASS ARGS... | registry NAME | install-tables | duckdb ARGS... | duckdb-home | table ENGINE SETUP OUTPUT TABLE..." >&2; exit 2; }
 
 # once NAME FILE... -- COMMAND...: runs the command into $cache/NAME unless it did so for the same files.
 once() {
@@ -29,13 +29,7 @@ install_node() { # NAME DIRECTORY
   cp "$here/$2"/*.js "$cache/$1"
 }
 
-install_duckdb() { HOME=$cache/duckdb exec "$cache/duckdb/duckdb" "$@"; }
-
-table() {
-  HOME=$cache/duckdb SPARK_JARS=$cache/spark PYTHONPATH=$cache/tables:$cache/engines exec python3 "$here/tables/read.py" "$@"
-}
-
-python() { # NAME DIRECTORY
+install_python() { # NAME DIRECTORY
   once "$1" "$here/$2/requirements.txt" -- \
     python3 -m pip install --quiet --no-warn-conflicts --root-user-action=ignore --target "$cache/$1" -r "$here/$2/requirements.txt"
 }
@@ -85,6 +79,12 @@ install() {
   install_python engines engines
   install_jars spark engines
   once rust "$here"/rust/Cargo.toml "$here"/rust/src/* -- install_rust
+}
+
+duckdb() { HOME=$cache/duckdb exec "$cache/duckdb/duckdb" "$@"; }
+
+table() {
+  HOME=$cache/duckdb SPARK_JARS=$cache/spark PYTHONPATH=$cache/tables:$cache/engines exec python3 "$here/tables/read.py" "$@"
 }
 
 python() { PYTHONPATH=$cache/python exec python3 "$here/python/$1.py" "${@:2}"; }
@@ -152,7 +152,7 @@ case ${1:-} in
   install-tables) install_tables ;;
   duckdb) duckdb "${@:2}" ;;
   duckdb-home) echo "$cache/duckdb" ;;
-  table) (($# == 5)) || usage; table "${@:2}" ;;
+  table) (($# >= 5)) || usage; table "${@:2}" ;;
   list) sed -n '/^run() {/,/^}/s/^    \([a-z-]*\)) .*;;$/\1/p' "$here/clients.sh" ;;
   python) python "${@:2}" ;;
   connect) java org.apache.kafka.connect.cli.ConnectDistributed "$2" ;;
