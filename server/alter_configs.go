@@ -161,10 +161,13 @@ func (s *Server) checkConfigs(res metadata.ConfigResource, current, next map[str
 
 // checkTopicConfigs refuses settings that a topic cannot have, or that some brokers would ignore.
 func checkTopicConfigs(im *metadata.Image, b *config.Broker, configs map[string]string) error {
-	if err := b.CheckTopic(configs); err != nil || !b.Topic(configs).Schemas.Enabled() {
+	if err := b.CheckTopic(configs); err != nil {
 		return err
 	}
-	if err := im.CheckLevel(feature.SchemaValidation); err != nil {
+	if err := im.CheckLevel(feature.Tables); err != nil && configs[config.TableEnable] == "true" {
+		return fmt.Errorf("%s: %w", config.TableEnable, err)
+	}
+	if err := im.CheckLevel(feature.SchemaValidation); err != nil && b.Topic(configs).Schemas.Enabled() {
 		return fmt.Errorf("schema validation: %w", err)
 	}
 	return nil

@@ -100,6 +100,7 @@ type broker struct {
 	shortOfSpace sync.Map // paths of the log directories that need the space of deleted topics
 	balancer     *balancer.Balancer
 	offsetsFeed  *offsetsfeed.Feed
+	tables       tables
 	keptWake     jobs.Signal // has sweepKept run
 
 	commitSearches singleflight.Group // by producer

@@ -29,6 +29,7 @@ func (b *broker) runJobs(ctx context.Context, isController func() bool) {
 			Warning: "logs of deleted topics not removed, will be tried again"},
 	}
 	all = append(all, b.shares.Jobs()...)
+	all = append(all, b.tables.jobs...)
 	if b.liveness != nil {
 		all = append(all, jobs.Job{Name: "restore-probe", Every: liveness.RespondInterval, RunOnce: b.liveness.RunOnce})
 	}

@@ -116,6 +116,8 @@ type Broker struct {
 	AlterLogDirsRate int64
 	// varve.balance* and varve.replace.after.ms
 	Balance Balance
+
+	TableRateBytes int64 // varve.table.rate.bytes
 	// group.share.max.share.sessions. ShareGroup returns the other settings of share groups.
 	ShareMaxSessions int
 
@@ -158,6 +160,7 @@ func (b *Broker) parse() (mistakes []error) {
 	b.API = apiOf(text)
 	b.Registry = registryOf(text)
 	b.Balance = balanceOf(text, number)
+	b.TableRateBytes = number(tableRate)
 	b.parseShare(text, number)
 	b.OpenListeners = text("varve.open.listeners.enable") == "true"
 	b.AuditLog = text("varve.audit.log")

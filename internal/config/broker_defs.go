@@ -40,7 +40,7 @@ func brokerFlag(name, value string, dynamic bool, doc string) Def {
 func brokerTable() []Def {
 	return slices.Concat(ownBrokerTable(), tierTable(), behindTopics(), unitTable(), kafkaBrokerTable(), groupTable(),
 		producerTable(), replicationTable(), quotaTable(), securityTable(), consoleTable(), apiTable(),
-		registryTable(), metricsTable(), connectionTable(), balanceTable(), shareTable())
+		registryTable(), metricsTable(), connectionTable(), balanceTable(), shareTable(), icebergTable())
 }
 
 // behindTopics makes the broker settings that are defaults of topic settings: bounds and text are

@@ -41,6 +41,7 @@ type Topic struct {
 	StorageClass      string            // varve.tier.storage.class; empty: the bucket's default
 	DeadLetters       bool              // errors.deadletterqueue.group.enable
 	Schemas           SchemaValidation
+	Table             Table
 }
 
 // localDay is the longest time that local.retention.ms = -2 stands for, in ms. Once a segment is in
@@ -88,6 +89,10 @@ func (b *Broker) checkTogether(overrides map[string]string) error {
 	if tiered && b.BucketURL == "" {
 		return fmt.Errorf("remote.storage.enable=true needs a bucket: this cluster has none, set varve.bucket.url on " +
 			"its brokers")
+	}
+	if overrides[TableEnable] == "true" && b.BucketURL == "" {
+		return fmt.Errorf("%s=true needs a bucket: this cluster has none, set varve.bucket.url on its brokers",
+			TableEnable)
 	}
 	if t.MinCompactionLagMs > t.MaxCompactionLagMs {
 		return fmt.Errorf("conflict topic config setting min.compaction.lag.ms (%d) > max.compaction.lag.ms (%d)",
@@ -172,6 +177,7 @@ func (b *Broker) Topic(overrides map[string]string) *Topic {
 		StorageClass:       text("varve.tier.storage.class"),
 		DeadLetters:        text(TopicDeadLetters) == "true",
 		Schemas:            parseSchemaValidation(text),
+		Table:              b.parseTable(text, number),
 		MinCompactionLagMs: number("min.compaction.lag.ms"),
 		MaxCompactionLagMs: number("max.compaction.lag.ms"),
 		DeleteRetentionMs:  number("delete.retention.ms"),

@@ -41,7 +41,7 @@ func topicThrottled(name, doc string) Def {
 // placeholders.
 func topicTable() []Def {
 	return slices.Concat(recordTopicTable(), fileTopicTable(), cleanupTopicTable(), replicaTopicTable(),
-		tierTopicTable(), schemaTopicTable(), []Def{topicFlag(TopicDeadLetters, "", "false",
+		tierTopicTable(), schemaTopicTable(), icebergTopicTable(), []Def{topicFlag(TopicDeadLetters, "", "false",
 			"Whether share groups may write their dead letters to this topic.")})
 }
 

@@ -29,6 +29,8 @@ const (
 	ShareGroups = Enforced
 	// SchemaValidation lets topics demand schemas, which older brokers would not check.
 	SchemaValidation = Enforced
+	// Tables lets topics have Iceberg tables, which older brokers would neither fill nor erase in.
+	Tables = Enforced
 )
 
 // Name is the feature in Kafka's ApiVersions and UpdateFeatures, and so in kafka-features.sh.

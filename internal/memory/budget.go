@@ -32,6 +32,9 @@ type Budget struct {
 	ShareWindows            *Pool // delivery states of share partitions
 	Schemas                 *Pool // the schema registry; its parsed schemas take half as much in addition
 	RegistryRequests        *Pool // large bodies, apart so that they hold up no producer; taken from the rest
+	// TableFresh and TableHistory are apart, so that new records never wait for history or rewrites. Both are taken
+	// from the rest, and only while a file of a table is written.
+	TableFresh, TableHistory *Pool
 
 	HistoryBytes int64 // chunks from the bucket: cached, read ahead, or unsent
 	TailBytes    int64 // the newest bytes of all logs
@@ -70,6 +73,8 @@ func NewBudget(cfg Config) Budget {
 
 		OffsetsTopicBytes: share(0, 32),
 		RegistryRequests:  newMeasuredPool(f, "registry_requests", share(0, 64)),
+		TableFresh:        newMeasuredPool(f, "table_fresh", share(0, 32)),
+		TableHistory:      newMeasuredPool(f, "table_history", share(0, 32)),
 	}
 }
 

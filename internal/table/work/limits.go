@@ -1,0 +1,66 @@
+package work
+
+import (
+	"context"
+	"errors"
+	"os"
+	"sync"
+	"time"
+
+	"golang.org/x/time/rate"
+
+	"varve/internal/memory"
+)
+
+// ErrNoSpace is returned if a temporary file would take disk space that the logs need.
+var ErrNoSpace = errors.New("no log directory has space for a temporary file: free some, or lower local.retention.ms")
+
+// Limits keep the work on tables from disturbing clients. The zero value limits nothing. It is safe for concurrent use.
+type Limits struct {
+	Memory *memory.Pool // for history and rewrites
+	Rate   func() int64 // bytes per second, at least 1; may change
+	// Dir returns a directory whose *.tmp files are removed at startup, and how many bytes may be written there.
+	Dir func() (path string, free int64)
+
+	once    sync.Once
+	limiter *rate.Limiter
+}
+
+// Pace waits until the rate allows for that many bytes, or ctx ends.
+func (l *Limits) Pace(ctx context.Context, bytes int64) error {
+	const burst = 1 << 20
+	l.once.Do(func() { l.limiter = rate.NewLimiter(burst, burst) })
+	for l.Rate != nil && bytes > 0 && ctx.Err() == nil {
+		limit := l.Rate()
+		n := min(bytes, burst, limit) // at most a second's worth, so that a new rate soon takes effect
+		bytes -= n
+		l.limiter.SetLimit(rate.Limit(limit))
+		if delay := l.limiter.ReserveN(time.Now(), int(n)).Delay(); delay > 10*time.Millisecond {
+			select {
+			case <-time.After(delay):
+			case <-ctx.Done():
+			}
+		}
+	}
+	return ctx.Err()
+}
+
+// TempFile returns an empty file for about that many bytes, or ErrNoSpace. It has no name, so it is gone when the
+// caller closes it or the process ends.
+func (l *Limits) TempFile(bytes int64) (*os.File, error) {
+	dir, free := "", bytes
+	if l.Dir != nil {
+		dir, free = l.Dir()
+	}
+	if free < bytes {
+		return nil, ErrNoSpace
+	}
+	f, err := os.CreateTemp(dir, "table-*.tmp")
+	if err != nil {
+		return nil, err
+	}
+	if err := os.Remove(f.Name()); err != nil {
+		return nil, errors.Join(err, f.Close())
+	}
+	return f, nil
+}
