@@ -1,0 +1,197 @@
+package datafile
+
+import (
+	"context"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"hash/crc32"
+	"io"
+	"reflect"
+	"slices"
+
+	"github.com/parquet-go/parquet-go/format"
+
+	"varve/internal/table"
+	"varve/internal/table/iceberg"
+)
+
+// A row group with this many rows, or bytes before compression, gains little from being joined with others.
+const largeRows, largeBytes = 1 << 14, 2 << 20
+
+// A Source is a file to read. Open is called once, in its turn. The reader is closed if it is an io.Closer.
+type Source struct {
+	Size int64
+	Open func() (io.ReaderAt, error)
+}
+
+// A SourceError says which source could not be read.
+type SourceError struct {
+	Index int
+	Err   error
+}
+
+// Error implements error.
+func (e *SourceError) Error() string { return fmt.Sprintf("source %d: %v", e.Index, e.Err) }
+
+// Unwrap returns the cause.
+func (e *SourceError) Unwrap() error { return e.Err }
+
+// A KeyFunc is called once for each row, in order. The key is nil if it is null, and valid only during the call.
+type KeyFunc = func(partition int32, offset int64, key []byte) bool
+
+// Rewrite writes one file with the rows of sources that keep accepts, in their order; nil accepts all. Nothing of the
+// other rows remains. The sources may have earlier versions of schema. What fails in one is a *SourceError.
+func Rewrite(ctx context.Context, dst io.Writer, schema iceberg.Schema, sources []Source, keep KeyFunc,
+) (Summary, error) {
+	w := rewriter{Writer: NewWriter(dst, schema), decoded: newTree(schema.Fields), keys: newKeyTree(), keep: keep}
+	for i, s := range sources {
+		err := w.addSource(ctx, s)
+		if w.fail(ctx.Err()); w.err != nil {
+			return Summary{}, w.err
+		}
+		if err != nil {
+			return Summary{}, &SourceError{i, err}
+		}
+	}
+	err := w.Close()
+	return w.summary, err
+}
+
+type rewriter struct {
+	*Writer
+	decoded, keys *tree
+	keep          KeyFunc
+}
+
+func (w *rewriter) addSource(ctx context.Context, s Source) error {
+	src, err := s.Open()
+	if err != nil {
+		return err
+	}
+	if c, ok := src.(io.Closer); ok {
+		defer func() { _ = c.Close() }() // it was only read
+	}
+	r, err := newReader(src, s.Size)
+	if err != nil {
+		return err
+	}
+	sameSchema := reflect.DeepEqual(r.elements, w.rows.elements)
+	return r.eachGroup(func(g *format.RowGroup) error {
+		if w.fail(ctx.Err()); w.err != nil {
+			return w.err
+		}
+		return w.addRows(r, g, sameSchema && (g.NumRows >= largeRows || g.TotalByteSize >= largeBytes))
+	})
+}
+
+func (w *rewriter) addRows(r *reader, g *format.RowGroup, mayCopy bool) error {
+	raw, err := r.read(g.FileOffset, g.TotalCompressedSize+4, readBytes)
+	if err != nil {
+		return err
+	}
+	if n := g.TotalCompressedSize; crc32.ChecksumIEEE(raw[:n]) != binary.LittleEndian.Uint32(raw[n:]) {
+		return damaged("a row group's checksum is wrong")
+	}
+	var dropped []int32
+	if w.keep != nil {
+		err := r.visitKeys(g, w.keys, w.keep, func(row int32) error {
+			dropped = append(dropped, row)
+			return nil
+		})
+		if err != nil || int64(len(dropped)) == g.NumRows {
+			return err
+		}
+	}
+	if mayCopy && dropped == nil {
+		w.copyGroup(g, raw)
+		return nil
+	}
+	if err := r.decode(g, w.decoded); err != nil {
+		return err
+	}
+	w.makeRoom(*w.decoded.size)
+	lo := int32(0)
+	for _, hi := range append(dropped, int32(g.NumRows)) {
+		if lo < hi {
+			w.rows.appendElements(&w.decoded.Column, lo, hi)
+		}
+		lo = hi + 1
+	}
+	w.decoded.reset()
+	w.makeRoom(0)
+	return nil
+}
+
+func (w *rewriter) copyGroup(g *format.RowGroup, raw []byte) {
+	w.flush()
+	shift := w.Size() - g.FileOffset
+	g.FileOffset += shift
+	for i := range g.Columns {
+		chunk := &g.Columns[i].MetaData
+		if chunk.DataPageOffset += shift; chunk.DictionaryPageOffset != 0 {
+			chunk.DictionaryPageOffset += shift
+		}
+	}
+	w.write(raw)
+	w.addGroup(g)
+}
+
+// ScanKeys calls visit until it returns false. Of large row groups it reads only the columns up to the key.
+func ScanKeys(ctx context.Context, src io.ReaderAt, size int64, visit KeyFunc) error {
+	r, err := newReader(src, size)
+	if err != nil {
+		return err
+	}
+	keys, stop := newKeyTree(), errors.New("stop")
+	last := max(0, slices.IndexFunc(r.leaves, func(l leaf) bool { return l.id == table.FieldKey }))
+	err = r.eachGroup(func(g *format.RowGroup) error {
+		if err := ctx.Err(); err != nil {
+			return err
+		}
+		chunk, ahead := &g.Columns[last].MetaData, int64(0)
+		if g.TotalCompressedSize < readBytes/16 { // another request would cost more than the other columns
+			ahead = readBytes
+		}
+		if _, err := r.read(g.FileOffset, chunkOffset(chunk)+chunk.TotalCompressedSize-g.FileOffset, ahead); err != nil {
+			return err
+		}
+		return r.visitKeys(g, keys, visit, func(int32) error { return stop })
+	})
+	if errors.Is(err, stop) {
+		return nil
+	}
+	return err
+}
+
+func newKeyTree() *tree {
+	return newTree(slices.DeleteFunc(table.BaseSchema().Fields, func(f iceberg.Field) bool {
+		return f.ID != table.FieldPartition && f.ID != table.FieldOffset && f.ID != table.FieldKey
+	}))
+}
+
+// visitKeys calls visit for the rows of g, and refused where it returns false. t is scratch space from newKeyTree.
+func (r *reader) visitKeys(g *format.RowGroup, t *tree, visit KeyFunc, refused func(row int32) error) error {
+	defer t.reset()
+	if err := r.decode(g, t); err != nil {
+		return err
+	}
+	partitions, offsets, keys := t.byID[table.FieldPartition], t.byID[table.FieldOffset], t.byID[table.FieldKey]
+	if int64(min(len(partitions.values), len(offsets.values))) != g.NumRows {
+		return damaged("it lacks partitions or offsets")
+	}
+	k := 0
+	for row := range int(g.NumRows) {
+		var key []byte
+		if k < len(keys.values) && int(keys.values[k].slot) == row {
+			key = keys.plain(k, k+1)[4:]
+			k++
+		}
+		if !visit(int32(integer(partitions.plain(row, row+1))), integer(offsets.plain(row, row+1)), key) {
+			if err := refused(int32(row)); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
