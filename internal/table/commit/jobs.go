@@ -1,0 +1,165 @@
+package commit
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"math/rand/v2"
+	"time"
+
+	"github.com/google/uuid"
+
+	"varve/internal/config"
+	"varve/internal/jobs"
+	"varve/internal/table"
+	"varve/internal/table/work"
+	"varve/metadata"
+)
+
+const (
+	parallelTables = 32
+	checkInterval  = 24 * time.Hour
+	maxLinger      = 3 * time.Second // how long staged files wait for those of other brokers
+)
+
+// Jobs returns the periodic work.
+func (c *Committer) Jobs() []jobs.Job {
+	return []jobs.Job{
+		{Name: "table-commit", Every: 500 * time.Millisecond, RunOnce: c.RunOnce},
+		{Name: "table-sweep", Every: time.Minute, Scope: jobs.Controller, RunOnce: c.sweepUnlessRestored},
+		{Name: "table-orphans", Every: 6 * time.Hour, Scope: jobs.Controller, Delayed: true, RunOnce: c.adoptOrphans},
+	}
+}
+
+// An observation is the state in which a table needs no work until a time.
+type observation struct {
+	metadataKey string
+	revision    uuid.UUID
+	settings    config.Table
+	until       time.Time
+}
+
+// A schedule spares idle tables all requests. Losing it costs one read of the metadata file.
+type schedule struct {
+	observation
+	checkAt time.Time
+	healthy bool // Postgres has no error of this job
+}
+
+func (s schedule) isDue(t *table.Table, settings config.Table, now time.Time) bool {
+	return !s.healthy || !t.Readable() || t.HasStaged || !now.Before(s.until) || !now.Before(s.checkAt) ||
+		s.observation != observation{t.MetadataKey, t.Revision, settings, s.until}
+}
+
+func (c *Committer) scheduleOf(topic metadata.TopicID) schedule {
+	stored, _ := c.schedules.Load(topic)
+	s, ok := stored.(schedule)
+	if !ok { // tables are not checked all at once
+		s.checkAt = c.cfg.Now().Add(checkInterval/4 + rand.N(checkInterval*3/4))
+	}
+	return s
+}
+
+// unlistedSettings are those of a topic that asks for no table, or that the image lacks.
+var unlistedSettings = config.Table{CommitInterval: 30 * time.Second, SnapshotRetention: time.Hour}
+
+func settingsIn(topics []work.Topic, id metadata.TopicID) config.Table {
+	for _, t := range topics {
+		if t.ID == id {
+			return t.Config.Table
+		}
+	}
+	return unlistedSettings
+}
+
+func (c *Committer) settings(topic metadata.TopicID) config.Table {
+	_, topics := c.cfg.Topics()
+	return settingsIn(topics, topic)
+}
+
+func (c *Committer) topicName(id metadata.TopicID) string {
+	if im, _ := c.cfg.Topics(); im.Topics[id] != nil {
+		return im.Topics[id].Name
+	}
+	return uuid.UUID(id).String()
+}
+
+// RunOnce does what is due for the tables that this broker commits.
+func (c *Committer) RunOnce(ctx context.Context) error {
+	im, topics := c.cfg.Topics()
+	if c.noTables.Load() == im {
+		return nil
+	}
+	listed, err := c.cfg.Store.List(ctx)
+	if err != nil {
+		return err
+	}
+	tables, wanted := map[metadata.TopicID]*table.Table{}, map[metadata.TopicID]config.Table{}
+	for _, t := range topics {
+		tables[t.ID], wanted[t.ID] = nil, t.Config.Table
+	}
+	for i, t := range listed {
+		tables[t.Topic] = &listed[i]
+	}
+	if len(tables) == 0 {
+		c.noTables.Store(im)
+	}
+
+	// Each table gets its goroutine at once, and takes one of c.slots only after it has lingered.
+	round, unlimited, workers := c.running.Round(), jobs.NewLimit(len(tables)), table.Workers(im)
+	active := map[metadata.TopicID]bool{}
+	for id, t := range tables {
+		settings := cmp.Or(wanted[id], unlistedSettings)
+		switch {
+		case table.Owner(workers, uuid.UUID(id)) != c.cfg.Self:
+			continue
+		case decide(t, im.Topics[id], settings) != keep:
+			round.Go(ctx, unlimited, id, 0, func() error { return c.reconcile(ctx, id, t) })
+		case t != nil && c.scheduleOf(id).isDue(t, settings, c.cfg.Now()):
+			var linger time.Duration
+			if t.HasStaged && t.Readable() && len(workers) > 1 {
+				linger = min(settings.CommitInterval/10, maxLinger)
+			}
+			round.Go(ctx, unlimited, id, 1, func() error { return c.maintain(ctx, *t, linger) })
+		}
+		active[id] = true
+	}
+	c.running.RetainOnly(func(id metadata.TopicID) bool { return active[id] })
+	for key := range c.schedules.Range {
+		if id, _ := key.(metadata.TopicID); !active[id] {
+			c.schedules.Delete(id)
+		}
+	}
+	return round.Wait(ctx)
+}
+
+// maintain publishes t, and records how that went.
+func (c *Committer) maintain(ctx context.Context, t table.Table, linger time.Duration) error {
+	select {
+	case <-time.After(linger):
+	case <-ctx.Done():
+	}
+	if err := c.slots.Acquire(ctx, 1); err != nil {
+		return err
+	}
+	defer c.slots.Release(1)
+
+	s, now := c.scheduleOf(t.Topic), c.cfg.Now()
+	defer func() { c.schedules.Store(t.Topic, s) }()
+	check := !now.Before(s.checkAt)
+	if check { // also if it fails: a bucket that cannot be listed must not stop commits
+		s.checkAt = now.Add(checkInterval)
+	}
+	var err error
+	switch s.observation, err = c.publish(ctx, t.Topic, check); {
+	case errors.Is(err, table.ErrNotFound):
+		return nil
+	case err != nil:
+		s.healthy = false
+		_ = c.cfg.Store.ReportError(ctx, t, "commit", err.Error()) // the log gets err in any case
+	case !s.healthy:
+		err = c.cfg.Store.ReportError(ctx, t, "commit", "")
+		s.healthy = err == nil
+	}
+	return err
+}

@@ -1,0 +1,134 @@
+package commit
+
+import (
+	"fmt"
+	"slices"
+
+	"varve/internal/table"
+	"varve/internal/table/iceberg"
+)
+
+const (
+	// smallManifest is the number of files up to which a manifest is always merged into the next one.
+	smallManifest = 16
+	// maxManifestColumns bounds a manifest's files times their columns, and so its decoded size at about 3 MB.
+	maxManifestColumns = 1 << 14
+)
+
+// A manifestWriter makes the manifests of a new snapshot.
+type manifestWriter struct {
+	*planner
+	snapshot       iceberg.Snapshot
+	pending        []iceberg.Entry
+	written        []iceberg.Manifest
+	added, removed totals
+	err            error // the first one
+}
+
+// write returns the manifest list, newest first.
+func (w *manifestWriter) write() ([]iceberg.Manifest, error) {
+	kept, err := w.removeFiles()
+	if err != nil {
+		return nil, err
+	}
+	if w.Add != nil {
+		for f, err := range w.Add {
+			if err != nil {
+				return nil, err
+			}
+			w.added.add(f)
+			w.put(iceberg.Entry{Status: iceberg.Added, SnapshotID: w.snapshot.ID, File: f,
+				SequenceNumber: w.snapshot.SequenceNumber, FileSequenceNumber: w.snapshot.SequenceNumber})
+		}
+	}
+
+	// The new manifest absorbs those of up to twice its size. So sizes grow geometrically, and an entry is copied a
+	// logarithmic number of times.
+	slices.SortStableFunc(kept, func(a, b iceberg.Manifest) int { return a.LiveFiles() - b.LiveFiles() })
+	for ; len(kept) > 0; kept = kept[1:] {
+		if n := kept[0].LiveFiles(); n > max(smallManifest, 2*len(w.pending)) || n+len(w.pending) > w.maxEntries() {
+			break
+		}
+		entries, err := w.Entries(kept[0])
+		if err != nil {
+			return nil, err
+		}
+		w.rewrite(kept[0], entries, nil)
+	}
+	w.flush()
+	slices.SortStableFunc(kept, func(a, b iceberg.Manifest) int { return int(b.SequenceNumber - a.SequenceNumber) })
+	return append(w.written, kept...), w.err
+}
+
+// removeFiles rewrites the manifests that have files to remove, and returns the others.
+func (w *manifestWriter) removeFiles() (kept []iceberg.Manifest, err error) {
+	remove := map[string]bool{}
+	for _, key := range w.Remove {
+		remove[w.Location.Path(key)] = true
+	}
+	for _, m := range w.Manifests {
+		var entries []iceberg.Entry
+		if len(remove) > 0 && (w.Unaffected == nil || !w.Unaffected(m)) {
+			if entries, err = w.Entries(m); err != nil {
+				return nil, err
+			}
+		}
+		if !slices.ContainsFunc(entries, func(e iceberg.Entry) bool { return remove[e.File.Path] }) {
+			kept = append(kept, m)
+			continue
+		}
+		w.rewrite(m, entries, remove)
+		if len(w.pending) > 4*smallManifest {
+			w.flush() // new files are soon replaced, which would copy all of these again
+		}
+	}
+	if len(remove) > 0 {
+		return nil, fmt.Errorf("%w: %d files to remove are not in it", table.ErrConflict, len(remove))
+	}
+	return kept, nil
+}
+
+// rewrite retires a manifest and takes over its files. It deletes from remove the paths that it finds.
+func (w *manifestWriter) rewrite(m iceberg.Manifest, entries []iceberg.Entry, remove map[string]bool) {
+	w.next.Retired = append(w.next.Retired, w.Location.Key(m.Path))
+	for _, e := range entries {
+		if e.Status == iceberg.Deleted {
+			continue
+		}
+		e.Status = iceberg.Existing
+		if remove[e.File.Path] {
+			delete(remove, e.File.Path)
+			w.removed.add(e.File)
+			e.Status, e.SnapshotID = iceberg.Deleted, w.snapshot.ID
+			// Bounds are values of records, which an erasure must not leave behind.
+			e.File = iceberg.NewDataFile(e.File.Path, e.File.Bytes, iceberg.Metrics{Rows: e.File.Rows})
+		}
+		w.put(e)
+	}
+}
+
+func (w *manifestWriter) maxEntries() int {
+	return max(2*smallManifest, maxManifestColumns/max(1, countLeaves(w.Table.Schema.Fields)))
+}
+
+func countLeaves(fields []iceberg.Field) (n int) {
+	for _, f := range fields {
+		n += max(1, countLeaves(f.Fields))
+	}
+	return n
+}
+
+func (w *manifestWriter) put(e iceberg.Entry) {
+	if w.pending = append(w.pending, e); len(w.pending) >= w.maxEntries() {
+		w.flush()
+	}
+}
+
+func (w *manifestWriter) flush() {
+	if len(w.pending) > 0 && w.err == nil {
+		m, data, err := iceberg.WriteManifest(w.schema, &w.snapshot, w.pending)
+		m.Path = w.Location.Path(w.addObject(fmt.Sprint("m", len(w.written)), "avro", data))
+		w.written, w.err = append(w.written, m), err
+	}
+	w.pending = w.pending[:0]
+}
