@@ -54,7 +54,11 @@ func (b builder) node(subschema any) *node {
 	n.itemCount, n.uniqueItems = newSpan(s.MinItems, s.MaxItems), s.UniqueItems
 	n.contains, n.matchCount = b.node(s.Contains), newSpan(cmp.Or(s.MinContains, new(1)), s.MaxContains)
 
-	n.isConnectBytes = slices.Contains(s.Extensions, lib.SchemaExt(connectBytes{}))
+	for _, extension := range s.Extensions {
+		if a, ok := extension.(annotated); ok {
+			n.annotations, n.isConnectBytes = &a, a.ConnectType == "bytes"
+		}
+	}
 	if len(n.names) > 0 {
 		n.impliedTypes |= objectType
 	}

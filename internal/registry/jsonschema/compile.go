@@ -58,8 +58,8 @@ func (s *Schema) compile(document any, src schema.Source) error {
 	vocabulary := &lib.Vocabulary{URL: strictBase,
 		Compile: func(ctx *lib.CompilerContext, keywords map[string]any) (lib.SchemaExt, error) {
 			all = append(all, ctx.Enqueue(nil))
-			if keywords["connect.type"] == "bytes" {
-				return connectBytes{}, nil
+			if a := annotate(keywords); a != (annotated{}) {
+				return a, nil
 			}
 			return nil, nil
 		}}
@@ -97,11 +97,6 @@ func (s *Schema) compile(document any, src schema.Source) error {
 	s.root, s.patternWeight = build(root, all), c.patternWeight
 	return nil
 }
-
-// connectBytes marks a subschema with "connect.type": "bytes".
-type connectBytes struct{}
-
-func (connectBytes) Validate(*lib.ValidatorContext, any) {}
 
 func (c *compiler) add(location, name string, document any) error {
 	if typeOf(document)&(objectType|booleanType) == 0 {

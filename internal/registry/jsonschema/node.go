@@ -13,6 +13,8 @@ type node struct {
 	enum       map[string]any // with const, by appendKey; nil: any value
 	hasDefault bool
 
+	annotations *annotated // may be nil
+
 	// For the changes of type that Confluent's registry allows.
 	impliedTypes   typeSet // an object if there are properties, an array if there are items
 	isConnectBytes bool

@@ -1,0 +1,202 @@
+package columns
+
+import (
+	"errors"
+	"fmt"
+	"reflect"
+	"slices"
+	"strconv"
+	"strings"
+
+	"varve/internal/table/iceberg"
+)
+
+// maxSourceBytes bounds the names, aliases and numbers that a schema remembers.
+const maxSourceBytes = 1 << 20
+
+// ErrLimit is wrapped by the errors of Merge.
+var ErrLimit = errors.New("the table cannot take the record's columns")
+
+// Merge returns an evolution of schema that has a field for each node of root. Its ID is the same if nothing has
+// changed. version orders the records' schemas: only a later one renames a column. The arguments are not modified.
+func Merge(schema iceberg.Schema, root *Shape, version int32) (iceberg.Schema, Binding, error) {
+	m := merger{lastID: schema.LastFieldID, version: int(version), binding: Binding{}}
+	value, shapes := *root, root.Fields
+	if root.Kind != iceberg.Struct {
+		value.Name, value.Reserved, shapes = Value, true, []*Shape{&value}
+	}
+	fields := m.members(schema.Fields, shapes, 1)
+	if id, ok := m.binding[&value]; ok {
+		m.binding[root] = id
+		delete(m.binding, &value)
+	}
+
+	switch count, bytes := Size(fields); {
+	case m.err != nil:
+		return schema, nil, m.err
+	case reflect.DeepEqual(fields, schema.Fields):
+		return schema, m.binding, nil
+	case count > MaxFields || bytes > maxSourceBytes:
+		return schema, nil, fmt.Errorf("%w: it would have more than %d fields, or %d bytes of names", ErrLimit,
+			MaxFields, maxSourceBytes)
+	}
+	schema.ID, schema.LastFieldID, schema.Fields = schema.ID+1, m.lastID, fields
+	return schema, m.binding, nil
+}
+
+// Size returns the number of fields at all depths, and the bytes of their sources.
+func Size(fields []iceberg.Field) (count, bytes int) {
+	for _, f := range fields {
+		c, b := Size(f.Fields)
+		count, bytes = count+1+c, bytes+b
+		for _, s := range f.Sources {
+			bytes += len(s)
+		}
+	}
+	return count, bytes
+}
+
+type merger struct {
+	lastID, version int
+	binding         Binding
+	err             error
+}
+
+// A match is the field of a struct's member.
+type match struct {
+	found      bool
+	index, how int
+	identities [matchCount][]string
+}
+
+// matchMembers gives each field to at most one shape.
+func matchMembers(fields []iceberg.Field, shapes []*Shape) []match {
+	bySource := map[string][]int{}
+	for i, f := range fields {
+		for _, s := range f.Sources {
+			bySource[s] = append(bySource[s], i)
+		}
+	}
+	matches, taken := make([]match, len(shapes)), make([]bool, len(fields))
+	for i, s := range shapes {
+		matches[i].identities = s.identities()
+	}
+	for how := range matchCount {
+		for i, s := range shapes {
+			m := &matches[i]
+			for _, id := range m.identities[how] {
+				for _, at := range bySource[id] {
+					otherNumber := how != byNumber && s.Number != 0 && source(&fields[at], s.messageSource()) != ""
+					if !m.found && !taken[at] && !otherNumber && fits(&fields[at], s, true) {
+						m.found, m.index, m.how, taken[at] = true, at, how, true
+					}
+				}
+			}
+		}
+	}
+	return matches
+}
+
+var wider = map[iceberg.Kind]iceberg.Kind{iceberg.Int: iceberg.Long, iceberg.Float: iceberg.Double}
+
+// fits reports whether f can take the values of s. Iceberg does not widen the keys of maps.
+func fits(f *iceberg.Field, s *Shape, mayWiden bool) bool {
+	switch {
+	case f.Kind != s.Kind:
+		return wider[s.Kind] == f.Kind || mayWiden && wider[f.Kind] == s.Kind
+	case f.Kind == iceberg.List:
+		return fits(&f.Fields[0], s.Fields[0], mayWiden)
+	case f.Kind == iceberg.Map:
+		return fits(&f.Fields[0], s.Fields[0], false) && fits(&f.Fields[1], s.Fields[1], mayWiden)
+	}
+	return f.Scale == s.Scale && IsJSON(f) == s.JSON && (mayWiden || s.Precision <= f.Precision)
+}
+
+func (m *merger) members(fields []iceberg.Field, shapes []*Shape, depth int) []iceberg.Field {
+	fields = slices.Clone(fields)
+	matches := matchMembers(fields, shapes)
+	for i, s := range shapes {
+		if !matches[i].found {
+			matches[i].index, fields = len(fields), append(fields, iceberg.Field{})
+		}
+		f := &fields[matches[i].index]
+		if m.field(f, s, depth); m.err != nil {
+			return nil
+		}
+		m.identify(f, s, &matches[i])
+	}
+
+	// Names come last, since a rename frees one.
+	taken := names{}
+	for _, f := range fields {
+		taken[fold(f.Name)] = f.Kind
+	}
+	for i, s := range shapes {
+		if f := &fields[matches[i].index]; f.Name == "" {
+			f.Name = taken.take(s, depth == 1)
+		}
+	}
+	return fields
+}
+
+// identify adds the sources by which other versions of s find f. It clears a name that is to change.
+func (m *merger) identify(f *iceberg.Field, s *Shape, found *match) {
+	known, messages := map[string]bool{}, 0
+	for _, id := range f.Sources {
+		if known[id] = true; strings.HasPrefix(id, numberSource) {
+			messages++
+		}
+	}
+	ids := &found.identities
+	version, _ := strconv.Atoi(source(f, versionSource))
+	// One message does not rename a column that it shares with another.
+	renamed := !known[ids[byName][0]] && found.how != byFieldAlias && m.version > version && messages <= 1
+
+	f.Sources = slices.Clone(f.Sources)
+	if !found.found || renamed {
+		f.Name, f.Sources = "", append(slices.DeleteFunc(f.Sources, func(id string) bool {
+			return strings.HasPrefix(id, nameSource) || strings.HasPrefix(id, versionSource)
+		}), ids[byName][0], versionSource+strconv.Itoa(m.version))
+	}
+	others := ids[byNumber]
+	if len(s.Aliases) > 0 {
+		others = append(others, ids[byFieldAlias]...)
+	}
+	for _, id := range others {
+		if !known[id] {
+			known[id], f.Sources = true, append(f.Sources, id)
+		}
+	}
+}
+
+// field creates f if it has no id, and makes its type take s.
+func (m *merger) field(f *iceberg.Field, s *Shape, depth int) {
+	if depth > MaxDepth || len(m.binding) >= MaxFields {
+		m.err = fmt.Errorf("%w: they are more than %d, or nested more than %d deep", ErrLimit, MaxFields, MaxDepth)
+		return
+	}
+	if f.ID == 0 {
+		m.lastID++
+		f.ID, f.Kind, f.Scale = m.lastID, s.Kind, s.Scale
+		switch {
+		case s.Kind == iceberg.List:
+			f.Fields = []iceberg.Field{{Name: "element"}}
+		case s.Kind == iceberg.Map:
+			f.Fields = []iceberg.Field{{Name: "key", Required: true}, {Name: "value"}}
+		case s.JSON:
+			f.Sources = []string{jsonSource}
+		}
+	}
+	m.binding[s], f.Precision = f.ID, max(f.Precision, s.Precision)
+	switch s.Kind {
+	case wider[f.Kind]:
+		f.Kind = s.Kind
+	case iceberg.Struct:
+		f.Fields = m.members(f.Fields, s.Fields, depth+1)
+	case iceberg.List, iceberg.Map:
+		f.Fields = slices.Clone(f.Fields)
+		for i := range f.Fields {
+			m.field(&f.Fields[i], s.Fields[i], depth+1)
+		}
+	}
+}

@@ -1,0 +1,105 @@
+package columns
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+	"unicode"
+
+	"varve/internal/table/iceberg"
+)
+
+// MaxNameLength is how many characters of a field's name its column keeps.
+const MaxNameLength = 128
+
+// The prefixes of a field's Sources, which are stored. Names are quoted, since Postgres refuses NUL.
+const (
+	nameSource     = "name:"     // in records
+	aliasSource    = "alias:"    // another name in records
+	numberSource   = "number:"   // a Protobuf message, "#", and a field number
+	reservedSource = "reserved:" // the name of a column of ours
+	versionSource  = "version:"  // of the schema that gave the name
+	jsonSource     = "json"
+)
+
+// reservedNames are Rest, and the metadata columns of Iceberg, Spark and Trino.
+var reservedNames = []string{Rest, "_file", "_pos", "_deleted", "_spec_id", "_partition", "_row_id", "_metadata",
+	"_last_updated_sequence_number", "_change_type", "_change_ordinal", "_commit_snapshot_id",
+	"$path", "$partition", "$file_modified_time", "$row_id"}
+
+// SourceName returns the name that a field has in records. Our own columns have none.
+func SourceName(f *iceberg.Field) (name string, ok bool) {
+	name, err := strconv.Unquote(source(f, nameSource))
+	return name, err == nil
+}
+
+// IsJSON reports whether a field was made for a Shape with JSON.
+func IsJSON(f *iceberg.Field) bool { return slices.Contains(f.Sources, jsonSource) }
+
+func source(f *iceberg.Field, prefix string) string {
+	for _, s := range f.Sources {
+		if rest, ok := strings.CutPrefix(s, prefix); ok {
+			return rest
+		}
+	}
+	return ""
+}
+
+func sources(prefix string, names ...string) (all []string) {
+	for _, name := range names {
+		all = append(all, prefix+strconv.Quote(name))
+	}
+	return all
+}
+
+// The ways in which a shape finds its field, best first.
+const (
+	byNumber = iota
+	byName
+	byOwnAlias
+	byFieldAlias
+	matchCount
+)
+
+// identities returns the sources that match s in each way.
+func (s *Shape) identities() (ids [matchCount][]string) {
+	ids[byName] = sources(nameSource, s.Name)
+	switch {
+	case s.Reserved:
+		ids[byName] = sources(reservedSource, s.Name)
+	case s.Number != 0:
+		ids[byNumber] = []string{s.messageSource() + strconv.Itoa(s.Number)}
+	default:
+		ids[byOwnAlias] = sources(nameSource, s.Aliases...)
+		ids[byFieldAlias] = append(sources(aliasSource, s.Name), sources(aliasSource, s.Aliases...)...)
+	}
+	return ids
+}
+
+func (s *Shape) messageSource() string { return numberSource + s.Message + "#" }
+
+// names has the kinds of one struct's members, by their names without case.
+type names map[string]iceberg.Kind
+
+func fold(name string) string { return strings.ToLower(strings.ToUpper(name)) }
+
+// take returns a free name for s.
+func (n names) take(s *Shape, topLevel bool) string {
+	base := strings.Map(func(r rune) rune {
+		if r == '.' || unicode.IsControl(r) { // Iceberg refuses a schema with both "a.b" and a's member b
+			return '_'
+		}
+		return r
+	}, fmt.Sprintf("%.*s", MaxNameLength, cmp.Or(s.Name, "_")))
+	if kind := n[fold(base)]; kind != "" && kind != s.Kind {
+		base += "_" + string(s.Kind)
+	}
+	name := base
+	for i := 2; n[fold(name)] != "" || topLevel && !s.Reserved && slices.Contains(reservedNames, fold(name)); i++ {
+		name = base + "_" + strconv.Itoa(i)
+	}
+	n[fold(name)] = s.Kind
+	return name
+}

@@ -1,0 +1,94 @@
+package convert
+
+import (
+	"context"
+	"fmt"
+
+	"varve/internal/table/columns"
+	"varve/internal/table/datafile"
+	"varve/internal/table/iceberg"
+	"varve/internal/table/jsonrow"
+)
+
+// A decoder has columns in the table, or the reason why all its records are bad rows.
+type decoder struct {
+	columns.Decoder
+	binding columns.Binding
+	invalid error
+
+	plan   columns.Plan
+	writer *datafile.Writer // of plan
+}
+
+func (d *decoder) decode(w *datafile.Writer, payload []byte) (err error) {
+	if d.invalid != nil {
+		return d.invalid
+	}
+	defer recoverTo(&err)
+	if d.writer != w {
+		d.plan = d.Plan(func(s *columns.Shape) *datafile.Column { return w.Column(d.binding[s]) })
+		d.writer = w
+	}
+	return d.plan(payload)
+}
+
+// recoverTo keeps a record from stopping every broker that converts it.
+func recoverTo(err *error) {
+	if cause := recover(); cause != nil {
+		*err = fmt.Errorf("the decoder failed, which is a bug in Varve: %v", cause)
+	}
+}
+
+// bind creates a decoder and its columns.
+func (c *Converter) bind(ctx context.Context, version int32, create func() (columns.Decoder, error)) (*decoder, error) {
+	if !c.flushing {
+		return nil, errPending
+	}
+	d := &decoder{}
+	func() {
+		defer recoverTo(&d.invalid)
+		d.Decoder, d.invalid = create()
+	}()
+	if d.invalid != nil {
+		return d, nil
+	}
+	return d, c.evolve(ctx, func(s iceberg.Schema) iceberg.Schema {
+		s, d.binding, d.invalid = columns.Merge(s, d.Shape(), version)
+		return s
+	})
+}
+
+// infer adds the columns that a sample wants. Types that another broker has chosen meanwhile stay.
+func (c *Converter) infer(ctx context.Context, sample *jsonrow.Sample) error {
+	if c.inferred == nil {
+		return nil
+	}
+	return c.evolve(ctx, func(s iceberg.Schema) iceberg.Schema {
+		s, _, _ = columns.Merge(s, sample.Shape(s), 0) // in a full table, the members go to columns.Rest
+		return s
+	})
+}
+
+// evolve asks the store only if the known schema does not suffice.
+func (c *Converter) evolve(ctx context.Context, change func(iceberg.Schema) iceberg.Schema) (err error) {
+	if change(c.cfg.Schema).ID == c.cfg.Schema.ID {
+		return ctx.Err()
+	}
+	c.cfg.Schema, err = c.cfg.Evolve(ctx, func(s iceberg.Schema) (iceberg.Schema, error) { return change(s), nil })
+	return err
+}
+
+// text is the decoder of text without a schema.
+type text struct{ shape columns.Shape }
+
+func newText() (columns.Decoder, error) { return &text{columns.Shape{Kind: iceberg.String}}, nil }
+
+func (t *text) Shape() *columns.Shape { return &t.shape }
+
+func (t *text) Plan(column func(*columns.Shape) *datafile.Column) columns.Plan {
+	c := column(&t.shape)
+	return func(payload []byte) error {
+		c.SetBytes(payload)
+		return nil
+	}
+}

@@ -1,0 +1,12 @@
+package convert
+
+import (
+	"varve/internal/registry/schema"
+	"varve/internal/table/columns"
+	"varve/internal/table/jsonrow"
+)
+
+// formats create the decoder of a schema, or of one of its Protobuf messages.
+var formats = map[schema.Type]func(s schema.Schema, message []int) (columns.Decoder, error){
+	schema.JSON: jsonrow.New,
+}

@@ -1,0 +1,82 @@
+package convert
+
+import (
+	"context"
+	"io"
+	"os"
+
+	"varve/internal/table"
+	"varve/internal/table/datafile"
+	"varve/internal/table/iceberg"
+)
+
+// An output is a temporary file with a sequence of Parquet files, its parts: one for each schema.
+type output struct {
+	create    func() (*os.File, error)
+	file      *os.File
+	parts     []datafile.Source // that have ended
+	partBytes int64
+	summary   datafile.Summary // of the last of them
+
+	writer   *datafile.Writer // of the open part
+	schemaID int
+	base     [table.FieldHeaderValue + 1]*datafile.Column // by field id
+}
+
+// open makes sure that writer has the schema.
+func (o *output) open(schema iceberg.Schema) (err error) {
+	switch {
+	case o.file == nil:
+		o.file, err = o.create()
+	case o.schemaID == schema.ID:
+		return nil
+	default:
+		err = o.endPart()
+	}
+	if err != nil {
+		return err
+	}
+	o.writer, o.schemaID = datafile.NewWriter(o.file, schema), schema.ID
+	for id := range o.base {
+		o.base[id] = o.writer.Column(id)
+	}
+	return nil
+}
+
+func (o *output) endPart() error {
+	if err := o.writer.Close(); err != nil {
+		return err
+	}
+	part := io.NewSectionReader(o.file, o.partBytes, o.writer.Size())
+	open := func() (io.ReaderAt, error) { return part, nil }
+	o.parts = append(o.parts, datafile.Source{Size: part.Size(), Open: open})
+	o.partBytes, o.summary = o.size(), o.writer.Summary()
+	o.writer = nil
+	clear(o.base[:])
+	return nil
+}
+
+func (o *output) size() int64 {
+	if o.writer == nil {
+		return o.partBytes
+	}
+	return o.partBytes + o.writer.Size()
+}
+
+// finish joins the parts, and rewinds the file.
+func (o *output) finish(ctx context.Context, schema iceberg.Schema) error {
+	if o.file == nil {
+		return nil
+	}
+	err := o.endPart()
+	if err == nil && len(o.parts) > 1 {
+		defer o.file.Close()
+		if o.file, err = o.create(); err == nil {
+			o.summary, err = datafile.Rewrite(ctx, o.file, schema, o.parts, nil)
+		}
+	}
+	if err == nil {
+		_, err = o.file.Seek(0, io.SeekStart)
+	}
+	return err
+}

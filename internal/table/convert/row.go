@@ -1,0 +1,126 @@
+package convert
+
+import (
+	"bytes"
+	"context"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"unicode/utf8"
+
+	"varve/commitlog/record"
+	"varve/internal/registry/serde"
+	"varve/internal/table"
+	"varve/internal/table/columns"
+	"varve/internal/table/datafile"
+	"varve/internal/table/jsonrow"
+)
+
+const (
+	maxTimestamp  = 253402300799999 // ms: the end of the year 9999, beyond which engines fail
+	maxErrorRunes = 400
+)
+
+type row struct {
+	record.Record
+	partition         int32
+	offset, timestamp int64
+}
+
+// A value says how a record's value is read. Without a decoder, its bytes are kept.
+type value struct {
+	decoder  *decoder
+	payload  []byte
+	hasID    bool
+	schemaID int32
+	invalid  error // makes a bad row
+}
+
+func (c *Converter) classify(ctx context.Context, r *row) (v value, err error) {
+	var frame serde.Frame
+	header := r.LastHeader(serde.Value.Header())
+	switch {
+	case r.Value == nil:
+		return v, nil
+	case frame.Parse(r.Value, header):
+		if v, err = c.framed(ctx, &frame); !errors.Is(v.invalid, errUnknown) || header != nil ||
+			!c.seemsPlain(frame.ID, r.Value) {
+			return v, err
+		}
+		return value{}, nil
+	case header != nil:
+		v.invalid = fmt.Errorf("the header %s holds no schema id", serde.Value.Header())
+	case c.cfg.Infer && jsonrow.IsObject(r.Value):
+		if c.inferred == nil {
+			c.inferred, err = c.bind(ctx, 0, func() (columns.Decoder, error) { return &c.inference, nil })
+		}
+		v.decoder, v.payload = c.inferred, r.Value
+	case isText(r.Value):
+		if c.text == nil {
+			c.text, err = c.bind(ctx, 0, newText)
+		}
+		v.decoder, v.payload = c.text, r.Value
+	}
+	return v, err
+}
+
+func isText(b []byte) bool { return bytes.IndexByte(b, 0) < 0 && utf8.Valid(b) }
+
+func (c *Converter) write(ctx context.Context, r *row) error {
+	v, err := c.classify(ctx, r)
+	if err != nil {
+		return err
+	}
+	if err := c.out.open(c.cfg.Schema); err != nil {
+		return err
+	}
+	w, base := c.out.writer, &c.out.base
+	if v.decoder != nil {
+		c.inference.Writer = w
+		v.invalid = v.decoder.decode(w, v.payload)
+		if v.invalid != nil {
+			w.Rollback()
+		} else if v.decoder == c.inferred && c.inference.WantsColumns() && !c.flushing {
+			w.Rollback()
+			return errPending
+		}
+	}
+
+	base[table.FieldPartition].SetInt(r.partition)
+	base[table.FieldOffset].SetLong(r.offset)
+	base[table.FieldTombstone].SetBool(r.Value == nil)
+	if r.timestamp >= 0 && r.timestamp <= maxTimestamp {
+		base[table.FieldTimestamp].SetLong(r.timestamp * 1000)
+	}
+	if r.Key != nil {
+		base[table.FieldKey].SetBytes(r.Key)
+	}
+	writeHeaders(base[table.FieldHeaders], r.Headers)
+	if v.hasID {
+		base[table.FieldSchemaID].SetInt(v.schemaID)
+	}
+	if v.invalid != nil {
+		base[table.FieldError].SetString(fmt.Sprintf("%.*s", maxErrorRunes, v.invalid))
+	}
+	if r.Value != nil && (v.invalid != nil || v.decoder == nil) {
+		base[table.FieldRaw].SetBytes(r.Value)
+	}
+	return w.EndRow()
+}
+
+// writeHeaders takes headers that a walk has checked. record.ParseHeaders would allocate for each.
+func writeHeaders(list *datafile.Column, encoded []byte) {
+	list.Begin()
+	for header := list.Children[0]; len(encoded) > 0; list.Next() {
+		header.Begin()
+		for _, part := range header.Children {
+			size, n := binary.Varint(encoded)
+			if encoded = encoded[n:]; size >= 0 {
+				part.SetBytes(encoded[:size])
+				encoded = encoded[size:]
+			}
+		}
+		header.End()
+	}
+	list.End()
+}

@@ -1,0 +1,164 @@
+package jsonrow
+
+import (
+	"bytes"
+	"encoding/base64"
+	"math/big"
+	"strconv"
+	"strings"
+	"time"
+
+	"varve/internal/table/iceberg"
+)
+
+const (
+	maxDigits     = 38 // of a decimal
+	exactDigits   = 15 // a double keeps any number with so many
+	secondsPerDay = 24 * 60 * 60
+)
+
+// An encoding is how Kafka Connect writes a type that JSON lacks.
+type encoding struct {
+	base64 bool
+	unit   time.Duration // of a time or date that is a number since 1970
+}
+
+func isNumber(raw []byte) bool { return raw[0] == '-' || raw[0] >= '0' && raw[0] <= '9' }
+
+func isInteger(k iceberg.Kind) bool { return k == iceberg.Long || k == iceberg.Int }
+
+// scalar reports whether n takes a value that is not null.
+func (r *reader) scalar(n *node, raw []byte) bool {
+	switch {
+	case n.isJSON:
+		return n.column.SetBytes(raw)
+	case raw[0] == '"':
+		return r.text(n, r.unquote(raw))
+	case isNumber(raw):
+		return r.number(n, raw)
+	case n.kind == iceberg.Boolean && (raw[0] == 't' || raw[0] == 'f'):
+		n.column.SetBool(raw[0] == 't')
+		return true
+	}
+	return false
+}
+
+func (r *reader) text(n *node, text []byte) bool {
+	switch {
+	case n.kind == iceberg.String:
+		return n.column.SetBytes(text)
+	case n.base64:
+		b, err := base64.StdEncoding.AppendDecode(nil, text)
+		if n.kind == iceberg.Decimal {
+			return err == nil && len(b) > 0 && n.column.SetDecimal(b)
+		}
+		return err == nil && n.column.SetBytes(b)
+	}
+	t, kind := parseTime(text)
+	switch {
+	case kind != n.kind:
+		return false
+	case kind == iceberg.Date:
+		n.column.SetLong(t.Unix() / secondsPerDay)
+	default:
+		n.column.SetLong(t.UnixMicro())
+		r.inexact = r.inexact || t.Nanosecond()%1000 != 0
+	}
+	return true
+}
+
+// parseTime reads a date or a time of RFC 3339. Other text has the kind String.
+func parseTime(text []byte) (t time.Time, kind iceberg.Kind) {
+	switch {
+	case len(text) < len(time.DateOnly) || text[4] != '-':
+	case len(text) == len(time.DateOnly):
+		if t, err := time.Parse(time.DateOnly, string(text)); err == nil && t.Year() > 0 {
+			return t, iceberg.Date
+		}
+	case bytes.LastIndexAny(text, "Z+-") > len("2006-01-02T15:04:05.999999999"): // package time drops further digits
+	case t.UnmarshalText(text) == nil && t.UTC().Year() > 0 && t.UTC().Year() <= 9999:
+		return t, iceberg.Timestamptz
+	}
+	return t, iceberg.String
+}
+
+func (r *reader) number(n *node, raw []byte) bool {
+	switch {
+	case n.kind == iceberg.Double || n.kind == iceberg.Float:
+		return r.float(n, raw)
+	case n.kind == iceberg.Decimal:
+		v, ok := new(big.Int).SetString(scaled(raw, n.column.Field.Scale), 10)
+		if ok && v.Sign() < 0 { // two's complement
+			v.Add(v, new(big.Int).Lsh(big.NewInt(1), 128))
+		}
+		return ok && n.column.SetDecimal(v.FillBytes(make([]byte, 16)))
+	case !isInteger(n.kind) && n.unit == 0:
+		return false
+	}
+
+	v, err := strconv.ParseInt(string(raw), 10, 64)
+	if n.unit == time.Millisecond {
+		v, err = strconv.ParseInt(scaled(raw, 3), 10, 64)
+	} else if err != nil { // such as 1.0 or 1e3
+		v, err = strconv.ParseInt(scaled(raw, 0), 10, 64)
+	}
+	if err != nil || v != int64(int32(v)) && (n.kind == iceberg.Int || n.kind == iceberg.Date) {
+		return false
+	}
+	if n.unit == time.Nanosecond {
+		r.inexact, v = r.inexact || v%1000 != 0, time.Unix(0, v).UnixMicro()
+	}
+	n.column.SetLong(v)
+	return true
+}
+
+// float sets the nearest value, which is exact if it prints as the same number.
+func (r *reader) float(n *node, raw []byte) bool {
+	bits := 64
+	if n.kind == iceberg.Float {
+		bits = 32
+	}
+	v, err := strconv.ParseFloat(string(raw), bits)
+	if err != nil {
+		return false
+	}
+	if bits == 32 {
+		n.column.SetFloat(float32(v))
+	} else {
+		n.column.SetDouble(v)
+	}
+	if tiny := v*v == 0; bits == 32 || len(raw) > exactDigits || tiny {
+		if r.scratch = strconv.AppendFloat(r.scratch[:0], v, 'f', -1, bits); !bytes.Equal(r.scratch, raw) {
+			want, _ := significant(raw)
+			got, _ := significant(r.scratch)
+			r.inexact = r.inexact || got != want
+		}
+	}
+	return true
+}
+
+// significant returns a number's digits without sign and outer zeros, and the power of ten to multiply them by.
+func significant(raw []byte) (digits string, exponent int64) {
+	mantissa, power, ok := strings.Cut(strings.ToLower(string(raw)), "e")
+	if ok {
+		exponent, _ = strconv.ParseInt(power, 10, 32) // saturates
+	}
+	whole, fraction, _ := strings.Cut(mantissa, ".")
+	all := strings.TrimLeft(whole+fraction, "-0")
+	digits = strings.TrimRight(all, "0")
+	return digits, exponent + int64(len(all)-len(digits)-len(fraction))
+}
+
+// scaled returns a number times 10^scale, or "" if that is no integer of at most maxDigits.
+func scaled(raw []byte, scale int) string {
+	digits, zeros := significant(raw)
+	switch zeros += int64(scale); {
+	case digits == "":
+		return "0"
+	case zeros < 0 || int64(len(digits))+zeros > maxDigits:
+		return ""
+	case raw[0] == '-':
+		digits = "-" + digits
+	}
+	return digits + strings.Repeat("0", int(zeros))
+}

@@ -1,0 +1,126 @@
+package jsonrow
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+	"time"
+
+	"varve/internal/registry/jsonschema"
+	"varve/internal/registry/schema"
+	"varve/internal/table/columns"
+	"varve/internal/table/datafile"
+	"varve/internal/table/iceberg"
+)
+
+const (
+	connect  = "org.apache.kafka.connect.data."
+	debezium = "io.debezium.time."
+	day      = 24 * time.Hour
+
+	orderedBytes = 64 << 10 // of a schema's text, in which the order of its properties is looked up
+)
+
+type scalarType struct {
+	kind iceberg.Kind
+	unit time.Duration
+}
+
+// scalars are keyed by a JSON type, and by a title, a format, a connect.type or nothing.
+var scalars = map[[2]string]scalarType{
+	{"boolean"}: {kind: iceberg.Boolean},
+	{"integer"}: {kind: iceberg.Long},
+	{"number"}:  {kind: iceberg.Double},
+	{"string"}:  {kind: iceberg.String},
+
+	{"string", "date-time"}: {kind: iceberg.Timestamptz},
+	{"string", "date"}:      {kind: iceberg.Date},
+	{"string", "bytes"}:     {kind: iceberg.Binary},
+
+	{"number", connect + "Decimal"}:    {kind: iceberg.Decimal},
+	{"string", connect + "Decimal"}:    {kind: iceberg.Decimal},
+	{"integer", connect + "Date"}:      {iceberg.Date, day},
+	{"integer", connect + "Time"}:      {iceberg.Long, time.Millisecond},
+	{"integer", connect + "Timestamp"}: {iceberg.Timestamptz, time.Millisecond},
+
+	{"integer", debezium + "Date"}:           {iceberg.Date, day},
+	{"integer", debezium + "Time"}:           {iceberg.Long, time.Millisecond},
+	{"integer", debezium + "NanoTime"}:       {iceberg.Long, time.Nanosecond},
+	{"integer", debezium + "Timestamp"}:      {iceberg.Timestamp, time.Millisecond},
+	{"integer", debezium + "MicroTimestamp"}: {iceberg.Timestamp, time.Microsecond},
+	{"integer", debezium + "NanoTimestamp"}:  {iceberg.Timestamp, time.Nanosecond},
+	{"string", debezium + "ZonedTimestamp"}:  {kind: iceberg.Timestamptz},
+}
+
+type decoder struct {
+	text      string
+	shape     *columns.Shape
+	encodings map[*columns.Shape]encoding
+}
+
+// New returns the decoder of a *jsonschema.Schema. Like Confluent's deserializer, it does not validate.
+func New(s schema.Schema, _ []int) (columns.Decoder, error) {
+	d := &decoder{text: s.Text()[:min(len(s.Text()), orderedBytes)], encodings: map[*columns.Shape]encoding{}}
+	d.shape = d.shapeOf(s.(*jsonschema.Schema).Outline(columns.MaxDepth-1, maxFields))
+	if d.shape.Kind == iceberg.Struct {
+		d.shape.Fields = slices.Insert(d.shape.Fields, 0, restShape)
+	}
+	return d, nil
+}
+
+func (d *decoder) shapeOf(o *jsonschema.Outline) *columns.Shape {
+	s := &columns.Shape{Name: o.Name}
+	t := cmp.Or(scalars[[2]string{o.Type, cmp.Or(o.Title, "-")}],
+		scalars[[2]string{o.Type, cmp.Or(o.Format, o.ConnectType)}], scalars[[2]string{o.Type}])
+	switch {
+	case o.Properties != nil:
+		s.Kind = iceberg.Struct
+		for _, p := range d.inOrder(o.Properties) {
+			s.Fields = append(s.Fields, d.shapeOf(p))
+		}
+	case o.Type == "array":
+		s.Kind, s.Fields = iceberg.List, listOf(d.shapeOf(o.Element))
+	case o.Type == "object" && o.Element.Type != "":
+		s.Kind, s.Fields = iceberg.Map, []*columns.Shape{{Kind: iceberg.String}, d.shapeOf(o.Element)}
+	case t.kind == "", t.kind == iceberg.Decimal && (min(o.Scale, o.Precision) < 0 ||
+		max(o.Scale, o.Precision) > maxDigits):
+		s.Kind, s.JSON = iceberg.String, true
+	case t.kind == iceberg.Decimal:
+		s.Kind, s.Precision, s.Scale = t.kind, max(cmp.Or(o.Precision, maxDigits), o.Scale), o.Scale
+	default:
+		s.Kind = t.kind
+	}
+	d.encodings[s] = encoding{base64: s.Kind == iceberg.Binary || s.Kind == iceberg.Decimal, unit: t.unit}
+	return s
+}
+
+// inOrder sorts properties by Connect's index, or by where their names first occur: parsing has lost their order.
+func (d *decoder) inOrder(properties []*jsonschema.Outline) []*jsonschema.Outline {
+	position := map[string]uint{}
+	for _, p := range properties {
+		position[p.Name] = uint(strings.Index(d.text, `"`+p.Name+`":{`)) // -1 sorts last
+	}
+	return slices.SortedStableFunc(slices.Values(properties), func(a, b *jsonschema.Outline) int {
+		return cmp.Or(cmp.Compare(a.Index, b.Index), cmp.Compare(position[a.Name], position[b.Name]))
+	})
+}
+
+func (d *decoder) Shape() *columns.Shape { return d.shape }
+
+func (d *decoder) Plan(column func(*columns.Shape) *datafile.Column) columns.Plan {
+	r := &reader{root: d.node(d.shape, column)}
+	if d.shape.Kind == iceberg.Struct {
+		r.restColumn = column(restShape)
+	}
+	return r.read
+}
+
+func (d *decoder) node(s *columns.Shape, column func(*columns.Shape) *datafile.Column) *node {
+	n := &node{name: s.Name, column: column(s), kind: s.Kind, isJSON: s.JSON, encoding: d.encodings[s]}
+	for _, child := range s.Fields {
+		if child != restShape {
+			n.add(d.node(child, column))
+		}
+	}
+	return n
+}
