@@ -54,6 +54,10 @@ const rowsForAllTables = `
 	UPDATE erasure_finding SET keys_noted = true;
 	INSERT INTO dead_letter_copy SELECT topic, id FROM odd;
 	INSERT INTO registry_entry SELECT 1, 1, bytes FROM odd;
+	INSERT INTO iceberg_table SELECT id, topic, true, 1, id, bytes, '{-1}' FROM odd;
+	INSERT INTO iceberg_claim SELECT table_id, 0, 3, 9 FROM iceberg_table;
+	INSERT INTO iceberg_partition SELECT table_id, 0, '{}', to_jsonb(words), moment FROM iceberg_table, odd;
+	INSERT INTO iceberg_object SELECT words, topic, id, 2, 100, 6, 1, -1, 5, '{0}', '{3}', '{9}', 1 FROM odd;
 	DROP VIEW odd`
 
 // contentsOf returns the rows of each table that the database at url has, sorted. It asks Postgres'
@@ -63,9 +67,10 @@ func contentsOf(t *testing.T, url string) map[string]string {
 	db := testpg.Connect(t, url)
 
 	// The migrations of the new database fill schema_applied. Column changed has numbers of
-	// transactions, which mean nothing in another database. Nor do the brokers' reports.
+	// transactions, which mean nothing in another database. Nor do the brokers' reports. The secret stays behind.
 	tables := testpg.Value[[]string](t, db, `SELECT array_agg(tablename::text) FROM pg_tables
-		WHERE schemaname = current_schema() AND tablename NOT IN ('schema_applied', 'broker_load', 'tail_stream')`)
+		WHERE schemaname = current_schema()
+			AND tablename NOT IN ('schema_applied', 'broker_load', 'tail_stream', 'iceberg_secret')`)
 	all := map[string]string{}
 	for _, name := range tables {
 		all[name] = testpg.Value[string](t, db, `SELECT coalesce(string_agg(line, E'\n' ORDER BY line), '')

@@ -47,6 +47,14 @@ func Subtract(a, b []Range) []Range {
 // Intersect returns the offsets that are in both a and b, normalized.
 func Intersect(a, b []Range) []Range { return Subtract(a, Subtract(a, b)) }
 
+// Overlap reports whether a and b, which are normalized, share an offset.
+func Overlap(a, b []Range) bool {
+	return slices.ContainsFunc(a, func(r Range) bool {
+		i := search(b, r.Partition, r.Start)
+		return i < len(b) && b[i].Partition == r.Partition && b[i].Start < r.End
+	})
+}
+
 // Contains reports whether an offset is in ranges, which are sorted and disjoint.
 func Contains(ranges []Range, partition int32, offset int64) bool {
 	i := search(ranges, partition, offset)

@@ -25,8 +25,8 @@ const (
 // A Report is what a leader knows of its partition.
 type Report struct {
 	Position
-	Cause Cause   // empty: nothing holds the partition back
-	Gaps  []Range // offsets that cannot be read
+	Cause Cause   `json:"cause,omitempty"` // empty: nothing holds the partition back
+	Gaps  []Range `json:"gaps,omitempty"`  // offsets that cannot be read
 }
 
 // PartitionState is what Postgres has of a partition.
@@ -39,11 +39,12 @@ type PartitionState struct {
 
 // PartitionStatus is how far a partition is converted.
 type PartitionStatus struct {
-	Partition int32
-	Known     bool  // else Offsets and Lag are lower bounds
-	Offsets   int64 // from the log start to the high watermark
-	Lag       int64 // how many of them engines do not see yet
-	Cause     Cause // empty if the lag is known to be 0
+	Partition  int32
+	Known      bool  // else Offsets and Lag are lower bounds
+	Offsets    int64 // from the log start to the high watermark
+	Lag        int64 // how many of them engines do not see yet
+	VisibleEnd int64 // engines see all records from the log start up to it
+	Cause      Cause // empty if the lag is known to be 0
 }
 
 // A JobError is the last error of a job that has not succeeded since.
@@ -97,9 +98,12 @@ func (s PartitionState) status(claimed, staged []Range) (p PartitionStatus, gaps
 	}
 	missing := Subtract(log, claimed)
 	gaps = Intersect(missing, s.Gaps)
-	p = PartitionStatus{Partition: s.Partition, Offsets: Count(log),
-		Known: s.Current && (s.Cause == "" || s.Age <= ReportTTL),
-		Lag:   Count(missing) + Count(Intersect(log, staged))}
+	unseen := Normalize(missing, Intersect(log, staged))
+	p = PartitionStatus{Partition: s.Partition, Offsets: Count(log), Lag: Count(unseen), VisibleEnd: log[0].End,
+		Known: s.Current && (s.Cause == "" || s.Age <= ReportTTL)}
+	if len(unseen) > 0 {
+		p.VisibleEnd = unseen[0].Start
+	}
 
 	switch {
 	case !p.Known:

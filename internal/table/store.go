@@ -61,9 +61,17 @@ type Filter struct {
 
 // A Position is the state of a partition's log that conversions relied on.
 type Position struct {
-	Partition     int32
-	LeaderEpoch   int32
-	HighWatermark int64
+	Partition     int32   `json:"partition"`
+	LeaderEpoch   int32   `json:"leader_epoch"`
+	HighWatermark int64   `json:"high_watermark"`
+	HistoryEnd    int64   `json:"history_end,omitempty"` // below it any broker may convert from the bucket
+	Epochs        []Epoch `json:"epochs,omitempty"`      // the log's newest, to find where another log diverges
+}
+
+// An Epoch is a leader epoch and its first offset.
+type Epoch struct {
+	Epoch int32 `json:"epoch"`
+	Start int64 `json:"start"`
 }
 
 // Claims is what has been converted.
@@ -76,7 +84,7 @@ type Claims struct {
 type Conversion struct {
 	File  *File   // uploaded under an intent; nil if there are no rows
 	Empty []Range // claimed without a file
-	// Positions must have the partitions' current leader epochs. Within an epoch the high watermark only grows.
+	// Positions must have the partitions' current leader epochs. Within an epoch their offsets only grow.
 	Positions []Position
 	// Checked are the positions of [Claims] that the caller has compared with its log. A position of an earlier
 	// epoch is only replaced if it is among them, since the previous leader may have staged more meanwhile.
@@ -104,7 +112,7 @@ type Edit struct {
 // A Discard takes objects out of a table without a commit. The ranges of its data files are released.
 type Discard struct {
 	Keys []string // missing or damaged objects of any kind; only staged, live and retired ones count
-	// Ranges are released, and every file with an offset in them is discarded. Positions that reach into one are
+	// Ranges are released, and every file with an offset in them is discarded. Positions that end in one are
 	// lowered to its start.
 	Ranges   []Range
 	SetAside bool          // the files may be the last copy of their records
@@ -156,7 +164,7 @@ type Store interface {
 	// Adopt dooms, after grace, those objects of a listing (Key and Bytes) that have no row. It ignores keys that
 	// [ParseKey] refuses.
 	Adopt(ctx context.Context, listed []File, grace time.Duration) error
-	// Expedite ends the grace of the doomed and set-aside objects of all tables that a topic has had.
+	// Expedite ends the grace of up to 10,000 doomed and set-aside objects of the tables that a topic has had.
 	Expedite(ctx context.Context, topic metadata.TopicID) error
 	// Due returns up to limit keys to delete, of all tables, dropped ones too. Each has been doomed for at least
 	// standbyLag, so that no standby of Postgres can still take it for live.

@@ -8,6 +8,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"varve/internal/registry/changelog/logstore"
+	"varve/internal/table"
 	"varve/metadata/postgres/internal/access"
 	"varve/metadata/postgres/internal/clone"
 	"varve/metadata/postgres/internal/cluster"
@@ -22,6 +23,7 @@ import (
 	"varve/metadata/postgres/internal/schema"
 	"varve/metadata/postgres/internal/schemas"
 	"varve/metadata/postgres/internal/shares"
+	"varve/metadata/postgres/internal/tables"
 	"varve/metadata/postgres/internal/topics"
 	"varve/metadata/postgres/internal/txn"
 )
@@ -37,6 +39,7 @@ const defaultMaxConns = 4
 type Store struct {
 	db       *db.DB
 	registry *schemas.Store
+	tables   *tables.Store
 
 	*accessStore
 	*sharesStore
@@ -117,11 +120,18 @@ func Open(ctx context.Context, cfg Config) (*Store, error) {
 		return nil, err
 	}
 
+	forTables, err := pg.Separate(ctx)
+	if err != nil {
+		pg.Close()
+		return nil, err
+	}
+
 	transactions := txn.NewMemory(cfg.StandbyLag)
 	recentShares := shares.NewMemory()
 	registry := schemas.New(pg)
 	return &Store{
 		registry:       registry,
+		tables:         tables.New(pg, forTables),
 		db:             pg,
 		accessStore:    access.New(pg),
 		groupsStore:    groups.New(pg, recentShares),
@@ -142,8 +152,14 @@ func Open(ctx context.Context, cfg Config) (*Store, error) {
 // Registry returns the change log of the schema registry.
 func (s *Store) Registry() logstore.Store { return s.registry }
 
+// Tables returns the state of the Iceberg tables. It opens one more connection while it is in use.
+func (s *Store) Tables() table.Store { return s.tables }
+
 // Close closes all connections and waits for the calls that use them.
-func (s *Store) Close() { s.db.Close() }
+func (s *Store) Close() {
+	s.tables.Close()
+	s.db.Close()
+}
 
 // Listen calls changed with every version that is announced, one call at a time, and first with the
 // version in force when it began to listen. It blocks until ctx ends or the connection does, and

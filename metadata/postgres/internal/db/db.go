@@ -89,6 +89,19 @@ func Open(ctx context.Context, cfg Config, checkSchema SchemaCheck) (*DB, error)
 	return d, nil
 }
 
+// Separate returns a DB with one connection of its own, which is opened on demand. Its work never delays that of d,
+// and its failures do not count for d's Trouble. The caller closes it.
+func (d *DB) Separate(ctx context.Context) (*DB, error) {
+	pool, err := newPool(ctx, d.dialer, 1, func(pc *pgxpool.Config) {
+		pc.MinConns, pc.MinIdleConns, pc.MaxConnIdleTime = 0, 0, time.Minute
+	})
+	if err != nil {
+		return nil, err
+	}
+	return &DB{Config: d.Config, dialer: d.dialer, work: pool, leases: pool, images: pool,
+		background: make(chan struct{}, 1)}, nil
+}
+
 // check refuses a database that cannot serve brokers.
 func (d *DB) check(ctx context.Context, checkSchema SchemaCheck) error {
 	// It takes two connections at the same time to notice a pooler.

@@ -104,7 +104,8 @@ func readTables(ctx context.Context, tx pgx.Tx) ([]dumpedTable, error) {
 func (t dumpedTable) copyStatement(segmentsSince time.Time) string {
 	columns := quoteAll(t.Columns)
 
-	if t.Name == "broker_load" || t.Name == "tail_stream" { // large, and outdated within a minute
+	// The first two are large, and outdated within a minute. With the third a reader of the bucket could log in.
+	if t.Name == "broker_load" || t.Name == "tail_stream" || t.Name == "iceberg_secret" {
 		return fmt.Sprintf(`COPY (SELECT %s FROM %s WHERE false) TO STDOUT`, columns, t.Name)
 	}
 	if t.Name != segmentTable || segmentsSince.IsZero() {

@@ -1,0 +1,149 @@
+package tables
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"varve/internal/table"
+)
+
+// Intend implements table.Store.
+func (s *Store) Intend(ctx context.Context, t table.Table, ttl time.Duration, keys ...string) error {
+	for _, key := range keys {
+		if !strings.HasPrefix(key, t.Prefix()) {
+			return fmt.Errorf("object %q is not below %s", key, t.Prefix())
+		}
+	}
+	return s.update(ctx, "record an upload for a table", t, func(l *locked) error {
+		l.queue(`INSERT INTO iceberg_object (table_id, topic_id, key, state, delete_at)
+			SELECT $1, $2, unnest($3::text[]), 0, clock_timestamp() + $4 ON CONFLICT DO NOTHING`, t.Topic, keys, ttl)
+		return nil
+	})
+}
+
+// Commit implements table.Store.
+func (s *Store) Commit(ctx context.Context, t table.Table, e table.Edit) error {
+	var added []string
+	for _, f := range e.Add {
+		added = append(added, f.Key)
+	}
+	if !slices.Contains(added, e.MetadataKey) {
+		return errors.New("a commit must add its metadata file")
+	}
+
+	return s.update(ctx, "commit to a table", t, func(l *locked) error {
+		found, err := l.lockObjects(ctx, slices.Concat(added, e.Remove))
+		if err != nil || l.metadataKey == e.MetadataKey || found[e.MetadataKey].Sequence > 0 {
+			return err // nil: an earlier attempt has succeeded
+		}
+		if l.metadataKey != t.MetadataKey || l.stale && !e.Full || l.sequence != t.Sequence {
+			return table.ErrConflict
+		}
+		if err := l.replaceFiles(ctx, e, found); err != nil {
+			return err
+		}
+
+		const retire = `UPDATE iceberg_object SET state = 3, changed_at = clock_timestamp(), retired = $2 WHERE `
+		l.writes.Queue(retire+`key = ANY ($1)`, e.Remove, e.Sequence)
+		l.writes.Queue(`UPDATE iceberg_object SET state = 4, changed_at = clock_timestamp(),
+			delete_at = clock_timestamp() + $2 WHERE key = $1 AND state = 2`, l.metadataKey, e.Grace)
+		if e.Full {
+			l.queue(retire+`table_id = $1 AND state = 2 AND partitions IS NULL`, e.Sequence)
+		}
+		l.writes.Queue(`UPDATE iceberg_object SET state = 2, changed_at = clock_timestamp(), added = $2
+			WHERE key = ANY ($1)`, added, e.Sequence)
+		l.doom(e.Grace, `state = 3 AND retired <= $3`, e.Oldest)
+		l.revise(`, metadata_key = $2, sequence = greatest(sequence, $3), committed_at = clock_timestamp(),
+			stale = false`, e.MetadataKey, e.Sequence)
+		return nil
+	})
+}
+
+// replaceFiles checks the states of the objects of e, and that no offset ends up in two files. It stages the
+// intents, and releases the ranges that are left without a file.
+func (l *locked) replaceFiles(ctx context.Context, e table.Edit, found map[string]table.Object) error {
+	var removed, rewritten []table.Range
+	for _, key := range e.Remove {
+		o := found[key]
+		if o.State != table.Staged && o.State != table.Live {
+			return table.ErrConflict
+		}
+		removed = append(removed, o.Ranges...)
+		o.State = table.Retired
+		found[key] = o
+	}
+
+	for _, f := range e.Add {
+		switch o, ok := found[f.Key]; {
+		case !ok || o.State == table.Doomed && len(o.Ranges) == 0:
+			return table.ErrLapsed
+		case o.State == table.Intent:
+			rewritten = append(rewritten, f.Ranges...)
+			l.fill(f)
+		case o.State != table.Staged:
+			return table.ErrConflict
+		}
+	}
+	if table.Count(table.Intersect(rewritten, removed)) != table.Count(rewritten) {
+		return table.ErrOverlap
+	}
+	return l.release(ctx, table.Subtract(removed, slices.Concat(rewritten, e.Empty)))
+}
+
+// Discard implements table.Store.
+func (s *Store) Discard(ctx context.Context, t table.Table, d table.Discard) error {
+	state := table.Doomed
+	if d.SetAside {
+		state = table.SetAside
+	}
+	return s.updateLong(ctx, "discard files of a table", t, func(l *locked) error {
+		found, err := l.lockObjects(ctx, d.Keys)
+		if err == nil && len(d.Ranges) > 0 {
+			err = l.cutBack(ctx, t, table.Normalize(d.Ranges), found)
+		}
+		if err != nil {
+			return err
+		}
+
+		released := slices.Clone(d.Ranges)
+		for _, o := range found {
+			if o.State == table.Staged || o.State == table.Live { // the ranges of the others have passed on
+				released = append(released, o.Ranges...)
+			}
+			l.stale = l.stale || o.State == table.Live || o.State == table.Retired
+		}
+		l.writes.Queue(`UPDATE iceberg_object SET state = $2, changed_at = clock_timestamp(),
+				delete_at = clock_timestamp() + $3
+			WHERE key = ANY ($1) AND state IN (1, 2, 3)`, slices.Collect(maps.Keys(found)), state, d.Grace)
+		l.revise(`, fence = gen_random_uuid(), stale = $2`, l.stale)
+		return l.release(ctx, released)
+	})
+}
+
+// cutBack adds the files with offsets in ranges to found, and lowers the positions that end in ranges.
+func (l *locked) cutBack(ctx context.Context, t table.Table, ranges []table.Range,
+	found map[string]table.Object) error {
+	filter := table.Filter{Prefix: t.Prefix(), States: []table.State{table.Staged, table.Live}, Overlaps: ranges}
+	read := func(clause string, args ...any) ([]table.Object, error) { return readObjects(ctx, l, clause, args...) }
+	for o, err := range objects(filter, read) {
+		if err != nil {
+			return err
+		}
+		found[o.Key] = o
+	}
+
+	positions, err := readPositions(ctx, l, t.ID)
+	stored := byPartition(positions)
+	for _, r := range ranges {
+		if p := stored[r.Partition]; p != nil && p.HighWatermark <= r.End {
+			p.HighWatermark, p.HistoryEnd = min(p.HighWatermark, r.Start), min(p.HistoryEnd, r.Start)
+		}
+	}
+	l.savePositions(positions)
+	return err
+}
