@@ -42,10 +42,16 @@ type decoder struct {
 }
 
 func (d *decoder) run(root *node) error {
-	d.budget, d.maxOut = 1024+16*len(d.in), maxOutput(d.in)
+	d.setLimits()
 	if err := d.value(root, 0); err != nil {
 		return err
 	}
+	return d.end()
+}
+
+func (d *decoder) setLimits() { d.budget, d.maxOut = 1024+16*len(d.in), maxOutput(d.in) }
+
+func (d *decoder) end() error {
 	if len(d.in) > 0 {
 		return fmt.Errorf("trailing bytes after the value: %d", len(d.in))
 	}
@@ -70,16 +76,20 @@ func (d *decoder) value(n *node, depth int) error {
 		d.print("null")
 		return nil
 	case kindBoolean:
-		return d.boolean()
+		_, err := d.boolean()
+		return err
 	case kindInt, kindLong:
-		return d.integer(n)
+		_, err := d.integer(n)
+		return err
 	case kindFloat, kindDouble:
-		return d.float(n.bits())
+		_, err := d.float(n.bits())
+		return err
 	case kindString:
 		_, err := d.text()
 		return err
 	case kindBytes, kindFixed:
-		return d.bytes(n)
+		_, err := d.bytes(n)
+		return err
 	case kindEnum:
 		i, err := d.index(n, len(n.symbols))
 		if err == nil && d.printing {
@@ -125,45 +135,46 @@ func (d *decoder) index(n *node, count int) (int, error) {
 	return int(i), err
 }
 
-func (d *decoder) boolean() error {
+func (d *decoder) boolean() (bool, error) {
 	data, err := d.take(1)
 	if err != nil {
-		return err
+		return false, err
 	}
 	if data[0] > 1 {
-		return fmt.Errorf("the byte %d is not a boolean", data[0])
+		return false, fmt.Errorf("the byte %d is not a boolean", data[0])
 	}
 	d.print(strconv.FormatBool(data[0] == 1))
-	return nil
+	return data[0] == 1, nil
 }
 
-func (d *decoder) integer(n *node) error {
+func (d *decoder) integer(n *node) (int64, error) {
 	before := len(d.in)
 	number, err := d.long()
 	switch {
 	case err != nil:
-		return err
+		return 0, err
 	case n.kind == kindInt && (int64(int32(number)) != number || before-len(d.in) > binary.MaxVarintLen32):
-		return errors.New("an int has more than 32 bits")
+		return 0, errors.New("an int has more than 32 bits")
 	case !d.printing:
 	case n.logical.time != nil:
 		d.out = n.logical.time.append(d.out, number)
 	default:
 		d.out = strconv.AppendInt(d.out, number, 10)
 	}
-	return nil
+	return number, nil
 }
 
-func (d *decoder) float(bits int) error {
+func (d *decoder) float(bits int) (float64, error) {
 	data, err := d.take(int64(bits / 8))
-	if err != nil || !d.printing {
-		return err
+	if err != nil {
+		return 0, err
 	}
 	number := float64(math.Float32frombits(binary.LittleEndian.Uint32(data)))
 	if bits == 64 {
 		number = math.Float64frombits(binary.LittleEndian.Uint64(data))
 	}
 	switch size := math.Abs(number); {
+	case !d.printing:
 	case size == 0 || size >= 1e-6 && size < 1e21:
 		d.out = strconv.AppendFloat(d.out, number, 'f', -1, bits)
 	case size <= math.MaxFloat64:
@@ -171,7 +182,7 @@ func (d *decoder) float(bits int) error {
 	default:
 		d.out = appendJSON(d.out, javaFloat(number, bits))
 	}
-	return nil
+	return number, nil
 }
 
 func (d *decoder) text() ([]byte, error) {
@@ -189,22 +200,22 @@ func (d *decoder) text() ([]byte, error) {
 	return data, err
 }
 
-func (d *decoder) bytes(n *node) (err error) {
+func (d *decoder) bytes(n *node) (data []byte, err error) {
 	size := int64(n.size)
 	if n.kind == kindBytes {
 		if size, err = d.long(); err != nil {
-			return err
+			return nil, err
 		}
 	}
-	data, err := d.take(size)
+	data, err = d.take(size)
 	switch {
 	case err != nil:
-		return err
+		return nil, err
 	case n.logical.precision > 0 && size > maxDigits:
-		return fmt.Errorf("a decimal of %d bytes is %w", size, schema.ErrTooLarge)
+		return nil, fmt.Errorf("a decimal of %d bytes is %w", size, schema.ErrTooLarge)
 	case !d.printing:
 	case n.logical.precision > 0:
-		d.out = appendDecimal(d.out, data, n.logical.scale)
+		d.out = AppendDecimal(d.out, data, n.logical.scale)
 	case n.logical.uuid:
 		d.out = appendUUID(d.out, data)
 	default:
@@ -218,7 +229,7 @@ func (d *decoder) bytes(n *node) (err error) {
 		}
 		d.print(`"`)
 	}
-	return nil
+	return data, nil
 }
 
 func (d *decoder) record(n *node, depth int) error {
@@ -238,14 +249,27 @@ func (d *decoder) record(n *node, depth int) error {
 	return nil
 }
 
-// collection reads the blocks of an array or a map.
+// collection reads an array or a map.
 func (d *decoder) collection(n *node, depth int) error {
 	brackets := "[]"
 	if n.kind == kindMap {
 		brackets = "{}"
 	}
 	d.print(brackets[:1])
-	var key []byte
+	var soleKey []byte
+	err := d.blocks(func(index int) (err error) {
+		if soleKey, err = d.item(n, index, depth); index > 0 {
+			soleKey = nil
+		}
+		return err
+	})
+	if d.print(brackets[1:]); d.printing {
+		d.soleKey = string(soleKey)
+	}
+	return err
+}
+
+func (d *decoder) blocks(item func(index int) error) error {
 	for total := 0; ; {
 		count, err := d.long()
 		size, sized := int64(0), count < 0
@@ -254,15 +278,11 @@ func (d *decoder) collection(n *node, depth int) error {
 			size, err = d.long()
 		}
 		if err != nil || count == 0 {
-			d.print(brackets[1:])
-			if d.soleKey = ""; total == 1 && d.printing {
-				d.soleKey = string(key)
-			}
 			return err
 		}
 		before := len(d.in)
 		for range count {
-			if key, err = d.item(n, total, depth); err != nil {
+			if err := item(total); err != nil {
 				return err
 			}
 			total++

@@ -113,8 +113,8 @@ func (t *timeType) parse(text string) (int64, error) {
 	return count, nil
 }
 
-// appendDecimal prints a big-endian two's complement integer, with scale digits after the point.
-func appendDecimal(out, data []byte, scale int) []byte {
+// AppendDecimal prints a big-endian two's complement integer, with scale digits after the point.
+func AppendDecimal(out, data []byte, scale int) []byte {
 	number := new(big.Int).SetBytes(data)
 	if len(data) > 0 && data[0] >= 0x80 {
 		number.Sub(new(big.Int).Lsh(big.NewInt(1), uint(8*len(data))), number)

@@ -84,3 +84,29 @@ func (s *Schema) ResolveMessage(payload []byte, path []int) []int {
 	}
 	return path
 }
+
+// Message returns the message that Name names.
+func (s *Schema) Message(path []int) (protoreflect.MessageDescriptor, error) {
+	m, _, err := s.candidates(path)
+	return m, err
+}
+
+// ValidateResolved is Validate for a path from ResolveMessage. Like Decode, it refuses a payload that may belong to
+// another message.
+func (s *Schema) ValidateResolved(payload []byte, path []int) error {
+	first, second, err := s.candidates(path)
+	if err != nil {
+		return err
+	}
+	if second != nil {
+		if m, other, _ := s.choose(payload, path); m != first || other != nil {
+			return errAmbiguous(first, second)
+		}
+	}
+	return (&validator{types: s.types}).message(first, payload, 1)
+}
+
+func errAmbiguous(a, b protoreflect.MessageDescriptor) error {
+	return fmt.Errorf("the message may be %s or %s, since serializers count maps differently: declare "+
+		"nested messages before map fields", a.FullName(), b.FullName())
+}

@@ -18,15 +18,19 @@ import (
 var deterministic = proto.MarshalOptions{Deterministic: true}
 
 // Decode returns ProtoJSON with the schema's own field names, and with the zero values of fields without presence.
-func (s *Schema) Decode(payload []byte, message []int) (text []byte, err error) {
-	defer recoverWellKnown(&err)
+func (s *Schema) Decode(payload []byte, message []int) ([]byte, error) {
 	descriptor, other, err := s.choose(payload, message)
 	if err != nil {
 		return nil, err
 	} else if other != nil {
-		return nil, fmt.Errorf("the message may be %s or %s, since serializers count maps differently: declare "+
-			"nested messages before map fields", descriptor.FullName(), other.FullName())
+		return nil, errAmbiguous(descriptor, other)
 	}
+	return s.DecodeMessage(payload, descriptor)
+}
+
+// DecodeMessage is Decode for any message of the schema or its imports.
+func (s *Schema) DecodeMessage(payload []byte, descriptor protoreflect.MessageDescriptor) (text []byte, err error) {
+	defer recoverWellKnown(&err)
 	m, r := dynamicpb.NewMessage(descriptor), s.newResolver()
 	if err := r.unmarshal(payload, m); err != nil {
 		return nil, withoutPrefix(err)

@@ -41,7 +41,7 @@ func (v *validator) message(m protoreflect.MessageDescriptor, data []byte, depth
 	}
 	present := map[protowire.Number]bool{}
 	for len(data) > 0 && v.size <= maxDecodeBytes {
-		number, wire, value, n := consumeField(data)
+		number, wire, value, n := ConsumeField(data)
 		if n < 0 {
 			return fmt.Errorf("%s: the payload is truncated or malformed", m.FullName())
 		}
@@ -69,8 +69,8 @@ func (v *validator) message(m protoreflect.MessageDescriptor, data []byte, depth
 	return nil
 }
 
-// consumeField returns the first field, its value without a length or an end tag, and its size, or -1.
-func consumeField(data []byte) (number protowire.Number, wire protowire.Type, value []byte, size int) {
+// ConsumeField returns the first field, its value without a length or an end tag, and its size, or -1.
+func ConsumeField(data []byte) (number protowire.Number, wire protowire.Type, value []byte, size int) {
 	number, wire, tag := protowire.ConsumeTag(data)
 	if tag < 0 || number > protowire.MaxValidNumber {
 		return 0, 0, nil, -1
@@ -104,7 +104,7 @@ func (v *validator) value(f protoreflect.FieldDescriptor, wire protowire.Type, d
 	if v.decoding {
 		v.size += valueSize(f, data)
 	}
-	switch want := wireType(f.Kind()); {
+	switch want := WireType(f.Kind()); {
 	case wire == protowire.BytesType && f.IsList() && isNumeric(f):
 		for len(data) > 0 {
 			n := protowire.ConsumeFieldValue(f.Number(), want, data)
@@ -141,7 +141,8 @@ func valueSize(f protoreflect.FieldDescriptor, data []byte) int {
 	return size
 }
 
-func wireType(kind protoreflect.Kind) protowire.Type {
+// WireType returns the encoding of a value that is not packed.
+func WireType(kind protoreflect.Kind) protowire.Type {
 	switch encoding(kind) {
 	case protoreflect.Int64Kind, protoreflect.Sint64Kind:
 		return protowire.VarintType
