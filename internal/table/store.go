@@ -179,6 +179,10 @@ type Store interface {
 	ReportError(ctx context.Context, t Table, job, message string) error
 	// Status returns the state of a topic's table, or ErrNotFound. It reads the row of every object.
 	Status(ctx context.Context, topic metadata.TopicID) (Status, error)
+	// Lag is Status with only Table and the fields from Known to Gaps. Its work does not grow with the files.
+	Lag(ctx context.Context, topic metadata.TopicID) (Status, error)
+	// StoredBytes returns the size of the objects of all tables, dropped ones too.
+	StoredBytes(ctx context.Context) (int64, error)
 	// Secret returns 32 random bytes that all brokers share. Backups leave them out: a restored cluster has others.
 	Secret(ctx context.Context) ([]byte, error)
 }

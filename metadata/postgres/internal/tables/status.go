@@ -37,8 +37,7 @@ func (s *Store) ReportError(ctx context.Context, t table.Table, job, message str
 // Status implements table.Store.
 func (s *Store) Status(ctx context.Context, topic metadata.TopicID) (st table.Status, err error) {
 	err = s.own.View(ctx, readOp, func(ctx context.Context, tx pgx.Tx) (err error) {
-		st = table.Status{}
-		if st.Table, err = s.get(ctx, tx, topic); err != nil {
+		if st, err = s.lag(ctx, tx, topic); err != nil {
 			return err
 		}
 		err = tx.QueryRow(ctx, `SELECT count(*) FILTER (WHERE live), coalesce(sum(row_count) FILTER (WHERE live), 0),
@@ -55,11 +54,32 @@ func (s *Store) Status(ctx context.Context, topic metadata.TopicID) (st table.St
 		st.Errors, err = db.CollectByPos[table.JobError](ctx, tx, `SELECT key, value ->> 'message',
 			(value ->> 'at')::timestamptz FROM iceberg_table, jsonb_each(errors) WHERE table_id = $1 ORDER BY 3 DESC`,
 			st.ID)
-		if err != nil {
-			return err
-		}
-		return readLag(ctx, tx, &st)
+		return err
 	})
+	return st, err
+}
+
+// StoredBytes implements table.Store.
+func (s *Store) StoredBytes(ctx context.Context) (bytes int64, err error) {
+	err = s.poll(ctx, func(ctx context.Context, q db.Querier) error {
+		return q.QueryRow(ctx, `SELECT coalesce(sum(bytes), 0) FROM iceberg_object`).Scan(&bytes)
+	})
+	return bytes, err
+}
+
+// Lag implements table.Store.
+func (s *Store) Lag(ctx context.Context, topic metadata.TopicID) (st table.Status, err error) {
+	err = s.own.View(ctx, readOp, func(ctx context.Context, tx pgx.Tx) (err error) {
+		st, err = s.lag(ctx, tx, topic)
+		return err
+	})
+	return st, err
+}
+
+func (s *Store) lag(ctx context.Context, tx pgx.Tx, topic metadata.TopicID) (st table.Status, err error) {
+	if st.Table, err = s.get(ctx, tx, topic); err == nil {
+		err = readLag(ctx, tx, &st)
+	}
 	return st, err
 }
 
@@ -84,8 +104,8 @@ func readLag(ctx context.Context, tx pgx.Tx, st *table.Status) error {
 	if err != nil {
 		return err
 	}
-	staged, err := db.CollectByPos[table.Range](ctx, tx,
-		`SELECT r.* FROM iceberg_object, unnest(partitions, starts, ends) AS r WHERE table_id = $1 AND state = 1`, st.ID)
+	staged, err := db.CollectByPos[table.Range](ctx, tx, `SELECT r.*
+		FROM iceberg_object, unnest(partitions, starts, ends) AS r WHERE table_id = $1 AND state = 1`, st.ID)
 	st.SetLag(partitions, claimed, table.Normalize(staged))
 	return err
 }
