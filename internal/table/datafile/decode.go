@@ -35,9 +35,6 @@ func (r *reader) decode(g *format.RowGroup, t *tree) error {
 		if c == nil {
 			continue
 		}
-		if !l.widensTo(c.physical) {
-			return fmt.Errorf("field %q is %v in the file, and cannot become %s", c.Field.Name, l.typ, c.Field.Kind)
-		}
 		pages, err := r.read(chunkOffset(chunk), chunk.TotalCompressedSize, 0)
 		if err != nil {
 			return err
@@ -89,6 +86,9 @@ func (d *decoder) page(pages []byte) (rest []byte, err error) {
 		return nil, err
 	}
 	if h.Type != format.DictionaryPage {
+		if (h.DataPageHeader.V.Encoding == format.RLEDictionary) != (len(d.dictionary) > 0) {
+			return nil, errPage
+		}
 		return rest, d.dataPage(d.body, int(h.DataPageHeader.V.NumValues))
 	}
 	for body := slices.Clone(d.body); len(body) > 0; {

@@ -19,6 +19,8 @@ import (
 // A row group with this many rows, or bytes before compression, gains little from being joined with others.
 const largeRows, largeBytes = 1 << 14, 2 << 20
 
+var errSchema = errors.New("the schema cannot hold a column of the file")
+
 // A Source is a file to read. Open is called once, in its turn. The reader is closed if it is an io.Closer.
 type Source struct {
 	Size int64
@@ -75,6 +77,11 @@ func (w *rewriter) addSource(ctx context.Context, s Source) error {
 	r, err := newReader(src, s.Size)
 	if err != nil {
 		return err
+	}
+	for _, l := range r.leaves {
+		if c := w.Column(l.id); c == nil || !l.widensTo(c.physical) {
+			return fmt.Errorf("%w: field %d", errSchema, l.id)
+		}
 	}
 	sameSchema := reflect.DeepEqual(r.elements, w.rows.elements)
 	return r.eachGroup(func(g *format.RowGroup) error {
