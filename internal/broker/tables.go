@@ -4,6 +4,8 @@ import (
 	"sync/atomic"
 
 	"varve/internal/jobs"
+	"varve/internal/table/commit"
+	"varve/internal/table/iceberg"
 	"varve/internal/table/work"
 	"varve/internal/vfs"
 	"varve/metadata"
@@ -15,6 +17,9 @@ type tables struct {
 	limits *work.Limits
 	jobs   []jobs.Job
 	topics atomic.Pointer[tableTopics]
+
+	committer *commit.Committer
+	location  iceberg.Location
 }
 
 type tableTopics struct {
@@ -29,6 +34,7 @@ func (b *broker) wireTables() {
 	}
 	b.tables.limits = &work.Limits{Memory: b.memory.TableHistory, Dir: b.emptiestDir,
 		Rate: func() int64 { return b.current().TableRateBytes }}
+	b.wireCommitter()
 }
 
 // tableTopics returns the topics that have tables. Callers share the result.

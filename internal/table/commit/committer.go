@@ -198,7 +198,7 @@ func (c *Committer) begin(ctx context.Context, t *table.Table, staged []table.Fi
 	settings := c.settings(t.Topic)
 	d := draft{Change{Table: *t, Location: c.cfg.Location, Nonce: uuid.New(), Now: c.cfg.Now(),
 		Retention: settings.SnapshotRetention}, staged}
-	status, err := c.cfg.Store.Status(ctx, t.Topic)
+	status, err := c.cfg.Store.Lag(ctx, t.Topic)
 	if err != nil {
 		return d, err
 	}

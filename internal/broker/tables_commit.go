@@ -1,0 +1,45 @@
+package broker
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"time"
+
+	"varve/internal/buckets"
+	"varve/internal/table/commit"
+	"varve/internal/table/work"
+	"varve/metadata"
+)
+
+// tableGrace is how long a query may go on reading a snapshot that has expired.
+const tableGrace = 15 * time.Minute
+
+func (b *broker) wireCommitter() {
+	b.tables.location = buckets.TableLocation(b.cfg.BucketURL)
+	b.tables.committer = commit.New(commit.Config{Self: metadata.BrokerID(b.cfg.NodeID), Store: b.store.Tables(),
+		Bucket: b.bucket, Location: b.tables.location, Topics: b.imageAndTableTopics, Version: b.store.Version,
+		CheckOwner: b.checkTableOwner, Grace: cmp.Or(b.cfg.TierDeleteGrace, tableGrace),
+		StandbyLag: b.cfg.MetadataStandbyLag, Logger: b.log,
+		Now: func() time.Time {
+			now, _ := b.clock.Now()
+			return now
+		}})
+	b.tables.jobs = append(b.tables.jobs, b.tables.committer.Jobs()...)
+}
+
+// imageAndTableTopics returns tableTopics with the very image that they are of.
+func (b *broker) imageAndTableTopics() (*metadata.Image, []work.Topic) {
+	for {
+		if im, topics := b.publisher.Image(), b.tableTopics(); im == b.publisher.Image() {
+			return im, topics
+		}
+	}
+}
+
+func (b *broker) checkTableOwner(ctx context.Context) error {
+	if b.publisher.Refused() {
+		return errors.New("the metadata database has lost commits, and the brokers have not accepted it yet")
+	}
+	return buckets.CheckClaim(ctx, b.bucket, b.owner)
+}
