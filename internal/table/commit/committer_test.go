@@ -1,0 +1,281 @@
+package commit
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/google/uuid"
+
+	"varve/internal/jobs"
+	"varve/internal/table"
+	"varve/internal/table/iceberg"
+	"varve/internal/test/testpg"
+	"varve/metadata"
+	"varve/tiering"
+)
+
+func TestAppendAndExpire(t *testing.T) {
+	t.Parallel()
+	r := newRig(t)
+	r.want()
+	a, b := r.convert(10), r.append(20)
+	r.want(span(0, 20))
+	equal(t, len(r.metadata().Snapshots), 1)
+	first, query := r.metadata().Current().ID, r.table().MetadataKey
+
+	r.run()
+	r.requests.Store(0)
+	r.pass(3 * time.Second)
+	r.run()
+	equal(t, r.requests.Load(), 0)
+	r.pass(72 * time.Hour)
+	r.run()
+	equal(t, r.table().MetadataKey, query)
+
+	// The first snapshot is three days old, but was current until now.
+	r.ok(r.c.Commit(r.ctx, r.table(), r.merge(a, b)))
+	r.append(30)
+	r.pass(59 * time.Minute)
+	r.run()
+	r.ok(r.c.Sweep(r.ctx))
+	query = r.table().MetadataKey
+	equal(t, r.offsets(query, first), []table.Range{span(0, 20)})
+
+	r.pass(2 * time.Minute)
+	r.run()
+	r.ok(r.c.Sweep(r.ctx))
+	equal(t, len(r.metadata().Snapshots), 1)
+	equal(t, r.offsets(query, first), []table.Range{span(0, 20)}) // within the grace
+	r.wantNoGarbage()
+	r.want(span(0, 30))
+}
+
+func TestExpireAllLeavesNoBounds(t *testing.T) {
+	t.Parallel()
+	r := newRig(t)
+	a := r.append(10)
+	r.convert(20)
+	r.ok(r.c.Commit(r.ctx, r.table(), Edit{Remove: []table.File{a}, Empty: a.Ranges, ExpireAll: true}))
+	r.ok(r.c.Sweep(r.ctx))
+	r.want(span(10, 20))
+	equal(t, len(r.Bucket.Keys(a.Key)), 0)
+	manifests := r.Bucket.Keys(r.table().Prefix() + "metadata/m")
+	equal(t, len(manifests), 1)
+	entries, err := iceberg.ReadManifest(r.object(manifests[0]))
+	r.ok(err)
+	for _, e := range entries {
+		equal(t, len(e.File.LowerBounds)+len(e.File.UpperBounds) == 0, keyOf(e.File.Path) == a.Key)
+	}
+}
+
+func TestCommitRefusals(t *testing.T) {
+	t.Parallel()
+	r := newRig(t)
+	a, old := r.append(10), r.table()
+	b := r.append(20)
+	r.ok(r.c.Commit(r.ctx, old, r.merge(a)))
+	is(t, r.c.Commit(r.ctx, old, r.merge(a, b)), table.ErrConflict)
+	r.ok(r.store.Refence(r.ctx, *old))
+	is(t, r.c.Commit(r.ctx, old, r.merge(b)), table.ErrFenced)
+	r.want(span(0, 20))
+}
+
+func TestProgressProperties(t *testing.T) {
+	t.Parallel()
+	r := newRig(t)
+	equal(t, r.metadata().Properties[propertyPercent], "unknown")
+	position := table.Position{LeaderEpoch: r.epoch, HighWatermark: 1000}
+	r.ok(r.store.Report(r.ctx, *r.table(), []table.Report{{Position: position, Cause: table.CauseHistory}}))
+	r.append(999)
+	equal(t, r.metadata().Properties,
+		map[string]string{propertyPercent: "99", propertyLag: "1", propertyCause: "converting history"})
+
+	// The last offset is a marker.
+	r.ok(r.store.Stage(r.ctx, *r.table(),
+		table.Conversion{Empty: []table.Range{span(999, 1000)}, Positions: []table.Position{position}}))
+	r.run()
+	r.pass(2 * time.Minute)
+	r.run()
+	equal(t, r.metadata().Properties, map[string]string{propertyPercent: "100", propertyLag: "0"})
+}
+
+func TestTablesFollowSettings(t *testing.T) {
+	t.Parallel()
+	r := newRig(t)
+	r.append(10)
+	id := r.table().ID
+
+	r.Create(t, "other", 1) // the image is stale now
+	r.settings.Enabled = false
+	r.run()
+	r.want(span(0, 10))
+
+	r.Delete(t, "other")
+	r.loadImage()
+	r.settings.Enabled, r.settings.Infer = true, true
+	r.run()
+	r.want()
+	equal(t, r.table().ID, id)
+	r.wantNoGarbage()
+
+	r.append(10)
+	r.settings.Enabled = false
+	r.run()
+	_, err := r.store.Get(r.ctx, r.topic)
+	is(t, err, table.ErrNotFound)
+	r.pass(24 * time.Hour)
+	r.ok(r.c.Sweep(r.ctx))
+	equal(t, len(r.Bucket.Keys(table.Prefix)), 0)
+}
+
+func TestDeletedTopicKeepsTableUntilPurged(t *testing.T) {
+	t.Parallel()
+	r := newRig(t)
+	r.append(10)
+	r.Delete(t, "orders")
+	r.loadImage()
+	r.run()
+	r.want(span(0, 10))
+	r.Wait(t)
+	r.loadImage()
+	r.run()
+	_, err := r.store.Get(r.ctx, r.topic)
+	is(t, err, table.ErrNotFound)
+}
+
+func TestRepair(t *testing.T) {
+	t.Parallel()
+	r := newRig(t)
+	var end int64
+	for _, harm := range []func(key string){
+		func(key string) { r.ok(r.Bucket.Delete(r.ctx, []string{key})) },
+		func(key string) { r.Bucket.Store(key, r.object(key)[:10]) },
+		func(key string) { r.Bucket.Store(key, make([]byte, len(r.object(key)))) },
+	} {
+		for _, victim := range []func(staged table.File) string{
+			func(staged table.File) string { return staged.Key },
+			func(table.File) string { return r.table().MetadataKey },
+			func(table.File) string { return keyOf(r.metadata().Current().ManifestList) },
+			func(table.File) string { return keyOf(r.manifests()[0].Path) },
+		} {
+			end += 10
+			harm(victim(r.convert(end)))
+			r.run()
+			r.append(end)
+			r.want(span(0, end))
+		}
+	}
+	r.wantNoGarbage()
+}
+
+func TestCheckAgainstListing(t *testing.T) {
+	t.Parallel()
+	for name, trigger := range map[string]func(*rig, table.File){
+		"restore": func(r *rig, _ table.File) {
+			testpg.Exec(r.t, r.URL, `UPDATE iceberg_table SET history_id = gen_random_uuid()`)
+		},
+		"a day": func(r *rig, _ table.File) { r.pass(checkInterval) },
+		"moved": func(r *rig, _ table.File) {
+			r.c = New(r.c.cfg)
+			r.c.cfg.Location = "s3://elsewhere/"
+		},
+		"read": func(r *rig, lost table.File) {
+			_, err := r.c.Open(r.ctx, r.table(), lost).ReadAt(make([]byte, 1), 0)
+			is(r.t, err, table.ErrFenced)
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			r := newRig(t)
+			lost, late := r.append(10), r.append(20)
+			sequence := r.metadata().LastSequenceNumber
+			r.ok(r.Bucket.Delete(r.ctx, []string{lost.Key}))
+			r.Bucket.Unlist(late.Key)
+			r.Bucket.Store(r.table().Prefix()+"data/forgotten.parquet", []byte("x"))
+			trigger(r, lost)
+			r.run()
+			r.want(span(10, 20))
+			equal(t, r.metadata().LastSequenceNumber > sequence, true)
+			equal(t, strings.HasPrefix(r.manifests()[0].Path, string(r.c.cfg.Location)), true)
+			r.append(20)
+			r.want(span(0, 20))
+			r.wantNoGarbage()
+		})
+	}
+}
+
+func TestEmptyBucketDiscardsNothing(t *testing.T) {
+	t.Parallel()
+	r := newRig(t)
+	r.append(10)
+	mount := r.Bucket.Mark()
+	r.ok(r.Bucket.Delete(r.ctx, r.Bucket.Keys("")))
+	r.pass(checkInterval)
+	is(t, r.c.RunOnce(r.ctx), tiering.ErrElsewhere)
+	wantErrors := func(n int) {
+		status, err := r.store.Status(r.ctx, r.topic)
+		r.ok(err)
+		equal(t, len(status.Errors), n)
+	}
+	wantErrors(1)
+	mount()
+	r.run()
+	r.want(span(0, 10))
+	wantErrors(0)
+}
+
+func TestSweepGuards(t *testing.T) {
+	t.Parallel()
+	r := newRig(t)
+	orphan := (&table.Table{ID: uuid.New(), Topic: uuid.New()}).Prefix() + "data/a.parquet"
+	r.Bucket.Store(orphan, []byte("x"))
+	r.ok(r.c.adoptOrphans(r.ctx))
+	r.ok(r.c.Sweep(r.ctx))
+	r.pass(time.Hour)
+
+	r.image.PendingRestore = &metadata.PendingRestore{}
+	is(t, r.c.sweepUnlessRestored(r.ctx), jobs.ErrSkipped)
+	r.ok(tiering.TakeOver(r.ctx, r.Bucket, tiering.Owner{Cluster: uuid.New()}))
+	_, uploadErr := r.c.Upload(r.ctx, r.table(), strings.NewReader("x"), 1)
+	for _, err := range []error{uploadErr, r.c.Sweep(r.ctx), r.c.adoptOrphans(r.ctx)} {
+		_, refused := errors.AsType[*tiering.OwnerError](err)
+		equal(t, refused, true)
+	}
+	equal(t, len(r.Bucket.Keys(orphan)), 1)
+
+	r.ok(tiering.TakeOver(r.ctx, r.Bucket, r.Owner))
+	r.wantNoGarbage()
+}
+
+func TestStuckTableHoldsUpNoOther(t *testing.T) {
+	t.Parallel()
+	r := newRig(t)
+	r.convert(10)
+	const others = parallelTables + 2
+	for i := range others {
+		r.Create(t, fmt.Sprint("t", i), 1)
+	}
+	r.loadImage()
+	committed := make(chan struct{}, others)
+	c := r.committer(func(op, key string, do func() error) error {
+		if strings.HasPrefix(key, table.TopicPrefix(r.topic)) {
+			for range others {
+				<-committed
+			}
+			return tiering.ErrUnavailable
+		}
+		if op == "commit" {
+			defer func() { committed <- struct{}{} }()
+		}
+		return do()
+	})
+	is(t, c.RunOnce(r.ctx), tiering.ErrUnavailable)
+	tables, err := r.store.List(r.ctx)
+	r.ok(err)
+	for _, each := range tables {
+		equal(t, each.Readable(), true)
+	}
+}

@@ -1,0 +1,145 @@
+package commit
+
+import (
+	"fmt"
+	"maps"
+	"strconv"
+	"testing"
+	"time"
+
+	"github.com/google/uuid"
+
+	"varve/internal/table"
+	"varve/internal/table/iceberg"
+	"varve/internal/test/testenv"
+)
+
+// A history applies changes in memory.
+type history struct {
+	Version
+	t       *testing.T
+	change  Change
+	objects map[string][]byte // of the current snapshot
+	files   int
+	read    int // entries
+}
+
+func newHistory(t *testing.T) *history {
+	h := &history{t: t, objects: map[string][]byte{}}
+	h.change = Change{Table: table.Table{Schema: table.BaseSchema()}, Location: "s3://b/", Now: time.Unix(1e9, 0),
+		Retention: time.Hour, Entries: func(m iceberg.Manifest) ([]iceberg.Entry, error) {
+			h.read += m.LiveFiles()
+			return iceberg.ReadManifest(h.objects[keyOf(m.Path)])
+		}}
+	return h
+}
+
+// commit adds n files of so many rows, and returns their keys.
+func (h *history) commit(n int, rows int64, remove ...string) (keys []string) {
+	h.t.Helper()
+	c := h.change
+	c.Base, c.Manifests, c.Nonce, c.Remove = h.Metadata, h.Manifests, uuid.New(), remove
+	if n > 0 {
+		c.Add = func(yield func(iceberg.DataFile, error) bool) {
+			for i := range n {
+				h.files++
+				keys = append(keys, strconv.Itoa(h.files))
+				yield(iceberg.NewDataFile(c.Location.Path(keys[i]), 100, iceberg.Metrics{Rows: rows}), nil)
+			}
+		}
+	}
+	var err error
+	h.Version, err = Plan(c)
+	is(h.t, err, nil)
+	maps.Copy(h.objects, h.Objects)
+	for _, key := range append(h.Retired, h.Key) {
+		delete(h.objects, key)
+	}
+	equal(h.t, len(h.objects), len(h.Manifests)+1)
+	h.change.Table.MetadataKey, h.change.Table.Sequence = h.Key, h.Metadata.LastSequenceNumber
+	h.change.Now = c.Now.Add(30 * time.Second)
+	return keys
+}
+
+// want compares the summary, and each entry's file, status, sequence number and snapshot.
+func (h *history) want(want string) {
+	h.t.Helper()
+	number := map[int64]int64{}
+	for _, s := range h.Metadata.Snapshots {
+		number[s.ID] = s.SequenceNumber
+		equal(h.t, number[s.ParentID], s.SequenceNumber-1)
+	}
+	s := h.Metadata.Current().Summary
+	got := fmt.Sprint(s["operation"], " +", s["added-records"], " -", s["deleted-records"], " =", s["total-records"])
+	for _, m := range h.Manifests {
+		entries, err := h.change.Entries(m)
+		is(h.t, err, nil)
+		for _, e := range entries {
+			got += fmt.Sprintf(" %s:%c%d@%d", h.change.Location.Key(e.File.Path), "EAD"[e.Status], e.SequenceNumber,
+				number[e.SnapshotID])
+		}
+	}
+	equal(h.t, got, want)
+}
+
+func TestPlanEntriesAndSummaries(t *testing.T) {
+	t.Parallel()
+	h := newHistory(t)
+	h.commit(2, 10)
+	h.want("append +20 - =20 1:A1@1 2:A1@1")
+	h.commit(1, 10)
+	h.want("append +10 - =30 3:A2@2 1:E1@1 2:E1@1")
+	h.commit(1, 20, "1", "2")
+	h.want("replace +20 -20 =30 3:E2@2 1:D1@3 2:D1@3 4:A3@3")
+	h.commit(1, 9, "3")
+	h.want("overwrite +9 -10 =29 3:D2@4 4:E3@3 5:A4@4")
+	h.commit(0, 0, "4", "5")
+	h.want("delete + -29 =0 4:D3@5 5:D4@5")
+	h.commit(1, 1)
+	h.want("append +1 - =1 6:A6@6")
+}
+
+func TestPlanExpiresSchemasAndCapsSnapshots(t *testing.T) {
+	t.Parallel()
+	h := newHistory(t)
+	h.commit(1, 1)
+	h.change.Table.Schema.ID, h.change.Now = 1, h.change.Now.Add(-time.Hour) // another broker's clock
+	h.commit(1, 1)
+	m := h.Metadata
+	equal(t, m.Snapshots[1].TimestampMs > m.Snapshots[0].TimestampMs, true)
+	equal(t, len(m.Schemas), 2)
+	equal(t, h.Early, false)
+
+	for len(m.Snapshots) < maxSnapshots {
+		m.Snapshots = append(m.Snapshots, *m.Current())
+	}
+	h.commit(1, 1)
+	equal(t, []int{len(h.Metadata.Snapshots), len(h.Metadata.Schemas), int(h.Oldest)}, []int{maxSnapshots, 1, 2})
+	equal(t, h.Early, true)
+}
+
+// TestPlanCostDoesNotGrow appends to a large table, and merges every ten new files.
+func TestPlanCostDoesNotGrow(t *testing.T) {
+	t.Parallel()
+	files, commits := 5000, 150
+	if testenv.IsAll() {
+		files, commits = 100_000, 7*24*120
+	}
+	h := newHistory(t)
+	h.commit(files, 1)
+	full := len(h.Manifests)
+	var small []string
+	for i := range commits {
+		if small = append(small, h.commit(1, 1)...); len(small) == 10 {
+			h.commit(1, 10, small...)
+			small = nil
+		}
+		if len(h.Manifests) > full+10 || len(h.Objects[h.Key]) > 100_000 || len(h.Objects) > 5 {
+			t.Fatalf("commit %d: %d manifests, %d objects, %d bytes of metadata", i, len(h.Manifests), len(h.Objects),
+				len(h.Objects[h.Key]))
+		}
+	}
+	if h.read > 40*commits {
+		t.Errorf("%d commits read %d entries", commits, h.read)
+	}
+}
