@@ -11,8 +11,8 @@ import (
 	"varve/internal/table/iceberg"
 )
 
-// maxSourceBytes bounds the names, aliases and numbers that a schema remembers.
-const maxSourceBytes = 1 << 20
+// maxSourceBytes bounds a schema's names, aliases and numbers. A manifest's header has 1 MiB for the schema.
+const maxSourceBytes = 768 << 10
 
 // ErrLimit is wrapped by the errors of Merge.
 var ErrLimit = errors.New("the table cannot take the record's columns")
@@ -37,18 +37,17 @@ func Merge(schema iceberg.Schema, root *Shape, version int32) (iceberg.Schema, B
 	case reflect.DeepEqual(fields, schema.Fields):
 		return schema, m.binding, nil
 	case count > MaxFields || bytes > maxSourceBytes:
-		return schema, nil, fmt.Errorf("%w: it would have more than %d fields, or %d bytes of names", ErrLimit,
-			MaxFields, maxSourceBytes)
+		return schema, nil, fmt.Errorf("%w: it would have more than %d fields, or too long names", ErrLimit, MaxFields)
 	}
 	schema.ID, schema.LastFieldID, schema.Fields = schema.ID+1, m.lastID, fields
 	return schema, m.binding, nil
 }
 
-// Size returns the number of fields at all depths, and the bytes of their sources.
+// Size returns the number of fields at all depths, and the bytes of their sources and escaped names.
 func Size(fields []iceberg.Field) (count, bytes int) {
 	for _, f := range fields {
 		c, b := Size(f.Fields)
-		count, bytes = count+1+c, bytes+b
+		count, bytes = count+1+c, bytes+b+len(`\u0000`)*len(f.Name)
 		for _, s := range f.Sources {
 			bytes += len(s)
 		}

@@ -41,9 +41,6 @@ func recoverTo(err *error) {
 
 // bind creates a decoder and its columns.
 func (c *Converter) bind(ctx context.Context, version int32, create func() (columns.Decoder, error)) (*decoder, error) {
-	if !c.flushing {
-		return nil, errPending
-	}
 	d := &decoder{}
 	func() {
 		defer recoverTo(&d.invalid)
@@ -52,10 +49,13 @@ func (c *Converter) bind(ctx context.Context, version int32, create func() (colu
 	if d.invalid != nil {
 		return d, nil
 	}
-	return d, c.evolve(ctx, func(s iceberg.Schema) iceberg.Schema {
+	if err := c.evolve(ctx, func(s iceberg.Schema) iceberg.Schema {
 		s, d.binding, d.invalid = columns.Merge(s, d.Shape(), version)
 		return s
-	})
+	}); err != nil {
+		return nil, err
+	}
+	return d, nil
 }
 
 // infer adds the columns that a sample wants. Types that another broker has chosen meanwhile stay.
@@ -73,6 +73,9 @@ func (c *Converter) infer(ctx context.Context, sample *jsonrow.Sample) error {
 func (c *Converter) evolve(ctx context.Context, change func(iceberg.Schema) iceberg.Schema) (err error) {
 	if change(c.cfg.Schema).ID == c.cfg.Schema.ID {
 		return ctx.Err()
+	}
+	if !c.flushing {
+		return errPending
 	}
 	c.cfg.Schema, err = c.cfg.Evolve(ctx, func(s iceberg.Schema) (iceberg.Schema, error) { return change(s), nil })
 	return err

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
@@ -58,7 +59,6 @@ func (c *Converter) framed(ctx context.Context, frame *serde.Frame) (v value, er
 			if v, err = c.decoderOf(ctx, s, frame); !errors.Is(err, errUnknown) {
 				return v, err
 			}
-			delete(c.schemas, id)
 		}
 		if c.flushing && c.caughtUp {
 			return value{hasID: !id.IsGUID, schemaID: id.Number, invalid: fmt.Errorf(
@@ -81,6 +81,7 @@ func (c *Converter) catchUp(ctx context.Context) error {
 			return fmt.Errorf("reading the schema registry: %w", err)
 		}
 		c.caughtUp = true
+		maps.DeleteFunc(c.schemas, func(_ serde.ID, s *registered) bool { return s.only != nil }) // may have grown
 	}
 	return nil
 }

@@ -23,6 +23,7 @@ type scanner struct {
 	decoder jsontext.Decoder
 	buffer  bytes.Buffer
 	payload []byte
+	escapes bool // the payload has a backslash
 	scratch []byte
 	err     error
 }
@@ -44,6 +45,7 @@ func IsObject(payload []byte) bool {
 
 func (s *scanner) reset(payload []byte) {
 	s.payload, s.err = trim(payload), nil
+	s.escapes = bytes.IndexByte(payload, '\\') >= 0
 	s.buffer = *bytes.NewBuffer(s.payload)
 	s.decoder.Reset(&s.buffer, allowDuplicates)
 }
@@ -82,7 +84,7 @@ func (s *scanner) more(end byte) bool {
 
 // unquote returns the text of a string, which is valid until the next call.
 func (s *scanner) unquote(raw []byte) []byte {
-	if len(raw) >= 2 && bytes.IndexByte(raw, '\\') < 0 {
+	if len(raw) >= 2 && (!s.escapes || bytes.IndexByte(raw, '\\') < 0) {
 		return raw[1 : len(raw)-1]
 	}
 	s.scratch, _ = jsontext.AppendUnquote(s.scratch[:0], raw) // the decoder has checked it

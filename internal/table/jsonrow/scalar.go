@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/base64"
 	"math/big"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -14,6 +15,7 @@ import (
 const (
 	maxDigits     = 38 // of a decimal
 	exactDigits   = 15 // a double keeps any number with so many
+	nanosEnd      = len("2006-01-02T15:04:05.999999999")
 	secondsPerDay = 24 * 60 * 60
 )
 
@@ -75,11 +77,22 @@ func parseTime(text []byte) (t time.Time, kind iceberg.Kind) {
 		if t, err := time.Parse(time.DateOnly, string(text)); err == nil && t.Year() > 0 {
 			return t, iceberg.Date
 		}
-	case bytes.LastIndexAny(text, "Z+-") > len("2006-01-02T15:04:05.999999999"): // package time drops further digits
-	case t.UnmarshalText(text) == nil && t.UTC().Year() > 0 && t.UTC().Year() <= 9999:
+	case len(text) > nanosEnd && bytes.ContainsAny(text[nanosEnd+1:], "Z+-"): // package time drops further digits
+	case t.UnmarshalText(strictTime(text)) == nil && t.UTC().Year() > 0 && t.UTC().Year() <= 9999:
 		return t, iceberg.Timestamptz
 	}
 	return t, iceberg.String
+}
+
+// strictTime rewrites Python's space before the hour, and Java's offset without a colon.
+func strictTime(text []byte) []byte {
+	if i := len(time.DateOnly); text[i] == ' ' {
+		text = slices.Concat(text[:i], []byte("T"), text[i+1:])
+	}
+	if i := len(text) - len("+0000"); text[i] == '+' || text[i] == '-' {
+		text = slices.Concat(text[:i+3], []byte(":"), text[i+3:])
+	}
+	return text
 }
 
 func (r *reader) number(n *node, raw []byte) bool {
@@ -97,15 +110,19 @@ func (r *reader) number(n *node, raw []byte) bool {
 	}
 
 	v, err := strconv.ParseInt(string(raw), 10, 64)
-	if n.unit == time.Millisecond {
-		v, err = strconv.ParseInt(scaled(raw, 3), 10, 64)
-	} else if err != nil { // such as 1.0 or 1e3
+	if err != nil { // such as 1.0 or 1e3
 		v, err = strconv.ParseInt(scaled(raw, 0), 10, 64)
 	}
 	if err != nil || v != int64(int32(v)) && (n.kind == iceberg.Int || n.kind == iceberg.Date) {
 		return false
 	}
-	if n.unit == time.Nanosecond {
+	switch n.unit {
+	case time.Millisecond:
+		if v*1000/1000 != v {
+			return false
+		}
+		v *= 1000
+	case time.Nanosecond:
 		r.inexact, v = r.inexact || v%1000 != 0, time.Unix(0, v).UnixMicro()
 	}
 	n.column.SetLong(v)
