@@ -20,11 +20,7 @@ func (b *broker) wireCommitter() {
 	b.tables.committer = commit.New(commit.Config{Self: metadata.BrokerID(b.cfg.NodeID), Store: b.store.Tables(),
 		Bucket: b.bucket, Location: b.tables.location, Topics: b.imageAndTableTopics, Version: b.store.Version,
 		CheckOwner: b.checkTableOwner, Grace: cmp.Or(b.cfg.TierDeleteGrace, tableGrace),
-		StandbyLag: b.cfg.MetadataStandbyLag, Logger: b.log,
-		Now: func() time.Time {
-			now, _ := b.clock.Now()
-			return now
-		}})
+		StandbyLag: b.cfg.MetadataStandbyLag, Now: b.snapshotTime, Logger: b.log})
 	b.tables.jobs = append(b.tables.jobs, b.tables.committer.Jobs()...)
 }
 
@@ -42,4 +38,12 @@ func (b *broker) checkTableOwner(ctx context.Context) error {
 		return errors.New("the metadata database has lost commits, and the brokers have not accepted it yet")
 	}
 	return buckets.CheckClaim(ctx, b.bucket, b.owner)
+}
+
+// snapshotTime is this broker's time, which is more precise than its estimate of Postgres's, unless it is far off.
+func (b *broker) snapshotTime() time.Time {
+	if estimate, _ := b.clock.Now(); !estimate.IsZero() && time.Since(estimate).Abs() > time.Minute {
+		return estimate
+	}
+	return time.Now()
 }

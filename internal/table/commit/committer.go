@@ -138,6 +138,7 @@ func (c *Committer) publish(ctx context.Context, topic metadata.TopicID, check b
 		settings := c.settings(topic)
 		if change.Base == nil || len(files) > 0 || needsUpkeep(change, settings) {
 			if v, err = c.apply(ctx, change, Edit{Add: files}); err != nil {
+				check = errors.Is(err, table.ErrFenced) // if a file was discarded, more may be lost
 				return err
 			}
 		}

@@ -279,3 +279,34 @@ func TestStuckTableHoldsUpNoOther(t *testing.T) {
 		equal(t, each.Readable(), true)
 	}
 }
+
+func TestRunningQueryOutlastsRepair(t *testing.T) {
+	t.Parallel()
+	r := newRig(t)
+	a := r.append(10)
+	query := r.table().MetadataKey
+	r.ok(r.c.Discard(r.ctx, r.table(), a))
+	r.run()
+	r.pass(59 * time.Minute)
+	r.ok(r.c.Sweep(r.ctx))
+	equal(t, r.offsets(query, 0), a.Ranges)
+}
+
+func TestRemovalSkipsManifestsReadBefore(t *testing.T) {
+	t.Parallel()
+	r := newRig(t)
+	var last table.File
+	for end := range int64(smallManifest + 1) {
+		last = r.convert(end + 1)
+	}
+	r.run()
+	requests := func() int64 {
+		r.requests.Store(0)
+		is(t, r.c.Commit(r.ctx, r.table(), Edit{Remove: []table.File{{Key: "absent"}}}), table.ErrConflict)
+		return r.requests.Load()
+	}
+	first := requests()
+	equal(t, requests(), first-1)
+	r.ok(r.c.Commit(r.ctx, r.table(), Edit{Remove: []table.File{last}}))
+	r.want(span(0, smallManifest))
+}
