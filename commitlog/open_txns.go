@@ -3,6 +3,7 @@ package commitlog
 import (
 	"cmp"
 	"slices"
+	"time"
 )
 
 // openTxn is a transaction without a marker yet.
@@ -69,4 +70,19 @@ func (o *openTxns) oldestBut(first int64) int64 {
 		}
 	}
 	return -1
+}
+
+// StableAt returns what the last stable offset would be if the log ended at offset, which is at least FirstSegment.
+// It may read the headers of a whole segment.
+func (l *Log) StableAt(offset int64) (int64, error) {
+	state, err := l.producersAt(offset, time.Now())
+	if err != nil {
+		return 0, err
+	}
+	state.mu.Lock()
+	defer state.mu.Unlock()
+	if first := state.mu.open.oldest(); first >= 0 {
+		return first, nil
+	}
+	return offset, nil
 }

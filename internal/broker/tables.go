@@ -4,6 +4,7 @@ import (
 	"sync/atomic"
 
 	"varve/internal/jobs"
+	"varve/internal/table"
 	"varve/internal/table/commit"
 	"varve/internal/table/iceberg"
 	"varve/internal/table/work"
@@ -15,6 +16,7 @@ import (
 // tables has the components of Iceberg tables. They are nil without a bucket.
 type tables struct {
 	limits *work.Limits
+	work   table.Work
 	jobs   []jobs.Job
 	topics atomic.Pointer[tableTopics]
 
@@ -35,6 +37,7 @@ func (b *broker) wireTables() {
 	b.tables.limits = &work.Limits{Memory: b.memory.TableHistory, Dir: b.emptiestDir,
 		Rate: func() int64 { return b.current().TableRateBytes }}
 	b.wireCommitter()
+	b.wireTableFeed()
 }
 
 // tableTopics returns the topics that have tables. Callers share the result.

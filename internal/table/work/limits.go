@@ -3,6 +3,7 @@ package work
 import (
 	"context"
 	"errors"
+	"math"
 	"os"
 	"sync"
 	"time"
@@ -63,4 +64,13 @@ func (l *Limits) TempFile(bytes int64) (*os.File, error) {
 		return nil, errors.Join(err, f.Close())
 	}
 	return f, nil
+}
+
+// Free returns how many bytes temporary files may take now.
+func (l *Limits) Free() int64 {
+	if l.Dir == nil {
+		return math.MaxInt64
+	}
+	_, free := l.Dir()
+	return free
 }

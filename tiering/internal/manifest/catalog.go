@@ -51,6 +51,9 @@ func NewCatalog(l SegmentLister) *Catalog {
 	return c
 }
 
+// Lister returns what c loads from.
+func (c *Catalog) Lister() SegmentLister { return c.lister }
+
 // Get returns the live segments if they were loaded. Readers are content with what may be out of
 // date: objects outlive their segments for a while.
 func (c *Catalog) Get(tp metadata.TopicPartition) ([]metadata.RemoteSegment, bool) {

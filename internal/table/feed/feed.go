@@ -1,0 +1,190 @@
+// Package feed decides which offsets a broker converts for tables, and when. Leaders convert the newest records; what
+// they leave behind is history, which is paced and spread over the brokers. The plan only avoids duplicate work:
+// table.Store refuses whatever would make a table wrong.
+package feed
+
+import (
+	"context"
+	"io"
+	"log/slog"
+	"maps"
+	"runtime"
+	"sync"
+	"time"
+
+	"github.com/google/uuid"
+	"github.com/prometheus/client_golang/prometheus"
+
+	"varve/internal/jobs"
+	"varve/internal/memory"
+	"varve/internal/registry/validation"
+	"varve/internal/table"
+	"varve/internal/table/work"
+	"varve/metadata"
+	"varve/replica"
+	"varve/tiering"
+)
+
+// The names of the jobs.
+const (
+	FreshJob   = "table-fresh"
+	HistoryJob = "table-history"
+)
+
+const (
+	tick       = time.Second
+	freshSlots = 8 // tables at a time; most wait for an upload
+)
+
+// Config of a Feed. All fields are required.
+type Config struct {
+	Self       metadata.BrokerID
+	Image      func() *metadata.Image
+	Topics     func() []work.Topic
+	Partitions *replica.Manager
+	Reader     *tiering.Reader
+	Store      table.Store
+	// Upload stores a data file under an intent.
+	Upload     func(ctx context.Context, t *table.Table, body io.ReaderAt, size int64) (key string, err error)
+	Registry   validation.Registry
+	AnySubject bool // see convert.Config
+
+	Work        *table.Work
+	Limits      *work.Limits
+	FreshMemory *memory.Pool
+	Logger      *slog.Logger
+	Registerer  prometheus.Registerer
+}
+
+// A Feed converts records for all tables. Its jobs may run at the same time.
+type Feed struct {
+	cfg            Config
+	metrics        metrics
+	fresh, history lane
+
+	mu struct {
+		sync.Mutex
+		states map[uuid.UUID]*state // by fence, so that a rebuilt or repaired table begins anew
+	}
+}
+
+// A lane is one of the two jobs.
+type lane struct {
+	name   string
+	memory *memory.Pool
+	slots  *jobs.Limit
+	tables *jobs.Partitions[string]
+	wake   jobs.Signal
+	due    func(work.Topic, table.Table, *state) bool
+	run    func(context.Context, *view) error
+}
+
+// A state is what a broker remembers of a table. Losing it only costs time.
+type state struct {
+	topic   string
+	fresh   freshState   // belongs to that job
+	history historyState // likewise
+
+	mu struct {
+		sync.Mutex
+		gaps     []table.Range
+		failures map[string]error // of the last run, by job
+	}
+}
+
+// New returns a Feed, and registers its metrics.
+func New(cfg Config) *Feed {
+	f := &Feed{cfg: cfg, metrics: newMetrics(cfg.Registerer)}
+	f.fresh = lane{name: FreshJob, memory: cfg.FreshMemory, slots: jobs.NewLimit(freshSlots), due: f.freshDue,
+		run: f.runFresh}
+	f.history = lane{name: HistoryJob, memory: cfg.Limits.Memory, slots: jobs.NewLimit(max(runtime.GOMAXPROCS(0)/2, 1)),
+		due: historyDue, run: f.runHistory}
+	for _, l := range []*lane{&f.fresh, &f.history} {
+		l.tables, l.wake = jobs.NewPartitions(tick, func(topic string) string { return topic }), jobs.NewSignal()
+	}
+	f.mu.states = map[uuid.UUID]*state{}
+	return f
+}
+
+// Jobs returns the two jobs. A run writes at most one file per table. Under a jobs.Manual every table is due.
+func (f *Feed) Jobs() (all []jobs.Job) {
+	for _, l := range []*lane{&f.fresh, &f.history} {
+		all = append(all, jobs.Job{Name: l.name, Every: tick, Wake: l.wake,
+			RunOnce: func(ctx context.Context) error { return f.round(ctx, l) },
+			Warning: "records not converted for a table, will be tried again", Hint: "see varve table describe"})
+	}
+	return all
+}
+
+// round gives every table that is due one turn.
+func (f *Feed) round(ctx context.Context, l *lane) error {
+	topics := f.cfg.Topics()
+	tables, states, err := f.list(ctx, topics)
+	if err != nil {
+		f.metrics.lag.Reset() // unknown
+		return err
+	}
+	manual := jobs.IsManual(ctx)
+	l.tables.RetainOnly(func(topic string) bool { return states[topic] != nil && !manual })
+
+	round := l.tables.Round()
+	for _, topic := range topics {
+		t, s := tables[topic.ID], states[topic.Name]
+		if s != nil && !l.tables.Running(topic.Name) && (manual || l.due(topic, t, s)) {
+			round.Go(ctx, l.slots, topic.Name, 0, func() error { return f.turn(ctx, l, topic, t, s) })
+		}
+	}
+	return round.Wait(ctx)
+}
+
+// list returns the tables, and by topic the states of those that take records now. It forgets the other states.
+func (f *Feed) list(ctx context.Context, topics []work.Topic) (map[metadata.TopicID]table.Table, map[string]*state,
+	error) {
+	tables, states := map[metadata.TopicID]table.Table{}, map[string]*state{}
+	if len(topics) > 0 {
+		all, err := f.cfg.Store.List(ctx)
+		if err != nil {
+			return nil, nil, err
+		}
+		for _, t := range all {
+			tables[t.Topic] = t
+		}
+	}
+
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	for _, topic := range topics {
+		if t, ok := tables[topic.ID]; ok && topic.IsVisible() && !t.Unchecked && t.Infer == topic.Config.Table.Infer {
+			if s := f.mu.states[t.Fence]; s == nil || s.topic != topic.Name {
+				f.mu.states[t.Fence] = &state{topic: topic.Name}
+				f.mu.states[t.Fence].mu.failures = map[string]error{}
+			}
+			states[topic.Name] = f.mu.states[t.Fence]
+		}
+	}
+	maps.DeleteFunc(f.mu.states, func(_ uuid.UUID, s *state) bool {
+		if states[s.topic] == nil {
+			f.metrics.lag.DeletePartialMatch(prometheus.Labels{"topic": s.topic})
+		}
+		return states[s.topic] != s
+	})
+	return tables, states, nil
+}
+
+// turn does a job's work for one table.
+func (f *Feed) turn(ctx context.Context, l *lane, topic work.Topic, t table.Table, s *state) error {
+	ctx, done := f.cfg.Work.Begin(ctx, topic.ID)
+	defer done()
+	v, err := f.look(ctx, topic, t, s)
+	if err == nil {
+		err = l.run(ctx, v)
+	}
+	if table.IsRefusal(err) || ctx.Err() != nil { // the table stays due
+		f.cfg.Logger.Debug("conversion given up", "job", l.name, "topic", topic.Name, "error", err)
+		return nil
+	}
+	if v == nil {
+		return err
+	}
+	return f.report(ctx, l, v, err)
+}
