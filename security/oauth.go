@@ -111,6 +111,9 @@ func (o *OAuth) UserOf(token string) (string, error) {
 	return strings.TrimPrefix(string(login.Principal), "User:"), nil
 }
 
+// Verify is UserOf that also says when the token expires.
+func (o *OAuth) Verify(token string) (*Login, error) { return o.check(token) }
+
 // check returns who a token is for, and until when. Its errors may have claims of the token, such
 // as its audience, but nothing by which somebody could log in.
 func (o *OAuth) check(token string) (*Login, error) {

@@ -10,7 +10,7 @@ import (
 
 	"varve/internal/erasuretag"
 	"varve/internal/kafkaerr"
-	"varve/internal/registrytag"
+	"varve/internal/urltag"
 )
 
 // Every client may ask which brokers there are. One without a right on the cluster learns that it
@@ -58,8 +58,11 @@ func handleDescribeCluster(_ context.Context, s *Server, r *request) reply {
 		rb.IsFenced = b.Fenced
 		resp.Brokers = append(resp.Brokers, rb)
 	}
-	if s.cfg.RegistryURL != nil && registrytag.Asked(req) {
-		registrytag.Respond(resp, s.cfg.RegistryURL(r.listener))
+	if s.cfg.RegistryURL != nil && urltag.Registry.Asked(req) {
+		urltag.Registry.Respond(resp, s.cfg.RegistryURL(r.listener))
+	}
+	if s.cfg.HTTPURL != nil && urltag.HTTP.Asked(req) {
+		urltag.HTTP.Respond(resp, s.cfg.HTTPURL(r.listener))
 	}
 	if tp, asked := erasuretag.Asked(req); asked {
 		return s.withErasures(r, resp, tp)

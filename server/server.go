@@ -75,6 +75,8 @@ type Config struct {
 	Erasures func(context.Context, metadata.TopicPartition) (metadata.ErasureSummary, error)
 	// RegistryURL returns where a listener's clients reach the schema registry. Nil: such requests are ignored.
 	RegistryURL func(listener string) string
+	// HTTPURL is RegistryURL for the HTTP port.
+	HTTPURL func(listener string) string
 
 	// Authorizer decides what clients may do. Nil: everybody may do everything.
 	Authorizer Authorizer

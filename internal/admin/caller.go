@@ -126,6 +126,11 @@ func (u *User) Audit(operation kmsg.ACLOperation, on security.Resource, detail s
 	u.record(operation, on, audit.Allowed, code, detail)
 }
 
+// AuditRefusal records a request about a resource that no ACL could allow.
+func (u *User) AuditRefusal(on security.Resource, why string) {
+	u.record(kmsg.ACLOperationRead, on, audit.Denied, authorizationErrors[on.Type].Message, why)
+}
+
 func (u *User) record(operation kmsg.ACLOperation, on security.Resource, decision audit.Decision, code, detail string) {
 	u.Record(audit.Event{Time: time.Now(), Principal: string(u.Principal()), ClientHost: u.Address.String(),
 		Listener: "HTTP", API: u.API, Operation: operation.String(), ResourceType: on.Type.String(),

@@ -86,6 +86,7 @@ type broker struct {
 	meter        *cost.Meter          // nil without a bucket
 	liveness     *liveness.Responder  // nil without a bucket
 	listeners    []*Listener
+	web          *httpapi.Guard
 	registry     *registry.Service
 	registryPort *registryPort                        // nil: none
 	dialer       transport.Dialer                     // connects to other brokers
@@ -121,7 +122,7 @@ type configOf struct {
 // cluster's users are. The metadata schema must be up to date.
 func RunBroker(ctx context.Context, cfg *config.Broker, log *slog.Logger, reg prometheus.Registerer, topics []NewTopic,
 	web *httpapi.Guard, ready func(addr net.Addr)) (err error) {
-	b := &broker{cfg: cfg, log: log, reg: reg, keptWake: jobs.NewSignal()}
+	b := &broker{cfg: cfg, log: log, reg: reg, web: web, keptWake: jobs.NewSignal()}
 	b.memory = memory.NewBudget(memory.Config{Limit: memory.Limit(), RequestBytes: cfg.QueuedMaxRequestBytes,
 		HistoryBytes: cfg.TierCacheMemoryBytes, Registerer: reg})
 	ctx, b.end = context.WithCancelCause(ctx)
@@ -172,6 +173,9 @@ func RunBroker(ctx context.Context, cfg *config.Broker, log *slog.Logger, reg pr
 	}
 	if err := b.openConsole(web); err != nil {
 		return err
+	}
+	if err := b.openCatalog(ctx, web); err != nil {
+		return UnlessCanceled(ctx, log, err)
 	}
 
 	// The node keeps the session up from now on, also while the broker waits for its leaderships.

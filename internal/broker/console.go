@@ -64,9 +64,7 @@ func (b *broker) openConsole(web *httpapi.Guard) error {
 			return err
 		}
 		b.consolePipe = newConsoleListenerPipe(l)
-
-		// A loopback port with passwords for metrics is likely to be behind a proxy.
-		cfg.Gate = GateOf(b.cfg, l, at.Host, web.Loopback && web.Passwords == nil)
+		cfg.Gate = b.gate(l, web)
 		own := net.JoinHostPort(at.Host, strconv.Itoa(int(at.Port)))
 		cfg.Client = func(p console.Person) []kgo.Opt { return b.clientOf(p, l, own) }
 	}
@@ -116,6 +114,13 @@ func admitsPeople(l *config.Listener) bool {
 	}
 	takesPassword := func(mechanism string) bool { return slices.Contains(passwordMechanisms, mechanism) }
 	return !l.LogsIn() || slices.ContainsFunc(l.List("sasl.enabled.mechanisms"), takesPassword)
+}
+
+// gate returns who may use the HTTP port as a client of l.
+func (b *broker) gate(l *Listener, web *httpapi.Guard) console.Gate {
+	advertised, _ := l.endpoint() // the broker has registered with it
+	// A loopback port with passwords for metrics is likely to be behind a proxy.
+	return GateOf(b.cfg, l, advertised.Host, web.Loopback && web.Passwords == nil)
 }
 
 // GateOf returns the gate of a console whose clients connect by l, which advertises a host.

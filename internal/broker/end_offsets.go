@@ -4,8 +4,6 @@ import (
 	"context"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kmsg"
-
 	"varve/internal/kafkaops"
 	"varve/metadata"
 )
@@ -17,13 +15,7 @@ const endOffsetsTimeout = 2 * time.Second
 func (b *broker) endOffsets(ctx context.Context, tps []metadata.TopicPartition) map[metadata.TopicPartition]int64 {
 	ctx, cancel := context.WithTimeout(ctx, endOffsetsTimeout)
 	defer cancel()
-	leaders := func(id int32) kmsg.Requestor {
-		return kafkaops.RequestFunc(func(ctx context.Context, req kmsg.Request) (kmsg.Response, error) {
-			req.SetVersion(7)
-			return b.slowPeers.Ask(ctx, metadata.BrokerID(id), req)
-		})
-	}
-	ends, err := kafkaops.HighWatermarks(ctx, leaders, b.publisher.Image(), tps)
+	ends, err := kafkaops.HighWatermarks(ctx, kafkaops.PeerLeaders(b.slowPeers.Ask), b.publisher.Image(), tps)
 	if err != nil {
 		b.log.Debug("lag of a share group is not known", "error", err)
 	}

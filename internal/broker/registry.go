@@ -27,15 +27,21 @@ func (b *broker) serveRegistry(ctx context.Context) error {
 	return httpapi.ServePort(ctx, p.socket, p.listener.as.TLS, b.registryHandler(p.listener), b.log)
 }
 
-// registryHandler returns the REST API, which authenticates as l does.
-func (b *broker) registryHandler(l *Listener) http.Handler {
-	auth := httpapi.AuthenticatorConfig{SASL: l.as.SASL, Owners: l.as.Owners, Image: b.publisher.Image,
-		Authorizer: authconfig.AuthorizerOf(b.cfg, b.access), Record: func(audit.Event) {},
-		Hosts: slices.Clone(b.cfg.Registry.Hosts), PlaintextLogin: b.cfg.Registry.PlaintextLogin,
-		FailedLoginDelay: b.cfg.FailedLoginDelay}
+// httpAuth returns what the authentication of the registry and of the table catalog have in common.
+func (b *broker) httpAuth() httpapi.AuthenticatorConfig {
+	auth := httpapi.AuthenticatorConfig{Image: b.publisher.Image, Authorizer: authconfig.AuthorizerOf(b.cfg, b.access),
+		Record: func(audit.Event) {}, FailedLoginDelay: b.cfg.FailedLoginDelay}
 	if auditor := b.auditor(); auditor != nil {
 		auth.Record = auditor.Record
 	}
+	return auth
+}
+
+// registryHandler returns the REST API, which authenticates as l does.
+func (b *broker) registryHandler(l *Listener) http.Handler {
+	auth := b.httpAuth()
+	auth.SASL, auth.Owners = l.as.SASL, l.as.Owners
+	auth.Hosts, auth.PlaintextLogin = slices.Clone(b.cfg.Registry.Hosts), b.cfg.Registry.PlaintextLogin
 	for _, each := range b.listeners {
 		advertised, _ := each.endpoint() // the broker has registered with it
 		auth.Hosts = append(auth.Hosts, advertised.Host)

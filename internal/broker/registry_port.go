@@ -103,11 +103,15 @@ func (b *broker) registryURL(listener string) string {
 	if p.listener.as.TLS != nil {
 		scheme, l = "https://", p.listener // the certificate has that listener's host
 	}
-	host, _, _ := net.SplitHostPort(b.cfg.Registry.Listen) // the setting is checked
-	at := p.socket.Addr().(*net.TCPAddr)
+	return scheme + advertisedAddress(l, b.cfg.Registry.Listen, p.socket.Addr().(*net.TCPAddr))
+}
+
+// advertisedAddress returns where the clients of l, which may be nil, reach the socket at, whose setting is listen.
+func advertisedAddress(l *Listener, listen string, at *net.TCPAddr) string {
+	host, _, _ := net.SplitHostPort(listen) // the setting is checked
 	if l != nil && (at.IP.IsUnspecified() || at.IP.Equal(l.Socket.Addr().(*net.TCPAddr).IP)) {
 		advertised, _ := l.endpoint() // the broker has registered with it
 		host = advertised.Host
 	}
-	return scheme + net.JoinHostPort(host, fmt.Sprint(at.Port))
+	return net.JoinHostPort(host, fmt.Sprint(at.Port))
 }

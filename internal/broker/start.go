@@ -113,7 +113,7 @@ func (b *Broker) run(ctx context.Context, cfg Config, ready chan<- struct{}) (er
 	if err != nil {
 		return fmt.Errorf("varve.http.listen: %w", err)
 	}
-	b.httpAddr = socket.Addr()
+	b.httpAddr, guard.Addr = socket.Addr(), socket.Addr()
 	guard.Warn(b.httpAddr, log)
 	guard.Loopback = b.httpAddr.(*net.TCPAddr).IP.IsLoopback()
 

@@ -220,6 +220,7 @@ func (b *broker) server(node *membership.Node) *server.Server {
 		ShareStats:     b.shareStats,
 		Erasures:       b.store.SummarizeErasures,
 		RegistryURL:    b.registryURL,
+		HTTPURL:        b.httpURL,
 		Remote:         sizes,
 		Dialer:         b.dialer,
 		Authorizer:     b.authorizer(),

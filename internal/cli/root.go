@@ -35,6 +35,7 @@ import (
 	"varve/internal/cli/restore"
 	securitycmd "varve/internal/cli/security"
 	"varve/internal/cli/serve"
+	"varve/internal/cli/table"
 	"varve/internal/cli/tier"
 	"varve/internal/cli/topic"
 	"varve/internal/cli/version"
@@ -105,7 +106,7 @@ func root() *cobra.Command {
 		debug.Command(), demo.Command(), dev.Command(), doctor.Command(), group.Command(), log.Command(),
 		migrate.Command(), profile.Command(), restore.Command(), securitycmd.ACLCommand(), securitycmd.Command(),
 		serve.BrokerCommand(), serve.HealthcheckCommand(), tier.Command(), topic.Command(), version.Command(),
-		kubernetes.Command(), registry.Command(), manPagesCommand())
+		kubernetes.Command(), registry.Command(), table.Command(), manPagesCommand())
 
 	cmd.InitDefaultCompletionCmd() // cobra would add it later, when refuseUnknown is over
 	for _, grp := range cmd.Commands() {

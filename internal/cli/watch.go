@@ -17,7 +17,7 @@ import (
 // watchedCommands only look, so they can be run again and again.
 var watchedCommands = []string{"cluster health", "cluster status", "group describe", "group list", "topic describe",
 	"topic list", "topic describe-storage", "cluster partitions list", "cluster logdirs describe",
-	"cluster plan", "cluster partitions move-status"}
+	"cluster plan", "cluster partitions move-status", "table list", "table describe"}
 
 // clearScreen moves the cursor of a terminal to the top, and erases all below.
 const clearScreen = "\x1b[H\x1b[J"

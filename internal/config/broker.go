@@ -157,7 +157,7 @@ func (b *Broker) parse() (mistakes []error) {
 	b.LogDirs = splitList(text("log.dirs"))
 	b.HTTPSecurity = text("varve.http.security.protocol")
 	b.Console = consoleOf(text)
-	b.API = apiOf(text)
+	b.API = apiOf(text, number)
 	b.Registry = registryOf(text)
 	b.Balance = balanceOf(text, number)
 	b.TableRateBytes = number(tableRate)

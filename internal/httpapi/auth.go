@@ -30,10 +30,13 @@ type Guard struct {
 	authorizer *security.Authorizer // nil: every user may see everything
 	// View is nil until the broker knows the cluster.
 	View atomic.Pointer[BrokerView]
-	// Console and api share a gate of their own. They are nil until the broker has made them.
+	// These handlers share a gate of their own. They are nil until the broker has made them.
 	Console  atomic.Pointer[http.Handler]
 	API      atomic.Pointer[http.Handler]
-	Loopback bool // the port listens on the loopback interface only
+	Catalog  atomic.Pointer[http.Handler]
+	S3       atomic.Pointer[http.Handler]
+	Addr     net.Addr // of the port; may be nil
+	Loopback bool     // the port listens on the loopback interface only
 }
 
 // BrokerView is what a door needs of the broker behind it.

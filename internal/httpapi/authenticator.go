@@ -29,13 +29,15 @@ type AuthenticatorConfig struct {
 	Image      func() *metadata.Image
 	Record     func(audit.Event)
 
+	// Gate, if set, decides who reaches the handler and from which address, in place of Hosts and PlaintextLogin.
+	Gate             *Gate
 	Hosts            []string // public names by which anonymous clients may come
 	PlaintextLogin   bool     // other machines may send credentials without TLS
 	FailedLoginDelay time.Duration
 }
 
-// An Authenticator identifies the clients of the schema registry as a Kafka listener would. It works from memory,
-// since each look-up brings credentials, also while Postgres is away. It is safe for concurrent use.
+// An Authenticator identifies the clients of the schema registry or the table catalog as a Kafka listener would. It
+// works from memory, since each request brings credentials, also while Postgres is away. It is safe for concurrent use.
 type Authenticator struct {
 	cfg       AuthenticatorConfig
 	passwords *security.Passwords // nil: the listener takes none
@@ -59,8 +61,18 @@ func NewAuthenticator(cfg AuthenticatorConfig) *Authenticator {
 // Authenticate returns the sender of r, or audits why it is refused. api names the request in the audit log. StatusOf
 // has the status of an error.
 func (a *Authenticator) Authenticate(ctx context.Context, r *http.Request, api string) (*admin.User, error) {
+	return a.AuthenticateBy(ctx, r, api, func() (string, error) { return a.userOf(ctx, r) })
+}
+
+// AuthenticateBy is Authenticate for other kinds of credentials. verify returns the user's name; its errors go to the
+// audit log, and must have nothing secret.
+func (a *Authenticator) AuthenticateBy(ctx context.Context, r *http.Request, api string,
+	verify func() (string, error)) (*admin.User, error) {
 	// As at a Kafka listener, the address is the connection's: no header escapes an ACL.
 	who := &admin.User{Address: ipOf(r.RemoteAddr), API: api, Authorizer: a.cfg.Authorizer, Record: a.cfg.Record}
+	if a.cfg.Gate != nil {
+		who.Address = ClientAddress(r)
+	}
 	refuse := func(code *kerr.Error, why string) {
 		a.cfg.Record(audit.Event{Time: time.Now(), Principal: string(who.Principal()), Listener: "HTTP", API: api,
 			ClientHost: who.Address.String(), Detail: kafkaerr.Shorten(why), Decision: audit.Denied,
@@ -72,7 +84,7 @@ func (a *Authenticator) Authenticate(ctx context.Context, r *http.Request, api s
 	}
 
 	var err error
-	if who.Name, err = a.userOf(ctx, r); err == nil && userlock.Locked(a.cfg.Image(), string(who.Principal())) {
+	if who.Name, err = verify(); err == nil && userlock.Locked(a.cfg.Image(), string(who.Principal())) {
 		err = errors.New("the user is locked")
 	}
 	switch {
@@ -95,6 +107,12 @@ func (a *Authenticator) whyClosed(r *http.Request) string {
 	from := arrivalOf(r)
 	typedIn := r.Method == http.MethodGet && r.Header.Get("Sec-Fetch-Site") == "none"
 	switch {
+	case a.cfg.Gate != nil && isFromBrowser(r):
+		return "Browsers cannot read tables."
+	case a.cfg.Gate != nil:
+		if why := a.cfg.Gate.WhyClosed(r); why != "" {
+			return "Tables can be read where the console is open. " + why
+		}
 	case isFromBrowser(r) && !typedIn:
 		return "Web pages cannot use the schema registry."
 	case from.encrypted: // the certificate prevents DNS rebinding
@@ -125,30 +143,38 @@ func (a *Authenticator) userOf(ctx context.Context, r *http.Request) (string, er
 		return strings.TrimPrefix(string(owner), "User:"), err
 	}
 
-	token := bearerToken(r)
-	name, password, _ := r.BasicAuth()
-	switch {
-	case token != "" && a.cfg.SASL.OAuth != nil:
+	if token := BearerToken(r); token != "" && a.cfg.SASL.OAuth != nil {
 		return a.cfg.SASL.OAuth.UserOf(token)
+	}
+	name, password, _ := r.BasicAuth()
+	if err := a.CheckPassword(ctx, name, password); err != nil {
+		return "", err
+	}
+	return name, nil
+}
+
+// CheckPassword is for the verify function of AuthenticateBy. It hashes one password at a time.
+func (a *Authenticator) CheckPassword(ctx context.Context, name, password string) error {
+	switch {
 	case name == "" || password == "" || a.passwords == nil:
-		return "", errors.New("no credentials for the listener's mechanisms")
+		return errors.New("no credentials for the listener's mechanisms")
 	case a.passwords.Cached(name, password):
-		return name, nil
+		return nil
 	}
 
 	select {
 	case a.hashing <- struct{}{}:
 		defer func() { <-a.hashing }()
 	case <-ctx.Done():
-		return "", ctx.Err()
+		return ctx.Err()
 	}
 	if a.passwords.Check(name, password) {
-		return name, nil
+		return nil
 	}
 	if _, exists := a.cfg.SASL.Access().Users[name]; exists { // another name may be a mistyped password
-		return "", errors.New("wrong password for " + name)
+		return errors.New("wrong password for " + name)
 	}
-	return "", errors.New("wrong name or password")
+	return errors.New("wrong name or password")
 }
 
 // StatusOf returns the HTTP status of an error of this package, and 500 for others.

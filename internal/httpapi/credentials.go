@@ -27,7 +27,7 @@ func (a *router) credentialsOf(r *http.Request) (login, error) {
 		return c, nil
 	}
 
-	if c.token = bearerToken(r); c.token != "" {
+	if c.token = BearerToken(r); c.token != "" {
 		if a.auth.OAuth == nil {
 			return c, &statusError{http.StatusUnauthorized, "The API takes no tokens here. Log in with name and " +
 				"password, or enable OAUTHBEARER on its listener (varve.console.listener)."}
@@ -43,8 +43,8 @@ func (a *router) credentialsOf(r *http.Request) (login, error) {
 	return c, nil
 }
 
-// bearerToken returns "" if r has none.
-func bearerToken(r *http.Request) string {
+// BearerToken returns "" if r has none.
+func BearerToken(r *http.Request) string {
 	if words := strings.Fields(r.Header.Get("Authorization")); len(words) == 2 &&
 		strings.EqualFold(words[0], "Bearer") {
 		return words[1]

@@ -182,6 +182,79 @@ paths:
       responses:
         "200": {$ref: "#/components/responses/DrainStatus"}
         default: {$ref: "#/components/responses/Error"}
+  /tables/list:
+    post:
+      operationId: listTables
+      summary: List the Iceberg tables
+      description: Has the topics that the caller may describe.
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+      responses:
+        "200":
+          description: The tables, by name.
+          content:
+            application/x-ndjson:
+              schema:
+                type: object
+                required: [result]
+                properties:
+                  result: {type: array, items: {$ref: "#/components/schemas/TableSummary"}}
+        default: {$ref: "#/components/responses/Error"}
+  /tables/describe:
+    post:
+      operationId: describeTable
+      summary: Describe the table of a topic
+      description: Needs DESCRIBE on the topic, and READ for the columns.
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              required: [topic]
+              properties:
+                topic: {type: string}
+                until: {type: object, additionalProperties: {type: integer}, description: Of an earlier response.}
+      responses:
+        "200":
+          description: The table.
+          content:
+            application/x-ndjson:
+              schema:
+                type: object
+                required: [result]
+                properties:
+                  result: {$ref: "#/components/schemas/Table"}
+        default: {$ref: "#/components/responses/Error"}
+  /tables/rebuild:
+    post:
+      operationId: rebuildTable
+      summary: Discard a table's rows, and convert its topic again
+      description: Needs DESCRIBE and ALTER_CONFIGS on the topic.
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              required: [topic]
+              properties:
+                topic: {type: string}
+      responses:
+        "200":
+          description: The table as the rebuild begins.
+          content:
+            application/x-ndjson:
+              schema:
+                type: object
+                required: [result]
+                properties:
+                  result: {$ref: "#/components/schemas/TableSummary"}
+        default: {$ref: "#/components/responses/Error"}
   /tier/cost:
     post:
       operationId: tierCost
@@ -697,3 +770,83 @@ components:
               topic_id: {type: string, format: uuid}
               partition: {type: integer}
               offset: {type: integer}
+    TableSummary:
+      type: object
+      required: [topic, state, rows, bad_rows, files, bytes, stored_bytes, monthly_cost, committed_at, lag, progress,
+        cause]
+      properties:
+        topic: {type: string}
+        state: {type: string, enum: [creating, checking, repairing, ready]}
+        rows: {type: integer}
+        bad_rows: {type: integer}
+        files: {type: integer}
+        bytes: {type: integer, description: Of the current data files.}
+        stored_bytes: {type: integer, description: With metadata and earlier snapshots.}
+        monthly_cost: {type: [number, "null"]}
+        committed_at: {type: [string, "null"], format: date-time}
+        lag: {type: [integer, "null"], description: In offsets. Null is unknown.}
+        progress: {type: [number, "null"], description: From 0 to 1.}
+        cause: {type: string}
+    Table:
+      type: object
+      required: [topic, state, rows, bad_rows, files, bytes, stored_bytes, monthly_cost, committed_at, lag, progress,
+        cause, until, pending]
+      properties:
+        topic: {type: string}
+        state: {type: string, enum: [creating, checking, repairing, ready]}
+        rows: {type: integer}
+        bad_rows: {type: integer}
+        files: {type: integer}
+        bytes: {type: integer, description: Of the current data files.}
+        stored_bytes: {type: integer, description: With metadata and earlier snapshots.}
+        monthly_cost: {type: [number, "null"]}
+        committed_at: {type: [string, "null"], format: date-time}
+        lag: {type: [integer, "null"], description: In offsets. Null is unknown.}
+        progress: {type: [number, "null"], description: From 0 to 1.}
+        cause: {type: string}
+        until: {type: object, additionalProperties: {type: integer}, description: Last stable offsets by partition.}
+        pending: {type: [integer, "null"], description: Offsets below until that engines do not see yet.}
+        columns:
+          type: array
+          items:
+            type: object
+            required: [name, type]
+            properties:
+              name: {type: string}
+              type: {type: string}
+        partitions:
+          type: array
+          items:
+            type: object
+            required: [partition, lag, cause]
+            properties:
+              partition: {type: integer}
+              lag: {type: [integer, "null"]}
+              cause: {type: string}
+        gaps:
+          type: array
+          items:
+            type: object
+            required: [partition, start, end]
+            properties:
+              partition: {type: integer}
+              start: {type: integer}
+              end: {type: integer}
+        set_aside:
+          type: array
+          items:
+            type: object
+            required: [key, rows, delete_at]
+            properties:
+              key: {type: string}
+              rows: {type: integer}
+              delete_at: {type: string, format: date-time}
+        errors:
+          type: array
+          items:
+            type: object
+            required: [job, message, at]
+            properties:
+              job: {type: string}
+              message: {type: string}
+              at: {type: string, format: date-time}

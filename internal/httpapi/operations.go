@@ -39,6 +39,11 @@ var (
 		endpoint{path: "cluster/drain-status"})
 	Cost = register((*admin.Service).Cost, admin.CostRequest{}, endpoint{path: "tier/cost"})
 
+	ListTables    = register((*admin.Service).ListTables, admin.TablesRequest{}, endpoint{path: "tables/list"})
+	DescribeTable = register((*admin.Service).DescribeTable, admin.TableRequest{}, endpoint{path: "tables/describe"})
+	RebuildTable  = register((*admin.Service).RebuildTable, admin.RebuildTableRequest{},
+		endpoint{path: "tables/rebuild"})
+
 	Erase = register((*admin.Service).Erase, admin.EraseRequest{},
 		endpoint{path: "topics/erase", erase: true, maxBody: maxEraseBody})
 	ErasureStatus = register((*admin.Service).ErasureStatus, admin.ErasureStatusRequest{},

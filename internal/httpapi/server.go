@@ -1,5 +1,5 @@
-// Package httpapi serves a broker's HTTP port: health checks, metrics, profiles, the admin API and
-// the console. The schema registry's port has its server and authentication from here, too.
+// Package httpapi serves a broker's HTTP port: health checks, metrics, profiles, the admin API, the
+// table catalog and the console. The schema registry's port has its server and authentication from here, too.
 package httpapi
 
 import (
@@ -53,7 +53,7 @@ func NewServer(reg *prometheus.Registry, d *Guard, log *slog.Logger) *server {
 	reg.MustRegister(collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
 
 	mux := http.NewServeMux()
-	h := newServer(mux, d, log)
+	h := newServer(d.withTables(mux), d, log)
 	mux.Handle("/metrics", d.protect(metricsHandler(reg)))
 	mux.HandleFunc("/livez", func(w http.ResponseWriter, _ *http.Request) { fmt.Fprintln(w, "ok") })
 	mux.HandleFunc("/readyz", func(w http.ResponseWriter, _ *http.Request) {
@@ -150,21 +150,17 @@ func (c *countedConn) Close() error {
 }
 
 // ServeAPI hands a request to the API, once the broker has made it.
-func (d *Guard) ServeAPI(w http.ResponseWriter, r *http.Request) {
-	api := d.API.Load()
-	if api == nil {
-		http.Error(w, "the broker is starting: try again in a moment", http.StatusServiceUnavailable)
-		return
-	}
-	(*api).ServeHTTP(w, r)
-}
+func (d *Guard) ServeAPI(w http.ResponseWriter, r *http.Request) { serveOnceMade(d.API.Load(), w, r) }
 
 // ServeConsole hands a request to the console, once the broker has made it.
 func (d *Guard) ServeConsole(w http.ResponseWriter, r *http.Request) {
-	pages := d.Console.Load()
-	if pages == nil {
+	serveOnceMade(d.Console.Load(), w, r)
+}
+
+func serveOnceMade(handler *http.Handler, w http.ResponseWriter, r *http.Request) {
+	if handler == nil {
 		http.Error(w, "the broker is starting: try again in a moment", http.StatusServiceUnavailable)
 		return
 	}
-	(*pages).ServeHTTP(w, r)
+	(*handler).ServeHTTP(w, r)
 }

@@ -4,6 +4,8 @@ import (
 	"context"
 	"fmt"
 
+	"github.com/twmb/franz-go/pkg/kmsg"
+
 	"varve/metadata"
 )
 
@@ -11,6 +13,27 @@ import (
 // without a leader. With an error it also returns the ends that other leaders have told.
 func HighWatermarks(ctx context.Context, leaders Leaders, im *metadata.Image,
 	tps []metadata.TopicPartition) (ends map[metadata.TopicPartition]int64, err error) {
+	return endOffsets(ctx, leaders, im, tps, false)
+}
+
+// StableOffsets is HighWatermarks for the last stable offsets.
+func StableOffsets(ctx context.Context, leaders Leaders, im *metadata.Image,
+	tps []metadata.TopicPartition) (ends map[metadata.TopicPartition]int64, err error) {
+	return endOffsets(ctx, leaders, im, tps, true)
+}
+
+// PeerLeaders sends ListOffsets over the connections between brokers, which negotiate no versions.
+func PeerLeaders(ask func(context.Context, metadata.BrokerID, kmsg.Request) (kmsg.Response, error)) Leaders {
+	return func(id int32) kmsg.Requestor {
+		return RequestFunc(func(ctx context.Context, req kmsg.Request) (kmsg.Response, error) {
+			req.SetVersion(7)
+			return ask(ctx, metadata.BrokerID(id), req)
+		})
+	}
+}
+
+func endOffsets(ctx context.Context, leaders Leaders, im *metadata.Image, tps []metadata.TopicPartition,
+	committed bool) (ends map[metadata.TopicPartition]int64, err error) {
 	var partitions []PartitionInfo
 	for _, tp := range tps {
 		if state := im.Partition(tp); state != nil && state.Leader != metadata.NoBroker {
@@ -19,7 +42,7 @@ func HighWatermarks(ctx context.Context, leaders Leaders, im *metadata.Image,
 				PartitionInfo{PartitionName: name, TopicID: tp.TopicID, Leader: int32(state.Leader)})
 		}
 	}
-	listed := ListOffsets(ctx, leaders, partitions, Latest, false)
+	listed := ListOffsets(ctx, leaders, partitions, Latest, committed)
 
 	ends = map[metadata.TopicPartition]int64{}
 	for _, p := range partitions {

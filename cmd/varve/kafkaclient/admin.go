@@ -15,6 +15,7 @@ import (
 	"syscall"
 
 	"varve/internal/clienttls"
+	"varve/internal/urltag"
 )
 
 // DefaultAdminURL is the HTTP port of the broker at DefaultBrokers.
@@ -65,7 +66,7 @@ func (c *Config) Call(ctx context.Context, path string, request any, say func(st
 	if err == nil || answer.StatusCode != http.StatusUnauthorized {
 		return err
 	}
-	if !c.usesOAuth() {
+	if !c.UsesOAuth() {
 		err = fmt.Errorf("%w Check -X user=NAME and VARVE_PASS, or the profile", err)
 	}
 	return withProfile(err, c.profile)
@@ -86,8 +87,27 @@ func (c *Config) authorize(request *http.Request) error {
 	return nil
 }
 
-// adminBase returns the address of the HTTP port, if the password can go there safely.
-func (c *Config) adminBase() (*url.URL, error) {
+// FindAdminURL returns the URL of a broker's HTTP port. If none was given it asks the brokers, and Call uses their
+// response from then on. It must not run concurrently with other methods.
+func (c *Config) FindAdminURL(ctx context.Context) (string, error) {
+	if c.adminURL == "" {
+		client, err := c.Connect(ctx)
+		if err != nil {
+			return "", err
+		}
+		defer client.Close()
+		if c.adminURL, err = urltag.HTTP.Ask(ctx, client); err != nil {
+			return "", fmt.Errorf("finding the HTTP port: %w: give --admin-url", err)
+		}
+	}
+	base, err := c.parseAdminURL()
+	if err != nil {
+		return "", err
+	}
+	return base.String(), nil
+}
+
+func (c *Config) parseAdminURL() (*url.URL, error) {
 	address := c.adminURL
 	if address == "" && !slices.Equal(c.Brokers, []string{DefaultBrokers}) {
 		return nil, errors.New("this command needs the HTTP port of a broker: give --admin-url https://HOST:9644, " +
@@ -98,6 +118,15 @@ func (c *Config) adminBase() (*url.URL, error) {
 	base, err := url.Parse(firstGiven(address, DefaultAdminURL))
 	if err != nil || base.Scheme != "http" && base.Scheme != "https" || base.Hostname() == "" || base.User != nil {
 		return nil, errors.New("--admin-url has to be http://HOST:PORT or https://HOST:PORT, without name and password")
+	}
+	return base, nil
+}
+
+// adminBase returns the address of the HTTP port, if the password can go there safely.
+func (c *Config) adminBase() (*url.URL, error) {
+	base, err := c.parseAdminURL()
+	if err != nil {
+		return nil, err
 	}
 	if c.protocol.sasl && base.Scheme == "http" && !isLoopback(base.Hostname()) {
 		return nil, fmt.Errorf("the login would go to %s in clear text: take https, which a broker speaks with "+

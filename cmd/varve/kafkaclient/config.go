@@ -133,14 +133,15 @@ func (s *Source) Read() (_ *Config, err error) {
 // Login returns the name and the password with which the client logs in. Both are empty if it does
 // not, or does so with an OAuth token.
 func (c *Config) Login() (name, password string) {
-	if !c.protocol.sasl || c.usesOAuth() {
+	if !c.protocol.sasl || c.UsesOAuth() {
 		return "", ""
 	}
 	options, _ := security.ParseJAAS(c.set["sasl.jaas.config"]) // Read has refused what is wrong
 	return options["username"], options["password"]
 }
 
-func (c *Config) usesOAuth() bool { return c.login != nil && c.login.Name() == security.OAuthBearer }
+// UsesOAuth reports whether the client logs in with a token.
+func (c *Config) UsesOAuth() bool { return c.login != nil && c.login.Name() == security.OAuthBearer }
 
 // environment returns the settings of the environment that count beside those given.
 func (s *Source) environment(given map[string]string) map[string]string {

@@ -72,7 +72,7 @@ func (c *Config) explain(err error) error {
 		return fmt.Errorf("no broker answers at %s: %s", brokers, c.why(err))
 	case strings.Contains(err.Error(), "the user is locked"):
 		return fmt.Errorf("the user is locked: the login is refused at %s. Ask an administrator", brokers)
-	case c.usesOAuth():
+	case c.UsesOAuth():
 		return fmt.Errorf("invalid token: the login is refused at %s. Check its expiry, issuer and audience; the "+
 			"broker's log has the reason", brokers)
 	}

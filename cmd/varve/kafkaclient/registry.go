@@ -46,7 +46,7 @@ func (c *Config) whyNoLogin(registry *url.URL) error {
 		return fmt.Errorf("that of the current profile is for other hosts: give --profile %s to send it", c.profile)
 	case registry.Scheme == "https":
 		return nil
-	case !c.protocol.tls && (isLoopback(registry.Hostname()) || c.usesOAuth() || c.login.Name() == security.Plain):
+	case !c.protocol.tls && (isLoopback(registry.Hostname()) || c.UsesOAuth() || c.login.Name() == security.Plain):
 		return nil // unlike SCRAM, these show the secret to the network anyway
 	}
 	return errors.New("it would be sent in clear text: use https")

@@ -85,7 +85,7 @@ func (o *drainOptions) await(ctx context.Context, out io.Writer, a connect.Admin
 		ctx, cancel = context.WithTimeout(ctx, o.timeout)
 		defer cancel()
 	}
-	err := poll(ctx, out, func(ctx context.Context) (string, bool, error) {
+	err := connect.Poll(ctx, out, func(ctx context.Context) (string, bool, error) {
 		now, err := connect.Do(ctx, a, httpapi.DrainStatus, admin.DrainStatusRequest{Brokers: o.request.Brokers})
 		if err != nil {
 			return "", false, err

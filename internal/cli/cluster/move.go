@@ -162,7 +162,7 @@ func (o *moveOptions) assignments(ctx context.Context, moves []kafkaops.Move) (
 // await shows progress until each move has ended. It fails if one has ended on other brokers.
 func (o *moveOptions) await(cmd *cobra.Command, admin *kadm.Client, moves []kafkaops.Move) error {
 	total, mismatches := len(moves), 0
-	err := poll(cmd.Context(), cmd.ErrOrStderr(), func(ctx context.Context) (string, bool, error) {
+	err := connect.Poll(cmd.Context(), cmd.ErrOrStderr(), func(ctx context.Context) (string, bool, error) {
 		replicas, running, err := o.assignments(ctx, moves)
 		if err != nil {
 			return "", errors.Is(err, kerr.UnknownTopicOrPartition), err

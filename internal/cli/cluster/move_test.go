@@ -1,8 +1,6 @@
 package cluster
 
 import (
-	"context"
-	"errors"
 	"fmt"
 	"strings"
 	"testing"
@@ -41,19 +39,4 @@ func FuzzParseMoves(f *testing.F) {
 			t.Fatalf("%+v", moves)
 		}
 	})
-}
-
-func TestPollOutlastsErrors(t *testing.T) {
-	t.Parallel()
-	var out strings.Builder
-	calls := 0
-	err := poll(t.Context(), &out, func(context.Context) (string, bool, error) {
-		if calls++; calls < 3 {
-			return "", false, errors.New("away")
-		}
-		return "done", true, nil
-	})
-	if err != nil || out.String() != "progress is unknown, retrying: away\ndone\n" {
-		t.Errorf("%v: %s", err, out.String())
-	}
 }

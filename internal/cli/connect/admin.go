@@ -25,6 +25,8 @@ import (
 
 // An AdminFlags has the flags that say who runs an admin operation: the command itself, or a broker.
 type AdminFlags struct {
+	FindURL bool // without --admin-url, ask the brokers for it
+
 	direct   PostgresFlags
 	brokers  Flags
 	adminURL string
@@ -73,8 +75,16 @@ func (p *AdminFlags) With(ctx context.Context, f func(Admin) error) error {
 	if err != nil {
 		return err
 	}
-	return f(Admin{broker: broker})
+	if p.FindURL {
+		if _, err := broker.FindAdminURL(ctx); err != nil {
+			return err
+		}
+	}
+	return f(AdminAt(broker))
 }
+
+// AdminAt returns an Admin that asks the HTTP port of a connection.
+func AdminAt(broker *kafkaclient.Config) Admin { return Admin{broker: broker} }
 
 // Do runs an operation, and discards its text.
 func Do[Req, Res any](ctx context.Context, a Admin, op httpapi.Operation[Req, Res], req Req) (result Res, err error) {

@@ -10,7 +10,7 @@ import (
 
 	"varve/cmd/varve/kafkaclient"
 	"varve/internal/registry/client"
-	"varve/internal/registrytag"
+	"varve/internal/urltag"
 )
 
 // ErrNoRegistry says that neither the user nor the cluster names a schema registry.
@@ -62,7 +62,7 @@ func discoverRegistry(ctx context.Context, cfg *kafkaclient.Config, kafka *kgo.C
 		}
 		defer kafka.Close()
 	}
-	if address, err = registrytag.Ask(ctx, kafka); errors.Is(err, registrytag.ErrNotServed) {
+	if address, err = urltag.Registry.Ask(ctx, kafka); errors.Is(err, urltag.ErrNotServed) {
 		return "", ErrNoRegistry
 	}
 	return address, err

@@ -9,9 +9,9 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"varve/internal/registrytag"
 	"varve/internal/test/testpg"
 	"varve/internal/test/testwait"
+	"varve/internal/urltag"
 )
 
 func TestBrokersShareSchemasAndNameTheirPorts(t *testing.T) {
@@ -21,7 +21,7 @@ func TestBrokersShareSchemasAndNameTheirPorts(t *testing.T) {
 	kafka, err := kgo.NewClient(kgo.SeedBrokers(closed.broker.Addr().String()))
 	check(t, err)
 	defer kafka.Close()
-	if url, err := registrytag.Ask(t.Context(), kafka); !errors.Is(err, registrytag.ErrNotServed) {
+	if url, err := urltag.Registry.Ask(t.Context(), kafka); !errors.Is(err, urltag.ErrNotServed) {
 		t.Errorf("without a port: %q, %v", url, err)
 	}
 
@@ -32,7 +32,7 @@ func TestBrokersShareSchemasAndNameTheirPorts(t *testing.T) {
 	a.want("GET /subjects/a/versions/2", 200, "note")
 
 	check(t, testwait.Retry(time.Minute, 10*time.Millisecond, func() error {
-		url, err := registrytag.Ask(t.Context(), kafka)
+		url, err := urltag.Registry.Ask(t.Context(), kafka)
 		if err == nil && url != a.broker.RegistryURL() && url != b.broker.RegistryURL() {
 			t.Errorf("discovered %q", url)
 		}

@@ -1,4 +1,4 @@
-package cluster
+package connect
 
 import (
 	"context"
@@ -6,7 +6,6 @@ import (
 	"io"
 	"time"
 
-	"varve/internal/cli/connect"
 	"varve/internal/textfmt"
 	"varve/internal/wait"
 )
@@ -14,12 +13,12 @@ import (
 // The pause between two polls doubles from the first of these to the second.
 const minPollPause, maxPollPause = 100 * time.Millisecond, time.Second
 
-// poll calls check until that is done, and returns its last error or that of ctx. It prints each status that differs
+// Poll calls check until that is done, and returns its last error or that of ctx. It prints each status that differs
 // from the one before. Errors before the end are only printed: the work outlasts restarts and outages.
-func poll(ctx context.Context, out io.Writer, check func(context.Context) (status string, done bool, err error)) error {
+func Poll(ctx context.Context, out io.Writer, check func(context.Context) (status string, done bool, err error)) error {
 	shown := ""
 	for pause := minPollPause; ; pause = min(2*pause, maxPollPause) {
-		attempt, cancel := context.WithTimeout(ctx, connect.RequestTimeout)
+		attempt, cancel := context.WithTimeout(ctx, RequestTimeout)
 		status, done, err := check(attempt)
 		cancel()
 		if err != nil && !done {

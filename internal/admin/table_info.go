@@ -1,0 +1,148 @@
+package admin
+
+import (
+	"fmt"
+	"strings"
+	"time"
+
+	"varve/internal/table"
+	"varve/internal/table/iceberg"
+)
+
+// The states of a table. Engines can load it only when it is ready.
+const (
+	TableCreating  = "creating"
+	TableChecking  = "checking"
+	TableRepairing = "repairing"
+	TableReady     = "ready"
+)
+
+// A TableSummary is a line of the list of tables. Nil is unknown.
+type TableSummary struct {
+	Topic       string     `json:"topic"`
+	State       string     `json:"state"`
+	Rows        int64      `json:"rows"`
+	BadRows     int64      `json:"bad_rows"`
+	Files       int64      `json:"files"`
+	Bytes       int64      `json:"bytes"`        // of the current snapshot's data files
+	StoredBytes int64      `json:"stored_bytes"` // with metadata and earlier snapshots
+	MonthlyCost *float64   `json:"monthly_cost"` // in the currency of varve.tier.prices
+	CommittedAt *time.Time `json:"committed_at"` // nil: never
+	Lag         *int64     `json:"lag"`          // offsets that engines do not see yet
+	Progress    *float64   `json:"progress"`     // from 0 to 1
+	Cause       string     `json:"cause"`        // of the lag
+}
+
+// TableInfo describes a table.
+type TableInfo struct {
+	TableSummary
+	Columns    []TableColumn    `json:"columns,omitempty"` // none without READ on the topic
+	Partitions []TablePartition `json:"partitions,omitempty"`
+	Gaps       []TableGap       `json:"gaps,omitempty"`
+	SetAside   []SetAsideFile   `json:"set_aside,omitempty"`
+	Errors     []TableError     `json:"errors,omitempty"`
+	// Until is that of the request, with the last stable offsets of the other partitions.
+	Until map[int32]int64 `json:"until"`
+	// Pending is at least the number of offsets below Until that engines do not see, without gaps. Nil is unknown.
+	Pending *int64 `json:"pending"`
+}
+
+// A TableColumn is a top-level column.
+type TableColumn struct {
+	Name string `json:"name"`
+	Type string `json:"type"`
+}
+
+// A TablePartition is the lag of one partition.
+type TablePartition struct {
+	Partition int32  `json:"partition"`
+	Lag       *int64 `json:"lag"`
+	Cause     string `json:"cause"`
+}
+
+// A TableGap is the offsets [Start, End), which the log cannot serve.
+type TableGap struct {
+	Partition int32 `json:"partition"`
+	Start     int64 `json:"start"`
+	End       int64 `json:"end"`
+}
+
+// A SetAsideFile has rows whose records the log has lost.
+type SetAsideFile struct {
+	Key      string    `json:"key"`
+	Rows     int64     `json:"rows"`
+	DeleteAt time.Time `json:"delete_at"`
+}
+
+// A TableError is the last error of a job that has not succeeded since.
+type TableError struct {
+	Job     string    `json:"job"`
+	Message string    `json:"message"`
+	At      time.Time `json:"at"`
+}
+
+func (v *tablesView) summary(topic string, s table.Status) TableSummary {
+	summary := TableSummary{Topic: topic, State: TableReady, Rows: s.Rows, BadRows: s.BadRows, Files: s.Files,
+		Bytes: s.Bytes, StoredBytes: s.StoredBytes, CommittedAt: onlyIf(!s.CommittedAt.IsZero(), s.CommittedAt.UTC()),
+		Lag: onlyIf(s.Known, s.Lag), Progress: onlyIf(s.Known, s.Progress()), Cause: string(s.Cause),
+		MonthlyCost: v.monthlyCost(v.topics[topic], s)}
+	switch {
+	case s.MetadataKey == "":
+		summary.State = TableCreating
+	case s.Unchecked:
+		summary.State = TableChecking
+	case s.Stale:
+		summary.State = TableRepairing
+	}
+	if len(s.Errors) > 0 && summary.Cause != "" {
+		summary.Cause += "; " + s.Errors[0].Job + " fails"
+	}
+	return summary
+}
+
+func (info *TableInfo) addDetails(s table.Status, mayRead bool) {
+	for _, p := range s.Partitions {
+		info.Partitions = append(info.Partitions, TablePartition{p.Partition, onlyIf(p.Known, p.Lag), string(p.Cause)})
+	}
+	for _, gap := range s.Gaps {
+		info.Gaps = append(info.Gaps, TableGap(gap))
+	}
+	for _, o := range s.SetAside {
+		info.SetAside = append(info.SetAside, SetAsideFile{o.Key, o.Rows, o.DeleteAt.UTC()})
+	}
+	for _, e := range s.Errors {
+		if !mayRead { // it may name columns
+			e.Message = "the message needs READ on the topic"
+		}
+		info.Errors = append(info.Errors, TableError(e))
+	}
+	if mayRead {
+		for _, f := range s.Schema.Fields {
+			info.Columns = append(info.Columns, TableColumn{f.Name, columnType(f)})
+		}
+	}
+}
+
+// columnType returns a type as in list<struct<key: string, value: binary>>.
+func columnType(f iceberg.Field) string {
+	if f.Kind == iceberg.Decimal {
+		return fmt.Sprintf("decimal(%d, %d)", f.Precision, f.Scale)
+	}
+	if len(f.Fields) == 0 {
+		return string(f.Kind)
+	}
+	members := make([]string, len(f.Fields))
+	for i, member := range f.Fields {
+		if members[i] = columnType(member); f.Kind == iceberg.Struct {
+			members[i] = member.Name + ": " + members[i]
+		}
+	}
+	return fmt.Sprintf("%s<%s>", f.Kind, strings.Join(members, ", "))
+}
+
+func onlyIf[T any](known bool, value T) *T {
+	if !known {
+		return nil
+	}
+	return &value
+}

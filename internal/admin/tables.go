@@ -1,0 +1,207 @@
+package admin
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"math"
+	"slices"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"varve/internal/config"
+	"varve/internal/cost"
+	"varve/internal/kafkaops"
+	"varve/internal/table"
+	"varve/internal/table/work"
+	"varve/metadata"
+)
+
+// ErrNoTable means that a topic does not exist, or that its settings ask for no table.
+var ErrNoTable = errors.New("there is no table")
+
+// rebuildGrace is the most that a rebuild keeps the old files for, so that running queries can end.
+const rebuildGrace = time.Hour
+
+// A TablesRequest asks for the list of tables.
+type TablesRequest struct{}
+
+// A TableRequest asks for the description of a table.
+type TableRequest struct {
+	Topic string          `json:"topic"`
+	Until map[int32]int64 `json:"until"` // of an earlier response, to wait for what was committed then
+}
+
+// A RebuildTableRequest names the table to rebuild.
+type RebuildTableRequest struct {
+	Topic string `json:"topic"`
+}
+
+// ListTables returns the tables whose topics the caller may describe, by name. Their lag is as last reported.
+func (s *Service) ListTables(ctx context.Context, who Caller, _ TablesRequest, _ Progress) ([]TableSummary, error) {
+	v, err := s.viewTables(ctx)
+	if err != nil {
+		return nil, err
+	}
+	list := []TableSummary{}
+	for _, name := range slices.Sorted(maps.Keys(v.topics)) {
+		if maySee(who, name) {
+			status, err := v.status(ctx, name)
+			if err != nil {
+				return nil, err
+			}
+			list = append(list, v.summary(name, status))
+		}
+	}
+	return list, nil
+}
+
+// DescribeTable needs DESCRIBE on the topic, and READ for the columns. It asks the leaders where their logs end.
+func (s *Service) DescribeTable(ctx context.Context, who Caller, req TableRequest, _ Progress) (*TableInfo, error) {
+	v, status, err := s.findTable(ctx, who, req.Topic)
+	if err != nil {
+		return nil, err
+	}
+	topic := v.topics[req.Topic].Topic
+	info := &TableInfo{Until: v.stableOffsets(ctx, topic, req.Until)}
+	info.Pending = catchUp(&status, topic, info.Until)
+	info.TableSummary = v.summary(req.Topic, status)
+	info.addDetails(status, who.May(kmsg.ACLOperationRead, TopicResource(req.Topic)))
+	return info, nil
+}
+
+// RebuildTable discards a table's rows and columns, and returns while the brokers convert the topic again. It needs
+// DESCRIBE and ALTER_CONFIGS on the topic, which also allow switching the table off and on.
+func (s *Service) RebuildTable(ctx context.Context, who Caller, req RebuildTableRequest,
+	_ Progress) (none TableSummary, _ error) {
+	if err := requireOnTopic(who, req.Topic, kmsg.ACLOperationAlterConfigs); err != nil {
+		return none, err
+	}
+	v, status, err := s.findTable(ctx, who, req.Topic)
+	if err != nil {
+		return none, err
+	}
+	settings := v.topics[req.Topic].Config.Table
+	err = s.Store.Tables().Rebuild(ctx, status.Table, settings.Infer, min(settings.SnapshotRetention, rebuildGrace))
+	who.Audit(kmsg.ACLOperationAlterConfigs, TopicResource(req.Topic), "a rebuild of its table", err)
+	if table.IsRefusal(err) {
+		return none, errors.New("the table is being created or repaired: try again in a moment")
+	} else if err != nil {
+		return none, err
+	}
+	status, err = v.status(ctx, req.Topic)
+	return v.summary(req.Topic, status), err
+}
+
+// A tablesView is the metadata of one call.
+type tablesView struct {
+	*Service
+	image  *metadata.Image
+	prices cost.Prices
+	topics map[string]work.Topic
+}
+
+func (s *Service) viewTables(ctx context.Context) (*tablesView, error) {
+	im, err := s.Store.Snapshot(ctx)
+	if err != nil {
+		return nil, err
+	}
+	if s.Config.BucketURL == "" {
+		return nil, fmt.Errorf("%w: %w", ErrNoTable, errNoBucket)
+	}
+	v := &tablesView{Service: s, image: im, topics: map[string]work.Topic{}}
+	settings := s.Config.WithDynamic(im.BrokerConfigs[metadata.NoBroker], nil)
+	for _, t := range work.Topics(im, settings) {
+		if t.IsVisible() {
+			v.topics[t.Name] = t
+		}
+	}
+	prices, _ := settings.Value("varve.tier.prices")
+	v.prices, err = cost.DefaultPrices().With(prices)
+	return v, err
+}
+
+// monthlyCost assumes that a table with a recent commit gets records in every interval, and that others get none.
+func (v *tablesView) monthlyCost(topic work.Topic, s table.Status) *float64 {
+	leaders := map[metadata.BrokerID]bool{}
+	for _, p := range topic.Partitions {
+		leaders[p.Leader] = true
+	}
+	interval := topic.Config.Table.CommitInterval
+	bill := v.prices.Table(s.StoredBytes, interval, len(leaders))
+	if time.Since(s.CommittedAt) > interval+time.Hour {
+		bill.Requests = 0
+	}
+	return onlyIf(!math.IsNaN(bill.Total()), bill.Total())
+}
+
+func (s *Service) findTable(ctx context.Context, who Caller, name string) (v *tablesView, st table.Status, err error) {
+	if err := requireOnTopic(who, name, kmsg.ACLOperationDescribe); err != nil {
+		return nil, st, err
+	}
+	switch v, err = s.viewTables(ctx); {
+	case err != nil:
+	case !v.image.ByName[name].IsVisible():
+		err = fmt.Errorf("%w and no topic %q: see varve table list", ErrNoTable, name)
+	case v.topics[name].Topic == nil:
+		err = fmt.Errorf("%w of topic %s: varve topic alter-config %[2]s --set %s=true", ErrNoTable, name,
+			config.TableEnable)
+	default:
+		st, err = v.status(ctx, name)
+	}
+	return v, st, err
+}
+
+// status returns an empty one for a table that no broker has created yet.
+func (v *tablesView) status(ctx context.Context, name string) (table.Status, error) {
+	status, err := v.Store.Tables().Status(ctx, v.topics[name].ID)
+	if errors.Is(err, table.ErrNotFound) {
+		return table.Status{Cause: table.CauseUnknown}, nil
+	}
+	return status, err
+}
+
+// stableOffsets completes known with the last stable offsets of the partitions whose leaders respond.
+func (v *tablesView) stableOffsets(ctx context.Context, topic *metadata.Topic, known map[int32]int64) map[int32]int64 {
+	offsets := map[int32]int64{}
+	var unknown []metadata.TopicPartition
+	for p := range int32(len(topic.Partitions)) {
+		if offset, found := known[p]; found {
+			offsets[p] = offset
+		} else {
+			unknown = append(unknown, metadata.TopicPartition{TopicID: topic.ID, Partition: p})
+		}
+	}
+	ask, end := v.Ask.orAsBroker(v.Config, v.image)
+	defer end()
+	ctx, cancel := context.WithTimeout(ctx, leadersTimeout)
+	defer cancel()
+	ends, _ := kafkaops.StableOffsets(ctx, kafkaops.PeerLeaders(ask), v.image, unknown) // the others stay unknown
+	for tp, offset := range ends {
+		offsets[tp.Partition] = offset
+	}
+	return offsets
+}
+
+// catchUp adds the offsets below until that the leaders have not reported yet to the lag of s. It returns
+// TableInfo.Pending.
+func catchUp(s *table.Status, topic *metadata.Topic, until map[int32]int64) *int64 {
+	if len(until) != len(s.Partitions) {
+		return nil
+	}
+	var pending int64
+	for i := range s.Partitions {
+		p := &s.Partitions[i]
+		end := until[p.Partition]
+		if newer := end - max(topic.Partitions[i].LogStartOffset+p.Offsets, p.VisibleEnd); newer > 0 {
+			p.Lag, p.Cause = p.Lag+newer, cmp.Or(p.Cause, table.CauseCommit)
+			s.Lag, s.Cause = s.Lag+newer, cmp.Or(s.Cause, table.CauseCommit)
+			s.Offsets += newer
+		}
+		pending += max(min(end-p.VisibleEnd, p.Lag-table.Count(table.OfPartition(s.Gaps, p.Partition))), 0)
+	}
+	return &pending
+}

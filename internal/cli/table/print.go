@@ -1,0 +1,92 @@
+package table
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+
+	"varve/internal/admin"
+	"varve/internal/cost"
+	"varve/internal/textfmt"
+)
+
+const unknown = "unknown"
+
+func summaries(list ...admin.TableSummary) *textfmt.Table {
+	t := &textfmt.Table{Wide: []string{"FILES", "STORED", "LAST COMMIT"}, Header: []string{"TOPIC", "STATE", "ROWS",
+		"BAD ROWS", "FILES", "SIZE", "STORED", "PRICE A MONTH", "LAST COMMIT", "PROGRESS", "LAG", "CAUSE"}}
+	for _, s := range list {
+		committed, progress := "never", unknown
+		if s.CommittedAt != nil {
+			committed = textfmt.UTC(*s.CommittedAt)
+		}
+		if s.Progress != nil {
+			progress = percent(*s.Progress)
+		}
+		t.Add(s.Topic, s.State, s.Rows, s.BadRows, s.Files, textfmt.Bytes(s.Bytes), textfmt.Bytes(s.StoredBytes),
+			cost.FormatAmount(s.MonthlyCost), committed, progress, orUnknown(s.Lag), cmp.Or(s.Cause, "-"))
+	}
+	return t
+}
+
+// sections leaves out the partitions without lag, unless wide.
+func sections(info *admin.TableInfo, wide bool) []*textfmt.Table {
+	line := summaries(info.TableSummary)
+	summary := &textfmt.Table{Header: []string{"TABLE", "varve.topics." + info.Topic}}
+	for i, name := range line.Header[1:] {
+		summary.Rows = append(summary.Rows, []string{name, line.Rows[0][i+1]})
+	}
+	columns := &textfmt.Table{Header: []string{"COLUMN", "TYPE"}}
+	for _, c := range info.Columns {
+		columns.Add(c.Name, c.Type)
+	}
+	if len(info.Columns) == 0 && info.State != admin.TableCreating {
+		summary.Add("COLUMNS", "need READ on the topic")
+	}
+	partitions := &textfmt.Table{Header: []string{"PARTITION", "LAG", "CAUSE"}}
+	for _, p := range info.Partitions {
+		if wide || p.Cause != "" {
+			partitions.Add(p.Partition, orUnknown(p.Lag), cmp.Or(p.Cause, "-"))
+		}
+	}
+	gaps := &textfmt.Table{Header: []string{"PARTITION", "OFFSETS MISSING FROM THE LOG"}}
+	for _, gap := range info.Gaps {
+		gaps.Add(gap.Partition, textfmt.OffsetRange(gap.Start, gap.End))
+	}
+	setAside := &textfmt.Table{Header: []string{"FILE WITH RECORDS THAT THE LOG HAS LOST", "ROWS", "KEPT UNTIL"}}
+	for _, f := range info.SetAside {
+		setAside.Add(f.Key, f.Rows, textfmt.UTC(f.DeleteAt))
+	}
+	failures := &textfmt.Table{Header: []string{"FAILING JOB", "AT", "ERROR"}}
+	for _, e := range info.Errors {
+		failures.Add(e.Job, textfmt.UTC(e.At), e.Message)
+	}
+	return slices.DeleteFunc([]*textfmt.Table{summary, columns, partitions, gaps, setAside, failures},
+		func(t *textfmt.Table) bool { return len(t.Rows) == 0 })
+}
+
+func progressLine(info *admin.TableInfo) string {
+	line := fmt.Sprintf("%d rows, offsets left: %s", info.Rows, orUnknown(info.Pending))
+	if info.Progress != nil {
+		line = percent(*info.Progress) + ", " + line
+	}
+	if info.State != admin.TableReady {
+		line += " (" + info.State + " the table)"
+	} else if info.Cause != "" {
+		line += " (" + info.Cause + ")"
+	}
+	if len(info.Errors) > 0 {
+		line += ": " + info.Errors[0].Message
+	}
+	return line
+}
+
+// percent rounds down, so that 100% means all.
+func percent(share float64) string { return fmt.Sprintf("%d%%", int(100*share)) }
+
+func orUnknown(n *int64) string {
+	if n == nil {
+		return unknown
+	}
+	return fmt.Sprint(*n)
+}

@@ -1,0 +1,158 @@
+// Package table has the commands varve table.
+package table
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"varve/internal/admin"
+	"varve/internal/cli/connect"
+	"varve/internal/cli/output"
+	"varve/internal/httpapi"
+	"varve/internal/textfmt"
+)
+
+// Command returns varve table.
+func Command() *cobra.Command {
+	cmd := &cobra.Command{Use: "table", Short: "Query topics as Iceberg tables"}
+	cmd.AddCommand(connectCommand(), listCommand(), describeCommand(), rebuildCommand())
+	return cmd
+}
+
+type options struct {
+	place   connect.AdminFlags
+	out     output.Format
+	wait    bool
+	timeout time.Duration
+}
+
+// bind gives cmd its flags, and has it call run.
+func (o *options) bind(cmd *cobra.Command, run func(a connect.Admin, args []string) error) *cobra.Command {
+	o.place.FindURL = true
+	o.place.AddFlags(cmd)
+	o.out.AddFlag(cmd)
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		if err := o.out.Check(); err != nil {
+			return err
+		}
+		if o.timeout < 0 || o.timeout > 0 && !o.wait {
+			return errors.New("--timeout needs --wait and a positive duration, as in 30m")
+		}
+		return o.place.With(cmd.Context(), func(a connect.Admin) error { return run(a, args) })
+	}
+	return cmd
+}
+
+func (o *options) addWaitFlags(cmd *cobra.Command) {
+	cmd.Flags().BoolVar(&o.wait, "wait", false, "show progress until the table has all that is committed now")
+	cmd.Flags().DurationVar(&o.timeout, "timeout", 0, "stop waiting after this long (default: never)")
+}
+
+func listCommand() *cobra.Command {
+	var o options
+	cmd := &cobra.Command{Use: "list", Short: "List the tables, with size, price and lag", Args: cobra.NoArgs,
+		Example: "  varve table list"}
+	return o.bind(cmd, func(a connect.Admin, _ []string) error {
+		list, err := connect.Do(cmd.Context(), a, httpapi.ListTables, admin.TablesRequest{})
+		if err != nil {
+			return err
+		}
+		if len(list) == 0 {
+			return o.out.PrintOrSay(cmd.OutOrStdout(), list,
+				"no tables: varve topic alter-config TOPIC --set varve.table.enable=true creates one\n")
+		}
+		return o.out.Print(cmd.OutOrStdout(), list, summaries(list...))
+	})
+}
+
+func describeCommand() *cobra.Command {
+	var o options
+	cmd := &cobra.Command{Use: "describe TOPIC", Short: "Show a table's columns, size, price, and lag with its cause",
+		Args: cobra.ExactArgs(1), Example: "  varve table describe flights --wait"}
+	o.addWaitFlags(cmd)
+	return o.bind(cmd, func(a connect.Admin, args []string) error { return o.describe(cmd, a, args[0]) })
+}
+
+func rebuildCommand() *cobra.Command {
+	var o options
+	var confirmation output.Confirmation
+	cmd := &cobra.Command{Use: "rebuild TOPIC", Short: "Discard a table's rows, and convert its topic again",
+		Long: `Discard a table's rows and columns, and convert its topic again, as after importing missing schemas.
+It needs Describe and AlterConfigs on the topic.
+
+Until the brokers have finished, queries see only some of the rows. Rows whose records compaction has removed do not
+come back. Ctrl-C and --timeout end only the wait.`,
+		Args: cobra.ExactArgs(1), Example: "  varve table rebuild flights --wait"}
+	o.addWaitFlags(cmd)
+	confirmation.AddFlag(cmd)
+	return o.bind(cmd, func(a connect.Admin, args []string) error {
+		ctx, topic := cmd.Context(), args[0]
+		info, err := connect.Do(ctx, a, httpapi.DescribeTable, admin.TableRequest{Topic: topic})
+		if err != nil {
+			return err
+		}
+		const question = "Discard these rows, and convert the topic again?"
+		if err := confirmation.AskAbout(cmd, summaries(info.TableSummary), question); err != nil {
+			return err
+		}
+		if _, err := connect.Do(ctx, a, httpapi.RebuildTable, admin.RebuildTableRequest{Topic: topic}); err != nil {
+			return err
+		}
+		fmt.Fprintf(o.out.Sentences(cmd), "the table of %s is being rebuilt\n", topic)
+		if !o.wait && !o.out.IsForPrograms() {
+			return nil
+		}
+		return o.describe(cmd, a, topic)
+	})
+}
+
+func (o *options) describe(cmd *cobra.Command, a connect.Admin, topic string) (err error) {
+	ctx := cmd.Context()
+	if o.timeout > 0 {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeoutCause(ctx, o.timeout, fmt.Errorf("--timeout %s is over", o.timeout))
+		defer cancel()
+	}
+	var info *admin.TableInfo
+	if o.wait {
+		info, err = Wait(ctx, a, topic, cmd.ErrOrStderr())
+	} else {
+		info, err = connect.Do(ctx, a, httpapi.DescribeTable, admin.TableRequest{Topic: topic})
+	}
+	if info == nil {
+		return err
+	}
+	return errors.Join(err, o.out.Print(cmd.OutOrStdout(), info, sections(info, o.out.IsWide())...))
+}
+
+// Wait writes lines to progress until a topic's table has all that a read_committed consumer could read when it was
+// called. After the first response it outlasts outages. Gaps in the log are an error. It returns the last description,
+// if there is one, also with an error.
+func Wait(ctx context.Context, a connect.Admin, topic string, progress io.Writer) (info *admin.TableInfo, err error) {
+	req := admin.TableRequest{Topic: topic}
+	err = connect.Poll(ctx, progress, func(ctx context.Context) (string, bool, error) {
+		now, err := connect.Do(ctx, a, httpapi.DescribeTable, req)
+		if err != nil { // over HTTP it is only text
+			return "", info == nil || strings.HasPrefix(err.Error(), admin.ErrNoTable.Error()), err
+		}
+		info, req.Until = now, now.Until
+		if now.State == admin.TableReady && now.Pending != nil && *now.Pending == 0 {
+			return "", true, nil
+		}
+		return progressLine(now), false, nil
+	})
+	switch {
+	case err != nil && ctx.Err() != nil:
+		err = fmt.Errorf("%w; the conversion continues: varve table describe %s --wait", context.Cause(ctx), topic)
+	case err == nil && len(info.Gaps) > 0:
+		err = fmt.Errorf("the table lacks %s that the log cannot serve: see varve tier verify",
+			textfmt.Count(len(info.Gaps), "range"))
+	}
+	return info, err
+}

@@ -1,0 +1,44 @@
+package credentials
+
+import (
+	"errors"
+	"strings"
+	"testing"
+	"time"
+
+	"varve/metadata"
+	"varve/security"
+)
+
+func newIssuer() *Issuer {
+	return &Issuer{Secret: []byte("secret"), Now: func() time.Time { return time.Unix(1000, 0) }}
+}
+
+func FuzzVerify(f *testing.F) {
+	i := newIssuer()
+	token, keys := i.Token(i.Identity("alice")), i.Keys(i.Identity("alice"), "a/").SessionToken
+	_, mac, _ := strings.Cut(keys, ".")
+	otherTable, _, _ := strings.Cut(i.Keys(i.Identity("alice"), "b/").SessionToken, ".")
+	for _, seed := range []string{"", token, keys, otherTable + "." + mac, tokenPrefix + keys[len(keysPrefix):]} {
+		f.Add(seed)
+	}
+	f.Fuzz(func(t *testing.T, given string) {
+		_, asToken := i.VerifyToken(given)
+		_, asKeys := i.VerifyKeys(given)
+		if (asToken == nil) != (given == token) || (asKeys == nil) != (given == keys) {
+			t.Errorf("as a token: %v; as keys: %v", asToken, asKeys)
+		}
+	})
+}
+
+func TestPasswordChangesAfterTheLogin(t *testing.T) {
+	t.Parallel()
+	i := newIssuer()
+	i.SASL = &security.SASL{Passwords: map[string]string{"alice": "first"},
+		Access: func() *metadata.Access { return &metadata.Access{} }}
+	id := i.Identity("alice")
+	i.SASL.Passwords["alice"] = "second"
+	if _, err := i.VerifyToken(i.Token(id)); !errors.Is(err, ErrInvalid) {
+		t.Error(err)
+	}
+}
