@@ -215,3 +215,11 @@ func FuzzNoValueIsLost(f *testing.F) {
 		}
 	})
 }
+
+func TestFlights(t *testing.T) {
+	t.Parallel()
+	f := newFixture(t, true)
+	f.rows(f.add(f.open(), `{"carrier":"9E","flight":3405,"tailnum":null,"dep_delay":null}`,
+		`{"carrier":"UA","flight":1545,"tailnum":"N14228","dep_delay":-2}`))
+	f.hasColumns("carrier:string flight:long tailnum:string dep_delay:long")
+}
