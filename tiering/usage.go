@@ -6,6 +6,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"varve/internal/cost"
+	"varve/internal/table"
 	"varve/tiering/internal/objstore"
 	"varve/tiering/internal/segment"
 	"varve/tiering/internal/tail"
@@ -16,7 +17,8 @@ const SchemaPrefix = "schemas/"
 
 // AccountPrefixes returns the key prefix of each account that has objects and is no topic.
 func AccountPrefixes() map[string]string {
-	return map[string]string{cost.Tails: tail.Prefix, cost.Backups: "backup", cost.Schemas: SchemaPrefix}
+	return map[string]string{cost.Tails: tail.Prefix, cost.Backups: "backup", cost.Schemas: SchemaPrefix,
+		cost.Tables: table.Prefix}
 }
 
 // Metered is Counted, and also counts the requests of each account in meter.

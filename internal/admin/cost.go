@@ -43,6 +43,8 @@ type costing struct {
 	partial  bool // the caller may not see all topics
 	samples  int  // how many topics' compression was tried
 	report   *cost.Report
+
+	tableBytes int64
 }
 
 // Cost prices the bucket by topic, forecasts that, and says what settings would save. It has the
@@ -74,6 +76,9 @@ func (s *Service) Cost(ctx context.Context, who Caller, req CostRequest, progres
 		return nil, err
 	}
 	if c.cohorts, err = s.Store.SegmentCohorts(ctx); err != nil {
+		return nil, err
+	}
+	if c.tableBytes, err = s.Store.Tables().StoredBytes(ctx); err != nil {
 		return nil, err
 	}
 	if c.bucket, err = buckets.OpenCluster(ctx, s.Config.BucketURL, s.Config.BucketSourceURL); err != nil {
@@ -160,6 +165,15 @@ func (c *costing) settingsOf(t *metadata.Topic, change map[string]string) *cost.
 		UndeleteDays:   c.settings.Undelete.Hours() / 24, Class: topic.StorageClass, Compress: topic.TierCompression}
 }
 
+// sizeOf returns the bytes of an account that is no topic.
+func (c *costing) sizeOf(ctx context.Context, kind, prefix string) (bytes float64, err error) {
+	if kind == cost.Tables { // they may have too many objects to list
+		return float64(c.tableBytes), nil
+	}
+	err = c.bucket.List(ctx, prefix, "", func(o tiering.ObjectInfo) bool { bytes += float64(o.Size); return true })
+	return bytes, err
+}
+
 // addRest adds what belongs to no existing topic.
 func (c *costing) addRest(ctx context.Context) {
 	seesCluster := c.who.May(kmsg.ACLOperationDescribe, ClusterResource)
@@ -189,17 +203,19 @@ func (c *costing) addRest(ctx context.Context) {
 
 	other := c.account(cost.Other)
 	for kind, prefix := range tiering.AccountPrefixes() {
-		var bytes float64
-		err := c.bucket.List(ctx, prefix, "", func(o tiering.ObjectInfo) bool { bytes += float64(o.Size); return true })
+		bytes, err := c.sizeOf(ctx, kind, prefix)
 		if err != nil {
 			bytes = math.NaN()
 			c.report.Note(fmt.Sprintf("The size of the %s is unknown: %s", kind, textfmt.OneLine(err)))
 		}
-		if kind == cost.Schemas && bytes == 0 { // an unused registry gets no row
+		if (kind == cost.Schemas || kind == cost.Tables) && bytes == 0 { // an unused feature gets no row
 			other.Requests = other.Requests.Plus(c.counts.ByAccount[kind])
 			continue
 		}
 		c.report.Add(kind, "", c.account(kind, cost.Cohort{LogBytes: bytes, StoredBytes: bytes}))
+	}
+	if c.tableBytes > 0 {
+		c.report.Note("The forecast leaves out the growth of tables. `varve table describe` prices each.")
 	}
 	c.report.Add(cost.Other, "", other)
 }

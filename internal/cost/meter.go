@@ -10,6 +10,7 @@ const (
 	Tails   = "tails"
 	Backups = "backups"
 	Schemas = "schemas"
+	Tables  = "tables"
 	Other   = "other"
 )
 

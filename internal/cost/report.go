@@ -9,7 +9,7 @@ import (
 	"time"
 )
 
-// The kinds of rows besides Tails, Backups, Schemas and Other.
+// The kinds of rows besides Tails, Backups, Schemas, Tables and Other.
 const (
 	Topic   = "topic"
 	Deleted = "deleted" // all deleted topics

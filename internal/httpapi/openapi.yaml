@@ -615,7 +615,7 @@ components:
             required: [kind, topic, classes, bytes, uncompressed_bytes, removed_bytes, requests, storage_price,
               request_price, price_a_month, price_in_a_year]
             properties:
-              kind: {type: string, description: "topic, deleted, tails, backups or other"}
+              kind: {type: string, description: "topic, deleted, tails, backups, schemas, tables or other"}
               topic: {type: string}
               classes: {type: array, items: {type: string}}
               bytes: {type: [integer, "null"]}

@@ -15,6 +15,7 @@ type Cause string
 // The common causes.
 const (
 	CauseUnknown     Cause = "no recent report from the leader"
+	CauseNoLeader    Cause = "no leader"
 	CauseTransaction Cause = "open transaction"
 	CauseHistory     Cause = "converting history"
 	CauseConverting  Cause = "converting"
@@ -32,9 +33,10 @@ type Report struct {
 // PartitionState is what Postgres has of a partition.
 type PartitionState struct {
 	Report
-	Current  bool          // there is a report, and it is of the present leader
-	Age      time.Duration // of the report
-	LogStart int64
+	Current    bool          // there is a report, and it is of the present leader
+	Age        time.Duration // of the report
+	LogStart   int64
+	Leaderless bool
 }
 
 // PartitionStatus is how far a partition is converted.
@@ -61,7 +63,7 @@ type Status struct {
 
 	Known        bool  // of all partitions
 	Offsets, Lag int64 // sums over the partitions
-	Cause        Cause // of the partition with the most lag, or CauseUnknown
+	Cause        Cause // of the partition with the most lag, or why some lag is unknown
 	Partitions   []PartitionStatus
 	Gaps         []Range
 	SetAside     []Object
@@ -74,7 +76,7 @@ func (s *Status) Progress() float64 { return 1 - float64(s.Lag)/float64(max(s.Of
 // SetLag fills in the fields from Known to Gaps. claimed and staged are normalized.
 func (s *Status) SetLag(partitions []PartitionState, claimed, staged []Range) {
 	s.Known = len(partitions) > 0
-	var most int64
+	most, unknown := int64(0), CauseUnknown
 	for _, state := range partitions {
 		p, gaps := state.status(OfPartition(claimed, state.Partition), OfPartition(staged, state.Partition))
 		s.Partitions = append(s.Partitions, p)
@@ -82,12 +84,15 @@ func (s *Status) SetLag(partitions []PartitionState, claimed, staged []Range) {
 		s.Known = s.Known && p.Known
 		s.Offsets += p.Offsets
 		s.Lag += p.Lag
+		if !p.Known && unknown != CauseNoLeader {
+			unknown = p.Cause
+		}
 		if p.Lag > most {
 			most, s.Cause = p.Lag, p.Cause
 		}
 	}
 	if !s.Known {
-		s.Cause = CauseUnknown
+		s.Cause = unknown
 	}
 }
 
@@ -106,6 +111,8 @@ func (s PartitionState) status(claimed, staged []Range) (p PartitionStatus, gaps
 	}
 
 	switch {
+	case s.Leaderless:
+		p.Cause = CauseNoLeader
 	case !p.Known:
 		p.Cause = CauseUnknown
 	case p.Lag == 0:

@@ -155,6 +155,11 @@ func (s *Store) Registry() logstore.Store { return s.registry }
 // Tables returns the state of the Iceberg tables. It opens one more connection while it is in use.
 func (s *Store) Tables() table.Store { return s.tables }
 
+// ReconcileTable gives a table the schema of t and discards objects, in a restored database that no broker uses yet.
+func (s *Store) ReconcileTable(ctx context.Context, t table.Table, discard []string) error {
+	return s.tables.Reconcile(ctx, t, discard)
+}
+
 // Close closes all connections and waits for the calls that use them.
 func (s *Store) Close() {
 	s.tables.Close()

@@ -244,6 +244,9 @@ func (o Options) finish(ctx context.Context, owner tiering.Owner, store *postgre
 	if err := o.fetchSchemas(ctx, store, report); err != nil {
 		return err
 	}
+	if err := o.reconcileTables(ctx, store, report); err != nil {
+		return err
+	}
 	if err := store.ReplaceTransactions(ctx, txn.Retire); err != nil {
 		return err
 	}

@@ -12,6 +12,7 @@ import (
 	"varve/backup"
 	"varve/internal/buckets"
 	"varve/internal/registry/changelog"
+	"varve/internal/table"
 	"varve/internal/textfmt"
 	"varve/internal/tombstone"
 	"varve/metadata"
@@ -109,11 +110,12 @@ func (v *Verification) findUnknownAmong(ctx context.Context, page []tiering.Obje
 }
 
 // isBesideSegments returns true for the key of what Varve keeps in the bucket beside segments: tail objects, schemas,
-// backups, tombstones, the owner's mark, and what checks of the bucket have left. The empty key is that of the
+// tables, backups, tombstones, the owner's mark, and what checks of the bucket have left. The empty key is that of the
 // folder that the bucket's URL names: consoles of stores make an object of it.
 func isBesideSegments(key string) bool {
+	_, _, ofTable := table.ParseKey(key) // brokers delete those that have no row
 	return key == "" || key == tiering.OwnerKey || strings.HasPrefix(key, buckets.CheckPrefix) || backup.IsKey(key) ||
-		strings.HasPrefix(key, tombstone.Prefix) || tiering.IsTailKey(key) || changelog.IsKey(key)
+		strings.HasPrefix(key, tombstone.Prefix) || tiering.IsTailKey(key) || changelog.IsKey(key) || ofTable
 }
 
 // unknownSegment names an object of a segment without a row, and the offsets that the segment has.

@@ -137,6 +137,7 @@ type Result struct {
 	Backup      bool      `json:"backup,omitempty"`  // the problem is with the newest backup of the metadata
 	Tail        bool      `json:"tail,omitempty"`    // the problem is with a tail object
 	Schema      bool      `json:"schema,omitempty"`  // the problem is with an object of the schema registry
+	Table       bool      `json:"table,omitempty"`   // the problem is with an object of the topic's table
 	Modified    time.Time `json:"modified,omitzero"` // of an unknown object
 	CheckedAt   time.Time `json:"checked_at"`
 }
@@ -188,6 +189,9 @@ func (v *Verification) run(ctx context.Context, names []string) (problems int, e
 	}
 	if err := v.tails(ctx, topics); err != nil {
 		return v.problems, fmt.Errorf("reading tail objects: %w", buckets.Explain(err))
+	}
+	if err := v.tables(ctx, topics); err != nil {
+		return v.problems, fmt.Errorf("checking tables: %w", buckets.Explain(err))
 	}
 	for _, t := range topics {
 		if err := v.topic(ctx, t); err != nil {
@@ -421,6 +425,9 @@ func (v *Verification) Note(found Result) error {
 		}
 		if found.Schema {
 			where = "the schema registry"
+		}
+		if found.Table {
+			where = "the table of " + found.Topic
 		}
 		if found.Backup {
 			where = "the newest backup of the metadata"

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"hash/crc32"
 	"iter"
-	"path"
 	"slices"
 	"strconv"
 	"strings"
@@ -86,9 +85,7 @@ func Plan(c Change) (Version, error) {
 	p.expire()
 
 	data, err := m.Encode()
-	number, _, _ := strings.Cut(path.Base(c.Table.MetadataKey), "-")
-	previous, _ := strconv.Atoi(number) // 0 before the first
-	p.next.Key = p.addObject(fmt.Sprintf("%05d", previous+1), "metadata.json", data)
+	p.next.Key = p.addObject(fmt.Sprintf("%05d", versionOf(c.Table.MetadataKey)+1), "metadata.json", data)
 	return p.next, err
 }
 

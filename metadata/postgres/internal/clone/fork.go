@@ -83,7 +83,15 @@ func beginAt(p *metadata.Partition, start int64) *metadata.Partition {
 // throttled is not among them: the topics are on other brokers. If the other has dead letters, erasures
 // in their sources name the new topic too.
 func copySettings(ctx context.Context, tx pgx.Tx, from, to metadata.TopicID) error {
-	_, err := tx.Exec(ctx, `WITH noted AS (INSERT INTO dead_letter_copy (source_id, destination_id)
+	// A table would convert all that the copy shares for free. Where nobody uses tables the setting is left out,
+	// because brokers that do not know it refuse to alter such a topic.
+	_, err := tx.Exec(ctx, `INSERT INTO topic_config (topic_id, name, value) SELECT $1, $3, 'false'
+		WHERE EXISTS (SELECT FROM iceberg_table) OR EXISTS (SELECT FROM broker_config WHERE name = $3)
+			OR EXISTS (SELECT FROM topic_config WHERE topic_id = $2 AND name = $3)`, to, from, "varve.table.enable")
+	if err != nil {
+		return err
+	}
+	_, err = tx.Exec(ctx, `WITH noted AS (INSERT INTO dead_letter_copy (source_id, destination_id)
 			SELECT source_id, $1 FROM dead_letter_copy WHERE destination_id = $2 ON CONFLICT DO NOTHING)
 		INSERT INTO topic_config (topic_id, name, value)
 		SELECT $1, name, value FROM topic_config WHERE topic_id = $2 AND name NOT LIKE '%.throttled.replicas'

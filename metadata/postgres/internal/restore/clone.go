@@ -40,6 +40,10 @@ func (s *Store) MakeClone(ctx context.Context, cluster uuid.UUID) error {
 		batch.Queue(`DELETE FROM delegation_token`)
 		batch.Queue(`UPDATE log_dir SET abandoned = NULL`) // these disks are the source's
 
+		// The clone's tables get other ids, and so other keys. The source soon deletes the files that it has now.
+		batch.Queue(`DELETE FROM iceberg_table`)
+		batch.Queue(`DELETE FROM iceberg_object`)
+
 		// The source may complete these uploads, and a restore of the clone would take them for its own.
 		batch.Queue(`UPDATE remote_segment SET state = 3, changed_at = clock_timestamp(),
 			reason = 'being uploaded by the source of the clone' WHERE state = 0`)

@@ -97,32 +97,34 @@ func (l *locked) replaceFiles(ctx context.Context, e table.Edit, found map[strin
 
 // Discard implements table.Store.
 func (s *Store) Discard(ctx context.Context, t table.Table, d table.Discard) error {
+	return s.updateLong(ctx, "discard files of a table", t, func(l *locked) error { return l.discard(ctx, t, d) })
+}
+
+func (l *locked) discard(ctx context.Context, t table.Table, d table.Discard) error {
 	state := table.Doomed
 	if d.SetAside {
 		state = table.SetAside
 	}
-	return s.updateLong(ctx, "discard files of a table", t, func(l *locked) error {
-		found, err := l.lockObjects(ctx, d.Keys)
-		if err == nil && len(d.Ranges) > 0 {
-			err = l.cutBack(ctx, t, table.Normalize(d.Ranges), found)
-		}
-		if err != nil {
-			return err
-		}
+	found, err := l.lockObjects(ctx, d.Keys)
+	if err == nil && len(d.Ranges) > 0 {
+		err = l.cutBack(ctx, t, table.Normalize(d.Ranges), found)
+	}
+	if err != nil {
+		return err
+	}
 
-		released := slices.Clone(d.Ranges)
-		for _, o := range found {
-			if o.State == table.Staged || o.State == table.Live { // the ranges of the others have passed on
-				released = append(released, o.Ranges...)
-			}
-			l.stale = l.stale || o.State == table.Live || o.State == table.Retired
+	released := slices.Clone(d.Ranges)
+	for _, o := range found {
+		if o.State == table.Staged || o.State == table.Live { // the ranges of the others have passed on
+			released = append(released, o.Ranges...)
 		}
-		l.writes.Queue(`UPDATE iceberg_object SET state = $2, changed_at = clock_timestamp(),
-				delete_at = clock_timestamp() + $3
-			WHERE key = ANY ($1) AND state IN (1, 2, 3)`, slices.Collect(maps.Keys(found)), state, d.Grace)
-		l.revise(`, fence = gen_random_uuid(), stale = $2`, l.stale)
-		return l.release(ctx, released)
-	})
+		l.stale = l.stale || o.State == table.Live || o.State == table.Retired
+	}
+	l.writes.Queue(`UPDATE iceberg_object SET state = $2, changed_at = clock_timestamp(),
+			delete_at = clock_timestamp() + $3
+		WHERE key = ANY ($1) AND state IN (1, 2, 3)`, slices.Collect(maps.Keys(found)), state, d.Grace)
+	l.revise(`, fence = gen_random_uuid(), stale = $2`, l.stale)
+	return l.release(ctx, released)
 }
 
 // cutBack adds the files with offsets in ranges to found, and lowers the positions that end in ranges.

@@ -86,14 +86,14 @@ func (s *Store) lag(ctx context.Context, tx pgx.Tx, topic metadata.TopicID) (st 
 func readLag(ctx context.Context, tx pgx.Tx, st *table.Status) error {
 	rows, err := tx.Query(ctx, `SELECT coalesce(report, jsonb_build_object('partition', p.partition)),
 			(leader >= 0 AND leader_epoch = (report ->> 'leader_epoch')::int) IS TRUE,
-			greatest(now() - reported_at, '0'), log_start_offset
+			greatest(now() - reported_at, '0'), log_start_offset, leader < 0
 		FROM partition AS p LEFT JOIN iceberg_partition AS i ON table_id = $1 AND i.partition = p.partition
 		WHERE topic_id = $2 ORDER BY p.partition`, st.ID, st.Topic)
 	if err != nil {
 		return err
 	}
 	partitions, err := pgx.CollectRows(rows, func(row pgx.CollectableRow) (p table.PartitionState, err error) {
-		err = row.Scan(&p.Report, &p.Current, &p.Age, &p.LogStart)
+		err = row.Scan(&p.Report, &p.Current, &p.Age, &p.LogStart, &p.Leaderless)
 		return p, err
 	})
 	if err != nil {
