@@ -54,7 +54,7 @@ const rowsForAllTables = `
 	UPDATE erasure_finding SET keys_noted = true;
 	INSERT INTO dead_letter_copy SELECT topic, id FROM odd;
 	INSERT INTO registry_entry SELECT 1, 1, bytes FROM odd;
-	INSERT INTO iceberg_table SELECT id, topic, true, 1, id, bytes, '{-1}' FROM odd;
+	INSERT INTO iceberg_table SELECT id, topic, true, id, bytes, '{-1}' FROM odd;
 	INSERT INTO iceberg_claim SELECT table_id, 0, 3, 9 FROM iceberg_table;
 	INSERT INTO iceberg_partition SELECT table_id, 0, '{}', to_jsonb(words), moment FROM iceberg_table, odd;
 	INSERT INTO iceberg_object SELECT words, topic, id, 2, 100, 6, 1, -1, 5, '{0}', '{3}', '{9}', 1 FROM odd;

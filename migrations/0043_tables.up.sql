@@ -5,7 +5,6 @@ CREATE TABLE iceberg_table (
     table_id     uuid PRIMARY KEY,
     topic_id     uuid NOT NULL UNIQUE,
     infer        boolean NOT NULL,
-    version      bigint NOT NULL,                -- meta_version when it was created or rebuilt
     history_id   uuid,                           -- its objects need a check unless this is history.history_id
     schema       bytea NOT NULL,                 -- JSON; jsonb refuses some names of fields
     schema_sums  bigint[] NOT NULL,              -- hashes of the schemas since the last rebuild, newest first
@@ -58,7 +57,7 @@ CREATE TABLE iceberg_object (
     CHECK ((delete_at IS NULL) = (state IN (1, 2, 3)))
 );
 CREATE INDEX iceberg_object_state ON iceberg_object (table_id, state, bytes);
-CREATE INDEX iceberg_object_staged ON iceberg_object (table_id, changed_at) WHERE state = 1;
+CREATE INDEX iceberg_object_staged ON iceberg_object (table_id) WHERE state = 1;
 CREATE INDEX iceberg_object_due ON iceberg_object (delete_at) WHERE delete_at IS NOT NULL;
 
 -- Signs the catalog's tokens. Backups leave it out.

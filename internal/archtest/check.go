@@ -198,7 +198,7 @@ func (f *file) checkCalls(pkg string, banned map[string]bool, why string) {
 // room returns the first element of a directory. So all of internal is one room, in which packages
 // may import each other.
 func room(dir string) string {
-	if dir == "internal/share/sharestate" { // values of the metadata that are no public API
+	if dir == "internal/share/sharestate" || dir == "internal/table" { // values of the metadata that are no public API
 		return "metadata"
 	}
 	first, _, _ := strings.Cut(dir, "/")

@@ -47,12 +47,8 @@ type Table struct {
 	CommittedAt time.Time // zero before the first commit
 	Revision    uuid.UUID // replaced whenever claims, positions or files change
 	HasStaged   bool      // files wait for a commit
-	// StagedFor and QuietFor are the ages of the oldest and of the newest staged file.
-	StagedFor, QuietFor time.Duration
-	// Version is that of the metadata at the creation or the last rebuild. An older image must not undo these.
-	Version int64
-	Deleted bool // the topic is deleted or archived, and can be restored
-	Purged  bool // the topic is gone for good: the table is to be dropped
+	Deleted     bool      // the topic is deleted or archived, and can be restored
+	Purged      bool      // the topic is gone for good: the table is to be dropped
 	// Unchecked says that Postgres was restored or failed over, and no listing has confirmed the objects since.
 	Unchecked bool
 	// Stale says that the metadata file names discarded objects. The next commit must be an [Edit.Full].

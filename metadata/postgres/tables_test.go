@@ -22,7 +22,7 @@ func TestCopiesGetNoTable(t *testing.T) {
 		{"dynamic", `DELETE FROM topic_config; INSERT INTO broker_config VALUES (-1, 'varve.table.enable', 'true')`,
 			"false"},
 		{"static", `DELETE FROM broker_config WHERE broker_id = -1;
-			INSERT INTO iceberg_table SELECT topic_id, topic_id, false, 0, NULL, '{}', '{0}' FROM topic`, "false"},
+			INSERT INTO iceberg_table SELECT topic_id, topic_id, false, NULL, '{}', '{0}' FROM topic`, "false"},
 	} {
 		testpg.Exec(t, url, c.sql)
 		fork(t, s, c.name, segment)

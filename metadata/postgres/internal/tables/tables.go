@@ -20,14 +20,12 @@ import (
 )
 
 // selectTables leaves out the schemas whose hashes are in $1.
-const selectTables = `SELECT table_id, topic_id, ` + currentFence + `, infer, version, metadata_key, sequence,
-		committed_at, revision, stale, oldest IS NOT NULL, greatest(now() - oldest, '0'), greatest(now() - newest, '0'),
+const selectTables = `SELECT table_id, topic_id, ` + currentFence + `, infer, metadata_key, sequence,
+		committed_at, revision, stale, table_id IN (SELECT table_id FROM iceberg_object WHERE state = 1),
 		k.topic_id IS NOT NULL, k.topic_id IS NULL AND topic.topic_id IS NULL,
 		(history_id = (SELECT h.history_id FROM history AS h WHERE server_history() IN ('', h.server))) IS NOT TRUE,
 		schema_sums[1], CASE WHEN schema_sums[1] = ANY ($1) THEN NULL ELSE schema END
-	FROM iceberg_table AS t LEFT JOIN topic USING (topic_id) LEFT JOIN kept_topic AS k USING (topic_id),
-		LATERAL (SELECT min(changed_at), max(changed_at) FROM iceberg_object AS o
-			WHERE o.table_id = t.table_id AND state = 1) AS staged (oldest, newest) `
+	FROM iceberg_table AS t LEFT JOIN topic USING (topic_id) LEFT JOIN kept_topic AS k USING (topic_id) `
 
 // readTables returns the tables that clause selects, and their schemas by hash. args begin at $2.
 func (s *Store) readTables(ctx context.Context, q db.Querier, clause string, args ...any) ([]table.Table,
@@ -40,8 +38,8 @@ func (s *Store) readTables(ctx context.Context, q db.Querier, clause string, arg
 	all, err := pgx.CollectRows(rows, func(row pgx.CollectableRow) (t table.Table, err error) {
 		var sum int64
 		var schema []byte
-		err = row.Scan(&t.ID, &t.Topic, &t.Fence, &t.Infer, &t.Version, &t.MetadataKey, &t.Sequence,
-			(*zeronull.Timestamptz)(&t.CommittedAt), &t.Revision, &t.Stale, &t.HasStaged, &t.StagedFor, &t.QuietFor,
+		err = row.Scan(&t.ID, &t.Topic, &t.Fence, &t.Infer, &t.MetadataKey, &t.Sequence,
+			(*zeronull.Timestamptz)(&t.CommittedAt), &t.Revision, &t.Stale, &t.HasStaged,
 			&t.Deleted, &t.Purged, &t.Unchecked, &sum, &schema)
 		if t.Schema = cached[sum]; err == nil && schema != nil {
 			err = json.Unmarshal(schema, &t.Schema)
@@ -98,8 +96,8 @@ func (s *Store) get(ctx context.Context, q db.Querier, topic metadata.TopicID) (
 func (s *Store) Create(ctx context.Context, topic metadata.TopicID, infer bool) (table.Table, error) {
 	schema, sum := encodeSchema(table.BaseSchema())
 	err := s.exec(ctx, "create a table", `INSERT INTO iceberg_table
-			(table_id, topic_id, infer, version, history_id, schema, schema_sums)
-		SELECT gen_random_uuid(), topic_id, $2, v, history_id, $3, $4 FROM topic, meta_version, history
+			(table_id, topic_id, infer, history_id, schema, schema_sums)
+		SELECT gen_random_uuid(), topic_id, $2, history_id, $3, $4 FROM topic, history
 		WHERE topic_id = $1 ON CONFLICT DO NOTHING`, topic, infer, schema, []int64{sum})
 	if err != nil {
 		return table.Table{}, err
@@ -159,7 +157,7 @@ func (s *Store) Rebuild(ctx context.Context, t table.Table, infer bool, grace ti
 		l.doom(grace, `state IN (1, 2, 3)`)
 		l.queue(`DELETE FROM iceberg_claim WHERE table_id = $1`)
 		l.queue(`DELETE FROM iceberg_partition WHERE table_id = $1`)
-		l.revise(`, fence = gen_random_uuid(), stale = true, errors = '{}', version = (SELECT v FROM meta_version),
+		l.revise(`, fence = gen_random_uuid(), stale = true, errors = '{}',
 			infer = $2, schema = $3, schema_sums = $4`, infer, schema, []int64{sum})
 		return nil
 	})
