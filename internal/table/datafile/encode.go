@@ -56,14 +56,16 @@ func (e *encoder) writeChunk(w *Writer, chunk *format.ColumnMetaData, c *Column,
 	}
 	first, encoding := c.cursor, format.Plain
 	chunk.Type, chunk.Codec, chunk.Encoding = c.typ, format.Zstd, []format.Encoding{format.RLE, format.Plain}
-	if c.rep == 0 {
-		chunk.Statistics = c.statistics(first, end)
-	}
 	if e.buildDictionary(c, first, end) {
 		encoding = format.RLEDictionary
 		chunk.Encoding, chunk.DictionaryPageOffset = append(chunk.Encoding, encoding), w.Size()
 		e.writePage(w, chunk, e.distinct.data, &format.PageHeader{Type: format.DictionaryPage,
 			DictionaryPageHeader: thrift.New(format.DictionaryPageHeader{NumValues: int32(len(e.distinct.values))})})
+	}
+	if c.rep == 0 && encoding == format.RLEDictionary && !c.isFloat() { // NaNs must be counted
+		chunk.Statistics = e.distinct.statistics(0, len(e.distinct.values))
+	} else if c.rep == 0 {
+		chunk.Statistics = c.statistics(first, end)
 	}
 	chunk.DataPageOffset = w.Size()
 	for lo < hi {
@@ -107,7 +109,7 @@ func (e *encoder) buildDictionary(c *Column, i, j int) bool {
 		return false
 	}
 	d, limit := &e.distinct, min(maxDictionary, (j-i)/3)
-	d.values, d.data, e.indexes = d.values[:0], d.data[:0], e.indexes[:0]
+	d.physical, d.values, d.data, e.indexes = c.physical, d.values[:0], d.data[:0], e.indexes[:0]
 	clear(e.hashed[:])
 	const mask = 2*maxDictionary - 1
 	for ; i < j; i++ {
@@ -132,6 +134,12 @@ func (e *encoder) buildDictionary(c *Column, i, j int) bool {
 // pageLevels makes the levels of the page that begins with row, and returns the row after the page.
 func (e *encoder) pageLevels(c *Column, row, hi int32) int32 {
 	e.defs, e.reps = e.defs[:0], e.reps[:0]
+	// Most columns have a value in every row, and fit one page.
+	if end, n := c.search(hi), int(hi-row); c.rep == 0 && len(c.plain(c.cursor, end)) <= pageBytes &&
+		!slices.ContainsFunc(c.path, func(p *Column) bool { return p.search(hi)-p.cursor != n }) {
+		e.defs, c.cursor = append(e.defs, bytes.Repeat([]byte{c.def}, n)...), end
+		return hi
+	}
 	top, limit := c.path[0], int(c.start(c.cursor))+pageBytes
 	for row < hi && int(c.start(c.cursor))+len(e.defs) < limit {
 		next := hi

@@ -219,7 +219,6 @@ func FuzzRandomSchemas(f *testing.F) {
 		f.Add(seed)
 	}
 	f.Fuzz(func(t *testing.T, seed uint64) {
-		t.Parallel()
 		g := &generator{rand.New(rand.NewPCG(seed, 0)), 100}
 		field := g.field("v", 5)
 		for field.Fields == nil {

@@ -160,7 +160,8 @@ func ScanKeys(ctx context.Context, src io.ReaderAt, size int64, visit KeyFunc) e
 		if g.TotalCompressedSize < readBytes/16 { // another request would cost more than the other columns
 			ahead = readBytes
 		}
-		if _, err := r.read(g.FileOffset, chunkOffset(chunk)+chunk.TotalCompressedSize-g.FileOffset, ahead); err != nil {
+		end := chunkOffset(chunk) + chunk.TotalCompressedSize
+		if _, err := r.read(g.FileOffset, end-g.FileOffset, ahead); err != nil {
 			return err
 		}
 		return r.visitKeys(g, keys, visit, func(int32) error { return stop })

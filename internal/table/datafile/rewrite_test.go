@@ -30,7 +30,8 @@ func TestDroppedRowsLeaveNoTrace(t *testing.T) {
 			w.Column(table.FieldKey).SetString(key)
 			w.Column(table.FieldRaw).SetString(key)
 		})
-		return rewrite(t, table.BaseSchema(), func(_ int32, _ int64, k []byte) bool { return string(k) != secret }, file)
+		keep := func(_ int32, _ int64, key []byte) bool { return string(key) != secret }
+		return rewrite(t, table.BaseSchema(), keep, file)
 	}
 	if a := without("a secret"); !bytes.Equal(a, without("zzz")) || metricsOf(t, a).Rows != largeRows-17 {
 		t.Error("the result depends on the dropped rows")

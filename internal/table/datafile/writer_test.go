@@ -19,6 +19,7 @@ import (
 
 	"varve/internal/table"
 	"varve/internal/table/iceberg"
+	"varve/internal/test/testenv"
 )
 
 func field(id int, kind iceberg.Kind, fields ...iceberg.Field) iceberg.Field {
@@ -64,12 +65,12 @@ func TestBounds(t *testing.T) {
 	} {
 		f := field(20, test.kind)
 		f.Precision = test.precision
-		for _, groupEach := range []bool{false, true} {
-			m := metricsOf(t, write(t, schemaWith(f), len(test.values), func(w *Writer, row int) {
+		for groupEach, times := range map[bool]int{false: 20, true: 1} { // 20 make a dictionary
+			m := metricsOf(t, write(t, schemaWith(f), times*len(test.values), func(w *Writer, row int) {
 				if groupEach {
 					w.flush()
 				}
-				switch c := w.Column(20); v := test.values[row].(type) {
+				switch c := w.Column(20); v := test.values[row/times].(type) {
 				case int:
 					c.SetInt(int32(v))
 				case float64:
@@ -84,7 +85,7 @@ func TestBounds(t *testing.T) {
 			if m.LowerBounds[20] != nil || m.UpperBounds[20] != nil {
 				lower, upper = string(m.LowerBounds[20]), string(m.UpperBounds[20])
 			}
-			if lower != test.lower || upper != test.upper || (m.NaNCounts[20] == 1) != (name == "NaN") {
+			if lower != test.lower || upper != test.upper || (m.NaNCounts[20] == int64(times)) != (name == "NaN") {
 				t.Errorf("%s, a row group each %v: %q to %q, NaNs %v", name, groupEach, lower, upper, m.NaNCounts)
 			}
 		}
@@ -174,6 +175,8 @@ func orders(interval time.Duration, perPartition int) func(*Writer, int) {
 
 func TestAnHourOfAYearReadsLittle(t *testing.T) {
 	t.Parallel()
+	testenv.CI(t)
+	testenv.NoRace(t)
 	const year, perPartition = 365 * 24 * time.Hour, 250_000
 	file := write(t, orderSchema, 2*perPartition, orders(year/perPartition, perPartition))
 	for _, file := range [][]byte{file, rewrite(t, orderSchema, nil, file)} {
@@ -215,6 +218,7 @@ func TestOnlyRepeatingValuesGetADictionary(t *testing.T) {
 
 // Not parallel: it counts the allocations of the process.
 func TestRowsAllocateNothing(t *testing.T) {
+	testenv.NoRace(t)
 	w, set := NewWriter(io.Discard, schemaWith(append(orderSchema.Fields[9:],
 		field(30, iceberg.Map, field(31, iceberg.Int), field(32, iceberg.Int)))...)), orders(1, 1)
 	if n := testing.AllocsPerRun(5000, func() {
@@ -251,6 +255,8 @@ func (h *heapWatcher) Write(b []byte) (int, error) {
 
 // Not parallel: it measures the heap of the process.
 func TestMemoryIsBounded(t *testing.T) {
+	testenv.CI(t)
+	testenv.NoRace(t)
 	noise := make([]byte, 50e6)
 	_, _ = rand.NewChaCha8([32]byte{}).Read(noise)
 	for _, test := range []struct{ columns, rows, bytes int }{{2000, 8000, 9000}, {1, 1, len(noise)}} {
