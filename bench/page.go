@@ -26,6 +26,7 @@ type page struct {
 	results    []result
 	queues     []result
 	registry   []result
+	tables     []result
 	operations []result
 }
 
@@ -160,6 +161,7 @@ func (p *page) write(path string) error {
 		render  func() (string, error)
 	}{
 		{operationsHeading, p.operations, p.renderOperations},
+		{tablesHeading, p.tables, p.renderTables},
 		{registryHeading, p.registry, p.renderRegistry},
 		{queuesHeading, p.queues, p.renderQueues},
 	} {

@@ -48,13 +48,14 @@ func TestEachPartOfThePageIsUpdatedAlone(t *testing.T) {
 	}
 	path := filepath.Join(t.TempDir(), "page.md")
 	for i, p := range []page{{results: of(100)}, {operations: of(101)}, {queues: of(102)}, {registry: of(103)},
-		{results: of(104)}, {operations: of(105)}, {queues: of(106)}, {registry: of(107)}} {
+		{tables: of(104)}, {results: of(105)}, {operations: of(106)}, {queues: of(107)}, {registry: of(108)},
+		{tables: of(109)}} {
 		if err := p.write(path); err != nil {
 			t.Fatal(err)
 		}
 		got, _ := os.ReadFile(path)
 		for j := range i + 1 {
-			if has := strings.Contains(string(got), "**"+number(float64(100+j))); has != (j >= i-3) {
+			if has := strings.Contains(string(got), "**"+number(float64(100+j))); has != (j >= i-4) {
 				t.Errorf("after run %d, has run %d: %v\n%s", i, j, has, got)
 			}
 		}
