@@ -8,14 +8,14 @@ import (
 	"varve/metadata"
 )
 
-// An action makes a table agree with its topic's settings.
+// An action makes a table agree with its topic's settings. Its text is for the log.
 type action string
 
 const (
 	keep    action = ""
-	create  action = "create"
-	drop    action = "drop"
-	rebuild action = "rebuild"
+	create  action = "created: the table is enabled"
+	drop    action = "dropped: the table is disabled, or the topic is gone"
+	rebuild action = "rebuilt: " + config.TableInfer + " has changed"
 )
 
 // decide takes nil for a table or topic that does not exist.
@@ -79,7 +79,7 @@ func (c *Committer) applySettings(ctx context.Context, topic metadata.TopicID, t
 		err = c.cfg.Store.Rebuild(ctx, *t, settings.Infer, c.queryGrace(topic))
 	}
 	if err == nil {
-		c.cfg.Logger.Info("table changed to match its topic", "topic", c.topicName(topic), "action", string(do))
+		c.cfg.Logger.Info("table changed to match its topic", "topic", c.topicName(topic), "reason", string(do))
 	}
 	return t, err
 }

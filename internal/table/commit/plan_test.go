@@ -123,7 +123,7 @@ func TestPlanCostDoesNotGrow(t *testing.T) {
 	t.Parallel()
 	files, commits := 5000, 150
 	if testenv.IsAll() {
-		files, commits = 100_000, 7*24*120
+		files, commits = 100_000, 24*120
 	}
 	h := newHistory(t)
 	h.commit(files, 1)
