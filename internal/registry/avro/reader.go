@@ -22,8 +22,14 @@ func (r *Reader) Integer(t Type) (int64, error) { return r.d.integer(t.n) }
 // Float reads a float or a double.
 func (r *Reader) Float(t Type) (float64, error) { return r.d.float(t.n.bits()) }
 
-// Text reads a string, or the key of a map.
-func (r *Reader) Text() ([]byte, error) { return r.d.text() }
+// Text reads a string, or the key of a map. The caller checks that it is UTF-8.
+func (r *Reader) Text() ([]byte, error) {
+	size, err := r.d.long()
+	if err != nil {
+		return nil, err
+	}
+	return r.d.take(size)
+}
 
 // Bytes reads bytes or a fixed.
 func (r *Reader) Bytes(t Type) ([]byte, error) { return r.d.bytes(t.n) }

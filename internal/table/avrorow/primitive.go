@@ -1,6 +1,8 @@
 package avrorow
 
 import (
+	"errors"
+
 	"varve/internal/registry/avro"
 	"varve/internal/table/datafile"
 	"varve/internal/table/iceberg"
@@ -51,7 +53,9 @@ func (d *decoder) primitive(t avro.Type) *node {
 func (d *decoder) text() *node {
 	return d.newNode(iceberg.String, func(c *datafile.Column) error {
 		v, err := d.in.Text()
-		c.SetBytes(v)
+		if !c.SetBytes(v) {
+			return errors.New("the string is not UTF-8")
+		}
 		return err
 	})
 }
