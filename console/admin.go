@@ -19,6 +19,8 @@ type reportPage struct{ Topic, Report string }
 var errNoAdminAPI = &problem{http.StatusForbidden,
 	"This broker does not do this, because varve.api.enable is false."}
 
+var errNoTable = &problem{http.StatusNotFound, "This topic has no table."}
+
 // runAdmin runs an operation of the admin service as the person, and returns its result and its
 // report. The service checks the permissions, and writes the audit log.
 func runAdmin[Req, Res any](v *visit, op httpapi.Operation[Req, Res], request Req) (result Res, report string,
@@ -36,6 +38,9 @@ func runAdmin[Req, Res any](v *visit, op httpapi.Operation[Req, Res], request Re
 	})
 	if _, denied := errors.AsType[*admin.PermissionError](err); denied {
 		return result, "", &problem{http.StatusForbidden, err.Error()}
+	}
+	if errors.Is(err, admin.ErrNoTable) {
+		return result, "", errNoTable
 	}
 	if err != nil {
 		return result, "", &problem{http.StatusUnprocessableEntity, err.Error()}

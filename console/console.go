@@ -60,7 +60,7 @@ type Config struct {
 	Cluster    ClusterFacts
 	Tier       TierFacts    // nil: the cluster has no bucket
 	Memory     *memory.Pool // for decoding records; nil: no bound
-	// Admin runs a call on the broker's admin service. Nil: topics cannot be restored or forked.
+	// Admin runs a call on the broker's admin service. Nil: no restores, forks or tables.
 	Admin func(context.Context, httpapi.ServiceCall) (any, error)
 	// Settings returns the broker's current settings, for previews of changes. It may be nil.
 	Settings func() *config.Broker
@@ -112,6 +112,9 @@ func New(cfg Config) *Console {
 		"POST /console/topics/{topic}/produce":   (*visit).produce,
 		"GET /console/topics/{topic}/partitions": (*visit).partitions,
 		"GET /console/topics/{topic}/tier":       (*visit).tierMap,
+		"GET /console/topics/{topic}/table":      (*visit).table,
+		"GET /console/topics/{topic}/rebuild":    (*visit).confirmRebuildTable,
+		"POST /console/topics/{topic}/rebuild":   (*visit).rebuildTable,
 		"GET /console/topics/{topic}/why":        (*visit).why,
 		"GET /console/topics/{topic}/settings":   (*visit).settings,
 		"GET /console/topics/{topic}/setting":    (*visit).previewSetting,

@@ -196,5 +196,8 @@ func (v *visit) alterSetting() error {
 			return v.show("setting", "topics", topic, settingPage{setting: s, Mistake: err.Error()})
 		}
 	}
+	if s.Name == config.TableEnable && v.console.cfg.Admin != nil {
+		return v.redirect(link("topics/" + topic + "/table"))
+	}
 	return v.redirect(link("topics/"+topic+"/settings", "done", "changed"))
 }

@@ -181,7 +181,7 @@ func pagesOf(topic, group string) (all []string) {
 	for _, page := range []string{"?from=start", "/record?partition=0&offset=0", "/produce?partition=0&offset=0",
 		"/partitions", "/tier", "/why", "/settings", "/scrubber", "/tail?at=0.0", "/export?q=" + text,
 		"/replay?to=" + topic + "&q=" + text, "/replay?to=" + text, "/consumers", "/delete",
-		"/fork?as=" + text, "/setting?name=cleanup.policy&value=" + text, "/export?key=" + text} {
+		"/fork?as=" + text, "/setting?name=cleanup.policy&value=" + text, "/export?key=" + text, "/table"} {
 		all = append(all, "topics/"+topic+page)
 	}
 	name := url.QueryEscape(group)
@@ -209,6 +209,7 @@ func TestConsole(t *testing.T) {
 		{"a replay that fails says how far it has come", consoleReplayFails},
 		{"groups are filtered and sorted", consoleFiltersGroups},
 		{"ACLs go by the address of the browser", consoleGoesByAddress},
+		{"a table is enabled, shown and rebuilt", consoleShowsTables},
 		{"logins", consoleLogsIn},
 	} {
 		t.Run(story.name, func(t *testing.T) {
