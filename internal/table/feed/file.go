@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math/rand/v2"
 	"os"
 	"slices"
 	"time"
@@ -20,6 +21,7 @@ import (
 const (
 	maxFileBytes = 128 << 20
 	minFileBytes = 1 << 20 // the free space without which no file is begun
+	minMemory    = 4 << 20
 	readMemory   = 8 << 20 // a chunk, compressed and not
 	expansion    = 16      // estimated bytes of memory per byte of batches
 )
@@ -58,7 +60,7 @@ func (f *Feed) convert(ctx context.Context, l *lane, v *view, ranges []table.Ran
 	if len(ranges) == 0 {
 		return true, nil
 	}
-	held := readMemory + min(bytes*expansion, convert.MaxMemory)
+	held := min(minMemory+bytes*expansion, readMemory+convert.MaxMemory)
 	if err := l.memory.Acquire(ctx, held); err != nil {
 		return false, err
 	}
@@ -93,6 +95,8 @@ func (f *Feed) cursors(v *view, ranges []table.Range) (cursors []*cursor) {
 				Reader: source.Reader{Remote: remote, Log: p.log, HistoryEnd: p.HistoryEnd, Buffer: &buffer}})
 		}
 	}
+	// A file may end early, and it must not always be the same partitions that wait.
+	rand.Shuffle(len(cursors), func(i, j int) { cursors[i], cursors[j] = cursors[j], cursors[i] })
 	return cursors
 }
 
@@ -101,6 +105,7 @@ func (f *Feed) fill(ctx context.Context, l *lane, c *convert.Converter, cursors 
 	maxTime time.Duration) (done, gaps []table.Range, err error) {
 	turn, cancel := context.WithTimeout(ctx, maxTime)
 	defer cancel()
+	// Other files are written at the same time, and a change of schema copies one.
 	maxBytes := max(min(maxFileBytes, f.cfg.Limits.Free()/(2*freshSlots)), minFileBytes)
 
 	for step := 0; len(cursors) > 0 && turn.Err() == nil && c.Size() < maxBytes; step++ {

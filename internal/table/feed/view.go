@@ -3,6 +3,7 @@ package feed
 import (
 	"context"
 	"math"
+	"slices"
 	"time"
 
 	"varve/commitlog"
@@ -84,9 +85,13 @@ func (f *Feed) look(ctx context.Context, topic work.Topic, listed table.Table, s
 
 // gaps returns the unclaimed offsets that could not be read here, after adding some.
 func (v *view) gaps(add ...table.Range) []table.Range {
+	settled := slices.Clone(v.claimed)
+	for _, p := range v.partitions {
+		settled = append(settled, table.Range{Partition: p.Partition, End: p.logStart})
+	}
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	v.mu.gaps = table.Subtract(table.Normalize(v.mu.gaps, add), v.claimed)
+	v.mu.gaps = table.Subtract(table.Normalize(v.mu.gaps, add), settled)
 	return v.mu.gaps
 }
 

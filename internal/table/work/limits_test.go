@@ -1,0 +1,35 @@
+package work
+
+import (
+	"errors"
+	"os"
+	"testing"
+	"testing/synctest"
+	"time"
+)
+
+func TestPace(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		l, began := Limits{Rate: func() int64 { return 10 << 20 }}, time.Now()
+		if err := l.Pace(t.Context(), 101<<20); err != nil || time.Since(began).Round(time.Second) != 10*time.Second {
+			t.Errorf("%v on the simulated clock: %v", time.Since(began), err)
+		}
+	})
+}
+
+func TestTempFileHasNoNameAndNeedsSpace(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	l := Limits{Dir: func() (string, int64) { return dir, 100 }}
+	if _, err := l.TempFile(101); !errors.Is(err, ErrNoSpace) {
+		t.Error(err)
+	}
+	f, err := l.TempFile(100)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if names, err := os.ReadDir(dir); len(names) > 0 || err != nil || f.Close() != nil {
+		t.Error(names, err)
+	}
+}
