@@ -182,6 +182,15 @@ groups:
           summary: "New records of {{ $labels.instance }} do not reach the bucket in time."
           runbook: docs/runbooks.md#varve_tier_tail_lag_seconds
 
+      - alert: VarveTableStuck
+        expr: sum by (job, topic) (varve_table_lag_offsets{cause=~"bucket|registry|disk|error"}) > 0
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Records of {{ $labels.topic }} do not reach its table."
+          runbook: docs/runbooks.md#a-table-falls-behind
+
       - alert: VarveUploadsDegraded
         expr: increase(varve_tier_copy_degraded_total[2h]) > 0
         for: 0m

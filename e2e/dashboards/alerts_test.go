@@ -175,6 +175,11 @@ var stories = []story{
 			`kafka_consumergroup_members{instance="b2", consumergroup="billing"} = 2x120`},
 		26, "consumergroup: billing, topic: orders", "billing is 26m 0s behind in orders."},
 
+	{"VarveTableStuck",
+		[]string{`varve_table_lag_offsets{topic="orders", cause="history"} = 9x120`},
+		[]string{`varve_table_lag_offsets{topic="orders", cause="bucket"} = 0x9 1x110`},
+		20, "topic: orders", "Records of orders do not reach its table."},
+
 	{"VarveDeadLettersStuck",
 		[]string{`varve_share_group_dead_letters_failing{consumergroup="workers", topic="jobs"} = 0x9 1x4 0x105`},
 		[]string{`varve_share_group_dead_letters_failing{consumergroup="workers", topic="jobs"} = 0x9 1x110`},

@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"varve/internal/kafkaops"
 	"varve/internal/table"
 	"varve/internal/table/feed"
 	"varve/internal/test/testenv"
@@ -138,13 +139,11 @@ func TestUncleanElection(t *testing.T) {
 	c.start(follower)
 	c.produce(c.client(), 0, "c d e") // at the same offsets
 
-	// The transaction has lost its marker, so the producer's next one decides it.
+	// The transaction has lost its marker, and hangs.
 	c.awaitStable(1)
 	c.want("a", table.CauseTransaction)
-	c.check(cut.BeginTransaction())
-	c.produce(cut, 0, "x")
-	c.check(cut.EndTransaction(t.Context(), kgo.TryAbort))
-	c.awaitStable(7)
+	c.check(kafkaops.AbortHanging(t.Context(), kadm.NewClient(c.client()), kafkaops.PartitionName{Topic: topic}, 1))
+	c.awaitStable(6)
 	if status := c.want("a c d e", ""); len(status.SetAside) != 1 {
 		t.Errorf("set aside: %v", status.SetAside)
 	}

@@ -5,12 +5,15 @@ import (
 	"errors"
 	"math"
 	"os"
+	"path/filepath"
 	"sync"
 	"time"
 
+	"github.com/google/uuid"
 	"golang.org/x/time/rate"
 
 	"varve/internal/memory"
+	"varve/internal/vfs"
 )
 
 // ErrNoSpace is returned if a temporary file would take disk space that the logs need.
@@ -49,21 +52,22 @@ func (l *Limits) Pace(ctx context.Context, bytes int64) error {
 // TempFile returns an empty file for about that many bytes, or ErrNoSpace. It has no name, so it is gone when the
 // caller closes it or the process ends.
 func (l *Limits) TempFile(bytes int64) (*os.File, error) {
-	dir, free := "", bytes
+	dir, free := os.TempDir(), bytes
 	if l.Dir != nil {
 		dir, free = l.Dir()
 	}
 	if free < bytes {
 		return nil, ErrNoSpace
 	}
-	f, err := os.CreateTemp(dir, "table-*.tmp")
+	path := filepath.Join(dir, uuid.NewString()+".tmp")
+	f, err := vfs.OS().Create(path)
 	if err != nil {
 		return nil, err
 	}
-	if err := os.Remove(f.Name()); err != nil {
+	if err := vfs.OS().Remove(path); err != nil {
 		return nil, errors.Join(err, f.Close())
 	}
-	return f, nil
+	return f.OS(), nil
 }
 
 // Free returns how many bytes temporary files may take now.
