@@ -76,8 +76,10 @@ func newFixture(t *testing.T) *fixture {
 	f.must(err)
 	t.Cleanup(f.db.Close)
 	f.store = f.db.Tables()
-	_, err = f.db.Register(t.Context(), metadata.Registration{ID: 1, Incarnation: uuid.New(), Host: "localhost",
+	epoch, err := f.db.Register(t.Context(), metadata.Registration{ID: 1, Incarnation: uuid.New(), Host: "localhost",
 		Port: 9092, Dirs: []metadata.DirID{uuid.New()}})
+	f.must(err)
+	_, err = f.db.Heartbeat(t.Context(), 1, epoch, int64(epoch), time.Hour)
 	f.must(err)
 	f.bucket, err = file.Open(t.Context(), &url.URL{Scheme: "file", Path: t.TempDir()})
 	f.must(err)
