@@ -74,6 +74,7 @@ var vocabulary = map[string]string{
 	"groups":     "how many groups",
 	"offsets":    "how many committed offsets",
 	"segments":   "how many segments",
+	"objects":    "number of objects in the bucket",
 	"dirs":       "log directories",
 	"dirs_left":  "how many log directories still work",
 

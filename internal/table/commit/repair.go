@@ -33,7 +33,7 @@ func (c *Committer) discard(ctx context.Context, t *table.Table, cause string, f
 		return err
 	}
 	c.cfg.Logger.Warn("objects of a table are discarded and will be written again", "topic", c.topicName(t.Topic),
-		"count", len(files), "key", files[0].Key, "error", cause,
+		"objects", len(files), "key", files[0].Key, "error", cause,
 		"hint", "unless the cluster was restored or the bucket moved, find out what changes objects below tables/")
 	return nil
 }
