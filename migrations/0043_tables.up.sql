@@ -65,5 +65,9 @@ CREATE TABLE iceberg_secret (
     id     int PRIMARY KEY CHECK (id = 1),
     secret bytea NOT NULL
 );
+
+ALTER TABLE erasure
+    ADD COLUMN table_round int NOT NULL DEFAULT 0,         -- the last round in which it has been through the topic's tables
+    ADD COLUMN table_objects text[] NOT NULL DEFAULT '{}'; -- their intents and doomed objects then, for which it waits
 INSERT INTO schema_applied (version) VALUES (43);
 COMMIT;

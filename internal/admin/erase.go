@@ -248,6 +248,9 @@ func awaited(s postgres.ErasureState) (what []string) {
 	if i := slices.IndexFunc(s.Partitions, behind); i >= 0 && len(what) == 0 {
 		what = append(what, fmt.Sprintf("partition %d has no leader that has answered", s.Partitions[i].Partition))
 	}
+	if s.TableDue && len(what) == 0 {
+		what = append(what, "the leader of partition 0 has yet to go through the table")
+	}
 	due := func(p metadata.ErasurePartition) bool { return p.Versions == metadata.VersionsDue }
 	if i := slices.IndexFunc(s.Partitions, due); i >= 0 && len(what) == 0 {
 		what = append(what, fmt.Sprintf("the leader of partition %d has yet to look for old versions in the bucket",
@@ -256,6 +259,10 @@ func awaited(s postgres.ErasureState) (what []string) {
 	if s.Undeleted > 0 && !s.DryRun {
 		what = append(what, fmt.Sprintf("the bucket still has the old objects of %s, which go 2 minutes after they "+
 			"were replaced (or varve.metadata.standby.lag.ms)", textfmt.Count(int(s.Undeleted), "segment")))
+	}
+	if s.TableUndeleted > 0 {
+		what = append(what, fmt.Sprintf("the table still has %s to delete: old files, or uploads that the store may "+
+			"yet complete", textfmt.Count(int(s.TableUndeleted), "object")))
 	}
 	if len(what) == 0 {
 		what = append(what, "all brokers have finished this round")

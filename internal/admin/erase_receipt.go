@@ -10,6 +10,7 @@ import (
 	"github.com/google/uuid"
 
 	"varve/internal/buckets"
+	"varve/internal/table"
 	"varve/metadata"
 	"varve/metadata/postgres"
 )
@@ -36,6 +37,8 @@ type Receipt struct {
 	Namesakes []uuid.UUID `json:"deleted_namesakes,omitempty"`
 	// DeadLetterTopics may have copies of the records, and are not erased with this topic.
 	DeadLetterTopics []DeadLetterTopic `json:"dead_letter_topics,omitempty"`
+	// Table is the topic's table, if the erasure has been through files of it.
+	Table string `json:"table,omitempty"`
 }
 
 type receiptPartition struct {
@@ -57,6 +60,7 @@ type receiptPlace struct {
 	State       string             `json:"state"` // found, rewritten, deleted, kept or unknown
 	KeptBecause string             `json:"kept_because,omitempty"`
 	NeededBy    []string           `json:"needed_by,omitempty"`
+	Table       bool               `json:"table,omitempty"` // the object belongs to a table
 }
 
 // readReceipt makes the receipt of an erasure, as far as it has come.
@@ -139,6 +143,9 @@ func newReceipt(s postgres.ErasureState, places []postgres.ErasedPlace, related 
 	} else {
 		r.Left = awaited(s)
 	}
+	if s.Table {
+		r.Table = table.Namespace + "." + s.Topic
+	}
 	erased := s.DoneAt != nil && !s.DryRun
 
 	leave := func(why string) {
@@ -164,6 +171,7 @@ func newReceipt(s postgres.ErasureState, places []postgres.ErasedPlace, related 
 
 	for _, p := range places {
 		place := describePlace(p, erased, unknown[p.Partition] != "")
+		place.Table = strings.HasPrefix(place.Object, table.Prefix)
 		r.Places = append(r.Places, place)
 		leave(place.KeptBecause)
 	}

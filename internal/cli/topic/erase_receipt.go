@@ -10,6 +10,7 @@ import (
 
 	"varve/internal/admin"
 	"varve/internal/cli/output"
+	"varve/internal/table"
 	"varve/internal/textfmt"
 )
 
@@ -122,6 +123,8 @@ func (r *ShownReceipt) placesTable() *textfmt.Table {
 		where := "bucket"
 		if p.Broker != nil {
 			where = fmt.Sprintf("broker %d", *p.Broker)
+		} else if p.Table {
+			where = "table"
 		}
 		between := textfmt.OffsetRange(p.FirstOffset, p.LastOffset+1)
 		if p.Records == 0 {
@@ -131,7 +134,9 @@ func (r *ShownReceipt) placesTable() *textfmt.Table {
 		if p.Version != "" {
 			name += "?versionId=" + p.Version
 		}
-		if p.Version != "" && p.Records == 0 {
+		if table.IsMetadata(p.Object) {
+			between = "bounds"
+		} else if p.Version != "" && p.Records == 0 {
 			between = "unreadable"
 		}
 		t.Add(p.Partition, where, p.Records, between, p.State, textfmt.Printable(name))
@@ -147,6 +152,9 @@ func (r *ShownReceipt) conclusion() (lines []string) {
 	if len(r.Places) == 0 && r.DoneAt != nil && len(r.Left) == 0 {
 		lines = append(lines, "no record has these keys: a key has to match byte for byte (see --key-encoding)",
 			"if the keys have a schema, varve topic erase --help says how to find their bytes")
+	}
+	if r.Table != "" {
+		lines = append(lines, "this includes table "+r.Table+", of which an erasure expires all earlier snapshots")
 	}
 	if len(r.Related) > 0 {
 		lines = append(lines, "these topics may have the same records, and are not erased with this one: "+

@@ -3,6 +3,7 @@ package commit
 import (
 	"cmp"
 	"context"
+	"time"
 
 	"varve/internal/jobs"
 	"varve/internal/table"
@@ -13,9 +14,13 @@ import (
 const batchKeys = 1000
 
 // Sweep deletes the objects that are due, of dropped tables too.
-func (c *Committer) Sweep(ctx context.Context) error {
+func (c *Committer) Sweep(ctx context.Context) error { return c.SweepBy(ctx, c.cfg.Store.Due) }
+
+// SweepBy deletes the doomed objects that due returns, which is called like table.Store.Due.
+func (c *Committer) SweepBy(ctx context.Context,
+	due func(context.Context, time.Duration, int) ([]string, error)) error {
 	for {
-		keys, err := c.cfg.Store.Due(ctx, c.cfg.StandbyLag, batchKeys)
+		keys, err := due(ctx, c.cfg.StandbyLag, batchKeys)
 		if err != nil || len(keys) == 0 {
 			return err
 		}

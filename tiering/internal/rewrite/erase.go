@@ -15,6 +15,7 @@ import (
 
 	"varve/commitlog"
 	"varve/internal/jobs"
+	"varve/internal/table"
 	"varve/internal/wait"
 	"varve/metadata"
 	"varve/replica"
@@ -56,6 +57,9 @@ type EraserConfig struct {
 	ClearCache func() error // empties the disk cache
 	// AwaitCopies waits until the records of a topic that were read for dead letters have left memory. May be nil.
 	AwaitCopies func(context.Context, metadata.TopicID) error
+	// Tables begins an erasure in a topic's tables, and TableWork is what the broker does for them. Both may be nil.
+	Tables    func(table.ErasureRequest) table.Erasure
+	TableWork *table.Work
 }
 
 const (
@@ -110,6 +114,7 @@ type erasureJob struct {
 
 	tombstones map[string]bool // the keys of those that it has written
 	tail       tailSearch
+	tables     table.Erasure // may be nil
 	// cleanVersions were read and lack the keys. Tails leave thousands, so a failed read must not repeat all.
 	cleanVersions map[objstore.ObjectVersion]bool
 }
@@ -258,6 +263,9 @@ func (e *Eraser) step(ctx context.Context, erasure metadata.Erasure) error {
 		e.erasures[erasure.ID] = j
 	}
 	j.Erasure = erasure
+	if j.tables == nil && e.cfg.Tables != nil {
+		j.tables = e.cfg.Tables(j.tableRequest())
+	}
 
 	// A partition that has to wait does not hold up the others.
 	var obstacle error
@@ -273,6 +281,15 @@ func (e *Eraser) step(ctx context.Context, erasure metadata.Erasure) error {
 	}
 	if obstacle != nil {
 		return j.report(ctx, j.Reported, obstacle.Error())
+	}
+
+	if j.Reported < j.Round {
+		if err := j.report(ctx, j.Round, j.describeLate()); err != nil {
+			return err
+		}
+	}
+	if err := j.eraseTables(ctx); err != nil {
+		return j.report(ctx, j.Round, "table: "+err.Error())
 	}
 
 	// A late upload holds up only the report on its partition's bucket. The disks are done.
@@ -378,7 +395,9 @@ func (j *erasureJob) finishBucket(ctx context.Context, p *replica.Partition, era
 		_, err = j.eraseLog(ctx, p, erasure)
 	}
 	if err == nil && late == nil && p.Key().Partition == 0 {
-		err = j.eraseAllTails(ctx)
+		if err = j.eraseAllTails(ctx); err == nil && j.tables != nil && j.Round > 1 {
+			err = j.tables.Adopt(ctx)
+		}
 	}
 	if err != nil || late != nil {
 		return err
@@ -495,6 +514,9 @@ func (e *Eraser) clearRest(ctx context.Context, j *erasureJob) error {
 	defer cancel()
 	if e.cfg.AwaitCopies != nil && e.cfg.AwaitCopies(ctx, j.Topic) != nil {
 		return errors.New("dead letters with records of the topic are being written")
+	}
+	if e.cfg.TableWork != nil && e.cfg.TableWork.Cancel(ctx, j.Topic) != nil {
+		return errors.New("table: a conversion or a merge has to end first")
 	}
 	return nil
 }

@@ -14,6 +14,7 @@ import (
 
 	"varve/commitlog"
 	"varve/commitlog/record"
+	"varve/internal/table"
 	"varve/metadata"
 	"varve/tiering/internal/objstore"
 	"varve/tiering/internal/segment"
@@ -55,6 +56,8 @@ type versionEraser struct {
 	// found has the objects in which any erasure of the topic has found records, by their keys. The
 	// value is nil unless this erasure has.
 	found map[string]*metadata.Finding
+	// cleanFiles are the objects of tables that were listed, and lack the keys.
+	cleanFiles map[string]bool
 }
 
 // versionsOf returns the eraser of a partition's versions, or nil if the bucket cannot have any.
@@ -64,7 +67,7 @@ func (j *erasureJob) versionsOf(tp metadata.TopicPartition) *versionEraser {
 	if !versioned || !followed {
 		return nil
 	}
-	return &versionEraser{j: j, tp: tp, bucket: bucket, reports: reports}
+	return &versionEraser{j: j, tp: tp, bucket: bucket, reports: reports, cleanFiles: map[string]bool{}}
 }
 
 // plan keeps the erasure from ending before erase has run.
@@ -141,17 +144,20 @@ func (e *versionEraser) deleteHolders(ctx context.Context) (kept []metadata.Find
 
 // list returns the versions of the partition's segments. Those of a fork include the objects of
 // other topics in which an erasure of the fork has found records. Those of partition 0 include all
-// tail objects.
+// tail objects, and those of the topic's tables.
 func (e *versionEraser) list(ctx context.Context) (all []objstore.ObjectVersion, err error) {
 	own := segment.PartitionPrefix(e.tp)
 	prefixes := map[string]bool{own: true}
 	for key := range e.found {
-		if !isTail(key) {
+		if !isTail(key) && !isTable(key) {
 			prefixes[path.Dir(key)+"/"] = true
 		}
 	}
 	if e.tp.Partition == 0 && e.j.state.Tail != nil {
 		prefixes[tail.Prefix] = true
+	}
+	if e.tp.Partition == 0 && e.j.tables != nil {
+		prefixes[table.TopicPrefix(e.tp.TopicID)] = true
 	}
 
 	for _, prefix := range slices.Sorted(maps.Keys(prefixes)) {
@@ -161,7 +167,8 @@ func (e *versionEraser) list(ctx context.Context) (all []objstore.ObjectVersion,
 		}
 		for _, v := range versions {
 			_, found := e.found[v.Key]
-			if _, isLog, ok := segment.ParseKey(v.Key); ok && isLog && (prefix == own || found) || isTail(v.Key) {
+			_, isLog, ok := segment.ParseKey(v.Key)
+			if ok && isLog && (prefix == own || found) || isTail(v.Key) || isTable(v.Key) {
 				all = append(all, v)
 			}
 		}
@@ -172,6 +179,9 @@ func (e *versionEraser) list(ctx context.Context) (all []objstore.ObjectVersion,
 // inspect returns what a version has of the keys, or nil. One that is damaged, or that the store
 // refuses to send, counts as one that has them.
 func (e *versionEraser) inspect(ctx context.Context, v objstore.ObjectVersion) (*metadata.Finding, error) {
+	if isTable(v.Key) {
+		return e.inspectTable(ctx, v)
+	}
 	if found := e.found[v.Key]; found != nil && !(v.Current && e.j.DryRun) {
 		return new(*found), nil
 	}

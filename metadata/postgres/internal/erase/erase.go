@@ -126,6 +126,12 @@ const undeleted = `SELECT FROM remote_segment AS o
 		AND segment_id IN (SELECT segment_id FROM erasure_finding AS f WHERE f.erasure_id = e.erasure_id)
 		AND NOT EXISTS (SELECT FROM remote_segment AS r WHERE r.shares = o.segment_id AND r.reason <> $2)`
 
+// logsDone is true if all leaders and brokers have reported the round of erasure e.
+const logsDone = `NOT EXISTS (SELECT FROM erasure_partition AS p
+		WHERE p.erasure_id = e.erasure_id AND bucket_round < round)
+	AND (dry_run OR NOT EXISTS (SELECT FROM broker WHERE broker_id NOT IN (
+		SELECT broker_id FROM erasure_broker AS b WHERE b.erasure_id = e.erasure_id AND b.round = e.round)))`
+
 // AdvanceErasure begins the next round of an erasure if all have finished this one, or ends the
 // erasure. It ends after a round in which nobody has found anything, but not after the first, and
 // when the old objects are deleted, and then their versions. deleting is true if it waits for the
@@ -144,10 +150,7 @@ func (s *Store) AdvanceErasure(ctx context.Context, id uuid.UUID) (deleting bool
 		err = tx.QueryRow(ctx, `SELECT NOT dry_run AND (round = 1 OR EXISTS (SELECT FROM erasure_finding AS f
 					WHERE f.erasure_id = e.erasure_id AND f.round = e.round)),
 				NOT dry_run AND EXISTS (`+undeleted+`)
-			FROM erasure AS e WHERE erasure_id = $1 AND done_at IS NULL
-				AND NOT EXISTS (SELECT FROM erasure_partition AS p WHERE p.erasure_id = e.erasure_id AND bucket_round < round)
-				AND (dry_run OR NOT EXISTS (SELECT FROM broker WHERE broker_id NOT IN (
-					SELECT broker_id FROM erasure_broker AS b WHERE b.erasure_id = e.erasure_id AND b.round = e.round)))`,
+			FROM erasure AS e WHERE erasure_id = $1 AND done_at IS NULL AND `+logsDone+` AND NOT `+tablesDue,
 			id, metadata.ReasonErased, manifest.ReasonsToStay()).Scan(&again, &deleting)
 
 		switch {
@@ -156,12 +159,16 @@ func (s *Store) AdvanceErasure(ctx context.Context, id uuid.UUID) (deleting bool
 		case err != nil:
 		case again:
 			deleting = false
-			_, err = tx.Exec(ctx, `UPDATE erasure SET round = round + 1 WHERE erasure_id = $1`, id)
+			_, err = tx.Exec(ctx, nextRound, id)
 		case !deleting:
+			if awaits, err := awaitsTables(ctx, tx, id); awaits || err != nil {
+				return err
+			}
 			if awaits, err := awaitsVersions(ctx, tx, id); awaits || err != nil {
 				return err
 			}
 			_, err = tx.Exec(ctx, `UPDATE erasure SET done_at = clock_timestamp(), salt = '', sums = '',
+					table_objects = '{}',
 					unreached = ARRAY(SELECT DISTINCT node_id FROM log_dir
 						WHERE topic_id = ANY (abandoned) AND node_id NOT IN (SELECT broker_id FROM broker) ORDER BY 1)
 				WHERE erasure_id = $1`, id)

@@ -6,6 +6,7 @@ import (
 	"github.com/google/uuid"
 	"github.com/jackc/pgx/v5"
 
+	"varve/internal/table"
 	"varve/metadata"
 	"varve/metadata/postgres/internal/db"
 )
@@ -16,7 +17,7 @@ import (
 // REQUIRES: tx holds no share lock on the erasure, or two brokers would deadlock.
 func noteMatches(ctx context.Context, tx pgx.Tx, id uuid.UUID, f metadata.Finding) (noted bool, err error) {
 	if f.Matched == "" || f.Records == 0 {
-		return false, nil
+		return table.IsMetadata(f.Name), nil // a manifest has only bounds
 	}
 	_, err = tx.Exec(ctx, `UPDATE erasure SET matched = coalesce(matched | bits, bits)
 		FROM (SELECT $2::text::varbit AS bits) AS given

@@ -143,6 +143,10 @@ type ErasureState struct {
 	// Unreached are the brokers that the controller had unregistered when the erasure ended, and
 	// whose disks may have the topic.
 	Unreached []int32
+
+	Table          bool  // the erasure has been through objects of the topic's tables
+	TableDue       bool  // the round waits for that
+	TableUndeleted int64 // old objects and unfinished uploads of tables that it waits for
 }
 
 // An ErasureBroker is how far a broker has come with an erasure.
@@ -182,9 +186,11 @@ func (s *Store) ErasureState(ctx context.Context, id uuid.UUID) (state ErasureSt
 		}
 		return tx.QueryRow(ctx, `SELECT topic_id IN (SELECT topic_id FROM topic),
 				(SELECT count(*) FROM erasure_finding WHERE erasure_id = $1), (SELECT count(*) FROM (`+undeleted+
-			`) AS u), unreached
+			`) AS u), unreached, table_round > 0, `+tablesDue+`,
+				(SELECT count(*) FROM iceberg_object WHERE `+tableAwaited+`)
 			FROM erasure AS e WHERE erasure_id = $1`, id, metadata.ReasonErased, manifest.ReasonsToStay()).
-			Scan(&state.TopicExists, &state.Found, &state.Undeleted, &state.Unreached)
+			Scan(&state.TopicExists, &state.Found, &state.Undeleted, &state.Unreached, &state.Table,
+				&state.TableDue, &state.TableUndeleted)
 	})
 	if err == nil && state.ID != id {
 		err = ErrNoErasure

@@ -1,0 +1,64 @@
+package table
+
+import (
+	"context"
+	"io"
+	"strings"
+	"time"
+
+	"github.com/google/uuid"
+
+	"varve/metadata"
+)
+
+// An Erasure is a broker's work for one erasure in the tables that a topic has or had (docs/design/0009-erase.md).
+// It is not safe for concurrent use.
+type Erasure interface {
+	// Adopt gives the objects that Postgres does not know a row, so that the erasure waits for them.
+	Adopt(ctx context.Context) error
+	// Erase does what the current round needs in the tables. Call it until the erasure ends, also after errors.
+	Erase(ctx context.Context) error
+	// ReadVersion reads an old version of an object, and returns nil if that has neither such records nor their
+	// bounds. clean has the keys of the data files that are known to have none.
+	ReadVersion(ctx context.Context, key string, open func() (io.ReadCloser, error),
+		clean map[string]bool) (*metadata.Finding, error)
+}
+
+// An ErasureRequest is what an [Erasure] needs of the broker's eraser.
+type ErasureRequest struct {
+	ID       uuid.UUID
+	Topic    metadata.TopicID
+	DryRun   bool
+	Matches  func(key []byte) bool
+	Note     func(context.Context, metadata.Finding) error
+	Progress func(ctx context.Context, format string, args ...any)
+}
+
+// An ErasureRound is how far an erasure has come with tables.
+type ErasureRound struct {
+	Round    int
+	Due      bool // the topic's tables have objects, and nobody has reported them in this round
+	Last     bool // all else of the round is done
+	Deleting bool // a report has left objects to delete
+}
+
+// An ErasureStore keeps the progress of erasures in tables. Every write may be repeated.
+type ErasureStore interface {
+	// Round returns the state of an erasure's current round.
+	Round(ctx context.Context, id uuid.UUID) (ErasureRound, error)
+	// Offsets returns where an erasure takes rows of the files that were staged before the call. all is false if a
+	// leader has yet to set its end.
+	Offsets(ctx context.Context, id uuid.UUID) (below []Range, all bool, err error)
+	// ReplaceSetAside dooms a set-aside file. The intent next, unless its Key is empty, takes its place.
+	ReplaceSetAside(ctx context.Context, key string, next File) error
+	// Report has the erasure wait for the deletion of the topic's doomed objects, and for the outcome of its intents.
+	// If r is Last, that completes the round.
+	Report(ctx context.Context, id uuid.UUID, r ErasureRound) error
+	// Due is [Store.Due] for the objects that the erasure waits for, which get no grace.
+	Due(ctx context.Context, id uuid.UUID, standbyLag time.Duration, limit int) ([]string, error)
+}
+
+// IsMetadata reports whether a key is that of a table's metadata file, manifest list or manifest.
+func IsMetadata(key string) bool {
+	return strings.HasPrefix(key, Prefix) && strings.Contains(key, "/metadata/")
+}

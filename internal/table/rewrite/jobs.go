@@ -1,0 +1,153 @@
+package rewrite
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/google/uuid"
+
+	"varve/internal/jobs"
+	"varve/internal/table"
+	"varve/internal/table/commit"
+	"varve/metadata"
+)
+
+const interval = 10 * time.Second
+
+// A progress is what a job remembers of a table, so that it need not read the files of an idle one.
+type progress struct {
+	revision uuid.UUID     // for which nothing is left to do
+	removed  []table.Range // the offsets below the log starts
+	refilled time.Time     // see retentionPlan
+	reported *string       // the last error that Postgres has; nil: unknown
+}
+
+// A task does a job's work in one table. more is true if some is left for later.
+type task func(ctx context.Context, t table.Table, p *progress) (more bool, err error)
+
+// Jobs are two, so that retention does not wait for a backlog of merges.
+func (r *Rewriter) Jobs() []jobs.Job {
+	return []jobs.Job{r.job("merge", r.merge), r.job("retention", r.retain)}
+}
+
+// job returns a job that calls do for those of this broker's tables that have changed.
+func (r *Rewriter) job(name string, do task) jobs.Job {
+	var known map[uuid.UUID]progress
+	return jobs.Job{Name: "table-" + name, Every: interval, Delayed: true, RunOnce: func(ctx context.Context) error {
+		topics := map[metadata.TopicID]*metadata.Topic{}
+		for _, topic := range r.cfg.Topics() {
+			topics[topic.ID] = topic.Topic
+		}
+		if len(topics) == 0 {
+			return nil
+		}
+		tables, err := r.cfg.Store.List(ctx)
+		if err != nil {
+			return err
+		}
+
+		before := known
+		known = map[uuid.UUID]progress{}
+		for _, t := range tables {
+			if topics[t.Topic] == nil || !t.Readable() || !r.cfg.Mine(t.Topic) {
+				continue
+			}
+			p, removed := before[t.ID], belowStarts(topics[t.Topic])
+			if p.revision != t.Revision || !slices.Equal(p.removed, removed) {
+				p.removed = removed
+				if failed := r.run(ctx, name, do, t, &p); failed != nil {
+					err = errors.Join(err, fmt.Errorf("table %s: %w", topics[t.Topic].Name, failed))
+				}
+			}
+			known[t.ID] = p
+		}
+		return err
+	}}
+}
+
+// run calls do, and records the outcome in p and in the table's status.
+func (r *Rewriter) run(ctx context.Context, name string, do task, t table.Table, p *progress) error {
+	ctx, done := r.cfg.Work.Begin(ctx, t.Topic)
+	defer done()
+	more, err := do(ctx, t, p)
+
+	var message string
+	switch p.revision = uuid.Nil; {
+	case table.IsRefusal(err) || ctx.Err() != nil:
+		return nil // the next run plans again
+	case err != nil:
+		message = err.Error()
+	case !more:
+		p.revision = t.Revision
+	}
+	if (p.reported == nil || *p.reported != message) && r.cfg.Store.ReportError(ctx, t, name, message) == nil {
+		p.reported = &message
+	}
+	return err
+}
+
+func belowStarts(topic *metadata.Topic) (removed []table.Range) {
+	for _, p := range topic.Partitions {
+		removed = append(removed, table.Range{Partition: p.Partition, End: p.LogStartOffset})
+	}
+	return table.Normalize(removed)
+}
+
+// live returns the data files of the current snapshot that f selects.
+func (r *Rewriter) live(ctx context.Context, t table.Table, f table.Filter) (files []table.File, err error) {
+	f.Prefix, f.States, f.DataOnly = t.Prefix(), []table.State{table.Live}, true
+	for o, err := range r.cfg.Store.Objects(ctx, f) {
+		if err != nil {
+			return nil, err
+		}
+		files = append(files, o.File)
+	}
+	return files, nil
+}
+
+// compact replaces files by one without the removed offsets.
+func (r *Rewriter) compact(ctx context.Context, t table.Table, removed []table.Range, files ...table.File) error {
+	var keep filter
+	if slices.ContainsFunc(files, func(f table.File) bool { return table.Overlap(f.Ranges, removed) }) {
+		keep = func(partition int32, offset int64, _ []byte) bool { return !table.Contains(removed, partition, offset) }
+	}
+	return r.replace(ctx, t, files, removed, keep)
+}
+
+func (r *Rewriter) merge(ctx context.Context, t table.Table, p *progress) (more bool, err error) {
+	files, err := r.live(ctx, t, table.Filter{MaxBytes: fullBytes})
+	began := r.cfg.Now()
+	for _, group := range planMerges(files) {
+		// Other tables get their turn during a backlog.
+		if err := r.compact(ctx, t, p.removed, group...); err != nil || r.cfg.Now().Sub(began) > time.Minute {
+			return true, err
+		}
+	}
+	return false, err
+}
+
+func (r *Rewriter) retain(ctx context.Context, t table.Table, p *progress) (more bool, err error) {
+	if len(p.removed) == 0 {
+		return false, nil
+	}
+	files, err := r.live(ctx, t, table.Filter{Overlaps: p.removed})
+	if err != nil {
+		return true, err
+	}
+	plan := planRetention(files, p.removed, p.refilled, r.cfg.Now())
+	if len(plan.drop) > 0 {
+		if err := r.cfg.Committer.Commit(ctx, &t, commit.Edit{Remove: plan.drop}); err != nil {
+			return true, err
+		}
+	}
+	for _, f := range plan.cut {
+		if err := r.compact(ctx, t, p.removed, f); err != nil {
+			return true, err
+		}
+	}
+	p.refilled = plan.refilled
+	return plan.postponed, r.cfg.Store.Trim(ctx, t)
+}

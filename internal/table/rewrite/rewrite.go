@@ -1,0 +1,142 @@
+// Package rewrite replaces the data files of tables: it merges small ones, follows the log start, and erases keys.
+// Each plans what to replace (plan.go), and rewrites those files through a filter.
+package rewrite
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"io"
+	"os"
+	"time"
+
+	"varve/internal/table"
+	"varve/internal/table/commit"
+	"varve/internal/table/datafile"
+	"varve/internal/table/work"
+	"varve/metadata"
+	"varve/tiering"
+)
+
+// Config configures a Rewriter. All fields are required.
+type Config struct {
+	Store     table.Store
+	Erasures  table.ErasureStore
+	Bucket    tiering.Bucket
+	Committer *commit.Committer
+	Limits    *work.Limits
+	Work      *table.Work
+	Topics    func() []work.Topic
+	Mine      func(metadata.TopicID) bool // this broker is the committer of its table
+	Now       func() time.Time
+}
+
+// A Rewriter does one broker's rewrites. It holds no lock: a commit fails if its sources were replaced meanwhile.
+type Rewriter struct{ cfg Config }
+
+// New returns a Rewriter.
+func New(cfg Config) *Rewriter { return &Rewriter{cfg} }
+
+// A filter reports whether a row stays. nil keeps all.
+type filter = func(partition int32, offset int64, key []byte) bool
+
+// compression is about how many bytes of records a byte of a file stands for. The rate limit counts those.
+const compression = 4
+
+// replace commits one file with the rows of sources that keep accepts, and releases their removed offsets. If a source
+// is damaged or missing, it discards that one instead, and returns table.ErrConflict.
+func (r *Rewriter) replace(ctx context.Context, t table.Table, sources []table.File, removed []table.Range,
+	keep filter) error {
+	out, err := r.write(ctx, &t, sources, keep)
+	if failed, ok := errors.AsType[*datafile.SourceError](err); ok && isLost(err) {
+		return cmp.Or(r.cfg.Committer.Discard(ctx, &t, sources[failed.Index]), table.ErrConflict)
+	} else if err != nil {
+		return err
+	}
+
+	edit := commit.Edit{Remove: sources}
+	if out.Ranges = table.Subtract(out.Ranges, removed); out.Rows > 0 {
+		edit.Add = []table.File{out}
+	} else {
+		edit.Empty = out.Ranges
+	}
+	if err = r.cfg.Committer.Commit(ctx, &t, edit); err != nil && out.Rows > 0 {
+		_ = r.cfg.Store.Abandon(context.WithoutCancel(ctx), out.Key) // else the intent lapses
+	}
+	return err
+}
+
+// write uploads the rows of sources that keep accepts, unless there are none. It brings t up to date first, since an
+// earlier schema may lack columns of the sources.
+func (r *Rewriter) write(ctx context.Context, t *table.Table, sources []table.File, keep filter) (table.File, error) {
+	current, err := r.cfg.Store.Get(ctx, t.Topic)
+	if err != nil {
+		return table.File{}, err
+	} else if current.ID != t.ID {
+		return table.File{}, table.ErrNotFound
+	}
+	*t = current
+
+	var ranges []table.Range
+	var inputs []datafile.Source
+	for _, f := range sources {
+		ranges = append(ranges, f.Ranges...)
+		inputs = append(inputs, datafile.Source{Size: f.Bytes, Open: func() (io.ReaderAt, error) {
+			file, _, err := r.download(f.Bytes, r.opener(ctx, f.Key))
+			return file, err
+		}})
+	}
+	file, err := r.cfg.Limits.TempFile(size(sources))
+	if err != nil {
+		return table.File{}, err
+	}
+	defer file.Close()
+
+	// The wait for the rate comes first, so that it holds no memory.
+	if err := r.admit(ctx, compression*size(sources)); err != nil {
+		return table.File{}, err
+	}
+	sum, err := datafile.Rewrite(ctx, file, t.Schema, inputs, keep)
+	r.cfg.Limits.Memory.Release(datafile.MaxMemory)
+
+	out := table.File{Ranges: table.Normalize(ranges), Bytes: sum.Bytes, Rows: sum.Rows, BadRows: sum.BadRows,
+		MinTime: sum.MinTime, MaxTime: sum.MaxTime}
+	if err == nil && out.Rows > 0 {
+		out.Key, err = r.cfg.Committer.Upload(ctx, t, file, out.Bytes)
+	}
+	return out, err
+}
+
+// admit waits until the rate allows for bytes, and acquires datafile.MaxMemory, which the caller releases.
+func (r *Rewriter) admit(ctx context.Context, bytes int64) error {
+	if err := r.cfg.Limits.Pace(ctx, bytes); err != nil {
+		return err
+	}
+	return r.cfg.Limits.Memory.Acquire(ctx, datafile.MaxMemory)
+}
+
+func (r *Rewriter) opener(ctx context.Context, key string) func() (io.ReadCloser, error) {
+	return func() (io.ReadCloser, error) { return r.cfg.Bucket.Get(ctx, key, 0, -1) }
+}
+
+// download copies an object of about that many bytes to a temporary file, which the caller closes. That takes one
+// request, however many columns and row groups it has.
+func (r *Rewriter) download(bytes int64, open func() (io.ReadCloser, error)) (*os.File, int64, error) {
+	body, err := open()
+	if err != nil {
+		return nil, 0, err
+	}
+	defer body.Close()
+	file, err := r.cfg.Limits.TempFile(bytes)
+	if err != nil {
+		return nil, 0, err
+	}
+	if bytes, err = io.Copy(file, body); err != nil {
+		return nil, 0, errors.Join(err, file.Close())
+	}
+	return file, bytes, nil
+}
+
+func isLost(err error) bool {
+	return errors.Is(err, datafile.ErrDamaged) || errors.Is(err, tiering.ErrNotFound)
+}
