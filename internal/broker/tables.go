@@ -20,6 +20,8 @@ type tables struct {
 	jobs   []jobs.Job
 	topics atomic.Pointer[tableTopics]
 
+	newErasure func(table.ErasureRequest) table.Erasure
+
 	committer *commit.Committer
 	location  iceberg.Location
 }
@@ -38,6 +40,7 @@ func (b *broker) wireTables() {
 		Rate: func() int64 { return b.current().TableRateBytes }}
 	b.wireCommitter()
 	b.wireTableFeed()
+	b.wireRewriter()
 }
 
 // tableTopics returns the topics that have tables. Callers share the result.

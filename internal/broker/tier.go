@@ -217,5 +217,5 @@ func (b *broker) drills(bucket tiering.Bucket, onDuty func(context.Context) bool
 // eraser returns what does this broker's part of varve topic erase.
 func (b *broker) eraser() *tiering.Eraser {
 	return tiering.NewEraser(b.tier, tiering.EraserConfig{Store: b.store, Dirs: b.dirs, ClearCache: b.cache.Clear,
-		AwaitCopies: b.deadLetters.AwaitCopies})
+		AwaitCopies: b.deadLetters.AwaitCopies, Tables: b.tables.newErasure, TableWork: &b.tables.work})
 }

@@ -739,6 +739,8 @@ components:
               state: {type: string, enum: [found, rewritten, deleted, kept, unknown]}
               kept_because: {type: string}
               needed_by: {type: array, items: {type: string}}
+              table: {type: boolean, description: The object belongs to a table.}
+        table: {type: string, description: "The topic's table, if the erasure has been through files of it."}
         left: {type: array, items: {type: string}, description: Why it is not complete.}
         other_topics: {type: array, items: {type: string}, description: Topics that may have the same records.}
         deleted_namesakes: {type: array, items: {type: string, format: uuid}, description: Values for `topic_id`.}

@@ -19,7 +19,8 @@ import (
 // A row group with this many rows, or bytes before compression, gains little from being joined with others.
 const largeRows, largeBytes = 1 << 14, 2 << 20
 
-var errSchema = errors.New("the schema cannot hold a column of the file")
+// ErrSchema is wrapped by the error of a Rewrite whose schema lacks a column of a source.
+var ErrSchema = errors.New("the schema cannot hold a column of the file")
 
 // A Source is a file to read. Open is called once, in its turn. The reader is closed if it is an io.Closer.
 type Source struct {
@@ -80,7 +81,7 @@ func (w *rewriter) addSource(ctx context.Context, s Source) error {
 	}
 	for _, l := range r.leaves {
 		if c := w.Column(l.id); c == nil || !l.widensTo(c.physical) {
-			return fmt.Errorf("%w: field %d", errSchema, l.id)
+			return fmt.Errorf("%w: field %d", ErrSchema, l.id)
 		}
 	}
 	sameSchema := reflect.DeepEqual(r.elements, w.rows.elements)

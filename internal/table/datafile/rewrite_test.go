@@ -183,11 +183,11 @@ func TestOtherErrorsAreNotDamage(t *testing.T) {
 
 	// A schema that is older than a source would lose values.
 	_, err = Rewrite(t.Context(), io.Discard, table.BaseSchema(), sources, nil)
-	expect(err, errSchema)
+	expect(err, ErrSchema)
 	narrow := schemaWith(orderSchema.Fields[9:]...)
 	narrow.Fields[10].Kind = iceberg.Int
 	_, err = Rewrite(t.Context(), io.Discard, narrow, sources, nil)
-	expect(err, errSchema)
+	expect(err, ErrSchema)
 }
 
 // FuzzPages damages what precedes the footer, and decodes it without the row group's checksum.

@@ -141,7 +141,8 @@ func (e *erasure) eraseFile(ctx context.Context, o table.Object, below []table.R
 		return e.replace(ctx, t, []table.File{o.File}, nil, keep) // which discards a lost one
 	case o.State == table.SetAside: // it may be the last copy of its other rows
 		out, err := e.write(ctx, &t, []table.File{o.File}, keep)
-		if err != nil && !isLost(err) && !errors.Is(err, table.ErrNotFound) {
+		// If the table was dropped or rebuilt, its columns are forgotten, and the whole file goes.
+		if err != nil && !isLost(err) && !errors.Is(err, table.ErrNotFound) && !errors.Is(err, datafile.ErrSchema) {
 			return err
 		}
 		return e.cfg.Erasures.ReplaceSetAside(ctx, o.Key, out)

@@ -1,0 +1,206 @@
+package rewrite_test
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"hash/crc32"
+	"io"
+	"net/http"
+	"os"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"varve/internal/broker"
+	"varve/internal/buckets"
+	"varve/internal/config"
+	"varve/internal/jobs"
+	"varve/internal/table"
+	"varve/internal/test/testcluster"
+	"varve/internal/test/testpg"
+	"varve/internal/test/testtable"
+	"varve/internal/test/testwait"
+	"varve/metadata"
+	"varve/metadata/postgres"
+	"varve/tiering"
+	"varve/tiering/buckettest"
+)
+
+func TestMain(m *testing.M) {
+	for _, name := range []string{"AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY", "AWS_EC2_METADATA_DISABLED"} {
+		_ = os.Setenv(name, "true") // the mock takes any credentials
+	}
+	os.Exit(testpg.Main(m).Run())
+}
+
+const topic = "orders"
+
+// A cluster is a broker whose jobs run on request, a bucket with versioning, and a topic with two partitions.
+type cluster struct {
+	testtable.Table
+	t        *testing.T
+	settings *config.Broker
+	broker   *broker.Broker
+	jobs     *jobs.Manual
+	store    *postgres.Store
+	sql      *testpg.Session
+	client   *kgo.Client
+	hook     atomic.Pointer[func(*http.Request) *buckettest.Answer]
+}
+
+func start(t *testing.T, enabled bool) *cluster {
+	t.Parallel()
+	c, database, addr := &cluster{t: t}, testpg.URL(t), testcluster.FreeAddress(t)
+	c.hook.Store(new(buckettest.Forbids()))
+	mock := buckettest.Kind{Versioning: "Enabled",
+		Refuse: func(r *http.Request) *buckettest.Answer { return (*c.hook.Load())(r) }}.Start(t)
+	bucket := "s3://varve/p?region=us-east-1&endpoint=http://" + mock.Endpoint
+
+	var err error
+	c.settings, err = config.NewBroker(map[string]string{"node.id": "1", "log.dirs": t.TempDir(),
+		"listeners": "PLAINTEXT://" + addr, "varve.http.listen": "127.0.0.1:0", "varve.metadata.url": database,
+		"varve.bucket.url": bucket, "varve.console.enable": "false", "varve.log.dir.free.min.bytes": "0",
+		"varve.metadata.standby.lag.ms": "0", "log.segment.delete.delay.ms": "0"})
+	c.check(err)
+	c.startBroker()
+	t.Cleanup(func() { _ = c.broker.Stop() })
+
+	c.store, err = postgres.Open(t.Context(), postgres.Config{URL: database})
+	c.check(err)
+	t.Cleanup(c.store.Close)
+	c.Bucket, err = buckets.Open(t.Context(), bucket)
+	c.check(err)
+	c.client, err = kgo.NewClient(kgo.SeedBrokers(addr), kgo.DefaultProduceTopic(topic),
+		kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.MetadataMinAge(10*time.Millisecond))
+	c.check(err)
+	t.Cleanup(c.client.Close)
+
+	created, err := kadm.NewClient(c.client).CreateTopic(t.Context(), 2, 1,
+		map[string]*string{config.TableEnable: new(fmt.Sprint(enabled))}, topic)
+	c.check(err)
+	c.Store, c.Topic, c.sql = c.store.Tables(), metadata.TopicID(created.ID), testpg.Connect(t, database)
+	return c
+}
+
+func (c *cluster) startBroker() {
+	var err error
+	c.jobs = &jobs.Manual{}
+	c.broker, err = broker.Start(context.Background(), broker.Config{Settings: c.settings, Jobs: c.jobs})
+	c.check(err)
+	testwait.Until(c.t, time.Minute, "the jobs", func() bool {
+		return slices.Contains(c.jobs.Names(), "erase") && slices.Contains(c.jobs.Names(), "table-merge")
+	})
+}
+
+func (c *cluster) check(err error) {
+	c.t.Helper()
+	if err != nil {
+		c.t.Fatal(err)
+	}
+}
+
+func (c *cluster) run(names ...string) {
+	c.t.Helper()
+	for _, name := range names {
+		c.check(c.jobs.RunOnce(name))
+	}
+}
+
+// enable returns when the table exists, or does not.
+func (c *cluster) enable(on bool) {
+	_, err := kadm.NewClient(c.client).AlterTopicConfigs(c.t.Context(),
+		[]kadm.AlterConfig{{Name: config.TableEnable, Value: new(fmt.Sprint(on))}}, topic)
+	c.check(err)
+	testwait.Until(c.t, time.Minute, "the setting", func() bool {
+		c.run("table-commit")
+		_, err := c.Store.Get(c.t.Context(), c.Topic)
+		return on == (err == nil)
+	})
+}
+
+// produce writes records whose values are their keys.
+func (c *cluster) produce(partition int32, keys ...string) {
+	var records []*kgo.Record
+	for _, key := range keys {
+		records = append(records, &kgo.Record{Partition: partition, Key: []byte(key), Value: []byte(key)})
+	}
+	c.check(c.client.ProduceSync(c.t.Context(), records...).FirstErr())
+}
+
+// add commits a file.
+func (c *cluster) add(partition int32, keys ...string) {
+	c.produce(partition, keys...)
+	c.Update(c.t, c.jobs)
+}
+
+func (c *cluster) deleteRecords(below int64) {
+	var offsets kadm.Offsets
+	offsets.AddOffset(topic, 0, below, -1)
+	deleted, err := kadm.NewClient(c.client).DeleteRecords(c.t.Context(), offsets)
+	c.check(errors.Join(err, deleted.Error()))
+}
+
+// rows returns them as PARTITION/OFFSET:KEY.
+func (c *cluster) rows() string {
+	var rows []string
+	for _, r := range c.Rows(c.t) {
+		rows = append(rows, fmt.Sprintf("%d/%d:%s", r["kafka_partition"], r["kafka_offset"], r["kafka_key"]))
+	}
+	slices.Sort(rows)
+	return strings.Join(rows, " ")
+}
+
+func (c *cluster) wantRows(want string) {
+	c.t.Helper()
+	if c.Update(c.t, c.jobs); c.rows() != want {
+		c.t.Fatalf("the table has %s, want %s", c.rows(), want)
+	}
+}
+
+func (c *cluster) table() table.Table {
+	t, err := c.Store.Get(c.t.Context(), c.Topic)
+	c.check(err)
+	return t
+}
+
+// files returns the keys of the data files in a state, the oldest first.
+func (c *cluster) files(state table.State) []string {
+	return testpg.Select[string](c.t, c.sql, `SELECT key FROM iceberg_object
+		WHERE state = $1 AND partitions IS NOT NULL ORDER BY added`, int(state))
+}
+
+func (c *cluster) read(body io.ReadCloser, err error) []byte {
+	c.check(err)
+	data, err := io.ReadAll(body)
+	c.check(errors.Join(err, body.Close()))
+	return data
+}
+
+func (c *cluster) get(key string) []byte { return c.read(c.Bucket.Get(c.t.Context(), key, 0, -1)) }
+
+func (c *cluster) put(key string, data []byte) {
+	c.check(c.Bucket.Delete(c.t.Context(), []string{key}))
+	c.check(c.Bucket.Put(c.t.Context(), key, bytes.NewReader(data), tiering.PutOptions{Size: int64(len(data)),
+		CRC32C: crc32.Checksum(data, crc32.MakeTable(crc32.Castagnoli))}))
+}
+
+// holders decodes every version of every object, and returns the keys of those that have text.
+func (c *cluster) holders(text string) (keys []string) {
+	bucket, _ := c.Bucket.(tiering.VersionStore)
+	versions, err := bucket.ListVersions(c.t.Context(), "")
+	c.check(err)
+	for _, v := range versions {
+		data := buckettest.Content(c.read(bucket.GetVersion(c.t.Context(), v.Key, v.ID)))
+		if bytes.Contains(testtable.Content(c.t, v.Key, data), []byte(text)) {
+			keys = append(keys, v.Key)
+		}
+	}
+	return keys
+}

@@ -1,0 +1,252 @@
+package rewrite_test
+
+import (
+	"fmt"
+	"net/http"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/google/uuid"
+	"github.com/twmb/franz-go/pkg/kadm"
+
+	"varve/internal/admin"
+	"varve/internal/table"
+	"varve/internal/test/testenv"
+	"varve/internal/test/testwait"
+	"varve/metadata/postgres"
+	"varve/tiering/buckettest"
+)
+
+// secret is the key that is erased. It is the greatest, and short, so bounds have all of it.
+const secret = "zelda-z"
+
+// ask begins an erasure, and sets its ends.
+func (c *cluster) ask(dryRun bool) uuid.UUID {
+	id, _, err := c.store.AskErasure(c.t.Context(),
+		postgres.ErasureRequest{Topic: c.Topic, Keys: [][]byte{[]byte(secret)}, DryRun: dryRun})
+	c.check(err)
+	c.run("erase-poll")
+	return id
+}
+
+// await runs the eraser and other jobs until the erasure waits for what. Empty: until it ends.
+func (c *cluster) await(id uuid.UUID, what string, others ...func()) (receipt *admin.Receipt) {
+	c.t.Helper()
+	service := admin.Service{Store: c.store, Config: c.settings}
+	c.check(testwait.Retry(30*time.Second, time.Millisecond, func() error {
+		for _, f := range others {
+			f()
+		}
+		c.run("erase-poll", "erase")
+		status, err := service.ErasureStatus(c.t.Context(), admin.Superuser{},
+			admin.ErasureStatusRequest{ErasureRef: admin.ErasureRef{Topic: topic, ID: id.String()}}, nil)
+		c.check(err)
+		receipt = status.Receipt
+		if (what == "") != (receipt.DoneAt != nil) || !strings.Contains(fmt.Sprint(status.WaitingFor), what) {
+			return fmt.Errorf("round %d waits for %q", status.Round, status.WaitingFor)
+		}
+		return nil
+	}))
+	return receipt
+}
+
+// finish ends an erasure, after which nothing in the bucket may have the key.
+func (c *cluster) finish(id uuid.UUID) *admin.Receipt {
+	c.t.Helper()
+	r := c.await(id, "")
+	if left := c.holders(secret); !r.Complete || left != nil {
+		c.t.Fatalf("the key is in %q, and the receipt is %+v", left, r)
+	}
+	return r
+}
+
+// TestEraseReachesEveryObject has the key in live, staged, retired and unnamed files, and in those of a dropped table
+// and of a rebuilt one, some of which are only versions by now.
+func TestEraseReachesEveryObject(t *testing.T) {
+	c := start(t, true)
+	c.add(0, secret, "a")
+	c.enable(false)
+	c.run("table-sweep")
+	c.enable(true)
+	c.add(0, secret, "b")
+	c.check(c.Store.Rebuild(t.Context(), c.table(), false, time.Hour))
+	c.add(1, "c", secret)
+	c.put(table.TopicPrefix(c.Topic)+uuid.NewString()+"/data/unnamed.parquet", c.get(c.files(table.Live)[0]))
+	c.deleteRecords(1)
+	c.run("table-retention")
+	c.produce(1, secret)
+	c.run("table-fresh")
+
+	before := c.holders(secret)
+	if !slices.ContainsFunc(before, table.IsMetadata) {
+		t.Fatalf("no manifest has the key: %q", before)
+	}
+	dry := c.await(c.ask(true), "")
+	if dry.Table != "topics.orders" || !strings.Contains(fmt.Sprint(dry.Places), c.files(table.Staged)[0]) ||
+		!slices.Equal(c.holders(secret), before) {
+		t.Fatalf("the dry run says %+v", dry)
+	}
+
+	c.finish(c.ask(false))
+	c.run("table-retention")
+	c.wantRows("0/1:a 0/3:b 1/0:c")
+}
+
+func TestEraseInUnusualTables(t *testing.T) {
+	testenv.CI(t)
+	t.Parallel()
+	for name, change := range map[string]func(*cluster){
+		"missing file": func(c *cluster) { c.check(c.Bucket.Delete(c.t.Context(), c.files(table.Live))) },
+		"damaged file": func(c *cluster) { c.put(c.files(table.Live)[0], []byte(secret)) },
+		"dropped":      func(c *cluster) { c.enable(false) },
+		"forgotten by Postgres": func(c *cluster) {
+			c.enable(false)
+			c.sql.Exec(c.t, `DELETE FROM iceberg_object`)
+		},
+		"deleted topic": func(c *cluster) {
+			_, err := kadm.NewClient(c.client).DeleteTopic(c.t.Context(), topic)
+			c.check(err)
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			c := start(t, true)
+			c.add(0, secret, "a")
+			change(c)
+			c.finish(c.ask(false))
+		})
+	}
+}
+
+func TestEraseKeepsOtherRowsOfSetAsideFiles(t *testing.T) {
+	testenv.CI(t)
+	c := start(t, true)
+	c.add(0, "bystander", secret)
+	c.check(c.Store.Discard(t.Context(), c.table(),
+		table.Discard{Keys: c.files(table.Live), SetAside: true, Grace: time.Hour}))
+	c.finish(c.ask(false))
+	if aside := c.files(table.SetAside); len(aside) != 1 || !slices.Contains(c.holders("bystander"), aside[0]) {
+		t.Errorf("set aside: %q", aside)
+	}
+}
+
+// TestEraseEndsOnABusyTable, which is enabled after the request, and whose broker restarts. Later records stay.
+func TestEraseEndsOnABusyTable(t *testing.T) {
+	testenv.CI(t)
+	c := start(t, false)
+	c.produce(0, secret, "a")
+	id := c.ask(false)
+	c.enable(true)
+	c.add(0, secret)
+	c.run("erase")
+	c.check(c.broker.Stop())
+	c.startBroker()
+
+	later := 1
+	r := c.await(id, "", func() {
+		for range 3 {
+			c.add(1, secret)
+			c.run("table-merge")
+			later++
+		}
+	})
+	if rows := c.rows(); !r.Complete || !strings.HasPrefix(rows, "0/1:a 0/2:") || strings.Count(rows, secret) != later {
+		t.Errorf("the table has %s, and the receipt is %+v", rows, r)
+	}
+}
+
+func TestEraseWaitsForAConversionUnderWay(t *testing.T) {
+	testenv.CI(t)
+	c := start(t, true)
+	c.add(0, "a")
+	c.produce(0, secret)
+	arrived, held := make(chan struct{}), make(chan struct{})
+	release := sync.OnceFunc(func() { close(held) })
+	defer release()
+	c.hook.Store(new(func(r *http.Request) *buckettest.Answer {
+		if r.Method == http.MethodPut && strings.HasSuffix(r.URL.Path, ".parquet") {
+			c.hook.Store(new(buckettest.Forbids()))
+			close(arrived)
+			<-held
+		}
+		return nil
+	}))
+	var conversion sync.WaitGroup
+	conversion.Go(func() { _ = c.jobs.RunOnce("table-fresh") })
+	<-arrived
+
+	id := c.ask(false)
+	c.await(id, "a conversion or a merge")
+	release()
+	conversion.Wait()
+	c.sql.Exec(t, `UPDATE iceberg_object SET delete_at = now() WHERE state = 0`) // if the PUT was interrupted
+	c.finish(id)
+	c.wantRows("0/0:a")
+}
+
+// TestEraseWaitsForALateUpload of a broker that was killed or paused, and fences that broker.
+func TestEraseWaitsForALateUpload(t *testing.T) {
+	testenv.CI(t)
+	c := start(t, true)
+	c.add(0, secret, "a")
+	before, data := c.table(), c.get(c.files(table.Live)[0])
+	late := before.Prefix() + "data/late.parquet"
+	c.check(c.Store.Intend(t.Context(), before, time.Hour, late))
+
+	id := c.ask(false)
+	for range 5 {
+		c.await(id, "the table still has 1 object")
+	}
+	if err := c.Store.Intend(t.Context(), before, time.Hour, late+"2"); !table.IsRefusal(err) {
+		t.Errorf("earlier work may begin an upload: %v", err)
+	}
+	c.put(late, data)
+	c.sql.Exec(t, `UPDATE iceberg_object SET delete_at = now() WHERE state = 0`)
+	c.finish(id)
+}
+
+// TestEraseWaitsForATableThatFails, although all brokers have reported. Locked versions then leave it incomplete.
+func TestEraseWaitsForATableThatFails(t *testing.T) {
+	testenv.CI(t)
+	c := start(t, true)
+	c.add(1, secret, "a")
+	refuse := func(is func(*http.Request) bool) {
+		c.hook.Store(new(func(r *http.Request) *buckettest.Answer {
+			if is(r) {
+				return &buckettest.Answer{Status: http.StatusForbidden, Code: "AccessDenied"}
+			}
+			return nil
+		}))
+	}
+	refuse(func(r *http.Request) bool { return strings.HasSuffix(r.URL.Path, ".parquet") })
+	id := c.ask(false)
+	c.await(id, "AccessDenied")
+	_, err := c.store.AdvanceErasure(t.Context(), id)
+	c.check(err)
+	if state, err := c.store.ErasureState(t.Context(), id); err != nil || state.Round != 1 {
+		t.Fatalf("%+v, %v", state, err)
+	}
+
+	for _, locked := range []string{"/tables/", "/metadata/"} {
+		refuse(func(r *http.Request) bool {
+			return r.Method == http.MethodDelete && r.URL.Query().Has("versionId") &&
+				strings.Contains(r.URL.Path, locked)
+		})
+		if r := c.await(c.ask(false), ""); r.Complete || !strings.Contains(fmt.Sprint(r.Left), "Object Lock") {
+			t.Fatalf("with a lock on %s the receipt is %+v", locked, r)
+		}
+	}
+	c.hook.Store(new(buckettest.Forbids()))
+	c.finish(c.ask(false))
+}
+
+func TestEraseWithoutATableWaitsForNone(t *testing.T) {
+	testenv.CI(t)
+	c := start(t, false)
+	c.produce(0, secret)
+	if r := c.finish(c.ask(false)); r.Table != "" {
+		t.Errorf("the receipt is %+v", r)
+	}
+}
