@@ -172,8 +172,8 @@ func (c *cluster) table() table.Table {
 
 // files returns the keys of the data files in a state, the oldest first.
 func (c *cluster) files(state table.State) []string {
-	return testpg.Select[string](c.t, c.sql, `SELECT key FROM iceberg_object
-		WHERE state = $1 AND partitions IS NOT NULL ORDER BY added`, int(state))
+	return testpg.Value[[]string](c.t, c.sql, `SELECT array_agg(key ORDER BY added) FROM iceberg_object
+		WHERE state = $1 AND partitions IS NOT NULL`, int(state))
 }
 
 func (c *cluster) read(body io.ReadCloser, err error) []byte {
