@@ -37,6 +37,7 @@ var layers = []struct {
 	{"internal/table/feed", 4}, {"internal/table/source", 4}, {"internal/table/commit", 4},
 	{"internal/table/rewrite", 4}, {"internal/table/work", 4}, {"internal/table/convert", 4},
 	{"internal/table/avrorow", 2}, {"internal/table/protorow", 2}, {"internal/table/jsonrow", 2},
+	{"internal/table/rowvalue", 2},
 	{"internal/table/columns", 2}, {"internal/table/datafile", 2}, {"internal/table", 1}, {"internal/table/iceberg", 0},
 	{"commitlog/record", 0}, {"internal", 0}, {"migrations", 0}, {"testdata/flights", 0},
 	{"internal/kafkaerr", -1}, // every room may refuse something
