@@ -26,7 +26,8 @@ type TableSummary struct {
 	Files       int64      `json:"files"`
 	Bytes       int64      `json:"bytes"`        // of the current snapshot's data files
 	StoredBytes int64      `json:"stored_bytes"` // with metadata and earlier snapshots
-	MonthlyCost *float64   `json:"monthly_cost"` // in the currency of varve.tier.prices
+	MonthlyCost *float64   `json:"monthly_cost"` // of storage, in the currency of varve.tier.prices
+	BusyCost    *float64   `json:"busy_cost"`    // MonthlyCost plus an estimate for a commit in every interval
 	CommittedAt *time.Time `json:"committed_at"` // nil: never
 	Lag         *int64     `json:"lag"`          // offsets that engines do not see yet
 	Progress    *float64   `json:"progress"`     // from 0 to 1
@@ -84,8 +85,8 @@ type TableError struct {
 func (v *tablesView) summary(topic string, s table.Status) TableSummary {
 	summary := TableSummary{Topic: topic, State: TableReady, Rows: s.Rows, BadRows: s.BadRows, Files: s.Files,
 		Bytes: s.Bytes, StoredBytes: s.StoredBytes, CommittedAt: onlyIf(!s.CommittedAt.IsZero(), s.CommittedAt.UTC()),
-		Lag: onlyIf(s.Known, s.Lag), Progress: onlyIf(s.Known, s.Progress()), Cause: string(s.Cause),
-		MonthlyCost: v.monthlyCost(v.topics[topic], s)}
+		Lag: onlyIf(s.Known, s.Lag), Progress: onlyIf(s.Known, s.Progress()), Cause: string(s.Cause)}
+	summary.MonthlyCost, summary.BusyCost = v.monthlyCost(v.topics[topic], s)
 	switch {
 	case s.MetadataKey == "":
 		summary.State = TableCreating

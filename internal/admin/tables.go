@@ -124,18 +124,14 @@ func (s *Service) viewTables(ctx context.Context) (*tablesView, error) {
 	return v, err
 }
 
-// monthlyCost assumes that a table with a recent commit gets records in every interval, and that others get none.
-func (v *tablesView) monthlyCost(topic work.Topic, s table.Status) *float64 {
+// monthlyCost returns the price of a table whose topic gets no records, and some in every commit interval.
+func (v *tablesView) monthlyCost(topic work.Topic, s table.Status) (idle, busy *float64) {
 	leaders := map[metadata.BrokerID]bool{}
 	for _, p := range topic.Partitions {
 		leaders[p.Leader] = true
 	}
-	interval := topic.Config.Table.CommitInterval
-	bill := v.prices.Table(s.StoredBytes, interval, len(leaders))
-	if time.Since(s.CommittedAt) > interval+time.Hour {
-		bill.Requests = 0
-	}
-	return onlyIf(!math.IsNaN(bill.Total()), bill.Total())
+	bill := v.prices.Table(s.StoredBytes, topic.Config.Table.CommitInterval, len(leaders))
+	return onlyIf(!math.IsNaN(bill.Storage), bill.Storage), onlyIf(!math.IsNaN(bill.Total()), bill.Total())
 }
 
 func (s *Service) findTable(ctx context.Context, who Caller, name string) (v *tablesView, st table.Status, err error) {

@@ -774,8 +774,8 @@ components:
               offset: {type: integer}
     TableSummary:
       type: object
-      required: [topic, state, rows, bad_rows, files, bytes, stored_bytes, monthly_cost, committed_at, lag, progress,
-        cause]
+      required: [topic, state, rows, bad_rows, files, bytes, stored_bytes, monthly_cost, busy_cost, committed_at, lag,
+        progress, cause]
       properties:
         topic: {type: string}
         state: {type: string, enum: [creating, checking, repairing, ready]}
@@ -784,15 +784,16 @@ components:
         files: {type: integer}
         bytes: {type: integer, description: Of the current data files.}
         stored_bytes: {type: integer, description: With metadata and earlier snapshots.}
-        monthly_cost: {type: [number, "null"]}
+        monthly_cost: {type: [number, "null"], description: Of storage.}
+        busy_cost: {type: [number, "null"], description: The same with a commit in every interval.}
         committed_at: {type: [string, "null"], format: date-time}
         lag: {type: [integer, "null"], description: In offsets. Null is unknown.}
         progress: {type: [number, "null"], description: From 0 to 1.}
         cause: {type: string}
     Table:
       type: object
-      required: [topic, state, rows, bad_rows, files, bytes, stored_bytes, monthly_cost, committed_at, lag, progress,
-        cause, until, pending]
+      required: [topic, state, rows, bad_rows, files, bytes, stored_bytes, monthly_cost, busy_cost, committed_at, lag,
+        progress, cause, until, pending]
       properties:
         topic: {type: string}
         state: {type: string, enum: [creating, checking, repairing, ready]}
@@ -801,7 +802,8 @@ components:
         files: {type: integer}
         bytes: {type: integer, description: Of the current data files.}
         stored_bytes: {type: integer, description: With metadata and earlier snapshots.}
-        monthly_cost: {type: [number, "null"]}
+        monthly_cost: {type: [number, "null"], description: Of storage.}
+        busy_cost: {type: [number, "null"], description: The same with a commit in every interval.}
         committed_at: {type: [string, "null"], format: date-time}
         lag: {type: [integer, "null"], description: In offsets. Null is unknown.}
         progress: {type: [number, "null"], description: From 0 to 1.}

@@ -2,6 +2,7 @@ package kafkaclient
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -96,15 +97,26 @@ func (c *Config) FindAdminURL(ctx context.Context) (string, error) {
 			return "", err
 		}
 		defer client.Close()
-		if c.adminURL, err = urltag.HTTP.Ask(ctx, client); err != nil {
+		found, err := urltag.HTTP.Ask(ctx, client)
+		if err := cmp.Or(err, checkFound(found, c.Brokers)); err != nil {
 			return "", fmt.Errorf("finding the HTTP port: %w: give --admin-url", err)
 		}
+		c.adminURL = found
 	}
 	base, err := c.parseAdminURL()
 	if err != nil {
 		return "", err
 	}
 	return base.String(), nil
+}
+
+// checkFound refuses the loopback address of another machine, which here may belong to another cluster.
+func checkFound(found string, brokers []string) error {
+	isRemote := func(address string) bool { host, _, _ := net.SplitHostPort(address); return !isLoopback(host) }
+	if at, err := url.Parse(found); err == nil && isLoopback(at.Hostname()) && slices.ContainsFunc(brokers, isRemote) {
+		return fmt.Errorf("the broker serves it only on its own machine, at %s (varve.http.listen)", at)
+	}
+	return nil
 }
 
 func (c *Config) parseAdminURL() (*url.URL, error) {

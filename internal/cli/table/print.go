@@ -23,8 +23,9 @@ func summaries(list ...admin.TableSummary) *textfmt.Table {
 		if s.Progress != nil {
 			progress = percent(*s.Progress)
 		}
+		price := cost.FormatAmount(s.MonthlyCost) + " idle, " + cost.FormatAmount(s.BusyCost) + " busy"
 		t.Add(s.Topic, s.State, s.Rows, s.BadRows, s.Files, textfmt.Bytes(s.Bytes), textfmt.Bytes(s.StoredBytes),
-			cost.FormatAmount(s.MonthlyCost), committed, progress, orUnknown(s.Lag), cmp.Or(s.Cause, "-"))
+			price, committed, progress, orUnknown(s.Lag), cmp.Or(s.Cause, "-"))
 	}
 	return t
 }
@@ -32,7 +33,7 @@ func summaries(list ...admin.TableSummary) *textfmt.Table {
 // sections leaves out the partitions without lag, unless wide.
 func sections(info *admin.TableInfo, wide bool) []*textfmt.Table {
 	line := summaries(info.TableSummary)
-	summary := &textfmt.Table{Header: []string{"TABLE", "varve.topics." + info.Topic}}
+	summary := &textfmt.Table{Header: []string{"TABLE", "topics." + info.Topic}}
 	for i, name := range line.Header[1:] {
 		summary.Rows = append(summary.Rows, []string{name, line.Rows[0][i+1]})
 	}

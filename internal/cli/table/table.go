@@ -22,6 +22,10 @@ import (
 func Command() *cobra.Command {
 	cmd := &cobra.Command{Use: "table", Short: "Query topics as Iceberg tables"}
 	cmd.AddCommand(connectCommand(), listCommand(), describeCommand(), rebuildCommand())
+	for _, sub := range cmd.Commands() {
+		sub.Flag("admin-url").Usage = "HTTP port of a broker, as https://broker-1:9644 (default: the one that the " +
+			"brokers name) [env: VARVE_ADMIN_URL]"
+	}
 	return cmd
 }
 

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"golang.org/x/sync/semaphore"
+	"golang.org/x/time/rate"
 
 	"varve/internal/admin"
 	"varve/internal/httpapi"
@@ -44,7 +45,8 @@ type Config struct {
 
 type catalog struct {
 	Config
-	loads *semaphore.Weighted
+	loads    *semaphore.Weighted
+	warnings rate.Sometimes
 }
 
 // A request is authenticated.
@@ -78,7 +80,7 @@ func newError(status int, message string) *apiError {
 
 // New returns the handler of the requests below httpapi.CatalogRoot.
 func New(cfg Config) http.Handler {
-	c := &catalog{Config: cfg, loads: semaphore.NewWeighted(maxLoads)}
+	c := &catalog{Config: cfg, loads: semaphore.NewWeighted(maxLoads), warnings: rate.Sometimes{Interval: time.Minute}}
 	mux := http.NewServeMux()
 	var endpoints []string
 	add := func(methods, path string, serve route) {
@@ -141,7 +143,7 @@ func (c *catalog) publicError(err error) *apiError {
 		return known
 	}
 	if !errors.Is(err, context.Canceled) {
-		c.Log.Warn("the catalog cannot load a table", "error", err)
+		c.warnings.Do(func() { c.Log.Warn("the catalog cannot load a table", "error", err) })
 	}
 	return newError(http.StatusServiceUnavailable, "Postgres or the bucket is unavailable: retry. The broker's log "+
 		"has the cause.")

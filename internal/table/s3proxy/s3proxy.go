@@ -46,6 +46,7 @@ type proxy struct {
 	Config
 	downloads *semaphore.Weighted
 	limiter   *rate.Limiter
+	warnings  rate.Sometimes
 }
 
 type s3Error struct {
@@ -65,7 +66,8 @@ var fileName = regexp.MustCompile(`^(data|metadata)/[\w-][\w.-]{0,255}$`)
 
 // New returns the handler of requests in path style that are signed with SigV4.
 func New(cfg Config) http.Handler {
-	return &proxy{cfg, semaphore.NewWeighted(maxDownloads), rate.NewLimiter(rate.Limit(cfg.Rate()), burstBytes)}
+	return &proxy{cfg, semaphore.NewWeighted(maxDownloads), rate.NewLimiter(rate.Limit(cfg.Rate()), burstBytes),
+		rate.Sometimes{Interval: time.Minute}}
 }
 
 // ServeHTTP implements http.Handler.
@@ -88,7 +90,7 @@ func (p *proxy) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 
 func (p *proxy) logFailure(ctx context.Context, err error) {
 	if ctx.Err() == nil {
-		p.Log.Warn("the S3 endpoint cannot read a file of a table", "error", err)
+		p.warnings.Do(func() { p.Log.Warn("the S3 endpoint cannot read a file of a table", "error", err) })
 	}
 }
 
