@@ -103,7 +103,7 @@ func (r *tablesRun) fill(h *orderHistory) error {
 			return value, err
 		})
 	}
-	if err := errors.Join(err, out.Flush(), r.setTopic(h.topic, "segment.ms", "1000")); err != nil {
+	if err := errors.Join(err, out.Flush(), r.setTopic(h.topic, "varve.upload.max.age.ms", "1000")); err != nil {
 		return err
 	}
 	return r.awaitOffset(h.topic, tablePartitions, earliestLocal, int64(h.records/tablePartitions))
