@@ -91,6 +91,8 @@ var bans = []ban{
 		"the schema has one owner, which also serializes migrations"},
 	{[]string{"github.com/aws/"}, []string{"tiering/s3", "tiering/minio", "internal/table/s3proxy"}, true,
 		"each object store SDK stays in its driver, or its types and retries leak into the tier"},
+	{[]string{"github.com/parquet-go/"}, []string{"internal/table/datafile"}, true,
+		"one package knows which parts of Parquet all engines read"},
 	{[]string{"github.com/minio/"}, []string{"tiering/minio"}, true,
 		"each object store SDK stays in its driver, or its types and retries leak into the tier"},
 	{[]string{"github.com/spf13/cobra", "github.com/spf13/cobra/", "github.com/spf13/pflag"}, []string{"internal/cli"},
