@@ -1,0 +1,232 @@
+//go:build e2e
+
+package restore
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"varve/backup"
+	"varve/internal/buckets"
+	"varve/internal/table"
+	"varve/internal/test/testcluster"
+	"varve/internal/test/testenv"
+	"varve/internal/test/testpg"
+	"varve/internal/test/testtable"
+	"varve/metadata/postgres"
+	"varve/tiering"
+)
+
+// A tableScene is one broker with a table. Each record's JSON has a field that is named as its key.
+type tableScene struct {
+	*schemaScene
+	t      *testing.T
+	bucket tiering.Bucket
+}
+
+func startTableScene(t *testing.T, tailInterval string) *tableScene {
+	t.Helper()
+	ctx, cancel := context.WithTimeout(t.Context(), 5*patience)
+	t.Cleanup(cancel)
+	s := &tableScene{schemaScene: &schemaScene{scene: &scene{ctx: ctx}}, t: t}
+	s.Cluster = testcluster.StartCluster(t, t.TempDir(), 1, testcluster.Set("varve.backup.interval.ms", "1000"),
+		testcluster.Set("varve.tail.interval.ms", tailInterval), testcluster.Set("varve.table.enable", "true"),
+		testcluster.Set("varve.table.json.infer", "true"), testcluster.Set("varve.table.commit.interval.ms", "100"),
+		testcluster.Set("varve.metadata.standby.lag.ms", "1000"))
+	created, err := kadm.NewClient(connect(t, s.Bootstrap())).CreateTopic(ctx, partitions, 1, nil, topic)
+	s.must(err)
+	s.topicID = created.ID
+	s.bucket, err = buckets.Open(ctx, "file://"+s.Dir+"/bucket")
+	s.must(err)
+	return s
+}
+
+func (s *tableScene) must(err error) {
+	s.t.Helper()
+	if err != nil {
+		s.t.Fatal(err)
+	}
+}
+
+func (s *tableScene) produce(key string) {
+	s.t.Helper()
+	client, err := kgo.NewClient(kgo.SeedBrokers(s.Bootstrap()), kgo.RecordPartitioner(kgo.ManualPartitioner()))
+	s.must(err)
+	defer client.Close()
+	s.must(client.ProduceSync(s.ctx,
+		&kgo.Record{Topic: topic, Key: []byte(key), Value: fmt.Appendf(nil, `{%q:1}`, key)}).FirstErr())
+}
+
+// await waits until the table has caught up, with exactly these keys.
+func (s *tableScene) await(keys ...string) (status table.Status) {
+	s.t.Helper()
+	var store *postgres.Store
+	testcluster.Eventually(s.t, patience, func() (err error) { // a standby may still be taking over
+		store, err = postgres.Open(s.ctx, postgres.Config{URL: s.Postgres.URL()})
+		return err
+	})
+	defer store.Close()
+	testcluster.Eventually(s.t, patience, func() (err error) {
+		if status, err = store.Tables().Status(s.ctx, s.topicID); err != nil {
+			return err
+		}
+		if !status.Readable() || !status.Known || status.Lag > 0 || status.Rows != int64(len(keys)) {
+			return fmt.Errorf("%+v", status)
+		}
+		return nil
+	})
+	var got []string
+	for _, row := range (testtable.Table{Store: store.Tables(), Bucket: s.bucket, Topic: s.topicID}).Rows(s.t) {
+		got = append(got, fmt.Sprintf("%s", row["kafka_key"]))
+	}
+	if slices.Sort(got); !slices.Equal(got, keys) {
+		s.t.Fatalf("keys %q, want %q", got, keys)
+	}
+	return status
+}
+
+// backUp waits for a backup with the table as it is, and returns an --until that excludes later changes.
+func (s *tableScene) backUp(current table.Status) string {
+	s.t.Helper()
+	testcluster.Eventually(s.t, patience, func() error {
+		c, err := backup.VerifyNewest(s.ctx, s.bucket)
+		if err == nil && !slices.ContainsFunc(c.Tables, func(t backup.Table) bool {
+			return t.Name == "iceberg_table" && strings.Contains(t.Rows, current.MetadataKey)
+		}) {
+			err = fmt.Errorf("the backup of %v lacks the last commit", c.TakenAt)
+		}
+		return err
+	})
+	return time.Now().UTC().Format(time.RFC3339Nano)
+}
+
+func (s *tableScene) losePostgres() {
+	s.t.Helper()
+	killAll(s.t, s.Cluster)
+	testpg.Exec(s.t, s.Postgres.URL(), "DROP SCHEMA public CASCADE; CREATE SCHEMA public")
+}
+
+func (s *tableScene) objects() []string {
+	paths, _ := filepath.Glob(s.Dir + "/bucket/tables/*/*/*/*-*")
+	return paths
+}
+
+func (s *tableScene) requireSuccessor(before, after table.Status) {
+	s.t.Helper()
+	if after.ID != before.ID || after.Sequence <= before.Sequence {
+		s.t.Errorf("table %s at %d follows %s at %d", after.ID, after.Sequence, before.ID, before.Sequence)
+	}
+}
+
+// TestTableForgetsWhatWasErasedAfterTheBackup: the bucket is a copy in which nothing of tables is ever deleted.
+func TestTableForgetsWhatWasErasedAfterTheBackup(t *testing.T) {
+	t.Parallel()
+	s := startTableScene(t, "200")
+	s.produce("a")
+	s.produce("erased")
+	until := s.backUp(s.await("a", "erased"))
+	copied := map[string][]byte{}
+	for _, path := range s.objects() {
+		data, err := os.ReadFile(path)
+		s.must(err)
+		copied[path] = data
+	}
+	s.varve(t, true, "topic", "erase", topic, "--key", "erased")
+	s.produce("b")
+	before := s.await("a", "b")
+
+	s.destroy(t)
+	for path, data := range copied {
+		s.must(os.WriteFile(path, data, 0o600))
+	}
+	s.restore(t, "--disks-lost", "--wait", "0", "--until", until)
+	after := s.await("a", "b")
+	s.requireSuccessor(before, after)
+	if after.Schema.LastFieldID <= before.Schema.LastFieldID {
+		t.Error("the field id of a forgotten column is used again")
+	}
+}
+
+func TestTableAheadOfTheRestoredLog(t *testing.T) {
+	testenv.All(t)
+	t.Parallel()
+	s := startTableScene(t, "0")
+	s.produce("lost")
+	before := s.await("lost")
+	s.backUp(before)
+	s.losePostgres()
+	s.must(os.RemoveAll(s.LogDir(1)))
+	s.restore(t, "--disks-lost", "--wait", "0")
+	s.produce("a")
+	s.produce("b")
+	after := s.await("a", "b")
+	if s.requireSuccessor(before, after); len(after.SetAside) != 1 {
+		t.Errorf("set aside: %+v", after.SetAside)
+	}
+}
+
+func TestTableSurvivesALossyFailoverAndTheLossOfItsObjects(t *testing.T) {
+	testenv.All(t)
+	t.Parallel()
+	s := startTableScene(t, "200")
+	s.produce("a")
+	s.await("a")
+	s.Postgres.Save()
+	s.produce("b")
+	before := s.await("a", "b")
+	s.Postgres.FailOver()
+	after := s.await("a", "b")
+	s.requireSuccessor(before, after)
+
+	s.backUp(after)
+	s.losePostgres()
+	s.must(os.RemoveAll(s.Dir + "/bucket/tables"))
+	s.restore(t, "--wait", "0")
+	s.requireSuccessor(after, s.await("a", "b"))
+}
+
+func TestTableThatTheBackupLacks(t *testing.T) {
+	testenv.All(t)
+	t.Parallel()
+	s := startTableScene(t, "200")
+	s.produce("a")
+	s.backUp(s.await("a"))
+	s.destroy(t)
+	s.varve(t, true, "restore", "--disks-lost", "--wait", "0")
+	testpg.Exec(t, s.Postgres.URL(), "DELETE FROM iceberg_table; DELETE FROM iceberg_object")
+	s.StartAll(t)
+	s.await("a")
+}
+
+func TestTableInDrillCloneVerifyAndCost(t *testing.T) {
+	t.Parallel()
+	s := startTableScene(t, "200")
+	s.produce("a")
+	s.backUp(s.await("a"))
+	objects, clone := s.objects(), testpg.Server(t).URL()
+	s.varve(t, true, "restore", "--drill")
+	requireText(t, s.varve(t, true, "restore", "--clone", "--source", "file://"+s.Dir+"/bucket",
+		"--bucket", "file://"+t.TempDir(), "--url", clone), "the clone builds 1 table anew")
+	if testpg.Value[bool](t, testpg.Connect(t, clone), "SELECT EXISTS (TABLE iceberg_object)") {
+		t.Error("the clone names objects of its source's table")
+	}
+
+	old := time.Now().Add(-24 * time.Hour)
+	for _, path := range objects { // which all exist still
+		s.must(os.Chtimes(path, old, old))
+	}
+	requireText(t, s.varve(t, true, "tier", "cost"), "(tables)")
+	requireText(t, s.varve(t, true, "tier", "verify"), "0 problems, 0 unknown objects")
+	s.must(os.Remove(objects[0]))
+	requireText(t, s.varve(t, false, "tier", "verify"), ".parquet is missing (brokers write it again")
+	s.await("a")
+}
