@@ -135,8 +135,6 @@ type Store interface {
 	Drop(ctx context.Context, t Table) error
 	// Evolve replaces t.Schema by next, whose ID is greater. ErrConflict: the table has another schema by now.
 	Evolve(ctx context.Context, t Table, next iceberg.Schema) error
-	// Refence replaces the Fence, so that work in progress is refused.
-	Refence(ctx context.Context, t Table) error
 	// Rebuild discards all objects, releases all ranges and returns to the base columns. The table is Stale.
 	Rebuild(ctx context.Context, t Table, infer bool, grace time.Duration) error
 	// MarkChecked clears Unchecked, and raises Sequence above all that lost commits can have used.
@@ -164,8 +162,6 @@ type Store interface {
 	// Adopt dooms, after grace, those objects of a listing (Key and Bytes) that have no row. It ignores keys that
 	// [ParseKey] refuses.
 	Adopt(ctx context.Context, listed []File, grace time.Duration) error
-	// Expedite ends the grace of up to 10,000 doomed and set-aside objects of the tables that a topic has had.
-	Expedite(ctx context.Context, topic metadata.TopicID) error
 	// Due returns up to limit keys to delete, of all tables, dropped ones too. Each has been doomed for at least
 	// standbyLag, so that no standby of Postgres can still take it for live.
 	Due(ctx context.Context, standbyLag time.Duration, limit int) ([]string, error)

@@ -51,6 +51,7 @@ const (
 type fixture struct {
 	*testing.T
 	db      *postgres.Store
+	dbURL   string
 	store   table.Store
 	bucket  tiering.Bucket
 	image   *metadata.Image
@@ -72,7 +73,8 @@ func newFixture(t *testing.T) *fixture {
 		gate:  httpapi.Gate{Listener: "L", ListenerIP: netip.IPv4Unspecified(), Login: true}}
 	f.sasl = &security.SASL{Enabled: []string{security.Plain}, Access: func() *metadata.Access { return f.access }}
 	var err error
-	f.db, err = postgres.Open(t.Context(), postgres.Config{URL: testpg.URL(t)})
+	f.dbURL = testpg.URL(t)
+	f.db, err = postgres.Open(t.Context(), postgres.Config{URL: f.dbURL})
 	f.must(err)
 	t.Cleanup(f.db.Close)
 	f.store = f.db.Tables()

@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"varve/internal/table"
+	"varve/internal/test/testpg"
 )
 
 func TestKeysOpenOneTable(t *testing.T) {
@@ -48,7 +49,7 @@ func TestKeysOpenOnlyPublishedObjects(t *testing.T) {
 
 	f.commit(f.orders, time.Hour)
 	f.want(f.s3(keys, "GET", ""), 200, content)
-	f.must(f.store.Expedite(t.Context(), f.orders.Topic)) // as an erasure does
+	testpg.Exec(t, f.dbURL, `UPDATE iceberg_object SET delete_at = now() WHERE state = 4`)
 	f.now = time.Now()
 	f.want(f.s3(keys, "GET", ""), 404, "NoSuchKey")
 }

@@ -78,7 +78,7 @@ func TestCommitRefusals(t *testing.T) {
 	b := r.append(20)
 	r.ok(r.c.Commit(r.ctx, old, r.merge(a)))
 	is(t, r.c.Commit(r.ctx, old, r.merge(a, b)), table.ErrConflict)
-	r.ok(r.store.Refence(r.ctx, *old))
+	r.ok(r.store.Discard(r.ctx, *old, table.Discard{})) // replaces the Fence
 	is(t, r.c.Commit(r.ctx, old, r.merge(b)), table.ErrFenced)
 	r.want(span(0, 20))
 }

@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"varve/internal/table"
-	"varve/metadata"
 	"varve/metadata/postgres/internal/db"
 )
 
@@ -36,13 +35,6 @@ func (s *Store) Adopt(ctx context.Context, listed []table.File, grace time.Durat
 		}
 	}
 	return nil
-}
-
-// Expedite implements table.Store.
-func (s *Store) Expedite(ctx context.Context, topic metadata.TopicID) error {
-	return s.exec(ctx, "expedite deletions of a table", `UPDATE iceberg_object SET delete_at = now()
-		WHERE key = ANY (ARRAY(SELECT key FROM iceberg_object
-			WHERE topic_id = $1 AND state >= 4 AND delete_at > now() LIMIT 10000))`, topic)
 }
 
 // Due implements table.Store.

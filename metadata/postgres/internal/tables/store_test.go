@@ -32,7 +32,7 @@ func TestStagingClaimsEachOffsetOnce(t *testing.T) {
 	r.equal(db.SQLState(err), db.ExclusionViolation)
 
 	c, before := table.Conversion{File: r.intend(span(0, 20, 30))}, r.table()
-	r.is(r.Refence(ctx, before), nil)
+	r.is(r.Discard(ctx, before, table.Discard{}), nil)
 	r.is(r.Stage(ctx, before, c), table.ErrFenced)
 	r.sql(`UPDATE iceberg_object SET delete_at = now() WHERE state = 0`)
 	r.is(r.Stage(ctx, r.table(), c), table.ErrLapsed)
@@ -86,7 +86,7 @@ func TestNewLeaderMustHaveCheckedTheLastPosition(t *testing.T) {
 	r.wantClaims(kept.Ranges...)
 	r.equal(r.status().SetAside[0].File, ahead)
 	r.equal(len(r.due(0)), 0)
-	r.is(r.Expedite(ctx, r.topic), nil)
+	r.sql(`UPDATE iceberg_object SET delete_at = now() WHERE state >= 4`)
 	r.equal(len(r.due(0)), 2) // with the first metadata file
 }
 

@@ -135,14 +135,6 @@ func (s *Store) Evolve(ctx context.Context, t table.Table, next iceberg.Schema) 
 	})
 }
 
-// Refence implements table.Store.
-func (s *Store) Refence(ctx context.Context, t table.Table) error {
-	return s.update(ctx, "fence a table", t, func(l *locked) error {
-		l.revise(`, fence = gen_random_uuid()`)
-		return nil
-	})
-}
-
 // Rebuild implements table.Store.
 func (s *Store) Rebuild(ctx context.Context, t table.Table, infer bool, grace time.Duration) error {
 	return s.updateLong(ctx, "rebuild a table", t, func(l *locked) error {
