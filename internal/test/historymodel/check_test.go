@@ -17,10 +17,13 @@ import (
 func (w *world) check() {
 	w.settle()
 	for _, t := range w.model.in(live) {
+		var consumed [partitionsPerTopic][]record
 		for i := range t.partitions {
-			w.checkPartition(t, i)
+			consumed[i] = w.checkPartition(t, i)
 		}
+		w.checkTable(t, consumed)
 	}
+	w.tablesPaused = max(w.tablesPaused-1, 0)
 	for _, group := range []string{plainGroup, w.transactional[0].name, w.transactional[1].name} {
 		w.checkGroup(group)
 	}
@@ -91,7 +94,7 @@ func unsettled(t kmsg.MetadataResponseTopic, p kmsg.MetadataResponseTopicPartiti
 	return fmt.Errorf("%s-%d has leader %d, and %d of %d in sync", *t.Topic, p.Partition, p.Leader, p.ISR, p.Replicas)
 }
 
-func (w *world) checkPartition(t *topic, i int) {
+func (w *world) checkPartition(t *topic, i int) []record {
 	p := t.partitions[i]
 	where := fmt.Sprintf("%s-%d", t.label, i)
 
@@ -119,6 +122,7 @@ func (w *world) checkPartition(t *topic, i int) {
 	if err := p.seeRecords(got.records, t.thinned); err != nil {
 		fail(where, err)
 	}
+	return got.records
 }
 
 // checkTransactions returns an error if the leader has a transaction open that has ended.

@@ -21,6 +21,7 @@ import (
 	"varve/internal/jobs"
 	"varve/internal/test/testcluster"
 	"varve/internal/test/testpg"
+	"varve/metadata/postgres"
 )
 
 // A cluster is two brokers, each with a replica of all partitions.
@@ -29,6 +30,7 @@ type cluster struct {
 	dir      string
 	database string
 	sql      *testpg.Session
+	opened   *postgres.Store // see store
 	nodes    [2]*node
 	source   string      // the URL of the bucket of which it is a clone
 	log      *transcript // of brokers, commands and steps
@@ -86,11 +88,13 @@ func (c *cluster) settings(n *node) map[string]string {
 		"log.retention.ms": "-1", "auto.leader.rebalance.enable": "false", "log.cleaner.backoff.ms": "3600000",
 		"varve.upload.max.age.ms": "1", "varve.metadata.standby.lag.ms": "0", "log.segment.delete.delay.ms": "0",
 		"remote.log.manager.task.interval.ms": "1", "log.retention.check.interval.ms": "1",
+		"varve.table.commit.interval.ms": "100",
 	}
 }
 
 // useDatabase is for brokers that are started and commands that are given from now on.
 func (c *cluster) useDatabase(url string) {
+	c.closeStore()
 	c.database, c.sql = url, testpg.Connect(c.t, url)
 	var text strings.Builder
 	for name, value := range c.settings(c.nodes[0]) {
@@ -160,7 +164,8 @@ func (c *cluster) stop(nodes ...*node) error {
 
 // stepJobs run only in steps that name them. The others run whenever the test waits.
 var stepJobs = []string{"upload", "trim", "retention", "merge", "sweep", "backup", "drill", "compaction",
-	"scrub", "repair-local", "repair-remote", "tail", "tail-sweep"}
+	"scrub", "repair-local", "repair-remote", "tail", "tail-sweep",
+	"table-fresh", "table-history", "table-commit", "table-merge", "table-retention", "table-sweep", "table-orphans"}
 
 // work runs jobs on all brokers, one after the other.
 func (c *cluster) work(names ...string) {

@@ -24,6 +24,8 @@ var _ = register(operation{name: "clone", weight: 1, draw: noArguments,
 
 		clone := newWorld(newCluster(w.t, testpg.EmptyURL(w.t), "file://"+w.bucket()))
 		clone.log, clone.model, clone.values, clone.batches = w.log, w.model.clone(), w.values, w.batches
+		clone.tables = w.tables
+		defer clone.closeStore()
 		defer func() { must(clone.stop(clone.running()...)) }()
 		clone.admin(nil, "restore", "--clone").expect(true, "restore --clone")
 		clone.start()

@@ -9,6 +9,8 @@ import (
 
 	"github.com/google/uuid"
 
+	"varve/internal/table"
+	"varve/internal/test/testtable"
 	"varve/tiering/buckettest"
 )
 
@@ -26,6 +28,7 @@ var _ = register(operation{name: "erase", weight: 2,
 		r := w.admin(func() {
 			w.background()
 			w.work("upload", "tail")
+			w.workOnTables()
 			w.sweep()
 		}, command...)
 
@@ -41,16 +44,31 @@ var _ = register(operation{name: "erase", weight: 2,
 
 		if r.status == 0 {
 			w.mustBeInNoFile(erased)
+			w.mustBeInNoTable(t, key)
 		} else if !w.model.shares(t) {
 			r.expect(true, "topic erase")
 		}
 	}})
 
+// mustBeInNoTable also finds tombstones, and records that the log and the model have lost.
+func (w *world) mustBeInNoTable(t *topic, key string) {
+	paths, err := filepath.Glob(filepath.Join(w.bucket(), table.TopicPrefix(t.id), "*/data/*"))
+	must(err)
+	for _, path := range paths {
+		data, err := os.ReadFile(path)
+		must(err)
+		if bytes.Contains(testtable.Content(w.t, path, data), []byte("kafka_key:"+key+" ")) {
+			failf("an erasure has succeeded, and key %s is in %s", key, path)
+		}
+	}
+}
+
 func (w *world) mustBeInNoFile(values []string) {
 	must(filepath.WalkDir(w.dir, func(path string, _ fs.DirEntry, _ error) error {
 		content, _ := os.ReadFile(path) // a directory, or gone meanwhile
+		content = testtable.Content(w.t, path, buckettest.Content(content))
 		for _, value := range values {
-			if bytes.Contains(buckettest.Content(content), []byte(value)) {
+			if bytes.Contains(content, []byte(value)) {
 				failf("an erasure has succeeded, and %s is in %s", value, path)
 			}
 		}

@@ -148,6 +148,9 @@ type world struct {
 
 	oldestBackup int  // the first one whose objects have not expired
 	unaccepted   bool // the last restore can be taken back
+
+	tables       bool // a topic has had one
+	tablesPaused int  // for how many more checks
 }
 
 func newWorld(c *cluster) *world {
@@ -246,6 +249,7 @@ func play(t *testing.T, next source) (p played) {
 	w := newWorld(newCluster(t, testpg.URL(t), ""))
 	defer func() {
 		p.log = w.log.String()
+		w.closeStore()
 		if err := w.stop(w.running()...); err != nil && p.failure == nil {
 			p.failure = &failure{"stop", "a broker does not stop well: " + err.Error()}
 		}
@@ -283,6 +287,7 @@ func play(t *testing.T, next source) (p played) {
 // finish brings to light what clients cannot see yet: open transactions, deleted topics, and the
 // logs of followers.
 func (w *world) finish() {
+	w.tablesPaused = 0
 	w.start()
 	w.check()
 	for _, p := range w.transactional {
