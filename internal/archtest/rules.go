@@ -160,6 +160,7 @@ var pure = []string{
 	"coordinator/txn/list.go", "coordinator/txn/parts.go", "coordinator/txn/probe.go",
 	"coordinator/txn/restore.go", "coordinator/txn/transaction.go",
 	"metadata/postgres/reckoning.go",
+	"internal/table/rewrite/plan.go",
 	"internal/table/commit/plan.go", "internal/table/commit/manifests.go", "internal/table/commit/upkeep.go",
 	"replica/insync.go", "replica/role.go", "replica/role_image.go", "replica/role_follower.go",
 	"replica/role_leader.go",

@@ -12,6 +12,7 @@ import (
 	"varve/internal/jobs"
 	"varve/internal/table"
 	"varve/internal/table/commit"
+	"varve/internal/table/work"
 	"varve/metadata"
 )
 
@@ -121,9 +122,11 @@ func (r *Rewriter) merge(ctx context.Context, t table.Table, p *progress) (more 
 	files, err := r.live(ctx, t, table.Filter{MaxBytes: fullBytes})
 	began := r.cfg.Now()
 	for _, group := range planMerges(files) {
-		// Other tables get their turn during a backlog.
-		if err := r.compact(ctx, t, p.removed, group...); err != nil || r.cfg.Now().Sub(began) > time.Minute {
-			return true, err
+		switch failed := r.compact(ctx, t, p.removed, group...); {
+		case errors.Is(failed, work.ErrNoSpace): // smaller groups may fit
+			err = failed
+		case failed != nil || r.cfg.Now().Sub(began) > time.Minute: // other tables get their turn during a backlog
+			return true, failed
 		}
 	}
 	return false, err

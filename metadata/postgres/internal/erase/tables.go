@@ -91,8 +91,11 @@ func (s tableStore) Report(ctx context.Context, id uuid.UUID, r table.ErasureRou
 func (s tableStore) Due(ctx context.Context, id uuid.UUID, standbyLag time.Duration, limit int) (keys []string,
 	err error) {
 	err = s.db.Update(ctx, tablesOp, func(ctx context.Context, tx pgx.Tx) error {
+		// The catalog serves doomed files until their grace ends.
 		return tx.QueryRow(ctx, `WITH lapsed AS (UPDATE iceberg_object SET state = 4, changed_at = clock_timestamp()
-				WHERE state = 0 AND delete_at <= now() AND `+tableAwaited+`)
+				WHERE state = 0 AND delete_at <= now() AND `+tableAwaited+`),
+			expedited AS (UPDATE iceberg_object SET delete_at = now() WHERE key = ANY (ARRAY(SELECT key
+				FROM iceberg_object WHERE state = 4 AND delete_at > now() AND `+tableAwaited+` LIMIT $3)))
 			SELECT ARRAY(SELECT key FROM iceberg_object
 				WHERE state = 4 AND changed_at <= now() - $2::interval AND `+tableAwaited+` LIMIT $3)
 			WHERE settled_history()`, id, standbyLag, limit).Scan(&keys)
