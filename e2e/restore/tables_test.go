@@ -33,7 +33,7 @@ type tableScene struct {
 	bucket tiering.Bucket
 }
 
-func startTableScene(t *testing.T, tailInterval string) *tableScene {
+func startTableScene(t *testing.T, tailInterval string, configs map[string]*string) *tableScene {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), 5*patience)
 	t.Cleanup(cancel)
@@ -42,7 +42,7 @@ func startTableScene(t *testing.T, tailInterval string) *tableScene {
 		testcluster.Set("varve.tail.interval.ms", tailInterval), testcluster.Set("varve.table.enable", "true"),
 		testcluster.Set("varve.table.json.infer", "true"), testcluster.Set("varve.table.commit.interval.ms", "100"),
 		testcluster.Set("varve.metadata.standby.lag.ms", "1000"))
-	created, err := kadm.NewClient(connect(t, s.Bootstrap())).CreateTopic(ctx, partitions, 1, nil, topic)
+	created, err := kadm.NewClient(connect(t, s.Bootstrap())).CreateTopic(ctx, partitions, 1, configs, topic)
 	s.must(err)
 	s.topicID = created.ID
 	s.bucket, err = buckets.Open(ctx, "file://"+s.Dir+"/bucket")
@@ -130,7 +130,8 @@ func (s *tableScene) requireSuccessor(before, after table.Status) {
 // TestTableForgetsWhatWasErasedAfterTheBackup: the bucket is a copy in which nothing of tables is ever deleted.
 func TestTableForgetsWhatWasErasedAfterTheBackup(t *testing.T) {
 	t.Parallel()
-	s := startTableScene(t, "200")
+	// With an uploaded segment, the erasure would take two minutes.
+	s := startTableScene(t, "0", map[string]*string{"remote.storage.enable": new("false")})
 	s.produce("a")
 	s.produce("erased")
 	until := s.backUp(s.await("a", "erased"))
@@ -144,11 +145,11 @@ func TestTableForgetsWhatWasErasedAfterTheBackup(t *testing.T) {
 	s.produce("b")
 	before := s.await("a", "b")
 
-	s.destroy(t)
+	s.losePostgres()
 	for path, data := range copied {
 		s.must(os.WriteFile(path, data, 0o600))
 	}
-	s.restore(t, "--disks-lost", "--wait", "0", "--until", until)
+	s.restore(t, "--wait", "0", "--until", until)
 	after := s.await("a", "b")
 	s.requireSuccessor(before, after)
 	if after.Schema.LastFieldID <= before.Schema.LastFieldID {
@@ -159,7 +160,7 @@ func TestTableForgetsWhatWasErasedAfterTheBackup(t *testing.T) {
 func TestTableAheadOfTheRestoredLog(t *testing.T) {
 	testenv.All(t)
 	t.Parallel()
-	s := startTableScene(t, "0")
+	s := startTableScene(t, "0", nil)
 	s.produce("lost")
 	before := s.await("lost")
 	s.backUp(before)
@@ -177,7 +178,7 @@ func TestTableAheadOfTheRestoredLog(t *testing.T) {
 func TestTableSurvivesALossyFailoverAndTheLossOfItsObjects(t *testing.T) {
 	testenv.All(t)
 	t.Parallel()
-	s := startTableScene(t, "200")
+	s := startTableScene(t, "200", nil)
 	s.produce("a")
 	s.await("a")
 	s.Postgres.Save()
@@ -197,7 +198,7 @@ func TestTableSurvivesALossyFailoverAndTheLossOfItsObjects(t *testing.T) {
 func TestTableThatTheBackupLacks(t *testing.T) {
 	testenv.All(t)
 	t.Parallel()
-	s := startTableScene(t, "200")
+	s := startTableScene(t, "200", nil)
 	s.produce("a")
 	s.backUp(s.await("a"))
 	s.destroy(t)
@@ -209,7 +210,7 @@ func TestTableThatTheBackupLacks(t *testing.T) {
 
 func TestTableInDrillCloneVerifyAndCost(t *testing.T) {
 	t.Parallel()
-	s := startTableScene(t, "200")
+	s := startTableScene(t, "200", nil)
 	s.produce("a")
 	s.backUp(s.await("a"))
 	objects, clone := s.objects(), testpg.Server(t).URL()
