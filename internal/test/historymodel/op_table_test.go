@@ -118,7 +118,7 @@ func (w *world) checkTable(t *topic, consumed [partitionsPerTopic][]record) {
 			return cmp.Or(err, errors.New("it is not readable"))
 		}
 		for i, rows := range w.rows(status.Table) {
-			if err := t.partitions[i].compareRows(rows, consumed[i]); err != nil {
+			if err := t.partitions[i].compareRows(rows, consumed[i], t.thinned); err != nil {
 				return fmt.Errorf("%s-%d: %w. It has %v of %v: %+v", t.label, i, err, rows, consumed[i],
 					status.Partitions)
 			}
@@ -153,9 +153,11 @@ func (w *world) rows(t table.Table) (rows [partitionsPerTopic][]record) {
 
 // compareRows demands all that was consumed. Beyond that, a table may have the committed records that the model allows
 // consumers to miss, as after compaction.
-func (p *partition) compareRows(rows, consumed []record) error {
-	for _, r := range consumed {
-		if !slices.Contains(rows, r) {
+func (p *partition) compareRows(rows, consumed []record, thinned bool) error {
+	for i, r := range consumed {
+		// The table may be of a log that was compacted further than the one that consumers read now.
+		obsolete := r.value == "" || slices.ContainsFunc(consumed[i+1:], func(l record) bool { return l.key == r.key })
+		if !slices.Contains(rows, r) && (!thinned || !obsolete) {
 			return fmt.Errorf("the table lacks %v", r)
 		}
 	}
