@@ -66,7 +66,8 @@ func measureTables(o options, dir string, report func(figures)) (err error) {
 	if out, err := exec.Command(clientsScript, "install-tables").CombinedOutput(); err != nil {
 		return fmt.Errorf("install DuckDB: %w: %s", err, out)
 	}
-	b, store, err := startVarveOnSlowStore(o.varve, dir, "varve.registry.listen="+loopback(0))
+	b, store, err := startVarveOnSlowStore(o.varve, dir, "varve.registry.listen="+loopback(0),
+		"varve.console.local.enable=true") // opens the catalog, too
 	if err != nil {
 		return err
 	}
@@ -239,7 +240,7 @@ func (r *tablesRun) queryHour(h *orderHistory) (bytes float64, err error) {
 		ATTACH 'varve' AS varve (TYPE iceberg, ENDPOINT '%s', AUTHORIZATION_TYPE 'none');
 		CALL enable_logging('HTTP', storage = 'memory');
 		CREATE TABLE found AS FROM varve.topics.%s WHERE kafka_timestamp >= '%s' AND kafka_timestamp < '%s';
-		SELECT (SELECT count(order_id) FROM found), sum(response.headers['Content-Length']::BIGINT)
+		SELECT 'result', (SELECT count(order_id) FROM found), sum(response.headers['Content-Length']::BIGINT)
 		FROM duckdb_logs_parsed('HTTP') WHERE request.type = 'GET'`,
 		r.catalog(), h.topic, from.Format(time.RFC3339), from.Add(time.Hour).Format(time.RFC3339)))
 	if err != nil {
@@ -247,7 +248,8 @@ func (r *tablesRun) queryHour(h *orderHistory) (bytes float64, err error) {
 	}
 	// A table of bad rows, or a query that skips too much, would meet any aim.
 	rows, want := 0, h.records/int(tableYear/time.Hour)
-	if _, err := fmt.Sscanf(out, "%d,%f", &rows, &bytes); err != nil || rows < want || rows > want+1 {
+	_, result, _ := strings.Cut(out, "result,") // after a warning about logging
+	if _, err := fmt.Sscanf(result, "%d,%f", &rows, &bytes); err != nil || rows < want || rows > want+1 {
 		return 0, fmt.Errorf("an hour of %s has about %d orders, but DuckDB printed %q", h.topic, want, out)
 	}
 	return bytes, nil
