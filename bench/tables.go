@@ -197,7 +197,19 @@ func (r *tablesRun) produceLatency(f figures) error {
 		f[figure] = l.quantile(.99)
 		return err
 	}
-	if err := errors.Join(produce(idleP99), r.enable(r.long.topic, 1), produce(busyP99)); err != nil {
+	if err := errors.Join(produce(idleP99), r.enable(r.long.topic, 0)); err != nil {
+		return err
+	}
+	// The first rows may appear only near the end, so the broker's CPU tells that the conversion has begun.
+	err = testwait.Retry(tableTimeout, 0, func() error {
+		s := begin(r.pid)
+		time.Sleep(500 * time.Millisecond)
+		if wall, cpu := s.end(); cpu < wall/8 {
+			return errors.New("the conversion has not begun")
+		}
+		return nil
+	})
+	if err := errors.Join(err, produce(busyP99)); err != nil {
 		return err
 	}
 	rows, err := r.total(r.long.topic, "records")
