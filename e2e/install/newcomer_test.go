@@ -30,8 +30,11 @@ func TestREADMEAndTutorials(t *testing.T) {
 	bin := t.TempDir()
 	shell(t, t.TempDir(), strings.Replace(w.next("Quick start"), "REPOSITORY", `"$REPOSITORY"`, 1),
 		"REPOSITORY="+testcluster.Root(t), "GOBIN="+bin, "MAKEFLAGS=n")
+	shell(t, testcluster.Root(t), `testdata/clients/clients.sh install-tables
+		cp -r "$(testdata/clients/clients.sh duckdb-home)/." "$BIN"`, "BIN="+bin)
 	n := newcomer{startMachine(t, bin), w}
-	n.run("root", "install varve /usr/local/bin; useradd --create-home --user-group newcomer")
+	n.run("root", `install varve duckdb /usr/local/bin; install -D varve /etc/skel/bin/varve; cp -r .duckdb /etc/skel
+		useradd --create-home --user-group newcomer`)
 
 	n.quickStart()
 	n.firstDay()
@@ -64,6 +67,7 @@ func (n newcomer) interrupt(dev *process) {
 func (n newcomer) quickStart() {
 	dev := n.startDev("Quick start")
 	n.does("Quick start", `"hello"`)
+	n.does("Query it with SQL", "120835", "111279", "104662", "15.107") // counted in the CSV file
 	n.interrupt(dev)
 }
 

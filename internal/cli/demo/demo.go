@@ -4,6 +4,7 @@ package demo
 import (
 	"context"
 	"crypto/rand"
+	"errors"
 	"fmt"
 	"io"
 	"strings"
@@ -11,6 +12,7 @@ import (
 
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"varve/internal/cli/connect"
@@ -24,6 +26,7 @@ type demo struct {
 	http    string // address of the broker's metrics; empty: none
 	records int
 	keep    bool
+	table   bool
 	timeout time.Duration
 
 	output output.Format
@@ -47,6 +50,8 @@ its source:
   1. produce them with keys into a tiered topic with small segments
   2. wait until the sealed segments are in the bucket and their local copies are gone
   3. replay the topic from offset 0, and from a timestamp
+
+With --table, the events are JSON in the topic flights, which stays and becomes an Iceberg table.
 
 The exit status is 1 if one byte differs. A profile counts only if it is named.`
 
@@ -86,6 +91,7 @@ func Command() *cobra.Command {
 		"address of the broker's metrics, for the number of requests; empty: do without")
 	cmd.Flags().IntVar(&d.records, "records", flights.Count, "how many events")
 	cmd.Flags().BoolVar(&d.keep, "keep", false, "keep the topic")
+	cmd.Flags().BoolVar(&d.table, "table", false, "keep the topic as flights, and make a table of it")
 	cmd.Flags().DurationVar(&d.timeout, "timeout", 5*time.Minute, "give up after this time")
 	return cmd
 }
@@ -98,6 +104,9 @@ func (d *demo) run(ctx context.Context, out io.Writer) (err error) {
 
 	// Each run has a topic of its own, so that it finds no records of an earlier run.
 	d.topic = "varve-demo-" + strings.ToLower(rand.Text()[:8])
+	if d.table {
+		d.topic, d.keep = tableTopic, true
+	}
 	d.cl, err = d.Open(ctx, kgo.DefaultProduceTopic(d.topic), kgo.RecordPartitioner(kgo.StickyKeyPartitioner(nil)),
 		kgo.ProducerLinger(5*time.Millisecond), kgo.MaxBufferedRecords(50_000))
 	if err != nil {
@@ -143,6 +152,11 @@ func (d *demo) run(ctx context.Context, out io.Writer) (err error) {
 	}
 
 	result := d.result(ctx, tier, uploaded, took, before)
+	if d.table {
+		if result.TableBytes, err = d.makeTable(ctx); err != nil {
+			return fmt.Errorf("making the table: %w", err)
+		}
+	}
 	return d.output.PrintOrSay(out, result, result.text())
 }
 
@@ -155,6 +169,9 @@ func (d *demo) create(ctx context.Context) error {
 		configs[name] = &value
 	}
 	_, err := d.adm.CreateTopic(ctx, demoPartitions, 1, configs, d.topic)
+	if errors.Is(err, kerr.TopicAlreadyExists) {
+		return fmt.Errorf("topic %s exists: if an earlier demo made it, run varve topic delete %[1]s", d.topic)
+	}
 	return err
 }
 

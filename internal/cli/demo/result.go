@@ -19,6 +19,7 @@ type DemoResult struct {
 	BucketUpTo    [demoPartitions]int64 `json:"bucket_last_offsets"`
 	UploadSeconds float64               `json:"produce_to_live_seconds"`
 	ReplaySeconds float64               `json:"replay_seconds"`
+	TableBytes    int64                 `json:"table_bytes,omitempty"`
 	Counted       *demoCounts           `json:"counted"` // nil: the broker's metrics did not respond
 }
 
@@ -63,6 +64,9 @@ func (r *DemoResult) text() string {
 		fmt.Fprintf(w, "object-store requests\tput %d, stat %d, get %d\n", c.Put, c.Stat, c.Get)
 	} else {
 		fmt.Fprintf(w, "object-store requests\tunknown: give the broker's --http address\n")
+	}
+	if r.TableBytes > 0 {
+		fmt.Fprintf(w, "table\tvarve.topics.%s, %.1f MB: see varve table connect\n", r.Topic, float64(r.TableBytes)/1e6)
 	}
 	_ = w.Flush() // a Builder takes everything
 	return text.String()

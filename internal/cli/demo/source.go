@@ -70,7 +70,7 @@ func (d *demo) produce(ctx context.Context) error {
 		if n++; n > d.records || ctx.Err() != nil {
 			break
 		}
-		d.cl.Produce(ctx, &kgo.Record{Key: []byte(e.Key), Value: []byte(e.Line), Timestamp: e.Time},
+		d.cl.Produce(ctx, &kgo.Record{Key: []byte(e.Key), Value: d.value(e), Timestamp: e.Time},
 			func(r *kgo.Record, err error) {
 				if err == nil {
 					err = d.source.note(r)
