@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"varve/internal/authconfig"
 	"varve/internal/table/feed"
 	"varve/metadata"
 )
@@ -9,7 +10,7 @@ import (
 func (b *broker) wireTableFeed() {
 	f := feed.New(feed.Config{Self: metadata.BrokerID(b.cfg.NodeID), Image: b.publisher.Image, Topics: b.tableTopics,
 		Partitions: b.partitions, Reader: b.reader, Store: b.store.Tables(), Upload: b.tables.committer.Upload,
-		Registry: b.registry.ForValidation(), AnySubject: b.authorizer() == nil, Work: &b.tables.work,
+		Registry: b.registry.ForValidation(), ACLs: authconfig.AuthorizerOf(b.cfg, b.access), Work: &b.tables.work,
 		Limits: b.tables.limits, FreshMemory: b.memory.TableFresh, Logger: b.log, Registerer: b.reg})
 	b.tables.jobs = append(b.tables.jobs, f.Jobs()...)
 }

@@ -20,8 +20,8 @@ const (
 	maxPendingBytes = 4 << 20
 	rowOverhead     = 160 // bytes of a pending row besides its record's
 
-	// MaxMemory estimates the bytes that a Converter holds, besides a few copies of its largest record.
-	MaxMemory = datafile.MaxMemory + 3*maxPendingBytes
+	// MaxMemory estimates the bytes that a Converter holds, besides a few copies of its largest record and schema.
+	MaxMemory = datafile.MaxMemory + 3*maxPendingBytes + maxCachedBytes
 )
 
 // Config of a Converter.
@@ -34,9 +34,9 @@ type Config struct {
 	TempFile func() (*os.File, error)
 
 	Registry validation.Registry
-	// Columns disclose a schema to the topic's readers, so only the topic's own subjects are used. RecordNames adds
-	// those of RecordNameStrategy. AnySubject adds all, and is for clusters without ACLs.
-	RecordNames, AnySubject bool
+	// Readable reports whether all users of the topic may read another topic's subject. Columns disclose a schema, and
+	// a producer can name any id. It is nil in a cluster without ACLs.
+	Readable func(subject string) bool
 
 	// Evolve applies change to the table's stored schema atomically, and returns the result of its last call. If that
 	// has the same ID, there is nothing to store.
@@ -67,7 +67,7 @@ type Converter struct {
 	caughtUp     bool // with the registry, since the last pending record arrived
 
 	schemas        map[serde.ID]*registered
-	cachedFields   int
+	cachedBytes    int64
 	text, inferred *decoder
 	inference      jsonrow.Inference
 	message        []int  // scratch
@@ -129,7 +129,7 @@ func (c *Converter) flush(ctx context.Context) error {
 	}
 	if c.out.writer != nil && c.out.schemaID != c.cfg.Schema.ID { // plans would keep the old writer's buffers alive
 		clear(c.schemas)
-		c.cachedFields, c.text, c.inferred, c.inference = 0, nil, nil, jsonrow.Inference{}
+		c.cachedBytes, c.text, c.inferred, c.inference = 0, nil, nil, jsonrow.Inference{}
 	}
 	for i := range rows {
 		if err := c.write(ctx, &rows[i]); err != nil {

@@ -4,6 +4,8 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"slices"
+	"strings"
 	"testing"
 
 	"varve/commitlog/record"
@@ -75,7 +77,7 @@ func TestAnIDMeansTheSchemaOfTheTopicsContext(t *testing.T) {
 	t.Parallel()
 	for context, other := range map[string]string{".prod": "orders-value", "": "other-value"} {
 		f := newFixture(t, false)
-		f.Context, f.AnySubject = context, true
+		f.Context = context
 		f.register(other, 1, schema.JSON, withInteger("wrong"))
 		must(0, f.CatchUp(t.Context()))
 		f.converts(f.register(":.prod:orders-value", 1, schema.JSON, withInteger("a"))+`{"a":1}`, `{"a":1}`)
@@ -84,24 +86,55 @@ func TestAnIDMeansTheSchemaOfTheTopicsContext(t *testing.T) {
 
 func TestSchemasOfOtherSubjectsAreNotDisclosed(t *testing.T) {
 	t.Parallel()
-	for subject, needs := range map[string]int{"orders-value": 0, "orders-key": 0, "orders-Order": 0, "Order": 1,
-		"salaries-value": 2, "orders-eu-value": 2} {
-		for level := range 3 {
-			f := newFixture(t, false)
-			f.RecordNames, f.AnySubject = level == 1, level == 2
-			if value := f.register(subject, 1, schema.JSON, withInteger("a")) + `{"a":1}`; level >= needs {
-				f.converts(value, `{"a":1}`)
-			} else {
-				f.converts(value, "!schema 1 is not registered for this topic")
-				f.hasColumns("")
-			}
+	for subject, own := range map[string]bool{"orders-value": true, "orders-key": true, "orders-Order": true,
+		"Order": false, "salaries-value": false, "orders-eu-value": false, "orders": false} {
+		f := newFixture(t, false)
+		f.Readable = only()
+		value := f.register(subject, 1, schema.JSON, withInteger("a")) + `{"a":1}`
+		if !own {
+			f.converts(value, "!schema 1 is not registered for this topic")
+			f.hasColumns("")
+			f.Readable = only(subject)
 		}
+		f.converts(value, `{"a":1}`)
+	}
+}
+
+func only(subjects ...string) func(string) bool {
+	return func(subject string) bool { return slices.Contains(subjects, subject) }
+}
+
+func TestAForkNeedsReferencesAndKeepsOnlyTheSchemasThatItShows(t *testing.T) {
+	t.Parallel()
+	f := newFixture(t, false)
+	value := f.register("source-value", 2, schema.JSON, withInteger("a")) + `{"a":1}`
+	f.unseen[0].Schema.References = []schema.Reference{{Name: "common", Subject: "common", Version: 1}}
+	f.unseen[0].Schema.Targets = []catalog.SchemaKey{{Context: catalog.DefaultContext, ID: 1}}
+	f.register("common", 1, schema.JSON, "{}")
+	f.Readable = only("source-value")
+	f.converts(value, "!not registered")
+	f.Readable = only("source-value", "common")
+	f.converts(value, `{"a":1}`)
+	f.Readable = only()
+	f.converts(value, `{"a":1}`, f.register("source-value", 3, schema.JSON, withInteger("b"))+"{}", "!not registered")
+}
+
+func TestTheCacheCountsTheSizeOfSchemas(t *testing.T) {
+	t.Parallel()
+	f := newFixture(t, false)
+	c, text := f.open(), `{"type":"int","doc":"`+strings.Repeat("a", 150<<10)+`"}`
+	for id := range int32(6) {
+		f.add(c, f.register("orders-value", id+1, schema.Avro, text)+"\x02")
+	}
+	if r := must(c.Finish(t.Context())); r.BadRows > 0 || len(c.schemas) > 3 {
+		t.Errorf("%d bad rows, %d cached schemas", r.BadRows, len(c.schemas))
 	}
 }
 
 func TestAMessageNeedsItsOwnSubject(t *testing.T) {
 	t.Parallel()
 	f := newFixture(t, false)
+	f.Readable = only()
 	value := f.register("orders-A", 1, schema.Protobuf,
 		`syntax = "proto3"; message A { int64 a = 1; } message B { int64 b = 1; }`) + "\x02\x02"
 	c := f.add(f.open(), value)

@@ -10,15 +10,20 @@ import (
 	"strings"
 
 	"varve/internal/registry/catalog"
+	parsers "varve/internal/registry/formats"
 	"varve/internal/registry/schema"
 	"varve/internal/registry/serde"
+	"varve/internal/table"
 	"varve/internal/table/columns"
+	"varve/internal/table/iceberg"
 )
 
 const (
-	maxCachedFields = 20_000 // of all decoders
-	decoderFields   = 10     // what a decoder counts for besides its fields
-	maxLikelyID     = 10_000_000
+	maxCachedBytes = 16 << 20 // of decoders, and the parsed schemas that they keep alive
+	decoderBytes   = 8 << 10  // estimated, without its fields
+	fieldBytes     = 512
+	maxDisclosed   = 1000 // schemas that a table remembers
+	maxLikelyID    = 10_000_000
 )
 
 // errUnknown does not tell whether another subject has the schema.
@@ -28,6 +33,7 @@ var errUnknown = errors.New("is not registered for this topic")
 type registered struct {
 	*catalog.Schema
 	parsed   schema.Schema
+	bytes    int64               // of parsed
 	invalid  error               // of parsing
 	only     []string            // if not nil, the names of the messages that the topic may use
 	decoders map[string]*decoder // by message
@@ -44,10 +50,6 @@ func (c *Converter) seemsPlain(id serde.ID, data []byte) bool {
 }
 
 func (c *Converter) framed(ctx context.Context, frame *serde.Frame) (v value, err error) {
-	if c.cachedFields > maxCachedFields {
-		clear(c.schemas)
-		c.cachedFields = 0
-	}
 	id := frame.ID
 	for {
 		if c.schemas[id] == nil {
@@ -62,8 +64,8 @@ func (c *Converter) framed(ctx context.Context, frame *serde.Frame) (v value, er
 		}
 		if c.flushing && c.caughtUp {
 			return value{hasID: !id.IsGUID, schemaID: id.Number, invalid: fmt.Errorf(
-				"schema %s %w: register or import it under the subject %s, then rebuild the table",
-				id, errUnknown, c.subject())}, nil
+				"schema %s %w: register or import it under the subject %s, or let all users of the topic read its "+
+					"subject; then rebuild the table", id, errUnknown, c.subject())}, nil
 		}
 		if err := c.catchUp(ctx); err != nil {
 			return value{}, err
@@ -87,7 +89,7 @@ func (c *Converter) catchUp(ctx context.Context) error {
 }
 
 // lookUp adds a schema to the cache if the broker knows it under a subject that the topic may use.
-func (c *Converter) lookUp(ctx context.Context, id serde.ID) error {
+func (c *Converter) lookUp(ctx context.Context, id serde.ID) (err error) {
 	state := c.cfg.Registry.State()
 	subject := state.ResolveAlias(c.subject())
 	if _, own := state.Uses(subject, id.Number); !own && !id.IsGUID {
@@ -104,14 +106,20 @@ func (c *Converter) lookUp(ctx context.Context, id serde.ID) error {
 
 	s := &registered{}
 	for v := range versions {
+		found := state.Schema(state.Entry(v).Key())
 		_, name := catalog.Split(v.Subject)
 		suffix, prefixed := strings.CutPrefix(name, c.cfg.Topic+"-")
-		if c.cfg.AnySubject || v.Subject == subject || name == c.cfg.Topic ||
-			prefixed && (suffix == "value" || suffix == "key") {
-			s.Schema, s.only = state.Schema(state.Entry(v).Key()), nil
+		allowed := c.cfg.Readable == nil || v.Subject == subject || prefixed && (suffix == "value" || suffix == "key")
+		if !allowed && found != nil {
+			if allowed, err = c.disclose(ctx, state, v.Subject, found); err != nil {
+				return err
+			}
+		}
+		if allowed {
+			s.Schema, s.only = found, nil
 			break
-		} else if prefixed || c.cfg.RecordNames {
-			s.Schema, s.only = state.Schema(state.Entry(v).Key()), append(s.only, suffix)
+		} else if prefixed {
+			s.Schema, s.only = found, append(s.only, suffix)
 		}
 	}
 	if s.Schema == nil {
@@ -121,9 +129,45 @@ func (c *Converter) lookUp(ctx context.Context, id serde.ID) error {
 	if code := catalog.CodeOf(s.invalid); s.invalid != nil && (code == 0 || code == catalog.Timeout) {
 		return fmt.Errorf("parsing schema %s: %w", id, s.invalid)
 	}
-	s.decoders, c.schemas[id] = map[string]*decoder{}, s
-	c.cachedFields += decoderFields
+	source, _ := state.Source(s.Schema) // its error is s.invalid
+	s.decoders, s.bytes = map[string]*decoder{}, parsers.ParsedMemory(source, s.parsed)
+	c.cache(id, s, s.bytes)
 	return nil
+}
+
+// cache counts more bytes for s. If the cache is full, only s stays, without its decoders.
+func (c *Converter) cache(id serde.ID, s *registered, bytes int64) {
+	if c.cachedBytes += min(bytes, maxCachedBytes/2); c.cachedBytes > maxCachedBytes {
+		clear(c.schemas)
+		clear(s.decoders)
+		c.cachedBytes = min(s.bytes, maxCachedBytes/2) // a huge schema leaves room for its decoders
+	}
+	c.schemas[id] = s
+}
+
+// disclose reports whether the table may show a schema of another topic's subject. The table remembers those that it
+// shows, so that a new user of the topic does not turn their records into bad rows.
+func (c *Converter) disclose(ctx context.Context, state *catalog.State, subject string, s *catalog.Schema,
+) (bool, error) {
+	authorize := func(subject string) error {
+		if !c.cfg.Readable(subject) {
+			return errUnknown
+		}
+		return nil
+	}
+	_, err := state.AuthorizedSource(s, authorize)
+	allowed, source := err == nil && c.cfg.Readable(subject), "guid:"+s.GUID
+	err = c.evolve(ctx, func(t iceberg.Schema) iceberg.Schema {
+		i := slices.IndexFunc(t.Fields, func(f iceberg.Field) bool { return f.ID == table.FieldSchemaID })
+		if known := t.Fields[i].Sources; slices.Contains(known, source) {
+			allowed = true
+		} else if allowed && len(known) < maxDisclosed {
+			t.ID, t.Fields = t.ID+1, slices.Clone(t.Fields)
+			t.Fields[i].Sources = append(slices.Clip(known), source)
+		}
+		return t
+	})
+	return allowed, err
 }
 
 // decoderOf returns errUnknown for a message that the topic may not use.
@@ -144,8 +188,8 @@ func (c *Converter) decoderOf(ctx context.Context, s *registered, frame *serde.F
 	}
 	v.decoder, err = c.bind(ctx, s.ID, func() (columns.Decoder, error) { return formats[s.Type](s.parsed, c.message) })
 	if err == nil {
+		c.cache(frame.ID, s, int64(decoderBytes+fieldBytes*len(v.decoder.binding)))
 		s.decoders[string(c.messageKey)] = v.decoder
-		c.cachedFields += decoderFields + len(v.decoder.binding)
 	}
 	return v, err
 }

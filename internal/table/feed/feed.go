@@ -22,6 +22,7 @@ import (
 	"varve/internal/table/work"
 	"varve/metadata"
 	"varve/replica"
+	"varve/security"
 	"varve/tiering"
 )
 
@@ -45,9 +46,9 @@ type Config struct {
 	Reader     *tiering.Reader
 	Store      table.Store
 	// Upload stores a data file under an intent.
-	Upload     func(ctx context.Context, t *table.Table, body io.ReaderAt, size int64) (key string, err error)
-	Registry   validation.Registry
-	AnySubject bool // see convert.Config
+	Upload   func(ctx context.Context, t *table.Table, body io.ReaderAt, size int64) (key string, err error)
+	Registry validation.Registry
+	ACLs     *security.Authorizer // nil without ACLs
 
 	Work        *table.Work
 	Limits      *work.Limits

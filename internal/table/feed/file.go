@@ -10,7 +10,7 @@ import (
 	"slices"
 	"time"
 
-	"varve/internal/config"
+	schemaregistry "varve/internal/registry"
 	"varve/internal/registry/validation"
 	"varve/internal/table"
 	"varve/internal/table/convert"
@@ -68,8 +68,8 @@ func (f *Feed) convert(ctx context.Context, l *lane, v *view, ranges []table.Ran
 
 	schemas := v.settings.Config.Schemas
 	c := convert.New(convert.Config{Topic: v.topic, Context: schemas.Context, Schema: v.table.Schema,
-		Infer: v.table.Infer, Registry: registry{f.cfg.Registry}, AnySubject: f.cfg.AnySubject,
-		RecordNames: schemas.Value == config.RecordNameStrategy, Evolve: f.evolver(v.table),
+		Infer: v.table.Infer, Registry: registry{f.cfg.Registry},
+		Readable: schemaregistry.ReadableByUsersOf(f.cfg.ACLs, v.topic), Evolve: f.evolver(v.table),
 		TempFile: func() (*os.File, error) { return f.cfg.Limits.TempFile(minFileBytes) }})
 	defer c.Close()
 

@@ -169,6 +169,14 @@ func (r *reader) read(payload []byte) error {
 	return nil
 }
 
+// release keeps an idle reader, of which there is one for each schema, from holding a record's memory.
+func (r *reader) release() {
+	if len(r.payload) > 2<<10 {
+		r.scanner, r.rest = scanner{}, nil
+	}
+	r.reset(nil)
+}
+
 // into reads a value into the first of n and its siblings that takes it. It returns a value that none takes.
 func (r *reader) into(n *node) (misfit []byte) {
 	if c := r.peek(); c == '{' || c == '[' {

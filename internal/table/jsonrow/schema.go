@@ -112,7 +112,10 @@ func (d *decoder) Plan(column func(*columns.Shape) *datafile.Column) columns.Pla
 	if d.shape.Kind == iceberg.Struct {
 		r.restColumn = column(restShape)
 	}
-	return r.read
+	return func(payload []byte) error {
+		defer r.release()
+		return r.read(payload)
+	}
 }
 
 func (d *decoder) node(s *columns.Shape, column func(*columns.Shape) *datafile.Column) *node {
