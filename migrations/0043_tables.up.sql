@@ -54,6 +54,7 @@ CREATE TABLE iceberg_object (
     retired    bigint,                           -- and of the first snapshot without it
     changed_at timestamptz NOT NULL DEFAULT clock_timestamp(),
     delete_at  timestamptz,
+    created_at timestamptz,                      -- of its intent; null if a listing found it
     CHECK ((delete_at IS NULL) = (state IN (1, 2, 3)))
 );
 CREATE INDEX iceberg_object_state ON iceberg_object (table_id, state, bytes);

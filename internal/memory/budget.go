@@ -35,6 +35,7 @@ type Budget struct {
 	// TableFresh and TableHistory are apart, so that new records never wait for history or rewrites. Both are taken
 	// from the rest, and only while a file of a table is written.
 	TableFresh, TableHistory *Pool
+	TableCommit              *Pool // metadata of tables, while it is written; taken from the rest
 
 	HistoryBytes int64 // chunks from the bucket: cached, read ahead, or unsent
 	TailBytes    int64 // the newest bytes of all logs
@@ -74,6 +75,7 @@ func NewBudget(cfg Config) Budget {
 		OffsetsTopicBytes: share(0, 32),
 		RegistryRequests:  newMeasuredPool(f, "registry_requests", share(0, 64)),
 		TableFresh:        newMeasuredPool(f, "table_fresh", share(0, 32)),
+		TableCommit:       newMeasuredPool(f, "table_commit", share(0, 32)),
 		TableHistory:      newMeasuredPool(f, "table_history", share(0, 32)),
 	}
 }

@@ -163,7 +163,8 @@ type Store interface {
 	// [ParseKey] refuses.
 	Adopt(ctx context.Context, listed []File, grace time.Duration) error
 	// Due returns up to limit keys to delete, of all tables, dropped ones too. Each has been doomed for at least
-	// standbyLag, so that no standby of Postgres can still take it for live.
+	// standbyLag, so that no standby of Postgres can still take it for live. Objects from before a restore are not
+	// due until it is accepted.
 	Due(ctx context.Context, standbyLag time.Duration, limit int) ([]string, error)
 	// Forget removes the rows of objects that were due, and are deleted.
 	Forget(ctx context.Context, keys []string) error

@@ -17,10 +17,10 @@ import (
 
 	"github.com/google/uuid"
 	"golang.org/x/sync/errgroup"
-	"golang.org/x/sync/semaphore"
 
 	"varve/internal/jobs"
 	"varve/internal/lru"
+	"varve/internal/memory"
 	"varve/internal/table"
 	"varve/internal/table/datafile"
 	"varve/internal/table/iceberg"
@@ -30,8 +30,9 @@ import (
 )
 
 const (
-	maxAttempts = 10
-	indexBytes  = 4 << 20 // enough for half a million data files
+	maxAttempts   = 10
+	indexBytes    = 4 << 20 // enough for half a million data files
+	footerColumns = 2048    // of the footers that a commit reads at a time
 	// maxQueryTime bounds how long files outlast a snapshot that was dropped before the end of its retention.
 	maxQueryTime = 6 * time.Hour
 )
@@ -42,6 +43,7 @@ type Config struct {
 	Store    table.Store
 	Bucket   tiering.Bucket
 	Location iceberg.Location
+	Memory   *memory.Pool
 	// Topics returns this broker's image, and its topics that ask for a table.
 	Topics func() (*metadata.Image, []work.Topic)
 	// Version returns the version of the image in Postgres.
@@ -63,7 +65,7 @@ type Committer struct {
 	index *lru.Cache[string, []uint64] // by a manifest's path, the hashes of its files' keys
 
 	running   *jobs.Partitions[metadata.TopicID]
-	slots     *semaphore.Weighted
+	turns     sync.Map                       // metadata.TopicID to a channel that its commit closes
 	schedules sync.Map                       // metadata.TopicID to schedule, of this broker's tables
 	noTables  atomic.Pointer[metadata.Image] // at which the cluster had none
 }
@@ -74,8 +76,7 @@ func New(cfg Config) *Committer {
 	if cfg.Now == nil {
 		cfg.Now = time.Now
 	}
-	c := &Committer{cfg: cfg, seed: maphash.MakeSeed(), index: lru.NewCache[string, []uint64](indexBytes),
-		slots: semaphore.NewWeighted(parallelTables)}
+	c := &Committer{cfg: cfg, seed: maphash.MakeSeed(), index: lru.NewCache[string, []uint64](indexBytes)}
 	c.running = jobs.NewPartitions(time.Second, c.topicName)
 	return c
 }
@@ -98,7 +99,7 @@ func (c *Committer) Commit(ctx context.Context, t *table.Table, e Edit) error {
 			return err
 		}
 	}
-	return c.retry(ctx, t.Topic, func(current *table.Table) error {
+	return c.retry(ctx, t, func(current *table.Table) error {
 		if current.Fence != t.Fence || !current.Readable() {
 			return table.ErrFenced
 		}
@@ -113,12 +114,16 @@ func (c *Committer) Commit(ctx context.Context, t *table.Table, e Edit) error {
 // Publish brings the metadata of a topic's table up to date: it repairs it, commits staged files, and expires
 // snapshots. It writes nothing if none of that is due.
 func (c *Committer) Publish(ctx context.Context, topic metadata.TopicID) error {
-	_, err := c.publish(ctx, topic, false)
+	t, err := c.cfg.Store.Get(ctx, topic)
+	if err == nil {
+		_, err = c.publish(ctx, &t)
+	}
 	return err
 }
 
-func (c *Committer) publish(ctx context.Context, topic metadata.TopicID, check bool) (seen observation, err error) {
-	err = c.retry(ctx, topic, func(t *table.Table) error {
+func (c *Committer) publish(ctx context.Context, t *table.Table) (seen observation, err error) {
+	var check bool
+	err = c.retry(ctx, t, func(t *table.Table) error {
 		if check || t.Unchecked || t.Stale {
 			if err := c.check(ctx, t); err != nil {
 				return err
@@ -135,7 +140,7 @@ func (c *Committer) publish(ctx context.Context, topic metadata.TopicID, check b
 		}
 
 		v := Version{Metadata: change.Base, Key: t.MetadataKey}
-		settings := c.settings(topic)
+		settings := c.settings(t.Topic)
 		if change.Base == nil || len(files) > 0 || needsUpkeep(change, settings) {
 			if v, err = c.apply(ctx, change, Edit{Add: files}); err != nil {
 				check = errors.Is(err, table.ErrFenced) // if a file was discarded, more may be lost
@@ -148,21 +153,23 @@ func (c *Committer) publish(ctx context.Context, topic metadata.TopicID, check b
 	return seen, err
 }
 
-// retry calls attempt with the current table, and again if it was refused because the table has changed since.
-func (c *Committer) retry(ctx context.Context, topic metadata.TopicID, attempt func(*table.Table) error) (err error) {
+// retry calls attempt with the current version of a table, and again if it was refused because that has changed since.
+func (c *Committer) retry(ctx context.Context, of *table.Table, attempt func(*table.Table) error) error {
+	done, err := c.admit(ctx, of)
+	if err != nil {
+		return err
+	}
+	defer done()
+
 	var tried table.Table
 	for range maxAttempts {
-		t, getErr := c.cfg.Store.Get(ctx, topic)
+		t, getErr := c.cfg.Store.Get(ctx, of.Topic)
 		if getErr != nil || t.Fence == tried.Fence && t.MetadataKey == tried.MetadataKey &&
 			t.Unchecked == tried.Unchecked {
 			return cmp.Or(getErr, err)
 		}
 		tried = t
-		err = attempt(&t)
-		if damage, ok := errors.AsType[*damageError](err); ok {
-			err = c.discardDamaged(ctx, &t, damage.key, damage.cause)
-		}
-		if !table.IsRefusal(err) {
+		if err = c.repairAfter(ctx, &t, attempt(&t)); !table.IsRefusal(err) {
 			break
 		}
 	}
@@ -304,7 +311,7 @@ func (c *Committer) plan(ctx context.Context, change Change, e Edit) (v Version,
 func (c *Committer) describe(ctx context.Context, t *table.Table,
 	files []table.File) iter.Seq2[iceberg.DataFile, error] {
 	return func(yield func(iceberg.DataFile, error) bool) {
-		for chunk := range slices.Chunk(files, parallelRequests) {
+		for chunk := range slices.Chunk(files, min(parallelRequests, 1+footerColumns/countLeaves(t.Schema.Fields))) {
 			var reads errgroup.Group
 			described := make([]iceberg.DataFile, len(chunk))
 			for i, f := range chunk {

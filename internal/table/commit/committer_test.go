@@ -1,15 +1,19 @@
 package commit
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"strings"
+	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/google/uuid"
 
-	"varve/internal/jobs"
+	"varve/internal/config"
+	"varve/internal/memory"
 	"varve/internal/table"
 	"varve/internal/table/iceberg"
 	"varve/internal/test/testpg"
@@ -177,7 +181,7 @@ func TestCheckAgainstListing(t *testing.T) {
 		"restore": func(r *rig, _ table.File) {
 			testpg.Exec(r.t, r.URL, `UPDATE iceberg_table SET history_id = gen_random_uuid()`)
 		},
-		"a day": func(r *rig, _ table.File) { r.pass(checkInterval) },
+		"job": func(r *rig, _ table.File) { r.ok(r.c.checkAll(r.ctx)) },
 		"moved": func(r *rig, _ table.File) {
 			r.c = New(r.c.cfg)
 			r.c.cfg.Location = "s3://elsewhere/"
@@ -213,7 +217,8 @@ func TestEmptyBucketDiscardsNothing(t *testing.T) {
 	r.append(10)
 	mount := r.Bucket.Mark()
 	r.ok(r.Bucket.Delete(r.ctx, r.Bucket.Keys("")))
-	r.pass(checkInterval)
+	is(t, r.c.checkAll(r.ctx), tiering.ErrElsewhere)
+	r.pass(24 * time.Hour)
 	is(t, r.c.RunOnce(r.ctx), tiering.ErrElsewhere)
 	wantErrors := func(n int) {
 		status, err := r.store.Status(r.ctx, r.topic)
@@ -236,8 +241,20 @@ func TestSweepGuards(t *testing.T) {
 	r.ok(r.c.Sweep(r.ctx))
 	r.pass(time.Hour)
 
-	r.image.PendingRestore = &metadata.PendingRestore{}
-	is(t, r.c.sweepUnlessRestored(r.ctx), jobs.ErrSkipped)
+	// A pending restore holds what the bucket had, but not the garbage of later commits.
+	before := r.table().MetadataKey
+	_, err := r.Store.HoldObjects(r.ctx, nil)
+	r.ok(err)
+	r.loadImage()
+	r.append(10)
+	after := r.table().MetadataKey
+	r.append(20)
+	r.pass(time.Hour)
+	r.ok(r.c.Sweep(r.ctx))
+	equal(t, []int{len(r.Bucket.Keys(before)), len(r.Bucket.Keys(after))}, []int{1, 0})
+	_, err = r.Store.AcceptRestore(r.ctx)
+	r.ok(err)
+
 	r.ok(tiering.TakeOver(r.ctx, r.Bucket, tiering.Owner{Cluster: uuid.New()}))
 	_, uploadErr := r.c.Upload(r.ctx, r.table(), strings.NewReader("x"), 1)
 	for _, err := range []error{uploadErr, r.c.Sweep(r.ctx), r.c.adoptOrphans(r.ctx)} {
@@ -254,7 +271,7 @@ func TestStuckTableHoldsUpNoOther(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
 	r.convert(10)
-	const others = parallelTables + 2
+	const others = 3
 	for i := range others {
 		r.Create(t, fmt.Sprint("t", i), 1)
 	}
@@ -272,6 +289,7 @@ func TestStuckTableHoldsUpNoOther(t *testing.T) {
 		}
 		return do()
 	})
+	c.cfg.Memory = memory.NewPool(commitBytes) // less than one table asks for
 	is(t, c.RunOnce(r.ctx), tiering.ErrUnavailable)
 	tables, err := r.store.List(r.ctx)
 	r.ok(err)
@@ -285,11 +303,14 @@ func TestRunningQueryOutlastsRepair(t *testing.T) {
 	r := newRig(t)
 	a := r.append(10)
 	query := r.table().MetadataKey
+	forgotten := r.table().Prefix() + "data/of-a-lost-commit.parquet"
+	r.Bucket.Store(forgotten, []byte("x"))
 	r.ok(r.c.Discard(r.ctx, r.table(), a))
 	r.run()
 	r.pass(59 * time.Minute)
 	r.ok(r.c.Sweep(r.ctx))
 	equal(t, r.offsets(query, 0), a.Ranges)
+	r.object(forgotten)
 }
 
 func TestRemovalSkipsManifestsReadBefore(t *testing.T) {
@@ -309,4 +330,123 @@ func TestRemovalSkipsManifestsReadBefore(t *testing.T) {
 	equal(t, requests(), first-1)
 	r.ok(r.c.Commit(r.ctx, r.table(), Edit{Remove: []table.File{last}}))
 	r.want(span(0, smallManifest))
+}
+
+func TestOneBrokersDefaultKeepsTable(t *testing.T) {
+	t.Parallel()
+	r := newRig(t)
+	r.append(10)
+	wantKept := func(reports int) {
+		t.Helper()
+		r.run()
+		r.pass(defaultDelay - time.Minute)
+		r.run()
+		r.want(span(0, 10))
+		status, err := r.store.Status(r.ctx, r.topic)
+		r.ok(err)
+		equal(t, len(status.Errors), reports)
+	}
+	original := r.settings
+	r.c, r.settings.Infer = New(r.c.cfg), true // a restart with another file
+	wantKept(1)
+	r.c, r.settings = New(r.c.cfg), original
+	wantKept(0)
+
+	off := map[string]string{config.TableEnable: "false"}
+	r.image.BrokerConfigs[1], r.settings.Enabled = off, false
+	wantKept(1)
+	delete(r.image.BrokerConfigs, 1)
+	r.c = New(r.c.cfg)
+	wantKept(1)
+
+	// What all brokers see counts at once.
+	r.image.BrokerConfigs[metadata.NoBroker] = off
+	equal(t, r.c.decide(r.image, r.topic, r.table(), r.settings), drop)
+	r.image.BrokerConfigs, r.image.Topics[r.topic].Configs = nil, off
+	equal(t, r.c.decide(r.image, r.topic, r.table(), r.settings), drop)
+
+	r.image.Topics[r.topic].Configs = nil
+	r.pass(time.Minute)
+	r.run()
+	_, err := r.store.Get(r.ctx, r.topic)
+	is(t, err, table.ErrNotFound)
+}
+
+// A blockedStore has its reads wait for a value.
+type blockedStore struct {
+	table.Store
+	proceed chan error
+}
+
+func (s blockedStore) Get(context.Context, metadata.TopicID) (table.Table, error) {
+	return table.Table{}, <-s.proceed
+}
+
+func TestCommitsWaitForTheirTurnAndMemory(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		store, pool := blockedStore{proceed: make(chan error)}, memory.NewPool(2*commitBytes)
+		c := New(Config{Store: store, Memory: pool})
+		ctx, cancel := context.WithCancel(t.Context())
+		want := func(running, waiting int64) {
+			t.Helper()
+			synctest.Wait()
+			equal(t, []int64{pool.Used(), pool.Waiters()}, []int64{running * commitBytes, waiting})
+		}
+		commit := func(topic byte) {
+			_ = c.Commit(ctx, &table.Table{Topic: metadata.TopicID{topic}, MetadataKey: "m"}, Edit{})
+		}
+		for range 3 {
+			go commit(1)
+		}
+		want(1, 0)
+		store.proceed <- errInjected
+		want(1, 0)
+		go commit(2)
+		go commit(3)
+		want(2, 1)
+		cancel()
+		want(2, 0)
+		close(store.proceed)
+		want(0, 0)
+		for topic := range c.turns.Range {
+			t.Errorf("%v keeps its turn", topic)
+		}
+	})
+}
+
+func TestUndeletableTableHoldsUpNoSweep(t *testing.T) {
+	t.Parallel()
+	r := newRig(t)
+	locked := (&table.Table{ID: uuid.New(), Topic: uuid.New()}).Prefix()
+	files := make([]table.File, batchKeys)
+	for i := range files {
+		files[i].Key = fmt.Sprint(locked, "data/", i)
+	}
+	r.ok(r.store.Adopt(r.ctx, files, 0))
+	garbage := r.table().MetadataKey
+	r.append(10)
+	r.pass(time.Hour)
+	is(t, r.committer(func(_, keys string, do func() error) error {
+		if strings.Contains(keys, locked) {
+			return errInjected
+		}
+		return do()
+	}).Sweep(r.ctx), errInjected)
+	equal(t, []int{len(r.Bucket.Keys(garbage)), len(r.files(false, table.Doomed))}, []int{0, batchKeys})
+}
+
+func TestCheckHoldsUpNoCommit(t *testing.T) {
+	t.Parallel()
+	r := newRig(t)
+	r.convert(10)
+	var checking atomic.Bool
+	r.c = r.committer(func(_, _ string, do func() error) error {
+		if !checking.Swap(true) {
+			r.run()
+		}
+		return do()
+	})
+	r.ok(r.c.checkAll(r.ctx))
+	r.want(span(0, 10))
 }

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"math/rand/v2"
 	"time"
 
 	"github.com/google/uuid"
@@ -16,18 +15,16 @@ import (
 	"varve/metadata"
 )
 
-const (
-	parallelTables = 32
-	checkInterval  = 24 * time.Hour
-	maxLinger      = 3 * time.Second // how long staged files wait for those of other brokers
-)
+// maxLinger bounds how long staged files wait for those of other brokers.
+const maxLinger = 3 * time.Second
 
 // Jobs returns the periodic work.
 func (c *Committer) Jobs() []jobs.Job {
 	return []jobs.Job{
 		{Name: "table-commit", Every: 500 * time.Millisecond, RunOnce: c.RunOnce},
-		{Name: "table-sweep", Every: time.Minute, Scope: jobs.Controller, RunOnce: c.sweepUnlessRestored},
+		{Name: "table-sweep", Every: time.Minute, Scope: jobs.Controller, RunOnce: c.Sweep},
 		{Name: "table-orphans", Every: 6 * time.Hour, Scope: jobs.Controller, Delayed: true, RunOnce: c.adoptOrphans},
+		{Name: "table-check", Every: 12 * time.Hour, Scope: jobs.Controller, Delayed: true, RunOnce: c.checkAll},
 	}
 }
 
@@ -39,29 +36,26 @@ type observation struct {
 	until       time.Time
 }
 
-// A schedule spares idle tables all requests. Losing it costs one read of the metadata file.
+// A schedule is what a committer remembers of a table. It spares idle tables all requests.
 type schedule struct {
 	observation
-	checkAt time.Time
-	healthy bool // Postgres has no error of this job
+	agreement
+	reported *string // the error of this job that Postgres has; nil: unknown
 }
 
 func (s schedule) isDue(t *table.Table, settings config.Table, now time.Time) bool {
-	return !s.healthy || !t.Readable() || t.HasStaged || !now.Before(s.until) || !now.Before(s.checkAt) ||
+	return s.reported == nil || !t.Readable() || t.HasStaged || !now.Before(s.until) ||
 		s.observation != observation{t.MetadataKey, t.Revision, settings, s.until}
 }
 
 func (c *Committer) scheduleOf(topic metadata.TopicID) schedule {
 	stored, _ := c.schedules.Load(topic)
-	s, ok := stored.(schedule)
-	if !ok { // tables are not checked all at once
-		s.checkAt = c.cfg.Now().Add(checkInterval/4 + rand.N(checkInterval*3/4))
-	}
+	s, _ := stored.(schedule)
 	return s
 }
 
-// unlistedSettings are those of a topic that asks for no table, or that the image lacks.
-var unlistedSettings = config.Table{CommitInterval: 30 * time.Second, SnapshotRetention: time.Hour}
+// unlistedSettings are those of a topic that asks for no table, or that the image lacks. Its own retention may be long.
+var unlistedSettings = config.Table{CommitInterval: 30 * time.Second, SnapshotRetention: defaultDelay}
 
 func settingsIn(topics []work.Topic, id metadata.TopicID) config.Table {
 	for _, t := range topics {
@@ -105,7 +99,7 @@ func (c *Committer) RunOnce(ctx context.Context) error {
 		c.noTables.Store(im)
 	}
 
-	// Each table gets its goroutine at once, and takes one of c.slots only after it has lingered.
+	// Each table gets its goroutine at once, and takes memory only after it has lingered.
 	round, unlimited, workers := c.running.Round(), jobs.NewLimit(len(tables)), table.Workers(im)
 	active := map[metadata.TopicID]bool{}
 	for id, t := range tables {
@@ -113,7 +107,7 @@ func (c *Committer) RunOnce(ctx context.Context) error {
 		switch {
 		case table.Owner(workers, uuid.UUID(id)) != c.cfg.Self:
 			continue
-		case decide(t, im.Topics[id], settings) != keep:
+		case c.decide(im, id, t, settings) != keep:
 			round.Go(ctx, unlimited, id, 0, func() error { return c.reconcile(ctx, id, t) })
 		case t != nil && c.scheduleOf(id).isDue(t, settings, c.cfg.Now()):
 			var linger time.Duration
@@ -139,27 +133,22 @@ func (c *Committer) maintain(ctx context.Context, t table.Table, linger time.Dur
 	case <-time.After(linger):
 	case <-ctx.Done():
 	}
-	if err := c.slots.Acquire(ctx, 1); err != nil {
-		return err
-	}
-	defer c.slots.Release(1)
 
-	s, now := c.scheduleOf(t.Topic), c.cfg.Now()
+	im, topics := c.cfg.Topics()
+	s := c.scheduleOf(t.Topic)
 	defer func() { c.schedules.Store(t.Topic, s) }()
-	check := !now.Before(s.checkAt)
-	if check { // also if it fails: a bucket that cannot be listed must not stop commits
-		s.checkAt = now.Add(checkInterval)
-	}
+	message := c.compare(&s.agreement, im, &t, settingsIn(topics, t.Topic))
 	var err error
-	switch s.observation, err = c.publish(ctx, t.Topic, check); {
-	case errors.Is(err, table.ErrNotFound):
+	if s.observation, err = c.publish(ctx, &t); errors.Is(err, table.ErrNotFound) {
 		return nil
-	case err != nil:
-		s.healthy = false
-		_ = c.cfg.Store.ReportError(ctx, t, "commit", err.Error()) // the log gets err in any case
-	case !s.healthy:
-		err = c.cfg.Store.ReportError(ctx, t, "commit", "")
-		s.healthy = err == nil
+	} else if err != nil {
+		message = err.Error()
+	}
+	if err != nil || s.reported == nil || *s.reported != message {
+		s.reported = &message
+		if reportErr := c.cfg.Store.ReportError(ctx, t, "commit", message); reportErr != nil {
+			s.reported, err = nil, cmp.Or(err, reportErr)
+		}
 	}
 	return err
 }

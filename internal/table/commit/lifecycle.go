@@ -2,9 +2,12 @@ package commit
 
 import (
 	"context"
+	"fmt"
+	"time"
 
 	"varve/internal/config"
 	"varve/internal/table"
+	"varve/internal/textfmt"
 	"varve/metadata"
 )
 
@@ -18,30 +21,77 @@ const (
 	rebuild action = "rebuilt: " + config.TableInfer + " has changed"
 )
 
-// decide takes nil for a table or topic that does not exist.
-func decide(t *table.Table, topic *metadata.Topic, settings config.Table) action {
+// defaultDelay is how long a table outlasts a default that only its committer may have, as in a rolling change.
+const defaultDelay = 24 * time.Hour
+
+// An agreement is how a table has compared with this broker's settings since it became the committer.
+type agreement struct {
+	// once says that they have matched. A broker reads its file only once, so a later change is the whole cluster's.
+	once     bool
+	deadline time.Time // zero while they match
+}
+
+// mismatch returns the setting that t does not match, if any, and the remedy.
+func mismatch(t *table.Table, settings config.Table) (name string, _ action) {
+	switch {
+	case !settings.Enabled:
+		return config.TableEnable, drop
+	case t.Infer != settings.Infer:
+		return config.TableInfer, rebuild
+	}
+	return "", keep
+}
+
+// compare updates a. While t does not match settings, it returns a message for operators.
+func (c *Committer) compare(a *agreement, im *metadata.Image, t *table.Table, settings config.Table) string {
+	name, _ := mismatch(t, settings)
+	if topic := im.Topics[t.Topic]; name == "" || topic == nil || !topic.IsVisible() {
+		own := im.BrokerConfigs[c.cfg.Self]
+		*a = agreement{once: name == "" && own[config.TableEnable] == "" && own[config.TableInfer] == ""}
+		return ""
+	}
+	if c.decide(im, t.Topic, t, settings) != keep { // the next run acts
+		return ""
+	}
+	if a.deadline.IsZero() {
+		a.deadline = c.cfg.Now().Add(defaultDelay)
+		c.cfg.Logger.Warn("a table does not match this broker's default, and loses its files in a day",
+			"topic", c.topicName(t.Topic), "reason", name, "hint", "set it on the topic, or for the whole cluster")
+	}
+	return fmt.Sprintf("broker %d has another default of %s, so the table falls behind and loses its files at %s: "+
+		"set it on the topic, or for the whole cluster", c.cfg.Self, name, textfmt.UTC(a.deadline))
+}
+
+// decide takes nil for a table that does not exist.
+func (c *Committer) decide(im *metadata.Image, id metadata.TopicID, t *table.Table, settings config.Table) action {
+	topic := im.Topics[id]
 	switch {
 	case t != nil && t.Purged:
 		return drop
-	case topic == nil || !topic.IsVisible(): // it may be restored
+	case topic == nil || !topic.IsVisible(), t == nil && !settings.Enabled: // a deleted topic may be restored
 		return keep
-	case t == nil && settings.Enabled:
+	case t == nil:
 		return create
-	case t != nil && !settings.Enabled:
-		return drop
-	case t != nil && t.Infer != settings.Infer:
-		return rebuild
+	}
+
+	name, do := mismatch(t, settings)
+	a := c.scheduleOf(id).agreement
+	shared := topic.Configs[name] != "" ||
+		im.BrokerConfigs[c.cfg.Self][name] == "" && (a.once || im.BrokerConfigs[metadata.NoBroker][name] != "")
+	if shared || !a.deadline.IsZero() && !c.cfg.Now().Before(a.deadline) {
+		return do
 	}
 	return keep
 }
 
 // reconcile creates, drops or rebuilds a topic's table t, and publishes the result.
 func (c *Committer) reconcile(ctx context.Context, topic metadata.TopicID, t *table.Table) error {
-	if err := c.slots.Acquire(ctx, 1); err != nil {
+	done, err := c.admit(ctx, &table.Table{Topic: topic})
+	if err != nil {
 		return err
 	}
 	next, err := c.applySettings(ctx, topic, t)
-	c.slots.Release(1)
+	done()
 	if table.IsRefusal(err) { // the next run sees what has changed
 		return nil
 	} else if err != nil || next == nil {
@@ -66,7 +116,7 @@ func (c *Committer) applySettings(ctx context.Context, topic metadata.TopicID, t
 	}
 
 	settings := settingsIn(topics, topic)
-	do := decide(t, im.Topics[topic], settings)
+	do := c.decide(im, topic, t, settings)
 	switch do {
 	case keep:
 		return t, nil
@@ -76,7 +126,7 @@ func (c *Committer) applySettings(ctx context.Context, topic metadata.TopicID, t
 	case drop:
 		t, err = nil, c.cfg.Store.Drop(ctx, *t)
 	case rebuild:
-		err = c.cfg.Store.Rebuild(ctx, *t, settings.Infer, c.queryGrace(topic))
+		t.Infer, err = settings.Infer, c.cfg.Store.Rebuild(ctx, *t, settings.Infer, c.queryGrace(topic))
 	}
 	if err == nil {
 		c.cfg.Logger.Info("table changed to match its topic", "topic", c.topicName(topic), "reason", string(do))

@@ -17,8 +17,11 @@ import (
 	"varve/internal/table/iceberg"
 )
 
-// maxSnapshots keeps a metadata file, which every commit writes and every query reads, at about 400 kB.
-const maxSnapshots = 500
+// These bound a metadata file, which every commit writes and every query reads.
+const (
+	maxSnapshots   = 500     // about 400 kB
+	maxSchemaBytes = 2 << 20 // of all schemas; each has less than half
+)
 
 // A Change is all that decides the next version of a table's metadata.
 type Change struct {
@@ -168,14 +171,22 @@ func (p *planner) expire() {
 	for len(m.Snapshots) > 1 && m.LastUpdatedMs-m.Snapshots[1].TimestampMs >= p.Retention.Milliseconds() {
 		m.Snapshots = m.Snapshots[1:]
 	}
-	if excess := len(m.Snapshots) - maxSnapshots; excess > 0 {
-		m.Snapshots, p.next.Early = m.Snapshots[excess:], true
-	}
 
 	p.next.Oldest = m.LastSequenceNumber
-	used := map[int]bool{m.CurrentSchemaID: true}
-	for _, s := range m.Snapshots {
-		p.next.Oldest, used[s.SchemaID] = min(p.next.Oldest, s.SequenceNumber), true
+	sizes := map[int]int{}
+	for _, s := range m.Schemas {
+		sizes[s.ID] = len(s.Fields)
+	}
+	used, size := map[int]bool{m.CurrentSchemaID: true}, sizes[m.CurrentSchemaID]
+	for i, s := range slices.Backward(m.Snapshots) {
+		if !used[s.SchemaID] {
+			size += sizes[s.SchemaID]
+		}
+		if newer := m.Snapshots[i+1:]; len(newer) == maxSnapshots || len(newer) > 0 && size > maxSchemaBytes {
+			m.Snapshots, p.next.Early = newer, true
+			break
+		}
+		p.next.Oldest, used[s.SchemaID] = s.SequenceNumber, true
 	}
 	m.Schemas = slices.DeleteFunc(slices.Clone(m.Schemas), func(s iceberg.EncodedSchema) bool { return !used[s.ID] })
 }

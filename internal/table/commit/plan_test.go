@@ -3,13 +3,16 @@ package commit
 import (
 	"fmt"
 	"maps"
+	"sort"
 	"strconv"
+	"strings"
 	"testing"
 	"time"
 
 	"github.com/google/uuid"
 
 	"varve/internal/table"
+	"varve/internal/table/columns"
 	"varve/internal/table/iceberg"
 	"varve/internal/test/testenv"
 )
@@ -123,6 +126,7 @@ func TestPlanCostDoesNotGrow(t *testing.T) {
 	t.Parallel()
 	files, commits := 5000, 150
 	if testenv.IsAll() {
+		testenv.NoRace(t)
 		files, commits = 100_000, 24*120
 	}
 	h := newHistory(t)
@@ -142,4 +146,31 @@ func TestPlanCostDoesNotGrow(t *testing.T) {
 	if h.read > 40*commits {
 		t.Errorf("%d commits read %d entries", commits, h.read)
 	}
+}
+
+// TestLargestSchemas has the most columns, with the longest names that a table takes, of a character that JSON escapes.
+func TestLargestSchemas(t *testing.T) {
+	t.Parallel()
+	h := newHistory(t)
+	base, _ := columns.Size(table.BaseSchema().Fields)
+	sort.Search(columns.MaxNameLength, func(length int) bool {
+		root := &columns.Shape{Kind: iceberg.Struct}
+		for i := range columns.MaxFields - base - 2 {
+			root.Fields = append(root.Fields, &columns.Shape{Name: fmt.Sprint(i, strings.Repeat("<", length)),
+				Kind: iceberg.Decimal, Precision: 38, Scale: 10})
+		}
+		schema, _, err := columns.Merge(table.BaseSchema(), root, 1)
+		if err == nil {
+			h.change.Table.Schema = schema
+		}
+		return err != nil
+	})
+	for range 5 {
+		h.change.Table.Schema.ID++
+		h.commit(1, 1)
+		equal(t, len(h.Objects[h.Key]) < maxSchemaBytes+10_000, true)
+	}
+	equal(t, h.Early, true)
+	equal(t, h.Oldest, h.Metadata.Snapshots[0].SequenceNumber)
+	equal(t, h.Metadata.Schemas[0].ID, h.Metadata.Snapshots[0].SchemaID)
 }

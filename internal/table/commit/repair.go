@@ -1,6 +1,7 @@
 package commit
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -52,6 +53,29 @@ func (c *Committer) discardDamaged(ctx context.Context, t *table.Table, key stri
 	return fmt.Errorf("%w: %s: %w", table.ErrFenced, key, cause)
 }
 
+// repairAfter discards the metadata object that err says is damaged. It passes other errors on.
+func (c *Committer) repairAfter(ctx context.Context, t *table.Table, err error) error {
+	if damage, ok := errors.AsType[*damageError](err); ok {
+		return c.discardDamaged(ctx, t, damage.key, damage.cause)
+	}
+	return err
+}
+
+// checkAll checks one table after the other, beside their commits.
+func (c *Committer) checkAll(ctx context.Context) error {
+	tables, failed := c.cfg.Store.List(ctx)
+	for _, listed := range tables {
+		t, err := c.cfg.Store.Get(ctx, listed.Topic)
+		if err == nil && t.Readable() { // else its committer checks it
+			err = c.repairAfter(ctx, &t, c.check(ctx, &t))
+		}
+		if err != nil && !table.IsRefusal(err) {
+			failed = cmp.Or(failed, fmt.Errorf("%s: %w", c.topicName(listed.Topic), err))
+		}
+	}
+	return failed
+}
+
 // isLost reports whether an object is missing or has another size.
 func (c *Committer) isLost(ctx context.Context, f table.File) (bool, error) {
 	info, err := c.cfg.Bucket.Stat(ctx, f.Key)
@@ -101,7 +125,8 @@ func (c *Committer) findLost(ctx context.Context, t *table.Table) (lost []table.
 		}
 		unlisted[o.Key] = o.Bytes
 	}
-	err := c.adopt(ctx, t.Prefix(), func(o tiering.ObjectInfo) bool {
+	// Queries may be reading a snapshot that Postgres has lost.
+	err := c.adopt(ctx, t.Prefix(), c.queryGrace(t.Topic), func(o tiering.ObjectInfo) bool {
 		size, known := unlisted[o.Key]
 		if size == o.Size {
 			delete(unlisted, o.Key)

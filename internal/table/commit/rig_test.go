@@ -7,6 +7,7 @@ import (
 	"io"
 	"reflect"
 	"slices"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -15,6 +16,7 @@ import (
 
 	"varve/internal/buckets"
 	"varve/internal/config"
+	"varve/internal/memory"
 	"varve/internal/table"
 	"varve/internal/table/datafile"
 	"varve/internal/table/iceberg"
@@ -62,7 +64,7 @@ func (b hookedBucket) Get(ctx context.Context, key string, offset, n int64) (bod
 }
 
 func (b hookedBucket) Delete(ctx context.Context, keys []string) error {
-	return b.hook("delete", "", func() error { return b.Bucket.Delete(ctx, keys) })
+	return b.hook("delete", strings.Join(keys, " "), func() error { return b.Bucket.Delete(ctx, keys) })
 }
 
 type hookedStore struct {
@@ -124,7 +126,7 @@ func newRig(t *testing.T) *rig {
 
 func (r *rig) committer(h hook) *Committer {
 	return New(Config{Self: 1, Store: hookedStore{r.store, h}, Bucket: hookedBucket{r.Bucket, h},
-		Location: "s3://b/tables/", Version: r.Store.Version, Grace: time.Minute,
+		Location: "s3://b/tables/", Version: r.Store.Version, Grace: time.Minute, Memory: memory.NewPool(32 << 20),
 		Now:        func() time.Time { return r.now },
 		CheckOwner: func(ctx context.Context) error { return buckets.CheckClaim(ctx, r.Bucket, r.Owner) },
 		Topics: func() (_ *metadata.Image, topics []work.Topic) {

@@ -68,7 +68,7 @@ func needsUpkeep(d draft, s config.Table) bool {
 
 // nextVisit returns when to look at a table with the metadata m again, if its row does not change.
 func nextVisit(m *iceberg.Metadata, d draft, s config.Table) time.Time {
-	next := d.Now.Add(checkInterval)
+	next := d.Now.Add(24 * time.Hour)
 	if m.Properties[propertyCause] != "" && !d.Table.Deleted { // the leaders' reports are not in that row
 		next = d.Now.Add(quietPeriod(s))
 	}

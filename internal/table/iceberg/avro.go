@@ -83,13 +83,31 @@ func avroMap(keyID, valueID int, typ string) string {
 		fmt.Sprintf("k%d_v%d", keyID, valueID), required(keyID, "key", avroInt), required(valueID, "value", typ)))
 }
 
+// deflate reuses compressors. The library's codec allocates one, of over 1 MB, for each block.
+type deflate struct{ ocf.Codec }
+
+var compressors sync.Pool
+
+func (deflate) Compress(block []byte) ([]byte, error) {
+	w, ok := compressors.Get().(*flate.Writer)
+	if !ok {
+		w, _ = flate.NewWriter(nil, flate.BestSpeed) // the level is valid
+	}
+	defer compressors.Put(w)
+	var out bytes.Buffer
+	w.Reset(&out)
+	_, err := w.Write(block)
+	err = errors.Join(err, w.Close())
+	return out.Bytes(), err
+}
+
 func writeAvro[T any](schema *avro.Schema, records []T, header map[string]string) ([]byte, error) {
 	meta := map[string][]byte{"format-version": []byte(strconv.Itoa(formatVersion))}
 	for key, value := range header {
 		meta[key] = []byte(value)
 	}
 	var file bytes.Buffer
-	w, err := ocf.NewWriter(&file, schema, ocf.WithMetadata(meta), ocf.WithCodec(ocf.DeflateCodec(flate.BestSpeed)))
+	w, err := ocf.NewWriter(&file, schema, ocf.WithMetadata(meta), ocf.WithCodec(deflate{ocf.DeflateCodec(0)}))
 	if err != nil {
 		return nil, err
 	}

@@ -58,23 +58,29 @@ type object = map[string]any
 func (m Metadata) Encode() ([]byte, error) {
 	// Engines take neither null for a list, nor, in older versions, a missing current-snapshot-id.
 	m.Snapshots = append([]Snapshot{}, m.Snapshots...)
-	current, refs, log := int64(-1), object{}, []object{}
-	for _, s := range m.Snapshots {
+	type logEntry struct {
+		ID          int64 `json:"snapshot-id"`
+		TimestampMs int64 `json:"timestamp-ms"`
+	}
+	current, refs, log := int64(-1), object{}, []logEntry{}
+	if s := m.Current(); s != nil {
 		current, refs["main"] = s.ID, object{"snapshot-id": s.ID, "type": "branch"}
-		log = append(log, object{"snapshot-id": s.ID, "timestamp-ms": s.TimestampMs})
+	}
+	for _, s := range m.Snapshots {
+		log = append(log, logEntry{s.ID, s.TimestampMs})
 	}
 	return json.Marshal(struct {
 		FormatVersion int `json:"format-version"`
 		Metadata
-		CurrentSnapshotID  int64    `json:"current-snapshot-id"`
-		Refs               object   `json:"refs"`
-		SnapshotLog        []object `json:"snapshot-log"`
-		MetadataLog        []object `json:"metadata-log"`
-		PartitionSpecs     []object `json:"partition-specs"`
-		DefaultSpecID      int      `json:"default-spec-id"`
-		LastPartitionID    int      `json:"last-partition-id"`
-		SortOrders         []object `json:"sort-orders"`
-		DefaultSortOrderID int      `json:"default-sort-order-id"`
+		CurrentSnapshotID  int64      `json:"current-snapshot-id"`
+		Refs               object     `json:"refs"`
+		SnapshotLog        []logEntry `json:"snapshot-log"`
+		MetadataLog        []object   `json:"metadata-log"`
+		PartitionSpecs     []object   `json:"partition-specs"`
+		DefaultSpecID      int        `json:"default-spec-id"`
+		LastPartitionID    int        `json:"last-partition-id"`
+		SortOrders         []object   `json:"sort-orders"`
+		DefaultSortOrderID int        `json:"default-sort-order-id"`
 	}{
 		FormatVersion: formatVersion, Metadata: m, CurrentSnapshotID: current, Refs: refs, SnapshotLog: log,
 		MetadataLog:     []object{},

@@ -135,6 +135,7 @@ func TestWeekOfCommitsLeavesFewFiles(t *testing.T) {
 // TestWeekOfCommitsKeepsMetadataSmall compares the metadata of all retained snapshots on the first day and the last.
 func TestWeekOfCommitsKeepsMetadataSmall(t *testing.T) {
 	testenv.All(t)
+	testenv.NoRace(t)
 	t.Parallel()
 	change := commit.Change{Table: table.Table{Schema: table.BaseSchema()}, Retention: time.Hour}
 	objects, retired := map[string][]byte{}, map[int64][]string{}

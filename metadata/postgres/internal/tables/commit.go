@@ -20,8 +20,9 @@ func (s *Store) Intend(ctx context.Context, t table.Table, ttl time.Duration, ke
 		}
 	}
 	return s.update(ctx, "record an upload for a table", t, func(l *locked) error {
-		l.queue(`INSERT INTO iceberg_object (table_id, topic_id, key, state, delete_at)
-			SELECT $1, $2, unnest($3::text[]), 0, clock_timestamp() + $4 ON CONFLICT DO NOTHING`, t.Topic, keys, ttl)
+		l.queue(`INSERT INTO iceberg_object (table_id, topic_id, key, state, created_at, delete_at)
+			SELECT $1, $2, unnest($3::text[]), 0, now(), clock_timestamp() + $4
+			ON CONFLICT DO NOTHING`, t.Topic, keys, ttl)
 		return nil
 	})
 }

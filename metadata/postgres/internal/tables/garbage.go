@@ -44,6 +44,7 @@ func (s *Store) Due(ctx context.Context, standbyLag time.Duration, limit int) (k
 		return q.QueryRow(ctx, `SELECT array_agg(key) FILTER (WHERE state > 0), array_agg(key) FILTER (WHERE state = 0)
 			FROM (SELECT key, state FROM iceberg_object
 				WHERE delete_at <= now() AND (state = 0 OR changed_at <= now() - $1::interval)
+					AND coalesce(created_at, 'epoch') > coalesce((SELECT held_until FROM cluster), '-infinity')
 				ORDER BY delete_at LIMIT $2) AS due
 			HAVING count(*) = 0 OR settled_history()`, standbyLag, limit).Scan(&keys, &lapsed)
 	}
