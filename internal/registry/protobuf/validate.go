@@ -1,7 +1,10 @@
 package protobuf
 
 import (
+	"errors"
 	"fmt"
+	"maps"
+	"slices"
 	"unicode/utf8"
 
 	"google.golang.org/protobuf/encoding/protowire"
@@ -27,9 +30,33 @@ type validator struct {
 	size     int  // the estimated bytes of the decoded message and its JSON
 
 	hasUnknown bool // whether it has seen a field that the schema lacks
+	merging    bool // whether the occurrences of a singular message count as one
 }
 
+var errRequired = errors.New("the required field is missing")
+
 func (v *validator) message(m protoreflect.MessageDescriptor, data []byte, depth int) error {
+	size := v.size
+	err := v.parts(m, depth, data)
+	if err != nil && depth == 1 && errors.Is(err, errRequired) { // merging allocates, and is rarely needed
+		v.size, v.merging = size, true
+		return v.parts(m, depth, data)
+	}
+	return err
+}
+
+// maxParts bounds the memory of merging. Further occurrences of a message must be complete.
+const maxParts = 1000
+
+// A split is the occurrences of a singular message, which readers merge.
+type split struct {
+	field    protoreflect.FieldDescriptor
+	parts    [][]byte
+	replaced bool // by another member of its oneof
+}
+
+// parts checks the occurrences of one message.
+func (v *validator) parts(m protoreflect.MessageDescriptor, depth int, parts ...[]byte) error {
 	if depth > schema.MaxDepth {
 		return errDeep
 	}
@@ -40,22 +67,38 @@ func (v *validator) message(m protoreflect.MessageDescriptor, data []byte, depth
 		}
 	}
 	present := map[protowire.Number]bool{}
-	for len(data) > 0 && v.size <= maxDecodeBytes {
-		number, wire, value, n := ConsumeField(data)
-		if n < 0 {
-			return fmt.Errorf("%s: the payload is truncated or malformed", m.FullName())
+	var splits map[protowire.Number]split // by the number of the field, or of the first in its oneof
+	if v.merging {
+		splits = map[protowire.Number]split{}
+	}
+	for _, data := range parts {
+		for len(data) > 0 && v.size <= maxDecodeBytes {
+			number, wire, value, n := ConsumeField(data)
+			if n < 0 {
+				return fmt.Errorf("%s: the payload is truncated or malformed", m.FullName())
+			}
+			data = data[n:]
+			f := v.field(m, number)
+			if f == nil {
+				v.hasUnknown = true
+				continue
+			}
+			if f.Cardinality() == protoreflect.Required {
+				present[number] = true
+			}
+			if v.merging && postpone(splits, f, wire, value) {
+				continue
+			}
+			if err := v.value(f, wire, value, depth); err != nil {
+				return err
+			}
 		}
-		data = data[n:]
-		f := v.field(m, number)
-		if f == nil {
-			v.hasUnknown = true
-			continue
-		}
-		if f.Cardinality() == protoreflect.Required {
-			present[number] = true
-		}
-		if err := v.value(f, wire, value, depth); err != nil {
-			return err
+	}
+	if v.merging {
+		for _, number := range slices.Sorted(maps.Keys(splits)) {
+			if err := v.parts(splits[number].field.Message(), depth+1, splits[number].parts...); err != nil {
+				return err
+			}
 		}
 	}
 	if v.size > maxDecodeBytes {
@@ -63,10 +106,30 @@ func (v *validator) message(m protoreflect.MessageDescriptor, data []byte, depth
 	}
 	for i, required := 0, m.RequiredNumbers(); i < required.Len(); i++ {
 		if !present[required.Get(i)] {
-			return fmt.Errorf("%s: the required field is missing", m.Fields().ByNumber(required.Get(i)).FullName())
+			return fmt.Errorf("%s: %w", m.Fields().ByNumber(required.Get(i)).FullName(), errRequired)
 		}
 	}
 	return nil
+}
+
+// postpone adds a value to its field's split, and reports whether it did.
+func postpone(splits map[protowire.Number]split, f protoreflect.FieldDescriptor, wire protowire.Type, data []byte,
+) bool {
+	key := f.Number()
+	if oneof := f.ContainingOneof(); oneof != nil {
+		key = oneof.Fields().Get(0).Number()
+	}
+	s, ok := splits[key]
+	if ok && s.field.Number() != f.Number() {
+		s.replaced = true
+		splits[key] = s
+	}
+	if f.Message() == nil || f.Cardinality() == protoreflect.Repeated || wire != WireType(f.Kind()) || s.replaced ||
+		len(s.parts) == maxParts {
+		return false
+	}
+	splits[key] = split{field: f, parts: append(s.parts, data)}
+	return true
 }
 
 // ConsumeField returns the first field, its value without a length or an end tag, and its size, or -1.
