@@ -35,21 +35,24 @@ func (s *Schema) Decode(payload []byte, _ []int) ([]byte, error) {
 type decoder struct {
 	in, out  []byte
 	printing bool
-	budget   int // values left: nulls and records take no bytes, so the payload does not bound them
+	bare     bool // the root is bytes, which Confluent's serializers write without a length
+	budget   int  // values left: nulls and records take no bytes, so the payload does not bound them
 	maxOut   int
 	trial    *encoder // finds the branch that a plain value would get
 	soleKey  string   // of the object that was printed last, if it has exactly one
 }
 
 func (d *decoder) run(root *node) error {
-	d.setLimits()
+	d.begin(root)
 	if err := d.value(root, 0); err != nil {
 		return err
 	}
 	return d.end()
 }
 
-func (d *decoder) setLimits() { d.budget, d.maxOut = 1024+16*len(d.in), maxOutput(d.in) }
+func (d *decoder) begin(root *node) {
+	d.budget, d.maxOut, d.bare = 1024+16*len(d.in), maxOutput(d.in), root.kind == kindBytes
+}
 
 func (d *decoder) end() error {
 	if len(d.in) > 0 {
@@ -202,7 +205,9 @@ func (d *decoder) text() ([]byte, error) {
 
 func (d *decoder) bytes(n *node) (data []byte, err error) {
 	size := int64(n.size)
-	if n.kind == kindBytes {
+	if d.bare {
+		size = int64(len(d.in))
+	} else if n.kind == kindBytes {
 		if size, err = d.long(); err != nil {
 			return nil, err
 		}

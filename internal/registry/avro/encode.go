@@ -25,6 +25,10 @@ func (s *Schema) Encode(text []byte, _ []int) ([]byte, error) {
 	if err := e.value(s.root, value, 0); err != nil {
 		return nil, err
 	}
+	if s.root.kind == kindBytes { // see decoder.bare
+		_, n := binary.Varint(e.out)
+		return e.out[n:], nil
+	}
 	return e.out, nil
 }
 

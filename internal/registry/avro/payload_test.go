@@ -37,7 +37,7 @@ var roundTrips = []struct {
 	{`"long"`, `-9223372036854775807`, -math.MaxInt64},
 	{arrayOf(`"float"`), `[0.1,"NaN","-Infinity",1e+30]`, []float64{0.1, math.NaN(), math.Inf(-1), 1e30}},
 	{`"string"`, `"<é>\n😀"`, "<é>\n😀"},
-	{`"bytes"`, `"a\u0000\u00FF"`, []byte("a\x00\xff")},
+	{arrayOf(`"bytes"`), `["a\u0000\u00FF"]`, [][]byte{[]byte("a\x00\xff")}},
 	{arrayOf(price), `[-1.28,1.28,0.00]`, []*big.Rat{big.NewRat(-128, 100), big.NewRat(128, 100), {}}},
 	{fixedPrice, `-2`, big.NewRat(-2, 1)},
 	{fixedUUID, `"01020000-0000-0000-0000-000000000000"`, [16]byte{1, 2}},
@@ -71,6 +71,18 @@ func TestPayloadsMatchAnotherLibrary(t *testing.T) {
 		wantError(t, s.Validate(append(want, 0), nil), "trailing bytes")
 		for size := range len(want) {
 			wantError(t, s.Validate(want[:size], nil), "ends too early")
+		}
+	}
+}
+
+func TestBytesAtTheRootHaveNoLength(t *testing.T) {
+	t.Parallel()
+	for _, c := range [][3]string{{`"bytes"`, `"raw"`, "raw"}, {`"bytes"`, `""`, ""}, {price, "1.23", "\x7b"}} {
+		s := parse(t, c[0])
+		payload, _ := s.Encode([]byte(c[1]), nil)
+		text, err := s.Decode([]byte(c[2]), nil)
+		if payload == nil || string(payload) != c[2] || string(text) != c[1] || s.Validate(payload, nil) != nil {
+			t.Errorf("%s: got %q and %s, %v", c[1], payload, text, err)
 		}
 	}
 }

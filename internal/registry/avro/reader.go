@@ -5,9 +5,9 @@ package avro
 type Reader struct{ d decoder }
 
 // Reset begins a payload.
-func (r *Reader) Reset(payload []byte) {
+func (r *Reader) Reset(root Type, payload []byte) {
 	r.d = decoder{in: payload}
-	r.d.setLimits()
+	r.d.begin(root.n)
 }
 
 // End returns an error if bytes are left.

@@ -13,6 +13,14 @@ func (t Type) Kind() string { return kindNames[t.n.kind] }
 // Name returns the name without and with its namespace. That of an unnamed type is its kind.
 func (t Type) Name() (short, full string) { return t.n.name.short, t.n.name.String() }
 
+// OriginalName returns the first alias of a named type, or else its name, without the namespace.
+func (t Type) OriginalName() string {
+	if len(t.n.aliases) > 0 {
+		return t.n.aliases[0].short
+	}
+	return t.n.name.short
+}
+
 // Len returns the number of fields of a record, or of branches of a union.
 func (t Type) Len() int { return len(t.n.fields) + len(t.n.branches) }
 

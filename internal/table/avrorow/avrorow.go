@@ -27,7 +27,7 @@ type node struct {
 
 type decoder struct {
 	root   *node
-	raw    bool // Confluent's serializers write the schema "bytes" without a length
+	typ    avro.Type // of root
 	nodes  []*node
 	fields rowvalue.FieldCount
 	path   []avro.Type // the records that are being compiled
@@ -42,9 +42,8 @@ func New(s schema.Schema, _ []int) (columns.Decoder, error) {
 	if !ok {
 		return nil, fmt.Errorf("%T is not an Avro schema", s)
 	}
-	d := &decoder{}
-	d.root = d.compile(parsed.Root(), 0)
-	d.raw = parsed.Root().Kind() == "bytes" && d.root.shape.Kind == iceberg.Binary
+	d := &decoder{typ: parsed.Root()}
+	d.root = d.compile(d.typ, 0)
 	return d, nil
 }
 
@@ -57,12 +56,8 @@ func (d *decoder) Plan(column func(*columns.Shape) *datafile.Column) columns.Pla
 		}
 	}
 	return func(payload []byte) error {
-		if d.raw {
-			d.root.column.SetBytes(payload)
-			return nil
-		}
-		d.in.Reset(payload)
-		defer d.in.Reset(nil)
+		d.in.Reset(d.typ, payload)
+		defer d.in.Reset(d.typ, nil)
 		d.budget = rowvalue.NewBudget(payload)
 		if err := d.root.read(d.root.column); err != nil {
 			return err
@@ -114,6 +109,7 @@ func (d *decoder) record(t avro.Type, depth int) *node {
 	for i := range members {
 		name, aliases, typ := t.Field(i)
 		members[i] = d.compile(typ, depth+1)
+		members[i].shape.Message = t.OriginalName()
 		members[i].shape.Name, members[i].shape.Aliases = name, aliases[:min(len(aliases), maxAliases)]
 		n.shape.Fields = append(n.shape.Fields, members[i].shape)
 	}

@@ -19,6 +19,8 @@ import (
 	"varve/internal/test/rowtest"
 )
 
+const connect, debezium = "org.apache.kafka.connect.data.", "io.debezium.time."
+
 type values = map[string]any
 
 func parse(t testing.TB, text string) (*avro.Schema, columns.Decoder) {
@@ -88,7 +90,7 @@ var types = []struct{ schema, column, payload, want string }{
 	{logical("long", "local-timestamp-nanos"), "timestamp", long(-1), "-1"},
 	{named("long", connect+"Timestamp"), "timestamptz", long(7), "7000"},
 	{named("long", debezium+"MicroTimestamp"), "timestamp", long(7), "7"},
-	{named("long", debezium+"Timestamp"), "timestamp", long(jdbcInfinity), "9223372036854775807"},
+	{named("long", debezium+"Timestamp"), "timestamp", long(9223372036825200000), "9223372036854775807"},
 	{zoned, "timestamptz", sized("1970-01-01T01:00:00.5+01:00"), "500000"},
 	{zoned, "timestamptz", sized("-infinity"), "-9223372036854775807"},
 	{zoned, "timestamptz", sized("soon"), "error: RFC 3339"},
@@ -123,6 +125,7 @@ func TestRoots(t *testing.T) {
 	for _, c := range [][3]string{
 		{`"long"`, long(1), "map[value:1]"},
 		{`"bytes"`, "raw", "map[value:[114 97 119]]"},
+		{price, "\x7b", "map[value:1.23]"},
 		{record("R"), "", "map[]"},
 		{`["null",` + record("R", `a "int"`) + "]", long(1) + long(2), "map[a:2]"},
 		{"[" + record("On", `a "int"`) + "," + record("Off") + "]", long(0) + long(2), "map[Off:<nil> On:map[a:2]]"},
@@ -250,7 +253,7 @@ func FuzzSchemas(f *testing.F) {
 		s, d := parse(t, text)
 		_, plan := rowtest.Plan(t, d, io.Discard)
 		err := s.Validate(payload, nil)
-		if plan(payload) == nil && err != nil && !errors.Is(err, schema.ErrTooLarge) && !d.(*decoder).raw {
+		if plan(payload) == nil && err != nil && !errors.Is(err, schema.ErrTooLarge) {
 			t.Fatal(err)
 		}
 	})

@@ -13,8 +13,6 @@ import (
 	"varve/internal/table/rowvalue"
 )
 
-const connect = "org.apache.kafka.connect.data."
-
 // logical returns nil unless the type has a valid logical type, or one of Connect's or Debezium's names.
 func (d *decoder) logical(t avro.Type) *node {
 	if precision, scale := t.Decimal(); precision > 0 {
@@ -31,9 +29,9 @@ func (d *decoder) logical(t avro.Type) *node {
 	}
 	for _, name := range []string{t.Property("logicalType"), t.Property("connect.name")} {
 		switch {
-		case timeTypes[name].encoding == t.Kind():
-			return d.time(t, timeTypes[name])
-		case name == connect+"Decimal" && t.Kind() == "bytes":
+		case rowvalue.TimeTypes[name].Encoding == t.Kind():
+			return d.time(t, rowvalue.TimeTypes[name])
+		case name == rowvalue.ConnectDecimal && t.Kind() == "bytes":
 			precision, _ := strconv.Atoi(t.Property("connect.parameters", "connect.decimal.precision"))
 			if scale, err := strconv.Atoi(t.Property("connect.parameters", "scale")); err == nil {
 				return d.decimal(t, precision, scale)

@@ -1,6 +1,7 @@
 package columns
 
 import (
+	"encoding/json"
 	"errors"
 	"fmt"
 	"reflect"
@@ -11,7 +12,8 @@ import (
 	"varve/internal/table/iceberg"
 )
 
-// maxSourceBytes bounds a schema's names, aliases and numbers. A manifest's header has 1 MiB for the schema.
+// maxSourceBytes bounds a schema's names, aliases and numbers. A manifest's header has 1 MiB for the schema, and a
+// file's footer repeats each column's path for each row group.
 const maxSourceBytes = 768 << 10
 
 // ErrLimit is wrapped by the errors of Merge.
@@ -43,11 +45,12 @@ func Merge(schema iceberg.Schema, root *Shape, version int32) (iceberg.Schema, B
 	return schema, m.binding, nil
 }
 
-// Size returns the number of fields at all depths, and the bytes of their sources and escaped names.
+// Size returns the number of fields at all depths, and the bytes of their sources, escaped names and paths.
 func Size(fields []iceberg.Field) (count, bytes int) {
 	for _, f := range fields {
 		c, b := Size(f.Fields)
-		count, bytes = count+1+c, bytes+b+len(`\u0000`)*len(f.Name)
+		escaped, _ := json.Marshal(f.Name) // a string cannot fail
+		count, bytes = count+1+c, bytes+b+len(escaped)+c*len(f.Name)
 		for _, s := range f.Sources {
 			bytes += len(s)
 		}
@@ -82,11 +85,15 @@ func matchMembers(fields []iceberg.Field, shapes []*Shape) []match {
 	}
 	for how := range matchCount {
 		for i, s := range shapes {
-			m := &matches[i]
+			m, parent := &matches[i], s.messageSource()
 			for _, id := range m.identities[how] {
 				for _, at := range bySource[id] {
-					otherNumber := how != byNumber && s.Number != 0 && source(&fields[at], s.messageSource()) != ""
-					if !m.found && !taken[at] && !otherNumber && fits(&fields[at], s, true) {
+					if m.found || taken[at] {
+						continue
+					}
+					own := source(&fields[at], parent) != ""
+					otherNumber, otherRecord := how != byNumber && s.Number != 0 && own, how == byOwnAlias && !own
+					if !otherNumber && !otherRecord && fits(&fields[at], s, true) {
 						m.found, m.index, m.how, taken[at] = true, at, how, true
 					}
 				}
@@ -140,16 +147,16 @@ func (m *merger) members(fields []iceberg.Field, shapes []*Shape, depth int) []i
 
 // identify adds the sources by which other versions of s find f. It clears a name that is to change.
 func (m *merger) identify(f *iceberg.Field, s *Shape, found *match) {
-	known, messages := map[string]bool{}, 0
+	known, own, shared := map[string]bool{}, s.messageSource(), false
 	for _, id := range f.Sources {
-		if known[id] = true; strings.HasPrefix(id, numberSource) {
-			messages++
+		if known[id] = true; strings.HasPrefix(id, numberSource) || strings.HasPrefix(id, aliasSource) {
+			shared = shared || !strings.HasPrefix(id, own)
 		}
 	}
 	ids := &found.identities
 	version, _ := strconv.Atoi(source(f, versionSource))
 	// One message does not rename a column that it shares with another.
-	renamed := !known[ids[byName][0]] && found.how != byFieldAlias && m.version > version && messages <= 1
+	renamed := !known[ids[byName][0]] && found.how != byFieldAlias && m.version > version && !shared
 
 	f.Sources = slices.Clone(f.Sources)
 	if !found.found || renamed {
@@ -157,11 +164,7 @@ func (m *merger) identify(f *iceberg.Field, s *Shape, found *match) {
 			return strings.HasPrefix(id, nameSource) || strings.HasPrefix(id, versionSource)
 		}), ids[byName][0], versionSource+strconv.Itoa(m.version))
 	}
-	others := ids[byNumber]
-	if len(s.Aliases) > 0 {
-		others = append(others, ids[byFieldAlias]...)
-	}
-	for _, id := range others {
+	for _, id := range append(ids[byNumber], ids[byFieldAlias]...) {
 		if !known[id] {
 			known[id], f.Sources = true, append(f.Sources, id)
 		}

@@ -19,7 +19,7 @@ func typed(name string, kind iceberg.Kind, fields ...*Shape) *Shape {
 }
 
 func named(name string, aliases ...string) *Shape {
-	return &Shape{Name: name, Kind: iceberg.Long, Aliases: aliases}
+	return &Shape{Name: name, Kind: iceberg.Long, Aliases: aliases, Message: "R"}
 }
 
 func numbered(message, name string, number int) *Shape {
@@ -61,8 +61,8 @@ func TestMerge(t *testing.T) {
 		"map key":   {[]*Shape{mapOf(iceberg.Int), mapOf(iceberg.Long)}, "m:map m_2:map", "m:map"},
 		"no record": {versions: []*Shape{named(""), record(named("value"))}, want: "value value_2"},
 		"names": {versions: []*Shape{record(named("id"), named("ID"), named("kafka_offset"), named(Rest),
-			named("_partition"), named(""), named("a.b\x00"))},
-			want: "ID_2 _ _partition_2 a_b_ id kafka_offset_2 kafka_rest_2"},
+			named("_partition"), named(""), named("a.b\x00"), named("__filename"))},
+			want: "ID_2 _ __filename_2 _partition_2 a_b_ id kafka_offset_2 kafka_rest_2"},
 	} {
 		orders := []func(func(int, *Shape) bool){slices.All(c.versions), slices.Backward(c.versions)}
 		for reversed, order := range orders {
@@ -102,6 +102,31 @@ func TestLimits(t *testing.T) {
 		if got, _, err := Merge(schema, shape, 2); !errors.Is(err, ErrLimit) || got.ID != schema.ID {
 			t.Errorf("got schema %d and %v", got.ID, err)
 		}
+	}
+}
+
+func TestLimitsBoundManifestsAndFooters(t *testing.T) {
+	t.Parallel()
+	wide := func(nameBytes int) *Shape {
+		s := record()
+		for i := range MaxFields - 30 {
+			s.Fields = append(s.Fields, typed(fmt.Sprint(strings.Repeat("<", nameBytes), i), iceberg.Timestamptz))
+		}
+		return s
+	}
+	for _, n := range []int{50, 80, MaxNameLength} {
+		s, _, _ := Merge(table.BaseSchema(), wide(n), 1)
+		if _, _, err := iceberg.WriteManifest(s.Encode(), &iceberg.Snapshot{}, nil); err != nil {
+			t.Errorf("names of %d bytes: %v", n, err)
+		}
+	}
+	deep := wide(0)
+	for range MaxDepth - 1 {
+		deep.Name = strings.Repeat("a", MaxNameLength)
+		deep = record(deep)
+	}
+	if _, _, err := Merge(table.BaseSchema(), deep, 1); !errors.Is(err, ErrLimit) {
+		t.Errorf("4 MB of paths for each row group: %v", err)
 	}
 }
 
@@ -184,7 +209,7 @@ func randomShape(r *rand.Rand, kind iceberg.Kind, depth int) *Shape {
 			if f.Name = names[name]; message != "" {
 				f.Message, f.Number = message, 1+numbers[i]
 			} else if r.IntN(3) == 0 {
-				f.Aliases = []string{names[r.IntN(len(names))]}
+				f.Message, f.Aliases = "R", []string{names[r.IntN(len(names))]}
 			}
 			s.Fields = append(s.Fields, f)
 		}

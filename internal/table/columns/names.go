@@ -17,17 +17,18 @@ const MaxNameLength = 128
 // The prefixes of a field's Sources, which are stored. Names are quoted, since Postgres refuses NUL.
 const (
 	nameSource     = "name:"     // in records
-	aliasSource    = "alias:"    // another name in records
+	aliasSource    = "alias:"    // an Avro record, "#", and a name or alias of its field
 	numberSource   = "number:"   // a Protobuf message, "#", and a field number
 	reservedSource = "reserved:" // the name of a column of ours
 	versionSource  = "version:"  // of the schema that gave the name
 	jsonSource     = "json"
 )
 
-// reservedNames are Rest, and the metadata columns of Iceberg, Spark and Trino.
+// reservedNames are Rest, and the metadata columns of Iceberg, Spark, Trino and Arrow.
 var reservedNames = []string{Rest, "_file", "_pos", "_deleted", "_spec_id", "_partition", "_row_id", "_metadata",
 	"_last_updated_sequence_number", "_change_type", "_change_ordinal", "_commit_snapshot_id",
-	"$path", "$partition", "$file_modified_time", "$row_id"}
+	"$path", "$partition", "$file_modified_time", "$row_id",
+	"__filename", "__fragment_index", "__batch_index", "__last_in_fragment"}
 
 // SourceName returns the name that a field has in records. Our own columns have none.
 func SourceName(f *iceberg.Field) (name string, ok bool) {
@@ -71,14 +72,20 @@ func (s *Shape) identities() (ids [matchCount][]string) {
 		ids[byName] = sources(reservedSource, s.Name)
 	case s.Number != 0:
 		ids[byNumber] = []string{s.messageSource() + strconv.Itoa(s.Number)}
-	default:
+	case s.Message != "":
 		ids[byOwnAlias] = sources(nameSource, s.Aliases...)
-		ids[byFieldAlias] = append(sources(aliasSource, s.Name), sources(aliasSource, s.Aliases...)...)
+		ids[byFieldAlias] = sources(s.messageSource(), append([]string{s.Name}, s.Aliases...)...)
 	}
 	return ids
 }
 
-func (s *Shape) messageSource() string { return numberSource + s.Message + "#" }
+// messageSource begins the sources that the parent of s gives to the fields that it uses.
+func (s *Shape) messageSource() string {
+	if s.Number != 0 {
+		return numberSource + s.Message + "#"
+	}
+	return aliasSource + strconv.Quote(s.Message) + "#"
+}
 
 // names has the kinds of one struct's members, by their names without case.
 type names map[string]iceberg.Kind
@@ -98,6 +105,9 @@ func (n names) take(s *Shape, topLevel bool) string {
 	}
 	name := base
 	for i := 2; n[fold(name)] != "" || topLevel && !s.Reserved && slices.Contains(reservedNames, fold(name)); i++ {
+		if i == 10 { // counting on would take quadratic time
+			i = max(i, len(n))
+		}
 		name = base + "_" + strconv.Itoa(i)
 	}
 	n[fold(name)] = s.Kind

@@ -21,11 +21,11 @@ const (
 // A Shape is the column that a part of a record's schema wants. Shapes form a tree: no node occurs twice.
 type Shape struct {
 	Name string // ignored for the root and the parts of lists and maps
-	// Aliases are former names, as Avro has them.
-	Aliases []string
-	// Message and Number identify a Protobuf field, whatever its name. Message is the full name of its parent.
+	// Message names the parent, if that is a Protobuf message or an Avro record. Within it, a field is identified by
+	// its Protobuf Number, or by Aliases, its former names in Avro.
 	Message string
 	Number  int
+	Aliases []string
 	// Reserved marks a column of ours, such as Rest, which no field of a record shares.
 	Reserved bool
 

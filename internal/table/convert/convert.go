@@ -98,7 +98,7 @@ func (c *Converter) Add(ctx context.Context, bounds table.Range, batch record.Ba
 				return err
 			}
 		}
-		c.pendingBytes += rowOverhead + len(r.Key) + len(r.Value) + len(r.Headers)
+		c.pendingBytes += rowOverhead + r.size()
 		if c.pendingBytes >= maxPendingBytes {
 			c.pending = append(c.pending, r)
 			return c.flush(ctx)

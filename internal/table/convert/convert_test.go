@@ -10,6 +10,7 @@ import (
 
 	"varve/commitlog/record"
 	"varve/internal/registry/catalog"
+	parsers "varve/internal/registry/formats"
 	"varve/internal/registry/schema"
 	"varve/internal/registry/serde"
 	"varve/internal/table"
@@ -224,4 +225,67 @@ func TestFormatsAndVersionsShareOneFile(t *testing.T) {
 		t.Errorf("got %s", got)
 	}
 	f.converts(proto+"\x02\x08", "!no message", proto+"\x01", "!indexes", v1, "!")
+}
+
+func TestAnAliasStaysWithinItsRecordType(t *testing.T) {
+	t.Parallel()
+	f, id := newFixture(t, false), int32(0)
+	avro := func(name, field string) string {
+		id++
+		return f.register("orders-value", id, schema.Avro,
+			`{"type":"record","name":`+name+`,"fields":[{"type":"int","name":`+field+`}]}`) + "\x02"
+	}
+	f.converts(avro(`"Order"`, `"id"`), `{"id":1}`, avro(`"User"`, `"user","aliases":["id","n"]`), `{"user":1}`,
+		avro(`"Order"`, `"n"`), `{"n":1}`, avro(`"Refund"`, `"id"`), `{"id":1}`,
+		avro(`"Refund"`, `"refund","aliases":["id"]`), `{"id":1}`)
+	f.converts(avro(`"Person","aliases":["User"]`, `"person","aliases":["user"]`), `{"person":1}`)
+	f.hasColumns("id:int person:int n:int")
+}
+
+func TestRequiredFieldsMayBeSplitOverOccurrences(t *testing.T) {
+	t.Parallel()
+	f := newFixture(t, false)
+	value := f.register("orders-value", 1, schema.Protobuf, `syntax = "proto2";
+		message M { oneof o { P p = 1; int32 n = 2; } repeated P l = 3; }
+		message P { required int32 a = 1; required int32 b = 2; }`) + "\x00"
+	const a, b = "\x02\x08\x01", "\x02\x10\x02"
+	f.converts(value+"\x0a"+a+"\x0a"+b, `{"l":[],"p":{"a":1,"b":2}}`, value+"\x0a"+a+"\x0a"+a, "!P.b: the required",
+		value+"\x1a"+a+"\x1a"+b, "!required", value+"\x0a"+a+"\x10\x01\x0a"+b, "!required",
+		value+"\x0a"+a+"\x0a\x01\x10\x0a\x01\x02", "!malformed")
+}
+
+func TestDebeziumsTimesAreTheSameInAvroAndJSON(t *testing.T) {
+	t.Parallel()
+	for _, c := range [][3]string{
+		{"IsoTimestamp", `"1970-01-01T00:00:01Z"`, "1000000"},
+		{"ZonedTimestamp", `"infinity"`, "9223372036854775807"},
+		{"Timestamp", "-9223372036832400000", "-9223372036854775807"},
+		{"MicroTimestamp", "-9223372036854775808", "-9223372036854775807"},
+	} {
+		f, avroType, jsonType := newFixture(t, false), "long", "integer"
+		if c[1][0] == '"' {
+			avroType, jsonType = "string", "string"
+		}
+		name, want := `"io.debezium.time.`+c[0]+`"}`, `{"value":`+c[2]+"}"
+		text := `{"type":"` + avroType + `","connect.name":` + name
+		payload := must(must(parsers.Parse(schema.Source{Type: schema.Avro, Text: text})).Encode([]byte(c[1]), nil))
+		f.converts(f.register("orders-value", 1, schema.Avro, text)+string(payload), want,
+			f.register("orders-value", 2, schema.JSON, `{"type":"`+jsonType+`","title":`+name)+c[1], want)
+	}
+}
+
+func TestHugeRecordsAreBadRows(t *testing.T) {
+	t.Parallel()
+	f := newFixture(t, false)
+	c, huge := f.open(), make([]byte, 256<<20+1) // never touched, so it takes no memory
+	const headers = 100_001
+	for _, r := range []record.Record{{Value: huge}, {Key: huge, Value: []byte{0}},
+		{Value: []byte{0}, HeaderCount: headers, Headers: huge[:2*headers]}} {
+		must(0, c.write(t.Context(), &row{Record: r}))
+	}
+	for i, r := range f.rows(c) {
+		if r["kafka_error"] == nil || r["kafka_tombstone"] != false || (r["kafka_raw"] != nil) != (i == 2) {
+			t.Errorf("row %d has the error %v", i, r["kafka_error"])
+		}
+	}
 }

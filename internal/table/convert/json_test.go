@@ -223,3 +223,11 @@ func TestFlights(t *testing.T) {
 		`{"carrier":"UA","flight":1545,"tailnum":"N14228","dep_delay":-2}`))
 	f.hasColumns("carrier:string flight:long tailnum:string dep_delay:long")
 }
+
+func TestATitleIsNoFormat(t *testing.T) {
+	t.Parallel()
+	f := newFixture(t, false)
+	f.converts(f.register("orders-value", 1, schema.JSON, `{"properties":{"a":{"type":"string","title":"date"},
+		"b":{"type":"string","title":"bytes"},"c":{"type":"integer","title":"date"}}}`)+"{}", "{}")
+	f.hasColumns("a:string b:string c:long")
+}

@@ -19,6 +19,15 @@ import (
 const (
 	maxTimestamp  = 253402300799999 // ms: the end of the year 9999, beyond which engines fail
 	maxErrorRunes = 400
+
+	// These keep a row within a data file's limit. An empty header takes twelve times its size.
+	maxRecordBytes = 256 << 20
+	maxHeaders     = 100_000
+)
+
+var (
+	errSize    = errors.New("the record is over 256 MiB: read it with a consumer")
+	errHeaders = errors.New("the record has over 100,000 headers: read them with a consumer")
 )
 
 type row struct {
@@ -26,6 +35,8 @@ type row struct {
 	partition         int32
 	offset, timestamp int64
 }
+
+func (r *row) size() int { return len(r.Key) + len(r.Value) + len(r.Headers) }
 
 // A value says how a record's value is read. Without a decoder, its bytes are kept.
 type value struct {
@@ -40,6 +51,10 @@ func (c *Converter) classify(ctx context.Context, r *row) (v value, err error) {
 	var frame serde.Frame
 	header := r.LastHeader(serde.Value.Header())
 	switch {
+	case r.size() > maxRecordBytes:
+		v.invalid = errSize
+	case r.HeaderCount > maxHeaders:
+		v.invalid = errHeaders
 	case r.Value == nil:
 		return v, nil
 	case frame.Parse(r.Value, header):
@@ -92,15 +107,20 @@ func (c *Converter) write(ctx context.Context, r *row) error {
 	if r.timestamp >= 0 && r.timestamp <= maxTimestamp {
 		base[table.FieldTimestamp].SetLong(r.timestamp * 1000)
 	}
-	if r.Key != nil {
-		base[table.FieldKey].SetBytes(r.Key)
-	}
-	writeHeaders(base[table.FieldHeaders], r.Headers)
 	if v.hasID {
 		base[table.FieldSchemaID].SetInt(v.schemaID)
 	}
 	if v.invalid != nil {
 		base[table.FieldError].SetString(fmt.Sprintf("%.*s", maxErrorRunes, v.invalid))
+	}
+	if r.Key != nil && len(r.Key) <= maxRecordBytes { // erasure finds the row by it
+		base[table.FieldKey].SetBytes(r.Key)
+	}
+	if r.size() > maxRecordBytes {
+		return w.EndRow()
+	}
+	if r.HeaderCount <= maxHeaders {
+		writeHeaders(base[table.FieldHeaders], r.Headers)
 	}
 	if r.Value != nil && (v.invalid != nil || v.decoder == nil) {
 		base[table.FieldRaw].SetBytes(r.Value)

@@ -95,7 +95,7 @@ func (r *reader) read(offset, n, ahead int64) ([]byte, error) {
 		}
 		got, err := r.src.ReadAt(r.window[:want], offset)
 		r.window, r.offset = r.window[:got], offset
-		if got < want && err == io.EOF { //nolint:errorlint // a wrapped EOF is a broken connection
+		if got < want && err == io.EOF { // a wrapped EOF is a broken connection
 			return nil, damaged("it is shorter than recorded")
 		} else if got < want {
 			return nil, fmt.Errorf("read data file: %w", err)

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"varve/internal/table/iceberg"
+	"varve/internal/table/rowvalue"
 )
 
 const (
@@ -22,7 +23,7 @@ const (
 // An encoding is how Kafka Connect writes a type that JSON lacks.
 type encoding struct {
 	base64 bool
-	unit   time.Duration // of a time or date that is a number since 1970
+	time   *rowvalue.TimeType
 }
 
 func isNumber(raw []byte) bool { return raw[0] == '-' || raw[0] >= '0' && raw[0] <= '9' }
@@ -58,7 +59,9 @@ func (r *reader) text(n *node, text []byte) bool {
 	}
 	t, kind := parseTime(text)
 	switch {
-	case kind != n.kind:
+	case n.time != nil && n.time.Encoding == "string" && rowvalue.Infinities[string(text)] != 0:
+		n.column.SetLong(rowvalue.Infinities[string(text)])
+	case kind != n.kind && (n.time == nil || kind != iceberg.Timestamptz || n.time.Encoding != "string"):
 		return false
 	case kind == iceberg.Date:
 		n.column.SetLong(t.Unix() / secondsPerDay)
@@ -105,7 +108,7 @@ func (r *reader) number(n *node, raw []byte) bool {
 			v.Add(v, new(big.Int).Lsh(big.NewInt(1), 128))
 		}
 		return ok && n.column.SetDecimal(v.FillBytes(make([]byte, 16)))
-	case !isInteger(n.kind) && n.unit == 0:
+	case !isInteger(n.kind) && (n.time == nil || n.time.Encoding == "string"):
 		return false
 	}
 
@@ -116,14 +119,12 @@ func (r *reader) number(n *node, raw []byte) bool {
 	if err != nil || v != int64(int32(v)) && (n.kind == iceberg.Int || n.kind == iceberg.Date) {
 		return false
 	}
-	switch n.unit {
-	case time.Millisecond:
-		if v*1000/1000 != v {
+	if n.time != nil {
+		r.inexact = r.inexact || n.time.Unit == time.Nanosecond && v%1000 != 0
+		var ok bool
+		if v, ok = n.time.Value(v); !ok {
 			return false
 		}
-		v *= 1000
-	case time.Nanosecond:
-		r.inexact, v = r.inexact || v%1000 != 0, time.Unix(0, v).UnixMicro()
 	}
 	n.column.SetLong(v)
 	return true
@@ -139,11 +140,7 @@ func (r *reader) float(n *node, raw []byte) bool {
 	if err != nil {
 		return false
 	}
-	if bits == 32 {
-		n.column.SetFloat(float32(v))
-	} else {
-		n.column.SetDouble(v)
-	}
+	n.column.SetDouble(v)
 	if tiny := v*v == 0; bits == 32 || len(raw) > exactDigits || tiny {
 		if r.scratch = strconv.AppendFloat(r.scratch[:0], v, 'f', -1, bits); !bytes.Equal(r.scratch, raw) {
 			want, _ := significant(raw)

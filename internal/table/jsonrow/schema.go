@@ -4,52 +4,36 @@ import (
 	"cmp"
 	"slices"
 	"strings"
-	"time"
 
 	"varve/internal/registry/jsonschema"
 	"varve/internal/registry/schema"
 	"varve/internal/table/columns"
 	"varve/internal/table/datafile"
 	"varve/internal/table/iceberg"
+	"varve/internal/table/rowvalue"
 )
 
-const (
-	connect  = "org.apache.kafka.connect.data."
-	debezium = "io.debezium.time."
-	day      = 24 * time.Hour
+const orderedBytes = 64 << 10 // of a schema's text, in which the order of its properties is looked up
 
-	orderedBytes = 64 << 10 // of a schema's text, in which the order of its properties is looked up
-)
-
-type scalarType struct {
-	kind iceberg.Kind
-	unit time.Duration
+// scalars are keyed by a JSON type, and by a format, a connect.type or nothing.
+var scalars = map[[2]string]iceberg.Kind{
+	{"boolean"}: iceberg.Boolean, {"integer"}: iceberg.Long, {"number"}: iceberg.Double, {"string"}: iceberg.String,
+	{"string", "date-time"}: iceberg.Timestamptz, {"string", "date"}: iceberg.Date, {"string", "bytes"}: iceberg.Binary,
 }
 
-// scalars are keyed by a JSON type, and by a title, a format, a connect.type or nothing.
-var scalars = map[[2]string]scalarType{
-	{"boolean"}: {kind: iceberg.Boolean},
-	{"integer"}: {kind: iceberg.Long},
-	{"number"}:  {kind: iceberg.Double},
-	{"string"}:  {kind: iceberg.String},
+// jsonTypes are keyed by the encodings of times.
+var jsonTypes = map[string]string{"int": "integer", "long": "integer", "string": "string"}
 
-	{"string", "date-time"}: {kind: iceberg.Timestamptz},
-	{"string", "date"}:      {kind: iceberg.Date},
-	{"string", "bytes"}:     {kind: iceberg.Binary},
-
-	{"number", connect + "Decimal"}:    {kind: iceberg.Decimal},
-	{"string", connect + "Decimal"}:    {kind: iceberg.Decimal},
-	{"integer", connect + "Date"}:      {iceberg.Date, day},
-	{"integer", connect + "Time"}:      {iceberg.Long, time.Millisecond},
-	{"integer", connect + "Timestamp"}: {iceberg.Timestamptz, time.Millisecond},
-
-	{"integer", debezium + "Date"}:           {iceberg.Date, day},
-	{"integer", debezium + "Time"}:           {iceberg.Long, time.Millisecond},
-	{"integer", debezium + "NanoTime"}:       {iceberg.Long, time.Nanosecond},
-	{"integer", debezium + "Timestamp"}:      {iceberg.Timestamp, time.Millisecond},
-	{"integer", debezium + "MicroTimestamp"}: {iceberg.Timestamp, time.Microsecond},
-	{"integer", debezium + "NanoTimestamp"}:  {iceberg.Timestamp, time.Nanosecond},
-	{"string", debezium + "ZonedTimestamp"}:  {kind: iceberg.Timestamptz},
+// scalarOf returns no kind for other types. Connect puts its qualified names into titles; other titles are prose.
+func scalarOf(o *jsonschema.Outline) (iceberg.Kind, encoding) {
+	if t, ok := rowvalue.TimeTypes[o.Title]; ok && strings.Contains(o.Title, ".") && jsonTypes[t.Encoding] == o.Type {
+		return t.Kind, encoding{time: &t}
+	}
+	if o.Title == rowvalue.ConnectDecimal && (o.Type == "number" || o.Type == "string") {
+		return iceberg.Decimal, encoding{base64: true}
+	}
+	kind := cmp.Or(scalars[[2]string{o.Type, cmp.Or(o.Format, o.ConnectType)}], scalars[[2]string{o.Type}])
+	return kind, encoding{base64: kind == iceberg.Binary}
 }
 
 type decoder struct {
@@ -70,8 +54,7 @@ func New(s schema.Schema, _ []int) (columns.Decoder, error) {
 
 func (d *decoder) shapeOf(o *jsonschema.Outline) *columns.Shape {
 	s := &columns.Shape{Name: o.Name}
-	t := cmp.Or(scalars[[2]string{o.Type, cmp.Or(o.Title, "-")}],
-		scalars[[2]string{o.Type, cmp.Or(o.Format, o.ConnectType)}], scalars[[2]string{o.Type}])
+	kind, encoded := scalarOf(o)
 	switch {
 	case o.Properties != nil:
 		s.Kind = iceberg.Struct
@@ -82,15 +65,15 @@ func (d *decoder) shapeOf(o *jsonschema.Outline) *columns.Shape {
 		s.Kind, s.Fields = iceberg.List, listOf(d.shapeOf(o.Element))
 	case o.Type == "object" && o.Element.Type != "":
 		s.Kind, s.Fields = iceberg.Map, []*columns.Shape{{Kind: iceberg.String}, d.shapeOf(o.Element)}
-	case t.kind == "", t.kind == iceberg.Decimal && (min(o.Scale, o.Precision) < 0 ||
+	case kind == "", kind == iceberg.Decimal && (min(o.Scale, o.Precision) < 0 ||
 		max(o.Scale, o.Precision) > maxDigits):
 		s.Kind, s.JSON = iceberg.String, true
-	case t.kind == iceberg.Decimal:
-		s.Kind, s.Precision, s.Scale = t.kind, max(cmp.Or(o.Precision, maxDigits), o.Scale), o.Scale
+	case kind == iceberg.Decimal:
+		s.Kind, s.Precision, s.Scale = kind, max(cmp.Or(o.Precision, maxDigits), o.Scale), o.Scale
 	default:
-		s.Kind = t.kind
+		s.Kind = kind
 	}
-	d.encodings[s] = encoding{base64: s.Kind == iceberg.Binary || s.Kind == iceberg.Decimal, unit: t.unit}
+	d.encodings[s] = encoded
 	return s
 }
 

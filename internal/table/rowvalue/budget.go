@@ -1,4 +1,4 @@
-// Package rowvalue has what the decoders of Avro and Protobuf share: limits, and the conversion of decimals.
+// Package rowvalue has what the decoders of records share: limits, and the conversion of decimals and times.
 package rowvalue
 
 import (
@@ -29,7 +29,7 @@ type Budget int
 
 // NewBudget returns the budget of one record.
 func NewBudget(payload []byte) Budget {
-	return Budget(min(64<<10+4096*len(payload), 16<<20+valueBytes*len(payload)))
+	return Budget(min(64<<10+4096*len(payload), 16<<20+valueBytes*len(payload), 64<<20))
 }
 
 // Spend returns ErrExpands if the bytes exceed the budget.

@@ -16,6 +16,9 @@ const (
 	maxDigits    = 1000 // of a scale, and bytes of a value: conversion takes more than linear time
 )
 
+// ConnectDecimal is the name of Kafka Connect's decimal type.
+const ConnectDecimal = connect + "Decimal"
+
 // DecimalShape returns a decimal if Iceberg has it, and else a string. An unknown precision is 0.
 func DecimalShape(precision, scale int) *columns.Shape {
 	if precision < 1 || precision > maxPrecision || scale < 0 || scale > precision {
