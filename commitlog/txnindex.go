@@ -4,8 +4,6 @@ import (
 	"encoding/binary"
 	"errors"
 	"io/fs"
-
-	"varve/commitlog/record"
 )
 
 // AbortedTxn is one aborted transaction that a read_committed reader must skip: the data of
@@ -20,12 +18,6 @@ type AbortedTxn struct {
 // txnEntrySize is the size of an entry of .txnindex: version int16 = 0 and the four fields of
 // AbortedTxn.
 const txnEntrySize = 2 + 4*8
-
-// Contains reports whether the batch with that header belongs to the transaction.
-func (a AbortedTxn) Contains(b record.Batch) bool {
-	return b.Transactional() && a.ProducerID == b.ProducerID() && a.FirstOffset <= b.LastOffset() &&
-		b.BaseOffset() <= a.LastOffset
-}
 
 func (a AbortedTxn) append(b []byte) []byte {
 	b = binary.BigEndian.AppendUint16(b, 0)

@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"varve/commitlog"
+	"varve/internal/table/source"
 	"varve/metadata"
 	"varve/tiering/internal/reader"
 )
@@ -61,13 +62,7 @@ func (r *Reader) Aborted(tp metadata.TopicPartition, from, upTo, local int64) ([
 	return r.reader.Aborted(tp, from, upTo, local)
 }
 
-// A Scanner reads a partition's live segments on any broker, and bypasses the caches of chunks.
-type Scanner = reader.Scanner
-
-// ErrUnreadable is a Scanner's error for offsets that the bucket lacks, or whose objects are damaged.
-var ErrUnreadable = reader.ErrUnreadable
-
-// Scanner returns a Scanner of tp. leads says whether this broker is its leader.
-func (r *Reader) Scanner(tp metadata.TopicPartition, leads bool) *Scanner {
-	return r.reader.Scanner(tp, leads)
+// Scan returns a partition's live segments for conversion to a table. It works on any broker.
+func (r *Reader) Scan(tp metadata.TopicPartition, leaderEpoch int32) source.Remote {
+	return r.reader.Scan(tp, leaderEpoch)
 }

@@ -183,7 +183,9 @@ groups:
           runbook: docs/runbooks.md#varve_tier_tail_lag_seconds
 
       - alert: VarveTableStuck
-        expr: sum by (job, topic) (varve_table_lag_offsets{cause=~"bucket|registry|disk|error"}) > 0
+        expr: >-
+          sum by (job, topic) (varve_table_lag_offsets{cause=~"bucket|registry|disk|error"}) > 0
+          or time() - min by (job, topic) (varve_table_due_timestamp_seconds) > 120
         for: 10m
         labels:
           severity: warning

@@ -180,6 +180,11 @@ var stories = []story{
 		[]string{`varve_table_lag_offsets{topic="orders", cause="bucket"} = 0x9 1x110`},
 		20, "topic: orders", "Records of orders do not reach its table."},
 
+	{"VarveTableStuck", // a conversion hangs
+		[]string{`varve_table_due_timestamp_seconds{topic="orders"} = 30+60x120`},
+		[]string{`varve_table_due_timestamp_seconds{topic="orders"} = 30+60x9 570x110`},
+		22, "topic: orders", "Records of orders do not reach its table."},
+
 	{"VarveDeadLettersStuck",
 		[]string{`varve_share_group_dead_letters_failing{consumergroup="workers", topic="jobs"} = 0x9 1x4 0x105`},
 		[]string{`varve_share_group_dead_letters_failing{consumergroup="workers", topic="jobs"} = 0x9 1x110`},

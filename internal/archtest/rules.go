@@ -34,7 +34,7 @@ var layers = []struct {
 	{"internal/registry", 3}, {"internal/registry/client", 1}, {"internal/registry/serde", 1},
 	{"internal/registry/catalog", 0}, {"internal/registry/schema", 0}, {"internal/registry/formats", 0},
 	{"internal/registry/avro", 0}, {"internal/registry/protobuf", 0}, {"internal/registry/jsonschema", 0},
-	{"internal/table/feed", 4}, {"internal/table/source", 4}, {"internal/table/commit", 4},
+	{"internal/table/feed", 4}, {"internal/table/source", 2}, {"internal/table/commit", 4},
 	{"internal/table/rewrite", 4}, {"internal/table/work", 4}, {"internal/table/convert", 4},
 	{"internal/table/avrorow", 2}, {"internal/table/protorow", 2}, {"internal/table/jsonrow", 2},
 	{"internal/table/rowvalue", 2},

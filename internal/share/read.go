@@ -91,7 +91,9 @@ func (r *read) scan() (enough bool) {
 	err := r.Headers(func(h record.Batch) bool {
 		b := delivery.Batch{First: h.BaseOffset(), Last: h.LastOffset(), Empty: h.Count() == 0}
 		b.Aborted = h.Transactional() && !h.Control() && slices.ContainsFunc(r.Aborted,
-			func(t commitlog.AbortedTxn) bool { return t.Contains(h) })
+			func(t commitlog.AbortedTxn) bool {
+				return t.ProducerID == h.ProducerID() && t.FirstOffset <= b.Last && b.First <= t.LastOffset
+			})
 		end += int(h.Size())
 		r.batches, r.ends = append(r.batches, b), append(r.ends, end)
 		deliverable = deliverable || !b.Empty && !b.Aborted

@@ -19,11 +19,11 @@ import (
 	"varve/internal/memory"
 	"varve/internal/registry/validation"
 	"varve/internal/table"
+	"varve/internal/table/source"
 	"varve/internal/table/work"
 	"varve/metadata"
 	"varve/replica"
 	"varve/security"
-	"varve/tiering"
 )
 
 // The names of the jobs.
@@ -34,7 +34,7 @@ const (
 
 const (
 	tick       = time.Second
-	freshSlots = 8 // tables at a time; most wait for an upload
+	freshSlots = 64 // tables at a time; most wait for an upload
 )
 
 // Config of a Feed. All fields are required.
@@ -43,7 +43,7 @@ type Config struct {
 	Image      func() *metadata.Image
 	Topics     func() []work.Topic
 	Partitions *replica.Manager
-	Reader     *tiering.Reader
+	Scan       func(tp metadata.TopicPartition, leaderEpoch int32) source.Remote
 	Store      table.Store
 	// Upload stores a data file under an intent.
 	Upload   func(ctx context.Context, t *table.Table, body io.ReaderAt, size int64) (key string, err error)
@@ -62,6 +62,7 @@ type Feed struct {
 	cfg            Config
 	metrics        metrics
 	fresh, history lane
+	cores          chan struct{} // see core
 
 	mu struct {
 		sync.Mutex
@@ -95,11 +96,12 @@ type state struct {
 
 // New returns a Feed, and registers its metrics.
 func New(cfg Config) *Feed {
-	f := &Feed{cfg: cfg, metrics: newMetrics(cfg.Registerer)}
+	cores := max(runtime.GOMAXPROCS(0)/2, 1)
+	f := &Feed{cfg: cfg, metrics: newMetrics(cfg.Registerer), cores: make(chan struct{}, cores)}
 	f.fresh = lane{name: FreshJob, memory: cfg.FreshMemory, slots: jobs.NewLimit(freshSlots), due: f.freshDue,
 		run: f.runFresh}
-	f.history = lane{name: HistoryJob, memory: cfg.Limits.Memory, slots: jobs.NewLimit(max(runtime.GOMAXPROCS(0)/2, 1)),
-		due: historyDue, run: f.runHistory}
+	f.history = lane{name: HistoryJob, memory: cfg.Limits.Memory, slots: jobs.NewLimit(cores), due: historyDue,
+		run: f.runHistory}
 	for _, l := range []*lane{&f.fresh, &f.history} {
 		l.tables, l.wake = jobs.NewPartitions(tick, func(topic string) string { return topic }), jobs.NewSignal()
 	}
@@ -159,6 +161,7 @@ func (f *Feed) list(ctx context.Context, topics []work.Topic) (map[metadata.Topi
 			if s := f.mu.states[t.Fence]; s == nil || s.topic != topic.Name {
 				f.mu.states[t.Fence] = &state{topic: topic.Name}
 				f.mu.states[t.Fence].mu.failures = map[string]error{}
+				f.metrics.due.WithLabelValues(topic.Name).SetToCurrentTime()
 			}
 			states[topic.Name] = f.mu.states[t.Fence]
 		}
@@ -166,6 +169,7 @@ func (f *Feed) list(ctx context.Context, topics []work.Topic) (map[metadata.Topi
 	maps.DeleteFunc(f.mu.states, func(_ uuid.UUID, s *state) bool {
 		if states[s.topic] == nil {
 			f.metrics.lag.DeletePartialMatch(prometheus.Labels{"topic": s.topic})
+			f.metrics.due.DeleteLabelValues(s.topic)
 		}
 		return states[s.topic] != s
 	})

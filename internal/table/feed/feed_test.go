@@ -142,7 +142,10 @@ func TestUncleanElection(t *testing.T) {
 	// The transaction has lost its marker, and hangs.
 	c.awaitStable(1)
 	c.want("a", table.CauseTransaction)
-	c.check(kafkaops.AbortHanging(t.Context(), kadm.NewClient(c.client()), kafkaops.PartitionName{Topic: topic}, 1))
+	admin := kadm.NewClient(c.client())
+	c.check(testwait.Retry(time.Minute, 10*time.Millisecond, func() error { // coordinators may still be moving
+		return kafkaops.AbortHanging(t.Context(), admin, kafkaops.PartitionName{Topic: topic}, 1)
+	}))
 	c.awaitStable(6)
 	if status := c.want("a c d e", ""); len(status.SetAside) != 1 {
 		t.Errorf("set aside: %v", status.SetAside)

@@ -102,7 +102,9 @@ func (f *Feed) runFresh(ctx context.Context, v *view) error {
 	} else if late || began.Before(v.fresh.next) {
 		v.fresh.next = began
 	}
-	time.AfterFunc(time.Until(v.fresh.next), f.fresh.wake.Notify)
+	if wait := time.Until(v.fresh.next); wait < 10*tick { // else a tick is soon enough: each run lists all tables
+		time.AfterFunc(wait, f.fresh.wake.Notify)
+	}
 	if len(first) > 0 || late {
 		f.history.wake.Notify()
 	}

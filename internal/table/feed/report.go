@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"reflect"
+	"syscall"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -30,7 +31,7 @@ var causeLabels = map[table.Cause]string{table.CauseTransaction: "transaction", 
 	table.CauseGap: "gap", CauseBucket: "bucket", CauseRegistry: "registry", CauseDisk: "disk", CauseError: "error"}
 
 type metrics struct {
-	lag         *prometheus.GaugeVec
+	lag, due    *prometheus.GaugeVec
 	rows, bytes *prometheus.CounterVec
 	badRows     prometheus.Counter
 }
@@ -41,6 +42,9 @@ func newMetrics(reg prometheus.Registerer) metrics {
 		lag: f.NewGaugeVec(prometheus.GaugeOpts{Name: "varve_table_lag_offsets",
 			Help: "Offsets of the partitions led here that the last run left unconverted, by cause: transaction, " +
 				"history, gap, bucket, registry, disk or error. Absent while unknown."}, []string{"topic", "cause"}),
+		due: f.NewGaugeVec(prometheus.GaugeOpts{Name: "varve_table_due_timestamp_seconds",
+			Help: "When this broker is to convert a table's new records next. It stays in the past while that " +
+				"fails or hangs."}, []string{"topic"}),
 		rows: f.NewCounterVec(prometheus.CounterOpts{Name: "varve_table_converted_rows_total",
 			Help: "Records converted for tables, by the name of the job."}, []string{"name"}),
 		bytes: f.NewCounterVec(prometheus.CounterOpts{Name: "varve_table_converted_bytes_total",
@@ -71,7 +75,7 @@ func causeOf(missing, gaps []table.Range, stable int64, failure error) table.Cau
 		return CauseBucket
 	case errors.Is(failure, errRegistry):
 		return CauseRegistry
-	case errors.Is(failure, work.ErrNoSpace):
+	case errors.Is(failure, work.ErrNoSpace) || errors.Is(failure, syscall.ENOSPC):
 		return CauseDisk
 	}
 	return CauseError
@@ -120,13 +124,7 @@ func (f *Feed) reportLag(ctx context.Context, v *view, failure error) error {
 		}
 		sent[p.Partition] = last
 	}
-	for cause, label := range causeLabels {
-		if len(sent) == 0 {
-			f.metrics.lag.DeleteLabelValues(v.topic, label)
-		} else {
-			f.metrics.lag.WithLabelValues(v.topic, label).Set(float64(lag[cause]))
-		}
-	}
+	f.publish(v, lag)
 	if len(changed) > 0 {
 		if err := f.cfg.Store.Report(ctx, v.table, changed); err != nil {
 			return err
@@ -134,4 +132,23 @@ func (f *Feed) reportLag(ctx context.Context, v *view, failure error) error {
 	}
 	v.fresh.reported = sent
 	return nil
+}
+
+// publish sets a table's metrics, unless they were deleted during the turn: nothing would delete them again.
+func (f *Feed) publish(v *view, lag map[table.Cause]int64) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if f.mu.states[v.table.Fence] != v.state {
+		return
+	}
+	if !v.fresh.next.IsZero() {
+		f.metrics.due.WithLabelValues(v.topic).Set(float64(v.fresh.next.Unix()))
+	}
+	for cause, label := range causeLabels {
+		if len(lag) == 0 { // this broker leads no partition
+			f.metrics.lag.DeleteLabelValues(v.topic, label)
+		} else {
+			f.metrics.lag.WithLabelValues(v.topic, label).Set(float64(lag[cause]))
+		}
+	}
 }

@@ -7,26 +7,32 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"sync"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"varve/commitlog"
 	"varve/commitlog/record"
-	"varve/tiering"
 )
 
 // readBytes is how much of a log is copied at a time.
 const readBytes = 1 << 20
 
 // ErrGap says that some offsets cannot be read until they are repaired.
-var ErrGap = tiering.ErrUnreadable
+var ErrGap = errors.New("records are missing or damaged")
 
 // ErrBucket wraps other failures to read from the bucket.
 var ErrBucket = errors.New("reading from the bucket")
 
-// Remote is a partition in the bucket. Implemented by tiering.Scanner.
-type Remote interface {
-	Read(ctx context.Context, offset int64) (data []byte, end int64, err error)
+// A Remote finds the chunks of a partition in the bucket, by ascending offsets. end is the offset after the chunk, and
+// with ErrGap where to go on.
+type Remote func(ctx context.Context, offset int64) (c Chunk, end int64, err error)
+
+// A Chunk is some MB of a segment. Chunks may be read concurrently. Both methods may return ErrGap.
+type Chunk interface {
+	// Fetch returns the checked batches.
+	Fetch(ctx context.Context) ([]byte, error)
+	// Aborted lists the aborted transactions in [from, upTo). The bucket must have all markers below local.
 	Aborted(ctx context.Context, from, upTo, local int64) ([]commitlog.AbortedTxn, error)
 }
 
@@ -40,37 +46,65 @@ type Reader struct {
 	Buffer     *[]byte // readers of one goroutine may share it
 }
 
-// Read returns the committed data batches with offsets in [from, next), some MB at most. from <= next <= to, and to
-// must not exceed the last stable offset. The first and the last batch may have other offsets, too. They are valid
-// until Buffer is used again. With ErrGap, next is where to go on.
-func (r *Reader) Read(ctx context.Context, from, to int64) (batches []record.Batch, next int64, err error) {
-	local := r.Log != nil && from >= r.Log.LocalStart()
-	read := r.readRemote
-	if local {
-		read = r.readLocal
-	}
-	batches, next, err = read(ctx, from)
-	next = min(next, to)
-	batches = slices.DeleteFunc(batches, func(b record.Batch) bool {
-		return b.Control() || b.Count() == 0 || b.LastOffset() < from || b.BaseOffset() >= next
-	})
-	if err != nil || !slices.ContainsFunc(batches, record.Batch.Transactional) {
-		return batches, next, err
-	}
-
-	aborted, err := r.aborted(ctx, from, next, local)
-	if err != nil {
-		return nil, next, err
-	}
-	if local && from < r.Log.LocalStart() { // the segment has left the log, with its index
-		return nil, from, nil
-	}
-	return slices.DeleteFunc(batches, func(b record.Batch) bool {
-		return slices.ContainsFunc(aborted, func(a commitlog.AbortedTxn) bool { return a.Contains(b) })
-	}), next, nil
+// A Read has the committed data batches of the offsets up to End, some MB at most. The first and the last batch may
+// have other offsets, too.
+type Read struct {
+	End     int64
+	Local   bool // it is complete, and its batches are valid until Buffer is used again
+	running sync.WaitGroup
+	batches []record.Batch
+	err     error
 }
 
-func (r *Reader) readLocal(_ context.Context, from int64) (batches []record.Batch, next int64, err error) {
+// Wait returns the result. With ErrGap, End is where to go on.
+func (r *Read) Wait() ([]record.Batch, error) {
+	r.running.Wait()
+	if r.err != nil && !r.Local {
+		return nil, fmt.Errorf("%w: %w", ErrBucket, r.err)
+	}
+	return r.batches, r.err
+}
+
+// IsLocal reports whether an offset is in the log.
+func (r *Reader) IsLocal(offset int64) bool { return r.Log != nil && offset >= r.Log.LocalStart() }
+
+// Start begins a Read, which the caller must wait for. from <= End <= to, and to must not exceed the last stable
+// offset. Reads from the bucket go on in the background.
+func (r *Reader) Start(ctx context.Context, from, to int64) *Read {
+	read := &Read{Local: r.IsLocal(from)}
+	if read.Local {
+		read.batches, read.End, read.err = r.readLocal(from, to)
+		return read
+	}
+
+	// What the bucket has beyond the log's start may be from a leader that lost its end.
+	limit := r.HistoryEnd
+	if r.Log != nil {
+		if limit = r.Log.LocalStart(); from < r.Log.LogStart() {
+			return &Read{End: min(r.Log.LogStart(), to), err: ErrGap}
+		}
+	}
+	chunk, end, err := r.Remote(ctx, from)
+	if read.End, read.err = max(min(end, limit, to), from), err; err == nil {
+		read.running.Go(func() { read.batches, read.err = r.readRemote(ctx, chunk, from, read.End) })
+	}
+	return read
+}
+
+func (r *Reader) readLocal(from, to int64) ([]record.Batch, int64, error) {
+	var aborted []commitlog.AbortedTxn
+	batches, next, err := r.copyLocal(from)
+	if to = min(to, next); slices.ContainsFunc(batches, record.Batch.Transactional) {
+		// An abort leaves the index with its records, by compaction or trimming. So those are read again after it.
+		if aborted, err = r.Log.Aborted(from, to); err == nil {
+			batches, next, err = r.copyLocal(from)
+			to = min(to, next)
+		}
+	}
+	return committed(batches, from, to, aborted), to, err
+}
+
+func (r *Reader) copyLocal(from int64) (batches []record.Batch, next int64, err error) {
 	next = r.Log.End()
 	s, err := r.Log.Read(from, next, readBytes, true)
 	defer s.Release()
@@ -97,35 +131,34 @@ func (r *Reader) readLocal(_ context.Context, from int64) (batches []record.Batc
 	return batches, next, err
 }
 
-func (r *Reader) readRemote(ctx context.Context, from int64) ([]record.Batch, int64, error) {
-	// What the bucket has beyond the log's start may be from a leader that lost its end.
-	limit := r.HistoryEnd
-	if r.Log != nil {
-		if limit = r.Log.LocalStart(); from < r.Log.LogStart() {
-			return nil, r.Log.LogStart(), ErrGap
-		}
+func (r *Reader) readRemote(ctx context.Context, chunk Chunk, from, to int64) ([]record.Batch, error) {
+	data, err := chunk.Fetch(ctx)
+	batches := committed(split(data), from, to, nil)
+	if err != nil || !slices.ContainsFunc(batches, record.Batch.Transactional) {
+		return batches, err
 	}
-	data, next, err := r.Remote.Read(ctx, from)
-	if err != nil {
-		err = fmt.Errorf("%w: %w", ErrBucket, err)
-	}
-	return split(data), min(next, limit), err
-}
 
-// aborted lists the aborted transactions that overlap [from, to).
-func (r *Reader) aborted(ctx context.Context, from, to int64, local bool) (txns []commitlog.AbortedTxn, err error) {
+	var local []commitlog.AbortedTxn
 	bucketEnd := r.HistoryEnd
 	if r.Log != nil { // the log comes first: what leaves it after that is in the bucket by then
-		if txns, err = r.Log.Aborted(from, to); err != nil || local {
-			return txns, err
+		if local, err = r.Log.Aborted(from, to); err != nil {
+			return nil, err
 		}
 		bucketEnd = r.Log.FirstSegment()
 	}
-	remote, err := r.Remote.Aborted(ctx, from, to, bucketEnd)
-	if err != nil {
-		err = fmt.Errorf("%w: %w", ErrBucket, err)
-	}
-	return append(txns, remote...), err
+	remote, err := chunk.Aborted(ctx, from, to, bucketEnd)
+	return committed(batches, from, to, append(local, remote...)), err
+}
+
+// committed keeps the batches that have committed records in [from, to).
+func committed(batches []record.Batch, from, to int64, aborted []commitlog.AbortedTxn) []record.Batch {
+	return slices.DeleteFunc(batches, func(b record.Batch) bool {
+		first, last, producer := b.BaseOffset(), b.LastOffset(), b.ProducerID()
+		return b.Control() || b.Count() == 0 || last < from || first >= to ||
+			b.Transactional() && slices.ContainsFunc(aborted, func(a commitlog.AbortedTxn) bool {
+				return a.ProducerID == producer && a.FirstOffset <= last && first <= a.LastOffset
+			})
+	})
 }
 
 // split returns the whole batches of data.

@@ -67,7 +67,25 @@ func (l *Limits) TempFile(bytes int64) (*os.File, error) {
 	if err := vfs.OS().Remove(path); err != nil {
 		return nil, errors.Join(err, f.Close())
 	}
+	writeBehind(f.OS(), 0, f.WriteBack)
 	return f.OS(), nil
+}
+
+// writeBehind sends a growing file to the disk in small steps, until it is closed. Producers may wait for a syncfs,
+// which would else have to write all of it.
+func writeBehind(f *os.File, written int64, writeBack func(offset, n int64) error) {
+	const step, interval = 1 << 20, 50 * time.Millisecond
+	time.AfterFunc(interval, func() {
+		info, err := f.Stat()
+		for ; err == nil && written+step <= info.Size(); written += step {
+			err = writeBack(written, step)
+		}
+		if err != nil {
+			_ = f.Close() // its bytes may be lost, so its owner must fail
+			return
+		}
+		writeBehind(f, written, writeBack)
+	})
 }
 
 // Free returns how many bytes temporary files may take now.

@@ -3,6 +3,7 @@ package work
 import (
 	"errors"
 	"os"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -32,4 +33,26 @@ func TestTempFileHasNoNameAndNeedsSpace(t *testing.T) {
 	if names, err := os.ReadDir(dir); len(names) > 0 || err != nil || f.Close() != nil {
 		t.Error(names, err)
 	}
+}
+
+func TestTempFileIsWrittenBehind(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		f, err := os.CreateTemp(t.TempDir(), "")
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer f.Close()
+		var written atomic.Int64
+		writeBehind(f, 0, func(offset, n int64) error {
+			written.CompareAndSwap(offset, offset+n)
+			return nil
+		})
+		for _, size := range []int64{0, 3 << 20, 5 << 20} {
+			err := f.Truncate(size + 100)
+			if time.Sleep(time.Second); err != nil || written.Load() != size {
+				t.Errorf("%d of %d bytes: %v", written.Load(), size, err)
+			}
+		}
+	})
 }

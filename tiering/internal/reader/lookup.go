@@ -236,14 +236,20 @@ func (r *Reader) Aborted(tp metadata.TopicPartition, from, upTo, local int64) ([
 	if wait != nil || err != nil {
 		return nil, wait, err
 	}
+	txns, _, wait, err := r.abortedIn(rows, from, upTo)
+	return txns, wait, err
+}
 
-	var txns, cut []commitlog.AbortedTxn
+// abortedIn returns the transactions in [from, upTo) that rows abort. last says that later segments abort no more.
+func (r *Reader) abortedIn(rows []metadata.RemoteSegment, from, upTo int64) (txns []commitlog.AbortedTxn, last bool,
+	_ <-chan struct{}, _ error) {
+	var cut []commitlog.AbortedTxn
 	first := manifest.SegmentOf(rows, from)
 	for i := first; i < len(rows); i++ {
 		if i > first && rows[i-1].EndOffset < rows[i].BaseOffset {
 			index, wait, err := r.abortsBeforeGap(&rows[i-1])
 			if wait != nil || err != nil {
-				return nil, wait, err
+				return nil, false, wait, err
 			}
 			cut, _ = commitlog.AppendAborted(cut, index, from, upTo)
 		}
@@ -253,10 +259,9 @@ func (r *Reader) Aborted(tp metadata.TopicPartition, from, upTo, local int64) ([
 
 		table, wait, err := r.table(&rows[i])
 		if wait != nil || err != nil {
-			return nil, wait, err
+			return nil, false, wait, err
 		}
 
-		var last bool
 		txns, last = commitlog.AppendAborted(txns, table.TxnIndex, from, upTo)
 		if last {
 			break
@@ -269,7 +274,7 @@ func (r *Reader) Aborted(tp metadata.TopicPartition, from, upTo, local int64) ([
 			txns = append(txns, a)
 		}
 	}
-	return txns, nil, nil
+	return txns, last, nil, nil
 }
 
 // newestOfChunk returns the greatest timestamp in chunk i of p's segment. It has to read the last

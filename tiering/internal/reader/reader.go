@@ -72,6 +72,8 @@ type Reader struct {
 	tables  *lru.Cache[uuid.UUID, *segment.Bundle]
 	streams *streams
 
+	abortFree *lru.Cache[scanKey, offsetRange] // see scannedChunk.Aborted
+
 	ctx       context.Context // of the fills
 	cancel    context.CancelFunc
 	running   sync.WaitGroup
@@ -126,6 +128,7 @@ func New(live *manifest.Catalog, host Host, cfg Config) *Reader {
 	}
 	r.store = &store{Bucket: cfg.Bucket, silence: cfg.Silence, running: &r.running}
 	r.tables = lru.NewCache[uuid.UUID, *segment.Bundle](tableBytes)
+	r.abortFree = lru.NewCache[scanKey, offsetRange](maxAbortFree)
 	r.streams = newStreams()
 	r.chunkGets = newFills(r.ctx, &r.running, 0, r.chunks.has) // the cache admits them
 	r.tableGets = newFills(r.ctx, &r.running, tablesInFlight, func(id uuid.UUID) bool {
