@@ -7,6 +7,8 @@ import (
 	"crypto/x509"
 	"encoding/json"
 	"io/fs"
+	"log/slog"
+	"maps"
 	"net/http"
 	"os"
 	"path/filepath"
@@ -17,14 +19,16 @@ import (
 	"github.com/minio/minio-go/v7"
 	"github.com/minio/minio-go/v7/pkg/credentials"
 
+	"varve/internal/cli/dev"
 	"varve/internal/test/testcluster"
 	"varve/internal/test/testenv"
+	"varve/internal/test/testpg"
 )
 
 // TestOnlyReadersGetIn: with TLS and logins, alice may read one topic, and only describe the other.
 func TestOnlyReadersGetIn(t *testing.T) {
 	t.Parallel()
-	broker := testcluster.StartDev(t, t.TempDir(), "--secure")
+	broker := startSecure(t)
 	admin, alice := logIn(t, broker, "admin"), logIn(t, broker, "alice")
 	for name, operation := range map[string]string{"orders": "read", "salaries": "describe"} {
 		admin.varve("topic", "create", name, "-c", "varve.table.enable=true", "-c", "varve.table.commit.interval.ms=200")
@@ -57,13 +61,29 @@ func TestOnlyReadersGetIn(t *testing.T) {
 	}
 }
 
+// startSecure runs a broker with the users of varve dev --secure, and TLS on the HTTP port, too.
+func startSecure(t *testing.T) *testcluster.Broker {
+	s, dir, database := newShell(t), t.TempDir(), testpg.URL(t)
+	secrets, err := dev.NewDevSecurity(filepath.Join(dir, "secure"), "127.0.0.1:0")
+	s.must(err)
+	s.must(secrets.Enrol(s.ctx, database, slog.New(slog.DiscardHandler)))
+	settings := secrets.Settings()
+	maps.Copy(settings, map[string]string{"node.id": "1", "listeners": "SASL_SSL://127.0.0.1:0",
+		"varve.http.listen": "127.0.0.1:0", "varve.http.security.protocol": "SASL_SSL", "log.dirs": dir + "/log",
+		"varve.metadata.url": database, "varve.bucket.url": "file://" + dir + "/bucket"})
+	text, err := json.Marshal(settings)
+	s.must(err)
+	s.must(os.WriteFile(dir+"/varve.yaml", text, 0o600))
+	return testcluster.StartBroker(t, dir, dir+"/varve.yaml")
+}
+
 type user struct {
 	shell
 	name, ca string
 }
 
 func logIn(t *testing.T, broker *testcluster.Broker, name string) user {
-	secrets := filepath.Join(broker.Dir, "data", "secure")
+	secrets := filepath.Join(broker.Dir, "secure")
 	u := user{shell: newShell(t), name: name, ca: filepath.Join(secrets, "ca.pem")}
 	password, err := os.ReadFile(filepath.Join(secrets, name, "password"))
 	u.must(err)
@@ -109,7 +129,7 @@ func (u user) vendedKeys(broker *testcluster.Broker, table string) (open func() 
 	u.must(err)
 
 	return func() (n int) {
-		u.must(fs.WalkDir(os.DirFS(broker.BucketDir(u.t)), ".", func(key string, entry fs.DirEntry, err error) error {
+		u.must(fs.WalkDir(os.DirFS(broker.Dir+"/bucket"), ".", func(key string, entry fs.DirEntry, err error) error {
 			if err != nil || entry.IsDir() {
 				return err
 			}

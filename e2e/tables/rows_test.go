@@ -196,7 +196,6 @@ func (s *scene) consume(ends kadm.ListedOffsets) map[string][]row {
 func (s *scene) compare(when string, n int) {
 	want := s.consume(s.awaitTables())
 	for _, engine := range engines() {
-		s.t.Log(time.Now().Format(time.TimeOnly), when, engine)
 		got, err := s.query(engine, s.names...)
 		if err != nil {
 			s.t.Errorf("%s: %v", when, err)
