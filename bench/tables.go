@@ -27,7 +27,6 @@ var tableRecords = flag.Int("table-records", 3_000_000, "records of the longest 
 const (
 	tablesMeasure = "tables"
 	tablesHeading = "\n## Tables\n"
-	maxTableRuns  = 3 // keeps the measure under six minutes
 	tableTimeout  = 2 * time.Minute
 	clientsScript = "testdata/clients/clients.sh"
 )
@@ -81,7 +80,7 @@ func measureTables(o options, dir string, report func(figures)) (err error) {
 	}
 	store.slow.Store(true)
 	steps := []func(figures) error{r.freshness, r.produceLatency, r.unlimit, r.speeds}
-	for range min(o.pairs, maxTableRuns) {
+	for range o.pairs {
 		f := figures{}
 		for _, step := range steps {
 			if err := step(f); err != nil {

@@ -24,7 +24,7 @@ type newcomer struct {
 func TestREADMEAndTutorials(t *testing.T) {
 	t.Parallel()
 	need(t, "git", "make")
-	w := readWalkthrough(t, "README.md", "docs/tutorials/*.md")
+	w := readWalkthrough(t, "README.md", "docs/tutorials/*.md", "docs/tables.md")
 
 	// The build needs the host's caches. CI runs make test itself, so here make only prints it.
 	bin := t.TempDir()
@@ -39,6 +39,7 @@ func TestREADMEAndTutorials(t *testing.T) {
 	n.quickStart()
 	n.firstDay()
 	n.history()
+	n.tables()
 	if len(w.steps) > 0 {
 		t.Errorf("these commands were not run: %q", w.steps)
 	}
@@ -151,4 +152,15 @@ func (n newcomer) history() {
 	n.does("Verify the bucket", " 0 problems")
 	n.interrupt(dev)
 	n.does("Clean up")
+}
+
+func (n newcomer) tables() {
+	dev := n.startDev("Start a broker")
+	n.does("Enable a table", "price", "double")
+	n.does("Query it", "lamp", "24.5")
+	for _, want := range []string{"lamp", "[]", "lamp"} {
+		query := strings.TrimPrefix(strings.Trim(n.next("Query it"), "`"), "sql")
+		n.run("newcomer", `duckdb -json -init varve.sql -c "`+query+`"`, want)
+	}
+	n.interrupt(dev)
 }
