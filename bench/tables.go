@@ -9,7 +9,6 @@ import (
 	"fmt"
 	"net/http"
 	"os/exec"
-	"strconv"
 	"strings"
 	"text/template"
 	"time"
@@ -133,7 +132,8 @@ func (r *tablesRun) total(topic, name string) (int, error) {
 	if err := json.Unmarshal(body, &loaded); err != nil || loaded.Metadata.Current() == nil {
 		return 0, err
 	}
-	return strconv.Atoi(loaded.Metadata.Current().Summary["total-"+name])
+	s := loaded.Metadata.Current().Summary
+	return int(map[string]int64{"records": s.Rows, "files-size": s.Bytes}[name]), nil
 }
 
 // enable turns a topic's table on, and waits until it has at least want rows.

@@ -16,6 +16,7 @@ import (
 	"varve/internal/memory"
 	"varve/internal/table"
 	"varve/internal/table/iceberg"
+	"varve/internal/test/testenv"
 	"varve/internal/test/testpg"
 	"varve/metadata"
 	"varve/tiering"
@@ -151,6 +152,7 @@ func TestDeletedTopicKeepsTableUntilPurged(t *testing.T) {
 }
 
 func TestRepair(t *testing.T) {
+	testenv.CI(t)
 	t.Parallel()
 	r := newRig(t)
 	var end int64
@@ -192,6 +194,9 @@ func TestCheckAgainstListing(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
+			if name != "restore" {
+				testenv.CI(t)
+			}
 			t.Parallel()
 			r := newRig(t)
 			lost, late := r.append(10), r.append(20)

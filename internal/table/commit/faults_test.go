@@ -61,6 +61,7 @@ func TestLostCommitResponse(t *testing.T) {
 // TestFaults has committers crash, lose responses and overtake each other. After each step the current snapshot has
 // exactly the live files' offsets, and the oldest one can be read.
 func TestFaults(t *testing.T) {
+	testenv.CI(t)
 	t.Parallel()
 	r, random := newRig(t), rand.New(rand.NewPCG(testenv.Seed(t), 0))
 	steps, end := 30, int64(0)

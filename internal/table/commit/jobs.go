@@ -75,7 +75,7 @@ func (c *Committer) topicName(id metadata.TopicID) string {
 	if im, _ := c.cfg.Topics(); im.Topics[id] != nil {
 		return im.Topics[id].Name
 	}
-	return uuid.UUID(id).String()
+	return id.String()
 }
 
 // RunOnce does what is due for the tables that this broker commits.
@@ -105,7 +105,7 @@ func (c *Committer) RunOnce(ctx context.Context) error {
 	for id, t := range tables {
 		settings := cmp.Or(wanted[id], unlistedSettings)
 		switch {
-		case table.Owner(workers, uuid.UUID(id)) != c.cfg.Self:
+		case table.Owner(workers, id) != c.cfg.Self:
 			continue
 		case c.decide(im, id, t, settings) != keep:
 			round.Go(ctx, unlimited, id, 0, func() error { return c.reconcile(ctx, id, t) })

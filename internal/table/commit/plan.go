@@ -7,7 +7,6 @@ import (
 	"hash/crc32"
 	"iter"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
@@ -137,7 +136,7 @@ func (t *totals) add(f iceberg.DataFile) {
 	*t = totals{t.files + 1, t.rows + f.Rows, t.bytes + f.Bytes}
 }
 
-func summarize(parent map[string]string, added, removed totals) map[string]string {
+func summarize(parent iceberg.Summary, added, removed totals) iceberg.Summary {
 	operation := "overwrite"
 	switch {
 	case removed.files == 0:
@@ -147,22 +146,10 @@ func summarize(parent map[string]string, added, removed totals) map[string]strin
 	case added.rows == removed.rows: // a rewrite only ever leaves rows out
 		operation = "replace"
 	}
-	summary := map[string]string{"operation": operation,
-		"total-delete-files": "0", "total-position-deletes": "0", "total-equality-deletes": "0"}
-	count := func(name, removedPrefix string, plus, minus int64) {
-		before, _ := strconv.ParseInt(parent["total-"+name], 10, 64) // 0 without a parent
-		summary["total-"+name] = strconv.FormatInt(before+plus-minus, 10)
-		if plus > 0 {
-			summary["added-"+name] = strconv.FormatInt(plus, 10)
-		}
-		if minus > 0 {
-			summary[removedPrefix+name] = strconv.FormatInt(minus, 10)
-		}
-	}
-	count("data-files", "deleted-", added.files, removed.files)
-	count("records", "deleted-", added.rows, removed.rows)
-	count("files-size", "removed-", added.bytes, removed.bytes)
-	return summary
+	return iceberg.Summary{Operation: operation,
+		AddedFiles: added.files, RemovedFiles: removed.files, Files: parent.Files + added.files - removed.files,
+		AddedRows: added.rows, RemovedRows: removed.rows, Rows: parent.Rows + added.rows - removed.rows,
+		AddedBytes: added.bytes, RemovedBytes: removed.bytes, Bytes: parent.Bytes + added.bytes - removed.bytes}
 }
 
 // expire drops old snapshots, never the current one, and the schemas that only they used.

@@ -1,6 +1,7 @@
 package commit
 
 import (
+	"encoding/json"
 	"fmt"
 	"maps"
 	"sort"
@@ -72,7 +73,11 @@ func (h *history) want(want string) {
 		number[s.ID] = s.SequenceNumber
 		equal(h.t, number[s.ParentID], s.SequenceNumber-1)
 	}
-	s := h.Metadata.Current().Summary
+	var file struct {
+		Snapshots []struct{ Summary map[string]string }
+	}
+	is(h.t, json.Unmarshal(h.Objects[h.Key], &file), nil)
+	s := file.Snapshots[len(file.Snapshots)-1].Summary
 	got := fmt.Sprint(s["operation"], " +", s["added-records"], " -", s["deleted-records"], " =", s["total-records"])
 	for _, m := range h.Manifests {
 		entries, err := h.change.Entries(m)
@@ -150,6 +155,8 @@ func TestPlanCostDoesNotGrow(t *testing.T) {
 
 // TestLargestSchemas has the most columns, with the longest names that a table takes, of a character that JSON escapes.
 func TestLargestSchemas(t *testing.T) {
+	testenv.CI(t)
+	testenv.NoRace(t)
 	t.Parallel()
 	h := newHistory(t)
 	base, _ := columns.Size(table.BaseSchema().Fields)

@@ -35,13 +35,30 @@ type Metadata struct {
 
 // A Snapshot is the set of a table's data files at one time.
 type Snapshot struct {
-	ID             int64             `json:"snapshot-id"`
-	ParentID       int64             `json:"parent-snapshot-id,omitempty"`
-	SequenceNumber int64             `json:"sequence-number"`
-	TimestampMs    int64             `json:"timestamp-ms"`
-	ManifestList   string            `json:"manifest-list"` // a path
-	Summary        map[string]string `json:"summary"`
-	SchemaID       int               `json:"schema-id"`
+	ID             int64   `json:"snapshot-id"`
+	ParentID       int64   `json:"parent-snapshot-id,omitempty"`
+	SequenceNumber int64   `json:"sequence-number"`
+	TimestampMs    int64   `json:"timestamp-ms"`
+	ManifestList   string  `json:"manifest-list"` // a path
+	Summary        Summary `json:"summary"`
+	SchemaID       int     `json:"schema-id"`
+}
+
+// A Summary says what a snapshot has changed. Engines plan with its totals.
+type Summary struct {
+	Operation       string `json:"operation"`
+	AddedFiles      int64  `json:"added-data-files,string,omitempty"`
+	AddedRows       int64  `json:"added-records,string,omitempty"`
+	AddedBytes      int64  `json:"added-files-size,string,omitempty"`
+	RemovedFiles    int64  `json:"deleted-data-files,string,omitempty"`
+	RemovedRows     int64  `json:"deleted-records,string,omitempty"`
+	RemovedBytes    int64  `json:"removed-files-size,string,omitempty"`
+	Files           int64  `json:"total-data-files,string"`
+	Rows            int64  `json:"total-records,string"`
+	Bytes           int64  `json:"total-files-size,string"`
+	DeleteFiles     int64  `json:"total-delete-files,string"`
+	PositionDeletes int64  `json:"total-position-deletes,string"`
+	EqualityDeletes int64  `json:"total-equality-deletes,string"`
 }
 
 // Current returns the current snapshot, or nil if there is none.
