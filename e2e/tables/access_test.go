@@ -31,8 +31,10 @@ func TestOnlyReadersGetIn(t *testing.T) {
 	broker := startSecure(t)
 	admin, alice := logIn(t, broker, "admin"), logIn(t, broker, "alice")
 	for name, operation := range map[string]string{"orders": "read", "salaries": "describe"} {
-		admin.varve("topic", "create", name, "-c", "varve.table.enable=true", "-c", "varve.table.commit.interval.ms=200")
-		admin.varve("security", "acl", "create", "--allow-principal", "alice", "--operation", operation, "--topic", name)
+		admin.varve("topic", "create", name, "-c", "varve.table.enable=true",
+			"-c", "varve.table.commit.interval.ms=200")
+		admin.varve("security", "acl", "create", "--allow-principal", "alice",
+			"--operation", operation, "--topic", name)
 		_, err := admin.run(name+"\n", testcluster.Binary(t), "topic", "produce", name)
 		admin.must(err)
 		admin.varve("table", "describe", name, "--wait")

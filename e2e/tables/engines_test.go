@@ -77,7 +77,8 @@ func (s shell) query(engine string, tables ...string) (rows map[string][]row, er
 	setup := strings.ReplaceAll(s.varve("table", "connect", engine), "<password>", s.password)
 	output := filepath.Join(s.t.TempDir(), "rows.json")
 	script := filepath.Join(testcluster.Root(s.t), "testdata", "clients", "clients.sh")
-	if _, err := s.run(setup, script, append([]string{"table", engine, "/dev/stdin", output}, tables...)...); err != nil {
+	args := append([]string{"table", engine, "/dev/stdin", output}, tables...)
+	if _, err := s.run(setup, script, args...); err != nil {
 		return nil, err
 	}
 	text, err := os.ReadFile(output)

@@ -121,7 +121,8 @@ func (s *scene) records(tp topic, v version) (records []*kgo.Record) {
 // rowOf returns the row that a consumed record must have.
 func (s *scene) rowOf(r *kgo.Record) row {
 	want := row{"kafka_partition": r.Partition, "kafka_offset": r.Offset, "kafka_key": latin1(r.Key),
-		"kafka_timestamp": r.Timestamp.UTC().Format(time.DateOnly + "T15:04:05.000Z"), "kafka_tombstone": r.Value == nil}
+		"kafka_timestamp": r.Timestamp.UTC().Format(time.DateOnly + "T15:04:05.000Z"),
+		"kafka_tombstone": r.Value == nil}
 	var headers []row
 	for _, h := range r.Headers {
 		headers = append(headers, row{"key": h.Key, "value": latin1(h.Value)})

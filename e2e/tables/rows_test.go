@@ -205,7 +205,8 @@ func (s *scene) compare(when string, n int) {
 			missing, extra := s.without(want[name], got[name]), s.without(got[name], want[name])
 			if len(want[name]) != n || len(missing)+len(extra) > 0 {
 				s.t.Errorf("%s, %s of %s: %d records, want %d\n%d missing: %s\n%d extra: %s", when, engine, name,
-					len(want[name]), n, len(missing), missing[:min(2, len(missing))], len(extra), extra[:min(2, len(extra))])
+					len(want[name]), n, len(missing), missing[:min(2, len(missing))],
+					len(extra), extra[:min(2, len(extra))])
 			}
 		}
 	}
