@@ -116,7 +116,7 @@ func TestCredentialsEnd(t *testing.T) {
 	}{
 		"another broker":  {f.start, 200, 200},
 		"another cluster": {func() { f.secret = "other"; f.start() }, 401, 403},
-		"expiry":          {func() { f.now = f.now.Add(credentials.KeysTTL) }, 401, 400},
+		"expiry":          {func() { f.now = f.now.Add(credentials.KeysTTL) }, 401, 403}, // DuckDB renews on 403
 		"new password":    {func() { f.setPassword("second") }, 401, 403},
 		"deleted user":    {func() { f.access = &metadata.Access{ACLs: f.access.ACLs} }, 401, 403},
 		"disabled table":  {func() { f.topics = nil }, 404, 403},

@@ -36,7 +36,8 @@ func (p *proxy) authenticate(ctx context.Context, r *http.Request) (*admin.User,
 	})
 	switch {
 	case errors.Is(invalid, credentials.ErrExpired):
-		err = &s3Error{http.StatusBadRequest, "ExpiredToken", "The keys have expired: load the table again."}
+		// S3 has 400 here. DuckDB keeps using the keys of earlier queries, and only 403 makes it get new ones.
+		err = &s3Error{http.StatusForbidden, "ExpiredToken", "The keys have expired: load the table again."}
 	case errors.Is(invalid, credentials.ErrInvalid):
 		err = &s3Error{http.StatusForbidden, "InvalidAccessKeyId",
 			"The keys are not from this catalog, or their user or password has changed: load the table again."}
