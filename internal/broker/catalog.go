@@ -13,7 +13,7 @@ import (
 	"varve/internal/table/s3proxy"
 )
 
-// catalogQueries is how many connections to Postgres the readers of tables may use at a time.
+// catalogQueries is how many queries of engines may be ahead of a commit, with which they share a connection.
 const catalogQueries = 2
 
 // openCatalog puts the Iceberg catalog and its S3 endpoint on the HTTP port, behind the console's gate. It needs
@@ -50,10 +50,10 @@ func (b *broker) openCatalog(ctx context.Context, web *httpapi.Guard) error {
 	location := string(b.tables.location)
 	web.Catalog.Store(new(catalog.New(catalog.Config{Auth: auth, Issuer: issuer, Image: b.publisher.Image,
 		Topics: b.tableTopics, Store: store, Queries: queries, Bucket: b.bucket, Location: location, Log: b.log,
-		Discard: b.tables.committer.Discard})))
+		Discard: b.tables.committer.Discard, Memory: b.memory.TableReads})))
 	web.S3.Store(new(s3proxy.New(s3proxy.Config{Auth: auth, Issuer: issuer, Topics: b.tableTopics, Store: store,
 		Queries: queries, Bucket: b.bucket, Location: location, Log: b.log, Discard: b.tables.committer.Discard,
-		Rate: func() int64 { return b.current().API.CatalogRateBytes }})))
+		Memory: b.memory.TableReads, Rate: func() int64 { return b.current().API.CatalogRateBytes }})))
 	return nil
 }
 

@@ -15,6 +15,7 @@ import (
 
 	"varve/internal/admin"
 	"varve/internal/httpapi"
+	"varve/internal/memory"
 	"varve/internal/table"
 	"varve/internal/table/credentials"
 	"varve/internal/table/work"
@@ -25,7 +26,7 @@ import (
 const (
 	root           = httpapi.CatalogRoot + "v1"
 	requestTimeout = 30 * time.Second
-	maxLoads       = 16 // metadata files in memory at a time
+	loadBytes      = 1 << 20 // reserved for a metadata file and its copy in the response, before the size is known
 )
 
 // Config has what the catalog needs of its broker. All fields are required.
@@ -36,6 +37,7 @@ type Config struct {
 	Topics   func() []work.Topic // those with a table
 	Store    table.Store
 	Queries  *semaphore.Weighted // held during each call of Store, so that readers cannot take all its connections
+	Memory   *memory.Pool
 	Bucket   tiering.Bucket
 	Location string // s3://BUCKET/PREFIX/
 	Log      *slog.Logger
@@ -45,7 +47,6 @@ type Config struct {
 
 type catalog struct {
 	Config
-	loads    *semaphore.Weighted
 	warnings rate.Sometimes
 }
 
@@ -54,6 +55,7 @@ type request struct {
 	*http.Request
 	user     *admin.User
 	identity credentials.Identity
+	reserved *int64 // bytes of Memory, held until the response is sent
 }
 
 // A route returns what becomes the JSON body.
@@ -80,7 +82,7 @@ func newError(status int, message string) *apiError {
 
 // New returns the handler of the requests below httpapi.CatalogRoot.
 func New(cfg Config) http.Handler {
-	c := &catalog{Config: cfg, loads: semaphore.NewWeighted(maxLoads), warnings: rate.Sometimes{Interval: time.Minute}}
+	c := &catalog{Config: cfg, warnings: rate.Sometimes{Interval: time.Minute}}
 	mux := http.NewServeMux()
 	var endpoints []string
 	add := func(methods, path string, serve route) {
@@ -123,6 +125,8 @@ func (c *catalog) handler(serve route) http.Handler {
 		var body any
 		req, err := c.authenticate(ctx, r, loginOf(r))
 		if err == nil {
+			req.reserved = new(int64)
+			defer func() { c.Memory.Release(*req.reserved) }()
 			body, err = serve(ctx, req)
 		}
 		switch {

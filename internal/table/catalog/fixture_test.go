@@ -26,6 +26,7 @@ import (
 
 	"varve/audit"
 	"varve/internal/httpapi"
+	"varve/internal/memory"
 	"varve/internal/table"
 	"varve/internal/table/catalog"
 	"varve/internal/table/credentials"
@@ -54,6 +55,7 @@ type fixture struct {
 	dbURL   string
 	store   table.Store
 	bucket  tiering.Bucket
+	memory  *memory.Pool
 	image   *metadata.Image
 	access  *metadata.Access
 	topics  []work.Topic
@@ -68,7 +70,7 @@ type fixture struct {
 
 func newFixture(t *testing.T) *fixture {
 	t.Parallel()
-	f := &fixture{T: t, now: time.Now(), secret: "secret", access: &metadata.Access{},
+	f := &fixture{T: t, now: time.Now(), secret: "secret", access: &metadata.Access{}, memory: memory.NewPool(8 << 20),
 		image: &metadata.Image{ByName: map[string]*metadata.Topic{}},
 		gate:  httpapi.Gate{Listener: "L", ListenerIP: netip.IPv4Unspecified(), Login: true}}
 	f.sasl = &security.SASL{Enabled: []string{security.Plain}, Access: func() *metadata.Access { return f.access }}
@@ -103,7 +105,7 @@ func (f *fixture) start() {
 	c := catalog.Config{Auth: httpapi.NewAuthenticator(cfg), Image: cfg.Image, Store: f.store, Bucket: f.bucket,
 		Issuer: &credentials.Issuer{Secret: []byte(f.secret), SASL: f.sasl, Now: func() time.Time { return f.now }},
 		Topics: func() []work.Topic { return f.topics }, Queries: semaphore.NewWeighted(1),
-		Location: "s3:/" + bucketPath, Log: slog.New(slog.DiscardHandler)}
+		Location: "s3:/" + bucketPath, Memory: f.memory, Log: slog.New(slog.DiscardHandler)}
 	c.Discard = func(ctx context.Context, t *table.Table, files ...table.File) error {
 		return f.store.Discard(ctx, *t, table.Discard{Keys: []string{files[0].Key}})
 	}
@@ -111,7 +113,7 @@ func (f *fixture) start() {
 	guard.Catalog.Store(new(catalog.New(c)))
 	guard.S3.Store(new(s3proxy.New(s3proxy.Config{Auth: c.Auth, Issuer: c.Issuer, Topics: c.Topics, Store: c.Store,
 		Queries: c.Queries, Bucket: c.Bucket, Location: c.Location, Log: c.Log, Discard: c.Discard,
-		Rate: func() int64 { return 1 << 30 }})))
+		Memory: f.memory, Rate: func() int64 { return 1 << 30 }})))
 	f.port = httpapi.NewServer(prometheus.NewRegistry(), guard, c.Log).Server.Handler
 }
 

@@ -125,3 +125,20 @@ func TestDownloadsAreBounded(t *testing.T) {
 	running.Wait()
 	f.want(f.s3(keys, "GET", ""), 200, content)
 }
+
+func TestReadsWaitForMemory(t *testing.T) {
+	f := newFixture(t)
+	token := f.logIn()
+	for _, r := range []*http.Request{get(token, tablesPath+"/orders"), f.s3(f.vend(token), "GET", "")} {
+		var held int64
+		f.port.ServeHTTP(stalledClient{httptest.NewRecorder(), func() { held = f.memory.Used() }}, r)
+		if held == 0 || f.memory.Used() != 0 {
+			t.Errorf("%s: %d bytes during the response, %d after it", r.URL, held, f.memory.Used())
+		}
+		f.memory.Charge(f.memory.Limit())
+		ctx, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
+		f.want(r.WithContext(ctx), 503, "too many")
+		cancel()
+		f.memory.Release(f.memory.Limit())
+	}
+}

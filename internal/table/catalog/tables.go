@@ -108,10 +108,10 @@ func (c *catalog) loadTable(ctx context.Context, r request) (any, error) {
 	if err != nil || r.Method == http.MethodHead {
 		return nil, err
 	}
-	if err := c.loads.Acquire(ctx, 1); err != nil {
-		return nil, err
+	if c.Memory.Acquire(ctx, loadBytes) != nil {
+		return nil, newError(http.StatusServiceUnavailable, "This broker is loading too many tables: retry.")
 	}
-	context.AfterFunc(ctx, func() { c.loads.Release(1) }) // when the response is sent
+	*r.reserved += loadBytes
 	for retried := false; ; retried = true {
 		t, err := c.open(ctx, r, topic)
 		if err != nil {
@@ -125,6 +125,10 @@ func (c *catalog) loadTable(ctx context.Context, r request) (any, error) {
 			err = errors.Join(fmt.Errorf("%s is missing or damaged", t.MetadataKey),
 				c.Discard(ctx, &t, table.File{Key: t.MetadataKey}))
 		}
+		excess := max(2*int64(len(file))-loadBytes, 0)
+		c.Memory.Charge(excess)
+		*r.reserved += excess
+
 		// Engines prefer this to their own settings, so only those that ask get it.
 		config := map[string]string{}
 		if strings.Contains(strings.Join(r.Header.Values("X-Iceberg-Access-Delegation"), ","), "vended-credentials") {

@@ -18,6 +18,7 @@ import (
 
 	"varve/internal/admin"
 	"varve/internal/httpapi"
+	"varve/internal/memory"
 	"varve/internal/table"
 	"varve/internal/table/credentials"
 	"varve/internal/table/work"
@@ -34,6 +35,7 @@ type Config struct {
 	Topics   func() []work.Topic // those with a table
 	Store    table.Store
 	Queries  *semaphore.Weighted // held during each lookup in Store
+	Memory   *memory.Pool
 	Bucket   tiering.Bucket
 	Location string       // s3://BUCKET/PREFIX/
 	Rate     func() int64 // bytes per second, of all downloads together
@@ -57,6 +59,8 @@ type s3Error struct {
 func (e *s3Error) Error() string { return e.Message }
 
 func accessDenied(why string) *s3Error { return &s3Error{http.StatusForbidden, "AccessDenied", why} }
+
+var errSlowDown = &s3Error{http.StatusServiceUnavailable, "SlowDown", "This broker has too many downloads: retry."}
 
 var errNoSuchKey = &s3Error{http.StatusNotFound, "NoSuchKey",
 	"The table has no such file. Its snapshot may have expired: repeat the query."}
@@ -107,9 +111,13 @@ func (p *proxy) serve(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	if p.downloads.Acquire(ctx, 1) != nil {
-		return &s3Error{http.StatusServiceUnavailable, "SlowDown", "This broker has too many downloads: retry."}
+		return errSlowDown
 	}
 	defer p.downloads.Release(1)
+	if p.Memory.Acquire(ctx, chunkBytes) != nil {
+		return errSlowDown
+	}
+	defer p.Memory.Release(chunkBytes)
 	object, err := p.lookUp(ctx, key)
 	if err != nil {
 		return err
