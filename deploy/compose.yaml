@@ -50,6 +50,7 @@ services:
       VARVE_HTTP_LISTEN: 0.0.0.0:9644
       VARVE_REGISTRY_LISTEN: 0.0.0.0:8081
       VARVE_CONSOLE_OPEN_ENABLE: "true" # to the container, a browser on this machine comes from elsewhere
+      VARVE_CONSOLE_HOSTS: varve # query engines in other containers read tables at http://varve:9644/iceberg
       VARVE_LOG_DIRS: /var/lib/varve/log
       VARVE_LOG_RETENTION_MS: "-1" # topics are kept for ever
       VARVE_METADATA_URL: postgres://varve:varve@postgres:5432/varve

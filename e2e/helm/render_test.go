@@ -131,6 +131,14 @@ func TestSchemaRegistryIsOptIn(t *testing.T) {
 	}
 }
 
+// Without logins, brokers refuse host names that they do not know.
+func TestCatalogKnowsTheService(t *testing.T) {
+	want := `varve.console.hosts: "varve,varve.` + namespace + ","
+	if got := render(t, required, insecure); !strings.Contains(got, want) {
+		t.Errorf("no %s in\n%s", want, got)
+	}
+}
+
 // TestPodsAreConfined: without any value about it, brokers are no root, write to their volumes
 // alone, and do not share a node.
 func TestPodsAreConfined(t *testing.T) {

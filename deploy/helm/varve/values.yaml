@@ -83,7 +83,7 @@ networkPolicy:
   # true: only brokers and these peers reach the pods. The port of external stays open.
   enabled: false
   clients: [] # ports 9092 and 8081, such as [{namespaceSelector: {matchLabels: {team: shop}}}]
-  http: [] # metrics, the console and the admin API
+  http: [] # metrics, the console, the admin API and query engines
 
 audit:
   enabled: false # true: the audit log goes to the pod's log

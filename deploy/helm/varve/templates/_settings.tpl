@@ -43,6 +43,8 @@ default.replication.factor: {{ min 3 .Values.replicas }}
 min.insync.replicas: {{ ge (int .Values.replicas) 3 | ternary 2 1 }}
 {{- if .Values.insecure }}
 varve.console.open.enable: true
+{{- $service := printf "%s.%s" (include "varve.name" .) .Release.Namespace }}
+varve.console.hosts: {{ include "varve.name" . }},{{ $service }},{{ $service }}.svc,{{ include "varve.domain" . }}
 {{- if .Values.schemaRegistry.enabled }}
 varve.registry.hosts: {{ include "varve.name" . }}.{{ .Release.Namespace }},{{ include "varve.domain" . }}
 {{- end }}
