@@ -37,6 +37,7 @@ type TableSummary struct {
 // TableInfo describes a table.
 type TableInfo struct {
 	TableSummary
+	Location   string           `json:"location"`          // of its objects; empty: it is being created
 	Columns    []TableColumn    `json:"columns,omitempty"` // none without READ on the topic
 	Partitions []TablePartition `json:"partitions,omitempty"`
 	Gaps       []TableGap       `json:"gaps,omitempty"`

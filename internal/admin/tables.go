@@ -12,6 +12,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"varve/internal/buckets"
 	"varve/internal/config"
 	"varve/internal/cost"
 	"varve/internal/kafkaops"
@@ -69,6 +70,9 @@ func (s *Service) DescribeTable(ctx context.Context, who Caller, req TableReques
 	info := &TableInfo{Until: v.stableOffsets(ctx, topic, req.Until)}
 	info.Pending = catchUp(&status, topic, info.Until)
 	info.TableSummary = v.summary(req.Topic, status)
+	if info.State != TableCreating {
+		info.Location = string(buckets.TableLocation(s.Config.BucketURL)) + status.Prefix()
+	}
 	info.addDetails(status, who.May(kmsg.ACLOperationRead, TopicResource(req.Topic)))
 	return info, nil
 }
@@ -141,7 +145,7 @@ func (s *Service) findTable(ctx context.Context, who Caller, name string) (v *ta
 	switch v, err = s.viewTables(ctx); {
 	case err != nil:
 	case !v.image.ByName[name].IsVisible():
-		err = fmt.Errorf("%w and no topic %q: see varve table list", ErrNoTable, name)
+		err = fmt.Errorf("%w and no topic %q: give a TOPIC of varve table list", ErrNoTable, name)
 	case v.topics[name].Topic == nil:
 		err = fmt.Errorf("%w of topic %s: varve topic alter-config %[2]s --set %s=true", ErrNoTable, name,
 			config.TableEnable)

@@ -1,9 +1,12 @@
 package admin
 
 import (
+	"fmt"
+	"strings"
 	"testing"
 
 	"varve/internal/table"
+	"varve/internal/table/iceberg"
 	"varve/metadata"
 )
 
@@ -30,6 +33,18 @@ func TestPendingOffsets(t *testing.T) {
 		}
 		if got := *catchUp(&s, topic, map[int32]int64{0: c.until}); got != c.pending || s.Lag != c.lag {
 			t.Errorf("%s: pending %d, lag %d", name, got, s.Lag)
+		}
+	}
+}
+
+func TestColumnsAndErrorsNeedRead(t *testing.T) {
+	t.Parallel()
+	s := table.Status{Errors: []table.JobError{{Job: "merge", Message: "column salary"}}}
+	s.Schema.Fields = []iceberg.Field{{Name: "salary"}}
+	for mayRead, want := range map[bool]int{false: 0, true: 2} {
+		var info TableInfo
+		if info.addDetails(s, mayRead); strings.Count(fmt.Sprint(info), "salary") != want {
+			t.Errorf("READ is %t: %v", mayRead, info)
 		}
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"io"
 	"net/http"
 	"net/http/httptest"
+	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -12,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"varve/internal/admin"
+	"varve/internal/cli/certs"
 	"varve/internal/test/testenv"
 	"varve/internal/test/testoauth"
 )
@@ -34,6 +36,7 @@ func TestTableCommands(t *testing.T) {
 	mustSay(t, "COLUMNS need READ", r.as("alice", "table describe wages")...)
 	r.allow(kmsg.ACLOperationRead, wages)
 	mustSay(t, "list<struct<key: string, value: binary>>", r.as("alice", "table describe wages")...)
+	mustSay(t, "LOCATION s3://", r.as("alice", "table describe wages")...)
 	r.needs("table rebuild wages", kmsg.ACLOperationAlterConfigs, wages)
 	mustSay(t, "\nROWS 3\n", r.as("alice", "table rebuild wages --wait")...)
 	r.awaitAudit(`"User:alice".*a rebuild of its table.*"ALLOWED"`)
@@ -86,13 +89,45 @@ func TestCatalogIsFoundAndFollowsTheConsole(t *testing.T) {
 			"varve.bucket.url": "file://" + t.TempDir(), "varve.console.enable": console})
 		uri := "http://" + p.address("http") + "/iceberg"
 		mustSay(t, uri, words("table connect pyiceberg --brokers", addr)...)
-
-		resp, err := http.Get(uri + "/v1/config")
-		check(t, err)
-		body, err := io.ReadAll(resp.Body)
-		check(t, resp.Body.Close())
-		if err != nil || resp.StatusCode != http.StatusForbidden || !strings.Contains(string(body), why) {
-			t.Errorf("%s %s %v", resp.Status, body, err)
-		}
+		mustCloseCatalog(t, p, why)
 	}
+}
+
+func TestCatalogIsClosedIfClientsNeedCertificates(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	keystore, err := certs.MakeCertificate(dir, "broker", []string{"127.0.0.1"}, time.Hour)
+	check(t, err)
+	p, _, _ := startBroker(t, map[string]string{"listeners": "SSL://127.0.0.1:0", "ssl.client.auth": "required",
+		"ssl.keystore.location": keystore, "ssl.truststore.location": filepath.Join(dir, "ca.pem"),
+		"varve.bucket.url": "file://" + t.TempDir(), "varve.console.open.enable": "true"})
+	mustCloseCatalog(t, p, "No listener")
+}
+
+func mustCloseCatalog(t *testing.T, broker *program, why string) {
+	t.Helper()
+	resp, err := http.Get("http://" + broker.address("http") + "/iceberg/v1/config")
+	check(t, err)
+	body, err := io.ReadAll(resp.Body)
+	check(t, resp.Body.Close())
+	if err != nil || resp.StatusCode != http.StatusForbidden || !strings.Contains(string(body), why) {
+		t.Errorf("%s %s %v", resp.Status, body, err)
+	}
+}
+
+// With --admin-url the command opens no connection.
+func TestTableConnect(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	_, err := certs.MakeCertificate(dir, "broker", []string{"127.0.0.1"}, time.Hour)
+	check(t, err)
+	ca := filepath.Join(dir, "ca.pem")
+	at := func(url string) []string {
+		return words("table connect duckdb -X user=alice", "-X", "pass.file="+writeText(t, "password", "secret"),
+			"-X", "tls.ca="+ca, "--admin-url", url)
+	}
+	mustSay(t, "SET ca_cert_file = '"+ca+"';\nATTACH", at("https://broker.invalid/")...)
+	mustRefuse(t, "clear text", at("http://broker.invalid")...)
+	mustRefuse(t, "remove the path", at("https://broker.invalid/iceberg")...)
+	mustRefuse(t, "duckdb|spark", "table", "connect")
 }

@@ -808,6 +808,7 @@ components:
         lag: {type: [integer, "null"], description: In offsets. Null is unknown.}
         progress: {type: [number, "null"], description: From 0 to 1.}
         cause: {type: string}
+        location: {type: string, description: The prefix of the table's objects.}
         until: {type: object, additionalProperties: {type: integer}, description: Last stable offsets by partition.}
         pending: {type: [integer, "null"], description: Offsets below until that engines do not see yet.}
         columns:

@@ -11,6 +11,8 @@ import (
 	"net/http"
 	"net/netip"
 	"net/url"
+	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"syscall"
@@ -88,8 +90,8 @@ func (c *Config) authorize(request *http.Request) error {
 	return nil
 }
 
-// FindAdminURL returns the URL of a broker's HTTP port. If none was given it asks the brokers, and Call uses their
-// response from then on. It must not run concurrently with other methods.
+// FindAdminURL returns the URL of a broker's HTTP port, if the login can go there safely. If none was given it asks
+// the brokers, and Call uses their response from then on. It must not run concurrently with other methods.
 func (c *Config) FindAdminURL(ctx context.Context) (string, error) {
 	if c.adminURL == "" {
 		client, err := c.Connect(ctx)
@@ -103,9 +105,9 @@ func (c *Config) FindAdminURL(ctx context.Context) (string, error) {
 		}
 		c.adminURL = found
 	}
-	base, err := c.parseAdminURL()
+	base, err := c.adminBase()
 	if err != nil {
-		return "", err
+		return "", withProfile(err, c.profile)
 	}
 	return base.String(), nil
 }
@@ -119,7 +121,17 @@ func checkFound(found string, brokers []string) error {
 	return nil
 }
 
-func (c *Config) parseAdminURL() (*url.URL, error) {
+// CAFile returns the absolute path of the truststore, if that is a PEM file.
+func (c *Config) CAFile() string {
+	path, _ := filepath.Abs(cmp.Or(c.set["ssl.truststore.location"], c.set["ssl.ca.location"])) // or the read fails
+	if text, err := os.ReadFile(path); err != nil || !bytes.Contains(text, []byte("-----BEGIN CERTIFICATE-----")) {
+		return ""
+	}
+	return path
+}
+
+// adminBase returns the address of the HTTP port, if the password can go there safely.
+func (c *Config) adminBase() (*url.URL, error) {
 	address := c.adminURL
 	if address == "" && !slices.Equal(c.Brokers, []string{DefaultBrokers}) {
 		return nil, errors.New("this command needs the HTTP port of a broker: give --admin-url https://HOST:9644, " +
@@ -130,15 +142,6 @@ func (c *Config) parseAdminURL() (*url.URL, error) {
 	base, err := url.Parse(firstGiven(address, DefaultAdminURL))
 	if err != nil || base.Scheme != "http" && base.Scheme != "https" || base.Hostname() == "" || base.User != nil {
 		return nil, errors.New("--admin-url has to be http://HOST:PORT or https://HOST:PORT, without name and password")
-	}
-	return base, nil
-}
-
-// adminBase returns the address of the HTTP port, if the password can go there safely.
-func (c *Config) adminBase() (*url.URL, error) {
-	base, err := c.parseAdminURL()
-	if err != nil {
-		return nil, err
 	}
 	if c.protocol.sasl && base.Scheme == "http" && !isLoopback(base.Hostname()) {
 		return nil, fmt.Errorf("the login would go to %s in clear text: take https, which a broker speaks with "+

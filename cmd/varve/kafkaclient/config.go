@@ -253,6 +253,7 @@ func translate(given, set map[string]string) (protocol, error) {
 				return p, err
 			}
 			delete(set, s.store)
+			set[s.librdkafka+".location"] = path // for CAFile
 		}
 	}
 	if p.tls && (given["tls.cert"] == "") != (given["tls.key"] == "") {

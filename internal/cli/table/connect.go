@@ -1,6 +1,7 @@
 package table
 
 import (
+	"errors"
 	"io"
 	"strings"
 
@@ -24,9 +25,12 @@ The engine logs in as this command's user. No secret is printed: the engine read
 and ClickHouse gets a placeholder. The brokers name the URL; behind a proxy or a port mapping, give --admin-url.`,
 		Example: `  varve table connect duckdb > varve.sql
   varve table connect trino --admin-url https://varve.example.com > varve.properties`,
-		Args:      cobra.ExactArgs(1),
+		Args:      cobra.ArbitraryArgs,
 		ValidArgs: snippet.Engines,
 		RunE: func(cmd *cobra.Command, args []string) error {
+			if len(args) != 1 {
+				return errors.New("name one engine, which then sees all tables: varve table " + cmd.Use)
+			}
 			ctx, engine := cmd.Context(), strings.ToLower(args[0])
 			if _, err := snippet.For(engine, snippet.Target{}); err != nil {
 				return err // before any broker is asked
@@ -41,6 +45,9 @@ and ClickHouse gets a placeholder. The brokers name the URL; behind a proxy or a
 			if target.URL, err = cfg.FindAdminURL(ctx); err != nil {
 				return err
 			}
+			if strings.HasPrefix(target.URL, "https:") {
+				target.CA = cfg.CAFile()
+			}
 			text, err := snippet.For(engine, target)
 			if err != nil {
 				return err
@@ -49,6 +56,9 @@ and ClickHouse gets a placeholder. The brokers name the URL; behind a proxy or a
 				if strings.Contains(text, name) && environ.From(ctx).Get(name) == "" {
 					cmd.PrintErrf("set %s in the engine's environment\n", name)
 				}
+			}
+			if target.CA != "" && engine != "duckdb" {
+				cmd.PrintErrf("the engine must trust %s: see docs/reference/table-catalog.md\n", target.CA)
 			}
 			_, err = io.WriteString(cmd.OutOrStdout(), text)
 			return err

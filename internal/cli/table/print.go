@@ -37,6 +37,7 @@ func sections(info *admin.TableInfo, wide bool) []*textfmt.Table {
 	for i, name := range line.Header[1:] {
 		summary.Rows = append(summary.Rows, []string{name, line.Rows[0][i+1]})
 	}
+	summary.Add("LOCATION", cmp.Or(info.Location, "-"))
 	columns := &textfmt.Table{Header: []string{"COLUMN", "TYPE"}}
 	for _, c := range info.Columns {
 		columns.Add(c.Name, c.Type)

@@ -20,7 +20,10 @@ import (
 
 // Command returns varve table.
 func Command() *cobra.Command {
-	cmd := &cobra.Command{Use: "table", Short: "Query topics as Iceberg tables"}
+	cmd := &cobra.Command{Use: "table", Short: "Query topics as Iceberg tables",
+		Example: `  varve topic alter-config sales --set varve.table.enable=true   # false drops the table
+  varve table describe sales --wait
+  varve table connect duckdb > varve.sql`}
 	cmd.AddCommand(connectCommand(), listCommand(), describeCommand(), rebuildCommand())
 	for _, sub := range cmd.Commands() {
 		sub.Flag("admin-url").Usage = "HTTP port of a broker, as https://broker-1:9644 (default: the one that the " +

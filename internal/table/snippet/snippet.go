@@ -24,6 +24,7 @@ type Target struct {
 	URL   string // of a broker's HTTP port, as https://broker-1:9644
 	User  string // logs in with VARVE_PASS; empty: does not
 	OAuth bool   // logs in with VARVE_OAUTH_TOKEN
+	CA    string // a PEM file for DuckDB to trust; empty: the system's
 }
 
 //go:embed engines.tmpl
@@ -44,7 +45,7 @@ func For(engine string, t Target) (string, error) {
 	if strings.Contains(t.User, ":") {
 		return "", fmt.Errorf("engines end a user's name at the first colon: take another user than %q", t.User)
 	}
-	for _, text := range []string{t.URL, t.User} {
+	for _, text := range []string{t.URL, t.User, t.CA} {
 		// Spark and Trino expand ${...}, and have no escape for it.
 		if textfmt.Printable(text) != text || strings.Contains(text, "${") {
 			return "", fmt.Errorf("%q cannot be quoted for engines: it must have no control character and no ${", text)
@@ -52,8 +53,11 @@ func For(engine string, t Target) (string, error) {
 	}
 	var out strings.Builder
 	base := strings.TrimRight(t.URL, "/")
+	if strings.Count(base, "/") > 2 { // S3 clients sign the path, which begins with the bucket
+		return "", fmt.Errorf("engines need the root of the HTTP port: remove the path from %s", t.URL)
+	}
 	err := templates.ExecuteTemplate(&out, engine, map[string]any{"S3": base, "URI": base + "/iceberg",
-		"Tokens": base + "/iceberg/v1/oauth/tokens", "User": t.User, "OAuth": t.OAuth, "Region": Region})
+		"Tokens": base + "/iceberg/v1/oauth/tokens", "User": t.User, "OAuth": t.OAuth, "CA": t.CA, "Region": Region})
 	return out.String(), err
 }
 
