@@ -41,34 +41,34 @@ type RebuildTableRequest struct {
 	Topic string `json:"topic"`
 }
 
-// ListTables returns the tables whose topics the caller may describe, by name. Their lag is as last reported.
+// ListTables returns the tables whose topics the caller may describe, by name.
 func (s *Service) ListTables(ctx context.Context, who Caller, _ TablesRequest, _ Progress) ([]TableSummary, error) {
 	v, err := s.viewTables(ctx)
 	if err != nil {
 		return nil, err
 	}
-	list := []TableSummary{}
-	for _, name := range slices.Sorted(maps.Keys(v.topics)) {
-		if maySee(who, name) {
-			status, err := v.status(ctx, name)
-			if err != nil {
-				return nil, err
-			}
-			list = append(list, v.summary(name, status))
+	maps.DeleteFunc(v.topics, func(name string, _ work.Topic) bool { return !maySee(who, name) })
+	names := slices.Sorted(maps.Keys(v.topics))
+	list, ends := []TableSummary{}, v.stableOffsets(ctx, nil, names...)
+	for _, name := range names {
+		status, err := v.status(ctx, name)
+		if err != nil {
+			return nil, err
 		}
+		catchUp(&status, v.topics[name].Topic, ends[name])
+		list = append(list, v.summary(name, status))
 	}
 	return list, nil
 }
 
-// DescribeTable needs DESCRIBE on the topic, and READ for the columns. It asks the leaders where their logs end.
+// DescribeTable needs DESCRIBE on the topic, and READ for the columns.
 func (s *Service) DescribeTable(ctx context.Context, who Caller, req TableRequest, _ Progress) (*TableInfo, error) {
 	v, status, err := s.findTable(ctx, who, req.Topic)
 	if err != nil {
 		return nil, err
 	}
-	topic := v.topics[req.Topic].Topic
-	info := &TableInfo{Until: v.stableOffsets(ctx, topic, req.Until)}
-	info.Pending = catchUp(&status, topic, info.Until)
+	info := &TableInfo{Until: v.stableOffsets(ctx, req.Until, req.Topic)[req.Topic]}
+	info.Pending = catchUp(&status, v.topics[req.Topic].Topic, info.Until)
 	info.TableSummary = v.summary(req.Topic, status)
 	if info.State != TableCreating {
 		info.Location = string(buckets.TableLocation(s.Config.BucketURL)) + status.Prefix()
@@ -164,15 +164,19 @@ func (v *tablesView) status(ctx context.Context, name string) (table.Status, err
 	return status, err
 }
 
-// stableOffsets completes known with the last stable offsets of the partitions whose leaders respond.
-func (v *tablesView) stableOffsets(ctx context.Context, topic *metadata.Topic, known map[int32]int64) map[int32]int64 {
-	offsets := map[int32]int64{}
+// stableOffsets completes known, for each topic, with the last stable offsets of the partitions whose leaders respond.
+func (v *tablesView) stableOffsets(ctx context.Context, known map[int32]int64,
+	topics ...string) map[string]map[int32]int64 {
+	offsets := map[string]map[int32]int64{}
 	var unknown []metadata.TopicPartition
-	for p := range int32(len(topic.Partitions)) {
-		if offset, found := known[p]; found {
-			offsets[p] = offset
-		} else {
-			unknown = append(unknown, metadata.TopicPartition{TopicID: topic.ID, Partition: p})
+	for _, name := range topics {
+		offsets[name] = map[int32]int64{}
+		for p := range int32(len(v.topics[name].Partitions)) {
+			if offset, found := known[p]; found {
+				offsets[name][p] = offset
+			} else {
+				unknown = append(unknown, metadata.TopicPartition{TopicID: v.topics[name].ID, Partition: p})
+			}
 		}
 	}
 	ask, end := v.Ask.orAsBroker(v.Config, v.image)
@@ -181,7 +185,7 @@ func (v *tablesView) stableOffsets(ctx context.Context, topic *metadata.Topic, k
 	defer cancel()
 	ends, _ := kafkaops.StableOffsets(ctx, kafkaops.PeerLeaders(ask), v.image, unknown) // the others stay unknown
 	for tp, offset := range ends {
-		offsets[tp.Partition] = offset
+		offsets[v.image.Topics[tp.TopicID].Name][tp.Partition] = offset
 	}
 	return offsets
 }
@@ -189,13 +193,17 @@ func (v *tablesView) stableOffsets(ctx context.Context, topic *metadata.Topic, k
 // catchUp adds the offsets below until that the leaders have not reported yet to the lag of s. It returns
 // TableInfo.Pending.
 func catchUp(s *table.Status, topic *metadata.Topic, until map[int32]int64) *int64 {
-	if len(until) != len(s.Partitions) {
-		return nil
-	}
 	var pending int64
 	for i := range s.Partitions {
 		p := &s.Partitions[i]
-		end := until[p.Partition]
+		end, responded := until[p.Partition]
+		if !responded { // the last report of a hung leader looks current
+			if p.Cause != table.CauseNoLeader {
+				p.Cause = table.CauseUnknown
+			}
+			p.Known, s.Known, s.Cause = false, false, p.Cause
+			continue
+		}
 		if newer := end - max(topic.Partitions[i].LogStartOffset+p.Offsets, p.VisibleEnd); newer > 0 {
 			p.Lag, p.Cause = p.Lag+newer, cmp.Or(p.Cause, table.CauseCommit)
 			s.Lag, s.Cause = s.Lag+newer, cmp.Or(s.Cause, table.CauseCommit)
@@ -203,5 +211,5 @@ func catchUp(s *table.Status, topic *metadata.Topic, until map[int32]int64) *int
 		}
 		pending += max(min(end-p.VisibleEnd, p.Lag-table.Count(table.OfPartition(s.Gaps, p.Partition))), 0)
 	}
-	return &pending
+	return onlyIf(len(until) > 0 && len(until) == len(s.Partitions), pending)
 }

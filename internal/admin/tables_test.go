@@ -28,11 +28,11 @@ func TestPendingOffsets(t *testing.T) {
 		var s table.Status
 		report := table.Report{Position: table.Position{HighWatermark: 50}, Gaps: c.gaps}
 		s.SetLag([]table.PartitionState{{Report: report, Current: true, LogStart: 10}}, c.claimed, c.staged)
-		if catchUp(&s, topic, nil) != nil {
-			t.Errorf("%s: known without the leader", name)
-		}
 		if got := *catchUp(&s, topic, map[int32]int64{0: c.until}); got != c.pending || s.Lag != c.lag {
 			t.Errorf("%s: pending %d, lag %d", name, got, s.Lag)
+		}
+		if catchUp(&s, topic, nil) != nil || s.Known || s.Partitions[0].Known || s.Cause != table.CauseUnknown {
+			t.Errorf("%s: known without the leader", name)
 		}
 	}
 }
