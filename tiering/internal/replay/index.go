@@ -217,8 +217,9 @@ func (x *Index) addTopic(stated tail.Topic, v Version) {
 		t.Topic, t.statedAt = stated, v
 	}
 	t.Name = name
-	if !metadata.IsHidden(stated.Name) && (t.VisibleName == "" || v.After(t.visibleAt)) {
-		t.VisibleName, t.visibleAt = stated.Name, v
+	visible := cmp.Or(stated.FormerName, stated.Name)
+	if !metadata.IsHidden(visible) && (t.VisibleName == "" || v.After(t.visibleAt)) {
+		t.VisibleName, t.visibleAt = visible, v
 	}
 }
 

@@ -2,6 +2,7 @@ package ship
 
 import (
 	"cmp"
+	"context"
 	"fmt"
 	"maps"
 	"slices"
@@ -174,6 +175,26 @@ func addTopics(o *tail.Object, im *metadata.Image) {
 			has[slice.TopicID] = true
 			o.Topics = append(o.Topics, describe(im.Topics[slice.TopicID]))
 		}
+	}
+}
+
+// addFormerNames names the deleted topics of o. The bucket knows no other name of one that was deleted soon after its
+// creation.
+func (s *Shipper) addFormerNames(ctx context.Context, o *tail.Object) {
+	var deleted []metadata.TopicID
+	for _, t := range o.Topics {
+		if metadata.IsHidden(t.Name) {
+			deleted = append(deleted, t.ID)
+		}
+	}
+	if len(deleted) == 0 {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, locateTimeout)
+	defer cancel()
+	names, _ := s.store.FormerNames(ctx, deleted) // records must not wait for Postgres
+	for i, t := range o.Topics {
+		o.Topics[i].FormerName = names[t.ID]
 	}
 }
 

@@ -216,6 +216,7 @@ func (s *Shipper) shipOne(ctx context.Context) (bytes int64, full bool, err erro
 	if len(o.Topics)+len(o.Gone) == 0 {
 		return 0, false, unread
 	}
+	s.addFormerNames(ctx, o)
 	now, _ := s.Config.Now()
 	o.Written = now.UTC()
 	data, err := o.Encode()

@@ -35,6 +35,7 @@ type Store interface {
 	ReportTail(ctx context.Context, self metadata.BrokerID, r metadata.TailReport) error
 	TailReports(ctx context.Context) (map[metadata.BrokerID]metadata.TailReport, error)
 	SegmentsAbove(ctx context.Context, from map[metadata.TopicPartition]int64) ([]metadata.RemoteSegment, error)
+	FormerNames(ctx context.Context, deleted []metadata.TopicID) (map[metadata.TopicID]string, error)
 }
 
 // inherited is the position of an earlier leadership.

@@ -58,6 +58,7 @@ type Topic struct {
 	ReplicationFactor int16             `json:"replication_factor"`
 	Configs           map[string]string `json:"configs,omitempty"`      // only overrides
 	FirstEpochs       []int32           `json:"first_epochs,omitempty"` // as in metadata.Topic
+	FormerName        string            `json:"former_name,omitempty"`  // if Name is hidden
 }
 
 // A Slice is all batches of the offsets [BaseOffset, EndOffset) of a partition. They were below the

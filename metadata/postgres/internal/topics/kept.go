@@ -246,3 +246,13 @@ func putBackOffsets(ctx context.Context, tx pgx.Tx, id uuid.UUID) error {
 	batch.Queue(`DELETE FROM kept_topic WHERE topic_id = $1`, id)
 	return tx.SendBatch(ctx, &batch).Close()
 }
+
+// FormerNames returns the names that topics had when they were deleted, if they can still be restored.
+func (s *Store) FormerNames(ctx context.Context, deleted []metadata.TopicID) (names map[metadata.TopicID]string,
+	err error) {
+	err = s.db.Query(ctx, db.TieringOp("name deleted topics"), func(ctx context.Context, q db.Querier) error {
+		return q.QueryRow(ctx, `SELECT jsonb_object_agg(topic_id, name) FROM kept_topic WHERE topic_id = ANY ($1)`,
+			deleted).Scan(&names)
+	})
+	return names, err
+}
