@@ -113,7 +113,7 @@ func judgeStandby(s *postgres.Server) Diagnosis {
 
 // judgeConnections judges how many connections Postgres has room for.
 func judgeConnections(free, brokers int) Diagnosis {
-	const perBroker, forTools = 6, 5 // see docs/postgres.md
+	const perBroker, forTools = 7, 5 // see docs/postgres.md
 	need := brokers*perBroker + forTools
 	f := Diagnosis{Subject: "connections to Postgres", Status: DiagnosisOK,
 		Found: fmt.Sprintf("there is room for %d, and brokers and tools need %d", free, need)}
