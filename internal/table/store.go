@@ -83,7 +83,7 @@ type Claims struct {
 // A Conversion is the result of converting some ranges.
 type Conversion struct {
 	File  *File   // uploaded under an intent; nil if there are no rows
-	Empty []Range // claimed without a file
+	Empty []Range // without rows; a small file that ends where one begins gets it
 	// Positions must have the partitions' current leader epochs. Within an epoch their offsets only grow.
 	Positions []Position
 	// Checked are the positions of [Claims] that the caller has compared with its log. A position of an earlier

@@ -113,8 +113,36 @@ func (s *Store) Stage(ctx context.Context, t table.Table, c table.Conversion) er
 		}
 		l.replaceClaims(claimed, table.Normalize(claimed, ranges))
 		l.revise(``)
-		return nil
+		if repeated {
+			return nil
+		}
+		return l.extendFiles(ctx, t, table.Normalize(c.Empty))
 	})
+}
+
+// maxExtendedBytes keeps extendFiles to the few files that wait for a merge.
+const maxExtendedBytes = 8 << 20
+
+// extendFiles adds ranges without rows to the small files that end where they begin. Each would else split the ranges
+// of merged files for good. A rewrite that is under way releases them, and they are converted again.
+func (l *locked) extendFiles(ctx context.Context, t table.Table, empty []table.Range) error {
+	if len(empty) == 0 {
+		return nil
+	}
+	var before []table.Range
+	for _, r := range empty {
+		before = append(before, table.Range{Partition: r.Partition, Start: r.Start - 1, End: r.Start})
+	}
+	for o, err := range l.files(ctx, t, before, maxExtendedBytes) {
+		if err != nil {
+			return err
+		}
+		following := slices.DeleteFunc(slices.Clone(empty),
+			func(r table.Range) bool { return !table.Contains(o.Ranges, r.Partition, r.Start-1) })
+		l.writes.Queue(`UPDATE iceberg_object SET partitions = $1, starts = $2, ends = $3 WHERE key = $4`,
+			append(arrays(table.Normalize(o.Ranges, following)), o.Key)...)
+	}
+	return nil
 }
 
 // advance checks and stores the positions of c. It does not lock the partitions, so a leader may get through while

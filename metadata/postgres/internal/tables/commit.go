@@ -131,9 +131,7 @@ func (l *locked) discard(ctx context.Context, t table.Table, d table.Discard) er
 // cutBack adds the files with offsets in ranges to found, and lowers the positions that end in ranges.
 func (l *locked) cutBack(ctx context.Context, t table.Table, ranges []table.Range,
 	found map[string]table.Object) error {
-	filter := table.Filter{Prefix: t.Prefix(), States: []table.State{table.Staged, table.Live}, Overlaps: ranges}
-	read := func(clause string, args ...any) ([]table.Object, error) { return readObjects(ctx, l, clause, args...) }
-	for o, err := range objects(filter, read) {
+	for o, err := range l.files(ctx, t, ranges, 0) {
 		if err != nil {
 			return err
 		}

@@ -93,6 +93,14 @@ func objects(f table.Filter, read func(string, ...any) ([]table.Object, error)) 
 	}
 }
 
+// files yields the staged and live files with offsets in ranges, of up to maxBytes unless that is 0.
+func (l *locked) files(ctx context.Context, t table.Table, ranges []table.Range,
+	maxBytes int64) iter.Seq2[table.Object, error] {
+	return objects(table.Filter{Prefix: t.Prefix(), States: []table.State{table.Staged, table.Live}, Overlaps: ranges,
+		MaxBytes: maxBytes},
+		func(clause string, args ...any) ([]table.Object, error) { return readObjects(ctx, l, clause, args...) })
+}
+
 // lockObjects returns the table's objects among keys, without lapsed intents.
 func (l *locked) lockObjects(ctx context.Context, keys []string) (map[string]table.Object, error) {
 	all, err := readObjects(ctx, l, `key = ANY ($1) AND (state > 0 OR delete_at > clock_timestamp()) FOR UPDATE`, keys)

@@ -8,6 +8,7 @@ import (
 
 	"github.com/google/uuid"
 	"github.com/jackc/pgx/v5"
+	"golang.org/x/sync/semaphore"
 
 	"varve/internal/table"
 	"varve/internal/table/iceberg"
@@ -24,11 +25,12 @@ var readOp = db.TieringOp("read tables")
 type Store struct {
 	shared, own *db.DB
 	schemas     atomic.Pointer[map[int64]iceberg.Schema] // of the last List, by hash
+	long        *semaphore.Weighted                      // held by updateLong, which opens a connection
 }
 
 // New returns a Store that owns own. It only uses shared to find that there are no tables.
 func New(shared, own *db.DB) *Store {
-	s := &Store{shared: shared, own: own}
+	s := &Store{shared: shared, own: own, long: semaphore.NewWeighted(1)}
 	s.schemas.Store(&map[int64]iceberg.Schema{})
 	return s
 }
@@ -73,6 +75,10 @@ func (s *Store) update(ctx context.Context, op string, t table.Table, f func(*lo
 
 // updateLong is update for statements that may touch every object of t.
 func (s *Store) updateLong(ctx context.Context, op string, t table.Table, f func(*locked) error) error {
+	if err := s.long.Acquire(ctx, 1); err != nil {
+		return err
+	}
+	defer s.long.Release(1)
 	return s.own.UpdateLong(ctx, db.TieringOp(op), func(tx pgx.Tx) error {
 		// A paused broker must not keep the lock.
 		if _, err := tx.Exec(ctx, `SET LOCAL idle_in_transaction_session_timeout = '30s'`); err != nil {

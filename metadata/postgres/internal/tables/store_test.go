@@ -23,6 +23,7 @@ func TestStagingClaimsEachOffsetOnce(t *testing.T) {
 	f := r.stage(span(0, 0, 10), span(1, 5, 6))
 	r.stage(span(0, 12, 20))
 	r.convert(table.Conversion{Empty: []table.Range{span(0, 10, 12)}})
+	f.Ranges[0].End = 12
 	r.equal(r.table().HasStaged, true)
 	r.equal(r.objects(table.Filter{Overlaps: []table.Range{span(1, 0, 6)}})[0].File, f)
 	r.equal(len(r.objects(table.Filter{Overlaps: []table.Range{span(1, 0, 5), span(1, 6, 9)}})), 0)
@@ -37,6 +38,22 @@ func TestStagingClaimsEachOffsetOnce(t *testing.T) {
 	r.sql(`UPDATE iceberg_object SET delete_at = now() WHERE state = 0`)
 	r.is(r.Stage(ctx, r.table(), c), table.ErrLapsed)
 	r.wantClaims(span(0, 0, 20), span(1, 5, 6))
+}
+
+func TestOffsetsWithoutRowsDoNotSplitMergedFiles(t *testing.T) {
+	t.Parallel()
+	r := newRig(t, 2)
+	a, b := r.live(span(0, 0, 10)), r.live(span(1, 0, 10))
+	r.convert(table.Conversion{Empty: []table.Range{span(0, 10, 12), span(1, 10, 11), span(1, 15, 16)}})
+	c := r.live(span(0, 12, 20))
+	merged := *r.intend(span(0, 0, 20), span(1, 0, 11))
+
+	during := table.Conversion{Empty: []table.Range{span(0, 20, 21)}}
+	r.convert(during)
+	r.commit(table.Edit{Add: []table.File{merged}, Remove: []string{a.Key, b.Key, c.Key}})
+	r.wantClaims(span(0, 0, 20), span(1, 0, 11), span(1, 15, 16))
+	r.convert(during)
+	r.equal(r.objects(table.Filter{Prefix: merged.Key})[0].Ranges, []table.Range{span(0, 0, 21), span(1, 0, 11)})
 }
 
 func TestSchemasAreComparedAndSwapped(t *testing.T) {
