@@ -6,6 +6,7 @@ import (
 	"crypto/sha256"
 	"encoding/hex"
 	"fmt"
+	"hash/crc32"
 
 	"github.com/google/uuid"
 
@@ -35,10 +36,17 @@ type cutter struct {
 // Write takes whole rows, as Postgres sends them.
 func (c *cutter) Write(rows []byte) (int, error) {
 	c.rows = append(c.rows, rows...)
-	if len(c.rows) < partBytes {
+	if len(c.rows) < partBytes && !c.isBoundary(rows) {
 		return len(rows), nil
 	}
 	return len(rows), c.cut()
+}
+
+// isBoundary reports whether a part ends early, after row. Every commit to an Iceberg table adds and deletes a few of
+// many rows, which would shift all later parts. So these are cut by content, about every partBytes/2.
+func (c *cutter) isBoundary(row []byte) bool {
+	return c.table.Name == "iceberg_object" && len(c.rows) > inlineBytes &&
+		int(crc32.ChecksumIEEE(row)%(partBytes/2)) < len(row)
 }
 
 // end takes what is left of the rows into the index, or into a last part.
