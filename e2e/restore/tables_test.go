@@ -23,6 +23,7 @@ import (
 	"varve/internal/test/testpg"
 	"varve/internal/test/testtable"
 	"varve/metadata/postgres"
+	"varve/migrations"
 	"varve/tiering"
 )
 
@@ -230,4 +231,63 @@ func TestTableInDrillCloneVerifyAndCost(t *testing.T) {
 	s.must(os.Remove(objects[0]))
 	requireText(t, s.varve(t, false, "tier", "verify"), ".parquet is missing (brokers write it again")
 	s.await("a")
+
+	files := s.objects()
+	data, err := os.ReadFile(files[0])
+	s.must(err)
+	data[len(data)/2] ^= 1
+	s.must(os.WriteFile(files[0], data, 0o600))
+	s.varve(t, true, "tier", "verify", "--sample", "0")
+	verify := []string{"tier", "verify", "--report", t.TempDir() + "/report"}
+	requireText(t, s.varve(t, false, verify...), ".parquet does not match its checksum (brokers write it again")
+	s.await("a")
+	requireText(t, s.varve(t, true, verify...), "0 problems")
+}
+
+// TestTableInAJoinedDatabase: Postgres is put back to before a commit, which a backup in the bucket has or lacks.
+func TestTableInAJoinedDatabase(t *testing.T) {
+	testenv.All(t)
+	t.Parallel()
+	for _, backedUp := range []bool{true, false} {
+		s := startTableScene(t, "200", nil)
+		s.produce("a")
+		s.await("a")
+		s.StopAll(t)
+		s.Postgres.Save()
+		s.StartAll(t)
+		s.produce("b")
+		before := s.await("a", "b")
+		s.backUp(before)
+		s.StopAll(t)
+		if s.Postgres.PutBack(); !backedUp {
+			s.must(os.RemoveAll(s.Dir + "/bucket/backup"))
+		}
+		s.restore(t, "--join", "--wait", "0")
+		s.produce("c")
+		s.requireSuccessor(before, s.await("a", "b", "c"))
+	}
+}
+
+// TestTableAfterABackupOfAnEarlierSchema also runs the down migration on a database with a table.
+func TestTableAfterABackupOfAnEarlierSchema(t *testing.T) {
+	testenv.All(t)
+	t.Parallel()
+	s := startTableScene(t, "200", nil)
+	s.produce("a")
+	before := s.await("a")
+	s.StopAll(t)
+	store, err := postgres.Open(s.ctx, postgres.Config{URL: s.Postgres.URL()})
+	s.must(err)
+	defer store.Close()
+	down, err := migrations.Files.ReadFile("0043_tables.down.sql")
+	s.must(err)
+	testpg.Exec(t, s.Postgres.URL(), string(down))
+	s.must(backup.New(backup.Config{Bucket: s.bucket, Source: store,
+		Now: func() (time.Time, bool) { return time.Now(), true }}).Save(s.ctx))
+
+	testpg.Exec(t, s.Postgres.URL(), "DROP SCHEMA public CASCADE; CREATE SCHEMA public")
+	s.restore(t, "--wait", "0")
+	if s.await("a").ID == before.ID {
+		t.Error("the restore has taken a backup with the table")
+	}
 }

@@ -2,6 +2,7 @@
 package table
 
 import (
+	"fmt"
 	"strings"
 	"time"
 
@@ -31,6 +32,10 @@ func ParseKey(key string) (topic metadata.TopicID, id uuid.UUID, ok bool) {
 	t := Table{ID: id, Topic: metadata.TopicID(topicID)}
 	return t.Topic, id, strings.HasPrefix(key, t.Prefix())
 }
+
+// ChecksumTag returns the part of an object's key that states its CRC32C. JSON, deflated Avro and Parquet's footers
+// have no checksum of their own.
+func ChecksumTag(crc32c uint32) string { return fmt.Sprintf("-%08x.", crc32c) }
 
 // A Table is the copy of one topic.
 type Table struct {

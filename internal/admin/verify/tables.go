@@ -4,77 +4,133 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"hash/crc32"
+	"io"
 	"slices"
+	"strings"
 	"time"
 
+	"varve/internal/buckets"
 	"varve/internal/table"
 	"varve/tiering"
 )
 
-// neededStates are those of the objects of tables that must exist.
-var neededStates = []table.State{table.Staged, table.Live, table.Retired}
+// neededBelow selects the objects of tables that must exist.
+func neededBelow(prefix string) table.Filter {
+	return table.Filter{Prefix: prefix, States: []table.State{table.Staged, table.Live, table.Retired}}
+}
 
-// tables checks that the objects of the topics' tables exist and have their sizes.
-func (v *Verification) tables(ctx context.Context, topics []Subject) error {
+// eachTable calls f for the tables of topics, until it fails.
+func (v *Verification) eachTable(ctx context.Context, topics []Subject,
+	f func(context.Context, Subject, table.Table) error) error {
 	tables, err := v.Store.Tables().List(ctx)
 	for _, t := range tables {
 		if i := slices.IndexFunc(topics, func(s Subject) bool { return s.ID == t.Topic }); i >= 0 && err == nil {
-			err = v.table(ctx, topics[i], t)
+			err = f(ctx, topics[i], t)
 		}
 	}
 	return err
 }
 
-// table discards the lost objects of t, so that brokers write them again.
+func (v *Verification) addTableBytes(ctx context.Context, _ Subject, t table.Table) error {
+	for o, err := range v.Store.Tables().Objects(ctx, neededBelow(t.Prefix())) {
+		if err != nil {
+			return err
+		}
+		v.total += o.Bytes
+	}
+	return nil
+}
+
+// table checks the objects of t, and discards the lost ones, so that brokers write them again.
 func (v *Verification) table(ctx context.Context, topic Subject, t table.Table) error {
-	sizes := map[string]int64{}
-	err := v.bucket.List(ctx, t.Prefix(), "", func(o tiering.ObjectInfo) bool { sizes[o.Key] = o.Size; return true })
-	if err != nil {
+	var lost []Result
+	var checked, read int
+	for o, err := range v.Store.Tables().Objects(ctx, neededBelow(t.Prefix())) {
+		if err != nil {
+			return err
+		}
+		whole := !v.soundKeys[o.Key] && v.Sample.next()
+		found := Result{Topic: topic.Name, Restorable: topic.Restorable, Table: true, Object: o.Key, Bytes: o.Bytes}
+		for range 3 { // as for segments
+			if found.Problem, err = v.tableProblem(ctx, o, whole); err == nil {
+				break
+			}
+		}
+		if checked++; found.Problem != "" {
+			lost = append(lost, found)
+		} else if whole && err == nil {
+			read++
+			err = v.Note(found)
+		}
+		if err != nil {
+			return err
+		}
+		_ = v.bar.Add64(o.Bytes) // it only draws
+	}
+
+	if err := v.discard(ctx, topic, lost); err != nil {
 		return err
 	}
-	var lost, problems []string
-	checked := 0
-	for o, err := range v.Store.Tables().Objects(ctx, table.Filter{Prefix: t.Prefix(), States: neededStates}) {
-		var problem string
-		if err == nil && sizes[o.Key] != o.Bytes {
-			problem, err = v.tableProblem(ctx, o)
-		}
-		if err != nil {
-			return err
-		}
-		if checked++; problem != "" {
-			lost, problems = append(lost, o.Key), append(problems, problem)
-		}
-	}
-
-	repair := "brokers write it again from the topic"
-	if len(lost) > 0 {
-		if err := v.Store.Tables().Discard(ctx, t, table.Discard{Keys: lost, Grace: time.Hour}); err != nil {
-			repair = fmt.Sprintf("the brokers could not be told: %v", err)
-		}
-	}
-	for i, key := range lost {
-		err := v.Note(Result{Topic: topic.Name, Restorable: topic.Restorable, Table: true, Object: key,
-			Problem: problems[i], Repair: repair})
-		if err != nil {
-			return err
-		}
-	}
-	_, err = fmt.Fprintf(v.Out, "checked the sizes of %d objects of the table of %s\n", checked, topic.Name)
+	_, err := fmt.Fprintf(v.Out, "checked %d objects of the table of %s, %d of them only by their size\n", checked,
+		topic.Name, checked-read-len(lost))
 	return err
 }
 
-// tableProblem says what is wrong with an object that differs from a listing, which is out of date by now.
-func (v *Verification) tableProblem(ctx context.Context, o table.Object) (string, error) {
+// discard takes the lost objects out of a topic's table, and reports them.
+func (v *Verification) discard(ctx context.Context, topic Subject, lost []Result) error {
+	if len(lost) == 0 {
+		return nil
+	}
+	d := table.Discard{Grace: time.Hour}
+	for _, found := range lost {
+		d.Keys = append(d.Keys, found.Object)
+	}
+	t, err := v.Store.Tables().Get(ctx, topic.ID) // the Fence may have changed during the reads
+	if err == nil {
+		err = v.Store.Tables().Discard(ctx, t, d)
+	}
+	for _, found := range lost {
+		if found.Repair = "brokers write it again from the topic"; err != nil {
+			found.Repair = fmt.Sprintf("the brokers could not be told: %v", err)
+		}
+		if err := v.Note(found); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// tableProblem says what is wrong with an object: with its size, and if whole is set, with its bytes.
+func (v *Verification) tableProblem(ctx context.Context, o table.Object, whole bool) (string, error) {
 	info, err := v.bucket.Stat(ctx, o.Key)
 	if err == nil && info.Size != o.Bytes {
 		return fmt.Sprintf("%s has %d bytes instead of %d", o.Key, info.Size, o.Bytes), nil
 	}
-	if !errors.Is(err, tiering.ErrNotFound) {
+	if err == nil && whole {
+		err = v.readTableObject(ctx, o.Key)
+	}
+	if errors.Is(err, tiering.ErrChecksum) {
+		return o.Key + " does not match its checksum", nil
+	} else if !errors.Is(err, tiering.ErrNotFound) {
 		return "", err
 	}
-	for _, err := range v.Store.Tables().Objects(ctx, table.Filter{Prefix: o.Key, States: neededStates}) {
+	for _, err := range v.Store.Tables().Objects(ctx, neededBelow(o.Key)) { // it may have expired meanwhile
 		return o.Key + " is missing", err
 	}
 	return "", nil
+}
+
+func (v *Verification) readTableObject(ctx context.Context, key string) error {
+	body, err := v.bucket.Get(ctx, key, 0, -1)
+	if err != nil {
+		return err
+	}
+	defer func() { _ = body.Close() }()
+	sum := crc32.New(crc32.MakeTable(crc32.Castagnoli))
+	_, err = io.Copy(sum, buckets.RateLimitedReader{Ctx: ctx, R: body, Limit: v.limit})
+	if err == nil && !strings.Contains(key, table.ChecksumTag(sum.Sum32())) {
+		return tiering.ErrChecksum
+	}
+	return err
 }

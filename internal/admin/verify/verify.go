@@ -85,7 +85,8 @@ type Verification struct {
 	damaged    map[uuid.UUID]bool // the segments that this run has named
 	restorable map[string]int     // how many of the segments are OfDeletedTopic, and OfRemovedRecords
 
-	tailObjects int // that were read whole
+	tailObjects int             // that were read whole
+	soundKeys   map[string]bool // the objects of tables that an earlier run has read
 
 	unknown      int // objects
 	unknownBytes int64
@@ -137,7 +138,7 @@ type Result struct {
 	Backup      bool      `json:"backup,omitempty"`  // the problem is with the newest backup of the metadata
 	Tail        bool      `json:"tail,omitempty"`    // the problem is with a tail object
 	Schema      bool      `json:"schema,omitempty"`  // the problem is with an object of the schema registry
-	Table       bool      `json:"table,omitempty"`   // the problem is with an object of the topic's table
+	Table       bool      `json:"table,omitempty"`   // the object is of the topic's table
 	Modified    time.Time `json:"modified,omitzero"` // of an unknown object
 	CheckedAt   time.Time `json:"checked_at"`
 }
@@ -190,13 +191,13 @@ func (v *Verification) run(ctx context.Context, names []string) (problems int, e
 	if err := v.tails(ctx, topics); err != nil {
 		return v.problems, fmt.Errorf("reading tail objects: %w", buckets.Explain(err))
 	}
-	if err := v.tables(ctx, topics); err != nil {
-		return v.problems, fmt.Errorf("checking tables: %w", buckets.Explain(err))
-	}
 	for _, t := range topics {
 		if err := v.topic(ctx, t); err != nil {
 			return v.problems, fmt.Errorf("after %d segments: %w", v.segments, buckets.Explain(err))
 		}
+	}
+	if err := v.eachTable(ctx, topics, v.table); err != nil {
+		return v.problems, fmt.Errorf("checking tables: %w", buckets.Explain(err))
 	}
 
 	_ = v.bar.Finish() // it only draws
@@ -232,7 +233,7 @@ func (v *Verification) setRate() error {
 
 // openReport opens the report, and reads which segments an earlier run has found to be sound.
 func (v *Verification) openReport() (err error) {
-	v.sound = map[uuid.UUID]bool{}
+	v.sound, v.soundKeys = map[uuid.UUID]bool{}, map[string]bool{}
 	if v.Report == "" {
 		return nil
 	}
@@ -251,6 +252,9 @@ func (v *Verification) openReport() (err error) {
 
 		// A damaged segment is read again, because somebody may have repaired it since.
 		v.sound[known.Segment] = known.Problem == ""
+		if known.Table {
+			v.soundKeys[known.Object] = known.Problem == ""
+		}
 	}
 
 	// A run that was killed may have left half a line.
@@ -275,7 +279,9 @@ func (v *Verification) find(ctx context.Context, cfg *config.Broker, names []str
 	if err != nil {
 		return nil, err
 	}
-	v.total, err = v.bytesOf(ctx, topics)
+	if v.total, err = v.bytesOf(ctx, topics); err == nil {
+		err = v.eachTable(ctx, topics, v.addTableBytes)
+	}
 	v.bar = v.NewProgress(v.total)
 	return topics, err
 }

@@ -36,7 +36,11 @@ func transferTimeout(size int64) time.Duration {
 // Upload stores a data file under a new key. The caller stages, commits or abandons it; else it is deleted after some
 // minutes.
 func (c *Committer) Upload(ctx context.Context, t *table.Table, body io.ReaderAt, size int64) (string, error) {
-	key := t.Prefix() + "data/" + uuid.NewString() + ".parquet"
+	sum := crc32.New(castagnoli)
+	if _, err := io.Copy(sum, io.NewSectionReader(body, 0, size)); err != nil {
+		return "", err
+	}
+	key := t.Prefix() + "data/" + uuid.NewString() + table.ChecksumTag(sum.Sum32()) + "parquet"
 	return key, c.upload(ctx, t, map[string]*io.SectionReader{key: io.NewSectionReader(body, 0, size)})
 }
 

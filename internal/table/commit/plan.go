@@ -99,7 +99,7 @@ var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
 // checksumTag is a part of the keys of metadata. Neither JSON nor deflated Avro has a checksum, and damage that went
 // unnoticed would be copied into every later version.
-func checksumTag(data []byte) string { return fmt.Sprintf("-%08x.", crc32.Checksum(data, castagnoli)) }
+func checksumTag(data []byte) string { return table.ChecksumTag(crc32.Checksum(data, castagnoli)) }
 
 func (p *planner) addObject(kind, extension string, data []byte) (key string) {
 	key = fmt.Sprintf("%smetadata/%s-%x%s%s", p.Table.Prefix(), kind, p.Nonce[:], checksumTag(data), extension)
