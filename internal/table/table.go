@@ -19,7 +19,7 @@ const Namespace = "topics"
 const Prefix = "tables/"
 
 // TopicPrefix begins the keys of every table that a topic has ever had.
-func TopicPrefix(topic metadata.TopicID) string { return Prefix + uuid.UUID(topic).String() + "/" }
+func TopicPrefix(topic metadata.TopicID) string { return Prefix + topic.String() + "/" }
 
 // ParseKey returns the topic and the table of an object, and false if the key is not below a table's prefix.
 func ParseKey(key string) (topic metadata.TopicID, id uuid.UUID, ok bool) {
@@ -29,7 +29,7 @@ func ParseKey(key string) (topic metadata.TopicID, id uuid.UUID, ok bool) {
 	}
 	topicID, _ := uuid.Parse(parts[1]) // what is no UUID fails the comparison below
 	id, _ = uuid.Parse(parts[2])
-	t := Table{ID: id, Topic: metadata.TopicID(topicID)}
+	t := Table{ID: id, Topic: topicID}
 	return t.Topic, id, strings.HasPrefix(key, t.Prefix())
 }
 
