@@ -114,11 +114,12 @@ func size(files []table.File) (bytes int64) {
 }
 
 // A log start that moves all the time would have the same files rewritten again and again. So each table has a token
-// bucket for that, of about 1 GB an hour.
+// bucket for that, of about 1 GB an hour. Cheap files bypass it, and so do those that lose half of their offsets: all
+// such rewrites of a file add up to its size.
 const (
-	cutRate     = 256 << 10 // bytes per second
-	cutBurst    = time.Hour // also the longest wait
-	minCutBytes = 8 << 20   // what a smaller file counts as, for its requests
+	cutRate    = 256 << 10 // bytes per second
+	cutBurst   = time.Hour // also the longest wait
+	cheapBytes = 1 << 20
 )
 
 // A retentionPlan takes the rows below the log starts out of a table.
@@ -137,9 +138,11 @@ func planRetention(files []table.File, removed []table.Range, refilled, now time
 		case left == table.Count(f.Ranges):
 		case left == 0:
 			p.drop = append(p.drop, f)
+		case f.Bytes <= cheapBytes || 2*left <= table.Count(f.Ranges):
+			p.cut = append(p.cut, f)
 		case allowed:
 			p.cut = append(p.cut, f)
-			debt += time.Duration(max(f.Bytes, minCutBytes)/cutRate) * time.Second
+			debt += time.Duration(f.Bytes/cutRate) * time.Second
 		default:
 			p.postponed = true
 		}

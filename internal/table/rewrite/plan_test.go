@@ -216,3 +216,17 @@ func TestRetentionBoundsItsCost(t *testing.T) {
 		t.Errorf("%d bytes are rewritten in a day", written)
 	}
 }
+
+func TestRetentionPostponesOnlyCostlyRewrites(t *testing.T) {
+	t.Parallel()
+	for i, f := range []table.File{
+		{Bytes: maxBytes, Ranges: []table.Range{{End: 21}}},
+		{Bytes: maxBytes, Ranges: []table.Range{{End: 20}}},
+		{Bytes: 1 << 20, Ranges: []table.Range{{End: 1000}}},
+	} {
+		p := planRetention([]table.File{f}, []table.Range{{End: 10}}, epoch.Add(2*cutBurst), epoch)
+		if p.postponed != (i == 0) || len(p.cut) != min(i, 1) {
+			t.Errorf("plan %d is %+v", i, p)
+		}
+	}
+}
