@@ -156,6 +156,42 @@ func TestTableForgetsWhatWasErasedAfterTheBackup(t *testing.T) {
 	if after.Schema.LastFieldID <= before.Schema.LastFieldID {
 		t.Error("the field id of a forgotten column is used again")
 	}
+	if strings.Contains(fmt.Sprint(after.Schema), "erased") {
+		t.Error("the name of an erased column is back")
+	}
+}
+
+// TestTableDroppedOrRebuiltBeforeAnErasure: the restore must discard it whatever a copy of the bucket still has.
+func TestTableDroppedOrRebuiltBeforeAnErasure(t *testing.T) {
+	testenv.All(t)
+	t.Parallel()
+	for _, setting := range []string{"varve.table.enable", "varve.table.json.infer"} {
+		t.Run(setting, func(t *testing.T) {
+			t.Parallel()
+			s := startTableScene(t, "0", map[string]*string{"remote.storage.enable": new("false")})
+			s.produce("erased")
+			until := s.backUp(s.await("erased"))
+			_, err := kadm.NewClient(connect(t, s.Bootstrap())).AlterTopicConfigs(s.ctx,
+				[]kadm.AlterConfig{{Name: setting, Value: new("false")}}, topic)
+			s.must(err)
+			sql := testpg.Connect(t, s.Postgres.URL())
+			testcluster.Eventually(t, patience, func() error {
+				if testpg.Value[bool](t, sql, "SELECT EXISTS (SELECT FROM iceberg_table WHERE infer)") {
+					return fmt.Errorf("%s has no effect yet", setting)
+				}
+				return nil
+			})
+			s.varve(t, true, "topic", "erase", topic, "--key", "erased")
+
+			// Brokers stay down: they would remember the setting, and notice that this bucket lacks the files.
+			s.losePostgres()
+			s.varve(t, true, "restore", "--wait", "0", "--until", until)
+			if testpg.Value[bool](t, sql, `SELECT schema LIKE '%erased%'
+				OR EXISTS (SELECT FROM iceberg_object WHERE state IN (1, 2, 3)) FROM iceberg_table`) {
+				t.Error("the restored table has its old columns or files")
+			}
+		})
+	}
 }
 
 func TestTableAheadOfTheRestoredLog(t *testing.T) {

@@ -143,7 +143,8 @@ func newReceipt(s postgres.ErasureState, places []postgres.ErasedPlace, related 
 	} else {
 		r.Left = awaited(s)
 	}
-	if s.Table {
+	ofTable := func(p postgres.ErasedPlace) bool { return strings.HasPrefix(p.Name, table.Prefix) }
+	if s.Table || slices.ContainsFunc(places, ofTable) {
 		r.Table = table.Namespace + "." + s.Topic
 	}
 	erased := s.DoneAt != nil && !s.DryRun
@@ -171,7 +172,7 @@ func newReceipt(s postgres.ErasureState, places []postgres.ErasedPlace, related 
 
 	for _, p := range places {
 		place := describePlace(p, erased, unknown[p.Partition] != "")
-		place.Table = strings.HasPrefix(place.Object, table.Prefix)
+		place.Table = ofTable(p)
 		r.Places = append(r.Places, place)
 		leave(place.KeptBecause)
 	}

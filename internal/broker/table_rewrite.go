@@ -3,8 +3,6 @@ package broker
 import (
 	"time"
 
-	"github.com/google/uuid"
-
 	"varve/internal/table"
 	"varve/internal/table/rewrite"
 	"varve/metadata"
@@ -15,7 +13,7 @@ func (b *broker) wireRewriter() {
 	r := rewrite.New(rewrite.Config{Store: b.store.Tables(), Erasures: b.store.TableErasures(), Bucket: b.bucket,
 		Committer: b.tables.committer, Limits: b.tables.limits, Work: &b.tables.work, Topics: b.tableTopics,
 		Now: time.Now, Mine: func(topic metadata.TopicID) bool {
-			return table.Owner(table.Workers(b.publisher.Image()), uuid.UUID(topic)) == metadata.BrokerID(b.cfg.NodeID)
+			return table.Owner(table.Workers(b.publisher.Image()), topic) == metadata.BrokerID(b.cfg.NodeID)
 		}})
 	b.tables.jobs, b.tables.newErasure = append(b.tables.jobs, r.Jobs()...), r.NewErasure
 }

@@ -14,12 +14,13 @@ import (
 // An Erasure is a broker's work for one erasure in the tables that a topic has or had (docs/design/0009-erase.md).
 // It is not safe for concurrent use.
 type Erasure interface {
-	// Adopt gives the objects that Postgres does not know a row, so that the erasure waits for them.
+	// Adopt gives the objects that Postgres does not know a row, so that the erasure waits for them. A dry run only
+	// reads them.
 	Adopt(ctx context.Context) error
 	// Erase does what the current round needs in the tables. Call it until the erasure ends, also after errors.
 	Erase(ctx context.Context) error
-	// ReadVersion reads an old version of an object, and returns nil if that has neither such records nor their
-	// bounds. clean has the keys of the data files that are known to have none.
+	// ReadVersion reads an old version of an object, and returns nil if that has neither such records, nor their
+	// bounds, nor dropped columns. clean has the keys of the data files that are known to have none.
 	ReadVersion(ctx context.Context, key string, open func() (io.ReadCloser, error),
 		clean map[string]bool) (*metadata.Finding, error)
 }
@@ -39,6 +40,7 @@ type ErasureRound struct {
 	Round    int
 	Due      bool // the topic's tables have objects, and nobody has reported them in this round
 	Last     bool // all else of the round is done
+	Final    bool // Last, and no round follows unless more is found; never in a dry run
 	Deleting bool // a report has left objects to delete
 }
 

@@ -41,6 +41,10 @@ func (o Options) reconcileTables(ctx context.Context, store *postgres.Store, rep
 }
 
 func (o Options) reconcileTable(ctx context.Context, store *postgres.Store, t table.Table) error {
+	covered, err := commit.ApplyTombstones(ctx, o.Bucket, &t)
+	if err != nil {
+		return fmt.Errorf("listing the tombstones of %s: %w", t.Prefix(), err)
+	}
 	later, err := commit.FindLater(ctx, o.Bucket, &t)
 	switch {
 	case errors.Is(err, tiering.ErrUnavailable):
@@ -49,18 +53,27 @@ func (o Options) reconcileTable(ctx context.Context, store *postgres.Store, t ta
 		o.Log.Warn("the metadata of a table cannot be read", "key", t.Prefix(), "error", err,
 			"hint", "all its records are converted again")
 		later = &commit.Later{}
+	case later == nil && covered:
+		later = &commit.Later{}
 	case later == nil:
 		return nil
 	}
 
+	empty := true
 	var dropped []string // with all metadata, whose bounds have values
 	for object, err := range store.Tables().Objects(ctx, table.Filter{Prefix: t.Prefix()}) {
 		if err != nil {
 			return err
 		}
-		if _, kept := slices.BinarySearch(later.Files, object.Key); !kept {
+		if _, kept := slices.BinarySearch(later.Files, object.Key); covered || !kept {
 			dropped = append(dropped, object.Key)
+		} else {
+			empty = false
 		}
+	}
+	if empty && t.Infer { // a rebuild may have dropped the names before their records were erased
+		t.Schema.ID, t.Schema.Fields = max(t.Schema.ID, later.SchemaID)+1, table.BaseSchema().Fields
+		t.Schema.LastFieldID = max(t.Schema.LastFieldID, later.LastFieldID)
 	}
 	if later.SchemaID > t.Schema.ID { // engines may remember these ids
 		t.Schema.ID, t.Schema.LastFieldID = later.SchemaID+1, max(t.Schema.LastFieldID, later.LastFieldID)

@@ -10,7 +10,6 @@ import (
 
 	"varve/internal/admin"
 	"varve/internal/cli/output"
-	"varve/internal/table"
 	"varve/internal/textfmt"
 )
 
@@ -134,8 +133,8 @@ func (r *ShownReceipt) placesTable() *textfmt.Table {
 		if p.Version != "" {
 			name += "?versionId=" + p.Version
 		}
-		if table.IsMetadata(p.Object) {
-			between = "bounds"
+		if p.Table && p.Records == 0 {
+			between = "unknown"
 		} else if p.Version != "" && p.Records == 0 {
 			between = "unreadable"
 		}

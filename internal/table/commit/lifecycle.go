@@ -124,7 +124,9 @@ func (c *Committer) applySettings(ctx context.Context, topic metadata.TopicID, t
 		t = &table.Table{}
 		*t, err = c.cfg.Store.Create(ctx, topic, settings.Infer)
 	case drop:
-		t, err = nil, c.cfg.Store.Drop(ctx, *t)
+		if err = c.PutTombstone(ctx, t); err == nil {
+			t, err = nil, c.cfg.Store.Drop(ctx, *t)
+		}
 	case rebuild:
 		t.Infer, err = settings.Infer, c.cfg.Store.Rebuild(ctx, *t, settings.Infer, c.queryGrace(topic))
 	}

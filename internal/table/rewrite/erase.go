@@ -6,15 +6,13 @@ import (
 	"errors"
 	"io"
 	"maps"
-	"path"
 	"slices"
-	"strings"
 	"time"
 
 	"varve/internal/table"
 	"varve/internal/table/commit"
 	"varve/internal/table/datafile"
-	"varve/internal/table/iceberg"
+	"varve/internal/table/work"
 	"varve/metadata"
 	"varve/tiering"
 )
@@ -25,6 +23,7 @@ type erasure struct {
 	table.ErasureRequest
 	reported int               // the round of the last pass
 	settled  map[readFile]bool // they lack the keys, or were noted and are on their way out
+	rebuilt  bool              // by eraseNames
 }
 
 // A readFile is read again once it is set aside: other rows are erased in it then.
@@ -47,7 +46,24 @@ func (e *erasure) Adopt(ctx context.Context) error {
 	if err != nil || len(listed) == 0 {
 		return err
 	}
-	return e.cfg.Store.Adopt(ctx, listed, 0)
+	if !e.DryRun {
+		return e.cfg.Store.Adopt(ctx, listed, 0)
+	}
+
+	known := map[string]bool{}
+	for o, err := range e.cfg.Store.Objects(ctx, table.Filter{Prefix: table.TopicPrefix(e.Topic)}) {
+		if err != nil {
+			return err
+		}
+		known[o.Key] = true
+	}
+	for _, f := range listed {
+		if _, _, ok := table.ParseKey(f.Key); ok && err == nil && !known[f.Key] && !table.IsMetadata(f.Key) {
+			e.Progress(ctx, "table: it reads the files that Postgres does not know")
+			err = e.eraseFile(ctx, table.Object{File: f, State: table.SetAside}, nil) // at any offset
+		}
+	}
+	return err
 }
 
 // Erase goes through the files up to twice in a round. Only the pass after all brokers' reports counts, since no
@@ -67,6 +83,9 @@ func (e *erasure) Erase(ctx context.Context) error {
 
 func (e *erasure) pass(ctx context.Context, round table.ErasureRound) error {
 	if err := e.eraseFiles(ctx); err != nil {
+		return err
+	}
+	if err := e.eraseNames(ctx); err != nil && !errors.Is(err, table.ErrNotFound) {
 		return err
 	}
 
@@ -121,7 +140,10 @@ func (e *erasure) eraseFile(ctx context.Context, o table.Object, below []table.R
 		return nil
 	}
 	keep := planErasure(o.State, below, e.Matches)
-	found, err := e.scan(ctx, o.File, e.opener(ctx, o.Key), keep)
+	found, _, err := e.scan(ctx, o.File, e.opener(ctx, o.Key), keep)
+	if (o.State == table.Retired || o.State == table.Doomed) && isUnreadable(err) { // it is deleted in any case
+		found, err = []metadata.Finding{{Broker: metadata.NoBroker, Name: o.Key}}, nil
+	}
 	if !isLost(err) && (err != nil || len(found) == 0) {
 		return err
 	}
@@ -142,7 +164,7 @@ func (e *erasure) eraseFile(ctx context.Context, o table.Object, below []table.R
 	case o.State == table.SetAside: // it may be the last copy of its other rows
 		out, err := e.write(ctx, &t, []table.File{o.File}, keep)
 		// If the table was dropped or rebuilt, its columns are forgotten, and the whole file goes.
-		if err != nil && !isLost(err) && !errors.Is(err, table.ErrNotFound) && !errors.Is(err, datafile.ErrSchema) {
+		if err != nil && !isLost(err) && !errors.Is(err, table.ErrNotFound) {
 			return err
 		}
 		return e.cfg.Erasures.ReplaceSetAside(ctx, o.Key, out)
@@ -150,17 +172,23 @@ func (e *erasure) eraseFile(ctx context.Context, o table.Object, below []table.R
 	return nil
 }
 
-// scan returns a finding for each partition of which keep refuses rows. A damaged file may have some, so it has a
-// finding beside the error.
+// isUnreadable reports whether a file exists, and a retry will hardly read it.
+func isUnreadable(err error) bool {
+	_, refused := errors.AsType[*tiering.Refusal](err)
+	return errors.Is(err, work.ErrNoSpace) || refused && !errors.Is(err, tiering.ErrUnavailable) && !isLost(err)
+}
+
+// scan returns a finding for each partition of which keep refuses rows, and the field ids of the leaf columns. A
+// damaged file may have such rows, so it has a finding beside the error.
 func (e *erasure) scan(ctx context.Context, f table.File, open func() (io.ReadCloser, error),
-	keep filter) ([]metadata.Finding, error) {
+	keep filter) ([]metadata.Finding, []int, error) {
 	file, bytes, err := e.download(f.Bytes, open)
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	defer file.Close()
 	if err := e.admit(ctx, bytes); err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	defer e.cfg.Limits.Memory.Release(datafile.MaxMemory)
 
@@ -176,51 +204,8 @@ func (e *erasure) scan(ctx context.Context, f table.File, open func() (io.ReadCl
 		return true
 	})
 	if isLost(err) {
-		return []metadata.Finding{{Broker: metadata.NoBroker, Name: f.Key}}, err
+		return []metadata.Finding{{Broker: metadata.NoBroker, Name: f.Key}}, nil, err
 	}
-	return slices.Collect(maps.Values(found)), err
-}
-
-func (e *erasure) ReadVersion(ctx context.Context, key string, open func() (io.ReadCloser, error),
-	clean map[string]bool) (*metadata.Finding, error) {
-	sum := &metadata.Finding{Broker: metadata.NoBroker, Name: key}
-	if table.IsMetadata(key) {
-		if has, err := mayHaveBounds(key, open, clean); !has {
-			return nil, err
-		}
-		return sum, nil
-	}
-
-	// No engine reads a version, so the erasure's end protects nothing in it.
-	found, err := e.scan(ctx, table.File{Key: key, Bytes: fullBytes}, open, planErasure(table.SetAside, nil, e.Matches))
-	if len(found) == 0 {
-		return nil, err
-	}
-	sum.FirstOffset = found[0].FirstOffset
-	for _, f := range found {
-		sum.Records += f.Records
-		sum.FirstOffset, sum.LastOffset = min(sum.FirstOffset, f.FirstOffset), max(sum.LastOffset, f.LastOffset)
-	}
-	return sum, nil
-}
-
-// mayHaveBounds reports whether an object is a manifest that is damaged, or names a file that is not clean.
-func mayHaveBounds(key string, open func() (io.ReadCloser, error), clean map[string]bool) (bool, error) {
-	if !strings.HasPrefix(path.Base(key), "m") {
-		return false, nil
-	}
-	body, err := open()
-	if err != nil {
-		return false, err
-	}
-	defer body.Close()
-	data, err := io.ReadAll(body)
-	if err != nil {
-		return false, err
-	}
-	entries, damage := iceberg.ReadManifest(data)
-	return damage != nil || slices.ContainsFunc(entries, func(entry iceberg.Entry) bool {
-		return entry.Status != iceberg.Deleted &&
-			!clean[path.Join(path.Dir(key), "../data", path.Base(entry.File.Path))]
-	}), nil
+	leaves, footerErr := datafile.Filled(file, bytes)
+	return slices.Collect(maps.Values(found)), slices.Collect(maps.Keys(leaves)), cmp.Or(err, footerErr)
 }

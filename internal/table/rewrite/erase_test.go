@@ -3,6 +3,9 @@ package rewrite_test
 import (
 	"fmt"
 	"net/http"
+	"os"
+	"path/filepath"
+	"runtime"
 	"slices"
 	"strings"
 	"sync"
@@ -11,9 +14,12 @@ import (
 
 	"github.com/google/uuid"
 	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
 
 	"varve/internal/admin"
+	"varve/internal/config"
 	"varve/internal/table"
+	"varve/internal/table/commit"
 	"varve/internal/test/testenv"
 	"varve/internal/test/testwait"
 	"varve/metadata/postgres"
@@ -104,7 +110,20 @@ func TestEraseInUnusualTables(t *testing.T) {
 		"dropped":      func(c *cluster) { c.enable(false) },
 		"forgotten by Postgres": func(c *cluster) {
 			c.enable(false)
+			file := c.files(table.Doomed)[0]
 			c.sql.Exec(c.t, `DELETE FROM iceberg_object`)
+			if dry := c.await(c.ask(true), ""); dry.Table == "" || !strings.Contains(fmt.Sprint(dry.Places), file) {
+				c.t.Errorf("the dry run says %+v", dry)
+			}
+		},
+		"dropped and archived": func(c *cluster) {
+			c.enable(false)
+			c.hook.Store(new(func(r *http.Request) *buckettest.Answer {
+				if r.Method == http.MethodGet && strings.HasSuffix(r.URL.Path, ".parquet") {
+					return &buckettest.Answer{Status: http.StatusForbidden, Code: "InvalidObjectState"}
+				}
+				return nil
+			}))
 		},
 		"deleted topic": func(c *cluster) {
 			_, err := kadm.NewClient(c.client).DeleteTopic(c.t.Context(), topic)
@@ -157,14 +176,11 @@ func TestEraseEndsOnABusyTable(t *testing.T) {
 	}
 }
 
-func TestEraseWaitsForAConversionUnderWay(t *testing.T) {
-	testenv.CI(t)
-	c := start(t, true)
-	c.add(0, "a")
-	c.produce(0, secret)
+// hold starts a job, and returns when that uploads a data file. resume lets it go on, and waits for its end.
+func (c *cluster) hold(job string) (resume func()) {
 	arrived, held := make(chan struct{}), make(chan struct{})
 	release := sync.OnceFunc(func() { close(held) })
-	defer release()
+	c.t.Cleanup(release)
 	c.hook.Store(new(func(r *http.Request) *buckettest.Answer {
 		if r.Method == http.MethodPut && strings.HasSuffix(r.URL.Path, ".parquet") {
 			c.hook.Store(new(buckettest.Forbids()))
@@ -173,17 +189,108 @@ func TestEraseWaitsForAConversionUnderWay(t *testing.T) {
 		}
 		return nil
 	}))
-	var conversion sync.WaitGroup
-	conversion.Go(func() { _ = c.jobs.RunOnce("table-fresh") })
+	var running sync.WaitGroup
+	running.Go(func() { _ = c.jobs.RunOnce(job) })
 	<-arrived
+	return func() {
+		release()
+		running.Wait()
+	}
+}
 
+// tempFiles counts the broker's open temporary files. They have no names, so only Linux shows them.
+func (c *cluster) tempFiles() (n int) {
+	links, _ := filepath.Glob("/proc/self/fd/*")
+	for _, link := range links {
+		path, _ := os.Readlink(link)
+		if strings.HasPrefix(path, c.settings.LogDirs[0]) && strings.HasSuffix(path, ".tmp (deleted)") {
+			n++
+		}
+	}
+	return n
+}
+
+func TestEraseWaitsForWorkUnderWay(t *testing.T) {
+	testenv.CI(t)
+	t.Parallel()
+	for _, job := range []string{"table-fresh", "table-merge"} {
+		t.Run(job, func(t *testing.T) {
+			c := start(t, true)
+			c.add(0, "a")
+			for range 9 {
+				c.add(0, secret)
+			}
+			c.produce(0, secret)
+			resume := c.hold(job)
+			if runtime.GOOS == "linux" && job == "table-merge" && c.tempFiles() == 0 {
+				t.Error("the merge has no temporary file")
+			}
+
+			id := c.ask(false)
+			c.await(id, "a conversion or a merge")
+			resume()
+			c.sql.Exec(t, `UPDATE iceberg_object SET delete_at = now() WHERE state = 0`) // if the PUT was interrupted
+			if c.finish(id); c.tempFiles() > 0 {
+				t.Error("temporary files are left")
+			}
+			c.wantRows("0/0:a")
+		})
+	}
+}
+
+// TestEraseFollowsRowsIntoAMergedFile: another committer replaces the file that the erasure is rewriting.
+func TestEraseFollowsRowsIntoAMergedFile(t *testing.T) {
+	testenv.CI(t)
+	c := start(t, true)
+	for range 9 {
+		c.add(0, "a", "a")
+	}
+	rows := c.rows()
+	c.add(1, "b", secret)
 	id := c.ask(false)
-	c.await(id, "a conversion or a merge")
-	release()
-	conversion.Wait()
-	c.sql.Exec(t, `UPDATE iceberg_object SET delete_at = now() WHERE state = 0`) // if the PUT was interrupted
+	resume := c.hold("erase")
+	if c.run("table-merge"); len(c.files(table.Live)) != 1 {
+		t.Error("nothing was merged")
+	}
+	resume()
 	c.finish(id)
-	c.wantRows("0/0:a")
+	c.wantRows(rows + " 1/0:b")
+}
+
+func TestEraseRemovesInferredNames(t *testing.T) {
+	testenv.CI(t)
+	t.Parallel()
+	const common = `{"n":1,"list":[{"x":1}],"null":null,"empty":[],"none":{}}`
+	for name, value := range map[string]string{"none": common, "top": `{"` + secret + `":1}`,
+		"nested": `{"list":[{"` + secret + `":1}]}`, "dropped": `{"` + secret + `":1}`} {
+		t.Run(name, func(t *testing.T) {
+			c := start(t, false)
+			_, err := kadm.NewClient(c.client).AlterTopicConfigs(t.Context(),
+				[]kadm.AlterConfig{{Name: config.TableInfer, Value: new("true")}}, topic)
+			c.check(err)
+			c.enable(true)
+			for _, r := range []*kgo.Record{kgo.KeyStringRecord(secret, value), kgo.KeyStringRecord("a", common)} {
+				c.check(c.client.ProduceSync(t.Context(), r).FirstErr())
+				c.Update(t, c.jobs)
+			}
+			before := c.table()
+			if c.await(c.ask(true), ""); strings.Contains(fmt.Sprint(c.table().Schema), secret) == (name == "none") {
+				t.Fatalf("after a dry run the columns are %v", c.table().Schema)
+			}
+
+			c.enable(name != "dropped")
+			c.finish(c.ask(false))
+			c.enable(true)
+			c.wantRows("0/1:a")
+			for i, restored := range []table.Table{before, c.table()} {
+				covered, err := commit.ApplyTombstones(t.Context(), c.Bucket, &restored)
+				if c.check(err); covered != (i == 0 && name != "none") ||
+					strings.Contains(fmt.Sprint(restored.Schema), secret) {
+					t.Errorf("backup %d is restored with %v; covered: %t", i, restored.Schema, covered)
+				}
+			}
+		})
+	}
 }
 
 // TestEraseWaitsForALateUpload of a broker that was killed or paused, and fences that broker.

@@ -10,6 +10,8 @@ import (
 	"os"
 	"time"
 
+	"github.com/google/uuid"
+
 	"varve/internal/table"
 	"varve/internal/table/commit"
 	"varve/internal/table/datafile"
@@ -67,13 +69,15 @@ func (r *Rewriter) replace(ctx context.Context, t table.Table, sources []table.F
 }
 
 // write uploads the rows of sources that keep accepts, unless there are none. It brings t up to date first, since an
-// earlier schema may lack columns of the sources.
+// earlier schema may lack columns of the sources. If t has a Fence, that must still hold.
 func (r *Rewriter) write(ctx context.Context, t *table.Table, sources []table.File, keep filter) (table.File, error) {
 	current, err := r.cfg.Store.Get(ctx, t.Topic)
 	if err != nil {
 		return table.File{}, err
 	} else if current.ID != t.ID {
 		return table.File{}, table.ErrNotFound
+	} else if t.Fence != uuid.Nil && t.Fence != current.Fence { // an erasure may have replaced the sources
+		return table.File{}, table.ErrFenced
 	}
 	*t = current
 
@@ -137,6 +141,8 @@ func (r *Rewriter) download(bytes int64, open func() (io.ReadCloser, error)) (*o
 	return file, bytes, nil
 }
 
+// isLost reports whether a file can never be rewritten.
 func isLost(err error) bool {
-	return errors.Is(err, datafile.ErrDamaged) || errors.Is(err, tiering.ErrNotFound)
+	return errors.Is(err, datafile.ErrDamaged) || errors.Is(err, datafile.ErrSchema) ||
+		errors.Is(err, tiering.ErrNotFound)
 }

@@ -395,7 +395,7 @@ func (j *erasureJob) finishBucket(ctx context.Context, p *replica.Partition, era
 		_, err = j.eraseLog(ctx, p, erasure)
 	}
 	if err == nil && late == nil && p.Key().Partition == 0 {
-		if err = j.eraseAllTails(ctx); err == nil && j.tables != nil && j.Round > 1 {
+		if err = j.eraseAllTails(ctx); err == nil && j.tables != nil && (j.Round > 1 || j.DryRun) {
 			err = j.tables.Adopt(ctx)
 		}
 	}

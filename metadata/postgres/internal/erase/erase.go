@@ -132,6 +132,10 @@ const logsDone = `NOT EXISTS (SELECT FROM erasure_partition AS p
 	AND (dry_run OR NOT EXISTS (SELECT FROM broker WHERE broker_id NOT IN (
 		SELECT broker_id FROM erasure_broker AS b WHERE b.erasure_id = e.erasure_id AND b.round = e.round)))`
 
+// anotherRound is true if erasure e, unless it is a dry run, cannot end with its current round.
+const anotherRound = `(round = 1 OR EXISTS (SELECT FROM erasure_finding AS f
+	WHERE f.erasure_id = e.erasure_id AND f.round = e.round))`
+
 // AdvanceErasure begins the next round of an erasure if all have finished this one, or ends the
 // erasure. It ends after a round in which nobody has found anything, but not after the first, and
 // when the old objects are deleted, and then their versions. deleting is true if it waits for the
@@ -147,9 +151,7 @@ func (s *Store) AdvanceErasure(ctx context.Context, id uuid.UUID) (deleting bool
 		}
 
 		var again bool
-		err = tx.QueryRow(ctx, `SELECT NOT dry_run AND (round = 1 OR EXISTS (SELECT FROM erasure_finding AS f
-					WHERE f.erasure_id = e.erasure_id AND f.round = e.round)),
-				NOT dry_run AND EXISTS (`+undeleted+`)
+		err = tx.QueryRow(ctx, `SELECT NOT dry_run AND `+anotherRound+`, NOT dry_run AND EXISTS (`+undeleted+`)
 			FROM erasure AS e WHERE erasure_id = $1 AND done_at IS NULL AND `+logsDone+` AND NOT `+tablesDue,
 			id, metadata.ReasonErased, manifest.ReasonsToStay()).Scan(&again, &deleting)
 

@@ -43,9 +43,11 @@ type tableStore struct{ db *db.DB }
 
 func (s tableStore) Round(ctx context.Context, id uuid.UUID) (r table.ErasureRound, err error) {
 	err = s.db.Query(ctx, tablesOp, func(ctx context.Context, q db.Querier) error {
-		return q.QueryRow(ctx, `SELECT round, done_at IS NULL AND `+tablesDue+`, `+logsDone+`, table_objects <> '{}'
-			FROM erasure AS e WHERE erasure_id = $1`, id).Scan(&r.Round, &r.Due, &r.Last, &r.Deleting)
+		return q.QueryRow(ctx, `SELECT round, done_at IS NULL AND `+tablesDue+`, `+logsDone+`, table_objects <> '{}',
+				NOT `+anotherRound+`
+			FROM erasure AS e WHERE erasure_id = $1`, id).Scan(&r.Round, &r.Due, &r.Last, &r.Deleting, &r.Final)
 	})
+	r.Final = r.Final && r.Last
 	return r, err
 }
 
