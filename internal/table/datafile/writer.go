@@ -191,7 +191,7 @@ func (w *Writer) groupEnd(lo int32) int32 {
 		earliest, latest = min(earliest, t), max(latest, t)
 		// A leap, as from the end of one partition to the start of the next, would make most queries read the group.
 		span := uint64(latest - earliest)
-		if span > groupSpan && (row-lo >= enough || row-lo >= enough/8 && span/16 > before) {
+		if span > groupSpan && (row-lo >= enough || row-lo >= enough/8 && span/2 > before) {
 			return row
 		}
 	}

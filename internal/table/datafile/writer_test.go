@@ -193,6 +193,29 @@ func TestAnHourOfAYearReadsLittle(t *testing.T) {
 	}
 }
 
+// TestInterleavedPartitionsReadLittle: history arrives in chunks of each partition in turn. Engines read some more
+// than the footer and the matching row groups, so this leaves a margin below 2 %.
+func TestInterleavedPartitionsReadLittle(t *testing.T) {
+	t.Parallel()
+	testenv.All(t)
+	testenv.NoRace(t)
+	const year, perPartition, chunk = 365 * 24 * time.Hour, 250_000, 7000
+	order := orders(year/perPartition, perPartition)
+	file := write(t, orderSchema, 24*chunk, func(w *Writer, i int) {
+		order(w, i/chunk%4*perPartition+i/(4*chunk)*chunk+i%chunk)
+	})
+	footer, size := footerOf(t, file)
+	var data int64 // on average over the hours of the year
+	for _, g := range footer.RowGroups {
+		s := g.Columns[2].MetaData.Statistics
+		data += g.TotalCompressedSize * (integer(s.MaxValue) - integer(s.MinValue)) / year.Microseconds()
+	}
+	t.Logf("reads %d bytes of footer and %d of rows, of %d", size, data, len(file))
+	if float64(size+data) > .017*float64(len(file)) {
+		t.Error("that is too much")
+	}
+}
+
 func TestManyPartitionsKeepTheFooterSmall(t *testing.T) {
 	t.Parallel()
 	for _, interval := range []time.Duration{time.Second, 1000 * time.Hour} {
