@@ -133,7 +133,7 @@ func TestSchemaRegistryIsOptIn(t *testing.T) {
 
 // Without logins, brokers refuse host names that they do not know.
 func TestCatalogKnowsTheService(t *testing.T) {
-	want := `varve.console.hosts: "varve,varve.` + namespace + ","
+	const want = `varve.console.hosts: "shop-varve,shop-varve.logs,shop-varve.logs.svc,shop-varve.logs.svc.cluster.`
 	if got := render(t, required, insecure); !strings.Contains(got, want) {
 		t.Errorf("no %s in\n%s", want, got)
 	}
