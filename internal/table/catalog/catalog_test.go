@@ -11,6 +11,7 @@ import (
 	"varve/internal/table/credentials"
 	"varve/internal/userlock"
 	"varve/metadata"
+	"varve/tiering"
 )
 
 func TestRoutes(t *testing.T) {
@@ -191,4 +192,47 @@ func TestBehindAProxy(t *testing.T) {
 	f.access = &metadata.Access{Users: f.access.Users, ACLs: []metadata.ACL{acl}}
 	f.want(f.s3(keys, "GET", ""), 200, content)
 	f.want(r, 403, "READ")
+}
+
+func TestDeletedRecreatedAndRestoredTopic(t *testing.T) {
+	f := newFixture(t)
+	token, onlyOrders := f.logIn(), f.access
+	keys, old := f.vend(token), f.topics[0].Topic
+
+	f.allow(kmsg.ACLOperationRead, "*")
+	old.Name = metadata.HiddenName(old.ID)
+	f.want(get(token, tablesPath), 200, `"identifiers":[]`)
+	f.want(f.s3(keys, "GET", ""), 403, "no longer exists")
+
+	successor := f.addTable("successor")
+	f.topics[1].Name = "orders"
+	f.want(f.s3(keys, "GET", ""), 403, "no longer exists")
+	f.want(f.s3(keys, "GET", successor.MetadataKey), 403, "AccessDenied")
+	f.want(f.s3(f.vend(token), "GET", ""), 403, "AccessDenied")
+
+	old.Name = "restored"
+	f.want(f.s3(keys, "GET", ""), 200, content)
+	f.access = onlyOrders
+	f.want(f.s3(keys, "GET", ""), 403, "READ on the table")
+}
+
+func TestPasswordChangesDuringTheLogin(t *testing.T) {
+	f := newFixture(t)
+	before := f.access
+	f.setPassword("second")
+	after := f.access
+	f.access = before
+	f.sasl.Access = func() *metadata.Access {
+		defer func() { f.access = after }()
+		return f.access
+	}
+	f.want(tokenRequest("grant_type=client_credentials&client_id=alice&client_secret=second"), 401, "invalid_client")
+}
+
+func TestDamagedMetadataIsRepaired(t *testing.T) {
+	f := newFixture(t)
+	f.must(f.bucket.Delete(t.Context(), []string{f.orders.MetadataKey}))
+	f.must(f.bucket.Put(t.Context(), f.orders.MetadataKey, strings.NewReader(""), tiering.PutOptions{}))
+	f.want(get(f.logIn(), tablesPath+"/orders"), 503, "log has the cause")
+	f.want(get(f.logIn(), tablesPath+"/orders"), 503, "repaired")
 }

@@ -43,12 +43,21 @@ func TestKeysOpenOnlyPublishedObjects(t *testing.T) {
 	adopted := table.File{Key: f.put(own + "data/adopted"), Bytes: 1}
 	f.must(f.store.Adopt(t.Context(), []table.File{adopted}, time.Hour))
 	for _, key := range []string{adopted.Key, f.put(own + "data/stray"), f.upload(f.orders, "data/intent").Key,
-		f.orders.MetadataKey[:len(f.orders.MetadataKey)-1]} {
+		f.upload(f.orders, "metadata/intent.json").Key, f.orders.MetadataKey[:len(f.orders.MetadataKey)-1]} {
 		f.want(f.s3(keys, "GET", key), 404, "NoSuchKey")
 	}
 
 	f.commit(f.orders, time.Hour)
 	f.want(f.s3(keys, "GET", ""), 200, content)
+
+	// A missing file that no snapshot needs is no reason for a repair.
+	f.must(f.bucket.Delete(t.Context(), []string{f.orders.MetadataKey}))
+	f.want(f.s3(keys, "GET", ""), 404, "NoSuchKey")
+	if now, err := f.store.Get(t.Context(), f.orders.Topic); err != nil || now.Fence != f.orders.Fence {
+		t.Errorf("the fence has changed: %v", err)
+	}
+	f.put(f.orders.MetadataKey)
+
 	testpg.Exec(t, f.dbURL, `UPDATE iceberg_object SET delete_at = now() WHERE state = 4`)
 	f.now = time.Now()
 	f.want(f.s3(keys, "GET", ""), 404, "NoSuchKey")

@@ -34,11 +34,29 @@ func FuzzVerify(f *testing.F) {
 func TestPasswordChangesAfterTheLogin(t *testing.T) {
 	t.Parallel()
 	i := newIssuer()
+	access := &metadata.Access{Users: map[string]map[metadata.SCRAMMechanism]metadata.SCRAMCredential{"alice": {}}}
 	i.SASL = &security.SASL{Passwords: map[string]string{"alice": "first"},
-		Access: func() *metadata.Access { return &metadata.Access{} }}
-	id := i.Identity("alice")
-	i.SASL.Passwords["alice"] = "second"
-	if _, err := i.VerifyToken(i.Token(id)); !errors.Is(err, ErrInvalid) {
-		t.Error(err)
+		Access: func() *metadata.Access { return access }}
+	second := metadata.SCRAMCredential{StoredKey: []byte("second")}
+	for mechanism, change := range map[string]func(){
+		security.Plain:       func() { i.SASL.Passwords["alice"] = "second" },
+		security.ScramSHA256: func() { access.Users["alice"][metadata.SCRAMSHA256] = second },
+		security.ScramSHA512: func() { access.Users["alice"][metadata.SCRAMSHA512] = second },
+	} {
+		id := i.Identity("alice")
+		change()
+		if _, err := i.VerifyToken(i.Token(id)); !errors.Is(err, ErrInvalid) {
+			t.Errorf("%s: %v", mechanism, err)
+		}
+	}
+}
+
+func TestKeysBelongToOneLogin(t *testing.T) {
+	t.Parallel()
+	i := newIssuer()
+	soon := i.Now().Add(time.Minute)
+	alice, bob := i.Keys(Identity{User: "alice", NotAfter: soon}, "a/"), i.Keys(Identity{User: "bob"}, "a/")
+	if alice.Secret == bob.Secret || !alice.Expires.Equal(soon) {
+		t.Errorf("%v\n%v", alice, bob)
 	}
 }
