@@ -793,7 +793,7 @@ components:
     Table:
       type: object
       required: [topic, state, rows, bad_rows, files, bytes, stored_bytes, monthly_cost, busy_cost, committed_at, lag,
-        progress, cause, until, pending]
+        progress, cause, location, until, pending]
       properties:
         topic: {type: string}
         state: {type: string, enum: [creating, checking, repairing, ready]}
