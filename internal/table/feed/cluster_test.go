@@ -2,6 +2,7 @@ package feed_test
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"net/url"
 	"os"
@@ -158,10 +159,12 @@ func (c *cluster) produce(client *kgo.Client, partition int32, keys string) {
 // awaitStable waits until partition 0 has that last stable offset.
 func (c *cluster) awaitStable(offset int64) {
 	admin := kadm.NewClient(c.client())
-	testwait.Until(c.t, time.Minute, "the last stable offset", func() bool {
-		listed, _ := admin.ListCommittedOffsets(c.t.Context(), topic)
-		return listed[topic][0].Offset == offset
-	})
+	c.check(testwait.Retry(time.Minute, 10*time.Millisecond, func() error {
+		if listed, err := admin.ListCommittedOffsets(c.t.Context(), topic); listed[topic][0].Offset != offset {
+			return errors.Join(fmt.Errorf("last stable offset: %+v, want %d", listed[topic][0], offset), err)
+		}
+		return nil
+	}))
 }
 
 func (c *cluster) partition() *metadata.Partition {

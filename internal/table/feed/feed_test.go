@@ -139,15 +139,27 @@ func TestUncleanElection(t *testing.T) {
 	c.start(follower)
 	c.produce(c.client(), 0, "c d e") // at the same offsets
 
-	// The transaction has lost its marker, and hangs.
-	c.awaitStable(1)
-	c.want("a", table.CauseTransaction)
+	// The transaction has lost its marker. It hangs, unless a coordinator that has taken over ends it.
 	admin := kadm.NewClient(c.client())
-	c.check(testwait.Retry(time.Minute, 10*time.Millisecond, func() error { // coordinators may still be moving
+	c.check(testwait.Retry(time.Minute, 10*time.Millisecond, func() error {
+		c.Update(t, c.running()...)
+		keys := c.keys()
+		if listed, _ := admin.ListCommittedOffsets(t.Context(), topic); listed[topic][0].Offset >= 6 {
+			return nil
+		} else if listed[topic][0].Offset == 1 && !slices.Equal(keys, []string{"a"}) {
+			t.Fatalf("the table has %q while the transaction hangs", keys)
+		}
 		return kafkaops.AbortHanging(t.Context(), admin, kafkaops.PartitionName{Topic: topic}, 1)
 	}))
-	c.awaitStable(6)
-	if status := c.want("a c d e", ""); len(status.SetAside) != 1 {
+	consumer := c.client(kgo.ConsumeTopics(topic), kgo.FetchIsolationLevel(kgo.ReadCommitted()))
+	var consumed []string
+	for !slices.Contains(consumed, "e") {
+		fetches := consumer.PollFetches(t.Context())
+		c.check(fetches.Err())
+		fetches.EachRecord(func(r *kgo.Record) { consumed = append(consumed, string(r.Key)) })
+	}
+	t.Log("consumed:", consumed)
+	if status := c.want(strings.Join(consumed, " "), ""); len(status.SetAside) != 1 {
 		t.Errorf("set aside: %v", status.SetAside)
 	}
 }

@@ -21,6 +21,7 @@ import (
 	"varve/internal/table"
 	"varve/internal/table/source"
 	"varve/internal/table/work"
+	"varve/internal/wait"
 	"varve/metadata"
 )
 
@@ -225,7 +226,7 @@ func TestConversionsTakeTurnsOnACore(t *testing.T) {
 			ran.Store(true)
 			short.release()
 		}()
-		time.Sleep(timeSlice)
+		wait.Sleep(t.Context(), timeSlice) // on the simulated clock
 		beside := ran.Load()
 		if long.hold(t.Context()); beside || !ran.Load() {
 			t.Errorf("ran during the time slice: %t, after it: %t", beside, ran.Load())

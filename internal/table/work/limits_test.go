@@ -7,6 +7,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"varve/internal/wait"
 )
 
 func TestPace(t *testing.T) {
@@ -50,7 +52,8 @@ func TestTempFileIsWrittenBehind(t *testing.T) {
 		})
 		for _, size := range []int64{0, 3 << 20, 5 << 20} {
 			err := f.Truncate(size + 100)
-			if time.Sleep(time.Second); err != nil || written.Load() != size {
+			wait.Sleep(t.Context(), time.Second) // on the simulated clock
+			if err != nil || written.Load() != size {
 				t.Errorf("%d of %d bytes: %v", written.Load(), size, err)
 			}
 		}
