@@ -202,6 +202,9 @@ func (d *demo) requests(ctx context.Context) requestCounts {
 		return nil
 	}
 	defer resp.Body.Close()
+	if resp.StatusCode != http.StatusOK {
+		return nil
+	}
 
 	// Prometheus's text format has a line for each series: the name with its labels, a space, and
 	// the value.

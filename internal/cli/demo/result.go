@@ -63,7 +63,7 @@ func (r *DemoResult) text() string {
 		fmt.Fprintf(w, "segments uploaded\t%d\n", c.Segments)
 		fmt.Fprintf(w, "object-store requests\tput %d, stat %d, get %d\n", c.Put, c.Stat, c.Get)
 	} else {
-		fmt.Fprintf(w, "object-store requests\tunknown: give the broker's --http address\n")
+		fmt.Fprintf(w, "object-store requests\tunknown: give the broker's --http address, if it needs no login\n")
 	}
 	if r.TableBytes > 0 {
 		fmt.Fprintf(w, "table\tvarve.topics.%s, %.1f MB: see varve table connect\n", r.Topic, float64(r.TableBytes)/1e6)
