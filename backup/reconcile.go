@@ -52,6 +52,8 @@ type Differences struct {
 	// Names are those under which each topic has uploaded segments after the checkpoint, the
 	// latest first.
 	Names map[metadata.TopicID][]string
+	// FormerNames has the latest Bundle.FormerName of each topic that has uploaded while deleted.
+	FormerNames map[metadata.TopicID]string
 }
 
 // forgetBatch is how many segments one transaction forgets.
@@ -106,7 +108,7 @@ func (s *Survey) Reconcile(ctx context.Context, m Manifest) (d Differences, err 
 	}
 
 	uploads := without(described, func(b *tiering.Bundle) bool { return a.causes[b.Segment.ID] == Abandoned })
-	d.Names = a.topicNames(uploads)
+	a.setNames(uploads, &d)
 	if err := a.lowerLogStarts(ctx, uploads); err != nil {
 		return d, err
 	}
@@ -167,22 +169,25 @@ func (s *Survey) Reconcile(ctx context.Context, m Manifest) (d Differences, err 
 	return d, err
 }
 
-// topicNames returns Differences.Names. The leader epochs of different partitions cannot be compared,
+// setNames sets d.Names and d.FormerNames. The leader epochs of different partitions cannot be compared,
 // so the clocks of the uploaders decide.
-func (a *adoption) topicNames(uploads []*tiering.Bundle) map[metadata.TopicID][]string {
+func (a *adoption) setNames(uploads []*tiering.Bundle, d *Differences) {
 	stated := without(uploads, func(b *tiering.Bundle) bool { return !a.hasLineage(b) })
 	slices.SortStableFunc(stated, func(x, y *tiering.Bundle) int {
 		return cmp.Or(cmp.Compare(a.succession.rank(y.Lineage.Incarnation), a.succession.rank(x.Lineage.Incarnation)),
 			cmp.Compare(y.Lineage.Sequence, x.Lineage.Sequence))
 	})
 
-	names := map[metadata.TopicID][]string{}
+	d.Names, d.FormerNames = map[metadata.TopicID][]string{}, map[metadata.TopicID]string{}
 	for _, b := range append(stated, without(uploads, a.hasLineage)...) {
-		if id := b.Segment.TopicPartition.TopicID; !slices.Contains(names[id], b.Topic) {
-			names[id] = append(names[id], b.Topic)
+		id := b.Segment.TopicPartition.TopicID
+		if !slices.Contains(d.Names[id], b.Topic) {
+			d.Names[id] = append(d.Names[id], b.Topic)
+		}
+		if b.FormerName != "" {
+			d.FormerNames[id] = cmp.Or(d.FormerNames[id], b.FormerName)
 		}
 	}
-	return names
 }
 
 // nameOf returns the latest name that clients have seen of a topic with uploads, or else its hidden

@@ -3,6 +3,7 @@ package restore
 import (
 	"context"
 	"errors"
+	"maps"
 	"slices"
 	"strings"
 
@@ -53,7 +54,19 @@ func (o Options) reconcile(ctx context.Context, survey *backup.Survey, store *po
 		report.addRenamed(d.Topics[i], t.Name)
 		d.Topics[i] = t.Name
 	}
-	return d, shipped, nil
+	return d, shipped, adoptFormerNames(ctx, store, im, d.FormerNames)
+}
+
+// adoptFormerNames names the deleted topics of im that have come back with only their hidden name.
+func adoptFormerNames(ctx context.Context, store *postgres.Store, im *metadata.Image,
+	uploaded map[metadata.TopicID]string) error {
+	known, err := store.FormerNames(ctx, slices.Collect(maps.Keys(uploaded)))
+	for id, name := range known {
+		if err == nil && metadata.IsHidden(name) && !im.Topics[id].IsVisible() {
+			err = store.AdoptDeletion(ctx, id, uploaded[id])
+		}
+	}
+	return err
 }
 
 func (report *Report) addRenamed(was, is string) {

@@ -27,6 +27,7 @@ type Publisher struct {
 	log    *slog.Logger
 
 	storage func(metadata.TopicPartition) Storage // nil: the zero Storage
+	deleted deletedTopics                         // nil: bundles state no former name
 
 	// manifest records intents and edits. It is nil for the segments of a fork or of restored
 	// records, which their caller announces and commits together with their topic.
@@ -40,6 +41,11 @@ type editor interface {
 	addIntent(ctx context.Context, row metadata.RemoteSegment) error
 	// apply finds out what became of a commit whose answer was lost, if Postgres can be asked.
 	apply(ctx context.Context, e metadata.SegmentEdit) error
+}
+
+// deletedTopics is a Ledger that knows the names which topics had at their deletion.
+type deletedTopics interface {
+	FormerNames(ctx context.Context, deleted []metadata.TopicID) (map[metadata.TopicID]string, error)
 }
 
 // A guard tells whether the bucket is still this cluster's.
@@ -65,8 +71,10 @@ type LeaderConfig struct {
 
 // NewLeaderPublisher returns the Publisher for the partitions that a broker leads.
 func NewLeaderPublisher(c LeaderConfig) *Publisher {
+	deleted, _ := c.Ledger.(deletedTopics)
 	return &Publisher{bucket: c.Bucket, owner: &c.Owner, log: c.Logger, catalog: c.Catalog, now: c.Now,
 		storage:  c.Storage,
+		deleted:  deleted,
 		guard:    guard{c.Ownership.ProveForUpload, c.Ownership.Unproven},
 		manifest: leaderEditor{manifest: c.Manifest, ledger: c.Ledger}}
 }
@@ -123,6 +131,16 @@ func (p *Publisher) Stage(ctx context.Context, e *metadata.SegmentEdit, b *segme
 		if err := p.guard.prove(ctx); err != nil {
 			return err
 		}
+	}
+
+	// The bucket may know no other name of a topic that was deleted before its first upload.
+	if p.deleted != nil && metadata.IsHidden(b.Topic) {
+		id := b.Segment.TopicPartition.TopicID
+		names, err := p.deleted.FormerNames(ctx, []metadata.TopicID{id})
+		if err != nil {
+			return err
+		}
+		b.FormerName = names[id]
 	}
 
 	// Postgres knows of the objects before they are there: whatever fails, the sweeper finds them.

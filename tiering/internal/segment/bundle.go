@@ -46,6 +46,9 @@ type Bundle struct {
 	// checksum of that object. nil: the object is not compressed.
 	StoredEnds   []int64
 	StoredCRC32C uint32
+	// FormerName is the name that the topic had at its deletion, if Topic is hidden. A broker's Publisher
+	// sets it. Only Describe reads it, so it does not pass to a bundle that is made from this one.
+	FormerName string
 }
 
 // A BundleError says which part of a bundle is broken.
@@ -96,6 +99,7 @@ const (
 	sectionTxnEnds
 	sectionStored // follows the chunk table, as a part of the head
 	sectionClass
+	sectionFormerName
 )
 
 type section struct {
@@ -122,6 +126,9 @@ func (b *Bundle) parts() ([]part, uint32) {
 	}
 	if class := b.Segment.StorageClass; class != "" {
 		bodies = append(bodies, part{sectionClass, []byte(class)})
+	}
+	if b.FormerName != "" {
+		bodies = append(bodies, part{sectionFormerName, []byte(b.FormerName)})
 	}
 	bodies = append(bodies, part{sectionEpochs, encodeEpochs(b.LeaderEpochs)})
 	if b.Lineage != nil {

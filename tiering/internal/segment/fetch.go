@@ -192,7 +192,7 @@ func BrokenIdx(row *metadata.RemoteSegment, err error) error {
 // includes its leader epochs and its lineage.
 const describedBytes = 16 << 10
 
-// Describe reads the head of the bundle of an object that no row names, its Copy and its Lineage, and
+// Describe reads the head of the bundle of an object that no row names, its Copy, FormerName and Lineage, and
 // with that its LeaderEpochs. Its Segment is the row that the object had. s is what its key says
 // (ParseKey), with the size of the object in IdxBytes.
 func Describe(ctx context.Context, b objstore.Bucket, s metadata.RemoteSegment) (*Bundle, error) {
@@ -220,7 +220,7 @@ func Describe(ctx context.Context, b objstore.Bucket, s metadata.RemoteSegment) 
 	row.HasTxnIndex = slices.ContainsFunc(sections, func(s section) bool { return s.kind == sectionTxnIndex })
 
 	stated := slices.ContainsFunc(sections, func(s section) bool { return s.kind == sectionLineage })
-	wanted := []uint32{sectionCopy, sectionLineage, sectionStored, sectionClass}
+	wanted := []uint32{sectionCopy, sectionLineage, sectionStored, sectionClass, sectionFormerName}
 	for _, part := range sections {
 		if !slices.Contains(wanted, part.kind) && (part.kind != sectionEpochs || !stated) {
 			continue
@@ -241,6 +241,8 @@ func Describe(ctx context.Context, b objstore.Bucket, s metadata.RemoteSegment) 
 			err = bundle.decodeStored(body)
 		case sectionClass:
 			row.StorageClass = string(body)
+		case sectionFormerName:
+			bundle.FormerName = string(body)
 		default:
 			bundle.LeaderEpochs, err = decodeEpochs(body)
 		}
