@@ -21,7 +21,6 @@ import (
 	"varve/internal/table"
 	"varve/internal/table/source"
 	"varve/internal/table/work"
-	"varve/internal/wait"
 	"varve/metadata"
 )
 
@@ -226,7 +225,7 @@ func TestConversionsTakeTurnsOnACore(t *testing.T) {
 			ran.Store(true)
 			short.release()
 		}()
-		wait.Sleep(t.Context(), timeSlice) // on the simulated clock
+		time.Sleep(timeSlice) //lint:allow test-sleep the clock is simulated
 		beside := ran.Load()
 		if long.hold(t.Context()); beside || !ran.Load() {
 			t.Errorf("ran during the time slice: %t, after it: %t", beside, ran.Load())

@@ -7,8 +7,6 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
-
-	"varve/internal/wait"
 )
 
 func TestPace(t *testing.T) {
@@ -52,7 +50,7 @@ func TestTempFileIsWrittenBehind(t *testing.T) {
 		})
 		for _, size := range []int64{0, 3 << 20, 5 << 20} {
 			err := f.Truncate(size + 100)
-			wait.Sleep(t.Context(), time.Second) // on the simulated clock
+			time.Sleep(time.Second) //lint:allow test-sleep the clock is simulated
 			if err != nil || written.Load() != size {
 				t.Errorf("%d of %d bytes: %v", written.Load(), size, err)
 			}

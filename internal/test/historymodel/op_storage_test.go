@@ -7,10 +7,14 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// upload [BROKER]: leaders seal their segments and upload them, and the disks drop what they may.
+// upload [BROKER|deleted]: leaders seal their segments and upload them, and the disks drop what they may.
 var _ = register(operation{name: "upload", weight: 6, always: true,
 	draw: func(d drawer) []string { return []string{d.broker()}[:d.IntN(3)/2] },
 	run: func(w *world, args []string) {
+		if len(args) > 0 && args[0] == "deleted" {
+			w.uploadTopics(deleted)
+			return
+		}
 		if len(args) > 0 {
 			need(w.node(args[0]).broker != nil)
 			_ = w.workOn(w.node(args[0]), "upload")
@@ -21,11 +25,13 @@ var _ = register(operation{name: "upload", weight: 6, always: true,
 	}})
 
 // upload returns when the bucket has all records of the topics without an open transaction.
-func (w *world) upload() {
+func (w *world) upload() { w.uploadTopics(live) }
+
+func (w *world) uploadTopics(state topicState) {
 	w.await("uploads", func() error {
 		w.work("upload")
 		w.noteUploads()
-		for _, t := range w.model.in(live) {
+		for _, t := range w.model.in(state) {
 			for i, p := range t.partitions {
 				if p.uploaded < p.end && p.minStart < p.end && !t.hasOpenTransaction() {
 					return fmt.Errorf("the bucket has %s-%d up to offset %d of %d", t.label, i, p.uploaded, p.end)
