@@ -199,6 +199,8 @@ func (s *shop) searchByKeyboard() {
 	s.await("the search has found one record", `document.querySelectorAll('.record').length === 1`)
 	s.see(".record .value", fmt.Sprintf(`"order":%d,`, fromTheWindow))
 
+	s.tabTo(".skip")
+	s.do(chromedp.KeyEvent(kb.Enter))
 	s.tabTo(".record summary")
 	s.do(chromedp.KeyEvent(kb.Enter))
 	s.await("the record shows its header",

@@ -81,7 +81,7 @@ func newRig(t *testing.T, tables int) *rig {
 }
 
 func (r *rig) Get(_ context.Context, id metadata.TopicID) (table.Table, error) {
-	return table.Table{Topic: id, Fence: uuid.UUID(id), Revision: uuid.Max, Schema: table.BaseSchema()}, nil
+	return table.Table{Topic: id, Fence: id, Revision: uuid.Max, Schema: table.BaseSchema()}, nil
 }
 
 func (r *rig) List(ctx context.Context) (all []table.Table, _ error) {
