@@ -156,18 +156,22 @@ func TestASingleBrokerRebuildsFromItsTail(t *testing.T) {
 			beginWith(t, writer, "aborted")
 			c.endAt(writer, kgo.TryAbort, 4)
 			// A decision that the backup still has would get a second marker.
-			c.awaitCount(0, `SELECT count(*) FROM txn WHERE decisions NOT IN ('[]', 'null')`)
+			const undelivered = `SELECT count(*) FROM txn WHERE decisions NOT IN ('[]', 'null')`
+			c.awaitCount(0, undelivered)
 			c.set("flights", "unclean.leader.election.enable=true")
 			awaitBackup(t, c.brokers[0])
 			c.lose()
+			wantEnd := int64(5)
 			if losesPostgres {
 				testenv.CI(t)
+				wantEnd++ // a restore fences the producer with a marker
 				c.url = testpg.URL(t)
 				_, err := c.tryRestore(c.url)
 				check(t, err)
 			}
 			c.startAnew(c.url)
-			if end := c.wantAll("flights", abc); end != 5 {
+			c.awaitCount(0, undelivered)
+			if end := c.wantAll("flights", abc); end != wantEnd {
 				t.Errorf("the log goes on at %d", end)
 			}
 		})
