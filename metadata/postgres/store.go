@@ -152,7 +152,7 @@ func Open(ctx context.Context, cfg Config) (*Store, error) {
 // Registry returns the change log of the schema registry.
 func (s *Store) Registry() logstore.Store { return s.registry }
 
-// Tables returns the state of the Iceberg tables. It opens one more connection while it is in use.
+// Tables returns the state of the Iceberg tables. It opens one more connection once List has found any.
 func (s *Store) Tables() table.Store { return s.tables }
 
 // ReconcileTable gives a table the schema of t and discards objects, in a restored database that no broker uses yet.

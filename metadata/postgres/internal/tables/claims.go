@@ -14,7 +14,7 @@ import (
 
 // Claims implements table.Store.
 func (s *Store) Claims(ctx context.Context, t table.Table) (c table.Claims, err error) {
-	err = s.own.View(ctx, readOp, func(ctx context.Context, tx pgx.Tx) (err error) {
+	err = s.conn().View(ctx, readOp, func(ctx context.Context, tx pgx.Tx) (err error) {
 		if c.Ranges, err = readClaims(ctx, tx, t.ID); err == nil {
 			c.Positions, err = readPositions(ctx, tx, t.ID)
 		}
@@ -208,7 +208,7 @@ func (s *Store) Trim(ctx context.Context, t table.Table) error {
 		return err
 	}
 	// A lock is a write, which an idle table must not make.
-	if err := s.own.QueryWithin(ctx, readOp, db.OperationTimeout, find); err != nil || len(below) == 0 {
+	if err := s.conn().QueryWithin(ctx, readOp, db.OperationTimeout, find); err != nil || len(below) == 0 {
 		return err
 	}
 	return s.update(ctx, "trim a table", t, func(l *locked) error {

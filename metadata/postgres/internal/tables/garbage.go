@@ -48,13 +48,13 @@ func (s *Store) Due(ctx context.Context, standbyLag time.Duration, limit int) (k
 				ORDER BY delete_at LIMIT $2) AS due
 			HAVING count(*) = 0 OR settled_history()`, standbyLag, limit).Scan(&keys, &lapsed)
 	}
-	if err = s.poll(ctx, find); err != nil || len(lapsed) == 0 {
+	if err = s.conn().Query(ctx, readOp, find); err != nil || len(lapsed) == 0 {
 		return keys, err
 	}
 
 	// A transaction that stages one of them may be about to commit: only a doomed row is final.
 	if err = s.Abandon(ctx, lapsed...); err == nil {
-		err = s.poll(ctx, find)
+		err = s.conn().Query(ctx, readOp, find)
 	}
 	return keys, err
 }

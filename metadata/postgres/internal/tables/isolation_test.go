@@ -65,3 +65,27 @@ func TestManyPartitionsAndPages(t *testing.T) {
 		SELECT key || generate_series(1, 999), topic_id, table_id, 2 FROM iceberg_object`)
 	r.equal(len(r.objects(table.Filter{Prefix: table.TopicPrefix(r.topic)})), 2000)
 }
+
+func TestOnlyTablesTakeAConnection(t *testing.T) {
+	t.Parallel()
+	r, ctx := newRig(t, 1), t.Context()
+	r.is(r.Drop(ctx, r.table()), nil)
+	pg, err := postgres.Open(ctx, postgres.Config{URL: r.url, Application: "counted"})
+	r.is(err, nil)
+	defer pg.Close()
+	connections := func() (n int) {
+		r.is(r.conn.QueryRow(ctx, `SELECT count(*) FROM pg_stat_activity
+			WHERE datname = current_database() AND application_name = 'counted'`).Scan(&n), nil)
+		return n
+	}
+	before := connections()
+	for more, want := range []error{table.ErrNotFound, nil} {
+		_, err = pg.Tables().List(ctx)
+		r.is(err, nil)
+		_, err = pg.Tables().Get(ctx, r.topic)
+		r.is(err, want)
+		r.equal(connections(), before+more)
+		_, err = r.Create(ctx, r.topic, false)
+		r.is(err, nil)
+	}
+}

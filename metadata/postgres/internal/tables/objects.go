@@ -45,10 +45,11 @@ func readObjects(ctx context.Context, q db.Querier, clause string, args ...any) 
 // Objects implements table.Store.
 func (s *Store) Objects(ctx context.Context, f table.Filter) iter.Seq2[table.Object, error] {
 	return objects(f, func(clause string, args ...any) (page []table.Object, err error) {
-		err = s.own.QueryWithin(ctx, readOp, db.OperationTimeout, func(ctx context.Context, q db.Querier) (err error) {
-			page, err = readObjects(ctx, q, clause, args...)
-			return err
-		})
+		err = s.conn().QueryWithin(ctx, readOp, db.OperationTimeout,
+			func(ctx context.Context, q db.Querier) (err error) {
+				page, err = readObjects(ctx, q, clause, args...)
+				return err
+			})
 		return page, err
 	})
 }

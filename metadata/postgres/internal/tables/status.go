@@ -36,7 +36,7 @@ func (s *Store) ReportError(ctx context.Context, t table.Table, job, message str
 
 // Status implements table.Store.
 func (s *Store) Status(ctx context.Context, topic metadata.TopicID) (st table.Status, err error) {
-	err = s.own.View(ctx, readOp, func(ctx context.Context, tx pgx.Tx) (err error) {
+	err = s.conn().View(ctx, readOp, func(ctx context.Context, tx pgx.Tx) (err error) {
 		if st, err = s.lag(ctx, tx, topic); err != nil {
 			return err
 		}
@@ -61,7 +61,7 @@ func (s *Store) Status(ctx context.Context, topic metadata.TopicID) (st table.St
 
 // StoredBytes implements table.Store.
 func (s *Store) StoredBytes(ctx context.Context) (bytes int64, err error) {
-	err = s.poll(ctx, func(ctx context.Context, q db.Querier) error {
+	err = s.conn().Query(ctx, readOp, func(ctx context.Context, q db.Querier) error {
 		return q.QueryRow(ctx, `SELECT coalesce(sum(bytes), 0) FROM iceberg_object`).Scan(&bytes)
 	})
 	return bytes, err
@@ -69,7 +69,7 @@ func (s *Store) StoredBytes(ctx context.Context) (bytes int64, err error) {
 
 // Lag implements table.Store.
 func (s *Store) Lag(ctx context.Context, topic metadata.TopicID) (st table.Status, err error) {
-	err = s.own.View(ctx, readOp, func(ctx context.Context, tx pgx.Tx) (err error) {
+	err = s.conn().View(ctx, readOp, func(ctx context.Context, tx pgx.Tx) (err error) {
 		st, err = s.lag(ctx, tx, topic)
 		return err
 	})

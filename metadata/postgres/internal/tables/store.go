@@ -28,7 +28,7 @@ type Store struct {
 	long        *semaphore.Weighted                      // held by updateLong, which opens a connection
 }
 
-// New returns a Store that owns own. It only uses shared to find that there are no tables.
+// New returns a Store that owns own. It uses shared while it knows of no tables.
 func New(shared, own *db.DB) *Store {
 	s := &Store{shared: shared, own: own, long: semaphore.NewWeighted(1)}
 	s.schemas.Store(&map[int64]iceberg.Schema{})
@@ -38,17 +38,18 @@ func New(shared, own *db.DB) *Store {
 // Close closes the Store's connection.
 func (s *Store) Close() { s.own.Close() }
 
-// poll runs a cheap query that clusters without tables make too. Those need no further connection for it.
-func (s *Store) poll(ctx context.Context, f func(context.Context, db.Querier) error) error {
+// conn returns the Store's own connection only if the last List found tables. A cluster without any must still fit
+// the limits of its server or pooler.
+func (s *Store) conn() *db.DB {
 	if len(*s.schemas.Load()) == 0 {
-		return s.shared.Query(ctx, readOp, f)
+		return s.shared
 	}
-	return s.own.Query(ctx, readOp, f)
+	return s.own
 }
 
 // exec runs one statement, if the history is settled.
 func (s *Store) exec(ctx context.Context, op, sql string, args ...any) error {
-	return s.own.UpdateBatch(ctx, db.TieringOp(op), func() *pgx.Batch {
+	return s.conn().UpdateBatch(ctx, db.TieringOp(op), func() *pgx.Batch {
 		var b pgx.Batch
 		b.Queue(`SELECT settled_history()`)
 		b.Queue(sql, args...)
@@ -69,7 +70,7 @@ type locked struct {
 
 // update runs f with t locked and its Fence checked.
 func (s *Store) update(ctx context.Context, op string, t table.Table, f func(*locked) error) error {
-	return s.own.Update(ctx, db.TieringOp(op),
+	return s.conn().Update(ctx, db.TieringOp(op),
 		func(ctx context.Context, tx pgx.Tx) error { return withLock(ctx, tx, t, f) })
 }
 
@@ -79,7 +80,7 @@ func (s *Store) updateLong(ctx context.Context, op string, t table.Table, f func
 		return err
 	}
 	defer s.long.Release(1)
-	return s.own.UpdateLong(ctx, db.TieringOp(op), func(tx pgx.Tx) error {
+	return s.conn().UpdateLong(ctx, db.TieringOp(op), func(tx pgx.Tx) error {
 		// A paused broker must not keep the lock.
 		if _, err := tx.Exec(ctx, `SET LOCAL idle_in_transaction_session_timeout = '30s'`); err != nil {
 			return err
@@ -124,7 +125,7 @@ func (s *Store) Secret(ctx context.Context) (secret []byte, err error) {
 	read := func(ctx context.Context, q db.Querier) error {
 		return q.QueryRow(ctx, `SELECT (SELECT secret FROM iceberg_secret)`).Scan(&secret)
 	}
-	if err = s.poll(ctx, read); err != nil || secret != nil {
+	if err = s.conn().Query(ctx, readOp, read); err != nil || secret != nil {
 		return secret, err
 	}
 
@@ -133,7 +134,7 @@ func (s *Store) Secret(ctx context.Context) (secret []byte, err error) {
 	err = s.exec(ctx, "create the catalog's secret", `INSERT INTO iceberg_secret VALUES (1, $1) ON CONFLICT DO NOTHING`,
 		fresh)
 	if err == nil {
-		err = s.poll(ctx, read)
+		err = s.conn().Query(ctx, readOp, read)
 	}
 	if err == nil && secret == nil { // lost in a failover just now
 		err = table.ErrConflict

@@ -62,7 +62,7 @@ func encodeSchema(schema iceberg.Schema) (data []byte, sum int64) {
 
 // List implements table.Store.
 func (s *Store) List(ctx context.Context) (all []table.Table, err error) {
-	err = s.poll(ctx, func(ctx context.Context, q db.Querier) (err error) {
+	err = s.conn().Query(ctx, readOp, func(ctx context.Context, q db.Querier) (err error) {
 		var schemas map[int64]iceberg.Schema
 		if all, schemas, err = s.readTables(ctx, q, `ORDER BY topic_id`); err == nil {
 			s.schemas.Store(&schemas)
@@ -74,7 +74,7 @@ func (s *Store) List(ctx context.Context) (all []table.Table, err error) {
 
 // Get implements table.Store.
 func (s *Store) Get(ctx context.Context, topic metadata.TopicID) (t table.Table, err error) {
-	err = s.own.Query(ctx, readOp, func(ctx context.Context, q db.Querier) (err error) {
+	err = s.conn().Query(ctx, readOp, func(ctx context.Context, q db.Querier) (err error) {
 		t, err = s.get(ctx, q, topic)
 		return err
 	})
