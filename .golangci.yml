@@ -1,4 +1,4 @@
-# Generic lint rules. .ci/lint applies them to new lines; internal/lint has the project's own rules.
+# Generic lint rules. .ci/lint applies them to new lines; internal/test/lint has the project's own rules.
 version: "2"
 
 run:

@@ -4,9 +4,9 @@ import (
 	"context"
 	"fmt"
 
+	"varve/internal/base/textfmt"
 	"varve/internal/registry/changelog"
 	"varve/internal/registry/changelog/logstore"
-	"varve/internal/textfmt"
 )
 
 // withRegistry is a Live or a Restored that has schemas, as postgres.Store does.

@@ -9,7 +9,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"varve/internal/jobs"
+	"varve/internal/base/jobs"
 	"varve/tiering"
 )
 

@@ -18,7 +18,7 @@ import (
 	"varve/backup"
 	"varve/commitlog"
 	"varve/commitlog/record"
-	"varve/internal/jobs"
+	"varve/internal/base/jobs"
 	"varve/internal/test/testpg"
 	"varve/internal/test/testwait"
 	"varve/metadata"

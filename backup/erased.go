@@ -6,7 +6,7 @@ import (
 
 	"github.com/google/uuid"
 
-	"varve/internal/tombstone"
+	"varve/internal/inventory/tombstone"
 	"varve/metadata"
 	"varve/tiering"
 )

@@ -13,8 +13,8 @@ import (
 
 	"varve/backup"
 	"varve/commitlog"
+	"varve/internal/inventory/tombstone"
 	"varve/internal/test/testpg"
-	"varve/internal/tombstone"
 	"varve/metadata"
 	"varve/metadata/postgres"
 	"varve/tiering"

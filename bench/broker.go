@@ -12,7 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"varve/internal/pgserver"
+	"varve/internal/cli/pgserver"
 	"varve/internal/test/testcluster"
 	"varve/internal/test/testwait"
 )

@@ -11,7 +11,7 @@ import (
 	"path/filepath"
 	"strings"
 
-	"varve/internal/pgserver"
+	"varve/internal/cli/pgserver"
 	"varve/internal/test/testcluster"
 )
 

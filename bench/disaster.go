@@ -17,7 +17,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"golang.org/x/sync/errgroup"
 
-	"varve/internal/pgserver"
+	"varve/internal/cli/pgserver"
 )
 
 var (

@@ -14,7 +14,7 @@ import (
 
 	"github.com/google/uuid"
 
-	"varve/internal/lru"
+	"varve/internal/base/lru"
 	"varve/metadata"
 	"varve/tiering"
 	"varve/tiering/buckettest"

@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"time"
 
-	"varve/internal/planner"
+	"varve/internal/cluster/planner"
 	"varve/internal/test/simcluster"
 	"varve/metadata"
 )

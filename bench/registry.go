@@ -19,7 +19,7 @@ import (
 
 	"github.com/google/uuid"
 
-	"varve/internal/buckets"
+	"varve/internal/bucket/buckets"
 	"varve/internal/registry/catalog"
 	"varve/internal/registry/changelog"
 	"varve/internal/registry/schema"

@@ -8,7 +8,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"varve/internal/vfs"
+	"varve/internal/base/vfs"
 )
 
 const aboutRenewals = "10 MB/s in batches of 16 KiB over 8 partitions, beside 10,000 connections that have logged in " +

@@ -4,7 +4,7 @@ import (
 	"errors"
 	"io"
 
-	"varve/internal/vfs"
+	"varve/internal/base/vfs"
 )
 
 // A sync of a file that has grown waits for the file system's journal; one of a file whose bytes

@@ -10,7 +10,7 @@ import (
 	"testing"
 
 	"varve/commitlog/record"
-	"varve/internal/vfs"
+	"varve/internal/base/vfs"
 )
 
 // trickle appends batches of about 1 KiB to l until it has at least size bytes, each durable before

@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"varve/internal/vfs"
+	"varve/internal/base/vfs"
 )
 
 // TestCompactionOfALogBegunAnew: a log is begun anew when it has been found dirty, before the pass

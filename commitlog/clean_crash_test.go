@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"varve/commitlog/record"
+	"varve/internal/base/vfs"
 	"varve/internal/test/testenv"
-	"varve/internal/vfs"
 )
 
 // TestPowerLossUnderCompaction cuts the power after every file operation of two passes of

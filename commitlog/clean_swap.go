@@ -4,7 +4,7 @@ import (
 	"slices"
 
 	"varve/commitlog/record"
-	"varve/internal/vfs"
+	"varve/internal/base/vfs"
 )
 
 // A replacement is what is left of a run of segments, as it is written to BASE.log.cleaned. Its

@@ -16,8 +16,8 @@ import (
 	"time"
 
 	"varve/commitlog/record"
+	"varve/internal/base/vfs"
 	"varve/internal/test/testenv"
-	"varve/internal/vfs"
 )
 
 // compacted is the configuration of a small compacted log.

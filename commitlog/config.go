@@ -7,7 +7,7 @@ import (
 	"github.com/google/uuid"
 	"github.com/prometheus/client_golang/prometheus"
 
-	"varve/internal/vfs"
+	"varve/internal/base/vfs"
 )
 
 // Config is the configuration of one log, resolved from the topic's. It may change while the log is

@@ -9,7 +9,7 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"varve/internal/vfs"
+	"varve/internal/base/vfs"
 )
 
 // TestATruncationDoesNotWaitForTheSyncer: the cut is on the disk when TruncateTo returns. Otherwise

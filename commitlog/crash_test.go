@@ -14,8 +14,8 @@ import (
 	"github.com/google/uuid"
 
 	"varve/commitlog/record"
+	"varve/internal/base/vfs"
 	"varve/internal/test/testenv"
-	"varve/internal/vfs"
 )
 
 // crashEvent is something that the test knows to be true from the n-th file operation on.

@@ -14,7 +14,7 @@ import (
 
 	"github.com/google/uuid"
 
-	"varve/internal/vfs"
+	"varve/internal/base/vfs"
 )
 
 // The suffixes of partition directories that are no longer logs.

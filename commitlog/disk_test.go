@@ -17,7 +17,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
-	"varve/internal/vfs"
+	"varve/internal/base/vfs"
 )
 
 // TestFullDisk: the append is refused, its torn half is cut off, and appends work again when there

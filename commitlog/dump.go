@@ -11,7 +11,7 @@ import (
 	"strconv"
 	"strings"
 
-	"varve/internal/vfs"
+	"varve/internal/base/vfs"
 )
 
 // DumpOptions says what a Dumper shows. The fields are the options of Kafka's DumpLogSegments.

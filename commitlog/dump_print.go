@@ -11,7 +11,7 @@ import (
 	"unicode/utf8"
 
 	"varve/commitlog/record"
-	"varve/internal/kafkaerr"
+	"varve/internal/protocol/kafkaerr"
 )
 
 // finding is a kind of disagreement that Kafka's tool reports at its end, in this order.

@@ -3,7 +3,7 @@ package commitlog
 import (
 	"sync"
 
-	"varve/internal/vfs"
+	"varve/internal/base/vfs"
 )
 
 // openFiles keeps the files of active segments open between appends, a bounded number for a Dir.

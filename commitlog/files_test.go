@@ -8,7 +8,7 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"varve/internal/vfs"
+	"varve/internal/base/vfs"
 )
 
 // openSegments counts the .log files below path that this process has open.

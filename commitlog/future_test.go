@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"varve/internal/vfs"
+	"varve/internal/base/vfs"
 )
 
 // futureConfig is a configuration in which a few batches fill a segment, and producers stay.

@@ -17,7 +17,7 @@ import (
 
 	"github.com/google/uuid"
 
-	"varve/internal/vfs"
+	"varve/internal/base/vfs"
 )
 
 // The files beside the partitions that say whose directory this is and how it was left.

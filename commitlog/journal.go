@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"varve/commitlog/internal/journal"
-	"varve/internal/vfs"
+	"varve/internal/base/vfs"
 )
 
 // See docs/design/0001-group-commit.md for the reasons behind these.

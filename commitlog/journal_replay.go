@@ -9,7 +9,7 @@ import (
 	"slices"
 
 	"varve/commitlog/internal/journal"
-	"varve/internal/vfs"
+	"varve/internal/base/vfs"
 )
 
 // replayJournal writes what the last process has left in the journal into the segments, and removes the

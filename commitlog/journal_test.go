@@ -15,8 +15,8 @@ import (
 
 	"varve/commitlog/internal/journal"
 	"varve/commitlog/record"
+	"varve/internal/base/vfs"
 	"varve/internal/test/testenv"
-	"varve/internal/vfs"
 )
 
 // A journalRig is a directory with a journal, whose power can be cut, and one log that has records only there.

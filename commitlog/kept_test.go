@@ -13,7 +13,7 @@ import (
 
 	"github.com/google/uuid"
 
-	"varve/internal/vfs"
+	"varve/internal/base/vfs"
 )
 
 // TestAKeptLogComesBack: a topic was deleted, and the broker restarted. Its log comes back under

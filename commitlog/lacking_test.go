@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"varve/commitlog/record"
-	"varve/internal/vfs"
+	"varve/internal/base/vfs"
 )
 
 // checkLacking compares what a log lacks; want -1: nothing.

@@ -11,8 +11,8 @@ import (
 	"testing"
 
 	"varve/commitlog/record"
+	"varve/internal/base/vfs"
 	"varve/internal/test/testenv"
-	"varve/internal/vfs"
 )
 
 // A misledLog is a stopped log whose first file was put back. Its later segments have the indexes

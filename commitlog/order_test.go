@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"varve/internal/vfs"
+	"varve/internal/base/vfs"
 )
 
 // heldDisk holds the first sync of a file with this suffix until release is closed.

@@ -1,6 +1,6 @@
 package commitlog
 
-import "varve/internal/vfs"
+import "varve/internal/base/vfs"
 
 // A Position is a place in a file, in bytes from its start. The size of a file is the Position of
 // its end. Offsets and lengths are plain integers, so the compiler refuses a Position in their

@@ -10,7 +10,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
-	"varve/internal/kafkaerr"
+	"varve/internal/protocol/kafkaerr"
 )
 
 // prependingSuffix ends the name of an empty file, which begins with the offset where the log

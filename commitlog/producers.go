@@ -11,7 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"varve/commitlog/record"
-	"varve/internal/kafkaerr"
+	"varve/internal/protocol/kafkaerr"
 )
 
 // rememberedBatches is how many batches of a producer are recognised when they are sent again

@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"varve/commitlog/record"
-	"varve/internal/vfs"
+	"varve/internal/base/vfs"
 )
 
 // TestDamageTakesNothingElseWithIt: after a power loss, a sealed segment below the recovery point

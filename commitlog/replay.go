@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"varve/commitlog/record"
-	"varve/internal/vfs"
+	"varve/internal/base/vfs"
 )
 
 // recover scans a segment and makes its indexes, epochs and producer state anew. state is that at

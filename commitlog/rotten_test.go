@@ -12,8 +12,8 @@ import (
 	"testing"
 
 	"varve/commitlog/record"
+	"varve/internal/base/vfs"
 	"varve/internal/test/testenv"
-	"varve/internal/vfs"
 )
 
 // killed is a log that was written, all of it durable, when its process was killed: each test

@@ -6,7 +6,7 @@ import (
 	"sync"
 
 	"varve/commitlog/record"
-	"varve/internal/vfs"
+	"varve/internal/base/vfs"
 )
 
 // windowSize is what a header scan reads at once: with the default index interval one read finds

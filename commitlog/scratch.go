@@ -5,7 +5,7 @@ import (
 
 	"github.com/google/uuid"
 
-	"varve/internal/vfs"
+	"varve/internal/base/vfs"
 )
 
 // Scratch returns an empty file on the volume of the log directory. It has no name any more, so it

@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"varve/commitlog/record"
-	"varve/internal/vfs"
+	"varve/internal/base/vfs"
 )
 
 // The suffixes of a segment's files.

@@ -6,7 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"varve/internal/vfs"
+	"varve/internal/base/vfs"
 )
 
 // See docs/design/0001-group-commit.md for the measurements behind these.

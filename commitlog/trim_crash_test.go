@@ -10,8 +10,8 @@ import (
 	"strings"
 	"testing"
 
+	"varve/internal/base/vfs"
 	"varve/internal/test/testenv"
-	"varve/internal/vfs"
 )
 
 // crashEach cuts the power after each operation of j from from on, and calls check with the

@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"varve/internal/vfs"
+	"varve/internal/base/vfs"
 )
 
 // smallDisk is a disk with little room for files that are not a .log.

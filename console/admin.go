@@ -9,8 +9,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"varve/internal/admin"
+	"varve/internal/client/kafkaops"
 	"varve/internal/httpapi"
-	"varve/internal/kafkaops"
 )
 
 // A reportPage has what an admin operation has said while it made a topic.

@@ -8,7 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"varve/internal/kafkaops"
+	"varve/internal/client/kafkaops"
 )
 
 // findingsPerPage bounds a list of partitions in trouble. A dead broker may have thousands.

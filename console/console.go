@@ -10,9 +10,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"varve/internal/base/memory"
 	"varve/internal/config"
 	"varve/internal/httpapi"
-	"varve/internal/memory"
 	"varve/internal/registry"
 	"varve/metadata"
 	"varve/security"

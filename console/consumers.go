@@ -4,8 +4,8 @@ import (
 	"fmt"
 	"slices"
 
-	"varve/internal/kafkaops"
-	"varve/internal/textfmt"
+	"varve/internal/base/textfmt"
+	"varve/internal/client/kafkaops"
 )
 
 type consumersPage struct {

@@ -5,7 +5,7 @@ import (
 	"strings"
 
 	"varve/internal/admin"
-	"varve/internal/cost"
+	"varve/internal/bucket/cost"
 	"varve/internal/httpapi"
 )
 

@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"varve/internal/kafkaops"
+	"varve/internal/client/kafkaops"
 	"varve/metadata"
 )
 

@@ -5,8 +5,8 @@ import (
 	"time"
 
 	"varve/internal/admin"
+	"varve/internal/client/kafkaops"
 	"varve/internal/httpapi"
-	"varve/internal/kafkaops"
 )
 
 type forkPage struct {

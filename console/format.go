@@ -5,7 +5,7 @@ import (
 	"strings"
 	"time"
 
-	"varve/internal/kafkaops"
+	"varve/internal/client/kafkaops"
 )
 
 // unknown stands for a number or an offset that is not known.

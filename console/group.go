@@ -11,8 +11,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"golang.org/x/sync/errgroup"
 
-	"varve/internal/kafkaerr"
-	"varve/internal/kafkaops"
+	"varve/internal/client/kafkaops"
+	"varve/internal/protocol/kafkaerr"
 )
 
 type groupPage struct {

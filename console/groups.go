@@ -8,7 +8,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 
-	"varve/internal/kafkaops"
+	"varve/internal/client/kafkaops"
 	"varve/internal/share/sharestats"
 )
 

@@ -7,7 +7,7 @@ import (
 	"sync"
 	"time"
 
-	"varve/internal/lru"
+	"varve/internal/base/lru"
 	"varve/security"
 )
 

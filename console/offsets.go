@@ -11,8 +11,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"varve/internal/kafkaerr"
-	"varve/internal/kafkaops"
+	"varve/internal/client/kafkaops"
+	"varve/internal/protocol/kafkaerr"
 	"varve/metadata"
 )
 

@@ -19,7 +19,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"varve/console/internal/display"
-	"varve/internal/cost"
+	"varve/internal/bucket/cost"
 	"varve/internal/registry/catalog"
 )
 

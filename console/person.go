@@ -7,7 +7,7 @@ import (
 
 	"varve/audit"
 	"varve/internal/admin"
-	"varve/internal/kafkaerr"
+	"varve/internal/protocol/kafkaerr"
 	"varve/security"
 )
 

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"varve/internal/kafkaops"
+	"varve/internal/client/kafkaops"
 )
 
 // position moves the cursors to where the address says. The field from has the direction and the

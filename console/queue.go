@@ -8,8 +8,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"golang.org/x/sync/errgroup"
 
+	"varve/internal/client/kafkaops"
 	"varve/internal/config"
-	"varve/internal/kafkaops"
 	"varve/internal/share/sharestats"
 )
 

@@ -4,8 +4,8 @@ import (
 	"sync"
 	"time"
 
-	"varve/internal/kafkaops"
-	"varve/internal/lru"
+	"varve/internal/base/lru"
+	"varve/internal/client/kafkaops"
 	"varve/metadata"
 )
 

@@ -11,7 +11,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"varve/console/internal/filter"
-	"varve/internal/kafkaops"
+	"varve/internal/client/kafkaops"
 	"varve/internal/registry/serde"
 )
 

@@ -6,7 +6,7 @@ import (
 	"sort"
 	"time"
 
-	"varve/internal/kafkaops"
+	"varve/internal/client/kafkaops"
 	"varve/metadata"
 )
 

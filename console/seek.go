@@ -11,7 +11,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 
-	"varve/internal/kafkaops"
+	"varve/internal/client/kafkaops"
 )
 
 type seekPage struct {

@@ -10,7 +10,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"varve/internal/kafkaops"
+	"varve/internal/client/kafkaops"
 )
 
 // scanBytes is about how much a scan takes of a partition at a time. It holds no more than that.

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"varve/internal/kafkaops"
+	"varve/internal/client/kafkaops"
 	"varve/metadata"
 )
 

@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"slices"
 
-	"varve/internal/kafkaops"
+	"varve/internal/client/kafkaops"
 )
 
 type partitionsPage struct {

@@ -7,8 +7,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"varve/internal/kafkaops"
-	"varve/internal/wait"
+	"varve/internal/base/wait"
+	"varve/internal/client/kafkaops"
 	"varve/metadata"
 )
 

@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"context"
 
-	"varve/internal/kafkaops"
+	"varve/internal/client/kafkaops"
 )
 
 // usage is how much a topic or a partition holds. Each field may be unknown.

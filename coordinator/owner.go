@@ -8,7 +8,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
-	"varve/internal/wait"
+	"varve/internal/base/wait"
 )
 
 // reloadPause is how long after a panic a shard is loaded again. A panic that repeats itself costs

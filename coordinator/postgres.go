@@ -7,7 +7,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
-	"varve/internal/wait"
+	"varve/internal/base/wait"
 )
 
 // retryPause is how often Postgres is asked again while it is away.

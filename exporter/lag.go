@@ -5,8 +5,8 @@ import (
 	"time"
 
 	"varve/coordinator"
-	"varve/internal/kafkaops"
-	"varve/internal/metriclabel"
+	"varve/internal/base/metriclabel"
+	"varve/internal/client/kafkaops"
 	"varve/metadata"
 )
 

@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"strconv"
 
-	"varve/internal/metriclabel"
+	"varve/internal/base/metriclabel"
 	"varve/metadata"
 	"varve/replica"
 )

@@ -6,9 +6,9 @@ import (
 	"strconv"
 	"time"
 
-	"varve/internal/kafkaops"
-	"varve/internal/metriclabel"
-	"varve/internal/recordage"
+	"varve/internal/base/metriclabel"
+	"varve/internal/client/kafkaops"
+	"varve/internal/cluster/recordage"
 	"varve/internal/share/sharestats"
 	"varve/metadata"
 )

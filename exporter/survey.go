@@ -8,9 +8,9 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"varve/internal/kafkaops"
-	"varve/internal/recordage"
-	"varve/internal/wait"
+	"varve/internal/base/wait"
+	"varve/internal/client/kafkaops"
+	"varve/internal/cluster/recordage"
 	"varve/metadata"
 	"varve/replica"
 )

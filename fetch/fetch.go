@@ -9,7 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"varve/commitlog"
-	"varve/internal/memory"
+	"varve/internal/base/memory"
 	"varve/metadata"
 	"varve/replica"
 )

@@ -4,7 +4,7 @@ import (
 	"testing"
 
 	"varve/commitlog/record"
-	"varve/internal/memory"
+	"varve/internal/base/memory"
 )
 
 func TestResponsesFromTheBucketShrinkWithMemory(t *testing.T) {

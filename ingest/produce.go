@@ -11,8 +11,8 @@ import (
 
 	"varve/commitlog"
 	"varve/commitlog/record"
-	"varve/internal/kafkaerr"
-	"varve/internal/memory"
+	"varve/internal/base/memory"
+	"varve/internal/protocol/kafkaerr"
 	"varve/internal/registry/validation"
 	"varve/metadata"
 	"varve/replica"

@@ -11,7 +11,7 @@ import (
 
 	"varve/commitlog/record"
 	"varve/internal/config"
-	"varve/internal/kafkaerr"
+	"varve/internal/protocol/kafkaerr"
 	"varve/internal/registry/validation"
 )
 

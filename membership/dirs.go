@@ -5,7 +5,7 @@ import (
 	"slices"
 	"sync"
 
-	"varve/internal/wait"
+	"varve/internal/base/wait"
 	"varve/metadata"
 )
 

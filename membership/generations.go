@@ -7,7 +7,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
-	"varve/internal/wait"
+	"varve/internal/base/wait"
 )
 
 // generationAge is how long a generation of the log directories lasts at most. An older copy of the

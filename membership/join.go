@@ -8,7 +8,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
-	"varve/internal/wait"
+	"varve/internal/base/wait"
 	"varve/metadata"
 )
 

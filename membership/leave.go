@@ -6,7 +6,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
-	"varve/internal/wait"
+	"varve/internal/base/wait"
 )
 
 // Retire is the beginning of a controlled shutdown, before the listeners close. What others can

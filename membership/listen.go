@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"varve/internal/wait"
+	"varve/internal/base/wait"
 )
 
 // reconnectPause is the mean pause before LISTEN is tried again.

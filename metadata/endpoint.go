@@ -5,8 +5,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
-	"varve/internal/feature"
-	"varve/internal/kafkaerr"
+	"varve/internal/config/feature"
+	"varve/internal/protocol/kafkaerr"
 )
 
 // Security is how clients connect to a listener: Kafka's SecurityProtocol.

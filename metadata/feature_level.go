@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strconv"
 
-	"varve/internal/feature"
+	"varve/internal/config/feature"
 )
 
 // The feature level is stored as the setting feature.Name of this id, which no broker has and no

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"varve/internal/feature"
+	"varve/internal/config/feature"
 )
 
 func TestCheckLevel(t *testing.T) {

@@ -5,7 +5,7 @@ import (
 
 	"github.com/google/uuid"
 
-	"varve/internal/feature"
+	"varve/internal/config/feature"
 )
 
 // Image is one consistent state of the cluster's metadata: everything that Postgres held at one

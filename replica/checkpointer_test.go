@@ -10,7 +10,7 @@ import (
 	"github.com/google/uuid"
 
 	"varve/commitlog"
-	"varve/internal/vfs"
+	"varve/internal/base/vfs"
 )
 
 // TestADiskThatHangsHoldsUpNoOtherHighWatermark: a partition that cannot save its own acknowledges

@@ -13,8 +13,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"varve/commitlog"
+	"varve/internal/base/vfs"
 	"varve/internal/test/testwait"
-	"varve/internal/vfs"
 	"varve/metadata"
 )
 

@@ -16,8 +16,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"varve/commitlog"
+	"varve/internal/base/purgatory"
 	"varve/internal/config"
-	"varve/internal/purgatory"
 	"varve/metadata"
 )
 

@@ -16,7 +16,7 @@ import (
 
 	"varve/commitlog"
 	"varve/commitlog/record"
-	"varve/internal/vfs"
+	"varve/internal/base/vfs"
 	"varve/metadata"
 )
 

@@ -10,9 +10,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"varve/commitlog"
+	"varve/internal/base/vfs"
 	"varve/internal/config"
-	"varve/internal/kafkaerr"
-	"varve/internal/vfs"
+	"varve/internal/protocol/kafkaerr"
 	"varve/metadata"
 )
 

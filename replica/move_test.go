@@ -17,9 +17,9 @@ import (
 
 	"varve/commitlog"
 	"varve/commitlog/record"
+	"varve/internal/base/vfs"
 	"varve/internal/config"
 	"varve/internal/test/testenv"
-	"varve/internal/vfs"
 	"varve/metadata"
 )
 

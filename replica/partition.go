@@ -12,7 +12,7 @@ import (
 	"varve/commitlog"
 	"varve/commitlog/record"
 	"varve/internal/config"
-	"varve/internal/kafkaerr"
+	"varve/internal/protocol/kafkaerr"
 	"varve/metadata"
 )
 

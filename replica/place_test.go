@@ -8,7 +8,7 @@ import (
 	"github.com/google/uuid"
 
 	"varve/commitlog"
-	"varve/internal/vfs"
+	"varve/internal/base/vfs"
 	"varve/metadata"
 )
 

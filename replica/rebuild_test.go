@@ -12,7 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"varve/commitlog"
-	"varve/internal/vfs"
+	"varve/internal/base/vfs"
 	"varve/metadata"
 )
 

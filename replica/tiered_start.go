@@ -11,7 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"varve/commitlog"
-	"varve/internal/wait"
+	"varve/internal/base/wait"
 	"varve/metadata"
 )
 

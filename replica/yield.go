@@ -9,7 +9,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
-	"varve/internal/feature"
+	"varve/internal/config/feature"
 	"varve/metadata"
 )
 

@@ -13,7 +13,7 @@ import (
 	"slices"
 	"time"
 
-	"varve/internal/keyfile"
+	"varve/internal/auth/keyfile"
 )
 
 // yesterday is how long before now a certificate begins to hold, for clocks that are behind.

@@ -10,7 +10,7 @@ import (
 
 	"software.sslmate.com/src/go-pkcs12"
 
-	"varve/internal/keyfile"
+	"varve/internal/auth/keyfile"
 )
 
 // FuzzPlain: only a name with its password lets a client in.

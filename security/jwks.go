@@ -13,7 +13,7 @@ import (
 
 	"github.com/go-jose/go-jose/v4"
 
-	"varve/internal/textinput"
+	"varve/internal/base/textinput"
 )
 
 const (

@@ -7,7 +7,7 @@ import (
 	"fmt"
 	"os"
 
-	"varve/internal/keyfile"
+	"varve/internal/auth/keyfile"
 )
 
 // identity returns the broker's certificate with its key, and nil if no setting names one.

@@ -15,7 +15,7 @@ import (
 
 	"github.com/go-jose/go-jose/v4"
 
-	"varve/internal/urls"
+	"varve/internal/base/urls"
 )
 
 const (

@@ -8,7 +8,7 @@ import (
 	"reflect"
 	"time"
 
-	"varve/internal/certcheck"
+	"varve/internal/auth/certcheck"
 )
 
 // Enforce checks the certificate in force as a listener's: its dates, its key usage and, with

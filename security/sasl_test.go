@@ -6,7 +6,7 @@ import (
 
 	"github.com/xdg-go/scram"
 
-	"varve/internal/kafkaerr"
+	"varve/internal/protocol/kafkaerr"
 	"varve/metadata"
 )
 

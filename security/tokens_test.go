@@ -8,7 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/sasl/scram"
 
-	"varve/internal/kafkaerr"
+	"varve/internal/protocol/kafkaerr"
 	"varve/metadata"
 )
 

@@ -9,7 +9,7 @@ import (
 
 	"varve/commitlog"
 	"varve/fetch"
-	"varve/internal/kafkaerr"
+	"varve/internal/protocol/kafkaerr"
 	"varve/metadata"
 )
 

@@ -11,7 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"varve/internal/offsetsfeed"
+	"varve/internal/cluster/offsetsfeed"
 	"varve/metadata"
 )
 

@@ -7,8 +7,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"varve/coordinator"
-	"varve/internal/feature"
-	"varve/internal/kafkaerr"
+	"varve/internal/config/feature"
+	"varve/internal/protocol/kafkaerr"
 	"varve/metadata"
 )
 

@@ -9,8 +9,8 @@ import (
 
 	"varve/coordinator/txn"
 	"varve/ingest"
-	"varve/internal/commitsearch"
-	"varve/internal/kafkaerr"
+	"varve/internal/protocol/commitsearch"
+	"varve/internal/protocol/kafkaerr"
 	"varve/metadata"
 )
 

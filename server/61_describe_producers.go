@@ -8,7 +8,7 @@ import (
 
 	"varve/commitlog"
 	"varve/coordinator/txn"
-	"varve/internal/kafkaerr"
+	"varve/internal/protocol/kafkaerr"
 	"varve/metadata"
 	"varve/replica"
 )

@@ -10,7 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"varve/coordinator/txn"
-	"varve/internal/regex"
+	"varve/internal/base/regex"
 )
 
 var (

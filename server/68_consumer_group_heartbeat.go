@@ -5,7 +5,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"varve/internal/kafkaerr"
+	"varve/internal/protocol/kafkaerr"
 )
 
 var _ = register(api{key: kmsg.ConsumerGroupHeartbeat, asks: true, min: 0, max: 1,

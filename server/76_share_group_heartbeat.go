@@ -7,8 +7,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"varve/internal/feature"
-	"varve/internal/kafkaerr"
+	"varve/internal/config/feature"
+	"varve/internal/protocol/kafkaerr"
 )
 
 var _ = register(api{key: kmsg.ShareGroupHeartbeat, asks: true, min: 1, max: 1,

@@ -10,7 +10,7 @@ import (
 
 	"varve/commitlog"
 	"varve/fetch"
-	"varve/internal/kafkaerr"
+	"varve/internal/protocol/kafkaerr"
 	"varve/internal/share"
 	"varve/internal/share/delivery"
 	"varve/metadata"

@@ -12,7 +12,7 @@ import (
 
 	"varve/commitlog/record"
 	"varve/internal/config"
-	"varve/internal/feature"
+	"varve/internal/config/feature"
 	"varve/internal/share"
 	"varve/internal/share/delivery"
 	"varve/internal/share/persister"

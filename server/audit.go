@@ -12,7 +12,7 @@ import (
 
 	"varve/audit"
 	"varve/coordinator/txn"
-	"varve/internal/kafkaerr"
+	"varve/internal/protocol/kafkaerr"
 	"varve/metadata"
 	"varve/security"
 )

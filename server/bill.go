@@ -8,7 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"varve/internal/peerclient"
+	"varve/internal/protocol/peerclient"
 )
 
 // A bill is what one request uses of its client's quotas. nil: there is no quota for the client, or

@@ -8,8 +8,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"varve/internal/kafkaerr"
-	"varve/internal/logging"
+	"varve/internal/base/logging"
+	"varve/internal/protocol/kafkaerr"
 )
 
 // The levels of loggers are a resource of DescribeConfigs and IncrementalAlterConfigs (KIP-412).

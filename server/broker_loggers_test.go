@@ -8,7 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"varve/internal/logging"
+	"varve/internal/base/logging"
 )
 
 const loggerResource = kmsg.ConfigResourceTypeBrokerLogger

@@ -7,8 +7,8 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"varve/internal/lru"
-	"varve/internal/metriclabel"
+	"varve/internal/base/lru"
+	"varve/internal/base/metriclabel"
 )
 
 // keptFor is how long a name without connections keeps its series when another name wants the

@@ -10,8 +10,8 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"varve/internal/base/metriclabel"
 	"varve/internal/config"
-	"varve/internal/metriclabel"
 )
 
 // byLabel returns the series of a counter, by the value of their first label.

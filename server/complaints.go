@@ -4,7 +4,7 @@ import (
 	"sync"
 	"time"
 
-	"varve/internal/kafkaerr"
+	"varve/internal/protocol/kafkaerr"
 )
 
 const (

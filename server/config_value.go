@@ -9,10 +9,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"varve/internal/base/urls"
+	"varve/internal/cluster/planner"
 	"varve/internal/config"
-	"varve/internal/kafkaerr"
-	"varve/internal/planner"
-	"varve/internal/urls"
+	"varve/internal/protocol/kafkaerr"
 	"varve/metadata"
 )
 

@@ -17,7 +17,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"varve/internal/kafkaerr"
+	"varve/internal/protocol/kafkaerr"
 )
 
 const (

@@ -7,7 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"varve/internal/erasuretag"
-	"varve/internal/peerclient"
+	"varve/internal/protocol/peerclient"
 	"varve/metadata"
 )
 

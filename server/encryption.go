@@ -11,7 +11,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
-	"varve/internal/kafkaerr"
+	"varve/internal/protocol/kafkaerr"
 	"varve/security"
 )
 

@@ -6,7 +6,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"varve/internal/memory"
+	"varve/internal/base/memory"
 )
 
 const (

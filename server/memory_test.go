@@ -14,8 +14,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"varve/commitlog"
+	"varve/internal/base/memory"
 	"varve/internal/config"
-	"varve/internal/memory"
 	"varve/metadata"
 )
 

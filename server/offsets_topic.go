@@ -11,8 +11,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"varve/fetch"
-	"varve/internal/kafkaerr"
-	"varve/internal/offsetsfeed"
+	"varve/internal/cluster/offsetsfeed"
+	"varve/internal/protocol/kafkaerr"
 	"varve/metadata"
 )
 

@@ -5,9 +5,9 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"varve/internal/cluster/offsetsfeed"
 	"varve/internal/config"
-	"varve/internal/feature"
-	"varve/internal/offsetsfeed"
+	"varve/internal/config/feature"
 	"varve/metadata"
 )
 

@@ -15,8 +15,8 @@ import (
 
 	"varve/commitlog/record"
 	"varve/ingest"
+	"varve/internal/base/memory"
 	"varve/internal/config"
-	"varve/internal/memory"
 	"varve/internal/registry/catalog"
 	"varve/internal/registry/formats"
 	"varve/internal/registry/schema"

@@ -6,7 +6,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"varve/internal/kafkaerr"
+	"varve/internal/protocol/kafkaerr"
 )
 
 // screen takes out of a request what its client has no right to, before the handler sees it.

@@ -3,7 +3,7 @@ package server
 import (
 	"context"
 
-	"varve/internal/kafkaerr"
+	"varve/internal/protocol/kafkaerr"
 )
 
 // switchedOff registers an API of a feature that Varve does not have. It refuses each request with

@@ -8,8 +8,8 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/promauto"
 
-	"varve/internal/kafkaerr"
-	"varve/internal/lru"
+	"varve/internal/base/lru"
+	"varve/internal/protocol/kafkaerr"
 	"varve/quota"
 )
 

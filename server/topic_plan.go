@@ -7,9 +7,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"varve/internal/cluster/planner"
 	"varve/internal/config"
-	"varve/internal/kafkaerr"
-	"varve/internal/planner"
+	"varve/internal/protocol/kafkaerr"
 	"varve/metadata"
 )
 

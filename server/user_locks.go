@@ -9,8 +9,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"varve/internal/kafkaerr"
-	"varve/internal/userlock"
+	"varve/internal/auth/userlock"
+	"varve/internal/protocol/kafkaerr"
 	"varve/metadata"
 	"varve/security"
 )

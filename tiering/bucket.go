@@ -8,8 +8,8 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"varve/internal/cost"
-	"varve/tiering/internal/objstore"
+	"varve/internal/bucket/cost"
+	"varve/internal/bucket/objstore"
 )
 
 // ErrNotFound says that a key does not exist.

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"varve/commitlog/record"
-	"varve/internal/feature"
+	"varve/internal/config/feature"
 	"varve/metadata"
 	"varve/tiering"
 )

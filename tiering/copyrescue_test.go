@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"varve/internal/blame"
+	"varve/internal/base/blame"
 	"varve/metadata"
 	"varve/tiering"
 )

@@ -7,8 +7,8 @@ import (
 	"github.com/google/uuid"
 
 	"varve/commitlog"
+	"varve/internal/base/jobs"
 	"varve/internal/config"
-	"varve/internal/jobs"
 	"varve/metadata"
 	"varve/replica"
 	"varve/tiering/internal/clone"

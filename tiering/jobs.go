@@ -3,7 +3,7 @@ package tiering
 import (
 	"context"
 
-	"varve/internal/jobs"
+	"varve/internal/base/jobs"
 	"varve/tiering/internal/manifest"
 	"varve/tiering/internal/rebuild"
 )

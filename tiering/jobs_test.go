@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"varve/internal/jobs"
+	"varve/internal/base/jobs"
 	"varve/internal/test/testpg"
 	"varve/tiering"
 )

@@ -3,7 +3,7 @@ package tiering_test
 import (
 	"testing"
 
-	"varve/internal/blame"
+	"varve/internal/base/blame"
 	"varve/internal/test/testpg"
 	"varve/metadata"
 )

@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"varve/commitlog"
-	"varve/internal/jobs"
+	"varve/internal/base/jobs"
 	"varve/metadata"
 	"varve/replica"
 	"varve/tiering/internal/rebuild"

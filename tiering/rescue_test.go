@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"varve/internal/blame"
+	"varve/internal/base/blame"
 	"varve/internal/test/testpg"
 	"varve/metadata"
 	"varve/tiering"

@@ -13,7 +13,7 @@ import (
 
 	"github.com/google/uuid"
 
-	"varve/internal/jobs"
+	"varve/internal/base/jobs"
 	"varve/internal/test/testpg"
 	"varve/metadata"
 	"varve/metadata/postgres"

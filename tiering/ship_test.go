@@ -14,11 +14,11 @@ import (
 
 	"github.com/google/uuid"
 
-	"varve/internal/memory"
+	"varve/internal/base/memory"
+	"varve/internal/bucket/objstore"
 	"varve/internal/test/testpg"
 	"varve/metadata"
 	"varve/tiering"
-	"varve/tiering/internal/objstore"
 	"varve/tiering/internal/tail"
 )
 

@@ -21,9 +21,9 @@ import (
 
 	"varve/commitlog"
 	"varve/commitlog/record"
+	"varve/internal/base/vfs"
 	"varve/internal/config"
 	"varve/internal/test/testpg"
-	"varve/internal/vfs"
 	"varve/membership"
 	"varve/metadata"
 	"varve/metadata/postgres"

@@ -5,9 +5,9 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"varve/internal/cost"
+	"varve/internal/bucket/cost"
+	"varve/internal/bucket/objstore"
 	"varve/internal/table"
-	"varve/tiering/internal/objstore"
 	"varve/tiering/internal/segment"
 	"varve/tiering/internal/tail"
 )

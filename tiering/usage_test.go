@@ -10,7 +10,7 @@ import (
 
 	"github.com/google/uuid"
 
-	"varve/internal/cost"
+	"varve/internal/bucket/cost"
 	"varve/metadata"
 	"varve/tiering"
 )

@@ -5,8 +5,8 @@ import (
 	"errors"
 	"slices"
 
+	"varve/internal/bucket/objstore"
 	"varve/metadata"
-	"varve/tiering/internal/objstore"
 	"varve/tiering/internal/tail"
 )
 

@@ -3,7 +3,7 @@ package record
 import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
-	"varve/internal/kafkaerr"
+	"varve/internal/protocol/kafkaerr"
 )
 
 // Rewrite returns a new batch with the same producer fields and records, compressed with codec

@@ -7,7 +7,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
-	"varve/internal/kafkaerr"
+	"varve/internal/protocol/kafkaerr"
 )
 
 // What a batch may decompress to when the caller gives no bound: baseBytes and expansion times its

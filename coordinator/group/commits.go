@@ -12,7 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"varve/coordinator"
-	"varve/internal/wait"
+	"varve/internal/base/wait"
 	"varve/metadata"
 )
 

@@ -12,10 +12,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"varve/coordinator"
+	"varve/internal/base/wait"
 	"varve/internal/config"
 	"varve/internal/test/testenv"
 	"varve/internal/test/testpg"
-	"varve/internal/wait"
 	"varve/metadata"
 )
 

@@ -10,9 +10,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"varve/coordinator"
+	"varve/internal/base/wait"
 	"varve/internal/test/testenv"
 	"varve/internal/test/testpg"
-	"varve/internal/wait"
 	"varve/metadata"
 )
 

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"varve/coordinator"
-	"varve/internal/wait"
+	"varve/internal/base/wait"
 	"varve/metadata"
 )
 

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"sync"
 
-	"varve/internal/regex"
+	"varve/internal/base/regex"
 	"varve/metadata"
 )
 

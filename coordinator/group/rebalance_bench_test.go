@@ -10,8 +10,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"varve/internal/base/wait"
 	"varve/internal/test/testpg"
-	"varve/internal/wait"
 )
 
 // BenchmarkRebalance has a member join a group of 500 members with 2,000 partitions, and leave it

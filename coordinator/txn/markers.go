@@ -13,7 +13,7 @@ import (
 
 	"varve/commitlog"
 	"varve/coordinator"
-	"varve/internal/wait"
+	"varve/internal/base/wait"
 	"varve/metadata"
 )
 

@@ -34,7 +34,7 @@ func TestGoInstallAfterPublication(t *testing.T) {
 
 	// All imports are found, those of tests too, and the checks of the repository know the path.
 	shell(t, clone, "go list -tags e2e -test -deps ./... ./testdata/flights")
-	shell(t, clone, "go test -trimpath ./internal/archtest ./internal/lint")
+	shell(t, clone, "go test -trimpath ./internal/test/archtest ./internal/test/lint")
 	shell(t, clone, `grep -F '"`+published.Path+`/"' e2e/mutants/mutants_test.go`)
 
 	// go install reads the go.mod of dependencies that a build does not need. go mod graph brings

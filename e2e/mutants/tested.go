@@ -179,9 +179,9 @@ var testedMistakes = []testedMistake{
 		[]edit{{"commitlog/journal.go",
 			`d.markJournal(true)`,
 			`error(nil)`}}}},
-	{"internal/vfs", "TestSyncAllEmptiesTheDrivesCache", mistake{
+	{"internal/base/vfs", "TestSyncAllEmptiesTheDrivesCache", mistake{
 		"syncfs is trusted to empty the drive's cache on XFS",
-		[]edit{{"internal/vfs/sync_linux.go",
+		[]edit{{"internal/base/vfs/sync_linux.go",
 			`	}
 	return unix.Fdatasync(fd)`,
 			`	}

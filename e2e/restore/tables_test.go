@@ -16,7 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"varve/backup"
-	"varve/internal/buckets"
+	"varve/internal/bucket/buckets"
 	"varve/internal/table"
 	"varve/internal/test/testcluster"
 	"varve/internal/test/testenv"

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"varve/internal/feature"
+	"varve/internal/config/feature"
 	"varve/internal/test/testpg"
 )
 

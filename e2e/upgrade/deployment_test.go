@@ -16,7 +16,7 @@ import (
 	"testing"
 	"time"
 
-	"varve/internal/feature"
+	"varve/internal/config/feature"
 	"varve/internal/test/testcluster"
 	"varve/internal/test/testpg"
 	"varve/tiering/buckettest"

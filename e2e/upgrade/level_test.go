@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"strings"
 
-	"varve/internal/feature"
+	"varve/internal/config/feature"
 	"varve/internal/test/testcluster"
 )
 

@@ -11,7 +11,7 @@ import (
 	"sync"
 	"testing"
 
-	"varve/internal/feature"
+	"varve/internal/config/feature"
 	"varve/internal/test/testcluster"
 )
 

@@ -15,7 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"varve/internal/feature"
+	"varve/internal/config/feature"
 	"varve/internal/test/testcluster"
 	"varve/internal/test/testpg"
 )

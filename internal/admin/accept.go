@@ -6,7 +6,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"varve/internal/textfmt"
+	"varve/internal/base/textfmt"
 )
 
 // An AcceptRequest asks to accept the pending restore.

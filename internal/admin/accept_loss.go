@@ -10,8 +10,8 @@ import (
 	"github.com/google/uuid"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"varve/internal/buckets"
-	"varve/internal/textfmt"
+	"varve/internal/base/textfmt"
+	"varve/internal/bucket/buckets"
 	"varve/metadata"
 	"varve/metadata/postgres"
 	"varve/tiering"

@@ -13,8 +13,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"varve/audit"
-	"varve/internal/kafkaerr"
-	"varve/internal/textfmt"
+	"varve/internal/base/textfmt"
+	"varve/internal/protocol/kafkaerr"
 	"varve/security"
 )
 

@@ -11,11 +11,11 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"varve/internal/buckets"
+	"varve/internal/base/textfmt"
+	"varve/internal/bucket/buckets"
+	"varve/internal/bucket/cost"
 	"varve/internal/config"
-	"varve/internal/cost"
-	"varve/internal/feature"
-	"varve/internal/textfmt"
+	"varve/internal/config/feature"
 	"varve/metadata"
 	"varve/tiering"
 )

@@ -9,9 +9,9 @@ import (
 	"slices"
 	"strings"
 
+	"varve/internal/bucket/cost"
 	"varve/internal/config"
-	"varve/internal/cost"
-	"varve/internal/feature"
+	"varve/internal/config/feature"
 	"varve/metadata"
 	"varve/tiering"
 )

@@ -9,8 +9,8 @@ import (
 	"text/tabwriter"
 	"time"
 
-	"varve/internal/cost"
-	"varve/internal/textfmt"
+	"varve/internal/base/textfmt"
+	"varve/internal/bucket/cost"
 	"varve/metadata/postgres"
 )
 

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"varve/internal/textfmt"
+	"varve/internal/base/textfmt"
 	"varve/metadata"
 	"varve/metadata/postgres"
 )

@@ -10,9 +10,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"varve/internal/admin/health"
-	"varve/internal/kafkaops"
-	"varve/internal/planner"
-	"varve/internal/textfmt"
+	"varve/internal/base/textfmt"
+	"varve/internal/client/kafkaops"
+	"varve/internal/cluster/planner"
 	"varve/metadata"
 )
 

@@ -10,8 +10,8 @@ import (
 	"github.com/google/uuid"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"varve/internal/feature"
-	"varve/internal/textfmt"
+	"varve/internal/base/textfmt"
+	"varve/internal/config/feature"
 	"varve/metadata"
 	"varve/metadata/postgres"
 )

@@ -6,7 +6,7 @@ import (
 
 	"github.com/google/uuid"
 
-	"varve/internal/buckets"
+	"varve/internal/bucket/buckets"
 	"varve/tiering"
 )
 

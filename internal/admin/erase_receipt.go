@@ -9,7 +9,7 @@ import (
 
 	"github.com/google/uuid"
 
-	"varve/internal/buckets"
+	"varve/internal/bucket/buckets"
 	"varve/internal/table"
 	"varve/metadata"
 	"varve/metadata/postgres"

@@ -11,8 +11,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"varve/internal/base/textfmt"
 	"varve/internal/config"
-	"varve/internal/textfmt"
 	"varve/metadata"
 	"varve/metadata/postgres"
 )

@@ -10,7 +10,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"varve/internal/authconfig"
+	"varve/internal/broker/authconfig"
 	"varve/internal/config"
 	"varve/metadata"
 	"varve/metadata/postgres"

@@ -14,9 +14,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"golang.org/x/sync/errgroup"
 
-	"varve/internal/buckets"
+	"varve/internal/base/textfmt"
+	"varve/internal/bucket/buckets"
 	"varve/internal/config"
-	"varve/internal/textfmt"
 	"varve/metadata"
 	"varve/metadata/postgres"
 	"varve/tiering"

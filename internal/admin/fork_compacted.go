@@ -6,9 +6,9 @@ import (
 	"math"
 	"slices"
 
+	"varve/internal/base/textfmt"
 	"varve/internal/config"
-	"varve/internal/feature"
-	"varve/internal/textfmt"
+	"varve/internal/config/feature"
 	"varve/metadata"
 )
 

@@ -10,7 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"varve/backup"
-	"varve/internal/buckets"
+	"varve/internal/bucket/buckets"
 	"varve/metadata"
 )
 

@@ -11,8 +11,8 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"varve/internal/base/textfmt"
 	"varve/internal/config"
-	"varve/internal/textfmt"
 	"varve/metadata"
 	"varve/metadata/postgres"
 	"varve/tiering"

@@ -11,9 +11,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"varve/internal/admin/health"
-	"varve/internal/balancer"
-	"varve/internal/kafkaops"
-	"varve/internal/planner"
+	"varve/internal/client/kafkaops"
+	"varve/internal/cluster/balancer"
+	"varve/internal/cluster/planner"
 	"varve/metadata"
 )
 

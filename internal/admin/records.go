@@ -13,9 +13,9 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"varve/backup"
-	"varve/internal/buckets"
+	"varve/internal/base/textfmt"
+	"varve/internal/bucket/buckets"
 	"varve/internal/config"
-	"varve/internal/textfmt"
 	"varve/metadata"
 	"varve/metadata/postgres"
 	"varve/tiering"

@@ -6,9 +6,9 @@ import (
 	"slices"
 	"time"
 
+	"varve/internal/base/textfmt"
+	"varve/internal/base/wait"
 	"varve/internal/config"
-	"varve/internal/textfmt"
-	"varve/internal/wait"
 	"varve/metadata"
 	"varve/metadata/postgres"
 )

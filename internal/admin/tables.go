@@ -12,10 +12,10 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"varve/internal/buckets"
+	"varve/internal/bucket/buckets"
+	"varve/internal/bucket/cost"
+	"varve/internal/client/kafkaops"
 	"varve/internal/config"
-	"varve/internal/cost"
-	"varve/internal/kafkaops"
 	"varve/internal/table"
 	"varve/internal/table/work"
 	"varve/metadata"

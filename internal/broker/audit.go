@@ -9,7 +9,7 @@ import (
 
 	"varve/audit"
 	"varve/cmd/varve/kafkaclient"
-	"varve/internal/logging"
+	"varve/internal/base/logging"
 	"varve/server"
 )
 

@@ -3,8 +3,8 @@ package broker
 import (
 	"time"
 
-	"varve/internal/balancer"
-	"varve/internal/logging"
+	"varve/internal/base/logging"
+	"varve/internal/cluster/balancer"
 	"varve/membership"
 )
 

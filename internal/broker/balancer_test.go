@@ -9,10 +9,10 @@ import (
 	"testing"
 	"time"
 
-	"varve/internal/balancer"
+	"varve/internal/base/jobs"
+	"varve/internal/cluster/balancer"
+	"varve/internal/cluster/planner"
 	"varve/internal/config"
-	"varve/internal/jobs"
-	"varve/internal/planner"
 	"varve/internal/test/testenv"
 	"varve/internal/test/testpg"
 	"varve/internal/test/testwait"

@@ -8,8 +8,8 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"varve/internal/authconfig"
-	"varve/internal/certcheck"
+	"varve/internal/auth/certcheck"
+	"varve/internal/broker/authconfig"
 	"varve/internal/config"
 	"varve/metadata"
 	"varve/security"

@@ -8,10 +8,10 @@ import (
 	"strconv"
 	"strings"
 
-	"varve/internal/authconfig"
-	"varve/internal/buckets"
+	"varve/internal/broker/authconfig"
+	"varve/internal/bucket/buckets"
 	"varve/internal/config"
-	"varve/internal/configfile"
+	"varve/internal/config/configfile"
 	"varve/internal/httpapi"
 	"varve/metadata/postgres"
 	"varve/server"

@@ -15,7 +15,7 @@ import (
 
 	"varve/cmd/varve/kafkaclient"
 	"varve/console"
-	"varve/internal/authconfig"
+	"varve/internal/broker/authconfig"
 	"varve/internal/config"
 	"varve/internal/httpapi"
 	"varve/metadata"

@@ -4,8 +4,8 @@ import (
 	"fmt"
 	"time"
 
-	"varve/internal/logging"
-	"varve/internal/peerclient"
+	"varve/internal/base/logging"
+	"varve/internal/protocol/peerclient"
 	"varve/internal/share/deadletter"
 	"varve/metadata"
 	"varve/replica/transport"

@@ -9,7 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"varve/commitlog"
-	"varve/internal/logging"
+	"varve/internal/base/logging"
 	"varve/metadata"
 )
 

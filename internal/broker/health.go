@@ -12,10 +12,10 @@ import (
 	"golang.org/x/sync/singleflight"
 
 	"varve/internal/admin/health"
-	"varve/internal/buckets"
-	"varve/internal/buildinfo"
+	"varve/internal/base/buildinfo"
+	"varve/internal/base/textfmt"
+	"varve/internal/bucket/buckets"
 	"varve/internal/healthtag"
-	"varve/internal/textfmt"
 	"varve/metadata"
 	"varve/tiering"
 )

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"varve/internal/admin/liveness"
-	"varve/internal/jobs"
+	"varve/internal/base/jobs"
 )
 
 // runJobs does the periodic work that belongs to no other package, until ctx ends.

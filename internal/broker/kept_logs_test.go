@@ -8,7 +8,7 @@ import (
 	"github.com/google/uuid"
 
 	"varve/commitlog"
-	"varve/internal/logging"
+	"varve/internal/base/logging"
 	"varve/membership"
 	"varve/metadata"
 )

@@ -12,7 +12,7 @@ import (
 	"syscall"
 	"time"
 
-	"varve/internal/buckets"
+	"varve/internal/bucket/buckets"
 	"varve/tiering"
 )
 

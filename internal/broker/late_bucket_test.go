@@ -18,8 +18,8 @@ import (
 	"syscall"
 	"testing"
 
-	"varve/internal/buckets"
-	"varve/internal/logging"
+	"varve/internal/base/logging"
+	"varve/internal/bucket/buckets"
 	"varve/tiering"
 	"varve/tiering/buckettest"
 )

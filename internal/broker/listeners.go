@@ -11,9 +11,9 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"varve/internal/authconfig"
+	"varve/internal/base/logging"
+	"varve/internal/broker/authconfig"
 	"varve/internal/config"
-	"varve/internal/logging"
 	"varve/metadata"
 	"varve/security"
 	"varve/server"

@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"varve/internal/authconfig"
+	"varve/internal/broker/authconfig"
 	"varve/internal/config"
 	"varve/security"
 	"varve/server"

@@ -4,9 +4,9 @@ import (
 	"context"
 	"time"
 
-	"varve/internal/jobs"
-	"varve/internal/loadreport"
-	"varve/internal/vfs"
+	"varve/internal/base/jobs"
+	"varve/internal/base/vfs"
+	"varve/internal/broker/loadreport"
 	"varve/metadata"
 	"varve/replica"
 )

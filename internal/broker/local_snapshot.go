@@ -7,7 +7,7 @@ import (
 	"path/filepath"
 
 	"varve/commitlog"
-	"varve/internal/vfs"
+	"varve/internal/base/vfs"
 	"varve/membership"
 	"varve/metadata"
 	"varve/replica"

@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"varve/commitlog"
-	"varve/internal/logging"
+	"varve/internal/base/logging"
 	"varve/membership"
 	"varve/metadata"
 )

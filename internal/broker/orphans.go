@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"varve/coordinator/txn"
-	"varve/internal/commitsearch"
+	"varve/internal/protocol/commitsearch"
 	"varve/metadata"
 )
 

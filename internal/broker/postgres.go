@@ -6,7 +6,7 @@ import (
 	"log/slog"
 	"time"
 
-	"varve/internal/configfile"
+	"varve/internal/config/configfile"
 	"varve/metadata/postgres"
 )
 

@@ -4,8 +4,8 @@ import (
 	"context"
 	"slices"
 
-	"varve/internal/authconfig"
-	"varve/internal/userlock"
+	"varve/internal/auth/userlock"
+	"varve/internal/broker/authconfig"
 	"varve/metadata"
 	"varve/security"
 )

@@ -8,7 +8,7 @@ import (
 	"slices"
 
 	"varve/audit"
-	"varve/internal/authconfig"
+	"varve/internal/broker/authconfig"
 	"varve/internal/httpapi"
 	"varve/internal/registry"
 	"varve/internal/registry/formats"

@@ -6,8 +6,8 @@ import (
 	"strings"
 	"testing"
 
+	"varve/internal/client/kafkaops"
 	"varve/internal/config"
-	"varve/internal/kafkaops"
 )
 
 func TestSecuredClusterGetsNoOpenRegistry(t *testing.T) {

@@ -3,7 +3,7 @@ package broker
 import (
 	"context"
 
-	"varve/internal/jobs"
+	"varve/internal/base/jobs"
 	"varve/internal/registry/changelog"
 	"varve/metadata"
 )

@@ -2,8 +2,8 @@ package broker
 
 import (
 	"varve/fetch"
+	"varve/internal/base/logging"
 	"varve/internal/config"
-	"varve/internal/logging"
 	"varve/internal/share"
 	"varve/internal/share/persister"
 	"varve/metadata"

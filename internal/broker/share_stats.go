@@ -5,10 +5,10 @@ import (
 	"time"
 
 	"varve/internal/admin/health"
-	"varve/internal/recordage"
+	"varve/internal/base/textfmt"
+	"varve/internal/cluster/recordage"
 	"varve/internal/share/sharestate"
 	"varve/internal/share/sharestats"
-	"varve/internal/textfmt"
 	"varve/metadata"
 )
 

@@ -10,10 +10,10 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"varve/internal/base/jobs"
+	"varve/internal/base/logging"
 	"varve/internal/config"
 	"varve/internal/httpapi"
-	"varve/internal/jobs"
-	"varve/internal/logging"
 	"varve/metadata/postgres"
 )
 

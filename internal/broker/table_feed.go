@@ -1,7 +1,7 @@
 package broker
 
 import (
-	"varve/internal/authconfig"
+	"varve/internal/broker/authconfig"
 	"varve/internal/table/feed"
 	"varve/metadata"
 )

@@ -3,12 +3,12 @@ package broker
 import (
 	"sync/atomic"
 
-	"varve/internal/jobs"
+	"varve/internal/base/jobs"
+	"varve/internal/base/vfs"
 	"varve/internal/table"
 	"varve/internal/table/commit"
 	"varve/internal/table/iceberg"
 	"varve/internal/table/work"
-	"varve/internal/vfs"
 	"varve/metadata"
 	"varve/tiering"
 )

@@ -6,7 +6,7 @@ import (
 	"errors"
 	"time"
 
-	"varve/internal/buckets"
+	"varve/internal/bucket/buckets"
 	"varve/internal/table/commit"
 	"varve/internal/table/work"
 	"varve/metadata"

@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"varve/internal/jobs"
+	"varve/internal/base/jobs"
 	"varve/metadata"
 	"varve/security"
 )

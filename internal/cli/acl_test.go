@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"varve/internal/cli/dev"
-	"varve/internal/kafkaops"
+	"varve/internal/client/kafkaops"
 	"varve/internal/test/testpg"
 )
 

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"varve/internal/configfile"
+	"varve/internal/config/configfile"
 	"varve/internal/test/testpg"
 )
 

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"varve/internal/cli/certs"
-	"varve/internal/doctor"
+	"varve/internal/cli/doctor"
 	"varve/internal/test/testpg"
 	"varve/metadata"
 	"varve/metadata/postgres"

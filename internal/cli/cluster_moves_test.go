@@ -9,7 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"varve/internal/admin"
-	"varve/internal/kafkaops"
+	"varve/internal/client/kafkaops"
 	"varve/internal/test/testenv"
 )
 

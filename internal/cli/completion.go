@@ -11,10 +11,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"varve/internal/base/textfmt"
 	"varve/internal/cli/connect"
 	"varve/internal/cli/output"
-	"varve/internal/kafkaops"
-	"varve/internal/textfmt"
+	"varve/internal/client/kafkaops"
 )
 
 // completionTimeout is how long a shell waits for the names that brokers know.

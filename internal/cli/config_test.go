@@ -9,7 +9,7 @@ import (
 	"varve/internal/broker"
 	configcmd "varve/internal/cli/config"
 	"varve/internal/config"
-	"varve/internal/configfile"
+	"varve/internal/config/configfile"
 )
 
 // TestConfigPrint: each setting is there with its value and where it was written, and no secret is.

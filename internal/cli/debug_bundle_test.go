@@ -13,7 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"varve/internal/configfile"
+	"varve/internal/config/configfile"
 )
 
 // unzipped returns the files of a bundle by name.

@@ -15,12 +15,12 @@ import (
 	"testing"
 	"time"
 
+	"varve/internal/base/textfmt"
 	"varve/internal/cli/certs"
-	"varve/internal/doctor"
+	"varve/internal/cli/doctor"
 	"varve/internal/test/testcluster"
 	"varve/internal/test/testenv"
 	"varve/internal/test/testpg"
-	"varve/internal/textfmt"
 )
 
 // inShell gives a line to a shell in which varve is this program. env is added to the environment.

@@ -10,8 +10,8 @@ import (
 	"testing"
 	"unicode"
 
-	"varve/internal/configfile"
-	"varve/internal/doctor"
+	"varve/internal/cli/doctor"
+	"varve/internal/config/configfile"
 )
 
 // doctorSays runs varve doctor, and returns its diagnoses by what was looked at.

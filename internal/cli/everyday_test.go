@@ -16,8 +16,8 @@ import (
 
 	"varve/internal/cli/cluster"
 	"varve/internal/cli/connect"
-	"varve/internal/environ"
-	"varve/internal/kafkaops"
+	"varve/internal/client/kafkaops"
+	"varve/internal/config/environ"
 )
 
 func TestUnknownCommandIsNamedFirst(t *testing.T) {

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"varve/internal/environ"
+	"varve/internal/config/environ"
 	"varve/internal/test/testfault"
 	"varve/tiering"
 )

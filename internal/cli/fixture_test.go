@@ -40,15 +40,15 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"varve/internal/buckets"
+	"varve/internal/base/textfmt"
+	"varve/internal/bucket/buckets"
 	"varve/internal/cli/connect"
 	"varve/internal/cli/dev"
-	"varve/internal/environ"
+	"varve/internal/config/environ"
 	"varve/internal/test/testcluster"
 	"varve/internal/test/testenv"
 	"varve/internal/test/testpg"
 	"varve/internal/test/testwait"
-	"varve/internal/textfmt"
 	"varve/tiering"
 )
 

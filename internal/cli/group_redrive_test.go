@@ -18,9 +18,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"varve/commitlog/record"
-	"varve/internal/kafkaops"
-	"varve/internal/kafkaops/redrive"
-	"varve/internal/peerclient"
+	"varve/internal/client/kafkaops"
+	"varve/internal/client/kafkaops/redrive"
+	"varve/internal/protocol/peerclient"
 	"varve/internal/share/deadletter"
 	"varve/internal/test/testcluster"
 	"varve/internal/test/testenv"

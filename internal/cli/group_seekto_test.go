@@ -11,8 +11,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"varve/internal/cli/topic"
-	"varve/internal/environ"
-	"varve/internal/kafkaops"
+	"varve/internal/client/kafkaops"
+	"varve/internal/config/environ"
 )
 
 // writeHours makes a topic with ten records, one for each hour before now. Their keys are even and

@@ -7,8 +7,8 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"varve/internal/base/textfmt"
 	"varve/internal/cli/output"
-	"varve/internal/textfmt"
 )
 
 // A describedCommand is what --help-json says of a command.

@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"varve/internal/cli/connect"
-	"varve/internal/environ"
+	"varve/internal/config/environ"
 )
 
 // TestProfiles: a person keeps two clusters apart. Nobody else can read the passwords, and no

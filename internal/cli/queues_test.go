@@ -15,7 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"varve/internal/cli/connect"
-	"varve/internal/kafkaops"
+	"varve/internal/client/kafkaops"
 	"varve/internal/test/testenv"
 )
 

@@ -11,7 +11,7 @@ import (
 
 	"varve/internal/cli/connect"
 	"varve/internal/cli/topic"
-	"varve/internal/kafkaops"
+	"varve/internal/client/kafkaops"
 )
 
 // TestGroupsCommitWhatIsWritten: a group reads records again that could not be written out. It does

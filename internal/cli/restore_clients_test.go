@@ -13,7 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"varve/internal/cli/dev"
-	"varve/internal/configfile"
+	"varve/internal/config/configfile"
 	"varve/internal/test/testenv"
 	"varve/internal/test/testpg"
 	"varve/tiering"

@@ -12,7 +12,7 @@ import (
 
 	"varve/backup"
 	"varve/internal/admin/restore"
-	"varve/internal/buckets"
+	"varve/internal/bucket/buckets"
 	"varve/internal/test/testenv"
 	"varve/internal/test/testfault"
 	"varve/internal/test/testpg"

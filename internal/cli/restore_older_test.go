@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"varve/internal/cli/dev"
-	"varve/internal/configfile"
+	"varve/internal/config/configfile"
 	"varve/internal/test/testenv"
 	"varve/internal/test/testpg"
 )

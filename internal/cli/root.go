@@ -15,7 +15,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"varve/internal/buildinfo"
+	"varve/internal/base/buildinfo"
+	"varve/internal/base/textfmt"
 	"varve/internal/cli/apply"
 	"varve/internal/cli/bucket"
 	"varve/internal/cli/certs"
@@ -39,8 +40,7 @@ import (
 	"varve/internal/cli/tier"
 	"varve/internal/cli/topic"
 	"varve/internal/cli/version"
-	"varve/internal/environ"
-	"varve/internal/textfmt"
+	"varve/internal/config/environ"
 )
 
 // Env is what a command has of its process.

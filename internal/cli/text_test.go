@@ -8,8 +8,8 @@ import (
 
 	"varve/internal/admin/health"
 	"varve/internal/admin/verify"
+	"varve/internal/base/textfmt"
 	"varve/internal/cli/cluster"
-	"varve/internal/textfmt"
 )
 
 // TestClientsCannotWriteReports: what clients and the bucket say stays in its line, and a terminal

@@ -14,7 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"varve/internal/admin"
-	"varve/internal/cost"
+	"varve/internal/bucket/cost"
 	"varve/internal/test/testpg"
 )
 

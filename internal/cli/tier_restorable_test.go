@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"varve/internal/admin/verify"
-	"varve/internal/buckets"
+	"varve/internal/bucket/buckets"
 	"varve/internal/test/testpg"
 	"varve/metadata"
 	"varve/metadata/postgres"

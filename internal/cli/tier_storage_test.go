@@ -14,7 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"varve/internal/admin/verify"
-	"varve/internal/buckets"
+	"varve/internal/bucket/buckets"
 	"varve/internal/test/testenv"
 	"varve/internal/test/testpg"
 	"varve/tiering/buckettest"

@@ -12,7 +12,7 @@ import (
 
 	"varve/internal/cli/connect"
 	"varve/internal/cli/topic"
-	"varve/internal/kafkaops"
+	"varve/internal/client/kafkaops"
 )
 
 // TestEachCodecAndTheCount: produce packs its records as -z says, and consume reads all of them. A

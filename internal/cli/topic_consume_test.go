@@ -13,7 +13,7 @@ import (
 
 	"varve/internal/cli/connect"
 	"varve/internal/cli/topic"
-	"varve/internal/kafkaops"
+	"varve/internal/client/kafkaops"
 )
 
 // TestRecordsThereAndBack: what produce writes, consume prints, in the range that was asked for.

@@ -9,8 +9,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"varve/internal/admin"
+	"varve/internal/client/kafkaops"
 	"varve/internal/config"
-	"varve/internal/kafkaops"
 	"varve/internal/test/testfault"
 	"varve/metadata"
 	"varve/metadata/postgres"

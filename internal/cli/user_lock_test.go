@@ -14,9 +14,9 @@ import (
 	"github.com/twmb/franz-go/pkg/sasl/scram"
 
 	"varve/internal/admin"
+	"varve/internal/auth/userlock"
 	"varve/internal/test/testenv"
 	"varve/internal/test/testpg"
-	"varve/internal/userlock"
 	"varve/metadata"
 	"varve/security"
 )

@@ -9,9 +9,9 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"varve/internal/base/textfmt"
+	"varve/internal/base/wait"
 	"varve/internal/cli/output"
-	"varve/internal/textfmt"
-	"varve/internal/wait"
 )
 
 // watchedCommands only look, so they can be run again and again.

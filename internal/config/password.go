@@ -3,7 +3,7 @@ package config
 import (
 	"errors"
 
-	"varve/internal/pgurl"
+	"varve/internal/base/urls"
 )
 
 // WithPassword adds to the URL of the metadata where its password is: in a file, or printed by a
@@ -22,5 +22,5 @@ func WithPassword(metadata, file, command string) (string, error) {
 	case file == "":
 		return metadata, nil
 	}
-	return pgurl.With(metadata, name, value), nil
+	return urls.PostgresWith(metadata, name, value), nil
 }

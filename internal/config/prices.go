@@ -1,6 +1,6 @@
 package config
 
-import "varve/internal/cost"
+import "varve/internal/bucket/cost"
 
 func pricesDef() Def {
 	const name = "varve.tier.prices"

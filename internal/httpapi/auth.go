@@ -14,10 +14,10 @@ import (
 
 	"varve/audit"
 	"varve/internal/admin/health"
-	"varve/internal/authconfig"
+	"varve/internal/auth/userlock"
+	"varve/internal/broker/authconfig"
 	"varve/internal/config"
-	"varve/internal/kafkaerr"
-	"varve/internal/userlock"
+	"varve/internal/protocol/kafkaerr"
 	"varve/metadata"
 	"varve/security"
 )

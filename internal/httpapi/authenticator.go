@@ -12,8 +12,8 @@ import (
 
 	"varve/audit"
 	"varve/internal/admin"
-	"varve/internal/kafkaerr"
-	"varve/internal/userlock"
+	"varve/internal/auth/userlock"
+	"varve/internal/protocol/kafkaerr"
 	"varve/metadata"
 	"varve/security"
 )

@@ -18,7 +18,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus/collectors"
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 
-	"varve/internal/vfs"
+	"varve/internal/base/vfs"
 )
 
 // The paths below which people and programs are served.

@@ -7,8 +7,8 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"varve/internal/lru"
-	"varve/internal/memory"
+	"varve/internal/base/lru"
+	"varve/internal/base/memory"
 	"varve/internal/registry/catalog"
 	"varve/internal/registry/formats"
 	"varve/internal/registry/schema"

@@ -10,7 +10,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"varve/internal/memory"
+	"varve/internal/base/memory"
 	"varve/internal/registry/catalog"
 	"varve/internal/registry/schema"
 )

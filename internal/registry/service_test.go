@@ -13,7 +13,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"varve/internal/memory"
+	"varve/internal/base/memory"
 	"varve/internal/registry"
 	"varve/internal/registry/catalog"
 	"varve/internal/registry/formats"

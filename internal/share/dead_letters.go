@@ -5,7 +5,7 @@ import (
 	"context"
 	"time"
 
-	"varve/internal/feature"
+	"varve/internal/config/feature"
 	"varve/internal/share/delivery"
 	"varve/internal/share/sharestate"
 )

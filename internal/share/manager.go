@@ -19,10 +19,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"varve/fetch"
+	"varve/internal/base/jobs"
+	"varve/internal/base/memory"
 	"varve/internal/config"
-	"varve/internal/jobs"
-	"varve/internal/kafkaerr"
-	"varve/internal/memory"
+	"varve/internal/protocol/kafkaerr"
 	"varve/internal/share/deadletter"
 	"varve/internal/share/delivery"
 	"varve/internal/share/persister"

@@ -8,7 +8,7 @@ import (
 
 	"github.com/google/uuid"
 
-	"varve/internal/blame"
+	"varve/internal/base/blame"
 	"varve/internal/test/testpg"
 	"varve/metadata"
 )

@@ -8,8 +8,8 @@ import (
 	"strings"
 	"testing"
 
+	"varve/internal/bucket/objstore"
 	"varve/tiering"
-	"varve/tiering/internal/objstore"
 )
 
 const sseHeader = "X-Amz-Server-Side-Encryption"

@@ -3,7 +3,7 @@ package cache
 import (
 	"path/filepath"
 
-	"varve/internal/lru"
+	"varve/internal/base/lru"
 )
 
 // Clear removes every chunk from the disk, also those that wait to be written. A chunk that is on

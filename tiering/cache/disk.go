@@ -13,8 +13,8 @@ import (
 
 	"github.com/google/uuid"
 
-	"varve/internal/lru"
-	"varve/internal/vfs"
+	"varve/internal/base/lru"
+	"varve/internal/base/vfs"
 )
 
 const (

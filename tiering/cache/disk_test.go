@@ -11,7 +11,7 @@ import (
 
 	"github.com/google/uuid"
 
-	"varve/internal/vfs"
+	"varve/internal/base/vfs"
 	"varve/tiering/cache"
 )
 

@@ -26,8 +26,8 @@ import (
 	"github.com/minio/minio-go/v7"
 	"github.com/minio/minio-go/v7/pkg/encrypt"
 
+	"varve/internal/bucket/objstore"
 	"varve/tiering"
-	"varve/tiering/internal/objstore"
 )
 
 const (

@@ -13,8 +13,8 @@ import (
 	"github.com/minio/minio-go/v7"
 	"github.com/minio/minio-go/v7/pkg/credentials"
 
+	"varve/internal/bucket/objstore"
 	"varve/tiering"
-	"varve/tiering/internal/objstore"
 )
 
 // maxAttempts is how often a request is sent, with pauses that double up to a second: enough to

@@ -19,8 +19,8 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/s3"
 	"github.com/aws/smithy-go/middleware"
 
+	"varve/internal/bucket/objstore"
 	"varve/tiering"
-	"varve/tiering/internal/objstore"
 )
 
 const (

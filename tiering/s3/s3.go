@@ -30,8 +30,8 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/s3"
 	"github.com/aws/aws-sdk-go-v2/service/s3/types"
 
+	"varve/internal/bucket/objstore"
 	"varve/tiering"
-	"varve/tiering/internal/objstore"
 )
 
 const (

@@ -11,7 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"go.yaml.in/yaml/v3"
 
-	"varve/internal/aclcheck"
+	"varve/internal/client/aclcheck"
 	"varve/internal/config"
 	"varve/metadata"
 )

@@ -17,7 +17,7 @@ import (
 	"strings"
 	"syscall"
 
-	"varve/internal/clienttls"
+	"varve/internal/auth/clienttls"
 	"varve/internal/urltag"
 )
 

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strings"
 
-	"varve/internal/clienttls"
+	"varve/internal/auth/clienttls"
 )
 
 // Get asks a broker's HTTP port for a page. It trusts the authorities that the connection to the

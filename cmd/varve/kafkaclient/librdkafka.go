@@ -7,7 +7,7 @@ import (
 	"path/filepath"
 	"strings"
 
-	"varve/internal/textinput"
+	"varve/internal/base/textinput"
 )
 
 // The settings that hold PEM text.

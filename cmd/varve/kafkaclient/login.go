@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strings"
 
-	"varve/internal/textinput"
+	"varve/internal/base/textinput"
 	"varve/security"
 )
 

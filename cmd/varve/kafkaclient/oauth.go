@@ -19,8 +19,8 @@ import (
 	"golang.org/x/oauth2"
 	"golang.org/x/oauth2/clientcredentials"
 
-	"varve/internal/clienttls"
-	"varve/internal/urls"
+	"varve/internal/auth/clienttls"
+	"varve/internal/base/urls"
 	"varve/security"
 )
 

@@ -17,7 +17,7 @@ import (
 	"github.com/twmb/franz-go/pkg/sasl/plain"
 	"github.com/twmb/franz-go/pkg/sasl/scram"
 
-	"varve/internal/clienttls"
+	"varve/internal/auth/clienttls"
 	"varve/security"
 )
 

@@ -7,7 +7,7 @@ import (
 	"net/http"
 	"net/url"
 
-	"varve/internal/clienttls"
+	"varve/internal/auth/clienttls"
 	"varve/security"
 )
 

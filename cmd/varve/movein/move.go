@@ -9,7 +9,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"varve/internal/aclprobe"
+	"varve/internal/client/aclprobe"
 	"varve/internal/config"
 	"varve/metadata/postgres"
 	"varve/tiering"

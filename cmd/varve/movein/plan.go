@@ -13,7 +13,7 @@ import (
 	"github.com/google/uuid"
 
 	"varve/internal/config"
-	"varve/internal/feature"
+	"varve/internal/config/feature"
 	"varve/metadata"
 	"varve/metadata/postgres"
 	"varve/server"

@@ -6,7 +6,7 @@ import (
 	"errors"
 	"fmt"
 
-	"varve/internal/vfs"
+	"varve/internal/base/vfs"
 )
 
 // ErrSync marks the failure of a sync, after which nobody knows what the disk has.

@@ -7,7 +7,7 @@ import (
 	"reflect"
 	"testing"
 
-	"varve/internal/vfs"
+	"varve/internal/base/vfs"
 )
 
 var sample = []Entry{{Segment{"a-0", 7}, 0, []byte("first")}, {Segment{"b-1", 0}, 9, []byte("second")}}

@@ -10,8 +10,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"varve/console/internal/display"
+	"varve/internal/base/where"
 	"varve/internal/registry/serde"
-	"varve/internal/where"
 )
 
 // A Query has conditions that a record has to meet all of. An empty field is no condition.

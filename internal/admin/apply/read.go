@@ -13,7 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"varve/cmd/varve/clusterfile"
-	"varve/internal/kafkaops"
+	"varve/internal/client/kafkaops"
 	"varve/internal/registry/client"
 	"varve/metadata"
 )

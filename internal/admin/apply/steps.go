@@ -10,7 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"varve/cmd/varve/clusterfile"
-	"varve/internal/kafkaops"
+	"varve/internal/client/kafkaops"
 	"varve/metadata"
 	"varve/security"
 )

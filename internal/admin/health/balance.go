@@ -6,8 +6,8 @@ import (
 	"strings"
 	"time"
 
-	"varve/internal/planner"
-	"varve/internal/textfmt"
+	"varve/internal/base/textfmt"
+	"varve/internal/cluster/planner"
 )
 
 // Planning is the planner's input, and the repairs and drains that it cannot start.

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"varve/internal/textfmt"
+	"varve/internal/base/textfmt"
 	"varve/metadata"
 )
 

@@ -15,8 +15,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"varve/internal/aclprobe"
-	"varve/internal/kafkaops"
+	"varve/internal/client/aclprobe"
+	"varve/internal/client/kafkaops"
 	"varve/metadata"
 )
 

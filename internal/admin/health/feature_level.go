@@ -14,8 +14,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"varve/internal/feature"
-	"varve/internal/kafkaerr"
+	"varve/internal/config/feature"
+	"varve/internal/protocol/kafkaerr"
 	"varve/metadata"
 	"varve/metadata/postgres"
 )

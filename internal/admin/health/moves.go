@@ -8,9 +8,9 @@ import (
 	"strings"
 	"time"
 
-	"varve/internal/kafkaops"
-	"varve/internal/planner"
-	"varve/internal/textfmt"
+	"varve/internal/base/textfmt"
+	"varve/internal/client/kafkaops"
+	"varve/internal/cluster/planner"
 	"varve/metadata"
 )
 

@@ -9,9 +9,9 @@ import (
 
 	"github.com/google/uuid"
 
-	"varve/internal/feature"
-	"varve/internal/kafkaops"
-	"varve/internal/planner"
+	"varve/internal/client/kafkaops"
+	"varve/internal/cluster/planner"
+	"varve/internal/config/feature"
 	"varve/metadata"
 )
 

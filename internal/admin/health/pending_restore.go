@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"time"
 
-	"varve/internal/textfmt"
+	"varve/internal/base/textfmt"
 	"varve/metadata"
 )
 

@@ -3,8 +3,8 @@ package health
 import (
 	"time"
 
-	"varve/internal/feature"
-	"varve/internal/textfmt"
+	"varve/internal/base/textfmt"
+	"varve/internal/config/feature"
 )
 
 // MaxQueueAge is how old an unfinished record may be, as in the alert VarveQueueOld.

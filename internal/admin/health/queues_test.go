@@ -3,7 +3,7 @@ package health
 import (
 	"testing"
 
-	"varve/internal/feature"
+	"varve/internal/config/feature"
 	"varve/metadata"
 )
 

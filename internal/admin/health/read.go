@@ -9,11 +9,11 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"varve/internal/balancer"
+	"varve/internal/cluster/balancer"
+	"varve/internal/cluster/planner"
 	"varve/internal/config"
-	"varve/internal/configfile"
+	"varve/internal/config/configfile"
 	"varve/internal/healthtag"
-	"varve/internal/planner"
 	"varve/metadata"
 	"varve/metadata/postgres"
 )

@@ -9,8 +9,8 @@ import (
 	"slices"
 	"time"
 
-	"varve/internal/kafkaops"
-	"varve/internal/planner"
+	"varve/internal/client/kafkaops"
+	"varve/internal/cluster/planner"
 	"varve/metadata"
 )
 

@@ -4,8 +4,8 @@ import (
 	"cmp"
 	"time"
 
-	"varve/internal/feature"
-	"varve/internal/textfmt"
+	"varve/internal/base/textfmt"
+	"varve/internal/config/feature"
 	"varve/metadata"
 )
 

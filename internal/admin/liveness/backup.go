@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"varve/backup"
-	"varve/internal/feature"
+	"varve/internal/config/feature"
 	"varve/metadata"
 	"varve/tiering"
 )

@@ -16,7 +16,7 @@ import (
 
 	"github.com/google/uuid"
 
-	"varve/internal/wait"
+	"varve/internal/base/wait"
 	"varve/metadata"
 	"varve/tiering"
 )

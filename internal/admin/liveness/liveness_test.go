@@ -15,9 +15,9 @@ import (
 	"github.com/google/uuid"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"varve/internal/feature"
+	"varve/internal/base/wait"
+	"varve/internal/config/feature"
 	"varve/internal/test/testfault"
-	"varve/internal/wait"
 	"varve/metadata"
 )
 

@@ -11,7 +11,7 @@ import (
 
 	"github.com/google/uuid"
 
-	"varve/internal/buckets"
+	"varve/internal/bucket/buckets"
 	"varve/metadata"
 	"varve/tiering"
 )

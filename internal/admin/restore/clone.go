@@ -8,7 +8,7 @@ import (
 
 	"github.com/google/uuid"
 
-	"varve/internal/buckets"
+	"varve/internal/bucket/buckets"
 	"varve/metadata/postgres"
 	"varve/tiering"
 )

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"varve/backup"
-	"varve/internal/textfmt"
+	"varve/internal/base/textfmt"
 )
 
 // A DrillReport is what JSON says of a drill.

@@ -8,8 +8,8 @@ import (
 	"strings"
 
 	"varve/cmd/varve/clusterfile"
-	"varve/internal/textfmt"
-	"varve/internal/userlock"
+	"varve/internal/auth/userlock"
+	"varve/internal/base/textfmt"
 	"varve/metadata"
 	"varve/security"
 )

@@ -12,7 +12,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"varve/commitlog"
-	"varve/internal/textfmt"
+	"varve/internal/base/textfmt"
 	"varve/metadata"
 	"varve/tiering"
 )

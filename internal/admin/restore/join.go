@@ -11,8 +11,8 @@ import (
 	"github.com/google/uuid"
 
 	"varve/backup"
-	"varve/internal/buckets"
-	"varve/internal/textfmt"
+	"varve/internal/base/textfmt"
+	"varve/internal/bucket/buckets"
 	"varve/metadata/postgres"
 	"varve/tiering"
 )

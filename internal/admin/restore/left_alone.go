@@ -6,7 +6,7 @@ import (
 	"github.com/google/uuid"
 
 	"varve/backup"
-	"varve/internal/textfmt"
+	"varve/internal/base/textfmt"
 	"varve/tiering"
 )
 

@@ -10,7 +10,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"varve/backup"
-	"varve/internal/textfmt"
+	"varve/internal/base/textfmt"
 	"varve/metadata"
 	"varve/metadata/postgres"
 	"varve/tiering"

@@ -5,7 +5,7 @@ import (
 
 	"varve/backup"
 	"varve/internal/admin/health"
-	"varve/internal/feature"
+	"varve/internal/config/feature"
 	"varve/metadata/postgres"
 	"varve/tiering"
 )

@@ -13,7 +13,7 @@ import (
 	"github.com/google/uuid"
 
 	"varve/backup"
-	"varve/internal/textfmt"
+	"varve/internal/base/textfmt"
 	"varve/metadata"
 	"varve/metadata/postgres"
 )

@@ -16,8 +16,8 @@ import (
 
 	"varve/backup"
 	"varve/coordinator/txn"
-	"varve/internal/buckets"
-	"varve/internal/configfile"
+	"varve/internal/bucket/buckets"
+	"varve/internal/config/configfile"
 	"varve/metadata/postgres"
 	"varve/tiering"
 )

@@ -4,8 +4,8 @@ import (
 	"context"
 	"fmt"
 
+	"varve/internal/base/textfmt"
 	"varve/internal/registry/changelog"
-	"varve/internal/textfmt"
 	"varve/metadata/postgres"
 )
 

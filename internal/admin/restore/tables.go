@@ -8,9 +8,9 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"varve/internal/base/textfmt"
 	"varve/internal/table"
 	"varve/internal/table/commit"
-	"varve/internal/textfmt"
 	"varve/metadata/postgres"
 	"varve/tiering"
 )

@@ -6,7 +6,7 @@ import (
 	"maps"
 	"slices"
 
-	"varve/internal/textfmt"
+	"varve/internal/base/textfmt"
 	"varve/metadata"
 	"varve/tiering"
 )

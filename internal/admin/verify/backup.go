@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"varve/backup"
-	"varve/internal/buckets"
+	"varve/internal/bucket/buckets"
 	"varve/tiering"
 )
 

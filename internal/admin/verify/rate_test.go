@@ -7,7 +7,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"varve/internal/buckets"
+	"varve/internal/bucket/buckets"
 )
 
 func TestALongVerifySaysHowLong(t *testing.T) {

@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"slices"
 
-	"varve/internal/textfmt"
+	"varve/internal/base/textfmt"
 	"varve/metadata"
 )
 

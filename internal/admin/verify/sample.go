@@ -9,8 +9,8 @@ import (
 	"strconv"
 	"strings"
 
-	"varve/internal/buckets"
-	"varve/internal/textfmt"
+	"varve/internal/base/textfmt"
+	"varve/internal/bucket/buckets"
 	"varve/metadata"
 	"varve/tiering"
 )

@@ -4,7 +4,7 @@ import (
 	"context"
 	"fmt"
 
-	"varve/internal/buckets"
+	"varve/internal/bucket/buckets"
 	"varve/internal/registry/changelog"
 )
 

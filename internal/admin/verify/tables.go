@@ -10,7 +10,7 @@ import (
 	"strings"
 	"time"
 
-	"varve/internal/buckets"
+	"varve/internal/bucket/buckets"
 	"varve/internal/table"
 	"varve/tiering"
 )

@@ -8,8 +8,8 @@ import (
 
 	"golang.org/x/time/rate"
 
-	"varve/internal/buckets"
-	"varve/internal/textfmt"
+	"varve/internal/base/textfmt"
+	"varve/internal/bucket/buckets"
 	"varve/metadata"
 	"varve/tiering"
 )

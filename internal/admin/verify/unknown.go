@@ -10,11 +10,11 @@ import (
 	"github.com/google/uuid"
 
 	"varve/backup"
-	"varve/internal/buckets"
+	"varve/internal/base/textfmt"
+	"varve/internal/bucket/buckets"
+	"varve/internal/inventory/tombstone"
 	"varve/internal/registry/changelog"
 	"varve/internal/table"
-	"varve/internal/textfmt"
-	"varve/internal/tombstone"
 	"varve/metadata"
 	"varve/tiering"
 )

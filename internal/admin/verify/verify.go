@@ -17,10 +17,10 @@ import (
 	"golang.org/x/time/rate"
 
 	"varve/internal/admin"
-	"varve/internal/buckets"
+	"varve/internal/base/textfmt"
+	"varve/internal/bucket/buckets"
 	"varve/internal/config"
-	"varve/internal/configfile"
-	"varve/internal/textfmt"
+	"varve/internal/config/configfile"
 	"varve/metadata"
 	"varve/metadata/postgres"
 	"varve/tiering"

@@ -16,12 +16,12 @@ import (
 
 	"varve/cmd/varve/clusterfile"
 	"varve/internal/admin/apply"
+	"varve/internal/base/textfmt"
+	"varve/internal/base/textinput"
 	"varve/internal/cli/connect"
 	"varve/internal/cli/output"
-	"varve/internal/environ"
-	"varve/internal/kafkaops"
-	"varve/internal/textfmt"
-	"varve/internal/textinput"
+	"varve/internal/client/kafkaops"
+	"varve/internal/config/environ"
 )
 
 const applyLong = `Make topics, schemas, settings of brokers, users, ACLs and quotas as a file says.

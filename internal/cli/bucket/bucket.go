@@ -8,11 +8,11 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"varve/internal/buckets"
+	"varve/internal/base/textfmt"
+	"varve/internal/bucket/buckets"
 	"varve/internal/cli/connect"
 	"varve/internal/cli/output"
-	"varve/internal/configfile"
-	"varve/internal/textfmt"
+	"varve/internal/config/configfile"
 	"varve/tiering"
 )
 

@@ -17,10 +17,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"varve/internal/admin/health"
+	"varve/internal/base/textfmt"
 	"varve/internal/cli/connect"
 	"varve/internal/cli/output"
 	"varve/internal/config"
-	"varve/internal/textfmt"
 	"varve/metadata/postgres"
 )
 

@@ -12,11 +12,11 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"varve/internal/base/textfmt"
 	"varve/internal/cli/connect"
 	"varve/internal/cli/topic"
+	"varve/internal/client/kafkaops"
 	"varve/internal/config"
-	"varve/internal/kafkaops"
-	"varve/internal/textfmt"
 )
 
 // A BrokerSetting is a value of a setting or a logger, with the brokers that have it.

@@ -10,11 +10,11 @@ import (
 	"github.com/spf13/cobra"
 
 	"varve/internal/admin"
+	"varve/internal/base/textfmt"
 	"varve/internal/cli/connect"
 	"varve/internal/cli/output"
+	"varve/internal/client/kafkaops"
 	"varve/internal/httpapi"
-	"varve/internal/kafkaops"
-	"varve/internal/textfmt"
 )
 
 type drainOptions struct {

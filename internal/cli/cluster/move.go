@@ -14,9 +14,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"varve/internal/admin/health"
+	"varve/internal/base/textfmt"
 	"varve/internal/cli/connect"
-	"varve/internal/kafkaops"
-	"varve/internal/textfmt"
+	"varve/internal/client/kafkaops"
 )
 
 // maxStalePolls is how often in a row metadata may lag behind the controller's list of moves.

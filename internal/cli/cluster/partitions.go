@@ -13,7 +13,7 @@ import (
 	"varve/internal/cli/connect"
 	"varve/internal/cli/output"
 	"varve/internal/cli/topic"
-	"varve/internal/kafkaops"
+	"varve/internal/client/kafkaops"
 )
 
 func partitionsCommand() *cobra.Command {

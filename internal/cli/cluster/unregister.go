@@ -12,7 +12,7 @@ import (
 
 	"varve/internal/cli/connect"
 	"varve/internal/config"
-	"varve/internal/kafkaerr"
+	"varve/internal/protocol/kafkaerr"
 	"varve/metadata"
 	"varve/metadata/postgres"
 )

@@ -5,11 +5,11 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"varve/internal/base/textfmt"
 	"varve/internal/broker"
 	"varve/internal/cli/output"
-	"varve/internal/configfile"
-	"varve/internal/environ"
-	"varve/internal/textfmt"
+	"varve/internal/config/configfile"
+	"varve/internal/config/environ"
 )
 
 const configCheckLong = `Find every mistake in a configuration file for which a broker would not start,

@@ -10,12 +10,12 @@ import (
 	"github.com/spf13/cobra"
 
 	"varve/internal/admin/health"
+	"varve/internal/base/textfmt"
+	"varve/internal/base/urls"
 	"varve/internal/broker"
 	"varve/internal/cli/output"
 	"varve/internal/config"
-	"varve/internal/configfile"
-	"varve/internal/textfmt"
-	"varve/internal/urls"
+	"varve/internal/config/configfile"
 	"varve/metadata"
 )
 

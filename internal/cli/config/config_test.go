@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"varve/internal/config"
-	"varve/internal/configfile"
+	"varve/internal/config/configfile"
 	"varve/metadata"
 )
 

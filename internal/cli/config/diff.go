@@ -6,11 +6,11 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"varve/internal/base/textfmt"
+	"varve/internal/base/urls"
 	"varve/internal/cli/output"
 	"varve/internal/config"
-	"varve/internal/configfile"
-	"varve/internal/textfmt"
-	"varve/internal/urls"
+	"varve/internal/config/configfile"
 )
 
 // A SettingDifference is a setting that two configurations do not agree on.

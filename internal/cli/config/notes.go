@@ -5,8 +5,8 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"varve/internal/base/textfmt"
 	"varve/internal/config"
-	"varve/internal/textfmt"
 )
 
 // noteWithoutEffect names the harmless settings without effect on standard error.

@@ -13,13 +13,13 @@ import (
 
 	"varve/cmd/varve/kafkaclient"
 	"varve/internal/admin"
+	"varve/internal/base/logging"
+	"varve/internal/base/textfmt"
 	"varve/internal/cli/output"
 	"varve/internal/config"
-	"varve/internal/configfile"
-	"varve/internal/environ"
+	"varve/internal/config/configfile"
+	"varve/internal/config/environ"
 	"varve/internal/httpapi"
-	"varve/internal/logging"
-	"varve/internal/textfmt"
 	"varve/metadata/postgres"
 )
 

@@ -15,10 +15,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"varve/cmd/varve/kafkaclient"
-	"varve/internal/authconfig"
+	"varve/internal/base/textinput"
+	"varve/internal/broker/authconfig"
 	"varve/internal/config"
-	"varve/internal/configfile"
-	"varve/internal/textinput"
+	"varve/internal/config/configfile"
 )
 
 // BootstrapFlags say how a command connects to the brokers. It takes the same file of settings as

@@ -13,9 +13,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"varve/cmd/varve/kafkaclient"
-	"varve/internal/environ"
-	"varve/internal/textfmt"
-	"varve/internal/urls"
+	"varve/internal/base/textfmt"
+	"varve/internal/base/urls"
+	"varve/internal/config/environ"
 )
 
 // Flags have the flags of commands that ask brokers as any client does.

@@ -6,8 +6,8 @@ import (
 	"io"
 	"time"
 
-	"varve/internal/textfmt"
-	"varve/internal/wait"
+	"varve/internal/base/textfmt"
+	"varve/internal/base/wait"
 )
 
 // The pause between two polls doubles from the first of these to the second.

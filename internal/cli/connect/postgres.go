@@ -7,8 +7,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"varve/internal/config"
-	"varve/internal/configfile"
-	"varve/internal/environ"
+	"varve/internal/config/configfile"
+	"varve/internal/config/environ"
 	"varve/metadata/postgres"
 )
 

@@ -16,8 +16,8 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"varve/cmd/varve/kafkaclient"
-	"varve/internal/environ"
-	"varve/internal/textinput"
+	"varve/internal/base/textinput"
+	"varve/internal/config/environ"
 )
 
 const (

@@ -13,8 +13,8 @@ import (
 	"varve/cmd/varve/kafkaclient"
 	"varve/internal/admin/health"
 	"varve/internal/config"
-	"varve/internal/configfile"
-	"varve/internal/environ"
+	"varve/internal/config/configfile"
+	"varve/internal/config/environ"
 	"varve/metadata/postgres"
 )
 

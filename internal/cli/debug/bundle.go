@@ -17,16 +17,16 @@ import (
 	"github.com/spf13/cobra"
 
 	"varve/cmd/varve/kafkaclient"
+	"varve/internal/base/textfmt"
+	"varve/internal/base/textinput"
 	configcmd "varve/internal/cli/config"
 	"varve/internal/cli/connect"
 	"varve/internal/cli/output"
 	"varve/internal/cli/version"
+	"varve/internal/client/kafkaops"
 	"varve/internal/config"
-	"varve/internal/configfile"
-	"varve/internal/environ"
-	"varve/internal/kafkaops"
-	"varve/internal/textfmt"
-	"varve/internal/textinput"
+	"varve/internal/config/configfile"
+	"varve/internal/config/environ"
 )
 
 // maxLogBytes is how much of the end of each log, and of each page of a broker, a bundle has.

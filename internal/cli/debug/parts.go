@@ -12,12 +12,12 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"varve/internal/aclprobe"
 	"varve/internal/admin/health"
 	"varve/internal/cli/connect"
 	securitycmd "varve/internal/cli/security"
 	"varve/internal/cli/topic"
-	"varve/internal/kafkaops"
+	"varve/internal/client/aclprobe"
+	"varve/internal/client/kafkaops"
 	"varve/metadata"
 )
 

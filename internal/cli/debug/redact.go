@@ -8,10 +8,10 @@ import (
 	"strconv"
 	"strings"
 
+	"varve/internal/base/urls"
 	"varve/internal/cli/output"
 	"varve/internal/config"
-	"varve/internal/configfile"
-	"varve/internal/urls"
+	"varve/internal/config/configfile"
 	"varve/security"
 )
 

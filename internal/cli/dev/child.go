@@ -15,8 +15,8 @@ import (
 	"strings"
 	"syscall"
 
-	"varve/internal/configfile"
-	"varve/internal/environ"
+	"varve/internal/config/configfile"
+	"varve/internal/config/environ"
 )
 
 // A child is one broker process of a development cluster.

@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"varve/internal/environ"
+	"varve/internal/config/environ"
 )
 
 // TestDevelopmentBrokersHaveTheirFilesAlone: the shell may have the settings of another cluster,

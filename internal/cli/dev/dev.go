@@ -16,11 +16,11 @@ import (
 	"github.com/spf13/cobra"
 
 	"varve/console"
+	"varve/internal/base/logging"
 	"varve/internal/broker"
+	"varve/internal/cli/pgserver"
 	"varve/internal/cli/serve"
 	"varve/internal/config"
-	"varve/internal/logging"
-	"varve/internal/pgserver"
 	"varve/metadata/postgres"
 )
 

@@ -8,7 +8,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"varve/internal/pgserver"
+	"varve/internal/cli/pgserver"
 	"varve/internal/test/testenv"
 )
 

@@ -17,11 +17,11 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"varve/internal/auth/keyfile"
 	"varve/internal/cli/certs"
 	"varve/internal/cli/connect"
 	securitycmd "varve/internal/cli/security"
-	"varve/internal/kafkaops"
-	"varve/internal/keyfile"
+	"varve/internal/client/kafkaops"
 	"varve/metadata"
 	"varve/metadata/postgres"
 	"varve/security"

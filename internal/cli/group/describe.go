@@ -7,10 +7,10 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kadm"
 
+	"varve/internal/base/textfmt"
 	"varve/internal/cli/connect"
-	"varve/internal/kafkaops"
+	"varve/internal/client/kafkaops"
 	"varve/internal/share/sharestats"
-	"varve/internal/textfmt"
 )
 
 // A GroupReport is what varve group describe says of a group.

@@ -3,8 +3,8 @@ package group
 import (
 	"cmp"
 
+	"varve/internal/base/textfmt"
 	"varve/internal/share/sharestats"
-	"varve/internal/textfmt"
 )
 
 // A shareReport is what only a share group has in a GroupReport.

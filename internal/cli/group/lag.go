@@ -7,7 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"golang.org/x/sync/errgroup"
 
-	"varve/internal/kafkaops"
+	"varve/internal/client/kafkaops"
 )
 
 const (

@@ -8,8 +8,8 @@ import (
 	"strconv"
 	"strings"
 
-	"varve/internal/kafkaops"
-	"varve/internal/textinput"
+	"varve/internal/base/textinput"
+	"varve/internal/client/kafkaops"
 )
 
 // readOffsetsFile reads the file of --to-file.

@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"varve/internal/kafkaops"
+	"varve/internal/client/kafkaops"
 )
 
 func TestOffsetsFiles(t *testing.T) {

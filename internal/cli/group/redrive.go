@@ -10,12 +10,12 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"varve/internal/base/textfmt"
 	"varve/internal/cli/connect"
 	"varve/internal/cli/output"
-	"varve/internal/kafkaops"
-	"varve/internal/kafkaops/redrive"
+	"varve/internal/client/kafkaops"
+	"varve/internal/client/kafkaops/redrive"
 	"varve/internal/share/sharestate"
-	"varve/internal/textfmt"
 )
 
 // redriveReportInterval is how often progress is printed where there is no terminal.

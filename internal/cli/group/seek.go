@@ -14,11 +14,11 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"varve/internal/base/textfmt"
 	"varve/internal/cli/connect"
-	"varve/internal/configfile"
-	"varve/internal/environ"
-	"varve/internal/kafkaops"
-	"varve/internal/textfmt"
+	"varve/internal/client/kafkaops"
+	"varve/internal/config/configfile"
+	"varve/internal/config/environ"
 )
 
 // A seekToOptions is one run of varve group seek that needs no backup, and asks only the brokers.

@@ -21,12 +21,12 @@ import (
 	"varve/backup"
 	"varve/internal/admin"
 	"varve/internal/admin/health"
+	"varve/internal/base/logging"
+	"varve/internal/base/textfmt"
 	"varve/internal/cli/connect"
+	"varve/internal/client/kafkaops"
 	"varve/internal/config"
-	"varve/internal/configfile"
-	"varve/internal/kafkaops"
-	"varve/internal/logging"
-	"varve/internal/textfmt"
+	"varve/internal/config/configfile"
 )
 
 // A seekOptions is one run of varve group seek.

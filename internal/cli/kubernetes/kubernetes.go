@@ -9,8 +9,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"varve/internal/environ"
-	"varve/internal/kube"
+	"varve/internal/cli/kube"
+	"varve/internal/config/environ"
 )
 
 // Command returns varve kubernetes.

@@ -12,8 +12,8 @@ import (
 
 	"varve/internal/cli/cluster"
 	"varve/internal/cli/connect"
+	"varve/internal/cli/kube"
 	"varve/internal/config"
-	"varve/internal/kube"
 	"varve/metadata"
 	"varve/metadata/postgres"
 )

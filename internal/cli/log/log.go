@@ -8,8 +8,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"varve/commitlog"
+	"varve/internal/cli/logdump"
 	"varve/internal/cli/output"
-	"varve/internal/logdump"
 )
 
 // Command returns varve log.

@@ -16,11 +16,11 @@ import (
 	"varve/cmd/varve/kafkaclient"
 	"varve/cmd/varve/movein"
 	"varve/internal/admin"
-	"varve/internal/buckets"
+	"varve/internal/base/textfmt"
+	"varve/internal/bucket/buckets"
 	"varve/internal/cli/connect"
 	"varve/internal/cli/output"
 	"varve/internal/config"
-	"varve/internal/textfmt"
 	"varve/metadata/postgres"
 )
 

@@ -7,9 +7,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"varve/internal/configfile"
-	"varve/internal/environ"
-	"varve/internal/logging"
+	"varve/internal/base/logging"
+	"varve/internal/config/configfile"
+	"varve/internal/config/environ"
 	"varve/metadata/postgres"
 )
 

@@ -12,7 +12,7 @@ import (
 	"github.com/spf13/cobra"
 	"golang.org/x/term"
 
-	"varve/internal/textfmt"
+	"varve/internal/base/textfmt"
 )
 
 // ErrDeclined ends a command that a person has not confirmed.

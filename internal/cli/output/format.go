@@ -13,7 +13,7 @@ import (
 	"github.com/spf13/cobra"
 	"go.yaml.in/yaml/v3"
 
-	"varve/internal/textfmt"
+	"varve/internal/base/textfmt"
 )
 
 // The formats that --format takes.

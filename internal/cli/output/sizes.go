@@ -3,7 +3,7 @@ package output
 import (
 	"github.com/spf13/cobra"
 
-	"varve/internal/textfmt"
+	"varve/internal/base/textfmt"
 )
 
 // Sizes is how a command prints bytes in tables. JSON and YAML always have numbers.

@@ -6,7 +6,7 @@ import (
 
 	"golang.org/x/term"
 
-	"varve/internal/textfmt"
+	"varve/internal/base/textfmt"
 )
 
 // IsTerminal returns true if a person sees what is written to out.

@@ -13,11 +13,11 @@ import (
 	"github.com/spf13/cobra"
 
 	"varve/cmd/varve/kafkaclient"
+	"varve/internal/base/textfmt"
+	"varve/internal/base/urls"
 	"varve/internal/cli/connect"
 	"varve/internal/cli/output"
-	"varve/internal/configfile"
-	"varve/internal/textfmt"
-	"varve/internal/urls"
+	"varve/internal/config/configfile"
 )
 
 // Command returns varve profile.

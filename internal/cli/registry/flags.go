@@ -11,9 +11,9 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"varve/internal/base/textinput"
 	"varve/internal/registry/catalog"
 	"varve/internal/registry/schema"
-	"varve/internal/textinput"
 )
 
 // A versionFlag is a version or catalog.Latest; 0: not given.

@@ -12,13 +12,13 @@ import (
 	"github.com/spf13/cobra"
 
 	"varve/cmd/varve/kafkaclient"
+	"varve/internal/base/textfmt"
 	"varve/internal/cli/connect"
 	"varve/internal/cli/output"
-	"varve/internal/environ"
+	"varve/internal/config/environ"
 	"varve/internal/registry/catalog"
 	"varve/internal/registry/client"
 	"varve/internal/registry/importer"
-	"varve/internal/textfmt"
 )
 
 const (

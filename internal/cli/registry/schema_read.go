@@ -12,10 +12,10 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"varve/internal/base/textfmt"
 	"varve/internal/cli/output"
 	"varve/internal/registry/catalog"
 	"varve/internal/registry/schema"
-	"varve/internal/textfmt"
 )
 
 // A ShownSchema is what the commands print of a version.

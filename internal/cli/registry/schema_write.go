@@ -8,10 +8,10 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"varve/internal/base/textfmt"
 	"varve/internal/cli/connect"
 	"varve/internal/cli/output"
 	"varve/internal/registry/catalog"
-	"varve/internal/textfmt"
 )
 
 func createCommand() *cobra.Command {

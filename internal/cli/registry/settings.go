@@ -8,11 +8,11 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"varve/internal/base/textfmt"
 	"varve/internal/cli/connect"
 	"varve/internal/registry/catalog"
 	"varve/internal/registry/client"
 	"varve/internal/registry/schema"
-	"varve/internal/textfmt"
 )
 
 // globalName stands for the whole registry in place of a subject, as in rpk.

@@ -5,7 +5,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"varve/internal/textfmt"
+	"varve/internal/base/textfmt"
 )
 
 func subjectListCommand() *cobra.Command {

@@ -15,12 +15,12 @@ import (
 
 	"varve/internal/admin/liveness"
 	"varve/internal/admin/restore"
-	"varve/internal/buckets"
+	"varve/internal/base/logging"
+	"varve/internal/bucket/buckets"
 	"varve/internal/cli/connect"
 	"varve/internal/cli/output"
-	"varve/internal/configfile"
-	"varve/internal/kafkaops"
-	"varve/internal/logging"
+	"varve/internal/client/kafkaops"
+	"varve/internal/config/configfile"
 )
 
 // restoreLong is the help of varve restore.

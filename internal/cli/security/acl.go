@@ -10,10 +10,10 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kadm"
 
+	"varve/internal/base/textfmt"
 	"varve/internal/cli/connect"
 	"varve/internal/cli/output"
-	"varve/internal/kafkaops"
-	"varve/internal/textfmt"
+	"varve/internal/client/kafkaops"
 	"varve/metadata"
 )
 

@@ -10,7 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"varve/cmd/varve/clusterfile"
-	"varve/internal/aclcheck"
+	"varve/internal/client/aclcheck"
 	"varve/metadata"
 	"varve/security"
 )

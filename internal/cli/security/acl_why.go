@@ -9,13 +9,13 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"varve/internal/authconfig"
+	"varve/internal/base/textfmt"
+	"varve/internal/broker/authconfig"
 	"varve/internal/cli/connect"
 	"varve/internal/cli/output"
+	"varve/internal/client/kafkaops"
 	"varve/internal/config"
-	"varve/internal/configfile"
-	"varve/internal/kafkaops"
-	"varve/internal/textfmt"
+	"varve/internal/config/configfile"
 	"varve/metadata"
 	"varve/security"
 )

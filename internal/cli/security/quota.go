@@ -12,9 +12,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 
 	"varve/cmd/varve/clusterfile"
+	"varve/internal/base/textfmt"
 	"varve/internal/cli/connect"
-	"varve/internal/kafkaops"
-	"varve/internal/textfmt"
+	"varve/internal/client/kafkaops"
 	"varve/metadata"
 )
 

@@ -12,10 +12,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 
 	"varve/cmd/varve/kafkaclient"
+	"varve/internal/base/textfmt"
 	"varve/internal/cli/connect"
-	"varve/internal/environ"
-	"varve/internal/kafkaops"
-	"varve/internal/textfmt"
+	"varve/internal/client/kafkaops"
+	"varve/internal/config/environ"
 	"varve/metadata/postgres"
 	"varve/security"
 )

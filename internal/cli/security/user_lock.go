@@ -10,8 +10,8 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kadm"
 
-	"varve/internal/kafkaops"
-	"varve/internal/textfmt"
+	"varve/internal/base/textfmt"
+	"varve/internal/client/kafkaops"
 	"varve/security"
 )
 

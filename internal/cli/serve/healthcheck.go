@@ -14,7 +14,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"varve/internal/configfile"
+	"varve/internal/config/configfile"
 	"varve/internal/httpapi"
 )
 

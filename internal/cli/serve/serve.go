@@ -7,11 +7,11 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"varve/internal/base/logging"
 	"varve/internal/broker"
 	"varve/internal/config"
-	"varve/internal/configfile"
-	"varve/internal/environ"
-	"varve/internal/logging"
+	"varve/internal/config/configfile"
+	"varve/internal/config/environ"
 )
 
 // BrokerCommand returns varve broker.

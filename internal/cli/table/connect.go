@@ -8,7 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"varve/internal/cli/connect"
-	"varve/internal/environ"
+	"varve/internal/config/environ"
 	"varve/internal/table/snippet"
 )
 

@@ -6,8 +6,8 @@ import (
 	"slices"
 
 	"varve/internal/admin"
-	"varve/internal/cost"
-	"varve/internal/textfmt"
+	"varve/internal/base/textfmt"
+	"varve/internal/bucket/cost"
 )
 
 const unknown = "unknown"

@@ -12,10 +12,10 @@ import (
 	"github.com/spf13/cobra"
 
 	"varve/internal/admin"
+	"varve/internal/base/textfmt"
 	"varve/internal/cli/connect"
 	"varve/internal/cli/output"
 	"varve/internal/httpapi"
-	"varve/internal/textfmt"
 )
 
 // Command returns varve table.

@@ -9,7 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 
 	"varve/internal/cli/connect"
-	"varve/internal/kafkaops"
+	"varve/internal/client/kafkaops"
 )
 
 func alterConfigCommand() *cobra.Command {

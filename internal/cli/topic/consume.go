@@ -14,10 +14,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"varve/internal/admin/health"
+	"varve/internal/base/where"
 	"varve/internal/cli/connect"
 	"varve/internal/cli/output"
-	"varve/internal/kafkaops"
-	"varve/internal/where"
+	"varve/internal/client/kafkaops"
 )
 
 // A ConsumeOptions is one run of varve topic consume.

@@ -12,12 +12,12 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"varve/internal/base/textfmt"
 	"varve/internal/cli/connect"
 	"varve/internal/cli/output"
 	"varve/internal/registry/client"
 	"varve/internal/registry/schema"
 	"varve/internal/registry/serde"
-	"varve/internal/textfmt"
 )
 
 const (

@@ -12,7 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"varve/internal/cli/output"
-	"varve/internal/kafkaops"
+	"varve/internal/client/kafkaops"
 )
 
 // idleTimeout is how long a reading waits for records before it looks whether there are any.

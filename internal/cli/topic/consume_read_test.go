@@ -4,7 +4,7 @@ import (
 	"context"
 	"testing"
 
-	"varve/internal/kafkaops"
+	"varve/internal/client/kafkaops"
 )
 
 // TestReadingEndsEarly: Ctrl-C is an error to a command that would have ended by itself.

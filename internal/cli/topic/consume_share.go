@@ -14,7 +14,7 @@ import (
 
 	"varve/internal/admin/health"
 	"varve/internal/cli/output"
-	"varve/internal/kafkaops"
+	"varve/internal/client/kafkaops"
 )
 
 // shareFetchWait is short because brokers are asked in turn: an idle one delays the records of the others.

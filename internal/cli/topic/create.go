@@ -11,8 +11,8 @@ import (
 
 	"varve/internal/cli/connect"
 	"varve/internal/cli/output"
+	"varve/internal/client/kafkaops"
 	"varve/internal/config"
-	"varve/internal/kafkaops"
 )
 
 func topicCreateCommand() *cobra.Command {

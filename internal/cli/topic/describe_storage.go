@@ -8,10 +8,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"varve/internal/base/textfmt"
 	"varve/internal/cli/connect"
 	"varve/internal/cli/output"
-	"varve/internal/kafkaops"
-	"varve/internal/textfmt"
+	"varve/internal/client/kafkaops"
 )
 
 // A Size is a kafkaops.PartitionSize in JSON, which leaves out what is unknown.

@@ -10,11 +10,11 @@ import (
 	"github.com/spf13/cobra"
 
 	"varve/internal/admin"
+	"varve/internal/base/textfmt"
+	"varve/internal/base/wait"
 	"varve/internal/cli/connect"
 	"varve/internal/cli/output"
 	"varve/internal/httpapi"
-	"varve/internal/textfmt"
-	"varve/internal/wait"
 	"varve/metadata"
 	"varve/metadata/postgres"
 )

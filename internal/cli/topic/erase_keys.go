@@ -13,7 +13,7 @@ import (
 	"unicode/utf8"
 
 	"varve/internal/admin"
-	"varve/internal/textinput"
+	"varve/internal/base/textinput"
 )
 
 // A keySource says where a key was given. Messages have it in place of the key: they get into logs.

@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"varve/internal/admin"
+	"varve/internal/base/textfmt"
 	"varve/internal/cli/output"
-	"varve/internal/textfmt"
 )
 
 // A ShownReceipt is what the command prints of an erasure.

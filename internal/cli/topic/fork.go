@@ -11,8 +11,8 @@ import (
 	"varve/internal/admin"
 	"varve/internal/cli/connect"
 	"varve/internal/cli/output"
+	"varve/internal/client/kafkaops"
 	"varve/internal/httpapi"
-	"varve/internal/kafkaops"
 )
 
 // topicForkLong is the help of varve topic fork.

@@ -1,8 +1,8 @@
 package topic
 
 import (
-	"varve/internal/kafkaops"
-	"varve/internal/textfmt"
+	"varve/internal/base/textfmt"
+	"varve/internal/client/kafkaops"
 )
 
 // A ListedPartition says where the replicas of a partition are.

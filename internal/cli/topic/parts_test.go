@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"varve/internal/kafkaops"
+	"varve/internal/client/kafkaops"
 )
 
 // TestTrimQuestion: who is asked reads the time that was understood.

@@ -16,10 +16,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"varve/internal/base/textinput"
 	"varve/internal/cli/connect"
 	"varve/internal/cli/output"
-	"varve/internal/kafkaops"
-	"varve/internal/textinput"
+	"varve/internal/client/kafkaops"
 )
 
 // produceOptions are the flags and the state of varve topic produce.

@@ -10,7 +10,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"varve/internal/textinput"
+	"varve/internal/base/textinput"
 )
 
 // streamVerbs matches the parts of a layout with which a field may have any byte, or that say

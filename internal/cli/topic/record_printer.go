@@ -10,9 +10,9 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"varve/internal/base/textfmt"
 	"varve/internal/cli/output"
 	"varve/internal/registry/serde"
-	"varve/internal/textfmt"
 )
 
 // A ShownRecord is a record as JSON and YAML show it.

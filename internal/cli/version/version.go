@@ -7,7 +7,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"varve/internal/buildinfo"
+	"varve/internal/base/buildinfo"
 	"varve/internal/cli/output"
 )
 

@@ -16,7 +16,7 @@ import (
 	"github.com/google/uuid"
 	"golang.org/x/sync/semaphore"
 
-	"varve/internal/jobs"
+	"varve/internal/base/jobs"
 	"varve/internal/registry/catalog"
 	"varve/internal/registry/changelog/logstore"
 	"varve/tiering"

@@ -5,7 +5,7 @@ import (
 	"regexp"
 	"regexp/syntax"
 
-	"varve/internal/regex"
+	"varve/internal/base/regex"
 )
 
 // A pattern is a regular expression of a schema.

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"varve/internal/memory"
+	"varve/internal/base/memory"
 	"varve/internal/registry/catalog"
 )
 

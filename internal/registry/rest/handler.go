@@ -11,8 +11,8 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/promauto"
 
+	"varve/internal/base/memory"
 	"varve/internal/httpapi"
-	"varve/internal/memory"
 	"varve/internal/registry"
 	"varve/internal/registry/catalog"
 )

@@ -9,7 +9,7 @@ import (
 	"strconv"
 	"strings"
 
-	"varve/internal/kafkaerr"
+	"varve/internal/protocol/kafkaerr"
 	"varve/internal/registry"
 	"varve/internal/registry/catalog"
 )

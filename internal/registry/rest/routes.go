@@ -8,7 +8,7 @@ import (
 	"slices"
 	"strings"
 
-	"varve/internal/buildinfo"
+	"varve/internal/base/buildinfo"
 	"varve/internal/registry/catalog"
 )
 

@@ -20,7 +20,7 @@ import (
 
 	"varve/internal/cli/certs"
 	"varve/internal/cli/dev"
-	"varve/internal/kafkaops"
+	"varve/internal/client/kafkaops"
 	"varve/internal/test/testcluster"
 	"varve/internal/test/testenv"
 	"varve/internal/test/testoauth"

@@ -10,7 +10,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"varve/internal/lru"
+	"varve/internal/base/lru"
 	"varve/internal/registry/formats"
 	"varve/internal/registry/schema"
 )

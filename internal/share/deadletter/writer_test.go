@@ -16,8 +16,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"varve/commitlog/record"
+	"varve/internal/base/memory"
 	"varve/internal/config"
-	"varve/internal/memory"
 	"varve/internal/share/sharestate"
 	"varve/metadata"
 )

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"varve/internal/jobs"
+	"varve/internal/base/jobs"
 	"varve/internal/share/sharestate"
 	"varve/metadata"
 )

@@ -10,8 +10,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
-	"varve/internal/jobs"
-	"varve/internal/kafkaerr"
+	"varve/internal/base/jobs"
+	"varve/internal/protocol/kafkaerr"
 	"varve/internal/share/sharestate"
 	"varve/metadata"
 )

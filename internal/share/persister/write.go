@@ -4,8 +4,8 @@ import (
 	"context"
 	"time"
 
+	"varve/internal/base/wait"
 	"varve/internal/share/sharestate"
-	"varve/internal/wait"
 )
 
 type write struct {

@@ -8,8 +8,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"varve/internal/auth/userlock"
 	"varve/internal/table/credentials"
-	"varve/internal/userlock"
 	"varve/metadata"
 	"varve/tiering"
 )

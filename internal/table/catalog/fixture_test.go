@@ -25,8 +25,8 @@ import (
 	"golang.org/x/sync/semaphore"
 
 	"varve/audit"
+	"varve/internal/base/memory"
 	"varve/internal/httpapi"
-	"varve/internal/memory"
 	"varve/internal/table"
 	"varve/internal/table/catalog"
 	"varve/internal/table/credentials"

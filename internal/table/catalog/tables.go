@@ -15,7 +15,7 @@ import (
 
 	"varve/internal/admin"
 	"varve/internal/httpapi"
-	"varve/internal/kafkaerr"
+	"varve/internal/protocol/kafkaerr"
 	"varve/internal/table"
 	"varve/internal/table/snippet"
 	"varve/metadata"

@@ -18,9 +18,9 @@ import (
 	"github.com/google/uuid"
 	"golang.org/x/sync/errgroup"
 
-	"varve/internal/jobs"
-	"varve/internal/lru"
-	"varve/internal/memory"
+	"varve/internal/base/jobs"
+	"varve/internal/base/lru"
+	"varve/internal/base/memory"
 	"varve/internal/table"
 	"varve/internal/table/datafile"
 	"varve/internal/table/iceberg"

@@ -12,8 +12,8 @@ import (
 
 	"github.com/google/uuid"
 
+	"varve/internal/base/memory"
 	"varve/internal/config"
-	"varve/internal/memory"
 	"varve/internal/table"
 	"varve/internal/table/iceberg"
 	"varve/internal/test/testenv"

@@ -8,8 +8,8 @@ import (
 
 	"github.com/google/uuid"
 
+	"varve/internal/base/jobs"
 	"varve/internal/config"
-	"varve/internal/jobs"
 	"varve/internal/table"
 	"varve/internal/table/work"
 	"varve/metadata"

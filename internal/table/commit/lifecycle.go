@@ -5,9 +5,9 @@ import (
 	"fmt"
 	"time"
 
+	"varve/internal/base/textfmt"
 	"varve/internal/config"
 	"varve/internal/table"
-	"varve/internal/textfmt"
 	"varve/metadata"
 )
 

@@ -14,9 +14,9 @@ import (
 
 	"go.uber.org/goleak"
 
-	"varve/internal/buckets"
+	"varve/internal/base/memory"
+	"varve/internal/bucket/buckets"
 	"varve/internal/config"
-	"varve/internal/memory"
 	"varve/internal/table"
 	"varve/internal/table/datafile"
 	"varve/internal/table/iceberg"

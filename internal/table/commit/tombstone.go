@@ -6,8 +6,8 @@ import (
 	"io"
 	"strings"
 
+	"varve/internal/inventory/tombstone"
 	"varve/internal/table"
-	"varve/internal/tombstone"
 	"varve/tiering"
 )
 

@@ -16,9 +16,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"varve/internal/base/jobs"
 	"varve/internal/broker"
 	"varve/internal/config"
-	"varve/internal/jobs"
 	"varve/internal/table"
 	"varve/internal/table/feed"
 	"varve/internal/test/testcluster"

@@ -15,8 +15,8 @@ import (
 	"github.com/google/uuid"
 	"github.com/prometheus/client_golang/prometheus"
 
-	"varve/internal/jobs"
-	"varve/internal/memory"
+	"varve/internal/base/jobs"
+	"varve/internal/base/memory"
 	"varve/internal/registry/validation"
 	"varve/internal/table"
 	"varve/internal/table/source"

@@ -10,7 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"varve/internal/kafkaops"
+	"varve/internal/client/kafkaops"
 	"varve/internal/table"
 	"varve/internal/table/feed"
 	"varve/internal/test/testenv"

@@ -16,8 +16,8 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"varve/commitlog/record"
+	"varve/internal/base/memory"
 	"varve/internal/config"
-	"varve/internal/memory"
 	"varve/internal/table"
 	"varve/internal/table/source"
 	"varve/internal/table/work"

@@ -6,7 +6,7 @@ import (
 
 	"github.com/google/uuid"
 
-	"varve/internal/jobs"
+	"varve/internal/base/jobs"
 	"varve/internal/table"
 	"varve/internal/table/work"
 )

@@ -18,10 +18,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"varve/internal/base/jobs"
 	"varve/internal/broker"
-	"varve/internal/buckets"
+	"varve/internal/bucket/buckets"
 	"varve/internal/config"
-	"varve/internal/jobs"
 	"varve/internal/table"
 	"varve/internal/test/testcluster"
 	"varve/internal/test/testpg"

@@ -9,7 +9,7 @@ import (
 
 	"github.com/google/uuid"
 
-	"varve/internal/jobs"
+	"varve/internal/base/jobs"
 	"varve/internal/table"
 	"varve/internal/table/commit"
 	"varve/internal/table/work"

@@ -17,8 +17,8 @@ import (
 	"golang.org/x/time/rate"
 
 	"varve/internal/admin"
+	"varve/internal/base/memory"
 	"varve/internal/httpapi"
-	"varve/internal/memory"
 	"varve/internal/table"
 	"varve/internal/table/credentials"
 	"varve/internal/table/work"

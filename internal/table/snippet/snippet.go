@@ -10,7 +10,7 @@ import (
 	"text/template"
 	"unicode/utf16"
 
-	"varve/internal/textfmt"
+	"varve/internal/base/textfmt"
 )
 
 // Region is that of the catalog's S3 endpoint. Clients need one, and any would do.

@@ -12,8 +12,8 @@ import (
 	"github.com/google/uuid"
 	"golang.org/x/time/rate"
 
-	"varve/internal/memory"
-	"varve/internal/vfs"
+	"varve/internal/base/memory"
+	"varve/internal/base/vfs"
 )
 
 // ErrNoSpace is returned if a temporary file would take disk space that the logs need.

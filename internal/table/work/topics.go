@@ -3,7 +3,7 @@ package work
 
 import (
 	"varve/internal/config"
-	"varve/internal/feature"
+	"varve/internal/config/feature"
 	"varve/metadata"
 )
 

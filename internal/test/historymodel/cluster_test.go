@@ -15,10 +15,10 @@ import (
 	"testing"
 	"time"
 
+	"varve/internal/base/jobs"
 	"varve/internal/broker"
 	"varve/internal/cli"
 	"varve/internal/config"
-	"varve/internal/jobs"
 	"varve/internal/test/testcluster"
 	"varve/internal/test/testpg"
 	"varve/metadata/postgres"

@@ -16,7 +16,7 @@ import (
 	"sync"
 	"testing"
 
-	"varve/internal/pgserver"
+	"varve/internal/cli/pgserver"
 	"varve/internal/test/testenv"
 )
 

@@ -5,7 +5,7 @@ import (
 	"net/url"
 	"path/filepath"
 
-	"varve/internal/pgserver"
+	"varve/internal/cli/pgserver"
 )
 
 // Standby starts a standby, which follows the server and answers queries. The server is restarted

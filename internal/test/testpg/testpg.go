@@ -25,7 +25,7 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
 
-	"varve/internal/pgserver"
+	"varve/internal/cli/pgserver"
 	"varve/internal/test/testenv"
 	"varve/metadata/postgres"
 )

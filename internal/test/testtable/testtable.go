@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"varve/internal/jobs"
+	"varve/internal/base/jobs"
 	"varve/internal/table"
 	"varve/internal/table/commit"
 	"varve/internal/table/datafile/datafiletest"

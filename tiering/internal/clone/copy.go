@@ -3,9 +3,9 @@ package clone
 import (
 	"context"
 
+	"varve/internal/bucket/objstore"
 	"varve/metadata"
 	"varve/tiering/internal/manifest"
-	"varve/tiering/internal/objstore"
 	"varve/tiering/internal/segment"
 )
 

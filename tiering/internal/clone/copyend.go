@@ -8,9 +8,9 @@ import (
 
 	"varve/commitlog"
 	"varve/commitlog/record"
+	"varve/internal/bucket/objstore"
 	"varve/metadata"
 	"varve/tiering/internal/manifest"
-	"varve/tiering/internal/objstore"
 	"varve/tiering/internal/segment"
 )
 

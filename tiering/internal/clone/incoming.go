@@ -8,10 +8,10 @@ import (
 	"github.com/google/uuid"
 
 	"varve/commitlog"
+	"varve/internal/bucket/objstore"
 	"varve/internal/config"
 	"varve/metadata"
 	"varve/tiering/internal/manifest"
-	"varve/tiering/internal/objstore"
 	"varve/tiering/internal/segment"
 	"varve/tiering/internal/tier"
 )

@@ -12,8 +12,8 @@ import (
 
 	"github.com/google/uuid"
 
+	"varve/internal/bucket/objstore"
 	"varve/metadata"
-	"varve/tiering/internal/objstore"
 	"varve/tiering/internal/segment"
 )
 

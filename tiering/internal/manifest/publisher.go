@@ -9,8 +9,8 @@ import (
 	"log/slog"
 	"time"
 
+	"varve/internal/bucket/objstore"
 	"varve/metadata"
-	"varve/tiering/internal/objstore"
 	"varve/tiering/internal/segment"
 )
 

@@ -6,8 +6,8 @@ import (
 	"fmt"
 	"io"
 
+	"varve/internal/bucket/objstore"
 	"varve/metadata"
-	"varve/tiering/internal/objstore"
 	"varve/tiering/internal/segment"
 )
 

@@ -4,10 +4,10 @@ import (
 	"sync"
 	"time"
 
-	"varve/internal/lru"
+	"varve/internal/base/lru"
+	"varve/internal/bucket/objstore"
 	"varve/metadata"
 	"varve/tiering/cache"
-	"varve/tiering/internal/objstore"
 	"varve/tiering/internal/segment"
 )
 

@@ -6,9 +6,9 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
-	"varve/internal/kafkaerr"
+	"varve/internal/bucket/objstore"
+	"varve/internal/protocol/kafkaerr"
 	"varve/metadata"
-	"varve/tiering/internal/objstore"
 	"varve/tiering/internal/segment"
 )
 

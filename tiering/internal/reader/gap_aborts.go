@@ -7,8 +7,8 @@ import (
 	"github.com/google/uuid"
 
 	"varve/commitlog"
+	"varve/internal/bucket/objstore"
 	"varve/metadata"
-	"varve/tiering/internal/objstore"
 	"varve/tiering/internal/segment"
 )
 

@@ -15,12 +15,12 @@ import (
 
 	"varve/commitlog"
 	"varve/commitlog/record"
-	"varve/internal/kafkaerr"
-	"varve/internal/lru"
+	"varve/internal/base/lru"
+	"varve/internal/bucket/objstore"
+	"varve/internal/protocol/kafkaerr"
 	"varve/metadata"
 	"varve/tiering/cache"
 	"varve/tiering/internal/manifest"
-	"varve/tiering/internal/objstore"
 	"varve/tiering/internal/segment"
 )
 

@@ -12,10 +12,10 @@ import (
 	"time"
 
 	"varve/commitlog"
+	"varve/internal/base/wait"
+	"varve/internal/bucket/objstore"
 	"varve/internal/test/testenv"
-	"varve/internal/wait"
 	"varve/metadata"
-	"varve/tiering/internal/objstore"
 )
 
 // lineRate is what all fast consumers together can take.

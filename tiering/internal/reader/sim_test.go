@@ -16,10 +16,10 @@ import (
 
 	"varve/commitlog"
 	"varve/commitlog/record"
-	"varve/internal/wait"
+	"varve/internal/base/wait"
+	"varve/internal/bucket/objstore"
 	"varve/metadata"
 	"varve/tiering/internal/manifest"
-	"varve/tiering/internal/objstore"
 	"varve/tiering/internal/segment"
 )
 

@@ -10,7 +10,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"varve/tiering/internal/objstore"
+	"varve/internal/bucket/objstore"
 	"varve/tiering/internal/segment"
 )
 

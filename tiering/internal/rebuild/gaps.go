@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"time"
 
-	"varve/internal/jobs"
+	"varve/internal/base/jobs"
 	"varve/metadata"
 	"varve/replica"
 	"varve/tiering/internal/manifest"

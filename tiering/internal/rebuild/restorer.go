@@ -8,10 +8,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"varve/commitlog"
-	"varve/internal/kafkaerr"
+	"varve/internal/bucket/objstore"
+	"varve/internal/protocol/kafkaerr"
 	"varve/metadata"
 	"varve/tiering/internal/manifest"
-	"varve/tiering/internal/objstore"
 	"varve/tiering/internal/segment"
 	"varve/tiering/internal/tier"
 )

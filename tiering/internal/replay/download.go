@@ -9,8 +9,8 @@ import (
 	"slices"
 
 	"varve/commitlog/record"
-	"varve/internal/memory"
-	"varve/tiering/internal/objstore"
+	"varve/internal/base/memory"
+	"varve/internal/bucket/objstore"
 	"varve/tiering/internal/tail"
 )
 

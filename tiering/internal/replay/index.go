@@ -11,9 +11,9 @@ import (
 	"github.com/google/uuid"
 
 	"varve/commitlog"
-	"varve/internal/memory"
+	"varve/internal/base/memory"
+	"varve/internal/bucket/objstore"
 	"varve/metadata"
-	"varve/tiering/internal/objstore"
 	"varve/tiering/internal/tail"
 )
 

@@ -6,9 +6,9 @@ import (
 	"errors"
 
 	"varve/commitlog"
+	"varve/internal/bucket/objstore"
 	"varve/metadata"
 	"varve/tiering/internal/manifest"
-	"varve/tiering/internal/objstore"
 	"varve/tiering/internal/segment"
 )
 

@@ -18,9 +18,9 @@ import (
 
 	"varve/commitlog"
 	"varve/commitlog/record"
+	"varve/internal/bucket/objstore"
 	"varve/metadata"
 	"varve/tiering/file"
-	"varve/tiering/internal/objstore"
 	"varve/tiering/internal/replay"
 	"varve/tiering/internal/segment"
 	"varve/tiering/internal/tail"

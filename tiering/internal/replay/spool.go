@@ -9,7 +9,7 @@ import (
 	"github.com/google/uuid"
 
 	"varve/commitlog/record"
-	"varve/internal/vfs"
+	"varve/internal/base/vfs"
 )
 
 // A spool is the scratch file. It has no name, so no records stay on the disk when the process ends.

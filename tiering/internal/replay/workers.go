@@ -8,8 +8,8 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"varve/internal/wait"
-	"varve/tiering/internal/objstore"
+	"varve/internal/base/wait"
+	"varve/internal/bucket/objstore"
 	"varve/tiering/internal/segment"
 	"varve/tiering/internal/tail"
 )

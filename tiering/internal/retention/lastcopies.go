@@ -4,7 +4,7 @@ import (
 	"context"
 	"sync/atomic"
 
-	"varve/internal/jobs"
+	"varve/internal/base/jobs"
 	"varve/metadata"
 	"varve/replica"
 	"varve/tiering/internal/manifest"

@@ -8,7 +8,7 @@ import (
 
 	"github.com/google/uuid"
 
-	"varve/internal/jobs"
+	"varve/internal/base/jobs"
 	"varve/metadata"
 	"varve/tiering/internal/segment"
 	"varve/tiering/internal/tier"

@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"varve/commitlog"
+	"varve/internal/base/jobs"
 	"varve/internal/config"
-	"varve/internal/jobs"
 	"varve/metadata"
 	"varve/replica"
 	"varve/tiering/internal/tier"

@@ -14,13 +14,13 @@ import (
 	"github.com/google/uuid"
 
 	"varve/commitlog"
-	"varve/internal/jobs"
+	"varve/internal/base/jobs"
+	"varve/internal/base/wait"
+	"varve/internal/bucket/objstore"
 	"varve/internal/table"
-	"varve/internal/wait"
 	"varve/metadata"
 	"varve/replica"
 	"varve/tiering/internal/manifest"
-	"varve/tiering/internal/objstore"
 	"varve/tiering/internal/tail"
 	"varve/tiering/internal/tier"
 )

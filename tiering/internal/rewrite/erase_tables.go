@@ -6,9 +6,9 @@ import (
 	"io"
 	"strings"
 
+	"varve/internal/bucket/objstore"
 	"varve/internal/table"
 	"varve/metadata"
-	"varve/tiering/internal/objstore"
 )
 
 // The leader of partition 0 erases in the topic's tables, also in those that were dropped, and have no committer.

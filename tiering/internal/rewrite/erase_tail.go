@@ -16,8 +16,8 @@ import (
 
 	"varve/commitlog"
 	"varve/commitlog/record"
+	"varve/internal/bucket/objstore"
 	"varve/metadata"
-	"varve/tiering/internal/objstore"
 	"varve/tiering/internal/tail"
 )
 

@@ -6,9 +6,9 @@ import (
 	"fmt"
 	"hash/crc32"
 
-	"varve/internal/tombstone"
+	"varve/internal/bucket/objstore"
+	"varve/internal/inventory/tombstone"
 	"varve/metadata"
-	"varve/tiering/internal/objstore"
 	"varve/tiering/internal/segment"
 )
 

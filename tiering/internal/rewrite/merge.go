@@ -13,11 +13,11 @@ import (
 	"github.com/google/uuid"
 	"golang.org/x/time/rate"
 
-	"varve/internal/vfs"
+	"varve/internal/base/vfs"
+	"varve/internal/bucket/objstore"
 	"varve/metadata"
 	"varve/replica"
 	"varve/tiering/internal/manifest"
-	"varve/tiering/internal/objstore"
 	"varve/tiering/internal/segment"
 	"varve/tiering/internal/tier"
 )

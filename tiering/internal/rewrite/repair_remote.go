@@ -11,12 +11,12 @@ import (
 	"github.com/google/uuid"
 
 	"varve/commitlog"
-	"varve/internal/jobs"
-	"varve/internal/vfs"
+	"varve/internal/base/jobs"
+	"varve/internal/base/vfs"
+	"varve/internal/bucket/objstore"
 	"varve/metadata"
 	"varve/replica"
 	"varve/tiering/internal/manifest"
-	"varve/tiering/internal/objstore"
 	"varve/tiering/internal/segment"
 	"varve/tiering/internal/tier"
 )

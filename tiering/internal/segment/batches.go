@@ -7,8 +7,8 @@ import (
 	"io"
 
 	"varve/commitlog/record"
+	"varve/internal/bucket/objstore"
 	"varve/metadata"
-	"varve/tiering/internal/objstore"
 )
 
 // EachBatch calls f with every batch of a segment in the bucket. It checks each batch before, and

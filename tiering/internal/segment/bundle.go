@@ -11,8 +11,8 @@ import (
 	"github.com/google/uuid"
 
 	"varve/commitlog"
+	"varve/internal/bucket/objstore"
 	"varve/metadata"
-	"varve/tiering/internal/objstore"
 )
 
 // A Bundle is the content of an .idx object: everything but the segment's bytes that it takes to

@@ -12,8 +12,8 @@ import (
 
 	"varve/commitlog"
 	"varve/commitlog/record"
+	"varve/internal/bucket/objstore"
 	"varve/metadata"
-	"varve/tiering/internal/objstore"
 )
 
 func sampleBundle(txns bool) *Bundle {

@@ -12,7 +12,7 @@ import (
 
 	"varve/commitlog"
 	"varve/commitlog/record"
-	"varve/tiering/internal/objstore"
+	"varve/internal/bucket/objstore"
 )
 
 // ChunkTarget is the size (bytes) at which a chunk ends, at the next batch: one GET, one checksum,

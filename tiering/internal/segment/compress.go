@@ -7,7 +7,7 @@ import (
 	"hash/crc32"
 	"io"
 
-	"varve/tiering/internal/objstore"
+	"varve/internal/bucket/objstore"
 )
 
 const (

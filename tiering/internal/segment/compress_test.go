@@ -17,8 +17,8 @@ import (
 	"github.com/klauspost/compress/zstd"
 
 	"varve/commitlog/record"
+	"varve/internal/bucket/objstore"
 	"varve/metadata"
-	"varve/tiering/internal/objstore"
 )
 
 func noError(t *testing.T, err error) {

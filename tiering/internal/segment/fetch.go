@@ -10,9 +10,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"varve/commitlog"
-	"varve/internal/kafkaerr"
+	"varve/internal/bucket/objstore"
+	"varve/internal/protocol/kafkaerr"
 	"varve/metadata"
-	"varve/tiering/internal/objstore"
 )
 
 // SmallBundle is the size in bytes up to which one GET of a whole bundle is cheaper than three

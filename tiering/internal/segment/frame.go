@@ -10,7 +10,7 @@ import (
 
 	"github.com/klauspost/compress/zstd"
 
-	"varve/tiering/internal/objstore"
+	"varve/internal/bucket/objstore"
 )
 
 // A compressed .log object is a sequence of zstd frames, none of which spans two chunks. Before each

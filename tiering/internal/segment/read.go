@@ -6,8 +6,8 @@ import (
 	"hash/crc32"
 	"io"
 
+	"varve/internal/bucket/objstore"
 	"varve/metadata"
-	"varve/tiering/internal/objstore"
 )
 
 // Outside this package nobody has to know whether a .log object is compressed: it is read as a stream

@@ -6,8 +6,8 @@ import (
 	"slices"
 
 	"varve/commitlog"
+	"varve/internal/bucket/objstore"
 	"varve/metadata"
-	"varve/tiering/internal/objstore"
 )
 
 // A segment of a fork shares the objects of a segment of another topic (RemoteSegment.Shares). Its

@@ -6,8 +6,8 @@ import (
 	"slices"
 
 	"varve/commitlog"
+	"varve/internal/bucket/objstore"
 	"varve/metadata"
-	"varve/tiering/internal/objstore"
 )
 
 // The bucket's log may end inside a transaction, whose marker only the disks have. Segments are

@@ -5,8 +5,8 @@ import (
 	"io"
 
 	"varve/commitlog"
+	"varve/internal/bucket/objstore"
 	"varve/metadata"
-	"varve/tiering/internal/objstore"
 )
 
 // When the bucket has lost the index of a live segment, the segment's bytes still tell what it

@@ -6,9 +6,9 @@ import (
 	"fmt"
 	"io"
 
+	"varve/internal/bucket/objstore"
 	"varve/internal/config"
 	"varve/metadata"
-	"varve/tiering/internal/objstore"
 )
 
 // ErrDisagree says that the bytes of a live segment, its index and its row do not belong together.

@@ -6,8 +6,8 @@ import (
 	"slices"
 
 	"varve/commitlog"
+	"varve/internal/bucket/objstore"
 	"varve/metadata"
-	"varve/tiering/internal/objstore"
 )
 
 // After lost disks, a log ends the transactions that are open behind its last segment. If that segment's

@@ -11,9 +11,9 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"varve/internal/jobs"
+	"varve/internal/base/jobs"
+	"varve/internal/bucket/objstore"
 	"varve/metadata"
-	"varve/tiering/internal/objstore"
 	"varve/tiering/internal/tail"
 	"varve/tiering/internal/tier"
 )

@@ -11,7 +11,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"varve/internal/feature"
+	"varve/internal/config/feature"
 	"varve/metadata"
 	"varve/replica"
 	"varve/tiering/internal/manifest"

@@ -7,7 +7,7 @@ import (
 	"io"
 	"time"
 
-	"varve/tiering/internal/objstore"
+	"varve/internal/bucket/objstore"
 )
 
 // firstRead is how many bytes ReadDirectory asks for at first: enough for about 2,000 slices.

@@ -6,7 +6,7 @@ import (
 	"hash/crc32"
 	"slices"
 
-	"varve/tiering/internal/objstore"
+	"varve/internal/bucket/objstore"
 )
 
 // Revise replaces an object by a revision with the changes that edit makes. Damaged slices are left

@@ -11,9 +11,9 @@ import (
 	"sync"
 	"time"
 
-	"varve/internal/memory"
+	"varve/internal/base/memory"
+	"varve/internal/bucket/objstore"
 	"varve/metadata"
-	"varve/tiering/internal/objstore"
 )
 
 const (

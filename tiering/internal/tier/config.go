@@ -8,11 +8,11 @@ import (
 	"github.com/google/uuid"
 	"github.com/prometheus/client_golang/prometheus"
 
-	"varve/internal/memory"
+	"varve/internal/base/memory"
+	"varve/internal/bucket/objstore"
 	"varve/metadata"
 	"varve/replica"
 	"varve/tiering/internal/manifest"
-	"varve/tiering/internal/objstore"
 )
 
 // Config of a Manager.

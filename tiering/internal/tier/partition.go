@@ -11,8 +11,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"varve/commitlog"
+	"varve/internal/base/vfs"
 	"varve/internal/config"
-	"varve/internal/vfs"
 	"varve/metadata"
 	"varve/replica"
 	"varve/tiering/internal/manifest"

@@ -12,12 +12,12 @@ import (
 	"github.com/google/uuid"
 	"golang.org/x/time/rate"
 
-	"varve/internal/feature"
-	"varve/internal/jobs"
-	"varve/internal/vfs"
+	"varve/internal/base/jobs"
+	"varve/internal/base/vfs"
+	"varve/internal/bucket/objstore"
+	"varve/internal/config/feature"
 	"varve/metadata"
 	"varve/tiering/internal/manifest"
-	"varve/tiering/internal/objstore"
 	"varve/tiering/internal/tail"
 )
 

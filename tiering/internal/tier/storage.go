@@ -4,7 +4,7 @@ import (
 	"time"
 
 	"varve/internal/config"
-	"varve/internal/feature"
+	"varve/internal/config/feature"
 	"varve/metadata"
 	"varve/tiering/internal/manifest"
 	"varve/tiering/internal/segment"

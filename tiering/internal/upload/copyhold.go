@@ -5,7 +5,7 @@ import (
 	"errors"
 	"sync"
 
-	"varve/internal/wait"
+	"varve/internal/base/wait"
 	"varve/tiering/internal/tier"
 )
 

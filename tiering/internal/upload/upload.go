@@ -10,9 +10,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"varve/commitlog"
+	"varve/internal/base/wait"
 	"varve/internal/config"
-	"varve/internal/kafkaerr"
-	"varve/internal/wait"
+	"varve/internal/protocol/kafkaerr"
 	"varve/metadata"
 	"varve/replica"
 	"varve/tiering/internal/manifest"

@@ -4,10 +4,10 @@ import (
 	"context"
 	"errors"
 
-	"varve/internal/jobs"
+	"varve/internal/base/jobs"
+	"varve/internal/bucket/objstore"
 	"varve/metadata"
 	"varve/replica"
-	"varve/tiering/internal/objstore"
 	"varve/tiering/internal/tier"
 )
 

@@ -11,8 +11,8 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/twmb/franz-go/pkg/kerr"
 
-	"varve/internal/feature"
-	"varve/internal/kafkaerr"
+	"varve/internal/config/feature"
+	"varve/internal/protocol/kafkaerr"
 	"varve/metadata"
 	"varve/metadata/postgres/internal/db"
 	"varve/metadata/postgres/internal/image"

@@ -10,8 +10,8 @@ import (
 	"strings"
 	"time"
 
-	"varve/internal/textinput"
-	"varve/internal/vfs"
+	"varve/internal/base/textinput"
+	"varve/internal/base/vfs"
 )
 
 // Parameters of the URL that say where the password is. internal/config adds them for

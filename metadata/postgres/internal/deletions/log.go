@@ -7,7 +7,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"varve/internal/blame"
+	"varve/internal/base/blame"
 	"varve/metadata"
 	"varve/metadata/postgres/internal/db"
 )

@@ -12,8 +12,8 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/twmb/franz-go/pkg/kerr"
 
-	"varve/internal/blame"
-	"varve/internal/kafkaerr"
+	"varve/internal/base/blame"
+	"varve/internal/protocol/kafkaerr"
 	"varve/metadata"
 	"varve/metadata/postgres/internal/cluster"
 	"varve/metadata/postgres/internal/db"

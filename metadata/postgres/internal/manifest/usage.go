@@ -8,7 +8,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"varve/internal/cost"
+	"varve/internal/bucket/cost"
 	"varve/metadata"
 	"varve/metadata/postgres/internal/db"
 )

@@ -1,0 +1,114 @@
+package doctor
+
+import (
+	"bytes"
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"io"
+	"time"
+
+	"github.com/google/uuid"
+
+	"varve/internal/base/textfmt"
+	"varve/internal/bucket/buckets"
+	"varve/tiering"
+)
+
+// checkBucket puts, reads and deletes two small objects and a large one in the bucket.
+func (d *doctor) checkBucket(ctx context.Context) []Diagnosis {
+	if d.static.BucketURL == "" {
+		return []Diagnosis{{Subject: "bucket", Status: DiagnosisOK, Found: "none is set: the disks have all records"}}
+	}
+
+	b, err := buckets.OpenCluster(ctx, d.static.BucketURL, d.static.BucketSourceURL)
+	if err != nil {
+		return judgeBucket([]buckets.CheckStep{{What: "open it", Err: err}}, false)
+	}
+	found := judgeBucket(buckets.Check(ctx, b), buckets.KeepsVersions(ctx, b))
+	if found[0].Status != DiagnosisOK {
+		return found
+	}
+	found = append(found, checkEncryption(ctx, b, d.static.BucketURL)...)
+	return append(found, judgeLargeObject(tryLargeObject(ctx, b)))
+}
+
+// largeObjectBytes is more than proxies take by default, and little enough for a slow line.
+const largeObjectBytes = 8 << 20
+
+// tryLargeObject puts a large object, reads it back and deletes it. It returns how long the first
+// two took.
+func tryLargeObject(ctx context.Context, b tiering.Bucket) (put, read time.Duration, err error) {
+	data := make([]byte, largeObjectBytes)
+	_, _ = rand.Read(data) // never fails; a store could compress other bytes
+	key := buckets.CheckPrefix + uuid.NewString()
+	defer func() { err = errors.Join(err, deleteProbe(ctx, b, key)) }()
+
+	began := time.Now()
+	if err := buckets.PutAndCompare(ctx, b, key, data, false); err != nil {
+		return 0, 0, err
+	}
+	put = time.Since(began)
+
+	body, err := b.Get(ctx, key, 0, largeObjectBytes)
+	if err != nil {
+		return 0, 0, err
+	}
+	defer body.Close()
+	got, err := io.ReadAll(body)
+	if err == nil && !bytes.Equal(got, data) {
+		err = errors.New("other bytes came back")
+	}
+	return put, time.Since(began) - put, err
+}
+
+// deleteProbe deletes an object even if the time for the examination is over.
+func deleteProbe(ctx context.Context, b tiering.Bucket, key string) error {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), time.Second)
+	defer cancel()
+	return b.Delete(ctx, []string{key})
+}
+
+// judgeLargeObject judges what tryLargeObject has found. A line that is only slow is no error.
+func judgeLargeObject(put, read time.Duration, err error) Diagnosis {
+	const subject = "bucket, large object"
+	size := textfmt.Bytes(largeObjectBytes)
+	if err == nil {
+		return Diagnosis{Subject: subject, Status: DiagnosisOK, Found: fmt.Sprintf("%s are put in %s and read in %s",
+			size, put.Round(time.Millisecond), read.Round(time.Millisecond))}
+	}
+
+	f := Diagnosis{subject, DiagnosisError, size + ": " + textfmt.OneLine(buckets.Explain(err)),
+		"segments are larger than that: they are not uploaded, and the disks fill",
+		"raise the limits for size and time of what stands before the store, such as a proxy", "docs/object-stores.md"}
+	if errors.Is(err, context.DeadlineExceeded) {
+		f.Status = DiagnosisWarning
+		f.Found = fmt.Sprintf("%s are not put and read within %s", size, checkTimeout)
+		f.Why = "uploads may fall behind the producers"
+		f.Do = "look at the line between this machine and the store"
+	}
+	return f
+}
+
+// judgeBucket judges what a bucket did of what Varve needs, and whether it keeps what is deleted.
+func judgeBucket(steps []buckets.CheckStep, keepsVersions bool) []Diagnosis {
+	var failed []Diagnosis
+	for _, step := range steps {
+		if step.Err != nil {
+			failed = append(failed, Diagnosis{"bucket", DiagnosisError, step.What + ": " +
+				textfmt.OneLine(buckets.Explain(step.Err)),
+				"nothing is uploaded, and the disks fill", "fix it, then run varve bucket check",
+				"docs/object-stores.md"})
+		}
+	}
+	if len(failed) > 0 {
+		return failed
+	}
+
+	f := Diagnosis{Subject: "bucket", Status: DiagnosisOK, Found: "it does what Varve needs"}
+	if keepsVersions {
+		f.Found += "; " + buckets.VersionsStay
+	}
+	return []Diagnosis{f}
+}
