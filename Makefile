@@ -57,7 +57,7 @@ test-long: ## all tests but the end-to-end ones, in their long forms, with MinIO
 test-sql: ## the SQL tests on the oldest and the newest Postgres
 	testdata/postgres/postgres.sh install
 	for major in $$(testdata/postgres/postgres.sh list); do \
-	  VARVE_TEST_POSTGRES=$$(testdata/postgres/postgres.sh programs $$major) $(GO_TEST) ./metadata/postgres/... || exit 1; done
+	  VARVE_TEST_POSTGRES=$$(testdata/postgres/postgres.sh programs $$major) $(GO_TEST) ./internal/store/... || exit 1; done
 
 # The longest suites begin first.
 SUITES = cluster clients differential pipelines install upgrade tables queues ...

@@ -13,7 +13,7 @@ import (
 )
 
 // An editable is a Manifest that can adopt by lineage. With another one, all uploads are adopted as
-// those without a lineage are. metadata/postgres says what each method does.
+// those without a lineage are. internal/store/postgres says what each method does.
 type editable interface {
 	PartitionSegments(ctx context.Context, tp metadata.TopicPartition, from int64) (metadata.PartitionSegments, error)
 	AdoptEdit(ctx context.Context, e metadata.SegmentEdit) (bool, error)

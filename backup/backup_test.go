@@ -21,9 +21,9 @@ import (
 	"go.uber.org/goleak"
 
 	"varve/backup"
+	"varve/internal/store/postgres"
 	"varve/internal/test/testpg"
 	"varve/metadata"
-	"varve/metadata/postgres"
 	"varve/tiering"
 	"varve/tiering/buckettest"
 	"varve/tiering/file"

@@ -5,9 +5,9 @@ import (
 
 	"github.com/google/uuid"
 
+	"varve/internal/store/postgres"
 	"varve/internal/test/testpg"
 	"varve/metadata"
-	"varve/metadata/postgres"
 )
 
 func TestARestoreKeepsTheBalanceMode(t *testing.T) {

@@ -9,9 +9,9 @@ import (
 
 	"github.com/google/uuid"
 
+	"varve/internal/store/postgres"
 	"varve/internal/test/testpg"
 	"varve/metadata"
-	"varve/metadata/postgres"
 )
 
 // TestAClockThatWasAhead: Postgres' clock was a year ahead when a backup was made. That backup is

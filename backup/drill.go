@@ -45,7 +45,7 @@ type Scratch interface {
 	Drop(ctx context.Context) error             // once what Open returned is closed
 }
 
-// Segments are those that a database knows. metadata/postgres says what each method does.
+// Segments are those that a database knows. internal/store/postgres says what each method does.
 type Segments interface {
 	EachSegment(ctx context.Context, f func(id, objects uuid.UUID, state metadata.SegmentState)) error
 	LiveSegments(ctx context.Context, tp metadata.TopicPartition, from int64,

@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"varve/backup"
-	"varve/metadata/postgres"
+	"varve/internal/store/postgres"
 	"varve/tiering"
 	"varve/tiering/buckettest"
 )

@@ -19,10 +19,10 @@ import (
 	"varve/commitlog"
 	"varve/commitlog/record"
 	"varve/internal/base/jobs"
+	"varve/internal/store/postgres"
 	"varve/internal/test/testpg"
 	"varve/internal/test/testwait"
 	"varve/metadata"
-	"varve/metadata/postgres"
 	"varve/tiering"
 )
 

@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"varve/backup"
+	"varve/internal/store/postgres"
 	"varve/internal/test/testpg"
-	"varve/metadata/postgres"
 )
 
 // rowsForAllTables fills the tables that newRig and uploads leave empty. Texts and bytes have what

@@ -14,9 +14,9 @@ import (
 	"varve/backup"
 	"varve/commitlog"
 	"varve/internal/inventory/tombstone"
+	"varve/internal/store/postgres"
 	"varve/internal/test/testpg"
 	"varve/metadata"
-	"varve/metadata/postgres"
 	"varve/tiering"
 )
 

@@ -8,9 +8,9 @@ import (
 	"time"
 
 	"varve/backup"
+	"varve/internal/store/postgres"
 	"varve/internal/test/testpg"
 	"varve/metadata"
-	"varve/metadata/postgres"
 )
 
 // TestADrillSaysWhatWouldBeLost: the bucket has two records of a log of nine. Since the backup one

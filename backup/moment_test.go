@@ -7,8 +7,8 @@ import (
 	"testing"
 	"time"
 
+	"varve/internal/store/postgres"
 	"varve/metadata"
-	"varve/metadata/postgres"
 )
 
 // busy is a database in which something happens when a checkpoint has read its first table.

@@ -13,7 +13,7 @@ import (
 )
 
 // A Manifest is a database that was made from a checkpoint, and that no broker uses yet.
-// metadata/postgres has one, and says what each method does.
+// internal/store/postgres has one, and says what each method does.
 type Manifest interface {
 	Adopt(ctx context.Context, seg metadata.RemoteSegment) (bool, error)
 	AdoptCopy(ctx context.Context, all []uuid.UUID, segs []metadata.RemoteSegment) (bool, error)

@@ -11,7 +11,7 @@ import (
 	"varve/tiering"
 )
 
-// A Target is an empty database. metadata/postgres has one (Refill).
+// A Target is an empty database. internal/store/postgres has one (Refill).
 type Target interface {
 	// Fill calls tables, which calls load for each table of a copy, and takes over all of it or
 	// nothing. schema is the number of the newest migration in the copy.

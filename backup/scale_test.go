@@ -10,9 +10,9 @@ import (
 	"time"
 
 	"varve/backup"
+	"varve/internal/store/postgres"
 	"varve/internal/test/testpg"
 	"varve/metadata"
-	"varve/metadata/postgres"
 	"varve/tiering"
 )
 

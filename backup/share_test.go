@@ -9,9 +9,9 @@ import (
 	"time"
 
 	"varve/backup"
+	"varve/internal/store/postgres"
 	"varve/internal/test/testpg"
 	"varve/metadata"
-	"varve/metadata/postgres"
 )
 
 // TestStartOffsetsCountAsOffsets in backups and drills, unless they are uninitialized or of deleted topics.

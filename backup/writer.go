@@ -17,7 +17,7 @@ import (
 	"varve/tiering"
 )
 
-// A Source is the database. metadata/postgres has one, and says what Dump does.
+// A Source is the database. internal/store/postgres has one, and says what Dump does.
 type Source interface {
 	Dump(ctx context.Context, segmentsSince time.Time,
 		table func(name string, columns []string, rows func(w io.Writer) error) error) (metadata.Moment, error)

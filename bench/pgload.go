@@ -60,7 +60,7 @@ func (c *cluster) transactions(work func() error) (float64, error) {
 	return (after - before) / length, err
 }
 
-// transactionCount asks psql: no package but metadata/postgres speaks SQL.
+// transactionCount asks psql: no package but internal/store/postgres speaks SQL.
 func (c *cluster) transactionCount() (float64, error) {
 	out, err := exec.Command("psql", "-XAtq", "-d", c.pgURL, "-c",
 		"SELECT sum(xact_commit + xact_rollback) FROM pg_stat_database").CombinedOutput()

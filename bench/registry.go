@@ -23,7 +23,7 @@ import (
 	"varve/internal/registry/catalog"
 	"varve/internal/registry/changelog"
 	"varve/internal/registry/schema"
-	"varve/metadata/postgres"
+	"varve/internal/store/postgres"
 	"varve/tiering"
 )
 

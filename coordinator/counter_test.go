@@ -301,7 +301,7 @@ type drawer struct {
 	away   bool
 }
 
-// awayError says what metadata/postgres says when it cannot reach the server.
+// awayError says what internal/store/postgres says when it cannot reach the server.
 type awayError struct{}
 
 func (awayError) Error() string     { return "the drawer is locked" }

@@ -53,7 +53,7 @@ type Config struct {
 	Logger *slog.Logger
 }
 
-// OffsetStore reads committed offsets of many groups. Implemented by metadata/postgres. Each method
+// OffsetStore reads committed offsets of many groups. Implemented by internal/store/postgres. Each method
 // returns the offsets of whole groups, limit at most, and how many it has left unread.
 type OffsetStore interface {
 	PositionsInShards(ctx context.Context, shards []int32, limit int) ([]metadata.Position, int, error)

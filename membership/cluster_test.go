@@ -10,12 +10,12 @@ import (
 
 	"github.com/google/uuid"
 
+	"varve/internal/store/postgres"
 	"varve/internal/test/testcluster"
 	"varve/internal/test/testpg"
 	"varve/internal/test/testwait"
 	"varve/membership"
 	"varve/metadata"
-	"varve/metadata/postgres"
 )
 
 // A cluster is some brokers with one Postgres, without logs and clients.

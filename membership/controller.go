@@ -22,7 +22,7 @@ const (
 )
 
 // Controllers is how brokers compete for the controller's role and what its holder does.
-// Implemented by metadata/postgres.
+// Implemented by internal/store/postgres.
 type Controllers interface {
 	// ControllerLease returns for how long another broker than id still holds the role, 0 if none
 	// does, and the version of the metadata. A lease cannot last longer than ttl: one that does is

@@ -23,7 +23,7 @@ type Disk interface {
 	Look(patience int) (stuck bool)
 }
 
-// LogDirs is what the cluster knows of log directories. Implemented by metadata/postgres. Both
+// LogDirs is what the cluster knows of log directories. Implemented by internal/store/postgres. Both
 // methods return STALE_BROKER_EPOCH if broker self is not registered as epoch any more.
 type LogDirs interface {
 	// RaiseGenerations records in which generations broker self's directories are.

@@ -4,6 +4,6 @@
 // for the database may forget its last commits.
 //
 // What is decided lives in package metadata, as pure rules. What is asked of the database are
-// interfaces here, which metadata/postgres implements. Only the binary uses this package: other
+// interfaces here, which internal/store/postgres implements. Only the binary uses this package: other
 // rooms are told of images, or get a function.
 package membership

@@ -17,7 +17,7 @@ const (
 	defaultSessionTimeout    = 9 * time.Second // broker.session.timeout.ms
 )
 
-// Registry is where brokers are registered, with their sessions. Implemented by metadata/postgres.
+// Registry is where brokers are registered, with their sessions. Implemented by internal/store/postgres.
 // Errors are Kafka's: STALE_BROKER_EPOCH if another process has registered as this broker since.
 type Registry interface {
 	// Register returns the broker's epoch: a new one for a new process.

@@ -17,7 +17,7 @@ import (
 // deliveryWait bounds how long Refresh waits for the callbacks.
 const deliveryWait = 2 * time.Second
 
-// Source is where images come from. Implemented by metadata/postgres.
+// Source is where images come from. Implemented by internal/store/postgres.
 type Source interface {
 	// Load reads the state as of now. If prev is nil, it reads all of it. Otherwise prev is an
 	// image that Load returned before, or a copy of one. Load reads what has changed since, and

@@ -3,6 +3,6 @@
 // change them, such as placement, election and registration.
 //
 // It has no clock, no goroutine and no log, and knows neither files nor the wire protocol. The
-// state itself lives in Postgres: package metadata/postgres. Package membership keeps each broker's
+// state itself lives in Postgres: package internal/store/postgres. Package membership keeps each broker's
 // Image current.
 package metadata

@@ -6,9 +6,9 @@ import (
 	"slices"
 	"testing"
 
+	"varve/internal/store/postgres"
 	"varve/internal/test/testpg"
 	"varve/metadata"
-	"varve/metadata/postgres"
 	"varve/migrations"
 )
 

@@ -12,7 +12,7 @@ import (
 )
 
 // RenewStore is a Store that can begin a leader epoch without an election. Implemented by
-// metadata/postgres.
+// internal/store/postgres.
 type RenewStore interface {
 	// RenewLeaderEpoch fails with FENCED_LEADER_EPOCH unless leader leads tp in leaderEpoch.
 	RenewLeaderEpoch(ctx context.Context, tp metadata.TopicPartition, leader metadata.BrokerID, leaderEpoch int32) error

@@ -101,13 +101,13 @@ func (r *errands) readBucket(e readBucket) event {
 }
 
 // OriginStore is a Store that can make topics of segments in the bucket, as for a fork. Implemented
-// by metadata/postgres.
+// by internal/store/postgres.
 type OriginStore interface {
 	// IsFirstEpoch reports whether tp was made so in that leader epoch.
 	IsFirstEpoch(ctx context.Context, tp metadata.TopicPartition, epoch int32) (bool, error)
 }
 
-// GroupStore is a Store that has the offsets of groups. Implemented by metadata/postgres.
+// GroupStore is a Store that has the offsets of groups. Implemented by internal/store/postgres.
 type GroupStore interface {
 	// SetRecoveredAt is SetRecovered, and sets groups back to end where they had read more.
 	SetRecoveredAt(ctx context.Context, tp metadata.TopicPartition, self metadata.BrokerID, leaderEpoch int32,

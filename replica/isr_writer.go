@@ -11,7 +11,7 @@ import (
 	"varve/metadata"
 )
 
-// ISRStore changes in-sync sets in the metadata. Implemented by metadata/postgres.
+// ISRStore changes in-sync sets in the metadata. Implemented by internal/store/postgres.
 type ISRStore interface {
 	AlterISR(ctx context.Context, self metadata.BrokerID, epoch metadata.BrokerEpoch,
 		changes []metadata.ISRChange) ([]metadata.ISROutcome, error)

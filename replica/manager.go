@@ -21,7 +21,7 @@ import (
 	"varve/metadata"
 )
 
-// Store is what the manager writes to the metadata. Implemented by metadata/postgres. What is said
+// Store is what the manager writes to the metadata. Implemented by internal/store/postgres. What is said
 // of this broker's own logs fails with STALE_BROKER_EPOCH if another process has registered as this
 // broker since epoch.
 type Store interface {
@@ -38,7 +38,7 @@ type Store interface {
 }
 
 // LackStore is what a Store has to be as well when partitions have more than one replica.
-// Implemented by metadata/postgres.
+// Implemented by internal/store/postgres.
 type LackStore interface {
 	// LogLacks records that the replica's log lacks records that it had acknowledged. It leaves the
 	// in-sync and the eligible replicas, unless it is the only one that counts, and leads no more.
@@ -46,7 +46,7 @@ type LackStore interface {
 }
 
 // YieldStore is a Store that can give a single partition to another broker. Implemented by
-// metadata/postgres.
+// internal/store/postgres.
 type YieldStore interface {
 	// YieldPartition has another broker lead tp, if one is in sync. It changes nothing unless self
 	// leads tp in leaderEpoch.

@@ -30,7 +30,7 @@ type simRegistered struct {
 	clean       bool // it took its leave
 }
 
-// simPostgres runs the transactions of package metadata/postgres on one partition. What they decide
+// simPostgres runs the transactions of package internal/store/postgres on one partition. What they decide
 // is decided by the rules of package metadata; which rule a transaction asks is written anew here,
 // as that is SQL there.
 type simPostgres struct {

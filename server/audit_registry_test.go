@@ -12,8 +12,8 @@ import (
 	"varve/commitlog"
 	"varve/coordinator/txn"
 	"varve/ingest"
+	"varve/internal/store/postgres"
 	"varve/metadata"
-	"varve/metadata/postgres"
 )
 
 // notAdministrative are the APIs that the audit log leaves out if it allows them: logins, questions

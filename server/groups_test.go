@@ -15,9 +15,9 @@ import (
 	"varve/coordinator/group"
 	"varve/coordinator/txn"
 	"varve/internal/config"
+	"varve/internal/store/postgres"
 	"varve/internal/test/testpg"
 	"varve/metadata"
-	"varve/metadata/postgres"
 )
 
 // groupAPIs are the APIs whose exchanges TestGroupsGolden replays.

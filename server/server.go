@@ -101,7 +101,7 @@ type Config struct {
 	Registerer prometheus.Registerer // may be nil
 }
 
-// Admin changes topics and configurations in the metadata. Implemented by metadata/postgres.
+// Admin changes topics and configurations in the metadata. Implemented by internal/store/postgres.
 type Admin interface {
 	TopicStore
 	ConfigStore

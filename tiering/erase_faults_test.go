@@ -15,12 +15,12 @@ import (
 	"github.com/google/uuid"
 
 	"varve/commitlog"
+	"varve/internal/store/postgres"
 	"varve/internal/test/testcluster"
 	"varve/internal/test/testenv"
 	"varve/internal/test/testfault"
 	"varve/internal/test/testpg"
 	"varve/metadata"
-	"varve/metadata/postgres"
 	"varve/tiering"
 	"varve/tiering/buckettest"
 )

@@ -18,10 +18,10 @@ import (
 
 	"varve/commitlog"
 	"varve/commitlog/record"
+	"varve/internal/store/postgres"
 	"varve/internal/test/testenv"
 	"varve/internal/test/testpg"
 	"varve/metadata"
-	"varve/metadata/postgres"
 	"varve/tiering"
 	"varve/tiering/buckettest"
 )

@@ -9,10 +9,10 @@ import (
 
 	"github.com/google/uuid"
 
+	"varve/internal/store/postgres"
 	"varve/internal/test/testenv"
 	"varve/internal/test/testfault"
 	"varve/metadata"
-	"varve/metadata/postgres"
 	"varve/tiering"
 )
 

@@ -14,9 +14,9 @@ import (
 	"github.com/google/uuid"
 
 	"varve/internal/base/jobs"
+	"varve/internal/store/postgres"
 	"varve/internal/test/testpg"
 	"varve/metadata"
-	"varve/metadata/postgres"
 	"varve/tiering"
 	"varve/tiering/internal/tail"
 )

@@ -7,10 +7,10 @@ import (
 	"time"
 
 	"varve/commitlog/record"
+	"varve/internal/store/postgres"
 	"varve/internal/test/testfault"
 	"varve/internal/test/testpg"
 	"varve/metadata"
-	"varve/metadata/postgres"
 	"varve/tiering"
 )
 

@@ -7,7 +7,7 @@ import (
 	"varve/metadata"
 )
 
-// Store persists groups and offsets. Implemented by metadata/postgres. Every write carries the
+// Store persists groups and offsets. Implemented by internal/store/postgres. Every write carries the
 // epoch of the shard's owner, and fails with NOT_COORDINATOR when that is stale. An error with a
 // method Unavailable() bool that returns true says that Postgres could not be reached.
 type Store interface {

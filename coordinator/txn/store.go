@@ -8,7 +8,7 @@ import (
 	"varve/metadata"
 )
 
-// Store keeps transactional ids. Implemented by metadata/postgres. Errors that mean that it could
+// Store keeps transactional ids. Implemented by internal/store/postgres. Errors that mean that it could
 // not be reached have a method Unavailable() bool that returns true.
 type Store interface {
 	// LoadTransactions returns the transactional ids of a shard to its new owner. It fails with

@@ -11,11 +11,11 @@ import (
 	"testing"
 	"time"
 
+	"varve/internal/store/postgres"
 	"varve/internal/test/testcluster"
 	"varve/internal/test/testpg"
 	"varve/internal/test/testwait"
 	"varve/metadata"
-	"varve/metadata/postgres"
 )
 
 const (

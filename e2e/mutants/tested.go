@@ -260,54 +260,54 @@ var testedMistakes = []testedMistake{
 			`DeleteBefore(offset)`}}}},
 
 	// Locks, fences and the order of writes in Postgres.
-	{"metadata/postgres", "TestAlterISRAgainstFencing", mistake{
+	{"internal/store/postgres", "TestAlterISRAgainstFencing", mistake{
 		"in-sync replicas change while a broker is being fenced",
-		[]edit{{"metadata/postgres/internal/cluster/isr.go",
+		[]edit{{"internal/store/cluster/isr.go",
 			`FOR SHARE`,
 			``}}}},
-	{"metadata/postgres", "TestLeaderFence", mistake{
+	{"internal/store/postgres", "TestLeaderFence", mistake{
 		"the upload of a deposed leader becomes live",
-		[]edit{{"metadata/postgres/internal/manifest/edits.go",
+		[]edit{{"internal/store/manifest/edits.go",
 			"cluster.LockLed(ctx, tx, e.Partition, e.Fence.Leader, e.Fence.Epoch, `FOR SHARE`)",
 			`error(nil)`}}}},
-	{"metadata/postgres", "TestCommitSegmentAgainstAnElection", mistake{
+	{"internal/store/postgres", "TestCommitSegmentAgainstAnElection", mistake{
 		"a leader changes while its upload is being committed",
-		[]edit{{"metadata/postgres/internal/manifest/edits.go",
+		[]edit{{"internal/store/manifest/edits.go",
 			"e.Fence.Epoch, `FOR SHARE`",
 			"e.Fence.Epoch, ``"}}}},
-	{"metadata/postgres", "TestCommitAnswerLost", mistake{
+	{"internal/store/postgres", "TestCommitAnswerLost", mistake{
 		"nobody asks what became of an upload whose COMMIT was not answered",
-		[]edit{{"metadata/postgres/internal/manifest/edits.go",
+		[]edit{{"internal/store/manifest/edits.go",
 			`return s.resolveCommit(ctx, o, e.Add[0], err)`,
 			`return err`}}}},
-	{"metadata/postgres", "TestSegmentLife", mistake{
+	{"internal/store/postgres", "TestSegmentLife", mistake{
 		"retention dooms segments that can be read",
-		[]edit{{"metadata/postgres/internal/manifest/edits.go",
+		[]edit{{"internal/store/manifest/edits.go",
 			`if readable > 0 {`,
 			`if false {`}}}},
-	{"metadata/postgres", "TestNewDiskLosesLeadership", mistake{
+	{"internal/store/postgres", "TestNewDiskLosesLeadership", mistake{
 		"an in-sync replica goes on in a new directory after it lost its own",
-		[]edit{{"metadata/postgres/internal/cluster/dirs.go",
+		[]edit{{"internal/store/cluster/dirs.go",
 			`if lost && slices.Contains(p.ISR, self) {`,
 			`if false {`}}}},
-	{"metadata/postgres", "TestOffsetsAgainstATakeover", mistake{
+	{"internal/store/postgres", "TestOffsetsAgainstATakeover", mistake{
 		"offsets are committed while their shard is being taken over",
-		[]edit{{"metadata/postgres/internal/groups/shards.go",
+		[]edit{{"internal/store/groups/shards.go",
 			`ORDER BY shard FOR SHARE`,
 			`ORDER BY shard`}}}},
-	{"metadata/postgres", "TestShardFence", mistake{
+	{"internal/store/postgres", "TestShardFence", mistake{
 		"a coordinator that lost its shard acknowledges commits",
-		[]edit{{"metadata/postgres/internal/groups/shards.go",
+		[]edit{{"internal/store/groups/shards.go",
 			`if found[shard] != epoch {`,
 			`if false {`}}}},
-	{"metadata/postgres", "TestOffsetsAfterACommitOfUnknownOutcome", mistake{
+	{"internal/store/postgres", "TestOffsetsAfterACommitOfUnknownOutcome", mistake{
 		"a commit of unknown outcome wins over the next one",
-		[]edit{{"metadata/postgres/internal/groups/offsets.go",
+		[]edit{{"internal/store/groups/offsets.go",
 			`WHERE (grp_offset.off, `,
 			`WHERE false AND (grp_offset.off, `}}}},
-	{"metadata/postgres", "TestOffsetsThatWereGivenUpAreNotCommitted", mistake{
+	{"internal/store/postgres", "TestOffsetsThatWereGivenUpAreNotCommitted", mistake{
 		"COMMIT is sent together with the offsets",
-		[]edit{{"metadata/postgres/internal/groups/offsets.go",
+		[]edit{{"internal/store/groups/offsets.go",
 			`batch.Queue(updateOffsets, rows.columns()...)`,
 			`batch.Queue(updateOffsets, rows.columns()...); batch.Queue("COMMIT AND CHAIN")`}}}},
 	{"coordinator", "TestAShardHasOneWriter", mistake{
@@ -315,14 +315,14 @@ var testedMistakes = []testedMistake{
 		[]edit{{"coordinator/queue.go",
 			`if !q.mu.running {`,
 			`if true {`}}}},
-	{"metadata/postgres", "TestARenewalShortensSessionsFromTheFuture", mistake{
+	{"internal/store/postgres", "TestARenewalShortensSessionsFromTheFuture", mistake{
 		"sessions last longer when Postgres' clock goes back",
-		[]edit{{"metadata/postgres/internal/cluster/controller.go",
+		[]edit{{"internal/store/cluster/controller.go",
 			`b.expires_at > clock_timestamp() + b.ttl`,
 			`false`}}}},
-	{"metadata/postgres", "TestFullSessionsAfterOutage", mistake{
+	{"internal/store/postgres", "TestFullSessionsAfterOutage", mistake{
 		"sessions end when Postgres' clock jumps ahead",
-		[]edit{{"metadata/postgres/internal/cluster/controller.go",
+		[]edit{{"internal/store/cluster/controller.go",
 			`SELECT l.expires_at < clock_timestamp() OR`,
 			`SELECT`}}}},
 }

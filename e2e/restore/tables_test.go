@@ -17,12 +17,12 @@ import (
 
 	"varve/backup"
 	"varve/internal/bucket/buckets"
+	"varve/internal/store/postgres"
 	"varve/internal/table"
 	"varve/internal/test/testcluster"
 	"varve/internal/test/testenv"
 	"varve/internal/test/testpg"
 	"varve/internal/test/testtable"
-	"varve/metadata/postgres"
 	"varve/migrations"
 	"varve/tiering"
 )

@@ -12,8 +12,8 @@ import (
 
 	"varve/internal/base/textfmt"
 	"varve/internal/bucket/buckets"
+	"varve/internal/store/postgres"
 	"varve/metadata"
-	"varve/metadata/postgres"
 	"varve/tiering"
 )
 

@@ -9,7 +9,7 @@ import (
 	"log/slog"
 
 	"varve/internal/config"
-	"varve/metadata/postgres"
+	"varve/internal/store/postgres"
 )
 
 // A Service has the admin operations of one cluster. Its methods are safe for concurrent use. Those

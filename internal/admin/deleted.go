@@ -11,7 +11,7 @@ import (
 
 	"varve/internal/base/textfmt"
 	"varve/internal/bucket/cost"
-	"varve/metadata/postgres"
+	"varve/internal/store/postgres"
 )
 
 // StandardPrice is the list price of S3 Standard, in US dollars for a GiB and a month.

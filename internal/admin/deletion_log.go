@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"varve/internal/base/textfmt"
+	"varve/internal/store/postgres"
 	"varve/metadata"
-	"varve/metadata/postgres"
 )
 
 // A removalCause is what a table says of a removal: when it was, by whom, and why.

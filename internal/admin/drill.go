@@ -5,7 +5,7 @@ import (
 	"log/slog"
 
 	"varve/backup"
-	"varve/metadata/postgres"
+	"varve/internal/store/postgres"
 )
 
 // A scratch is a schema beside the live one, in which a drill restores.

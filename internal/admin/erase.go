@@ -12,8 +12,8 @@ import (
 
 	"varve/internal/base/textfmt"
 	"varve/internal/config/feature"
+	"varve/internal/store/postgres"
 	"varve/metadata"
-	"varve/metadata/postgres"
 )
 
 // maxErasedKeys bounds the keys of one erasure: every broker holds their hashes in memory.

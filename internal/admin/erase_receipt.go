@@ -10,9 +10,9 @@ import (
 	"github.com/google/uuid"
 
 	"varve/internal/bucket/buckets"
+	"varve/internal/store/postgres"
 	"varve/internal/table"
 	"varve/metadata"
-	"varve/metadata/postgres"
 )
 
 // A Receipt says what an erasure has found and done. It has neither keys nor their hashes.

@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"varve/metadata/postgres"
+	"varve/internal/store/postgres"
 )
 
 func TestReceiptNamesUnreachedBrokers(t *testing.T) {

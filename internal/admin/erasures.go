@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"varve/internal/base/textfmt"
+	"varve/internal/store/postgres"
 	"varve/metadata"
-	"varve/metadata/postgres"
 )
 
 // deletedTopics lists the deleted topics of a name that can be restored, the newest deletion first.

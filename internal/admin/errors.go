@@ -7,7 +7,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
-	"varve/metadata/postgres"
+	"varve/internal/store/postgres"
 )
 
 var errNoBucket = errors.New("varve.bucket.url is not set: give it in the configuration file, or as VARVE_BUCKET_URL")

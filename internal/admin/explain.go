@@ -13,8 +13,8 @@ import (
 
 	"varve/internal/base/textfmt"
 	"varve/internal/config"
+	"varve/internal/store/postgres"
 	"varve/metadata"
-	"varve/metadata/postgres"
 )
 
 const (

@@ -12,8 +12,8 @@ import (
 
 	"varve/internal/broker/authconfig"
 	"varve/internal/config"
+	"varve/internal/store/postgres"
 	"varve/metadata"
-	"varve/metadata/postgres"
 	"varve/replica/transport"
 	"varve/server"
 	"varve/tiering"

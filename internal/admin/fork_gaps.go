@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"varve/internal/base/textfmt"
+	"varve/internal/store/postgres"
 	"varve/metadata"
-	"varve/metadata/postgres"
 )
 
 // Uploads pass a damaged segment (docs/design/0002-damage.md). So the end of the bucket does not

@@ -10,8 +10,8 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"varve/internal/store/postgres"
 	"varve/metadata"
-	"varve/metadata/postgres"
 	"varve/tiering"
 )
 

@@ -9,8 +9,8 @@ import (
 	"varve/internal/base/textfmt"
 	"varve/internal/base/wait"
 	"varve/internal/config"
+	"varve/internal/store/postgres"
 	"varve/metadata"
-	"varve/metadata/postgres"
 )
 
 // uploadsTimeout is how long RestoreRecords waits for the next upload, beyond the

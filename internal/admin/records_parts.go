@@ -6,7 +6,7 @@ import (
 	"slices"
 
 	"varve/internal/base/textfmt"
-	"varve/metadata/postgres"
+	"varve/internal/store/postgres"
 )
 
 // A removedPart is what was removed from one copy of a compacted log: segments by offset, without a

@@ -5,8 +5,8 @@ import (
 	"testing"
 	"time"
 
+	"varve/internal/store/postgres"
 	"varve/metadata"
-	"varve/metadata/postgres"
 )
 
 // TestOverlappingCopiesAreNotMixed: two copies have removed segments at the same offsets. Each is a

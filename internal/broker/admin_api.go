@@ -13,7 +13,7 @@ import (
 	"varve/console"
 	"varve/internal/admin"
 	"varve/internal/httpapi"
-	"varve/metadata/postgres"
+	"varve/internal/store/postgres"
 )
 
 // ErrStopping is what callers of the API hear while the broker stops.

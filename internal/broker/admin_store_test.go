@@ -5,8 +5,8 @@ import (
 	"errors"
 	"testing"
 
+	"varve/internal/store/postgres"
 	"varve/internal/test/testpg"
-	"varve/metadata/postgres"
 )
 
 // TestAStopWaitsForCallsOfTheAPI: a call that runs when the broker stops is ended and awaited, so

@@ -8,8 +8,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"varve/audit"
-	"varve/cmd/varve/kafkaclient"
 	"varve/internal/base/logging"
+	"varve/internal/client/kafkaclient"
 	"varve/server"
 )
 

@@ -13,11 +13,11 @@ import (
 	"varve/internal/cluster/balancer"
 	"varve/internal/cluster/planner"
 	"varve/internal/config"
+	"varve/internal/store/postgres"
 	"varve/internal/test/testenv"
 	"varve/internal/test/testpg"
 	"varve/internal/test/testwait"
 	"varve/metadata"
-	"varve/metadata/postgres"
 )
 
 // A balancedCluster is in-process brokers with one topic. It implements balancer.Images.

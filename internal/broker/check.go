@@ -13,7 +13,7 @@ import (
 	"varve/internal/config"
 	"varve/internal/config/configfile"
 	"varve/internal/httpapi"
-	"varve/metadata/postgres"
+	"varve/internal/store/postgres"
 	"varve/server"
 )
 

@@ -13,9 +13,9 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"varve/cmd/varve/kafkaclient"
 	"varve/console"
 	"varve/internal/broker/authconfig"
+	"varve/internal/client/kafkaclient"
 	"varve/internal/config"
 	"varve/internal/httpapi"
 	"varve/metadata"

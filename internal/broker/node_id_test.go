@@ -16,10 +16,10 @@ import (
 
 	"varve/internal/base/jobs"
 	"varve/internal/config"
+	"varve/internal/store/postgres"
 	"varve/internal/test/testpg"
 	"varve/internal/test/testwait"
 	"varve/metadata"
-	"varve/metadata/postgres"
 )
 
 // An autoCluster runs brokers without node.id. Its fields are those of the last one started.

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"varve/internal/config/configfile"
-	"varve/metadata/postgres"
+	"varve/internal/store/postgres"
 )
 
 const (

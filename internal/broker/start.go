@@ -14,7 +14,7 @@ import (
 	"varve/internal/base/logging"
 	"varve/internal/config"
 	"varve/internal/httpapi"
-	"varve/metadata/postgres"
+	"varve/internal/store/postgres"
 )
 
 // ErrCanceled is returned by Start if its context ends before the broker is ready, and nothing

@@ -18,9 +18,9 @@ import (
 	"varve/internal/base/logging"
 	"varve/internal/bucket/buckets"
 	"varve/internal/bucket/cost"
+	"varve/internal/store/postgres"
 	"varve/membership"
 	"varve/metadata"
-	"varve/metadata/postgres"
 	"varve/tiering"
 	"varve/tiering/cache"
 )

@@ -9,9 +9,9 @@ import (
 
 	"varve/internal/cli/certs"
 	"varve/internal/cli/doctor"
+	"varve/internal/store/postgres"
 	"varve/internal/test/testpg"
 	"varve/metadata"
-	"varve/metadata/postgres"
 )
 
 // TestCommandsAgreeOnCertificates: the broker, config check and doctor find the same faults.

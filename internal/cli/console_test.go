@@ -27,10 +27,10 @@ import (
 	securitycmd "varve/internal/cli/security"
 	"varve/internal/config"
 	"varve/internal/httpapi"
+	"varve/internal/store/postgres"
 	"varve/internal/test/testpg"
 	"varve/internal/test/testwait"
 	"varve/metadata"
-	"varve/metadata/postgres"
 )
 
 // hostile is text that would run, or break out of an attribute, if a page took it for markup.

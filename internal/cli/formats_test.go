@@ -11,9 +11,9 @@ import (
 	"varve/internal/cli/bucket"
 	"varve/internal/cli/output"
 	securitycmd "varve/internal/cli/security"
+	"varve/internal/store/postgres"
 	"varve/internal/test/testpg"
 	"varve/metadata"
-	"varve/metadata/postgres"
 )
 
 const (

@@ -17,10 +17,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"varve/internal/cli/dev"
+	"varve/internal/store/postgres"
 	"varve/internal/test/testcluster"
 	"varve/internal/test/testpg"
 	"varve/metadata"
-	"varve/metadata/postgres"
 )
 
 // A scraper asks a broker's HTTP port as Prometheus does.

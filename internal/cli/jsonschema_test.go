@@ -14,9 +14,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"varve/cmd/varve/movein"
 	"varve/internal/admin"
 	"varve/internal/admin/health"
+	"varve/internal/admin/movein"
 	"varve/internal/admin/restore"
 	"varve/internal/admin/verify"
 	"varve/internal/broker"

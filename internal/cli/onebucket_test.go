@@ -5,8 +5,8 @@ import (
 
 	"github.com/google/uuid"
 
+	"varve/internal/store/postgres"
 	"varve/metadata"
-	"varve/metadata/postgres"
 )
 
 // TestOneBucket: a cluster has one bucket. A broker with another one, or with none, does not start,

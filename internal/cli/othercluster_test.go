@@ -7,8 +7,8 @@ import (
 	"net/http/httptest"
 	"testing"
 
-	"varve/cmd/varve/kafkaclient"
 	"varve/internal/cli/connect"
+	"varve/internal/client/kafkaclient"
 )
 
 // TestPasswordGoesOnlyToBrokers: a page of another cluster is asked for without the login.

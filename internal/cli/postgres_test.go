@@ -8,10 +8,10 @@ import (
 	"time"
 
 	"varve/internal/admin/health"
+	"varve/internal/store/postgres"
 	"varve/internal/test/testcluster"
 	"varve/internal/test/testpg"
 	"varve/internal/test/testwait"
-	"varve/metadata/postgres"
 )
 
 // TestStatusShowsAnOutage: a broker answers for itself while Postgres is away, and says so when it

@@ -13,10 +13,10 @@ import (
 	"varve/backup"
 	"varve/internal/admin/restore"
 	"varve/internal/bucket/buckets"
+	"varve/internal/store/postgres"
 	"varve/internal/test/testenv"
 	"varve/internal/test/testfault"
 	"varve/internal/test/testpg"
-	"varve/metadata/postgres"
 	"varve/migrations"
 	"varve/tiering"
 )

@@ -14,10 +14,10 @@ import (
 	"testing"
 	"time"
 
+	"varve/internal/store/postgres"
 	"varve/internal/test/testenv"
 	"varve/internal/test/testfault"
 	"varve/internal/test/testpg"
-	"varve/metadata/postgres"
 	"varve/tiering"
 )
 

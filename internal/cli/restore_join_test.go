@@ -12,9 +12,9 @@ import (
 
 	"varve/backup"
 	"varve/internal/bucket/buckets"
+	"varve/internal/store/postgres"
 	"varve/internal/test/testenv"
 	"varve/internal/test/testpg"
-	"varve/metadata/postgres"
 )
 
 // oldCopy returns a database as it is in the newest backup of now, loaded some hours later.

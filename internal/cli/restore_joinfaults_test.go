@@ -10,10 +10,10 @@ import (
 	"time"
 
 	"varve/backup"
+	"varve/internal/store/postgres"
 	"varve/internal/test/testenv"
 	"varve/internal/test/testfault"
 	"varve/internal/test/testpg"
-	"varve/metadata/postgres"
 )
 
 const (

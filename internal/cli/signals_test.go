@@ -10,11 +10,11 @@ import (
 	"syscall"
 	"testing"
 
+	"varve/internal/store/postgres"
 	"varve/internal/test/testcluster"
 	"varve/internal/test/testenv"
 	"varve/internal/test/testfault"
 	"varve/internal/test/testpg"
-	"varve/metadata/postgres"
 )
 
 // TestCtrlC: a terminal sends it to every process of the group. The broker ends in good order, and

@@ -12,9 +12,9 @@ import (
 
 	"varve/internal/admin/verify"
 	"varve/internal/bucket/buckets"
+	"varve/internal/store/postgres"
 	"varve/internal/test/testpg"
 	"varve/metadata"
-	"varve/metadata/postgres"
 	"varve/tiering"
 	"varve/tiering/buckettest"
 )

@@ -10,9 +10,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"varve/commitlog/record"
+	"varve/internal/store/postgres"
 	"varve/internal/test/testenv"
 	"varve/metadata"
-	"varve/metadata/postgres"
 )
 
 // deleteFlights deletes the topic in Postgres, whichever brokers run, and returns its id.

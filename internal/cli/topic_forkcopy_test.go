@@ -13,10 +13,10 @@ import (
 
 	"varve/internal/admin"
 	"varve/internal/config"
+	"varve/internal/store/postgres"
 	"varve/internal/test/testenv"
 	"varve/internal/test/testfault"
 	"varve/metadata"
-	"varve/metadata/postgres"
 )
 
 // startChangelog starts a broker whose topic flights is compacted as soon as compact lets it.

@@ -11,9 +11,9 @@ import (
 	"varve/internal/admin"
 	"varve/internal/client/kafkaops"
 	"varve/internal/config"
+	"varve/internal/store/postgres"
 	"varve/internal/test/testfault"
 	"varve/metadata"
-	"varve/metadata/postgres"
 	"varve/security"
 )
 

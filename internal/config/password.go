@@ -8,7 +8,7 @@ import (
 
 // WithPassword adds to the URL of the metadata where its password is: in a file, or printed by a
 // command. It returns an error if both are set. The URL may have either of Postgres' forms.
-// metadata/postgres takes the addition out again, and reads the password for each connection.
+// internal/store/postgres takes the addition out again, and reads the password for each connection.
 func WithPassword(metadata, file, command string) (string, error) {
 	name := "varve_password_file"
 	value := file

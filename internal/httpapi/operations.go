@@ -11,8 +11,8 @@ import (
 	"reflect"
 	"strings"
 
-	"varve/cmd/varve/kafkaclient"
 	"varve/internal/admin"
+	"varve/internal/client/kafkaclient"
 )
 
 // maxEraseBody, in bytes, has room for 20,000 keys that are UUIDs in text.

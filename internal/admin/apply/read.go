@@ -12,7 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"varve/cmd/varve/clusterfile"
+	"varve/internal/client/clusterfile"
 	"varve/internal/client/kafkaops"
 	"varve/internal/registry/client"
 	"varve/metadata"

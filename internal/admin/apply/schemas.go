@@ -7,7 +7,7 @@ import (
 	"fmt"
 	"slices"
 
-	"varve/cmd/varve/clusterfile"
+	"varve/internal/client/clusterfile"
 	"varve/internal/registry/catalog"
 	"varve/internal/registry/client"
 	"varve/internal/registry/dryrun"

@@ -9,7 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 
-	"varve/cmd/varve/clusterfile"
+	"varve/internal/client/clusterfile"
 	"varve/internal/client/kafkaops"
 	"varve/metadata"
 	"varve/security"

@@ -16,8 +16,8 @@ import (
 
 	"varve/internal/config/feature"
 	"varve/internal/protocol/kafkaerr"
+	"varve/internal/store/postgres"
 	"varve/metadata"
-	"varve/metadata/postgres"
 )
 
 // A FeatureLevel is the cluster's level, and what waits for a higher one.

@@ -14,8 +14,8 @@ import (
 	"varve/internal/config"
 	"varve/internal/config/configfile"
 	"varve/internal/healthtag"
+	"varve/internal/store/postgres"
 	"varve/metadata"
-	"varve/metadata/postgres"
 )
 
 // StatusTimeout bounds the reading of a cluster's state.

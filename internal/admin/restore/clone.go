@@ -9,7 +9,7 @@ import (
 	"github.com/google/uuid"
 
 	"varve/internal/bucket/buckets"
-	"varve/metadata/postgres"
+	"varve/internal/store/postgres"
 	"varve/tiering"
 )
 

@@ -16,8 +16,8 @@ import (
 	"varve/internal/bucket/buckets"
 	"varve/internal/client/kafkaops"
 	"varve/internal/config/configfile"
+	"varve/internal/store/postgres"
 	"varve/metadata"
-	"varve/metadata/postgres"
 	"varve/tiering"
 )
 

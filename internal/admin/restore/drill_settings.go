@@ -7,9 +7,9 @@ import (
 	"slices"
 	"strings"
 
-	"varve/cmd/varve/clusterfile"
 	"varve/internal/auth/userlock"
 	"varve/internal/base/textfmt"
+	"varve/internal/client/clusterfile"
 	"varve/metadata"
 	"varve/security"
 )

@@ -13,7 +13,7 @@ import (
 	"varve/backup"
 	"varve/internal/base/textfmt"
 	"varve/internal/bucket/buckets"
-	"varve/metadata/postgres"
+	"varve/internal/store/postgres"
 	"varve/tiering"
 )
 

@@ -11,8 +11,8 @@ import (
 
 	"varve/backup"
 	"varve/internal/base/textfmt"
+	"varve/internal/store/postgres"
 	"varve/metadata"
-	"varve/metadata/postgres"
 	"varve/tiering"
 )
 

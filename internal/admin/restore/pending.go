@@ -6,7 +6,7 @@ import (
 	"varve/backup"
 	"varve/internal/admin/health"
 	"varve/internal/config/feature"
-	"varve/metadata/postgres"
+	"varve/internal/store/postgres"
 	"varve/tiering"
 )
 

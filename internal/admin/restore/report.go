@@ -14,8 +14,8 @@ import (
 
 	"varve/backup"
 	"varve/internal/base/textfmt"
+	"varve/internal/store/postgres"
 	"varve/metadata"
-	"varve/metadata/postgres"
 )
 
 // A Report tells people what a restore does while it goes on, and is its JSON in the end.

@@ -18,7 +18,7 @@ import (
 	"varve/coordinator/txn"
 	"varve/internal/bucket/buckets"
 	"varve/internal/config/configfile"
-	"varve/metadata/postgres"
+	"varve/internal/store/postgres"
 	"varve/tiering"
 )
 

@@ -6,7 +6,7 @@ import (
 
 	"varve/internal/base/textfmt"
 	"varve/internal/registry/changelog"
-	"varve/metadata/postgres"
+	"varve/internal/store/postgres"
 )
 
 // fetchSchemas adds the registry's changes that are later than the backup. It comes after segments and tail objects

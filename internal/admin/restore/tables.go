@@ -9,9 +9,9 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"varve/internal/base/textfmt"
+	"varve/internal/store/postgres"
 	"varve/internal/table"
 	"varve/internal/table/commit"
-	"varve/metadata/postgres"
 	"varve/tiering"
 )
 

@@ -10,8 +10,8 @@ import (
 	"github.com/google/uuid"
 
 	"varve/backup"
+	"varve/internal/store/postgres"
 	"varve/metadata"
-	"varve/metadata/postgres"
 	"varve/tiering"
 )
 

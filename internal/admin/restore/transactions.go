@@ -7,8 +7,8 @@ import (
 
 	"varve/backup"
 	"varve/coordinator/txn"
+	"varve/internal/store/postgres"
 	"varve/metadata"
-	"varve/metadata/postgres"
 	"varve/tiering"
 )
 

@@ -21,8 +21,8 @@ import (
 	"varve/internal/bucket/buckets"
 	"varve/internal/config"
 	"varve/internal/config/configfile"
+	"varve/internal/store/postgres"
 	"varve/metadata"
-	"varve/metadata/postgres"
 	"varve/tiering"
 )
 

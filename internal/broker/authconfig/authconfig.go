@@ -8,8 +8,8 @@ import (
 	"log/slog"
 	"strings"
 
-	"varve/cmd/varve/kafkaclient"
 	"varve/internal/base/logging"
+	"varve/internal/client/kafkaclient"
 	"varve/internal/config"
 	"varve/metadata"
 	"varve/replica/transport"

@@ -3,7 +3,7 @@ package buckets
 import (
 	"context"
 
-	"varve/metadata/postgres"
+	"varve/internal/store/postgres"
 	"varve/tiering"
 )
 

@@ -14,12 +14,12 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kadm"
 
-	"varve/cmd/varve/clusterfile"
 	"varve/internal/admin/apply"
 	"varve/internal/base/textfmt"
 	"varve/internal/base/textinput"
 	"varve/internal/cli/connect"
 	"varve/internal/cli/output"
+	"varve/internal/client/clusterfile"
 	"varve/internal/client/kafkaops"
 	"varve/internal/config/environ"
 )

@@ -21,7 +21,7 @@ import (
 	"varve/internal/cli/connect"
 	"varve/internal/cli/output"
 	"varve/internal/config"
-	"varve/metadata/postgres"
+	"varve/internal/store/postgres"
 )
 
 // shownFindings is how many partitions are explained without --all.

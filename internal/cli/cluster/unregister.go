@@ -13,8 +13,8 @@ import (
 	"varve/internal/cli/connect"
 	"varve/internal/config"
 	"varve/internal/protocol/kafkaerr"
+	"varve/internal/store/postgres"
 	"varve/metadata"
-	"varve/metadata/postgres"
 )
 
 func clusterUnregisterCommand() *cobra.Command {

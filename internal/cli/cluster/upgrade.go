@@ -10,7 +10,7 @@ import (
 	"varve/internal/cli/connect"
 	"varve/internal/cli/output"
 	"varve/internal/config"
-	"varve/metadata/postgres"
+	"varve/internal/store/postgres"
 )
 
 func clusterUpgradeCommand() *cobra.Command {

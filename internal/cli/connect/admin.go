@@ -11,16 +11,16 @@ import (
 	"github.com/schollz/progressbar/v3"
 	"github.com/spf13/cobra"
 
-	"varve/cmd/varve/kafkaclient"
 	"varve/internal/admin"
 	"varve/internal/base/logging"
 	"varve/internal/base/textfmt"
 	"varve/internal/cli/output"
+	"varve/internal/client/kafkaclient"
 	"varve/internal/config"
 	"varve/internal/config/configfile"
 	"varve/internal/config/environ"
 	"varve/internal/httpapi"
-	"varve/metadata/postgres"
+	"varve/internal/store/postgres"
 )
 
 // An AdminFlags has the flags that say who runs an admin operation: the command itself, or a broker.

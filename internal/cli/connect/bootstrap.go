@@ -14,9 +14,9 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"varve/cmd/varve/kafkaclient"
 	"varve/internal/base/textinput"
 	"varve/internal/broker/authconfig"
+	"varve/internal/client/kafkaclient"
 	"varve/internal/config"
 	"varve/internal/config/configfile"
 )

@@ -12,9 +12,9 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"varve/cmd/varve/kafkaclient"
 	"varve/internal/base/textfmt"
 	"varve/internal/base/urls"
+	"varve/internal/client/kafkaclient"
 	"varve/internal/config/environ"
 )
 

@@ -9,7 +9,7 @@ import (
 	"varve/internal/config"
 	"varve/internal/config/configfile"
 	"varve/internal/config/environ"
-	"varve/metadata/postgres"
+	"varve/internal/store/postgres"
 )
 
 // PostgresFlags are the flags of commands that can work on Postgres directly.

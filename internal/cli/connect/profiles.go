@@ -15,8 +15,8 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
-	"varve/cmd/varve/kafkaclient"
 	"varve/internal/base/textinput"
+	"varve/internal/client/kafkaclient"
 	"varve/internal/config/environ"
 )
 

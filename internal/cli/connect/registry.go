@@ -8,7 +8,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"varve/cmd/varve/kafkaclient"
+	"varve/internal/client/kafkaclient"
 	"varve/internal/registry/client"
 	"varve/internal/urltag"
 )

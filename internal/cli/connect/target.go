@@ -10,12 +10,12 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"varve/cmd/varve/kafkaclient"
 	"varve/internal/admin/health"
+	"varve/internal/client/kafkaclient"
 	"varve/internal/config"
 	"varve/internal/config/configfile"
 	"varve/internal/config/environ"
-	"varve/metadata/postgres"
+	"varve/internal/store/postgres"
 )
 
 // A Target has the flags of commands about the cluster, which ask either its brokers or Postgres.

@@ -16,13 +16,13 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"varve/cmd/varve/kafkaclient"
 	"varve/internal/base/textfmt"
 	"varve/internal/base/textinput"
 	configcmd "varve/internal/cli/config"
 	"varve/internal/cli/connect"
 	"varve/internal/cli/output"
 	"varve/internal/cli/version"
+	"varve/internal/client/kafkaclient"
 	"varve/internal/client/kafkaops"
 	"varve/internal/config"
 	"varve/internal/config/configfile"

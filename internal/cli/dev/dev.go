@@ -21,7 +21,7 @@ import (
 	"varve/internal/cli/pgserver"
 	"varve/internal/cli/serve"
 	"varve/internal/config"
-	"varve/metadata/postgres"
+	"varve/internal/store/postgres"
 )
 
 // devOptions are the flags of `varve dev`.

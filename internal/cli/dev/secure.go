@@ -22,8 +22,8 @@ import (
 	"varve/internal/cli/connect"
 	securitycmd "varve/internal/cli/security"
 	"varve/internal/client/kafkaops"
+	"varve/internal/store/postgres"
 	"varve/metadata"
-	"varve/metadata/postgres"
 	"varve/security"
 )
 

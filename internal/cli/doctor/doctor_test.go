@@ -18,8 +18,8 @@ import (
 	"varve/internal/broker"
 	"varve/internal/bucket/buckets"
 	"varve/internal/config"
+	"varve/internal/store/postgres"
 	"varve/metadata"
-	"varve/metadata/postgres"
 	"varve/tiering"
 )
 

@@ -18,12 +18,12 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"varve/cmd/varve/kafkaclient"
 	"varve/internal/auth/certcheck"
 	"varve/internal/base/logging"
 	"varve/internal/base/textfmt"
 	"varve/internal/broker"
 	"varve/internal/broker/authconfig"
+	"varve/internal/client/kafkaclient"
 	"varve/internal/config"
 	"varve/metadata"
 	"varve/security"

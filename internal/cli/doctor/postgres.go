@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"varve/internal/base/textfmt"
-	"varve/metadata/postgres"
+	"varve/internal/store/postgres"
 )
 
 const (

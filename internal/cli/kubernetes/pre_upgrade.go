@@ -14,8 +14,8 @@ import (
 	"varve/internal/cli/connect"
 	"varve/internal/cli/kube"
 	"varve/internal/config"
+	"varve/internal/store/postgres"
 	"varve/metadata"
-	"varve/metadata/postgres"
 )
 
 func preUpgradeCommand() *cobra.Command {

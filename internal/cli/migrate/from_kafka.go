@@ -13,15 +13,15 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"varve/cmd/varve/kafkaclient"
-	"varve/cmd/varve/movein"
 	"varve/internal/admin"
+	"varve/internal/admin/movein"
 	"varve/internal/base/textfmt"
 	"varve/internal/bucket/buckets"
 	"varve/internal/cli/connect"
 	"varve/internal/cli/output"
+	"varve/internal/client/kafkaclient"
 	"varve/internal/config"
-	"varve/metadata/postgres"
+	"varve/internal/store/postgres"
 )
 
 // fromKafkaLong is the help of varve migrate from-kafka.

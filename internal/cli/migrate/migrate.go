@@ -10,7 +10,7 @@ import (
 	"varve/internal/base/logging"
 	"varve/internal/config/configfile"
 	"varve/internal/config/environ"
-	"varve/metadata/postgres"
+	"varve/internal/store/postgres"
 )
 
 // Command returns varve migrate.

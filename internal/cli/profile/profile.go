@@ -12,11 +12,11 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"varve/cmd/varve/kafkaclient"
 	"varve/internal/base/textfmt"
 	"varve/internal/base/urls"
 	"varve/internal/cli/connect"
 	"varve/internal/cli/output"
+	"varve/internal/client/kafkaclient"
 	"varve/internal/config/configfile"
 )
 

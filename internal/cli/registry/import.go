@@ -11,10 +11,10 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"varve/cmd/varve/kafkaclient"
 	"varve/internal/base/textfmt"
 	"varve/internal/cli/connect"
 	"varve/internal/cli/output"
+	"varve/internal/client/kafkaclient"
 	"varve/internal/config/environ"
 	"varve/internal/registry/catalog"
 	"varve/internal/registry/client"

@@ -9,8 +9,8 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"varve/cmd/varve/clusterfile"
 	"varve/internal/client/aclcheck"
+	"varve/internal/client/clusterfile"
 	"varve/metadata"
 	"varve/security"
 )

@@ -11,9 +11,9 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kadm"
 
-	"varve/cmd/varve/clusterfile"
 	"varve/internal/base/textfmt"
 	"varve/internal/cli/connect"
+	"varve/internal/client/clusterfile"
 	"varve/internal/client/kafkaops"
 	"varve/metadata"
 )

@@ -18,8 +18,8 @@ import (
 	"varve/internal/cli/connect"
 	"varve/internal/config/configfile"
 	"varve/internal/config/environ"
+	"varve/internal/store/postgres"
 	"varve/metadata"
-	"varve/metadata/postgres"
 	"varve/security"
 )
 

@@ -11,12 +11,12 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kadm"
 
-	"varve/cmd/varve/kafkaclient"
 	"varve/internal/base/textfmt"
 	"varve/internal/cli/connect"
+	"varve/internal/client/kafkaclient"
 	"varve/internal/client/kafkaops"
 	"varve/internal/config/environ"
-	"varve/metadata/postgres"
+	"varve/internal/store/postgres"
 	"varve/security"
 )
 

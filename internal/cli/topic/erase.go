@@ -15,8 +15,8 @@ import (
 	"varve/internal/cli/connect"
 	"varve/internal/cli/output"
 	"varve/internal/httpapi"
+	"varve/internal/store/postgres"
 	"varve/metadata"
-	"varve/metadata/postgres"
 )
 
 const (

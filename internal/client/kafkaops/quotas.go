@@ -5,7 +5,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 
-	"varve/cmd/varve/clusterfile"
+	"varve/internal/client/clusterfile"
 	"varve/metadata"
 )
 

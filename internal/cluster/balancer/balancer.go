@@ -32,7 +32,7 @@ const (
 	slowPlan = 50 * time.Millisecond
 )
 
-// Store is where moves are applied. Implemented by metadata/postgres.
+// Store is where moves are applied. Implemented by internal/store/postgres.
 type Store interface {
 	Source
 	SaveAbsences(ctx context.Context, controllerEpoch int64, absences map[metadata.BrokerID]metadata.Absence) error

@@ -9,7 +9,7 @@ import (
 	"varve/metadata"
 )
 
-// Source has what a plan needs beside the image. Implemented by metadata/postgres.
+// Source has what a plan needs beside the image. Implemented by internal/store/postgres.
 type Source interface {
 	Absences(ctx context.Context) (map[metadata.BrokerID]metadata.Absence, error)
 	Stalled(ctx context.Context) ([]metadata.TopicPartition, error)

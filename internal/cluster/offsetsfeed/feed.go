@@ -35,7 +35,7 @@ const (
 	maxPause  = 10 * time.Second
 )
 
-// Store reads groups and offsets. Implemented by metadata/postgres.
+// Store reads groups and offsets. Implemented by internal/store/postgres.
 type Store interface {
 	ShardChecksums(ctx context.Context, shards []int32) (map[int32]int64, error)
 	SnapshotShard(ctx context.Context, shard int32) (metadata.ShardSnapshot, error)

@@ -11,8 +11,8 @@ import (
 
 	"varve/internal/registry/catalog"
 	"varve/internal/registry/schema"
+	"varve/internal/store/postgres"
 	"varve/internal/test/testpg"
-	"varve/metadata/postgres"
 	"varve/tiering"
 	"varve/tiering/file"
 )

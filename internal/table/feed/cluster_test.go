@@ -19,6 +19,7 @@ import (
 	"varve/internal/base/jobs"
 	"varve/internal/broker"
 	"varve/internal/config"
+	"varve/internal/store/postgres"
 	"varve/internal/table"
 	"varve/internal/table/feed"
 	"varve/internal/test/testcluster"
@@ -26,7 +27,6 @@ import (
 	"varve/internal/test/testtable"
 	"varve/internal/test/testwait"
 	"varve/metadata"
-	"varve/metadata/postgres"
 	"varve/tiering/file"
 )
 

@@ -18,11 +18,11 @@ import (
 
 	"varve/internal/admin"
 	"varve/internal/config"
+	"varve/internal/store/postgres"
 	"varve/internal/table"
 	"varve/internal/table/commit"
 	"varve/internal/test/testenv"
 	"varve/internal/test/testwait"
-	"varve/metadata/postgres"
 	"varve/tiering/buckettest"
 )
 

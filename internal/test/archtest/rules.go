@@ -18,7 +18,7 @@ var layers = []struct {
 	{"internal/httpapi", 10}, {"internal/table/snippet", 1},
 	{"internal/admin", 9},
 	{"internal/client/kafkaops", 8}, {"internal/bucket/buckets", 8}, {"internal/broker/authconfig", 8}, {"internal/cli/logdump", 8},
-	{"cmd/varve/movein", 7}, {"cmd/varve/clusterfile", 7}, {"cmd/varve/kafkaclient", 7},
+	{"internal/admin/movein", 7}, {"internal/client/clusterfile", 7}, {"internal/client/kafkaclient", 7},
 	{"internal/registry/importer", 8}, {"internal/registry/dryrun", 7},
 	{"internal/cluster/recordage", 6}, {"internal/client/aclcheck", 6}, {"internal/cli/kube", 6},
 	{"server", 5}, {"backup", 5}, {"internal/auth/clienttls", 5}, {"internal/share", 4},
@@ -48,7 +48,7 @@ const whyLayers = "a room imports only rooms below it (docs/architecture.md): wh
 
 // leaves are implementations that only the binary and tests may choose: packages, or with a slash
 // at the end all packages below that directory.
-var leaves = []string{"metadata/postgres", "tiering/"}
+var leaves = []string{"internal/store/postgres", "tiering/"}
 
 // assemblers may import leaves.
 var assemblers = []string{"cmd", "internal/cli", "internal/broker", "internal/admin", "internal/bucket/buckets",
@@ -65,7 +65,7 @@ const whyFree = "a helper of tests in the product would bring test servers and t
 
 // partOrder ranks the packages below two directories. Each imports only those of lower rank.
 var partOrder = map[string]map[string]int{
-	"metadata/postgres/internal": {"db": 1, "schema": 2, "access": 3, "shares": 3, "groups": 4, "txn": 5,
+	"internal/store": {"db": 1, "schema": 2, "access": 3, "shares": 3, "groups": 4, "txn": 5,
 		"image": 6, "deletions": 7, "cluster": 8, "topics": 9, "manifest": 10, "erase": 11, "clone": 12,
 		"reconcile": 13, "restore": 14, "schemas": 3, "tables": 3},
 	"tiering/internal": {"objstore": 1, "segment": 2, "manifest": 3, "tail": 3, "reader": 4, "tier": 4,
@@ -84,10 +84,10 @@ type ban struct {
 }
 
 var bans = []ban{
-	{[]string{"github.com/jackc/"}, []string{"metadata/postgres", "migrations", "internal/test/testpg",
+	{[]string{"github.com/jackc/"}, []string{"internal/store/postgres", "migrations", "internal/test/testpg",
 		"internal/cli/pgserver"}, false,
 		"SQL lives in one place, where the order of row locks and the fences are; a query elsewhere would escape both"},
-	{[]string{"github.com/golang-migrate/"}, []string{"metadata/postgres", "migrations"}, false,
+	{[]string{"github.com/golang-migrate/"}, []string{"internal/store/postgres", "migrations"}, false,
 		"the schema has one owner, which also serializes migrations"},
 	{[]string{"github.com/aws/"}, []string{"tiering/s3", "tiering/minio", "internal/table/s3proxy"}, true,
 		"each object store SDK stays in its driver, or its types and retries leak into the tier"},
@@ -101,7 +101,7 @@ var bans = []ban{
 		"configuration is read in one place; other packages get a Config with documented fields"},
 	{[]string{module + "membership"}, []string{"internal/broker", "membership"}, true,
 		"this broker's membership has one user, which gives other packages an image or a function"},
-	{[]string{"net", "net/http"}, []string{"server", "cmd", "replica/transport", "metadata/postgres",
+	{[]string{"net", "net/http"}, []string{"server", "cmd", "replica/transport", "internal/store/postgres",
 		"internal/cli/pgserver", "tiering/s3", "tiering/minio", "security", "console", "internal/registry/rest",
 		"internal/cli", "internal/broker", "internal/httpapi", "internal/bucket/buckets", "internal/admin/verify",
 		"internal/cli/doctor", "internal/cli/kube", "internal/registry/client", "internal/table/catalog",
@@ -159,7 +159,7 @@ var pure = []string{
 	"coordinator/txn/end.go", "coordinator/txn/identity.go", "coordinator/txn/initialize.go",
 	"coordinator/txn/list.go", "coordinator/txn/parts.go", "coordinator/txn/probe.go",
 	"coordinator/txn/restore.go", "coordinator/txn/transaction.go",
-	"metadata/postgres/reckoning.go",
+	"internal/store/postgres/reckoning.go",
 	"internal/table/rewrite/plan.go",
 	"internal/table/commit/plan.go", "internal/table/commit/manifests.go", "internal/table/commit/upkeep.go",
 	"replica/insync.go", "replica/role.go", "replica/role_image.go", "replica/role_follower.go",
@@ -167,7 +167,7 @@ var pure = []string{
 	"tiering/internal/segment/keys.go", "tiering/internal/segment/bundle.go", "tiering/internal/segment/chunks.go",
 	"commitlog/record/batch.go", "commitlog/record/walk.go", "commitlog/record/rewrite.go",
 	"internal/admin/health/checks.go", "internal/admin/health/balance.go", "internal/admin/health/tail.go",
-	"internal/admin/health/report.go", "cmd/varve/clusterfile/plan.go", "internal/httpapi/gate.go",
+	"internal/admin/health/report.go", "internal/client/clusterfile/plan.go", "internal/httpapi/gate.go",
 }
 
 const whyPure = "pure rules take now as a parameter: the same state and event give the same effects, in tests and in " +

@@ -19,9 +19,9 @@ import (
 	"varve/internal/broker"
 	"varve/internal/cli"
 	"varve/internal/config"
+	"varve/internal/store/postgres"
 	"varve/internal/test/testcluster"
 	"varve/internal/test/testpg"
-	"varve/metadata/postgres"
 )
 
 // A cluster is two brokers, each with a replica of all partitions.

@@ -11,10 +11,10 @@ import (
 	"slices"
 
 	"varve/internal/config"
+	"varve/internal/store/postgres"
 	"varve/internal/table"
 	"varve/internal/table/commit"
 	"varve/internal/table/datafile/datafiletest"
-	"varve/metadata/postgres"
 	"varve/tiering/file"
 )
 

@@ -12,9 +12,9 @@ import (
 
 	"varve/commitlog"
 	"varve/commitlog/record"
+	"varve/internal/store/postgres"
 	"varve/internal/test/testpg"
 	"varve/metadata"
-	"varve/metadata/postgres"
 	"varve/tiering"
 	"varve/tiering/buckettest"
 )

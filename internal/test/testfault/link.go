@@ -13,7 +13,7 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"varve/metadata/postgres"
+	"varve/internal/store/postgres"
 )
 
 // URL returns the address of a database as the process sees it. Each COMMIT is a write: Varve

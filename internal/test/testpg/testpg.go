@@ -26,8 +26,8 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"varve/internal/cli/pgserver"
+	"varve/internal/store/postgres"
 	"varve/internal/test/testenv"
-	"varve/metadata/postgres"
 )
 
 // binaries returns the directory of the programs to run; empty: pgserver chooses.

@@ -7,7 +7,7 @@ import (
 )
 
 // The released interfaces of the manifest have a method for each kind of edit, and cannot get
-// another one. These editors choose the method. metadata/postgres applies all of them alike.
+// another one. These editors choose the method. internal/store/postgres applies all of them alike.
 
 // leaderEditor makes the edits of a partition's leader.
 type leaderEditor struct {
@@ -38,7 +38,7 @@ func (l leaderEditor) apply(ctx context.Context, e metadata.SegmentEdit) error {
 }
 
 // Imports is where the segments of topics are recorded that come from another cluster.
-// metadata/postgres has it, and says what each method does.
+// internal/store/postgres has it, and says what each method does.
 type Imports interface {
 	AnnounceIncoming(ctx context.Context, seg metadata.RemoteSegment) error
 	CommitIncoming(ctx context.Context, seg metadata.RemoteSegment) error

@@ -9,7 +9,7 @@ import (
 	"varve/metadata"
 )
 
-// Manifest is where uploads are recorded. Implemented by metadata/postgres; every call is one
+// Manifest is where uploads are recorded. Implemented by internal/store/postgres; every call is one
 // transaction.
 type Manifest interface {
 	// AddIntent records that an upload begins, fenced by the leader epoch.
@@ -37,7 +37,7 @@ type SegmentLister interface {
 }
 
 // Ledger is where deletions are recorded before and after they happen. Implemented by
-// metadata/postgres.
+// internal/store/postgres.
 type Ledger interface {
 	// RaiseLogStart persists a higher log start, fenced by the leader epoch, and returns the one in
 	// force.

@@ -30,7 +30,7 @@ import (
 // Uploads, merges and repairs may carry records to a place that was clean a moment ago, and so the
 // erasure ends only after a round in which nobody has found anything.
 
-// Erasures is where erasures are asked for and followed. metadata/postgres has it, and says what
+// Erasures is where erasures are asked for and followed. internal/store/postgres has it, and says what
 // each method does.
 type Erasures interface {
 	OpenErasures(ctx context.Context, self metadata.BrokerID) ([]metadata.Erasure, error)

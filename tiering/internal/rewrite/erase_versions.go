@@ -25,7 +25,7 @@ import (
 // last step, when the sweeper has deleted its old objects: each leader deletes the versions that
 // have the keys. A lock may last for years, so the erasure does not wait for what the store keeps.
 
-// ErasedVersions is what an Erasures also is if it follows that step. metadata/postgres has it, and
+// ErasedVersions is what an Erasures also is if it follows that step. internal/store/postgres has it, and
 // says what each method does.
 type ErasedVersions interface {
 	PlanVersions(ctx context.Context, id uuid.UUID, partition int32) error

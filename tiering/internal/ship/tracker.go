@@ -30,7 +30,7 @@ const (
 	parallelReads = 8
 )
 
-// Store is what this package needs of Postgres. metadata/postgres says what each method does.
+// Store is what this package needs of Postgres. internal/store/postgres says what each method does.
 type Store interface {
 	ReportTail(ctx context.Context, self metadata.BrokerID, r metadata.TailReport) error
 	TailReports(ctx context.Context) (map[metadata.BrokerID]metadata.TailReport, error)

@@ -1,0 +1,13 @@
+package deletions
+
+import "varve/internal/store/db"
+
+// Store is embedded in postgres.Store, so its exported methods are public API.
+type Store struct {
+	db *db.DB
+}
+
+// New returns a Store that uses the connections of pg.
+func New(pg *db.DB) *Store {
+	return &Store{db: pg}
+}

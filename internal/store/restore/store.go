@@ -1,0 +1,17 @@
+package restore
+
+import (
+	"varve/internal/store/db"
+	"varve/internal/store/manifest"
+)
+
+// Store is embedded in postgres.Store, so its exported methods are public API.
+type Store struct {
+	db       *db.DB
+	manifest *manifest.Store
+}
+
+// New returns a Store that uses the connections of pg.
+func New(pg *db.DB) *Store {
+	return &Store{db: pg, manifest: manifest.New(pg)}
+}
