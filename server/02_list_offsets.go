@@ -12,7 +12,7 @@ import (
 
 	"varve/commitlog"
 	"varve/fetch"
-	"varve/internal/sizetag"
+	"varve/internal/protocol"
 	"varve/metadata"
 )
 
@@ -102,9 +102,9 @@ func (s *Server) listOffset(ctx context.Context, im *metadata.Image, rp *kmsg.Li
 	rp.Timestamp = found.Timestamp
 	rp.Offset = found.Offset
 	rp.LeaderEpoch = found.LeaderEpoch
-	if sizetag.IsRequested(&req.UnknownTags) {
+	if protocol.Sizes.In(&req.UnknownTags) {
 		disk, bucket := s.sizeOf(ctx, metadata.TopicPartition{TopicID: im.ByName[topic].ID, Partition: p.Partition})
-		sizetag.Set(&rp.UnknownTags, disk, bucket)
+		protocol.SetSizes(&rp.UnknownTags, disk, bucket)
 	}
 
 	// Kafka went on with the beginnings of older segments, which nobody asked for.

@@ -8,9 +8,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"varve/internal/erasuretag"
+	"varve/internal/protocol"
 	"varve/internal/protocol/kafkaerr"
-	"varve/internal/urltag"
+	"varve/metadata"
 )
 
 // Every client may ask which brokers there are. One without a right on the cluster learns that it
@@ -58,13 +58,14 @@ func handleDescribeCluster(_ context.Context, s *Server, r *request) reply {
 		rb.IsFenced = b.Fenced
 		resp.Brokers = append(resp.Brokers, rb)
 	}
-	if s.cfg.RegistryURL != nil && urltag.Registry.Asked(req) {
-		urltag.Registry.Respond(resp, s.cfg.RegistryURL(r.listener))
+	if s.cfg.RegistryURL != nil && protocol.RegistryURL.In(&req.UnknownTags) {
+		protocol.RegistryURL.Set(&resp.UnknownTags, []byte(s.cfg.RegistryURL(r.listener)))
 	}
-	if s.cfg.HTTPURL != nil && urltag.HTTP.Asked(req) {
-		urltag.HTTP.Respond(resp, s.cfg.HTTPURL(r.listener))
+	if s.cfg.HTTPURL != nil && protocol.HTTPURL.In(&req.UnknownTags) {
+		protocol.HTTPURL.Set(&resp.UnknownTags, []byte(s.cfg.HTTPURL(r.listener)))
 	}
-	if tp, asked := erasuretag.Asked(req); asked {
+	var tp metadata.TopicPartition
+	if protocol.Erasures.GetJSON(&req.UnknownTags, &tp) == nil {
 		return s.withErasures(r, resp, tp)
 	}
 	return s.withHealth(r, resp)

@@ -8,6 +8,7 @@ import (
 
 	"varve/commitlog"
 	"varve/coordinator/txn"
+	"varve/internal/protocol"
 	"varve/internal/protocol/kafkaerr"
 	"varve/metadata"
 	"varve/replica"
@@ -29,7 +30,7 @@ func handleDescribeProducers(_ context.Context, s *Server, r *request) reply {
 			rp := kmsg.NewDescribeProducersResponseTopicPartition()
 			rp.Partition = p
 			err := CheckTopicName(t.Topic)
-			if id := onDiskValue(&t.UnknownTags); err == nil && id != nil {
+			if id := protocol.OnDisk.Get(&t.UnknownTags); err == nil && id != nil {
 				err = s.tellOnDisk(&rp, im.ByName[t.Topic], id, listed)
 			} else if err == nil {
 				rp.ActiveProducers, err = s.producersOf(txn.TopicOf(im, t.Topic, &t.UnknownTags), p, listed)

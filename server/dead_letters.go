@@ -6,7 +6,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"varve/internal/erasuretag"
+	"varve/internal/protocol"
 	"varve/internal/protocol/peerclient"
 	"varve/metadata"
 )
@@ -33,7 +33,7 @@ func (s *Server) withErasures(r *request, resp *kmsg.DescribeClusterResponse, tp
 		return later(func(ctx context.Context) reply {
 			summary, err := s.cfg.Erasures(ctx, tp)
 			resp.ErrorCode = s.code(err)
-			erasuretag.Respond(resp, summary)
+			_ = protocol.Erasures.SetJSON(&resp.UnknownTags, summary) // always encodes
 			return answer(resp)
 		})
 	}

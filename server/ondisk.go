@@ -10,18 +10,13 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"varve/commitlog"
+	"varve/internal/protocol"
 	"varve/metadata"
 	"varve/tiering"
 )
 
-// onDiskTag is the tagged field by which DescribeProducers asks a leader for its segments in place
-// of its producers. Kafka has no request for them. This one needs the right to read the topic,
-// which brokers have already, and a broker that does not know the field ignores it.
-//
-// In a topic of the request, the value is the topic's id. In a partition of the answer, it is a
-// wireLog, and a wireSegment for each segment. The last one is the active one.
-const onDiskTag = 0x76617280
-
+// wireLog begins the value of protocol.OnDisk in a partition of a response. A wireSegment follows for each
+// segment, the active one last.
 type wireLog struct{ Start, Stable int64 }
 
 type wireSegment struct {
@@ -35,7 +30,7 @@ func OnDiskRequest(topic *metadata.Topic, partitions []int32) *kmsg.DescribeProd
 	t := kmsg.NewDescribeProducersRequestTopic()
 	t.Topic = topic.Name
 	t.Partitions = partitions
-	t.UnknownTags.Set(onDiskTag, topic.ID[:])
+	protocol.OnDisk.Set(&t.UnknownTags, topic.ID[:])
 
 	req := kmsg.NewPtrDescribeProducersRequest()
 	req.Topics = append(req.Topics, t)
@@ -47,7 +42,7 @@ func OnDiskOf(p *kmsg.DescribeProducersResponseTopicPartition) (*tiering.OnDisk,
 	if err := kerr.ErrorForCode(p.ErrorCode); err != nil {
 		return nil, err
 	}
-	value := onDiskValue(&p.UnknownTags)
+	value := protocol.OnDisk.Get(&p.UnknownTags)
 	if value == nil {
 		return nil, errors.New("its version of Varve does not tell that")
 	}
@@ -69,16 +64,6 @@ func OnDiskOf(p *kmsg.DescribeProducersResponseTopicPartition) (*tiering.OnDisk,
 			Sealed: i < len(segments)-1})
 	}
 	return disk, nil
-}
-
-// onDiskValue returns the value of onDiskTag, nil if there is none.
-func onDiskValue(tags *kmsg.Tags) (value []byte) {
-	tags.Each(func(tag uint32, v []byte) {
-		if tag == onDiskTag {
-			value = v
-		}
-	})
-	return value
 }
 
 // tellOnDisk adds to an answer what this broker has of a partition that it leads. id is that of the
@@ -106,6 +91,6 @@ func (s *Server) tellOnDisk(rp *kmsg.DescribeProducersResponseTopicPartition, t 
 	if err == nil {
 		value, err = binary.Append(value, binary.BigEndian, segments)
 	}
-	rp.UnknownTags.Set(onDiskTag, value)
+	protocol.OnDisk.Set(&rp.UnknownTags, value)
 	return err
 }

@@ -21,7 +21,7 @@ import (
 	"varve/internal/cluster/offsetsfeed"
 	"varve/internal/cluster/visible"
 	"varve/internal/config"
-	"varve/internal/healthtag"
+	"varve/internal/protocol"
 	"varve/internal/share"
 	"varve/internal/share/sharestats"
 	"varve/metadata"
@@ -68,7 +68,7 @@ type Config struct {
 	OffsetsFeed *offsetsfeed.Feed
 
 	// Health assesses the cluster for Varve's own commands. Nil: such requests are ignored.
-	Health healthtag.Source
+	Health protocol.HealthSource
 	// ShareStats has the figures of share groups for them. Nil: such requests are ignored.
 	ShareStats sharestats.Source
 	// Erasures summarizes those of a partition, for varve group redrive. Nil: such requests are ignored.

@@ -15,7 +15,7 @@ import (
 	"varve/internal/base/buildinfo"
 	"varve/internal/base/textfmt"
 	"varve/internal/bucket/buckets"
-	"varve/internal/healthtag"
+	"varve/internal/protocol"
 	"varve/metadata"
 	"varve/tiering"
 )
@@ -27,10 +27,10 @@ const (
 	peerProbeTimeout = 2 * storeProbeTimeout
 )
 
-// An assessor collects the facts that health.Evaluate judges. It implements healthtag.Source.
+// An assessor collects the facts that health.Evaluate judges. It implements protocol.HealthSource.
 type assessor struct{ b *broker }
 
-// ClusterHealth implements healthtag.Source.
+// ClusterHealth implements protocol.HealthSource.
 func (a assessor) ClusterHealth(listener string, mayDescribe func(topic string) bool) any {
 	s := a.clusterState()
 	s.Listener, s.MayDescribe = listener, mayDescribe
@@ -39,7 +39,7 @@ func (a assessor) ClusterHealth(listener string, mayDescribe func(topic string) 
 	return report
 }
 
-// BrokerHealth implements healthtag.Source.
+// BrokerHealth implements protocol.HealthSource.
 func (a assessor) BrokerHealth() any { return a.ownFacts() }
 
 // localReport judges what this broker has in memory. Probes must not depend on other machines.
@@ -73,7 +73,7 @@ func (a assessor) clusterState() health.State {
 			defer mu.Unlock()
 			if err == nil {
 				s.Facts[id] = facts
-			} else if !errors.Is(err, healthtag.ErrUnsupported) {
+			} else if !errors.Is(err, protocol.ErrNoHealth) {
 				s.Unreachable = append(s.Unreachable, id)
 			}
 		})
@@ -123,7 +123,7 @@ func (a assessor) factsOf(other *metadata.Broker) (*health.BrokerFacts, error) {
 	return sharedProbe(&a.b.healthProbes, fmt.Sprint("broker ", other.ID), peerProbeTimeout,
 		func(ctx context.Context) (*health.BrokerFacts, error) {
 			facts := &health.BrokerFacts{}
-			return facts, healthtag.Ask(ctx, send, healthtag.Broker, facts)
+			return facts, protocol.AskHealth(ctx, send, protocol.BrokerHealth, facts)
 		})
 }
 

@@ -13,7 +13,7 @@ import (
 	"varve/internal/cluster/planner"
 	"varve/internal/config"
 	"varve/internal/config/configfile"
-	"varve/internal/healthtag"
+	"varve/internal/protocol"
 	"varve/internal/store/postgres"
 	"varve/metadata"
 )
@@ -108,14 +108,14 @@ func Assessment(ctx context.Context, cl *kgo.Client) (Report, error) {
 	for _, id := range cluster.Brokers.NodeIDs() {
 		var report Report
 		own, cancel := context.WithTimeout(ctx, assessTimeout)
-		err := healthtag.Ask(own, cl.Broker(int(id)).Request, healthtag.Cluster, &report)
+		err := protocol.AskHealth(own, cl.Broker(int(id)).Request, protocol.ClusterHealth, &report)
 		cancel()
 		switch {
 		case err == nil:
 			return report, nil
 		case errors.Is(err, kerr.ClusterAuthorizationFailed):
 			whyNot = "this user lacks Describe on the cluster"
-		case errors.Is(err, healthtag.ErrUnsupported):
+		case errors.Is(err, protocol.ErrNoHealth):
 			whyNot = "Kafka and earlier releases of Varve do not report it"
 		}
 	}

@@ -9,8 +9,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"varve/internal/client/kafkaclient"
+	"varve/internal/protocol"
 	"varve/internal/registry/client"
-	"varve/internal/urltag"
 )
 
 // ErrNoRegistry says that neither the user nor the cluster names a schema registry.
@@ -62,7 +62,7 @@ func discoverRegistry(ctx context.Context, cfg *kafkaclient.Config, kafka *kgo.C
 		}
 		defer kafka.Close()
 	}
-	if address, err = urltag.Registry.Ask(ctx, kafka); errors.Is(err, urltag.ErrNotServed) {
+	if address, err = protocol.AskURL(ctx, kafka, protocol.RegistryURL); errors.Is(err, protocol.ErrNoURL) {
 		return "", ErrNoRegistry
 	}
 	return address, err

@@ -18,7 +18,7 @@ import (
 	"syscall"
 
 	"varve/internal/auth/clienttls"
-	"varve/internal/urltag"
+	tags "varve/internal/protocol"
 )
 
 // DefaultAdminURL is the HTTP port of the broker at DefaultBrokers.
@@ -99,7 +99,7 @@ func (c *Config) FindAdminURL(ctx context.Context) (string, error) {
 			return "", err
 		}
 		defer client.Close()
-		found, err := urltag.HTTP.Ask(ctx, client)
+		found, err := tags.AskURL(ctx, client, tags.HTTPURL)
 		if err := cmp.Or(err, checkFound(found, c.Brokers)); err != nil {
 			return "", fmt.Errorf("finding the HTTP port: %w: give --admin-url", err)
 		}

@@ -5,8 +5,9 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"varve/internal/sizetag"
+	"varve/internal/protocol"
 )
 
 // A PartitionSize is in bytes, and nil if unknown. Disk is the leader's replica. Bucket leaves out
@@ -30,13 +31,13 @@ func SizesOf(ctx context.Context, client *kgo.Client, partitions []PartitionInfo
 }
 
 func sizesOf(ctx context.Context, leaders Leaders, partitions []PartitionInfo) map[string]map[int32]PartitionSize {
-	tags := listTags(ctx, leaders, partitions, sizetag.Request)
+	tags := listTags(ctx, leaders, partitions, func(tags *kmsg.Tags) { protocol.Sizes.Set(tags, nil) })
 	sizes := map[string]map[int32]PartitionSize{}
 	for _, p := range partitions {
 		if sizes[p.Topic] == nil {
 			sizes[p.Topic] = map[int32]PartitionSize{}
 		}
-		disk, bucket := sizetag.Get(new(tags[p.PartitionName]))
+		disk, bucket := protocol.GetSizes(new(tags[p.PartitionName]))
 		sizes[p.Topic][p.Partition] = PartitionSize{OrNil(disk), OrNil(bucket)}
 	}
 	return sizes

@@ -6,15 +6,15 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"varve/internal/sizetag"
+	"varve/internal/protocol"
 )
 
 // TestUnknownSizesAreNotZero: neither that of an older leader, nor a sum that lacks a part.
 func TestUnknownSizesAreNotZero(t *testing.T) {
 	t.Parallel()
 	partitions := []kmsg.ListOffsetsResponseTopicPartition{{Partition: 0}, {Partition: 1}, {Partition: 2}}
-	sizetag.Set(&partitions[0].UnknownTags, 3, 50)
-	sizetag.Set(&partitions[1].UnknownTags, 4, Unknown)
+	protocol.SetSizes(&partitions[0].UnknownTags, 3, 50)
+	protocol.SetSizes(&partitions[1].UnknownTags, 4, Unknown)
 	respond := RequestFunc(func(context.Context, kmsg.Request) (kmsg.Response, error) {
 		return &kmsg.ListOffsetsResponse{Topics: []kmsg.ListOffsetsResponseTopic{{Topic: "new", Partitions: partitions},
 			{Topic: "old", Partitions: partitions}, {Topic: "other", Partitions: partitions}}}, nil

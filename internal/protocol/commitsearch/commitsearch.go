@@ -4,19 +4,15 @@ package commitsearch
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"varve/internal/protocol"
 	"varve/metadata"
 )
-
-// tag is the tagged field with a Query in a WriteTxnMarkers request without markers, and with a result in
-// its response. That request needs the permission of a broker, and reaches deleted topics.
-const tag = 0x76617281
 
 // A Query asks a broker whether one of Partitions has the commit of a producer's epoch.
 type Query struct {
@@ -107,15 +103,12 @@ func Respond(req *kmsg.WriteTxnMarkersRequest, resp *kmsg.WriteTxnMarkersRespons
 }
 
 func encode(tags *kmsg.Tags, v any) {
-	value, _ := json.Marshal(v) // both types can be encoded
-	tags.Set(tag, value)
+	_ = protocol.CommitSearch.SetJSON(tags, v) // both types can be encoded
 }
 
 func decode(tags *kmsg.Tags, v any) (present bool, err error) {
-	tags.Each(func(key uint32, value []byte) {
-		if key == tag {
-			present, err = true, json.Unmarshal(value, v)
-		}
-	})
-	return present, err
+	if !protocol.CommitSearch.In(tags) {
+		return false, nil
+	}
+	return true, protocol.CommitSearch.GetJSON(tags, v)
 }

@@ -12,15 +12,12 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"varve/commitlog/record"
+	"varve/internal/protocol"
 	"varve/metadata"
 )
 
-const (
-	// timeout is how long the other broker may wait. The response may take as long again.
-	timeout = 5 * time.Second
-	// brokerTag is the tagged field that marks a Produce request as a broker's. Kafka counts its own from 0.
-	brokerTag = 0x76617262
-)
+// timeout is how long the other broker may wait. The response may take as long again.
+const timeout = 5 * time.Second
 
 // A Client neither buffers nor retries. It is safe for concurrent use.
 type Client struct {
@@ -31,10 +28,7 @@ type Client struct {
 }
 
 // Marked returns true if req claims to come from a Client. Only CLUSTER_ACTION proves that.
-func Marked(req *kmsg.ProduceRequest) (marked bool) {
-	req.UnknownTags.Each(func(tag uint32, _ []byte) { marked = marked || tag == brokerTag })
-	return marked
-}
+func Marked(req *kmsg.ProduceRequest) bool { return protocol.FromBroker.In(&req.UnknownTags) }
 
 // Produce appends batch with acks=all, and may change its header. A refusal wraps the *kerr.Error. After an
 // error the batch may be in the log all the same.
@@ -50,7 +44,7 @@ func (c *Client) Produce(ctx context.Context, tp metadata.TopicPartition, batch 
 	req := &kmsg.ProduceRequest{Version: 13, Acks: -1, TimeoutMillis: int32(timeout.Milliseconds()),
 		Topics: []kmsg.ProduceRequestTopic{{TopicID: tp.TopicID,
 			Partitions: []kmsg.ProduceRequestTopicPartition{{Partition: tp.Partition, Records: batch}}}}}
-	req.UnknownTags.Set(brokerTag, nil)
+	protocol.FromBroker.Set(&req.UnknownTags, nil)
 	ctx, cancel := context.WithTimeout(ctx, 2*timeout)
 	defer cancel()
 	resp, err := c.Ask(ctx, p.Leader, req)

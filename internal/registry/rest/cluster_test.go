@@ -9,9 +9,9 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"varve/internal/protocol"
 	"varve/internal/test/testpg"
 	"varve/internal/test/testwait"
-	"varve/internal/urltag"
 )
 
 func TestBrokersShareSchemasAndNameTheirPorts(t *testing.T) {
@@ -21,7 +21,7 @@ func TestBrokersShareSchemasAndNameTheirPorts(t *testing.T) {
 	kafka, err := kgo.NewClient(kgo.SeedBrokers(closed.broker.Addr().String()))
 	check(t, err)
 	defer kafka.Close()
-	if url, err := urltag.Registry.Ask(t.Context(), kafka); !errors.Is(err, urltag.ErrNotServed) {
+	if url, err := protocol.AskURL(t.Context(), kafka, protocol.RegistryURL); !errors.Is(err, protocol.ErrNoURL) {
 		t.Errorf("without a port: %q, %v", url, err)
 	}
 
@@ -32,7 +32,7 @@ func TestBrokersShareSchemasAndNameTheirPorts(t *testing.T) {
 	a.want("GET /subjects/a/versions/2", 200, "note")
 
 	check(t, testwait.Retry(time.Minute, 10*time.Millisecond, func() error {
-		url, err := urltag.Registry.Ask(t.Context(), kafka)
+		url, err := protocol.AskURL(t.Context(), kafka, protocol.RegistryURL)
 		if err == nil && url != a.broker.RegistryURL() && url != b.broker.RegistryURL() {
 			t.Errorf("discovered %q", url)
 		}

@@ -4,10 +4,10 @@ package sharestats
 
 import (
 	"context"
-	"encoding/json"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"varve/internal/protocol"
 	"varve/internal/share/sharestate"
 )
 
@@ -62,35 +62,21 @@ func FromState(s sharestate.State, logStart, end int64) Partition {
 	return p
 }
 
-// tag has a group id in a request, and Stats as JSON in each partition of its response.
-const tag = 0x76617271
-
 // Request adds the field to the tags of a request.
-func Request(tags *kmsg.Tags, group string) { tags.Set(tag, []byte(group)) }
+func Request(tags *kmsg.Tags, group string) { protocol.ShareStats.Set(tags, []byte(group)) }
 
 // RequestedGroup returns the group that the tags of a request name; empty: none.
-func RequestedGroup(tags *kmsg.Tags) string { return string(valueOf(tags)) }
+func RequestedGroup(tags *kmsg.Tags) string { return string(protocol.ShareStats.Get(tags)) }
 
 // Set adds s to the tags of a partition in a response.
 func Set(tags *kmsg.Tags, s Stats) {
-	if value, err := json.Marshal(s); err == nil {
-		tags.Set(tag, value)
-	}
+	_ = protocol.ShareStats.SetJSON(tags, s) // without the field, the statistics are unknown
 }
 
 // Get returns what Set has added, or nil.
 func Get(tags *kmsg.Tags) (s *Stats) {
-	if json.Unmarshal(valueOf(tags), &s) != nil {
+	if protocol.ShareStats.GetJSON(tags, &s) != nil {
 		return nil
 	}
 	return s
-}
-
-func valueOf(tags *kmsg.Tags) (found []byte) {
-	tags.Each(func(key uint32, value []byte) {
-		if key == tag {
-			found = value
-		}
-	})
-	return found
 }

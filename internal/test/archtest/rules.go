@@ -27,7 +27,7 @@ var layers = []struct {
 	{"internal/protocol/commitsearch", 2}, {"internal/inventory/tombstone", 2}, {"internal/auth/userlock", 2},
 	{"internal/cluster/offsetsfeed", 3}, {"internal/cluster/balancer", 3}, {"internal/cluster/planner", 2},
 	{"internal/broker/loadreport", 2},
-	{"internal/protocol/peerclient", 2}, {"internal/erasuretag", 2}, {"internal/share/deadletter", 2},
+	{"internal/protocol/peerclient", 2}, {"internal/protocol", 2}, {"internal/share/deadletter", 2},
 	{"internal/registry/changelog", 4}, {"internal/registry/changelog/logstore", 0},
 	{"commitlog", 1}, {"metadata", 1}, {"internal/auth/keyfile", 1}, {"internal/registry/validation", 2},
 	{"internal/share/sharestate", 1}, {"internal/share/persister", 2},

@@ -11,7 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"varve/internal/client/kafkaops"
-	"varve/internal/erasuretag"
+	"varve/internal/protocol"
 	"varve/internal/registry/serde"
 	"varve/metadata"
 )
@@ -51,7 +51,7 @@ type outgoing struct {
 func (r *Redrive) sendBatch(ctx context.Context, s *source, letters []letter) (rest []letter, err error) {
 	b := &batch{source: s, committed: cursor{reader: &s.reader, committed: true},
 		uncommitted: cursor{reader: &s.reader}}
-	if b.erasures, err = erasuretag.Ask(ctx, r.client, s.key()); err != nil {
+	if b.erasures, err = protocol.AskErasures(ctx, r.client.Request, s.key()); err != nil {
 		return nil, failedAt(s.PartitionName, err)
 	}
 	if b.log, err = s.logRange(ctx); err != nil {
@@ -90,7 +90,7 @@ func (r *Redrive) sendBatch(ctx context.Context, s *source, letters []letter) (r
 
 // checkErasures fails with a message about the topic if an erasure may remove what b has read.
 func (b *batch) checkErasures(ctx context.Context, format string) error {
-	now, err := erasuretag.Ask(ctx, b.client, b.key())
+	now, err := protocol.AskErasures(ctx, b.client.Request, b.key())
 	if err != nil {
 		return failedAt(b.PartitionName, err)
 	}
