@@ -32,6 +32,13 @@ func TestViolationsAreCaught(t *testing.T) {
 		what, why       string // "": allowed
 	}{
 		{"upwards", "commitlog/x.go", `import "varve/replica"`, "imports replica", whyLayers},
+		{"a new entry", "internal/new/x.go", "", "new entry", whyEntries},
+		{"base imports only base", "internal/base/lru/x.go", `import "varve/internal/config"`, "config", whyLayers},
+		{"cmd, even in a test", "internal/cli/x_test.go", `import "varve/cmd/varve/movein"`, "movein", "only forward"},
+		{"a feature's values", "tiering/x.go", `import "varve/internal/table"`, "", ""},
+		{"a feature's work", "tiering/x.go", `import "varve/internal/table/commit"`, "commit", whyLayers},
+		{"a feature opens no store", "internal/share/x.go", `import "varve/internal/store/shares"`, "shares",
+			whyLeaves},
 		{"siblings", "ingest/x.go", `import "varve/fetch"`, "imports fetch", whyLayers},
 		{"the log knows no topics", "commitlog/x.go", `import "varve/metadata"`, "imports metadata", whyLayers},
 		{"a leaf room", "internal/base/vfs/x.go", `import "varve/commitlog"`, "imports commitlog", whyLayers},

@@ -79,6 +79,9 @@ func checkFile(fsys fs.FS, name string) ([]Violation, error) {
 		return nil, err
 	}
 
+	if below, ok := strings.CutPrefix(name, "internal/"); ok && !internalEntries[room(below)] {
+		f.add(f.ast, whyEntries, "internal/%s is a new entry", room(below))
+	}
 	for _, spec := range f.ast.Imports {
 		imported, err := strconv.Unquote(spec.Path.Value)
 		if err != nil {
@@ -130,7 +133,8 @@ func (f *file) checkLayers(at ast.Node, to string) {
 	switch {
 	case inAny(to, free):
 		f.add(at, whyFree, "imports %s", to)
-	case named(to, leaves) && !inAny(f.dir, assemblers) && room(f.dir) != room(to):
+	case named(to, leaves) && !inAny(f.dir, assemblers) && !in(f.dir, "internal/store") &&
+		(room(f.dir) != room(to) || room(to) == "internal"):
 		f.add(at, whyLeaves, "imports %s", to)
 	case from == unranked || target == unranked:
 		f.add(at, "every room has its place in the layers: add it to internal/test/archtest and docs/architecture.md",
@@ -198,9 +202,6 @@ func (f *file) checkCalls(pkg string, banned map[string]bool, why string) {
 // room returns the first element of a directory. So all of internal is one room, in which packages
 // may import each other.
 func room(dir string) string {
-	if dir == "internal/share/sharestate" || dir == "internal/table" { // values of the metadata that are no public API
-		return "metadata"
-	}
 	first, _, _ := strings.Cut(dir, "/")
 	return first
 }
@@ -212,10 +213,11 @@ const unranked = math.MinInt
 func rank(dir string) int {
 	best := unranked
 	found := ""
-	for _, l := range layers {
-		if in(dir, l.prefix) && len(l.prefix) > len(found) {
-			best = l.rank
-			found = l.prefix
+	for depth, layer := range layers {
+		for _, prefix := range layer {
+			if (in(dir, prefix) || named(dir, []string{prefix})) && len(prefix) > len(found) {
+				best, found = -depth, prefix
+			}
 		}
 	}
 	return best

@@ -3,63 +3,54 @@ package archtest
 // module is the import path of the repository.
 const module = "varve/"
 
-// layers ranks the rooms: a room imports only from rooms of lower rank, or from itself. The longest
-// prefix of a package's directory counts.
-var layers = []struct {
-	prefix string
-	rank   int
-}{
-	{"cmd", 15},
-	{"internal/cli", 14},
-	{"internal/cli/doctor", 13},
-	{"internal/broker", 12},
-	{"console", 11}, {"exporter", 11}, {"internal/registry/rest", 11},
-	{"internal/table/catalog", 11}, {"internal/table/s3proxy", 11}, {"internal/table/credentials", 3},
-	{"internal/httpapi", 10}, {"internal/table/snippet", 1},
-	{"internal/admin", 9},
-	{"internal/client/kafkaops", 8}, {"internal/bucket/buckets", 8}, {"internal/broker/authconfig", 8}, {"internal/cli/logdump", 8},
-	{"internal/admin/movein", 7}, {"internal/client/clusterfile", 7}, {"internal/client/kafkaclient", 7},
-	{"internal/registry/importer", 8}, {"internal/registry/dryrun", 7},
-	{"internal/cluster/recordage", 6}, {"internal/client/aclcheck", 6}, {"internal/cli/kube", 6},
-	{"server", 5}, {"backup", 5}, {"internal/auth/clienttls", 5}, {"internal/share", 4},
-	{"ingest", 3}, {"fetch", 3}, {"tiering", 3}, {"coordinator", 3},
-	{"replica", 2}, {"membership", 2}, {"security", 2}, {"quota", 2}, {"audit", 2}, {"internal/cluster/visible", 2},
-	{"internal/protocol/commitsearch", 2}, {"internal/inventory/tombstone", 2}, {"internal/auth/userlock", 2},
-	{"internal/cluster/offsetsfeed", 3}, {"internal/cluster/balancer", 3}, {"internal/cluster/planner", 2},
-	{"internal/broker/loadreport", 2},
-	{"internal/protocol/peerclient", 2}, {"internal/protocol", 2}, {"internal/share/deadletter", 2},
-	{"internal/registry/changelog", 4}, {"internal/registry/changelog/logstore", 0},
-	{"commitlog", 1}, {"metadata", 1}, {"internal/auth/keyfile", 1}, {"internal/registry/validation", 2},
-	{"internal/share/sharestate", 1}, {"internal/share/persister", 2},
-	{"internal/registry", 3}, {"internal/registry/client", 1}, {"internal/registry/serde", 1},
-	{"internal/registry/catalog", 0}, {"internal/registry/schema", 0}, {"internal/registry/formats", 0},
-	{"internal/registry/avro", 0}, {"internal/registry/protobuf", 0}, {"internal/registry/jsonschema", 0},
-	{"internal/table/feed", 4}, {"internal/table/source", 2}, {"internal/table/commit", 4},
-	{"internal/table/rewrite", 4}, {"internal/table/work", 4}, {"internal/table/convert", 4},
-	{"internal/table/avrorow", 2}, {"internal/table/protorow", 2}, {"internal/table/jsonrow", 2},
-	{"internal/table/rowvalue", 2},
-	{"internal/table/columns", 2}, {"internal/table/datafile", 2}, {"internal/table", 1}, {"internal/table/iceberg", 0},
-	{"commitlog/record", 0}, {"internal", 0}, {"migrations", 0}, {"testdata/flights", 0},
-	{"internal/protocol/kafkaerr", -1}, // every room may refuse something
+// layers lists the directories from the top down. A package imports only from lower layers, or from its
+// own room. The longest prefix counts; one that ends with a slash names only what is below it.
+var layers = [][]string{
+	{"cmd"},
+	{"metadata/postgres"}, // forwarders, for other programs
+	{"internal/cli"},
+	{"internal/broker"},
+	{"console", "exporter", "internal/registry/rest", "internal/table/catalog", "internal/table/s3proxy"},
+	{"internal/httpapi"},
+	{"internal/admin"},
+	{"internal/client", "internal/bucket/buckets", "internal/broker/authconfig", "internal/auth/clienttls"},
+	{"server", "backup"},
+	{"internal/cluster", "internal/registry", "internal/registry/changelog", "internal/share", "internal/table/"},
+	{"ingest", "fetch", "tiering", "coordinator"},
+	{"replica", "membership", "security", "quota", "audit"},
+	{"internal/store", "internal/inventory", "internal/bucket", "internal/protocol", "internal/auth"},
+	// What storage may know of the features: their values, and the parsers of schemas.
+	{"internal/table", "internal/table/iceberg", "internal/table/source", "internal/share/sharestate",
+		"internal/registry/", "internal/registry/changelog/logstore"},
+	{"commitlog", "metadata"},
+	{"commitlog/record", "internal/config", "internal/bucket/cost", "migrations", "testdata/flights"},
+	{"internal/protocol/kafkaerr"},
+	{"internal/base"},
 }
+
+// internalEntries are all directories directly below internal.
+var internalEntries = set("admin", "auth", "base", "broker", "bucket", "cli", "client", "cluster", "config",
+	"httpapi", "inventory", "protocol", "registry", "share", "store", "table", "test")
+
+const whyEntries = "the entries of internal are the layers: put a new package below the one that it belongs to"
 
 const whyLayers = "a room imports only rooms below it (docs/architecture.md): what it needs from beside or above, it " +
 	"declares as an interface that internal/broker fills in"
 
 // leaves are implementations that only the binary and tests may choose: packages, or with a slash
 // at the end all packages below that directory.
-var leaves = []string{"internal/store/postgres", "tiering/"}
+var leaves = []string{"internal/store/", "tiering/"}
 
 // assemblers may import leaves.
-var assemblers = []string{"cmd", "internal/cli", "internal/broker", "internal/admin", "internal/bucket/buckets",
-	"internal/cli/doctor"}
+var assemblers = []string{"cmd", "metadata/postgres", "internal/cli", "internal/broker", "internal/admin",
+	"internal/bucket/buckets"}
 
 const whyLeaves = "only assemblers build implementations; " +
 	"a package that imports one cannot be tested with, or run on, another"
 
 // free are the rooms that only tests and measurements use: they stand outside of the layers, and
 // nothing else imports them.
-var free = []string{"e2e", "bench", "internal/test", "internal/test/archtest", "internal/test/lint", "tiering/buckettest"}
+var free = []string{"e2e", "bench", "internal/test", "tiering/buckettest"}
 
 const whyFree = "a helper of tests in the product would bring test servers and their licences with it"
 
@@ -67,8 +58,8 @@ const whyFree = "a helper of tests in the product would bring test servers and t
 var partOrder = map[string]map[string]int{
 	"internal/store": {"db": 1, "schema": 2, "access": 3, "shares": 3, "groups": 4, "txn": 5,
 		"image": 6, "deletions": 7, "cluster": 8, "topics": 9, "manifest": 10, "erase": 11, "clone": 12,
-		"reconcile": 13, "restore": 14, "schemas": 3, "tables": 3},
-	"tiering/internal": {"objstore": 1, "segment": 2, "manifest": 3, "tail": 3, "reader": 4, "tier": 4,
+		"reconcile": 13, "restore": 14, "schemas": 3, "tables": 3, "postgres": 15},
+	"tiering/internal": {"segment": 2, "manifest": 3, "tail": 3, "reader": 4, "tier": 4,
 		"replay": 4, "upload": 5, "retention": 5, "rewrite": 5, "rebuild": 5, "clone": 5, "ship": 5},
 }
 
@@ -84,10 +75,10 @@ type ban struct {
 }
 
 var bans = []ban{
-	{[]string{"github.com/jackc/"}, []string{"internal/store/postgres", "migrations", "internal/test/testpg",
+	{[]string{"github.com/jackc/"}, []string{"internal/store", "migrations", "internal/test/testpg",
 		"internal/cli/pgserver"}, false,
 		"SQL lives in one place, where the order of row locks and the fences are; a query elsewhere would escape both"},
-	{[]string{"github.com/golang-migrate/"}, []string{"internal/store/postgres", "migrations"}, false,
+	{[]string{"github.com/golang-migrate/"}, []string{"internal/store", "migrations"}, false,
 		"the schema has one owner, which also serializes migrations"},
 	{[]string{"github.com/aws/"}, []string{"tiering/s3", "tiering/minio", "internal/table/s3proxy"}, true,
 		"each object store SDK stays in its driver, or its types and retries leak into the tier"},
@@ -99,12 +90,14 @@ var bans = []ban{
 		true, "only commands know flags; other packages get a Config with documented fields"},
 	{[]string{"github.com/spf13/viper"}, []string{"internal/config/configfile"}, true,
 		"configuration is read in one place; other packages get a Config with documented fields"},
+	{[]string{module + "cmd/", module + "metadata/postgres"}, []string{"cmd", "metadata/postgres"}, false,
+		"these packages only forward, for other programs: import the one under internal"},
 	{[]string{module + "membership"}, []string{"internal/broker", "membership"}, true,
 		"this broker's membership has one user, which gives other packages an image or a function"},
-	{[]string{"net", "net/http"}, []string{"server", "cmd", "replica/transport", "internal/store/postgres",
-		"internal/cli/pgserver", "tiering/s3", "tiering/minio", "security", "console", "internal/registry/rest",
+	{[]string{"net", "net/http"}, []string{"server", "internal/client/kafkaclient", "replica/transport", "internal/store",
+		"tiering/s3", "tiering/minio", "security", "console", "internal/registry/rest",
 		"internal/cli", "internal/broker", "internal/httpapi", "internal/bucket/buckets", "internal/admin/verify",
-		"internal/cli/doctor", "internal/cli/kube", "internal/registry/client", "internal/table/catalog",
+		"internal/registry/client", "internal/table/catalog",
 		"internal/table/s3proxy"}, true,
 		"connections belong to the server and the transport, which bound, time out and close them"},
 	{[]string{"log"}, nil, false,
@@ -121,9 +114,8 @@ var fileCalls = set("Chmod", "Chown", "Chtimes", "Create", "CreateTemp", "Link",
 // fileRooms may call them: directories or files. tiering/cache is the disk cache of the tier;
 // pgserver keeps a private Postgres's directory; security reads certificates; audit appends to its
 // log, which others may move away; kube reads the token of its pod.
-var fileRooms = []string{"internal/base/vfs", "tiering/file", "tiering/cache", "internal/cli/pgserver", "security", "audit",
-	"cmd", "internal/cli", "internal/config/configfile", "internal/admin/verify", "internal/cli/doctor",
-	"internal/cli/logdump", "internal/base/textinput", "internal/cli/kube"}
+var fileRooms = []string{"internal/base/vfs", "tiering/file", "tiering/cache", "security", "audit",
+	"internal/client/kafkaclient", "internal/admin/movein", "internal/cli", "internal/config/configfile", "internal/admin/verify", "internal/base/textinput"}
 
 const whyFiles = "files are touched through internal/base/vfs, so that tests can lose power, fill the disk and fail a " +
 	"sync at any operation; a bucket driver that keeps objects in files joins fileRooms in internal/test/archtest"
