@@ -19,7 +19,7 @@ require (
 	github.com/google/uuid v1.6.0
 	github.com/hanwen/go-fuse/v2 v2.12.1
 	github.com/jackc/pgx/v5 v5.12.0
-	github.com/klauspost/compress v1.20.4
+	github.com/klauspost/compress v1.21.0
 	github.com/magiconair/properties v1.19.0
 	github.com/minio/minio-go/v7 v7.4.1
 	github.com/parquet-go/parquet-go v0.34.0
@@ -107,7 +107,3 @@ require (
 	golang.org/x/net v0.60.0 // indirect
 	gopkg.in/ini.v1 v1.67.3 // indirect
 )
-
-// parquet-go asks for this version, whose zstd writes other bytes than that of the releases. Replicas of different
-// versions must erase to the same bytes. The packages of parquet-go that brokers use do not import it.
-exclude github.com/klauspost/compress v1.21.0
