@@ -5,6 +5,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"varve/internal/protocol"
 	"varve/internal/share/sharestate"
 )
 
@@ -34,7 +35,7 @@ func TestMissingTagIsUnknown(t *testing.T) {
 	if got := Get(&tags); got != nil {
 		t.Errorf("no tag: %+v", got)
 	}
-	tags.Set(tag, []byte(`{"in_flight":"many"}`))
+	protocol.ShareStats.Set(&tags, []byte(`{"in_flight":"many"}`))
 	if got := Get(&tags); got != nil {
 		t.Errorf("a malformed tag: %+v", got)
 	}
