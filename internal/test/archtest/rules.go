@@ -18,11 +18,11 @@ var layers = [][]string{
 	{"internal/cluster", "internal/registry", "internal/registry/changelog", "internal/share", "internal/table/"},
 	{"ingest", "fetch", "tiering", "coordinator"},
 	{"replica", "membership", "security", "quota", "audit"},
-	{"internal/store", "internal/inventory", "internal/bucket", "internal/protocol", "internal/auth"},
+	{"internal/store", "internal/inventory/", "internal/bucket", "internal/protocol", "internal/auth"},
 	// What storage may know of the features: their values, and the parsers of schemas.
 	{"internal/table", "internal/table/iceberg", "internal/table/source", "internal/share/sharestate",
 		"internal/registry/", "internal/registry/changelog/logstore"},
-	{"commitlog", "metadata"},
+	{"commitlog", "metadata", "internal/inventory"},
 	{"commitlog/record", "internal/config", "internal/bucket/cost", "migrations", "testdata/flights"},
 	{"internal/protocol/kafkaerr"},
 	{"internal/base"},
