@@ -23,8 +23,8 @@ func TestRemoteRateLimits(t *testing.T) {
 	const segments, size = 6, 600 << 10 // one record fills a segment
 	c := testcluster.StartCluster(t, t.TempDir(), 1, testcluster.Set("remote.log.manager.task.interval.ms", "50"),
 		testcluster.Set("log.retention.check.interval.ms", "50"),
-		testcluster.Set("varve.tier.merge.max.bytes.per.second", "0"),
-		testcluster.Set("varve.tier.compression", "none"))
+		testcluster.Disable("varve.tier.merge.max.bytes.per.second", "the test counts segments"),
+		testcluster.Disable("varve.tier.compression", "the limits count stored bytes"))
 	client := connect(t, c.Bootstrap(), kgo.ProducerBatchCompression(kgo.NoCompression()))
 	admin := kadm.NewClient(client)
 

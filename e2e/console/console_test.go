@@ -57,7 +57,7 @@ func openShop(t *testing.T) *shop {
 	downloads := t.TempDir()
 	cluster := testcluster.StartCluster(t, dir, 2, testcluster.Set("varve.console.local.enable", "true"),
 		testcluster.Set("varve.registry.listen", "127.0.0.1:0"),
-		testcluster.Set("varve.tier.merge.max.bytes.per.second", "0")) // the segments stay as they are
+		testcluster.Disable("varve.tier.merge.max.bytes.per.second", "the segments stay as they are"))
 	s := &shop{browser: startBrowser(t), cluster: cluster, bucket: filepath.Join(dir, "bucket"), downloads: downloads}
 	s.root = "http://" + s.cluster.Broker(1).HTTP + "/console/"
 	var err error

@@ -122,7 +122,8 @@ func read(t *testing.T, ctx context.Context, bootstrap, topic string, level kgo.
 func TestAForkOutlivesItsTopic(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), patience)
 	defer cancel()
-	c := testcluster.StartCluster(t, t.TempDir(), 1, testcluster.Set("varve.undelete.ms", "0"),
+	c := testcluster.StartCluster(t, t.TempDir(), 1,
+		testcluster.Disable("varve.undelete.ms", "the topic is deleted for good"),
 		testcluster.Set("log.retention.check.interval.ms", "100"))
 	producer := func(opts ...kgo.Opt) *kgo.Client {
 		client, err := kgo.NewClient(append(opts, kgo.SeedBrokers(c.Bootstrap()),

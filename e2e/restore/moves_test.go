@@ -35,7 +35,7 @@ func TestErasureDuringMovesAndThenADisaster(t *testing.T) {
 	s.Cluster = testcluster.StartCluster(t, t.TempDir(), 3, testcluster.AutoIDs(),
 		testcluster.Set("varve.backup.interval.ms", "1000"), testcluster.Set("varve.tail.interval.ms", "200"),
 		testcluster.Set("varve.metadata.standby.lag.ms", "500"), testcluster.Set("varve.balance.rate.bytes", "100000"),
-		testcluster.Set("varve.tier.compression", "none")) // so that the key can be searched for
+		testcluster.Disable("varve.tier.compression", "the test searches objects for the key"))
 	client := connect(t, s.Bootstrap(), kgo.RecordPartitioner(kgo.ManualPartitioner()),
 		kgo.ProducerBatchCompression(kgo.NoCompression()))
 	created, err := kadm.NewClient(client).CreateTopic(ctx, partitions, 3, nil, topic)

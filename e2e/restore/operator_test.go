@@ -36,7 +36,7 @@ func newOperator(t *testing.T) *operator {
 	o := &operator{t: t, ctx: ctx, home: t.TempDir(), unread: readCommands(t)}
 	o.Cluster = testcluster.StartCluster(t, t.TempDir(), 1, testcluster.Set("varve.backup.interval.ms", "200"),
 		testcluster.Set("remote.log.manager.task.interval.ms", "100"),
-		testcluster.Set("varve.tail.interval.ms", "0")) // the stories need records that the bucket lacks
+		testcluster.Disable("varve.tail.interval.ms", "the stories need records that the bucket lacks"))
 
 	// The page gives the commands the configuration of a broker, as YAML.
 	properties, err := os.ReadFile(filepath.Join(o.Dir, "broker-1", "varve.properties"))

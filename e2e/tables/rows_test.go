@@ -72,7 +72,7 @@ func startScene(t *testing.T) *scene {
 	s := &scene{shell: newShell(t), columns: map[string]row{}}
 	options := []testcluster.ClusterOption{testcluster.Set("varve.registry.listen", "127.0.0.1:0"),
 		testcluster.Set("varve.console.local.enable", "true"), testcluster.Set("varve.backup.interval.ms", "1000"),
-		testcluster.Set("varve.tail.interval.ms", "0")} // an erasure would wait minutes for the tail's objects
+		testcluster.Disable("varve.tail.interval.ms", "an erasure would wait minutes for the tail's objects")}
 	if testenv.IsAll() {
 		store := testminio.Start(t)
 		store.Bucket(t, "lake")

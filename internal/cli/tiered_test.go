@@ -33,6 +33,9 @@ const (
 	keepRecords   = "log.retention.ms=-1"
 )
 
+// without returns the setting that switches a default feature off.
+func without(name, reason string) string { return name + "=0" }
+
 // Settings of topics.
 const (
 	smallSegments = "segment.bytes=1048576"

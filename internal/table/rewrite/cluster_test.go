@@ -2,7 +2,6 @@ package rewrite_test
 
 import (
 	"bytes"
-	"context"
 	"errors"
 	"fmt"
 	"hash/crc32"
@@ -18,13 +17,12 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"varve/internal/base/jobs"
-	"varve/internal/broker"
 	"varve/internal/bucket/buckets"
 	"varve/internal/config"
 	"varve/internal/store/postgres"
 	"varve/internal/table"
 	"varve/internal/test/testcluster"
+	"varve/internal/test/testcluster/inprocess"
 	"varve/internal/test/testpg"
 	"varve/internal/test/testtable"
 	"varve/internal/test/testwait"
@@ -33,12 +31,7 @@ import (
 	"varve/tiering/buckettest"
 )
 
-func TestMain(m *testing.M) {
-	for _, name := range []string{"AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY", "AWS_EC2_METADATA_DISABLED"} {
-		_ = os.Setenv(name, "true") // the mock takes any credentials
-	}
-	os.Exit(testpg.Main(m).Run())
-}
+func TestMain(m *testing.M) { os.Exit(testpg.Main(m).Run()) }
 
 const topic = "orders"
 
@@ -47,8 +40,7 @@ type cluster struct {
 	testtable.Table
 	t        *testing.T
 	settings *config.Broker
-	broker   *broker.Broker
-	jobs     *jobs.Manual
+	broker   *testcluster.Broker
 	store    *postgres.Store
 	sql      *testpg.Session
 	client   *kgo.Client
@@ -57,27 +49,23 @@ type cluster struct {
 
 func start(t *testing.T, enabled bool) *cluster {
 	t.Parallel()
-	c, database, addr := &cluster{t: t}, testpg.URL(t), testcluster.FreeAddress(t)
+	c := &cluster{t: t}
 	c.hook.Store(new(buckettest.Forbids()))
 	mock := buckettest.Kind{Versioning: "Enabled",
-		Refuse: func(r *http.Request) *buckettest.Answer { return (*c.hook.Load())(r) }}.Start(t)
-	bucket := "s3://varve/p?region=us-east-1&endpoint=http://" + mock.Endpoint
+		Refuse: func(r *http.Request) *buckettest.Answer { return (*c.hook.Load())(r) }}.NewStore()
+	built := testcluster.New(t, testcluster.ManualJobs(), testcluster.MockBucket(mock),
+		testcluster.Set("log.segment.delete.delay.ms", "0"),
+		inprocess.Run(func(settings *config.Broker) { c.settings = settings }))
+	c.broker = built.Broker(1)
+	database := built.DatabaseURL()
 
 	var err error
-	c.settings, err = config.NewBroker(map[string]string{"node.id": "1", "log.dirs": t.TempDir(),
-		"listeners": "PLAINTEXT://" + addr, "varve.http.listen": "127.0.0.1:0", "varve.metadata.url": database,
-		"varve.bucket.url": bucket, "varve.console.enable": "false", "varve.log.dir.free.min.bytes": "0",
-		"varve.metadata.standby.lag.ms": "0", "log.segment.delete.delay.ms": "0"})
-	c.check(err)
-	c.startBroker()
-	t.Cleanup(func() { _ = c.broker.Stop() })
-
 	c.store, err = postgres.Open(t.Context(), postgres.Config{URL: database})
 	c.check(err)
 	t.Cleanup(c.store.Close)
-	c.Bucket, err = buckets.Open(t.Context(), bucket)
+	c.Bucket, err = buckets.Open(t.Context(), built.BucketURL())
 	c.check(err)
-	c.client, err = kgo.NewClient(kgo.SeedBrokers(addr), kgo.DefaultProduceTopic(topic),
+	c.client, err = kgo.NewClient(kgo.SeedBrokers(c.broker.Addr), kgo.DefaultProduceTopic(topic),
 		kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.MetadataMinAge(10*time.Millisecond))
 	c.check(err)
 	t.Cleanup(c.client.Close)
@@ -87,16 +75,6 @@ func start(t *testing.T, enabled bool) *cluster {
 	c.check(err)
 	c.Store, c.Topic, c.sql = c.store.Tables(), metadata.TopicID(created.ID), testpg.Connect(t, database)
 	return c
-}
-
-func (c *cluster) startBroker() {
-	var err error
-	c.jobs = &jobs.Manual{}
-	c.broker, err = broker.Start(context.Background(), broker.Config{Settings: c.settings, Jobs: c.jobs})
-	c.check(err)
-	testwait.Until(c.t, time.Minute, "the jobs", func() bool {
-		return slices.Contains(c.jobs.Names(), "erase") && slices.Contains(c.jobs.Names(), "table-merge")
-	})
 }
 
 func (c *cluster) check(err error) {
@@ -109,7 +87,7 @@ func (c *cluster) check(err error) {
 func (c *cluster) run(names ...string) {
 	c.t.Helper()
 	for _, name := range names {
-		c.check(c.jobs.RunOnce(name))
+		c.check(c.broker.Jobs.RunOnce(name))
 	}
 }
 
@@ -137,7 +115,7 @@ func (c *cluster) produce(partition int32, keys ...string) {
 // add commits a file.
 func (c *cluster) add(partition int32, keys ...string) {
 	c.produce(partition, keys...)
-	c.Update(c.t, c.jobs)
+	c.Update(c.t, c.broker.Jobs)
 }
 
 func (c *cluster) deleteRecords(below int64) {
@@ -159,7 +137,7 @@ func (c *cluster) rows() string {
 
 func (c *cluster) wantRows(want string) {
 	c.t.Helper()
-	if c.Update(c.t, c.jobs); c.rows() != want {
+	if c.Update(c.t, c.broker.Jobs); c.rows() != want {
 		c.t.Fatalf("the table has %s, want %s", c.rows(), want)
 	}
 }

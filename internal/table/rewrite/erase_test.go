@@ -160,8 +160,8 @@ func TestEraseEndsOnABusyTable(t *testing.T) {
 	c.enable(true)
 	c.add(0, secret)
 	c.run("erase")
-	c.check(c.broker.Stop())
-	c.startBroker()
+	c.broker.Stop(t)
+	c.broker.Start(t)
 
 	later := 1
 	r := c.await(id, "", func() {
@@ -190,7 +190,7 @@ func (c *cluster) hold(job string) (resume func()) {
 		return nil
 	}))
 	var running sync.WaitGroup
-	running.Go(func() { _ = c.jobs.RunOnce(job) })
+	running.Go(func() { _ = c.broker.Jobs.RunOnce(job) })
 	<-arrived
 	return func() {
 		release()
@@ -271,7 +271,7 @@ func TestEraseRemovesInferredNames(t *testing.T) {
 			c.enable(true)
 			for _, r := range []*kgo.Record{kgo.KeyStringRecord(secret, value), kgo.KeyStringRecord("a", common)} {
 				c.check(c.client.ProduceSync(t.Context(), r).FirstErr())
-				c.Update(t, c.jobs)
+				c.Update(t, c.broker.Jobs)
 			}
 			before := c.table()
 			if c.await(c.ask(true), ""); strings.Contains(fmt.Sprint(c.table().Schema), secret) == (name == "none") {

@@ -9,13 +9,14 @@ import (
 	"testing"
 	"time"
 
+	"varve/internal/base/jobs"
 	"varve/internal/test/testwait"
 )
 
 // patience bounds how long a process may take to serve or to end.
 const patience = 90 * time.Second
 
-// A Broker is one broker process with its directory.
+// A Broker is one broker with its directory.
 type Broker struct {
 	Addr string // host:port of the Kafka listener
 	HTTP string // host:port of the metrics listener, empty for Kafka
@@ -23,7 +24,10 @@ type Broker struct {
 	Log  string // path of what the process said
 	// Registry is the schema registry's URL: after StartDev, or with varve.registry.listen.
 	Registry string
+	// Jobs has the periodic work since the last start; nil without the option ManualJobs.
+	Jobs *jobs.Manual
 
+	member member // zero outside a Cluster
 	system system
 	up     bool
 	paused bool
@@ -42,7 +46,13 @@ type system interface {
 // begin starts a broker and ties it to the test.
 func begin(t testing.TB, b *Broker) *Broker {
 	t.Helper()
+	b.stopWith(t)
+	b.Start(t)
+	return b
+}
 
+// stopWith stops the broker when the test ends.
+func (b *Broker) stopWith(t testing.TB) {
 	t.Cleanup(func() {
 		if b.up {
 			if b.paused {
@@ -59,9 +69,6 @@ func begin(t testing.TB, b *Broker) *Broker {
 			t.Logf("the broker's last words:\n%s", tail(b.Log, 60))
 		}
 	})
-
-	b.Start(t)
-	return b
 }
 
 // Start runs the broker again after Stop or Kill.

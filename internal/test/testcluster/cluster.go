@@ -1,187 +1,60 @@
 package testcluster
 
 import (
-	"fmt"
-	"maps"
-	"net/url"
-	"os"
-	"path/filepath"
-	"slices"
-	"strconv"
+	"errors"
 	"strings"
 	"syscall"
 	"testing"
 
-	"varve/internal/test/testminio"
+	"varve/internal/base/jobs"
 	"varve/internal/test/testpg"
 )
 
-// A Cluster is n real broker processes with one Postgres and one bucket. The broker with
-// node.id i is Broker(i), i from 1.
+// A Cluster is brokers with one database and one bucket. The broker with node.id i is Broker(i), i
+// from 1.
 type Cluster struct {
 	Dir      string
-	Postgres *testpg.Private
+	Postgres *testpg.Private // nil: the database is on the shared server
 
 	brokers []*Broker
 	listen  []*Proxy // in front of each broker's listener; nil without Proxies
 	disks   []*Disk  // of each broker's logs; nil without Disks
-	logDirs []string
 	meta    []*Proxy // between each broker and Postgres; nil without Proxies
-	env     []string // of every process
 	cfg     clusterConfig
 	added   int // brokers, removed ones included
 }
 
-// A ClusterOption changes how StartCluster runs its brokers.
-type ClusterOption func(*clusterConfig)
-
-type clusterConfig struct {
-	all     map[string]string
-	own     map[int]map[string]string
-	proxies bool
-	disks   bool
-	autoIDs bool
-	oneSeed bool
-	env     []string
-	program string // empty: this tree's
-
-	postgres *testpg.Private // nil: one of the cluster's own
-}
-
-// Set sets a configuration key of every broker.
-func Set(name, value string) ClusterOption {
-	return func(c *clusterConfig) { c.all[name] = value }
-}
-
-// SetBroker sets a configuration key of one broker; it wins over Set.
-func SetBroker(id int, name, value string) ClusterOption {
-	return func(c *clusterConfig) {
-		if c.own[id] == nil {
-			c.own[id] = map[string]string{}
-		}
-		c.own[id][name] = value
+// DatabaseURL is that of the metadata database, without any proxy.
+func (c *Cluster) DatabaseURL() string {
+	if url, set := c.cfg.all[databaseSetting]; set {
+		return url
 	}
+	return c.Postgres.URL()
 }
 
-// Proxies puts a Proxy before each broker's listener, which clients and the other brokers then use,
-// and one between each broker and Postgres: see Cluster.Listener and Cluster.Metadata.
-func Proxies() ClusterOption {
-	return func(c *clusterConfig) { c.proxies = true }
-}
+// ConfigFile is the path of the configuration of broker id. The broker reads it at each start.
+func (c *Cluster) ConfigFile(id int) string { return configFile(c.Broker(id).Dir) }
 
-// Disks gives each broker's logs a file system of their own whose power can be cut: see
-// Cluster.Disk. Where that is not possible the test is skipped.
-func Disks() ClusterOption { return func(c *clusterConfig) { c.disks = true } }
-
-// Program has the brokers run another varve than this tree's, a released one, on a database in
-// which nobody made a schema yet. See Broker.SetProgram.
-func Program(binary string) ClusterOption { return func(c *clusterConfig) { c.program = binary } }
-
-// Postgres keeps the metadata in a server that runs already: in its database, unless
-// varve.metadata.url is set.
-func Postgres(server *testpg.Private) ClusterOption {
-	return func(c *clusterConfig) { c.postgres = server }
-}
-
-// MinIO keeps the bucket in a MinIO server instead of a directory. The bucket must exist.
-func MinIO(s *testminio.Server, bucket string) ClusterOption {
-	return func(c *clusterConfig) {
-		c.all["varve.bucket.url"] = "s3://" + bucket + "?path-style=true&region=us-east-1&endpoint=" +
-			url.QueryEscape("http://"+s.Endpoint)
-		c.env = append(c.env, "AWS_ACCESS_KEY_ID="+s.AccessKey, "AWS_SECRET_ACCESS_KEY="+s.SecretKey)
-	}
-}
-
-// StartCluster runs n brokers with default.replication.factor min(n, 3), min.insync.replicas 2 (1
-// with fewer than three) and a tier that works every half second and believes in its Postgres, all
-// of which options can change, and returns when all serve.
-func StartCluster(t testing.TB, dir string, n int, options ...ClusterOption) *Cluster {
+// RunJobs runs each job once on all running brokers (option ManualJobs), and ends the test if one
+// fails, or if all brokers skip it.
+func (c *Cluster) RunJobs(t testing.TB, names ...string) {
 	t.Helper()
-	cfg := clusterConfig{all: map[string]string{
-		"default.replication.factor": strconv.Itoa(min(n, 3)), "min.insync.replicas": strconv.Itoa(max(1, min(n, 3)-1)),
-		"varve.bucket.url": (&url.URL{Scheme: "file",
-			Path: filepath.ToSlash(filepath.Join(dir, "bucket"))}).String(),
-		"remote.log.manager.task.interval.ms": "500", "log.retention.check.interval.ms": "500",
-		"group.initial.rebalance.delay.ms": "0",
-		"varve.metadata.standby.lag.ms":    "0",
-	}, own: map[int]map[string]string{}}
-
-	for _, o := range options {
-		o(&cfg)
-	}
-
-	if cfg.postgres == nil {
-		cfg.postgres = testpg.Server(t)
-	}
-
-	c := &Cluster{Dir: dir, Postgres: cfg.postgres, env: cfg.env}
-	if cfg.program == "" {
-		cfg.program = Binary(t)
-	} else { // the schema that is there is of this tree's version
-		testpg.Exec(t, c.Postgres.URL(), "DROP SCHEMA public CASCADE; CREATE SCHEMA public")
-	}
-
-	c.cfg = cfg
-	for range n {
-		c.Add(t)
-	}
-	return c
-}
-
-// add starts one more broker.
-func (c *Cluster) add(t testing.TB, id int, cfg clusterConfig) {
-	t.Helper()
-	dir := filepath.Join(c.Dir, fmt.Sprintf("broker-%d", id))
-	if err := os.MkdirAll(dir, 0o755); err != nil {
-		t.Fatal(err)
-	}
-
-	logDir := filepath.Join(dir, "log")
-	if cfg.disks {
-		d := NewDisk(t, filepath.Join(dir, "disk"))
-		c.disks = append(c.disks, d)
-		logDir = filepath.Join(d.Path, "log")
-	}
-	c.logDirs = append(c.logDirs, logDir)
-
-	addr := FreeAddress(t)
-	set := map[string]string{"node.id": strconv.Itoa(id), "listeners": "PLAINTEXT://" + addr,
-		"varve.http.listen": "127.0.0.1:0",
-		"log.dirs":          logDir, "varve.metadata.url": c.Postgres.URL()}
-	if cfg.autoIDs {
-		delete(set, "node.id")
-	}
-
-	// Clients and other brokers connect to the advertised address. With the proxy's
-	// there, all of them can be cut off.
-	if cfg.proxies {
-		front := StartProxy(t, addr)
-		postgres, err := url.Parse(c.Postgres.URL())
-		if err != nil {
-			t.Fatal(err)
+	for _, name := range names {
+		ran := false
+		for _, b := range c.brokers {
+			if !b.Up() {
+				continue
+			}
+			err := b.Jobs.RunOnce(name)
+			if err != nil && !errors.Is(err, jobs.ErrSkipped) {
+				t.Fatalf("job %s of the broker in %s: %v", name, b.Dir, err)
+			}
+			ran = ran || err == nil
 		}
-		back := StartProxy(t, postgres.Host)
-		postgres.Host = back.Addr()
-		set["advertised.listeners"] = "PLAINTEXT://" + front.Addr()
-		set["varve.metadata.url"] = postgres.String()
-		c.listen = append(c.listen, front)
-		c.meta = append(c.meta, back)
+		if !ran {
+			t.Fatalf("no broker has run job %s", name)
+		}
 	}
-
-	// Options win over what is set above, and those of one broker over those of all.
-	maps.Copy(set, cfg.all)
-	maps.Copy(set, cfg.own[id])
-
-	config := filepath.Join(dir, "varve.properties")
-	var text strings.Builder
-	for _, name := range slices.Sorted(maps.Keys(set)) {
-		fmt.Fprintf(&text, "%s=%s\n", name, set[name])
-	}
-	if err := os.WriteFile(config, []byte(text.String()), 0o600); err != nil {
-		t.Fatal(err)
-	}
-
-	c.brokers = append(c.brokers, startBroker(t, cfg.program, dir, config, cfg.env))
 }
 
 // Broker is the broker with that node.id.
@@ -217,7 +90,7 @@ func (c *Cluster) Bootstrap() string {
 }
 
 // LogDir is the log directory of broker id.
-func (c *Cluster) LogDir(id int) string { return c.logDirs[id-1] }
+func (c *Cluster) LogDir(id int) string { return c.Broker(id).member.logDir }
 
 // Disk is the disk of that broker, with Disks.
 func (c *Cluster) Disk(id int) *Disk { return c.disks[id-1] }

@@ -1,6 +1,8 @@
-// Package testcluster runs real broker processes for the end-to-end tests: the varve binary of this
-// tree, built once per test process, and the reference Kafka of testdata/kafka, each in a directory
-// of its own on a port of its own.
+// Package testcluster runs brokers for tests. [New] builds a cluster with production defaults. Its
+// brokers are processes of this tree's varve, built once per test process, or run in the test's own
+// process with the option of package inprocess. This package does not import the broker, so tests
+// that only need a [Proxy] or a port link quickly. It also runs `varve dev` and the reference Kafka
+// of testdata/kafka.
 //
 // A [Broker] belongs to the test that started it: it is stopped by a cleanup of that test, and the
 // tail of its log is printed when the test failed. Methods end the test with t.Fatal when the
@@ -11,7 +13,5 @@
 // A program that is no test, such as bench, gets its brokers from [NewDev], [NewBroker] and
 // [NewKafka], and calls the methods that begin with Try: they return errors.
 //
-// A [Cluster] is several brokers with a Postgres of their own and one bucket; a package that starts
-// one has testcluster.Main(testpg.Main(m)) as its TestMain. A [Proxy] between them stands for the
-// network.
+// A package that starts a [Cluster] has testcluster.Main(testpg.Main(m)) as its TestMain.
 package testcluster

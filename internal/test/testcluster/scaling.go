@@ -33,18 +33,10 @@ func (c *Cluster) NodeID(t testing.TB, i int) (id int32) {
 	return id
 }
 
-// Add starts one more broker with the cluster's options.
-func (c *Cluster) Add(t testing.TB) {
-	t.Helper()
-	c.added++
-	c.add(t, c.added, c.cfg)
-}
-
 // Remove stops Broker(i) for good, and moves the later ones up. It needs AutoIDs, and neither
 // Proxies nor Disks.
 func (c *Cluster) Remove(t testing.TB, i int) {
 	t.Helper()
 	c.Broker(i).Stop(t)
 	c.brokers = slices.Delete(c.brokers, i-1, i)
-	c.logDirs = slices.Delete(c.logDirs, i-1, i)
 }

@@ -24,7 +24,7 @@ func (c *Cluster) Twin(t testing.TB, id int) *Broker {
 	// a clone has.
 	_ = exec.Command("cp", "-a", c.LogDir(id), filepath.Join(dir, "log")).Run()
 
-	text, err := os.ReadFile(filepath.Join(c.Broker(id).Dir, "varve.properties"))
+	text, err := os.ReadFile(c.ConfigFile(id))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -39,11 +39,11 @@ func (c *Cluster) Twin(t testing.TB, id int) *Broker {
 		lines = append(lines, line)
 	}
 
-	config := filepath.Join(dir, "varve.properties")
+	config := configFile(dir)
 	if err := os.WriteFile(config, []byte(strings.Join(lines, "")), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	twin := StartBroker(t, dir, config, c.env...)
+	twin := StartBroker(t, dir, config, c.cfg.env...)
 	if c.listen != nil {
 		c.Listener(id).Forward(twin.Addr)
 	}

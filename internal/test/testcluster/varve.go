@@ -55,12 +55,7 @@ func NewDev(binary, dir string, args ...string) *Broker {
 // listeners are set through it.
 func StartBroker(t testing.TB, dir, config string, env ...string) *Broker {
 	t.Helper()
-	return startBroker(t, Binary(t), dir, config, env)
-}
-
-func startBroker(t testing.TB, binary, dir, config string, env []string) *Broker {
-	t.Helper()
-	return begin(t, NewBroker(binary, dir, config, env...))
+	return begin(t, NewBroker(Binary(t), dir, config, env...))
 }
 
 // NewBroker returns a `varve broker --config FILE` that does not run yet. The caller has to end

@@ -1,0 +1,75 @@
+package testcluster
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"time"
+
+	"varve/internal/base/jobs"
+)
+
+// A Launcher starts a broker in this process, with b.Jobs, and sets the addresses of b. The broker
+// runs until ctx ends; wait returns when it has stopped.
+type Launcher func(ctx context.Context, b *Broker, configFile string, log io.Writer) (wait func() error, err error)
+
+// Launch runs the brokers in this process. Package inprocess supplies the Launcher.
+func Launch(l Launcher) ClusterOption { return func(c *clusterConfig) { c.launch = l } }
+
+var errNoProcess = errors.New("testcluster: signals need a broker that is a process")
+
+// embedded runs a broker in this process.
+type embedded struct {
+	launch Launcher
+	manual bool
+	cancel context.CancelFunc
+	ended  chan error // delivers the broker's result, and is closed then
+}
+
+func (e *embedded) pid() int { panic(errNoProcess) }
+
+func (e *embedded) start(b *Broker) error {
+	log, err := os.OpenFile(b.Log, os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o644)
+	if err != nil {
+		return err
+	}
+	if e.manual {
+		b.Jobs = &jobs.Manual{}
+	}
+
+	// Not the test's context: brokers stop after their clients.
+	ctx, cancel := context.WithCancel(context.Background())
+	defer time.AfterFunc(patience, cancel).Stop()
+	wait, err := e.launch(ctx, b, configFile(b.Dir), log)
+	if err != nil {
+		cancel()
+		return errors.Join(err, log.Close())
+	}
+
+	ended := make(chan error, 1)
+	e.cancel, e.ended = cancel, ended
+	go func() {
+		defer close(ended)
+		err := wait()
+		if err != nil {
+			fmt.Fprintln(log, "varve:", err)
+		}
+		ended <- errors.Join(err, log.Close())
+	}()
+	return nil
+}
+
+func (e *embedded) stop(_ *Broker, kill bool) error {
+	if kill {
+		return errNoProcess
+	}
+	e.cancel()
+	select {
+	case err := <-e.ended:
+		return err
+	case <-time.After(patience):
+		return fmt.Errorf("the broker did not stop within %v", patience)
+	}
+}
