@@ -15,6 +15,7 @@ import (
 	"github.com/google/uuid"
 	"github.com/klauspost/compress/zstd"
 
+	"varve/internal/inventory"
 	"varve/metadata"
 	"varve/tiering"
 )
@@ -94,10 +95,8 @@ func takenAt(key string) (time.Time, error) {
 // IsKey returns true if key is that of a checkpoint, of a part of one, of a journal of offsets, of
 // the last drill, or of the record of a restore.
 func IsKey(key string) bool {
-	_, err := takenAt(key)
-	_, isJournal := parseJournalKey(key)
-	return err == nil || isJournal || key == noteKey || strings.HasPrefix(key, partsPrefix) ||
-		strings.HasPrefix(key, restoresPrefix)
+	kind := inventory.OfKey(key)
+	return kind == inventory.Backups || kind == inventory.Restores
 }
 
 // table returns the table of that name, nil if there is none.

@@ -1,6 +1,7 @@
 package backup
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -128,6 +129,9 @@ func (d Drill) Run(ctx context.Context, now time.Time) (out Outcome, err error) 
 		warnOfDamage(d.Logger)(err)
 		damage = append(damage, err)
 	})
+	if err == nil {
+		err = d.checkCluster(ctx, c)
+	}
 	if err != nil {
 		return out, err
 	}
@@ -173,6 +177,16 @@ func (d Drill) Run(ctx context.Context, now time.Time) (out Outcome, err error) 
 	}
 	err = d.judge(ctx, suspects, &out)
 	return out, err
+}
+
+// checkCluster refuses the backup of another cluster. A live one without segments would seem to lack nothing in it.
+func (d Drill) checkCluster(ctx context.Context, c *Checkpoint) error {
+	im, err := d.Live.Snapshot(ctx)
+	if err == nil && im.ClusterID != c.ClusterID {
+		err = fmt.Errorf("the backup is of cluster %s, but the database is of cluster %s: check varve.bucket.url and "+
+			"varve.metadata.url", c.ClusterID, im.ClusterID)
+	}
+	return err
 }
 
 func (d Drill) reconcile(ctx context.Context, survey *Survey, restored Restored,
@@ -278,7 +292,7 @@ func (d Drill) readSample(ctx context.Context, restored Segments, suspects map[u
 			out.Read++
 		}
 		if ctx.Err() != nil || errors.Is(err, tiering.ErrUnavailable) {
-			return err
+			return cmp.Or(err, ctx.Err())
 		}
 		if err != nil {
 			suspects[rows[0].ID] = fmt.Sprintf("%s cannot be read: %v", tiering.LogKey(&rows[0]), err)

@@ -10,6 +10,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"varve/internal/base/jobs"
+	"varve/internal/inventory"
 	"varve/tiering"
 )
 
@@ -116,8 +117,25 @@ func (d *Driller) report(out Outcome, err error) {
 			"hint", "`varve restore --drill` names all of it; docs/runbooks.md says what to do if the bucket has "+
 				"lost an object")
 	default:
-		d.cfg.Logger.Info("a drill of the restore found nothing wrong", "took", took)
+		d.cfg.Logger.Info("a drill of the restore found nothing wrong", "took", took,
+			"not_checked", d.cfg.Drill.untried())
 	}
+}
+
+// untried returns the kinds of state whose restore d does not try.
+func (d Drill) untried() (kinds []inventory.Name) {
+	ok := inventory.Checked()
+	tried := inventory.Reports{inventory.Backups: ok, inventory.Segments: ok, inventory.Schemas: ok}
+	if d.Reconcile != nil {
+		tried[inventory.Tails] = ok
+	}
+	if d.Compare != nil {
+		tried[inventory.Topics] = ok
+	}
+	for _, u := range tried.Unchecked(inventory.Restore) {
+		kinds = append(kinds, u.Kind)
+	}
+	return kinds
 }
 
 // noteKey is the object that says when the last drill was. Its name does not begin as those of

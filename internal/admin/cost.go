@@ -16,6 +16,7 @@ import (
 	"varve/internal/bucket/cost"
 	"varve/internal/config"
 	"varve/internal/config/feature"
+	"varve/internal/inventory"
 	"varve/metadata"
 	"varve/tiering"
 )
@@ -165,12 +166,12 @@ func (c *costing) settingsOf(t *metadata.Topic, change map[string]string) *cost.
 		UndeleteDays:   c.settings.Undelete.Hours() / 24, Class: topic.StorageClass, Compress: topic.TierCompression}
 }
 
-// sizeOf returns the bytes of an account that is no topic.
-func (c *costing) sizeOf(ctx context.Context, kind, prefix string) (bytes float64, err error) {
-	if kind == cost.Tables { // they may have too many objects to list
+// sizeOf returns the bytes of a kind of objects other than segments.
+func (c *costing) sizeOf(ctx context.Context, k inventory.Kind) (bytes float64, err error) {
+	if k.Name == inventory.Tables { // they may have too many objects to list
 		return float64(c.tableBytes), nil
 	}
-	err = c.bucket.List(ctx, prefix, "", func(o tiering.ObjectInfo) bool { bytes += float64(o.Size); return true })
+	err = c.bucket.List(ctx, k.Prefix(), "", func(o tiering.ObjectInfo) bool { bytes += float64(o.Size); return true })
 	return bytes, err
 }
 
@@ -202,17 +203,24 @@ func (c *costing) addRest(ctx context.Context) {
 	}
 
 	other := c.account(cost.Other)
-	for kind, prefix := range tiering.AccountPrefixes() {
-		bytes, err := c.sizeOf(ctx, kind, prefix)
-		if err != nil {
-			bytes = math.NaN()
-			c.report.Note(fmt.Sprintf("The size of the %s is unknown: %s", kind, textfmt.OneLine(err)))
-		}
-		if (kind == cost.Schemas || kind == cost.Tables) && bytes == 0 { // an unused feature gets no row
-			other.Requests = other.Requests.Plus(c.counts.ByAccount[kind])
+	for _, k := range inventory.Kinds {
+		if k.Prefix() == "" {
 			continue
 		}
-		c.report.Add(kind, "", c.account(kind, cost.Cohort{LogBytes: bytes, StoredBytes: bytes}))
+		bytes, err := c.sizeOf(ctx, k)
+		if err != nil {
+			bytes = math.NaN()
+			c.report.Note(fmt.Sprintf("The size of the %s is unknown: %s", k.Name, textfmt.OneLine(err)))
+		}
+		stored := cost.Cohort{LogBytes: bytes, StoredBytes: bytes}
+		switch {
+		case k.Account == "":
+			other.Cohorts = append(other.Cohorts, stored)
+		case bytes == 0 && k.Name != inventory.Tails && k.Name != inventory.Backups: // an unused feature gets no row
+			other.Requests = other.Requests.Plus(c.counts.ByAccount[k.Account])
+		default:
+			c.report.Add(k.Account, "", c.account(k.Account, stored))
+		}
 	}
 	if c.tableBytes > 0 {
 		c.report.Note("The forecast leaves out the growth of tables. `varve table describe` prices each.")

@@ -124,7 +124,7 @@ func TestColdHistory(t *testing.T) {
 
 	awaitBackup(t, c.brokers[0])
 	c.says("restore --drill")
-	c.says("tier verify flights --sample 25%", "about 0.6 of 2.5 MB in colder", "not read: the records of 3 segments",
+	c.says("tier verify flights --sample 25%", "about 0.6 of 2.5 MB in colder", "segments.: the records of 3 segments",
 		"verified 1 segments")
 	if n := reads.Load(); n != 1 {
 		t.Errorf("%d cold objects were read, want 1", n)

@@ -16,6 +16,7 @@ import (
 	"varve/internal/bucket/buckets"
 	"varve/internal/client/kafkaops"
 	"varve/internal/config/configfile"
+	"varve/internal/inventory"
 	"varve/internal/store/postgres"
 	"varve/metadata"
 	"varve/tiering"
@@ -78,10 +79,25 @@ func Drill(ctx context.Context, o Options, connect func(context.Context) (*kgo.C
 	if n := len(trial.report.Tails.Recovered); n > 0 {
 		say("tail objects have later records of %s", textfmt.Count(n, "partition"))
 	}
-	say("%d segments were read as a sample\n", out.Read)
 	report := reportDrill(out, differences)
-	report.Tails = trial.report.Tails
+	report.Tails, report.NotChecked = trial.report.Tails, drilled.Unchecked(inventory.Restore)
+	for _, u := range report.NotChecked {
+		say("%s", u)
+	}
+	say("%d segments were read as a sample\n", out.Read)
 	return report, nil
+}
+
+// drilled says which steps of a restore a Drill has tried when it succeeds.
+var drilled = inventory.Reports{
+	inventory.Backups:      inventory.Checked(),
+	inventory.Segments:     inventory.Checked("the records outside the sample, which `varve tier verify` reads"),
+	inventory.Tails:        inventory.Checked(),
+	inventory.Topics:       inventory.Checked(),
+	inventory.Transactions: inventory.Skipped("how those end that are open in the bucket"),
+	inventory.Schemas:      inventory.Checked(),
+	inventory.Tables:       inventory.Checked("their files, which `varve tier verify` reads"),
+	inventory.Owner:        inventory.Skipped("the permission to write, which `varve bucket check` tests"),
 }
 
 // A tailDrill reads and checks the tail objects that a restore without disks would use. It makes no segments.
@@ -90,7 +106,7 @@ type tailDrill struct {
 	report *Report
 }
 
-// reconcile implements backup.Drill.Reconcile.
+// reconcile implements backup.Drill.Reconcile. It also tries the step of tables, which only reads the bucket.
 func (t *tailDrill) reconcile(ctx context.Context, survey *backup.Survey, restored backup.Restored,
 	c *backup.Checkpoint) (backup.Differences, map[metadata.TopicPartition]int64, error) {
 	t.DisksLost, t.report.checkpoint = true, c
@@ -102,6 +118,9 @@ func (t *tailDrill) reconcile(ctx context.Context, survey *backup.Survey, restor
 	targets, err := shipped.targets(ctx, d.Missing)
 	if err == nil {
 		err = shipped.index.Replay(ctx, targets, tiering.ReplayOptions{})
+	}
+	if err == nil {
+		err = t.reconcileTables(ctx, store, t.report)
 	}
 	t.report.addTails(targets, shipped.index.Damaged())
 	ends := map[metadata.TopicPartition]int64{}

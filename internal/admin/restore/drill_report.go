@@ -7,6 +7,7 @@ import (
 
 	"varve/backup"
 	"varve/internal/base/textfmt"
+	"varve/internal/inventory"
 )
 
 // A DrillReport is what JSON says of a drill.
@@ -22,6 +23,8 @@ type DrillReport struct {
 
 	Differences []difference `json:"differences"`
 	Tails       tailReport   `json:"tails"`
+
+	NotChecked []inventory.Unchecked `json:"not_checked,omitempty"` // Findings says nothing about this
 
 	outcome backup.Outcome
 }

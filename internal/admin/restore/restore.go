@@ -3,19 +3,16 @@
 package restore
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io"
 	"log/slog"
-	"os"
 	"time"
 
 	"github.com/google/uuid"
 
 	"varve/backup"
-	"varve/coordinator/txn"
 	"varve/internal/bucket/buckets"
 	"varve/internal/config/configfile"
 	"varve/internal/store/postgres"
@@ -113,31 +110,14 @@ func (o Options) restore(ctx context.Context, report *Report) error {
 	survey := backup.BeginSurvey(ctx, o.Bucket)
 	defer survey.Stop()
 
-	err = o.fill(ctx, report)
+	err = (&run{Options: o, cluster: cluster, owner: owner, survey: survey, report: report}).kinds(ctx)
 	switch {
+	case err == nil || errors.Is(err, errOvertaken):
+		return err
 	case isPostgresAway(err):
 		return mayBeRepeated(configfile.WrapMetadataError(err))
-	case err != nil:
-		return mayBeRepeated(buckets.Explain(err))
-	case report.Cluster != cluster:
-		return mayBeRepeated(fmt.Errorf("the newest backup was of cluster %s, and is of cluster %s now: stop the one "+
-			"that this bucket is not meant for", cluster, report.Cluster))
 	}
-
-	store, err := postgres.Open(ctx, postgres.Config{URL: o.MetadataURL, Logger: o.Log})
-	if err != nil {
-		return mayBeRepeated(configfile.WrapMetadataError(err))
-	}
-	defer store.Close()
-
-	differences, shipped, err := o.reconcile(ctx, survey, store, report)
-	if err == nil {
-		err = o.finish(ctx, owner, store, differences, shipped, report)
-	}
-	if err != nil && !errors.Is(err, errOvertaken) {
-		return mayBeRepeated(buckets.Explain(err))
-	}
-	return err
+	return mayBeRepeated(buckets.Explain(err))
 }
 
 func isPostgresAway(err error) bool {
@@ -199,92 +179,12 @@ func (o Options) fill(ctx context.Context, report *Report) error {
 	return nil
 }
 
-// finish tells what is missing, and opens the database to brokers.
-func (o Options) finish(ctx context.Context, owner tiering.Owner, store *postgres.Store,
-	d backup.Differences, shipped *tails, report *Report) (err error) {
-	var replayed []*tiering.ReplayTarget
-	if o.DisksLost {
-		if replayed, err = o.replayTails(ctx, owner, shipped, &d); err != nil {
-			return err
-		}
-		report.addTails(replayed, shipped.index.Damaged())
-	}
-	report.addDifferences(d)
-	if err := report.addHoles(ctx, store, d); err != nil {
-		return err
-	}
-	if err := keepMissing(ctx, store, d, report); err != nil {
-		return err
-	}
-
-	if o.DisksLost {
-		im, err := store.Snapshot(ctx)
-		if err != nil {
-			return err
-		}
-		if err := adoptUndeletions(ctx, store, im, d, shipped, report); err != nil {
-			return err
-		}
-		if err := giveUpDisks(ctx, store, report); err != nil {
-			return err
-		}
-		renamed := findRenamed(im, d)
-		shipped.addRenamed(im, renamed)
-		if err := forgetRenamed(ctx, store, renamed); err != nil {
-			return err
-		}
-		for _, t := range replayed {
-			d.Adopted = append(d.Adopted, t.Segments...)
-		}
-		if err := endCutTransactions(ctx, o.destination(), store, d.Adopted, report); err != nil {
-			return err
-		}
-	}
-
-	if err := o.fetchSchemas(ctx, store, report); err != nil {
-		return err
-	}
-	if err := o.reconcileTables(ctx, store, report); err != nil {
-		return err
-	}
-	if err := store.ReplaceTransactions(ctx, txn.Retire); err != nil {
-		return err
-	}
-
-	if o.Clone {
-		return o.finishClone(ctx, owner, store, report)
-	}
-	if err := holdObjects(ctx, o.Bucket, store, report); err != nil {
-		return err
-	}
-
-	// Of two restores from one bucket, the one counts that has taken it over last.
-	var other *tiering.OwnerError
-	if err := buckets.CheckClaim(ctx, o.Bucket, owner); errors.As(err, &other) {
-		return errOvertaken
-	} else if err != nil {
-		return err
-	}
-	return store.EndRestore(ctx, owner.Restore)
-}
-
 // destination returns the bucket of the restored cluster.
 func (o Options) destination() tiering.Bucket {
 	if o.Clone {
 		return o.own
 	}
 	return o.Bucket
-}
-
-// replayTails makes segments of the restored cluster from the tail objects.
-func (o Options) replayTails(ctx context.Context, owner tiering.Owner, shipped *tails,
-	d *backup.Differences) ([]*tiering.ReplayTarget, error) {
-	if o.Clone {
-		if err := o.markUnfinished(ctx); err != nil {
-			return nil, err
-		}
-	}
-	return shipped.replay(ctx, o.destination(), owner, cmp.Or(o.ScratchDir, os.TempDir()), d)
 }
 
 // giveUpDisks has all partitions and groups go on from what the bucket has.

@@ -82,13 +82,12 @@ func (v *Verification) announceCold(ctx context.Context, topics []Subject) error
 	return err
 }
 
-// printUnread says what the sample has left out.
-func (v *Verification) printUnread() error {
+// describeUnread says which segments the sample has left out, if any.
+func (v *Verification) describeUnread() string {
 	if len(v.unread) == 0 {
-		return nil
+		return ""
 	}
-	_, err := fmt.Fprintf(v.Out, "not read: the records of %s with %.1f MB. Their indexes and the sizes of their "+
-		"objects were checked; damage among these records would not be noticed\n",
-		textfmt.Count(len(v.unread), "segment"), float64(v.unreadBytes)/1e6)
-	return err
+	return fmt.Sprintf("the records of %s with %.1f MB. Their indexes and the sizes of their objects were checked; "+
+		"damage among these records would not be noticed", textfmt.Count(len(v.unread), "segment"),
+		float64(v.unreadBytes)/1e6)
 }

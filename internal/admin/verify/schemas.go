@@ -5,11 +5,23 @@ import (
 	"fmt"
 
 	"varve/internal/bucket/buckets"
+	"varve/internal/inventory"
 	"varve/internal/registry/changelog"
 )
 
 // schemas verifies the objects of the schema registry, and repairs them from Postgres.
-func (v *Verification) schemas(ctx context.Context) error {
+func (v *Verification) schemas(ctx context.Context, _ []Subject) (inventory.Report, error) {
+	if len(v.Topics) > 0 {
+		return ofNoTopic, nil
+	}
+	unread := 0
+	sample := func() bool {
+		chosen := v.Sample.next()
+		if !chosen {
+			unread++
+		}
+		return chosen
+	}
 	report := func(done, total int, problems []changelog.Problem) error {
 		for _, p := range problems {
 			found := Result{Schema: true, Object: p.Key, Problem: p.Key + " is damaged",
@@ -27,5 +39,6 @@ func (v *Verification) schemas(ctx context.Context) error {
 		_, err := fmt.Fprintf(v.Out, "checked %d of %d objects of the schema registry\n", done, total)
 		return err
 	}
-	return changelog.Verify(ctx, v.Store.Registry(), pacedBucket{v.bucket, v.limit}, v.Sample.next, report)
+	err := changelog.Verify(ctx, v.Store.Registry(), pacedBucket{v.bucket, v.limit}, sample, report)
+	return inventory.Checked(leftOut("the content of %s outside the sample", unread, "object")), err
 }

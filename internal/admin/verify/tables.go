@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"varve/internal/bucket/buckets"
+	"varve/internal/inventory"
 	"varve/internal/table"
 	"varve/tiering"
 )
@@ -40,6 +41,13 @@ func (v *Verification) addTableBytes(ctx context.Context, _ Subject, t table.Tab
 		v.total += o.Bytes
 	}
 	return nil
+}
+
+// tables verifies the tables of topics.
+func (v *Verification) tables(ctx context.Context, topics []Subject) (inventory.Report, error) {
+	err := v.eachTable(ctx, topics, v.table)
+	return inventory.Checked(leftOut("the content of %s outside the sample, or in --report from an earlier run",
+		v.unreadOfTables, "object")), err
 }
 
 // table checks the objects of t, and discards the lost ones, so that brokers write them again.
@@ -72,6 +80,7 @@ func (v *Verification) table(ctx context.Context, topic Subject, t table.Table) 
 	if err := v.discard(ctx, topic, lost); err != nil {
 		return err
 	}
+	v.unreadOfTables += checked - read - len(lost)
 	_, err := fmt.Fprintf(v.Out, "checked %d objects of the table of %s, %d of them only by their size\n", checked,
 		topic.Name, checked-read-len(lost))
 	return err

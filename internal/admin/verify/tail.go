@@ -10,6 +10,7 @@ import (
 
 	"varve/internal/base/textfmt"
 	"varve/internal/bucket/buckets"
+	"varve/internal/inventory"
 	"varve/metadata"
 	"varve/tiering"
 )
@@ -19,37 +20,41 @@ const tailRepair = "its records are safe again once their segments are uploaded;
 
 // tails verifies the tail objects with records of topics. Of the others, and outside the sample, it
 // checks only directories.
-func (v *Verification) tails(ctx context.Context, topics []Subject) error {
+func (v *Verification) tails(ctx context.Context, topics []Subject) (r inventory.Report, err error) {
 	var listed []tiering.ObjectInfo
-	err := v.bucket.List(ctx, tiering.TailPrefix, "", func(o tiering.ObjectInfo) bool {
+	err = v.bucket.List(ctx, tiering.TailPrefix, "", func(o tiering.ObjectInfo) bool {
 		if tiering.IsTailKey(o.Key) {
 			listed = append(listed, o)
 		}
 		return true
 	})
 	if err != nil || len(listed) == 0 {
-		return err
+		return inventory.Checked(), err
 	}
 
 	wanted := map[metadata.TopicID]bool{}
 	for _, t := range topics {
 		wanted[t.ID] = true
 	}
+	unread := map[string]bool{}
 	for i, o := range listed {
 		if i%100 == 99 {
 			_, _ = fmt.Fprintf(v.Out, "at tail object %d of %d\n", i+1, len(listed)) // the last line reports errors
 		}
 		sampled := v.Sample.next()
 		err := v.tail(ctx, o, func(id metadata.TopicID) bool {
+			if wanted[id] && !sampled {
+				unread[o.Key] = true
+			}
 			return sampled && wanted[id]
 		})
 		if err != nil {
-			return err
+			return r, err
 		}
 	}
 	_, err = fmt.Fprintf(v.Out, "checked the directories of %s, and the records of %d\n",
 		textfmt.Count(len(listed), "tail object"), v.tailObjects)
-	return err
+	return inventory.Checked(leftOut("the records of %s outside the sample", len(unread), "object")), err
 }
 
 // tail verifies one object. An error says that it cannot be told whether that is sound.

@@ -4,17 +4,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"strings"
 	"time"
 
 	"github.com/google/uuid"
 
-	"varve/backup"
 	"varve/internal/base/textfmt"
-	"varve/internal/bucket/buckets"
-	"varve/internal/inventory/tombstone"
-	"varve/internal/registry/changelog"
-	"varve/internal/table"
+	"varve/internal/inventory"
 	"varve/metadata"
 	"varve/tiering"
 )
@@ -75,7 +70,9 @@ func (v *Verification) findUnknownAmong(ctx context.Context, page []tiering.Obje
 	var suspects []tiering.ObjectInfo
 	var ids []uuid.UUID
 	for _, o := range page {
-		if now.Sub(o.Modified) < tiering.IntentGrace || isBesideSegments(o.Key) {
+		// The empty key is the folder that the bucket's URL names: consoles of stores make an object of it.
+		kind := inventory.OfKey(o.Key)
+		if now.Sub(o.Modified) < tiering.IntentGrace || o.Key == "" || kind != "" && kind != inventory.Segments {
 			continue
 		}
 		suspects = append(suspects, o)
@@ -107,15 +104,6 @@ func (v *Verification) findUnknownAmong(ctx context.Context, page []tiering.Obje
 		}
 	}
 	return nil
-}
-
-// isBesideSegments returns true for the key of what Varve keeps in the bucket beside segments: tail objects, schemas,
-// tables, backups, tombstones, the owner's mark, and what checks of the bucket have left. The empty key is that of the
-// folder that the bucket's URL names: consoles of stores make an object of it.
-func isBesideSegments(key string) bool {
-	_, _, ofTable := table.ParseKey(key) // brokers delete those that have no row
-	return key == "" || key == tiering.OwnerKey || strings.HasPrefix(key, buckets.CheckPrefix) || backup.IsKey(key) ||
-		strings.HasPrefix(key, tombstone.Prefix) || tiering.IsTailKey(key) || changelog.IsKey(key) || ofTable
 }
 
 // unknownSegment names an object of a segment without a row, and the offsets that the segment has.

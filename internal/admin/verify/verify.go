@@ -10,6 +10,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"os"
 	"time"
 
@@ -21,6 +22,7 @@ import (
 	"varve/internal/bucket/buckets"
 	"varve/internal/config"
 	"varve/internal/config/configfile"
+	"varve/internal/inventory"
 	"varve/internal/store/postgres"
 	"varve/metadata"
 	"varve/tiering"
@@ -80,13 +82,18 @@ type Verification struct {
 	unread      map[uuid.UUID]bool // the objects outside the sample in which nothing wrong was found
 	unreadBytes int64
 	coldBytes   int64
+	earlier     map[uuid.UUID]bool // sound as the report had it, without the segments that resumed has counted
+	resumed     int                // segments that were skipped because of the report
+	replaced    int                // segments that went away before they were read
+	unchecked   []inventory.Unchecked
 
 	Undelete   time.Duration      // for how long removed records can be restored
 	damaged    map[uuid.UUID]bool // the segments that this run has named
 	restorable map[string]int     // how many of the segments are OfDeletedTopic, and OfRemovedRecords
 
-	tailObjects int             // that were read whole
-	soundKeys   map[string]bool // the objects of tables that an earlier run has read
+	tailObjects    int             // that were read whole
+	soundKeys      map[string]bool // the objects of tables that an earlier run has read
+	unreadOfTables int             // objects of which only the size was checked
 
 	unknown      int // objects
 	unknownBytes int64
@@ -104,13 +111,15 @@ type Summary struct {
 	ColdBytes      int64 `json:"cold_bytes,omitempty"`      // of Bytes, in colder storage classes
 	UnreadSegments int   `json:"unread_segments,omitempty"` // outside the sample
 	UnreadBytes    int64 `json:"unread_bytes,omitempty"`
+
+	NotChecked []inventory.Unchecked `json:"not_checked,omitempty"` // Problems says nothing about this
 }
 
 // summary returns what the run has found.
 func (v *Verification) summary() Summary {
 	all := Summary{Segments: v.segments, Bytes: v.bytes, Problems: []Result{}, Unknown: []Result{},
-		TailObjects: v.tailObjects,
-		ColdBytes:   v.coldBytes, UnreadSegments: len(v.unread), UnreadBytes: v.unreadBytes}
+		TailObjects: v.tailObjects, NotChecked: v.unchecked,
+		ColdBytes: v.coldBytes, UnreadSegments: len(v.unread), UnreadBytes: v.unreadBytes}
 	for _, found := range v.findings {
 		if found.Unknown {
 			all.Unknown = append(all.Unknown, found)
@@ -178,30 +187,8 @@ func (v *Verification) run(ctx context.Context, names []string) (problems int, e
 		return 0, err
 	}
 
-	// The segments may take days, so the backup comes first.
 	began := time.Now()
-	if len(names) == 0 {
-		if err := v.backup(ctx); err != nil {
-			return v.problems, fmt.Errorf("reading the newest backup: %w", buckets.Explain(err))
-		}
-		if err := v.schemas(ctx); err != nil {
-			return v.problems, fmt.Errorf("reading schemas: %w", buckets.Explain(err))
-		}
-	}
-	if err := v.tails(ctx, topics); err != nil {
-		return v.problems, fmt.Errorf("reading tail objects: %w", buckets.Explain(err))
-	}
-	for _, t := range topics {
-		if err := v.topic(ctx, t); err != nil {
-			return v.problems, fmt.Errorf("after %d segments: %w", v.segments, buckets.Explain(err))
-		}
-	}
-	if err := v.eachTable(ctx, topics, v.table); err != nil {
-		return v.problems, fmt.Errorf("checking tables: %w", buckets.Explain(err))
-	}
-
-	_ = v.bar.Finish() // it only draws
-	if err := errors.Join(v.printRestorable(), v.printUnread()); err != nil {
+	if err := v.kinds(ctx, topics); err != nil {
 		return v.problems, err
 	}
 
@@ -217,6 +204,63 @@ func (v *Verification) run(ctx context.Context, names []string) (problems int, e
 		"MB\n", v.segments, float64(v.bytes)/1e6, time.Since(began).Round(time.Millisecond), v.problems, v.unknown,
 		float64(v.unknownBytes)/1e6)
 	return v.problems, err
+}
+
+// kinds verifies each kind of state, and says what that has left out.
+func (v *Verification) kinds(ctx context.Context, topics []Subject) error {
+	steps := map[inventory.Name]func(context.Context, []Subject) (inventory.Report, error){
+		inventory.Backups:  v.backup,
+		inventory.Segments: v.allSegments,
+		inventory.Tails:    v.tails,
+		inventory.Schemas:  v.schemas,
+		inventory.Tables:   v.tables,
+		inventory.Owner: func(context.Context, []Subject) (inventory.Report, error) {
+			return inventory.Checked(), nil // by run, before anything else
+		},
+	}
+	order, err := inventory.Order(inventory.Verify, steps)
+	if err != nil {
+		return err
+	}
+	reports := inventory.Reports{}
+	for _, kind := range order {
+		if reports[kind], err = steps[kind](ctx, topics); err != nil {
+			return fmt.Errorf("verifying %s: %w", kind, buckets.Explain(err))
+		}
+	}
+
+	_ = v.bar.Finish() // it only draws
+	v.unchecked = reports.Unchecked(inventory.Verify)
+	for _, u := range v.unchecked {
+		if _, err := fmt.Fprintln(v.Out, u); err != nil {
+			return err
+		}
+	}
+	return v.printRestorable()
+}
+
+// ofNoTopic is the report on state that belongs to no topic, if topics are named.
+var ofNoTopic = inventory.Skipped("only a run without topic names reads them")
+
+// leftOut returns a reason for inventory.Checked, or none if n is 0. format has one verb, for the count.
+func leftOut(format string, n int, noun string) string {
+	if n == 0 {
+		return ""
+	}
+	return fmt.Sprintf(format, textfmt.Count(n, noun))
+}
+
+// allSegments verifies the segments of topics.
+func (v *Verification) allSegments(ctx context.Context, topics []Subject) (r inventory.Report, err error) {
+	for _, t := range topics {
+		if err := v.topic(ctx, t); err != nil {
+			return r, fmt.Errorf("after %d segments: %w", v.segments, err)
+		}
+	}
+	return inventory.Checked(v.describeUnread(),
+		leftOut("%s that --report lists from an earlier run: give a new file to read all", v.resumed, "segment"),
+		leftOut("%s replaced or removed during the run: repeat it to read the replacements", v.replaced, "segment"),
+	), nil
 }
 
 // setRate sets the limit for the reads. If the default makes the run long, it says so.
@@ -256,6 +300,8 @@ func (v *Verification) openReport() (err error) {
 			v.soundKeys[known.Object] = known.Problem == ""
 		}
 	}
+
+	v.earlier = maps.Clone(v.sound)
 
 	// A run that was killed may have left half a line.
 	if torn {
@@ -351,6 +397,10 @@ func (v *Verification) segment(ctx context.Context, t Subject, row *metadata.Rem
 	defer func() { _ = v.bar.Add64(cmp.Or(row.StoredBytes, row.LogBytes) + row.IdxBytes) }() // as in bytesOf
 	objects := row.Objects()
 	if v.sound[row.ID] || v.sound[objects.ID] { // forks share objects, which are read once
+		if v.earlier[row.ID] || v.earlier[objects.ID] {
+			v.resumed++
+			delete(v.earlier, row.ID)
+		}
 		return nil
 	}
 
@@ -373,6 +423,7 @@ func (v *Verification) segment(ctx context.Context, t Subject, row *metadata.Rem
 	}
 	if err != nil {
 		if needed, listErr := v.IsNeeded(ctx, t, row); listErr != nil || !needed {
+			v.replaced++
 			return listErr
 		}
 		v.damaged[row.ID] = true

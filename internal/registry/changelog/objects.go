@@ -29,12 +29,6 @@ func parseKey(key string) (p position, ok bool) {
 	return p, err == nil && p.Epoch > 0 && p.Seq > 0 && keyOf(p) == key
 }
 
-// IsKey reports whether key names an entry in the bucket.
-func IsKey(key string) bool {
-	_, ok := parseKey(key)
-	return ok
-}
-
 func justBefore(p position) position { return position{Epoch: p.Epoch, Seq: max(p.Seq-1, 0)} }
 
 // A listing is a set of objects.

@@ -12,6 +12,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"varve/internal/inventory"
 	"varve/internal/store/db"
 	"varve/internal/store/schema"
 	"varve/metadata"
@@ -103,9 +104,7 @@ func readTables(ctx context.Context, tx pgx.Tx) ([]dumpedTable, error) {
 // copyStatement returns the statement that reads t.
 func (t dumpedTable) copyStatement(segmentsSince time.Time) string {
 	columns := quoteAll(t.Columns)
-
-	// The first two are large, and outdated within a minute. With the third a reader of the bucket could log in.
-	if t.Name == "broker_load" || t.Name == "tail_stream" || t.Name == "iceberg_secret" {
+	if !inventory.IsBackedUp(t.Name) {
 		return fmt.Sprintf(`COPY (SELECT %s FROM %s WHERE false) TO STDOUT`, columns, t.Name)
 	}
 	if t.Name != segmentTable || segmentsSince.IsZero() {

@@ -1,0 +1,151 @@
+package restore
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"os"
+
+	"github.com/google/uuid"
+
+	"varve/backup"
+	"varve/coordinator/txn"
+	"varve/internal/bucket/buckets"
+	"varve/internal/inventory"
+	"varve/internal/store/postgres"
+	"varve/metadata"
+	"varve/tiering"
+)
+
+// A run is what the steps of one restore share.
+type run struct {
+	Options
+	cluster uuid.UUID // of the backup
+	owner   tiering.Owner
+	survey  *backup.Survey
+	report  *Report
+
+	store       *postgres.Store          // set by backups
+	differences backup.Differences       // set by segments
+	shipped     *tails                   // set by segments, if the disks are lost
+	replayed    []metadata.RemoteSegment // set by tails
+}
+
+// kinds restores each kind of state, in the inventory's order.
+func (r *run) kinds(ctx context.Context) error {
+	steps := map[inventory.Name]func(context.Context) error{
+		inventory.Backups:      r.backups,
+		inventory.Segments:     r.segments,
+		inventory.Tails:        r.tails,
+		inventory.Topics:       r.topics,
+		inventory.Transactions: r.transactions,
+		inventory.Schemas:      func(ctx context.Context) error { return r.fetchSchemas(ctx, r.store, r.report) },
+		inventory.Tables:       func(ctx context.Context) error { return r.reconcileTables(ctx, r.store, r.report) },
+		inventory.Owner:        r.admitBrokers,
+	}
+	order, err := inventory.Order(inventory.Restore, steps)
+	for _, kind := range order {
+		if err = steps[kind](ctx); err != nil {
+			break
+		}
+	}
+	if r.store != nil {
+		r.store.Close()
+	}
+	return err
+}
+
+// backups fills the database, and opens it.
+func (r *run) backups(ctx context.Context) (err error) {
+	if err := r.fill(ctx, r.report); err != nil {
+		return err
+	}
+	if r.report.Cluster != r.cluster {
+		return fmt.Errorf("the newest backup was of cluster %s, and is of cluster %s now: stop the one that this "+
+			"bucket is not meant for", r.cluster, r.report.Cluster)
+	}
+	r.store, err = postgres.Open(ctx, postgres.Config{URL: r.MetadataURL, Logger: r.Log})
+	return err
+}
+
+func (r *run) segments(ctx context.Context) (err error) {
+	r.differences, r.shipped, err = r.reconcile(ctx, r.survey, r.store, r.report)
+	return err
+}
+
+// tails makes segments of the restored cluster from the tail objects.
+func (r *run) tails(ctx context.Context) error {
+	if !r.DisksLost {
+		return nil
+	}
+	if r.Clone {
+		if err := r.markUnfinished(ctx); err != nil {
+			return err
+		}
+	}
+	targets, err := r.shipped.replay(ctx, r.destination(), r.owner, cmp.Or(r.ScratchDir, os.TempDir()), &r.differences)
+	if err != nil {
+		return err
+	}
+	r.report.addTails(targets, r.shipped.index.Damaged())
+	for _, t := range targets {
+		r.replayed = append(r.replayed, t.Segments...)
+	}
+	return nil
+}
+
+// topics tells what is missing. Without disks, it has topics and groups continue from what the bucket has.
+func (r *run) topics(ctx context.Context) error {
+	d := r.differences
+	r.report.addDifferences(d)
+	if err := r.report.addHoles(ctx, r.store, d); err != nil {
+		return err
+	}
+	if err := keepMissing(ctx, r.store, d, r.report); err != nil || !r.DisksLost {
+		return err
+	}
+
+	im, err := r.store.Snapshot(ctx)
+	if err != nil {
+		return err
+	}
+	if err := adoptUndeletions(ctx, r.store, im, d, r.shipped, r.report); err != nil {
+		return err
+	}
+	if err := giveUpDisks(ctx, r.store, r.report); err != nil {
+		return err
+	}
+	renamed := findRenamed(im, d)
+	r.shipped.addRenamed(im, renamed)
+	return forgetRenamed(ctx, r.store, renamed)
+}
+
+func (r *run) transactions(ctx context.Context) error {
+	if r.DisksLost {
+		err := endCutTransactions(ctx, r.destination(), r.store, append(r.differences.Adopted, r.replayed...), r.report)
+		if err != nil {
+			return err
+		}
+	}
+	return r.store.ReplaceTransactions(ctx, txn.Retire)
+}
+
+// admitBrokers ends the restore.
+func (r *run) admitBrokers(ctx context.Context) error {
+	if r.Clone {
+		return r.finishClone(ctx, r.owner, r.store, r.report)
+	}
+	if err := holdObjects(ctx, r.Bucket, r.store, r.report); err != nil {
+		return err
+	}
+
+	// Of two restores from one bucket, the one counts that has taken it over last.
+	var other *tiering.OwnerError
+	if err := buckets.CheckClaim(ctx, r.Bucket, r.owner); errors.As(err, &other) {
+		return errOvertaken
+	} else if err != nil {
+		return err
+	}
+	return r.store.EndRestore(ctx, r.owner.Restore)
+}
