@@ -31,12 +31,14 @@ golangci-lint:
 	.ci/lint
 
 apidiff:
+	go test -C .ci/apicompare ./...
 	.ci/apidiff
+	go run -C .ci/apicompare ./optional "$(CURDIR)"
 
 vet:
 	go vet $(PACKAGES)
 	go vet -tags e2e ./e2e/...
-	go vet -C .ci/apicompare .
+	go vet -C .ci/apicompare ./...
 
 staticcheck:
 	go run honnef.co/go/tools/cmd/staticcheck@v0.8.2 ./...

@@ -1,13 +1,15 @@
-// Apicompare prints the incompatible changes between the modules in two directories.
+// Apicompare prints the changes between the modules in two directories: incompatible ones after "- ",
+// and additions after "+ ".
 //
-// Unlike the apidiff command, it follows a type that has moved below its package's internal directory
-// and left an alias behind. So the fields and methods of such a type are still compared.
+// Unlike the apidiff command, it follows aliases of internal types, so their fields and methods are
+// compared, and it ignores where below internal a package lies.
 package main
 
 import (
 	"fmt"
 	"go/types"
 	"os"
+	"slices"
 	"strings"
 
 	"golang.org/x/exp/apidiff"
@@ -33,7 +35,22 @@ func run(dirs []string) error {
 	if err != nil {
 		return err
 	}
-	return apidiff.ModuleChanges(old, current).TextIncompatible(os.Stdout, false)
+	for _, line := range changes(old, current) {
+		fmt.Println(line)
+	}
+	return nil
+}
+
+func changes(old, current *apidiff.Module) (lines []string) {
+	for _, c := range apidiff.ModuleChanges(old, current).Changes {
+		sign := "- "
+		if c.Compatible {
+			sign = "+ "
+		}
+		lines = append(lines, sign+c.Message)
+	}
+	slices.Sort(lines)
+	return lines
 }
 
 // read returns the public packages of a module.
@@ -49,12 +66,32 @@ func read(dir string) (*apidiff.Module, error) {
 
 	module := &apidiff.Module{Path: all[0].Module.Path}
 	for _, p := range all {
-		if !strings.Contains(p.PkgPath+"/", "/internal/") {
+		if !isInternal(p.Types) && p.Name != "main" {
 			adoptAliased(p.Types)
 			module.Packages = append(module.Packages, p.Types)
 		}
 	}
+	for _, p := range all {
+		if isInternal(p.Types) {
+			dropDirectory(p.Types)
+		}
+	}
 	return module, nil
+}
+
+func isInternal(p *types.Package) bool {
+	return p != nil && strings.Contains(p.Path()+"/", "/internal/")
+}
+
+// dropDirectory gives the types of p a path that has only the package's name. Callers cannot name
+// these types, so a move breaks none of them.
+func dropDirectory(p *types.Package) {
+	flat := types.NewPackage("internal/"+p.Name(), p.Name())
+	for _, name := range p.Scope().Names() {
+		if t, ok := p.Scope().Lookup(name).(*types.TypeName); ok && t.Pkg() == p {
+			*t = *types.NewTypeName(t.Pos(), flat, name, t.Type())
+		}
+	}
 }
 
 // adoptAliased makes the internal types that p exports by an alias look as if p declared them.
@@ -65,7 +102,7 @@ func adoptAliased(p *types.Package) {
 			continue
 		}
 		named, ok := types.Unalias(alias.Type()).(*types.Named)
-		if ok && named.Obj().Pkg() != nil && strings.HasPrefix(named.Obj().Pkg().Path(), p.Path()+"/internal/") {
+		if ok && isInternal(named.Obj().Pkg()) {
 			*named.Obj() = *types.NewTypeName(alias.Pos(), p, name, named)
 		}
 	}
