@@ -46,7 +46,7 @@ var erasureID = regexp.MustCompile(`[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}`)
 // backupInterval is a setting that the first release does not know.
 const backupInterval = "varve.backup.interval.ms"
 
-func deploy(t *testing.T, r release) *deployment {
+func deploy(t *testing.T, r release, more ...testcluster.ClusterOption) *deployment {
 	t.Helper()
 	d := &deployment{cluster: &cluster{t: t}, release: r, db: newDatabase(t, r), program: r.program(t),
 		level: r.level, topics: map[string]*topic{}}
@@ -58,7 +58,7 @@ func deploy(t *testing.T, r release) *deployment {
 	if r.level > feature.Initial {
 		options = append(options, testcluster.Set(backupInterval, "500"))
 	}
-	d.Cluster = testcluster.StartCluster(t, t.TempDir(), brokers, options...)
+	d.Cluster = testcluster.StartCluster(t, t.TempDir(), brokers, append(options, more...)...)
 	d.connect()
 	return d
 }
@@ -179,6 +179,12 @@ func (d *deployment) restoreFrom(backups []string) {
 			d.must(os.Remove(path))
 		}
 	}
+	d.restore()
+}
+
+// restore loses the disks and the database of stopped brokers, and restores with the new build.
+func (d *deployment) restore() {
+	d.t.Helper()
 	d.program = testcluster.Binary(d.t)
 	for i, b := range d.Brokers() {
 		d.must(os.RemoveAll(d.LogDir(i + 1)))

@@ -4,7 +4,7 @@
 // package. The released binaries are built from this repository's own history, once into the user's
 // cache, so the clone must have it:
 //
-//	go test -tags e2e ./e2e/upgrade                              both releases
+//	go test -tags e2e ./e2e/upgrade                              all releases
 //	go test -tags e2e ./e2e/upgrade -run TestUpgrade -logs -v    prints what the brokers said, too
 //
 // A new release is one more line in releases.

@@ -23,7 +23,7 @@ func TestHistoryInPlace(t *testing.T) {
 		d.writeHistory("early", "late")
 		d.upgrade()
 
-		d.tool(0, "would be raised", "cluster", "upgrade", "--dry-run", "--config", d.config(1))
+		d.checkLevelWaits(r, false)
 		d.useHistory("early")
 		d.raise()
 		d.useHistory("late")

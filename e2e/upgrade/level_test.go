@@ -24,6 +24,10 @@ func (c *cluster) tool(wantCode int, want string, args ...string) {
 func (c *cluster) checkLevelWaits(r release, mixed bool) {
 	c.t.Helper()
 	for _, where := range [][]string{{"--config", c.config(1)}, {"--bootstrap", c.Bootstrap()}} {
+		if r.level == feature.Newest {
+			c.tool(0, "already", "cluster", "upgrade", where[0], where[1])
+			continue
+		}
 		if mixed {
 			c.tool(1, "too new for broker 2", "cluster", "upgrade", where[0], where[1])
 		} else {
@@ -35,8 +39,10 @@ func (c *cluster) checkLevelWaits(r release, mixed bool) {
 
 func (c *cluster) raiseLevel(r release) {
 	c.t.Helper()
-	c.tool(0, fmt.Sprintf("is raised from %d to %d", r.level, feature.Newest), "cluster", "upgrade", "--bootstrap",
-		c.Bootstrap())
+	if r.level < feature.Newest {
+		c.tool(0, fmt.Sprintf("is raised from %d to %d", r.level, feature.Newest), "cluster", "upgrade", "--bootstrap",
+			c.Bootstrap())
+	}
 	c.tool(0, "already", "cluster", "upgrade", "--config", c.config(1))
 }
 

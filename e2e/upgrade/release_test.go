@@ -26,13 +26,22 @@ type release struct {
 var releases = []release{
 	{commit: "4e95ecd1343dac6077abe306b9fad92d7044cd80", schema: 12, level: feature.Initial},
 	{commit: "86d9cafb5c69821a9d9fbc0e7829010fdc4d424b", schema: 28, level: feature.Transactions},
+	{commit: "cb6c68d2ae535b29a892763f00328a1da65984bb", schema: 43, level: feature.Enforced},
 }
 
 func (r release) String() string { return r.commit[:7] }
 
 // eachRelease runs a test for every release.
 func eachRelease(t *testing.T, test func(t *testing.T, r release)) {
+	eachReleaseFrom(t, feature.Initial, test)
+}
+
+// eachReleaseFrom runs a test for every release that supports a level.
+func eachReleaseFrom(t *testing.T, level feature.Level, test func(t *testing.T, r release)) {
 	for _, r := range releases {
+		if r.level < level {
+			continue
+		}
 		t.Run(r.String(), func(t *testing.T) {
 			t.Parallel()
 			r.require(t)

@@ -51,12 +51,17 @@ var examples = map[string]string{
 	"replica.selector.class":                  "org.apache.kafka.common.replica.RackAwareReplicaSelector",
 	"follower.replication.throttled.replicas": "*", "leader.replication.throttled.replicas": "*",
 	"super.users": "User:admin", "varve.console.hosts": "console.example.com",
+	"max.connections.per.ip.overrides": "127.0.0.2:200", "varve.api.enable": "true", "varve.balance": "full",
+	"varve.registry.listen": "127.0.0.1:0", "varve.registry.hosts": "registry.example.com",
+	"varve.registry.advertised.url": "http://registry.example.com", "varve.registry.listener": "PLAINTEXT",
+	"varve.table.catalog.enable": "true", "varve.tier.prices": "STANDARD.storage=0.021",
+	"varve.tier.storage.class": "STANDARD",
 }
 
 // givenEmpty are the beginnings of names whose values would need logins, certificates or other
 // files. The suites security and postgres give them real ones.
-var givenEmpty = regexp.MustCompile(`^(ssl\.|sasl\.|authorizer\.|delegation\.|inter\.broker\.|` +
-	`varve\.(audit\.|console\.listener|metadata\.password\.))`)
+var givenEmpty = regexp.MustCompile(`^(ssl\.|sasl\.|authorizer\.|delegation\.|inter\.broker\.|cordoned\.|` +
+	`varve\.(audit\.|console\.listener|metadata\.password\.|oauthbearer\.|ssl\.|bucket\.source\.))`)
 
 // hidden are the settings that a broker describes to no client.
 var hidden = []string{"sasl.jaas.config", "varve.metadata.password.command", "varve.metadata.password.file"}
@@ -71,6 +76,7 @@ func TestEverySetting(t *testing.T) {
 			t.Fatal("the release's docs/configuration.md has no topic settings")
 		}
 
+		ofTopic, _, _ = strings.Cut(ofTopic, "\n## Group settings\n")
 		broker := defaults(t, ofBroker)
 		var file strings.Builder
 		for name, value := range broker {

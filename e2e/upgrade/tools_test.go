@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 
+	"varve/internal/config/feature"
 	"varve/tiering"
 )
 
@@ -52,19 +53,19 @@ func (s state) addJSON(path string, value any) {
 
 // compareDumps stops the brokers and wants `varve log dump` to print of their files what it printed
 // in the release: scripts read it.
-func (c *cluster) compareDumps(released, built string) {
+func (c *cluster) compareDumps(r release, released, built string) {
 	c.t.Helper()
 	c.StopAll(c.t)
 	partitions, err := filepath.Glob(filepath.Join(c.LogDir(1), "*-[0-9]*"))
 	c.must(err)
 	bundles, err := filepath.Glob(filepath.Join(c.Dir, "bucket", "*", "*", "*", "*.idx"))
 	c.must(err)
-	bundles = slices.DeleteFunc(bundles, func(path string) bool { // no release reads what feature level 3 compresses
+	bundles = slices.DeleteFunc(bundles, func(path string) bool {
 		data, err := os.ReadFile(path)
 		c.must(err)
 		b, err := tiering.Decode(data)
 		c.must(err)
-		return b.Segment.StoredBytes > 0
+		return b.Segment.StoredBytes > 0 && r.level < feature.CompressedSegments // the release cannot read it
 	})
 	if len(partitions) == 0 || len(bundles) == 0 {
 		c.t.Errorf("%d partitions and %d index bundles below %s", len(partitions), len(bundles), c.Dir)

@@ -33,6 +33,7 @@ type topic struct {
 	committed          int64 // by the group; 0: nothing
 	localFrom          int64 // the first offset that stays out of the bucket; 0: all are uploaded soon
 	compacted, deleted bool
+	tailOnly           bool   // no segment is uploaded
 	fork               string // that shares its objects
 }
 
@@ -172,7 +173,7 @@ func (d *deployment) roll(name string) {
 func (d *deployment) awaitUploads() {
 	d.t.Helper()
 	for name, t := range d.topics {
-		if t.deleted || t.compacted && d.level == feature.Initial {
+		if t.deleted || t.tailOnly || t.compacted && d.level == feature.Initial {
 			continue
 		}
 		testcluster.Eventually(d.t, wait, func() error {
@@ -236,6 +237,7 @@ func (d *deployment) checkTopics(when string) {
 		for name := range topics {
 			got[name] = offsets[name][0].At
 		}
+		delete(got, deadLetters) // brokers write it
 		if err == nil && !maps.Equal(got, want) {
 			err = fmt.Errorf("%s: the topics and the group's offsets are %v, want %v", when, got, want)
 		}

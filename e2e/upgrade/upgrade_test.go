@@ -5,6 +5,7 @@ package upgrade
 import (
 	"testing"
 
+	"varve/internal/config/feature"
 	"varve/internal/test/testcluster"
 	"varve/internal/test/testenv"
 )
@@ -45,6 +46,8 @@ func TestUpgrade(t *testing.T) {
 
 			if step.program == built {
 				c.checkLevelWaits(r, step.name == "mixed")
+			}
+			if step.program == built && r.level < feature.ShareGroups {
 				c.checkQueuesRefused(step.brokers)
 			}
 			c.repeatBatches(step.name)
@@ -65,8 +68,10 @@ func TestUpgrade(t *testing.T) {
 		c.checkQueuesWork()
 		clients.end()
 		c.compareStatus(released, built)
-		c.compareDumps(released, built)
+		c.compareDumps(r, released, built)
 		c.judgeLogs()
-		c.checkRefused(released)
+		if r.level < feature.Newest {
+			c.checkRefused(released)
+		}
 	})
 }
