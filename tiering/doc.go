@@ -18,7 +18,12 @@
 //     them, and what only a local disk has of it stays there until then.
 //
 // This package is the public API, and assembles the parts. The work is done below internal, where the
-// aliases here have their full documentation; docs/architecture.md lists these packages.
+// aliases here have their full documentation. Each of those packages imports only earlier ones:
+//
+//	segment
+//	manifest, tail
+//	reader, tier, replay
+//	upload, retention, rewrite, rebuild, clone, ship
 //
 // Drivers are sub-packages named after what they depend on: file, minio, s3; buckettest is the
 // suite that all of them pass.

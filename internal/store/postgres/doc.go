@@ -1,5 +1,7 @@
-// Package postgres keeps the cluster's metadata in Postgres. Only it and its internal packages know
-// SQL; docs/architecture.md lists them.
+// Package postgres keeps the cluster's metadata in Postgres. Only the packages of internal/store know
+// SQL. Store opens the connections and embeds their Store types; what one needs in another's
+// transaction is a function. Each imports only earlier ones: db, schema, (access, shares, schemas,
+// tables), groups, txn, image, deletions, cluster, topics, manifest, erase, clone, reconcile, restore.
 //
 // Postgres is the only authority for who may decide: every write carries an epoch (of the
 // controller, the broker, the leader or the shard) in its WHERE clause, and all clocks are

@@ -64,7 +64,7 @@ var partOrder = map[string]map[string]int{
 }
 
 const whyPartOrder = "a part of the metadata store or the tier imports only those of lower rank in partOrder, so " +
-	"that operations do not depend on each other; add a new part there and to docs/architecture.md"
+	"that operations do not depend on each other; add a new part there and to its doc.go"
 
 // A ban keeps an import in the rooms that it names.
 type ban struct {
