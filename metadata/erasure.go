@@ -84,13 +84,13 @@ type ErasurePartition struct {
 type VersionsStep int16
 
 const (
-	// VersionsUnchecked says that the bucket cannot have any, or no leader has said that it will look.
+	// VersionsUnchecked says that no leader has said that it will look.
 	VersionsUnchecked VersionsStep = 0
 	// VersionsPlanned says that the leader looks when the old objects are deleted.
 	VersionsPlanned VersionsStep = 1
 	// VersionsDue says that they are deleted.
 	VersionsDue VersionsStep = 2
-	// VersionsChecked says that the leader has deleted what it could.
+	// VersionsChecked says that the leader has deleted what it could, or that the bucket cannot have any.
 	VersionsChecked VersionsStep = 3
 )
 

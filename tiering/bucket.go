@@ -8,6 +8,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"varve/internal/bucket"
 	"varve/internal/bucket/cost"
 	"varve/internal/bucket/objstore"
 )
@@ -98,7 +99,7 @@ func Claim(ctx context.Context, b Bucket, owner Owner,
 
 // Counted returns b with metrics of its requests by operation.
 func Counted(b Bucket, reg prometheus.Registerer) Bucket {
-	return objstore.Counted(b, reg, func(string, cost.Requests) {})
+	return bucket.Of(b).Metered(reg, func(string, cost.Requests) {})
 }
 
 // EachPart is for drivers that put large objects in parts, one after another.

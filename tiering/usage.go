@@ -3,8 +3,8 @@ package tiering
 import (
 	"github.com/prometheus/client_golang/prometheus"
 
+	"varve/internal/bucket"
 	"varve/internal/bucket/cost"
-	"varve/internal/bucket/objstore"
 	"varve/internal/inventory"
 	"varve/tiering/internal/segment"
 )
@@ -31,7 +31,7 @@ func Metered(b Bucket, reg prometheus.Registerer, meter *cost.Meter) Bucket {
 		}
 		return inventory.AccountOf(key)
 	}
-	return objstore.Counted(b, reg, func(key string, r cost.Requests) { meter.Add(accountOf(key), r) })
+	return bucket.Of(b).Metered(reg, func(key string, r cost.Requests) { meter.Add(accountOf(key), r) })
 }
 
 // CompressionRatio returns the share of its size that a segment like sample takes when it is compressed.

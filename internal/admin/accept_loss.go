@@ -85,7 +85,7 @@ func (s *Service) findLosses(ctx context.Context, name string) ([]metadata.Remot
 	}
 
 	search := lossSearch{store: s.Store}
-	if search.bucket, err = OpenOwnBucket(ctx, s.Config, s.Store); err != nil {
+	if search.bucket, err = s.OwnBucket(ctx); err != nil {
 		return nil, err
 	}
 	if search.irreplaceable, err = s.Store.ReportedSegments(ctx, topic.ID); err != nil {

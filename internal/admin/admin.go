@@ -8,6 +8,7 @@ package admin
 import (
 	"log/slog"
 
+	"varve/internal/bucket/objstore"
 	"varve/internal/config"
 	"varve/internal/store/postgres"
 )
@@ -17,6 +18,7 @@ import (
 type Service struct {
 	Config *config.Broker
 	Store  *postgres.Store // only GroupOffsets works without one
+	Bucket objstore.Bucket // the broker's handle; nil: operations open that of Config
 	Log    *slog.Logger
 	Ask    askBroker // nil: connect to the brokers as the broker of Config would
 }

@@ -12,7 +12,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"varve/internal/base/textfmt"
-	"varve/internal/bucket/buckets"
 	"varve/internal/bucket/cost"
 	"varve/internal/config"
 	"varve/internal/config/feature"
@@ -82,7 +81,7 @@ func (s *Service) Cost(ctx context.Context, who Caller, req CostRequest, progres
 	if c.tableBytes, err = s.Store.Tables().StoredBytes(ctx); err != nil {
 		return nil, err
 	}
-	if c.bucket, err = buckets.OpenCluster(ctx, s.Config.BucketURL, s.Config.BucketSourceURL); err != nil {
+	if c.bucket, err = s.openBucket(ctx); err != nil {
 		return nil, err
 	}
 

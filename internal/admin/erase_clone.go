@@ -17,7 +17,7 @@ func (s *Service) addSource(ctx context.Context, r *Receipt) error {
 	if err != nil || clonedFrom == uuid.Nil || r.DoneAt == nil || r.DryRun {
 		return err
 	}
-	bucket, err := OpenOwnBucket(ctx, s.Config, s.Store)
+	bucket, err := s.OwnBucket(ctx)
 	if err != nil {
 		return err
 	}
@@ -30,7 +30,7 @@ func (s *Service) addSource(ctx context.Context, r *Receipt) error {
 		if p.Object == "" {
 			continue
 		}
-		_, err := buckets.SourceOf(bucket).Stat(ctx, p.Object)
+		_, err := bucket.Source().Stat(ctx, p.Object)
 		if err == nil {
 			p.State, p.KeptBecause, kept = "kept", why, true
 		} else if !errors.Is(err, tiering.ErrNotFound) {

@@ -9,7 +9,6 @@ import (
 
 	"github.com/google/uuid"
 
-	"varve/internal/bucket/buckets"
 	"varve/internal/store/postgres"
 	"varve/internal/table"
 	"varve/metadata"
@@ -78,7 +77,7 @@ func (s *Service) readReceipt(ctx context.Context, state postgres.ErasureState) 
 		return nil, err
 	}
 
-	r := newReceipt(state, byVersion(places), related, s.unknownVersions(state))
+	r := newReceipt(state, byVersion(places), related, unknownVersions(state))
 	for _, t := range deleted {
 		if t.ID != state.TopicID {
 			r.Namesakes = append(r.Namesakes, t.ID)
@@ -92,19 +91,17 @@ func (s *Service) readReceipt(ctx context.Context, state postgres.ErasureState) 
 }
 
 // unknownVersions returns, by partition, why an erasure that has ended cannot tell which old
-// versions the bucket has.
-func (s *Service) unknownVersions(state postgres.ErasureState) map[int32]string {
-	u, err := buckets.ParseURL(s.Config.BucketURL)
-	hasNone := s.Config.BucketURL == "" || err == nil && u.Scheme == "file"
-
+// versions the bucket has. Only what its leaders have recorded counts.
+func unknownVersions(state postgres.ErasureState) map[int32]string {
 	unknown := map[int32]string{}
 	for _, p := range state.Partitions {
 		switch {
 		case state.DoneAt == nil:
 		case p.VersionsUnknown != "":
 			unknown[p.Partition] = p.VersionsUnknown
-		case p.Versions != metadata.VersionsChecked && !hasNone:
-			unknown[p.Partition] = "brokers of an earlier release have not looked for them: upgrade all brokers"
+		case p.Versions != metadata.VersionsChecked:
+			unknown[p.Partition] = "a broker of an earlier release has not recorded a check for them: upgrade all " +
+				"brokers that still run one"
 		}
 	}
 	return unknown

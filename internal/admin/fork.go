@@ -46,11 +46,11 @@ type forkRun struct {
 	allowGaps bool // see refuseGap
 	compacted bool // the bucket has the copy of a compacted log; known when the uploads are done
 
-	cfg    *config.Broker
-	store  *postgres.Store
-	caller Caller
-	bucket tiering.Bucket
-	forker *tiering.Forker
+	service *Service
+	store   *postgres.Store
+	caller  Caller
+	bucket  tiering.Bucket
+	forker  *tiering.Forker
 }
 
 // A forkedPartition is what the fork has of one partition: the records in [start, end).
@@ -80,7 +80,7 @@ func (f *forkRun) run(ctx context.Context) error {
 
 	// The topic's settings are worked out as a broker does it, with the defaults that kafka-configs
 	// has set for the cluster.
-	brokers := f.cfg.WithDynamic(im.BrokerConfigs[metadata.NoBroker], nil)
+	brokers := f.service.Config.WithDynamic(im.BrokerConfigs[metadata.NoBroker], nil)
 	settings := brokers.Topic(topic.Configs)
 	if err := f.checkOriginal(topic, settings); err != nil {
 		return err
@@ -92,7 +92,7 @@ func (f *forkRun) run(ctx context.Context) error {
 		return err
 	}
 
-	if f.bucket, err = OpenOwnBucket(ctx, f.cfg, f.store); err != nil {
+	if f.bucket, err = f.service.OwnBucket(ctx); err != nil {
 		return err
 	}
 	f.forker = tiering.NewForker(f.bucket, f.store, config.Milliseconds(brokers.ProducerIDExpirationMs))

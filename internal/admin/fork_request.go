@@ -47,7 +47,7 @@ func (s *Service) Fork(ctx context.Context, who Caller, req ForkRequest, progres
 	}
 
 	f := forkRun{topic: req.Topic, as: req.As, until: math.MaxInt64, ends: req.Ends, dryRun: req.DryRun,
-		out: progress.Lines(), allowGaps: req.AllowGaps, cfg: s.Config, store: s.Store, caller: who}
+		out: progress.Lines(), allowGaps: req.AllowGaps, service: s, store: s.Store, caller: who}
 	if req.At != nil {
 		f.until = req.At.UnixMilli()
 	}

@@ -41,12 +41,9 @@ func (s *Service) GroupOffsets(ctx context.Context, who Caller, req OffsetsReque
 	if err := who.Require(kmsg.ACLOperationDescribe, GroupResource(req.Group)); err != nil {
 		return nil, err
 	}
-	if s.Config.BucketURL == "" {
-		return nil, errNoBucket
-	}
-	bucket, err := buckets.Open(ctx, s.Config.BucketURL)
+	bucket, err := s.openBucket(ctx)
 	if err != nil {
-		return nil, buckets.Explain(err)
+		return nil, err
 	}
 	all, takenAt, err := backup.OffsetsOf(ctx, bucket, req.Group, req.At, s.Log)
 	if err != nil {

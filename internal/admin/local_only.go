@@ -40,7 +40,7 @@ func (r *recordsRestore) adviseUploads(ctx context.Context, im *metadata.Image, 
 		return "", err
 	}
 
-	ask, end := r.ask.orAsBroker(r.cfg, im)
+	ask, end := r.ask.orAsBroker(r.service.Config, im)
 	defer end()
 	if !leadersMayHave(ctx, ask, topic, lacking) {
 		return "", nil

@@ -41,9 +41,9 @@ type recordsRestore struct {
 	progress Progress
 	shown    []ShownRange // what comes back
 
-	cfg   *config.Broker
-	store *postgres.Store
-	ask   askBroker // may be nil
+	service *Service
+	store   *postgres.Store
+	ask     askBroker // may be nil
 
 	publisher *tiering.Publisher // set by restore
 }
@@ -73,13 +73,13 @@ func (r *recordsRestore) run(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	brokers := r.cfg.WithDynamic(im.BrokerConfigs[metadata.NoBroker], nil)
+	brokers := r.service.Config.WithDynamic(im.BrokerConfigs[metadata.NoBroker], nil)
 	pending, err := r.awaitRemoved(ctx, im, brokers, topic, ledger)
 	if err != nil {
 		return err
 	}
 
-	within := UndeleteTime(r.cfg, im)
+	within := UndeleteTime(r.service.Config, im)
 	removed, err := r.store.Removed(ctx, topic.ID, within)
 	if err != nil {
 		return err
@@ -222,7 +222,7 @@ func wentTogether(a, b postgres.Removal, ledger []postgres.LedgerEntry) bool {
 // removed within the last time of within.
 func (r *recordsRestore) restore(ctx context.Context, topic *metadata.Topic, removed []postgres.Removal,
 	within time.Duration) error {
-	bucket, err := OpenOwnBucket(ctx, r.cfg, r.store)
+	bucket, err := r.service.OwnBucket(ctx)
 	if err != nil {
 		return err
 	}
@@ -279,21 +279,6 @@ func (r *recordsRestore) restore(ctx context.Context, topic *metadata.Topic, rem
 	r.say("to give a group its offsets there, as of a MOMENT before the removal: "+
 		"varve group seek GROUP --at-time-of MOMENT --topic %s --onto %s", r.topic, r.as)
 	return nil
-}
-
-// OpenOwnBucket opens the bucket of the cluster whose metadata is in store.
-func OpenOwnBucket(ctx context.Context, cfg *config.Broker, store *postgres.Store) (tiering.Bucket, error) {
-	if cfg.BucketURL == "" {
-		return nil, errNoBucket
-	}
-	bucket, err := buckets.OpenCluster(ctx, cfg.BucketURL, cfg.BucketSourceURL)
-	if err == nil {
-		err = buckets.CheckOwner(ctx, store, bucket)
-	}
-	if err != nil {
-		return nil, buckets.Explain(err)
-	}
-	return bucket, nil
 }
 
 // copyAll copies segments, and returns those that are there.

@@ -107,7 +107,7 @@ func (r *recordsRestore) awaitUploads(ctx context.Context, im *metadata.Image, t
 		return nil, fmt.Errorf("asking for uploads: %w", err)
 	}
 
-	ask, end := r.ask.orAsBroker(r.cfg, im)
+	ask, end := r.ask.orAsBroker(r.service.Config, im)
 	defer end()
 	for progress := time.Now(); len(lacking) > 0 && time.Since(progress) < patience; {
 		wait.Sleep(ctx, uploadsPollInterval)

@@ -117,7 +117,7 @@ func (s *Service) RestoreRecords(ctx context.Context, who Caller, req RecordsReq
 	}
 
 	r := recordsRestore{topic: req.Topic, as: req.As, part: max(req.Part, 1), dryRun: req.DryRun,
-		progress: progress, out: progress.Lines(), cfg: s.Config, store: s.Store, ask: s.Ask}
+		progress: progress, out: progress.Lines(), service: s, store: s.Store, ask: s.Ask}
 	err := r.run(ctx)
 	if !req.DryRun {
 		who.Audit(kmsg.ACLOperationCreate, TopicResource(req.As), "the removed records of "+req.Topic, err)

@@ -80,7 +80,7 @@ func (s *adminStore) Close() {
 
 // adminService returns the admin operations on a store.
 func (b *broker) adminService(store *postgres.Store) *admin.Service {
-	return &admin.Service{Config: b.cfg, Store: store, Log: b.log, Ask: b.slowPeers.Ask}
+	return &admin.Service{Config: b.cfg, Store: store, Bucket: b.bucket, Log: b.log, Ask: b.slowPeers.Ask}
 }
 
 // openAPI returns the handler of the admin API. It lets in whom a console with cfg lets in.

@@ -76,7 +76,7 @@ type broker struct {
 	letterPeers  *peers // for dead letters
 	deadLetters  *deadletter.Writer
 	tier         *tiering.Manager
-	bucket       tiering.Bucket  // nil: none
+	bucket       tiering.Bucket  // a *bucket.Handle; nil: none
 	reader       *tiering.Reader // nil without a bucket
 	cache        *cache.Disk     // nil: none
 	backups      *backup.Writer  // nil: none

@@ -3,7 +3,6 @@ package broker
 import (
 	"context"
 	"errors"
-	"fmt"
 	"io"
 	"path/filepath"
 	"time"
@@ -78,16 +77,13 @@ func requireNoBucket(ctx context.Context, store *postgres.Store, self metadata.B
 
 // wireTier opens the bucket, makes sure that it is this cluster's, and builds what uploads, retains
 // and reads.
-func (b *broker) wireTier(ctx context.Context, self metadata.BrokerID, node *membership.Node) error {
-	var bucket tiering.Bucket
-	var err error
+func (b *broker) wireTier(ctx context.Context, self metadata.BrokerID, node *membership.Node) (err error) {
 	if b.cfg.BucketURL != "" {
-		if bucket, err = openSoon(ctx, b.log, b.ownBucket); err != nil {
+		if err := b.openBucket(ctx); err != nil {
 			return err
 		}
-		b.meter = cost.NewMeter(time.Now())
-		bucket = tiering.Metered(bucket, b.reg, b.meter)
 	}
+	bucket := b.bucket
 
 	var dirs []string
 	for _, d := range b.dirs {
@@ -114,7 +110,6 @@ func (b *broker) wireTier(ctx context.Context, self metadata.BrokerID, node *mem
 	if bucket == nil {
 		return nil
 	}
-	b.bucket = bucket
 	b.restorable = newRestorableGauge(b.reg)
 	b.reg.MustRegister(prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: "varve_restore_pending_timestamp_seconds",
 		Help: "When the cluster was restored from the bucket, until `varve restore accept`; otherwise 0."},
@@ -157,45 +152,6 @@ func (b *broker) backedUp() time.Time {
 type tierFetchRate struct{ b *broker }
 
 func (r tierFetchRate) BytesPerSecond() int64 { return r.b.current().TierFetchBytesPerSecond }
-
-// ownBucket opens the bucket and makes sure that it is this cluster's.
-func (b *broker) ownBucket(ctx context.Context) (tiering.Bucket, error) {
-	bucket, err := buckets.OpenCluster(ctx, b.cfg.BucketURL, b.cfg.BucketSourceURL)
-	if err != nil {
-		return nil, err
-	}
-	var clonedFrom uuid.UUID
-	err = withPostgres(ctx, b.log, func() error {
-		clonedFrom, err = b.store.ClonedFrom(ctx)
-		return err
-	})
-	if err == nil {
-		err = buckets.CheckSource(ctx, bucket, clonedFrom)
-	}
-	if err != nil {
-		return nil, err
-	}
-
-	// An empty place belongs to nobody yet. Postgres decides which broker may claim one, so that
-	// brokers with different settings do not claim two.
-	choose := func(ctx context.Context) (chosen, claimed bool, err error) {
-		err = withPostgres(ctx, b.log, func() error {
-			chosen, claimed, err = b.store.ChooseBucket(ctx, metadata.BrokerID(b.cfg.NodeID))
-			return err
-		})
-		return chosen, claimed, err
-	}
-
-	if err := tiering.Claim(ctx, bucket, b.owner, choose); err != nil {
-		return nil, fmt.Errorf("varve.bucket.url: %w", err)
-	}
-
-	// From now on a broker can choose another place only if it is the only live one.
-	if err := withPostgres(ctx, b.log, func() error { return b.store.ClaimBucket(ctx) }); err != nil {
-		return nil, err
-	}
-	return bucket, nil
-}
 
 // drillRate is how many bytes per second a broker reads for a drill: as many as `varve tier verify`
 // does unless told otherwise, so that clients hardly notice.

@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"varve/internal/admin/restore"
+	"varve/internal/bucket"
 	"varve/internal/bucket/buckets"
 	"varve/internal/test/testenv"
 	"varve/internal/test/testpg"
@@ -184,8 +185,6 @@ type interruptingBucket struct {
 	cancel func()
 }
 
-func (b interruptingBucket) Source() tiering.Bucket { return buckets.SourceOf(b.Bucket) }
-
 func (b interruptingBucket) Put(ctx context.Context, key string, body io.ReaderAt, o tiering.PutOptions) error {
 	if strings.HasSuffix(key, ".idx") {
 		b.cancel()
@@ -204,15 +203,17 @@ func TestARestoreOfTailsIsRepeated(t *testing.T) {
 		if source == "" {
 			next.bucket = c.bucket
 		}
-		bucket, err := buckets.OpenCluster(t.Context(), "file://"+next.bucket, source)
+		own, err := buckets.OpenCluster(t.Context(), "file://"+next.bucket, source)
 		check(t, err)
 		ctx, cancel := context.WithCancel(t.Context())
-		o := restore.Options{Bucket: interruptingBucket{bucket, cancel}, MetadataURL: next.url, DisksLost: true,
+		cfg := buckets.Config("file://"+next.bucket, source)
+		cfg.Open = func(context.Context) (tiering.Bucket, error) { return interruptingBucket{own, cancel}, nil }
+		o := restore.Options{Bucket: bucket.New(cfg), MetadataURL: next.url, DisksLost: true,
 			TakeOver: true, Clone: source != "", Progress: io.Discard, Log: slog.New(slog.DiscardHandler)}
 		_, err = restore.Run(ctx, o)
 		wantError(t, err, "Repeat the command")
 
-		o.Bucket = bucket
+		o.Bucket = own
 		report, err := restore.Run(t.Context(), o)
 		check(t, err)
 		if known := next.count(`SELECT count(*) FROM remote_segment`); known != len(next.objects(".log")) ||

@@ -8,6 +8,7 @@ import (
 
 	"github.com/google/uuid"
 
+	"varve/internal/bucket"
 	"varve/internal/bucket/buckets"
 	"varve/internal/store/postgres"
 	"varve/tiering"
@@ -16,11 +17,12 @@ import (
 // asClone returns the options with which a clone is restored: from the source of o.Bucket, in which
 // nothing can be written, and without the disks, which are those of the source.
 func (o Options) asClone() (Options, error) {
-	o.own, o.Bucket, o.DisksLost = o.Bucket, buckets.SourceOf(o.Bucket), true
-	if o.Bucket == nil {
+	source := bucket.Of(o.Bucket).Source()
+	if source == nil {
 		return o, fmt.Errorf("%s is not set: give the bucket to clone there or as --source, and an empty place for "+
 			"the clone as varve.bucket.url", buckets.SourceSetting)
 	}
+	o.own, o.Bucket, o.DisksLost = o.Bucket, source, true
 	return o, nil
 }
 

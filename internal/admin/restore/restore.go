@@ -13,6 +13,7 @@ import (
 	"github.com/google/uuid"
 
 	"varve/backup"
+	"varve/internal/bucket"
 	"varve/internal/bucket/buckets"
 	"varve/internal/config/configfile"
 	"varve/internal/store/postgres"
@@ -141,7 +142,7 @@ func (o Options) prepare(ctx context.Context) (uuid.UUID, error) {
 
 	// fill meets the damaged backups again, and names them.
 	c, err := backup.Choose(ctx, o.Bucket, o.Until, slog.New(slog.DiscardHandler))
-	if errors.Is(err, backup.ErrNone) && buckets.SourceOf(o.Bucket) != nil {
+	if errors.Is(err, backup.ErrNone) && bucket.Of(o.Bucket).Source() != nil {
 		err = fmt.Errorf("%w. To make a clone of %s, give --clone", err, buckets.SourceSetting)
 	}
 	if err != nil {

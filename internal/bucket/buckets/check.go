@@ -18,6 +18,7 @@ import (
 
 	"github.com/google/uuid"
 
+	"varve/internal/bucket"
 	"varve/tiering"
 )
 
@@ -122,20 +123,16 @@ const VersionsStay = "the bucket keeps versions: what Varve deletes stays there 
 // KeepsVersions returns true if b is known to keep versions of deleted objects. It returns false if
 // the credentials lack the permission to ask that, which Varve does not need otherwise.
 func KeepsVersions(ctx context.Context, b tiering.Bucket) bool {
-	v, ok := b.(tiering.Versioned)
-	if !ok {
-		return false
-	}
-	kept, err := v.KeepsVersions(ctx)
+	kept, err := bucket.Of(b).KeepsVersions(ctx)
 	return err == nil && kept
 }
 
 // CheckVersions returns an error if an erasure could not delete old versions in b, or could not
 // tell that there are none. It tries that with a small object of its own.
 func CheckVersions(ctx context.Context, b tiering.Bucket) error {
-	store, ok := b.(tiering.VersionStore)
-	if !ok {
-		return nil
+	store := bucket.Of(b)
+	if ok, err := store.SupportsVersions(ctx); !ok {
+		return err
 	}
 	key := CheckPrefix + uuid.NewString()
 	if err := errors.Join(PutAndCompare(ctx, b, key, []byte(key), false), remove(ctx, b, key)); err != nil {
@@ -234,13 +231,20 @@ func IsExpired(err error) bool {
 
 // Explain adds to an error what an operator can do about it, if that is known.
 func Explain(err error) error {
-	if do := SecureRemedy(err); do != "" {
+	if do := remedyFor(err); do != "" && !strings.Contains(err.Error(), do) {
 		return fmt.Errorf("%w: %s", err, do)
+	}
+	return err
+}
+
+func remedyFor(err error) string {
+	if do := SecureRemedy(err); do != "" {
+		return do
 	}
 
 	var refusal *tiering.Refusal
 	if !errors.As(err, &refusal) {
-		return err
+		return ""
 	}
 
 	for _, r := range remedies {
@@ -248,9 +252,9 @@ func Explain(err error) error {
 			continue
 		}
 		if refusal.Region != "" {
-			return fmt.Errorf("%w: %s", err, strings.Replace(r.do, "region=…", "region="+refusal.Region, 1))
+			return strings.Replace(r.do, "region=…", "region="+refusal.Region, 1)
 		}
-		return fmt.Errorf("%w: %s", err, r.do)
+		return r.do
 	}
 
 	// The store's error code has no remedy of its own. The HTTP status still says that a permission
@@ -259,8 +263,8 @@ func Explain(err error) error {
 	var object *tiering.ObjectError
 	if (refusal.Status == unauthorized || refusal.Status == forbidden) && errors.As(err, &object) &&
 		caller[object.Op] != "" {
-		return fmt.Errorf("%w: the credentials need the permission %s, and those of the key if the bucket is "+
-			"encrypted with one (docs/object-stores.md)", err, caller[object.Op])
+		return fmt.Sprintf("the credentials need the permission %s, and those of the key if the bucket is "+
+			"encrypted with one (docs/object-stores.md)", caller[object.Op])
 	}
-	return err
+	return ""
 }

@@ -6,9 +6,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"net/url"
+	"slices"
 	"strings"
 
+	"varve/internal/bucket"
 	"varve/tiering"
 	"varve/tiering/file"
 	"varve/tiering/minio"
@@ -20,14 +23,54 @@ var Drivers = map[string]func(context.Context, *url.URL) (tiering.Bucket, error)
 	"file": file.Open, "minio": minio.Open, "s3": s3.Open,
 }
 
-// Open opens the bucket of varve.bucket.url. Its errors repeat nothing of the URL that may be
-// secret.
-func Open(ctx context.Context, text string) (tiering.Bucket, error) {
+// Open is OpenCluster without a source.
+func Open(ctx context.Context, own string) (*bucket.Handle, error) { return OpenCluster(ctx, own, "") }
+
+// OpenCluster returns a connected Handle of Config(own, source).
+func OpenCluster(ctx context.Context, own, source string) (*bucket.Handle, error) {
+	h := bucket.New(Config(own, source))
+	if err := h.Connect(ctx); err != nil {
+		return nil, err
+	}
+	return h, nil
+}
+
+// Config returns how to connect to the bucket of varve.bucket.url. source is SourceSetting, and may be empty. No
+// error repeats a part of a URL that may be secret.
+func Config(own, source string) bucket.Config {
+	cfg := bucket.Config{Open: func(ctx context.Context) (tiering.Bucket, error) { return openDriver(ctx, own, false) }}
+	if source == "" {
+		return cfg
+	}
+	cfg.Source = bucket.New(bucket.Config{Open: func(ctx context.Context) (tiering.Bucket, error) {
+		if err := CheckApart(own, source); err != nil {
+			return nil, err
+		}
+		b, err := openDriver(ctx, source, true)
+		if err != nil {
+			return nil, sourceError{err}
+		}
+		return b, nil
+	}})
+	// No key of a segment is used twice, so it does not matter which bucket has it. The source's backups and owner
+	// are not the clone's.
+	cfg.InSource = func(key string) bool {
+		_, _, isSegment := tiering.ParseKey(key)
+		return isSegment
+	}
+	return cfg
+}
+
+func openDriver(ctx context.Context, text string, readOnly bool) (tiering.Bucket, error) {
 	u, err := ParseURL(text)
 	if err != nil {
 		return nil, err
 	}
-	b, err := Drivers[u.Scheme](ctx, u)
+	open := Drivers[u.Scheme]
+	if readOnly && u.Scheme == "file" { // file.Open makes and cleans the directory
+		open = file.OpenExisting
+	}
+	b, err := open(ctx, u)
 
 	// Drivers take no credentials from the URL. If it has some, that may be why the bucket was
 	// not opened, so the error says it.
@@ -52,7 +95,10 @@ func ParseURL(text string) (*url.URL, error) {
 	}
 
 	if Drivers[u.Scheme] == nil {
-		return nil, fmt.Errorf("varve.bucket.url: no driver for %s://: use s3://, minio:// or file://", u.Scheme)
+		schemes := slices.Sorted(maps.Keys(Drivers))
+		slices.Reverse(schemes[1:])
+		return nil, fmt.Errorf("varve.bucket.url: no driver for %s://: use %s:// or %s://", u.Scheme,
+			strings.Join(schemes[1:], "://, "), schemes[0])
 	}
 	return u, nil
 }

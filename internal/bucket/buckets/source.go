@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"net/url"
 	"path"
 	"path/filepath"
@@ -12,48 +11,12 @@ import (
 
 	"github.com/google/uuid"
 
+	"varve/internal/bucket"
 	"varve/tiering"
-	"varve/tiering/file"
 )
 
 // SourceSetting names the bucket from which a clone reads the segments that it has not written itself.
 const SourceSetting = "varve.bucket.source.url"
-
-// OpenCluster opens the bucket of varve.bucket.url. With a source, which is SourceSetting, the result
-// reads the segments that it lacks from there.
-func OpenCluster(ctx context.Context, own, source string) (tiering.Bucket, error) {
-	if source == "" {
-		return Open(ctx, own)
-	}
-	if err := CheckApart(own, source); err != nil {
-		return nil, err
-	}
-	from, err := openSource(ctx, source)
-	if err != nil {
-		return nil, sourceError{err}
-	}
-	to, err := Open(ctx, own)
-	if err != nil {
-		return nil, err
-	}
-
-	b := overlay{to, readOnly{from}}
-	if versions, keeps := to.(tiering.VersionStore); keeps {
-		return versionedOverlay{b, versions}, nil
-	}
-	return b, nil
-}
-
-func openSource(ctx context.Context, text string) (tiering.Bucket, error) {
-	if u, err := ParseURL(text); err == nil && u.Scheme == "file" { // Open would make and clean a directory
-		b, err := file.OpenExisting(ctx, u)
-		if err != nil {
-			return nil, fmt.Errorf("varve.bucket.url: %w", err)
-		}
-		return b, nil
-	}
-	return Open(ctx, text)
-}
 
 // A sourceError is an error about varve.bucket.url that is one about SourceSetting.
 type sourceError struct{ error }
@@ -102,18 +65,10 @@ func resolve(dir string) string {
 	return dir
 }
 
-// SourceOf returns the source of a bucket from OpenCluster, which refuses writes. nil: it has none.
-func SourceOf(b tiering.Bucket) tiering.Bucket {
-	if o, is := b.(interface{ Source() tiering.Bucket }); is {
-		return o.Source()
-	}
-	return nil
-}
-
 // CheckSource returns an error unless b, from OpenCluster, has the bucket of cluster clonedFrom as its
 // source, or none for uuid.Nil. A clone without its source would take its history for lost.
 func CheckSource(ctx context.Context, b tiering.Bucket, clonedFrom uuid.UUID) error {
-	source := SourceOf(b)
+	source := bucket.Of(b).Source()
 	switch {
 	case source == nil && clonedFrom == uuid.Nil:
 		return nil
@@ -143,64 +98,4 @@ func BelongsTo(ctx context.Context, b tiering.Bucket, cluster uuid.UUID) (bool, 
 		return false, nil
 	}
 	return err == nil, err
-}
-
-var errReadOnly = errors.New("a clone only reads the bucket of its source")
-
-// readOnly is a bucket that passes no write on, whatever its credentials allow.
-type readOnly struct{ tiering.Bucket }
-
-func (readOnly) Put(_ context.Context, key string, _ io.ReaderAt, _ tiering.PutOptions) error {
-	return &tiering.ObjectError{Op: "put", Key: key, Err: errReadOnly}
-}
-
-func (readOnly) Delete(context.Context, []string) error {
-	return &tiering.ObjectError{Op: "delete", Err: errReadOnly}
-}
-
-// An overlay is the bucket of a clone. It reads a segment that it lacks from source. No key of a segment
-// is used twice, so it does not matter which of both has the object.
-//
-// It lists only its own objects: what source uploads later, its backups and its owner are not the clone's.
-type overlay struct {
-	tiering.Bucket
-	source tiering.Bucket
-}
-
-func (o overlay) Source() tiering.Bucket { return o.source }
-
-// isInSource reports whether source is to be asked for key after the clone's own place has returned err.
-func isInSource(key string, err error) bool {
-	if !errors.Is(err, tiering.ErrNotFound) {
-		return false
-	}
-	_, _, isSegment := tiering.ParseKey(key)
-	return isSegment
-}
-
-func (o overlay) Get(ctx context.Context, key string, offset, length int64) (io.ReadCloser, error) {
-	body, err := o.Bucket.Get(ctx, key, offset, length)
-	if isInSource(key, err) {
-		return o.source.Get(ctx, key, offset, length)
-	}
-	return body, err
-}
-
-func (o overlay) Stat(ctx context.Context, key string) (tiering.ObjectInfo, error) {
-	info, err := o.Bucket.Stat(ctx, key)
-	if isInSource(key, err) {
-		return o.source.Stat(ctx, key)
-	}
-	return info, err
-}
-
-// KeepsVersions implements tiering.Versioned, for the clone's own place.
-func (o overlay) KeepsVersions(ctx context.Context) (bool, error) {
-	return KeepsVersions(ctx, o.Bucket), nil
-}
-
-// A versionedOverlay also has the versions in the clone's own place.
-type versionedOverlay struct {
-	overlay
-	tiering.VersionStore
 }

@@ -26,8 +26,8 @@ func split(o PutOptions, maxBytes int64) (partBytes, parts int64) {
 	return partBytes, (o.Size + partBytes - 1) / partBytes
 }
 
-// putRequests returns how many requests a Put takes. Two of them begin and complete one in parts.
-func putRequests(o PutOptions) int64 {
+// PutRequests returns how many requests a Put takes. Two of them begin and complete one in parts.
+func PutRequests(o PutOptions) int64 {
 	if !o.InParts && o.Size <= MaxPartBytes {
 		return 1
 	}

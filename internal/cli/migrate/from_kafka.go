@@ -153,7 +153,7 @@ func (f *fromKafkaFlags) move(cmd *cobra.Command, m *movein.Move) (err error) {
 		return m.Run(cmd.Context())
 	}
 
-	if m.Bucket, err = admin.OpenOwnBucket(cmd.Context(), m.Broker, m.Store); err != nil {
+	if m.Bucket, err = (&admin.Service{Config: m.Broker, Store: m.Store}).OwnBucket(cmd.Context()); err != nil {
 		return err
 	}
 	if m.Kafka, err = f.openKafka(cmd.Context(), cmd); err != nil {

@@ -92,7 +92,8 @@ func (s *Store) NoteVersion(ctx context.Context, id uuid.UUID, f metadata.Findin
 }
 
 // ReportVersions notes that a leader has been through the versions of a partition. Of the noted
-// ones, only kept are left. If unknown is not empty, it says why the leader cannot tell.
+// ones, only kept are left. If unknown is not empty, it says why the leader cannot tell. A leader whose
+// bucket cannot have versions calls it in place of PlanVersions.
 func (s *Store) ReportVersions(ctx context.Context, id uuid.UUID, partition int32, kept []metadata.Finding,
 	unknown string) error {
 	var names, reasons []string
@@ -103,8 +104,9 @@ func (s *Store) ReportVersions(ctx context.Context, id uuid.UUID, partition int3
 
 	return s.db.Update(ctx, db.TieringOp("report on an erasure"), func(ctx context.Context, tx pgx.Tx) error {
 		err := tx.QueryRow(ctx, `UPDATE erasure_partition SET versions = $3, versions_unknown = $4
-			WHERE erasure_id = $1 AND partition = $2 AND versions = $5 RETURNING partition`,
-			id, partition, metadata.VersionsChecked, unknown, metadata.VersionsDue).Scan(nil)
+			WHERE erasure_id = $1 AND partition = $2 AND versions IN ($5, $6) RETURNING partition`,
+			id, partition, metadata.VersionsChecked, unknown, metadata.VersionsDue,
+			metadata.VersionsUnchecked).Scan(nil)
 		if errors.Is(err, pgx.ErrNoRows) {
 			return db.ErrRollback
 		}

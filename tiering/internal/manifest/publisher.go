@@ -9,6 +9,7 @@ import (
 	"log/slog"
 	"time"
 
+	"varve/internal/bucket"
 	"varve/internal/bucket/objstore"
 	"varve/metadata"
 	"varve/tiering/internal/segment"
@@ -235,8 +236,7 @@ func (p *Publisher) put(ctx context.Context, b *segment.Built) error {
 
 // copyInStore reports whether the store has copied an object by itself.
 func (p *Publisher) copyInStore(ctx context.Context, from, to string, want objstore.PutOptions) bool {
-	store, ok := p.bucket.(objstore.Copier)
-	return ok && store.Copy(ctx, from, to) == nil && p.checkStored(ctx, to, want) == nil
+	return bucket.Of(p.bucket).Copy(ctx, from, to) == nil && p.checkStored(ctx, to, want) == nil
 }
 
 // checkStored checks that the store has the whole object.

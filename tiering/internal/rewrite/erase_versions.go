@@ -14,6 +14,7 @@ import (
 
 	"varve/commitlog"
 	"varve/commitlog/record"
+	"varve/internal/bucket"
 	"varve/internal/bucket/objstore"
 	"varve/internal/table"
 	"varve/metadata"
@@ -50,7 +51,7 @@ const (
 type versionEraser struct {
 	j       *erasureJob
 	tp      metadata.TopicPartition
-	bucket  objstore.VersionStore
+	bucket  *bucket.Handle
 	reports ErasedVersions
 
 	// found has the objects in which any erasure of the topic has found records, by their keys. The
@@ -60,18 +61,25 @@ type versionEraser struct {
 	cleanFiles map[string]bool
 }
 
-// versionsOf returns the eraser of a partition's versions, or nil if the bucket cannot have any.
+// versionsOf returns the eraser of a partition's versions, or nil if the store cannot record that step.
 func (j *erasureJob) versionsOf(tp metadata.TopicPartition) *versionEraser {
-	bucket, versioned := j.state.Config.Bucket.(objstore.VersionStore)
 	reports, followed := j.store.(ErasedVersions)
-	if !versioned || !followed {
+	if !followed {
 		return nil
 	}
-	return &versionEraser{j: j, tp: tp, bucket: bucket, reports: reports, cleanFiles: map[string]bool{}}
+	return &versionEraser{j: j, tp: tp, bucket: j.state.Bucket, reports: reports, cleanFiles: map[string]bool{}}
 }
 
-// plan keeps the erasure from ending before erase has run.
+// plan keeps the erasure from ending before erase has run. If there can be no versions it records that at once,
+// because a receipt takes a missing report for "not checked".
 func (e *versionEraser) plan(ctx context.Context) error {
+	versioned, err := e.bucket.SupportsVersions(ctx)
+	if err != nil {
+		return err
+	}
+	if !versioned {
+		return e.reports.ReportVersions(ctx, e.j.ID, e.tp.Partition, nil, "")
+	}
 	return e.reports.PlanVersions(ctx, e.j.ID, e.tp.Partition)
 }
 

@@ -312,8 +312,8 @@ func (s *Sweeper) trim(ctx context.Context, at tail.Info) error {
 // deleteVersions deletes what a bucket with versioning keeps of deleted objects, which would double
 // its size. What the store refuses is left to its lifecycle rules.
 func (s *Sweeper) deleteVersions(ctx context.Context, deleted []string) error {
-	store, ok := s.Config.Bucket.(objstore.VersionStore)
-	if !ok || len(deleted) == 0 {
+	store := s.Bucket
+	if len(deleted) == 0 {
 		return nil
 	}
 	versions, err := objstore.Versions(ctx, store, tail.Prefix)

@@ -14,6 +14,7 @@ import (
 
 	"varve/internal/base/jobs"
 	"varve/internal/base/vfs"
+	"varve/internal/bucket"
 	"varve/internal/bucket/objstore"
 	"varve/internal/config/feature"
 	"varve/metadata"
@@ -27,6 +28,7 @@ type State struct {
 	Log     *slog.Logger
 	Metrics *metrics
 
+	Bucket    *bucket.Handle // of Config.Bucket, even if that is nil
 	Ownership *objstore.Ownership
 	Catalog   *manifest.Catalog
 	Publisher *manifest.Publisher
@@ -89,7 +91,8 @@ func NewState(cfg Config) *State {
 	s.degradedLog.Interval = time.Minute
 	s.Removed.lag = cfg.StandbyLag
 
-	s.Ownership = objstore.NewOwnership(cfg.Bucket, cfg.Owner, s.Log)
+	s.Bucket = bucket.Of(cfg.Bucket).OwnedBy(cfg.Owner, s.Log)
+	s.Ownership = s.Bucket.Ownership()
 	if cfg.Bucket != nil && cfg.TailInterval != nil {
 		s.Tail = tail.NewWriter(cfg.Bucket, s.Ownership, cfg.TailMemory)
 	}

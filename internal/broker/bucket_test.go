@@ -19,6 +19,7 @@ import (
 	"testing"
 
 	"varve/internal/base/logging"
+	"varve/internal/bucket"
 	"varve/internal/bucket/buckets"
 	"varve/tiering"
 	"varve/tiering/buckettest"
@@ -32,9 +33,7 @@ func TestABucketThatOnlyTheOperatorCanMend(t *testing.T) {
 	if err := os.WriteFile(taken, nil, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	b, err := openSoon(t.Context(), logging.NewStderr(), func(ctx context.Context) (tiering.Bucket, error) {
-		return buckets.Open(ctx, "file://"+taken+"/bucket")
-	})
+	b, err := openSoon(t.Context(), logging.NewStderr(), buckets.Config("file://"+taken+"/bucket", ""))
 	if err == nil {
 		t.Errorf("the broker starts with %T", b)
 	}
@@ -57,9 +56,7 @@ func TestAStoreThatIsNotTrusted(t *testing.T) {
 		secure.URL: "AWS_CA_BUNDLE",
 	} {
 		address := "s3://varve/p?endpoint=" + url.QueryEscape(endpoint)
-		_, err := openSoon(t.Context(), logging.NewStderr(), func(ctx context.Context) (tiering.Bucket, error) {
-			return buckets.Open(ctx, address)
-		})
+		_, err := openSoon(t.Context(), logging.NewStderr(), buckets.Config(address, ""))
 		if err == nil || !strings.Contains(err.Error(), remedy) {
 			t.Errorf("%s: %v", endpoint, err)
 		}
@@ -116,12 +113,13 @@ func TestAStoreThatComesBack(t *testing.T) {
 	t.Parallel()
 	directory := "file://" + t.TempDir()
 	away := true
-	b, err := openSoon(t.Context(), logging.NewStderr(), func(ctx context.Context) (tiering.Bucket, error) {
+	open := func(ctx context.Context) (tiering.Bucket, error) {
 		if away {
 			return nil, &net.OpError{Op: "dial", Err: syscall.ECONNREFUSED}
 		}
 		return buckets.Open(ctx, directory)
-	})
+	}
+	b, err := openSoon(t.Context(), logging.NewStderr(), bucket.Config{Open: open})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -1,0 +1,115 @@
+package broker
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"log/slog"
+	"net"
+	"slices"
+	"syscall"
+	"time"
+
+	"github.com/google/uuid"
+
+	"varve/internal/base/logging"
+	"varve/internal/bucket"
+	"varve/internal/bucket/buckets"
+	"varve/internal/bucket/cost"
+	"varve/metadata"
+	"varve/tiering"
+)
+
+// bucketTimeout is how long a broker that starts waits for the object store.
+const bucketTimeout = 10 * time.Second
+
+// openBucket makes the broker's one handle of its bucket.
+func (b *broker) openBucket(ctx context.Context) error {
+	cfg := buckets.Config(b.cfg.BucketURL, b.cfg.BucketSourceURL)
+	cfg.Verify = b.claimBucket
+	h, err := openSoon(ctx, b.log, cfg)
+	if err == nil {
+		b.meter = cost.NewMeter(time.Now())
+		b.bucket = bucket.Of(tiering.Metered(h, b.reg, b.meter)).OwnedBy(b.owner, b.logOf(logging.Tiering))
+	}
+	return err
+}
+
+// claimBucket makes sure that a bucket is this cluster's, and logs what it cannot do.
+func (b *broker) claimBucket(ctx context.Context, h *bucket.Handle) error {
+	var clonedFrom uuid.UUID
+	err := withPostgres(ctx, b.log, func() (err error) {
+		clonedFrom, err = b.store.ClonedFrom(ctx)
+		return err
+	})
+	if err == nil {
+		err = buckets.CheckSource(ctx, h, clonedFrom)
+	}
+	if err != nil {
+		return buckets.Explain(err)
+	}
+
+	// An empty place belongs to nobody yet. Postgres decides which broker may claim one, so that
+	// brokers with different settings do not claim two.
+	choose := func(ctx context.Context) (chosen, claimed bool, err error) {
+		err = withPostgres(ctx, b.log, func() error {
+			chosen, claimed, err = b.store.ChooseBucket(ctx, metadata.BrokerID(b.cfg.NodeID))
+			return err
+		})
+		return chosen, claimed, err
+	}
+
+	if err := tiering.Claim(ctx, h, b.owner, choose); err != nil {
+		return fmt.Errorf("varve.bucket.url: %w", buckets.Explain(err))
+	}
+
+	// From now on a broker can choose another place only if it is the only live one.
+	if err := withPostgres(ctx, b.log, func() error { return b.store.ClaimBucket(ctx) }); err != nil {
+		return err
+	}
+	buckets.Report(ctx, b.log, h)
+	return nil
+}
+
+// openSoon connects to a bucket. If its object store cannot be reached, the handle
+// connects later, and the broker serves what is on its disks meanwhile. Any other failure is an error, because only
+// the operator can fix it.
+func openSoon(ctx context.Context, log *slog.Logger, cfg bucket.Config) (*bucket.Handle, error) {
+	open := cfg.Open
+	cfg.Open = func(ctx context.Context) (tiering.Bucket, error) {
+		driver, err := open(ctx)
+		return driver, buckets.Explain(err)
+	}
+	h := bucket.New(cfg)
+	soon, cancel := context.WithTimeout(ctx, bucketTimeout)
+	defer cancel()
+
+	switch err := buckets.Explain(h.Connect(soon)); {
+	case err == nil:
+	case ctx.Err() != nil, errors.Is(err, tiering.ErrNoCredentials), soon.Err() == nil && !isAway(err):
+		return nil, err
+	default:
+		log.Warn("object store not reachable: starting without it", "error", err,
+			"hint", "uploads, and reads of what is only in the bucket, wait until it is back")
+	}
+	return h, nil
+}
+
+// isAway returns true if err says that the object store cannot be reached, and may come back. A
+// store whose certificate is not trusted does not: it is there. One whose certificate has expired
+// may get another one.
+//
+// Every error of the system is a net.Error, also one about a directory that cannot be made. Only
+// that of a file system whose server is away counts.
+func isAway(err error) bool {
+	var file *fs.PathError
+	if errors.As(err, &file) {
+		return slices.Contains([]error{syscall.EIO, syscall.ESTALE, syscall.ETIMEDOUT, syscall.ENOTCONN}, file.Err)
+	}
+	if buckets.SecureRemedy(err) != "" && !buckets.IsExpired(err) {
+		return false
+	}
+	var network net.Error
+	return errors.As(err, &network) || errors.Is(err, tiering.ErrUnavailable)
+}

@@ -1,0 +1,83 @@
+package bucket
+
+import (
+	"context"
+	"errors"
+	"io"
+	"time"
+
+	"varve/internal/bucket/cost"
+	"varve/internal/bucket/objstore"
+)
+
+// Put implements objstore.Bucket.
+func (h *Handle) Put(ctx context.Context, key string, body io.ReaderAt, o objstore.PutOptions) error {
+	started := time.Now()
+	driver, err := h.forWrite(ctx, "put", key)
+	if err == nil {
+		err = driver.Put(ctx, key, body, o)
+	}
+	h.metrics.observe(ctx, "put", started, err)
+	h.metrics.charge(key, cost.Requests{Puts: objstore.PutRequests(o)}, err)
+	if err == nil && h.metrics != nil {
+		h.metrics.bytes.WithLabelValues("put").Add(float64(o.Size))
+	}
+	return err
+}
+
+// Get implements objstore.Bucket.
+func (h *Handle) Get(ctx context.Context, key string, offset, length int64) (body io.ReadCloser, err error) {
+	started := time.Now()
+	driver, err := h.forRead(ctx, "get", key)
+	if err == nil {
+		body, err = driver.Get(ctx, key, offset, length)
+	}
+	if h.isInSource(key, err) {
+		body, err = h.cfg.Source.Get(ctx, key, offset, length)
+	}
+	h.metrics.observe(ctx, "get", started, err)
+	return h.metrics.countBody(ctx, key, body, err)
+}
+
+// Stat implements objstore.Bucket.
+func (h *Handle) Stat(ctx context.Context, key string) (info objstore.ObjectInfo, err error) {
+	started := time.Now()
+	driver, err := h.forRead(ctx, "stat", key)
+	if err == nil {
+		info, err = driver.Stat(ctx, key)
+	}
+	if h.isInSource(key, err) {
+		info, err = h.cfg.Source.Stat(ctx, key)
+	}
+	h.metrics.observe(ctx, "stat", started, err)
+	h.metrics.charge(key, cost.Requests{Gets: 1}, err)
+	return info, err
+}
+
+// isInSource reports whether to ask a clone's source for key, after its own bucket has returned err.
+func (h *Handle) isInSource(key string, err error) bool {
+	return h.cfg.Source != nil && errors.Is(err, objstore.ErrNotFound) && h.cfg.InSource(key)
+}
+
+// List implements objstore.Bucket.
+func (h *Handle) List(ctx context.Context, prefix, after string, f func(objstore.ObjectInfo) bool) error {
+	started, listed := time.Now(), int64(0)
+	driver, err := h.forRead(ctx, "list", prefix)
+	if err == nil {
+		err = driver.List(ctx, prefix, after, func(o objstore.ObjectInfo) bool { listed++; return f(o) })
+	}
+	h.metrics.observe(ctx, "list", started, err)
+	h.metrics.charge(prefix, cost.Requests{Puts: 1 + listed/listPage}, err)
+	return err
+}
+
+// Delete implements objstore.Bucket. Data is deleted through package gc.
+func (h *Handle) Delete(ctx context.Context, keys []string) error {
+	started := time.Now()
+	driver, err := h.forWrite(ctx, "delete", "")
+	if err == nil {
+		err = driver.Delete(ctx, keys)
+	}
+	h.metrics.observe(ctx, "delete", started, err)
+	return err
+}
