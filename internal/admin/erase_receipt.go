@@ -100,7 +100,7 @@ func unknownVersions(state postgres.ErasureState) map[int32]string {
 		case p.VersionsUnknown != "":
 			unknown[p.Partition] = p.VersionsUnknown
 		case p.Versions != metadata.VersionsChecked:
-			unknown[p.Partition] = "a broker of an earlier release has not recorded a check for them: upgrade all " +
+			unknown[p.Partition] = "brokers of an earlier release have not recorded a check for them: upgrade all " +
 				"brokers that still run one"
 		}
 	}
