@@ -13,6 +13,8 @@ import (
 
 	"github.com/google/uuid"
 
+	"varve/internal/inventory"
+	"varve/internal/inventory/gc"
 	"varve/metadata"
 	"varve/tiering"
 )
@@ -201,19 +203,18 @@ func listJournals(ctx context.Context, bucket tiering.Bucket) (keys []journalKey
 	return keys, err
 }
 
-// deleteJournals deletes the journals for whose last moment goes returns true, unless pending holds them.
-func deleteJournals(ctx context.Context, bucket tiering.Bucket, pending *metadata.PendingRestore,
-	goes func(last time.Time) bool) error {
-	journals, err := listJournals(ctx, bucket)
+// deleteJournals deletes the journals for whose last moment goes returns true.
+func (w *Writer) deleteJournals(ctx context.Context, goes func(last time.Time) bool) error {
+	journals, err := listJournals(ctx, w.cfg.Bucket)
 	if err != nil {
 		return err
 	}
 
-	var keys []string
+	var old []gc.Garbage
 	for _, k := range journals {
-		if goes(k.last) && !pending.Holds(k.last) {
-			keys = append(keys, k.key)
+		if goes(k.last) {
+			old = append(old, garbage(k.key, k.last))
 		}
 	}
-	return deleteAll(ctx, bucket, keys)
+	return w.gc.Collect(ctx, inventory.Backups, old)
 }

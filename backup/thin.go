@@ -6,7 +6,8 @@ import (
 	"slices"
 	"time"
 
-	"varve/metadata"
+	"varve/internal/inventory"
+	"varve/internal/inventory/gc"
 	"varve/tiering"
 )
 
@@ -14,17 +15,13 @@ import (
 // belongs to may be being written.
 const unfinished = time.Hour
 
-// deleteBatch is how many objects one request deletes.
-const deleteBatch = 500
-
 // thinPatience is for how long a controller copies offsets into journals at a stretch. It writes no
 // checkpoint meanwhile.
 const thinPatience = 20 * time.Second
 
 // thin deletes superfluous checkpoints. It first copies the offsets of those of the last week into
-// journals. behind is true if its time was over before it had done all of them. What pending holds
-// stays.
-func (w *Writer) thin(ctx context.Context, pending *metadata.PendingRestore) (behind bool, err error) {
+// journals. behind is true if its time was over before it had done all of them.
+func (w *Writer) thin(ctx context.Context) (behind bool, err error) {
 	keys, err := list(ctx, w.cfg.Bucket)
 	if err != nil || len(keys) == 0 {
 		return false, err
@@ -37,26 +34,22 @@ func (w *Writer) thin(ctx context.Context, pending *metadata.PendingRestore) (be
 		}
 	}
 
-	var old, recent []string // the oldest first
+	var old, recent []gc.Garbage // the oldest first
 	isOld := func(at time.Time) bool { return taken[0].Sub(at) > lastWeek }
 	for _, i := range slices.Backward(superfluous(taken)) {
-		switch {
-		case pending.Holds(taken[i]):
+		switch g := garbage(keys[i], taken[i]); {
+		case !w.gc.IsDue(inventory.Backups, g): // it needs no journal yet
 		case isOld(taken[i]):
-			old = append(old, keys[i])
+			old = append(old, g)
 		default:
-			recent = append(recent, keys[i])
+			recent = append(recent, g)
 		}
 	}
 
-	// A restore may have taken the bucket over since the last checkpoint was written.
-	if err := w.cfg.ProveOwnership(ctx); err != nil {
+	if err := w.gc.Collect(ctx, inventory.Backups, old); err != nil {
 		return false, err
 	}
-	if err := deleteAll(ctx, w.cfg.Bucket, old); err != nil {
-		return false, err
-	}
-	if err := deleteJournals(ctx, w.cfg.Bucket, pending, isOld); err != nil {
+	if err := w.deleteJournals(ctx, isOld); err != nil {
 		return false, err
 	}
 
@@ -74,14 +67,14 @@ func (w *Writer) thin(ctx context.Context, pending *metadata.PendingRestore) (be
 	return len(recent) > 0, nil
 }
 
-// replaceByJournal writes one journal for the first n of the checkpoints at keys, and deletes their
+// replaceByJournal writes one journal for the first n of some checkpoints, and deletes their
 // indexes. It takes one at least, and no more once the journal is full or the deadline has come.
-func (w *Writer) replaceByJournal(ctx context.Context, keys []string, deadline time.Time) (n int, err error) {
+func (w *Writer) replaceByJournal(ctx context.Context, some []gc.Garbage, deadline time.Time) (n int, err error) {
 	j := &journal{Format: journalVersion}
 	before := &Checkpoint{}
-	for ; n == 0 || n < len(keys) && j.bytes < journalBytes && time.Now().Before(deadline); n++ {
+	for ; n == 0 || n < len(some) && j.bytes < journalBytes && time.Now().Before(deadline); n++ {
 		offsets := j.last
-		c, err := read(ctx, w.cfg.Bucket, keys[n])
+		c, err := read(ctx, w.cfg.Bucket, some[n].Keys[0])
 		if err == nil && !c.hasOffsetsOf(before) {
 			offsets, err = c.offsetsOf(ctx, w.cfg.Bucket, func(string) bool { return true })
 		}
@@ -107,14 +100,14 @@ func (w *Writer) replaceByJournal(ctx context.Context, keys []string, deadline t
 		}
 		w.metrics.bytes.Add(float64(size))
 	}
-	return n, deleteAll(ctx, w.cfg.Bucket, keys[:n])
+	return n, w.gc.Collect(ctx, inventory.Backups, some[:n])
 }
 
 // sweepParts deletes the parts that no checkpoint refers to. The indexes go before their parts, so
-// a broker that dies in between leaves no checkpoint without its parts. The parts of last stay even
+// a broker that dies in between leaves no checkpoint without its parts. The parts of w.last stay even
 // if the store does not list it.
-func sweepParts(ctx context.Context, bucket tiering.Bucket, last *Checkpoint) error {
-	keys, err := list(ctx, bucket)
+func (w *Writer) sweepParts(ctx context.Context) error {
+	keys, err := list(ctx, w.cfg.Bucket)
 	if err != nil || len(keys) == 0 {
 		return err
 	}
@@ -128,9 +121,9 @@ func sweepParts(ctx context.Context, bucket tiering.Bucket, last *Checkpoint) er
 		}
 	}
 
-	use(last)
+	use(w.last)
 	for _, key := range keys {
-		c, err := read(ctx, bucket, key)
+		c, err := read(ctx, w.cfg.Bucket, key)
 		if isDamaged(err) {
 			continue // another broker has deleted it, or nobody can use its parts
 		}
@@ -139,41 +132,40 @@ func sweepParts(ctx context.Context, bucket tiering.Bucket, last *Checkpoint) er
 		}
 		use(c)
 	}
-	return deleteUnused(ctx, bucket, used, last.PendingRestore)
+	return w.deleteUnused(ctx, used)
 }
 
-// dropLater deletes the checkpoints that were taken later than c by their keys. c is the last one,
+// dropLater deletes the checkpoints that were taken later than w.last by their keys. That is the last one,
 // so Postgres' clock was ahead then: a restore would take them for the newest, and thinning all
 // others for old ones. If another broker has written one at the same time, it writes the next one
 // soon. Journals with such times go, too.
-func (c *Checkpoint) dropLater(ctx context.Context, bucket tiering.Bucket) error {
-	keys, err := list(ctx, bucket)
+func (w *Writer) dropLater(ctx context.Context) error {
+	keys, err := list(ctx, w.cfg.Bucket)
 	if err != nil {
 		return err
 	}
 
-	var later []string
+	var later []gc.Garbage
 	for _, key := range keys {
-		if at, err := takenAt(key); err == nil && at.After(c.TakenAt) && !c.PendingRestore.Holds(at) {
-			later = append(later, key)
+		if at, err := takenAt(key); err == nil && at.After(w.last.TakenAt) {
+			later = append(later, garbage(key, at))
 		}
 	}
 
 	// The journals go first: only a later checkpoint tells the next controller to look for them.
-	if err := deleteJournals(ctx, bucket, c.PendingRestore, c.TakenAt.Before); err != nil {
+	if err := w.deleteJournals(ctx, w.last.TakenAt.Before); err != nil {
 		return err
 	}
-	return deleteAll(ctx, bucket, later)
+	return w.gc.Collect(ctx, inventory.Backups, later)
 }
 
 // deleteUnused deletes the parts that are not in used, and are older than unfinished. A younger
 // part may belong to a checkpoint that a broker is still writing.
 //
-// The parts that pending holds stay, too: their index may only be away for a while.
-func deleteUnused(ctx context.Context, bucket tiering.Bucket, used map[string]bool,
-	pending *metadata.PendingRestore) error {
+// The parts that a pending restore holds stay, too: their index may only be away for a while.
+func (w *Writer) deleteUnused(ctx context.Context, used map[string]bool) error {
 	var parts []tiering.ObjectInfo
-	err := bucket.List(ctx, partsPrefix, "", func(o tiering.ObjectInfo) bool {
+	err := w.cfg.Bucket.List(ctx, partsPrefix, "", func(o tiering.ObjectInfo) bool {
 		parts = append(parts, o)
 		return true
 	})
@@ -190,25 +182,18 @@ func deleteUnused(ctx context.Context, bucket tiering.Bucket, used map[string]bo
 		}
 	}
 
-	var goes []string
+	var goes []gc.Garbage
 	for _, o := range parts {
 		// The store's clock may be somewhat ahead of Postgres's.
-		if !used[o.Key] && newest.Sub(o.Modified) > unfinished && !pending.Holds(o.Modified.Add(-unfinished)) {
-			goes = append(goes, o.Key)
+		if !used[o.Key] && newest.Sub(o.Modified) > unfinished {
+			goes = append(goes, garbage(o.Key, o.Modified.Add(-unfinished)))
 		}
 	}
-	return deleteAll(ctx, bucket, goes)
+	return w.gc.Collect(ctx, inventory.Backups, goes)
 }
 
-func deleteAll(ctx context.Context, bucket tiering.Bucket, keys []string) error {
-	for len(keys) > 0 {
-		n := min(len(keys), deleteBatch)
-		if err := bucket.Delete(ctx, keys[:n]); err != nil {
-			return err
-		}
-		keys = keys[n:]
-	}
-	return nil
+func garbage(key string, written time.Time) gc.Garbage {
+	return gc.Garbage{Keys: []string{key}, Written: written}
 }
 
 // isBroken returns true if err says that a checkpoint is damaged, or that this program cannot read

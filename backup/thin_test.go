@@ -48,10 +48,12 @@ func TestWhatThinningDeletes(t *testing.T) {
 		}
 	}
 
-	if _, err := New(Config{Bucket: bucket}).thin(t.Context(), nil); err != nil {
+	w := New(Config{Bucket: bucket})
+	w.last = &Checkpoint{}
+	if _, err := w.thin(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	if err := sweepParts(t.Context(), bucket, &Checkpoint{}); err != nil {
+	if err := w.sweepParts(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 	keys, err := list(t.Context(), bucket)

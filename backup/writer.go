@@ -13,6 +13,9 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"varve/internal/base/jobs"
+	"varve/internal/bucket"
+	"varve/internal/inventory"
+	"varve/internal/inventory/gc"
 	"varve/metadata"
 	"varve/tiering"
 )
@@ -44,6 +47,7 @@ type Config struct {
 // A Writer writes checkpoints. Run does the work.
 type Writer struct {
 	cfg     Config
+	gc      gc.Collector // needs last
 	metrics *metrics
 	runner  *jobs.Runner
 	wake    jobs.Signal
@@ -72,8 +76,11 @@ func New(cfg Config) *Writer {
 	if cfg.ProveOwnership == nil {
 		cfg.ProveOwnership = func(context.Context) error { return nil }
 	}
-	return &Writer{cfg: cfg, metrics: newMetrics(cfg.Registerer), patience: thinPatience, wake: jobs.NewSignal(),
+	w := &Writer{cfg: cfg, metrics: newMetrics(cfg.Registerer), patience: thinPatience, wake: jobs.NewSignal(),
 		runner: jobs.NewRunner(jobs.Config{IsController: cfg.OnDuty, Logger: cfg.Logger, Registerer: cfg.Registerer})}
+	w.gc = gc.Collector{Bucket: bucket.Of(cfg.Bucket), CheckOwner: cfg.ProveOwnership, Now: cfg.Now,
+		PendingRestore: func() *metadata.PendingRestore { return w.last.PendingRestore }}
+	return w
 }
 
 // thinEvery is how often older checkpoints are thinned out.
@@ -117,7 +124,7 @@ func (w *Writer) standby() {
 // call, so that new checkpoints are written in between.
 func (w *Writer) thinOut(ctx context.Context) {
 	due := w.last.TakenAt.Sub(w.thinned).Abs() >= thinEvery
-	if _, sure := w.cfg.Now(); !sure || !due && !w.behind {
+	if w.gc.Check(inventory.Backups) != nil || !due && !w.behind {
 		return
 	}
 
@@ -134,9 +141,9 @@ func (w *Writer) thinOut(ctx context.Context) {
 
 	// The sweep reads all indexes, so it is left out of the calls between the first and the last.
 	var err error
-	w.behind, err = w.thin(ctx, w.last.PendingRestore)
+	w.behind, err = w.thin(ctx)
 	if err == nil && (due || !w.behind) {
-		err = sweepParts(ctx, w.cfg.Bucket, w.last)
+		err = w.sweepParts(ctx)
 	}
 	if err != nil && ctx.Err() == nil {
 		w.cfg.Logger.Warn("old backups of the metadata not deleted", "error", err,
@@ -191,8 +198,8 @@ func (w *Writer) Save(ctx context.Context) error {
 	// Postgres was ahead and was put right, they are older, and a restore would wrongly take them.
 	// If the clock is behind now, they are good: somebody may have put back an old disk of
 	// Postgres, and need them. So Save deletes them only when it is sure of the clock.
-	if _, sure := w.cfg.Now(); w.later && sure {
-		if err := w.last.dropLater(ctx, w.cfg.Bucket); err != nil {
+	if w.later && w.gc.Check(inventory.Backups) == nil {
+		if err := w.dropLater(ctx); err != nil {
 			return err
 		}
 		w.later = w.last.PendingRestore.Holds(w.last.TakenAt) // those from before a restore go once it is accepted

@@ -3,7 +3,6 @@ package broker
 import (
 	"cmp"
 	"context"
-	"errors"
 	"time"
 
 	"varve/internal/bucket/buckets"
@@ -19,7 +18,7 @@ func (b *broker) wireCommitter() {
 	b.tables.location = buckets.TableLocation(b.cfg.BucketURL)
 	b.tables.committer = commit.New(commit.Config{Self: metadata.BrokerID(b.cfg.NodeID), Store: b.store.Tables(),
 		Bucket: b.bucket, Location: b.tables.location, Topics: b.imageAndTableTopics, Version: b.store.Version,
-		CheckOwner: b.checkTableOwner, Grace: cmp.Or(b.cfg.TierDeleteGrace, tableGrace),
+		CheckOwner: b.checkTableOwner, Clock: b.clock.Now, Grace: cmp.Or(b.cfg.TierDeleteGrace, tableGrace),
 		StandbyLag: b.cfg.MetadataStandbyLag, Memory: b.memory.TableCommit, Now: b.snapshotTime, Logger: b.log})
 	b.tables.jobs = append(b.tables.jobs, b.tables.committer.Jobs()...)
 }
@@ -35,7 +34,7 @@ func (b *broker) imageAndTableTopics() (*metadata.Image, []work.Topic) {
 
 func (b *broker) checkTableOwner(ctx context.Context) error {
 	if b.publisher.Refused() {
-		return errors.New("the metadata database has lost commits, and the brokers have not accepted it yet")
+		return errLostCommits
 	}
 	return buckets.CheckClaim(ctx, b.bucket, b.owner)
 }

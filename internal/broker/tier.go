@@ -122,7 +122,7 @@ func (b *broker) wireTier(ctx context.Context, self metadata.BrokerID, node *mem
 			return node.IsController() && !b.publisher.Refused() && b.tier.ConfirmOwnership(ctx)
 		}
 		b.backups = backup.New(backup.Config{Bucket: bucket, Source: b.store, Interval: b.cfg.BackupInterval,
-			OnDuty: onDuty, ProveOwnership: b.tier.ProveOwnership, Now: b.clock.Now,
+			OnDuty: onDuty, ProveOwnership: b.checkBackupOwner, Now: b.clock.Now,
 			Logger: b.logOf(logging.Backup), Registerer: b.reg})
 		b.driller = b.drills(bucket, onDuty)
 	}
@@ -137,6 +137,16 @@ func (b *broker) wireTier(ctx context.Context, self metadata.BrokerID, node *mem
 	b.reader = tiering.NewReader(b.tier, tiering.ReaderConfig{Bucket: bucket, MemoryBytes: b.memory.HistoryBytes,
 		Disk: b.cache, FetchRate: tierFetchRate{b}, Logger: b.logOf(logging.Tiering), Registerer: b.reg})
 	return nil
+}
+
+var errLostCommits = errors.New("the metadata database has lost commits, and the brokers have not accepted it yet")
+
+// checkBackupOwner also notices a failover that comes while backups are being thinned out.
+func (b *broker) checkBackupOwner(ctx context.Context) error {
+	if b.publisher.Refused() {
+		return errLostCommits
+	}
+	return b.tier.ProveOwnership(ctx)
 }
 
 // backedUp returns when this broker's last successful backup began. Without backups nothing waits.

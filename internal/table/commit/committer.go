@@ -21,6 +21,8 @@ import (
 	"varve/internal/base/jobs"
 	"varve/internal/base/lru"
 	"varve/internal/base/memory"
+	"varve/internal/bucket"
+	"varve/internal/inventory/gc"
 	"varve/internal/table"
 	"varve/internal/table/datafile"
 	"varve/internal/table/iceberg"
@@ -50,6 +52,8 @@ type Config struct {
 	Version func(context.Context) (int64, error)
 	// CheckOwner returns an error unless the bucket says now that it is this cluster's, and Postgres can be trusted.
 	CheckOwner func(context.Context) error
+	// Clock is gc.Collector.Now.
+	Clock func() (now time.Time, sure bool)
 
 	Grace      time.Duration    // how long an object outlasts the last snapshot that names it
 	StandbyLag time.Duration    // varve.metadata.standby.lag.ms
@@ -61,6 +65,7 @@ type Config struct {
 // keeps no values of records in memory.
 type Committer struct {
 	cfg   Config
+	gc    gc.Collector
 	seed  maphash.Seed
 	index *lru.Cache[string, []uint64] // by a manifest's path, the hashes of its files' keys
 
@@ -77,6 +82,7 @@ func New(cfg Config) *Committer {
 		cfg.Now = time.Now
 	}
 	c := &Committer{cfg: cfg, seed: maphash.MakeSeed(), index: lru.NewCache[string, []uint64](indexBytes)}
+	c.gc = gc.Collector{Bucket: bucket.Of(cfg.Bucket), CheckOwner: cfg.CheckOwner, Now: cfg.Clock}
 	c.running = jobs.NewPartitions(time.Second, c.topicName)
 	return c
 }

@@ -9,6 +9,8 @@ import (
 
 	"github.com/google/uuid"
 
+	"varve/internal/inventory"
+	"varve/internal/inventory/gc"
 	"varve/internal/table"
 	"varve/tiering"
 )
@@ -21,12 +23,15 @@ const (
 // Sweep deletes the objects that are due, of dropped tables too.
 func (c *Committer) Sweep(ctx context.Context) error { return c.SweepBy(ctx, c.cfg.Store.Due) }
 
-// SweepBy deletes the doomed objects that due returns, which is called like table.Store.Due. Once the bucket has
-// refused a deletion it goes table by table, and skips those that fail.
+// SweepBy deletes the doomed objects that due returns, which is called like table.Store.Due. It skips the tables
+// in which a deletion fails.
 func (c *Committer) SweepBy(ctx context.Context,
 	due func(context.Context, time.Duration, int) ([]string, error)) (failed error) {
 	refused := map[uuid.UUID]bool{}
 	for limit := batchKeys; limit <= maxDueKeys; {
+		if err := c.gc.Check(inventory.Tables); err != nil {
+			return cmp.Or(failed, err)
+		}
 		keys, err := due(ctx, c.cfg.StandbyLag, limit)
 		more := len(keys) >= limit
 		keys = slices.DeleteFunc(keys, func(key string) bool { return refused[tableOf(key)] })
@@ -37,21 +42,35 @@ func (c *Committer) SweepBy(ctx context.Context,
 			continue
 		}
 
-		id := tableOf(keys[0])
-		keys = slices.DeleteFunc(keys, func(key string) bool { return failed != nil && tableOf(key) != id })
-		keys = keys[:min(len(keys), batchKeys)]
-		if err := c.cfg.CheckOwner(ctx); err != nil {
+		garbage := byTable(keys[:min(len(keys), batchKeys)])
+		err = c.gc.Collect(ctx, inventory.Tables, garbage)
+		var gone []string
+		for _, g := range garbage {
+			if g.Failed {
+				refused[tableOf(g.Keys[0])] = true
+			} else if g.Deleted {
+				gone = append(gone, g.Keys...)
+			}
+		}
+		if err := c.cfg.Store.Forget(ctx, gone); err != nil {
 			return err
 		}
-		if err := c.cfg.Bucket.Delete(ctx, keys); errors.Is(err, tiering.ErrUnavailable) {
-			return err
-		} else if err != nil {
-			refused[id], failed = failed != nil, err
-		} else if err := c.cfg.Store.Forget(ctx, keys); err != nil {
-			return err
+		if failed = cmp.Or(failed, err); !garbage[0].Tried() || errors.Is(err, tiering.ErrUnavailable) {
+			break
 		}
 	}
 	return failed
+}
+
+// byTable sorts keys, and groups them by their tables.
+func byTable(keys []string) (garbage []gc.Garbage) {
+	slices.Sort(keys)
+	for start, end := 0, 1; end <= len(keys); end++ {
+		if end == len(keys) || tableOf(keys[end]) != tableOf(keys[start]) {
+			garbage, start = append(garbage, gc.Garbage{Keys: keys[start:end]}), end
+		}
+	}
+	return garbage
 }
 
 func tableOf(key string) uuid.UUID {

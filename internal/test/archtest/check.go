@@ -105,6 +105,7 @@ func checkFile(fsys fs.FS, name string) ([]Violation, error) {
 	if slices.Contains(pureRooms, f.dir) && !f.test {
 		f.checkPureRoom()
 	}
+	f.checkBucketUse()
 	return f.out, nil
 }
 

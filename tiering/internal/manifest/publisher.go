@@ -11,6 +11,7 @@ import (
 
 	"varve/internal/bucket"
 	"varve/internal/bucket/objstore"
+	"varve/internal/inventory/gc"
 	"varve/metadata"
 	"varve/tiering/internal/segment"
 )
@@ -269,11 +270,8 @@ func (p *Publisher) Discard(ctx context.Context, row metadata.RemoteSegment) {
 	defer cancel()
 
 	// Both objects may be whole although the upload has failed, and a restore may have them now.
-	err := p.guard.prove(ctx)
-	if err == nil {
-		err = p.bucket.Delete(ctx, []string{segment.LogKey(&row), segment.IdxKey(&row)})
-	}
-	if err != nil {
+	collector := gc.Collector{Bucket: bucket.Of(p.bucket), CheckOwner: p.guard.prove}
+	if err := collector.Discard(ctx, segment.LogKey(&row), segment.IdxKey(&row)); err != nil {
 		p.log.Debug("the objects of an upload that failed are left to the sweeper", "key", segment.LogKey(&row),
 			"error", err)
 	}

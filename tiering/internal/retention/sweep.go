@@ -1,6 +1,7 @@
 package retention
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -9,6 +10,8 @@ import (
 	"github.com/google/uuid"
 
 	"varve/internal/base/jobs"
+	"varve/internal/inventory"
+	"varve/internal/inventory/gc"
 	"varve/metadata"
 	"varve/tiering/internal/segment"
 	"varve/tiering/internal/tier"
@@ -19,8 +22,6 @@ const (
 	// ledgerKept is how long Postgres knows which segments were deleted, and why.
 	ledgerKept = 7 * 24 * time.Hour
 	pruneBatch = 10_000
-	// maxRefusals is how many more deletions may fail than succeed before a sweep ends.
-	maxRefusals = 10
 )
 
 // A Sweeper deletes objects from the bucket. It is safe for concurrent use.
@@ -38,10 +39,7 @@ func (s *Sweeper) SweepPass(ctx context.Context) error {
 	if err != nil && ctx.Err() == nil {
 		s.Metrics.Errors.WithLabelValues("sweep").Inc()
 	}
-	if err == nil && (s.Config.Refused() || s.Ownership.Evicted() || s.Now().IsZero()) {
-		return jobs.ErrSkipped
-	}
-	return err
+	return cmp.Or(err, s.GC.Check(inventory.Segments))
 }
 
 // prune forgets deletions of long ago.
@@ -59,7 +57,7 @@ func (s *Sweeper) prune(ctx context.Context) error {
 // names them. Nothing else in the bucket is touched.
 func (s *Sweeper) DeleteDue(ctx context.Context) error {
 	var refused error
-	for !s.Config.Refused() && s.Ownership.Confirm(ctx) && !s.Now().IsZero() {
+	for s.Ownership.Confirm(ctx) && s.GC.Check(inventory.Segments) == nil {
 		// Postgres tells the grace by its own clock
 		segments, more, err := s.Config.Ledger.SegmentsToDelete(ctx, s.Config.DeleteGrace, s.Config.IntentGrace,
 			sweepBatch)
@@ -70,13 +68,8 @@ func (s *Sweeper) DeleteDue(ctx context.Context) error {
 			continue
 		}
 
-		// A cluster that was restored from the bucket may need these objects.
-		if err := s.Ownership.Prove(ctx); err != nil {
-			return errors.Join(refused, err)
-		}
-		gone, err := s.deleteObjects(ctx, segments)
-		s.Metrics.Activities.AddDeletions(segments, gone)
-		if err != nil {
+		gone, err := s.collect(ctx, segments)
+		if err != nil && !errors.Is(err, jobs.ErrSkipped) {
 			refused = fmt.Errorf("deleting the objects of %d segments: %w", len(segments)-len(gone), err)
 		}
 
@@ -100,44 +93,22 @@ func (s *Sweeper) DeleteDue(ctx context.Context) error {
 	return refused
 }
 
-// deleteObjects deletes the objects of segments, and returns the segments whose objects are gone.
-// err is why the others are still there. An object that the store keeps, because it is locked for
-// example, does not hold up the others. A store that deletes nothing is left alone after
-// maxRefusals objects.
-func (s *Sweeper) deleteObjects(ctx context.Context, segments []metadata.RemoteSegment) (gone []uuid.UUID, err error) {
-	remove := func(segments []metadata.RemoteSegment) error {
-		keys := make([]string, 0, 2*len(segments))
-		for i := range segments {
-			if segments[i].Shares == nil { // else its keys are those of another segment
-				keys = append(keys, segment.LogKey(&segments[i]), segment.IdxKey(&segments[i]))
-			}
+// collect returns the segments whose objects are gone. err is why the others are still there.
+func (s *Sweeper) collect(ctx context.Context, segments []metadata.RemoteSegment) (gone []uuid.UUID, err error) {
+	garbage := make([]gc.Garbage, len(segments))
+	for i := range segments {
+		if segments[i].Shares == nil { // else its keys are those of another segment
+			garbage[i].Keys = []string{segment.LogKey(&segments[i]), segment.IdxKey(&segments[i])}
 		}
-		if len(keys) > 0 {
-			if err := s.Config.Bucket.Delete(ctx, keys); err != nil {
-				return err
-			}
-		}
-		for i := range segments {
+	}
+	err = s.GC.Collect(ctx, inventory.Segments, garbage)
+	for i, g := range garbage {
+		if g.Deleted {
 			gone = append(gone, segments[i].ID)
 		}
-		return nil
 	}
-
-	if err = remove(segments); err == nil || len(segments) == 1 {
-		return gone, err
-	}
-
-	// The store refuses at least one of them, and does not say which.
-	refusals := 0
-	for i := range segments {
-		one := remove(segments[i : i+1])
-		if one == nil {
-			continue
-		}
-		err = one
-		if refusals++; refusals-len(gone) >= maxRefusals {
-			break
-		}
+	if garbage[0].Tried() {
+		s.Metrics.Activities.AddDeletions(segments, gone)
 	}
 	return gone, err
 }

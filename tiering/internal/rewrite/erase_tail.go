@@ -162,7 +162,7 @@ func (j *erasureJob) eraseTailObject(ctx context.Context, at tail.Info) error {
 		return nil
 	}
 
-	return j.state.Tail.Revise(ctx, at, func(o *tail.Object) error {
+	err = j.state.Tail.Revise(ctx, at, func(o *tail.Object) error {
 		j.tail.Lock()
 		defer j.tail.Unlock()
 		for i := range o.Slices {
@@ -181,6 +181,10 @@ func (j *erasureJob) eraseTailObject(ctx context.Context, at tail.Info) error {
 		}
 		return nil
 	})
+	if err != nil {
+		return err
+	}
+	return j.state.GC.Discard(ctx, at.String())
 }
 
 // inspectTail returns a finding for each slice of an object that has the keys.

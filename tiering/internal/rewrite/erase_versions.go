@@ -235,15 +235,9 @@ func (e *versionEraser) delete(ctx context.Context, v objstore.ObjectVersion,
 		return keptNamed, err
 	}
 
-	if err := e.j.state.Ownership.Prove(ctx); err != nil {
-		return "", err
-	}
-	err = e.bucket.DeleteVersion(ctx, v.Key, v.ID)
-	if objstore.IsFinal(err) {
-		return fmt.Sprintf(keptRefused, answerOf(err)), nil
-	}
-	if errors.Is(err, objstore.ErrNotFound) {
-		return "", nil
+	refusal, err := e.j.state.GC.EraseVersion(ctx, v)
+	if refusal != nil {
+		return fmt.Sprintf(keptRefused, answerOf(refusal)), nil
 	}
 	return "", err
 }

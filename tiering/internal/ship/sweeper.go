@@ -1,6 +1,7 @@
 package ship
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"maps"
@@ -11,8 +12,9 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"varve/internal/base/jobs"
 	"varve/internal/bucket/objstore"
+	"varve/internal/inventory"
+	"varve/internal/inventory/gc"
 	"varve/metadata"
 	"varve/tiering/internal/tail"
 	"varve/tiering/internal/tier"
@@ -27,8 +29,6 @@ const (
 	maxPins = 8
 	// readBatch is how many directories are in memory at a time.
 	readBatch = 16
-	// deleteBatch is how many objects one request deletes.
-	deleteBatch = 1000
 )
 
 // A verdict is what the sweeper remembers of an object.
@@ -64,8 +64,8 @@ func (s *Sweeper) Sweep(ctx context.Context) error {
 		s.verdicts, s.newest = nil, nil
 		return nil
 	}
-	if s.isHeld() {
-		return jobs.ErrSkipped
+	if err := s.GC.Check(inventory.Tails); err != nil {
+		return err
 	}
 	if s.verdicts == nil || im.Regressions != s.regressions { // Postgres may have lost segments
 		s.verdicts, s.newest = map[tail.Key]*verdict{}, map[metadata.TopicPartition]tail.Slice{}
@@ -94,13 +94,7 @@ func (s *Sweeper) Sweep(ctx context.Context) error {
 			return err
 		}
 	}
-	return errors.Join(unread, s.remove(ctx, listed))
-}
-
-// isHeld reports whether nothing may be deleted now.
-func (s *Sweeper) isHeld() bool {
-	return s.Config.Refused() || s.Ownership.Evicted() || s.Now().IsZero() || s.IsRestorePending() ||
-		s.Config.Image().History.Unsettled
+	return cmp.Or(unread, s.remove(ctx, listed))
 }
 
 // dueForReading returns the objects that are new, or may have become garbage. It forgets those that
@@ -251,13 +245,13 @@ func (s *Sweeper) factsOf(ctx context.Context, lists [][]tail.Slice) (*facts, er
 
 // isSettled reports whether a standby of Postgres and a backup know what has led to a verdict.
 func (s *Sweeper) isSettled(v *verdict) bool {
-	return v != nil && s.Now().Sub(v.at) >= s.Config.DeleteGrace &&
+	return v != nil && s.GC.IsDue(inventory.Tails, gc.Garbage{Since: v.at}) &&
 		(s.Config.BackedUp == nil || s.Config.BackedUp().After(v.localAt))
 }
 
 // remove deletes and trims the objects whose verdicts are settled.
 func (s *Sweeper) remove(ctx context.Context, listed []tail.Info) (failed error) {
-	if s.isHeld() || s.Config.Image().Regressions != s.regressions {
+	if s.GC.Check(inventory.Tails) != nil || s.Config.Image().Regressions != s.regressions {
 		return nil
 	}
 
@@ -268,7 +262,7 @@ func (s *Sweeper) remove(ctx context.Context, listed []tail.Info) (failed error)
 			oldest = min(oldest, v.version)
 		}
 	}
-	var garbage []string
+	var garbage, trimmed []gc.Garbage
 	var trims []tail.Info
 	for _, at := range listed {
 		switch v := s.verdicts[at.Key]; {
@@ -276,23 +270,23 @@ func (s *Sweeper) remove(ctx context.Context, listed []tail.Info) (failed error)
 		case v.keep != nil:
 			trims = append(trims, at)
 		case len(v.pins) == 0 && (!v.opening || v.version <= oldest || s.Now().Sub(v.written) >= 2*trimAge):
-			garbage = append(garbage, at.String())
+			garbage = append(garbage, s.garbage(at))
 		}
 	}
 
-	for keys := range slices.Chunk(garbage, deleteBatch) {
-		if err := s.Tail.Delete(ctx, keys); err != nil {
-			failed = err
-		}
-	}
+	collected := s.GC.Collect(ctx, inventory.Tails, garbage)
 	for _, at := range trims {
 		if err := s.trim(ctx, at); err != nil && !errors.Is(err, objstore.ErrNotFound) {
 			failed = err
 			break
 		}
-		garbage = append(garbage, at.String())
+		trimmed = append(trimmed, s.garbage(at))
 	}
-	return errors.Join(failed, s.deleteVersions(ctx, garbage))
+	return cmp.Or(failed, collected, s.GC.Collect(ctx, inventory.Tails, trimmed))
+}
+
+func (s *Sweeper) garbage(at tail.Info) gc.Garbage {
+	return gc.Garbage{Keys: []string{at.String()}, Since: s.verdicts[at.Key].at}
 }
 
 // trim keeps one partition that is not uploaded from pinning the records of all others.
@@ -307,32 +301,4 @@ func (s *Sweeper) trim(ctx context.Context, at tail.Info) error {
 		}
 		return nil
 	})
-}
-
-// deleteVersions deletes what a bucket with versioning keeps of deleted objects, which would double
-// its size. What the store refuses is left to its lifecycle rules.
-func (s *Sweeper) deleteVersions(ctx context.Context, deleted []string) error {
-	store := s.Bucket
-	if len(deleted) == 0 {
-		return nil
-	}
-	versions, err := objstore.Versions(ctx, store, tail.Prefix)
-	if err == nil && len(versions) > 0 {
-		err = s.Ownership.Prove(ctx)
-	}
-	if err == nil {
-		slices.Sort(deleted)
-		group, ctx := errgroup.WithContext(ctx)
-		group.SetLimit(parallelReads)
-		for _, v := range versions {
-			if _, found := slices.BinarySearch(deleted, v.Key); found && !v.Current && ctx.Err() == nil {
-				group.Go(func() error { return store.DeleteVersion(ctx, v.Key, v.ID) })
-			}
-		}
-		err = group.Wait()
-	}
-	if objstore.IsFinal(err) {
-		return nil
-	}
-	return err
 }

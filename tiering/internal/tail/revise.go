@@ -9,8 +9,8 @@ import (
 	"varve/internal/bucket/objstore"
 )
 
-// Revise replaces an object by a revision with the changes that edit makes. Damaged slices are left
-// out, and an object with a damaged directory is only deleted: no recovery could use them.
+// Revise stores a revision of an object with the changes that edit makes; the caller then deletes the object. Damaged
+// slices are left out, and an object with a damaged directory gets no revision: no recovery could use them.
 func (w *Writer) Revise(ctx context.Context, at Info, edit func(*Object) error) error {
 	ctx, cancel := context.WithTimeout(ctx, 2*putTimeout)
 	defer cancel()
@@ -43,11 +43,9 @@ func (w *Writer) Revise(ctx context.Context, at Info, edit func(*Object) error) 
 		// By the checksum, brokers that make different revisions at once do not overwrite each other.
 		key := at.Key
 		key.Revision = (key.Revision>>32+1)<<32 | uint64(crc32.ChecksumIEEE(data))
-		if err := write.Put(ctx, key, o, data); err != nil {
-			return err
-		}
+		return write.Put(ctx, key, o, data)
 	}
-	return w.Delete(ctx, []string{at.String()})
+	return nil
 }
 
 // HasRevised reports whether w may have written a revision into a stream.
@@ -55,14 +53,6 @@ func (w *Writer) HasRevised(s Stream) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return w.mu.revised[s]
-}
-
-// Delete deletes objects, unless the bucket may be another cluster's by now.
-func (w *Writer) Delete(ctx context.Context, keys []string) error {
-	if err := w.ownership.Prove(ctx); err != nil {
-		return err
-	}
-	return w.bucket.Delete(ctx, keys)
 }
 
 // ReadSlices fetches the batches of some slices of an object by one request, and calls f for each.

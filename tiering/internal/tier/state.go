@@ -17,6 +17,7 @@ import (
 	"varve/internal/bucket"
 	"varve/internal/bucket/objstore"
 	"varve/internal/config/feature"
+	"varve/internal/inventory/gc"
 	"varve/metadata"
 	"varve/tiering/internal/manifest"
 	"varve/tiering/internal/tail"
@@ -30,6 +31,7 @@ type State struct {
 
 	Bucket    *bucket.Handle // of Config.Bucket, even if that is nil
 	Ownership *objstore.Ownership
+	GC        gc.Collector
 	Catalog   *manifest.Catalog
 	Publisher *manifest.Publisher
 	Tail      *tail.Writer // nil in a cluster without tail objects
@@ -93,6 +95,11 @@ func NewState(cfg Config) *State {
 
 	s.Bucket = bucket.Of(cfg.Bucket).OwnedBy(cfg.Owner, s.Log)
 	s.Ownership = s.Bucket.Ownership()
+	s.GC = gc.Collector{Bucket: s.Bucket, LostCommits: cfg.Refused, Now: cfg.Now, Grace: cfg.DeleteGrace}
+	if cfg.Image != nil {
+		s.GC.LostCommits = func() bool { return cfg.Refused() || cfg.Image().History.Unsettled }
+		s.GC.PendingRestore = func() *metadata.PendingRestore { return cfg.Image().PendingRestore }
+	}
 	if cfg.Bucket != nil && cfg.TailInterval != nil {
 		s.Tail = tail.NewWriter(cfg.Bucket, s.Ownership, cfg.TailMemory)
 	}
