@@ -9,6 +9,7 @@ import (
 
 	"github.com/google/uuid"
 
+	"varve/internal/inventory"
 	"varve/internal/store/postgres"
 	"varve/internal/table"
 	"varve/metadata"
@@ -153,18 +154,16 @@ func newReceipt(s postgres.ErasureState, places []postgres.ErasedPlace, related 
 	}
 	for _, p := range s.Partitions {
 		r.Partitions = append(r.Partitions, receiptPartition{p.Partition, p.End})
-		if why := unknown[p.Partition]; why != "" {
-			leave("the bucket may have old versions with such records, and " + why + repeatLater)
-		}
 	}
 	for _, b := range s.Brokers {
 		if erased {
 			r.Brokers = append(r.Brokers, b.ID)
 		}
 	}
-	for _, id := range s.Unreached {
-		leave(fmt.Sprintf("the disks of former broker %d may have such records: destroy them, and confirm it with "+
-			"varve cluster unregister %[1]d%s", id, repeatLater))
+	if s.DoneAt != nil {
+		for _, u := range erasureReports(s, unknown).Unchecked(inventory.Erase) {
+			leave(u.Reason)
+		}
 	}
 
 	for _, p := range places {
@@ -175,6 +174,29 @@ func newReceipt(s postgres.ErasureState, places []postgres.ErasedPlace, related 
 	}
 	r.Complete = erased && len(r.Left) == 0
 	return r
+}
+
+// erasureReports says, from what brokers have recorded, which state an erasure that has ended has covered.
+func erasureReports(s postgres.ErasureState, unknown map[int32]string) inventory.Reports {
+	var inBucket, onDisks []string
+	for _, p := range s.Partitions {
+		if why := unknown[p.Partition]; why != "" {
+			inBucket = append(inBucket, "the bucket may have old versions with such records, and "+why+repeatLater)
+		}
+		if p.BucketRound < s.Round {
+			inBucket = append(inBucket, "not all leaders have reported on the bucket: repeat the command")
+		}
+	}
+	for _, id := range s.Unreached {
+		onDisks = append(onDisks, fmt.Sprintf("the disks of former broker %d may have such records: destroy them, "+
+			"and confirm it with varve cluster unregister %[1]d%s", id, repeatLater))
+	}
+
+	// The report on partition 0 covers tail objects. No erasure ends before tables and all registered brokers have
+	// reported. TableDue proves nothing afterwards: a table that is enabled later sets it again.
+	objects := inventory.Checked(inBucket...)
+	return inventory.Reports{inventory.Segments: objects, inventory.Tails: objects, inventory.Tables: objects,
+		inventory.Logs: inventory.Checked(onDisks...)}
 }
 
 const repeatLater = ". Then repeat the command"
