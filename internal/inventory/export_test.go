@@ -1,4 +1,4 @@
 package inventory
 
-// Matches reports whether name fits one of patterns.
-func Matches(name string, patterns ...string) bool { return compile(patterns).MatchString(name) }
+// Matcher returns a function that reports whether a name fits one of patterns.
+func Matcher(patterns ...string) func(name string) bool { return compile(patterns).MatchString }

@@ -1,0 +1,16 @@
+package backup_test
+
+import (
+	"strings"
+	"testing"
+)
+
+func TestDrillRefusesAnotherClustersBackup(t *testing.T) {
+	t.Parallel()
+	live, other := newRig(t), newRig(t)
+	other.save(t)
+	live.bucket = other.bucket
+	if out, err := live.drill(t); err == nil || !strings.Contains(err.Error(), "the backup is of cluster") {
+		t.Errorf("%+v, %v", out, err)
+	}
+}
