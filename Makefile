@@ -11,7 +11,7 @@ PACKAGES = ./... ./testdata/flights
 
 .NOTPARALLEL:
 .PHONY: run build packages help lint test test-all test-race test-long test-sql test-e2e test-bench fuzz
-.PHONY: vet staticcheck golangci-lint apidiff model simulate simulate-mutants bench
+.PHONY: gomod vet staticcheck golangci-lint apidiff model simulate simulate-mutants bench
 
 run: build ## build varve and start a broker for development
 	bin/varve dev
@@ -25,7 +25,10 @@ packages: ## .deb, .rpm and archives in dist/; TARGETS=linux/amd64 for one syste
 help: ## list the targets
 	@sed -n 's/^\([a-z0-9-]*\):.*## /\1\t/p' $(MAKEFILE_LIST) | expand -t 18
 
-lint: vet staticcheck golangci-lint apidiff ## go vet, staticcheck, golangci-lint on new lines, and the Go API against the releases
+lint: gomod vet staticcheck golangci-lint apidiff ## go.mod, go vet, staticcheck, golangci-lint on new lines, and the Go API against the releases
+
+gomod:
+	go test -run TestGoModIsInstallable ./internal/test/lint
 
 golangci-lint:
 	.ci/lint
