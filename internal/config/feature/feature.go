@@ -2,6 +2,9 @@
 // write a format that older ones cannot read only at the level that enables it, and only an
 // operator raises the level. Until then, going back to the older version is a restart.
 //
+// Levels 1 to 3 are released and closed: their brokers would not know a format that is added to them.
+// All new formats until the next release share level 4. The first adds it, and the others are aliases.
+//
 // To add a level, add a constant and its row in steps. Code that writes the new format asks
 // metadata.Image.CheckLevel first. Code that reads it must not ask: a restore from an earlier
 // backup has the level of that time.
