@@ -51,7 +51,7 @@ func (e Erasure) Count(b record.Batch, hits *Hits) error {
 
 // Apply returns b without the records that e takes. The batch itself always stays, if need be as a
 // bare header. So offsets, leader epochs, sequences of producers and transactions are what they
-// were. All replicas and the bucket get the same bytes from the same batch.
+// were. All replicas and the bucket get the same records, but may compress them to other bytes.
 func (e Erasure) Apply(b record.Batch) (record.Batch, error) {
 	var hits Hits
 	if err := e.Count(b, &hits); err != nil || hits.Records == 0 {

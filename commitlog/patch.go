@@ -49,6 +49,7 @@ func (l *Log) Patch(base int64, sources []Source, throttle func(bytes int) error
 
 	p := &patch{l: l, file: file, size: s.size(), end: v.endOf(i), sources: sources, next: base, dense: true}
 	p.recovered = len(s.lost) > 0
+	p.scan = batchScan{file: file, end: p.size, upTo: p.end, epoch: -1}
 	p.check = l.verifier(s, file, p.end, p.size)
 	defer p.check.release()
 
@@ -70,13 +71,15 @@ func (l *Log) Patch(base int64, sources []Source, throttle func(bytes int) error
 }
 
 // A patch is one walk over a damaged segment. A batch of a source takes the place of as many bytes
-// as it has, so the walk needs no damaged length to find the next sound batch.
+// as it has, so the walk needs no damaged length to find the next sound batch. patch_resync.go has the
+// exceptions.
 type patch struct {
 	l       *Log
 	file    io.ReaderAt
 	check   *verifier
-	size    Position // of the damaged file
-	end     int64    // of the segment's offsets
+	scan    batchScan // of the damaged file
+	size    Position  // of the damaged file
+	end     int64     // of the segment's offsets
 	sources []Source
 	// recovered says that recovery has met the damage, and has made the transaction index without
 	// the damaged batches.
@@ -88,6 +91,10 @@ type patch struct {
 	foreign bool     // the last batch came from a source
 	dense   bool     // compaction has removed nothing below next
 	cut     bool     // the damaged file has lost its end
+
+	damageAt  Position  // of the last damaged batch whose position is certain
+	damageEnd int64     // the offset after that batch
+	resume    *boundary // where the damage ends, if pos is only a lower bound
 }
 
 // fill writes all batches of the segment to r.
@@ -103,7 +110,6 @@ func (p *patch) fill(r *replacement, throttle func(bytes int) error) error {
 
 		p.dense = p.dense && !lacksRecords(b, p.next)
 		p.next = b.LastOffset() + 1
-		p.pos = p.pos.Add(b.Size())
 		if err := throttle(len(b)); err != nil {
 			return err
 		}
@@ -125,22 +131,24 @@ func (p *patch) mayHaveMore() bool {
 	return p.pos < p.size || p.foreign || p.next >= p.l.Thinned()
 }
 
-// fits reports whether the walk has written what the segment had.
+// fits reports whether the walk has written what the segment had. pos counts recompressed batches
+// with the size that they had here.
 //
 // Compaction and erasure only take records away, so the same size means the same records. More
 // bytes would bring back what was erased or deleted here. Fewer may lack a tombstone or a marker,
 // unless every offset still has its batch: then the source has only erased first.
 func (p *patch) fits() bool {
 	complete := p.dense && p.next == p.end
-	return p.pos == p.size || complete && (p.pos < p.size || p.cut)
+	return p.pos == p.size && p.resume == nil || complete && (p.pos < p.size || p.cut)
 }
 
-// nextBatch returns the batch that follows, from the file if it is sound there. It returns nil if
-// the segment has no more.
+// nextBatch returns the batch that follows, from the file if it is sound there, and moves pos past
+// it. It returns nil if the segment has no more.
 func (p *patch) nextBatch() (record.Batch, error) {
 	if b := p.own(); b != nil {
 		p.foreign = false
 		p.fetched = nil
+		p.pos = p.pos.Add(b.Size())
 		return b, nil
 	}
 
@@ -157,14 +165,15 @@ func (p *patch) nextBatch() (record.Batch, error) {
 	}
 
 	p.cut = p.cut || p.endsWithin(b) || p.pos == p.size && !p.foreign
+	err = p.passDamaged(b)
 	p.foreign = true
-	return b, nil
+	return b, err
 }
 
 // own returns the batch at pos, nil unless it is sound and surely the next one.
 func (p *patch) own() record.Batch {
 	header, err := p.check.bytes(p.pos, record.HeaderSize)
-	if err != nil {
+	if err != nil || p.resume != nil {
 		return nil
 	}
 	base := record.Batch(header).BaseOffset()

@@ -43,7 +43,7 @@ const (
 	CauseImport       Cause = 2  // adds a segment that was fetched from another cluster
 	CauseClone        Cause = 3  // adds the segments of a fork, or of a topic of restored records
 	CauseMerge        Cause = 4  // replaces small segments by one
-	CauseRepair       Cause = 5  // replaces a damaged segment by one with the same bytes
+	CauseRepair       Cause = 5  // replaces a damaged segment by one with the same records
 	CauseSnapshot     Cause = 6  // replaces the copy of a compacted log
 	CauseErase        Cause = 7  // replaces a segment by one without erased keys
 	CauseEraseRemoved Cause = 8  // does that for a segment which retention has removed; neither is live

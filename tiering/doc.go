@@ -14,7 +14,7 @@
 //     hole;
 //  4. a bucket or a database that does not answer delays uploads and deletions, and the compaction
 //     of a log that is being uploaded as a whole, and nothing else;
-//  5. an object that is damaged or missing is replaced by one with the same bytes, if a replica has
+//  5. an object that is damaged or missing is replaced by one with the same records, if a replica has
 //     them, and what only a local disk has of it stays there until then.
 //
 // This package is the public API, and assembles the parts. The work is done below internal, where the

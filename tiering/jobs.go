@@ -45,6 +45,7 @@ func (m *Manager) jobs() []jobs.Job {
 			return m.uploader.UploadPass(ctx, false)
 		}, Warning: "uploads fail and will be tried again", Recovery: "uploads go on"},
 		{Name: "repair-remote", Every: task, RunOnce: m.repairer.RemotePass},
+		{Name: "digest", Every: task, RunOnce: m.repairer.DigestPass},
 		{Name: "merge", Every: retention, RunOnce: m.merger.MergePass},
 		{Name: "sweep", Every: retention, RunOnce: m.sweeper.SweepPass,
 			Warning: "sweeping the bucket will be tried again"},

@@ -19,8 +19,7 @@ import (
 // maxZstdEncoders bounds how many batches are compressed at a time. Each encoder keeps up to 10 MiB.
 const maxZstdEncoders = 8
 
-// Making an encoder costs more than compressing a batch. A reused one gives the same bytes as a new
-// one, on which erasure relies. lz4 has pools of its own.
+// Making an encoder costs more than compressing a batch. lz4 has pools of its own.
 var (
 	gzipWriters = sync.Pool{New: func() any { return gzip.NewWriter(nil) }}
 	zstdEncoder = sync.OnceValues(func() (*zstd.Encoder, error) {

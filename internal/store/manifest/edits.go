@@ -231,8 +231,13 @@ func finishEdit(ctx context.Context, pg *db.DB, tx pgx.Tx, e metadata.SegmentEdi
 		if e.Tiered == 0 {
 			return beginAgain(ctx, pg, tx, e.Add[0])
 		}
-	case metadata.CauseMerge, metadata.CauseRepair:
+	case metadata.CauseMerge:
 		return ShareInstead(ctx, tx, e.Remove)
+	case metadata.CauseRepair:
+		if err := ShareInstead(ctx, tx, e.Remove); err != nil {
+			return err
+		}
+		return reportSharers(ctx, tx, e.Remove)
 	case metadata.CauseSnapshot:
 		// Forks keep what they share. A segment of a new copy may have the same bytes and another
 		// index, which need not list the aborts of records that only the fork still has.

@@ -30,6 +30,7 @@ type Publisher struct {
 
 	storage func(metadata.TopicPartition) Storage // nil: the zero Storage
 	deleted deletedTopics                         // nil: bundles state no former name
+	digests Digests                               // nil: none are stored
 
 	// manifest records intents and edits. It is nil for the segments of a fork or of restored
 	// records, which their caller announces and commits together with their topic.
@@ -65,6 +66,7 @@ type LeaderConfig struct {
 	Ownership *objstore.Ownership
 	Manifest  Manifest
 	Ledger    Ledger
+	Digests   Digests // may be nil
 	Catalog   *Catalog
 	Now       func() time.Time // by Postgres' clock; zero while that is unknown
 	Logger    *slog.Logger
@@ -76,6 +78,7 @@ func NewLeaderPublisher(c LeaderConfig) *Publisher {
 	deleted, _ := c.Ledger.(deletedTopics)
 	return &Publisher{bucket: c.Bucket, owner: &c.Owner, log: c.Logger, catalog: c.Catalog, now: c.Now,
 		storage:  c.Storage,
+		digests:  c.Digests,
 		deleted:  deleted,
 		guard:    guard{c.Ownership.ProveForUpload, c.Ownership.Unproven},
 		manifest: leaderEditor{manifest: c.Manifest, ledger: c.Ledger}}
@@ -152,6 +155,9 @@ func (p *Publisher) Stage(ctx context.Context, e *metadata.SegmentEdit, b *segme
 		if err := p.manifest.addIntent(ctx, *row); err != nil {
 			return err
 		}
+	}
+	if err := p.addDigest(ctx, b); err != nil {
+		return err
 	}
 	if err := p.put(ctx, b); err != nil {
 		p.Discard(ctx, *row)

@@ -360,8 +360,8 @@ func (j *erasureJob) erasePartition(ctx context.Context, part metadata.ErasurePa
 		return err
 	}
 
-	// The bucket comes first. A damaged object is healed from a replica with the same bytes, and a
-	// replica has other bytes once it has erased.
+	// The bucket comes first. A damaged object is healed from a replica with the same records, and a
+	// replica has fewer once it has erased.
 	if bucketDue {
 		if err := j.finishBucket(ctx, p, erasure); err != nil {
 			return err

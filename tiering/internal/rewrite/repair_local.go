@@ -5,6 +5,9 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"time"
+
+	"github.com/google/uuid"
 
 	"varve/commitlog"
 	"varve/internal/bucket/objstore"
@@ -57,8 +60,7 @@ func holderOf(rows []metadata.RemoteSegment, s commitlog.SegmentInfo) *metadata.
 		return nil
 	}
 	r := &rows[i]
-	if isCopy := r.BaseOffset == s.BaseOffset && r.EndOffset == s.EndOffset; isCopy && r.LogBytes != s.Bytes ||
-		r.BaseOffset > s.BaseOffset || r.EndOffset < s.EndOffset {
+	if r.BaseOffset > s.BaseOffset || r.EndOffset < s.EndOffset {
 		return nil
 	}
 	return r
@@ -71,8 +73,8 @@ func (r *Repairer) repairSegment(ctx context.Context, l *commitlog.Log, s commit
 	ctx, cancel := r.UploadTime(ctx)
 	defer cancel()
 
-	if row.BaseOffset != s.BaseOffset || row.EndOffset != s.EndOffset {
-		return r.repairFromPart(ctx, l, s, row)
+	if row.BaseOffset != s.BaseOffset || row.EndOffset != s.EndOffset || row.LogBytes != s.Bytes {
+		return r.repairFromChunks(ctx, l, s, row)
 	}
 	body, err := segment.GetLog(ctx, r.Config.Bucket, row)
 	if err != nil {
@@ -82,17 +84,53 @@ func (r *Repairer) repairSegment(ctx context.Context, l *commitlog.Log, s commit
 	return l.Repair(row.BaseOffset, &objstore.CheckedReader{R: body, Want: row.LogCRC32C, Key: segment.LogKey(row)})
 }
 
-// repairFromPart is repairSegment for a live segment that has more than s.
-func (r *Repairer) repairFromPart(ctx context.Context, l *commitlog.Log, s commitlog.SegmentInfo,
+// patchBackoff is the pause after a live segment has failed to patch a local one.
+const patchBackoff = 10 * time.Minute
+
+// A patchKey names a live segment, and a local one by its base offset.
+type patchKey struct {
+	live uuid.UUID
+	base int64
+}
+
+// repairFromChunks is repairSegment for a live segment that has more offsets than s, or other bytes.
+// Only the bucket's errors are returned, because errors delay the partition's uploads.
+func (r *Repairer) repairFromChunks(ctx context.Context, l *commitlog.Log, s commitlog.SegmentInfo,
 	row *metadata.RemoteSegment) error {
+	key := patchKey{row.ID, s.BaseOffset}
+	if at, failed := r.patchFailures.Load(key); failed && time.Since(at.(time.Time)) < patchBackoff {
+		return nil
+	}
 	table, err := segment.FetchTable(ctx, r.Config.Bucket, row)
 	if err != nil {
 		return err
 	}
-	first := segment.ChunkOf(table.Chunks, s.BaseOffset)
-	last := segment.ChunkOf(table.Chunks, s.EndOffset-1)
-	return l.Repair(s.BaseOffset, &partReader{ctx: ctx, bucket: r.Config.Bucket, row: row, from: s.BaseOffset,
-		to: s.EndOffset, table: table, chunk: first, last: last})
+	read := func(from, to int64) *partReader {
+		return &partReader{ctx: ctx, bucket: r.Config.Bucket, row: row, from: from, to: to, table: table,
+			chunk: segment.ChunkOf(table.Chunks, from),
+			last:  min(segment.ChunkOf(table.Chunks, to-1), len(table.Chunks)-1)}
+	}
+	merged := row.BaseOffset != s.BaseOffset || row.EndOffset != s.EndOffset
+	if merged && l.Repair(s.BaseOffset, read(s.BaseOffset, s.EndOffset)) == nil {
+		return nil
+	}
+
+	// The sizes differ, so the bucket replaces only the damaged batches, as another replica would.
+	var bucketErr error
+	err = l.Patch(s.BaseOffset, []commitlog.Source{func(offset int64) ([]byte, error) {
+		part := read(offset, row.EndOffset)
+		for len(part.data) == 0 && part.chunk <= part.last && bucketErr == nil {
+			bucketErr = part.next()
+		}
+		return part.data, bucketErr
+	}}, func(int) error { return ctx.Err() })
+	if err == nil || bucketErr != nil || ctx.Err() != nil {
+		return err
+	}
+	r.patchFailures.Store(key, time.Now())
+	r.Log.Warn("a damaged segment is not repaired from the bucket yet, will be tried again", "log", l.Name(),
+		"first_offset", s.BaseOffset, "end_offset", s.EndOffset, "error", err)
+	return nil
 }
 
 // partReader reads the batches of a live segment that have the offsets [from, to), and checks the

@@ -1,16 +1,19 @@
 package rewrite
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
 	"io"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/google/uuid"
 
 	"varve/commitlog"
+	"varve/commitlog/record"
 	"varve/internal/base/jobs"
 	"varve/internal/base/vfs"
 	"varve/internal/bucket/objstore"
@@ -22,15 +25,18 @@ import (
 )
 
 // A live segment whose objects are damaged or missing is uploaded again. Its bytes are whatever has
-// the checksum that Postgres knows of them: in the leader's log, in the bucket if only the index is
-// lost, or in the log of another replica. So it does not matter who led when, nor where each log
-// has cut its segments. The index is taken over if it is sound, and else made anew from the bytes
-// and from the index of the segment before.
+// the checksum that Postgres knows of them, or the digest of their records: in the leader's log, in
+// the bucket if only the index is lost, or in the log of another replica. So it does not matter who
+// led when, nor where each log has cut its segments. The index is taken over if it is sound, and else
+// made anew from the bytes and from the index of the segment before.
 
 // A Repairer replaces damaged segments, in the bucket and on the local disks.
 type Repairer struct {
 	*tier.State
 	awaited manifest.MissingObjects // segments with withdrawn bundles, which each pass looks for
+
+	digestsChecked map[metadata.TopicPartition]int32 // in which leader epoch; DigestPass's own
+	patchFailures  sync.Map                          // from patchKey to time.Time
 }
 
 // RemotePass uploads those segments again that are damaged and whose partitions are led here, one
@@ -147,10 +153,11 @@ func (r *Repairer) RepairRemote(ctx context.Context, p tier.Repairable, epoch in
 	return nil
 }
 
-// A segmentCopy is a file with the bytes of a live segment, which have the right checksum.
+// A segmentCopy is a file with the batches of a live segment, which have its checksum or its digest.
 type segmentCopy struct {
 	*vfs.File
 	segment.Summary
+	size   int64
 	source string // where they were found, for people
 }
 
@@ -158,7 +165,7 @@ type segmentCopy struct {
 // that somebody may have them. left is what the bucket has.
 func (r *Repairer) copySegment(ctx context.Context, p tier.Repairable, row *metadata.RemoteSegment,
 	left segment.Condition) (c *segmentCopy, err error) {
-	scratch, err := r.ScratchFor(p, row.LogBytes)
+	scratch, err := r.ScratchFor(p, row.Objects().LogBytes)
 	if err != nil {
 		return nil, err
 	}
@@ -171,13 +178,28 @@ func (r *Repairer) copySegment(ctx context.Context, p tier.Repairable, row *meta
 
 	if left.Bytes {
 		c.source = "in the bucket"
-		return c, c.fill(row, func(w io.Writer) error { return copyObject(ctx, r.Config.Bucket, row, w) })
+		return c, c.fill(row, nil, func(w io.Writer) error { return copyObject(ctx, r.Config.Bucket, row, w) })
+	}
+
+	var digest []byte
+	if r.Digests != nil {
+		if digest, err = r.Digests.DigestOf(ctx, row.Objects().ID); err != nil {
+			return nil, err
+		}
+	}
+	if row.Shares != nil && digest != nil {
+		c.source = "in the topic that it was forked from"
+		if err := r.copyRepaired(ctx, c, row, digest); !segment.SaysDamaged(err) {
+			return c, err
+		}
 	}
 
 	holders, unsure := p.Holders(ctx, row.BaseOffset)
 	for _, id := range holders {
 		c.source = fmt.Sprintf("on the disk of broker %d", id)
-		err := c.fill(row, func(w io.Writer) error { return p.CopyRecords(ctx, id, row.BaseOffset, row.EndOffset, w) })
+		err := c.fill(row, digest, func(w io.Writer) error {
+			return p.CopyRecords(ctx, id, row.BaseOffset, row.EndOffset, w)
+		})
 		if err == nil {
 			return c, nil
 		}
@@ -195,17 +217,67 @@ func (r *Repairer) copySegment(ctx context.Context, p tier.Repairable, row *meta
 	return nil, errNowhere
 }
 
-// fill takes in what from writes, and checks that it is the segment of row.
-func (c *segmentCopy) fill(row *metadata.RemoteSegment, from func(w io.Writer) error) (err error) {
+// fill takes in what from writes, and checks that it has the bytes of row, or else this digest of
+// its records. digest may be nil.
+func (c *segmentCopy) fill(row *metadata.RemoteSegment, digest []byte, from func(w io.Writer) error) (err error) {
 	counted := &counter{w: io.NewOffsetWriter(c, 0)}
 	if err := from(counted); err != nil {
 		return err
 	}
-	if counted.n != row.LogBytes {
-		return fmt.Errorf("%w: %d bytes, not %d", segment.ErrDisagree, counted.n, row.LogBytes)
+	if err := c.summarize(row, counted.n); err != nil || c.hasBytesOf(row) {
+		return err
 	}
-	c.Summary, err = segment.SummarizeObject(io.NewSectionReader(c, 0, row.LogBytes), row)
+	if digest != nil {
+		if got, err := segment.Digest(c, c.size); err != nil || bytes.Equal(got, digest) {
+			return err
+		}
+	}
+	return fmt.Errorf("%w: the copy has other records", segment.ErrDisagree)
+}
+
+// summarize has the copy end after size bytes, and checks that they are sound batches within row.
+func (c *segmentCopy) summarize(row *metadata.RemoteSegment, size int64) (err error) {
+	c.size = size
+	c.Summary, err = segment.Summarize(c,
+		commitlog.SegmentInfo{BaseOffset: row.BaseOffset, EndOffset: row.EndOffset, Bytes: size}, nil)
 	return err
+}
+
+func (c *segmentCopy) hasBytesOf(row *metadata.RemoteSegment) bool {
+	return c.size == row.LogBytes && c.CRC32C == row.LogCRC32C
+}
+
+// copyRepaired fills c for a segment of a fork from the live one that has replaced what it shares.
+// The fork cannot share that one if it has other bytes. digest is that of the shared segment.
+func (r *Repairer) copyRepaired(ctx context.Context, c *segmentCopy, row *metadata.RemoteSegment,
+	digest []byte) error {
+	shared := row.Shares
+	live, err := r.Config.Manifest.LiveSegments(ctx, shared.TopicPartition, shared.BaseOffset, 1)
+	if err != nil {
+		return err
+	}
+	if len(live) == 0 || live[0].ID == shared.ID {
+		return objstore.ErrNotFound
+	}
+
+	// The digest covers all of the shared segment, of which the fork may have only the beginning.
+	var size int64
+	err = c.fill(shared, digest, func(w io.Writer) error {
+		return segment.EachBatch(ctx, r.Config.Bucket, &live[0], func(b record.Batch) error {
+			if b.BaseOffset() < shared.BaseOffset || b.BaseOffset() >= shared.EndOffset {
+				return nil // it was merged since
+			}
+			if b.LastOffset() < row.EndOffset {
+				size += b.Size()
+			}
+			_, err := w.Write(b)
+			return err
+		})
+	})
+	if err != nil {
+		return err
+	}
+	return c.summarize(row, size)
 }
 
 // counter counts what is written.
@@ -261,7 +333,7 @@ func (r *Repairer) remakeBundle(ctx context.Context, p tier.Partition, rows []me
 		}
 	}
 
-	x, err := commitlog.MakeIndexes(c, row.LogBytes, row.BaseOffset, before.Producers, p.Config().IndexIntervalBytes)
+	x, err := commitlog.MakeIndexes(c, c.size, row.BaseOffset, before.Producers, p.Config().IndexIntervalBytes)
 	if err != nil {
 		return nil, err
 	}
@@ -273,14 +345,15 @@ func (r *Repairer) remakeBundle(ctx context.Context, p tier.Partition, rows []me
 		LeaderEpochs: segment.JoinEpochs(before.LeaderEpochs, c.Epochs), MayLackOpen: thinned && i < len(rows)-1}, nil
 }
 
-// replaceSegment uploads the segment of old again, with the same bytes, and has the new objects
+// replaceSegment uploads the segment of old again, with the batches of c, and has the new objects
 // take the place of the old ones.
 func (r *Repairer) replaceSegment(ctx context.Context, p tier.Partition, epoch int32, old *metadata.RemoteSegment,
-	bundle *segment.Bundle, log io.ReaderAt) error {
-	src := segment.Source{Bundle: *bundle, Log: log}
+	bundle *segment.Bundle, c *segmentCopy) error {
+	src := segment.Source{Bundle: *bundle, Log: c, Reindex: !c.hasBytesOf(old),
+		IndexInterval: p.Config().IndexIntervalBytes}
 	src.Topic = p.Topic()
 	src.Segment = *old
-	src.Segment.ID = uuid.Nil
+	src.Segment.ID, src.Segment.LogBytes = uuid.Nil, c.size
 	segment.TakeProducers(&src.Bundle, old, bundle)
 	if old.Reason == metadata.CopyOfCompacted { // a restore must not add it to another copy
 		src.Copy = []uuid.UUID{}

@@ -42,6 +42,8 @@ type Summary struct {
 	Whole bool
 	// StoredEnds is that of Bundle, if the bytes were read from a compressed object.
 	StoredEnds []int64
+
+	recompressed bool // some batch is: see isRecompressed
 }
 
 // The errors of Summarize for a damaged batch.
@@ -80,6 +82,7 @@ func Summarize(log io.ReaderAt, segment commitlog.SegmentInfo, epochs []commitlo
 			return Summary{}, fmt.Errorf("batch at %d of %d: %w", at, size, err)
 		}
 		s.Whole = s.Whole && batch.BaseOffset() == next && batch.Count() == batch.LastOffsetDelta()+1
+		s.recompressed = s.recompressed || isRecompressed(batch)
 		next = batch.LastOffset() + 1
 
 		// A chunk that has reached its size ends before this batch.

@@ -34,7 +34,8 @@ type State struct {
 	GC        gc.Collector
 	Catalog   *manifest.Catalog
 	Publisher *manifest.Publisher
-	Tail      *tail.Writer // nil in a cluster without tail objects
+	Digests   manifest.Digests // nil with a Ledger of the released API: repairs then need equal bytes
+	Tail      *tail.Writer     // nil in a cluster without tail objects
 
 	// The transfers under way, for which an erasure waits.
 	Uploads       *Attempts
@@ -103,10 +104,11 @@ func NewState(cfg Config) *State {
 	if cfg.Bucket != nil && cfg.TailInterval != nil {
 		s.Tail = tail.NewWriter(cfg.Bucket, s.Ownership, cfg.TailMemory)
 	}
+	s.Digests, _ = cfg.Ledger.(manifest.Digests)
 	s.Publisher = manifest.NewLeaderPublisher(manifest.LeaderConfig{Bucket: cfg.Bucket, Ownership: s.Ownership,
 		Owner:    objstore.Owner{Cluster: cfg.ClusterID, Restore: cfg.Owner.Restore},
 		Manifest: cfg.Manifest, Ledger: cfg.Ledger, Catalog: s.Catalog, Now: s.Now, Logger: s.Log,
-		Storage: s.storageOf})
+		Digests: s.Digests, Storage: s.storageOf})
 	return s
 }
 
