@@ -3,6 +3,7 @@ package admin
 import (
 	"context"
 	"errors"
+	"fmt"
 
 	"github.com/google/uuid"
 
@@ -19,7 +20,7 @@ func (s *Service) addSource(ctx context.Context, r *Receipt) error {
 	}
 	bucket, err := s.OwnBucket(ctx)
 	if err != nil {
-		return err
+		return fmt.Errorf("the receipt of a clone needs its source's bucket: %w", err)
 	}
 
 	why := "objects with such records stay in the bucket of cluster " + clonedFrom.String() +

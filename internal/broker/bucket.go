@@ -24,8 +24,11 @@ import (
 // bucketTimeout is how long a broker that starts waits for the object store.
 const bucketTimeout = 10 * time.Second
 
-// openBucket makes the broker's one handle of its bucket.
+// openBucket makes the broker's one handle of its bucket, if it has one.
 func (b *broker) openBucket(ctx context.Context) error {
+	if b.cfg.BucketURL == "" {
+		return b.noteNoVersions(ctx, nil)
+	}
 	cfg := buckets.Config(b.cfg.BucketURL, b.cfg.BucketSourceURL)
 	cfg.Verify = b.claimBucket
 	h, err := openSoon(ctx, b.log, cfg)
@@ -69,7 +72,15 @@ func (b *broker) claimBucket(ctx context.Context, h *bucket.Handle) error {
 		return err
 	}
 	buckets.Report(ctx, b.log, h)
-	return nil
+	return b.noteNoVersions(ctx, h)
+}
+
+// noteNoVersions keeps the receipts of earlier releases complete in a cluster with a directory or without a bucket.
+func (b *broker) noteNoVersions(ctx context.Context, in tiering.Bucket) error {
+	if versioned, err := bucket.Of(in).SupportsVersions(ctx); versioned || err != nil {
+		return err
+	}
+	return withPostgres(ctx, b.log, func() error { return b.store.NoteNoVersions(ctx) })
 }
 
 // openSoon connects to a bucket. If its object store cannot be reached, the handle

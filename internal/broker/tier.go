@@ -78,10 +78,8 @@ func requireNoBucket(ctx context.Context, store *postgres.Store, self metadata.B
 // wireTier opens the bucket, makes sure that it is this cluster's, and builds what uploads, retains
 // and reads.
 func (b *broker) wireTier(ctx context.Context, self metadata.BrokerID, node *membership.Node) (err error) {
-	if b.cfg.BucketURL != "" {
-		if err := b.openBucket(ctx); err != nil {
-			return err
-		}
+	if err := b.openBucket(ctx); err != nil {
+		return err
 	}
 	bucket := b.bucket
 

@@ -22,11 +22,12 @@ import (
 )
 
 // startErasable starts a broker whose topic flights has a record for each key.
-func startErasable(t *testing.T, bucket testcluster.ClusterOption, keys ...string) (*testcluster.Cluster, *kgo.Client) {
+func startErasable(t *testing.T, bucket testcluster.ClusterOption,
+	keys ...string) (*testcluster.Cluster, *kgo.Client) {
 	t.Helper()
 	c := testcluster.New(t, inprocess.Run(inprocess.NoDeleteGrace), testcluster.Brokers(1), bucket,
 		testcluster.Settings("varve.api.erase.enable=true", "remote.log.manager.task.interval.ms=50",
-			"varve.metadata.standby.lag.ms=0"))
+			"varve.metadata.standby.lag.ms=0", "varve.console.local.enable=true"))
 	client := newClient(t, c.Bootstrap(), kgo.DefaultProduceTopic("flights"), kgo.UnknownTopicRetries(-1),
 		kgo.ProducerBatchCompression(kgo.NoCompression()))
 	_, err := kadm.NewClient(client).CreateTopic(t.Context(), 1, 1, nil, "flights")
@@ -122,6 +123,12 @@ func TestReceiptIsTheSameOnEveryRoute(t *testing.T) {
 			// This is what an earlier release records after a start without the bucket.
 			testpg.Connect(t, c.DatabaseURL()).Exec(t, `UPDATE erasure_partition SET versions = DEFAULT`)
 			compare(false)
+
+			// An upgraded broker vouches for it only if there can be no versions.
+			c.StopAll(t)
+			c.StartAll(t)
+			routes = eraseRoutes(c)
+			compare(name != "versioned")
 		})
 	}
 }

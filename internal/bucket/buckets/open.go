@@ -80,6 +80,11 @@ func openDriver(ctx context.Context, text string, readOnly bool) (tiering.Bucket
 	if err != nil {
 		return nil, fmt.Errorf("varve.bucket.url: %w", err)
 	}
+
+	// A receipt would certify that a store has no old versions if its driver could not list them.
+	if versioned, _ := bucket.Of(b).SupportsVersions(ctx); !versioned && u.Scheme != "file" {
+		return nil, fmt.Errorf("the driver for %s:// is no tiering.VersionStore: report this bug", u.Scheme)
+	}
 	return b, nil
 }
 

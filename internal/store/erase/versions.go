@@ -35,6 +35,15 @@ func (s *Store) PlanVersions(ctx context.Context, id uuid.UUID, partition int32)
 	})
 }
 
+// NoteNoVersions records for all erasures that the bucket cannot have versions, which earlier releases leave out.
+func (s *Store) NoteNoVersions(ctx context.Context) error {
+	return s.db.Update(ctx, db.TieringOp("report on an erasure"), func(ctx context.Context, tx pgx.Tx) error {
+		_, err := tx.Exec(ctx, `UPDATE erasure_partition SET versions = $1 WHERE versions = $2`,
+			metadata.VersionsChecked, metadata.VersionsUnchecked)
+		return err
+	})
+}
+
 // awaitsVersions is for an erasure that has nothing else left to do. It has the leaders look at the
 // versions, and reports whether one of them has yet to.
 func awaitsVersions(ctx context.Context, tx pgx.Tx, id uuid.UUID) (awaits bool, err error) {
