@@ -32,6 +32,7 @@ import (
 	"varve/internal/cluster/visible"
 	"varve/internal/config"
 	"varve/internal/httpapi"
+	"varve/internal/protocol"
 	"varve/internal/registry"
 	"varve/internal/registry/changelog"
 	"varve/internal/share"
@@ -165,7 +166,7 @@ func RunBroker(ctx context.Context, cfg *config.Broker, log *slog.Logger, reg pr
 	// The image has the cluster's users by now.
 	web.View.Store(&httpapi.BrokerView{Access: b.access, Audit: b.audit, Certificates: certificates,
 		Image: b.publisher.Image, Health: assessor{b}.localReport, Self: metadata.BrokerID(b.cfg.NodeID),
-		RegistryURL: b.registryURL(b.listeners[0].Cfg.Name)})
+		ClusterID: protocol.ClusterID(b.cluster), RegistryURL: b.registryURL(b.listeners[0].Cfg.Name)})
 	if web.TLS != nil {
 		if err := web.TLS.Enforce(false); err != nil {
 			return fmt.Errorf("varve.http.security.protocol: %w", err)

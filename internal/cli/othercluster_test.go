@@ -7,7 +7,6 @@ import (
 	"net/http/httptest"
 	"testing"
 
-	"varve/internal/cli/connect"
 	"varve/internal/client/kafkaclient"
 )
 
@@ -39,17 +38,6 @@ func TestPasswordGoesOnlyToBrokers(t *testing.T) {
 		if string(got) != test.want {
 			t.Errorf("%+v: the page gets %q", test, got)
 		}
-	}
-}
-
-// TestUserCommandsDoNotGuessTheCluster: the command ends before it connects to anything.
-func TestUserCommandsDoNotGuessTheCluster(t *testing.T) {
-	t.Parallel()
-	setenv(t, "VARVE_METADATA_URL", "postgres:///varve?host="+t.TempDir())
-	for _, name := range []string{connect.ProfileEnv, "VARVE_BROKERS"} {
-		setenv(t, name, "prod")
-		mustRefuse(t, "unset one", words("security user delete alice")...)
-		setenv(t, name, "")
 	}
 }
 

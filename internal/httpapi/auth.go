@@ -47,6 +47,7 @@ type BrokerView struct {
 	Image        func() *metadata.Image
 	Health       func() health.Report // from memory only
 	Self         metadata.BrokerID
+	ClusterID    string // as Kafka clients see it
 	RegistryURL  string // empty: the broker does not serve the schema registry
 }
 

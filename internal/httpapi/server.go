@@ -19,6 +19,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 
 	"varve/internal/base/vfs"
+	"varve/internal/protocol"
 )
 
 // The paths below which people and programs are served.
@@ -53,7 +54,7 @@ func NewServer(reg *prometheus.Registry, d *Guard, log *slog.Logger) *server {
 	reg.MustRegister(collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
 
 	mux := http.NewServeMux()
-	h := newServer(d.withTables(mux), d, log)
+	h := newServer(d.withClusterID(d.withTables(mux)), d, log)
 	mux.Handle("/metrics", d.protect(metricsHandler(reg)))
 	mux.HandleFunc("/livez", func(w http.ResponseWriter, _ *http.Request) { fmt.Fprintln(w, "ok") })
 	mux.HandleFunc("/readyz", func(w http.ResponseWriter, _ *http.Request) {
@@ -73,6 +74,16 @@ func NewServer(reg *prometheus.Registry, d *Guard, log *slog.Logger) *server {
 	mux.Handle("/debug/pprof/profile", d.protect(http.HandlerFunc(pprof.Profile)))
 	mux.Handle("/debug/pprof/trace", d.protect(http.HandlerFunc(pprof.Trace)))
 	return h
+}
+
+// withClusterID names the cluster in every response, so that a client can check it before it logs in.
+func (d *Guard) withClusterID(next http.Handler) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if view := d.View.Load(); view != nil && view.ClusterID != "" {
+			w.Header().Set(protocol.ClusterIDHeader, view.ClusterID)
+		}
+		next.ServeHTTP(w, r)
+	})
 }
 
 func newServer(handler http.Handler, d *Guard, log *slog.Logger) *server {

@@ -200,7 +200,7 @@ func (a *applyOptions) run(ctx context.Context, cmd *cobra.Command, file *cluste
 	}
 	var failure error
 	if !a.onlyPlan && len(steps) > 0 {
-		if err := a.sure.AskAbout(cmd, stepTable(applied, false), "Make these changes?"); err != nil {
+		if err := a.sure.AskAbout(cmd, a, stepTable(applied, false), "Make these changes?"); err != nil {
 			return err
 		}
 		failure = a.takeSteps(ctx, cmd, steps, applied)

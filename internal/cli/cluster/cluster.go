@@ -44,7 +44,7 @@ func Command() *cobra.Command {
 }
 
 func clusterStatusCommand() *cobra.Command {
-	var target connect.Target
+	var target connect.Flags
 	var out output.Format
 	var asJSON, all bool
 	cmd := &cobra.Command{
@@ -91,7 +91,7 @@ more than a minute, which hold back uploads and compaction.
 		},
 	}
 
-	target.AddFlags(cmd)
+	target.AddKafkaOrDirectFlags(cmd)
 	out.AddFlag(cmd)
 	cmd.Flags().BoolVar(&asJSON, "json", false, "print JSON, with every partition that is not healthy")
 	cmd.Flags().BoolVar(&all, "all", false, "explain every partition that is not healthy, not only the first 20")
@@ -103,8 +103,8 @@ more than a minute, which hold back uploads and compaction.
 }
 
 // readReport gets the assessment from the brokers or from Postgres.
-func readReport(ctx context.Context, target *connect.Target) (report health.Report, err error) {
-	err = target.Do(ctx, func(ctx context.Context, client *kgo.Client) (err error) {
+func readReport(ctx context.Context, target *connect.Flags) (report health.Report, err error) {
+	err = target.KafkaOrDirect(ctx, func(ctx context.Context, client *kgo.Client) (err error) {
 		report, err = health.WithTransactions(ctx, client)
 		return err
 	}, func(ctx context.Context, cfg *config.Broker, store *postgres.Store) (err error) {

@@ -18,7 +18,7 @@ import (
 )
 
 type drainOptions struct {
-	place   connect.AdminFlags
+	place   connect.Flags
 	out     output.Format
 	request admin.DrainRequest
 	noWait  bool
@@ -51,10 +51,10 @@ until it is unregistered or its drain is cancelled, even after a restart.`,
 			if o.request.Brokers, err = parseBrokerIDs(args); err != nil {
 				return err
 			}
-			return o.place.With(cmd.Context(), func(a connect.Admin) error { return o.drain(cmd, a) })
+			return o.place.Admin(cmd.Context(), func(a connect.Admin) error { return o.drain(cmd, a) })
 		},
 	}
-	o.place.AddFlags(cmd)
+	o.place.AddAdminFlags(cmd)
 	o.out.AddFlag(cmd)
 	cmd.Flags().BoolVar(&o.request.Cancel, "cancel", false, "end the drain: the brokers accept replicas again")
 	cmd.Flags().BoolVar(&o.request.Force, "force", false, "start even if some replicas cannot move; none is dropped")

@@ -116,7 +116,7 @@ varve.balance to off, or cancel the drain.`,
 					return f.PrintOrSay(cmd.OutOrStdout(), []connect.Outcome{}, noMoves)
 				}
 				question := fmt.Sprintf("Cancel %s?", textfmt.Count(len(moves), "move"))
-				if err := sure.AskAbout(cmd, movesTable("MOVING", moves), question); err != nil {
+				if err := sure.AskAbout(cmd, &f, movesTable("MOVING", moves), question); err != nil {
 					return err
 				}
 				for i := range moves {

@@ -126,7 +126,7 @@ func (o *electOptions) elect(cmd *cobra.Command, admin *kadm.Client, partitions 
 	if o.unclean {
 		how = kadm.ElectLiveReplica
 		_, t := topic.ListPartitions(partitions)
-		if err := o.sure.AskAbout(cmd, t, "Elect unclean leaders? Acknowledged records may be lost."); err != nil {
+		if err := o.sure.AskAbout(cmd, o, t, "Elect unclean leaders? Acknowledged records may be lost."); err != nil {
 			return err
 		}
 	}

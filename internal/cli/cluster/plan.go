@@ -16,7 +16,7 @@ import (
 )
 
 func planCommand() *cobra.Command {
-	var place connect.AdminFlags
+	var place connect.Flags
 	var out output.Format
 	var req admin.PlanRequest
 	cmd := &cobra.Command{
@@ -34,7 +34,7 @@ what full would do. The controller plans again after every change, so later move
 			if err := out.Check(); err != nil {
 				return err
 			}
-			return place.With(cmd.Context(), func(a connect.Admin) error {
+			return place.Admin(cmd.Context(), func(a connect.Admin) error {
 				plan, err := connect.Do(cmd.Context(), a, httpapi.Plan, req)
 				if err != nil {
 					return err
@@ -47,7 +47,7 @@ what full would do. The controller plans again after every change, so later move
 			})
 		},
 	}
-	place.AddFlags(cmd)
+	place.AddAdminFlags(cmd)
 	out.AddFlag(cmd)
 	cmd.Flags().Int32SliceVar(&req.Drain, "drain", nil, "preview a drain of these brokers")
 	cmd.Flags().StringVar(&req.Balance, "balance", "", "preview this value of varve.balance: off, repair or full")

@@ -152,7 +152,7 @@ ACL hides from you looks as if it were hanging.`,
 		Example: `  varve cluster txn abort --topic orders --partition 3 --start-offset 4711`,
 		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			if err := sure.Ask(cmd, "Abort it? read_committed consumers will never get its records."); err != nil {
+			if err := sure.Ask(cmd, &a, "Abort it? read_committed consumers will never get its records."); err != nil {
 				return err
 			}
 			return a.Ask(cmd, func(ctx context.Context, admin *kadm.Client) error {

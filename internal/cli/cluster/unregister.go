@@ -18,7 +18,7 @@ import (
 )
 
 func clusterUnregisterCommand() *cobra.Command {
-	var target connect.Target
+	var target connect.Flags
 	cmd := &cobra.Command{
 		Use:   "unregister ID",
 		Short: "Forget a broker that will not come back",
@@ -36,7 +36,7 @@ joins as a new one.`,
 			}
 			id := ids[0]
 
-			err = target.Do(cmd.Context(), func(ctx context.Context, client *kgo.Client) error {
+			err = target.KafkaOrDirect(cmd.Context(), func(ctx context.Context, client *kgo.Client) error {
 				return sendUnregister(ctx, client, id)
 			}, func(ctx context.Context, _ *config.Broker, store *postgres.Store) error {
 				return store.RemoveBroker(ctx, metadata.BrokerID(id))
@@ -55,7 +55,7 @@ joins as a new one.`,
 		},
 	}
 
-	target.AddFlags(cmd)
+	target.AddKafkaOrDirectFlags(cmd)
 	cmd.MarkFlagsMutuallyExclusive("bootstrap", "config")
 	cmd.MarkFlagsMutuallyExclusive("bootstrap", "url")
 	return cmd

@@ -14,7 +14,7 @@ import (
 )
 
 func clusterUpgradeCommand() *cobra.Command {
-	var target connect.Target
+	var target connect.Flags
 	var out output.Format
 	var dryRun bool
 	cmd := &cobra.Command{
@@ -35,7 +35,7 @@ ALTER on the cluster.`,
 				return err
 			}
 			var upgrade health.Upgrade
-			err := target.Do(cmd.Context(), func(ctx context.Context, client *kgo.Client) (err error) {
+			err := target.KafkaOrDirect(cmd.Context(), func(ctx context.Context, client *kgo.Client) (err error) {
 				upgrade, err = health.UpgradeByBrokers(ctx, client, dryRun)
 				return err
 			}, func(ctx context.Context, _ *config.Broker, store *postgres.Store) (err error) {
@@ -49,7 +49,7 @@ ALTER on the cluster.`,
 		},
 	}
 
-	target.AddFlags(cmd)
+	target.AddKafkaOrDirectFlags(cmd)
 	out.AddFlag(cmd)
 	cmd.Flags().BoolVar(&dryRun, "dry-run", false, "only check it, and say what it would enable")
 	return cmd

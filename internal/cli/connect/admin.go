@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"io"
 
@@ -17,36 +16,13 @@ import (
 	"varve/internal/cli/output"
 	"varve/internal/client/kafkaclient"
 	"varve/internal/config"
-	"varve/internal/config/configfile"
-	"varve/internal/config/environ"
 	"varve/internal/httpapi"
 	"varve/internal/store/postgres"
 )
 
-// An AdminFlags has the flags that say who runs an admin operation: the command itself, or a broker.
-type AdminFlags struct {
-	FindURL bool // without --admin-url, ask the brokers for it
-
-	direct   PostgresFlags
-	brokers  Flags
-	adminURL string
-}
-
-// AddFlags adds the flags to a command.
-func (p *AdminFlags) AddFlags(cmd *cobra.Command) {
-	p.direct.AddFlags(cmd)
-	p.brokers.AddFlags(cmd)
-	AddAdminFlag(cmd, &p.adminURL)
-}
-
-// AddAdminFlag adds --admin-url to a command.
-func AddAdminFlag(cmd *cobra.Command, url *string) {
-	cmd.Flags().StringVar(url, "admin-url", "", "HTTP port of a broker, as https://broker-1:9644 (default "+
-		kafkaclient.DefaultAdminURL+" with the default --brokers) [env: VARVE_ADMIN_URL]")
-}
-
 // An Admin runs admin operations: in this process as the superuser, or through a broker.
 type Admin struct {
+	Cluster *Cluster
 	service *admin.Service // nil: ask the broker
 	broker  *kafkaclient.Config
 }
@@ -54,37 +30,37 @@ type Admin struct {
 // IsLocal reports whether operations run in this process.
 func (a Admin) IsLocal() bool { return a.service != nil }
 
-// With calls f with the Admin that the flags choose. Flags count first, then the environment's
-// Postgres, then its broker and a profile.
-func (p *AdminFlags) With(ctx context.Context, f func(Admin) error) error {
-	namesPostgres := p.direct.Config != "" || p.direct.URL != ""
-	namesBroker := p.adminURL != "" || p.brokers.HasFlags()
-	if namesPostgres && namesBroker {
-		return errors.New("--config and --url ask Postgres; --admin-url and the flags of a connection ask a broker: " +
-			"give one of them")
-	}
-
-	if namesPostgres || !namesBroker && environ.From(ctx).Get(configfile.EnvName("varve.metadata.url")) != "" {
-		return p.direct.WithStore(ctx, func(cfg *config.Broker, store *postgres.Store) error {
-			return f(Admin{service: &admin.Service{Config: cfg, Store: store, Log: logging.NewStderr()}})
-		})
-	}
-
-	p.brokers.UseAdminURL(ctx, p.adminURL)
-	broker, err := p.brokers.Read(ctx)
+// Admin calls do with the Admin that IsDirect chooses.
+func (c *Cluster) Admin(ctx context.Context, do func(Admin) error) error {
+	direct, err := c.IsDirect(ctx)
 	if err != nil {
 		return err
 	}
-	if p.FindURL {
-		if _, err := broker.FindAdminURL(ctx); err != nil {
-			return err
-		}
+	if direct {
+		return c.Direct(ctx, func(cfg *config.Broker, store *postgres.Store) error {
+			return do(Admin{Cluster: c, service: &admin.Service{Config: cfg, Store: store, Log: logging.NewStderr()}})
+		})
 	}
-	return f(AdminAt(broker))
+	a, err := c.AdminAPI(ctx)
+	if err != nil {
+		return err
+	}
+	return do(a)
 }
 
-// AdminAt returns an Admin that asks the HTTP port of a connection.
-func AdminAt(broker *kafkaclient.Config) Admin { return Admin{broker: broker} }
+// AdminAPI returns an Admin that asks a broker's HTTP port.
+func (c *Cluster) AdminAPI(ctx context.Context) (Admin, error) {
+	cfg, err := c.clientConfig()
+	if err != nil {
+		return Admin{}, err
+	}
+	a, err := c.locate(ctx, adminKind)
+	if err != nil {
+		return Admin{}, err
+	}
+	c.use(a)
+	return Admin{Cluster: c, broker: kafkaclient.WithAdminURL(cfg, a.value)}, nil
+}
 
 // Do runs an operation, and discards its text.
 func Do[Req, Res any](ctx context.Context, a Admin, op httpapi.Operation[Req, Res], req Req) (result Res, err error) {
@@ -97,9 +73,9 @@ func Do[Req, Res any](ctx context.Context, a Admin, op httpapi.Operation[Req, Re
 
 // Run runs an operation where the flags say. text gets what is for people, and the result is
 // printed if the format is one for programs.
-func Run[Req, Res any](cmd *cobra.Command, flags *AdminFlags, op httpapi.Operation[Req, Res], req Req,
+func Run[Req, Res any](cmd *cobra.Command, flags *Flags, op httpapi.Operation[Req, Res], req Req,
 	out output.Format, text io.Writer) error {
-	return flags.With(cmd.Context(), func(a Admin) (err error) {
+	return flags.Admin(cmd.Context(), func(a Admin) (err error) {
 		p := eventPrinter{text: text, terminal: cmd.ErrOrStderr()}
 		var result any
 		if a.IsLocal() {
@@ -147,24 +123,4 @@ func TablesOf(cmd *cobra.Command, out output.Format) io.Writer {
 		return io.Discard
 	}
 	return cmd.OutOrStdout()
-}
-
-// UseAdminURL adds the flag --admin-url to a connection. The password of the current profile must
-// not go to a port that a flag or the environment has named without it in mind.
-func (c *Flags) UseAdminURL(ctx context.Context, url string) {
-	if url != "" {
-		c.X = append(c.X, "admin.url="+url)
-	}
-	if environ.From(ctx).Get(kafkaclient.EnvName("admin.url")) != "" {
-		c.IgnoresCurrent = true
-	}
-}
-
-// GroupOffsets has a broker read the offsets of a group from a backup.
-func (c *Flags) GroupOffsets(ctx context.Context, req admin.OffsetsRequest) (*admin.GroupOffsetsAt, error) {
-	broker, err := c.Read(ctx)
-	if err != nil {
-		return nil, err
-	}
-	return Do(ctx, Admin{broker: broker}, httpapi.GroupOffsets, req)
 }

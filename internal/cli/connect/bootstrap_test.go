@@ -28,10 +28,7 @@ func TestClientSettings(t *testing.T) {
 		if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		client, err := (&BootstrapFlags{"127.0.0.1:9092", path}).Client()
-		if err == nil {
-			client.Close()
-		}
+		_, err := (&Flags{Bootstrap: "broker.invalid", Settings: path}).Read(t.Context())
 
 		said := ""
 		if err != nil {

@@ -109,7 +109,7 @@ func (b *bundleOptions) run(cmd *cobra.Command) error {
 func (b *bundleOptions) readSettings(ctx context.Context) (settings []configcmd.ShownSetting, err error) {
 	// The current profile may be that of another cluster than the one of --config. Then the bundle
 	// does not log in with its password, but still hides it.
-	if current, err := b.Read(ctx); err == nil {
+	if current, err := new(b.Flags).Read(ctx); err == nil {
 		_, password := current.Login()
 		b.secrets.learn(password)
 	}

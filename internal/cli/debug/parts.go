@@ -84,7 +84,7 @@ func (b *bundleOptions) connect(ctx context.Context) (*kgo.Client, error) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, health.StatusTimeout)
 	defer cancel()
-	client, err := new(connect.BootstrapFlags).ClientAsBroker(ctx, b.broker)
+	client, _, err := connect.ClientAsBroker(ctx, b.broker)
 	if err != nil {
 		return nil, err
 	}
@@ -97,7 +97,7 @@ func (b *bundleOptions) connect(ctx context.Context) (*kgo.Client, error) {
 
 // connectAsClient returns a client of the command's connection, and notes the hosts of its brokers.
 func (b *bundleOptions) connectAsClient(ctx context.Context) (*kgo.Client, error) {
-	client, err := b.client.Connect(ctx, kgo.RequestRetries(connect.RequestRetries))
+	client, err := b.Open(ctx, kgo.RequestRetries(connect.RequestRetries))
 	if err != nil {
 		return nil, err
 	}

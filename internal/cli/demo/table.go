@@ -8,7 +8,6 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 
-	"varve/internal/cli/connect"
 	"varve/internal/cli/table"
 	"varve/testdata/flights"
 )
@@ -35,11 +34,12 @@ func (d *demo) value(e flights.Event) []byte {
 
 // makeTable enables the topic's table, waits until it has the history, and returns its size in bytes.
 func (d *demo) makeTable(ctx context.Context) (int64, error) {
-	broker, err := d.Read(ctx)
+	cluster, err := d.Resolve(ctx)
 	if err != nil {
 		return 0, err
 	}
-	if _, err := broker.FindAdminURL(ctx); err != nil {
+	broker, err := cluster.AdminAPI(ctx)
+	if err != nil {
 		return 0, err
 	}
 
@@ -57,7 +57,7 @@ func (d *demo) makeTable(ctx context.Context) (int64, error) {
 		}
 	}
 
-	info, err := table.Wait(ctx, connect.AdminAt(broker), d.topic, d.out)
+	info, err := table.Wait(ctx, broker, d.topic, d.out)
 	if err != nil {
 		return 0, err
 	}

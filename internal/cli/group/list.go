@@ -75,7 +75,7 @@ func groupDeleteCommand() *cobra.Command {
 		Example: `  varve group delete billing-test`,
 		Args:    cobra.MinimumNArgs(1),
 		RunE: func(cmd *cobra.Command, names []string) error {
-			if err := sure.Ask(cmd, "Delete the offsets of "+strings.Join(names, ", ")+"?"); err != nil {
+			if err := sure.Ask(cmd, &a, "Delete the offsets of "+strings.Join(names, ", ")+"?"); err != nil {
 				return err
 			}
 			return a.AskForEach(cmd, "GROUP", names, func(ctx context.Context, admin *kadm.Client, name string) error {

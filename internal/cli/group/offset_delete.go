@@ -38,7 +38,7 @@ func offsetDeleteCommand() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			if err := sure.Ask(cmd, "Delete these offsets of "+args[0]+"?"); err != nil {
+			if err := sure.Ask(cmd, &a, "Delete these offsets of "+args[0]+"?"); err != nil {
 				return err
 			}
 			return a.Ask(cmd, func(ctx context.Context, admin *kadm.Client) error {

@@ -115,7 +115,7 @@ func (r *redriveOptions) run(cmd *cobra.Command) error {
 	defer cancel()
 	run, err := redrive.Prepare(preparing, client, r.options)
 	if err == nil && !r.options.DryRun && run.Total() > 0 {
-		err = r.confirm.Ask(cmd, fmt.Sprintf("Send the dead letters of group %s in %s back? Every group that reads "+
+		err = r.confirm.Ask(cmd, r, fmt.Sprintf("Send the dead letters of group %s in %s back? Every group that reads "+
 			"their source topics gets the records again.", r.options.Group, run.Result.From))
 	}
 	if err != nil {

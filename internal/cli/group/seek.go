@@ -31,7 +31,6 @@ type seekToOptions struct {
 	topics              []string
 	partitions          []int32
 	allowNew            bool
-	adminURL            string
 
 	target kafkaops.SeekTarget
 }
@@ -46,9 +45,9 @@ type ShownSeek struct {
 }
 
 func (s *seekToOptions) addFlags(cmd *cobra.Command) {
-	s.AddOwnFlags(cmd)
-	s.AddFlag(cmd)
-	connect.AddAdminFlag(cmd, &s.adminURL)
+	s.AddFlags(cmd)
+	s.AddConfigFlag(cmd)
+	s.AddAdminURLFlag(cmd)
 	flags := cmd.Flags()
 	flags.StringVar(&s.to, "to", "", "start, end, an offset, +N or -N from the present offset, or a time")
 	flags.StringVar(&s.toGroup, "to-group", "", "take the offsets of this group")
@@ -78,8 +77,6 @@ func (s *seekToOptions) run(cmd *cobra.Command) error {
 			s.common.say("nothing was changed")
 			return nil
 		}
-		s.common.flags = &s.Flags
-		s.common.Bootstrap = "the brokers"
 		return s.common.execute(ctx, admin, seeks)
 	})
 }
@@ -92,21 +89,14 @@ func (s *seekToOptions) runAtTimeOf(cmd *cobra.Command) error {
 	if err := s.Check(); err != nil {
 		return err
 	}
-	if s.common.config != "" && s.adminURL != "" {
+	if s.Config != "" && s.AdminURL != "" {
 		return errors.New("--config reads the backup from the bucket, --admin-url asks a broker: give one of them")
 	}
 
-	knowsBucket := s.common.config != "" ||
-		environ.From(cmd.Context()).Get(configfile.EnvName("varve.bucket.url")) != ""
-	if s.adminURL != "" || !knowsBucket {
-		s.UseAdminURL(cmd.Context(), s.adminURL)
-		s.common.ask = s.GroupOffsets
-	}
-	if s.HasFlags() || s.common.ask != nil {
-		s.takeKafkasFlags()
-		s.common.open = s.Open
-		s.common.flags = &s.Flags
-		s.common.Bootstrap = "the brokers"
+	s.UsesAdmin = s.AdminURL != "" ||
+		s.Config+environ.From(cmd.Context()).Get(configfile.EnvName("varve.bucket.url")) == ""
+	if s.UsesAdmin {
+		s.Brokers = cmp.Or(s.Brokers, s.Bootstrap)
 	}
 	if s.IsForPrograms() {
 		s.common.show = func(seeks []kafkaops.Seek) error { return s.Print(cmd.OutOrStdout(), showSeeks(seeks)) }
@@ -114,17 +104,11 @@ func (s *seekToOptions) runAtTimeOf(cmd *cobra.Command) error {
 	return s.common.run(cmd.Context())
 }
 
-// takeKafkasFlags adds --bootstrap and --command-config to the connection.
-func (s *seekToOptions) takeKafkasFlags() {
-	s.Settings = s.common.Settings
-	s.Brokers = cmp.Or(s.Brokers, s.common.Bootstrap)
-}
-
 func (s *seekToOptions) readFlags() (err error) {
-	if s.common.config != "" || s.common.onto != "" {
+	if s.Config != "" || s.common.onto != "" {
 		return errors.New("--config and --onto go with --at-time-of: name the cluster with --brokers or --profile")
 	}
-	s.takeKafkasFlags()
+	s.Brokers, s.UsesAdmin = cmp.Or(s.Brokers, s.Bootstrap), false
 
 	switch {
 	case s.toGroup != "":
@@ -268,12 +252,13 @@ has the offsets of each backup of the last week, which is one a minute by defaul
 These offsets follow a topic that was restored under another name. A fork, and a topic of restored records, have the
 offsets of their original, too: name the original with --topic, and the new topic with --onto.
 
---at-time-of has the broker at --admin-url read the backup. With --config it reads the bucket itself, finds the brokers
+--at-time-of has a broker read the backup. With --config it reads the bucket itself, finds the brokers
 in Postgres, and logs in to them as the broker of that file does, unless you give --brokers or --profile.`
 
 func groupSeekCommand() *cobra.Command {
 	var s seekOptions
 	to := seekToOptions{common: &s}
+	s.flags = &to.Flags
 	cmd := &cobra.Command{
 		Use:   "seek GROUP",
 		Short: "Set the offsets of a group: to either end, an offset or a time, or back to those of a moment",
@@ -302,9 +287,7 @@ func groupSeekCommand() *cobra.Command {
 	flags.BoolVar(&s.share, "share", false, "if the group does not exist, create a share group")
 	flags.BoolVar(&s.dryRun, "dry-run", false, "only show what would change")
 	flags.StringVar(&s.save, "save", "", "file that gets the offsets of before (default GROUP-offsets-TIME.csv)")
-	flags.StringVar(&s.config, "config", "", "configuration file of a broker, .yaml or .properties")
-	flags.StringVar(&s.Bootstrap, "bootstrap", "", "ask the brokers at HOST:PORT[,HOST:PORT...]")
-	s.AddSettingsFlag(cmd)
+	flags.StringVar(&to.Bootstrap, "bootstrap", "", "ask the brokers at HOST:PORT[,HOST:PORT...]")
 	to.addFlags(cmd)
 
 	cmd.MarkFlagsOneRequired("to", "to-group", "to-file", "at-time-of")

@@ -26,13 +26,12 @@ import (
 	"varve/internal/cli/connect"
 	"varve/internal/client/kafkaops"
 	"varve/internal/config"
-	"varve/internal/config/configfile"
+	"varve/internal/httpapi"
 )
 
 // A seekOptions is one run of varve group seek.
 type seekOptions struct {
-	connect.BootstrapFlags
-	config string
+	flags  *connect.Flags
 	group  string
 	moment string   // as the operator has written it
 	topics []string // empty: all
@@ -41,15 +40,8 @@ type seekOptions struct {
 	dryRun bool
 	save   string // path, empty: a name that tells group and time
 	out    io.Writer
-	login  string // client.properties that a client needs for these brokers; empty: none
 
-	// Each of these may be nil. open connects in place of reach, show prints in place of
-	// printSeeks, and flags are those of open, for undoCommand.
-	open  func(context.Context, ...kgo.Opt) (*kgo.Client, error)
-	show  func([]kafkaops.Seek) error
-	flags *connect.Flags
-	// ask has a broker read the backup, and open is set then. Nil: the command reads it itself.
-	ask func(context.Context, admin.OffsetsRequest) (*admin.GroupOffsetsAt, error)
+	show func([]kafkaops.Seek) error // nil: printSeeks
 }
 
 func (s *seekOptions) run(ctx context.Context) error {
@@ -60,7 +52,11 @@ func (s *seekOptions) run(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("--at-time-of %w", err)
 	}
-	cfg, backedUp, err := s.readBackup(ctx, admin.OffsetsRequest{Group: s.group, At: until})
+	cluster, err := s.flags.Resolve(ctx)
+	if err != nil {
+		return err
+	}
+	cfg, backedUp, err := s.readBackup(ctx, cluster, admin.OffsetsRequest{Group: s.group, At: until})
 	if err != nil {
 		return err
 	}
@@ -80,11 +76,11 @@ func (s *seekOptions) run(ctx context.Context) error {
 	adm := kadm.NewClient(client)
 
 	if err := backedUp.CheckCluster(ctx, adm); err != nil {
-		return s.Explain(err)
+		return fmt.Errorf("asking the brokers: %w", err)
 	}
 	seeks, err := s.plan(ctx, client, then)
 	if err != nil {
-		return s.Explain(err)
+		return fmt.Errorf("asking the brokers: %w", err)
 	}
 	if s.show == nil {
 		s.show = func(seeks []kafkaops.Seek) error { return printSeeks(s.out, seeks) }
@@ -113,18 +109,23 @@ func (s *seekOptions) isChosen(topic string) bool {
 
 // readBackup returns the offsets of then. cfg has the settings of --config, and is nil if a broker
 // was asked.
-func (s *seekOptions) readBackup(ctx context.Context,
+func (s *seekOptions) readBackup(ctx context.Context, cluster *connect.Cluster,
 	t admin.OffsetsRequest) (cfg *config.Broker, then *admin.GroupOffsetsAt, err error) {
-	if s.ask != nil {
-		then, err = s.ask(ctx, t)
+	if s.flags.UsesAdmin {
+		broker, err := cluster.AdminAPI(ctx)
+		if err == nil {
+			then, err = connect.Do(ctx, broker, httpapi.GroupOffsets, t)
+		}
 		return nil, then, err
 	}
 
-	set, err := configfile.Load(ctx, s.config)
+	set, err := cluster.Settings(ctx)
+	if err == nil {
+		err = cluster.VerifyBucket(ctx, set["varve.bucket.url"])
+	}
 	if err != nil {
 		return nil, nil, err
 	}
-	configfile.AddSecrets(ctx, set)
 	if cfg, err = config.NewBroker(set); err != nil {
 		return nil, nil, err
 	}
@@ -156,18 +157,19 @@ func (s *seekOptions) choose(backedUp *admin.GroupOffsetsAt) ([]backup.GroupOffs
 // connect returns a client of the brokers. It logs in as the broker whose configuration is cfg,
 // unless the operator has said otherwise.
 func (s *seekOptions) connect(ctx context.Context, cfg *config.Broker) (*kgo.Client, error) {
-	switch {
-	case s.open != nil:
-		return s.open(ctx)
-	case s.Bootstrap != "":
-		s.login = s.Settings
-		return s.Client()
-	case s.Settings != "":
-		return nil, errors.New("--command-config says how to log in at the listener of --bootstrap: give both")
-	case cfg.InterBroker.Encrypted() || cfg.InterBroker.LogsIn():
-		s.login = "client.properties"
+	f := s.flags
+	if cfg == nil || cfg.MetadataURL == "" && f.Config == "" || f.Brokers+f.Bootstrap+f.Profile != "" || len(f.X) > 0 {
+		return f.Open(ctx)
 	}
-	return s.ClientAsBroker(ctx, cfg)
+	if f.Settings != "" {
+		return nil, errors.New("--command-config says how to log in at the listener of --bootstrap: give both")
+	}
+	client, seeds, err := connect.ClientAsBroker(ctx, cfg)
+	s.flags = &connect.Flags{Brokers: seeds} // for undoCommand
+	if cfg.InterBroker.Encrypted() || cfg.InterBroker.LogsIn() {
+		s.flags.Settings = "client.properties"
+	}
+	return client, err
 }
 
 // plan compares the offsets of then with those of now, and with what the logs still have.
@@ -328,7 +330,7 @@ func (s *seekOptions) execute(ctx context.Context, admin *kadm.Client, seeks []k
 			"command when they have left", s.group)
 	}
 	if err != nil {
-		return fmt.Errorf("some offsets may be set, and others not: %w. %s", s.Explain(err), s.wayBack(path))
+		return fmt.Errorf("some offsets may be set, and others not: %w. %s", err, s.wayBack(path))
 	}
 
 	s.say("the offsets are set. %s", s.wayBack(path))
@@ -374,6 +376,5 @@ func (s *seekOptions) undoCommand(path string) string {
 	if strings.HasPrefix(group, "-") { // it would be taken for a flag
 		group = "-- " + group
 	}
-	flags := cmp.Or(s.flags, &connect.Flags{Brokers: s.Bootstrap, Settings: s.login})
-	return fmt.Sprintf("varve group seek%s --to-file %s %s", flags.FlagsAgain(), textfmt.ShellWord(path), group)
+	return fmt.Sprintf("varve group seek%s --to-file %s %s", s.flags.FlagsAgain(), textfmt.ShellWord(path), group)
 }

@@ -14,13 +14,14 @@ import (
 	"varve/internal/cli/connect"
 	"varve/internal/cli/kube"
 	"varve/internal/config"
+	"varve/internal/config/configfile"
 	"varve/internal/store/postgres"
 	"varve/metadata"
 )
 
 func preUpgradeCommand() *cobra.Command {
 	var hook kube.Hook
-	var flags connect.PostgresFlags
+	var flags connect.Flags
 	cmd := &cobra.Command{
 		Use:    "pre-upgrade",
 		Short:  "Check an upgrade, grow volumes, and drain the brokers that leave",
@@ -33,7 +34,7 @@ func preUpgradeCommand() *cobra.Command {
 			if hook.API, err = newClient(cmd); err != nil {
 				return err
 			}
-			if _, err := flags.Settings(cmd.Context()); err != nil {
+			if err := checkSettings(cmd.Context(), flags.Config); err != nil {
 				return fmt.Errorf("no broker would start with the new settings: %w", err)
 			}
 			hook.Out = cmd.OutOrStdout()
@@ -54,15 +55,28 @@ func preUpgradeCommand() *cobra.Command {
 	return cmd
 }
 
+// checkSettings reads the file at path as a broker does, and opens no connection.
+func checkSettings(ctx context.Context, path string) error {
+	found, err := configfile.Find(ctx, path)
+	if err != nil {
+		return err
+	}
+	if found.Set["varve.metadata.url"] == "" {
+		return configfile.ErrNoPostgres
+	}
+	_, err = config.NewBroker(found.Set)
+	return err
+}
+
 // viaPostgres is a kube.Cluster. It connects for each call, because most upgrades make none.
 type viaPostgres struct {
-	flags connect.PostgresFlags
+	flags connect.Flags
 	out   io.Writer
 }
 
 // Snapshot implements kube.Cluster.
 func (c viaPostgres) Snapshot(ctx context.Context) (im *metadata.Image, cfg *config.Broker, err error) {
-	err = c.flags.WithStore(ctx, func(settings *config.Broker, store *postgres.Store) (err error) {
+	err = c.flags.Direct(ctx, func(settings *config.Broker, store *postgres.Store) (err error) {
 		cfg = settings
 		im, err = store.Snapshot(ctx)
 		return err
@@ -86,7 +100,7 @@ func (c viaPostgres) Drain(ctx context.Context, ids []metadata.BrokerID) error {
 
 // CancelDrain implements kube.Cluster.
 func (c viaPostgres) CancelDrain(ctx context.Context, id metadata.BrokerID) error {
-	err := c.flags.WithStore(ctx, func(_ *config.Broker, store *postgres.Store) error {
+	err := c.flags.Direct(ctx, func(_ *config.Broker, store *postgres.Store) error {
 		return store.SetDraining(ctx, id, false)
 	})
 	if errors.Is(err, kerr.BrokerIDNotRegistered) {

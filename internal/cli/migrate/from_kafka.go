@@ -37,7 +37,7 @@ Without TOPIC and --include, all topics but Kafka's internal ones are copied. Se
 
 // fromKafkaFlags are those of varve migrate from-kafka that have to be read before they are used.
 type fromKafkaFlags struct {
-	varve            connect.PostgresFlags
+	varve            connect.Flags
 	kafka            kafkaclient.Source
 	properties       string // path of client.properties
 	include, exclude string
@@ -61,7 +61,7 @@ func fromKafkaCommand() *cobra.Command {
 				return err
 			}
 			m := &movein.Move{Options: o}
-			err := f.varve.WithStore(cmd.Context(), func(cfg *config.Broker, store *postgres.Store) error {
+			err := f.varve.Direct(cmd.Context(), func(cfg *config.Broker, store *postgres.Store) error {
 				m.Broker = cfg
 				m.Store = store
 				return f.move(cmd, m)
@@ -70,7 +70,7 @@ func fromKafkaCommand() *cobra.Command {
 		},
 	}
 
-	f.varve.AddFlags(cmd)
+	f.varve.AddDirectFlags(cmd)
 	f.out.AddFlag(cmd)
 	flags := cmd.Flags()
 	flags.StringVar(&f.kafka.Brokers, "from", "", "addresses of Kafka's brokers, HOST:PORT[,HOST:PORT...]")

@@ -8,6 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"varve/internal/base/logging"
+	"varve/internal/cli/connect"
 	"varve/internal/config/configfile"
 	"varve/internal/config/environ"
 	"varve/internal/store/postgres"
@@ -15,7 +16,7 @@ import (
 
 // Command returns varve migrate.
 func Command() *cobra.Command {
-	var url string
+	var flags connect.Flags
 	cmd := &cobra.Command{
 		Use:   "migrate up|down|version",
 		Short: "Bring the metadata schema in Postgres up to date, take it down, or print its version",
@@ -24,16 +25,10 @@ func Command() *cobra.Command {
 		Args:      cobra.MatchAll(cobra.ExactArgs(1), cobra.OnlyValidArgs),
 		ValidArgs: []string{"up", "down", "version"},
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if url == "" {
-				url = environ.From(cmd.Context()).Get("VARVE_METADATA_URL")
-			}
-			if url == "" {
+			if flags.URL+environ.From(cmd.Context()).Get("VARVE_METADATA_URL") == "" {
 				return errors.New("varve.metadata.url is not set: give --url postgres://user@host:port/database")
 			}
-
-			// The command reads no configuration file, so the environment has to say where the
-			// password is.
-			url, err := configfile.MetadataURL(cmd.Context(), map[string]string{}, url)
+			url, err := flags.MetadataURL(cmd.Context())
 			if err != nil {
 				return err
 			}
@@ -46,7 +41,7 @@ func Command() *cobra.Command {
 			return err
 		},
 	}
-	cmd.Flags().StringVar(&url, "url", "", "Postgres URL of the metadata [env: VARVE_METADATA_URL]")
+	flags.AddURLFlag(cmd)
 	cmd.AddCommand(fromKafkaCommand())
 	return cmd
 }

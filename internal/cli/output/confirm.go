@@ -26,23 +26,34 @@ func (c *Confirmation) AddFlag(cmd *cobra.Command) {
 	cmd.Flags().BoolVar(&c.skip, "no-confirm", false, "do not ask on a terminal")
 }
 
+// A Target is the cluster that a question is about.
+type Target interface {
+	// Describe names it in one line.
+	Describe(context.Context) (string, error)
+}
+
 // Ask asks a person who sits at a terminal whether to go on. It returns ErrDeclined if they say no.
 // A script is not asked.
-func (c *Confirmation) Ask(cmd *cobra.Command, question string) error {
+func (c *Confirmation) Ask(cmd *cobra.Command, target Target, question string) error {
 	if !c.isAsked(cmd) {
 		return nil
 	}
+	cluster, err := target.Describe(cmd.Context())
+	if err != nil {
+		return err
+	}
+	cmd.PrintErrln(textfmt.Printable(cluster))
 	return confirm(cmd.Context(), cmd.InOrStdin(), cmd.ErrOrStderr(), question)
 }
 
 // AskAbout is ask for a question about a table, which the person sees first.
-func (c *Confirmation) AskAbout(cmd *cobra.Command, about *textfmt.Table, question string) error {
+func (c *Confirmation) AskAbout(cmd *cobra.Command, target Target, about *textfmt.Table, question string) error {
 	if c.isAsked(cmd) {
 		if err := about.Print(cmd.ErrOrStderr(), false); err != nil {
 			return err
 		}
 	}
-	return c.Ask(cmd, question)
+	return c.Ask(cmd, target, question)
 }
 
 // isAsked returns true if a person sits at a terminal, and wants to be asked.

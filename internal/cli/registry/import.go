@@ -133,7 +133,7 @@ func (o *importOptions) run(ctx context.Context, r *run, _ []string) error {
 				textfmt.Count(n, "conflict")))
 	}
 	if !o.dryRun && !plan.IsEmpty() {
-		if err := o.sure.AskAbout(r.cmd, result.table(), "Import? Ids cannot be taken back."); err != nil {
+		if err := o.sure.AskAbout(r.cmd, r, result.table(), "Import? Ids cannot be taken back."); err != nil {
 			return err
 		}
 		if err := plan.Run(ctx, r.registry, r.progress("changes")); err != nil {

@@ -115,7 +115,7 @@ func withDeletion(cmd *cobra.Command, version *versionFlag) *cobra.Command {
 		if *permanent {
 			question = "Delete " + what + " permanently? Clients may no longer be able to decode the records."
 		}
-		if err := sure.Ask(cmd, question); err != nil {
+		if err := sure.Ask(cmd, r, question); err != nil {
 			return err
 		}
 		remove := func(ctx context.Context, subject string) error {

@@ -19,7 +19,7 @@ deleted topics whose time is over, and old backups.
 Run varve tier verify first, and look at the topics that matter.`
 
 func acceptCommand() *cobra.Command {
-	var place connect.AdminFlags
+	var place connect.Flags
 	var out output.Format
 	var confirmation output.Confirmation
 	cmd := &cobra.Command{
@@ -27,19 +27,19 @@ func acceptCommand() *cobra.Command {
 		Short: "Keep the result of a restore, and let the cluster delete objects from before it",
 		Long:  acceptLong,
 		Example: `  varve restore accept --config /etc/varve/varve.yaml
-  varve restore accept --admin-url https://broker-1:9644`,
+  varve restore accept --brokers broker-1:9092`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if err := out.Check(); err != nil {
 				return err
 			}
-			if err := confirmation.Ask(cmd, "The restore cannot be taken back afterwards. Accept it?"); err != nil {
+			if err := confirmation.Ask(cmd, &place, "The restore cannot be taken back afterwards. Accept it?"); err != nil {
 				return err
 			}
 			return connect.Run(cmd, &place, httpapi.AcceptRestore, admin.AcceptRequest{}, out, out.Sentences(cmd))
 		},
 	}
-	place.AddFlags(cmd)
+	place.AddAdminFlags(cmd)
 	out.AddFlag(cmd)
 	confirmation.AddFlag(cmd)
 	return cmd

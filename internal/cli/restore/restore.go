@@ -20,6 +20,7 @@ import (
 	"varve/internal/cli/connect"
 	"varve/internal/cli/output"
 	"varve/internal/client/kafkaops"
+	"varve/internal/config"
 	"varve/internal/config/configfile"
 )
 
@@ -60,16 +61,18 @@ const exitMissing = 3
 
 // restoreOptions are the flags of varve restore.
 type restoreOptions struct {
-	config, bucket, url string
-	source, until       string
-	scratchDir          string
-	cloned              bool
-	disksLost           bool
-	drilled             bool
-	joined              bool
-	takeOver            bool
-	wait                time.Duration
-	output              output.Format
+	flags         connect.Flags
+	settings      map[string]string // after parse
+	bucket        string
+	source, until string
+	scratchDir    string
+	cloned        bool
+	disksLost     bool
+	drilled       bool
+	joined        bool
+	takeOver      bool
+	wait          time.Duration
+	output        output.Format
 }
 
 // Command returns varve restore.
@@ -87,10 +90,10 @@ func Command() *cobra.Command {
 	}
 
 	flags := cmd.Flags()
-	flags.StringVar(&r.config, "config", "", "configuration file of a broker, .yaml or .properties")
+	r.flags.AddConfigFlag(cmd)
 	flags.StringVar(&r.bucket, "bucket", "", "URL of the bucket [env: VARVE_BUCKET_URL]")
-	flags.StringVar(&r.url, "metadata", "", "Postgres URL of the empty database [env: VARVE_METADATA_URL]")
-	flags.StringVar(&r.url, "url", "", "the same as --metadata, by the name that other commands have for it")
+	flags.StringVar(&r.flags.URL, "metadata", "", "Postgres URL of the empty database [env: VARVE_METADATA_URL]")
+	flags.StringVar(&r.flags.URL, "url", "", "the same as --metadata, by the name that other commands have for it")
 	flags.StringVar(&r.until, "until", "", "take the newest backup that is not later than this time, as in "+
 		"2026-12-24T18:00:00Z")
 	flags.BoolVar(&r.disksLost, "disks-lost", false, "no broker has its log directories any more")
@@ -114,7 +117,7 @@ func Command() *cobra.Command {
 	return cmd
 }
 
-func (r restoreOptions) run(ctx context.Context, cmd *cobra.Command) error {
+func (r *restoreOptions) run(ctx context.Context, cmd *cobra.Command) error {
 	if err := r.output.Check(); err != nil {
 		return err
 	}
@@ -149,7 +152,7 @@ func (r restoreOptions) run(ctx context.Context, cmd *cobra.Command) error {
 }
 
 // parse returns what the flags, the configuration and the environment say, with the bucket opened.
-func (r restoreOptions) parse(ctx context.Context) (o restore.Options, err error) {
+func (r *restoreOptions) parse(ctx context.Context) (o restore.Options, err error) {
 	o = restore.Options{DisksLost: r.disksLost, Join: r.joined, TakeOver: r.takeOver, Wait: r.wait, Clone: r.cloned,
 		Log: logging.NewStderr()}
 	if r.wait < 0 {
@@ -161,22 +164,27 @@ func (r restoreOptions) parse(ctx context.Context) (o restore.Options, err error
 		}
 	}
 
-	set, err := configfile.Load(ctx, r.config)
+	cluster, err := r.flags.Resolve(ctx)
 	if err != nil {
 		return o, err
 	}
+	set, err := cluster.RestoreSettings(ctx, r.bucket, r.source)
+	if err != nil {
+		return o, err
+	}
+	r.settings = set
 	if o.ScratchDir, err = chooseScratchDir(r.scratchDir, set["log.dirs"]); err != nil {
 		return o, err
 	}
-	bucketURL := cmp.Or(r.bucket, set["varve.bucket.url"])
+	bucketURL := set["varve.bucket.url"]
 	if bucketURL == "" {
 		return o, errors.New("varve.bucket.url is not set: give --bucket s3://bucket/prefix, or --config FILE")
 	}
-	if o.MetadataURL, err = configfile.MetadataURL(ctx, set, r.url); err != nil {
+	if o.MetadataURL, err = configfile.MetadataURL(ctx, set, ""); err != nil {
 		return o, err
 	}
 
-	if o.Bucket, err = buckets.OpenCluster(ctx, bucketURL, cmp.Or(r.source, set[buckets.SourceSetting])); err != nil {
+	if o.Bucket, err = buckets.OpenCluster(ctx, bucketURL, set[buckets.SourceSetting]); err != nil {
 		return o, buckets.Explain(err)
 	}
 	return o, nil
@@ -196,10 +204,11 @@ func chooseScratchDir(given, logDirs string) (string, error) {
 }
 
 // connectAsBroker returns a client that logs in as the broker of --config does.
-func (r restoreOptions) connectAsBroker(ctx context.Context) (*kgo.Client, error) {
-	cfg, err := connect.PostgresFlags{Config: r.config, URL: r.url}.Settings(ctx)
+func (r *restoreOptions) connectAsBroker(ctx context.Context) (*kgo.Client, error) {
+	cfg, err := config.NewBroker(r.settings)
 	if err != nil {
 		return nil, err
 	}
-	return new(connect.BootstrapFlags).ClientAsBroker(ctx, cfg)
+	client, _, err := connect.ClientAsBroker(ctx, cfg)
+	return client, err
 }

@@ -117,7 +117,7 @@ func aclDeleteCommand() *cobra.Command {
 					return a.Print(cmd.OutOrStdout(), shown, aclTable(shown, false))
 				}
 				question := fmt.Sprintf("Delete these %d ACLs?", len(acls))
-				if err := sure.AskAbout(cmd, aclTable(shown, false), question); err != nil {
+				if err := sure.AskAbout(cmd, &a, aclTable(shown, false), question); err != nil {
 					return err
 				}
 				return changeACLs(&a, cmd, kafkaops.WithdrawACLs, acls)

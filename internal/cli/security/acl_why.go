@@ -41,7 +41,7 @@ type Decision struct {
 }
 
 func whyCommand() *cobra.Command {
-	var place connect.PostgresFlags
+	var place connect.Flags
 	var q question
 	var out output.Format
 	cmd := &cobra.Command{
@@ -75,7 +75,7 @@ super.users and allow.everyone.if.no.acl.found. Without it, the ACLs alone decid
 	}
 
 	out.AddFlag(cmd)
-	place.AddFlags(cmd)
+	place.AddDirectFlags(cmd)
 	cmd.Flags().StringVar(&q.principal, "principal", "", "who, as User:alice")
 	cmd.Flags().StringVar(&q.host, "host", "127.0.0.1", "the address from which it connects")
 	cmd.Flags().StringVar(&q.operation, "operation", "", "what, as read or alter_configs")
@@ -87,7 +87,7 @@ super.users and allow.everyone.if.no.acl.found. Without it, the ACLs alone decid
 }
 
 // ask decides the question as a broker would.
-func (q question) ask(cmd *cobra.Command, place *connect.PostgresFlags) (*Decision, error) {
+func (q question) ask(cmd *cobra.Command, place *connect.Flags) (*Decision, error) {
 	operation, err := kmsg.ParseACLOperation(q.operation)
 	if err != nil {
 		return nil, fmt.Errorf("--operation %s: use one of read, write, create, delete, alter, describe, "+
@@ -99,7 +99,7 @@ func (q question) ask(cmd *cobra.Command, place *connect.PostgresFlags) (*Decisi
 	}
 
 	// The ACLs come from Postgres, so the question needs no broker, and no permissions on one.
-	s, err := openStore(cmd.Context(), *place, false)
+	s, err := openStore(cmd.Context(), place, false)
 	if err != nil {
 		return nil, err
 	}

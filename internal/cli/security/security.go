@@ -36,12 +36,8 @@ func Command() *cobra.Command {
 // openStore connects to Postgres itself and not to a broker, because the first user has to exist
 // before brokers can log in to each other. With migrate it brings the schema up to date first, as a
 // command has to that may run before the first broker.
-func openStore(ctx context.Context, flags connect.PostgresFlags, migrate bool) (*postgres.Store, error) {
-	set, err := configfile.Load(ctx, flags.Config)
-	if err != nil {
-		return nil, err
-	}
-	url, err := configfile.MetadataURL(ctx, set, flags.URL)
+func openStore(ctx context.Context, flags *connect.Flags, migrate bool) (*postgres.Store, error) {
+	url, err := flags.MetadataURL(ctx)
 	if err != nil {
 		return nil, err
 	}

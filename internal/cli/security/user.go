@@ -13,9 +13,7 @@ import (
 
 	"varve/internal/base/textfmt"
 	"varve/internal/cli/connect"
-	"varve/internal/client/kafkaclient"
 	"varve/internal/client/kafkaops"
-	"varve/internal/config/environ"
 	"varve/internal/store/postgres"
 	"varve/security"
 )
@@ -23,18 +21,21 @@ import (
 // userFlags are the flags of the commands about users.
 type userFlags struct {
 	connect.ClientFlags
-	postgres connect.PostgresFlags
 	migrates bool // see openStore
 }
 
 func (p *userFlags) addFlags(cmd *cobra.Command) {
-	p.ClientFlags.AddFlags(cmd)
-	p.postgres.AddFlags(cmd)
+	p.AddFlags(cmd)
+	p.AddDirectFlags(cmd)
 }
 
 // with calls do with the users. It asks the brokers, unless it is told where Postgres is.
 func (p *userFlags) with(cmd *cobra.Command, do func(context.Context, kafkaops.UserStore) error) error {
-	direct, err := p.postgres.IsChosen(cmd.Context(), p.HasFlags())
+	cluster, err := p.Resolve(cmd.Context())
+	if err != nil {
+		return err
+	}
+	direct, err := cluster.IsDirect(cmd.Context())
 	if err != nil {
 		return err
 	}
@@ -46,24 +47,16 @@ func (p *userFlags) with(cmd *cobra.Command, do func(context.Context, kafkaops.U
 		})
 	}
 
-	env := environ.From(cmd.Context())
-	namesBrokers := env.Get(connect.ProfileEnv) != "" || env.Get(kafkaclient.EnvName("brokers")) != ""
-	if p.postgres == (connect.PostgresFlags{}) && namesBrokers {
-		return errBothVariables
-	}
 	if err := p.Check(); err != nil {
 		return err
 	}
-	store, err := openStore(cmd.Context(), p.postgres, p.migrates)
+	store, err := openStore(cmd.Context(), &p.Flags, p.migrates)
 	if err != nil {
 		return err
 	}
 	defer store.Close()
 	return do(cmd.Context(), usersInPostgres{store})
 }
-
-var errBothVariables = errors.New("VARVE_METADATA_URL names one cluster, and VARVE_PROFILE or VARVE_BROKERS may " +
-	"name another: unset one, or choose with --url, --config, --profile or --brokers")
 
 // printDone says that something was done to a user.
 func (p *userFlags) printDone(cmd *cobra.Command, verb, name string) error {

@@ -14,7 +14,6 @@ import (
 
 func connectCommand() *cobra.Command {
 	var brokers connect.Flags
-	var adminURL string
 	cmd := &cobra.Command{
 		Use:   "connect " + strings.Join(snippet.Engines, "|"),
 		Short: "Print what a query engine needs to read the tables",
@@ -35,14 +34,17 @@ and ClickHouse gets a placeholder. The brokers name the URL; behind a proxy or a
 			if _, err := snippet.For(engine, snippet.Target{}); err != nil {
 				return err // before any broker is asked
 			}
-			brokers.UseAdminURL(ctx, adminURL)
+			cluster, err := brokers.Resolve(ctx)
+			if err != nil {
+				return err
+			}
 			cfg, err := brokers.Read(ctx)
 			if err != nil {
 				return err
 			}
 			target := snippet.Target{OAuth: cfg.UsesOAuth()}
 			target.User, _ = cfg.Login()
-			if target.URL, err = cfg.FindAdminURL(ctx); err != nil {
+			if target.URL, err = cluster.AdminURL(ctx); err != nil {
 				return err
 			}
 			if strings.HasPrefix(target.URL, "https:") {
@@ -65,6 +67,6 @@ and ClickHouse gets a placeholder. The brokers name the URL; behind a proxy or a
 		},
 	}
 	brokers.AddFlags(cmd)
-	connect.AddAdminFlag(cmd, &adminURL)
+	brokers.AddAdminURLFlag(cmd)
 	return cmd
 }

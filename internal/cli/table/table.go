@@ -25,15 +25,11 @@ func Command() *cobra.Command {
   varve table describe sales --wait
   varve table connect duckdb > varve.sql`}
 	cmd.AddCommand(connectCommand(), listCommand(), describeCommand(), rebuildCommand())
-	for _, sub := range cmd.Commands() {
-		sub.Flag("admin-url").Usage = "HTTP port of a broker, as https://broker-1:9644 (default: the one that the " +
-			"brokers name) [env: VARVE_ADMIN_URL]"
-	}
 	return cmd
 }
 
 type options struct {
-	place   connect.AdminFlags
+	place   connect.Flags
 	out     output.Format
 	wait    bool
 	timeout time.Duration
@@ -41,8 +37,7 @@ type options struct {
 
 // bind gives cmd its flags, and has it call run.
 func (o *options) bind(cmd *cobra.Command, run func(a connect.Admin, args []string) error) *cobra.Command {
-	o.place.FindURL = true
-	o.place.AddFlags(cmd)
+	o.place.AddAdminFlags(cmd)
 	o.out.AddFlag(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		if err := o.out.Check(); err != nil {
@@ -51,7 +46,7 @@ func (o *options) bind(cmd *cobra.Command, run func(a connect.Admin, args []stri
 		if o.timeout < 0 || o.timeout > 0 && !o.wait {
 			return errors.New("--timeout needs --wait and a positive duration, as in 30m")
 		}
-		return o.place.With(cmd.Context(), func(a connect.Admin) error { return run(a, args) })
+		return o.place.Admin(cmd.Context(), func(a connect.Admin) error { return run(a, args) })
 	}
 	return cmd
 }
@@ -105,7 +100,7 @@ come back. Ctrl-C and --timeout end only the wait.`,
 			return err
 		}
 		const question = "Discard these rows, and convert the topic again?"
-		if err := confirmation.AskAbout(cmd, summaries(info.TableSummary), question); err != nil {
+		if err := confirmation.AskAbout(cmd, &o.place, summaries(info.TableSummary), question); err != nil {
 			return err
 		}
 		if _, err := connect.Do(ctx, a, httpapi.RebuildTable, admin.RebuildTableRequest{Topic: topic}); err != nil {

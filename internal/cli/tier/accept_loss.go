@@ -20,7 +20,7 @@ It gives up only what a restore, a consumer or varve tier verify has reported, w
 what still cannot be read.`
 
 func tierAcceptLossCommand() *cobra.Command {
-	var place connect.AdminFlags
+	var place connect.Flags
 	var out output.Format
 	var confirmation output.Confirmation
 	var dryRun bool
@@ -34,7 +34,7 @@ func tierAcceptLossCommand() *cobra.Command {
 		RunE: func(cmd *cobra.Command, args []string) error {
 			err := out.Check()
 			if err == nil && !dryRun {
-				err = confirmation.Ask(cmd, "Give up the lost records of "+args[0]+" for good?")
+				err = confirmation.Ask(cmd, &place, "Give up the lost records of "+args[0]+" for good?")
 			}
 			if err != nil {
 				return err
@@ -44,7 +44,7 @@ func tierAcceptLossCommand() *cobra.Command {
 		},
 	}
 	cmd.Flags().BoolVar(&dryRun, "dry-run", false, "only show what would be given up")
-	place.AddFlags(cmd)
+	place.AddAdminFlags(cmd)
 	out.AddFlag(cmd)
 	confirmation.AddFlag(cmd)
 	return cmd

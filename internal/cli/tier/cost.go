@@ -13,7 +13,7 @@ import (
 
 func costCommand() *cobra.Command {
 	var out output.Format
-	var place connect.AdminFlags
+	var place connect.Flags
 	var prices []string
 	var set map[string]string
 	cmd := &cobra.Command{
@@ -40,7 +40,7 @@ is the saving in a year if the existing ones had them, too.`,
 	cmd.Flags().StringArrayVar(&prices, "price", nil, "a price, like STANDARD.storage=0.021 (repeatable)")
 	cmd.Flags().StringToStringVar(&set, "set", nil,
 		"`name=value` to compare (repeatable): "+strings.Join(admin.CostSettings, ", "))
-	place.AddFlags(cmd)
+	place.AddAdminFlags(cmd)
 	out.AddFlag(cmd)
 	return cmd
 }

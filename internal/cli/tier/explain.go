@@ -11,7 +11,7 @@ import (
 
 func tierExplainCommand() *cobra.Command {
 	var out output.Format
-	var place connect.AdminFlags
+	var place connect.Flags
 	var all bool
 	cmd := &cobra.Command{
 		Use:   "explain TOPIC",
@@ -37,7 +37,7 @@ What the topic does not set itself is as on the broker that answers, or as in --
 		},
 	}
 	cmd.Flags().BoolVar(&all, "all", false, "list every removal that is still known, not only the newest 50")
-	place.AddFlags(cmd)
+	place.AddAdminFlags(cmd)
 	out.AddFlag(cmd)
 	return cmd
 }

@@ -45,7 +45,7 @@ goes on where an earlier one was stopped, and reads sound segments no second tim
 Exit code 0: everything is there, and what was read is sound; 1: not, or it could not be read.`
 
 func tierVerifyCommand() *cobra.Command {
-	var source connect.PostgresFlags
+	var source connect.Flags
 	var out output.Format
 	var maxRate int
 	var report string
@@ -65,7 +65,11 @@ func tierVerifyCommand() *cobra.Command {
 				return err
 			}
 
-			cfg, err := source.Settings(cmd.Context())
+			cluster, err := source.Resolve(cmd.Context())
+			if err != nil {
+				return err
+			}
+			cfg, err := cluster.BrokerConfig(cmd.Context())
 			if err != nil {
 				return err
 			}
@@ -89,7 +93,7 @@ func tierVerifyCommand() *cobra.Command {
 		},
 	}
 
-	source.AddFlags(cmd)
+	source.AddDirectFlags(cmd)
 	out.AddFlag(cmd)
 	flags := cmd.Flags()
 	flags.IntVar(&maxRate, "max-rate", 0, fmt.Sprintf("most MB per second that are read; 0: as fast as it goes "+

@@ -88,6 +88,7 @@ func topicConsumeCommand() *cobra.Command {
 
 	c.AddFlags(cmd)
 	c.AddRegistryFlag(cmd)
+	c.OnlyReadsSchemas = true
 	c.decoding.addFlag(cmd)
 	flags := cmd.Flags()
 	flags.StringVarP(&c.offset, "offset", "o", "start", "where to begin, and perhaps where to end")

@@ -84,7 +84,7 @@ brings them back.`,
   varve topic delete orders-test clicks-test --no-confirm`,
 		Args: cobra.MinimumNArgs(1),
 		RunE: func(cmd *cobra.Command, names []string) error {
-			if err := sure.Ask(cmd, "Delete "+strings.Join(names, ", ")+" with all records?"); err != nil {
+			if err := sure.Ask(cmd, &a, "Delete "+strings.Join(names, ", ")+" with all records?"); err != nil {
 				return err
 			}
 			return a.AskForEach(cmd, "TOPIC", names, func(ctx context.Context, admin *kadm.Client, name string) error {
@@ -117,7 +117,7 @@ partitions than before.`,
 			}
 			question := fmt.Sprintf("Add %d partitions to %s? They cannot be taken away again, and many keys move.",
 				add, strings.Join(names, ", "))
-			if err := sure.Ask(cmd, question); err != nil {
+			if err := sure.Ask(cmd, &a, question); err != nil {
 				return err
 			}
 			return a.AskForEach(cmd, "TOPIC", names, func(ctx context.Context, admin *kadm.Client, name string) error {

@@ -10,7 +10,7 @@ import (
 )
 
 func topicDeletedCommand() *cobra.Command {
-	var place connect.AdminFlags
+	var place connect.Flags
 	var out output.Format
 	var perGiB float64
 	cmd := &cobra.Command{
@@ -30,7 +30,7 @@ func topicDeletedCommand() *cobra.Command {
 			return connect.Run(cmd, &place, httpapi.Deleted, req, out, connect.TablesOf(cmd, out))
 		},
 	}
-	place.AddFlags(cmd)
+	place.AddAdminFlags(cmd)
 	out.AddFlag(cmd)
 	cmd.Flags().Float64Var(&perGiB, "price", admin.StandardPrice,
 		"what the store takes for a GiB and a month; the default is the list price of S3 Standard in US dollars")

@@ -74,6 +74,7 @@ type eraseOptions struct {
 	output   output.Format
 
 	cmd   *cobra.Command
+	flags connect.Flags
 	admin connect.Admin
 
 	sources []keySource // of each key
@@ -81,14 +82,13 @@ type eraseOptions struct {
 }
 
 func topicEraseCommand() *cobra.Command {
-	var src connect.AdminFlags
 	var e eraseOptions
 	cmd := &cobra.Command{
 		Use:   "erase TOPIC",
 		Short: "Erase all records with some keys for good, on the brokers' disks and in the bucket",
 		Long:  topicEraseLong,
 		Example: `  varve topic erase customers --key customer-4711 --dry-run --config /etc/varve/varve.yaml
-  varve topic erase customers --key customer-4711 --key customer-815 --admin-url https://broker-1:9644
+  varve topic erase customers --key customer-4711 --key customer-815 --brokers broker-1:9092
   varve topic erase customers --keys-file keys.txt --key-encoding hex --format json --config /etc/varve/varve.yaml`,
 		Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -98,14 +98,14 @@ func topicEraseCommand() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			return src.With(cmd.Context(), func(a connect.Admin) error {
+			return e.flags.Admin(cmd.Context(), func(a connect.Admin) error {
 				e.admin = a
 				return e.run(cmd.Context(), keys)
 			})
 		},
 	}
 
-	src.AddFlags(cmd)
+	e.flags.AddAdminFlags(cmd)
 	e.confirm.AddFlag(cmd)
 	e.output.AddFlag(cmd)
 	flags := cmd.Flags()
@@ -143,6 +143,7 @@ func (e *eraseOptions) tell(format string, args ...any) {
 }
 
 func (e *eraseOptions) run(ctx context.Context, keys [][]byte) error {
+	cluster := e.admin.Cluster.ID(ctx)
 	ref, err := e.begin(ctx, keys)
 	if err != nil {
 		return err
@@ -157,6 +158,7 @@ func (e *eraseOptions) run(ctx context.Context, keys [][]byte) error {
 	if err != nil {
 		return err
 	}
+	r.ClusterID = cluster
 	if err := r.print(e.cmd.OutOrStdout(), e.output); err != nil {
 		return err
 	}
@@ -192,7 +194,7 @@ func (e *eraseOptions) begin(ctx context.Context, keys [][]byte) (admin.ErasureR
 		for _, t := range target.DeadLetterTopics {
 			e.tell("%s", deadLetterAdvice(t))
 		}
-		err := e.confirm.Ask(e.cmd, fmt.Sprintf("Erase all records of %s from %s? Nothing brings them back.",
+		err := e.confirm.Ask(e.cmd, &e.flags, fmt.Sprintf("Erase all records of %s from %s? Nothing brings them back.",
 			textfmt.Count(metadata.NewKeySet(nil, keys).Len(), "key"), called))
 		if err != nil {
 			return ref, err

@@ -1,6 +1,7 @@
 package topic
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -16,6 +17,7 @@ import (
 // A ShownReceipt is what the command prints of an erasure.
 type ShownReceipt struct {
 	admin.Receipt
+	ClusterID string `json:"cluster_id,omitempty"` // as Kafka clients see it; empty: unknown
 	// The lines of --keys-file and the numbers of --key, from 1, that matched no record.
 	UnmatchedLines []int `json:"unmatched_lines,omitempty"`
 	UnmatchedFlags []int `json:"unmatched_key_flags,omitempty"`
@@ -107,8 +109,9 @@ func (r *ShownReceipt) print(out io.Writer, o output.Format) error {
 	if r.DryRun {
 		kind = "dry run"
 	}
-	fmt.Fprintf(out, "%s: %s in topic %s, asked for by %s at %s\n\n", kind, textfmt.Count(r.Keys, "key"), r.Topic,
+	fmt.Fprintf(out, "%s: %s in topic %s, asked for by %s at %s\n", kind, textfmt.Count(r.Keys, "key"), r.Topic,
 		textfmt.Printable(r.AskedBy), r.AskedAt.Format(time.RFC3339))
+	fmt.Fprintf(out, "cluster: %s\n\n", textfmt.Printable(cmp.Or(r.ClusterID, "not reported")))
 	if err := o.Print(out, r, tables...); err != nil {
 		return err
 	}

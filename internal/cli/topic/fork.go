@@ -31,7 +31,7 @@ The fork of a compacted topic is compacted, too, and its brokers load it onto th
 that were overwritten or deleted later may be missing, or have an earlier value: compaction has removed the right one.`
 
 func topicForkCommand() *cobra.Command {
-	var place connect.AdminFlags
+	var place connect.Flags
 	var at string
 	var offsets []string
 	var dryRun, allowGaps bool
@@ -41,7 +41,7 @@ func topicForkCommand() *cobra.Command {
 		Short: "Make a topic that has the records of another one up to a moment, without a copy",
 		Long:  topicForkLong,
 		Example: `  varve topic fork payments check --at 2026-12-20T14:29:00Z --dry-run
-  varve topic fork payments check --at 2026-12-20T14:29:00Z --admin-url https://broker-1:9644
+  varve topic fork payments check --at 2026-12-20T14:29:00Z --brokers broker-1:9092
   varve topic fork payments check --offset 0:4800,1:4711 --config /etc/varve/varve.yaml`,
 		Args: cobra.ExactArgs(2),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -68,7 +68,7 @@ func topicForkCommand() *cobra.Command {
 		},
 	}
 
-	place.AddFlags(cmd)
+	place.AddAdminFlags(cmd)
 	out.AddFlag(cmd)
 	cmd.Flags().StringVar(&at, "at", "", "leave out what is of this time or later, such as 2026-12-24T18:00:00Z")
 	cmd.Flags().StringSliceVar(&offsets, "offset", nil,

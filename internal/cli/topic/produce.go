@@ -94,6 +94,7 @@ func topicProduceCommand() *cobra.Command {
 
 	p.AddFlags(cmd)
 	p.AddRegistryFlag(cmd)
+	p.OnlyReadsSchemas = true
 	p.schemas.addFlags(cmd)
 	flags := cmd.Flags()
 	flags.StringVarP(&p.key, "key", "k", "", "key of each record that has none in the input")

@@ -26,7 +26,7 @@ Of a compacted topic comes back what its copy in the bucket had. Records that we
 different parts, and a topic gets only one. The command names the others, which --part chooses.`
 
 func topicRestoreCommand() *cobra.Command {
-	var place connect.AdminFlags
+	var place connect.Flags
 	var as string
 	var records, dryRun bool
 	var part int
@@ -36,7 +36,7 @@ func topicRestoreCommand() *cobra.Command {
 		Short: "Undo the deletion of a topic, or bring back what was removed from one",
 		Long:  topicRestoreLong,
 		Example: `  varve topic restore payments
-  varve topic restore payments --as payments-of-yesterday --admin-url https://broker-1:9644
+  varve topic restore payments --as payments-of-yesterday --brokers broker-1:9092
   varve topic restore payments --records --dry-run
   varve topic restore payments --records --as payments-removed --config /etc/varve/varve.yaml`,
 		Args: cobra.ExactArgs(1),
@@ -68,7 +68,7 @@ func topicRestoreCommand() *cobra.Command {
 		},
 	}
 
-	place.AddFlags(cmd)
+	place.AddAdminFlags(cmd)
 	out.AddFlag(cmd)
 	cmd.Flags().StringVar(&as, "as", "", "another name for the topic")
 	cmd.Flags().BoolVar(&records, "records", false, "bring back what was removed from a topic that exists")

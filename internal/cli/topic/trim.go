@@ -47,7 +47,7 @@ are.`,
 			if err != nil {
 				return fmt.Errorf("--offset %s: %w", offset, err)
 			}
-			if err := sure.Ask(cmd, trimQuestion(args[0], offset, r.From)); err != nil {
+			if err := sure.Ask(cmd, &a, trimQuestion(args[0], offset, r.From)); err != nil {
 				return err
 			}
 

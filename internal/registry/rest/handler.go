@@ -13,6 +13,7 @@ import (
 
 	"varve/internal/base/memory"
 	"varve/internal/httpapi"
+	"varve/internal/protocol"
 	"varve/internal/registry"
 	"varve/internal/registry/catalog"
 )
@@ -58,6 +59,7 @@ func NewHandler(cfg Config) http.Handler {
 // ServeHTTP implements http.Handler.
 func (h *handler) ServeHTTP(w http.ResponseWriter, raw *http.Request) {
 	began := time.Now()
+	w.Header().Set(protocol.ClusterIDHeader, h.ClusterID)
 	ctx, cancel := context.WithTimeout(raw.Context(), requestTimeout)
 	defer cancel()
 	r := &request{handler: h, raw: raw, w: w}
