@@ -71,7 +71,8 @@ func (c *cluster) check(err error) {
 	}
 }
 
-// until runs the broker's jobs until done returns true. Backups and drills happen only on request.
+// until runs the broker's jobs until done returns true. Backups and drills happen only on request, and the scrubber,
+// which paces itself, never.
 func (c *cluster) until(what string, done func() bool) {
 	c.t.Helper()
 	err := testwait.Retry(time.Minute, 5*time.Millisecond, func() error {
@@ -80,7 +81,7 @@ func (c *cluster) until(what string, done func() bool) {
 		}
 		failed := errors.New("timed out waiting for " + what)
 		for _, name := range c.Broker(1).Jobs.Names() {
-			if c.Broker(1).Up() && !slices.Contains([]string{"backup", "drill"}, name) {
+			if c.Broker(1).Up() && !slices.Contains([]string{"backup", "drill", "scrub"}, name) {
 				if err := c.Broker(1).Jobs.RunOnce(name); !errors.Is(err, jobs.ErrSkipped) {
 					failed = errors.Join(failed, err)
 				}
