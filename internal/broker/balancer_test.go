@@ -1,19 +1,19 @@
-package broker
+package broker_test
 
 import (
 	"context"
-	"fmt"
 	"log/slog"
 	"maps"
 	"slices"
 	"testing"
 	"time"
 
-	"varve/internal/base/jobs"
 	"varve/internal/cluster/balancer"
 	"varve/internal/cluster/planner"
 	"varve/internal/config"
 	"varve/internal/store/postgres"
+	"varve/internal/test/testcluster"
+	"varve/internal/test/testcluster/inprocess"
 	"varve/internal/test/testenv"
 	"varve/internal/test/testpg"
 	"varve/internal/test/testwait"
@@ -22,23 +22,24 @@ import (
 
 // A balancedCluster is in-process brokers with one topic. It implements balancer.Images.
 type balancedCluster struct {
+	*testcluster.Cluster
 	t        *testing.T
-	url      string
-	manual   bool // the brokers run no jobs
 	store    *postgres.Store
 	image    *metadata.Image
-	settings map[int]*config.Broker
-	brokers  map[int]*Broker
+	settings *config.Broker // of the last broker started
 }
 
-func startBalancedCluster(t *testing.T, url string, manual bool, partitions int, racks ...string) *balancedCluster {
-	c := &balancedCluster{t: t, url: url, manual: manual, settings: map[int]*config.Broker{},
-		brokers: map[int]*Broker{}}
+func startBalancedCluster(t *testing.T, partitions int, racks []string,
+	options ...testcluster.ClusterOption) *balancedCluster {
+	c := &balancedCluster{t: t}
+	c.Cluster = testcluster.New(t, testcluster.Brokers(0), testcluster.DefaultIntervals(),
+		inprocess.Run(func(settings *config.Broker) { c.settings = settings }),
+		testcluster.Set("varve.replace.after.ms", "60000"), testcluster.Options(options...))
 	for _, rack := range racks {
-		c.add(rack)
+		c.Add(t, testcluster.Set("broker.rack", rack))
 	}
 	var err error
-	c.store, err = postgres.Open(t.Context(), postgres.Config{URL: url})
+	c.store, err = postgres.Open(t.Context(), postgres.Config{URL: c.DatabaseURL()})
 	c.check(err)
 	t.Cleanup(c.store.Close)
 
@@ -58,27 +59,6 @@ func (c *balancedCluster) check(err error) {
 	if err != nil {
 		c.t.Fatal(err)
 	}
-}
-
-func (c *balancedCluster) add(rack string) {
-	id := len(c.brokers) + 1
-	settings, err := config.NewBroker(map[string]string{"node.id": fmt.Sprint(id), "broker.rack": rack,
-		"listeners": "PLAINTEXT://127.0.0.1:0", "varve.http.listen": "127.0.0.1:0", "log.dirs": c.t.TempDir(),
-		"varve.metadata.url": c.url, "varve.replace.after.ms": "60000"})
-	c.check(err)
-	c.settings[id] = settings
-	c.start(id)
-}
-
-func (c *balancedCluster) start(id int) {
-	cfg := Config{Settings: c.settings[id], Migrate: true}
-	if c.manual {
-		cfg.Jobs = &jobs.Manual{}
-	}
-	b, err := Start(c.t.Context(), cfg)
-	c.check(err)
-	c.t.Cleanup(func() { _ = b.Stop() })
-	c.brokers[id] = b
 }
 
 func (c *balancedCluster) Image() *metadata.Image { return c.image }
@@ -109,8 +89,8 @@ func (c *balancedCluster) has(want ...int) bool {
 func TestClusterScalesByItself(t *testing.T) {
 	testenv.CI(t)
 	t.Parallel()
-	c := startBalancedCluster(t, testpg.URL(t), false, 60, "", "", "")
-	c.add("")
+	c := startBalancedCluster(t, 60, []string{"", "", ""})
+	c.Add(t)
 	testwait.Until(t, time.Minute, "even replicas and leaders", func() bool {
 		leaders := map[metadata.BrokerID]int{}
 		for _, p := range c.image.ByName["t"].Partitions {
@@ -128,9 +108,10 @@ func TestFaultsCauseNoStormOfMoves(t *testing.T) {
 	testenv.CI(t)
 	t.Parallel()
 	pg := testpg.Server(t)
-	c := startBalancedCluster(t, pg.URL(), true, 10, "a", "a", "b", "c", "c")
+	c := startBalancedCluster(t, 10, []string{"a", "a", "b", "c", "c"}, testcluster.Postgres(pg),
+		testcluster.ManualJobs())
 	first, now, epoch := c.image, time.Now(), 0
-	job := balancer.New(balancer.Config{Store: c.store, Images: c, Static: c.settings[1],
+	job := balancer.New(balancer.Config{Store: c.store, Images: c, Static: c.settings,
 		ControllerEpoch: func() int64 { return int64(epoch) }, Now: func() time.Time { return now },
 		Logger: slog.New(slog.DiscardHandler)}).Job()
 	run := func(seconds int) {
@@ -138,7 +119,7 @@ func TestFaultsCauseNoStormOfMoves(t *testing.T) {
 			now = now.Add(3 * time.Second)
 			if job.RunOnce(t.Context()) != nil {
 				testwait.Until(t, time.Minute, "a controller", func() bool {
-					epoch = testpg.Count(t, c.url, `SELECT epoch FROM controller_epoch`)
+					epoch = testpg.Count(t, c.DatabaseURL(), `SELECT epoch FROM controller_epoch`)
 					return job.RunOnce(t.Context()) == nil
 				})
 			}
@@ -157,16 +138,16 @@ func TestFaultsCauseNoStormOfMoves(t *testing.T) {
 	}
 
 	for range 2 { // a broker flaps
-		c.check(c.brokers[5].Stop())
+		c.Broker(5).Stop(t)
 		nothingMoves(45)
-		c.start(5)
+		c.Broker(5).Start(t)
 		nothingMoves(15)
 	}
 
-	c.check(c.brokers[4].Stop()) // its rack is lost, and half of that returns
-	c.check(c.brokers[5].Stop())
+	c.Broker(4).Stop(t) // its rack is lost, and half of that returns
+	c.Broker(5).Stop(t)
 	nothingMoves(120)
-	c.start(4)
+	c.Broker(4).Start(t)
 	nothingMoves(15)
 
 	pg.Stop()

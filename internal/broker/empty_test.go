@@ -1,4 +1,4 @@
-package broker
+package broker_test
 
 import (
 	"os"
@@ -8,6 +8,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"varve/internal/broker"
 	"varve/internal/test/testpg"
 	"varve/internal/test/testwait"
 )
@@ -19,7 +20,7 @@ func TestOnlyEmptyDisksAreReportedEmpty(t *testing.T) {
 		c.start(1001, disk, "")
 		path := filepath.Join(disk, leftover)
 		c.expect(os.Mkdir(path, 0o700), nil)
-		c.expect(c.Stop(), nil)
+		c.Stop(t)
 
 		got := testpg.Value[bool](t, testpg.Connect(t, c.url), `SELECT (empty_epoch = epoch) IS TRUE FROM broker`)
 		if _, err := os.Stat(path); got != want || os.IsNotExist(err) != want {
@@ -40,9 +41,9 @@ func TestDrainedBrokerLeavesNoRecords(t *testing.T) {
 	c.start(1002, t.TempDir(), "")
 	c.expect(c.store.SetDraining(ctx, 1001, true), nil)
 	testwait.Until(t, time.Minute, "the drain", func() bool {
-		return first.jobs.RunOnce("balance") == nil && !hasVisibleReplicas(c.image(), 1001)
+		return first.Jobs.RunOnce("balance") == nil && !broker.HasVisibleReplicas(c.image(), 1001)
 	})
-	c.expect(first.Stop(), nil)
+	first.Stop(t)
 	c.expect(c.store.RemoveDeadBroker(ctx, 1001), nil)
 
 	topics := testpg.Value[int](t, testpg.Connect(t, c.url), `SELECT max(cardinality(abandoned)) FROM log_dir`)

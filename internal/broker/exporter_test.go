@@ -1,58 +1,41 @@
-package broker
+package broker_test
 
 import (
+	"regexp"
+	"strconv"
 	"testing"
 	"time"
 
-	"github.com/prometheus/client_golang/prometheus"
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"varve/internal/config"
-	"varve/internal/test/testpg"
+	"varve/internal/test/testcluster"
+	"varve/internal/test/testcluster/inprocess"
 	"varve/internal/test/testwait"
 )
 
-// startScraped runs a broker until the test ends, and returns its metrics and a transactional
+// startScraped runs a broker until the test ends, and returns it and a transactional
 // producer for it.
-func startScraped(t *testing.T) (prometheus.Gatherer, *kgo.Client) {
-	cfg, err := config.NewBroker(map[string]string{"node.id": "1", "listeners": "PLAINTEXT://127.0.0.1:0",
-		"varve.http.listen": "127.0.0.1:0", "log.dirs": t.TempDir(), "varve.metadata.url": testpg.URL(t),
-		"varve.metrics.lag.interval.ms": "100"})
-	if err != nil {
-		t.Fatal(err)
-	}
-	b, err := Start(t.Context(), Config{Settings: cfg})
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() {
-		if err := b.Stop(); err != nil {
-			t.Error(err)
-		}
-	})
-
-	client, err := kgo.NewClient(kgo.SeedBrokers(b.Addr().String()), kgo.TransactionalID("till"))
+func startScraped(t *testing.T) (*testcluster.Broker, *kgo.Client) {
+	b := testcluster.New(t, inprocess.Run(), testcluster.Set("varve.metrics.lag.interval.ms", "100")).Broker(1)
+	client, err := kgo.NewClient(kgo.SeedBrokers(b.Addr), kgo.TransactionalID("till"))
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(client.Close)
-	return b.Metrics(), client
+	return b, client
 }
 
 // gaugesByGroup scrapes a metric whose first label is the group.
-func gaugesByGroup(t *testing.T, reg prometheus.Gatherer, name string) map[string]float64 {
-	families, err := reg.Gather()
-	if err != nil {
-		t.Fatal(err)
-	}
+func gaugesByGroup(t *testing.T, b *testcluster.Broker, name string) map[string]float64 {
 	values := map[string]float64{}
-	for _, family := range families {
-		for _, m := range family.Metric {
-			if family.GetName() == name {
-				values[m.Label[0].GetValue()] = m.Gauge.GetValue()
-			}
+	series := regexp.MustCompile(`(?m)^` + name + `\{\w+="([^"]*)".* (\S+)$`)
+	for _, m := range series.FindAllStringSubmatch(b.Metrics(t), -1) {
+		value, err := strconv.ParseFloat(m[2], 64)
+		if err != nil {
+			t.Fatal(err)
 		}
+		values[m[1]] = value
 	}
 	return values
 }
@@ -61,7 +44,7 @@ func gaugesByGroup(t *testing.T, reg prometheus.Gatherer, name string) map[strin
 // marker. It lags by the age of the next record, if there is one.
 func TestTheLagInSecondsPassesOverMarkers(t *testing.T) {
 	t.Parallel()
-	reg, client := startScraped(t)
+	b, client := startScraped(t)
 	admin := kadm.NewClient(client)
 	check := func(err error) {
 		t.Helper()
@@ -85,8 +68,8 @@ func TestTheLagInSecondsPassesOverMarkers(t *testing.T) {
 
 	var seconds map[string]float64
 	testwait.Until(t, time.Minute, "all groups have their lag", func() bool {
-		lag := gaugesByGroup(t, reg, "kafka_consumergroup_lag")
-		seconds = gaugesByGroup(t, reg, "varve_group_lag_seconds")
+		lag := gaugesByGroup(t, b, "kafka_consumergroup_lag")
+		seconds = gaugesByGroup(t, b, "varve_group_lag_seconds")
 		return len(lag) == 5 && len(seconds) == 5 && lag["new"] == 4 && lag["done"] == 1
 	})
 	if int(seconds["new"]/3600) != 3 || int(seconds["halfway"]/3600) != 1 || seconds["done"] != 0 {

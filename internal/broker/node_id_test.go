@@ -1,4 +1,4 @@
-package broker
+package broker_test
 
 import (
 	"context"
@@ -14,27 +14,30 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"varve/internal/base/jobs"
+	"varve/internal/broker"
 	"varve/internal/config"
 	"varve/internal/store/postgres"
-	"varve/internal/test/testpg"
+	"varve/internal/test/testcluster"
+	"varve/internal/test/testcluster/inprocess"
 	"varve/internal/test/testwait"
 	"varve/metadata"
 )
 
 // An autoCluster runs brokers without node.id. Its fields are those of the last one started.
 type autoCluster struct {
-	*Broker
-	t           *testing.T
-	url, bucket string
-	store       *postgres.Store
-	jobs        *jobs.Manual
-	client      *kgo.Client
-	admin       *kadm.Client
+	*testcluster.Broker
+	cluster *testcluster.Cluster
+	t       *testing.T
+	url     string
+	store   *postgres.Store
+	client  *kgo.Client
+	admin   *kadm.Client
 }
 
 func newAutoCluster(t *testing.T) *autoCluster {
-	c := &autoCluster{t: t, url: testpg.URL(t), bucket: "file://" + t.TempDir()}
+	cluster := testcluster.New(t, inprocess.Run(), testcluster.Brokers(0), testcluster.AutoIDs(),
+		testcluster.ManualJobs(), testcluster.Set("varve.upload.max.age.ms", "1"))
+	c := &autoCluster{t: t, cluster: cluster, url: cluster.DatabaseURL()}
 	var err error
 	c.store, err = postgres.Open(t.Context(), postgres.Config{URL: c.url})
 	c.expect(err, nil)
@@ -51,18 +54,12 @@ func (c *autoCluster) expect(got, want error) {
 
 func (c *autoCluster) start(wantID int32, dirs, cordoned string) {
 	c.t.Helper()
-	cfg, err := config.NewBroker(map[string]string{"listeners": "PLAINTEXT://127.0.0.1:0", "log.dirs": dirs,
-		"varve.http.listen": "127.0.0.1:0", "varve.metadata.url": c.url, "varve.bucket.url": c.bucket,
-		"varve.upload.max.age.ms": "1", "varve.metadata.standby.lag.ms": "0", config.CordonedLogDirs: cordoned})
-	c.expect(err, nil)
-	c.jobs = &jobs.Manual{}
-	b, err := Start(c.t.Context(), Config{Settings: cfg, Jobs: c.jobs})
-	c.expect(err, nil)
-	c.t.Cleanup(func() { c.expect(b.Stop(), nil) })
-	if b.NodeID() != wantID {
-		c.t.Fatalf("node id %d, want %d", b.NodeID(), wantID)
+	b := c.cluster.Add(c.t, testcluster.Set("log.dirs", dirs), testcluster.Set(config.CordonedLogDirs, cordoned))
+	if id := c.cluster.NodeID(c.t, len(c.cluster.Brokers())); id != wantID {
+		c.t.Fatalf("node id %d, want %d", id, wantID)
 	}
-	c.client, err = kgo.NewClient(kgo.SeedBrokers(b.Addr().String()), kgo.MetadataMinAge(20*time.Millisecond))
+	var err error
+	c.client, err = kgo.NewClient(kgo.SeedBrokers(b.Addr), kgo.MetadataMinAge(20*time.Millisecond))
 	c.expect(err, nil)
 	c.t.Cleanup(c.client.Close)
 	c.Broker, c.admin = b, kadm.NewClient(c.client)
@@ -92,12 +89,12 @@ func TestEmptyBrokerReplacesTheOnlyOne(t *testing.T) {
 	c.expect(err, nil)
 	c.expect(c.client.ProduceSync(ctx, &kgo.Record{Topic: "t", Value: make([]byte, 1<<19)}).FirstErr(), nil)
 	testwait.Until(t, time.Minute, "a report that the record is uploaded", func() bool {
-		ran := errors.Join(c.jobs.RunOnce("upload"), c.jobs.RunOnce("load-report"))
+		ran := errors.Join(c.Jobs.RunOnce("upload"), c.Jobs.RunOnce("load-report"))
 		loads, err := c.store.BrokerLoads(ctx)
 		load := loads[1001].Partitions[metadata.TopicPartition{TopicID: metadata.TopicID(created.ID)}]
 		return ran == nil && err == nil && load.LocalBytes > 0 && load.MoveBytes == 0
 	})
-	c.expect(c.Stop(), nil)
+	c.Stop(t)
 
 	c.start(1002, t.TempDir(), "")
 	c.expect(c.store.RemoveDeadBroker(ctx, 1001), kerr.InvalidRequest)
@@ -105,7 +102,7 @@ func TestEmptyBrokerReplacesTheOnlyOne(t *testing.T) {
 	c.expect(err, nil)
 	expectRecord()
 	c.expect(c.store.RemoveDeadBroker(ctx, 1001), nil)
-	c.expect(c.Stop(), nil)
+	c.Stop(t)
 
 	// The last step of a restore with lost disks.
 	c.expect(c.store.GiveUpDisks(ctx), nil)
@@ -182,7 +179,7 @@ func TestStoredNodeIDIsNotGuessed(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		if _, err := WithStoredNodeID(cfg); err == nil || !strings.Contains(err.Error(), want) {
+		if _, err := broker.WithStoredNodeID(cfg); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%q: %v", properties, err)
 		}
 	}

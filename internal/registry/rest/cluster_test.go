@@ -18,7 +18,7 @@ func TestBrokersShareSchemasAndNameTheirPorts(t *testing.T) {
 	t.Parallel()
 	cluster := settings{"varve.metadata.url": testpg.URL(t), "varve.bucket.url": "file://" + t.TempDir()}
 	closed := start(t, cluster, settings{"varve.registry.listen": ""})
-	kafka, err := kgo.NewClient(kgo.SeedBrokers(closed.broker.Addr().String()))
+	kafka, err := kgo.NewClient(kgo.SeedBrokers(closed.broker.Addr))
 	check(t, err)
 	defer kafka.Close()
 	if url, err := protocol.AskURL(t.Context(), kafka, protocol.RegistryURL); !errors.Is(err, protocol.ErrNoURL) {
@@ -33,7 +33,7 @@ func TestBrokersShareSchemasAndNameTheirPorts(t *testing.T) {
 
 	check(t, testwait.Retry(time.Minute, 10*time.Millisecond, func() error {
 		url, err := protocol.AskURL(t.Context(), kafka, protocol.RegistryURL)
-		if err == nil && url != a.broker.RegistryURL() && url != b.broker.RegistryURL() {
+		if err == nil && url != a.broker.Registry && url != b.broker.Registry {
 			t.Errorf("discovered %q", url)
 		}
 		return err

@@ -3,15 +3,14 @@ package rest_test
 import (
 	"encoding/json"
 	"io"
-	"maps"
 	"net/http"
 	"os"
 	"strings"
 	"testing"
 	"time"
 
-	"varve/internal/broker"
-	"varve/internal/config"
+	"varve/internal/test/testcluster"
+	"varve/internal/test/testcluster/inprocess"
 	"varve/internal/test/testpg"
 	"varve/internal/test/testwait"
 )
@@ -28,26 +27,15 @@ func check(t *testing.T, err error) {
 }
 
 // tryStart runs a broker until the test ends. Later settings win.
-func tryStart(t *testing.T, more ...settings) (*broker.Broker, error) {
+func tryStart(t *testing.T, more ...settings) (*testcluster.Broker, error) {
 	t.Helper()
-	set := settings{"node.id": "1", "listeners": "PLAINTEXT://127.0.0.1:0", "varve.http.listen": "127.0.0.1:0",
-		"varve.registry.listen": "127.0.0.1:0", "log.dirs": t.TempDir(), "varve.bucket.url": "file://" + t.TempDir(),
-		"connection.failed.authentication.delay.ms": "0"}
+	options := []testcluster.ClusterOption{inprocess.Run(), testcluster.Stopped(), testcluster.Registry(),
+		testcluster.DefaultIntervals(), testcluster.Set("connection.failed.authentication.delay.ms", "0")}
 	for _, m := range more {
-		maps.Copy(set, m)
+		options = append(options, testcluster.SetAll(m))
 	}
-	if set["varve.metadata.url"] == "" {
-		set["varve.metadata.url"] = testpg.URL(t)
-	}
-	cfg, err := config.NewBroker(set)
-	if err != nil {
-		return nil, err
-	}
-	b, err := broker.Start(t.Context(), broker.Config{Settings: cfg})
-	if err == nil {
-		t.Cleanup(func() { check(t, b.Stop()) })
-	}
-	return b, err
+	b := testcluster.New(t, options...).Broker(1)
+	return b, b.TryStart()
 }
 
 func start(t *testing.T, more ...settings) client {
@@ -59,7 +47,7 @@ func start(t *testing.T, more ...settings) client {
 
 type client struct {
 	t         *testing.T
-	broker    *broker.Broker
+	broker    *testcluster.Broker
 	transport *http.Transport
 	header    http.Header
 }
@@ -75,7 +63,7 @@ func (c client) send(line string) (status int, body string, header http.Header) 
 	c.t.Helper()
 	method, line, _ := strings.Cut(line, " ")
 	path, body, _ := strings.Cut(line, " ")
-	req, err := http.NewRequestWithContext(c.t.Context(), method, c.broker.RegistryURL()+path, strings.NewReader(body))
+	req, err := http.NewRequestWithContext(c.t.Context(), method, c.broker.Registry+path, strings.NewReader(body))
 	check(c.t, err)
 	req.Header, req.Host, req.TransferEncoding = c.header, c.header.Get("Host"), c.header["Transfer-Encoding"]
 	resp, err := c.transport.RoundTrip(req)

@@ -100,15 +100,13 @@ func TestRoutes(t *testing.T) {
 	c.want("DELETE /contexts/.x", 422, "42211")
 	c.want("DELETE /contexts/.empty", 204, "")
 
-	franz, err := sr.NewClient(sr.URLs(c.broker.RegistryURL()))
+	franz, err := sr.NewClient(sr.URLs(c.broker.Registry))
 	check(t, err)
 	if created, err := franz.CreateSchema(t.Context(), "f", sr.Schema{Schema: `"long"`}); created.ID <= 70 {
 		t.Errorf("franz-go has created %+v, %v", created, err)
 	}
 
-	families, err := c.broker.Metrics().Gather()
-	check(t, err)
-	if text, _ := json.Marshal(families); !strings.Contains(string(text), "GET /schemas/ids/{id}") {
+	if !strings.Contains(c.broker.Metrics(t), "GET /schemas/ids/{id}") {
 		t.Error("no metric has the route")
 	}
 }

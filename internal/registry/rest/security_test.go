@@ -53,7 +53,7 @@ func startSecured(t *testing.T, more ...settings) secured {
 	c.transport.TLSClientConfig.RootCAs.AppendCertsFromPEM(authority)
 	options, err := files.Client()
 	check(t, err)
-	kafka, err := kgo.NewClient(append(options, kgo.SeedBrokers(c.broker.Addr().String()))...)
+	kafka, err := kgo.NewClient(append(options, kgo.SeedBrokers(c.broker.Addr))...)
 	check(t, err)
 	t.Cleanup(kafka.Close)
 	return secured{c, files, kafka, link}
@@ -88,7 +88,7 @@ func TestPasswordsAndAudit(t *testing.T) {
 	s.as("alice").await("GET /subjects", 401)
 	s.login("alice", "new").want("GET /subjects", 200, "")
 
-	check(t, s.broker.Stop())
+	s.broker.Stop(t)
 	log, err := os.ReadFile(path)
 	check(t, err)
 	for _, want := range []string{`User:alice.*POST /subjects/.*alice\.a.*ALLOWED`, `User:alice.*"bob".*DENIED`,

@@ -18,7 +18,7 @@ func TestValidationAcrossBrokersAndPostgresOutage(t *testing.T) {
 	postgres := testpg.Server(t)
 	cluster := settings{"varve.metadata.url": postgres.URL(), "varve.bucket.url": "file://" + t.TempDir()}
 	leader, other := start(t, cluster), start(t, cluster, settings{"node.id": "2"})
-	kafka, err := kgo.NewClient(kgo.SeedBrokers(leader.broker.Addr().String()), kgo.DisableIdempotentWrite(),
+	kafka, err := kgo.NewClient(kgo.SeedBrokers(leader.broker.Addr), kgo.DisableIdempotentWrite(),
 		kgo.RecordRetries(1), kgo.MetadataMinAge(10*time.Millisecond))
 	check(t, err)
 	defer kafka.Close()

@@ -1,7 +1,6 @@
 package feed_test
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"net/url"
@@ -9,7 +8,6 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
-	"sync"
 	"testing"
 	"time"
 
@@ -17,12 +15,11 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"varve/internal/base/jobs"
-	"varve/internal/broker"
 	"varve/internal/config"
 	"varve/internal/store/postgres"
 	"varve/internal/table"
-	"varve/internal/table/feed"
 	"varve/internal/test/testcluster"
+	"varve/internal/test/testcluster/inprocess"
 	"varve/internal/test/testpg"
 	"varve/internal/test/testtable"
 	"varve/internal/test/testwait"
@@ -37,21 +34,17 @@ const topic = "orders"
 // A cluster is three brokers whose jobs run on request, and one topic with a table.
 type cluster struct {
 	testtable.Table
-	t             *testing.T
-	dir, database string
-	store         *postgres.Store
-	addrs         [3]string
-	brokers       [3]*broker.Broker
-	jobs          [3]*jobs.Manual
+	*testcluster.Cluster
+	t     *testing.T
+	store *postgres.Store
 }
 
 func startCluster(t *testing.T, database string, partitions int32, replicas int16, settings ...string) *cluster {
-	c := &cluster{t: t, dir: t.TempDir(), database: database}
-	for i := range c.addrs {
-		c.addrs[i] = testcluster.FreeAddress(t)
-	}
-	t.Cleanup(func() { c.stop(0, 1, 2) })
-	c.start(0, 1, 2)
+	c := &cluster{t: t, Cluster: testcluster.New(t, inprocess.Run(), testcluster.Brokers(3), testcluster.ManualJobs(),
+		testcluster.Database(database), testcluster.Settings("min.insync.replicas=1",
+			"varve.table.commit.interval.ms=100", "log.cleaner.backoff.ms=3600000"),
+		testcluster.Disable("auto.leader.rebalance.enable", "the tests choose the leaders"))}
+	t.Cleanup(func() { c.StopAll(t) })
 
 	var err error
 	c.store, err = postgres.Open(t.Context(), postgres.Config{URL: database})
@@ -81,40 +74,15 @@ func (c *cluster) check(err error) {
 	}
 }
 
-func (c *cluster) path(name ...any) string { return filepath.Join(c.dir, fmt.Sprint(name...)) }
+func (c *cluster) path(name ...any) string { return filepath.Join(c.Dir, fmt.Sprint(name...)) }
 
-func (c *cluster) start(ids ...int) {
-	for _, id := range ids {
-		settings, err := config.NewBroker(map[string]string{"node.id": fmt.Sprint(id), "log.dirs": c.path(id),
-			"listeners": "PLAINTEXT://" + c.addrs[id], "varve.http.listen": "127.0.0.1:0",
-			"varve.metadata.url": c.database, "varve.bucket.url": "file://" + c.path("bucket"),
-			"min.insync.replicas": "1", "varve.console.enable": "false", "varve.log.dir.free.min.bytes": "0",
-			"auto.leader.rebalance.enable": "false", "varve.metadata.standby.lag.ms": "0",
-			"varve.table.commit.interval.ms": "100", "log.cleaner.backoff.ms": "3600000",
-			"varve.tail.interval.ms": "0"}) // with tails, an unclean election would lose nothing
-		c.check(err)
-		c.jobs[id] = &jobs.Manual{}
-		c.brokers[id], err = broker.Start(context.Background(), broker.Config{Settings: settings, Jobs: c.jobs[id]})
-		c.check(err)
-		testwait.Until(c.t, time.Minute, "the jobs", func() bool {
-			return slices.Contains(c.jobs[id].Names(), feed.FreshJob) && slices.Contains(c.jobs[id].Names(), "upload")
-		})
-	}
-}
-
-func (c *cluster) stop(ids ...int) {
-	var stops sync.WaitGroup
-	for _, id := range ids {
-		if b := c.brokers[id]; b != nil {
-			stops.Go(func() { _ = b.Stop() })
+func (c *cluster) running() (all []*jobs.Manual) {
+	for _, b := range c.Brokers() {
+		if b.Up() {
+			all = append(all, b.Jobs)
 		}
-		c.brokers[id], c.jobs[id] = nil, nil
 	}
-	stops.Wait()
-}
-
-func (c *cluster) running() []*jobs.Manual {
-	return slices.DeleteFunc(slices.Clone(c.jobs[:]), func(m *jobs.Manual) bool { return m == nil })
+	return all
 }
 
 // run runs jobs on all brokers, and returns how many runs have failed.
@@ -131,7 +99,8 @@ func (c *cluster) run(names ...string) (failed int) {
 }
 
 func (c *cluster) client(opts ...kgo.Opt) *kgo.Client {
-	client, err := kgo.NewClient(append(opts, kgo.SeedBrokers(c.addrs[:]...), kgo.DefaultProduceTopic(topic),
+	seeds := strings.Split(c.Bootstrap(), ",")
+	client, err := kgo.NewClient(append(opts, kgo.SeedBrokers(seeds...), kgo.DefaultProduceTopic(topic),
 		kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.MetadataMinAge(10*time.Millisecond),
 		kgo.ProducerBatchCompression(kgo.NoCompression()),
 		kgo.RetryBackoffFn(func(int) time.Duration { return 10 * time.Millisecond }))...)
@@ -201,7 +170,7 @@ func (c *cluster) want(keys string, cause table.Cause) table.Status {
 func (c *cluster) trim() {
 	testwait.Until(c.t, time.Minute, "uploads", func() bool {
 		c.run("upload", "damage-check", "trim")
-		segments, _ := filepath.Glob(c.path(c.partition().Leader, "/", topic, "-0/*.log"))
+		segments, _ := filepath.Glob(filepath.Join(c.LogDir(int(c.partition().Leader)), topic+"-0/*.log"))
 		return len(segments) == 1
 	})
 }

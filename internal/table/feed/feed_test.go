@@ -41,7 +41,7 @@ func TestTransactionsAndLeaderChanges(t *testing.T) {
 		t.Error("an idle table was written to")
 	}
 
-	c.stop(int(c.partition().Leader))
+	c.Broker(int(c.partition().Leader)).Stop(t)
 	c.check(open.EndTransaction(t.Context(), kgo.TryCommit))
 	c.awaitStable(6)
 	if after := c.want("a b c d e f g h", ""); after.Fence != before.Fence {
@@ -129,14 +129,16 @@ func TestUncleanElection(t *testing.T) {
 	c.produce(cut, 0, "b")
 	replicas := c.partition().Replicas
 	leader, follower := int(replicas[0]), int(replicas[1])
-	c.stop(follower)
+	c.Broker(follower).Stop(t)
+	c.BlockTails(t) // or the election would lose nothing
 	c.check(cut.EndTransaction(t.Context(), kgo.TryCommit))
 	c.awaitStable(3)
 	c.produce(plain, 0, "lost")
 	c.want("a b lost", "")
 
-	c.stop(leader)
-	c.start(follower)
+	c.Broker(leader).Stop(t)
+	c.UnblockTails(t)
+	c.Broker(follower).Start(t)
 	c.produce(c.client(), 0, "c d e") // at the same offsets
 
 	// The transaction has lost its marker. It hangs, unless a coordinator that has taken over ends it.
@@ -185,7 +187,7 @@ func TestOutages(t *testing.T) {
 		t.Error(s.Errors)
 	}
 
-	leader := c.jobs[c.partition().Leader]
+	leader := c.Broker(int(c.partition().Leader)).Jobs
 	server.Stop()
 	c.produce(client, 0, "c")
 	if leader.RunOnce(feed.FreshJob) == nil {

@@ -79,7 +79,7 @@ func (w *world) awaitInSync() {
 		for _, n := range w.running() {
 			for _, t := range w.allTopics(n) {
 				for _, p := range t.Partitions {
-					if p.Leader < 0 || w.nodes[p.Leader-1].broker == nil ||
+					if p.Leader < 0 || !w.nodes[p.Leader-1].Up() ||
 						slices.Contains(p.Replicas, n.id) && !slices.Contains(p.ISR, n.id) {
 						return unsettled(t, p)
 					}

@@ -5,43 +5,34 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"log/slog"
-	"os"
-	"path/filepath"
 	"slices"
-	"strconv"
 	"strings"
 	"sync"
 	"testing"
 	"time"
 
 	"varve/internal/base/jobs"
-	"varve/internal/broker"
 	"varve/internal/cli"
-	"varve/internal/config"
 	"varve/internal/store/postgres"
 	"varve/internal/test/testcluster"
+	"varve/internal/test/testcluster/inprocess"
 	"varve/internal/test/testpg"
 )
 
 // A cluster is two brokers, each with a replica of all partitions.
 type cluster struct {
-	t        *testing.T
-	dir      string
-	database string
-	sql      *testpg.Session
-	opened   *postgres.Store // see store
-	nodes    [2]*node
-	source   string      // the URL of the bucket of which it is a clone
-	log      *transcript // of brokers, commands and steps
+	t      *testing.T
+	built  *testcluster.Cluster
+	sql    *testpg.Session
+	opened *postgres.Store // see store
+	nodes  [2]*node
+	log    *transcript // of brokers, commands and steps
 }
 
 type node struct {
+	*testcluster.Broker
 	id     int32
-	addr   string
 	logDir string
-	broker *broker.Broker // nil: it is away
-	jobs   *jobs.Manual
 	conn   *connection
 }
 
@@ -64,47 +55,35 @@ func (s *transcript) String() string {
 }
 
 // newCluster returns a cluster whose brokers have yet to be started.
-func newCluster(t *testing.T, database, source string) *cluster {
-	c := &cluster{t: t, dir: t.TempDir(), source: source, log: &transcript{}}
-	for i := range c.nodes {
-		c.nodes[i] = &node{id: int32(i + 1), addr: testcluster.FreeAddress(t),
-			logDir: filepath.Join(c.dir, fmt.Sprint("broker-", i+1))}
+func newCluster(t *testing.T, database string, log *transcript, options ...testcluster.ClusterOption) *cluster {
+	c := &cluster{t: t, log: log, sql: testpg.Connect(t, database)}
+	c.built = testcluster.New(t, inprocess.Run(inprocess.NoDeleteGrace), testcluster.Brokers(len(c.nodes)),
+		testcluster.Stopped(), testcluster.Database(database), testcluster.LogTo(log), testcluster.Options(options...),
+		testcluster.Settings("default.replication.factor=2", "min.insync.replicas=1"),
+
+		// Nothing happens by itself, and what a step asks for is due at once.
+		testcluster.ManualJobs(), testcluster.Disable("auto.leader.rebalance.enable", "steps choose the leaders"),
+		testcluster.Disable("varve.log.dir.free.min.bytes", "a replay must not depend on the machine's free space"),
+		testcluster.Settings("log.retention.ms=-1", "log.cleaner.backoff.ms=3600000", "varve.upload.max.age.ms=1",
+			"log.segment.delete.delay.ms=0", "remote.log.manager.task.interval.ms=1",
+			"log.retention.check.interval.ms=1", "varve.table.commit.interval.ms=100"))
+	for i, b := range c.built.Brokers() {
+		c.nodes[i] = &node{Broker: b, id: int32(i + 1), logDir: c.built.LogDir(i + 1)}
 	}
-	c.useDatabase(database)
 	return c
 }
 
-func (c *cluster) bucket() string     { return filepath.Join(c.dir, "bucket") }
-func (c *cluster) configFile() string { return filepath.Join(c.dir, "varve.properties") }
-
-func (c *cluster) settings(n *node) map[string]string {
-	return map[string]string{
-		"node.id": strconv.Itoa(int(n.id)), "listeners": "PLAINTEXT://" + n.addr, "varve.http.listen": "127.0.0.1:0",
-		"log.dirs": n.logDir, "varve.metadata.url": c.database, "varve.bucket.url": "file://" + c.bucket(),
-		"default.replication.factor": "2", "min.insync.replicas": "1", "auto.create.topics.enable": "false",
-		"varve.console.enable": "false", "varve.log.dir.free.min.bytes": "0", "varve.bucket.source.url": c.source,
-
-		// Nothing happens by itself, and what a step asks for is due at once.
-		"log.retention.ms": "-1", "auto.leader.rebalance.enable": "false", "log.cleaner.backoff.ms": "3600000",
-		"varve.upload.max.age.ms": "1", "varve.metadata.standby.lag.ms": "0", "log.segment.delete.delay.ms": "0",
-		"remote.log.manager.task.interval.ms": "1", "log.retention.check.interval.ms": "1",
-		"varve.table.commit.interval.ms": "100",
-	}
-}
+func (c *cluster) bucket() string { return c.built.BucketDir() }
 
 // useDatabase is for brokers that are started and commands that are given from now on.
 func (c *cluster) useDatabase(url string) {
 	c.closeStore()
-	c.database, c.sql = url, testpg.Connect(c.t, url)
-	var text strings.Builder
-	for name, value := range c.settings(c.nodes[0]) {
-		fmt.Fprintf(&text, "%s=%s\n", name, value)
-	}
-	must(os.WriteFile(c.configFile(), []byte(text.String()), 0o600))
+	c.sql = testpg.Connect(c.t, url)
+	c.built.Reconfigure(c.t, testcluster.Database(url))
 }
 
 func (c *cluster) running() []*node {
-	return slices.DeleteFunc(slices.Clone(c.nodes[:]), func(n *node) bool { return n.broker == nil })
+	return slices.DeleteFunc(slices.Clone(c.nodes[:]), func(n *node) bool { return !n.Up() })
 }
 
 func (c *cluster) whole() bool { return len(c.running()) == len(c.nodes) }
@@ -123,42 +102,20 @@ func together(nodes []*node, f func(*node) error) error {
 // start starts the brokers that are away.
 func (c *cluster) start() {
 	err := together(c.nodes[:], func(n *node) error {
-		if n.broker != nil {
+		if n.Up() {
 			return nil
 		}
-		settings, err := config.NewBroker(c.settings(n))
-		if err != nil {
-			return err
-		}
-		settings.TierDeleteGrace = time.Nanosecond
-		n.jobs = &jobs.Manual{}
-		log := slog.NewTextHandler(c.log, nil).WithAttrs([]slog.Attr{slog.Int("broker", int(n.id))})
-		n.broker, err = broker.Start(context.Background(), broker.Config{Settings: settings, Log: log, Jobs: n.jobs})
-		return err
+		return n.TryStart()
 	})
 	if err != nil {
 		failf("a broker does not start: %v", err)
 	}
-
-	// Each of these is of another runner.
-	c.await("the brokers' jobs", func() error {
-		for _, n := range c.nodes {
-			for _, name := range []string{"upload", "erase", "backup", "compaction"} {
-				if !slices.Contains(n.jobs.Names(), name) {
-					return fmt.Errorf("there is no job %s", name)
-				}
-			}
-		}
-		return nil
-	})
 }
 
 func (c *cluster) stop(nodes ...*node) error {
 	return together(nodes, func(n *node) error {
-		b := n.broker
-		n.broker = nil
 		n.hangUp()
-		return b.Stop()
+		return n.TryStop()
 	})
 }
 
@@ -177,7 +134,7 @@ func (c *cluster) work(names ...string) {
 }
 
 func (c *cluster) workOn(n *node, job string) error {
-	err := n.jobs.RunOnce(job)
+	err := n.Jobs.RunOnce(job)
 	if err != nil && !errors.Is(err, jobs.ErrSkipped) {
 		fmt.Fprintf(c.log, "job %s of broker %d: %v\n", job, n.id, err)
 	}
@@ -187,7 +144,7 @@ func (c *cluster) workOn(n *node, job string) error {
 // background runs the jobs that belong to no step.
 func (c *cluster) background() {
 	for _, n := range c.running() {
-		for _, name := range n.jobs.Names() {
+		for _, name := range n.Jobs.Names() {
 			if !slices.Contains(stepJobs, name) {
 				_ = c.workOn(n, name)
 			}
@@ -255,11 +212,11 @@ func (c *cluster) varve(meanwhile func(), args ...string) (r result) {
 
 // admin runs a command that asks Postgres, and client one that asks the brokers.
 func (c *cluster) admin(meanwhile func(), args ...string) result {
-	return c.varve(meanwhile, append(args, "--config", c.configFile())...)
+	return c.varve(meanwhile, append(args, "--config", c.built.ConfigFile(1))...)
 }
 
 func (c *cluster) client(args ...string) result {
-	return c.varve(nil, append(args, "--brokers", c.running()[0].addr)...)
+	return c.varve(nil, append(args, "--brokers", c.running()[0].Addr)...)
 }
 
 // expect fails unless the command has succeeded, or has not, as it should.

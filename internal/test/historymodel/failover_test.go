@@ -12,7 +12,7 @@ func TestAStandbyLacksAQueue(t *testing.T) {
 	testenv.CI(t)
 	t.Parallel()
 	pg := testpg.Server(t)
-	w := newWorld(newCluster(t, pg.URL(), ""))
+	w := newWorld(newCluster(t, pg.URL(), &transcript{}))
 	run := func(steps string) {
 		for _, s := range parse(steps) {
 			operations[s[0]].run(w, s[1:])

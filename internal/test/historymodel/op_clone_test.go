@@ -5,6 +5,7 @@ import (
 	"maps"
 	"path/filepath"
 
+	"varve/internal/test/testcluster"
 	"varve/internal/test/testpg"
 )
 
@@ -22,8 +23,9 @@ var _ = register(operation{name: "clone", weight: 1, draw: noArguments,
 		w.backUp()
 		before := w.listBucket()
 
-		clone := newWorld(newCluster(w.t, testpg.EmptyURL(w.t), "file://"+w.bucket()))
-		clone.log, clone.model, clone.values, clone.batches = w.log, w.model.clone(), w.values, w.batches
+		clone := newWorld(newCluster(w.t, testpg.EmptyURL(w.t), w.log,
+			testcluster.Set("varve.bucket.source.url", w.built.BucketURL())))
+		clone.model, clone.values, clone.batches = w.model.clone(), w.values, w.batches
 		clone.tables = w.tables
 		defer clone.closeStore()
 		defer func() { must(clone.stop(clone.running()...)) }()

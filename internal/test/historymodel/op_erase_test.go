@@ -64,7 +64,7 @@ func (w *world) mustBeInNoTable(t *topic, key string) {
 }
 
 func (w *world) mustBeInNoFile(values []string) {
-	must(filepath.WalkDir(w.dir, func(path string, _ fs.DirEntry, _ error) error {
+	must(filepath.WalkDir(w.built.Dir, func(path string, _ fs.DirEntry, _ error) error {
 		content, _ := os.ReadFile(path) // a directory, or gone meanwhile
 		content = testtable.Content(w.t, path, buckettest.Content(content))
 		for _, value := range values {

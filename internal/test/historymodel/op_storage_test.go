@@ -16,7 +16,7 @@ var _ = register(operation{name: "upload", weight: 6, always: true,
 			return
 		}
 		if len(args) > 0 {
-			need(w.node(args[0]).broker != nil)
+			need(w.node(args[0]).Up())
 			_ = w.workOn(w.node(args[0]), "upload")
 			return
 		}

@@ -60,7 +60,7 @@ var _ = register(operation{name: "table-job", weight: 12, always: true,
 		return []string{d.oneOf("fresh", "fresh", "history", "commit", "merge", "retention"), d.broker()}
 	},
 	run: func(w *world, args []string) {
-		need(w.tablesPaused > 0 && w.node(args[1]).broker != nil)
+		need(w.tablesPaused > 0 && w.node(args[1]).Up())
 		_ = w.workOn(w.node(args[1]), "table-"+args[0])
 	}})
 
@@ -77,7 +77,7 @@ var _ = register(operation{name: "sweep-tables", weight: 3, always: true, draw: 
 func (c *cluster) store() *postgres.Store {
 	if c.opened == nil {
 		var err error
-		c.opened, err = postgres.Open(c.t.Context(), postgres.Config{URL: c.database})
+		c.opened, err = postgres.Open(c.t.Context(), postgres.Config{URL: c.built.DatabaseURL()})
 		must(err)
 	}
 	return c.opened

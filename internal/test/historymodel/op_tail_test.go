@@ -14,7 +14,7 @@ var _ = register(operation{name: "ship", weight: 10, always: true,
 	draw: func(d drawer) []string { return []string{d.broker()}[:d.IntN(2)] },
 	run: func(w *world, args []string) {
 		if len(args) > 0 {
-			need(w.node(args[0]).broker != nil)
+			need(w.node(args[0]).Up())
 			_ = w.workOn(w.node(args[0]), "tail")
 			return
 		}

@@ -246,7 +246,7 @@ type played struct {
 
 // play plays a sequence on a new cluster. It does not fail t.
 func play(t *testing.T, next source) (p played) {
-	w := newWorld(newCluster(t, testpg.URL(t), ""))
+	w := newWorld(newCluster(t, testpg.URL(t), &transcript{}))
 	defer func() {
 		p.log = w.log.String()
 		w.closeStore()

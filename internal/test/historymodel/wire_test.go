@@ -29,12 +29,12 @@ func (n *node) hangUp() {
 
 // ask sends a request to a broker, and returns its response.
 func ask[R kmsg.Response](c *cluster, id int32, version int16, req kmsg.Request) (resp R, err error) {
-	if id < 1 || c.nodes[id-1].broker == nil {
+	if id < 1 || !c.nodes[id-1].Up() {
 		return resp, fmt.Errorf("broker %d: %w", id, errUnreachable)
 	}
 	n := c.nodes[id-1]
 	if n.conn == nil {
-		conn, err := net.Dial("tcp", n.addr)
+		conn, err := net.Dial("tcp", n.Addr)
 		must(err)
 		n.conn = &connection{conn}
 	}

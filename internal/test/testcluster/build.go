@@ -29,7 +29,7 @@ var shortIntervals = map[string]string{
 // A member is what a Cluster needs to write a broker's configuration.
 type member struct {
 	id      int
-	logDir  string
+	logDir  string            // the first of log.dirs
 	base    map[string]string // addresses and directories, unless options set them
 	options []ClusterOption   // of Cluster.Add
 }
@@ -113,7 +113,7 @@ func (c *Cluster) Add(t testing.TB, options ...ClusterOption) *Broker {
 		c.listen, c.meta = append(c.listen, front), append(c.meta, back)
 	}
 
-	b.member = member{id: c.added, logDir: logDir, base: base, options: options}
+	b.member = member{id: c.added, base: base, options: options}
 	c.writeConfig(t, b)
 	c.brokers = append(c.brokers, b)
 	b.stopWith(t)
@@ -128,7 +128,7 @@ func (c clusterConfig) newBroker(t testing.TB, dir string) *Broker {
 	switch {
 	case c.launch != nil:
 		return &Broker{Dir: dir, Log: filepath.Join(dir, "varve.log"),
-			system: &embedded{launch: c.launch, manual: c.manual}}
+			system: &embedded{launch: c.launch, manual: c.manual, log: c.log}}
 	case c.manual:
 		t.Fatal("testcluster: ManualJobs needs inprocess.Run")
 	case c.program == "":
@@ -153,7 +153,11 @@ func (c *Cluster) writeConfig(t testing.TB, b *Broker) {
 	set := maps.Clone(b.member.base)
 	maps.Copy(set, cfg.all)
 	maps.Copy(set, cfg.own[b.member.id])
+	if set[bucketSetting] == "" {
+		delete(set, bucketSetting)
+	}
 	check(t, checkDisabled(set, cfg.reasons))
+	b.member.logDir, _, _ = strings.Cut(set["log.dirs"], ",")
 
 	var text strings.Builder
 	for _, name := range slices.Sorted(maps.Keys(set)) {

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"path/filepath"
 	"time"
 
 	"varve/internal/base/jobs"
@@ -24,8 +25,20 @@ var errNoProcess = errors.New("testcluster: signals need a broker that is a proc
 type embedded struct {
 	launch Launcher
 	manual bool
+	log    io.Writer // of LogTo
 	cancel context.CancelFunc
 	ended  chan error // delivers the broker's result, and is closed then
+}
+
+// prefixed puts a name before each write.
+type prefixed struct {
+	name string
+	w    io.Writer
+}
+
+func (p prefixed) Write(line []byte) (int, error) {
+	_, err := fmt.Fprintf(p.w, "%s %s", p.name, line)
+	return len(line), err
 }
 
 func (e *embedded) pid() int { panic(errNoProcess) }
@@ -35,6 +48,10 @@ func (e *embedded) start(b *Broker) error {
 	if err != nil {
 		return err
 	}
+	var out io.Writer = log
+	if e.log != nil {
+		out = io.MultiWriter(log, prefixed{filepath.Base(b.Dir), e.log})
+	}
 	if e.manual {
 		b.Jobs = &jobs.Manual{}
 	}
@@ -42,7 +59,7 @@ func (e *embedded) start(b *Broker) error {
 	// Not the test's context: brokers stop after their clients.
 	ctx, cancel := context.WithCancel(context.Background())
 	defer time.AfterFunc(patience, cancel).Stop()
-	wait, err := e.launch(ctx, b, configFile(b.Dir), log)
+	wait, err := e.launch(ctx, b, configFile(b.Dir), out)
 	if err != nil {
 		cancel()
 		return errors.Join(err, log.Close())
@@ -61,13 +78,14 @@ func (e *embedded) start(b *Broker) error {
 	return nil
 }
 
-func (e *embedded) stop(_ *Broker, kill bool) error {
+func (e *embedded) stop(b *Broker, kill bool) error {
 	if kill {
 		return errNoProcess
 	}
 	e.cancel()
 	select {
 	case err := <-e.ended:
+		b.up = false // also after an error
 		return err
 	case <-time.After(patience):
 		return fmt.Errorf("the broker did not stop within %v", patience)

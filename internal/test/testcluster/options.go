@@ -1,6 +1,7 @@
 package testcluster
 
 import (
+	"io"
 	"maps"
 	"net/http"
 	"net/url"
@@ -28,7 +29,8 @@ type clusterConfig struct {
 	stopped  bool
 	manual   bool
 
-	launch   Launcher // nil: the brokers are processes
+	launch   Launcher  // nil: the brokers are processes
+	log      io.Writer // may be nil
 	env      []string
 	program  string // empty: this tree's
 	released bool   // program makes its own schema
@@ -59,6 +61,19 @@ func Options(options ...ClusterOption) ClusterOption {
 
 // Brokers sets the number of brokers. It may be 0: see Cluster.Add.
 func Brokers(n int) ClusterOption { return func(c *clusterConfig) { c.brokers = n } }
+
+// DefaultIntervals keeps the tier's task interval and the standby lag as in production. That saves CPU
+// in tests that wait for neither.
+func DefaultIntervals() ClusterOption {
+	return func(c *clusterConfig) {
+		delete(c.all, "remote.log.manager.task.interval.ms")
+		delete(c.all, "varve.metadata.standby.lag.ms")
+	}
+}
+
+// LogTo copies the logs of in-process brokers to w, which must be safe for concurrent use. Each line
+// begins with the broker's name.
+func LogTo(w io.Writer) ClusterOption { return func(c *clusterConfig) { c.log = w } }
 
 // Stopped configures brokers without starting them.
 func Stopped() ClusterOption { return func(c *clusterConfig) { c.stopped = true } }

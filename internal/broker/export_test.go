@@ -1,0 +1,3 @@
+package broker
+
+var HasVisibleReplicas = hasVisibleReplicas
