@@ -34,15 +34,15 @@ type tableScene struct {
 	bucket tiering.Bucket
 }
 
-func startTableScene(t *testing.T, tailInterval string, configs map[string]*string) *tableScene {
+func startTableScene(t *testing.T, configs map[string]*string, options ...testcluster.ClusterOption) *tableScene {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), 5*patience)
 	t.Cleanup(cancel)
 	s := &tableScene{schemaScene: &schemaScene{scene: &scene{ctx: ctx}}, t: t}
 	s.Cluster = testcluster.StartCluster(t, t.TempDir(), 1, testcluster.Set("varve.backup.interval.ms", "1000"),
-		testcluster.Set("varve.tail.interval.ms", tailInterval), testcluster.Set("varve.table.enable", "true"),
+		testcluster.Set("varve.tail.interval.ms", "200"), testcluster.Set("varve.table.enable", "true"),
 		testcluster.Set("varve.table.json.infer", "true"), testcluster.Set("varve.table.commit.interval.ms", "100"),
-		testcluster.Set("varve.metadata.standby.lag.ms", "1000"))
+		testcluster.Set("varve.metadata.standby.lag.ms", "1000"), testcluster.Options(options...))
 	created, err := kadm.NewClient(connect(t, s.Bootstrap())).CreateTopic(ctx, partitions, 1, configs, topic)
 	s.must(err)
 	s.topicID = created.ID
@@ -132,7 +132,7 @@ func (s *tableScene) requireSuccessor(before, after table.Status) {
 func TestTableForgetsWhatWasErasedAfterTheBackup(t *testing.T) {
 	t.Parallel()
 	// With an uploaded segment, the erasure would take two minutes.
-	s := startTableScene(t, "0", map[string]*string{"remote.storage.enable": new("false")})
+	s := startTableScene(t, map[string]*string{"remote.storage.enable": new("false")})
 	s.produce("a")
 	s.produce("erased")
 	until := s.backUp(s.await("a", "erased"))
@@ -168,7 +168,7 @@ func TestTableDroppedOrRebuiltBeforeAnErasure(t *testing.T) {
 	for _, setting := range []string{"varve.table.enable", "varve.table.json.infer"} {
 		t.Run(setting, func(t *testing.T) {
 			t.Parallel()
-			s := startTableScene(t, "0", map[string]*string{"remote.storage.enable": new("false")})
+			s := startTableScene(t, map[string]*string{"remote.storage.enable": new("false")})
 			s.produce("erased")
 			until := s.backUp(s.await("erased"))
 			_, err := kadm.NewClient(connect(t, s.Bootstrap())).AlterTopicConfigs(s.ctx,
@@ -197,7 +197,7 @@ func TestTableDroppedOrRebuiltBeforeAnErasure(t *testing.T) {
 func TestTableAheadOfTheRestoredLog(t *testing.T) {
 	testenv.All(t)
 	t.Parallel()
-	s := startTableScene(t, "0", nil)
+	s := startTableScene(t, nil, testcluster.Disable("varve.tail.interval.ms", "only the table may have the record"))
 	s.produce("lost")
 	before := s.await("lost")
 	s.backUp(before)
@@ -215,7 +215,7 @@ func TestTableAheadOfTheRestoredLog(t *testing.T) {
 func TestTableSurvivesALossyFailoverAndTheLossOfItsObjects(t *testing.T) {
 	testenv.All(t)
 	t.Parallel()
-	s := startTableScene(t, "200", nil)
+	s := startTableScene(t, nil)
 	s.produce("a")
 	s.await("a")
 	s.Postgres.Save()
@@ -235,7 +235,7 @@ func TestTableSurvivesALossyFailoverAndTheLossOfItsObjects(t *testing.T) {
 func TestTableThatTheBackupLacks(t *testing.T) {
 	testenv.All(t)
 	t.Parallel()
-	s := startTableScene(t, "200", nil)
+	s := startTableScene(t, nil)
 	s.produce("a")
 	s.backUp(s.await("a"))
 	s.destroy(t)
@@ -247,7 +247,7 @@ func TestTableThatTheBackupLacks(t *testing.T) {
 
 func TestTableInDrillCloneVerifyAndCost(t *testing.T) {
 	t.Parallel()
-	s := startTableScene(t, "200", nil)
+	s := startTableScene(t, nil)
 	s.produce("a")
 	s.backUp(s.await("a"))
 	objects, clone := s.objects(), testpg.Server(t).URL()
@@ -285,7 +285,7 @@ func TestTableInAJoinedDatabase(t *testing.T) {
 	testenv.All(t)
 	t.Parallel()
 	for _, backedUp := range []bool{true, false} {
-		s := startTableScene(t, "200", nil)
+		s := startTableScene(t, nil)
 		s.produce("a")
 		s.await("a")
 		s.StopAll(t)
@@ -308,7 +308,7 @@ func TestTableInAJoinedDatabase(t *testing.T) {
 func TestTableAfterABackupOfAnEarlierSchema(t *testing.T) {
 	testenv.All(t)
 	t.Parallel()
-	s := startTableScene(t, "200", nil)
+	s := startTableScene(t, nil)
 	s.produce("a")
 	before := s.await("a")
 	s.StopAll(t)

@@ -120,13 +120,14 @@ func TestEraseThroughTheAPI(t *testing.T) {
 // TestTheAPIHasItsOwnSetting: it follows the console unless varve.api.enable says otherwise.
 func TestTheAPIHasItsOwnSetting(t *testing.T) {
 	t.Parallel()
+	no := off("the settings are under test")
 	for name, c := range map[string]struct {
 		set          map[string]string
 		console, api int
 	}{
-		"neither":     {map[string]string{"varve.console.enable": "false"}, 404, 404},
-		"the API":     {map[string]string{"varve.console.enable": "false", "varve.api.enable": "true"}, 404, 200},
-		"the console": {map[string]string{"varve.api.enable": "false"}, 200, 404},
+		"neither":     {map[string]string{"varve.console.enable": no}, 404, 404},
+		"the API":     {map[string]string{"varve.console.enable": no, "varve.api.enable": "true"}, 404, 200},
+		"the console": {map[string]string{"varve.api.enable": no}, 200, 404},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

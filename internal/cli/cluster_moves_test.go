@@ -55,7 +55,7 @@ func TestManualMoves(t *testing.T) {
 
 func TestPlanAndDrain(t *testing.T) {
 	t.Parallel()
-	c := startTiered(t, "varve.balance=off", "varve.console.local.enable=true")
+	c := startTiered(t, without("varve.balance", "the test is of the preview"), "varve.console.local.enable=true")
 	mustSay(t, "OK", words("topic create flights -p 4 --brokers", c.addr)...)
 	c.refuses("cluster drain 1", "leaves 0 brokers, too few for replication factor 1 of topic flights", "--force")
 	c.refuses("cluster drain 1 9 --force", "broker 9 is not registered")
@@ -119,7 +119,7 @@ func TestPlanAndDrainBehindACLs(t *testing.T) {
 
 func TestStatusSaysWhatOnlyDisksHave(t *testing.T) {
 	t.Parallel()
-	c := startTiered(t, "varve.tail.interval.ms=0")
+	c := startTiered(t, without("varve.tail.interval.ms", "health has to warn of that"))
 	c.create()
 	c.produce(c.client, "key")
 	mustSay(t, "losing all disks now loses ", "cluster", "status", "--brokers", c.addr) // before the next report

@@ -83,7 +83,8 @@ func TestConsoleChangesAreGuarded(t *testing.T) {
 
 func TestConsoleRefusesMistakes(t *testing.T) {
 	t.Parallel()
-	r := startConsoleRig(t, map[string]string{"varve.api.enable": "false", "varve.undelete.ms": "0"})
+	r := startConsoleRig(t, map[string]string{"varve.api.enable": off("the console has to refuse"),
+		"varve.undelete.ms": off("the console has to say so")})
 	r.fill("bills", 1, inSeries(3)...)
 	admin := r.logIn("admin", "127.0.0.1")
 	for form, want := range map[string]string{"name=bills": "TOPIC_ALREADY_EXISTS", "name=a/b": "INVALID_TOPIC",

@@ -5,12 +5,10 @@ import (
 	"fmt"
 	"html"
 	"log/slog"
-	"maps"
 	"net"
 	"net/http"
 	"net/http/httptest"
 	"net/url"
-	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
@@ -26,9 +24,11 @@ import (
 	"varve/internal/cli/dev"
 	securitycmd "varve/internal/cli/security"
 	"varve/internal/config"
+	"varve/internal/config/configfile"
 	"varve/internal/httpapi"
 	"varve/internal/store/postgres"
-	"varve/internal/test/testpg"
+	"varve/internal/test/testcluster"
+	"varve/internal/test/testcluster/secure"
 	"varve/internal/test/testwait"
 	"varve/metadata"
 )
@@ -51,23 +51,20 @@ type consoleRig struct {
 
 // startConsoleRig starts the broker. more has further settings.
 func startConsoleRig(t *testing.T, more ...map[string]string) *consoleRig {
-	dir := t.TempDir()
-	database := testpg.URL(t)
-	users, err := dev.NewDevSecurity(filepath.Join(dir, "secure"), "127.0.0.1:0")
-	r := &consoleRig{t: t, door: &httpapi.Guard{Loopback: true}, users: users, database: database}
-	r.must(err)
-	r.must(users.Enrol(t.Context(), database, nil))
+	users := secure.NewUsers(t)
+	built := buildCluster(t, testcluster.DefaultIntervals(), users.Option(),
+		testcluster.Set("varve.http.security.protocol", "PLAINTEXT"))
+	database := built.DatabaseURL()
+	built.Reconfigure(t, withSettings(more...)) // another rig's database keeps its users
+	r := &consoleRig{t: t, door: &httpapi.Guard{Loopback: true}, users: users.DevSecurity, database: database}
+	var err error
 	r.store, err = postgres.Open(t.Context(), postgres.Config{URL: database})
 	r.must(err)
 	t.Cleanup(r.store.Close)
 
-	set := map[string]string{"node.id": "1", "listeners": "SASL_SSL://127.0.0.1:0",
-		"log.dirs": filepath.Join(dir, "log"), "varve.metadata.url": database,
-		"varve.bucket.url": "file://" + filepath.Join(dir, "bucket"), "group.initial.rebalance.delay.ms": "0"}
-	maps.Copy(set, users.Settings())
-	for _, settings := range more {
-		maps.Copy(set, settings)
-	}
+	// The tests call the handlers with requests of any origin, so the broker runs without its HTTP server.
+	set, err := configfile.SettingsInFile(built.ConfigFile(1))
+	r.must(err)
 	cfg, err := config.NewBroker(set)
 	r.must(err)
 

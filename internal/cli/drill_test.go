@@ -13,7 +13,7 @@ import (
 func TestABrokerTriesRestores(t *testing.T) {
 	testenv.CI(t)
 	t.Parallel()
-	c := startTiered(t, noTails, fastBackups)
+	c := startTiered(t, fastTails, fastBackups)
 	c.create(smallSegments)
 	c.fill(large, 0, 3)
 	c.awaitBucket(2)
@@ -22,7 +22,7 @@ func TestABrokerTriesRestores(t *testing.T) {
 
 	// A drill migrates a schema, which is too dear to do all the time.
 	c.brokers[0].stop(t)
-	setenv(t, "VARVE_BACKUP_DRILL_INTERVAL_MS", "500")
+	c.reconfigure("varve.backup.drill.interval.ms=500")
 	c.start(0)
 	c.brokers[0].await(t, "a drill of the restore found nothing wrong")
 	check(t, os.Remove(c.objects(".log")[0]))

@@ -53,7 +53,8 @@ func TestRecordsAreEscapedAlike(t *testing.T) {
 func TestElections(t *testing.T) {
 	testenv.CI(t)
 	t.Parallel()
-	settings := map[string]string{"varve.metadata.url": testpg.Server(t).URL(), "auto.leader.rebalance.enable": "false"}
+	settings := map[string]string{"varve.metadata.url": testpg.Server(t).URL(),
+		"auto.leader.rebalance.enable": off("the command elects")}
 	first, addr, dir := startBroker(t, maps.Clone(settings))
 	setenv(t, "VARVE_BROKERS", addr)
 	mustSay(t, "OK", words("topic create t -p 1")...)

@@ -12,8 +12,8 @@ package cli
 // test that sets those needs useProcesses, or t.Setenv and no t.Parallel. The process has a made-up
 // AWS key, which is good for the mocks of buckettest.
 //
-// A broker is the program `varve broker`. startBroker makes its directories and its configuration
-// file; startConfigured starts it from that file, also again after stop.
+// Brokers come from testcluster.New, through startBroker or startTiered, and setenv does not reach
+// them. Tests of the command `varve broker` itself use writeBrokerConfig and startConfigured.
 //
 // After useProcesses, a test's programs and brokers are subprocesses. That is only for kill -9,
 // signals, rlimits and terminals, and not for `make test`.
@@ -43,9 +43,10 @@ import (
 	"varve/internal/base/textfmt"
 	"varve/internal/bucket/buckets"
 	"varve/internal/cli/connect"
-	"varve/internal/cli/dev"
+	"varve/internal/config/configfile"
 	"varve/internal/config/environ"
 	"varve/internal/test/testcluster"
+	"varve/internal/test/testcluster/inprocess"
 	"varve/internal/test/testenv"
 	"varve/internal/test/testpg"
 	"varve/internal/test/testwait"
@@ -219,6 +220,18 @@ type program struct {
 	interrupt func()    // tells it to end in good order, as SIGTERM does, and does not wait
 	done      chan struct{}
 	err       error // set before done is closed
+
+	// A program may stand for one run of a broker instead. It supports said, await, address, stop and kill.
+	broker  *testcluster.Broker
+	logFrom int // where this run begins in the broker's log
+}
+
+func (p *program) said() string {
+	if p.broker == nil {
+		return p.transcript.said()
+	}
+	log, _ := os.ReadFile(p.broker.Log) // there is none before the first start
+	return string(log[min(p.logFrom, len(log)):])
 }
 
 func startProgram(t *testing.T, args ...string) *program {
@@ -299,6 +312,10 @@ func (p *program) end(t *testing.T) error {
 // stop interrupts the program, and wants it to end well.
 func (p *program) stop(t *testing.T) {
 	t.Helper()
+	if p.broker != nil {
+		p.broker.Stop(t)
+		return
+	}
 	p.interrupt()
 	if err := p.end(t); err != nil {
 		t.Fatalf("%v\n%s", err, p.said())
@@ -308,6 +325,10 @@ func (p *program) stop(t *testing.T) {
 // kill is kill -9, and returns when the process is gone.
 func (p *program) kill(t *testing.T) {
 	t.Helper()
+	if p.broker != nil {
+		p.broker.Kill(t)
+		return
+	}
 	if p.cmd == nil {
 		t.Fatal("kill needs useProcesses")
 	}
@@ -315,37 +336,89 @@ func (p *program) kill(t *testing.T) {
 	<-p.done
 }
 
-// address returns what a broker's ready line has for "kafka" or "http".
+// address returns a broker's address for "kafka", "http" or "registry".
 func (p *program) address(name string) string {
+	if b := p.broker; b != nil {
+		return map[string]string{"kafka": b.Addr, "http": b.HTTP, "registry": b.Registry}[name]
+	}
 	return regexp.MustCompile(`ready .*?` + name + `=(\S+)`).FindStringSubmatch(p.said())[1]
 }
 
-// writeBrokerConfig writes a broker's configuration file, and returns its path. What settings lack
-// it adds to them: node 1, a database of its own, free ports, and a log directory beside the file.
-// There is no bucket unless settings name one.
-func writeBrokerConfig(t *testing.T, settings map[string]string) string {
-	t.Helper()
-	dir := t.TempDir()
-	all := map[string]string{"node.id": "1", "listeners": "PLAINTEXT://127.0.0.1:0", "varve.http.listen": "127.0.0.1:0",
-		"log.dirs": filepath.Join(dir, "log"), "group.initial.rebalance.delay.ms": "0"}
-	if settings["varve.metadata.url"] == "" {
-		all["varve.metadata.url"] = testpg.URL(t)
+// offPrefix begins the value of a setting that stands for testcluster.Disable.
+const offPrefix = "off, because "
+
+// off returns the value that switches a default feature off.
+func off(reason string) string { return offPrefix + reason }
+
+// withSettings is testcluster.SetAll for values that may come from off.
+func withSettings(sets ...map[string]string) testcluster.ClusterOption {
+	var options []testcluster.ClusterOption
+	for _, settings := range sets {
+		for name, value := range settings {
+			if reason, isOff := strings.CutPrefix(value, offPrefix); isOff {
+				options = append(options, testcluster.Disable(name, reason))
+			} else {
+				options = append(options, testcluster.Set(name, value))
+			}
+		}
 	}
-	maps.Copy(all, settings)
-	if settings != nil {
-		maps.Copy(settings, all)
-	}
-	path := filepath.Join(dir, "varve.properties")
-	check(t, dev.WriteProperties(path, all))
-	return path
+	return testcluster.Options(options...)
 }
 
-// startBroker starts a broker with the file that writeBrokerConfig makes of settings.
+// asProcesses has brokers run as subprocesses of the test binary.
+func asProcesses(t *testing.T) testcluster.ClusterOption {
+	t.Helper()
+	testenv.CI(t)
+	self, err := os.Executable()
+	check(t, err)
+	return testcluster.Processes(self, asProgram+"=1")
+}
+
+// buildCluster returns a cluster for runBroker.
+func buildCluster(t *testing.T, options ...testcluster.ClusterOption) *testcluster.Cluster {
+	t.Helper()
+	how := inprocess.Run()
+	if environment(t).Get(asProgram) != "" {
+		how = asProcesses(t)
+	}
+	return testcluster.New(t, how, testcluster.Stopped(), testcluster.Options(options...))
+}
+
+// runBroker starts a broker, also again after a stop.
+func runBroker(t *testing.T, b *testcluster.Broker) *program {
+	t.Helper()
+	p := &program{broker: b}
+	p.logFrom = len(p.said())
+	b.Start(t)
+	return p
+}
+
+// buildSingle returns a cluster of one broker, which has no bucket unless settings name one. It adds
+// the rest of the broker's configuration to settings.
+func buildSingle(t *testing.T, settings map[string]string) *testcluster.Cluster {
+	t.Helper()
+	c := buildCluster(t, testcluster.DefaultIntervals(), testcluster.Set("varve.bucket.url", ""),
+		withSettings(settings))
+	if settings != nil {
+		all, err := configfile.SettingsInFile(c.ConfigFile(1))
+		check(t, err)
+		maps.Copy(settings, all)
+	}
+	return c
+}
+
+// writeBrokerConfig returns the configuration file of the broker of buildSingle.
+func writeBrokerConfig(t *testing.T, settings map[string]string) string {
+	t.Helper()
+	return buildSingle(t, settings).ConfigFile(1)
+}
+
+// startBroker starts the broker of buildSingle.
 func startBroker(t *testing.T, settings map[string]string) (p *program, addr, logDir string) {
 	t.Helper()
-	config := writeBrokerConfig(t, settings)
-	p, addr = startConfigured(t, config)
-	return p, addr, filepath.Join(filepath.Dir(config), "log")
+	c := buildSingle(t, settings)
+	p = runBroker(t, c.Broker(1))
+	return p, c.Address(1), c.LogDir(1)
 }
 
 // configOf returns the configuration file of the broker for which startBroker has returned logDir.

@@ -18,7 +18,7 @@ import (
 func TestAbortsOfAGapSurviveForksAndRestores(t *testing.T) {
 	testenv.CI(t)
 	t.Parallel()
-	c := startTiered(t, noTails, fastBackups, keepRecords)
+	c := startTiered(t, fastTails, fastBackups, keepRecords)
 	c.endTransactionsInOneSegment()
 	c.rot(0, 2, 0)
 	c.set("flights", "remote.log.copy.disable=false")

@@ -8,7 +8,6 @@ import (
 	"path/filepath"
 	"regexp"
 	"strings"
-	"sync"
 	"testing"
 	"time"
 
@@ -271,13 +270,9 @@ func TestDeadLettersBetweenSecuredBrokers(t *testing.T) {
 		"ssl.keystore.location="+filepath.Join(certs, "127.0.0.1.pem"),
 		"ssl.truststore.location="+filepath.Join(certs, "ca.pem"),
 		"authorizer.class.name="+kafkaops.StandardAuthorizer, "allow.everyone.if.no.acl.found=true")}
-	var first sync.Once
 	for range 2 {
-		addr := testcluster.FreeAddress(t)
-		q.addBroker("listeners=PLAINTEXT://" + addr + ",SASL_SSL://" + testcluster.FreeAddress(t))
-		first.Do(func() { q.addr = addr })
+		q.addBroker("listeners=PLAINTEXT://" + testcluster.FreeAddress(t) + ",SASL_SSL://" + testcluster.FreeAddress(t))
 	}
-	q.client = q.newClient()
 	for _, acl := range []string{"ANONYMOUS --operation alter,create,describe --cluster",
 		"broker --operation cluster_action --cluster", "ANONYMOUS --operation read --topic dlq.flights"} {
 		q.awaitVerdict("security acl create --allow-principal "+acl, 0, "OK")

@@ -1,7 +1,6 @@
 package cli
 
 import (
-	"log/slog"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -13,8 +12,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"varve/internal/cli/connect"
-	"varve/internal/cli/dev"
-	"varve/internal/test/testpg"
+	"varve/internal/test/testcluster"
+	"varve/internal/test/testcluster/secure"
 )
 
 // A safeCluster is a broker whose clients log in over TLS, and that writes backups all the time.
@@ -27,35 +26,12 @@ type safeCluster struct {
 
 func startSafeCluster(t *testing.T) *safeCluster {
 	t.Helper()
-	dir := t.TempDir()
-	database := testpg.URL(t)
-	safe, err := dev.NewDevSecurity(filepath.Join(dir, "secure"), "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	settings := safe.Settings()
-	for name, value := range map[string]string{"node.id": "1", "listeners": "SAFE://127.0.0.1:0",
-		"listener.security.protocol.map": "SAFE:SASL_SSL", "varve.http.listen": "127.0.0.1:0",
-		"log.dirs": filepath.Join(dir, "log"), "varve.metadata.url": database,
-		"varve.bucket.url": "file://" + t.TempDir(), "varve.backup.interval.ms": "50",
-		"group.initial.rebalance.delay.ms": "0", "varve.registry.listen": "127.0.0.1:0"} {
-		settings[name] = value
-	}
-
-	c := &safeCluster{config: filepath.Join(dir, "varve.properties"), settings: safe.File("admin", "client.properties")}
-	if err := dev.WriteProperties(c.config, settings); err != nil {
-		t.Fatal(err)
-	}
-	c.program = startProgram(t, "broker", "--config", c.config)
-	c.await(t, "ready kafka=")
-	c.addr = regexp.MustCompile(`kafka=(\S+)`).FindStringSubmatch(c.said())[1]
-	if err := safe.Enrol(t.Context(), database, slog.New(slog.DiscardHandler)); err != nil {
-		t.Fatal(err)
-	}
-
-	// The broker hears of its users from Postgres.
-	eventually(t, func() error { return c.client(t).Ping(t.Context()) })
-	return c
+	users := secure.NewUsers(t)
+	c := buildCluster(t, testcluster.DefaultIntervals(), users.Option(), testcluster.Registry(),
+		testcluster.Settings("listeners=SAFE://127.0.0.1:0", "listener.security.protocol.map=SAFE:SASL_SSL",
+			"varve.http.security.protocol=PLAINTEXT", "varve.backup.interval.ms=50"))
+	p := runBroker(t, c.Broker(1))
+	return &safeCluster{p, c.ConfigFile(1), c.Address(1), users.File("admin", "client.properties")}
 }
 
 // client returns a client that logs in as an administrator.

@@ -5,13 +5,9 @@ import (
 	"crypto/x509"
 	"fmt"
 	"io"
-	"log/slog"
-	"maps"
 	"net/http"
 	"os"
-	"path/filepath"
 	"strings"
-	"syscall"
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -19,6 +15,7 @@ import (
 	"varve/internal/cli/dev"
 	"varve/internal/store/postgres"
 	"varve/internal/test/testcluster"
+	"varve/internal/test/testcluster/secure"
 	"varve/internal/test/testpg"
 	"varve/metadata"
 )
@@ -69,28 +66,10 @@ func (s *scraper) ask(path, user, password string, want int) (string, error) {
 // startFortress starts a broker whose listener and HTTP port encrypt and want a login.
 func startFortress(t *testing.T, database string) (*program, *dev.DevSecurity) {
 	t.Helper()
-	dir := t.TempDir()
-	users, err := dev.NewDevSecurity(filepath.Join(dir, "secure"), "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	if _, err := postgres.Migrate(t.Context(), database, "up", slog.New(slog.DiscardHandler)); err != nil {
-		t.Fatal(err)
-	}
-	if err := users.Enrol(t.Context(), database, nil); err != nil {
-		t.Fatal(err)
-	}
-	set := map[string]string{"node.id": "1", "listeners": "SASL_SSL://127.0.0.1:0", "varve.audit.log": "stderr",
-		"log.dirs": filepath.Join(dir, "log"), "varve.metadata.url": database,
-		"varve.http.listen": "127.0.0.1:0", "varve.http.security.protocol": "SASL_SSL"}
-	maps.Copy(set, users.Settings())
-	path := filepath.Join(dir, "varve.properties")
-	if err := dev.WriteProperties(path, set); err != nil {
-		t.Fatal(err)
-	}
-	p := startProgram(t, "broker", "--config", path)
-	p.await(t, "ready ")
-	return p, users
+	users := secure.NewUsers(t)
+	c := buildCluster(t, testcluster.DefaultIntervals(), users.Option(), testcluster.Database(database),
+		testcluster.Set("varve.audit.log", "stderr"))
+	return runBroker(t, c.Broker(1)), users.DevSecurity
 }
 
 // TestMetricsForUsers: with varve.http.security.protocol=SASL_SSL everybody may ask for health, and
@@ -98,10 +77,9 @@ func startFortress(t *testing.T, database string) (*program, *dev.DevSecurity) {
 func TestMetricsForUsers(t *testing.T) {
 	t.Parallel()
 	useProcesses(t)
-	database := testpg.EmptyURL(t)
+	database := testpg.URL(t)
 	p, users := startFortress(t, database)
-	_, address, _ := strings.Cut(p.said(), "http=")
-	address, _, _ = strings.Cut(address, "\n")
+	address := p.address("http")
 	s := newScraper(t, address, users.Authority())
 	ask := func(path, user, password string, want int) string {
 		t.Helper()
@@ -146,10 +124,5 @@ func TestMetricsForUsers(t *testing.T) {
 		return err
 	})
 
-	if err := p.cmd.Process.Signal(syscall.SIGTERM); err != nil {
-		t.Fatal(err)
-	}
-	if err := p.end(t); err != nil {
-		t.Error(err)
-	}
+	p.stop(t)
 }

@@ -19,7 +19,7 @@ func TestNoDiskCache(t *testing.T) {
 	left := filepath.Join(logDir, broker.CacheDir, uuid.NewString()+"-0.chunk")
 	check(t, errors.Join(os.MkdirAll(filepath.Dir(left), 0o755), os.WriteFile(left, []byte("old"), 0o600)))
 
-	startTiered(t, "log.dirs="+logDir, "varve.tier.cache.bytes=0").lose()
+	startTiered(t, "log.dirs="+logDir, without("varve.tier.cache.bytes", "the setting is under test")).lose()
 	if _, err := os.Stat(left); !errors.Is(err, fs.ErrNotExist) {
 		t.Error("the old cache is still there:", err)
 	}

@@ -82,7 +82,7 @@ func (c *tieredCluster) commitInTransaction(offset int64) (end func(kgo.Transact
 
 func TestOffsetsTopicFollowsPostgres(t *testing.T) {
 	t.Parallel()
-	c := startTiered(t, "auto.create.topics.enable=false")
+	c := startTiered(t, without("auto.create.topics.enable", "the topic has to exist without it"))
 	c.create()
 	c.commit(5)
 	check(t, c.checkCount(1, `SELECT count(*) FROM topic`))
@@ -147,7 +147,7 @@ func TestOffsetsTopicIsReadOnly(t *testing.T) {
 func TestOffsetsTopicAfterFailoverAndRestore(t *testing.T) {
 	testenv.CI(t)
 	t.Parallel()
-	c := startTiered(t, fastBackups, noTails).addBroker()
+	c := startTiered(t, fastBackups, fastTails).addBroker()
 	c.create()
 	c.commit(5)
 	c.wantInOffsetsTopic("billing flights-0=5")

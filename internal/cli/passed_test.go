@@ -23,7 +23,7 @@ import (
 func TestAllReplicasHaveTheSameDamage(t *testing.T) {
 	testenv.CI(t)
 	t.Parallel()
-	c := startTiered(t, keepRecords, "auto.leader.rebalance.enable=false").addBroker()
+	c := startTiered(t, keepRecords, without("auto.leader.rebalance.enable", "the test chooses the leader")).addBroker()
 	c.create(smallSegments, noUploads)
 	c.fill(third, 0, 10)
 	sound, err := os.ReadFile(c.file(0, 3))

@@ -87,7 +87,7 @@ func (c *tieredCluster) dropNewSections() {
 
 func testTransactionsComeBack(t *testing.T, released bool) {
 	t.Parallel()
-	c := startKillable(t, noTails, fastRetention)
+	c := startKillable(t, fastTails, fastRetention)
 	c.create(smallSegments, "varve.tier.compression="+map[bool]string{false: "zstd", true: "none"}[released])
 	plain := c.client
 	producer := func(id string, options ...kgo.Opt) *kgo.Client {
@@ -109,6 +109,7 @@ func testTransactionsComeBack(t *testing.T, released bool) {
 	beginWith(t, old, "aborted by a client with one epoch")
 	beginWith(t, unknown, "aborted by a producer that the backup lacks")
 	mustProduce(t, plain, large(1))
+	c.blockTails()
 	mustProduce(t, plain, large(2)) // begins the segment that is lost, at offset 9
 	mustEnd(t, commits, kgo.TryCommit)
 	for _, p := range []*kgo.Client{aborts, old, unknown} {
@@ -172,13 +173,14 @@ func TestARestoreWithAWrongClock(t *testing.T) {
 
 // restoreWithClock tells the story of TestARestoreWithAWrongClock.
 func restoreWithClock(t *testing.T, newDatabase func() string, rightTime func() time.Time) {
-	c := newTiered(t, newDatabase(), noTails, fastBackups, fastRetention)
+	c := newTiered(t, newDatabase(), fastTails, fastBackups, fastRetention)
 	c.killable = true
 	c.addBroker().create(smallSegments, "retention.ms=86400000", "message.timestamp.after.max.ms=2592000000")
 	for i := range 3 {
 		c.write(c.client, &kgo.Record{Value: []byte(large(i)), Timestamp: rightTime()})
 	}
 	awaitTiered(t, c.client, 2)
+	c.awaitTail(3)
 	mustSay(t, "OK", "topic", "create", "orders", "--brokers", c.addr)
 	c.deleteTopic("orders")
 
@@ -186,6 +188,7 @@ func restoreWithClock(t *testing.T, newDatabase func() string, rightTime func() 
 	awaitBackupAfter(t, c.brokers[0], rightTime())
 	moment := rightTime()
 	awaitBackupAfter(t, c.brokers[0], moment)
+	c.blockTails() // they would bring the topic back, whatever the backup
 	mustSay(t, "OK", "topic", "create", "too-late", "--brokers", c.addr)
 	awaitBackupAfter(t, c.brokers[0], rightTime())
 
@@ -193,7 +196,7 @@ func restoreWithClock(t *testing.T, newDatabase func() string, rightTime func() 
 	c.brokers[0].await(t, "nothing is deleted for its age")
 	c.write(c.client, &kgo.Record{Value: []byte("later"), Timestamp: rightTime()})
 	c.awaitPasses(2)
-	c.wantCommitted("0", "1", "later")
+	c.wantCommitted("0", "1", "2", "later")
 	mustSay(t, "\norders ", "topic", "deleted", "--config", c.config)
 
 	topics, err := c.admin.ListTopics(t.Context(), "too-late")

@@ -63,7 +63,7 @@ func TestACloneOnlyReadsItsSource(t *testing.T) {
 	production.commit(1)
 	production.awaitBucket(3)
 
-	staging := startClone(t, source, fastRetention, noUndelete)
+	staging := startClone(t, source, fastRetention, without("varve.undelete.ms", "the clone has to delete objects"))
 	staging.produce(staging.client, "test")
 	staging.awaitBucket(4)
 	production.produce(production.client, "d")

@@ -21,7 +21,7 @@ func TestProducersGoOnAfterARestore(t *testing.T) {
 	for name, disksLost := range map[string]bool{"the disk survives": false, "the disk is lost": true} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			c := startKillable(t, noTails, fastRetention)
+			c := startKillable(t, fastTails, fastRetention)
 			c.create(smallSegments)
 			producer := func() *kgo.Client { return c.newClient(kgo.TransactionalID("till")) }
 			var want []string
@@ -48,18 +48,17 @@ func TestProducersGoOnAfterARestore(t *testing.T) {
 			mustProduce(t, plain, large(2))
 			beginWith(t, old, "open")
 			awaitTiered(t, plain, 13)
+			c.awaitTail(15)
 
 			until := []string{"--until", backup.Format(time.RFC3339Nano)}
 			if disksLost {
 				c.restore(testpg.URL(t), until...)
-				want = append(want, "1")
 			} else {
 				c.restoreBesideTheDisk(testpg.URL(t), until...)
-				want = append(want, "1", "2")
 			}
 
 			mustProduce(t, c.client, "later")
-			want = append(want, "later")
+			want = append(want, "1", "2", "later")
 			c.wantCommitted(want...)
 			commit(producer(), "after the restore")
 			c.wantCommitted(want...)
@@ -74,7 +73,7 @@ func (c *tieredCluster) restoreBesideTheDisk(database string, flags ...string) {
 	if said, err := c.tryRestore(database, flags...); err != nil {
 		c.t.Fatalf("%v\n%s", err, said)
 	}
-	setenv(c.t, "VARVE_METADATA_URL", database)
+	c.reconfigure("varve.metadata.url=" + database)
 	c.start(0)
 	c.client = c.newClient()
 }

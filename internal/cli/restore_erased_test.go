@@ -48,7 +48,8 @@ func TestErasedKeysStayErasedWithoutAReplacement(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			c := startTiered(t, noTails, fastBackups, fastRetention, "varve.undelete.ms=0")
+			c := startTiered(t, fastTails, fastBackups, fastRetention,
+				without("varve.undelete.ms", "removed segments have to be deleted"))
 			c.create(fastUploads)
 			c.upload(2, forgotten, "removed")
 			c.upload(3, "kept")
@@ -73,7 +74,7 @@ func TestErasedKeysStayErasedWithoutAReplacement(t *testing.T) {
 func TestRemovedRecordsComeBackWithoutErasedKeys(t *testing.T) {
 	testenv.CI(t)
 	t.Parallel()
-	c := startTiered(t, noTails, fastRetention)
+	c := startTiered(t, fastTails, fastRetention)
 	c.create(fastUploads)
 	c.upload(2, forgotten, "removed")
 	c.upload(3, "kept")

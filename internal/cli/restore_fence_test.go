@@ -25,7 +25,8 @@ import (
 // uploaded one segment.
 func startOldCluster(t *testing.T) *tieredCluster {
 	t.Helper()
-	c := startTiered(t, fastBackups, fastRetention, noUndelete)
+	c := startTiered(t, fastBackups, fastRetention,
+		without("varve.undelete.ms", "the old cluster has to try deletions"))
 	c.create(smallSegments)
 	c.fill(large, 0, 2)
 	c.awaitBucket(1)
@@ -117,7 +118,7 @@ func TestARefusedRestoreFencesNobody(t *testing.T) {
 func TestARestoreFindsAnUnreachableBroker(t *testing.T) {
 	testenv.CI(t)
 	t.Parallel()
-	c := startTiered(t, "varve.backup.interval.ms=0")
+	c := startTiered(t, without("varve.backup.interval.ms", "the bucket must have no backup"))
 	copied := testpg.URL(t)
 	testpg.Exec(t, copied, fmt.Sprintf(`INSERT INTO cluster (id, cluster_id) VALUES (1, '%s')`,
 		testpg.Value[string](t, c.sql, `SELECT cluster_id::text FROM cluster`)))

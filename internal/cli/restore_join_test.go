@@ -37,7 +37,7 @@ func oldCopy(t *testing.T, dir string) (url string) {
 func TestAnOldCopyOfPostgresIsJoined(t *testing.T) {
 	testenv.CI(t)
 	t.Parallel()
-	c := startKillable(t, noTails)
+	c := startKillable(t, fastTails)
 	bucket := c.bucket
 	c.create(smallSegments)
 	c.commit(0)
@@ -45,7 +45,9 @@ func TestAnOldCopyOfPostgresIsJoined(t *testing.T) {
 	first := oldCopy(t, bucket)
 	second := oldCopy(t, bucket)
 
-	c.fill(large, 0, 5)
+	c.fill(large, 0, 4)
+	c.blockTails()
+	c.fill(large, 4, 5)
 	c.commit(1)
 	awaitTiered(t, c.client, 4)
 	awaitBackup(t, c.brokers[0])

@@ -24,7 +24,7 @@ func (c *tieredCluster) upload(end int64, keys ...string) {
 func TestATrialLeavesNoRecordsInALaterRestore(t *testing.T) {
 	testenv.CI(t)
 	t.Parallel()
-	c := startTiered(t, noTails, fastBackups)
+	c := startTiered(t, fastTails, fastBackups)
 	c.create(fastUploads)
 	c.upload(1, "first")
 	awaitBackup(t, c.brokers[0])
@@ -58,12 +58,12 @@ func TestATrialLeavesNoRecordsInALaterRestore(t *testing.T) {
 func TestARestoredClusterIsLostBeforeItsFirstBackup(t *testing.T) {
 	testenv.CI(t)
 	t.Parallel()
-	c := startTiered(t, noTails, fastBackups)
+	c := startTiered(t, fastTails, fastBackups)
 	c.create(fastUploads)
 	c.upload(1, "first")
 	awaitBackup(t, c.brokers[0])
 
-	c.settings = []string{"varve.backup.interval.ms=0"}
+	c.settings = []string{without("varve.backup.interval.ms", "the first backup would be written at once")}
 	c.restore(testpg.EmptyURL(t))
 	c.upload(2, "second")
 	c.restore(testpg.EmptyURL(t))
@@ -77,7 +77,7 @@ func TestARestoredClusterIsLostBeforeItsFirstBackup(t *testing.T) {
 func TestErasedKeysStayErasedBesideAFork(t *testing.T) {
 	testenv.CI(t)
 	t.Parallel()
-	c := startTiered(t, noTails, fastBackups)
+	c := startTiered(t, fastTails, fastBackups)
 	c.create(fastUploads)
 	c.upload(3, forgotten, "grace", "kept")
 	c.says("topic fork flights fork")
@@ -95,7 +95,7 @@ func TestErasedKeysStayErasedBesideAFork(t *testing.T) {
 func TestAnErasureEndsAfterARestoreOfReplacedCopies(t *testing.T) {
 	testenv.CI(t)
 	t.Parallel()
-	c := startTiered(t, noTails, fastBackups, fastCleaner)
+	c := startTiered(t, fastTails, fastBackups, fastCleaner)
 	c.create(smallSegments, fastUploads, "cleanup.policy=compact", "min.cleanable.dirty.ratio=0")
 	moment := backedUpMoment(t, c.brokers[0])
 	end := int64(0)

@@ -54,7 +54,7 @@ func (c *tieredCluster) takeAway(offset int, suffix string) (putBack func()) {
 
 // startWithSegments starts a cluster whose bucket and backup have n segments of one record.
 func startWithSegments(t *testing.T, n int) *tieredCluster {
-	c := startTiered(t, noTails, fastBackups)
+	c := startTiered(t, fastTails, fastBackups)
 	c.create(smallSegments, fastUploads)
 	c.fill(large, 0, n)
 	c.awaitBucket(int64(n))
@@ -66,6 +66,7 @@ func startWithSegments(t *testing.T, n int) *tieredCluster {
 func TestMissingSegmentsAreServedWhenTheyReturn(t *testing.T) {
 	t.Parallel()
 	c := startWithSegments(t, 5)
+	c.loseWithoutTails()
 	away := []func(){c.takeAway(0, ""), c.takeAway(2, ""), c.takeAway(4, "")}
 
 	said := c.restoreWithLoss()
@@ -101,6 +102,7 @@ func TestALossIsAccepted(t *testing.T) {
 	t.Parallel()
 	c := startWithSegments(t, 5)
 	c.settings = append(c.settings, fastRetention)
+	c.loseWithoutTails()
 	for _, offset := range []int{0, 2, 4} {
 		c.takeAway(offset, "")
 	}
@@ -124,7 +126,7 @@ func TestALossIsAccepted(t *testing.T) {
 func TestALossMustNotRevealAbortedRecords(t *testing.T) {
 	testenv.CI(t)
 	t.Parallel()
-	c := startTiered(t, noTails, fastBackups)
+	c := startTiered(t, fastTails, fastBackups)
 	c.create(smallSegments)
 	producer := c.newClient(kgo.TransactionalID("writer"))
 	beginWith(t, producer, large(0))
@@ -146,7 +148,7 @@ func TestALossMustNotRevealAbortedRecords(t *testing.T) {
 func TestAGapRevealsNoAbortedRecords(t *testing.T) {
 	testenv.CI(t)
 	t.Parallel()
-	c := startTiered(t, noTails, fastBackups)
+	c := startTiered(t, fastTails, fastBackups)
 	c.create(smallSegments)
 	until := backedUpMoment(t, c.brokers[0]).Format(time.RFC3339Nano)
 	producer := c.newClient(kgo.TransactionalID("writer"))
@@ -155,10 +157,11 @@ func TestAGapRevealsNoAbortedRecords(t *testing.T) {
 	c.endAt(producer, kgo.TryAbort, 2)
 	c.fill(large, 3, 5)
 	awaitTiered(t, c.client, 4)
+	c.awaitTail(5)
 
 	c.takeAway(1, "")
 	c.restoreWithLoss("--until", until)
-	c.wantValues("flights", "3")
+	c.wantValues("flights", "3 4")
 }
 
 // TestTransactionsInAReturningSegmentKeepTheirOutcome: the bucket's log ends inside two transactions, and
@@ -166,10 +169,11 @@ func TestAGapRevealsNoAbortedRecords(t *testing.T) {
 func TestTransactionsInAReturningSegmentKeepTheirOutcome(t *testing.T) {
 	testenv.CI(t)
 	t.Parallel()
-	c := startTiered(t, noTails, fastBackups)
+	c := startTiered(t, fastTails, fastBackups)
 	c.create(smallSegments)
 	aborting, committing := c.newClient(kgo.TransactionalID("aborting")), c.newClient(kgo.TransactionalID("committing"))
 	beginWith(t, aborting, large(0))
+	c.blockTails() // or a tail would replace the newest segment
 	mustProduce(t, aborting, large(1))
 	beginWith(t, committing, "committed")
 	c.fill(large, 3, 4)
@@ -191,6 +195,7 @@ func TestALeaderNeedsNoNewestIndex(t *testing.T) {
 	testenv.CI(t)
 	t.Parallel()
 	c := startWithSegments(t, 2)
+	c.loseWithoutTails()
 	c.takeAway(1, ".idx")
 	c.restore(testpg.URL(t))
 	c.fill(large, 2, 3)
@@ -203,7 +208,7 @@ func TestALeaderNeedsNoNewestIndex(t *testing.T) {
 func TestTheLogStartWaitsForASegmentThatNoBackupKnows(t *testing.T) {
 	testenv.CI(t)
 	t.Parallel()
-	c := startTiered(t, noTails, fastBackups)
+	c := startTiered(t, fastTails, fastBackups)
 	c.create(smallSegments, fastUploads)
 	until := backedUpMoment(t, c.brokers[0]).Format(time.RFC3339Nano)
 	c.fill(large, 0, 2)

@@ -5,8 +5,6 @@ import (
 	"testing"
 	"time"
 
-	"varve/internal/cli/dev"
-	"varve/internal/config/configfile"
 	"varve/internal/test/testenv"
 	"varve/internal/test/testpg"
 )
@@ -19,12 +17,8 @@ func (c *tieredCluster) restoreWithDisks() {
 		c.t.Fatalf("%v\n%s", err, said)
 	}
 
+	c.reconfigure("varve.metadata.url=" + c.url)
 	for i := len(c.logDirs) - 1; i >= 0; i-- {
-		config := configOf(c.logDirs[i])
-		settings, err := configfile.SettingsInFile(config)
-		check(c.t, err)
-		settings["varve.metadata.url"] = c.url
-		check(c.t, dev.WriteProperties(config, settings))
 		c.start(i)
 	}
 	c.sql = testpg.Connect(c.t, c.url)
@@ -35,7 +29,7 @@ func (c *tieredCluster) restoreWithDisks() {
 // broker remembers the new topic, which keeps the name and all records.
 func TestANamesakeWinsWithTheDisks(t *testing.T) {
 	t.Parallel()
-	c := startTiered(t, noTails, fastBackups, fastRetention)
+	c := startTiered(t, fastTails, fastBackups, fastRetention)
 	c.create(fastUploads)
 	c.upload(1, "old")
 	moment := backedUpMoment(t, c.brokers[0])
@@ -60,7 +54,7 @@ func TestARestoreFindsAnErasureInADeletedTopic(t *testing.T) {
 	for name, archived := range map[string]bool{"hidden": false, "archived": true} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			c := startTiered(t, noTails, fastBackups)
+			c := startTiered(t, fastTails, fastBackups)
 			c.create(fastUploads)
 			c.upload(2, forgotten, "kept")
 			c.deleteTopic("flights")
@@ -81,9 +75,11 @@ func TestARestoreFindsAnErasureInADeletedTopic(t *testing.T) {
 // must not skip the new records.
 func TestARestoreWithSomeDisksSetsGroupsBack(t *testing.T) {
 	t.Parallel()
-	c := startTiered(t, noTails, fastBackups)
+	c := startTiered(t, fastTails, fastBackups)
 	c.create(smallSegments, "unclean.leader.election.enable=true")
-	c.fill(large, 0, 2)
+	c.fill(large, 0, 1)
+	c.blockTails()
+	c.fill(large, 1, 2)
 	awaitTiered(t, c.client, 1)
 	c.commit(2)
 	awaitBackup(t, c.brokers[0])
@@ -99,11 +95,11 @@ func TestARestoreWithSomeDisksSetsGroupsBack(t *testing.T) {
 // restore must not claim success. An upload that has not ended is no loss.
 func TestARestoreReportsAnUnreadableUpload(t *testing.T) {
 	t.Parallel()
-	c := startTiered(t, noTails, fastBackups)
+	c := startTiered(t, fastTails, fastBackups)
 	c.create(fastUploads)
 	moment := backedUpMoment(t, c.brokers[0])
 	c.upload(1, "last")
-	c.lose()
+	c.loseWithoutTails()
 	c.removeBackupsAfter(moment)
 
 	index := c.objects(".idx")[0]

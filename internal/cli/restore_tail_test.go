@@ -114,7 +114,7 @@ func TestAnEarlierBackupUndoesWhatTailsDelete(t *testing.T) {
 func TestATopicThatIsGoneStaysDeleted(t *testing.T) {
 	testenv.CI(t)
 	t.Parallel()
-	c := startTiered(t, fastBackups, noUndelete, fastTails)
+	c := startTiered(t, fastBackups, without("varve.undelete.ms", "the topic is deleted for good"), fastTails)
 	c.create()
 	c.produce(c.client, "a")
 	c.awaitTail(1)

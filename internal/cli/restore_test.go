@@ -30,7 +30,7 @@ func TestTheBucketIsEnough(t *testing.T) {
 	} else {
 		t.Parallel()
 	}
-	c := startKillable(t, noTails, "varve.bucket.url="+bucket)
+	c := startKillable(t, fastTails, "varve.bucket.url="+bucket)
 
 	// Each segment has one record, and the last segment is never sealed.
 	c.create(smallSegments)
@@ -54,7 +54,7 @@ func TestTheBucketIsEnough(t *testing.T) {
 // begin.
 func TestNoBackupsOfTheDatabaseOfBefore(t *testing.T) {
 	t.Parallel()
-	c := startTiered(t, noTails, fastBackups, "remote.log.manager.task.interval.ms=3600000")
+	c := startTiered(t, fastTails, fastBackups, "remote.log.manager.task.interval.ms=3600000")
 	awaitBackup(t, c.brokers[0])
 	check(t, os.WriteFile(filepath.Join(c.bucket, tiering.OwnerKey), []byte("restored"), 0o600))
 	c.awaitMetric(lastBackup, isZero)

@@ -16,7 +16,9 @@ import (
 func (c *tieredCluster) cutInside(producer *kgo.Client, how kgo.TransactionEndTry) {
 	c.t.Helper()
 	mustProduce(c.t, producer, "credit")
-	c.fill(large, 1, 3) // the second one begins the segment that is lost
+	c.fill(large, 1, 2)
+	c.blockTails()
+	c.fill(large, 2, 3) // begins the segment that is lost
 	c.endAt(producer, how, 3)
 	awaitTiered(c.t, c.client, 2)
 }
@@ -25,7 +27,7 @@ func (c *tieredCluster) cutInside(producer *kgo.Client, how kgo.TransactionEndTr
 // tells how a transaction of a client with one epoch has ended.
 func TestATransactionIsWholeAfterLostDisks(t *testing.T) {
 	t.Parallel()
-	c := startTiered(t, noTails, fastBackups)
+	c := startTiered(t, fastTails, fastBackups)
 	c.create(smallSegments)
 	c.createOn("debits", []int32{1}, fastUploads)
 	producer := c.newClient(oneEpoch, kgo.TransactionalID("till"))
@@ -48,11 +50,12 @@ func TestATransactionIsWholeAfterLostDisks(t *testing.T) {
 // A committed transaction has records in a topic that uploaded nothing.
 func TestARestoreNamesIncompleteTransactions(t *testing.T) {
 	t.Parallel()
-	c := startTiered(t, noTails, fastBackups)
+	c := startTiered(t, fastTails, fastBackups)
 	c.create(fastUploads)
 	c.createOn("credits", []int32{1})
 	producer := c.newClient(oneEpoch, kgo.TransactionalID("till"))
 	check(t, producer.BeginTransaction())
+	c.blockTails()
 	c.write(producer, valueTo("flights", "debit"), valueTo("credits", "credit"))
 	mustEnd(t, producer, kgo.TryCommit)
 	awaitTiered(t, c.client, 2)
@@ -71,7 +74,7 @@ func TestAnUncleanElectionKeepsTheOutcome(t *testing.T) {
 	for want, how := range map[string]kgo.TransactionEndTry{"credit 1": kgo.TryCommit, "1": kgo.TryAbort} {
 		t.Run(want, func(t *testing.T) {
 			t.Parallel()
-			c := startTiered(t, noTails)
+			c := startTiered(t, fastTails)
 			c.create(smallSegments, "unclean.leader.election.enable=true")
 			producer := c.newClient(kgo.TransactionalID("till"))
 			check(t, producer.BeginTransaction())

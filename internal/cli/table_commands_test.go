@@ -84,7 +84,8 @@ func TestTableCommands(t *testing.T) {
 
 func TestCatalogIsFoundAndFollowsTheConsole(t *testing.T) {
 	t.Parallel()
-	for console, why := range map[string]string{"true": "has no login", "false": "varve.table.catalog.enable"} {
+	for console, why := range map[string]string{"true": "has no login",
+		off("the setting is under test"): "varve.table.catalog.enable"} {
 		p, addr, _ := startBroker(t, map[string]string{
 			"varve.bucket.url": "file://" + t.TempDir(), "varve.console.enable": console})
 		uri := "http://" + p.address("http") + "/iceberg"

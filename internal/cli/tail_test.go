@@ -11,12 +11,6 @@ import (
 	"varve/tiering/buckettest"
 )
 
-// Settings of brokers.
-const (
-	fastTails = "varve.tail.interval.ms=20"
-	noTails   = "varve.tail.interval.ms=0"
-)
-
 // TestVerifyReadsTailObjects: the broker ships when it stops, long before its interval is over.
 func TestVerifyReadsTailObjects(t *testing.T) {
 	t.Parallel()

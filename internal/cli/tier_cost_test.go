@@ -46,7 +46,7 @@ func TestTierCost(t *testing.T) {
 	t.Parallel()
 	// A MiB costs 1.
 	r := startAPIRig(t, map[string]string{"varve.tier.prices": "STANDARD.storage=1024", "log.retention.ms": "-1",
-		"varve.tier.compression": "none", "compression.type": "uncompressed"})
+		"varve.tier.compression": off("the report has to suggest it"), "compression.type": "uncompressed"})
 	r.fill("orders", 1, kgo.StringRecord(strings.Repeat("order ", 50_000)))
 	mustSay(t, "has these records", r.as("admin", "topic fork orders copy --offset 0:1")...) // which uploads them
 	im, err := r.store.Snapshot(t.Context())

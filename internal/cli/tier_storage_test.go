@@ -57,7 +57,7 @@ func TestCompressedSegmentsAreRestored(t *testing.T) {
 	c.create(smallSegments)
 	awaitBackup(t, c.brokers[0])
 	c.lose()
-	setenv(t, "VARVE_BACKUP_INTERVAL_MS", "3600000")
+	c.reconfigure("varve.backup.interval.ms=3600000")
 	c.start(0)
 	c.fill(large, 0, 3)
 	c.awaitCount(2, compressedSegments)
@@ -71,7 +71,8 @@ func TestEraseInCompressedObjects(t *testing.T) {
 	t.Parallel()
 	store := buckettest.Kind{Versioning: "Enabled"}.Start(t)
 	c := &versionedCluster{store: store,
-		tieredCluster: startTiered(t, "varve.bucket.url="+urlOf(store), noUndelete, fastRetention, noTails)}
+		tieredCluster: startTiered(t, "varve.bucket.url="+urlOf(store),
+			without("varve.undelete.ms", "removed segments have to be deleted"), fastRetention, fastTails)}
 	c.create(fastUploads)
 	for i, key := range []string{forgotten, "bystander", forgotten} {
 		c.write(c.client, kgo.KeyStringRecord(key, third(i)))
@@ -79,10 +80,10 @@ func TestEraseInCompressedObjects(t *testing.T) {
 	}
 	c.deleteRecords(2)
 	c.awaitSwept(2, `SELECT count(*) FROM remote_segment WHERE state = 3`)
-	c.wantVersionsWith(forgotten, 2)
+	c.wantSegmentVersionsWith(forgotten, 2)
 	c.expect(true, "erase flights --key "+forgotten)
 	c.wantVersionsWith(forgotten, 0)
-	c.wantVersionsWith("bystander", 1) // it was not taken for damaged
+	c.wantSegmentVersionsWith("bystander", 1) // it was not taken for damaged
 }
 
 func incompressible(int) string {

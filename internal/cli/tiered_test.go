@@ -29,12 +29,22 @@ const (
 	fastBackups   = "varve.backup.interval.ms=150"
 	fastRetention = "log.retention.check.interval.ms=50"
 	fastCleaner   = "log.cleaner.backoff.ms=50"
-	noUndelete    = "varve.undelete.ms=0"
+	fastTails     = "varve.tail.interval.ms=20"
 	keepRecords   = "log.retention.ms=-1"
 )
 
 // without returns the setting that switches a default feature off.
-func without(name, reason string) string { return name + "=0" }
+func without(name, reason string) string { return name + "=" + off(reason) }
+
+// withLines is withSettings for settings that are name=value.
+func withLines(lines []string) testcluster.ClusterOption {
+	settings := map[string]string{}
+	for _, line := range lines {
+		name, value, _ := strings.Cut(line, "=")
+		settings[name] = value
+	}
+	return withSettings(settings)
+}
 
 // Settings of topics.
 const (
@@ -66,6 +76,7 @@ type tieredCluster struct {
 	settings []string // of all brokers, as name=value
 	killable bool     // the brokers are subprocesses
 
+	built   *testcluster.Cluster // nil before the first broker
 	brokers []*program
 	logDirs []string
 
@@ -100,21 +111,19 @@ func startKillable(t *testing.T, settings ...string) *tieredCluster {
 func (c *tieredCluster) addBroker(own ...string) *tieredCluster {
 	c.t.Helper()
 	i := len(c.brokers)
-	addr := testcluster.FreeAddress(c.t)
-	settings := map[string]string{"node.id": fmt.Sprint(i + 1), "varve.metadata.url": c.url,
-		"listeners": "PLAINTEXT://" + addr, "varve.bucket.url": "file://" + c.bucket,
-		"remote.log.manager.task.interval.ms": "50", "varve.metadata.standby.lag.ms": "0"}
-	for _, setting := range slices.Concat(c.settings, own) {
-		name, value, _ := strings.Cut(setting, "=")
-		settings[name] = value
+	if i == 0 {
+		options := []testcluster.ClusterOption{testcluster.Brokers(0), testcluster.Database(c.url),
+			testcluster.BucketDir(c.bucket), withLines(c.settings)}
+		if c.killable {
+			options = append(options, asProcesses(c.t))
+		}
+		c.built = buildCluster(c.t, options...)
 	}
-	config := writeBrokerConfig(c.t, settings)
-	c.brokers = append(c.brokers, nil)
-	c.logDirs = append(c.logDirs, filepath.Join(filepath.Dir(config), "log"))
-	c.start(i)
+	c.brokers = append(c.brokers, runBroker(c.t, c.built.Add(c.t, withLines(own))))
+	c.logDirs = append(c.logDirs, c.built.LogDir(i+1))
 
 	if i == 0 {
-		c.addr, c.config = addr, config
+		c.addr, c.config = c.built.Address(1), c.built.ConfigFile(1)
 		c.client = c.newClient()
 		c.admin = kadm.NewClient(c.client)
 	}
@@ -124,11 +133,19 @@ func (c *tieredCluster) addBroker(own ...string) *tieredCluster {
 // start starts the first broker (0), or a later one, on its disk.
 func (c *tieredCluster) start(broker int) {
 	c.t.Helper()
-	if c.killable {
-		useProcesses(c.t)
-		defer setenv(c.t, asProgram, "") // commands need none
-	}
-	c.brokers[broker], _ = startConfigured(c.t, configOf(c.logDirs[broker]))
+	c.brokers[broker] = runBroker(c.t, c.built.Broker(broker+1))
+}
+
+// reconfigure changes settings, which are name=value, for the next start of the present brokers.
+func (c *tieredCluster) reconfigure(settings ...string) {
+	c.t.Helper()
+	c.built.Reconfigure(c.t, withLines(settings))
+}
+
+// blockTails keeps the records that are written from now on out of tail objects, until lose.
+func (c *tieredCluster) blockTails() {
+	c.t.Helper()
+	c.built.BlockTails(c.t)
 }
 
 // lose ends all brokers, and returns when they are gone.
@@ -141,6 +158,7 @@ func (c *tieredCluster) lose() {
 			p.stop(c.t)
 		}
 	}
+	c.built.UnblockTails(c.t)
 }
 
 // tryRestore runs varve restore into a database. It does not wait for signs of life.

@@ -48,8 +48,9 @@ func (c *versionedCluster) allow() { c.refuse.Store(new(buckettest.Forbids())) }
 // from the bucket. The first and the last have the key.
 func startWithHistory(t *testing.T, bucket string) *tieredCluster {
 	t.Helper()
-	c := startTiered(t, "varve.bucket.url="+bucket, "varve.undelete.ms=0", "log.retention.check.interval.ms=50",
-		noTails)
+	c := startTiered(t, "varve.bucket.url="+bucket,
+		without("varve.undelete.ms", "removed segments have to be deleted"), "log.retention.check.interval.ms=50",
+		fastTails)
 	c.create("varve.upload.max.age.ms=1000")
 	for i, keys := range [][]string{{forgotten, "a"}, {"bystander", "b"}, {forgotten, "c"}} {
 		c.produce(c.client, keys...)
@@ -69,6 +70,17 @@ func (c *versionedCluster) wantVersionsWith(text string, want int) []string {
 	return found
 }
 
+// wantSegmentVersionsWith counts only versions of segments: whether a record is shipped before its
+// upload depends on timing. It returns those of tail objects, too.
+func (c *versionedCluster) wantSegmentVersionsWith(text string, want int) []string {
+	c.t.Helper()
+	found := c.store.VersionsWith(text)
+	if got := strings.Count(strings.Join(found, " "), ".log?"); got != want {
+		c.t.Fatalf("%d versions of segments have %s, want %d: %q", got, text, want, found)
+	}
+	return found
+}
+
 func idOfErasure(said string) string {
 	return regexp.MustCompile(`erasure (\S+) has begun`).FindStringSubmatch(said)[1]
 }
@@ -81,11 +93,11 @@ func TestEraseDeletesOldVersions(t *testing.T) {
 	c := startVersioned(t)
 	const erase = "erase flights --key " + forgotten
 	c.expect(true, erase+" --dry-run", "0 to 0", "?versionId=", "4 to 4")
-	c.wantVersionsWith(forgotten, 2)
+	c.wantSegmentVersionsWith(forgotten, 2)
 
 	c.refuse.Store(new(forbidsVersions(http.MethodDelete)))
 	locked := c.expect(false, erase, "NOT COMPLETE", "Object Lock")
-	for _, version := range c.wantVersionsWith(forgotten, 2) {
+	for _, version := range c.wantSegmentVersionsWith(forgotten, 2) {
 		if !regexp.MustCompile(`kept +` + regexp.QuoteMeta(strings.TrimPrefix(version, "p/"))).MatchString(locked) {
 			t.Errorf("version %s is not named in\n%s", version, locked)
 		}
@@ -95,7 +107,7 @@ func TestEraseDeletesOldVersions(t *testing.T) {
 	c.store.SetVersioning("Suspended")
 	c.expect(true, erase, "deleted", "0 to 0", "4 to 4")
 	c.wantVersionsWith(forgotten, 0)
-	c.wantVersionsWith("bystander", 1)
+	c.wantSegmentVersionsWith("bystander", 1)
 	c.expectRecords("flights", "5:c")
 	c.expect(true, "erase flights --receipt "+idOfErasure(locked))
 }
@@ -128,7 +140,7 @@ func TestEraseClaimsNothingOfUnknownVersions(t *testing.T) {
 	c.wantVersionsWith(forgotten, 0)
 
 	c.sql.Exec(t, `UPDATE erasure_partition SET versions = DEFAULT`)
-	c.expect(false, "erase flights --receipt "+idOfErasure(said), "brokers of an earlier release")
+	c.expect(false, "erase flights --receipt "+idOfErasure(said), "of an earlier release")
 }
 
 // TestEraseInVersionsAndAFork: an object stays for a fork, whose deletion then turns it into an old
@@ -163,7 +175,7 @@ func TestEraseKeepsTheLastCopyOfOtherRecords(t *testing.T) {
 	c := startVersioned(t)
 	c.sql.Exec(t, `UPDATE remote_segment SET state = 2, claimed_until = now() + interval '1 day' WHERE base_offset = 0`)
 	c.expect(false, "erase flights --key "+forgotten, "remove their delete markers")
-	c.wantVersionsWith("about a", 1)
+	c.wantSegmentVersionsWith("about a", 1)
 }
 
 // TestEraseUnderObjectLock is TestEraseDeletesOldVersions with a real store.
@@ -176,7 +188,7 @@ func TestEraseUnderObjectLock(t *testing.T) {
 	s.LockedBucket(t, "locked")
 	c := startWithHistory(t, "s3://locked/p?endpoint=http://"+s.Endpoint)
 	said := c.expect(false, "erase flights --key "+forgotten, "Object Lock", "NOT COMPLETE")
-	if strings.Count(said, "?versionId=") != 2 {
+	if strings.Count(said, ".log?versionId=") != 2 {
 		t.Errorf("the receipt says\n%s", said)
 	}
 	c.expect(true, "erase flights --key nobody")

@@ -17,7 +17,7 @@ import (
 func TestForkOutlivesTheOriginal(t *testing.T) {
 	t.Parallel()
 	const few, all, cut = 8, 18, 13
-	c := startTiered(t, noUndelete, fastRetention)
+	c := startTiered(t, without("varve.undelete.ms", "only forks may keep objects"), fastRetention)
 	c.create()
 
 	// The first records are larger than a chunk of the bucket, which the fork shares.
@@ -66,7 +66,7 @@ func TestForkOutlivesTheOriginal(t *testing.T) {
 // of the other one are removed. The fork has what is left.
 func TestRetentionWhileAForkWaits(t *testing.T) {
 	t.Parallel()
-	c := startTiered(t, noUndelete, fastRetention)
+	c := startTiered(t, without("varve.undelete.ms", "only forks may keep objects"), fastRetention)
 	_, err := c.admin.CreateTopic(t.Context(), 2, 1, nil, "trains")
 	check(t, err)
 	client := c.newClient(kgo.TransactionalID("open"), kgo.RecordPartitioner(kgo.ManualPartitioner()))

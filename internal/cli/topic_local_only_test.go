@@ -15,7 +15,8 @@ func TestATrimOfATopicWithoutUploadsIsUndone(t *testing.T) {
 	testenv.CI(t)
 	t.Parallel()
 	// The disk of the test may be more than half full.
-	c := startTiered(t, fastRetention, "varve.undelete.disk.max.percent=100", "varve.log.dir.free.min.bytes=0")
+	c := startTiered(t, fastRetention, "varve.undelete.disk.max.percent=100",
+		without("varve.log.dir.free.min.bytes", "the machine's disk may be nearly full"))
 	c.create("remote.storage.enable=false")
 	c.produce(c.client, "first", forgotten, "last")
 	c.deleteRecords(3)

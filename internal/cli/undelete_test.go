@@ -280,9 +280,11 @@ func TestADeletedTopicAfterLostDisks(t *testing.T) {
 	for _, archived := range []bool{false, true} {
 		t.Run(fmt.Sprint("archived=", archived), func(t *testing.T) {
 			t.Parallel()
-			c := startTiered(t, noTails, fastBackups)
+			c := startTiered(t, fastTails, fastBackups)
 			c.create(smallSegments)
-			c.fill(large, 0, 2)
+			c.fill(large, 0, 1)
+			c.blockTails()
+			c.fill(large, 1, 2)
 			awaitTiered(t, c.client, 1)
 			c.commit(2)
 			c.deleteTopic("flights")
@@ -305,9 +307,11 @@ func TestADeletedTopicAfterLostDisks(t *testing.T) {
 // A partition loses its only disk while Postgres lives. Its group must not skip the new records.
 func TestAnUncleanElectionSetsGroupsBack(t *testing.T) {
 	t.Parallel()
-	c := startTiered(t, noTails)
+	c := startTiered(t, fastTails)
 	c.create(smallSegments, "unclean.leader.election.enable=true")
-	c.fill(large, 0, 2)
+	c.fill(large, 0, 1)
+	c.blockTails()
+	c.fill(large, 1, 2)
 	awaitTiered(t, c.client, 1)
 	c.commit(2)
 
@@ -330,15 +334,16 @@ func (c *tieredCluster) removeBackupsAfter(moment time.Time) {
 	}
 }
 
-// Since the backup, a topic was deleted and made again under its name.
+// Since the backup, a topic was deleted and made again under its name. No tail object says so.
 func TestARestoreFindsANamesake(t *testing.T) {
 	t.Parallel()
-	c := startTiered(t, noTails, fastBackups)
+	c := startTiered(t, fastTails, fastBackups)
 	c.create(fastUploads)
 	mustProduce(t, c.client, "old")
 	awaitTiered(t, c.client, 1)
 	c.sql.Exec(t, `INSERT INTO acl VALUES ('id', 2, 3, 'flights', 'User:eve', '*', 3, false)`) // denies READ
 	moment := backedUpMoment(t, c.brokers[0])
+	c.blockTails()
 	c.deleteTopic("flights")
 	c.create(fastUploads)
 	c.write(c.newClient(), valueTo("flights", "new"))
