@@ -6,6 +6,8 @@ import (
 	"log/slog"
 	"sync/atomic"
 
+	"golang.org/x/sync/semaphore"
+
 	"varve/internal/bucket/objstore"
 )
 
@@ -13,7 +15,7 @@ import (
 type Config struct {
 	// Open returns the driver. Requests call it, possibly concurrently, until it and Verify have succeeded once.
 	Open func(context.Context) (objstore.Bucket, error)
-	// Verify gets a temporary Handle of the driver, before any request uses that. It may be nil.
+	// Verify gets a temporary Handle of the driver, before any request uses that. Calls do not overlap. May be nil.
 	Verify func(context.Context, *Handle) error
 
 	// Source is the bucket from which a clone reads the missing objects whose keys InSource accepts. It is never
@@ -27,6 +29,7 @@ type Config struct {
 type Handle struct {
 	cfg       Config
 	driver    *atomic.Pointer[objstore.Bucket] // holds nil until connected
+	verifying *semaphore.Weighted              // held during Config.Verify
 	metrics   *metrics                         // may be nil
 	readOnly  bool
 	owner     objstore.Owner
@@ -38,7 +41,7 @@ func New(cfg Config) *Handle {
 	if cfg.Source != nil {
 		cfg.Source = cfg.Source.ReadOnly()
 	}
-	h := &Handle{cfg: cfg, driver: new(atomic.Pointer[objstore.Bucket])}
+	h := &Handle{cfg: cfg, driver: new(atomic.Pointer[objstore.Bucket]), verifying: semaphore.NewWeighted(1)}
 	h.ownership = objstore.NewOwnership(h, objstore.Owner{}, nil)
 	return h
 }
@@ -69,7 +72,14 @@ func (h *Handle) Connect(ctx context.Context) error {
 		}
 	}
 	driver, err := h.cfg.Open(ctx)
-	if err == nil && h.cfg.Verify != nil {
+	if err == nil {
+		err = h.verifying.Acquire(ctx, 1)
+	}
+	if err != nil {
+		return err
+	}
+	defer h.verifying.Release(1)
+	if h.cfg.Verify != nil && h.driver.Load() == nil {
 		err = h.cfg.Verify(ctx, connected(h.cfg, driver))
 	}
 	if err == nil {

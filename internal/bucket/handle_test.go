@@ -5,6 +5,8 @@ import (
 	"errors"
 	"io"
 	"slices"
+	"sync"
+	"sync/atomic"
 	"testing"
 
 	"github.com/google/uuid"
@@ -67,6 +69,25 @@ func TestUnreachableIsNeverUnsupported(t *testing.T) {
 		if err != nil || len(versions) != 1 || !keeps {
 			t.Errorf("once connected: %v, %t, %v", versions, keeps, err)
 		}
+	}
+}
+
+func TestConcurrentRequestsVerifyOnce(t *testing.T) {
+	t.Parallel()
+	var opening, requests sync.WaitGroup
+	var verified atomic.Int32
+	h := New(Config{Verify: func(context.Context, *Handle) error { verified.Add(1); return nil },
+		Open: func(context.Context) (objstore.Bucket, error) { opening.Done(); opening.Wait(); return capable{}, nil }})
+	opening.Add(4)
+	for range 4 {
+		requests.Go(func() {
+			if err := h.Copy(t.Context(), "a", "b"); err != nil {
+				t.Error(err)
+			}
+		})
+	}
+	if requests.Wait(); verified.Load() != 1 {
+		t.Errorf("verified %d times", verified.Load())
 	}
 }
 
