@@ -39,6 +39,16 @@ type Receipt struct {
 	DeadLetterTopics []DeadLetterTopic `json:"dead_letter_topics,omitempty"`
 	// Table is the topic's table, if the erasure has been through files of it.
 	Table string `json:"table,omitempty"`
+	// NotChecked is what no erasure searches in the bucket. Complete says nothing about it.
+	NotChecked []inventory.Unchecked `json:"not_checked,omitempty"`
+}
+
+// notSearched is Receipt.NotChecked. S3 lets nobody read the parts of an upload, and Postgres forgets whose objects a
+// fork has shared.
+var notSearched = []inventory.Unchecked{
+	{Kind: inventory.Segments, Reason: "incomplete multipart uploads, also of tables: abort them by a lifecycle rule"},
+	{Kind: inventory.Segments, Reason: "noncurrent versions of other topics, such as a fork's original: erase there " +
+		"too, or expire them by a lifecycle rule"},
 }
 
 type receiptPartition struct {
@@ -172,7 +182,7 @@ func newReceipt(s postgres.ErasureState, places []postgres.ErasedPlace, related 
 		r.Places = append(r.Places, place)
 		leave(place.KeptBecause)
 	}
-	r.Complete = erased && len(r.Left) == 0
+	r.Complete, r.NotChecked = erased && len(r.Left) == 0, notSearched
 	return r
 }
 

@@ -112,6 +112,9 @@ func TestReceiptIsTheSameOnEveryRoute(t *testing.T) {
 			id := eraseReceipt(t, true, routes[0], "--key", "alice").ID.String()
 			compare := func(complete bool) {
 				want := eraseReceipt(t, complete, routes[0], "--receipt", id)
+				if !strings.Contains(fmt.Sprint(want.NotChecked), "multipart") {
+					t.Errorf("not checked: %v", want.NotChecked)
+				}
 				for _, route := range routes[1:] {
 					if got := eraseReceipt(t, complete, route, "--receipt", id); !reflect.DeepEqual(got, want) {
 						t.Errorf("with %s: %+v, want %+v", route[0], got, want)

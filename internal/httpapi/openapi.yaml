@@ -743,6 +743,15 @@ components:
         table: {type: string, description: "The topic's table, if the erasure has been through files of it."}
         left: {type: array, items: {type: string}, description: Why it is not complete.}
         other_topics: {type: array, items: {type: string}, description: Topics that may have the same records.}
+        not_checked:
+          type: array
+          description: What no erasure searches in the bucket. `complete` says nothing about it.
+          items:
+            type: object
+            required: [kind, reason]
+            properties:
+              kind: {type: string}
+              reason: {type: string}
         deleted_namesakes: {type: array, items: {type: string, format: uuid}, description: Values for `topic_id`.}
         dead_letter_topics: {$ref: '#/components/schemas/DeadLetterTopics'}
     DeadLetterTopics:

@@ -169,6 +169,9 @@ func (r *ShownReceipt) conclusion() (lines []string) {
 	for _, t := range r.DeadLetterTopics {
 		lines = append(lines, deadLetterAdvice(t))
 	}
+	for _, u := range r.NotChecked {
+		lines = append(lines, "not checked: "+u.Reason)
+	}
 
 	switch {
 	case r.DryRun:
