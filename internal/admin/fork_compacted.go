@@ -59,15 +59,11 @@ func (f *forkRun) followCopy(ctx context.Context, p *forkedPartition) error {
 	if _, _, lacks := firstGap(p.rows, p.start, p.end); !lacks {
 		return nil
 	}
-	im, err := f.store.Snapshot(ctx)
+	start, err := f.logStart(ctx, p)
 	if err != nil {
 		return err
 	}
-	is := im.Partition(p.TopicPartition)
-	if is == nil {
-		return fmt.Errorf("topic %s was deleted meanwhile", f.topic)
-	}
-	p.start = is.LogStartOffset
+	p.start = start
 	if from, to, lacks := firstGap(p.rows, p.start, p.end); lacks {
 		return fmt.Errorf("the copy in the bucket lacks offsets %s, so a fork could lack keys, or have deleted ones. "+
 			"A leader that has these records uploads a new copy", textfmt.OffsetRange(from, to))

@@ -14,6 +14,19 @@ import (
 // Uploads pass a damaged segment (docs/design/0002-damage.md). So the end of the bucket does not
 // prove that it has all records before, and commands that make a topic of them look for gaps.
 
+// logStart reads the current log start offset of p.
+func (f *forkRun) logStart(ctx context.Context, p *forkedPartition) (int64, error) {
+	im, err := f.store.Snapshot(ctx)
+	if err != nil {
+		return 0, err
+	}
+	is := im.Partition(p.TopicPartition)
+	if is == nil {
+		return 0, fmt.Errorf("topic %s was deleted meanwhile", f.topic)
+	}
+	return is.LogStartOffset, nil
+}
+
 // refuseGap fails if the fork would lack records of p that lie before one of p.rows. It does not
 // wait for them, because a repair may need an operator. followCopy checks compacted topics.
 func (f *forkRun) refuseGap(ctx context.Context, p *forkedPartition) error {
@@ -26,15 +39,11 @@ func (f *forkRun) refuseGap(ctx context.Context, p *forkedPartition) error {
 	}
 
 	// Retention may have taken these offsets since the command has read the log start.
-	im, err := f.store.Snapshot(ctx)
+	start, err := f.logStart(ctx, p)
 	if err != nil {
 		return err
 	}
-	is := im.Partition(p.TopicPartition)
-	if is == nil {
-		return fmt.Errorf("topic %s was deleted meanwhile", f.topic)
-	}
-	start := max(p.start, is.LogStartOffset)
+	start = max(p.start, start)
 	from, to, lacks := firstGap(p.rows, start, end)
 	if !lacks {
 		return nil

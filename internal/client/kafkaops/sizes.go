@@ -3,7 +3,6 @@ package kafkaops
 import (
 	"context"
 
-	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -14,18 +13,8 @@ import (
 // what a fork shares with its source. A segment that is in both places counts in both.
 type PartitionSize struct{ Disk, Bucket *int64 }
 
-// Sizes returns the size of each partition of topics; none: of all that the caller may describe.
-// Topics that do not exist are left out. Sizes are unknown where there is no leader, or where it
-// does not respond or runs an earlier version. It fails only if the topics cannot be listed.
-func Sizes(ctx context.Context, client *kgo.Client, topics ...string) (map[string]map[int32]PartitionSize, error) {
-	listed, err := kadm.NewClient(client).ListTopicsWithInternal(ctx, topics...)
-	if err != nil {
-		return nil, err
-	}
-	return SizesOf(ctx, client, Partitions(listed)), nil
-}
-
-// SizesOf is Sizes for partitions that the caller has listed.
+// SizesOf returns the size of each partition. It is unknown where there is no leader, or where that does not
+// respond or runs an earlier version.
 func SizesOf(ctx context.Context, client *kgo.Client, partitions []PartitionInfo) map[string]map[int32]PartitionSize {
 	return sizesOf(ctx, Direct(client), partitions)
 }

@@ -89,15 +89,6 @@ func readDirectoryOnce(ctx context.Context, b objstore.Bucket, at Info) (*Object
 	return o, objectError("decode", at.Key, err)
 }
 
-// ReadSlice fetches and checks the batches of one slice of an object.
-func ReadSlice(ctx context.Context, b objstore.Bucket, at Info, s *Slice) ([]byte, error) {
-	data, err := get(ctx, b, at, s.Position, s.Bytes)
-	if err != nil {
-		return nil, err
-	}
-	return data, objectError("decode", at.Key, s.Check(data))
-}
-
 // get reads what the object has of a range. A body that ends early is an error, but not damage.
 func get(ctx context.Context, b objstore.Bucket, at Info, offset, length int64) ([]byte, error) {
 	if length = min(length, at.Size-offset); length <= 0 {
