@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"varve/commitlog/record"
-	"varve/internal/base/vfs"
+	"varve/internal/test/crashfs"
 	"varve/internal/test/testenv"
 )
 
@@ -23,7 +23,7 @@ func TestPowerLossUnderCompaction(t *testing.T) {
 	testenv.NoRace(t)
 	root := t.TempDir()
 	now := time.UnixMilli(1_700_000_000_000)
-	j := vfs.NewJournal(root)
+	j := crashfs.NewJournal(root)
 	d := openDir(t, root, DirOptions{ClusterID: "c", NodeID: 1, FS: j.FS()})
 	l := openLog(t, d, "topic-0", compacted())
 
@@ -89,7 +89,7 @@ func TestACrashBetweenCompactionAndATruncation(t *testing.T) {
 	cfg := compacted()
 	cfg.SegmentBytes = 100 // a batch each
 	root := t.TempDir()
-	j := vfs.NewJournal(root)
+	j := crashfs.NewJournal(root)
 	l := openLog(t, openDir(t, root, DirOptions{ClusterID: "c", NodeID: 1, FS: j.FS()}), "topic-0", cfg)
 	for i := range 6 {
 		mustAppend(t, l, record.NewBuilder().Add(1, []byte("key"), fmt.Appendf(nil, "value %d", i)).Build(), 1)
@@ -131,7 +131,7 @@ func TestACrashBetweenCompactionAndATruncation(t *testing.T) {
 // written.
 func TestACrashAfterATruncationBelowCompaction(t *testing.T) {
 	root := t.TempDir()
-	j := vfs.NewJournal(root)
+	j := crashfs.NewJournal(root)
 	d := openDir(t, root, DirOptions{NodeID: 1, FS: j.FS()})
 	l := openLog(t, d, "topic-0", compacted())
 	write := func() {

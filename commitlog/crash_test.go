@@ -14,7 +14,7 @@ import (
 	"github.com/google/uuid"
 
 	"varve/commitlog/record"
-	"varve/internal/base/vfs"
+	"varve/internal/test/crashfs"
 	"varve/internal/test/testenv"
 )
 
@@ -59,7 +59,7 @@ func modelAt(events []crashEvent, n int) (m crashModel) {
 // crashRun drives one log over a journal and notes what happens when.
 type crashRun struct {
 	t      *testing.T
-	j      *vfs.Journal
+	j      *crashfs.Journal
 	l      *Log
 	mu     sync.Mutex
 	events []crashEvent
@@ -134,7 +134,7 @@ func TestPowerLossAtAnyOperation(t *testing.T) {
 
 func testPowerLoss(t *testing.T, adjust func(d *Dir)) {
 	root := t.TempDir()
-	r := &crashRun{t: t, j: vfs.NewJournal(root)}
+	r := &crashRun{t: t, j: crashfs.NewJournal(root)}
 	cfg := DefaultConfig()
 	cfg.SegmentBytes = 1500
 	cfg.IndexIntervalBytes = 200
@@ -251,7 +251,7 @@ func checkCrashed(t *testing.T, when, path string, cfg Config, m crashModel) {
 // records that it has.
 func TestEpochsOfATruncatedHistory(t *testing.T) {
 	root := t.TempDir()
-	j := vfs.NewJournal(root)
+	j := crashfs.NewJournal(root)
 	l := openLog(t, openDir(t, root, DirOptions{NodeID: 1, FS: j.FS()}), "topic-0", DefaultConfig())
 	replicate := func(epochs ...int32) {
 		t.Helper()
@@ -295,7 +295,7 @@ func TestEpochsOfATruncatedHistory(t *testing.T) {
 // for the new one's records.
 func TestANewTopicIsNotTheOldOne(t *testing.T) {
 	root := t.TempDir()
-	j := vfs.NewJournal(root)
+	j := crashfs.NewJournal(root)
 	d := openDir(t, root, DirOptions{NodeID: 1, FS: j.FS()})
 	old := openLog(t, d, "topic-0", DefaultConfig())
 	for i := range int32(10) {

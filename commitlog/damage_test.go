@@ -18,6 +18,7 @@ import (
 
 	"varve/commitlog/record"
 	"varve/internal/base/vfs"
+	"varve/internal/test/crashfs"
 	"varve/internal/test/testenv"
 )
 
@@ -405,7 +406,7 @@ func TestRepair(t *testing.T) {
 // after a crash.
 func TestPowerLossUnderRepair(t *testing.T) {
 	root := t.TempDir()
-	j := vfs.NewJournal(root)
+	j := crashfs.NewJournal(root)
 	d := openDir(t, root, DirOptions{ClusterID: "c", NodeID: 1, FS: j.FS()})
 	l := openLog(t, d, "topic-0", smallSegments())
 	for i := range 20 {

@@ -16,13 +16,14 @@ import (
 	"varve/commitlog/internal/journal"
 	"varve/commitlog/record"
 	"varve/internal/base/vfs"
+	"varve/internal/test/crashfs"
 	"varve/internal/test/testenv"
 )
 
 // A journalRig is a directory with a journal, whose power can be cut, and one log that has records only there.
 type journalRig struct {
 	t    *testing.T
-	disk *vfs.Journal
+	disk *crashfs.Journal
 	d    *Dir
 	l    *Log
 }
@@ -39,7 +40,7 @@ func openJournaled(t testing.TB, path string, fs *vfs.FS) *Dir {
 
 func newJournalRig(t *testing.T) *journalRig {
 	root := t.TempDir()
-	r := &journalRig{t: t, disk: vfs.NewJournal(root)}
+	r := &journalRig{t: t, disk: crashfs.NewJournal(root)}
 	r.d = openJournaled(t, root, r.disk.FS())
 	r.l = openLog(t, r.d, "topic-0", DefaultConfig())
 	writeDurably(t, r.l, "a", "secret", "c", "d")
@@ -171,7 +172,7 @@ func TestPowerLossDuringReplay(t *testing.T) {
 	writeDurably(t, r.l, "x", "y")
 
 	crashed, root := r.crash(), t.TempDir()
-	disk := vfs.NewJournal(root)
+	disk := crashfs.NewJournal(root)
 	fs := disk.FS()
 	succeed(t, fs.Mkdir(filepath.Join(root, "topic-0")))
 	succeed(t, filepath.WalkDir(crashed, func(path string, e os.DirEntry, err error) error {
@@ -329,7 +330,7 @@ func TestFaultsOfTheJournal(t *testing.T) {
 func TestManyLogsShareAJournal(t *testing.T) {
 	t.Parallel()
 	root, seed := t.TempDir(), testenv.Seed(t)
-	r := &journalRig{t: t, disk: vfs.NewJournal(root)}
+	r := &journalRig{t: t, disk: crashfs.NewJournal(root)}
 	d := openJournaled(t, root, r.disk.FS())
 	d.journal.limit = 20_000
 	d.files.limit = 10

@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"varve/commitlog/record"
-	"varve/internal/base/vfs"
+	"varve/internal/test/crashfs"
 )
 
 // checkLacking compares what a log lacks; want -1: nothing.
@@ -195,7 +195,7 @@ func TestARottenMarkerEndsItsTransaction(t *testing.T) {
 // back without what was before it.
 func TestPowerLossUnderTheTruncationOfDamage(t *testing.T) {
 	root := t.TempDir()
-	j := vfs.NewJournal(root)
+	j := crashfs.NewJournal(root)
 	d := openDir(t, root, DirOptions{NodeID: 1, FS: j.FS()})
 	l := openLog(t, d, "topic-0", DefaultConfig())
 	for range 10 {

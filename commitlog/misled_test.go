@@ -12,6 +12,7 @@ import (
 
 	"varve/commitlog/record"
 	"varve/internal/base/vfs"
+	"varve/internal/test/crashfs"
 	"varve/internal/test/testenv"
 )
 
@@ -19,7 +20,7 @@ import (
 // and snapshots that recovery has made while the file was damaged.
 type misledLog struct {
 	root    string
-	journal *vfs.Journal
+	journal *crashfs.Journal
 	aborted []AbortedTxn // what the log has listed before the damage
 }
 
@@ -34,7 +35,7 @@ func mislead(t *testing.T) *misledLog {
 		}
 	}
 	m := &misledLog{root: t.TempDir()}
-	m.journal = vfs.NewJournal(m.root)
+	m.journal = crashfs.NewJournal(m.root)
 	fs := m.journal.FS()
 	d := openDir(t, m.root, DirOptions{NodeID: 1, FS: fs})
 	l := openLog(t, d, "topic-0", DefaultConfig())

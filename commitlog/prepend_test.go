@@ -13,7 +13,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
-	"varve/internal/base/vfs"
+	"varve/internal/test/crashfs"
 	"varve/internal/test/testenv"
 )
 
@@ -181,7 +181,7 @@ func TestPowerLossWhileALogComesBack(t *testing.T) {
 	b := upload(t, compactedLog(t))
 	root := t.TempDir()
 	now := time.UnixMilli(1_700_000_000_000)
-	j := vfs.NewJournal(root)
+	j := crashfs.NewJournal(root)
 	l := openLog(t, openDir(t, root, DirOptions{ClusterID: "c", NodeID: 1, FS: j.FS()}), "topic-0", compacted())
 	if err := l.Reset(b.end, b.epochs, b.segments[len(b.segments)-1].ProducerSnapshot); err != nil {
 		t.Fatal(err)

@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"varve/commitlog/record"
-	"varve/internal/base/vfs"
+	"varve/internal/test/crashfs"
 )
 
 // TestDamageTakesNothingElseWithIt: after a power loss, a sealed segment below the recovery point
@@ -16,7 +16,7 @@ import (
 // idempotent producers go on, and the bucket's copy repairs it.
 func TestDamageTakesNothingElseWithIt(t *testing.T) {
 	root := t.TempDir()
-	j := vfs.NewJournal(root)
+	j := crashfs.NewJournal(root)
 	l := openLog(t, openDir(t, root, DirOptions{NodeID: 1, FS: j.FS()}), "topic-0", smallSegments())
 	for i := range int32(40) {
 		mustAppend(t, l, producerBatch{id: 7, sequence: i * 3, n: 3}.build(), i/15)

@@ -12,14 +12,14 @@ import (
 	"testing"
 
 	"varve/commitlog/record"
-	"varve/internal/base/vfs"
+	"varve/internal/test/crashfs"
 	"varve/internal/test/testenv"
 )
 
 // killed is a log that was written, all of it durable, when its process was killed: each test
 // damages copies of its files.
 type killed struct {
-	j         *vfs.Journal
+	j         *crashfs.Journal
 	l         *Log // as it was
 	all       []record.Batch
 	positions []int64 // of the batches in the active segment
@@ -31,7 +31,7 @@ type killed struct {
 func kill(t *testing.T, cfg Config, highWatermark int64) *killed {
 	t.Helper()
 	root := t.TempDir()
-	k := &killed{j: vfs.NewJournal(root)}
+	k := &killed{j: crashfs.NewJournal(root)}
 	d := openDir(t, root, DirOptions{NodeID: 1, FS: k.j.FS()})
 	k.l = openLog(t, d, "topic-0", cfg)
 	for i := range int32(40) {

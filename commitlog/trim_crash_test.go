@@ -11,13 +11,14 @@ import (
 	"testing"
 
 	"varve/internal/base/vfs"
+	"varve/internal/test/crashfs"
 	"varve/internal/test/testenv"
 )
 
 // crashEach cuts the power after each operation of j from from on, and calls check with the
 // directory that is left and the number of operations that were done. What was not synced is lost,
 // or kept by chance. The short form takes turns among these ways; the long one tries each.
-func crashEach(t *testing.T, j *vfs.Journal, from int, check func(when, path string, n int)) {
+func crashEach(t *testing.T, j *crashfs.Journal, from int, check func(when, path string, n int)) {
 	t.Helper()
 	seed := testenv.Seed(t)
 	path := filepath.Join(t.TempDir(), "dir")
@@ -39,10 +40,10 @@ func crashEach(t *testing.T, j *vfs.Journal, from int, check func(when, path str
 
 // crashable is a log of about a dozen segments, all durable and with their index files, in a
 // journal.
-func crashable(t *testing.T) (*vfs.Journal, *Dir, *Log) {
+func crashable(t *testing.T) (*crashfs.Journal, *Dir, *Log) {
 	t.Helper()
 	root := t.TempDir()
-	j := vfs.NewJournal(root)
+	j := crashfs.NewJournal(root)
 	d := openDir(t, root, DirOptions{ClusterID: "c", NodeID: 1, FS: j.FS()})
 	l := openLog(t, d, "topic-0", smallSegments())
 	for i := range 40 {

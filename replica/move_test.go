@@ -19,6 +19,7 @@ import (
 	"varve/commitlog/record"
 	"varve/internal/base/vfs"
 	"varve/internal/config"
+	"varve/internal/test/crashfs"
 	"varve/internal/test/testenv"
 	"varve/metadata"
 )
@@ -346,7 +347,7 @@ func TestPowerLossWhileALogMoves(t *testing.T) {
 	testenv.NoRace(t)
 	t.Parallel()
 	root := t.TempDir()
-	j := vfs.NewJournal(root)
+	j := crashfs.NewJournal(root)
 
 	var mu sync.Mutex
 	var acks []acknowledged

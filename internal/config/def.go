@@ -1,6 +1,7 @@
 package config
 
 import (
+	"cmp"
 	"slices"
 )
 
@@ -118,3 +119,8 @@ func unprefixedDef(name string) (Def, bool) {
 	}
 	return d, ok
 }
+
+func byName(a, b Def) int { return cmp.Compare(a.Name, b.Name) }
+
+var typeNames = [...]string{Boolean: "boolean", String: "string", Int: "int", Short: "short", Long: "long",
+	Double: "double", List: "list", Class: "class", Password: "password"}

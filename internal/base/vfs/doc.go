@@ -4,7 +4,7 @@
 // An FS made by [OS] goes straight to the kernel. An FS made by [Hooked] first shows every
 // operation that changes something to a hook, which may record it or refuse it: tests inject ENOSPC
 // and EIO that way, and rebuild what a power loss would have left on the disk after any operation
-// (see [Journal]). The hook is a nil check on the hot path.
+// (see internal/test/crashfs). The hook is a nil check on the hot path.
 //
 // What a crash may leave, and what the callers of this package have to defend against:
 //   - bytes written to a file survive for certain only after [File.Sync] of that file; without it

@@ -1,4 +1,5 @@
-package vfs
+// Package crashfs simulates a power loss after any file operation.
+package crashfs
 
 import (
 	"fmt"
@@ -9,6 +10,8 @@ import (
 	"slices"
 	"strings"
 	"sync"
+
+	"varve/internal/base/vfs"
 )
 
 // Journal records what happens below a directory and rebuilds what a power loss after any operation
@@ -18,7 +21,7 @@ type Journal struct {
 	root string
 	mu   struct {
 		sync.Mutex
-		ops []Op
+		ops []vfs.Op
 	}
 }
 
@@ -26,10 +29,10 @@ type Journal struct {
 func NewJournal(root string) *Journal { return &Journal{root: root} }
 
 // FS returns the file system whose operations below root are recorded.
-func (j *Journal) FS() *FS { return Hooked(j.record) }
+func (j *Journal) FS() *vfs.FS { return vfs.Hooked(j.record) }
 
-func (j *Journal) record(op Op) error {
-	if op.Kind == Read {
+func (j *Journal) record(op vfs.Op) error {
+	if op.Kind == vfs.Read {
 		return nil
 	}
 
@@ -54,7 +57,7 @@ type node struct {
 	dir               bool
 	children, durable map[string]*node // directories
 	data, synced      []byte           // files
-	unsynced          []Op             // writes and truncations since synced
+	unsynced          []vfs.Op         // writes and truncations since synced
 }
 
 func newNode(dir bool) *node {
@@ -105,8 +108,8 @@ func (j *Journal) find(root *node, path string) (parent *node, name string, at *
 
 // apply does to the tree below root what op did to the files. An operation that failed, because
 // what it was for is not there, changes nothing.
-func (j *Journal) apply(root *node, op Op) error {
-	if op.Kind == SyncAll {
+func (j *Journal) apply(root *node, op vfs.Op) error {
+	if op.Kind == vfs.SyncAll {
 		root.syncAll()
 		return nil
 	}
@@ -114,17 +117,17 @@ func (j *Journal) apply(root *node, op Op) error {
 	// First the operations on names, which may concern what does not exist.
 	parent, name, at := j.find(root, op.Path)
 	switch op.Kind {
-	case Create, Mkdir:
+	case vfs.Create, vfs.Mkdir:
 		if at == nil && parent != nil {
-			parent.children[name] = newNode(op.Kind == Mkdir)
+			parent.children[name] = newNode(op.Kind == vfs.Mkdir)
 		}
 		return nil
-	case Remove:
+	case vfs.Remove:
 		if parent != nil {
 			delete(parent.children, name)
 		}
 		return nil
-	case Rename:
+	case vfs.Rename:
 		if at == nil {
 			return nil // the caller was told
 		}
@@ -140,12 +143,12 @@ func (j *Journal) apply(root *node, op Op) error {
 		return nil
 	}
 	switch op.Kind {
-	case SyncDir:
+	case vfs.SyncDir:
 		at.durable = maps.Clone(at.children)
-	case Sync:
+	case vfs.Sync:
 		at.synced = slices.Clone(at.data)
 		at.unsynced = nil
-	case Write, Truncate:
+	case vfs.Write, vfs.Truncate:
 		at.data = play(at.data, op, len(op.Data))
 		at.unsynced = append(at.unsynced, op)
 	}
@@ -162,9 +165,9 @@ func (n *node) syncAll() {
 }
 
 // play applies a truncation, or the first n bytes of a write.
-func play(data []byte, op Op, n int) []byte {
+func play(data []byte, op vfs.Op, n int) []byte {
 	end := op.Offset + int64(n)
-	if op.Kind == Truncate {
+	if op.Kind == vfs.Truncate {
 		if op.Offset < int64(len(data)) {
 			return data[:op.Offset:op.Offset]
 		}

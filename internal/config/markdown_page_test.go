@@ -1,7 +1,6 @@
 package config
 
 import (
-	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -32,11 +31,6 @@ func Markdown() string {
 	unsupportedSections(&b, slices.Concat(settings, UnsupportedBrokerDefs(), TopicDefs()))
 	return b.String()
 }
-
-func byName(a, b Def) int { return cmp.Compare(a.Name, b.Name) }
-
-var typeNames = [...]string{Boolean: "boolean", String: "string", Int: "int", Short: "short", Long: "long",
-	Double: "double", List: "list", Class: "class", Password: "password"}
 
 func section(b *strings.Builder, title, about string, defs []Def) {
 	fmt.Fprintf(b, "\n## %s\n\n%s\n\n| setting | type | default | dynamic | broker default | meaning "+
