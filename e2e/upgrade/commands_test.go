@@ -3,6 +3,7 @@
 package upgrade
 
 import (
+	"cmp"
 	"regexp"
 	"slices"
 	"strings"
@@ -38,9 +39,11 @@ var (
 	flagLine   = regexp.MustCompile(`(?m)^ +(?:-\w, )?--([a-z-]+)(?: (\w+))?  +\S`)
 )
 
-// flagValues are values for the types of flags that the help names.
+// flagValues are values for the types of flags that the help names, or for one flag of a type.
 var flagValues = map[string]string{"int": "1", "int16": "1", "int32": "1", "int32Slice": "1", "float": "1",
-	"string": "x", "strings": "x", "stringArray": "x", "duration": "1s"}
+	"string": "x", "strings": "x", "stringArray": "x", "duration": "1s", "int64Slice": "1", "name": "x",
+	"regexp": "x", "version": "1", "percentage": "5%",
+	"--level value": "FULL", "--policy value": "LENIENT", "--mode value": "IMPORT"}
 
 // commandLines asks a program's help for the sub-commands below a path, each with all of its flags.
 func commandLines(t *testing.T, program string, path ...string) (lines [][]string) {
@@ -76,8 +79,8 @@ func allFlags(t *testing.T, path []string, help string) (words []string) {
 		if kind == "" {
 			continue
 		}
-		value, known := flagValues[kind]
-		if !known {
+		value := cmp.Or(flagValues[name+" "+kind], flagValues[kind])
+		if value == "" {
 			t.Errorf("varve %v %s: give its type %s a value in flagValues", path, name, kind)
 		}
 		words = append(words, value)

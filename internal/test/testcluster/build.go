@@ -43,13 +43,14 @@ func New(t testing.TB, options ...ClusterOption) *Cluster {
 	if cfg.dir == "" {
 		cfg.dir = t.TempDir()
 	}
-	if cfg.postgres == nil && cfg.all[databaseSetting] == "" {
+	given := cfg.all[databaseSetting] != ""
+	if cfg.postgres == nil && !given {
 		cfg.all[databaseSetting] = testpg.URL(t)
 	}
 
 	c := &Cluster{Dir: cfg.dir, Postgres: cfg.postgres, cfg: cfg}
 	c.setUpBucket(t)
-	if cfg.released { // the schema that is there is of this tree's version
+	if cfg.released && !given { // testpg has made the schema of this tree's version
 		testpg.Exec(t, c.DatabaseURL(), "DROP SCHEMA public CASCADE; CREATE SCHEMA public")
 	}
 	if cfg.enroll != nil {
