@@ -75,6 +75,7 @@ func TestAllStateIsClaimed(t *testing.T) {
 	c.RunJobs(t, "backup")
 	c.wantErased("after the restore")
 	c.wantFound(kept, `\.parquet$`)
+	c.StopAll(t) // before its new database is dropped
 	c.wantClaimed()
 }
 
