@@ -102,7 +102,8 @@ func checkRestorableDamage(t *testing.T, c *tieredCluster) {
 	report := filepath.Join(t.TempDir(), "report")
 	c.refuses("tier verify --max-rate 0 --report "+report,
 		`(?m)^flights-0, offsets 3 to 3 \(deleted topic\): .*\(once the topic is restored: the leader .*\n`+
-			`flights-0, offsets 0 to 0 \(removed records\): .*\(nothing replaces it\)\n(not checked .*\n)?.*\n.* 2 problems`)
+			`flights-0, offsets 0 to 0 \(removed records\): .*\(nothing replaces it\)\n`+
+			`(not checked .*\n)?.*\n.* 2 problems`)
 
 	lines, err := os.ReadFile(report)
 	for _, of := range []string{verify.OfDeletedTopic, verify.OfRemovedRecords} {

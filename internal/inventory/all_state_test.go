@@ -111,7 +111,8 @@ func (c *cluster) useBackups() {
 func (c *cluster) produce(client *kgo.Client, topic string, padding int) {
 	for _, r := range [][2]string{{erased, "nickname"}, {kept, "name"}} {
 		value := fmt.Appendf(nil, `{%q:%q,"padding":"%s"}`, r[1], r[0], bytes.Repeat([]byte("x"), padding))
-		c.check(client.ProduceSync(c.t.Context(), &kgo.Record{Topic: topic, Key: []byte(r[0]), Value: value}).FirstErr())
+		record := &kgo.Record{Topic: topic, Key: []byte(r[0]), Value: value}
+		c.check(client.ProduceSync(c.t.Context(), record).FirstErr())
 	}
 }
 

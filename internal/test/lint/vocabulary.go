@@ -14,6 +14,8 @@ var vocabulary = map[string]string{
 	"reason": "why something was decided, without anything having failed",
 	"hint":   "what the operator can do about it, or that nothing needs doing",
 
+	"not_checked": "kinds of state that a check has left out",
+
 	"topic":     "name of a topic",
 	"partition": "number of a partition, or topic-number",
 	"log":       "directory name of a partition's log: topic-number",
