@@ -81,7 +81,8 @@ func (r loginRig) tokens(t *testing.T) {
 
 	mustSay(t, "no deleted topic", as("admin", "varve", "topic deleted")...)
 	mustRefuse(t, "User:alice lacks", as("alice", "varve", "tier explain wages")...)
-	mustRefuse(t, "The token is invalid", as("admin", "other", "topic deleted")...)
+	mustRefuse(t, "invalid token", as("admin", "other", "topic deleted")...) // the brokers are asked for their id first
+	mustRefuse(t, "The token is invalid", append(as("admin", "other", "topic deleted"), "--brokers=")...)
 }
 
 func (r loginRig) profile(t *testing.T) {

@@ -34,7 +34,8 @@ func startTwoClusters(t *testing.T) (staging, production *namedCluster) {
 	staging, production = &namedCluster{}, &namedCluster{}
 	both, profiles := map[string]*namedCluster{"staging": staging, "production": production}, "profiles:\n"
 	for name, c := range both {
-		c.Cluster = testcluster.New(t, inprocess.Run(inprocess.NoDeleteGrace), testcluster.Brokers(1), testcluster.Registry(),
+		c.Cluster = testcluster.New(t, inprocess.Run(inprocess.NoDeleteGrace), testcluster.Brokers(1),
+			testcluster.Registry(),
 			testcluster.Settings("varve.api.erase.enable=true", "varve.console.local.enable=true",
 				"varve.backup.interval.ms=1000"))
 		id, _, err := postgres.ReadClusterID(t.Context(), c.DatabaseURL())

@@ -51,7 +51,7 @@ func conflict(a, b *address) error {
 
 // unverified refuses a, because it or chosen has reported no id.
 func unverified(chosen, a *address) error {
-	why := "one of them reports no cluster id"
+	why := "no cluster id is reported"
 	if err := cmp.Or(chosen.err, a.err); err != nil {
 		why = err.Error()
 	}
@@ -59,7 +59,7 @@ func unverified(chosen, a *address) error {
 	if a.source != kinds[a.kind].flag && (a.kind != adminKind || chosen.err == nil) {
 		remedy += ", or give " + kinds[a.kind].flag
 	}
-	return fmt.Errorf("cannot tell whether %s and %s are the same cluster: %s (%s)", chosen, a, remedy, why)
+	return fmt.Errorf("%s. Cannot tell whether %s and %s are the same cluster: %s", why, chosen, a, remedy)
 }
 
 // together reports whether two addresses were written side by side. A variable may be left over from other work.

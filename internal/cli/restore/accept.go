@@ -33,7 +33,8 @@ func acceptCommand() *cobra.Command {
 			if err := out.Check(); err != nil {
 				return err
 			}
-			if err := confirmation.Ask(cmd, &place, "The restore cannot be taken back afterwards. Accept it?"); err != nil {
+			const question = "The restore cannot be taken back afterwards. Accept it?"
+			if err := confirmation.Ask(cmd, &place, question); err != nil {
 				return err
 			}
 			return connect.Run(cmd, &place, httpapi.AcceptRestore, admin.AcceptRequest{}, out, out.Sentences(cmd))
