@@ -78,6 +78,9 @@ func TestEverySetting(t *testing.T) {
 
 		ofTopic, _, _ = strings.Cut(ofTopic, "\n## Group settings\n")
 		broker := defaults(t, ofBroker)
+		if _, known := broker["broker.id"]; known {
+			broker["broker.id"] = "1" // as node.id, of which it is the older name
+		}
 		var file strings.Builder
 		for name, value := range broker {
 			file.WriteString(name + "=" + value + "\n")

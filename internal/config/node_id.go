@@ -17,7 +17,7 @@ func (b *Broker) parseNodeID() []error {
 		return int32(n)
 	}
 	b.NodeID = number("node.id", "broker.id")
-	if other := number("broker.id", "node.id"); other != b.NodeID && other != NoNodeID {
+	if other := number("broker.id", "node.id"); other != b.NodeID {
 		return []error{fmt.Errorf("broker.id is %d, but node.id is %d: leave one of them out", other, b.NodeID)}
 	}
 	return nil
