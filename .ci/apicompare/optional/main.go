@@ -16,8 +16,13 @@ import (
 	"golang.org/x/tools/go/packages"
 )
 
-// exempt packages: test helpers, the frozen store, and the handle, which knows that drivers differ.
-var exempt = regexp.MustCompile(`/(e2e|bench|internal/test|buckettest|metadata/postgres)(/|$)|/internal/bucket$`)
+var (
+	// exempt are test helpers, the frozen store, and the packages that know that drivers and schema formats differ.
+	exempt = regexp.MustCompile(
+		`/(e2e|bench|internal/test|buckettest|metadata/postgres)(/|$)|/internal/(bucket|registry/schema)$`)
+	// parts are used only through postgres.Store and tiering.Manager.
+	parts = regexp.MustCompile(`/internal/(store/cluster\.Store|rebuild\.Restorer)$`)
+)
 
 func main() {
 	if len(os.Args) != 2 {
@@ -67,7 +72,7 @@ func check(dir string) (found []string, err error) {
 				continue
 			}
 			for _, t := range concrete {
-				if types.AssignableTo(t, from) && !types.AssignableTo(t, to) {
+				if types.AssignableTo(t, from) && !types.AssignableTo(t, to) && !parts.MatchString(t.String()) {
 					found = append(found, fmt.Sprintf("%v: %v is a %v but no %v", p.Fset.Position(expr.Pos()), t, from, to))
 				}
 			}
