@@ -82,7 +82,7 @@ type features struct {
 
 func (f *features) enable() {
 	f.t.Helper()
-	f.create(orders, fastUploads, "local.retention.bytes=1", "varve.table.enable=true",
+	f.create(orders, fastUploads, "local.retention.bytes=0", "varve.table.enable=true",
 		"varve.table.commit.interval.ms=1000")
 	f.create(jobs)
 	f.topics[jobs].tailOnly = true
