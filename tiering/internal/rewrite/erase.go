@@ -259,6 +259,9 @@ func (e *Eraser) step(ctx context.Context, erasure metadata.Erasure) error {
 			return err
 		}
 		j = NewErasureJob(e.state, e.cfg.Store, nil)
+		if err := j.noteNoVersions(ctx); err != nil {
+			return err
+		}
 		j.setKeys(keys)
 		e.erasures[erasure.ID] = j
 	}

@@ -70,6 +70,15 @@ func (j *erasureJob) versionsOf(tp metadata.TopicPartition) *versionEraser {
 	return &versionEraser{j: j, tp: tp, bucket: j.state.Bucket, reports: reports, cleanFiles: map[string]bool{}}
 }
 
+// noteNoVersions records for all partitions if the bucket cannot have versions, which leaders of earlier releases omit.
+func (j *erasureJob) noteNoVersions(ctx context.Context) error {
+	store, ok := j.store.(interface{ NoteNoVersions(context.Context) error })
+	if versioned, err := j.state.Bucket.SupportsVersions(ctx); !ok || versioned || err != nil {
+		return nil // the leaders report on a bucket that is unreachable now
+	}
+	return store.NoteNoVersions(ctx)
+}
+
 // plan keeps the erasure from ending before erase has run. If there can be no versions it records that at once,
 // because a receipt takes a missing report for "not checked".
 func (e *versionEraser) plan(ctx context.Context) error {
