@@ -177,6 +177,11 @@ func TestConfigAgainstVariables(t *testing.T) {
 	}
 	refusesBoth(t, "topic deleted", configWith(t, lost, ""), production.by("VARVE_METADATA_URL"))
 
+	placeholders := clusterSource{"--config", writeText(t, "varve.properties",
+		"varve.metadata.url="+lost+"\nlog.dirs="+staging.LogDir(1))}
+	worksWith(t, "", "topic deleted", placeholders, staging.by("VARVE_METADATA_URL"))
+	refusesBoth(t, "topic deleted", placeholders, production.by("VARVE_METADATA_URL"))
+
 	bare, err := url.Parse(staging.DatabaseURL())
 	check(t, err)
 	password, _ := bare.User.Password()

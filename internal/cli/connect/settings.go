@@ -5,6 +5,8 @@ import (
 	"context"
 	"fmt"
 	"maps"
+	"path/filepath"
+	"strings"
 
 	"varve/internal/bucket/buckets"
 	"varve/internal/config"
@@ -166,8 +168,20 @@ func (c *Cluster) verifyPostgres(ctx context.Context, file, set map[string]strin
 	if err := cmp.Or(conflict(own, used), conflict(bucket, used)); err != nil {
 		return err
 	}
-	if own.value != "" && c.flags.URL == "" && used.id != cmp.Or(own.id, bucket.id) {
+	if own.value != "" && c.flags.URL == "" && used.id != cmp.Or(own.id, bucket.id) && !hasLogsOf(file, used.id) {
 		return unverified(own, used)
 	}
 	return nil
+}
+
+// hasLogsOf reports whether a log directory of a broker's file belongs to a cluster. That identifies a file whose
+// URLs are placeholders, which the broker's variables override.
+func hasLogsOf(file map[string]string, cluster string) bool {
+	for dir := range strings.SplitSeq(cmp.Or(file["log.dirs"], file["log.dir"]), ",") {
+		meta, err := configfile.SettingsInFile(filepath.Join(strings.TrimSpace(dir), "meta.properties"))
+		if err == nil && dir != "" && cluster != "" && meta["cluster.id"] == cluster {
+			return true
+		}
+	}
+	return false
 }
