@@ -115,7 +115,7 @@ func TestDoctorAsksNobodyUnasked(t *testing.T) {
 // there.
 func TestDoctorNamesSectionsThatExist(t *testing.T) {
 	t.Parallel()
-	files, err := filepath.Glob("../doctor/*.go")
+	files, err := filepath.Glob("doctor/*.go")
 	if err != nil || len(files) < 2 {
 		t.Fatal(files, err)
 	}
