@@ -78,6 +78,7 @@ func (l *ledger) compact() {
 	segments := log.Segments()
 	var dirty commitlog.Dirty
 	eventually(l.t, func() bool {
+		must(l.t, l.tier.ShipTail(l.t.Context())) // compaction stays below what is shipped
 		dirty = log.Dirty(l.partition.Offsets().LastStable, l.now)
 		return dirty.To >= segments[len(segments)-1].BaseOffset
 	})

@@ -122,8 +122,10 @@ func TestRetentionSparesADeletedTopicThatIsErased(t *testing.T) {
 	_, err = s.store.DeleteTopics(t.Context(), []metadata.TopicRef{{ID: tp.TopicID}})
 	must(t, err)
 	s.ask()
+	im, err := s.store.Snapshot(t.Context())
+	must(t, err)
 	for range 3 { // one pass seals the segment, and a later one may remove it
-		if start := startAfterRetention(metadata.HiddenName(tp.TopicID)); start != 0 {
+		if start := startAfterRetention(im.Topics[tp.TopicID].Name); start != 0 {
 			t.Fatalf("the log begins at %d", start)
 		}
 	}

@@ -16,7 +16,7 @@ func TestANewLeaderThatLagsPromisesNothing(t *testing.T) {
 	t.Parallel()
 	s := startStack(t, keepLocal)
 	epoch, err := s.store.Register(t.Context(), metadata.Registration{ID: 2, Incarnation: uuid.New(),
-		Host: "localhost", Port: 9093, Dirs: []metadata.DirID{uuid.New()}})
+		Endpoints: endpointsAt(9093), Host: "localhost", Port: 9093, Dirs: []metadata.DirID{uuid.New()}})
 	if err == nil {
 		_, err = s.store.Heartbeat(t.Context(), 2, epoch, int64(epoch), time.Hour)
 	}

@@ -47,7 +47,6 @@ type stack struct {
 	settings  atomic.Pointer[config.Broker]
 	partition *replica.Partition
 	reg       *prometheus.Registry
-	endpoints []metadata.Endpoint
 	refused   atomic.Bool  // the metadata database is
 	ahead     atomic.Int64 // how far the tier's clock is ahead, as a time.Duration
 	applied   atomic.Int64 // the version of the last image that the partitions have
@@ -99,6 +98,9 @@ func startStackOn(t *testing.T, database string, set map[string]string, adjust .
 	for _, f := range adjust {
 		f(&tier)
 	}
+	if tier.TailInterval == nil && tier.Bucket != nil {
+		s.addTails(&tier)
+	}
 	s.tier = tiering.New(tier)
 	own := map[string]string{"node.id": "1", "varve.bucket.url": "file:///bucket"}
 	set = maps.Clone(set)
@@ -113,9 +115,6 @@ func startStackOn(t *testing.T, database string, set map[string]string, adjust .
 		Broker: s.settings.Load, Store: s.store, Restorer: s.tier, OnLead: s.tier.Led})
 	t.Cleanup(s.replicas.Close)
 	s.tier.SetPartitions(s.replicas)
-	if tier.TailInterval != nil { // the newest feature level comes with endpoints
-		s.endpoints = []metadata.Endpoint{{Listener: "PLAINTEXT", Host: "localhost", Port: 9092}}
-	}
 	s.join(dir)
 	t.Cleanup(s.running.Wait)
 	s.create("events", set)
@@ -135,6 +134,11 @@ func (s *stack) create(topic string, set map[string]string) {
 	})
 }
 
+// endpointsAt returns those of a broker. Without any it would count as one of the first release.
+func endpointsAt(port int32) []metadata.Endpoint {
+	return []metadata.Endpoint{{Listener: "PLAINTEXT", Host: "localhost", Port: port}}
+}
+
 // join makes the broker a member of its cluster, until the test ends.
 func (s *stack) join(dir *commitlog.Dir) {
 	s.t.Helper()
@@ -144,7 +148,7 @@ func (s *stack) join(dir *commitlog.Dir) {
 		s.applied.Store(im.Version)
 	})
 	node := membership.NewNode(membership.NodeConfig{Registration: metadata.Registration{ID: 1, Incarnation: uuid.New(),
-		Host: "localhost", Port: 9092, Endpoints: s.endpoints},
+		Host: "localhost", Port: 9092, Endpoints: endpointsAt(9092)},
 		Disks: []membership.Disk{dir}, Registry: s.store, LogDirs: s.store, Controllers: s.store,
 		Publisher: s.publisher})
 	s.background(s.publisher.Run)
@@ -404,7 +408,7 @@ func (s silence) Read([]byte) (int, error) {
 func (s *stack) follow() {
 	s.t.Helper()
 	epoch, err := s.store.Register(s.t.Context(), metadata.Registration{ID: 2, Incarnation: uuid.New(),
-		Host: "localhost", Port: 9093, Dirs: []metadata.DirID{uuid.New()}})
+		Endpoints: endpointsAt(9093), Host: "localhost", Port: 9093, Dirs: []metadata.DirID{uuid.New()}})
 	if err == nil {
 		_, err = s.store.Heartbeat(s.t.Context(), 2, epoch, int64(epoch), time.Hour)
 	}

@@ -148,7 +148,10 @@ func TestForkAndUndeleteWithAWrongClock(t *testing.T) {
 		wantAll("after the fork")
 
 		c.Delete(t, "orders")
-		eventually(t, func() bool { _, err := s.replicas.Partition(original); return err != nil })
+		eventually(t, func() bool {
+			p, err := s.replicas.Partition(original)
+			return err == nil && p.Topic() != "orders"
+		})
 		wantAll("after the deletion")
 		kept, err := s.store.KeptTopics(ctx)
 		if err != nil || len(kept) != 1 || kept[0].EndsAt.Sub(s.rightTime()).Abs() > 2*testfault.Undelete {
@@ -158,7 +161,7 @@ func TestForkAndUndeleteWithAWrongClock(t *testing.T) {
 		must(t, s.store.RestoreTopic(ctx, "orders", ""))
 		eventually(t, func() bool {
 			p, err := s.replicas.Partition(original)
-			return err == nil && p.Leading() && p.Offsets().LastStable == 4
+			return err == nil && p.Topic() == "orders" && p.Leading() && p.Offsets().LastStable == 4
 		})
 		wantAll("after the restore")
 	})
