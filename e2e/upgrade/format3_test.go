@@ -220,7 +220,8 @@ func (f *features) workOnQueue() {
 		}
 		return nil
 	})
-	if got := f.command("topic", "consume", deadLetters, "-o", ":end", "-f", "%v"); got != strings.Join(f.rejected, "") {
+	got := f.command("topic", "consume", deadLetters, "-o", ":end", "-f", "%v")
+	if got != strings.Join(f.rejected, "") {
 		f.t.Errorf("the dead letters are %q, want %q", got, f.rejected)
 	}
 }

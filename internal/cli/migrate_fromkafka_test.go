@@ -34,7 +34,8 @@ func startRemovalVan(t *testing.T, settings ...string) *removalVan {
 	source := startTiered(t, append(settings, "varve.bucket.url=", keepRecords, fastCleaner,
 		"unclean.leader.election.enable=true")...)
 	target := startTiered(t, append(settings,
-		without("varve.undelete.ms", "objects of deleted topics have to go"), fastRetention, "varve.tier.compacted=true")...)
+		without("varve.undelete.ms", "objects of deleted topics have to go"), fastRetention,
+		"varve.tier.compacted=true")...)
 	return &removalVan{t: t, ctx: ctx, from: source.addr, to: target.addr, old: source.admin, new: target.admin,
 		source: source, target: target, args: words("migrate from-kafka --quiet-for 0s", "--from", source.addr,
 			"--scratch", t.TempDir(), "--config", target.config)}

@@ -65,7 +65,8 @@ func NewScratch(ctx context.Context, url string) (*Scratch, error) {
 		_ = session.Close(context.WithoutCancel(ctx))
 		return nil, scratchOp.Wrap(err)
 	}
-	return &Scratch{URL: urls.PostgresWith(url, "search_path", name), dialer: dialer, schema: name, session: session}, nil
+	return &Scratch{URL: urls.PostgresWith(url, "search_path", name), dialer: dialer, schema: name,
+		session: session}, nil
 }
 
 // createScratch makes the schema, and waits for the answer even if ctx ends. Postgres may commit a

@@ -94,7 +94,8 @@ var bans = []ban{
 		"these packages only forward, for other programs: import the one under internal"},
 	{[]string{module + "membership"}, []string{"internal/broker", "membership"}, true,
 		"this broker's membership has one user, which gives other packages an image or a function"},
-	{[]string{"net", "net/http"}, []string{"server", "internal/client/kafkaclient", "replica/transport", "internal/store",
+	{[]string{"net", "net/http"}, []string{"server", "internal/client/kafkaclient", "replica/transport",
+		"internal/store",
 		"tiering/s3", "tiering/minio", "security", "console", "internal/registry/rest",
 		"internal/cli", "internal/broker", "internal/httpapi", "internal/bucket/buckets", "internal/admin/verify",
 		"internal/registry/client", "internal/table/catalog",
@@ -115,10 +116,11 @@ var fileCalls = set("Chmod", "Chown", "Chtimes", "Create", "CreateTemp", "Link",
 // pgserver keeps a private Postgres's directory; security reads certificates; audit appends to its
 // log, which others may move away; kube reads the token of its pod.
 var fileRooms = []string{"internal/base/vfs", "tiering/file", "tiering/cache", "security", "audit",
-	"internal/client/kafkaclient", "internal/admin/movein", "internal/cli", "internal/config/configfile", "internal/admin/verify", "internal/base/textinput"}
+	"internal/client/kafkaclient", "internal/admin/movein", "internal/cli", "internal/config/configfile",
+	"internal/admin/verify", "internal/base/textinput"}
 
-const whyFiles = "files are touched through internal/base/vfs, so that tests can lose power, fill the disk and fail a " +
-	"sync at any operation; a bucket driver that keeps objects in files joins fileRooms in internal/test/archtest"
+const whyFiles = "files are touched through internal/base/vfs, so that tests can lose power, fill the disk and " +
+	"fail a sync at any operation; a bucket driver that keeps objects in files joins fileRooms in archtest"
 
 // clockCalls are the functions of package time that read the clock or wait for it.
 var clockCalls = set("Now", "Since", "Until", "Sleep", "After", "AfterFunc", "NewTimer", "NewTicker", "Tick")

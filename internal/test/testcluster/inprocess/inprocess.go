@@ -51,7 +51,7 @@ func Run(adjust ...func(*config.Broker)) testcluster.ClusterOption {
 	return testcluster.Launch(launch)
 }
 
-// NoDeleteGrace, for Run, has garbage deleted without a wait for its last readers.
+// NoDeleteGrace is an option of Run that has garbage deleted without a wait for its last readers.
 func NoDeleteGrace(settings *config.Broker) { settings.TierDeleteGrace = time.Nanosecond }
 
 // awaitJobs waits for one job of each runner: they start in the background.
