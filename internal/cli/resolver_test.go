@@ -237,10 +237,10 @@ func TestSourcesWithoutClusterID(t *testing.T) {
 	production.older.Store(false)
 	before := production.httpRequests.Load()
 	refusesBoth(t, "topic deleted -X user=alice -X pass=secret", brokers, production.by("VARVE_ADMIN_URL"))
-	refusesBoth(t, "topic deleted", brokers, production.by("--admin-url"))
 	if production.httpRequests.Load() != before {
 		t.Error("production has got the login")
 	}
+	worksWith(t, "cannot verify", "topic deleted", brokers, production.by("--admin-url")) // a flag is no leftover
 }
 
 func TestAdvertisedURLOfAnotherCluster(t *testing.T) {

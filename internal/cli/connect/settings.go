@@ -8,9 +8,12 @@ import (
 	"path/filepath"
 	"strings"
 
+	"github.com/google/uuid"
+
 	"varve/internal/bucket/buckets"
 	"varve/internal/config"
 	"varve/internal/config/configfile"
+	"varve/internal/protocol"
 	"varve/internal/store/postgres"
 )
 
@@ -179,7 +182,8 @@ func (c *Cluster) verifyPostgres(ctx context.Context, file, set map[string]strin
 func hasLogsOf(file map[string]string, cluster string) bool {
 	for dir := range strings.SplitSeq(cmp.Or(file["log.dirs"], file["log.dir"]), ",") {
 		meta, err := configfile.SettingsInFile(filepath.Join(strings.TrimSpace(dir), "meta.properties"))
-		if err == nil && dir != "" && cluster != "" && meta["cluster.id"] == cluster {
+		id, invalid := uuid.Parse(meta["cluster.id"])
+		if err == nil && invalid == nil && dir != "" && protocol.ClusterID(id) == cluster {
 			return true
 		}
 	}

@@ -91,8 +91,8 @@ func (c *Cluster) verify(ctx context.Context, a *address) error {
 
 // verifyWithoutID decides by weaker evidence than ids. a has responded.
 func (c *Cluster) verifyWithoutID(ctx context.Context, chosen, a *address) error {
-	// A profile or a file may be there only for its login, with a tunnel to the HTTP port. --brokers has no other use.
-	plausible := together(chosen, a) && c.flags.Brokers == ""
+	// The user has named both, and only the HTTP port may be reachable, as through a tunnel.
+	plausible := together(chosen, a)
 	switch {
 	case a.kind == postgresKind && (a.id == "" || c.isRegistered(ctx, chosen, a)):
 		return nil // a database without a cluster is no other cluster's
