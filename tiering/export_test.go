@@ -126,3 +126,12 @@ func (r *Reader) KeepWanted(d time.Duration) { r.reader.KeepWanted(d) }
 
 // UsePlainGets is that of the internal reader.
 func (r *Reader) UsePlainGets() { r.reader.UsePlainGets() }
+
+// AbortTail gives up the tail objects that are on their way, for tests that call the jobs in place of Run.
+func (m *Manager) AbortTail() {
+	if m.shipper != nil {
+		ctx, cancel := context.WithCancel(context.Background())
+		cancel()
+		_ = m.shipper.Close(ctx) // fails, since it may not wait
+	}
+}

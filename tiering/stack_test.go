@@ -116,6 +116,7 @@ func startStackOn(t *testing.T, database string, set map[string]string, adjust .
 	t.Cleanup(s.replicas.Close)
 	s.tier.SetPartitions(s.replicas)
 	s.join(dir)
+	t.Cleanup(s.tier.AbortTail)
 	t.Cleanup(s.running.Wait)
 	s.create("events", set)
 	return s
