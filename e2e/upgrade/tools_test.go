@@ -7,10 +7,12 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 
 	"varve/internal/config/feature"
+	"varve/internal/test/testcluster"
 	"varve/tiering"
 )
 
@@ -20,19 +22,31 @@ func (c *cluster) compareStatus(released, built string) {
 	c.t.Helper()
 	for _, where := range [][]string{{"--config", c.config(1)}, {"--url", c.Postgres.URL()},
 		{"--bootstrap", c.Bootstrap()}} {
-		was := state{}
-		is := state{}
-		for program, s := range map[string]state{released: was, built: is} {
-			code, out, said := run(c.t, program, append([]string{"cluster", "status", "--json"}, where...)...)
-			var report any
-			if err := json.Unmarshal([]byte(out), &report); code != 0 || err != nil {
-				c.t.Errorf("%s cluster status %v: exit status %d, %v\n%s%s", filepath.Base(program), where, code, err,
-					out, said)
+		var was, is state
+		testcluster.Eventually(c.t, wait, func() error { // a measurement is absent until a broker has reported it
+			was, is = c.status(released, where), c.status(built, where)
+			for path := range was {
+				if measured.MatchString(path) && is[path] != was[path] {
+					return fmt.Errorf("%s was %q, and is %q", path, was[path], is[path])
+				}
 			}
-			s.addJSON("", report)
-		}
+			return nil
+		})
 		compare(c.t, "varve cluster status --json "+where[0], was, is)
 	}
+}
+
+// measured matches the paths whose values change with time. Only their types are compared.
+var measured = regexp.MustCompile(`\.facts\.|^\.atRisk|^\.checks\[\d+\]\.(state|detail)`)
+
+func (c *cluster) status(program string, where []string) state {
+	c.t.Helper()
+	var report any
+	out := mustRun(c.t, program, append([]string{"cluster", "status", "--json"}, where...)...)
+	c.must(json.Unmarshal([]byte(out), &report))
+	s := state{}
+	s.addJSON("", report)
+	return s
 }
 
 // addJSON adds every value by its path.
@@ -48,6 +62,9 @@ func (s state) addJSON(path string, value any) {
 		}
 	default:
 		s[path] = fmt.Sprint(v)
+		if measured.MatchString(path) {
+			s[path] = fmt.Sprintf("%T", v)
+		}
 	}
 }
 
