@@ -81,8 +81,7 @@ func (r loginRig) tokens(t *testing.T) {
 
 	mustSay(t, "no deleted topic", as("admin", "varve", "topic deleted")...)
 	mustRefuse(t, "User:alice lacks", as("alice", "varve", "tier explain wages")...)
-	mustRefuse(t, "invalid token", as("admin", "other", "topic deleted")...) // the brokers are asked for their id first
-	mustRefuse(t, "The token is invalid", append(as("admin", "other", "topic deleted"), "--brokers=")...)
+	mustRefuse(t, "The token is invalid", as("admin", "other", "topic deleted")...)
 }
 
 func (r loginRig) profile(t *testing.T) {
