@@ -134,7 +134,7 @@ func stuckQueue(t *testing.T, open func(...kgo.Opt) *kgo.Client) *kgo.Client {
 
 	member := open(kgo.ShareGroup("workers"), kgo.ConsumeTopics("jobs"), kgo.ShareMaxRecords(5),
 		kgo.ShareMaxRecordsStrict(), kgo.ClientID(hostile))
-	fetched := member.PollFetches(ctx)
+	fetched := member.PollRecords(ctx, 3) // with two left in its buffer, the client does not fetch ahead
 	check(t, fetched.Err())
 	for i, ack := range []kgo.AckStatus{kgo.AckReject, kgo.AckAccept, kgo.AckRelease} {
 		fetched.Records()[i].Ack(ack)
