@@ -43,6 +43,8 @@ const rowsForAllTables = `
 	INSERT INTO kept_offset SELECT topic_id, 0, bytes, 4, 11, 0, bytes FROM kept_topic, odd;
 	INSERT INTO removal SELECT id, topic, words, 0, 0, 10, words, 'DeleteRecords', moment, moment FROM odd;
 	INSERT INTO damaged_segment (segment_id, problem) SELECT id, words FROM odd;
+	INSERT INTO partition_loss SELECT topic, 0, 3, 100, NULL, words, moment FROM odd;
+	INSERT INTO planned_rebuild SELECT topic, 0, true FROM odd;
 	INSERT INTO wanted_upload (topic_id, partition) SELECT topic, 0 FROM odd;
 	INSERT INTO bucket_requests SELECT moment, words, moment, 1, 2, 3 FROM odd;
 

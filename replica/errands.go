@@ -151,7 +151,6 @@ func (r *errands) reportRebuilt(e reportRebuilt) event {
 
 	r.m.metrics.recoveries.Inc()
 	r.m.metrics.unclean.Inc()
-	r.m.metrics.lostFrom.WithLabelValues(r.p.topic, fmt.Sprint(r.p.key.Partition)).Set(float64(e.lostFrom))
 	r.m.cfg.Logger.Warn("partition rebuilt from the bucket: later records are lost", "topic", r.p.topic,
 		"partition", r.p.key.Partition, "leader_epoch", e.epoch, "offset", e.lostFrom)
 	return rebuiltEvent{e.epoch}

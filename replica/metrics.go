@@ -8,7 +8,6 @@ import (
 type metrics struct {
 	recoveries prometheus.Counter
 	unclean    prometheus.Counter // the same under Kafka's name
-	lostFrom   *prometheus.GaugeVec
 
 	isrShrinks, isrExpands prometheus.Counter
 	replicationBytesIn     prometheus.Counter
@@ -25,9 +24,6 @@ func newMetrics(reg prometheus.Registerer) *metrics {
 		unclean: f.NewCounter(prometheus.CounterOpts{
 			Name: "kafka_controller_controllerstats_uncleanleaderelections_total",
 			Help: "Unclean elections. The new leader counts each when it has rebuilt the partition."}),
-		lostFrom: f.NewGaugeVec(prometheus.GaugeOpts{Name: "varve_replica_lost_from_offset",
-			Help: "First offset that the last unclean recovery of a partition could not bring back."},
-			[]string{"topic", "partition"}),
 		isrShrinks: f.NewCounter(prometheus.CounterOpts{Name: "kafka_server_replicamanager_isrshrinks_total",
 			Help: "Changes of an in-sync set, made by its leader, that take a replica out."}),
 		isrExpands: f.NewCounter(prometheus.CounterOpts{Name: "kafka_server_replicamanager_isrexpands_total",

@@ -3,7 +3,7 @@ package replica
 import (
 	"testing"
 
-	"github.com/prometheus/client_golang/prometheus"
+	dto "github.com/prometheus/client_model/go"
 
 	"varve/metadata"
 )
@@ -21,9 +21,9 @@ func TestRebuildingTheOffsetsTopicReportsNoLoss(t *testing.T) {
 		}
 		m.Apply(im)
 		leading(t, m, id, 5)
-		losses := make(chan prometheus.Metric, 1)
-		if m.metrics.lostFrom.Collect(losses); len(losses) != want {
-			t.Errorf("%s reports %d losses, want %d", name, len(losses), want)
+		var losses dto.Metric
+		if err := m.metrics.recoveries.Write(&losses); err != nil || int(losses.GetCounter().GetValue()) != want {
+			t.Errorf("%s reports %v losses, want %d: %v", name, &losses, want, err)
 		}
 	}
 }

@@ -238,6 +238,7 @@ type runner interface {
 	recordDir(recordDir) event
 	reportLost(reportLost) event
 	reportLacking(reportLacking) event
+	reportShort(reportShort) event
 	raiseEpoch(raiseEpoch) event
 	readBucket(readBucket) event
 	reportRebuilt(reportRebuilt) event

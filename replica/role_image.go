@@ -134,6 +134,9 @@ func (m *machine) proceedToLead(p *metadata.Partition, now time.Time) {
 		m.alone = len(p.Replicas) == 1
 		m.followers.adopt(p, now)
 		m.raise(m.facts, now)
+	case !m.leads() && m.lacking >= 0 && m.facts.end < m.promised:
+		// New records are about to take these offsets, and then nothing shows the loss.
+		m.run(reportShort{p.LeaderEpoch, m.facts.end, m.promised})
 	case !m.leads() && m.suspect > 0 && m.suspect <= p.LeaderEpoch:
 		m.become(role{mode: modeRebuilding, epoch: p.LeaderEpoch, leader: metadata.NoBroker})
 		m.run(endOrphans{p.LeaderEpoch})

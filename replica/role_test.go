@@ -117,7 +117,11 @@ func TestALogIsCutWhereItIsDamagedBeforeItFollows(t *testing.T) {
 // Nobody else has it: what is left is served, and is all there is.
 func TestTheOnlyReplicaThatCountsLeadsWithWhatItHas(t *testing.T) {
 	x := awake(40, 100)
-	expect(t, "elected", x.take(x.led(5, 1, 1), imageEvent{}), "[lead from 40 unfollow{} save 40]")
+	expect(t, "elected", x.take(x.led(5, 1, 1), imageEvent{}), "[unfollow{} reportShort{5 40 100}]")
+	if x.leads() || x.mark() != 100 {
+		t.Fatalf("%+v: a crash would drop the report", x.state)
+	}
+	expect(t, "reported", x.take(x.led(5, 1, 1), shortReportedEvent{}), "[lead from 40 unfollow{} save 40]")
 	if !x.leads() || x.hw != 40 {
 		t.Errorf("%+v", x.state)
 	}

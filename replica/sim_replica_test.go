@@ -214,6 +214,8 @@ func (p *simProcess) reportLacking(e reportLacking) event {
 	return nil
 }
 
+func (p *simProcess) reportShort(reportShort) event { return shortReportedEvent{} }
+
 // shownEpoch is Manager.shownEpoch.
 func (p *simProcess) shownEpoch() metadata.BrokerEpoch { return p.image.brokers[p.id].Epoch }
 

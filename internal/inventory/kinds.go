@@ -65,8 +65,9 @@ var Kinds = []Kind{{
 		Verify:  step("reads those that exist; only a drill shows what a missing one costs"),
 		Collect: step("deletes those whose records are in segments")},
 }, {
-	Name:   Topics,
-	Tables: []string{"topic", "topic_config", "partition", "deleted_topic", "kept_topic", "kept_offset"},
+	Name: Topics,
+	Tables: []string{"topic", "topic_config", "partition", "deleted_topic", "kept_topic", "kept_offset",
+		"partition_loss", "planned_rebuild"},
 	Roles: Roles{Backup: dumped, Erase: noRecords, Verify: readBack, Collect: noObjects,
 		Restore: step("reports missing offsets; without disks, partitions continue where the bucket ends")},
 }, {

@@ -13,6 +13,7 @@ import (
 	"varve/internal/store/deletions"
 	"varve/internal/store/groups"
 	"varve/internal/store/image"
+	"varve/internal/store/losses"
 	"varve/metadata"
 )
 
@@ -145,7 +146,8 @@ func (s *Store) SetRecovered(ctx context.Context, tp metadata.TopicPartition, se
 }
 
 // SetRecoveredAt is SetRecovered for a log that goes on from offset end. Groups that had read more go
-// on from there, too. Otherwise they would skip the new records that get these offsets.
+// on from there, too. Otherwise they would skip the new records that get these offsets. The possible loss
+// is stored in the same transaction.
 func (s *Store) SetRecoveredAt(ctx context.Context, tp metadata.TopicPartition, self metadata.BrokerID,
 	leaderEpoch int32, end int64) error {
 	var back []groups.SetBack
@@ -171,6 +173,9 @@ func (s *Store) SetRecoveredAt(ctx context.Context, tp metadata.TopicPartition, 
 		back = nil
 		if locked[0].Recovery == metadata.Recovering {
 			back, err = groups.Rewind(ctx, tx, `SELECT $1::uuid, $2::int, $3::bigint`, tp.TopicID, tp.Partition, end)
+			if err == nil && end != math.MaxInt64 {
+				err = losses.RecordRebuild(ctx, tx, locked[0], end)
+			}
 			if err != nil {
 				return false, err
 			}

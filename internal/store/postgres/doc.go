@@ -1,6 +1,6 @@
 // Package postgres keeps the cluster's metadata in Postgres. Only the packages of internal/store know
 // SQL. Store opens the connections and embeds their Store types; what one needs in another's
-// transaction is a function. Each imports only earlier ones: db, schema, (access, shares, schemas,
+// transaction is a function. Each imports only earlier ones: db, schema, (access, shares, schemas, losses,
 // tables), groups, txn, image, deletions, cluster, topics, manifest, erase, clone, reconcile, restore.
 //
 // Postgres is the only authority for who may decide: every write carries an epoch (of the

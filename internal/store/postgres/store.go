@@ -16,6 +16,7 @@ import (
 	"varve/internal/store/erase"
 	"varve/internal/store/groups"
 	"varve/internal/store/image"
+	"varve/internal/store/losses"
 	"varve/internal/store/manifest"
 	"varve/internal/store/reconcile"
 	"varve/internal/store/restore"
@@ -35,7 +36,7 @@ const defaultMaxConns = 4
 //
 // Most methods come from the embedded parts, and are documented there: [access.Store],
 // [groups.Store], [txn.Store], [image.Store], [deletions.Store], [cluster.Store], [topics.Store],
-// [manifest.Store], [erase.Store], [clone.Store], [reconcile.Store], [restore.Store], [shares.Store].
+// [manifest.Store], [erase.Store], [clone.Store], [reconcile.Store], [restore.Store], [shares.Store], [losses.Store].
 type Store struct {
 	db       *db.DB
 	registry *schemas.Store
@@ -54,6 +55,7 @@ type Store struct {
 	*cloneStore
 	*reconcileStore
 	*restoreStore
+	*lossesStore
 }
 
 // These aliases keep the embedded fields unexported.
@@ -71,6 +73,7 @@ type (
 	cloneStore     = clone.Store
 	reconcileStore = reconcile.Store
 	restoreStore   = restore.Store
+	lossesStore    = losses.Store
 )
 
 // Config of a Store.
@@ -146,6 +149,7 @@ func Open(ctx context.Context, cfg Config) (*Store, error) {
 		cloneStore:     clone.New(pg),
 		reconcileStore: reconcile.New(pg, transactions, recentShares, registry.Memory),
 		restoreStore:   restore.New(pg),
+		lossesStore:    losses.New(pg),
 	}, nil
 }
 

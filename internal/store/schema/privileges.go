@@ -48,6 +48,8 @@ var Privileges = map[string][]string{
 	"log_dir":           {"SELECT", "INSERT", "UPDATE"},
 	"meta_version":      {"SELECT", "UPDATE"},
 	"partition":         {"SELECT", "INSERT", "UPDATE"},
+	"partition_loss":    allPrivileges,
+	"planned_rebuild":   allPrivileges,
 	"producer_id_block": {"SELECT", "UPDATE"},
 	"quotas":            {"SELECT", "UPDATE"},
 	"registry_entry":    {"SELECT", "INSERT"},

@@ -6,11 +6,19 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"varve/internal/store/db"
+	"varve/internal/store/losses"
 	"varve/metadata"
 )
 
 // NoteFirstEpochs notes that the partitions of a topic were just made of segments in the bucket.
 func NoteFirstEpochs(ctx context.Context, tx pgx.Tx, topic metadata.TopicID) error {
+	if err := saveFirstEpochs(ctx, tx, topic); err != nil {
+		return err
+	}
+	return losses.PlanNewTopic(ctx, tx, topic)
+}
+
+func saveFirstEpochs(ctx context.Context, tx pgx.Tx, topic metadata.TopicID) error {
 	_, err := tx.Exec(ctx, `UPDATE topic SET first_epochs =
 		ARRAY(SELECT leader_epoch FROM partition WHERE topic_id = $1 ORDER BY partition) WHERE topic_id = $1`, topic)
 	return err
@@ -44,7 +52,7 @@ func beginFirstEpochs(ctx context.Context, tx pgx.Tx, topic metadata.TopicID) er
 	if err := next(); err != nil {
 		return err
 	}
-	if err := NoteFirstEpochs(ctx, tx, topic); err != nil {
+	if err := saveFirstEpochs(ctx, tx, topic); err != nil {
 		return err
 	}
 	return next()

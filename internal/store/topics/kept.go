@@ -12,6 +12,7 @@ import (
 	"varve/internal/protocol/kafkaerr"
 	"varve/internal/store/db"
 	"varve/internal/store/image"
+	"varve/internal/store/losses"
 	"varve/internal/store/schema"
 	"varve/internal/store/shares"
 	"varve/metadata"
@@ -75,6 +76,9 @@ func EndKept(ctx context.Context, tx pgx.Tx) error {
 		INSERT INTO deleted_topic (topic_id) SELECT topic_id FROM ended
 		WHERE NOT EXISTS (SELECT FROM topic WHERE topic.topic_id = ended.topic_id) ON CONFLICT DO NOTHING`)
 	if err != nil {
+		return err
+	}
+	if err := losses.Purge(ctx, tx); err != nil {
 		return err
 	}
 	return shares.Purge(ctx, tx)

@@ -1,0 +1,48 @@
+package losses
+
+import (
+	"fmt"
+	"time"
+
+	"varve/internal/base/textfmt"
+	"varve/metadata"
+)
+
+// A Cause says how records were lost. The values are stored, and appear in JSON output.
+type Cause string
+
+// The causes of a loss.
+const (
+	UncleanElection Cause = "unclean election"
+	Restore         Cause = "restore"           // without the disks
+	ShortLog        Cause = "truncated log"     // the last in-sync replica came back with less than it had
+	Failover        Cause = "Postgres failover" // the cluster went on without the replicas that had the records
+	Gap             Cause = "missing segment"   // no replica has it, and it was never uploaded
+	DamagedObject   Cause = "damaged object"    // or a missing one, which no replica can upload again
+)
+
+// A Loss is a range of a partition's acknowledged records that are or may be gone.
+type Loss struct {
+	TopicID   metadata.TopicID `json:"-"`
+	Topic     string           `json:"topic"`
+	Partition int32            `json:"partition"`
+	// LeaderEpoch is the one in which new records take these offsets, or -1. It tells losses at one offset apart.
+	LeaderEpoch int32 `json:"-"`
+	First       int64 `json:"firstOffset"`
+	// End is the exclusive end of what is certainly lost; nil: unknown, and perhaps nothing is.
+	End     *int64    `json:"endOffset"`
+	Cause   Cause     `json:"cause"`
+	FoundAt time.Time `json:"foundAt"`
+}
+
+// String describes the loss in one line, without its partition.
+func (l Loss) String() string {
+	what := fmt.Sprintf("may have lost records from offset %d on", l.First)
+	if l.End != nil {
+		what = "lost offsets " + textfmt.OffsetRange(l.First, *l.End)
+		if l.LeaderEpoch >= 0 { // the log's end is gone, and a checkpoint lags behind it
+			what += ", and perhaps later ones"
+		}
+	}
+	return fmt.Sprintf("%s (%s, %s)", what, l.Cause, textfmt.UTC(l.FoundAt))
+}
