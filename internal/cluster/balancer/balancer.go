@@ -78,7 +78,7 @@ type term struct {
 	settledAt, nextPlan, restUntil time.Time
 
 	progress  progress
-	elections map[metadata.TopicPartition]bool // moved, and perhaps not led by the preferred leader yet
+	elections map[metadata.TopicPartition]bool // moved or rebuilt, and perhaps not led by the preferred leader
 	blocked   map[string]bool                  // the causes that were logged
 }
 
@@ -128,10 +128,10 @@ func (b *Balancer) run(ctx context.Context, t *term) error {
 	im, now := b.cfg.Images.Image(), b.cfg.Now()
 	if !sameBrokers(t.seen, im) {
 		t.settledAt, t.restUntil = now.Add(settleTime), now
-		t.progress.recordEmpty(im, now)
 	}
 	if !samePlacement(t.seen, im) {
 		t.nextPlan, t.counting = now, true
+		t.noteRebuilds(im)
 	}
 	t.seen = im
 	if now.Before(t.restUntil) {
@@ -141,7 +141,7 @@ func (b *Balancer) run(ctx context.Context, t *term) error {
 	if err := b.observe(ctx, t, now); err != nil || now.Before(t.nextPlan) {
 		return err
 	}
-	if err := b.electLeaders(ctx, t); err != nil || t.stale {
+	if err := b.electLeaders(ctx, t, now); err != nil || t.stale {
 		return err // the image with the new leaders wakes the job
 	}
 	return b.round(ctx, t, now)
@@ -162,7 +162,6 @@ func (b *Balancer) observe(ctx context.Context, t *term, now time.Time) (err err
 	if in.Absences, err = b.cfg.Store.Absences(ctx); err != nil {
 		return err
 	}
-	in.Fresh = t.progress.fresh(now)
 	next := planner.Observe(in, elapsed)
 	if maps.Equal(next, in.Absences) {
 		t.counting = elapsed == 0 && len(next) > 0
@@ -230,17 +229,34 @@ func (t *term) pause(result planner.Result, now time.Time) time.Duration {
 	return pause
 }
 
-// electLeaders hands the partitions whose moves have finished to their preferred leaders. Where that
-// is not possible now, the periodic check of leader imbalance does it.
-func (b *Balancer) electLeaders(ctx context.Context, t *term) error {
+// noteRebuilds has the partitions that are rebuilt from the bucket go to their preferred leaders
+// afterwards: the first broker to start takes them all.
+func (t *term) noteRebuilds(im *metadata.Image) {
+	for id, topic := range im.Topics {
+		if topic == t.seen.Topics[id] {
+			continue
+		}
+		for _, p := range topic.Partitions {
+			if p.Recovery == metadata.Recovering {
+				t.elections[p.TopicPartition] = true
+			}
+		}
+	}
+}
+
+// electLeaders hands the partitions whose moves or rebuilds have finished to their preferred leaders.
+// Where these are absent, the periodic check of leader imbalance does it.
+func (b *Balancer) electLeaders(ctx context.Context, t *term, now time.Time) error {
 	var due []metadata.TopicPartition
 	for tp := range t.elections {
 		switch p := t.seen.Partition(tp); {
 		case p != nil && p.MoveReason != "":
 		case p == nil || p.Reassigning() || p.Leader == p.Replicas[0] || b.cfg.Static.ImbalanceCheckInterval == 0:
 			delete(t.elections, tp)
-		default:
+		case slices.Contains(p.ISR, p.Replicas[0]):
 			due = append(due, tp)
+		case !t.seen.Live(p.Replicas[0]) && !now.Before(t.settledAt):
+			delete(t.elections, tp)
 		}
 	}
 	if len(due) == 0 {

@@ -11,7 +11,7 @@ import (
 func sameBrokers(a, b *metadata.Image) bool {
 	return maps.EqualFunc(a.Brokers, b.Brokers, func(x, y *metadata.Broker) bool {
 		return (x.Epoch == y.Epoch || y.Fenced) && a.Live(x.ID) == b.Live(y.ID) && x.Draining == y.Draining &&
-			slices.Equal(x.Dirs, y.Dirs) && slices.Equal(x.Cordoned, y.Cordoned)
+			x.Fenced == y.Fenced && slices.Equal(x.Dirs, y.Dirs) && slices.Equal(x.Cordoned, y.Cordoned)
 	})
 }
 

@@ -37,16 +37,20 @@ func Gather(ctx context.Context, source Source, im *metadata.Image, static *conf
 	if in.Loads, err = source.BrokerLoads(ctx); err != nil {
 		return in, err
 	}
-	in.Held, err = source.ManualPlacements(ctx, settings.ManualHold)
+	in.Held, err = source.ManualPlacements(ctx, settings.Balance.ManualHold)
 	return in, err
 }
 
-func settingsOf(im *metadata.Image, static *config.Broker) config.Balance {
-	return static.WithDynamic(im.BrokerConfigs[metadata.NoBroker], im.BrokerConfigs[im.Controller]).Balance
+func settingsOf(im *metadata.Image, static *config.Broker) *config.Broker {
+	return static.WithDynamic(im.BrokerConfigs[metadata.NoBroker], im.BrokerConfigs[im.Controller])
 }
 
 // baseInput returns the part of the input that needs no query.
-func baseInput(im *metadata.Image, settings config.Balance) planner.Input {
-	return planner.Input{Image: im, Mode: planner.ModeOf(im, settings.Mode), ReplaceAfter: settings.ReplaceAfter,
-		MaxMoves: settings.MaxMoves}
+func baseInput(im *metadata.Image, settings *config.Broker) planner.Input {
+	in := planner.Input{Image: im, Mode: planner.ModeOf(im, settings.Balance.Mode),
+		ReplaceAfter: settings.Balance.ReplaceAfter, MaxMoves: settings.Balance.MaxMoves,
+		MinISR: func(overrides map[string]string) int { return int(settings.Topic(overrides).MinInsyncReplicas) }}
+	_, in.ReplaceAfterSet = settings.Value("varve.replace.after.ms")
+	_, in.MaxMovesSet = settings.Value("varve.balance.max.moves")
+	return in
 }

@@ -13,15 +13,12 @@ const (
 	stallAfter = 3 * time.Minute
 	// diskSettleTime is how long it takes until a removed replica is deleted, and a report shows that.
 	diskSettleTime = 3 * time.Minute
-	// freshTime is how long a broker that joined empty counts as fresh. It spans several sessions.
-	freshTime = time.Minute
 )
 
 // progress is what only a series of rounds shows. The zero value is ready for use.
 type progress struct {
 	moves          map[metadata.TopicPartition]runningMove
 	hotSince       map[metadata.BrokerID]time.Time
-	emptyAt        map[metadata.BrokerID]time.Time
 	disksSettledAt time.Time
 }
 
@@ -72,35 +69,6 @@ func (m runningMove) advance(p *metadata.Partition, loads map[metadata.BrokerID]
 		m.copied, m.progressAt = copied, now
 	}
 	return m
-}
-
-// recordEmpty notes the live brokers that have no replicas while others have.
-func (pr *progress) recordEmpty(im *metadata.Image, now time.Time) {
-	used := map[metadata.BrokerID]bool{}
-	for _, t := range im.Topics {
-		for _, p := range t.Partitions {
-			for _, id := range p.Replicas {
-				used[id] = true
-			}
-		}
-	}
-	before := pr.emptyAt
-	pr.emptyAt = map[metadata.BrokerID]time.Time{}
-	for id := range im.Brokers {
-		pr.emptyAt[id] = before[id]
-		if im.Live(id) && !used[id] && len(used) > 0 {
-			pr.emptyAt[id] = now
-		}
-	}
-}
-
-// fresh returns planner.Input.Fresh.
-func (pr *progress) fresh(now time.Time) map[metadata.BrokerID]bool {
-	fresh := map[metadata.BrokerID]bool{}
-	for id, at := range pr.emptyAt {
-		fresh[id] = now.Sub(at) < freshTime
-	}
-	return fresh
 }
 
 // recordHot takes in the brokers that a plan found hot. One that has had its turn waits anew, so that

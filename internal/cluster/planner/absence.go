@@ -14,16 +14,19 @@ const (
 	shortWait = time.Minute
 	// targetWait caps it for the target of a move. A quick restart keeps what was copied.
 	targetWait = 30 * time.Second
-	// freshRatio is how many times fewer replicas than an absent broker its successor has. It need not
-	// be empty: a topic may have been created since it started.
-	freshRatio = 10
+	// autoIDWait replaces its default for a broker without node.id, which returns only if its disk does.
+	autoIDWait = 2 * time.Minute
 )
 
 // Observe returns in.Absences after the controller has watched in.Image for elapsed more. Time in
-// which no controller reaches Postgres is never passed in, and so does not count.
+// which no controller reaches Postgres is never passed in, and so does not count. The result also has
+// an entry for each live broker: see addMembers.
 func Observe(in Input, elapsed time.Duration) map[metadata.BrokerID]metadata.Absence {
 	c := newCluster(in)
-	paused, _ := c.paused()
+	if !slices.ContainsFunc(c.brokers, func(b *broker) bool { return b.live }) {
+		return in.Absences // the controller is stopping, and the next one must know who the members were
+	}
+	paused := c.inDoubt().Why != "" || c.mostlyAbsent() != ""
 	next := map[metadata.BrokerID]metadata.Absence{}
 	for _, b := range c.brokers {
 		if b.assigned == 0 || b.live && b.failed == 0 {
@@ -35,44 +38,20 @@ func Observe(in Input, elapsed time.Duration) map[metadata.BrokerID]metadata.Abs
 			a.Total += elapsed
 			a.Counted += elapsed
 			// Brokers that went together return one by one. The first must not find the others overdue.
-			if paused != "" || c.rackLost(b) {
+			if paused || c.rackLost(b) {
 				a.Counted = 0
 			}
 		}
 		next[b.ID] = a
 	}
+	c.addMembers(next, elapsed)
 	c.findSuccessors(next)
 	return next
 }
 
-// findSuccessors gives each absent broker a fresh one of its rack, if there is one left. A successor
-// stays one while it fills up.
-func (c *cluster) findSuccessors(absences map[metadata.BrokerID]metadata.Absence) {
-	taken := map[metadata.BrokerID]bool{}
-	for _, a := range absences {
-		taken[a.Successor] = true
-	}
-	for _, b := range c.brokers {
-		a, absent := absences[b.ID]
-		if s := c.byID[a.Successor]; !absent || a.Disk || c.gone(b) || s != nil && s.receives() {
-			continue
-		}
-
-		a.Successor = metadata.NoBroker
-		for _, s := range c.brokers {
-			fresh := s.assigned*freshRatio < b.assigned || c.Fresh[s.ID] && !b.InShutdown
-			if fresh && s.receives() && s.rack == b.rack && !taken[s.ID] {
-				a.Successor, taken[s.ID] = s.ID, true
-				break
-			}
-		}
-		absences[b.ID] = a
-	}
-}
-
 // absence returns that of b, or of its disk if b is live. It is a new one if none is known.
 func (c *cluster) absence(b *broker) (a metadata.Absence, known bool) {
-	if a, known = c.Absences[b.ID]; known && a.Disk == b.live {
+	if a, known = c.Absences[b.ID]; known && a.Disk == b.live && a.Successor != b.ID {
 		return a, true
 	}
 	return metadata.Absence{Disk: b.live, Successor: metadata.NoBroker}, false
@@ -81,12 +60,22 @@ func (c *cluster) absence(b *broker) (a metadata.Absence, known bool) {
 // remaining returns how much longer the cluster waits for b, or for its disk if b is live.
 func (c *cluster) remaining(b *broker) time.Duration {
 	a, _ := c.absence(b)
-	wait := c.ReplaceAfter
-	if a.Disk || a.Successor != metadata.NoBroker {
-		wait = min(wait, shortWait)
-	}
-	return max(0, wait-a.Counted)
+	return max(0, c.maxWait(b, a)-a.Counted)
 }
+
+// maxWait returns how long absence a of b may last.
+func (c *cluster) maxWait(b *broker, a metadata.Absence) time.Duration {
+	switch {
+	case a.Disk || a.Successor != metadata.NoBroker:
+		return min(c.ReplaceAfter, shortWait)
+	case b.AutoID && !c.ReplaceAfterSet:
+		return min(c.ReplaceAfter, autoIDWait)
+	}
+	return c.ReplaceAfter
+}
+
+// stopped reports whether b was shut down, and has not crashed or lost its network.
+func (b *broker) stopped() bool { return b.Fenced && b.InShutdown }
 
 // overdue reports whether the replicas that are missing on b are replaced without a request.
 func (c *cluster) overdue(b *broker) bool {
@@ -104,25 +93,39 @@ func (c *cluster) awaited(b *broker) bool { return !b.live && !c.gone(b) && !c.o
 
 func (c *cluster) awaitsBroker() bool { return slices.ContainsFunc(c.brokers, c.awaited) }
 
-// rackLost reports whether b has a rack, in which no broker is live.
+// rackLost reports whether b has a rack, in which no broker is live. An automatic broker that was
+// stopped is a scale-in, and no outage of its rack.
 func (c *cluster) rackLost(b *broker) bool {
-	return b.Rack != "" && !slices.ContainsFunc(c.brokers, func(o *broker) bool { return o.live && o.rack == b.rack })
+	return b.Rack != "" && (!b.AutoID || !b.stopped()) &&
+		!slices.ContainsFunc(c.brokers, func(o *broker) bool { return o.live && o.rack == b.rack })
 }
 
-// paused returns why nothing may start, or "", and whether that may pass by itself.
-func (c *cluster) paused() (why string, waits bool) {
-	members := len(c.brokersThat(func(b *broker) bool { return !c.gone(b) }))
-	absent := members - len(c.brokersThat(func(b *broker) bool { return b.live }))
+// inDoubt returns why the metadata cannot be trusted, so that nothing may start. Why is empty if it can.
+func (c *cluster) inDoubt() Blocked {
+	out := Blocked{Broker: metadata.NoBroker}
 	switch {
 	case c.Image.History.Unsettled:
-		return "nothing moves until the brokers have agreed on what Postgres lost in its failover", true
+		out.Why, out.Waits = "nothing moves until the brokers have agreed on what Postgres lost in its failover", true
 	case c.Image.PendingRestore != nil:
-		return "nothing moves while a restore is pending: accept it with `varve restore accept`", false
-	case 2*absent > members:
-		return fmt.Sprintf("nothing moves while %d of %d brokers are absent: start them or new ones, or drain "+
-			"those that will not return", absent, members), true
+		out.Why = "nothing moves while a restore is pending: accept it with `varve restore accept`"
 	}
-	return "", false
+	return out
+}
+
+// mostlyAbsent returns a message if over half the members are absent, and otherwise "". Stopped and
+// automatic brokers may be gone for good, so they count only for a while, and until they have a successor.
+func (c *cluster) mostlyAbsent() string {
+	members := len(c.brokersThat(func(b *broker) bool {
+		a, _ := c.absence(b)
+		left := (b.stopped() || b.AutoID) && (a.Successor != metadata.NoBroker || a.Total >= c.maxWait(b, a))
+		return b.live || !left && !c.gone(b)
+	}))
+	absent := members - len(c.brokersThat(func(b *broker) bool { return b.live }))
+	if 2*absent <= members {
+		return ""
+	}
+	return fmt.Sprintf("nothing moves while %d of %d brokers are absent: start them or new ones, or drain "+
+		"those that will not return", absent, members)
 }
 
 // explainWaits reports the missing brokers and disks that are not replaced yet, and the held topics.

@@ -57,6 +57,11 @@ type Input struct {
 	MaxMoves     int           // varve.balance.max.moves; 0: no limit
 	Loads        map[metadata.BrokerID]metadata.BrokerLoad
 	Absences     map[metadata.BrokerID]metadata.Absence // from Observe
+	// ReplaceAfterSet and MaxMovesSet are true if a user has chosen these values. The defaults give way
+	// to automatic ids, and to partitions below min.insync.replicas.
+	ReplaceAfterSet, MaxMovesSet bool
+	// MinISR returns min.insync.replicas of a topic with these overrides; nil: 1.
+	MinISR func(overrides map[string]string) int
 	// Held has the topics that a client has placed, and for how much longer they are not balanced.
 	Held map[metadata.TopicID]time.Duration
 	// Stalled has the partitions whose moves make no progress.
@@ -66,9 +71,6 @@ type Input struct {
 
 	// Settling is true if brokers have just come or gone, so that more may follow.
 	Settling bool
-	// Fresh has the brokers that were empty a moment ago. One may start, and get replicas, before the
-	// crash of its predecessor is noticed.
-	Fresh map[metadata.BrokerID]bool
 	// DisksSettling is true while Loads may not show the space that moves have freed.
 	DisksSettling bool
 	// Hot has the brokers that have been in Result.Hot for HotAfter.
@@ -103,11 +105,16 @@ type Blocked struct {
 // they finish repeats none.
 func Plan(in Input) Result {
 	c := newCluster(in)
-	if why, waits := c.paused(); why != "" {
-		return Result{Blocked: []Blocked{{Broker: metadata.NoBroker, Waits: waits, Why: why}}}
+	if doubt := c.inDoubt(); doubt.Why != "" {
+		return Result{Blocked: []Blocked{doubt}}
 	}
 	c.addLoads()
 	c.countRunning()
+	c.restoreMinISR()
+	if why := c.mostlyAbsent(); why != "" {
+		c.block(Blocked{Broker: metadata.NoBroker, Waits: true, Why: why})
+		return c.finish()
+	}
 	c.explainWaits()
 	c.repair()
 
@@ -128,7 +135,11 @@ func Plan(in Input) Result {
 			goal.plan()
 		}
 	}
+	return c.finish()
+}
 
+// finish returns the result, with the changes of this round as moves.
+func (c *cluster) finish() Result {
 	for _, p := range c.changed {
 		if m, ok := p.move(); ok {
 			c.result.Moves = append(c.result.Moves, m)

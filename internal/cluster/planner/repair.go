@@ -19,7 +19,7 @@ func (c *cluster) repair() {
 	slices.SortStableFunc(affected, func(p, q *partition) int { return len(p.state.ISR) - len(q.state.ISR) })
 
 	for _, p := range affected {
-		if c.shouldCancel(p) {
+		if p.reason == "" && c.shouldCancel(p) {
 			p.cancel, c.deferred = true, true // the next round plans it anew
 			c.markChanged(p, TargetLost)
 		}
