@@ -20,6 +20,9 @@ func operations() (all []measure) {
 		// Losing everything.
 		disasterOperation(),
 
+		// Replacing all brokers.
+		statelessOperation(),
+
 		// Requests for tails.
 		tailPutsOperation(),
 
