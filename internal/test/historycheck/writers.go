@@ -26,6 +26,8 @@ type WritersConfig struct {
 	Writers    int
 	PerSecond  int // transactions of all writers together
 	Seed       uint64
+	// OpenFor is how long a transaction stays open after its records were acknowledged.
+	OpenFor time.Duration
 	// Logf is told what went wrong with a transaction.
 	Logf func(format string, args ...any)
 }
@@ -204,6 +206,7 @@ func (w *Writers) transact(producer *kgo.Client, name string, number int, random
 		return aborted, fmt.Errorf("produce: %w", err)
 	}
 
+	time.Sleep(w.cfg.OpenFor)
 	commit := number%4 != 3
 	err := producer.EndTransaction(ctx, kgo.TransactionEndTry(commit))
 	// The coordinator may have committed although its answer did not arrive.

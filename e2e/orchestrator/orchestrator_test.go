@@ -1,0 +1,106 @@
+//go:build e2e
+
+package orchestrator
+
+import (
+	"cmp"
+	"flag"
+	"fmt"
+	"sync"
+	"testing"
+
+	"varve/internal/test/testcluster"
+	"varve/internal/test/testenv"
+	"varve/internal/test/testpg"
+)
+
+var (
+	sequences  = flag.Int("sequences", 0, "how many sequences run (default 10, in CI 2)")
+	steps      = flag.Int("steps", 0, "steps of a sequence (default 6, in CI 2)")
+	firstSeed  = flag.Uint64("seed", 0, "seed of the first sequence (default VARVE_TEST_SEED, or 1)")
+	concurrent = flag.Int("concurrent", 12, "how many sequences run at once")
+	patient    = flag.Bool("patient", false, "after a scale-in, wait for varve.replace.after.ms instead of scaling out")
+)
+
+func TestMain(m *testing.M) { testcluster.Main(testpg.Main(m)) }
+
+func TestCarelessOrchestrator(t *testing.T) {
+	testenv.CI(t)
+	first := *firstSeed
+	if first == 0 {
+		first = testenv.Seed(t)
+	}
+
+	// Sequences mostly wait, and t.Parallel would run only one per core.
+	var running sync.WaitGroup
+	slots := make(chan struct{}, *concurrent)
+	for i := range cmp.Or(*sequences, testenv.Size(2, 10)) {
+		p := draw(first+uint64(i), cmp.Or(*steps, testenv.Size(2, 6)))
+		slots <- struct{}{}
+		running.Go(func() {
+			defer func() { <-slots }()
+			t.Run(fmt.Sprintf("seed-%d", p.seed), func(t *testing.T) { play(t, p) })
+		})
+	}
+	running.Wait()
+}
+
+func play(t *testing.T, p plan) {
+	c := newCluster(t, p)
+	c.start([]int{1, 2, 3})
+	l := startLoad(c, p)
+	c.awaitHealthy()
+
+	for i, s := range p.steps {
+		c.logf("step %d: %v", i+1, s)
+		c.startFault(s)
+		c.act(s)
+		c.fault.Wait()
+		c.must(c.probe("/livez", c.running(machines)))
+		if !s.hasty && len(c.running(machines)) > 0 {
+			// Too few replicas, or a kept disk that is away, may rightly block writes.
+			if err := l.awaitCommits(stepWait); err != nil {
+				c.logf("the load is blocked: %v", err)
+			}
+		}
+	}
+
+	c.awaitHealthy()
+	l.check()
+	c.awaitHealthy() // a loss may be reported late
+}
+
+func (c *cluster) act(s step) {
+	running := c.running(s.order)
+	chosen := firstN(running, s.n)
+	switch s.action {
+	case idle:
+	case replace:
+		c.stop(chosen)
+		c.start(chosen)
+	case roll:
+		for _, m := range chosen {
+			c.stop([]int{m})
+			c.start([]int{m})
+		}
+	case surge:
+		added := firstN(c.stopped(s.order), len(chosen))
+		c.start(added)
+		c.stop(chosen[:len(added)])
+	case scale:
+		c.stop(firstN(running, len(running)-s.n))
+		c.start(firstN(c.stopped(s.order), s.n-len(running)))
+	case kill:
+		c.awaitHealthy()
+		for _, m := range chosen {
+			c.logf("kill and wipe %d", m)
+			c.Broker(m).Kill(c.t)
+			c.wipe(m)
+		}
+		c.disturbed = true
+		c.start(chosen)
+	}
+	c.peak = max(c.peak, len(c.running(machines)))
+}
+
+func firstN(all []int, n int) []int { return all[:max(0, min(n, len(all)))] }
