@@ -48,8 +48,8 @@ func CheckRegistration(old *Registered, r Registration) (RegistrationKind, error
 	}
 
 	// If this process rejoins, the registered one has replaced it, and must not be replaced in
-	// turn.
-	if old.LeaseLive && !old.InShutdown && (r.Rejoin || !sameDirs(old.Dirs, r.Dirs)) {
+	// turn. One that is shutting down has yet to ship its last records.
+	if old.LeaseLive && !old.Clean && (r.Rejoin || !sameDirs(old.Dirs, r.Dirs)) {
 		if r.AutoID {
 			return 0, kafkaerr.New(kerr.DuplicateBrokerRegistration,
 				"broker %d runs at %s:%d; if log.dirs is a copy of its disk, empty it to join as a new broker",

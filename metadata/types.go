@@ -39,7 +39,7 @@ type Recovery int16
 const (
 	// Recovered is the ordinary state: the leader's log is what it is.
 	Recovered Recovery = 0
-	// Recovering is set by an unclean election. The new leader rebuilds what the bucket holds, and
+	// Recovering is set by a takeover or an unclean election. The new leader rebuilds what the bucket holds, and
 	// then has it set to Recovered.
 	Recovering Recovery = 1
 )

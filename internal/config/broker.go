@@ -75,6 +75,8 @@ type Broker struct {
 	BackupInterval                 time.Duration // varve.backup.interval.ms, 0: no backups
 	Undelete                       time.Duration // varve.undelete.ms, 0: deleted topics are gone at once
 	TailInterval                   time.Duration // varve.tail.interval.ms, 0: no tail objects are shipped
+	ShutdownTimeout                time.Duration // varve.shutdown.timeout.ms
+	TakeoverAfter                  time.Duration // varve.takeover.after.ms
 	UndeleteDiskMaxPercent         int64         // varve.undelete.disk.max.percent
 	BackupDrillInterval            time.Duration // varve.backup.drill.interval.ms, 0: no drills
 	TierCompacted                  bool          // varve.tier.compacted
@@ -272,6 +274,8 @@ func (b *Broker) parseNumbers(number func(name string) int64) {
 		"varve.metrics.lag.interval.ms":       &b.MetricsLagInterval,
 		"varve.undelete.ms":                   &b.Undelete,
 		"varve.tail.interval.ms":              &b.TailInterval,
+		"varve.shutdown.timeout.ms":           &b.ShutdownTimeout,
+		"varve.takeover.after.ms":             &b.TakeoverAfter,
 		"varve.backup.drill.interval.ms":      &b.BackupDrillInterval,
 
 		"connection.failed.authentication.delay.ms": &b.FailedLoginDelay,

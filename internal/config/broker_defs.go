@@ -193,7 +193,13 @@ func tierTable() []Def {
 		brokerNumber("varve.tail.interval.ms", Long, "5000", true, 0, anyLong,
 			"How often a broker ships the new records of all tiered partitions that it leads to the bucket, as one "+
 				"object. About that much is lost with all disks. It needs feature level 3. 0: only segments are "+
-				"uploaded."),
+				"uploaded, except for what a stopping broker cannot put into one."),
+		brokerNumber("varve.shutdown.timeout.ms", Long, "50000", false, 1000, anyLong,
+			"How long a stop may take in all. Keep it below the orchestrator's grace period. A broker that has not "+
+				"handed its partitions to others or to the bucket by then exits with status 3."),
+		brokerNumber("varve.takeover.after.ms", Long, "10000", true, 0, anyLong,
+			"How long a partition waits for a cleanly stopped broker to return with its disk. Then other brokers "+
+				"take it over from the bucket. It needs feature level 4."),
 		brokerNumber("varve.tier.merge.max.bytes.per.second", Long, "16777216", true, 0, anyLong,
 			"Most bytes per second that a broker reads from the bucket, and writes there, to merge small segments of "+
 				"quiet partitions into larger ones. 0: none are merged."),

@@ -3,7 +3,7 @@
 // operator raises the level. Until then, going back to the older version is a restart.
 //
 // Levels 1 to 3 are released and closed: their brokers would not know a format that is added to them.
-// All new formats until the next release share level 4. The first adds it, and the others are aliases.
+// All new formats until the next release share level 4, as aliases of Takeover.
 //
 // To add a level, add a constant and its row in steps. Code that writes the new format asks
 // metadata.Image.CheckLevel first. Code that reads it must not ask: a restore from an earlier
@@ -34,6 +34,8 @@ const (
 	SchemaValidation = Enforced
 	// Tables lets topics have Iceberg tables, which older brokers would neither fill nor erase in.
 	Tables = Enforced
+	// Takeover lets any broker go on from the bucket after a clean stop. Older ones would abort open transactions.
+	Takeover Level = 4
 )
 
 // Name is the feature in Kafka's ApiVersions and UpdateFeatures, and so in kafka-features.sh.
@@ -51,6 +53,7 @@ var steps = [...]Step{
 	{Transactions, "transactions, erasure, copies of compacted topics in the bucket, uploads past a damaged segment"},
 	{Enforced, "refusal of brokers that are too old for the cluster's level, the journal for small appends" +
 		", tail objects, compressed segments, share groups"},
+	{Takeover, "takeover of partitions from the bucket after a clean stop"},
 }
 
 // Newest is the highest level that this program supports.

@@ -172,11 +172,7 @@ func (s *Store) SetRecoveredAt(ctx context.Context, tp metadata.TopicPartition, 
 		// After an attempt whose response was lost, the log may have grown.
 		back = nil
 		if locked[0].Recovery == metadata.Recovering {
-			back, err = groups.Rewind(ctx, tx, `SELECT $1::uuid, $2::int, $3::bigint`, tp.TopicID, tp.Partition, end)
-			if err == nil && end != math.MaxInt64 {
-				err = losses.RecordRebuild(ctx, tx, locked[0], end)
-			}
-			if err != nil {
+			if back, err = recordLoss(ctx, tx, locked[0], end); err != nil {
 				return false, err
 			}
 		}
@@ -191,6 +187,21 @@ func (s *Store) SetRecoveredAt(ctx context.Context, tp metadata.TopicPartition, 
 			"group", b.Group, "topic", b.Topic, "partition", b.Partition, "first_offset", b.To, "end_offset", b.From)
 	}
 	return nil
+}
+
+// recordLoss stores what a rebuilt log that ends at end lacks, unless it reaches the final offset, and sets groups
+// back.
+func recordLoss(ctx context.Context, tx pgx.Tx, p *metadata.Partition, end int64) ([]groups.SetBack, error) {
+	final, _, err := finalOffset(ctx, tx, p.TopicPartition)
+	if err != nil || end == math.MaxInt64 || final != nil && end >= *final {
+		return nil, err
+	}
+	back, err := groups.Rewind(ctx, tx, `SELECT $1::uuid, $2::int, $3::bigint`, p.TopicID, p.TopicPartition.Partition,
+		end)
+	if err != nil {
+		return nil, err
+	}
+	return back, losses.RecordRebuild(ctx, tx, p, end, final)
 }
 
 // RaiseLeaderEpoch begins a leader epoch above known with the same leader. The leader's log has

@@ -220,8 +220,8 @@ func heardOf(ctx context.Context, tx pgx.Tx, id metadata.BrokerID, within time.D
 
 // leadsForOthers reports whether a broker leads partitions that another one in sync could.
 func leadsForOthers(ctx context.Context, tx pgx.Tx, id metadata.BrokerID) (leads bool, err error) {
-	err = tx.QueryRow(ctx, `SELECT EXISTS (SELECT FROM partition WHERE leader = $1 AND cardinality(isr) > 1)`,
-		id).Scan(&leads)
+	err = tx.QueryRow(ctx, `SELECT EXISTS (SELECT FROM partition WHERE leader = $1
+		AND isr && ARRAY(SELECT broker_id FROM broker WHERE NOT fenced AND NOT in_shutdown))`, id).Scan(&leads)
 	return leads, err
 }
 

@@ -10,9 +10,10 @@ import (
 
 // RecordRebuild stores that p goes on from offset end, and may have had later records. Call it in the transaction
 // that ends p's recovery, with p locked. It stores nothing for the first log of a fork or an import.
-func RecordRebuild(ctx context.Context, tx pgx.Tx, p *metadata.Partition, end int64) error {
+// final is where the log had ended; nil: unknown.
+func RecordRebuild(ctx context.Context, tx pgx.Tx, p *metadata.Partition, end int64, final *int64) error {
 	loss := Loss{TopicID: p.TopicID, Partition: p.TopicPartition.Partition, LeaderEpoch: p.LeaderEpoch, First: end,
-		Cause: UncleanElection}
+		End: final, Cause: UncleanElection}
 	var mayLose *bool
 	var isFirstEpoch bool // all that earlier versions note of a fork
 	err := tx.QueryRow(ctx, `WITH plan AS (DELETE FROM planned_rebuild WHERE topic_id = $1 AND partition = $2

@@ -61,6 +61,9 @@ func (s *Store) RaiseEpochs(ctx context.Context, since, known *metadata.Image, b
 		if err := image.SavePartitions(ctx, tx, forgotten); err != nil {
 			return false, err
 		}
+		if err := cluster.ClearFinalOffsets(ctx, tx, forgotten); err != nil {
+			return false, err
+		}
 
 		if _, err := cluster.RecoverLevel(ctx, tx, known); err != nil {
 			return false, err

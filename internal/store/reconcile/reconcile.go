@@ -182,6 +182,9 @@ func (s *Store) writeForgotten(ctx context.Context, tx pgx.Tx, found, memory *me
 	if err := topics.SavePartitionStates(ctx, tx, partitions); err != nil {
 		return err
 	}
+	if err := cluster.ClearFinalOffsets(ctx, tx, f.Partitions); err != nil {
+		return err
+	}
 	return lowerLogStarts(ctx, tx, found, memory, f.Partitions)
 }
 

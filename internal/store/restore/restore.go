@@ -57,6 +57,13 @@ func (s *Store) EndRestore(ctx context.Context, id uuid.UUID) error {
 			return err
 		}
 
+		// Leaders may have taken writes since the backup.
+		_, err = tx.Exec(ctx, `UPDATE partition SET final_offset = NULL, takeover_epoch = NULL
+			WHERE final_offset IS NOT NULL OR takeover_epoch IS NOT NULL`)
+		if err != nil {
+			return err
+		}
+
 		r, err := reconcile.LockHistory(ctx, tx)
 		if err != nil || r.Server != "" || r.Settled == "" {
 			return err

@@ -1,0 +1,144 @@
+package cluster
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/google/uuid"
+	"github.com/jackc/pgx/v5"
+
+	"varve/internal/store/db"
+	"varve/internal/store/image"
+	"varve/metadata"
+)
+
+// TakeOver elects leaders that go on from the bucket, for those of offline that still have no leader and have a
+// final offset. The topic derived needs none: Postgres has its content. It returns how many it has elected.
+func (s *Store) TakeOver(ctx context.Context, offline []*metadata.Partition, derived metadata.TopicID) (int, error) {
+	var elected []*metadata.Partition
+	err := s.db.Change(ctx, db.AdminOp("take over from the bucket"), func(ctx context.Context, tx pgx.Tx) (bool, error) {
+		brokers, err := image.ReadBrokers(ctx, tx, `FOR SHARE`)
+		if err != nil {
+			return false, err
+		}
+		topics, indexes := keysOf(offline)
+		locked, err := image.LockPartitions(ctx, tx, `WHERE `+inKeys+` AND leader = -1
+			AND (final_offset IS NOT NULL AND takeover_epoch IS DISTINCT FROM -1 OR topic_id = $3)`,
+			topics, indexes, derived)
+		if err != nil {
+			return false, err
+		}
+
+		elected = nil
+		for turn, p := range locked {
+			if next := fromBucket(p, brokers, turn); next != p {
+				elected = append(elected, next)
+			}
+		}
+		if err := image.SavePartitions(ctx, tx, elected); err != nil || len(elected) == 0 {
+			return false, err
+		}
+		topics, indexes = keysOf(elected)
+		_, err = tx.Exec(ctx, `UPDATE partition SET takeover_epoch = leader_epoch WHERE `+inKeys, topics, indexes)
+		return true, err
+	})
+	return len(elected), err
+}
+
+// inKeys selects the partitions of keysOf.
+const inKeys = `(topic_id, partition) IN (SELECT * FROM unnest($1::uuid[], $2::int[]))`
+
+// fromBucket returns p with live brokers in place of absent ones, as far as there are any, and led by the first
+// of them. Among equal brokers, turn chooses. The result is p itself if a disk can lead, or no broker can.
+func fromBucket(p *metadata.Partition, brokers image.BrokersByID, turn int) *metadata.Partition {
+	if metadata.Elect(p, brokers, metadata.KeepLeader, false, 1).Leader != metadata.NoBroker {
+		return p
+	}
+	isLive := (&metadata.Image{Brokers: brokers}).Live
+	next := &metadata.Partition{TopicPartition: p.TopicPartition, LeaderEpoch: p.LeaderEpoch + 1,
+		PartitionEpoch: p.PartitionEpoch + 1, Recovery: metadata.Recovering, LogStartOffset: p.LogStartOffset}
+	for i, id := range p.Replicas {
+		if !slices.Contains(p.Removing, id) { // a reassignment has nothing left to copy from
+			next.Replicas, next.Dirs = append(next.Replicas, id), append(next.Dirs, p.Dirs[i])
+		}
+	}
+	for i, id := range next.Replicas {
+		if !isLive(id) {
+			if id = metadata.SpareBroker(next, brokers, turn); id == metadata.NoBroker {
+				continue
+			}
+		}
+		if next.Replicas[i] = id; !slices.Contains(brokers[id].Dirs, next.Dirs[i]) {
+			next.Dirs[i] = uuid.Nil
+		}
+	}
+
+	first := slices.IndexFunc(next.Replicas, isLive)
+	if first < 0 {
+		return p
+	}
+	next.Leader = next.Replicas[first]
+	next.ISR = []metadata.BrokerID{next.Leader}
+	return next
+}
+
+// ReachesFinalOffset reports whether the log that self has rebuilt up to end has every acknowledged record.
+//
+// If a takeover falls short, nobody has agreed to the loss. Then the partition goes offline until an unclean
+// election, and the call fails.
+func (s *Store) ReachesFinalOffset(ctx context.Context, tp metadata.TopicPartition, self metadata.BrokerID,
+	leaderEpoch int32, end int64) (bool, error) {
+	var final *int64
+	var isTakeover bool
+	err := s.db.Query(ctx, db.BrokerOp("read the final offset"), func(ctx context.Context, q db.Querier) (err error) {
+		final, isTakeover, err = finalOffset(ctx, q, tp)
+		return err
+	})
+	switch {
+	case err != nil || final == nil:
+		return false, err
+	case end >= *final || !isTakeover:
+		return end >= *final, nil
+	}
+
+	var topic string
+	err = s.db.Change(ctx, db.BrokerOp("give up a takeover"), func(ctx context.Context, tx pgx.Tx) (bool, error) {
+		if err := LockLed(ctx, tx, tp, self, leaderEpoch, `FOR UPDATE`); err != nil {
+			return false, err
+		}
+
+		// As in LogLost, no directory has the new id. Otherwise self would be elected again.
+		return true, tx.QueryRow(ctx, `UPDATE partition SET takeover_epoch = -1, leader = -1,
+				leader_epoch = leader_epoch + 1, partition_epoch = partition_epoch + 1,
+				dirs[array_position(replicas, leader)] = $3
+			WHERE topic_id = $1 AND partition = $2 RETURNING (SELECT name FROM topic WHERE topic_id = $1)`,
+			tp.TopicID, tp.Partition, uuid.New()).Scan(&topic)
+	})
+	if err != nil {
+		return false, err
+	}
+	s.db.Logger.Error("the bucket lacks records that a stopping broker had shipped", "topic", topic,
+		"partition", tp.Partition, "first_offset", end, "end_offset", *final,
+		"hint", "the partition stays offline: put the tail objects back if you can, then elect a leader uncleanly")
+	return false, fmt.Errorf("the bucket ends at offset %d, before the final offset %d", end, *final)
+}
+
+// finalOffset returns that of tp, or nil. isTakeover says that TakeOver has elected a leader since.
+func finalOffset(ctx context.Context, q db.Querier, tp metadata.TopicPartition) (final *int64, isTakeover bool,
+	err error) {
+	err = q.QueryRow(ctx, `SELECT final_offset, coalesce(takeover_epoch >= 0, false) FROM partition
+		WHERE topic_id = $1 AND partition = $2`, tp.TopicID, tp.Partition).Scan(&final, &isTakeover)
+	return final, isTakeover, err
+}
+
+// TakeoverEpochs returns in which leader epoch partitions were taken over from the bucket. Logs that end in an
+// earlier one have no record that the cluster lacks.
+func (s *Store) TakeoverEpochs(ctx context.Context) (all map[metadata.TopicPartition]int32, err error) {
+	err = s.db.Query(ctx, db.BrokerOp("read takeovers"), func(ctx context.Context, q db.Querier) error {
+		all, err = byPartition[int32](ctx, q, `SELECT topic_id, partition, takeover_epoch FROM partition
+			WHERE takeover_epoch >= 0 AND (topic_id, partition) NOT IN (SELECT topic_id, partition FROM partition_loss)`)
+		return err
+	})
+	return all, err
+}
