@@ -115,16 +115,20 @@ type GroupStore interface {
 }
 
 func (r *errands) reportRebuilt(e reportRebuilt) event {
+	complete, ok := r.isComplete(e)
+	if !ok {
+		return nil
+	}
 	isNew := false
-	if store, ok := r.m.cfg.Store.(OriginStore); ok && !r.m.retry(r.p, e.epoch, "asking whether the partition is new",
-		func() (err error) {
+	if store, ok := r.m.cfg.Store.(OriginStore); ok && !complete &&
+		!r.m.retry(r.p, e.epoch, "asking whether the partition is new", func() (err error) {
 			isNew, err = store.IsFirstEpoch(r.m.ctx, r.p.key, e.epoch)
 			return err
 		}) {
 		return nil
 	}
 
-	if !r.writeLostMarkers(e.epoch, true) {
+	if !r.writeLostMarkers(e.epoch, !complete) {
 		return nil
 	}
 	if !r.m.retry(r.p, e.epoch, "recording the rebuilt log", func() error {
@@ -134,6 +138,12 @@ func (r *errands) reportRebuilt(e reportRebuilt) event {
 		return r.m.cfg.Store.SetRecovered(r.m.ctx, r.p.key, r.m.cfg.Self, e.epoch)
 	}) {
 		return nil
+	}
+
+	if complete {
+		r.m.cfg.Logger.Info("partition taken over from the bucket with all its records", "topic", r.p.topic,
+			"partition", r.p.key.Partition, "leader_epoch", e.epoch, "offset", e.lostFrom)
+		return rebuiltEvent{e.epoch}
 	}
 
 	// A new partition has had no records but those in the bucket.

@@ -137,7 +137,8 @@ type Manager struct {
 
 	tierFailed atomic.Pointer[time.Time] // when askTier has failed last
 
-	wishes wishes
+	wishes   wishes
+	stopping atomic.Bool // by the image: the next leaders must have what is acknowledged from now on
 
 	isr      *isrWriter
 	dirs     *dirWriter
@@ -219,6 +220,8 @@ func (m *Manager) Apply(im *metadata.Image) {
 	}
 
 	m.image.Store(im)
+	own := im.Brokers[m.cfg.Self]
+	m.stopping.Store(own != nil && own.InShutdown)
 	if m.deposed {
 		d.changed = m.reinstate()
 	}
@@ -406,6 +409,7 @@ func (m *Manager) setAside(im *metadata.Image) {
 		return im.Partition(tp) == nil || homeless[tp]
 	}
 
+	takeovers := sync.OnceValue(m.takeoverEpochs)
 	for _, d := range m.cfg.Dirs {
 		belongs := func(name string) bool {
 			home, ours := homes[name]
@@ -413,7 +417,7 @@ func (m *Manager) setAside(im *metadata.Image) {
 			return ours && (home == d || home == nil)
 		}
 		notRemoved := d.RemoveUnopened(belongs,
-			func(log commitlog.KeptLog, epoch int32) bool { return m.isReplaced(im, log, epoch) })
+			func(log commitlog.KeptLog, epoch int32) bool { return m.isReplaced(im, log, epoch, takeovers()) })
 		_, notMoved := d.SetAside(belongs, orphan)
 		if err := errors.Join(notRemoved, notMoved); err != nil {
 			m.cfg.Logger.Error("stray logs could not be moved aside", "dir", d.Path(), "error", err)
@@ -423,10 +427,10 @@ func (m *Manager) setAside(im *metadata.Image) {
 
 // isReplaced reports whether a log that ends in leader epoch epoch can go, as it would have on a
 // running broker. Where the controller replaces replicas unasked, no operator knows of such logs.
-func (m *Manager) isReplaced(im *metadata.Image, log commitlog.KeptLog, epoch int32) bool {
+func (m *Manager) isReplaced(im *metadata.Image, log commitlog.KeptLog, epoch int32,
+	takeovers map[metadata.TopicPartition]int32) bool {
 	p := im.Partition(metadata.TopicPartition{TopicID: log.TopicID, Partition: log.Partition})
-	if p == nil || slices.Contains(p.Replicas, m.cfg.Self) ||
-		cmp.Or(m.cfg.Broker().Balance.Mode, im.DefaultBalance()) == "off" {
+	if p == nil || slices.Contains(p.Replicas, m.cfg.Self) {
 		return false
 	}
 
@@ -436,8 +440,10 @@ func (m *Manager) isReplaced(im *metadata.Image, log commitlog.KeptLog, epoch in
 		!im.History.Unsettled && im.PendingRestore == nil
 	// An only replica had nobody to be copied from.
 	copied := len(p.ISR) >= max(p.ReplicationFactor(), 2) &&
-		!m.cfg.Topic(im.Topics[log.TopicID].Configs).UncleanLeaderElection
-	return sameHistory && copied
+		!m.cfg.Topic(im.Topics[log.TopicID].Configs).UncleanLeaderElection &&
+		cmp.Or(m.cfg.Broker().Balance.Mode, im.DefaultBalance()) != "off"
+	takeover, takenOver := takeovers[p.TopicPartition]
+	return sameHistory && (copied || takenOver && epoch < takeover)
 }
 
 // liveBrokers lists the live brokers by id.

@@ -175,11 +175,12 @@ func (p *Partition) appendLocked(b record.Batch, acks int16, now time.Time) (com
 }
 
 // Acked reports whether everything below end, which was appended in leaderEpoch, is acknowledged.
-// With acks 1 that takes this broker's disk, with -1 the high watermark. An error says why it never
-// will be: when another broker has led since then, other records may be at those offsets.
+// With acks 1 that takes this broker's disk, unless it is stopping, and else the high watermark. An error
+// says why it never will be: when another broker has led since then, other records may be at those
+// offsets.
 func (p *Partition) Acked(end int64, acks int16, leaderEpoch int32) (bool, error) {
 	reached := p.hw.Load() >= end
-	if acks == 1 {
+	if acks == 1 && !p.manager.stopping.Load() {
 		reached = p.log.Load().Durable() >= end
 	}
 

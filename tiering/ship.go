@@ -5,10 +5,11 @@ import (
 	"time"
 
 	"varve/internal/base/jobs"
+	"varve/internal/bucket/drain"
 	"varve/tiering/internal/ship"
 )
 
-// lastShipTimeout is how long a broker that stops waits for its last tail object.
+// lastShipTimeout is how long Run waits for its last tail object, after any drain.Hook.
 const lastShipTimeout = 3 * time.Second
 
 // wireTail makes what ships and deletes tail objects, if the Config asks for that.
@@ -49,9 +50,14 @@ func (m *Manager) closeTail(ctx context.Context) {
 	if m.shipper == nil {
 		return
 	}
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), lastShipTimeout)
+	hook, drains := drain.HookOf(ctx)
+	if ctx = context.WithoutCancel(ctx); drains {
+		m.drain(hook)
+		ctx = hook.Deadline
+	}
+	ctx, cancel := context.WithTimeout(ctx, lastShipTimeout)
 	defer cancel()
-	if err := m.shipper.Close(ctx); err != nil {
+	if err := m.shipper.Close(ctx); err != nil && !drains { // the hook reports what is missing
 		m.state.Log.Warn("the newest records have not reached the bucket before the stop", "error", err,
 			"hint", "keep the disks: the next leaders ship them")
 	}

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"slices"
 	"strings"
 
 	"varve/metadata"
@@ -48,7 +49,7 @@ func (r *tailReplayer) replay(ctx context.Context, tp metadata.TopicPartition) e
 		return nil
 	}
 	maps.DeleteFunc(r.done, func(tp metadata.TopicPartition, _ int32) bool { return !r.rebuilds(im.Partition(tp)) })
-	failed, err := r.replayAll(ctx, im)
+	failed, err := r.replayAll(ctx, im, tp)
 	return errors.Join(err, failed[tp])
 }
 
@@ -70,9 +71,10 @@ func (r *tailReplayer) isDue(im *metadata.Image, p *metadata.Partition) bool {
 	return !done || epoch != p.LeaderEpoch
 }
 
-// replayAll is one pass over the partitions that are due. failed has the errors of single ones.
-func (r *tailReplayer) replayAll(ctx context.Context, im *metadata.Image) (failed map[metadata.TopicPartition]error,
-	err error) {
+// replayAll is one pass over first, and as many other due partitions as the disk has room for. failed has the
+// errors of single ones.
+func (r *tailReplayer) replayAll(ctx context.Context, im *metadata.Image,
+	first metadata.TopicPartition) (failed map[metadata.TopicPartition]error, err error) {
 	rank, err := r.Config.Incarnations(ctx)
 	if err != nil {
 		return nil, err
@@ -92,6 +94,11 @@ func (r *tailReplayer) replayAll(ctx context.Context, im *metadata.Image) (faile
 		return nil, err
 	}
 
+	dir, usable := r.scratchDir()
+	if usable >= 0 {
+		targets = fit(targets, first, usable/2, func(t *replay.Target) int64 { return replay.ScratchBytes(index, t) })
+	}
+
 	publish := func(ctx context.Context, t *replay.Target, b *segment.Built) error {
 		ctx, cancel := r.UploadTime(ctx)
 		defer cancel()
@@ -99,7 +106,7 @@ func (r *tailReplayer) replayAll(ctx context.Context, im *metadata.Image) (faile
 		return r.Publisher.Publish(ctx, metadata.SegmentEdit{Partition: t.TopicPartition, Fence: fence,
 			Cause: metadata.CauseUpload, Tiered: manifest.TieredEnd(t.Live), KnownStart: t.LogStart}, b)
 	}
-	err = index.Replay(ctx, targets, replay.Options{Dir: r.scratchDir(), Publish: publish, ProducersGoOn: true})
+	err = index.Replay(ctx, targets, replay.Options{Dir: dir, Publish: publish, ProducersGoOn: true})
 	if err != nil {
 		return nil, err
 	}
@@ -117,9 +124,34 @@ func (r *tailReplayer) replayAll(ctx context.Context, im *metadata.Image) (faile
 	return failed, nil
 }
 
+// fit returns first, and those other targets that fit into room bytes with it.
+func fit(targets []*replay.Target, first metadata.TopicPartition, room int64,
+	bytes func(*replay.Target) int64) (chosen []*replay.Target) {
+	if i := slices.IndexFunc(targets, func(t *replay.Target) bool { return t.TopicPartition == first }); i > 0 {
+		targets[0], targets[i] = targets[i], targets[0]
+	}
+	for i, t := range targets {
+		if n := bytes(t); i == 0 || n <= max(room, 0) {
+			chosen, room = append(chosen, t), room-n
+		}
+	}
+	return chosen
+}
+
+// finalOffsets is a Ledger that knows where logs had ended at a clean stop.
+type finalOffsets interface {
+	FinalOffsets(ctx context.Context, leader metadata.BrokerID) (map[metadata.TopicPartition]int64, error)
+}
+
 // targets returns the partitions that are due and have a tail. Those without one are done.
 func (r *tailReplayer) targets(ctx context.Context, im *metadata.Image,
 	index *replay.Index, rank int) (targets []*replay.Target, err error) {
+	var finals map[metadata.TopicPartition]int64
+	if store, ok := r.Config.Ledger.(finalOffsets); ok {
+		if finals, err = store.FinalOffsets(ctx, r.Config.Self); err != nil {
+			return nil, err
+		}
+	}
 	for _, topic := range im.Topics {
 		for _, p := range topic.Partitions {
 			tp := p.TopicPartition
@@ -139,21 +171,23 @@ func (r *tailReplayer) targets(ctx context.Context, im *metadata.Image,
 			if local, err := r.Config.Partitions.Partition(tp); err == nil && local.Log().Size() > 0 {
 				t.Local = &replay.LocalLog{Epochs: local.Log().Epochs(), End: local.Log().End()}
 			}
+			if final, ok := finals[tp]; ok {
+				replay.SetFinalOffset(t, final)
+			}
 			targets = append(targets, t)
 		}
 	}
 	return targets, nil
 }
 
-// scratchDir returns the log directory with the most free space.
-func (r *tailReplayer) scratchDir() (best string) {
-	var most int64
+// scratchDir returns the log directory with the most free space, and that space in bytes; negative: unknown.
+func (r *tailReplayer) scratchDir() (best string, most int64) {
 	for _, dir := range r.Config.Dirs {
 		if _, usable := r.Config.Space(dir); best == "" || usable > most {
 			best, most = dir, usable
 		}
 	}
-	return best
+	return best, most
 }
 
 func (r *tailReplayer) logResult(t *replay.Target) {

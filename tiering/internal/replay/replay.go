@@ -31,6 +31,21 @@ type Target struct {
 	Local         *LocalLog // nil: no disk has records
 
 	Result
+
+	final *int64 // see SetFinalOffset
+}
+
+// SetFinalOffset says where the log of t had ended at a clean stop. If the tail reaches that offset, it lacks no
+// marker, and its open transactions go on. It is no method, because package tiering exports Target.
+func SetFinalOffset(t *Target, offset int64) { t.final = &offset }
+
+// ScratchBytes returns how much of the scratch file t takes at most, unless objects are damaged.
+func ScratchBytes(x *Index, t *Target) (bytes int64) {
+	pieces, _, _ := x.logs[t.TopicPartition].choose(max(manifest.TieredEnd(t.Live), t.LogStart))
+	for _, p := range pieces {
+		bytes += p.bytes
+	}
+	return bytes
 }
 
 // A LocalLog is what a replica that is out of sync still has.

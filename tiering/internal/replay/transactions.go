@@ -110,8 +110,10 @@ func (x *Index) decideTransactions(ctx context.Context, all []*partition, scratc
 		found: map[metadata.Producer]bool{}, bumpsEpochs: map[int64]bool{}}
 	undecided := map[*partition]openTxns{}
 	err := each(ctx, x.cfg, "looking for open transactions", 1, all, func(_ context.Context, p *partition) error {
+		if p.ends = slices.Clone(p.before().TxnEnds); p.final != nil && p.End >= *p.final {
+			return nil
+		}
 		open, err := p.scan(scratch, func(metadata.Producer) {})
-		p.ends = slices.Clone(p.before().TxnEnds)
 		for _, end := range p.ends {
 			if open[end.ProducerID].first == end.FirstOffset {
 				delete(open, end.ProducerID)

@@ -47,6 +47,14 @@ func (l *lastCopies) limit(tp metadata.TopicPartition, c tier.Coverage) tier.Cov
 	return c
 }
 
+// HasLastCopy reports whether the log of tp has a segment that is known to be damaged in the bucket.
+func (t *Trimmer) HasLastCopy(tp metadata.TopicPartition) (has bool) {
+	if known := t.LastCopies.Load(); known != nil {
+		_, has = (*known)[tp]
+	}
+	return has
+}
+
 // KeepLastCopies finds out which local segments must stay because the bucket's are damaged. Healing
 // does not do that on the way: it may take hours for a segment, and more are reported meanwhile.
 func (t *Trimmer) KeepLastCopies(ctx context.Context) error {

@@ -36,7 +36,9 @@ func (s *Shipper) demands(im *metadata.Image, led []*progress) (all []demand, by
 		}
 		o := p.Offsets()
 		d := demand{progress: p, from: max(p.cutEnd, p.shipped().offset, o.LocalStart)}
-		d.to = max(d.from, o.HighWatermark)
+		if d.to = max(d.from, o.HighWatermark); s.draining.Load() {
+			d.to = max(d.from, o.End)
+		}
 
 		// Only a new copy of a compacted log gets past what compaction has touched.
 		thinned := d.from < p.Log().Thinned()
@@ -82,9 +84,10 @@ func (s *Shipper) fill(o *tail.Object, demands []demand) (full bool, err error) 
 		if !d.isCurrent() || d.from < d.to && d.from < d.Log().Thinned() {
 			continue
 		}
-		if failed != nil {
+		if d.unreadable.Store(nil); failed != nil {
 			if d.from >= d.Log().LocalStart() {
 				err = fmt.Errorf("reading %s-%d: %w", d.Topic(), d.Key().Partition, failed)
+				d.unreadable.Store(&failed)
 			}
 			if len(slice.Batches) == 0 {
 				continue

@@ -4,6 +4,7 @@ import (
 	"math"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"varve/replica"
@@ -21,7 +22,8 @@ type mark struct {
 // progress is how far a partition is shipped in one leader epoch. It is safe for concurrent use.
 type progress struct {
 	*replica.Partition
-	epoch int32
+	epoch      int32
+	unreadable atomic.Pointer[error] // why the last read has failed; nil: it has not
 
 	// Shipper.cutting guards these.
 	cutEnd      int64 // objects, stored or on their way, have the records below

@@ -38,6 +38,7 @@ type Shipper struct {
 	slots    chan struct{}
 	wake     jobs.Signal
 	newEpoch atomic.Bool
+	draining atomic.Bool // see Drain
 
 	cutting     *semaphore.Weighted // held by whoever makes objects; guards the rest
 	key         tail.Key            // of the next object

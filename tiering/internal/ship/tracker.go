@@ -51,6 +51,7 @@ type tracker struct {
 	*tier.State
 	store   Store
 	resumed atomic.Bool // the report of this broker's previous process was read
+	forced  atomic.Bool // see Shipper.Force
 
 	mu struct {
 		sync.Mutex
@@ -75,6 +76,9 @@ func newTracker(s *tier.State, store Store) *tracker {
 func (t *tracker) interval() time.Duration {
 	if im := t.Config.Image(); im == nil || im.CheckLevel(feature.Tail) != nil || t.Ownership.Evicted() {
 		return 0
+	}
+	if t.forced.Load() {
+		return drainWait
 	}
 	return t.Config.TailInterval()
 }

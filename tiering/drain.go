@@ -1,0 +1,108 @@
+package tiering
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"sync"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"varve/internal/base/wait"
+	"varve/internal/bucket/drain"
+	"varve/metadata"
+	"varve/replica"
+)
+
+const (
+	drainUploads = 16 // partitions at a time
+	drainPause   = 100 * time.Millisecond
+	// maxFutileUploads is after how many passes without an error a log counts as one that segments cannot
+	// complete. Sealing and compaction may hold up the first few.
+	maxFutileUploads = 20
+)
+
+var (
+	errDamagedHistory = errors.New("the bucket lacks a sound copy of an older segment")
+	errNotUploadable  = errors.New("the log's end cannot become a segment, because of an open transaction, " +
+		"missing replicas or a low feature level")
+)
+
+// A drainer brings the logs of a stopping broker into the bucket: as tail objects, or else as segments.
+type drainer struct {
+	*Manager
+	mu struct {
+		sync.Mutex
+		uploads map[metadata.TopicPartition]uploadState
+	}
+}
+
+type uploadState struct {
+	futile int // passes without an error
+	err    error
+}
+
+// drain runs the hook of a stopping broker.
+func (m *Manager) drain(hook drain.Hook) {
+	d := &drainer{Manager: m}
+	d.mu.uploads = map[metadata.TopicPartition]uploadState{}
+	ctx, cancel := context.WithCancel(hook.Deadline)
+	var uploading sync.WaitGroup
+	defer uploading.Wait()
+	defer cancel()
+	uploading.Go(func() {
+		for d.uploadPass(ctx); wait.Sleep(ctx, drainPause); {
+			d.uploadPass(ctx)
+		}
+	})
+	hook.Run(func() drain.Results { return d.ship(ctx) })
+}
+
+func (d *drainer) ship(ctx context.Context) drain.Results {
+	results := d.shipper.Drain(ctx)
+	for _, p := range d.shipper.NeedSegments() {
+		if r, u := results[p.Key()], d.stateOf(p); r.Err != nil && !r.Permanent {
+			r.Err = cmp.Or(u.err, r.Err)
+			if u.futile > maxFutileUploads {
+				r.Err, r.Permanent = errNotUploadable, true
+			}
+			results[p.Key()] = r
+		}
+	}
+	for tp, r := range results {
+		if has := d.state.Coverages.Get(tp); r.Err == nil && (has.BeforeGap().To < has.To || d.trimmer.HasLastCopy(tp)) {
+			r.Err, r.Permanent = errDamagedHistory, true
+			results[tp] = r
+		}
+	}
+	return results
+}
+
+func (d *drainer) stateOf(p *replica.Partition) uploadState {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return d.mu.uploads[p.Key()]
+}
+
+func (d *drainer) uploadPass(ctx context.Context) {
+	var group errgroup.Group
+	group.SetLimit(drainUploads)
+	for _, p := range d.shipper.NeedSegments() {
+		group.Go(func() error {
+			u := d.stateOf(p)
+			if u.futile == maxFutileUploads || u.err != nil {
+				d.shipper.Force()
+			}
+			d.state.Copies.EndPause(p.Key())
+			if u.err = errors.Join(p.RollIfDue(time.Now(), 0), d.uploader.UploadSealed(ctx, p)); u.err == nil {
+				u.futile++
+			}
+			d.mu.Lock()
+			defer d.mu.Unlock()
+			d.mu.uploads[p.Key()] = u
+			return nil
+		})
+	}
+	_ = group.Wait() // the errors are in uploads
+}
