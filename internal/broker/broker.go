@@ -27,6 +27,7 @@ import (
 	"varve/internal/base/logging"
 	"varve/internal/base/memory"
 	"varve/internal/bucket/cost"
+	"varve/internal/bucket/drain"
 	"varve/internal/cluster/balancer"
 	"varve/internal/cluster/offsetsfeed"
 	"varve/internal/cluster/visible"
@@ -47,14 +48,14 @@ import (
 	"varve/tiering/cache"
 )
 
-// leaveGrace bounds how long a broker that stops takes to hand its leaderships over, and then to
-// sign off from the cluster.
-const leaveGrace = 5 * time.Second
+// leaveGrace bounds how long a broker that stops takes to sign off from the cluster. It fits into closeTime.
+const leaveGrace = 3 * time.Second
 
 // A broker holds all components of one process, built from its settings.
 type broker struct {
 	cfg          *config.Broker
 	autoID       bool           // cfg.NodeID is not from the settings
+	emptyDisk    bool           // at the start
 	firstDir     metadata.DirID // for which this process has had its id allocated, if it has
 	log          *slog.Logger
 	reg          prometheus.Registerer
@@ -120,10 +121,10 @@ type configOf struct {
 
 // RunBroker serves until ctx ends. It creates those of topics that do not exist yet, and calls
 // ready with the address of the first listener once clients are served. web learns from it who the
-// cluster's users are. The metadata schema must be up to date.
+// cluster's users are. The metadata schema must be up to date. Closing hurry is Broker.Hurry.
 func RunBroker(ctx context.Context, cfg *config.Broker, log *slog.Logger, reg prometheus.Registerer, topics []NewTopic,
-	web *httpapi.Guard, ready func(addr net.Addr)) (err error) {
-	b := &broker{cfg: cfg, log: log, reg: reg, web: web, keptWake: jobs.NewSignal()}
+	web *httpapi.Guard, hurry <-chan struct{}, ready func(addr net.Addr)) (err error) {
+	b := &broker{cfg: cfg, log: log, reg: reg, web: web, keptWake: jobs.NewSignal(), emptyDisk: !hasLogs(cfg.LogDirs)}
 	b.memory = memory.NewBudget(memory.Config{Limit: memory.Limit(), RequestBytes: cfg.QueuedMaxRequestBytes,
 		HistoryBytes: cfg.TierCacheMemoryBytes, Registerer: reg})
 	ctx, b.end = context.WithCancelCause(ctx)
@@ -136,7 +137,6 @@ func RunBroker(ctx context.Context, cfg *config.Broker, log *slog.Logger, reg pr
 	if err := b.build(ctx); err != nil {
 		return UnlessCanceled(ctx, log, err)
 	}
-	node := b.node
 
 	// The publisher and the clock run longer than the server: while the broker hands its
 	// leaderships over, it has to see in the image who leads now.
@@ -179,21 +179,40 @@ func RunBroker(ctx context.Context, cfg *config.Broker, log *slog.Logger, reg pr
 		return UnlessCanceled(ctx, log, err)
 	}
 
+	deadline, cancel := shutdownDeadline(ctx, cfg.ShutdownTimeout, hurry)
+	defer cancel()
+	return b.serve(ctx, deadline, ready)
+}
+
+// serve runs a broker that has joined until ctx ends, and then takes the steps of docs/design/0017-shutdown.md.
+func (b *broker) serve(ctx, deadline context.Context, ready func(addr net.Addr)) error {
+	background := context.WithoutCancel(ctx)
+
 	// The node keeps the session up from now on, also while the broker waits for its leaderships.
-	// Clients are served after that, so that the first ones find leaders.
-	session, end := context.WithCancel(background)
-	ended := make(chan struct{})
-	go func() { defer close(ended); node.Run(session) }()
+	// Clients are served after that, so that the first ones find leaders. The node has to have ended
+	// before close signs this broker off (see membership.Node.Leave).
+	session, endSession := context.WithCancel(background)
+	var member, working sync.WaitGroup
+	defer member.Wait()
+	defer endSession()
+	member.Go(func() { b.node.Run(session) })
 	b.awaitLeadership(ctx)
-	var tier sync.WaitGroup
-	tier.Go(func() { b.tier.Run(session) })
+
+	var undrained error
+	work, endWork := context.WithCancel(background)
+	hook := drain.Hook{Deadline: deadline, Run: func(ship func() drain.Results) {
+		if endedBy(ctx) == nil { // otherwise no log can be read
+			undrained = b.drain(deadline, ship)
+		}
+	}}
+	working.Go(func() { b.tier.Run(drain.WithHook(work, hook)) })
 	if b.backups != nil {
-		running.Go(func() { b.backups.Run(session) })
-		running.Go(func() { b.driller.Run(session) })
+		working.Go(func() { b.backups.Run(work) })
+		working.Go(func() { b.driller.Run(work) })
 	}
-	running.Go(func() { b.runJobs(session, node.IsController) })
-	running.Go(func() { b.eraser().Run(session) })
-	running.Go(b.export(session))
+	working.Go(func() { b.runJobs(work, b.node.IsController) })
+	working.Go(func() { b.eraser().Run(work) })
+	working.Go(b.export(work))
 
 	// The sockets have been open since build. A client that connects before serveAll runs waits
 	// for a moment, and is not refused.
@@ -202,19 +221,22 @@ func RunBroker(ctx context.Context, cfg *config.Broker, log *slog.Logger, reg pr
 	// When ctx ends, this broker goes on serving until its leaderships are handed over.
 	serving, stopServing := context.WithCancel(background)
 	defer stopServing()
-	retired := context.AfterFunc(ctx, func() {
-		b.retire(background, node)
+	context.AfterFunc(ctx, func() {
+		b.handOver(deadline)
 		b.shares.Drain()
 		stopServing()
 	})
-	defer retired()
-	err = b.serveAll(serving, b.server(node))
+	err := b.serveAll(serving, b.server(b.node))
+	b.end(nil) // a listener may have failed
+	<-serving.Done()
 
-	// The node has to have ended before close signs this broker off (see membership.Node.Leave).
-	end()
-	<-ended
-	tier.Wait() // it ships the last records while this broker still leads
-	return errors.Join(endedBy(ctx), err)
+	// Markers and dead letters of this process are the last writes that could be acknowledged.
+	b.peers.server.Store(nil)
+	b.letterPeers.server.Store(nil)
+	endWork()
+	working.Wait()
+	b.warnOfLocalTopics()
+	return errors.Join(endedBy(ctx), err, undrained)
 }
 
 // build makes all components. Nothing of it can be seen from outside but the listeners, which
@@ -250,35 +272,6 @@ func (b *broker) join(ctx context.Context, topics []NewTopic) error {
 		return fmt.Errorf("joining the cluster as node.id %d: %w", b.cfg.NodeID, err)
 	}
 	return b.createTopics(ctx, topics)
-}
-
-// retire gives up leaderships, and returns when the new leaders know that they lead. Meanwhile this
-// broker still serves, so that clients and followers hear from it who leads now.
-func (b *broker) retire(ctx context.Context, node *membership.Node) {
-	// If all brokers stop, the next leaders may not get to ship these records.
-	soon, done := context.WithTimeout(ctx, time.Second)
-	_ = b.tier.ShipTail(soon) // the tier tries again when it ends, and warns then
-	done()
-
-	ctx, cancel := context.WithTimeout(ctx, leaveGrace)
-	defer cancel()
-
-	led := b.led()
-	if err := node.Retire(ctx); err != nil {
-		b.log.Warn("leaderships not handed over before the stop", "error", err,
-			"hint", "their partitions wait until the others notice that this broker is gone")
-		return
-	}
-
-	// Clients that still ask this broker hear from it who leads now. A broker that gave nothing
-	// up has nothing to tell, and may stop at once.
-	b.awaitHandOver(ctx)
-	if b.led() < led {
-		select {
-		case <-time.After(redirectDelay):
-		case <-ctx.Done():
-		}
-	}
 }
 
 // current is the configuration with what was set dynamically.

@@ -6,6 +6,7 @@ import (
 
 	"varve/internal/admin/liveness"
 	"varve/internal/base/jobs"
+	"varve/internal/cluster/takeover"
 )
 
 // runJobs does the periodic work that belongs to no other package, until ctx ends.
@@ -30,6 +31,11 @@ func (b *broker) runJobs(ctx context.Context, isController func() bool) {
 	}
 	all = append(all, b.shares.Jobs()...)
 	all = append(all, b.tables.jobs...)
+	if b.bucket != nil {
+		all = append(all, takeover.NewJob(takeover.Config{Store: b.store, Image: b.publisher.Image,
+			IsController: isController, After: func() time.Duration { return b.current().TakeoverAfter },
+			EmptyDisk: b.emptyDisk, CheckBucket: b.checkBackupOwner, Now: time.Now, Logger: b.log}))
+	}
 	if b.liveness != nil {
 		all = append(all, jobs.Job{Name: "restore-probe", Every: liveness.RespondInterval, RunOnce: b.liveness.RunOnce})
 	}

@@ -92,7 +92,7 @@ func TestMetricsDoc(t *testing.T) {
 	r := &recorder{Registry: prometheus.NewRegistry()}
 	ctx, stop := context.WithCancel(t.Context())
 	defer stop()
-	err = RunBroker(ctx, cfg, slog.New(slog.DiscardHandler), r, nil, &httpapi.Guard{}, func(net.Addr) { stop() })
+	err = RunBroker(ctx, cfg, slog.New(slog.DiscardHandler), r, nil, &httpapi.Guard{}, nil, func(net.Addr) { stop() })
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -20,11 +20,11 @@ import (
 // connection.
 type peers struct {
 	self   metadata.BrokerID
-	server atomic.Pointer[server.Server] // nil until it is built
+	server atomic.Pointer[server.Server] // nil until it is built, and after it has stopped
 	others *transport.Peers
 }
 
-var errStarting = errors.New("this broker is starting")
+var errNotServing = errors.New("this broker is starting or stopping")
 
 // Ask sends a request to a broker, and returns the response.
 func (p *peers) Ask(ctx context.Context, broker metadata.BrokerID, req kmsg.Request) (kmsg.Response, error) {
@@ -33,9 +33,13 @@ func (p *peers) Ask(ctx context.Context, broker metadata.BrokerID, req kmsg.Requ
 	}
 	s := p.server.Load()
 	if s == nil {
-		return nil, errStarting
+		return nil, errNotServing
 	}
-	return s.Answer(ctx, req)
+	resp, err := s.Answer(ctx, req)
+	if p.server.Load() == nil { // a write may lie behind the final offset
+		return nil, errNotServing
+	}
+	return resp, err
 }
 
 // probe sends another broker the simplest request, and returns whether it lives. A refused

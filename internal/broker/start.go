@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"log/slog"
 	"net"
+	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 
@@ -42,6 +43,7 @@ type Broker struct {
 	registry string
 	metrics  *prometheus.Registry
 	stop     context.CancelFunc
+	hurry    chan struct{} // capacity 1
 	done     chan struct{}
 	err      error // set before done is closed
 }
@@ -49,24 +51,37 @@ type Broker struct {
 // Start returns when the broker serves Kafka clients and HTTP. It waits for a Postgres that is
 // away. The broker runs until ctx ends, Stop is called, or it fails. After an error nothing runs.
 func Start(ctx context.Context, cfg Config) (*Broker, error) {
-	b := &Broker{metrics: prometheus.NewRegistry(), done: make(chan struct{})}
+	b := &Broker{metrics: prometheus.NewRegistry(), hurry: make(chan struct{}, 1), done: make(chan struct{})}
 	if cfg.Jobs != nil {
 		ctx = jobs.WithManual(ctx, cfg.Jobs)
 	}
 	ctx, b.stop = context.WithCancel(ctx)
 	ready := make(chan struct{})
+	ended := make(chan error, 1)
+	go func() {
+		defer b.stop()
+		ended <- b.run(ctx, cfg, ready)
+	}()
 	go func() {
 		defer close(b.done)
-		defer b.stop()
-		b.err = b.run(ctx, cfg, ready)
+		<-ctx.Done()
+		select {
+		case b.err = <-ended:
+		case <-time.After(cfg.Settings.ShutdownTimeout): // no context interrupts a disk that hangs
+			b.err = fmt.Errorf("the stop took longer than varve.shutdown.timeout.ms; %w", ErrDiskNeeded)
+		}
 	}()
 
 	select {
 	case <-ready:
 		return b, nil
 	case <-b.done:
-		return nil, cmp.Or(b.err, ErrCanceled)
 	}
+	if b.err == nil && b.addr == nil && cfg.Settings.BucketURL != "" && hasLogs(cfg.Settings.LogDirs) {
+		return nil, fmt.Errorf("stopped during the start, before the logs were compared with the bucket; %w",
+			ErrDiskNeeded)
+	}
+	return nil, cmp.Or(b.err, ErrCanceled)
 }
 
 // NodeID returns the broker's id, which its settings need not have.
@@ -84,7 +99,7 @@ func (b *Broker) RegistryURL() string { return b.registry }
 // Metrics returns what /metrics serves.
 func (b *Broker) Metrics() prometheus.Gatherer { return b.metrics }
 
-// Wait returns when the broker has stopped: nil if it was told to, and all went well.
+// Wait returns when the broker has stopped: nil if it was told to, and its disks can go. See ErrDiskNeeded.
 func (b *Broker) Wait() error {
 	<-b.done
 	return b.err
@@ -94,6 +109,14 @@ func (b *Broker) Wait() error {
 func (b *Broker) Stop() error {
 	b.stop()
 	return b.Wait()
+}
+
+// Hurry has the stop wait only a few more seconds for the bucket, Postgres and other brokers. It does not block.
+func (b *Broker) Hurry() {
+	select {
+	case b.hurry <- struct{}{}:
+	default:
+	}
 }
 
 // run serves until ctx ends, and closes ready when clients are served.
@@ -135,7 +158,7 @@ func (b *Broker) run(ctx context.Context, cfg Config, ready chan<- struct{}) (er
 		}
 	}
 
-	return RunBroker(ctx, cfg.Settings, log, b.metrics, cfg.Topics, guard, func(addr net.Addr) {
+	return RunBroker(ctx, cfg.Settings, log, b.metrics, cfg.Topics, guard, b.hurry, func(addr net.Addr) {
 		b.addr, b.nodeID = addr, int32(guard.View.Load().Self)
 		b.registry = guard.View.Load().RegistryURL
 		web.Ready.Store(ctx.Err() == nil)

@@ -72,7 +72,7 @@ func startConsoleRig(t *testing.T, more ...map[string]string) *consoleRig {
 	ready := make(chan net.Addr, 1)
 	ended := make(chan error, 1)
 	go func() {
-		ended <- broker.RunBroker(ctx, cfg, slog.New(slog.DiscardHandler), prometheus.NewRegistry(), nil, r.door,
+		ended <- broker.RunBroker(ctx, cfg, slog.New(slog.DiscardHandler), prometheus.NewRegistry(), nil, r.door, nil,
 			func(addr net.Addr) { ready <- addr })
 		close(ready)
 	}()

@@ -2,13 +2,17 @@
 package serve
 
 import (
+	"context"
 	"errors"
 	"fmt"
+	"os"
+	"os/signal"
 
 	"github.com/spf13/cobra"
 
 	"varve/internal/base/logging"
 	"varve/internal/broker"
+	"varve/internal/cli/output"
 	"varve/internal/config"
 	"varve/internal/config/configfile"
 	"varve/internal/config/environ"
@@ -71,12 +75,31 @@ func Run(cmd *cobra.Command, cfg broker.Config, welcome func(kafka, web, registr
 		return nil
 	}
 	if err != nil {
-		return err
+		return withStatus(err)
 	}
 
 	kafka, web := b.Addr().String(), b.HTTPAddr().String()
 	fmt.Fprintf(cmd.OutOrStdout(), "ready kafka=%s http=%s%s", kafka, web, welcome(kafka, web, b.RegistryURL()))
-	return b.Wait()
+	running, ended := context.WithCancel(context.WithoutCancel(cmd.Context()))
+	defer ended()
+	defer context.AfterFunc(cmd.Context(), func() {
+		// Not SIGTERM, which supervisors may send more than once.
+		interrupted, stop := signal.NotifyContext(running, os.Interrupt)
+		defer stop()
+		<-interrupted.Done()
+		b.Hurry()
+	})()
+	return withStatus(b.Wait())
+}
+
+// statusDiskNeeded is the exit status for broker.ErrDiskNeeded.
+const statusDiskNeeded = 3
+
+func withStatus(err error) error {
+	if errors.Is(err, broker.ErrDiskNeeded) {
+		return &output.ExitError{Code: statusDiskNeeded, Err: err}
+	}
+	return err
 }
 
 // endReadyLine returns what follows the addresses on the ready line of varve broker.
