@@ -71,6 +71,8 @@ func Main(build string) int {
 	buildinfo.Build = build
 	ctx, stop := signal.NotifyContext(context.Background(), endSignals()...)
 	defer stop()
+	// This stays until the exit, so that a repeated signal cannot replace the exit status.
+	signal.Notify(make(chan os.Signal, 1), endSignals()...)
 	return Run(ctx, os.Args[1:], Env{Stdin: os.Stdin, Stdout: os.Stdout, Stderr: os.Stderr, Vars: os.Environ()})
 }
 

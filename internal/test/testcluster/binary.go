@@ -1,6 +1,7 @@
 package testcluster
 
 import (
+	"cmp"
 	"fmt"
 	"os"
 	"os/exec"
@@ -36,18 +37,22 @@ var build struct {
 	err  error
 }
 
+// binaryPath is what Binary returns.
+var binaryPath = sync.OnceValue(func() string {
+	// The name holds the process id: test processes of several packages run at the same time.
+	return cmp.Or(os.Getenv("VARVE_BINARY"), filepath.Join(os.TempDir(), fmt.Sprintf("varve-e2e-%d", os.Getpid())))
+})
+
 // Binary is the path of varve, built from this tree at the first call. VARVE_BINARY names one that
 // is built already.
 func Binary(t testing.TB) string {
 	t.Helper()
 	root := Root(t)
 	build.once.Do(func() {
-		build.path = os.Getenv("VARVE_BINARY")
-		if build.path != "" {
+		build.path = binaryPath()
+		if os.Getenv("VARVE_BINARY") != "" {
 			return
 		}
-		// The name holds the process id: test processes of several packages run at the same time.
-		build.path = filepath.Join(os.TempDir(), fmt.Sprintf("varve-e2e-%d", os.Getpid()))
 
 		cmd := exec.Command("go", "build", "-o", build.path, "./cmd/varve")
 		cmd.Dir = root

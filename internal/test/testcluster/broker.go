@@ -39,6 +39,8 @@ type system interface {
 	start(b *Broker) error
 	// stop ends the process, by SIGKILL or cleanly, and waits for it.
 	stop(b *Broker, kill bool) error
+	// hurry shortens a stop that has begun, if the broker supports that. It may run concurrently with stop.
+	hurry()
 	// pid is the process id of the running broker.
 	pid() int
 }
@@ -58,7 +60,7 @@ func (b *Broker) stopWith(t testing.TB) {
 			if b.paused {
 				b.Resume(t)
 			}
-			if err := b.TryStop(); err != nil {
+			if err := b.TryStopInOutage(); err != nil {
 				t.Errorf("stopping the broker in %s: %v", b.Dir, err)
 				_ = b.TryKill() // the clean way has been reported
 			}
@@ -91,16 +93,17 @@ func (b *Broker) TryStart() error {
 	return nil
 }
 
-// Stop ends the broker cleanly.
+// Stop ends the broker cleanly, and demands exit status 0. See StopInOutage.
 func (b *Broker) Stop(t testing.TB) {
 	t.Helper()
-	b.end(t, false)
+	b.end(t, b.TryStop)
 }
 
 // Kill ends the broker by SIGKILL.
 func (b *Broker) Kill(t testing.TB) {
 	t.Helper()
-	b.end(t, true)
+	b.paused = false
+	b.end(t, b.TryKill)
 }
 
 // Pause stops the broker's process by SIGSTOP: it answers nothing, and its connections stay open.
@@ -131,20 +134,21 @@ func (b *Broker) signal(t testing.TB, sig syscall.Signal) {
 // it.
 func (b *Broker) Up() bool { return b.up }
 
-func (b *Broker) end(t testing.TB, kill bool) {
+func (b *Broker) end(t testing.TB, try func() error) {
 	t.Helper()
 
 	// A paused process takes note of SIGTERM only when it goes on.
-	if b.paused && !kill {
+	if b.paused {
 		b.Resume(t)
 	}
 
-	if err := b.tryEnd(kill); err != nil {
+	if err := try(); err != nil {
 		t.Fatalf("stopping the broker in %s: %v\n%s", b.Dir, err, tail(b.Log, 60))
 	}
 }
 
-// TryStop is Stop for a caller that is no test. The broker must not be paused.
+// TryStop is Stop for a caller that is no test. The broker must not be paused. If it has ended
+// with an error, it counts as down. See IsDiskNeeded.
 func (b *Broker) TryStop() error { return b.tryEnd(false) }
 
 // TryKill is Kill for a caller that is no test.

@@ -128,6 +128,11 @@ func (c *Cluster) StartAll(t testing.TB) {
 // StopAll ends the brokers that run, cleanly and at the same time.
 func (c *Cluster) StopAll(t testing.TB) {
 	t.Helper()
+	c.stopAll(t, (*Broker).TryStop)
+}
+
+func (c *Cluster) stopAll(t testing.TB, try func(*Broker) error) {
+	t.Helper()
 	c.atOnce(t, "stop", func(b *Broker) error {
 		if !b.Up() {
 			return nil
@@ -135,9 +140,7 @@ func (c *Cluster) StopAll(t testing.TB) {
 		if b.paused {
 			b.Resume(t)
 		}
-		err := b.system.stop(b, false)
-		b.up = err != nil
-		return err
+		return try(b)
 	})
 }
 

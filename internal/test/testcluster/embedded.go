@@ -13,8 +13,16 @@ import (
 )
 
 // A Launcher starts a broker in this process, with b.Jobs, and sets the addresses of b. The broker
-// runs until ctx ends; wait returns when it has stopped.
-type Launcher func(ctx context.Context, b *Broker, configFile string, log io.Writer) (wait func() error, err error)
+// runs until ctx ends.
+type Launcher func(ctx context.Context, b *Broker, configFile string, log io.Writer) (Running, error)
+
+// Running is a broker in this process.
+type Running interface {
+	// Wait returns when the broker has stopped. Its error wraps ErrDiskNeeded in place of exit status 3.
+	Wait() error
+	// Hurry shortens the stop.
+	Hurry()
+}
 
 // Launch runs the brokers in this process. Package inprocess supplies the Launcher.
 func Launch(l Launcher) ClusterOption { return func(c *clusterConfig) { c.launch = l } }
@@ -26,6 +34,7 @@ type embedded struct {
 	launch Launcher
 	manual bool
 	log    io.Writer // of LogTo
+	broker Running
 	cancel context.CancelFunc
 	ended  chan error // delivers the broker's result, and is closed then
 }
@@ -43,6 +52,8 @@ func (p prefixed) Write(line []byte) (int, error) {
 
 func (e *embedded) pid() int { panic(errNoProcess) }
 
+func (e *embedded) hurry() { e.broker.Hurry() }
+
 func (e *embedded) start(b *Broker) error {
 	log, err := os.OpenFile(b.Log, os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o644)
 	if err != nil {
@@ -59,17 +70,17 @@ func (e *embedded) start(b *Broker) error {
 	// Not the test's context: brokers stop after their clients.
 	ctx, cancel := context.WithCancel(context.Background())
 	defer time.AfterFunc(patience, cancel).Stop()
-	wait, err := e.launch(ctx, b, configFile(b.Dir), out)
+	running, err := e.launch(ctx, b, configFile(b.Dir), out)
 	if err != nil {
 		cancel()
 		return errors.Join(err, log.Close())
 	}
 
 	ended := make(chan error, 1)
-	e.cancel, e.ended = cancel, ended
+	e.broker, e.cancel, e.ended = running, cancel, ended
 	go func() {
 		defer close(ended)
-		err := wait()
+		err := running.Wait()
 		if err != nil {
 			fmt.Fprintln(log, "varve:", err)
 		}

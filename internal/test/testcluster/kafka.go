@@ -51,6 +51,8 @@ func (k kafka) start(b *Broker) error {
 	return nil
 }
 
+func (k kafka) hurry() {}
+
 func (k kafka) stop(b *Broker, kill bool) error {
 	how := "stop"
 	if kill {

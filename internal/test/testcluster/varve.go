@@ -188,10 +188,18 @@ func (v *varve) stop(b *Broker, kill bool) error {
 		return fmt.Errorf("pid %d did not end within %v after %v", v.cmd.Process.Pid, patience, signal)
 	}
 
+	b.up = false // also after an error
 	if !kill && v.err != nil {
-		return fmt.Errorf("a clean stop ended with %w", v.err)
+		return fmt.Errorf("a clean stop ended with %w: %s", v.err, tail(b.Log, 1))
 	}
 	return nil
+}
+
+// hurry spares released versions: they wait for nothing, and die of a SIGINT just before their exit.
+func (v *varve) hurry() {
+	if self, _ := os.Executable(); slices.Contains([]string{binaryPath(), self, os.Args[0]}, v.cmd.Args[0]) {
+		_ = v.cmd.Process.Signal(os.Interrupt) // it may have ended
+	}
 }
 
 // PostgresPid is the process id of the Postgres that `varve dev` runs below its directory, 0 when

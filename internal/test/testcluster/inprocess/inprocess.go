@@ -22,7 +22,7 @@ import (
 // Run is the option for in-process brokers, which cannot be killed or paused. Each of adjust
 // changes, at each start, what no setting can.
 func Run(adjust ...func(*config.Broker)) testcluster.ClusterOption {
-	launch := func(ctx context.Context, b *testcluster.Broker, file string, log io.Writer) (func() error, error) {
+	launch := func(ctx context.Context, b *testcluster.Broker, file string, log io.Writer) (testcluster.Running, error) {
 		set, err := configfile.SettingsInFile(file)
 		if err != nil {
 			return nil, err
@@ -46,9 +46,20 @@ func Run(adjust ...func(*config.Broker)) testcluster.ClusterOption {
 				return nil, errors.Join(err, running.Stop())
 			}
 		}
-		return running.Wait, nil
+		return launched{running}, nil
 	}
 	return testcluster.Launch(launch)
+}
+
+// launched translates the broker's error, because package testcluster does not link the broker.
+type launched struct{ *broker.Broker }
+
+func (l launched) Wait() error {
+	err := l.Broker.Wait()
+	if errors.Is(err, broker.ErrDiskNeeded) {
+		return fmt.Errorf("%w (%w)", err, testcluster.ErrDiskNeeded)
+	}
+	return err
 }
 
 // NoDeleteGrace is an option of Run that has garbage deleted without a wait for its last readers.
