@@ -227,12 +227,12 @@ func (f *features) workOnQueue() {
 }
 
 // awaitTail waits until tail objects have all records of a topic.
-func (f *features) awaitTail(name string) {
-	f.t.Helper()
-	id := testpg.Value[uuid.UUID](f.t, f.sql, `SELECT topic_id FROM topic WHERE name = $1`, name)
-	end := f.awaitOffset(f.admin.ListEndOffsets, name, 1)
-	testcluster.Eventually(f.t, wait, func() error {
-		shipped, err := testtail.Read(filepath.Join(f.Dir, "bucket"))
+func (d *deployment) awaitTail(name string) {
+	d.t.Helper()
+	id := testpg.Value[uuid.UUID](d.t, d.sql, `SELECT topic_id FROM topic WHERE name = $1`, name)
+	end := d.awaitOffset(d.admin.ListEndOffsets, name, 1)
+	testcluster.Eventually(d.t, wait, func() error {
+		shipped, err := testtail.Read(filepath.Join(d.Dir, "bucket"))
 		if got := shipped.End(id, 0, 0); err == nil && got < end {
 			err = fmt.Errorf("tail objects have %s up to offset %d, want %d", name, got, end)
 		}

@@ -8,6 +8,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/twmb/franz-go/pkg/kadm"
+
 	"varve/internal/config/feature"
 	"varve/internal/test/testcluster"
 	"varve/internal/test/testenv"
@@ -95,12 +97,19 @@ func (d *deployment) writeForks() {
 	d.t.Helper()
 	d.create("source", fastUploads)
 	d.create("table", fastUploads, compact)
-	d.create("gone", fastUploads)
-	for _, name := range []string{"source", "table", "gone"} {
+	d.create("gone")
+	for _, name := range []string{"gone", "source", "table"} {
 		d.fill(name)
 	}
 	d.fork("source", "source-fork", 1) // inside a batch
 	d.fork("table", "table-fork", 0)
+	if d.level >= feature.Enforced { // what the fork inherits is also in tail objects, under the id of its source
+		d.awaitTail("gone")
+	}
+	key, value, _ := strings.Cut(fastUploads, "=")
+	altered, err := d.admin.AlterTopicConfigs(d.t.Context(), []kadm.AlterConfig{{Name: key, Value: &value}}, "gone")
+	d.must(err)
+	d.must(altered[0].Err)
 	d.fork("gone", "gone-fork", 0)
 	d.fill("source")
 	d.fill("source-fork")

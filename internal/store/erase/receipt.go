@@ -225,15 +225,3 @@ func (s *Store) ErasedPlaces(ctx context.Context, id uuid.UUID) (out []ErasedPla
 	})
 	return out, err
 }
-
-// RelatedTopics lists the other topics that share objects with a topic: its forks, and the topics
-// whose objects it has as a fork. Those that are deleted have "(deleted)" behind their names.
-func (s *Store) RelatedTopics(ctx context.Context, topic metadata.TopicID) (names []string, err error) {
-	err = s.db.Update(ctx, db.AdminOp("list forks"), func(ctx context.Context, tx pgx.Tx) error {
-		return tx.QueryRow(ctx, `WITH pair AS (SELECT DISTINCT f.topic_id AS fork, o.topic_id AS origin
-				FROM remote_segment AS f JOIN remote_segment AS o ON o.segment_id = f.shares)
-			SELECT ARRAY(SELECT `+topicName+` FROM (SELECT fork AS topic_id FROM pair WHERE origin = $1
-				UNION SELECT origin FROM pair WHERE fork = $1) AS r ORDER BY 1)`, topic).Scan(&names)
-	})
-	return names, err
-}

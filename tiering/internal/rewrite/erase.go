@@ -304,7 +304,7 @@ func (e *Eraser) step(ctx context.Context, erasure metadata.Erasure) error {
 	if err != nil || !deleting || e.state.Config.Bucket == nil {
 		return err
 	}
-	if err := e.sweep(ctx); err != nil {
+	if err := cmp.Or(j.eraseNewlyPurged(ctx), e.sweep(ctx)); err != nil {
 		return j.report(ctx, j.Round, err.Error())
 	}
 	return nil

@@ -24,6 +24,9 @@ import (
 // A tail object with the keys is replaced by a revision without them, so an erasure waits for no
 // upload of another topic. In each round every broker goes through what it has written, after its
 // disks. The leader of partition 0 goes through all streams, for those of brokers that are gone.
+//
+// The records that a fork has inherited are in slices of its source. Once that is purged nobody can erase there,
+// so the fork's erasure does.
 
 // tailReads is how many tail objects an erasure works on at a time.
 const tailReads = 4
@@ -33,11 +36,18 @@ type erasureEnds interface {
 	ErasureEnds(ctx context.Context, id uuid.UUID) ([]metadata.ErasurePartition, error)
 }
 
+// purgedSources is what an Erasures also is, unless it is a store of the released API.
+type purgedSources interface {
+	PurgedSources(ctx context.Context, topic metadata.TopicID) ([]metadata.TopicID, error)
+}
+
 // tailSearch is what an erasureJob remembers of tail objects.
 type tailSearch struct {
 	ends  []metadata.ErasurePartition // by partition
 	round int                         // in which mark was taken
 	mark  int64                       // of the writes that the round waits for
+	// purged are the purged topics from which the topic may have inherited records.
+	purged map[metadata.TopicID]bool
 
 	sync.Mutex                   // guards clean, and the rest of the job while objects are read
 	clean      map[tail.Key]bool // the objects without the keys
@@ -71,7 +81,7 @@ func (j *erasureJob) checkLateTail(puts map[tail.Key]tail.Late) error {
 	var until time.Time
 	name := "a tail object"
 	for key, late := range puts {
-		if !j.tail.clean[key] && (late.Topics == nil || slices.Contains(late.Topics, j.Topic)) &&
+		if !j.tail.clean[key] && (late.Topics == nil || slices.ContainsFunc(late.Topics, j.covers)) &&
 			late.Until.After(until) {
 			if until = late.Until; late.Topics != nil {
 				name = key.String()
@@ -100,14 +110,53 @@ func (j *erasureJob) eraseAllTails(ctx context.Context) error {
 	return j.eraseTail(ctx, func(tail.Stream) bool { return true })
 }
 
+// eraseNewlyPurged covers a source that was purged after the last round. A finding begins another round.
+func (j *erasureJob) eraseNewlyPurged(ctx context.Context) error {
+	if p, err := j.state.Config.Partitions.Partition(metadata.TopicPartition{TopicID: j.Topic}); err != nil ||
+		!p.Leading() {
+		return nil
+	}
+	if err := j.loadPurged(ctx); err != nil || len(j.tail.purged) == 0 {
+		return err
+	}
+	return j.eraseAllTails(ctx)
+}
+
 func (j *erasureJob) loadEnds(ctx context.Context) (err error) {
 	store, ok := j.store.(erasureEnds)
 	if !ok {
 		return errors.New("its metadata store does not support tail objects")
 	}
-	j.tail.ends, err = store.ErasureEnds(ctx, j.ID)
-	return err
+	if j.tail.ends, err = store.ErasureEnds(ctx, j.ID); err != nil {
+		return err
+	}
+	return j.loadPurged(ctx)
 }
+
+// loadPurged updates j.tail.purged. With a new topic in it, all objects have to be read again.
+func (j *erasureJob) loadPurged(ctx context.Context) error {
+	store, ok := j.store.(purgedSources)
+	if !ok || j.state.Tail == nil {
+		return nil
+	}
+	ids, err := store.PurgedSources(ctx, j.Topic)
+	if err != nil {
+		return err
+	}
+	known := j.tail.purged
+	j.tail.purged = map[metadata.TopicID]bool{}
+	for _, id := range ids {
+		j.tail.purged[id] = true
+		if !known[id] {
+			clear(j.tail.clean)
+			clear(j.cleanVersions)
+		}
+	}
+	return nil
+}
+
+// covers reports whether the erasure applies to the slices of a topic.
+func (j *erasureJob) covers(id metadata.TopicID) bool { return id == j.Topic || j.tail.purged[id] }
 
 func (t *tailSearch) hasAllEnds() bool {
 	return !slices.ContainsFunc(t.ends, func(p metadata.ErasurePartition) bool { return p.End < 0 })
@@ -216,15 +265,15 @@ func (j *erasureJob) inspectTail(ctx context.Context, at tail.Info) (found []met
 
 // concerns reports whether a slice has records of a partition whose end is known.
 func (j *erasureJob) concerns(s *tail.Slice) bool {
-	return s.TopicID == j.Topic && s.Bytes > 0 && int(s.Partition) < len(j.tail.ends) &&
+	return j.covers(s.TopicID) && s.Bytes > 0 && int(s.Partition) < len(j.tail.ends) &&
 		j.tail.ends[s.Partition].End >= 0
 }
 
 // erasureInTail returns what goes of a batch. An earlier leader or incarnation may have had a longer
-// log, whose records are older than the request at any offset.
+// log, whose records are older than the request at any offset. Inherited records keep their offsets and epochs.
 func (j *erasureJob) erasureInTail(at tail.Info, s *tail.Slice, b record.Batch) commitlog.Erasure {
 	end := j.tail.ends[s.Partition]
-	if b.LeaderEpoch() < end.EndEpoch || at.Incarnation != j.state.Config.Owner.Restore {
+	if s.TopicID == j.Topic && (b.LeaderEpoch() < end.EndEpoch || at.Incarnation != j.state.Config.Owner.Restore) {
 		return commitlog.Erasure{End: math.MaxInt64, LeaderEpoch: math.MaxInt32, Matches: j.matches}
 	}
 	return commitlog.Erasure{End: end.End, LeaderEpoch: end.EndEpoch, Matches: j.matches}
@@ -239,7 +288,7 @@ func (j *erasureJob) eachTailBatch(body io.Reader, f func(record.Batch) error) e
 		return err
 	}
 	if o, err := tail.DecodeDirectory(head); err == nil &&
-		!slices.ContainsFunc(o.Slices, func(s tail.Slice) bool { return s.TopicID == j.Topic }) {
+		!slices.ContainsFunc(o.Slices, func(s tail.Slice) bool { return j.covers(s.TopicID) }) {
 		return nil
 	}
 
@@ -252,7 +301,7 @@ func (j *erasureJob) eachTailBatch(body io.Reader, f func(record.Batch) error) e
 		return err
 	}
 	for _, s := range o.Slices {
-		if s.TopicID != j.Topic {
+		if !j.covers(s.TopicID) {
 			continue
 		}
 		for b, rest, err := record.Split(s.Batches); err == nil; b, rest, err = record.Split(rest) {

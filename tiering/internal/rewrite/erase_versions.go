@@ -98,6 +98,11 @@ func (e *versionEraser) erase(ctx context.Context) (err error) {
 	if e.found, err = e.reports.FoundObjects(ctx, e.j.ID, e.tp.Partition); err != nil {
 		return err
 	}
+	if e.tp.Partition == 0 {
+		if err := e.j.loadPurged(ctx); err != nil {
+			return err
+		}
+	}
 
 	var unknown string
 	kept, err := e.deleteHolders(ctx)
