@@ -13,7 +13,6 @@ import (
 	"runtime"
 	"slices"
 	"strings"
-	"syscall"
 
 	"varve/internal/config/configfile"
 	"varve/internal/config/environ"
@@ -163,6 +162,3 @@ func (b *child) lastWords() string {
 	lines := strings.Split(strings.TrimSpace(string(text)), "\n")
 	return lines[len(lines)-1]
 }
-
-// terminate asks the broker to stop, if it runs.
-func (b *child) terminate() { _ = b.process.Signal(syscall.SIGTERM) }

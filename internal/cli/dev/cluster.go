@@ -20,20 +20,20 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"varve/internal/broker"
+	"varve/internal/cli/pgserver"
+	"varve/internal/cli/serve"
 )
 
 const (
 	// maxDevBrokers bounds --brokers: more processes than that teach nothing on one machine.
 	maxDevBrokers = 9
-	// devStopGrace is how long a broker of a development cluster may take to stop.
-	devStopGrace = 30 * time.Second
 	// devTopicWait bounds how long creating the topics of --topic may take.
 	devTopicWait = 30 * time.Second
 )
 
 // runCluster runs o.brokers broker processes of this binary until the command's context ends. A
 // broker that ends does not end the others. It prints how each broker is started again by hand.
-func (o devOptions) runCluster(cmd *cobra.Command, log *slog.Logger, metadataURL string,
+func (o devOptions) runCluster(cmd *cobra.Command, log *slog.Logger, pg *pgserver.Server,
 	topics []broker.NewTopic) (err error) {
 	kafka, err := following("--listen", o.listen, o.brokers)
 	if err != nil {
@@ -48,10 +48,13 @@ func (o devOptions) runCluster(cmd *cobra.Command, log *slog.Logger, metadataURL
 		return err
 	}
 
+	hurry := make(chan struct{})
+	defer serve.OnHurry(cmd.Context(), pg.Exited(), func() { close(hurry) })()
+
 	// All brokers are started before any is awaited: together they take no longer than one.
-	out := cmd.OutOrStdout()
+	out, metadataURL := cmd.OutOrStdout(), pg.URL()
 	var brokers []*child
-	defer func() { err = errors.Join(err, stopCluster(brokers)) }()
+	defer func() { err = errors.Join(err, stopCluster(brokers, hurry, log)) }()
 	for i := range o.brokers {
 		b := &child{id: i + 1, dir: o.brokerDir(i + 1), kafka: kafka[i], http: web[i], registry: registry[i]}
 		if err := b.configure(o.clusterSettings(b, metadataURL)); err != nil {
@@ -217,43 +220,6 @@ func (o devOptions) createByClient(ctx context.Context, bootstrap string, topics
 		}
 	}
 	return nil
-}
-
-// stopCluster ends the first broker last. That one leads everything then, so that the next varve
-// dev can go on with it alone.
-func stopCluster(brokers []*child) error {
-	others := min(1, len(brokers))
-	return errors.Join(stopChildren(brokers[others:]), stopChildren(brokers[:others]))
-}
-
-// stopChildren ends the brokers that still run, all at the same time. If one of them takes longer
-// than devStopGrace, it kills all that are left, and the error names that one.
-func stopChildren(brokers []*child) error {
-	for _, b := range brokers {
-		b.terminate()
-	}
-
-	var errs []error
-	deadline := time.After(devStopGrace)
-	for _, b := range brokers {
-		select {
-		case <-b.ended:
-		case <-deadline:
-			errs = append(errs, fmt.Errorf("broker %d did not stop within %v and was killed", b.id, devStopGrace))
-			for _, c := range brokers {
-				_ = c.process.Kill() // has no effect on those that have ended
-			}
-			<-b.ended
-		}
-
-		// Somebody may have started the broker again with its restartCommand.
-		if c, err := net.DialTimeout("tcp", b.kafka, time.Second); err == nil {
-			_ = c.Close()
-			errs = append(errs, fmt.Errorf("broker %d at %s was started elsewhere and still runs, now without "+
-				"Postgres: stop it there", b.id, b.kafka))
-		}
-	}
-	return errors.Join(errs...)
 }
 
 // WriteProperties writes settings in Kafka's own format. Only the owner can read the file, because

@@ -130,7 +130,7 @@ func (o devOptions) run(cmd *cobra.Command) (err error) {
 		return err
 	}
 	if o.brokers > 1 {
-		return o.runCluster(cmd, log, pg.URL(), topics)
+		return o.runCluster(cmd, log, pg, topics)
 	}
 
 	// Commands such as varve tier verify need to know where Postgres and the bucket are.
@@ -143,7 +143,7 @@ func (o devOptions) run(cmd *cobra.Command) (err error) {
 	if err != nil {
 		return err
 	}
-	return serve.Run(cmd, broker.Config{Settings: cfg, Topics: topics}, o.welcome)
+	return serve.Run(cmd, broker.Config{Settings: cfg, Topics: topics}, pg.Exited(), o.welcome)
 }
 
 // endWithPostgres has the command's context end when Postgres ends by itself, on a full disk for

@@ -1,13 +1,16 @@
 package dev
 
 import (
+	"errors"
 	"log/slog"
 	"os"
 	"os/exec"
+	"os/signal"
 	"testing"
 
 	"github.com/spf13/cobra"
 
+	"varve/internal/cli/output"
 	"varve/internal/cli/pgserver"
 	"varve/internal/test/testenv"
 )
@@ -58,39 +61,62 @@ func TestDevEndsWithItsPostgres(t *testing.T) {
 	}
 }
 
+// idle ends a script of startScript.
+const idle = "echo; while :; do sleep 0.01; done"
+
+// startScript runs a shell script in place of a broker, and sends id to ends when it has ended.
+func startScript(t *testing.T, id int, script string, ends chan<- int) *child {
+	t.Helper()
+	cmd := exec.Command("sh", "-c", script)
+	out, err := cmd.StdoutPipe()
+	if err == nil {
+		err = cmd.Start()
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	_, _ = out.Read(make([]byte, 1)) // it listens to signals now
+
+	b := &child{id: id, process: cmd.Process, ended: make(chan struct{})}
+	go func() {
+		b.err = cmd.Wait()
+		ends <- id
+		close(b.ended)
+	}()
+	return b
+}
+
 // The first broker of several is the one that varve dev goes on with when it is alone. So it has to
 // be the last one to end: it is in sync then, and leads.
 func TestTheFirstBrokerEndsLast(t *testing.T) {
 	testenv.CI(t)
 	t.Parallel()
 	ends := make(chan int, 3)
-	begin := func(id int, script string) *child {
-		cmd := exec.Command("sh", "-c", script)
-		out, err := cmd.StdoutPipe()
-		if err == nil {
-			err = cmd.Start()
-		}
-		if err != nil {
-			t.Fatal(err)
-		}
-		_, _ = out.Read(make([]byte, 1)) // it listens to signals now
-
-		b := &child{id: id, process: cmd.Process, ended: make(chan struct{})}
-		go func() {
-			_ = cmd.Wait()
-			ends <- id
-			close(b.ended)
-		}()
-		return b
-	}
-	const ready = "echo; while :; do sleep 0.01; done"
-	slow := "trap 'sleep 0.2; exit' TERM; " + ready
-	if err := stopCluster([]*child{begin(1, ready), begin(2, slow), begin(3, slow)}); err != nil {
+	const slow = "trap 'sleep 0.2; exit 0' TERM; " + idle
+	all := []*child{startScript(t, 1, idle, ends), startScript(t, 2, slow, ends), startScript(t, 3, slow, ends)}
+	if err := stopCluster(all, nil, slog.New(slog.DiscardHandler)); err != nil {
 		t.Error(err)
 	}
 	first := <-ends
 	second := <-ends
 	if first == 1 || second == 1 {
 		t.Error("the first broker did not wait for the others")
+	}
+}
+
+// Brokers have process groups of their own, so no Ctrl-C reaches them by itself.
+func TestAHurriedStopReportsTheExitStatus(t *testing.T) {
+	testenv.CI(t)
+	t.Parallel()
+	// A shell cannot trap a signal that its parent ignores, as background jobs do.
+	_, stop := signal.NotifyContext(t.Context(), os.Interrupt)
+	waiting := startScript(t, 1, "trap '' TERM; trap 'trap \"\" INT; exit 3' INT; "+idle, make(chan int, 1))
+	stop()
+
+	hurry := make(chan struct{})
+	close(hurry)
+	err := stopCluster([]*child{waiting}, hurry, slog.New(slog.DiscardHandler))
+	if exit := (*output.ExitError)(nil); !errors.As(err, &exit) || exit.Code != 3 {
+		t.Errorf("%v, want exit status 3", err)
 	}
 }

@@ -62,13 +62,14 @@ func serve(cmd *cobra.Command, set map[string]string, migrate bool) error {
 	if missing := broker.MissingSettings(set); len(missing) > 0 {
 		return missing[0]
 	}
-	return Run(cmd, broker.Config{Settings: cfg, Migrate: migrate}, endReadyLine)
+	return Run(cmd, broker.Config{Settings: cfg, Migrate: migrate}, nil, endReadyLine)
 }
 
 // Run runs a broker until the command's context ends, and prints the ready line when it serves
 // clients. welcome returns, for the addresses of the Kafka listener and the HTTP port, the end of
-// that line and what follows it.
-func Run(cmd *cobra.Command, cfg broker.Config, welcome func(kafka, web, registry string) string) error {
+// that line and what follows it. For hurry, see OnHurry.
+func Run(cmd *cobra.Command, cfg broker.Config, hurry <-chan struct{},
+	welcome func(kafka, web, registry string) string) error {
 	cfg.Log = logging.NewWriter(cmd.ErrOrStderr()).Handler()
 	b, err := broker.Start(cmd.Context(), cfg)
 	if errors.Is(err, broker.ErrCanceled) {
@@ -80,16 +81,30 @@ func Run(cmd *cobra.Command, cfg broker.Config, welcome func(kafka, web, registr
 
 	kafka, web := b.Addr().String(), b.HTTPAddr().String()
 	fmt.Fprintf(cmd.OutOrStdout(), "ready kafka=%s http=%s%s", kafka, web, welcome(kafka, web, b.RegistryURL()))
-	running, ended := context.WithCancel(context.WithoutCancel(cmd.Context()))
-	defer ended()
-	defer context.AfterFunc(cmd.Context(), func() {
-		// Not SIGTERM, which supervisors may send more than once.
-		interrupted, stop := signal.NotifyContext(running, os.Interrupt)
-		defer stop()
-		<-interrupted.Done()
-		b.Hurry()
-	})()
+	defer OnHurry(cmd.Context(), hurry, b.Hurry)()
 	return withStatus(b.Wait())
+}
+
+// OnHurry calls f at most once, in a goroutine: when ctx has ended, and then a SIGINT arrives or hurry is closed.
+// hurry may be nil. The caller must call stop.
+func OnHurry(ctx context.Context, hurry <-chan struct{}, f func()) (stop func()) {
+	stopped := make(chan struct{})
+	unregister := context.AfterFunc(ctx, func() {
+		interrupts := make(chan os.Signal, 1)
+		signal.Notify(interrupts, os.Interrupt) // not SIGTERM, which supervisors may send more than once
+		defer signal.Stop(interrupts)
+		select {
+		case <-interrupts:
+		case <-hurry:
+		case <-stopped:
+			return
+		}
+		f()
+	})
+	return func() {
+		unregister()
+		close(stopped)
+	}
 }
 
 // statusDiskNeeded is the exit status for broker.ErrDiskNeeded.
