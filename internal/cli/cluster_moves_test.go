@@ -78,7 +78,7 @@ func TestPlanAndDrain(t *testing.T) {
 func TestDrainThatCannotFinish(t *testing.T) {
 	testenv.CI(t)
 	t.Parallel()
-	c := startTiered(t).addBroker()
+	c := startTiered(t, noTakeover).addBroker()
 	c.createOn("flights", []int32{2})
 	c.brokers[1].stop(t)
 	c.refuses("cluster drain 2", "nothing was changed", "flights-0: the partition is offline")

@@ -28,7 +28,7 @@ func TestABrokerTriesRestores(t *testing.T) {
 	check(t, os.Remove(c.objects(".log")[0]))
 	c.brokers[0].await(t, "a restore would lack something")
 	c.refuses("restore --drill", "is not in the bucket")
-	c.brokers[0].stop(t)
+	c.brokers[0].broker.StopInOutage(t) // its disk may have the only copy of that segment
 	c.wantNoDrillSchemas()
 }
 

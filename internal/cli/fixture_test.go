@@ -322,6 +322,14 @@ func (p *program) stop(t *testing.T) {
 	}
 }
 
+// stopNeedingDisk stops a broker whose disk has records that the bucket cannot take, and wants it to say so.
+func (p *program) stopNeedingDisk(t *testing.T) {
+	t.Helper()
+	if err := p.broker.TryStop(); !testcluster.IsDiskNeeded(err) {
+		t.Fatalf("%v, want exit status 3\n%s", err, p.said())
+	}
+}
+
 // kill is kill -9, and returns when the process is gone.
 func (p *program) kill(t *testing.T) {
 	t.Helper()

@@ -34,7 +34,7 @@ func TestAbortsOfAGapSurviveForksAndRestores(t *testing.T) {
 	}
 
 	// The operator gives the gap up. Its own transaction index goes with it.
-	c.brokers[0].stop(t)
+	c.brokers[0].stopNeedingDisk(t)
 	files, err := filepath.Glob(strings.TrimSuffix(c.file(0, 0), "0.log") + "[012].*")
 	check(t, err)
 	for _, file := range files {

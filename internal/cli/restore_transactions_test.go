@@ -117,7 +117,7 @@ func TestOpenTransactionsAfterARestoreWithDisks(t *testing.T) {
 func TestAHalfWrittenCommitIsCompletedAfterARestore(t *testing.T) {
 	testenv.CI(t)
 	t.Parallel()
-	c := startTiered(t, fastBackups)
+	c := startTiered(t, fastBackups, noTakeover)
 	c.createOn("flights", []int32{1})
 	c.addBroker().createOn("credits", []int32{2})
 	begin := func(id string, options ...kgo.Opt) *kgo.Client {

@@ -31,6 +31,7 @@ const (
 	fastCleaner   = "log.cleaner.backoff.ms=50"
 	fastTails     = "varve.tail.interval.ms=20"
 	keepRecords   = "log.retention.ms=-1"
+	noTakeover    = "varve.takeover.after.ms=3600000" // partitions wait for their stopped broker
 )
 
 // without returns the setting that switches a default feature off.
@@ -75,6 +76,7 @@ type tieredCluster struct {
 	bucket   string   // directory
 	settings []string // of all brokers, as name=value
 	killable bool     // the brokers are subprocesses
+	blocked  bool     // see blockTails
 
 	built   *testcluster.Cluster // nil before the first broker
 	brokers []*program
@@ -146,19 +148,24 @@ func (c *tieredCluster) reconfigure(settings ...string) {
 func (c *tieredCluster) blockTails() {
 	c.t.Helper()
 	c.built.BlockTails(c.t)
+	c.blocked = true
 }
 
 // lose ends all brokers, and returns when they are gone.
 func (c *tieredCluster) lose() {
 	c.t.Helper()
 	for _, p := range c.brokers {
-		if c.killable {
+		switch {
+		case c.killable:
 			p.kill(c.t)
-		} else {
+		case c.blocked:
+			p.broker.StopInOutage(c.t)
+		default:
 			p.stop(c.t)
 		}
 	}
 	c.built.UnblockTails(c.t)
+	c.blocked = false
 }
 
 // tryRestore runs varve restore into a database. It does not wait for signs of life.

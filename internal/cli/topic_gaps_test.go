@@ -27,7 +27,7 @@ func TestTheOnlyReplicaHasADamagedSegment(t *testing.T) {
 	c.set("flights", "remote.log.copy.disable=false")
 	c.brokers[0].await(t, "uploads have skipped a damaged segment")
 
-	c.brokers[0].stop(t)
+	c.brokers[0].stopNeedingDisk(t)
 	c.start(0)
 	c.set("flights", "local.retention.ms=1")
 	awaitOffset(t, c.client, earliestLocal, 3)
@@ -46,7 +46,7 @@ func TestTheOnlyReplicaHasADamagedSegment(t *testing.T) {
 	erasure := c.begin("erase", "flights", "--key", "z", "--no-confirm")
 	erasure.await(t, "corrupt at byte")
 
-	c.brokers[0].stop(t)
+	c.brokers[0].stopNeedingDisk(t)
 	check(t, os.WriteFile(c.file(0, 3), sound, 0o644))
 	c.start(0)
 	awaitOffset(t, c.client, earliestLocal, 10)

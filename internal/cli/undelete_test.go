@@ -195,10 +195,10 @@ func TestAProducerGoesOnUnderANewName(t *testing.T) {
 	})
 }
 
-// A broker has the only replica of a deleted topic, whose last record is not in the bucket.
+// A broker has the only replica of a deleted topic, whose last record is in no uploaded segment.
 func TestScalingInKeepsADeletedTopic(t *testing.T) {
 	t.Parallel()
-	c := startTiered(t).addBroker()
+	c := startTiered(t, noTakeover).addBroker()
 	c.createOn("flights", []int32{2})
 	mustProduce(t, c.client, "local")
 	c.deleteTopic("flights")

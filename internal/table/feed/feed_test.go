@@ -136,7 +136,7 @@ func TestUncleanElection(t *testing.T) {
 	c.produce(plain, 0, "lost")
 	c.want("a b lost", "")
 
-	c.Broker(leader).Stop(t)
+	c.Broker(leader).StopInOutage(t)
 	c.UnblockTails(t)
 	c.Broker(follower).Start(t)
 	c.produce(c.client(), 0, "c d e") // at the same offsets

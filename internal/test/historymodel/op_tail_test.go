@@ -85,7 +85,7 @@ func (c *cluster) tails() testtail.Slices {
 	return all
 }
 
-// crash stops all brokers without the tail objects that they write when they stop.
+// crash stops all brokers without the tail objects and final offsets that they write when they stop.
 func (c *cluster) crash() {
 	list := func() []string {
 		paths, err := filepath.Glob(c.bucket() + "/tail/*/*/*")
@@ -94,6 +94,7 @@ func (c *cluster) crash() {
 	}
 	before := list()
 	must(c.stop(c.running()...))
+	c.sql.Exec(c.t, `UPDATE partition SET final_offset = NULL`)
 	for _, path := range list() {
 		if !slices.Contains(before, path) {
 			must(os.Remove(path))
