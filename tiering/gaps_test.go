@@ -39,6 +39,9 @@ func TestFirstSegmentsAreRemovedByHand(t *testing.T) {
 	if p := im.Partition(s.partition.Key()); p.LogStartOffset != 20 {
 		t.Errorf("the log start is %d in Postgres", p.LogStartOffset)
 	}
+	if lost, err := s.store.Losses(t.Context()); err != nil || len(lost) != 1 || *lost[0].End != 20 {
+		t.Errorf("stored losses: %v, %v", lost, err)
+	}
 
 	s.passes(5)
 	if n := said.count("the first records of a log are gone"); n != 1 ||

@@ -4,185 +4,160 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
+	"maps"
+	"slices"
 	"strings"
 
-	"github.com/google/uuid"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"varve/internal/base/textfmt"
-	"varve/internal/bucket/buckets"
-	"varve/internal/store/postgres"
+	"varve/internal/store/losses"
 	"varve/metadata"
-	"varve/tiering"
 )
 
-// A LossRequest names a topic of which the bucket has lost records.
+// A LossRequest names the topics whose losses are to be accepted.
 type LossRequest struct {
-	Topic  string `json:"topic"`
-	DryRun bool   `json:"dry_run"`
+	Topic string `json:"topic"`
+	// All stands for the topics in which health shows the caller a loss. Older brokers refuse the field.
+	All    bool `json:"all,omitempty"`
+	DryRun bool `json:"dry_run"`
 }
 
-// AcceptLoss gives up the segments of a topic that are missing or damaged in the bucket, and that no
-// replica has. Consumers pass over their offsets from then on. It gives up all of them or none.
-func (s *Service) AcceptLoss(ctx context.Context, who Caller, req LossRequest,
-	progress Progress) ([]ShownRange, error) {
-	if err := CheckNames(req.Topic); err != nil {
-		return nil, err
-	}
-	if err := requireOnTopic(who, req.Topic, kmsg.ACLOperationDelete); err != nil {
-		return nil, err
-	}
-	lost, err := s.findLosses(ctx, req.Topic)
+// A LostRange is what JSON says of an accepted loss. End and Bytes are -1 if they are unknown.
+type LostRange struct {
+	ShownRange
+	Topic string `json:"topic,omitempty"`
+}
+
+// AcceptLoss accepts the stored losses of a topic, and gives up its segments that are missing or damaged in the bucket,
+// and that no replica has. Consumers pass over their offsets from then on. It changes nothing if any topic is refused.
+func (s *Service) AcceptLoss(ctx context.Context, who Caller, req LossRequest, progress Progress) ([]LostRange, error) {
+	plans, err := s.planAcceptance(ctx, who, req)
 	if err != nil {
 		return nil, err
 	}
+	shown, givesUp := []LostRange{}, false
+	for _, p := range plans {
+		ranges, names := p.describe(progress)
+		shown = append(shown, ranges...)
+		givesUp = givesUp || len(p.segments.lost) > 0
+		if req.DryRun {
+			continue
+		}
+		err := s.applyAcceptance(ctx, p)
+		if len(names) > 0 {
+			who.Audit(kmsg.ACLOperationDelete, TopicResource(p.topic), "the loss of "+strings.Join(names, ", "), err)
+		}
+		if err != nil {
+			return nil, err
+		}
+	}
 
-	shown, names := []ShownRange{}, []string{}
-	for i := range lost {
-		l := &lost[i]
-		shown = append(shown, ShownRange{Partition: l.TopicPartition.Partition, First: l.BaseOffset, End: l.EndOffset,
-			Bytes: l.LogBytes})
+	switch {
+	case len(shown) == 0:
+		progress.send(Event{Text: "no loss is known: `varve tier verify` finds and reports one"})
+	case req.DryRun:
+		progress.send(Event{Text: "nothing was changed"})
+	case givesUp:
+		progress.send(Event{Text: "they are given up: consumers pass over them"})
+	default:
+		progress.send(Event{Text: "the loss is accepted: health and alerts no longer show it"})
+	}
+	return shown, nil
+}
+
+// topicLosses are the losses of one topic.
+type topicLosses struct {
+	topic    string
+	stored   []losses.Loss
+	segments *lossSearch
+}
+
+// planAcceptance checks the request and the caller's permissions, and finds the losses.
+func (s *Service) planAcceptance(ctx context.Context, who Caller, req LossRequest) (plans []topicLosses, _ error) {
+	byTopic := map[string][]losses.Loss{}
+	if !req.All {
+		if err := CheckNames(req.Topic); err != nil {
+			return nil, err
+		}
+		byTopic[req.Topic] = nil
+	} else if req.Topic != "" {
+		return nil, errors.New("give either a topic or `all`")
+	}
+	stored, err := s.Store.Losses(ctx)
+	if err != nil {
+		return nil, err
+	}
+	for _, l := range stored {
+		if l.Topic == req.Topic || req.All && who.May(kmsg.ACLOperationDescribe, TopicResource(l.Topic)) {
+			byTopic[l.Topic] = append(byTopic[l.Topic], l)
+		}
+	}
+	names := slices.Sorted(maps.Keys(byTopic))
+	for _, name := range names {
+		if err := requireOnTopic(who, name, kmsg.ACLOperationDelete); err != nil {
+			return nil, err
+		}
+	}
+
+	im, err := s.Store.Snapshot(ctx)
+	if err != nil {
+		return nil, err
+	}
+	for _, name := range names {
+		if im.ByName[name] == nil {
+			return nil, fmt.Errorf("there is no topic %q", name)
+		}
+		segments, err := s.findLostSegments(ctx, im.ByName[name])
+		if err != nil {
+			return nil, fmt.Errorf("topic %s: %w", name, err)
+		}
+		plans = append(plans, topicLosses{name, byTopic[name], segments})
+	}
+	return plans, nil
+}
+
+// describe sends a line for each loss, and returns them for JSON and for the audit log.
+func (t topicLosses) describe(progress Progress) (ranges []LostRange, names []string) {
+	for i := range t.segments.lost {
+		l := &t.segments.lost[i]
+		ranges = append(ranges, LostRange{ShownRange{Partition: l.TopicPartition.Partition, First: l.BaseOffset,
+			End: l.EndOffset, Bytes: l.LogBytes}, t.topic})
 		names = append(names, nameOffsets(l))
-		text := names[i] + " are lost"
+		text := t.topic + ": " + names[i] + " are lost"
 		if l.IsOfCopy() {
 			text += ": keys that were deleted there may return, and others may have older values"
 		}
 		progress.send(Event{Text: text})
 	}
-
-	switch {
-	case len(lost) == 0:
-		progress.send(Event{Text: "no loss is known: `varve tier verify` finds and reports one"})
-		return shown, nil
-	case req.DryRun:
-		progress.send(Event{Text: "nothing was changed"})
-		return shown, nil
-	}
-	err = s.Store.AcceptLoss(ctx, lost)
-	who.Audit(kmsg.ACLOperationDelete, TopicResource(req.Topic), "the loss of "+strings.Join(names, ", "), err)
-	if err != nil {
-		return nil, err
-	}
-	progress.send(Event{Text: "they are given up: consumers pass over them"})
-	return shown, nil
-}
-
-func nameOffsets(s *metadata.RemoteSegment) string {
-	return fmt.Sprintf("offsets %s of partition %d", textfmt.OffsetRange(s.BaseOffset, s.EndOffset),
-		s.TopicPartition.Partition)
-}
-
-// findLosses returns the lost segments of a topic, and one with a new id for each gap between others.
-func (s *Service) findLosses(ctx context.Context, name string) ([]metadata.RemoteSegment, error) {
-	im, err := s.Store.Snapshot(ctx)
-	if err != nil {
-		return nil, err
-	}
-	topic := im.ByName[name]
-	if topic == nil {
-		return nil, fmt.Errorf("there is no topic %q", name)
-	}
-
-	search := lossSearch{store: s.Store}
-	if search.bucket, err = s.OwnBucket(ctx); err != nil {
-		return nil, err
-	}
-	if search.irreplaceable, err = s.Store.ReportedSegments(ctx, topic.ID); err != nil {
-		return nil, err
-	}
-	for _, p := range topic.Partitions {
-		if err := search.partition(ctx, p); err != nil {
-			return nil, buckets.Explain(err)
+	for _, l := range t.stored {
+		isSame := func(s metadata.RemoteSegment) bool {
+			return s.TopicPartition.Partition == l.Partition && s.BaseOffset == l.First
 		}
+		if l.Cause == losses.DamagedObject || l.Cause == losses.Gap && slices.ContainsFunc(t.segments.lost, isSame) {
+			continue // the search has the last word on these
+		}
+		r := ShownRange{Partition: l.Partition, First: l.First, End: -1, Bytes: -1}
+		if l.End != nil {
+			r.End = *l.End
+		}
+		ranges = append(ranges, LostRange{r, t.topic})
+		names = append(names, fmt.Sprintf("offsets from %d of partition %d (%s)", l.First, l.Partition, l.Cause))
+		progress.send(Event{Text: fmt.Sprintf("%s: partition %d %s", t.topic, l.Partition, l)})
 	}
-	return search.lost, nil
+	return ranges, names
 }
 
-// A lossSearch collects the losses of a topic.
-type lossSearch struct {
-	store         *postgres.Store
-	bucket        tiering.Bucket
-	irreplaceable map[uuid.UUID]bool // of the segments that were reported
-	lost          []metadata.RemoteSegment
-}
-
-// lossPage is how many segments a lossSearch reads at a time.
-const lossPage = 1000
-
-func (s *lossSearch) partition(ctx context.Context, p *metadata.Partition) error {
-	var before *metadata.RemoteSegment // the last segment that stays
-	for next := p.LogStartOffset; ; {
-		rows, err := s.store.LiveSegments(ctx, p.TopicPartition, next, lossPage)
-		if err != nil || len(rows) == 0 {
+// applyAcceptance ends the alert last, so that it stays after a failure.
+func (s *Service) applyAcceptance(ctx context.Context, t topicLosses) error {
+	for _, id := range t.segments.intact {
+		if err := s.Store.SettleDamage(ctx, id, ""); err != nil {
 			return err
 		}
-		for i := range rows {
-			row := &rows[i]
-			if err := s.addGap(ctx, p.TopicPartition, next, row.BaseOffset); err != nil {
-				return err
-			}
-			next = row.EndOffset
-
-			lost, err := s.isLost(ctx, row)
-			if err == nil && lost {
-				s.lost = append(s.lost, *row)
-				err = s.checkAborts(ctx, before, row)
-			} else {
-				before = row
-			}
-			if err != nil {
-				return err
-			}
+	}
+	if len(t.segments.lost) > 0 {
+		if err := s.Store.AcceptLoss(ctx, t.segments.lost); err != nil {
+			return err
 		}
 	}
-}
-
-// addGap adds the offsets [from, to), which no segment has, unless their loss is accepted already.
-func (s *lossSearch) addGap(ctx context.Context, tp metadata.TopicPartition, from, to int64) error {
-	if from >= to {
-		return nil
-	}
-	accepted, err := s.store.IsLossAccepted(ctx, tp, from, to)
-	if !accepted {
-		s.lost = append(s.lost, metadata.RemoteSegment{ID: uuid.New(), TopicPartition: tp, BaseOffset: from,
-			EndOffset: to})
-	}
-	return err
-}
-
-// isLost reads a segment that was reported, because its objects may be back.
-func (s *lossSearch) isLost(ctx context.Context, row *metadata.RemoteSegment) (bool, error) {
-	irreplaceable, reported := s.irreplaceable[row.ID]
-	if !reported {
-		return false, nil
-	}
-	err := tiering.Verify(ctx, s.bucket, row, func(r io.Reader) io.Reader { return r })
-	if !tiering.Damaged(ctx, s.bucket, row, err) {
-		return false, err
-	}
-	if row.IdxBytes == 0 { // its index is withdrawn, so it cannot be read even if it is back
-		if _, err := s.bucket.Stat(ctx, tiering.LogKey(row)); !errors.Is(err, tiering.ErrNotFound) {
-			return false, err
-		}
-	}
-	if !irreplaceable {
-		return false, fmt.Errorf("a replica may still have %s, and their leader has yet to find out: start the "+
-			"brokers, and repeat the command after remote.log.manager.task.interval.ms", nameOffsets(row))
-	}
-	return true, nil
-}
-
-// checkAborts returns an error if lost may be all that says of records before it that they are aborted.
-func (s *lossSearch) checkAborts(ctx context.Context, before, lost *metadata.RemoteSegment) error {
-	if before == nil || !lost.HasTxnIndex {
-		return nil
-	}
-	open, err := tiering.CutAt(ctx, s.bucket, before)
-	if err != nil || len(open) == 0 {
-		return err
-	}
-	return fmt.Errorf("%s may have the abort of a transaction from offset %d on, whose records would count as "+
-		"committed: bring the objects back, or give up all before offset %d with `varve topic trim-prefix`",
-		nameOffsets(lost), open[0].First, lost.EndOffset)
+	return s.Store.MarkAccepted(ctx, t.stored)
 }

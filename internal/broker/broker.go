@@ -108,6 +108,7 @@ type broker struct {
 
 	commitSearches singleflight.Group // by producer
 	healthProbes   singleflight.Group // by what is probed
+	losses         lossCache
 }
 
 // clientImage returns the metadata without deleted topics.

@@ -10,6 +10,7 @@ import (
 	"varve/console"
 	"varve/internal/admin"
 	"varve/internal/admin/health"
+	"varve/internal/store/losses"
 	"varve/metadata"
 )
 
@@ -43,7 +44,31 @@ func (f clusterFacts) Health(_ context.Context, topic string) console.Health {
 		hlt.Findings = append(hlt.Findings, console.Finding{Topic: f.Topic, Partition: f.Partition,
 			State: f.State, Why: f.Why})
 	}
+	hlt.Findings = withLosses(hlt.Findings, r.Losses)
 	return hlt
+}
+
+// withLosses adds each loss to the finding of its partition, or to a new one.
+func withLosses(findings []console.Finding, list []losses.Loss) []console.Finding {
+	type partition struct {
+		topic string
+		index int32
+	}
+	at := map[partition]int{}
+	for i, f := range findings {
+		at[partition{f.Topic, f.Partition}] = i
+	}
+	for _, l := range list {
+		p := partition{l.Topic, l.Partition}
+		if _, found := at[p]; !found {
+			at[p] = len(findings)
+			findings = append(findings, console.Finding{Topic: l.Topic, Partition: l.Partition,
+				State: "loss not accepted"})
+		}
+		f := &findings[at[p]]
+		f.Why = append(f.Why, l.String()+": accept that with varve tier accept-loss "+l.Topic)
+	}
+	return findings
 }
 
 // Deleted implements console.ClusterFacts.

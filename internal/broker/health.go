@@ -16,6 +16,7 @@ import (
 	"varve/internal/base/textfmt"
 	"varve/internal/bucket/buckets"
 	"varve/internal/protocol"
+	"varve/internal/store/losses"
 	"varve/metadata"
 	"varve/tiering"
 )
@@ -79,6 +80,7 @@ func (a assessor) clusterState() health.State {
 		})
 	}
 	asking.Go(func() { s.Planning, s.Tails = a.planningAndTails(s.Image) })
+	asking.Go(func() { s.Losses, s.LossesCurrent = a.losses() })
 	leases, err := sharedProbe(&a.b.healthProbes, "postgres", storeProbeTimeout, a.b.store.Sessions)
 	asking.Wait()
 
@@ -98,6 +100,15 @@ func (a assessor) clusterState() health.State {
 		s.Incomplete = "without Postgres, the lists of in-sync replicas may be out of date"
 	}
 	return s
+}
+
+// losses returns the last known ones if Postgres cannot be read in time.
+func (a assessor) losses() (list []losses.Loss, isCurrent bool) {
+	list, err := sharedProbe(&a.b.healthProbes, "losses", storeProbeTimeout, a.b.store.Losses)
+	if err != nil {
+		return a.b.losses.get(), false
+	}
+	return list, true
 }
 
 // planningAndTails returns nil for what cannot be read in time.

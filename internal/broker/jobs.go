@@ -20,6 +20,7 @@ func (b *broker) runJobs(ctx context.Context, isController func() bool) {
 		b.offsetsFeed.Job(),
 		b.persister.Job(),
 		b.schemaLogJob(),
+		{Name: "losses", Every: lossInterval, Wake: b.losses.wake, RunOnce: b.refreshLosses},
 		{Name: "dead-brokers", Every: time.Second, Scope: jobs.Controller, RunOnce: dead.runOnce, Standby: dead.reset},
 		{Name: "absent-brokers", Every: time.Second, Scope: jobs.Controller, RunOnce: absent.runOnce,
 			Warning: "partitions of absent brokers not taken over, will be tried again"},

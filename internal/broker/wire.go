@@ -96,6 +96,7 @@ func (b *broker) wire(ctx context.Context, node *membership.Node) error {
 	b.wireGroups(node)
 	b.wireTransactions(node)
 	b.wireBalancer(node)
+	b.wireLosses()
 	b.wireTables()
 	b.offsetsFeed = offsetsfeed.New(offsetsfeed.Config{Store: b.store, Image: b.publisher.Image,
 		Partitions: b.partitions, CacheBytes: b.memory.OffsetsTopicBytes, Now: time.Now})

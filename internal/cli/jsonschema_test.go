@@ -84,7 +84,7 @@ var printedBy = map[string]any{
 	"table describe":        admin.TableInfo{},
 	"table list":            []admin.TableSummary{},
 	"table rebuild":         admin.TableInfo{},
-	"tier accept-loss":      []admin.ShownRange{},
+	"tier accept-loss":      []admin.LostRange{},
 	"tier cost":             cost.Report{},
 	"tier explain":          admin.TierReport{},
 	"tier verify":           verify.Summary{},

@@ -79,7 +79,7 @@ func TestMissingSegmentsAreServedWhenTheyReturn(t *testing.T) {
 	c.refuses("tier verify --max-rate 0", "offsets 0 to 0", "offsets 2 to 2", "offsets 4 to 4", "3 problems")
 
 	c.addBroker()
-	c.awaitSays("cluster status", `(?m)^2 .* live`)
+	c.awaitVerdict("cluster status", 1, `(?m)^2 .* live`, `flights-0 lost offsets 2 to 2 \(damaged object`)
 	_, err := c.admin.AlterPartitionAssignments(t.Context(), map[string]map[int32][]int32{"flights": {0: {1, 2}}})
 	check(t, err)
 	c.awaitCount(2, `SELECT cardinality(isr) FROM partition`)
@@ -108,6 +108,7 @@ func TestALossIsAccepted(t *testing.T) {
 	}
 	c.restoreWithLoss()
 
+	c.awaitCount(0, `SELECT count(*) FROM planned_rebuild`)
 	c.awaitSays("tier accept-loss flights --dry-run", "offsets 2 to 2 of partition 0", "nothing was changed")
 	c.says("tier accept-loss flights", "given up")
 	c.fill(large, 5, 6)
@@ -118,6 +119,7 @@ func TestALossIsAccepted(t *testing.T) {
 	c.awaitPasses(3)
 	c.says("tier verify --max-rate 0", "0 problems")
 	c.says("tier accept-loss flights", "no loss is known")
+	c.awaitSays("cluster status", "losses +ok")
 	awaitBackup(t, c.brokers[0])
 	c.restore(testpg.URL(t))
 }

@@ -416,19 +416,30 @@ paths:
   /topics/accept-loss:
     post:
       operationId: acceptLoss
-      summary: Give up the records of a topic that the bucket has lost
+      summary: Accept that records of a topic are lost
       requestBody:
         required: true
         content:
           application/json:
             schema:
               type: object
-              required: [topic]
               properties:
                 topic: {type: string}
+                all: {type: boolean, description: "In place of topic: all topics in which health shows a loss."}
                 dry_run: {type: boolean}
       responses:
-        "200": {$ref: "#/components/responses/Ranges"}
+        "200":
+          description: The losses that are accepted.
+          content:
+            application/x-ndjson:
+              schema:
+                oneOf:
+                  - $ref: "#/components/schemas/Text"
+                  - $ref: "#/components/schemas/Error"
+                  - type: object
+                    required: [result]
+                    properties:
+                      result: {type: array, items: {$ref: "#/components/schemas/LostRange"}}
         default: {$ref: "#/components/responses/Error"}
   /restore/accept:
     post:
@@ -473,6 +484,17 @@ components:
           schema: {$ref: "#/components/schemas/Error"}
         text/plain:
           schema: {type: string, description: The broker is starting (503) or its API is switched off (404).}
+    LostRange:
+      type: object
+      required: [partition, first_offset, end_offset, bytes]
+      properties:
+        topic: {type: string}
+        partition: {type: integer}
+        first_offset: {type: integer}
+        end_offset: {type: integer, description: "One past the last offset that is certainly lost; -1 if unknown."}
+        bytes: {type: integer, description: "-1 if unknown."}
+        more: {type: boolean, description: Never set.}
+        may_lack_keys: {type: boolean, description: Never set.}
     Plan:
       description: The moves, and the brokers before and after them.
       content:
@@ -496,7 +518,7 @@ components:
                 properties:
                   result: {$ref: "#/components/schemas/DrainStatus"}
     Ranges:
-      description: The records of the new topic, or those that are given up. The list is empty for a deleted topic that is back.
+      description: The records of the new topic. The list is empty for a deleted topic that is back.
       content:
         application/x-ndjson:
           schema:
@@ -528,6 +550,17 @@ components:
         bytes: {type: integer}
         more: {type: boolean, description: "Later records belong to it, which are not in the bucket yet."}
         may_lack_keys: {type: boolean, description: Compaction may have removed values in favour of later ones.}
+    LostRange:
+      type: object
+      required: [partition, first_offset, end_offset, bytes]
+      properties:
+        topic: {type: string}
+        partition: {type: integer}
+        first_offset: {type: integer}
+        end_offset: {type: integer, description: "One past the last offset that is certainly lost; -1 if unknown."}
+        bytes: {type: integer, description: "-1 if unknown."}
+        more: {type: boolean, description: Never set.}
+        may_lack_keys: {type: boolean, description: Never set.}
     Plan:
       type: object
       required: [balance, planned_for, running, moves, hidden_moves, blocked, brokers]

@@ -68,7 +68,7 @@ func (r *Report) conclude(s State) {
 	brokers, replicas, postgres := r.checkBrokers(s), r.checkReplicas(s), checkPostgres(s)
 	bucket := r.checkBucket(s)
 	r.Checks = []Check{brokers, replicas, postgres, bucket, r.checkUploads(s), r.checkBackup(s),
-		r.checkCertificates(s), r.checkBalance(s), r.checkTail(s, bucket), r.checkQueues(s)}
+		r.checkCertificates(s), r.checkBalance(s), r.checkTail(s, bucket), r.checkQueues(s), r.checkLosses(s)}
 	r.Reasons = []string{}
 	for _, c := range r.Checks {
 		r.Reasons = append(r.Reasons, c.failures...)

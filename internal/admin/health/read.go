@@ -38,6 +38,10 @@ func FromPostgres(ctx context.Context, cfg *config.Broker, store *postgres.Store
 	if err != nil {
 		return Report{}, err
 	}
+	lost, err := store.Losses(ctx)
+	if err != nil {
+		return Report{}, err
+	}
 
 	// The rest of the report is useful without these, as on a schema that has not been migrated yet.
 	planning, _ := ReadPlanning(ctx, store, im, cfg)
@@ -48,6 +52,8 @@ func FromPostgres(ctx context.Context, cfg *config.Broker, store *postgres.Store
 		factsUnknown:   "only brokers know it: ask them with --brokers",
 		Planning:       planning,
 		Tails:          tails,
+		Losses:         lost,
+		LossesCurrent:  true,
 		Image:          im,
 		Level:          LevelOfImage(im),
 		Sessions:       sessions.Brokers,

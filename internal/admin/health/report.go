@@ -11,6 +11,7 @@ import (
 
 	"varve/internal/client/kafkaops"
 	"varve/internal/cluster/planner"
+	"varve/internal/store/losses"
 	"varve/metadata"
 )
 
@@ -35,6 +36,9 @@ type State struct {
 	Incomplete string
 	Planning   *Planning // nil: unknown
 	Tails      *Tails    // nil: unknown
+	// Losses are those that nobody has accepted. Without LossesCurrent there may be others.
+	Losses        []losses.Loss
+	LossesCurrent bool
 
 	// Listener is the one whose addresses the report has; empty: that between brokers.
 	Listener string
@@ -132,6 +136,9 @@ type Report struct {
 	// PendingRestore does not make a cluster unhealthy: scripts wait for health before they accept.
 	PendingRestore *metadata.PendingRestore `json:"pendingRestore,omitempty"`
 
+	// Losses are those that nobody has accepted, in the topics that the reader may describe.
+	Losses []losses.Loss `json:"losses,omitempty"`
+
 	KafkaClusterID string   `json:"kafkaClusterId"` // as clients and Kafka's tools show it
 	SafeToStop     bool     `json:"safeToStop"`     // all replicas are in sync, and leaders can move
 	Checks         []Check  `json:"checks"`
@@ -214,6 +221,8 @@ func (r *Report) hideTopics(s State) {
 		}
 	}
 	r.Findings = slices.DeleteFunc(r.Findings, func(f finding) bool { return hidden[f.Topic] })
+	// Postgres may know a topic that the image lacks.
+	r.Losses = slices.DeleteFunc(r.Losses, func(l losses.Loss) bool { return !s.MayDescribe(l.Topic) })
 	r.Moves = slices.DeleteFunc(r.Moves, func(m kafkaops.Move) bool { return hidden[m.Topic] })
 	for i, b := range r.Brokers {
 		r.Brokers[i].Deleted = slices.DeleteFunc(b.Deleted, func(name string) bool { return hidden[name] })

@@ -133,6 +133,9 @@ func (r *run) transactions(ctx context.Context) error {
 
 // admitBrokers ends the restore.
 func (r *run) admitBrokers(ctx context.Context) error {
+	if err := r.recordLosses(ctx); err != nil {
+		return err
+	}
 	if r.Clone {
 		return r.finishClone(ctx, r.owner, r.store, r.report)
 	}

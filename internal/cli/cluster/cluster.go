@@ -154,6 +154,9 @@ func PrintReport(out io.Writer, r health.Report, all bool) error {
 			f.Replicas, strings.Join(f.Why, "; "))
 	}
 
+	for _, line := range health.LossLines(r.Losses, all) {
+		fmt.Fprintln(out, line)
+	}
 	for _, b := range r.Blocked {
 		fmt.Fprintln(out, textfmt.Printable(b.String()))
 	}

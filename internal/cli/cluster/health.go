@@ -13,6 +13,7 @@ import (
 	"varve/internal/base/textfmt"
 	"varve/internal/cli/connect"
 	"varve/internal/cli/output"
+	"varve/internal/store/losses"
 	"varve/metadata"
 )
 
@@ -34,6 +35,7 @@ type HealthReport struct {
 	Incomplete string         `json:"incomplete,omitempty"` // why the lists may lack others
 
 	Blocked []health.Blocked `json:"blocked,omitempty"`
+	Losses  []losses.Loss    `json:"losses,omitempty"`
 }
 
 const exitCodes = "Exit code 0: all replicas are in sync and no check fails; 1: a check fails; 2: cannot tell."
@@ -47,8 +49,8 @@ func clusterHealthCommand() *cobra.Command {
 		Use:   "health",
 		Short: "Say in a few lines whether the cluster is healthy, or wait until it is",
 		Long: `Say in a few lines whether the cluster is healthy: brokers, replicas, Postgres, the bucket, uploads,
-the backup, certificates, moves, and what the loss of all disks would cost. It needs Describe on the cluster.
-varve cluster status explains each partition.
+the backup, certificates, moves, lost records, and what the loss of all disks would cost. It needs Describe on the
+cluster. varve cluster status explains each partition.
 
 --exit-when-healthy is for rolling restarts. It exits with 0 once a broker is safe to stop: all replicas are in sync,
 and leaders can move. It does not wait for the bucket, uploads, the backup or certificates.
@@ -124,7 +126,8 @@ func countText(n int, isPartial bool) string {
 func summarizeHealth(status health.Report) HealthReport {
 	r := HealthReport{Healthy: status.Healthy, Controller: status.Controller, Reasons: status.Reasons,
 		Brokers: []metadata.BrokerID{}, Down: []metadata.BrokerID{}, SafeToStop: status.SafeToStop,
-		Checks: status.Checks, Hidden: status.HiddenFindings, Incomplete: status.Incomplete, Blocked: status.Blocked}
+		Checks: status.Checks, Hidden: status.HiddenFindings, Incomplete: status.Incomplete, Blocked: status.Blocked,
+		Losses: status.Losses}
 	for _, b := range status.Brokers {
 		if b.IsDown() {
 			r.Down = append(r.Down, b.ID)
@@ -181,6 +184,9 @@ func (r HealthReport) table(unknown, all bool) *textfmt.Table {
 		if c.Name != "brokers" { // they have their rows above
 			t.Add(strings.ToUpper(c.Name), c.String())
 		}
+	}
+	for _, line := range health.LossLines(r.Losses, all) {
+		t.Add("LOSS", line)
 	}
 	for _, b := range r.Blocked {
 		t.Add("MOVES", b.String())

@@ -14,7 +14,8 @@ const acceptLong = `Keep the result of a restore, and let the cluster delete obj
 
 Until then a restored cluster deletes no segment and no backup that the bucket had at the restore, except for an
 erasure. So another restore can take this one back. Afterwards brokers delete what retention has removed meanwhile,
-deleted topics whose time is over, and old backups.
+deleted topics whose time is over, and old backups. Health and alerts stop showing that the restore may have lost the
+last records.
 
 Run varve tier verify first, and look at the topics that matter.`
 

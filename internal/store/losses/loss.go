@@ -38,9 +38,11 @@ type Loss struct {
 // String describes the loss in one line, without its partition.
 func (l Loss) String() string {
 	what := fmt.Sprintf("may have lost records from offset %d on", l.First)
-	if l.End != nil {
+	if l.Cause == Failover {
+		what = fmt.Sprintf("may have lost records at unknown offsets, none below %d", l.First)
+	} else if l.End != nil {
 		what = "lost offsets " + textfmt.OffsetRange(l.First, *l.End)
-		if l.LeaderEpoch >= 0 { // the log's end is gone, and a checkpoint lags behind it
+		if l.Cause != Gap && l.Cause != DamagedObject { // End may come from a checkpoint, which lags
 			what += ", and perhaps later ones"
 		}
 	}

@@ -6,7 +6,9 @@ import (
 	"github.com/google/uuid"
 	"github.com/jackc/pgx/v5"
 
+	"varve/internal/store/cluster"
 	"varve/internal/store/db"
+	"varve/internal/store/losses"
 	"varve/metadata"
 )
 
@@ -71,4 +73,28 @@ func (s *Store) IsLossAccepted(ctx context.Context, tp metadata.TopicPartition, 
 		return err
 	})
 	return is, err
+}
+
+// RecordGap stores the loss of the offsets [from, to), which the leader of tp finds in neither tier, unless they were
+// reported, given up or removed before. It fails as cluster.LockLed does.
+func (s *Store) RecordGap(ctx context.Context, tp metadata.TopicPartition, self metadata.BrokerID, leaderEpoch int32,
+	from, to int64) error {
+	if accepted, err := s.IsLossAccepted(ctx, tp, from, to); err != nil || accepted {
+		return err
+	}
+	return s.db.Change(ctx, db.TieringOp("record a gap"), func(ctx context.Context, tx pgx.Tx) (bool, error) {
+		if err := cluster.LockLed(ctx, tx, tp, self, leaderEpoch, `FOR SHARE`); err != nil {
+			return false, err
+		}
+		var known bool
+		err := tx.QueryRow(ctx, `SELECT log_start_offset >= $4 OR EXISTS (SELECT FROM partition_loss
+				WHERE topic_id = $1 AND partition = $2 AND cause = $5 AND first_offset <= $3 AND end_offset >= $4)
+			FROM partition WHERE topic_id = $1 AND partition = $2`,
+			tp.TopicID, tp.Partition, from, to, string(losses.Gap)).Scan(&known)
+		if err != nil || known {
+			return false, err
+		}
+		return losses.Record(ctx, tx, losses.Loss{TopicID: tp.TopicID, Partition: tp.Partition, LeaderEpoch: -1,
+			First: from, End: &to, Cause: losses.Gap})
+	})
 }

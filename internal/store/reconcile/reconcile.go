@@ -12,6 +12,7 @@ import (
 	"varve/internal/store/cluster"
 	"varve/internal/store/db"
 	"varve/internal/store/image"
+	"varve/internal/store/losses"
 	"varve/internal/store/topics"
 	"varve/metadata"
 )
@@ -320,6 +321,10 @@ func (s *Store) compareLate(ctx context.Context, tx pgx.Tx, r History, t metadat
 		s.db.Logger.Error("changes of partitions came too late: acknowledged records may be lost",
 			"partitions", len(lost), "example", lost[0],
 			"hint", "brokers that were away had acknowledged them, and the others went on")
+		if err := recordLate(ctx, tx, found, lost); err != nil {
+			return false, err
+		}
+		changed = true
 	}
 
 	if f.Empty() {
@@ -339,6 +344,19 @@ func (s *Store) compareLate(ctx context.Context, tx pgx.Tx, r History, t metadat
 		settled = append(settled, topic.Partitions...)
 	}
 	return true, saveSettledEpochs(ctx, tx, settled, t.Memory)
+}
+
+// recordLate stores the possible losses of partitions that went on without a broker that comes late. Only its log
+// knows the offsets, so the log start is the bound.
+func recordLate(ctx context.Context, tx pgx.Tx, found *metadata.Image, lost []metadata.TopicPartition) error {
+	var all []losses.Loss
+	for _, tp := range lost {
+		p := found.Partition(tp)
+		all = append(all, losses.Loss{TopicID: tp.TopicID, Partition: tp.Partition, LeaderEpoch: p.LeaderEpoch,
+			First: p.LogStartOffset, Cause: losses.Failover})
+	}
+	_, err := losses.Record(ctx, tx, all...)
+	return err
 }
 
 // saveSettledEpochs notes up to which epoch the partitions were remembered that count now: the next

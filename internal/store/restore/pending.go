@@ -7,6 +7,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"varve/internal/store/db"
+	"varve/internal/store/losses"
 	"varve/internal/store/schema"
 	"varve/metadata"
 )
@@ -36,6 +37,9 @@ func (s *Store) AcceptRestore(ctx context.Context) (accepted *metadata.PendingRe
 	err = s.db.Change(ctx, db.AdminOp("accept the restore"), func(ctx context.Context, tx pgx.Tx) (bool, error) {
 		if err := tx.QueryRow(ctx, `SELECT `+schema.SelectPendingRestore).Scan(&accepted); err != nil ||
 			accepted == nil {
+			return false, err
+		}
+		if err := losses.AcceptRestore(ctx, tx); err != nil {
 			return false, err
 		}
 		_, err := tx.Exec(ctx, `UPDATE cluster SET restored_at = NULL, held_until = NULL, previous_backups = NULL`)

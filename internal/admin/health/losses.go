@@ -1,0 +1,52 @@
+package health
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+
+	"varve/internal/base/textfmt"
+	"varve/internal/store/losses"
+	"varve/metadata"
+)
+
+// maxShownLosses is how many losses LossLines names by default.
+const maxShownLosses = 10
+
+// checkLosses also sets r.Losses. Its text names no topic, because ACLs may hide them.
+func (r *Report) checkLosses(s State) Check {
+	c := Check{Name: "losses"}
+	r.Losses = slices.Clone(s.Losses)
+	restored, others := map[metadata.TopicPartition]bool{}, map[metadata.TopicPartition]bool{}
+	for _, l := range s.Losses {
+		tp := metadata.TopicPartition{TopicID: l.TopicID, Partition: l.Partition}
+		if l.Cause == losses.Restore && r.PendingRestore != nil {
+			restored[tp] = true
+		} else {
+			others[tp] = true
+		}
+	}
+	if len(others) > 0 {
+		c.add(Failing, "acknowledged records of %s are or may be lost: accept that with varve tier accept-loss",
+			textfmt.Count(len(others), "partition"))
+	}
+	if len(restored) > 0 { // scripts wait for health before they accept a restore
+		c.add(Warning, "the restore may have lost the last records of %s: accept that with varve restore accept",
+			textfmt.Count(len(restored), "partition"))
+	}
+	if !s.LossesCurrent {
+		c.add(Unknown, "%s", cmp.Or(s.factsUnknown, notRead))
+	}
+	return c.orElse(OK, "no known loss waits to be accepted")
+}
+
+// LossLines returns a line for each loss; without all, only for the first few.
+func LossLines(list []losses.Loss, all bool) (lines []string) {
+	for i, l := range list {
+		if i == maxShownLosses && !all {
+			return append(lines, fmt.Sprintf("and %d more: varve cluster status --all lists them", len(list)-i))
+		}
+		lines = append(lines, textfmt.Printable(fmt.Sprintf("%s-%d %s", l.Topic, l.Partition, l)))
+	}
+	return lines
+}
