@@ -14,6 +14,7 @@ import (
 
 	"github.com/google/uuid"
 
+	"varve/internal/base/diskspace"
 	"varve/internal/base/vfs"
 )
 
@@ -128,7 +129,7 @@ func (d *Dir) load(newID uuid.UUID) (err error) {
 	if err := d.readGeneration(); err != nil {
 		return err
 	}
-	if err := d.replayJournal(); err != nil {
+	if err := d.withReserve(d.replayJournal); err != nil {
 		return err
 	}
 
@@ -503,6 +504,8 @@ func (d *Dir) Close() error {
 	}
 	d.syncer.close()
 	d.keeper.close()
+
+	diskspace.ReleaseForClose(d.fs, d.path)
 
 	// A directory that has failed gets no marker, so that the next start recovers its logs.
 	err := d.journal.close()

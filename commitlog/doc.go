@@ -10,6 +10,7 @@
 //	DIR/log-start-offset-checkpoint
 //	DIR/replication-offset-checkpoint     high watermarks, written by package replica
 //	DIR/varve-journal-0, -1               small appends whose segments are not synced yet
+//	DIR/varve-reserve                     space for what has to be written before a full disk can be freed
 //	DIR/topic-0/partition.metadata        the topic id
 //	DIR/topic-0/leader-epoch-checkpoint   which leader epoch began where
 //	DIR/topic-0/BASE.log                  batches; BASE is the first offset, 20 digits

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"varve/commitlog/internal/journal"
+	"varve/internal/base/diskspace"
 	"varve/internal/base/vfs"
 )
 
@@ -31,7 +32,7 @@ var journalNames = [2]string{"varve-journal-0", "varve-journal-1"}
 type journaler struct {
 	d       *Dir
 	enabled atomic.Bool
-	limit   int64 // journalBytes for this volume
+	limit   int64 // journalBytes for this volume; guarded by mu
 	wake    chan struct{}
 	stop    chan struct{}
 	done    chan struct{}
@@ -73,12 +74,8 @@ func (d *Dir) EnableJournal() {
 }
 
 func newJournaler(d *Dir) *journaler {
-	j := &journaler{d: d, limit: journalBytes, wake: make(chan struct{}, 1), stop: make(chan struct{}),
+	return &journaler{d: d, limit: journalBytes, wake: make(chan struct{}, 1), stop: make(chan struct{}),
 		done: make(chan struct{})}
-	if total, _ := vfs.Space(d.path); total > 0 {
-		j.limit = min(j.limit, total/journalShare)
-	}
-	return j
 }
 
 // takes reports whether the journal can make s durable. It cannot bring back a file's name.
@@ -159,6 +156,9 @@ func (j *journaler) openLocked() (ok bool) {
 	}
 
 	d := j.d
+	if total, _ := diskspace.Space(d.path); total > 0 {
+		j.limit = min(j.limit, total/journalShare)
+	}
 	err := d.markJournal(true)
 	if err == nil && j.volume == nil {
 		// What others have written may make a syncfs slow. That must not count as a disk that hangs.

@@ -194,7 +194,7 @@ func (l *Log) recoverTxnIndex(s *segment, txns []byte, damaged bool) (changed bo
 	if !unreadable && bytes.Equal(old, txns) {
 		return false, nil
 	}
-	return true, s.replaceTxnIndex(txns)
+	return true, l.dir.withReserve(func() error { return s.replaceTxnIndex(txns) })
 }
 
 // sealRecovered seals a segment that ends at next. A producer snapshot that is there already knows

@@ -357,10 +357,24 @@ func (l *Log) syncDir() error {
 // and returns what went. It disturbs neither the writer nor readers: the files of a Slice stay
 // until it is released.
 func (l *Log) DeleteBefore(offset int64) (segments int, bytes int64, err error) {
+	dropped, err := l.dropBefore(offset)
+
+	// The keeper may be busy, and the caller counts on the space. The keeper reports what fails here.
+	for _, s := range dropped {
+		if l.dir.fs.Remove(s.path(logSuffix+deletedSuffix)) == nil {
+			bytes += s.bytes()
+		}
+		l.removeDeleted(s)
+	}
+	return len(dropped), bytes, err
+}
+
+// dropBefore takes the segments of DeleteBefore out of the log. The caller removes their renamed files.
+func (l *Log) dropBefore(offset int64) (dropped []*segment, err error) {
 	l.structure.Lock()
 	defer l.structure.Unlock()
 	if err := l.writable(); err != nil {
-		return 0, 0, err
+		return nil, err
 	}
 	v := l.view.Load()
 	n := 0
@@ -368,31 +382,30 @@ func (l *Log) DeleteBefore(offset int64) (segments int, bytes int64, err error) 
 		n++
 	}
 	if n == 0 {
-		return 0, 0, nil
+		return nil, nil
 	}
 
 	// The snapshot of the last segment that goes is the producer state at the new start. On a full
-	// disk there may be no room for it: then fewer segments go, and make space.
-	err = l.finishSeals(v.segments[n-1 : n])
+	// disk without a reserve there may be no room for it: then fewer segments go, and make space.
+	err = l.prepareStart(v.segments[n-1])
 	for ; n > 1 && noSpace(err); n-- {
-		err = l.finishSeals(v.segments[n-2 : n-1])
+		err = l.prepareStart(v.segments[n-2])
 	}
 	if err != nil {
-		return 0, 0, err
+		return nil, err
 	}
 
 	l.change(func(v *view) *view { return v.with(v.segments[n:]...) }) // the writer may have rolled
-	for _, s := range v.segments[:n] {
-		bytes += s.bytes()
-		if err := l.dropSegment(s); err != nil {
-			return segments, bytes, err
+	for i, s := range v.segments[:n] {
+		if err := s.drop(l.dir.journal); err != nil {
+			l.dir.fail(err)
+			return v.segments[:i], err
 		}
-		segments++
 	}
 
 	// The snapshot at the new start stays, because nothing else knows the producers before it.
 	base := v.segments[n].base
-	return segments, bytes, l.removeSnapshots(func(at int64) bool { return at < base })
+	return v.segments[:n], l.removeSnapshots(func(at int64) bool { return at < base })
 }
 
 // SetLogStart (W) raises the log start offset (global, both tiers): the epoch cache forgets what

@@ -10,7 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"varve/commitlog"
-	"varve/internal/base/vfs"
+	"varve/internal/base/diskspace"
 	"varve/internal/config"
 	"varve/internal/protocol/kafkaerr"
 	"varve/metadata"
@@ -69,7 +69,7 @@ func (p *Partition) moveTo(to *commitlog.Dir) error {
 		return err
 	}
 
-	_, free := vfs.Space(to.Path())
+	_, free := diskspace.Space(to.Path())
 	if size := p.Log().Size(); p.dir() != to && free >= 0 && free < size {
 		return kafkaerr.New(kerr.KafkaStorageError, "%s has %d bytes free, and %s has %d", to.Path(), free, p.name(),
 			size)

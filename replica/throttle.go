@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"varve/internal/base/diskspace"
 	"varve/metadata"
 )
 
@@ -117,7 +118,17 @@ func (x *following) noteReceived(n int, end, hw int64, now time.Time) time.Durat
 	x.behind = end < hw
 	x.caughtUp = x.caughtUp || !x.behind
 	x.inflow.advance(end, hw)
-	return max(x.charge(n, now), x.chargeMove(0, now))
+	return max(x.charge(n, now), x.chargeMove(0, now), x.chargeDisk(n, now))
+}
+
+// chargeDisk is charge for a log directory that fills faster than the leaders upload. The pause delays
+// acknowledgements, which slows producers down, and is too short to cost the place in the ISR.
+func (x *following) chargeDisk(n int, now time.Time) time.Duration {
+	p := x.p
+	if !p.Config().Offloads() {
+		return 0
+	}
+	return min(diskspace.Of(p.dir().Path()).Charge(n, now), p.manager.cfg.Broker().ReplicaLagTimeMax/4)
 }
 
 // isMoving reports whether x is a new replica of the planner's that has yet to catch up. From then

@@ -64,6 +64,7 @@ func handleProduce(ctx context.Context, s *Server, r *request) reply {
 		txn.Trusted = !s.cfg.Broker().VerifyTransactions
 	}
 
+	r.diskPause = s.chargeDisks(parts)
 	pending := s.cfg.Producer.Append(ctx, req.Acks, req.Version, txn, parts, s.now())
 	if pending.Done() {
 		done := s.answerProduce(x, pending.Wait(context.Background(), 0))

@@ -10,7 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"varve/commitlog"
-	"varve/internal/base/vfs"
+	"varve/internal/base/diskspace"
 	"varve/metadata"
 )
 
@@ -166,7 +166,7 @@ func (s *Server) localDir(wanted []wantedTopic, dir *commitlog.Dir) kmsg.Describ
 		o := replica.Offsets()
 		return usage{bytes: replica.Log().Size(), lag: max(o.HighWatermark-o.End, 0)}, replica.Log().Dir() == dir
 	})
-	rd.TotalBytes, rd.UsableBytes = vfs.Space(dir.Path())
+	rd.TotalBytes, rd.UsableBytes = diskspace.Space(dir.Path())
 	rd.IsCordoned = s.cfg.Broker().IsCordoned(dir.Path())
 	return rd
 }

@@ -28,18 +28,18 @@ type bill struct {
 // is what belongs to a login.
 func (c *conn) billFor(x *exchange) *bill {
 	a := x.api
-	r := x.request
 	t := c.currentTerms()
-	if t == nil || a.belongsToLogin() {
-		return nil
-	}
-
-	// Any client can send what brokers send. Only its right shows that it is a broker.
-	if a.isOfBrokers(r.Request) && c.server.allows(r, toActAsBroker, theCluster) {
+	if t == nil || a.belongsToLogin() || c.isFromBroker(x) {
 		return nil
 	}
 	x.billSpace = bill{terms: t, conn: c}
 	return &x.billSpace
+}
+
+// isFromBroker reports whether a broker has sent x. Any client can send what brokers send: only its
+// permission shows that it is one.
+func (c *conn) isFromBroker(x *exchange) bool {
+	return x.api.isOfBrokers(x.request.Request) && c.server.allows(x.request, toActAsBroker, theCluster)
 }
 
 // isOfBrokers returns true if r is one that brokers send to each other.
@@ -57,6 +57,7 @@ func (a *api) isOfBrokers(r kmsg.Request) bool {
 // time that the handler takes. The time in which an answer is waited for later is free. The
 // connection is muted before the answer is there: otherwise the next request would be read.
 func (c *conn) handleCharged(ctx context.Context, x *exchange) reply {
+	defer c.pauseForDisks(x)
 	b := x.bill
 	if b == nil {
 		return c.handle(ctx, x)

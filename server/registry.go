@@ -2,6 +2,7 @@ package server
 
 import (
 	"context"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -57,10 +58,11 @@ func (a *api) serves(version int16) bool { return a.served <= version && version
 // A request is one decoded request. Its records, and with api.alias its strings, are slices of the
 // frame, which lives until the reply has been written. The connection releases it.
 type request struct {
-	kmsg.Request             // its version is set
-	clientID          string // empty when null
-	bill              *bill  // nil: not charged
-	refusedPartitions int    // how many partitions the answer refuses so far: see repeatRefusal
+	kmsg.Request                    // its version is set
+	clientID          string        // empty when null
+	bill              *bill         // nil: not charged
+	refusedPartitions int           // how many partitions the answer refuses so far: see repeatRefusal
+	diskPause         time.Duration // of a Produce: see chargeDisks
 	*caller
 }
 

@@ -2,7 +2,9 @@ package tiering
 
 import (
 	"context"
+	"time"
 
+	"varve/internal/base/diskspace"
 	"varve/internal/base/jobs"
 	"varve/tiering/internal/manifest"
 	"varve/tiering/internal/rebuild"
@@ -19,8 +21,16 @@ func (m *Manager) Run(ctx context.Context) {
 // jobs returns the periodic work of m. docs/reference/broker.md lists the names.
 func (m *Manager) jobs() []jobs.Job {
 	task, retention := m.state.Config.TaskInterval, m.state.Config.RetentionInterval
+	var written jobs.Signal // all directories of a broker share it
+	if dirs := m.state.Config.Dirs; len(dirs) > 0 {
+		written = diskspace.Of(dirs[0]).Wake()
+	}
 	local := []jobs.Job{
 		{Name: "trim", Every: min(task, retention), RunOnce: m.trimDisks},
+		{Name: "space", Every: time.Second, Wake: written, RunOnce: func(context.Context) error {
+			m.trimmer.RelieveQuickly()
+			return nil
+		}},
 		{Name: "retention", Every: retention, RunOnce: m.enforcer.RetainPass},
 		// Consumers that reach a gap wait until it is closed, so gaps are looked for more often.
 		{Name: "gaps", Every: min(task, rebuild.GapInterval), MaxBackoff: task, RunOnce: m.gaps.CloseGaps},
@@ -38,7 +48,8 @@ func (m *Manager) jobs() []jobs.Job {
 		{Name: "damage-check", Every: task, RunOnce: m.trimmer.KeepLastCopies},
 		{Name: "removed-uploads", Every: task, RunOnce: m.trimmer.LearnUploads},
 		{Name: "removed-expiry", Every: retention, RunOnce: m.trimmer.LearnRemovals},
-		{Name: "upload", Every: task, RunOnce: func(ctx context.Context) error {
+		{Name: "space-uploads", Every: time.Second, RunOnce: m.expediter.Pass},
+		{Name: "upload", Every: task, Wake: m.state.WakeUploads, RunOnce: func(ctx context.Context) error {
 			return m.uploader.UploadPass(ctx, true)
 		}, Warning: "uploads fail and will be tried again", Recovery: "uploads go on"},
 		{Name: "follower", Every: task, RunOnce: func(ctx context.Context) error {

@@ -33,14 +33,15 @@ type Manager struct {
 	state  *tier.State
 	runner *jobs.Runner
 
-	uploader *upload.Uploader
-	trimmer  *retention.Trimmer
-	enforcer *retention.Enforcer
-	sweeper  *retention.Sweeper
-	merger   *rewrite.Merger
-	repairer *rewrite.Repairer
-	restorer *rebuild.Restorer
-	gaps     *rebuild.GapCloser
+	uploader  *upload.Uploader
+	trimmer   *retention.Trimmer
+	expediter *retention.Expediter
+	enforcer  *retention.Enforcer
+	sweeper   *retention.Sweeper
+	merger    *rewrite.Merger
+	repairer  *rewrite.Repairer
+	restorer  *rebuild.Restorer
+	gaps      *rebuild.GapCloser
 
 	shipper     *ship.Shipper // nil without tail objects
 	tailSweeper *ship.Sweeper
@@ -53,6 +54,7 @@ func New(cfg Config) *Manager {
 	m := &Manager{state: s, runner: jobs.NewRunner(jobs.Config{Logger: cfg.Logger, Registerer: cfg.Registerer}),
 		trimmer: retention.NewTrimmer(s), sweeper: &retention.Sweeper{State: s}, merger: rewrite.NewMerger(s),
 		repairer: &rewrite.Repairer{State: s}, gaps: &rebuild.GapCloser{State: s}}
+	m.expediter = retention.NewExpediter(m.trimmer)
 	m.enforcer = retention.NewEnforcer(m.trimmer)
 	m.uploader = upload.NewUploader(s, m.repairer.RepairFromBucket, m.trimmer.UpdateFollower)
 	m.restorer = rebuild.NewRestorer(s, m.uploader.SavePassed)

@@ -9,7 +9,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"varve/commitlog"
+	"varve/internal/base/diskspace"
+	"varve/internal/base/jobs"
 	"varve/internal/base/logging"
+	"varve/internal/base/vfs"
 	"varve/metadata"
 )
 
@@ -22,8 +25,9 @@ var errNoDirs = errors.New("no log directory works any more")
 // another broker or cluster, is a mistake in the configuration, and ends the start.
 func (b *broker) openDirs() error {
 	var broken []error
+	written := jobs.NewSignal()
 	for _, path := range b.cfg.LogDirs {
-		d, err := b.openDir(path)
+		d, err := b.openDir(path, diskspace.New(path, b.cfg.LogDirMaxBytes, written))
 		switch {
 		case err == nil:
 			b.dirs = append(b.dirs, d)
@@ -45,7 +49,7 @@ func (b *broker) openDirs() error {
 	return nil
 }
 
-func (b *broker) openDir(path string) (*commitlog.Dir, error) {
+func (b *broker) openDir(path string, space *diskspace.Budget) (*commitlog.Dir, error) {
 	durability := commitlog.Fsync
 	if b.cfg.Durability == "async" {
 		durability = commitlog.Async
@@ -60,11 +64,13 @@ func (b *broker) openDir(path string) (*commitlog.Dir, error) {
 	d, err := commitlog.OpenDir(path, commitlog.DirOptions{ClusterID: b.cluster.String(), NodeID: b.cfg.NodeID,
 		Durability: durability, Logger: b.logOf(logging.Commitlog), Registerer: b.reg, NewID: newID,
 		TailBytes: min(b.memory.TailBytes/int64(len(b.cfg.LogDirs)), commitlog.DefaultTailBytes),
+		FS:        vfs.Hooked(space.Admit),
 		Failed:    func(err error) { b.dirFailed((<-opened).ID(), err) }})
 	if err != nil {
 		return nil, err
 	}
 	opened <- d
+	space.Register()
 	return d, nil
 }
 
@@ -113,6 +119,7 @@ func (b *broker) closeDirs() (errs []error, clean bool) {
 
 		// The cluster has been told of a directory that failed, unless it was the last one.
 		failed := d.Failure() != nil
+		diskspace.Unregister(d.Path())
 		err := d.Close()
 		complete = complete && (err == nil || failed)
 		works = works || !failed

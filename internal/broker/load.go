@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"varve/internal/base/diskspace"
 	"varve/internal/base/jobs"
 	"varve/internal/base/vfs"
 	"varve/internal/broker/loadreport"
@@ -57,13 +58,14 @@ func (b *broker) sampleReplicas(im *metadata.Image) map[metadata.TopicPartition]
 				s.MoveBytes += segment.Bytes
 			}
 		}
+		s.LocalBytes = max(s.LocalBytes-diskspace.Of(log.DirPath()).Status().Cached[log.Name()], 0) // see diskSpace
 		samples[p.Key()] = s
 	})
 	return samples
 }
 
 // diskSpace sums over the file systems of the log directories that work. It returns zeros if one
-// does not tell.
+// does not tell. Local copies that fill a small disk count as free, since they make way for any replica.
 func (b *broker) diskSpace() (total, free int64) {
 	seen := map[uint64]bool{}
 	for _, d := range b.dirs {
@@ -74,10 +76,14 @@ func (b *broker) diskSpace() (total, free int64) {
 		if !ok {
 			return 0, 0
 		}
-		if !seen[device] {
+		free += diskspace.Of(d.Path()).Status().CachedBytes()
+		if b.cfg.LogDirMaxBytes >= 0 && b.cfg.LogDirMaxBytes < used+usable {
+			size, left := diskspace.Space(d.Path())
+			total, free = total+size, free+left
+		} else if !seen[device] {
 			seen[device] = true
 			total, free = total+used+usable, free+usable
 		}
 	}
-	return total, free
+	return total, min(free, total)
 }

@@ -3,8 +3,8 @@ package broker
 import (
 	"sync/atomic"
 
+	"varve/internal/base/diskspace"
 	"varve/internal/base/jobs"
-	"varve/internal/base/vfs"
 	"varve/internal/table"
 	"varve/internal/table/commit"
 	"varve/internal/table/iceberg"
@@ -57,8 +57,10 @@ func (b *broker) tableTopics() []work.Topic {
 func (b *broker) emptiestDir() (path string, free int64) {
 	free = -1
 	for _, d := range b.dirs {
-		total, usable := vfs.Space(d.Path())
-		if spare := usable - tiering.MinFree(b.cfg.LogDirFreeMinBytes, total); spare > free && d.Failure() == nil {
+		total, usable := diskspace.Space(d.Path())
+		minFree := tiering.MinFree(b.cfg.LogDirFreeMinBytes, total)
+		usable += min(diskspace.Of(d.Path()).Status().CachedBytes(), minFree/2) // local copies make way
+		if spare := usable - minFree; spare > free && d.Failure() == nil {
 			path, free = d.Path(), spare
 		}
 	}

@@ -95,7 +95,7 @@ func (b *broker) wireTier(ctx context.Context, self metadata.BrokerID, node *mem
 		Incarnations: func(ctx context.Context) (func(uuid.UUID) (int, bool), error) {
 			return backup.RankIncarnations(ctx, bucket)
 		},
-		MinFree: b.cfg.LogDirFreeMinBytes, DropKept: b.dropKept, Dirs: dirs, DeleteGrace: b.cfg.TierDeleteGrace,
+		MinFree: b.cfg.LogDirFreeMinBytes, DropKept: b.freeSpace, Dirs: dirs, DeleteGrace: b.cfg.TierDeleteGrace,
 		StandbyLag: b.cfg.MetadataStandbyLag, Refused: b.publisher.Refused, Image: b.publisher.Image,
 		TailInterval: func() time.Duration { return b.current().TailInterval },
 		TailMemory:   b.memory.Shipping, IsController: node.IsController, BackedUp: b.backedUp,
@@ -127,7 +127,7 @@ func (b *broker) wireTier(ctx context.Context, self metadata.BrokerID, node *mem
 
 	// A cache of no bytes drops what an earlier one has left on the disk.
 	b.cache, err = cache.Open(filepath.Join(b.cfg.LogDirs[0], CacheDir),
-		cache.Options{Capacity: b.cfg.TierCacheBytes, Logger: b.logOf(logging.Tiering)})
+		cache.Options{Capacity: b.cacheBytes(), Logger: b.logOf(logging.Tiering)})
 	if err != nil { // its directory may be one that has failed
 		b.log.Warn("disk cache of the tier not opened", "error", err,
 			"hint", "nothing to do: reads of old records come from the bucket")

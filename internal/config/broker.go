@@ -89,6 +89,7 @@ type Broker struct {
 	MetricsLagInterval             time.Duration // varve.metrics.lag.interval.ms
 	TierCacheMemoryBytes           int64         // varve.tier.cache.memory.bytes; 0: by the memory budget
 	MetadataStandbyLag             time.Duration // varve.metadata.standby.lag.ms
+	LogDirMaxBytes                 int64         // varve.log.dir.max.bytes, negative: no cap
 	LogDirFreeMinBytes             int64         // varve.log.dir.free.min.bytes, negative: by the size of the volume
 	DeleteTopicEnable              bool
 	// leader.imbalance.check.interval.seconds; 0: auto.leader.rebalance.enable is false
@@ -241,6 +242,7 @@ func (b *Broker) parseNumbers(number func(name string) int64) {
 		"group.max.session.timeout.ms": &b.GroupMaxSessionTimeoutMs,
 		"offsets.commit.timeout.ms":    &b.OffsetsCommitTimeoutMs,
 		"varve.tier.cache.bytes":       &b.TierCacheBytes, "varve.tier.cache.memory.bytes": &b.TierCacheMemoryBytes,
+		"varve.log.dir.max.bytes":      &b.LogDirMaxBytes,
 		"varve.log.dir.free.min.bytes": &b.LogDirFreeMinBytes, "log.cleaner.dedupe.buffer.size": &b.CleanerMapBytes,
 		"queued.max.request.bytes":            &b.QueuedMaxRequestBytes,
 		"leader.replication.throttled.rate":   &b.LeaderThrottledRate,

@@ -170,6 +170,7 @@ func ownBrokerTable() []Def {
 			"Bytes kept free on the volume of each log directory: when there are fewer, segments that are live in the "+
 				"bucket leave the disk before local retention says so, the oldest first. -1: a tenth of the volume, "+
 				"at most 10 GiB."),
+		logDirMaxBytes(),
 		brokerNumber("varve.scrub.interval.ms", Long, "86400000", true, 1, anyLong,
 			"How often each local segment is read to find bytes that the disk did not keep, in ms."),
 		brokerNumber("varve.scrub.max.bytes.per.second", Long, "16777216", true, 1, anyLong,
@@ -184,7 +185,7 @@ func tierTable() []Def {
 	return []Def{
 		brokerNumber("varve.tier.cache.bytes", Long, "1073741824", false, 0, anyLong,
 			"Disk cache of chunks that were read from the bucket more than once, in bytes; it lies in the first of "+
-				"log.dirs. 0: none."),
+				"log.dirs, and takes at most a tenth of one below 10 GiB. 0: none."),
 		brokerNumber("remote.log.manager.copy.max.bytes.per.second", Long, "9223372036854775807", true, 1, anyLong,
 			"Most bytes per second that a broker uploads, on average. As in Kafka, it waits between segments."),
 		brokerNumber("remote.log.manager.fetch.max.bytes.per.second", Long, "9223372036854775807", true, 1, anyLong,

@@ -219,3 +219,6 @@ func Milliseconds(ms int64) time.Duration {
 	const longest = int64(1<<63-1) / int64(time.Millisecond)
 	return time.Duration(min(ms, longest)) * time.Millisecond
 }
+
+// Offloads reports whether new records of the topic can leave the disks once they are uploaded.
+func (t *Topic) Offloads() bool { return t.RemoteStorage && !t.RemoteCopyDisabled }

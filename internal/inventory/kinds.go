@@ -126,7 +126,7 @@ var Kinds = []Kind{{
 	Name: Logs,
 	Files: []string{"{log}/{offset}.(log|index|timeindex|txnindex|snapshot)[.cleaned|.swap|.deleted][.tmp]",
 		"{log}/(partition.metadata|leader-epoch-checkpoint|varve-unclosed)[.tmp]",
-		"{log}/(room|{offset}.prepending[.tmp]).tmp", "({log}|{id}).tmp", "varve-journal-(0|1)",
+		"{log}/(room|{offset}.prepending[.tmp]).tmp", "({log}|{id}).tmp", "varve-journal-(0|1)", "varve-reserve",
 		"(recovery-point|log-start|replication|cleaner)-offset-checkpoint[.tmp]", "varve-thinned-checkpoint[.tmp]"},
 	Roles: Roles{Collect: noObjects,
 		Backup:  none("segments and tails are its copy"),

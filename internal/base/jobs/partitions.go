@@ -64,6 +64,16 @@ func (p *Partitions[K]) RetainOnly(wanted func(K) bool) {
 	maps.DeleteFunc(p.mu.attempts, func(key K, a attempt) bool { return !a.running && !wanted(key) })
 }
 
+// EndBackoff has the next round leave out no partition for its failures, which still count.
+func (p *Partitions[K]) EndBackoff() {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for key, a := range p.mu.attempts {
+		a.next = time.Time{}
+		p.mu.attempts[key] = a
+	}
+}
+
 // begin reports whether an attempt may begin, which end has to follow. If not, it returns the error
 // of the last one.
 func (p *Partitions[K]) begin(key K, epoch int32) (ok bool, last error) {

@@ -122,7 +122,7 @@ func judgeSpace(s dirState) Diagnosis {
 		f.Why = "producers are refused as soon as the disk is full"
 	}
 	f.Do = "varve cluster logdirs describe says which partitions take the room: " +
-		"lower their local.retention.ms, or move them"
+		"look why they are not uploaded, or move them"
 	f.See = "docs/runbooks.md#log-directory-nearly-full-and-nothing-is-left-to-drop"
 	return f
 }

@@ -78,7 +78,8 @@ func (c *cluster) relieveDisks() {
 	for _, from := range c.brokers {
 		if from.stays() && from.share(from.usedBytes) > highFill && !c.relieve(from) {
 			c.block(Blocked{Broker: from.ID, Reason: FullDisk, Why: fmt.Sprintf("the disks of broker %d are over "+
-				"%.0f%% full, and no move would help: add a broker or disk space, or lower local retention",
+				"%.0f%% full, and no move would help: add a broker or disk space, or look for lagging uploads, "+
+				"open transactions, topics without uploads and other files",
 				from.ID, 100*highFill)})
 		}
 	}

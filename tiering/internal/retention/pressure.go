@@ -2,8 +2,13 @@ package retention
 
 import (
 	"cmp"
+	"math"
 	"slices"
+	"time"
 
+	"golang.org/x/time/rate"
+
+	"varve/internal/base/diskspace"
 	"varve/metadata"
 	"varve/replica"
 	"varve/tiering/internal/tier"
@@ -52,42 +57,99 @@ func (h holdings) copies(tp metadata.TopicPartition, has tier.Coverage) []localC
 	return out
 }
 
-// Relieve trims local copies where a log directory's volume has too little space left, also those
-// that local retention would keep. When there are no copies left, producing goes on until the
-// volume is full, and is refused then. Withheld segments go before all copies (withheld.go).
-func (t *Trimmer) Relieve() {
+// retryInterval is how often a directory that lacks space repeats steps that are costly, or have failed.
+const retryInterval = 5 * time.Second
+
+// dirState is what a Trimmer remembers of a log directory.
+type dirState struct {
+	thorough                                 time.Time // of the last thorough pass
+	trimLog, throttleLog, shortLog, errorLog rate.Sometimes
+}
+
+// Relieve keeps each log directory within its space budget (budget.go). It trims local copies where too
+// little space is left, also those that local retention would keep, seals segments early, and sets the
+// throttle. Withheld segments go before all copies (withheld.go).
+func (t *Trimmer) Relieve() { t.relieve(0) }
+
+// RelieveQuickly is Relieve for calls that come many times a second. It looks at removed records and
+// deleted topics only if space is short, and once in retryInterval.
+func (t *Trimmer) RelieveQuickly() { t.relieve(retryInterval) }
+
+func (t *Trimmer) relieve(thoroughEvery time.Duration) {
+	t.relieving.Lock()
+	defer t.relieving.Unlock()
+
+	shortfall := int64(0)
+	for dir, partitions := range t.byDir() {
+		if t.dirs[dir] == nil {
+			d := &dirState{}
+			d.trimLog.Interval, d.errorLog.Interval = 24*time.Hour, time.Minute
+			d.throttleLog.Interval, d.shortLog.Interval = 10*time.Minute, time.Hour
+			t.dirs[dir] = d
+		}
+		if len(partitions) == 0 || !partitions[0].Log().Dir().Stuck() { // it would hold up the others
+			shortfall += t.relieveDir(dir, partitions, thoroughEvery)
+		}
+	}
+	t.Metrics.Shortfall.Set(float64(shortfall))
+
+	// While this is set, followers ask for more of what the bucket has (UpdateFollower).
+	t.LowOnSpace.Store(shortfall > 0)
+}
+
+func (t *Trimmer) byDir() map[string][]*replica.Partition {
 	byDir := map[string][]*replica.Partition{}
 	for _, dir := range t.Config.Dirs {
 		byDir[dir] = nil
 	}
 	t.Config.Partitions.All(func(p *replica.Partition) {
-		byDir[p.Log().DirPath()] = append(byDir[p.Log().DirPath()],
-			p)
+		dir := p.Log().DirPath()
+		byDir[dir] = append(byDir[dir], p)
 	})
-
-	short := false
-	for dir, partitions := range byDir {
-		total, usable := t.Config.Space(dir)
-		minFree := tier.MinFree(t.Config.MinFree, total)
-		freed := t.dropWithheld(dir, partitions, excess(total, usable, t.Config.WithheldPercent(), minFree))
-
-		need := minFree - usable - freed
-		low := total >= 0 && need > 0
-		if low {
-			t.relieveDir(dir, partitions, need)
-		} else if t.pressed[dir] {
-			t.Log.Info("the log directory has space again", "dir", dir, "free_bytes", usable)
-		}
-
-		t.pressed[dir] = low
-		short = short || low
-	}
-
-	// While this is set, followers ask for more of what the bucket has (UpdateFollower).
-	t.LowOnSpace.Store(short)
+	return byDir
 }
 
-func (t *Trimmer) relieveDir(dir string, partitions []*replica.Partition, need int64) {
+func logBytes(partitions []*replica.Partition) (bytes int64) {
+	for _, p := range partitions {
+		bytes += p.Log().Size()
+	}
+	return bytes
+}
+
+// relieveDir returns how many bytes dir still lacks to its minimum of free space.
+func (t *Trimmer) relieveDir(dir string, partitions []*replica.Partition, thoroughEvery time.Duration) int64 {
+	measure := func() (total, usable int64) {
+		diskspace.Of(dir).Measure(len(partitions), func() int64 { return logBytes(partitions) }, time.Now())
+		return t.Config.Space(dir)
+	}
+	d := t.dirs[dir]
+	total, usable := measure()
+	minFree := tier.MinFree(t.Config.MinFree, total)
+	need := minFree - usable
+
+	thorough := thoroughEvery == 0 || need > 0 && time.Since(d.thorough) >= thoroughEvery
+	if thorough {
+		d.thorough = time.Now()
+		need -= t.dropWithheld(dir, partitions, excess(total, usable, t.Config.WithheldPercent(), minFree))
+	}
+	if total < 0 {
+		return 0
+	}
+	if need > 0 {
+		need -= t.dropCopies(dir, partitions, need)
+		_, usable = measure()
+	}
+
+	// What cannot come back goes only if uploads will not free enough, or not in time.
+	backlog := t.applyBudget(dir, partitions, total, usable)
+	if thorough && need > min(backlog, minFree/2) {
+		need -= t.dropRestorable(dir, partitions, need)
+	}
+	return max(need, 0)
+}
+
+// dropCopies trims need bytes of local copies, as far as there are any, and returns what it has freed.
+func (t *Trimmer) dropCopies(dir string, partitions []*replica.Partition, need int64) (freed int64) {
 	t.Trimming.Lock()
 	defer t.Trimming.Unlock()
 
@@ -102,35 +164,112 @@ func (t *Trimmer) relieveDir(dir string, partitions []*replica.Partition, need i
 		}
 	}
 
-	trim, bytes := relief(copies, need)
+	// A partition that fails must not keep the copies of the others.
+	for freed < need && len(copies) > 0 {
+		trim, _ := relief(copies, need-freed)
+		for tp, offset := range trim {
+			segments, bytes, err := byKey[tp].Trim(offset)
+			t.Metrics.Trimmed(segments, bytes)
+			t.reportRelief(dir, tp, err)
+			freed += bytes
+		}
+		copies = slices.DeleteFunc(copies, func(c localCopy) bool { return c.end <= trim[c.partition] })
+	}
 
-	// A disk that is full refuses the records of all topics. Those that somebody has removed or
-	// deleted count less.
-	need -= t.dropRemoved(partitions, need-bytes)
-	if bytes < need && t.Config.DropKept != nil {
+	if freed > 0 {
+		t.Metrics.Relieved.Add(float64(freed))
+		t.dirs[dir].trimLog.Do(func() {
+			t.Log.Info("log directory nearly full: local copies dropped early", "dir", dir, "bytes", freed,
+				"hint", "nothing to do: their records are read from the bucket")
+		})
+	}
+	return freed
+}
+
+func (t *Trimmer) reportRelief(dir string, tp metadata.TopicPartition, err error) {
+	if err == nil {
+		return
+	}
+	t.Metrics.Errors.WithLabelValues("trim").Inc()
+	t.dirs[dir].errorLog.Do(func() {
+		t.Log.Warn("nearly full disk not relieved, will be tried again", "topic", t.TopicName(tp),
+			"partition", tp.Partition, "error", err)
+	})
+}
+
+// dropRestorable gives up removed records, and then deleted topics: a full disk refuses the records of
+// all topics. It returns how many bytes of removed records it has freed.
+func (t *Trimmer) dropRestorable(dir string, partitions []*replica.Partition, need int64) (freed int64) {
+	t.Trimming.Lock()
+	defer t.Trimming.Unlock()
+	if freed = t.dropRemoved(partitions, need); freed >= need {
+		return freed
+	}
+	if t.Config.DropKept != nil {
 		if n := t.Config.DropKept(dir); n > 0 {
 			t.Log.Warn("log directory nearly full: logs of deleted topics removed", "dir", dir, "partitions", n,
 				"hint", "if one is restored, it has what was in the bucket, once a leader is elected uncleanly")
-			return
+			return freed
 		}
 	}
-
-	if bytes < need && !t.pressed[dir] {
+	t.dirs[dir].shortLog.Do(func() {
 		t.Log.Warn("log directory nearly full, and nothing is left to drop", "dir", dir,
-			"missing_bytes", need-bytes, "hint", "make space, or look why uploads lag")
-	}
+			"missing_bytes", need-freed, "hint", "make space, or look why uploads lag")
+	})
+	return freed
+}
 
-	for tp, offset := range trim {
-		if err := t.trim(byKey[tp], offset); err != nil {
-			t.Metrics.Errors.WithLabelValues("trim").Inc()
-			t.Log.Warn("nearly full disk not relieved, will be tried again", "topic", t.TopicName(tp),
-				"partition", tp.Partition, "error", err)
+// applyBudget seals and throttles as planSpace says, and returns the directory's backlog in bytes.
+func (t *Trimmer) applyBudget(dir string, partitions []*replica.Partition, total, usable int64) int64 {
+	if t.Config.Bucket == nil || hasPlenty(logBytes(partitions), usable) {
+		diskspace.Of(dir).SetStatus(diskspace.Status{})
+		return 0
+	}
+	logs := t.usages(partitions)
+	cached := map[string]int64{}
+	if usable < total/4 { // from there on, the planner would keep replicas away because of the copies
+		for i, p := range partitions {
+			cached[p.Log().Name()] = logs[i].copies
 		}
 	}
 
-	if bytes > 0 {
-		t.Metrics.Relieved.Add(float64(bytes))
-		t.Log.Warn("log directory nearly full: local copies dropped early", "dir", dir, "bytes", bytes,
-			"hint", "their records are in the bucket; make space for faster reads")
+	plan := planSpace(logs, usable)
+	diskspace.Of(dir).SetStatus(diskspace.Status{Rate: plan.rate, Cached: cached})
+	if plan.rate > 0 {
+		t.dirs[dir].throttleLog.Do(func() {
+			t.Log.Warn("log directory fills faster than it uploads: writes are throttled", "dir", dir,
+				"backlog_bytes", plan.backlog, "hint", "look why uploads lag, or add brokers")
+		})
 	}
+	for _, tp := range plan.seal {
+		if p, err := t.Config.Partitions.Partition(tp); err == nil {
+			t.reportRelief(dir, tp, p.RollIfDue(time.Now(), 0))
+		}
+	}
+	return plan.backlog
+}
+
+// usages returns the usage of each partition, in their order.
+func (t *Trimmer) usages(partitions []*replica.Partition) []logUsage {
+	logs := make([]logUsage, len(partitions))
+	for i, p := range partitions {
+		logs[i] = t.usageOf(p)
+	}
+	return logs
+}
+
+func (t *Trimmer) usageOf(p *replica.Partition) (u logUsage) {
+	if p.Config().RemoteStorage {
+		firstOpen, ok := p.Log().FirstUnstable()
+		if !ok {
+			firstOpen = math.MaxInt64
+		}
+		tiered := int64(0)
+		if c := t.Coverages.Get(p.Key()); c.Since == p.LeaderEpoch() {
+			tiered = c.To
+		}
+		u = t.LocalHoldings(p).usage(t.Covered(p), tiered, firstOpen)
+	}
+	u.partition, u.leading = p.Key(), p.Leading()
+	return u
 }

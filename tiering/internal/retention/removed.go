@@ -89,12 +89,9 @@ func (t *Trimmer) dropRemoved(partitions []*replica.Partition, need int64) (free
 		if len(t.waiting(p)) > 0 {
 			t.GiveUpRemoved(p.Key(), p.LeaderEpoch(), end, "the log directory is nearly full")
 		}
-		if t.trim(p, end) != nil { // TrimPass tries it again, and reports it
-			continue
-		}
-		for _, s := range removed {
-			freed += s.Bytes
-		}
+		segments, bytes, _ := p.Trim(end) // TrimPass tries it again, and reports an error
+		t.Metrics.Trimmed(segments, bytes)
+		freed += bytes
 	}
 	return freed
 }

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"sync"
 	"time"
 
 	"varve/internal/config"
@@ -12,19 +13,20 @@ import (
 	"varve/tiering/internal/tier"
 )
 
-// A Trimmer drops local segments. One goroutine calls TrimPass and Relieve.
+// A Trimmer drops local segments. One goroutine calls TrimPass.
 type Trimmer struct {
 	*tier.State
 	LastCopies lastCopies
 	stays      stays
 
-	pressed map[string]bool      // log directories with too little space
-	dropped map[string]time.Time // when withheld segments last left a log directory early
+	relieving sync.Mutex // held during a pass of Relieve, before Trimming; guards what follows
+	dirs      map[string]*dirState
+	dropped   map[string]time.Time // when withheld segments last left a log directory early
 }
 
 // NewTrimmer returns the Trimmer of a broker.
 func NewTrimmer(s *tier.State) *Trimmer {
-	return &Trimmer{State: s, pressed: map[string]bool{}, dropped: map[string]time.Time{}}
+	return &Trimmer{State: s, dirs: map[string]*dirState{}, dropped: map[string]time.Time{}}
 }
 
 // TrimPass drops local segments of every replica here: those below the log start that are not kept
@@ -173,7 +175,11 @@ func (t *Trimmer) UpdateFollower(ctx context.Context, p tier.Partition) error {
 	if h.TrimTo(everything) <= max(min(has.To, has.Settled), p.Log().FirstSegment()) {
 		return nil
 	}
+	return t.loadCoverage(ctx, p, epoch)
+}
 
+// loadCoverage asks Postgres what the bucket has of a log that follows in leader epoch epoch.
+func (t *Trimmer) loadCoverage(ctx context.Context, p tier.Partition, epoch int32) error {
 	rows, err := t.Catalog.Load(ctx, p.Key())
 	if err != nil {
 		return err

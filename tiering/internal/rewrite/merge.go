@@ -70,6 +70,10 @@ func (m *Merger) MergePass(ctx context.Context) error {
 	return round.Wait(ctx)
 }
 
+// A merged segment has at most one part in mergeDiskShare of the disk, so that its scratch files fit
+// into the tenth that is kept free.
+const mergeDiskShare = 64
+
 // mergePartition merges what planMerges says of p's live segments, as the leader in epoch epoch.
 func (m *Merger) mergePartition(ctx context.Context, p *replica.Partition, epoch int32) error {
 	now := m.Now()
@@ -84,6 +88,9 @@ func (m *Merger) mergePartition(ctx context.Context, p *replica.Partition, epoch
 	// The rows of a partition without small segments stay packed.
 	rules := mergeRulesOf(p.Config(), now, p.Offsets().LogStart, m.unfit)
 	rules.largest = min(rules.largest, m.maxMerged())
+	if total, _ := m.Config.Space(p.Log().DirPath()); total > 0 {
+		rules.largest = min(rules.largest, total/mergeDiskShare)
+	}
 	if !rules.isSmall(packed.Smallest) {
 		return nil
 	}

@@ -19,6 +19,7 @@ type metrics struct {
 	LagSegments     prometheus.Gauge
 	Failing         prometheus.Gauge
 	Withheld        prometheus.Gauge
+	Shortfall       prometheus.Gauge
 	trims, trimmedB prometheus.Counter
 	Relieved        prometheus.Counter
 	Deleted         prometheus.Counter
@@ -56,6 +57,8 @@ func newMetrics(reg prometheus.Registerer) *metrics {
 			"Partitions whose last upload or repair failed: they are tried again at growing intervals."),
 		Withheld: gauge("local_restorable_bytes",
 			"Bytes of removed records that this broker's disks keep for varve.undelete.ms, of topics without uploads."),
+		Shortfall: gauge("local_shortfall_bytes",
+			"Bytes that log directories lack to varve.log.dir.free.min.bytes although their local copies are gone."),
 		trims: counter("local_trimmed_segments_total",
 			"Local segments removed by retention or because the bucket has them."),
 		trimmedB: counter("local_trimmed_bytes_total",
@@ -73,7 +76,8 @@ func newMetrics(reg prometheus.Registerer) *metrics {
 	m.Degraded.WithLabelValues(manifest.TaskClass)
 	if reg != nil {
 		reg.MustRegister(m.segments, m.bytes, m.seconds, m.Errors, m.LagBytes, m.LagSegments, m.Failing, m.trims,
-			m.trimmedB, m.Relieved, m.Deleted, m.Repaired, m.merges, m.mergedB, m.Retention, m.Withheld, m.Degraded)
+			m.trimmedB, m.Relieved, m.Deleted, m.Repaired, m.merges, m.mergedB, m.Retention, m.Withheld, m.Degraded,
+			m.Shortfall)
 	}
 	return m
 }

@@ -12,8 +12,8 @@ import (
 	"github.com/google/uuid"
 	"golang.org/x/time/rate"
 
+	"varve/internal/base/diskspace"
 	"varve/internal/base/jobs"
-	"varve/internal/base/vfs"
 	"varve/internal/bucket"
 	"varve/internal/bucket/objstore"
 	"varve/internal/config/feature"
@@ -44,7 +44,8 @@ type State struct {
 	LocalRepairs  *Attempts // of damaged local segments, from other replicas
 
 	LeaderSlots *jobs.Limit // of uploads; no merge begins while one waits
-	LowOnSpace  atomic.Bool // some log directory has too little space
+	LowOnSpace  atomic.Bool // some log directory has too little space, and no local copies left
+	WakeUploads jobs.Signal // starts a pass of uploads before the task interval is over
 
 	Trimming   sync.Mutex // held while local copies are dropped, from the question whether the bucket has them on
 	Coverages  coverages
@@ -81,12 +82,13 @@ func NewState(cfg Config) *State {
 		cfg.WithheldPercent = func() int64 { return 50 }
 	}
 	if cfg.Space == nil {
-		cfg.Space = vfs.Space
+		cfg.Space = diskspace.Space
 	}
 
 	s := &State{Config: cfg, Log: cmp.Or(cfg.Logger, slog.New(slog.DiscardHandler)),
 		Metrics: newMetrics(cfg.Registerer),
 		Catalog: manifest.NewCatalog(cfg.Manifest), LeaderSlots: jobs.NewLimit(cfg.Uploads)}
+	s.WakeUploads = jobs.NewSignal()
 	s.Uploads = s.newAttempts(cfg.TaskInterval)
 	s.RemoteRepairs = s.newAttempts(cfg.TaskInterval)
 	s.LocalRepairs = s.newAttempts(cfg.TaskInterval)

@@ -1,0 +1,127 @@
+package retention
+
+import (
+	"context"
+	"errors"
+	"maps"
+	"slices"
+	"time"
+
+	"varve/metadata"
+	"varve/replica"
+)
+
+// uploadRequester is the part of the metadata store by which a follower asks leaders to upload.
+type uploadRequester interface {
+	WantUploads(ctx context.Context, topic metadata.TopicID, partitions []int32) error
+}
+
+// An uploadRequest asks the leader of an epoch for the records below end.
+type uploadRequest struct {
+	epoch int32
+	end   int64
+}
+
+// An Expediter does the part of the space budget that needs Postgres. One goroutine calls Pass.
+type Expediter struct {
+	*Trimmer
+	requested map[metadata.TopicPartition]uploadRequest
+	retried   time.Time // when backoff was last ended
+	ends      int64     // the sum of the end offsets of led logs
+	appended  time.Time // when it last changed
+}
+
+// NewExpediter returns the Expediter of a broker.
+func NewExpediter(t *Trimmer) *Expediter {
+	return &Expediter{Trimmer: t, requested: map[metadata.TopicPartition]uploadRequest{}}
+}
+
+// Pass has uploads begin now, here and at other leaders, if a log directory here or at a follower
+// cannot wait for the task interval.
+func (e *Expediter) Pass(ctx context.Context) (err error) {
+	for dir, partitions := range e.byDir() {
+		total, usable := e.Config.Space(dir)
+		if total < 0 || hasPlenty(logBytes(partitions), usable) {
+			continue
+		}
+		plan := planSpace(e.usages(partitions), usable)
+
+		// After an outage of the bucket, partitions would back off for minutes.
+		if plan.lagging && time.Since(e.retried) >= retryInterval {
+			e.retried = time.Now()
+			e.Uploads.EndBackoff()
+		}
+		if plan.upload {
+			e.WakeUploads.Notify()
+		}
+		if plan.lagging || e.LowOnSpace.Load() {
+			err = errors.Join(err, e.updateFollowers(ctx, partitions))
+			_, usable = e.Config.Space(dir)
+			err = errors.Join(err, e.request(ctx, planSpace(e.usages(partitions), usable).request))
+		}
+	}
+	return errors.Join(err, e.pollRequests(ctx))
+}
+
+// updateFollowers finds out which sealed segments of followers the bucket has by now.
+func (e *Expediter) updateFollowers(ctx context.Context, partitions []*replica.Partition) error {
+	round := e.Uploads.Round()
+	for _, p := range partitions {
+		if !p.Leading() && e.usageOf(p).sealed > 0 {
+			epoch := p.LeaderEpoch()
+			round.Do(ctx, p.Key(), epoch, func() error { return e.loadCoverage(ctx, p, epoch) })
+		}
+	}
+	return round.Wait(ctx)
+}
+
+// request asks the leaders of logs to seal and upload, except those that have yet to serve the last request.
+func (e *Expediter) request(ctx context.Context, logs []logUsage) error {
+	store, ok := e.Config.Ledger.(uploadRequester)
+	if !ok {
+		return nil
+	}
+	maps.DeleteFunc(e.requested, func(tp metadata.TopicPartition, r uploadRequest) bool {
+		p, err := e.Config.Partitions.Partition(tp)
+		return err != nil || p.LeaderEpoch() != r.epoch || max(e.Covered(p).To, p.Log().FirstSegment()) >= r.end
+	})
+
+	byTopic := map[metadata.TopicID][]int32{}
+	added := map[metadata.TopicPartition]uploadRequest{}
+	for _, l := range logs {
+		tp := l.partition
+		_, pending := e.requested[tp]
+		if p, err := e.Config.Partitions.Partition(tp); err == nil && !pending {
+			byTopic[tp.TopicID] = append(byTopic[tp.TopicID], tp.Partition)
+			added[tp] = uploadRequest{p.LeaderEpoch(), l.sealedEnd}
+		}
+	}
+	for topic, partitions := range byTopic {
+		if err := store.WantUploads(ctx, topic, partitions); err != nil {
+			return err
+		}
+	}
+	maps.Copy(e.requested, added)
+	return nil
+}
+
+// pollRequests wakes the uploads if a follower has asked for one. An idle broker does not ask Postgres.
+func (e *Expediter) pollRequests(ctx context.Context) error {
+	var ends int64
+	e.Config.Partitions.All(func(p *replica.Partition) {
+		if p.Leading() && p.Config().Offloads() && p.Log().Size() >= minSegment {
+			ends += p.Log().End()
+		}
+	})
+	if ends != e.ends {
+		e.ends, e.appended = ends, time.Now()
+	}
+	if time.Since(e.appended) > e.Config.TaskInterval {
+		return nil
+	}
+	wanted, err := e.Config.Ledger.WantedUploads(ctx)
+	if slices.ContainsFunc(wanted, e.Leads) {
+		e.WakeUploads.Notify()
+	}
+	return err
+}
