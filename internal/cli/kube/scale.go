@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -43,10 +44,19 @@ type scaling struct {
 }
 
 // leaves reports whether a broker is of this release, and has no pod after the upgrade. Kept claims
-// reveal those that kubectl scale has removed.
+// and host names reveal those that kubectl scale has removed. With no replicas, all only stop.
 func (s *scaling) leaves(id int) bool {
 	_, hasClaim := s.claims[id]
-	return id >= s.Replicas && (id < s.current || hasClaim)
+	return s.Replicas > 0 && id >= s.Replicas && (id < s.current || hasClaim || s.hasPodName(id))
+}
+
+// hasPodName reports whether a broker is registered under the DNS name of a pod of this release.
+func (s *scaling) hasPodName(id int) bool {
+	if s.image == nil {
+		return false
+	}
+	b := s.image.Brokers[metadata.BrokerID(id)]
+	return b != nil && strings.HasPrefix(b.Host, fmt.Sprintf("%s-%d.%[1]s.%[3]s.svc.", s.StatefulSet, id, s.Namespace))
 }
 
 func (s *scaling) leaving() []metadata.BrokerID {
@@ -57,12 +67,14 @@ func (s *scaling) leaving() []metadata.BrokerID {
 	return slices.DeleteFunc(ids, func(id metadata.BrokerID) bool { return !s.leaves(int(id)) })
 }
 
+func (s *scaling) isInUse(id metadata.BrokerID) bool { return !s.image.Brokers[id].Draining }
+
 // prepare cancels the drains of brokers that stay or return, and checks that the others may leave.
 func (s *scaling) prepare(ctx context.Context) error {
 	if err := s.load(ctx); err != nil {
 		return err
 	}
-	if s.Replicas == s.current && len(s.started) == 0 &&
+	if s.Replicas == s.current && len(s.started) == 0 && len(s.claims) > 0 &&
 		!slices.ContainsFunc(slices.Collect(maps.Keys(s.claims)), s.leaves) {
 		return nil
 	}
@@ -88,12 +100,19 @@ func (s *scaling) prepare(ctx context.Context) error {
 	if err := s.save(ctx); err != nil || len(leaving) == 0 {
 		return err
 	}
+	if s.current == 0 {
+		if last := leaving[len(leaving)-1]; slices.ContainsFunc(leaving, s.isInUse) {
+			return fmt.Errorf("brokers %v cannot be drained while none runs: return to %d replicas first",
+				leaving, last+1)
+		}
+		return nil
+	}
 	return s.checkDurability(im, cfg, leaving)
 }
 
 // drain empties the brokers that leave, and then calls recheck. If either fails, they stay in use.
 func (s *scaling) drain(ctx context.Context, recheck func() error) error {
-	if len(s.leaving()) == 0 {
+	if len(s.leaving()) == 0 || s.current == 0 {
 		return nil
 	}
 	err := s.drainAll(ctx)
@@ -121,10 +140,9 @@ func (s *scaling) drain(ctx context.Context, recheck func() error) error {
 
 // drainAll repeats the drain if a broker that leaves has registered, or was unregistered, meanwhile.
 func (s *scaling) drainAll(ctx context.Context) (err error) {
-	isInUse := func(id metadata.BrokerID) bool { return !s.image.Brokers[id].Draining }
 	for len(s.leaving()) > 0 {
 		for _, id := range s.leaving() {
-			if isInUse(id) && !slices.Contains(s.started, id) {
+			if s.isInUse(id) && !slices.Contains(s.started, id) {
 				s.started = append(s.started, id)
 			}
 		}
@@ -139,7 +157,7 @@ func (s *scaling) drainAll(ctx context.Context) (err error) {
 		if s.image, _, err = s.Cluster.Snapshot(ctx); err != nil {
 			return err
 		}
-		if failed == nil && !slices.ContainsFunc(s.leaving(), isInUse) {
+		if failed == nil && !slices.ContainsFunc(s.leaving(), s.isInUse) {
 			break
 		}
 	}

@@ -12,7 +12,7 @@ import (
 type Upgrade struct {
 	Namespace, StatefulSet string
 	Replicas               int
-	VolumeSize             string // a quantity, such as 100Gi
+	VolumeSize             string // a quantity, such as 100Gi; empty: the disks are ephemeral
 	// PodChecksum identifies the pod template. It is empty if the update strategy restarts no pods.
 	PodChecksum string
 	// Listeners has NAME:PROTOCOL of each listener, the inter-broker listener first.

@@ -140,6 +140,31 @@ func TestBrokersWithoutPods(t *testing.T) {
 	r.expect(t.Context(), t, Upgrade{Replicas: 5}, passes)
 }
 
+func TestScaleToZeroAndBack(t *testing.T) {
+	t.Parallel()
+	r := newRelease()
+	r.snapshotErr = errors.New("down")
+	r.expect(t.Context(), t, Upgrade{}, "needs Postgres")
+	r.snapshotErr = nil
+	r.expect(t.Context(), t, Upgrade{}, passes)
+
+	r.set.Spec.Replicas = 0
+	r.onDrain = func() error { return errors.New("no broker runs") }
+	r.expect(t.Context(), t, Upgrade{Replicas: 3}, "return to 5 replicas first")
+	r.expect(t.Context(), t, Upgrade{Replicas: 5}, passes)
+	r.image.Brokers[4].Draining = true
+	r.expect(t.Context(), t, Upgrade{Replicas: 4}, passes, 4)
+}
+
+func TestBrokersWithoutPodsOrClaims(t *testing.T) {
+	t.Parallel()
+	r := newRelease()
+	r.set.Spec.Replicas, r.claims = 4, nil
+	r.image.Brokers[4].Host = "v-4.v.logs.svc.cluster.local"
+	r.image.Brokers[9].Host = "v-9.v.other.svc.cluster.local"
+	r.expect(t.Context(), t, Upgrade{Replicas: 4}, passes, 4)
+}
+
 func TestBrokersComeAndGoDuringTheDrain(t *testing.T) {
 	t.Parallel()
 	r := newRelease()

@@ -17,6 +17,9 @@ const claimPrefix = "data-"
 // sizeVolumes gives the claims of all brokers at least VolumeSize. It creates those of new brokers,
 // which would otherwise get the size in the immutable claim template.
 func (h *Hook) sizeVolumes(ctx context.Context, set statefulSet, claims map[int]claim) error {
+	if h.VolumeSize == "" {
+		return nil
+	}
 	want, err := parseQuantity(h.VolumeSize)
 	if err != nil {
 		return err

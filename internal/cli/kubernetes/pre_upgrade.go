@@ -28,7 +28,7 @@ func preUpgradeCommand() *cobra.Command {
 		Hidden: true,
 		Args:   cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) (err error) {
-			if hook.Namespace == "" || hook.StatefulSet == "" || hook.Replicas < 1 {
+			if hook.Namespace == "" || hook.StatefulSet == "" || hook.Replicas < 0 || !cmd.Flags().Changed("replicas") {
 				return errors.New("give --namespace, --statefulset and --replicas")
 			}
 			if hook.API, err = newClient(cmd); err != nil {
