@@ -33,5 +33,6 @@ VOLUME /var/lib/varve
 EXPOSE 8081 9092 9644
 # After a crash a broker checks its logs before it serves. Failures do not count in that time.
 HEALTHCHECK --interval=10s --timeout=5s --start-period=10m CMD ["varve", "healthcheck"]
+# An image cannot set its grace period, and Docker's 10 s are below varve.shutdown.timeout.ms: use --stop-timeout 60.
 ENTRYPOINT ["varve"]
 CMD ["broker"]

@@ -62,7 +62,7 @@ services:
     healthcheck:
       interval: 2s # the image's own check, more often
       retries: 30
-    stop_grace_period: 60s
+    stop_grace_period: 60s # 10 s above varve.shutdown.timeout.ms
 
 volumes:
   postgres:

@@ -132,7 +132,7 @@ func (k *kubelet) admit(o podObject) {
 	}
 	p.spec.Volumes = nil
 	for _, v := range o.Spec.Volumes {
-		if v.Name != "data" { // mount would empty it
+		if v.Name != "data" || v.EmptyDir != nil { // mount would empty a claim
 			p.spec.Volumes = append(p.spec.Volumes, v)
 		}
 		if v.ConfigMap.Name != "" {

@@ -147,6 +147,7 @@ type variable struct {
 type volume struct {
 	Name      string
 	Projected any
+	EmptyDir  any                   `yaml:"emptyDir"`
 	ConfigMap struct{ Name string } `yaml:"configMap"`
 	Secret    struct {
 		Name  string `yaml:"secretName"`

@@ -28,6 +28,8 @@ sasl: {existingSecret: sasl}`
 
 	insecure = `insecure: true`
 
+	ephemeral = `storage: {ephemeral: true, size: 2Gi}`
+
 	noRack   = `rack: {source: none}`
 	noBucket = `bucket: {enabled: false}`
 
@@ -87,6 +89,7 @@ func TestManifestsAreKubernetesTypes(t *testing.T) {
 		"insecure, monitored": {required, insecure, monitored},
 		"one, without bucket": {required, insecure, `{replicas: 1, bucket: {enabled: false}, settings: null}`},
 		"exposed":             {required, secure, exposed},
+		"ephemeral, stopped":  {required, secure, ephemeral, `replicas: 0`},
 		"everything":          {required, secure, monitored, everything},
 	} {
 		if out, err := helm(t, "lint --strict", values...); err != nil {
@@ -199,6 +202,10 @@ func TestRefusals(t *testing.T) {
 		"remove your listeners":         {required, secure, exposed, `extraEnv: [{name: VARVE_LISTENERS}]`},
 		"drain the wrong brokers":       {required, secure, `extraEnv: [{name: VARVE_NODE_ID}]`},
 		"cannot shrink":                 {required, secure, `storage: {size: 900Gi, initialSize: 1T}`},
+		"ephemeral needs a bucket":      {required, secure, ephemeral, noBucket},
+		"1Gi or more":                   {required, secure, ephemeral, `storage: {size: 500Mi}`},
+		"remove varve.log.dir.max":      {required, secure, ephemeral, `settings: {varve.log.dir.max.bytes: -1}`},
+		"brokers would be killed":       {required, secure, `settings: {varve.shutdown.timeout.ms: 60000}`},
 		"replicaCount":                  {required, secure, `replicaCount: 3`},
 		"remove authorizer.class.name":  {required, secure, `settings: {authorizer.class.name: ""}`},
 		"sasl.jaas.config is secret":    {required, secure, `settings: {listener.name.a.plain.sasl.jaas.config: x}`},

@@ -8,6 +8,7 @@ image:
   pullSecrets: [] # such as [{name: registry}]
 
 # The number of brokers. When you lower it, a hook first drains those with the highest numbers.
+# 0 stops all of them, and drains nothing.
 replicas: 3
 
 # A Job before each upgrade and rollback. It checks the change, grows volumes, and drains brokers.
@@ -95,6 +96,8 @@ settings:
   log.retention.ms: auto # for ever, unless you set log.retention.hours or log.retention.minutes
 
 storage:
+  # true: each pod has an emptyDir of this size instead of a volume. Read "Ephemeral disks" in docs/kubernetes.md first.
+  ephemeral: false
   size: 100Gi # raise it to grow the volumes
   # Only for Argo CD and helm template: when you first change size, put its old value here.
   initialSize: ""
@@ -117,6 +120,7 @@ antiAffinity: required
 nodeSelector: {}
 tolerations: []
 priorityClassName: ""
+# A stopping broker has this time, less 10 s, to get its records into the bucket.
 terminationGracePeriodSeconds: 60
 
 serviceAccount:

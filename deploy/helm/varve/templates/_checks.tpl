@@ -33,6 +33,16 @@
 {{- $mistakes = append $mistakes "extraEnv: with VARVE_NODE_ID the hook would drain the wrong brokers: set hooks.enabled=false" -}}
 {{- end -}}
 
+{{- if and $v.storage.ephemeral (not $v.bucket.enabled) -}}
+{{- $mistakes = append $mistakes "storage.ephemeral needs a bucket: set bucket.enabled=true, or keep volumes" -}}
+{{- end -}}
+{{- if and $v.storage.ephemeral (include "varve.isLess" (list $v.storage.size "1Gi")) -}}
+{{- $mistakes = append $mistakes "storage.ephemeral needs a storage.size of 1Gi or more" -}}
+{{- end -}}
+{{- if ge (get $v.settings "varve.shutdown.timeout.ms" | int64) (mul $v.terminationGracePeriodSeconds 1000) -}}
+{{- $mistakes = append $mistakes "settings: brokers would be killed within varve.shutdown.timeout.ms: remove it, and raise terminationGracePeriodSeconds" -}}
+{{- end -}}
+
 {{- /* What is installed. Under helm template, lookup finds nothing. */ -}}
 {{- with lookup "apps/v1" "StatefulSet" .Release.Namespace (include "varve.name" .) -}}
 {{- if and (lt (int $v.replicas) (int .spec.replicas)) (include "varve.hasLowDefaults" $) -}}
@@ -41,12 +51,16 @@
 {{- if and (eq (get .metadata.labels "helm.sh/chart") "varve-0.1.0") (eq (get $v.settings "log.retention.ms" | toString) "auto") (include "varve.isSet" (list $ "log.retention.hours" "log.retention.minutes")) -}}
 {{- $mistakes = append $mistakes "chart 0.1.0 ignored your log.retention.hours or log.retention.minutes, which would now delete records: in settings, set log.retention.ms to null to accept that, or to -1 to keep them" -}}
 {{- end -}}
+{{- if ne (empty .spec.volumeClaimTemplates) (not (empty $v.storage.ephemeral)) -}}
+{{- $mistakes = append $mistakes "a StatefulSet cannot change storage.ephemeral: first upgrade to replicas=0, and delete the StatefulSet" -}}
+{{- else if .spec.volumeClaimTemplates -}}
 {{- $claim := (first .spec.volumeClaimTemplates).spec -}}
 {{- if ne ($claim.storageClassName | default "") ($v.storage.className | default "") -}}
 {{- $mistakes = append $mistakes (printf "volumes cannot change their class: keep storage.className=%q" ($claim.storageClassName | default "")) -}}
 {{- end -}}
 {{- end -}}
-{{- if include "varve.isLess" (list $v.storage.size (include "varve.initialSize" .)) -}}
+{{- end -}}
+{{- if and (not $v.storage.ephemeral) (include "varve.isLess" (list $v.storage.size (include "varve.initialSize" .))) -}}
 {{- $mistakes = append $mistakes (printf "volumes cannot shrink: set storage.size to %s or more" (include "varve.initialSize" .)) -}}
 {{- end -}}
 {{- with and $v.tls.existingSecret (lookup "v1" "Secret" .Release.Namespace $v.tls.existingSecret).data -}}

@@ -45,6 +45,10 @@ volumeMounts:
 {{- $_ := set $all.requests $name $limit -}}
 {{- end -}}
 {{- end -}}
+{{- if and .Values.storage.ephemeral (not (hasKey ($all.limits | default dict) "ephemeral-storage")) -}}
+{{- /* The scheduler ignores the sizeLimit of an emptyDir. */ -}}
+{{- $_ := set $all "requests" (merge ($all.requests | default dict) (dict "ephemeral-storage" .Values.storage.size)) -}}
+{{- end -}}
 {{- toYaml $all -}}
 {{- end -}}
 
@@ -79,6 +83,11 @@ volumeMounts:
 # For sandboxes that hide the cgroup. The broker keeps its heap a fifth below this.
 - name: GOMEMLIMIT
   valueFrom: {resourceFieldRef: {resource: limits.memory, divisor: "1"}}
+{{- end }}
+{{- if not (include "varve.isSet" (list . "varve.shutdown.timeout.ms")) }}
+# A variable, because earlier releases refuse a file with a setting that they do not know.
+- name: VARVE_SHUTDOWN_TIMEOUT_MS
+  value: {{ sub .Values.terminationGracePeriodSeconds 10 | mul 1000 | quote }}
 {{- end }}
 - name: VARVE_METADATA_URL
   valueFrom:

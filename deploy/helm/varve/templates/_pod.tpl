@@ -121,6 +121,10 @@ spec:
         failureThreshold: 2
 
   volumes:
+    {{- if .Values.storage.ephemeral }}
+    - name: data
+      emptyDir: {sizeLimit: {{ .Values.storage.size | quote }}}
+    {{- end }}
     - name: tmp
       emptyDir: {}
     - name: config

@@ -1,6 +1,13 @@
 {{/* The settings on which ports, probes and volumes rely. The value `settings` cannot change them. */}}
 {{- define "varve.ownSettings" -}}
 log.dirs: /var/lib/varve/log
+{{- if .Values.storage.ephemeral }}
+{{- /*
+The kubelet evicts a pod above its sizeLimit, which the file system does not show. Earlier releases refuse this setting,
+and so do not run on disks whose records they would lose.
+*/}}
+varve.log.dir.max.bytes: "{{ include "varve.quantity" .Values.storage.size | mulf 0.9 | int64 }}"
+{{- end }}
 varve.http.listen: ":9644"
 {{ include "varve.listenerSettings" . }}
 {{- if .Values.insecure }}
@@ -39,8 +46,12 @@ varve.bucket.url: {{ .Values.bucket.url | quote }}
 
 {{/* The settings that the value `settings` may change. */}}
 {{- define "varve.defaultSettings" -}}
-default.replication.factor: {{ min 3 .Values.replicas }}
-min.insync.replicas: {{ ge (int .Values.replicas) 3 | ternary 2 1 }}
+{{- $brokers := int .Values.replicas | default 3 -}}
+default.replication.factor: {{ min 3 $brokers }}
+min.insync.replicas: {{ ge $brokers 3 | ternary 2 1 }}
+{{- if and .Values.storage.ephemeral (include "varve.isLess" (list .Values.storage.size "10Gi")) }}
+varve.tier.cache.bytes: "{{ include "varve.quantity" .Values.storage.size | mulf 0.1 | int64 }}"
+{{- end }}
 {{- if .Values.insecure }}
 varve.console.open.enable: true
 {{- $service := printf "%s.%s" (include "varve.name" .) .Release.Namespace }}

@@ -31,20 +31,20 @@ settings: {}
 {{- end -}}
 {{- end -}}
 
-{{/* (list $ SETTING...): not empty if settings or extraEnv has one of these settings of Kafka. */}}
+{{/* (list $ SETTING...): not empty if settings or extraEnv has one of these settings. */}}
 {{- define "varve.isSet" -}}
 {{- range $name, $value := (first .).Values.settings -}}
 {{- if and (has (lower $name) (rest $)) (not (kindIs "invalid" $value)) }}true{{ end -}}
 {{- end -}}
 {{- range rest . -}}
-{{- include "varve.hasEnv" (list (first $) (print "VARVE_" (upper . | replace "." "_"))) -}}
+{{- include "varve.hasEnv" (list (first $) (print "VARVE_" (trimPrefix "varve." . | upper | replace "." "_"))) -}}
 {{- end -}}
 {{- end -}}
 
 {{/* Not empty if the number of brokers, and not the operator, has chosen less than the usual durability. */}}
 {{- define "varve.hasLowDefaults" -}}
 {{- range list "default.replication.factor" "min.insync.replicas" -}}
-{{- if and (lt (int $.Values.replicas) 3) (not (include "varve.isSet" (list $ .))) }}true{{ end -}}
+{{- if and (has (int $.Values.replicas) (list 1 2)) (not (include "varve.isSet" (list $ .))) }}true{{ end -}}
 {{- end -}}
 {{- end -}}
 
@@ -54,20 +54,21 @@ settings: {}
 
 {{/* The size in the StatefulSet's claim template, which is immutable. The hook gives the claims storage.size. */}}
 {{- define "varve.initialSize" -}}
-{{- with lookup "apps/v1" "StatefulSet" .Release.Namespace (include "varve.name" .) -}}
-{{- (first .spec.volumeClaimTemplates).spec.resources.requests.storage -}}
+{{- with ((lookup "apps/v1" "StatefulSet" .Release.Namespace (include "varve.name" .)).spec).volumeClaimTemplates -}}
+{{- (first .).spec.resources.requests.storage -}}
 {{- else -}}
 {{- .Values.storage.initialSize | default .Values.storage.size -}}
 {{- end -}}
 {{- end -}}
 
+{{/* The number that a quantity such as 100Gi stands for. */}}
+{{- define "varve.quantity" -}}
+{{- $units := dict "" 1 "m" 0.001 "k" 1e3 "M" 1e6 "G" 1e9 "T" 1e12 "P" 1e15 "Ki" 0x1p10 "Mi" 0x1p20 "Gi" 0x1p30 "Ti" 0x1p40 "Pi" 0x1p50 -}}
+{{- $unit := regexFind "[A-Za-z]*$" (toString .) -}}
+{{- mulf (trimSuffix $unit (toString .)) (get $units $unit) -}}
+{{- end -}}
+
 {{/* (list A B): not empty if the quantity A is less than B. */}}
 {{- define "varve.isLess" -}}
-{{- $units := dict "" 1 "m" 0.001 "k" 1e3 "M" 1e6 "G" 1e9 "T" 1e12 "P" 1e15 "Ki" 0x1p10 "Mi" 0x1p20 "Gi" 0x1p30 "Ti" 0x1p40 "Pi" 0x1p50 -}}
-{{- $numbers := list -}}
-{{- range toStrings . -}}
-{{- $unit := regexFind "[A-Za-z]*$" . -}}
-{{- $numbers = append $numbers (mulf (trimSuffix $unit .) (get $units $unit)) -}}
-{{- end -}}
-{{- if lt (first $numbers) (last $numbers) }}true{{ end -}}
+{{- if lt (include "varve.quantity" (first .) | float64) (include "varve.quantity" (last .) | float64) }}true{{ end -}}
 {{- end -}}

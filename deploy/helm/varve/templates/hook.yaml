@@ -76,7 +76,9 @@ spec:
             - --statefulset={{ $set }}
             - --replicas={{ int .Values.replicas }}
             - --timeout={{ int .Values.hooks.timeoutSeconds }}s
+            {{- if not .Values.storage.ephemeral }}
             - --volume-size={{ .Values.storage.size }}
+            {{- end }}
             {{- if eq .Values.updateStrategy "RollingUpdate" }}
             - --pod-checksum={{ include "varve.podChecksum" . }}
             - --listeners={{ include "varve.listenerNames" . }}

@@ -17,6 +17,7 @@ spec:
       {{- include "varve.selector" . | nindent 6 }}
   template:
     {{- include "varve.pod" . | nindent 4 }}
+  {{- if not .Values.storage.ephemeral }}
 
   volumeClaimTemplates:
     - metadata:
@@ -28,3 +29,4 @@ spec:
         {{- end }}
         resources:
           requests: {storage: {{ include "varve.initialSize" . | quote }}}
+  {{- end }}
