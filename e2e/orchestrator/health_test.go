@@ -19,9 +19,9 @@ import (
 )
 
 const (
-	// timeout bounds what has to happen. A broker with a successor is replaced after a minute.
-	timeout = 4 * time.Minute
-	// replaceAfter is the default of varve.replace.after.ms, which applies to one without a successor.
+	// timeout bounds what has to happen. Brokers without a node.id are replaced within four minutes.
+	timeout = 6 * time.Minute
+	// replaceAfter is the default of varve.replace.after.ms, for a broker with a node.id and no successor.
 	replaceAfter   = 15 * time.Minute
 	requestTimeout = 30 * time.Second
 )
@@ -55,7 +55,7 @@ func (c *cluster) scaleOut(n int) {
 // awaitsAbsentBroker reports whether all partitions have leaders, and the long countdown to a repair runs.
 func awaitsAbsentBroker(r health.Report) bool {
 	return r.Leaderless == 0 && slices.ContainsFunc(r.Brokers, func(b health.BrokerStatus) bool {
-		return b.ReplacedInMs != nil && *b.ReplacedInMs > time.Minute.Milliseconds() &&
+		return b.ReplacedInMs != nil && *b.ReplacedInMs > timeout.Milliseconds() &&
 			*b.ReplacedInMs < (replaceAfter-3*time.Second).Milliseconds()
 	})
 }
