@@ -32,14 +32,33 @@ type rowWrite struct {
 	c     *Coordinator
 	shard *coordinator.Shard[event]
 	metadata.TransactionWrite
+	stopTimeout func()
 }
 
 func (e write) carryOut(c *Coordinator, s *coordinator.Shard[event], id string) {
 	if !e.StartedAt.IsZero() {
 		e.StartedAt = c.shell.Clock().ToPostgres(e.StartedAt)
 	}
-	if !s.Write(&rowWrite{c, s, e.TransactionWrite}) {
+	w := &rowWrite{c, s, e.TransactionWrite, c.startTimeout(s, id)}
+	if !s.Write(w) {
+		w.stopTimeout()
 		s.Tell(id, written{kerr.CoordinatorNotAvailable})
+	}
+}
+
+// startTimeout keeps telling a machine that its write is delayed, from WriteTimeout on until stop is
+// called. The time in the queue counts: the write before it may last as long as an outage, and
+// franz-go's group heartbeats wait behind its EndTxn.
+func (c *Coordinator) startTimeout(s *coordinator.Shard[event], id string) (stop func()) {
+	ctx, cancel := context.WithCancel(s.Context())
+	timer := time.AfterFunc(c.cfg.WriteTimeout, func() {
+		for ; ctx.Err() == nil; wait.Sleep(ctx, retryPause) {
+			s.Tell(id, delayed{})
+		}
+	})
+	return func() {
+		timer.Stop()
+		cancel()
 	}
 }
 
@@ -60,14 +79,14 @@ func (w *rowWrite) Perform(queue *coordinator.Queue) {
 
 	err := w.c.persist(w.shard, rows)
 	for _, row := range rows {
+		row.stopTimeout()
 		w.shard.Tell(row.ID, written{err})
 	}
 }
 
 // persist writes rows until Postgres has answered. A write whose outcome is not known must not be
 // given up: the decision may be in Postgres although its client was told of an error, and the
-// machine has to learn of it. While the answer takes long, the machines are told that it is
-// delayed, so that nobody waits in vain.
+// machine has to learn of it.
 func (c *Coordinator) persist(shard *coordinator.Shard[event], rows []*rowWrite) *kerr.Error {
 	part := &part{done: make(chan error, 1)}
 	part.Shard = shard.Index
@@ -76,19 +95,11 @@ func (c *Coordinator) persist(shard *coordinator.Shard[event], rows []*rowWrite)
 		part.Writes = append(part.Writes, row.TransactionWrite)
 	}
 
-	patience := time.Now().Add(c.cfg.WriteTimeout)
 	for {
 		c.flusher.add(part)
 		err := c.shell.Observe(<-part.done)
 		if !coordinator.Unavailable(err) {
 			return c.shell.Code(err)
-		}
-
-		// Clients hear now that Postgres is away, and ask again. The write goes on.
-		if time.Now().After(patience) {
-			for _, row := range rows {
-				shard.Tell(row.ID, delayed{})
-			}
 		}
 
 		if !wait.Sleep(c.ctx, retryPause) {
