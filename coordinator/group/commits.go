@@ -37,6 +37,11 @@ const (
 
 	// retryPause is how often a commit is tried again while Postgres is away.
 	retryPause = 200 * time.Millisecond
+
+	// sessionReserve is the part of a member's session timeout that its commits must not use up: the
+	// clients' default heartbeat interval, and a second. They may still wait for minCommitWait.
+	sessionReserve = 4 * time.Second
+	minCommitWait  = 2 * time.Second
 )
 
 // A committer writes the offset commits of all shards together. Its goroutines live only while
@@ -86,8 +91,15 @@ func (f *committer) accept(s *shard, group string, e commitEffect) {
 	c := &commit{commitEffect: e, committer: f, shard: s, receipt: open.add(s, group), accepted: now,
 		deadline: now.Add(f.c.cfg.CommitTimeout)}
 	if !s.Write(c) {
-		e.reply.Fail(kerr.CoordinatorNotAvailable)
+		e.reply.Fail(kerr.CoordinatorLoadInProgress)
 		open.markAnswered(c.receipt)
+		return
+	}
+
+	// A short session would end before the breaker trips. The commit keeps its place in the queue.
+	if limit := max(e.session-sessionReserve, minCommitWait); e.session > 0 && limit < f.c.cfg.CommitTimeout {
+		reply := e.reply // the timer must not keep the offsets
+		time.AfterFunc(limit-f.c.breaker.waited(), func() { reply.Fail(kerr.CoordinatorLoadInProgress) })
 	}
 }
 
@@ -101,7 +113,7 @@ func (c *commit) Size() int {
 }
 
 // Perform implements coordinator.Write. While Postgres is away it tries again until the time of the
-// commits is over. Then their clients hear COORDINATOR_NOT_AVAILABLE, and commit again.
+// commits is over, or the breaker trips.
 func (c *commit) Perform(queue *coordinator.Queue) {
 	f := c.committer
 	batch := f.refuseLate(queue, takeCommits(queue, []*commit{c}))
@@ -113,21 +125,27 @@ func (c *commit) Perform(queue *coordinator.Queue) {
 			}
 			return
 		}
-		wait.Sleep(f.c.ctx, retryPause)
+		wait.Sleep(f.c.breaker.context(), retryPause)
 		batch = f.refuseLate(queue, written.batch)
 	}
 }
 
 // refuseLate refuses the commits of a batch whose time is over, and returns the others.
+//
+// The error is COORDINATOR_LOAD_IN_PROGRESS. After COORDINATOR_NOT_AVAILABLE or REQUEST_TIMED_OUT,
+// Java and librdkafka drop the connection, and with it the responses to their heartbeats.
 func (f *committer) refuseLate(queue *coordinator.Queue, batch []*commit) []*commit {
 	// One moment counts for all. Otherwise a later commit could be refused before an earlier one of
 	// its group, and a reader that waits for both would be answered too soon (see openCommits).
 	now := time.Now()
-	closing := f.c.ctx.Err() != nil
+	all, refusal := f.c.breaker.context().Err() != nil, kerr.CoordinatorLoadInProgress
+	if f.c.ctx.Err() != nil {
+		all, refusal = true, kerr.CoordinatorNotAvailable
+	}
 	return slices.DeleteFunc(batch, func(c *commit) bool {
-		late := closing || now.After(c.deadline)
+		late := all || now.After(c.deadline)
 		if late {
-			c.answer(queue, nil, kerr.CoordinatorNotAvailable)
+			c.answer(queue, nil, refusal)
 		}
 		return late
 	})
@@ -341,5 +359,9 @@ func (f *committer) store(ctx context.Context, shards []metadata.ShardCommits) (
 			err = &storePanic{cause, debug.Stack()}
 		}
 	}()
-	return f.c.cfg.Store.CommitOffsets(ctx, shards)
+	err = f.c.breaker.write(ctx, func(ctx context.Context) error {
+		refused, gone, err = f.c.cfg.Store.CommitOffsets(ctx, shards)
+		return err
+	})
+	return refused, gone, err
 }

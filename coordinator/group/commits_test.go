@@ -13,7 +13,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"varve/internal/test/testenv"
 	"varve/internal/test/testpg"
 	"varve/metadata"
 )
@@ -67,7 +66,7 @@ func TestFetchAfterACommitWithoutRoom(t *testing.T) {
 	p.Metadata = new(strings.Repeat("x", 4096))
 	tooMuch.Topics[0].Partitions = slices.Repeat([]kmsg.OffsetCommitRequestTopicPartition{p}, 64<<20/4096)
 	expectCode(t, "the commit without room", commitCode(c.OffsetCommit(t.Context(), tooMuch)),
-		kerr.CoordinatorNotAvailable)
+		kerr.CoordinatorLoadInProgress)
 
 	if got := fetched(t, c, "g")[0]; got != 5 {
 		t.Fatalf("the group has offset %d, want 5", got)
@@ -143,29 +142,25 @@ func TestSavesDoNotWaitForThePaceOfCommits(t *testing.T) {
 // What waits while Postgres is away is bounded in bytes, and all of it is answered. Then there is
 // room again.
 func TestWaitingCommitsAreBounded(t *testing.T) {
-	testenv.CI(t)
-	t.Parallel()
-	server := testpg.Server(t)
-	h := newHouse(t, server.URL())
-	const timeout = 5 * time.Second
-	c := h.own(t, func(cfg *Config) { cfg.CommitTimeout = timeout })
-	expectCode(t, "a commit", commitSimple(t, c, "g", 0, 5), nil)
-	server.Stop()
+	runOutage(t, "stopped", time.Minute, testWaitingCommitsAreBounded)
+}
 
-	large := commitRequest("g", "", -1, 0, 6)
+func testWaitingCommitsAreBounded(t *testing.T, r *outageRig) {
+	large := commitRequest("large", "", -1, 0, 6)
 	p := large.Topics[0].Partitions[0]
 	p.Metadata = new(strings.Repeat("x", 4096))
 	large.Topics[0].Partitions = slices.Repeat([]kmsg.OffsetCommitRequestTopicPartition{p}, 4000)
 	const requests = 8
 	for _, when := range []string{"at first", "after all were answered"} {
+		r.fault.Store(new(outages["stopped"]))
 		var refused atomic.Int64
 		var work sync.WaitGroup
 		start := time.Now()
 		for range requests {
 			work.Go(func() {
-				code := commitCode(c.OffsetCommit(t.Context(), large))
-				expectCode(t, "a commit without Postgres", code, kerr.CoordinatorNotAvailable)
-				if time.Since(start) < timeout {
+				code := commitCode(r.c.OffsetCommit(t.Context(), large))
+				expectCode(t, "a commit without Postgres", code, kerr.CoordinatorLoadInProgress)
+				if time.Since(start) < commitTimeout {
 					refused.Add(1)
 				}
 			})
@@ -174,5 +169,7 @@ func TestWaitingCommitsAreBounded(t *testing.T) {
 		if n := refused.Load(); n < requests/2 || n == requests {
 			t.Errorf("%s %d of %d requests of 16 MB were refused at once", when, n, requests)
 		}
+		r.fault.Store(nil)
+		r.pass(1)
 	}
 }

@@ -77,14 +77,27 @@ func (g *consumerGroup) beat(e beatEvent, at coordinator.Moment) {
 }
 
 // beatInOutage answers a heartbeat while Postgres is away. The member goes on with what it has. A
-// heartbeat that says something new is refused, as nothing can be written now. Its client says that
-// again then.
+// heartbeat that says something new is refused, as nothing can be written now. The error has to be
+// COORDINATOR_NOT_AVAILABLE: after that, librdkafka too repeats all fields until it is answered.
 func (g *consumerGroup) beatInOutage(m *consumerMember, e beatEvent) {
-	if e.owned != nil || e.topics != nil || e.regex != nil || e.assignor != nil {
+	if e.owned != nil && !m.isCurrent(e.epoch, e.owned) ||
+		e.topics != nil && !slices.Equal(inOrderOnce(e.topics), m.Topics) ||
+		e.regex != nil && *e.regex != m.Regex ||
+		e.assignor != nil && *e.assignor != m.Assignor {
 		refuse(g, e.reply, kerr.CoordinatorNotAvailable)
 		return
 	}
 	answer(g, e.reply, beaten{memberID: m.MemberID, epoch: e.epoch})
+}
+
+// isCurrent returns true if a member that reports this epoch and these partitions has missed no
+// assignment, and confirms no revocation.
+func (m *consumerMember) isCurrent(epoch int32, owned []metadata.TopicPartition) bool {
+	set := make(map[metadata.TopicPartition]bool, len(owned))
+	for _, tp := range owned {
+		set[tp] = true
+	}
+	return m.state != unrevoked && sameKeys(set, m.Assigned) && (epoch == m.Epoch || m.canFollow(epoch, nil))
 }
 
 // A visitor is a member that is to be told its next step, which may need a new assignment.

@@ -74,6 +74,7 @@ type Coordinator struct {
 	metrics  *metrics
 	shell    *coordinator.Shell[*group, event, effect]
 	commits  committer
+	breaker  *breaker
 	shares   shareStore // nil: cfg.Store cannot keep share groups
 
 	ctx    context.Context // of the work outside of the shell; ends with Close
@@ -104,6 +105,7 @@ func New(cfg Config) *Coordinator {
 
 	c.ctx, c.cancel = context.WithCancel(context.Background())
 	c.shares, _ = cfg.Store.(shareStore)
+	c.breaker = newBreaker(cfg.CommitTimeout)
 	c.commits.c = c
 	c.commits.sooner = make(chan struct{}, 1)
 
@@ -208,10 +210,21 @@ func (c *Coordinator) create(id string, e event, at coordinator.Moment) (*group,
 	return &group{g}, nil
 }
 
-// ping asks Postgres for nothing in particular.
+// ping finds out whether Postgres is available. After a failure only a write proves that. Deleting
+// no offsets is one: it locks the row of a shard, which may be any broker's.
 func (c *Coordinator) ping(ctx context.Context) error {
-	_, err := c.cfg.Store.FetchOffsets(ctx, "", []metadata.TopicPartition{})
-	return err
+	if !c.shell.Clock().Outage() && c.breaker.waited() == 0 {
+		_, err := c.cfg.Store.FetchOffsets(ctx, "", []metadata.TopicPartition{})
+		return err
+	}
+
+	var epoch int32
+	if shards := c.cfg.Image().GroupShards; len(shards) > 0 {
+		epoch = shards[0].Epoch
+	}
+	return c.breaker.probe(ctx, func(ctx context.Context) error {
+		return c.cfg.Store.DeleteOffsets(ctx, 0, epoch, "", nil)
+	})
 }
 
 // concernsGroups returns true if topics were created or deleted, or got more partitions, or if

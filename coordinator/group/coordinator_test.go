@@ -89,7 +89,7 @@ func TestPostgresAway(t *testing.T) {
 
 	server.Stop()
 	commit := commitRequest("g", member, generation, 0, 7)
-	expectCode(t, "a commit", commitCode(c.OffsetCommit(ctx, commit)), kerr.CoordinatorNotAvailable)
+	expectCode(t, "a commit", commitCode(c.OffsetCommit(ctx, commit)), kerr.CoordinatorLoadInProgress)
 	expectCode(t, "a join", c.JoinGroup(ctx, joinRequest("g", ""), "other", "").ErrorCode, kerr.CoordinatorNotAvailable)
 	expectCode(t, "a leave", leaveGroup(ctx, c, "g", member), kerr.CoordinatorNotAvailable)
 	expectCode(t, "a fetch", c.OffsetFetch(ctx, fetchRequest("g")).Groups[0].ErrorCode, kerr.CoordinatorLoadInProgress)

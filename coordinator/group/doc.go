@@ -54,6 +54,7 @@
 //
 //	coordinator.go  settings, and how it is wired to the shell
 //	writes.go       writes other than commits
+//	breaker.go      the circuit breaker that ends all waits for Postgres in an outage
 //	classic_api.go, consumer_api.go, admin.go  the Kafka requests about groups
 //
 // # Invariants
@@ -77,6 +78,6 @@
 //     back, since the writes of a shard keep their order, and a deletion waits for offsets in
 //     transactions, which are written beside them.
 //   - While Postgres is away nobody's session ends, no rebalance begins, and heartbeats are
-//     answered. What needs a write fails with COORDINATOR_NOT_AVAILABLE, offset commits after
-//     offsets.commit.timeout.ms.
+//     answered. What needs a write fails with COORDINATOR_NOT_AVAILABLE, offset commits with
+//     COORDINATOR_LOAD_IN_PROGRESS. Requests wait only during the first offsets.commit.timeout.ms.
 package group

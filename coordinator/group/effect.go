@@ -1,6 +1,8 @@
 package group
 
 import (
+	"time"
+
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"varve/coordinator"
@@ -113,6 +115,7 @@ func (deleteEffect) carryOut(c *Coordinator, s *shard, group string) {
 type commitEffect struct {
 	reply   *coordinator.Reply[goneTopics]
 	offsets []metadata.OffsetCommit
+	session time.Duration // of a member of the classic protocol, whose client enforces it too; else 0
 }
 
 func (e commitEffect) carryOut(c *Coordinator, s *shard, group string) { c.commits.accept(s, group, e) }
@@ -130,7 +133,7 @@ func (e awaitEffect) carryOut(c *Coordinator, s *shard, group string) {
 }
 
 // commitIf has offsets committed, unless the group refuses.
-func commitIf(g actor, e commitEvent, err *kerr.Error) {
+func commitIf(g actor, e commitEvent, session time.Duration, err *kerr.Error) {
 	switch {
 	case err != nil:
 		refuse(g, e.reply, err)
@@ -139,7 +142,7 @@ func commitIf(g actor, e commitEvent, err *kerr.Error) {
 	case e.producer != nil:
 		g.do(transactionEffect{e.reply, *e.producer, e.offsets})
 	default:
-		g.do(commitEffect{e.reply, e.offsets})
+		g.do(commitEffect{e.reply, e.offsets, session})
 	}
 }
 

@@ -199,11 +199,19 @@ func (e commitEvent) names() bool {
 }
 
 func (e commitEvent) applyToClassic(g *classicGroup, at coordinator.Moment) {
-	commitIf(g, e, g.checkCommit(e, at.Now))
+	var session time.Duration
+	if m := g.member(e.memberID); m != nil {
+		session = m.session
+	}
+	commitIf(g, e, session, g.checkCommit(e, at.Now))
 }
 
 func (e commitEvent) applyToConsumer(g *consumerGroup, at coordinator.Moment) {
-	commitIf(g, e, g.checkCommit(e, at.Now))
+	var session time.Duration
+	if m := g.members[e.memberID]; m != nil && m.Classic != nil {
+		session = m.Classic.SessionTimeout
+	}
+	commitIf(g, e, session, g.checkCommit(e, at.Now))
 }
 
 func (e commitEvent) create(s *settings, id string, at coordinator.Moment) (kind, *kerr.Error) {

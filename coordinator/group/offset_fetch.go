@@ -122,15 +122,22 @@ func (c *Coordinator) fetchGroup(ctx context.Context, g kmsg.OffsetFetchRequestG
 // returns the partitions that a transaction may be about to change.
 func (c *Coordinator) readOffsets(ctx context.Context, group string, asked []metadata.TopicPartition,
 	stable bool) (offsets []metadata.Offset, undecided map[metadata.TopicPartition]bool, err error) {
-	// If a transaction is committed between the two queries, its partitions are among the undecided
-	// ones. In the other order the client would get the offsets before it as stable.
-	if stable {
-		undecided, err = c.undecided(ctx, group)
-		if err != nil {
-			return nil, nil, err
+	// Heartbeats may wait behind this request.
+	ctx, cancel := context.WithTimeout(ctx, c.cfg.CommitTimeout)
+	defer cancel()
+
+	err = c.breaker.read(ctx, func(ctx context.Context) error {
+		// If a transaction is committed between the two queries, its partitions are among the
+		// undecided ones. In the other order the client would get the offsets before it as stable.
+		if stable {
+			undecided, err = c.undecided(ctx, group)
+			if err != nil {
+				return err
+			}
 		}
-	}
-	offsets, err = c.cfg.Store.FetchOffsets(ctx, group, asked)
+		offsets, err = c.cfg.Store.FetchOffsets(ctx, group, asked)
+		return err
+	})
 	return offsets, undecided, err
 }
 

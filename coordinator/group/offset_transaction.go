@@ -128,9 +128,12 @@ func (e transactionEffect) carryOut(c *Coordinator, s *shard, group string) {
 			_, err = earlier.Wait(ctx)
 		}
 		if err == nil {
-			err = c.shell.Try(func(ctx context.Context) error {
+			err = c.tryWrite(func(ctx context.Context) error {
 				return c.cfg.Store.CommitTransactionOffsets(ctx, s.Index, s.Epoch, e.producer, e.offsets)
 			})
+		}
+		if err == kerr.CoordinatorNotAvailable && ctx.Err() == nil {
+			err = kerr.CoordinatorLoadInProgress // see refuseLate
 		}
 		answered[goneTopics]{to: e.reply}.giveUnless(err)
 		open.markAnswered(receipt)

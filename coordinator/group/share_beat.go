@@ -33,9 +33,14 @@ func (g *shareGroup) beat(e shareBeatEvent, at coordinator.Moment) {
 	g.prolong(m, at)
 	resubscribed := e.topics != nil && !slices.Equal(e.topics, m.Topics)
 	if at.Outage {
-		// The member goes on with what it has. After an error it repeats its subscription.
-		if e.topics != nil {
+		// The member goes on with what it has. After an error it repeats its subscription, and
+		// expects its assignment.
+		switch {
+		case e.topics == nil:
+		case resubscribed || e.epoch != m.Epoch || m.version > g.savedVersion:
 			response.err = kerr.CoordinatorNotAvailable
+		default:
+			response.assignment = m.Assigned
 		}
 		answer(g, e.reply, response)
 		return

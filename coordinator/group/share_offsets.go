@@ -136,7 +136,7 @@ func (w *shareOffsetsWrite) Size() int { return sizeOfOne * (1 + len(w.reset) + 
 // Perform implements coordinator.Write.
 func (w *shareOffsetsWrite) Perform(*coordinator.Queue) {
 	deleted := map[metadata.TopicID]bool{}
-	err := w.c.shell.Try(func(ctx context.Context) error {
+	err := w.c.tryWrite(func(ctx context.Context) error {
 		if w.reset != nil {
 			return w.c.shares.ResetShareStates(ctx, w.shard.Index, w.shard.Epoch, w.group, w.reset)
 		}

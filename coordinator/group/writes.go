@@ -3,6 +3,8 @@ package group
 import (
 	"context"
 
+	"github.com/twmb/franz-go/pkg/kerr"
+
 	"varve/coordinator"
 	"varve/metadata"
 )
@@ -17,6 +19,11 @@ func (c *Coordinator) write(s *shard, w coordinator.Write) bool {
 	ok := s.Write(w)
 	c.commits.hurry(s)
 	return ok
+}
+
+// tryWrite is Shell.Try through the circuit breaker.
+func (c *Coordinator) tryWrite(call func(context.Context) error) *kerr.Error {
+	return c.shell.Try(func(ctx context.Context) error { return c.breaker.write(ctx, call) })
 }
 
 // A saveWrite is a saveEffect on its way into Postgres.
@@ -73,7 +80,7 @@ func (w *saveWrite) Perform(queue *coordinator.Queue) {
 		last = next
 	}
 
-	err := w.c.shell.Try(func(ctx context.Context) error {
+	err := w.c.tryWrite(func(ctx context.Context) error {
 		err := w.c.cfg.Store.SaveGroup(ctx, w.shard.Epoch, last.state)
 		if err != nil || len(last.initialize) == 0 || w.c.shares == nil {
 			return err
@@ -104,7 +111,7 @@ func (w *deleteWrite) Perform(*coordinator.Queue) {
 	if w.commits != nil {
 		_, _ = w.commits.Wait(w.shard.Context())
 	}
-	err := w.c.shell.Try(func(ctx context.Context) error {
+	err := w.c.tryWrite(func(ctx context.Context) error {
 		return w.c.cfg.Store.DeleteGroups(ctx, w.shard.Epoch, w.shard.Index, []string{w.group})
 	})
 	w.shard.Tell(w.group, deletedEvent{err: err})
@@ -123,7 +130,7 @@ func (w *trimWrite) Size() int { return sizeOfOne * (1 + len(w.offsets)) }
 
 // Perform implements coordinator.Write.
 func (w *trimWrite) Perform(*coordinator.Queue) {
-	err := w.c.shell.Try(func(ctx context.Context) error {
+	err := w.c.tryWrite(func(ctx context.Context) error {
 		return w.c.cfg.Store.DeleteOffsets(ctx, w.shard.Index, w.shard.Epoch, w.group, w.offsets)
 	})
 	w.then.giveUnless(err)

@@ -46,6 +46,11 @@ func clientScript(t testing.TB) string {
 // startProgram starts a client, which ends with the test. More of its environment is given as
 // KEY=value.
 func startProgram(t *testing.T, name, addr string, environment ...string) (*program, error) {
+	return startScript(t, name, []string{"run", name, addr}, environment)
+}
+
+// startScript is startProgram for any arguments of clients.sh.
+func startScript(t *testing.T, name string, args, environment []string) (*program, error) {
 	p := &program{name: name, answers: make(chan string, 100), log: filepath.Join(t.TempDir(), "stderr"),
 		records: map[string][]string{}}
 	log, err := os.Create(p.log)
@@ -53,7 +58,7 @@ func startProgram(t *testing.T, name, addr string, environment ...string) (*prog
 		return nil, err
 	}
 	defer log.Close()
-	cmd := exec.Command(clientScript(t), "run", name, addr)
+	cmd := exec.Command(clientScript(t), args...)
 	cmd.Env = append(os.Environ(), environment...)
 	cmd.Stderr = log
 	in, err := cmd.StdinPipe()
@@ -94,13 +99,17 @@ func (p *program) listen(out io.Reader) {
 	for lines := bufio.NewScanner(out); lines.Scan(); {
 		if rest, ok := strings.CutPrefix(lines.Text(), "record "); ok {
 			member, record, _ := strings.Cut(rest, " ")
-			p.mu.Lock()
-			p.records[member] = append(p.records[member], record)
-			p.mu.Unlock()
+			p.add(member, record)
 		} else {
 			p.answers <- lines.Text()
 		}
 	}
+}
+
+func (p *program) add(member, record string) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.records[member] = append(p.records[member], record)
 }
 
 func (p *program) answer() (string, error) {
