@@ -15,7 +15,7 @@ import (
 )
 
 var (
-	sequences  = flag.Int("sequences", 0, "how many sequences run (default 10, in CI 2)")
+	sequences  = flag.Int("sequences", 0, "how many sequences run (default 10, in CI 3)")
 	steps      = flag.Int("steps", 0, "steps of a sequence (default 6, in CI 2)")
 	firstSeed  = flag.Uint64("seed", 0, "seed of the first sequence (default VARVE_TEST_SEED, or 1)")
 	concurrent = flag.Int("concurrent", 12, "how many sequences run at once")
@@ -24,18 +24,32 @@ var (
 
 func TestMain(m *testing.M) { testcluster.Main(testpg.Main(m)) }
 
-func TestCarelessOrchestrator(t *testing.T) {
-	testenv.CI(t)
+// ciSeeds replace all brokers within two steps: with a stalled bucket, without node.id and with Postgres stalled,
+// and with full disks before a kill.
+var ciSeeds = []uint64{3, 4, 11}
+
+func seeds(t *testing.T) (all []uint64) {
 	first := *firstSeed
 	if first == 0 {
 		first = testenv.Seed(t)
 	}
+	if !testenv.IsAll() && first == 1 && *sequences == 0 {
+		return ciSeeds
+	}
+	for i := range cmp.Or(*sequences, testenv.Size(len(ciSeeds), 10)) {
+		all = append(all, first+uint64(i))
+	}
+	return all
+}
+
+func TestCarelessOrchestrator(t *testing.T) {
+	testenv.CI(t)
 
 	// Sequences mostly wait, and t.Parallel would run only one per core.
 	var running sync.WaitGroup
 	slots := make(chan struct{}, *concurrent)
-	for i := range cmp.Or(*sequences, testenv.Size(2, 10)) {
-		p := draw(first+uint64(i), cmp.Or(*steps, testenv.Size(2, 6)))
+	for _, seed := range seeds(t) {
+		p := draw(seed, cmp.Or(*steps, testenv.Size(2, 6)))
 		slots <- struct{}{}
 		running.Go(func() {
 			defer func() { <-slots }()
