@@ -3,12 +3,15 @@
 package cluster
 
 import (
+	"fmt"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
 	"time"
+
+	"varve/internal/test/testcluster"
 )
 
 // TestStaleDisk puts an old copy of a broker's disk back: what was acknowledged since is not on it,
@@ -66,7 +69,7 @@ func TestStaleDisk(t *testing.T) {
 		"all-killed":  func(s *scene) { s.KillAll(s.t) },
 	} {
 		t.Run(name, func(t *testing.T) {
-			s := begin(t, 3)
+			s := begin(t, 3, testcluster.Set("varve.takeover.after.ms", "0"))
 			s.excused = []string{staleDisk}
 			s.perform(func(int) {
 				id := 1 + s.random.IntN(3)
@@ -75,10 +78,13 @@ func TestStaleDisk(t *testing.T) {
 				s.history.Mark()
 				end(s)
 				putBack(s, id, copied)
+				logged := len(s.Broker(id).LogText(t))
 				s.Broker(id).Start(t) // alone: it must not lead with what it has
 				noticed(s, id)
 				s.pass(time.Second)
-				if led := s.leaders()[id]; len(led) > 0 {
+				if name == "all-stopped" {
+					s.awaitTakeover(id, logged)
+				} else if led := s.leaders()[id]; len(led) > 0 {
 					t.Errorf("broker %d leads partitions %v with an old copy of its disk", id, led)
 				}
 
@@ -91,4 +97,23 @@ func TestStaleDisk(t *testing.T) {
 			s.end()
 		})
 	}
+}
+
+// awaitTakeover waits until broker id has logged, after the first skip bytes, that it has taken every
+// partition over from the bucket.
+func (s *scene) awaitTakeover(id, skip int) {
+	s.t.Helper()
+	testcluster.Eventually(s.t, wait, func() error {
+		taken := 0
+		for line := range strings.Lines(s.Broker(id).LogText(s.t)[skip:]) {
+			if strings.Contains(line, "taken over from the bucket with all its records") &&
+				strings.Contains(line, `"topic":"`+topic+`"`) {
+				taken++
+			}
+		}
+		if taken < partitions {
+			return fmt.Errorf("broker %d has taken over %d of %d partitions", id, taken, partitions)
+		}
+		return nil
+	})
 }

@@ -13,12 +13,14 @@ import (
 	"testing"
 	"time"
 
+	"github.com/google/uuid"
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"varve/internal/test/historycheck"
 	"varve/internal/test/testcluster"
+	"varve/internal/test/testtail"
 )
 
 func TestMain(m *testing.M) { testcluster.Main(m) }
@@ -115,11 +117,12 @@ func (s *scene) awaitTiered(t *testing.T, cl *kgo.Client, p int32) {
 	s.ends[p] = end
 }
 
-// loseDisk removes the log directory of the stopped broker, and its tail objects unless these are expected.
+// loseDisk kills the broker and removes its log directory, and its tail objects unless these are expected.
+// After a clean stop the partitions would need no unclean election.
 func (s *scene) loseDisk(t *testing.T) {
 	t.Helper()
 	dir := s.broker.LogDir(t)
-	s.broker.Stop(t)
+	s.broker.Kill(t)
 	if err := os.RemoveAll(dir); err != nil {
 		t.Fatal(err)
 	}
@@ -132,7 +135,7 @@ func (s *scene) loseDisk(t *testing.T) {
 	s.broker.Start(t)
 }
 
-// loseTails leaves only the segments in the bucket of the stopped broker.
+// loseTails leaves only the segments in the bucket of the killed broker.
 func (s *scene) loseTails(t *testing.T) {
 	t.Helper()
 	if err := os.RemoveAll(filepath.Join(s.broker.Dir, "data", "bucket", "tail")); err != nil {
@@ -140,14 +143,25 @@ func (s *scene) loseTails(t *testing.T) {
 	}
 }
 
-// expectTails has the partitions come back whole: a broker ships its tail when it stops.
+// expectTails waits until the tails are shipped, and expects the partitions to come back whole.
 func (s *scene) expectTails(t *testing.T) {
 	t.Helper()
 	if s.ends == s.tiered {
 		t.Fatal("segments have all records: the scene tests nothing")
 	}
 	cl := connect(t, s.broker.Addr)
+	topics, err := kadm.NewClient(cl).ListTopics(t.Context(), topic)
+	if err != nil {
+		t.Fatal(err)
+	}
 	for p := range int32(partitions) {
+		testcluster.Eventually(t, wait, func() error {
+			shipped, err := testtail.Read(filepath.Join(s.broker.Dir, "data", "bucket"))
+			if end := shipped.End(uuid.UUID(topics[topic].ID), int(p), s.tiered[p]); err == nil && end < s.ends[p] {
+				err = fmt.Errorf("%s-%d is shipped up to offset %d, want %d", topic, p, end, s.ends[p])
+			}
+			return err
+		})
 		s.tiered[p], s.batches[p] = s.ends[p], batches(t, cl, topic, p, s.ends[p])
 	}
 }
@@ -278,7 +292,7 @@ func TestALostDiskRebuildsItself(t *testing.T) {
 func TestALostPartitionIsNotSilentlyEmpty(t *testing.T) {
 	s := setUp(t, "false")
 	dir := filepath.Join(s.broker.LogDir(t), topic+"-1")
-	s.broker.Stop(t)
+	s.broker.Kill(t)
 	if err := os.RemoveAll(dir); err != nil {
 		t.Fatal(err)
 	}

@@ -46,11 +46,15 @@ func (c *cluster) raiseLevel(r release) {
 	c.tool(0, "already", "cluster", "upgrade", "--config", c.config(1))
 }
 
-// checkRefused wants Postgres to keep a broker of the release out. Broker 1 must be stopped.
-func (c *cluster) checkRefused(released string) {
+// checkRefused wants a broker of the release not to start. Broker 1 must be stopped.
+func (c *cluster) checkRefused(r release) {
 	c.t.Helper()
-	code, out, said := run(c.t, released, "broker", "--config", c.config(1))
-	if code == 0 || !strings.Contains(said, "too_old") {
+	want := fmt.Sprintf("the cluster is at feature level %d", feature.Newest)
+	if r.level < feature.Enforced { // it checks no level, so Postgres keeps it out
+		want = "too_old"
+	}
+	code, out, said := run(c.t, r.program(c.t), "broker", "--config", c.config(1))
+	if code == 0 || !strings.Contains(said, want) {
 		c.t.Errorf("a broker of the release: exit status %d\n%s%s", code, out, said)
 	}
 }

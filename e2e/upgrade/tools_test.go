@@ -36,8 +36,8 @@ func (c *cluster) compareStatus(released, built string) {
 	}
 }
 
-// measured matches the paths whose values change with time. Only their types are compared.
-var measured = regexp.MustCompile(`\.facts\.|^\.atRisk|^\.checks\[\d+\]\.(state|detail)`)
+// measured matches the paths whose values change with time or with the program. Only their types are compared.
+var measured = regexp.MustCompile(`\.facts\.|^\.atRisk|^\.checks\[\d+\]\.(state|detail)|^\.featureLevel\.newest`)
 
 func (c *cluster) status(program string, where []string) state {
 	c.t.Helper()

@@ -71,7 +71,7 @@ func TestUpgrade(t *testing.T) {
 		c.compareDumps(r, released, built)
 		c.judgeLogs()
 		if r.level < feature.Newest {
-			c.checkRefused(released)
+			c.checkRefused(r)
 		}
 	})
 }
