@@ -4,15 +4,16 @@ package flights
 import (
 	"bufio"
 	"bytes"
-	"compress/gzip"
 	_ "embed" // the data set
 	"fmt"
 	"iter"
 	"strings"
 	"time"
+
+	"github.com/klauspost/compress/zstd"
 )
 
-//go:embed flights.csv.gz
+//go:embed flights.csv.zst
 var packed []byte
 
 // Count is the number of events.
@@ -28,11 +29,12 @@ type Event struct {
 // All yields the events in the order of their hour.
 func All() iter.Seq2[Event, error] {
 	return func(yield func(Event, error) bool) {
-		z, err := gzip.NewReader(bytes.NewReader(packed))
+		z, err := zstd.NewReader(bytes.NewReader(packed), zstd.WithDecoderConcurrency(1))
 		if err != nil {
 			yield(Event{}, err)
 			return
 		}
+		defer z.Close()
 		lines := bufio.NewScanner(z)
 		for lines.Scan() && strings.HasPrefix(lines.Text(), "scheduled_hour") {
 		}
