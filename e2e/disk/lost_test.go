@@ -232,14 +232,14 @@ func (s *scene) reportsLoss(t *testing.T) {
 	if !lost {
 		t.Fatal("nothing was only local: the scene tests nothing")
 	}
-	counted := false
-	for line := range strings.SplitSeq(s.broker.Metrics(t), "\n") {
-		name, value, _ := strings.Cut(line, " ")
-		counted = counted || strings.Contains(name, "lost") && !strings.HasPrefix(line, "#") && value != "0"
-	}
-	if !counted {
-		t.Error("no metric of what was lost counts anything")
-	}
+	testcluster.Eventually(t, wait, func() error { // brokers read the losses from Postgres
+		for line := range strings.SplitSeq(s.broker.Metrics(t), "\n") {
+			if strings.HasPrefix(line, "varve_replica_lost_from_offset{") && !strings.HasSuffix(line, " 0") {
+				return nil
+			}
+		}
+		return errors.New("no metric says what was lost")
+	})
 	if !strings.Contains(s.broker.LogText(t), "lost") {
 		t.Error("the log does not say what was lost")
 	}
