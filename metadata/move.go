@@ -24,7 +24,8 @@ type Absence struct {
 	// Total is the whole time. Counted is the part that counts towards replacing the replicas.
 	Total   time.Duration `json:"total"`
 	Counted time.Duration `json:"counted"`
-	// Successor is the broker that stood empty in its rack, or NoBroker.
+	// Successor is a spare broker of its rack, or NoBroker. If it is the broker itself, nothing is
+	// missing, and Total is the time since it joined.
 	Successor BrokerID `json:"successor"`
 }
 

@@ -42,7 +42,8 @@ func balanceTable() []Def {
 			"How long a topic is not balanced after a client has chosen its replicas, in ms. The topic setting "+
 				TopicBalance+"=false keeps them for good."),
 		brokerNumber("varve.replace.after.ms", Long, "900000", true, 0, math.MaxInt64,
-			"How long a broker may be absent before its replicas are replaced, in ms. An empty broker in its rack "+
-				"cuts the wait to a minute."),
+			"How long a broker may be absent before its replicas are replaced, in ms. A new broker in its rack "+
+				"cuts the wait to a minute. Not set: two minutes for brokers without node.id, and at most 30 s for "+
+				"stopped brokers of partitions below min.insync.replicas."),
 	}
 }
