@@ -3,6 +3,8 @@ package membership
 import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/promauto"
+
+	"varve/internal/cluster/unwritable"
 )
 
 type publisherMetrics struct {
@@ -47,11 +49,12 @@ type nodeMetrics struct {
 	fenced     prometheus.Gauge
 	suspects   prometheus.Counter
 	stuck      prometheus.Gauge
+	unwritable *prometheus.GaugeVec
 }
 
 func newNodeMetrics(reg prometheus.Registerer) nodeMetrics {
 	f := promauto.With(reg)
-	return nodeMetrics{
+	m := nodeMetrics{
 		controller: f.NewGauge(prometheus.GaugeOpts{
 			Name: "kafka_controller_kafkacontroller_activecontrollercount",
 			Help: "1 while this broker is the controller, otherwise 0.",
@@ -69,6 +72,19 @@ func newNodeMetrics(reg prometheus.Registerer) nodeMetrics {
 			Name: "varve_metadata_stuck_directories",
 			Help: "Log directories that do not answer, whose partitions other brokers lead meanwhile.",
 		}),
+		unwritable: f.NewGaugeVec(prometheus.GaugeOpts{
+			Name: "varve_log_dirs_unwritable",
+			Help: "Log directories that cannot be written, because they are full, stuck or failed.",
+		}, []string{"reason"}),
+	}
+	m.setUnwritable(nil)
+	return m
+}
+
+func (m nodeMetrics) setUnwritable(counts map[unwritable.Reason]float64) {
+	m.stuck.Set(counts[unwritable.Stuck])
+	for _, reason := range []unwritable.Reason{unwritable.Full, unwritable.Stuck, unwritable.Failed} {
+		m.unwritable.WithLabelValues(string(reason)).Set(counts[reason])
 	}
 }
 

@@ -2,22 +2,32 @@ package membership
 
 import (
 	"context"
+	"maps"
+	"slices"
 	"time"
 
+	"varve/internal/cluster/unwritable"
 	"varve/metadata"
 )
 
-// diskLookInterval is how often it is looked whether the log directories answer.
+// diskLookInterval is how often the log directories are checked.
 const diskLookInterval = time.Second
 
-// watchDisks yields what is in a log directory that has not answered for as long as a follower may
-// lag, and again as long as that lasts. What this broker leads there cannot be acknowledged, and
-// nobody else would take it for dead. When the disk answers again, its replicas catch up as after
-// any other absence.
+// dirStates is a LogDirs that also knows full and failed directories, and can tell the cluster of
+// them. Implemented by internal/broker.
+type dirStates interface {
+	// DirStates returns all configured directories in a new slice. It does not wait for a disk.
+	DirStates() []unwritable.Dir
+	SetUnwritable(ctx context.Context, self metadata.BrokerID, epoch metadata.BrokerEpoch, own unwritable.Set) error
+}
+
+// watchDisks yields the replicas in log directories that cannot be written, for as long as that lasts:
+// nobody else would take this broker for dead. Afterwards they catch up as after any other absence.
 func (n *Node) watchDisks(ctx context.Context) {
 	tick := time.NewTicker(diskLookInterval)
 	defer tick.Stop()
-	yielded := map[metadata.DirID]time.Time{} // when others were last asked to lead what is there
+	logged := map[metadata.DirID]unwritable.Reason{}
+	refused := false
 
 	for {
 		select {
@@ -26,41 +36,94 @@ func (n *Node) watchDisks(ctx context.Context) {
 		case <-tick.C:
 		}
 
-		stuck := 0
-		// replica.lag.time.max.ms can be changed while the broker runs.
-		lag := n.cfg.LagTimeMax()
-		for _, d := range n.dirs.online() {
-			id := d.ID()
-			if !d.Look(max(int(lag/diskLookInterval), 1)) {
-				if !yielded[id].IsZero() {
-					delete(yielded, id)
-					n.cfg.Logger.Info("a log directory answers again", "dir", id)
-				}
-				continue
-			}
-
-			stuck++
-			if time.Since(yielded[id]) >= lag && n.yieldDir(ctx, id) {
-				yielded[id] = time.Now()
-			}
+		dirs := n.checkDisks()
+		n.showDisks(dirs, logged)
+		err := n.yieldDirs(ctx, dirs)
+		if err != nil && !refused && !unavailable(err) && ctx.Err() == nil {
+			refused = true
+			n.cfg.Logger.Error("state of the log directories not reported", "error", err,
+				"hint", "it is retried; until then a directory that cannot be written keeps its partitions")
 		}
-
-		n.metrics.stuck.Set(float64(stuck))
+		refused = refused && err != nil
 	}
 }
 
-// yieldDir has other brokers lead what is in dir, where they can. It returns true if they were
-// told.
-func (n *Node) yieldDir(ctx context.Context, dir metadata.DirID) bool {
-	err := n.cfg.LogDirs.YieldDir(ctx, n.cfg.Registration.ID, n.Epoch(), dir)
-	n.observe(ctx, err)
-	switch {
-	case err == nil:
-		n.cfg.Logger.Error("a log directory does not answer", "dir", dir,
-			"hint", "look at the disk; other brokers lead its partitions where they can")
-	case !unavailable(err) && ctx.Err() == nil:
-		n.cfg.Logger.Error("a log directory does not answer, and keeps its partitions", "dir", dir, "error", err,
-			"hint", "look at the disk; the partitions are offered to other brokers again")
+// checkDisks returns the state of each log directory. One is stuck once it has not responded for as
+// long as a follower may lag.
+func (n *Node) checkDisks() (dirs []unwritable.Dir) {
+	if states, ok := n.cfg.LogDirs.(dirStates); ok {
+		dirs = states.DirStates()
 	}
-	return err == nil
+	for _, disk := range n.dirs.online() {
+		i := slices.IndexFunc(dirs, func(d unwritable.Dir) bool { return d.ID == disk.ID() })
+		if i < 0 {
+			i, dirs = len(dirs), append(dirs, unwritable.Dir{ID: disk.ID()})
+		}
+		if disk.Look(max(int(n.cfg.LagTimeMax()/diskLookInterval), 1)) {
+			dirs[i].Reason = unwritable.Stuck
+		}
+	}
+	return dirs
+}
+
+// showDisks sets the gauges, and logs the states that differ from logged, which it updates.
+func (n *Node) showDisks(dirs []unwritable.Dir, logged map[metadata.DirID]unwritable.Reason) {
+	counts := map[unwritable.Reason]float64{}
+	for _, d := range dirs {
+		counts[d.Reason]++
+		switch d.Reason {
+		case logged[d.ID], unwritable.Failed: // a failure is logged with its error
+		case unwritable.Stuck:
+			n.cfg.Logger.Error("a log directory does not answer", "dir", d.ID, "path", d.Path,
+				"hint", "look at the disk; other brokers lead its partitions where they can")
+		case unwritable.Full:
+			n.cfg.Logger.Error("a log directory is full", "dir", d.ID, "path", d.Path,
+				"hint", "free space on the disk, or enlarge it; other brokers lead its partitions where they can")
+		default:
+			n.cfg.Logger.Info("a log directory can be written again", "dir", d.ID, "path", d.Path)
+		}
+		logged[d.ID] = d.Reason
+	}
+	n.metrics.setUnwritable(counts)
+}
+
+// yieldDirs records the states of dirs, and yields their replicas. It writes only what the image lacks,
+// which also covers new partitions, followers that have caught up since, and commits that Postgres lost.
+func (n *Node) yieldDirs(ctx context.Context, dirs []unwritable.Dir) error {
+	im, self, epoch := n.cfg.Publisher.Image(), n.cfg.Registration.ID, n.Epoch()
+	if b := im.Brokers[self]; b == nil || b.Epoch != epoch {
+		return nil
+	}
+
+	// The state comes first, or leaders would take the replicas back in.
+	own := unwritable.NewSet(self, epoch, dirs)
+	if states, ok := n.cfg.LogDirs.(dirStates); ok && !maps.Equal(own, unwritable.In(im).OfBroker(self)) {
+		err := states.SetUnwritable(ctx, self, epoch, own)
+		if n.observe(ctx, err); err != nil {
+			return err
+		}
+	}
+	for _, d := range dirs {
+		// A failed directory has lost its logs, too: see reportLostDirs.
+		if d.Reason == "" || d.Reason == unwritable.Failed || !canYield(im, self, d.ID) {
+			continue
+		}
+		err := n.cfg.LogDirs.YieldDir(ctx, self, epoch, d.ID)
+		if n.observe(ctx, err); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func canYield(im *metadata.Image, self metadata.BrokerID, dir metadata.DirID) bool {
+	set := unwritable.In(im)
+	for _, t := range im.Topics {
+		for _, p := range t.Partitions {
+			if set.CanYield(p, self, dir, im.Brokers) {
+				return true
+			}
+		}
+	}
+	return false
 }

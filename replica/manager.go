@@ -17,6 +17,7 @@ import (
 
 	"varve/commitlog"
 	"varve/internal/base/purgatory"
+	"varve/internal/cluster/unwritable"
 	"varve/internal/config"
 	"varve/metadata"
 )
@@ -227,8 +228,8 @@ func (m *Manager) Apply(im *metadata.Image) {
 	}
 	if !slices.EqualFunc(liveBrokers(was), liveBrokers(im), func(a, b metadata.Broker) bool {
 		return a.ID == b.ID && a.Epoch == b.Epoch
-	}) {
-		m.isr.enqueueShort() // a replica may have caught up before its broker was live
+	}) || !reflect.DeepEqual(unwritable.In(was), unwritable.In(im)) {
+		m.isr.enqueueShort() // a replica may have caught up before its broker was live, or could write
 	}
 
 	// Partitions that are gone come first. A topic that was deleted and made again waits

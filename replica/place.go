@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"varve/commitlog"
+	"varve/internal/cluster/unwritable"
 	"varve/internal/protocol/kafkaerr"
 	"varve/metadata"
 )
@@ -72,7 +73,7 @@ func (m *Manager) remembered(name string, s *metadata.Partition, dir *commitlog.
 }
 
 // emptiest returns the directory with the fewest logs among those that work and are not in refused,
-// nil if there is none. Cordoned ones come after the others, and one whose disk does not answer last.
+// nil if there is none. Cordoned ones come after the others, and those that are stuck or full last.
 func (m *Manager) emptiest(refused map[*commitlog.Dir]bool) (best *commitlog.Dir) {
 	fewest := 0
 	for _, d := range m.cfg.Dirs {
@@ -80,7 +81,7 @@ func (m *Manager) emptiest(refused map[*commitlog.Dir]bool) (best *commitlog.Dir
 		if m.cfg.Broker().IsCordoned(d.Path()) {
 			n += math.MaxInt / 2
 		}
-		if d.Stuck() {
+		if im := m.image.Load(); d.Stuck() || unwritable.In(im).HasDir(im.Brokers[m.cfg.Self], d.ID()) {
 			n = math.MaxInt
 		}
 		if d.Failure() == nil && !refused[d] && (best == nil || n < fewest) {

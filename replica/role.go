@@ -6,6 +6,7 @@ import (
 	"github.com/google/uuid"
 
 	"varve/commitlog"
+	"varve/internal/cluster/unwritable"
 	"varve/metadata"
 )
 
@@ -97,6 +98,8 @@ type facts struct {
 	end       int64                                  // of the log
 	durable   int64                                  // offsets below are on the disk
 	held      []metadata.BrokerID                    // replicas that may not join the ISR yet
+
+	unwritable unwritable.Set // of the same image as brokers
 }
 
 // An event is something that happens to a replica. Its method is the machine's answer to it.

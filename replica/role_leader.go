@@ -83,9 +83,9 @@ func (m *machine) applyISROutcome(f facts, c metadata.ISRChange, o metadata.ISRO
 }
 
 // eligible reports whether the replica on broker id may be in sync, as far as this broker knows:
-// its broker is live and registered as epoch, and has the log directory.
+// its broker is live and registered as epoch, and can write the log directory.
 func (f *facts) eligible(id metadata.BrokerID, epoch metadata.BrokerEpoch) bool {
-	if slices.Contains(f.held, id) {
+	if slices.Contains(f.held, id) || f.unwritable.HasReplica(f.partition, f.brokers[id]) {
 		return false
 	}
 	i := slices.Index(f.partition.Replicas, id)

@@ -10,6 +10,7 @@ import (
 	"github.com/google/uuid"
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"varve/internal/cluster/unwritable"
 	"varve/metadata"
 )
 
@@ -216,11 +217,10 @@ func (pg *simPostgres) beginShutdown(id metadata.BrokerID, epoch metadata.Broker
 // yield is Store.YieldDir: others are to lead what is in a directory that does not answer.
 func (pg *simPostgres) yield(id metadata.BrokerID, epoch metadata.BrokerEpoch) {
 	now := pg.now()
-	if b := *now.brokers[id]; b.Epoch == epoch && now.partition.Leader == id && len(now.partition.ISR) > 1 {
-		b.InShutdown = true // for this transaction only
-		next := now.withBroker(b)
-		next.takeAway(id, false, pg.durable)
-		pg.change(next.partition, "broker %d yields its log directory", id)
+	var none unwritable.Set
+	if p := now.partition; now.brokers[id].Epoch == epoch && slices.Contains(p.ISR, id) &&
+		none.CanYield(p, id, dirOf(p, id), now.brokers) {
+		pg.change(none.Yield(p, id, now.brokers, now.minISR), "broker %d yields its log directory", id)
 	}
 }
 

@@ -6,6 +6,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"varve/internal/cluster/unwritable"
 	"varve/internal/protocol/kafkaerr"
 )
 
@@ -18,7 +19,8 @@ func (p *Partition) facts() (f facts) {
 // gather is facts without a copy, because every fetch needs them.
 func (p *Partition) gather(f *facts) {
 	f.partition = p.want.Load().state
-	f.brokers = p.manager.image.Load().Brokers
+	im := p.manager.image.Load()
+	f.brokers, f.unwritable = im.Brokers, unwritable.In(im)
 	f.minISR = int(p.cfg.Load().MinInsyncReplicas)
 	f.lag = p.manager.cfg.Broker().ReplicaLagTimeMax
 }

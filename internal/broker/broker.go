@@ -67,6 +67,7 @@ type broker struct {
 	publisher    *membership.Publisher
 	node         *membership.Node
 	dirs         []*commitlog.Dir
+	fullness     []*fullDetector // of dirs
 	partitions   *replica.Manager
 	fetcher      *fetch.Fetcher
 	shares       *share.Manager

@@ -60,16 +60,18 @@ func (b *broker) openDir(path string, space *diskspace.Budget) (*commitlog.Dir, 
 		newID = b.firstDir
 	}
 
+	fs := vfs.Hooked(space.Admit)
 	opened := make(chan *commitlog.Dir, 1) // Failed needs d, and may be called before OpenDir has returned it
 	d, err := commitlog.OpenDir(path, commitlog.DirOptions{ClusterID: b.cluster.String(), NodeID: b.cfg.NodeID,
 		Durability: durability, Logger: b.logOf(logging.Commitlog), Registerer: b.reg, NewID: newID,
 		TailBytes: min(b.memory.TailBytes/int64(len(b.cfg.LogDirs)), commitlog.DefaultTailBytes),
-		FS:        vfs.Hooked(space.Admit),
+		FS:        fs,
 		Failed:    func(err error) { b.dirFailed((<-opened).ID(), err) }})
 	if err != nil {
 		return nil, err
 	}
 	opened <- d
+	b.fullness = append(b.fullness, &fullDetector{path: path, fs: fs, space: diskspace.Space})
 	space.Register()
 	return d, nil
 }

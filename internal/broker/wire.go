@@ -46,8 +46,8 @@ func (b *broker) membership() (*membership.Node, error) {
 		disks = append(disks, d)
 	}
 
-	return membership.NewNode(membership.NodeConfig{Registration: r, Disks: disks, Registry: b.store, LogDirs: b.store,
-		Controllers: b.store, Publisher: b.publisher, Cordoned: b.cordonedDirs,
+	return membership.NewNode(membership.NodeConfig{Registration: r, Disks: disks, Registry: b.store,
+		LogDirs: logDirs{b.store, b}, Controllers: b.store, Publisher: b.publisher, Cordoned: b.cordonedDirs,
 		HeartbeatInterval: b.cfg.BrokerHeartbeatInterval, SessionTimeout: b.cfg.BrokerSessionTimeout,
 		LagTimeMax: func() time.Duration { return b.current().ReplicaLagTimeMax }, Probe: b.probe,
 		Listed:  b.listsThis,

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"varve/internal/base/textfmt"
+	"varve/internal/cluster/unwritable"
 	"varve/metadata"
 )
 
@@ -67,7 +68,7 @@ func (c Check) orElse(state, format string, args ...any) Check {
 func (r *Report) conclude(s State) {
 	brokers, replicas, postgres := r.checkBrokers(s), r.checkReplicas(s), checkPostgres(s)
 	bucket := r.checkBucket(s)
-	r.Checks = []Check{brokers, replicas, postgres, bucket, r.checkUploads(s), r.checkBackup(s),
+	r.Checks = []Check{r.withLogDirs(s, brokers), replicas, postgres, bucket, r.checkUploads(s), r.checkBackup(s),
 		r.checkCertificates(s), r.checkBalance(s), r.checkTail(s, bucket), r.checkQueues(s), r.checkLosses(s)}
 	r.Reasons = []string{}
 	for _, c := range r.Checks {
@@ -96,6 +97,20 @@ func (r *Report) checkBrokers(s State) Check {
 		}
 	}
 	return c.orElse(OK, "%d of %d live", live, len(r.Brokers))
+}
+
+// withLogDirs adds the directories that cannot be written to c. They alone do not make a stop unsafe: a
+// failed one needs a restart.
+func (r *Report) withLogDirs(s State, c Check) Check {
+	for _, b := range r.Brokers {
+		if b.IsDown() {
+			continue
+		}
+		for _, d := range unwritable.In(s.Image).Dirs(s.Image.Brokers[b.ID]) {
+			c.add(Failing, "%s", d.Explain(b.ID))
+		}
+	}
+	return c
 }
 
 func (r *Report) checkReplicas(s State) Check {

@@ -11,6 +11,7 @@ import (
 
 	"varve/internal/client/kafkaops"
 	"varve/internal/cluster/planner"
+	"varve/internal/cluster/unwritable"
 	"varve/internal/store/losses"
 	"varve/metadata"
 )
@@ -62,6 +63,7 @@ const (
 // Conditions of a partition that is not healthy, the worst first.
 const (
 	Leaderless      = "leaderless"
+	ReadOnly        = "read-only" // its leader cannot write
 	UnderMinISR     = "under min ISR"
 	UnderReplicated = "under-replicated"
 )
@@ -191,7 +193,7 @@ func Evaluate(s State) Report {
 		r.Brokers = append(r.Brokers, *b)
 	}
 	slices.SortFunc(r.Brokers, func(a, b BrokerStatus) int { return cmp.Compare(a.ID, b.ID) })
-	rank := map[string]int{Leaderless: 0, UnderMinISR: 1, UnderReplicated: 2}
+	rank := map[string]int{Leaderless: 0, ReadOnly: 1, UnderMinISR: 2, UnderReplicated: 3}
 	slices.SortFunc(r.Findings, func(a, b finding) int {
 		return cmp.Or(cmp.Compare(rank[a.State], rank[b.State]), cmp.Compare(a.Topic, b.Topic),
 			cmp.Compare(a.Partition, b.Partition))
@@ -277,6 +279,9 @@ func (r *Report) evaluatePartition(s State, topic string, p *metadata.Partition,
 		r.UnderMinISR++
 		f.State = UnderMinISR
 	}
+	if unwritable.In(s.Image).HasReplica(p, s.Image.Brokers[p.Leader]) {
+		f.State = ReadOnly
+	}
 	if p.Leader == metadata.NoBroker {
 		r.Leaderless++
 		f.State = Leaderless
@@ -342,7 +347,7 @@ func (s State) whyLeaderless(p *metadata.Partition) []string {
 		"varve cluster partitions elect --unclean to rebuild from the bucket", in))
 }
 
-// whyMissing says why each replica outside of the ISR is not in it.
+// whyMissing says why each replica outside of the ISR is not in it, and which cannot be written.
 func (s State) whyMissing(p *metadata.Partition) []string {
 	var why []string
 	if p.Recovery == metadata.Recovering {
@@ -351,6 +356,10 @@ func (s State) whyMissing(p *metadata.Partition) []string {
 	}
 
 	for _, id := range p.Replicas {
+		if d, found := unwritable.In(s.Image).DirOf(p, s.Image.Brokers[id]); found && !s.Image.Brokers[id].Fenced {
+			why = append(why, d.Explain(id))
+			continue
+		}
 		if slices.Contains(p.ISR, id) {
 			continue
 		}

@@ -10,6 +10,7 @@ import (
 	"varve/internal/auth/userlock"
 	"varve/internal/base/textfmt"
 	"varve/internal/client/clusterfile"
+	"varve/internal/cluster/unwritable"
 	"varve/metadata"
 	"varve/security"
 )
@@ -118,6 +119,8 @@ func brokerResources(im *metadata.Image) resources {
 			name = clusterfile.DefaultEntity
 		case id == userlock.StoreID:
 			name = "locked users"
+		case id == unwritable.StoreID:
+			continue // it ends with the brokers' processes
 		case id < 0:
 			name = "feature level"
 		}

@@ -42,24 +42,36 @@ type FS struct {
 	late atomic.Pointer[late] // nil: nothing is put off
 
 	writes, syncs pending
+	noSpace       *atomic.Bool // see RanOutOfSpace
 }
 
 // OS returns the plain file system.
-func OS() *FS { return &FS{} }
+func OS() *FS { return Hooked(nil) }
 
 // Hooked returns a file system that calls hook before each operation that changes something,
 // possibly concurrently. An error of the hook is the operation's result and nothing happens.
-func Hooked(hook func(Op) error) *FS { return &FS{hook: hook} }
+func Hooked(hook func(Op) error) *FS { return &FS{hook: hook, noSpace: new(atomic.Bool)} }
 
 // Another returns a file system with the same hook. PutOff of one has no effect on the other.
-func (f *FS) Another() *FS { return Hooked(f.hook) }
+func (f *FS) Another() *FS { return &FS{hook: f.hook, noSpace: f.noSpace} }
+
+// RanOutOfSpace reports whether f, or Another of it, has met a full disk or quota since the last call.
+func (f *FS) RanOutOfSpace() bool { return f.noSpace.Swap(false) }
+
+// noted returns err, and remembers it for RanOutOfSpace.
+func (f *FS) noted(err error) error {
+	if err != nil && (errors.Is(err, unix.ENOSPC) || errors.Is(err, unix.EDQUOT)) {
+		f.noSpace.Store(true)
+	}
+	return err
+}
 
 func (f *FS) see(op Op) error {
 	if f.hook == nil {
 		return nil
 	}
 	if err := f.hook(op); err != nil {
-		return &fs.PathError{Op: string(op.Kind), Path: op.Path, Err: err}
+		return &fs.PathError{Op: string(op.Kind), Path: op.Path, Err: f.noted(err)}
 	}
 	return nil
 }
@@ -88,7 +100,7 @@ func (f *FS) OpenWrite(path string) (*File, error) { return f.open(path, os.O_RD
 func (f *FS) open(path string, flag int) (*File, error) {
 	file, err := os.OpenFile(path, flag, 0o644)
 	if err != nil {
-		return nil, err
+		return nil, f.noted(err)
 	}
 	return &File{os: file, fs: f, path: path}, nil
 }
@@ -114,7 +126,8 @@ func (f *File) WriteAt(p []byte, off int64) (int, error) {
 	if err := f.fs.see(Op{Kind: Write, Path: f.path, Offset: off, Data: p}); err != nil {
 		return 0, err
 	}
-	return f.os.WriteAt(p, off)
+	n, err := f.os.WriteAt(p, off)
+	return n, f.fs.noted(err)
 }
 
 // Truncate sets the size.
@@ -273,7 +286,7 @@ func (f *FS) Mkdir(path string) error {
 	if err := f.see(Op{Kind: Mkdir, Path: path}); err != nil {
 		return err
 	}
-	return os.MkdirAll(path, 0o755)
+	return f.noted(os.MkdirAll(path, 0o755))
 }
 
 // SyncDir makes the names in a directory durable.

@@ -28,6 +28,7 @@ type HealthReport struct {
 	Leaderless      []string            `json:"leaderless"`
 	UnderMinISR     []string            `json:"under_min_isr"`
 	UnderReplicated []string            `json:"under_replicated"`
+	ReadOnly        []string            `json:"read_only,omitempty"` // their leaders cannot write
 
 	SafeToStop bool           `json:"safe_to_stop"`
 	Checks     []health.Check `json:"checks"`
@@ -141,6 +142,7 @@ func summarizeHealth(status health.Report) HealthReport {
 		byState[f.State] = append(byState[f.State], fmt.Sprintf("%s-%d", f.Topic, f.Partition))
 	}
 	r.Leaderless = byState[health.Leaderless]
+	r.ReadOnly = byState[health.ReadOnly]
 	r.UnderMinISR = byState[health.UnderMinISR]
 	r.UnderReplicated = byState[health.UnderReplicated]
 	return r
@@ -178,6 +180,9 @@ func (r HealthReport) table(unknown, all bool) *textfmt.Table {
 		t.Add(label, text)
 	}
 	addPartitions("LEADERLESS", r.Leaderless, r.Hidden[health.Leaderless])
+	if hidden := r.Hidden[health.ReadOnly]; len(r.ReadOnly)+hidden > 0 {
+		addPartitions("READ-ONLY", r.ReadOnly, hidden)
+	}
 	addPartitions("UNDER-MIN-ISR", r.UnderMinISR, r.Hidden[health.UnderMinISR])
 	addPartitions("UNDER-REPLICATED", r.UnderReplicated, r.Hidden[health.UnderReplicated])
 	for _, c := range r.Checks {

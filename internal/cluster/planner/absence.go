@@ -148,7 +148,7 @@ func (c *cluster) explainWaits() {
 func (c *cluster) explainAbsence(b *broker) Blocked {
 	out := Blocked{Broker: b.ID, Reason: DeadBroker, Why: fmt.Sprintf("broker %d is absent", b.ID)}
 	if b.live {
-		out.Reason, out.Why = FailedDisk, fmt.Sprintf("broker %d has lost a log directory", b.ID)
+		out.Reason, out.Why = FailedDisk, fmt.Sprintf("broker %d has lost a log directory, or cannot write to it", b.ID)
 	}
 	switch {
 	case c.Mode == Off:

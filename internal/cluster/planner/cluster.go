@@ -6,6 +6,7 @@ import (
 
 	"github.com/google/uuid"
 
+	"varve/internal/cluster/unwritable"
 	"varve/internal/config"
 	"varve/metadata"
 )
@@ -41,6 +42,7 @@ type broker struct {
 	live        bool
 	count       [roles]int // without deleted topics
 	slots       slots
+	unwritable  unwritable.Set // of all brokers
 
 	// These count replicas in the image: all, those whose partition has a leader, and those of the
 	// latter that are in a failed directory.
@@ -96,6 +98,7 @@ func (c *cluster) broker(id metadata.BrokerID) *broker {
 	if b.Broker == nil {
 		b.Broker = &metadata.Broker{ID: id, Fenced: true}
 	}
+	b.unwritable = unwritable.In(c.Image)
 	if _, known := c.racks[b.Rack]; !known {
 		c.racks[b.Rack] = len(c.racks)
 	}
@@ -242,8 +245,12 @@ func (p *partition) movable() bool { return p.healthy && !p.topic.pinned }
 
 func (p *partition) has(b *broker) bool { return slices.Contains(p.replicas, b) }
 
-// failedOn reports whether the replica of p on b is in a log directory that b no longer has.
+// failedOn reports whether the replica of p on b is in a log directory that b no longer has or, unless
+// the topic is pinned, cannot write.
 func (p *partition) failedOn(b *broker) bool {
+	if !p.topic.pinned && b.unwritable.HasReplica(p.state, b.Broker) {
+		return true
+	}
 	i := slices.Index(p.state.Replicas, b.ID)
 	return i >= 0 && p.state.Dirs[i] != uuid.Nil && !slices.Contains(b.Dirs, p.state.Dirs[i])
 }
@@ -267,6 +274,9 @@ func (c *cluster) brokersThat(f func(*broker) bool) []*broker {
 func (b *broker) stays() bool { return b.live && !b.Draining }
 
 // receives reports whether b can get a new replica.
-func (b *broker) receives() bool { return b.live && b.AcceptsReplicas() && !b.slots.jammed }
+func (b *broker) receives() bool {
+	return b.live && b.AcceptsReplicas() && !b.slots.jammed && (len(b.unwritable) == 0 ||
+		slices.ContainsFunc(b.Dirs, func(d metadata.DirID) bool { return !b.unwritable.HasDir(b.Broker, d) }))
+}
 
 func (c *cluster) block(b Blocked) { c.result.Blocked = append(c.result.Blocked, b) }

@@ -81,6 +81,9 @@ func (s *Store) remove(ctx context.Context, id metadata.BrokerID, byController b
 		if _, err := saveDraining(ctx, tx, id, false); err != nil {
 			return false, err
 		}
+		if err := saveUnwritable(ctx, tx, id, nil); err != nil {
+			return false, err
+		}
 		_, err = tx.Exec(ctx, `DELETE FROM broker WHERE broker_id = $1`, id)
 		return true, err
 	})

@@ -29,11 +29,15 @@ func (s *Store) TakeOver(ctx context.Context, offline []*metadata.Partition, der
 		if err != nil {
 			return false, err
 		}
+		set, err := readUnwritable(ctx, tx)
+		if err != nil {
+			return false, err
+		}
 
 		elected = nil
 		for turn, p := range locked {
 			if next := fromBucket(p, brokers, turn); next != p {
-				elected = append(elected, next)
+				elected = append(elected, set.RebuildElsewhere(next, brokers))
 			}
 		}
 		if err := image.SavePartitions(ctx, tx, elected); err != nil || len(elected) == 0 {

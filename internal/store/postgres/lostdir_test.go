@@ -95,7 +95,7 @@ func TestAStuckDirectoryIsGivenUp(t *testing.T) {
 	})
 
 	im := snapshot(t, m.store)
-	if p := im.Topics[id].Partitions[1]; p.Leader != 2 || len(p.ISR) != 2 {
+	if p := im.Topics[id].Partitions[1]; p.Leader != 2 || !slices.Equal(p.ISR, ids{2}) {
 		t.Errorf("what it follows: %+v", p)
 	}
 	if p := im.Topics[id].Partitions[2]; p.Leader != 1 {

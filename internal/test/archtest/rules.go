@@ -21,7 +21,7 @@ var layers = [][]string{
 	{"internal/store", "internal/inventory/", "internal/bucket", "internal/protocol", "internal/auth"},
 	// What storage may know of the features: their values, and the parsers of schemas.
 	{"internal/table", "internal/table/iceberg", "internal/table/source", "internal/share/sharestate",
-		"internal/registry/", "internal/registry/changelog/logstore"},
+		"internal/registry/", "internal/registry/changelog/logstore", "internal/cluster/unwritable"},
 	{"internal/bucket/drain"},
 	{"commitlog", "metadata", "internal/inventory"},
 	{"commitlog/record", "internal/config", "internal/bucket/cost", "migrations", "testdata/flights"},
