@@ -45,6 +45,10 @@ const (
 func (b *broker) drain(ctx context.Context, ship func() drain.Results) error {
 	// Until Postgres responds, any in-sync replica may be the last.
 	left := b.inSyncHere(b.publisher.Image())
+	if err := b.publisher.Image().CheckLevel(feature.Takeover); err != nil && b.led() > 0 {
+		b.log.Warn("no other broker will take this one's partitions over from the bucket", "error", err,
+			"hint", "without this disk they stay offline until the upgrade, or an unclean election")
+	}
 	causes, logged := drain.Results{}, time.Now()
 	for pause := settlePoll; ; pause = min(2*pause, maxDrainPause) {
 		shipped := ship()

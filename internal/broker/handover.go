@@ -75,7 +75,8 @@ func (b *broker) awaitFollowers(ctx context.Context) {
 		stays := func(id metadata.BrokerID) bool { return id != b.self() && im.Live(id) }
 		maps.DeleteFunc(ends, func(p *replica.Partition, end int64) bool {
 			s := im.Partition(p.Key())
-			return s == nil || !p.Leading() || !slices.ContainsFunc(s.ISR, stays) || p.Offsets().HighWatermark >= end
+			return s == nil || !p.Leading() || p.Offsets().HighWatermark >= end ||
+				!slices.ContainsFunc(slices.Concat(s.ISR, s.ELR), stays)
 		})
 		if len(ends) == 0 {
 			return

@@ -82,7 +82,7 @@ func TestJudge(t *testing.T) {
 			p.ISR = ids(1)
 			p.Recovery = metadata.Recovering
 		},
-			UnderMinISR, []string{"broker 1 rebuilds the partition from the bucket after an unclean election",
+			UnderMinISR, []string{"broker 1 rebuilds the partition from the bucket",
 				"broker 2 is live and not in sync: it is catching up with broker 1, or cannot reach it (see its log)",
 				"broker 3 is live and not in sync: it is catching up with broker 1, or cannot reach it (see its log)"},
 			[3]int{0, 1, 1}},

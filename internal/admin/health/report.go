@@ -351,7 +351,7 @@ func (s State) whyLeaderless(p *metadata.Partition) []string {
 func (s State) whyMissing(p *metadata.Partition) []string {
 	var why []string
 	if p.Recovery == metadata.Recovering {
-		why = append(why, fmt.Sprintf("broker %d rebuilds the partition from the bucket after an unclean election",
+		why = append(why, fmt.Sprintf("broker %d rebuilds the partition from the bucket",
 			p.Leader))
 	}
 

@@ -2,6 +2,7 @@ package takeover_test
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -13,6 +14,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kversion"
 
+	"varve/internal/broker"
+	"varve/internal/config"
+	"varve/internal/config/configfile"
 	"varve/internal/test/testcluster"
 	"varve/internal/test/testenv"
 	"varve/internal/test/testshare"
@@ -229,4 +233,41 @@ func TestABrokerThatReturnsLateRemovesWhatWasTakenOver(t *testing.T) {
 	if strays, _ := filepath.Glob(filepath.Join(c.LogDir(1), "*-stray")); len(strays) > 0 {
 		t.Errorf("%v would fill the disk, and hold up erasures", strays)
 	}
+}
+
+func TestAStopDuringTheStartDoesNotVouchForTheDisk(t *testing.T) {
+	c := start(t)
+	c.create("events", 1, 1)
+	c.produce(c.client(), "events", "a")
+	c.StopAll(t)
+	set, err := configfile.SettingsInFile(c.ConfigFile(1))
+	c.check(err)
+	settings, err := config.NewBroker(set)
+	c.check(err)
+	stopped, stop := context.WithCancel(c.ctx)
+	stop()
+	for _, want := range []error{broker.ErrDiskNeeded, broker.ErrCanceled} {
+		if _, err := broker.Start(stopped, broker.Config{Settings: settings}); !errors.Is(err, want) {
+			t.Errorf("%v, want %v", err, want)
+		}
+		c.wipe(1)
+	}
+}
+
+// The frozen broker stands for a machine that is gone, which nobody has noticed yet.
+func TestNothingIsHandedToABrokerThatHasJustDied(t *testing.T) {
+	testenv.All(t)
+	t.Parallel()
+	ctx, cancel := context.WithTimeout(t.Context(), 5*patience) // also for building the binary
+	defer cancel()
+	c := cluster{testcluster.New(t, testcluster.Brokers(2)), t, ctx}
+	c.create("events", 2, 2)
+	c.produce(c.client(), "events", "a", "b")
+	c.Broker(2).Pause(t)
+	c.Broker(1).Stop(t)
+	c.Broker(2).Kill(t)
+	c.wipe(1, 2)
+	c.StartAll(t)
+	c.awaitLeadersWithoutLoss()
+	c.expect(c.reader("events"), "a", "b")
 }
