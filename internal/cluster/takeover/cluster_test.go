@@ -17,7 +17,7 @@ import (
 	"varve/internal/test/testpg"
 )
 
-func TestMain(m *testing.M) { os.Exit(testpg.Main(m).Run()) }
+func TestMain(m *testing.M) { testcluster.Main(testpg.Main(m)) }
 
 const patience = 2 * time.Minute
 
