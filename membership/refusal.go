@@ -47,6 +47,7 @@ func (p *Publisher) refuse(err error) {
 	p.metrics.regressed.Set(1)
 	if !p.refused.Swap(true) {
 		p.logger.Error("ALARM: metadata database refused", "error", err,
-			"hint", "this broker goes on with what it knew; bring the newer copy of the database back")
+			"hint", "this broker goes on with what it knew; bring the newer copy of the database back, or stop "+
+				"all brokers and run `varve restore`")
 	}
 }

@@ -59,8 +59,8 @@ func (s *Service) GroupOffsets(ctx context.Context, who Caller, req OffsetsReque
 	if s.Store == nil {
 		return then, nil
 	}
-	cluster, err := s.Store.ClusterID(ctx)
-	then.Cluster = base64.RawURLEncoding.EncodeToString(cluster[:])
+	owner, err := buckets.OwnerOf(ctx, s.Store)
+	then.Cluster = base64.RawURLEncoding.EncodeToString(owner.Cluster[:])
 	return then, err
 }
 

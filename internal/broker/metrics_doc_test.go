@@ -90,6 +90,7 @@ func TestMetricsDoc(t *testing.T) {
 	}
 
 	r := &recorder{Registry: prometheus.NewRegistry()}
+	newWaitingGauge(r)
 	ctx, stop := context.WithCancel(t.Context())
 	defer stop()
 	err = RunBroker(ctx, cfg, slog.New(slog.DiscardHandler), r, nil, &httpapi.Guard{}, nil, func(net.Addr) { stop() })

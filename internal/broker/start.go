@@ -49,7 +49,8 @@ type Broker struct {
 }
 
 // Start returns when the broker serves Kafka clients and HTTP. It waits for a Postgres that is
-// away. The broker runs until ctx ends, Stop is called, or it fails. After an error nothing runs.
+// away or has to be restored. The broker runs until ctx ends, Stop is called, or it fails.
+// After an error nothing runs.
 func Start(ctx context.Context, cfg Config) (*Broker, error) {
 	b := &Broker{metrics: prometheus.NewRegistry(), hurry: make(chan struct{}, 1), done: make(chan struct{})}
 	if cfg.Jobs != nil {
@@ -148,6 +149,9 @@ func (b *Broker) run(ctx context.Context, cfg Config, ready chan<- struct{}) (er
 	// A load balancer sends no more clients to a broker that has begun to stop.
 	defer context.AfterFunc(ctx, func() { web.Ready.Store(false) })()
 
+	if err := newPreflight(cfg.Settings, log).run(ctx, b.metrics, web.Waiting.Store); err != nil {
+		return UnlessCanceled(ctx, log, err)
+	}
 	if cfg.Migrate {
 		err := withPostgres(ctx, log, func() error {
 			_, err := postgres.Migrate(ctx, cfg.Settings.MetadataURL, "up", log)

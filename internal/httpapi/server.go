@@ -42,6 +42,8 @@ type server struct {
 	Ready  atomic.Bool
 	guard  *Guard
 	Server *http.Server
+	// Waiting is what the start waits for, with the remedy. It may hold nil.
+	Waiting atomic.Pointer[string]
 	// wasSynced is true once /syncz has passed.
 	wasSynced atomic.Bool
 	// limit is how many connections there may be at a time.
@@ -59,7 +61,7 @@ func NewServer(reg *prometheus.Registry, d *Guard, log *slog.Logger) *server {
 	mux.HandleFunc("/livez", func(w http.ResponseWriter, _ *http.Request) { fmt.Fprintln(w, "ok") })
 	mux.HandleFunc("/readyz", func(w http.ResponseWriter, _ *http.Request) {
 		if !h.Ready.Load() {
-			http.Error(w, "not serving Kafka clients yet", http.StatusServiceUnavailable)
+			h.serveUnready(w)
 			return
 		}
 		fmt.Fprintln(w, "ok")
@@ -174,4 +176,12 @@ func serveOnceMade(handler *http.Handler, w http.ResponseWriter, r *http.Request
 		return
 	}
 	(*handler).ServeHTTP(w, r)
+}
+
+func (h *server) serveUnready(w http.ResponseWriter) {
+	reason := "not serving Kafka clients yet"
+	if waiting := h.Waiting.Load(); waiting != nil {
+		reason = *waiting
+	}
+	http.Error(w, reason, http.StatusServiceUnavailable)
 }

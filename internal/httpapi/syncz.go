@@ -10,7 +10,7 @@ import (
 // answer names no topic.
 func (h *server) serveSyncz(w http.ResponseWriter, _ *http.Request) {
 	if !h.Ready.Load() {
-		http.Error(w, "not serving Kafka clients yet", http.StatusServiceUnavailable)
+		h.serveUnready(w)
 		return
 	}
 

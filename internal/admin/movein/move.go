@@ -9,6 +9,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"varve/internal/bucket/buckets"
 	"varve/internal/client/aclprobe"
 	"varve/internal/config"
 	"varve/internal/store/postgres"
@@ -62,10 +63,7 @@ func (m *Move) Run(ctx context.Context) (err error) {
 	if m.Discard {
 		return m.discard(ctx)
 	}
-	if m.owner.Cluster, err = m.Store.ClusterID(ctx); err != nil {
-		return err
-	}
-	if m.owner.Restore, err = m.Store.RestoreID(ctx); err != nil {
+	if m.owner, err = buckets.OwnerOf(ctx, m.Store); err != nil {
 		return err
 	}
 

@@ -26,8 +26,9 @@ func CheckOwner(ctx context.Context, store *postgres.Store, bucket tiering.Bucke
 
 // OwnerOf returns the cluster whose metadata is in store, as its bucket names it.
 func OwnerOf(ctx context.Context, store *postgres.Store) (owner tiering.Owner, err error) {
-	if owner.Cluster, err = store.ClusterID(ctx); err == nil {
-		owner.Restore, err = store.RestoreID(ctx)
+	// RestoreID refuses an empty database, in which ClusterID would create a cluster and so prevent a restore.
+	if owner.Restore, err = store.RestoreID(ctx); err == nil {
+		owner.Cluster, err = store.ClusterID(ctx)
 	}
 	return owner, err
 }

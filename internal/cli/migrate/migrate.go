@@ -33,7 +33,7 @@ func Command() *cobra.Command {
 				return err
 			}
 
-			version, err := postgres.Migrate(cmd.Context(), url, args[0], logging.NewStderr())
+			version, err := postgres.Migrate(cmd.Context(), url, args[0], logging.NewWriter(cmd.ErrOrStderr()))
 			if err != nil {
 				return configfile.WrapMetadataError(err)
 			}

@@ -32,8 +32,13 @@ func Examine(ctx context.Context, url string) (*Server, error) {
 // Several at once are serialised by a lock in the database. A migration that was interrupted is
 // taken up again: each is one transaction, so it has happened or it has not. While somebody else
 // holds a table that it changes, pg_dump for example, it tries again and again, and tells log,
-// which may be nil.
+// which may be nil. A change waits for a running restore, which needs the schema of its backup.
 func Migrate(ctx context.Context, url, direction string, log *slog.Logger) (version int, err error) {
+	if direction != "version" {
+		if err := restore.AwaitUnlocked(ctx, url, log); err != nil {
+			return 0, err
+		}
+	}
 	return schema.Migrate(ctx, url, direction, log)
 }
 

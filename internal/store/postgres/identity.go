@@ -16,6 +16,14 @@ func ReadClusterID(ctx context.Context, url string) (id uuid.UUID, running bool,
 	return restore.ReadClusterID(ctx, url)
 }
 
+// An Identity says which cluster a database has.
+type Identity = restore.Identity
+
+// ReadIdentity returns that of the database at url. It changes nothing, and works with any release's schema or none.
+func ReadIdentity(ctx context.Context, url string) (Identity, error) {
+	return restore.ReadIdentity(ctx, url)
+}
+
 // SameDatabase reports whether two URLs name the same server, database, user and schema. It opens no connection.
 func SameDatabase(url1, url2 string) bool {
 	a, errA := pgconn.ParseConfig(url1)

@@ -3,11 +3,15 @@ package restore
 import (
 	"context"
 	"errors"
+	"log/slog"
+	"time"
 
 	"github.com/google/uuid"
 	"github.com/jackc/pgx/v5"
 
+	"varve/internal/base/wait"
 	"varve/internal/store/db"
+	"varve/internal/store/schema"
 )
 
 // ReadClusterID returns the id of the cluster in the database at url, or uuid.Nil if it has none, and whether a broker
@@ -26,4 +30,62 @@ func ReadClusterID(ctx context.Context, url string) (id uuid.UUID, running bool,
 		return err
 	})
 	return id, running, err
+}
+
+// An Identity says which cluster a database has. The zero value is that of an empty one, with or without tables.
+type Identity struct {
+	Cluster   uuid.UUID
+	Restore   uuid.UUID // as Store.RestoreID
+	Restoring bool      // a restore is running, or has failed; the ids mean nothing then
+}
+
+// ReadIdentity returns that of the database at url. It changes nothing, and works with any release's schema.
+func ReadIdentity(ctx context.Context, url string) (id Identity, err error) {
+	err = inLongTransaction(ctx, url, db.ConnectOp, func(tx pgx.Tx) error {
+		// This runs before a pooler in transaction mode is refused, so it prepares no statement.
+		const mode = pgx.QueryExecModeSimpleProtocol
+		var tables, readable bool
+		err := tx.QueryRow(ctx, `SELECT EXISTS (`+restoreLockHolder+`),
+			to_regclass('schema_applied') IS NOT NULL AND to_regclass('cluster') IS NOT NULL,
+			has_table_privilege(to_regclass('cluster'), 'SELECT') IS TRUE`, mode).
+			Scan(&id.Restoring, &tables, &readable)
+		if err != nil || id.Restoring || !tables {
+			return err
+		}
+		if !readable { // CheckPrivileges names the GRANT
+			if err := schema.CheckPrivileges(ctx, tx); err != nil {
+				return err
+			}
+		}
+
+		var restore uuid.NullUUID
+		err = tx.QueryRow(ctx, `SELECT cluster_id, to_jsonb(c) ->> 'restore_id' FROM cluster AS c`, mode).
+			Scan(&id.Cluster, &restore)
+		if errors.Is(err, pgx.ErrNoRows) {
+			return nil
+		}
+		id.Restore, id.Restoring = restore.UUID, restore.UUID == unfinishedRestore || restore.UUID == unfinishedJoin
+		return err
+	})
+	return id, err
+}
+
+// AwaitUnlocked returns when no restore holds LockRestore in the database at url. log may be nil.
+func AwaitUnlocked(ctx context.Context, url string, log *slog.Logger) error {
+	for first := true; ; first = false {
+		var locked bool
+		err := inLongTransaction(ctx, url, db.ConnectOp, func(tx pgx.Tx) error {
+			return tx.QueryRow(ctx, `SELECT EXISTS (`+restoreLockHolder+`)`, pgx.QueryExecModeSimpleProtocol).
+				Scan(&locked)
+		})
+		if err != nil || !locked {
+			return err
+		}
+		if first && log != nil {
+			log.Info("waiting for `varve restore` to end")
+		}
+		if !wait.Sleep(ctx, time.Second) {
+			return ctx.Err()
+		}
+	}
 }

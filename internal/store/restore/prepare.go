@@ -46,6 +46,11 @@ var (
 // a schema of its own.
 const restoreLock = `hashtextextended('varve restore ' || coalesce(current_schema(), ''), 0)`
 
+// restoreLockHolder selects the session that holds restoreLock.
+const restoreLockHolder = `SELECT pid FROM pg_locks WHERE locktype = 'advisory' AND granted
+	AND database = (SELECT oid FROM pg_database WHERE datname = current_database())
+	AND classid::bigint << 32 | objid::bigint = ` + restoreLock
+
 // LockRestore keeps other restores away from the database at url until unlock is called, or the
 // process ends. It fails if another one is at work there.
 //
@@ -88,9 +93,7 @@ func takeRestoreLock(ctx context.Context, session *pgx.Conn) error {
 	// Postgres may keep the session of a machine that has died for hours.
 	remedy := "wait for its end"
 	var pid int
-	err = session.QueryRow(ctx, `SELECT pid FROM pg_locks WHERE locktype = 'advisory' AND granted
-		AND database = (SELECT oid FROM pg_database WHERE datname = current_database())
-		AND classid::bigint << 32 | objid::bigint = `+restoreLock).Scan(&pid)
+	err = session.QueryRow(ctx, restoreLockHolder).Scan(&pid)
 	if err == nil {
 		remedy += fmt.Sprintf(". If its machine is gone, run SELECT pg_terminate_backend(%d) in Postgres", pid)
 	}
@@ -215,6 +218,10 @@ func (s *Store) RestoreID(ctx context.Context) (uuid.UUID, error) {
 	err := s.db.Update(ctx, db.BrokerOp("restore id"), func(ctx context.Context, tx pgx.Tx) error {
 		return tx.QueryRow(ctx, `SELECT restore_id FROM cluster`).Scan(&id)
 	})
+	if errors.Is(err, pgx.ErrNoRows) {
+		err = fmt.Errorf("the metadata database has no cluster: run `varve restore` if it was lost, or else start a "+
+			"broker (%w)", err)
+	}
 	if err == nil && (id.UUID == unfinishedRestore || id.UUID == unfinishedJoin) {
 		err = ErrUnfinishedRestore
 	}

@@ -1,0 +1,205 @@
+package broker
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/google/uuid"
+	"github.com/prometheus/client_golang/prometheus"
+
+	"varve/commitlog"
+	"varve/internal/base/wait"
+	"varve/internal/bucket"
+	"varve/internal/bucket/buckets"
+	"varve/internal/bucket/objstore"
+	"varve/internal/config"
+	"varve/internal/store/postgres"
+)
+
+// Why a broker waits. The health checks show these texts without a login.
+const (
+	waitEmpty = "the metadata database is empty, but the bucket belongs to a cluster: run `varve restore` with this " +
+		"broker's configuration (add --disks-lost if no broker has its logs), or correct varve.metadata.url. A new " +
+		"cluster needs a varve.bucket.url of its own"
+	waitBucket = "the metadata database is empty although there was a cluster, and the bucket is unreachable: run " +
+		"`varve restore` when it is back, or correct varve.metadata.url"
+	waitRestoring = "`varve restore` has not ended in the metadata database: wait for it, or repeat it"
+	waitJoin      = "the metadata database was empty, and has been filled without a restore: run `varve restore " +
+		"--join` if it is a backup of Postgres, or restart this broker if it is the original"
+)
+
+// errCheckAgain says that a preflight check has no result yet.
+var errCheckAgain = errors.New("the database or the bucket has to be read again")
+
+// A preflight compares database, bucket and log directories before the broker writes to any of them.
+type preflight struct {
+	cfg     *config.Broker
+	log     *slog.Logger
+	bucket  *bucket.Handle // nil: none
+	usedDir string         // a log directory that a broker has used; empty: all are new
+
+	unreachableSince time.Time // of the bucket
+	lost             bool      // the database was empty although there was a cluster
+	lostOwner        string    // of the bucket then; empty: unknown
+}
+
+func newPreflight(cfg *config.Broker, log *slog.Logger) *preflight {
+	p := &preflight{cfg: cfg, log: log}
+	if cfg.BucketURL != "" {
+		p.bucket = bucket.New(buckets.Config(cfg.BucketURL, cfg.BucketSourceURL)).ReadOnly()
+	}
+	isUsed := func(path string) bool {
+		_, ok, _ := commitlog.ReadNodeID(path) // openDirs reports a failed disk
+		return ok
+	}
+	if i := slices.IndexFunc(cfg.LogDirs, isUsed); i >= 0 {
+		p.usedDir = cfg.LogDirs[i]
+	}
+	return p
+}
+
+func newWaitingGauge(reg prometheus.Registerer) prometheus.Gauge {
+	g := prometheus.NewGauge(prometheus.GaugeOpts{Name: "varve_broker_waiting_for_restore",
+		Help: "1 while the broker does not start because its metadata database has to be restored."})
+	reg.MustRegister(g)
+	return g
+}
+
+// run returns nil when the broker may start. Until then it tells show why not; the last call has nil.
+func (p *preflight) run(ctx context.Context, reg prometheus.Registerer, show func(reason *string)) error {
+	waiting := newWaitingGauge(reg)
+	defer waiting.Set(0)
+	defer show(nil)
+
+	var shown string
+	var logged time.Time
+	for {
+		reason, err := p.check(ctx)
+		switch {
+		case errors.Is(err, errCheckAgain):
+		case reason == "" && (err == nil || shown == ""):
+			return err
+		default:
+			// Errors do not end a wait: the operator may be recreating the database, or granting its permissions.
+			if reason = cmp.Or(reason, shown); reason != shown || time.Since(logged) >= postgresReminder {
+				shown, logged = reason, time.Now()
+				waiting.Set(1)
+				show(&reason)
+				p.log.Error("waiting for a restore", "bucket_owner", p.lostOwner, "error", err, "hint", reason)
+			}
+		}
+		if !wait.Sleep(ctx, postgresRetry) {
+			return ctx.Err()
+		}
+	}
+}
+
+// check returns why the broker has to wait, if it has to. An error beside a reason is its detail.
+func (p *preflight) check(ctx context.Context) (reason string, err error) {
+	db, err := p.readDatabase(ctx)
+	self := objstore.Owner{Cluster: db.Cluster, Restore: db.Restore}
+	switch {
+	case err != nil:
+		return "", err
+	case db.Restoring:
+		return waitRestoring, nil
+	case db.Cluster == uuid.Nil:
+		return p.checkEmpty(ctx)
+	case p.isUnrestored(self):
+		return waitJoin, nil
+	case p.usedDir == "":
+		// claimBucket would refuse too, but only after the new directories have got this cluster's id.
+		if owner, _ := p.readOwner(ctx); owner != "" && owner != self.String() {
+			return "", fmt.Errorf("varve.bucket.url: %w", &objstore.OwnerError{Owner: owner, Self: self.String()})
+		}
+	}
+	return "", nil
+}
+
+// isUnrestored reports whether the lost cluster is back without a new restore, as from a dump that awaits --join.
+func (p *preflight) isUnrestored(db objstore.Owner) bool {
+	same := p.lostOwner == "" || strings.HasPrefix(p.lostOwner, db.Cluster.String())
+	return p.lost && same && (db.Restore == uuid.Nil || db.String() == p.lostOwner)
+}
+
+// checkEmpty is check for a database without a cluster.
+func (p *preflight) checkEmpty(ctx context.Context) (reason string, err error) {
+	owner, err := p.readOwner(ctx)
+	switch {
+	case err != nil:
+		return p.checkUnreadable(err)
+	case owner == "" && p.usedDir != "":
+		return "", fmt.Errorf("log.dirs: %s belongs to a cluster, but the metadata database is empty and no bucket "+
+			"has that cluster: correct varve.metadata.url or varve.bucket.url, load a backup of Postgres, or empty "+
+			"the directory for a new cluster", p.usedDir)
+	case owner == "" && p.bucket != nil:
+		return "", buckets.CheckSource(ctx, p.bucket, uuid.Nil)
+	case owner == "":
+		return "", nil
+	case owner != p.lostOwner:
+		// A restore, or another broker of a new cluster, may have written the owner since the database was read.
+		if db, err := p.readDatabase(ctx); err != nil || db != (postgres.Identity{}) {
+			return "", cmp.Or(err, errCheckAgain)
+		}
+		p.lost, p.lostOwner = true, owner
+	}
+	return waitEmpty, nil
+}
+
+// checkUnreadable is checkEmpty after reading the bucket's owner has failed with cause.
+func (p *preflight) checkUnreadable(cause error) (reason string, err error) {
+	switch {
+	case errors.Is(cause, objstore.ErrNoCredentials) || !isAway(cause):
+		return "", cause
+	case p.lost || p.usedDir != "":
+		p.lost = true
+		return waitBucket, cause
+	case time.Since(p.unreachableSince) < bucketTimeout:
+		return "", errCheckAgain
+	}
+
+	// Nothing points to an earlier cluster, and a new one may start before its object store.
+	p.log.Warn("starting a new cluster without knowing whether the bucket has one", "error", cause,
+		"hint", "if it has, stop the brokers, empty their log.dirs, recreate the database, and run `varve restore`")
+	return "", nil
+}
+
+func (p *preflight) readDatabase(ctx context.Context) (db postgres.Identity, err error) {
+	err = withPostgres(ctx, p.log, func() error {
+		db, err = postgres.ReadIdentity(ctx, p.cfg.MetadataURL)
+		return err
+	})
+	return db, err
+}
+
+// readOwner returns the text of the bucket's owner object, which is empty if there is no object or no bucket.
+func (p *preflight) readOwner(ctx context.Context) (string, error) {
+	if p.bucket == nil {
+		return "", nil
+	}
+	began := time.Now()
+	ctx, cancel := context.WithTimeout(ctx, bucketTimeout)
+	defer cancel()
+	err := p.bucket.Connect(ctx)
+	if err == nil {
+		err = objstore.ProveOwner(ctx, p.bucket, objstore.Owner{})
+		if other, owned := errors.AsType[*objstore.OwnerError](err); owned {
+			return other.Owner, nil
+		}
+		if err == nil {
+			return "", nil
+		}
+		err = fmt.Errorf("varve.bucket.url: %w", err)
+	}
+	p.unreachableSince = cmp.Or(p.unreachableSince, began)
+	if ctx.Err() != nil && !isAway(err) {
+		err = fmt.Errorf("%w: %w", err, objstore.ErrUnavailable)
+	}
+	return "", buckets.Explain(err)
+}
