@@ -71,7 +71,8 @@ func (d *drainer) ship(ctx context.Context) drain.Results {
 		}
 	}
 	for tp, r := range results {
-		if has := d.state.Coverages.Get(tp); r.Err == nil && (has.BeforeGap().To < has.To || d.trimmer.HasLastCopy(tp)) {
+		has := d.state.Coverages.Get(tp)
+		if r.Err == nil && (has.BeforeGap().To < has.To || d.trimmer.HasLastCopy(tp)) {
 			r.Err, r.Permanent = errDamagedHistory, true
 			results[tp] = r
 		}

@@ -37,7 +37,8 @@ func (c cluster) load(topic string) (end func() map[string]bool) {
 			defer warm()
 			for i := 0; ctx.Err() == nil; i++ {
 				value := fmt.Sprint(writer, "/", i)
-				if clients[writer%2].ProduceSync(ctx, &kgo.Record{Topic: topic, Value: []byte(value)}).FirstErr() == nil {
+				record := &kgo.Record{Topic: topic, Value: []byte(value)}
+				if clients[writer%2].ProduceSync(ctx, record).FirstErr() == nil {
 					mu.Lock()
 					acked[value] = true
 					mu.Unlock()

@@ -11,7 +11,6 @@ import (
 	"github.com/google/uuid"
 
 	"varve/internal/base/jobs"
-	"varve/internal/cluster/unwritable"
 	"varve/internal/config/feature"
 	"varve/metadata"
 )
@@ -26,8 +25,7 @@ const (
 
 // Store is what the job needs of Postgres. internal/store/cluster documents it.
 type Store interface {
-	TakeOver(ctx context.Context, offline []*metadata.Partition, derived metadata.TopicID,
-		avoid ...metadata.BrokerID) (int, error)
+	TakeOver(ctx context.Context, offline []*metadata.Partition, derived metadata.TopicID) (int, error)
 }
 
 // Config of the job. All fields are required.
@@ -80,14 +78,8 @@ func (w *watcher) runOnce(ctx context.Context) error {
 	if t := w.image.ByName[metadata.OffsetsTopic]; t.IsInternal() {
 		derived = t.ID
 	}
-	var full []metadata.BrokerID // a leader that rebuilds has nobody to yield to
-	for id, b := range w.image.Brokers {
-		if len(unwritable.In(w.image).Dirs(b)) >= len(b.Dirs) {
-			full = append(full, id)
-		}
-	}
 	for some := range slices.Chunk(due, maxElections) {
-		elected, err := w.Store.TakeOver(ctx, some, derived, full...)
+		elected, err := w.Store.TakeOver(ctx, some, derived)
 		if err != nil {
 			return err
 		}

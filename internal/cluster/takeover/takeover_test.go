@@ -15,8 +15,7 @@ import (
 
 type countingStore struct{ calls int }
 
-func (s *countingStore) TakeOver(context.Context, []*metadata.Partition, metadata.TopicID,
-	...metadata.BrokerID) (int, error) {
+func (s *countingStore) TakeOver(context.Context, []*metadata.Partition, metadata.TopicID) (int, error) {
 	s.calls++
 	return 0, nil
 }

@@ -164,8 +164,8 @@ func (s *Store) FinalOffsets(ctx context.Context, leader metadata.BrokerID) (all
 
 func finalOffsets(ctx context.Context, q db.Querier, leader metadata.BrokerID) (map[metadata.TopicPartition]int64,
 	error) {
-	return byPartition[int64](ctx, q,
-		`SELECT topic_id, partition, final_offset FROM partition WHERE leader = $1 AND final_offset IS NOT NULL`, leader)
+	return byPartition[int64](ctx, q, `SELECT topic_id, partition, final_offset FROM partition
+		WHERE leader = $1 AND final_offset IS NOT NULL`, leader)
 }
 
 // byPartition runs a query for topic id, partition and a value.

@@ -14,18 +14,13 @@ import (
 )
 
 // TakeOver elects leaders that go on from the bucket, for those of offline that still have no leader and have a
-// final offset. The topic derived needs none: Postgres has its content. The brokers to avoid count as absent.
-// It returns how many leaders it has elected.
-func (s *Store) TakeOver(ctx context.Context, offline []*metadata.Partition, derived metadata.TopicID,
-	avoid ...metadata.BrokerID) (int, error) {
+// final offset. The topic derived needs none: Postgres has its content. It returns how many it has elected.
+func (s *Store) TakeOver(ctx context.Context, offline []*metadata.Partition, derived metadata.TopicID) (int, error) {
 	var elected []*metadata.Partition
-	err := s.db.Change(ctx, db.AdminOp("take over from the bucket"), func(ctx context.Context, tx pgx.Tx) (bool, error) {
+	err := s.db.Change(ctx, db.AdminOp("take partitions over"), func(ctx context.Context, tx pgx.Tx) (bool, error) {
 		brokers, err := image.ReadBrokers(ctx, tx, `FOR SHARE`)
 		if err != nil {
 			return false, err
-		}
-		for _, id := range avoid {
-			delete(brokers, id)
 		}
 		topics, indexes := keysOf(offline)
 		locked, err := image.LockPartitions(ctx, tx, `WHERE `+inKeys+` AND leader = -1
@@ -129,7 +124,7 @@ func (s *Store) ReachesFinalOffset(ctx context.Context, tp metadata.TopicPartiti
 	}
 	s.db.Logger.Error("the bucket lacks records that a stopping broker had shipped", "topic", topic,
 		"partition", tp.Partition, "first_offset", end, "end_offset", *final,
-		"hint", "the partition stays offline: put the tail objects or the old log back if you can, then elect uncleanly")
+		"hint", "it stays offline: put the tail objects or the old log back if you can, then elect uncleanly")
 	return false, fmt.Errorf("the bucket ends at offset %d, before the final offset %d", end, *final)
 }
 
