@@ -53,10 +53,28 @@ groups:
           summary: Postgres has lost changes that {{ $labels.instance }} has seen.
           runbook: docs/runbooks.md#varve_metadata_regressed
 
-      # A broker drops only segments that the bucket has. If there are none, the first sign is a write that fails.
+      - alert: VarveWaitingForRestore
+        expr: varve_broker_waiting_for_restore == 1
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: "{{ $labels.instance }} has found an empty database, and waits for varve restore."
+          runbook: docs/runbooks.md#waiting-for-a-restore
+
+      - alert: VarveDiskFull
+        expr: varve_log_dirs_unwritable{reason="full"} > 0
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: "{{ $labels.instance }} has log directories that are too full to write: {{ $value }}."
+          runbook: docs/runbooks.md#log-directory-nearly-full-and-nothing-is-left-to-drop
+
+      # Dropping local copies early is normal on a small disk. It is a fault if that does not free enough.
       - alert: VarveDiskNearlyFull
         expr: >-
-          increase(varve_tier_local_relieved_bytes_total[30m]) > 0
+          min_over_time(varve_tier_local_shortfall_bytes[5m]) > 0
           or sum without (dir) (increase(varve_commitlog_failed_writes_total[30m])) > 0
         for: 0m
         labels:
@@ -94,11 +112,12 @@ groups:
           summary: "{{ $labels.instance }} does not answer."
           runbook: docs/runbooks.md#a-broker-is-down
 
-      # Uploads come in bursts. So this compares the least lag of 15 minutes with that of the 15 minutes before.
+      # Uploads come in bursts. A busy broker always has some lag, so this wants all of the last 15 minutes to be
+      # above the peak of an earlier period.
       - alert: VarveUploadsLag
         expr: >-
           min_over_time(varve_tier_copy_lag_bytes[15m])
-          > min_over_time(varve_tier_copy_lag_bytes[15m] offset 15m)
+          > max_over_time(varve_tier_copy_lag_bytes[15m] offset 30m)
         for: 10m
         labels:
           severity: warning
@@ -126,16 +145,17 @@ groups:
           summary: The object store refuses requests of {{ $labels.instance }}.
           runbook: docs/runbooks.md#varve_tier_copy_lag_bytes
 
+      # Every broker reports it, until varve tier accept-loss.
       - alert: VarveRecordsLost
-        expr: varve_replica_lost_from_offset
+        expr: min by (job, topic, partition) (varve_replica_lost_from_offset)
         for: 0m
         labels:
           severity: warning
         annotations:
           summary: >-
-            An unclean election may have lost records of {{ $labels.topic }}-{{ $labels.partition }} from offset
+            {{ $labels.topic }}-{{ $labels.partition }} may have lost records from offset
             {{ $value | printf "%.0f" }} on.
-          runbook: docs/runbooks.md#partition-rebuilt-from-the-bucket-later-records-are-lost
+          runbook: docs/runbooks.md#records-are-lost
 
       - alert: VarveUnderReplicatedPartitions
         expr: kafka_server_replicamanager_underreplicatedpartitions > 0

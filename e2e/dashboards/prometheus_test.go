@@ -26,7 +26,7 @@ rule_files: [rules.yml]
 scrape_configs:
   - job_name: varve
     static_configs:
-      - targets: [%q, %q, %q]
+      - targets: %s
         labels: {namespace: prod, strimzi_io_cluster: shop, container: kafka}
     relabel_configs:
       - {source_labels: [__address__], target_label: pod, replacement: shop-$1}
@@ -34,13 +34,13 @@ scrape_configs:
 `
 
 // waits matches the time for which a rule waits before it fires.
-var waits = regexp.MustCompile(`(?m)^( +for:) \d+m$`)
+var waits = regexp.MustCompile(`(?m)^( +for:) (\d+)m$`)
 
 // A prometheus is the address of a running one.
 type prometheus string
 
-// startPrometheus starts one that scrapes three brokers. Its alerts fire without their waits.
-func startPrometheus(t *testing.T, c *testcluster.Cluster) prometheus {
+// startPrometheus starts one that scrapes the brokers. wait is the template that replaces each match of waits.
+func startPrometheus(t *testing.T, c *testcluster.Cluster, wait string) prometheus {
 	program, err := exec.LookPath("prometheus")
 	if err != nil {
 		t.Fatalf("%v: install Debian's package prometheus", err)
@@ -49,8 +49,14 @@ func startPrometheus(t *testing.T, c *testcluster.Cluster) prometheus {
 	must(t, err)
 
 	dir := t.TempDir()
-	must(t, os.WriteFile(filepath.Join(dir, "rules.yml"), waits.ReplaceAll(rules, []byte("$1 0m")), 0o600))
-	text := fmt.Appendf(nil, configuration, c.Broker(1).HTTP, c.Broker(2).HTTP, c.Broker(3).HTTP)
+	must(t, os.WriteFile(filepath.Join(dir, "rules.yml"), waits.ReplaceAll(rules, []byte(wait)), 0o600))
+	var targets []string
+	for _, b := range c.Brokers() {
+		targets = append(targets, b.HTTP)
+	}
+	list, err := json.Marshal(targets)
+	must(t, err)
+	text := fmt.Appendf(nil, configuration, list)
 	must(t, os.WriteFile(filepath.Join(dir, "prometheus.yml"), text, 0o600))
 
 	addr := testcluster.FreeAddress(t)
