@@ -14,7 +14,8 @@ import (
 func (s *Store) Losses(ctx context.Context) (all []Loss, err error) {
 	err = s.db.Query(ctx, db.TieringOp("list losses"), func(ctx context.Context, q db.Querier) error {
 		// refused_at stays set while a repair is retried.
-		rows, err := q.Query(ctx, `SELECT topic_id, name, partition, leader_epoch, first_offset, end_offset, cause, found_at
+		rows, err := q.Query(ctx, `SELECT topic_id, name, partition, leader_epoch, first_offset, end_offset,
+				cause, found_at
 			FROM (SELECT topic_id, partition, leader_epoch, first_offset, end_offset, cause, found_at
 					FROM partition_loss WHERE accepted_at IS NULL
 				UNION ALL SELECT topic_id, partition, -1, base_offset, end_offset, $1::text, found_at

@@ -18,7 +18,8 @@ func RecordRebuild(ctx context.Context, tx pgx.Tx, p *metadata.Partition, end in
 	var isFirstEpoch bool // all that earlier versions note of a fork
 	err := tx.QueryRow(ctx, `WITH plan AS (DELETE FROM planned_rebuild WHERE topic_id = $1 AND partition = $2
 			RETURNING may_lose)
-		SELECT (SELECT may_lose FROM plan), EXISTS (SELECT FROM topic WHERE topic_id = $1 AND first_epochs[$2 + 1] = $3)`,
+		SELECT (SELECT may_lose FROM plan),
+			EXISTS (SELECT FROM topic WHERE topic_id = $1 AND first_epochs[$2 + 1] = $3)`,
 		loss.TopicID, loss.Partition, loss.LeaderEpoch).Scan(&mayLose, &isFirstEpoch)
 	if err != nil || isFirstEpoch || mayLose != nil && !*mayLose {
 		return err
