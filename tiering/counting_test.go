@@ -81,7 +81,7 @@ func TestCounted(t *testing.T) {
 
 	got := bucketSeries(t, reg)
 	want := map[string]float64{
-		"bytes_total put": 4, "bytes_total get": 2, "errors_total get": 1, "errors_total stat": 1,
+		"bytes_total put": 4, "bytes_total get": 2, "errors_total get": 1,
 		"requests_total put": 2, "requests_total get": 1, "requests_total stat": 1, "requests_total list": 1,
 		"requests_total delete": 1,
 		"request_seconds put":   2, "request_seconds get": 1, "request_seconds stat": 1, "request_seconds list": 1,

@@ -25,7 +25,7 @@ type metrics struct {
 
 // Metered returns h with metrics of its requests by operation: put, get, stat, list, delete. Bytes
 // of a Get are those that were read. A body that breaks off is an error of its Get; ErrExists,
-// which is an answer, and a context that was cancelled are none, unless a silent store is why.
+// ErrNotFound of a read, and a context that was cancelled are none, unless a silent store is why.
 // bill gets the requests that a store charges for.
 func (h *Handle) Metered(reg prometheus.Registerer, bill func(key string, r cost.Requests)) *Handle {
 	vec := func(name, help string) *prometheus.CounterVec {
@@ -71,7 +71,9 @@ func (m *metrics) observeOptional(ctx context.Context, op string, started time.T
 // failed counts err if it is one that an operator should see.
 func (m *metrics) failed(ctx context.Context, op string, err error) {
 	cancelled := errors.Is(err, context.Canceled) && !errors.Is(context.Cause(ctx), objstore.ErrSilent)
-	if err != nil && !errors.Is(err, objstore.ErrExists) && !cancelled {
+	// Healthy brokers poll for objects that rarely exist. Readers report a missing segment themselves.
+	absent := errors.Is(err, objstore.ErrNotFound) && (op == "get" || op == "stat")
+	if err != nil && !errors.Is(err, objstore.ErrExists) && !absent && !cancelled {
 		m.errors.WithLabelValues(op).Inc()
 	}
 }
