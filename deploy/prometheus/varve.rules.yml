@@ -69,7 +69,7 @@ groups:
           severity: critical
         annotations:
           summary: "{{ $labels.instance }} has log directories that are too full to write: {{ $value }}."
-          runbook: docs/runbooks.md#log-directory-nearly-full-and-nothing-is-left-to-drop
+          runbook: docs/runbooks.md#a-log-directory-is-full
 
       # Dropping local copies early is normal on a small disk. It is a fault if that does not free enough.
       - alert: VarveDiskNearlyFull
