@@ -5,7 +5,6 @@ package orchestrator
 import (
 	"context"
 	"fmt"
-	"log"
 	"os"
 	"path/filepath"
 	"slices"
@@ -56,7 +55,7 @@ func startLoad(c *cluster, p plan) *load {
 
 	file, err := os.Create(filepath.Join(c.logs, "clients.log"))
 	c.must(err)
-	logf := log.New(file, "", log.Lmicroseconds).Printf
+	logf := func(format string, args ...any) { _, _ = fmt.Fprintln(file, now(), fmt.Sprintf(format, args...)) }
 	addr := c.service.Addr()
 	producer, err := historycheck.StartLoad(l.history, historycheck.LoadConfig{Addr: addr, Topic: plain,
 		Partitions: partitions, Producers: 1, PerSecond: 10, Size: 1000, Seed: p.seed})
