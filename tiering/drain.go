@@ -4,15 +4,18 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"sync"
 	"time"
 
 	"golang.org/x/sync/errgroup"
 
+	"varve/internal/base/jobs"
 	"varve/internal/base/wait"
 	"varve/internal/bucket/drain"
 	"varve/metadata"
 	"varve/replica"
+	"varve/tiering/internal/manifest"
 )
 
 const (
@@ -24,8 +27,9 @@ const (
 )
 
 var (
-	errDamagedHistory = errors.New("the bucket lacks a sound copy of an older segment")
-	errNotUploadable  = errors.New("the log's end cannot become a segment, because of an open transaction, " +
+	errRefusedDatabase = errors.New("the metadata database is another one, or older, than it was")
+	errDamagedHistory  = errors.New("the bucket lacks a sound copy of an older segment")
+	errNotUploadable   = errors.New("the log's end cannot become a segment, because of an open transaction, " +
 		"missing replicas or a low feature level")
 )
 
@@ -70,14 +74,37 @@ func (d *drainer) ship(ctx context.Context) drain.Results {
 			results[p.Key()] = r
 		}
 	}
-	for tp, r := range results {
-		has := d.state.Coverages.Get(tp)
-		if r.Err == nil && (has.BeforeGap().To < has.To || d.trimmer.HasLastCopy(tp)) {
-			r.Err, r.Permanent = errDamagedHistory, true
-			results[tp] = r
-		}
-	}
+	d.checkHistories(ctx, results)
 	return results
+}
+
+// checkHistories gives an error to the partitions of which only the local log has an older segment. It does not
+// rely on what the jobs have found out: they may not have run since the start, an election or an upload.
+func (d *drainer) checkHistories(ctx context.Context, results drain.Results) {
+	if len(results) == 0 {
+		return
+	}
+	storeErr := d.trimmer.KeepLastCopies(ctx)
+	if errors.Is(storeErr, jobs.ErrSkipped) {
+		storeErr = errRefusedDatabase
+	}
+	for tp, r := range results {
+		if r.Err != nil {
+			continue
+		}
+		p, err := d.state.Config.Partitions.Partition(tp)
+		var rows *manifest.PackedRows
+		if err == nil && storeErr == nil {
+			rows, storeErr = d.state.PackedRows(ctx, p)
+		}
+		if err = cmp.Or(err, storeErr); err != nil {
+			r.Err = fmt.Errorf("checking the older segments: %w", err)
+			r.Permanent = d.state.Ownership.Evicted()
+		} else if len(rows.PassedGaps(p.Log().FirstSegment(), p.Log().LogStart())) > 0 || d.trimmer.HasLastCopy(tp) {
+			r.Err, r.Permanent = errDamagedHistory, true
+		}
+		results[tp] = r
+	}
 }
 
 func (d *drainer) stateOf(p *replica.Partition) uploadState {

@@ -27,8 +27,10 @@ func TestTheOnlyReplicaHasADamagedSegment(t *testing.T) {
 	c.set("flights", "remote.log.copy.disable=false")
 	c.brokers[0].await(t, "uploads have skipped a damaged segment")
 
-	c.brokers[0].stopNeedingDisk(t)
-	c.start(0)
+	for range 2 { // also before the jobs have looked at the partition
+		c.brokers[0].stopNeedingDisk(t)
+		c.start(0)
+	}
 	c.set("flights", "local.retention.ms=1")
 	awaitOffset(t, c.client, earliestLocal, 3)
 	c.wantOffsets("flights", third, offsetsIn(0, 4))
