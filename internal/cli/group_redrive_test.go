@@ -235,6 +235,9 @@ func TestErasureAndDeadLetters(t *testing.T) {
 	q.expect(true, erase, advice)
 	q.redrive(false, "--dry-run", "would send 1 record", "gone .* erased")
 
+	// After a move to the new broker, erasures would wait a minute for the old replica's deletion.
+	q.set("dlq.flights", "varve.balance.enable=false")
+
 	// An erasure that waits for a broker is running.
 	q.addBroker().brokers[1].stop(t)
 	q.expect(false, "erase flights --key other --timeout 1ms", "has not ended")

@@ -161,5 +161,7 @@ func TestOffsetsTopicAfterFailoverAndRestore(t *testing.T) {
 	if strings.Contains(said, metadata.OffsetsTopic) {
 		t.Errorf("nothing of the offsets topic is lost:\n%s", said)
 	}
+	// A request waits only a few seconds for a burst of elections.
+	c.awaitCount(0, `SELECT count(*) FROM partition WHERE leader = -1 OR recovery <> 0`)
 	c.wantInOffsetsTopic("billing flights-0=0") // rewound to the end of the log
 }
