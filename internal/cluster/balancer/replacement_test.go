@@ -220,3 +220,19 @@ func TestAnyScalingEndsBalanced(t *testing.T) {
 		})
 	}
 }
+
+func TestABrokerThatReturnsAfterItsReplacementIsSpare(t *testing.T) {
+	t.Parallel()
+	w := defaultWorld(t, 3, false, nil)
+	w.setStopped(true, 1, 3)
+	w.start(2, false)
+	w.stuck = true
+	w.run(2 * time.Minute)
+	w.setStopped(true, 2)
+	w.takeOver()
+	w.stuck = false
+	w.run(2 * time.Minute)
+	w.setStopped(false, 1)
+	w.run(3 * time.Minute)
+	w.wantISR(3)
+}

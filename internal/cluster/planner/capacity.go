@@ -40,6 +40,8 @@ func (c *cluster) addMembers(next map[metadata.BrokerID]metadata.Absence, elapse
 		switch a, known := c.Absences[b.ID]; {
 		case b.assigned == 0 || listed && !known:
 			age = 0
+		case known && a.Successor != b.ID && c.byID[a.Successor] != nil && !c.byID[a.Successor].isSpare(c.Absences):
+			age = 0 // another broker has taken its place, so it returns as additional capacity
 		case known && a.Successor == b.ID && !used[b.ID]:
 			age = min(a.Total+elapsed, spareTime)
 		}

@@ -95,8 +95,8 @@ func (c *cluster) untouchable(p *partition) (why string, waits bool) {
 	case p.leader == nil && c.byID[p.state.Leader] != nil:
 		return "the leader is shutting down, or rebuilding its log", true
 	case p.leader == nil:
-		return "the partition is offline, and this may be its last copy: start a broker that has it, or accept the " +
-			"loss with an unclean election", false
+		return "the partition is offline, and this may be its last copy: start a broker that has it, or after a " +
+			"crash accept the loss with an unclean election", false
 	case p.state.ReassigningManually():
 		return "a manual reassignment is running: wait for it, or cancel it", true
 	}
