@@ -75,7 +75,9 @@ func (m *Manager) offline(p *Partition, err error) {
 	p.fail(err)
 	switch {
 	case errors.Is(err, errLogLost):
-		log.Error("partition is offline")
+		if !m.awaitsTakeover(p) {
+			log.Error("partition is offline")
+		}
 		m.pursue(p, failedEvent{lost: m.has(dirOf(p.want.Load().state, m.cfg.Self))})
 	case errors.Is(err, errDirFailed):
 		log.Error("partition is offline")

@@ -2,6 +2,7 @@ package replica
 
 import (
 	"context"
+	"math"
 
 	"varve/metadata"
 )
@@ -22,6 +23,14 @@ func (r *errands) isComplete(e reportRebuilt) (complete, ok bool) {
 		return err
 	})
 	return complete, ok
+}
+
+// awaitsTakeover reports whether p is known to have a final offset, so that it needs no log.
+func (m *Manager) awaitsTakeover(p *Partition) (final bool) {
+	if store, ok := m.cfg.Store.(takeoverStore); ok {
+		final, _ = store.ReachesFinalOffset(m.ctx, p.key, m.cfg.Self, p.LeaderEpoch(), math.MaxInt64)
+	}
+	return final
 }
 
 // takeoverEpochs returns none if the store fails: old logs are then set aside, and not removed.

@@ -121,7 +121,7 @@ func (c cluster) awaitLeadersWithoutLoss() {
 	c.await(0, "partition WHERE leader = -1 OR recovery = 1")
 	c.await(0, "partition_loss")
 	for _, b := range c.Brokers() {
-		if text := b.LogText(c.t); strings.Contains(text, "are lost") || strings.Contains(text, "is lost counts") {
+		if text := b.LogText(c.t); strings.Contains(text, "are lost") || strings.Contains(text, "is lost") {
 			c.t.Errorf("the broker in %s reports a loss", b.Dir)
 		}
 	}
