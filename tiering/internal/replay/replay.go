@@ -12,6 +12,9 @@ import (
 	"varve/tiering/internal/segment"
 )
 
+// smallTail is up to what mean size in bytes publishing mostly waits for responses, and needs little memory.
+const smallTail = 1 << 20
+
 // A Target is a partition whose segments are to be continued.
 type Target struct {
 	metadata.TopicPartition
@@ -75,7 +78,7 @@ type Options struct {
 	// ProducersGoOn says that transactional producers are not fenced afterwards.
 	ProducersGoOn bool
 
-	publishers int // at a time; 0: maxRequests
+	publishers int // at a time; 0: by the size of the tails
 }
 
 // A partition is a Target at work.
@@ -116,7 +119,11 @@ func (x *Index) Replay(ctx context.Context, targets []*Target, o Options) error 
 	if err := x.decideTransactions(ctx, all, scratch, o.ProducersGoOn); err != nil {
 		return err
 	}
-	return each(ctx, x.cfg, "making segments of tails", cmp.Or(o.publishers, maxRequests), all,
+	publishers := maxRequests
+	if scratch.size <= int64(len(all))*smallTail {
+		publishers *= 3
+	}
+	return each(ctx, x.cfg, "making segments of tails", cmp.Or(o.publishers, publishers), all,
 		func(ctx context.Context, p *partition) error {
 			p.Err = p.publish(ctx, scratch, o)
 			if _, evicted := errors.AsType[*objstore.OwnerError](p.Err); evicted ||
