@@ -159,5 +159,8 @@ func TestUnknownInAnothersBucket(t *testing.T) {
 	t.Parallel()
 	c := testfault.OpenCluster(t, testpg.URL(t), &testfault.Memory{})
 	c.Bucket.Store(tiering.OwnerKey, []byte(uuid.NewString()))
+	wantError(t, typedCommand("tier verify").run(t.Context(), c.URL, c.Bucket), "has no cluster")
+	_, err := c.Store.ClusterID(t.Context())
+	check(t, err)
 	wantError(t, typedCommand("tier verify").run(t.Context(), c.URL, c.Bucket), "the bucket belongs to cluster")
 }
