@@ -31,18 +31,21 @@ func (c *cluster) awaitHealthy() {
 	c.start(slices.DeleteFunc(c.stopped(machines), func(m int) bool { return !c.kept[m] }))
 	c.scaleOut(replicas)
 
-	within := timeout
-	if *patient {
-		within += replaceAfter
-	}
-	c.must(testwait.Retry(within, time.Second, func() error {
-		report, err := c.health()
+	var report health.Report
+	check := func() (err error) {
+		report, err = c.health()
 		if err != nil && !*patient && len(c.running(machines)) < c.peak && awaitsAbsentBroker(report) {
 			c.logf("scale out to %d instead of waiting for varve.replace.after.ms", c.peak)
 			c.scaleOut(c.peak)
 		}
 		return err
-	}))
+	}
+	err := testwait.Retry(timeout, time.Second, check)
+	if err != nil && (*patient || awaitsAbsentBroker(report)) {
+		c.logf("wait for varve.replace.after.ms")
+		err = testwait.Retry(replaceAfter, time.Second, check)
+	}
+	c.must(err)
 	c.disturbed = false
 	c.logf("healthy on %v", c.running(machines))
 }

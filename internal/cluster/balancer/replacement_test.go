@@ -50,8 +50,12 @@ func (w *world) setStopped(stopped bool, ids ...metadata.BrokerID) {
 
 // takeOver has live brokers rebuild the offline partitions from the bucket.
 func (w *world) takeOver() {
+	brokers := map[metadata.BrokerID]*metadata.Broker{}
+	for id, b := range w.Image().Brokers {
+		automatic := *b // a takeover moves the replicas of any id
+		automatic.AutoID, brokers[id] = true, &automatic
+	}
 	w.sim.Update(func(p *metadata.Partition) *metadata.Partition {
-		brokers := w.Image().Brokers
 		p = metadata.ElectOutside(metadata.Elect(p, brokers, metadata.KeepLeader, true, simcluster.MinISR), brokers, 0)
 		if p.Recovery == metadata.Recovering {
 			return metadata.Rebuilt(p, brokers, simcluster.MinISR)
@@ -222,17 +226,37 @@ func TestAnyScalingEndsBalanced(t *testing.T) {
 }
 
 func TestABrokerThatReturnsAfterItsReplacementIsSpare(t *testing.T) {
-	t.Parallel()
-	w := defaultWorld(t, 3, false, nil)
-	w.setStopped(true, 1, 3)
-	w.start(2, false)
-	w.stuck = true
-	w.run(2 * time.Minute)
-	w.setStopped(true, 2)
+	w := defaultWorld(t, 3, false, map[string]string{"min.insync.replicas": "1"})
+	w.setStopped(true, 1, 2, 3)
+	successors := w.start(2, false)
 	w.takeOver()
-	w.stuck = false
+	w.run(20 * time.Second)
+	w.setStopped(true, successors...)
+	w.setStopped(false, 1, 2, 3)
+	w.takeOver()
 	w.run(2 * time.Minute)
-	w.setStopped(false, 1)
-	w.run(3 * time.Minute)
 	w.wantISR(3)
+}
+
+// Brokers with a node.id leave and return, and in the end there are as many as there ever were.
+func TestAnyThreeFixedIDsEndRepaired(t *testing.T) {
+	t.Parallel()
+	first := testenv.Seed(t)
+	for seed := first; seed < first+uint64(testenv.Size(5, 40)); seed++ {
+		t.Run(fmt.Sprint(seed), func(t *testing.T) {
+			w := defaultWorld(t, 3, false, map[string]string{"min.insync.replicas": "1"})
+			rng := rand.New(rand.NewPCG(seed, 0))
+			w.setStopped(true, 1, 3)
+			all := append(w.start(2, false), 1, 2, 3)
+			for _, live := range []int{1 + rng.IntN(3), 1 + rng.IntN(3), 1 + rng.IntN(3), 3} {
+				w.run(time.Duration(rng.IntN(90)) * time.Second)
+				rng.Shuffle(len(all), func(i, j int) { all[i], all[j] = all[j], all[i] })
+				w.setStopped(true, all[live:]...)
+				w.setStopped(false, all[:live]...)
+				w.takeOver()
+			}
+			w.run(17 * time.Minute) // an id that returns is not always taken for a replacement
+			w.wantISR(3)
+		})
+	}
 }
