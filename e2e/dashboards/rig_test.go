@@ -64,7 +64,7 @@ func (m *monitored) awaitNames(expr string, ok func(names []string) bool) {
 	}
 	testcluster.Eventually(m.t, timeout, func() error {
 		if names := m.names(expr); !ok(names) {
-			time.Sleep(500 * time.Millisecond) // rules are evaluated once a second
+			time.Sleep(500 * time.Millisecond) //lint:allow test-sleep rules are evaluated once a second
 			return fmt.Errorf("%s is %v", expr, names)
 		}
 		return nil
@@ -97,7 +97,7 @@ func (m *monitored) awaitSilent(pattern string) {
 // wantSilentFor lets a period pass, in which no alert whose name matches may be pending or firing.
 func (m *monitored) wantSilentFor(period time.Duration, pattern string) {
 	m.t.Helper()
-	time.Sleep(period)
+	time.Sleep(period) //lint:allow test-sleep Prometheus records the period
 	expr := fmt.Sprintf(`count_over_time(ALERTS{alertname=~%q}[%.0fs])`, pattern, period.Seconds())
 	if names := m.names(expr); names != nil {
 		m.t.Errorf("false alerts: %v", names)

@@ -232,7 +232,7 @@ func slowStore(t *testing.T) testcluster.ClusterOption {
 		if requests.Add(1)%50 == 0 {
 			delay *= 10
 		}
-		time.Sleep(delay + time.Duration(r.ContentLength)*time.Second/80e6)
+		time.Sleep(delay + time.Duration(r.ContentLength)*time.Second/80e6) //lint:allow test-sleep the store is slow
 		pass.ServeHTTP(w, r)
 	}))
 	t.Cleanup(proxy.Close)

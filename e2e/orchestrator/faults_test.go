@@ -39,11 +39,11 @@ func (c *cluster) startFault(s step) {
 
 	c.disturbed = true
 	c.fault.Go(func() {
-		time.Sleep(s.duration)
+		time.Sleep(s.duration) //lint:allow test-sleep the length of the fault
 		end()
 		c.logf("end of the %s", s.fault)
 	})
-	time.Sleep(faultLead)
+	time.Sleep(faultLead) //lint:allow test-sleep the fault begins before the step
 }
 
 func (c *cluster) filler(m int) string { return filepath.Join(c.disk(m), "filler") }

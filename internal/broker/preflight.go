@@ -91,7 +91,7 @@ func (p *preflight) run(ctx context.Context, reg prometheus.Registerer, show fun
 				shown, logged = reason, time.Now()
 				waiting.Set(1)
 				show(&reason)
-				p.log.Error("waiting for a restore", "bucket_owner", p.lostOwner, "error", err, "hint", reason)
+				p.log.Error("waiting for a restore", "owner_before", p.lostOwner, "error", err, "hint", reason)
 			}
 		}
 		if !wait.Sleep(ctx, postgresRetry) {

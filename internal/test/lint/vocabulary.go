@@ -66,6 +66,7 @@ var vocabulary = map[string]string{
 	"bytes_after":   "size after it",
 	"free_bytes":    "space that is left",
 	"missing_bytes": "space that is wanted",
+	"backlog_bytes": "what a log directory has yet to upload",
 	"position":      "a byte in a file",
 	"kept":          "how many records stay",
 	"removed":       "how many records go",
