@@ -43,7 +43,8 @@ type Identity struct {
 func ReadIdentity(ctx context.Context, url string) (id Identity, err error) {
 	err = inLongTransaction(ctx, url, db.ConnectOp, func(tx pgx.Tx) error {
 		// This runs before a pooler in transaction mode is refused, so it prepares no statement.
-		const mode = pgx.QueryExecModeSimpleProtocol
+		// The simple protocol would refuse a database whose encoding is not UTF8.
+		const mode = pgx.QueryExecModeExec
 		var tables, readable bool
 		err := tx.QueryRow(ctx, `SELECT EXISTS (`+restoreLockHolder+`),
 			to_regclass('schema_applied') IS NOT NULL AND to_regclass('cluster') IS NOT NULL,
@@ -75,7 +76,7 @@ func AwaitUnlocked(ctx context.Context, url string, log *slog.Logger) error {
 	for first := true; ; first = false {
 		var locked bool
 		err := inLongTransaction(ctx, url, db.ConnectOp, func(tx pgx.Tx) error {
-			return tx.QueryRow(ctx, `SELECT EXISTS (`+restoreLockHolder+`)`, pgx.QueryExecModeSimpleProtocol).
+			return tx.QueryRow(ctx, `SELECT EXISTS (`+restoreLockHolder+`)`, pgx.QueryExecModeExec).
 				Scan(&locked)
 		})
 		if err != nil || !locked {
