@@ -234,7 +234,7 @@ func TestFullDisk(t *testing.T) {
 
 // fill writes a file until the disk is full.
 func fill(path string) error {
-	f, err := os.Create(path)
+	f, err := os.OpenFile(path, os.O_CREATE|os.O_WRONLY|os.O_APPEND, 0o600)
 	if err != nil {
 		return err
 	}

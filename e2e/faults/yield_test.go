@@ -11,6 +11,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync"
 	"syscall"
 	"testing"
 	"time"
@@ -63,6 +64,24 @@ func (c *smallDisks) check(err error) {
 
 func (c *smallDisks) filler(id int) string { return filepath.Join(c.LogDir(id), "filler") }
 
+// keepFull fills the disk of a broker, and takes what its space budget frees, until release is called.
+func (c *smallDisks) keepFull(id int) (release func()) {
+	c.t.Helper()
+	c.check(fill(c.filler(id)))
+	ctx, cancel := context.WithCancel(c.t.Context())
+	ended := make(chan error, 1)
+	go func() {
+		var err error
+		for ; ctx.Err() == nil && err == nil; time.Sleep(20 * time.Millisecond) {
+			err = fill(c.filler(id))
+		}
+		ended <- errors.Join(err, os.Remove(c.filler(id)))
+	}()
+	release = sync.OnceFunc(func() { cancel(); c.check(<-ended) })
+	c.t.Cleanup(release) // before the unmount, which uncovers a large disk
+	return release
+}
+
 // write has a record acknowledged by each partition of "t".
 func (c *smallDisks) write() {
 	c.t.Helper()
@@ -108,7 +127,7 @@ func TestLeadersLeaveAFullDisk(t *testing.T) {
 	c.check(err)
 	full := int(topics["sole"].Partitions[0].Leader)
 
-	c.check(fill(c.filler(full)))
+	releases := []func(){c.keepFull(full)}
 	began := time.Now()
 	c.write()
 	t.Logf("all partitions took a write after %v", time.Since(began))
@@ -127,12 +146,11 @@ func TestLeadersLeaveAFullDisk(t *testing.T) {
 	c.check(c.outOfSync(full))
 	c.write()
 
-	c.check(fill(c.filler(full%3 + 1)))
-	c.check(fill(c.filler((full+1)%3 + 1)))
+	releases = append(releases, c.keepFull(full%3+1), c.keepFull((full+1)%3+1))
 	c.awaitHealth(1, "READ-ONLY 7", "LEADERLESS 0")
 
-	for id := 1; id <= 3; id++ {
-		c.check(os.Remove(c.filler(id)))
+	for _, release := range releases {
+		release()
 	}
 	c.awaitHealth(0)
 	c.write()
