@@ -114,7 +114,7 @@ func drawStep(random *rand.Rand, size int) step {
 	if s.action == idle || random.IntN(3) == 0 {
 		s.fault = pick(random, fullDisks, bucketStall, postgresStall)
 		// Below a broker's session, above it, and above the shutdown timeout.
-		s.duration = pick[time.Duration](random, 3, 3, 6, 12, 12, 55) * time.Second
+		s.duration = time.Duration(pick(random, 3, 3, 6, 12, 12, 55)) * time.Second
 	}
 	return s
 }

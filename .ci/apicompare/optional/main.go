@@ -22,6 +22,8 @@ var (
 		`/(e2e|bench|internal/test|buckettest|metadata/postgres)(/|$)|/internal/(bucket|registry/schema)$`)
 	// parts are used only through postgres.Store and tiering.Manager.
 	parts = regexp.MustCompile(`/internal/(store/cluster\.Store|rebuild\.Restorer)$`)
+	// wrapped has the interfaces that the broker adds to a type by a wrapper, which is checked in its place.
+	wrapped = map[string]string{"varve/membership.dirStates": "*varve/internal/store/postgres.Store"}
 )
 
 func main() {
@@ -72,7 +74,8 @@ func check(dir string) (found []string, err error) {
 				continue
 			}
 			for _, t := range concrete {
-				if types.AssignableTo(t, from) && !types.AssignableTo(t, to) && !parts.MatchString(t.String()) {
+				if types.AssignableTo(t, from) && !types.AssignableTo(t, to) && !parts.MatchString(t.String()) &&
+					wrapped[to.String()] != t.String() {
 					found = append(found, fmt.Sprintf("%v: %v is a %v but no %v", p.Fset.Position(expr.Pos()), t, from, to))
 				}
 			}

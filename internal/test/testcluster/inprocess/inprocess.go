@@ -22,7 +22,8 @@ import (
 // Run is the option for in-process brokers, which cannot be killed or paused. Each of adjust
 // changes, at each start, what no setting can.
 func Run(adjust ...func(*config.Broker)) testcluster.ClusterOption {
-	launch := func(ctx context.Context, b *testcluster.Broker, file string, log io.Writer) (testcluster.Running, error) {
+	launch := func(ctx context.Context, b *testcluster.Broker, file string,
+		log io.Writer) (testcluster.Running, error) {
 		set, err := configfile.SettingsInFile(file)
 		if err != nil {
 			return nil, err
