@@ -28,6 +28,13 @@ var secretPlaces = []*regexp.Regexp{
 	regexp.MustCompile(`(?s)(-----BEGIN [A-Z ]*PRIVATE KEY-----).*?(?:-----END [A-Z ]*PRIVATE KEY-----|\z)`),
 	regexp.MustCompile(`(://[^/\s:@"]*:)[^\s"]+(@)`),
 	regexp.MustCompile(`((?i:authorization)\W{1,6}(?:Basic|Bearer) )[\w.+/=~-]+`),
+}
+
+// secretStems has a part of each alternative of secretWord.
+var secretStems = []string{"pass", "secret", "token", "credential", "hmac", "signature", "access"}
+
+// namedPlaces are like secretPlaces, and begin with a secretWord. They cross a line's end only after a colon.
+var namedPlaces = []*regexp.Regexp{
 	regexp.MustCompile(`(` + secretWord + `[\w.-]*(?:=|\\?":\s*)\\")(?:[^"\\\n]|\\[^"\n]|\\\\\\")*`),
 	regexp.MustCompile(`(` + secretWord + `[\w.-]*(?:=|":\s*)")(?:[^"\\\n]|\\.)*`),
 	regexp.MustCompile(`(` + secretWord + `[\w.-]*=')[^'\n]*`),
@@ -109,7 +116,31 @@ func (r *redactor) redact(text string) string {
 	for _, secret := range slices.Compact(secrets) {
 		text = strings.ReplaceAll(text, secret, configfile.HiddenValue)
 	}
-	for _, place := range secretPlaces {
+	text = hide(text, secretPlaces)
+
+	// Expressions without a literal prefix are slow, and few lines have a secretWord.
+	var out strings.Builder
+	start, end, continues := 0, 0, false
+	for line := range strings.Lines(text) {
+		if trimmed := strings.TrimSpace(line); trimmed != "" {
+			continues = strings.HasSuffix(trimmed, ":")
+		}
+		if end += len(line); continues && end < len(text) {
+			continue
+		}
+		part := text[start:end]
+		lower := strings.ToLower(part)
+		if slices.ContainsFunc(secretStems, func(stem string) bool { return strings.Contains(lower, stem) }) {
+			part = hide(part, namedPlaces)
+		}
+		out.WriteString(part)
+		start = end
+	}
+	return out.String()
+}
+
+func hide(text string, places []*regexp.Regexp) string {
+	for _, place := range places {
 		text = place.ReplaceAllString(text, "${1}"+configfile.HiddenValue+"${2}")
 	}
 	return text
