@@ -230,6 +230,8 @@ func describePlace(p postgres.ErasedPlace, erased, unknown bool) receiptPlace {
 		out.State, out.KeptBecause = "kept", whyKept(p)
 	case unknown && out.Object != "":
 		out.State = "unknown"
+	case p.Kept != "" && p.Version == "":
+		out.KeptBecause = "tail objects may still have such records, because " + p.Kept + ": repeat the command"
 	case p.Kept != "":
 		out.State, out.KeptBecause = "kept", "versions with such records stay because "+p.Kept+repeatLater
 	}

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -31,7 +32,7 @@ func TestEraseInheritedRecordsInTailObjects(t *testing.T) {
 
 			c.deleteTopic("flights")
 			c.deleteTopic("middle")
-			c.expect(false, "erase last --key "+forgotten, "not erased with this one: flights (deleted), middle")
+			said := c.expect(false, "erase last --key "+forgotten, "not erased with this one: flights (deleted), middle")
 			if !slices.ContainsFunc(c.holders(), isTail) {
 				t.Fatal("the tail of a restorable topic has lost a record")
 			}
@@ -40,6 +41,10 @@ func TestEraseInheritedRecordsInTailObjects(t *testing.T) {
 			c.sql.Exec(t, `UPDATE kept_topic SET ends_at = now()`)
 			c.awaitSwept(0, `SELECT (SELECT count(*) FROM kept_topic) + count(*) FROM remote_segment
 				WHERE shares IS NOT NULL`)
+			c.sql.Exec(t, `UPDATE remote_segment SET state = 3 WHERE segment_id IN (
+				SELECT segment_id FROM erasure_finding)`) // as after the sweep
+			id := regexp.MustCompile(`erasure (\S+) has begun`).FindStringSubmatch(said)[1]
+			c.expect(false, "erase last --receipt "+id, "tail objects may still have")
 			c.expect(true, "erase last --key "+forgotten, "tail/")
 			if slices.ContainsFunc(c.holders(), isTail) {
 				t.Errorf("the key is in %q", c.holders())

@@ -136,6 +136,12 @@ const logsDone = `NOT EXISTS (SELECT FROM erasure_partition AS p
 const anotherRound = `(round = 1 OR EXISTS (SELECT FROM erasure_finding AS f
 	WHERE f.erasure_id = e.erasure_id AND f.round = e.round))`
 
+// noteInherited marks the findings of erasure $1 whose objects stay for the topic that wrote them. That topic's tail
+// objects may have the records too, and outlast it, so deleting these objects later does not complete the erasure.
+const noteInherited = `UPDATE erasure_finding AS f SET kept = 'they belonged to another topic when the erasure ended'
+	FROM erasure AS e, remote_segment AS o WHERE f.erasure_id = $1 AND e.erasure_id = $1 AND f.round > 0
+		AND o.segment_id = f.segment_id AND o.topic_id <> e.topic_id AND o.state <> 3`
+
 // AdvanceErasure begins the next round of an erasure if all have finished this one, or ends the
 // erasure. It ends after a round in which nobody has found anything, but not after the first, and
 // when the old objects are deleted, and then their versions. deleting is true if it waits for the
@@ -167,6 +173,9 @@ func (s *Store) AdvanceErasure(ctx context.Context, id uuid.UUID) (deleting bool
 				return err
 			}
 			if awaits, err := awaitsVersions(ctx, tx, id); awaits || err != nil {
+				return err
+			}
+			if _, err := tx.Exec(ctx, noteInherited, id); err != nil {
 				return err
 			}
 			_, err = tx.Exec(ctx, `UPDATE erasure SET done_at = clock_timestamp(), salt = '', sums = '',
