@@ -11,6 +11,7 @@ import (
 
 	"varve/commitlog"
 	"varve/commitlog/record"
+	"varve/internal/bucket/drain"
 	"varve/internal/config"
 	"varve/internal/protocol/kafkaerr"
 	"varve/metadata"
@@ -23,6 +24,7 @@ type Partition struct {
 	key     metadata.TopicPartition
 	topic   string
 	manager *Manager
+	leaderAcks
 
 	want    atomic.Pointer[wanted]
 	work    sync.Mutex              // held by the goroutine that brings the partition to what is wanted
@@ -52,6 +54,8 @@ type Partition struct {
 		machine
 	}
 }
+
+type leaderAcks = drain.LeaderAcks
 
 // wanted is what the image says of a partition.
 type wanted struct {
@@ -180,7 +184,7 @@ func (p *Partition) appendLocked(b record.Batch, acks int16, now time.Time) (com
 // offsets.
 func (p *Partition) Acked(end int64, acks int16, leaderEpoch int32) (bool, error) {
 	reached := p.hw.Load() >= end
-	if acks == 1 && !p.manager.stopping.Load() {
+	if acks == 1 && !p.manager.stopping.Load() && drain.TryAck(p, end) {
 		reached = p.log.Load().Durable() >= end
 	}
 

@@ -110,6 +110,8 @@ type broker struct {
 	commitSearches singleflight.Group // by producer
 	healthProbes   singleflight.Group // by what is probed
 	losses         lossCache
+
+	leaderAcked map[*replica.Partition]int64 // end offsets of acks=1; set by handOver, before drain runs
 }
 
 // clientImage returns the metadata without deleted topics.

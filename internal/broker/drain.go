@@ -77,6 +77,9 @@ func (b *broker) resign(ctx context.Context, shipped drain.Results) ([]*metadata
 	if err := b.publisher.Refresh(ctx); err != nil {
 		return nil, err
 	}
+	if _, err := b.removeSlowFollowers(ctx); err != nil {
+		return nil, err
+	}
 	im := b.publisher.Image()
 	r := cluster.Resignation{ID: b.self(), Epoch: b.node.Epoch(), Shipped: shipped,
 		Takeover: im.CheckLevel(feature.Takeover) == nil}

@@ -2,12 +2,16 @@ package broker
 
 import (
 	"context"
-	"maps"
+	"errors"
 	"slices"
 	"sync"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kerr"
+
 	"varve/internal/base/wait"
+	"varve/internal/bucket/drain"
+	"varve/internal/config/feature"
 	"varve/membership"
 	"varve/metadata"
 	"varve/replica"
@@ -37,6 +41,8 @@ func (b *broker) handOver(ctx context.Context) {
 		}
 	})
 
+	b.stopLeaderAcks()
+
 	// The next leaders may crash before they ship these records. drain reports a failure.
 	step(min(tenth/2, time.Second), func(ctx context.Context) { _ = b.tier.ShipTail(ctx) })
 	step(tenth, b.awaitFollowers)
@@ -65,33 +71,76 @@ func (b *broker) awaitPeers(ctx context.Context) {
 	}
 }
 
-// awaitFollowers waits until the next leaders have what this broker has acknowledged with acks=1. Since
-// MarkShutdown, those acknowledgements wait for the high watermark.
-func (b *broker) awaitFollowers(ctx context.Context) {
-	ends := map[*replica.Partition]int64{}
-	b.partitions.Each(func(p *replica.Partition) { ends[p] = p.Log().End() })
-	for {
-		im := b.publisher.Image()
-		stays := func(id metadata.BrokerID) bool { return id != b.self() && im.Live(id) }
-		maps.DeleteFunc(ends, func(p *replica.Partition, end int64) bool {
-			s := im.Partition(p.Key())
-			return s == nil || !p.Leading() || p.Offsets().HighWatermark >= end ||
-				!slices.ContainsFunc(slices.Concat(s.ISR, s.ELR), stays)
-		})
-		if len(ends) == 0 {
-			return
+// stopLeaderAcks has acks=1 wait for the high watermark from now on, also if Postgres is away.
+func (b *broker) stopLeaderAcks() {
+	b.leaderAcked = map[*replica.Partition]int64{}
+	b.partitions.All(func(p *replica.Partition) {
+		end := drain.StopAcks(p)
+		b.leaderAcked[p] = min(end, p.Log().End()) // the log may have been truncated since
+	})
+}
+
+// unreplicated returns the led partitions whose next leader may lack records that were acknowledged with acks=1.
+func (b *broker) unreplicated() (all []*replica.Partition) {
+	im := b.publisher.Image()
+	stays := func(id metadata.BrokerID) bool { return id != b.self() && im.Live(id) }
+	for p, end := range b.leaderAcked {
+		if s := im.Partition(p.Key()); s != nil && p.Leading() && p.Offsets().HighWatermark < end &&
+			slices.ContainsFunc(slices.Concat(s.ISR, s.ELR), stays) {
+			all = append(all, p)
 		}
+	}
+	return all
+}
+
+func (b *broker) awaitFollowers(ctx context.Context) {
+	for len(b.unreplicated()) > 0 {
 		if !wait.Sleep(ctx, settlePoll) {
-			b.log.Warn("followers have not caught up before the stop", "partitions", len(ends),
-				"hint", "the next leaders may lack the last records that were produced with acks=1")
+			b.log.Warn("followers have not caught up before the stop", "partitions", len(b.unreplicated()),
+				"hint", "records of acks=1 go through the bucket; topics that are kept out of it may lose them")
 			return
 		}
 	}
 }
 
+// removeSlowFollowers keeps unreplicated partitions from getting a leader that lacks records. They go to a follower
+// that catches up, or else to the bucket. It returns the partitions that it has changed.
+func (b *broker) removeSlowFollowers(ctx context.Context) (tps []metadata.TopicPartition, err error) {
+	for _, p := range b.unreplicated() {
+		if b.isShipped(p.Config()) && b.publisher.Image().CheckLevel(feature.Takeover) == nil {
+			tps = append(tps, p.Key())
+		}
+	}
+	if len(tps) == 0 {
+		return nil, nil
+	}
+	err = b.store.ShrinkToLeader(ctx, b.self(), b.node.Epoch(), tps)
+	if err != nil && !errors.Is(err, kerr.StaleBrokerEpoch) {
+		return nil, err
+	}
+	return tps, b.publisher.Refresh(ctx)
+}
+
+// awaitRejoin gives the followers of tps that were not slow the time to rejoin the ISR.
+func (b *broker) awaitRejoin(ctx context.Context, tps []metadata.TopicPartition) {
+	ctx, cancel := context.WithTimeout(ctx, b.cfg.ShutdownTimeout/25)
+	defer cancel()
+	isAlone := func(tp metadata.TopicPartition) bool {
+		s := b.publisher.Image().Partition(tp)
+		return s != nil && len(s.ISR) == 1
+	}
+	for slices.ContainsFunc(tps, isAlone) && wait.Sleep(ctx, settlePoll) {
+	}
+}
+
 func (b *broker) retire(ctx context.Context) {
 	led := b.led()
-	if err := b.node.Retire(ctx); err != nil {
+	shrunk, err := b.removeSlowFollowers(ctx)
+	if err == nil {
+		b.awaitRejoin(ctx, shrunk)
+		err = b.node.Retire(ctx)
+	}
+	if err != nil {
 		b.log.Warn("leaderships not handed over before the stop", "error", err,
 			"hint", "their partitions wait until the others notice that this broker is gone")
 		return

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net"
 	"os"
 	"path/filepath"
 	"strings"
@@ -19,6 +20,7 @@ import (
 	"varve/internal/config/configfile"
 	"varve/internal/test/testcluster"
 	"varve/internal/test/testenv"
+	"varve/internal/test/testpg"
 	"varve/internal/test/testshare"
 )
 
@@ -271,4 +273,25 @@ func TestNothingIsHandedToABrokerThatHasJustDied(t *testing.T) {
 	c.StartAll(t)
 	c.awaitLeadersWithoutLoss()
 	c.expect(c.reader("events"), "a", "b")
+}
+
+func TestAFollowerThatLacksRecordsOfAcksOneDoesNotLeadNext(t *testing.T) {
+	testenv.CI(t)
+	c := start(t, testcluster.Brokers(2), testcluster.Proxies(), testcluster.Set("varve.takeover.after.ms", "0"))
+	c.create("events", 1, 2)
+	c.produce(c.client(), "events", "replicated")
+	leader := testpg.Count(t, c.DatabaseURL(), `SELECT leader FROM partition JOIN topic USING (topic_id)
+		WHERE name = 'events'`)
+	pastProxy := kgo.Dialer(func(ctx context.Context, network, _ string) (net.Conn, error) {
+		return new(net.Dialer).DialContext(ctx, network, c.Listener(leader).Target())
+	})
+	c.Listener(leader).Cut(testcluster.Silent)
+	c.produce(c.client(pastProxy, kgo.RequiredAcks(kgo.LeaderAck()), kgo.DisableIdempotentWrite()), "events", "late")
+	c.Broker(leader).Stop(t)
+	c.wipe(leader)
+	c.Listener(leader).Cut(testcluster.Refused)
+
+	c.awaitLeadersWithoutLoss()
+	c.produce(c.client(), "events", "next", "last")
+	c.expect(c.reader("events"), "replicated", "late", "next", "last")
 }

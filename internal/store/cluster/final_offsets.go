@@ -22,6 +22,26 @@ func (s *Store) MarkShutdown(ctx context.Context, id metadata.BrokerID, epoch me
 	})
 }
 
+// ShrinkToLeader makes broker id the only in-sync or eligible replica of those of tps that it leads. That begins a
+// leader epoch, so a follower rejoins only when it has all that the log has by then. It fails with STALE_BROKER_EPOCH
+// if another process has taken over.
+func (s *Store) ShrinkToLeader(ctx context.Context, id metadata.BrokerID, epoch metadata.BrokerEpoch,
+	tps []metadata.TopicPartition) error {
+	return s.leave(ctx, db.BrokerOp("shrink ISRs"), id, epoch, func(tx pgx.Tx, _ image.BrokersByID) error {
+		led, err := image.LockSome(ctx, tx, tps)
+		if err != nil {
+			return err
+		}
+		led = slices.DeleteFunc(led, func(p *metadata.Partition) bool { return p.Leader != id })
+		for _, p := range led {
+			p.ISR, p.ELR = []metadata.BrokerID{id}, nil
+			p.LeaderEpoch++
+			p.PartitionEpoch++
+		}
+		return image.SavePartitions(ctx, tx, led)
+	})
+}
+
 // A Resignation is what a stopping broker knows when it acknowledges no more writes.
 type Resignation struct {
 	ID      metadata.BrokerID

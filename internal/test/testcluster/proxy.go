@@ -84,7 +84,8 @@ func (p *Proxy) Forward(target string) {
 	p.mu.target = target
 }
 
-func (p *Proxy) target() string {
+// Target returns the address behind the proxy.
+func (p *Proxy) Target() string {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.mu.target
@@ -223,7 +224,7 @@ func (p *Proxy) serve(c *proxied) {
 	if !p.pass(c) {
 		return
 	}
-	server, err := net.DialTimeout("tcp", p.target(), 5*time.Second)
+	server, err := net.DialTimeout("tcp", p.Target(), 5*time.Second)
 	if err != nil {
 		// The client hears of the refusal as a reset. Those that come later are refused.
 		_ = c.client.(*net.TCPConn).SetLinger(0)
