@@ -146,7 +146,9 @@ func (l *load) check() {
 // checkOpenTransactions continues the transactions that began before the first step, commits one, and
 // aborts the other.
 func (l *load) checkOpenTransactions(ctx context.Context) {
+	// This also refreshes their metadata: franz-go may give EndTransaction up while it only knows former brokers.
 	l.produce(l.committer, "committer", 1)
+	l.produce(l.aborter, "aborter", 1)
 	l.must(l.committer.EndTransaction(ctx, kgo.TryCommit))
 	l.must(l.aborter.EndTransaction(ctx, kgo.TryAbort))
 	l.must(historycheck.AwaitStable(ctx, l.service.Addr(), open, openCompacted))

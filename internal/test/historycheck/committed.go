@@ -3,6 +3,7 @@ package historycheck
 import (
 	"context"
 	"fmt"
+	"maps"
 	"strconv"
 	"time"
 
@@ -82,21 +83,12 @@ func ReadCommitted(ctx context.Context, addr, topic string) (map[int32][]Committ
 	}
 	defer cl.Close()
 
-	ends, err := kadm.NewClient(cl).ListEndOffsets(ctx, topic)
-	if err == nil {
-		err = ends.Error()
-	}
+	left, err := endOffsets(ctx, cl, topic)
 	if err != nil {
-		return nil, fmt.Errorf("end offsets of %s: %w", topic, err)
+		return nil, err
 	}
-
-	left := map[int32]int64{}
-	ends.Each(func(o kadm.ListedOffset) {
-		// An empty partition has no record that could end its reading.
-		if o.Offset > 0 {
-			left[o.Partition] = o.Offset
-		}
-	})
+	// An empty partition has no record that could end its reading.
+	maps.DeleteFunc(left, func(_ int32, end int64) bool { return end <= 0 })
 
 	seen := map[int32][]Committed{}
 	for len(left) > 0 {

@@ -36,7 +36,7 @@ func (r *Reader) ReadToEnd(ctx context.Context) (int, error) {
 	// What is acknowledged after the ends were asked for may lie beyond them. So the
 	// acknowledgements are looked up first.
 	known := r.history.Ends()
-	ends, err := r.ends(ctx, admin)
+	ends, err := endOffsets(ctx, admin, r.topic)
 	if err != nil {
 		return 0, err
 	}
@@ -71,9 +71,10 @@ func (r *Reader) ReadToEnd(ctx context.Context) (int, error) {
 	return r.drain(ctx, cl, open, known)
 }
 
-func (r *Reader) ends(ctx context.Context, cl *kgo.Client) (map[int32]int64, error) {
+// endOffsets asks until all leaders have responded: the balancer may move one at any time.
+func endOffsets(ctx context.Context, cl *kgo.Client, topic string) (map[int32]int64, error) {
 	for {
-		listed, err := kadm.NewClient(cl).ListEndOffsets(ctx, r.topic)
+		listed, err := kadm.NewClient(cl).ListEndOffsets(ctx, topic)
 		if err == nil {
 			err = listed.Error()
 		}
@@ -84,7 +85,7 @@ func (r *Reader) ends(ctx context.Context, cl *kgo.Client) (map[int32]int64, err
 		}
 
 		if ctx.Err() != nil {
-			return nil, fmt.Errorf("end offsets of %s: %w", r.topic, err)
+			return nil, fmt.Errorf("end offsets of %s: %w", topic, err)
 		}
 	}
 }
