@@ -184,7 +184,7 @@ func (p *Partition) appendLocked(b record.Batch, acks int16, now time.Time) (com
 // offsets.
 func (p *Partition) Acked(end int64, acks int16, leaderEpoch int32) (bool, error) {
 	reached := p.hw.Load() >= end
-	if acks == 1 && !p.manager.stopping.Load() && drain.TryAck(p, end) {
+	if acks == 1 && !p.manager.stopping.Load() && drain.TryAck(&p.leaderAcks, end) {
 		reached = p.log.Load().Durable() >= end
 	}
 

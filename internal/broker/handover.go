@@ -97,7 +97,7 @@ func (b *broker) awaitFollowers(ctx context.Context) {
 	for len(b.unreplicated()) > 0 {
 		if !wait.Sleep(ctx, settlePoll) {
 			b.log.Warn("followers have not caught up before the stop", "partitions", len(b.unreplicated()),
-				"hint", "records of acks=1 go through the bucket; topics that are kept out of it may lose them")
+				"hint", "records of acks=1 may be lost in topics that stay out of the bucket, or below feature level 4")
 			return
 		}
 	}

@@ -32,7 +32,8 @@ func TestEraseInheritedRecordsInTailObjects(t *testing.T) {
 
 			c.deleteTopic("flights")
 			c.deleteTopic("middle")
-			said := c.expect(false, "erase last --key "+forgotten, "not erased with this one: flights (deleted), middle")
+			said := c.expect(false, "erase last --key "+forgotten,
+				"not erased with this one: flights (deleted), middle")
 			if !slices.ContainsFunc(c.holders(), isTail) {
 				t.Fatal("the tail of a restorable topic has lost a record")
 			}
