@@ -8,6 +8,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -95,13 +96,19 @@ func (s *tableScene) await(keys ...string) (status table.Status) {
 	return status
 }
 
-// backUp waits for a backup with the table as it is, and returns an --until that excludes later changes.
+// backUp waits for a backup with the table's current rows, and returns an --until that excludes later changes.
 func (s *tableScene) backUp(current table.Status) string {
 	s.t.Helper()
 	testcluster.Eventually(s.t, patience, func() error {
 		c, err := backup.VerifyNewest(s.ctx, s.bucket)
 		if err == nil && !slices.ContainsFunc(c.Tables, func(t backup.Table) bool {
-			return t.Name == "iceberg_table" && strings.Contains(t.Rows, current.MetadataKey)
+			if t.Name != "iceberg_table" || !strings.Contains(t.Rows, current.ID.String()) {
+				return false
+			}
+			// A commit that only updates properties may replace the metadata file before any backup has it.
+			sequence, err := strconv.ParseInt(strings.Split(t.Rows, "\t")[slices.Index(t.Columns, "sequence")], 10, 64)
+			s.must(err)
+			return sequence >= current.Sequence
 		}) {
 			err = fmt.Errorf("the backup of %v lacks the last commit", c.TakenAt)
 		}
