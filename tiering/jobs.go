@@ -6,7 +6,6 @@ import (
 
 	"varve/internal/base/diskspace"
 	"varve/internal/base/jobs"
-	"varve/tiering/internal/manifest"
 	"varve/tiering/internal/rebuild"
 )
 
@@ -41,10 +40,6 @@ func (m *Manager) jobs() []jobs.Job {
 	}
 
 	return append(append(local, m.tailJobs()...), []jobs.Job{
-		{Name: "manifest-cache", Every: manifest.CatalogIdle, RunOnce: func(context.Context) error {
-			m.state.Catalog.CloseIdle()
-			return nil
-		}},
 		{Name: "damage-check", Every: task, RunOnce: m.trimmer.KeepLastCopies},
 		{Name: "removed-uploads", Every: task, RunOnce: m.trimmer.LearnUploads},
 		{Name: "removed-expiry", Every: retention, RunOnce: m.trimmer.LearnRemovals},

@@ -2,6 +2,7 @@ package tiering
 
 import (
 	"context"
+	"math"
 	"slices"
 
 	"varve/metadata"
@@ -92,7 +93,7 @@ func (m *Manager) SegmentTimes(ctx context.Context, tp metadata.TopicPartition) 
 	}
 
 	times := make([]SegmentTime, 0, packed.Count)
-	for row := range packed.Each {
+	for row := range packed.Since(0, math.MinInt64) {
 		times = append(times, SegmentTime{row.EndOffset, row.MaxTimestamp})
 	}
 	return times, nil

@@ -2,9 +2,7 @@ package manifest
 
 import (
 	"context"
-	"slices"
 	"sync"
-	"time"
 
 	"github.com/google/uuid"
 
@@ -14,13 +12,8 @@ import (
 // CatalogPage is how many rows are read from the manifest at a time.
 const CatalogPage = 1000
 
-// CatalogIdle is how often the catalog frees the unpacked rows of partitions that nobody reads.
-const CatalogIdle = 5 * time.Second
-
 // A Catalog keeps the live segments of partitions in memory, by offset, so that a read costs no
-// query. They are packed, but for those that readers use. The slices that it hands out are
-// immutable. It is exact for a partition whose only uploader is this process; load brings what
-// others did.
+// query. It is exact for a partition whose only uploader is this process; Load brings what others did.
 type Catalog struct {
 	lister SegmentLister
 
@@ -54,18 +47,9 @@ func NewCatalog(l SegmentLister) *Catalog {
 // Lister returns what c loads from.
 func (c *Catalog) Lister() SegmentLister { return c.lister }
 
-// Get returns the live segments if they were loaded. Readers are content with what may be out of
-// date: objects outlive their segments for a while.
-func (c *Catalog) Get(tp metadata.TopicPartition) ([]metadata.RemoteSegment, bool) {
-	packed, _ := c.Packed(tp)
-	if packed == nil {
-		return nil, false
-	}
-	return packed.forReader(), true
-}
-
 // Packed returns the live segments, nil unless they were loaded. current is false if they may be
-// out of date, which matters to callers that change something.
+// out of date, which matters to callers that change something. Readers are content with them:
+// objects outlive their segments for a while.
 func (c *Catalog) Packed(tp metadata.TopicPartition) (rows *PackedRows, current bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -109,17 +93,21 @@ func (c *Catalog) EnsurePacked(ctx context.Context, tp metadata.TopicPartition) 
 
 // Load reads the live segments from the manifest, as they are now or later.
 func (c *Catalog) Load(ctx context.Context, tp metadata.TopicPartition) ([]metadata.RemoteSegment, error) {
+	packed, err := c.LoadPacked(ctx, tp)
+	if err != nil {
+		return nil, err
+	}
+	return packed.Rows(), nil
+}
+
+// LoadPacked is Load for a caller that may not need all rows.
+func (c *Catalog) LoadPacked(ctx context.Context, tp metadata.TopicPartition) (*PackedRows, error) {
 	l, err := c.begin(ctx, tp)
 	if err != nil {
 		return nil, err
 	}
 	defer c.end(tp, l)
-
-	packed, err := c.fill(ctx, tp, l)
-	if err != nil {
-		return nil, err
-	}
-	return packed.Rows(), nil
+	return c.fill(ctx, tp, l)
 }
 
 // begin waits until nobody else looks up tp.
@@ -154,11 +142,10 @@ func (c *Catalog) end(tp metadata.TopicPartition, l *loading) {
 // is the partition's loading.
 func (c *Catalog) fill(ctx context.Context, tp metadata.TopicPartition, l *loading) (*PackedRows, error) {
 	for {
-		rows, err := c.Read(ctx, tp)
+		packed, err := c.read(ctx, tp, 0)
 		if err != nil {
 			return nil, err
 		}
-		packed := PackRows(rows)
 
 		// If the live segments changed while the manifest was read, the answer may be
 		// from before. Then it is asked again.
@@ -178,26 +165,40 @@ func (c *Catalog) fill(ctx context.Context, tp metadata.TopicPartition, l *loadi
 }
 
 func (c *Catalog) Read(ctx context.Context, tp metadata.TopicPartition) ([]metadata.RemoteSegment, error) {
-	rows := []metadata.RemoteSegment{}
-	for from := int64(0); ; {
-		page, err := c.lister.LiveSegments(ctx, tp, from, CatalogPage)
+	return c.ReadFrom(ctx, tp, 0)
+}
+
+// ReadFrom returns the live segments that end behind offset from. It asks the manifest, and keeps nothing.
+func (c *Catalog) ReadFrom(ctx context.Context, tp metadata.TopicPartition, from int64) ([]metadata.RemoteSegment,
+	error) {
+	packed, err := c.read(ctx, tp, from)
+	if err != nil {
+		return nil, err
+	}
+	return packed.Rows(), nil
+}
+
+// read packs each response at once, so that loading takes little more memory than the result.
+func (c *Catalog) read(ctx context.Context, tp metadata.TopicPartition, from int64) (*PackedRows, error) {
+	var pages []*page
+	for {
+		rows, err := c.lister.LiveSegments(ctx, tp, from, CatalogPage)
 		if err != nil {
 			return nil, err
 		}
-		rows = append(rows, page...)
-		if len(page) < CatalogPage {
-			return rows, nil
+		pages = append(pages, packPages(rows)...)
+		if len(rows) < CatalogPage {
+			return joinPages(pages), nil
 		}
 
 		// The lister returns what ends above from, and live segments do not overlap:
 		// none comes twice.
-		from = page[len(page)-1].EndOffset
+		from = TieredEnd(rows)
 	}
 }
 
-// change replaces the rows of a partition by f(rows) if they are loaded, and has a look-up under
-// way repeated. f may be called several times, and with rows that have the change already.
-func (c *Catalog) change(tp metadata.TopicPartition, f func(rows []metadata.RemoteSegment) []metadata.RemoteSegment) {
+// change edits the rows of a partition if they are loaded, and has a look-up under way repeated.
+func (c *Catalog) change(tp metadata.TopicPartition, old []uuid.UUID, add *metadata.RemoteSegment) {
 	// Packing takes too long for the mutex. So change begins again if the rows were replaced
 	// meanwhile.
 	var was, next *PackedRows
@@ -214,26 +215,19 @@ func (c *Catalog) change(tp metadata.TopicPartition, f func(rows []metadata.Remo
 			return
 		}
 		was = is
-		next = PackRows(f(was.Rows()))
+		next = was.edit(old, add)
 	}
 }
 
 // Remove notes segments that are live no longer.
 func (c *Catalog) Remove(tp metadata.TopicPartition, ids []uuid.UUID) {
-	gone := SetOf(ids)
-	c.change(tp, func(rows []metadata.RemoteSegment) []metadata.RemoteSegment {
-		return slices.DeleteFunc(slices.Clone(rows), func(s metadata.RemoteSegment) bool { return gone[s.ID] })
-	})
+	c.change(tp, ids, nil)
 }
 
 // replace notes that s has taken the place of the segments old. Readers see either all of them or
 // s. A look-up may have found s already.
 func (c *Catalog) replace(old []uuid.UUID, s metadata.RemoteSegment) {
-	gone := SetOf(append(slices.Clip(old), s.ID))
-	c.change(s.TopicPartition, func(rows []metadata.RemoteSegment) []metadata.RemoteSegment {
-		left := slices.DeleteFunc(slices.Clone(rows), func(r metadata.RemoteSegment) bool { return gone[r.ID] })
-		return slices.Insert(left, SegmentOf(left, s.BaseOffset), s)
-	})
+	c.change(s.TopicPartition, old, &s)
 }
 
 // Invalidate has a partition loaded again before anything is changed. Until that works, which may be
@@ -270,14 +264,5 @@ func (c *Catalog) RetainOnly(wanted func(metadata.TopicPartition) bool) {
 			delete(c.mu.rows, tp)
 			delete(c.mu.doubted, tp)
 		}
-	}
-}
-
-// CloseIdle frees the unpacked rows that no reader has asked for since the last call.
-func (c *Catalog) CloseIdle() {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	for _, packed := range c.mu.rows {
-		packed.closeIfIdle()
 	}
 }

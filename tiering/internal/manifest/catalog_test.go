@@ -78,7 +78,7 @@ func TestALookUpNeverHidesAChange(t *testing.T) {
 		}
 
 		k.replace(nil, test.want[len(test.want)-1]) // the commit's own note comes late
-		if rows, ok := k.Get(tp); !ok || !slices.Equal(rows, test.want) {
+		if rows, _ := k.Packed(tp); rows == nil || !slices.Equal(rows.Rows(), test.want) {
 			t.Errorf("%s: the catalog has %+v", test.name, rows)
 		}
 	}
@@ -97,7 +97,7 @@ func TestReadersGoOnWithWhatIsDoubted(t *testing.T) {
 		t.Fatal(err)
 	}
 	k.Invalidate(tp)
-	if got, ok := k.Get(tp); !ok || !slices.Equal(got, rows) {
+	if got, _ := k.Packed(tp); got == nil || !slices.Equal(got.Rows(), rows) {
 		t.Error("a reader has", got)
 	}
 	l.answers <- nil

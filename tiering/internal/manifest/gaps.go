@@ -55,7 +55,7 @@ func (p *PackedRows) PassedGaps(first, logStart int64) []Gap {
 	if p.gapless <= max(first, logStart) {
 		return nil
 	}
-	return PassedGaps(p.Rows(), first, logStart)
+	return PassedGaps(p.Recent(max(first, logStart)), first, logStart)
 }
 
 // FollowsOtherRecords reports whether the live segment before the passed gap g has other records
@@ -99,11 +99,11 @@ type LocalBounds struct{ First, LogStart int64 }
 // Limit returns how far a reader of rows may get from offset from on: up to upTo, or to the next
 // passed gap. The caller has to get b before rows, because a gap may be filled and trimmed between
 // the two.
-func (b LocalBounds) Limit(rows []metadata.RemoteSegment, from, upTo int64) int64 {
+func (b LocalBounds) Limit(rows *PackedRows, from, upTo int64) int64 {
 	if upTo <= b.First {
 		return upTo
 	}
-	if gaps := PassedGaps(rows, b.First, max(b.LogStart, from)); len(gaps) > 0 {
+	if gaps := rows.PassedGaps(b.First, max(b.LogStart, from)); len(gaps) > 0 {
 		return min(upTo, gaps[0].From)
 	}
 	return upTo

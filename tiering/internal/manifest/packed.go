@@ -1,274 +1,238 @@
 package manifest
 
 import (
-	"encoding/binary"
+	"iter"
 	"slices"
-	"sync/atomic"
-	"time"
+	"sort"
 
 	"github.com/google/uuid"
 
 	"varve/metadata"
 )
 
-// PackedRows are the live segments of a partition in a quarter of the memory, and without pointers
-// that the garbage collector has to follow. A broker may lead a million segments, and hardly ever
-// reads most of them. The rows never change. All methods are safe for concurrent use.
-type PackedRows struct {
-	data  []byte
-	Count int
+// pageRows is the most rows of a page. Every read unpacks one, which takes microseconds, so none stay unpacked.
+const pageRows = 64
 
-	// These tell what is asked for often, without unpacking. They are 0 without rows.
+// PackedRows are the live segments of a partition, in pages that take a quarter of the rows' memory. A broker may lead
+// millions of segments, and hardly ever reads most of them. The rows never change: an edit makes new PackedRows, which
+// share the other pages. All methods are safe for concurrent use.
+type PackedRows struct {
+	summary
+	pages []*page // by offset; none is empty
+}
+
+// A summary tells what is asked for often, without unpacking. It is zero without rows.
+type summary struct {
+	Count    int
 	From, To int64 // the first offset, and one past the last
-	gapless  int64 // from this offset on, the rows have all up to the last
 	OwnBytes int64 // of the objects that no other topic has uploaded
 	LogBytes int64 // of the records of all rows
 	Smallest int64 // the bytes of records of the row that has fewest
 	Copied   bool  // some row belongs to the copy of a compacted log
 
-	open atomic.Pointer[[]metadata.RemoteSegment] // the rows, while readers use them
-	read atomic.Bool                              // a reader has come since the last call of closeIfIdle
+	hasTxnIndex  bool  // some row has one
+	gapless      int64 // from this offset on, the rows have all up to the last
+	maxTimestamp int64
 }
 
-// PackRows packs the live segments of a partition, which are in the order of their offsets.
-func PackRows(rows []metadata.RemoteSegment) *PackedRows {
-	p := &PackedRows{Count: len(rows)}
-	if len(rows) == 0 {
-		return p
-	}
-	p.From = rows[0].BaseOffset
-	p.gapless, p.To = Contiguous(rows)
-	p.Smallest = rows[0].LogBytes
-	p.Copied = IsCopy(rows, 0)
-
-	// A row differs little from the one before it, and so does what they share.
-	var own, shared rowCoder
-	var data []byte
-	for i := range rows {
-		row := &rows[i]
-		p.LogBytes += row.LogBytes
-		p.Smallest = min(p.Smallest, row.LogBytes)
-
-		data = own.append(data, row)
-		if row.Shares == nil {
-			p.OwnBytes += row.ObjectBytes() + row.IdxBytes
-		} else {
-			data = shared.append(data, row.Shares)
-		}
-	}
-	p.data = slices.Clone(data) // append has left room behind it
-	return p
-}
-
-// Rows returns the rows, which nobody may change.
-func (p *PackedRows) Rows() []metadata.RemoteSegment {
-	if open := p.open.Load(); open != nil {
-		return *open
-	}
-
-	return slices.AppendSeq(make([]metadata.RemoteSegment, 0, p.Count), p.Each)
-}
-
-// Each unpacks one row after the other, until yield returns false. It keeps none of them.
-func (p *PackedRows) Each(yield func(metadata.RemoteSegment) bool) {
-	var own, shared rowCoder
-	var row metadata.RemoteSegment
-	data := p.data
-	for range p.Count {
-		data = own.next(data, &row)
-		if row.Shares != nil {
-			data = shared.next(data, row.Shares)
-		}
-		if !yield(row) {
-			return
-		}
-	}
-}
-
-// Oldest returns the first row. found is false if there is none.
-func (p *PackedRows) Oldest() (row metadata.RemoteSegment, found bool) {
-	for row := range p.Each {
-		return row, true
-	}
-	return row, false
-}
-
-// forReader is rows for a caller that will soon ask again: the rows stay unpacked.
-func (p *PackedRows) forReader() []metadata.RemoteSegment {
-	p.read.Store(true)
-	if open := p.open.Load(); open != nil {
-		return *open
-	}
-	rows := p.Rows()
-	p.open.Store(&rows)
-	return rows
-}
-
-// closeIfIdle frees the unpacked rows if no reader has asked for them since the last call.
-func (p *PackedRows) closeIfIdle() {
-	if !p.read.Swap(false) {
-		p.open.Store(nil)
-	}
-}
-
-// rowNumbers are the fields of a row but for its id and its strings. Those that most often differ
-// from row to row come first, so that the set of those that do is a small number.
-type rowNumbers [numberCount]int64
-
-// The places in rowNumbers. A time takes three: Postgres has no nanoseconds, so the last one is 0.
-const (
-	atLength = iota // EndOffset - BaseOffset
-	atMaxTimestamp
-	atLogBytes
-	atIdxBytes
-	atCRC
-	atStoredBytes
-	atCreatedSeconds
-	atCreatedMicros
-	atChangedSeconds
-	atChangedMicros
-	atCreatedNanos
-	atChangedNanos
-	atBase
-	atEpoch
-	atTxnIndex
-	atUploader
-	atShares
-	atState
-	atPartition
-	atTopicHigh
-	atTopicLow
-	atNewClass // 1: the storage class differs from that of the row before, and follows the numbers
-	numberCount
-)
-
-// A rowCoder packs or unpacks one row after the other. A packed row is its id, its reason, the set
-// of its numbers that are not as expected, and by how much each of these differs, all as varints.
-type rowCoder struct {
-	expected rowNumbers
-	reason   string // of the row before: rows with the same one share its bytes
-	class    string // of the row before
-}
-
-// expectAfter has the coder expect a row that is like the one with these numbers, and follows it.
-func (c *rowCoder) expectAfter(numbers *rowNumbers) {
-	c.expected = *numbers
-	c.expected[atBase] += numbers[atLength]
-	c.expected[atNewClass] = 0
-}
-
-// append adds row to data, without the row that it shares.
-func (c *rowCoder) append(data []byte, row *metadata.RemoteSegment) []byte {
-	data = append(data, row.ID[:]...)
-	data = appendString(data, row.Reason)
-
-	numbers := numbersOfRow(row)
-	numbers[atNewClass] = oneIf(row.StorageClass != c.class)
-	var unexpected uint64
-	for i, n := range numbers {
-		if n != c.expected[i] {
-			unexpected |= 1 << i
-		}
-	}
-	data = binary.AppendUvarint(data, unexpected)
-
-	for i, n := range numbers {
-		if n != c.expected[i] {
-			data = binary.AppendVarint(data, n-c.expected[i])
-		}
-	}
-	if numbers[atNewClass] == 1 {
-		c.class = row.StorageClass
-		data = appendString(data, c.class)
-	}
-	c.expectAfter(&numbers)
-	return data
-}
-
-func appendString(data []byte, s string) []byte {
-	return append(binary.AppendUvarint(data, uint64(len(s))), s...)
-}
-
-// nextString undoes appendString, and returns the rest of data. It allocates only if s changes.
-func nextString(data []byte, s *string) []byte {
-	length, size := binary.Uvarint(data)
-	if text := data[size:][:length]; string(text) != *s {
-		*s = string(text)
-	}
-	return data[size:][length:]
-}
-
-// next fills row from the beginning of data, and returns the rest. If the row shares another one,
-// Shares points to an empty row.
-func (c *rowCoder) next(data []byte, row *metadata.RemoteSegment) []byte {
-	id := uuid.UUID(data)
-	data = nextString(data[len(id):], &c.reason)
-
-	unexpected, size := binary.Uvarint(data)
-	data = data[size:]
-	numbers := c.expected
-	for i := range numbers {
-		if unexpected&(1<<i) != 0 {
-			difference, size := binary.Varint(data)
-			numbers[i] += difference
-			data = data[size:]
-		}
-	}
-	if numbers[atNewClass] == 1 {
-		data = nextString(data, &c.class)
-	}
-	c.expectAfter(&numbers)
-
-	*row = rowOfNumbers(&numbers)
-	row.ID = id
-	row.Reason, row.StorageClass = c.reason, c.class
-	return data
-}
-
-func numbersOfRow(s *metadata.RemoteSegment) rowNumbers {
-	topic := s.TopicPartition.TopicID
-	created := int64(s.CreatedAt.Nanosecond())
-	changed := int64(s.ChangedAt.Nanosecond())
-	return rowNumbers{
-		atTopicHigh: int64(binary.BigEndian.Uint64(topic[:8])), atTopicLow: int64(binary.BigEndian.Uint64(topic[8:])),
-		atPartition: int64(s.TopicPartition.Partition), atBase: s.BaseOffset, atLength: s.EndOffset - s.BaseOffset,
-		atEpoch: int64(s.LeaderEpoch), atState: int64(s.State), atMaxTimestamp: s.MaxTimestamp,
-		atLogBytes: s.LogBytes, atIdxBytes: s.IdxBytes, atCRC: int64(s.LogCRC32C), atStoredBytes: s.StoredBytes,
-		atTxnIndex: oneIf(s.HasTxnIndex), atUploader: int64(s.Uploader), atShares: oneIf(s.Shares != nil),
-		atCreatedSeconds: s.CreatedAt.Unix(), atCreatedMicros: created / 1000, atCreatedNanos: created % 1000,
-		atChangedSeconds: s.ChangedAt.Unix(), atChangedMicros: changed / 1000, atChangedNanos: changed % 1000,
-	}
-}
-
-// rowOfNumbers undoes numbersOfRow.
-func rowOfNumbers(n *rowNumbers) metadata.RemoteSegment {
-	s := metadata.RemoteSegment{
-		TopicPartition: metadata.TopicPartition{Partition: int32(n[atPartition])}, BaseOffset: n[atBase],
-		EndOffset: n[atBase] + n[atLength], LeaderEpoch: int32(n[atEpoch]), State: metadata.SegmentState(n[atState]),
-		MaxTimestamp: n[atMaxTimestamp], LogBytes: n[atLogBytes], IdxBytes: n[atIdxBytes], LogCRC32C: uint32(n[atCRC]),
-		HasTxnIndex: n[atTxnIndex] == 1, Uploader: metadata.BrokerID(n[atUploader]), StoredBytes: n[atStoredBytes],
-		CreatedAt: timeOfNumbers(n[atCreatedSeconds], n[atCreatedMicros]*1000+n[atCreatedNanos]),
-		ChangedAt: timeOfNumbers(n[atChangedSeconds], n[atChangedMicros]*1000+n[atChangedNanos]),
-	}
-	binary.BigEndian.PutUint64(s.TopicPartition.TopicID[:8], uint64(n[atTopicHigh]))
-	binary.BigEndian.PutUint64(s.TopicPartition.TopicID[8:], uint64(n[atTopicLow]))
-	if n[atShares] == 1 {
-		s.Shares = &metadata.RemoteSegment{}
+func summaryOf(row *metadata.RemoteSegment) summary {
+	s := summary{Count: 1, From: row.BaseOffset, To: row.EndOffset, LogBytes: row.LogBytes, Smallest: row.LogBytes,
+		Copied: row.Reason == metadata.CopyOfCompacted, hasTxnIndex: row.HasTxnIndex, gapless: row.BaseOffset,
+		maxTimestamp: row.MaxTimestamp}
+	if row.Shares == nil {
+		s.OwnBytes = row.ObjectBytes() + row.IdxBytes
 	}
 	return s
 }
 
-// timeOfNumbers is time.Unix, but gives the zero time back as it was, without a location.
-func timeOfNumbers(seconds, nanoseconds int64) time.Time {
-	if t := time.Unix(seconds, nanoseconds); !t.IsZero() {
-		return t
+// extend adds the rows that follow those of s.
+func (s *summary) extend(next summary) {
+	if s.Count == 0 {
+		*s = next
+		return
 	}
-	return time.Time{}
+	if next.gapless != s.To {
+		s.gapless = next.gapless
+	}
+	s.To = next.To
+	s.Count += next.Count
+	s.OwnBytes += next.OwnBytes
+	s.LogBytes += next.LogBytes
+	s.Smallest = min(s.Smallest, next.Smallest)
+	s.maxTimestamp = max(s.maxTimestamp, next.maxTimestamp)
+	s.Copied = s.Copied || next.Copied
+	s.hasTxnIndex = s.hasTxnIndex || next.hasTxnIndex
 }
 
-func oneIf(b bool) int64 {
-	if b {
-		return 1
+type page struct {
+	data []byte
+	summary
+}
+
+func packPages(rows []metadata.RemoteSegment) (pages []*page) {
+	var data []byte
+	for some := range slices.Chunk(rows, pageRows) {
+		// A row differs little from the one before it, and so does what they share.
+		var own, shared rowCoder
+		g := &page{}
+		data = data[:0]
+		for i := range some {
+			row := &some[i]
+			g.extend(summaryOf(row))
+			if data = own.append(data, row); row.Shares != nil {
+				data = shared.append(data, row.Shares)
+			}
+		}
+		g.data = slices.Clone(data)
+		pages = append(pages, g)
 	}
-	return 0
+	return pages
+}
+
+func unpack(pages ...*page) []metadata.RemoteSegment {
+	count := 0
+	for _, g := range pages {
+		count += g.Count
+	}
+	rows := make([]metadata.RemoteSegment, count)
+	rest := rows
+	for _, g := range pages {
+		var own, shared rowCoder
+		data := g.data
+		for i := range g.Count {
+			if data = own.next(data, &rest[i]); rest[i].Shares != nil {
+				data = shared.next(data, rest[i].Shares)
+			}
+		}
+		rest = rest[g.Count:]
+	}
+	return rows
+}
+
+// PackRows packs the live segments of a partition, which are in the order of their offsets.
+func PackRows(rows []metadata.RemoteSegment) *PackedRows { return joinPages(packPages(rows)) }
+
+func joinPages(pages []*page) *PackedRows {
+	p := &PackedRows{pages: pages}
+	for _, g := range pages {
+		p.extend(g.summary)
+	}
+	return p
+}
+
+// edit returns p without the rows old, and with add unless that is nil. None of old may lie before add. p may have the
+// change already.
+func (p *PackedRows) edit(old []uuid.UUID, add *metadata.RemoteSegment) *PackedRows {
+	gone := SetOf(old)
+	first, last := 0, 0
+	if add != nil {
+		last = p.pageOf(add.BaseOffset)
+		first = max(last-1, 0) // so that pages fill up, also after merges
+	}
+
+	var rows []metadata.RemoteSegment
+	end := first
+	for ; end < len(p.pages) && (end <= last || len(gone) > 0); end++ {
+		for _, row := range unpack(p.pages[end]) {
+			if !gone[row.ID] && (add == nil || row.ID != add.ID) {
+				rows = append(rows, row)
+			}
+			delete(gone, row.ID)
+		}
+	}
+	if add != nil {
+		rows = slices.Insert(rows, SegmentOf(rows, add.BaseOffset), *add)
+	}
+	return joinPages(slices.Concat(p.pages[:first], packPages(rows), p.pages[end:]))
+}
+
+// pageOf is SegmentOf for pages.
+func (p *PackedRows) pageOf(offset int64) int {
+	return sort.Search(len(p.pages), func(i int) bool { return p.pages[i].To > offset })
+}
+
+// Rows unpacks all rows. It is for rare work: ten years of a partition may take 20 MB.
+func (p *PackedRows) Rows() []metadata.RemoteSegment { return unpack(p.pages...) }
+
+// Recent unpacks the rows that end behind offset, and the page before them.
+func (p *PackedRows) Recent(offset int64) []metadata.RemoteSegment {
+	return unpack(p.pages[max(p.pageOf(offset)-1, 0):]...)
+}
+
+// Next unpacks the first row that ends behind offset, and the rest of its page. It returns nil if there is none.
+func (p *PackedRows) Next(offset int64) []metadata.RemoteSegment {
+	i := p.pageOf(offset)
+	if i == len(p.pages) {
+		return nil
+	}
+	rows := unpack(p.pages[i])
+	return rows[SegmentOf(rows, offset):]
+}
+
+// Oldest returns the first row. found is false if there is none.
+func (p *PackedRows) Oldest() (row metadata.RemoteSegment, found bool) {
+	if p.Count == 0 {
+		return row, false
+	}
+	return unpack(p.pages[0])[0], true
+}
+
+// Since yields the rows that end behind offset from, and have a timestamp of at least ts.
+func (p *PackedRows) Since(from, ts int64) iter.Seq[metadata.RemoteSegment] {
+	return func(yield func(metadata.RemoteSegment) bool) {
+		for _, g := range p.pages[p.pageOf(from):] {
+			if g.maxTimestamp < ts {
+				continue
+			}
+			for _, row := range unpack(g) {
+				if row.EndOffset > from && row.MaxTimestamp >= ts && !yield(row) {
+					return
+				}
+			}
+		}
+	}
+}
+
+// MaxTimestamp returns the greatest timestamp of the rows that end behind from and begin below upTo, and at least -1.
+func (p *PackedRows) MaxTimestamp(from, upTo int64) int64 {
+	newest := int64(-1)
+	for _, g := range p.pages[p.pageOf(from):] {
+		switch {
+		case g.From >= upTo:
+			return newest
+		case from <= g.From && g.To <= upTo:
+			newest = max(newest, g.maxTimestamp)
+		default:
+			for _, row := range unpack(g) {
+				if row.EndOffset > from && row.BaseOffset < upTo {
+					newest = max(newest, row.MaxTimestamp)
+				}
+			}
+		}
+	}
+	return newest
+}
+
+// MayAbort yields the rows that end behind offset from, and have a transaction index or a gap after them. The second
+// value is true for a gap.
+func (p *PackedRows) MayAbort(from int64) iter.Seq2[*metadata.RemoteSegment, bool] {
+	return func(yield func(*metadata.RemoteSegment, bool) bool) {
+		for i := p.pageOf(from); i < len(p.pages); i++ {
+			g := p.pages[i]
+			gapFollows := i+1 < len(p.pages) && g.To < p.pages[i+1].From
+			if !g.hasTxnIndex && g.gapless == g.From && !gapFollows {
+				continue
+			}
+			rows := unpack(g)
+			for j := SegmentOf(rows, from); j < len(rows); j++ {
+				gap := gapFollows
+				if j+1 < len(rows) {
+					gap = rows[j].EndOffset < rows[j+1].BaseOffset
+				}
+				if (gap || rows[j].HasTxnIndex) && !yield(&rows[j], gap) {
+					return
+				}
+			}
+		}
+	}
 }

@@ -92,7 +92,7 @@ func liveHeap() int64 {
 }
 
 // TestALiveSegmentTakesLittleMemory: a million of them fit in 256 MB, of which the garbage
-// collector takes half. That also holds again when the readers of all partitions have gone.
+// collector takes half. That also holds while all partitions are being read.
 func TestALiveSegmentTakesLittleMemory(t *testing.T) {
 	const partitions, each, mostBytes = 1000, 100, 90
 	before := liveHeap()
@@ -103,17 +103,8 @@ func TestALiveSegmentTakesLittleMemory(t *testing.T) {
 		if _, err := k.Ensure(t.Context(), tp); err != nil {
 			t.Fatal(err)
 		}
-		k.Get(tp)
-	}
-
-	// A reader that keeps coming does not have its rows unpacked again.
-	read := metadata.TopicPartition{TopicID: topic}
-	first, _ := k.Get(read)
-	for range 2 {
-		k.CloseIdle()
-		if again, _ := k.Get(read); &again[0] != &first[0] {
-			t.Error("the rows of a partition that is being read were unpacked again")
-		}
+		packed, _ := k.Packed(tp)
+		packed.Next(0)
 	}
 
 	if got := (liveHeap() - before) / (partitions * each); got > mostBytes {

@@ -44,12 +44,11 @@ func (r *Reader) Chunk(ctx context.Context, p Place) ([]byte, error) {
 
 // NewestTime implements fetch.RemoteReader.
 func (r *Reader) NewestTime(ctx context.Context, tp metadata.TopicPartition, from, upTo int64) (int64, error) {
-	rows, err := await(ctx, func() ([]metadata.RemoteSegment, <-chan struct{}, error) { return r.rows(tp) })
-	newest := int64(-1)
-	for i := manifest.SegmentOf(rows, from); i < len(rows) && rows[i].BaseOffset < upTo; i++ {
-		newest = max(newest, rows[i].MaxTimestamp)
+	rows, err := await(ctx, func() (*manifest.PackedRows, <-chan struct{}, error) { return r.rows(tp) })
+	if err != nil {
+		return -1, err
 	}
-	return newest, err
+	return rows.MaxTimestamp(from, upTo), nil
 }
 
 // OffsetForTimestamp implements fetch.RemoteReader: segments and chunks are passed over by their
@@ -57,17 +56,17 @@ func (r *Reader) NewestTime(ctx context.Context, tp metadata.TopicPartition, fro
 func (r *Reader) OffsetForTimestamp(ctx context.Context, tp metadata.TopicPartition, ts,
 	from int64) (commitlog.TimestampOffset, bool, error) {
 	local := r.host.BoundsOf(tp)
-	rows, err := await(ctx, func() ([]metadata.RemoteSegment, <-chan struct{}, error) { return r.rows(tp) })
+	rows, err := await(ctx, func() (*manifest.PackedRows, <-chan struct{}, error) { return r.rows(tp) })
 	if err != nil {
 		return commitlog.TimestampOffset{}, false, err
 	}
 
 	limit := local.Limit(rows, from, math.MaxInt64)
-	for i := manifest.SegmentOf(rows, from); i < len(rows) && rows[i].BaseOffset < limit; i++ {
-		if rows[i].MaxTimestamp < ts {
-			continue
+	for row := range rows.Since(from, ts) {
+		if row.BaseOffset >= limit {
+			break
 		}
-		if at, ok, err := r.inSegment(ctx, Place{Rows: rows, Segment: i}, ts, from); ok || err != nil {
+		if at, ok, err := r.inSegment(ctx, Place{Rows: []metadata.RemoteSegment{row}}, ts, from); ok || err != nil {
 			return at, ok, err
 		}
 	}
@@ -109,37 +108,29 @@ func (r *Reader) inSegment(ctx context.Context, p Place, ts, from int64) (found 
 // searched, and the one that has the record.
 func (r *Reader) MaxTimestamp(ctx context.Context, tp metadata.TopicPartition,
 	from int64) (found commitlog.TimestampOffset, ok bool, err error) {
-	rows, err := await(ctx, func() ([]metadata.RemoteSegment, <-chan struct{}, error) { return r.rows(tp) })
+	rows, err := await(ctx, func() (*manifest.PackedRows, <-chan struct{}, error) { return r.rows(tp) })
 	if err != nil {
 		return found, false, err
 	}
 
-	i := manifest.SegmentOf(rows, from)
-	best := int64(-1)
-	bestIn := -1
-
 	// The greatest timestamp of the segment that holds from may be that of a record before from.
-	if i < len(rows) && rows[i].BaseOffset < from {
-		if found, ok, err = r.maxInSegment(ctx, Place{Rows: rows, Segment: i}, from); err != nil {
+	best := int64(-1)
+	if first := rows.Next(from); first != nil && first[0].BaseOffset < from {
+		if found, ok, err = r.maxInSegment(ctx, Place{Rows: first}, from); err != nil {
 			return found, false, err
 		}
 		if ok {
 			best = found.Timestamp
 		}
-		i++
+		from = first[0].EndOffset
 	}
 
-	for ; i < len(rows); i++ {
-		if rows[i].MaxTimestamp > best {
-			best = rows[i].MaxTimestamp
-			bestIn = i
+	if later := rows.MaxTimestamp(from, math.MaxInt64); later > best {
+		for row := range rows.Since(from, later) {
+			return r.inSegment(ctx, Place{Rows: []metadata.RemoteSegment{row}}, later, from)
 		}
 	}
-
-	if bestIn < 0 {
-		return found, ok, nil
-	}
-	return r.inSegment(ctx, Place{Rows: rows, Segment: bestIn}, best, from)
+	return found, ok, nil
 }
 
 // maxInSegment finds the first record of p's segment that has the greatest timestamp at or behind
@@ -241,30 +232,25 @@ func (r *Reader) Aborted(tp metadata.TopicPartition, from, upTo, local int64) ([
 }
 
 // abortedIn returns the transactions in [from, upTo) that rows abort. last says that later segments abort no more.
-func (r *Reader) abortedIn(rows []metadata.RemoteSegment, from, upTo int64) (txns []commitlog.AbortedTxn, last bool,
+func (r *Reader) abortedIn(rows *manifest.PackedRows, from, upTo int64) (txns []commitlog.AbortedTxn, last bool,
 	_ <-chan struct{}, _ error) {
 	var cut []commitlog.AbortedTxn
-	first := manifest.SegmentOf(rows, from)
-	for i := first; i < len(rows); i++ {
-		if i > first && rows[i-1].EndOffset < rows[i].BaseOffset {
-			index, wait, err := r.abortsBeforeGap(&rows[i-1])
+	for row, beforeGap := range rows.MayAbort(from) {
+		if row.HasTxnIndex {
+			table, wait, err := r.table(row)
+			if wait != nil || err != nil {
+				return nil, false, wait, err
+			}
+			if txns, last = commitlog.AppendAborted(txns, table.TxnIndex, from, upTo); last {
+				break
+			}
+		}
+		if beforeGap {
+			index, wait, err := r.abortsBeforeGap(row)
 			if wait != nil || err != nil {
 				return nil, false, wait, err
 			}
 			cut, _ = commitlog.AppendAborted(cut, index, from, upTo)
-		}
-		if !rows[i].HasTxnIndex {
-			continue
-		}
-
-		table, wait, err := r.table(&rows[i])
-		if wait != nil || err != nil {
-			return nil, false, wait, err
-		}
-
-		txns, last = commitlog.AppendAborted(txns, table.TxnIndex, from, upTo)
-		if last {
-			break
 		}
 	}
 

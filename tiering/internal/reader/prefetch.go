@@ -1,7 +1,10 @@
 package reader
 
 import (
+	"slices"
+
 	"varve/metadata"
+	"varve/tiering/internal/manifest"
 	"varve/tiering/internal/segment"
 )
 
@@ -15,6 +18,16 @@ type Place struct {
 	Segment int // in rows
 	Table   *segment.Bundle
 	Chunk   int
+
+	all *manifest.PackedRows // of which Rows are a part; nil: there are no others
+}
+
+// has reports whether there is a row i, and unpacks it if need be.
+func (p *Place) has(i int) bool {
+	if i == len(p.Rows) && p.all != nil {
+		p.Rows = append(slices.Clip(p.Rows), p.all.Next(manifest.TieredEnd(p.Rows))...)
+	}
+	return i < len(p.Rows)
 }
 
 // Row returns the chunk's segment.
@@ -28,7 +41,7 @@ func (p *Place) key() chunkKey { return keyOf(p.Table, p.Row(), p.Chunk) }
 func (r *Reader) next(p *Place) (ok bool, wait <-chan struct{}, err error) {
 	p.Chunk++
 	for p.Chunk >= len(p.Table.Chunks) {
-		if p.Segment+1 == len(p.Rows) {
+		if !p.has(p.Segment + 1) {
 			return false, nil, nil
 		}
 
@@ -37,7 +50,7 @@ func (r *Reader) next(p *Place) (ok bool, wait <-chan struct{}, err error) {
 			return false, wait, err
 		}
 
-		p.Segment++
+		p.Rows, p.Segment = p.Rows[p.Segment+1:], 0
 		p.Table = t
 		p.Chunk = 0
 	}
@@ -62,7 +75,7 @@ func (r *Reader) prefetch(p Place, left int, w window) {
 
 	// A table takes a request of its own, so tables are fetched twice as far ahead.
 	ahead := p.Row().LogBytes - int64(current.Position) - int64(current.Length) + int64(left)
-	for i := p.Segment + 1; i < min(len(p.Rows), p.Segment+2*maxLoads) && ahead < 2*min(w.bytes, w.share); i++ {
+	for i := p.Segment + 1; i < p.Segment+2*maxLoads && ahead < 2*min(w.bytes, w.share) && p.has(i); i++ {
 		_, _, _ = r.table(&p.Rows[i])
 		ahead += p.Rows[i].LogBytes
 	}

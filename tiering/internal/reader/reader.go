@@ -181,14 +181,14 @@ func (r *Reader) Read(tp metadata.TopicPartition, offset, upTo int64, maxBytes i
 	if wait != nil || err != nil {
 		return s, wait, err
 	}
-	if offset < rows[0].BaseOffset {
+	if offset < rows.From {
 		// The consumer must keep its offset if the log start stays (closeGap).
 		code := kerr.OffsetOutOfRange
 		if offset >= local.LogStart && r.host.IsRestorePending() {
 			code = kerr.KafkaStorageError
 		}
 		return s, nil, kafkaerr.New(code, "the oldest live segment of %s begins at %d, behind %d",
-			tp, rows[0].BaseOffset, offset)
+			tp, rows.From, offset)
 	}
 
 	// A consumer that gets the records behind a passed gap never comes back for those in it.
@@ -221,9 +221,9 @@ func (r *Reader) Read(tp metadata.TopicPartition, offset, upTo int64, maxBytes i
 // has the offset, because compaction removed it, the next one counts. If the chunk is not in memory,
 // locate begins to fetch it and returns wait. If it returns neither e nor wait nor err, there is no
 // record at or behind offset.
-func (r *Reader) locate(rows []metadata.RemoteSegment, offset int64, w window) (p Place, e *entry,
+func (r *Reader) locate(rows *manifest.PackedRows, offset int64, w window) (p Place, e *entry,
 	at int, wait <-chan struct{}, err error) {
-	p = Place{Rows: rows, Segment: manifest.SegmentOf(rows, offset)}
+	p = Place{Rows: rows.Next(offset), all: rows}
 	if p.Table, wait, err = r.table(p.Row()); wait != nil || err != nil {
 		return p, nil, 0, wait, err
 	}
@@ -249,8 +249,8 @@ func (r *Reader) locate(rows []metadata.RemoteSegment, offset int64, w window) (
 }
 
 // rows returns the live segments of tp.
-func (r *Reader) rows(tp metadata.TopicPartition) ([]metadata.RemoteSegment, <-chan struct{}, error) {
-	if rows, ok := r.catalog.Get(tp); ok {
+func (r *Reader) rows(tp metadata.TopicPartition) (*manifest.PackedRows, <-chan struct{}, error) {
+	if rows, _ := r.catalog.Packed(tp); rows != nil {
 		return rows, nil, nil
 	}
 	return r.loadRows(tp, -1)
@@ -259,16 +259,16 @@ func (r *Reader) rows(tp metadata.TopicPartition) ([]metadata.RemoteSegment, <-c
 // rowsWith returns the live segments of tp, one of which ends behind offset. If none that is known
 // does, the manifest is asked, for another broker may have uploaded it. An offset that is not there
 // either is an error, which is remembered for a moment (fills).
-func (r *Reader) rowsWith(tp metadata.TopicPartition, offset int64) ([]metadata.RemoteSegment, <-chan struct{}, error) {
-	if rows, ok := r.catalog.Get(tp); ok && manifest.TieredEnd(rows) > offset {
+func (r *Reader) rowsWith(tp metadata.TopicPartition, offset int64) (*manifest.PackedRows, <-chan struct{}, error) {
+	if rows, _ := r.catalog.Packed(tp); rows != nil && rows.To > offset {
 		return rows, nil, nil
 	}
 	return r.loadRows(tp, offset)
 }
 
-func (r *Reader) loadRows(tp metadata.TopicPartition, offset int64) ([]metadata.RemoteSegment, <-chan struct{}, error) {
+func (r *Reader) loadRows(tp metadata.TopicPartition, offset int64) (*manifest.PackedRows, <-chan struct{}, error) {
 	wait, err := r.rowGets.start(tp, func(ctx context.Context) error {
-		rows, err := r.catalog.Load(ctx, tp)
+		rows, err := r.catalog.LoadPacked(ctx, tp)
 		if err != nil {
 			r.metrics.errors.Inc()
 			r.host.CountFailedRead(tp)
@@ -277,7 +277,7 @@ func (r *Reader) loadRows(tp metadata.TopicPartition, offset int64) ([]metadata.
 			return kafkaerr.New(kerr.KafkaStorageError, "%w", err)
 		}
 
-		if offset >= 0 && manifest.TieredEnd(rows) <= offset {
+		if offset >= 0 && rows.To <= offset {
 			return kafkaerr.New(kerr.KafkaStorageError, "offset %d of %s is neither local nor live in the bucket",
 				offset, tp)
 		}

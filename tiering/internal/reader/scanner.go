@@ -99,7 +99,7 @@ func (c scannedChunk) Aborted(ctx context.Context, from, upTo, local int64) (txn
 		}
 		var last bool
 		found, err := await(ctx, func() (found []commitlog.AbortedTxn, wait <-chan struct{}, err error) {
-			found, last, wait, err = r.abortedIn(rows, from, upTo)
+			found, last, wait, err = r.abortedIn(manifest.PackRows(rows), from, upTo)
 			return found, wait, err
 		})
 		txns = append(txns, found...)

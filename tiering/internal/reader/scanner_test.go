@@ -61,7 +61,7 @@ func TestScanFindsADistantAbortInLinearTime(t *testing.T) {
 			t.Fatalf("offset %d: %v, %v", i, txns, err)
 		}
 	}
-	if _, loaded := h.r.catalog.Get(metadata.TopicPartition{}); loaded || h.queries > 4*n {
+	if loaded, _ := h.r.catalog.Packed(metadata.TopicPartition{}); loaded != nil || h.queries > 4*n {
 		t.Errorf("%d queries for %d segments; all rows in memory: %t", h.queries, n, loaded)
 	}
 }

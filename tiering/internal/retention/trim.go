@@ -180,7 +180,7 @@ func (t *Trimmer) UpdateFollower(ctx context.Context, p tier.Partition) error {
 
 // loadCoverage asks Postgres what the bucket has of a log that follows in leader epoch epoch.
 func (t *Trimmer) loadCoverage(ctx context.Context, p tier.Partition, epoch int32) error {
-	rows, err := t.Catalog.Load(ctx, p.Key())
+	rows, err := t.Catalog.ReadFrom(ctx, p.Key(), p.Log().FirstSegment()-1)
 	if err != nil {
 		return err
 	}

@@ -14,7 +14,6 @@ import (
 	"varve/internal/config/feature"
 	"varve/metadata"
 	"varve/replica"
-	"varve/tiering/internal/manifest"
 	"varve/tiering/internal/tail"
 	"varve/tiering/internal/tier"
 )
@@ -169,13 +168,13 @@ func (t *tracker) locate(ctx context.Context, led []*progress) error {
 	}
 	for _, p := range slices.DeleteFunc(led, (*progress).isLocated) {
 		group.Go(func() error {
-			rows, err := t.Rows(ctx, p)
+			live, err := t.PackedRows(ctx, p)
 			if err != nil {
 				return err
 			}
-			epochs, err := t.EpochsOf(ctx, p, rows)
+			epochs, err := t.EpochsOf(ctx, p, tier.RecentRows(p, live))
 			if err == nil {
-				p.skipTo(tier.Coverage{To: manifest.TieredEnd(rows), Epochs: epochs}.SharedWith(p.Log().Epochs()).To)
+				p.skipTo(tier.Coverage{To: live.To, Epochs: epochs}.SharedWith(p.Log().Epochs()).To)
 				p.setLocated()
 			}
 			return err

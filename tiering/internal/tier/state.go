@@ -169,16 +169,16 @@ func (s *State) TopicName(tp metadata.TopicPartition) string {
 	return tp.TopicID.String()
 }
 
-// Rows returns the live segments of p.
-func (s *State) Rows(ctx context.Context, p Partition) ([]metadata.RemoteSegment, error) {
-	packed, err := s.PackedRows(ctx, p)
-	if err != nil {
-		return nil, err
+// RecentRows returns those of the live segments that p's local log has to be compared with. Of a log that was
+// compacted these are all: its open transactions may begin in any.
+func RecentRows(p Partition, live *manifest.PackedRows) []metadata.RemoteSegment {
+	if l := p.Log(); l.Thinned() <= l.FirstSegment() {
+		return live.Recent(l.FirstSegment())
 	}
-	return packed.Rows(), nil
+	return live.Rows()
 }
 
-// PackedRows is rows for a caller that may not need the single rows. A log of which no segment was ever
+// PackedRows returns the live segments of p. A log of which no segment was ever
 // sealed has none: a broker that starts with thousands of quiet partitions does not ask Postgres
 // about each.
 func (s *State) PackedRows(ctx context.Context, p Partition) (*manifest.PackedRows, error) {

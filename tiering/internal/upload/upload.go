@@ -61,10 +61,11 @@ func (up *Uploader) UploadSealed(ctx context.Context, p tier.Partition) error {
 			break
 		}
 
-		rows, err := up.Rows(ctx, p)
+		live, err := up.PackedRows(ctx, p)
 		if err != nil {
 			return err
 		}
+		rows := tier.RecentRows(p, live)
 		has, err := up.UpdateCoverage(ctx, p, epoch, rows)
 		if err != nil {
 			return err
@@ -79,13 +80,13 @@ func (up *Uploader) UploadSealed(ctx context.Context, p tier.Partition) error {
 		case !differs && up.isThrottled(p, rows):
 			wait.Sleep(ctx, throttlePause)
 		case cfg.RemoteCopy || has.Copied:
-			again, err = up.updateCopy(ctx, p, epoch, rows, differs)
+			again, err = up.updateCopy(ctx, p, epoch, live.Rows(), differs)
 		case differs: // they make room for those of the leader
 			err = up.disown(ctx, p, epoch, rows, shared.To)
 		default:
 			again, err = up.uploadNext(ctx, p, epoch, rows, false)
 			if errors.Is(err, errCompacted) { // the topic was compacted before
-				again, err = up.updateCopy(ctx, p, epoch, rows, false)
+				again, err = up.updateCopy(ctx, p, epoch, live.Rows(), false)
 			}
 		}
 		if err != nil {
