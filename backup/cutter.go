@@ -9,8 +9,6 @@ import (
 	"hash/crc32"
 
 	"github.com/google/uuid"
-
-	"varve/tiering"
 )
 
 const (
@@ -21,16 +19,16 @@ const (
 	partBytes = 4 << 20
 )
 
-// A cutter takes the rows of one table, and stores those that the last checkpoint does not have.
+// A cutter takes the rows of one table, and spools those that the last checkpoint does not have.
 type cutter struct {
-	ctx    context.Context
-	bucket tiering.Bucket
-	id     uuid.UUID       // of the checkpoint that is being written
-	table  *Table          // is filled
-	known  map[string]Part // parts of the last checkpoint, by their sums
-	rows   []byte          // that are not in a part yet
-	parts  int             // how many this cutter has made
-	wrote  int64           // bytes that were stored
+	ctx   context.Context
+	spool *spool
+	id    uuid.UUID       // of the checkpoint that is being written
+	table *Table          // is filled
+	known map[string]Part // parts of the last checkpoint, by their sums
+	rows  []byte          // that are not in a part yet
+	parts int             // how many this cutter has made
+	wrote int64           // bytes of new parts
 }
 
 // Write takes whole rows, as Postgres sends them.
@@ -72,7 +70,7 @@ func (c *cutter) cut() error {
 		packed := compressor.EncodeAll(c.rows, nil)
 		part = Part{Key: fmt.Sprintf("%s%s/%s-%d.zst", partsPrefix, c.id, c.table.Name, len(c.table.Parts)),
 			Bytes: int64(len(packed)), Rows: int64(bytes.Count(c.rows, []byte{'\n'})), Sum: sum}
-		if err := put(c.ctx, c.bucket, part.Key, packed); err != nil {
+		if err := c.spool.add(c.ctx, part.Key, packed); err != nil {
 			return err
 		}
 		c.wrote += part.Bytes

@@ -229,12 +229,14 @@ func newest(ctx context.Context, bucket tiering.Bucket) (*Checkpoint, error) {
 func (w *Writer) makeCheckpoint(ctx context.Context, last *Checkpoint, segments reading) (*Checkpoint, error) {
 	c := &Checkpoint{Format: formatVersion}
 	id := uuid.New()
-	storedSegments := false
+	storedSegments, newBytes := false, int64(0)
+	parts := &spool{cfg: &w.cfg}
+	defer parts.close()
 
 	moment, err := w.cfg.Source.Dump(ctx, segments.since,
 		func(name string, columns []string, rows func(io.Writer) error) error {
 			table := Table{Name: name, Columns: columns}
-			cut := &cutter{ctx: ctx, bucket: w.cfg.Bucket, id: id, table: &table, known: map[string]Part{}}
+			cut := &cutter{ctx: ctx, spool: parts, id: id, table: &table, known: map[string]Part{}}
 			if last != nil {
 				if before := last.table(name); before != nil {
 					// A part with the same rows is in the bucket already: the new
@@ -258,14 +260,18 @@ func (w *Writer) makeCheckpoint(ctx context.Context, last *Checkpoint, segments 
 				return err
 			}
 
-			w.metrics.bytes.Add(float64(cut.wrote))
+			newBytes += cut.wrote
 			storedSegments = storedSegments || name == segmentTable && cut.parts > 0
 			c.Tables = append(c.Tables, table)
 			return nil
 		})
+	if err == nil {
+		err = parts.upload(ctx)
+	}
 	if err != nil {
 		return nil, err
 	}
+	w.metrics.bytes.Add(float64(newBytes))
 
 	c.Moment, c.Renewed = moment, moment.TakenAt
 	if last != nil {

@@ -15,6 +15,7 @@ import (
 	"varve/internal/admin"
 	"varve/internal/admin/liveness"
 	"varve/internal/base/logging"
+	"varve/internal/base/vfs"
 	"varve/internal/bucket/buckets"
 	"varve/internal/bucket/cost"
 	"varve/internal/store/postgres"
@@ -119,8 +120,8 @@ func (b *broker) wireTier(ctx context.Context, self metadata.BrokerID, node *mem
 		onDuty := func(ctx context.Context) bool {
 			return node.IsController() && !b.publisher.Refused() && b.tier.ConfirmOwnership(ctx)
 		}
-		b.backups = backup.New(backup.Config{Bucket: bucket, Source: b.store, Interval: b.cfg.BackupInterval,
-			OnDuty: onDuty, ProveOwnership: b.checkBackupOwner, Now: b.clock.Now,
+		b.backups = backup.New(backup.Config{Bucket: bucket, Source: backupSource{b.store, b},
+			Interval: b.cfg.BackupInterval, OnDuty: onDuty, ProveOwnership: b.checkBackupOwner, Now: b.clock.Now,
 			Logger: b.logOf(logging.Backup), Registerer: b.reg})
 		b.driller = b.drills(bucket, onDuty)
 	}
@@ -182,4 +183,20 @@ func (b *broker) drills(bucket tiering.Bucket, onDuty func(context.Context) bool
 func (b *broker) eraser() *tiering.Eraser {
 	return tiering.NewEraser(b.tier, tiering.EraserConfig{Store: b.store, Dirs: b.dirs, ClearCache: b.cache.Clear,
 		AwaitCopies: b.deadLetters.AwaitCopies, Tables: b.tables.newErasure, TableWork: &b.tables.work})
+}
+
+// A backupSource is the database, and the disks on which large backups wait for their upload.
+type backupSource struct {
+	backup.Source
+	b *broker
+}
+
+func (s backupSource) Scratch() (file *vfs.File, room int64, err error) {
+	path, free := s.b.emptiestDir()
+	for _, d := range s.b.dirs {
+		if d.Path() == path {
+			file, err = d.Scratch()
+		}
+	}
+	return file, free / 2, err
 }

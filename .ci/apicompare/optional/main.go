@@ -23,7 +23,8 @@ var (
 	// parts are used only through postgres.Store and tiering.Manager.
 	parts = regexp.MustCompile(`/internal/(store/cluster\.Store|rebuild\.Restorer)$`)
 	// wrapped has the interfaces that the broker adds to a type by a wrapper, which is checked in its place.
-	wrapped = map[string]string{"varve/membership.dirStates": "*varve/internal/store/postgres.Store"}
+	wrapped = map[string]string{"varve/membership.dirStates": "*varve/internal/store/postgres.Store",
+		"varve/backup.scratchSource": "*varve/internal/store/postgres.Store"}
 )
 
 func main() {

@@ -18,8 +18,19 @@ import (
 	"varve/metadata"
 )
 
-// dumpTimeout bounds the reading of a database, and of what its reader does meanwhile.
-const dumpTimeout = 10 * time.Minute
+// dumpIdleTimeout is how long a dump may take from one row to the next, with what its reader does meanwhile.
+const dumpIdleTimeout = 10 * time.Minute
+
+// An idleWriter restarts a timer with each write.
+type idleWriter struct {
+	io.Writer
+	idle *time.Timer
+}
+
+func (w idleWriter) Write(p []byte) (int, error) {
+	w.idle.Reset(dumpIdleTimeout)
+	return w.Writer.Write(p)
+}
 
 // segmentTable is the one table that may have millions of rows, few of which change.
 const segmentTable = "remote_segment"
@@ -33,8 +44,14 @@ const segmentTable = "remote_segment"
 // database's history: what is lost of it may come back.
 func (s *Store) Dump(ctx context.Context, segmentsSince time.Time,
 	table func(name string, columns []string, rows func(w io.Writer) error) error) (m metadata.Moment, err error) {
-	ctx, cancel := context.WithTimeout(ctx, dumpTimeout)
+	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
+	idle := time.AfterFunc(dumpIdleTimeout, cancel)
+	defer func() {
+		if !idle.Stop() && err != nil {
+			err = fmt.Errorf("no row for %v: %w", dumpIdleTimeout, err)
+		}
+	}()
 
 	conn, tx, err := s.db.BeginLong(ctx, db.SnapshotTx)
 	if err != nil {
@@ -42,6 +59,11 @@ func (s *Store) Dump(ctx context.Context, segmentsSince time.Time,
 	}
 	defer func() { _ = conn.Close(context.WithoutCancel(ctx)) }()
 
+	// The session's value would end the connection when the reader pauses for a few seconds.
+	_, err = tx.Exec(ctx, `SELECT set_config('tcp_user_timeout', $1, true)`, fmt.Sprint(dumpIdleTimeout.Milliseconds()))
+	if err != nil {
+		return m, err
+	}
 	if m, err = readMoment(ctx, tx); err != nil {
 		return m, err
 	}
@@ -55,7 +77,7 @@ func (s *Store) Dump(ctx context.Context, segmentsSince time.Time,
 	for _, t := range tables {
 		read := t.copyStatement(segmentsSince)
 		err := table(t.Name, t.Columns, func(w io.Writer) error {
-			_, err := conn.PgConn().CopyTo(ctx, w, read)
+			_, err := conn.PgConn().CopyTo(ctx, idleWriter{w, idle}, read)
 			return err
 		})
 		if err != nil {
