@@ -25,7 +25,14 @@ type UnavailableError struct {
 	Cause error
 }
 
+// queryCanceled is the SQLSTATE of statement_timeout and pg_cancel_backend.
+const queryCanceled = "57014"
+
 func (e *UnavailableError) Error() string {
+	if SQLState(e.Cause) == queryCanceled {
+		return fmt.Sprintf("%s: slow metadata query: %v; check locks and load in Postgres, or raise "+
+			"statement_timeout in varve.metadata.url", e.Op, e.Cause)
+	}
 	return fmt.Sprintf("%s: metadata database unavailable: %v", e.Op, e.Cause)
 }
 

@@ -341,10 +341,10 @@ func (s *Store) PruneLedger(ctx context.Context, keep time.Duration, limit int) 
 	return n, err
 }
 
-// SegmentTotals sums the live segments of every partition that has any.
+// SegmentTotals sums the live segments of every partition that has any. It reads them all, without a timeout.
 func (s *Store) SegmentTotals(ctx context.Context) ([]metadata.SegmentTotal, error) {
 	var out []metadata.SegmentTotal
-	err := s.db.Update(ctx, db.TieringOp("sum segments"), func(ctx context.Context, tx pgx.Tx) error {
+	err := s.db.UpdateLong(ctx, db.TieringOp("sum segments"), func(tx pgx.Tx) error {
 		rows, err := tx.Query(ctx,
 			`SELECT topic_id, partition, count(*), sum(coalesce(stored_bytes, log_bytes) + idx_bytes)::bigint,
 				max(end_offset)

@@ -1,7 +1,10 @@
 package manifest
 
 import (
+	"cmp"
 	"context"
+	"slices"
+	"strconv"
 
 	"github.com/jackc/pgx/v5"
 
@@ -66,6 +69,41 @@ func (s *Store) tailReports(ctx context.Context, positions bool) (all map[metada
 // are live and not known to be damaged, or retention has removed them and their objects still exist.
 func (s *Store) SegmentsAbove(ctx context.Context,
 	from map[metadata.TopicPartition]int64) (out []metadata.RemoteSegment, err error) {
+	err = s.db.View(ctx, db.TieringOp("list the newest segments"), func(ctx context.Context, tx pgx.Tx) error {
+		out, err = readSegmentsAbove(ctx, tx, from)
+		return err
+	})
+	return out, err
+}
+
+// abovePage is how many segments of a partition one query reads. Postgres expects a third of all rows above an offset,
+// and would scan the table without a small limit.
+const abovePage = 16
+
+func readSegmentsAbove(ctx context.Context, tx pgx.Tx, from map[metadata.TopicPartition]int64) (
+	out []metadata.RemoteSegment, err error) {
+	// Removed segments may overlap, so they cannot be paged by offset. They only stay for varve.undelete.ms.
+	out, err = queryAbove(ctx, tx, from, `state = 2 AND reason = ANY ($4) ORDER BY end_offset`,
+		metadata.RetentionReasons())
+	for err == nil && len(from) > 0 {
+		var page []metadata.RemoteSegment
+		page, err = queryAbove(ctx, tx, from, `state = 1 AND segment_id NOT IN (SELECT segment_id FROM damaged_segment)
+			ORDER BY end_offset LIMIT `+strconv.Itoa(abovePage))
+		out, from = append(out, page...), map[metadata.TopicPartition]int64{}
+		counts := map[metadata.TopicPartition]int{}
+		for _, row := range page {
+			if counts[row.TopicPartition]++; counts[row.TopicPartition] == abovePage {
+				from[row.TopicPartition] = row.EndOffset
+			}
+		}
+	}
+	slices.SortFunc(out, func(a, b metadata.RemoteSegment) int { return cmp.Compare(a.EndOffset, b.EndOffset) })
+	return out, err
+}
+
+// queryAbove looks up each partition on its own. The arguments of clause begin at $4.
+func queryAbove(ctx context.Context, tx pgx.Tx, from map[metadata.TopicPartition]int64, clause string,
+	args ...any) ([]metadata.RemoteSegment, error) {
 	var topics []metadata.TopicID
 	var partitions []int32
 	var offsets []int64
@@ -74,17 +112,12 @@ func (s *Store) SegmentsAbove(ctx context.Context,
 		partitions = append(partitions, tp.Partition)
 		offsets = append(offsets, offset)
 	}
-	const above = `SELECT ` + SegmentColumns + ` FROM unnest($1::uuid[], $2::int[], $3::bigint[]) AS f (t, p, o)
-		JOIN remote_segment ON topic_id = f.t AND partition = f.p AND end_offset > f.o `
-	err = s.db.Query(ctx, db.TieringOp("list the newest segments"), func(ctx context.Context, q db.Querier) error {
-		rows, err := q.Query(ctx, above+`WHERE state = 1 AND segment_id NOT IN (SELECT segment_id FROM damaged_segment)
-			UNION ALL `+above+`WHERE state = 2 AND reason = ANY ($4) ORDER BY end_offset`,
-			topics, partitions, offsets, metadata.RetentionReasons())
-		if err != nil {
-			return err
-		}
-		out, err = pgx.CollectRows(rows, ScanSegment)
-		return err
-	})
-	return out, err
+	rows, err := tx.Query(ctx, `SELECT s.* FROM unnest($1::uuid[], $2::int[], $3::bigint[]) AS f (t, p, o),
+		LATERAL (SELECT `+SegmentColumns+` FROM remote_segment
+			WHERE topic_id = f.t AND partition = f.p AND end_offset > f.o AND `+clause+`) AS s ORDER BY end_offset`,
+		append([]any{topics, partitions, offsets}, args...)...)
+	if err != nil {
+		return nil, err
+	}
+	return pgx.CollectRows(rows, ScanSegment)
 }
