@@ -178,7 +178,8 @@ func (s *Store) AdvanceErasure(ctx context.Context, id uuid.UUID) (deleting bool
 			if _, err := tx.Exec(ctx, noteInherited, id); err != nil {
 				return err
 			}
-			_, err = tx.Exec(ctx, `UPDATE erasure SET done_at = clock_timestamp(), salt = '', sums = '',
+			_, err = tx.Exec(ctx, `WITH p AS (UPDATE erasure_partition SET checkpoint = NULL WHERE erasure_id = $1)
+				UPDATE erasure SET done_at = clock_timestamp(), salt = '', sums = '',
 					table_objects = '{}',
 					unreached = ARRAY(SELECT DISTINCT node_id FROM log_dir
 						WHERE topic_id = ANY (abandoned) AND node_id NOT IN (SELECT broker_id FROM broker) ORDER BY 1)

@@ -98,7 +98,7 @@ type sampledEnd struct {
 }
 
 // An erasureJob is one erasure on this broker. What it remembers only saves reading: after a
-// restart the broker finds everything out again.
+// restart the broker finds out again what no checkpoint has.
 type erasureJob struct {
 	metadata.Erasure
 	state *tier.State
@@ -112,6 +112,11 @@ type erasureJob struct {
 	said     string                            // what Postgres was last told that the broker does
 	saidAt   time.Time
 
+	keys       metadata.KeySet
+	readers    int                             // of readAhead; 0 without keys
+	ahead      map[uuid.UUID]chan searchResult // by the segments that readAhead reads
+	replacedBy map[uuid.UUID]uuid.UUID         // the segments that it has rewritten since the last checkpoint
+
 	tombstones map[string]bool // the keys of those that it has written
 	tail       tailSearch
 	tables     table.Erasure // may be nil
@@ -123,21 +128,15 @@ type erasureJob struct {
 func NewErasureJob(s *tier.State, store Erasures, matches func(key []byte) bool) *erasureJob {
 	return &erasureJob{state: s, store: store, matches: matches, saidAt: time.Now(),
 		searches: map[int32]*commitlog.Search{}, objects: map[uuid.UUID]*metadata.Finding{},
-		late: map[int32]*metadata.RemoteSegment{}, tombstones: map[string]bool{},
+		late: map[int32]*metadata.RemoteSegment{}, tombstones: map[string]bool{}, replacedBy: map[uuid.UUID]uuid.UUID{},
 		tail: tailSearch{clean: map[tail.Key]bool{}}, cleanVersions: map[objstore.ObjectVersion]bool{}}
 }
 
 // setKeys has the job search for keys, and remember which of them it finds.
 func (j *erasureJob) setKeys(keys metadata.KeySet) {
-	index := keys.Indexer()
 	j.matched = bytes.Repeat([]byte("0"), keys.Len())
-	j.matches = func(key []byte) bool {
-		i := index(key)
-		if i >= 0 {
-			j.matched[i] = '1'
-		}
-		return i >= 0
-	}
+	j.matches = matcher(keys.Indexer(), func(i int) { j.matched[i] = '1' })
+	j.keys, j.readers = keys, searchReaders()
 }
 
 // withMatches returns f with the keys found so far. They are stored with it, before its records go.

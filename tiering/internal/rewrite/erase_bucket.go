@@ -6,9 +6,9 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"math"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/google/uuid"
 
@@ -56,7 +56,17 @@ func (j *erasureJob) EraseBucket(ctx context.Context, p tier.Partition,
 	if err := j.markUnshared(ctx, p.Key(), rows); err != nil {
 		return nil, err
 	}
+	checkpoint, err := j.resume(ctx, p.Key().Partition, live, erasure)
+	if err != nil {
+		return nil, err
+	}
+	defer checkpoint.close(ctx)
+	defer j.readAhead(ctx, rows[:len(live)], erasure)()
+
 	for i := range rows {
+		if time.Since(checkpoint.savedAt) >= checkpointInterval {
+			checkpoint.save(ctx)
+		}
 		j.showProgress(ctx, "partition %d: it is at segment %d of %d in the bucket", p.Key().Partition, i+1, len(rows))
 		delete(listed, rows[i].ID)
 		err := j.EraseRow(ctx, p, epoch, &rows[i], erasure)
@@ -139,16 +149,7 @@ func (j *erasureJob) inspect(ctx context.Context, row *metadata.RemoteSegment, e
 		return found != nil, nil
 	}
 
-	// A fork must let go of an object that has the keys behind the part that the fork shares. Else
-	// that object would stay for ever.
-	if row.Shares != nil {
-		erasure.End = math.MaxInt64
-		erasure.LeaderEpoch = math.MaxInt32
-	}
-	var hits commitlog.Hits
-	err = segment.EachBatch(ctx, j.state.Config.Bucket, row.Objects(), func(b record.Batch) error {
-		return erasure.Count(b, &hits)
-	})
+	hits, err := j.search(ctx, row, erasure)
 	switch {
 	case err == nil:
 	case row.State == metadata.SegmentLive && segment.SaysDamaged(err):
@@ -277,7 +278,7 @@ func (j *erasureJob) rewrite(ctx context.Context, p tier.Partition, epoch int32,
 	if err := publisher.Commit(ctx, edit); err != nil {
 		return err
 	}
-	j.objects[row.ID] = nil
+	j.objects[row.ID], j.replacedBy[old.ID] = nil, row.ID
 	m.Log.Info("rewrote a segment in the bucket without erased keys", "topic", p.Topic(), "partition",
 		p.Key().Partition, "first_offset", row.BaseOffset, "end_offset", row.EndOffset)
 	return nil
