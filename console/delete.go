@@ -8,7 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"varve/console/internal/display"
+	"varve/internal/base/textfmt"
 )
 
 type deleteTopicPage struct {
@@ -28,7 +28,7 @@ func (v *visit) confirmDeleteTopic() error {
 func (v *visit) showDeleteTopic(p partition, mistake string) error {
 	page := deleteTopicPage{ID: p.TopicID.String(), Mistake: mistake}
 	if settings := v.console.cfg.Settings; settings != nil && settings().Undelete > 0 {
-		page.Undelete = display.Duration(settings().Undelete.Milliseconds())
+		page.Undelete = textfmt.Duration(settings().Undelete.Milliseconds())
 	}
 	return v.show("delete-topic", "topics", p.Topic, page)
 }

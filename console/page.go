@@ -19,6 +19,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"varve/console/internal/display"
+	"varve/internal/base/textfmt"
 	"varve/internal/bucket/cost"
 	"varve/internal/registry/catalog"
 )
@@ -30,7 +31,7 @@ var files embed.FS
 var templates = sync.OnceValue(func() *template.Template {
 	return template.Must(template.New("").Funcs(template.FuncMap{
 		"count": count, "size": size, "moment": moment, "age": age, "text": display.Visible, "list": list,
-		"link": link, "rate": rate, "readable": display.Setting, "amount": cost.FormatAmount,
+		"link": link, "rate": rate, "readable": textfmt.Setting, "amount": cost.FormatAmount,
 		"bytes": cost.FormatBytes,
 	}).ParseFS(files, "pages/*.html"))
 })
