@@ -6,6 +6,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"varve/internal/client/kafkaops"
 	"varve/internal/config"
 )
 
@@ -25,6 +26,23 @@ func (v *visit) createTopic() error {
 		return v.show("create-topic", "topics", "Create a topic", problemOf(err).text)
 	}
 	return v.redirect(link("topics", "q", name, "done", "created"))
+}
+
+// describeRetention is kafkaops.DescribeRetention for a topic. It returns "" unless the person may read its settings.
+func (v *visit) describeRetention(topic string) string {
+	cfg := v.console.cfg
+	if cfg.Image == nil || cfg.Settings == nil || !v.may(toDescribeConfigs, onTopic(topic)) {
+		return ""
+	}
+	t := cfg.Image().ByName[topic]
+	if t == nil {
+		return ""
+	}
+	settings := map[string]string{}
+	for _, name := range []string{"cleanup.policy", "retention.ms", "retention.bytes"} {
+		settings[name] = cfg.Settings().TopicValue(t.Configs, name)
+	}
+	return kafkaops.DescribeRetention(settings)
 }
 
 func (v *visit) sendCreateTopic(name string) error {

@@ -18,6 +18,7 @@ const rowsPerPage = 50
 type topicsPage struct {
 	Topics []topicRow
 	Pager  pager
+	Keeps  string // the retention of a topic that was just created; empty: unknown
 }
 
 type topicRow struct {
@@ -55,6 +56,9 @@ func (v *visit) topics() error {
 	slices.SortFunc(rows, func(a, b topicRow) int { return strings.Compare(a.Name, b.Name) })
 
 	var page topicsPage
+	if v.text("done") == "created" {
+		page.Keeps = v.describeRetention(v.text("q"))
+	}
 	if key := sortKeys[v.text("sort")]; key != nil {
 		v.measureTopics(rows)
 		slices.SortStableFunc(rows, func(a, b topicRow) int { return cmp.Compare(key(b.usage), key(a.usage)) })

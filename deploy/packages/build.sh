@@ -51,7 +51,9 @@ write_shared_files() {
   "$work/$host/varve" man-pages "$share/man/man1"
   gzip -9n "$share"/man/man1/*.1
 
-  cp -R README.md CHANGELOG.md CONTRIBUTING.md SECURITY.md docs deploy/packages/varve.yaml "$share/doc/varve"
+  cp -R README.md CHANGELOG.md CONTRIBUTING.md SECURITY.md docs "$share/doc/varve"
+  # New installations from an archive copy this file. postinstall.sh makes the same edit for packages.
+  sed 's/^# *log.retention.ms: -1$/log.retention.ms: -1/' deploy/packages/varve.yaml >"$share/doc/varve/varve.yaml"
   chmod -R u=rwX,go=rX "$share"
 }
 

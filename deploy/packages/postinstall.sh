@@ -10,6 +10,11 @@ fi
 # dpkg passes "configure" and the version before, if there was one. rpm passes how many versions are installed now.
 case "$1:${2-}" in
 configure: | 1:)
+  # New installations keep records for ever. The packaged file cannot say so: an upgrade would replace an unedited copy,
+  # and stop to ask about an edited one.
+  if [ ! -e /var/lib/varve/log ] && ! grep -qE '^[^#]*retention' /etc/varve/varve.yaml; then
+    sed -i 's/^# *log.retention.ms: -1$/log.retention.ms: -1/' /etc/varve/varve.yaml
+  fi
   cat <<'TEXT'
 Varve is installed, and does not run yet. To try it without any setup: varve dev
 

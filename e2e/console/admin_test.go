@@ -32,7 +32,7 @@ func (s *shop) createAndConfigureATopic() {
 	s.see(".note", "INVALID_REPLICATION_FACTOR")
 	s.look("create")
 	s.submit("replicas", "2")
-	s.see(".note", "The topic is created")
+	s.see(".note", "The topic is created. It keeps records for 30 days")
 	s.click(`td a[href$="/invoices"]`)
 	s.click(`.tabs a[href$="/settings"]`)
 	s.see("tbody tr", "30 days")

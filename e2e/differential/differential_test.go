@@ -147,7 +147,7 @@ func TestSequences(t *testing.T) {
 		p.kafka = testcluster.StartKafka(t, t.TempDir(), kafkaProperties...).Addr
 	}
 	if p.here == "" {
-		p.here = testcluster.StartDev(t, t.TempDir()).Addr
+		p.here = testcluster.StartDev(t, testcluster.DevDirLikeKafka(t)).Addr
 	}
 	p.negotiate(t)
 	p.warm(t)

@@ -132,7 +132,7 @@ func (m *machine) startForTheFirstTime(k kind, nextSteps string) *service {
 	broker = m.startService(k.unitFile())
 	broker.await("ready kafka=127.0.0.1:9092 http=127.0.0.1:9644")
 
-	m.run("root", "varve topic create orders; echo lamp | varve topic produce orders")
+	m.run("root", "varve topic create orders; echo lamp | varve topic produce orders", "keeps records for ever")
 	m.run("root", "varve topic consume orders -o :end", "lamp")
 	m.run("root", "runuser -u varve -- varve cluster status --config "+configuration, "healthy")
 	m.run("root", "stat -c '%U' /var/lib/varve/log/orders-0", "varve")

@@ -27,7 +27,7 @@ func TestSameOutput(t *testing.T) { compareOutput(t, append(commands, quotas()..
 func compareOutput(t *testing.T, commands []command) {
 	testenv.All(t)
 	kafka := testcluster.StartKafka(t, t.TempDir())
-	varve := testcluster.StartDev(t, t.TempDir())
+	varve := testcluster.StartDev(t, testcluster.DevDirLikeKafka(t))
 	tools := startTools(t)
 	dir := t.TempDir()
 	for name, text := range files {

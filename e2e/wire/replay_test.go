@@ -89,7 +89,7 @@ func prepare(t *testing.T) string {
 	var b *testcluster.Broker
 	switch *against {
 	case "varve":
-		b = testcluster.StartDev(t, t.TempDir())
+		b = testcluster.StartDev(t, testcluster.DevDirLikeKafka(t))
 	case "kafka":
 		b = testcluster.StartKafka(t, t.TempDir())
 	default:

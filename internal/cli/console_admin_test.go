@@ -95,6 +95,7 @@ func TestConsoleRefusesMistakes(t *testing.T) {
 	}
 	admin.submit("topics/bills/setting", "name=retention.ms&value=long", http.StatusOK, "INVALID_CONFIG")
 	admin.see("topics/bills/setting?name=retention.ms&value=7", http.StatusOK, "(7 milliseconds)", "may remove")
+	admin.see("topics?q=bills&done=created", http.StatusOK, "It keeps records for")
 	admin.see("brokers/7", http.StatusNotFound)
 	admin.submit("topics/bills/fork", "as=copy", http.StatusForbidden, "varve.api.enable")
 	admin.submit("deleted/restore", "topic=old", http.StatusForbidden, "varve.api.enable")

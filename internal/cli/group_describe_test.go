@@ -16,7 +16,7 @@ import (
 func TestGroups(t *testing.T) {
 	t.Parallel()
 	c := startCommandLine(t, nil)
-	c.expect(t, "TOPIC  STATUS\nbills  OK\n", "topic", "create", "bills", "-p", "3")
+	c.create(t, "bills", "-p", "3")
 	client := newClient(t, c.addr, kgo.RecordPartitioner(kgo.ManualPartitioner()))
 	hourAgo := time.Now().Add(-time.Hour)
 	for partition, count := range []int{3, 2, 0} {
@@ -76,7 +76,7 @@ func TestLagOfAGroupThatReadsHistory(t *testing.T) {
 	t.Parallel()
 	c := startCommandLine(t, map[string]string{"varve.metadata.standby.lag.ms": "0",
 		"remote.log.manager.task.interval.ms": "100", "log.retention.check.interval.ms": "100"})
-	c.expect(t, "TOPIC  STATUS\nbills  OK\n", "topic", "create", "bills", "-c", "internal.segment.bytes=1024",
+	c.create(t, "bills", "-c", "internal.segment.bytes=1024",
 		"-c", "local.retention.bytes=1")
 	client := newClient(t, c.addr, kgo.ProducerBatchCompression(kgo.NoCompression()))
 	for range 3 {

@@ -42,13 +42,13 @@ func TestGroupsCommitWhatIsWritten(t *testing.T) {
 func TestNewPartitionsAreRead(t *testing.T) {
 	t.Parallel()
 	c := startCommandLine(t, nil)
-	c.expect(t, "TOPIC  STATUS\nlines  OK\n", "topic", "create", "lines", "-p", "1")
+	c.create(t, "lines", "-p", "1")
 	var out bytes.Buffer
 	printed, err := topic.NewRecordPrinter(&out, "%t %p;")
 	check(t, err)
 	waits := writerFunc(func([]byte) {
 		c.expect(t, "TOPIC  STATUS\nlines  OK\n", "topic", "add-partitions", "lines", "--num", "1")
-		c.expect(t, "TOPIC   STATUS\nlines2  OK\n", "topic", "create", "lines2", "-p", "1")
+		c.create(t, "lines2", "-p", "1")
 		for name, partition := range map[string]string{"lines": "1", "lines2": "0"} {
 			if _, err := c.run(t, "x", "topic", "produce", name, "-p", partition); err != nil {
 				t.Error(err)

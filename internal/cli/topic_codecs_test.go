@@ -20,7 +20,7 @@ import (
 func TestEachCodecAndTheCount(t *testing.T) {
 	t.Parallel()
 	c := startCommandLine(t, nil)
-	c.expect(t, "TOPIC   STATUS\npacked  OK\n", "topic", "create", "packed")
+	c.create(t, "packed")
 	ctx, cancel := context.WithTimeout(t.Context(), processTime)
 	defer cancel()
 

@@ -20,7 +20,7 @@ import (
 func TestRecordsThereAndBack(t *testing.T) {
 	t.Parallel()
 	c := startCommandLine(t, nil)
-	c.expect(t, "TOPIC  STATUS\nlines  OK\n", "topic", "create", "lines", "-p", "2")
+	c.create(t, "lines", "-p", "2")
 	produce := func(in, want string, args ...string) {
 		t.Helper()
 		got, err := c.run(t, in, append([]string{"topic", "produce"}, args...)...)
@@ -87,7 +87,7 @@ func TestRecordsThereAndBack(t *testing.T) {
 func TestRangesEndWithoutRecords(t *testing.T) {
 	t.Parallel()
 	c := startCommandLine(t, nil)
-	c.expect(t, "TOPIC  STATUS\npaid   OK\n", "topic", "create", "paid", "-p", "2")
+	c.create(t, "paid", "-p", "2")
 
 	// The markers of transactions take the last offset of their partition.
 	client := newClient(t, c.addr, kgo.TransactionalID("shop"), kgo.DefaultProduceTopic("paid"),
@@ -108,7 +108,7 @@ func TestRangesEndWithoutRecords(t *testing.T) {
 func TestWaitingIsSaid(t *testing.T) {
 	t.Parallel()
 	c := startCommandLine(t, nil)
-	c.expect(t, "TOPIC  STATUS\nquiet  OK\n", "topic", "create", "quiet")
+	c.create(t, "quiet")
 	ctx, stop := context.WithCancel(t.Context())
 	defer stop()
 

@@ -2,6 +2,7 @@ package cli
 
 import (
 	"context"
+	"fmt"
 	"maps"
 	"regexp"
 	"strings"
@@ -41,6 +42,14 @@ func (c *commandLine) expect(t *testing.T, want string, args ...string) {
 	}
 }
 
+// create makes a topic that has the built-in retention.
+func (c *commandLine) create(t *testing.T, name string, args ...string) {
+	t.Helper()
+	want := fmt.Sprintf("%-*s  STATUS\n%-5s  OK\n%[3]s keeps records for 7 days (retention.ms)\n",
+		len(name), "TOPIC", name)
+	c.expect(t, want, append([]string{"topic", "create", name}, args...)...)
+}
+
 const anID = "ANID"
 
 var topicIDPattern = regexp.MustCompile(`[\w-]{22}`)
@@ -50,8 +59,8 @@ var topicIDPattern = regexp.MustCompile(`[\w-]{22}`)
 func TestTopics(t *testing.T) {
 	t.Parallel()
 	c := startCommandLine(t, nil)
-	c.expect(t, "TOPIC   STATUS\norders  OK\nclicks  OK\n", "topic", "create", "orders", "clicks", "-p", "2", "-c",
-		"retention.ms=-1")
+	c.expect(t, "TOPIC   STATUS\norders  OK\nclicks  OK\norders keeps records for ever\nclicks keeps records for ever\n",
+		"topic", "create", "orders", "clicks", "-p", "2", "-c", "retention.ms=-1")
 	c.expect(t, "TOPIC  STATUS\nnever  OK\n", "topic", "create", "never", "--dry")
 
 	c.expect(t, "NAME    PARTITIONS  REPLICAS\nclicks  2           1\norders  2           1\n", "topic", "list")

@@ -14,7 +14,7 @@ import (
 func TestProduceShowsItsProgress(t *testing.T) {
 	t.Parallel()
 	c := startCommandLine(t, nil)
-	c.expect(t, "TOPIC  STATUS\nlines  OK\n", "topic", "create", "lines", "-p", "1")
+	c.create(t, "lines", "-p", "1")
 	progress := regexp.MustCompile(`\([1-9]\d*(/-)?, \d+ records/`)
 
 	// The meter draws only from time to time, so the input goes on until it is seen.

@@ -19,7 +19,7 @@ func TestProduceEndsEarly(t *testing.T) {
 	_, addr, _ := startBroker(t, map[string]string{"advertised.listeners": "PLAINTEXT://" + link.Addr()})
 	link.Forward(addr)
 	c := &commandLine{link.Addr()}
-	c.expect(t, "TOPIC  STATUS\nlines  OK\n", "topic", "create", "lines", "-p", "1", "-c", "max.message.bytes=3000000")
+	c.create(t, "lines", "-p", "1", "-c", "max.message.bytes=3000000")
 
 	out, err := c.run(t, "1700000000000 "+strings.Repeat("x", 2_000_000), "topic", "produce", "lines", "-f", `%d %v\n`,
 		"--max-message-bytes", "3000000", "-o", "%o")

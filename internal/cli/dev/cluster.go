@@ -229,5 +229,15 @@ func WriteProperties(path string, set map[string]string) error {
 	for _, name := range slices.Sorted(maps.Keys(set)) {
 		fmt.Fprintf(&text, "%s=%s\n", name, set[name])
 	}
-	return os.WriteFile(path, []byte(text.String()), 0o600)
+
+	// A crash must not lose retentionSetting. The file has passwords, so vfs.WriteFile's mode is too open.
+	file, err := os.OpenFile(path+".tmp", os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)
+	if err != nil {
+		return err
+	}
+	_, err = file.WriteString(text.String())
+	if err = errors.Join(err, file.Sync(), file.Close()); err != nil {
+		return err
+	}
+	return os.Rename(file.Name(), path)
 }

@@ -34,7 +34,8 @@ type devOptions struct {
 	brokers            int
 	secure             bool
 
-	security *DevSecurity // nil: clients do not log in
+	security  *DevSecurity // nil: clients do not log in
+	retention string       // of retentionSetting; empty: the built-in default
 }
 
 // Command returns varve dev.
@@ -100,6 +101,10 @@ func (o devOptions) run(cmd *cobra.Command) (err error) {
 	// The brokers' files and the printed lines name this directory. They are used from other
 	// directories, too.
 	if o.data, err = filepath.Abs(o.data); err != nil {
+		return err
+	}
+
+	if err := o.loadRetention(); err != nil {
 		return err
 	}
 
@@ -200,6 +205,9 @@ func (o devOptions) settings(metadataURL string) map[string]string {
 		"auto.create.topics.enable":        "true",
 		"group.initial.rebalance.delay.ms": "0", "varve.metadata.standby.lag.ms": "0",
 		"varve.console.local.enable": "true", "varve.registry.listen": o.registry,
+	}
+	if o.retention != "" {
+		set[retentionSetting] = o.retention
 	}
 	if o.registryFallback {
 		set["varve.registry.port.fallback.enable"] = "true"

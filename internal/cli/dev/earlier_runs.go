@@ -6,6 +6,8 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+
+	"varve/internal/config/configfile"
 )
 
 // earlierBrokers returns the most brokers that have run in the data directory, and at least 1.
@@ -47,4 +49,26 @@ func (o devOptions) updateBrokerFiles(metadataURL string) error {
 		}
 	}
 	return nil
+}
+
+// retentionSetting is the one line of devConfigName that a start keeps.
+const retentionSetting = "log.retention.ms"
+
+// loadRetention sets o.retention: for ever in a new data directory, and else what the last run had. It must come before
+// the start of Postgres, whose directory tells an old cluster without a file from a new one.
+func (o *devOptions) loadRetention() error {
+	path := filepath.Join(o.data, devConfigName)
+	if _, err := os.Stat(path); err == nil {
+		set, err := configfile.SettingsInFile(path)
+		o.retention = set[retentionSetting]
+		return err
+	}
+	if _, err := os.Stat(filepath.Join(o.data, "postgres")); !errors.Is(err, os.ErrNotExist) {
+		return nil // starting Postgres reports a bad directory
+	}
+	o.retention = "-1"
+	if err := os.MkdirAll(o.data, 0o700); err != nil {
+		return fmt.Errorf("--data: %w", err)
+	}
+	return WriteProperties(path, map[string]string{retentionSetting: o.retention})
 }

@@ -32,6 +32,8 @@ func topicCreateCommand() *cobra.Command {
 			if err != nil {
 				return err
 			}
+			var notes []string
+			defer func() { fmt.Fprint(cmd.ErrOrStderr(), strings.Join(notes, "")) }()
 			return a.AskForEach(cmd, "TOPIC", names, func(ctx context.Context, admin *kadm.Client, name string) error {
 				create := admin.CreateTopics
 				if dry {
@@ -39,6 +41,9 @@ func topicCreateCommand() *cobra.Command {
 				}
 				created, err := create(ctx, partitions, replicas, configs, name)
 				response, missing := created.On(name, nil)
+				if cmp.Or(err, missing, response.Err) == nil && !dry && !a.IsForPrograms() {
+					notes = append(notes, retentionNote(response))
+				}
 				return cmp.Or(err, missing, kafkaops.WithMessage(response.Err, response.ErrMessage))
 			})
 		},
@@ -53,6 +58,18 @@ func topicCreateCommand() *cobra.Command {
 		"a setting, as in retention.ms=7d; may be repeated")
 	cmd.Flags().BoolVarP(&dry, "dry", "d", false, "only check whether the topics could be made")
 	return cmd
+}
+
+// retentionNote returns a line that says how long a new topic keeps its records.
+func retentionNote(created kadm.CreateTopicResponse) string {
+	settings := map[string]string{}
+	for name, c := range created.Configs {
+		settings[name] = c.MaybeValue()
+	}
+	if kept := kafkaops.DescribeRetention(settings); kept != "" {
+		return fmt.Sprintf("%s keeps %s\n", created.Topic, kept)
+	}
+	return fmt.Sprintf("the retention of %s is unknown: reading it needs DESCRIBE_CONFIGS\n", created.Topic)
 }
 
 // ParseSettings reads the values KEY=VALUE of a flag. Times and sizes may have units.

@@ -19,6 +19,16 @@ import (
 // devBrokers is how many brokers of one `varve dev` have ports: each takes the next one.
 const devBrokers = 3
 
+// DevDirLikeKafka returns a data directory in which `varve dev` has Kafka's default retention, for comparisons.
+func DevDirLikeKafka(t testing.TB) string {
+	t.Helper()
+	dir := t.TempDir()
+	if err := os.WriteFile(filepath.Join(dir, "varve.properties"), []byte("node.id=1\n"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	return dir
+}
+
 // StartDev runs `varve dev` with its own Postgres and bucket in dir, with further arguments if
 // given.
 func StartDev(t testing.TB, dir string, args ...string) *Broker {
