@@ -2,6 +2,7 @@ package manifest
 
 import (
 	"context"
+	"iter"
 	"sync"
 
 	"github.com/google/uuid"
@@ -263,6 +264,31 @@ func (c *Catalog) RetainOnly(wanted func(metadata.TopicPartition) bool) {
 		if !wanted(tp) {
 			delete(c.mu.rows, tp)
 			delete(c.mu.doubted, tp)
+		}
+	}
+}
+
+// Scan yields the live segments that end behind offset from, or an error as the last value. It asks the manifest as it
+// goes, and keeps nothing. So a segment that is merged meanwhile may overlap those yielded before it.
+func (c *Catalog) Scan(ctx context.Context, tp metadata.TopicPartition,
+	from int64) iter.Seq2[metadata.RemoteSegment, error] {
+	return func(yield func(metadata.RemoteSegment, error) bool) {
+		// Most callers stop early.
+		for at, limit := from, 16; ; limit = min(4*limit, CatalogPage) {
+			rows, err := c.lister.LiveSegments(ctx, tp, at, limit)
+			if err != nil {
+				yield(metadata.RemoteSegment{}, err)
+				return
+			}
+			for _, row := range rows {
+				if !yield(row, nil) {
+					return
+				}
+			}
+			if len(rows) < limit {
+				return
+			}
+			at = TieredEnd(rows)
 		}
 	}
 }
