@@ -10,6 +10,7 @@ import (
 
 	"varve/internal/base/textfmt"
 	"varve/internal/bucket/buckets"
+	"varve/internal/bucket/skipindex"
 	"varve/internal/store/postgres"
 	"varve/metadata"
 	"varve/tiering"
@@ -102,6 +103,9 @@ func (s *lossSearch) isLost(ctx context.Context, row *metadata.RemoteSegment) (b
 		return false, nil
 	}
 	err := tiering.Verify(ctx, s.bucket, row, func(r io.Reader) io.Reader { return r })
+	if errors.Is(err, skipindex.ErrDamaged) { // all records can be read
+		err = nil
+	}
 	if !tiering.Damaged(ctx, s.bucket, row, err) {
 		if err == nil && irreplaceable {
 			s.intact = append(s.intact, row.ID)

@@ -39,6 +39,9 @@ type Topic struct {
 	FollowerThrottled ThrottledReplicas // follower.replication.throttled.replicas
 	TierCompression   bool              // varve.tier.compression is zstd
 	StorageClass      string            // varve.tier.storage.class; empty: the bucket's default
+	KeyFilters        bool              // varve.tier.key.filters
+	Reindex           bool              // varve.tier.reindex is warm or all
+	ReindexCold       bool              // it is all
 	DeadLetters       bool              // errors.deadletterqueue.group.enable
 	Schemas           SchemaValidation
 	Table             Table
@@ -175,6 +178,9 @@ func (b *Broker) Topic(overrides map[string]string) *Topic {
 		UploadMaxAgeMs:     number("varve.upload.max.age.ms"),
 		TierCompression:    text("varve.tier.compression") == "zstd",
 		StorageClass:       text("varve.tier.storage.class"),
+		KeyFilters:         text("varve.tier.key.filters") == "true",
+		Reindex:            text("varve.tier.reindex") != "none",
+		ReindexCold:        text("varve.tier.reindex") == "all",
 		DeadLetters:        text(TopicDeadLetters) == "true",
 		Schemas:            parseSchemaValidation(text),
 		Table:              b.parseTable(text, number),

@@ -151,6 +151,13 @@ func tierTopicTable() []Def {
 		topicChoice("varve.tier.compression", String, "varve.tier.compression", "zstd",
 			"zstd compresses segments in the bucket where that saves a tenth, from feature level 3 on; none does "+
 				"not. Consumers get the same bytes. Existing objects stay as they are.", "zstd", "none"),
+		topicFlag("varve.tier.key.filters", "varve.tier.key.filters", "false",
+			"Give new segments in the bucket a filter of their keys, from feature level 4 on, so that searches by key "+
+				"and erasures skip most of them. It takes about 2.2 bytes per distinct key of a segment."),
+		topicChoice("varve.tier.reindex", String, "", "none",
+			"Rewrite the segments in the bucket that lack a minimum timestamp or an enabled key filter, at the rate "+
+				"of merges. warm leaves out cold storage classes; all may cost retrieval and early deletion fees.",
+			"none", "warm", "all"),
 		storageClassDef(),
 		topicNumber("varve.upload.max.age.ms", Long, "varve.upload.max.age.ms", "3600000", 1, anyLong,
 			"Age by the wall clock at which a quiet segment is sealed so that it reaches the bucket, in ms."),

@@ -129,6 +129,41 @@ paths:
                     properties:
                       result: {$ref: "#/components/schemas/TierReport"}
         default: {$ref: "#/components/responses/Error"}
+  /topics/candidates:
+    post:
+      operationId: findCandidates
+      summary: List the offset ranges that may have records with some keys, or of a time range
+      description: Needs READ on the topic. Send remaining as partitions until it is empty.
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              required: [topic]
+              properties:
+                topic: {type: string}
+                keys: {type: array, maxItems: 16, items: {type: string, contentEncoding: base64}}
+                schema_keys: {type: boolean, description: Also match every key that has a schema id.}
+                since: {type: integer, description: "Timestamp in ms, inclusive."}
+                until: {type: integer, description: "Timestamp in ms, exclusive."}
+                partitions:
+                  type: array
+                  description: The default is all offsets of all partitions.
+                  items: {$ref: "#/components/schemas/PartitionRange"}
+      responses:
+        "200":
+          description: One page of ranges.
+          content:
+            application/x-ndjson:
+              schema:
+                oneOf:
+                  - $ref: "#/components/schemas/Error"
+                  - type: object
+                    required: [result]
+                    properties:
+                      result: {$ref: "#/components/schemas/CandidatesPage"}
+        default: {$ref: "#/components/responses/Error"}
   /cluster/plan:
     post:
       operationId: planMoves
@@ -540,6 +575,30 @@ components:
       required: [error]
       properties:
         error: {type: string}
+    PartitionRange:
+      type: object
+      required: [partition, first_offset, end_offset]
+      properties:
+        partition: {type: integer}
+        first_offset: {type: integer}
+        end_offset: {type: integer, description: One past the last offset.}
+    CandidatesPage:
+      type: object
+      required: [topic_id, ranges, remaining, skipped_segments]
+      properties:
+        topic_id: {type: string, format: uuid}
+        ranges:
+          type: array
+          items:
+            type: object
+            required: [partition, first_offset, end_offset, unknown]
+            properties:
+              partition: {type: integer}
+              first_offset: {type: integer}
+              end_offset: {type: integer, description: One past the last offset.}
+              unknown: {type: boolean, description: It is listed because no index covers it.}
+        remaining: {type: array, items: {$ref: "#/components/schemas/PartitionRange"}}
+        skipped_segments: {type: integer}
     Range:
       type: object
       required: [partition, first_offset, end_offset, bytes]

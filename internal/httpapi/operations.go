@@ -18,6 +18,9 @@ import (
 // maxEraseBody, in bytes, has room for 20,000 keys that are UUIDs in text.
 const maxEraseBody = 1 << 20
 
+// maxCandidatesBody, in bytes, has room for a range of 10,000 partitions.
+const maxCandidatesBody = 1 << 20
+
 // The operations of the API. openapi.yaml describes them.
 var (
 	Deleted = register((*admin.Service).Deleted, admin.DeletedRequest{Price: admin.StandardPrice},
@@ -28,6 +31,8 @@ var (
 	Fork         = register((*admin.Service).Fork, admin.ForkRequest{}, endpoint{path: "topics/fork", long: true})
 	Explain      = register((*admin.Service).Explain, admin.ExplainRequest{}, endpoint{path: "topics/explain"})
 	GroupOffsets = register((*admin.Service).GroupOffsets, admin.OffsetsRequest{}, endpoint{path: "groups/offsets-at"})
+	Candidates   = register((*admin.Service).Candidates, admin.CandidatesRequest{},
+		endpoint{path: "topics/candidates", maxBody: maxCandidatesBody})
 
 	AcceptRestore = register((*admin.Service).AcceptRestore, admin.AcceptRequest{}, endpoint{path: "restore/accept"})
 	AcceptLoss    = register((*admin.Service).AcceptLoss, admin.LossRequest{},

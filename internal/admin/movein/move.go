@@ -49,6 +49,7 @@ type Move struct {
 
 	owner       tiering.Owner // Varve's cluster
 	mayCompress bool          // its feature level allows compressed segments
+	mayFilter   bool          // and key filters
 	source      source
 	progress    progress
 	result      Result // only the goroutine of Run writes it

@@ -242,6 +242,7 @@ func (c *partitionCopy) upload(ctx context.Context, log *commitlog.Log, base int
 
 	settings := *c.topic.effective
 	settings.TierCompression = settings.TierCompression && c.mayCompress
+	settings.KeyFilters = settings.KeyFilters && c.mayFilter
 	segment.StoreAs(&settings, log.Dir(), func(cause error) {
 		c.tell("a segment is uploaded without compression or without its storage class: %v", cause)
 	})

@@ -113,6 +113,7 @@ func (m *Move) makePlan(ctx context.Context) (*plan, error) {
 		return nil, err
 	}
 	m.mayCompress = im.CheckLevel(feature.CompressedSegments) == nil
+	m.mayFilter = im.CheckLevel(feature.KeyFilters) == nil
 
 	imported, err := m.Store.ImportedTopics(ctx)
 	if err != nil {

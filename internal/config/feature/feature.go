@@ -36,6 +36,8 @@ const (
 	Tables = Enforced
 	// Takeover lets any broker go on from the bucket after a clean stop. Older ones would abort open transactions.
 	Takeover Level = 4
+	// KeyFilters lets .idx objects have key filters, whose noncurrent versions older brokers would not erase.
+	KeyFilters = Takeover
 )
 
 // Name is the feature in Kafka's ApiVersions and UpdateFeatures, and so in kafka-features.sh.
@@ -53,7 +55,7 @@ var steps = [...]Step{
 	{Transactions, "transactions, erasure, copies of compacted topics in the bucket, uploads past a damaged segment"},
 	{Enforced, "refusal of brokers that are too old for the cluster's level, the journal for small appends" +
 		", tail objects, compressed segments, share groups"},
-	{Takeover, "takeover of partitions from the bucket after a clean stop"},
+	{Takeover, "takeover of partitions from the bucket after a clean stop, key filters"},
 }
 
 // Newest is the highest level that this program supports.

@@ -45,7 +45,7 @@ func (p *Publisher) CopySegment(ctx context.Context, c metadata.SegmentCopy, top
 	to.StoredBytes, to.StorageClass = bundle.Segment.StoredBytes, "" // a copy has the bucket's default class
 	bundle.Segment = to
 	bundle.Copy = nil
-	b := &segment.Built{Bundle: *bundle, Original: &c.From}
+	b := &segment.Built{Bundle: *bundle, Original: &c.From, Parent: &c.From}
 	if to.StoredBytes > 0 && segment.IsPart(&c.From) { // its last frame may have records behind the part
 		b.Original, b.Log = nil, segment.LogAt(ctx, p.bucket, &c.From, c.From.LogBytes)
 	}

@@ -241,5 +241,5 @@ func (p *Publisher) EndCopies(ctx context.Context, c metadata.SegmentCopy, ends 
 	bundle.MayLackOpen = false
 	bundle.TxnIndex = append(bundle.TxnIndex, commitlog.EncodeAborted(ends.Aborted)...)
 	bundle.Segment = to
-	return p.stageClone(ctx, &segment.Built{Bundle: *bundle}, c.LogStart)
+	return p.stageClone(ctx, &segment.Built{Bundle: *bundle, Parent: &to}, c.LogStart)
 }

@@ -419,6 +419,7 @@ const IndexInterval = 4096
 // bundle in b.Copies. The manifest must have the intents of these.
 func (p *Publisher) StoreBranch(ctx context.Context, b *Branch) (err error) {
 	if b.ending != nil {
+		b.ending.Parent = &b.Copies[len(b.Copies)-1].From
 		b.Copies[len(b.Copies)-1].To, err = p.stageClone(ctx, b.ending, 0)
 	}
 	return err

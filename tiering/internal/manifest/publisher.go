@@ -1,11 +1,9 @@
 package manifest
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
-	"hash/crc32"
 	"log/slog"
 	"time"
 
@@ -31,6 +29,7 @@ type Publisher struct {
 	storage func(metadata.TopicPartition) Storage // nil: the zero Storage
 	deleted deletedTopics                         // nil: bundles state no former name
 	digests Digests                               // nil: none are stored
+	indexes SkipIndexes                           // nil: rows get no minimum timestamps
 
 	// manifest records intents and edits. It is nil for the segments of a fork or of restored
 	// records, which their caller announces and commits together with their topic.
@@ -76,10 +75,12 @@ type LeaderConfig struct {
 // NewLeaderPublisher returns the Publisher for the partitions that a broker leads.
 func NewLeaderPublisher(c LeaderConfig) *Publisher {
 	deleted, _ := c.Ledger.(deletedTopics)
+	indexes, _ := c.Ledger.(SkipIndexes)
 	return &Publisher{bucket: c.Bucket, owner: &c.Owner, log: c.Logger, catalog: c.Catalog, now: c.Now,
 		storage:  c.Storage,
 		digests:  c.Digests,
 		deleted:  deleted,
+		indexes:  indexes,
 		guard:    guard{c.Ownership.ProveForUpload, c.Ownership.Unproven},
 		manifest: leaderEditor{manifest: c.Manifest, ledger: c.Ledger}}
 }
@@ -107,6 +108,7 @@ func (p *Publisher) ForErasure(m Manifest, erased ErasedSegments) *Publisher {
 // ForImport returns a Publisher like p for a topic that comes from another cluster.
 func (p *Publisher) ForImport(store Imports, s Storage) *Publisher {
 	other := p.through(importEditor{store})
+	other.indexes, _ = any(store).(SkipIndexes)
 	other.storage = func(metadata.TopicPartition) Storage { return s }
 	return other
 }
@@ -225,9 +227,8 @@ func (p *Publisher) put(ctx context.Context, b *segment.Built) error {
 			return err
 		}
 	}
-	idx := encodeBundle(b) // only now is it known how the batches are stored
-	bundle := objstore.PutOptions{Size: row.IdxBytes, CRC32C: crc32.Checksum(idx, objstore.Castagnoli)}
-	if err := p.bucket.Put(ctx, segment.IdxKey(row), bytes.NewReader(idx), bundle); err != nil {
+	bundle, err := p.putIdx(ctx, b, storage) // only now is it known how the batches are stored
+	if err != nil {
 		return err
 	}
 

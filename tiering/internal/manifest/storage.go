@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 
+	"varve/internal/base/memory"
 	"varve/internal/bucket/objstore"
 	"varve/metadata"
 	"varve/tiering/internal/segment"
@@ -21,6 +22,9 @@ type Storage struct {
 	// Degraded is told why a segment is stored without TaskCompress or TaskClass. Both only save
 	// money, so neither may hold up an upload. It must be set if one of the others is.
 	Degraded func(task string, cause error)
+
+	KeyFilter    bool         // the .idx objects get key filters
+	FilterMemory *memory.Pool // for building them; may be nil
 }
 
 // What a segment may have to do without.

@@ -40,13 +40,18 @@ type Built struct {
 	Sum      Summary // of log
 	// Concurrency is how many parts of Log may be sent at a time; 0: one.
 	Concurrency int
+	// Parent is the segment that this one is a copy or a part of, in a topic whose settings are not known. It gets a
+	// key filter if that one has one.
+	Parent *metadata.RemoteSegment
+
+	source io.ReaderAt // Log, before its owner has limited the rate
 }
 
 // Build reads and checks every batch of src, and computes the checksums, the chunk table and the
 // indexes. The segment gets a new id unless it has one. src.log must stay readable until the segment
 // is staged. Damage is ErrDamaged or ErrDisplaced.
 func Build(src Source) (*Built, error) {
-	b := &Built{Bundle: src.Bundle, Log: src.Log}
+	b := &Built{Bundle: src.Bundle, Log: src.Log, source: src.Log}
 	row := &b.Segment
 	info := commitlog.SegmentInfo{BaseOffset: row.BaseOffset, EndOffset: row.EndOffset, Bytes: row.LogBytes}
 

@@ -2,6 +2,7 @@ package segment
 
 import (
 	"bufio"
+	"bytes"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -44,6 +45,7 @@ type Summary struct {
 	StoredEnds []int64
 
 	recompressed bool // some batch is: see isRecompressed
+	records      int64
 }
 
 // The errors of Summarize for a damaged batch.
@@ -57,6 +59,12 @@ var (
 // base offsets by the batches around them and the segment's offsets, leader epochs by the history
 // epochs.
 func Summarize(log io.ReaderAt, segment commitlog.SegmentInfo, epochs []commitlog.EpochEntry) (Summary, error) {
+	return summarize(log, segment, epochs, nil)
+}
+
+// summarize is Summarize, and calls visit with each sound batch unless that is nil.
+func summarize(log io.ReaderAt, segment commitlog.SegmentInfo, epochs []commitlog.EpochEntry,
+	visit func(record.Batch)) (Summary, error) {
 	s := Summary{MaxTimestamp: -1, Whole: true}
 	size := commitlog.Position(segment.Bytes)
 	next := segment.BaseOffset
@@ -68,6 +76,10 @@ func Summarize(log io.ReaderAt, segment commitlog.SegmentInfo, epochs []commitlo
 	part := crc32.New(objstore.Castagnoli)
 	own := crc32.New(objstore.Castagnoli)
 	all := io.MultiWriter(whole, part, own)
+	var current bytes.Buffer
+	if visit != nil {
+		all = io.MultiWriter(all, &current)
+	}
 
 	for at := commitlog.Position(0); at < size; {
 		if _, err := io.ReadFull(in, header); err != nil {
@@ -101,14 +113,20 @@ func Summarize(log io.ReaderAt, segment commitlog.SegmentInfo, epochs []commitlo
 		part.Write(header)
 		own.Reset()
 		own.Write(header[record.ChecksummedFrom:])
+		current.Reset()
+		current.Write(header)
 		if err := passOn(all, in, length-record.HeaderSize); err != nil {
 			return Summary{}, fmt.Errorf("batch at %d: %w", at, err)
 		}
 		if own.Sum32() != batch.CRC() {
 			return Summary{}, fmt.Errorf("%w: batch at %d of %d", ErrDamaged, at, size)
 		}
+		if visit != nil {
+			visit(current.Bytes())
+		}
 
 		if batch.Count() > 0 {
+			s.records += int64(batch.Count())
 			c.MaxTimestamp = max(c.MaxTimestamp, batch.MaxTimestamp())
 		}
 		c.Length += int32(length)

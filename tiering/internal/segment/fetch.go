@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"hash/crc32"
+	"math"
 	"slices"
 	"time"
 
@@ -21,7 +22,39 @@ const SmallBundle = 256 << 10
 
 // FetchBundle reads and checks the bundle of a live segment.
 func FetchBundle(ctx context.Context, b objstore.Bucket, row *metadata.RemoteSegment) (*Bundle, error) {
-	return fetchIdx(ctx, b, row, row.IdxBytes, Decode)
+	bundle, _, err := fetchBundle(ctx, b, row)
+	return bundle, err
+}
+
+// fetchBundle also returns where the bundle ends in its object. Unless that is small, it reads the head first, and
+// leaves out the skip index.
+func fetchBundle(ctx context.Context, b objstore.Bucket, row *metadata.RemoteSegment) (*Bundle, int64, error) {
+	size := row.IdxBytes
+	if size > SmallBundle {
+		head, err := readIdx(ctx, b, row, 0, headSize(row))
+		if err != nil {
+			return nil, size, err
+		}
+		size = min(size, bundleSize(head))
+	}
+	bundle, err := fetchIdx(ctx, b, row, size, func(data []byte) (*Bundle, error) {
+		size = bundleSize(data)
+		return Decode(data)
+	})
+	return bundle, size, err
+}
+
+// bundleSize returns where the last section of a bundle ends, or math.MaxInt64 if its head is damaged.
+func bundleSize(head []byte) int64 {
+	_, sections, err := decodeHead(head)
+	if err != nil || len(sections) == 0 {
+		return math.MaxInt64
+	}
+	size := int64(prefixBytes)
+	for _, s := range sections {
+		size = max(size, s.offset+int64(s.length))
+	}
+	return size
 }
 
 // FetchState reads and checks what a log needs to go on behind a live segment: the leader epochs,
@@ -180,7 +213,11 @@ func readIdx(ctx context.Context, b objstore.Bucket, row *metadata.RemoteSegment
 	}
 	ctx, cancel := context.WithTimeout(ctx, idxTimeout) // a store may fall silent in the middle
 	defer cancel()
-	return readRange(ctx, b, IdxKey(row), offset, size)
+	data, err := readRange(ctx, b, IdxKey(row), offset, size)
+	if err != nil && offset == 0 && bundleSize(data) <= int64(len(data)) {
+		return data, nil // only the skip index is cut short
+	}
+	return data, err
 }
 
 // BrokenIdx returns the error for a bundle that cannot be decoded.

@@ -84,6 +84,7 @@ func FetchChunk(ctx context.Context, bucket objstore.Bucket, b *Bundle, row *met
 	return DecodeChunk(b, row, i, stored)
 }
 
+// readRange returns the bytes that have arrived also with an error.
 func readRange(ctx context.Context, b objstore.Bucket, key string, offset, length int64) ([]byte, error) {
 	body, err := b.Get(ctx, key, offset, length)
 	if err != nil {
@@ -92,8 +93,8 @@ func readRange(ctx context.Context, b objstore.Bucket, key string, offset, lengt
 	defer func() { _ = body.Close() }()
 
 	data := make([]byte, length)
-	if _, err := io.ReadFull(body, data); err != nil {
-		return nil, &objstore.ObjectError{Op: "get", Key: key, Err: err}
+	if n, err := io.ReadFull(body, data); err != nil {
+		return data[:n], &objstore.ObjectError{Op: "get", Key: key, Err: err}
 	}
 	return data, nil
 }

@@ -5,6 +5,7 @@ import (
 	"io"
 
 	"varve/commitlog"
+	"varve/commitlog/record"
 	"varve/internal/bucket/objstore"
 	"varve/metadata"
 )
@@ -27,11 +28,11 @@ func (s inOrder) ReadAt(p []byte, _ int64) (n int, err error) {
 	return n, err
 }
 
-// SummarizeObject is Summarize for the .log object of a live segment, in either form.
-func SummarizeObject(body io.Reader, row *metadata.RemoteSegment) (Summary, error) {
+// summarizeObject is summarize for the .log object of a live segment, in either form.
+func summarizeObject(body io.Reader, row *metadata.RemoteSegment, visit func(record.Batch)) (Summary, error) {
 	segment := commitlog.SegmentInfo{BaseOffset: row.BaseOffset, EndOffset: row.EndOffset, Bytes: row.LogBytes}
 	log := &logStream{body: body}
-	s, err := Summarize(inOrder{log}, segment, nil)
+	s, err := summarize(inOrder{log}, segment, nil, visit)
 	if err == nil && s.CRC32C != row.LogCRC32C {
 		err = objstore.ErrChecksum
 	}
@@ -44,10 +45,15 @@ func SummarizeObject(body io.Reader, row *metadata.RemoteSegment) (Summary, erro
 
 // SummarizeBytes reads the bytes of a live segment in the bucket.
 func SummarizeBytes(ctx context.Context, b objstore.Bucket, row *metadata.RemoteSegment) (Summary, error) {
+	return summarizeBytes(ctx, b, row, nil)
+}
+
+func summarizeBytes(ctx context.Context, b objstore.Bucket, row *metadata.RemoteSegment,
+	visit func(record.Batch)) (Summary, error) {
 	body, err := getObject(ctx, b, row)
 	if err != nil {
 		return Summary{}, err
 	}
 	defer func() { _ = body.Close() }()
-	return SummarizeObject(body, row)
+	return summarizeObject(body, row, visit)
 }

@@ -7,6 +7,7 @@ import (
 	"io"
 
 	"varve/internal/bucket/objstore"
+	"varve/internal/bucket/skipindex"
 	"varve/internal/config"
 	"varve/metadata"
 )
@@ -18,21 +19,22 @@ var ErrDisagree = errors.New("bytes, index and metadata of the segment disagree"
 // offsets, and every part of the index. An error says what is wrong: ErrNotFound if an object is
 // missing, and any other one but ErrUnavailable and that of ctx if one is damaged. ErrUnavailable
 // also stands for a connection that broke, and for credentials without the right to read. paced may
-// slow the reading down.
+// slow the reading down. With skipindex.ErrDamaged, all else is sound.
 func Verify(ctx context.Context, b objstore.Bucket, row *metadata.RemoteSegment,
 	paced func(io.Reader) io.Reader) error {
 	b = objstore.Classifying{Bucket: b}
-	bundle, err := FetchBundle(ctx, b, row)
+	bundle, size, err := fetchBundle(ctx, b, row)
 	if err != nil {
 		return err
 	}
+	check, finish := checkSkipIndex(ctx, b, row, size)
 
 	body, err := getObject(ctx, b, row)
 	if err != nil {
 		return err
 	}
 	defer func() { _ = body.Close() }()
-	s, err := SummarizeObject(paced(body), row)
+	s, err := summarizeObject(paced(body), row, check)
 	if err != nil {
 		return err
 	}
@@ -43,7 +45,7 @@ func Verify(ctx context.Context, b objstore.Bucket, row *metadata.RemoteSegment,
 	case s.MaxTimestamp != row.MaxTimestamp:
 		return fmt.Errorf("%w: the newest record is of %d, not of %d", ErrDisagree, s.MaxTimestamp, row.MaxTimestamp)
 	}
-	return nil
+	return finish()
 }
 
 // VerifyMetadata is Verify without reading a batch. It reads the index, and compares what a HEAD request
@@ -51,7 +53,7 @@ func Verify(ctx context.Context, b objstore.Bucket, row *metadata.RemoteSegment,
 // an access, so a cold object stays cold.
 func VerifyMetadata(ctx context.Context, b objstore.Bucket, row *metadata.RemoteSegment) error {
 	b = objstore.Classifying{Bucket: b}
-	bundle, err := FetchBundle(ctx, b, row)
+	bundle, size, err := fetchBundle(ctx, b, row)
 	if err != nil {
 		return err
 	}
@@ -66,7 +68,8 @@ func VerifyMetadata(ctx context.Context, b objstore.Bucket, row *metadata.Remote
 	case config.IsArchiveClass(info.StorageClass):
 		err = fmt.Errorf("it was moved to storage class %s, which consumers cannot read", info.StorageClass)
 	default:
-		return nil
+		_, finish := checkSkipIndex(ctx, b, row, size)
+		return finish()
 	}
 	return &objstore.ObjectError{Op: "stat", Key: LogKey(row), Err: err}
 }
@@ -80,7 +83,7 @@ func SaysDamaged(err error) bool {
 			return true
 		}
 	}
-	return errors.As(err, &bundle)
+	return errors.As(err, &bundle) || errors.Is(err, skipindex.ErrDamaged)
 }
 
 // Damaged reports whether err, with which a live segment could not be read, says that one of its
@@ -120,16 +123,18 @@ type Condition struct {
 
 // Examine reads both objects of a live segment. An error says that their condition cannot be told.
 func Examine(ctx context.Context, b objstore.Bucket, row *metadata.RemoteSegment) (c Condition, err error) {
-	c.Bundle, err = FetchBundle(ctx, b, row)
+	var size int64
+	c.Bundle, size, err = fetchBundle(ctx, b, row)
 	if err != nil {
 		if !Damaged(ctx, b, row, err) {
 			return c, err
 		}
 		c.Problem = err
-		c.Bundle = nil
+		c.Bundle, size = nil, row.IdxBytes
 	}
 
-	s, err := SummarizeBytes(ctx, b, row)
+	check, finish := checkSkipIndex(ctx, b, row, size)
+	s, err := summarizeBytes(ctx, b, row, check)
 	switch {
 	case err != nil && !Damaged(ctx, b, row, err):
 		return c, err
@@ -144,5 +149,8 @@ func Examine(ctx context.Context, b objstore.Bucket, row *metadata.RemoteSegment
 		c.Problem = ErrDisagree
 		c.Bundle = nil
 	}
-	return c, nil
+	if err = finish(); SaysDamaged(err) {
+		c.Problem, err = errors.Join(c.Problem, err), nil
+	}
+	return c, err
 }

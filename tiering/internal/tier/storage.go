@@ -41,6 +41,11 @@ func ClassOf(c *config.Topic, row *metadata.RemoteSegment, merging bool, now tim
 	return c.StorageClass
 }
 
+// BuildsKeyFilters reports whether the new segments of a topic with the settings c get key filters.
+func (s *State) BuildsKeyFilters(c *config.Topic) bool {
+	return c.KeyFilters && (s.Config.Image == nil || s.Config.Image().CheckLevel(feature.KeyFilters) == nil)
+}
+
 // storageOf returns how the new segments of a partition here are stored.
 func (s *State) storageOf(tp metadata.TopicPartition) (storage manifest.Storage) {
 	if s.Config.Partitions == nil {
@@ -56,6 +61,7 @@ func (s *State) storageOf(tp metadata.TopicPartition) (storage manifest.Storage)
 		// Other uploads may ask for the same free space at this moment.
 		storage.Scratch = func(bytes int64) (segment.ScratchFile, error) { return s.ScratchFor(p, 2*bytes) }
 	}
+	storage.KeyFilter = s.BuildsKeyFilters(c)
 	storage.Class = func(row *metadata.RemoteSegment) string {
 		return ClassOf(c, row, s.Config.MergeRate() > 0, s.Now())
 	}

@@ -1,0 +1,105 @@
+package segment
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+
+	"github.com/google/uuid"
+
+	"varve/commitlog/record"
+	"varve/internal/bucket/objstore"
+	"varve/internal/bucket/skipindex"
+	"varve/metadata"
+)
+
+// FilterMemory returns how many bytes BuildSkipIndex needs at most for a key filter of b.
+func FilterMemory(b *Built) int64 { return skipindex.FilterMemory(b.maxRecords()) }
+
+func (b *Built) maxRecords() int64 {
+	if b.source == nil {
+		return b.Segment.EndOffset - b.Segment.BaseOffset
+	}
+	return b.Sum.records
+}
+
+// BuildSkipIndex reads the batches of b once more, and returns the results of skipindex.Builder.Finish. memory is in
+// bytes; 0: no key filter. Damage is ErrDamaged or objstore.ErrChecksum.
+func BuildSkipIndex(ctx context.Context, bucket objstore.Bucket, b *Built, memory int64) (index []byte,
+	minTimestamp int64, err error) {
+	row := &b.Segment
+	builder := skipindex.NewBuilder(row, b.maxRecords(), memory)
+	add := func(batch record.Batch) error {
+		builder.Add(batch)
+		return ctx.Err()
+	}
+	if b.source == nil {
+		err = EachBatch(ctx, bucket, row, add)
+	} else {
+		log := io.NewSectionReader(b.source, 0, row.LogBytes)
+		err = readBatches(&objstore.CheckedReader{R: log, Want: row.LogCRC32C, Key: LogKey(row)}, "local copy", add)
+	}
+	if err != nil {
+		return nil, 0, err
+	}
+	index, minTimestamp = builder.Finish()
+	return index, minTimestamp, nil
+}
+
+// MayHaveKeys is false only if a sound filter shows that the objects of row have none of some keys. hashes returns
+// their skipindex.HashKey under a seed, or nothing if it cannot.
+func MayHaveKeys(ctx context.Context, b objstore.Bucket, row *metadata.RemoteSegment,
+	hashes func(seed uuid.UUID) []uint64) bool {
+	x, err := skipindex.Open(ctx, b, IdxKey(row), row)
+	if err != nil {
+		return true
+	}
+	wanted := hashes(x.Seed())
+	ranges, err := x.Probe(ctx, wanted)
+	return err != nil || len(wanted) == 0 || len(ranges) > 0
+}
+
+// HasKeyFilter reports whether the .idx object of row has a key filter. It is true if that cannot be told.
+func HasKeyFilter(ctx context.Context, b objstore.Bucket, row *metadata.RemoteSegment) bool {
+	x, err := skipindex.Open(ctx, b, IdxKey(row), row)
+	if err != nil {
+		return !errors.Is(err, skipindex.ErrMissing) || IsWithdrawn(row)
+	}
+	return x.HasFilter()
+}
+
+// checkSkipIndex begins to verify what follows the bundle of size bytes in row's .idx object. add takes the
+// segment's batches, and is nil if they are not needed. finish returns the result: damage is skipindex.ErrDamaged.
+func checkSkipIndex(ctx context.Context, b objstore.Bucket, row *metadata.RemoteSegment,
+	size int64) (add func(record.Batch), finish func() error) {
+	if size >= row.IdxBytes {
+		return nil, func() error { return nil }
+	}
+	var checker *skipindex.Checker
+	x, err := skipindex.Open(ctx, b, IdxKey(row), row)
+	if err == nil {
+		checker = skipindex.NewChecker(x)
+		add = func(batch record.Batch) { checker.Add(ctx, batch) }
+	}
+	return add, func() error {
+		if err == nil {
+			err = checker.Finish(ctx)
+		}
+		if err == nil || errors.Is(err, objstore.ErrNotFound) {
+			return err
+		}
+		if !errors.Is(err, skipindex.ErrDamaged) {
+			if !errors.Is(err, skipindex.ErrMissing) && !isTruncated(ctx, b, row) {
+				return err
+			}
+			err = fmt.Errorf("%w: its footer is missing", skipindex.ErrDamaged)
+		}
+		return &objstore.ObjectError{Op: "verify", Key: IdxKey(row), Err: err}
+	}
+}
+
+func isTruncated(ctx context.Context, b objstore.Bucket, row *metadata.RemoteSegment) bool {
+	info, err := b.Stat(ctx, IdxKey(row))
+	return err == nil && info.Size < row.IdxBytes
+}
