@@ -19,11 +19,15 @@ import (
 // devBrokers is how many brokers of one `varve dev` have ports: each takes the next one.
 const devBrokers = 3
 
-// DevDirLikeKafka returns a data directory in which `varve dev` has Kafka's default retention, for comparisons.
+// DevDirLikeKafka returns a directory for StartDev in which `varve dev` has Kafka's default retention, for comparisons.
 func DevDirLikeKafka(t testing.TB) string {
 	t.Helper()
 	dir := t.TempDir()
-	if err := os.WriteFile(filepath.Join(dir, "varve.properties"), []byte("node.id=1\n"), 0o600); err != nil {
+	data := filepath.Join(dir, "data")
+	if err := os.Mkdir(data, 0o700); err != nil {
+		t.Fatal(err)
+	}
+	if err := os.WriteFile(filepath.Join(data, "varve.properties"), []byte("node.id=1\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	return dir
