@@ -93,7 +93,7 @@ func (d *drainer) checkHistories(ctx context.Context, results drain.Results) {
 			continue
 		}
 		p, err := d.state.Config.Partitions.Partition(tp)
-		var rows *manifest.PackedRows
+		var rows *manifest.Index
 		if err == nil && storeErr == nil {
 			rows, storeErr = d.state.PackedRows(ctx, p)
 		}

@@ -40,6 +40,7 @@ func (m *Manager) jobs() []jobs.Job {
 	}
 
 	return append(append(local, m.tailJobs()...), []jobs.Job{
+		{Name: "manifest-cache", Every: task, RunOnce: m.state.Catalog.Preload},
 		{Name: "damage-check", Every: task, RunOnce: m.trimmer.KeepLastCopies},
 		{Name: "removed-uploads", Every: task, RunOnce: m.trimmer.LearnUploads},
 		{Name: "removed-expiry", Every: retention, RunOnce: m.trimmer.LearnRemovals},

@@ -18,6 +18,7 @@ type Reader struct{ reader *reader.Reader }
 
 // NewReader returns a reader of what m knows to be live.
 func NewReader(m *Manager, cfg ReaderConfig) *Reader {
+	m.state.Catalog.SetCacheBytes(cfg.MemoryBytes / 8)
 	return &Reader{reader.New(m.state.Catalog, m.state, cfg)}
 }
 

@@ -2,9 +2,9 @@ package tiering
 
 import (
 	"context"
-	"math"
 	"slices"
 
+	"varve/internal/bucket/segmentpage"
 	"varve/metadata"
 	"varve/replica"
 	"varve/tiering/internal/manifest"
@@ -92,9 +92,15 @@ func (m *Manager) SegmentTimes(ctx context.Context, tp metadata.TopicPartition) 
 		return nil, err
 	}
 
-	times := make([]SegmentTime, 0, packed.Count)
-	for row := range packed.Since(0, math.MinInt64) {
+	list := packed.Rows
+	offset, narrowed := segmentpage.OffsetOf(ctx)
+	if narrowed {
+		list = packed.Next
+	}
+	rows, err := list(m.state.Catalog.Loader(ctx, tp), offset)
+	times := make([]SegmentTime, 0, len(rows))
+	for _, row := range rows {
 		times = append(times, SegmentTime{row.EndOffset, row.MaxTimestamp})
 	}
-	return times, nil
+	return times, err
 }

@@ -118,7 +118,7 @@ var Kinds = []Kind{{
 	Roles: Roles{Backup: dumped, Restore: loaded, Erase: noRecords, Verify: readBack, Collect: noObjects},
 }, {
 	Name:   Regenerated,
-	Tables: []string{"schema_migrations", "schema_applied", "broker_load", "iceberg_secret"},
+	Tables: []string{"schema_migrations", "schema_applied", "broker_load", "iceberg_secret", "segment_page"},
 	Roles: Roles{Erase: noRecords, Verify: noObjects, Collect: noObjects,
 		Backup:  none("a restore needs none of it, and the secret would let readers of the bucket log in"),
 		Restore: none("migrations and brokers write it again")},

@@ -4,9 +4,9 @@ package recordage
 import (
 	"context"
 	"errors"
-	"sort"
 	"time"
 
+	"varve/internal/bucket/segmentpage"
 	"varve/commitlog"
 	"varve/commitlog/record"
 	"varve/metadata"
@@ -31,14 +31,11 @@ type Finder struct {
 	tier   *tiering.Manager // nil without a bucket
 	before map[place]time.Time
 	found  map[place]time.Time
-	// segments has what the tier has told so far. Many groups may stand in one partition's history.
-	segments map[metadata.TopicPartition][]tiering.SegmentTime
 }
 
 // New returns a Finder that knows what the one before has found. That may be nil.
 func New(tier *tiering.Manager, before *Finder) *Finder {
-	t := &Finder{tier: tier, found: map[place]time.Time{},
-		segments: map[metadata.TopicPartition][]tiering.SegmentTime{}}
+	t := &Finder{tier: tier, found: map[place]time.Time{}}
 	if before != nil {
 		t.before = before.found
 	}
@@ -84,20 +81,14 @@ func (t *Finder) lookUp(ctx context.Context, p *replica.Partition, offset int64,
 	}
 
 	// The record's own time would cost a read of the bucket. The manifest has that of its segment.
-	segments, known := t.segments[p.Key()]
-	if !known {
-		var err error
-		if segments, err = t.tier.SegmentTimes(ctx, p.Key()); err != nil {
-			return time.Time{}, err
-		}
-		t.segments[p.Key()] = segments
+	segments, err := t.tier.SegmentTimes(segmentpage.WithOffset(ctx, offset), p.Key())
+	if err != nil {
+		return time.Time{}, err
 	}
-
-	i := sort.Search(len(segments), func(i int) bool { return segments[i].EndOffset > offset })
-	if i == len(segments) {
+	if len(segments) == 0 {
 		return time.Time{}, ErrUnknown
 	}
-	return timeOf(segments[i].MaxTimestamp)
+	return timeOf(segments[0].MaxTimestamp)
 }
 
 // firstBatchTime returns the newest timestamp of the first batch with records between offset and

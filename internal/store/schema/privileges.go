@@ -58,6 +58,7 @@ var Privileges = map[string][]string{
 	"removal":           allPrivileges,
 	"schema_applied":    {"SELECT", "UPDATE"},
 	"scram_credential":  allPrivileges,
+	"segment_page":      {"SELECT", "INSERT", "DELETE"},
 	"settled_partition": allPrivileges,
 	"share_deletion":    {"SELECT", "INSERT", "DELETE"},
 	"share_partition":   allPrivileges,

@@ -22,7 +22,7 @@ var layers = [][]string{
 	// What storage may know of the features: their values, and the parsers of schemas.
 	{"internal/table", "internal/table/iceberg", "internal/table/source", "internal/share/sharestate",
 		"internal/registry/", "internal/registry/changelog/logstore", "internal/cluster/unwritable"},
-	{"internal/bucket/drain"},
+	{"internal/bucket/drain", "internal/bucket/segmentpage"},
 	{"commitlog", "metadata", "internal/inventory"},
 	{"commitlog/record", "internal/config", "internal/bucket/cost", "migrations", "testdata/flights"},
 	{"internal/protocol/kafkaerr"},

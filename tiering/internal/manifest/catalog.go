@@ -4,27 +4,33 @@ import (
 	"context"
 	"iter"
 	"sync"
+	"sync/atomic"
 
 	"github.com/google/uuid"
 
+	"varve/internal/bucket/segmentpage"
 	"varve/metadata"
 )
 
 // CatalogPage is how many rows are read from the manifest at a time.
 const CatalogPage = 1000
 
-// A Catalog keeps the live segments of partitions in memory, by offset, so that a read costs no
+// A Catalog keeps an Index for each partition, and caches their pages, so that most reads cost no
 // query. It is exact for a partition whose only uploader is this process; Load brings what others did.
 type Catalog struct {
+	// Pages has summaries of older segments. nil: all rows stay in memory. It is set before the first use.
+	Pages segmentpage.Store
+
 	lister SegmentLister
+	cache  atomic.Pointer[pageCache]
 
 	Suspects suspects
 	Lost     lostRanges
 
 	mu struct {
 		sync.Mutex
-		rows    map[metadata.TopicPartition]*PackedRows // no entry: not loaded
-		doubted map[metadata.TopicPartition]bool        // rows may be out of date
+		rows    map[metadata.TopicPartition]*Index // no entry: not loaded
+		doubted map[metadata.TopicPartition]bool   // rows may be out of date
 		loading map[metadata.TopicPartition]*loading
 	}
 }
@@ -39,7 +45,8 @@ type loading struct {
 // NewCatalog returns an empty Catalog that loads from l.
 func NewCatalog(l SegmentLister) *Catalog {
 	c := &Catalog{lister: l}
-	c.mu.rows = map[metadata.TopicPartition]*PackedRows{}
+	c.SetCacheBytes(0)
+	c.mu.rows = map[metadata.TopicPartition]*Index{}
 	c.mu.doubted = map[metadata.TopicPartition]bool{}
 	c.mu.loading = map[metadata.TopicPartition]*loading{}
 	return c
@@ -51,7 +58,7 @@ func (c *Catalog) Lister() SegmentLister { return c.lister }
 // Packed returns the live segments, nil unless they were loaded. current is false if they may be
 // out of date, which matters to callers that change something. Readers are content with them:
 // objects outlive their segments for a while.
-func (c *Catalog) Packed(tp metadata.TopicPartition) (rows *PackedRows, current bool) {
+func (c *Catalog) Packed(tp metadata.TopicPartition) (rows *Index, current bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	rows = c.mu.rows[tp]
@@ -62,20 +69,11 @@ func (c *Catalog) Packed(tp metadata.TopicPartition) (rows *PackedRows, current 
 // from on that are below to.
 func (c *Catalog) Covers(tp metadata.TopicPartition, from, to int64) bool {
 	packed, current := c.Packed(tp)
-	return current && packed.gapless <= from && to <= packed.To
+	return current && packed.Gapless <= from && to <= packed.To
 }
 
-// Ensure loads the live segments unless they are there and up to date.
-func (c *Catalog) Ensure(ctx context.Context, tp metadata.TopicPartition) ([]metadata.RemoteSegment, error) {
-	packed, err := c.EnsurePacked(ctx, tp)
-	if err != nil {
-		return nil, err
-	}
-	return packed.Rows(), nil
-}
-
-// EnsurePacked is ensure for a caller that may not need the single rows.
-func (c *Catalog) EnsurePacked(ctx context.Context, tp metadata.TopicPartition) (*PackedRows, error) {
+// EnsurePacked loads the live segments unless they are there and up to date.
+func (c *Catalog) EnsurePacked(ctx context.Context, tp metadata.TopicPartition) (*Index, error) {
 	if packed, current := c.Packed(tp); current {
 		return packed, nil
 	}
@@ -94,15 +92,30 @@ func (c *Catalog) EnsurePacked(ctx context.Context, tp metadata.TopicPartition) 
 
 // Load reads the live segments from the manifest, as they are now or later.
 func (c *Catalog) Load(ctx context.Context, tp metadata.TopicPartition) ([]metadata.RemoteSegment, error) {
-	packed, err := c.LoadPacked(ctx, tp)
+	return c.LoadFrom(ctx, tp, 0)
+}
+
+// LoadFrom is Load for the rows of Index.Rows.
+func (c *Catalog) LoadFrom(ctx context.Context, tp metadata.TopicPartition, offset int64) ([]metadata.RemoteSegment,
+	error) {
+	x, err := c.LoadPacked(ctx, tp)
 	if err != nil {
 		return nil, err
 	}
-	return packed.Rows(), nil
+	return x.Rows(c.Loader(ctx, tp), offset)
+}
+
+// LoadLast is Load for the rows of Index.Last.
+func (c *Catalog) LoadLast(ctx context.Context, tp metadata.TopicPartition) ([]metadata.RemoteSegment, error) {
+	x, err := c.LoadPacked(ctx, tp)
+	if err != nil {
+		return nil, err
+	}
+	return x.Last(c.Loader(ctx, tp))
 }
 
 // LoadPacked is Load for a caller that may not need all rows.
-func (c *Catalog) LoadPacked(ctx context.Context, tp metadata.TopicPartition) (*PackedRows, error) {
+func (c *Catalog) LoadPacked(ctx context.Context, tp metadata.TopicPartition) (*Index, error) {
 	l, err := c.begin(ctx, tp)
 	if err != nil {
 		return nil, err
@@ -141,9 +154,9 @@ func (c *Catalog) end(tp metadata.TopicPartition, l *loading) {
 
 // fill reads the live segments, again if they have changed meanwhile, and keeps them. REQUIRES: l
 // is the partition's loading.
-func (c *Catalog) fill(ctx context.Context, tp metadata.TopicPartition, l *loading) (*PackedRows, error) {
+func (c *Catalog) fill(ctx context.Context, tp metadata.TopicPartition, l *loading) (*Index, error) {
 	for {
-		packed, err := c.read(ctx, tp, 0)
+		packed, err := c.readIndex(ctx, tp)
 		if err != nil {
 			return nil, err
 		}
@@ -179,17 +192,41 @@ func (c *Catalog) ReadFrom(ctx context.Context, tp metadata.TopicPartition, from
 	return packed.Rows(), nil
 }
 
+// readIndex takes one query for a young partition.
+func (c *Catalog) readIndex(ctx context.Context, tp metadata.TopicPartition) (*Index, error) {
+	var pages []segmentpage.Page
+	var oldest metadata.RemoteSegment
+	var end int64
+	if c.Pages != nil {
+		first, err := c.lister.LiveSegments(ctx, tp, 0, segmentpage.RecentRows)
+		if err != nil || len(first) < segmentpage.RecentRows {
+			return IndexOf(first), err
+		}
+		if pages, err = c.Pages.SegmentPages(ctx, tp); err != nil {
+			return nil, err
+		}
+		if oldest = first[0]; len(pages) > 0 {
+			end = pages[len(pages)-1].To
+		}
+	}
+	recent, err := c.read(ctx, tp, end)
+	if err != nil {
+		return nil, err
+	}
+	return newIndex(pages, recent, oldest), nil
+}
+
 // read packs each response at once, so that loading takes little more memory than the result.
 func (c *Catalog) read(ctx context.Context, tp metadata.TopicPartition, from int64) (*PackedRows, error) {
-	var pages []*page
+	var blocks []*block
 	for {
 		rows, err := c.lister.LiveSegments(ctx, tp, from, CatalogPage)
 		if err != nil {
 			return nil, err
 		}
-		pages = append(pages, packPages(rows)...)
+		blocks = append(blocks, packBlocks(rows)...)
 		if len(rows) < CatalogPage {
-			return joinPages(pages), nil
+			return joinBlocks(blocks), nil
 		}
 
 		// The lister returns what ends above from, and live segments do not overlap:
@@ -202,13 +239,18 @@ func (c *Catalog) read(ctx context.Context, tp metadata.TopicPartition, from int
 func (c *Catalog) change(tp metadata.TopicPartition, old []uuid.UUID, add *metadata.RemoteSegment) {
 	// Packing takes too long for the mutex. So change begins again if the rows were replaced
 	// meanwhile.
-	var was, next *PackedRows
+	var was, next *Index
+	var exact bool
 	for {
 		c.mu.Lock()
 		c.outdate(tp)
 		is := c.mu.rows[tp]
 		if is != nil && is == was {
 			c.mu.rows[tp] = next
+			// Loading makes the pages that have changed, or are due.
+			if !exact || c.Pages != nil && next.recent.Count >= segmentpage.MaxRows+segmentpage.RecentRows {
+				c.mu.doubted[tp] = true
+			}
 		}
 		c.mu.Unlock()
 
@@ -216,7 +258,7 @@ func (c *Catalog) change(tp metadata.TopicPartition, old []uuid.UUID, add *metad
 			return
 		}
 		was = is
-		next = was.edit(old, add)
+		next, exact = was.edit(old, add)
 	}
 }
 

@@ -78,7 +78,7 @@ func TestALookUpNeverHidesAChange(t *testing.T) {
 		}
 
 		k.replace(nil, test.want[len(test.want)-1]) // the commit's own note comes late
-		if rows, _ := k.Packed(tp); rows == nil || !slices.Equal(rows.Rows(), test.want) {
+		if rows, _ := k.Packed(tp); rows == nil || !slices.Equal(rows.Outline(), test.want) {
 			t.Errorf("%s: the catalog has %+v", test.name, rows)
 		}
 	}
@@ -97,14 +97,14 @@ func TestReadersGoOnWithWhatIsDoubted(t *testing.T) {
 		t.Fatal(err)
 	}
 	k.Invalidate(tp)
-	if got, _ := k.Packed(tp); got == nil || !slices.Equal(got.Rows(), rows) {
+	if got, _ := k.Packed(tp); got == nil || !slices.Equal(got.Outline(), rows) {
 		t.Error("a reader has", got)
 	}
 	l.answers <- nil
-	if got, err := k.Ensure(t.Context(), tp); err != nil || len(got) != 0 {
+	if got, err := k.EnsurePacked(t.Context(), tp); err != nil || got.Count != 0 {
 		t.Error("a change goes by what is doubted:", got, err)
 	}
-	if got, err := k.Ensure(t.Context(), tp); err != nil || len(got) != 0 || len(l.asked) != 2 {
+	if got, err := k.EnsurePacked(t.Context(), tp); err != nil || got.Count != 0 || len(l.asked) != 2 {
 		t.Error("doubts outlive the answer:", got, err, len(l.asked))
 	}
 }
@@ -119,7 +119,7 @@ func TestLookUpsTakeTurns(t *testing.T) {
 	go func() { _, err := k.Load(t.Context(), metadata.TopicPartition{}); done <- err }()
 	<-l.asked
 	for range 3 {
-		go func() { _, err := k.Ensure(t.Context(), metadata.TopicPartition{}); done <- err }()
+		go func() { _, err := k.EnsurePacked(t.Context(), metadata.TopicPartition{}); done <- err }()
 	}
 	gone, cancel := context.WithCancel(t.Context())
 	cancel()

@@ -51,11 +51,11 @@ func PassedGapsOf(l *commitlog.Log, rows []metadata.RemoteSegment) []Gap {
 }
 
 // PassedGaps is the function of that name, but unpacks the rows only if they have such a gap.
-func (p *PackedRows) PassedGaps(first, logStart int64) []Gap {
-	if p.gapless <= max(first, logStart) {
+func (x *Index) PassedGaps(first, logStart int64) []Gap {
+	if x.Gapless <= max(first, logStart) {
 		return nil
 	}
-	return PassedGaps(p.Recent(max(first, logStart)), first, logStart)
+	return PassedGaps(x.Outline(), first, logStart)
 }
 
 // FollowsOtherRecords reports whether the live segment before the passed gap g has other records
@@ -99,7 +99,7 @@ type LocalBounds struct{ First, LogStart int64 }
 // Limit returns how far a reader of rows may get from offset from on: up to upTo, or to the next
 // passed gap. The caller has to get b before rows, because a gap may be filled and trimmed between
 // the two.
-func (b LocalBounds) Limit(rows *PackedRows, from, upTo int64) int64 {
+func (b LocalBounds) Limit(rows *Index, from, upTo int64) int64 {
 	if upTo <= b.First {
 		return upTo
 	}

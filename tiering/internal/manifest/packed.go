@@ -7,115 +7,72 @@ import (
 
 	"github.com/google/uuid"
 
+	"varve/internal/bucket/segmentpage"
 	"varve/metadata"
 )
 
-// pageRows is the most rows of a page. Every read unpacks one, which takes microseconds, so none stay unpacked.
-const pageRows = 64
+// blockRows is the most rows of a block. Every read unpacks one, which takes microseconds, so none stay unpacked.
+const blockRows = 64
 
-// PackedRows are the live segments of a partition, in pages that take a quarter of the rows' memory. A broker may lead
-// millions of segments, and hardly ever reads most of them. The rows never change: an edit makes new PackedRows, which
-// share the other pages. All methods are safe for concurrent use.
+// PackedRows are consecutive live segments of a partition, in blocks that take a quarter of the rows' memory. They never
+// change: an edit makes new PackedRows, which share the other blocks. All methods are safe for concurrent use.
 type PackedRows struct {
-	summary
-	pages []*page // by offset; none is empty
+	segmentpage.Summary
+	blocks []*block // by offset; none is empty
 }
 
-// A summary tells what is asked for often, without unpacking. It is zero without rows.
-type summary struct {
-	Count    int
-	From, To int64 // the first offset, and one past the last
-	OwnBytes int64 // of the objects that no other topic has uploaded
-	LogBytes int64 // of the records of all rows
-	Smallest int64 // the bytes of records of the row that has fewest
-	Copied   bool  // some row belongs to the copy of a compacted log
-
-	hasTxnIndex  bool  // some row has one
-	gapless      int64 // from this offset on, the rows have all up to the last
-	maxTimestamp int64
-}
-
-func summaryOf(row *metadata.RemoteSegment) summary {
-	s := summary{Count: 1, From: row.BaseOffset, To: row.EndOffset, LogBytes: row.LogBytes, Smallest: row.LogBytes,
-		Copied: row.Reason == metadata.CopyOfCompacted, hasTxnIndex: row.HasTxnIndex, gapless: row.BaseOffset,
-		maxTimestamp: row.MaxTimestamp}
-	if row.Shares == nil {
-		s.OwnBytes = row.ObjectBytes() + row.IdxBytes
-	}
-	return s
-}
-
-// extend adds the rows that follow those of s.
-func (s *summary) extend(next summary) {
-	if s.Count == 0 {
-		*s = next
-		return
-	}
-	if next.gapless != s.To {
-		s.gapless = next.gapless
-	}
-	s.To = next.To
-	s.Count += next.Count
-	s.OwnBytes += next.OwnBytes
-	s.LogBytes += next.LogBytes
-	s.Smallest = min(s.Smallest, next.Smallest)
-	s.maxTimestamp = max(s.maxTimestamp, next.maxTimestamp)
-	s.Copied = s.Copied || next.Copied
-	s.hasTxnIndex = s.hasTxnIndex || next.hasTxnIndex
-}
-
-type page struct {
+type block struct {
 	data []byte
-	summary
+	segmentpage.Summary
 }
 
-func packPages(rows []metadata.RemoteSegment) (pages []*page) {
+func packBlocks(rows []metadata.RemoteSegment) (blocks []*block) {
 	var data []byte
-	for some := range slices.Chunk(rows, pageRows) {
+	for some := range slices.Chunk(rows, blockRows) {
 		// A row differs little from the one before it, and so does what they share.
 		var own, shared rowCoder
-		g := &page{}
+		b := &block{}
 		data = data[:0]
 		for i := range some {
 			row := &some[i]
-			g.extend(summaryOf(row))
+			b.Extend(segmentpage.Of(row))
 			if data = own.append(data, row); row.Shares != nil {
 				data = shared.append(data, row.Shares)
 			}
 		}
-		g.data = slices.Clone(data)
-		pages = append(pages, g)
+		b.data = slices.Clone(data)
+		blocks = append(blocks, b)
 	}
-	return pages
+	return blocks
 }
 
-func unpack(pages ...*page) []metadata.RemoteSegment {
+func unpack(blocks ...*block) []metadata.RemoteSegment {
 	count := 0
-	for _, g := range pages {
-		count += g.Count
+	for _, b := range blocks {
+		count += b.Count
 	}
 	rows := make([]metadata.RemoteSegment, count)
 	rest := rows
-	for _, g := range pages {
+	for _, b := range blocks {
 		var own, shared rowCoder
-		data := g.data
-		for i := range g.Count {
+		data := b.data
+		for i := range b.Count {
 			if data = own.next(data, &rest[i]); rest[i].Shares != nil {
 				data = shared.next(data, rest[i].Shares)
 			}
 		}
-		rest = rest[g.Count:]
+		rest = rest[b.Count:]
 	}
 	return rows
 }
 
 // PackRows packs the live segments of a partition, which are in the order of their offsets.
-func PackRows(rows []metadata.RemoteSegment) *PackedRows { return joinPages(packPages(rows)) }
+func PackRows(rows []metadata.RemoteSegment) *PackedRows { return joinBlocks(packBlocks(rows)) }
 
-func joinPages(pages []*page) *PackedRows {
-	p := &PackedRows{pages: pages}
-	for _, g := range pages {
-		p.extend(g.summary)
+func joinBlocks(blocks []*block) *PackedRows {
+	p := &PackedRows{blocks: blocks}
+	for _, b := range blocks {
+		p.Extend(b.Summary)
 	}
 	return p
 }
@@ -126,14 +83,14 @@ func (p *PackedRows) edit(old []uuid.UUID, add *metadata.RemoteSegment) *PackedR
 	gone := SetOf(old)
 	first, last := 0, 0
 	if add != nil {
-		last = p.pageOf(add.BaseOffset)
-		first = max(last-1, 0) // so that pages fill up, also after merges
+		last = p.blockOf(add.BaseOffset)
+		first = max(last-1, 0) // so that blocks fill up, also after merges
 	}
 
 	var rows []metadata.RemoteSegment
 	end := first
-	for ; end < len(p.pages) && (end <= last || len(gone) > 0); end++ {
-		for _, row := range unpack(p.pages[end]) {
+	for ; end < len(p.blocks) && (end <= last || len(gone) > 0); end++ {
+		for _, row := range unpack(p.blocks[end]) {
 			if !gone[row.ID] && (add == nil || row.ID != add.ID) {
 				rows = append(rows, row)
 			}
@@ -143,29 +100,38 @@ func (p *PackedRows) edit(old []uuid.UUID, add *metadata.RemoteSegment) *PackedR
 	if add != nil {
 		rows = slices.Insert(rows, SegmentOf(rows, add.BaseOffset), *add)
 	}
-	return joinPages(slices.Concat(p.pages[:first], packPages(rows), p.pages[end:]))
+	return joinBlocks(slices.Concat(p.blocks[:first], packBlocks(rows), p.blocks[end:]))
 }
 
-// pageOf is SegmentOf for pages.
-func (p *PackedRows) pageOf(offset int64) int {
-	return sort.Search(len(p.pages), func(i int) bool { return p.pages[i].To > offset })
+// blockOf is SegmentOf for blocks.
+func (p *PackedRows) blockOf(offset int64) int {
+	return sort.Search(len(p.blocks), func(i int) bool { return p.blocks[i].To > offset })
 }
 
-// Rows unpacks all rows. It is for rare work: ten years of a partition may take 20 MB.
-func (p *PackedRows) Rows() []metadata.RemoteSegment { return unpack(p.pages...) }
+// bytes returns the memory of p, with that of its entry in a cache.
+func (p *PackedRows) bytes() int64 {
+	n := 256
+	for _, b := range p.blocks {
+		n += 128 + cap(b.data)
+	}
+	return int64(n)
+}
 
-// Recent unpacks the rows that end behind offset, and the page before them.
+// Rows unpacks all rows.
+func (p *PackedRows) Rows() []metadata.RemoteSegment { return unpack(p.blocks...) }
+
+// Recent unpacks the rows that end behind offset, and the block before them.
 func (p *PackedRows) Recent(offset int64) []metadata.RemoteSegment {
-	return unpack(p.pages[max(p.pageOf(offset)-1, 0):]...)
+	return unpack(p.blocks[max(p.blockOf(offset)-1, 0):]...)
 }
 
-// Next unpacks the first row that ends behind offset, and the rest of its page. It returns nil if there is none.
+// Next unpacks the first row that ends behind offset, and the rest of its block. It returns nil if there is none.
 func (p *PackedRows) Next(offset int64) []metadata.RemoteSegment {
-	i := p.pageOf(offset)
-	if i == len(p.pages) {
+	i := p.blockOf(offset)
+	if i == len(p.blocks) {
 		return nil
 	}
-	rows := unpack(p.pages[i])
+	rows := unpack(p.blocks[i])
 	return rows[SegmentOf(rows, offset):]
 }
 
@@ -174,17 +140,17 @@ func (p *PackedRows) Oldest() (row metadata.RemoteSegment, found bool) {
 	if p.Count == 0 {
 		return row, false
 	}
-	return unpack(p.pages[0])[0], true
+	return unpack(p.blocks[0])[0], true
 }
 
 // Since yields the rows that end behind offset from, and have a timestamp of at least ts.
 func (p *PackedRows) Since(from, ts int64) iter.Seq[metadata.RemoteSegment] {
 	return func(yield func(metadata.RemoteSegment) bool) {
-		for _, g := range p.pages[p.pageOf(from):] {
-			if g.maxTimestamp < ts {
+		for _, b := range p.blocks[p.blockOf(from):] {
+			if b.Newest < ts {
 				continue
 			}
-			for _, row := range unpack(g) {
+			for _, row := range unpack(b) {
 				if row.EndOffset > from && row.MaxTimestamp >= ts && !yield(row) {
 					return
 				}
@@ -196,14 +162,14 @@ func (p *PackedRows) Since(from, ts int64) iter.Seq[metadata.RemoteSegment] {
 // MaxTimestamp returns the greatest timestamp of the rows that end behind from and begin below upTo, and at least -1.
 func (p *PackedRows) MaxTimestamp(from, upTo int64) int64 {
 	newest := int64(-1)
-	for _, g := range p.pages[p.pageOf(from):] {
+	for _, b := range p.blocks[p.blockOf(from):] {
 		switch {
-		case g.From >= upTo:
+		case b.From >= upTo:
 			return newest
-		case from <= g.From && g.To <= upTo:
-			newest = max(newest, g.maxTimestamp)
+		case from <= b.From && b.To <= upTo:
+			newest = max(newest, b.Newest)
 		default:
-			for _, row := range unpack(g) {
+			for _, row := range unpack(b) {
 				if row.EndOffset > from && row.BaseOffset < upTo {
 					newest = max(newest, row.MaxTimestamp)
 				}
@@ -213,17 +179,20 @@ func (p *PackedRows) MaxTimestamp(from, upTo int64) int64 {
 	return newest
 }
 
-// MayAbort yields the rows that end behind offset from, and have a transaction index or a gap after them. The second
-// value is true for a gap.
-func (p *PackedRows) MayAbort(from int64) iter.Seq2[*metadata.RemoteSegment, bool] {
+// mayAbort yields the rows that end behind offset from, and have a transaction index or a gap after them. The second
+// value is true for a gap. gapAtEnd says whether one follows the last row.
+func (p *PackedRows) mayAbort(from int64, gapAtEnd bool) iter.Seq2[*metadata.RemoteSegment, bool] {
 	return func(yield func(*metadata.RemoteSegment, bool) bool) {
-		for i := p.pageOf(from); i < len(p.pages); i++ {
-			g := p.pages[i]
-			gapFollows := i+1 < len(p.pages) && g.To < p.pages[i+1].From
-			if !g.hasTxnIndex && g.gapless == g.From && !gapFollows {
+		for i := p.blockOf(from); i < len(p.blocks); i++ {
+			b := p.blocks[i]
+			gapFollows := gapAtEnd
+			if i+1 < len(p.blocks) {
+				gapFollows = b.To < p.blocks[i+1].From
+			}
+			if !b.HasTxnIndex && b.Gapless == b.From && !gapFollows {
 				continue
 			}
-			rows := unpack(g)
+			rows := unpack(b)
 			for j := SegmentOf(rows, from); j < len(rows); j++ {
 				gap := gapFollows
 				if j+1 < len(rows) {

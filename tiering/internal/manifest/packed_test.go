@@ -100,11 +100,11 @@ func TestALiveSegmentTakesLittleMemory(t *testing.T) {
 	topic := uuid.New()
 	for i := range int32(partitions) {
 		tp := metadata.TopicPartition{TopicID: topic, Partition: i}
-		if _, err := k.Ensure(t.Context(), tp); err != nil {
+		if _, err := k.EnsurePacked(t.Context(), tp); err != nil {
 			t.Fatal(err)
 		}
 		packed, _ := k.Packed(tp)
-		packed.Next(0)
+		packed.recent.Next(0)
 	}
 
 	if got := (liveHeap() - before) / (partitions * each); got > mostBytes {

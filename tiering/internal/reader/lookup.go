@@ -44,33 +44,32 @@ func (r *Reader) Chunk(ctx context.Context, p Place) ([]byte, error) {
 
 // NewestTime implements fetch.RemoteReader.
 func (r *Reader) NewestTime(ctx context.Context, tp metadata.TopicPartition, from, upTo int64) (int64, error) {
-	rows, err := await(ctx, func() (*manifest.PackedRows, <-chan struct{}, error) { return r.rows(tp) })
-	if err != nil {
-		return -1, err
-	}
-	return rows.MaxTimestamp(from, upTo), nil
+	return lookUp(ctx, r, tp, func(x *manifest.Index) (int64, error) { return x.MaxTimestamp(r.loader(x), from, upTo) })
 }
 
 // OffsetForTimestamp implements fetch.RemoteReader: segments and chunks are passed over by their
 // greatest timestamps. The search ends at a passed gap, which may have the record.
 func (r *Reader) OffsetForTimestamp(ctx context.Context, tp metadata.TopicPartition, ts,
 	from int64) (commitlog.TimestampOffset, bool, error) {
-	local := r.host.BoundsOf(tp)
-	rows, err := await(ctx, func() (*manifest.PackedRows, <-chan struct{}, error) { return r.rows(tp) })
-	if err != nil {
-		return commitlog.TimestampOffset{}, false, err
-	}
+	return r.search(ctx, tp, r.host.BoundsOf(tp), ts, from)
+}
 
-	limit := local.Limit(rows, from, math.MaxInt64)
-	for row := range rows.Since(from, ts) {
-		if row.BaseOffset >= limit {
-			break
+func (r *Reader) search(ctx context.Context, tp metadata.TopicPartition, local manifest.LocalBounds, ts,
+	from int64) (found commitlog.TimestampOffset, ok bool, _ error) {
+	for {
+		var limit int64
+		row, err := lookUp(ctx, r, tp, func(x *manifest.Index) (*metadata.RemoteSegment, error) {
+			limit = local.Limit(x, from, math.MaxInt64)
+			return x.FirstSince(r.loader(x), from, ts)
+		})
+		if row == nil || row.BaseOffset >= limit {
+			return found, false, err
 		}
-		if at, ok, err := r.inSegment(ctx, Place{Rows: []metadata.RemoteSegment{row}}, ts, from); ok || err != nil {
-			return at, ok, err
+		if found, ok, err = r.inSegment(ctx, Place{Rows: []metadata.RemoteSegment{*row}}, ts, from); ok || err != nil {
+			return found, ok, err
 		}
+		from = row.EndOffset
 	}
-	return commitlog.TimestampOffset{}, false, nil
 }
 
 // inSegment finds the first record of p's segment with a timestamp of at least ts at or behind
@@ -108,14 +107,16 @@ func (r *Reader) inSegment(ctx context.Context, p Place, ts, from int64) (found 
 // searched, and the one that has the record.
 func (r *Reader) MaxTimestamp(ctx context.Context, tp metadata.TopicPartition,
 	from int64) (found commitlog.TimestampOffset, ok bool, err error) {
-	rows, err := await(ctx, func() (*manifest.PackedRows, <-chan struct{}, error) { return r.rows(tp) })
+	first, err := lookUp(ctx, r, tp, func(x *manifest.Index) ([]metadata.RemoteSegment, error) {
+		return x.Next(r.loader(x), from)
+	})
 	if err != nil {
 		return found, false, err
 	}
 
 	// The greatest timestamp of the segment that holds from may be that of a record before from.
 	best := int64(-1)
-	if first := rows.Next(from); first != nil && first[0].BaseOffset < from {
+	if first != nil && first[0].BaseOffset < from {
 		if found, ok, err = r.maxInSegment(ctx, Place{Rows: first}, from); err != nil {
 			return found, false, err
 		}
@@ -125,12 +126,11 @@ func (r *Reader) MaxTimestamp(ctx context.Context, tp metadata.TopicPartition,
 		from = first[0].EndOffset
 	}
 
-	if later := rows.MaxTimestamp(from, math.MaxInt64); later > best {
-		for row := range rows.Since(from, later) {
-			return r.inSegment(ctx, Place{Rows: []metadata.RemoteSegment{row}}, later, from)
-		}
+	later, err := r.NewestTime(ctx, tp, from, math.MaxInt64)
+	if err != nil || later <= best {
+		return found, ok && err == nil, err
 	}
-	return found, ok, nil
+	return r.search(ctx, tp, manifest.LocalBounds{First: math.MaxInt64}, later, from)
 }
 
 // maxInSegment finds the first record of p's segment that has the greatest timestamp at or behind
@@ -232,10 +232,14 @@ func (r *Reader) Aborted(tp metadata.TopicPartition, from, upTo, local int64) ([
 }
 
 // abortedIn returns the transactions in [from, upTo) that rows abort. last says that later segments abort no more.
-func (r *Reader) abortedIn(rows *manifest.PackedRows, from, upTo int64) (txns []commitlog.AbortedTxn, last bool,
+func (r *Reader) abortedIn(rows *manifest.Index, from, upTo int64) (txns []commitlog.AbortedTxn, last bool,
 	_ <-chan struct{}, _ error) {
 	var cut []commitlog.AbortedTxn
-	for row, beforeGap := range rows.MayAbort(from) {
+	for source, err := range rows.MayAbort(r.loader(rows), from) {
+		row, wait, err := orWait(source.Row, err)
+		if row == nil {
+			return nil, false, wait, err
+		}
 		if row.HasTxnIndex {
 			table, wait, err := r.table(row)
 			if wait != nil || err != nil {
@@ -245,7 +249,7 @@ func (r *Reader) abortedIn(rows *manifest.PackedRows, from, upTo int64) (txns []
 				break
 			}
 		}
-		if beforeGap {
+		if source.BeforeGap {
 			index, wait, err := r.abortsBeforeGap(row)
 			if wait != nil || err != nil {
 				return nil, false, wait, err

@@ -19,15 +19,17 @@ type Place struct {
 	Table   *segment.Bundle
 	Chunk   int
 
-	all *manifest.PackedRows // of which Rows are a part; nil: there are no others
+	all *manifest.Index // of which Rows are a part; nil: there are no others
 }
 
-// has reports whether there is a row i, and unpacks it if need be.
-func (p *Place) has(i int) bool {
+// has reports whether p has a row i, and adds it if need be. It is false while its page is not in memory.
+func (r *Reader) has(p *Place, i int) (ok bool, wait <-chan struct{}, err error) {
 	if i == len(p.Rows) && p.all != nil {
-		p.Rows = append(slices.Clip(p.Rows), p.all.Next(manifest.TieredEnd(p.Rows))...)
+		var more []metadata.RemoteSegment
+		more, wait, err = orWait(p.all.Next(r.loader(p.all), manifest.TieredEnd(p.Rows)))
+		p.Rows = append(slices.Clip(p.Rows), more...)
 	}
-	return i < len(p.Rows)
+	return i < len(p.Rows), wait, err
 }
 
 // Row returns the chunk's segment.
@@ -41,8 +43,8 @@ func (p *Place) key() chunkKey { return keyOf(p.Table, p.Row(), p.Chunk) }
 func (r *Reader) next(p *Place) (ok bool, wait <-chan struct{}, err error) {
 	p.Chunk++
 	for p.Chunk >= len(p.Table.Chunks) {
-		if !p.has(p.Segment + 1) {
-			return false, nil, nil
+		if ok, wait, err := r.has(p, p.Segment+1); !ok {
+			return false, wait, err
 		}
 
 		t, wait, err := r.table(&p.Rows[p.Segment+1])
@@ -75,7 +77,10 @@ func (r *Reader) prefetch(p Place, left int, w window) {
 
 	// A table takes a request of its own, so tables are fetched twice as far ahead.
 	ahead := p.Row().LogBytes - int64(current.Position) - int64(current.Length) + int64(left)
-	for i := p.Segment + 1; i < p.Segment+2*maxLoads && ahead < 2*min(w.bytes, w.share) && p.has(i); i++ {
+	for i := p.Segment + 1; i < p.Segment+2*maxLoads && ahead < 2*min(w.bytes, w.share); i++ {
+		if ok, _, _ := r.has(&p, i); !ok {
+			break
+		}
 		_, _, _ = r.table(&p.Rows[i])
 		ahead += p.Rows[i].LogBytes
 	}

@@ -80,6 +80,7 @@ type Reader struct {
 	chunkGets *fills[chunkKey]
 	tableGets *fills[uuid.UUID]
 	rowGets   *fills[metadata.TopicPartition]
+	pageGets  *fills[uuid.UUID]
 	missing   manifest.MissingObjects
 }
 
@@ -136,6 +137,7 @@ func New(live *manifest.Catalog, host Host, cfg Config) *Reader {
 		return found
 	})
 	r.rowGets = newFills[metadata.TopicPartition](r.ctx, &r.running, lookupsInFlight, nil)
+	r.pageGets = newFills[uuid.UUID](r.ctx, &r.running, lookupsInFlight, nil)
 	return r
 }
 
@@ -221,9 +223,12 @@ func (r *Reader) Read(tp metadata.TopicPartition, offset, upTo int64, maxBytes i
 // has the offset, because compaction removed it, the next one counts. If the chunk is not in memory,
 // locate begins to fetch it and returns wait. If it returns neither e nor wait nor err, there is no
 // record at or behind offset.
-func (r *Reader) locate(rows *manifest.PackedRows, offset int64, w window) (p Place, e *entry,
+func (r *Reader) locate(rows *manifest.Index, offset int64, w window) (p Place, e *entry,
 	at int, wait <-chan struct{}, err error) {
-	p = Place{Rows: rows.Next(offset), all: rows}
+	p.all = rows
+	if p.Rows, wait, err = orWait(rows.Next(r.loader(rows), offset)); wait != nil || err != nil {
+		return p, nil, 0, wait, err
+	}
 	if p.Table, wait, err = r.table(p.Row()); wait != nil || err != nil {
 		return p, nil, 0, wait, err
 	}
@@ -246,44 +251,6 @@ func (r *Reader) locate(rows *manifest.PackedRows, offset int64, w window) (p Pl
 			return p, e, at, nil, nil
 		}
 	}
-}
-
-// rows returns the live segments of tp.
-func (r *Reader) rows(tp metadata.TopicPartition) (*manifest.PackedRows, <-chan struct{}, error) {
-	if rows, _ := r.catalog.Packed(tp); rows != nil {
-		return rows, nil, nil
-	}
-	return r.loadRows(tp, -1)
-}
-
-// rowsWith returns the live segments of tp, one of which ends behind offset. If none that is known
-// does, the manifest is asked, for another broker may have uploaded it. An offset that is not there
-// either is an error, which is remembered for a moment (fills).
-func (r *Reader) rowsWith(tp metadata.TopicPartition, offset int64) (*manifest.PackedRows, <-chan struct{}, error) {
-	if rows, _ := r.catalog.Packed(tp); rows != nil && rows.To > offset {
-		return rows, nil, nil
-	}
-	return r.loadRows(tp, offset)
-}
-
-func (r *Reader) loadRows(tp metadata.TopicPartition, offset int64) (*manifest.PackedRows, <-chan struct{}, error) {
-	wait, err := r.rowGets.start(tp, func(ctx context.Context) error {
-		rows, err := r.catalog.LoadPacked(ctx, tp)
-		if err != nil {
-			r.metrics.errors.Inc()
-			r.host.CountFailedRead(tp)
-			r.log.Warn("segments of a partition not looked up, will be tried again when asked for",
-				"topic", r.host.TopicName(tp), "partition", tp.Partition, "error", err)
-			return kafkaerr.New(kerr.KafkaStorageError, "%w", err)
-		}
-
-		if offset >= 0 && rows.To <= offset {
-			return kafkaerr.New(kerr.KafkaStorageError, "offset %d of %s is neither local nor live in the bucket",
-				offset, tp)
-		}
-		return nil
-	})
-	return nil, wait, err
 }
 
 // table returns what reading a segment takes of its bundle: the chunk table, and the transaction

@@ -24,8 +24,8 @@ type scanKey struct {
 
 type offsetRange struct{ from, to int64 }
 
-// Scan returns the live segments of tp, on any broker. It bypasses the caches of chunks, and the catalog, which has
-// all rows of a partition and is only current on its leader.
+// Scan returns the live segments of tp, on any broker. It bypasses the caches of chunks, and the catalog, which
+// is only current on its leader.
 func (r *Reader) Scan(tp metadata.TopicPartition, leaderEpoch int32) source.Remote {
 	var rows []metadata.RemoteSegment
 	return func(ctx context.Context, offset int64) (_ source.Chunk, end int64, err error) {
@@ -99,7 +99,7 @@ func (c scannedChunk) Aborted(ctx context.Context, from, upTo, local int64) (txn
 		}
 		var last bool
 		found, err := await(ctx, func() (found []commitlog.AbortedTxn, wait <-chan struct{}, err error) {
-			found, last, wait, err = r.abortedIn(manifest.PackRows(rows), from, upTo)
+			found, last, wait, err = r.abortedIn(manifest.IndexOf(rows), from, upTo)
 			return found, wait, err
 		})
 		txns = append(txns, found...)

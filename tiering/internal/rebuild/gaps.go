@@ -110,17 +110,17 @@ func (c *GapCloser) closeGap(ctx context.Context, p *replica.Partition, seen fou
 
 	// A gap that was found before may be closed now. That takes the rows as they are,
 	// not as they are remembered.
-	known := c.Catalog.Ensure
+	known := c.Catalog.EnsurePacked
 	if seen.To > 0 && !seen.closed {
-		known = c.Catalog.Load
+		known = c.Catalog.LoadPacked
 	}
-	rows, err := known(ctx, p.Key())
+	live, err := known(ctx, p.Key())
 	if err != nil {
 		return seen, err
 	}
 
 	o := p.Offsets()
-	found := foundGap{Gap: gapOf(rows, o)}
+	found := foundGap{Gap: gapOf(live.Outline(), o)}
 	switch {
 	case found.From == found.To:
 		return foundGap{}, nil
@@ -157,7 +157,7 @@ func (c *GapCloser) closeGap(ctx context.Context, p *replica.Partition, seen fou
 	}
 
 	// A restore has not found the first segments, and their objects may come back.
-	if ledger, knows := c.Config.Ledger.(manifest.RestoreLedger); knows && len(rows) > 0 && c.IsRestorePending() {
+	if ledger, knows := c.Config.Ledger.(manifest.RestoreLedger); knows && live.Count > 0 && c.IsRestorePending() {
 		accepted, err := ledger.IsLossAccepted(ctx, p.Key(), found.From, found.To)
 		if err == nil && !accepted && !found.told {
 			found.told = true

@@ -38,8 +38,7 @@ func (r *Restorer) ReplicaStart(ctx context.Context, tp metadata.TopicPartition,
 // Postgres may not know, and the first damaged segment.
 func (r *Restorer) reliableRows(ctx context.Context, tp metadata.TopicPartition,
 	from int64) ([]metadata.RemoteSegment, error) {
-	rows, err := r.Catalog.Load(ctx, tp)
-	rows = rows[manifest.SegmentOf(rows, from):]
+	rows, err := r.Catalog.ReadFrom(ctx, tp, from)
 	if err != nil || len(rows) == 0 || manifest.IsCopy(rows, 0) {
 		return nil, err
 	}

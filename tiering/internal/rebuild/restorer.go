@@ -29,7 +29,7 @@ type Restorer struct {
 	tails      *tailReplayer
 }
 
-// A SaveFunc uploads what only the local log has, before that log is given up. It gets the live
+// A SaveFunc uploads what only the local log has, before that log is given up. It gets the last live
 // segments and their leader epochs.
 type SaveFunc func(context.Context, metadata.TopicPartition, []metadata.RemoteSegment, []commitlog.EpochEntry) error
 
@@ -40,7 +40,7 @@ func NewRestorer(s *tier.State, save SaveFunc) *Restorer {
 
 // RestoredTxnEnds implements replica.TxnRestorer, from the newest bundle.
 func (r *Restorer) RestoredTxnEnds(ctx context.Context, tp metadata.TopicPartition) ([]commitlog.TxnEnd, error) {
-	rows, err := r.Catalog.Load(ctx, tp)
+	rows, err := r.Catalog.LoadLast(ctx, tp)
 	if err != nil || len(rows) == 0 {
 		return nil, err
 	}
@@ -110,7 +110,7 @@ func (r *Restorer) Restored(ctx context.Context, tp metadata.TopicPartition) (in
 		return 0, nil, nil, ctx.Err()
 	}
 
-	rows, err := r.Catalog.Load(ctx, tp)
+	rows, err := r.Catalog.LoadLast(ctx, tp)
 	if err != nil || len(rows) == 0 {
 		return 0, nil, nil, err
 	}
@@ -136,7 +136,7 @@ func (r *Restorer) Restored(ctx context.Context, tp metadata.TopicPartition) (in
 // there were no bucket: a replica has to begin somewhere.
 func (r *Restorer) StateAt(ctx context.Context, tp metadata.TopicPartition,
 	offset int64) (int64, []commitlog.EpochEntry, []byte, error) {
-	rows, err := r.Catalog.Load(ctx, tp)
+	rows, err := r.Catalog.ReadFrom(ctx, tp, offset-1)
 	if err != nil {
 		return 0, nil, nil, err
 	}

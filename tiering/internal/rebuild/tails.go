@@ -165,7 +165,7 @@ func (r *tailReplayer) targets(ctx context.Context, im *metadata.Image,
 
 			t := &replay.Target{TopicPartition: tp, Topic: topic.Name, LogStart: p.LogStartOffset, Rank: rank,
 				Compacted: strings.Contains(topic.Configs["cleanup.policy"], "compact")}
-			if t.Live, err = r.Catalog.Load(ctx, tp); err != nil {
+			if t.Live, err = r.Catalog.LoadLast(ctx, tp); err != nil {
 				return nil, err
 			}
 			if local, err := r.Config.Partitions.Partition(tp); err == nil && local.Log().Size() > 0 {

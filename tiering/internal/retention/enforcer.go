@@ -184,7 +184,9 @@ func (en *Enforcer) planBothTiers(ctx context.Context, p *replica.Partition, epo
 			en.tellFuture(p, nil)
 			return nil, nil
 		}
-		h.Remote = packed.Rows()
+		if err := h.loadDue(packed, en.Catalog.Loader(ctx, p.Key())); err != nil {
+			return nil, err
+		}
 	}
 
 	v := Decide(h)
@@ -215,6 +217,9 @@ func (en *Enforcer) apply(ctx context.Context, plans []*duePlan) (failed error) 
 		}
 		if err == nil {
 			err = en.removeLocally(v)
+		}
+		if err == nil && len(v.Doom) > 0 {
+			_, err = en.Catalog.EnsurePacked(ctx, v.partition.Key()) // or sizes would count pages that are gone
 		}
 		failed = cmp.Or(failed, en.tellRetentionError(ctx, v.partition, v.epoch, err))
 	}

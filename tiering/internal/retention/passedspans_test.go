@@ -39,7 +39,7 @@ func TestRetentionJudgesAPassedSegment(t *testing.T) {
 			}
 		}
 
-		if h.keepsOldest(manifest.PackRows(rows)) {
+		if h.keepsOldest(manifest.IndexOf(rows)) {
 			t.Errorf("%s: retention does not look at the segments", name)
 		}
 		h.Remote = rows

@@ -52,6 +52,16 @@ func Decide(h holdings) plan {
 	return v
 }
 
+// loadDue sets h.Remote to an outline of live that has the real rows up to the first which stays.
+func (h *holdings) loadDue(live *manifest.Index, load manifest.PageLoader) (err error) {
+	for exact := 0; exact < live.Count; {
+		if h.Remote, exact, err = live.Prefix(load, 2*exact+1); err != nil || len(Decide(*h).Doom) < exact {
+			break
+		}
+	}
+	return err
+}
+
 // planLog is decide without the note that the segments are of a copy.
 func (h holdings) planLog() plan {
 	if !h.whole() {
@@ -127,9 +137,8 @@ func (h holdings) planJoined() plan {
 // keepsOldest returns true if the oldest of the live segments stays, so that decide would find
 // nothing to do or to tell. That is so in nearly every pass, and spares unpacking the other rows.
 // h.remote must be empty.
-func (h holdings) keepsOldest(live *manifest.PackedRows) bool {
-	oldest, found := live.Oldest()
-	if !found || live.Copied || h.Config.RemoteCopy { // a copy follows its log on the disk
+func (h holdings) keepsOldest(live *manifest.Index) bool {
+	if live.Count == 0 || live.Copied || h.Config.RemoteCopy { // a copy follows its log on the disk
 		return false
 	}
 	if len(h.local) > 0 && len(live.PassedGaps(h.local[0].BaseOffset, h.LogStart)) > 0 {
@@ -140,7 +149,7 @@ func (h holdings) keepsOldest(live *manifest.PackedRows) bool {
 	for _, s := range h.spans(live.To) {
 		total += s.bytes
 	}
-	s := remoteSpan(&oldest)
+	s := remoteSpan(&live.Oldest)
 	return h.expired(s, total) == "" && !h.misdated(s)
 }
 

@@ -138,7 +138,7 @@ func TestTheShortcutOfRetentionMissesNothing(t *testing.T) {
 		v := Decide(h)
 		idle := v.LogStart == h.LogStart && len(v.Doom) == 0 && v.future == nil
 		copied := h.Config.RemoteCopy || manifest.IsCopy(h.Remote, 0)
-		live := manifest.PackRows(h.Remote)
+		live := manifest.IndexOf(h.Remote)
 		h.Remote = nil
 		if keeps := h.keepsOldest(live); keeps != (idle && !copied) {
 			t.Fatalf("the oldest of %d segments stays: %t, but with %+v the plan is %+v", remote, keeps, h.Config, v)

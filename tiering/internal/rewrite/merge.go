@@ -91,11 +91,10 @@ func (m *Merger) mergePartition(ctx context.Context, p *replica.Partition, epoch
 	if total, _ := m.Config.Space(p.Log().DirPath()); total > 0 {
 		rules.largest = min(rules.largest, total/mergeDiskShare)
 	}
-	if !rules.isSmall(packed.Smallest) {
-		return nil
+	rows, err := packed.Rows(m.Catalog.Loader(ctx, p.Key()), 0)
+	if err != nil {
+		return err
 	}
-
-	rows := packed.Rows()
 	runs, err := m.planFit(ctx, rows, rules)
 	if err != nil || len(runs) == 0 {
 		return err

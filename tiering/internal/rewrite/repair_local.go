@@ -23,7 +23,11 @@ func (r *Repairer) RepairFromBucket(ctx context.Context, p *replica.Partition) e
 	var errs []error
 	epoch := p.LeaderEpoch()
 	for _, d := range p.Log().Damaged() {
-		rows, err := r.Catalog.Load(ctx, p.Key())
+		live, err := r.Catalog.LoadPacked(ctx, p.Key())
+		if err != nil {
+			return err
+		}
+		rows, err := r.RecentRows(ctx, p, live)
 		if err != nil {
 			return err
 		}

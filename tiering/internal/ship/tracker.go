@@ -172,7 +172,11 @@ func (t *tracker) locate(ctx context.Context, led []*progress) error {
 			if err != nil {
 				return err
 			}
-			epochs, err := t.EpochsOf(ctx, p, tier.RecentRows(p, live))
+			rows, err := t.RecentRows(ctx, p, live)
+			if err != nil {
+				return err
+			}
+			epochs, err := t.EpochsOf(ctx, p, rows)
 			if err == nil {
 				p.skipTo(tier.Coverage{To: live.To, Epochs: epochs}.SharedWith(p.Log().Epochs()).To)
 				p.setLocated()

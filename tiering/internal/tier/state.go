@@ -16,6 +16,7 @@ import (
 	"varve/internal/base/jobs"
 	"varve/internal/bucket"
 	"varve/internal/bucket/objstore"
+	"varve/internal/bucket/segmentpage"
 	"varve/internal/config/feature"
 	"varve/internal/inventory/gc"
 	"varve/metadata"
@@ -88,6 +89,7 @@ func NewState(cfg Config) *State {
 	s := &State{Config: cfg, Log: cmp.Or(cfg.Logger, slog.New(slog.DiscardHandler)),
 		Metrics: newMetrics(cfg.Registerer),
 		Catalog: manifest.NewCatalog(cfg.Manifest), LeaderSlots: jobs.NewLimit(cfg.Uploads)}
+	s.Catalog.Pages, _ = cfg.Ledger.(segmentpage.Store)
 	s.WakeUploads = jobs.NewSignal()
 	s.Uploads = s.newAttempts(cfg.TaskInterval)
 	s.RemoteRepairs = s.newAttempts(cfg.TaskInterval)
@@ -171,19 +173,20 @@ func (s *State) TopicName(tp metadata.TopicPartition) string {
 
 // RecentRows returns those of the live segments that p's local log has to be compared with. Of a log that was
 // compacted these are all: its open transactions may begin in any.
-func RecentRows(p Partition, live *manifest.PackedRows) []metadata.RemoteSegment {
-	if l := p.Log(); l.Thinned() <= l.FirstSegment() {
-		return live.Recent(l.FirstSegment())
+func (s *State) RecentRows(ctx context.Context, p Partition, live *manifest.Index) ([]metadata.RemoteSegment, error) {
+	from := p.Log().FirstSegment()
+	if p.Log().Thinned() > from {
+		from = 0
 	}
-	return live.Rows()
+	return live.Rows(s.Catalog.Loader(ctx, p.Key()), from)
 }
 
 // PackedRows returns the live segments of p. A log of which no segment was ever
 // sealed has none: a broker that starts with thousands of quiet partitions does not ask Postgres
 // about each.
-func (s *State) PackedRows(ctx context.Context, p Partition) (*manifest.PackedRows, error) {
+func (s *State) PackedRows(ctx context.Context, p Partition) (*manifest.Index, error) {
 	if l := p.Log(); l.Sealed() == 0 && l.LocalStart() == 0 {
-		return manifest.PackRows(nil), nil
+		return manifest.IndexOf(nil), nil
 	}
 	return s.Catalog.EnsurePacked(ctx, p.Key())
 }

@@ -95,7 +95,11 @@ func (up *Uploader) SavePassed(ctx context.Context, tp metadata.TopicPartition, 
 	// A log that shares all of it stays, and its gaps are uploaded as usual.
 	l := p.Log()
 	shared := tier.Coverage{To: min(l.End(), manifest.TieredEnd(rows)), Epochs: epochs}.SharedWith(l.Epochs()).To
-	gaps := manifest.PassedGapsOf(l, rows)
+	live, err := up.Catalog.EnsurePacked(ctx, tp)
+	if err != nil {
+		return err
+	}
+	gaps := live.PassedGaps(l.FirstSegment(), l.LogStart())
 	if shared == manifest.TieredEnd(rows) || len(gaps) == 0 || gaps[0].To > shared {
 		return nil
 	}
@@ -104,6 +108,10 @@ func (up *Uploader) SavePassed(ctx context.Context, tp metadata.TopicPartition, 
 	}
 
 	for {
+		if rows, err = up.Catalog.LoadFrom(ctx, tp, l.FirstSegment()); err != nil {
+			return err
+		}
+
 		// After an error the caller tries again, and leaves out what was found damaged. Damage
 		// that the log does not note would keep the partition offline for ever.
 		damaged := len(l.Damaged())
@@ -112,9 +120,6 @@ func (up *Uploader) SavePassed(ctx context.Context, tp metadata.TopicPartition, 
 			return nil
 		}
 		if !found {
-			return err
-		}
-		if rows, err = up.Catalog.Ensure(ctx, tp); err != nil {
 			return err
 		}
 	}

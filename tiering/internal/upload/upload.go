@@ -65,7 +65,10 @@ func (up *Uploader) UploadSealed(ctx context.Context, p tier.Partition) error {
 		if err != nil {
 			return err
 		}
-		rows := tier.RecentRows(p, live)
+		rows, err := up.RecentRows(ctx, p, live)
+		if err != nil {
+			return err
+		}
 		has, err := up.UpdateCoverage(ctx, p, epoch, rows)
 		if err != nil {
 			return err
@@ -75,18 +78,25 @@ func (up *Uploader) UploadSealed(ctx context.Context, p tier.Partition) error {
 		// is nothing to compare.
 		shared := has.SharedWith(p.Log().Epochs())
 		differs := shared.To < has.To && shared.Epochs != nil
+		updateCopy := func(differs bool) (bool, error) {
+			all, err := live.Rows(up.Catalog.Loader(ctx, p.Key()), 0)
+			if err != nil {
+				return false, err
+			}
+			return up.updateCopy(ctx, p, epoch, all, differs)
+		}
 
 		switch {
 		case !differs && up.isThrottled(p, rows):
 			wait.Sleep(ctx, throttlePause)
 		case cfg.RemoteCopy || has.Copied:
-			again, err = up.updateCopy(ctx, p, epoch, live.Rows(), differs)
+			again, err = updateCopy(differs)
 		case differs: // they make room for those of the leader
 			err = up.disown(ctx, p, epoch, rows, shared.To)
 		default:
 			again, err = up.uploadNext(ctx, p, epoch, rows, false)
 			if errors.Is(err, errCompacted) { // the topic was compacted before
-				again, err = up.updateCopy(ctx, p, epoch, live.Rows(), false)
+				again, err = updateCopy(false)
 			}
 		}
 		if err != nil {

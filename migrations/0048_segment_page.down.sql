@@ -1,0 +1,5 @@
+BEGIN;
+DROP FUNCTION drop_segment_pages CASCADE;
+DROP TABLE segment_page;
+DELETE FROM schema_applied WHERE version = 48;
+COMMIT;
