@@ -70,9 +70,11 @@ func contentsOf(t *testing.T, url string) map[string]string {
 
 	// The migrations of the new database fill schema_applied. Column changed has numbers of
 	// transactions, which mean nothing in another database. Nor do the brokers' reports. The secret stays behind.
+	// Totals are counted again, into other rows.
 	tables := testpg.Value[[]string](t, db, `SELECT array_agg(tablename::text) FROM pg_tables
 		WHERE schemaname = current_schema()
-			AND tablename NOT IN ('schema_applied', 'broker_load', 'tail_stream', 'iceberg_secret', 'segment_page')`)
+			AND tablename NOT IN ('schema_applied', 'broker_load', 'tail_stream', 'iceberg_secret', 'segment_page',
+				'segment_total')`)
 	all := map[string]string{}
 	for _, name := range tables {
 		all[name] = testpg.Value[string](t, db, `SELECT coalesce(string_agg(line, E'\n' ORDER BY line), '')

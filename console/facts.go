@@ -35,6 +35,14 @@ type TierFacts interface {
 	CachedBytes(segment *metadata.RemoteSegment) int64
 }
 
+// A segmentSampler is a TierFacts that can outline a long history without listing it.
+type segmentSampler interface {
+	// SampleSegments returns the offsets and MaxTimestamp of some live segments in [from, to), by offset: the first
+	// two, the last n, and about n in between.
+	SampleSegments(ctx context.Context, tp metadata.TopicPartition, from, to int64,
+		n int) ([]metadata.RemoteSegment, error)
+}
+
 // Health is the state of a cluster.
 type Health struct {
 	ClusterID  string

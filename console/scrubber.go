@@ -43,7 +43,7 @@ func (b bar) Top() int64 { return 100 - b.Height }
 type mark struct{ millis, offset int64 }
 
 // A timeline finds offsets by time in the part of a partition that only the bucket has. It knows
-// where each segment ends, and takes its records to be evenly spread. Its marks ascend.
+// where some segments end, and takes the records between to be evenly spread. Its marks ascend.
 type timeline []mark
 
 // timelineOf returns the timeline of the segments that begin below localStart.
@@ -139,8 +139,8 @@ func (v *visit) newCensus(partitions []partition) (*census, error) {
 		}
 		c.partitions = append(c.partitions, p)
 
-		if tier := v.console.cfg.Tier; tier != nil && local.At(p.PartitionName) > has.Start {
-			segments, err := tier.Segments(v.ctx, topicPartition(p), 0, mostSegments)
+		if v.console.cfg.Tier != nil && local.At(p.PartitionName) > has.Start {
+			segments, err := v.sampleSegments(p, has.Start, local.At(p.PartitionName))
 			if err != nil {
 				return nil, err
 			}
@@ -148,6 +148,14 @@ func (v *visit) newCensus(partitions []partition) (*census, error) {
 		}
 	}
 	return c, nil
+}
+
+// sampleSegments returns enough segments of [from, to) for a timeline.
+func (v *visit) sampleSegments(p partition, from, to int64) ([]metadata.RemoteSegment, error) {
+	if sampler, ok := v.console.cfg.Tier.(segmentSampler); ok {
+		return sampler.SampleSegments(v.ctx, topicPartition(p), from, to, 4*bars)
+	}
+	return v.console.cfg.Tier.Segments(v.ctx, topicPartition(p), from, mostSegments)
 }
 
 // history returns the times of the oldest and the newest record. Without records, first is above

@@ -17,6 +17,8 @@ const (
 	mapsPerPage = 6
 	// mostBlocks is about how many blocks a map has. Beyond that, a block has several segments.
 	mostBlocks = 48
+	// segmentsPerQuery keeps each query far below its timeout.
+	segmentsPerQuery = 2000
 )
 
 // The kinds of blocks, which are classes in the stylesheet too.
@@ -133,10 +135,6 @@ func (v *visit) blocksOf(p partition, removed []metadata.RemoteSegment) (blocks 
 	if tier == nil {
 		return nil, nil
 	}
-	live, err := tier.Segments(v.ctx, topicPartition(p), 0, mostSegments)
-	if err != nil {
-		return nil, err
-	}
 	damage, err := tier.Damage(v.ctx, topicPartition(p))
 	if err != nil {
 		return nil, err
@@ -148,16 +146,25 @@ func (v *visit) blocksOf(p partition, removed []metadata.RemoteSegment) (blocks 
 			blocks = append(blocks, blockOf(s, restorable))
 		}
 	}
-	for i := range live {
-		b := blockOf(&live[i], inBucket)
-		b.Cached = tier.CachedBytes(&live[i])
-		if problem, found := damage[b.First]; found {
-			b.Kind = damaged
-			b.problem = problem
+	for from := int64(0); ; {
+		live, err := tier.Segments(v.ctx, topicPartition(p), from, segmentsPerQuery)
+		if err != nil {
+			return nil, err
 		}
-		blocks = append(blocks, b)
+		for i := range live {
+			b := blockOf(&live[i], inBucket)
+			b.Cached = tier.CachedBytes(&live[i])
+			if problem, found := damage[b.First]; found {
+				b.Kind = damaged
+				b.problem = problem
+			}
+			blocks = append(blocks, b)
+			from = live[i].EndOffset
+		}
+		if len(live) < segmentsPerQuery {
+			return blocks, nil
+		}
 	}
-	return blocks, nil
 }
 
 func blockOf(s *metadata.RemoteSegment, kind string) block {

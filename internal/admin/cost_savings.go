@@ -88,9 +88,10 @@ func (c *costing) compressionRatio(ctx context.Context, t *metadata.Topic) float
 			maxSamples))
 		return math.NaN()
 	}
+	budget := 5000 // rows, for a topic in which all segments have a class
 	for _, p := range t.Partitions {
 		segments, err := c.Store.LiveSegments(ctx, p.TopicPartition, 0, 100)
-		if err != nil {
+		if budget -= len(segments); err != nil || budget < 0 {
 			break
 		}
 		for _, s := range slices.Backward(segments) {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -12,6 +13,7 @@ import (
 
 	"varve/internal/broker/authconfig"
 	"varve/internal/config"
+	"varve/internal/store/manifest"
 	"varve/internal/store/postgres"
 	"varve/metadata"
 	"varve/replica/transport"
@@ -20,8 +22,8 @@ import (
 )
 
 const (
-	// explainedSegments bounds how many segments of a partition are read to foresee retention.
-	explainedSegments = 1_000_000
+	// forecastSegments is how many of a partition's oldest segments a forecast reads at first.
+	forecastSegments = 4
 	// leadersTimeout is how long a forecast waits for the leaders to say what their disks have.
 	leadersTimeout = 5 * time.Second
 )
@@ -64,29 +66,70 @@ func (f forecaster) Forecast(ctx context.Context, partitions []*metadata.Partiti
 	// The leaders are asked first. A segment that leaves a disk meanwhile is in the bucket by then.
 	disks := f.askLeaders(ctx, partitions)
 
+	var numbers []int32
+	for _, p := range partitions {
+		numbers = append(numbers, p.TopicPartition.Partition)
+	}
+	summaries, err := f.Store.PartitionSummaries(ctx, f.Topic.ID, numbers, forecastSegments)
+	if err != nil {
+		return nil, err
+	}
+
 	all := []shownForecast{}
 	for i, p := range partitions {
-		rows, err := f.Store.LiveSegments(ctx, p.TopicPartition, 0, explainedSegments)
-		if err != nil {
-			return nil, err
-		}
-
-		shown := shownForecast{Partition: int(p.TopicPartition.Partition), Segments: len(rows)}
-		if len(rows) > 0 {
-			shown.First = rows[0].BaseOffset
-			shown.End = rows[len(rows)-1].EndOffset
-		}
-		if err := disks[i].err; err != nil {
-			shown.DisksUnknown = err.Error()
-		}
-		if next, found := tiering.Foresee(f.Settings, p.LogStartOffset, rows, disks[i].disk, f.Now); found {
-			shown.NextFirst = next.First
-			shown.NextEnd = next.End
-			shown.When, shown.Why = describeForecast(next, f.Settings)
+		shown, ok := f.foresee(p, summaries[numbers[i]], disks[i])
+		for limit := 16 * forecastSegments; !ok; limit *= 16 {
+			longer, err := f.Store.PartitionSummaries(ctx, f.Topic.ID, numbers[i:i+1], limit)
+			if err != nil {
+				return nil, err
+			}
+			s := longer[numbers[i]]
+			if len(s.Oldest) < limit {
+				s.Segments = len(s.Oldest) // ends the loop even if the totals were tampered with
+			}
+			shown, ok = f.foresee(p, s, disks[i])
 		}
 		all = append(all, shown)
 	}
 	return all, nil
+}
+
+// foresee returns the forecast of p. ok is false if that depends on more segments than s.Oldest.
+func (f forecaster) foresee(p *metadata.Partition, s manifest.PartitionSummary,
+	leader leaderDisk) (shown shownForecast, ok bool) {
+	shown = shownForecast{Partition: int(p.TopicPartition.Partition), Segments: s.Segments, End: s.EndOffset}
+	if leader.err != nil {
+		shown.DisksUnknown = leader.err.Error()
+	}
+
+	// Retention stops at the first segment that stays, so one row can stand for all later ones.
+	rows := s.Oldest
+	rest := metadata.RemoteSegment{EndOffset: s.EndOffset, LogBytes: s.LogBytes}
+	if len(rows) > 0 {
+		shown.First = rows[0].BaseOffset
+	}
+	if len(rows) < s.Segments {
+		for i := range rows {
+			rest.BaseOffset = rows[i].EndOffset
+			rest.LogBytes -= rows[i].LogBytes
+			s.Offsets -= rows[i].EndOffset - rows[i].BaseOffset
+		}
+		if f.Settings.RetentionBytes >= 0 && s.Offsets != rest.EndOffset-rest.BaseOffset {
+			return shown, false // what the leader's disk has of a gap counts, too
+		}
+		if s.Copied {
+			rest.Reason = metadata.CopyOfCompacted
+		}
+		rows = append(slices.Clip(rows), rest)
+	}
+
+	next, found := tiering.Foresee(f.Settings, p.LogStartOffset, rows, leader.disk, f.Now)
+	if found {
+		shown.NextFirst = next.First
+		shown.NextEnd = next.End
+		shown.When, shown.Why = describeForecast(next, f.Settings)
+	}
+	return shown, len(s.Oldest) >= s.Segments || next.End < rest.BaseOffset
 }
 
 // A leaderDisk is what a leader has on its disk, or why that is not known.

@@ -90,6 +90,12 @@ func (f tierFacts) Segments(ctx context.Context, tp metadata.TopicPartition, fro
 	return f.b.store.LiveSegments(ctx, tp, from, limit)
 }
 
+// SampleSegments is the optional method of console.TierFacts.
+func (f tierFacts) SampleSegments(ctx context.Context, tp metadata.TopicPartition, from, to int64,
+	n int) ([]metadata.RemoteSegment, error) {
+	return f.b.store.SampleSegments(ctx, tp, from, to, n)
+}
+
 // Restorable implements console.TierFacts.
 func (f tierFacts) Restorable(ctx context.Context, topic metadata.TopicID) (all []metadata.RemoteSegment, err error) {
 	removed, err := f.b.store.Removed(ctx, topic, f.b.current().Undelete)

@@ -43,6 +43,8 @@ func (b *broker) runJobs(ctx context.Context, isController func() bool) {
 	if b.restorable != nil {
 		all = append(all, jobs.Job{Name: "restorable-bytes", Every: b.cfg.RetentionCheckInterval,
 			Scope: jobs.Controller, RunOnce: b.measureRestorable, Standby: func() { b.showRestorable(0, 0) }})
+		all = append(all, jobs.Job{Name: "segment-totals", Every: time.Minute, Delayed: true, Scope: jobs.Controller,
+			RunOnce: b.store.RollUpTotals})
 	}
 	if b.meter != nil {
 		all = append(all, jobs.Job{Name: "bucket-requests", Every: time.Minute, Delayed: true,

@@ -106,7 +106,7 @@ func allRows(t *testing.T, c *testfault.Cluster) []string {
 	t.Helper()
 	var selects []string
 	for _, table := range testpg.Value[[]string](t, c.SQL, `SELECT array_agg(tablename::text) FROM pg_tables
-		WHERE schemaname = current_schema()`) {
+		WHERE schemaname = current_schema() AND tablename <> 'segment_total'`) { // which has times of uploads
 		selects = append(selects, fmt.Sprintf(`SELECT '%s ' || (to_jsonb(r) - '{%s}'::text[])::text FROM %[1]q AS r`,
 			table, ofOneRun[table]))
 	}

@@ -117,8 +117,9 @@ var Kinds = []Kind{{
 	Files: []string{".lock", "(meta.properties|.kafka_cleanshutdown|varve-generation|varve-memory)[.tmp]"},
 	Roles: Roles{Backup: dumped, Restore: loaded, Erase: noRecords, Verify: readBack, Collect: noObjects},
 }, {
-	Name:   Regenerated,
-	Tables: []string{"schema_migrations", "schema_applied", "broker_load", "iceberg_secret", "segment_page"},
+	Name: Regenerated,
+	Tables: []string{"schema_migrations", "schema_applied", "broker_load", "iceberg_secret", "segment_page",
+		"segment_total"},
 	Roles: Roles{Erase: noRecords, Verify: noObjects, Collect: noObjects,
 		Backup:  none("a restore needs none of it, and the secret would let readers of the bucket log in"),
 		Restore: none("migrations and brokers write it again")},

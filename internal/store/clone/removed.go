@@ -31,12 +31,17 @@ import (
 // (manifest/removed_copies.go).
 func (s *Store) Removed(ctx context.Context, topic metadata.TopicID, within time.Duration) ([]manifest.Removal, error) {
 	var out []manifest.Removal
-	err := s.db.Update(ctx, db.TieringOp("list removed records"), func(ctx context.Context, tx pgx.Tx) error {
-		// Each half has an index of its own.
+	err := s.db.ViewLong(ctx, db.TieringOp("list removed records"), func(ctx context.Context, tx pgx.Tx) error {
+		// Each half has an index of its own. The second reads up to the first segment that ends beyond the log start.
+		const live = ` FROM remote_segment WHERE topic_id = $1 AND partition = part.partition AND state = 1
+			AND end_offset `
 		rows, err := tx.Query(ctx, `SELECT `+manifest.RemovalColumns+` FROM remote_segment
-			WHERE topic_id = $1 AND state = 2 AND reason = ANY ($2) AND changed_at > clock_timestamp() - $3::interval
-			UNION ALL SELECT `+manifest.RemovalColumns+` FROM remote_segment AS s
-			WHERE topic_id = $1 AND state = 1 AND base_offset < `+manifest.LogStartOfSegment+`
+			WHERE topic_id = $1 AND `+manifest.IsRemoval+` AND state = 2 AND reason = ANY ($2)
+				AND changed_at > statement_timestamp() - $3::interval
+			UNION ALL SELECT s.* FROM partition AS part, LATERAL (
+				(SELECT `+manifest.RemovalColumns+live+`BETWEEN 0 AND log_start_offset ORDER BY end_offset)
+				UNION ALL (SELECT `+manifest.RemovalColumns+live+`> log_start_offset ORDER BY end_offset LIMIT 1)) AS s
+			WHERE part.topic_id = $1 AND log_start_offset > 0 AND base_offset < log_start_offset
 				AND (reason <> $4 OR `+manifest.LostRecords+`)
 			ORDER BY partition, base_offset, leader_epoch DESC`, topic, metadata.RetentionReasons(), within,
 			metadata.CopyOfCompacted)
@@ -60,13 +65,14 @@ type RemovedTotal struct {
 // RemovedTotals sums what retention has taken out within the last time of within, by topic.
 func (s *Store) RemovedTotals(ctx context.Context, within time.Duration) ([]RemovedTotal, error) {
 	var out []RemovedTotal
-	err := s.db.Update(ctx, db.TieringOp("sum removed records"), func(ctx context.Context, tx pgx.Tx) error {
+	err := s.db.ViewLong(ctx, db.TieringOp("sum removed records"), func(ctx context.Context, tx pgx.Tx) error {
 		rows, err := tx.Query(ctx, `SELECT coalesce(CASE WHEN `+schema.IsHidden+` THEN k.name END, t.name, k.name,
 					topic_id::text), count(*),
 				sum(CASE WHEN shares IS NULL THEN coalesce(stored_bytes, log_bytes) + idx_bytes ELSE 0 END)::bigint,
 				max(changed_at) + $2::interval
 			FROM remote_segment LEFT JOIN topic AS t USING (topic_id) LEFT JOIN kept_topic AS k USING (topic_id)
-			WHERE state = 2 AND reason = ANY ($1) AND changed_at > clock_timestamp() - $2::interval
+			WHERE `+manifest.IsRemoval+` AND state = 2 AND reason = ANY ($1)
+				AND changed_at > statement_timestamp() - $2::interval
 			GROUP BY topic_id, t.topic_id, t.name, k.name ORDER BY 1`, metadata.RetentionReasons(), within)
 		if err != nil {
 			return err

@@ -36,7 +36,11 @@ func (d *DB) BeginLong(ctx context.Context, opts pgx.TxOptions) (*pgx.Conn, pgx.
 // UpdateLong runs f in one transaction, in which each statement may take as long as it needs: it
 // may change all partitions of a cluster, or all offsets of its groups.
 func (d *DB) UpdateLong(ctx context.Context, o Op, f func(tx pgx.Tx) error) error {
-	conn, tx, err := d.BeginLong(ctx, pgx.TxOptions{})
+	return d.transactLong(ctx, o, pgx.TxOptions{}, f)
+}
+
+func (d *DB) transactLong(ctx context.Context, o Op, opts pgx.TxOptions, f func(tx pgx.Tx) error) error {
+	conn, tx, err := d.BeginLong(ctx, opts)
 	if err != nil {
 		return err
 	}
@@ -46,4 +50,21 @@ func (d *DB) UpdateLong(ctx context.Context, o Op, f func(tx pgx.Tx) error) erro
 		return o.Wrap(err)
 	}
 	return o.Wrap(tx.Commit(ctx))
+}
+
+// ViewLong is View for reads that are usually quick, but have no bound. After a statement timeout, f runs again
+// without one, on a connection of its own.
+func (d *DB) ViewLong(ctx context.Context, o Op, f func(context.Context, pgx.Tx) error) error {
+	var slow bool
+	err := d.View(ctx, o, func(ctx context.Context, tx pgx.Tx) error {
+		err := f(ctx, tx)
+		if slow = SQLState(err) == queryCanceled; slow {
+			return ErrRollback // no outage
+		}
+		return err
+	})
+	if err != nil || !slow {
+		return err
+	}
+	return d.transactLong(ctx, o, SnapshotTx, func(tx pgx.Tx) error { return f(ctx, tx) })
 }

@@ -34,17 +34,21 @@ func (s *Store) DigestOf(ctx context.Context, id uuid.UUID) (digest []byte, err 
 // known: a restore adopts segments of erasures that the backup lacks. Damaged ones are left out.
 func (s *Store) LastWithoutDigest(ctx context.Context, tp metadata.TopicPartition,
 	end int64) (last *metadata.RemoteSegment, err error) {
+	const (
+		live     = ` FROM remote_segment WHERE topic_id = $1 AND partition = $2 AND state = 1 AND `
+		lastThat = ` AND records_digest IS NULL AND shares IS NULL
+			AND segment_id NOT IN (SELECT segment_id FROM damaged_segment) ORDER BY end_offset DESC LIMIT 1`
+	)
 	err = s.db.Query(ctx, db.TieringOp("find a missing digest"), func(ctx context.Context, q db.Querier) error {
+		// Each new leader asks, so both halves search a range of an index.
 		rows, err := q.Query(ctx, `WITH erased AS MATERIALIZED (SELECT DISTINCT first_offset, last_offset
 				FROM erasure JOIN erasure_finding USING (erasure_id)
 				WHERE topic_id = $1 AND partition = $2 AND records > 0 AND NOT dry_run)
-			SELECT `+SegmentColumns+` FROM remote_segment
-			WHERE topic_id = $1 AND partition = $2 AND state = 1 AND end_offset <= $3
-				AND records_digest IS NULL AND shares IS NULL
-				AND segment_id NOT IN (SELECT segment_id FROM damaged_segment)
-				AND (uploader = $4
-					OR EXISTS (SELECT FROM erased WHERE first_offset < end_offset AND last_offset >= base_offset))
-			ORDER BY end_offset DESC LIMIT 1`, tp.TopicID, tp.Partition, end, metadata.NoBroker)
+			(SELECT `+SegmentColumns+live+`end_offset <= $3 AND uploader = -1`+lastThat+`)
+			UNION ALL SELECT s.* FROM erased, LATERAL (SELECT `+SegmentColumns+live+`end_offset > first_offset
+				AND end_offset <= least($3, (SELECT min(end_offset)`+live+`end_offset > last_offset))
+				AND base_offset <= last_offset`+lastThat+`) AS s
+			ORDER BY end_offset DESC LIMIT 1`, tp.TopicID, tp.Partition, end)
 		if err != nil {
 			return err
 		}

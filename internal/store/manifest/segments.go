@@ -175,9 +175,10 @@ func (s *Store) DisownSegments(ctx context.Context, tp metadata.TopicPartition, 
 // remembered that they were restored. more is true if there may be further ones.
 func doomDeleted(ctx context.Context, tx pgx.Tx, limit int) (more bool, err error) {
 	// Both look topic by topic, in an index: there may be millions of live segments, and hardly
-	// ever a deleted topic.
+	// ever a deleted topic. Without ORDER BY, Postgres would expect a scan to find one soon.
 	_, err = tx.Exec(ctx, `DELETE FROM deleted_topic d
-		WHERE (SELECT segment_id FROM remote_segment s WHERE s.topic_id = d.topic_id AND state = 1 LIMIT 1) IS NULL
+		WHERE (SELECT segment_id FROM remote_segment s WHERE s.topic_id = d.topic_id AND state = 1
+				ORDER BY partition, end_offset LIMIT 1) IS NULL
 			OR EXISTS (SELECT FROM topic t WHERE t.topic_id = d.topic_id)`)
 	if err != nil {
 		return false, err
@@ -185,7 +186,8 @@ func doomDeleted(ctx context.Context, tx pgx.Tx, limit int) (more bool, err erro
 
 	tag, err := tx.Exec(ctx, `WITH live AS MATERIALIZED (SELECT segment_id, deleted_at
 			FROM (SELECT * FROM deleted_topic ORDER BY deleted_at LIMIT $1 FOR UPDATE SKIP LOCKED) d
-			CROSS JOIN LATERAL (SELECT segment_id FROM remote_segment s WHERE s.topic_id = d.topic_id AND state = 1 LIMIT $1) s LIMIT $1)
+			CROSS JOIN LATERAL (SELECT segment_id FROM remote_segment s WHERE s.topic_id = d.topic_id AND state = 1
+				ORDER BY partition, end_offset LIMIT $1) s LIMIT $1)
 		UPDATE remote_segment s SET state = 2, changed_at = deleted_at, reason = 'topic deleted' FROM live WHERE s.segment_id = live.segment_id`, limit)
 	return tag.RowsAffected() >= int64(limit), err
 }
@@ -341,26 +343,6 @@ func (s *Store) PruneLedger(ctx context.Context, keep time.Duration, limit int) 
 	return n, err
 }
 
-// SegmentTotals sums the live segments of every partition that has any. It reads them all, without a timeout.
-func (s *Store) SegmentTotals(ctx context.Context) ([]metadata.SegmentTotal, error) {
-	var out []metadata.SegmentTotal
-	err := s.db.UpdateLong(ctx, db.TieringOp("sum segments"), func(tx pgx.Tx) error {
-		rows, err := tx.Query(ctx,
-			`SELECT topic_id, partition, count(*), sum(coalesce(stored_bytes, log_bytes) + idx_bytes)::bigint,
-				max(end_offset)
-			FROM remote_segment WHERE state = 1 GROUP BY topic_id, partition ORDER BY topic_id, partition`)
-		if err != nil {
-			return err
-		}
-		out, err = pgx.CollectRows(rows, func(row pgx.CollectableRow) (t metadata.SegmentTotal, err error) {
-			err = row.Scan(&t.TopicID, &t.Partition, &t.Segments, &t.Bytes, &t.EndOffset)
-			return t, err
-		})
-		return err
-	})
-	return out, err
-}
-
 // A Removal is a segment that was taken out of the history, and why.
 type Removal struct {
 	metadata.RemoteSegment                   // ChangedAt is when it was doomed, or its objects deleted
@@ -371,10 +353,9 @@ type Removal struct {
 // Segments that were merged are not among them. limit bounds how many.
 func (s *Store) Removals(ctx context.Context, topic metadata.TopicID, limit int) ([]Removal, error) {
 	var out []Removal
-	err := s.db.Update(ctx, db.TieringOp("list removals"), func(ctx context.Context, tx pgx.Tx) error {
+	err := s.db.ViewLong(ctx, db.TieringOp("list removals"), func(ctx context.Context, tx pgx.Tx) error {
 		rows, err := tx.Query(ctx, `SELECT `+RemovalColumns+` FROM remote_segment
-			WHERE topic_id = $1 AND state IN (2, 3) AND reason <> $3 ORDER BY changed_at DESC LIMIT $2`, topic, limit,
-			metadata.ReasonMerged)
+			WHERE topic_id = $1 AND `+IsRemoval+` ORDER BY changed_at DESC LIMIT $2`, topic, limit)
 		if err != nil {
 			return err
 		}
@@ -383,6 +364,9 @@ func (s *Store) Removals(ctx context.Context, topic metadata.TopicID, limit int)
 	})
 	return out, err
 }
+
+// IsRemoval is the predicate of the index remote_segment_removals. Postgres would not match it with a parameter.
+const IsRemoval = `state IN (2, 3) AND reason <> '` + metadata.ReasonMerged + `'`
 
 // RemovalColumns are those that ScanRemoval reads.
 const RemovalColumns = SegmentColumns + `, coalesce(doomed_by, -1)`

@@ -57,33 +57,34 @@ func (s *Store) BucketRequests(ctx context.Context) (counts cost.Counts, err err
 	return counts, err
 }
 
-// selectCohorts groups segments by the logarithm of their age, so that ten years are some 30 rows.
-// No record counts as newer than its upload.
-const selectCohorts = `SELECT topic_id,
-		CASE WHEN state = 1 THEN $1::int WHEN claimed_until = 'infinity' THEN $2::int ELSE $3::int END,
-		coalesce(storage_class, ''), stored_bytes IS NOT NULL, min(record_days), max(record_days), avg(object_days),
-		count(*)::float8, sum(log_bytes::float8), sum(coalesce(stored_bytes, log_bytes)::float8), sum(idx_bytes::float8)
-	FROM remote_segment,
-		LATERAL (SELECT greatest(date_part('epoch', now() - created_at) / 86400, 0) AS object_days) o,
-		LATERAL (SELECT greatest(object_days, CASE WHEN max_timestamp >= 0
-			THEN (date_part('epoch', now()) - max_timestamp / 1000) / 86400 END) AS record_days) r
-	WHERE state IN (1, 2) AND shares IS NULL
-	GROUP BY 1, 2, 3, 4, floor(4 * ln(1 + record_days)), least(floor(object_days / 30), 3)
-	ORDER BY 5`
+// selectCohorts sums the rows by age in the bins of minute $4. Evenly spread values reach sqrt(3) standard deviations
+// from their mean. After Postgres's clock was set back, a removal may be in another bin than its segment for a while:
+// then one cohort is negative, and the sums are still right.
+const selectCohorts = `SELECT topic_id, CASE WHEN state = 1 THEN $1::int WHEN held THEN $2::int ELSE $3::int END,
+		storage_class, compressed, greatest($4::int - mean - spread, 0) / 1440, greatest($4 - mean + spread, 0) / 1440,
+		greatest($4 - uploads / nullif(n, 0), 0) / 1440, n, log, stored, idx
+	FROM (SELECT topic_id, state, held, storage_class, compressed, sum(segments)::float8 AS n,
+			sum(log_bytes)::float8 AS log, sum(stored_bytes)::float8 AS stored, sum(idx_bytes)::float8 AS idx,
+			sum(upload_times)::float8 AS uploads, sum(record_times)::float8 / nullif(sum(segments), 0) AS mean,
+			sum(record_squares)::float8 / nullif(sum(segments), 0) AS square
+		FROM segment_total WHERE partition = -1 AND NOT shared
+		GROUP BY 1, 2, 3, 4, 5, record_bin(record_bin, $4), upload_bin(upload_bin, $4)) AS c,
+		LATERAL (SELECT sqrt(3 * greatest(square - mean * mean, 0)) AS spread) AS s
+	WHERE (n, log, stored, idx) <> (0, 0, 0, 0) ORDER BY 5`
 
 // SegmentCohorts sums up the objects of each topic, deleted ones too, the youngest first. An object
-// that forks share counts once, for the topic that wrote it. It reads all segments, on a connection
-// of its own.
-func (s *Store) SegmentCohorts(ctx context.Context) (map[metadata.TopicID][]cost.Cohort, error) {
-	conn, tx, err := s.db.BeginLong(ctx, db.SnapshotTx)
-	if err != nil {
-		return nil, err
-	}
-	defer func() { _ = conn.Close(context.WithoutCancel(ctx)) }()
-
-	all := map[metadata.TopicID][]cost.Cohort{}
-	rows, err := tx.Query(ctx, selectCohorts, cost.Live, cost.Shared, cost.Removed)
-	if err == nil {
+// that forks share counts once, for the topic that wrote it. No record counts as newer than its upload.
+func (s *Store) SegmentCohorts(ctx context.Context) (all map[metadata.TopicID][]cost.Cohort, err error) {
+	err = s.db.ViewLong(ctx, db.TieringOp("sum up segments"), func(ctx context.Context, tx pgx.Tx) error {
+		var now int32
+		if err := tx.QueryRow(ctx, selectMinute).Scan(&now); err != nil {
+			return err
+		}
+		rows, err := tx.Query(ctx, selectCohorts, cost.Live, cost.Shared, cost.Removed, now)
+		if err != nil {
+			return err
+		}
+		all = map[metadata.TopicID][]cost.Cohort{}
 		var topic metadata.TopicID
 		var c cost.Cohort
 		_, err = pgx.ForEachRow(rows, []any{&topic, &c.State, &c.Class, &c.Compressed, &c.MinDays, &c.MaxDays,
@@ -91,9 +92,7 @@ func (s *Store) SegmentCohorts(ctx context.Context) (map[metadata.TopicID][]cost
 			all[topic] = append(all[topic], c)
 			return nil
 		})
-	}
-	if err == nil {
-		err = tx.Rollback(ctx)
-	}
-	return all, db.TieringOp("sum up segments").Wrap(err)
+		return err
+	})
+	return all, err
 }

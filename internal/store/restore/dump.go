@@ -107,13 +107,14 @@ type dumpedTable struct {
 
 // readTables returns Varve's tables. All foreign keys lead to tables that have none themselves, and
 // so these come first; or to the same table, whose rows are written by one statement. Column
-// changed has numbers of transactions, which mean nothing elsewhere.
+// changed has numbers of transactions, which mean nothing elsewhere. Triggers fill segment_total
+// as segments are loaded, so a restore must not empty it.
 func readTables(ctx context.Context, tx pgx.Tx) ([]dumpedTable, error) {
 	names := slices.Sorted(maps.Keys(schema.Privileges))
 	rows, err := tx.Query(ctx, `SELECT c.relname::text, array_agg(a.attname::text ORDER BY a.attnum)
 		FROM pg_class c JOIN pg_attribute a ON a.attrelid = c.oid
 		WHERE c.relnamespace = (SELECT relnamespace FROM pg_class WHERE oid = to_regclass('schema_applied'))
-			AND c.relkind = 'r' AND c.relname = ANY ($1) AND c.relname <> 'schema_applied'
+			AND c.relkind = 'r' AND c.relname = ANY ($1) AND c.relname NOT IN ('schema_applied', 'segment_total')
 			AND a.attnum > 0 AND NOT a.attisdropped AND a.attname <> 'changed'
 		GROUP BY c.oid, c.relname
 		ORDER BY EXISTS (SELECT FROM pg_constraint f WHERE f.conrelid = c.oid AND f.contype = 'f'), c.relname`, names)

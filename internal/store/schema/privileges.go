@@ -59,6 +59,7 @@ var Privileges = map[string][]string{
 	"schema_applied":    {"SELECT", "UPDATE"},
 	"scram_credential":  allPrivileges,
 	"segment_page":      {"SELECT", "INSERT", "DELETE"},
+	"segment_total":     allPrivileges,
 	"settled_partition": allPrivileges,
 	"share_deletion":    {"SELECT", "INSERT", "DELETE"},
 	"share_partition":   allPrivileges,
@@ -74,7 +75,7 @@ var allPrivileges = []string{"SELECT", "INSERT", "UPDATE", "DELETE"}
 
 // functions are those that the statements of brokers call. Nobody needs a right for those of
 // triggers.
-var functions = []string{"server_history()", "settled_history()"}
+var functions = []string{"server_history()", "settled_history()", "record_bin(int, int)", "upload_bin(int, int)"}
 
 // CheckPrivileges returns an error that names the GRANT if the role lacks a privilege that brokers
 // need.

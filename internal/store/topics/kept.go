@@ -91,8 +91,8 @@ func (s *Store) KeptTopics(ctx context.Context) ([]KeptTopic, error) {
 		rows, err := q.Query(ctx, `SELECT topic_id, name, deleted_at, ends_at, jsonb_array_length(partitions),
 				(SELECT count(*) FROM (SELECT group_id FROM kept_offset WHERE topic_id = k.topic_id
 					UNION SELECT group_id FROM share_partition WHERE topic_id = k.topic_id) AS o),
-				(SELECT coalesce(sum(coalesce(stored_bytes, log_bytes) + idx_bytes), 0)::bigint FROM remote_segment AS s
-					WHERE s.topic_id = k.topic_id AND state = 1 AND shares IS NULL)
+				(SELECT coalesce(sum(stored_bytes + idx_bytes), 0)::bigint FROM segment_total AS s
+					WHERE s.topic_id = k.topic_id AND partition >= 0 AND state = 1 AND NOT shared)
 			FROM kept_topic AS k WHERE `+canBeRestored+` ORDER BY deleted_at DESC`)
 		if err != nil {
 			return err

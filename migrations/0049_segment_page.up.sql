@@ -49,5 +49,5 @@ BEGIN
         EXECUTE 'GRANT SELECT, INSERT, DELETE ON segment_page TO ' || writer;
     END LOOP;
 END $$;
-INSERT INTO schema_applied (version) VALUES (48);
+INSERT INTO schema_applied (version) VALUES (49);
 COMMIT;

@@ -1,0 +1,3 @@
+BEGIN;
+DELETE FROM schema_applied WHERE version = 51;
+COMMIT;
