@@ -105,7 +105,7 @@ func cheapenLogin(ctx context.Context, address string) error {
 		return mac.Sum(nil)
 	}
 	stored, text := sha256.Sum256(key("Client Key")), base64.StdEncoding.EncodeToString
-	return execute(ctx, address, fmt.Sprintf(`ALTER ROLE CURRENT_USER PASSWORD 'SCRAM-SHA-256$1:%s$%s:%s'`,
+	return TryExec(ctx, address, fmt.Sprintf(`ALTER ROLE CURRENT_USER PASSWORD 'SCRAM-SHA-256$1:%s$%s:%s'`,
 		text([]byte(salt)), text(stored[:]), text(key("Server Key"))))
 }
 

@@ -334,7 +334,7 @@ func (s *sharedServer) admin(ctx context.Context, sql string) (err error) {
 // Exec changes the database at url behind everybody's back.
 func Exec(t testing.TB, url, sql string) {
 	t.Helper()
-	if err := execute(t.Context(), url, sql); err != nil {
+	if err := TryExec(t.Context(), url, sql); err != nil {
 		t.Fatal(err)
 	}
 }
@@ -342,19 +342,24 @@ func Exec(t testing.TB, url, sql string) {
 // Count returns the number that sql selects from the database at url.
 func Count(t testing.TB, url, sql string) (n int) {
 	t.Helper()
-	conn, err := pgx.Connect(t.Context(), url)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer func() { _ = conn.Close(context.WithoutCancel(t.Context())) }()
-
-	if err := conn.QueryRow(t.Context(), sql).Scan(&n); err != nil {
+	if err := TryScan(t.Context(), url, sql, &n); err != nil {
 		t.Fatal(err)
 	}
 	return n
 }
 
-func execute(ctx context.Context, url, sql string) error {
+// TryScan stores the first row that sql selects from the database at url in columns.
+func TryScan(ctx context.Context, url, sql string, columns ...any) error {
+	conn, err := pgx.Connect(ctx, url)
+	if err != nil {
+		return err
+	}
+	defer func() { _ = conn.Close(context.WithoutCancel(ctx)) }()
+	return conn.QueryRow(ctx, sql).Scan(columns...)
+}
+
+// TryExec is Exec for callers without a test.
+func TryExec(ctx context.Context, url, sql string) error {
 	conn, err := pgx.Connect(ctx, url)
 	if err != nil {
 		return err
