@@ -1,0 +1,122 @@
+package spill
+
+import (
+	"context"
+	"errors"
+	"hash/crc32"
+	"log/slog"
+	"path/filepath"
+	"slices"
+
+	"github.com/google/uuid"
+
+	"varve/internal/base/vfs"
+)
+
+const (
+	// Shards is the number of shards of a Table. An id is in the same shard of every Table, so tables can be joined
+	// one shard at a time.
+	Shards     = 256
+	blockBytes = 16 << 10
+	idBytes    = len(uuid.Nil)
+)
+
+type configKey struct{}
+
+type config struct {
+	disk     Disk
+	required bool         // without the disk, fail rather than use memory
+	log      *slog.Logger // may be nil
+}
+
+// WithDisk returns a context whose tables spill to disk, and fail if that is full. It suits a process with a
+// memory budget.
+func WithDisk(ctx context.Context, disk Disk) context.Context {
+	return context.WithValue(ctx, configKey{}, config{disk: disk, required: true})
+}
+
+// WithDir returns a context whose tables spill to dir. If it is full or read-only, they warn in log and use memory.
+func WithDir(ctx context.Context, dir string, log *slog.Logger) context.Context {
+	return context.WithValue(ctx, configKey{}, config{log: log, disk: func() (*vfs.File, int64, error) {
+		fs, path := vfs.OS(), filepath.Join(dir, uuid.NewString()+".tmp")
+		file, err := fs.Create(path)
+		if err != nil {
+			return nil, 0, err
+		}
+		if err := fs.Remove(path); err != nil {
+			return nil, 0, errors.Join(err, file.Close())
+		}
+		_, usable := vfs.Space(dir)
+		return file, usable / 2, nil
+	}})
+}
+
+// A Table has rows of an id and a value, sharded by the hash of the id. Ids may repeat. It is not safe for concurrent
+// use, and must be closed.
+type Table struct {
+	config
+	buffer   Buffer
+	rowBytes int
+	blocks   [Shards][]Block
+	pending  [Shards][]byte // rows that are in no block yet
+	err      error
+}
+
+// NewTable returns a Table for values of valueBytes each. Without WithDisk or WithDir, it keeps all in memory.
+func NewTable(ctx context.Context, valueBytes int) *Table {
+	cfg, _ := ctx.Value(configKey{}).(config)
+	return &Table{config: cfg, buffer: Buffer{Disk: cfg.disk}, rowBytes: idBytes + valueBytes}
+}
+
+// Add copies a row into t. If that fails, so does Each.
+func (t *Table) Add(id uuid.UUID, value []byte) {
+	shard := crc32.ChecksumIEEE(id[:]) % Shards
+	if full := t.pending[shard]; len(full)+t.rowBytes > blockBytes {
+		block, err := t.buffer.Add(full)
+		if err != nil && t.required {
+			t.err = err
+			return
+		}
+		if err != nil {
+			block = Block{data: full}
+			t.warnOnce(err)
+		}
+		t.blocks[shard], t.pending[shard] = append(t.blocks[shard], block), make([]byte, 0, blockBytes)
+	}
+	t.pending[shard] = append(append(t.pending[shard], id[:]...), value...)
+}
+
+func (t *Table) warnOnce(err error) {
+	if t.log != nil {
+		t.log.Warn("scratch data stays in memory", "error", err,
+			"hint", "if memory runs out, give a scratch directory with more space")
+		t.log = nil
+	}
+}
+
+// Each calls f for the rows of a shard, in the order in which they were added. f must not change value.
+func (t *Table) Each(shard int, f func(id uuid.UUID, value []byte)) error {
+	if t.err != nil {
+		return t.err
+	}
+	each := func(rows []byte) {
+		for row := range slices.Chunk(rows, t.rowBytes) {
+			f(uuid.UUID(row), row[idBytes:])
+		}
+	}
+	for _, block := range t.blocks[shard] {
+		rows, err := t.buffer.Read(block)
+		if err != nil {
+			return err
+		}
+		each(rows)
+	}
+	each(t.pending[shard])
+	return nil
+}
+
+// Close frees the memory and the disk space. It may be called again.
+func (t *Table) Close() {
+	t.buffer.Close()
+	*t = Table{err: errors.New("the scratch table is closed")}
+}
