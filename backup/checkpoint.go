@@ -48,6 +48,15 @@ type Checkpoint struct {
 	// zero in the checkpoints of 86d9cafb.
 	Renewed time.Time `json:",omitzero"`
 	Tables  []Table   // those that others refer to come first
+
+	// checked is the cursor of the self-check: the key up to which parts were read. Empty: none is under way.
+	checked string
+}
+
+// storedCheckpoint is the JSON of an index.
+type storedCheckpoint struct {
+	*Checkpoint
+	Checked string `json:",omitempty"`
 }
 
 // A Table has the rows of one table, in the text format of Postgres's COPY: a line a row. Parts
@@ -62,7 +71,7 @@ type Table struct {
 
 // Incremental is about a table of which a checkpoint reads only what has changed. There a row in a
 // later part takes the place of the row with the same first column in an earlier one, and a row in
-// Rows that of one in any part.
+// Rows that of one in any part. A line with only the first column deletes the row.
 type Incremental struct {
 	Whole   time.Time // when the table was last read as a whole
 	Changes int       // the parts from this one on are what has changed since Whole
@@ -99,13 +108,25 @@ func IsKey(key string) bool {
 	return kind == inventory.Backups || kind == inventory.Restores
 }
 
-// table returns the table of that name, nil if there is none.
+// table returns the table of that name, nil if there is none or c is nil.
 func (c *Checkpoint) table(name string) *Table {
+	if c == nil {
+		return nil
+	}
 	i := slices.IndexFunc(c.Tables, func(t Table) bool { return t.Name == name })
 	if i < 0 {
 		return nil
 	}
 	return &c.Tables[i]
+}
+
+// parts returns the parts of all tables, in the order of their keys.
+func (c *Checkpoint) parts() (all []Part) {
+	for _, t := range c.Tables {
+		all = append(all, t.Parts...)
+	}
+	slices.SortFunc(all, func(a, b Part) int { return strings.Compare(a.Key, b.Key) })
+	return all
 }
 
 // compressor and decompressor are safe for concurrent use with whole blocks.
@@ -146,7 +167,7 @@ func get(ctx context.Context, bucket tiering.Bucket, key string, limit int64) ([
 
 // write stores the index, which makes the checkpoint count, and returns its size.
 func (c *Checkpoint) write(ctx context.Context, bucket tiering.Bucket) (size int, err error) {
-	text, err := json.Marshal(c)
+	text, err := json.Marshal(storedCheckpoint{c, c.checked})
 	if err != nil {
 		return 0, err
 	}
@@ -181,9 +202,11 @@ func read(ctx context.Context, bucket tiering.Bucket, key string) (*Checkpoint, 
 	}
 
 	c := &Checkpoint{}
-	if err := json.Unmarshal(text, c); err != nil {
+	stored := storedCheckpoint{Checkpoint: c}
+	if err := json.Unmarshal(text, &stored); err != nil {
 		return nil, &CheckpointError{key, err}
 	}
+	c.checked = stored.Checked
 
 	// Brokers of two versions may write into one bucket during an upgrade.
 	if c.Format > formatVersion {

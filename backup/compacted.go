@@ -12,7 +12,7 @@ import (
 )
 
 // livePage is how many live segments are read at a time.
-const livePage = 10_000
+const livePage = 1000
 
 // findCompacted sorts out the uploads to partitions that have, or had, the copy of a compacted log.
 // others are the uploads to other partitions. All keep their order. The manifest must not have

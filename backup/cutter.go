@@ -6,9 +6,12 @@ import (
 	"crypto/sha256"
 	"encoding/hex"
 	"fmt"
-	"hash/crc32"
+	"slices"
+	"time"
 
 	"github.com/google/uuid"
+
+	"varve/internal/base/progress"
 )
 
 const (
@@ -29,26 +32,36 @@ type cutter struct {
 	rows  []byte          // that are not in a part yet
 	parts int             // how many this cutter has made
 	wrote int64           // bytes of new parts
+	step  *progress.Step
+
+	before  *Table // of the last checkpoint; may be nil
+	planned reading
+	read    reading // planned if the Source has called Resume, else the whole table
+}
+
+// Resume has c take only the changes since the time that it returns, or all rows if that is zero. A Source that
+// knows the changes from oldest on may call it before the first Write.
+func (c *cutter) Resume(oldest time.Time) time.Time {
+	if c.planned.since.After(oldest) {
+		c.read = c.planned
+		c.table.Parts = slices.Clone(c.before.Parts[:c.read.keep])
+	}
+	return c.read.since
 }
 
 // Write takes whole rows, as Postgres sends them.
 func (c *cutter) Write(rows []byte) (int, error) {
+	c.step.Add(1)
 	c.rows = append(c.rows, rows...)
-	if len(c.rows) < partBytes && !c.isBoundary(rows) {
+	if len(c.rows) < partBytes {
 		return len(rows), nil
 	}
 	return len(rows), c.cut()
 }
 
-// isBoundary reports whether a part ends early, after row. Every commit to an Iceberg table adds and deletes a few of
-// many rows, which would shift all later parts. So these are cut by content, about every partBytes/2.
-func (c *cutter) isBoundary(row []byte) bool {
-	return c.table.Name == "iceberg_object" && len(c.rows) > inlineBytes &&
-		int(crc32.ChecksumIEEE(row)%(partBytes/2)) < len(row)
-}
-
 // end takes what is left of the rows into the index, or into a last part.
 func (c *cutter) end() error {
+	defer func() { c.rows = nil }()
 	if c.parts == 0 && len(c.rows) <= inlineBytes {
 		c.table.Rows = string(c.rows)
 		return nil

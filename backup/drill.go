@@ -12,6 +12,8 @@ import (
 
 	"github.com/google/uuid"
 
+	"varve/internal/base/progress"
+	"varve/internal/base/spill"
 	"varve/metadata"
 	"varve/tiering"
 )
@@ -89,20 +91,23 @@ type Outcome struct {
 const (
 	// sampleSize is how many segments a drill reads.
 	sampleSize = 20
-	// dropTime is how long the removal of the scratch database may take: a broker that stops waits
-	// for it.
+	// dropTime is how long the removal of the scratch database may take once the drill is stopped: a broker
+	// that stops waits for it.
 	dropTime = 10 * time.Second
 )
 
 // Run does the drill. now is Postgres' time. After an error the Outcome has what was found until
 // then.
 func (d Drill) Run(ctx context.Context, now time.Time) (out Outcome, err error) {
+	ctx = progress.WithLogger(ctx, d.Logger)
+	defer progress.Begin(ctx, "trying a restore", 0).End()
 	before, err := d.Live.SegmentTotals(ctx)
 	if err != nil {
 		return out, err
 	}
-	segments, err := liveIDs(ctx, d.Live)
-	if err != nil {
+	segments := spill.NewTable(ctx, 0)
+	defer segments.Close()
+	if err := addLiveIDs(ctx, d.Live, segments); err != nil {
 		return out, err
 	}
 	live, err := d.readLive(ctx)
@@ -116,9 +121,11 @@ func (d Drill) Run(ctx context.Context, now time.Time) (out Outcome, err error) 
 
 	// The database goes even if the drill is stopped.
 	defer func() {
-		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), dropTime)
+		dropping, cancel := context.WithCancel(context.WithoutCancel(ctx))
 		defer cancel()
-		err = errors.Join(err, scratch.Drop(ctx))
+		stop := context.AfterFunc(ctx, func() { time.AfterFunc(dropTime, cancel) })
+		defer stop()
+		err = errors.Join(err, scratch.Drop(dropping))
 	}()
 
 	began := time.Now()

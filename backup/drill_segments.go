@@ -8,6 +8,7 @@ import (
 
 	"github.com/google/uuid"
 
+	"varve/internal/base/spill"
 	"varve/metadata"
 	"varve/tiering"
 )
@@ -17,27 +18,39 @@ type segmentFinder interface {
 	SegmentsByID(ctx context.Context, ids []uuid.UUID) ([]metadata.RemoteSegment, error)
 }
 
-// liveIDs returns the live segments of a database.
-func liveIDs(ctx context.Context, db Segments) (map[uuid.UUID]bool, error) {
-	ids := map[uuid.UUID]bool{}
-	err := db.EachSegment(ctx, func(id, _ uuid.UUID, state metadata.SegmentState) {
+// addLiveIDs adds the live segments of a database to ids.
+func addLiveIDs(ctx context.Context, db Segments, ids *spill.Table) error {
+	return db.EachSegment(ctx, func(id, _ uuid.UUID, state metadata.SegmentState) {
 		if state == metadata.SegmentLive {
-			ids[id] = true
+			ids.Add(id, nil)
 		}
 	})
-	return ids, err
+}
+
+// notLiveIn returns those of ids that are not live in db.
+func notLiveIn(ctx context.Context, db Segments, ids *spill.Table) (rest []uuid.UUID, err error) {
+	live := spill.NewTable(ctx, 0)
+	defer live.Close()
+	err = addLiveIDs(ctx, db, live)
+	for shard := 0; shard < spill.Shards && err == nil; shard++ {
+		set := map[uuid.UUID]bool{}
+		if err = ids.Each(shard, func(id uuid.UUID, _ []byte) { set[id] = true }); err == nil {
+			err = live.Each(shard, func(id uuid.UUID, _ []byte) { delete(set, id) })
+		}
+		rest = slices.AppendSeq(rest, maps.Keys(set))
+	}
+	return rest, err
 }
 
 // compareSegments adds to suspects the segments in whose place a restore would have other records,
-// or none although it has later ones. live are those that were live when the drill began, and
-// compareSegments changes the set.
-func (d Drill) compareSegments(ctx context.Context, live map[uuid.UUID]bool, restored Segments,
+// or none although it has later ones. live are those that were live when the drill began.
+func (d Drill) compareSegments(ctx context.Context, live *spill.Table, restored Segments,
 	suspects map[uuid.UUID]string) error {
 	finder, ok := d.Live.(segmentFinder)
 	if !ok {
 		return nil
 	}
-	same, err := liveIDs(ctx, restored)
+	others, err := notLiveIn(ctx, restored, live)
 	if err != nil {
 		return err
 	}
@@ -45,9 +58,9 @@ func (d Drill) compareSegments(ctx context.Context, live map[uuid.UUID]bool, res
 	if err != nil {
 		return err
 	}
-	maps.DeleteFunc(live, func(id uuid.UUID, _ bool) bool { return same[id] || suspects[id] != "" })
+	others = slices.DeleteFunc(others, func(id uuid.UUID) bool { return suspects[id] != "" })
 
-	for ids := range slices.Chunk(slices.Collect(maps.Keys(live)), forgetBatch) {
+	for ids := range slices.Chunk(others, forgetBatch) {
 		rows, err := finder.SegmentsByID(ctx, ids)
 		if err != nil {
 			return err

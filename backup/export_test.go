@@ -23,3 +23,6 @@ func (w *Writer) ThinOut(ctx context.Context) { w.thinOut(ctx) }
 // SetPatience says for how long ThinOut copies offsets at each call. With 0 it copies those of one
 // checkpoint.
 func (w *Writer) SetPatience(d time.Duration) { w.patience = d }
+
+// SetClock replaces the clock by which w measures how long a checkpoint takes.
+func (w *Writer) SetClock(now func() time.Time) { w.clock = now }

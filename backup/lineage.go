@@ -20,7 +20,7 @@ import (
 type planner struct {
 	succession
 	partition metadata.PartitionSegments
-	// states are those of all segments by the backup.
+	// states has those of the segments that uploads replace, by the backup.
 	states map[uuid.UUID]metadata.SegmentState
 	// describe returns the bundle of a live segment, nil unless that states a lineage.
 	describe func(row *metadata.RemoteSegment) *tiering.Bundle

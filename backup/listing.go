@@ -3,13 +3,17 @@ package backup
 import (
 	"cmp"
 	"context"
+	"encoding/binary"
 	"errors"
 	"slices"
+	"strings"
 	"sync"
 
 	"github.com/google/uuid"
 	"golang.org/x/sync/errgroup"
 
+	"varve/internal/base/progress"
+	"varve/internal/base/spill"
 	"varve/metadata"
 	"varve/tiering"
 )
@@ -31,20 +35,21 @@ type Survey struct {
 	// awaited is closed when Reconcile waits for the listing.
 	awaited chan struct{}
 
-	// The survey's goroutine owns found and err until it closes done.
-	done  chan struct{}
-	found map[uuid.UUID]objects
-	err   error
+	// The survey's goroutine owns listed and err until it closes done.
+	done   chan struct{}
+	listed *spill.Table // encoded objects, by segment
+	err    error
 }
 
 // BeginSurvey begins to list bucket. The survey may miss uploads that end from now on, so a restore
 // has to take the bucket over first. The caller has to call Stop.
 func BeginSurvey(ctx context.Context, bucket tiering.Bucket) *Survey {
 	ctx, cancel := context.WithCancel(ctx)
-	s := &Survey{bucket: bucket, cancel: cancel, awaited: make(chan struct{}), done: make(chan struct{})}
+	s := &Survey{bucket: bucket, cancel: cancel, awaited: make(chan struct{}), done: make(chan struct{}),
+		listed: spill.NewTable(ctx, objectsBytes)}
 	go func() {
 		defer close(s.done)
-		s.found, s.err = s.listSegments(ctx)
+		s.err = s.listSegments(ctx)
 	}()
 	return s
 }
@@ -53,16 +58,17 @@ func BeginSurvey(ctx context.Context, bucket tiering.Bucket) *Survey {
 func (s *Survey) Stop() {
 	s.cancel()
 	<-s.done
+	s.listed.Close()
 }
 
-// wait returns the segments of which the listing has found any object.
-func (s *Survey) wait(ctx context.Context) (map[uuid.UUID]objects, error) {
+// wait returns nil when s.listed is complete.
+func (s *Survey) wait(ctx context.Context) error {
 	close(s.awaited)
 	select {
 	case <-s.done:
-		return s.found, s.err
+		return s.err
 	case <-ctx.Done():
-		return nil, ctx.Err()
+		return ctx.Err()
 	}
 }
 
@@ -96,28 +102,88 @@ func (o objects) with(isLog bool, size int64) objects {
 	return o
 }
 
-// listSegments returns the segments of which the bucket has any object.
-func (s *Survey) listSegments(ctx context.Context) (map[uuid.UUID]objects, error) {
-	found := map[uuid.UUID]objects{}
-	var mu sync.Mutex
-	note := func(o tiering.ObjectInfo) bool {
-		seg, isLog, ok := tiering.ParseKey(o.Key)
-		if !ok {
-			return true
-		}
+// objectsBytes is the length of encoded objects.
+const objectsBytes = 56
 
-		// All listers call this.
-		mu.Lock()
-		defer mu.Unlock()
-		has, seen := found[seg.ID]
-		if !seen {
-			has = objectsOf(&seg)
-		}
-		found[seg.ID] = has.with(isLog, o.Size)
-		return true
+// encode appends o to b. An object that the bucket lacks gets the size -1.
+func (o objects) encode(b []byte) []byte {
+	if !o.log {
+		o.logBytes = -1
 	}
+	if !o.idx {
+		o.idxBytes = -1
+	}
+	b = append(b, o.partition.TopicID[:]...)
+	b = binary.BigEndian.AppendUint32(b, uint32(o.partition.Partition))
+	b = binary.BigEndian.AppendUint32(b, uint32(o.leaderEpoch))
+	for _, n := range []int64{o.baseOffset, o.endOffset, o.logBytes, o.idxBytes} {
+		b = binary.BigEndian.AppendUint64(b, uint64(n))
+	}
+	return b
+}
+
+// merge adds the objects that b encodes.
+func (o objects) merge(b []byte) objects {
+	be := binary.BigEndian
+	o.partition = metadata.TopicPartition{TopicID: uuid.UUID(b), Partition: int32(be.Uint32(b[16:]))}
+	o.leaderEpoch = int32(be.Uint32(b[20:]))
+	o.baseOffset, o.endOffset = int64(be.Uint64(b[24:])), int64(be.Uint64(b[32:]))
+	if size := int64(be.Uint64(b[40:])); size >= 0 {
+		o = o.with(true, size)
+	}
+	if size := int64(be.Uint64(b[48:])); size >= 0 {
+		o = o.with(false, size)
+	}
+	return o
+}
+
+type listedSegment struct {
+	id uuid.UUID
+	objects
+}
+
+// listPrefix sends the segments below prefix to out, in batches.
+func (s *Survey) listPrefix(ctx context.Context, prefix string, out chan<- []listedSegment) error {
+	const batchSize = 500
+	var batch []listedSegment
+	var stem string // the key of the batch's last segment, without ".idx"
+	err := s.bucket.List(ctx, prefix, "", func(o tiering.ObjectInfo) bool {
+		// A log follows its bundle, which saves parsing half of the keys.
+		if rest, same := strings.CutPrefix(o.Key, stem); same && rest == ".log" && len(batch) > 0 {
+			last := &batch[len(batch)-1]
+			last.objects = last.with(true, o.Size)
+		} else if seg, isLog, ok := tiering.ParseKey(o.Key); ok {
+			if len(batch) == batchSize {
+				out <- batch
+				batch = make([]listedSegment, 0, batchSize)
+			}
+			batch = append(batch, listedSegment{seg.ID, objectsOf(&seg).with(isLog, o.Size)})
+			stem = o.Key[:len(o.Key)-len(".idx")]
+		}
+		return true
+	})
+	out <- batch
+	return err
+}
+
+// listSegments adds the segments of which the bucket has any object to s.listed.
+func (s *Survey) listSegments(ctx context.Context) error {
+	batches := make(chan []listedSegment)
+	var storing sync.WaitGroup
+	defer storing.Wait()
+	defer close(batches)
+	storing.Go(func() {
+		var value [objectsBytes]byte
+		for batch := range batches {
+			for _, seg := range batch {
+				s.listed.Add(seg.id, seg.encode(value[:0]))
+			}
+		}
+	})
 
 	spread := tiering.Spread()
+	step := progress.Begin(ctx, "listing the prefixes of the bucket", len(spread))
+	defer step.End()
 	prefixes := make(chan string, len(spread))
 	for _, prefix := range spread {
 		prefixes <- prefix
@@ -127,9 +193,10 @@ func (s *Survey) listSegments(ctx context.Context) (map[uuid.UUID]objects, error
 	listers, ctx := errgroup.WithContext(ctx)
 	list := func() error {
 		for prefix := range prefixes {
-			if err := s.bucket.List(ctx, prefix, "", note); err != nil {
+			if err := s.listPrefix(ctx, prefix, batches); err != nil {
 				return err
 			}
+			step.Add(1)
 		}
 		return nil
 	}
@@ -145,7 +212,7 @@ func (s *Survey) listSegments(ctx context.Context) (map[uuid.UUID]objects, error
 		}
 	case <-ctx.Done():
 	}
-	return found, listers.Wait()
+	return listers.Wait()
 }
 
 // unknown returns the segments that are whole in the bucket, and of which the manifest knows
@@ -175,10 +242,13 @@ func unknown(found map[uuid.UUID]objects,
 func describeAll(ctx context.Context, bucket tiering.Bucket,
 	segments []metadata.RemoteSegment) ([]*tiering.Bundle, error) {
 	bundles := make([]*tiering.Bundle, len(segments))
+	step := progress.Begin(ctx, "reading the indexes of later uploads", len(segments))
+	defer step.End()
 	readers, ctx := errgroup.WithContext(ctx)
 	readers.SetLimit(requestsAtOnce)
 	for i, seg := range segments {
 		readers.Go(func() error {
+			defer step.Add(1)
 			b, err := tiering.Describe(ctx, bucket, seg)
 			if err == nil {
 				bundles[i] = b

@@ -8,17 +8,24 @@ import (
 const (
 	// segmentTable is read incrementally: it may have millions of rows.
 	segmentTable = "remote_segment"
+	// objectTable is read incrementally if the Source can: it may have gigabytes.
+	objectTable = "iceberg_object"
 	// overlap is for how long a row may be written before others see it: longer than any
 	// transaction of a broker.
 	overlap = time.Minute
 	// renewEvery is how often a checkpoint stores all rows again. It is less than the time between
 	// two daily checkpoints, so one lost part spoils only one of those.
 	renewEvery = 23 * time.Hour
-	// mostChanges is how many parts with changes there are before one takes their place.
+	// mostChanges is how many small parts with changes there are before fewer take their place.
 	mostChanges = 60
+	// smallPart is the size in bytes below which a part counts for mostChanges. Full parts would not become fewer,
+	// and be read again for each checkpoint.
+	smallPart = 128 << 10
 )
 
-// A reading says what to read of the segment table: the rows that changed since Postgres's clock
+var incrementalTables = []string{segmentTable, objectTable}
+
+// A reading says what to read of an incremental table: the rows that changed since Postgres's clock
 // showed that. They are added to the first keep parts of the last checkpoint. The zero value is the
 // whole table.
 type reading struct {
@@ -26,17 +33,38 @@ type reading struct {
 	keep  int
 }
 
-// planReading returns what to read for the checkpoint after last, which may be nil.
-func planReading(last *Checkpoint) reading {
-	if last == nil {
-		return reading{}
-	}
+// readings has the tables of which only changes are read.
+type readings map[string]reading
 
-	// Changes need parts to which they are added. Rows that were deleted go only when
-	// the whole table is read again.
-	t := last.table(segmentTable)
-	if t == nil || t.Since == nil || len(t.Parts) == 0 {
-		return reading{}
+// planTables returns what to read for the checkpoint after last, which may be nil.
+func planTables(last *Checkpoint, plan func(*Table) reading) readings {
+	all := readings{}
+	for _, name := range incrementalTables {
+		// Changes need parts to which they are added.
+		if t := last.table(name); t != nil && t.Since != nil && len(t.Parts) > 0 {
+			if r := plan(t); !r.since.IsZero() {
+				all[name] = r
+			}
+		}
+	}
+	return all
+}
+
+// isSound reports whether next, for which r was added to base, has the state of the database.
+func (r readings) isSound(base, next *Checkpoint) bool { return len(r) == 0 || next.follows(base) }
+
+// planChanges reads as little as possible.
+func planChanges(t *Table) reading {
+	return reading{since: t.Since.Stored.Add(-overlap), keep: len(t.Parts)}
+}
+
+// planReading reads more than planChanges where that keeps a restore quick.
+func planReading(t *Table) reading {
+	small := 0
+	for _, p := range t.Parts[t.Since.Changes:] {
+		if p.Bytes < smallPart {
+			small++
+		}
 	}
 
 	whole := countRows(t.Parts[:t.Since.Changes])
@@ -45,10 +73,10 @@ func planReading(last *Checkpoint) reading {
 	case changed > whole/4: // a restore would read too much that does not count any more
 		return reading{}
 	// One part with all changes since Whole takes the place of many small ones.
-	case len(t.Parts)-t.Since.Changes >= mostChanges:
+	case small >= mostChanges:
 		return reading{since: t.Since.Whole.Add(-overlap), keep: t.Since.Changes}
 	}
-	return reading{since: t.Since.Stored.Add(-overlap), keep: len(t.Parts)}
+	return planChanges(t)
 }
 
 func countRows(parts []Part) (n int64) {
@@ -58,7 +86,7 @@ func countRows(parts []Part) (n int64) {
 	return n
 }
 
-// follows returns true if next, of which the segment table was read incrementally, goes on from
+// follows returns true if next, of which a table was read incrementally, goes on from
 // last. It does not if the database was put back to an earlier state, or its clock was.
 func (c *Checkpoint) follows(last *Checkpoint) bool {
 	return c.ClusterID == last.ClusterID && c.History == last.History && c.Schema == last.Schema &&
@@ -81,7 +109,9 @@ var restless = []string{"broker_lease", "controller_lease", "log_dir"}
 // sameAs returns true if c has nothing to tell that last does not.
 func (c *Checkpoint) sameAs(last *Checkpoint) bool {
 	return c.follows(last) && slices.EqualFunc(c.Tables, last.Tables, func(a, b Table) bool {
-		return a.Name == b.Name && (slices.Contains(restless, a.Name) || a.hasRowsOf(&b))
+		// An older broker has left no Since, without which the table would be read as a whole each time.
+		return a.Name == b.Name && (a.Since == nil) == (b.Since == nil) &&
+			(slices.Contains(restless, a.Name) || a.hasRowsOf(&b))
 	})
 }
 

@@ -104,9 +104,11 @@ func TestWhatIsReadOfSegments(t *testing.T) {
 		"a small table":        {&Checkpoint{Tables: []Table{{Name: segmentTable}}}, reading{}},
 		"few changes":          {checkpoint(2*time.Hour, few), reading{began.Add(time.Hour - overlap), 2}},
 		"many small parts":     {checkpoint(2*time.Hour, sixty...), reading{began.Add(-overlap), 1}},
-		"many changes":         {checkpoint(2*time.Hour, many), reading{}},
+		"many full parts": {checkpoint(2*time.Hour, slices.Repeat([]Part{{Rows: 1, Bytes: smallPart}}, mostChanges)...),
+			reading{began.Add(time.Hour - overlap), 1 + mostChanges}},
+		"many changes": {checkpoint(2*time.Hour, many), reading{}},
 	} {
-		if got := planReading(c.last); got != c.want {
+		if got := planTables(c.last, planReading)[segmentTable]; got != c.want {
 			t.Errorf("%s: %+v, want %+v", name, got, c.want)
 		}
 	}
@@ -123,8 +125,8 @@ func TestChangesAreReadAgainUntilTheyAreStored(t *testing.T) {
 	next := &Checkpoint{Tables: []Table{{Name: segmentTable, Parts: []Part{base}, Rows: "few"}}}
 	next.TakenAt = whole.Add(2 * time.Hour)
 
-	next.markSegments(last, reading{since: whole.Add(-overlap), keep: 1}, false)
-	if got := planReading(next); got != (reading{since: whole.Add(-overlap), keep: 1}) {
+	next.Tables[0].mark(&last.Tables[0], next.TakenAt, reading{since: whole.Add(-overlap), keep: 1}, false)
+	if got := planReading(&next.Tables[0]); got != (reading{since: whole.Add(-overlap), keep: 1}) {
 		t.Errorf("the next checkpoint reads %+v", got)
 	}
 }

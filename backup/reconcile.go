@@ -57,24 +57,13 @@ type Differences struct {
 }
 
 // forgetBatch is how many segments one transaction forgets.
-const forgetBatch = 10_000
+const forgetBatch = 1000
 
 // Reconcile makes live in m what was uploaded after its checkpoint was taken, and forgets what was
 // deleted since. It waits for the end of the listing, and may be called once.
 func (s *Survey) Reconcile(ctx context.Context, m Manifest) (d Differences, err error) {
-	states := map[uuid.UUID]metadata.SegmentState{}
-	shares := map[uuid.UUID]uuid.UUID{} // of forks: whose objects a segment has
-	err = m.EachSegment(ctx, func(id, objects uuid.UUID, state metadata.SegmentState) {
-		states[id] = state
-		if objects != id {
-			shares[id] = objects
-		}
-	})
-	if err != nil {
-		return d, err
-	}
-
-	found, err := s.wait(ctx)
+	differing, err := s.compare(ctx, m)
+	states, shares, found := differing.states, differing.shares, differing.found
 	if err == nil {
 		err = findUnlisted(ctx, s.bucket, m, states, shares, found)
 	}
@@ -103,6 +92,9 @@ func (s *Survey) Reconcile(ctx context.Context, m Manifest) (d Differences, err 
 		causes: map[uuid.UUID]Obstacle{}, givenUp: map[uuid.UUID]bool{}}
 	a.editor, _ = m.(editable)
 	described, err := a.describe(ctx, unknown(found, states), &d)
+	if err == nil {
+		err = a.readReplaced(ctx, described)
+	}
 	if err != nil {
 		return d, err
 	}
@@ -204,7 +196,7 @@ type adoption struct {
 	editor     editable // the manifest; nil: it is none
 	succession succession
 	erased     tombstones
-	states     map[uuid.UUID]metadata.SegmentState // by the checkpoint
+	states     map[uuid.UUID]metadata.SegmentState // by the checkpoint: of mismatches, and of what uploads replace
 	causes     map[uuid.UUID]Obstacle              // of the uploads that are of another history
 	givenUp    map[uuid.UUID]bool                  // the uploads in plan.givenUp
 	// partitions is how many partitions a topic has at least. Topics that were looked at have none.

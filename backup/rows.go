@@ -6,8 +6,10 @@ import (
 	"crypto/sha256"
 	"encoding/hex"
 	"errors"
+	"hash/maphash"
 	"io"
 
+	"varve/internal/base/progress"
 	"varve/tiering"
 )
 
@@ -36,6 +38,8 @@ func (t *Table) stream(ctx context.Context, bucket tiering.Bucket, read func(row
 // writeRows writes t's rows to w. Of those with the same first column it writes only the one that
 // counts. The error is a *CheckpointError if a part is missing or damaged.
 func (t *Table) writeRows(ctx context.Context, bucket tiering.Bucket, w io.Writer) error {
+	step := progress.Begin(ctx, "reading the parts of "+t.Name, len(t.Parts))
+	defer step.End()
 	if t.Since == nil {
 		if _, err := io.WriteString(w, t.Rows); err != nil {
 			return err
@@ -48,12 +52,14 @@ func (t *Table) writeRows(ctx context.Context, bucket tiering.Bucket, w io.Write
 			if _, err := w.Write(rows); err != nil {
 				return err
 			}
+			step.Add(1)
 		}
 		return nil
 	}
 
 	// The newest come first, so that what was written once is never taken back.
-	newer := latest{w: w, seen: map[string]struct{}{}}
+	newer := latest{w: w, seen: map[[2]uint64]struct{}{},
+		seeds: [2]maphash.Seed{maphash.MakeSeed(), maphash.MakeSeed()}}
 	if err := newer.write([]byte(t.Rows), true); err != nil {
 		return err
 	}
@@ -68,6 +74,7 @@ func (t *Table) writeRows(ctx context.Context, bucket tiering.Bucket, w io.Write
 		if err := newer.write(rows, i >= t.Since.Changes); err != nil {
 			return err
 		}
+		step.Add(1)
 	}
 	return nil
 }
@@ -92,8 +99,9 @@ func (p Part) read(ctx context.Context, bucket tiering.Bucket) ([]byte, error) {
 
 // latest writes rows whose first column was not seen yet.
 type latest struct {
-	w    io.Writer
-	seen map[string]struct{}
+	w     io.Writer
+	seen  map[[2]uint64]struct{} // hashes, because millions of rows may have changed
+	seeds [2]maphash.Seed
 }
 
 // write writes rows. With remember, older rows with the same first column do not count any more.
@@ -107,15 +115,19 @@ func (l *latest) write(rows []byte, remember bool) error {
 		row := rows[:end]
 		rows = rows[end:]
 
-		id, _, _ := bytes.Cut(row, []byte{'\t'})
-		if _, found := l.seen[string(id)]; found {
+		// A line without other columns stands for a deleted row.
+		first, _, exists := bytes.Cut(bytes.TrimSuffix(row, []byte{'\n'}), []byte{'\t'})
+		id := [2]uint64{maphash.Bytes(l.seeds[0], first), maphash.Bytes(l.seeds[1], first)}
+		if _, found := l.seen[id]; found {
 			continue
 		}
 
 		if remember {
-			l.seen[string(id)] = struct{}{}
+			l.seen[id] = struct{}{}
 		}
-		kept = append(kept, row...)
+		if exists {
+			kept = append(kept, row...)
+		}
 	}
 	_, err := l.w.Write(kept)
 	return err

@@ -3,17 +3,23 @@ package backup
 import (
 	"context"
 	"errors"
+	"time"
 
 	"varve/tiering"
 )
 
-// checkLast reads the parts of the last checkpoint, and returns true if all are sound.
+// checkBudget is how many parts the self-check reads after a checkpoint, for each minute of the interval. The next
+// checkpoint waits for them.
+const checkBudget = 32
+
+// checkLast reads the next parts of the last checkpoint, and returns true once all were found sound.
 //
 // Each checkpoint refers to the parts of the one before that have not changed. So one lost part
 // would spoil those of the rest of the day. If checkLast finds one, it has the next checkpoint store all
 // rows again.
 func (w *Writer) checkLast(ctx context.Context) bool {
-	err := w.last.readParts(ctx, w.cfg.Bucket)
+	err := w.last.readParts(ctx, w.cfg.Bucket, checkBudget*max(1, int(w.cfg.Interval/time.Minute)))
+	w.checking = err == nil && w.last.checked != ""
 	switch {
 	case isUnreadable(err):
 		w.cfg.Logger.Warn("a backup of the metadata is damaged", "error", err,
@@ -23,7 +29,7 @@ func (w *Writer) checkLast(ctx context.Context) bool {
 		w.cfg.Logger.Warn("old backups of the metadata not deleted", "error", err,
 			"hint", "it is tried again in an hour: they only take up space")
 	}
-	return err == nil
+	return err == nil && !w.checking
 }
 
 // isUnreadable returns true if err says that an object of a checkpoint is broken, or that the store
@@ -34,14 +40,21 @@ func isUnreadable(err error) bool {
 	return isBroken(err) || refused && !errors.Is(err, tiering.ErrUnavailable)
 }
 
-// readParts returns a *CheckpointError if a part of c is missing or damaged.
-func (c *Checkpoint) readParts(ctx context.Context, bucket tiering.Bucket) error {
-	for _, t := range c.Tables {
-		for _, part := range t.Parts {
-			if _, err := part.read(ctx, bucket); err != nil {
-				return err
-			}
+// readParts reads up to budget parts behind c.checked, and advances that. It returns a *CheckpointError if one is
+// missing or damaged.
+func (c *Checkpoint) readParts(ctx context.Context, bucket tiering.Bucket, budget int) error {
+	for _, part := range c.parts() {
+		if part.Key <= c.checked {
+			continue
 		}
+		if budget--; budget < 0 {
+			return nil
+		}
+		if _, err := part.read(ctx, bucket); err != nil {
+			return err
+		}
+		c.checked = part.Key
 	}
+	c.checked = ""
 	return nil
 }

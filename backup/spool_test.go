@@ -62,11 +62,15 @@ func TestASnapshotDoesNotWaitForTheBucket(t *testing.T) {
 			must(t, err)
 			w.store, w.Bucket, r.bucket = r.store, r.bucket, w
 
-			err = r.writerOf(w, true).Save(t.Context())
+			writer := r.writerOf(w, true)
+			err = writer.Save(t.Context())
 			if w.damage {
 				if err == nil || !strings.Contains(err.Error(), "local disk has damaged") {
 					t.Fatalf("the backup ended with %v", err)
 				}
+				w.damage = false
+				w.file = nil // the next attempt must do without the disk
+				must(t, writer.Save(t.Context()))
 				return
 			}
 			if must(t, err); (w.earlyPuts > 0) != (w.room == 0) {

@@ -2,6 +2,7 @@ package backup
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"log/slog"
@@ -13,6 +14,8 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"varve/internal/base/jobs"
+	"varve/internal/base/progress"
+	"varve/internal/base/spill"
 	"varve/internal/bucket"
 	"varve/internal/inventory"
 	"varve/internal/inventory/gc"
@@ -55,8 +58,11 @@ type Writer struct {
 	later   bool        // the bucket may have checkpoints that seem newer than last
 	thinned time.Time   // when the checkpoint was taken after which older ones were thinned out
 
-	patience time.Duration // thinPatience, but for tests
-	behind   bool          // thinning has yet to end
+	patience time.Duration    // thinPatience, but for tests
+	behind   bool             // thinning has yet to end
+	checking bool             // the self-check has yet to end
+	badDisk  bool             // it has damaged a spool, so Save does without it until it succeeds
+	clock    func() time.Time // time.Now, but for tests
 
 	saved  atomic.Pointer[time.Time] // see Status
 	failed atomic.Bool
@@ -78,6 +84,7 @@ func New(cfg Config) *Writer {
 	}
 	w := &Writer{cfg: cfg, metrics: newMetrics(cfg.Registerer), patience: thinPatience, wake: jobs.NewSignal(),
 		runner: jobs.NewRunner(jobs.Config{IsController: cfg.OnDuty, Logger: cfg.Logger, Registerer: cfg.Registerer})}
+	w.clock = time.Now
 	w.gc = gc.Collector{Bucket: bucket.Of(cfg.Bucket), CheckOwner: cfg.ProveOwnership, Now: cfg.Now,
 		PendingRestore: func() *metadata.PendingRestore { return w.last.PendingRestore }}
 	return w
@@ -103,7 +110,9 @@ func (w *Writer) runOnce(ctx context.Context) error {
 	err := w.Save(ctx)
 	w.failed.Store(err != nil)
 	if err == nil {
-		w.saved.Store(&began)
+		if saved, _ := w.Status(); began.After(saved) { // else saveChanges has come later
+			w.saved.Store(&began)
+		}
 		w.thinOut(ctx)
 	} else if ctx.Err() == nil {
 		w.metrics.errors.Inc()
@@ -123,14 +132,16 @@ func (w *Writer) standby() {
 // thinOut thins out older checkpoints once an hour. If that takes long, it goes on at the next
 // call, so that new checkpoints are written in between.
 func (w *Writer) thinOut(ctx context.Context) {
-	due := w.last.TakenAt.Sub(w.thinned).Abs() >= thinEvery
+	due := w.checking || w.last.TakenAt.Sub(w.thinned).Abs() >= thinEvery
 	if w.gc.Check(inventory.Backups) != nil || !due && !w.behind {
 		return
 	}
 
 	if due {
 		// This is noted before it is done, so that a store that refuses is asked once an hour.
-		w.thinned = w.last.TakenAt
+		if !w.checking {
+			w.thinned = w.last.TakenAt
+		}
 		w.behind = false
 
 		// Older checkpoints may be the only sound ones.
@@ -171,15 +182,32 @@ func (w *Writer) Save(ctx context.Context) error {
 		base = nil
 	}
 
+	ctx = progress.WithLogger(ctx, w.cfg.Logger)
+	var next *Checkpoint
+	var err error
+	plan := planTables(base, planReading)
+	if len(plan) < len(planTables(w.last, planChanges)) {
+		next, err = w.makeFull(ctx, base, plan)
+	} else {
+		next, err = w.makeCheckpoint(ctx, base, plan, nil)
+	}
+
 	// If the database was put back to an earlier state, its changes since the last
 	// checkpoint do not lead to what it is now. Then all of it is read.
-	segments := planReading(base)
-	next, err := w.makeCheckpoint(ctx, base, segments)
-	if err == nil && !segments.since.IsZero() && !next.follows(base) {
-		next, err = w.makeCheckpoint(ctx, base, reading{})
+	if err == nil && !plan.isSound(base, next) {
+		next, err = w.makeCheckpoint(ctx, base, nil, nil)
 	}
+	w.badDisk = errors.Is(err, spill.ErrDamaged) || w.badDisk && err != nil
 	if err != nil {
 		return err
+	}
+	return w.publish(ctx, next)
+}
+
+// publish writes the index of next, unless the last checkpoint has the same state.
+func (w *Writer) publish(ctx context.Context, next *Checkpoint) error {
+	if w.last != nil {
+		next.checked = w.last.checked
 	}
 
 	// sameAs passes over tables that change all the time. Their rows are stored once an hour.
@@ -225,83 +253,76 @@ func newest(ctx context.Context, bucket tiering.Bucket) (*Checkpoint, error) {
 }
 
 // makeCheckpoint reads the database, and stores what last does not have of it. last may be nil. The
-// result counts once it is written.
-func (w *Writer) makeCheckpoint(ctx context.Context, last *Checkpoint, segments reading) (*Checkpoint, error) {
-	c := &Checkpoint{Format: formatVersion}
-	id := uuid.New()
-	storedSegments, newBytes := false, int64(0)
+// result counts once it is written. beforePart is that of spool.upload.
+func (w *Writer) makeCheckpoint(ctx context.Context, last *Checkpoint, plan readings,
+	beforePart func() error) (*Checkpoint, error) {
+	id, began := uuid.New(), w.clock()
 	parts := &spool{cfg: &w.cfg}
-	defer parts.close()
+	if disk, ok := w.cfg.Source.(scratchSource); ok && !w.badDisk {
+		parts.buffer.Disk = disk.Scratch
+	}
+	defer parts.buffer.Close()
 
-	moment, err := w.cfg.Source.Dump(ctx, segments.since,
+	var cutters []*cutter
+	moment, err := w.cfg.Source.Dump(ctx, plan[segmentTable].since,
 		func(name string, columns []string, rows func(io.Writer) error) error {
-			table := Table{Name: name, Columns: columns}
-			cut := &cutter{ctx: ctx, spool: parts, id: id, table: &table, known: map[string]Part{}}
-			if last != nil {
-				if before := last.table(name); before != nil {
-					// A part with the same rows is in the bucket already: the new
-					// checkpoint refers to it.
-					for _, part := range before.Parts {
-						cut.known[part.Sum] = part
-					}
+			cut := &cutter{ctx: ctx, spool: parts, id: id, table: &Table{Name: name, Columns: columns},
+				known: map[string]Part{}, before: last.table(name), planned: plan[name],
+				step: progress.Begin(ctx, "backing up the rows of "+name, 0)}
+			defer cut.step.End()
+			cutters = append(cutters, cut)
 
-					// Of this table only the changes are read. They come behind the
-					// parts that stay.
-					if name == segmentTable {
-						table.Parts = slices.Clone(before.Parts[:segments.keep])
-					}
+			// A part with the same rows is in the bucket already: the new checkpoint refers to it.
+			if cut.before != nil {
+				for _, part := range cut.before.Parts {
+					cut.known[part.Sum] = part
 				}
 			}
-
+			if name == segmentTable { // every Source reads it as planned
+				cut.Resume(time.Time{})
+			}
 			if err := rows(cut); err != nil {
 				return err
 			}
-			if err := cut.end(); err != nil {
-				return err
-			}
-
-			newBytes += cut.wrote
-			storedSegments = storedSegments || name == segmentTable && cut.parts > 0
-			c.Tables = append(c.Tables, table)
-			return nil
+			return cut.end()
 		})
 	if err == nil {
-		err = parts.upload(ctx)
+		err = parts.upload(ctx, beforePart)
 	}
 	if err != nil {
 		return nil, err
 	}
-	w.metrics.bytes.Add(float64(newBytes))
 
-	c.Moment, c.Renewed = moment, moment.TakenAt
+	c := &Checkpoint{Format: formatVersion, Moment: moment, Renewed: moment.TakenAt}
 	if last != nil {
 		c.Renewed = last.Renewed
 	}
-	c.markSegments(last, segments, storedSegments)
-	return c, nil
+	for _, cut := range cutters {
+		if slices.Contains(incrementalTables, cut.table.Name) {
+			cut.table.mark(cut.before, c.TakenAt, cut.read, cut.parts > 0)
+		}
+		c.Tables = append(c.Tables, *cut.table)
+		w.metrics.bytes.Add(float64(cut.wrote))
+	}
+	return c, w.recheck(ctx, c, w.clock().Sub(began))
 }
 
-// markSegments notes from when on the next checkpoint has to read the segment table. stored is true
-// if rows of it went into parts.
-func (c *Checkpoint) markSegments(last *Checkpoint, segments reading, stored bool) {
-	t := c.table(segmentTable)
-	if t == nil {
+// mark notes from when on the next checkpoint has to read t, for which read was added to before. stored is true if
+// rows went into parts.
+func (t *Table) mark(before *Table, takenAt time.Time, read reading, stored bool) {
+	if read.since.IsZero() {
+		t.Since = &Incremental{Whole: takenAt, Changes: len(t.Parts), Stored: takenAt}
 		return
 	}
 
-	if segments.since.IsZero() {
-		t.Since = &Incremental{Whole: c.TakenAt, Changes: len(t.Parts), Stored: c.TakenAt}
-		return
-	}
-
-	since := *last.table(segmentTable).Since
+	since := *before.Since
 
 	// Changes that are only in the index are read again for the next checkpoint. So Stored stays,
 	// or goes back if no part with changes is kept.
 	switch {
 	case stored:
-		since.Stored = c.TakenAt
-	case segments.keep == since.Changes:
+		since.Stored = takenAt
+	case read.keep == since.Changes:
 		since.Stored = since.Whole
 	}
 	t.Since = &since

@@ -3,16 +3,20 @@
 package restore
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io"
 	"log/slog"
+	"os"
 	"time"
 
 	"github.com/google/uuid"
 
 	"varve/backup"
+	"varve/internal/base/progress"
+	"varve/internal/base/spill"
 	"varve/internal/bucket"
 	"varve/internal/bucket/buckets"
 	"varve/internal/config/configfile"
@@ -36,7 +40,8 @@ type Options struct {
 	Clone bool
 	// Wait and BackupWait bound that look (see liveness.Check).
 	Wait, BackupWait time.Duration
-	// ScratchDir needs room for the records of tail objects; empty: the directory for temporary files.
+	// ScratchDir needs room for the records of tail objects, and for the listing of the bucket. Empty: the
+	// directory for temporary files.
 	ScratchDir string
 
 	Progress io.Writer // gets a line for people at each step
@@ -57,7 +62,7 @@ func Run(ctx context.Context, o Options) (_ *Report, err error) {
 
 	// A restore empties what an earlier one has left, so two must not work in one database.
 	began := time.Now()
-	locked, unlock, err := postgres.LockRestore(ctx, o.MetadataURL)
+	locked, unlock, err := postgres.LockRestore(o.withScratchAndLog(ctx), o.MetadataURL)
 	if err != nil {
 		return nil, configfile.WrapMetadataError(err)
 	}
@@ -80,6 +85,11 @@ func Run(ctx context.Context, o Options) (_ *Report, err error) {
 		report.sayPending()
 	}
 	return report, nil
+}
+
+// withScratchAndLog returns a context in which long steps spill to disk, and log their progress.
+func (o Options) withScratchAndLog(ctx context.Context) context.Context {
+	return spill.WithDir(progress.WithLogger(ctx, o.Log), cmp.Or(o.ScratchDir, os.TempDir()), o.Log)
 }
 
 // restore is Run under the database's lock.

@@ -11,6 +11,7 @@ import (
 
 	"varve/backup"
 	"varve/coordinator/txn"
+	"varve/internal/base/progress"
 	"varve/internal/bucket/buckets"
 	"varve/internal/inventory"
 	"varve/internal/store/postgres"
@@ -46,7 +47,10 @@ func (r *run) kinds(ctx context.Context) error {
 	}
 	order, err := inventory.Order(inventory.Restore, steps)
 	for _, kind := range order {
-		if err = steps[kind](ctx); err != nil {
+		step := progress.Begin(ctx, fmt.Sprint("restoring ", kind), 0)
+		err = steps[kind](ctx)
+		step.End()
+		if err != nil {
 			break
 		}
 	}

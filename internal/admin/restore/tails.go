@@ -63,7 +63,7 @@ func (t *tails) targets(ctx context.Context, missing []uuid.UUID) (targets []*ti
 		return nil, err
 	}
 	minEnds := map[metadata.TopicPartition]int64{}
-	for ids := range slices.Chunk(missing, 10_000) {
+	for ids := range slices.Chunk(missing, 1000) {
 		rows, err := t.store.SegmentsByID(ctx, ids)
 		if err != nil {
 			return nil, err
@@ -102,10 +102,17 @@ func (t *tails) targets(ctx context.Context, missing []uuid.UUID) (targets []*ti
 // lastSegments returns enough live segments of tp to find the markers of its last seconds.
 func (t *tails) lastSegments(ctx context.Context, tp metadata.TopicPartition) ([]metadata.RemoteSegment, error) {
 	const wanted = 8
-	p, err := t.store.PartitionSegments(ctx, tp, 0)
-	if n := len(p.Live); n > wanted && !p.Live[0].IsOfCopy() { // the state of a copy may need all of it
-		return slices.Clone(p.Live[n-wanted:]), err
+	first, err := t.store.LiveSegments(ctx, tp, 0, 1)
+	if err != nil || len(first) == 0 {
+		return nil, err
 	}
+	var from int64
+	if !first[0].IsOfCopy() { // the state of a copy may need all of it
+		if from, err = t.store.StartOfLastSegments(ctx, tp, wanted); err != nil {
+			return nil, err
+		}
+	}
+	p, err := t.store.PartitionSegments(ctx, tp, from)
 	return p.Live, err
 }
 

@@ -6,6 +6,8 @@ import (
 	"slices"
 
 	"github.com/jackc/pgx/v5"
+
+	"varve/internal/base/progress"
 )
 
 // An indexing has the statements that drop an index or a constraint, and that make it again.
@@ -47,10 +49,13 @@ func copyInBulk(ctx context.Context, conn *pgx.Conn, t dumpedTable, rows io.Read
 	if err := copyRows(ctx, conn, t, rows); err != nil {
 		return err
 	}
+	step := progress.Begin(ctx, "building the indexes of "+t.Name, len(indexings))
+	defer step.End()
 	for _, i := range indexings {
 		if _, err := conn.Exec(ctx, i.Make); err != nil {
 			return err
 		}
+		step.Add(1)
 	}
 
 	// Brokers ask at once, and autovacuum may not come for a minute. Without statistics, Postgres

@@ -35,6 +35,20 @@ func (w idleWriter) Write(p []byte) (int, error) {
 // segmentTable is the one table that may have millions of rows, few of which change.
 const segmentTable = "remote_segment"
 
+const (
+	// objectTable has a row of some kilobytes for each file of an Iceberg table.
+	objectTable = "iceberg_object"
+	// deletionsKept is for how long iceberg_deletion surely has a row: an hour less than its trigger says.
+	deletionsKept = 47 * time.Hour
+)
+
+// A changeWriter has an earlier copy of a table, and takes only the changes. A line with nothing but the first
+// column stands for a deleted row.
+type changeWriter interface {
+	// Resume returns the time from which on it needs changes, which is not before oldest. Zero: it needs all rows.
+	Resume(oldest time.Time) time.Time
+}
+
 // Dump reads the database as of one moment. It calls table for each table, those that others refer
 // to first. rows writes the table's rows to w, in the text format of COPY, a line a row; it may be
 // called once, before table returns.
@@ -53,17 +67,12 @@ func (s *Store) Dump(ctx context.Context, segmentsSince time.Time,
 		}
 	}()
 
-	conn, tx, err := s.db.BeginLong(ctx, db.SnapshotTx)
+	conn, tx, err := s.beginScan(ctx)
 	if err != nil {
 		return m, err
 	}
 	defer func() { _ = conn.Close(context.WithoutCancel(ctx)) }()
 
-	// The session's value would end the connection when the reader pauses for a few seconds.
-	_, err = tx.Exec(ctx, `SELECT set_config('tcp_user_timeout', $1, true)`, fmt.Sprint(dumpIdleTimeout.Milliseconds()))
-	if err != nil {
-		return m, err
-	}
 	if m, err = readMoment(ctx, tx); err != nil {
 		return m, err
 	}
@@ -73,18 +82,48 @@ func (s *Store) Dump(ctx context.Context, segmentsSince time.Time,
 		return m, err
 	}
 
+	// Changes are few, whatever the statistics say. The COPY of a whole table has no plan.
+	if _, err := tx.Exec(ctx, `SET LOCAL enable_seqscan = off`); err != nil {
+		return m, err
+	}
+
 	// COPY runs on the connection of the transaction, so all tables are as of one moment.
 	for _, t := range tables {
-		read := t.copyStatement(segmentsSince)
 		err := table(t.Name, t.Columns, func(w io.Writer) error {
-			_, err := conn.PgConn().CopyTo(ctx, idleWriter{w, idle}, read)
-			return err
+			var since time.Time
+			if t.Name == segmentTable {
+				since = segmentsSince
+			} else if changes, ok := w.(changeWriter); ok && t.Name == objectTable {
+				since = changes.Resume(m.TakenAt.Add(-deletionsKept))
+			}
+			for _, statement := range t.copyStatements(since) {
+				if _, err := conn.PgConn().CopyTo(ctx, idleWriter{w, idle}, statement); err != nil {
+					return err
+				}
+			}
+			return nil
 		})
 		if err != nil {
 			return m, fmt.Errorf("reading table %s: %w", t.Name, err)
 		}
 	}
 	return m, tx.Rollback(ctx)
+}
+
+// beginScan begins a snapshot whose reader may pause for dumpIdleTimeout. After that Postgres ends it, so that a
+// frozen process does not hold back vacuum. The caller closes the connection.
+func (s *Store) beginScan(ctx context.Context) (*pgx.Conn, pgx.Tx, error) {
+	conn, tx, err := s.db.BeginLong(ctx, db.SnapshotTx)
+	if err != nil {
+		return nil, nil, err
+	}
+	_, err = tx.Exec(ctx, `SELECT set_config('tcp_user_timeout', $1, true),
+		set_config('idle_in_transaction_session_timeout', $1, true)`, fmt.Sprint(dumpIdleTimeout.Milliseconds()))
+	if err != nil {
+		_ = conn.Close(context.WithoutCancel(ctx))
+		return nil, nil, err
+	}
+	return conn, tx, nil
 }
 
 func readMoment(ctx context.Context, tx pgx.Tx) (m metadata.Moment, err error) {
@@ -124,17 +163,25 @@ func readTables(ctx context.Context, tx pgx.Tx) ([]dumpedTable, error) {
 	return pgx.CollectRows(rows, pgx.RowToStructByPos[dumpedTable])
 }
 
-// copyStatement returns the statement that reads t.
-func (t dumpedTable) copyStatement(segmentsSince time.Time) string {
-	columns := quoteAll(t.Columns)
-	if !inventory.IsBackedUp(t.Name) {
-		return fmt.Sprintf(`COPY (SELECT %s FROM %s WHERE false) TO STDOUT`, columns, t.Name)
+// copyStatements returns the statements that read what has changed in t since a time, or all if that is zero.
+func (t dumpedTable) copyStatements(since time.Time) []string {
+	columns, stamp := quoteAll(t.Columns), `'`+since.UTC().Format(time.RFC3339Nano)+`'`
+	where := func(condition string) string {
+		return fmt.Sprintf(`COPY (SELECT %s FROM %s WHERE %s) TO STDOUT`, columns, t.Name, condition)
 	}
-	if t.Name != segmentTable || segmentsSince.IsZero() {
-		return fmt.Sprintf(`COPY %s (%s) TO STDOUT`, pgx.Identifier{t.Name}.Sanitize(), columns)
+	switch {
+	case !inventory.IsBackedUp(t.Name):
+		return []string{where(`false`)}
+	case since.IsZero():
+		return []string{fmt.Sprintf(`COPY %s (%s) TO STDOUT`, pgx.Identifier{t.Name}.Sanitize(), columns)}
+	case t.Name == segmentTable: // its rows are deleted long after they have ceased to count
+		return []string{where(`changed_at >= ` + stamp)}
 	}
-	return fmt.Sprintf(`COPY (SELECT %s FROM %s WHERE changed_at >= '%s') TO STDOUT`, columns, segmentTable,
-		segmentsSince.UTC().Format(time.RFC3339Nano))
+
+	// A key may have been inserted again. NOT EXISTS could become a join that reads all keys.
+	return []string{where(`coalesce(updated_at, changed_at) >= ` + stamp),
+		`COPY (SELECT key FROM iceberg_deletion AS d WHERE deleted_at >= ` + stamp + `
+			AND (SELECT true FROM iceberg_object AS o WHERE o.key = d.key) IS NULL) TO STDOUT`}
 }
 
 func quoteAll(names []string) string {

@@ -62,9 +62,9 @@ func (s *Store) KeepMissing(ctx context.Context, adopted []uuid.UUID) (kept int,
 				SET state = 1, reason = substr(reason, length($1) + 1), claimed_until = NULL
 				WHERE state = 2 AND starts_with(reason, $1) AND (topic_id, partition) NOT IN (SELECT * FROM recopied)
 					AND end_offset > coalesce(`+manifest.LogStartOfSegment+`, 0)
-					AND NOT EXISTS (SELECT FROM remote_segment AS n WHERE n.topic_id = s.topic_id
+					AND s.end_offset <= ALL (SELECT n.base_offset FROM remote_segment AS n WHERE n.topic_id = s.topic_id
 						AND n.partition = s.partition AND n.state = 1 AND n.end_offset > s.base_offset
-						AND n.base_offset < s.end_offset)
+						ORDER BY n.end_offset LIMIT 1)
 				RETURNING segment_id)
 			INSERT INTO damaged_segment (segment_id, problem, at_restore)
 			SELECT segment_id, rtrim($1, ': '), true FROM kept

@@ -18,7 +18,7 @@ import (
 // objects, which another segment has if both share them. There may be millions of rows, which take
 // longer than a broker's statement may.
 func (s *Store) EachSegment(ctx context.Context, f func(id, objects uuid.UUID, state metadata.SegmentState)) error {
-	conn, tx, err := s.db.BeginLong(ctx, db.SnapshotTx)
+	conn, tx, err := s.beginScan(ctx)
 	if err != nil {
 		return err
 	}
@@ -218,7 +218,6 @@ func (s *Store) PartitionSegments(ctx context.Context, tp metadata.TopicPartitio
 	err = s.db.Query(ctx, db.SegmentOp("describe a partition"), func(ctx context.Context, q db.Querier) error {
 		return q.QueryRow(ctx, `SELECT coalesce(name, ''), log_start_offset IS NOT NULL, coalesce(log_start_offset, 0),
 				CASE WHEN name IS NULL THEN EXISTS (SELECT FROM deleted_topic WHERE topic_id = $1)
-					OR EXISTS (SELECT FROM remote_segment WHERE topic_id = $1 AND reason = 'topic deleted')
 					OR EXISTS (SELECT FROM removal WHERE topic_id = $1 AND partition = $3)
 						AND NOT EXISTS (SELECT FROM kept_topic WHERE topic_id = $1) ELSE false END,
 				coalesce((SELECT max(end_offset) FROM remote_segment
@@ -228,8 +227,11 @@ func (s *Store) PartitionSegments(ctx context.Context, tp metadata.TopicPartitio
 			tp.TopicID, tp.Partition, deletions.WholeTopic).
 			Scan(&p.Topic, &p.Exists, &p.LogStart, &p.Deleted, &end, &p.LeaderEpoch)
 	})
+	if err == nil && p.Topic == "" && !p.Deleted {
+		p.Deleted, err = s.hasLeftSegments(ctx, tp.TopicID, "topic deleted")
+	}
 
-	const page = 10_000
+	const page = 1000
 	for from = min(from, end-1); err == nil && end > 0 && from < end; {
 		var rows []metadata.RemoteSegment
 		if rows, err = s.manifest.LiveSegments(ctx, tp, from, page); len(rows) == 0 {
@@ -239,6 +241,50 @@ func (s *Store) PartitionSegments(ctx context.Context, tp metadata.TopicPartitio
 		from = rows[len(rows)-1].EndOffset
 	}
 	return p, err
+}
+
+// hasLeftSegments reports whether a topic does not exist, but has rows of segments. Unless reason is empty, only
+// those with that reason count. No index has deleted segments by topic, so the search has no timeout.
+func (s *Store) hasLeftSegments(ctx context.Context, topic metadata.TopicID, reason string) (has bool, err error) {
+	op := db.SegmentOp("find the segments of a deleted topic")
+	var exists bool
+	err = s.db.Query(ctx, op, func(ctx context.Context, q db.Querier) error {
+		return q.QueryRow(ctx, `SELECT EXISTS (SELECT FROM topic WHERE topic_id = $1)`, topic).Scan(&exists)
+	})
+	if err != nil || exists {
+		return false, err
+	}
+	err = s.db.UpdateLong(ctx, op, func(tx pgx.Tx) error {
+		if _, err := tx.Exec(ctx, `SET LOCAL enable_seqscan = off`); err != nil {
+			return err
+		}
+		// Each state has its own partial index.
+		const in = `EXISTS (SELECT FROM remote_segment WHERE topic_id = $1 AND $2::text IN ('', reason) AND state = `
+		return tx.QueryRow(ctx, `SELECT `+in+`0) OR `+in+`1) OR `+in+`2) OR `+in+`3)`, topic, reason).Scan(&has)
+	})
+	return has, err
+}
+
+// StartOfLastSegments returns an offset above which the last n live segments of a partition end, and no others.
+func (s *Store) StartOfLastSegments(ctx context.Context, tp metadata.TopicPartition, n int) (from int64, err error) {
+	err = s.db.Query(ctx, db.SegmentOp("find the last segments"), func(ctx context.Context, q db.Querier) error {
+		return q.QueryRow(ctx, `SELECT coalesce((SELECT end_offset FROM remote_segment
+			WHERE topic_id = $1 AND partition = $2 AND state = 1 ORDER BY end_offset DESC OFFSET $3 LIMIT 1), 0)`,
+			tp.TopicID, tp.Partition, n).Scan(&from)
+	})
+	return from, err
+}
+
+// SharedSegments returns the segments whose objects other segments share. It has no timeout.
+func (s *Store) SharedSegments(ctx context.Context) (ids []uuid.UUID, err error) {
+	err = s.db.UpdateLong(ctx, db.SegmentOp("list shared segments"), func(tx pgx.Tx) error {
+		rows, err := tx.Query(ctx, `SELECT DISTINCT shares FROM remote_segment WHERE shares IS NOT NULL`)
+		if err == nil {
+			ids, err = pgx.CollectRows(rows, pgx.RowTo[uuid.UUID])
+		}
+		return err
+	})
+	return ids, err
 }
 
 // AdoptEdit applies an edit that was made after the copy of the database. Its segments need no

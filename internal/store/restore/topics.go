@@ -36,6 +36,9 @@ func (s *Store) AdoptPartitions(ctx context.Context, cluster uuid.UUID, topic me
 // AdoptReplicated is AdoptPartitions with a replication factor for the new partitions; 0: it is not known.
 func (s *Store) AdoptReplicated(ctx context.Context, cluster uuid.UUID, topic metadata.TopicID, name string,
 	n, replicas int) (adopted bool, err error) {
+	if deleted, err := s.hasLeftSegments(ctx, topic, ""); err != nil || deleted {
+		return false, err
+	}
 	err = s.db.Update(ctx, db.AdminOp("adopt partitions"), func(ctx context.Context, tx pgx.Tx) error {
 		brokers, err := image.ReadBrokers(ctx, tx, ``)
 		if err != nil {
@@ -51,8 +54,7 @@ func (s *Store) AdoptReplicated(ctx context.Context, cluster uuid.UUID, topic me
 		var from, factor int
 		err = tx.QueryRow(ctx, `SELECT EXISTS (SELECT FROM cluster WHERE cluster_id = $2),
 				EXISTS (SELECT FROM topic WHERE topic_id = $1),
-				EXISTS (SELECT FROM remote_segment WHERE topic_id = $1)
-					OR EXISTS (SELECT FROM deleted_topic WHERE topic_id = $1)
+				EXISTS (SELECT FROM deleted_topic WHERE topic_id = $1)
 					OR EXISTS (SELECT FROM kept_topic WHERE topic_id = $1),
 				(SELECT count(*) FROM partition WHERE topic_id = $1),
 				coalesce((SELECT cardinality(replicas) - cardinality(removing) FROM partition

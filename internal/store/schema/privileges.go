@@ -38,6 +38,7 @@ var Privileges = map[string][]string{
 	"grp_offset":        allPrivileges,
 	"history":           {"SELECT", "UPDATE"},
 	"iceberg_claim":     {"SELECT", "INSERT", "DELETE"},
+	"iceberg_deletion":  allPrivileges,
 	"iceberg_object":    allPrivileges,
 	"iceberg_partition": allPrivileges,
 	"iceberg_secret":    {"SELECT", "INSERT"},
