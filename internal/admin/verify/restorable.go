@@ -113,7 +113,7 @@ func (v *Verification) topic(ctx context.Context, t Subject) error {
 	for i := range removed {
 		// A segment with the log start in it has had its turn.
 		row := &removed[i].RemoteSegment
-		if v.sound[row.ID] || v.damaged[row.ID] {
+		if v.isSound(row.ID) || v.damaged[row.ID] {
 			continue
 		}
 		if err := v.segment(ctx, Subject{Topic: t.Topic, Restorable: OfRemovedRecords}, row); err != nil {

@@ -84,10 +84,10 @@ func (v *Verification) announceCold(ctx context.Context, topics []Subject) error
 
 // describeUnread says which segments the sample has left out, if any.
 func (v *Verification) describeUnread() string {
-	if len(v.unread) == 0 {
+	if v.unreadCount == 0 {
 		return ""
 	}
 	return fmt.Sprintf("the records of %s with %.1f MB. Their indexes and the sizes of their objects were checked; "+
-		"damage among these records would not be noticed", textfmt.Count(len(v.unread), "segment"),
+		"damage among these records would not be noticed", textfmt.Count(v.unreadCount, "segment"),
 		float64(v.unreadBytes)/1e6)
 }

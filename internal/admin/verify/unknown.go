@@ -8,6 +8,7 @@ import (
 
 	"github.com/google/uuid"
 
+	"varve/internal/base/progress"
 	"varve/internal/base/textfmt"
 	"varve/internal/inventory"
 	"varve/metadata"
@@ -34,8 +35,10 @@ func (v *Verification) findUnknown(ctx context.Context, topics []Subject) error 
 		}
 	}
 
+	step := progress.Begin(ctx, "listing objects to find unknown ones", 0)
+	defer step.End()
 	for _, prefix := range prefixes {
-		if err := v.findUnknownBelow(ctx, prefix, sessions.Now); err != nil {
+		if err := v.findUnknownBelow(ctx, prefix, sessions.Now, step); err != nil {
 			return err
 		}
 	}
@@ -44,7 +47,7 @@ func (v *Verification) findUnknown(ctx context.Context, topics []Subject) error 
 
 // findUnknownBelow names the unknown objects whose keys begin with prefix. It holds one page of the
 // listing at a time, because a bucket may have millions of objects.
-func (v *Verification) findUnknownBelow(ctx context.Context, prefix string, now time.Time) error {
+func (v *Verification) findUnknownBelow(ctx context.Context, prefix string, now time.Time, step *progress.Step) error {
 	for after := ""; ; {
 		var page []tiering.ObjectInfo
 		err := v.bucket.List(ctx, prefix, after, func(o tiering.ObjectInfo) bool {
@@ -58,6 +61,7 @@ func (v *Verification) findUnknownBelow(ctx context.Context, prefix string, now 
 		if err := v.findUnknownAmong(ctx, page, now); err != nil {
 			return err
 		}
+		step.Add(len(page))
 		if len(page) < PageSize {
 			return nil
 		}

@@ -10,7 +10,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"maps"
 	"os"
 	"time"
 
@@ -82,9 +81,11 @@ type Verification struct {
 	unread      map[uuid.UUID]bool // the objects outside the sample in which nothing wrong was found
 	unreadBytes int64
 	coldBytes   int64
-	earlier     map[uuid.UUID]bool // sound as the report had it, without the segments that resumed has counted
-	resumed     int                // segments that were skipped because of the report
-	replaced    int                // segments that went away before they were read
+	unreadCount int
+	shared      idSet // the segments whose objects forks share
+	earlier     idSet // sound by the report, unless sound says otherwise
+	resumed     int   // segments that were skipped because of the report
+	replaced    int   // segments that went away before they were read
 	unchecked   []inventory.Unchecked
 
 	Undelete   time.Duration      // for how long removed records can be restored
@@ -119,7 +120,7 @@ type Summary struct {
 func (v *Verification) summary() Summary {
 	all := Summary{Segments: v.segments, Bytes: v.bytes, Problems: []Result{}, Unknown: []Result{},
 		TailObjects: v.tailObjects, NotChecked: v.unchecked,
-		ColdBytes: v.coldBytes, UnreadSegments: len(v.unread), UnreadBytes: v.unreadBytes}
+		ColdBytes: v.coldBytes, UnreadSegments: v.unreadCount, UnreadBytes: v.unreadBytes}
 	for _, found := range v.findings {
 		if found.Unknown {
 			all.Unknown = append(all.Unknown, found)
@@ -295,13 +296,18 @@ func (v *Verification) openReport() (err error) {
 		}
 
 		// A damaged segment is read again, because somebody may have repaired it since.
-		v.sound[known.Segment] = known.Problem == ""
+		if known.Problem != "" {
+			v.sound[known.Segment] = false
+		} else if known.Segment != uuid.Nil {
+			delete(v.sound, known.Segment)
+			v.earlier = append(v.earlier, known.Segment)
+		}
 		if known.Table {
 			v.soundKeys[known.Object] = known.Problem == ""
 		}
 	}
 
-	v.earlier = maps.Clone(v.sound)
+	v.earlier.sort()
 
 	// A run that was killed may have left half a line.
 	if torn {
@@ -321,6 +327,11 @@ func (v *Verification) find(ctx context.Context, cfg *config.Broker, names []str
 	v.unread = map[uuid.UUID]bool{}
 	v.restorable = map[string]int{}
 
+	if v.shared, err = v.Store.SharedSegments(ctx); err != nil {
+		return nil, err
+	}
+	v.shared.sort()
+
 	topics, err := v.Subjects(ctx, im, names)
 	if err != nil {
 		return nil, err
@@ -334,7 +345,7 @@ func (v *Verification) find(ctx context.Context, cfg *config.Broker, names []str
 
 // partition verifies the segments of one partition.
 func (v *Verification) partition(ctx context.Context, t Subject, p *metadata.Partition) error {
-	next := p.LogStartOffset
+	next, seen := p.LogStartOffset, 0
 	reported, err := v.Store.DamageOf(ctx, p.TopicPartition)
 	if err != nil {
 		return err
@@ -367,6 +378,9 @@ func (v *Verification) partition(ctx context.Context, t Subject, p *metadata.Par
 					return err
 				}
 			}
+			if seen++; seen > rememberedRows {
+				v.forget(row)
+			}
 		}
 		if len(rows) < PageSize {
 			return nil
@@ -396,10 +410,10 @@ func (v *Verification) segment(ctx context.Context, t Subject, row *metadata.Rem
 	size := min(row.LogBytes, row.ObjectBytes()) + row.IdxBytes
 	defer func() { _ = v.bar.Add64(cmp.Or(row.StoredBytes, row.LogBytes) + row.IdxBytes) }() // as in bytesOf
 	objects := row.Objects()
-	if v.sound[row.ID] || v.sound[objects.ID] { // forks share objects, which are read once
-		if v.earlier[row.ID] || v.earlier[objects.ID] {
+	if v.isSound(row.ID) || v.isSound(objects.ID) { // forks share objects, which are read once
+		if v.earlier.has(row.ID) || !v.sound[objects.ID] && v.earlier.has(objects.ID) {
 			v.resumed++
-			delete(v.earlier, row.ID)
+			v.sound[row.ID] = true
 		}
 		return nil
 	}
@@ -418,6 +432,7 @@ func (v *Verification) segment(ctx context.Context, t Subject, row *metadata.Rem
 	}
 	if err == nil && !read { // it gets no line in the report, so that a later run does not take it for sound
 		v.unread[objects.ID] = true
+		v.unreadCount++
 		v.unreadBytes += size
 		return nil
 	}

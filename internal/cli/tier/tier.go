@@ -8,6 +8,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"varve/internal/admin/verify"
+	"varve/internal/base/logging"
+	"varve/internal/base/progress"
 	"varve/internal/cli/connect"
 	"varve/internal/cli/output"
 )
@@ -81,7 +83,7 @@ func tierVerifyCommand() *cobra.Command {
 			if cmd.Flags().Changed("max-rate") {
 				o.MaxRate = &maxRate
 			}
-			summary, problems, err := verify.Run(cmd.Context(), o)
+			summary, problems, err := verify.Run(progress.WithLogger(cmd.Context(), logging.NewStderr()), o)
 			if err == nil && out.IsForPrograms() {
 				err = out.Print(cmd.OutOrStdout(), summary)
 			}
