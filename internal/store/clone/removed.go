@@ -110,9 +110,12 @@ func (s *Store) KeepCopying(ctx context.Context, copies []metadata.SegmentCopy, 
 		// One that shares its objects is complete, and live: a topic may have very many, and making
 		// them live takes long.
 		tag, err := tx.Exec(ctx, `INSERT INTO remote_segment (segment_id, topic_id, partition, base_offset, end_offset,
-				leader_epoch, state, max_timestamp, log_bytes, idx_bytes, log_crc32c, has_txn_index, uploader, shares)
+				leader_epoch, state, max_timestamp, log_bytes, idx_bytes, log_crc32c, has_txn_index, uploader, shares,
+				min_timestamp, key_filter)
 			SELECT copy, $3, partition, base, ends, leader_epoch, shared::int, newest, size, idx_bytes, crc, txns, -1,
-				CASE WHEN shared THEN coalesce(shares, segment_id) END
+				CASE WHEN shared THEN coalesce(shares, segment_id) END,
+				CASE WHEN NOT shared AND (size, crc) = (log_bytes, log_crc32c) THEN min_timestamp END,
+				CASE WHEN NOT shared AND (size, crc) = (log_bytes, log_crc32c) THEN key_filter END
 			FROM unnest($1::uuid[], $2::uuid[], $4::bigint[], $5::bigint[], $6::bigint[], $7::bigint[], $8::bigint[],
 					$9::boolean[], $10::boolean[]) AS c (original, copy, base, ends, newest, size, crc, txns, shared)
 				JOIN remote_segment ON segment_id = original
