@@ -24,10 +24,11 @@ type messagesPage struct {
 	Newest         bool     // the page begins with the newest record
 	Notes          []string // what the page lacks, and why
 	Records, Bytes int64    // that were looked at
+	Skipped, Left  int64    // offsets that cannot match, and those for the next pages
+	ByTime         bool     // records are filtered by their timestamps
 	More           string   // address of the next page; empty: there is none
 	Tail           string   // address of what comes after the newest record
 	Since          string   // the time at which the page begins, if it was asked for by time
-	Until          string   // the time at which the view ends, if it was asked for by time
 	SinceMillis    int64
 	Export, Replay string // addresses of the pages that take all records of the view
 }
@@ -55,20 +56,15 @@ func (v *visit) messages() error {
 
 	page.read(r)
 	if slices.ContainsFunc(r.cursors, r.hasMore) {
-		page.More = v.sameWith("at", positions(r.cursors, func(c *cursor) int64 { return c.at }))
+		next := r.withTimes(maps.Clone(v.r.Form))
+		next.Set("at", positions(r.cursors, func(c *cursor) int64 { return c.at }))
+		page.More = "?" + next.Encode()
 	}
 	if page.Newest && v.text("at") == "" && v.text("until") == "" {
 		page.Tail = v.tailAddress(r)
 	}
 
-	// These pages begin at the same moment as this one, also if it was asked for as -15m.
-	view := v.view()
-	if page.Since != "" {
-		view.Set("from", page.Since)
-	}
-	if page.Until != "" {
-		view.Set("until", page.Until)
-	}
+	view := r.withTimes(v.view())
 	page.Export = v.topicPage("export", view)
 	page.Replay = v.topicPage("replay", view)
 	return v.show("messages", "topics", all[0].Topic, page)
@@ -110,12 +106,16 @@ func (page *messagesPage) read(r *reading) {
 	page.Messages = r.run()
 	page.Records = r.records.Load()
 	page.Bytes = r.bytes.Load()
+	page.Skipped, page.ByTime = r.skipped, !r.times.IsZero()
 	if err := r.undecoded.Load(); err != nil {
 		page.Notes = append(page.Notes, fmt.Sprintf("The filter saw only the bytes of some records: %v.", *err))
 	}
 
 	failed := map[string][]int32{}
 	for _, c := range r.cursors {
+		if span := r.unread(c); r.hasMore(c) {
+			page.Left += span.End - span.First
+		}
 		if c.Err != nil {
 			why := problemOf(c.Err).text
 			failed[why] = append(failed[why], c.Partition)

@@ -2,6 +2,7 @@ package console
 
 import (
 	"cmp"
+	"net/url"
 	"slices"
 	"time"
 
@@ -15,26 +16,17 @@ func (v *visit) position(r *reading, page *messagesPage) error {
 	if err != nil {
 		return err
 	}
-	now := time.Now().Truncate(time.Millisecond)
-	from, ok := r.parseBound(cmp.Or(v.text("from"), "start"), now)
-	if !ok || from.Anchor == kafkaops.AtEnd {
-		return badInput("%q is no place to begin. Write start, an offset, %s.", v.text("from"), timeHint)
-	}
-	until, ok := r.parseBound(cmp.Or(v.text("until"), "end"), now)
-	if !ok || until.Anchor == kafkaops.AtStart {
-		return badInput("%q is no place to end. Write end, an offset, %s.", v.text("until"), timeHint)
-	}
-	if from.Anchor == until.Anchor && (until.N < from.N || until.Time.Before(from.Time)) {
-		return badInput("Until is before From. Swap them, or leave one out.")
+	from, until, err := v.parseRange(r)
+	if err != nil {
+		return err
 	}
 	if from.Anchor == kafkaops.AtTime {
 		page.Since, page.SinceMillis = from.Time.UTC().Format(time.RFC3339Nano), from.Time.UnixMilli()
 	}
-	if until.Anchor == kafkaops.AtTime {
-		page.Until = until.Time.UTC().Format(time.RFC3339Nano)
-	}
 
-	r.locate(r.cursors, until, func(c *cursor, offset int64) { c.End = offset })
+	if until.Anchor != kafkaops.AtTime { // older records may follow newer ones
+		r.locate(r.cursors, until, func(c *cursor, offset int64) { c.End = offset })
+	}
 	var fresh []*cursor
 	for _, c := range r.cursors {
 		c.at = unknown
@@ -49,6 +41,36 @@ func (v *visit) position(r *reading, page *messagesPage) error {
 	}
 	r.locate(fresh, from, func(c *cursor, offset int64) { c.at = offset })
 	return nil
+}
+
+// parseRange parses the fields from and until, and gives the reading their times.
+func (v *visit) parseRange(r *reading) (from, until kafkaops.Bound, err error) {
+	now := time.Now().Truncate(time.Millisecond)
+	from, ok := r.parseBound(cmp.Or(v.text("from"), "start"), now)
+	if !ok || from.Anchor == kafkaops.AtEnd {
+		return from, until, badInput("%q is no place to begin. Write start, an offset, %s.", v.text("from"),
+			timeHint)
+	}
+	until, ok = r.parseBound(cmp.Or(v.text("until"), "end"), now)
+	if !ok || until.Anchor == kafkaops.AtStart {
+		return from, until, badInput("%q is no place to end. Write end, an offset, %s.", v.text("until"),
+			timeHint)
+	}
+	if from.Anchor == until.Anchor && (until.N < from.N || until.Time.Before(from.Time)) {
+		return from, until, badInput("Until is before From. Swap them, or leave one out.")
+	}
+	r.setTimes(kafkaops.OffsetRange{From: from, To: until}.Times())
+	return from, until, nil
+}
+
+// withTimes writes the reading's times into fields, so that -15m does not move from one page to the next.
+func (r *reading) withTimes(fields url.Values) url.Values {
+	for name, at := range map[string]time.Time{"from": r.times.Since, "until": r.times.Until} {
+		if !at.IsZero() {
+			fields.Set(name, at.UTC().Format(time.RFC3339Nano))
+		}
+	}
+	return fields
 }
 
 // timeHint names the ways to write a time.

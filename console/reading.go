@@ -33,6 +33,9 @@ type reading struct {
 	backward  bool
 	committed bool
 	filter    *filter.Filter
+	times     kafkaops.TimeRange
+	skipper   *kafkaops.Skipper // nil: nothing is skipped
+	skipped   int64             // offsets
 	cursors   []*cursor
 
 	records, bytes atomic.Int64          // that were looked at
@@ -41,6 +44,9 @@ type reading struct {
 
 // match applies the filter. It fails if the result depends on a schema that the registry cannot supply now.
 func (r *reading) match(record *kgo.Record) (bool, error) {
+	if !r.times.Contains(record.Timestamp) {
+		return false, nil
+	}
 	var failure, outage error
 	if r.filter.MatchDecoded(record, func(field serde.Field) []byte {
 		decoded, err := r.visit.decode(record, field)
@@ -102,7 +108,8 @@ func (r *reading) run() (found []*message) {
 		if len(empty) > 0 && isSpent && !first {
 			break
 		}
-		r.fill(empty)
+		r.skip(empty...)
+		r.fill(slices.DeleteFunc(empty, func(c *cursor) bool { return !r.hasMore(c) }))
 
 		c := r.nextInOrder()
 		if c == nil {

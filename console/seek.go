@@ -17,6 +17,7 @@ import (
 type seekPage struct {
 	groupPage
 	Moves   []move
+	Notes   []string
 	Offsets string // of the moves, for the form that makes them
 	Again   int64  // records that the group reads once more
 	Skipped int64  // records that it never reads
@@ -81,6 +82,11 @@ func (v *visit) previewSeek() error {
 			page.Skipped += max(k.To-k.Committed, 0)
 		}
 	}
+	var partitions []partition
+	for _, p := range chosen {
+		partitions = append(partitions, p.PartitionInfo)
+	}
+	page.Notes = kafkaops.SeekWarnings(v.ctx, v.broker, v.index(), partitions, target, seeks)
 	_, after := kafkaops.SeekOffsets(seeks)
 	page.Offsets = writeOffsets(after)
 	return v.show("seek", "groups", page.Name, page)

@@ -64,10 +64,13 @@ func (v *visit) selection(all []partition, most int64) (selection, error) {
 	}
 	v.r.Form.Del("at") // how far the person has paged does not count
 	isFixed := v.text("end") != ""
-	if !isFixed {
-		if err := v.position(r, &page); err != nil {
-			return selection{}, err
-		}
+	if isFixed {
+		_, _, err = v.parseRange(r)
+	} else {
+		err = v.position(r, &page)
+	}
+	if err != nil {
+		return selection{}, err
 	}
 
 	for _, c := range r.cursors {
@@ -110,7 +113,7 @@ func (v *visit) fixRange(r *reading) error {
 
 // rest returns the fields that name the records which no scan has passed yet.
 func (s selection) rest() url.Values {
-	fields := s.visit.view()
+	fields := s.withTimes(s.visit.view())
 	fields.Set("id", s.cursors[0].TopicID.String())
 	fields.Set("begin", positions(s.cursors, func(c *cursor) int64 { return c.at }))
 	fields.Set("end", positions(s.cursors, func(c *cursor) int64 { return c.End }))
@@ -137,6 +140,9 @@ func (s selection) scan(patience time.Duration, take func(*kgo.Record) error) (t
 		for s.hasMore(c) {
 			if time.Since(began) > patience {
 				return taken, nil
+			}
+			if s.skip(c); !s.hasMore(c) {
+				break
 			}
 			got, err := s.fetchNext(c)
 			if err != nil {

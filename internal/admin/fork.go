@@ -16,6 +16,7 @@ import (
 
 	"varve/internal/base/textfmt"
 	"varve/internal/bucket/buckets"
+	"varve/internal/client/kafkaops"
 	"varve/internal/config"
 	"varve/internal/store/postgres"
 	"varve/metadata"
@@ -42,6 +43,7 @@ type forkRun struct {
 	dryRun bool
 	out    io.Writer
 	shown  []ShownRange // what print has printed
+	order  kafkaops.TimeOrder
 
 	allowGaps bool // see refuseGap
 	compacted bool // the bucket has the copy of a compacted log; known when the uploads are done
@@ -121,6 +123,7 @@ func (f *forkRun) run(ctx context.Context) error {
 	if err := f.each(ctx, partitions, f.refuseGap); err != nil {
 		return err
 	}
+	f.order = f.checkTimeOrder(ctx, im, partitions)
 	if f.dryRun || !f.compacted {
 		if err := f.print(partitions); err != nil {
 			return err
@@ -237,6 +240,9 @@ func (f *forkRun) print(partitions []*forkedPartition) error {
 		return err
 	}
 	f.warnOfKeys()
+	for _, line := range f.order.Warnings("the fork lacks them") {
+		f.say("%s", line)
+	}
 	return nil
 }
 
@@ -274,6 +280,10 @@ func (f *forkRun) fork(ctx context.Context, partitions []*forkedPartition) error
 		}
 	}
 	copies := slices.Concat(branches...)
+	if len(copies) == 0 && len(f.order.OutOfOrder) > 0 {
+		return fmt.Errorf("the fork would be empty, because the timestamps of topic %s are out of order and it "+
+			"begins with newer records: fork at an offset, or export the time range", f.topic)
+	}
 	if len(copies) == 0 {
 		return fmt.Errorf("topic %s has no records before that", f.topic)
 	}

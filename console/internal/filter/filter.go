@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
@@ -44,6 +45,19 @@ func New(q Query) (*Filter, error) {
 		f.binaryKey = key
 	}
 	return f, nil
+}
+
+// StoredKeys returns all keys without a schema that can match, or nil if they cannot be listed.
+func (f *Filter) StoredKeys() [][]byte {
+	// Many keys are shown alike if the text has an escape, or is JSON, whose escapes are replaced.
+	key := f.query.Key
+	if key == "" || strings.Contains(key, `\`) || strings.IndexAny(strings.TrimSpace(key), `{["`) == 0 {
+		return nil
+	}
+	if f.binaryKey != nil {
+		return [][]byte{[]byte(key), f.binaryKey}
+	}
+	return [][]byte{[]byte(key)}
 }
 
 // Match reports whether a record without a schema meets all conditions.

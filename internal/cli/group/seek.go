@@ -32,7 +32,8 @@ type seekToOptions struct {
 	partitions          []int32
 	allowNew            bool
 
-	target kafkaops.SeekTarget
+	target   kafkaops.SeekTarget
+	warnings []string // about the plan
 }
 
 // A ShownSeek is what varve group seek says of a partition.
@@ -71,6 +72,9 @@ func (s *seekToOptions) run(cmd *cobra.Command) error {
 		}
 		if err := s.Print(cmd.OutOrStdout(), showSeeks(seeks), seekTable(seeks)); err != nil {
 			return err
+		}
+		for _, line := range s.warnings {
+			cmd.PrintErrln(textfmt.Printable(line))
 		}
 
 		if s.common.dryRun {
@@ -165,7 +169,11 @@ func (s *seekToOptions) plan(ctx context.Context, admin *kadm.Client) ([]kafkaop
 	if s.target.Anchor == kafkaops.AtTime {
 		s.common.say("each partition goes to its first record from %s on:", s.target.Time.UTC().Format(time.RFC3339))
 	}
-	return planSeeks(ctx, s.Client, partitions, now, s.target)
+	seeks, err := planSeeks(ctx, s.Client, partitions, now, s.target)
+	if err == nil {
+		s.warnings = kafkaops.SeekWarnings(ctx, kafkaops.Direct(s.Client), s.Index(), partitions, s.target, seeks)
+	}
+	return seeks, err
 }
 
 // planSeeks plans the way from the offsets of now to a target. One partition that fails stops it.

@@ -57,7 +57,11 @@ const consumeLong = `Print the records of topics, and go on with new ones. --off
 
 A time is a date (2026-12-24, from midnight UTC on), a date and time (2026-12-24T18:00:00Z), seconds or milliseconds
 since 1970, or a length of time before now (-1h). T2 may also be end, or a length of time after T1 (1h). A command with
-an end stops there.
+an end stops there. Times select records by their timestamps, also where those are out of order. For a --group, a time
+only says where it begins if it has no offsets.
+
+Times, and --key in a topic with varve.tier.key.filters, skip the segments in the bucket that have no match. That needs
+a broker's HTTP port. Without it, the same records take longer.
 
 --format is json, yaml, text (the values), wide, or a layout of franz-go: '%t %p %o %k %v\n' prints topic, partition,
 offset, key and value. docs/cli.md has more.
@@ -98,7 +102,7 @@ func topicConsumeCommand() *cobra.Command {
 	flags.StringVar(&c.shareGroup, "share-group", "", "work a queue as a member of this share group")
 	flags.StringVar(&c.ack, "ack", "accept", "with --share-group: accept, release or reject what was printed")
 	flags.StringVarP(&c.format, "format", "f", output.FormatJSON, "json, yaml, text, wide, or a layout")
-	flags.StringP("key", "k", "", "print only records with this key, as stored or decoded; all others are read, too")
+	flags.StringP("key", "k", "", "print only records with this key, as stored or decoded")
 	flags.String("where", "", "print only records whose JSON or decoded value matches, as: status = PAID and n > 5")
 	flags.BoolVarP(&c.Regex, "regex", "r", false, "the names are regular expressions, for whole names")
 	flags.BoolVar(&c.committed, "read-committed", false, "leave out records of transactions that are open or aborted")
@@ -150,12 +154,16 @@ func (c *ConsumeOptions) check(cmd *cobra.Command) error {
 		// Records that run over the terminal are progress enough, also behind a pipe.
 		if isRegularFile(cmd.OutOrStdout()) || c.Printed.terminal && c.filters() {
 			c.Counts = cmd.ErrOrStderr()
+		} else if c.filters() || c.filtersByTime() {
+			c.Counts = &delayedWriter{out: cmd.ErrOrStderr(), printed: time.Now()}
 		}
 	}
 	return nil
 }
 
 func (c *ConsumeOptions) filters() bool { return c.key != nil || c.where != nil }
+
+func (c *ConsumeOptions) filtersByTime() bool { return c.group == "" && !c.Wanted.Times().IsZero() }
 
 // lookTime is how often a command without an end looks for new partitions and topics.
 const lookTime = 3 * time.Second
@@ -175,6 +183,16 @@ func (c *ConsumeOptions) Run(ctx context.Context, names []string) error {
 	}
 	if c.shareGroup != "" {
 		return c.runShared(ctx, names)
+	}
+	r.progress = output.NewProgress(c.Counts, c.Counts != nil, c.recordsIn(parts), "records")
+	defer r.progress.Clear()
+	if c.key != nil {
+		r.skipper = c.newSkipper()
+		all := make([]*kafkaops.PartitionRange, len(parts))
+		for i := range parts {
+			all[i] = &parts[i]
+		}
+		r.skip(ctx, all)
 	}
 	if c.group != "" {
 		joining, err := c.groupOptions(names)
@@ -200,9 +218,7 @@ func (c *ConsumeOptions) Run(ctx context.Context, names []string) error {
 		r.found = c.look(looking, r.Client, names)
 	}
 
-	r.progress = output.NewProgress(c.Counts, c.Counts != nil, c.recordsIn(parts), "records")
 	err = r.Run(ctx)
-	r.progress.Clear()
 	if c.group != "" {
 		// What was printed is committed, also after Ctrl-C.
 		ending, cancel := context.WithTimeout(context.WithoutCancel(ctx), health.StatusTimeout)

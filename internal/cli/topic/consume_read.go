@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"time"
 
@@ -32,6 +33,9 @@ type Consumer struct {
 	told     bool // that the command waits
 	progress *output.Progress
 	decoder  *recordDecoder
+
+	skipper                *kafkaops.Skipper // nil: nothing is skipped, as in a group
+	toldNoIndex, toldOlder bool
 }
 
 // Begin notes the ranges that have records, and returns where the client begins in each.
@@ -123,6 +127,10 @@ func (r *Consumer) Run(ctx context.Context) error {
 		}
 		r.unmarked = nil
 
+		if r.skipper != nil && !r.isDone() {
+			r.seek(r.skip(ctx, slices.Collect(maps.Values(r.parts))))
+		}
+
 		// After a poll that waited in vain, an endless reading goes on. One with an end may have
 		// reached it.
 		switch {
@@ -141,7 +149,7 @@ func (r *Consumer) Run(ctx context.Context) error {
 // maxPolled returns how many records a poll may bring; 0: any number. Of records that are filtered,
 // only some are printed.
 func (r *Consumer) maxPolled() int {
-	if r.filters() {
+	if r.filters() || r.filtersByTime() {
 		return 0
 	}
 	return r.left
@@ -194,15 +202,16 @@ func (r *Consumer) printInRange(ctx context.Context, record *kgo.Record) error {
 	return nil
 }
 
-// printIfWanted prints and counts a record, unless --key or --where leaves it out.
+// printIfWanted prints and counts a record, unless its time, --key or --where leaves it out.
 func (r *Consumer) printIfWanted(ctx context.Context, record *kgo.Record) error {
+	if r.dropsByTime(record) {
+		return nil
+	}
 	decoded, wanted, err := r.decoder.prepare(ctx, record)
 	if !wanted {
 		return err
 	}
-	if r.Printed.terminal {
-		r.progress.Clear()
-	}
+	r.clearProgress()
 	if r.Num > 0 {
 		r.left--
 	}

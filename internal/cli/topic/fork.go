@@ -25,7 +25,7 @@ from there on. The original does not change. Brokers and clients run meanwhile.
 --at is a time: each partition ends before its first record that is of then or later. Transactions that are open then
 count as aborted, unless much older records follow them, as after a replay. --offset PARTITION:OFFSET names the first
 offset that a partition does not have. Without both, the fork has all records. Those that are not in the bucket yet are
-uploaded first.
+uploaded first. The command warns if timestamps are out of order, so that the fork lacks records from before --at.
 
 The fork of a compacted topic is compacted, too, and its brokers load it onto their disks. With --at or --offset, keys
 that were overwritten or deleted later may be missing, or have an earlier value: compaction has removed the right one.`

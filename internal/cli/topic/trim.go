@@ -33,7 +33,8 @@ func trimPrefixCommand() *cobra.Command {
 		Use:   "trim-prefix NAME",
 		Short: "Remove the oldest records of a topic",
 		Long: `Remove the records of a topic before an offset or a time. Partitions that have none so old stay as they
-are.`,
+are. With a time, each partition keeps its first record of that time or later, and all that follow it. The command
+warns if older records are among those.`,
 		Example: `  varve topic trim-prefix orders -o 47 -p 0
   varve topic trim-prefix orders -o @2026-12-01
   varve topic trim-prefix orders -o end`,
@@ -46,6 +47,9 @@ are.`,
 			}
 			if err != nil {
 				return fmt.Errorf("--offset %s: %w", offset, err)
+			}
+			if err := warnOfKeptRecords(cmd, &a, args[0], partitions, r.From); err != nil {
+				return err
 			}
 			if err := sure.Ask(cmd, &a, trimQuestion(args[0], offset, r.From)); err != nil {
 				return err
@@ -72,6 +76,36 @@ are.`,
 	cmd.Flags().Int32SliceVarP(&partitions, "partitions", "p", nil, "only these partitions")
 	_ = cmd.MarkFlagRequired("offset") // fails only for a flag that is not there
 	return cmd
+}
+
+// warnOfKeptRecords says where a trim at a time would leave older records.
+func warnOfKeptRecords(cmd *cobra.Command, a *connect.ClientFlags, topic string, partitions []int32,
+	before kafkaops.Bound) error {
+	if before.Anchor != kafkaops.AtTime {
+		return nil
+	}
+	return a.Ask(cmd, func(ctx context.Context, admin *kadm.Client) error {
+		topics, err := kafkaops.FindTopics(ctx, admin, topic)
+		if err != nil {
+			return err
+		}
+		parts, err := kafkaops.PartitionRanges(ctx, kafkaops.Retrying(a.Client), kafkaops.OffsetRange{From: before},
+			false, partitions, topics)
+		if err != nil {
+			return err
+		}
+		var cuts []kafkaops.Cut
+		for _, p := range parts {
+			info := p.Written().PartitionInfo
+			info.Leader = topics[topic].Partitions[p.Partition].Leader
+			cuts = append(cuts, kafkaops.Cut{PartitionInfo: info, Offset: p.From})
+		}
+		order := kafkaops.CheckTimeOrder(ctx, kafkaops.Direct(a.Client), a.Index(), before.Time, cuts)
+		for _, line := range order.Warnings("they are not removed") {
+			cmd.PrintErrln(textfmt.Printable(line))
+		}
+		return nil
+	})
 }
 
 // trimQuestion asks whether to remove records. text is the bound as the operator has written it.

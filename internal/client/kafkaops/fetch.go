@@ -33,15 +33,10 @@ type Fetched struct {
 
 // Fetch sends one request to the leader of a partition. Without an error, Next is above the offset.
 func Fetch(ctx context.Context, leader kmsg.Requestor, p PartitionInfo, o FetchOptions) (Fetched, error) {
-	resp, err := fetchRequest(p, o).RequestWith(ctx, leader)
+	raw, err := fetchBatches(ctx, leader, p, o)
 	if err != nil {
 		return Fetched{}, err
 	}
-	if resp.ErrorCode != 0 || len(resp.Topics) == 0 || len(resp.Topics[0].Partitions) == 0 {
-		return Fetched{}, cmp.Or(kerr.ErrorForCode(resp.ErrorCode), ErrNoRecords)
-	}
-
-	raw := &resp.Topics[0].Partitions[0]
 	d := &decompressor{Decompressor: kgo.DefaultDecompressor()}
 	if o.Limits != nil {
 		d = &decompressor{Decompressor: o.Limits.Decompressor, isLimited: true}
@@ -66,6 +61,20 @@ func Fetch(ctx context.Context, leader kmsg.Requestor, p PartitionInfo, o FetchO
 		return Fetched{}, cmp.Or(found.Err, ErrNoRecords)
 	}
 	return Fetched{found.Records, next, max(int64(len(raw.RecordBatches)), d.bytes)}, nil
+}
+
+// fetchBatches is Fetch without decoding. The response may have no batch.
+func fetchBatches(ctx context.Context, leader kmsg.Requestor, p PartitionInfo,
+	o FetchOptions) (*kmsg.FetchResponseTopicPartition, error) {
+	resp, err := fetchRequest(p, o).RequestWith(ctx, leader)
+	if err != nil {
+		return nil, err
+	}
+	if resp.ErrorCode != 0 || len(resp.Topics) == 0 || len(resp.Topics[0].Partitions) == 0 {
+		return nil, cmp.Or(kerr.ErrorForCode(resp.ErrorCode), ErrNoRecords)
+	}
+	raw := &resp.Topics[0].Partitions[0]
+	return raw, kerr.ErrorForCode(raw.ErrorCode)
 }
 
 func fetchRequest(p PartitionInfo, o FetchOptions) *kmsg.FetchRequest {

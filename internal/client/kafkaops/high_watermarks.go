@@ -22,11 +22,14 @@ func StableOffsets(ctx context.Context, leaders Leaders, im *metadata.Image,
 	return endOffsets(ctx, leaders, im, tps, true)
 }
 
-// PeerLeaders sends ListOffsets over the connections between brokers, which negotiate no versions.
+// PeerLeaders sends ListOffsets and Fetch over the connections between brokers, which negotiate no versions.
 func PeerLeaders(ask func(context.Context, metadata.BrokerID, kmsg.Request) (kmsg.Response, error)) Leaders {
 	return func(id int32) kmsg.Requestor {
 		return RequestFunc(func(ctx context.Context, req kmsg.Request) (kmsg.Response, error) {
 			req.SetVersion(7)
+			if req.Key() == kmsg.Fetch.Int16() {
+				req.SetVersion(13) // the first with topic ids
+			}
 			return ask(ctx, metadata.BrokerID(id), req)
 		})
 	}

@@ -62,7 +62,7 @@ func TestOfflinePartitions(t *testing.T) {
 	all := OffsetRange{To: Bound{Anchor: AtEnd}}
 
 	parts, err := PartitionRanges(t.Context(), leaders, all, false, []int32{0}, topics)
-	if err != nil || !slices.Equal(parts, []PartitionRange{{"orders", 0, 3, 8, 3, 8}}) {
+	if err != nil || !slices.Equal(parts, []PartitionRange{{Topic: "orders", Start: 3, End: 8, From: 3, To: 8}}) {
 		t.Errorf("%v, %v", parts, err)
 	}
 	for _, wanted := range [][]int32{nil, {1}, {0, 1}} {

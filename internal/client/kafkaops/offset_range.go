@@ -15,7 +15,7 @@ const (
 	AtStart  anchor = iota // of the partition
 	AtEnd                  // of the partition, as it is when the command starts
 	AtOffset               // an offset of the operator's
-	AtTime                 // the first record that is not older
+	AtTime                 // a timestamp: see OffsetRange.Times
 	Nowhere                // the range has no end: new records are in it
 )
 
@@ -28,6 +28,10 @@ type Bound struct {
 
 // An OffsetRange is the records from one bound up to another one, which is not in it.
 type OffsetRange struct{ From, To Bound }
+
+// Times returns the filter that readers of the range must apply. Offsets alone do not select a time: older records may
+// follow newer ones, up to the end of the partition.
+func (r OffsetRange) Times() TimeRange { return TimeRange{r.From.Time, r.To.Time} }
 
 // errOffset says what ParseRange takes.
 var errOffset = errors.New("take start, end, :end, +N, -N, N, N:M, @TIME or @TIME:TIME, where a time is " +
@@ -145,15 +149,15 @@ func parseEnd(text string, begin, now time.Time) (Bound, bool) {
 const Endless = -1
 
 // offsets returns the first offset of the range in a partition, and the end that is not in it. to
-// is Endless if the range has none. fromTime and toTime are the offsets of the bounds' times.
-func (r OffsetRange) offsets(p LogRange, fromTime, toTime int64) (from, to int64) {
+// is Endless if the range has none. fromTime is the offset of the first bound's time.
+func (r OffsetRange) offsets(p LogRange, fromTime int64) (from, to int64) {
 	from = min(max(r.From.offset(p, fromTime), p.Start), max(p.End, r.From.exact()))
 	if r.To.Anchor == Nowhere {
 		return from, Endless
 	}
 
-	// What is not written yet is not waited for.
-	to = min(r.To.offset(p, toTime), p.End)
+	// What is not written yet is not waited for. A time ends no partition early.
+	to = min(r.To.offset(p, Unknown), p.End)
 	return min(from, p.End), max(to, min(from, p.End))
 }
 

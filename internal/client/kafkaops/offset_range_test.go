@@ -10,9 +10,10 @@ import (
 func TestOffsetRanges(t *testing.T) {
 	now := time.Date(2026, 12, 24, 18, 0, 0, 0, time.UTC)
 	const start, end = 10, 20
+	timeOf := func(i int64) time.Time { return now.Add(-4*time.Hour + time.Duration(i-start)*20*time.Minute) }
 	offsetAt := func(at time.Time) int64 {
 		for i := int64(start); i < end; i++ {
-			if !now.Add(-4*time.Hour + time.Duration(i-start)*20*time.Minute).Before(at) {
+			if !timeOf(i).Before(at) {
 				return i
 			}
 		}
@@ -40,7 +41,10 @@ func TestOffsetRanges(t *testing.T) {
 			t.Errorf("%s: %v", text, err)
 			continue
 		}
-		from, to := r.offsets(LogRange{Start: start, End: end}, offsetAt(r.From.Time), offsetAt(r.To.Time))
+		from, to := r.offsets(LogRange{Start: start, End: end}, offsetAt(r.From.Time))
+		for to > from && !r.Times().Contains(timeOf(to-1)) {
+			to--
+		}
 		if from != want[0] || to != want[1] {
 			t.Errorf("%s: [%d, %d), want [%d, %d)", text, from, to, want[0], want[1])
 		}

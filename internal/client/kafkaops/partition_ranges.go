@@ -5,6 +5,8 @@ import (
 	"context"
 
 	"github.com/twmb/franz-go/pkg/kadm"
+
+	"varve/metadata"
 )
 
 // A PartitionRange is a range of the records in a partition.
@@ -14,10 +16,21 @@ type PartitionRange struct {
 	Start     int64 // first offset of the partition
 	End       int64 // of its next record
 	From, To  int64 // To is not in it; Endless: new records are
+	TopicID   metadata.TopicID
+}
+
+// Written returns the part of the range that is below End. It names no leader.
+func (p PartitionRange) Written() Span {
+	info := PartitionInfo{PartitionName: PartitionName{p.Topic, p.Partition}, TopicID: p.TopicID, Leader: Unknown}
+	if p.To == Endless {
+		return Span{info, p.From, max(p.From, p.End)}
+	}
+	return Span{info, p.From, p.To}
 }
 
 // PartitionRanges returns the range r in the partitions of topics, all or those that are wanted. With
-// committed, the end of a partition is where its first open transaction begins.
+// committed, the end of a partition is where its first open transaction begins. The records still have to
+// be filtered by r.Times.
 func PartitionRanges(ctx context.Context, leaders Leaders, r OffsetRange, committed bool, wanted []int32,
 	topics kadm.TopicDetails) ([]PartitionRange, error) {
 	chosen, err := ChoosePartitions(topics, wanted)
@@ -26,16 +39,15 @@ func PartitionRanges(ctx context.Context, leaders Leaders, r OffsetRange, commit
 	}
 	logs := LogRanges(ctx, leaders, chosen, committed)
 	fromTime := r.From.lookUp(ctx, leaders, chosen, committed)
-	toTime := r.To.lookUp(ctx, leaders, chosen, committed)
 
 	var parts []PartitionRange
 	for _, p := range chosen {
 		name, log := p.PartitionName, logs[p.PartitionName]
-		if err := cmp.Or(log.Err, fromTime[name].Err, toTime[name].Err); err != nil {
+		if err := cmp.Or(log.Err, fromTime[name].Err); err != nil {
 			return nil, partitionError(name, err)
 		}
-		from, to := r.offsets(log, fromTime.At(name), toTime.At(name))
-		parts = append(parts, PartitionRange{p.Topic, p.Partition, log.Start, log.End, from, to})
+		from, to := r.offsets(log, fromTime.At(name))
+		parts = append(parts, PartitionRange{p.Topic, p.Partition, log.Start, log.End, from, to, p.TopicID})
 	}
 	return parts, nil
 }

@@ -59,6 +59,23 @@ func PlanSeeks(ctx context.Context, leaders Leaders, partitions []Progress, targ
 	return seeks, first
 }
 
+// SeekWarnings returns a line if seeks to a time make the group read older records, and one if that is not known.
+// partitions has those of the seeks. leaders and index are as for CheckTimeOrder.
+func SeekWarnings(ctx context.Context, leaders Leaders, index Index, partitions []PartitionInfo, target SeekTarget,
+	seeks []Seek) []string {
+	if target.Anchor != AtTime {
+		return nil
+	}
+	_, offsets := SeekOffsets(seeks)
+	var cuts []Cut
+	for _, p := range partitions {
+		if offset, moves := offsets[p.PartitionName]; moves {
+			cuts = append(cuts, Cut{PartitionInfo: p, Offset: offset})
+		}
+	}
+	return CheckTimeOrder(ctx, leaders, index, target.Time, cuts).Warnings("the group reads them too")
+}
+
 // SeekOffsets returns the offsets that seeks replace, and the new ones.
 func SeekOffsets(seeks []Seek) (before, after Offsets) {
 	before, after = Offsets{}, Offsets{}

@@ -239,7 +239,7 @@ func (r *Redrive) choose(dead *kgo.Record) (*source, int64) {
 
 	switch o := r.options; {
 	case origin.Group != o.Group:
-	case dead.Timestamp.Before(o.Since), !o.Until.IsZero() && !dead.Timestamp.Before(o.Until):
+	case !kafkaops.TimeRange{Since: o.Since, Until: o.Until}.Contains(dead.Timestamp):
 	case !allows(o.Topics, origin.Topic), !allows(o.Partitions, origin.Partition), !allows(o.Offsets, origin.Offset):
 	case o.Cause != 0 && o.Cause != origin.Cause:
 	case err != nil:

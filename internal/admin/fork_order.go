@@ -1,0 +1,37 @@
+package admin
+
+import (
+	"context"
+	"math"
+	"time"
+
+	"varve/internal/client/kafkaops"
+	"varve/metadata"
+)
+
+// checkTimeOrder looks for records that are older than the fork's time, and follow its end.
+func (f *forkRun) checkTimeOrder(ctx context.Context, im *metadata.Image,
+	partitions []*forkedPartition) kafkaops.TimeOrder {
+	if f.until == math.MaxInt64 {
+		return kafkaops.TimeOrder{}
+	}
+	var cuts []kafkaops.Cut
+	for _, p := range partitions {
+		tp := p.TopicPartition
+		if _, named := f.ends[tp.Partition]; named {
+			continue
+		}
+		info := kafkaops.PartitionInfo{PartitionName: kafkaops.PartitionName{Topic: f.topic, Partition: tp.Partition},
+			TopicID: tp.TopicID, Leader: int32(p.Leader)}
+		cuts = append(cuts, kafkaops.Cut{PartitionInfo: info, Offset: max(p.start, p.end),
+			IsLowerBound: p.more || !p.cut})
+	}
+
+	// Not Service.Ask: a fetch needs a connection, and would hold up other requests on a shared one.
+	ask, end := askAsBroker(f.service.Config, im)
+	defer end()
+	index := NewIndex(func(ctx context.Context, req CandidatesRequest) (*CandidatesPage, error) {
+		return f.service.Candidates(ctx, f.caller, req, func(Event) {})
+	})
+	return kafkaops.CheckTimeOrder(ctx, kafkaops.PeerLeaders(ask), index, time.UnixMilli(f.until), cuts)
+}
