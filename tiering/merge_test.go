@@ -226,7 +226,7 @@ func TestPostgresForgetsAMerge(t *testing.T) {
 		t.Fatalf("%v; %d objects; live: %+v", err, len(s.objects()), s.live())
 	}
 
-	testpg.Exec(t, s.database, `DELETE FROM remote_segment WHERE state = 1;
+	testpg.Exec(t, s.database, `DELETE FROM remote_segment WHERE state = 1; DELETE FROM merge_cursor;
 		UPDATE remote_segment SET state = 1, reason = '' WHERE state = 2`)
 	s.raiseEpochs()
 	reader := tiering.NewReader(s.tier, tiering.ReaderConfig{Bucket: s.bucket})

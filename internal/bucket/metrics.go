@@ -94,6 +94,14 @@ func (m *metrics) countBody(ctx context.Context, key string, body io.ReadCloser,
 	return &countedBody{ReadCloser: body, ctx: ctx, m: m, key: key}, nil
 }
 
+type noRetrievalKey struct{}
+
+// WithoutRetrieval marks reads of objects that are not cold. The cost report leaves their bytes out: it would price
+// them in the classes of the whole topic.
+func WithoutRetrieval(ctx context.Context) context.Context {
+	return context.WithValue(ctx, noRetrievalKey{}, true)
+}
+
 type countedBody struct {
 	io.ReadCloser
 	ctx    context.Context // of the Get
@@ -105,7 +113,11 @@ type countedBody struct {
 
 func (b *countedBody) Close() error {
 	if !b.closed.Swap(true) {
-		b.m.bill(b.key, cost.Requests{Gets: 1, ReadBytes: b.read.Load()})
+		requests := cost.Requests{Gets: 1}
+		if b.ctx.Value(noRetrievalKey{}) == nil {
+			requests.ReadBytes = b.read.Load()
+		}
+		b.m.bill(b.key, requests)
 	}
 	return b.ReadCloser.Close()
 }

@@ -83,7 +83,7 @@ type Broker struct {
 	TierCacheBytes                 int64         // varve.tier.cache.bytes, on disk
 	TierCopyBytesPerSecond         int64         // remote.log.manager.copy.max.bytes.per.second
 	TierFetchBytesPerSecond        int64         // remote.log.manager.fetch.max.bytes.per.second
-	TierMergeBytesPerSecond        int64         // varve.tier.merge.max.bytes.per.second, 0: nothing is merged
+	TierMergeBytesPerSecond        int64         // varve.tier.merge.max.bytes.per.second, 0: off, -1: automatic
 	MetricsMaxSeries               int32         // varve.metrics.max.series
 	MetricsMaxClients              int32         // varve.metrics.max.clients
 	MetricsLagInterval             time.Duration // varve.metrics.lag.interval.ms

@@ -201,9 +201,9 @@ func tierTable() []Def {
 		brokerNumber("varve.takeover.after.ms", Long, "10000", true, 0, anyLong,
 			"How long a partition waits for a cleanly stopped broker to return with its disk. Then other brokers "+
 				"take it over from the bucket. It needs feature level 4."),
-		brokerNumber("varve.tier.merge.max.bytes.per.second", Long, "16777216", true, 0, anyLong,
-			"Most bytes per second that a broker reads from the bucket, and writes there, to merge small segments of "+
-				"quiet partitions into larger ones. 0: none are merged."),
+		brokerNumber("varve.tier.merge.max.bytes.per.second", Long, "-1", true, -1, anyLong,
+			"Most bytes per second that a broker reads and writes, together, to merge small segments in the bucket. "+
+				"-1: 16 MiB plus six times the rate of its uploads. 0: none are merged."),
 		pricesDef(),
 		brokerFlag("varve.tier.compacted", "true", true,
 			"Keep a copy of compacted topics in the bucket, for the case that disks are lost. All of such a topic "+

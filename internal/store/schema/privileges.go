@@ -47,6 +47,7 @@ var Privileges = map[string][]string{
 	"kept_offset":       allPrivileges,
 	"kept_topic":        allPrivileges,
 	"log_dir":           {"SELECT", "INSERT", "UPDATE"},
+	"merge_cursor":      {"SELECT", "INSERT", "UPDATE"},
 	"meta_version":      {"SELECT", "UPDATE"},
 	"partition":         {"SELECT", "INSERT", "UPDATE"},
 	"partition_loss":    allPrivileges,

@@ -4,9 +4,6 @@ import (
 	"io/fs"
 	"maps"
 	"path/filepath"
-
-	"varve/internal/test/testcluster"
-	"varve/internal/test/testpg"
 )
 
 // drill tries a restore beside the cluster, from a new backup.
@@ -23,13 +20,8 @@ var _ = register(operation{name: "clone", weight: 1, draw: noArguments,
 		w.backUp()
 		before := w.listBucket()
 
-		clone := newWorld(newCluster(w.t, testpg.EmptyURL(w.t), w.log,
-			testcluster.Set("varve.bucket.source.url", w.built.BucketURL())))
-		clone.model, clone.values, clone.batches = w.model.clone(), w.values, w.batches
-		clone.tables = w.tables
-		defer clone.closeStore()
-		defer func() { must(clone.stop(clone.running()...)) }()
-		clone.admin(nil, "restore", "--clone").expect(true, "restore --clone")
+		clone, closeClone := w.newClone()
+		defer closeClone()
 		clone.start()
 		clone.check()
 

@@ -66,16 +66,8 @@ var _ = register(operation{name: "merge", weight: 2,
 	run: func(w *world, args []string) {
 		t := w.topic(args[0], live)
 		need(t.kind != compacted && w.whole() && !t.hasOpenTransaction())
-		for range 3 {
-			w.writeKeys(&w.idempotent, t, filler)
-			w.upload()
-		}
-
-		// Leaders remember the ages of their segments. The other broker reads them anew.
-		w.age("2 days", "state = 1")
-		first := w.leader(t.name, 0)
-		w.lead(func(partition int32) int32 { return (first+partition)%2 + 1 })
-		w.work("upload", "merge")
+		w.addSegments(t, 4)
+		w.mergeAged(t)
 	}})
 
 // trim TOPIC BACK deletes all records but those of the last BACK stable offsets.

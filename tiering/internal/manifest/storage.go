@@ -19,6 +19,8 @@ type Storage struct {
 	Scratch segment.Scratch
 	// Class returns the storage class for a row with its final sizes. It may be nil.
 	Class func(row *metadata.RemoteSegment) string
+	// AwaitsMerge reports whether b keeps the default class, for a merge to read it. It may be nil.
+	AwaitsMerge func(b *segment.Built) bool
 	// Degraded is told why a segment is stored without TaskCompress or TaskClass. Both only save
 	// money, so neither may hold up an upload. It must be set if one of the others is.
 	Degraded func(task string, cause error)
@@ -50,7 +52,7 @@ func (s Storage) prepare(ctx context.Context, b *segment.Built) (body io.ReaderA
 			s.Degraded(TaskCompress, err)
 		}
 	}
-	if s.Class != nil {
+	if s.Class != nil && (s.AwaitsMerge == nil || !s.AwaitsMerge(b)) {
 		b.Segment.StorageClass = s.Class(&b.Segment)
 	}
 	return body, release

@@ -56,6 +56,9 @@ func (r *Restorer) RestoredTxnEnds(ctx context.Context, tp metadata.TopicPartiti
 // producers of transactions. For any other lost bundle a replica waits.
 func (r *Restorer) stateBehind(ctx context.Context, row *metadata.RemoteSegment) (*segment.Bundle, error) {
 	state, err := segment.FetchState(ctx, r.Config.Bucket, row)
+	if errors.Is(err, objstore.ErrNotFound) && r.Bucket.Source() != nil && !segment.IsWithdrawn(row) {
+		state, err = segment.StateInSource(ctx, r.Bucket.Source(), row)
+	}
 	ledger, knows := r.Config.Ledger.(manifest.RestoreLedger)
 	if !knows || !errors.Is(err, objstore.ErrNotFound) {
 		return state, err

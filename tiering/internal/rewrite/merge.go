@@ -6,14 +6,13 @@ import (
 	"fmt"
 	"io"
 	"maps"
-	"math"
-	"slices"
 	"time"
 
 	"github.com/google/uuid"
 	"golang.org/x/time/rate"
 
 	"varve/internal/base/vfs"
+	"varve/internal/bucket"
 	"varve/internal/bucket/objstore"
 	"varve/metadata"
 	"varve/replica"
@@ -27,6 +26,9 @@ type Merger struct {
 	*tier.State
 	Limit  *rate.Limiter           // of what is read and written
 	spoilt map[uuid.UUID]time.Time // when it was found out that a segment must not be merged
+	store  mergeStore              // may be nil
+	scans  map[metadata.TopicPartition]lastScan
+	ingest ingestMeter
 }
 
 // mergeBurst is how many bytes are read or written at once.
@@ -34,7 +36,9 @@ const mergeBurst = 1 << 20
 
 // NewMerger returns the Merger of a broker.
 func NewMerger(s *tier.State) *Merger {
-	return &Merger{State: s, Limit: rate.NewLimiter(0, mergeBurst), spoilt: map[uuid.UUID]time.Time{}}
+	store, _ := s.Config.Ledger.(mergeStore)
+	return &Merger{State: s, Limit: rate.NewLimiter(0, mergeBurst), spoilt: map[uuid.UUID]time.Time{},
+		store: store, scans: map[metadata.TopicPartition]lastScan{}}
 }
 
 // unfit reports whether a segment is known to be one that must not be merged.
@@ -46,6 +50,8 @@ func (m *Merger) unfit(segment uuid.UUID) bool { return !m.spoilt[segment].IsZer
 func (m *Merger) MergePass(ctx context.Context) error {
 	// What was damaged a day ago may be whole again.
 	maps.DeleteFunc(m.spoilt, func(_ uuid.UUID, since time.Time) bool { return time.Since(since) > day })
+	maps.DeleteFunc(m.scans, func(tp metadata.TopicPartition, _ lastScan) bool { return !m.Leads(tp) })
+	m.setRate()
 
 	round := m.Merges.Round()
 	failed := false
@@ -56,7 +62,7 @@ func (m *Merger) MergePass(ctx context.Context) error {
 		epoch := p.LeaderEpoch()
 		round.Do(ctx, p.Key(), epoch, func() error {
 			err := m.mergePartition(ctx, p, epoch)
-			if err == nil || ctx.Err() != nil || tier.Overtaken(p, epoch, err) {
+			if err == nil || errors.Is(err, errPostponed) || ctx.Err() != nil || tier.Overtaken(p, epoch, err) {
 				return nil // if anything is left, the next leader does it
 			}
 			failed = true
@@ -70,110 +76,35 @@ func (m *Merger) MergePass(ctx context.Context) error {
 	return round.Wait(ctx)
 }
 
-// A merged segment has at most one part in mergeDiskShare of the disk, so that its scratch files fit
-// into the tenth that is kept free.
-const mergeDiskShare = 64
-
-// mergePartition merges what planMerges says of p's live segments, as the leader in epoch epoch.
-func (m *Merger) mergePartition(ctx context.Context, p *replica.Partition, epoch int32) error {
-	now := m.Now()
-	if cfg := p.Config(); !cfg.RemoteStorage || cfg.RemoteCopyDisabled || now.IsZero() {
-		return nil
+// setRate samples the ingest, and sets and returns the limit in bytes per second.
+func (m *Merger) setRate() float64 {
+	_, total := m.Metrics.Activities.Snapshot()
+	limit := m.ingest.mergeRate(time.Now(), total.CopyBytes)
+	if configured := m.Config.MergeRate(); configured >= 0 {
+		limit = float64(configured)
 	}
-	packed, err := m.PackedRows(ctx, p)
-	if err != nil {
-		return err
-	}
-
-	// The rows of a partition without small segments stay packed.
-	rules := mergeRulesOf(p.Config(), now, p.Offsets().LogStart, m.unfit)
-	rules.largest = min(rules.largest, m.maxMerged())
-	if total, _ := m.Config.Space(p.Log().DirPath()); total > 0 {
-		rules.largest = min(rules.largest, total/mergeDiskShare)
-	}
-	rows, err := packed.Rows(m.Catalog.Loader(ctx, p.Key()), 0)
-	if err != nil {
-		return err
-	}
-	runs, err := m.planFit(ctx, rows, rules)
-	if err != nil || len(runs) == 0 {
-		return err
-	}
-
-	// After an unclean election the bucket may have other records than the leader's log. They are
-	// about to be replaced.
-	epochs, err := m.EpochsOf(ctx, p, rows)
-	if err != nil {
-		return err
-	}
-	has := tier.Coverage{To: manifest.TieredEnd(rows), Epochs: epochs}
-	if shared := has.SharedWith(p.Log().Epochs()); shared.To < has.To ||
-		manifest.AnyFollowsOtherRecords(p.Log(), rows) {
-		return nil
-	}
-
-	for _, run := range runs {
-		if ctx.Err() != nil || !p.Leading() || !m.allowMerge(ctx) {
-			return nil
-		}
-		if err := m.Merge(ctx, p, epoch, run); err != nil {
-			first := &run[0]
-			last := &run[len(run)-1]
-			return fmt.Errorf("merging [%d, %d): %w", first.BaseOffset, last.EndOffset, err)
-		}
-	}
-	return nil
-}
-
-// planFit is planMerges without segments that Postgres knows to be unfit.
-func (m *Merger) planFit(ctx context.Context, rows []metadata.RemoteSegment,
-	rules mergeRules) (runs [][]metadata.RemoteSegment, err error) {
-	for {
-		runs = planMerges(rows, rules)
-		if len(runs) == 0 {
-			return nil, nil
-		}
-
-		// After years without merges there may be a million, which take a statement longer than it
-		// may.
-		var unfit []uuid.UUID
-		for ids := range slices.Chunk(manifest.IDsOf(slices.Concat(runs...)), 10_000) {
-			some, err := m.Config.Manifest.Unmergeable(ctx, ids)
-			if err != nil {
-				return nil, err
-			}
-			unfit = append(unfit, some...)
-		}
-		if len(unfit) == 0 {
-			return runs, nil
-		}
-
-		// Without them, others are planned. Each round notes one more at least.
-		for _, id := range unfit {
-			m.spoilt[id] = time.Now()
-		}
-	}
-}
-
-// maxMerged is how many bytes a merged segment may have so that reading and writing them takes at
-// most half of the time that an upload has.
-func (m *Merger) maxMerged() int64 {
-	bytes := float64(m.Config.MergeRate()) * (m.Config.IntentGrace / 4 * 3 / 2).Seconds()
-	return int64(min(bytes/2, math.MaxInt32))
+	m.Limit.SetLimit(rate.Limit(limit))
+	return limit
 }
 
 // allowMerge sets the rate of the next merge, and reports whether there may be one now. A pass over
 // many partitions may last for days, in which all of that changes.
 func (m *Merger) allowMerge(ctx context.Context) bool {
-	bytesPerSecond := m.Config.MergeRate()
-	m.Limit.SetLimit(rate.Limit(bytesPerSecond))
-	return bytesPerSecond > 0 && !m.LowOnSpace.Load() && !m.LeaderSlots.Saturated() && !m.Config.Refused() &&
+	return m.setRate() > 0 && !m.LowOnSpace.Load() && !m.LeaderSlots.Saturated() && !m.Config.Refused() &&
 		m.Ownership.Confirm(ctx)
 }
 
 // Merge puts one segment in the place of run, live segments of p without a gap. A part that is
 // damaged is reported, and ends the merge without an error.
 func (m *Merger) Merge(ctx context.Context, p tier.Partition, epoch int32, run []metadata.RemoteSegment) error {
+	if err := m.merge(ctx, p, epoch, run); !errors.Is(err, errPostponed) {
+		return err
+	}
+	return nil
+}
+
+// merge is Merge, but returns errPostponed if run stays.
+func (m *Merger) merge(ctx context.Context, p tier.Partition, epoch int32, run []metadata.RemoteSegment) error {
 	ctx, cancel := m.UploadTime(ctx)
 	defer cancel()
 
@@ -193,7 +124,7 @@ func (m *Merger) Merge(ctx context.Context, p tier.Partition, epoch int32, run [
 	if errors.As(err, &damaged) && segment.Damaged(ctx, m.Config.Bucket, damaged.row, damaged.error) {
 		m.spoilt[damaged.row.ID] = time.Now()
 		m.Catalog.Suspects.Add(damaged.row.ID, damaged.error)
-		return nil
+		return errPostponed
 	}
 	if err != nil {
 		return err
@@ -207,7 +138,7 @@ func (m *Merger) Merge(ctx context.Context, p tier.Partition, epoch int32, run [
 	}
 	if err := m.Publisher.Commit(ctx, edit); err != nil {
 		if p.Offsets().LogStart > row.BaseOffset {
-			return nil // retention or DeleteRecords was faster, and the next pass plans without what is gone
+			return errPostponed // retention or DeleteRecords was faster
 		}
 		return err
 	}
@@ -265,6 +196,9 @@ func (m *Merger) join(ctx context.Context, p tier.Partition, run []metadata.Remo
 
 // fetchPart copies the bytes of a live segment to w, and checks that they are all there.
 func (m *Merger) fetchPart(ctx context.Context, row *metadata.RemoteSegment, w io.Writer) error {
+	if !row.IsCold() {
+		ctx = bucket.WithoutRetrieval(ctx)
+	}
 	body, err := segment.GetLog(ctx, m.Config.Bucket, row)
 	if err != nil {
 		return err

@@ -2,12 +2,13 @@ package rewrite
 
 import (
 	"math"
+	"slices"
 	"time"
 
 	"github.com/google/uuid"
 
-	"varve/internal/config"
 	"varve/metadata"
+	"varve/tiering/internal/manifest"
 	"varve/tiering/internal/tier"
 )
 
@@ -15,23 +16,23 @@ import (
 // them after a year. So runs of neighbours are merged into one segment each. Windows say which, and
 // keep three promises:
 //
-//   - A byte is written again once for each length of window at most: 1, 16, 256 and 4096 days. If
-//     a day has more than maxParts segments, it is written once more. It is never written again
-//     once its segment has a sixteenth of the size of a whole one.
+//   - A byte is written again once for each length of window at most: 1, 16, 256 and 4096 days. It
+//     is never merged again once its segment has over a quarter of the size of a whole one.
 //   - Retention deletes a record a sixteenth of retention.ms later at most than it would have, for
 //     a merged segment goes when its newest record is due.
 //   - What is merged has been live for a day. Nobody uploads it again or replaces it any more.
 const (
 	day    = 24 * time.Hour
 	shares = tier.MergeShares
+	levels = 4 // lengths of windows
 	// minParts is how many segments are worth a merged one. maxParts bounds how many one
 	// transaction replaces: elections wait for it.
-	minParts, maxParts = 4, 500
+	minParts, maxParts = tier.MinMergeInputs, 500
 	// settledFor is for how long a segment has been live when it is merged.
 	settledFor = day
 )
 
-// mergeRules are what planMerges goes by, for one partition.
+// mergeRules are what a mergeScan goes by, for one partition.
 type mergeRules struct {
 	now       time.Time     // Postgres'
 	logStart  int64         // consumers read from there on
@@ -39,72 +40,77 @@ type mergeRules struct {
 	largest   int64         // how many bytes a merged segment may have
 	// unfit are segments that must stay as they are, because they are damaged for example.
 	unfit func(uuid.UUID) bool
+	// lacksClass reports whether a segment may have waited for a merge to give it a cold class.
+	lacksClass func(*metadata.RemoteSegment) bool
 }
 
-// mergeRulesOf returns the rules for a topic's partition.
-func mergeRulesOf(c *config.Topic, now time.Time, logStart int64, unfit func(uuid.UUID) bool) mergeRules {
-	r := mergeRules{now: now, logStart: logStart, retention: -1, largest: c.SegmentBytes, unfit: unfit}
-	if !c.CleanupDelete {
-		return r
-	}
-	if c.RetentionMs >= 0 {
-		r.retention = config.Milliseconds(c.RetentionMs)
-	}
-	if c.RetentionBytes >= 0 { // whole segments go, and what is left must not vary much
-		r.largest = min(r.largest, c.RetentionBytes/shares)
-	}
-	return r
+// windowAt returns the length of the windows of a level.
+func windowAt(level int) time.Duration {
+	return [levels]time.Duration{day, shares * day, shares * shares * day, shares * shares * shares * day}[level]
 }
 
-// planMerges returns the runs of rows, the live segments of a partition, that are to be merged into
-// one segment each.
-func planMerges(rows []metadata.RemoteSegment, r mergeRules) (runs [][]metadata.RemoteSegment) {
-	window := day
-	for r.allows(window * shares) {
-		window *= shares
-	}
-	if !r.allows(window) {
-		return nil
-	}
-	return r.plan(rows, window, false)
-}
-
-// allows reports whether a window is short enough for the topic's retention. There is none of more
-// than 11 years.
+// allows reports whether a window is short enough for the topic's retention.
 func (r mergeRules) allows(window time.Duration) bool {
-	return window <= shares*shares*shares*day && (r.retention < 0 || window <= r.retention/shares)
+	return r.retention < 0 || window <= r.retention/shares
 }
 
-// plan returns the runs of rows that are to be merged, with windows of the given length. followed
+// plan returns the runs of rows that are to be merged, with the windows of a level. followed
 // says that the partition has more segments behind rows.
 //
 // plan divides rows into parts. The segments of a part are fit, have no gap between them, and have
 // their newest records in the same window. plan tries shorter windows, down to a day, for a part
 // that is not complete or has more than maxParts segments.
-func (r mergeRules) plan(rows []metadata.RemoteSegment, window time.Duration,
-	followed bool) (runs [][]metadata.RemoteSegment) {
+// It holds the cursor at the parts that a later scan has to see again.
+func (s *mergeScan) plan(rows []metadata.RemoteSegment, level int, followed bool) (runs [][]metadata.RemoteSegment) {
+	window := windowAt(level)
+	if level == 0 { // a longer window may have read days that are done
+		rows = rows[manifest.SegmentOf(rows, s.cursor.From[0]):]
+	}
 	for from, to := 0, 0; from < len(rows); from = to {
 		to = from + 1
-		if !r.fit(&rows[from]) {
+		if first := &rows[from]; !s.fit(first) {
+			if s.mayRewrite(first) && s.isYoung(*first) { // a producer's clock may be a little ahead
+				for shorter := range level + 1 {
+					s.hold(shorter, rows[from:to])
+				}
+			}
 			continue
 		}
-		for to < len(rows) && r.fit(&rows[to]) && rows[to].BaseOffset == rows[to-1].EndOffset &&
+		for to < len(rows) && s.fit(&rows[to]) && rows[to].BaseOffset == rows[to-1].EndOffset &&
 			windowOf(&rows[to], window) == windowOf(&rows[from], window) {
 			to++
 		}
 
 		part := rows[from:to]
 		more := followed || to < len(rows)
-		switch {
-		case r.due(part, window):
+		switch complete := s.complete(part, window, more); {
+		case s.due(part, window):
 			// Retention deletes the part soon, so it stays as it is.
-		case window > day && (len(part) > maxParts || !r.complete(part, window, more)):
-			runs = append(runs, r.plan(part, window/shares, more)...)
-		case r.complete(part, window, more):
-			runs = append(runs, r.pack(part)...)
+		case level > 0 && (len(part) > maxParts || !complete):
+			shorter := s.plan(part, level-1, more)
+			if runs = append(runs, shorter...); !complete || len(shorter) > 0 {
+				s.hold(level, part)
+			}
+		case complete:
+			runs = append(runs, s.pack(part)...)
+		case s.now.Sub(part[0].ChangedAt) > tier.MergeDelay: // the timestamps stand still, and the window stays open
+			young := slices.IndexFunc(part, s.isYoung)
+			runs = append(runs, s.pack(part[:young])...)
+			s.hold(level, part[young:])
+		default:
+			s.hold(level, part)
 		}
 	}
 	return runs
+}
+
+func (r mergeRules) isYoung(s metadata.RemoteSegment) bool {
+	return r.now.Sub(s.ChangedAt) < settledFor
+}
+
+// isLeftover reports whether a single segment, which no merge takes, is to be rewritten for its class.
+func (r mergeRules) isLeftover(one []metadata.RemoteSegment) bool {
+	return r.mayRewrite(&one[0]) && !r.isYoung(one[0]) && !r.due(one, day) && r.lacksClass(&one[0])
 }
 
 // windowOf returns the number of the window that has the newest record of a segment.
@@ -112,8 +118,12 @@ func windowOf(s *metadata.RemoteSegment, window time.Duration) int64 {
 	return s.MaxTimestamp / window.Milliseconds()
 }
 
-// fit reports whether a segment may become part of a merged one.
+// fit reports whether a segment may become part of a merged one. Its age has to be known.
 func (r mergeRules) fit(s *metadata.RemoteSegment) bool {
+	return s.MaxTimestamp >= 0 && s.MaxTimestamp <= r.now.UnixMilli() && r.mayRewrite(s)
+}
+
+func (r mergeRules) mayRewrite(s *metadata.RemoteSegment) bool {
 	switch {
 	case s.Reason == metadata.CopyOfCompacted: // it counts only together with the others of its copy
 		return false
@@ -122,8 +132,6 @@ func (r mergeRules) fit(s *metadata.RemoteSegment) bool {
 	case s.IsCold(): // reading it and deleting it early would cost more than a merge saves
 		return false
 	case s.BaseOffset < r.logStart: // some of its records are deleted, and must not stay for longer
-		return false
-	case s.MaxTimestamp < 0 || s.MaxTimestamp > r.now.UnixMilli(): // its age is not known
 		return false
 	}
 	return !r.unfit(s.ID)
@@ -152,7 +160,7 @@ func (r mergeRules) complete(part []metadata.RemoteSegment, window time.Duration
 }
 
 // isSmall reports whether a segment of so many bytes is worth merging.
-func (r mergeRules) isSmall(bytes int64) bool { return bytes <= r.largest/shares }
+func (r mergeRules) isSmall(bytes int64) bool { return bytes <= r.largest/minParts }
 
 // pack cuts the segments of a window into runs that make a segment each. Large ones stay as they
 // are.

@@ -1,6 +1,7 @@
 package rewrite
 
 import (
+	"math"
 	"math/rand/v2"
 	"slices"
 	"testing"
@@ -13,11 +14,13 @@ import (
 	"varve/tiering/internal/manifest"
 )
 
-// A quiet partition is the model of one in the bucket: it uploads, merges by planMerges, and
+// A quiet partition is the model of one in the bucket: it uploads, merges from its cursor on, and
 // counts.
 type quiet struct {
 	rules    mergeRules
 	rows     []metadata.RemoteSegment
+	cursor   mergeCursor
+	scanned  int           // rows
 	uploaded int64         // bytes
 	rewrites int64         // bytes written again
 	requests int           // of the store, because of merges
@@ -28,7 +31,14 @@ var firstOf2027 = time.Date(2027, 1, 1, 0, 0, 0, 0, time.UTC)
 
 func newQuiet(retention time.Duration) *quiet {
 	return &quiet{times: map[int64]int{}, rules: mergeRules{now: firstOf2027, retention: retention, largest: 1 << 30,
-		unfit: func(uuid.UUID) bool { return false }}}
+		unfit:      func(uuid.UUID) bool { return false },
+		lacksClass: func(*metadata.RemoteSegment) bool { return false }}}
+}
+
+// planMerges returns the runs of a first scan.
+func planMerges(rows []metadata.RemoteSegment, r mergeRules) [][]metadata.RemoteSegment {
+	runs, _ := newMergeScan(mergeCursor{}, r, math.MaxInt64).next(rows, false)
+	return runs
 }
 
 // upload adds a segment of so many bytes with the records of the last hour.
@@ -41,7 +51,14 @@ func (q *quiet) upload(bytes int64) {
 
 // merge does what the leader does.
 func (q *quiet) merge() {
-	for _, run := range planMerges(q.rows, q.rules) {
+	if !q.rules.allows(day) {
+		return
+	}
+	scan := newMergeScan(q.cursor, q.rules, math.MaxInt64)
+	rows := q.rows[manifest.SegmentOf(q.rows, scan.at):]
+	runs, scan := scan.next(rows, false)
+	q.cursor, q.scanned = scan.cursor, q.scanned+len(rows)
+	for _, run := range runs {
 		whole := run[0]
 		whole.ID = uuid.New()
 		whole.ChangedAt = q.rules.now
@@ -87,8 +104,9 @@ func TestAYearOfHourlySegments(t *testing.T) {
 		"small ones that are kept a year":  {365 * day, 1000, 90, 2},
 		"small ones that are kept a month": {30 * day, 1000, 31 + 49, 1},
 		"small ones that are kept a week":  {7 * day, 1000, 7*24 + 1, 0},
-		"10 MB each":                       {-1, 10 << 20, 365 + 49, 1},
-		"70 MB each":                       {-1, 70 << 20, hours, 0},
+		"10 MB each":                       {-1, 10 << 20, 365/4 + 16 + 49, 2},
+		"72 MB each, as in docs/cost.md":   {-1, 72e6, 2*365 + 49, 1},
+		"270 MB each":                      {-1, 270e6, hours, 0},
 	} {
 		t.Run(name, func(t *testing.T) {
 			q := newQuiet(c.retention)
@@ -181,7 +199,7 @@ func TestMergePlansAreSafe(t *testing.T) {
 		step := time.Duration(1+rng.IntN(48)) * time.Hour
 		for range 1 + rng.IntN(700) {
 			q.rules.now = q.rules.now.Add(time.Duration(rng.Int64N(int64(step))))
-			q.upload(rng.Int64N(100) * q.rules.largest / 500)
+			q.upload(rng.Int64N(100) * q.rules.largest / 300)
 			last := &q.rows[len(q.rows)-1]
 			switch rng.IntN(100) {
 			case 0:

@@ -35,8 +35,9 @@ type Repairer struct {
 	*tier.State
 	awaited manifest.MissingObjects // segments with withdrawn bundles, which each pass looks for
 
-	digestsChecked map[metadata.TopicPartition]int32 // in which leader epoch; DigestPass's own
-	patchFailures  sync.Map                          // from patchKey to time.Time
+	digestsChecked map[metadata.TopicPartition]int32       // in which leader epoch; DigestPass's own
+	patchFailures  sync.Map                                // from patchKey to time.Time
+	sourceChecks   map[metadata.TopicPartition]sourceCheck // of a clone; RemotePass's own
 }
 
 // RemotePass uploads those segments again that are damaged and whose partitions are led here, one
@@ -50,6 +51,7 @@ func (r *Repairer) RemotePass(ctx context.Context) error {
 	}
 
 	round := r.RemoteRepairs.Round()
+	unfollowed := r.followSource(ctx, round)
 	err := manifest.EachDamaged(ctx, r.Config.Ledger, func(row *metadata.RemoteSegment) {
 		p, err := r.Config.Partitions.Partition(row.TopicPartition)
 		if err == nil && p.Leading() && p.Config().InBucket() && !p.Config().RemoteCopyDisabled &&
@@ -59,7 +61,7 @@ func (r *Repairer) RemotePass(ctx context.Context) error {
 		}
 	})
 	r.RemoteRepairs.RetainOnly(r.Leads)
-	return errors.Join(err, round.Wait(ctx))
+	return errors.Join(err, unfollowed, round.Wait(ctx))
 }
 
 // repairLed is heal for a partition that is led here. It logs and counts a failure.
@@ -81,6 +83,11 @@ var errNowhere = errors.New("no replica has these records on its disk")
 // RepairRemote uploads a live segment of p again if it is damaged, as the leader in epoch epoch. If that is
 // not possible, Postgres is told why.
 func (r *Repairer) RepairRemote(ctx context.Context, p tier.Repairable, epoch int32, id uuid.UUID) error {
+	return r.reupload(ctx, p, epoch, id, false)
+}
+
+// reupload is RepairRemote. With always, it replaces a sound segment too.
+func (r *Repairer) reupload(ctx context.Context, p tier.Repairable, epoch int32, id uuid.UUID, always bool) error {
 	ctx, cancel := r.UploadTime(ctx)
 	defer cancel()
 
@@ -99,7 +106,7 @@ func (r *Repairer) RepairRemote(ctx context.Context, p tier.Repairable, epoch in
 	if err != nil {
 		return err
 	}
-	if left.Problem == nil {
+	if left.Problem == nil && !always {
 		return r.Config.Ledger.SettleDamage(ctx, id, "")
 	}
 
@@ -144,7 +151,7 @@ func (r *Repairer) RepairRemote(ctx context.Context, p tier.Repairable, epoch in
 	if err != nil {
 		return err
 	}
-	if err := r.replaceSegment(ctx, p, epoch, row, left.Bundle, copied); err != nil {
+	if err := r.replaceSegment(ctx, p, epoch, row, left.Bundle, copied); err != nil || left.Problem == nil {
 		return err
 	}
 	r.Metrics.Repaired.Inc()
@@ -209,6 +216,11 @@ func (r *Repairer) copySegment(ctx context.Context, p tier.Repairable, row *meta
 		var damage *commitlog.CorruptionError
 		if !segment.SaysDamaged(err) && !errors.As(err, &damage) {
 			unsure = errors.Join(unsure, fmt.Errorf("reading what is %s: %w", c.source, err))
+		}
+	}
+	if r.Bucket.Source() != nil {
+		if err := r.copyMerged(ctx, c, row); !segment.SaysDamaged(err) {
+			return c, err
 		}
 	}
 	if unsure != nil {

@@ -34,7 +34,8 @@ type Config struct {
 	// may take three quarters of that, and so may a repair.
 	IntentGrace time.Duration
 	// MergeRate (varve.tier.merge.max.bytes.per.second) is how many bytes per second are read from
-	// the bucket, and as many written, to merge small segments. 0: none are merged. nil: 16 MiB.
+	// the bucket and written there, together, to merge small segments. 0: none are merged. -1: 16 MiB
+	// plus six times the rate of uploads. nil: 16 MiB.
 	MergeRate func() int64
 	// CopyRate (remote.log.manager.copy.max.bytes.per.second) limits the average rate of uploads.
 	// nil: no limit.

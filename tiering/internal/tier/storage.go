@@ -11,20 +11,20 @@ import (
 )
 
 const (
-	// MergeShares is how many windows of merging retention.ms has at least, how many of them make a
-	// longer one, and how many small segments make a whole one. The shortest window is a day.
+	// MergeShares is how many windows of merging retention.ms has at least, and how many of them make a
+	// longer one. The shortest window is a day.
 	MergeShares = 16
-	// minClassBytes is the size below which S3 bills a cold object as if it were larger, or does not tier it.
-	minClassBytes = 128 << 10
-	// minUnmergedBytes is the size from which an object gains more from its class than from a merge,
-	// which may never come. It cannot have both, because a merge would read it again.
+	// MinClassBytes is the size below which S3 bills a cold object as if it were larger, or does not tier it.
+	MinClassBytes = 128 << 10
+	// minUnmergedBytes is the size from which an object gains more from its class than from a merge
+	// in a longer window, which may never come. It cannot have both, because a merge would read it again.
 	minUnmergedBytes = 4 << 20
 )
 
 // ClassOf returns the storage class for the new .log object of row, in a topic with the settings c. It
 // is empty if the object would not gain from the topic's. merging is whether brokers merge segments.
 func ClassOf(c *config.Topic, row *metadata.RemoteSegment, merging bool, now time.Time) string {
-	minBytes := int64(minClassBytes)
+	minBytes := int64(MinClassBytes)
 	if merging && c.KeepsDays(MergeShares, 0) && row.LogBytes <= c.SegmentBytes/MergeShares {
 		minBytes = minUnmergedBytes
 	}
@@ -63,7 +63,10 @@ func (s *State) storageOf(tp metadata.TopicPartition) (storage manifest.Storage)
 	}
 	storage.KeyFilter = s.BuildsKeyFilters(c)
 	storage.Class = func(row *metadata.RemoteSegment) string {
-		return ClassOf(c, row, s.Config.MergeRate() > 0, s.Now())
+		return ClassOf(c, row, s.Config.MergeRate() != 0, s.Now())
+	}
+	storage.AwaitsMerge = func(b *segment.Built) bool {
+		return b.Lineage != nil && awaitsMerge(c, &b.Segment, b.Lineage.Cause, s.MaxMergedBytes(p), s.Now())
 	}
 	storage.Degraded = func(task string, cause error) {
 		s.Metrics.Degraded.WithLabelValues(task).Inc()
