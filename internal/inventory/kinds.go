@@ -119,7 +119,8 @@ var Kinds = []Kind{{
 }, {
 	Name: Regenerated,
 	Tables: []string{"schema_migrations", "schema_applied", "broker_load", "iceberg_secret", "segment_page",
-		"segment_total", "iceberg_deletion", "merge_cursor"},
+		"segment_total", "iceberg_deletion", "iceberg_audit", "iceberg_bound", "iceberg_count",
+		"iceberg_group", "merge_cursor"},
 	Roles: Roles{Erase: noRecords, Verify: noObjects, Collect: noObjects,
 		Backup:  none("a restore needs none of it, and the secret would let readers of the bucket log in"),
 		Restore: none("migrations and brokers write it again")},

@@ -44,6 +44,14 @@ type ErasureRound struct {
 	Deleting bool // a report has left objects to delete
 }
 
+// An ErasureCheckpoint says that an erasure is done with the data files that commits up to Sequence have added to a
+// table, unless they are set aside.
+type ErasureCheckpoint struct {
+	History  uuid.UUID `json:"history"` // of Postgres; in another, replaced files may be back
+	Table    uuid.UUID `json:"table"`
+	Sequence int64     `json:"sequence"`
+}
+
 // An ErasureStore keeps the progress of erasures in tables. Every write may be repeated.
 type ErasureStore interface {
 	// Round returns the state of an erasure's current round.
@@ -51,6 +59,10 @@ type ErasureStore interface {
 	// Offsets returns where an erasure takes rows of the files that were staged before the call. all is false if a
 	// leader has yet to set its end.
 	Offsets(ctx context.Context, id uuid.UUID) (below []Range, all bool, err error)
+	// Checkpoint returns the last one saved in the current history. Without one, only History is set.
+	Checkpoint(ctx context.Context, id uuid.UUID) (ErasureCheckpoint, error)
+	// SaveCheckpoint replaces the checkpoint. It is not fenced: that of a former leader is true as well.
+	SaveCheckpoint(ctx context.Context, id uuid.UUID, c ErasureCheckpoint) error
 	// ReplaceSetAside dooms a set-aside file. The intent next, unless its Key is empty, takes its place.
 	ReplaceSetAside(ctx context.Context, key string, next File) error
 	// Report has the erasure wait for the deletion of the topic's doomed objects, and for the outcome of its intents.

@@ -46,7 +46,6 @@ type Object struct {
 	File
 	Table    uuid.UUID
 	State    State
-	Sequence int64     // of the commit that added it; 0: none did
 	DeleteAt time.Time // zero if it is staged, live or retired
 }
 
@@ -57,6 +56,8 @@ type Filter struct {
 	DataOnly bool
 	MaxBytes int64
 	Overlaps []Range // data files with an offset in one of these
+	After    string  // only greater keys
+	NoRanges bool    // the caller needs no Ranges, which are most of a row
 }
 
 // A Position is the state of a partition's log that conversions relied on.
@@ -155,9 +156,15 @@ type Store interface {
 	Discard(ctx context.Context, t Table, d Discard) error
 	// Trim releases the claims without a file that lie below both the log start and the partition's first file.
 	Trim(ctx context.Context, t Table) error
+	// IndexFiles adds the files of new commits to the index of offsets. That speeds up Trim and [Filter.Overlaps], and
+	// changes no result. It writes nothing if there are none, and keeps its progress after an error.
+	IndexFiles(ctx context.Context, t Table) error
 
 	// Objects yields objects in the byte order of their keys. It reads them in pages, not at one moment, and holds
 	// no connection while the caller works. An error is the last thing yielded.
+	//
+	// The staged and live data files of one table are found by index if MaxBytes or Overlaps is set. They then come
+	// roughly in the order of their commits.
 	Objects(ctx context.Context, f Filter) iter.Seq2[Object, error]
 	// Adopt dooms, after grace, those objects of a listing (Key and Bytes) that have no row. It ignores keys that
 	// [ParseKey] refuses.
@@ -168,15 +175,19 @@ type Store interface {
 	Due(ctx context.Context, standbyLag time.Duration, limit int) ([]string, error)
 	// Forget removes the rows of objects that were due, and are deleted.
 	Forget(ctx context.Context, keys []string) error
+	// AuditCursor returns the key that was last saved for a job, or the empty one.
+	AuditCursor(ctx context.Context, job string) (string, error)
+	// SaveAuditCursor stores the key after which a job resumes.
+	SaveAuditCursor(ctx context.Context, job, key string) error
 
 	// Report stores what leaders know of their partitions. It ignores the Fence, and reports of earlier epochs.
 	Report(ctx context.Context, t Table, reports []Report) error
 	// ReportError stores the last error of a job, such as "commit". An empty message clears it. It ignores the Fence.
 	// Messages must not quote keys or payloads.
 	ReportError(ctx context.Context, t Table, job, message string) error
-	// Status returns the state of a topic's table, or ErrNotFound. It reads the row of every object.
+	// Status returns the state of a topic's table, or ErrNotFound.
 	Status(ctx context.Context, topic metadata.TopicID) (Status, error)
-	// Lag is Status with only Table and the fields from Known to Gaps. Its work does not grow with the files.
+	// Lag is Status with only Table and the fields from Known to Gaps.
 	Lag(ctx context.Context, topic metadata.TopicID) (Status, error)
 	// StoredBytes returns the size of the objects of all tables, dropped ones too.
 	StoredBytes(ctx context.Context) (int64, error)

@@ -79,4 +79,5 @@ type File struct {
 	Bytes            int64
 	Rows, BadRows    int64
 	MinTime, MaxTime time.Time // of the records
+	Sequence         int64     // of the commit that added it; 0: none did. Writes ignore it
 }

@@ -61,7 +61,7 @@ func (o Options) reconcileTable(ctx context.Context, store *postgres.Store, t ta
 
 	empty := true
 	var dropped []string // with all metadata, whose bounds have values
-	for object, err := range store.Tables().Objects(ctx, table.Filter{Prefix: t.Prefix()}) {
+	for object, err := range store.Tables().Objects(ctx, table.Filter{Prefix: t.Prefix(), NoRanges: true}) {
 		if err != nil {
 			return err
 		}

@@ -18,7 +18,7 @@ import (
 
 // neededBelow selects the objects of tables that must exist.
 func neededBelow(prefix string) table.Filter {
-	return table.Filter{Prefix: prefix, States: []table.State{table.Staged, table.Live, table.Retired}}
+	return table.Filter{Prefix: prefix, States: []table.State{table.Staged, table.Live, table.Retired}, NoRanges: true}
 }
 
 // eachTable calls f for the tables of topics, until it fails.

@@ -17,8 +17,9 @@ import (
 const (
 	// ofTopic is true if object o belongs to the topic of erasure e. It goes by the key, which has an index.
 	ofTopic = `o.key > 'tables/' || e.topic_id || '/' AND o.key < 'tables/' || e.topic_id || '0'`
-	// tablesDue is true if the round of erasure e waits for a report on tables.
-	tablesDue = `(table_round < round AND EXISTS (SELECT FROM iceberg_object AS o WHERE ` + ofTopic + `))`
+	// tablesDue is true if the round of erasure e waits for a report on tables. EXISTS would invite a sequential scan.
+	tablesDue = `(table_round < round
+		AND (SELECT min(key) FROM iceberg_object AS o WHERE ` + ofTopic + `) IS NOT NULL)`
 	// tableAwaited selects the objects for which erasure $1 waits. An intent that is committed drops out.
 	tableAwaited = `state IN (0, 4) AND key IN (SELECT unnest(table_objects) FROM erasure WHERE erasure_id = $1)`
 
@@ -64,6 +65,23 @@ func (s tableStore) Offsets(ctx context.Context, id uuid.UUID) (below []table.Ra
 		return err
 	})
 	return table.Normalize(below), !slices.ContainsFunc(below, func(r table.Range) bool { return r.End < 0 }), err
+}
+
+func (s tableStore) Checkpoint(ctx context.Context, id uuid.UUID) (c table.ErasureCheckpoint, err error) {
+	err = s.db.Query(ctx, tablesOp, func(ctx context.Context, q db.Querier) error {
+		return q.QueryRow(ctx, `SELECT coalesce((SELECT table_checkpoint FROM erasure
+				WHERE erasure_id = $1 AND table_checkpoint ->> 'history' = h.history_id::text),
+			jsonb_build_object('history', history_id)) FROM history AS h`, id).Scan(&c)
+	})
+	return c, err
+}
+
+func (s tableStore) SaveCheckpoint(ctx context.Context, id uuid.UUID, c table.ErasureCheckpoint) error {
+	return s.db.Update(ctx, tablesOp, func(ctx context.Context, tx pgx.Tx) error {
+		_, err := tx.Exec(ctx, `UPDATE erasure SET table_checkpoint = $2
+			WHERE erasure_id = $1 AND done_at IS NULL AND settled_history()`, id, c)
+		return err
+	})
 }
 
 func (s tableStore) ReplaceSetAside(ctx context.Context, key string, next table.File) error {

@@ -3,6 +3,7 @@ package tables
 import (
 	"context"
 	"errors"
+	"math"
 	"slices"
 
 	"github.com/google/uuid"
@@ -120,7 +121,8 @@ func (s *Store) Stage(ctx context.Context, t table.Table, c table.Conversion) er
 	})
 }
 
-// maxExtendedBytes keeps extendFiles to the few files that wait for a merge.
+// maxExtendedBytes keeps extendFiles to the few files that wait for a merge. The ranges of larger ones never change,
+// so only these are in groups. The index iceberg_object_added has the same number.
 const maxExtendedBytes = 8 << 20
 
 // extendFiles adds ranges without rows to the small files that end where they begin. Each would else split the ranges
@@ -194,28 +196,50 @@ func byPartition(positions []table.Position) map[int32]*table.Position {
 
 // Trim implements table.Store.
 func (s *Store) Trim(ctx context.Context, t table.Table) error {
-	var below []table.Range
-	find := func(ctx context.Context, q db.Querier) (err error) {
-		// The files are only read if a claim begins below the log start.
-		below, err = db.CollectByPos[table.Range](ctx, q, `WITH early AS (
-				SELECT partition AS p, start_offset AS claim, log_start_offset AS keep
-				FROM iceberg_claim JOIN partition USING (partition)
-				WHERE table_id = $1 AND topic_id = $2 AND start_offset < log_start_offset)
-			SELECT p, min(claim), min(keep) FROM (TABLE early UNION ALL
-				SELECT unnest(partitions), NULL, unnest(starts) FROM iceberg_object
-				WHERE table_id = $1 AND state IN (1, 2) AND EXISTS (TABLE early)) AS bounds
-			GROUP BY p HAVING min(claim) < min(keep)`, t.ID, t.Topic)
+	r := s.reader(ctx)
+	removed, err := collect[table.Range](r, `SELECT partition, 0::bigint, log_start_offset FROM partition
+		WHERE topic_id = $1 AND log_start_offset > 0`, t.Topic)
+	if err == nil {
+		err = s.shrinkIn(ctx, t, removed)
+	}
+	if err != nil {
 		return err
 	}
 	// A lock is a write, which an idle table must not make.
-	if err := s.conn().QueryWithin(ctx, readOp, db.OperationTimeout, find); err != nil || len(below) == 0 {
+	if below, err := r.trimmable(t); err != nil || len(below) == 0 {
 		return err
 	}
 	return s.update(ctx, "trim a table", t, func(l *locked) error {
-		if err := find(ctx, l); err != nil {
+		below, err := readerOf(ctx, l).trimmable(t)
+		if err != nil {
 			return err
 		}
 		l.revise(``)
 		return l.release(ctx, below)
 	})
+}
+
+// trimmable returns the offsets from each partition's first claim to its log start or first file.
+func (r reader) trimmable(t table.Table) ([]table.Range, error) {
+	below, err := collect[table.Range](r, `SELECT c.partition, min(start_offset), least(log_start_offset,
+			(SELECT min(start_offset) FROM iceberg_bound AS b WHERE table_id = $1 AND b.partition = c.partition))
+		FROM iceberg_claim AS c JOIN partition USING (partition)
+		WHERE table_id = $1 AND topic_id = $2 AND start_offset < log_start_offset
+		GROUP BY c.partition, log_start_offset`, t.ID, t.Topic)
+	if below = table.Normalize(below); err != nil || len(below) == 0 {
+		return nil, err
+	}
+	keys, err := r.ungrouped(t.ID)
+	if err != nil {
+		return nil, err
+	}
+	for o, err := range r.among(keys, table.Filter{States: claiming, Overlaps: below}) {
+		for i := range o.Ranges {
+			o.Ranges[i].End = math.MaxInt64
+		}
+		if below = table.Subtract(below, o.Ranges); err != nil || len(below) == 0 {
+			return nil, err
+		}
+	}
+	return below, nil
 }

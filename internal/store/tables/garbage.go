@@ -67,3 +67,17 @@ func (s *Store) Forget(ctx context.Context, keys []string) error {
 	return s.exec(ctx, "forget deleted objects of tables",
 		`DELETE FROM iceberg_object WHERE key = ANY ($1) AND state >= 4`, keys)
 }
+
+// AuditCursor implements table.Store.
+func (s *Store) AuditCursor(ctx context.Context, job string) (key string, err error) {
+	err = s.conn().Query(ctx, readOp, func(ctx context.Context, q db.Querier) error {
+		return q.QueryRow(ctx, `SELECT coalesce(max(last_key), '') FROM iceberg_audit WHERE job = $1`, job).Scan(&key)
+	})
+	return key, err
+}
+
+// SaveAuditCursor implements table.Store.
+func (s *Store) SaveAuditCursor(ctx context.Context, job, key string) error {
+	return s.exec(ctx, "save the progress of an audit of tables",
+		`INSERT INTO iceberg_audit VALUES ($1, $2) ON CONFLICT (job) DO UPDATE SET last_key = $2`, job, key)
+}

@@ -128,6 +128,7 @@ func (r *rig) live(ranges ...table.Range) table.File {
 	r.t.Helper()
 	f := r.stage(ranges...)
 	r.commit(table.Edit{Add: []table.File{{Key: f.Key}}, Grace: time.Hour})
+	f.Sequence = r.table().Sequence
 	return f
 }
 

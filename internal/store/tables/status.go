@@ -2,6 +2,7 @@ package tables
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"strings"
 
@@ -40,15 +41,14 @@ func (s *Store) Status(ctx context.Context, topic metadata.TopicID) (st table.St
 		if st, err = s.lag(ctx, tx, topic); err != nil {
 			return err
 		}
-		err = tx.QueryRow(ctx, `SELECT count(*) FILTER (WHERE live), coalesce(sum(row_count) FILTER (WHERE live), 0),
-				coalesce(sum(bad_rows) FILTER (WHERE live), 0), coalesce(sum(bytes) FILTER (WHERE live), 0),
-				coalesce(sum(bytes), 0)
-			FROM (SELECT *, state = 2 AND partitions IS NOT NULL AS live FROM iceberg_object WHERE table_id = $1) AS o`,
-			st.ID).Scan(&st.Files, &st.Rows, &st.BadRows, &st.Bytes, &st.StoredBytes)
-		if err != nil {
+		err = tx.QueryRow(ctx, `SELECT files, row_count, bad_rows, bytes, stored_bytes FROM iceberg_count
+			WHERE table_id = $1`, st.ID).Scan(&st.Files, &st.Rows, &st.BadRows, &st.Bytes, &st.StoredBytes)
+		if err != nil && !errors.Is(err, pgx.ErrNoRows) { // a table without objects has no row
 			return err
 		}
-		if st.SetAside, err = readObjects(ctx, tx, `table_id = $1 AND state = 5 ORDER BY key`, st.ID); err != nil {
+		st.SetAside, err = readerOf(ctx, tx).read(false,
+			`iceberg_object WHERE table_id = $1 AND state = 5 ORDER BY key`, st.ID)
+		if err != nil {
 			return err
 		}
 		st.Errors, err = db.CollectByPos[table.JobError](ctx, tx, `SELECT key, value ->> 'message',
@@ -62,7 +62,7 @@ func (s *Store) Status(ctx context.Context, topic metadata.TopicID) (st table.St
 // StoredBytes implements table.Store.
 func (s *Store) StoredBytes(ctx context.Context) (bytes int64, err error) {
 	err = s.conn().Query(ctx, readOp, func(ctx context.Context, q db.Querier) error {
-		return q.QueryRow(ctx, `SELECT coalesce(sum(bytes), 0) FROM iceberg_object`).Scan(&bytes)
+		return q.QueryRow(ctx, `SELECT coalesce(sum(stored_bytes), 0) FROM iceberg_count`).Scan(&bytes)
 	})
 	return bytes, err
 }

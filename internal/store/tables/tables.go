@@ -147,6 +147,8 @@ func (s *Store) Rebuild(ctx context.Context, t table.Table, infer bool, grace ti
 		schema, sum := encodeSchema(base)
 
 		l.doom(grace, `state IN (1, 2, 3)`)
+		l.queue(`DELETE FROM iceberg_bound WHERE table_id = $1`)
+		l.queue(`DELETE FROM iceberg_group WHERE table_id = $1`)
 		l.queue(`DELETE FROM iceberg_claim WHERE table_id = $1`)
 		l.queue(`DELETE FROM iceberg_partition WHERE table_id = $1`)
 		l.revise(`, fence = gen_random_uuid(), stale = true, errors = '{}',

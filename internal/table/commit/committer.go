@@ -69,6 +69,8 @@ type Committer struct {
 	seed  maphash.Seed
 	index *lru.Cache[string, []uint64] // by a manifest's path, the hashes of its files' keys
 
+	auditBudget budget // of one run
+
 	running   *jobs.Partitions[metadata.TopicID]
 	turns     sync.Map                       // metadata.TopicID to a channel that its commit closes
 	schedules sync.Map                       // metadata.TopicID to schedule, of this broker's tables
@@ -82,6 +84,7 @@ func New(cfg Config) *Committer {
 		cfg.Now = time.Now
 	}
 	c := &Committer{cfg: cfg, seed: maphash.MakeSeed(), index: lru.NewCache[string, []uint64](indexBytes)}
+	c.auditBudget = budget{objects: 50 * batchKeys, requests: 2000}
 	c.gc = gc.Collector{Bucket: bucket.Of(cfg.Bucket), CheckOwner: cfg.CheckOwner, Now: cfg.Clock}
 	c.running = jobs.NewPartitions(time.Second, c.topicName)
 	return c
@@ -293,6 +296,7 @@ func (c *Committer) plan(ctx context.Context, change Change, e Edit) (v Version,
 	removed := map[uint64]bool{}
 	for _, f := range e.Remove {
 		change.Remove = append(change.Remove, f.Key)
+		change.RemovedFrom = append(change.RemovedFrom, f.Sequence)
 		removed[maphash.String(c.seed, f.Key)] = true
 	}
 	change.Unaffected = func(m iceberg.Manifest) bool {

@@ -1,7 +1,9 @@
 package commit
 
 import (
+	"cmp"
 	"fmt"
+	"math"
 	"slices"
 
 	"varve/internal/table"
@@ -66,7 +68,7 @@ func (w *manifestWriter) removeFiles() (kept []iceberg.Manifest, err error) {
 	for _, key := range w.Remove {
 		remove[w.Location.Path(key)] = true
 	}
-	for _, m := range w.Manifests {
+	for _, m := range w.searchOrder() {
 		var entries []iceberg.Entry
 		if len(remove) > 0 && (w.Unaffected == nil || !w.Unaffected(m)) {
 			if entries, err = w.Entries(m); err != nil {
@@ -86,6 +88,27 @@ func (w *manifestWriter) removeFiles() (kept []iceberg.Manifest, err error) {
 		return nil, fmt.Errorf("%w: %d files to remove are not in it", table.ErrConflict, len(remove))
 	}
 	return kept, nil
+}
+
+// searchOrder returns the manifests, first those that most likely have files to remove: whose sequence numbers span
+// that of such a file, and begin closest to it.
+func (w *manifestWriter) searchOrder() []iceberg.Manifest {
+	oldest := int64(math.MaxInt64) // metadata that was written anew gave its number to all earlier files
+	for _, m := range w.Manifests {
+		oldest = min(oldest, m.MinSequenceNumber)
+	}
+	distances := make(map[string]int64, len(w.Manifests))
+	for _, m := range w.Manifests {
+		distance := int64(math.MaxInt64)
+		for _, added := range w.RemovedFrom {
+			if n := max(added, oldest); added > 0 && m.MinSequenceNumber <= n && n <= m.SequenceNumber {
+				distance = min(distance, n-m.MinSequenceNumber)
+			}
+		}
+		distances[m.Path] = distance
+	}
+	return slices.SortedStableFunc(slices.Values(w.Manifests),
+		func(a, b iceberg.Manifest) int { return cmp.Compare(distances[a.Path], distances[b.Path]) })
 }
 
 // rewrite retires a manifest and takes over its files. It deletes from remove the paths that it finds.

@@ -35,6 +35,8 @@ type Change struct {
 	Entries func(iceberg.Manifest) ([]iceberg.Entry, error)
 	// Unaffected reports whether a manifest is known to have none of Remove. It may be nil.
 	Unaffected func(iceberg.Manifest) bool
+	// RemovedFrom has the sequence numbers of the commits that added Remove. It only decides where to look first.
+	RemovedFrom []int64
 
 	Add        iter.Seq2[iceberg.DataFile, error] // nil: none
 	Remove     []string                           // keys of data files

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"sync"
 
 	"golang.org/x/sync/errgroup"
@@ -61,21 +62,6 @@ func (c *Committer) repairAfter(ctx context.Context, t *table.Table, err error) 
 	return err
 }
 
-// checkAll checks one table after the other, beside their commits.
-func (c *Committer) checkAll(ctx context.Context) error {
-	tables, failed := c.cfg.Store.List(ctx)
-	for _, listed := range tables {
-		t, err := c.cfg.Store.Get(ctx, listed.Topic)
-		if err == nil && t.Readable() { // else its committer checks it
-			err = c.repairAfter(ctx, &t, c.check(ctx, &t))
-		}
-		if err != nil && !table.IsRefusal(err) {
-			failed = cmp.Or(failed, fmt.Errorf("%s: %w", c.topicName(listed.Topic), err))
-		}
-	}
-	return failed
-}
-
 // isLost reports whether an object is missing or has another size.
 func (c *Committer) isLost(ctx context.Context, f table.File) (bool, error) {
 	info, err := c.cfg.Bucket.Stat(ctx, f.Key)
@@ -87,51 +73,68 @@ func (c *Committer) isLost(ctx context.Context, f table.File) (bool, error) {
 
 // check makes t agree with the bucket, and updates *t. If it is Stale then, its metadata must be written anew.
 func (c *Committer) check(ctx context.Context, t *table.Table) error {
-	lost, err := c.findLost(ctx, t)
-	if err != nil {
-		return err
-	}
-	if len(lost) > 0 {
-		// The next attempt checks again, under the new Fence.
-		if err := c.Discard(ctx, t, lost...); err != nil {
-			return err
+	_, err := c.checkAfter(ctx, t, "", &budget{math.MaxInt, math.MaxInt})
+	if err == nil && t.Unchecked {
+		if err = c.cfg.Store.MarkChecked(ctx, *t); err == nil {
+			*t, err = c.cfg.Store.Get(ctx, t.Topic)
 		}
-		return table.ErrFenced
-	}
-	if t.MetadataKey != "" && !t.Stale {
-		if _, err := c.readMetadata(ctx, t); err != nil {
-			return err
-		}
-		if _, err := ReadFiles(ctx, c.cfg.Bucket, t.MetadataKey, 0); err != nil { // for the checksums
-			return err
-		}
-	}
-	if t.Unchecked {
-		if err := c.cfg.Store.MarkChecked(ctx, *t); err != nil {
-			return err
-		}
-		*t, err = c.cfg.Store.Get(ctx, t.Topic)
 	}
 	return err
 }
 
-// findLost compares t's rows with a listing. It returns the objects that are lost, and dooms those without a row.
-func (c *Committer) findLost(ctx context.Context, t *table.Table) (lost []table.File, _ error) {
+// checkAfter checks t's objects after a key, as far as b allows. last is the last of them, or empty if none is left.
+func (c *Committer) checkAfter(ctx context.Context, t *table.Table, after string, b *budget) (last string, _ error) {
 	// The rows come first: each of these objects was stored before the listing began.
-	unlisted := map[string]int64{}
-	for o, err := range c.cfg.Store.Objects(ctx, table.Filter{Prefix: t.Prefix(), States: needed}) {
+	sizes, manifests := map[string]int64{}, []string{}
+	b.requests -= 2 // the metadata file, and the first page of the listing
+	filter := table.Filter{Prefix: t.Prefix(), After: after, States: needed, NoRanges: true}
+	for o, err := range c.cfg.Store.Objects(ctx, filter) {
 		if err != nil {
-			return nil, err
+			return "", err
 		}
-		unlisted[o.Key] = o.Bytes
+		if sizes[o.Key] = o.Bytes; len(sizes)%batchKeys == 0 {
+			b.requests--
+		}
+		if o.State == table.Live && table.IsMetadata(o.Key) && o.Key != t.MetadataKey {
+			manifests = append(manifests, o.Key)
+			b.requests--
+		}
+		if b.objects--; b.isSpent() {
+			last = o.Key
+			break
+		}
 	}
+
+	lost, err := c.findLost(ctx, t, after, last, sizes)
+	if err == nil && len(lost) > 0 {
+		// The next attempt checks again, under the new Fence.
+		err = cmp.Or(c.Discard(ctx, t, lost...), table.ErrFenced)
+	}
+	if err != nil || t.MetadataKey == "" || t.Stale {
+		return last, err
+	}
+	if _, err := c.readMetadata(ctx, t); err != nil {
+		return last, err
+	}
+	for _, key := range manifests { // for the checksums
+		if _, err := read(ctx, c.cfg.Bucket, key, func([]byte) (bool, error) { return true, nil }); err != nil {
+			return last, err
+		}
+	}
+	return last, nil
+}
+
+// findLost compares a listing of the keys in (after, last] with the sizes in their rows, and modifies that map. It
+// returns the objects that are lost, and dooms those without a row.
+func (c *Committer) findLost(ctx context.Context, t *table.Table, after, last string,
+	unlisted map[string]int64) (lost []table.File, _ error) {
 	// Queries may be reading a snapshot that Postgres has lost.
-	err := c.adopt(ctx, t.Prefix(), c.queryGrace(t.Topic), func(o tiering.ObjectInfo) bool {
+	err := c.adopt(ctx, t.Prefix(), after, c.queryGrace(t.Topic), func(o tiering.ObjectInfo) (known, more bool) {
 		size, known := unlisted[o.Key]
 		if size == o.Size {
 			delete(unlisted, o.Key)
 		}
-		return known
+		return known, last == "" || o.Key < last
 	})
 	if err != nil {
 		return nil, err

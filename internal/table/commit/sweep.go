@@ -78,14 +78,10 @@ func tableOf(key string) uuid.UUID {
 	return id
 }
 
-// adoptOrphans dooms the objects that Postgres has forgotten, whole tables among them.
-func (c *Committer) adoptOrphans(ctx context.Context) error {
-	return c.adopt(ctx, table.Prefix, c.cfg.Grace, func(tiering.ObjectInfo) bool { return false })
-}
-
-// adopt lists a prefix, and dooms the objects without a row. It does not ask Postgres about known ones.
-func (c *Committer) adopt(ctx context.Context, prefix string, grace time.Duration,
-	known func(tiering.ObjectInfo) bool) error {
+// adopt lists a prefix after a key while visit asks for more, and dooms the objects without a row. It does not ask
+// Postgres about known ones.
+func (c *Committer) adopt(ctx context.Context, prefix, after string, grace time.Duration,
+	visit func(tiering.ObjectInfo) (known, more bool)) error {
 	var batch []table.File
 	var failed error
 	flush := func() {
@@ -97,14 +93,15 @@ func (c *Committer) adopt(ctx context.Context, prefix string, grace time.Duratio
 		}
 		batch = nil
 	}
-	err := c.cfg.Bucket.List(ctx, prefix, "", func(o tiering.ObjectInfo) bool {
-		if !known(o) {
+	err := c.cfg.Bucket.List(ctx, prefix, after, func(o tiering.ObjectInfo) bool {
+		known, more := visit(o)
+		if !known {
 			batch = append(batch, table.File{Key: o.Key, Bytes: o.Size})
 		}
 		if len(batch) == batchKeys {
 			flush()
 		}
-		return failed == nil
+		return more && failed == nil
 	})
 	flush()
 	return cmp.Or(failed, err)

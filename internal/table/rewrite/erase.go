@@ -9,6 +9,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/google/uuid"
+
 	"varve/internal/table"
 	"varve/internal/table/commit"
 	"varve/internal/table/datafile"
@@ -23,6 +25,7 @@ type erasure struct {
 	table.ErasureRequest
 	reported int               // the round of the last pass
 	settled  map[readFile]bool // they lack the keys, or were noted and are on their way out
+	history  uuid.UUID         // of Postgres, for which settled holds
 	rebuilt  bool              // by eraseNames
 }
 
@@ -51,7 +54,7 @@ func (e *erasure) Adopt(ctx context.Context) error {
 	}
 
 	known := map[string]bool{}
-	for o, err := range e.cfg.Store.Objects(ctx, table.Filter{Prefix: table.TopicPrefix(e.Topic)}) {
+	for o, err := range e.cfg.Store.Objects(ctx, table.Filter{Prefix: table.TopicPrefix(e.Topic), NoRanges: true}) {
 		if err != nil {
 			return err
 		}
@@ -106,20 +109,17 @@ func (e *erasure) pass(ctx context.Context, round table.ErasureRound) error {
 // eraseFiles reads the data files that are new to it. Retired and doomed ones count, too: a merge may have copied
 // their rows, and a finding brings another round.
 func (e *erasure) eraseFiles(ctx context.Context) (failed error) {
-	var files []table.Object
-	for o, err := range e.cfg.Store.Objects(ctx, table.Filter{Prefix: table.TopicPrefix(e.Topic)}) {
-		if err != nil {
-			return err
-		}
-		if o.State != table.Intent && !table.IsMetadata(o.Key) && !e.settled[readAs(o)] {
-			files = append(files, o)
-		}
+	files, goal, err := e.unread(ctx)
+	if err != nil || len(files) == 0 {
+		return err
 	}
 	below, all, err := e.cfg.Erasures.Offsets(ctx, e.ID)
 	if err != nil {
 		return err
 	}
 
+	defer e.saveCheckpoint(ctx, files, goal)
+	saved := e.cfg.Now()
 	for i, o := range files {
 		e.Progress(ctx, "table: it is at file %d of %d", i+1, len(files))
 		err := e.eraseFile(ctx, o, below)
@@ -128,16 +128,73 @@ func (e *erasure) eraseFiles(ctx context.Context) (failed error) {
 		}
 		e.settled[readAs(o)] = all && err == nil
 		failed = cmp.Or(failed, err)
+		if now := e.cfg.Now(); now.Sub(saved) >= interval {
+			e.saveCheckpoint(ctx, files, goal)
+			saved = now
+		}
 	}
 	return failed
+}
+
+// unread returns the files to read, without Ranges and in the order of their commits, and the checkpoint after them.
+func (e *erasure) unread(ctx context.Context) (files []table.Object, goal table.ErasureCheckpoint, _ error) {
+	from, err := e.cfg.Erasures.Checkpoint(ctx, e.ID)
+	if err != nil {
+		return nil, goal, err
+	}
+	if e.history != from.History {
+		e.history = from.History
+		clear(e.settled)
+	}
+	t, err := e.cfg.Store.Get(ctx, e.Topic) // first, since the pages below may miss files of later commits
+	if err != nil && !errors.Is(err, table.ErrNotFound) {
+		return nil, goal, err
+	}
+	for o, err := range e.cfg.Store.Objects(ctx, table.Filter{Prefix: table.TopicPrefix(e.Topic), NoRanges: true}) {
+		if err != nil {
+			return nil, goal, err
+		}
+		if o.State != table.Intent && !table.IsMetadata(o.Key) && !e.settled[readAs(o)] && !covers(from, o) {
+			files = append(files, o)
+		}
+	}
+	slices.SortStableFunc(files, func(a, b table.Object) int { return cmp.Compare(a.Sequence, b.Sequence) })
+	return files, table.ErasureCheckpoint{History: from.History, Table: t.ID, Sequence: t.Sequence}, nil
+}
+
+func covers(c table.ErasureCheckpoint, o table.Object) bool {
+	return o.Table == c.Table && o.Sequence > 0 && o.Sequence <= c.Sequence && o.State != table.SetAside
+}
+
+// saveCheckpoint stores how much of goal is reached.
+func (e *erasure) saveCheckpoint(ctx context.Context, files []table.Object, goal table.ErasureCheckpoint) {
+	for _, o := range files {
+		if covers(goal, o) && !e.settled[readAs(o)] {
+			goal.Sequence = o.Sequence - 1
+		}
+	}
+	_ = e.cfg.Erasures.SaveCheckpoint(ctx, e.ID, goal) // it only saves reading
+}
+
+// rangesOf returns table.ErrConflict if the file is gone. A merge may have copied its rows.
+func (e *erasure) rangesOf(ctx context.Context, key string) ([]table.Range, error) {
+	for o, err := range e.cfg.Store.Objects(ctx, table.Filter{Prefix: key}) {
+		if err != nil || o.Key == key {
+			return o.Ranges, err
+		}
+	}
+	return nil, table.ErrConflict
 }
 
 func readAs(o table.Object) readFile { return readFile{o.Key, o.State == table.SetAside} }
 
 func (e *erasure) eraseFile(ctx context.Context, o table.Object, below []table.Range) error {
 	current := o.State == table.Staged || o.State == table.Live
-	if current && !table.Overlap(o.Ranges, below) {
-		return nil
+	if current {
+		var err error
+		if o.Ranges, err = e.rangesOf(ctx, o.Key); err != nil || !table.Overlap(o.Ranges, below) {
+			return err
+		}
 	}
 	keep := planErasure(o.State, below, e.Matches)
 	found, _, err := e.scan(ctx, o.File, e.opener(ctx, o.Key), keep)

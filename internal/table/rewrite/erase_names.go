@@ -21,7 +21,7 @@ func (e *erasure) eraseNames(ctx context.Context) error {
 	}
 
 	filled, setAside := map[int]bool{}, []string{}
-	for o, err := range e.cfg.Store.Objects(ctx, table.Filter{Prefix: t.Prefix(), DataOnly: true,
+	for o, err := range e.cfg.Store.Objects(ctx, table.Filter{Prefix: t.Prefix(), DataOnly: true, NoRanges: true,
 		States: []table.State{table.Staged, table.Live, table.SetAside}}) {
 		if err != nil || !columns.HasUnusedInferred(t.Schema.Fields, filled) {
 			return err

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"iter"
 	"slices"
 	"time"
 
@@ -16,7 +17,12 @@ import (
 	"varve/metadata"
 )
 
-const interval = 10 * time.Second
+const (
+	interval = 10 * time.Second
+	// batchFiles bounds the files of one plan, and so its memory and its commit. It is above maxSmall, so a full batch
+	// always has something to merge.
+	batchFiles = 500
+)
 
 // A progress is what a job remembers of a table, so that it need not read the files of an idle one.
 type progress struct {
@@ -97,16 +103,25 @@ func belowStarts(topic *metadata.Topic) (removed []table.Range) {
 	return table.Normalize(removed)
 }
 
-// live returns the data files of the current snapshot that f selects.
-func (r *Rewriter) live(ctx context.Context, t table.Table, f table.Filter) (files []table.File, err error) {
+// live yields the data files of the current snapshot that f selects, in batches, the oldest first.
+func (r *Rewriter) live(ctx context.Context, t table.Table, f table.Filter) iter.Seq2[[]table.File, error] {
 	f.Prefix, f.States, f.DataOnly = t.Prefix(), []table.State{table.Live}, true
-	for o, err := range r.cfg.Store.Objects(ctx, f) {
-		if err != nil {
-			return nil, err
+	return func(yield func([]table.File, error) bool) {
+		var files []table.File
+		for o, err := range r.cfg.Store.Objects(ctx, f) {
+			if err != nil {
+				yield(nil, err)
+				return
+			}
+			if files = append(files, o.File); len(files) == batchFiles {
+				if !yield(files, nil) {
+					return
+				}
+				files = nil
+			}
 		}
-		files = append(files, o.File)
+		yield(files, nil)
 	}
-	return files, nil
 }
 
 // compact replaces files by one without the removed offsets.
@@ -119,38 +134,48 @@ func (r *Rewriter) compact(ctx context.Context, t table.Table, removed []table.R
 }
 
 func (r *Rewriter) merge(ctx context.Context, t table.Table, p *progress) (more bool, err error) {
-	files, err := r.live(ctx, t, table.Filter{MaxBytes: fullBytes})
 	began := r.cfg.Now()
-	for _, group := range planMerges(files) {
-		switch failed := r.compact(ctx, t, p.removed, group...); {
-		case errors.Is(failed, work.ErrNoSpace): // smaller groups may fit
-			err = failed
-		case failed != nil || r.cfg.Now().Sub(began) > time.Minute: // other tables get their turn during a backlog
+	for files, failed := range r.live(ctx, t, table.Filter{MaxBytes: fullBytes - 1}) {
+		if failed != nil {
 			return true, failed
+		}
+		for _, group := range planMerges(files) {
+			switch failed := r.compact(ctx, t, p.removed, group...); {
+			case errors.Is(failed, work.ErrNoSpace): // smaller groups may fit
+				err = failed
+			case failed != nil || r.cfg.Now().Sub(began) > time.Minute: // other tables get their turn during a backlog
+				return true, failed
+			}
 		}
 	}
 	return false, err
 }
 
 func (r *Rewriter) retain(ctx context.Context, t table.Table, p *progress) (more bool, err error) {
-	if len(p.removed) == 0 {
-		return false, nil
+	if err := r.cfg.Store.IndexFiles(ctx, t); err != nil || len(p.removed) == 0 {
+		return false, err
 	}
-	files, err := r.live(ctx, t, table.Filter{Overlaps: p.removed})
-	if err != nil {
-		return true, err
-	}
-	plan := planRetention(files, p.removed, p.refilled, r.cfg.Now())
-	if len(plan.drop) > 0 {
-		if err := r.cfg.Committer.Commit(ctx, &t, commit.Edit{Remove: plan.drop}); err != nil {
+	// All batches begin with the same tokens, or the later ones would wait for more than cutBurst.
+	refilled, now := p.refilled, r.cfg.Now()
+	for files, err := range r.live(ctx, t, table.Filter{Overlaps: p.removed}) {
+		if err != nil {
 			return true, err
 		}
-	}
-	for _, f := range plan.cut {
-		if err := r.compact(ctx, t, p.removed, f); err != nil {
-			return true, err
+		plan := planRetention(files, p.removed, p.refilled, now)
+		if len(plan.drop) > 0 {
+			if err := r.cfg.Committer.Commit(ctx, &t, commit.Edit{Remove: plan.drop}); err != nil {
+				return true, err
+			}
+		}
+		for _, f := range plan.cut {
+			if err := r.compact(ctx, t, p.removed, f); err != nil {
+				return true, err
+			}
+		}
+		if more = more || plan.postponed; plan.refilled.After(refilled) {
+			refilled = plan.refilled
 		}
 	}
-	p.refilled = plan.refilled
-	return plan.postponed, r.cfg.Store.Trim(ctx, t)
+	p.refilled = refilled
+	return more, r.cfg.Store.Trim(ctx, t)
 }

@@ -1,6 +1,7 @@
 package rewrite_test
 
 import (
+	"slices"
 	"testing"
 	"time"
 
@@ -41,4 +42,31 @@ func TestRetentionReleasesWhatItRemoves(t *testing.T) {
 		t.Errorf("claims: %v, %v", claims.Ranges, err)
 	}
 	c.wantRows("0/3:d 1/0:other")
+}
+
+// TestRetentionOfManyFiles has more of them than one commit removes.
+func TestRetentionOfManyFiles(t *testing.T) {
+	testenv.CI(t)
+	c := start(t, true)
+	const n = 510
+	c.add(0, "a")
+	c.produce(0, slices.Repeat([]string{"a"}, n)...)
+	data := c.get(c.files(table.Live)[0])
+	c.sql.Exec(t, `INSERT INTO iceberg_object (key, topic_id, table_id, state, bytes, partitions, starts, ends)
+		SELECT key || i, topic_id, table_id, 1, bytes, partitions, ARRAY[i], ARRAY[i + 1]
+		FROM iceberg_object, generate_series(1, $1::int) AS i WHERE partitions IS NOT NULL`, n)
+	c.sql.Exec(t, `UPDATE iceberg_claim SET end_offset = $1 WHERE partition = 0`, n+1)
+	for _, key := range c.files(table.Staged) {
+		c.put(key, data)
+	}
+	c.add(0, "b")
+	c.deleteRecords(n + 1)
+	before := c.table().Sequence
+	testwait.Until(t, time.Minute, "the log start in the image", func() bool {
+		c.run("table-retention")
+		return c.table().Sequence > before
+	})
+	if commits := c.table().Sequence - before; commits != 2 || c.rows() != "0/511:b" {
+		t.Errorf("%d commits leave %s", commits, c.rows())
+	}
 }
