@@ -28,6 +28,7 @@ type EraseRequest struct {
 	Keys         [][]byte `json:"keys"`
 	DryRun       bool     `json:"dry_run"`                 // the brokers only search
 	ValidateOnly bool     `json:"validate_only,omitempty"` // nothing starts
+	FullScan     bool     `json:"full_scan,omitempty"`     // no segment is skipped for its key filter
 }
 
 // Validate returns an error if no cluster could do what r asks. It never quotes a key.
@@ -55,6 +56,8 @@ type EraseResult struct {
 	KeyIndexes []int `json:"key_indexes,omitempty"`
 	// ColdBytes is how much the brokers read of objects in colder storage classes, also in a dry run.
 	ColdBytes int64 `json:"cold_bytes,omitempty"`
+	// Estimate is nil if the bucket has no segment of the topic.
+	Estimate *EraseEstimate `json:"estimate,omitempty"`
 	// DeadLetterTopics may have copies of the records, and are not erased with this topic.
 	DeadLetterTopics []DeadLetterTopic `json:"dead_letter_topics,omitempty"`
 }
@@ -84,13 +87,17 @@ func (s *Service) Erase(ctx context.Context, who Caller, req EraseRequest, _ Pro
 	if err == nil {
 		result.DeadLetterTopics, err = s.deadLetterTopics(ctx, result.TopicID)
 	}
+	if err == nil {
+		result.Estimate, err = s.estimateErasure(ctx, result.TopicID)
+	}
 	if err != nil || req.ValidateOnly {
 		return result, err
 	}
 
 	var keys metadata.KeySet
-	result.ID, keys, result.Joined, err = s.Store.StartErasure(ctx,
-		postgres.ErasureRequest{Topic: result.TopicID, Keys: req.Keys, DryRun: req.DryRun, By: who.String()})
+	result.ID, keys, result.Joined, err = s.Store.StartErasureScan(ctx,
+		postgres.ErasureRequest{Topic: result.TopicID, Keys: req.Keys, DryRun: req.DryRun, By: who.String()},
+		req.FullScan)
 	index := keys.Indexer()
 	for _, key := range req.Keys {
 		result.KeyIndexes = append(result.KeyIndexes, index(key))

@@ -26,6 +26,8 @@ type Receipt struct {
 	DoneAt  *time.Time `json:"done_at"` // nil: it is under way
 	// UnmatchedKeys is how many of Keys no record had; nil: unknown.
 	UnmatchedKeys *int `json:"unmatched_keys"`
+	// SkippedSegments were not read, because their key filters exclude the keys.
+	SkippedSegments int64 `json:"skipped_segments,omitempty"`
 	// Complete is true if no file, no object and no version of the topic has such records any more.
 	Complete   bool                `json:"complete"`
 	Partitions []receiptPartition  `json:"partitions"`
@@ -87,8 +89,16 @@ func (s *Service) readReceipt(ctx context.Context, state postgres.ErasureState) 
 	if err != nil {
 		return nil, err
 	}
+	skipped, filtered, err := s.Store.ErasureFilters(ctx, state.ID)
+	if err != nil {
+		return nil, err
+	}
+	if state.DoneAt != nil && !state.DryRun {
+		places = withFilters(places, filtered)
+	}
 
 	r := newReceipt(state, byVersion(places), related, unknownVersions(state))
+	r.SkippedSegments = skipped
 	for _, t := range deleted {
 		if t.ID != state.TopicID {
 			r.Namesakes = append(r.Namesakes, t.ID)
@@ -99,6 +109,21 @@ func (s *Service) readReceipt(ctx context.Context, state postgres.ErasureState) 
 	}
 	r.DeadLetterTopics, err = s.deadLetterTopics(ctx, state.TopicID)
 	return r, err
+}
+
+// withFilters adds a place for the key filter of each of these segments.
+func withFilters(places []postgres.ErasedPlace, segments []uuid.UUID) []postgres.ErasedPlace {
+	filtered := map[uuid.UUID]bool{}
+	for _, id := range segments {
+		filtered[id] = true
+	}
+	for _, p := range places {
+		if filtered[p.Segment] {
+			p.Name, p.Records, p.FirstOffset, p.LastOffset = strings.TrimSuffix(p.Name, ".log")+".idx", 0, 0, 0
+			places = append(places, p)
+		}
+	}
+	return places
 }
 
 // unknownVersions returns, by partition, why an erasure that has ended cannot tell which old

@@ -181,8 +181,9 @@ func (b *broker) drills(bucket tiering.Bucket, onDuty func(context.Context) bool
 
 // eraser returns what does this broker's part of varve topic erase.
 func (b *broker) eraser() *tiering.Eraser {
-	return tiering.NewEraser(b.tier, tiering.EraserConfig{Store: b.store, Dirs: b.dirs, ClearCache: b.cache.Clear,
-		AwaitCopies: b.deadLetters.AwaitCopies, Tables: b.tables.newErasure, TableWork: &b.tables.work})
+	return tiering.NewEraser(b.tier, tiering.EraserConfig{Store: erasureStore{b.store, b}, Dirs: b.dirs,
+		ClearCache: b.cache.Clear, AwaitCopies: b.deadLetters.AwaitCopies,
+		Tables: b.tables.newErasure, TableWork: &b.tables.work})
 }
 
 // A backupSource is the database, and the disks on which large backups wait for their upload.

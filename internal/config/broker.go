@@ -81,6 +81,7 @@ type Broker struct {
 	BackupDrillInterval            time.Duration // varve.backup.drill.interval.ms, 0: no drills
 	TierCompacted                  bool          // varve.tier.compacted
 	TierCacheBytes                 int64         // varve.tier.cache.bytes, on disk
+	EraseBytesPerSecond            int64         // varve.erase.max.bytes.per.second
 	TierCopyBytesPerSecond         int64         // remote.log.manager.copy.max.bytes.per.second
 	TierFetchBytesPerSecond        int64         // remote.log.manager.fetch.max.bytes.per.second
 	TierMergeBytesPerSecond        int64         // varve.tier.merge.max.bytes.per.second, 0: off, -1: automatic
@@ -249,6 +250,7 @@ func (b *Broker) parseNumbers(number func(name string) int64) {
 		"follower.replication.throttled.rate": &b.FollowerThrottledRate,
 
 		"replica.alter.log.dirs.io.max.bytes.per.second": &b.AlterLogDirsRate,
+		"varve.erase.max.bytes.per.second":               &b.EraseBytesPerSecond,
 		"varve.tier.merge.max.bytes.per.second":          &b.TierMergeBytesPerSecond,
 		"remote.log.manager.copy.max.bytes.per.second":   &b.TierCopyBytesPerSecond,
 		"remote.log.manager.fetch.max.bytes.per.second":  &b.TierFetchBytesPerSecond,

@@ -205,6 +205,9 @@ func tierTable() []Def {
 			"Most bytes per second that a broker reads and writes, together, to merge small segments in the bucket. "+
 				"-1: 16 MiB plus six times the rate of its uploads. 0: none are merged."),
 		pricesDef(),
+		brokerNumber("varve.erase.max.bytes.per.second", Long, "268435456", true, 1<<20, anyLong,
+			"Most bytes of segments per second that a broker reads from the bucket for all erasures. It reads a "+
+				"quarter of that while uploads or consumers of history wait."),
 		brokerFlag("varve.tier.compacted", "true", true,
 			"Keep a copy of compacted topics in the bucket, for the case that disks are lost. All of such a topic "+
 				"stays on local disk, too. Topics with remote.storage.enable=false have no copy."),

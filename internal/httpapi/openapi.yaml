@@ -338,6 +338,7 @@ paths:
                   description: Which topic of this name. By default the one that exists, or else the last one deleted.
                 keys: {type: array, minItems: 1, maxItems: 100000, items: {type: string, contentEncoding: base64}}
                 dry_run: {type: boolean, description: The brokers only search.}
+                full_scan: {type: boolean, description: Skip no segment for its key filter.}
                 validate_only: {type: boolean, description: "Check the request and find the topic, but start nothing."}
       responses:
         "200":
@@ -356,6 +357,15 @@ paths:
                       joined: {type: boolean, description: "An erasure of the same keys was under way, and has this id."}
                       dead_letter_topics: {$ref: '#/components/schemas/DeadLetterTopics'}
                       cold_bytes: {type: integer, description: What the brokers read in colder storage classes.}
+                      estimate:
+                        type: object
+                        description: Of reading all segments once. Missing if the bucket has none.
+                        required: [segments, bytes, seconds, price]
+                        properties:
+                          segments: {type: integer}
+                          bytes: {type: integer}
+                          seconds: {type: integer, description: For the busiest leader at its rate limit.}
+                          price: {type: [number, "null"], description: By varve.tier.prices. Null if that is unknown.}
                       key_indexes:
                         {type: array, items: {type: integer}, description: "For each key, its number in `unmatched_indexes`."}
                       topic_id: {type: string, format: uuid}
@@ -799,6 +809,7 @@ components:
         id: {type: string, format: uuid}
         topic: {type: string}
         keys: {type: integer, description: How many. A receipt has neither keys nor their hashes.}
+        skipped_segments: {type: integer, description: Their key filters exclude the keys. Missing if 0.}
         unmatched_keys: {type: [integer, "null"], description: How many matched no record. Null if that is unknown.}
         dry_run: {type: boolean}
         asked_by: {type: string}

@@ -24,7 +24,8 @@ var (
 	parts = regexp.MustCompile(`/internal/(store/cluster\.Store|rebuild\.Restorer)$`)
 	// wrapped has the interfaces that the broker adds to a type by a wrapper, which is checked in its place.
 	wrapped = map[string]string{"varve/membership.dirStates": "*varve/internal/store/postgres.Store",
-		"varve/backup.scratchSource": "*varve/internal/store/postgres.Store"}
+		"varve/tiering/internal/rewrite.erasureLimits": "*varve/internal/store/postgres.Store",
+		"varve/backup.scratchSource":                   "*varve/internal/store/postgres.Store"}
 )
 
 func main() {

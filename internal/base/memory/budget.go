@@ -33,6 +33,7 @@ type Budget struct {
 	Schemas                 *Pool // the schema registry; its parsed schemas take half as much in addition
 	RegistryRequests        *Pool // large bodies, apart so that they hold up no producer; taken from the rest
 	TableReads              *Pool // files on their way to query engines; taken from the rest
+	Erasure                 *Pool // segments that erasures read; taken from the rest
 	// TableFresh and TableHistory are apart, so that new records never wait for history or rewrites. Both are taken
 	// from the rest, and only while a file of a table is written.
 	TableFresh, TableHistory *Pool
@@ -75,6 +76,7 @@ func NewBudget(cfg Config) Budget {
 
 		OffsetsTopicBytes: share(0, 32),
 		RegistryRequests:  newMeasuredPool(f, "registry_requests", share(0, 64)),
+		Erasure:           newMeasuredPool(f, "erasure", share(0, 32)),
 		TableReads:        newMeasuredPool(f, "table_reads", share(0, 64)),
 		TableFresh:        newMeasuredPool(f, "table_fresh", share(0, 32)),
 		TableCommit:       newMeasuredPool(f, "table_commit", share(0, 32)),

@@ -38,9 +38,11 @@ const topicEraseLong = `Erase all records with some keys for good, on the broker
 All other records keep their offsets. Brokers and clients run meanwhile. Records with these keys that are written later
 stay. Nothing brings the erased ones back: no restore, and no backup.
 
-The brokers do the work, and read the whole topic for it: erase many keys at once. The command waits until every broker
-is done, and prints a receipt. If it is interrupted, the brokers go on. The same command waits for them again, and
---receipt does so without the keys. Postgres gets salted hashes of the keys, and forgets them at the end.
+The brokers do the work, and read the whole topic for it, except segments whose key filters exclude the keys: erase many
+keys at once. The command first estimates the time and the price of that, also with --dry-run.
+
+It waits until every broker is done, and prints a receipt. If it is interrupted, the brokers go on. The same command
+waits for them again, and --receipt does so without the keys. Postgres gets hashes of the keys, until the end.
 
 If no topic has the name, the keys are erased in the deleted one that varve topic restore would bring back. It stays
 deleted, and no client can read it meanwhile.
@@ -69,6 +71,7 @@ type eraseOptions struct {
 	receipt  string
 	deleted  string
 	dryRun   bool
+	fullScan bool
 	timeout  time.Duration
 	confirm  output.Confirmation
 	output   output.Format
@@ -77,8 +80,9 @@ type eraseOptions struct {
 	flags connect.Flags
 	admin connect.Admin
 
-	sources []keySource // of each key
-	indexes []int       // of each key, as in admin.EraseResult; nil from an earlier release
+	estimate *admin.EraseEstimate // may be nil
+	sources  []keySource          // of each key
+	indexes  []int                // of each key, as in admin.EraseResult; nil from an earlier release
 }
 
 func topicEraseCommand() *cobra.Command {
@@ -113,6 +117,7 @@ func topicEraseCommand() *cobra.Command {
 	flags.StringVar(&e.keysFile, "keys-file", "", "file with a key on each line; -: standard input")
 	flags.StringVar(&e.encoding, "key-encoding", "text", "of the keys: text, raw (exact bytes), hex or base64")
 	flags.BoolVar(&e.dryRun, "dry-run", false, "only show where the bucket and the leaders have such records")
+	flags.BoolVar(&e.fullScan, "full-scan", false, "read all segments, also those whose key filters exclude the keys")
 	flags.StringVar(&e.receipt, "receipt", "", "id of an earlier erasure: wait for its end, and print its receipt")
 	flags.StringVar(&e.deleted, "deleted", "", "erase in the deleted topic of this name that has this id")
 	flags.DurationVar(&e.timeout, "timeout", 0, "stop waiting after this time, such as 30m; the brokers go on")
@@ -133,6 +138,9 @@ func (e *eraseOptions) checkFlags() ([][]byte, error) {
 	if len(e.keys) > 0 || e.keysFile != "" || e.dryRun || e.deleted != "" {
 		return nil, errors.New("--receipt is about an earlier erasure: leave out --key, --keys-file, --deleted and " +
 			"--dry-run")
+	}
+	if e.fullScan {
+		return nil, errors.New("--receipt is about an earlier erasure: leave out --full-scan")
 	}
 	return nil, nil
 }
@@ -174,7 +182,8 @@ func (e *eraseOptions) begin(ctx context.Context, keys [][]byte) (admin.ErasureR
 		return ref, err
 	}
 
-	req := admin.EraseRequest{Topic: e.topic, TopicID: e.deleted, Keys: keys, DryRun: e.dryRun, ValidateOnly: true}
+	req := admin.EraseRequest{Topic: e.topic, TopicID: e.deleted, Keys: keys, DryRun: e.dryRun, ValidateOnly: true,
+		FullScan: e.fullScan}
 	target, err := connect.Do(ctx, e.admin, httpapi.Erase, req)
 	if err != nil {
 		return ref, err
@@ -185,6 +194,9 @@ func (e *eraseOptions) begin(ctx context.Context, keys [][]byte) (admin.ErasureR
 	} else if e.deleted != "" {
 		return ref, fmt.Errorf("--deleted %s is no deleted topic %s: it exists, so leave out --deleted", e.deleted,
 			e.topic)
+	}
+	if e.estimate = target.Estimate; e.estimate != nil {
+		e.tell("%s", describeEstimate(e.estimate))
 	}
 	if target.ColdBytes > 0 {
 		e.tell("the brokers will read %.1f MB in colder storage classes, which the store may bill or move to a "+
@@ -213,6 +225,16 @@ func (e *eraseOptions) begin(ctx context.Context, keys [][]byte) (admin.ErasureR
 		e.tell("erasure %s has begun; the brokers go on with it if this command ends", ref.ID)
 	}
 	return ref, err
+}
+
+func describeEstimate(e *admin.EraseEstimate) string {
+	price := "has no price in varve.tier.prices"
+	if e.Price != nil {
+		price = fmt.Sprintf("costs about %.2f by varve.tier.prices (default: US dollars)", *e.Price)
+	}
+	return fmt.Sprintf("estimate: a full scan of %s (%s) takes %v at varve.erase.max.bytes.per.second, and %s. Key "+
+		"filters lower both; rewrites, tables and old versions add to them", textfmt.Count(int(e.Segments), "segment"),
+		textfmt.Bytes(e.Bytes), time.Duration(e.Seconds)*time.Second, price)
 }
 
 // await returns the receipt when an erasure has ended, or the time of --timeout is over. With

@@ -22,12 +22,17 @@ type ShownReceipt struct {
 	UnmatchedLines []int `json:"unmatched_lines,omitempty"`
 	UnmatchedFlags []int `json:"unmatched_key_flags,omitempty"`
 
+	Estimate *admin.EraseEstimate `json:"estimate,omitempty"` // of a dry run
+
 	misread error // about the first suspicious line that is not known to have matched
 }
 
 // newReceipt adds to the receipt in status what only this run knows: where each key was given.
 func (e *eraseOptions) newReceipt(status admin.ErasureStatus) *ShownReceipt {
 	r := &ShownReceipt{Receipt: *status.Receipt}
+	if e.dryRun {
+		r.Estimate = e.estimate
+	}
 	for i, source := range e.sources {
 		outcome := "may have matched no record"
 		if r.UnmatchedKeys != nil && i < len(e.indexes) {
@@ -138,6 +143,8 @@ func (r *ShownReceipt) placesTable() *textfmt.Table {
 		}
 		if p.Table && p.Records == 0 {
 			between = "unknown"
+		} else if strings.HasSuffix(p.Object, ".idx") {
+			between = "key filter"
 		} else if p.Version != "" && p.Records == 0 {
 			between = "unreadable"
 		}
@@ -154,6 +161,10 @@ func (r *ShownReceipt) conclusion() (lines []string) {
 	if len(r.Places) == 0 && r.DoneAt != nil && len(r.Left) == 0 {
 		lines = append(lines, "no record has these keys: a key has to match byte for byte (see --key-encoding)",
 			"if the keys have a schema, varve topic erase --help says how to find their bytes")
+	}
+	if r.SkippedSegments > 0 {
+		lines = append(lines, fmt.Sprintf("skipped %s whose key filters exclude the keys (--full-scan reads all)",
+			textfmt.Count(int(r.SkippedSegments), "segment")))
 	}
 	if r.Table != "" {
 		lines = append(lines, "this includes table "+r.Table+", of which an erasure expires all earlier snapshots")

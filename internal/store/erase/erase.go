@@ -178,8 +178,7 @@ func (s *Store) AdvanceErasure(ctx context.Context, id uuid.UUID) (deleting bool
 			if _, err := tx.Exec(ctx, noteInherited, id); err != nil {
 				return err
 			}
-			_, err = tx.Exec(ctx, `WITH p AS (UPDATE erasure_partition SET checkpoint = NULL WHERE erasure_id = $1)
-				UPDATE erasure SET done_at = clock_timestamp(), salt = '', sums = '',
+			_, err = tx.Exec(ctx, `UPDATE erasure SET done_at = clock_timestamp(), salt = '', sums = '',
 					table_objects = '{}',
 					unreached = ARRAY(SELECT DISTINCT node_id FROM log_dir
 						WHERE topic_id = ANY (abandoned) AND node_id NOT IN (SELECT broker_id FROM broker) ORDER BY 1)
@@ -196,7 +195,8 @@ func (s *Store) UnreadSegments(ctx context.Context, tp metadata.TopicPartition) 
 	err error) {
 	err = s.db.Update(ctx, db.TieringOp("list doomed segments"), func(ctx context.Context, tx pgx.Tx) error {
 		rows, err := tx.Query(ctx, `SELECT `+manifest.SegmentColumns+` FROM remote_segment
-			WHERE topic_id = $1 AND partition = $2 AND state IN (0, 2) ORDER BY base_offset`, tp.TopicID, tp.Partition)
+			WHERE topic_id = $1 AND partition = $2 AND (state = 0 OR state = 2) ORDER BY base_offset`,
+			tp.TopicID, tp.Partition)
 		if err != nil {
 			return err
 		}

@@ -2,6 +2,7 @@ package erase
 
 import (
 	"context"
+	"strings"
 
 	"github.com/google/uuid"
 	"github.com/jackc/pgx/v5"
@@ -17,7 +18,7 @@ import (
 // REQUIRES: tx holds no share lock on the erasure, or two brokers would deadlock.
 func noteMatches(ctx context.Context, tx pgx.Tx, id uuid.UUID, f metadata.Finding) (noted bool, err error) {
 	if f.Matched == "" || f.Records == 0 {
-		return table.IsMetadata(f.Name), nil // a manifest has only bounds
+		return table.IsMetadata(f.Name) || strings.HasSuffix(f.Name, ".idx"), nil // neither has records
 	}
 	_, err = tx.Exec(ctx, `UPDATE erasure SET matched = coalesce(matched | bits, bits)
 		FROM (SELECT $2::text::varbit AS bits) AS given

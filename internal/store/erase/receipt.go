@@ -40,6 +40,13 @@ func (s *Store) AskErasure(ctx context.Context, r ErasureRequest) (id uuid.UUID,
 // StartErasure is AskErasure, and also returns the erasure's KeySet, to which UnmatchedKeys refers.
 func (s *Store) StartErasure(ctx context.Context, r ErasureRequest) (id uuid.UUID, keys metadata.KeySet, joined bool,
 	err error) {
+	return s.StartErasureScan(ctx, r, false)
+}
+
+// StartErasureScan is StartErasure. With fullScan, the erasure skips no segment for its key filter, and joins none
+// that may.
+func (s *Store) StartErasureScan(ctx context.Context, r ErasureRequest, fullScan bool) (id uuid.UUID,
+	keys metadata.KeySet, joined bool, err error) {
 	fresh := metadata.NewKeySet([]byte(rand.Text()), r.Keys)
 	err = s.db.Change(ctx, db.AdminOp("ask for an erasure"), func(ctx context.Context, tx pgx.Tx) (bool, error) {
 		revived, err := topics.LockHidden(ctx, s.db, tx, r.Topic)
@@ -58,9 +65,13 @@ func (s *Store) StartErasure(ctx context.Context, r ErasureRequest) (id uuid.UUI
 		if err != nil {
 			return false, err
 		}
-		id, keys, err = sameErasure(ctx, tx, r)
+		id, keys, err = sameErasure(ctx, tx, r, fullScan)
 		if joined = id != uuid.Nil; err != nil || joined {
 			return revived, err
+		}
+		hashes, err := hashForFilters(ctx, tx, r)
+		if err != nil {
+			return false, err
 		}
 
 		// Nobody needs the dry runs of commands that were killed, nor what a topic that is gone for
@@ -69,9 +80,10 @@ func (s *Store) StartErasure(ctx context.Context, r ErasureRequest) (id uuid.UUI
 		var batch pgx.Batch
 		batch.Queue(`DELETE FROM erasure WHERE dry_run AND done_at < clock_timestamp() - interval '1 hour'
 			OR done_at IS NULL AND topic_id NOT IN (SELECT topic_id FROM topic UNION SELECT topic_id FROM kept_topic)`)
-		batch.Queue(`INSERT INTO erasure (erasure_id, topic_id, topic, keys, salt, sums, dry_run, asked_by)
-			VALUES ($1, $2, $3, $4, $5, $6, $7, $8)`,
-			id, r.Topic, name, keys.Len(), keys.Salt, keys.Sums, r.DryRun, r.By)
+		batch.Queue(`INSERT INTO erasure (erasure_id, topic_id, topic, keys, salt, sums, dry_run, asked_by,
+				full_scan, filter_hashes)
+			VALUES ($1, $2, $3, $4, $5, $6, $7, $8, $9, $10)`,
+			id, r.Topic, name, keys.Len(), keys.Salt, keys.Sums, r.DryRun, r.By, fullScan, hashes)
 		batch.Queue(`INSERT INTO erasure_partition (erasure_id, partition)
 			SELECT $1, partition FROM partition WHERE topic_id = $2`, id, r.Topic)
 		return revived, tx.SendBatch(ctx, &batch).Close()
@@ -81,9 +93,11 @@ func (s *Store) StartErasure(ctx context.Context, r ErasureRequest) (id uuid.UUI
 
 // sameErasure finds an erasure under way that does what r asks for, or returns uuid.Nil. A dry run
 // joins none.
-func sameErasure(ctx context.Context, tx pgx.Tx, r ErasureRequest) (same uuid.UUID, keys metadata.KeySet, err error) {
+func sameErasure(ctx context.Context, tx pgx.Tx, r ErasureRequest, fullScan bool) (same uuid.UUID,
+	keys metadata.KeySet, err error) {
 	rows, err := tx.Query(ctx, `SELECT erasure_id, salt, sums FROM erasure
-		WHERE topic_id = $1 AND done_at IS NULL AND NOT dry_run AND NOT $2`, r.Topic, r.DryRun)
+		WHERE topic_id = $1 AND done_at IS NULL AND NOT dry_run AND NOT $2 AND (full_scan OR NOT $3)`,
+		r.Topic, r.DryRun, fullScan)
 	if err != nil {
 		return same, keys, err
 	}

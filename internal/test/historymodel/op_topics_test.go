@@ -17,9 +17,9 @@ const (
 
 var topicKinds = map[string][]string{
 	tiered: {"remote.storage.enable=true", "local.retention.ms=-2"},
-	remote: {"remote.storage.enable=true", "local.retention.ms=1"},
+	remote: {"remote.storage.enable=true", "local.retention.ms=1", keyFilters + "true"},
 	compacted: {"cleanup.policy=compact,delete", "segment.ms=1", "delete.retention.ms=0",
-		"min.cleanable.dirty.ratio=0"},
+		"min.cleanable.dirty.ratio=0", keyFilters + "true"},
 }
 
 // withSettings appends the settings of a kind to args, each behind flag.

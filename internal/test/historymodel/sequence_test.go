@@ -300,6 +300,9 @@ func (w *world) finish() {
 		w.lead(func(int32) int32 { return n.id })
 		w.check()
 	}
+	for _, t := range w.model.in(live) {
+		w.checkLookups(t)
+	}
 	w.drainQueues()
 	w.verify().expect(true, "tier verify of a sound bucket")
 	w.checkTailsGo()

@@ -1,14 +1,14 @@
 package rewrite
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"slices"
 	"strings"
+	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/google/uuid"
@@ -81,9 +81,12 @@ type Eraser struct {
 
 	wake jobs.Signal // of pass
 
-	ends     map[erasedPartition]sampledEnd // poll's own
-	wasOpen  bool                           // poll's own: it has found erasures the last time
-	erasures map[uuid.UUID]*erasureJob      // pass's own
+	ends map[erasedPartition]sampledEnd // poll's own
+
+	erasures *openJobs
+	limits   *limits
+	steps    *jobs.Partitions[uuid.UUID] // by erasure
+	slots    *jobs.Limit
 }
 
 type erasedPartition struct {
@@ -103,51 +106,78 @@ type erasureJob struct {
 	metadata.Erasure
 	state *tier.State
 	store Erasures
+	scans scanStore // store, or nil
 
-	matches  func(key []byte) bool
-	matched  []byte                            // as metadata.Finding.Matched; matches updates it
-	searches map[int32]*commitlog.Search       // by partition
-	objects  map[uuid.UUID]*metadata.Finding   // by the segments that were read; nil: it has no such keys
-	late     map[int32]*metadata.RemoteSegment // by partition: the upload that its round waits for
-	said     string                            // what Postgres was last told that the broker does
-	saidAt   time.Time
+	matches  func(key []byte) bool  // safe for concurrent use
+	matched  []atomic.Bool          // by the index of the key; matches updates it
+	hashes   map[uuid.UUID][]uint64 // of the keys, by the seeds of key filters
+	fullScan bool                   // no segment is skipped for its filter
 
-	keys       metadata.KeySet
-	readers    int                             // of readAhead; 0 without keys
-	ahead      map[uuid.UUID]chan searchResult // by the segments that readAhead reads
-	replacedBy map[uuid.UUID]uuid.UUID         // the segments that it has rewritten since the last checkpoint
+	all    *openJobs
+	closed context.Context // ends when Postgres no longer lists the erasure
+	close  context.CancelFunc
+	parts  sync.Map // *partitionState by partition
 
-	tombstones map[string]bool // the keys of those that it has written
-	tail       tailSearch
-	tables     table.Erasure // may be nil
+	limits  *limits
+	workers int       // partitions at a time
+	readers semaphore // keeps the job from filling the queue of limits.readers
+	serial  semaphore // for local logs and versions, and for partition 0's work on tail objects
+
+	saying sync.Mutex // guards said and saidAt among the workers; nobody waits for it
+	said   string     // what Postgres was last told that the broker does
+	saidAt time.Time
+
+	tail   tailSearch
+	tables table.Erasure // may be nil
 	// cleanVersions were read and lack the keys. Tails leave thousands, so a failed read must not repeat all.
 	cleanVersions map[objstore.ObjectVersion]bool
 }
 
+// A partitionState is what a job remembers of one partition.
+type partitionState struct {
+	search     commitlog.Search
+	objects    map[uuid.UUID]inspection // by segment, but for those that the checkpoint has
+	tombstones map[string]bool          // the keys of those that it has written
+	late       *metadata.RemoteSegment  // the upload that its round waits for
+
+	// An obstacle may last for days, so a long history is scanned again at only one page for each erasureInterval.
+	pages    int // of the last attempt, without its last one
+	obstacle error
+	retryAt  time.Time
+}
+
+// An inspection is what an object has of the keys.
+type inspection struct {
+	commitlog.Hits
+	holds   bool // also without Hits, if it is damaged
+	skipped bool // its key filter excludes them
+}
+
 // NewErasureJob returns an erasure that has read nothing yet. The caller sets its Erasure.
 func NewErasureJob(s *tier.State, store Erasures, matches func(key []byte) bool) *erasureJob {
-	return &erasureJob{state: s, store: store, matches: matches, saidAt: time.Now(),
-		searches: map[int32]*commitlog.Search{}, objects: map[uuid.UUID]*metadata.Finding{},
-		late: map[int32]*metadata.RemoteSegment{}, tombstones: map[string]bool{}, replacedBy: map[uuid.UUID]uuid.UUID{},
+	j := &erasureJob{state: s, store: store, matches: matches, saidAt: time.Now(),
+		all: newOpenJobs(), limits: newLimits(s, store), readers: newReaders(), serial: newSemaphore(1),
 		tail: tailSearch{clean: map[tail.Key]bool{}}, cleanVersions: map[objstore.ObjectVersion]bool{}}
+	j.scans, _ = store.(scanStore)
+	j.closed, j.close = context.WithCancel(context.Background())
+	return j
 }
 
-// setKeys has the job search for keys, and remember which of them it finds.
-func (j *erasureJob) setKeys(keys metadata.KeySet) {
-	j.matched = bytes.Repeat([]byte("0"), keys.Len())
-	j.matches = matcher(keys.Indexer(), func(i int) { j.matched[i] = '1' })
-	j.keys, j.readers = keys, searchReaders()
+func (j *erasureJob) part(partition int32) *partitionState {
+	stored, _ := j.parts.LoadOrStore(partition,
+		&partitionState{objects: map[uuid.UUID]inspection{}, tombstones: map[string]bool{}})
+	return stored.(*partitionState)
 }
 
-// withMatches returns f with the keys found so far. They are stored with it, before its records go.
-func (j *erasureJob) withMatches(f metadata.Finding) metadata.Finding {
-	f.Matched = string(j.matched)
-	return f
+func (j *erasureJob) erasureOf(part metadata.ErasurePartition) commitlog.Erasure {
+	return commitlog.Erasure{End: part.End, LeaderEpoch: part.EndEpoch, Matches: j.matches}
 }
 
 // NewEraser returns the Eraser of a broker. sweep deletes the objects that are due.
 func NewEraser(s *tier.State, sweep func(context.Context) error, cfg EraserConfig) *Eraser {
-	return &Eraser{state: s, sweep: sweep, cfg: cfg, wake: jobs.NewSignal(), erasures: map[uuid.UUID]*erasureJob{}}
+	return &Eraser{state: s, sweep: sweep, cfg: cfg, wake: jobs.NewSignal(), erasures: newOpenJobs(),
+		limits: newLimits(s, cfg.Store), slots: jobs.NewLimit(maxErasures),
+		steps: jobs.NewPartitions(erasureInterval, func(id uuid.UUID) string { return "erasure " + id.String() })}
 }
 
 // Jobs are two, because one erasure may take hours, and the ends of a new one must not wait for it.
@@ -177,10 +207,9 @@ func (e *Eraser) poll(ctx context.Context) error {
 	err = e.setEnds(ctx, open)
 
 	// One more pass after the last erasure forgets its keys.
-	if len(open) > 0 || e.wasOpen {
+	if known, _ := e.erasures.snapshot(); len(open) > 0 || len(known) > 0 {
 		e.wake.Notify()
 	}
-	e.wasOpen = len(open) > 0
 	return err
 }
 
@@ -234,52 +263,20 @@ func endInLog(part metadata.ErasurePartition, epochs []commitlog.EpochEntry) int
 	return min(part.End, epochs[later].StartOffset)
 }
 
-// pass does what there is to do here for each erasure.
-func (e *Eraser) pass(ctx context.Context) error {
-	open, err := e.open(ctx)
-	if err != nil {
-		return err
-	}
-	maps.DeleteFunc(e.erasures, func(id uuid.UUID, _ *erasureJob) bool {
-		return !slices.ContainsFunc(open, func(o metadata.Erasure) bool { return o.ID == id })
-	})
-	for _, erasure := range open {
-		err = errors.Join(err, e.step(ctx, erasure))
-	}
-	return err
-}
-
 // step does this broker's part of the round of an erasure, and tells Postgres how that went.
-func (e *Eraser) step(ctx context.Context, erasure metadata.Erasure) error {
-	j := e.erasures[erasure.ID]
-	if j == nil {
-		keys, err := e.cfg.Store.ErasedKeys(ctx, erasure.ID)
-		if err != nil {
-			return err
-		}
-		j = NewErasureJob(e.state, e.cfg.Store, nil)
-		if err := j.noteNoVersions(ctx); err != nil {
-			return err
-		}
-		j.setKeys(keys)
-		e.erasures[erasure.ID] = j
-	}
-	j.Erasure = erasure
+func (e *Eraser) step(ctx context.Context, j *erasureJob) error {
 	if j.tables == nil && e.cfg.Tables != nil {
 		j.tables = e.cfg.Tables(j.tableRequest())
 	}
 
-	// A partition that has to wait does not hold up the others.
-	var obstacle error
-	for _, part := range j.Partitions {
-		if err := j.erasePartition(ctx, part); err != nil && obstacle == nil {
-			obstacle = fmt.Errorf("partition %d: %w", part.Partition, err)
-		}
-	}
+	obstacle := j.erasePartitions(ctx)
 	if obstacle == nil && !j.DryRun && j.Reported < j.Round {
-		if obstacle = j.eraseOwnTail(ctx); obstacle == nil {
-			obstacle = e.clearRest(ctx, j)
-		}
+		obstacle = e.limits.common.do(ctx, func() error {
+			if err := j.eraseOwnTail(ctx); err != nil {
+				return err
+			}
+			return e.clearRest(ctx, j)
+		})
 	}
 	if obstacle != nil {
 		return j.report(ctx, j.Reported, obstacle.Error())
@@ -319,7 +316,9 @@ func (j *erasureJob) report(ctx context.Context, round int, doing string) error 
 		strings.ToValidUTF8(doing, "?")); err != nil {
 		return err
 	}
-	j.Reported = round
+	if round != j.Reported { // workers read it while one of them shows progress
+		j.Reported = round
+	}
 	j.said = doing
 	j.saidAt = time.Now()
 	return nil
@@ -327,6 +326,10 @@ func (j *erasureJob) report(ctx context.Context, round int, doing string) error 
 
 // showProgress says what the broker does, if it has said nothing for a while.
 func (j *erasureJob) showProgress(ctx context.Context, format string, args ...any) {
+	if !j.saying.TryLock() {
+		return
+	}
+	defer j.saying.Unlock()
 	if time.Since(j.saidAt) >= progressInterval {
 		j.saidAt = time.Now()
 		_ = j.report(ctx, j.Reported, fmt.Sprintf(format, args...)) // the work goes on without it
@@ -338,13 +341,14 @@ func (j *erasureJob) erasePartition(ctx context.Context, part metadata.ErasurePa
 	p, err := j.state.Config.Partitions.Partition(metadata.TopicPartition{TopicID: j.Topic, Partition: part.Partition})
 	bucketDue := err == nil && p.Leading() && part.BucketRound < j.Round
 	diskDue := !j.DryRun && j.Reported < j.Round
+	state, lock := j.part(part.Partition), j.all.lock(j.Topic, part.Partition)
 	if err == nil && p.Leading() && part.Versions == metadata.VersionsDue && !bucketDue && !diskDue {
 		if versions := j.versionsOf(p.Key()); versions != nil {
-			return versions.erase(ctx)
+			return lock.do(ctx, func() error { return j.serial.do(ctx, func() error { return versions.erase(ctx) }) })
 		}
 	}
 	if !bucketDue {
-		delete(j.late, part.Partition)
+		state.late = nil
 	}
 	switch {
 	case !bucketDue && !diskDue:
@@ -355,9 +359,25 @@ func (j *erasureJob) erasePartition(ctx context.Context, part metadata.ErasurePa
 		return errors.New("its leader has yet to say where the log ends")
 	case endInLog(part, p.Log().Epochs()) < part.End:
 		return errors.New("its log has lost records in an election, and its leader has yet to lower the end")
+	case time.Now().Before(state.retryAt):
+		return state.obstacle
 	}
 
-	erasure := commitlog.Erasure{End: part.End, LeaderEpoch: part.EndEpoch, Matches: j.matches}
+	state.pages = 0
+	err = lock.do(ctx, func() error { return j.eraseReplica(ctx, p, part, bucketDue, diskDue) })
+	if err != nil && !errors.Is(err, errYield) {
+		state.obstacle, state.retryAt = err, time.Now().Add(time.Duration(state.pages)*erasureInterval)
+	}
+	return err
+}
+
+// eraseReplica is erasePartition with the partition's lock.
+func (j *erasureJob) eraseReplica(ctx context.Context, p *replica.Partition, part metadata.ErasurePartition,
+	bucketDue, diskDue bool) error {
+	if bucketDue && !p.Leading() {
+		return errYield
+	}
+	erasure := j.erasureOf(part)
 	if err := j.awaitTransfers(ctx, p); err != nil {
 		return err
 	}
@@ -392,13 +412,14 @@ func (j *erasureJob) erasePartition(ctx context.Context, part metadata.ErasurePa
 // bring the keys. In a dry run that part includes the leader's log.
 func (j *erasureJob) finishBucket(ctx context.Context, p *replica.Partition, erasure commitlog.Erasure) error {
 	late, err := j.eraseArrived(ctx, p, erasure)
-	j.late[p.Key().Partition] = late
+	j.part(p.Key().Partition).late = late
 	if err == nil && j.DryRun {
 		_, err = j.eraseLog(ctx, p, erasure)
 	}
 	if err == nil && late == nil && p.Key().Partition == 0 {
-		if err = j.eraseAllTails(ctx); err == nil && j.tables != nil && (j.Round > 1 || j.DryRun) {
-			err = j.tables.Adopt(ctx)
+		err = j.serial.do(ctx, func() error { return j.eraseAllTails(ctx) })
+		if err == nil && j.tables != nil && (j.Round > 1 || j.DryRun) {
+			err = j.all.lock(j.Topic, tablesLock).do(ctx, func() error { return j.tables.Adopt(ctx) })
 		}
 	}
 	if err != nil || late != nil {
@@ -441,10 +462,13 @@ func (j *erasureJob) eraseLog(ctx context.Context, p *replica.Partition, erasure
 	if has := p.Offsets().HighWatermark; has < erasure.End {
 		return false, fmt.Errorf("this replica has to catch up from offset %d to %d", has, erasure.End)
 	}
+	if err := j.serial.Acquire(ctx, 1); err != nil {
+		return false, err
+	}
+	defer j.serial.Release(1)
 	partition := p.Key().Partition
-	search := cmp.Or(j.searches[partition], &commitlog.Search{})
+	search := &j.part(partition).search
 	search.Erasure = erasure
-	j.searches[partition] = search
 
 	j.showProgress(ctx, "partition %d: it reads %d MB on its disk", partition, p.Log().Size()/1e6)
 	holders, err := search.Find(ctx, p.Log())

@@ -8,7 +8,6 @@ import (
 	"io"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/google/uuid"
 
@@ -21,69 +20,6 @@ import (
 	"varve/tiering/internal/tier"
 )
 
-// EraseBucket goes through all objects of a partition that is led here. It deletes none: it dooms
-// those that have the keys, and the sweeper deletes them after its grace. Until then readers finish
-// with them, and a standby of Postgres and the next backup hear of the new ones.
-//
-// late is the newest upload that may still bring the keys, or nil.
-func (j *erasureJob) EraseBucket(ctx context.Context, p tier.Partition,
-	erasure commitlog.Erasure) (late *metadata.RemoteSegment, err error) {
-	if j.state.Config.Bucket == nil || erasure.End == 0 {
-		return nil, nil
-	}
-	if !j.state.Ownership.Confirm(ctx) {
-		return nil, errors.New("the bucket belongs to another cluster now")
-	}
-	epoch := p.LeaderEpoch()
-
-	// An upload has its row before its objects. So the rows are read after the listing.
-	listed, err := j.listObjects(ctx, p.Key())
-	if err != nil {
-		return nil, err
-	}
-	unread, err := j.store.UnreadSegments(ctx, p.Key())
-	if err != nil {
-		return nil, err
-	}
-	live, err := j.state.Catalog.Read(ctx, p.Key())
-	if err != nil {
-		return nil, err
-	}
-
-	// An object that has to wait does not hold up the others, unless the store is away.
-	var obstacles []error
-	rows := slices.Concat(live, unread)
-	if err := j.markUnshared(ctx, p.Key(), rows); err != nil {
-		return nil, err
-	}
-	checkpoint, err := j.resume(ctx, p.Key().Partition, live, erasure)
-	if err != nil {
-		return nil, err
-	}
-	defer checkpoint.close(ctx)
-	defer j.readAhead(ctx, rows[:len(live)], erasure)()
-
-	for i := range rows {
-		if time.Since(checkpoint.savedAt) >= checkpointInterval {
-			checkpoint.save(ctx)
-		}
-		j.showProgress(ctx, "partition %d: it is at segment %d of %d in the bucket", p.Key().Partition, i+1, len(rows))
-		delete(listed, rows[i].ID)
-		err := j.EraseRow(ctx, p, epoch, &rows[i], erasure)
-		if err != nil && !segment.SaysDamaged(err) {
-			return nil, err
-		}
-		obstacles = append(obstacles, err)
-		if j.mayBringKeys(&rows[i], erasure) {
-			late = laterUpload(late, new(rows[i]))
-		}
-	}
-	for _, seg := range listed {
-		obstacles = append(obstacles, j.checkUnknown(ctx, &seg, erasure))
-	}
-	return late, firstOf(obstacles)
-}
-
 // firstOf returns the first of errs that is not nil.
 func firstOf(errs []error) error {
 	if i := slices.IndexFunc(errs, func(err error) bool { return err != nil }); i >= 0 {
@@ -92,33 +28,37 @@ func firstOf(errs []error) error {
 	return nil
 }
 
-// listObjects returns the segments of tp whose bytes the bucket has, as their keys describe them.
-func (j *erasureJob) listObjects(ctx context.Context, tp metadata.TopicPartition) (map[uuid.UUID]metadata.RemoteSegment,
-	error) {
-	listed := map[uuid.UUID]metadata.RemoteSegment{}
-	err := j.state.Config.Bucket.List(ctx, segment.PartitionPrefix(tp), "", func(o objstore.ObjectInfo) bool {
-		if seg, isLog, ok := segment.ParseKey(o.Key); ok && isLog {
-			listed[seg.ID] = seg
-		}
-		return true
-	})
-	return listed, err
-}
-
 // EraseRow rewrites or dooms a segment if its object has the keys.
 func (j *erasureJob) EraseRow(ctx context.Context, p tier.Partition, epoch int32, row *metadata.RemoteSegment,
 	erasure commitlog.Erasure) error {
 	holds, err := j.inspect(ctx, row, erasure)
-	if err != nil || !holds || j.DryRun {
+	if err == nil && holds {
+		_, err = j.eraseHolder(ctx, p, epoch, row, erasure)
+	}
+	return err
+}
+
+// eraseHolder rewrites or dooms a segment that has the keys. by is its replacement, or uuid.Nil.
+func (j *erasureJob) eraseHolder(ctx context.Context, p tier.Partition, epoch int32, row *metadata.RemoteSegment,
+	erasure commitlog.Erasure) (by uuid.UUID, err error) {
+	if j.DryRun {
+		return by, nil
+	}
+	rewrite := func() error {
+		id := j.newSegmentID()
+		err := j.rewrite(ctx, p, epoch, row, id, erasure)
+		if err == nil {
+			by = id
+		}
 		return err
 	}
 
 	if row.State == metadata.SegmentLive {
-		err = j.rewrite(ctx, p, epoch, row, erasure)
+		err = j.limits.rewrites.do(ctx, rewrite)
 		if segment.Damaged(ctx, j.state.Config.Bucket, row, err) {
-			return j.awaitRepair(row, err)
+			err = j.awaitRepair(row, err)
 		}
-		return err
+		return by, err
 	}
 
 	// The other records of what retention has removed can be restored as before. What a fork shares
@@ -126,52 +66,58 @@ func (j *erasureJob) EraseRow(ctx context.Context, p tier.Partition, epoch int32
 	if row.State == metadata.SegmentDoomed && slices.Contains(metadata.RetentionReasons(), row.Reason) {
 		shared, err := j.store.IsShared(ctx, row.ID)
 		if err != nil {
-			return err
+			return by, err
 		}
 		if shared {
-			return j.markIfShared(ctx, row)
+			return by, j.markIfShared(ctx, row)
 		}
-		if err := j.rewrite(ctx, p, epoch, row, erasure); !segment.Damaged(ctx, j.state.Config.Bucket, row, err) {
-			return err
+		if err := j.limits.rewrites.do(ctx, rewrite); !segment.Damaged(ctx, j.state.Config.Bucket, row, err) {
+			return by, err
 		}
 	}
 	if err := j.store.DoomErased(ctx, row.ID, j.state.Config.Self); err != nil {
-		return err
+		return by, err
 	}
-	return j.markIfShared(ctx, row)
+	return by, j.markIfShared(ctx, row)
 }
 
 // inspect reads the object of a segment, unless it has done so before, and notes it in Postgres if
 // it has the keys. A damaged object that is not live counts as one that has them.
 func (j *erasureJob) inspect(ctx context.Context, row *metadata.RemoteSegment, erasure commitlog.Erasure) (holds bool,
 	err error) {
-	if found, known := j.objects[row.ID]; known || row.BaseOffset >= erasure.End {
-		return found != nil, nil
+	if found, known := j.part(row.TopicPartition.Partition).objects[row.ID]; known || row.BaseOffset >= erasure.End {
+		return found.holds, nil
 	}
+	return j.noteResult(ctx, row, j.search(ctx, row, false, erasure))
+}
 
-	hits, err := j.search(ctx, row, erasure)
-	switch {
+// noteResult is inspect after the read.
+func (j *erasureJob) noteResult(ctx context.Context, row *metadata.RemoteSegment, r searchResult) (holds bool,
+	_ error) {
+	switch err := r.err; {
 	case err == nil:
 	case row.State == metadata.SegmentLive && segment.SaysDamaged(err):
 		return false, j.awaitRepair(row, err)
 	case errors.Is(err, objstore.ErrNotFound): // it was deleted, or its upload has yet to bring it
-		return false, nil
+		return false, j.checkLoneIndex(ctx, row, err)
 	case !segment.SaysDamaged(err):
 		return false, err
 	}
 
-	if hits.Records == 0 && err == nil {
-		j.objects[row.ID] = nil
-		return false, nil
+	found := inspection{Hits: r.hits[0], holds: r.hits[0].Records > 0 || r.err != nil, skipped: r.skipped}
+	if found.holds {
+		if err := j.store.NoteFinding(ctx, j.ID, j.withMatches(findingOf(row, found.Hits))); err != nil {
+			return false, err
+		}
 	}
-	found := metadata.Finding{Partition: row.TopicPartition.Partition, Broker: metadata.NoBroker,
+	j.part(row.TopicPartition.Partition).objects[row.ID] = found
+	return found.holds, nil
+}
+
+func findingOf(row *metadata.RemoteSegment, hits commitlog.Hits) metadata.Finding {
+	return metadata.Finding{Partition: row.TopicPartition.Partition, Broker: metadata.NoBroker,
 		Name:    segment.LogKey(row),
 		Segment: row.Objects().ID, Records: hits.Records, FirstOffset: hits.FirstOffset, LastOffset: hits.LastOffset}
-	if err := j.store.NoteFinding(ctx, j.ID, j.withMatches(found)); err != nil {
-		return false, err
-	}
-	j.objects[row.ID] = &found
-	return true, nil
 }
 
 // awaitRepair reports a live segment as damaged, and returns what the erasure waits for.
@@ -202,13 +148,13 @@ func (j *erasureJob) checkUnknown(ctx context.Context, seg *metadata.RemoteSegme
 	// The sweeper may have deleted it since the listing.
 	if _, err := j.state.Config.Bucket.Stat(ctx, segment.LogKey(seg)); err != nil {
 		if errors.Is(err, objstore.ErrNotFound) {
-			return nil
+			return j.checkLoneIndex(ctx, seg, err)
 		}
 		return err
 	}
 
 	what := "have the keys"
-	if j.objects[seg.ID].Records == 0 {
+	if j.part(seg.TopicPartition.Partition).objects[seg.ID].Records == 0 {
 		what = "are damaged and may have the keys"
 	}
 	return fmt.Errorf("the unknown objects %s.{log,idx} %s: delete them if varve tier verify misses no offsets",
@@ -218,8 +164,12 @@ func (j *erasureJob) checkUnknown(ctx context.Context, seg *metadata.RemoteSegme
 // rewrite uploads a segment again without the records of the erasure, and has the new objects take
 // the place of the old ones. A segment of a fork gets objects of its own.
 func (j *erasureJob) rewrite(ctx context.Context, p tier.Partition, epoch int32, old *metadata.RemoteSegment,
-	erasure commitlog.Erasure) error {
-	m := j.state
+	id uuid.UUID, erasure commitlog.Erasure) error {
+	// The wait comes first, so that no upload times out because of it.
+	if err := j.limits.throttle(ctx, old.LogBytes); err != nil {
+		return err
+	}
+	m, objects := j.state, j.part(p.Key().Partition).objects
 	ctx, cancel := m.UploadTime(ctx)
 	defer cancel()
 
@@ -247,7 +197,7 @@ func (j *erasureJob) rewrite(ctx context.Context, p tier.Partition, epoch int32,
 		Bundle: segment.Bundle{Topic: p.Topic(), TxnIndex: bundle.TxnIndex, LeaderEpochs: bundle.LeaderEpochs}}
 	segment.TakeProducers(&src.Bundle, old, bundle)
 	row := &src.Segment
-	*row = metadata.RemoteSegment{ID: j.newSegmentID(), TopicPartition: old.TopicPartition,
+	*row = metadata.RemoteSegment{ID: id, TopicPartition: old.TopicPartition,
 		BaseOffset: old.BaseOffset, EndOffset: old.EndOffset, LogBytes: size}
 	edit := m.EditOf(p, epoch, metadata.CauseEraseRemoved, old.ID)
 	if old.State == metadata.SegmentLive {
@@ -269,7 +219,7 @@ func (j *erasureJob) rewrite(ctx context.Context, p tier.Partition, epoch int32,
 	}
 
 	// The object may have been found in an earlier round. This one must not be the last either.
-	if err := j.store.NoteFinding(ctx, j.ID, *j.objects[old.ID]); err != nil {
+	if err := j.store.NoteFinding(ctx, j.ID, findingOf(old, objects[old.ID].Hits)); err != nil {
 		return err
 	}
 	if err := j.markRewritten(ctx, old, bundle); err != nil {
@@ -278,7 +228,7 @@ func (j *erasureJob) rewrite(ctx context.Context, p tier.Partition, epoch int32,
 	if err := publisher.Commit(ctx, edit); err != nil {
 		return err
 	}
-	j.objects[row.ID], j.replacedBy[old.ID] = nil, row.ID
+	objects[row.ID] = inspection{}
 	m.Log.Info("rewrote a segment in the bucket without erased keys", "topic", p.Topic(), "partition",
 		p.Key().Partition, "first_offset", row.BaseOffset, "end_offset", row.EndOffset)
 	return nil

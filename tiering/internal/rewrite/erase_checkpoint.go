@@ -5,6 +5,7 @@ import (
 	"context"
 	"crypto/sha256"
 	"encoding/binary"
+	"math/bits"
 	"slices"
 	"time"
 
@@ -18,108 +19,120 @@ import (
 // A checkpoint lists runs of live segments that lack an erasure's keys, each with a hash of their ids. Objects never
 // change, so a run with the same hash is still clean, whatever has edited or restored the manifest since.
 const (
-	maxRun             = 64 // segments; all are read again if one of them changes
+	// All segments of a run are read again if one of them changes.
+	maxRun         = 64
+	maxRunLogBytes = 4 << 30
+
 	runHashBytes       = 16
-	runBytes           = 8 + 1 + runHashBytes // base offset, count, hash
+	runBytes           = 8 + 1 + runHashBytes + 8 // base offset, count, hash, bitmap of the skipped segments
 	checkpointInterval = 10 * time.Second
 )
 
-// checkpointStore is what an Erasures also is, unless it is a store of the released API.
-type checkpointStore interface {
-	ErasureCheckpoint(ctx context.Context, id uuid.UUID, partition int32) ([]byte, error)
-	SaveErasureCheckpoint(ctx context.Context, id uuid.UUID, partition int32, data []byte) error
+// scanStore is what an Erasures also is, unless it is a store of the released API.
+type scanStore interface {
+	ErasureCheckpoint(ctx context.Context, id uuid.UUID, partition int32) (data []byte, verified bool, err error)
+	SaveErasureCheckpoint(ctx context.Context, id uuid.UUID, partition int32, data []byte, skipped int) error
+	ErasureFilterHashes(ctx context.Context, id uuid.UUID) (bySeed map[uuid.UUID][]uint64, fullScan bool, err error)
 }
 
-// appendRun also hashes the bounds of the erasure, on which it depends what is clean.
+func runBase(run []byte) int64     { return int64(binary.BigEndian.Uint64(run)) }
+func runSkipped(run []byte) uint64 { return binary.BigEndian.Uint64(run[runBytes-8:]) }
+
+// appendRun appends all but the bitmap. It also hashes the erasure's bounds, on which it depends what is clean.
 func appendRun(data []byte, run []metadata.RemoteSegment, e commitlog.Erasure) []byte {
 	hashed := binary.AppendVarint(binary.AppendVarint(nil, e.End), int64(e.LeaderEpoch))
 	for i := range run {
-		hashed = append(hashed, run[i].ID[:]...)
+		hashed = append(hashed, run[i].Objects().ID[:]...)
 	}
 	sum := sha256.Sum256(hashed)
 	data = append(binary.BigEndian.AppendUint64(data, uint64(run[0].BaseOffset)), byte(len(run)))
 	return append(data, sum[:runHashBytes]...)
 }
 
-func encodeCheckpoint(live []metadata.RemoteSegment, e commitlog.Erasure, isClean func(uuid.UUID) bool) (data []byte) {
-	for from, to := 0, 0; from < len(live); from = max(to, from+1) {
-		for to = from; to < min(len(live), from+maxRun) && isClean(live[to].ID); {
-			to++
+// A checkpoint is that of one erasure in one partition, during a scan. Only the current page is unpacked.
+type checkpoint struct {
+	id      uuid.UUID
+	dryRun  bool
+	erasure commitlog.Erasure
+	objects map[uuid.UUID]inspection // of the erasure's partitionState
+
+	before, after []byte // the runs of earlier and of later pages
+	saved         []byte
+	skippedUnread int // segments that are not live
+}
+
+// resume begins with the runs of a stored checkpoint.
+func (c *checkpoint) resume(data []byte) {
+	c.saved, c.after = data, data[:len(data)-len(data)%runBytes]
+}
+
+// enter marks the segments of the next page as clean that the checkpoint has, and ignores runs that do not match.
+// The page is the first n of rows. The others are for a run that goes beyond it.
+func (c *checkpoint) enter(rows []metadata.RemoteSegment, n int) {
+	for n > 0 && len(c.after) > 0 && runBase(c.after) < rows[n-1].EndOffset {
+		stored := c.after
+		c.after = c.after[runBytes:]
+		first := manifest.SegmentOf(rows, runBase(stored))
+		run := rows[first:min(len(rows), first+int(stored[8]))]
+		if len(run) == 0 || !bytes.HasPrefix(stored, appendRun(nil, run, c.erasure)) {
+			continue
 		}
-		if to > from {
-			data = appendRun(data, live[from:to], e)
+		for i := range run {
+			c.objects[run[i].ID] = inspection{skipped: runSkipped(stored)>>i&1 == 1}
 		}
+		if first+len(run) > n {
+			c.after = append(c.encode(run[n-first:]), c.after...)
+		}
+	}
+}
+
+// isDone reports whether a live segment needs no more work. A dry run has noted what it has found.
+func (c *checkpoint) isDone(id uuid.UUID) bool {
+	found, known := c.objects[id]
+	return known && (!found.holds || c.dryRun)
+}
+
+func (c *checkpoint) encode(page []metadata.RemoteSegment) (data []byte) {
+	for len(page) > 0 {
+		n, size, skipped := 0, int64(0), uint64(0)
+		for ; n < min(len(page), maxRun) && size < maxRunLogBytes && c.isDone(page[n].ID); n++ {
+			size += page[n].LogBytes
+			if c.objects[page[n].ID].skipped {
+				skipped |= 1 << n
+			}
+		}
+		if n > 0 {
+			data = binary.BigEndian.AppendUint64(appendRun(data, page[:n], c.erasure), skipped)
+		}
+		page = page[max(n, 1):]
 	}
 	return data
 }
 
-// cleanRuns returns the runs of live that a checkpoint proves clean. It ignores whatever does not match.
-func cleanRuns(data []byte, live []metadata.RemoteSegment, e commitlog.Erasure) (runs [][]metadata.RemoteSegment) {
-	for ; len(data) >= runBytes; data = data[runBytes:] {
-		run := live[manifest.SegmentOf(live, int64(binary.BigEndian.Uint64(data))):]
-		if run = run[:min(len(run), int(data[8]))]; len(run) > 0 && bytes.HasPrefix(data, appendRun(nil, run, e)) {
-			runs = append(runs, run)
+// leave packs a page, and forgets its segments: a broker may lead millions. The oldest of the partition stay, because
+// retention is about to break their run.
+func (c *checkpoint) leave(page []metadata.RemoteSegment) {
+	oldest := len(c.before) == 0
+	c.before = append(c.before, c.encode(page)...)
+	for i := range page {
+		if c.isDone(page[i].ID) && (!oldest || i >= maxRun) {
+			delete(c.objects, page[i].ID)
 		}
 	}
-	return runs
 }
 
-// A checkpointer saves the progress of one pass over a partition.
-type checkpointer struct {
-	j         *erasureJob
-	store     checkpointStore // nil: nothing is saved
-	partition int32
-	erasure   commitlog.Erasure
-	live      []metadata.RemoteSegment // with the ids of their replacements
-	saved     []byte
-	savedAt   time.Time
-}
-
-// resume marks the segments as read that the partition's checkpoint has. The result owns live.
-func (j *erasureJob) resume(ctx context.Context, partition int32, live []metadata.RemoteSegment,
-	erasure commitlog.Erasure) (c *checkpointer, err error) {
-	c = &checkpointer{j: j, partition: partition, erasure: erasure, live: live, savedAt: time.Now()}
-	if c.store, _ = j.store.(checkpointStore); c.store != nil {
-		c.saved, err = c.store.ErasureCheckpoint(ctx, j.ID, partition)
+// save stores the checkpoint with the current page, if it has changed.
+func (c *checkpoint) save(ctx context.Context, store scanStore, partition int32, page []metadata.RemoteSegment) error {
+	data, skipped := slices.Concat(c.before, c.encode(page), c.after), c.skippedUnread
+	if skipped == 0 && bytes.Equal(data, c.saved) {
+		return nil
 	}
-	for _, run := range cleanRuns(c.saved, live, erasure) {
-		for i := range run {
-			j.objects[run[i].ID] = nil
-		}
+	for run := range slices.Chunk(data, runBytes) {
+		skipped += bits.OnesCount64(runSkipped(run))
 	}
-	return c, err
-}
-
-// save ignores errors, which only cost reads after a restart.
-func (c *checkpointer) save(ctx context.Context) {
-	for i := range c.live {
-		if by, replaced := c.j.replacedBy[c.live[i].ID]; replaced {
-			c.live[i].ID = by
-		}
-	}
-	clear(c.j.replacedBy)
-	data := encodeCheckpoint(c.live, c.erasure, func(id uuid.UUID) bool {
-		found, read := c.j.objects[id]
-		return read && found == nil
-	})
-	if c.store != nil && !slices.Equal(data, c.saved) &&
-		c.store.SaveErasureCheckpoint(ctx, c.j.ID, c.partition, data) == nil {
+	err := store.SaveErasureCheckpoint(ctx, c.id, partition, data, skipped)
+	if err == nil {
 		c.saved = data
 	}
-	c.savedAt = time.Now()
-}
-
-// close saves, also while the broker stops. Then the job forgets the full runs: a broker may lead millions of segments.
-func (c *checkpointer) close(ctx context.Context) {
-	if ctx.Err() != nil {
-		var cancel context.CancelFunc
-		ctx, cancel = context.WithTimeout(context.WithoutCancel(ctx), erasureTimeout)
-		defer cancel()
-	}
-	c.save(ctx)
-	for _, run := range cleanRuns(c.saved, c.live, c.erasure) {
-		for i := 0; len(run) == maxRun && i < maxRun; i++ {
-			delete(c.j.objects, run[i].ID)
-		}
-	}
+	return err
 }

@@ -15,7 +15,42 @@ func checkpointed(e commitlog.Erasure) (live []metadata.RemoteSegment, data []by
 	for i := range int64(4 * maxRun) {
 		live = append(live, metadata.RemoteSegment{ID: uuid.UUID{byte(i)}, BaseOffset: 2 * i, EndOffset: 2*i + 1})
 	}
-	return live, encodeCheckpoint(live, e, func(id uuid.UUID) bool { return id != live[len(live)-1].ID })
+	c := checkpoint{erasure: e, objects: map[uuid.UUID]inspection{}}
+	for i := range live {
+		c.objects[live[i].ID] = inspection{holds: i == len(live)-1}
+	}
+	return live, c.encode(live)
+}
+
+// provenClean returns the segments that a checkpoint has. Its pages end within runs.
+func provenClean(data []byte, live []metadata.RemoteSegment, e commitlog.Erasure) (clean []metadata.RemoteSegment) {
+	c := checkpoint{erasure: e}
+	c.resume(data)
+	for page := range slices.Chunk(live, 100) {
+		c.objects = map[uuid.UUID]inspection{}
+		c.enter(live[:min(len(live), len(page)+maxRun)], len(page))
+		for _, row := range page {
+			if c.isDone(row.ID) {
+				clean = append(clean, row)
+			}
+		}
+		live = live[len(page):]
+	}
+	return clean
+}
+
+func TestACheckpointHoldsNoSegmentsOfEarlierPages(t *testing.T) {
+	t.Parallel()
+	live, data := checkpointed(commitlog.Erasure{})
+	c := checkpoint{objects: map[uuid.UUID]inspection{}}
+	c.resume(data)
+	for page := range slices.Chunk(live, 2*maxRun) {
+		c.enter(page, len(page))
+		c.leave(page)
+	}
+	if len(c.objects) > maxRun || !slices.Equal(c.before, data) {
+		t.Errorf("it holds %d segments, and has %d bytes of %d", len(c.objects), len(c.before), len(data))
+	}
 }
 
 func TestACheckpointCoversNoSegmentThatWasNotRead(t *testing.T) {
@@ -35,7 +70,7 @@ func TestACheckpointCoversNoSegmentThatWasNotRead(t *testing.T) {
 		"restore":     {live[:maxRun+1], e, maxRun},
 		"another end": {live, commitlog.Erasure{End: 2000}, 0},
 	} {
-		clean := slices.Concat(cleanRuns(data, test.live, test.erasure)...)
+		clean := provenClean(data, test.live, test.erasure)
 		if len(clean) != test.want || slices.Contains(clean, added) || slices.Contains(clean, live[len(live)-1]) {
 			t.Errorf("%s: %d segments count as clean, want %d", name, len(clean), test.want)
 		}
@@ -46,7 +81,7 @@ func FuzzErasureCheckpoint(f *testing.F) {
 	live, data := checkpointed(commitlog.Erasure{})
 	f.Add(data)
 	f.Fuzz(func(t *testing.T, data []byte) {
-		if slices.Contains(slices.Concat(cleanRuns(data, live, commitlog.Erasure{})...), live[len(live)-1]) {
+		if slices.Contains(provenClean(data, live, commitlog.Erasure{}), live[len(live)-1]) {
 			t.Error("the segment with the keys counts as clean")
 		}
 	})

@@ -34,7 +34,7 @@ func (j *erasureJob) newSegmentID() uuid.UUID {
 // mayBringKeys reports whether row is an upload whose object may have the keys, and was not there
 // to be read. The caller has had row inspected.
 func (j *erasureJob) mayBringKeys(row *metadata.RemoteSegment, erasure commitlog.Erasure) bool {
-	_, read := j.objects[row.ID]
+	_, read := j.part(row.TopicPartition.Partition).objects[row.ID]
 	return row.State == metadata.SegmentIntent && row.BaseOffset < erasure.End && !read &&
 		!bytes.HasPrefix(row.ID[:], j.ID[:markBytes])
 }
@@ -45,7 +45,7 @@ func (j *erasureJob) mayBringKeys(row *metadata.RemoteSegment, erasure commitlog
 // The wait may take hours. Meanwhile it asks only for that one upload.
 func (j *erasureJob) eraseArrived(ctx context.Context, p *replica.Partition,
 	erasure commitlog.Erasure) (late *metadata.RemoteSegment, err error) {
-	late = j.late[p.Key().Partition]
+	late = j.part(p.Key().Partition).late
 	for {
 		if late != nil {
 			missing, err := j.isMissing(ctx, late)
@@ -87,7 +87,7 @@ func (j *erasureJob) isMissing(ctx context.Context, row *metadata.RemoteSegment)
 func (j *erasureJob) describeLate() string {
 	var last *metadata.RemoteSegment
 	for _, part := range j.Partitions {
-		last = laterUpload(last, j.late[part.Partition])
+		last = laterUpload(last, j.part(part.Partition).late)
 	}
 	if last == nil {
 		return ""

@@ -2,111 +2,107 @@ package rewrite
 
 import (
 	"context"
+	"crypto/sha256"
 	"math"
-	"runtime"
-	"sync"
+	"sync/atomic"
 
 	"github.com/google/uuid"
 
 	"varve/commitlog"
 	"varve/commitlog/record"
+	"varve/internal/bucket/skipindex"
 	"varve/metadata"
 	"varve/tiering/internal/segment"
 )
 
-// searchReaders returns how many objects an erasure reads at once. Each reader hashes every key, so it can use a core,
-// and holds about one chunk and one batch.
-func searchReaders() int { return min(max(runtime.GOMAXPROCS(0), 2), 8) }
+// setKeys has the job search for keys, and remember which of them it finds. Unlike with KeySet.Indexer, all readers
+// share one map.
+func (j *erasureJob) setKeys(keys metadata.KeySet) {
+	j.matched = make([]atomic.Bool, keys.Len())
+	bySum := make(map[[sha256.Size]byte]*atomic.Bool, keys.Len())
+	for i := range j.matched {
+		bySum[[sha256.Size]byte(keys.Sums[i*sha256.Size:])] = &j.matched[i]
+	}
+	salt := keys.Salt
+	j.matches = func(key []byte) bool {
+		if key == nil {
+			return false
+		}
+		var salted [256]byte
+		matched := bySum[sha256.Sum256(append(append(salted[:0], salt...), key...))]
+		if matched != nil {
+			matched.Store(true)
+		}
+		return matched != nil
+	}
+}
+
+// withMatches returns f with the keys found so far. They are stored with it, before its records go.
+func (j *erasureJob) withMatches(f metadata.Finding) metadata.Finding {
+	digits := make([]byte, len(j.matched))
+	for i := range digits {
+		if digits[i] = '0'; j.matched[i].Load() {
+			digits[i] = '1'
+		}
+	}
+	f.Matched = string(digits)
+	return f
+}
+
+// hashesUnder returns the hashes of the keys for the key filters with a seed, or nil.
+func (j *erasureJob) hashesUnder(seed uuid.UUID) []uint64 { return j.hashes[seed] }
 
 // A searchResult is what a reader has found in one object.
 type searchResult struct {
-	hits    commitlog.Hits
-	matched map[int]bool // by the indexes of the keys
+	hits    []commitlog.Hits // for each erasure
+	skipped bool             // by its key filter, which says nothing about the erasures after the first
 	err     error
 }
 
-// countHits reads the object of a segment. It is safe for concurrent use with different erasure.Matches.
-func (j *erasureJob) countHits(ctx context.Context, row *metadata.RemoteSegment,
-	erasure commitlog.Erasure) (hits commitlog.Hits, err error) {
-	// A fork must let go of an object that has the keys behind the part that the fork shares. Else
-	// that object would stay for ever.
-	if row.Shares != nil {
-		erasure.End = math.MaxInt64
-		erasure.LeaderEpoch = math.MaxInt32
-	}
-	err = segment.EachBatch(ctx, j.state.Config.Bucket, row.Objects(), func(b record.Batch) error {
-		return erasure.Count(b, &hits)
-	})
-	return hits, err
-}
-
-// search is countHits, or takes the result of readAhead.
-func (j *erasureJob) search(ctx context.Context, row *metadata.RemoteSegment,
-	erasure commitlog.Erasure) (commitlog.Hits, error) {
-	results := j.ahead[row.ID]
-	if results == nil {
-		return j.countHits(ctx, row, erasure)
-	}
-	delete(j.ahead, row.ID)
-	select {
-	case r := <-results:
-		for i := range r.matched {
-			j.matched[i] = '1'
-		}
-		return r.hits, r.err
-	case <-ctx.Done():
-		return commitlog.Hits{}, ctx.Err()
-	}
-}
-
-// readAhead reads those of rows in parallel that inspect would read. Until it calls stop, the caller must inspect all
-// of rows, in order. Findings and rewrites stay serial.
-func (j *erasureJob) readAhead(ctx context.Context, rows []metadata.RemoteSegment,
-	erasure commitlog.Erasure) (stop func()) {
-	var due []*metadata.RemoteSegment
-	for i := range rows {
-		if _, known := j.objects[rows[i].ID]; !known && rows[i].BaseOffset < erasure.End {
-			due = append(due, &rows[i])
-		}
-	}
-
-	ctx, cancel := context.WithCancel(ctx)
-	var readers sync.WaitGroup
-	j.ahead = map[uuid.UUID]chan searchResult{}
-	for first := range min(j.readers, len(due)) {
-		results := make(chan searchResult)
-		var own []*metadata.RemoteSegment
-		for i := first; i < len(due); i += j.readers {
-			own, j.ahead[due[i].ID] = append(own, due[i]), results
-		}
-		readers.Go(func() {
-			index := j.keys.Indexer()
-			for _, row := range own {
-				r, erasure := searchResult{matched: map[int]bool{}}, erasure
-				erasure.Matches = matcher(index, func(i int) { r.matched[i] = true })
-				r.hits, r.err = j.countHits(ctx, row, erasure)
-				select {
-				case results <- r:
-				case <-ctx.Done():
-					return
+// search reads the object of a segment once for several erasures, of which j's is the first. It is safe for
+// concurrent use.
+func (j *erasureJob) search(ctx context.Context, row *metadata.RemoteSegment, useFilter bool,
+	erasures ...commitlog.Erasure) (r searchResult) {
+	bucket := j.state.Config.Bucket
+	r.hits = make([]commitlog.Hits, len(erasures))
+	if useFilter && row.State != metadata.SegmentIntent {
+		r.err = j.limits.probes.do(ctx, func() error {
+			if len(j.matched) > skipindex.MaxSingleReads { // the probe reads whole sets
+				if err := j.limits.memory.Acquire(ctx, readerBytes); err != nil {
+					return err
 				}
+				defer j.limits.memory.Release(readerBytes)
 			}
+			r.skipped = !segment.MayHaveKeys(ctx, bucket, row, j.hashesUnder)
+			return nil
 		})
-	}
-	return func() {
-		cancel()
-		readers.Wait()
-		j.ahead = nil
-	}
-}
-
-// matcher returns a commitlog.Erasure.Matches that calls found with the index of each key that matches.
-func matcher(index func(key []byte) int, found func(i int)) func(key []byte) bool {
-	return func(key []byte) bool {
-		i := index(key)
-		if i >= 0 {
-			found(i)
+		if r.skipped || r.err != nil {
+			return r
 		}
-		return i >= 0
 	}
+
+	count := func(b record.Batch) error {
+		for i, erasure := range erasures {
+			// A fork must let go of an object that has the keys behind the part that the fork shares. Else
+			// that object would stay for ever.
+			if row.Shares != nil {
+				erasure.End, erasure.LeaderEpoch = math.MaxInt64, math.MaxInt32
+			}
+			if err := erasure.Count(b, &r.hits[i]); err != nil {
+				return err
+			}
+		}
+		return nil
+	}
+	r.err = j.readers.do(ctx, func() error {
+		return j.limits.read(ctx, func(charge func(int) error) error {
+			return segment.EachBatch(ctx, bucket, row.Objects(), func(b record.Batch) error {
+				if err := charge(len(b)); err != nil {
+					return err
+				}
+				return count(b)
+			})
+		})
+	})
+	return r
 }

@@ -26,7 +26,7 @@ func (j *erasureJob) eraseTables(ctx context.Context) error {
 	if leads := err == nil && p.Leading(); !leads || j.tables == nil {
 		return nil
 	}
-	return j.tables.Erase(ctx)
+	return j.all.lock(j.Topic, tablesLock).do(ctx, func() error { return j.tables.Erase(ctx) })
 }
 
 // inspectTable is inspect for an object of a table. A listing has the data files before the manifests that name them.

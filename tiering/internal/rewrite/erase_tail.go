@@ -107,7 +107,7 @@ func (j *erasureJob) eraseAllTails(ctx context.Context) error {
 	if !j.tail.hasAllEnds() { // each pass would read all objects again
 		return errors.New("the leaders of other partitions have yet to say where their logs end")
 	}
-	return j.eraseTail(ctx, func(tail.Stream) bool { return true })
+	return j.limits.common.do(ctx, func() error { return j.eraseTail(ctx, func(tail.Stream) bool { return true }) })
 }
 
 // eraseNewlyPurged covers a source that was purged after the last round. A finding begins another round.

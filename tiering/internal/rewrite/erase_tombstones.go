@@ -31,24 +31,37 @@ func (j *erasureJob) markRewritten(ctx context.Context, row *metadata.RemoteSegm
 	return j.markIfShared(ctx, row)
 }
 
-// markUnshared writes tombstones for what tp shares no more, if it may be a fork. rows are all of its segments.
+// markUnshared writes tombstones for what tp shares no more, if it may be a fork.
 func (j *erasureJob) markUnshared(ctx context.Context, tp metadata.TopicPartition,
-	rows []metadata.RemoteSegment) error {
+	unread []metadata.RemoteSegment) error {
 	if j.DryRun || j.state.Config.Image == nil {
 		return nil
 	}
 	if topic := j.state.Config.Image().Topics[tp.TopicID]; topic == nil || topic.FirstEpochs == nil {
 		return nil
 	}
-	return j.putTombstones(ctx, tombstone.OfUnshared(tp, rows)...)
+
+	var shared []metadata.RemoteSegment // adjacent ones are joined
+	for row, err := range j.state.Catalog.Scan(ctx, tp, 0) {
+		switch last := len(shared) - 1; {
+		case err != nil:
+			return err
+		case row.Shares == nil:
+		case last >= 0 && shared[last].EndOffset == row.BaseOffset:
+			shared[last].EndOffset = row.EndOffset
+		default:
+			shared = append(shared, row)
+		}
+	}
+	return j.putTombstones(ctx, tombstone.OfUnshared(tp, append(shared, unread...))...)
 }
 
 // putTombstones writes those that the job has not written yet.
 func (j *erasureJob) putTombstones(ctx context.Context, all ...tombstone.Tombstone) error {
 	for _, t := range all {
 		t.Incarnation = j.state.Config.Owner.Restore
-		key := t.Key()
-		if j.tombstones[key] {
+		key, written := t.Key(), j.part(t.Partition).tombstones
+		if written[key] {
 			continue
 		}
 		body := []byte("erased\n")
@@ -57,7 +70,7 @@ func (j *erasureJob) putTombstones(ctx context.Context, all ...tombstone.Tombsto
 		if err := j.state.Config.Bucket.Put(ctx, key, bytes.NewReader(body), options); err != nil {
 			return fmt.Errorf("writing a tombstone: %v", err) // not wrapped: it is no damage of the segment
 		}
-		j.tombstones[key] = true
+		written[key] = true
 	}
 	return nil
 }

@@ -57,7 +57,7 @@ type versionEraser struct {
 	// found has the objects in which any erasure of the topic has found records, by their keys. The
 	// value is nil unless this erasure has.
 	found map[string]*metadata.Finding
-	// cleanFiles are the objects of tables that were listed, and lack the keys.
+	// cleanFiles are the objects of tables and segments that were listed, and lack the keys.
 	cleanFiles map[string]bool
 }
 
@@ -112,6 +112,7 @@ func (e *versionEraser) erase(ctx context.Context) (err error) {
 	} else if err != nil {
 		return err
 	}
+	maps.DeleteFunc(e.j.cleanVersions, func(v objstore.ObjectVersion, _ bool) bool { return e.cleanFiles[v.Key] })
 	return e.reports.ReportVersions(ctx, e.j.ID, e.tp.Partition, kept, unknown)
 }
 
@@ -135,6 +136,9 @@ func (e *versionEraser) deleteHolders(ctx context.Context) (kept []metadata.Find
 			return nil, err
 		}
 		if found == nil {
+			if !isTable(v.Key) {
+				e.cleanFiles[v.Key] = true
+			}
 			continue
 		}
 
@@ -166,7 +170,7 @@ func (e *versionEraser) deleteHolders(ctx context.Context) (kept []metadata.Find
 
 // list returns the versions of the partition's segments. Those of a fork include the objects of
 // other topics in which an erasure of the fork has found records. Those of partition 0 include all
-// tail objects, and those of the topic's tables.
+// tail objects, and those of the topic's tables. Indexes come last.
 func (e *versionEraser) list(ctx context.Context) (all []objstore.ObjectVersion, err error) {
 	own := segment.PartitionPrefix(e.tp)
 	prefixes := map[string]bool{own: true}
@@ -182,20 +186,23 @@ func (e *versionEraser) list(ctx context.Context) (all []objstore.ObjectVersion,
 		prefixes[table.TopicPrefix(e.tp.TopicID)] = true
 	}
 
+	var indexes []objstore.ObjectVersion
 	for _, prefix := range slices.Sorted(maps.Keys(prefixes)) {
 		versions, err := objstore.Versions(ctx, e.bucket, prefix)
 		if err != nil {
 			return nil, err
 		}
 		for _, v := range versions {
-			_, found := e.found[v.Key]
-			_, isLog, ok := segment.ParseKey(v.Key)
-			if ok && isLog && (prefix == own || found) || isTail(v.Key) || isTable(v.Key) {
+			seg, isLog, ok := segment.ParseKey(v.Key)
+			_, found := e.found[segment.LogKey(&seg)]
+			if ok = ok && (prefix == own || found); ok && !isLog {
+				indexes = append(indexes, v)
+			} else if ok || isTail(v.Key) || isTable(v.Key) {
 				all = append(all, v)
 			}
 		}
 	}
-	return all, nil
+	return append(all, indexes...), nil
 }
 
 // inspect returns what a version has of the keys, or nil. One that is damaged, or that the store
@@ -203,6 +210,9 @@ func (e *versionEraser) list(ctx context.Context) (all []objstore.ObjectVersion,
 func (e *versionEraser) inspect(ctx context.Context, v objstore.ObjectVersion) (*metadata.Finding, error) {
 	if isTable(v.Key) {
 		return e.inspectTable(ctx, v)
+	}
+	if log, isIndex := logOfIndex(v.Key); isIndex {
+		return e.inspectIndex(ctx, v, log)
 	}
 	if found := e.found[v.Key]; found != nil && !(v.Current && e.j.DryRun) {
 		return new(*found), nil
@@ -223,7 +233,9 @@ func (e *versionEraser) inspect(ctx context.Context, v objstore.ObjectVersion) (
 		err = e.j.eachTailBatch(body, func(b record.Batch) error { return erasure.Count(b, &hits) })
 		_ = body.Close()
 	} else if err == nil {
-		err = segment.ReadBatches(body, v.Key, func(b record.Batch) error { return erasure.Count(b, &hits) })
+		err = segment.ReadBatches(body, v.Key, func(b record.Batch) error {
+			return cmp.Or(e.j.limits.throttle(ctx, int64(len(b))), erasure.Count(b, &hits))
+		})
 		_ = body.Close()
 	}
 	damaged := err != nil && segment.SaysDamaged(err) || errors.Is(err, tail.ErrDamaged)
