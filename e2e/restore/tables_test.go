@@ -322,9 +322,11 @@ func TestTableAfterABackupOfAnEarlierSchema(t *testing.T) {
 	store, err := postgres.Open(s.ctx, postgres.Config{URL: s.Postgres.URL()})
 	s.must(err)
 	defer store.Close()
-	down, err := migrations.Files.ReadFile("0043_tables.down.sql")
-	s.must(err)
-	testpg.Exec(t, s.Postgres.URL(), string(down))
+	for _, name := range []string{"0054_table_summaries", "0052_object_changes", "0043_tables"} {
+		down, err := migrations.Files.ReadFile(name + ".down.sql")
+		s.must(err)
+		testpg.Exec(t, s.Postgres.URL(), string(down))
+	}
 	s.must(backup.New(backup.Config{Bucket: s.bucket, Source: store,
 		Now: func() (time.Time, bool) { return time.Now(), true }}).Save(s.ctx))
 
