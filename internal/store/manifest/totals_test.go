@@ -158,7 +158,8 @@ func TestTotalsWaitForNoWriter(t *testing.T) {
 func TestTotalsNeedNoPermissionOfOlderBrokers(t *testing.T) {
 	t.Parallel()
 	r := newTotalsRig(t, testpg.URL(t))
-	r.sql.Exec(t, fmt.Sprintf(`BEGIN; CREATE ROLE %q; GRANT INSERT ON remote_segment TO %[1]q; SET ROLE %[1]q`, r.topic))
+	r.sql.Exec(t, fmt.Sprintf(`BEGIN; CREATE ROLE %q; GRANT ALL ON ALL TABLES IN SCHEMA public TO %[1]q;
+		REVOKE ALL ON segment_total FROM %[1]q; SET ROLE %[1]q`, r.topic))
 	r.sql.Exec(t, insertDays, r.topic, 1, 10)
 	r.sql.Exec(t, `RESET ROLE`)
 	r.wantRecount("an upload")
@@ -297,6 +298,34 @@ func TestQueriesDoNotReadHistory(t *testing.T) {
 		kept, err := topics.New(r.db).KeptTopics(ctx)
 		if bounded(nil, err); len(kept) != 1 || kept[0].Bytes != int64(4*107*(days-1)) {
 			t.Errorf("deleted topics: %+v", kept)
+		}
+	}
+}
+
+func TestForksAndCopiesAreFound(t *testing.T) {
+	t.Parallel()
+	r, ctx := newTotalsRig(t, testpg.URL(t)), t.Context()
+	fork, copied, other := uuid.New(), uuid.New(), uuid.New()
+	r.sql.Exec(t, insertDays, r.topic, 1, 10)
+	r.sql.Exec(t, insertDays, other, 1, 3)
+	r.sql.Exec(t, `INSERT INTO topic (topic_id, name, name_norm)
+		VALUES ($1, 'origin', 'a'), ($2, 'fork', 'b'), ($3, 'copy', 'c'), ($4, 'other', 'd')`,
+		r.topic, fork, copied, other)
+	r.sql.Exec(t, `INSERT INTO remote_segment (segment_id, topic_id, partition, base_offset, end_offset, leader_epoch,
+			state, uploader, log_bytes, max_timestamp, shares)
+		SELECT gen_random_uuid(), id, 0, base_offset, end_offset, 0, 1, -1, log_bytes, max_timestamp,
+			CASE id WHEN $2 THEN segment_id END
+		FROM remote_segment, unnest(ARRAY[$2::uuid, $3::uuid]) AS id WHERE topic_id = $1 AND base_offset < 40`,
+		r.topic, fork, copied)
+
+	for id, want := range map[uuid.UUID]string{r.topic: "[copy fork]", fork: "[copy origin]", other: "[]"} {
+		if got, err := erase.New(r.db).RelatedTopics(ctx, id); err != nil || fmt.Sprint(got) != want {
+			t.Errorf("related topics %v, want %s: %v", got, want, err)
+		}
+	}
+	for want, ids := range map[int64][]uuid.UUID{400: {fork}, 1000: {fork, r.topic}, 0: {copied}} {
+		if got, err := r.ColdBytes(ctx, ids...); err != nil || got != want {
+			t.Errorf("%d cold bytes, want %d: %v", got, want, err)
 		}
 	}
 }

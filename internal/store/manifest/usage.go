@@ -77,7 +77,9 @@ const selectCohorts = `SELECT topic_id, CASE WHEN state = 1 THEN $1::int WHEN he
 func (s *Store) SegmentCohorts(ctx context.Context) (all map[metadata.TopicID][]cost.Cohort, err error) {
 	err = s.db.ViewLong(ctx, db.TieringOp("sum up segments"), func(ctx context.Context, tx pgx.Tx) error {
 		var now int32
-		if err := tx.QueryRow(ctx, selectMinute).Scan(&now); err != nil {
+		// With the default, the cohorts of a thousand topics are sorted on disk.
+		err := tx.QueryRow(ctx, selectMinute+`, set_config('work_mem', '64MB', true)`).Scan(&now, nil)
+		if err != nil {
 			return err
 		}
 		rows, err := tx.Query(ctx, selectCohorts, cost.Live, cost.Shared, cost.Removed, now)
