@@ -198,7 +198,7 @@ func (f *follower) followRow(ctx context.Context, row *metadata.RemoteSegment, l
 	return 0, f.reupload(ctx, f.p, f.epoch, row.ID, true)
 }
 
-// adopt puts a segment of the source in the place of those at its offsets, if these are the source's and have its bytes.
+// adopt puts a segment of the source in the place of the source's segments that have the same offsets and bytes.
 func (f *follower) adopt(ctx context.Context, merged metadata.RemoteSegment, own segment.Listing) (bool, error) {
 	var inputs []metadata.RemoteSegment
 	for row, err := range f.Catalog.Scan(ctx, f.p.Key(), merged.BaseOffset) {
