@@ -14,6 +14,7 @@ import (
 
 	"varve/internal/base/progress"
 	"varve/internal/base/spill"
+	"varve/internal/bucket/skipindex"
 	"varve/metadata"
 	"varve/tiering"
 )
@@ -301,7 +302,7 @@ func (d Drill) readSample(ctx context.Context, restored Segments, suspects map[u
 		if ctx.Err() != nil || errors.Is(err, tiering.ErrUnavailable) {
 			return cmp.Or(err, ctx.Err())
 		}
-		if err != nil {
+		if err != nil && !errors.Is(err, skipindex.ErrDamaged) { // a restore needs no skip index
 			suspects[rows[0].ID] = fmt.Sprintf("%s cannot be read: %v", tiering.LogKey(&rows[0]), err)
 		}
 	}

@@ -12,8 +12,10 @@ import (
 
 	"github.com/google/uuid"
 
+	"varve/internal/base/memory"
 	"varve/internal/bucket/skipindex"
 	"varve/internal/config/feature"
+	"varve/internal/test/testpg"
 	"varve/metadata"
 	"varve/tiering"
 	"varve/tiering/internal/segment"
@@ -79,6 +81,56 @@ func TestKeyFiltersOfMerges(t *testing.T) {
 	s.ahead.Store(int64(72 * time.Hour))
 	s.tier.MergeOnce(t.Context())
 	s.wantFilter(s.live()[0], "a", "b", "c", "d")
+}
+
+// TestReindex has a segment of an earlier release, a new one, and a cold one.
+func TestReindex(t *testing.T) {
+	t.Parallel()
+	s := startStack(t, keepLocal)
+	for _, key := range []string{"a", "b", "c"} {
+		s.uploadKeys(time.Now().Add(-time.Minute), key)
+	}
+	testpg.Exec(t, s.database, `UPDATE remote_segment SET min_timestamp = NULL, key_filter = NULL WHERE base_offset = 0;
+		UPDATE remote_segment SET storage_class = 'GLACIER_IR' WHERE base_offset = 2`)
+	want := s.inBucket()
+	const reindex = "varve.tier.reindex"
+	for _, step := range [][3]string{{reindex, "none", ""}, {reindex, "warm", "0"}, {keyFilters, "true", "01"},
+		{reindex, "all", "2"}, {reindex, "warm", ""}} {
+		before, rewritten := s.live(), ""
+		s.set(step[0], step[1])
+		s.tier.MergeOnce(t.Context())
+		for i, row := range s.live() {
+			if row.ID != before[i].ID {
+				rewritten += strconv.Itoa(i)
+			}
+		}
+		if rewritten != step[2] || !slices.Equal(s.inBucket(), want) {
+			t.Fatalf("%q: the segments %q were rewritten", step, rewritten)
+		}
+	}
+	s.wantFilter(s.live()[0], "a")
+}
+
+type budgetedLedger struct {
+	tiering.Ledger
+	pool *memory.Pool
+}
+
+func (l budgetedLedger) FilterMemory() *memory.Pool { return l.pool }
+
+func TestKeyFiltersWaitForMemory(t *testing.T) {
+	t.Parallel()
+	pool := memory.NewPool(1 << 20)
+	s := startStack(t, withFilters, func(c *tiering.Config) { c.Ledger = budgetedLedger{c.Ledger, pool} })
+	s.appendAt(time.Now(), time.Now(), "a")
+	s.seal()
+	pool.Charge(pool.Limit())
+	defer s.runConcurrently()()
+	eventually(t, pool.Contended)
+	pool.Release(pool.Limit())
+	s.awaitLive(1)
+	s.wantFilter(s.live()[0], "a")
+	eventually(t, func() bool { return pool.Used() == 0 })
 }
 
 func TestKeyFiltersOfErasures(t *testing.T) {

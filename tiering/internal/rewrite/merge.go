@@ -29,6 +29,8 @@ type Merger struct {
 	store  mergeStore              // may be nil
 	scans  map[metadata.TopicPartition]lastScan
 	ingest ingestMeter
+
+	reindexed map[metadata.TopicPartition]*reindexScan
 }
 
 // mergeBurst is how many bytes are read or written at once.
@@ -38,7 +40,8 @@ const mergeBurst = 1 << 20
 func NewMerger(s *tier.State) *Merger {
 	store, _ := s.Config.Ledger.(mergeStore)
 	return &Merger{State: s, Limit: rate.NewLimiter(0, mergeBurst), spoilt: map[uuid.UUID]time.Time{},
-		store: store, scans: map[metadata.TopicPartition]lastScan{}}
+		store: store, scans: map[metadata.TopicPartition]lastScan{},
+		reindexed: map[metadata.TopicPartition]*reindexScan{}}
 }
 
 // unfit reports whether a segment is known to be one that must not be merged.
@@ -51,10 +54,11 @@ func (m *Merger) MergePass(ctx context.Context) error {
 	// What was damaged a day ago may be whole again.
 	maps.DeleteFunc(m.spoilt, func(_ uuid.UUID, since time.Time) bool { return time.Since(since) > day })
 	maps.DeleteFunc(m.scans, func(tp metadata.TopicPartition, _ lastScan) bool { return !m.Leads(tp) })
+	maps.DeleteFunc(m.reindexed, func(tp metadata.TopicPartition, _ *reindexScan) bool { return !m.Leads(tp) })
 	m.setRate()
 
 	round := m.Merges.Round()
-	failed := false
+	failed, budget := false, reindexBudget
 	m.Config.Partitions.Each(func(p *replica.Partition) {
 		if failed {
 			return
@@ -62,6 +66,9 @@ func (m *Merger) MergePass(ctx context.Context) error {
 		epoch := p.LeaderEpoch()
 		round.Do(ctx, p.Key(), epoch, func() error {
 			err := m.mergePartition(ctx, p, epoch)
+			if err == nil {
+				err = m.reindex(ctx, p, epoch, &budget)
+			}
 			if err == nil || errors.Is(err, errPostponed) || ctx.Err() != nil || tier.Overtaken(p, epoch, err) {
 				return nil // if anything is left, the next leader does it
 			}

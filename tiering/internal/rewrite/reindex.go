@@ -1,0 +1,107 @@
+package rewrite
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"time"
+
+	"varve/metadata"
+	"varve/replica"
+	"varve/tiering/internal/manifest"
+)
+
+// reindexBudget is for how long one pass of merges reindexes.
+const reindexBudget = 30 * time.Minute
+
+// A reindexScan is how far a partition was reindexed. It is only in memory, because the rows say what is left.
+type reindexScan struct {
+	goal    reindexGoal
+	next    int64 // offset
+	skipped int   // segments that cannot be rewritten
+	logged  bool
+}
+
+// A reindexGoal is what a scan goes by. Another one begins at the first segment.
+type reindexGoal struct {
+	epoch         int32
+	filters, cold bool
+}
+
+// reindex applies varve.tier.reindex: each segment that lacks an index is merged alone, which builds one. It takes its
+// time from budget, so that years of history do not hold up the merges of other partitions.
+func (m *Merger) reindex(ctx context.Context, p *replica.Partition, epoch int32, budget *time.Duration) error {
+	c := p.Config()
+	store, _ := m.Config.Ledger.(manifest.SkipIndexes)
+	// A clone inherits the setting, and would copy its source's history.
+	if !c.Reindex || !c.RemoteStorage || c.RemoteCopyDisabled || store == nil || m.Bucket.Source() != nil {
+		delete(m.reindexed, p.Key())
+		return nil
+	}
+	if !p.Leading() || m.Now().IsZero() || m.Config.MergeRate() == 0 {
+		return nil
+	}
+	scan := m.reindexed[p.Key()]
+	if goal := (reindexGoal{epoch, m.BuildsKeyFilters(c), c.ReindexCold}); scan == nil || scan.goal != goal {
+		scan = &reindexScan{goal: goal}
+		m.reindexed[p.Key()] = scan
+	}
+	live, err := m.PackedRows(ctx, p)
+	if err != nil {
+		return err
+	}
+
+	for scan.next < live.To && *budget > 0 {
+		rows, next, err := store.Unindexed(ctx, p.Key(), scan.next, scan.goal.filters)
+		if err != nil || next == scan.next {
+			return err
+		}
+		for _, row := range rows {
+			if now := p.Config(); *budget <= 0 || !now.Reindex || now.ReindexCold != c.ReindexCold {
+				return nil
+			}
+			began := time.Now()
+			err := m.reindexSegment(ctx, p, scan, row)
+			if *budget -= time.Since(began); err != nil {
+				return fmt.Errorf("reindexing [%d, %d): %w", row.BaseOffset, row.EndOffset, err)
+			}
+			scan.next = row.EndOffset
+		}
+		scan.next = next
+	}
+	if scan.next >= live.To && !scan.logged {
+		scan.logged = true
+		m.Log.Info("reindexed a partition", "topic", p.Topic(), "partition", p.Key().Partition,
+			"key_filters", scan.goal.filters, "skipped_segments", scan.skipped)
+	}
+	return nil
+}
+
+func (m *Merger) reindexSegment(ctx context.Context, p *replica.Partition, scan *reindexScan,
+	row metadata.RemoteSegment) error {
+	run := []metadata.RemoteSegment{row}
+	blocked, err := m.blockedAmong(ctx, run)
+
+	// Without a usable timestamp, retention goes by the time of the upload, which a rewrite would renew.
+	skip := len(blocked) > 0 || row.Shares != nil || row.Reason == metadata.CopyOfCompacted ||
+		row.BaseOffset < p.Offsets().LogStart || row.MaxTimestamp < 0 || row.MaxTimestamp > m.Now().UnixMilli() ||
+		row.LogBytes > m.MaxRewriteBytes() || row.IsCold() && !scan.goal.cold
+	if err == nil && !skip && !scan.goal.cold {
+		skip, err = m.wasMovedToCold(ctx, run)
+	}
+	if err != nil {
+		return err
+	}
+	if skip {
+		scan.skipped++
+		return nil
+	}
+
+	if ok, err := m.hasLeadersRecords(ctx, p); !ok {
+		return cmp.Or(err, errPostponed)
+	}
+	if ok, err := m.mayMerge(ctx, p, run); !ok {
+		return cmp.Or(err, errPostponed)
+	}
+	return m.merge(ctx, p, scan.goal.epoch, run)
+}
