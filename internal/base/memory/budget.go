@@ -38,6 +38,7 @@ type Budget struct {
 	// from the rest, and only while a file of a table is written.
 	TableFresh, TableHistory *Pool
 	TableCommit              *Pool // metadata of tables, while it is written; taken from the rest
+	KeyFilters               *Pool // while they are built and uploaded; taken from the rest
 
 	HistoryBytes int64 // chunks from the bucket: cached, read ahead, or unsent
 	TailBytes    int64 // the newest bytes of all logs
@@ -77,6 +78,7 @@ func NewBudget(cfg Config) Budget {
 		OffsetsTopicBytes: share(0, 32),
 		RegistryRequests:  newMeasuredPool(f, "registry_requests", share(0, 64)),
 		Erasure:           newMeasuredPool(f, "erasure", share(0, 32)),
+		KeyFilters:        newMeasuredPool(f, "key_filters", share(0, 16)),
 		TableReads:        newMeasuredPool(f, "table_reads", share(0, 64)),
 		TableFresh:        newMeasuredPool(f, "table_fresh", share(0, 32)),
 		TableCommit:       newMeasuredPool(f, "table_commit", share(0, 32)),
