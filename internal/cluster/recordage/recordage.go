@@ -6,9 +6,9 @@ import (
 	"errors"
 	"time"
 
-	"varve/internal/bucket/segmentpage"
 	"varve/commitlog"
 	"varve/commitlog/record"
+	"varve/internal/bucket/segmentpage"
 	"varve/metadata"
 	"varve/replica"
 	"varve/tiering"
