@@ -153,7 +153,7 @@ func TestForkIsExact(t *testing.T) {
 // forkMeasured is fork, and checks what that adds to the bucket. all is the log of r.
 func (r *rig) forkMeasured(t *testing.T, all []byte, end int64) *rig {
 	t.Helper()
-	const mostIndex = 512
+	const mostIndex = 512 + 89 // the bundle, and the skip index of one chunk
 	logs, indexes := r.stored(t)
 	fork := r.fork(t, end)
 	logsAfter, indexesAfter := r.stored(t)

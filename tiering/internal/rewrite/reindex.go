@@ -71,8 +71,12 @@ func (m *Merger) reindex(ctx context.Context, p *replica.Partition, epoch int32,
 	}
 	if scan.next >= live.To && !scan.logged {
 		scan.logged = true
-		m.Log.Info("reindexed a partition", "topic", p.Topic(), "partition", p.Key().Partition,
-			"key_filters", scan.goal.filters, "skipped_segments", scan.skipped)
+		log := m.Log.With("topic", p.Topic(), "partition", p.Key().Partition)
+		if scan.skipped == 0 {
+			log.Info("reindexed a partition")
+		} else {
+			log.Info("reindexed a partition, but skipped some segments", "segments", scan.skipped)
+		}
 	}
 	return nil
 }
