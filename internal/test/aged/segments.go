@@ -94,8 +94,9 @@ func insertSegments(topics []*Topic) (statements []string) {
 		for _, t := range topics {
 			if segment := t.Segments - age; segment >= 0 {
 				r := t.row(0, segment)
-				values = append(values, fmt.Sprintf("(%d,'%s/%d/','%s',%d,%d,%d,%d,%d,%d,%d)", age, t.Name, segment,
-					t.ID, t.Partitions, r.BaseOffset, r.EndOffset, r.MaxTimestamp, r.LogBytes, r.IdxBytes, r.LogCRC32C))
+				values = append(values, fmt.Sprintf("(%d,'%s/%d/','%s',%d,%d,%d,%d,%d,%d,%d,%d)", age, t.Name, segment,
+					t.ID, t.Partitions, r.BaseOffset, r.EndOffset, t.Time(r.BaseOffset), r.MaxTimestamp, r.LogBytes,
+					r.IdxBytes, r.LogCRC32C))
 				rows += t.Partitions
 			}
 		}
@@ -104,11 +105,11 @@ func insertSegments(topics []*Topic) (statements []string) {
 		}
 		statements = append(statements, `INSERT INTO remote_segment (segment_id, topic_id, partition, base_offset,
 				end_offset, leader_epoch, state, max_timestamp, log_bytes, idx_bytes, log_crc32c, uploader, created_at,
-				changed_at)
+				changed_at, min_timestamp, key_filter)
 			SELECT md5(name || p)::uuid, topic::uuid, p, base, next, 0, 1, newest, log_bytes, idx_bytes, crc, 1,
-				to_timestamp(newest / 1000 + random()), to_timestamp(newest / 1000 + 1 + random() * 9)
+				to_timestamp(newest / 1000 + random()), to_timestamp(newest / 1000 + 1 + random() * 9), oldest, false
 			FROM (VALUES `+strings.Join(values, ",")+`)
-					AS s (age, name, topic, partitions, base, next, newest, log_bytes, idx_bytes, crc),
+					AS s (age, name, topic, partitions, base, next, oldest, newest, log_bytes, idx_bytes, crc),
 				generate_series(0, partitions - 1) AS p
 			ORDER BY age DESC, 1`)
 		values, rows = nil, 0

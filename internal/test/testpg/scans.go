@@ -34,7 +34,7 @@ func (p *Private) LogScans() *ScanLog {
 	p.opt.Settings = append(p.opt.Settings, "shared_preload_libraries=auto_explain", "auto_explain.log_min_duration=0",
 		"auto_explain.log_analyze=on", "auto_explain.log_timing=off", "auto_explain.log_nested_statements=on",
 		"auto_explain.log_format=json", "log_statement=all", "log_parameter_max_length=0", "lc_messages=C",
-		"autovacuum=off", "plan_cache_mode=force_custom_plan", "max_parallel_workers_per_gather=0")
+		"autovacuum=off", "plan_cache_mode=force_custom_plan", "max_parallel_workers_per_gather=0", "jit=off")
 	p.Start()
 	l := &ScanLog{t: p.t, session: Connect(p.t, p.URL())}
 	var err error
