@@ -19,7 +19,7 @@
 // (prober.go, lane.go, view.go) whose pauses are the same for all. pgload needs psql.
 //
 // The measures of a long history (history.go) share one cluster, whose million segments are made up
-// by SQL and by a simulated store. They count the CPU of Postgres, too, and need psql.
+// by internal/test/aged. They count the CPU of Postgres, too. aged.go compares two such clusters.
 //
 //	go run ./bench -measures restore,segments -history-partitions 200 -history-segments 20000
 package main

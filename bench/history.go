@@ -16,6 +16,7 @@ import (
 	"github.com/google/uuid"
 	"github.com/twmb/franz-go/pkg/kadm"
 
+	"varve/internal/test/aged"
 	"varve/internal/test/testwait"
 )
 
@@ -37,7 +38,7 @@ func (o *historyOptions) flags() {
 
 // check returns why the measures cannot run with these sizes.
 func (o historyOptions) check() error {
-	const fewestSegments = 10 // of a partition: retention takes the first ones, and the last has no records
+	const fewestSegments = 10 // of a partition: retention takes the first ones
 	if o.partitions < historyTopics || o.segments < fewestSegments*o.partitions || o.forkGiB < forkPartitions {
 		return fmt.Errorf("give at least %d -history-partitions, %d -history-segments for each of them, and %d "+
 			"-fork-gib", historyTopics, fewestSegments, forkPartitions)
@@ -155,11 +156,11 @@ func (h *history) awaitAnyRecord() error {
 
 	return testwait.Retry(historyPatience, 10*time.Millisecond, func() error {
 		t := h.topics[rand.N(len(h.topics))]
-		partition := rand.N(int32(t.partitions))
-		if _, err := c.offsetsOf(t.name, []int32{partition}, -1); err != nil {
+		partition := rand.N(int32(t.Partitions))
+		if _, err := c.offsetsOf(t.Name, []int32{partition}, -1); err != nil {
 			return err
 		}
-		return awaitRecord(h.broker.Addr, t.name, partition, 0)
+		return awaitRecord(h.broker.Addr, t.Name, partition, 0)
 	})
 }
 
@@ -189,12 +190,12 @@ func (h *history) awaitServed() error {
 	}
 	defer c.Close()
 
-	for _, t := range append([]*madeUpTopic{h.forked}, h.topics...) {
+	for _, t := range append([]*aged.Topic{h.forked}, h.topics...) {
 		err := testwait.Retry(historyPatience, 200*time.Millisecond, func() error {
-			ends, err := c.offsets(t.name, t.partitions, -1)
+			ends, err := c.offsets(t.Name, t.Partitions, -1)
 			for p, end := range ends {
-				if want := offsetOf(t.inBucket(int32(p)), 0); end != want {
-					return fmt.Errorf("%s-%d ends at offset %d, not at %d", t.name, p, end, want)
+				if want := t.Offset(t.InBucket(int32(p))); end != want {
+					return fmt.Errorf("%s-%d ends at offset %d, not at %d", t.Name, p, end, want)
 				}
 			}
 			return err
@@ -280,8 +281,8 @@ func (h *history) measureRetention(f figures) (err error) {
 	h.shortens++
 	before := h.used()
 	err = h.admin(func(ctx context.Context, adm *kadm.Client) error {
-		kept := strconv.FormatInt(int64(t.segments+1-lost)*hourMs, 10)
-		_, err := adm.AlterTopicConfigs(ctx, []kadm.AlterConfig{{Name: "retention.ms", Value: &kept}}, t.name)
+		kept := strconv.FormatInt(int64(t.Segments+1-lost)*t.Span.Milliseconds(), 10)
+		_, err := adm.AlterTopicConfigs(ctx, []kadm.AlterConfig{{Name: "retention.ms", Value: &kept}}, t.Name)
 		return err
 	})
 	if err != nil {
@@ -302,18 +303,18 @@ func (h *history) measureRetention(f figures) (err error) {
 		}
 		f["deleting pass s"] += seconds
 
-		starts, err := c.offsets(t.name, t.partitions, -2)
+		starts, err := c.offsets(t.Name, t.Partitions, -2)
 		if err != nil {
 			return err
 		}
-		if slices.Min(starts) == offsetOf(lost, 0) {
+		if slices.Min(starts) == t.Offset(lost) {
 			used := h.usedSince(before)
 			f["deleting CPU-s broker"] = used.broker
 			f["deleting CPU-s Postgres"] = used.postgres
 			return nil
 		}
 	}
-	return fmt.Errorf("retention has not removed the oldest segments of %s", t.name)
+	return fmt.Errorf("retention has not removed the oldest segments of %s", t.Name)
 }
 
 // measureLookUps asks partitions for the first time for the offset of a moment.
@@ -331,14 +332,13 @@ func (h *history) measureLookUps(f figures) error {
 	var all latencies
 	for i := range lookUps {
 		t := h.topics[i%len(h.topics)]
-		partition := int32(i / len(h.topics) % t.partitions)
-		segment := t.segments/2 + rand.N(t.segments/2-1)
-		h.store.madeUp.Load().segment(t, partition, segment) // a real store need not make it first
+		partition := int32(i / len(h.topics) % t.Partitions)
+		want := t.Offset(t.Segments/2+rand.N(t.Segments/2-1)) + middleRecord
 
 		asked := time.Now()
-		found, err := c.offsetsOf(t.name, []int32{partition}, t.timeOf(segment, middleChunk))
+		found, err := c.offsetsOf(t.Name, []int32{partition}, t.Time(want))
 		all = append(all, time.Since(asked))
-		if want := offsetOf(segment, middleChunk); err != nil || found[partition] != want {
+		if err != nil || found[partition] != want {
 			return errors.Join(err, fmt.Errorf("a look-up by time has found %v, not offset %d", found, want))
 		}
 	}
@@ -364,7 +364,7 @@ func checkpoints(h *history) (figures, error) {
 	err := h.sql(fmt.Sprintf(`UPDATE remote_segment SET changed_at = clock_timestamp() WHERE segment_id IN
 		(SELECT segment_id FROM remote_segment WHERE segment_id > '%s' ORDER BY segment_id LIMIT %d)`,
 		uuid.UUID{byte(written) % 128}, 1+h.opt.partitions/lateEvery))
-	if err := errors.Join(err, h.commit([]*madeUpTopic{t}, int(written)+1)); err != nil {
+	if err := errors.Join(err, h.commit([]*aged.Topic{t}, int(written)+1)); err != nil {
 		return nil, err
 	}
 
@@ -414,12 +414,12 @@ func fork(h *history) (figures, error) {
 	}
 	h.forks++
 	name := fmt.Sprint("fork-", h.forks)
-	shared := h.forked.segments - 2 // whole segments of each partition
-	at := time.UnixMilli(h.forked.timeOf(shared, middleChunk)).UTC().Format(time.RFC3339Nano)
+	shared := h.forked.Segments - 2 // whole segments of each partition
+	at := time.UnixMilli(h.forked.Time(h.forked.Offset(shared) + middleRecord)).UTC().Format(time.RFC3339Nano)
 
 	before := h.used()
 	began := time.Now()
-	commandCPU, err := h.varve("topic", "fork", h.forked.name, name, "--at", at)
+	commandCPU, err := h.varve("topic", "fork", h.forked.Name, name, "--at", at)
 	if err != nil {
 		return nil, err
 	}

@@ -2,7 +2,6 @@ package main
 
 import (
 	"context"
-	"encoding/base64"
 	"errors"
 	"fmt"
 	"io"
@@ -14,12 +13,13 @@ import (
 	"strings"
 	"time"
 
-	"github.com/google/uuid"
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"varve/internal/cli/pgserver"
+	"varve/internal/test/aged"
 	"varve/internal/test/testcluster"
+	"varve/internal/test/testpg"
 	"varve/internal/test/testwait"
 )
 
@@ -29,6 +29,11 @@ const (
 	forkedTopic      = "forked"
 	historyPatience  = 5 * time.Minute
 	defaultBuffersMB = 128 // of a Postgres as it comes
+
+	// lateEvery is aged.Topic.LateEvery: with a segment an hour, that is what the last minute has uploaded.
+	lateEvery = 60
+	// middleRecord is the offset, within its segment, at which look-ups and forks aim.
+	middleRecord = aged.FullBatches / 2 * aged.BatchRecords
 )
 
 // A history is a cluster of one broker with very many segments in a simulated store. It is made
@@ -40,8 +45,8 @@ type history struct {
 	pg     *pgserver.Server
 	store  *simulatedStore
 
-	topics []*madeUpTopic
-	forked *madeUpTopic // one more, which is forked
+	topics []*aged.Topic
+	forked *aged.Topic // one more, which is forked
 
 	// These are the RSS of the broker in MB, before it had topics and before it had segments.
 	idleMB, emptyMB float64
@@ -54,8 +59,8 @@ type history struct {
 	whole    figures // of the checkpoint that has read all rows
 }
 
-// begin makes the history in dir. end has to follow, also after an error.
-func (h *history) begin(dir string) (err error) {
+// open starts the store, and Postgres in dir. end has to follow, also after an error.
+func (h *history) open(dir string) (err error) {
 	h.dir = dir
 	h.store = startSimulatedStore()
 	h.pg, err = pgserver.Start(context.Background(), pgserver.Options{Dir: filepath.Join(dir, "postgres"),
@@ -63,7 +68,12 @@ func (h *history) begin(dir string) (err error) {
 	if err != nil {
 		return err
 	}
-	if err := h.emptyAll(); err != nil {
+	return h.emptyAll()
+}
+
+// begin calls open, and makes the history.
+func (h *history) begin(dir string) error {
+	if err := h.open(dir); err != nil {
 		return err
 	}
 	if err := h.start("varve.backup.interval.ms=0"); err != nil {
@@ -71,8 +81,7 @@ func (h *history) begin(dir string) (err error) {
 	}
 
 	h.idleMB = rssMB(h.broker.Pid())
-	maker, err := h.createTopics()
-	if err != nil {
+	if err := h.createTopics(); err != nil {
 		return err
 	}
 	h.emptyMB = rssMB(h.broker.Pid())
@@ -80,22 +89,32 @@ func (h *history) begin(dir string) (err error) {
 		return err
 	}
 
-	// This database only gives its rows to a checkpoint. So it need not check them, which would
-	// take most of the time. The measures run on a restored database, which has every constraint.
 	fmt.Printf("making %d segments\n", h.opt.segments)
-	all := append([]*madeUpTopic{h.forked}, h.topics...)
-	err = h.sql(`ALTER TABLE remote_segment DROP CONSTRAINT remote_segment_no_overlap,
-		DROP CONSTRAINT remote_segment_pkey CASCADE, SET UNLOGGED`, `DROP INDEX remote_segment_live`,
-		maker.insertion(all))
-	if err != nil {
+	if err := h.stop(); err != nil {
 		return err
 	}
-	h.store.makeUp(maker, all)
+	if err := h.generate(append([]*aged.Topic{h.forked}, h.topics...)...); err != nil {
+		return err
+	}
 
 	if err := h.start("varve.backup.interval.ms=1000"); err != nil {
 		return err
 	}
 	return errors.Join(h.awaitCheckpoint(0), h.stop())
+}
+
+// generate adds the topics' histories without checks, which would take most of the time. This database only gives its
+// rows to a backup: the measures run on a restored one, which has every constraint.
+func (h *history) generate(topics ...*aged.Topic) error {
+	err := h.sql(`ALTER TABLE remote_segment DROP CONSTRAINT remote_segment_no_overlap,
+		DROP CONSTRAINT remote_segment_pkey CASCADE, SET UNLOGGED`)
+	if err != nil {
+		return err
+	}
+	if err := aged.Generate(context.Background(), h.database(), h.store.objects, topics...); err != nil {
+		return err
+	}
+	return h.sql(`ALTER TABLE remote_segment ADD PRIMARY KEY (segment_id)`)
 }
 
 // end stops all that begin has started.
@@ -110,45 +129,20 @@ func (h *history) end() error {
 	return errors.Join(h.kill(), h.pg.Stop())
 }
 
-// createTopics makes the topics without segments, and returns what makes those up.
-func (h *history) createTopics() (*segmentMaker, error) {
-	h.forked = &madeUpTopic{name: forkedTopic, partitions: forkPartitions, segments: h.opt.forkGiB/forkPartitions + 2}
-	for i := range historyTopics {
-		h.topics = append(h.topics, &madeUpTopic{name: fmt.Sprint("history-", i),
-			partitions: h.opt.partitions / historyTopics, segments: h.opt.segments / h.opt.partitions})
+// createTopics makes the topics without segments.
+func (h *history) createTopics() error {
+	create := func(t *aged.Topic, partitions int) error {
+		return createTopic(h.broker.Addr, t.Name, partitions, map[string]*string{"retention.ms": text("-1")})
 	}
-	all := append([]*madeUpTopic{h.forked}, h.topics...)
-	for _, t := range all {
-		err := createTopic(h.broker.Addr, t.name, t.partitions, map[string]*string{"retention.ms": text("-1")})
-		if err != nil {
-			return nil, err
+	for i := range historyTopics {
+		h.topics = append(h.topics, &aged.Topic{Name: fmt.Sprint("history-", i),
+			Segments: h.opt.segments / h.opt.partitions, LateEvery: lateEvery})
+		if err := create(h.topics[i], h.opt.partitions/historyTopics); err != nil {
+			return err
 		}
 	}
-
-	var described kadm.Metadata
-	err := h.admin(func(ctx context.Context, adm *kadm.Client) (err error) {
-		described, err = adm.Metadata(ctx)
-		return err
-	})
-	if err != nil {
-		return nil, err
-	}
-	cluster, err := base64.RawURLEncoding.DecodeString(described.Cluster)
-	if err != nil || len(cluster) != len(uuid.Nil) {
-		return nil, fmt.Errorf("cluster id %q is not a UUID in base64", described.Cluster)
-	}
-	maker, err := newSegmentMaker(uuid.UUID(cluster))
-	if err != nil {
-		return nil, err
-	}
-
-	// The oldest segment of a partition is half an hour older than the partition has segments.
-	for _, t := range all {
-		t.id = uuid.UUID(described.Topics[t.name].ID)
-		t.began = time.Now().UnixMilli() - int64(t.segments+1)*hourMs - hourMs/2
-		t.idxBytes = int64(len(maker.objects(t, 0, t.segments).bundle))
-	}
-	return maker, nil
+	h.forked = &aged.Topic{Name: forkedTopic, Segments: h.opt.forkGiB/forkPartitions + 2}
+	return create(h.forked, forkPartitions)
 }
 
 // emptyAll leaves neither a broker, nor its disk, nor a row in Postgres.
@@ -159,7 +153,8 @@ func (h *history) emptyAll() error {
 	if err := os.RemoveAll(filepath.Join(h.dir, "log")); err != nil {
 		return err
 	}
-	if err := psql(h.pg.URL(), `DROP DATABASE IF EXISTS history WITH (FORCE)`, `CREATE DATABASE history`); err != nil {
+	err := execSQL(h.pg.URL(), `DROP DATABASE IF EXISTS history WITH (FORCE)`, `CREATE DATABASE history`)
+	if err != nil {
 		return err
 	}
 	return h.configure()
@@ -172,10 +167,16 @@ func (h *history) config() string { return filepath.Join(h.dir, "varve.propertie
 
 // configure writes the broker's configuration, with settings as key=value.
 func (h *history) configure(settings ...string) error {
-	lines := append([]string{"node.id=1", "listeners=PLAINTEXT://127.0.0.1:0", "varve.http.listen=127.0.0.1:0",
-		"log.dirs=" + filepath.Join(h.dir, "log"), "varve.metadata.url=" + h.database(),
-		"varve.bucket.url=" + h.store.url()}, settings...)
-	return os.WriteFile(h.config(), []byte(strings.Join(lines, "\n")), 0o600)
+	return h.configureBroker(1, h.config(), settings...)
+}
+
+// configureBroker writes the configuration of a broker whose logs are beside that file.
+func (h *history) configureBroker(id int, file string, settings ...string) error {
+	lines := append([]string{fmt.Sprint("node.id=", id), "listeners=PLAINTEXT://127.0.0.1:0",
+		"varve.http.listen=127.0.0.1:0", "log.dirs=" + filepath.Join(filepath.Dir(file), "log"),
+		"varve.metadata.url=" + h.database(), "varve.bucket.url=" + h.store.url(),
+		"varve.console.local.enable=true"}, settings...)
+	return os.WriteFile(file, []byte(strings.Join(lines, "\n")), 0o600)
 }
 
 // start starts the broker with settings. If it runs, it is stopped first.
@@ -222,16 +223,14 @@ func runVarve(binary string, env []string, args ...string) (cpu float64, err err
 	return (cmd.ProcessState.UserTime() + cmd.ProcessState.SystemTime()).Seconds(), nil
 }
 
-func (h *history) sql(statements ...string) error { return psql(h.database(), statements...) }
+func (h *history) sql(statements ...string) error { return execSQL(h.database(), statements...) }
 
-// psql runs statements, each in a transaction of its own.
-func psql(url string, statements ...string) error {
-	args := []string{"-XAtq", "-v", "ON_ERROR_STOP=1", "-d", url}
+// execSQL runs statements, each in a transaction of its own.
+func execSQL(url string, statements ...string) error {
 	for _, s := range statements {
-		args = append(args, "-c", s)
-	}
-	if out, err := exec.Command("psql", args...).CombinedOutput(); err != nil {
-		return fmt.Errorf("psql: %w: %s", err, out)
+		if err := testpg.TryExec(context.Background(), url, s); err != nil {
+			return err
+		}
 	}
 	return nil
 }
@@ -249,12 +248,12 @@ func (h *history) admin(f func(ctx context.Context, adm *kadm.Client) error) err
 }
 
 // commit has a group commit offsets for all partitions of topics: others in each round.
-func (h *history) commit(topics []*madeUpTopic, round int) error {
+func (h *history) commit(topics []*aged.Topic, round int) error {
 	return h.admin(func(ctx context.Context, adm *kadm.Client) error {
 		for _, t := range topics {
 			var offsets kadm.Offsets
-			for p := range t.partitions {
-				offsets.AddOffset(t.name, int32(p), int64(round*p*7919%segmentRecords), -1)
+			for p := range h.opt.partitions / historyTopics {
+				offsets.AddOffset(t.Name, int32(p), int64(round*p*7919%middleRecord), -1)
 			}
 			if err := adm.CommitAllOffsets(ctx, "readers", offsets); err != nil {
 				return err

@@ -127,6 +127,8 @@ func (o options) run() (err error) {
 				p.registry = append(p.registry, r)
 			} else if m.name == tablesMeasure {
 				p.tables = append(p.tables, r)
+			} else if m.name == agedMeasure {
+				p.aged = append(p.aged, r)
 			} else if m.operation != nil {
 				p.operations = append(p.operations, r)
 			}
@@ -149,7 +151,7 @@ func (o options) selected() ([]measure, error) {
 	if o.pairs < 1 {
 		return nil, errors.New("-pairs must be at least 1")
 	}
-	all := slices.Concat(published(), queues(), registryMeasures(), tablesMeasures(), operations())
+	all := slices.Concat(published(), queues(), registryMeasures(), tablesMeasures(), agedMeasures(), operations())
 	if o.measures == "operations" {
 		all = operations()
 	} else if o.measures == "queues" {

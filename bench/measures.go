@@ -31,8 +31,8 @@ type measure struct {
 
 // allMeasures lists the measures in the order in which they run.
 func allMeasures() []measure {
-	return slices.Concat(published(), queues(), registryMeasures(), tablesMeasures(), operations(), single(),
-		clustered(), historical())
+	return slices.Concat(published(), queues(), registryMeasures(), tablesMeasures(), agedMeasures(), operations(),
+		single(), clustered(), historical())
 }
 
 // figures are the results of one run: unit in the name.

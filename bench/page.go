@@ -27,6 +27,7 @@ type page struct {
 	queues     []result
 	registry   []result
 	tables     []result
+	aged       []result
 	operations []result
 }
 
@@ -161,6 +162,7 @@ func (p *page) write(path string) error {
 		render  func() (string, error)
 	}{
 		{operationsHeading, p.operations, p.renderOperations},
+		{agedHeading, p.aged, p.renderAged},
 		{tablesHeading, p.tables, p.renderTables},
 		{registryHeading, p.registry, p.renderRegistry},
 		{queuesHeading, p.queues, p.renderQueues},
