@@ -2,12 +2,15 @@ package console
 
 import (
 	"cmp"
+	"context"
 	"fmt"
 	"math"
 	"slices"
+	"sort"
 	"strings"
 	"time"
 
+	"varve/internal/bucket/segmentpage"
 	"varve/internal/client/kafkaops"
 	"varve/metadata"
 )
@@ -19,6 +22,8 @@ const (
 	mostBlocks = 48
 	// segmentsPerQuery keeps each query far below its timeout.
 	segmentsPerQuery = 2000
+	// mostOpened is up to how many older segments a map lists them one by one, and so knows which are cached.
+	mostOpened = 1024
 )
 
 // The kinds of blocks, which are classes in the stylesheet too.
@@ -113,7 +118,7 @@ func (v *visit) tierMap() error {
 	local := v.listOffsets(chosen, kafkaops.EarliestLocal, false)
 
 	for _, p := range chosen {
-		blocks, err := v.blocksOf(p, removed)
+		blocks, err := v.blocksOf(p, removed, first, last)
 		if err != nil {
 			return err
 		}
@@ -128,9 +133,10 @@ func (v *visit) tierMap() error {
 	return v.show("tier", "topics", all[0].Topic, page)
 }
 
-// blocksOf returns a block for each segment that the bucket has of a partition, by offset. removed
-// are the restorable segments of its topic.
-func (v *visit) blocksOf(p partition, removed []metadata.RemoteSegment) (blocks []block, err error) {
+// blocksOf returns the blocks that the bucket has of a partition, by offset: one for each segment, or for each page that
+// a map of the offsets from first to last need not open. removed are the restorable segments of its topic.
+func (v *visit) blocksOf(p partition, removed []metadata.RemoteSegment, first, last int64) (blocks []block,
+	err error) {
 	tier := v.console.cfg.Tier
 	if tier == nil {
 		return nil, nil
@@ -146,8 +152,22 @@ func (v *visit) blocksOf(p partition, removed []metadata.RemoteSegment) (blocks 
 			blocks = append(blocks, blockOf(s, restorable))
 		}
 	}
+	var pages []segmentpage.Page
+	if lister, ok := tier.(pageLister); ok {
+		if pages, err = lister.SegmentPages(v.ctx, topicPartition(p)); err != nil {
+			return nil, err
+		}
+	}
+	closed := closedPages(pages, first, last)
 	for from := int64(0); ; {
-		live, err := tier.Segments(v.ctx, topicPartition(p), from, segmentsPerQuery)
+		limit := segmentsPerQuery
+		if i := sort.Search(len(pages), func(i int) bool { return pages[i].To > from }); i < len(pages) {
+			if limit = pages[i].Count; closed[i] && from <= pages[i].From {
+				blocks, from = append(blocks, blockOfPage(pages[i], damage)), pages[i].To
+				continue
+			}
+		}
+		live, err := tier.Segments(v.ctx, topicPartition(p), from, limit)
 		if err != nil {
 			return nil, err
 		}
@@ -161,10 +181,40 @@ func (v *visit) blocksOf(p partition, removed []metadata.RemoteSegment) (blocks 
 			blocks = append(blocks, b)
 			from = live[i].EndOffset
 		}
-		if len(live) < segmentsPerQuery {
+		if len(live) < limit {
 			return blocks, nil
 		}
 	}
+}
+
+// pageLister is a TierFacts that has the method of segmentpage.Store.
+type pageLister interface {
+	SegmentPages(ctx context.Context, tp metadata.TopicPartition) ([]segmentpage.Page, error)
+}
+
+// closedPages reports for each page whether its summary is enough for a map of the offsets from first to last.
+func closedPages(pages []segmentpage.Page, first, last int64) (closed []bool) {
+	isInside := func(p segmentpage.Page) bool { return first <= p.From && p.To-1 <= last }
+	segments := 0
+	for _, p := range pages {
+		if isInside(p) {
+			segments += p.Count
+		}
+	}
+	for _, p := range pages {
+		closed = append(closed, p.To <= first || p.From > last || isInside(p) && p.Count > 1 && segments > mostOpened)
+	}
+	return closed
+}
+
+func blockOfPage(p segmentpage.Page, damage map[int64]string) block {
+	b := block{Kind: inBucket, First: p.From, Last: p.To - 1, Segments: p.Count, Bytes: p.LogBytes, newest: p.Newest}
+	for offset, problem := range damage {
+		if p.From <= offset && offset < p.To {
+			b.Kind, b.problem = damaged, max(b.problem, problem)
+		}
+	}
+	return b
 }
 
 func blockOf(s *metadata.RemoteSegment, kind string) block {
@@ -193,11 +243,15 @@ func addDisk(blocks []block, localStart, end int64) []block {
 // mapOf lays out blocks side by side, all equally wide. If there are too many, it joins neighbours
 // that are in the same places. One damaged segment makes its whole block damaged.
 func mapOf(segments []block) (m tierMap) {
-	perBlock := (len(segments) + mostBlocks - 1) / mostBlocks
+	total := 0
+	for _, s := range segments {
+		total += max(s.Segments, 1)
+	}
+	perBlock := (total + mostBlocks - 1) / mostBlocks
 	isLive := func(b *block) bool { return b.Kind == inBucket || b.Kind == damaged }
 	for _, s := range segments {
 		if isLive(&s) {
-			m.Segments++
+			m.Segments += s.Segments
 			m.BucketBytes += s.Bytes
 		}
 
@@ -224,7 +278,7 @@ func mapOf(segments []block) (m tierMap) {
 // join adds the next segment to a block.
 func (b *block) join(next block) {
 	b.Last = next.Last
-	b.Segments++
+	b.Segments += next.Segments
 	b.Bytes += next.Bytes
 	b.Cached += next.Cached
 	b.newest = max(b.newest, next.newest)

@@ -10,6 +10,7 @@ CREATE TABLE segment_page (
     segments      int NOT NULL,
     own_bytes     bigint NOT NULL,
     log_bytes     bigint NOT NULL,
+    min_timestamp bigint,          -- NULL: that of a segment is unknown
     max_timestamp bigint NOT NULL,
     copied        boolean NOT NULL,
     has_txn_index boolean NOT NULL,

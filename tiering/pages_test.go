@@ -150,3 +150,23 @@ func TestHistoryIsReadByPages(t *testing.T) {
 		}
 	}
 }
+
+func TestASearchByTimeSkipsOnlyPagesWithoutAMatch(t *testing.T) {
+	t.Parallel()
+	s := newPagedStore(t, 5*segmentpage.MaxRows+segmentpage.RecentRows)
+	for _, step := range []struct {
+		change string
+		pages  int
+	}{
+		{`min_timestamp = max_timestamp`, 4},
+		{`min_timestamp = 7 WHERE max_timestamp = 1100`, 3},
+		{`min_timestamp = NULL WHERE max_timestamp = 800`, 2},
+		{`state = 2 WHERE max_timestamp = 512`, 1},
+	} {
+		testpg.Exec(t, s.url, `UPDATE remote_segment SET `+step.change)
+		s.compare(t)
+		if got, err := s.PagesOutside(t.Context(), s.tp, 2560, 0, 7); err != nil || len(got) != step.pages {
+			t.Errorf("%s: %+v, %v", step.change, got, err)
+		}
+	}
+}

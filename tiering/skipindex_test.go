@@ -64,8 +64,11 @@ func TestKeyFiltersNeedSettingAndLevel(t *testing.T) {
 		s.uploadKeys(now.Add(-time.Second), "b")
 		rows, err := s.store.IndexedSegments(t.Context(), s.partition.Key(), 0, 1)
 		must(t, err)
+		index, err := skipindex.Open(t.Context(), s.bucket, segment.IdxKey(&rows[0].RemoteSegment),
+			&rows[0].RemoteSegment)
+		must(t, err)
 		if row := rows[0]; *row.MinTimestamp != now.UnixMilli()-1000 || row.KeyFilter ||
-			segment.HasKeyFilter(t.Context(), s.bucket, &row.RemoteSegment) {
+			index.HasFilter() {
 			t.Errorf("minimum %d: %+v", *row.MinTimestamp, row)
 		}
 	}

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"math"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/google/uuid"
@@ -12,6 +13,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"varve/internal/bucket/objstore"
+	"varve/internal/bucket/segmentpage"
 	"varve/internal/bucket/skipindex"
 	"varve/internal/store/manifest"
 	"varve/metadata"
@@ -22,7 +24,7 @@ const (
 	// A page ends once it has so many ranges, or has taken so long.
 	maxCandidates, candidatesTime = 2000, 2 * time.Second
 	// searchedSegments are listed at a time. Their skip indexes get probeTimeout together.
-	searchedSegments, probeTimeout = 512, 20 * time.Second
+	searchedSegments, probeTimeout = segmentpage.MaxRows, 20 * time.Second
 	parallelProbes                 = 32
 )
 
@@ -54,9 +56,9 @@ type CandidateRange struct {
 // A CandidatesPage says that all requested records are in Ranges, or in Remaining.
 type CandidatesPage struct {
 	TopicID         uuid.UUID        `json:"topic_id"`
-	Ranges          []CandidateRange `json:"ranges"`    // in the order of the request
-	Remaining       []PartitionRange `json:"remaining"` // the Partitions of the next request; empty: this is all
-	SkippedSegments int              `json:"skipped_segments"`
+	Ranges          []CandidateRange `json:"ranges"`           // in the order of the request
+	Remaining       []PartitionRange `json:"remaining"`        // the Partitions of the next request; empty: this is all
+	SkippedSegments int              `json:"skipped_segments"` // at least
 }
 
 // Candidates returns a page of the offset ranges that a search has to read. It leaves out only what is known to have
@@ -81,6 +83,9 @@ func (s *Service) Candidates(ctx context.Context, who Caller, req CandidatesRequ
 	ask, end := s.Ask.orAsBroker(s.Config, im)
 	defer end()
 	c.list = s.Store.IndexedSegments
+	if req.Since != nil || req.Until != nil {
+		c.pagesOutside = s.Store.PagesOutside
+	}
 	c.localStart = func(p *metadata.Partition) int64 {
 		leader := forecaster{Ask: ask, Topic: topic}.askLeaders(ctx, []*metadata.Partition{p})[0]
 		if leader.err != nil || len(leader.disk.Segments) == 0 {
@@ -100,6 +105,8 @@ type candidateSearch struct {
 	bucket     objstore.Bucket // nil: none could be opened
 	list       func(context.Context, metadata.TopicPartition, int64, int) ([]manifest.IndexedSegment, error)
 	localStart func(*metadata.Partition) int64 // of the leader's log; 0 if unknown
+	// pagesOutside is nil without a time range.
+	pagesOutside func(context.Context, metadata.TopicPartition, int64, int64, int64) ([]segmentpage.Summary, error)
 
 	page CandidatesPage
 }
@@ -157,6 +164,22 @@ func (c *candidateSearch) run(ctx context.Context) (*CandidatesPage, error) {
 // advance searches the next segments of r, and moves r.First behind them.
 func (c *candidateSearch) advance(ctx context.Context, r *PartitionRange) error {
 	p := c.topic.Partitions[r.Partition]
+	askLeader := sync.OnceValue(func() int64 { return c.localStart(p) })
+	if c.pagesOutside != nil {
+		pages, err := c.pagesOutside(ctx, p.TopicPartition, r.First, c.from, c.to)
+		if err != nil {
+			return err
+		}
+		for ; len(pages) > 0 && r.First < r.End && pages[0].To <= askLeader(); pages = pages[1:] {
+			if r.First <= pages[0].From && pages[0].To <= r.End {
+				c.page.SkippedSegments += pages[0].Count
+			}
+			r.First = pages[0].To
+		}
+		if r.First >= r.End {
+			return nil
+		}
+	}
 	rows, err := c.list(ctx, p.TopicPartition, r.First, searchedSegments)
 	if err != nil {
 		return err
@@ -167,7 +190,7 @@ func (c *candidateSearch) advance(ctx context.Context, r *PartitionRange) error 
 	// what an earlier leader has uploaded.
 	var localStart int64
 	if slices.ContainsFunc(rows, func(s manifest.IndexedSegment) bool { return s.LeaderEpoch != p.LeaderEpoch }) {
-		localStart = c.localStart(p)
+		localStart = askLeader()
 	}
 
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout)

@@ -98,8 +98,11 @@ func (s *Store) makePages(ctx context.Context, tp metadata.TopicPartition, after
 
 		var inserts pgx.Batch
 		for i := range pages {
-			inserts.Queue(`INSERT INTO segment_page (`+pageColumns+`, topic_id, partition)
-				SELECT $1, $2, $3, $4, $5, $6, $7, $8, $9, $10, $11, $12
+			inserts.Queue(`INSERT INTO segment_page (`+pageColumns+`, topic_id, partition, min_timestamp)
+				SELECT $1, $2::bigint, $3, $4::bigint, $5, $6, $7, $8, $9, $10, $11::uuid, $12::int,
+					(SELECT CASE WHEN count(t) = count(*) THEN min(t) END FROM (SELECT `+minTimestamp+` AS t
+						FROM remote_segment AS s WHERE topic_id = $11 AND partition = $12 AND state = 1
+							AND end_offset > $2 AND end_offset <= $4) AS m)
 				WHERE NOT EXISTS (SELECT FROM segment_page
 					WHERE topic_id = $11 AND partition = $12 AND end_offset > $2 AND after_offset < $4)`,
 				append(pageFields(&pages[i]), tp.TopicID, tp.Partition)...)
@@ -116,4 +119,28 @@ func (s *Store) DropSegmentPage(ctx context.Context, tp metadata.TopicPartition,
 			AND page_id = $4`, tp.TopicID, tp.Partition, page.To, page.ID)
 		return err
 	})
+}
+
+// PagesOutside returns the stored pages from offset from on, as far as they follow each other without a gap and have no
+// timestamp in [since, until], in ms. Only their offsets and counts are set.
+func (s *Store) PagesOutside(ctx context.Context, tp metadata.TopicPartition, from, since,
+	until int64) (pages []segmentpage.Summary, err error) {
+	err = s.db.Query(ctx, db.TieringOp("skip pages of segments"), func(ctx context.Context, q db.Querier) error {
+		rows, err := q.Query(ctx, `SELECT base_offset, end_offset, segments FROM segment_page
+			WHERE topic_id = $1 AND partition = $2 AND end_offset > $3 AND (max_timestamp < $4 OR min_timestamp > $5)
+			ORDER BY end_offset`, tp.TopicID, tp.Partition, from, since, until)
+		if err != nil {
+			return err
+		}
+		pages = nil
+		at, p := from, segmentpage.Summary{}
+		_, err = pgx.ForEachRow(rows, []any{&p.From, &p.To, &p.Count}, func() error {
+			if p.From <= at {
+				pages, at = append(pages, p), p.To
+			}
+			return nil
+		})
+		return err
+	})
+	return pages, err
 }

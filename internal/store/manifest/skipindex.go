@@ -19,6 +19,10 @@ func (s *Store) SetIndexed(ctx context.Context, id uuid.UUID, minTimestamp int64
 	})
 }
 
+// minTimestamp is that of the objects of the row s.
+const minTimestamp = `CASE WHEN shares IS NULL THEN min_timestamp
+	ELSE (SELECT o.min_timestamp FROM remote_segment AS o WHERE o.segment_id = s.shares) END`
+
 // An IndexedSegment is a segment with what SetIndexed has noted of its objects.
 type IndexedSegment struct {
 	metadata.RemoteSegment
@@ -30,9 +34,7 @@ type IndexedSegment struct {
 func (s *Store) IndexedSegments(ctx context.Context, tp metadata.TopicPartition, from int64,
 	limit int) (segments []IndexedSegment, err error) {
 	err = s.db.Query(ctx, db.TieringOp("list segments to search"), func(ctx context.Context, q db.Querier) error {
-		rows, err := q.Query(ctx, `SELECT `+SegmentColumns+`,
-				CASE WHEN shares IS NULL THEN min_timestamp
-					ELSE (SELECT o.min_timestamp FROM remote_segment AS o WHERE o.segment_id = s.shares) END,
+		rows, err := q.Query(ctx, `SELECT `+SegmentColumns+`, `+minTimestamp+`,
 				CASE WHEN shares IS NULL THEN key_filter
 					ELSE (SELECT o.key_filter FROM remote_segment AS o WHERE o.segment_id = s.shares) END IS TRUE
 			FROM remote_segment AS s

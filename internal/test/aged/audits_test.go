@@ -15,8 +15,6 @@ var audits = map[string]audit{
 
 // longReads are the commands and pages that read many rows, with budgets like those of audits.
 var longReads = map[string]audit{
-	"/console/topics/orders/tier":            {cost{rows: 1000, requests: 1}, "draws all segments of six partitions"},
-	"/console/topics/fork/tier":              {cost{rows: 400, requests: 1}, "also looks up the shared segments"},
 	"/console/topics/orders?from=TIME":       {cost{rows: 100, requests: 2}, "lists 512 segments of each partition"},
 	"group seek readers --to TIME --dry-run": {cost{rows: 600, requests: 2}, "checks the times of all later segments"},
 }

@@ -60,15 +60,6 @@ func MayHaveKeys(ctx context.Context, b objstore.Bucket, row *metadata.RemoteSeg
 	return err != nil || len(wanted) == 0 || len(ranges) > 0
 }
 
-// HasKeyFilter reports whether the .idx object of row has a key filter. It is true if that cannot be told.
-func HasKeyFilter(ctx context.Context, b objstore.Bucket, row *metadata.RemoteSegment) bool {
-	x, err := skipindex.Open(ctx, b, IdxKey(row), row)
-	if err != nil {
-		return !errors.Is(err, skipindex.ErrMissing) || IsWithdrawn(row)
-	}
-	return x.HasFilter()
-}
-
 // checkSkipIndex begins to verify what follows the bundle of size bytes in row's .idx object. add takes the
 // segment's batches, and is nil if they are not needed. finish returns the result: damage is skipindex.ErrDamaged.
 func checkSkipIndex(ctx context.Context, b objstore.Bucket, row *metadata.RemoteSegment,
