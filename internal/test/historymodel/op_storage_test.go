@@ -56,7 +56,7 @@ var _ = register(operation{name: "compact", weight: 8,
 		}
 		for range 4 {
 			w.writeKeys(&w.idempotent, t, filler)
-			w.work("tail", "compaction") // the cleaner stays below what is shipped
+			w.work("tail", "tail-report", "compaction") // the cleaner stays below what is shipped
 		}
 	}})
 

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"slices"
 	"time"
 
 	"varve/internal/bucket/drain"
@@ -25,6 +26,17 @@ func (s *Shipper) Drain(ctx context.Context) drain.Results {
 	soon, cancel := context.WithTimeout(ctx, locateTimeout)
 	defer cancel()
 	_ = s.locate(soon, s.observe()) // without it, some records are shipped twice
+
+	// A leader that stops at the same time reports last after its handover. What it has shipped needs no segment, for
+	// which an open transaction would have to end first.
+	if behind := slices.DeleteFunc(s.observe(), func(p *progress) bool {
+		return p.shipped().offset >= p.Log().Thinned()
+	}); len(behind) > 0 {
+		earlier, _ := s.inherit(soon) // the next call asks again
+		for _, p := range behind {
+			p.continueAt(earlier[p.Key()])
+		}
+	}
 
 	ctx, cancel = context.WithTimeout(ctx, drainWait)
 	defer cancel()
