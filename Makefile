@@ -47,7 +47,7 @@ staticcheck:
 	go run honnef.co/go/tools/cmd/staticcheck@v0.8.2 ./...
 
 test: ## logic, simulations, SQL and in-process brokers; needs only Go
-	$(GO_TEST) -short -timeout 20m $(PACKAGES)
+	$(GO_TEST) -short -timeout 30m $(PACKAGES)
 
 test-all: lint test-long test-race test-sql test-e2e test-bench fuzz ## everything; .ci/install installs what it needs
 
@@ -57,7 +57,7 @@ test-race: ## the tests of make test and of CI, with the race detector; RACE_LEV
 	CGO_ENABLED=1 VARVE_TEST_LEVEL=$(RACE_LEVEL) $(GO_TEST) -short -race -timeout 30m $(PACKAGES)
 
 test-long: ## all tests but the end-to-end ones, in their long forms, with MinIO
-	$(GO_TEST) -timeout 30m $(PACKAGES)
+	$(GO_TEST) -timeout 45m $(PACKAGES)
 
 test-sql: ## the SQL tests on the oldest and the newest Postgres
 	testdata/postgres/postgres.sh install

@@ -149,7 +149,8 @@ func TestPublicationOfAllTables(t *testing.T) {
 	url := testpg.URL(t)
 	testpg.Exec(t, url, `CREATE PUBLICATION everything FOR ALL TABLES`)
 	refused := testpg.Count(t, url, `SELECT count(*) FROM pg_class c JOIN pg_namespace n ON n.oid = relnamespace
-		WHERE relkind = 'r' AND nspname = 'public' AND NOT EXISTS (SELECT FROM pg_index WHERE indrelid = c.oid
+		WHERE relkind = 'r' AND nspname = 'public' AND relreplident <> 'f'
+			AND NOT EXISTS (SELECT FROM pg_index WHERE indrelid = c.oid
 			AND (relreplident = 'd' AND indisprimary OR relreplident = 'i' AND indisreplident))`)
 	if refused != 0 {
 		t.Errorf("%d tables could not be changed", refused)

@@ -15,6 +15,7 @@ var audits = map[string]audit{
 
 // longReads are the commands and pages that read many rows, with budgets like those of audits.
 var longReads = map[string]audit{
-	"/console/topics/orders?from=TIME":       {cost{rows: 100, requests: 2}, "lists 512 segments of each partition"},
-	"group seek readers --to TIME --dry-run": {cost{rows: 600, requests: 2}, "checks the times of all later segments"},
+	"/console/topics/fork/tier":              {cost{rows: 400, requests: 1}, "draws up to 1,024 older segments singly"},
+	"/console/topics/orders?from=TIME":       {cost{rows: 100, requests: 2}, "lists pages of 256 segments"},
+	"group seek readers --to TIME --dry-run": {cost{rows: 150, requests: 2}, "lists pages of 256 segments"},
 }

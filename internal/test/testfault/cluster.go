@@ -284,7 +284,7 @@ func (c *Cluster) Sweep(t *testing.T) {
 
 // topicTables have all that Postgres knows of topics and their segments.
 var topicTables = []string{"topic", "topic_config", "partition", "kept_topic", "kept_offset", "deleted_topic",
-	"remote_segment", "segment_total", "grp", "grp_offset"}
+	"remote_segment", "segment_total", "segment_page", "merge_cursor", "grp", "grp_offset"}
 
 // Mark returns a function that brings back the topics and the objects of now. That is much faster
 // than a new Cluster.
