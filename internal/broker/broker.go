@@ -213,7 +213,7 @@ func (b *broker) serve(ctx, deadline context.Context, ready func(addr net.Addr))
 	working.Go(func() { b.tier.Run(drain.WithHook(work, hook)) })
 	if b.backups != nil {
 		working.Go(func() { b.backups.Run(work) })
-		working.Go(func() { b.driller.Run(spill.WithDisk(work, backupSource{b: b}.Scratch)) })
+		working.Go(func() { b.driller.Run(spill.WithDisk(work, brokerStore{b: b}.Scratch)) })
 	}
 	working.Go(func() { b.runJobs(work, b.node.IsController) })
 	working.Go(func() { b.eraser().Run(work) })

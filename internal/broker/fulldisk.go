@@ -10,7 +10,6 @@ import (
 	"varve/commitlog"
 	"varve/internal/base/vfs"
 	"varve/internal/cluster/unwritable"
-	"varve/internal/store/postgres"
 )
 
 const (
@@ -73,24 +72,18 @@ func (d *fullDetector) canWrite() bool {
 	return file.Close() == nil && err == nil
 }
 
-// logDirs is the membership.LogDirs that also knows which directories are full or have failed.
-type logDirs struct {
-	*postgres.Store
-	b *broker
-}
-
 // DirStates returns the state of each of log.dirs, without waiting for a disk.
-func (l logDirs) DirStates() (states []unwritable.Dir) {
-	for _, path := range l.b.cfg.LogDirs {
+func (s brokerStore) DirStates() (states []unwritable.Dir) {
+	for _, path := range s.b.cfg.LogDirs {
 		// The id of a directory that could not be opened is unknown.
 		state := unwritable.Dir{ID: uuid.NewSHA1(uuid.Nil, []byte(path)), Path: path}
-		i := slices.IndexFunc(l.b.dirs, func(d *commitlog.Dir) bool { return d.Path() == path })
+		i := slices.IndexFunc(s.b.dirs, func(d *commitlog.Dir) bool { return d.Path() == path })
 		if i >= 0 {
-			state.ID = l.b.dirs[i].ID()
+			state.ID = s.b.dirs[i].ID()
 		}
-		if i < 0 || l.b.dirs[i].Failure() != nil {
+		if i < 0 || s.b.dirs[i].Failure() != nil {
 			state.Reason = unwritable.Failed
-		} else if l.b.fullness[i].poll() {
+		} else if s.b.fullness[i].poll() {
 			state.Reason = unwritable.Full
 		}
 		states = append(states, state)

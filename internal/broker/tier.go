@@ -91,7 +91,7 @@ func (b *broker) wireTier(ctx context.Context, self metadata.BrokerID, node *mem
 
 	// A cluster without a bucket has retention all the same.
 	b.tier = tiering.New(tiering.Config{Self: self, ClusterID: b.cluster, Owner: b.owner, Bucket: bucket,
-		Manifest: b.store, Ledger: limitedStore{b.store, b}, Now: b.clock.Now,
+		Manifest: b.store, Ledger: brokerStore{b.store, b}, Now: b.clock.Now,
 		TaskInterval: b.cfg.TierTaskInterval, RetentionInterval: b.cfg.RetentionCheckInterval,
 		Incarnations: func(ctx context.Context) (func(uuid.UUID) (int, bool), error) {
 			return backup.RankIncarnations(ctx, bucket)
@@ -120,7 +120,7 @@ func (b *broker) wireTier(ctx context.Context, self metadata.BrokerID, node *mem
 		onDuty := func(ctx context.Context) bool {
 			return node.IsController() && !b.publisher.Refused() && b.tier.ConfirmOwnership(ctx)
 		}
-		b.backups = backup.New(backup.Config{Bucket: bucket, Source: backupSource{b.store, b},
+		b.backups = backup.New(backup.Config{Bucket: bucket, Source: brokerStore{b.store, b},
 			Interval: b.cfg.BackupInterval, OnDuty: onDuty, ProveOwnership: b.checkBackupOwner, Now: b.clock.Now,
 			Logger: b.logOf(logging.Backup), Registerer: b.reg})
 		b.driller = b.drills(bucket, onDuty)
@@ -181,18 +181,13 @@ func (b *broker) drills(bucket tiering.Bucket, onDuty func(context.Context) bool
 
 // eraser returns what does this broker's part of varve topic erase.
 func (b *broker) eraser() *tiering.Eraser {
-	return tiering.NewEraser(b.tier, tiering.EraserConfig{Store: limitedStore{b.store, b}, Dirs: b.dirs,
+	return tiering.NewEraser(b.tier, tiering.EraserConfig{Store: brokerStore{b.store, b}, Dirs: b.dirs,
 		ClearCache: b.cache.Clear, AwaitCopies: b.deadLetters.AwaitCopies,
 		Tables: b.tables.newErasure, TableWork: &b.tables.work})
 }
 
-// A backupSource is the database, and the disks on which large backups wait for their upload.
-type backupSource struct {
-	backup.Source
-	b *broker
-}
-
-func (s backupSource) Scratch() (file *vfs.File, room int64, err error) {
+// Scratch returns a file in which a large backup waits for its upload, and how many bytes it may take.
+func (s brokerStore) Scratch() (file *vfs.File, room int64, err error) {
 	path, free := s.b.emptiestDir()
 	for _, d := range s.b.dirs {
 		if d.Path() == path {

@@ -47,7 +47,7 @@ func (b *broker) membership() (*membership.Node, error) {
 	}
 
 	return membership.NewNode(membership.NodeConfig{Registration: r, Disks: disks, Registry: b.store,
-		LogDirs: logDirs{b.store, b}, Controllers: b.store, Publisher: b.publisher, Cordoned: b.cordonedDirs,
+		LogDirs: brokerStore{b.store, b}, Controllers: b.store, Publisher: b.publisher, Cordoned: b.cordonedDirs,
 		HeartbeatInterval: b.cfg.BrokerHeartbeatInterval, SessionTimeout: b.cfg.BrokerSessionTimeout,
 		LagTimeMax: func() time.Duration { return b.current().ReplicaLagTimeMax }, Probe: b.probe,
 		Listed:  b.listsThis,
