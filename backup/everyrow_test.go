@@ -74,7 +74,8 @@ func contentsOf(t *testing.T, url string) map[string]string {
 	tables := testpg.Value[[]string](t, db, `SELECT array_agg(tablename::text) FROM pg_tables
 		WHERE schemaname = current_schema()
 			AND tablename NOT IN ('schema_applied', 'broker_load', 'tail_stream', 'iceberg_secret', 'segment_page',
-				'segment_total', 'iceberg_deletion', 'iceberg_audit', 'iceberg_bound', 'iceberg_group', 'merge_cursor')`)
+				'segment_total', 'iceberg_deletion', 'iceberg_audit', 'iceberg_bound', 'iceberg_group',
+				'merge_cursor')`)
 	all := map[string]string{}
 	for _, name := range tables {
 		all[name] = testpg.Value[string](t, db, `SELECT coalesce(string_agg(line, E'\n' ORDER BY line), '')

@@ -133,8 +133,8 @@ func (v *visit) tierMap() error {
 	return v.show("tier", "topics", all[0].Topic, page)
 }
 
-// blocksOf returns the blocks that the bucket has of a partition, by offset: one for each segment, or for each page that
-// a map of the offsets from first to last need not open. removed are the restorable segments of its topic.
+// blocksOf returns the blocks that the bucket has of a partition, by offset: one for each segment, or for each page
+// that a map of the offsets from first to last need not open. removed are the restorable segments of its topic.
 func (v *visit) blocksOf(p partition, removed []metadata.RemoteSegment, first, last int64) (blocks []block,
 	err error) {
 	tier := v.console.cfg.Tier

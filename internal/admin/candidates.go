@@ -129,7 +129,7 @@ func newCandidateSearch(req CandidatesRequest, topic *metadata.Topic) (*candidat
 	}
 
 	c := &candidateSearch{req: req, topic: topic, from: math.MinInt64, to: math.MaxInt64, page: CandidatesPage{
-		TopicID: uuid.UUID(topic.ID), Ranges: []CandidateRange{}, Remaining: slices.Clone(req.Partitions)}}
+		TopicID: topic.ID, Ranges: []CandidateRange{}, Remaining: slices.Clone(req.Partitions)}}
 	if req.Since != nil {
 		c.from = *req.Since
 	}

@@ -26,7 +26,8 @@ func TestForecastOfASummaryEqualsThatOfAllSegments(t *testing.T) {
 				MaxTimestamp: 1000 * (i + r.Int64N(3))}
 			if i >= localStart {
 				disk.Segments = append(disk.Segments, commitlog.SegmentInfo{BaseOffset: row.BaseOffset,
-					EndOffset: row.EndOffset, Bytes: row.LogBytes, MaxTimestamp: row.MaxTimestamp, Sealed: i <= segments})
+					EndOffset: row.EndOffset, Bytes: row.LogBytes, MaxTimestamp: row.MaxTimestamp,
+					Sealed: i <= segments})
 			}
 			if i == segments-1 && s.Copied {
 				row.Reason = metadata.CopyOfCompacted

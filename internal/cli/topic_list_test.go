@@ -59,7 +59,8 @@ var topicIDPattern = regexp.MustCompile(`[\w-]{22}`)
 func TestTopics(t *testing.T) {
 	t.Parallel()
 	c := startCommandLine(t, nil)
-	c.expect(t, "TOPIC   STATUS\norders  OK\nclicks  OK\norders keeps records for ever\nclicks keeps records for ever\n",
+	c.expect(t,
+		"TOPIC   STATUS\norders  OK\nclicks  OK\norders keeps records for ever\nclicks keeps records for ever\n",
 		"topic", "create", "orders", "clicks", "-p", "2", "-c", "retention.ms=-1")
 	c.expect(t, "TOPIC  STATUS\nnever  OK\n", "topic", "create", "never", "--dry")
 

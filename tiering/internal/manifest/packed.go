@@ -14,8 +14,8 @@ import (
 // blockRows is the most rows of a block. Every read unpacks one, which takes microseconds, so none stay unpacked.
 const blockRows = 64
 
-// PackedRows are consecutive live segments of a partition, in blocks that take a quarter of the rows' memory. They never
-// change: an edit makes new PackedRows, which share the other blocks. All methods are safe for concurrent use.
+// PackedRows are consecutive live segments of a partition, in blocks that take a quarter of the rows' memory. They
+// never change: an edit makes new PackedRows, which share the other blocks. They are safe for concurrent use.
 type PackedRows struct {
 	segmentpage.Summary
 	blocks []*block // by offset; none is empty

@@ -91,7 +91,8 @@ func TestPagesBehaveLikeOneSlice(t *testing.T) {
 		if !slices.Equal(p.Rows(), rows) || p.Summary != PackRows(rows).Summary {
 			t.Fatalf("step %d: the edited rows differ", step)
 		}
-		comparePages(t, rows, min(len(rows), rnd.IntN(len(rows)+20)), rnd.Int64N(p.To+2), rnd.Int64N(p.To+2), rnd.Int64N(step+100))
+		comparePages(t, rows, min(len(rows), rnd.IntN(len(rows)+20)),
+			rnd.Int64N(p.To+2), rnd.Int64N(p.To+2), rnd.Int64N(step+100))
 	}
 }
 

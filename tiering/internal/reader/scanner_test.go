@@ -62,7 +62,7 @@ func TestScanFindsADistantAbortInLinearTime(t *testing.T) {
 		}
 	}
 	if loaded, _ := h.r.catalog.Packed(metadata.TopicPartition{}); loaded != nil || h.queries > 4*n {
-		t.Errorf("%d queries for %d segments; all rows in memory: %t", h.queries, n, loaded)
+		t.Errorf("%d queries for %d segments; all rows in memory: %t", h.queries, n, loaded != nil)
 	}
 }
 
