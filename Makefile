@@ -95,5 +95,5 @@ simulate: ## one partition under simulated faults, without and with transactions
 simulate-mutants: ## whether the simulation and the tests find mistakes that are planted in the code; FLAGS="-only eligible -histories 1000000"
 	go test ./e2e/mutants -run '^TestMistakesAreFound$$' -count=1 -v -timeout 0 -find $(FLAGS)
 
-bench: build ## Varve and Kafka in turns, then operations: about 90 minutes; writes docs/benchmarks.md
+bench: build ## Varve and Kafka in turns, operations (about 40 minutes), then the aged cluster; writes docs/benchmarks.md
 	go run ./bench -size 4096 -out docs/benchmarks.md $(FLAGS)
