@@ -66,9 +66,11 @@ func TestKeyFiltersNeedSettingAndLevel(t *testing.T) {
 		must(t, err)
 		index, err := skipindex.Open(t.Context(), s.bucket, segment.IdxKey(&rows[0].RemoteSegment),
 			&rows[0].RemoteSegment)
-		must(t, err)
+		if !errors.Is(err, skipindex.ErrMissing) {
+			must(t, err)
+		}
 		if row := rows[0]; *row.MinTimestamp != now.UnixMilli()-1000 || row.KeyFilter ||
-			index.HasFilter() {
+			err == nil && index.HasFilter() {
 			t.Errorf("minimum %d: %+v", *row.MinTimestamp, row)
 		}
 	}
