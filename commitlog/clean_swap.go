@@ -21,6 +21,7 @@ type replacement struct {
 	file    *vfs.File
 	buf     []byte   // not written yet
 	size    Position // with buf
+	written int64    // bytes that were sent to the disk
 	txns    []byte
 	changed bool       // something is not as it was
 	pass    *cleanPass // that has removed records; nil: none has gone
@@ -122,7 +123,14 @@ func (r *replacement) add(b record.Batch, indexInterval int64) error {
 }
 
 func (r *replacement) flush() error {
-	if _, err := r.file.WriteAt(r.buf, int64(r.size)-int64(len(r.buf))); err != nil {
+	at := int64(r.size) - int64(len(r.buf))
+	_, err := r.file.WriteAt(r.buf, at)
+
+	// Otherwise the final sync would write all at once, while producers wait. An unchanged copy is never synced.
+	for ; err == nil && r.changed && r.written+writeBackBytes <= int64(r.size); r.written += writeBackBytes {
+		err = r.file.WriteBack(r.written, writeBackBytes)
+	}
+	if err != nil {
 		return storageError("rewriting a segment", err)
 	}
 	r.buf = r.buf[:0]

@@ -116,7 +116,8 @@ func OpenDir(path string, o DirOptions) (*Dir, error) {
 	d.journal = newJournaler(d)
 	d.keeper = newKeeper(d)
 	go d.syncer.run()
-	go d.journal.run()
+	d.journal.running.Go(d.journal.run)
+	d.journal.running.Go(d.journal.runWriteBack)
 	go d.keeper.run()
 	return d, nil
 }

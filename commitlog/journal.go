@@ -35,7 +35,9 @@ type journaler struct {
 	limit   int64 // journalBytes for this volume; guarded by mu
 	wake    chan struct{}
 	stop    chan struct{}
-	done    chan struct{}
+	hurry   chan struct{} // somebody waits for checkpointing
+	grown   chan *segment // to be written back
+	running sync.WaitGroup
 
 	checkpointing sync.Mutex // held during a checkpoint; before mu
 	volume        *vfs.File  // for the syncfs of checkpoints: the kernel reports a failure once per descriptor
@@ -56,7 +58,7 @@ type journaler struct {
 type journaled struct {
 	covered Position     // the file or the journal has all before it on the disk; the syncer's own
 	synced  atomic.Int64 // the file has so many bytes on the disk
-	written int64        // checkpoints have sent so many bytes to the disk; their own
+	written atomic.Int64 // so many bytes were sent to the disk
 	evicted atomic.Bool  // the file was closed before its sync, so only syncfs is sure to report a failure
 
 	// Guarded by journaler.mu.
@@ -75,7 +77,7 @@ func (d *Dir) EnableJournal() {
 
 func newJournaler(d *Dir) *journaler {
 	return &journaler{d: d, limit: journalBytes, wake: make(chan struct{}, 1), stop: make(chan struct{}),
-		done: make(chan struct{})}
+		hurry: make(chan struct{}, 1), grown: make(chan *segment, writeBackQueue)}
 }
 
 // takes reports whether the journal can make s durable. It cannot bring back a file's name.
@@ -119,6 +121,7 @@ func (j *journaler) addLocked(sample *syncSample) (ok bool) {
 		return false
 	}
 	j.mu.frame.Add(journal.Entry{Segment: s.journalKey(), Position: uint32(from), Data: j.mu.scratch})
+	j.noteGrowth(s, from, sample.size)
 
 	if sequence := j.mu.current.Sequence(); s.journal.sequence != sequence {
 		s.journal.sequence = sequence

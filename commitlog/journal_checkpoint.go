@@ -12,14 +12,17 @@ import (
 // journal's own syncs would queue behind them.
 const checkpointWorkers = 4
 
+// maxCheckpointPause is the longest time between two syncs of a periodic checkpoint.
+const maxCheckpointPause = 10 * time.Millisecond
+
 // ClearJournal removes every record that was durable before the call from the journal's files. It is
 // for erasures. After an error the directory has failed.
 func (d *Dir) ClearJournal() error {
 	j := d.journal
-	j.checkpointing.Lock()
+	j.lockCheckpoints()
 	defer j.checkpointing.Unlock()
 	for range journalNames {
-		if err := j.checkpointLocked(false); err != nil {
+		if err := j.checkpointLocked(false, 0); err != nil {
 			return err
 		}
 	}
@@ -28,17 +31,20 @@ func (d *Dir) ClearJournal() error {
 
 // run makes a checkpoint when a file is full, and from time to time, so that an idle journal shrinks.
 func (j *journaler) run() {
-	defer close(j.done)
 	timer := time.NewTimer(checkpointInterval)
 	defer timer.Stop()
-	for {
+	for began := time.Now(); ; {
 		select {
 		case <-j.stop:
 			return
 		case <-j.wake:
 		case <-timer.C:
 		}
-		_ = j.checkpoint(true) // the syncer reports a failed directory
+		filledIn := time.Since(began)
+		began = time.Now()
+		j.checkpointing.Lock()
+		_ = j.checkpointLocked(true, filledIn/2) // the syncer reports a failed directory
+		j.checkpointing.Unlock()
 		timer.Reset(checkpointInterval)
 	}
 }
@@ -46,12 +52,33 @@ func (j *journaler) run() {
 // checkpoint syncs the segments that the journal has bytes of, and drops these entries. reuse is that
 // of journal.File.Reset. After an error the directory has failed.
 func (j *journaler) checkpoint(reuse bool) error {
-	j.checkpointing.Lock()
+	j.lockCheckpoints()
 	defer j.checkpointing.Unlock()
-	return j.checkpointLocked(reuse)
+	return j.checkpointLocked(reuse, 0)
 }
 
-func (j *journaler) checkpointLocked(reuse bool) error {
+// lockCheckpoints ends the pauses of a periodic checkpoint, and locks j.checkpointing.
+func (j *journaler) lockCheckpoints() {
+	select {
+	case j.hurry <- struct{}{}:
+	default:
+	}
+	j.checkpointing.Lock()
+}
+
+// pauseUntil returns false early if the checkpoint has to end: somebody waits, or the other file is full.
+func (j *journaler) pauseUntil(t time.Time) bool {
+	select {
+	case <-time.After(time.Until(t)):
+		return len(j.wake) == 0
+	case <-j.hurry:
+	case <-j.stop:
+	}
+	return false
+}
+
+// checkpointLocked spreads its syncs over up to span.
+func (j *journaler) checkpointLocked(reuse bool, span time.Duration) error {
 	j.mu.Lock()
 	old, segments := j.mu.current, j.mu.segments
 	if old == nil || j.d.Failure() != nil {
@@ -66,7 +93,7 @@ func (j *journaler) checkpointLocked(reuse bool) error {
 	j.mu.Unlock()
 
 	sequence := old.Sequence()
-	err := j.syncSegments(segments)
+	err := j.syncSegments(segments, span)
 	if err == nil {
 		err = old.Reset(sequence+uint64(len(journalNames)), reuse)
 	}
@@ -81,13 +108,16 @@ func (j *journaler) checkpointLocked(reuse bool) error {
 	return nil
 }
 
-func (j *journaler) syncSegments(segments []*segment) error {
+func (j *journaler) syncSegments(segments []*segment, span time.Duration) error {
 	var unproven atomic.Bool
 	var syncs errgroup.Group
 	syncs.SetLimit(checkpointWorkers)
-	for _, s := range segments {
+	began, paced := time.Now(), span > 0
+	for i, s := range segments {
+		pause := min(span/time.Duration(len(segments)), maxCheckpointPause)
+		paced = paced && j.pauseUntil(began.Add(time.Duration(i)*pause))
 		syncs.Go(func() error {
-			err := s.writeBack()
+			err := s.writeBack(s.bytes())
 			if err == nil && !j.syncSegment(s) {
 				unproven.Store(true)
 			}
@@ -119,37 +149,14 @@ func (j *journaler) syncSegment(s *segment) (ok bool) {
 
 func (s *segment) unsynced() bool { return s.journal.synced.Load() < s.bytes() }
 
-// writeBackBytes is how much of a segment a checkpoint hands to the disk at a time.
-const writeBackBytes = 1 << 20
-
-// writeBack sends the bytes of s to the disk, which does not make them durable yet.
-func (s *segment) writeBack() error {
-	if !s.unsynced() {
-		return nil
-	}
-	file, err := s.acquire()
-	if err != nil {
-		return nil // the sync does it
-	}
-	defer s.release()
-
-	for at, end := max(s.journal.synced.Load(), s.journal.written), s.bytes(); at < end; at += writeBackBytes {
-		s.journal.written = min(end, at+writeBackBytes)
-		if err := s.guardSync(func() error { return file.WriteBack(at, s.journal.written-at) }); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
 // close empties the journal and removes it, unless the directory has failed. The syncer has stopped.
 func (j *journaler) close() error {
 	close(j.stop)
-	<-j.done
+	j.running.Wait()
 
-	j.checkpointing.Lock()
+	j.lockCheckpoints()
 	defer j.checkpointing.Unlock()
-	err := j.checkpointLocked(false)
+	err := j.checkpointLocked(false, 0)
 
 	j.mu.Lock()
 	defer j.mu.Unlock()

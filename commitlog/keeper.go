@@ -122,7 +122,7 @@ func (k *keeper) work(now time.Time) {
 		if r.due.After(now) {
 			return false
 		}
-		if err := k.d.fs.RemoveAll(r.path); err != nil {
+		if err := k.d.fs.Discard(r.path); err != nil {
 			k.d.logger.Warn("a deleted file is not removed", "path", r.path, "error", err)
 		}
 		return true

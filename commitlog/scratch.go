@@ -12,12 +12,8 @@ import (
 // is gone when the caller closes it, and when the process ends.
 func (d *Dir) Scratch() (*vfs.File, error) {
 	path := filepath.Join(d.path, uuid.NewString()+".tmp") // load removes it after a crash right here
-	file, err := d.fs.Create(path)
+	file, err := d.fs.CreateScratch(path)
 	if err != nil {
-		return nil, storageError("making a scratch file", err)
-	}
-	if err := d.fs.Remove(path); err != nil {
-		_ = file.Close() // nothing was written
 		return nil, storageError("making a scratch file", err)
 	}
 	return file, nil

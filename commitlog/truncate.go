@@ -361,7 +361,7 @@ func (l *Log) DeleteBefore(offset int64) (segments int, bytes int64, err error) 
 
 	// The keeper may be busy, and the caller counts on the space. The keeper reports what fails here.
 	for _, s := range dropped {
-		if l.dir.fs.Remove(s.path(logSuffix+deletedSuffix)) == nil {
+		if l.dir.fs.Discard(s.path(logSuffix+deletedSuffix)) == nil {
 			bytes += s.bytes()
 		}
 		l.removeDeleted(s)

@@ -2,6 +2,7 @@ package vfs
 
 import (
 	"fmt"
+	"os"
 
 	"golang.org/x/sys/unix"
 )
@@ -27,6 +28,19 @@ func syncfs(fd int) error {
 		return nil
 	}
 	return unix.Fdatasync(fd)
+}
+
+// isLastReference reports whether file has no name and is open nowhere else. Only then is a write lease granted.
+func isLastReference(file *os.File) bool {
+	var stat unix.Stat_t
+	return control(file, "lease", func(fd int) error {
+		for _, lease := range []int{unix.F_WRLCK, unix.F_UNLCK} {
+			if _, err := unix.FcntlInt(uintptr(fd), unix.F_SETLEASE, lease); err != nil {
+				return err
+			}
+		}
+		return unix.Fstat(fd, &stat)
+	}) == nil && stat.Nlink == 0
 }
 
 // tryLock locks the open file description.

@@ -2,13 +2,18 @@
 
 package vfs
 
-import "golang.org/x/sys/unix"
+import (
+	"os"
+
+	"golang.org/x/sys/unix"
+)
 
 func fdatasync(fd int) error { return unix.Fsync(fd) }
 func syncfs(int) error       { return unix.ENOSYS }
 func dropCache(int) error    { return nil }
 
 func writeBack(int, int64, int64) error { return nil }
+func isLastReference(*os.File) bool     { return false }
 
 // Platforms other than Linux are for development: on some of them fsync leaves bytes in the drive.
 

@@ -81,6 +81,8 @@ type File struct {
 	os   *os.File
 	fs   *FS
 	path string
+
+	scratch bool // see CreateScratch
 }
 
 // Create opens a file for reading and writing and makes it if it does not exist.
@@ -232,7 +234,12 @@ func (f *File) Size() (int64, error) {
 }
 
 // Close closes the file. What was not synced may be lost in a crash.
-func (f *File) Close() error { return f.os.Close() }
+func (f *File) Close() error {
+	if f.scratch {
+		shrink(f.os)
+	}
+	return f.os.Close()
+}
 
 // ReadFile reads a whole file.
 func (f *FS) ReadFile(path string) ([]byte, error) {

@@ -60,12 +60,9 @@ func (l *Limits) TempFile(bytes int64) (*os.File, error) {
 		return nil, ErrNoSpace
 	}
 	path := filepath.Join(dir, uuid.NewString()+".tmp")
-	f, err := vfs.OS().Create(path)
+	f, err := vfs.OS().CreateScratch(path)
 	if err != nil {
 		return nil, err
-	}
-	if err := vfs.OS().Remove(path); err != nil {
-		return nil, errors.Join(err, f.Close())
 	}
 	writeBehind(f.OS(), 0, f.WriteBack)
 	return f.OS(), nil
