@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 	"fmt"
 	"net"
+	"runtime"
 	"sync"
 	"time"
 
@@ -155,7 +156,7 @@ func (a *answers) complete(x *exchange, r reply) {
 	// From here on this goroutine is the writer, of x and of what becomes complete behind it
 	// meanwhile. When nothing is left to write, it sends what was gathered, and looks once more.
 	a.mu.writing = true
-	for {
+	for yielded := false; ; {
 		next := a.popLocked()
 		broken := a.mu.broken
 		if next == nil && (broken || len(a.out.buf) == 0) {
@@ -163,13 +164,19 @@ func (a *answers) complete(x *exchange, r reply) {
 			a.mu.Unlock()
 			return
 		}
+		pipelined := a.mu.head != nil && a.mu.head.api.key == kmsg.Produce
 		a.mu.Unlock()
 
 		var lost bool
-		if next == nil {
-			lost = a.flush()
-		} else {
+		switch {
+		case next != nil:
 			lost = a.send(next, broken)
+		case pipelined && !yielded:
+			// One sync wakes many produce requests. If they run first, their responses share a write.
+			yielded = true
+			runtime.Gosched()
+		default:
+			lost = a.flush()
 		}
 
 		a.mu.Lock()
