@@ -141,7 +141,8 @@ func (b *bucket) Put(ctx context.Context, key string, body io.ReaderAt, o tierin
 	defer os.Remove(f.Name())
 
 	sum := crc32.New(castagnoli)
-	_, err = io.Copy(io.MultiWriter(f, sum), reader{ctx, io.NewSectionReader(body, 0, o.Size)})
+	buf := make([]byte, min(max(o.Size, 1), 256<<10))
+	_, err = io.CopyBuffer(io.MultiWriter(f, sum), reader{ctx, io.NewSectionReader(body, 0, o.Size)}, buf)
 	if err == nil && sum.Sum32() != o.CRC32C {
 		err = tiering.ErrChecksum
 	}

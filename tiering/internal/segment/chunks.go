@@ -71,11 +71,10 @@ func summarize(log io.ReaderAt, segment commitlog.SegmentInfo, epochs []commitlo
 	in := bufio.NewReaderSize(io.NewSectionReader(log, 0, segment.Bytes), 256<<10)
 	header := make([]byte, record.HeaderSize)
 
-	// The bytes are read once for three checksums: of the segment, of the chunk and of the batch.
-	whole := crc32.New(objstore.Castagnoli)
+	// The bytes are read once for two checksums: of the chunk and of the batch.
 	part := crc32.New(objstore.Castagnoli)
 	own := crc32.New(objstore.Castagnoli)
-	all := io.MultiWriter(whole, part, own)
+	all := io.MultiWriter(part, own)
 	var current bytes.Buffer
 	if visit != nil {
 		all = io.MultiWriter(all, &current)
@@ -108,9 +107,8 @@ func summarize(log io.ReaderAt, segment commitlog.SegmentInfo, epochs []commitlo
 				StartOffset: batch.BaseOffset()})
 		}
 
-		// The batch's CRC covers its header in part, the other two cover all of it.
-		whole.Write(header) // hashes do not fail
-		part.Write(header)
+		// The batch's CRC covers its header in part, that of the chunk covers all of it.
+		part.Write(header) // hashes do not fail
 		own.Reset()
 		own.Write(header[record.ChecksummedFrom:])
 		current.Reset()
@@ -137,7 +135,7 @@ func summarize(log io.ReaderAt, segment commitlog.SegmentInfo, epochs []commitlo
 	for _, c := range s.Chunks {
 		s.MaxTimestamp = max(s.MaxTimestamp, c.MaxTimestamp)
 	}
-	s.CRC32C = whole.Sum32()
+	s.CRC32C = JoinedCRC(s.Chunks)
 	s.Whole = s.Whole && next == segment.EndOffset
 	return s, nil
 }
