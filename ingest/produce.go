@@ -10,7 +10,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"varve/commitlog"
-	"varve/commitlog/record"
 	"varve/internal/base/memory"
 	"varve/internal/protocol/kafkaerr"
 	"varve/internal/registry/validation"
@@ -166,9 +165,9 @@ func (p *Producer) appendBatch(ctx context.Context, of *batchContext, part *Part
 	size := len(b)
 	traffic.Produces.Add(1)
 	log := partition.Log()
-	c := check{name: log.Name(), cfg: partition.Config(), now: of.now}
+	c := check{name: log.Name(), cfg: partition.Config(), now: of.now, memory: p.Decompression}
 	if !c.cfg.Schemas.Enabled() || p.Schemas == nil {
-		b, err = p.validate(ctx, c, b)
+		b, err = c.batch(ctx, b)
 	} else if done, ok := log.Duplicate(b); ok && c.checkHeader(b) == nil {
 		// The batch is in the log, whatever has become of its schemas or the topic's settings since.
 		return partition, r.fill(done, log), nil
@@ -195,19 +194,6 @@ func (r *PartitionResult) fill(done commitlog.Appended, log *commitlog.Log) int6
 	r.LogAppendTime = done.LogAppendTime
 	r.LogStart = log.LogStart()
 	return done.LastOffset + 1
-}
-
-// validate runs c on b once there is memory to decompress it.
-func (p *Producer) validate(ctx context.Context, c check, b record.Batch) (record.Batch, error) {
-	bytes := b.DecoderBytes()
-	if c.schemas != nil {
-		bytes += c.schemas.MemoryBytes()
-	}
-	if p.Decompression.Acquire(ctx, bytes) != nil {
-		return nil, kerr.RequestTimedOut
-	}
-	defer p.Decompression.Release(bytes)
-	return c.batch(b)
 }
 
 // withoutLogStart are the errors with which Kafka does not tell where the log starts. It does so

@@ -62,7 +62,7 @@ func (p *Producer) checkSchemas(ctx context.Context, c check, b record.Batch, to
 	for {
 		o.CaughtUp = registry.tried && registry.err == nil
 		c.schemas = p.Schemas.NewChecker(ctx, o)
-		valid, err := p.validate(ctx, c, b)
+		valid, err := c.batch(ctx, b)
 		switch {
 		case errors.Is(err, validation.ErrLargePayload):
 			o.PayloadBytes = min(4*o.PayloadBytes, o.MaxPayloadBytes)

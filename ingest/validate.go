@@ -1,15 +1,16 @@
 package ingest
 
 import (
+	"context"
 	"fmt"
 	"math"
-	"runtime"
 	"strconv"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"varve/commitlog/record"
+	"varve/internal/base/memory"
 	"varve/internal/config"
 	"varve/internal/protocol/kafkaerr"
 	"varve/internal/registry/validation"
@@ -140,14 +141,16 @@ type check struct {
 	now  time.Time
 
 	schemas *validation.Checker // nil: the topic has no schema validation
+	memory  *memory.Pool        // may be nil
 }
 
 // batch validates b and returns what is to be appended: b, changed in place, or a rebuilt batch.
-func (c check) batch(b record.Batch) (record.Batch, error) {
+// It waits for the memory to decompress b.
+func (c check) batch(ctx context.Context, b record.Batch) (record.Batch, error) {
 	if err := c.checkHeader(b); err != nil {
 		return nil, err
 	}
-	maxTime, ordered, err := c.checkRecords(b)
+	maxTime, ordered, err := c.checkRecords(ctx, b)
 	if err != nil {
 		return nil, err
 	}
@@ -155,7 +158,7 @@ func (c check) batch(b record.Batch) (record.Batch, error) {
 	// A batch is rebuilt only if the topic wants another compression, or its offsets have gaps.
 	codec := targetCodec(c.cfg.CompressionType, b.Codec())
 	if codec != b.Codec() || !ordered {
-		b, err = rewrite(b, codec)
+		b, err = rewrite(ctx, c.memory, b, codec)
 		if err != nil {
 			return nil, err
 		}
@@ -178,16 +181,6 @@ func (c check) batch(b record.Batch) (record.Batch, error) {
 		return nil, kafkaerr.New(kerr.RecordListTooLarge, "%d bytes, segment.bytes is %d", len(b), c.cfg.SegmentBytes)
 	}
 	return b, nil
-}
-
-// rewriting has an element for each batch that is being rewritten. That is work for a CPU, and
-// holds all records at once: more of them than there are CPUs would only take memory.
-var rewriting = make(chan struct{}, runtime.GOMAXPROCS(0))
-
-func rewrite(b record.Batch, codec record.Codec) (record.Batch, error) {
-	rewriting <- struct{}{}
-	defer func() { <-rewriting }()
-	return record.Rewrite(b, codec)
 }
 
 // checkHeader checks what the header alone tells, and the CRC.
@@ -213,7 +206,16 @@ func (c check) checkHeader(b record.Batch) error {
 
 // checkRecords walks over all records. It returns their greatest timestamp, and whether their
 // offsets are 0, 1, 2, ….
-func (c check) checkRecords(b record.Batch) (maxTime int64, ordered bool, err error) {
+func (c check) checkRecords(ctx context.Context, b record.Batch) (maxTime int64, ordered bool, err error) {
+	bytes := b.DecoderBytes()
+	if c.schemas != nil {
+		bytes += c.schemas.MemoryBytes()
+	}
+	if c.memory.Acquire(ctx, bytes) != nil {
+		return 0, false, kerr.RequestTimedOut
+	}
+	defer c.memory.Release(bytes)
+
 	now := c.now.UnixMilli()
 	earliest := now - c.cfg.TimestampBeforeMaxMs
 	latest := now + c.cfg.TimestampAfterMaxMs

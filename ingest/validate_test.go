@@ -64,7 +64,7 @@ func TestEachCheckRefusesWhatKafkaRefuses(t *testing.T) {
 	}
 
 	for _, c := range cases {
-		_, err := check{name: "t-0", cfg: topic(c.change), now: now}.batch(bytes.Clone(c.batch))
+		_, err := check{name: "t-0", cfg: topic(c.change), now: now}.batch(t.Context(), bytes.Clone(c.batch))
 		if !errors.Is(err, c.want) {
 			t.Errorf("%s: %v, want %v", c.name, err, c.want)
 		}
@@ -73,7 +73,7 @@ func TestEachCheckRefusesWhatKafkaRefuses(t *testing.T) {
 
 func TestARefusedRecordIsNamedInKafkasWords(t *testing.T) {
 	_, err := check{name: "wire-compact-0", cfg: topic(func(c *config.Topic) { c.CleanupCompact = true }),
-		now: now}.batch(plain(nil))
+		now: now}.batch(t.Context(), plain(nil))
 	want := "One or more records have been rejected due to 1 record errors in total, and only showing " +
 		"the first three errors at most: [RecordError(batchIndex=1, message='Compacted topic cannot accept " +
 		"message without key in topic partition wire-compact-0')]"
@@ -89,7 +89,7 @@ func TestLogAppendTimeAndCompressionRewriteTheBatch(t *testing.T) {
 		c.MessageTimestampAppend = true
 		c.CompressionType = "zstd"
 	}),
-		now: now}.batch(plain(nil))
+		now: now}.batch(t.Context(), plain(nil))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -136,7 +136,7 @@ func TestWalkingRecordsAllocatesNothingPerRecord(t *testing.T) {
 	}
 	batch := b.Build()
 	c := check{name: "t-0", cfg: topic(nil), now: now}
-	if n := testing.AllocsPerRun(100, func() { _, _ = c.batch(batch) }); n > 10 {
+	if n := testing.AllocsPerRun(100, func() { _, _ = c.batch(t.Context(), batch) }); n > 10 {
 		t.Fatalf("%v allocations for 1000 records", n)
 	}
 }
@@ -149,7 +149,7 @@ func TestLargeRecordsAreNotHeld(t *testing.T) {
 
 	var before, after runtime.MemStats
 	runtime.ReadMemStats(&before)
-	_, err := (check{name: "t-0", cfg: topic(nil), now: now}).batch(batch)
+	_, err := (check{name: "t-0", cfg: topic(nil), now: now}).batch(t.Context(), batch)
 	runtime.ReadMemStats(&after)
 	if took := (after.TotalAlloc - before.TotalAlloc) >> 20; err != nil || took > 15 {
 		t.Errorf("%d bytes took %d MiB, %v", len(batch), took, err)
@@ -162,7 +162,7 @@ func TestTimestampsWithoutLimits(t *testing.T) {
 	free := topic(func(c *config.Topic) { c.TimestampAfterMaxMs = math.MaxInt64 })
 	for _, ts := range []int64{0, 1, now.UnixMicro(), 4_000_000_000_000} {
 		b := record.NewBuilder().Add(ts, nil, nil).Build()
-		if _, err := (check{name: "t-0", cfg: free, now: now}).batch(b); err != nil {
+		if _, err := (check{name: "t-0", cfg: free, now: now}).batch(t.Context(), b); err != nil {
 			t.Errorf("timestamp %d: %v", ts, err)
 		}
 	}
@@ -188,7 +188,7 @@ func TestDamagedGzip(t *testing.T) {
 		damaged[c.at] ^= 0x55
 		binary.BigEndian.PutUint32(damaged[17:], crc32.Checksum(damaged[record.ChecksummedFrom:],
 			crc32.MakeTable(crc32.Castagnoli)))
-		if _, err := (check{name: "t-0", cfg: topic(nil), now: now}).batch(damaged); !errors.Is(err, c.want) {
+		if _, err := (check{name: "t-0", cfg: topic(nil), now: now}).batch(t.Context(), damaged); !errors.Is(err, c.want) {
 			t.Errorf("%s: %v, want %v", name, err, c.want)
 		}
 	}

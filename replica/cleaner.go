@@ -12,6 +12,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus/promauto"
 
 	"varve/commitlog"
+	"varve/internal/base/memory"
 	"varve/internal/config"
 )
 
@@ -93,11 +94,11 @@ func (c *cleaner) cleanDirtiest(now time.Time) (goOn bool) {
 		return false
 	}
 
-	broker := c.m.cfg.Broker()
+	mapBytes := maxKeyBytes(c.m.cfg.Broker(), memory.BudgetOf(c.m.cfg.Store))
 	start := time.Now()
 	l := p.log.Load()
 	throttle := c.m.throttle(c.m.ctx, &quota{}, func(b *config.Broker) float64 { return b.CleanerBytesPerSecond })
-	done, err := l.Clean(dirty, commitlog.CleanOptions{Now: now, MapBytes: broker.CleanerMapBytes,
+	done, err := l.Clean(dirty, commitlog.CleanOptions{Now: now, MapBytes: mapBytes,
 		KeepTombstones: p.awaitsCopy(dirty.To), Throttle: throttle})
 	c.metrics.count(done, time.Since(start))
 

@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"varve/commitlog"
+	"varve/internal/base/memory"
 	"varve/metadata"
 )
 
@@ -85,9 +86,6 @@ func (s *fetchSession) pause(x *following) {
 // checkSoon has the next askDue go through all partitions: one of them has begun to pause.
 func (s *fetchSession) checkSoon() { s.checkAt = time.Time{} }
 
-// mostFetched bounds replica.fetch.response.max.bytes: two answers of each leader are in memory.
-const mostFetched = 128 << 20
-
 // request makes the next fetch. The first one of a session names all partitions, the others name
 // what has changed.
 func (s *fetchSession) request() *kmsg.FetchRequest {
@@ -103,7 +101,7 @@ func (s *fetchSession) request() *kmsg.FetchRequest {
 	// MinBytes is 1, because producers with acks=all wait for this follower.
 	req.MaxWaitMillis = int32(cfg.ReplicaFetchWaitMax.Milliseconds())
 	req.MinBytes = 1
-	req.MaxBytes = min(cfg.ReplicaFetchResponseMaxBytes, mostFetched)
+	req.MaxBytes = maxFetchBytes(cfg, memory.BudgetOf(s.f.m.cfg.Store), len(s.f.m.image.Load().Brokers))
 
 	req.SessionID = s.id
 	req.SessionEpoch = s.epoch

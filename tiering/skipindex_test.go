@@ -118,24 +118,28 @@ func TestReindex(t *testing.T) {
 
 type budgetedLedger struct {
 	tiering.Ledger
-	pool *memory.Pool
+	budget memory.Budget
 }
 
-func (l budgetedLedger) FilterMemory() *memory.Pool { return l.pool }
+func (l budgetedLedger) MemoryBudget() *memory.Budget { return &l.budget }
 
-func TestKeyFiltersWaitForMemory(t *testing.T) {
+func TestUploadsAndKeyFiltersWaitForMemory(t *testing.T) {
 	t.Parallel()
-	pool := memory.NewPool(1 << 20)
-	s := startStack(t, withFilters, func(c *tiering.Config) { c.Ledger = budgetedLedger{c.Ledger, pool} })
+	uploads, pool := memory.NewPool(1<<20), memory.NewPool(1<<20)
+	budget := memory.Budget{Uploads: uploads, KeyFilters: pool}
+	s := startStack(t, withFilters, func(c *tiering.Config) { c.Ledger = budgetedLedger{c.Ledger, budget} })
 	s.appendAt(time.Now(), time.Now(), "a")
 	s.seal()
 	pool.Charge(pool.Limit())
+	uploads.Charge(uploads.Limit())
 	defer s.runConcurrently()()
+	eventually(t, uploads.Contended)
+	uploads.Release(uploads.Limit())
 	eventually(t, pool.Contended)
 	pool.Release(pool.Limit())
 	s.awaitLive(1)
 	s.wantFilter(s.live()[0], "a")
-	eventually(t, func() bool { return pool.Used() == 0 })
+	eventually(t, func() bool { return pool.Used()+uploads.Used() == 0 })
 }
 
 func TestKeyFiltersOfErasures(t *testing.T) {

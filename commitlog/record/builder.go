@@ -102,7 +102,8 @@ func varintSize(v int64) int {
 // Build returns the batch; the builder may go on and build a longer one. It panics on a codec that
 // does not exist.
 func (b *Builder) Build() Batch {
-	out := make([]byte, HeaderSize, HeaderSize+len(b.records))
+	const maxRoom = 1 << 20 // more records than that may compress to very little
+	out := make([]byte, HeaderSize, HeaderSize+min(len(b.records), maxRoom))
 	out, err := compress(b.Codec, out, b.records)
 	if err != nil {
 		panic(err)

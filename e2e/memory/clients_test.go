@@ -87,13 +87,20 @@ func send(c net.Conn, request []byte) (int, error) {
 
 // producer sends requests with the batch for each of some partitions, and expects want for all.
 func (s *scene) producer(topic string, b record.Batch, partitions int32, requests int, want error) client {
+	return s.repeat(produceRequest(topic, b, 0, partitions), requests, want)
+}
+
+// produceRequest has the batch for the partitions [first, end).
+func produceRequest(topic string, b record.Batch, first, end int32) []byte {
 	to := kmsg.ProduceRequestTopic{Topic: topic}
-	for p := range partitions {
+	for p := first; p < end; p++ {
 		to.Partitions = append(to.Partitions, kmsg.ProduceRequestTopicPartition{Partition: p, Records: b})
 	}
-	request := encode(&kmsg.ProduceRequest{Version: produceVersion, Acks: -1,
+	return encode(&kmsg.ProduceRequest{Version: produceVersion, Acks: -1,
 		TimeoutMillis: int32(timeout.Milliseconds()), Topics: []kmsg.ProduceRequestTopic{to}})
+}
 
+func (s *scene) repeat(request []byte, requests int, want error) client {
 	return func(ctx context.Context, _ int) error {
 		return s.connected(ctx, func(c net.Conn) (err error) {
 			for n := 0; n < requests && err == nil; n++ {
@@ -119,7 +126,7 @@ func produce(c net.Conn, request []byte, want error) error {
 	}
 	for _, p := range resp.Topics[0].Partitions {
 		if got := kerr.ErrorForCode(p.ErrorCode); !errors.Is(got, want) {
-			return fmt.Errorf("partition %d: error code %d, want %s", p.Partition, p.ErrorCode, fmt.Sprint(want))
+			return fmt.Errorf("partition %d: %w, want %s", p.Partition, got, fmt.Sprint(want))
 		}
 	}
 	return nil

@@ -57,6 +57,8 @@ func TestLoadsStayWithinTheLimit(t *testing.T) {
 		{"refused-gzip-200MB", 1, s.producer("sink", zeros(record.Gzip, 200*mb), 1, 1, kerr.MessageTooLarge)},
 		{"produce-zstd-60MB", 100, s.producer("sink", zeros(record.Zstd, 60*mb), 1, 1, nil)},
 		{"produce-snappy-20MB", 200, s.producer("sink", snappyBlock(t, 20*mb), 1, 1, nil)},
+		{"recompress-60MB", 4, s.producer("lz4", zeros(record.Zstd, 60*mb), 1, 1, nil)},
+		{"recompress-10MB", 30, s.producer("lz4", zeros(record.Gzip, 10*mb), 1, 1, nil)},
 		{"produce-4x1MB", 300, s.bulkProducer(300, 1, 4)},
 		{"produce-16MB", 100, s.bulkProducer(100, 16, 1)},
 	}
@@ -74,23 +76,29 @@ func TestLoadsStayWithinTheLimit(t *testing.T) {
 }
 
 type scene struct {
-	broker *testcluster.Broker
-	admin  *kadm.Client
+	cluster *testcluster.Cluster
+	broker  *testcluster.Broker
+	admin   *kadm.Client
 }
 
-func start(t *testing.T) *scene {
+// startCluster returns the scene of its first broker.
+func startCluster(t *testing.T, brokers int) *scene {
 	testcluster.Binary(t) // the compiler is not to have the limit
 	t.Setenv("GOMEMLIMIT", fmt.Sprint(limitMiB, "MiB"))
-	cluster := testcluster.StartCluster(t, t.TempDir(), 1, testcluster.Set("varve.console.local.enable", "true"),
-		testcluster.Set("log.retention.check.interval.ms", "500"))
+	cluster := testcluster.StartCluster(t, t.TempDir(), brokers,
+		testcluster.Set("varve.console.local.enable", "true"), testcluster.Set("log.retention.check.interval.ms", "500"))
 	cl, err := kgo.NewClient(kgo.SeedBrokers(cluster.Bootstrap()))
 	must(t, err)
 	t.Cleanup(cl.Close)
-	s := &scene{cluster.Broker(1), kadm.NewClient(cl)}
+	return &scene{cluster, cluster.Broker(1), kadm.NewClient(cl)}
+}
 
+func start(t *testing.T) *scene {
+	s := startCluster(t, 1)
 	local := map[string]*string{"remote.storage.enable": new("false")}
 	s.create(t, "sink", 16, local)
 	s.create(t, "compressible", 4, local)
+	s.create(t, "lz4", 1, map[string]*string{"compression.type": new("lz4")})
 	s.create(t, "history", historyPartitions, map[string]*string{"remote.storage.enable": new("true"),
 		"segment.bytes": new(fmt.Sprint(historyBatches/2*mb + mb/2)), "local.retention.ms": new("1")})
 
@@ -109,7 +117,7 @@ func start(t *testing.T) *scene {
 
 // create makes a topic, and waits until its partitions are led.
 func (s *scene) create(t *testing.T, topic string, partitions int32, configs map[string]*string) {
-	_, err := s.admin.CreateTopic(t.Context(), partitions, 1, configs, topic)
+	_, err := s.admin.CreateTopic(t.Context(), partitions, int16(len(s.cluster.Brokers())), configs, topic)
 	must(t, err)
 	testcluster.Eventually(t, timeout, func() error {
 		ends, err := s.admin.ListEndOffsets(t.Context(), topic)
@@ -120,7 +128,7 @@ func (s *scene) create(t *testing.T, topic string, partitions int32, configs map
 	})
 }
 
-// measure runs the clients, and checks the broker's peak RSS since the load before.
+// measure runs the clients, and checks each broker's peak RSS since the load before.
 func (s *scene) measure(t *testing.T, clients int, run client) {
 	ctx, cancel := context.WithTimeout(t.Context(), timeout)
 	defer cancel()
@@ -130,7 +138,10 @@ func (s *scene) measure(t *testing.T, clients int, run client) {
 	}
 	err := all.Wait()
 
-	peak := s.takePeakMiB(t)
+	peak := 0
+	for _, b := range s.cluster.Brokers() {
+		peak = max(peak, takePeakMiB(t, b))
+	}
 	t.Logf("%d clients: peak RSS %d MiB", clients, peak)
 	if peak > limitMiB {
 		t.Errorf("that is beyond the limit of %d MiB", limitMiB)
@@ -145,8 +156,8 @@ func (s *scene) measure(t *testing.T, clients int, run client) {
 }
 
 // takePeakMiB returns the kernel's record of the broker's peak RSS, and resets it.
-func (s *scene) takePeakMiB(t *testing.T) int {
-	proc := fmt.Sprintf("/proc/%d/", s.broker.Pid())
+func takePeakMiB(t *testing.T, b *testcluster.Broker) int {
+	proc := fmt.Sprintf("/proc/%d/", b.Pid())
 	status, err := os.ReadFile(proc + "status")
 	must(t, err)
 	_, rest, _ := strings.Cut(string(status), "VmHWM:")

@@ -12,7 +12,7 @@ type brokerStore struct {
 	b *broker
 }
 
-func (s brokerStore) FilterMemory() *memory.Pool { return s.b.memory.KeyFilters }
+func (s brokerStore) MemoryBudget() *memory.Budget { return &s.b.memory }
 
 func (s brokerStore) ErasureRate() int64 { return s.b.current().EraseBytesPerSecond }
 

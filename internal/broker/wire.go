@@ -71,7 +71,7 @@ func (b *broker) wire(ctx context.Context, node *membership.Node) error {
 		Self:       self,
 		Dirs:       b.dirs,
 		Broker:     b.current,
-		Store:      b.store,
+		Store:      brokerStore{b.store, b},
 		ISR:        snapshotISR{b.store, b.publisher},
 		Dialer:     b.dialer,
 		Epoch:      node.Epoch,

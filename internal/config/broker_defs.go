@@ -265,7 +265,8 @@ func kafkaBrokerTable() []Def {
 		brokerNumber("log.cleaner.backoff.ms", Long, "15000", true, 0, anyLong,
 			"Pause of the cleaner when no log is due to be compacted, in ms."),
 		brokerNumber("log.cleaner.dedupe.buffer.size", Long, "134217728", true, 1<<20, anyLong,
-			"Memory for the keys of one pass of compaction, in bytes: 128 MiB are enough for 2.9 million keys."),
+			"Memory for the keys of one pass of compaction, in bytes: 128 MiB are enough for 2.9 million keys. "+
+				"Unless it is set, a pass takes at most 1/16 of the memory budget."),
 		brokerNumber("log.cleaner.threads", Int, "1", true, 1, anyInt, ""),
 		{Name: "log.cleaner.io.max.bytes.per.second", Type: Double, Default: "1.7976931348623157E308", Broker: true,
 			Dynamic: true,
@@ -360,7 +361,7 @@ func replicationTable() []Def {
 		brokerNumber("replica.fetch.max.bytes", Int, "1048576", false, 1, anyInt,
 			"Most bytes of one partition in an answer to a follower. A single batch may be larger."),
 		brokerNumber("replica.fetch.response.max.bytes", Int, "10485760", false, 1, anyInt,
-			"Most bytes of one answer to a follower."),
+			"Most bytes of one answer to a follower. Unless it is set, it shrinks to fit the memory budget."),
 		brokerNumber("num.replica.fetchers", Int, "1", true, 1, 1000,
 			"Connections over which the partitions of one leader are copied."),
 

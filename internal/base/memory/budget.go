@@ -23,7 +23,7 @@ type Config struct {
 type Budget struct {
 	// Requests and LargeRequests are apart, so that a few huge requests hold up no ordinary ones.
 	Requests, LargeRequests *Pool
-	Decompression           *Pool // of produced batches
+	Decompression           *Pool // of produced batches, and their recompression
 	Console                 *Pool // batches that the console decodes
 	Shipping                *Pool // tail objects on their way to the bucket
 	DeadLetters             *Pool // records on their way to a dead-letter topic
@@ -39,11 +39,23 @@ type Budget struct {
 	TableFresh, TableHistory *Pool
 	TableCommit              *Pool // metadata of tables, while it is written; taken from the rest
 	KeyFilters               *Pool // while they are built and uploaded; taken from the rest
+	Uploads                  *Pool // buffers and indexes of segments; taken from the rest
 
 	HistoryBytes int64 // chunks from the bucket: cached, read ahead, or unsent
 	TailBytes    int64 // the newest bytes of all logs
 
 	OffsetsTopicBytes int64 // the keys of __consumer_offsets; taken from the rest, and only while it is read
+	FollowerBytes     int64 // responses to this broker's followers; taken from the rest
+	CompactionBytes   int64 // the keys of a pass; taken from the rest
+}
+
+// BudgetOf returns the budget of a store that has the method MemoryBudget, or else the zero Budget. That is how the
+// broker passes it to packages whose released configuration cannot grow.
+func BudgetOf(store any) *Budget {
+	if s, ok := store.(interface{ MemoryBudget() *Budget }); ok {
+		return s.MemoryBudget()
+	}
+	return &Budget{}
 }
 
 // NewBudget divides the limit, and registers the metrics of the shares.
@@ -76,6 +88,9 @@ func NewBudget(cfg Config) Budget {
 		TailBytes:     share(0, 16),
 
 		OffsetsTopicBytes: share(0, 32),
+		FollowerBytes:     share(0, 32),
+		CompactionBytes:   share(0, 16),
+		Uploads:           newMeasuredPool(f, "uploads", share(0, 16)),
 		RegistryRequests:  newMeasuredPool(f, "registry_requests", share(0, 64)),
 		Erasure:           newMeasuredPool(f, "erasure", share(0, 32)),
 		KeyFilters:        newMeasuredPool(f, "key_filters", share(0, 16)),

@@ -42,9 +42,6 @@ func ClassOf(c *config.Topic, row *metadata.RemoteSegment, merging bool, now tim
 	return c.StorageClass
 }
 
-// filterBudget is what the broker adds to the Ledger, because the released Config cannot grow.
-type filterBudget interface{ FilterMemory() *memory.Pool }
-
 // BuildsKeyFilters reports whether the new segments of a topic with the settings c get key filters.
 func (s *State) BuildsKeyFilters(c *config.Topic) bool {
 	return c.KeyFilters && (s.Config.Image == nil || s.Config.Image().CheckLevel(feature.KeyFilters) == nil)
@@ -66,9 +63,7 @@ func (s *State) storageOf(tp metadata.TopicPartition) (storage manifest.Storage)
 		storage.Scratch = func(bytes int64) (segment.ScratchFile, error) { return s.ScratchFor(p, 2*bytes) }
 	}
 	storage.KeyFilter = s.BuildsKeyFilters(c)
-	if budget, ok := any(s.Config.Ledger).(filterBudget); ok {
-		storage.FilterMemory = budget.FilterMemory()
-	}
+	storage.FilterMemory = memory.BudgetOf(s.Config.Ledger).KeyFilters
 	storage.Class = func(row *metadata.RemoteSegment) string {
 		return ClassOf(c, row, s.Config.MergeRate() != 0, s.Now())
 	}

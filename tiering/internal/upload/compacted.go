@@ -245,7 +245,7 @@ func (up *Uploader) stageCopy(ctx context.Context, p tier.Partition, plan copyPl
 
 	for n, s := range plan.by {
 		last := n == len(plan.by)-1
-		u, err := openUpload(p, RestOf(s, max(s.BaseOffset, plan.from)))
+		u, err := up.openUpload(ctx, p, RestOf(s, max(s.BaseOffset, plan.from)))
 		if err != nil {
 			return err
 		}

@@ -118,7 +118,7 @@ func (up *Uploader) addWhole(ctx context.Context, p tier.Partition, epoch int32,
 	ctx, cancel := up.UploadTime(ctx)
 	defer cancel()
 
-	u, err := openUpload(p, part)
+	u, err := up.openUpload(ctx, p, part)
 	if err != nil {
 		return err
 	}

@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"varve/commitlog"
+	"varve/internal/base/memory"
 	"varve/internal/base/wait"
 	"varve/internal/config"
 	"varve/internal/protocol/kafkaerr"
@@ -220,7 +221,7 @@ func (up *Uploader) UploadSegment(ctx context.Context, p tier.Partition, epoch i
 	if err != nil {
 		return err
 	}
-	u, err := openUpload(p, part)
+	u, err := up.openUpload(ctx, p, part)
 	if err != nil {
 		return err
 	}
@@ -247,22 +248,40 @@ func (up *Uploader) UploadSegment(ctx context.Context, p tier.Partition, epoch i
 // from the segment's own file.
 type upload struct {
 	*segment.Built
-	release func() // lets go of the file
+	release func() // lets go of the file and the memory
 	started time.Time
 }
 
-// openUpload opens a part of a segment, and reads it once.
-func openUpload(p tier.Partition, part segmentPart) (*upload, error) {
+// bufferBytes is what an upload takes at most to read, compress and send its batches.
+const bufferBytes = 4 << 20
+
+// openUpload waits for memory, opens a part of a segment, and reads it once. The caller must hold no other upload.
+func (up *Uploader) openUpload(ctx context.Context, p tier.Partition, part segmentPart) (*upload, error) {
 	started := time.Now()
+	pool := memory.BudgetOf(up.Config.Ledger).Uploads
+	if err := pool.Acquire(ctx, bufferBytes); err != nil {
+		return nil, err
+	}
 	sealed, err := p.Log().OpenSealedPart(part.base, part.from, part.to)
 	if err != nil {
+		pool.Release(bufferBytes)
 		return nil, err
+	}
+
+	// Now the sizes are known. The bundle is a second copy of the indexes.
+	held := min(bufferBytes, bufferBytes/8+4*sealed.Bytes) +
+		2*int64(len(sealed.Index)+len(sealed.TimeIndex)+len(sealed.TxnIndex)+len(sealed.ProducerSnapshot))
+	pool.Charge(held)
+	pool.Release(bufferBytes)
+	release := func() {
+		sealed.Release()
+		pool.Release(held)
 	}
 
 	// When the bytes are damaged, Verify notes that of the segment, and it is repaired.
 	b, err := segment.Build(segment.SealedSource(p.Topic(), p.Key(), sealed))
 	if err != nil {
-		sealed.Release()
+		release()
 		return nil, errors.Join(p.Log().Verify(part.base), err)
 	}
 
@@ -272,7 +291,7 @@ func openUpload(p tier.Partition, part segmentPart) (*upload, error) {
 	if len(b.LeaderEpochs) == 0 {
 		b.LeaderEpochs = b.Sum.Epochs
 	}
-	return &upload{Built: b, release: sealed.Release, started: started}, nil
+	return &upload{Built: b, release: release, started: started}, nil
 }
 
 // addUpload makes u live beside rows, the live segments.
