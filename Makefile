@@ -74,9 +74,10 @@ test-e2e: build ## the binary with real clients, Kafka and faults; one suite of 
 test-%:
 	$(MAKE) test-e2e SUITES=$*
 
-test-bench: build ## whether the measures of restore, segments, checkpoints, fork and aged still work, on a small history
+test-bench: build ## whether the measures of long histories and sustained loads still work, at a small size
 	go run ./bench -pairs 1 -history-partitions 60 -history-segments 1200 -fork-gib 16 -measures restore,segments,checkpoints,fork
 	go run ./bench -pairs 1 -aged-partitions 6 -aged-segments 3000 -aged-files 300 -measures aged
+	go run ./bench -pairs 1 -length 3s -size 200 -systems varve -measures live-replay,live-erase,max-batches
 
 # Counted, not timed: when -fuzztime is a duration, go's coordinator may report its own deadline as a failure (golang/go#75804).
 FUZZ_INPUTS ?= 20000
@@ -95,5 +96,5 @@ simulate: ## one partition under simulated faults, without and with transactions
 simulate-mutants: ## whether the simulation and the tests find mistakes that are planted in the code; FLAGS="-only eligible -histories 1000000"
 	go test ./e2e/mutants -run '^TestMistakesAreFound$$' -count=1 -v -timeout 0 -find $(FLAGS)
 
-bench: build ## Varve and Kafka in turns, operations (about 40 minutes), then the aged cluster; writes docs/benchmarks.md
+bench: build ## Varve and Kafka in turns, operations and the aged cluster (about three hours); writes docs/benchmarks.md
 	go run ./bench -size 4096 -out docs/benchmarks.md $(FLAGS)

@@ -51,15 +51,13 @@ var agedViews = []string{"cluster status", "tier cost", "/console/cluster", "/co
 func viewFigure(view string) string { return "`" + view + "`, s" }
 
 func agedMeasures() []measure {
-	const likeYoung, memory = "ratio at most 1.5", "at most 512"
-	aims := []aim{{agedStart, likeYoung}, {agedFailover, likeYoung}, {agedOffset, likeYoung}, {agedTime, likeYoung}}
+	shown := []string{agedStart, agedFailover, agedOffset, agedTime}
 	for _, view := range agedViews {
-		aims = append(aims, aim{viewFigure(view), "at most 1"})
+		shown = append(shown, viewFigure(view))
 	}
-	aims = append(aims, []aim{{agedBackupPeak, memory}, {agedRestorePeak, memory}, {agedRestore, "at most 900"},
-		{agedDatabase, ""}, {agedSegmentBytes, ""}, {agedFileBytes, ""}}...)
+	shown = append(shown, agedBackupPeak, agedRestorePeak, agedRestore, agedDatabase, agedSegmentBytes, agedFileBytes)
 	return []measure{{name: agedMeasure, systems: []string{"varve"},
-		operation: &operation{run: measureAged, aims: aims},
+		operation: &operation{run: measureAged, shown: shown},
 		about: "three brokers with ten years of synthetic history, against the same with a hundredth of it: start, " +
 			"failover, first records, console, commands, backup, restore, and the size of Postgres"}}
 }
@@ -187,10 +185,10 @@ var agedText string
 func (p *page) renderAged() (string, error) {
 	var rows []string
 	r := p.aged[0]
-	for _, a := range r.measure.operation.aims {
-		young, old := r.series("varve", "young: "+a.figure), r.series("varve", "aged: "+a.figure)
-		rows = append(rows, fmt.Sprintf("| %s | %s | %s | %s | %s |", a.figure, young, old,
-			comparison{Varve: old, Other: young}.Ratio(), a.want))
+	for _, figure := range r.measure.operation.shown {
+		young, old := r.series("varve", "young: "+figure), r.series("varve", "aged: "+figure)
+		rows = append(rows, fmt.Sprintf("| %s | %s | %s | %s |", figure, young, old,
+			comparison{Varve: old, Other: young}.Ratio()))
 	}
 	var b strings.Builder
 	err := template.Must(template.New("").Parse(agedText)).Execute(&b, map[string]any{"Run": p.facts, "Rows": rows,

@@ -31,11 +31,15 @@ func newBatchOf(count, size int) []byte {
 
 // buildBatch builds a batch of count values from next. compressor may be nil.
 func buildBatch(count int, compressor kgo.Compressor, next func() []byte) []byte {
+	return buildKeyedBatch(count, compressor, func() (key, value []byte) { return nil, next() })
+}
+
+func buildKeyedBatch(count int, compressor kgo.Compressor, next func() (key, value []byte)) []byte {
 	var records []byte
 	for i := range count {
 		r := kmsg.NewRecord()
 		r.OffsetDelta = int32(i)
-		r.Value = next()
+		r.Key, r.Value = next()
 		body := r.AppendTo(nil)[1:] // without the length of an unset Length
 		records = binary.AppendVarint(records, int64(len(body)))
 		records = append(records, body...)

@@ -42,7 +42,7 @@ type broker struct {
 	ready time.Duration
 	// provider signs the tokens that the broker takes; nil: it takes none.
 	provider *provider
-	// binary runs sub-commands beside a broker with a MinIO, with the credentials in env.
+	// binary runs sub-commands beside a broker of Varve, with the credentials in env.
 	binary string
 	env    []string
 	// requests are those that have reached its bucket; nil: nobody counts them.
@@ -85,7 +85,7 @@ func systems(varve, kafka string) map[string]system {
 		of("varve", local, startDev),
 		of("varve-minio", nil, startVarveOnMinIO),
 		of("varve-minio-counted", nil, startVarveOnCountedMinIO),
-		of("varve-tls", local, startVarveWithTLS),
+		of("varve-tls", local, func(binary, dir string) (*broker, error) { return startVarveWithTLS(binary, dir) }),
 		of("varve-open", local, startOpenVarve),
 		of("varve-guarded", local, startGuardedVarve),
 		kafkaWith("kafka"),

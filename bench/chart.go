@@ -10,9 +10,7 @@ import (
 func chart(s section, rows []comparison) []byte {
 	const width, left, barWidth, top, rowHeight = 820, 350, 380, 44, 44
 	colors := [...]string{"#1f6fb2", "#e0a040"}
-	b := fmt.Appendf(nil, `<svg xmlns="http://www.w3.org/2000/svg" width="%d" height="%d" viewBox="0 0 %[1]d %[2]d" `+
-		`font-family="sans-serif" font-size="12"><rect width="100%%" height="100%%" fill="#fff"/>`+"\n",
-		width, top+rowHeight*len(rows))
+	b := beginSVG(width, top+rowHeight*len(rows))
 	label := func(x, y int, color, s string) {
 		b = fmt.Appendf(b, `<text x="%d" y="%d" fill="%s">%s</text>`+"\n", x, y+11, color, html.EscapeString(s))
 	}
@@ -47,4 +45,9 @@ func chart(s section, rows []comparison) []byte {
 		}
 	}
 	return append(b, "</svg>\n"...)
+}
+
+func beginSVG(width, height int) []byte {
+	return fmt.Appendf(nil, `<svg xmlns="http://www.w3.org/2000/svg" width="%d" height="%d" viewBox="0 0 %[1]d %[2]d" `+
+		`font-family="sans-serif" font-size="12"><rect width="100%%" height="100%%" fill="#fff"/>`+"\n", width, height)
 }

@@ -33,7 +33,7 @@ func compressionOperation() operation {
 			"copies are too far apart for zstd to notice. Bytes are what the store lists, indexes included. The "+
 			"broker restarts before each replay, and MB are those that the consumer gets. All other measures run with "+
 			"`varve.tier.compression=none`, because they repeat one batch.", *compressionCopies),
-		aims: []aim{{timesSmaller, "6"}, {rawReplay, ""}, {compressedReplay, ""}, {replayPercent, "at least 50"}}}
+		shown: []string{timesSmaller, rawReplay, compressedReplay, replayPercent}}
 }
 
 // flightBatches returns the demo's records as JSON objects, with the names of the data set's columns.

@@ -36,8 +36,7 @@ func disasterOperation() operation {
 			"another moment of the shipping interval. `lost s` is from the acknowledgement of the oldest lost record " +
 			"to the kill. `restore s` is `varve restore --disks-lost --wait 0` into a new Postgres, whose report " +
 			"says which records are back.",
-		aims: []aim{{"lost s", "at most 7"}, {"acknowledged MB/s", ""}, {"recovered MB", ""},
-			{"restore s", ""}}}
+		shown: []string{"lost s", "acknowledged MB/s", "recovered MB", "restore s"}}
 }
 
 func disasters(o options, dir string, report func(figures)) error {

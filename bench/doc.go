@@ -1,7 +1,7 @@
 // Command bench measures Varve and a real Apache Kafka in turns on this machine. The method is in
 // docs/benchmarks.md, and the other measures are in docs/testing.md.
 //
-//	make bench        the loads of loads.go; writes docs/benchmarks.md
+//	make bench        the loads of sustained.go and loads.go; writes docs/benchmarks.md
 //	go run ./bench -list
 //	go run ./bench -measures acks -systems varve -pairs 1
 //

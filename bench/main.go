@@ -54,11 +54,11 @@ func main() {
 	flag.StringVar(&o.varve, "varve", "bin/varve", "the varve binary")
 	flag.StringVar(&o.kafka, "kafka", "testdata/kafka/kafka.sh", "the script that runs the reference Kafka")
 	flag.StringVar(&o.measures, "measures", "",
-		"comma-separated measures; queues, operations: all of that table (default: those of docs/benchmarks.md)")
+		"comma-separated measures, or a section: sustained, short, queues, operations (default: docs/benchmarks.md)")
 	flag.StringVar(&o.systems, "systems", "", "comma-separated systems (default: all of the measure)")
 	flag.IntVar(&o.pairs, "pairs", 5, "runs of each system, alternating")
 	flag.Int64Var(&o.sizeMB, "size", 2048, "MB that a saturating run moves; a replay reads half as many")
-	flag.DurationVar(&o.length, "length", 0, "length of a timed run (default 10s; 2s for those of docs/benchmarks.md)")
+	flag.DurationVar(&o.length, "length", 0, "length of a timed run (default 10s; 1m for sustained loads, 2s for short ones)")
 	flag.StringVar(&o.dir, "dir", os.TempDir(), "where data directories are made; a real disk, not tmpfs")
 	flag.StringVar(&o.out, "out", "", "write the page to this file, and its charts to pictures/ beside it")
 	flag.Int64Var(&o.pretouchMB, "pretouch", 6144, "MB of page cache made real before each run, at most")
@@ -104,6 +104,7 @@ func (o options) run() (err error) {
 
 	shared := &deployments{options: o, base: base}
 	shared.length = cmp.Or(o.length, 2*time.Second)
+	length := o.length
 	o.length = cmp.Or(o.length, 10*time.Second)
 	defer func() { err = errors.Join(err, shared.end()) }()
 
@@ -111,7 +112,10 @@ func (o options) run() (err error) {
 	for _, m := range measures {
 		began := time.Now()
 		var r result
-		if m.load != nil {
+		if m.sustained != nil {
+			r = o.measureSustained(base, m, length)
+			p.sustained = append(p.sustained, r)
+		} else if m.load != nil {
 			r = shared.measure(m)
 			if m.load.queue {
 				p.queues = append(p.queues, r)
@@ -139,7 +143,7 @@ func (o options) run() (err error) {
 			err = errors.Join(err, r.err)
 		}
 		// After each measure, so that an interrupted run leaves its results.
-		if o.out != "" && (m.load != nil || m.operation != nil) {
+		if o.out != "" && (m.load != nil || m.operation != nil || m.sustained != nil) {
 			err = errors.Join(err, p.write(o.out))
 		}
 	}
@@ -151,12 +155,9 @@ func (o options) selected() ([]measure, error) {
 	if o.pairs < 1 {
 		return nil, errors.New("-pairs must be at least 1")
 	}
-	all := slices.Concat(published(), queues(), registryMeasures(), tablesMeasures(), agedMeasures(), operations())
-	if o.measures == "operations" {
-		all = operations()
-	} else if o.measures == "queues" {
-		all = queues()
-	} else if o.measures != "" {
+	all, isSection := map[string][]measure{"": pageMeasures(), "sustained": sustained(), "short": published(),
+		"queues": queues(), "operations": operations()}[o.measures]
+	if !isSection {
 		all = allMeasures()
 		names := strings.Split(o.measures, ",")
 		for _, name := range names {

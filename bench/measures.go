@@ -27,12 +27,19 @@ type measure struct {
 	history func(h *history) (figures, error)
 	// operation makes all runs at once.
 	operation *operation
+	// sustained runs for minutes, on brokers of its own.
+	sustained *sustainedLoad
 }
 
 // allMeasures lists the measures in the order in which they run.
 func allMeasures() []measure {
-	return slices.Concat(published(), queues(), registryMeasures(), tablesMeasures(), agedMeasures(), operations(),
-		single(), clustered(), historical())
+	return slices.Concat(pageMeasures(), single(), clustered(), historical())
+}
+
+// pageMeasures are those of docs/benchmarks.md.
+func pageMeasures() []measure {
+	return slices.Concat(sustained(), published(), queues(), registryMeasures(), tablesMeasures(), agedMeasures(),
+		operations())
 }
 
 // figures are the results of one run: unit in the name.

@@ -34,17 +34,14 @@ func operations() (all []measure) {
 	return all
 }
 
-// An operation is a measure of Varve alone, whose figures are held against aims.
+// An operation is a measure of Varve alone.
 type operation struct {
 	name, about string
-	method      string // a few sentences below the table; may be empty
-	aims        []aim  // its rows
+	method      string   // a few sentences below the table; may be empty
+	shown       []string // its rows
 	// run makes o.pairs runs in the empty dir, and reports the figures of each.
 	run func(o options, dir string, report func(figures)) error
 }
-
-// An aim names a figure, and says in words what it should be.
-type aim struct{ figure, want string }
 
 func (o options) measureOperation(base string, m measure) (result, error) {
 	r := result{measure: m, bySystem: map[string][]figures{}}
@@ -74,9 +71,9 @@ func (p *page) renderOperations() (string, error) {
 	for _, r := range p.operations {
 		op := r.measure.operation
 		title := fmt.Sprintf("`%s`: %s", op.name, op.about)
-		for _, a := range op.aims {
+		for _, figure := range op.shown {
 			rows = append(rows,
-				fmt.Sprintf("| %s | %s | %s | %s |", title, a.figure, r.series("varve", a.figure), a.want))
+				fmt.Sprintf("| %s | %s | %s |", title, figure, r.series("varve", figure)))
 			title = ""
 		}
 		if op.method != "" {

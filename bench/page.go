@@ -23,6 +23,7 @@ var pageText string
 // A page is docs/benchmarks.md, with the results of one run.
 type page struct {
 	facts      map[string]any
+	sustained  []result
 	results    []result
 	queues     []result
 	registry   []result
@@ -166,6 +167,7 @@ func (p *page) write(path string) error {
 		{tablesHeading, p.tables, p.renderTables},
 		{registryHeading, p.registry, p.renderRegistry},
 		{queuesHeading, p.queues, p.renderQueues},
+		{loadsHeading, p.results, func() (string, error) { return p.renderLoads(filepath.Dir(path)) }},
 	} {
 		var table string
 		loads, table, _ = strings.Cut(loads, part.heading)
@@ -177,11 +179,8 @@ func (p *page) write(path string) error {
 			tables = part.heading + table + tables
 		}
 	}
-	if len(p.results) > 0 {
-		loads, err = p.renderLoads(filepath.Dir(path))
-		failures = append(failures, err)
-	}
-	return errors.Join(append(failures, os.WriteFile(path, []byte(loads+tables), 0o644))...)
+	loads, err = p.renderSustained(filepath.Dir(path), loads)
+	return errors.Join(append(failures, err, os.WriteFile(path, []byte(loads+tables), 0o644))...)
 }
 
 // failuresOf returns one line for each result that lacks runs.
@@ -219,7 +218,9 @@ func (p *page) renderQueues() (string, error) {
 	return b.String(), err
 }
 
-// renderLoads returns the first part of the page, and writes its charts below dir.
+const loadsHeading = "\n## Short turns\n"
+
+// renderLoads returns what follows loadsHeading, and writes its charts below dir.
 func (p *page) renderLoads(dir string) (string, error) {
 	err := os.MkdirAll(filepath.Join(dir, "pictures"), 0o755)
 	var tables []map[string]any

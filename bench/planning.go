@@ -19,8 +19,8 @@ func planOperation() operation {
 			"Ten brokers are added and one is drained. The planner runs until it finds no move, as for " +
 			"`varve cluster plan`. The measure fails unless the brokers of each rack then differ by one replica " +
 			"at most.",
-		aims: []aim{{"whole plan s", "2, and it converges"}, {"rounds", ""}, {"check when balanced ms", ""}},
-		run:  measurePlanning}
+		shown: []string{"whole plan s", "rounds", "check when balanced ms"},
+		run:   measurePlanning}
 }
 
 func measurePlanning(o options, _ string, report func(figures)) error {

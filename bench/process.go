@@ -65,7 +65,7 @@ func endOnSignal(base string) {
 	for killUnder(base) > 0 { // until the other goroutines start no more
 	}
 	_ = unmountUnder(base)
-	_ = os.RemoveAll(base)
+	_, _ = os.RemoveAll(base), os.RemoveAll(bucketsOf(base))
 	fmt.Fprintln(os.Stderr, "bench: ended:", got)
 	os.Exit(1)
 }

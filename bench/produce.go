@@ -213,6 +213,16 @@ type pacedRequest struct{ due, took time.Duration }
 // pacedFrom is paced for a caller that has to know when each request was due.
 func pacedFrom(start time.Time, targets []target, topic string, bytesPerSecond float64, batch []byte,
 	length time.Duration) ([]pacedRequest, error) {
+	return pacedWith(start, targets, bytesPerSecond/float64(len(batch)), length,
+		func(t target, n, conns int) func(int) []byte {
+			frames := t.frames(topic, batch)
+			return func(i int) []byte { return staggered(frames, i, n, conns) }
+		})
+}
+
+// pacedWith is pacedFrom for any requests. source returns what makes those of a target's connection n.
+func pacedWith(start time.Time, targets []target, requestsPerSecond float64, length time.Duration,
+	source func(t target, n, conns int) func(i int) []byte) ([]pacedRequest, error) {
 	conns := 4
 	if len(targets) > 1 {
 		conns = replicatedConns
@@ -222,7 +232,7 @@ func pacedFrom(start time.Time, targets []target, topic string, bytesPerSecond f
 	var g errgroup.Group
 
 	for k, t := range targets {
-		perSecond := bytesPerSecond * share(targets, k) / float64(len(batch)*conns) // requests of a connection
+		perSecond := requestsPerSecond * share(targets, k) / float64(conns) // requests of a connection
 		interval := time.Duration(float64(time.Second) / perSecond)
 		count := int(length / interval)
 
@@ -234,14 +244,14 @@ func pacedFrom(start time.Time, targets []target, topic string, bytesPerSecond f
 			due := func(i int) time.Duration { return time.Duration(i)*interval + offset }
 
 			g.Go(func() error {
-				frames := t.frames(topic, batch)
+				next := source(t, n, conns)
 				own := make([]pacedRequest, 0, count)
 				err := pipeline(t.addr, inflight, count, func(i int) []byte {
 					sleepUntil(start.Add(due(i)))
 					if time.Since(start) > length+time.Second { // the broker does not sustain the rate
 						return nil
 					}
-					return staggered(frames, i, n, conns)
+					return next(i)
 				}, func(i int) { own = append(own, pacedRequest{due(i), time.Since(start) - due(i)}) })
 
 				mu.Lock()

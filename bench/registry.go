@@ -38,12 +38,12 @@ const (
 )
 
 func registryMeasures() []measure {
-	aims := []aim{{"look-ups by id a second", "10,000"},
-		{"registration ms", ""}, {"one PUT ms", ""}, {"registration beyond one PUT, ms", "at most 20"},
-		{"start ms", ""}, {"start ms, empty registry", ""}, {"start beyond an empty one, ms", "less than 1,000"}}
+	shown := []string{"look-ups by id a second",
+		"registration ms", "one PUT ms", "registration beyond one PUT, ms",
+		"start ms", "start ms, empty registry", "start beyond an empty one, ms"}
 	return []measure{{name: registryMeasure, systems: []string{"varve"},
 		about:     "the schema registry's look-ups, registrations and start, and the produce rate with validation",
-		operation: &operation{run: measureRegistry, aims: append(aims, validationAims()...)}}}
+		operation: &operation{run: measureRegistry, shown: append(shown, validationFigures()...)}}}
 }
 
 // A registryRun has a broker with a full registry, and one with an empty one.
@@ -210,13 +210,13 @@ var registryText string
 func (p *page) renderRegistry() (string, error) {
 	var rows []string
 	for _, r := range p.registry {
-		for _, a := range r.measure.operation.aims {
+		for _, figure := range r.measure.operation.shown {
 			cpu := ""
-			if s := r.series("varve", a.figure+cpuSuffix); len(s) > 0 {
+			if s := r.series("varve", figure+cpuSuffix); len(s) > 0 {
 				cpu = s.short()
 			}
 			rows = append(rows,
-				fmt.Sprintf("| %s | %s | %s | %s |", a.figure, r.series("varve", a.figure), a.want, cpu))
+				fmt.Sprintf("| %s | %s | %s |", figure, r.series("varve", figure), cpu))
 		}
 	}
 	var b strings.Builder

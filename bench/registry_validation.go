@@ -25,19 +25,19 @@ var validationCodecs = []struct {
 }{{"uncompressed", kgo.NoCompression()}, {"lz4", kgo.Lz4Compression()}}
 
 // validationLevels are the topics that take turns. The others are compared with the first.
-var validationLevels = [...]struct{ figure, want, ids, payloads string }{
-	{": records a second, no checks", "", "false", "false"},
-	{": % of that with id checks", "at least 85", "true", "false"},
-	{": % of that with payload checks", "", "true", "true"},
+var validationLevels = [...]struct{ figure, ids, payloads string }{
+	{": records a second, no checks", "false", "false"},
+	{": % of that with id checks", "true", "false"},
+	{": % of that with payload checks", "true", "true"},
 }
 
-func validationAims() (aims []aim) {
+func validationFigures() (shown []string) {
 	for _, c := range validationCodecs {
 		for _, level := range validationLevels {
-			aims = append(aims, aim{c.name + level.figure, level.want})
+			shown = append(shown, c.name+level.figure)
 		}
 	}
-	return aims
+	return shown
 }
 
 // orderBatch returns a batch of orderSchema(0), framed with id.

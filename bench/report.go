@@ -5,6 +5,7 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"time"
 )
 
 // A result is what the runs of one measure gave.
@@ -13,6 +14,10 @@ type result struct {
 	bySystem map[string][]figures // also of the disk or the store alone, as the system hardware
 	warmUp   string               // how long that of Kafka took
 	err      error                // why runs are missing
+
+	// Of a sustained load: the length of a turn, and the p99 of each of its seconds.
+	length    time.Duration
+	timelines map[string][]series
 }
 
 // A series is one figure of several runs. It is empty if the figure is unknown.

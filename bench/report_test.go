@@ -42,7 +42,7 @@ func TestPageShowsWhoIsAheadAndWhatIsUnknown(t *testing.T) {
 
 func TestEachPartOfThePageIsUpdatedAlone(t *testing.T) {
 	t.Parallel()
-	m := measure{name: "m", load: &load{shown: []string{p50}}, operation: &operation{aims: []aim{{p50, "1"}}}}
+	m := measure{name: "m", load: &load{shown: []string{p50}}, operation: &operation{shown: []string{p50}}}
 	of := func(v float64) []result {
 		return []result{{measure: m, bySystem: map[string][]figures{"varve": {{p50: v}}}}}
 	}
@@ -80,5 +80,24 @@ func TestWarmUpEndsWhenSteady(t *testing.T) {
 				t.Errorf("got %q, %v; want %q", got, err, want)
 			}
 		})
+	}
+}
+
+func TestASustainedLoadReplacesOnlyItsOwnSection(t *testing.T) {
+	t.Parallel()
+	var text string
+	for run, load := range []int{1, 0, 1} {
+		f := figures{}
+		timeline := f.addLatencies([]pacedRequest{{0, time.Duration(100+run) * time.Millisecond}})
+		p := page{sustained: []result{{measure: sustained()[load], bySystem: map[string][]figures{"varve": {f}},
+			timelines: map[string][]series{"varve": {timeline}}, length: time.Second}}}
+		var err error
+		if text, err = p.renderSustained(t.TempDir(), text); err != nil {
+			t.Fatal(err)
+		}
+	}
+	first, second, _ := strings.Cut(text, "### live-1000")
+	if strings.Contains(text, "**100**") || !strings.Contains(first, "**101**") || !strings.Contains(second, "**102**") {
+		t.Error(text)
 	}
 }

@@ -45,16 +45,17 @@ func startWithListener(binary, dir, protocol string, settings ...string) (b *bro
 }
 
 // startVarveWithTLS runs `varve broker` with one listener more, which encrypts.
-func startVarveWithTLS(binary, dir string) (*broker, error) {
+func startVarveWithTLS(binary, dir string, settings ...string) (*broker, error) {
 	certificate, err := makeCertificate(binary, dir)
 	if err != nil {
 		return nil, err
 	}
-	b, encrypted, err := startWithListener(binary, dir, "SSL", "ssl.keystore.location="+certificate)
+	b, encrypted, err := startWithListener(binary, dir, "SSL",
+		append(settings, "ssl.keystore.location="+certificate)...)
 	if err != nil {
 		return nil, err
 	}
-	b.encrypted = encrypted
+	b.encrypted, b.binary = encrypted, binary
 	return b, nil
 }
 
@@ -99,7 +100,7 @@ func startGuardedVarve(binary, dir string) (*broker, error) {
 }
 
 // startKafkaWithTLS runs Kafka with one listener more, which encrypts.
-func startKafkaWithTLS(script, varve, dir string) (*broker, error) {
+func startKafkaWithTLS(script, varve, dir string, args ...string) (*broker, error) {
 	certificate, err := makeCertificate(varve, dir)
 	if err != nil {
 		return nil, err
@@ -113,10 +114,10 @@ func startKafkaWithTLS(script, varve, dir string) (*broker, error) {
 	encrypted := loopback(port + 2)
 	clients := fmt.Sprintf("PLAINTEXT://%s,SSL://%s", loopback(port), encrypted)
 
-	b, err := startKafka(script, dir, "--port", fmt.Sprint(port),
+	b, err := startKafka(script, dir, append(args, "--port", fmt.Sprint(port),
 		fmt.Sprintf("listeners=%s,CONTROLLER://%s", clients, loopback(port+1)), "advertised.listeners="+clients,
 		"listener.security.protocol.map=PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT,SSL:SSL", "ssl.keystore.type=PEM",
-		"ssl.keystore.location="+certificate)
+		"ssl.keystore.location="+certificate)...)
 	if err != nil {
 		return nil, errors.Join(err, release())
 	}

@@ -45,8 +45,7 @@ func scalingOperation() operation {
 			"standby lag is 0, and nobody produces meanwhile. Each run adds a segment to the history. The disks keep " +
 			"the newest uploaded segment, so moves that copied history would copy the leaders' whole local logs."}
 	for _, step := range []string{"add", "drain"} {
-		op.aims = append(op.aims, aim{step + untilBalanced, "60"}, aim{step + copiedMB, "no more than the next row"},
-			aim{step + unuploadedMB, ""}, aim{step + wholeLogsMB, ""})
+		op.shown = append(op.shown, step+untilBalanced, step+copiedMB, step+unuploadedMB, step+wholeLogsMB)
 	}
 	return op
 }

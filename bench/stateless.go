@@ -43,8 +43,8 @@ func statelessOperation() operation {
 			"`min.insync.replicas=2`. A run fails unless all brokers exit with 0, and every acknowledged record is " +
 			"read back at its offset."}
 	for _, ids := range []string{sameIDs, newIDs} {
-		op.aims = append(op.aims, aim{ids + acknowledgedMB, "10"}, aim{ids + untilStopped, "10"},
-			aim{ids + untilWritable, "15"})
+		op.shown = append(op.shown, ids+acknowledgedMB, ids+untilStopped,
+			ids+untilWritable)
 	}
 	return op
 }

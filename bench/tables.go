@@ -44,12 +44,12 @@ const (
 func tablesMeasures() []measure {
 	return []measure{{name: tablesMeasure, systems: []string{"varve"},
 		about: "Iceberg tables: converting history beside DuckDB, freshness, bytes read, and the delay for producers",
-		operation: &operation{run: measureTables, aims: []aim{
-			{"JSON" + brokerSpeed, ""}, {"JSON" + duckDBSpeed, ""}, {"JSON" + speedPercent, "at least 50"},
-			{"Avro" + brokerSpeed, ""}, {"Avro" + duckDBSpeed, ""}, {"Avro" + speedPercent, "at least 75"},
-			{visibleP99, "at most 60"}, {hourPercent, "under 2"}, {tableMB, ""},
-			{timeRatio, "at most 10"}, {cpuRatio, ""}, {shortPeak, ""}, {longPeak, "the same"},
-			{idleP99, ""}, {busyP99, "the same"}}}}}
+		operation: &operation{run: measureTables, shown: []string{
+			"JSON" + brokerSpeed, "JSON" + duckDBSpeed, "JSON" + speedPercent,
+			"Avro" + brokerSpeed, "Avro" + duckDBSpeed, "Avro" + speedPercent,
+			visibleP99, hourPercent, tableMB,
+			timeRatio, cpuRatio, shortPeak, longPeak,
+			idleP99, busyP99}}}}
 }
 
 type tablesRun struct {
@@ -296,8 +296,8 @@ var tablesText string
 func (p *page) renderTables() (string, error) {
 	var rows []string
 	r := p.tables[0]
-	for _, a := range r.measure.operation.aims {
-		rows = append(rows, fmt.Sprintf("| %s | %s | %s |", a.figure, r.series("varve", a.figure), a.want))
+	for _, figure := range r.measure.operation.shown {
+		rows = append(rows, fmt.Sprintf("| %s | %s |", figure, r.series("varve", figure)))
 	}
 	var b strings.Builder
 	err := template.Must(template.New("").Parse(tablesText)).Execute(&b, map[string]any{"Run": p.facts, "Rows": rows,

@@ -23,8 +23,7 @@ func tailPutsOperation() operation {
 		method: "Each partition gets a record of 100 bytes every second: in a topic of 3 partitions, and then in one " +
 			fmt.Sprintf("of %d. ", *tailPartitions) +
 			"A run counts the requests that reach the store in five seconds, retries included.",
-		aims: []aim{{"PUTs/min, few partitions", "36"}, {"PUTs/min, many partitions", "the same"},
-			{"PUTs/min, idle", "0"}}}
+		shown: []string{"PUTs/min, few partitions", "PUTs/min, many partitions", "PUTs/min, idle"}}
 }
 
 func tailPuts(o options, dir string, report func(figures)) (err error) {

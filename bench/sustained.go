@@ -1,0 +1,229 @@
+package main
+
+import (
+	"cmp"
+	"errors"
+	"flag"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"varve/internal/base/vfs"
+)
+
+var bucketDir = flag.String("bucket-dir", "/dev/shm", "where sustained loads have their buckets; not the disk of -dir")
+
+// A sustainedLoad runs for minutes on one broker with a bucket.
+type sustainedLoad struct {
+	partitions, segmentMiB int
+	records                int // of a batch
+	// A saturating load has so many connections, and requests in flight on each. Without them it offers liveRate.
+	conns, inflight int
+	tls             bool
+	beside          sideLoad // may be nil
+}
+
+const (
+	liveRate          = 10e6 // bytes per second
+	maxSustainedTurns = 3
+)
+
+// variants are the systems of sustained loads. Those of one product share its broker, each with a topic of its own.
+var variants = map[string]struct{ title, setting string }{
+	"varve":          {"Varve", ""},
+	"varve-raw":      {"Varve, no compression", "varve.tier.compression=none"},
+	"varve-untiered": {"Varve, no tiering", "remote.storage.enable=false"},
+	"kafka":          {"Kafka", ""},
+	"kafka-syncing":  {"Kafka that syncs", "flush.messages=1"},
+	"disk":           {"the disk alone", ""},
+}
+
+func sustained() []measure {
+	of := func(name, about, systems string, l sustainedLoad) measure {
+		return measure{name: name, about: about, systems: strings.Fields(systems), sustained: &l}
+	}
+	few := sustainedLoad{partitions: 8, segmentMiB: 32, records: smallBatch}
+	tls, replay, erase, batches := few, few, few, few
+	tls.tls, replay.beside, erase.beside = true, replayHistory, eraseHistory
+	batches.conns, batches.inflight = 4, 5
+	const peers = " kafka kafka-syncing"
+	return []measure{
+		of("live-8", "10 MB/s in batches of 16 KiB to 8 partitions", "varve varve-untiered"+peers+" disk", few),
+		of("live-1000", "10 MB/s in batches of 16 KiB to 1,000 partitions", "varve"+peers,
+			sustainedLoad{partitions: spreadPartitions, segmentMiB: 4, records: smallBatch}),
+		of("live-tls", "`live-8` over TLS 1.3", "varve kafka", tls),
+		of("live-replay", "`live-8` beside a consumer that replays 100 MB/s from the bucket", "varve kafka", replay),
+		of("live-erase", "`live-8` beside erasures that rewrite every segment of another topic", "varve", erase),
+		of("max-single", "64 saturating producers with one record in flight each, on 64 partitions", "varve"+peers,
+			sustainedLoad{partitions: 64, segmentMiB: 8, records: 1, conns: 64, inflight: 1}),
+		of("max-batches", "4 saturating producers with 5 batches of 16 KiB in flight each, on 8 partitions",
+			"varve varve-raw"+peers, batches),
+		of("max-1000", "16 saturating producers with 5 records in flight each, on 1,000 partitions", "varve"+peers,
+			sustainedLoad{partitions: spreadPartitions, segmentMiB: 4, records: 1, conns: 16, inflight: 5}),
+	}
+}
+
+// A sustainedTurn returns its figures, and at a fixed rate its requests.
+type sustainedTurn func(length time.Duration) (figures, []pacedRequest, error)
+
+// A sustainedRun has the brokers of one load.
+type sustainedRun struct {
+	options
+	load          *sustainedLoad
+	logs, buckets string
+	brokers       map[string]*broker // by product
+}
+
+// measureSustained gives each system of m a warm-up, and then turns of length; 0: a minute.
+func (o options) measureSustained(base string, m measure, length time.Duration) (r result) {
+	r = result{measure: m, bySystem: map[string][]figures{}, timelines: map[string][]series{},
+		length: cmp.Or(length, time.Minute)}
+	s := &sustainedRun{options: o, load: m.sustained, logs: filepath.Join(base, m.name), buckets: bucketsOf(base),
+		brokers: map[string]*broker{}}
+	r.err = s.measure(&r)
+	for product, b := range s.brokers {
+		if product == "kafka" {
+			r.err = errors.Join(r.err, b.kill())
+			_ = b.stop() // only releases its ports
+		} else {
+			r.err = errors.Join(r.err, b.stop())
+		}
+	}
+	r.err = errors.Join(r.err, os.RemoveAll(s.logs), os.RemoveAll(s.buckets))
+	return r
+}
+
+func bucketsOf(base string) string { return filepath.Join(*bucketDir, filepath.Base(base)+"-buckets") }
+
+func (s *sustainedRun) measure(r *result) (err error) {
+	order := slices.Clone(r.measure.systems)
+	turns := map[string]sustainedTurn{}
+	for _, name := range order {
+		if turns[name], err = s.prepare(name); err != nil {
+			return fmt.Errorf("preparing %s: %w", name, err)
+		}
+	}
+	if s.load.beside == nil {
+		defer freeBuckets(s.buckets)()
+	}
+	for _, name := range order {
+		warmUp := r.length / 6
+		if name == "kafka" {
+			warmUp = r.length
+		}
+		if _, _, err := turns[name](warmUp); err != nil {
+			return fmt.Errorf("warm-up of %s: %w", name, err)
+		}
+	}
+	for turn := range min(s.pairs, maxSustainedTurns) {
+		for _, name := range order {
+			if err := pretouch(s.logs, min(s.pretouchMB*1e6, 1e9)); err != nil {
+				return err
+			}
+			f, requests, err := turns[name](r.length)
+			if err != nil {
+				return fmt.Errorf("%s: %w", name, err)
+			}
+			if len(requests) > 0 {
+				r.timelines[name] = append(r.timelines[name], f.addLatencies(requests))
+			}
+			r.bySystem[name] = append(r.bySystem[name], f)
+			fmt.Printf("%s %d %s %v\n", r.measure.name, turn+1, name, f)
+		}
+		slices.Reverse(order)
+	}
+	return nil
+}
+
+func (s *sustainedRun) prepare(name string) (sustainedTurn, error) {
+	product, _, _ := strings.Cut(name, "-")
+	dir := filepath.Join(s.logs, product)
+	if err := os.MkdirAll(dir, 0o755); err != nil || product == "disk" {
+		return diskTurn(dir, s.load.records*recordSize), err
+	}
+	if s.brokers[product] == nil {
+		b, err := s.start(product, dir, filepath.Join(s.buckets, product))
+		if err != nil {
+			return nil, err
+		}
+		s.brokers[product] = b
+	}
+	t, err := newTieredTopic(s.brokers[product], name, s.load, variants[name].setting)
+	if err == nil && s.load.beside != nil {
+		err = t.addHistory(s.sizeMB * 1e6 / 2)
+	}
+	return t.turn, err
+}
+
+// start runs a broker that uploads and trims within seconds, as the script has Kafka do.
+func (s *sustainedRun) start(product, dir, bucket string) (*broker, error) {
+	if err := os.MkdirAll(bucket, 0o755); err != nil {
+		return nil, err
+	}
+	if product == "kafka" {
+		return startKafkaWithTLS(s.kafka, s.varve, dir, "--tiered", "rsm.config.dir="+bucket)
+	}
+	return startVarveWithTLS(s.varve, dir, "varve.bucket.url=file://"+bucket, "varve.metadata.standby.lag.ms=0",
+		"remote.log.manager.task.interval.ms=1000")
+}
+
+// diskTurn appends pieces of size bytes to a file at liveRate. Those that are due share a sync.
+func diskTurn(dir string, size int) sustainedTurn {
+	return func(length time.Duration) (_ figures, all []pacedRequest, err error) {
+		file, err := os.CreateTemp(dir, "")
+		if err != nil {
+			return nil, nil, err
+		}
+		defer file.Close()
+		piece, start := make([]byte, size), time.Now()
+		due := func(i int) time.Duration { return time.Duration(i*size) * (time.Second / liveRate) }
+		for err == nil && due(len(all)) < length {
+			sleepUntil(start.Add(due(len(all))))
+			end := len(all)
+			for now := min(time.Since(start), length-1); err == nil && due(end) <= now; end++ {
+				_, err = file.Write(piece)
+			}
+			for err = cmp.Or(err, file.Sync()); len(all) < end; {
+				all = append(all, pacedRequest{due(len(all)), time.Since(start) - due(len(all))})
+			}
+		}
+		return figures{mbPerSecond: float64(len(all)*size) / 1e6 / time.Since(start).Seconds()}, all, err
+	}
+}
+
+// freeBuckets makes large objects sparse a few seconds after their upload, until stop. They would not fit in memory.
+func freeBuckets(dir string) (stop func()) {
+	const keptBytes, minAge = 64 << 10, 5 * time.Second
+	freed := map[string]bool{}
+	free := func(path string, e os.DirEntry, err error) error {
+		if err != nil || e.IsDir() || freed[path] || strings.Contains(path, ".tmp~") {
+			return nil // brokers rename and delete files meanwhile
+		}
+		if info, err := e.Info(); err == nil && time.Since(info.ModTime()) > minAge {
+			freed[path] = true
+			isRecords := strings.HasSuffix(path, ".log") || strings.Contains(path, "/tail")
+			if isRecords && info.Size() > keptBytes {
+				_, _ = os.Truncate(path, keptBytes), os.Truncate(path, info.Size())
+			}
+		}
+		return nil
+	}
+	done := make(chan struct{})
+	go func() {
+		for {
+			select {
+			case <-done:
+				return
+			case <-time.After(minAge):
+				// Not sooner, because freeing takes CPU from a load that may not need it.
+				if total, left := vfs.Space(dir); total-left > min(total/4, 6e9) {
+					_ = filepath.WalkDir(dir, free)
+				}
+			}
+		}
+	}()
+	return func() { done <- struct{}{} }
+}

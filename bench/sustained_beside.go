@@ -1,0 +1,54 @@
+package main
+
+import (
+	"context"
+	"time"
+)
+
+// A sideLoad works on a topic in the bucket until ctx ends, and returns its bytes per second.
+type sideLoad func(ctx context.Context, history *tieredTopic) (float64, error)
+
+// addHistory makes another topic, of about so many bytes, and waits until its sealed segments have left the disk.
+func (t *tieredTopic) addHistory(bytes int64) error {
+	h, err := newTieredTopic(t.broker, "history", &sustainedLoad{partitions: 1, segmentMiB: 32, records: 1}, "")
+	if t.history = h; err != nil {
+		return err
+	}
+	if err := h.fill(func(int) int { return int(bytes) }); err != nil {
+		return err
+	}
+	sealed := h.acked.Load() - int64(h.segmentMiB<<20/recordSize)
+	return (&run{broker: h.broker}).awaitOffset(h.name, 1, earliestLocal, sealed)
+}
+
+func replayHistory(ctx context.Context, h *tieredTopic) (float64, error) {
+	const bytesPerSecond = 100e6
+	end, err := h.uploaded()
+	if err != nil {
+		return 0, err
+	}
+	f, err := newFetcher(h.addr, h.name, []int64{0})
+	if err != nil {
+		return 0, err
+	}
+	defer f.c.Close()
+	f.maxBytes, f.partitionMaxBytes = 50<<20, 1<<20 // the defaults of Java's consumer
+	start := time.Now()
+	for err == nil && ctx.Err() == nil {
+		if _, err = f.poll(500 * time.Millisecond); f.next[0] >= end {
+			f.next[0] = 0
+		}
+		time.Sleep(time.Duration(f.bytes)*(time.Second/bytesPerSecond) - time.Since(start))
+	}
+	return float64(f.bytes) / time.Since(start).Seconds(), err
+}
+
+// eraseHistory finishes the erasure that is under way when ctx ends.
+func eraseHistory(ctx context.Context, h *tieredTopic) (_ float64, err error) {
+	start, first := time.Now(), h.erased
+	for ; err == nil && ctx.Err() == nil; h.erased++ {
+		_, err = runVarve(h.binary, nil, "topic", "erase", h.name, "--key", jsonKey(h.erased), "--yes",
+			"--brokers", h.addr)
+	}
+	return float64(int64(h.erased-first)*h.acked.Load()*recordSize) / time.Since(start).Seconds(), err
+}

@@ -1,0 +1,107 @@
+package main
+
+import (
+	_ "embed"
+	"errors"
+	"fmt"
+	"html"
+	"math"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+)
+
+//go:embed sustained.tmpl
+var sustainedText string
+
+// renderSustained returns the beginning of the page, and writes its plots below dir. Loads without new results keep
+// their sections of old.
+func (p *page) renderSustained(dir, old string) (string, error) {
+	const heading = "\n### "
+	text, err := sustainedText, os.MkdirAll(filepath.Join(dir, "pictures"), 0o755)
+	for _, m := range sustained() {
+		title := heading + m.name + "\n"
+		_, section, _ := strings.Cut(old, title)
+		section, _, _ = strings.Cut(section, heading)
+		if i := slices.IndexFunc(p.sustained, func(r result) bool { return r.measure.name == m.name }); i >= 0 {
+			r := p.sustained[i]
+			if section = p.sustainedTable(r); len(r.timelines) > 0 {
+				picture := "pictures/bench-" + m.name + ".svg"
+				section += fmt.Sprintf("\n![The p99 of each second](%s)\n", picture)
+				err = errors.Join(err, os.WriteFile(filepath.Join(dir, picture), plot(r), 0o644))
+			}
+		}
+		if section != "" {
+			text += title + section
+		}
+	}
+	return text, err
+}
+
+func (p *page) sustainedTable(r result) string {
+	var b strings.Builder
+	first := r.measure.systems[0]
+	fmt.Fprintf(&b, "\n%s, with segments of %d MiB. %d turns of %.0f s on %s:\n"+
+		"%s, Kafka %s, %d cores (%s), %s.\n\n", r.measure.about, r.measure.sustained.segmentMiB,
+		len(r.bySystem[first]), r.length.Seconds(), p.facts["Date"], p.facts["Varve"], p.facts["Kafka"],
+		p.facts["Cores"], p.facts["CPU"], p.facts["FileSystem"])
+	for _, failure := range failuresOf([]result{r}) {
+		fmt.Fprintf(&b, "**Not measured:** %s\n\n", failure)
+	}
+	columns := slices.DeleteFunc([]string{mbPerSecond, p50, p99, p999, besideRate, cpuPerGB, backlogMB},
+		func(figure string) bool { return len(r.series(first, figure)) == 0 })
+	fmt.Fprintf(&b, "| system | %s |\n|%s\n", strings.Join(columns, " | "), strings.Repeat("---|", len(columns)+1))
+	for _, system := range r.measure.systems {
+		b.WriteString("| " + variants[system].title)
+		for _, figure := range columns {
+			fmt.Fprintf(&b, " | %s", r.series(system, figure))
+		}
+		b.WriteString(" |\n")
+	}
+	return b.String()
+}
+
+// addLatencies adds the quantiles of requests to f, and returns the p99 of each second in ms.
+func (f figures) addLatencies(requests []pacedRequest) (timeline series) {
+	var all latencies
+	var bySecond []latencies
+	for _, r := range requests {
+		second := int(r.due / time.Second)
+		for second >= len(bySecond) {
+			bySecond = append(bySecond, nil)
+		}
+		all, bySecond[second] = append(all, r.took), append(bySecond[second], r.took)
+	}
+	f.with(all)[p999] = all.quantile(.999)
+	for _, l := range bySecond {
+		timeline = append(timeline, l.quantile(.99))
+	}
+	return timeline
+}
+
+// plot draws the timelines as SVG: a row for each system, with its turns side by side, from 0.1 ms to 1 s.
+func plot(r result) []byte {
+	const width, left, gap, decade, decades, rowHeight = 820, 64, 12, 22, 4, 122
+	b := beginSVG(width, rowHeight*len(r.measure.systems)+gap)
+	for row, system := range r.measure.systems {
+		bottom := (row + 1) * rowHeight
+		b = fmt.Appendf(b, `<text x="%d" y="%d">%s: p99 of each second, in turns of %.0f s</text>`+"\n", left,
+			bottom-decades*decade-8, html.EscapeString(variants[system].title), r.length.Seconds())
+		for i := range decades + 1 {
+			b = fmt.Appendf(b, `<path d="M%d %dH%d" stroke="#ddd"/><text x="%d" y="%[2]d" dy="4" text-anchor="end" `+
+				`fill="#666">%[5]g ms</text>`+"\n", left, bottom-i*decade, width-gap, left-6, math.Pow10(i-1))
+		}
+		for turn, timeline := range r.timelines[system] {
+			span := (width - left) / len(r.timelines[system])
+			b = append(b, `<polyline fill="none" stroke="#1f6fb2" points="`...)
+			for second, ms := range timeline {
+				b = fmt.Appendf(b, "%.0f,%.0f ", float64(left+turn*span)+float64(second*(span-gap))/r.length.Seconds(),
+					float64(bottom)-decade*min(max(math.Log10(ms)+1, 0), decades))
+			}
+			b = append(b, "\"/>\n"...)
+		}
+	}
+	return append(b, "</svg>\n"...)
+}

@@ -1,0 +1,261 @@
+package main
+
+import (
+	"context"
+	"encoding/binary"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"math"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"syscall"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"varve/internal/test/testwait"
+)
+
+// Further figures of sustained loads.
+const (
+	p999       = "p99.9 ms"
+	cpuPerGB   = "CPU s per GB"
+	backlogMB  = "backlog growth, MB"
+	besideRate = "MB/s beside"
+)
+
+const (
+	// Saturating producers pause while more waits for its upload than backlogSlack records, and what was uploaded in
+	// the last backlogWindow.
+	backlogSlack, backlogWindow = 160_000, 4 * time.Second
+	backlogPoll                 = 250 * time.Millisecond
+)
+
+// A tieredTopic is what one system of a sustained load writes to.
+type tieredTopic struct {
+	*broker
+	*sustainedLoad
+	name    string
+	tiered  bool
+	frames  jsonFrames
+	history *tieredTopic // for the sideLoad
+	erased  int          // keys
+
+	requests atomic.Int64 // of turns: they go round the partitions
+	acked    atomic.Int64 // records
+	maxAcked atomic.Int64 // saturating producers pause beyond it
+}
+
+// newTieredTopic fills the first segments to different levels, so that they do not all roll at once.
+func newTieredTopic(b *broker, name string, l *sustainedLoad, setting string) (*tieredTopic, error) {
+	configs := map[string]*string{"remote.storage.enable": new("true"), "local.retention.bytes": new("1"),
+		"segment.bytes": new(fmt.Sprint(l.segmentMiB << 20))}
+	if b.binary != "" {
+		configs["varve.tier.compression"] = new("zstd") // the default, which main turns off
+	}
+	if key, value, ok := strings.Cut(setting, "="); ok {
+		configs[key] = &value
+	}
+	t := &tieredTopic{broker: b, sustainedLoad: l, name: name, frames: newJSONFrames(name, l.records),
+		tiered: *configs["remote.storage.enable"] == "true"}
+	if err := createTopic(b.addr, name, l.partitions, configs); err != nil {
+		return t, err
+	}
+	return t, t.fill(func(p int) int { return l.segmentMiB << 20 * p / l.partitions })
+}
+
+// fill appends about so many bytes to each partition.
+func (t *tieredTopic) fill(bytes func(partition int) int) error {
+	const records = 64
+	var to []int
+	for p := range t.partitions {
+		to = append(to, slices.Repeat([]int{p}, bytes(p)/(records*recordSize))...)
+	}
+	frames := newJSONFrames(t.name, records)
+	var buf []byte
+	return pipeline(t.addr, 5, len(to), func(i int) []byte {
+		buf = frames.get(buf, i, to[i])
+		return buf
+	}, func(int) { t.acked.Add(records) })
+}
+
+// producer returns the source of one connection's requests.
+func (t *tieredTopic) producer() func(int) []byte {
+	var buf []byte
+	return func(int) []byte {
+		n := int(t.requests.Add(1))
+		buf = t.frames.get(buf, n/t.partitions, n%t.partitions)
+		return buf
+	}
+}
+
+// uploaded returns how many records the bucket has in segments.
+func (t *tieredTopic) uploaded() (records int64, err error) {
+	if !t.tiered {
+		return 0, nil
+	}
+	c, err := dial(t.addr)
+	if err != nil {
+		return 0, err
+	}
+	defer c.Close()
+	last, err := c.offsets(t.name, t.partitions, latestTiered)
+	for _, offset := range last {
+		records += offset + 1
+	}
+	return records, err
+}
+
+// maxWaiting returns how many records may be outside the bucket while nothing is uploaded.
+func (t *tieredTopic) maxWaiting() int64 {
+	return int64(t.partitions*t.segmentMiB<<20/recordSize/2) + backlogSlack
+}
+
+// settle waits until uploads have ended, so that they do not fall into another system's turn.
+func (t *tieredTopic) settle() error {
+	defer syscall.Sync()
+	before := int64(-1)
+	return testwait.Retry(turnTimeout, 1500*time.Millisecond, func() error {
+		now, err := t.uploaded()
+		if err == nil && t.tiered && (now != before || t.acked.Load()-now > t.maxWaiting()) {
+			err = fmt.Errorf("the bucket has %d of %d records", now, t.acked.Load())
+		}
+		before = now
+		return err
+	})
+}
+
+func (t *tieredTopic) turn(length time.Duration) (f figures, requests []pacedRequest, err error) {
+	ctx, cancel := context.WithCancel(context.Background())
+	defer cancel()
+	others, ctx := errgroup.WithContext(ctx)
+	var beside float64
+	if t.beside != nil {
+		others.Go(func() (err error) {
+			beside, err = t.beside(ctx, t.history)
+			return err
+		})
+	}
+	work := func() (err error) {
+		requests, err = t.offer(length)
+		return err
+	}
+	if t.conns > 0 {
+		t.saturate(ctx, others)
+		time.Sleep(length / 6) // until the backlog has its size
+		work = func() error {
+			time.Sleep(length)
+			return nil
+		}
+	}
+	f, err = t.measure(work)
+	cancel()
+	if err := errors.Join(err, others.Wait()); err != nil {
+		return nil, nil, err
+	}
+	if t.beside != nil {
+		f[besideRate] = beside / 1e6
+	}
+	return f, requests, t.settle()
+}
+
+func (t *tieredTopic) measure(work func() error) (figures, error) {
+	const mbPerRecord = recordSize / 1e6
+	before, err := t.uploaded()
+	acked, s := t.acked.Load(), begin(t.pid)
+	err = errors.Join(err, work())
+	wall, cpu := s.end()
+	mb := float64(t.acked.Load()-acked) * mbPerRecord
+	after, failed := t.uploaded()
+	uploadedMB := float64(after-before) * mbPerRecord
+
+	f := figures{mbPerSecond: mb / wall, cpuPerGB: 1000 * cpu / mb}
+	if t.tiered {
+		f[backlogMB] = mb - uploadedMB
+	}
+	if t.conns > 0 {
+		f[mbPerSecond] = min(mb, uploadedMB) / wall
+	}
+	return f, errors.Join(err, failed)
+}
+
+// offer produces at liveRate.
+func (t *tieredTopic) offer(length time.Duration) ([]pacedRequest, error) {
+	addr := t.addr
+	if t.tls {
+		addr = t.data()
+	}
+	requests, err := pacedWith(time.Now().Add(connectTime), alone(addr, t.partitions),
+		liveRate/float64(t.records*recordSize), length,
+		func(target, int, int) func(int) []byte { return t.producer() })
+	t.acked.Add(int64(len(requests) * t.records))
+	return requests, err
+}
+
+// saturate starts producers that are as fast as the uploads allow, until ctx ends.
+func (t *tieredTopic) saturate(ctx context.Context, all *errgroup.Group) {
+	all.Go(func() error {
+		for recent := []int64{}; ctx.Err() == nil; time.Sleep(backlogPoll) {
+			now, err := t.uploaded()
+			if err != nil {
+				return err
+			}
+			recent = append(recent[max(0, len(recent)-int(backlogWindow/backlogPoll)):], now)
+			t.maxAcked.Store(now + t.maxWaiting() + now - recent[0])
+		}
+		return nil
+	})
+	for range t.conns {
+		next := t.producer()
+		all.Go(func() error {
+			return pipeline(t.addr, t.inflight, math.MaxInt32, func(i int) []byte {
+				for ; ctx.Err() == nil; time.Sleep(backlogPoll / 10) {
+					if t.acked.Load() <= t.maxAcked.Load() {
+						return next(i)
+					}
+				}
+				return nil
+			}, func(int) { t.acked.Add(int64(t.records)) })
+		})
+	}
+}
+
+// jsonFrames are produce requests with generated orders. They repeat too far apart for a compressor to notice.
+type jsonFrames struct {
+	all         [][]byte
+	partitionAt int // position in each
+}
+
+// jsonKeys is how many records jsonFrames have, each with a key of its own.
+const jsonKeys = 4096
+
+func jsonKey(i int) string { return fmt.Sprintf("%04d", i%jsonKeys) }
+
+func newJSONFrames(topic string, records int) (f jsonFrames) {
+	random, n := rand.New(rand.NewPCG(1, uint64(records))), 0
+	var text []byte
+	for n < jsonKeys {
+		f.all = append(f.all, produceFrame(topic, 0, buildKeyedBatch(records, nil, func() (key, value []byte) {
+			for n++; len(text) < recordSize; {
+				order, _ := json.Marshal(newTableOrder(random, tableYearStart.Add(time.Duration(n)*time.Second)))
+				text = append(text, order...)
+			}
+			value, text = text[:recordSize], text[recordSize:]
+			return []byte(jsonKey(n)), value
+		})))
+	}
+	for a, b := produceFrame(topic, 0, nil), produceFrame(topic, -1, nil); a[f.partitionAt] == b[f.partitionAt]; {
+		f.partitionAt++
+	}
+	return f
+}
+
+// get returns request i for a partition, in the memory of buf.
+func (f jsonFrames) get(buf []byte, i, partition int) []byte {
+	buf = append(buf[:0], f.all[i%len(f.all)]...)
+	binary.BigEndian.PutUint32(buf[f.partitionAt:], uint32(partition))
+	return buf
+}
