@@ -58,7 +58,8 @@ func main() {
 	flag.StringVar(&o.systems, "systems", "", "comma-separated systems (default: all of the measure)")
 	flag.IntVar(&o.pairs, "pairs", 5, "runs of each system, alternating")
 	flag.Int64Var(&o.sizeMB, "size", 2048, "MB that a saturating run moves; a replay reads half as many")
-	flag.DurationVar(&o.length, "length", 0, "length of a timed run (default 10s; 1m for sustained loads, 2s for short ones)")
+	flag.DurationVar(&o.length, "length", 0,
+		"length of a timed run (default 10s; 1m for sustained loads, 2s for short ones)")
 	flag.StringVar(&o.dir, "dir", os.TempDir(), "where data directories are made; a real disk, not tmpfs")
 	flag.StringVar(&o.out, "out", "", "write the page to this file, and its charts to pictures/ beside it")
 	flag.Int64Var(&o.pretouchMB, "pretouch", 6144, "MB of page cache made real before each run, at most")

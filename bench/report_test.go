@@ -97,7 +97,8 @@ func TestASustainedLoadReplacesOnlyItsOwnSection(t *testing.T) {
 		}
 	}
 	first, second, _ := strings.Cut(text, "### live-1000")
-	if strings.Contains(text, "**100**") || !strings.Contains(first, "**101**") || !strings.Contains(second, "**102**") {
+	if strings.Contains(text, "**100**") || !strings.Contains(first, "**101**") ||
+		!strings.Contains(second, "**102**") {
 		t.Error(text)
 	}
 }

@@ -7,13 +7,13 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"varve/commitlog/record"
-	"varve/internal/base/memory"
+	"varve/internal/protocol/kafkaerr"
 )
 
 const (
 	// Records of up to measuredBytes are measured before a rewrite. More count as assumedBytes, which is about the
-	// limit of record.Batch.Walk.
-	measuredBytes, assumedBytes = 16 << 20, 64 << 20
+	// limit of record.Batch.Walk: record.Rewrite cannot stream every batch.
+	measuredBytes, assumedBytes = 4 << 20, 64 << 20
 	// rewriteCopies is how often a rewrite holds the records: decoded, in a buffer that grows, and encoded.
 	rewriteCopies = 4
 )
@@ -22,30 +22,38 @@ const (
 // CPUs would only take memory.
 var rewriting = make(chan struct{}, runtime.GOMAXPROCS(0))
 
-// rewrite is record.Rewrite for a valid batch, once pool has the memory. The caller holds none of pool.
-func rewrite(ctx context.Context, pool *memory.Pool, b record.Batch, codec record.Codec) (record.Batch, error) {
+// rewrite is record.Rewrite for a valid batch, once there is memory. The caller holds none of c.memory.
+func (c check) rewrite(ctx context.Context, b record.Batch, codec record.Codec) (record.Batch, error) {
 	rewriting <- struct{}{}
 	defer func() { <-rewriting }()
-	bytes := b.DecoderBytes() + rewriteCopies*decodedBytes(b)
-	if pool.Acquire(ctx, bytes) != nil {
+	limit := int64(measuredBytes)
+	if codec == record.None {
+		limit = max(limit, int64(c.cfg.MaxMessageBytes))
+	}
+	bytes, err := decodedBytes(b, limit)
+	if err != nil && codec == record.None {
+		return nil, kafkaerr.New(kerr.MessageTooLarge, "more than %d bytes without compression", limit)
+	} else if err != nil {
+		bytes = assumedBytes
+	}
+
+	bytes = b.DecoderBytes() + rewriteCopies*bytes
+	if c.memory.Acquire(ctx, bytes) != nil {
 		return nil, kerr.RequestTimedOut
 	}
-	defer pool.Release(bytes)
+	defer c.memory.Release(bytes)
 	return record.Rewrite(b, codec)
 }
 
-// decodedBytes estimates the size of b without compression.
-func decodedBytes(b record.Batch) (bytes int64) {
+// decodedBytes estimates the size of a valid batch without compression. It fails beyond limit.
+func decodedBytes(b record.Batch, limit int64) (bytes int64, err error) {
 	if b.Codec() == record.None {
-		return int64(len(b))
+		return int64(len(b)), nil
 	}
 	const recordOverhead = 16
-	err := b.Walk(measuredBytes, func(r *record.Record) error {
+	err = b.Walk(limit, func(r *record.Record) error {
 		bytes += int64(recordOverhead + len(r.Key) + len(r.Value) + len(r.Headers))
 		return nil
 	})
-	if err != nil {
-		return assumedBytes
-	}
-	return bytes
+	return bytes, err
 }

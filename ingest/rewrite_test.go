@@ -21,9 +21,19 @@ func TestARewriteWaitsForTheMemoryOfItsRecords(t *testing.T) {
 		measuredBytes + 1: kerr.RequestTimedOut} {
 		b := record.NewBuilder()
 		b.Codec = record.Gzip
-		_, err := rewrite(ended, pool, b.Add(0, nil, make([]byte, size)).Build(), record.LZ4)
+		_, err := check{memory: pool}.rewrite(ended, b.Add(0, nil, make([]byte, size)).Build(), record.LZ4)
 		if !errors.Is(err, want) || pool.Used() != 1 {
 			t.Errorf("%d bytes: %v, want %v; %d bytes are held", size, err, want, pool.Used())
 		}
+	}
+}
+
+func TestARewriteRefusesWhatCannotBeStoredUncompressed(t *testing.T) {
+	t.Parallel()
+	b := record.NewBuilder().Add(0, nil, make([]byte, measuredBytes))
+	b.Codec = record.LZ4
+	_, err := check{cfg: topic(nil)}.rewrite(t.Context(), b.Build(), record.None)
+	if !errors.Is(err, kerr.MessageTooLarge) {
+		t.Fatal(err)
 	}
 }

@@ -158,7 +158,7 @@ func (c check) batch(ctx context.Context, b record.Batch) (record.Batch, error) 
 	// A batch is rebuilt only if the topic wants another compression, or its offsets have gaps.
 	codec := targetCodec(c.cfg.CompressionType, b.Codec())
 	if codec != b.Codec() || !ordered {
-		b, err = rewrite(ctx, c.memory, b, codec)
+		b, err = c.rewrite(ctx, b, codec)
 		if err != nil {
 			return nil, err
 		}

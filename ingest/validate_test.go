@@ -188,7 +188,8 @@ func TestDamagedGzip(t *testing.T) {
 		damaged[c.at] ^= 0x55
 		binary.BigEndian.PutUint32(damaged[17:], crc32.Checksum(damaged[record.ChecksummedFrom:],
 			crc32.MakeTable(crc32.Castagnoli)))
-		if _, err := (check{name: "t-0", cfg: topic(nil), now: now}).batch(t.Context(), damaged); !errors.Is(err, c.want) {
+		_, err := check{name: "t-0", cfg: topic(nil), now: now}.batch(t.Context(), damaged)
+		if !errors.Is(err, c.want) {
 			t.Errorf("%s: %v, want %v", name, err, c.want)
 		}
 	}

@@ -108,8 +108,11 @@ func (b *Builder) Build() Batch {
 	if err != nil {
 		panic(err)
 	}
+	return b.fillHeader(out)
+}
 
-	batch := Batch(out)
+// fillHeader completes a batch that has its records behind room for the header.
+func (b *Builder) fillHeader(batch Batch) Batch {
 	batch.SetBaseOffset(b.BaseOffset)
 	binary.BigEndian.PutUint32(batch[posLength:], uint32(len(batch)-LogOverhead))
 	batch.SetLeaderEpoch(b.LeaderEpoch)

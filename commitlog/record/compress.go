@@ -3,8 +3,10 @@ package record
 import (
 	"bytes"
 	"encoding/binary"
+	"errors"
 	"io"
 	"runtime"
+	"slices"
 	"sync"
 
 	"github.com/klauspost/compress/gzip"
@@ -30,23 +32,9 @@ var (
 
 // compress appends data to dst, compressed as Kafka's Java client does.
 func compress(codec Codec, dst, data []byte) ([]byte, error) {
-	buf := bytes.NewBuffer(dst)
 	switch codec {
 	case None:
 		return append(dst, data...), nil
-	case Gzip:
-		w := gzipWriters.Get().(*gzip.Writer)
-		defer gzipWriters.Put(w)
-		w.Reset(buf)
-		return compressThrough(w, buf, data)
-	case Snappy:
-		return appendXerial(dst, data), nil
-	case LZ4:
-		w := lz4.NewWriter(buf)
-		if err := w.Apply(lz4.BlockSizeOption(lz4.Block64Kb), lz4.ChecksumOption(false)); err != nil {
-			return nil, err
-		}
-		return compressThrough(w, buf, data)
 	case Zstd:
 		w, err := zstdEncoder()
 		if err != nil {
@@ -54,31 +42,58 @@ func compress(codec Codec, dst, data []byte) ([]byte, error) {
 		}
 		return w.EncodeAll(data, dst), nil
 	}
-	return nil, kafkaerr.New(kerr.UnsupportedCompressionType, "codec %d", codec)
+	return compressStream(codec, dst, bytes.NewReader(data))
 }
 
-// compressThrough returns what buf holds after w, which writes to it, has compressed data.
-func compressThrough(w io.WriteCloser, buf *bytes.Buffer, data []byte) ([]byte, error) {
-	if _, err := w.Write(data); err != nil {
+// compressStream is compress for data that is not held. codec is not None.
+func compressStream(codec Codec, dst []byte, data io.Reader) (_ []byte, err error) {
+	buf := bytes.NewBuffer(dst)
+	var w io.WriteCloser
+	switch codec {
+	case Gzip:
+		z := gzipWriters.Get().(*gzip.Writer)
+		defer gzipWriters.Put(z)
+		z.Reset(buf)
+		w = z
+	case Snappy:
+		w = newXerialWriter(buf)
+	case LZ4:
+		z := lz4.NewWriter(buf)
+		w, err = z, z.Apply(lz4.BlockSizeOption(lz4.Block64Kb), lz4.ChecksumOption(false))
+	case Zstd:
+		w, err = zstd.NewWriter(buf, zstd.WithLowerEncoderMem(true), zstd.WithEncoderConcurrency(1))
+	default:
+		err = kafkaerr.New(kerr.UnsupportedCompressionType, "codec %d", codec)
+	}
+	if err != nil {
 		return nil, err
 	}
-	err := w.Close()
+
+	// The first Write begins a frame even if there is no data.
+	if _, err = w.Write(nil); err == nil {
+		_, err = io.Copy(w, data)
+	}
+	err = errors.Join(err, w.Close())
 	return buf.Bytes(), err
 }
 
 // xerialBlock is the block size of Java's SnappyOutputStream, bytes before compression.
 const xerialBlock = 32 << 10
 
-func appendXerial(dst, data []byte) []byte {
-	dst = append(dst, xerialHeader...)
-	dst = binary.BigEndian.AppendUint32(dst, 1) // version
-	dst = binary.BigEndian.AppendUint32(dst, 1) // compatible version
-	for len(data) > 0 {
-		n := min(len(data), xerialBlock)
-		block := snappy.Encode(nil, data[:n])
-		dst = binary.BigEndian.AppendUint32(dst, uint32(len(block)))
-		dst = append(dst, block...)
-		data = data[n:]
-	}
-	return dst
+type xerialWriter struct{ out *bytes.Buffer }
+
+func newXerialWriter(out *bytes.Buffer) xerialWriter {
+	out.Write(xerialHeader)
+	out.Write([]byte{0, 0, 0, 1, 0, 0, 0, 1}) // version and compatible version
+	return xerialWriter{out}
 }
+
+func (w xerialWriter) Write(data []byte) (int, error) {
+	for plain := range slices.Chunk(data, xerialBlock) {
+		block := snappy.Encode(nil, plain)
+		w.out.Write(append(binary.BigEndian.AppendUint32(w.out.AvailableBuffer(), uint32(len(block))), block...))
+	}
+	return len(data), nil
+}
+
+func (xerialWriter) Close() error { return nil }

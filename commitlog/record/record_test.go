@@ -195,7 +195,7 @@ func TestBombs(t *testing.T) {
 	}{
 		{"gzip", raw(Gzip, 1, gz.Bytes())}, {"zstd", raw(Zstd, 1, z.EncodeAll(zeros, nil))},
 		{"lz4", raw(LZ4, 1, l)}, {"snappy", raw(Snappy, 1, snappy.Encode(nil, zeros))},
-		{"xerial", raw(Snappy, 1, appendXerial(nil, zeros))},
+		{"xerial", raw(Snappy, 1, (&Builder{Codec: Snappy, records: zeros}).Build().Records())},
 		{"snappy that claims 4 GiB", raw(Snappy, 1, []byte{0xff, 0xff, 0xff, 0xff, 0x0f, 0})},
 		{"zstd with a window of 128 MiB", raw(Zstd, 1, []byte{0x28, 0xb5, 0x2f, 0xfd, 0x00, 0x88, 0x01, 0x00, 0x00})},
 	} {

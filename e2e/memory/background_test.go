@@ -16,11 +16,13 @@ import (
 
 	"varve/commitlog/record"
 	"varve/internal/test/testcluster"
+	"varve/internal/test/testenv"
 )
 
 // TestBackgroundWorkStaysWithinTheLimit produces to three replicas until every broker has uploaded segments, and has
 // compacted a log with more offsets than its map holds.
 func TestBackgroundWorkStaysWithinTheLimit(t *testing.T) {
+	testenv.All(t)
 	const partitions, producers, keyedBatches = 24, 96, 50
 	s := startCluster(t, 3)
 	s.create(t, "tiered", partitions, map[string]*string{"segment.bytes": new(fmt.Sprint(8 * mb)),

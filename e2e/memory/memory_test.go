@@ -86,8 +86,9 @@ func startCluster(t *testing.T, brokers int) *scene {
 	testcluster.Binary(t) // the compiler is not to have the limit
 	t.Setenv("GOMEMLIMIT", fmt.Sprint(limitMiB, "MiB"))
 	cluster := testcluster.StartCluster(t, t.TempDir(), brokers,
-		testcluster.Set("varve.console.local.enable", "true"), testcluster.Set("log.retention.check.interval.ms", "500"))
-	cl, err := kgo.NewClient(kgo.SeedBrokers(cluster.Bootstrap()))
+		testcluster.Set("varve.console.local.enable", "true"),
+		testcluster.Set("log.retention.check.interval.ms", "500"))
+	cl, err := kgo.NewClient(kgo.SeedBrokers(cluster.Address(1)))
 	must(t, err)
 	t.Cleanup(cl.Close)
 	return &scene{cluster, cluster.Broker(1), kadm.NewClient(cl)}
