@@ -120,9 +120,7 @@ func (s *sustainedRun) measure(r *result) (err error) {
 	}
 	for turn := range min(s.pairs, maxSustainedTurns) {
 		for _, name := range order {
-			if err := pretouch(s.logs, min(s.pretouchMB*1e6, 1e9)); err != nil {
-				return err
-			}
+			// No pretouch: a turn outlasts it, and freeing its pages may stall a virtual machine.
 			f, requests, err := turns[name](r.length)
 			if err != nil {
 				return fmt.Errorf("%s: %w", name, err)
