@@ -165,7 +165,7 @@ func (s *sustainedRun) start(product, dir, bucket string) (*broker, error) {
 		return startKafkaWithTLS(s.kafka, s.varve, dir, "--tiered", "rsm.config.dir="+bucket)
 	}
 	return startVarveWithTLS(s.varve, dir, "varve.bucket.url=file://"+bucket, "varve.metadata.standby.lag.ms=0",
-		"remote.log.manager.task.interval.ms=1000")
+		"remote.log.manager.task.interval.ms=1000", "varve.console.local.enable=true", "varve.api.erase.enable=true")
 }
 
 // diskTurn appends pieces of size bytes to a file at liveRate. Those that are due share a sync.
