@@ -42,13 +42,3 @@ func replayHistory(ctx context.Context, h *tieredTopic) (float64, error) {
 	}
 	return float64(f.bytes) / time.Since(start).Seconds(), err
 }
-
-// eraseHistory finishes the erasure that is under way when ctx ends.
-func eraseHistory(ctx context.Context, h *tieredTopic) (_ float64, err error) {
-	start, first := time.Now(), h.erased
-	for ; err == nil && ctx.Err() == nil; h.erased++ {
-		_, err = runVarve(h.binary, nil, "topic", "erase", h.name, "--key", jsonKey(h.erased), "--no-confirm",
-			"--brokers", h.addr)
-	}
-	return float64(int64(h.erased-first)*h.acked.Load()*recordSize) / time.Since(start).Seconds(), err
-}

@@ -42,7 +42,6 @@ type tieredTopic struct {
 	tiered  bool
 	frames  jsonFrames
 	history *tieredTopic // for the sideLoad
-	erased  int          // keys
 
 	requests atomic.Int64 // of turns: they go round the partitions
 	acked    atomic.Int64 // records
