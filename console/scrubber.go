@@ -4,7 +4,10 @@ import (
 	"fmt"
 	"math"
 	"sort"
+	"sync"
 	"time"
+
+	"golang.org/x/sync/errgroup"
 
 	"varve/internal/client/kafkaops"
 	"varve/metadata"
@@ -15,6 +18,8 @@ const (
 	bars = 48
 	// mostScrubbed is how many partitions it counts. Each costs a look-up for each bar.
 	mostScrubbed = 64
+	// samplesAtOnce is how many connections to Postgres it takes.
+	samplesAtOnce = 2
 )
 
 // spans are the stretches that the scrubber can show, up to now, besides the whole history.
@@ -129,6 +134,9 @@ func (v *visit) scrubber() error {
 func (v *visit) newCensus(partitions []partition) (*census, error) {
 	c := &census{visit: v, logs: v.logRanges(partitions, false), timelines: map[kafkaops.PartitionName]timeline{}}
 	local := v.listOffsets(partitions, kafkaops.EarliestLocal, false)
+	var mu sync.Mutex
+	var sampling errgroup.Group
+	sampling.SetLimit(samplesAtOnce)
 	for _, p := range partitions {
 		has := c.logs[p.PartitionName]
 		if has.Err != nil {
@@ -140,14 +148,16 @@ func (v *visit) newCensus(partitions []partition) (*census, error) {
 		c.partitions = append(c.partitions, p)
 
 		if v.console.cfg.Tier != nil && local.At(p.PartitionName) > has.Start {
-			segments, err := v.sampleSegments(p, has.Start, local.At(p.PartitionName))
-			if err != nil {
-				return nil, err
-			}
-			c.timelines[p.PartitionName] = timelineOf(segments, has.Start, local.At(p.PartitionName))
+			sampling.Go(func() error {
+				segments, err := v.sampleSegments(p, has.Start, local.At(p.PartitionName))
+				mu.Lock()
+				defer mu.Unlock()
+				c.timelines[p.PartitionName] = timelineOf(segments, has.Start, local.At(p.PartitionName))
+				return err
+			})
 		}
 	}
-	return c, nil
+	return c, sampling.Wait()
 }
 
 // sampleSegments returns enough segments of [from, to) for a timeline.
