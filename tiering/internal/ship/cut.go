@@ -70,15 +70,15 @@ func (s *Shipper) isUploading(d demand) bool {
 
 // fill reads slices into o. Each demand gets an equal share of what the smaller ones have left, so a
 // backlog in one partition delays no other. full is true if the size limit has left something out.
-// A log that cannot be read is left out, too, and err tells of it.
-func (s *Shipper) fill(o *tail.Object, demands []demand) (full bool, err error) {
+// A log that cannot be read is left out, too, and err tells of it. Batches go into the capacity of buf.
+func (s *Shipper) fill(o *tail.Object, demands []demand, buf []byte) (full bool, err error) {
 	room := s.maxBytes
 	for i, d := range demands {
 		if room <= 0 {
 			full = true
 			break
 		}
-		slice, failed := s.read(d, room/int64(len(demands)-i))
+		slice, failed := s.read(d, room/int64(len(demands)-i), buf)
 
 		// The log may have been truncated or compacted under the read.
 		if !d.isCurrent() || d.from < d.to && d.from < d.Log().Thinned() {
@@ -96,6 +96,7 @@ func (s *Shipper) fill(o *tail.Object, demands []demand) (full bool, err error) 
 		full = full || len(slice.Batches) > 0 && slice.EndOffset < d.to
 		room -= int64(len(slice.Batches) + entryBytes + epochBytes*len(slice.Epochs))
 		o.Slices = append(o.Slices, slice)
+		buf = slice.Batches[len(slice.Batches):]
 	}
 
 	// An erasure reads the slices of one topic as one range.
@@ -105,7 +106,7 @@ func (s *Shipper) fill(o *tail.Object, demands []demand) (full bool, err error) 
 
 // read returns a slice with up to share bytes of d, but at least one batch. After an error it has
 // the batches before that.
-func (s *Shipper) read(d demand, share int64) (slice tail.Slice, err error) {
+func (s *Shipper) read(d demand, share int64, buf []byte) (slice tail.Slice, err error) {
 	l := d.Log()
 	slice = tail.Slice{TopicID: d.Key().TopicID, Partition: d.Key().Partition, LeaderEpoch: d.epoch,
 		Opening: d.cutLogStart < 0, BaseOffset: d.from, EndOffset: d.from, LogStart: l.LogStart(), Epochs: l.Epochs()}
@@ -115,7 +116,7 @@ func (s *Shipper) read(d demand, share int64) (slice tail.Slice, err error) {
 		slice.Epochs = slice.Epochs[1:]
 	}
 
-	slice.Batches = make([]byte, 0, min(share, d.bytes))
+	slice.Batches = buf
 	for slice.EndOffset < d.to {
 		had := len(slice.Batches)
 		data, err := appendBatches(slice.Batches, l, slice.EndOffset, d.to, int(share)-had)
@@ -139,7 +140,7 @@ func appendBatches(data []byte, l *commitlog.Log, from, to int64, maxBytes int) 
 	}
 	defer read.Release()
 	data, err = read.AppendTo(data)
-	return record.Whole(data), err
+	return data[:len(record.Whole(data))], err // with its capacity
 }
 
 // topicChanges returns an object with the topics that differ from what this stream has said of them.

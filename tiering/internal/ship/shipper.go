@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -29,6 +30,9 @@ const (
 )
 
 var errStalled = errors.New("the object store does not respond")
+
+// readBuffers has empty buffers for the batches of an object.
+var readBuffers = sync.Pool{New: func() any { return new([]byte) }}
 
 // A Shipper writes one broker's stream of tail objects. It is safe for concurrent use.
 type Shipper struct {
@@ -212,7 +216,10 @@ func (s *Shipper) shipOne(ctx context.Context) (bytes int64, full bool, err erro
 
 	o := s.topicChanges(im)
 	moreTopics := len(o.Topics) == maxTopicChanges
-	full, unread := s.fill(o, demands)
+	buf := readBuffers.Get().(*[]byte)
+	defer readBuffers.Put(buf) // Encode copies the batches
+	*buf = slices.Grow(*buf, int(min(size, s.maxBytes)))
+	full, unread := s.fill(o, demands, *buf)
 	addTopics(o, im)
 	if len(o.Topics)+len(o.Gone) == 0 {
 		return 0, false, unread
