@@ -77,7 +77,7 @@ test-%:
 test-bench: build ## whether the measures of long histories and sustained loads still work, at a small size
 	go run ./bench -pairs 1 -history-partitions 60 -history-segments 1200 -fork-gib 16 -measures restore,segments,checkpoints,fork
 	go run ./bench -pairs 1 -aged-partitions 6 -aged-segments 3000 -aged-files 300 -measures aged
-	go run ./bench -pairs 1 -length 3s -size 200 -systems varve -measures live-replay,max-batches
+	go run ./bench -pairs 1 -length 3s -size 200 -systems varve -measures live-replay,live-erase,max-batches
 
 # Counted, not timed: when -fuzztime is a duration, go's coordinator may report its own deadline as a failure (golang/go#75804).
 FUZZ_INPUTS ?= 20000

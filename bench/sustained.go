@@ -46,8 +46,8 @@ func sustained() []measure {
 		return measure{name: name, about: about, systems: strings.Fields(systems), sustained: &l}
 	}
 	few := sustainedLoad{partitions: 8, segmentMiB: 32, records: smallBatch}
-	tls, replay, batches := few, few, few
-	tls.tls, replay.beside = true, replayHistory
+	tls, replay, erase, batches := few, few, few, few
+	tls.tls, replay.beside, erase.beside = true, replayHistory, eraseHistory
 	batches.conns, batches.inflight = 4, 5
 	const peers = " kafka kafka-syncing"
 	return []measure{
@@ -56,6 +56,7 @@ func sustained() []measure {
 			sustainedLoad{partitions: spreadPartitions, segmentMiB: 4, records: smallBatch}),
 		of("live-tls", "`live-8` over TLS 1.3", "varve kafka", tls),
 		of("live-replay", "`live-8` beside a consumer that replays 100 MB/s from the bucket", "varve kafka", replay),
+		of("live-erase", "`live-8` beside erasures, one a turn, in all segments of another topic", "varve", erase),
 		of("max-single", "64 saturating producers with one record in flight each, on 64 partitions", "varve"+peers,
 			sustainedLoad{partitions: 64, segmentMiB: 8, records: 1, conns: 64, inflight: 1}),
 		of("max-batches", "4 saturating producers with 5 batches of 16 KiB in flight each, on 8 partitions",
@@ -164,7 +165,7 @@ func (s *sustainedRun) start(product, dir, bucket string) (*broker, error) {
 		return startKafkaWithTLS(s.kafka, s.varve, dir, "--tiered", "rsm.config.dir="+bucket)
 	}
 	return startVarveWithTLS(s.varve, dir, "varve.bucket.url=file://"+bucket, "varve.metadata.standby.lag.ms=0",
-		"remote.log.manager.task.interval.ms=1000")
+		"remote.log.manager.task.interval.ms=1000", "varve.console.local.enable=true", "varve.api.erase.enable=true")
 }
 
 // diskTurn appends pieces of size bytes to a file at liveRate. Those that are due share a sync.

@@ -2,10 +2,13 @@ package main
 
 import (
 	"context"
+	"errors"
+	"fmt"
+	"os/exec"
 	"time"
 )
 
-// A sideLoad works on a topic in the bucket until ctx ends, and returns its bytes per second.
+// A sideLoad works on a topic in the bucket until ctx ends, and returns its bytes per second; 0: unknown.
 type sideLoad func(ctx context.Context, history *tieredTopic) (float64, error)
 
 // addHistory makes another topic, of about so many bytes, and waits until its sealed segments have left the disk.
@@ -41,4 +44,15 @@ func replayHistory(ctx context.Context, h *tieredTopic) (float64, error) {
 		time.Sleep(time.Duration(f.bytes)*(time.Second/bytesPerSecond) - time.Since(start))
 	}
 	return float64(f.bytes) / time.Since(start).Seconds(), err
+}
+
+// eraseHistory starts an erasure, which the broker continues after ctx.
+func eraseHistory(ctx context.Context, h *tieredTopic) (float64, error) {
+	h.erased++
+	out, err := exec.CommandContext(ctx, h.binary, "topic", "erase", h.name, "--key", jsonKey(h.erased),
+		"--no-confirm", "--brokers", h.addr).CombinedOutput()
+	if ctx.Err() != nil {
+		return 0, nil
+	}
+	return 0, errors.Join(err, fmt.Errorf("the erasure has ended before the turn: %s", out))
 }

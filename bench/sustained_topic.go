@@ -42,6 +42,7 @@ type tieredTopic struct {
 	tiered  bool
 	frames  jsonFrames
 	history *tieredTopic // for the sideLoad
+	erased  int          // keys
 
 	requests atomic.Int64 // of turns: they go round the partitions
 	acked    atomic.Int64 // records
@@ -155,7 +156,7 @@ func (t *tieredTopic) turn(length time.Duration) (f figures, requests []pacedReq
 	if err := errors.Join(err, others.Wait()); err != nil {
 		return nil, nil, err
 	}
-	if t.beside != nil {
+	if beside > 0 {
 		f[besideRate] = beside / 1e6
 	}
 	return f, requests, t.settle()
