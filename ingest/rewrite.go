@@ -2,11 +2,11 @@ package ingest
 
 import (
 	"context"
-	"runtime"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"varve/commitlog/record"
+	"varve/internal/base/cpu"
 	"varve/internal/protocol/kafkaerr"
 )
 
@@ -20,7 +20,7 @@ const (
 
 // rewriting has an element for each batch that is being rewritten. That is work for a CPU: more of them than there are
 // CPUs would only take memory.
-var rewriting = make(chan struct{}, runtime.GOMAXPROCS(0))
+var rewriting = make(chan struct{}, cpu.Cores())
 
 // rewrite is record.Rewrite for a valid batch, once there is memory. The caller holds none of c.memory.
 func (c check) rewrite(ctx context.Context, b record.Batch, codec record.Codec) (record.Batch, error) {

@@ -16,6 +16,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"varve/internal/base/buildinfo"
+	"varve/internal/base/cpu"
 	"varve/internal/base/textfmt"
 	"varve/internal/cli/apply"
 	"varve/internal/cli/bucket"
@@ -69,6 +70,7 @@ func Run(ctx context.Context, args []string, env Env) int {
 // if any.
 func Main(build string) int {
 	buildinfo.Build = build
+	cpu.AddSpareProcs()
 	ctx, stop := signal.NotifyContext(context.Background(), endSignals()...)
 	defer stop()
 	// This stays until the exit, so that a repeated signal cannot replace the exit status.

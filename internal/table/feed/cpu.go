@@ -7,8 +7,7 @@ import (
 
 const timeSlice = 10 * time.Millisecond
 
-// A core is one goroutine's share of the cores that conversions may keep busy. Go has no priorities, and while all
-// cores are busy it polls the network only every 10 ms, and queues requests behind the conversions.
+// A core is one goroutine's share of the cores that conversions may keep busy. Package cpu says why.
 type core struct {
 	busy  chan struct{} // a semaphore that all conversions share
 	since time.Time     // zero unless it is held

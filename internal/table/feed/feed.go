@@ -8,13 +8,13 @@ import (
 	"io"
 	"log/slog"
 	"maps"
-	"runtime"
 	"sync"
 	"time"
 
 	"github.com/google/uuid"
 	"github.com/prometheus/client_golang/prometheus"
 
+	"varve/internal/base/cpu"
 	"varve/internal/base/jobs"
 	"varve/internal/base/memory"
 	"varve/internal/registry/validation"
@@ -96,7 +96,7 @@ type state struct {
 
 // New returns a Feed, and registers its metrics.
 func New(cfg Config) *Feed {
-	cores := max(runtime.GOMAXPROCS(0)/2, 1)
+	cores := cpu.BackgroundCores()
 	f := &Feed{cfg: cfg, metrics: newMetrics(cfg.Registerer), cores: make(chan struct{}, cores)}
 	f.fresh = lane{name: FreshJob, memory: cfg.FreshMemory, slots: jobs.NewLimit(freshSlots), due: f.freshDue,
 		run: f.runFresh}

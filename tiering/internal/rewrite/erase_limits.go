@@ -3,10 +3,10 @@ package rewrite
 import (
 	"context"
 	"math"
-	"runtime"
 
 	"golang.org/x/time/rate"
 
+	"varve/internal/base/cpu"
 	"varve/internal/base/memory"
 	"varve/tiering/internal/tier"
 )
@@ -42,7 +42,7 @@ func (s semaphore) do(ctx context.Context, f func() error) error {
 }
 
 // newReaders allows one reader for each core, since a reader hashes every key.
-func newReaders() semaphore { return newSemaphore(min(max(runtime.GOMAXPROCS(0), 2), maxReaders)) }
+func newReaders() semaphore { return newSemaphore(min(max(cpu.Cores(), 2), maxReaders)) }
 
 // limits are what all erasures of a broker share. They are safe for concurrent use.
 type limits struct {

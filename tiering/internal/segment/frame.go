@@ -5,11 +5,11 @@ import (
 	"encoding/binary"
 	"fmt"
 	"hash/crc32"
-	"runtime"
 	"sync"
 
 	"github.com/klauspost/compress/zstd"
 
+	"varve/internal/base/cpu"
 	"varve/internal/bucket/objstore"
 )
 
@@ -28,7 +28,7 @@ const (
 
 // encoder is shared, so that all uploads together take at most half of the cores, and 3 MB for each.
 var encoder = sync.OnceValue(func() *zstd.Encoder {
-	e, _ := zstd.NewWriter(nil, zstd.WithEncoderConcurrency(min(max(runtime.GOMAXPROCS(0)/2, 1), 8)),
+	e, _ := zstd.NewWriter(nil, zstd.WithEncoderConcurrency(min(cpu.BackgroundCores(), 8)),
 		zstd.WithEncoderLevel(zstd.SpeedDefault), zstd.WithAllLitEntropyCompression(true),
 		zstd.WithWindowSize(maxFrameBytes), zstd.WithSingleSegment(true), zstd.WithLowerEncoderMem(true))
 	return e // the options are valid
@@ -36,7 +36,7 @@ var encoder = sync.OnceValue(func() *zstd.Encoder {
 
 // decoder ignores zstd's own checksum, which is there for the zstd program: frames and chunks have a CRC.
 var decoder = sync.OnceValue(func() *zstd.Decoder {
-	d, _ := zstd.NewReader(nil, zstd.WithDecoderConcurrency(min(runtime.GOMAXPROCS(0), 16)),
+	d, _ := zstd.NewReader(nil, zstd.WithDecoderConcurrency(min(cpu.Cores(), 16)),
 		zstd.WithDecoderMaxMemory(maxFrameBytes), zstd.WithDecodeAllCapLimit(true), zstd.IgnoreChecksum(true))
 	return d // the options are valid
 })
