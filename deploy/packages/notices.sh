@@ -21,19 +21,33 @@ directories=$(while IFS=$'\t' read -r module root dir; do
   printf '%s\t%s\t%s\n' "$module" "$root" "$root"
 done <<<"$packages" | sort -u)
 
+# Many modules have the same text, which is printed once.
+titles=() texts=()
+show() { # TITLE FILE
+  local i text
+  text=$(<"$2")
+  printf '\n======== %s\n\n' "$1"
+  for ((i = 0; i < ${#texts[@]}; i++)); do
+    if [ "${texts[i]}" = "$text" ]; then
+      echo "The same text as for ${titles[i]}, above."
+      return
+    fi
+  done
+  titles+=("$1") texts+=("$text")
+  printf '%s\n' "$text"
+}
+
 echo "This program contains the following third-party software, under the terms below."
 while IFS=$'\t' read -r module root dir; do
   licensed=
   for file in "$dir"/*; do
     [[ -f $file && $file != *.go && ${file##*/} =~ ^(licen[cs]e|copying|unlicense|notice|patents|copyright) ]] || continue
     [[ ${file##*/} =~ ^(notice|patents|copyright) ]] || licensed=1
-    printf '\n======== %s: %s\n\n' "$module" "${file#"$root"/}"
-    cat "$file"
+    show "$module: ${file#"$root"/}" "$file"
   done
   # Distributions move Go's LICENSE elsewhere. The packages that Go vendors have the same text.
   if [[ $dir == "$goroot" && -z $licensed ]]; then
-    printf '\n======== %s: LICENSE\n\n' "$module"
-    cat "$goroot/src/vendor/golang.org/x/net/LICENSE"
+    show "$module: LICENSE" "$goroot/src/vendor/golang.org/x/net/LICENSE"
   elif [[ $dir == "$root" && -z $licensed ]]; then
     echo "notices: $module has no licence file in $root: it cannot be shipped without one" >&2
     exit 1

@@ -25,6 +25,7 @@ func TestNotices(t *testing.T) {
 		"dep/License.md":     "terms of dep",
 		"dep/NOTICE":         "notice of dep",
 		"dep/copied/COPYING": "terms of the copy",
+		"dep/copied/NOTICE":  "notice of dep",
 		"dep/copied/x/x.go":  "package x\n",
 	} {
 		files[name] = &fstest.MapFile{Data: []byte(text)}
@@ -35,7 +36,7 @@ func TestNotices(t *testing.T) {
 
 	notices := shell(t, dir, `"$SCRIPT" .`, "SCRIPT="+script)
 	for _, want := range []string{"example.com/dep v1.2.3", "terms of dep", "notice of dep", "terms of the copy",
-		"The Go Authors"} {
+		"The Go Authors", "copied/NOTICE\n\nThe same text as for example.com/dep v1.2.3: NOTICE"} {
 		if !strings.Contains(notices, want) {
 			t.Errorf("the notices lack %q", want)
 		}
