@@ -155,6 +155,11 @@ func (c *tieredCluster) blockTails() {
 func (c *tieredCluster) lose() {
 	c.t.Helper()
 	for _, p := range c.brokers {
+		if c.killable && p.broker != nil && p.broker.Up() {
+			p.broker.Pause(c.t) // or the last ones might fence the first
+		}
+	}
+	for _, p := range c.brokers {
 		switch {
 		case c.killable:
 			p.kill(c.t)
