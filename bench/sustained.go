@@ -106,6 +106,7 @@ func (s *sustainedRun) measure(r *result) (err error) {
 			return fmt.Errorf("preparing %s: %w", name, err)
 		}
 	}
+
 	if s.load.beside == nil {
 		defer freeBuckets(s.buckets)()
 	}
@@ -118,6 +119,7 @@ func (s *sustainedRun) measure(r *result) (err error) {
 			return fmt.Errorf("warm-up of %s: %w", name, err)
 		}
 	}
+
 	for turn := range min(s.pairs, maxSustainedTurns) {
 		for _, name := range order {
 			// No pretouch: a turn outlasts it, and freeing its pages may stall a virtual machine.
@@ -209,6 +211,7 @@ func freeBuckets(dir string) (stop func()) {
 		}
 		return nil
 	}
+
 	done := make(chan struct{})
 	go func() {
 		for {

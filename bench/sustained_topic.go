@@ -139,6 +139,7 @@ func (t *tieredTopic) turn(length time.Duration) (f figures, requests []pacedReq
 			return err
 		})
 	}
+
 	work := func() (err error) {
 		requests, err = t.offer(length)
 		return err
@@ -151,6 +152,7 @@ func (t *tieredTopic) turn(length time.Duration) (f figures, requests []pacedReq
 			return nil
 		}
 	}
+
 	f, err = t.measure(work)
 	cancel()
 	if err := errors.Join(err, others.Wait()); err != nil {

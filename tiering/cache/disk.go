@@ -26,6 +26,10 @@ const (
 	maxQueue = 4
 	// failurePause is how long nothing is written after a write failed, as it does on a full disk.
 	failurePause = time.Minute
+	// pieceBytes is how much of a chunk a producer's sync may have to wait for.
+	pieceBytes = 256 << 10
+	// maxPause bounds the wait after a chunk, which Close has to sit out.
+	maxPause = 100 * time.Millisecond
 
 	suffix = ".chunk"
 )
@@ -226,12 +230,12 @@ func (d *Disk) admit(k Key, size int64) (keep bool) {
 	return false
 }
 
-// write writes what was admitted, one file after the other, so that the cache never takes more than
-// one writer's share of the disk.
+// write writes what was admitted, one file after the other, and leaves the disk to others half of the time.
 func (d *Disk) write() {
 	var paused time.Time
 	for w := range d.writes {
-		if time.Now().Before(paused) {
+		began := time.Now()
+		if began.Before(paused) {
 			continue
 		}
 		if err := d.storeIfSeen(w); err != nil {
@@ -239,7 +243,23 @@ func (d *Disk) write() {
 			d.log.Warn("disk cache of the tier not written", "dir", d.dir, "error", err,
 				"hint", "reads come from the bucket; it is tried again in a minute")
 		}
+		time.Sleep(min(time.Since(began), maxPause))
 	}
+}
+
+// writeThrough leaves no dirty pages. The kernel would write up to the whole cache at once, every half minute.
+func writeThrough(f *vfs.File, data []byte) error {
+	var offset int64
+	for piece := range slices.Chunk(data, pieceBytes) {
+		if _, err := f.WriteAt(piece, offset); err != nil {
+			return err
+		}
+		if err := f.WriteBack(offset, pieceBytes); err != nil {
+			return err
+		}
+		offset += pieceBytes
+	}
+	return nil
 }
 
 // store writes one chunk and evicts what has no room any more. The file has its name once it is
@@ -252,7 +272,7 @@ func (d *Disk) store(w write) error {
 		return err
 	}
 
-	_, err = f.WriteAt(w.data, 0)
+	err = writeThrough(f, w.data)
 	if closeErr := f.Close(); err == nil {
 		err = closeErr
 	}
