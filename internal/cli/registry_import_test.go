@@ -82,6 +82,7 @@ func TestRegistryImport(t *testing.T) {
 	to.refuses("not found", "schema get harmless")
 	to.says("7 versions imported", importing+" --context old")
 	to.says(":.old:theirs 1 6", "schema get :.old:theirs")
+	to.says("its id 6 has another text here", importing+" --exclude theirs --dry-run")
 	to.says("", "mode set --mode READONLY")
 	to.refuses("harmless: its mode here is READONLY", importing+" --exclude theirs")
 }
@@ -138,6 +139,7 @@ func TestRegistryImportQuirks(t *testing.T) {
 	importing += " --from-opt user=key"
 	to.refuses("unreadable: the source lists it, but does not return", importing)
 	importing += " --exclude ^unreadable$"
+	to.says("unreadable: its ids are unknown", importing+" --dry-run")
 
 	to.says("2 versions imported, 0 already here, 0 soft-deleted, 1 setting changed", importing)
 	to.says("0 versions imported, 2 already here, 0 soft-deleted, 0 settings changed", importing)
@@ -145,4 +147,38 @@ func TestRegistryImportQuirks(t *testing.T) {
 	to.says(fmt.Sprintf("%q", text), "schema get --id 100001 --format json")
 	to.says("a/b READWRITE", "mode get a/b")
 	to.create(100006, "new", "New", "int")
+}
+
+func TestRegistryImportReservesWhatItLeavesOut(t *testing.T) {
+	t.Parallel()
+	const clash = `syntax = "proto3"; enum A { UNKNOWN = 0; } enum B { UNKNOWN = 0; }`
+	responses := map[string]string{"/subjects": `["orders","refunds"]`,
+		"/subjects/orders/versions": `[1,2,3]`, "/subjects/refunds/versions": `[1]`}
+	add := func(subject string, version, id int, format, text string) {
+		responses[fmt.Sprintf("/subjects/%s/versions/%d", subject, version)] = fmt.Sprintf(
+			`{"subject":%q,"version":%d,"id":%d,"schemaType":%q,"schema":%q}`, subject, version, id, format, text)
+	}
+	add("orders", 1, 1, "PROTOBUF", clash)
+	add("orders", 2, 2, "PROTOBUF", `syntax = "proto3"; message M {}`)
+	add("orders", 3, 3, "XML", "<a/>")
+	add("refunds", 1, 4, "AVRO", `"int"`)
+	source := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if responses[r.URL.Path] == "" {
+			w.WriteHeader(http.StatusNotFound)
+		}
+		fmt.Fprint(w, responses[r.URL.Path])
+	}))
+	defer source.Close()
+
+	to, importing := startRegistryBroker(t), "import --from "+source.URL
+	to.refuses("conflict: orders: version 3", importing)
+	importing += " --skip-invalid"
+	to.says("warning: orders: version 1 is imported as text", importing+" --exclude ^refunds")
+	to.says(fmt.Sprintf("%q", clash), "schema get --id 1 --format json")
+	to.create(5, "users", "User", "int")
+	to.says("1 version imported, 2 already here", importing)
+
+	to.says("3 versions imported", importing+" --context old --reserve-ids 900")
+	to.create(901, ":.old:users", "User", "int")
+	to.create(6, "more", "More", "int")
 }

@@ -62,6 +62,9 @@ func (p *parser) get(ctx context.Context, key any, src schema.Source) (schema.Sc
 }
 
 func (p *parser) stored(ctx context.Context, state *catalog.State, sc *catalog.Schema) (schema.Schema, error) {
+	if sc.Opaque {
+		return nil, catalog.Errorf(catalog.InvalidSchema, "Schema %d was imported as text, and cannot be parsed", sc.ID)
+	}
 	if result, ok := p.cache.Get(sc); ok && result.err == nil {
 		return result.schema, nil
 	}

@@ -330,3 +330,53 @@ func TestImportedGUIDKeepsItsFormat(t *testing.T) {
 	r.Type = schema.JSON
 	f.fails(catalog.NotPermitted)(f.Register(ctx, root, "b", withID(r, 2, 1)))
 }
+
+func proto3(body string) catalog.Request {
+	return catalog.Request{Content: catalog.Content{Type: schema.Protobuf, Text: `syntax = "proto3"; ` + body}}
+}
+
+func TestProtobufIsFoundInAnyLayout(t *testing.T) {
+	t.Parallel()
+	const oneof, note = `oneof payment { string card = 1; string iban = 2; }`, `string note = 3;`
+	const tags, nested = `map<string, string> tags = 1;`, `message N {}`
+	const entry = `repeated TagsEntry tags = 1;
+		message TagsEntry { option map_entry = true; string key = 1; string value = 2; }`
+	order := func(body string) catalog.Request { return proto3("message Order {" + body + "}") }
+	for _, layouts := range [][2]string{{oneof + note, note + oneof}, {tags + nested, entry + nested}} {
+		f, ctx := start(t)
+		file, java := order(layouts[0]), order(layouts[1])
+		f.registers("a", file, 1, 1)
+		f.is(must(f.Lookup(ctx, root, "a", java, false)).ID, 1)
+		f.registers("a", java, 1, 1)
+		f.registers("b", java, 1, 1)
+
+		check(f.SetMode(ctx, root, "c", catalog.Import, false))
+		f.registers("c", withID(java, 7, 1), 7, 1)
+		f.is(must(f.Lookup(ctx, root, "c", file, false)).ID, 7)
+		f.registers("c", withID(file, 8, 2), 8, 2)
+		f.is(must(f.Lookup(ctx, root, "c", java, false)).ID, 7)
+	}
+
+	f, ctx := start(t)
+	f.registers("a", order(nested+tags), 1, 1)
+	f.fails(catalog.SchemaNotFound)(f.Lookup(ctx, root, "a", order(tags+nested), false)) // N has another index
+}
+
+func TestOpaqueSchema(t *testing.T) {
+	t.Parallel()
+	f, ctx := start(t)
+	r := proto3(`enum A { UNKNOWN = 0; } enum B { UNKNOWN = 0; }`)
+	check(f.SetMode(ctx, root, "a", catalog.Import, false))
+	f.fails(catalog.InvalidSchema)(f.Register(ctx, root, "a", withID(r, 7, 1)))
+	allowed := r
+	allowed.AllowOpaque = true
+	f.registers("a", withID(allowed, 7, 1), 7, 1)
+	f.fails(catalog.NotPermitted)(f.Register(ctx, root, "a", withID(proto3(`message M {}`), 7, 2)))
+	check(f.SetMode(ctx, root, "a", catalog.ReadWrite, false))
+
+	f.is(must(f.SchemaByID(ctx, root, 7, "")).Text, r.Text)
+	f.is(must(f.Lookup(ctx, root, "a", r, false)).ID, 7)
+	f.registers("a", r, 7, 1)
+	f.fails(catalog.InvalidSchema)(f.Register(ctx, root, "b", allowed))
+	f.fails(catalog.Incompatible)(f.Register(ctx, root, "a", proto3(`message M {}`)))
+}

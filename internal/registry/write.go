@@ -237,6 +237,16 @@ func (s *Service) DeleteMode(ctx context.Context, c Caller, scope string) (catal
 		})
 }
 
+// ReserveIDs reserves the ids up to id in the context of a scope, as catalog.ReserveIDs does.
+func (s *Service) ReserveIDs(ctx context.Context, c Caller, scope string, id int32) error {
+	_, err := writeSetting(ctx, s, &action{c, opImport, scope, fmt.Sprint("reserve ids up to ", id)},
+		func(state *catalog.State, scope string, _ catalog.NextID) (any, []catalog.Change, error) {
+			changes, err := catalog.ReserveIDs(state, catalog.ContextOf(scope), id)
+			return nil, changes, err
+		})
+	return err
+}
+
 // modeOperation lets whoever may begin an import end it.
 func modeOperation(c Caller) kmsg.ACLOperation {
 	if c.May(permission(opImport, "")) {

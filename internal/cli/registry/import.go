@@ -30,6 +30,7 @@ const importLong = `Copy another registry's schemas, with their ids, versions an
 
 It copies all contexts, soft-deleted versions, compatibility settings, and the modes of subjects. The source is only
 read. If anything conflicts, nothing is written. Run it again after an interruption, or to copy what is new.
+A schema that Varve cannot parse is copied as text. The ids of what is left out are not given to new schemas.
 
 The source never gets this cluster's login. --from-opt takes the user, pass, tls and oauth settings of -X.`
 
@@ -38,6 +39,7 @@ type importOptions struct {
 	context  string // empty: the default one
 	settings []string
 	exclude  *regexp.Regexp
+	plan     importer.Options
 	dryRun   bool
 	sure     output.Confirmation
 }
@@ -78,6 +80,10 @@ func importCommand() *cobra.Command {
 		}
 		return nil
 	})
+	flags.BoolVar(&o.plan.SkipInvalid, "skip-invalid", false,
+		"leave out the versions that are too large, of an unknown type, or lack a reference")
+	flags.Int32Var(&o.plan.ReserveIDs, "reserve-ids", 0,
+		"give new schemas ids above this `id`, if the source hides subjects or has deleted some permanently")
 	flags.BoolVar(&o.dryRun, "dry-run", false, "only show what would be copied, and the conflicts")
 	o.sure.AddFlag(cmd)
 	require(cmd, "from")
@@ -103,6 +109,9 @@ func (o *importOptions) openSource(ctx context.Context) (*client.Client, error) 
 }
 
 func (o *importOptions) run(ctx context.Context, r *run, _ []string) error {
+	if o.plan.ReserveIDs < 0 || o.plan.ReserveIDs > catalog.MaxReservedID {
+		return fmt.Errorf("--reserve-ids: take an id up to %d", catalog.MaxReservedID)
+	}
 	from, err := o.openSource(ctx)
 	if err != nil {
 		return err
@@ -124,13 +133,13 @@ func (o *importOptions) run(ctx context.Context, r *run, _ []string) error {
 	if err != nil {
 		return fmt.Errorf("reading this registry: %w", err)
 	}
-	plan := importer.NewPlan(source, target, r.progress("versions checked"))
+	plan := importer.NewPlan(source, target, o.plan, r.progress("versions checked"))
 
 	result := ImportResult{Summary: plan.Summary}
 	if n := len(plan.Conflicts); n > 0 {
 		return errors.Join(r.Print(r.cmd.OutOrStdout(), result, result.table()),
-			fmt.Errorf("%s, so nothing was changed: resolve them, --exclude subjects, or import into a --context",
-				textfmt.Count(n, "conflict")))
+			fmt.Errorf("%s, so nothing was changed: resolve them, --skip-invalid versions, --exclude subjects, or "+
+				"import into a --context", textfmt.Count(n, "conflict")))
 	}
 	if !o.dryRun && !plan.IsEmpty() {
 		if err := o.sure.AskAbout(r.cmd, r, result.table(), "Import? Ids cannot be taken back."); err != nil {
@@ -148,6 +157,9 @@ func (r ImportResult) table() *textfmt.Table {
 	t := &textfmt.Table{}
 	for _, s := range r.Settings {
 		t.Add(fmt.Sprintf("setting: %s: %s", cmp.Or(s.Subject, globalName), s.Text))
+	}
+	for _, w := range r.Warnings {
+		t.Add(fmt.Sprintf("warning: %s: %s", w.Subject, w.Text))
 	}
 	for _, c := range r.Conflicts {
 		t.Add(fmt.Sprintf("conflict: %s: %s", cmp.Or(c.Subject, globalName), c.Text))

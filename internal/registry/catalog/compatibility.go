@@ -66,6 +66,17 @@ func (d *draft) compare(old *Schema, number int32, level Level) ([]string, error
 		return []string{fmt.Sprintf("SCHEMA_TYPE_CHANGED at /: version %d is %s, and the new schema is %s (%s)",
 			number, old.Type, d.Type, d.config.Level)}, nil
 	}
+	if old.Opaque && old.Text == d.Text {
+		return nil, nil
+	}
+	if old.Opaque {
+		return []string{fmt.Sprintf("SCHEMA_NOT_PARSED at /: version %d was imported as text, and cannot be compared: "+
+			"soft-delete it, or lower the level (%s)", number, d.config.Level)}, nil
+	}
+	if d.Opaque {
+		return nil, d.strictErr
+	}
+
 	var messages []string
 	for _, direction := range []Level{Backward, Forward} {
 		if level != direction && level != Full {

@@ -38,10 +38,10 @@ type draft struct {
 	subject   string
 	config    Config
 	request   Request
-	previous  Content // of the latest live version
-	parsed    schema.Schema
-	reprinted string // the hash of parsed.Text()
-	strictErr error  // why it may only be looked up or imported
+	previous  Content       // of the latest live version
+	parsed    schema.Schema // nil if it is Opaque
+	reprinted string        // the hash of parsed.Text()
+	strictErr error         // why it may only be looked up or imported
 }
 
 func newDraft(s *State, env Env, subject string, r Request) (*draft, error) {
@@ -97,10 +97,10 @@ func (d *draft) parse() error {
 	strict.Lenient = d.request.ID > 0
 	if d.parsed, err = d.env.Parse(strict); err != nil {
 		if d.strictErr = parseError(err); strict.Lenient || CodeOf(d.strictErr) != InvalidSchema {
-			return d.strictErr
+			return d.keepOpaque(d.strictErr)
 		}
 		if d.parsed, err = d.env.Parse(src); err != nil {
-			return parseError(err)
+			return d.keepOpaque(parseError(err))
 		}
 	}
 	d.Text = d.parsed.Text()

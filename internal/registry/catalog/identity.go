@@ -106,13 +106,18 @@ func (d *draft) similar() []*Schema {
 	return slices.DeleteFunc(found, func(sc *Schema) bool { return sc.Context != d.Context })
 }
 
-// sameDefinition compares text and references with those of a stored schema.
-func (d *draft) sameDefinition(sc *Schema) (bool, error) {
+// sameDefinition compares text and references with those of a stored schema. anyLayout also accepts a Protobuf schema
+// with its declarations in another order, as clients print them differently. Normalizing keeps message indexes.
+func (d *draft) sameDefinition(sc *Schema, anyLayout bool) (bool, error) {
 	switch {
 	case !sameReferences(&d.Schema, sc):
 		return false, nil
 	case sc.Text == d.Text:
 		return true, nil
+	case sc.Opaque || d.Opaque:
+		return sc.Text == d.request.Text, nil
+	case anyLayout:
+		return sc.Normalized == d.Normalized, nil
 	case !sc.Imported:
 		return !d.request.Normalize && (sc.Text == d.request.Text || sc.Text == d.parsed.Text()), nil
 	case d.request.Normalize:
@@ -122,15 +127,28 @@ func (d *draft) sameDefinition(sc *Schema) (bool, error) {
 	return err == nil && parsed.Text() == d.parsed.Text(), err
 }
 
-func (d *draft) equals(sc *Schema) (bool, error) {
+// preferSameLayout returns what find finds. Earlier releases gave each layout its own id, which it has to keep.
+func preferSameLayout[T comparable](d *draft, find func(anyLayout bool) (T, error)) (T, error) {
+	var none T
+	if found, err := find(false); err != nil || found != none || d.Type != schema.Protobuf || d.request.ID > 0 {
+		return found, err
+	}
+	return find(true)
+}
+
+func (d *draft) equals(sc *Schema, anyLayout bool) (bool, error) {
 	if !sameAnnotations(d.Content, sc.Content) {
 		return false, nil
 	}
-	return d.sameDefinition(sc)
+	return d.sameDefinition(sc, anyLayout)
 }
 
 // findVersion returns the highest version of the subject that the draft stands for, or the zero Version.
 func (d *draft) findVersion(deleted bool) (Version, error) {
+	return preferSameLayout(d, func(anyLayout bool) (Version, error) { return d.highestVersion(deleted, anyLayout) })
+}
+
+func (d *draft) highestVersion(deleted, anyLayout bool) (Version, error) {
 	var best Version
 	for _, sc := range d.similar() {
 		versions, _ := d.state.Uses(d.subject, sc.ID)
@@ -148,7 +166,7 @@ func (d *draft) findVersion(deleted bool) (Version, error) {
 		if !sameAnnotations(sent, stored) {
 			continue
 		}
-		same, err := d.sameDefinition(sc)
+		same, err := d.sameDefinition(sc, anyLayout)
 		if err != nil {
 			return Version{}, err
 		}
@@ -161,13 +179,15 @@ func (d *draft) findVersion(deleted bool) (Version, error) {
 }
 
 // findSchema returns the equal schema with the lowest id that is not permanently deleted, or nil.
-func (d *draft) findSchema() (*Schema, error) {
+func (d *draft) findSchema() (*Schema, error) { return preferSameLayout(d, d.lowestSchema) }
+
+func (d *draft) lowestSchema(anyLayout bool) (*Schema, error) {
 	var best *Schema
 	for _, sc := range d.similar() {
 		if best != nil && best.ID <= sc.ID {
 			continue
 		}
-		same, err := d.equals(sc)
+		same, err := d.equals(sc, anyLayout)
 		if err != nil {
 			return nil, err
 		}

@@ -11,6 +11,9 @@ import (
 	"varve/internal/registry/schema"
 )
 
+// MaxReservedID leaves a context enough ids, since a reservation cannot be taken back.
+const MaxReservedID = 2_000_000_000
+
 // NextID returns an id that a context has never had.
 type NextID = func(context string) (int32, error)
 
@@ -71,6 +74,17 @@ func Register(s *State, env Env, nextID NextID, subject string, r Request) (Entr
 		}
 	}
 	return entry, changes, nil
+}
+
+// ReserveIDs keeps a context from giving new schemas the ids up to id. They can still be imported.
+func ReserveIDs(s *State, context string, id int32) ([]Change, error) {
+	switch {
+	case id < 1 || id > MaxReservedID:
+		return nil, Errorf(NotPermitted, "Invalid id %d: reserve from 1 to %d", id, MaxReservedID)
+	case id <= s.MaxID(context):
+		return nil, nil
+	}
+	return []Change{{Floor: &SchemaKey{context, id}}}, nil
 }
 
 // admit checks that the draft may become the next version, and returns its number.
@@ -142,7 +156,7 @@ func (d *draft) importVersion() (Entry, []Change, error) {
 	}
 	sc := s.Schema(d.Key())
 	if sc != nil {
-		if same, err := d.equals(sc); !same {
+		if same, err := d.equals(sc, false); !same {
 			return Entry{}, nil, cmp.Or(err, Errorf(NotPermitted,
 				"The id %d belongs to another schema, even if that is deleted: import into another context", r.ID))
 		}

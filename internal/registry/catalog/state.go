@@ -86,6 +86,8 @@ func (s *State) Apply(changes ...Change) {
 			scope := c.Mode.Scope
 			s.stats.Bytes += c.Bytes() - Change{Mode: &ModeChange{scope, s.modes[scope]}}.Bytes()
 			putOrDelete(s.modes, scope, c.Mode.Mode)
+		case c.Floor != nil:
+			s.maxIDs[c.Floor.Context] = max(s.maxIDs[c.Floor.Context], c.Floor.ID)
 		}
 	}
 }
@@ -219,7 +221,7 @@ func (s *State) Stats() Stats {
 // Schema returns a schema, also after its permanent deletion, or nil.
 func (s *State) Schema(key SchemaKey) *Schema { return get(s, s.schemas, key) }
 
-// MaxID returns the highest id of a context, or 0.
+// MaxID returns the highest id that a context has used or reserved, or 0.
 func (s *State) MaxID(context string) int32 { return get(s, s.maxIDs, context) }
 
 // Uses returns the versions of a subject that have an id, ascending and with the soft-deleted. ever is also true if

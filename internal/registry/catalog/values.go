@@ -36,6 +36,8 @@ type Schema struct {
 	Inlined string `json:"inlined,omitempty"`
 	// Imported means that another registry has printed the text.
 	Imported bool `json:"imported,omitempty"`
+	// Opaque means that the text could not be parsed when it was imported. It is served, and found by its exact text.
+	Opaque bool `json:"opaque,omitempty"`
 }
 
 // A SchemaKey names a Schema.
@@ -85,6 +87,8 @@ type Request struct {
 	Version   int32  `json:"version,omitempty"` // if positive, must be the next one, except in the mode IMPORT
 	GUID      string `json:"guid,omitempty"`    // counts only in the mode IMPORT
 	Normalize bool   `json:"-"`
+	// AllowOpaque imports a text even if it cannot be parsed.
+	AllowOpaque bool `json:"allowOpaque,omitempty"`
 }
 
 // A Filter selects subjects or versions.
@@ -103,6 +107,7 @@ type Change struct {
 	Version *Version      `json:"version,omitempty"` // new or deleted
 	Config  *ConfigChange `json:"config,omitempty"`
 	Mode    *ModeChange   `json:"mode,omitempty"`
+	Floor   *SchemaKey    `json:"floor,omitempty"` // new ids of its context are higher
 }
 
 // A ConfigChange replaces the config of a scope.
@@ -128,6 +133,8 @@ func (c Change) Key() string {
 		return "config/" + c.Config.Scope
 	case c.Mode != nil:
 		return "mode/" + c.Mode.Scope
+	case c.Floor != nil:
+		return "floor/" + c.Floor.Context
 	}
 	return ""
 }

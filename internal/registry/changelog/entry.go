@@ -22,7 +22,7 @@ type position = logstore.Position
 type entry struct {
 	position
 	base    position         // the entry before the first one of this epoch
-	floors  map[string]int32 // by context or anyContext: new ids are higher. Only at the start of an epoch
+	floors  map[string]int32 // by context or anyContext: new ids are higher. Only a replay reads them
 	changes []catalog.Change
 }
 

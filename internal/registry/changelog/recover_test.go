@@ -280,3 +280,12 @@ func TestVerifyRepairs(t *testing.T) {
 	}
 	r.restore().lists("abcbd")
 }
+
+func TestReservedIDsOutlastARestore(t *testing.T) {
+	r := newRig(t)
+	r.save()
+	must(t, r.start().change(catalog.Change{Floor: &catalog.SchemaKey{Context: catalog.DefaultContext, ID: 500_000}}))
+	if id := r.restore().register("a"); id <= 500_000 {
+		t.Errorf("the reserved id %d is given out", id)
+	}
+}

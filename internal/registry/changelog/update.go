@@ -49,6 +49,9 @@ func (l *Log) Update(ctx context.Context, decide Decide) error {
 		}
 
 		e := entry{position: position{Epoch: v.Epoch, Seq: v.Seq + 1}, base: v.base, changes: changes}
+		if f := changes[0].Floor; f != nil { // in this form it outlasts a superseded entry, and a downgrade
+			e.floors = map[string]int32{f.Context: f.ID}
+		}
 		if e.Epoch == 0 { // the first entry; that of an earlier history may still be on its way to the bucket
 			e.Epoch = max(head.SettledAt.UnixMilli(), 1)
 		}

@@ -81,6 +81,8 @@ func startEpoch(entries []entry, epoch int64, minID int32) entry {
 		for _, c := range e.changes {
 			if c.Schema != nil {
 				start.floors[c.Schema.Context] = skipIDs(v.lastID(c.Schema.Context))
+			} else if c.Floor != nil {
+				start.floors[c.Floor.Context] = skipIDs(v.lastID(c.Floor.Context))
 			}
 		}
 	}

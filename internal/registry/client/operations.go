@@ -194,3 +194,27 @@ func (c *Client) SetMode(ctx context.Context, scope string, mode catalog.Mode, f
 	}
 	return c.send(ctx, http.MethodPut, "/mode"+segment(scope), modeBody{mode}, "force", force)
 }
+
+type maxIDBody struct {
+	MaxID int32 `json:"maxId"`
+}
+
+// MaxID returns the highest id in the context of an existing schema, or 0 if the registry does not tell.
+func (c *Client) MaxID(ctx context.Context, key catalog.SchemaKey) (int32, error) {
+	body, err := get[maxIDBody](ctx, c, fmt.Sprintf("/schemas/ids/%d", key.ID),
+		"subject", catalog.Qualify(key.Context, ""), "fetchMaxId", true)
+	return body.MaxID, err
+}
+
+// ReserveIDs keeps a context from giving new schemas the ids up to that of last. Only Varve has this operation.
+func (c *Client) ReserveIDs(ctx context.Context, last catalog.SchemaKey) error {
+	path := "/varve/reserved-ids"
+	if last.Context != catalog.DefaultContext {
+		path = "/contexts" + segment(last.Context) + path
+	}
+	err := c.send(ctx, http.MethodPut, path, maxIDBody{last.ID})
+	if IsAbsent(err) {
+		return fmt.Errorf("this registry cannot reserve the ids that are not imported: upgrade its brokers (%w)", err)
+	}
+	return err
+}

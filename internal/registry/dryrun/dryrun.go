@@ -32,7 +32,8 @@ func (r *Registry) Import(e catalog.Entry) error {
 	defer r.SetMode(e.Subject, mode)
 	r.SetMode(e.Subject, catalog.Import)
 
-	_, _, err := r.Register(e.Subject, catalog.Request{Content: e.Content, ID: e.ID, Version: e.Version, GUID: e.GUID})
+	_, _, err := r.Register(e.Subject, catalog.Request{Content: e.Content, ID: e.ID, Version: e.Version, GUID: e.GUID,
+		AllowOpaque: true})
 	if err == nil && e.Deleted {
 		r.Apply(catalog.Change{
 			Version: &catalog.Version{Subject: e.Subject, Version: e.Version, ID: e.ID, Deleted: catalog.Soft}})

@@ -3,6 +3,7 @@ package importer
 import (
 	"cmp"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -10,6 +11,7 @@ import (
 
 	"varve/internal/registry/catalog"
 	"varve/internal/registry/dryrun"
+	"varve/internal/registry/formats"
 )
 
 // A Note says something about a subject, a context, or with an empty Subject the whole registry.
@@ -26,7 +28,17 @@ type Summary struct {
 	Deletions        int    `json:"deletions"` // soft
 	Settings         []Note `json:"settings"`
 	Conflicts        []Note `json:"conflicts"`
+	Warnings         []Note `json:"warnings"`
 }
+
+// Options of a plan.
+type Options struct {
+	SkipInvalid bool  // versions that cannot even be stored as text are left out, and are no conflicts
+	ReserveIDs  int32 // in each context of the source, if its highest id is lower
+}
+
+// An invalidError says that a version is at fault, rather than what the target holds.
+type invalidError struct{ error }
 
 // A Plan has the steps of an import. It must not run if it has conflicts.
 type Plan struct {
@@ -41,12 +53,15 @@ type planner struct {
 	Plan
 	source, target Snapshot
 	copy           *dryrun.Registry // the target's versions after the steps so far
+	options        Options
+	skipped        map[versionKey]bool
 }
 
 // NewPlan returns what makes target hold all that source holds. It parses every schema.
-func NewPlan(source, target Snapshot, progress Progress) *Plan {
-	p := &planner{source: source.withoutInherited(), target: target, copy: dryrun.New()}
-	p.Settings, p.Conflicts = []Note{}, []Note{}
+func NewPlan(source, target Snapshot, o Options, progress Progress) *Plan {
+	p := &planner{source: source.withoutInherited(), target: target, copy: dryrun.New(), options: o,
+		skipped: map[versionKey]bool{}}
+	p.Settings, p.Conflicts, p.Warnings = []Note{}, []Note{}, []Note{}
 
 	present, versions := target.ordered(), source.ordered()
 	for i, e := range present {
@@ -56,7 +71,12 @@ func NewPlan(source, target Snapshot, progress Progress) *Plan {
 		progress(i+1, len(present)+len(versions))
 	}
 	for i, e := range versions {
-		if err := p.addVersion(e); err != nil {
+		err := p.addVersion(e)
+		if _, invalid := errors.AsType[invalidError](err); invalid && o.SkipInvalid {
+			p.skipped[versionKey{e.Subject, e.Version}] = true
+			p.warn(e.Subject, "version %d is left out: %v", e.Version, err)
+			p.checkLeftOut(e)
+		} else if err != nil {
 			p.conflict(e.Subject, "version %d: %v", e.Version, err)
 		}
 		progress(len(present)+i+1, len(present)+len(versions))
@@ -64,6 +84,7 @@ func NewPlan(source, target Snapshot, progress Progress) *Plan {
 	for _, e := range slices.Backward(versions) { // a version cannot be deleted before those that refer to it
 		p.addDeletion(e)
 	}
+
 	for _, name := range source.Scopes() {
 		if versions := source.scopes[name].versions; len(versions) > 0 {
 			p.Subjects++
@@ -76,11 +97,17 @@ func NewPlan(source, target Snapshot, progress Progress) *Plan {
 		p.addConfig(name)
 	}
 	p.addModes()
+	p.addReservations()
+	p.checkExcluded()
 	return &p.Plan
 }
 
 func (p *planner) conflict(scope, format string, args ...any) {
 	p.Conflicts = append(p.Conflicts, Note{scope, fmt.Sprintf(format, args...)})
+}
+
+func (p *planner) warn(scope, format string, args ...any) {
+	p.Warnings = append(p.Warnings, Note{scope, fmt.Sprintf(format, args...)})
 }
 
 // addVersion plans a version unless the target has it, or returns its conflict.
@@ -90,8 +117,9 @@ func (p *planner) addVersion(e catalog.Entry) error {
 		return fmt.Errorf("it has the id %d in the source, and %d here", e.ID, here.ID)
 	}
 	for _, r := range referencesOf(e) { // the target's version of that name may be another schema
-		if _, found := p.source.version(r.subject, r.number); !found {
-			return fmt.Errorf("it refers to version %d of %s, which is missing or excluded", r.number, r.subject)
+		if _, found := p.source.version(r.subject, r.number); !found || p.skipped[r] {
+			return invalidError{fmt.Errorf("it refers to version %d of %s, which is missing or excluded",
+				r.number, r.subject)}
 		}
 	}
 	if old, found := p.target.retired[e.Key()]; found && (old.Text != e.Text || old.Type != e.Type) {
@@ -106,7 +134,7 @@ func (p *planner) addVersion(e catalog.Entry) error {
 		}
 	}
 	if err != nil {
-		return err
+		return invalidError{err}
 	}
 	if guid := p.copy.Schema(e.Key()).GUID; e.GUID != "" && !strings.EqualFold(e.GUID, guid) {
 		return fmt.Errorf("its id %d has the guid %s in the source, and %s here", e.ID, e.GUID, guid)
@@ -114,6 +142,13 @@ func (p *planner) addVersion(e catalog.Entry) error {
 	if exists {
 		p.ExistingVersions++
 		return nil
+	}
+
+	if sc := p.copy.Schema(e.Key()); sc.Opaque {
+		source, _ := p.copy.Source(sc) // Import has resolved it
+		_, cause := formats.Parse(source)
+		p.warn(e.Subject, "version %d is imported as text, which Varve serves but cannot decode or compare: %.500v",
+			e.Version, cause)
 	}
 	p.steps = append(p.steps, step{scope: e.Subject, register: &e})
 	p.NewVersions++

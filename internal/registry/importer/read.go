@@ -22,17 +22,33 @@ const parallelReads = 8
 // Progress is called after each unit of work, by one goroutine at a time.
 type Progress func(done, total int)
 
-// Read reads a registry, except for the subjects that exclude matches; it may be nil. The API does not list scopes
-// that have only settings: more names those to ask for.
-func Read(ctx context.Context, c *client.Client, exclude *regexp.Regexp, progress Progress,
-	more ...string) (Snapshot, error) {
+// Read reads the source of an import. Of the subjects that exclude matches it keeps only the ids; exclude may be nil.
+func Read(ctx context.Context, c *client.Client, exclude *regexp.Regexp, progress Progress) (Snapshot, error) {
 	names, err := listScopes(ctx, c)
 	if err != nil {
 		return Snapshot{}, err
 	}
-	names = slices.DeleteFunc(append(names, more...), func(name string) bool {
-		return exclude != nil && name != "" && exclude.MatchString(name)
-	})
+	var copied, others []string
+	for _, name := range names {
+		if exclude == nil || name == "" || !exclude.MatchString(name) {
+			copied = append(copied, name)
+		} else if catalog.IsSubject(name) {
+			others = append(others, name)
+		}
+	}
+
+	s, err := readScopes(ctx, c, copied, progress)
+	if err != nil {
+		return s, err
+	}
+	slices.Sort(others)
+	s.excluded, err = readEach(ctx, slices.Compact(others), progress,
+		func(ctx context.Context, name string) (excluded, error) { return readExcluded(ctx, c, name), ctx.Err() })
+	s.maxIDs = s.readMaxIDs(ctx, c)
+	return s, err
+}
+
+func readScopes(ctx context.Context, c *client.Client, names []string, progress Progress) (Snapshot, error) {
 	slices.Sort(names)
 	names = slices.Compact(names)
 
@@ -98,16 +114,18 @@ func readScope(ctx context.Context, c *client.Client, name string) (s scope, err
 
 // ReadTarget is Read for the registry that source is to be copied into.
 func ReadTarget(ctx context.Context, c *client.Client, source Snapshot, subjects, ids Progress) (Snapshot, error) {
-	s, err := Read(ctx, c, nil, subjects, source.Scopes()...)
+	names, err := listScopes(ctx, c)
+	if err != nil {
+		return Snapshot{}, err
+	}
+	// The API does not list scopes that have only settings.
+	s, err := readScopes(ctx, c, append(names, source.Scopes()...), subjects)
 	if err != nil {
 		return s, err
 	}
 
 	// No list has permanently deleted schemas, but they keep their ids.
-	unlisted := map[catalog.SchemaKey]bool{}
-	for _, e := range source.ordered() {
-		unlisted[e.Key()] = true
-	}
+	unlisted := source.ids()
 	for _, e := range s.ordered() {
 		delete(unlisted, e.Key())
 	}

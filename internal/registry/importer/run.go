@@ -13,6 +13,7 @@ type step struct {
 	scope      string
 	register   *catalog.Entry
 	softDelete int32 // a version
+	reserve    int32 // the ids up to this one
 	config     *catalog.Config
 	mode       catalog.Mode
 }
@@ -31,12 +32,14 @@ func (p *Plan) Run(ctx context.Context, target *client.Client, progress Progress
 func (s step) run(ctx context.Context, target *client.Client) error {
 	switch e := s.register; {
 	case e != nil:
-		request := catalog.Request{Content: e.Content, ID: e.ID, Version: e.Version, GUID: e.GUID}
+		request := catalog.Request{Content: e.Content, ID: e.ID, Version: e.Version, GUID: e.GUID, AllowOpaque: true}
 		got, err := target.Register(ctx, s.scope, request)
 		if err == nil && got.ID != e.ID {
 			return fmt.Errorf("version %d got the id %d instead of %d", e.Version, got.ID, e.ID)
 		}
 		return err
+	case s.reserve != 0:
+		return target.ReserveIDs(ctx, catalog.SchemaKey{Context: catalog.ContextOf(s.scope), ID: s.reserve})
 	case s.softDelete != 0:
 		return target.Delete(ctx, s.scope, s.softDelete, false)
 	case s.config != nil:

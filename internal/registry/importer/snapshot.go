@@ -21,6 +21,10 @@ type scope struct {
 type Snapshot struct {
 	scopes  map[string]scope
 	retired map[catalog.SchemaKey]catalog.Entry // permanently deleted; only from ReadTarget
+
+	// Only from Read.
+	excluded map[string]excluded // by subject
+	maxIDs   map[string]int32    // by context
 }
 
 // Scopes returns the names of the subjects and contexts, sorted.
@@ -50,7 +54,8 @@ func (s Snapshot) withoutInherited() Snapshot {
 			allModes = allModes && own.mode != ""
 		}
 	}
-	result := Snapshot{scopes: map[string]scope{}}
+	result := s
+	result.scopes = map[string]scope{}
 	for name, own := range s.scopes {
 		parent, isGlobal := s.scopes[contextScope(name)], name == catalog.GlobalScope
 		if isGlobal {
@@ -72,7 +77,13 @@ func (s Snapshot) withoutInherited() Snapshot {
 
 // Into returns s with its default context renamed, and without the settings that all contexts share.
 func (s Snapshot) Into(context string) (Snapshot, error) {
-	result := Snapshot{scopes: map[string]scope{}}
+	result := Snapshot{scopes: map[string]scope{}, excluded: map[string]excluded{}, maxIDs: maps.Clone(s.maxIDs)}
+	delete(result.maxIDs, catalog.DefaultContext)
+	result.maxIDs[context] = s.maxIDs[catalog.DefaultContext]
+	for name, x := range s.excluded {
+		result.excluded[catalog.Qualify(context, name)] = x
+	}
+
 	for name, own := range s.scopes {
 		if catalog.ContextOf(name) == context {
 			return result, fmt.Errorf("the source has the context %s itself: choose another", context)

@@ -18,7 +18,8 @@ const recursiveAnchor = "#"
 // A builder turns the library's subschemas into nodes.
 type builder map[*lib.Schema]*node
 
-func build(root *lib.Schema, all []*lib.Schema) *node {
+// build also returns the steps of one pass over all nodes.
+func build(root *lib.Schema, all []*lib.Schema) (_ *node, steps int) {
 	b := builder{}
 	n := b.node(root)
 	if slices.ContainsFunc(all, func(s *lib.Schema) bool { return s.DynamicRef != nil || s.RecursiveRef != nil }) {
@@ -26,8 +27,10 @@ func build(root *lib.Schema, all []*lib.Schema) *node {
 	}
 	for _, n := range b {
 		n.summarize()
+		n.anyOfSelector, n.oneOfSelector = newSelector(n.anyOf), newSelector(n.oneOf)
+		steps += 1 + n.steps
 	}
-	return n
+	return n, steps
 }
 
 // node takes a subschema in any of the library's forms.

@@ -8,8 +8,8 @@ import (
 )
 
 var (
-	anything  = build(&lib.Schema{}, nil)
-	anyString = &node{types: stringType, length: anything.length}
+	anything, _ = build(&lib.Schema{}, nil)
+	anyString   = &node{types: stringType, length: anything.length}
 )
 
 func (c *comparison) objects(r *node, w writer) findings {

@@ -44,7 +44,7 @@ type compiler struct {
 	subschemas, pathBytes, longestID, patternWeight int
 }
 
-// compile sets root and patternWeight. It changes document.
+// compile sets root, steps and patternWeight. It changes document.
 func (s *Schema) compile(document any, src schema.Source) error {
 	c := &compiler{library: lib.NewCompiler(), lenient: src.Lenient, urls: map[string]string{},
 		patterns: map[string]*pattern{}, unindexed: map[string]bool{}}
@@ -94,7 +94,8 @@ func (s *Schema) compile(document any, src schema.Source) error {
 	if err != nil {
 		return explain(err)
 	}
-	s.root, s.patternWeight = build(root, all), c.patternWeight
+	s.root, s.steps = build(root, all)
+	s.patternWeight = c.patternWeight
 	return nil
 }
 

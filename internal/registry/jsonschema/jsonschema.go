@@ -18,7 +18,7 @@ import (
 type Schema struct {
 	text, normalized, title string
 	root                    *node
-	patternWeight           int
+	steps, patternWeight    int
 }
 
 var _ schema.Schema = (*Schema)(nil)
@@ -65,14 +65,22 @@ func (s *Schema) Validate(payload []byte, _ []int) error {
 	if countProperties(value) != countColons(payload) { // only the last value would be checked
 		return errors.New("an object has a duplicate property name")
 	}
-	v := validator{budget: &budget{steps: baseValidationSteps + validationStepsPerByte*len(payload)}}
+
+	// Each byte may meet each subschema, so only exponential work runs out before maxProductSteps.
+	steps := baseValidationSteps + validationStepsPerByte*len(payload) +
+		min((s.steps+s.patternWeight/bytesPerStep)*len(payload), maxProductSteps)
+	v := validator{budget: &budget{steps: steps, backtracks: true}}
 	failure := v.validate(s.root, value, nil)
 	if v.exhausted() {
-		return fmt.Errorf("%w: validation takes too many steps; simplify the schema's combinators and references",
+		return fmt.Errorf("%w: validation takes too many steps; simplify the schema's combinators and patterns",
 			schema.ErrTooLarge)
 	}
 	if failure != nil {
 		return failure
+	}
+	if v.guesses > 0 {
+		return fmt.Errorf("the pattern %.200q cannot be checked: use ECMAScript's syntax, and at most %d bytes",
+			v.unsupported, maxBacktrackingBytes)
 	}
 	return nil
 }

@@ -149,6 +149,13 @@ func TestValidate(t *testing.T) {
 		{`{type:string,not:{pattern:"(?=x)"}}`, `a`, `1`, "got integer"},
 		{`{type:string,oneOf:[{pattern:"^(?=x)"},{pattern:"^(?!x)"}]}`, `a`, `1`, "got integer"},
 		{`{patternProperties:{"^(?!x)":I},CLOSED,maxProperties:1}`, `{a:1}`, `{a:1,b:1}`, "maxProperties"},
+		{`{pattern:"^(?!x)(.)\\1"}`, `aa`, `xx`, "does not match"},
+		{`{pattern:"^(?=.*\\d)[\\w\\_]{1,2048}$"}`, `a1`, `ab`, "does not match"},
+		{`{patternProperties:{"^(?!x)":I}}`, `{x:a}`, `{a:a}`, "got string"},
+		{`{pattern:"\\p{NoSuchClass}"}`, `1`, `a`, "cannot be checked"},
+		{`{pattern:"^(?=(a|a?a)+$)"}`, `a`, strings.Repeat("a", 99) + "b", "too many steps"},
+		{`{oneOf:[{const:1},{const:2},{enum:[2.0,3]},S]}`, `a`, `2`, "matches 2 alternatives"},
+		{`{oneOf:[` + repeat(3, `{properties:{t:{const:THIS}}}`) + `]}`, `{t:1e0}`, `{}`, "matches 3 alternatives"},
 		{`true`, `1`, `1 2`, "invalid JSON"}, {`true`, `1`, "\"\xff\"", "UTF-8"},
 		{`{minimum:0}`, `1e308`, `1e99999999999999999999`, "too large"},
 	} {
@@ -194,6 +201,34 @@ func TestLimits(t *testing.T) {
 	for _, text := range []string{doubling(`{allOf:[R,R]}`, "I"), doubling(`{anyOf:[R,R]}`, "S"), `{not:{$ref:#}}`} {
 		if err := mustParse(t, text).Validate([]byte("1"), nil); !errors.Is(err, schema.ErrTooLarge) {
 			t.Errorf("%.50s: %v", text, err)
+		}
+	}
+}
+
+func TestLongListsOfAlternatives(t *testing.T) {
+	t.Parallel()
+	const event = `{type:object,properties:{kind:{const:eTHIS},a:{minimum:0},b:{minimum:0}},required:[kind]}`
+	for _, c := range []struct {
+		alternatives, item string
+		items              int
+	}{
+		{repeat(250, `{const:cTHIS,title:cTHIS}`), `c249`, 60_000},
+		{repeat(200, `{allOf:[`+event+`]}`), `{kind:e49,a:1,b:2}`, 5000},
+		{repeat(250, `{required:[pTHIS]}`), `{p249:1}`, 1000}, // nothing selects these
+	} {
+		s, item := mustParse(t, `{items:{oneOf:[`+c.alternatives+`]}}`), expand(c.item)
+		if err := s.Validate([]byte("["+strings.Repeat(item+",", c.items)+item+"]"), nil); err != nil {
+			t.Errorf("%s: %v", item, err)
+		}
+	}
+}
+
+func TestChangesWithoutEffectAreCompatible(t *testing.T) {
+	t.Parallel()
+	for writer, reader := range map[string]string{`{items:I}`: `{items:I,additionalItems:false}`,
+		`{dependencies:{card:{type:boolean}}}`: `{dependencies:{card:{type:array}}}`} {
+		if found := mustParse(t, reader).CanRead(mustParse(t, writer), ""); len(found) > 0 {
+			t.Errorf("%s: %v", reader, found)
 		}
 	}
 }

@@ -1,6 +1,10 @@
 package jsonschema
 
-import "varve/internal/registry/schema"
+import (
+	"time"
+
+	"varve/internal/registry/schema"
+)
 
 // The limits of a schema with its dependencies.
 const (
@@ -23,13 +27,27 @@ const (
 const (
 	baseValidationSteps    = 100_000
 	validationStepsPerByte = 25
+	maxProductSteps        = 20_000_000 // of those that the schema's size adds for each byte
 	comparisonSteps        = 20_000_000
 	bytesPerStep           = 32
 	maxRecursion           = 10 * schema.MaxDepth
 )
 
+// The limits of patterns that need backtracking, whose steps the library does not count.
+const (
+	maxBacktrackingBytes = 4096        // of one pattern
+	maxBacktrackingStack = 1 << 20     // ints
+	maxBacktrackingTime  = time.Second // of one validation
+)
+
 // A budget bounds time and stack. Once it is exhausted it stays so, and all results are void.
-type budget struct{ steps, depth int }
+type budget struct {
+	steps, depth int
+
+	backtracks  bool // false in comparisons, whose results must not depend on time
+	backtracked time.Duration
+	unsupported *pattern // the last one that could not be run
+}
 
 func (b *budget) exhausted() bool { return b.steps < 0 }
 

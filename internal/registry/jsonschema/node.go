@@ -39,6 +39,8 @@ type node struct {
 	ref, not, condition, then, otherwise    *node
 	unevaluatedProperties, unevaluatedItems *node
 
+	anyOfSelector, oneOfSelector *selector
+
 	dynamicRef    *node            // the target, unless an outer resource has dynamicAnchor
 	dynamicAnchor string           // empty: the target is fixed
 	anchors       map[string]*node // the dynamic anchors of the node's resource
@@ -178,7 +180,7 @@ func (b *budget) propertySchemas(to []*node, n *node, name string) (schemas []*n
 		schemas = append(schemas, declared)
 	}
 	for _, p := range n.patterns {
-		certain = certain && p.compiled != nil
+		certain = certain && b.canRun(p.pattern)
 		if b.match(p.pattern, name) {
 			schemas = append(schemas, p.schema)
 		}

@@ -4,6 +4,10 @@ import (
 	"errors"
 	"regexp"
 	"regexp/syntax"
+	"sync"
+	"time"
+
+	"github.com/dlclark/regexp2/v2"
 
 	"varve/internal/base/regex"
 )
@@ -14,6 +18,8 @@ type pattern struct {
 	compiled *regexp.Regexp // nil: Go cannot run it, as with lookahead
 	weight   int
 	prefix   string // that all matching texts begin with
+	// backtracking returns what stands in for a nil compiled, or nil.
+	backtracking func() *regexp2.Regexp
 }
 
 // escapeSequence matches all escapes, so that the u of \\u0041 begins none.
@@ -21,7 +27,8 @@ var escapeSequence = regexp.MustCompile(`\\(u[0-9a-fA-F]{4}|.)`)
 
 // newPattern fails only for what is malformed in every dialect, and returns a usable pattern even then.
 func newPattern(text string) (*pattern, error) {
-	p := &pattern{text: text}
+	p := &pattern{text: text,
+		backtracking: sync.OnceValue(func() *regexp2.Regexp { return compileBacktracking(text) })}
 	hasSurrogate := false
 	translated := escapeSequence.ReplaceAllStringFunc(text, func(escape string) string {
 		if len(escape) != len(`\u0000`) {
@@ -47,6 +54,21 @@ func newPattern(text string) (*pattern, error) {
 	return p, nil
 }
 
+// compileBacktracking tries the dialect of the specification, and then one that allows needless escapes.
+func compileBacktracking(text string) *regexp2.Regexp {
+	if len(text) > maxBacktrackingBytes {
+		return nil
+	}
+	for _, dialect := range []regexp2.RegexOptions{regexp2.ECMAScript | regexp2.Unicode, regexp2.RE2} {
+		re, err := regexp2.Compile(text, dialect, regexp2.OptionMaxBacktrackingStackSize(maxBacktrackingStack))
+		if err == nil {
+			re.MatchTimeout = maxBacktrackingTime
+			return re
+		}
+	}
+	return nil
+}
+
 func anchoredPrefix(text string) string {
 	tree, err := syntax.Parse(text, syntax.Perl)
 	if err != nil || tree.Op != syntax.OpConcat || len(tree.Sub) < 2 || tree.Sub[0].Op != syntax.OpBeginText ||
@@ -64,7 +86,28 @@ func (p *pattern) MatchString(text string) bool {
 	return p.compiled != nil && p.compiled.MatchString(text)
 }
 
-// match is MatchString at the cost of its worst case.
+// canRun reports whether the results of match are certain.
+func (b *budget) canRun(p *pattern) bool {
+	if p.compiled != nil || b.backtracks && p.backtracking() != nil {
+		return true
+	}
+	b.unsupported = p
+	return false
+}
+
+// match reports whether text is known to match, and pays for that.
 func (b *budget) match(p *pattern, text string) bool {
-	return b.spend(1+len(text)*p.weight/(2*bytesPerStep)) && p.MatchString(text)
+	if p.compiled != nil {
+		return b.spend(1+len(text)*p.weight/(2*bytesPerStep)) && p.MatchString(text)
+	}
+	if !b.spend(1) || !b.canRun(p) {
+		return false
+	}
+
+	began := time.Now()
+	matches, err := p.backtracking().MatchString(text)
+	if b.backtracked += time.Since(began); err != nil || b.backtracked > maxBacktrackingTime {
+		b.steps = -1
+	}
+	return matches
 }

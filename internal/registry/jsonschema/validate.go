@@ -121,7 +121,7 @@ func (s span) check(count int, keyword string) *violation {
 
 func (v *validator) text(n *node, text string) *violation {
 	v.spend(len(text) / bytesPerStep)
-	if n.pattern != nil && n.pattern.compiled == nil {
+	if n.pattern != nil && !v.canRun(n.pattern) {
 		v.guesses++
 	} else if n.pattern != nil && !v.match(n.pattern, text) {
 		return violated("the string does not match the pattern %.200q", n.pattern.text)
@@ -261,7 +261,8 @@ func (v *validator) combinators(n *node, value any, seen evaluated) *violation {
 	if _, certainly := v.matches(n.not, value, nil); n.not != nil && certainly {
 		return violated(`the value matches the schema under "not"`)
 	}
-	return cmp.Or(v.alternatives("anyOf", n.anyOf, value, seen), v.alternatives("oneOf", n.oneOf, value, seen))
+	return cmp.Or(v.alternatives("anyOf", n.anyOf, n.anyOfSelector, value, seen),
+		v.alternatives("oneOf", n.oneOf, n.oneOfSelector, value, seen))
 }
 
 func (v *validator) dynamicTarget(n *node) *node {
@@ -275,10 +276,10 @@ func (v *validator) dynamicTarget(n *node) *node {
 	return n.dynamicRef
 }
 
-func (v *validator) alternatives(keyword string, alternatives []*node, value any, seen evaluated) *violation {
+func (v *validator) alternatives(keyword string, all []*node, s *selector, value any, seen evaluated) *violation {
 	var candidates []*violation // of the alternatives for the value's type
-	matched, certain := len(alternatives) == 0, 0
-	for _, alternative := range alternatives {
+	matched, certain := len(all) == 0, 0
+	for _, alternative := range v.candidates(s, all, value) {
 		guesses := v.guesses
 		failure := v.validate(alternative, value, seen)
 		matched = matched || failure == nil

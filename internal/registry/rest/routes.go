@@ -61,6 +61,7 @@ var routes = []route{
 	newRoute("GET /mode/{subject}", (*request).getMode),
 	newRoute("PUT /mode/{subject}", (*request).setMode),
 	newRoute("DELETE /mode/{subject}", (*request).deleteMode),
+	newRoute("PUT /varve/reserved-ids", (*request).reserveIDs),
 	newRoute("GET /contexts", (*request).listContexts),
 	newRoute("DELETE /contexts/{context}", (*request).deleteContext),
 	newRoute("GET /v1/metadata/id", (*request).getClusterID),

@@ -69,6 +69,16 @@ func (r *request) deleteMode(ctx context.Context) (any, error) {
 	return modeBody{mode}, err
 }
 
+func (r *request) reserveIDs(ctx context.Context) (any, error) {
+	var body struct {
+		MaxID int32 `json:"maxId"`
+	}
+	if err := r.decode(ctx, &body); err != nil {
+		return nil, err
+	}
+	return body, r.Service.ReserveIDs(ctx, r.caller, r.subject(), body.MaxID)
+}
+
 func (r *request) listContexts(ctx context.Context) (any, error) {
 	all, err := r.Service.Contexts(ctx, r.caller)
 	prefix := r.query.Get("contextPrefix")

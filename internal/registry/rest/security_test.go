@@ -142,6 +142,7 @@ func TestPermissions(t *testing.T) {
 		{"config cluster", `PUT /mode/t-value {"mode":"READWRITE"}`},
 
 		{"cluster", `PUT /config {"compatibility":"FULL"}`},
+		{"cluster", `PUT /varve/reserved-ids {"maxId":1}`},
 		{"cluster", `PUT /mode {"mode":"READWRITE"}`},
 		{"cluster", "DELETE /contexts/.x"},
 		{"delete", "DELETE /subjects/t-key/versions/1"},

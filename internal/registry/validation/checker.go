@@ -139,6 +139,9 @@ func (c *Checker) match(f *field, id serde.ID) *match {
 	m.schema, m.err = c.find(f, id)
 	if m.err == nil && (c.options.Payload || f.strategy != config.TopicNameStrategy) {
 		m.parsed, m.err = c.registry.ParsedSchema(c.ctx, m.schema)
+		if m.schema.Opaque { // no retry would help
+			m.err = invalid(InvalidPayload, "The %s cannot be checked: schema %s was imported as text", f.name, id)
+		}
 	}
 	return m
 }
