@@ -9,10 +9,10 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
-	"github.com/twmb/franz-go/pkg/kmsg"
 	"golang.org/x/sync/errgroup"
 
 	"varve/commitlog/record"
+	"varve/internal/client/kafkaops"
 )
 
 const (
@@ -21,8 +21,6 @@ const (
 	chunkRecords = 2000
 	// writesAtOnce is to how many partitions a copier writes at a time.
 	writesAtOnce = 8
-	// ackTime is how long a leader may wait for its replicas.
-	ackTime = 10 * time.Second
 )
 
 // certainRefusals are the errors by which a leader says that it has not appended a batch. After any
@@ -147,22 +145,17 @@ func (c *copier) enter(chunk []*parcel) {
 // write appends records to a partition in their order, and notes their fates. It halves a batch
 // that is too large for the topic, and stops at any other failure.
 func (c *copier) write(to partition, parcels []*parcel) error {
-	err := c.visit.send(to, batchOf(parcels, time.Now()))
-	isTooLarge := errors.Is(err, kerr.MessageTooLarge) || errors.Is(err, kerr.RecordListTooLarge)
-	if half := len(parcels) / 2; isTooLarge && half > 0 {
-		if err := c.write(to, parcels[:half]); err != nil {
-			return err
+	failed, err := kafkaops.SendFitting(parcels, func(part []*parcel) error {
+		_, err := kafkaops.Append(c.visit.ctx, c.visit.broker(to.Leader), to, batchOf(part, time.Now()))
+		for _, p := range part {
+			p.fate = fateAfter(err)
 		}
-		return c.write(to, parcels[half:])
-	}
-
-	for _, p := range parcels {
-		p.fate = fateAfter(err)
-	}
+		return err
+	})
 	if err != nil {
 		p := problemOf(err)
 		return &problem{p.status, fmt.Sprintf("Writing to partition %d has failed, from the record at offset %d of "+
-			"partition %d on. %s", to.Partition, parcels[0].Offset, parcels[0].Partition, p.text)}
+			"partition %d on. %s", to.Partition, failed.Offset, failed.Partition, p.text)}
 	}
 	return nil
 }
@@ -184,30 +177,7 @@ func batchOf(parcels []*parcel, now time.Time) record.Batch {
 	b := record.NewBuilder()
 	b.Codec = record.Snappy
 	for _, p := range parcels {
-		var headers []record.Header
-		for _, h := range p.Headers {
-			headers = append(headers, record.Header{Key: h.Key, Value: h.Value})
-		}
-		b.Add(now.UnixMilli(), p.Key, p.Value, headers...)
+		kafkaops.AddCopy(b, p.Record, now)
 	}
 	return b.Build()
-}
-
-// send has the leader of a partition append a batch, and waits for all replicas that are in sync.
-func (v *visit) send(to partition, batch record.Batch) error {
-	request := kmsg.NewPtrProduceRequest()
-	request.Acks = -1
-	request.TimeoutMillis = int32(ackTime.Milliseconds())
-	request.Topics = []kmsg.ProduceRequestTopic{{Topic: to.Topic, TopicID: to.TopicID,
-		Partitions: []kmsg.ProduceRequestTopicPartition{{Partition: to.Partition, Records: batch}}}}
-
-	answer, err := request.RequestWith(v.ctx, v.broker(to.Leader))
-	if err != nil {
-		return err
-	}
-	if len(answer.Topics) == 0 || len(answer.Topics[0].Partitions) == 0 {
-		return errors.New("the leader's answer lacks the partition")
-	}
-	outcome := answer.Topics[0].Partitions[0]
-	return errorOf(outcome.ErrorCode, outcome.ErrorMessage)
 }

@@ -30,7 +30,8 @@ func addCompletion(cmd *cobra.Command, path string) {
 	case "topic describe", "topic delete", "topic add-partitions", "topic alter-config", "topic trim-prefix",
 		"topic consume", "topic produce", "topic fork", "tier explain", "topic describe-storage", "cluster info",
 		"cluster partitions list", "cluster partitions elect", "cluster partitions move",
-		"cluster partitions move-status", "cluster partitions move-cancel", "table describe", "table rebuild":
+		"cluster partitions move-status", "cluster partitions move-cancel", "table describe", "table rebuild",
+		"topic copy":
 		cmd.ValidArgsFunction = completeWith(topicNames)
 	case "group describe", "group delete", "group seek", "group offset-delete", "group alter-config",
 		"group describe-config", "group redrive":

@@ -36,6 +36,7 @@ import (
 	"varve/internal/cli/version"
 	"varve/internal/client/kafkaops"
 	"varve/internal/client/kafkaops/redrive"
+	"varve/internal/client/kafkaops/topiccopy"
 )
 
 const schemaFile = "testdata/json-schema.txt"
@@ -61,6 +62,7 @@ var printedBy = map[string]any{
 	"group describe":        []group.GroupReport{},
 	"group list":            []group.ListedGroup{},
 	"group redrive":         redrive.Result{},
+	"topic copy":            []topiccopy.Partition{},
 	"group seek":            []group.ShownSeek{},
 	"migrate from-kafka":    movein.Result{},
 	"profile list":          []profile.ShownProfile{},

@@ -33,7 +33,7 @@ var changingCommands = []string{
 	"security user create a --password-file SCHEMA", "security user delete a", "security user lock a",
 	"security user unlock a", "table rebuild t", "tier accept-loss t", "topic add-partitions t --num 1",
 	"topic alter-config t --set retention.ms=7d", "topic consume t -o :end", "topic create u -r 9",
-	"topic erase t --key k", "topic fork t f", "topic produce t --schema-id 999", "topic restore t",
+	"topic copy t t", "topic erase t --key k", "topic fork t f", "topic produce t --schema-id 999", "topic restore t",
 	"topic trim-prefix t -o 0", "topic delete t",
 }
 

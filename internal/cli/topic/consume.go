@@ -290,7 +290,21 @@ func (c *ConsumeOptions) FindParts(ctx context.Context, names []string) ([]kafka
 	if c.group != "" || c.shareGroup != "" {
 		return nil, c.checkGroupType(ctx, admin)
 	}
-	return kafkaops.PartitionRanges(ctx, kafkaops.Retrying(client), c.Wanted, c.committed, c.partitions, topics)
+
+	// The high watermarks come first, so that only a transaction can leave them above the ends.
+	var written kafkaops.ListedOffsets
+	leaders := kafkaops.Retrying(client)
+	if c.committed && c.decoding.notes != nil {
+		written = kafkaops.ListOffsets(ctx, leaders, kafkaops.Partitions(topics), kafkaops.Latest, false)
+	}
+	parts, err := kafkaops.PartitionRanges(ctx, leaders, c.Wanted, c.committed, c.partitions, topics)
+	for _, p := range parts {
+		if name := p.Written().PartitionName; p.To == p.End && written.At(name) > p.End {
+			fmt.Fprintf(c.decoding.notes, "warning: %s ends at an open transaction: offsets %d to %d are left out\n",
+				name.Label(), p.End, written.At(name)-1)
+		}
+	}
+	return parts, err
 }
 
 // findTopics returns the topics of these names, or with --regex those that match.

@@ -65,7 +65,7 @@ Lines may be UTF-8 or UTF-16, and end as on Windows. One that does not fit the l
 layouts with sizes, and all input with --encoding binary are read byte for byte.
 
 --format json reads the records that varve topic consume or kcat -J prints. Without NAME, each record
-goes to the topic that it names. docs/cli.md has more.
+goes to the topic that it names. docs/cli.md has more. To copy a topic, use varve topic copy.
 
 With --schema-id, each value is JSON, and is encoded by that schema of the registry; --schema-key-id does so for keys.`
 
@@ -79,7 +79,7 @@ func topicProduceCommand() *cobra.Command {
   varve topic produce orders -k customer-7 -H source:shop < orders.jsonl
   varve topic produce orders --schema-id topic < orders.jsonl
   echo customer-7 | varve topic produce customers -f '%k\n' -Z
-  varve topic consume orders -o :end | varve topic produce orders-copy -f json`,
+  varve topic produce orders -f json --keep-partitions < export.json`,
 		Args: cobra.MaximumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if len(args) > 0 {
@@ -236,6 +236,7 @@ func (p *produceOptions) write(ctx context.Context, client *kgo.Client, in recor
 		p.complete(record, headers)
 		responded := make(chan struct{})
 		pending <- responded
+		mayBeTooLarge := maxBatchBytes(record) > int(p.maxBytes)
 		client.Produce(context.Background(), record, func(r *kgo.Record, err error) {
 			defer close(responded)
 			if err == nil {
@@ -250,6 +251,11 @@ func (p *produceOptions) write(ctx context.Context, client *kgo.Client, in recor
 				fail(err)
 			}
 		})
+		if mayBeTooLarge { // the client would refuse only this one, and leave a hole
+			if <-responded; failure.Err() != nil {
+				break
+			}
+		}
 	}
 	isCut := reading.Err() != nil
 	close(pending)
@@ -265,6 +271,16 @@ func (p *produceOptions) write(ctx context.Context, client *kgo.Client, in recor
 		return ErrInterrupted
 	}
 	return nil
+}
+
+// maxBatchBytes bounds the size of a batch with only r.
+func maxBatchBytes(r *kgo.Record) int {
+	const batchOverhead, headerOverhead = 128, 10
+	n := batchOverhead + len(r.Key) + len(r.Value)
+	for _, h := range r.Headers {
+		n += headerOverhead + len(h.Key) + len(h.Value)
+	}
+	return n
 }
 
 // awaitResponses waits for the responses to all records, in the order in which these were read. It

@@ -10,6 +10,7 @@ func Command() *cobra.Command {
 	cmd := &cobra.Command{Use: "topic", Short: "List, make and change topics, read and write records, and restore both"}
 	cmd.AddCommand(topicListCommand(), topicDescribeCommand(), topicCreateCommand(), topicDeleteCommand(),
 		addPartitionsCommand(), alterConfigCommand(), trimPrefixCommand(), topicProduceCommand(), topicConsumeCommand(),
-		topicDeletedCommand(), topicEraseCommand(), topicForkCommand(), topicRestoreCommand(), describeStorageCommand())
+		topicDeletedCommand(), topicEraseCommand(), topicForkCommand(), topicRestoreCommand(), describeStorageCommand(),
+		topicCopyCommand())
 	return cmd
 }

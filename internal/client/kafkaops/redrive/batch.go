@@ -25,7 +25,7 @@ const (
 
 // A source is a partition that the group reads.
 type source struct {
-	reader
+	kafkaops.Reader
 	sent   map[int64]bool // former offsets, of all runs
 	counts *Partition     // nil until it has a dead letter
 }
@@ -49,12 +49,12 @@ type outgoing struct {
 
 // sendBatch deals with the first of letters, which ascend by source offset, and returns the others.
 func (r *Redrive) sendBatch(ctx context.Context, s *source, letters []letter) (rest []letter, err error) {
-	b := &batch{source: s, committed: cursor{reader: &s.reader, committed: true},
-		uncommitted: cursor{reader: &s.reader}}
-	if b.erasures, err = protocol.AskErasures(ctx, r.client.Request, s.key()); err != nil {
-		return nil, failedAt(s.PartitionName, err)
+	b := &batch{source: s, committed: cursor{Reader: &s.Reader, committed: true},
+		uncommitted: cursor{Reader: &s.Reader}}
+	if b.erasures, err = protocol.AskErasures(ctx, r.client.Request, s.Key()); err != nil {
+		return nil, kafkaops.FailedAt(s.PartitionName, err)
 	}
-	if b.log, err = s.logRange(ctx); err != nil {
+	if b.log, err = s.LogRange(ctx, false); err != nil {
 		return nil, err
 	}
 	for len(letters) > 0 && len(b.records) < batchRecords && b.bytes < batchBytes && !r.atLimit(len(b.records)) {
@@ -78,7 +78,7 @@ func (r *Redrive) sendBatch(ctx context.Context, s *source, letters []letter) (r
 	}
 	for _, out := range b.records {
 		if out.refusal != nil {
-			r.skip(out.letter.Record, Refused, failedAt(s.PartitionName, out.refusal).Error())
+			r.skip(out.letter.Record, Refused, kafkaops.FailedAt(s.PartitionName, out.refusal).Error())
 			continue
 		}
 		r.Result.Sent++
@@ -90,9 +90,9 @@ func (r *Redrive) sendBatch(ctx context.Context, s *source, letters []letter) (r
 
 // checkErasures fails with a message about the topic if an erasure may remove what b has read.
 func (b *batch) checkErasures(ctx context.Context, format string) error {
-	now, err := protocol.AskErasures(ctx, b.client.Request, b.key())
+	now, err := protocol.AskErasures(ctx, b.Client.Request, b.Key())
 	if err != nil {
-		return failedAt(b.PartitionName, err)
+		return kafkaops.FailedAt(b.PartitionName, err)
 	}
 	if now.Running || now != b.erasures {
 		return fmt.Errorf(format, b.Topic)

@@ -29,7 +29,7 @@ const (
 func ClientOptions(group string) []kgo.Opt {
 	return []kgo.Opt{kgo.TransactionalID(transactionalID(group)), kgo.TransactionTimeout(transactionTimeout),
 		kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.ManualFlushing(), kgo.ProducerBatchMaxBytes(maxBatchBytes),
-		kgo.ProducerBatchCompression(kgo.ZstdCompression()), kgo.MetadataMinAge(retryPause)}
+		kgo.ProducerBatchCompression(kgo.ZstdCompression()), kgo.MetadataMinAge(200 * time.Millisecond)}
 }
 
 func transactionalID(group string) string { return "varve-redrive-" + group }
@@ -113,12 +113,12 @@ func (j *journal) load(ctx context.Context) (map[string]entry, error) {
 	}
 
 	// Up to the high watermark: another group's open transaction must not hide entries.
-	r := reader{j.client, kafkaops.Partitions(topics)[0]}
-	log, err := r.logRange(ctx)
+	r := kafkaops.Reader{Client: j.client, PartitionInfo: kafkaops.Partitions(topics)[0]}
+	log, err := r.LogRange(ctx, false)
 	if err != nil {
 		return nil, err
 	}
-	return entries, r.scan(ctx, log, true, func(records []*kgo.Record, _ int64) (bool, error) {
+	return entries, r.Scan(ctx, log, true, func(records []*kgo.Record, _ int64) (bool, error) {
 		for _, record := range records {
 			var e entry
 			if json.Unmarshal(record.Value, &e) == nil && e.Group == j.group {
@@ -131,12 +131,12 @@ func (j *journal) load(ctx context.Context) (map[string]entry, error) {
 
 // arrived returns those offsets of a pending entry whose records are in the log again.
 func arrived(ctx context.Context, s *source, e entry) (found []int64, err error) {
-	log, err := s.logRange(ctx)
+	log, err := s.LogRange(ctx, false)
 	if err != nil {
 		return nil, err
 	}
 	log.Start = max(log.Start, e.Pending.From)
-	err = s.scan(ctx, log, false, func(records []*kgo.Record, _ int64) (bool, error) {
+	err = s.Scan(ctx, log, false, func(records []*kgo.Record, _ int64) (bool, error) {
 		for _, r := range records {
 			if r.ProducerID == e.Pending.ProducerID && slices.Contains(e.Offsets, formerOffset(r)) {
 				found = append(found, formerOffset(r))

@@ -128,7 +128,7 @@ func Prepare(ctx context.Context, client *kgo.Client, o Options) (*Redrive, erro
 	r.ranges = kafkaops.LogRanges(ctx, kafkaops.Retrying(client), r.from, true)
 	for name, log := range r.ranges {
 		if log.Err != nil {
-			return nil, failedAt(name, log.Err)
+			return nil, kafkaops.FailedAt(name, log.Err)
 		}
 	}
 	return r, r.findSources(ctx)
@@ -156,8 +156,8 @@ func (r *Redrive) findSources(ctx context.Context) error {
 		return err
 	}
 	for _, p := range kafkaops.Partitions(topics) {
-		s := &source{reader: reader{r.client, p}, sent: map[int64]bool{}}
-		r.sources[s.key()], r.topicIDs[p.Topic] = s, p.TopicID
+		s := &source{Reader: kafkaops.Reader{Client: r.client, PartitionInfo: p}, sent: map[int64]bool{}}
+		r.sources[s.Key()], r.topicIDs[p.Topic] = s, p.TopicID
 	}
 	_, err = kafkaops.ChoosePartitions(topics, r.options.Partitions)
 	return err
@@ -181,8 +181,8 @@ func (r *Redrive) Run(ctx context.Context, progress func(offsets int)) error {
 		return err
 	}
 	for _, p := range r.from {
-		from := reader{r.client, p}
-		err := from.scan(ctx, r.ranges[p.PartitionName], true, func(records []*kgo.Record, n int64) (bool, error) {
+		from := kafkaops.Reader{Client: r.client, PartitionInfo: p}
+		err := from.Scan(ctx, r.ranges[p.PartitionName], true, func(records []*kgo.Record, n int64) (bool, error) {
 			err := r.sendAll(ctx, records)
 			progress(int(n))
 			return !r.atLimit(0), err
