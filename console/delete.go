@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"varve/internal/base/textfmt"
+	"varve/internal/client/kafkaops"
 )
 
 type deleteTopicPage struct {
@@ -81,6 +82,8 @@ func (v *visit) deleteGroup() error {
 	case errors.Is(err, kerr.NonEmptyGroup):
 		return &problem{http.StatusConflict, "Nothing was deleted, because the group has members. Stop its " +
 			"consumers, and try again when they have left."}
+	case errors.Is(err, kerr.PolicyViolation):
+		return &problem{http.StatusConflict, "Nothing was deleted, because " + kafkaops.ErrDeadLetters.Error() + "."}
 	case errors.Is(err, kerr.GroupIDNotFound):
 		return &problem{http.StatusNotFound, "There is no such group. It may be deleted already."}
 	case err != nil:

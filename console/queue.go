@@ -81,7 +81,7 @@ func (v *visit) queueOf(group string, all []kafkaops.Progress, rows []progressRo
 		q.SettingsNote = problemOf(err).text
 	}
 	for _, c := range configs {
-		if c.Value == nil || !kafkaops.IsShareSetting(c.Name) {
+		if c.Value == nil || !config.IsShareSetting(c.Name) {
 			continue
 		}
 		q.Settings = append(q.Settings, groupSetting{c.Name, *c.Value, c.Source == kmsg.ConfigSourceGroupConfig})

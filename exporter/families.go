@@ -16,6 +16,8 @@ const (
 	groupOffsetSum
 	groupLagSeconds
 	shareDeadLettersFailing
+	shareLastLoss
+	shareLost
 	shareOldest
 	shareBacklog
 
@@ -48,6 +50,7 @@ const (
 	shareAwaitingDeadLetter
 	shareRedeliveries
 	shareAwaitingRedelivery
+	shareWindowFull
 
 	replicasCount
 	inSyncCount
@@ -106,6 +109,12 @@ var definitions = [familyCount]struct {
 		"Deliveries of records that were delivered before."},
 	shareAwaitingDeadLetter: {"varve_share_group_awaiting_dead_letter", byGroupPartition,
 		"Records whose dead letters are not written yet."},
+	shareWindowFull: {"varve_share_group_window_full", byGroupPartition,
+		"1 if no new record is delivered because share.partition.max.record.locks are unfinished."},
+	shareLost: {"varve_share_group_lost_records_total", []string{"consumergroup", "topic", "partition", "reason"},
+		"Records that ended neither accepted nor as dead letters. A reason has a series from its first loss on."},
+	shareLastLoss: {"varve_share_group_last_loss_timestamp_seconds", byGroupPartition,
+		"When records last expired, or reached the delivery limit without dead letters. No series: never."},
 	shareDeadLettersFailing: {"varve_share_group_dead_letters_failing", byGroupPartition,
 		"1 if the last attempt to write dead letters has failed."},
 

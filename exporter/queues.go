@@ -46,8 +46,9 @@ func (e *Exporter) addQueues(s *scrape, im *metadata.Image, found *survey) {
 		if state := im.Partition(q.TopicPartition); state == nil || state.Leader != e.cfg.Self {
 			continue
 		}
-		l := s.labelsOf(shareBacklog, metriclabel.Of(q.Group), im.Topics[q.TopicID].Name,
-			strconv.Itoa(int(q.TopicPartition.Partition)))
+		group, topic := metriclabel.Of(q.Group), im.Topics[q.TopicID].Name
+		partition := strconv.Itoa(int(q.TopicPartition.Partition))
+		l := s.labelsOf(shareBacklog, group, topic, partition)
 		if q.Backlog >= 0 {
 			s.add(shareBacklog, l, float64(q.Backlog))
 		}
@@ -59,5 +60,18 @@ func (e *Exporter) addQueues(s *scrape, im *metadata.Image, found *survey) {
 		s.add(shareRedeliveries, l, float64(q.Redeliveries))
 		s.add(shareAwaitingDeadLetter, l, float64(q.AwaitingDeadLetter))
 		s.add(shareDeadLettersFailing, l, oneIf(q.DeadLetterError != ""))
+		s.add(shareWindowFull, l, oneIf(q.WindowFull))
+
+		if q.Lost == nil {
+			continue
+		}
+		for reason, n := range q.Lost.ByReason() {
+			if n > 0 {
+				s.add(shareLost, s.labelsOf(shareLost, group, topic, partition, reason), float64(n))
+			}
+		}
+		if !q.Lost.Latest.IsZero() {
+			s.add(shareLastLoss, l, float64(q.Lost.Latest.Unix()))
+		}
 	}
 }

@@ -320,6 +320,15 @@ groups:
           summary: "The dead letters of {{ $labels.consumergroup }} from {{ $labels.topic }} cannot be written."
           runbook: docs/runbooks.md#varve_share_group_dead_letters_failing
 
+      - alert: VarveQueueLostRecords
+        expr: time() - max by (job, consumergroup, topic) (varve_share_group_last_loss_timestamp_seconds) < 86400
+        for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.consumergroup }} has lost records of {{ $labels.topic }}."
+          runbook: docs/runbooks.md#varve_share_group_last_loss_timestamp_seconds
+
       # Also without members: all workers may have died.
       - alert: VarveQueueOld
         expr: max by (job, consumergroup, topic) (varve_share_group_oldest_record_age_seconds) > 3600

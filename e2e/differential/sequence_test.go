@@ -128,6 +128,9 @@ func (s *sequence) run() (err error) {
 		}
 	}
 	s.speaker = s.admin
+	if s.queue != nil {
+		s.drainTransactions()
+	}
 	s.cleanUp()
 	s.pair.completed.Add(1)
 	return nil

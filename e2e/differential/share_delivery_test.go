@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"varve/commitlog/record"
+	"varve/e2e/compare"
 	"varve/internal/share/delivery"
 )
 
@@ -50,13 +51,9 @@ func (s *sequence) queuePartition() int32 { return pick[int32](s, 0, 0, 0, 0, 1)
 func (s *sequence) enqueue() { s.enqueueTo(s.queuePartition()) }
 
 func (s *sequence) enqueueTo(partition int32) {
-	most := 9
-	if s.queue.narrow {
-		most = 60
-	}
 	for range 1 + s.IntN(3) {
 		b := record.NewBuilder()
-		for i := range 1 + s.IntN(most) {
+		for i := range 1 + s.IntN(9) {
 			b.Add(written, nil, fmt.Append(nil, i))
 		}
 		s.sendInAnyVersion(&kmsg.ProduceRequest{Acks: -1, TimeoutMillis: 10_000, Topics: []kmsg.ProduceRequestTopic{{
@@ -92,9 +89,6 @@ func (s *sequence) fetchOf(m *shareMember, partition int32) *kmsg.ShareFetchRequ
 		Topics: []kmsg.ShareFetchRequestTopic{{TopicID: s.ledger.id,
 			Partitions: []kmsg.ShareFetchRequestTopicPartition{{Partition: partition}}}}}
 	s.version(req)
-	if s.queue.committed {
-		req.MaxRecords = 2000 // Kafka responds with nothing if all within the limit are aborted; we read on
-	}
 	others := slices.DeleteFunc(slices.Clone(m.partitions), func(p int32) bool { return p == partition })
 	if len(others) > 0 {
 		req.ForgottenTopicsData = []kmsg.ShareFetchRequestForgottenTopicsData{
@@ -113,7 +107,7 @@ func (s *sequence) shareFetch() {
 		if s.chance(2) {
 			req.Topics = nil
 		}
-	case n < 6 && !s.queue.narrow: // in Kafka the fetch races with what the acknowledgements free
+	case n < 6:
 		acks, what = s.acksOf(m, partition, delivery.Accept, delivery.Accept, delivery.Reject, delivery.Gap)
 	case n == 6:
 		req.Version, req.IsRenewAck, req.MinBytes, req.MaxBytes, req.MaxRecords = 2, true, 0, 0, 0
@@ -121,7 +115,7 @@ func (s *sequence) shareFetch() {
 	case n == 7 && s.chance(2):
 		req.ShareSessionEpoch, req.ForgottenTopicsData = -1, nil
 		acks, what = s.acksOf(m, partition, delivery.Accept, delivery.Release)
-	case n == 8 && !s.queue.committed:
+	case n == 8:
 		req.MaxBytes, what = 1, "one batch"
 	}
 	for _, a := range acks {
@@ -296,4 +290,48 @@ func (s *sequence) keepReleasing() {
 		s.sendFetch(m, s.fetchOf(m, 0), "")
 		s.sendAcknowledge(m, s.acknowledgeOf(m, 0, s.takeHeld(m, 0, 0, len(m.held[0]), delivery.Release)), "")
 	}
+}
+
+// drainTransactions compares which records of transactions are delivered. It ends a sequence, because the brokers'
+// states differ afterwards: only Kafka delivers markers.
+func (s *sequence) drainTransactions() {
+	for range 8 {
+		pick(s, s.produceInTransaction, s.endTransaction)()
+	}
+	for p := range int32(ledgerPartitions) {
+		req := &kmsg.ShareFetchRequest{Version: 1, GroupID: &s.queue.group, MemberID: new(fmt.Sprint("last", p)),
+			MinBytes: 1, MaxBytes: 1 << 20, MaxRecords: 2000, BatchSize: 500,
+			Topics: []kmsg.ShareFetchRequestTopic{{TopicID: s.ledger.id,
+				Partitions: []kmsg.ShareFetchRequestTopicPartition{{Partition: p}}}}}
+		s.primeKafka(0)
+		kafka := drain(&s.admin.kafka, *req)
+		s.ids.Substitute(req)
+		if here := drain(&s.admin.here, *req); here != kafka {
+			panic(broken{finding{api: "ShareFetch", name: "ShareFetch of transactions", request: s.asked,
+				left: []compare.Difference{{Field: "offsets", Kafka: kafka, Here: here}}}})
+		}
+	}
+}
+
+// drain acquires all that it can in a new session, and prints the offsets of the transactional batches.
+func drain(l *link, req kmsg.ShareFetchRequest) string {
+	var offsets []int64
+	for empty := 0; empty < 2; req.ShareSessionEpoch++ { // Kafka responds without records after aborted ones
+		empty++
+		for _, t := range must(l.try(&req)).(*kmsg.ShareFetchResponse).Topics {
+			p := t.Partitions[0]
+			for data := record.Whole(p.Records); len(data) > 0; {
+				b, rest, err := record.Split(data)
+				data = must(rest, err)
+				for _, r := range p.AcquiredRecords {
+					empty = 0
+					if b.Transactional() && !b.Control() && r.FirstOffset <= b.LastOffset() &&
+						b.LastOffset() <= r.LastOffset {
+						offsets = append(offsets, b.LastOffset())
+					}
+				}
+			}
+		}
+	}
+	return fmt.Sprint(offsets)
 }

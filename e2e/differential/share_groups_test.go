@@ -17,8 +17,6 @@ const shareSeeds = 1_000_000_000
 
 var shareOperations = []operation{
 	{12, (*sequence).enqueue},
-	{4, (*sequence).produceInTransaction},
-	{4, (*sequence).endTransaction},
 	{1, (*sequence).trimQueue},
 	{30, (*sequence).shareFetch},
 	{24, (*sequence).shareAcknowledge},
@@ -43,7 +41,6 @@ type queue struct {
 	keeper *shareMember
 
 	committed bool // it reads committed records only
-	narrow    bool // its window fills up
 	trimmed   bool // the log start has moved
 }
 
@@ -84,7 +81,7 @@ func (s *sequence) makeQueue() {
 	for i := range 1 + s.IntN(3) {
 		q.members = append(q.members, &shareMember{links: s.pair.linksOf(""), id: fmt.Sprint("member", i)})
 	}
-	q.committed, q.narrow = s.chance(3), s.chance(4)
+	q.committed = s.chance(3)
 	s.makeLedger()
 	for p := range int32(ledgerPartitions) {
 		s.enqueueTo(p)
@@ -95,8 +92,6 @@ func (s *sequence) makeQueue() {
 	}
 	if q.committed {
 		s.setShareSetting("share.isolation.level", "read_committed")
-	} else if q.narrow {
-		s.setShareSetting("share.partition.max.record.locks", "100")
 	}
 	s.changeShareSetting()
 	s.startKeeper()

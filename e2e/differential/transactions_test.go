@@ -214,7 +214,8 @@ func (s *sequence) produceInTransaction() {
 	if !ok {
 		return
 	}
-	if answer.Topics[0].Partitions[0].ErrorCode == 0 {
+	// No client sends the epoch -1. After such a batch, Kafka may refuse a gap that Varve takes.
+	if answer.Topics[0].Partitions[0].ErrorCode == 0 && b.ProducerEpoch >= 0 {
 		w.next[partition] = b.BaseSequence + int32(count)
 	}
 	// Also if it was refused: Kafka's log holds its sequence against the batches after it.

@@ -37,6 +37,9 @@ func (b *broker) runJobs(ctx context.Context, isController func() bool) {
 			IsController: isController, After: func() time.Duration { return b.current().TakeoverAfter },
 			EmptyDisk: b.emptyDisk, CheckBucket: b.checkBackupOwner, Now: time.Now, Logger: b.log}))
 	}
+	if b.backups != nil {
+		all = append(all, b.shareBackupJob())
+	}
 	if b.liveness != nil {
 		all = append(all, jobs.Job{Name: "restore-probe", Every: liveness.RespondInterval, RunOnce: b.liveness.RunOnce})
 	}

@@ -27,13 +27,18 @@ func (b *broker) shareStats(ctx context.Context, group string) (led []sharestats
 			continue
 		}
 		offsets := p.Offsets()
-		found := sharestats.FromState(state, offsets.LogStart, offsets.HighWatermark)
+		found := sharestats.FromState(state, offsets.LogStart, offsets.HighWatermark, time.Now())
 		if !p.Caught() { // a new leader's high watermark may be behind
 			found.Oldest, found.Backlog = -1, -1
 		}
 		if live, loaded := b.shares.Stats(state.Key); loaded {
+			// The machine follows the log start a moment late, but only it knows of expired records in flight.
+			if live.StartOffset >= offsets.LogStart || live.Acquired > 0 {
+				found.Lost = &live.Lost
+			}
 			found.Stats = sharestats.Stats{InFlight: live.Acquired, AwaitingRedelivery: live.AwaitingRedelivery,
-				Redeliveries: live.Redelivered, AwaitingDeadLetter: live.Archiving}
+				Redeliveries: live.Redelivered, AwaitingDeadLetter: live.Archiving, WindowFull: live.Full,
+				Lost: found.Lost}
 			if live.DeadLetterErr != nil && live.Archiving > 0 {
 				found.DeadLetterError = textfmt.OneLine(live.DeadLetterErr)
 			}
@@ -55,6 +60,10 @@ func (b *broker) queueFacts(ctx context.Context) (*health.QueueFacts, error) {
 	}
 	facts := &health.QueueFacts{Partitions: len(led)}
 	for _, q := range led {
+		facts.Lost += q.Lost.Total()
+		if time.Since(q.Lost.Latest) < health.QueueLossPeriod {
+			facts.Losing++
+		}
 		if q.DeadLetterError != "" {
 			facts.StuckDeadLetters += q.AwaitingDeadLetter
 		}

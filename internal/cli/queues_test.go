@@ -219,8 +219,11 @@ func TestConsoleShowsAQueue(t *testing.T) {
 	}
 	mustRefuse(t, cause, as("admin", "group seek workers --to end --save "+filepath.Join(t.TempDir(), "before"))...)
 	mustRefuse(t, cause, as("admin", "group offset-delete workers -t jobs")...)
+	mustRefuse(t, cause, as("admin", "group delete workers")...)
 	mustSay(t, "OK", as("admin", "group alter-config workers --delete errors.deadletterqueue.topic.name")...)
 	eventuallySays(t, "BACKLOG 8\n", as("admin", "group describe workers")...)
+	mustSay(t, "LOST 1 (1 rejected)\n", as("admin", "group describe workers")...)
+	admin.see("group?name=workers", http.StatusOK, `id="lost"`, "1 rejected")
 	admin.send("group/seek?name=workers", seek)
 	admin.see("group?name=workers", http.StatusOK, `id="lag">2<`)
 }

@@ -87,7 +87,7 @@ func newJoinableCluster(t *testing.T) (c *testfault.Cluster, older, newer postgr
 // ofOneRun has the columns of each table in which two joins may differ: random ids, times,
 // numbers of transactions, the epochs and versions that a join takes from the clock, and skipped ids.
 var ofOneRun = map[string]string{
-	"cluster":           "restore_id, restored_at, held_until, last_node_id",
+	"cluster":           "restore_id, restored_at, restored_to, held_until, last_node_id",
 	"controller_epoch":  "epoch",
 	"controller_lease":  "epoch",
 	"coordinator_shard": "epoch",

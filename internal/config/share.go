@@ -3,6 +3,7 @@ package config
 import (
 	"fmt"
 	"strconv"
+	"strings"
 	"time"
 )
 
@@ -17,9 +18,23 @@ const (
 	ShareAutoOffsetReset    = "share.auto.offset.reset"
 	ShareIsolationLevel     = "share.isolation.level"
 	ShareRenewEnable        = "share.renew.acknowledge.enable"
+	ShareRetryBackoff       = "varve.share.retry.backoff.ms"
+	ShareMaxRetryBackoff    = "varve.share.retry.backoff.max.ms"
+	ShareRecordLimit        = "varve.share.record.limit.enable"
 	DeadLetterTopic         = "errors.deadletterqueue.topic.name"
 	DeadLetterCopyRecord    = "errors.deadletterqueue.copy.record.enable"
 )
+
+// IsShareSetting reports whether a group setting applies to share groups.
+func IsShareSetting(name string) bool {
+	return strings.HasPrefix(strings.TrimPrefix(name, "varve."), "share.") ||
+		strings.HasPrefix(name, "errors.deadletterqueue.")
+}
+
+// RetainUnfinished is the topic setting by which retention waits for share groups.
+const RetainUnfinished = "varve.share.retain.unfinished"
+
+const defaultMaxRetryBackoff = 15 * time.Minute
 
 // The dead-letter settings of topics and brokers (KIP-1191).
 const (
@@ -41,6 +56,9 @@ type ShareGroup struct {
 	OffsetReset    OffsetReset
 	ReadCommitted  bool
 	RenewEnabled   bool
+	RecordLimit    bool // no fetch is rounded up to whole batches
+
+	RetryBackoff, MaxRetryBackoff time.Duration
 
 	DeadLetter DeadLetter
 }
@@ -83,6 +101,9 @@ func (b *Broker) ShareGroup(overrides map[string]string) ShareGroup {
 		MaxRecordLocks:     int(number(ShareMaxRecordLocks)),
 		ReadCommitted:      overrides[ShareIsolationLevel] == "read_committed",
 		RenewEnabled:       overrides[ShareRenewEnable] != "false",
+		RecordLimit:        overrides[ShareRecordLimit] == "true",
+		RetryBackoff:       groupTime(overrides, ShareRetryBackoff, 0),
+		MaxRetryBackoff:    groupTime(overrides, ShareMaxRetryBackoff, defaultMaxRetryBackoff),
 		DeadLetter:         b.share.deadLetter,
 	}
 	if g.HeartbeatInterval >= g.SessionTimeout {

@@ -1,6 +1,7 @@
 package config
 
 import (
+	"math"
 	"regexp"
 	"strconv"
 	"strings"
@@ -73,6 +74,12 @@ func shareGroupTable() []Def {
 			Check: oneOf(ShareIsolationLevel, false, "read_committed", "read_uncommitted"),
 			Doc:   "read_committed delivers no records of open or aborted transactions."},
 		brokerFlag(ShareRenewEnable, "true", true, "Whether members may renew the locks of their records."),
+		brokerFlag(ShareRecordLimit, "false", true,
+			"Whether members get no more records than they ask for, even if their fetches allow whole batches."),
+		brokerNumber(ShareRetryBackoff, Int, "0", true, 0, math.MaxInt32,
+			"How long a record waits for its second delivery, in ms. The wait doubles for each later one."),
+		brokerNumber(ShareMaxRetryBackoff, Int, strconv.FormatInt(defaultMaxRetryBackoff.Milliseconds(), 10), true,
+			0, math.MaxInt32, "Up to what "+ShareRetryBackoff+" doubles, in ms."),
 		{Name: DeadLetterTopic, Type: String, Check: checkDeadLetterTopic,
 			Doc: "The topic for records that are rejected or reach the delivery limit; empty: they are skipped."},
 		brokerFlag(DeadLetterCopyRecord, "false", true, "Whether dead letters have the record's key and value."),
@@ -82,6 +89,15 @@ func shareGroupTable() []Def {
 			s.doc))
 	}
 	return defs
+}
+
+// shareTopicTable is what a topic has for share groups.
+func shareTopicTable() []Def {
+	return []Def{
+		topicFlag(TopicDeadLetters, "", "false", "Whether share groups may write their dead letters to this topic."),
+		topicFlag(RetainUnfinished, "", "false",
+			"Whether retention keeps the records that a share group has not finished. Needs feature level 4."),
+	}
 }
 
 var topicNameOrEmpty = regexp.MustCompile(`^[a-zA-Z0-9._-]{0,249}$`)

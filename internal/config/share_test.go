@@ -13,7 +13,8 @@ func TestShareGroup(t *testing.T) {
 	t.Parallel()
 	const s = time.Second
 	b, _ := Examine(nil)
-	want := ShareGroup{45 * s, 5 * s, s, 200, 30 * s, 5, 2000, OffsetReset{}, false, true, DeadLetter{Prefix: "dlq."}}
+	want := ShareGroup{45 * s, 5 * s, s, 200, 30 * s, 5, 2000, OffsetReset{}, false, true, false, 0, 900 * s,
+		DeadLetter{Prefix: "dlq."}}
 	if got := b.ShareGroup(nil); got != want || b.ShareMaxSessions != 2000 {
 		t.Errorf("defaults: %+v", got)
 	}
@@ -23,9 +24,9 @@ func TestShareGroup(t *testing.T) {
 	own := map[string]string{ShareSession: "50000", ShareHeartbeat: "6000", ShareLockDuration: "20000",
 		ShareDeliveryLimit: "3", ShareMaxRecordLocks: "100", ShareAutoOffsetReset: "by_duration:PT2S",
 		ShareIsolationLevel: "read_committed", ShareRenewEnable: "false", DeadLetterTopic: "d",
-		DeadLetterCopyRecord: "true"}
+		DeadLetterCopyRecord: "true", ShareRecordLimit: "true", ShareRetryBackoff: "1000", ShareMaxRetryBackoff: "4000"}
 	want = ShareGroup{50 * s, 6 * s, 0, 200, 20 * s, 3, 100, OffsetReset{ResetByDuration, 2 * s}, true, false,
-		DeadLetter{"d", true, "", true}}
+		true, s, 4 * s, DeadLetter{"d", true, "", true}}
 	if got, err := b.ShareGroup(own), b.CheckGroup(own); got != want || err != nil {
 		t.Errorf("overrides: %+v, %v", got, err)
 	}

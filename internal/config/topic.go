@@ -19,6 +19,7 @@ type Topic struct {
 	MinInsyncReplicas             int32
 	UncleanLeaderElection         bool
 	RetentionMs, RetentionBytes   int64 // -1: unlimited
+	RetainUnfinished              bool  // retention waits for share groups
 	LocalRetentionMs              int64 // resolved, never -2; -1: unlimited
 	LocalRetentionBytes           int64
 	RemoteStorage                 bool // tiered
@@ -182,6 +183,7 @@ func (b *Broker) Topic(overrides map[string]string) *Topic {
 		Reindex:            text("varve.tier.reindex") != "none",
 		ReindexCold:        text("varve.tier.reindex") == "all",
 		DeadLetters:        text(TopicDeadLetters) == "true",
+		RetainUnfinished:   text(RetainUnfinished) == "true",
 		Schemas:            parseSchemaValidation(text),
 		Table:              b.parseTable(text, number),
 		MinCompactionLagMs: number("min.compaction.lag.ms"),

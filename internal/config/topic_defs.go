@@ -41,8 +41,7 @@ func topicThrottled(name, doc string) Def {
 // placeholders.
 func topicTable() []Def {
 	return slices.Concat(recordTopicTable(), fileTopicTable(), cleanupTopicTable(), replicaTopicTable(),
-		tierTopicTable(), schemaTopicTable(), icebergTopicTable(), []Def{topicFlag(TopicDeadLetters, "", "false",
-			"Whether share groups may write their dead letters to this topic.")})
+		tierTopicTable(), schemaTopicTable(), icebergTopicTable(), shareTopicTable())
 }
 
 // recordTopicTable is what Kafka has for the records of a topic: their size, compression and time.

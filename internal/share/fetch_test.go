@@ -107,7 +107,7 @@ func TestReadCommitted(t *testing.T) {
 		h.equal(h.fetch(a, 9), "")
 		h.append(0, record.NewMarker(7, 0, record.Marker{}, now), transaction(1),
 			record.NewMarker(7, 0, record.Marker{Commit: true}, now), transaction(2))
-		h.equal(h.fetch(a, 9), "0:1-4*1@[1 2 3 4]")
+		h.equal(h.fetch(a, 9), "0:1-1*1,3-3*1@[1 3]")
 	})
 }
 

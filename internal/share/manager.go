@@ -158,6 +158,7 @@ func (m *Manager) sweep(context.Context) error {
 type Stats struct {
 	delivery.Stats
 	Redelivered   int64 // since the partition was loaded
+	Lost          sharestate.Losses
 	DeadLetterErr error // of the last attempt to write dead letters
 }
 

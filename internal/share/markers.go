@@ -10,8 +10,8 @@ import (
 // markerReadBytes has room for some hundred transaction markers.
 const markerReadBytes = 16 << 10
 
-// skipTrailingMarkers archives the rest of the log if that is only transaction markers. Members do so when they fetch.
-// But those that leave after the last record would leave a drained queue with a backlog. Only sweep calls it.
+// skipTrailingMarkers archives the rest of the log if that is only transaction markers. Fetches do so, too.
+// But members that leave after the last record would leave a drained queue with a backlog. Only sweep calls it.
 func (p *partition) skipTrailingMarkers() {
 	p.mu.Lock()
 	rest, ok := p.readableLocked()
@@ -37,7 +37,7 @@ func (p *partition) skipTrailingMarkers() {
 	}
 	p.step(func(machine *delivery.Partition, now time.Time) delivery.Effects {
 		_, e := machine.Acquire(delivery.Fetch{MaxRecords: 1, Offset: rest.from,
-			Batches: []delivery.Batch{{First: rest.from, Last: rest.to - 1, Empty: true}}}, now)
+			Batches: []delivery.Batch{{First: rest.from, Last: rest.to - 1, Control: true}}}, now)
 		return e
 	})
 }

@@ -75,6 +75,7 @@ func (p *partition) run() {
 	if p.mu.closed == nil {
 		p.mu.machine, p.mu.claim, p.mu.attempted = delivery.New(stored, delivery.Settings{}), state, true
 		p.configureLocked()
+		p.mu.machine.RestartBackoffs(time.Now())
 		p.wakeAllLocked()
 	}
 	p.mu.Unlock()
@@ -149,7 +150,8 @@ func (p *partition) configureLocked() {
 	s := p.cfg.Settings(p.key.Group)
 	p.mu.settings, p.mu.image = s, im
 	p.mu.machine.Configure(delivery.Settings{LockDuration: s.LockDuration, DeliveryLimit: int(s.DeliveryLimit),
-		MaxRecordLocks: s.MaxRecordLocks, Renew: s.RenewEnabled, DeadLetters: s.DeadLetter.Topic != ""})
+		MaxRecordLocks: s.MaxRecordLocks, Renew: s.RenewEnabled, DeadLetters: s.DeadLetter.Topic != "",
+		RecordLimit: s.RecordLimit, RetryBackoff: s.RetryBackoff, MaxRetryBackoff: s.MaxRetryBackoff})
 }
 
 func (p *partition) writeDone(err error, began time.Time) {
@@ -236,5 +238,5 @@ func (p *partition) stats() (Stats, bool) {
 	if p.mu.machine == nil {
 		return Stats{}, false
 	}
-	return Stats{p.mu.machine.Stats(), p.mu.counted.Redelivered, p.mu.deadLetterErr}, true
+	return Stats{p.mu.machine.Stats(), p.mu.counted.Redelivered, p.mu.machine.Lost(), p.mu.deadLetterErr}, true
 }

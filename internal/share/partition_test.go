@@ -244,3 +244,19 @@ func TestNewMemberSeesAResetBeforeTheLeaderIsNotified(t *testing.T) {
 		h.equal(h.fetch(h.join("b", 1), 9), "0:2-2*1@[2]")
 	})
 }
+
+func TestBackoffOutlastsAnElection(t *testing.T) {
+	simulate(t, func(h *harness) {
+		h.settings.RetryBackoff = time.Minute
+		h.produce(0, 1)
+		a := h.join("a", 1)
+		h.fetch(a, 1)
+		h.is(h.ack(a, 0, 0, delivery.Release), nil)
+		h.elect(1, 2)
+		poll := h.poll(a, 1)
+		advance(time.Minute - time.Second)
+		h.equal(ready(poll), "waits")
+		advance(time.Second)
+		h.equal(ready(poll), "0:0-0*2@[0]")
+	})
+}

@@ -84,20 +84,24 @@ func (p *partition) readAt(offset int64, maxBytes int, committed bool, remoteByt
 		CurrentLeaderEpoch: p.leaderEpoch, LastFetchedEpoch: -1, MaxBytes: maxBytes}, committed, remoteBytes)
 }
 
-// scan lists the batches up to r.last, and on to the first that can be delivered. It returns true if it got there.
+// scan lists the batches up to r.last, not counting markers, and on to the first that can be delivered.
+// It returns true if it got there.
 func (r *read) scan() (enough bool) {
 	r.batches, r.ends = r.batches[:0], r.ends[:0]
-	end, deliverable := 0, false
+	end, markers, deliverable := 0, int64(0), false
 	err := r.Headers(func(h record.Batch) bool {
-		b := delivery.Batch{First: h.BaseOffset(), Last: h.LastOffset(), Empty: h.Count() == 0}
+		b := delivery.Batch{First: h.BaseOffset(), Last: h.LastOffset(), Empty: h.Count() == 0, Control: h.Control()}
 		b.Aborted = h.Transactional() && !h.Control() && slices.ContainsFunc(r.Aborted,
 			func(t commitlog.AbortedTxn) bool {
 				return t.ProducerID == h.ProducerID() && t.FirstOffset <= b.Last && b.First <= t.LastOffset
 			})
 		end += int(h.Size())
 		r.batches, r.ends = append(r.batches, b), append(r.ends, end)
-		deliverable = deliverable || !b.Empty && !b.Aborted
-		enough = deliverable && b.Last >= r.last
+		if b.Control {
+			markers++
+		}
+		deliverable = deliverable || !b.Empty && !b.Control && !b.Aborted
+		enough = deliverable && b.Last >= r.last+markers
 		return !enough
 	})
 	if err != nil {

@@ -10,6 +10,9 @@ import (
 // MaxQueueAge is how old an unfinished record may be, as in the alert VarveQueueOld.
 const MaxQueueAge = time.Hour
 
+// QueueLossPeriod is for how long an unintended loss is a warning, as in the alert VarveQueueLostRecords.
+const QueueLossPeriod = 24 * time.Hour
+
 // QueueFacts counts the share partitions that a broker leads.
 type QueueFacts struct {
 	Partitions int `json:"partitions"`
@@ -17,6 +20,8 @@ type QueueFacts struct {
 	AgeUnknown int `json:"ageUnknown"`
 	// StuckDeadLetters counts the records in partitions whose last write of dead letters failed.
 	StuckDeadLetters int64 `json:"stuckDeadLetters"`
+	Lost             int64 `json:"lost"`   // records that ended neither accepted nor as dead letters
+	Losing           int   `json:"losing"` // partitions with an unintended loss within QueueLossPeriod
 }
 
 // checkQueues never fails: one application's queue must not hold up an upgrade of the cluster.
@@ -34,6 +39,8 @@ func (r *Report) checkQueues(s State) Check {
 		}
 		sum.Partitions += f.Partitions
 		sum.Old += f.Old
+		sum.Lost += f.Lost
+		sum.Losing += f.Losing
 		sum.AgeUnknown += f.AgeUnknown
 		sum.StuckDeadLetters += f.StuckDeadLetters
 	}
@@ -41,6 +48,10 @@ func (r *Report) checkQueues(s State) Check {
 	if sum.StuckDeadLetters > 0 {
 		c.add(Warning, "%s cannot be written: varve group describe says why",
 			textfmt.Count(int(sum.StuckDeadLetters), "dead letter"))
+	}
+	if sum.Losing > 0 {
+		c.add(Warning, "records were lost to retention or the delivery limit in %s: varve group describe counts them",
+			textfmt.Count(sum.Losing, "partition"))
 	}
 	if sum.Old > 0 {
 		c.add(Warning, "unfinished records are over an hour old in %s", textfmt.Count(sum.Old, "partition"))
@@ -54,5 +65,10 @@ func (r *Report) checkQueues(s State) Check {
 	if sum.Partitions == 0 {
 		return c.orElse(Off, "no share group reads a topic")
 	}
-	return c.orElse(OK, "no stuck dead letters or old records in %s", textfmt.Count(sum.Partitions, "partition"))
+
+	summary := "no stuck dead letters or old records in " + textfmt.Count(sum.Partitions, "partition")
+	if sum.Lost > 0 {
+		summary += "; " + textfmt.Count(int(sum.Lost), "record") + " ended neither accepted nor as dead letters"
+	}
+	return c.orElse(OK, "%s", summary)
 }

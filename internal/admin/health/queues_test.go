@@ -14,6 +14,8 @@ func TestQueuesCheck(t *testing.T) {
 		{}:                                   Off,
 		{Partitions: 1}:                      OK,
 		{Partitions: 1, AgeUnknown: 1}:       Unknown,
+		{Partitions: 1, Lost: 1}:             OK,
+		{Partitions: 1, Lost: 1, Losing: 1}:  Warning,
 		{Partitions: 1, Old: 1}:              Warning,
 		{Partitions: 1, StuckDeadLetters: 1}: Warning,
 	} {

@@ -17,6 +17,9 @@ func holdObjects(ctx context.Context, bucket tiering.Bucket, store *postgres.Sto
 	if err != nil {
 		return err
 	}
+	if err := store.SetRestoredTo(ctx, report.MetadataOf); err != nil {
+		return err
+	}
 	if report.Pending, err = store.HoldObjects(ctx, previous); err != nil {
 		return err
 	}
@@ -33,6 +36,9 @@ func (report *Report) sayPending() {
 	if report.admitsOldBrokers {
 		report.say("start no broker of release 86d9cafb or earlier before you have accepted the restore: it deletes " +
 			"objects regardless, and the cluster's feature level lets it in")
+	} else {
+		report.say("share groups that are newer than the backup begin as of its time: check their settings, and " +
+			"start their consumers before you accept the restore")
 	}
 	report.say("%s", health.DescribePending(report.Pending))
 }

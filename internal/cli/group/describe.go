@@ -38,7 +38,7 @@ type groupLag struct {
 	Start   *int64 `json:"log_start_offset"`
 	End     *int64 `json:"log_end_offset"`
 	Lag     *int64 `json:"lag"`
-	// Expired is the part of Lag that is below the log start.
+	// Expired is the part of Lag that is below the log start. For a share group it includes what has left Lag so.
 	Expired *int64 `json:"expired"`
 	// Seconds is the age of the next record to be read; 0: there is none.
 	Seconds *int64 `json:"lag_seconds"`
@@ -67,7 +67,8 @@ EXPIRED is how much of it was deleted before the group has read it. LAG-SECONDS 
 group will read. - stands for what is not known.
 
 A share group has a BACKLOG of unfinished records instead. Of these, members hold IN-FLIGHT, TO-REDELIVER were released
-or timed out, and TO-DEAD-LETTER wait until their dead letters are written.`,
+or timed out, and TO-DEAD-LETTER wait until their dead letters are written. LOST records have ended neither accepted
+nor as dead letters. WINDOW-FULL names partitions that deliver no new record until earlier ones are finished.`,
 		Example: `  varve group describe billing
   varve group describe billing --format json`,
 		Aliases: []string{"info"},

@@ -2,8 +2,11 @@ package group
 
 import (
 	"cmp"
+	"fmt"
+	"strings"
 
 	"varve/internal/base/textfmt"
+	"varve/internal/config"
 	"varve/internal/share/sharestats"
 )
 
@@ -26,6 +29,31 @@ func statsCells(s *sharestats.Stats) []any {
 		return []any{"-", "-", "-", "-"}
 	}
 	return []any{s.InFlight, s.AwaitingRedelivery, s.AwaitingDeadLetter, s.Redeliveries}
+}
+
+// expiredOf returns how many records have expired unfinished; nil: unknown.
+func expiredOf(s *sharestats.Stats) *int64 {
+	if s == nil || s.Lost == nil {
+		return nil
+	}
+	return &s.Lost.Expired
+}
+
+// describeLost returns the number of lost records, with their reasons.
+func describeLost(s *sharestats.Stats) string {
+	if s == nil || s.Lost == nil {
+		return "-"
+	}
+	var reasons []string
+	for reason, n := range s.Lost.ByReason() {
+		if n > 0 {
+			reasons = append(reasons, fmt.Sprint(n, " ", reason))
+		}
+	}
+	if len(reasons) == 0 {
+		return "0"
+	}
+	return fmt.Sprintf("%d (%s)", s.Lost.Total(), strings.Join(reasons, ", "))
 }
 
 // shareTables completes the summary of a share group, and adds its partitions and members.
@@ -55,6 +83,13 @@ func (r *GroupReport) shareTables(summary *textfmt.Table, onlySummary bool) []*t
 	}
 	if deadLetterError != "" {
 		summary.Add("DEAD-LETTER-ERROR", deadLetterError)
+	}
+	summary.Add("LOST", describeLost(r.Share.Total))
+	for _, p := range r.Partitions {
+		if p.Share != nil && p.Share.WindowFull {
+			summary.Add("WINDOW-FULL", fmt.Sprintf("%s-%d: %s records are unfinished, the first at offset %v",
+				p.Topic, p.Partition, config.ShareMaxRecordLocks, textfmt.OrDash(p.Current)))
+		}
 	}
 
 	tables := []*textfmt.Table{summary}

@@ -1,6 +1,7 @@
 package group
 
 import (
+	"cmp"
 	"context"
 
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -43,12 +44,13 @@ func describeGroup(ctx context.Context, client *kgo.Client, name string) (*Group
 	r.TotalLag, r.TotalExpired = kafkaops.OrNil(lag), kafkaops.OrNil(expired)
 	if g.IsShare {
 		r.Share.Total = kafkaops.TotalShareStats(progress)
+		r.TotalExpired = cmp.Or(expiredOf(r.Share.Total), r.TotalExpired)
 	}
 	seconds := agesInSeconds(ctx, client, progress)
 	for i, p := range progress {
 		shown := groupLag{Topic: p.Topic, Partition: p.Partition, Current: kafkaops.OrNil(p.Committed),
 			Start: kafkaops.OrNil(p.Start), End: kafkaops.OrNil(p.End), Lag: kafkaops.OrNil(p.Lag()),
-			Expired: kafkaops.OrNil(p.Expired()), Seconds: seconds[i], Share: p.Share}
+			Expired: cmp.Or(expiredOf(p.Share), kafkaops.OrNil(p.Expired())), Seconds: seconds[i], Share: p.Share}
 		if m := p.Member; m != nil && !g.IsShare {
 			shown.owner = owner{m.ID, m.Instance, m.Client, m.Host}
 		}

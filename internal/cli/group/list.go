@@ -81,7 +81,7 @@ func groupDeleteCommand() *cobra.Command {
 			return a.AskForEach(cmd, "GROUP", names, func(ctx context.Context, admin *kadm.Client, name string) error {
 				deleted, err := admin.DeleteGroups(ctx, name)
 				answer, missing := deleted.On(name, nil)
-				return cmp.Or(err, missing, answer.Err)
+				return kafkaops.ShareOffsetsError(cmp.Or(err, missing, answer.Err))
 			})
 		},
 	}

@@ -17,6 +17,7 @@ import (
 	"varve/internal/base/textfmt"
 	"varve/internal/cli/connect"
 	"varve/internal/client/kafkaops"
+	"varve/internal/config"
 	"varve/internal/config/configfile"
 	"varve/internal/config/environ"
 )
@@ -319,7 +320,7 @@ func (s *seekOptions) currentOffsets(ctx context.Context, client *kgo.Client) (k
 		// A consumer group would take the name that was prepared for a queue.
 		configs, _ := kafkaops.GroupConfigs(ctx, client, s.group) // a seek needs no permission for them
 		for _, c := range configs {
-			if c.Source == kmsg.ConfigSourceGroupConfig && kafkaops.IsShareSetting(c.Name) {
+			if c.Source == kmsg.ConfigSourceGroupConfig && config.IsShareSetting(c.Name) {
 				return nil, fmt.Errorf("%q has %s, a setting of share groups: give --share, or delete the setting",
 					s.group, c.Name)
 			}

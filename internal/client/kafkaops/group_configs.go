@@ -23,8 +23,3 @@ func AlterGroupConfigs(ctx context.Context, client kmsg.Requestor, group string,
 	validateOnly bool) error {
 	return alterConfigs(ctx, client, kmsg.ConfigResourceTypeGroupConfig, group, values, validateOnly)
 }
-
-// IsShareSetting reports whether a group setting applies to share groups.
-func IsShareSetting(name string) bool {
-	return strings.HasPrefix(name, "share.") || strings.HasPrefix(name, "errors.deadletterqueue.")
-}

@@ -102,7 +102,7 @@ func (g *Group) ReadShareStats(ctx context.Context, leaders Leaders, progress []
 // TotalShareStats sums the partitions that TotalLag sums, and has the first DeadLetterError. It
 // returns nil if one of them is unknown.
 func TotalShareStats(all []Progress) *sharestats.Stats {
-	var sum sharestats.Stats
+	sum := sharestats.Stats{Lost: &sharestate.Losses{}}
 	for _, p := range all {
 		if !p.isConsumed() {
 			continue
@@ -115,6 +115,12 @@ func TotalShareStats(all []Progress) *sharestats.Stats {
 		sum.Redeliveries += p.Share.Redeliveries
 		sum.AwaitingDeadLetter += p.Share.AwaitingDeadLetter
 		sum.DeadLetterError = cmp.Or(sum.DeadLetterError, p.Share.DeadLetterError)
+		sum.WindowFull = sum.WindowFull || p.Share.WindowFull
+		if p.Share.Lost == nil {
+			sum.Lost = nil
+		} else if sum.Lost != nil {
+			sum.Lost.Add(*p.Share.Lost)
+		}
 	}
 	return &sum
 }

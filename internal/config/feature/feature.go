@@ -38,6 +38,8 @@ const (
 	Takeover Level = 4
 	// KeyFilters lets .idx objects have key filters, whose noncurrent versions older brokers would not erase.
 	KeyFilters = Takeover
+	// RetainUnfinished lets retention wait for share groups, which older brokers would not do.
+	RetainUnfinished = Takeover
 )
 
 // Name is the feature in Kafka's ApiVersions and UpdateFeatures, and so in kafka-features.sh.

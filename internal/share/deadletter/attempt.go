@@ -194,14 +194,16 @@ func schemaHeaders(r *record.Record) (headers []record.Header) {
 }
 
 // passGap takes the pending offsets below end, which have no record. A consumer has seen those that it rejected.
-// Others were acquired with their neighbours, such as markers and what compaction left out, and need no dead letter.
+// Others were acquired with their neighbours, or removed since, and get no dead letter.
 func (a *attempt) passGap(end int64) (err error) {
 	for err == nil && len(a.pending) > 0 && a.pending[0].First < end {
 		last := min(end-1, a.pending[0].Last)
 		if a.pending[0].Cause == sharestate.Rejected {
 			err = a.addBelow(last + 1)
 		} else {
-			a.done = appendRange(a.done, a.take(last))
+			gone := a.take(last)
+			gone.State = sharestate.Archived
+			a.done = appendRange(a.done, gone)
 		}
 	}
 	return err
@@ -274,7 +276,8 @@ func (a *attempt) add(key, value []byte, copied ...record.Header) error {
 func appendRange(ranges []sharestate.Range, r sharestate.Range) []sharestate.Range {
 	if len(ranges) > 0 {
 		last := &ranges[len(ranges)-1]
-		if last.Last+1 == r.First && last.DeliveryCount == r.DeliveryCount && last.Cause == r.Cause {
+		if last.Last+1 == r.First && last.DeliveryCount == r.DeliveryCount && last.Cause == r.Cause &&
+			last.State == r.State {
 			last.Last = r.Last
 			return ranges
 		}

@@ -94,6 +94,7 @@ func NewWriter(cfg Config) *Writer {
 
 // Write writes a dead letter for each offset of ranges, which ascend. It returns the parts of ranges that may be
 // archived, and for the rest an error with cause and remedy, logged if it lasts. A retry may repeat dead letters.
+// Parts that got none have the state Archived.
 func (w *Writer) Write(ctx context.Context, key sharestate.Key, settings config.ShareGroup,
 	ranges []sharestate.Range, read Read) ([]sharestate.Range, error) {
 	if len(ranges) == 0 {
@@ -111,6 +112,10 @@ func (w *Writer) Write(ctx context.Context, key sharestate.Key, settings config.
 		log.Warn("records archived without dead letters", "records", count(ranges), "first_offset", ranges[0].First,
 			"end_offset", ranges[len(ranges)-1].Last+1,
 			"hint", "the group no longer has "+config.DeadLetterTopic+"; the records stay in their topic")
+		ranges = slices.Clone(ranges)
+		for i := range ranges {
+			ranges[i].State = sharestate.Archived
+		}
 		return ranges, nil
 	}
 

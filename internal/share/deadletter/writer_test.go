@@ -121,9 +121,17 @@ func (f *fixture) write(last int64, cause sharestate.Cause, wantDone, wantErr st
 	f.letters = nil
 	done, err := f.Write(f.t.Context(), f.key, f.settings,
 		[]sharestate.Range{{Last: last, State: sharestate.Archiving, DeliveryCount: 2, Cause: cause}}, f.read)
+	var written int64
 	var merged []sharestate.Range
 	for _, r := range done {
+		if r.State == sharestate.Archiving {
+			written += r.Last - r.First + 1
+		}
+		r.State = sharestate.Archived
 		merged = appendRange(merged, r)
+	}
+	if err == nil && written != int64(len(f.letters)) {
+		f.t.Errorf("%d dead letters are written, and %d reported", len(f.letters), written)
 	}
 	got := ""
 	for _, r := range merged {

@@ -147,32 +147,45 @@ func (p *Partition) apply(member string, r run, now time.Time) {
 			s.deadline = p.lockDeadline(now)
 			continue
 		}
-		p.unlock(s, r.ack)
+		p.unlock(s, r.ack, now)
 		s.member, s.ack = member, r.ack
 	}
 }
 
 // unlock ends the delivery of an Acquired span.
-func (p *Partition) unlock(s *span, ack AckType) {
+func (p *Partition) unlock(s *span, ack AckType, now time.Time) {
 	s.member, s.deadline, s.write, p.dirty = "", time.Time{}, unwritten, true
 	switch {
 	case ack == Accept:
 		s.State = sharestate.Acknowledged
 	case ack == Gap:
 		s.State = sharestate.Archived
+		p.lost.Compacted += s.size()
 	case ack == Reject:
-		p.archive(s, sharestate.Rejected)
+		p.archive(s, sharestate.Rejected, now)
 	case int(s.DeliveryCount) >= p.settings.DeliveryLimit:
 		p.totals.Exhausted += s.size()
-		p.archive(s, sharestate.DeliveryLimit)
+		p.archive(s, sharestate.DeliveryLimit, now)
 	default:
 		s.State = sharestate.Available
+		p.beginBackoff(s, now)
 	}
 }
 
-func (p *Partition) archive(s *span, cause sharestate.Cause) {
-	s.State = sharestate.Archived
+func (p *Partition) archive(s *span, cause sharestate.Cause, now time.Time) {
 	if p.settings.DeadLetters {
 		s.State, s.Cause = sharestate.Archiving, cause
+		return
+	}
+	s.State = sharestate.Archived
+	p.countLost(s, cause, now)
+}
+
+// countLost counts records that get no dead letters.
+func (p *Partition) countLost(s *span, cause sharestate.Cause, now time.Time) {
+	if cause == sharestate.Rejected {
+		p.lost.Rejected += s.size()
+	} else {
+		p.lost.Add(sharestate.Losses{Exhausted: s.size(), Latest: now})
 	}
 }

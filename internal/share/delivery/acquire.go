@@ -1,7 +1,6 @@
 package delivery
 
 import (
-	"math"
 	"slices"
 	"sort"
 	"time"
@@ -9,11 +8,11 @@ import (
 	"varve/internal/share/sharestate"
 )
 
-// Batch describes a record batch of the log. A control batch is neither Empty nor Aborted: as in Kafka, a
-// member acquires it, and acknowledges it as a Gap.
+// Batch describes a record batch of the log.
 type Batch struct {
 	First, Last int64 // offsets, inclusive
 	Empty       bool  // it has no records
+	Control     bool  // it is a transaction marker, which is never delivered: some clients would not acknowledge it
 	Aborted     bool  // its records were aborted, and the group reads committed records only
 }
 
@@ -38,8 +37,11 @@ func (p *Partition) NextOffset() (offset int64, ok bool) {
 			return p.spans[i].First, !p.Paused()
 		}
 	}
-	return p.end, !p.Paused() && p.width(p.end) < int64(p.settings.MaxRecordLocks)
+	return p.end, !p.Paused() && p.free() > 0
 }
+
+// free returns how many more records the window can take, which is negative after MaxRecordLocks was lowered.
+func (p *Partition) free() int64 { return int64(p.settings.MaxRecordLocks) - p.unfinished(p.end) }
 
 // Acquire locks records of f.Batches for a member, and returns their ranges in ascending order. If there are
 // none, ask NextOffset again: the batches may have been holes, or gone to others.
@@ -47,6 +49,7 @@ func (p *Partition) Acquire(f Fetch, now time.Time) ([]sharestate.Range, Effects
 	if p.Paused() || f.MaxRecords <= 0 || len(f.Batches) == 0 || f.Offset > p.end {
 		return nil, p.effects(now)
 	}
+	f.RecordLimit = f.RecordLimit || p.settings.RecordLimit
 	ranges := p.acquire(f, false, now)
 	if slices.ContainsFunc(f.Batches, func(b Batch) bool { return b.Aborted }) {
 		// Aborted records count against MaxRecords, as in Kafka, unless the member would get nothing.
@@ -69,18 +72,22 @@ type acquisition struct {
 	window   *window
 	deadline time.Time
 	room     int64 // how many more records are wanted
+	end      int64 // of the window before this pass
+	free     int64 // how many more records it can take
 	ranges   []sharestate.Range
 }
 
 func (p *Partition) acquire(f Fetch, skipAborted bool, now time.Time) []sharestate.Range {
-	a := acquisition{Fetch: f, window: &p.window, deadline: p.lockDeadline(now)}
-	end, last := p.end, f.Batches[len(f.Batches)-1].Last
+	a := acquisition{Fetch: f, window: &p.window, deadline: p.lockDeadline(now), end: p.end}
+	last := f.Batches[len(f.Batches)-1].Last
 	p.extend(last + 1)
-	firstHole := p.skipHoles(f, skipAborted)
-	if a.room = min(int64(f.MaxRecords), int64(p.settings.MaxRecordLocks)-p.width(end)); a.room <= 0 {
+	holes := p.skipHoles(f, skipAborted)
+	a.free = int64(p.settings.MaxRecordLocks) - p.unfinished(a.end)
+	if a.room = min(int64(f.MaxRecords), a.free); a.room <= 0 {
 		// A full window still delivers what is inside it.
-		a.room, last = min(int64(f.MaxRecords), end-f.Offset), min(last, end-1)
+		a.room, last = min(int64(f.MaxRecords), a.end-f.Offset), min(last, a.end-1)
 	}
+
 	for next := max(p.start, f.Batches[0].First); next <= last && a.room > 0; {
 		s := p.spans[p.find(next)]
 		to := min(s.Last, last)
@@ -93,26 +100,37 @@ func (p *Partition) acquire(f Fetch, skipAborted bool, now time.Time) []sharesta
 		}
 		next = to + 1
 	}
-	p.trim(end)
-	p.dirty = p.dirty || firstHole < p.end
+
+	p.trim(a.end)
+	for _, h := range holes {
+		if h.first < p.end { // a later fetch finds the others again
+			p.dirty = true
+			p.lost.Compacted += h.compacted
+		}
+	}
 	return a.ranges
 }
 
-// skipHoles archives the offsets that were read and have nothing to deliver. It returns where the first new
-// hole begins.
-func (p *Partition) skipHoles(f Fetch, skipAborted bool) int64 {
-	first, next := int64(math.MaxInt64), f.Offset
+// A hole is offsets that skipHoles has archived.
+type hole struct{ first, compacted int64 }
+
+// skipHoles archives the offsets that were read and have nothing to deliver.
+func (p *Partition) skipHoles(f Fetch, skipAborted bool) (holes []hole) {
+	next := f.Offset
 	for _, b := range f.Batches {
-		from, to := next, b.First-1
-		if b.Empty || b.Aborted && skipAborted {
-			from, to = min(next, b.First), b.Last
+		var others int64
+		compacted := p.skip(next, b.First-1)
+		if b.Control || b.Aborted && (skipAborted || b.Empty) {
+			others = p.skip(b.First, b.Last)
+		} else if b.Empty {
+			compacted += p.skip(b.First, b.Last)
 		}
-		if p.skip(from, to) {
-			first = min(first, from)
+		if compacted+others > 0 {
+			holes = append(holes, hole{min(next, b.First), compacted})
 		}
 		next = max(next, b.Last+1)
 	}
-	return first
+	return holes
 }
 
 // batchesFrom returns the batches that end at offset or later.
@@ -125,6 +143,14 @@ func (a *acquisition) deliver(first, last int64) {
 	if last-first >= a.room {
 		last = min(last, batchesFrom(a.Batches, first+a.room-1)[0].Last)
 	}
+	if first >= a.end {
+		// A batch that does not fit is cut where the member has enough, so that others get some of it.
+		if last-first >= a.free {
+			last = first + a.room - 1
+		}
+		a.free -= last - first + 1
+	}
+
 	for _, b := range batchesFrom(a.Batches, first) {
 		if a.RecordLimit || b.First > last {
 			break

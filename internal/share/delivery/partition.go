@@ -21,6 +21,9 @@ type Settings struct {
 	MaxRecordLocks int
 	Renew          bool // members may renew locks
 	DeadLetters    bool // rejected and exhausted records become dead letters
+	RecordLimit    bool // every Fetch counts as if it had RecordLimit
+	// RetryBackoff is the wait before a record's second delivery. It doubles for each later one, up to MaxRetryBackoff.
+	RetryBackoff, MaxRetryBackoff time.Duration
 }
 
 // Effects is what the caller must do after an event.
@@ -72,12 +75,17 @@ func New(stored sharestate.Progress, settings Settings) *Partition {
 // Configure applies settings to later events. Locks keep their deadlines, and Archiving records stay so.
 func (p *Partition) Configure(settings Settings) { p.settings = settings }
 
-// Tick releases the records whose locks have expired, and retries a failed write. It may be called early.
+// Tick ends the locks and backoffs that are due, and retries a failed write. It may be called early.
 func (p *Partition) Tick(now time.Time) Effects {
 	for i := range p.spans {
-		if s := &p.spans[i]; s.State == sharestate.Acquired && !p.Paused() && !s.deadline.After(now) {
+		s := &p.spans[i]
+		switch due := p.due(s); {
+		case due.IsZero() || due.After(now):
+		case s.backsOff():
+			s.released = time.Time{}
+		default:
 			p.totals.Expired += s.size()
-			p.unlock(s, Release)
+			p.unlock(s, Release, now)
 		}
 	}
 	return p.effects(now)
@@ -92,7 +100,7 @@ func (p *Partition) ReleaseMember(member string, done func(error), now time.Time
 			if p.Paused() {
 				s.DeliveryCount-- // the member may have given up because of the outage
 			}
-			p.unlock(s, Release)
+			p.unlock(s, Release, now)
 			held = true
 		}
 	}
@@ -108,8 +116,8 @@ func (p *Partition) Rewrite(done func(error), now time.Time) Effects {
 	return p.respondWhenStored(done, now)
 }
 
-// LogStartMoved gives up the records below offset. Those that a member holds can still be acknowledged, and
-// those that await a dead letter still get it.
+// LogStartMoved counts the unfinished records below offset as lost. Those that a member holds can still be
+// acknowledged, and those that await a dead letter still get it.
 func (p *Partition) LogStartMoved(offset int64, now time.Time) Effects {
 	p.logStart = max(p.logStart, offset)
 	p.extend(p.logStart)
@@ -152,15 +160,21 @@ func (p *Partition) Close(err error) Effects {
 }
 
 // DeadLettersDone ends the outstanding attempt, and archives the ranges that it has made durable. The rest
-// is returned again at once, so the caller backs off after a failure.
+// is returned again at once, so the caller backs off after a failure. A range with the state Archived was given up
+// without dead letters.
 func (p *Partition) DeadLettersDone(written []sharestate.Range, now time.Time) Effects {
 	p.deadLettering = false
 	for _, r := range written {
 		for s := range p.cut(r.First, r.Last) {
-			if s.State == sharestate.Archiving {
-				s.State, s.Cause, s.write, p.dirty = sharestate.Archived, 0, unwritten, true
+			if s.State != sharestate.Archiving {
+				continue
+			}
+			if r.State == sharestate.Archived {
+				p.countLost(s, s.Cause, now)
+			} else {
 				p.totals.DeadLettered += s.size()
 			}
+			s.State, s.Cause, s.write, p.dirty = sharestate.Archived, 0, unwritten, true
 		}
 	}
 	return p.effects(now)
@@ -223,7 +237,8 @@ func (p *Partition) respondWhenStored(done func(error), now time.Time) Effects {
 
 // effects ends every event.
 func (p *Partition) effects(now time.Time) Effects {
-	if p.skip(p.start, p.logStart-1) {
+	if n := p.skip(p.start, p.logStart-1); n > 0 {
+		p.lost.Add(sharestate.Losses{Expired: n, Latest: now})
 		p.dirty = true
 	}
 	p.compact()
@@ -238,13 +253,15 @@ func (p *Partition) effects(now time.Time) Effects {
 		p.dirty, p.writing, p.current, p.queued = false, true, p.queued, nil
 	}
 	for i := range p.spans {
-		switch s := &p.spans[i]; {
+		s := &p.spans[i]
+		switch {
 		case s.write == unwritten && e.Write != nil:
 			s.write = outstanding
 		case s.State == sharestate.Archiving && s.write == stored && !p.deadLettering:
 			e.DeadLetters = appendRange(e.DeadLetters, s.Range)
-		case s.State == sharestate.Acquired && !p.Paused() && (e.Deadline.IsZero() || s.deadline.Before(e.Deadline)):
-			e.Deadline = s.deadline
+		}
+		if due := p.due(s); !due.IsZero() && (e.Deadline.IsZero() || due.Before(e.Deadline)) {
+			e.Deadline = due
 		}
 	}
 	p.deadLettering = p.deadLettering || len(e.DeadLetters) > 0

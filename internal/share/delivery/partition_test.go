@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"math"
 	"reflect"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -134,21 +135,69 @@ func TestDeliveriesShrink(t *testing.T) {
 		s.fetch("a", 500, want)
 		s.do(s.p.ReleaseMember("a", nil, s.now))
 	}
-	s.equal(s.stored, sharestate.Progress{StartOffset: 4})
+	s.equal(s.stored, sharestate.Progress{StartOffset: 4, Lost: sharestate.Losses{Exhausted: 4, Latest: s.now.UTC()}})
 	s.equal(s.p.Totals(), Totals{Delivered: 20, Redelivered: 16, Exhausted: 4})
 }
 
 func TestFullWindow(t *testing.T) {
 	s := newStory(t, 1500, 1500, 10)
-	s.fetch("a", 9000, "0-1499#1 1500-2999#1")
-	s.ack("a", 1, 2999, Accept)
+	s.fetch("a", 9000, "0-1499#1 1500-1999#1")
 	_, ok := s.p.NextOffset()
-	s.equal(ok, false)
+	s.equal([]bool{ok, s.p.Stats().Full}, []bool{false, true})
 	s.fetch("b", 9000, "")
 	s.ack("a", 0, 0, Release)
 	s.fetch("b", 9000, "0-0#2")
 	s.ack("b", 0, 0, Accept)
-	s.fetch("b", 9000, "3000-3009#1")
+	s.fetch("b", 9000, "2000-2000#1")
+}
+
+func TestLargeBatchIsShared(t *testing.T) {
+	s := newStory(t, 5000)
+	s.p.settings.MaxRecordLocks = 100
+	s.fetch("a", 10, "0-9#1")
+	s.fetch("b", 10, "10-19#1")
+	s.fetchWith(Fetch{Member: "c", MaxRecords: 500, RecordLimit: true}, "20-99#1")
+	s.fetch("d", 10, "")
+}
+
+func TestGroupEnforcesTheRecordLimit(t *testing.T) {
+	s := newStory(t, 50)
+	s.p.settings.RecordLimit = true
+	s.fetch("a", 10, "0-9#1")
+	s.fetch("b", 10, "10-19#1")
+}
+
+func TestSlowRecordHoldsUpNoOther(t *testing.T) {
+	s := newStory(t, append([]int64{1}, slices.Repeat([]int64{2}, 3000)...)...)
+	s.fetch("slow", 1, "0-0#1")
+	for next := int64(1); next < 6000; next += 2 {
+		s.fetch("b", 2, fmt.Sprintf("%d-%d#1", next, next+1))
+		s.ack("b", next, next+1, Accept, Reject)
+	}
+	s.ack("slow", 0, 0, Release)
+	s.equal(text(s.stored.Ranges), "0-0#1 1-6000#1")
+	s.equal(s.p.LastWanted(500, false), int64(0)) // the finished ones are not read again
+}
+
+func TestRetriesBackOff(t *testing.T) {
+	s := newStory(t, 1, 1)
+	s.p.settings.RetryBackoff, s.p.settings.MaxRetryBackoff = time.Second, 3*time.Second
+	s.fetch("a", 1, "0-0#1")
+	s.ack("a", 0, 0, Release)
+	s.fetch("b", 9, "1-1#1")
+	s.ack("b", 1, 1, Accept)
+	for i, wait := range []time.Duration{time.Second, 2 * time.Second, 3 * time.Second} {
+		s.equal([]any{s.deadline, s.p.Idle()}, []any{s.now.Add(wait), false})
+		s.pass(wait - 1)
+		s.fetch("a", 9, "")
+		s.pass(1)
+		s.fetch("a", 9, fmt.Sprint("0-0#", i+2))
+		s.ack("a", 0, 0, Release)
+	}
+
+	s.p.settings.RetryBackoff = 0
+	s.pass(0)
+	s.fetch("a", 9, "0-0#5")
 }
 
 func TestWrongAcknowledgementsChangeNothing(t *testing.T) {
@@ -259,7 +308,7 @@ func TestAbortedRecords(t *testing.T) {
 	s.fetch("a", 5, "0-1#1 4-4#1")
 	s.fetchWith(Fetch{Member: "a", MaxRecords: 1, RecordLimit: true}, "1000005-1000005#1")
 	s.ack("a", 0, 1, Accept)
-	s.ack("a", 4, 4, Gap)
+	s.ack("a", 4, 4, Accept)
 	s.equal(s.stored, sharestate.Progress{StartOffset: 1000005})
 }
 
@@ -281,5 +330,6 @@ func TestDeadLettersOutliveLeaderAndLog(t *testing.T) {
 	s.equal(text(s.letters[1:]), "1-1#1")
 	s.equal(s.stored.StartOffset, int64(1))
 	s.do(s.p.DeadLettersDone(s.letters[1:], s.now))
-	s.equal(s.stored, sharestate.Progress{StartOffset: 1e12})
+	s.equal(s.stored, sharestate.Progress{StartOffset: 1e12,
+		Lost: sharestate.Losses{Expired: 1e12 - 3, Latest: s.now.UTC()}})
 }

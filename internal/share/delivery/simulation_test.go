@@ -17,6 +17,8 @@ type modelRecord struct {
 	count    int16
 	holder   string
 	lockLeft time.Duration
+	lost     string // the reason
+	retryAt  time.Time
 }
 
 func (r modelRecord) finished() bool {
@@ -36,6 +38,8 @@ type simulation struct {
 	log      []Batch
 	gone     []bool // by offset: there is nothing to deliver
 	reads    []int64
+	noJob    map[int64]bool // markers and aborted records that the log still has
+	backoff  time.Duration
 
 	model, modelWriting, modelStored []modelRecord
 
@@ -59,15 +63,20 @@ func FuzzSimulation(f *testing.F) { f.Fuzz(simulate) }
 
 func simulate(t *testing.T, seed uint64) {
 	s := &simulation{Rand: rand.New(rand.NewPCG(seed, 0)), t: t, seed: seed, now: time.Unix(1, 0),
-		confirmed: map[int64]bool{}, unconfirmed: map[int64]bool{}}
+		confirmed: map[int64]bool{}, unconfirmed: map[int64]bool{}, noJob: map[int64]bool{},
+		backoff: time.Duration(seed%2) * time.Second}
 	for range 30 {
 		if s.IntN(8) == 0 {
 			s.gone = append(s.gone, true, true, true)
 		}
-		b := Batch{First: int64(len(s.gone)), Empty: s.IntN(12) == 0, Aborted: s.IntN(10) == 0}
-		s.gone = append(s.gone, slices.Repeat([]bool{b.Empty || b.Aborted}, 1+s.IntN(8))...)
+		b := Batch{First: int64(len(s.gone)), Empty: s.IntN(12) == 0, Aborted: s.IntN(10) == 0,
+			Control: s.IntN(10) == 0}
+		s.gone = append(s.gone, slices.Repeat([]bool{b.Empty || b.Aborted || b.Control}, 1+s.IntN(8))...)
 		b.Last = int64(len(s.gone)) - 1
 		s.log = append(s.log, b)
+		for o := b.First; o <= b.Last; o++ {
+			s.noJob[o] = b.Aborted || b.Control
+		}
 	}
 	s.model, s.modelStored = make([]modelRecord, len(s.gone)), make([]modelRecord, len(s.gone))
 	s.p = New(s.stored, s.settings)
@@ -109,6 +118,7 @@ func (s *simulation) do(e Effects) {
 	if e.Write != nil {
 		s.assert(s.writing == nil, "two writes are outstanding", e.Write.StartOffset)
 		s.assert(e.Write.StartOffset >= s.stored.StartOffset, "the start offset goes back", e.Write.StartOffset)
+		s.compareLosses(e.Write)
 		s.writing, s.modelWriting = e.Write, slices.Clone(s.model)
 	}
 	for _, r := range e.DeadLetters {
@@ -128,6 +138,11 @@ func (s *simulation) compare() {
 			want := &s.model[next]
 			if s.gone[next] && want.state == sharestate.Available && got.finished() {
 				want.state = sharestate.Archived
+				if next < s.p.logStart {
+					want.lost = "expired"
+				} else if !s.noJob[next] {
+					want.lost = "compacted"
+				}
 			}
 			s.assert(want.finished() && got.finished() || want.state == got.State && want.count == got.DeliveryCount &&
 				(want.holder == "" || want.holder == got.member), "the state is not the model's", next)
@@ -140,9 +155,22 @@ func (s *simulation) compare() {
 	check(&span{Range: sharestate.Range{First: s.p.end, Last: int64(len(s.model)) - 1}})
 }
 
+// compareLosses checks that a write counts exactly the records that it finishes without success.
+func (s *simulation) compareLosses(written *sharestate.Progress) {
+	for reason, n := range written.Lost.ByReason() {
+		for i := range s.model {
+			if s.model[i].lost == reason {
+				n--
+			}
+		}
+		s.assert(n == 0, "wrong count of "+reason, written.StartOffset)
+	}
+}
+
 func (s *simulation) configure() {
 	s.settings = Settings{LockDuration: time.Duration(5+s.IntN(30)) * time.Second, DeliveryLimit: 2 + s.IntN(5),
-		MaxRecordLocks: 5 + s.IntN(60), Renew: s.IntN(4) > 0, DeadLetters: s.IntN(3) > 0}
+		MaxRecordLocks: 5 + s.IntN(60), Renew: s.IntN(4) > 0, DeadLetters: s.IntN(3) > 0,
+		RetryBackoff: s.backoff, MaxRetryBackoff: 8 * s.backoff}
 	s.p.Configure(s.settings)
 }
 
@@ -158,7 +186,9 @@ func (s *simulation) fetch() {
 		Offset: s.reads[max(0, len(s.reads)-1-s.IntN(3))]}
 	f.Batches = batchesFrom(s.log, f.Offset)
 	f.Batches = f.Batches[:min(len(f.Batches), s.IntN(8))]
+	free := s.p.free()
 	ranges, e := s.p.Acquire(f, s.now)
+	s.assert(s.p.free() >= min(free, 0), "the window exceeds its limit", f.Offset)
 	n, previous := 0, int64(-1)
 	for _, r := range ranges {
 		s.assert(!s.paused(), "acquired during an outage", r.First)
@@ -169,7 +199,9 @@ func (s *simulation) fetch() {
 			s.assert(!s.gone[o] && s.model[o].state == sharestate.Available, "not available", o)
 			s.assert(r.DeliveryCount == s.model[o].count+1, "wrong delivery count", o)
 			s.assert(s.modelStored[o].count == s.model[o].count, "delivered before its release is stored", o)
-			s.model[o] = modelRecord{sharestate.Acquired, r.DeliveryCount, f.Member, s.settings.LockDuration}
+			s.assert(!s.now.Before(s.model[o].retryAt), "delivered during its backoff", o)
+			s.model[o] = modelRecord{state: sharestate.Acquired, count: r.DeliveryCount, holder: f.Member,
+				lockLeft: s.settings.LockDuration}
 			n++
 		}
 		previous = r.Last
@@ -189,6 +221,9 @@ func (s *simulation) apply(r *modelRecord, ack AckType) {
 		r.state = sharestate.Archiving
 	} else if dead || ack != Release {
 		r.state = sharestate.Archived
+		r.lost = map[AckType]string{Gap: "compacted", Reject: "rejected", Release: "exhausted"}[ack]
+	} else if r.count > 0 {
+		r.retryAt = s.now.Add(s.backoff << min(r.count-1, 3))
 	}
 }
 
@@ -301,6 +336,7 @@ func (s *simulation) crash() {
 	s.endWrite(s.IntN(2) == 0)
 	logStart := s.p.logStart
 	s.p, s.model = New(s.stored, s.settings), slices.Clone(s.modelStored)
+	s.p.RestartBackoffs(s.now)
 	s.letters, s.away, s.failing = nil, false, false
 	s.do(s.p.LogStartMoved(logStart, s.now))
 }
@@ -327,6 +363,9 @@ func (s *simulation) erase() {
 		s.gone[o] = true
 	}
 	if s.log[i].Empty = true; i < len(s.log)-1 && s.IntN(2) == 0 {
+		for o := s.log[i].First; o <= s.log[i].Last; o++ {
+			s.noJob[o] = false
+		}
 		s.log = slices.Delete(s.log, i, i+1)
 	}
 }

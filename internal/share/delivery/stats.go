@@ -23,12 +23,17 @@ type Stats struct {
 	Acquired           int64
 	Reacquired         int64 // of Acquired, those that were delivered before
 	AwaitingRedelivery int64
+	BackingOff         int64 // of AwaitingRedelivery
 	Archiving          int64
 	Finished           int64 // lag is the log's end, less StartOffset, less Finished
+	Full               bool  // MaxRecordLocks are unfinished, so no new record is delivered
 }
 
 // Totals returns the counters.
 func (p *Partition) Totals() Totals { return p.totals }
+
+// Lost returns the losses, also those that are not stored yet.
+func (p *Partition) Lost() sharestate.Losses { return p.lost }
 
 // StartOffset returns the offset below which all records are finished.
 func (p *Partition) StartOffset() int64 { return p.start }
@@ -39,12 +44,12 @@ func (p *Partition) Bytes() int64 { return int64(cap(p.spans)) * int64(unsafe.Si
 // Idle reports whether the partition can be dropped, and loaded again, without a loss.
 func (p *Partition) Idle() bool {
 	s := p.Stats()
-	return !p.dirty && !p.writing && s.Acquired == 0 && s.Archiving == 0
+	return !p.dirty && !p.writing && s.Acquired == 0 && s.Archiving == 0 && s.BackingOff == 0
 }
 
 // Stats returns the present counts.
 func (p *Partition) Stats() Stats {
-	stats := Stats{StartOffset: p.start, EndOffset: p.end}
+	stats := Stats{StartOffset: p.start, EndOffset: p.end, Full: p.free() <= 0}
 	for i := range p.spans {
 		switch s := &p.spans[i]; {
 		case s.finished():
@@ -58,6 +63,9 @@ func (p *Partition) Stats() Stats {
 			}
 		case s.DeliveryCount > 0:
 			stats.AwaitingRedelivery += s.size()
+			if s.backsOff() {
+				stats.BackingOff += s.size()
+			}
 		}
 	}
 	return stats

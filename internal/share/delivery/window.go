@@ -27,6 +27,7 @@ type span struct {
 	sharestate.Range
 	batch      inFlightBatch
 	deadline   time.Time // of the lock, if Acquired
+	released   time.Time // when its backoff began; zero: it has none, or that is over
 	member     string    // the holder, or the sender of an unconfirmed acknowledgement
 	ack        AckType   // that acknowledgement
 	repeatable bool      // its write failed, so the member may send it again
@@ -39,7 +40,11 @@ func (s *span) finished() bool {
 	return s.State == sharestate.Acknowledged || s.State == sharestate.Archived
 }
 
-func (s *span) acquirable() bool { return s.State == sharestate.Available && s.write == stored }
+func (s *span) backsOff() bool { return !s.released.IsZero() }
+
+func (s *span) acquirable() bool {
+	return s.State == sharestate.Available && s.write == stored && !s.backsOff()
+}
 
 func (s *span) unread() bool { return s.State == sharestate.Available && s.batch.size == 0 }
 
@@ -50,10 +55,11 @@ func (s *span) hole() bool { return s.State == sharestate.Archived && s.Delivery
 type window struct {
 	start, end int64
 	spans      []span
+	lost       sharestate.Losses
 }
 
 func load(p sharestate.Progress) window {
-	w := window{start: p.StartOffset, end: p.StartOffset}
+	w := window{start: p.StartOffset, end: p.StartOffset, lost: p.Lost}
 	for _, r := range p.Ranges {
 		w.extend(r.First)
 		s := span{Range: r}
@@ -68,7 +74,7 @@ func load(p sharestate.Progress) window {
 
 // progress returns what is to be stored. An acquired record is stored as it was before.
 func (w *window) progress() sharestate.Progress {
-	p := sharestate.Progress{StartOffset: w.start}
+	p := sharestate.Progress{StartOffset: w.start, Lost: w.lost}
 	for i := range w.spans {
 		r := w.spans[i].Range
 		if r.State == sharestate.Acquired {
@@ -148,18 +154,18 @@ func (w *window) cut(first, last int64) iter.Seq[*span] {
 	return w.overlapping(first, last)
 }
 
-// skip turns the Available offsets from first to last into holes, and reports whether there were any.
-func (w *window) skip(first, last int64) (changed bool) {
+// skip turns the Available offsets from first to last into holes, and returns their number.
+func (w *window) skip(first, last int64) (n int64) {
 	if first > last {
-		return false
+		return 0
 	}
 	for s := range w.cut(first, last) {
 		if s.State == sharestate.Available {
 			*s = span{Range: sharestate.Range{First: s.First, Last: s.Last, State: sharestate.Archived}}
-			changed = true
+			n += s.size()
 		}
 	}
-	return changed
+	return n
 }
 
 // compact moves the start past finished records, and merges spans that are alike.
@@ -171,6 +177,7 @@ func (w *window) compact() {
 			w.start = s.Last + 1
 		case n > 0 && mergeable(&w.spans[n-1], s):
 			w.spans[n-1].Last = s.Last
+			w.spans[n-1].DeliveryCount = max(w.spans[n-1].DeliveryCount, s.DeliveryCount)
 		default:
 			if n != i {
 				w.spans[n] = *s
@@ -184,15 +191,17 @@ func (w *window) compact() {
 	}
 }
 
+// mergeable ignores how records have finished, so that any number of them behind an unfinished one take one span.
 func mergeable(a, b *span) bool {
-	return continues(a.Range, b.Range) && (a.finished() || a.batch == b.batch) && a.write == b.write &&
-		a.deadline.Equal(b.deadline) && a.member == b.member && a.ack == b.ack && a.repeatable == b.repeatable
+	alike := a.finished() && b.finished() || continues(a.Range, b.Range) && a.batch == b.batch &&
+		a.deadline.Equal(b.deadline) && a.released.Equal(b.released)
+	return alike && a.write == b.write && a.member == b.member && a.ack == b.ack && a.repeatable == b.repeatable
 }
 
-// width returns what counts against MaxRecordLocks: all but holes, from the first unfinished record up to end.
-func (w *window) width(end int64) (n int64) {
+// unfinished returns how many offsets below end count against MaxRecordLocks. No span may reach across end.
+func (w *window) unfinished(end int64) (n int64) {
 	for s := range w.overlapping(w.start, end-1) {
-		if !s.finished() || n > 0 && !s.hole() {
+		if !s.finished() {
 			n += s.size()
 		}
 	}

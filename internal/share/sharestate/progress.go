@@ -23,7 +23,7 @@ func (p Progress) End() int64 {
 
 // Truncate returns a copy of p in which the offsets from end on were never delivered.
 func (p Progress) Truncate(end int64) Progress {
-	kept := Progress{StartOffset: min(p.StartOffset, end)}
+	kept := Progress{StartOffset: min(p.StartOffset, end), Lost: p.Lost}
 	for _, r := range p.Ranges {
 		if r.First < end {
 			r.Last = min(r.Last, end-1)

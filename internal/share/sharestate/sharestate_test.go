@@ -9,7 +9,7 @@ import (
 
 func TestDocumentedEncoding(t *testing.T) {
 	t.Parallel()
-	p := Progress{100, []Range{{102, 105, Archiving, 1, Rejected}}}
+	p := Progress{100, []Range{{102, 105, Archiving, 1, Rejected}}, Losses{}}
 	data := []byte{1, 2, 3, 0x13, 1}
 	if got := p.EncodeRanges(); !bytes.Equal(got, data) {
 		t.Errorf("encoded as %x", got)

@@ -52,6 +52,7 @@ type Progress struct {
 	StartOffset int64 // every record below is finished
 	// Ranges ascend from StartOffset, and do not overlap. An offset in none was never delivered.
 	Ranges []Range
+	Lost   Losses
 }
 
 // State is a share partition's row. Each write replaces it whole, so that retries are harmless.
@@ -62,7 +63,7 @@ type State struct {
 	LeaderEpoch int32 // of the leader that has claimed the row
 	Sequence    int64 // grows with each claim and each write
 	// ResetAt is the moment as of which share.auto.offset.reset applies to an Uninitialized row; zero: now.
-	// It is set if Postgres may have lost the offset that a leader had chosen.
+	// It is set if the group has begun in another partition of the topic, or Postgres may have lost that it has.
 	ResetAt time.Time
 }
 
@@ -72,7 +73,7 @@ var (
 	ErrFenced   = errors.New("the share partition has a later state epoch or leader epoch")
 )
 
-// ErrDeadLetters refuses a reset or deletion of offsets. Clients get it as POLICY_VIOLATION.
+// ErrDeadLetters refuses a reset, or a deletion of offsets or a group. Clients get it as POLICY_VIOLATION.
 var ErrDeadLetters = errors.New("this would discard records whose dead letters are not written yet: retry once they " +
 	"are (varve group describe says why they wait), or give them up by removing the group's " +
 	"errors.deadletterqueue.topic.name")

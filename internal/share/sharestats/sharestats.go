@@ -4,6 +4,7 @@ package sharestats
 
 import (
 	"context"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -20,6 +21,10 @@ type Stats struct {
 	AwaitingDeadLetter int64 `json:"awaiting_dead_letter"`
 	// DeadLetterError says why the last attempt to write dead letters has failed.
 	DeadLetterError string `json:"dead_letter_error,omitempty"`
+	// WindowFull says that share.partition.max.record.locks records are unfinished, so no new one is delivered.
+	WindowFull bool `json:"window_full,omitempty"`
+	// Lost is nil if the leader is too old to report it.
+	Lost *sharestate.Losses `json:"lost,omitempty"`
 }
 
 // A Partition is a share partition as its leader sees it.
@@ -38,13 +43,19 @@ type Source func(ctx context.Context, group string) ([]Partition, error)
 // AllGroups is no valid id of a share group.
 const AllGroups = ""
 
-// FromState counts a stored state in a log from logStart to end. No record of it is in flight.
-func FromState(s sharestate.State, logStart, end int64) Partition {
+// FromState counts a stored state in a log from logStart to end. No record of it is in flight. Expired records
+// that the state does not count yet, because the group has not fetched since, are lost as of now.
+func FromState(s sharestate.State, logStart, end int64, now time.Time) Partition {
 	if s.StartOffset == sharestate.Uninitialized {
-		return Partition{Key: s.Key, Oldest: -1, Backlog: -1}
+		return Partition{Key: s.Key, Stats: Stats{Lost: &s.Lost}, Oldest: -1, Backlog: -1}
 	}
-	p := Partition{Key: s.Key, Oldest: max(s.StartOffset, logStart)}
+	p := Partition{Key: s.Key, Stats: Stats{Lost: &s.Lost}, Oldest: max(s.StartOffset, logStart)}
 	p.Backlog = max(end-p.Oldest, 0)
+
+	below := s.Truncate(logStart)
+	p.Lost.Add(sharestate.Losses{Latest: now,
+		Expired: p.Oldest - s.StartOffset - below.Finished() - below.Count(sharestate.Archiving)})
+
 	for _, r := range s.Ranges {
 		inLog := max(min(r.Last+1, end)-max(r.First, logStart), 0)
 		switch {

@@ -1,7 +1,9 @@
 package sharestats
 
 import (
+	"reflect"
 	"testing"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -19,12 +21,13 @@ func TestFromState(t *testing.T) {
 		13: {Oldest: 15, Backlog: 5, Stats: Stats{AwaitingDeadLetter: 1}},
 		20: {Oldest: 20, Stats: Stats{AwaitingDeadLetter: 1}},
 	} {
-		if got := FromState(s, logStart, 20); got != want {
+		want.Lost = &sharestate.Losses{Expired: map[int64]int64{13: 2, 20: 6}[logStart]}
+		if got := FromState(s, logStart, 20, time.Time{}); !reflect.DeepEqual(got, want) {
 			t.Errorf("log start %d: %+v, want %+v", logStart, got, want)
 		}
 	}
 	s.Progress = sharestate.Progress{StartOffset: sharestate.Uninitialized}
-	if got := FromState(s, 0, 20); got.Backlog != -1 || got.Oldest != -1 {
+	if got := FromState(s, 0, 20, time.Time{}); got.Backlog != -1 || got.Oldest != -1 {
 		t.Errorf("without a start offset: %+v", got)
 	}
 }

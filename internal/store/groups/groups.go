@@ -100,7 +100,7 @@ func (s *Store) SaveGroup(ctx context.Context, epoch int32, g metadata.GroupStat
 }
 
 // DeleteGroups deletes groups of a shard with their offsets; absent ones are no error.
-// NOT_COORDINATOR when epoch is stale.
+// NOT_COORDINATOR when epoch is stale; POLICY_VIOLATION if dead letters are unwritten.
 func (s *Store) DeleteGroups(ctx context.Context, epoch int32, shard int32, groups []string) error {
 	ids := make([][]byte, len(groups))
 	for i, g := range groups {

@@ -10,7 +10,7 @@ import (
 	"varve/metadata"
 )
 
-// CreateShareStates gives a share group uninitialized state in the partitions where it has none, and
+// CreateShareStates gives a share group state in the partitions where it has none, and
 // creates the group if need be. Partitions that do not exist are left out. NOT_COORDINATOR when epoch is
 // stale.
 func (s *Store) CreateShareStates(ctx context.Context, shard, epoch int32, group string,

@@ -163,7 +163,8 @@ func TestShareOffsetsDoNotSkipDeadLetters(t *testing.T) {
 	t.Parallel()
 	r := newQueueRig(t, testpg.URL(t))
 	r.consume(3, archiving(5, 6))
-	for i, err := range []error{r.reset(6), r.reset(9), r.reset(sharestate.Uninitialized), r.deleteState()} {
+	for i, err := range []error{r.reset(6), r.reset(9), r.reset(sharestate.Uninitialized), r.deleteState(),
+		r.deleteGroup()} {
 		if e, ok := errors.AsType[*kerr.Error](err); !ok || !strings.Contains(e.Description, "dead letters") {
 			t.Errorf("change %d: %v", i, err)
 		}
@@ -382,4 +383,21 @@ func TestShareStateSurvivesAFailover(t *testing.T) {
 	r.report(r.leader, 1, memory)
 	r.claim(0, 0, snapshot(t, r.leader).Partition(r.key.TopicPartition).LeaderEpoch, 20)
 	r.want(10, archiving(12, 13))
+}
+
+func TestOffsetResetAppliesOncePerTopic(t *testing.T) {
+	t.Parallel()
+	r := newQueueRig(t, testpg.URL(t))
+	r.key.TopicID = topic(t, r.coordinator, "two", ids{1}, ids{1})
+	r.consume(5)
+	r.key.Partition = 1
+	r.create()
+	if state := r.claim(0, 0); state.StartOffset != sharestate.Uninitialized || state.ResetAt.IsZero() {
+		t.Errorf("a partition that is not new, and is fetched later: %+v", state)
+	}
+
+	r.sql(`DELETE FROM share_partition WHERE partition = 1; UPDATE share_partition SET initial_partitions = NULL`)
+	if r.create(); r.claim(0, 0).StartOffset != 0 {
+		t.Error("a group of an earlier release skips the records of an added partition")
+	}
 }

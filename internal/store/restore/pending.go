@@ -12,6 +12,16 @@ import (
 	"varve/metadata"
 )
 
+// SetRestoredTo stores the time of the restored metadata, unless that has a pending restore to an earlier one. Share
+// groups without a start offset begin as of then, until AcceptRestore. Call it before HoldObjects.
+func (s *Store) SetRestoredTo(ctx context.Context, at time.Time) error {
+	return s.db.Update(ctx, db.AdminOp("store the time of the backup"), func(ctx context.Context, tx pgx.Tx) error {
+		_, err := tx.Exec(ctx, `UPDATE cluster
+			SET restored_to = least($1, CASE WHEN restored_at IS NOT NULL THEN restored_to END)`, at)
+		return err
+	})
+}
+
 // HoldObjects has the database of a restore delete no object that it knows now, until AcceptRestore.
 // previous is metadata.PendingRestore.Previous.
 func (s *Store) HoldObjects(ctx context.Context, previous []time.Time) (pending *metadata.PendingRestore, err error) {

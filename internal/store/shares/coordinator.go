@@ -36,7 +36,8 @@ func (r row) skipsDeadLetters(start int64) bool {
 const insertGroup = `INSERT INTO grp (group_id, shard, protocol_type, share) VALUES ($1, $2, 'share', '{}')
 	ON CONFLICT (group_id) DO `
 
-// Create inserts the rows that a group lacks, uninitialized, and leaves out partitions that do not exist.
+// Create inserts the rows that a group lacks, and leaves out partitions that do not exist. They are uninitialized,
+// except in partitions that were added after the group's first row in the topic: those begin at their first record.
 // A deleted topic gets rows while it can be restored: the group may never notice that it was gone.
 func Create(ctx context.Context, tx pgx.Tx, shard int32, group string, tps []metadata.TopicPartition) (Change, error) {
 	keys, err := insertMissing(ctx, tx, shard, group, tps)
@@ -57,11 +58,17 @@ func insertMissing(ctx context.Context, tx pgx.Tx, shard int32, group string,
 	var b pgx.Batch
 	b.Queue(schema.AskHistory)
 	b.Queue(insertGroup+`UPDATE SET share = excluded.share WHERE false`, []byte(group), shard)
-	b.Queue(`INSERT INTO share_partition (group_id, topic_id, partition, leader_epoch, state_epoch, sequence,
-			created_at, start_offset, ranges, archiving)
+	b.Queue(`WITH initial AS MATERIALIZED (SELECT topic_id, coalesce(
+				(SELECT coalesce(min(initial_partitions), max(partition) + 1) FROM share_partition AS o
+					WHERE o.group_id = t.group_id AND o.topic_id = t.topic_id),
+				(SELECT max(partition) + 1 FROM partition AS p WHERE p.topic_id = t.topic_id)) AS n
+			FROM (SELECT DISTINCT * FROM unnest($1::bytea[], $2::uuid[]) AS u (group_id, topic_id)) AS t)
+		INSERT INTO share_partition (group_id, topic_id, partition, leader_epoch, state_epoch, sequence,
+			created_at, start_offset, ranges, archiving, initial_partitions)
 		SELECT group_id, topic_id, partition, coalesce(p.leader_epoch, 0), (SELECT v FROM meta_version), 0,
-			clock_timestamp(), -1, '', false
+			clock_timestamp(), CASE WHEN partition >= initial.n THEN 0 ELSE -1 END, '', false, initial.n
 		FROM unnest($1::bytea[], $2::uuid[], $3::int[]) AS s (group_id, topic_id, partition)
+		JOIN initial USING (topic_id)
 		LEFT JOIN partition AS p USING (topic_id, partition) LEFT JOIN kept_topic AS k USING (topic_id)
 		WHERE p.leader_epoch IS NOT NULL OR partition < jsonb_array_length(k.partitions)`+
 		inKeyOrder+` ON CONFLICT DO NOTHING`, keys.args()...)
@@ -97,25 +104,32 @@ func Reset(ctx context.Context, tx pgx.Tx, shard int32, group string,
 		if r.skipsDeadLetters(state.StartOffset) {
 			return Change{}, errDeadLetters
 		}
-		rows[i] = row{State: state, shard: shard, createdAt: now}
+		rows[i] = row{State: state, shard: shard, createdAt: now, initialPartitions: r.initialPartitions}
 	}
 	return Change{rows: rows}, saveRows(ctx, tx, rows)
+}
+
+// queueDelete deletes the rows for which a condition holds. The batch fails with errDeadLetters if any awaits one,
+// except in deleted topics, where nobody could write them or give them up.
+func queueDelete(b *pgx.Batch, condition string, args ...any) {
+	b.Queue(`WITH s AS (`+deleteRows(condition)+` RETURNING topic_id, archiving)
+		SELECT FROM s WHERE archiving AND `+isVisible, args...).Query(func(waiting pgx.Rows) error {
+		if waiting.Next() {
+			return errDeadLetters
+		}
+		return nil
+	})
 }
 
 // Delete deletes the rows of a group in topics.
 func Delete(ctx context.Context, tx pgx.Tx, group string, topics []metadata.TopicID) (Change, error) {
 	var b pgx.Batch
 	b.Queue(`SELECT FROM grp WHERE group_id = $1 FOR NO KEY UPDATE`, []byte(group))
-	var archiving bool
-	b.Queue(`WITH gone AS (`+deleteRows(`group_id = $1 AND topic_id = ANY ($2)`)+` RETURNING archiving)
-		SELECT EXISTS (SELECT FROM gone WHERE archiving)`, []byte(group), topics).
-		QueryRow(func(result pgx.Row) error { return result.Scan(&archiving) })
+	queueDelete(&b, `group_id = $1 AND topic_id = ANY ($2)`, []byte(group), topics)
 	if err := tx.SendBatch(ctx, &b).Close(); err != nil {
 		return Change{}, err
 	}
-	if archiving {
-		return Change{}, errDeadLetters
-	}
+
 	var deletions []deletion
 	for _, topic := range topics {
 		if topic != wholeGroup {
@@ -131,7 +145,7 @@ func DeleteGroups(ctx context.Context, tx pgx.Tx, shard int32, ids [][]byte) (Ch
 	var deletions []deletion
 	var b pgx.Batch
 	b.Queue(`SELECT `+selected+` ORDER BY group_id FOR UPDATE`, shard, ids)
-	b.Queue(deleteRows(`group_id IN (SELECT group_id `+selected+`)`), shard, ids) // the cascade keeps no order
+	queueDelete(&b, `group_id IN (SELECT group_id `+selected+`)`, shard, ids) // the cascade keeps no order
 	b.Queue(`WITH gone AS (DELETE `+selected+` RETURNING group_id, share) SELECT group_id FROM gone WHERE share <> ''`,
 		shard, ids).Query(func(rows pgx.Rows) error {
 		groups, err := pgx.CollectRows(rows, pgx.RowTo[[]byte])

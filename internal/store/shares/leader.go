@@ -74,19 +74,28 @@ func (s *Store) WriteShareStates(ctx context.Context, states []sharestate.State)
 	n := len(states)
 	stateEpochs, leaderEpochs, sequences := make([]int64, n), make([]int32, n), make([]int64, n)
 	starts, ranges, archiving := make([]int64, n), make([][]byte, n), make([]bool, n)
+	lost := make([]*string, n)
 	for i, st := range states {
 		keys.add(st.Key)
 		stateEpochs[i], leaderEpochs[i], sequences[i] = st.StateEpoch, st.LeaderEpoch, st.Sequence
 		starts[i], ranges[i], archiving[i] = st.StartOffset, st.EncodeRanges(), st.Count(sharestate.Archiving) > 0
+		lost[i] = encodeLost(st.Lost)
 	}
 
 	var rows []row
+	var anyBegins bool
+	scan := func(from pgx.CollectableRow) (row, error) {
+		var begins bool
+		r, err := scanRow(from, &begins)
+		anyBegins = anyBegins || begins
+		return r, err
+	}
 	err := s.db.UpdateAtOnce(ctx, db.GroupOp("write share partitions"), func() *pgx.Batch {
 		var b pgx.Batch
 		b.Queue(schema.AskHistory)
-		b.Queue(writeStates, keys.args(stateEpochs, leaderEpochs, sequences, starts, ranges, archiving)...).
+		b.Queue(writeStates, keys.args(stateEpochs, leaderEpochs, sequences, starts, ranges, archiving, lost)...).
 			Query(func(result pgx.Rows) (err error) {
-				rows, err = pgx.CollectRows(result, func(from pgx.CollectableRow) (row, error) { return scanRow(from) })
+				rows, err = pgx.CollectRows(result, scan)
 				return err
 			})
 		return &b
@@ -96,6 +105,10 @@ func (s *Store) WriteShareStates(ctx context.Context, states []sharestate.State)
 	}
 
 	s.memory.Keep(Change{rows: rows})
+	if anyBegins { // tells the controller, which takes a backup; if this fails, the periodic one has to do
+		_ = s.db.Change(ctx, db.GroupOp("announce start offsets"),
+			func(context.Context, pgx.Tx) (bool, error) { return true, nil })
+	}
 	written := make(map[sharestate.Key]bool, len(rows))
 	for _, r := range rows {
 		written[r.Key] = true
@@ -105,13 +118,16 @@ func (s *Store) WriteShareStates(ctx context.Context, states []sharestate.State)
 
 // writeStates hides the lengths of its arrays in subqueries, so that Postgres keeps one plan for it.
 const writeStates = `WITH w AS MATERIALIZED (
-		SELECT c.* FROM unnest((SELECT $1::bytea[]), (SELECT $2::uuid[]), (SELECT $3::int[]), (SELECT $4::bigint[]),
+		SELECT c.*, s.start_offset < 0 AS begins
+		FROM unnest((SELECT $1::bytea[]), (SELECT $2::uuid[]), (SELECT $3::int[]), (SELECT $4::bigint[]),
 			(SELECT $5::int[]), (SELECT $6::bigint[]), (SELECT $7::bigint[]), (SELECT $8::bytea[]),
-			(SELECT $9::boolean[]))
-			AS c (group_id, topic_id, partition, state_epoch, leader_epoch, sequence, start_offset, ranges, archiving)
+			(SELECT $9::boolean[]), (SELECT $10::text[]))
+			AS c (group_id, topic_id, partition, state_epoch, leader_epoch, sequence, start_offset, ranges, archiving,
+				lost)
 		JOIN share_partition AS s USING (group_id, topic_id, partition, state_epoch, leader_epoch)
 		WHERE s.sequence <= c.sequence` + locked + `)
 	UPDATE share_partition AS s
-	SET sequence = w.sequence, start_offset = w.start_offset, ranges = w.ranges, archiving = w.archiving
+	SET sequence = w.sequence, start_offset = w.start_offset, ranges = w.ranges, archiving = w.archiving,
+		lost = w.lost::jsonb
 	FROM w WHERE s.group_id = w.group_id AND s.topic_id = w.topic_id AND s.partition = w.partition
-	RETURNING ` + rowColumns
+	RETURNING ` + rowColumns + `, w.begins`

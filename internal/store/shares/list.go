@@ -2,6 +2,7 @@ package shares
 
 import (
 	"context"
+	"math"
 
 	"varve/internal/share/sharestate"
 	"varve/internal/store/db"
@@ -46,4 +47,28 @@ func (s *Store) list(ctx context.Context, condition string, args ...any) (states
 		return err
 	})
 	return states, err
+}
+
+// Starts changes when a share partition gets its first start offset, or is reset or deleted.
+type Starts struct{ Rows, StateEpochs int64 }
+
+// ShareStarts returns the Starts of all groups.
+func (s *Store) ShareStarts(ctx context.Context) (starts Starts, err error) {
+	err = s.db.Query(ctx, db.GroupOp("count share partitions"), func(ctx context.Context, q db.Querier) error {
+		return q.QueryRow(ctx, `SELECT count(*), coalesce(sum(state_epoch), 0)::bigint FROM share_partition
+			WHERE start_offset >= 0`).Scan(&starts.Rows, &starts.StateEpochs)
+	})
+	return starts, err
+}
+
+// FirstUnfinished returns the lowest start offset in tp of the share groups that read its topic. It is negative if one
+// has none yet, and math.MaxInt64 without such groups.
+func (s *Store) FirstUnfinished(ctx context.Context, tp metadata.TopicPartition) (offset int64, err error) {
+	err = s.db.Query(ctx, db.GroupOp("read start offsets"), func(ctx context.Context, q db.Querier) error {
+		return q.QueryRow(ctx, `SELECT coalesce(min(first), $3) FROM (
+			SELECT coalesce(min(start_offset) FILTER (WHERE partition = $2), -1) AS first
+			FROM share_partition WHERE topic_id = $1 GROUP BY group_id) AS g`,
+			tp.TopicID, tp.Partition, int64(math.MaxInt64)).Scan(&offset)
+	})
+	return offset, err
 }

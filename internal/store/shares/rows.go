@@ -3,6 +3,7 @@ package shares
 import (
 	"cmp"
 	"context"
+	"encoding/json"
 	"fmt"
 	"time"
 
@@ -16,9 +17,10 @@ import (
 // A row has all that it takes to insert a row of share_partition again, with its group.
 type row struct {
 	sharestate.State
-	shard     int32
-	createdAt time.Time
-	epochs    []sharestate.EpochEntry
+	shard             int32
+	createdAt         time.Time
+	epochs            []sharestate.EpochEntry
+	initialPartitions *int32 // nil: an earlier release has inserted the row
 
 	currentEpoch int32 // the partition's leader epoch when the row was read; -1: the topic is deleted
 	damage       error // why the ranges could not be decoded; it must not fail the other rows of a batch
@@ -57,15 +59,16 @@ func (c *keyColumns) args(more ...any) []any {
 
 // rowColumns are those that scanRow reads.
 const rowColumns = `s.group_id, s.topic_id, s.partition, s.leader_epoch, s.state_epoch, s.sequence, s.created_at,
-	s.log_epochs, s.log_offsets, s.start_offset, s.ranges, (SELECT shard FROM grp WHERE grp.group_id = s.group_id)`
+	s.log_epochs, s.log_offsets, s.start_offset, s.ranges, s.initial_partitions, s.lost::text,
+	(SELECT shard FROM grp WHERE grp.group_id = s.group_id)`
 
 // scanRow reads rowColumns, and what follows them into more.
 func scanRow(from pgx.CollectableRow, more ...any) (r row, err error) {
-	var group, ranges []byte
+	var group, ranges, lost []byte
 	var epochs []int32
 	var offsets []int64
 	err = from.Scan(append([]any{&group, &r.TopicID, &r.Partition, &r.LeaderEpoch, &r.StateEpoch, &r.Sequence,
-		&r.createdAt, &epochs, &offsets, &r.StartOffset, &ranges, &r.shard}, more...)...)
+		&r.createdAt, &epochs, &offsets, &r.StartOffset, &ranges, &r.initialPartitions, &lost, &r.shard}, more...)...)
 	if err != nil {
 		return r, err
 	}
@@ -74,7 +77,12 @@ func scanRow(from pgx.CollectableRow, more ...any) (r row, err error) {
 	for i := range min(len(epochs), len(offsets)) {
 		r.epochs = append(r.epochs, sharestate.EpochEntry{Epoch: epochs[i], StartOffset: offsets[i]})
 	}
-	if progress, err := sharestate.Decode(r.StartOffset, ranges); err == nil {
+
+	progress, err := sharestate.Decode(r.StartOffset, ranges)
+	if err == nil && lost != nil {
+		err = json.Unmarshal(lost, &progress.Lost)
+	}
+	if err == nil {
 		r.Progress = progress
 	} else {
 		r.damage = fmt.Errorf("the state of share group %q in %s is damaged (%w): reset its offset to %d",
@@ -83,22 +91,39 @@ func scanRow(from pgx.CollectableRow, more ...any) (r row, err error) {
 	return r, nil
 }
 
+// encodeLost returns the column lost, as text.
+func encodeLost(l sharestate.Losses) *string {
+	if l.Total() == 0 {
+		return nil
+	}
+	data, _ := json.Marshal(l) // numbers and a time
+	return new(string(data))
+}
+
+// resetAt is sharestate.State.ResetAt, or null. That is the row's creation if it is older than the last failover or
+// restore, or the group has begun elsewhere in the topic. While a restore is pending, any row may replace a lost one.
+const resetAt = `CASE WHEN s.start_offset < 0 THEN least(
+	(SELECT restored_to FROM cluster WHERE restored_at IS NOT NULL),
+	CASE WHEN s.state_epoch < (SELECT settled_version FROM history) OR EXISTS (SELECT FROM share_partition AS o
+		WHERE o.group_id = s.group_id AND o.topic_id = s.topic_id AND o.start_offset >= 0 AND o.sequence > 0)
+	THEN s.created_at END) END`
+
 // readRows returns the rows s for which a condition holds. An order and a lock may follow it.
 func readRows(ctx context.Context, q db.Querier, condition string, args ...any) ([]row, error) {
 	rows, err := q.Query(ctx, `SELECT `+rowColumns+`, coalesce((SELECT p.leader_epoch FROM partition AS p
 			WHERE p.topic_id = s.topic_id AND p.partition = s.partition AND `+isVisible+`), -1),
-			s.state_epoch < (SELECT settled_version FROM history)
+			`+resetAt+`
 		FROM share_partition AS s WHERE `+condition, args...)
 	if err != nil {
 		return nil, err
 	}
 	return pgx.CollectRows(rows, func(from pgx.CollectableRow) (row, error) {
 		var currentEpoch int32
-		var mayLackWrites bool // it is older than the last failover or restore
-		r, err := scanRow(from, &currentEpoch, &mayLackWrites)
+		var at *time.Time
+		r, err := scanRow(from, &currentEpoch, &at)
 		r.currentEpoch = currentEpoch
-		if mayLackWrites && r.StartOffset == sharestate.Uninitialized {
-			r.ResetAt = r.createdAt
+		if at != nil {
+			r.ResetAt = *at
 		}
 		return r, err
 	})
@@ -125,13 +150,14 @@ func saveRows(ctx context.Context, tx pgx.Tx, rows []row) error {
 			epochs, offsets = append(epochs, e.Epoch), append(offsets, e.StartOffset)
 		}
 		b.Queue(`INSERT INTO share_partition (group_id, topic_id, partition, leader_epoch, state_epoch, sequence,
-				created_at, log_epochs, log_offsets, start_offset, ranges, archiving)
-			VALUES ($1, $2, $3, $4, $5, $6, $7, $8, $9, $10, $11, $12)
+				created_at, log_epochs, log_offsets, start_offset, ranges, archiving, initial_partitions, lost)
+			VALUES ($1, $2, $3, $4, $5, $6, $7, $8, $9, $10, $11, $12, $13, $14::text::jsonb)
 			ON CONFLICT (group_id, topic_id, partition) DO UPDATE SET leader_epoch = $4, state_epoch = $5,
 				sequence = $6, created_at = $7, log_epochs = $8, log_offsets = $9, start_offset = $10, ranges = $11,
-				archiving = $12`,
+				archiving = $12, initial_partitions = $13, lost = excluded.lost`,
 			[]byte(r.Group), r.TopicID, r.Partition, r.LeaderEpoch, r.StateEpoch, r.Sequence, r.createdAt, epochs,
-			offsets, r.StartOffset, r.EncodeRanges(), r.Count(sharestate.Archiving) > 0)
+			offsets, r.StartOffset, r.EncodeRanges(), r.Count(sharestate.Archiving) > 0, r.initialPartitions,
+			encodeLost(r.Lost))
 	}
 	return tx.SendBatch(ctx, &b).Close()
 }

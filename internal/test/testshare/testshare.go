@@ -93,6 +93,16 @@ func Join(ctx context.Context, client *kgo.Client, group, topic string) (Member,
 	return m, nil
 }
 
+// Leave leaves the group. End the context of Join first.
+func (m Member) Leave(ctx context.Context, client *kgo.Client) error {
+	req := kmsg.ShareGroupHeartbeatRequest{GroupID: m.group, MemberID: m.id, MemberEpoch: -1}
+	resp, err := req.RequestWith(ctx, client)
+	if err != nil {
+		return err
+	}
+	return errorOf(resp.ErrorCode, resp.ErrorMessage)
+}
+
 // A Session reads one partition at its leader, whatever the member's assignment. It is not safe for
 // concurrent use.
 type Session struct {

@@ -46,7 +46,7 @@ var errOutdated = errors.New("the topic has changed since the plan")
 func (v *duePlan) isOutdated() bool {
 	now := v.partition.Config()
 	return now.RetentionMs != v.config.RetentionMs || now.RetentionBytes != v.config.RetentionBytes ||
-		now.CleanupDelete != v.config.CleanupDelete
+		now.CleanupDelete != v.config.CleanupDelete || now.RetainUnfinished != v.config.RetainUnfinished
 }
 
 // weight is how much of doomBatch v takes.
@@ -146,6 +146,11 @@ func (en *Enforcer) tellRetentionError(ctx context.Context, p *replica.Partition
 	return nil
 }
 
+// A shareLedger is a ledger that knows share groups, as Postgres does.
+type shareLedger interface {
+	FirstUnfinished(ctx context.Context, tp metadata.TopicPartition) (int64, error)
+}
+
 // planFor returns what retention removes from p now; nil: nothing. There may be a plan
 // beside an error: what is sealed goes even if the active segment cannot be sealed because the disk
 // is full.
@@ -158,6 +163,13 @@ func (en *Enforcer) planFor(ctx context.Context, p *replica.Partition, epoch int
 	offsets := p.Offsets()
 	h := en.trimmer.LocalHoldings(p)
 	h.Stable = offsets.LastStable
+	if ledger, ok := en.Config.Ledger.(shareLedger); ok && h.Config.RetainUnfinished {
+		unfinished, err := ledger.FirstUnfinished(ctx, p.Key())
+		if err != nil {
+			return nil, err
+		}
+		h.Stable = min(h.Stable, max(unfinished, h.LogStart))
+	}
 
 	var sealing error
 	if h.expiredActive() { // as in Kafka, records go on time even when nothing comes after them

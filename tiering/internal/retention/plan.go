@@ -19,7 +19,7 @@ type holdings struct {
 	now      time.Time // Postgres'; zero: not known, and nothing is old
 	Config   *config.Topic
 	LogStart int64
-	Stable   int64 // nothing at or above it is deleted: the last stable offset
+	Stable   int64 // nothing at or above it is deleted: the last stable offset, or what a share group needs
 	thinned  int64 // local segments that begin below it may lack records (commitlog.Log.Thinned)
 	local    []commitlog.SegmentInfo
 	Remote   []metadata.RemoteSegment

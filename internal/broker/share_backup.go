@@ -1,0 +1,58 @@
+package broker
+
+import (
+	"context"
+	"maps"
+	"time"
+
+	"golang.org/x/time/rate"
+
+	"varve/internal/base/jobs"
+	"varve/internal/config"
+	"varve/internal/store/shares"
+	"varve/metadata"
+)
+
+// A shareBackups asks for a backup when a share group gets a start offset or a setting. A restore that lacked these
+// would skip records, whereas one that lacks acknowledgements only repeats some.
+type shareBackups struct {
+	*broker
+	limiter *rate.Limiter // all backups of the last hour are kept
+
+	checked  *metadata.Image
+	starts   shares.Starts
+	settings map[[2]string]string // by group and name
+}
+
+func (b *broker) shareBackupJob() jobs.Job {
+	s := &shareBackups{broker: b, limiter: rate.NewLimiter(rate.Every(10*time.Second), 20)}
+	return jobs.Job{Name: "share-backup", Every: 200 * time.Millisecond, MaxBackoff: 5 * time.Second,
+		Scope: jobs.Controller, RunOnce: s.runOnce}
+}
+
+// runOnce reads Postgres only after a change of the metadata, which a new start offset is.
+func (s *shareBackups) runOnce(ctx context.Context) error {
+	im := s.publisher.Image()
+	if im == s.checked || s.limiter.Tokens() < 1 {
+		return nil
+	}
+	starts, err := s.store.ShareStarts(ctx)
+	if err != nil {
+		return err
+	}
+
+	settings := map[[2]string]string{}
+	for group, own := range im.GroupConfigs {
+		for name, value := range own {
+			if config.IsShareSetting(name) {
+				settings[[2]string{group, name}] = value
+			}
+		}
+	}
+	if starts != s.starts || !maps.Equal(settings, s.settings) {
+		s.limiter.Reserve()
+		s.backups.Wake()
+	}
+	s.checked, s.starts, s.settings = im, starts, settings
+	return nil
+}
