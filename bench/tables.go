@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	_ "embed"
 	"encoding/json"
@@ -49,12 +50,13 @@ func tablesMeasures() []measure {
 			"Avro" + brokerSpeed, "Avro" + duckDBSpeed, "Avro" + speedPercent,
 			visibleP99, hourPercent, tableMB,
 			timeRatio, cpuRatio, shortPeak, longPeak,
-			idleP99, busyP99}}}}
+			idleP99, busyP99}}}, latestMeasure()}
 }
 
 type tablesRun struct {
 	run
 	short, long, avro orderHistory
+	namespace         string // empty: topics
 }
 
 func measureTables(o options, dir string, report func(figures)) (err error) {
@@ -124,7 +126,7 @@ func (r *tablesRun) catalog() string {
 
 // total returns a total of the snapshot that the catalog serves.
 func (r *tablesRun) total(topic, name string) (int, error) {
-	body, err := bodyOf(http.Get(r.catalog() + "/v1/namespaces/topics/tables/" + topic))
+	body, err := bodyOf(http.Get(r.catalog() + "/v1/namespaces/" + cmp.Or(r.namespace, "topics") + "/tables/" + topic))
 	if err != nil {
 		return 0, err
 	}
@@ -133,7 +135,7 @@ func (r *tablesRun) total(topic, name string) (int, error) {
 		return 0, err
 	}
 	s := loaded.Metadata.Current().Summary
-	return int(map[string]int64{"records": s.Rows, "files-size": s.Bytes}[name]), nil
+	return int(map[string]int64{"records": s.Rows - s.PositionDeletes, "files-size": s.Bytes}[name]), nil
 }
 
 // enable turns a topic's table on, and waits until it has at least want rows.

@@ -167,6 +167,11 @@ func checkTopicConfigs(im *metadata.Image, b *config.Broker, configs map[string]
 	if err := im.CheckLevel(feature.Tables); err != nil && configs[config.TableEnable] == "true" {
 		return fmt.Errorf("%s: %w", config.TableEnable, err)
 	}
+	for _, name := range []string{config.TableLatest, config.TableSubject, config.TableMessage, config.TableSortOrder} {
+		if err := im.CheckLevel(feature.TableRebuilds); err != nil && configs[name] != "" {
+			return fmt.Errorf("%s: %w", name, err)
+		}
+	}
 	if err := im.CheckLevel(feature.RetainUnfinished); err != nil && configs[config.RetainUnfinished] == "true" {
 		return fmt.Errorf("%s: %w", config.RetainUnfinished, err)
 	}

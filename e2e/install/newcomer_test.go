@@ -24,7 +24,7 @@ type newcomer struct {
 func TestREADMEAndTutorials(t *testing.T) {
 	t.Parallel()
 	need(t, "git", "make")
-	w := readWalkthrough(t, "README.md", "docs/tutorials/*.md", "docs/tables.md")
+	w := readWalkthrough(t, "README.md", "docs/tutorials/*.md", "docs/tables.md", "docs/latest-values.md")
 
 	// The build needs the host's caches. CI runs make test itself, so here make only prints it.
 	bin := t.TempDir()
@@ -158,9 +158,10 @@ func (n newcomer) tables() {
 	dev := n.startDev("Start a broker")
 	n.does("Enable a table", "price", "double")
 	n.does("Query it", "lamp", "24.5")
-	for _, want := range []string{"lamp", "[]", "lamp"} {
+	for _, want := range []string{"lamp", "[]"} {
 		query := strings.TrimPrefix(strings.Trim(n.next("Query it"), "`"), "sql")
 		n.run("newcomer", `duckdb -json -init varve.sql -c "`+query+`"`, want)
 	}
+	n.does("Enable the table", "lamp", " 2 ")
 	n.interrupt(dev)
 }

@@ -78,7 +78,7 @@ func (s *tableScene) await(keys ...string) (status table.Status) {
 	})
 	defer store.Close()
 	testcluster.Eventually(s.t, patience, func() (err error) {
-		if status, err = store.Tables().Status(s.ctx, s.topicID); err != nil {
+		if status, err = store.Tables().Status(s.ctx, table.Table{Topic: s.topicID}); err != nil {
 			return err
 		}
 		if !status.Readable() || !status.Known || status.Lag > 0 || status.Rows != int64(len(keys)) {

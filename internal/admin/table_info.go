@@ -2,36 +2,53 @@ package admin
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
+	"varve/internal/config"
 	"varve/internal/table"
+	"varve/internal/table/columns"
 	"varve/internal/table/iceberg"
+	"varve/internal/table/work"
 )
 
-// The states of a table. Engines can load it only when it is ready.
+// The states of a table. Engines can load it when it is ready or rebuilding, and mostly while it is widening.
 const (
-	TableCreating  = "creating"
-	TableChecking  = "checking"
-	TableRepairing = "repairing"
-	TableReady     = "ready"
+	TableCreating   = "creating"
+	TableChecking   = "checking"
+	TableRepairing  = "repairing"
+	TableWidening   = "widening"
+	TableRebuilding = "rebuilding"
+	TableReady      = "ready"
 )
 
 // A TableSummary is a line of the list of tables. Nil is unknown.
 type TableSummary struct {
-	Topic       string     `json:"topic"`
-	State       string     `json:"state"`
-	Rows        int64      `json:"rows"`
-	BadRows     int64      `json:"bad_rows"`
-	Files       int64      `json:"files"`
-	Bytes       int64      `json:"bytes"`        // of the current snapshot's data files
-	StoredBytes int64      `json:"stored_bytes"` // with metadata and earlier snapshots
-	MonthlyCost *float64   `json:"monthly_cost"` // of storage, in the currency of varve.tier.prices
-	BusyCost    *float64   `json:"busy_cost"`    // MonthlyCost plus an estimate for a commit in every interval
-	CommittedAt *time.Time `json:"committed_at"` // nil: never
-	Lag         *int64     `json:"lag"`          // offsets that engines do not see yet
-	Progress    *float64   `json:"progress"`     // from 0 to 1
-	Cause       string     `json:"cause"`        // of the lag
+	Topic       string        `json:"topic"`
+	State       string        `json:"state"`
+	Rows        int64         `json:"rows"`
+	BadRows     int64         `json:"bad_rows"`
+	Files       int64         `json:"files"`
+	Bytes       int64         `json:"bytes"`        // of the current snapshot's data files
+	StoredBytes int64         `json:"stored_bytes"` // with metadata and earlier snapshots
+	MonthlyCost *float64      `json:"monthly_cost"` // of storage, in the currency of varve.tier.prices
+	BusyCost    *float64      `json:"busy_cost"`    // MonthlyCost plus an estimate for a commit in every interval
+	CommittedAt *time.Time    `json:"committed_at"` // nil: never
+	Lag         *int64        `json:"lag"`          // offsets that engines do not see yet
+	Progress    *float64      `json:"progress"`     // from 0 to 1
+	Cause       string        `json:"cause"`        // of the lag
+	Namespace   string        `json:"namespace"`
+	RestRows    *int64        `json:"rest_rows"` // with a value that its column does not hold exactly
+	Rebuild     *TableRebuild `json:"rebuild,omitempty"`
+}
+
+// A TableRebuild is a table that will replace another.
+type TableRebuild struct {
+	Rows     int64    `json:"rows"`
+	Progress *float64 `json:"progress"`
+	// LackingRows is above 0 while it waits for a user to accept their loss.
+	LackingRows int64 `json:"lacking_rows"`
 }
 
 // TableInfo describes a table.
@@ -43,6 +60,10 @@ type TableInfo struct {
 	Gaps       []TableGap       `json:"gaps,omitempty"`
 	SetAside   []SetAsideFile   `json:"set_aside,omitempty"`
 	Errors     []TableError     `json:"errors,omitempty"`
+	// SplitColumns have some of the values of another column's field. A rebuild joins them.
+	SplitColumns   []string   `json:"split_columns,omitempty"`
+	OldestSnapshot *time.Time `json:"oldest_snapshot"`
+	SnapshotGapMs  int64      `json:"snapshot_gap_ms"` // the longest between two; 0: none was thinned out
 	// Until is that of the request, with the last stable offsets of the other partitions.
 	Until map[int32]int64 `json:"until"`
 	// Pending is at least the number of offsets below Until that engines do not see, without gaps. Nil is unknown.
@@ -83,11 +104,19 @@ type TableError struct {
 	At      time.Time `json:"at"`
 }
 
-func (v *tablesView) summary(topic string, s table.Status) TableSummary {
+func (v *tablesView) summary(topic string, s tableStatus) TableSummary {
 	summary := TableSummary{Topic: topic, State: TableReady, Rows: s.Rows, BadRows: s.BadRows, Files: s.Files,
 		Bytes: s.Bytes, StoredBytes: s.StoredBytes, CommittedAt: onlyIf(!s.CommittedAt.IsZero(), s.CommittedAt.UTC()),
 		Lag: onlyIf(s.Known, s.Lag), Progress: onlyIf(s.Known, s.Progress()), Cause: string(s.Cause)}
-	summary.MonthlyCost, summary.BusyCost = v.monthlyCost(v.topics[topic], s)
+	summary.MonthlyCost, summary.BusyCost = v.monthlyCost(v.topics[topic], s.Status)
+	hasRest := slices.ContainsFunc(s.Schema.Fields, func(f iceberg.Field) bool { return f.Name == table.RestColumn })
+	summary.Namespace, summary.RestRows = s.Namespace(), onlyIf(!s.Legacy || !hasRest, s.RestRows)
+	if next := s.successor; next != nil {
+		summary.Rebuild = &TableRebuild{Rows: next.Rows, Progress: onlyIf(next.Known, next.Progress())}
+		if next.LackingRows > next.MayLack {
+			summary.Rebuild.LackingRows = next.LackingRows
+		}
+	}
 	switch {
 	case s.MetadataKey == "":
 		summary.State = TableCreating
@@ -95,6 +124,13 @@ func (v *tablesView) summary(topic string, s table.Status) TableSummary {
 		summary.State = TableChecking
 	case s.Stale:
 		summary.State = TableRepairing
+	case s.Building:
+		summary.State = TableCreating
+	case s.Widening:
+		summary.State, summary.Lag, summary.Progress = TableWidening, nil, new(s.RewriteProgress())
+		summary.Cause = "new records wait until the files have a wider column"
+	case s.HasSuccessor || awaitsRebuild(v.topics[topic], s.Decoding):
+		summary.State = TableRebuilding
 	}
 	if len(s.Errors) > 0 && summary.Cause != "" {
 		summary.Cause += "; " + s.Errors[0].Job + " fails"
@@ -102,7 +138,18 @@ func (v *tablesView) summary(topic string, s table.Status) TableSummary {
 	return summary
 }
 
+// awaitsRebuild reports whether a table has yet to follow its topic's own settings. Brokers' defaults may differ.
+func awaitsRebuild(topic work.Topic, has table.Decoding) bool {
+	wanted := work.Decoding(topic.Config.Table)
+	if topic.Configs[config.TableInfer] == "" {
+		wanted.Infer = has.Infer
+	}
+	return wanted != has
+}
+
 func (info *TableInfo) addDetails(s table.Status, mayRead bool) {
+	info.OldestSnapshot = onlyIf(!s.Snapshots.Oldest.IsZero(), s.Snapshots.Oldest.UTC())
+	info.SnapshotGapMs = s.Snapshots.MaxGap.Milliseconds()
 	for _, p := range s.Partitions {
 		info.Partitions = append(info.Partitions, TablePartition{p.Partition, onlyIf(p.Known, p.Lag), string(p.Cause)})
 	}
@@ -119,6 +166,7 @@ func (info *TableInfo) addDetails(s table.Status, mayRead bool) {
 		info.Errors = append(info.Errors, TableError(e))
 	}
 	if mayRead {
+		info.SplitColumns = columns.Split(s.Schema.Fields)
 		for _, f := range s.Schema.Fields {
 			info.Columns = append(info.Columns, TableColumn{f.Name, columnType(f)})
 		}

@@ -16,7 +16,9 @@ import (
 	"varve/internal/bucket/cost"
 	"varve/internal/client/kafkaops"
 	"varve/internal/config"
+	"varve/internal/config/feature"
 	"varve/internal/table"
+	"varve/internal/table/datafile"
 	"varve/internal/table/work"
 	"varve/metadata"
 )
@@ -32,13 +34,18 @@ type TablesRequest struct{}
 
 // A TableRequest asks for the description of a table.
 type TableRequest struct {
-	Topic string          `json:"topic"`
-	Until map[int32]int64 `json:"until"` // of an earlier response, to wait for what was committed then
+	Topic  string          `json:"topic"`
+	Latest bool            `json:"latest,omitempty"` // the latest-value table, if the topic has both
+	Until  map[int32]int64 `json:"until"`            // of an earlier response, to wait for what was committed then
 }
 
 // A RebuildTableRequest names the table to rebuild.
 type RebuildTableRequest struct {
-	Topic string `json:"topic"`
+	Topic  string `json:"topic"`
+	Latest bool   `json:"latest,omitempty"` // as in TableRequest
+	// DropRows is how many rows may be lost since the log lacks them. It lets a rebuild finish that waits for it.
+	DropRows int64 `json:"drop_rows,omitempty"`
+	Cancel   bool  `json:"cancel,omitempty"` // ends a rebuild, and keeps the table
 }
 
 // ListTables returns the tables whose topics the caller may describe, by name.
@@ -51,53 +58,86 @@ func (s *Service) ListTables(ctx context.Context, who Caller, _ TablesRequest, _
 	names := slices.Sorted(maps.Keys(v.topics))
 	list, ends := []TableSummary{}, v.stableOffsets(ctx, nil, names...)
 	for _, name := range names {
-		status, err := v.status(ctx, name)
-		if err != nil {
-			return nil, err
+		for _, latest := range []bool{false, true} {
+			if !v.topics[name].Config.Table.Has(latest) {
+				continue
+			}
+			status, err := v.status(ctx, name, latest)
+			if err != nil {
+				return nil, err
+			}
+			catchUp(&status.Status, v.topics[name].Topic, ends[name])
+			list = append(list, v.summary(name, status))
 		}
-		catchUp(&status, v.topics[name].Topic, ends[name])
-		list = append(list, v.summary(name, status))
 	}
 	return list, nil
 }
 
 // DescribeTable needs DESCRIBE on the topic, and READ for the columns.
 func (s *Service) DescribeTable(ctx context.Context, who Caller, req TableRequest, _ Progress) (*TableInfo, error) {
-	v, status, err := s.findTable(ctx, who, req.Topic)
+	v, status, err := s.findTable(ctx, who, req.Topic, req.Latest)
 	if err != nil {
 		return nil, err
 	}
 	info := &TableInfo{Until: v.stableOffsets(ctx, req.Until, req.Topic)[req.Topic]}
-	info.Pending = catchUp(&status, v.topics[req.Topic].Topic, info.Until)
+	info.Pending = catchUp(&status.Status, v.topics[req.Topic].Topic, info.Until)
 	info.TableSummary = v.summary(req.Topic, status)
-	if info.State != TableCreating {
+	if status.MetadataKey != "" {
 		info.Location = string(buckets.TableLocation(s.Config.BucketURL)) + status.Prefix()
 	}
-	info.addDetails(status, who.May(kmsg.ACLOperationRead, TopicResource(req.Topic)))
+	order := v.topics[req.Topic].Config.Table.SortOrder
+	if _, err := datafile.ParseOrder(status.Schema, order); err != nil && status.Rows > 0 {
+		status.Errors = append(status.Errors, table.JobError{Job: "sort", At: status.CommittedAt,
+			Message: fmt.Sprintf("%v, so merges leave it out: correct %s", err, config.TableSortOrder)})
+	}
+	info.addDetails(status.Status, who.May(kmsg.ACLOperationRead, TopicResource(req.Topic)))
 	return info, nil
 }
 
-// RebuildTable discards a table's rows and columns, and returns while the brokers convert the topic again. It needs
+// RebuildTable returns while the brokers convert a topic again. The result replaces its table when complete. It needs
 // DESCRIBE and ALTER_CONFIGS on the topic, which also allow switching the table off and on.
 func (s *Service) RebuildTable(ctx context.Context, who Caller, req RebuildTableRequest,
 	_ Progress) (none TableSummary, _ error) {
 	if err := requireOnTopic(who, req.Topic, kmsg.ACLOperationAlterConfigs); err != nil {
 		return none, err
 	}
-	v, status, err := s.findTable(ctx, who, req.Topic)
+	v, status, err := s.findTable(ctx, who, req.Topic, req.Latest)
 	if err != nil {
 		return none, err
 	}
-	settings := v.topics[req.Topic].Config.Table
-	err = s.Store.Tables().Rebuild(ctx, status.Table, settings.Infer, min(settings.SnapshotRetention, rebuildGrace))
+	err = v.rebuild(ctx, req, status)
 	who.Audit(kmsg.ACLOperationAlterConfigs, TopicResource(req.Topic), "a rebuild of its table", err)
 	if table.IsRefusal(err) {
 		return none, errors.New("the table is being created or repaired: try again in a moment")
 	} else if err != nil {
 		return none, err
 	}
-	status, err = v.status(ctx, req.Topic)
+	status, err = v.status(ctx, req.Topic, status.Latest)
 	return v.summary(req.Topic, status), err
+}
+
+func (v *tablesView) rebuild(ctx context.Context, req RebuildTableRequest, status tableStatus) error {
+	store, settings := v.Store.Tables(), v.topics[req.Topic].Config.Table
+	t, tooOld := cmp.Or(status.successor, &status.Status).Table, v.image.CheckLevel(feature.TableRebuilds)
+	t.Decoding, t.MayLack = work.Decoding(settings), max(req.DropRows, 0)
+	switch {
+	case req.Cancel && !t.Successor:
+		return errors.New("there is no rebuild to cancel")
+	case req.Cancel && t.Decoding != status.Decoding:
+		return errors.New("the rebuild follows a change of the topic's settings: undo that to cancel it")
+	case req.Cancel:
+		return store.Drop(ctx, t)
+	case t.Successor && req.DropRows > 0:
+		return store.SaveMaintenance(ctx, t)
+	case tooOld != nil && settings.Compacted && req.DropRows < status.Rows:
+		return fmt.Errorf("compaction may have removed any of the table's rows from the log. Accept that with "+
+			"--drop-rows %d, or let the brokers count them: %w", status.Rows, tooOld)
+	case t.Successor || tooOld != nil:
+		return store.Reset(ctx, t, min(settings.SnapshotRetention, rebuildGrace))
+	}
+	t.Successor, t.Legacy = true, false
+	_, err := store.Create(ctx, t)
+	return err
 }
 
 // A tablesView is the metadata of one call.
@@ -138,30 +178,48 @@ func (v *tablesView) monthlyCost(topic work.Topic, s table.Status) (idle, busy *
 	return onlyIf(!math.IsNaN(bill.Storage), bill.Storage), onlyIf(!math.IsNaN(bill.Total()), bill.Total())
 }
 
-func (s *Service) findTable(ctx context.Context, who Caller, name string) (v *tablesView, st table.Status, err error) {
+func (s *Service) findTable(ctx context.Context, who Caller, name string,
+	latest bool) (v *tablesView, st tableStatus, err error) {
 	if err := requireOnTopic(who, name, kmsg.ACLOperationDescribe); err != nil {
 		return nil, st, err
+	}
+	setting := config.TableEnable
+	if latest {
+		setting = config.TableLatest
 	}
 	switch v, err = s.viewTables(ctx); {
 	case err != nil:
 	case !v.image.ByName[name].IsVisible():
 		err = fmt.Errorf("%w and no topic %q: give a TOPIC of varve table list", ErrNoTable, name)
-	case v.topics[name].Topic == nil:
-		err = fmt.Errorf("%w of topic %s: varve topic alter-config %[2]s --set %s=true", ErrNoTable, name,
-			config.TableEnable)
+	case v.topics[name].Topic == nil || latest && !v.topics[name].Config.Table.Latest:
+		err = fmt.Errorf("%w of topic %s: varve topic alter-config %[2]s --set %s=true", ErrNoTable, name, setting)
 	default:
-		st, err = v.status(ctx, name)
+		st, err = v.status(ctx, name, latest || !v.topics[name].Config.Table.Enabled)
 	}
 	return v, st, err
 }
 
+// A tableStatus includes the errors and the stored bytes of the table's successor.
+type tableStatus struct {
+	table.Status
+	successor *table.Status // nil: none
+}
+
 // status returns an empty one for a table that no broker has created yet.
-func (v *tablesView) status(ctx context.Context, name string) (table.Status, error) {
-	status, err := v.Store.Tables().Status(ctx, v.topics[name].ID)
-	if errors.Is(err, table.ErrNotFound) {
-		return table.Status{Cause: table.CauseUnknown}, nil
+func (v *tablesView) status(ctx context.Context, name string, latest bool) (s tableStatus, err error) {
+	like := table.Table{Topic: v.topics[name].ID, Latest: latest}
+	if s.Status, err = v.Store.Tables().Status(ctx, like); errors.Is(err, table.ErrNotFound) {
+		return tableStatus{Status: table.Status{Table: like, Cause: table.CauseUnknown}}, nil
+	} else if err != nil || !s.HasSuccessor {
+		return s, err
 	}
-	return status, err
+	like.Successor = true
+	next, err := v.Store.Tables().Status(ctx, like)
+	if errors.Is(err, table.ErrNotFound) { // it has just taken over
+		return v.status(ctx, name, latest)
+	}
+	s.successor, s.Errors, s.StoredBytes = &next, append(s.Errors, next.Errors...), s.StoredBytes+next.StoredBytes
+	return s, err
 }
 
 // stableOffsets completes known, for each topic, with the last stable offsets of the partitions whose leaders respond.

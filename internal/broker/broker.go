@@ -180,7 +180,7 @@ func RunBroker(ctx context.Context, cfg *config.Broker, log *slog.Logger, reg pr
 	if err := b.openConsole(web); err != nil {
 		return err
 	}
-	if err := b.openCatalog(ctx, web); err != nil {
+	if err := b.openCatalog(web); err != nil {
 		return UnlessCanceled(ctx, log, err)
 	}
 

@@ -1,12 +1,12 @@
 package broker
 
 import (
-	"context"
 	"net"
 	"time"
 
 	"golang.org/x/sync/semaphore"
 
+	"varve/internal/config/feature"
 	"varve/internal/httpapi"
 	"varve/internal/table/catalog"
 	"varve/internal/table/credentials"
@@ -18,7 +18,7 @@ const catalogQueries = 2
 
 // openCatalog puts the Iceberg catalog and its S3 endpoint on the HTTP port, behind the console's gate. It needs
 // openConsole to have run.
-func (b *broker) openCatalog(ctx context.Context, web *httpapi.Guard) error {
+func (b *broker) openCatalog(web *httpapi.Guard) error {
 	if !b.cfg.API.Catalog || b.bucket == nil {
 		off := catalog.Disabled("This broker serves no tables. It needs varve.bucket.url and " +
 			"varve.table.catalog.enable=true.")
@@ -38,14 +38,9 @@ func (b *broker) openCatalog(ctx context.Context, web *httpapi.Guard) error {
 	}
 
 	store := b.store.Tables()
-	issuer := &credentials.Issuer{SASL: authConfig.SASL, Now: time.Now}
-	err = withPostgres(ctx, b.log, func() (err error) {
-		issuer.Secret, err = store.Secret(ctx)
-		return err
-	})
-	if err != nil {
-		return err
-	}
+	issuer := &credentials.Issuer{SASL: authConfig.SASL, Now: time.Now, Key: &credentials.Key{Store: store,
+		Bucket: b.bucket, Now: time.Now,
+		InBucket: func() bool { return b.publisher.Image().CheckLevel(feature.CatalogKey) == nil }}}
 	auth, queries := httpapi.NewAuthenticator(authConfig), semaphore.NewWeighted(catalogQueries)
 	location := string(b.tables.location)
 	web.Catalog.Store(new(catalog.New(catalog.Config{Auth: auth, Issuer: issuer, Image: b.publisher.Image,

@@ -19,7 +19,8 @@ func (b *broker) wireCommitter() {
 	b.tables.committer = commit.New(commit.Config{Self: metadata.BrokerID(b.cfg.NodeID), Store: b.store.Tables(),
 		Bucket: b.bucket, Location: b.tables.location, Topics: b.imageAndTableTopics, Version: b.store.Version,
 		CheckOwner: b.checkTableOwner, Clock: b.clock.Now, Grace: cmp.Or(b.cfg.TierDeleteGrace, tableGrace),
-		StandbyLag: b.cfg.MetadataStandbyLag, Memory: b.memory.TableCommit, Now: b.snapshotTime, Logger: b.log})
+		StandbyLag: b.cfg.MetadataStandbyLag, Memory: b.memory.TableCommit, Now: b.snapshotTime, Logger: b.log,
+		Limits: b.tables.limits})
 	b.tables.jobs = append(b.tables.jobs, b.tables.committer.Jobs()...)
 }
 

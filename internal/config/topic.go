@@ -94,9 +94,8 @@ func (b *Broker) checkTogether(overrides map[string]string) error {
 		return fmt.Errorf("remote.storage.enable=true needs a bucket: this cluster has none, set varve.bucket.url on " +
 			"its brokers")
 	}
-	if overrides[TableEnable] == "true" && b.BucketURL == "" {
-		return fmt.Errorf("%s=true needs a bucket: this cluster has none, set varve.bucket.url on its brokers",
-			TableEnable)
+	if err := b.checkTable(t, overrides); err != nil {
+		return err
 	}
 	if t.MinCompactionLagMs > t.MaxCompactionLagMs {
 		return fmt.Errorf("conflict topic config setting min.compaction.lag.ms (%d) > max.compaction.lag.ms (%d)",

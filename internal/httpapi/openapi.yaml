@@ -253,6 +253,7 @@ paths:
               required: [topic]
               properties:
                 topic: {type: string}
+                latest: {type: boolean, description: "The latest-value table, if the topic has both."}
                 until: {type: object, additionalProperties: {type: integer}, description: Of an earlier response.}
       responses:
         "200":
@@ -268,7 +269,7 @@ paths:
   /tables/rebuild:
     post:
       operationId: rebuildTable
-      summary: Discard a table's rows, and convert its topic again
+      summary: Convert a topic again, and replace its table by the result
       description: Needs DESCRIBE and ALTER_CONFIGS on the topic.
       requestBody:
         required: true
@@ -279,6 +280,9 @@ paths:
               required: [topic]
               properties:
                 topic: {type: string}
+                latest: {type: boolean, description: "The latest-value table, if the topic has both."}
+                drop_rows: {type: integer, description: Accepts the loss of up to this many rows that the log lacks.}
+                cancel: {type: boolean}
       responses:
         "200":
           description: The table as the rebuild begins.
@@ -884,13 +888,23 @@ components:
               topic_id: {type: string, format: uuid}
               partition: {type: integer}
               offset: {type: integer}
+    TableRebuild:
+      type: object
+      required: [rows, progress, lacking_rows]
+      properties:
+        rows: {type: integer}
+        progress: {type: [number, "null"]}
+        lacking_rows: {type: integer, description: "If positive, the rebuild waits for drop_rows or cancel."}
     TableSummary:
       type: object
       required: [topic, state, rows, bad_rows, files, bytes, stored_bytes, monthly_cost, busy_cost, committed_at, lag,
-        progress, cause]
+        progress, cause, namespace, rest_rows]
       properties:
         topic: {type: string}
-        state: {type: string, enum: [creating, checking, repairing, ready]}
+        state: {type: string, enum: [creating, checking, repairing, widening, rebuilding, ready]}
+        namespace: {type: string, enum: [topics, latest]}
+        rest_rows: {type: [integer, "null"], description: With a value that its column does not hold exactly.}
+        rebuild: {$ref: "#/components/schemas/TableRebuild"}
         rows: {type: integer}
         bad_rows: {type: integer}
         files: {type: integer}
@@ -905,10 +919,13 @@ components:
     Table:
       type: object
       required: [topic, state, rows, bad_rows, files, bytes, stored_bytes, monthly_cost, busy_cost, committed_at, lag,
-        progress, cause, location, until, pending]
+        progress, cause, namespace, rest_rows, location, until, pending, oldest_snapshot, snapshot_gap_ms]
       properties:
         topic: {type: string}
-        state: {type: string, enum: [creating, checking, repairing, ready]}
+        state: {type: string, enum: [creating, checking, repairing, widening, rebuilding, ready]}
+        namespace: {type: string, enum: [topics, latest]}
+        rest_rows: {type: [integer, "null"], description: With a value that its column does not hold exactly.}
+        rebuild: {$ref: "#/components/schemas/TableRebuild"}
         rows: {type: integer}
         bad_rows: {type: integer}
         files: {type: integer}
@@ -920,6 +937,9 @@ components:
         lag: {type: [integer, "null"], description: In offsets. Null is unknown.}
         progress: {type: [number, "null"], description: From 0 to 1.}
         cause: {type: string}
+        split_columns: {type: array, items: {type: string}, description: They have a part of another column's field.}
+        oldest_snapshot: {type: [string, "null"], format: date-time}
+        snapshot_gap_ms: {type: integer, description: The longest between two snapshots. 0 if none was thinned out.}
         location: {type: string, description: The prefix of the table's objects.}
         until: {type: object, additionalProperties: {type: integer}, description: Last stable offsets by partition.}
         pending: {type: [integer, "null"], description: Offsets below until that engines do not see yet.}

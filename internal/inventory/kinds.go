@@ -12,6 +12,7 @@ const (
 	Transactions Name = "transactions"
 	Schemas      Name = "schemas"
 	Tables       Name = "tables"
+	CatalogKey   Name = "catalog-key"
 	Erasures     Name = "erasures"
 	Cluster      Name = "cluster"
 	Regenerated  Name = "regenerated"
@@ -94,13 +95,23 @@ var Kinds = []Kind{{
 }, {
 	Name: Tables, Account: cost.Tables, Large: true,
 	Keys: []string{"tables/{id}/{id}/data/{id}-{hex}.parquet", "tables/{id}/{id}/metadata/(snap|m{n})-{hex}-{hex}.avro",
-		"tables/{id}/{id}/metadata/{n}-{hex}-{hex}.metadata.json"},
+		"tables/{id}/{id}/metadata/{n}-{hex}-{hex}.metadata.json",
+		"tables/{id}/{id}/metadata/(superseded|hidden)-{id}-{hex}-{hex}.parquet"},
 	Tables: []string{"iceberg_table", "iceberg_claim", "iceberg_partition", "iceberg_object"},
 	Roles: Roles{Backup: dumped,
 		Restore: step("discards the files that were dropped after the backup"),
 		Erase:   step("rewrites files, expires snapshots, and deletes old versions"),
 		Verify:  step("compares sizes and checksums"),
 		Collect: step("deletes the files of expired snapshots, and orphans")},
+}, {
+	Name:   CatalogKey,
+	Keys:   []string{"catalog-keys/{hex}"},
+	Tables: []string{"iceberg_secret"},
+	Roles: Roles{Erase: noRecords,
+		Backup:  none("both halves together would let readers of the bucket log in"),
+		Restore: none("brokers make a new key"),
+		Verify:  none("brokers replace a key whose object is missing"),
+		Collect: none("a replaced key leaves 32 useless bytes")},
 }, {
 	Name:   Erasures,
 	Keys:   []string{"erased/{id}/{n}_{n}_{n}_{id}_{id}", "erased/{id}/table_{id}_{n}_{n}"},
@@ -118,11 +129,11 @@ var Kinds = []Kind{{
 	Roles: Roles{Backup: dumped, Restore: loaded, Erase: noRecords, Verify: readBack, Collect: noObjects},
 }, {
 	Name: Regenerated,
-	Tables: []string{"schema_migrations", "schema_applied", "broker_load", "iceberg_secret", "segment_page",
+	Tables: []string{"schema_migrations", "schema_applied", "broker_load", "segment_page",
 		"segment_total", "iceberg_deletion", "iceberg_audit", "iceberg_bound", "iceberg_count",
 		"iceberg_group", "merge_cursor"},
 	Roles: Roles{Erase: noRecords, Verify: noObjects, Collect: noObjects,
-		Backup:  none("a restore needs none of it, and the secret would let readers of the bucket log in"),
+		Backup:  none("a restore needs none of it"),
 		Restore: none("migrations and brokers write it again")},
 }, {
 	Name: Logs,

@@ -18,6 +18,9 @@ const (
 	FieldHeaderValue
 )
 
+// RestColumn has the JSON members that their columns do not hold exactly.
+const RestColumn = "kafka_rest"
+
 // BaseSchema returns the schema of a new table.
 func BaseSchema() iceberg.Schema {
 	header := iceberg.Field{ID: FieldHeader, Name: "element", Kind: iceberg.Struct, Fields: []iceberg.Field{

@@ -59,12 +59,15 @@ type JobError struct {
 type Status struct {
 	Table
 	Rows, BadRows, Files, Bytes int64 // of the live data files
+	RestRows                    int64 // a lower bound in a Legacy table
 	StoredBytes                 int64 // of all objects, with metadata and older snapshots
 
 	Known        bool  // of all partitions
 	Offsets, Lag int64 // sums over the partitions
 	Cause        Cause // of the partition with the most lag, or why some lag is unknown
 	Partitions   []PartitionStatus
+	Complete     bool    // the claims have all that the leaders could read at their last reports
+	Visible      []Range // the offsets from the log starts on that the current snapshot has
 	Gaps         []Range
 	SetAside     []Object
 	Errors       []JobError // newest first
@@ -75,13 +78,19 @@ func (s *Status) Progress() float64 { return 1 - float64(s.Lag)/float64(max(s.Of
 
 // SetLag fills in the fields from Known to Gaps. claimed and staged are normalized.
 func (s *Status) SetLag(partitions []PartitionState, claimed, staged []Range) {
-	s.Known = len(partitions) > 0
+	s.Known, s.Complete = len(partitions) > 0, len(partitions) > 0
 	most, unknown := int64(0), CauseUnknown
 	for _, state := range partitions {
 		p, gaps := state.status(OfPartition(claimed, state.Partition), OfPartition(staged, state.Partition))
 		s.Partitions = append(s.Partitions, p)
 		s.Gaps = append(s.Gaps, gaps...)
 		s.Known = s.Known && p.Known
+		own := OfPartition(claimed, state.Partition)
+		log := Range{state.Partition, state.LogStart, state.LogStart + p.Offsets}
+		s.Visible = append(s.Visible, Subtract(Intersect([]Range{log}, own), OfPartition(staged, state.Partition))...)
+		todo := Subtract([]Range{log}, append(own, gaps...))
+		s.Complete = s.Complete && p.Known &&
+			(len(todo) == 0 || todo[0].End == log.End && (p.Cause == CauseTransaction || p.Cause == CauseGap))
 		s.Offsets += p.Offsets
 		s.Lag += p.Lag
 		if !p.Known && unknown != CauseNoLeader {

@@ -105,9 +105,11 @@ type Edit struct {
 	Empty  []Range
 	// Full says that the metadata was made anew from the live data files. All other metadata objects are retired.
 	Full bool
-	// Oldest is the sequence number of the oldest snapshot kept. What only earlier ones name is doomed, after Grace.
-	Oldest int64
-	Grace  time.Duration
+	// Kept are the ascending sequence numbers of the snapshots. What only others name is doomed, after Grace.
+	Kept      []int64
+	Snapshots Snapshots
+	Unpin     bool // the pinned metadata file goes, too
+	Grace     time.Duration
 }
 
 // A Discard takes objects out of a table without a commit. The ranges of its data files are released.
@@ -128,16 +130,28 @@ type Discard struct {
 type Store interface {
 	// List returns all tables, in one query.
 	List(ctx context.Context) ([]Table, error)
-	// Get returns the table of a topic, or ErrNotFound.
-	Get(ctx context.Context, topic metadata.TopicID) (Table, error)
-	// Create returns the table of a topic, which it creates if there is none. ErrNotFound: no such topic.
-	Create(ctx context.Context, topic metadata.TopicID, infer bool) (Table, error)
+	// OfTopic returns the tables of a topic.
+	OfTopic(ctx context.Context, topic metadata.TopicID) ([]Table, error)
+	// Get returns the table with like's Topic and ID, or without an ID, with its Latest and Successor; or ErrNotFound.
+	Get(ctx context.Context, like Table) (Table, error)
+	// Create is Get without an ID. If there is none, it creates one with like's Decoding, Legacy and MayLack.
+	// ErrNotFound: no such topic.
+	Create(ctx context.Context, like Table) (Table, error)
 	// Drop removes a table, if it exists, and dooms its objects.
 	Drop(ctx context.Context, t Table) error
 	// Evolve replaces t.Schema by next, whose ID is greater. ErrConflict: the table has another schema by now.
+	// If a column gets a new field id, the table is Widening.
 	Evolve(ctx context.Context, t Table, next iceberg.Schema) error
-	// Rebuild discards all objects, releases all ranges and returns to the base columns. The table is Stale.
-	Rebuild(ctx context.Context, t Table, infer bool, grace time.Duration) error
+	// DropColumns is Evolve to a schema without some columns that no file fills. The table is Rewriting, and Stale.
+	// ErrConflict: its Revision has changed.
+	DropColumns(ctx context.Context, t Table, next iceberg.Schema) error
+	// Reset discards all objects and ranges, and returns to the base columns, with t's Decoding and MayLack. The table
+	// is Stale and Building.
+	Reset(ctx context.Context, t Table, grace time.Duration) error
+	// SaveMaintenance stores t.Maintenance, and raises MayLack to t's.
+	SaveMaintenance(ctx context.Context, t Table) error
+	// Promote has a successor take the place of its table, whose objects are doomed, after grace.
+	Promote(ctx context.Context, t Table, grace time.Duration) error
 	// MarkChecked clears Unchecked, and raises Sequence above all that lost commits can have used.
 	MarkChecked(ctx context.Context, t Table) error
 
@@ -153,6 +167,7 @@ type Store interface {
 	// Commit applies e if t.MetadataKey is still the current one. Refusals: ErrConflict, ErrLapsed.
 	Commit(ctx context.Context, t Table, e Edit) error
 	// Discard applies d. It replaces the Fence, and the table is Stale if a snapshot names one of the objects.
+	// A Latest table that loses rows begins anew, since it has dropped those that they superseded.
 	Discard(ctx context.Context, t Table, d Discard) error
 	// Trim releases the claims without a file that lie below both the log start and the partition's first file.
 	Trim(ctx context.Context, t Table) error
@@ -185,12 +200,14 @@ type Store interface {
 	// ReportError stores the last error of a job, such as "commit". An empty message clears it. It ignores the Fence.
 	// Messages must not quote keys or payloads.
 	ReportError(ctx context.Context, t Table, job, message string) error
-	// Status returns the state of a topic's table, or ErrNotFound.
-	Status(ctx context.Context, topic metadata.TopicID) (Status, error)
+	// Status returns the state of the table that Get returns.
+	Status(ctx context.Context, like Table) (Status, error)
 	// Lag is Status with only Table and the fields from Known to Gaps.
-	Lag(ctx context.Context, topic metadata.TopicID) (Status, error)
+	Lag(ctx context.Context, like Table) (Status, error)
 	// StoredBytes returns the size of the objects of all tables, dropped ones too.
 	StoredBytes(ctx context.Context) (int64, error)
-	// Secret returns 32 random bytes that all brokers share. Backups leave them out: a restored cluster has others.
+	// Secret returns the bytes that all brokers share, or nil. Backups leave them out.
 	Secret(ctx context.Context) ([]byte, error)
+	// SwapSecret stores next if there is no secret, or if it is old.
+	SwapSecret(ctx context.Context, old, next []byte) error
 }

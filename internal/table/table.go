@@ -3,6 +3,8 @@ package table
 
 import (
 	"fmt"
+	"path"
+	"strconv"
 	"strings"
 	"time"
 
@@ -12,8 +14,11 @@ import (
 	"varve/metadata"
 )
 
-// Namespace is the catalog's namespace of all tables.
-const Namespace = "topics"
+// The catalog's namespaces: of the tables with all records, and with the current row of each key.
+const (
+	Namespace       = "topics"
+	LatestNamespace = "latest"
+)
 
 // Prefix begins the keys of all objects of tables.
 const Prefix = "tables/"
@@ -37,13 +42,24 @@ func ParseKey(key string) (topic metadata.TopicID, id uuid.UUID, ok bool) {
 // have no checksum of their own.
 func ChecksumTag(crc32c uint32) string { return fmt.Sprintf("-%08x.", crc32c) }
 
-// A Table is the copy of one topic.
+// Decoding has the settings that only a rebuild changes.
+type Decoding struct {
+	Infer            bool   // JSON without a schema gets columns
+	Subject, Message string // of the schema of values without an id
+}
+
+// A Table is a copy of a topic. A topic has at most one for each combination of Latest and Successor.
 type Table struct {
-	ID    uuid.UUID // Iceberg's table-uuid
-	Topic metadata.TopicID
+	ID        uuid.UUID
+	Topic     metadata.TopicID
+	Latest    bool      // engines see only the current row of each key
+	Successor bool      // a rebuild fills it, and it then replaces the table that engines see
+	UUID      uuid.UUID // Iceberg's table-uuid, which a successor inherits
+	Decoding
+	Legacy bool // begun below feature.TableRebuilds: JSON is decoded as older brokers do
+	Maintenance
 	// Fence is replaced when work that has begun must not be committed. It is random, since Postgres may lose commits.
 	Fence  uuid.UUID
-	Infer  bool           // JSON without a schema gets columns
 	Schema iceberg.Schema // may be ahead of the one in the metadata file
 	// MetadataKey names the current metadata file. It is empty before the first commit.
 	MetadataKey string
@@ -58,9 +74,68 @@ type Table struct {
 	Unchecked bool
 	// Stale says that the metadata file names discarded objects. The next commit must be an [Edit.Full].
 	Stale bool
+
+	// While it is Widening, engines get this earlier metadata file. The key is empty after an erasure or a repair.
+	PinnedKey      string
+	PinnedSequence int64
+	HasSuccessor   bool
+	Paused         bool  // it takes no records, so that its successor can overtake it
+	MayLack        int64 // how many LackingRows a user has accepted
+	Snapshots      Snapshots
 }
 
-// Readable reports whether the metadata file may be given to engines.
+// Maintenance is the work that is left after a change of columns or a rebuild. What adds any replaces the Fence.
+type Maintenance struct {
+	Building     bool   // its history is incomplete, and engines do not see it
+	Rewriting    bool   // files may have columns that the schema has replaced or dropped
+	Widening     bool   // those have values
+	RewriteAfter string // the key up to which they have none
+	LackingRows  int64  // of a successor: those that it would drop, since the log no longer has them
+}
+
+// RewriteProgress estimates the share of the files up to RewriteAfter, whose names are random.
+func (m Maintenance) RewriteProgress() float64 {
+	n, _ := strconv.ParseUint(fmt.Sprintf("%.4s", path.Base(m.RewriteAfter)), 16, 16) // 0 before the first
+	return float64(n) / (1 << 16)
+}
+
+// Snapshots says how far time travel goes.
+type Snapshots struct {
+	Oldest time.Time     // zero: none, or unknown
+	MaxGap time.Duration // between two from which others were thinned out
+}
+
+// Namespace returns that of the catalog.
+func (t *Table) Namespace() string {
+	if t.Latest {
+		return LatestNamespace
+	}
+	return Namespace
+}
+
+// Label tells the tables of a topic apart, in logs.
+func (t *Table) Label(topic string) string {
+	if t.Latest {
+		topic += " (latest)"
+	}
+	if t.Successor {
+		topic += " (rebuild)"
+	}
+	return topic
+}
+
+// ServedKey returns the metadata file that engines get. It is empty while none gives right answers.
+func (t *Table) ServedKey() string {
+	switch {
+	case !t.Readable() || t.Building || t.Successor:
+		return ""
+	case t.Widening:
+		return t.PinnedKey
+	}
+	return t.MetadataKey
+}
+
+// Readable reports whether the objects that the metadata file names are known to exist.
 func (t *Table) Readable() bool { return t.MetadataKey != "" && !t.Unchecked && !t.Stale }
 
 // Prefix begins the keys of the table's objects.
@@ -78,6 +153,7 @@ type File struct {
 	Ranges           []Range // sorted and disjoint
 	Bytes            int64
 	Rows, BadRows    int64
+	RestRows         int64     // with RestColumn. Reads leave it 0
 	MinTime, MaxTime time.Time // of the records
 	Sequence         int64     // of the commit that added it; 0: none did. Writes ignore it
 }

@@ -5,7 +5,7 @@ set -euo pipefail
 here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
 cache=${VARVE_CLIENTS:-$HOME/.cache/varve-clients}
 
-usage() { echo "usage: clients.sh install | list | run NAME ADDRESS | first NAME ADDRESS TIMES | queue NAME ADDRESS GROUP TOPIC MODE | python NAME ARGS... | java CLASS ARGS... | connect PROPERTIES | mirror PROPERTIES | streams ADDRESS DIRECTORY | flink ADDRESS DIRECTORY | avro CLASS ARGS... | registry NAME | install-tables | duckdb ARGS... | duckdb-home | table ENGINE SETUP OUTPUT TABLE..." >&2; exit 2; }
+usage() { echo "usage: clients.sh install | list | run NAME ADDRESS | first NAME ADDRESS TIMES | queue NAME ADDRESS GROUP TOPIC MODE | python NAME ARGS... | java CLASS ARGS... | connect PROPERTIES | debezium PROPERTIES CONNECTOR | mirror PROPERTIES | streams ADDRESS DIRECTORY | flink ADDRESS DIRECTORY | avro CLASS ARGS... | registry NAME | install-tables | duckdb ARGS... | duckdb-home | table ENGINE SETUP OUTPUT TABLE..." >&2; exit 2; }
 
 # once NAME FILE... -- COMMAND...: runs the command into $cache/NAME unless it did so for the same files.
 once() {
@@ -76,6 +76,7 @@ install() {
   [[ ${VARVE_TEST_LEVEL:-} == ci ]] && return # CI runs none of the others
 
   install_java flink
+  install_jars debezium debezium
   install_python engines engines
   install_jars spark engines
   once rust "$here"/rust/Cargo.toml "$here"/rust/src/* -- install_rust
@@ -157,6 +158,7 @@ case ${1:-} in
   python) python "${@:2}" ;;
   java) java "${@:2}" ;;
   connect) java org.apache.kafka.connect.cli.ConnectDistributed "$2" ;;
+  debezium) java_of debezium org.apache.kafka.connect.cli.ConnectStandalone "${@:2}" ;;
   mirror) java org.apache.kafka.connect.mirror.MirrorMaker "$2" ;;
   streams) java StreamsCounter "${@:2}" ;;
   flink) java_of flink FlinkCopier "${@:2}" ;;

@@ -45,6 +45,7 @@ func (o Options) reconcileTable(ctx context.Context, store *postgres.Store, t ta
 	if err != nil {
 		return fmt.Errorf("listing the tombstones of %s: %w", t.Prefix(), err)
 	}
+	covered = covered || t.Successor // a canceled rebuild leaves no tombstone
 	later, err := commit.FindLater(ctx, o.Bucket, &t)
 	switch {
 	case errors.Is(err, tiering.ErrUnavailable):

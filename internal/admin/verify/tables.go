@@ -77,17 +77,17 @@ func (v *Verification) table(ctx context.Context, topic Subject, t table.Table) 
 		_ = v.bar.Add64(o.Bytes) // it only draws
 	}
 
-	if err := v.discard(ctx, topic, lost); err != nil {
+	if err := v.discard(ctx, t, lost); err != nil {
 		return err
 	}
 	v.unreadOfTables += checked - read - len(lost)
 	_, err := fmt.Fprintf(v.Out, "checked %d objects of the table of %s, %d of them only by their size\n", checked,
-		topic.Name, checked-read-len(lost))
+		t.Label(topic.Name), checked-read-len(lost))
 	return err
 }
 
-// discard takes the lost objects out of a topic's table, and reports them.
-func (v *Verification) discard(ctx context.Context, topic Subject, lost []Result) error {
+// discard takes the lost objects out of a table, and reports them.
+func (v *Verification) discard(ctx context.Context, t table.Table, lost []Result) error {
 	if len(lost) == 0 {
 		return nil
 	}
@@ -95,7 +95,7 @@ func (v *Verification) discard(ctx context.Context, topic Subject, lost []Result
 	for _, found := range lost {
 		d.Keys = append(d.Keys, found.Object)
 	}
-	t, err := v.Store.Tables().Get(ctx, topic.ID) // the Fence may have changed during the reads
+	t, err := v.Store.Tables().Get(ctx, t) // the Fence may have changed during the reads
 	if err == nil {
 		err = v.Store.Tables().Discard(ctx, t, d)
 	}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 
+	"varve/internal/admin"
 	"varve/internal/cli/table"
 	"varve/testdata/flights"
 )
@@ -57,7 +58,7 @@ func (d *demo) makeTable(ctx context.Context) (int64, error) {
 		}
 	}
 
-	info, err := table.Wait(ctx, broker, d.topic, d.out)
+	info, err := table.Wait(ctx, broker, admin.TableRequest{Topic: d.topic}, d.out)
 	if err != nil {
 		return 0, err
 	}

@@ -4,10 +4,13 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"strings"
+	"time"
 
 	"varve/internal/admin"
 	"varve/internal/base/textfmt"
 	"varve/internal/bucket/cost"
+	"varve/internal/table"
 )
 
 const unknown = "unknown"
@@ -24,6 +27,12 @@ func summaries(list ...admin.TableSummary) *textfmt.Table {
 			progress = percent(*s.Progress)
 		}
 		price := cost.FormatAmount(s.MonthlyCost) + " idle, " + cost.FormatAmount(s.BusyCost) + " busy"
+		if s.Rebuild != nil {
+			s.Cause = strings.TrimPrefix(s.Cause+"; "+rebuildLine(s), "; ")
+		}
+		if s.Namespace == table.LatestNamespace {
+			s.Topic += " (latest)"
+		}
 		t.Add(s.Topic, s.State, s.Rows, s.BadRows, s.Files, textfmt.Bytes(s.Bytes), textfmt.Bytes(s.StoredBytes),
 			price, committed, progress, orUnknown(s.Lag), cmp.Or(s.Cause, "-"))
 	}
@@ -33,11 +42,23 @@ func summaries(list ...admin.TableSummary) *textfmt.Table {
 // sections leaves out the partitions without lag, unless wide.
 func sections(info *admin.TableInfo, wide bool) []*textfmt.Table {
 	line := summaries(info.TableSummary)
-	summary := &textfmt.Table{Header: []string{"TABLE", "topics." + info.Topic}}
+	summary := &textfmt.Table{Header: []string{"TABLE", cmp.Or(info.Namespace, table.Namespace) + "." + info.Topic}}
 	for i, name := range line.Header[1:] {
 		summary.Rows = append(summary.Rows, []string{name, line.Rows[0][i+1]})
 	}
 	summary.Add("LOCATION", cmp.Or(info.Location, "-"))
+	summary.Add("ROWS WITH kafka_rest", orUnknown(info.RestRows))
+	if info.OldestSnapshot != nil {
+		spacing := "every commit"
+		if info.SnapshotGapMs > 0 {
+			spacing = fmt.Sprintf("up to %s apart", time.Duration(info.SnapshotGapMs)*time.Millisecond)
+		}
+		summary.Add("SNAPSHOTS", "since "+textfmt.UTC(*info.OldestSnapshot)+", "+spacing)
+	}
+	if len(info.SplitColumns) > 0 {
+		summary.Add("SPLIT FIELDS", "some values are in "+strings.Join(info.SplitColumns, ", ")+
+			": varve table rebuild gives each field one column")
+	}
 	columns := &textfmt.Table{Header: []string{"COLUMN", "TYPE"}}
 	for _, c := range info.Columns {
 		columns.Add(c.Name, c.Type)
@@ -67,12 +88,28 @@ func sections(info *admin.TableInfo, wide bool) []*textfmt.Table {
 		func(t *textfmt.Table) bool { return len(t.Rows) == 0 })
 }
 
+func rebuildLine(s admin.TableSummary) string {
+	switch r := s.Rebuild; {
+	case r.LackingRows > 0:
+		if s.Namespace == table.LatestNamespace {
+			s.Topic += " --latest"
+		}
+		return fmt.Sprintf("the rebuild would drop %d rows that the log no longer has: "+
+			"varve table rebuild %s --drop-rows %[1]d, or --cancel", r.LackingRows, s.Topic)
+	case r.Progress != nil:
+		return fmt.Sprintf("the rebuild is at %s, with %d rows", percent(*r.Progress), r.Rows)
+	}
+	return "the rebuild waits for the leaders' reports"
+}
+
 func progressLine(info *admin.TableInfo) string {
 	line := fmt.Sprintf("%d rows, offsets left: %s", info.Rows, orUnknown(info.Pending))
 	if info.Progress != nil {
 		line = percent(*info.Progress) + ", " + line
 	}
-	if info.State != admin.TableReady {
+	if info.Rebuild != nil {
+		line = rebuildLine(info.TableSummary)
+	} else if info.State != admin.TableReady {
 		line += " (" + info.State + " the table)"
 	} else if info.Cause != "" {
 		line += " (" + info.Cause + ")"

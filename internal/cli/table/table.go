@@ -29,10 +29,10 @@ func Command() *cobra.Command {
 }
 
 type options struct {
-	place   connect.Flags
-	out     output.Format
-	wait    bool
-	timeout time.Duration
+	place        connect.Flags
+	out          output.Format
+	wait, latest bool
+	timeout      time.Duration
 }
 
 // bind gives cmd its flags, and has it call run.
@@ -51,7 +51,8 @@ func (o *options) bind(cmd *cobra.Command, run func(a connect.Admin, args []stri
 	return cmd
 }
 
-func (o *options) addWaitFlags(cmd *cobra.Command) {
+func (o *options) addTableFlags(cmd *cobra.Command) {
+	cmd.Flags().BoolVar(&o.latest, "latest", false, "take the latest-value table, if the topic has both")
 	cmd.Flags().BoolVar(&o.wait, "wait", false, "show progress until the table has all that is committed now")
 	cmd.Flags().DurationVar(&o.timeout, "timeout", 0, "stop waiting after this long (default: never)")
 }
@@ -77,36 +78,43 @@ func describeCommand() *cobra.Command {
 	var o options
 	cmd := &cobra.Command{Use: "describe TOPIC", Short: "Show a table's columns, size, price, and lag with its cause",
 		Args: cobra.ExactArgs(1), Example: "  varve table describe flights --wait"}
-	o.addWaitFlags(cmd)
+	o.addTableFlags(cmd)
 	return o.bind(cmd, func(a connect.Admin, args []string) error { return o.describe(cmd, a, args[0]) })
 }
 
 func rebuildCommand() *cobra.Command {
 	var o options
 	var confirmation output.Confirmation
-	cmd := &cobra.Command{Use: "rebuild TOPIC", Short: "Discard a table's rows, and convert its topic again",
-		Long: `Discard a table's rows and columns, and convert its topic again, as after importing missing schemas.
-It needs Describe and AlterConfigs on the topic.
+	var req admin.RebuildTableRequest
+	cmd := &cobra.Command{Use: "rebuild TOPIC", Short: "Convert a topic again, and replace its table by the result",
+		Long: `Convert a topic again, as after importing missing schemas. Queries see the old table until the new one is
+complete. It needs Describe and AlterConfigs on the topic.
 
-Until the brokers have finished, queries see only some of the rows. Rows whose records compaction has removed do not
-come back. Ctrl-C and --timeout end only the wait.`,
+If the log no longer has some of the rows, as after compaction, the rebuild counts them and waits for --drop-rows or
+--cancel. Ctrl-C and --timeout end only the wait.`,
 		Args: cobra.ExactArgs(1), Example: "  varve table rebuild flights --wait"}
-	o.addWaitFlags(cmd)
+	o.addTableFlags(cmd)
 	confirmation.AddFlag(cmd)
+	cmd.Flags().Int64Var(&req.DropRows, "drop-rows", 0, "accept the loss of up to this many rows that the log lacks")
+	cmd.Flags().BoolVar(&req.Cancel, "cancel", false, "end a rebuild, and keep the table as it is")
+	cmd.MarkFlagsMutuallyExclusive("drop-rows", "cancel")
 	return o.bind(cmd, func(a connect.Admin, args []string) error {
 		ctx, topic := cmd.Context(), args[0]
-		info, err := connect.Do(ctx, a, httpapi.DescribeTable, admin.TableRequest{Topic: topic})
+		info, err := connect.Do(ctx, a, httpapi.DescribeTable, admin.TableRequest{Topic: topic, Latest: o.latest})
 		if err != nil {
 			return err
 		}
-		const question = "Discard these rows, and convert the topic again?"
+		question, outcome := "Replace this table and its snapshots?", "is being rebuilt"
+		if req.Topic, req.Latest = topic, o.latest; req.Cancel {
+			question, outcome = "Cancel the rebuild?", "stays as it is"
+		}
 		if err := confirmation.AskAbout(cmd, &o.place, summaries(info.TableSummary), question); err != nil {
 			return err
 		}
-		if _, err := connect.Do(ctx, a, httpapi.RebuildTable, admin.RebuildTableRequest{Topic: topic}); err != nil {
+		if _, err := connect.Do(ctx, a, httpapi.RebuildTable, req); err != nil {
 			return err
 		}
-		fmt.Fprintf(o.out.Sentences(cmd), "the table of %s is being rebuilt\n", topic)
+		fmt.Fprintf(o.out.Sentences(cmd), "the table of %s %s\n", topic, outcome)
 		if !o.wait && !o.out.IsForPrograms() {
 			return nil
 		}
@@ -123,9 +131,9 @@ func (o *options) describe(cmd *cobra.Command, a connect.Admin, topic string) (e
 	}
 	var info *admin.TableInfo
 	if o.wait {
-		info, err = Wait(ctx, a, topic, cmd.ErrOrStderr())
+		info, err = Wait(ctx, a, admin.TableRequest{Topic: topic, Latest: o.latest}, cmd.ErrOrStderr())
 	} else {
-		info, err = connect.Do(ctx, a, httpapi.DescribeTable, admin.TableRequest{Topic: topic})
+		info, err = connect.Do(ctx, a, httpapi.DescribeTable, admin.TableRequest{Topic: topic, Latest: o.latest})
 	}
 	if info == nil {
 		return err
@@ -136,22 +144,24 @@ func (o *options) describe(cmd *cobra.Command, a connect.Admin, topic string) (e
 // Wait writes lines to progress until a topic's table has all that a read_committed consumer could read when it was
 // called. After the first response it outlasts outages. Gaps in the log are an error. It returns the last description,
 // if there is one, also with an error.
-func Wait(ctx context.Context, a connect.Admin, topic string, progress io.Writer) (info *admin.TableInfo, err error) {
-	req := admin.TableRequest{Topic: topic}
+func Wait(ctx context.Context, a connect.Admin, req admin.TableRequest,
+	progress io.Writer) (info *admin.TableInfo, err error) {
 	err = connect.Poll(ctx, progress, func(ctx context.Context) (string, bool, error) {
 		now, err := connect.Do(ctx, a, httpapi.DescribeTable, req)
 		if err != nil { // over HTTP it is only text
 			return "", info == nil || strings.HasPrefix(err.Error(), admin.ErrNoTable.Error()), err
 		}
 		info, req.Until = now, now.Until
-		if now.State == admin.TableReady && now.Pending != nil && *now.Pending == 0 {
+		if now.Rebuild != nil && now.Rebuild.LackingRows > 0 {
+			return "", true, errors.New(rebuildLine(now.TableSummary))
+		} else if now.State == admin.TableReady && now.Pending != nil && *now.Pending == 0 {
 			return "", true, nil
 		}
 		return progressLine(now), false, nil
 	})
 	switch {
 	case err != nil && ctx.Err() != nil:
-		err = fmt.Errorf("%w; the conversion continues: varve table describe %s --wait", context.Cause(ctx), topic)
+		err = fmt.Errorf("%w; the conversion continues: varve table describe %s --wait", context.Cause(ctx), req.Topic)
 	case err == nil && len(info.Gaps) > 0:
 		err = fmt.Errorf("the table lacks %s that the log cannot serve: see varve tier verify",
 			textfmt.Count(len(info.Gaps), "range"))

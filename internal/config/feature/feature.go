@@ -40,6 +40,12 @@ const (
 	KeyFilters = Takeover
 	// RetainUnfinished lets retention wait for share groups, which older brokers would not do.
 	RetainUnfinished = Takeover
+	// TableRebuilds lets a topic have several tables, and columns have variants, which older brokers would mix up.
+	TableRebuilds = Takeover
+	// CatalogKey puts a part of the catalog's key into the bucket, where older brokers do not look.
+	CatalogKey = Takeover
+	// CommitRecords lets leaders ship descriptions of transactions. A restore would miss those of older ones.
+	CommitRecords = Takeover
 )
 
 // Name is the feature in Kafka's ApiVersions and UpdateFeatures, and so in kafka-features.sh.
@@ -57,7 +63,8 @@ var steps = [...]Step{
 	{Transactions, "transactions, erasure, copies of compacted topics in the bucket, uploads past a damaged segment"},
 	{Enforced, "refusal of brokers that are too old for the cluster's level, the journal for small appends" +
 		", tail objects, compressed segments, share groups"},
-	{Takeover, "takeover of partitions from the bucket after a clean stop, key filters"},
+	{Takeover, "takeover of partitions from the bucket after a clean stop, key filters, latest-value tables, " +
+		"widening of columns, consistent restores of transactions"},
 }
 
 // Newest is the highest level that this program supports.

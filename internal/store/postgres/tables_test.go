@@ -6,6 +6,7 @@ import (
 
 	"varve/internal/config"
 	"varve/internal/store/postgres"
+	"varve/internal/table"
 	"varve/internal/test/testpg"
 	"varve/metadata"
 )
@@ -47,11 +48,11 @@ func TestTableOutlivesDeletionUntilThePurge(t *testing.T) {
 	defer s.Close()
 	newBroker(1).join(t, s)
 	id := topic(t, s, "orders", []metadata.BrokerID{1})
-	created, err := s.Tables().Create(ctx, id, false)
+	created, err := s.Tables().Create(ctx, table.Table{Topic: id})
 	wantKafka(t, err, nil)
 	want := func(deleted, purged bool) {
 		t.Helper()
-		got, err := s.Tables().Status(ctx, id)
+		got, err := s.Tables().Status(ctx, table.Table{Topic: id})
 		if err != nil || got.ID != created.ID || got.Deleted != deleted || got.Purged != purged {
 			t.Fatalf("%+v, %v", got, err)
 		}

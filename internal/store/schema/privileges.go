@@ -45,7 +45,7 @@ var Privileges = map[string][]string{
 	"iceberg_group":     allPrivileges,
 	"iceberg_object":    allPrivileges,
 	"iceberg_partition": allPrivileges,
-	"iceberg_secret":    {"SELECT", "INSERT"},
+	"iceberg_secret":    {"SELECT", "INSERT", "UPDATE"},
 	"iceberg_table":     allPrivileges,
 	"imported":          {"SELECT", "INSERT"},
 	"kept_offset":       allPrivileges,

@@ -9,6 +9,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/jackc/pgx/v5/pgtype/zeronull"
+
 	"varve/internal/table"
 )
 
@@ -51,6 +53,11 @@ func (s *Store) Commit(ctx context.Context, t table.Table, e table.Edit) error {
 
 		const retire = `UPDATE iceberg_object SET state = 3, changed_at = clock_timestamp(), retired = $2 WHERE `
 		l.writes.Queue(retire+`key = ANY ($1)`, e.Remove, e.Sequence)
+		if e.Full || e.Unpin || l.pinnedKey == "" {
+			l.pinnedKey, l.pinnedSequence = "", -1
+		} else if l.pinnedKey == l.metadataKey {
+			l.writes.Queue(retire+`key = $1`, l.pinnedKey, e.Sequence)
+		}
 		l.writes.Queue(`UPDATE iceberg_object SET state = 4, changed_at = clock_timestamp(),
 			delete_at = clock_timestamp() + $2 WHERE key = $1 AND state = 2`, l.metadataKey, e.Grace)
 		if e.Full {
@@ -58,9 +65,13 @@ func (s *Store) Commit(ctx context.Context, t table.Table, e table.Edit) error {
 		}
 		l.writes.Queue(`UPDATE iceberg_object SET state = 2, changed_at = clock_timestamp(), added = $2
 			WHERE key = ANY ($1)`, added, e.Sequence)
-		l.doom(e.Grace, `state = 3 AND retired <= $3`, e.Oldest)
+		// An object is in the snapshots [added, retired). width_bucket counts the kept ones up to a number.
+		l.doom(e.Grace, `state = 3 AND coalesce(added, 0) > $4
+			AND width_bucket(coalesce(added, 0) - 1, $3::bigint[]) = width_bucket(retired - 1, $3::bigint[])`,
+			append([]int64{}, e.Kept...), l.pinnedSequence)
 		l.revise(`, metadata_key = $2, sequence = greatest(sequence, $3), committed_at = clock_timestamp(),
-			stale = false`, e.MetadataKey, e.Sequence)
+			stale = false, pinned_key = $4, oldest_snapshot = $5, snapshot_gap = $6`,
+			e.MetadataKey, e.Sequence, l.pinnedKey, zeronull.Timestamptz(e.Snapshots.Oldest), e.Snapshots.MaxGap)
 		return nil
 	})
 }
@@ -124,6 +135,10 @@ func (l *locked) discard(ctx context.Context, t table.Table, d table.Discard) er
 	l.writes.Queue(`UPDATE iceberg_object SET state = $2, changed_at = clock_timestamp(),
 			delete_at = clock_timestamp() + $3
 		WHERE key = ANY ($1) AND state IN (1, 2, 3)`, slices.Collect(maps.Keys(found)), state, d.Grace)
+	if l.latest && len(released) > 0 {
+		l.clear(min(d.Grace, time.Hour))
+		return nil
+	}
 	l.revise(`, fence = gen_random_uuid(), stale = $2`, l.stale)
 	return l.release(ctx, released)
 }

@@ -133,7 +133,8 @@ func TestSummariesAgreeWithAScan(t *testing.T) {
 			r.convert(table.Conversion{Empty: []table.Range{span(0, end+5, end+10)}})
 			end += 10
 		case 2, 3:
-			r.commit(table.Edit{Add: []table.File{*sized(some.Ranges...)}, Remove: []string{some.Key}, Oldest: 1e6})
+			r.commit(table.Edit{Add: []table.File{*sized(some.Ranges...)}, Remove: []string{some.Key},
+				Kept: []int64{1e6}})
 		case 4:
 			start += random.Int64N(400)
 			r.sql(`UPDATE partition SET log_start_offset = $1`, start)
@@ -159,7 +160,7 @@ func TestSummariesAgreeWithAScan(t *testing.T) {
 		}
 	}
 
-	r.is(r.Rebuild(ctx, r.table(), false, 0), nil)
+	r.is(r.Reset(ctx, r.table(), 0), nil)
 	r.wantTotals()
 	r.is(r.Forget(ctx, keysOf(r.objects(table.Filter{}))), nil)
 	var left bool

@@ -82,10 +82,10 @@ func TestOnlyTablesTakeAConnection(t *testing.T) {
 	for more, want := range []error{table.ErrNotFound, nil} {
 		_, err = pg.Tables().List(ctx)
 		r.is(err, nil)
-		_, err = pg.Tables().Get(ctx, r.topic)
+		_, err = pg.Tables().Get(ctx, table.Table{Topic: r.topic})
 		r.is(err, want)
 		r.equal(connections(), before+more)
-		_, err = r.Create(ctx, r.topic, false)
+		_, err = r.Create(ctx, table.Table{Topic: r.topic})
 		r.is(err, nil)
 	}
 }

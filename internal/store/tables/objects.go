@@ -149,9 +149,9 @@ func (l *locked) lockObjects(ctx context.Context, keys []string) (map[string]tab
 func (l *locked) fill(f table.File) {
 	l.writes.Queue(`UPDATE iceberg_object SET state = 1, delete_at = NULL, changed_at = clock_timestamp(),
 			partitions = $1, starts = $2, ends = $3, bytes = $5, row_count = $6, bad_rows = $7, min_time = $8,
-			max_time = $9
+			max_time = $9, rest_rows = $10
 		WHERE key = $4`, append(arrays(table.Normalize(f.Ranges)), f.Key, f.Bytes, f.Rows, f.BadRows,
-		f.MinTime.UnixMilli(), f.MaxTime.UnixMilli())...)
+		f.MinTime.UnixMilli(), f.MaxTime.UnixMilli(), f.RestRows)...)
 }
 
 // doom has the table's objects that meet condition deleted after grace. args begin at $3.

@@ -44,9 +44,9 @@ func newRig(t *testing.T, partitions int) *rig {
 	r.sql(`INSERT INTO topic (topic_id, name, name_norm) VALUES ($1, 'orders', 'orders')`, r.topic)
 	r.sql(`INSERT INTO partition (topic_id, partition, leader, replicas, isr, dirs)
 		SELECT $1, generate_series(0, $2 - 1), 1, '{1}', '{1}', ARRAY[gen_random_uuid()]`, r.topic, partitions)
-	first, err := r.Create(t.Context(), r.topic, false)
+	first, err := r.Create(t.Context(), table.Table{Topic: r.topic})
 	r.is(err, nil)
-	again, err := r.Create(t.Context(), r.topic, true)
+	again, err := r.Create(t.Context(), table.Table{Topic: r.topic, Legacy: true})
 	r.is(err, nil)
 	r.equal(again, first)
 	return r
@@ -167,7 +167,7 @@ func (r *rig) due(standbyLag time.Duration) []string {
 
 func (r *rig) status() table.Status {
 	r.t.Helper()
-	s, err := r.Status(r.t.Context(), r.topic)
+	s, err := r.Status(r.t.Context(), table.Table{Topic: r.topic})
 	r.is(err, nil)
 	return s
 }

@@ -10,7 +10,6 @@ import (
 
 	"varve/internal/store/db"
 	"varve/internal/table"
-	"varve/metadata"
 )
 
 // Report implements table.Store.
@@ -36,13 +35,18 @@ func (s *Store) ReportError(ctx context.Context, t table.Table, job, message str
 }
 
 // Status implements table.Store.
-func (s *Store) Status(ctx context.Context, topic metadata.TopicID) (st table.Status, err error) {
+func (s *Store) Status(ctx context.Context, like table.Table) (st table.Status, err error) {
 	err = s.conn().View(ctx, readOp, func(ctx context.Context, tx pgx.Tx) (err error) {
-		if st, err = s.lag(ctx, tx, topic); err != nil {
+		if st, err = s.lag(ctx, tx, like); err != nil {
 			return err
 		}
-		err = tx.QueryRow(ctx, `SELECT files, row_count, bad_rows, bytes, stored_bytes FROM iceberg_count
-			WHERE table_id = $1`, st.ID).Scan(&st.Files, &st.Rows, &st.BadRows, &st.Bytes, &st.StoredBytes)
+		// The objects with rows but no ranges are delete files.
+		err = tx.QueryRow(ctx, `SELECT files, row_count - (SELECT coalesce(sum(row_count), 0) FROM iceberg_object
+					WHERE $2 AND table_id = $1 AND state = 2 AND partitions IS NULL), bad_rows, bytes, stored_bytes,
+				(SELECT coalesce(sum(rest_rows), 0) FROM iceberg_object
+					WHERE table_id = $1 AND state = 2 AND rest_rows > 0)
+			FROM iceberg_count WHERE table_id = $1`, st.ID, st.Latest).
+			Scan(&st.Files, &st.Rows, &st.BadRows, &st.Bytes, &st.StoredBytes, &st.RestRows)
 		if err != nil && !errors.Is(err, pgx.ErrNoRows) { // a table without objects has no row
 			return err
 		}
@@ -68,16 +72,16 @@ func (s *Store) StoredBytes(ctx context.Context) (bytes int64, err error) {
 }
 
 // Lag implements table.Store.
-func (s *Store) Lag(ctx context.Context, topic metadata.TopicID) (st table.Status, err error) {
+func (s *Store) Lag(ctx context.Context, like table.Table) (st table.Status, err error) {
 	err = s.conn().View(ctx, readOp, func(ctx context.Context, tx pgx.Tx) (err error) {
-		st, err = s.lag(ctx, tx, topic)
+		st, err = s.lag(ctx, tx, like)
 		return err
 	})
 	return st, err
 }
 
-func (s *Store) lag(ctx context.Context, tx pgx.Tx, topic metadata.TopicID) (st table.Status, err error) {
-	if st.Table, err = s.get(ctx, tx, topic); err == nil {
+func (s *Store) lag(ctx context.Context, tx pgx.Tx, like table.Table) (st table.Status, err error) {
+	if st.Table, err = s.get(ctx, tx, like); err == nil {
 		err = readLag(ctx, tx, &st)
 	}
 	return st, err

@@ -2,7 +2,6 @@ package tables
 
 import (
 	"context"
-	"crypto/rand"
 	"errors"
 	"sync/atomic"
 
@@ -60,12 +59,14 @@ func (s *Store) exec(ctx context.Context, op, sql string, args ...any) error {
 // A locked is a transaction that holds the row of a table.
 type locked struct {
 	pgx.Tx
-	id          uuid.UUID
-	schemaSums  []int64
-	metadataKey string
-	sequence    int64
-	stale       bool
-	writes      pgx.Batch // sent at the end
+	id             uuid.UUID
+	schemaSums     []int64
+	metadataKey    string
+	sequence       int64
+	stale, latest  bool
+	pinnedKey      string
+	pinnedSequence int64
+	writes         pgx.Batch // sent at the end
 }
 
 // update runs f with t locked and its Fence checked.
@@ -92,9 +93,10 @@ func (s *Store) updateLong(ctx context.Context, op string, t table.Table, f func
 func withLock(ctx context.Context, tx pgx.Tx, t table.Table, f func(*locked) error) error {
 	l := &locked{Tx: tx, id: t.ID}
 	var fence uuid.UUID
-	err := tx.QueryRow(ctx, `SELECT `+currentFence+`, schema_sums, metadata_key, sequence, stale FROM iceberg_table
-		WHERE table_id = $1 AND (SELECT settled_history()) FOR UPDATE`, t.ID).
-		Scan(&fence, &l.schemaSums, &l.metadataKey, &l.sequence, &l.stale)
+	err := tx.QueryRow(ctx, `SELECT `+currentFence+`, schema_sums, metadata_key, sequence, stale, latest,
+			pinned_key, pinned_sequence
+		FROM iceberg_table WHERE table_id = $1 AND (SELECT settled_history()) FOR UPDATE`, t.ID).
+		Scan(&fence, &l.schemaSums, &l.metadataKey, &l.sequence, &l.stale, &l.latest, &l.pinnedKey, &l.pinnedSequence)
 	switch {
 	case errors.Is(err, pgx.ErrNoRows):
 		return table.ErrNotFound
@@ -122,22 +124,14 @@ func (l *locked) revise(assignments string, args ...any) {
 
 // Secret implements table.Store.
 func (s *Store) Secret(ctx context.Context) (secret []byte, err error) {
-	read := func(ctx context.Context, q db.Querier) error {
+	err = s.conn().Query(ctx, readOp, func(ctx context.Context, q db.Querier) error {
 		return q.QueryRow(ctx, `SELECT (SELECT secret FROM iceberg_secret)`).Scan(&secret)
-	}
-	if err = s.conn().Query(ctx, readOp, read); err != nil || secret != nil {
-		return secret, err
-	}
-
-	fresh := make([]byte, 32)
-	_, _ = rand.Read(fresh) // never fails
-	err = s.exec(ctx, "create the catalog's secret", `INSERT INTO iceberg_secret VALUES (1, $1) ON CONFLICT DO NOTHING`,
-		fresh)
-	if err == nil {
-		err = s.conn().Query(ctx, readOp, read)
-	}
-	if err == nil && secret == nil { // lost in a failover just now
-		err = table.ErrConflict
-	}
+	})
 	return secret, err
+}
+
+// SwapSecret implements table.Store.
+func (s *Store) SwapSecret(ctx context.Context, old, next []byte) error {
+	return s.exec(ctx, "store the catalog's secret", `INSERT INTO iceberg_secret AS s VALUES (1, $2)
+		ON CONFLICT (id) DO UPDATE SET secret = $2 WHERE s.secret = $1`, old, next)
 }

@@ -71,8 +71,9 @@ func TestSchemasAreComparedAndSwapped(t *testing.T) {
 	r.is(r.Stage(ctx, other, c), table.ErrFenced)
 	r.is(r.Stage(ctx, base, c), nil)
 
-	r.is(r.Rebuild(ctx, base, true, 0), nil)
-	r.is(r.Rebuild(ctx, base, true, 0), table.ErrFenced)
+	base.Infer = true
+	r.is(r.Reset(ctx, base, 0), nil)
+	r.is(r.Reset(ctx, base, 0), table.ErrFenced)
 	got := r.table()
 	r.equal(got.Schema, iceberg.Schema{ID: 3, LastFieldID: base.Schema.LastFieldID + 2, Fields: base.Schema.Fields})
 	r.equal(got.ID == base.ID && got.Infer && got.Stale, true)
@@ -124,7 +125,7 @@ func TestCommitReplacesRetiresAndDooms(t *testing.T) {
 	r.is(try(sources, merged, *r.intend(span(0, 0, 1))), table.ErrOverlap)
 	r.is(try(nil, a), table.ErrConflict)
 	r.is(try(nil, table.File{Key: "unknown"}), table.ErrLapsed)
-	r.commit(table.Edit{Add: []table.File{merged}, Remove: sources, Oldest: 2})
+	r.commit(table.Edit{Add: []table.File{merged}, Remove: sources, Kept: []int64{2}})
 	r.is(try(sources), table.ErrConflict)
 	r.wantState(a.Key, table.Retired)
 
@@ -133,9 +134,9 @@ func TestCommitReplacesRetiresAndDooms(t *testing.T) {
 	r.wantClaims(span(0, 0, 20))
 	r.is(try(nil), table.ErrConflict)
 	manifest := *r.intend()
-	r.commit(table.Edit{Full: true, Oldest: 3, Add: []table.File{manifest}})
+	r.commit(table.Edit{Full: true, Kept: []int64{3}, Add: []table.File{manifest}})
 	r.wantState(a.Key, table.Doomed)
-	r.commit(table.Edit{Full: true})
+	r.commit(table.Edit{Full: true, Kept: []int64{r.table().Sequence}})
 	r.wantState(manifest.Key, table.Retired)
 	r.wantState(merged.Key, table.Live)
 
@@ -226,8 +227,10 @@ func TestStatus(t *testing.T) {
 	s = r.status()
 	r.equal(s.Known || len(s.Errors) > 0, false)
 
+	r.is(r.SwapSecret(ctx, nil, make([]byte, 32)), nil)
 	secret, err := r.Secret(ctx)
 	r.is(err, nil)
+	r.is(r.SwapSecret(ctx, nil, []byte("too late")), nil)
 	again, err := r.Secret(ctx)
 	r.is(err, nil)
 	r.equal(again, secret[:32])

@@ -153,6 +153,7 @@ func (d *decoder) union(t avro.Type, depth int) *node {
 		}
 		return readStruct(c, branches[i:i+1])
 	})
+	n.shape.Union = true
 	uses := map[string]int{}
 	for _, i := range values {
 		short, _ := t.Branch(i).Name()

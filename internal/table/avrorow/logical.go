@@ -38,7 +38,7 @@ func (d *decoder) logical(t avro.Type) *node {
 			}
 		case name == "big-decimal" && t.Kind() == "bytes":
 			return d.bigDecimal(t)
-		case name == "io.debezium.data.VariableScaleDecimal" && t.Kind() == "record" && t.Len() == 2:
+		case name == rowvalue.VariableScaleDecimal && t.Kind() == "record" && t.Len() == 2:
 			return d.variableScaleDecimal(t)
 		}
 	}

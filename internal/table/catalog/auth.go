@@ -30,6 +30,9 @@ func loginOf(r *http.Request) login {
 // authenticate returns an *apiError if it refuses r.
 func (c *catalog) authenticate(ctx context.Context, r *http.Request, l login) (req request, err error) {
 	req.Request = r
+	if err := c.Issuer.Key.Refresh(ctx); err != nil {
+		return req, c.publicError(err)
+	}
 	req.user, err = c.Auth.AuthenticateBy(ctx, r, r.Pattern, func() (string, error) {
 		id, err := c.verify(ctx, l)
 		req.identity = id

@@ -91,7 +91,7 @@ func New(cfg Config) http.Handler {
 			endpoints = append(endpoints, method+" /v1/{prefix}"+path)
 		}
 	}
-	add("GET", "/namespaces", listNamespaces)
+	add("GET", "/namespaces", c.listNamespaces)
 	add("GET HEAD", "/namespaces/{namespace}", loadNamespace)
 	add("GET", "/namespaces/{namespace}/tables", c.listTables)
 	add("GET HEAD", "/namespaces/{namespace}/tables/{table}", c.loadTable)

@@ -10,6 +10,7 @@ import (
 
 	"varve/internal/auth/userlock"
 	"varve/internal/table/credentials"
+	"varve/internal/test/testpg"
 	"varve/metadata"
 	"varve/tiering"
 )
@@ -49,7 +50,7 @@ func TestRoutes(t *testing.T) {
 	f.must(f.bucket.Delete(t.Context(), []string{dotted.MetadataKey}))
 	f.want(get(token, tablesPath+"/A.b-c"), 503, "log has the cause")
 	f.want(get(token, tablesPath+"/A.b-c"), 503, "repaired")
-	f.must(f.store.Rebuild(t.Context(), f.orders, false, time.Hour))
+	f.must(f.store.Reset(t.Context(), f.orders, time.Hour))
 	f.want(get(token, tablesPath+"/orders"), 503, "repaired")
 }
 
@@ -115,13 +116,12 @@ func TestCredentialsEnd(t *testing.T) {
 		change      func()
 		catalog, s3 int
 	}{
-		"another broker":  {f.start, 200, 200},
-		"another cluster": {func() { f.secret = "other"; f.start() }, 401, 403},
-		"expiry":          {func() { f.now = f.now.Add(credentials.KeysTTL) }, 401, 403}, // DuckDB renews on 403
-		"new password":    {func() { f.setPassword("second") }, 401, 403},
-		"deleted user":    {func() { f.access = &metadata.Access{ACLs: f.access.ACLs} }, 401, 403},
-		"disabled table":  {func() { f.topics = nil }, 404, 403},
-		"deleted topic":   {func() { f.topics[0].Name = metadata.HiddenName(f.orders.Topic) }, 404, 403},
+		"another broker": {f.start, 200, 200},
+		"expiry":         {func() { f.now = f.now.Add(credentials.KeysTTL) }, 401, 403}, // DuckDB renews on 403
+		"new password":   {func() { f.setPassword("second") }, 401, 403},
+		"deleted user":   {func() { f.access = &metadata.Access{ACLs: f.access.ACLs} }, 401, 403},
+		"disabled table": {func() { f.topics = nil }, 404, 403},
+		"deleted topic":  {func() { f.topics[0].Name = metadata.HiddenName(f.orders.Topic) }, 404, 403},
 		"revoked ACL": {func() {
 			f.access = &metadata.Access{Users: f.access.Users}
 			f.allow(kmsg.ACLOperationDescribe, "orders")
@@ -138,6 +138,12 @@ func TestCredentialsEnd(t *testing.T) {
 		f.want(f.s3(keys, "GET", ""), c.s3, "")
 		*f, *before.topics[0].Topic = before, topic
 	}
+	testpg.Exec(t, f.dbURL, `DELETE FROM iceberg_secret`) // needs no restart
+	f.now = f.now.Add(24 * time.Hour)
+	f.logIn()
+	f.now = f.now.Add(-24 * time.Hour)
+	f.want(get(token, tablesPath+"/orders"), 401, "")
+	f.want(f.s3(keys, "GET", ""), 403, "InvalidAccessKeyId")
 }
 
 func TestGate(t *testing.T) {
@@ -235,4 +241,17 @@ func TestDamagedMetadataIsRepaired(t *testing.T) {
 	f.must(f.bucket.Put(t.Context(), f.orders.MetadataKey, strings.NewReader(""), tiering.PutOptions{}))
 	f.want(get(f.logIn(), tablesPath+"/orders"), 503, "log has the cause")
 	f.want(get(f.logIn(), tablesPath+"/orders"), 503, "repaired")
+}
+
+func TestPostgresAloneGivesNoAccess(t *testing.T) {
+	f := newFixture(t)
+	for i, oldBrokers := range []bool{true, false} {
+		f.oldBrokers, f.now = oldBrokers, f.now.Add(time.Minute)
+		f.want(tokenRequest("grant_type=client_credentials&client_id=alice&client_secret=first"), 200, "")
+		key := &credentials.Key{Store: f.store, Now: time.Now, InBucket: func() bool { return false }}
+		f.must(key.Refresh(t.Context()))
+		reader := credentials.Issuer{Key: key, SASL: f.sasl, Now: time.Now}
+		f.want(tokenRequest("grant_type=urn:ietf:params:oauth:grant-type:token-exchange&subject_token="+
+			reader.Token(reader.Identity("alice"))), []int{200, 401}[i], "")
+	}
 }

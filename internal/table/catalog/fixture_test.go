@@ -26,6 +26,7 @@ import (
 
 	"varve/audit"
 	"varve/internal/base/memory"
+	"varve/internal/config"
 	"varve/internal/httpapi"
 	"varve/internal/store/postgres"
 	"varve/internal/table"
@@ -51,26 +52,26 @@ const (
 // A fixture has the handler of an HTTP port, which tests call directly. Alice may read the table orders.
 type fixture struct {
 	*testing.T
-	db      *postgres.Store
-	dbURL   string
-	store   table.Store
-	bucket  tiering.Bucket
-	memory  *memory.Pool
-	image   *metadata.Image
-	access  *metadata.Access
-	topics  []work.Topic
-	sasl    *security.SASL
-	gate    httpapi.Gate
-	secret  string
-	now     time.Time
-	audited []audit.Event
-	port    http.Handler
-	orders  table.Table
+	db         *postgres.Store
+	dbURL      string
+	store      table.Store
+	bucket     tiering.Bucket
+	memory     *memory.Pool
+	image      *metadata.Image
+	access     *metadata.Access
+	topics     []work.Topic
+	sasl       *security.SASL
+	gate       httpapi.Gate
+	oldBrokers bool
+	now        time.Time
+	audited    []audit.Event
+	port       http.Handler
+	orders     table.Table
 }
 
 func newFixture(t *testing.T) *fixture {
 	t.Parallel()
-	f := &fixture{T: t, now: time.Now(), secret: "secret", access: &metadata.Access{}, memory: memory.NewPool(8 << 20),
+	f := &fixture{T: t, now: time.Now(), access: &metadata.Access{}, memory: memory.NewPool(8 << 20),
 		image: &metadata.Image{ByName: map[string]*metadata.Topic{}},
 		gate:  httpapi.Gate{Listener: "L", ListenerIP: netip.IPv4Unspecified(), Login: true}}
 	f.sasl = &security.SASL{Enabled: []string{security.Plain}, Access: func() *metadata.Access { return f.access }}
@@ -102,8 +103,10 @@ func (f *fixture) start() {
 	if f.sasl != nil {
 		cfg.Authorizer = &security.Authorizer{Access: f.sasl.Access}
 	}
+	now := func() time.Time { return f.now }
+	key := &credentials.Key{Store: f.store, Bucket: f.bucket, Now: now, InBucket: func() bool { return !f.oldBrokers }}
 	c := catalog.Config{Auth: httpapi.NewAuthenticator(cfg), Image: cfg.Image, Store: f.store, Bucket: f.bucket,
-		Issuer: &credentials.Issuer{Secret: []byte(f.secret), SASL: f.sasl, Now: func() time.Time { return f.now }},
+		Issuer: &credentials.Issuer{Key: key, SASL: f.sasl, Now: now},
 		Topics: func() []work.Topic { return f.topics }, Queries: semaphore.NewWeighted(1),
 		Location: "s3:/" + bucketPath, Memory: f.memory, Log: slog.New(slog.DiscardHandler)}
 	c.Discard = func(ctx context.Context, t *table.Table, files ...table.File) error {
@@ -144,8 +147,9 @@ func (f *fixture) addTable(name string) table.Table {
 	im, err := f.db.Snapshot(f.Context())
 	f.must(err)
 	topic := *im.ByName[name]
-	f.image.ByName[name], f.topics = &topic, append(f.topics, work.Topic{Topic: &topic})
-	t, err := f.store.Create(f.Context(), topic.ID, false)
+	f.image.ByName[name], f.topics = &topic, append(f.topics,
+		work.Topic{Topic: &topic, Config: &config.Topic{Table: config.Table{Enabled: true}}})
+	t, err := f.store.Create(f.Context(), table.Table{Topic: topic.ID})
 	f.must(err)
 	return f.commit(t, 0)
 }
@@ -165,7 +169,7 @@ func (f *fixture) commit(t table.Table, grace time.Duration) table.Table {
 	next := f.upload(t, "metadata/"+uuid.NewString()+".metadata.json")
 	f.must(f.store.Commit(f.Context(), t, table.Edit{MetadataKey: next.Key, Sequence: t.Sequence + 1,
 		Add: []table.File{next}, Grace: grace}))
-	t, err := f.store.Get(f.Context(), t.Topic)
+	t, err := f.store.Get(f.Context(), table.Table{Topic: t.Topic})
 	f.must(err)
 	return t
 }

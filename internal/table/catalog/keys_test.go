@@ -53,7 +53,7 @@ func TestKeysOpenOnlyPublishedObjects(t *testing.T) {
 	// A missing file that no snapshot needs is no reason for a repair.
 	f.must(f.bucket.Delete(t.Context(), []string{f.orders.MetadataKey}))
 	f.want(f.s3(keys, "GET", ""), 404, "NoSuchKey")
-	if now, err := f.store.Get(t.Context(), f.orders.Topic); err != nil || now.Fence != f.orders.Fence {
+	if now, err := f.store.Get(t.Context(), f.orders); err != nil || now.Fence != f.orders.Fence {
 		t.Errorf("the fence has changed: %v", err)
 	}
 	f.put(f.orders.MetadataKey)

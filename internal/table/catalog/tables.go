@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"varve/internal/admin"
+	"varve/internal/config"
 	"varve/internal/httpapi"
 	"varve/internal/protocol/kafkaerr"
 	"varve/internal/table"
@@ -23,41 +24,51 @@ import (
 )
 
 var errNoNamespace = &apiError{http.StatusNotFound, "NoSuchNamespaceException",
-	"The only namespace is " + table.Namespace + "."}
+	"The namespaces are " + table.Namespace + " and " + table.LatestNamespace + "."}
 
-func listNamespaces(_ context.Context, r request) (any, error) {
+func isNamespace(name string) bool { return name == table.Namespace || name == table.LatestNamespace }
+
+func (c *catalog) listNamespaces(_ context.Context, r request) (any, error) {
 	switch r.URL.Query().Get("parent") {
 	case "":
-		return object{"namespaces": [][]string{{table.Namespace}}}, nil
-	case table.Namespace:
+		all := [][]string{{table.Namespace}}
+		if len(c.visible(r, table.LatestNamespace, anyName)) > 0 {
+			all = append(all, []string{table.LatestNamespace})
+		}
+		return object{"namespaces": all}, nil
+	case table.Namespace, table.LatestNamespace:
 		return object{"namespaces": [][]string{}}, nil
 	}
 	return nil, errNoNamespace
 }
 
 func loadNamespace(_ context.Context, r request) (any, error) {
-	if r.PathValue("namespace") != table.Namespace {
+	namespace := r.PathValue("namespace")
+	if !isNamespace(namespace) {
 		return nil, errNoNamespace
 	}
-	return object{"namespace": []string{table.Namespace}, "properties": object{}}, nil
+	return object{"namespace": []string{namespace}, "properties": object{}}, nil
 }
 
 // listTables returns all tables in one page.
 func (c *catalog) listTables(_ context.Context, r request) (any, error) {
-	if r.PathValue("namespace") != table.Namespace {
+	namespace := r.PathValue("namespace")
+	if !isNamespace(namespace) {
 		return nil, errNoNamespace
 	}
 	identifiers := []object{}
-	for _, t := range c.visible(r, func(string) bool { return true }) {
-		identifiers = append(identifiers, object{"namespace": []string{table.Namespace}, "name": t.Name})
+	for _, t := range c.visible(r, namespace, anyName) {
+		identifiers = append(identifiers, object{"namespace": []string{namespace}, "name": t.Name})
 	}
 	return object{"identifiers": identifiers}, nil
 }
 
+func anyName(string) bool { return true }
+
 // visible returns the matching topics with a table that the sender may describe, by name.
-func (c *catalog) visible(r request, matches func(name string) bool) (topics []*metadata.Topic) {
+func (c *catalog) visible(r request, namespace string, matches func(name string) bool) (topics []*metadata.Topic) {
 	for _, t := range c.Topics() {
-		if matches(t.Name) && r.sees(t.Topic) {
+		if t.Config.Table.Has(namespace == table.LatestNamespace) && matches(t.Name) && r.sees(t.Topic) {
 			topics = append(topics, t.Topic)
 		}
 	}
@@ -69,22 +80,34 @@ func (r request) sees(t *metadata.Topic) bool {
 	return t.IsVisible() && r.user.May(kmsg.ACLOperationDescribe, admin.TopicResource(t.Name))
 }
 
+// name returns the namespace and the table that r names. ClickHouse takes the dots in a table's name for levels of the
+// namespace.
+func (r request) name() (namespace, name string) {
+	full := strings.ReplaceAll(r.PathValue("namespace"), "\x1f", ".") + "." + r.PathValue("table")
+	namespace, name, _ = strings.Cut(full, ".")
+	return namespace, name
+}
+
 // resolve returns the topic that r names. Topics that its sender may not describe have no effect on the result.
 func (c *catalog) resolve(r request) (*metadata.Topic, error) {
-	// ClickHouse takes the dots in a table's name for levels of the namespace.
-	full := strings.ReplaceAll(r.PathValue("namespace"), "\x1f", ".") + "." + r.PathValue("table")
-	if name, ok := strings.CutPrefix(full, table.Namespace+"."); ok {
+	namespace, name := r.name()
+	if isNamespace(namespace) {
 		// Trino asks in lower case.
 		exact := r.sees(c.Image().ByName[name])
-		found := c.visible(r, func(s string) bool { return s == name || !exact && strings.EqualFold(s, name) })
+		found := c.visible(r, namespace,
+			func(s string) bool { return s == name || !exact && strings.EqualFold(s, name) })
 		if len(found) == 1 {
 			return found[0], nil
 		}
 		// This only audits. Spark needs 404 for topics.NAME.snapshots before it looks for a metadata table.
 		_ = r.user.Require(kmsg.ACLOperationDescribe, admin.TopicResource(name))
 	}
+	setting := config.TableEnable
+	if namespace == table.LatestNamespace {
+		setting = config.TableLatest
+	}
 	return nil, &apiError{http.StatusNotFound, "NoSuchTableException", fmt.Sprintf("There is no table %s, or you may "+
-		"not describe its topic. varve.table.enable=true gives a topic a table.", kafkaerr.Shorten(full))}
+		"not describe its topic. %s=true gives a topic a table.", kafkaerr.Shorten(namespace+"."+name), setting)}
 }
 
 // open returns the table of a topic, if the sender of r may read it.
@@ -96,7 +119,9 @@ func (c *catalog) open(ctx context.Context, r request, topic *metadata.Topic) (t
 		return t, err
 	}
 	defer c.Queries.Release(1)
-	if t, err = c.Store.Get(ctx, topic.ID); errors.Is(err, table.ErrNotFound) || err == nil && !t.Readable() {
+	namespace, _ := r.name()
+	t, err = c.Store.Get(ctx, table.Table{Topic: topic.ID, Latest: namespace == table.LatestNamespace})
+	if errors.Is(err, table.ErrNotFound) || err == nil && t.ServedKey() == "" {
 		return t, newError(http.StatusServiceUnavailable, "The table is being created, checked or repaired: retry, or "+
 			"see varve table describe "+topic.Name)
 	}
@@ -117,13 +142,13 @@ func (c *catalog) loadTable(ctx context.Context, r request) (any, error) {
 		if err != nil {
 			return nil, err
 		}
-		file, err := c.readMetadata(ctx, t.MetadataKey)
+		file, err := c.readMetadata(ctx, t.ServedKey())
 		if errors.Is(err, tiering.ErrNotFound) || err == nil && !json.Valid(file) {
 			if !retried {
 				continue // an erasure deletes the previous file at once
 			}
-			err = errors.Join(fmt.Errorf("%s is missing or damaged", t.MetadataKey),
-				c.Discard(ctx, &t, table.File{Key: t.MetadataKey}))
+			err = errors.Join(fmt.Errorf("%s is missing or damaged", t.ServedKey()),
+				c.Discard(ctx, &t, table.File{Key: t.ServedKey()}))
 		}
 		excess := max(2*int64(len(file))-loadBytes, 0)
 		c.Memory.Charge(excess)
@@ -134,7 +159,7 @@ func (c *catalog) loadTable(ctx context.Context, r request) (any, error) {
 		if strings.Contains(strings.Join(r.Header.Values("X-Iceberg-Access-Delegation"), ","), "vended-credentials") {
 			config = c.vend(r, topic.Name, t)
 		}
-		return object{"metadata-location": c.Location + t.MetadataKey, "metadata": file, "config": config}, err
+		return object{"metadata-location": c.Location + t.ServedKey(), "metadata": file, "config": config}, err
 	}
 }
 
@@ -156,7 +181,7 @@ func (c *catalog) loadCredentials(ctx context.Context, r request) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	prefix := strings.TrimSuffix(c.Location+t.Prefix(), "/")
+	prefix := strings.TrimSuffix(c.Location+table.TopicPrefix(t.Topic), "/")
 	return object{"storage-credentials": []object{{"prefix": prefix, "config": c.vend(r, topic.Name, t)}}}, nil
 }
 
@@ -175,6 +200,6 @@ func (c *catalog) vend(r request, name string, t table.Table) map[string]string 
 
 		"s3.session-token-expires-at-ms": strconv.FormatInt(keys.Expires.UnixMilli(), 10),
 		"client.refresh-credentials-endpoint": fmt.Sprintf("%s%s/namespaces/%s/tables/%s/credentials", origin, root,
-			table.Namespace, name),
+			t.Namespace(), name),
 	}
 }

@@ -21,8 +21,19 @@ var ErrLimit = errors.New("the table cannot take the record's columns")
 
 // Merge returns an evolution of schema that has a field for each node of root. Its ID is the same if nothing has
 // changed. version orders the records' schemas: only a later one renames a column. The arguments are not modified.
+//
+// If Iceberg cannot widen a column as far as needed, the column gets a new field id, and files must be rewritten.
 func Merge(schema iceberg.Schema, root *Shape, version int32) (iceberg.Schema, Binding, error) {
-	m := merger{lastID: schema.LastFieldID, version: int(version), binding: Binding{}}
+	return (&merger{version: int(version)}).merge(schema, root)
+}
+
+// MergeSplit is Merge for older brokers, which know no variants: another type gets another column.
+func MergeSplit(schema iceberg.Schema, root *Shape, version int32) (iceberg.Schema, Binding, error) {
+	return (&merger{version: int(version), split: true}).merge(schema, root)
+}
+
+func (m *merger) merge(schema iceberg.Schema, root *Shape) (iceberg.Schema, Binding, error) {
+	m.lastID, m.binding = schema.LastFieldID, Binding{}
 	value, shapes := *root, root.Fields
 	if root.Kind != iceberg.Struct {
 		value.Name, value.Reserved, shapes = Value, true, []*Shape{&value}
@@ -48,7 +59,7 @@ func Merge(schema iceberg.Schema, root *Shape, version int32) (iceberg.Schema, B
 // Size returns the number of fields at all depths, and the bytes of their sources, escaped names and paths.
 func Size(fields []iceberg.Field) (count, bytes int) {
 	for _, f := range fields {
-		c, b := Size(f.Fields)
+		c, b := Size(slices.Concat(f.Fields, f.Variants))
 		escaped, _ := json.Marshal(f.Name) // a string cannot fail
 		count, bytes = count+1+c, bytes+b+len(escaped)+c*len(f.Name)
 		for _, s := range f.Sources {
@@ -60,6 +71,7 @@ func Size(fields []iceberg.Field) (count, bytes int) {
 
 type merger struct {
 	lastID, version int
+	split           bool
 	binding         Binding
 	err             error
 }
@@ -72,7 +84,7 @@ type match struct {
 }
 
 // matchMembers gives each field to at most one shape.
-func matchMembers(fields []iceberg.Field, shapes []*Shape) []match {
+func (m *merger) matchMembers(fields []iceberg.Field, shapes []*Shape) []match {
 	bySource := map[string][]int{}
 	for i, f := range fields {
 		for _, s := range f.Sources {
@@ -85,22 +97,41 @@ func matchMembers(fields []iceberg.Field, shapes []*Shape) []match {
 	}
 	for how := range matchCount {
 		for i, s := range shapes {
-			m, parent := &matches[i], s.messageSource()
-			for _, id := range m.identities[how] {
-				for _, at := range bySource[id] {
-					if m.found || taken[at] {
-						continue
-					}
-					own := source(&fields[at], parent) != ""
-					otherNumber, otherRecord := how != byNumber && s.Number != 0 && own, how == byOwnAlias && !own
-					if !otherNumber && !otherRecord && fits(&fields[at], s, true) {
-						m.found, m.index, m.how, taken[at] = true, at, how, true
-					}
-				}
+			if matches[i].found {
+				continue
+			}
+			var candidates []int
+			for _, id := range matches[i].identities[how] {
+				candidates = append(candidates, bySource[id]...)
+			}
+			candidates = slices.DeleteFunc(candidates,
+				func(at int) bool { return taken[at] || !m.isSameField(&fields[at], s, how) })
+			// A field that was split has several.
+			best := slices.IndexFunc(candidates, func(at int) bool { return fits(&fields[at], s, true) })
+			if best >= 0 || len(candidates) > 0 && !m.split {
+				at := candidates[max(best, 0)]
+				matches[i].found, matches[i].index, matches[i].how, taken[at] = true, at, how, true
 			}
 		}
 	}
 	return matches
+}
+
+// isSameField reports whether a source that f and s share identifies them.
+func (m *merger) isSameField(f *iceberg.Field, s *Shape, how int) bool {
+	own, parent := 0, s.messageSource()
+	for _, id := range f.Sources {
+		if strings.HasPrefix(id, parent) {
+			own++
+		}
+	}
+	switch name, _ := f.SourceName(); how {
+	case byNumber: // of a name's several numbers, one must not rename the values of the others
+		return own == 1 || name == s.Name
+	case byOwnAlias:
+		return own > 0
+	}
+	return !m.split || s.Number == 0 || own == 0
 }
 
 var wider = map[iceberg.Kind]iceberg.Kind{iceberg.Int: iceberg.Long, iceberg.Float: iceberg.Double}
@@ -115,18 +146,18 @@ func fits(f *iceberg.Field, s *Shape, mayWiden bool) bool {
 	case f.Kind == iceberg.Map:
 		return fits(&f.Fields[0], s.Fields[0], false) && fits(&f.Fields[1], s.Fields[1], mayWiden)
 	}
-	return f.Scale == s.Scale && IsJSON(f) == s.JSON && (mayWiden || s.Precision <= f.Precision)
+	return f.Scale == s.Scale && f.IsJSON() == s.JSON && (mayWiden || s.Precision <= f.Precision)
 }
 
 func (m *merger) members(fields []iceberg.Field, shapes []*Shape, depth int) []iceberg.Field {
 	fields = slices.Clone(fields)
-	matches := matchMembers(fields, shapes)
+	matches := m.matchMembers(fields, shapes)
 	for i, s := range shapes {
 		if !matches[i].found {
 			matches[i].index, fields = len(fields), append(fields, iceberg.Field{})
 		}
 		f := &fields[matches[i].index]
-		if m.field(f, s, depth); m.err != nil {
+		if m.field(m.widen(f, s, depth), s, depth); m.err != nil {
 			return nil
 		}
 		m.identify(f, s, &matches[i])
@@ -154,7 +185,7 @@ func (m *merger) identify(f *iceberg.Field, s *Shape, found *match) {
 		}
 	}
 	ids := &found.identities
-	version, _ := strconv.Atoi(source(f, versionSource))
+	version, _ := strconv.Atoi(f.Source(versionSource))
 	// One message does not rename a column that it shares with another.
 	renamed := !known[ids[byName][0]] && found.how != byFieldAlias && m.version > version && !shared
 
@@ -186,7 +217,9 @@ func (m *merger) field(f *iceberg.Field, s *Shape, depth int) {
 		case s.Kind == iceberg.Map:
 			f.Fields = []iceberg.Field{{Name: "key", Required: true}, {Name: "value"}}
 		case s.JSON:
-			f.Sources = []string{jsonSource}
+			f.Sources = []string{iceberg.JSONSource}
+		case s.Union:
+			f.Sources = []string{iceberg.UnionSource}
 		}
 	}
 	m.binding[s], f.Precision = f.ID, max(f.Precision, s.Precision)

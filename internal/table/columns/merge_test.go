@@ -50,15 +50,16 @@ func TestMerge(t *testing.T) {
 			want: "a b"},
 		"number": {versions: []*Shape{record(numbered("M", "a", 1)), record(numbered("M", "b", 1))}, want: "b"},
 		"new number": {versions: []*Shape{record(numbered("M", "a", 1)), record(numbered("M", "a", 2))},
-			want: "a a_2"},
+			want: "a"},
+		"a new number for a renamed field's name": {versions: []*Shape{record(numbered("M", "a", 1)),
+			record(numbered("M", "a", 2)), record(numbered("M", "b", 1), numbered("M", "a", 2))}, want: "a b"},
 		"two messages": {versions: []*Shape{record(numbered("M", "a", 1), numbered("M", "id", 2)),
 			record(numbered("N", "id", 1), numbered("N", "b", 2)), record(named("id"))}, want: "a b id"},
 		"shared column": {[]*Shape{record(numbered("M", "a", 1)), record(numbered("N", "a", 1)),
 			record(numbered("M", "b", 1))}, "a", "a b"},
-		"widening": {versions: []*Shape{record(typed("a", iceberg.Int)), record(named("a"))}, want: "a"},
-		"sibling": {[]*Shape{record(named("a")), record(typed("a", iceberg.Double))},
-			"a a_double:double", "a:double a_long"},
-		"map key":   {[]*Shape{mapOf(iceberg.Int), mapOf(iceberg.Long)}, "m:map m_2:map", "m:map"},
+		"widening":  {versions: []*Shape{record(typed("a", iceberg.Int)), record(named("a"))}, want: "a"},
+		"cast":      {versions: []*Shape{record(named("a")), record(typed("a", iceberg.Double))}, want: "a:double"},
+		"map key":   {versions: []*Shape{mapOf(iceberg.Int), mapOf(iceberg.Long)}, want: "m:map"},
 		"no record": {versions: []*Shape{named(""), record(named("value"))}, want: "value value_2"},
 		"names": {versions: []*Shape{record(named("id"), named("ID"), named("kafka_offset"), named(Rest),
 			named("_partition"), named(""), named("a.b\x00"), named("__filename"))},
@@ -138,7 +139,7 @@ type placed struct {
 func index(t *testing.T, byID map[int]placed, parent int, fields []iceberg.Field) map[int]placed {
 	taken := map[string]bool{"": true}
 	for _, f := range fields {
-		if byID[f.ID].ID != 0 || taken[strings.ToLower(f.Name)] {
+		if byID[f.ID].ID != 0 || taken[strings.ToLower(f.Name)] && f.CastTo == 0 {
 			t.Fatalf("the id or name of %+v is taken", f)
 		}
 		byID[f.ID], taken[strings.ToLower(f.Name)] = placed{f, parent}, true
@@ -159,7 +160,8 @@ func evolve(t *testing.T, old iceberg.Schema, root *Shape, version int) iceberg.
 	if err != nil || fmt.Sprint(old) != text || next.ID <= old.ID && fmt.Sprint(next) != text {
 		t.Fatalf("Merge failed, modified its argument or kept the id: %v", err)
 	}
-	before, after := index(t, map[int]placed{}, 0, old.Fields), index(t, map[int]placed{}, 0, next.Fields)
+	before := index(t, map[int]placed{}, 0, old.Expanded().Fields)
+	after := index(t, map[int]placed{}, 0, next.Expanded().Fields)
 	for id, a := range before {
 		if b := after[id]; !promotes(a.Kind, b.Kind) || a.parent != b.parent || a.Scale != b.Scale ||
 			a.Precision > b.Precision || a.Required != b.Required ||

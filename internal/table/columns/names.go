@@ -16,12 +16,11 @@ const MaxNameLength = 128
 
 // The prefixes of a field's Sources, which are stored. Names are quoted, since Postgres refuses NUL.
 const (
-	nameSource     = "name:"     // in records
+	nameSource     = iceberg.NameSource
 	aliasSource    = "alias:"    // an Avro record, "#", and a name or alias of its field
 	numberSource   = "number:"   // a Protobuf message, "#", and a field number
 	reservedSource = "reserved:" // the name of a column of ours
 	versionSource  = "version:"  // of the schema that gave the name
-	jsonSource     = "json"
 )
 
 // reservedNames are Rest, and the metadata columns of Iceberg, Spark, Trino and Arrow.
@@ -29,24 +28,6 @@ var reservedNames = []string{Rest, "_file", "_pos", "_deleted", "_spec_id", "_pa
 	"_last_updated_sequence_number", "_change_type", "_change_ordinal", "_commit_snapshot_id",
 	"$path", "$partition", "$file_modified_time", "$row_id",
 	"__filename", "__fragment_index", "__batch_index", "__last_in_fragment"}
-
-// SourceName returns the name that a field has in records. Our own columns have none.
-func SourceName(f *iceberg.Field) (name string, ok bool) {
-	name, err := strconv.Unquote(source(f, nameSource))
-	return name, err == nil
-}
-
-// IsJSON reports whether a field was made for a Shape with JSON.
-func IsJSON(f *iceberg.Field) bool { return slices.Contains(f.Sources, jsonSource) }
-
-func source(f *iceberg.Field, prefix string) string {
-	for _, s := range f.Sources {
-		if rest, ok := strings.CutPrefix(s, prefix); ok {
-			return rest
-		}
-	}
-	return ""
-}
 
 func sources(prefix string, names ...string) (all []string) {
 	for _, name := range names {

@@ -2,6 +2,7 @@
 package columns
 
 import (
+	"varve/internal/table"
 	"varve/internal/table/datafile"
 	"varve/internal/table/iceberg"
 )
@@ -14,8 +15,8 @@ const (
 
 // The columns that tables get when they first need them.
 const (
-	Value = "value"      // a value that is no record
-	Rest  = "kafka_rest" // JSON members that have no column
+	Value = "value" // a value that is no record
+	Rest  = table.RestColumn
 )
 
 // A Shape is the column that a part of a record's schema wants. Shapes form a tree: no node occurs twice.
@@ -31,14 +32,15 @@ type Shape struct {
 
 	Kind             iceberg.Kind
 	Precision, Scale int
-	JSON             bool // a string of JSON text, which shares no column with other strings
+	JSON             bool // a string of JSON text
+	Union            bool // a struct in which one member is set
 	// Fields are the members of a struct, the element of a list, or the key and value of a map. Only the root may be
 	// a struct without members.
 	Fields []*Shape
 }
 
 // A Binding has the field id of each node of a Shape, except a root struct. No two nodes have the same. A field has
-// its node's kind and scale, or is wider: long for int, double for float, or a greater precision.
+// its node's kind and scale, or is wider: long for int, double for float, or a greater precision. It may be a variant.
 type Binding map[*Shape]int
 
 // A Decoder reads the payloads of one schema, or of one Protobuf message. It is used by one goroutine.

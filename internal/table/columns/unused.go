@@ -1,22 +1,29 @@
 package columns
 
-import "varve/internal/table/iceberg"
+import (
+	"slices"
 
-// HasUnusedInferred reports whether a field at any depth has an inferred name, but no leaf whose id is filled.
-func HasUnusedInferred(fields []iceberg.Field, filled map[int]bool) bool {
-	return Any(fields, func(f iceberg.Field) bool {
-		_, named := SourceName(&f)
-		return named && source(&f, versionSource) == "0" &&
-			!Any([]iceberg.Field{f}, func(leaf iceberg.Field) bool { return filled[leaf.ID] })
-	})
+	"varve/internal/table/iceberg"
+)
+
+// DropUnused returns fields without those at any depth that have an inferred name, but no leaf whose id is filled,
+// and without the parents that this leaves empty. It does not modify them.
+func DropUnused(fields []iceberg.Field, filled map[int]bool) (kept []iceberg.Field, dropped bool) {
+	for _, f := range fields {
+		children, inChildren := DropUnused(f.Fields, filled)
+		variants, inVariants := DropUnused(f.Variants, filled)
+		_, named := f.SourceName()
+		drop := named && f.Source(versionSource) == "0" && !isFilled(f, filled) ||
+			len(children) < len(f.Fields) && (len(children) == 0 || f.Kind == iceberg.Map)
+		if f.Fields, f.Variants = children, variants; !drop {
+			kept = append(kept, f)
+		}
+		dropped = dropped || drop || inChildren || inVariants
+	}
+	return kept, dropped
 }
 
-// Any reports whether match accepts a field at any depth.
-func Any(fields []iceberg.Field, match func(iceberg.Field) bool) bool {
-	for _, f := range fields {
-		if match(f) || Any(f.Fields, match) {
-			return true
-		}
-	}
-	return false
+func isFilled(f iceberg.Field, filled map[int]bool) bool {
+	return filled[f.ID] || slices.ContainsFunc(slices.Concat(f.Fields, f.Variants),
+		func(part iceberg.Field) bool { return isFilled(part, filled) })
 }

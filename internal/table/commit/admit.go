@@ -15,9 +15,9 @@ const (
 // admit waits until no other commit of this broker works on t, and then for memory. Without turns, frequent appends
 // would win every swap against a slower merge. The caller calls done, unless ctx has ended first.
 func (c *Committer) admit(ctx context.Context, t *table.Table) (done func(), _ error) {
-	topic, turn := t.Topic, make(chan struct{})
+	s, turn := slotOf(t), make(chan struct{})
 	for {
-		other, busy := c.turns.LoadOrStore(topic, turn)
+		other, busy := c.turns.LoadOrStore(s, turn)
 		if !busy {
 			break
 		}
@@ -29,7 +29,7 @@ func (c *Committer) admit(ctx context.Context, t *table.Table) (done func(), _ e
 		}
 	}
 	endTurn := func() {
-		c.turns.Delete(topic)
+		c.turns.Delete(s)
 		close(turn)
 	}
 

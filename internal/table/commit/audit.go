@@ -63,8 +63,8 @@ func (c *Committer) checkAll(ctx context.Context) error {
 				return after, failed
 			}
 			var next string
-			t, err := c.cfg.Store.Get(ctx, listed.Topic)
-			if err == nil && t.ID == listed.ID && t.Readable() { // else its committer checks it
+			t, err := c.cfg.Store.Get(ctx, listed)
+			if err == nil && t.Readable() { // else its committer checks it
 				next, err = c.checkAfter(ctx, &t, after, b)
 				err = c.repairAfter(ctx, &t, err)
 			}

@@ -46,6 +46,7 @@ type Config struct {
 	Bucket   tiering.Bucket
 	Location iceberg.Location
 	Memory   *memory.Pool
+	Limits   *work.Limits // for latest-value tables
 	// Topics returns this broker's image, and its topics that ask for a table.
 	Topics func() (*metadata.Image, []work.Topic)
 	// Version returns the version of the image in Postgres.
@@ -71,9 +72,9 @@ type Committer struct {
 
 	auditBudget budget // of one run
 
-	running   *jobs.Partitions[metadata.TopicID]
-	turns     sync.Map                       // metadata.TopicID to a channel that its commit closes
-	schedules sync.Map                       // metadata.TopicID to schedule, of this broker's tables
+	running   *jobs.Partitions[slot]
+	turns     sync.Map                       // slot to a channel that its commit closes
+	schedules sync.Map                       // slot to schedule, of this broker's tables
 	noTables  atomic.Pointer[metadata.Image] // at which the cluster had none
 }
 
@@ -86,7 +87,8 @@ func New(cfg Config) *Committer {
 	c := &Committer{cfg: cfg, seed: maphash.MakeSeed(), index: lru.NewCache[string, []uint64](indexBytes)}
 	c.auditBudget = budget{objects: 50 * batchKeys, requests: 2000}
 	c.gc = gc.Collector{Bucket: bucket.Of(cfg.Bucket), CheckOwner: cfg.CheckOwner, Now: cfg.Clock}
-	c.running = jobs.NewPartitions(time.Second, c.topicName)
+	c.running = jobs.NewPartitions(time.Second,
+		func(s slot) string { return new(s.table()).Label(c.topicName(s.topic)) })
 	return c
 }
 
@@ -104,7 +106,7 @@ type Edit struct {
 // is false, it may have taken effect.
 func (c *Committer) Commit(ctx context.Context, t *table.Table, e Edit) error {
 	if e.ExpireAll || !t.Readable() {
-		if err := c.Publish(ctx, t.Topic); err != nil {
+		if err := c.Publish(ctx, *t); err != nil {
 			return err
 		}
 	}
@@ -120,10 +122,10 @@ func (c *Committer) Commit(ctx context.Context, t *table.Table, e Edit) error {
 	})
 }
 
-// Publish brings the metadata of a topic's table up to date: it repairs it, commits staged files, and expires
+// Publish brings the metadata of a table up to date: it repairs it, commits staged files, and expires
 // snapshots. It writes nothing if none of that is due.
-func (c *Committer) Publish(ctx context.Context, topic metadata.TopicID) error {
-	t, err := c.cfg.Store.Get(ctx, topic)
+func (c *Committer) Publish(ctx context.Context, like table.Table) error {
+	t, err := c.cfg.Store.Get(ctx, like)
 	if err == nil {
 		_, err = c.publish(ctx, &t)
 	}
@@ -172,7 +174,7 @@ func (c *Committer) retry(ctx context.Context, of *table.Table, attempt func(*ta
 
 	var tried table.Table
 	for range maxAttempts {
-		t, getErr := c.cfg.Store.Get(ctx, of.Topic)
+		t, getErr := c.cfg.Store.Get(ctx, *of)
 		if getErr != nil || t.Fence == tried.Fence && t.MetadataKey == tried.MetadataKey &&
 			t.Unchecked == tried.Unchecked {
 			return cmp.Or(getErr, err)
@@ -215,7 +217,7 @@ func (c *Committer) begin(ctx context.Context, t *table.Table, staged []table.Fi
 	settings := c.settings(t.Topic)
 	d := draft{Change{Table: *t, Location: c.cfg.Location, Nonce: uuid.New(), Now: c.cfg.Now(),
 		Retention: settings.SnapshotRetention}, staged}
-	status, err := c.cfg.Store.Lag(ctx, t.Topic)
+	status, err := c.cfg.Store.Lag(ctx, *t)
 	if err != nil {
 		return d, err
 	}
@@ -252,12 +254,13 @@ func (c *Committer) apply(ctx context.Context, d draft, e Edit) (Version, error)
 	}
 
 	edit := table.Edit{MetadataKey: v.Key, Sequence: v.Metadata.LastSequenceNumber, Add: slices.Clone(e.Add),
-		Remove: v.Retired, Empty: e.Empty, Full: d.Base == nil, Oldest: v.Oldest, Grace: c.cfg.Grace}
+		Remove: v.Retired, Empty: e.Empty, Full: d.Base == nil, Unpin: e.ExpireAll, Grace: c.cfg.Grace}
+	edit.Kept, edit.Snapshots = describeSnapshots(v.Metadata.Snapshots)
 	if edit.Full {
 		edit.Add = d.staged // the others are live already
 	}
 	for key, data := range v.Objects {
-		edit.Add = append(edit.Add, table.File{Key: key, Bytes: int64(len(data))})
+		edit.Add = append(edit.Add, table.File{Key: key, Bytes: int64(len(data)), Rows: v.Deletes[key]})
 	}
 	if e.ExpireAll {
 		edit.Grace = 0
@@ -287,7 +290,7 @@ func (c *Committer) plan(ctx context.Context, change Change, e Edit) (v Version,
 			return v, err
 		}
 	}
-	if e.ExpireAll {
+	if e.ExpireAll || change.Table.Building || change.Table.Successor {
 		change.Retention = 0
 	}
 	if len(e.Add) > 0 {
@@ -313,6 +316,11 @@ func (c *Committer) plan(ctx context.Context, change Change, e Edit) (v Version,
 			c.index.Put(m.Path, hashes, int64(8*len(hashes)+2*len(m.Path)))
 		}
 		return entries, err
+	}
+	if change.Table.Latest && len(e.Add)+len(e.Remove) > 0 {
+		if err := c.resolve(ctx, &change, e.Add); err != nil {
+			return v, err
+		}
 	}
 	return Plan(change)
 }

@@ -14,6 +14,7 @@ import (
 
 	"varve/internal/base/memory"
 	"varve/internal/config"
+	"varve/internal/config/feature"
 	"varve/internal/table"
 	"varve/internal/table/iceberg"
 	"varve/internal/test/testenv"
@@ -120,7 +121,11 @@ func TestTablesFollowSettings(t *testing.T) {
 
 	r.Delete(t, "other")
 	r.loadImage()
-	r.settings.Enabled, r.settings.Infer = true, true
+	r.image.BrokerConfigs[-2] = map[string]string{feature.Name: "3"} // where a rebuild discards the table first
+	r.settings.Enabled, r.settings.Infer, r.settings.Compacted = true, true, true
+	r.run()
+	r.want(span(0, 10))
+	r.settings.Compacted = false
 	r.run()
 	r.want()
 	equal(t, r.table().ID, id)
@@ -129,7 +134,7 @@ func TestTablesFollowSettings(t *testing.T) {
 	r.append(10)
 	r.settings.Enabled = false
 	r.run()
-	_, err := r.store.Get(r.ctx, r.topic)
+	_, err := r.store.Get(r.ctx, table.Table{Topic: r.topic})
 	is(t, err, table.ErrNotFound)
 	r.pass(24 * time.Hour)
 	r.ok(r.c.Sweep(r.ctx))
@@ -147,7 +152,7 @@ func TestDeletedTopicKeepsTableUntilPurged(t *testing.T) {
 	r.Wait(t)
 	r.loadImage()
 	r.run()
-	_, err := r.store.Get(r.ctx, r.topic)
+	_, err := r.store.Get(r.ctx, table.Table{Topic: r.topic})
 	is(t, err, table.ErrNotFound)
 }
 
@@ -226,7 +231,7 @@ func TestEmptyBucketDiscardsNothing(t *testing.T) {
 	r.pass(24 * time.Hour)
 	is(t, r.c.RunOnce(r.ctx), tiering.ErrElsewhere)
 	wantErrors := func(n int) {
-		status, err := r.store.Status(r.ctx, r.topic)
+		status, err := r.store.Status(r.ctx, table.Table{Topic: r.topic})
 		r.ok(err)
 		equal(t, len(status.Errors), n)
 	}
@@ -347,7 +352,7 @@ func TestOneBrokersDefaultKeepsTable(t *testing.T) {
 		r.pass(defaultDelay - time.Minute)
 		r.run()
 		r.want(span(0, 10))
-		status, err := r.store.Status(r.ctx, r.topic)
+		status, err := r.store.Status(r.ctx, table.Table{Topic: r.topic})
 		r.ok(err)
 		equal(t, len(status.Errors), reports)
 	}
@@ -366,14 +371,14 @@ func TestOneBrokersDefaultKeepsTable(t *testing.T) {
 
 	// What all brokers see counts at once.
 	r.image.BrokerConfigs[metadata.NoBroker] = off
-	equal(t, r.c.decide(r.image, r.topic, r.table(), r.settings), drop)
+	equal(t, r.c.decide(r.image, slot{topic: r.topic}, r.table(), r.settings), drop)
 	r.image.BrokerConfigs, r.image.Topics[r.topic].Configs = nil, off
-	equal(t, r.c.decide(r.image, r.topic, r.table(), r.settings), drop)
+	equal(t, r.c.decide(r.image, slot{topic: r.topic}, r.table(), r.settings), drop)
 
 	r.image.Topics[r.topic].Configs = nil
 	r.pass(time.Minute)
 	r.run()
-	_, err := r.store.Get(r.ctx, r.topic)
+	_, err := r.store.Get(r.ctx, table.Table{Topic: r.topic})
 	is(t, err, table.ErrNotFound)
 }
 
@@ -383,7 +388,7 @@ type blockedStore struct {
 	proceed chan error
 }
 
-func (s blockedStore) Get(context.Context, metadata.TopicID) (table.Table, error) {
+func (s blockedStore) Get(context.Context, table.Table) (table.Table, error) {
 	return table.Table{}, <-s.proceed
 }
 

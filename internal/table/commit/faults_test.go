@@ -52,7 +52,7 @@ func TestLostCommitResponse(t *testing.T) {
 		}
 		return errInjected
 	})
-	is(t, c.Publish(r.ctx, r.topic), errInjected)
+	is(t, c.Publish(r.ctx, table.Table{Topic: r.topic}), errInjected)
 	r.ok(c.Sweep(r.ctx))
 	r.want(span(0, 10))
 	r.wantNoGarbage()

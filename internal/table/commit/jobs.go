@@ -28,6 +28,18 @@ func (c *Committer) Jobs() []jobs.Job {
 	}
 }
 
+// A slot is the place of one of a topic's tables.
+type slot struct {
+	topic             metadata.TopicID
+	latest, successor bool
+}
+
+func slotOf(t *table.Table) slot { return slot{t.Topic, t.Latest, t.Successor} }
+
+func (s slot) table() table.Table {
+	return table.Table{Topic: s.topic, Latest: s.latest, Successor: s.successor}
+}
+
 // An observation is the state in which a table needs no work until a time.
 type observation struct {
 	metadataKey string
@@ -48,8 +60,8 @@ func (s schedule) isDue(t *table.Table, settings config.Table, now time.Time) bo
 		s.observation != observation{t.MetadataKey, t.Revision, settings, s.until}
 }
 
-func (c *Committer) scheduleOf(topic metadata.TopicID) schedule {
-	stored, _ := c.schedules.Load(topic)
+func (c *Committer) scheduleOf(id slot) schedule {
+	stored, _ := c.schedules.Load(id)
 	s, _ := stored.(schedule)
 	return s
 }
@@ -88,12 +100,13 @@ func (c *Committer) RunOnce(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	tables, wanted := map[metadata.TopicID]*table.Table{}, map[metadata.TopicID]config.Table{}
+	tables, wanted := map[slot]*table.Table{}, map[metadata.TopicID]config.Table{}
 	for _, t := range topics {
-		tables[t.ID], wanted[t.ID] = nil, t.Config.Table
+		wanted[t.ID] = t.Config.Table
+		tables[slot{topic: t.ID}], tables[slot{topic: t.ID, latest: true}] = nil, nil
 	}
 	for i, t := range listed {
-		tables[t.Topic] = &listed[i]
+		tables[slotOf(&t)] = &listed[i]
 	}
 	if len(tables) == 0 {
 		c.noTables.Store(im)
@@ -101,11 +114,11 @@ func (c *Committer) RunOnce(ctx context.Context) error {
 
 	// Each table gets its goroutine at once, and takes memory only after it has lingered.
 	round, unlimited, workers := c.running.Round(), jobs.NewLimit(len(tables)), table.Workers(im)
-	active := map[metadata.TopicID]bool{}
+	active := map[slot]bool{}
 	for id, t := range tables {
-		settings := cmp.Or(wanted[id], unlistedSettings)
+		settings := cmp.Or(wanted[id.topic], unlistedSettings)
 		switch {
-		case table.Owner(workers, id) != c.cfg.Self:
+		case table.Owner(workers, id.topic) != c.cfg.Self:
 			continue
 		case c.decide(im, id, t, settings) != keep:
 			round.Go(ctx, unlimited, id, 0, func() error { return c.reconcile(ctx, id, t) })
@@ -118,9 +131,9 @@ func (c *Committer) RunOnce(ctx context.Context) error {
 		}
 		active[id] = true
 	}
-	c.running.RetainOnly(func(id metadata.TopicID) bool { return active[id] })
+	c.running.RetainOnly(func(id slot) bool { return active[id] })
 	for key := range c.schedules.Range {
-		if id, _ := key.(metadata.TopicID); !active[id] {
+		if id, _ := key.(slot); !active[id] {
 			c.schedules.Delete(id)
 		}
 	}
@@ -135,8 +148,8 @@ func (c *Committer) maintain(ctx context.Context, t table.Table, linger time.Dur
 	}
 
 	im, topics := c.cfg.Topics()
-	s := c.scheduleOf(t.Topic)
-	defer func() { c.schedules.Store(t.Topic, s) }()
+	s := c.scheduleOf(slotOf(&t))
+	defer func() { c.schedules.Store(slotOf(&t), s) }()
 	message := c.compare(&s.agreement, im, &t, settingsIn(topics, t.Topic))
 	var err error
 	if s.observation, err = c.publish(ctx, &t); errors.Is(err, table.ErrNotFound) {

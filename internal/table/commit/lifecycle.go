@@ -7,7 +7,9 @@ import (
 
 	"varve/internal/base/textfmt"
 	"varve/internal/config"
+	"varve/internal/config/feature"
 	"varve/internal/table"
+	"varve/internal/table/work"
 	"varve/metadata"
 )
 
@@ -17,8 +19,8 @@ type action string
 const (
 	keep    action = ""
 	create  action = "created: the table is enabled"
-	drop    action = "dropped: the table is disabled, or the topic is gone"
-	rebuild action = "rebuilt: " + config.TableInfer + " has changed"
+	drop    action = "dropped: the table is disabled, its rebuild is outdated, or the topic is gone"
+	rebuild action = "rebuilt: its inference or declared schema has changed"
 )
 
 // defaultDelay is how long a table outlasts a default that only its committer may have, as in a rolling change.
@@ -33,24 +35,41 @@ type agreement struct {
 
 // mismatch returns the setting that t does not match, if any, and the remedy.
 func mismatch(t *table.Table, settings config.Table) (name string, _ action) {
+	do := rebuild
+	if t.Successor {
+		do = drop
+	}
 	switch {
-	case !settings.Enabled:
+	case t.Latest && !settings.Latest:
+		return config.TableLatest, drop
+	case !settings.Has(t.Latest):
 		return config.TableEnable, drop
+	case t.HasSuccessor:
+	case t.Subject != settings.Subject || t.Message != settings.Message:
+		return config.TableSubject, do
 	case t.Infer != settings.Infer:
-		return config.TableInfer, rebuild
+		return config.TableInfer, do
 	}
 	return "", keep
 }
 
+// wouldLoseRows reports whether a rebuild has to discard the table first, and the log may lack some of its rows.
+func wouldLoseRows(im *metadata.Image, do action, settings config.Table) bool {
+	return do == rebuild && settings.Compacted && im.CheckLevel(feature.TableRebuilds) != nil
+}
+
 // compare updates a. While t does not match settings, it returns a message for operators.
 func (c *Committer) compare(a *agreement, im *metadata.Image, t *table.Table, settings config.Table) string {
-	name, _ := mismatch(t, settings)
+	name, do := mismatch(t, settings)
+	if wouldLoseRows(im, do, settings) {
+		return fmt.Sprintf("the change of %s waits: %v", name, im.CheckLevel(feature.TableRebuilds))
+	}
 	if topic := im.Topics[t.Topic]; name == "" || topic == nil || !topic.IsVisible() {
 		own := im.BrokerConfigs[c.cfg.Self]
 		*a = agreement{once: name == "" && own[config.TableEnable] == "" && own[config.TableInfer] == ""}
 		return ""
 	}
-	if c.decide(im, t.Topic, t, settings) != keep { // the next run acts
+	if c.decide(im, slotOf(t), t, settings) != keep { // the next run acts
 		return ""
 	}
 	if a.deadline.IsZero() {
@@ -63,20 +82,23 @@ func (c *Committer) compare(a *agreement, im *metadata.Image, t *table.Table, se
 }
 
 // decide takes nil for a table that does not exist.
-func (c *Committer) decide(im *metadata.Image, id metadata.TopicID, t *table.Table, settings config.Table) action {
-	topic := im.Topics[id]
+func (c *Committer) decide(im *metadata.Image, id slot, t *table.Table, settings config.Table) action {
+	topic := im.Topics[id.topic]
 	switch {
 	case t != nil && t.Purged:
 		return drop
-	case topic == nil || !topic.IsVisible(), t == nil && !settings.Enabled: // a deleted topic may be restored
+	case topic == nil || !topic.IsVisible(), t == nil && !settings.Has(id.latest): // a deleted topic may be restored
 		return keep
 	case t == nil:
 		return create
 	}
 
 	name, do := mismatch(t, settings)
+	if wouldLoseRows(im, do, settings) {
+		return keep
+	}
 	a := c.scheduleOf(id).agreement
-	shared := topic.Configs[name] != "" ||
+	shared := name == config.TableLatest || name == config.TableSubject || topic.Configs[name] != "" ||
 		im.BrokerConfigs[c.cfg.Self][name] == "" && (a.once || im.BrokerConfigs[metadata.NoBroker][name] != "")
 	if shared || !a.deadline.IsZero() && !c.cfg.Now().Before(a.deadline) {
 		return do
@@ -85,12 +107,12 @@ func (c *Committer) decide(im *metadata.Image, id metadata.TopicID, t *table.Tab
 }
 
 // reconcile creates, drops or rebuilds a topic's table t, and publishes the result.
-func (c *Committer) reconcile(ctx context.Context, topic metadata.TopicID, t *table.Table) error {
-	done, err := c.admit(ctx, &table.Table{Topic: topic})
+func (c *Committer) reconcile(ctx context.Context, id slot, t *table.Table) error {
+	done, err := c.admit(ctx, new(id.table()))
 	if err != nil {
 		return err
 	}
-	next, err := c.applySettings(ctx, topic, t)
+	next, err := c.applySettings(ctx, id, t)
 	done()
 	if table.IsRefusal(err) { // the next run sees what has changed
 		return nil
@@ -101,7 +123,7 @@ func (c *Committer) reconcile(ctx context.Context, topic metadata.TopicID, t *ta
 }
 
 // applySettings returns the table if it needs to be published.
-func (c *Committer) applySettings(ctx context.Context, topic metadata.TopicID, t *table.Table) (*table.Table, error) {
+func (c *Committer) applySettings(ctx context.Context, id slot, t *table.Table) (*table.Table, error) {
 	// An image that is older than t may lack the very setting for which another broker has created it.
 	version, err := c.cfg.Version(ctx)
 	if err != nil {
@@ -115,23 +137,42 @@ func (c *Committer) applySettings(ctx context.Context, topic metadata.TopicID, t
 		return nil, table.ErrConflict
 	}
 
+	topic, wanted := id.topic, id.table()
 	settings := settingsIn(topics, topic)
-	do := c.decide(im, topic, t, settings)
+	wanted.Decoding, wanted.Legacy = work.Decoding(settings), im.CheckLevel(feature.TableRebuilds) != nil
+	do := c.decide(im, id, t, settings)
 	switch do {
 	case keep:
 		return t, nil
 	case create:
 		t = &table.Table{}
-		*t, err = c.cfg.Store.Create(ctx, topic, settings.Infer)
+		*t, err = c.cfg.Store.Create(ctx, wanted)
 	case drop:
 		if err = c.PutTombstone(ctx, t); err == nil {
 			t, err = nil, c.cfg.Store.Drop(ctx, *t)
 		}
 	case rebuild:
-		t.Infer, err = settings.Infer, c.cfg.Store.Rebuild(ctx, *t, settings.Infer, c.queryGrace(topic))
+		if wanted.Successor = true; wanted.Legacy {
+			t.Decoding = wanted.Decoding
+			err = c.cfg.Store.Reset(ctx, *t, c.queryGrace(topic))
+		} else {
+			t.HasSuccessor = true
+			_, err = c.cfg.Store.Create(ctx, wanted)
+		}
 	}
 	if err == nil {
 		c.cfg.Logger.Info("table changed to match its topic", "topic", c.topicName(topic), "reason", string(do))
 	}
 	return t, err
+}
+
+// Promote replaces the served table by its successor.
+func (c *Committer) Promote(ctx context.Context, served, successor *table.Table) error {
+	if err := c.cfg.CheckOwner(ctx); err != nil {
+		return err
+	}
+	if err := c.PutTombstone(ctx, served); err != nil {
+		return err
+	}
+	return c.cfg.Store.Promote(ctx, *successor, c.queryGrace(served.Topic))
 }

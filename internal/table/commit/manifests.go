@@ -24,7 +24,8 @@ type manifestWriter struct {
 	pending        []iceberg.Entry
 	written        []iceberg.Manifest
 	added, removed totals
-	err            error // the first one
+	deletes        totals // all
+	err            error  // the first one
 }
 
 // write returns the manifest list, newest first.
@@ -39,8 +40,7 @@ func (w *manifestWriter) write() ([]iceberg.Manifest, error) {
 				return nil, err
 			}
 			w.added.add(f)
-			w.put(iceberg.Entry{Status: iceberg.Added, SnapshotID: w.snapshot.ID, File: f,
-				SequenceNumber: w.snapshot.SequenceNumber, FileSequenceNumber: w.snapshot.SequenceNumber})
+			w.putNew(f)
 		}
 	}
 
@@ -58,6 +58,7 @@ func (w *manifestWriter) write() ([]iceberg.Manifest, error) {
 		w.rewrite(kept[0], entries, nil)
 	}
 	w.flush()
+	w.writeDeletes()
 	slices.SortStableFunc(kept, func(a, b iceberg.Manifest) int { return int(b.SequenceNumber - a.SequenceNumber) })
 	return append(w.written, kept...), w.err
 }
@@ -69,6 +70,10 @@ func (w *manifestWriter) removeFiles() (kept []iceberg.Manifest, err error) {
 		remove[w.Location.Path(key)] = true
 	}
 	for _, m := range w.searchOrder() {
+		if m.Content == iceberg.PositionDeletes {
+			w.next.Retired = append(w.next.Retired, w.Location.Key(m.Path))
+			continue
+		}
 		var entries []iceberg.Entry
 		if len(remove) > 0 && (w.Unaffected == nil || !w.Unaffected(m)) {
 			if entries, err = w.Entries(m); err != nil {
@@ -139,6 +144,29 @@ func countLeaves(fields []iceberg.Field) (n int) {
 		n += max(1, countLeaves(f.Fields))
 	}
 	return n
+}
+
+// writeDeletes lists all delete files anew. Most of them change in a commit.
+func (w *manifestWriter) writeDeletes() {
+	for _, e := range w.Deletes.Kept {
+		e.Status = iceberg.Existing
+		w.deletes.add(e.File)
+		w.put(e)
+	}
+	w.next.Deletes, w.next.Retired = map[string]int64{}, append(w.next.Retired, w.Deletes.Retired...)
+	for _, d := range w.Deletes.Add {
+		key := w.addObject(deletesName(d.DataKey, d.Kind), "parquet", d.Data)
+		f := iceberg.NewDeleteFile(w.Location.Path(key), int64(len(d.Data)), d.Rows, w.Location.Path(d.DataKey))
+		w.next.Deletes[key] = d.Rows
+		w.deletes.add(f)
+		w.putNew(f)
+	}
+	w.flush()
+}
+
+func (w *manifestWriter) putNew(f iceberg.DataFile) {
+	w.put(iceberg.Entry{Status: iceberg.Added, SnapshotID: w.snapshot.ID, File: f,
+		SequenceNumber: w.snapshot.SequenceNumber, FileSequenceNumber: w.snapshot.SequenceNumber})
 }
 
 func (w *manifestWriter) put(e iceberg.Entry) {

@@ -151,7 +151,8 @@ func read[T any](ctx context.Context, b tiering.Bucket, path string, decode func
 // keyOf returns the key of a table's object, wherever the bucket was when its path was written.
 func keyOf(path string) string { return path[max(0, strings.LastIndex(path, table.Prefix)):] }
 
-// ReadFiles returns the keys of a snapshot's data files, found as an engine finds them. Snapshot 0 is the current one.
+// ReadFiles returns the keys of a snapshot's data and delete files, found as an engine finds them. Snapshot 0 is the
+// current one.
 func ReadFiles(ctx context.Context, b tiering.Bucket, metadataKey string, snapshot int64) (keys []string, _ error) {
 	m, err := read(ctx, b, metadataKey, iceberg.ParseMetadata)
 	if err != nil {

@@ -16,12 +16,6 @@ import (
 	"varve/internal/table/iceberg"
 )
 
-// These bound a metadata file, which every commit writes and every query reads.
-const (
-	maxSnapshots   = 500     // about 400 kB
-	maxSchemaBytes = 2 << 20 // of all schemas; each has less than half
-)
-
 // A Change is all that decides the next version of a table's metadata.
 type Change struct {
 	Table    table.Table
@@ -40,8 +34,23 @@ type Change struct {
 
 	Add        iter.Seq2[iceberg.DataFile, error] // nil: none
 	Remove     []string                           // keys of data files
+	Deletes    Deletes                            // of a latest-value table, if there is something to add or remove
 	Retention  time.Duration                      // of a snapshot, from when it stopped being current
 	Properties map[string]string
+}
+
+// Deletes are the delete files of a snapshot.
+type Deletes struct {
+	Kept    []iceberg.Entry
+	Add     []DeleteFile
+	Retired []string // keys
+}
+
+// A DeleteFile is yet to be uploaded.
+type DeleteFile struct {
+	DataKey, Kind string
+	Rows          int64
+	Data          []byte
 }
 
 // A Version is the result of a Change.
@@ -51,7 +60,7 @@ type Version struct {
 	Manifests []iceberg.Manifest // of the current snapshot
 	Objects   map[string][]byte  // to be written, by key
 	Retired   []string           // keys that the previous snapshot named, and the current one does not
-	Oldest    int64              // the sequence number of the oldest snapshot
+	Deletes   map[string]int64   // the rows of the delete files among Objects
 	Early     bool               // snapshots are gone before the end of their retention, so queries may still use them
 }
 
@@ -65,7 +74,7 @@ type planner struct {
 // table.ErrConflict if a file to remove is not in the current snapshot.
 func Plan(c Change) (Version, error) {
 	p := planner{Change: c, schema: c.Table.Schema.Encode()}
-	m := &iceberg.Metadata{UUID: c.Table.ID.String(), Location: tableLocation(c.Location, &c.Table)}
+	m := &iceberg.Metadata{UUID: c.Table.UUID.String(), Location: tableLocation(c.Location, &c.Table)}
 	if c.Base != nil {
 		*m = *c.Base
 	}
@@ -121,9 +130,16 @@ func (p *planner) addSnapshot() error {
 	}
 
 	s := w.snapshot
+	s.Summary = summarize(parent.Summary, w.added, w.removed)
+	s.Summary.DeleteFiles, s.Summary.PositionDeletes = w.deletes.files, w.deletes.rows
+	if len(p.Deletes.Add)+len(p.Deletes.Retired) > 0 {
+		s.Summary.Operation = "overwrite"
+	}
 	list, err := iceberg.WriteManifestList(&s, manifests)
 	s.ManifestList = p.Location.Path(p.addObject("snap", "avro", list))
-	s.Summary = summarize(parent.Summary, w.added, w.removed)
+	if p.Table.Widening && parent.SequenceNumber > p.Table.PinnedSequence { // it has nulls in place of values
+		m.Snapshots = m.Snapshots[:len(m.Snapshots)-1]
+	}
 	m.Snapshots, p.next.Manifests = append(slices.Clip(m.Snapshots), s), manifests
 	p.next.Retired = append(p.next.Retired, p.Remove...)
 	if parent.ID != 0 {
@@ -152,30 +168,4 @@ func summarize(parent iceberg.Summary, added, removed totals) iceberg.Summary {
 		AddedFiles: added.files, RemovedFiles: removed.files, Files: parent.Files + added.files - removed.files,
 		AddedRows: added.rows, RemovedRows: removed.rows, Rows: parent.Rows + added.rows - removed.rows,
 		AddedBytes: added.bytes, RemovedBytes: removed.bytes, Bytes: parent.Bytes + added.bytes - removed.bytes}
-}
-
-// expire drops old snapshots, never the current one, and the schemas that only they used.
-func (p *planner) expire() {
-	m := p.next.Metadata
-	for len(m.Snapshots) > 1 && m.LastUpdatedMs-m.Snapshots[1].TimestampMs >= p.Retention.Milliseconds() {
-		m.Snapshots = m.Snapshots[1:]
-	}
-
-	p.next.Oldest = m.LastSequenceNumber
-	sizes := map[int]int{}
-	for _, s := range m.Schemas {
-		sizes[s.ID] = len(s.Fields)
-	}
-	used, size := map[int]bool{m.CurrentSchemaID: true}, sizes[m.CurrentSchemaID]
-	for i, s := range slices.Backward(m.Snapshots) {
-		if !used[s.SchemaID] {
-			size += sizes[s.SchemaID]
-		}
-		if newer := m.Snapshots[i+1:]; len(newer) == maxSnapshots || len(newer) > 0 && size > maxSchemaBytes {
-			m.Snapshots, p.next.Early = newer, true
-			break
-		}
-		p.next.Oldest, used[s.SchemaID] = s.SequenceNumber, true
-	}
-	m.Schemas = slices.DeleteFunc(slices.Clone(m.Schemas), func(s iceberg.EncodedSchema) bool { return !used[s.ID] })
 }

@@ -107,7 +107,7 @@ func TestPlanEntriesAndSummaries(t *testing.T) {
 	h.want("append +1 - =1 6:A6@6")
 }
 
-func TestPlanExpiresSchemasAndCapsSnapshots(t *testing.T) {
+func TestPlanKeepsSchemasAndOrder(t *testing.T) {
 	t.Parallel()
 	h := newHistory(t)
 	h.commit(1, 1)
@@ -117,13 +117,27 @@ func TestPlanExpiresSchemasAndCapsSnapshots(t *testing.T) {
 	equal(t, m.Snapshots[1].TimestampMs > m.Snapshots[0].TimestampMs, true)
 	equal(t, len(m.Schemas), 2)
 	equal(t, h.Early, false)
+}
 
-	for len(m.Snapshots) < maxSnapshots {
-		m.Snapshots = append(m.Snapshots, *m.Current())
+func TestSnapshotsSpanTheirRetention(t *testing.T) {
+	t.Parallel()
+	const commits, step = 3000, 30_000
+	m := &iceberg.Metadata{}
+	p := planner{Change: Change{Retention: 7 * 24 * time.Hour}, next: Version{Metadata: m}}
+	for i := int64(1); i <= commits; i++ {
+		m.LastUpdatedMs = i * step
+		m.Snapshots = append(m.Snapshots, iceberg.Snapshot{ID: i, ParentID: i - 1, SequenceNumber: i,
+			TimestampMs: m.LastUpdatedMs})
+		p.expire()
 	}
-	h.commit(1, 1)
-	equal(t, []int{len(h.Metadata.Snapshots), len(h.Metadata.Schemas), int(h.Oldest)}, []int{maxSnapshots, 1, 2})
-	equal(t, h.Early, true)
+	kept, summary := describeSnapshots(m.Snapshots)
+	equal(t, []int64{int64(len(kept)), kept[0], kept[maxSnapshots-recentSnapshots]},
+		[]int64{maxSnapshots, 1, commits - recentSnapshots + 1})
+	equal(t, p.next.Early, true)
+	const even = commits * step / (maxSnapshots - recentSnapshots)
+	if gap := summary.MaxGap.Milliseconds(); gap < even/2 || gap > 2*even {
+		t.Errorf("snapshots are up to %s apart", summary.MaxGap)
+	}
 }
 
 // TestPlanCostDoesNotGrow appends to a large table, and merges every ten new files.
@@ -178,6 +192,6 @@ func TestLargestSchemas(t *testing.T) {
 		equal(t, len(h.Objects[h.Key]) < maxSchemaBytes+10_000, true)
 	}
 	equal(t, h.Early, true)
-	equal(t, h.Oldest, h.Metadata.Snapshots[0].SequenceNumber)
+	equal(t, h.Metadata.Snapshots[0].SequenceNumber, 1)
 	equal(t, h.Metadata.Schemas[0].ID, h.Metadata.Snapshots[0].SchemaID)
 }

@@ -76,7 +76,7 @@ func (c *Committer) check(ctx context.Context, t *table.Table) error {
 	_, err := c.checkAfter(ctx, t, "", &budget{math.MaxInt, math.MaxInt})
 	if err == nil && t.Unchecked {
 		if err = c.cfg.Store.MarkChecked(ctx, *t); err == nil {
-			*t, err = c.cfg.Store.Get(ctx, t.Topic)
+			*t, err = c.cfg.Store.Get(ctx, *t)
 		}
 	}
 	return err

@@ -165,7 +165,7 @@ func (r *rig) pass(d time.Duration) {
 
 func (r *rig) table() *table.Table {
 	r.t.Helper()
-	t, err := r.store.Get(r.ctx, r.topic)
+	t, err := r.store.Get(r.ctx, table.Table{Topic: r.topic})
 	r.ok(err)
 	return &t
 }

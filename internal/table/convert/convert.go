@@ -29,7 +29,9 @@ type Config struct {
 	Topic   string
 	Context string // of the topic's schemas, with its dot; may be empty
 	Schema  iceberg.Schema
-	Infer   bool
+	table.Decoding
+	Latest, Legacy bool // see table.Table
+	Split          bool // use columns.MergeSplit
 	// TempFile returns an empty file that vanishes when it is closed.
 	TempFile func() (*os.File, error)
 
@@ -67,6 +69,9 @@ type Converter struct {
 	caughtUp     bool // with the registry, since the last pending record arrived
 
 	schemas        map[serde.ID]*registered
+	embedded       map[string]*decoder // by Connect's schema
+	declared       []declaration       // newest first; nil: not looked up
+	unwrapper      jsonrow.Unwrapper
 	cachedBytes    int64
 	text, inferred *decoder
 	inference      jsonrow.Inference
@@ -79,7 +84,8 @@ var errPending = errors.New("the record needs a schema or a column")
 
 // New returns a Converter, which must be closed.
 func New(cfg Config) *Converter {
-	return &Converter{cfg: cfg, out: output{create: cfg.TempFile}, schemas: map[serde.ID]*registered{}}
+	return &Converter{cfg: cfg, out: output{create: cfg.TempFile}, schemas: map[serde.ID]*registered{},
+		embedded: map[string]*decoder{}}
 }
 
 // Add makes a row of each record of a committed data batch that lies within bounds. It does not keep the batch.
@@ -114,7 +120,7 @@ func (c *Converter) flush(ctx context.Context) error {
 	c.pending, c.pendingBytes, c.flushing, c.caughtUp = nil, 0, true, false
 	defer func() { c.flushing = false }()
 
-	var sample jsonrow.Sample
+	sample := jsonrow.Sample{Split: c.cfg.Split}
 	for i := range rows {
 		v, err := c.classify(ctx, &rows[i])
 		if err != nil {
@@ -129,6 +135,7 @@ func (c *Converter) flush(ctx context.Context) error {
 	}
 	if c.out.writer != nil && c.out.schemaID != c.cfg.Schema.ID { // plans would keep the old writer's buffers alive
 		clear(c.schemas)
+		clear(c.embedded)
 		c.cachedBytes, c.text, c.inferred, c.inference = 0, nil, nil, jsonrow.Inference{}
 	}
 	for i := range rows {

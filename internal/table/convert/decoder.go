@@ -3,6 +3,7 @@ package convert
 import (
 	"context"
 	"fmt"
+	"maps"
 
 	"varve/internal/table/columns"
 	"varve/internal/table/datafile"
@@ -15,6 +16,7 @@ type decoder struct {
 	columns.Decoder
 	binding columns.Binding
 	invalid error
+	checked int // the id of the last schema in which it has looked for variants
 
 	plan   columns.Plan
 	writer *datafile.Writer // of plan
@@ -32,6 +34,15 @@ func (d *decoder) decode(w *datafile.Writer, payload []byte) (err error) {
 	return d.plan(payload)
 }
 
+// needsVariants reports whether d writes to variants of a schema. It says so only once for each.
+func (d *decoder) needsVariants(s iceberg.Schema) bool {
+	if d == nil || d.checked == s.ID {
+		return false
+	}
+	d.checked = s.ID
+	return !s.HasAll(maps.Values(d.binding))
+}
+
 // recoverTo keeps a record from stopping every broker that converts it.
 func recoverTo(err *error) {
 	if cause := recover(); cause != nil {
@@ -44,13 +55,15 @@ func (c *Converter) bind(ctx context.Context, version int32, create func() (colu
 	d := &decoder{}
 	func() {
 		defer recoverTo(&d.invalid)
-		d.Decoder, d.invalid = create()
+		if d.Decoder, d.invalid = create(); d.invalid == nil && c.cfg.Latest {
+			d.Decoder, d.invalid = unwrapEnvelope(d.Decoder)
+		}
 	}()
 	if d.invalid != nil {
 		return d, nil
 	}
 	if err := c.evolve(ctx, func(s iceberg.Schema) iceberg.Schema {
-		s, d.binding, d.invalid = columns.Merge(s, d.Shape(), version)
+		s, d.binding, d.invalid = c.merge(s, d.Shape(), version)
 		return s
 	}); err != nil {
 		return nil, err
@@ -58,13 +71,21 @@ func (c *Converter) bind(ctx context.Context, version int32, create func() (colu
 	return d, nil
 }
 
-// infer adds the columns that a sample wants. Types that another broker has chosen meanwhile stay.
+func (c *Converter) merge(s iceberg.Schema, root *columns.Shape, version int32) (iceberg.Schema, columns.Binding,
+	error) {
+	if c.cfg.Split {
+		return columns.MergeSplit(s, root, version)
+	}
+	return columns.Merge(s, root, version)
+}
+
+// infer adds and widens the columns that a sample wants.
 func (c *Converter) infer(ctx context.Context, sample *jsonrow.Sample) error {
 	if c.inferred == nil {
 		return nil
 	}
 	return c.evolve(ctx, func(s iceberg.Schema) iceberg.Schema {
-		s, _, _ = columns.Merge(s, sample.Shape(s), 0) // in a full table, the members go to columns.Rest
+		s, _, _ = c.merge(s, sample.Shape(s, &c.inference), 0) // in a full table, the members go to columns.Rest
 		return s
 	})
 }

@@ -42,7 +42,7 @@ type fixture struct {
 
 func newFixture(t testing.TB, infer bool) *fixture {
 	f, dir := &fixture{t: t, state: catalog.NewState()}, t.TempDir()
-	f.Config = Config{Topic: "orders", Schema: table.BaseSchema(), Infer: infer, Registry: f,
+	f.Config = Config{Topic: "orders", Schema: table.BaseSchema(), Decoding: table.Decoding{Infer: infer}, Registry: f,
 		TempFile: func() (*os.File, error) {
 			file := must(os.CreateTemp(dir, ""))
 			return file, os.Remove(file.Name())

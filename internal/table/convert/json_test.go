@@ -26,7 +26,7 @@ func TestInference(t *testing.T) {
 		`{"at":"1970-01-01 00:00:00-0001"}`, `{"at":60000000}`,
 		`{"items":[]}`, `{"items":[]}`,
 		`{"items":[{"n":1},null,{"s":"\u00e9"}]}`, `{"items":[{"n":1,"s":null},null,{"n":null,"s":"é"}]}`,
-		`{"big":-18446744073709551616,"price":"n/a"}`, `{"big":"-18446744073709551616","rest":"{'price':'n/a'}"}`,
+		`{"big":-18446744073709551616}`, `{"big":"-18446744073709551616"}`,
 		`{"by":{"ann@example.com":1},"empty":{}}`, `{"by":"{'ann@example.com':1}","rest":"{'empty':{}}"}`,
 		`[1]`, `{"value":"[1]"}`,
 		`{"id":1,"junk":2`, "!invalid JSON", `{"id":1}{}`, "!more follows", `{"items":[1,]}`, "!invalid JSON",
@@ -35,11 +35,11 @@ func TestInference(t *testing.T) {
 		"items:list<element:struct<n:long s:string>> big:decimal by:string")
 
 	f.converts(
-		`{"id":1.5}`, `{"id_double":1.5}`, `{"id":2e1}`, `{"id":20}`,
+		`{"id":1.5}`, `{"id":1.5}`, `{"id":2e1}`, `{"id":20}`,
 		`{"id":1.5,"id":2}`, `{"id":2,"rest":"{'id':1.5,'id':2}"}`,
 		`{"price":9007199254740993}`, `{"price":9007199254740992,"rest":"{'price':9007199254740993}"}`,
 		`{"price":0.30000000000000004}`, `{"price":0.30000000000000004}`,
-		`{"price":1e999,"ok":0}`, `{"rest":"{'price':1e999,'ok':0}"}`,
+		`{"price":1e999,"ok":0}`, `{"ok":"0","rest":"{'price':1e999}"}`,
 		`{"price":1e-999}`, `{"price":0,"rest":"{'price':1e-999}"}`,
 		`{"at":"1970-01-01T00:00:00.0000011Z"}`, `{"at":1,"rest":"{'at':'1970-01-01T00:00:00.0000011Z'}"}`,
 		`{"items":[{"n":[],"x":1}]}`, `{"items":[{"n":null,"s":null,"x":1}],"rest":"{'items':[{'n':[],'x':1}]}"}`)
@@ -55,7 +55,7 @@ func TestColumnsAppearInTheMiddleOfAFile(t *testing.T) {
 	for _, row := range f.rows(c) {
 		got += show(row)
 	}
-	if got != `{"a":1}{"a_double":1.5}{"b":"x"}` {
+	if got != `{"a":1}{"a":1.5}{"b":"x"}` {
 		t.Errorf("got %s", got)
 	}
 }
@@ -149,15 +149,18 @@ func parseJSON(text string) (v any) {
 func holds(f iceberg.Field, got, want any) bool {
 	if got == nil || want == nil {
 		return want == nil && got == nil
-	} else if columns.IsJSON(&f) {
+	} else if f.IsJSON() {
 		return fmt.Sprintf("%#v", parseJSON(got.(string))) == fmt.Sprintf("%#v", want)
+	}
+	if text, ok := got.(string); ok && f.Kind == iceberg.String {
+		return isTextOf(text, want)
 	}
 	switch want := want.(type) {
 	case map[string]any:
 		members, ok := got.(map[string]any)
 		for name, v := range want {
 			ok = ok && (v == nil || slices.ContainsFunc(f.Fields, func(m iceberg.Field) bool {
-				source, _ := columns.SourceName(&m)
+				source, _ := m.SourceName()
 				return source == name && holds(m, members[m.Name], v)
 			}))
 		}
@@ -171,6 +174,9 @@ func holds(f iceberg.Field, got, want any) bool {
 		return a != nil && (b == nil && a.Sign() == 0 || b != nil && a.Cmp(b) == 0) // nil: a vast exponent
 	case string:
 		if f.Kind == iceberg.Timestamptz {
+			if len(want) == len(time.DateOnly) {
+				want += "T00:00:00Z"
+			}
 			return slices.ContainsFunc([]string{"Z07:00", "Z0700"}, func(zone string) bool {
 				at, err := time.Parse(time.DateTime+zone, strings.Replace(want, "T", " ", 1))
 				return err == nil && at.Equal(time.UnixMicro(got.(int64)))
@@ -180,6 +186,34 @@ func holds(f iceberg.Field, got, want any) bool {
 		}
 	}
 	return got == want
+}
+
+// isTextOf allows for a cast, which prints numbers and times anew and leaves out null members.
+func isTextOf(text string, want any) bool {
+	if _, ok := want.(string); ok {
+		at, err := time.Parse(time.RFC3339, text)
+		return text == want || err == nil && holds(iceberg.Field{Kind: iceberg.Timestamptz}, at.UnixMicro(), want)
+	}
+	part := func(got, want any) bool {
+		text, ok := got.(string)
+		if !ok {
+			text = string(must(json.Marshal(got)))
+		}
+		return isTextOf(text, want)
+	}
+	switch got := parseJSON(text).(type) {
+	case map[string]any:
+		members, ok := want.(map[string]any)
+		for name, v := range members {
+			ok = ok && part(got[name], v)
+		}
+		return ok
+	case []any:
+		list, ok := want.([]any)
+		return ok && slices.EqualFunc(got, list, part)
+	default:
+		return got == want || holds(iceberg.Field{}, got, want)
+	}
 }
 
 func FuzzNoValueIsLost(f *testing.F) {

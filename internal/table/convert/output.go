@@ -20,21 +20,25 @@ type output struct {
 
 	writer   *datafile.Writer // of the open part
 	schemaID int
+	expanded bool                                         // from some part on, variants have columns
 	base     [table.FieldHeaderValue + 1]*datafile.Column // by field id
 }
 
-// open makes sure that writer has the schema.
-func (o *output) open(schema iceberg.Schema) (err error) {
+// open makes sure that writer has the schema, and its variants if they were ever needed.
+func (o *output) open(schema iceberg.Schema, variants bool) (err error) {
 	switch {
 	case o.file == nil:
 		o.file, err = o.create()
-	case o.schemaID == schema.ID:
+	case o.schemaID == schema.ID && (o.expanded || !variants):
 		return nil
 	default:
 		err = o.endPart()
 	}
 	if err != nil {
 		return err
+	}
+	if o.expanded = o.expanded || variants; o.expanded {
+		schema = schema.Expanded()
 	}
 	o.writer, o.schemaID = datafile.NewWriter(o.file, schema), schema.ID
 	for id := range o.base {
@@ -63,13 +67,13 @@ func (o *output) size() int64 {
 	return o.partBytes + o.writer.Size()
 }
 
-// finish joins the parts, and rewinds the file.
+// finish joins the parts, casts variants, and rewinds the file.
 func (o *output) finish(ctx context.Context, schema iceberg.Schema) error {
 	if o.file == nil {
 		return nil
 	}
 	err := o.endPart()
-	if err == nil && len(o.parts) > 1 {
+	if err == nil && (len(o.parts) > 1 || o.expanded) {
 		defer o.file.Close()
 		if o.file, err = o.create(); err == nil {
 			o.summary, err = datafile.Rewrite(ctx, o.file, schema, o.parts, nil)

@@ -14,6 +14,7 @@ import (
 	"varve/internal/registry/schema"
 	"varve/internal/registry/serde"
 	"varve/internal/table"
+	"varve/internal/table/avrorow"
 	"varve/internal/table/columns"
 	"varve/internal/table/iceberg"
 )
@@ -126,7 +127,7 @@ func (c *Converter) lookUp(ctx context.Context, id serde.ID) (err error) {
 		return nil
 	}
 	s.parsed, s.invalid = c.cfg.Registry.ParsedSchema(ctx, s.Schema)
-	if code := catalog.CodeOf(s.invalid); s.invalid != nil && (code == 0 || code == catalog.Timeout) {
+	if isTransient(s.invalid) {
 		return fmt.Errorf("parsing schema %s: %w", id, s.invalid)
 	}
 	source, _ := state.Source(s.Schema) // its error is s.invalid
@@ -139,6 +140,7 @@ func (c *Converter) lookUp(ctx context.Context, id serde.ID) (err error) {
 func (c *Converter) cache(id serde.ID, s *registered, bytes int64) {
 	if c.cachedBytes += min(bytes, maxCachedBytes/2); c.cachedBytes > maxCachedBytes {
 		clear(c.schemas)
+		clear(c.embedded)
 		clear(s.decoders)
 		c.cachedBytes = min(s.bytes, maxCachedBytes/2) // a huge schema leaves room for its decoders
 	}
@@ -186,7 +188,17 @@ func (c *Converter) decoderOf(ctx context.Context, s *registered, frame *serde.F
 	if s.only != nil && !slices.Contains(s.only, s.parsed.Name(c.message)) {
 		return v, errUnknown
 	}
-	v.decoder, err = c.bind(ctx, s.ID, func() (columns.Decoder, error) { return formats[s.Type](s.parsed, c.message) })
+	former, err := c.formerNames(ctx, s.Schema)
+	if err != nil {
+		return v, err
+	}
+	v.decoder, err = c.bind(ctx, s.ID, func() (columns.Decoder, error) {
+		d, err := formats[s.Type](s.parsed, c.message)
+		if err == nil {
+			former.Extend(d.Shape())
+		}
+		return d, err
+	})
 	if err == nil {
 		c.cache(frame.ID, s, int64(decoderBytes+fieldBytes*len(v.decoder.binding)))
 		s.decoders[string(c.messageKey)] = v.decoder
@@ -201,4 +213,31 @@ func (s *registered) payload(frame *serde.Frame, scratch []int) (payload []byte,
 		message = p.ResolveMessage(payload, message)
 	}
 	return payload, message, err
+}
+
+// isTransient reports whether parsing has failed by no fault of the schema.
+func isTransient(err error) bool {
+	code := catalog.CodeOf(err)
+	return err != nil && (code == 0 || code == catalog.Timeout)
+}
+
+// formerNames collects the aliases in the topic's Avro schemas before s, which need not repeat them.
+func (c *Converter) formerNames(ctx context.Context, s *catalog.Schema) (avrorow.FormerNames, error) {
+	former, state := avrorow.FormerNames{}, c.cfg.Registry.State()
+	if s.Type != schema.Avro {
+		return former, nil
+	}
+	for _, v := range state.Versions(state.ResolveAlias(c.subject()), catalog.Filter{Deleted: true}) {
+		earlier := state.Schema(state.Entry(v).Key())
+		if earlier == nil || earlier.ID >= s.ID || !strings.Contains(earlier.Text, `"aliases"`) {
+			continue
+		}
+		parsed, err := c.cfg.Registry.ParsedSchema(ctx, earlier)
+		if isTransient(err) {
+			return nil, fmt.Errorf("parsing schema %d: %w", earlier.ID, err)
+		} else if d, err := avrorow.New(parsed, nil); err == nil {
+			former.Extend(d.Shape())
+		}
+	}
+	return former, nil
 }

@@ -11,9 +11,7 @@ import (
 	"varve/commitlog/record"
 	"varve/internal/registry/serde"
 	"varve/internal/table"
-	"varve/internal/table/columns"
 	"varve/internal/table/datafile"
-	"varve/internal/table/jsonrow"
 )
 
 const (
@@ -43,6 +41,7 @@ type value struct {
 	decoder  *decoder
 	payload  []byte
 	hasID    bool
+	deleted  bool // a tombstone, or an event that stands for one
 	schemaID int32
 	invalid  error // makes a bad row
 }
@@ -56,26 +55,20 @@ func (c *Converter) classify(ctx context.Context, r *row) (v value, err error) {
 	case r.HeaderCount > maxHeaders:
 		v.invalid = errHeaders
 	case r.Value == nil:
-		return v, nil
 	case frame.Parse(r.Value, header):
-		if v, err = c.framed(ctx, &frame); !errors.Is(v.invalid, errUnknown) || header != nil ||
-			!c.seemsPlain(frame.ID, r.Value) {
-			return v, err
+		switch v, err = c.framed(ctx, &frame); {
+		case !errors.Is(v.invalid, errUnknown) || header != nil:
+		case c.cfg.Subject != "": // Avro can begin like an id
+			return c.plain(ctx, r.Value)
+		case c.seemsPlain(frame.ID, r.Value):
+			return value{}, nil
 		}
-		return value{}, nil
 	case header != nil:
 		v.invalid = fmt.Errorf("the header %s holds no schema id", serde.Value.Header())
-	case c.cfg.Infer && jsonrow.IsObject(r.Value):
-		if c.inferred == nil {
-			c.inferred, err = c.bind(ctx, 0, func() (columns.Decoder, error) { return &c.inference, nil })
-		}
-		v.decoder, v.payload = c.inferred, r.Value
-	case isText(r.Value):
-		if c.text == nil {
-			c.text, err = c.bind(ctx, 0, newText)
-		}
-		v.decoder, v.payload = c.text, r.Value
+	default:
+		return c.plain(ctx, r.Value)
 	}
+	v.deleted = r.Value == nil
 	return v, err
 }
 
@@ -86,7 +79,7 @@ func (c *Converter) write(ctx context.Context, r *row) error {
 	if err != nil {
 		return err
 	}
-	if err := c.out.open(c.cfg.Schema); err != nil {
+	if err := c.out.open(c.cfg.Schema, v.decoder.needsVariants(c.cfg.Schema)); err != nil {
 		return err
 	}
 	w, base := c.out.writer, &c.out.base
@@ -98,12 +91,14 @@ func (c *Converter) write(ctx context.Context, r *row) error {
 		} else if v.decoder == c.inferred && c.inference.WantsColumns() && !c.flushing {
 			w.Rollback()
 			return errPending
+		} else if e, ok := v.decoder.Decoder.(*envelope); ok {
+			v.deleted = e.deleted
 		}
 	}
 
 	base[table.FieldPartition].SetInt(r.partition)
 	base[table.FieldOffset].SetLong(r.offset)
-	base[table.FieldTombstone].SetBool(r.Value == nil)
+	base[table.FieldTombstone].SetBool(v.deleted)
 	if r.timestamp >= 0 && r.timestamp <= maxTimestamp {
 		base[table.FieldTimestamp].SetLong(r.timestamp * 1000)
 	}
@@ -122,7 +117,7 @@ func (c *Converter) write(ctx context.Context, r *row) error {
 	if r.HeaderCount <= maxHeaders {
 		writeHeaders(base[table.FieldHeaders], r.Headers)
 	}
-	if r.Value != nil && (v.invalid != nil || v.decoder == nil) {
+	if !v.deleted && (v.invalid != nil || v.decoder == nil) {
 		base[table.FieldRaw].SetBytes(r.Value)
 	}
 	return w.EndRow()

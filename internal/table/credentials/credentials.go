@@ -37,9 +37,9 @@ var (
 
 // An Issuer is safe for concurrent use.
 type Issuer struct {
-	Secret []byte         // the same on all brokers
-	SASL   *security.SASL // has the users; nil: no login
-	Now    func() time.Time
+	Key  *Key           // its Refresh must have succeeded
+	SASL *security.SASL // has the users; nil: no login
+	Now  func() time.Time
 }
 
 // An Identity is a user with one particular password.
@@ -136,7 +136,7 @@ func (i *Issuer) verify(kind, token string) (Identity, claims, error) {
 }
 
 func (i *Issuer) mac(first, second string) string {
-	h := hmac.New(sha256.New, i.Secret)
+	h := hmac.New(sha256.New, i.Key.current.Load().value)
 	h.Write([]byte(first + "\n" + second))
 	return hex.EncodeToString(h.Sum(nil))
 }

@@ -11,7 +11,9 @@ import (
 )
 
 func newIssuer() *Issuer {
-	return &Issuer{Secret: []byte("secret"), Now: func() time.Time { return time.Unix(1000, 0) }}
+	key := &Key{}
+	key.current.Store(&loadedKey{value: []byte("secret")})
+	return &Issuer{Key: key, Now: func() time.Time { return time.Unix(1000, 0) }}
 }
 
 func FuzzVerify(f *testing.F) {

@@ -83,9 +83,31 @@ func (c *Column) plain(i, j int) []byte { return c.data[c.start(i):c.start(j)] }
 func (c *Column) search(slot int32) int {
 	if n := len(c.values); n == 0 || c.values[n-1].slot < slot {
 		return n
+	} else if int(slot) < n && c.values[slot].slot == slot { // no null before it
+		return int(slot)
 	}
 	return sort.Search(len(c.values), func(i int) bool { return c.values[i].slot >= slot })
 }
+
+// find returns the index of the value in a slot, and false for a null.
+func (c *Column) find(slot int32) (int, bool) {
+	i := c.search(slot)
+	return i, i < len(c.values) && c.values[i].slot == slot
+}
+
+// at returns a leaf's value in a slot without its length, and nil for a null.
+func (c *Column) at(slot int32) []byte {
+	i, ok := c.find(slot)
+	if !ok {
+		return nil
+	} else if c.typ == format.ByteArray {
+		return c.plain(i, i+1)[4:]
+	}
+	return c.plain(i, i+1)
+}
+
+// Bytes returns the string or binary that is set in the current row or element, or nil. It is not a copy.
+func (c *Column) Bytes() []byte { return c.at(*c.slot) }
 
 // SetBool sets a boolean.
 func (c *Column) SetBool(v bool) {

@@ -106,17 +106,26 @@ func (r *reader) read(offset, n, ahead int64) ([]byte, error) {
 
 // eachGroup calls visit for each row group, until it fails.
 func (r *reader) eachGroup(visit func(*format.RowGroup) error) error {
-	for ; r.groups > 0; r.groups-- {
-		var g format.RowGroup
-		if err := r.footer.Decode(&g); err != nil {
-			return damaged(err)
+	for r.groups > 0 {
+		g, err := r.nextGroup()
+		if err == nil {
+			err = visit(g)
 		}
-		if len(g.Columns) != len(r.leaves) {
-			return damaged("a row group lacks columns")
-		}
-		if err := visit(&g); err != nil {
+		if err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+func (r *reader) nextGroup() (*format.RowGroup, error) {
+	var g format.RowGroup
+	r.groups--
+	if err := r.footer.Decode(&g); err != nil {
+		return nil, damaged(err)
+	}
+	if len(g.Columns) != len(r.leaves) {
+		return nil, damaged("a row group lacks columns")
+	}
+	return &g, nil
 }

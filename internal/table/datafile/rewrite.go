@@ -8,18 +8,16 @@ import (
 	"hash/crc32"
 	"io"
 	"reflect"
-	"slices"
 
 	"github.com/parquet-go/parquet-go/format"
 
-	"varve/internal/table"
 	"varve/internal/table/iceberg"
 )
 
 // A row group with this many rows, or bytes before compression, gains little from being joined with others.
 const largeRows, largeBytes = 1 << 14, 2 << 20
 
-// ErrSchema is wrapped by the error of a Rewrite whose schema lacks a column of a source.
+// ErrSchema is wrapped by the error of a Rewrite whose schema lacks a column in which a source has values.
 var ErrSchema = errors.New("the schema cannot hold a column of the file")
 
 // A Source is a file to read. Open is called once, in its turn. The reader is closed if it is an io.Closer.
@@ -44,10 +42,12 @@ func (e *SourceError) Unwrap() error { return e.Err }
 type KeyFunc = func(partition int32, offset int64, key []byte) bool
 
 // Rewrite writes one file with the rows of sources that keep accepts, in their order; nil accepts all. Nothing of the
-// other rows remains. The sources may have earlier versions of schema. What fails in one is a *SourceError.
+// other rows remains. The sources may have earlier versions of schema, and its variants, which are cast. What
+// fails in one is a *SourceError.
 func Rewrite(ctx context.Context, dst io.Writer, schema iceberg.Schema, sources []Source, keep KeyFunc,
 ) (Summary, error) {
-	w := rewriter{Writer: NewWriter(dst, schema), decoded: newTree(schema.Fields), keys: newKeyTree(), keep: keep}
+	w := rewriter{Writer: NewWriter(dst, schema), decoded: newTree(schema.Expanded().Fields),
+		keys: newKeyTree(), keep: keep}
 	for i, s := range sources {
 		err := w.addSource(ctx, s)
 		if w.fail(ctx.Err()); w.err != nil {
@@ -65,6 +65,8 @@ type rewriter struct {
 	*Writer
 	decoded, keys *tree
 	keep          KeyFunc
+	casts         map[int]bool // the top-level fields of which the current source has variants
+	inexact       bool         // a cast has rounded
 }
 
 func (w *rewriter) addSource(ctx context.Context, s Source) error {
@@ -79,15 +81,22 @@ func (w *rewriter) addSource(ctx context.Context, s Source) error {
 	if err != nil {
 		return err
 	}
+	w.casts = map[int]bool{}
 	for _, l := range r.leaves {
-		if c := w.Column(l.id); c == nil || !l.widensTo(c.physical) {
-			return fmt.Errorf("%w: field %d", ErrSchema, l.id)
+		if c := w.decoded.byID[l.id]; c != nil && w.Column(l.id) == nil {
+			w.casts[c.path[0].target()] = true
 		}
 	}
 	sameSchema := reflect.DeepEqual(r.elements, w.rows.elements)
 	return r.eachGroup(func(g *format.RowGroup) error {
 		if w.fail(ctx.Err()); w.err != nil {
 			return w.err
+		}
+		for i, l := range r.leaves {
+			c, chunk := w.decoded.byID[l.id], &g.Columns[i].MetaData
+			if c == nil && chunk.Statistics.NullCount < chunk.NumValues || c != nil && !l.widensTo(c.physical) {
+				return fmt.Errorf("%w: field %d", ErrSchema, l.id)
+			}
 		}
 		return w.addRows(r, g, sameSchema && (g.NumRows >= largeRows || g.TotalByteSize >= largeBytes))
 	})
@@ -121,7 +130,9 @@ func (w *rewriter) addRows(r *reader, g *format.RowGroup, mayCopy bool) error {
 	w.makeRoom(*w.decoded.size)
 	lo := int32(0)
 	for _, hi := range append(dropped, int32(g.NumRows)) {
-		if lo < hi {
+		if lo < hi && len(w.casts) > 0 {
+			w.castRows(lo, hi)
+		} else if lo < hi {
 			w.rows.appendElements(&w.decoded.Column, lo, hi)
 		}
 		lo = hi + 1
@@ -143,64 +154,4 @@ func (w *rewriter) copyGroup(g *format.RowGroup, raw []byte) {
 	}
 	w.write(raw)
 	w.addGroup(g)
-}
-
-// ScanKeys calls visit until it returns false. Of large row groups it reads only the columns up to the key.
-func ScanKeys(ctx context.Context, src io.ReaderAt, size int64, visit KeyFunc) error {
-	r, err := newReader(src, size)
-	if err != nil {
-		return err
-	}
-	keys, stop := newKeyTree(), errors.New("stop")
-	last := max(0, slices.IndexFunc(r.leaves, func(l leaf) bool { return l.id == table.FieldKey }))
-	err = r.eachGroup(func(g *format.RowGroup) error {
-		if err := ctx.Err(); err != nil {
-			return err
-		}
-		chunk, ahead := &g.Columns[last].MetaData, int64(0)
-		if g.TotalCompressedSize < readBytes/16 { // another request would cost more than the other columns
-			ahead = readBytes
-		}
-		end := chunkOffset(chunk) + chunk.TotalCompressedSize
-		if _, err := r.read(g.FileOffset, end-g.FileOffset, ahead); err != nil {
-			return err
-		}
-		return r.visitKeys(g, keys, visit, func(int32) error { return stop })
-	})
-	if errors.Is(err, stop) {
-		return nil
-	}
-	return err
-}
-
-func newKeyTree() *tree {
-	return newTree(slices.DeleteFunc(table.BaseSchema().Fields, func(f iceberg.Field) bool {
-		return f.ID != table.FieldPartition && f.ID != table.FieldOffset && f.ID != table.FieldKey
-	}))
-}
-
-// visitKeys calls visit for the rows of g, and refused where it returns false. t is scratch space from newKeyTree.
-func (r *reader) visitKeys(g *format.RowGroup, t *tree, visit KeyFunc, refused func(row int32) error) error {
-	defer t.reset()
-	if err := r.decode(g, t); err != nil {
-		return err
-	}
-	partitions, offsets, keys := t.byID[table.FieldPartition], t.byID[table.FieldOffset], t.byID[table.FieldKey]
-	if int64(min(len(partitions.values), len(offsets.values))) != g.NumRows {
-		return damaged("it lacks partitions or offsets")
-	}
-	k := 0
-	for row := range int(g.NumRows) {
-		var key []byte
-		if k < len(keys.values) && int(keys.values[k].slot) == row {
-			key = keys.plain(k, k+1)[4:]
-			k++
-		}
-		if !visit(int32(integer(partitions.plain(row, row+1))), integer(offsets.plain(row, row+1)), key) {
-			if err := refused(int32(row)); err != nil {
-				return err
-			}
-		}
-	}
-	return nil
 }

@@ -74,7 +74,7 @@ func TestLargeGroupsAreCopiedAndSmallOnesJoined(t *testing.T) {
 	}
 	var out bytes.Buffer
 	got, err := Rewrite(t.Context(), &out, orderSchema, sources, acceptAll)
-	want := Summary{int64(out.Len()), largeRows + 9, 9, time.Unix(0, 0).UTC(), time.Unix(largeRows-1, 0).UTC()}
+	want := Summary{int64(out.Len()), largeRows + 9, 9, 0, time.Unix(0, 0).UTC(), time.Unix(largeRows-1, 0).UTC()}
 	if got != want || err != nil || readers[0].reads != 1 || readers[2].reads != 2 {
 		t.Fatalf("%+v, %v after %d and %d reads", got, err, readers[0].reads, readers[2].reads)
 	}

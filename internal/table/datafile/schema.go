@@ -93,8 +93,7 @@ func (t *tree) reset() {
 }
 
 func maxDecimal(precision int) *big.Int {
-	n := big.NewInt(10)
-	return n.Sub(n.Exp(n, big.NewInt(int64(precision)), nil), big.NewInt(1))
+	return new(big.Int).Sub(powerOfTen(precision), big.NewInt(1))
 }
 
 var physicalTypes = map[iceberg.Kind]format.Type{

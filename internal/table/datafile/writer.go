@@ -42,24 +42,27 @@ var compact = new(thrift.CompactProtocol)
 // Summary describes a written file. Bad rows are those with kafka_error. The times are zero without timestamps.
 type Summary struct {
 	Bytes, Rows, BadRows int64
+	RestRows             int64 // with kafka_rest
 	MinTime, MaxTime     time.Time
 }
 
 // A Writer writes rows to one file, in their order. It and its Columns are for one goroutine. An abandoned Writer
 // needs no Close. After an error, EndRow and Close keep returning it.
 type Writer struct {
-	dst      *bufio.Writer
-	rows     *tree
-	rowStart int      // the size of rows before the current one
-	groups   [][]byte // the row groups' metadata, which is eight times as large when decoded
-	crc      uint32   // of the current row group
-	summary  Summary
-	err      error
+	dst        *bufio.Writer
+	rows       *tree
+	rowStart   int      // the size of rows before the current one
+	groups     [][]byte // the row groups' metadata, which is eight times as large when decoded
+	crc        uint32   // of the current row group
+	summary    Summary
+	groupBytes int  // in memory
+	sorted     bool // by other columns, so time does not end row groups
+	err        error
 }
 
 // NewWriter begins a file on dst, which it buffers and does not close.
 func NewWriter(dst io.Writer, schema iceberg.Schema) *Writer {
-	w := &Writer{dst: bufio.NewWriterSize(dst, 64<<10), rows: newTree(schema.Fields)}
+	w := &Writer{dst: bufio.NewWriterSize(dst, 64<<10), rows: newTree(schema.Fields), groupBytes: bufferBytes}
 	w.err = w.rows.invalid
 	w.write([]byte(magic))
 	return w
@@ -145,7 +148,7 @@ func (w *Writer) write(b []byte) {
 func (w *Writer) writeUint32(v uint32) { w.write(binary.LittleEndian.AppendUint32(nil, v)) }
 
 func (w *Writer) makeRoom(n int) {
-	if *w.rows.size+n >= bufferBytes {
+	if *w.rows.size+n >= w.groupBytes {
 		w.flush()
 	}
 }
@@ -176,7 +179,7 @@ func (w *Writer) flush() {
 // groupEnd returns the end of the row group that begins with the buffered row lo.
 func (w *Writer) groupEnd(lo int32) int32 {
 	c := w.Column(table.FieldTimestamp)
-	if !isRecordTime(c) {
+	if !isRecordTime(c) || w.sorted {
 		return w.rows.next
 	}
 	enough := int32(rowsPerColumn * len(w.rows.leaves))
@@ -202,6 +205,8 @@ func isRecordTime(c *Column) bool {
 	return c != nil && c.Field.ID == table.FieldTimestamp && c.Field.Kind == iceberg.Timestamptz && c.rep == 0
 }
 
+func (c *Column) isRest() bool { return len(c.path) == 1 && c.Field.Name == table.RestColumn }
+
 func (w *Writer) addGroup(g *format.RowGroup) {
 	g.Ordinal = int16(len(w.groups)) // matters only to encryption, but is always encoded
 	w.groups = append(w.groups, slices.Clone(w.marshal(g)))
@@ -211,6 +216,8 @@ func (w *Writer) addGroup(g *format.RowGroup) {
 		stats := &g.Columns[i].MetaData.Statistics
 		if c.Field.ID == table.FieldError {
 			s.BadRows += g.NumRows - stats.NullCount
+		} else if c.isRest() {
+			s.RestRows += g.NumRows - stats.NullCount
 		} else if isRecordTime(c) && len(stats.MinValue) > 0 {
 			if t := time.UnixMicro(integer(stats.MinValue)).UTC(); s.MinTime.IsZero() || t.Before(s.MinTime) {
 				s.MinTime = t

@@ -143,7 +143,7 @@ func (c *cluster) partition() *metadata.Partition {
 }
 
 func (c *cluster) status() table.Status {
-	status, err := c.Store.Status(c.t.Context(), c.Topic)
+	status, err := c.Store.Status(c.t.Context(), table.Table{Topic: c.Topic})
 	c.check(err)
 	return status
 }

@@ -7,7 +7,7 @@ import (
 	"context"
 	"io"
 	"log/slog"
-	"maps"
+	"slices"
 	"sync"
 	"time"
 
@@ -66,7 +66,7 @@ type Feed struct {
 
 	mu struct {
 		sync.Mutex
-		states map[uuid.UUID]*state // by fence, so that a rebuilt or repaired table begins anew
+		states map[string][]*state // by topic
 	}
 }
 
@@ -83,9 +83,14 @@ type lane struct {
 
 // A state is what a broker remembers of a table. Losing it only costs time.
 type state struct {
-	topic   string
-	fresh   freshState   // belongs to that job
-	history historyState // likewise
+	topic     string
+	fence     uuid.UUID    // a repaired table begins anew
+	successor bool         // so does a promoted one, whose turn may still run under its former label
+	fresh     freshState   // belongs to that job
+	history   historyState // likewise
+	// What its metrics are made of, under the Feed's mutex.
+	due time.Time
+	lag map[table.Cause]int64
 
 	mu struct {
 		sync.Mutex
@@ -105,7 +110,6 @@ func New(cfg Config) *Feed {
 	for _, l := range []*lane{&f.fresh, &f.history} {
 		l.tables, l.wake = jobs.NewPartitions(tick, func(topic string) string { return topic }), jobs.NewSignal()
 	}
-	f.mu.states = map[uuid.UUID]*state{}
 	return f
 }
 
@@ -121,59 +125,70 @@ func (f *Feed) Jobs() (all []jobs.Job) {
 
 // round gives every table that is due one turn.
 func (f *Feed) round(ctx context.Context, l *lane) error {
-	topics := f.cfg.Topics()
-	tables, states, err := f.list(ctx, topics)
+	targets, err := f.list(ctx, f.cfg.Topics())
 	if err != nil {
 		f.metrics.lag.Reset() // unknown
 		return err
 	}
 	manual := jobs.IsManual(ctx)
-	l.tables.RetainOnly(func(topic string) bool { return states[topic] != nil && !manual })
+	l.tables.RetainOnly(func(label string) bool { return targets[label] != nil && !manual })
 
 	round := l.tables.Round()
-	for _, topic := range topics {
-		t, s := tables[topic.ID], states[topic.Name]
-		if s != nil && !l.tables.Running(topic.Name) && (manual || l.due(topic, t, s)) {
-			round.Go(ctx, l.slots, topic.Name, 0, func() error { return f.turn(ctx, l, topic, t, s) })
+	for label, t := range targets {
+		if !l.tables.Running(label) && (manual || l.due(t.topic, t.table, t.state)) {
+			round.Go(ctx, l.slots, label, 0, func() error { return f.turn(ctx, l, t.topic, t.table, t.state) })
 		}
 	}
 	return round.Wait(ctx)
 }
 
-// list returns the tables, and by topic the states of those that take records now. It forgets the other states.
-func (f *Feed) list(ctx context.Context, topics []work.Topic) (map[metadata.TopicID]table.Table, map[string]*state,
-	error) {
-	tables, states := map[metadata.TopicID]table.Table{}, map[string]*state{}
+// A target is a table that takes records now.
+type target struct {
+	topic work.Topic
+	table table.Table
+	state *state
+}
+
+// list returns the targets by their labels. It forgets the states of other tables.
+func (f *Feed) list(ctx context.Context, topics []work.Topic) (_ map[string]*target, err error) {
+	var tables []table.Table
 	if len(topics) > 0 {
-		all, err := f.cfg.Store.List(ctx)
-		if err != nil {
-			return nil, nil, err
+		if tables, err = f.cfg.Store.List(ctx); err != nil {
+			return nil, err
 		}
-		for _, t := range all {
-			tables[t.Topic] = t
-		}
+	}
+	byID := map[metadata.TopicID]work.Topic{}
+	for _, topic := range topics {
+		byID[topic.ID] = topic
 	}
 
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	for _, topic := range topics {
-		if t, ok := tables[topic.ID]; ok && topic.IsVisible() && !t.Unchecked && t.Infer == topic.Config.Table.Infer {
-			if s := f.mu.states[t.Fence]; s == nil || s.topic != topic.Name {
-				f.mu.states[t.Fence] = &state{topic: topic.Name}
-				f.mu.states[t.Fence].mu.failures = map[string]error{}
-				f.metrics.due.WithLabelValues(topic.Name).SetToCurrentTime()
+	targets, before := map[string]*target{}, f.mu.states
+	f.mu.states = map[string][]*state{}
+	for _, t := range tables {
+		topic := byID[t.Topic]
+		if !topic.IsVisible() || t.Unchecked || !topic.Config.Table.Has(t.Latest) {
+			continue
+		}
+		s := &state{topic: topic.Name, fence: t.Fence, successor: t.Successor, due: time.Now()}
+		s.mu.failures = map[string]error{}
+		for _, known := range before[topic.Name] {
+			if known.fence == t.Fence && known.successor == t.Successor {
+				s = known
 			}
-			states[topic.Name] = f.mu.states[t.Fence]
+		}
+		targets[t.Label(topic.Name)] = &target{topic, t, s}
+		f.mu.states[topic.Name] = append(f.mu.states[topic.Name], s)
+	}
+	for _, states := range []map[string][]*state{before, f.mu.states} {
+		for topic := range states {
+			if !slices.Equal(before[topic], f.mu.states[topic]) {
+				f.publishLocked(topic)
+			}
 		}
 	}
-	maps.DeleteFunc(f.mu.states, func(_ uuid.UUID, s *state) bool {
-		if states[s.topic] == nil {
-			f.metrics.lag.DeletePartialMatch(prometheus.Labels{"topic": s.topic})
-			f.metrics.due.DeleteLabelValues(s.topic)
-		}
-		return states[s.topic] != s
-	})
-	return tables, states, nil
+	return targets, nil
 }
 
 // turn does a job's work for one table.

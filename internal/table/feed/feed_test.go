@@ -81,7 +81,7 @@ func TestHistoryInTheBucket(t *testing.T) {
 	c.check(err)
 	object := c.path("bucket/", tiering.LogKey(&rows[0]))
 	c.check(os.Rename(object, c.path("away")))
-	c.check(c.Store.Rebuild(t.Context(), status.Table, false, 0))
+	c.check(c.Store.Reset(t.Context(), status.Table, 0))
 	if gaps := c.want("b c d", table.CauseGap).Gaps; !slices.Equal(gaps, []table.Range{{End: 1}}) {
 		t.Errorf("gaps %v", gaps)
 	}

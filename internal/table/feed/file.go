@@ -5,9 +5,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"os"
 	"time"
 
+	"varve/internal/config/feature"
 	schemaregistry "varve/internal/registry"
 	"varve/internal/registry/validation"
 	"varve/internal/table"
@@ -77,7 +79,8 @@ func (f *Feed) write(ctx context.Context, l *lane, v *view, ranges []table.Range
 
 	schemas := v.settings.Config.Schemas
 	c := convert.New(convert.Config{Topic: v.topic, Context: schemas.Context, Schema: v.table.Schema,
-		Infer: v.table.Infer, Registry: registry{f.cfg.Registry},
+		Decoding: v.table.Decoding, Latest: v.table.Latest, Legacy: v.table.Legacy,
+		Split: f.cfg.Image().CheckLevel(feature.TableRebuilds) != nil, Registry: registry{f.cfg.Registry},
 		Readable: schemaregistry.ReadableByUsersOf(f.cfg.ACLs, v.topic), Evolve: f.evolver(v.table),
 		TempFile: func() (*os.File, error) { return f.cfg.Limits.TempFile(minFileBytes) }})
 	w := filler{to: c, cursors: f.cursors(v, ranges), history: l == &f.history, limits: f.cfg.Limits,
@@ -108,7 +111,7 @@ func (f *Feed) stage(ctx context.Context, l *lane, v *view, result convert.Resul
 		return fmt.Errorf("%w: %w", errUpload, err)
 	}
 	conversion.File = &table.File{Key: key, Ranges: ranges, Bytes: result.Bytes, Rows: result.Rows,
-		BadRows: result.BadRows, MinTime: result.MinTime, MaxTime: result.MaxTime}
+		BadRows: result.BadRows, RestRows: result.RestRows, MinTime: result.MinTime, MaxTime: result.MaxTime}
 	if err := f.cfg.Store.Stage(ctx, t, conversion); err != nil {
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), time.Second)
 		defer cancel()
@@ -118,6 +121,7 @@ func (f *Feed) stage(ctx context.Context, l *lane, v *view, result convert.Resul
 	f.metrics.rows.WithLabelValues(l.name).Add(float64(result.Rows))
 	f.metrics.bytes.WithLabelValues(l.name).Add(float64(result.ValueBytes))
 	f.metrics.badRows.Add(float64(result.BadRows))
+	f.metrics.restRows.Add(float64(result.RestRows))
 	return nil
 }
 
@@ -127,7 +131,7 @@ type schemaChange = func(iceberg.Schema) (iceberg.Schema, error)
 func (f *Feed) evolver(t table.Table) func(context.Context, schemaChange) (iceberg.Schema, error) {
 	return func(ctx context.Context, change schemaChange) (iceberg.Schema, error) {
 		for {
-			stored, err := f.cfg.Store.Get(ctx, t.Topic)
+			stored, err := f.cfg.Store.Get(ctx, t)
 			if err != nil || stored.Fence != t.Fence {
 				return iceberg.Schema{}, cmp.Or(err, table.ErrFenced)
 			}
@@ -135,7 +139,9 @@ func (f *Feed) evolver(t table.Table) func(context.Context, schemaChange) (icebe
 			if err == nil && next.ID != stored.Schema.ID {
 				err = f.cfg.Store.Evolve(ctx, stored, next)
 			}
-			if !errors.Is(err, table.ErrConflict) {
+			if err == nil && !next.HasAll(maps.Keys(stored.Schema.IDs())) {
+				return next, table.ErrFenced // by this very change
+			} else if !errors.Is(err, table.ErrConflict) {
 				return next, err
 			}
 		}

@@ -58,7 +58,8 @@ func newRig(t *testing.T, tables int) *rig {
 	for i := range tables {
 		id := metadata.TopicID{byte(i)}
 		im.Topics[id] = &metadata.Topic{ID: id, Name: fmt.Sprint(i), Partitions: []*metadata.Partition{{Leader: 1}}}
-		r.topics = append(r.topics, work.Topic{Topic: im.Topics[id], Config: &config.Topic{}})
+		r.topics = append(r.topics, work.Topic{Topic: im.Topics[id],
+			Config: &config.Topic{Table: config.Table{Enabled: true}}})
 	}
 	r.Feed = New(Config{Image: func() *metadata.Image { return im }, Topics: func() []work.Topic { return r.topics },
 		Store: r, Work: &table.Work{}, Limits: &work.Limits{Memory: memory.NewPool(1)}, FreshMemory: memory.NewPool(1),
@@ -80,13 +81,13 @@ func newRig(t *testing.T, tables int) *rig {
 	return r
 }
 
-func (r *rig) Get(_ context.Context, id metadata.TopicID) (table.Table, error) {
-	return table.Table{Topic: id, Fence: id, Revision: uuid.Max, Schema: table.BaseSchema()}, nil
+func (r *rig) Get(_ context.Context, t table.Table) (table.Table, error) {
+	return table.Table{Topic: t.Topic, Fence: t.Topic, Revision: uuid.Max, Schema: table.BaseSchema()}, nil
 }
 
 func (r *rig) List(ctx context.Context) (all []table.Table, _ error) {
 	for _, topic := range r.topics {
-		t, _ := r.Get(ctx, topic.ID)
+		t, _ := r.Get(ctx, table.Table{Topic: topic.ID})
 		all = append(all, t)
 	}
 	return all, nil

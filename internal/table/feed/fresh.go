@@ -63,7 +63,7 @@ func (f *Feed) runFresh(ctx context.Context, v *view) error {
 	if err := f.discardLost(ctx, v); err != nil {
 		return err
 	}
-	if err := f.takeOver(ctx, v, late); err != nil {
+	if err := f.takeOver(ctx, v, late); err != nil || v.table.Paused {
 		return err
 	}
 

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"reflect"
+	"slices"
 	"syscall"
 	"time"
 
@@ -31,9 +32,9 @@ var causeLabels = map[table.Cause]string{table.CauseTransaction: "transaction", 
 	table.CauseGap: "gap", CauseBucket: "bucket", CauseRegistry: "registry", CauseDisk: "disk", CauseError: "error"}
 
 type metrics struct {
-	lag, due    *prometheus.GaugeVec
-	rows, bytes *prometheus.CounterVec
-	badRows     prometheus.Counter
+	lag, due          *prometheus.GaugeVec
+	rows, bytes       *prometheus.CounterVec
+	badRows, restRows prometheus.Counter
 }
 
 func newMetrics(reg prometheus.Registerer) metrics {
@@ -51,6 +52,8 @@ func newMetrics(reg prometheus.Registerer) metrics {
 			Help: "Uncompressed bytes of the values converted for tables, by the name of the job."}, []string{"name"}),
 		badRows: f.NewCounter(prometheus.CounterOpts{Name: "varve_table_bad_rows_total",
 			Help: "Records that became a row with kafka_error."}),
+		restRows: f.NewCounter(prometheus.CounterOpts{Name: "varve_table_rest_rows_total",
+			Help: "Records with a value that its column does not hold exactly, and that is in kafka_rest."}),
 	}
 }
 
@@ -134,21 +137,32 @@ func (f *Feed) reportLag(ctx context.Context, v *view, failure error) error {
 	return nil
 }
 
-// publish sets a table's metrics, unless they were deleted during the turn: nothing would delete them again.
 func (f *Feed) publish(v *view, lag map[table.Cause]int64) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if f.mu.states[v.table.Fence] != v.state {
-		return
+	v.due, v.lag = cmp.Or(v.fresh.next, v.due), lag
+	f.publishLocked(v.topic)
+}
+
+// publishLocked sets the metrics of a topic to the worst of its tables, or deletes them.
+func (f *Feed) publishLocked(topic string) {
+	states, lag := f.mu.states[topic], map[table.Cause]int64{}
+	if len(states) == 0 {
+		f.metrics.due.DeleteLabelValues(topic)
+	} else {
+		first := slices.MinFunc(states, func(a, b *state) int { return a.due.Compare(b.due) })
+		f.metrics.due.WithLabelValues(topic).Set(float64(first.due.Unix()))
 	}
-	if !v.fresh.next.IsZero() {
-		f.metrics.due.WithLabelValues(v.topic).Set(float64(v.fresh.next.Unix()))
+	for _, s := range states {
+		for cause, n := range s.lag {
+			lag[cause] = max(lag[cause], n)
+		}
 	}
 	for cause, label := range causeLabels {
 		if len(lag) == 0 { // this broker leads no partition
-			f.metrics.lag.DeleteLabelValues(v.topic, label)
+			f.metrics.lag.DeleteLabelValues(topic, label)
 		} else {
-			f.metrics.lag.WithLabelValues(v.topic, label).Set(float64(lag[cause]))
+			f.metrics.lag.WithLabelValues(topic, label).Set(float64(lag[cause]))
 		}
 	}
 }

@@ -51,7 +51,7 @@ func (f *Feed) led(p *metadata.Partition) *replica.Partition {
 
 // look reads the table again, since the turn may have waited, or an erasure have passed.
 func (f *Feed) look(ctx context.Context, topic work.Topic, listed table.Table, s *state) (*view, error) {
-	t, err := f.cfg.Store.Get(ctx, topic.ID)
+	t, err := f.cfg.Store.Get(ctx, listed)
 	if err != nil {
 		return nil, err
 	}

@@ -44,6 +44,23 @@ type DataFile struct {
 	SplitOffsets []int64          `avro:"split_offsets"`
 }
 
+// PositionDeletes is the Content of a delete file, and of a manifest of such files.
+const PositionDeletes = 1
+
+// The field ids of a position delete file.
+const (
+	FieldFilePath = 2147483546
+	FieldPosition = 2147483545
+)
+
+// NewDeleteFile describes a Parquet file that deletes rows of one data file. Engines find that by the bounds.
+func NewDeleteFile(path string, size, rows int64, dataPath string) DataFile {
+	bounds := map[int][]byte{FieldFilePath: []byte(dataPath)}
+	f := NewDataFile(path, size, Metrics{Rows: rows, LowerBounds: bounds, UpperBounds: bounds})
+	f.Content = PositionDeletes
+	return f
+}
+
 // A Metric is a count or bound of one column.
 type Metric[V any] struct {
 	FieldID int `avro:"key"`
@@ -91,7 +108,11 @@ func (m Manifest) LiveFiles() int { return m.AddedFiles + m.ExistingFiles }
 func WriteManifest(schema EncodedSchema, s *Snapshot, entries []Entry) (Manifest, []byte, error) {
 	m := Manifest{SnapshotID: s.ID, SequenceNumber: s.SequenceNumber, MinSequenceNumber: s.SequenceNumber,
 		Partitions: []any{}}
+	content := "data"
 	for _, e := range entries {
+		if m.Content = e.File.Content; m.Content == PositionDeletes {
+			content = "deletes"
+		}
 		switch e.Status {
 		case Added:
 			m.AddedFiles++
@@ -110,7 +131,7 @@ func WriteManifest(schema EncodedSchema, s *Snapshot, entries []Entry) (Manifest
 		return m, nil, err
 	}
 	data, err := writeAvro(entrySchema(), entries, map[string]string{"schema": string(text),
-		"schema-id": strconv.Itoa(schema.ID), "partition-spec": "[]", "partition-spec-id": "0", "content": "data"})
+		"schema-id": strconv.Itoa(schema.ID), "partition-spec": "[]", "partition-spec-id": "0", "content": content})
 	m.Bytes = int64(len(data))
 	return m, data, err
 }

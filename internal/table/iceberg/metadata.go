@@ -30,7 +30,7 @@ type Metadata struct {
 	CurrentSchemaID    int               `json:"current-schema-id"`
 	Schemas            []EncodedSchema   `json:"schemas"`
 	Properties         map[string]string `json:"properties"`
-	Snapshots          []Snapshot        `json:"snapshots"` // each the parent of the next; the last is current
+	Snapshots          []Snapshot        `json:"snapshots"` // oldest first; the last is current
 }
 
 // A Snapshot is the set of a table's data files at one time.

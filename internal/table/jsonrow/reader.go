@@ -96,8 +96,8 @@ type node struct {
 	column *datafile.Column
 	kind   iceberg.Kind
 	encoding
-	isJSON bool
-	cells  int // nodes below
+	isJSON, declared bool
+	cells            int // nodes below
 
 	name    string
 	sibling *node // has the same name and another type
@@ -107,6 +107,10 @@ type node struct {
 	members map[string]*node
 	first   *node // the member that came first the last time
 	element *node // of a list, or the value of a map
+}
+
+func (n *node) takesText() bool {
+	return n.kind == iceberg.String || n.kind == iceberg.Binary && !n.base64
 }
 
 func (n *node) add(child *node) {
@@ -198,12 +202,18 @@ func (r *reader) into(n *node) (misfit []byte) {
 	if len(raw) == 0 || raw[0] == 'n' {
 		return nil
 	}
-	for ; n != nil; n = n.sibling {
+	for n := n; n != nil; n = n.sibling {
 		if r.scalar(n, raw) {
 			return nil
 		}
 	}
-	r.inexact = true
+	for n := n; n != nil; n = n.sibling {
+		if n.takesText() {
+			n.column.SetBytes(raw)
+			return nil
+		}
+	}
+	r.inexact, r.wantsColumns = true, r.wantsColumns || n != nil && !n.declared
 	return raw
 }
 
@@ -228,8 +238,7 @@ func (r *reader) object(n *node) {
 
 		// "{}" and "[]" tell no type.
 		if raw := r.into(member); raw != nil && string(raw) != "{}" && string(raw) != "[]" {
-			r.wantsColumns = r.wantsColumns || member == nil && len(n.members) < maxMembers ||
-				member != nil && isInteger(member.kind) && isNumber(raw)
+			r.wantsColumns = r.wantsColumns || member == nil && len(n.members) < maxMembers
 		}
 		if n == r.root && r.inexact {
 			r.rest, r.inexact = append(append(r.rest, ','), r.payload[start:r.decoder.InputOffset()]...), false

@@ -21,17 +21,20 @@ const (
 
 // A Sample chooses types for the members of JSON objects. The zero value is empty.
 type Sample struct {
+	Split bool // its shapes are for columns.MergeSplit
+
 	scanner
-	root   counts
-	fields int
-	room   int // fields that Shape may still add
+	declared map[int]encoding
+	root     counts
+	fields   int
+	room     int // fields that Shape may still add
 }
 
 // counts are the values at one path that are not null.
 type counts struct {
 	name                                        string
 	objects, arrays, strings, numbers, booleans int
-	textKind                                    iceberg.Kind // that all strings have
+	textKind                                    iceberg.Kind // that holds all strings
 	fractions, bigIntegers                      bool
 
 	members []*counts // in order of appearance
@@ -49,7 +52,9 @@ func (s *Sample) Add(payload []byte) {
 func (s *Sample) count(c *counts, depth int) {
 	switch first := s.peek(); {
 	case c == nil || first == 'n' || depth > columns.MaxDepth:
-		s.value()
+		if s.value(); c != nil && first != 'n' {
+			c.strings++ // its parent becomes text
+		}
 	case first == '{':
 		c.objects++
 		for s.delimiter(); s.more('}'); {
@@ -69,7 +74,7 @@ func (s *Sample) count(c *counts, depth int) {
 			if _, kind := parseTime(s.unquote(raw)); c.textKind == "" {
 				c.textKind = kind
 			} else if kind != c.textKind {
-				c.textKind = iceberg.String
+				c.textKind = columns.CommonType(&columns.Shape{Kind: kind}, &columns.Shape{Kind: c.textKind}).Kind
 			}
 		}
 	case first == 't' || first == 'f':
@@ -77,7 +82,7 @@ func (s *Sample) count(c *counts, depth int) {
 		s.value()
 	default:
 		c.numbers++
-		if raw := s.value(); bytes.ContainsAny(raw, ".eE") {
+		if raw := s.value(); bytes.ContainsAny(raw, ".eE") || len(bytes.TrimLeft(raw, "-")) > maxDigits {
 			c.fractions = true
 		} else if _, err := strconv.ParseInt(string(raw), 10, 64); err != nil {
 			c.bigIntegers = true
@@ -107,17 +112,17 @@ func (c *counts) nameIsData() bool {
 	return strings.IndexAny(c.name, "0123456789") == 0 || strings.Index(c.name, "@") > 0
 }
 
-// Shape returns the columns that schema lacks, with the structs and lists that lead to them.
-func (s *Sample) Shape(schema iceberg.Schema) *columns.Shape {
+// Shape returns the columns that schema lacks or must widen, with the structs and lists that lead to them.
+func (s *Sample) Shape(schema iceberg.Schema, of *Inference) *columns.Shape {
 	used, _ := columns.Size(schema.Fields)
-	s.room = maxFields - used
+	s.room, s.declared = maxFields-used, of.declared
 	return &columns.Shape{Kind: iceberg.Struct, Fields: s.members(&s.root, schema.Fields, 1)}
 }
 
 func (s *Sample) members(c *counts, fields []iceberg.Field, depth int) (shapes []*columns.Shape) {
 	existing := map[string][]iceberg.Field{}
 	for _, f := range fields {
-		if name, ok := columns.SourceName(&f); ok {
+		if name, ok := f.SourceName(); ok {
 			existing[name] = append(existing[name], f)
 		}
 	}
@@ -128,10 +133,10 @@ func (s *Sample) members(c *counts, fields []iceberg.Field, depth int) (shapes [
 	for _, m := range c.members {
 		var shape *columns.Shape
 		switch old := existing[m.name]; {
-		case len(old) == 1 && isInteger(old[0].Kind) && m.fractions: // Iceberg cannot widen it
+		case s.Split && len(old) == 1 && isInteger(old[0].Kind) && m.fractions:
 			shape = s.create(&counts{name: m.name, numbers: 1, fractions: true}, depth)
 		case len(old) > 0:
-			shape = s.extend(m, &old[0], depth)
+			shape = s.extend(m, &old[0], depth, !s.Split && len(old) == 1)
 		case free > 0 && (depth == 1 || !m.nameIsData()):
 			if shape = s.create(m, depth); shape != nil {
 				free--
@@ -144,13 +149,54 @@ func (s *Sample) members(c *counts, fields []iceberg.Field, depth int) (shapes [
 	return shapes
 }
 
-// extend returns nil if there is nothing to add below f.
-func (s *Sample) extend(c *counts, f *iceberg.Field, depth int) *columns.Shape {
+// commonType returns the type that holds all values, without its fields, or nil if no value tells one.
+func (c *counts) commonType() (shape *columns.Shape) {
+	add := func(kind iceberg.Kind, occurs bool) {
+		if occurs && shape != nil {
+			shape.Kind = iceberg.String
+		} else if occurs {
+			shape = &columns.Shape{Name: c.name, Kind: kind}
+		}
+	}
+	add(iceberg.Double, c.fractions)
+	add(iceberg.Decimal, c.bigIntegers && !c.fractions)
+	add(iceberg.Long, c.numbers > 0 && !c.bigIntegers && !c.fractions)
+	add(iceberg.Boolean, c.booleans > 0)
+	add(cmp.Or(c.textKind, iceberg.String), c.strings > 0)
+	add(iceberg.Struct, slices.ContainsFunc(c.members, func(m *counts) bool { return m.commonType() != nil }))
+	add(iceberg.List, c.element != nil && c.element.commonType() != nil)
+	if shape != nil && shape.Kind == iceberg.Decimal {
+		shape.Precision = maxDigits
+	}
+	return shape
+}
+
+// widen returns the type that f needs for the values, or nil if it has their kind.
+func (c *counts) widen(f *iceberg.Field) *columns.Shape {
+	if c.textKind == "" && (f.Kind == iceberg.Date || f.Kind == iceberg.Timestamptz) {
+		c.textKind = f.Kind // of ""
+	}
+	seen := c.commonType()
+	if seen == nil || seen.Kind == f.Kind || f.IsJSON() || seen.Kind == iceberg.Struct && f.Kind == iceberg.Map {
+		return nil
+	}
+	wide := columns.CommonType(columns.TypeOf(f), seen)
+	wide.Name = c.name
+	return wide
+}
+
+// extend returns nil if there is nothing to change in f.
+func (s *Sample) extend(c *counts, f *iceberg.Field, depth int, mayWiden bool) *columns.Shape {
+	if _, declared := s.declared[f.ID]; mayWiden && !declared {
+		if wide := c.widen(f); wide != nil {
+			return wide
+		}
+	}
 	var children []*columns.Shape
 	if f.Kind == iceberg.Struct {
 		children = s.members(c, f.Fields, depth+1)
 	} else if f.Kind == iceberg.List && c.element != nil {
-		children = listOf(s.extend(c.element, &f.Fields[0], depth+1))
+		children = listOf(s.extend(c.element, &f.Fields[0], depth+1, mayWiden))
 	}
 	if children == nil {
 		return nil
@@ -165,32 +211,22 @@ func listOf(element *columns.Shape) []*columns.Shape {
 	return []*columns.Shape{element}
 }
 
-// create returns the column for the most frequent type, or nil if no value tells one.
+// create returns a column for the values, or nil if none tells a type.
 func (s *Sample) create(c *counts, depth int) *columns.Shape {
-	most := c.most()
-	if most == 0 || s.room <= 0 {
+	shape := c.commonType()
+	if shape == nil || s.room <= 0 {
 		return nil
 	}
 	s.room--
-	shape := &columns.Shape{Name: c.name}
 	switch {
-	case most == c.numbers && c.fractions:
-		shape.Kind = iceberg.Double
-	case most == c.numbers && c.bigIntegers:
-		shape.Kind, shape.Precision = iceberg.Decimal, maxDigits
-	case most == c.numbers:
-		shape.Kind = iceberg.Long
-	case most == c.booleans:
-		shape.Kind = iceberg.Boolean
-	case most == c.strings:
-		shape.Kind = cmp.Or(c.textKind, iceberg.String)
+	case shape.Kind != iceberg.Struct && shape.Kind != iceberg.List:
 	case depth == columns.MaxDepth || len(c.members) > maxMembers, slices.ContainsFunc(c.members, (*counts).nameIsData):
-		shape.Kind, shape.JSON = iceberg.String, true
+		shape.Kind, shape.JSON = iceberg.String, s.Split // older brokers put no objects into other strings
 	default:
-		if most == c.objects {
-			shape.Kind, shape.Fields = iceberg.Struct, s.members(c, nil, depth+1)
+		if shape.Kind == iceberg.Struct {
+			shape.Fields = s.members(c, nil, depth+1)
 		} else {
-			shape.Kind, shape.Fields = iceberg.List, listOf(s.create(c.element, depth+1))
+			shape.Fields = listOf(s.create(c.element, depth+1))
 		}
 		if shape.Fields == nil {
 			s.room++

@@ -3,18 +3,20 @@ package jsonrow
 import (
 	"bytes"
 	"encoding/base64"
+	"encoding/json"
 	"math/big"
 	"slices"
 	"strconv"
 	"strings"
 	"time"
 
+	"varve/internal/table/columns"
 	"varve/internal/table/iceberg"
 	"varve/internal/table/rowvalue"
 )
 
 const (
-	maxDigits     = 38 // of a decimal
+	maxDigits     = columns.MaxPrecision
 	exactDigits   = 15 // a double keeps any number with so many
 	nanosEnd      = len("2006-01-02T15:04:05.999999999")
 	secondsPerDay = 24 * 60 * 60
@@ -22,8 +24,8 @@ const (
 
 // An encoding is how Kafka Connect writes a type that JSON lacks.
 type encoding struct {
-	base64 bool
-	time   *rowvalue.TimeType
+	base64, variableScale bool
+	time                  *rowvalue.TimeType
 }
 
 func isNumber(raw []byte) bool { return raw[0] == '-' || raw[0] >= '0' && raw[0] <= '9' }
@@ -35,6 +37,13 @@ func (r *reader) scalar(n *node, raw []byte) bool {
 	switch {
 	case n.isJSON:
 		return n.column.SetBytes(raw)
+	case n.variableScale:
+		var v struct {
+			Scale int
+			Value []byte
+		}
+		return json.Unmarshal(raw, &v) == nil &&
+			new(rowvalue.NewBudget(raw)).SetDecimal(n.column, v.Value, v.Scale) == nil
 	case raw[0] == '"':
 		return r.text(n, r.unquote(raw))
 	case isNumber(raw):
@@ -48,7 +57,7 @@ func (r *reader) scalar(n *node, raw []byte) bool {
 
 func (r *reader) text(n *node, text []byte) bool {
 	switch {
-	case n.kind == iceberg.String:
+	case n.takesText():
 		return n.column.SetBytes(text)
 	case n.base64:
 		b, err := base64.StdEncoding.AppendDecode(nil, text)
@@ -61,6 +70,8 @@ func (r *reader) text(n *node, text []byte) bool {
 	switch {
 	case n.time != nil && n.time.Encoding == "string" && rowvalue.Infinities[string(text)] != 0:
 		n.column.SetLong(rowvalue.Infinities[string(text)])
+	case kind == iceberg.Date && (n.kind == iceberg.Timestamp || n.kind == iceberg.Timestamptz):
+		n.column.SetLong(t.UnixMicro())
 	case kind != n.kind && (n.time == nil || kind != iceberg.Timestamptz || n.time.Encoding != "string"):
 		return false
 	case kind == iceberg.Date:

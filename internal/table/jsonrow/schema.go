@@ -44,18 +44,23 @@ type decoder struct {
 
 // New returns the decoder of a *jsonschema.Schema. Like Confluent's deserializer, it does not validate.
 func New(s schema.Schema, _ []int) (columns.Decoder, error) {
-	d := &decoder{text: s.Text()[:min(len(s.Text()), orderedBytes)], encodings: map[*columns.Shape]encoding{}}
-	d.shape = d.shapeOf(s.(*jsonschema.Schema).Outline(columns.MaxDepth-1, maxFields))
-	if d.shape.Kind == iceberg.Struct {
+	return newDecoder(s.Text(), s.(*jsonschema.Schema).Outline(columns.MaxDepth-1, maxFields)), nil
+}
+
+func newDecoder(text string, o *jsonschema.Outline) *decoder {
+	d := &decoder{text: text[:min(len(text), orderedBytes)], encodings: map[*columns.Shape]encoding{}}
+	if d.shape = d.shapeOf(o); d.shape.Kind == iceberg.Struct {
 		d.shape.Fields = slices.Insert(d.shape.Fields, 0, restShape)
 	}
-	return d, nil
+	return d
 }
 
 func (d *decoder) shapeOf(o *jsonschema.Outline) *columns.Shape {
 	s := &columns.Shape{Name: o.Name}
 	kind, encoded := scalarOf(o)
 	switch {
+	case o.Title == rowvalue.VariableScaleDecimal && o.Type == "":
+		s.Kind, encoded.variableScale = iceberg.String, true
 	case o.Properties != nil:
 		s.Kind = iceberg.Struct
 		for _, p := range d.inOrder(o.Properties) {

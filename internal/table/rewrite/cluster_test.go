@@ -53,8 +53,8 @@ func start(t *testing.T, enabled bool) *cluster {
 	c.hook.Store(new(buckettest.Forbids()))
 	mock := buckettest.Kind{Versioning: "Enabled",
 		Refuse: func(r *http.Request) *buckettest.Answer { return (*c.hook.Load())(r) }}.NewStore()
-	built := testcluster.New(t, testcluster.ManualJobs(), testcluster.MockBucket(mock),
-		testcluster.Set("log.segment.delete.delay.ms", "0"),
+	built := testcluster.New(t, testcluster.ManualJobs(), testcluster.MockBucket(mock), testcluster.Registry(),
+		testcluster.Settings("log.segment.delete.delay.ms=0", "varve.console.local.enable=true"),
 		inprocess.Run(func(settings *config.Broker) { c.settings = settings }))
 	c.broker = built.Broker(1)
 	database := built.DatabaseURL()
@@ -98,7 +98,7 @@ func (c *cluster) enable(on bool) {
 	c.check(err)
 	testwait.Until(c.t, time.Minute, "the setting", func() bool {
 		c.run("table-commit")
-		_, err := c.Store.Get(c.t.Context(), c.Topic)
+		_, err := c.Store.Get(c.t.Context(), table.Table{Topic: c.Topic})
 		return on == (err == nil)
 	})
 }
@@ -143,7 +143,7 @@ func (c *cluster) wantRows(want string) {
 }
 
 func (c *cluster) table() table.Table {
-	t, err := c.Store.Get(c.t.Context(), c.Topic)
+	t, err := c.Store.Get(c.t.Context(), table.Table{Topic: c.Topic})
 	c.check(err)
 	return t
 }

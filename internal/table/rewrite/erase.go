@@ -23,10 +23,10 @@ import (
 type erasure struct {
 	*Rewriter
 	table.ErasureRequest
-	reported int               // the round of the last pass
-	settled  map[readFile]bool // they lack the keys, or were noted and are on their way out
-	history  uuid.UUID         // of Postgres, for which settled holds
-	rebuilt  bool              // by eraseNames
+	reported int                      // the round of the last pass
+	settled  map[readFile]bool        // they lack the keys, or were noted and are on their way out
+	history  uuid.UUID                // of Postgres, for which settled holds
+	columns  map[uuid.UUID]*columnUse // by table
 }
 
 // A readFile is read again once it is set aside: other rows are erased in it then.
@@ -37,7 +37,8 @@ type readFile struct {
 
 // NewErasure returns this broker's part of an erasure.
 func (r *Rewriter) NewErasure(req table.ErasureRequest) table.Erasure {
-	return &erasure{Rewriter: r, ErasureRequest: req, settled: map[readFile]bool{}}
+	return &erasure{Rewriter: r, ErasureRequest: req, settled: map[readFile]bool{},
+		columns: map[uuid.UUID]*columnUse{}}
 }
 
 func (e *erasure) Adopt(ctx context.Context) error {
@@ -88,17 +89,21 @@ func (e *erasure) pass(ctx context.Context, round table.ErasureRound) error {
 	if err := e.eraseFiles(ctx); err != nil {
 		return err
 	}
-	if err := e.eraseNames(ctx); err != nil && !errors.Is(err, table.ErrNotFound) {
+	tables, err := e.cfg.Store.OfTopic(ctx, e.Topic)
+	if err != nil {
 		return err
 	}
-
-	// Also if no file has the keys: manifests may have the bounds of one that is lost.
-	t, err := e.cfg.Store.Get(ctx, e.Topic)
-	if err == nil && !e.DryRun {
-		err = e.cfg.Committer.Commit(ctx, &t, commit.Edit{ExpireAll: true})
-	}
-	if err != nil && !errors.Is(err, table.ErrNotFound) {
-		return err
+	for _, t := range tables {
+		if err = e.eraseNames(ctx, t); err == nil {
+			t, err = e.cfg.Store.Get(ctx, t)
+		}
+		// Also if no file has the keys: manifests may have the bounds of one that is lost.
+		if err == nil && !e.DryRun {
+			err = e.cfg.Committer.Commit(ctx, &t, commit.Edit{ExpireAll: true})
+		}
+		if err != nil && !errors.Is(err, table.ErrNotFound) {
+			return err
+		}
 	}
 	if err = e.cfg.Erasures.Report(ctx, e.ID, round); err == nil {
 		e.reported = round.Round
@@ -145,8 +150,10 @@ func (e *erasure) unread(ctx context.Context) (files []table.Object, goal table.
 	if e.history != from.History {
 		e.history = from.History
 		clear(e.settled)
+		clear(e.columns)
 	}
-	t, err := e.cfg.Store.Get(ctx, e.Topic) // first, since the pages below may miss files of later commits
+	// First, since the pages below may miss files of later commits.
+	t, err := e.cfg.Store.Get(ctx, table.Table{Topic: e.Topic})
 	if err != nil && !errors.Is(err, table.ErrNotFound) {
 		return nil, goal, err
 	}
@@ -214,17 +221,12 @@ func (e *erasure) eraseFile(ctx context.Context, o table.Object, below []table.R
 	switch {
 	case e.DryRun:
 	case current:
-		if err := e.cfg.Committer.Publish(ctx, e.Topic); err != nil { // only a live file can be replaced
+		if err := e.cfg.Committer.Publish(ctx, t); err != nil { // only a live file can be replaced
 			return err
 		}
 		return e.replace(ctx, t, []table.File{o.File}, nil, keep) // which discards a lost one
-	case o.State == table.SetAside: // it may be the last copy of its other rows
-		out, err := e.write(ctx, &t, []table.File{o.File}, keep)
-		// If the table was dropped or rebuilt, its columns are forgotten, and the whole file goes.
-		if err != nil && !isLost(err) && !errors.Is(err, table.ErrNotFound) {
-			return err
-		}
-		return e.cfg.Erasures.ReplaceSetAside(ctx, o.Key, out)
+	case o.State == table.SetAside:
+		return e.replaceSetAside(ctx, t, o.File, keep)
 	}
 	return nil
 }

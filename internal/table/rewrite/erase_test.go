@@ -78,7 +78,7 @@ func TestEraseReachesEveryObject(t *testing.T) {
 	c.run("table-sweep")
 	c.enable(true)
 	c.add(0, secret, "b")
-	c.check(c.Store.Rebuild(t.Context(), c.table(), false, time.Hour))
+	c.check(c.Store.Reset(t.Context(), c.table(), time.Hour))
 	c.add(1, "c", secret)
 	c.put(table.TopicPrefix(c.Topic)+uuid.NewString()+"/data/unnamed.parquet", c.get(c.files(table.Live)[0]))
 	c.deleteRecords(1)

@@ -11,24 +11,22 @@ import (
 	"strings"
 
 	"varve/internal/table"
-	"varve/internal/table/columns"
 	"varve/internal/table/iceberg"
 	"varve/metadata"
 )
 
 func (e *erasure) ReadVersion(ctx context.Context, key string, open func() (io.ReadCloser, error),
 	clean map[string]bool) (*metadata.Finding, error) {
-	t, err := e.cfg.Store.Get(ctx, e.Topic)
-	if err != nil && !errors.Is(err, table.ErrNotFound) {
+	_, owner, _ := table.ParseKey(key)
+	t, err := e.cfg.Store.Get(ctx, table.Table{Topic: e.Topic, ID: owner})
+	if errors.Is(err, table.ErrNotFound) {
+		t.Schema = table.BaseSchema()
+	} else if err != nil {
 		return nil, err
 	}
-	if !strings.HasPrefix(key, t.Prefix()) {
-		t.Schema = table.BaseSchema()
-	}
 	// Nothing tells any more whether the name of such a column was inferred, and from which record.
-	isDropped := func(id int) bool {
-		return !columns.Any(t.Schema.Fields, func(f iceberg.Field) bool { return f.ID == id })
-	}
+	known := t.Schema.IDs()
+	isDropped := func(id int) bool { return !known[id] }
 
 	sum := &metadata.Finding{Broker: metadata.NoBroker, Name: key}
 	if table.IsMetadata(key) {

@@ -29,21 +29,23 @@ type progress struct {
 	revision uuid.UUID     // for which nothing is left to do
 	removed  []table.Range // the offsets below the log starts
 	refilled time.Time     // see retentionPlan
+	recount  time.Time     // of the rows that a successor lacks
 	reported *string       // the last error that Postgres has; nil: unknown
 }
 
 // A task does a job's work in one table. more is true if some is left for later.
 type task func(ctx context.Context, t table.Table, p *progress) (more bool, err error)
 
-// Jobs are two, so that retention does not wait for a backlog of merges.
+// Jobs are separate, so that the others do not wait for a backlog of merges.
 func (r *Rewriter) Jobs() []jobs.Job {
-	return []jobs.Job{r.job("merge", r.merge), r.job("retention", r.retain)}
+	return []jobs.Job{r.job("merge", interval, r.merge), r.job("retention", interval, r.retain),
+		r.job("rebuild", 2*time.Second, r.maintain)}
 }
 
 // job returns a job that calls do for those of this broker's tables that have changed.
-func (r *Rewriter) job(name string, do task) jobs.Job {
+func (r *Rewriter) job(name string, every time.Duration, do task) jobs.Job {
 	var known map[uuid.UUID]progress
-	return jobs.Job{Name: "table-" + name, Every: interval, Delayed: true, RunOnce: func(ctx context.Context) error {
+	return jobs.Job{Name: "table-" + name, Every: every, Delayed: true, RunOnce: func(ctx context.Context) error {
 		topics := map[metadata.TopicID]*metadata.Topic{}
 		for _, topic := range r.cfg.Topics() {
 			topics[topic.ID] = topic.Topic
@@ -66,7 +68,7 @@ func (r *Rewriter) job(name string, do task) jobs.Job {
 			if p.revision != t.Revision || !slices.Equal(p.removed, removed) {
 				p.removed = removed
 				if failed := r.run(ctx, name, do, t, &p); failed != nil {
-					err = errors.Join(err, fmt.Errorf("table %s: %w", topics[t.Topic].Name, failed))
+					err = errors.Join(err, fmt.Errorf("table %s: %w", t.Label(topics[t.Topic].Name), failed))
 				}
 			}
 			known[t.ID] = p
@@ -135,6 +137,9 @@ func (r *Rewriter) compact(ctx context.Context, t table.Table, removed []table.R
 
 func (r *Rewriter) merge(ctx context.Context, t table.Table, p *progress) (more bool, err error) {
 	began := r.cfg.Now()
+	if more, err = r.dropSuperseded(ctx, t, p); err != nil {
+		return true, err
+	}
 	for files, failed := range r.live(ctx, t, table.Filter{MaxBytes: fullBytes - 1}) {
 		if failed != nil {
 			return true, failed
@@ -148,7 +153,29 @@ func (r *Rewriter) merge(ctx context.Context, t table.Table, p *progress) (more 
 			}
 		}
 	}
-	return false, err
+	return more, err
+}
+
+// minSuperseded rows are worth a rewrite of their own.
+const minSuperseded = 10_000
+
+// dropSuperseded rewrites one file of a latest-value table in which half of the rows are superseded.
+func (r *Rewriter) dropSuperseded(ctx context.Context, t table.Table, p *progress) (more bool, _ error) {
+	supersededIn, err := r.cfg.Committer.Superseded(ctx, &t)
+	if err != nil || !t.Latest {
+		return false, err
+	}
+	for files, err := range r.live(ctx, t, table.Filter{}) {
+		if err != nil {
+			return true, err
+		}
+		for _, f := range files {
+			if supersededIn(f).Rows >= max(f.Rows/2, minSuperseded) {
+				return true, r.compact(ctx, t, p.removed, f)
+			}
+		}
+	}
+	return false, nil
 }
 
 func (r *Rewriter) retain(ctx context.Context, t table.Table, p *progress) (more bool, err error) {

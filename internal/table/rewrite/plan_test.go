@@ -161,7 +161,7 @@ func TestWeekOfCommitsKeepsMetadataSmall(t *testing.T) {
 		delete(objects, change.Table.MetadataKey)
 		maps.Copy(objects, v.Objects)
 		retired[v.Metadata.LastSequenceNumber] = v.Retired
-		for sequence := v.Oldest; retired[sequence] != nil; sequence-- {
+		for sequence := v.Metadata.Snapshots[0].SequenceNumber; retired[sequence] != nil; sequence-- {
 			for _, key := range retired[sequence] {
 				delete(objects, key)
 			}

@@ -1,5 +1,5 @@
-// Package rewrite replaces the data files of tables: it merges small ones, follows the log start, and erases keys.
-// Each plans what to replace (plan.go), and rewrites those files through a filter.
+// Package rewrite replaces the data files of tables: it merges small ones, follows the log start, erases keys,
+// and follows changes of columns. Each plans what to replace (plan.go), and rewrites those files through a filter.
 package rewrite
 
 import (
@@ -71,21 +71,37 @@ func (r *Rewriter) replace(ctx context.Context, t table.Table, sources []table.F
 // write uploads the rows of sources that keep accepts, unless there are none. It brings t up to date first, since an
 // earlier schema may lack columns of the sources. If t has a Fence, that must still hold.
 func (r *Rewriter) write(ctx context.Context, t *table.Table, sources []table.File, keep filter) (table.File, error) {
-	current, err := r.cfg.Store.Get(ctx, t.Topic)
+	current, err := r.cfg.Store.Get(ctx, *t)
 	if err != nil {
 		return table.File{}, err
-	} else if current.ID != t.ID {
-		return table.File{}, table.ErrNotFound
 	} else if t.Fence != uuid.Nil && t.Fence != current.Fence { // an erasure may have replaced the sources
 		return table.File{}, table.ErrFenced
 	}
 	*t = current
 
+	supersededIn, err := r.cfg.Committer.Superseded(ctx, t)
+	if err != nil {
+		return table.File{}, err
+	}
+	var superseded datafile.Positions // of the source that is being read
+	var row int64
+	if wanted := keep; t.Latest {
+		keep = func(partition int32, offset int64, key []byte) bool {
+			row++
+			return !superseded.Has(row-1) && (wanted == nil || wanted(partition, offset, key))
+		}
+	}
+
 	var ranges []table.Range
 	var inputs []datafile.Source
 	for _, f := range sources {
 		ranges = append(ranges, f.Ranges...)
+		deletes, err := r.cfg.Committer.ReadDeletes(ctx, t, supersededIn(f).Key)
+		if err != nil {
+			return table.File{}, err
+		}
 		inputs = append(inputs, datafile.Source{Size: f.Bytes, Open: func() (io.ReaderAt, error) {
+			superseded, row = deletes, 0
 			file, _, err := r.download(f.Bytes, r.opener(ctx, f.Key))
 			return file, err
 		}})
@@ -100,15 +116,58 @@ func (r *Rewriter) write(ctx context.Context, t *table.Table, sources []table.Fi
 	if err := r.admit(ctx, compression*size(sources)); err != nil {
 		return table.File{}, err
 	}
-	sum, err := datafile.Rewrite(ctx, file, t.Schema, inputs, keep)
+	sum, err := r.rewrite(ctx, file, t, inputs, keep)
 	r.cfg.Limits.Memory.Release(datafile.MaxMemory)
 
 	out := table.File{Ranges: table.Normalize(ranges), Bytes: sum.Bytes, Rows: sum.Rows, BadRows: sum.BadRows,
-		MinTime: sum.MinTime, MaxTime: sum.MaxTime}
+		RestRows: sum.RestRows, MinTime: sum.MinTime, MaxTime: sum.MaxTime}
 	if err == nil && out.Rows > 0 {
 		out.Key, err = r.cfg.Committer.Upload(ctx, t, file, out.Bytes)
 	}
 	return out, err
+}
+
+// rewrite is datafile.Rewrite, which also sorts a merge if the topic asks for that.
+func (r *Rewriter) rewrite(ctx context.Context, dst io.Writer, t *table.Table, sources []datafile.Source,
+	keep filter) (sum datafile.Summary, err error) {
+	order, _ := r.sortOrder(t) // varve table describe shows it
+	if len(order) == 0 || len(sources) == 1 {
+		return datafile.Rewrite(ctx, dst, t.Schema, sources, keep)
+	}
+	var files [2]*os.File
+	var bytes int64
+	for _, s := range sources {
+		bytes += s.Size
+	}
+	for i := range files {
+		if files[i], err = r.cfg.Limits.TempFile(4 * bytes); err != nil { // with dst, and two passes of runs
+			return sum, err
+		}
+		defer files[i].Close()
+	}
+	if sum, err = datafile.Rewrite(ctx, files[0], t.Schema, sources, keep); err != nil {
+		return sum, err
+	}
+	return datafile.Sort(ctx, dst, t.Schema, io.NewSectionReader(files[0], 0, sum.Bytes), order, files[1])
+}
+
+func (r *Rewriter) sortOrder(t *table.Table) ([]datafile.SortField, error) {
+	for _, topic := range r.cfg.Topics() {
+		if topic.ID == t.Topic {
+			return datafile.ParseOrder(t.Schema, topic.Config.Table.SortOrder)
+		}
+	}
+	return nil, nil
+}
+
+// replaceSetAside rewrites a file that may be the last copy of its rows. If its table was dropped or rebuilt, its
+// columns are forgotten, and the whole file goes.
+func (r *Rewriter) replaceSetAside(ctx context.Context, t table.Table, f table.File, keep filter) error {
+	out, err := r.write(ctx, &t, []table.File{f}, keep)
+	if err != nil && !isLost(err) && !errors.Is(err, table.ErrNotFound) {
+		return err
+	}
+	return r.cfg.Erasures.ReplaceSetAside(ctx, f.Key, out)
 }
 
 // admit waits until the rate allows for bytes, and acquires datafile.MaxMemory, which the caller releases.

@@ -8,12 +8,11 @@ import (
 	"github.com/google/uuid"
 
 	"varve/internal/table"
-	"varve/metadata"
 )
 
 type fencedStore struct{ table.Store }
 
-func (fencedStore) Get(context.Context, metadata.TopicID) (table.Table, error) {
+func (fencedStore) Get(context.Context, table.Table) (table.Table, error) {
 	return table.Table{Fence: uuid.New()}, nil
 }
 

@@ -12,12 +12,15 @@ import (
 )
 
 const (
-	maxPrecision = 38   // Iceberg's
+	maxPrecision = columns.MaxPrecision
 	maxDigits    = 1000 // of a scale, and bytes of a value: conversion takes more than linear time
 )
 
 // ConnectDecimal is the name of Kafka Connect's decimal type.
 const ConnectDecimal = connect + "Decimal"
+
+// VariableScaleDecimal is the name of Debezium's struct of a scale and a value.
+const VariableScaleDecimal = "io.debezium.data.VariableScaleDecimal"
 
 // DecimalShape returns a decimal if Iceberg has it, and else a string. An unknown precision is 0.
 func DecimalShape(precision, scale int) *columns.Shape {

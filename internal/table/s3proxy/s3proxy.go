@@ -65,8 +65,8 @@ var errSlowDown = &s3Error{http.StatusServiceUnavailable, "SlowDown", "This brok
 var errNoSuchKey = &s3Error{http.StatusNotFound, "NoSuchKey",
 	"The table has no such file. Its snapshot may have expired: repeat the query."}
 
-// fileName matches what follows a table's prefix in a key.
-var fileName = regexp.MustCompile(`^(data|metadata)/[\w-][\w.-]{0,255}$`)
+// fileName matches what follows a topic's prefix in a key.
+var fileName = regexp.MustCompile(`^[0-9a-f-]{36}/(data|metadata)/[\w-][\w.-]{0,255}$`)
 
 // New returns the handler of requests in path style that are signed with SigV4.
 func New(cfg Config) http.Handler {
@@ -102,6 +102,9 @@ func (p *proxy) logFailure(ctx context.Context, err error) {
 func (p *proxy) serve(w http.ResponseWriter, r *http.Request) error {
 	ctx, cancel := context.WithTimeout(r.Context(), admitTimeout)
 	defer cancel()
+	if err := p.Issuer.Key.Refresh(ctx); err != nil {
+		return err
+	}
 	user, keys, err := p.authenticate(ctx, r)
 	if err != nil {
 		return err
@@ -132,8 +135,8 @@ func (p *proxy) serve(w http.ResponseWriter, r *http.Request) error {
 }
 
 func (p *proxy) repair(ctx context.Context, missing table.File) {
-	topic, _, _ := table.ParseKey(missing.Key)
-	t, err := p.Store.Get(ctx, topic)
+	topic, id, _ := table.ParseKey(missing.Key)
+	t, err := p.Store.Get(ctx, table.Table{Topic: topic, ID: id})
 	if err == nil {
 		err = p.Discard(ctx, &t, missing)
 	}
@@ -157,13 +160,14 @@ func (p *proxy) authorize(r *http.Request, user *admin.User, keys credentials.Ke
 
 	query := r.URL.Query()
 	query.Del("x-id") // some SDKs name the operation
-	name, inTable := strings.CutPrefix("s3:/"+r.URL.Path, p.Location+keys.Prefix)
+	// A rebuild moves a table, and engines keep their keys when they refresh it.
+	name, inTable := strings.CutPrefix("s3:/"+r.URL.Path, p.Location+table.TopicPrefix(id))
 	reads := r.Method == http.MethodGet || r.Method == http.MethodHead
 	if !reads || len(query) > 0 || !inTable || !fileName.MatchString(name) {
 		user.AuditRefusal(topic, "the table's keys do not allow "+r.Method+" "+r.URL.Path)
 		return "", accessDenied("These keys only allow GET and HEAD of one table's files, in path style.")
 	}
-	return keys.Prefix + name, nil
+	return table.TopicPrefix(id) + name, nil
 }
 
 // lookUp returns errNoSuchKey unless the object is published.

@@ -4,6 +4,7 @@ package work
 import (
 	"varve/internal/config"
 	"varve/internal/config/feature"
+	"varve/internal/table"
 	"varve/metadata"
 )
 
@@ -20,9 +21,15 @@ func Topics(im *metadata.Image, b *config.Broker) (topics []Topic) {
 		return nil
 	}
 	for _, t := range im.Topics {
-		if b.TopicValue(t.Configs, config.TableEnable) == "true" && !t.IsInternal() {
+		enabled := b.TopicValue(t.Configs, config.TableEnable) == "true" || t.Configs[config.TableLatest] == "true"
+		if enabled && !t.IsInternal() {
 			topics = append(topics, Topic{t, b.Topic(t.Configs)})
 		}
 	}
 	return topics
+}
+
+// Decoding returns that of a table which is begun with these settings.
+func Decoding(s config.Table) table.Decoding {
+	return table.Decoding{Infer: s.Infer, Subject: s.Subject, Message: s.Message}
 }

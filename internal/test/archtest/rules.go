@@ -22,7 +22,7 @@ var layers = [][]string{
 	// What storage may know of the features: their values, and the parsers of schemas.
 	{"internal/table", "internal/table/iceberg", "internal/table/source", "internal/share/sharestate",
 		"internal/registry/", "internal/registry/changelog/logstore", "internal/cluster/unwritable"},
-	{"internal/bucket/drain", "internal/bucket/segmentpage"},
+	{"internal/bucket/commits", "internal/bucket/drain", "internal/bucket/segmentpage"},
 	{"commitlog", "metadata", "internal/inventory"},
 	{"commitlog/record", "internal/config", "internal/bucket/cost", "migrations", "testdata/flights"},
 	{"internal/protocol/kafkaerr"},
@@ -155,7 +155,7 @@ var pure = []string{
 	"coordinator/txn/list.go", "coordinator/txn/parts.go", "coordinator/txn/probe.go",
 	"coordinator/txn/restore.go", "coordinator/txn/transaction.go",
 	"internal/store/postgres/reckoning.go",
-	"internal/table/rewrite/plan.go",
+	"internal/table/rewrite/plan.go", "internal/table/commit/expire.go",
 	"internal/table/commit/plan.go", "internal/table/commit/manifests.go", "internal/table/commit/upkeep.go",
 	"replica/insync.go", "replica/role.go", "replica/role_image.go", "replica/role_follower.go",
 	"replica/role_leader.go",

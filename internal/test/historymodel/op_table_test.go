@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"math"
 	"net/url"
 	"os"
 	"path/filepath"
@@ -29,7 +30,7 @@ var _ = register(operation{name: "table", weight: 10,
 		w.tables = true
 		w.await("a table to follow its setting", func() error {
 			w.work("table-commit")
-			if _, err := w.store().Tables().Get(w.t.Context(), t.id); on != (err == nil) {
+			if _, err := w.store().Tables().Get(w.t.Context(), table.Table{Topic: t.id}); on != (err == nil) {
 				return cmp.Or(err, errors.New("it is still there"))
 			}
 			return nil
@@ -41,9 +42,11 @@ var _ = register(operation{name: "rebuild-table", weight: 2, always: true,
 	draw: func(d drawer) []string { return []string{d.topic(live)} },
 	run: func(w *world, args []string) {
 		need(w.tables)
-		current, err := w.store().Tables().Get(w.t.Context(), w.topic(args[0], live).id)
+		current, err := w.store().Tables().Get(w.t.Context(), table.Table{Topic: w.topic(args[0], live).id})
 		need(err == nil)
-		must(w.store().Tables().Rebuild(w.t.Context(), current, false, 0))
+		current.Successor, current.MayLack = true, math.MaxInt64
+		_, err = w.store().Tables().Create(w.t.Context(), current)
+		must(err)
 	}})
 
 // pause-tables STEPS has only table-job work on tables for that long, so that other steps meet them half done.
@@ -102,7 +105,7 @@ func (w *world) hasTable(t *topic) bool {
 
 func (w *world) workOnTables() {
 	if w.tables && w.tablesPaused == 0 {
-		w.work("table-fresh", "table-history", "table-commit", "table-retention", "table-merge")
+		w.work("table-fresh", "table-history", "table-commit", "table-retention", "table-merge", "table-rebuild")
 	}
 }
 
@@ -113,7 +116,7 @@ func (w *world) checkTable(t *topic, consumed [partitionsPerTopic][]record) {
 	}
 	w.await("the rows of a table", func() error {
 		w.workOnTables()
-		status, err := w.store().Tables().Status(w.t.Context(), t.id)
+		status, err := w.store().Tables().Status(w.t.Context(), table.Table{Topic: t.id})
 		if err != nil || !status.Readable() {
 			return cmp.Or(err, errors.New("it is not readable"))
 		}

@@ -1,6 +1,7 @@
 """read.py ENGINE SETUP OUTPUT TABLE...: writes the rows of the tables to OUTPUT, as a JSON object of lists.
 
-SETUP is a file with the output of `varve table connect ENGINE`.
+SETUP is a file with the output of `varve table connect ENGINE`. The variable TABLE_NAMESPACE selects other tables than
+those in topics.
 """
 
 import datetime
@@ -13,6 +14,8 @@ from pathlib import Path
 
 import pyarrow as pa
 
+NAMESPACE: str = os.environ.get("TABLE_NAMESPACE", "topics")
+
 Reader = Callable[[str], pa.Table]
 
 
@@ -22,7 +25,7 @@ def duckdb(setup: str) -> Reader:
     import pyarrow.parquet as pq
 
     def read(table: str) -> pa.Table:
-        query = f"""{setup}\nCOPY varve.topics."{table}" TO 'rows.parquet';"""
+        query = f"""{setup}\nCOPY varve.{NAMESPACE}."{table}" TO 'rows.parquet';"""
         subprocess.run([Path.home() / "duckdb", "-bail"], input=query, text=True, check=True)
         return pq.ParquetFile("rows.parquet").read()
 
@@ -34,7 +37,7 @@ def pyiceberg(setup: str) -> Reader:
 
     names: dict[str, Catalog] = {}
     exec(setup, names)
-    return lambda table: names["catalog"].load_table(("topics", table)).scan().to_arrow()
+    return lambda table: names["catalog"].load_table((NAMESPACE, table)).scan().to_arrow()
 
 
 def spark(setup: str) -> Reader:
@@ -54,7 +57,7 @@ def spark(setup: str) -> Reader:
     session = SparkSession.builder.master("local[1]").config(map=settings).getOrCreate()
 
     def read(table: str) -> pa.Table:
-        session.table(f"varve.topics.`{table}`").write.mode("overwrite").parquet("rows")
+        session.table(f"varve.{NAMESPACE}.`{table}`").write.mode("overwrite").parquet("rows")
         return pq.read_table("rows")
 
     return read
@@ -68,7 +71,7 @@ def clickhouse(setup: str) -> Reader:
     session.query("SET output_format_arrow_string_as_string = 0")
 
     def read(table: str) -> pa.Table:
-        return pa.ipc.open_file(session.query(f"SELECT * FROM varve.`topics.{table}`", "Arrow").bytes()).read_all()
+        return pa.ipc.open_file(session.query(f"SELECT * FROM varve.`{NAMESPACE}.{table}`", "Arrow").bytes()).read_all()
 
     return read
 

@@ -36,6 +36,20 @@ func Rows(t testing.TB, file []byte) []map[string]any {
 	return rows
 }
 
+// Names returns the names of a file's fields by their ids.
+func Names(t testing.TB, file []byte) map[int]string {
+	t.Helper()
+	f, err := parquet.OpenFile(bytes.NewReader(file), int64(len(file)))
+	if err != nil {
+		t.Fatal(err)
+	}
+	names := map[int]string{}
+	for _, e := range f.Metadata().Schema {
+		names[int(e.FieldID)] = e.Name
+	}
+	return names
+}
+
 func values(t testing.TB, chunk parquet.ColumnChunk) (all []parquet.Value) {
 	r := parquet.NewColumnChunkValueReader(chunk)
 	defer func() { _ = r.Close() }()

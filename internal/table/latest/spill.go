@@ -1,0 +1,69 @@
+package latest
+
+import (
+	"cmp"
+	"encoding/binary"
+	"iter"
+	"os"
+	"slices"
+
+	"varve/internal/table/datafile"
+)
+
+// A bucket of 100 million keys takes about 25 MB while it is decided.
+const (
+	spillBuckets = 1024
+	entryBytes   = 45
+	chunkBytes   = 256 * entryBytes
+)
+
+// A spill groups entries by key, and has only the last chunk of each bucket in memory.
+type spill struct {
+	file    *os.File
+	size    int64
+	err     error // the first one
+	buckets [spillBuckets]struct {
+		chunks []int64 // positions in file
+		last   []byte
+	}
+}
+
+var order = binary.LittleEndian
+
+func (s *spill) add(e entry) {
+	b := &s.buckets[e.key[1]%spillBuckets]
+	for _, n := range [...]uint64{e.key[0], e.key[1], uint64(e.Offset), uint64(e.Time)} {
+		b.last = order.AppendUint64(b.last, n)
+	}
+	for _, n := range [...]uint32{uint32(e.Partition), e.file, e.row} {
+		b.last = order.AppendUint32(b.last, n)
+	}
+	if b.last = append(b.last, 0); e.Tombstone {
+		b.last[len(b.last)-1] = 1
+	}
+	if len(b.last) == chunkBytes {
+		_, err := s.file.WriteAt(b.last, s.size)
+		b.chunks, b.last, s.size, s.err = append(b.chunks, s.size), b.last[:0], s.size+chunkBytes, cmp.Or(s.err, err)
+	}
+}
+
+// entries consumes a bucket.
+func (s *spill) entries(bucket int) iter.Seq[entry] {
+	return func(yield func(entry) bool) {
+		for b := &s.buckets[bucket]; s.err == nil; b.chunks = b.chunks[1:] {
+			for v := range slices.Chunk(b.last, entryBytes) {
+				version := datafile.Version{Offset: int64(order.Uint64(v[16:])), Time: int64(order.Uint64(v[24:])),
+					Partition: int32(order.Uint32(v[32:])), Tombstone: v[44] == 1}
+				key := hash{order.Uint64(v), order.Uint64(v[8:])}
+				if !yield(entry{version, key, order.Uint32(v[36:]), order.Uint32(v[40:])}) {
+					return
+				}
+			}
+			if len(b.chunks) == 0 {
+				return
+			}
+			b.last = b.last[:chunkBytes]
+			_, s.err = s.file.ReadAt(b.last, b.chunks[0])
+		}
+	}
+}
