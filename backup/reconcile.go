@@ -101,6 +101,7 @@ func (s *Survey) Reconcile(ctx context.Context, m Manifest) (d Differences, err 
 
 	uploads := without(described, func(b *tiering.Bundle) bool { return a.causes[b.Segment.ID] == Abandoned })
 	a.setNames(uploads, &d)
+	a.skipImports(uploads)
 	if err := a.lowerLogStarts(ctx, uploads); err != nil {
 		return d, err
 	}
@@ -159,6 +160,17 @@ func (s *Survey) Reconcile(ctx context.Context, m Manifest) (d Differences, err 
 		err = a.settleRest(ctx, described, halvesOf(found, states), &d)
 	}
 	return d, err
+}
+
+// skipImports makes no topic of imported segments alone: nothing says that they are all. A finished import has a backup
+// written at once.
+func (a *adoption) skipImports(uploads []*tiering.Bundle) {
+	inUse := map[metadata.TopicID]bool{}
+	for _, b := range uploads {
+		id := b.Segment.TopicPartition.TopicID
+		inUse[id] = inUse[id] || b.Lineage == nil || b.Lineage.Cause != metadata.CauseImport
+	}
+	maps.DeleteFunc(a.partitions, func(id metadata.TopicID, _ int) bool { return !inUse[id] })
 }
 
 // setNames sets d.Names and d.FormerNames. The leader epochs of different partitions cannot be compared,

@@ -1,6 +1,7 @@
 package ingest
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"math"
@@ -10,6 +11,7 @@ import (
 
 	"varve/commitlog"
 	"varve/commitlog/record"
+	"varve/internal/bucket/commits"
 	"varve/internal/protocol/kafkaerr"
 	"varve/metadata"
 	"varve/replica"
@@ -264,8 +266,9 @@ func (p *Producer) WriteMarkers(ctx context.Context, markers []Marker, timeout t
 	// Once the coordinator has its answer it may forget the transaction. So markers wait
 	// for all in-sync replicas, as with acks=all.
 	w := &Pending{producer: p, acks: -1, results: make([]PartitionResult, len(markers))}
+	times := commits.From[commits.MarkerTimes](ctx)
 	for i, m := range markers {
-		partition, end, err := p.appendMarker(m, now, &w.results[i])
+		partition, end, err := p.appendMarker(m, cmp.Or(times[m.Order], now), &w.results[i])
 		if err != nil {
 			w.results[i].Err = replica.ClientError(err)
 			continue

@@ -2,6 +2,7 @@ package server
 
 import (
 	"context"
+	"encoding/json"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -9,6 +10,8 @@ import (
 
 	"varve/coordinator/txn"
 	"varve/ingest"
+	"varve/internal/bucket/commits"
+	"varve/internal/protocol"
 	"varve/internal/protocol/commitsearch"
 	"varve/internal/protocol/kafkaerr"
 	"varve/metadata"
@@ -35,8 +38,17 @@ const (
 // that hangs.
 func handleWriteTxnMarkers(_ context.Context, s *Server, r *request) reply {
 	req := r.Request.(*kmsg.WriteTxnMarkersRequest)
+	isBroker := s.allows(r, toActAsBroker, theCluster)
 	return later(func(ctx context.Context) reply {
+		if !isBroker {
+			for i := range req.Markers {
+				protocol.Commit.Set(&req.Markers[i].UnknownTags, nil)
+			}
+		}
 		resp := s.writeMarkers(ctx, req)
+		if isBroker {
+			s.exchangeCommits(req, resp)
+		}
 		commitsearch.Respond(req, resp, s.hasCommit)
 		return answer(resp)
 	})
@@ -91,7 +103,9 @@ func (s *Server) writeMarkers(ctx context.Context, req *kmsg.WriteTxnMarkersRequ
 
 	var markers []ingest.Marker
 	var codes []*int16 // of the answer, in the order of the markers
+	times := commits.MarkerTimes{}
 	for _, m := range req.Markers {
+		first := len(markers)
 		rm, places := layOutMarker(m)
 		resp.Markers = append(resp.Markers, rm)
 		for _, t := range m.Topics {
@@ -118,6 +132,12 @@ func (s *Server) writeMarkers(ctx context.Context, req *kmsg.WriteTxnMarkersRequ
 				})
 			}
 		}
+		if at, commit, ok := commits.Split(protocol.Commit.Get(&m.UnknownTags)); ok {
+			s.queueCommit(commit, markers[first:])
+			if s.now().Sub(at).Abs() < time.Minute { // retention and the expiry of producers go by it
+				times[txn.OrderOf(&m.UnknownTags)] = at
+			}
+		}
 	}
 
 	timeout := numberedTimeout
@@ -126,8 +146,35 @@ func (s *Server) writeMarkers(ctx context.Context, req *kmsg.WriteTxnMarkersRequ
 			timeout = markerTimeout
 		}
 	}
-	for i, err := range s.cfg.Producer.WriteMarkers(ctx, markers, timeout, s.now()) {
+	for i, err := range s.cfg.Producer.WriteMarkers(commits.With(ctx, times), markers, timeout, s.now()) {
 		*codes[i] = s.code(err)
 	}
 	return resp
+}
+
+// queueCommit has the record of a transaction shipped, whose markers are about to be appended.
+func (s *Server) queueCommit(commit json.RawMessage, markers []ingest.Marker) {
+	r := commits.Record{Commit: commit}
+	for _, m := range markers {
+		if p, err := s.cfg.Partitions.Partition(m.TopicPartition); err == nil && p.Leading() &&
+			p.Config().InBucket() && !p.Config().RemoteCopyDisabled {
+			o := p.Offsets()
+			r.Spans = append(r.Spans, commits.Span{TopicPartition: m.TopicPartition, From: o.LastStable, To: o.End})
+		}
+	}
+	commits.QueueOf(s.cfg.Store).Add(r, time.Now())
+}
+
+// exchangeCommits serves the fields protocol.UnshippedCommits and protocol.Decisions.
+func (s *Server) exchangeCommits(req *kmsg.WriteTxnMarkersRequest, resp *kmsg.WriteTxnMarkersResponse) {
+	if protocol.UnshippedCommits.In(&req.UnknownTags) {
+		records, _ := commits.QueueOf(s.cfg.Store).Unshipped(0)
+		_ = protocol.UnshippedCommits.SetJSON(&resp.UnknownTags, records) // Split has checked them
+	}
+	var decisions []commits.Decision
+	store, ok := s.cfg.Store.(interface{ RememberDecisions([]commits.Decision) })
+	if ok && protocol.Decisions.In(&req.UnknownTags) &&
+		protocol.Decisions.GetJSON(&req.UnknownTags, &decisions) == nil {
+		store.RememberDecisions(decisions)
+	}
 }

@@ -1,13 +1,17 @@
 package tiering_test
 
 import (
+	"bytes"
 	"context"
 	"errors"
+	"hash/crc32"
 	"io"
 	"net/url"
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/google/uuid"
 
@@ -116,4 +120,31 @@ func TestClaimRace(t *testing.T) {
 	if won != 1 {
 		t.Errorf("%d of %d clusters got the bucket", won, clusters)
 	}
+}
+
+// contested is a store on which another cluster's claim arrives half a second after a write.
+type contested struct {
+	unconditional
+	rival func()
+}
+
+func (b contested) Put(ctx context.Context, key string, body io.ReaderAt, o tiering.PutOptions) error {
+	time.AfterFunc(time.Second/2, b.rival)
+	return b.unconditional.Put(ctx, key, body, o)
+}
+
+func TestOneOfTwoNewClustersOwnsTheBucket(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		b, rival := openDirectory(t), []byte(uuid.NewString())
+		store := contested{unconditional{b}, func() {
+			must(t, b.Put(t.Context(), tiering.OwnerKey, bytes.NewReader(rival), tiering.PutOptions{
+				Size: int64(len(rival)), CRC32C: crc32.Checksum(rival, crc32.MakeTable(crc32.Castagnoli))}))
+		}}
+		var owner *tiering.OwnerError
+		err := tiering.Claim(t.Context(), store, tiering.Owner{Cluster: uuid.New()}, first)
+		if !errors.As(err, &owner) {
+			t.Errorf("both clusters own the bucket: %v", err)
+		}
+	})
 }

@@ -39,11 +39,13 @@ type Config struct {
 // this broker. Its methods may block until the answer is known or ctx ends, and are safe for
 // concurrent use. They fail with NOT_COORDINATOR if another broker owns the id.
 type Coordinator struct {
-	cfg     Config
-	shell   *coordinator.Shell[*transaction, event, effect]
-	flusher flusher
-	postman *postman
-	probes  chan struct{} // has an element for each probe under way
+	cfg        Config
+	shell      *coordinator.Shell[*transaction, event, effect]
+	flusher    flusher
+	postman    *postman
+	describer  describer
+	replicator replicator
+	probes     chan struct{} // has an element for each probe under way
 
 	ctx    context.Context // of all work; ends with Close
 	cancel context.CancelFunc

@@ -14,6 +14,7 @@ import (
 	"varve/commitlog"
 	"varve/coordinator"
 	"varve/internal/base/wait"
+	"varve/internal/protocol"
 	"varve/metadata"
 )
 
@@ -39,6 +40,7 @@ type order struct {
 	shard    *coordinator.Shard[event]
 	id       string
 	number   commitlog.MarkerOrder
+	commit   []byte        // its description; nil: none
 	pause    time.Duration // before the last attempt; 0: there was none
 }
 
@@ -73,7 +75,7 @@ func newPostman(c *Coordinator) *postman {
 
 func (e deliver) carryOut(c *Coordinator, s *coordinator.Shard[event], id string) {
 	number := commitlog.MarkerOrder{Coordinator: c.postman.process, Number: c.postman.orders.Add(1)}
-	c.postman.send(order{decision: e.Decision, shard: s, id: id, number: number})
+	c.postman.send(order{decision: e.Decision, shard: s, id: id, number: number, commit: c.describer.take(e.Decision)})
 }
 
 // send hands an order to the leaders of its partitions. Those that no longer exist need no marker.
@@ -247,6 +249,9 @@ func markerRequest(image *metadata.Image, orders []order) *kmsg.WriteTxnMarkersR
 		}
 		m.Topics = markerTopics(image, o.decision.Left)
 		NumberOrder(&m.UnknownTags, o.number)
+		if o.commit != nil {
+			protocol.Commit.Set(&m.UnknownTags, o.commit)
+		}
 		req.Markers = append(req.Markers, m)
 	}
 	return req

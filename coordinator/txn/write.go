@@ -166,7 +166,7 @@ func (f *flusher) write(parts []*part) {
 
 	ctx, cancel := context.WithTimeout(f.c.ctx, f.c.cfg.WriteTimeout)
 	defer cancel()
-	refused, err := f.c.cfg.Store.SaveTransactions(ctx, shards)
+	refused, err := f.c.save(ctx, shards)
 
 	// An error that is about one shard must neither fail nor hold up the others.
 	if err != nil && !coordinator.Unavailable(err) && len(parts) > 1 {

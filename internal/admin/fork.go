@@ -124,6 +124,9 @@ func (f *forkRun) run(ctx context.Context) error {
 		return err
 	}
 	f.order = f.checkTimeOrder(ctx, im, partitions)
+	if err := f.alignEnds(ctx, im, partitions); err != nil {
+		return err
+	}
 	if f.dryRun || !f.compacted {
 		if err := f.print(partitions); err != nil {
 			return err

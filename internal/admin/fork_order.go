@@ -21,9 +21,7 @@ func (f *forkRun) checkTimeOrder(ctx context.Context, im *metadata.Image,
 		if _, named := f.ends[tp.Partition]; named {
 			continue
 		}
-		info := kafkaops.PartitionInfo{PartitionName: kafkaops.PartitionName{Topic: f.topic, Partition: tp.Partition},
-			TopicID: tp.TopicID, Leader: int32(p.Leader)}
-		cuts = append(cuts, kafkaops.Cut{PartitionInfo: info, Offset: max(p.start, p.end),
+		cuts = append(cuts, kafkaops.Cut{PartitionInfo: f.infoOf(p), Offset: max(p.start, p.end),
 			IsLowerBound: p.more || !p.cut})
 	}
 

@@ -27,6 +27,7 @@ import (
 	"varve/internal/base/logging"
 	"varve/internal/base/memory"
 	"varve/internal/base/spill"
+	"varve/internal/bucket/commits"
 	"varve/internal/bucket/cost"
 	"varve/internal/bucket/drain"
 	"varve/internal/cluster/balancer"
@@ -75,6 +76,7 @@ type broker struct {
 	persister    *persister.Persister
 	groups       *group.Coordinator
 	transactions *txn.Coordinator
+	commits      *commits.Queue
 	peers        *peers // for what returns at once
 	slowPeers    *peers // for what may take long: responses come in the order of the requests
 	letterPeers  *peers // for dead letters

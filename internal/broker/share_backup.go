@@ -14,7 +14,8 @@ import (
 )
 
 // A shareBackups asks for a backup when a share group gets a start offset or a setting. A restore that lacked these
-// would skip records, whereas one that lacks acknowledgements only repeats some.
+// would skip records, whereas one that lacks acknowledgements only repeats some. It also asks after a fork or an
+// import, whose segments only Postgres can name.
 type shareBackups struct {
 	*broker
 	limiter *rate.Limiter // all backups of the last hour are kept
@@ -22,6 +23,7 @@ type shareBackups struct {
 	checked  *metadata.Image
 	starts   shares.Starts
 	settings map[[2]string]string // by group and name
+	copies   map[metadata.TopicID]bool
 }
 
 func (b *broker) shareBackupJob() jobs.Job {
@@ -49,10 +51,16 @@ func (s *shareBackups) runOnce(ctx context.Context) error {
 			}
 		}
 	}
-	if starts != s.starts || !maps.Equal(settings, s.settings) {
+	copies := map[metadata.TopicID]bool{}
+	for id, t := range im.Topics {
+		if t.FirstEpochs != nil {
+			copies[id] = true
+		}
+	}
+	if starts != s.starts || !maps.Equal(copies, s.copies) || !maps.Equal(settings, s.settings) {
 		s.limiter.Reserve()
 		s.backups.Wake()
 	}
-	s.checked, s.starts, s.settings = im, starts, settings
+	s.checked, s.starts, s.settings, s.copies = im, starts, settings, copies
 	return nil
 }

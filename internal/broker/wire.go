@@ -13,7 +13,9 @@ import (
 	"varve/fetch"
 	"varve/ingest"
 	"varve/internal/base/logging"
+	"varve/internal/base/memory"
 	"varve/internal/base/vfs"
+	"varve/internal/bucket/commits"
 	"varve/internal/cluster/offsetsfeed"
 	"varve/internal/config/feature"
 	"varve/internal/registry/validation"
@@ -58,6 +60,7 @@ func (b *broker) membership() (*membership.Node, error) {
 // wire builds the tier and the components that follow the image.
 func (b *broker) wire(ctx context.Context, node *membership.Node) error {
 	self := metadata.BrokerID(b.cfg.NodeID)
+	b.commits = &commits.Queue{Interval: b.tailInterval, MaxBytes: int(min(memory.Limit()/64, 16<<20))}
 	if err := b.wireTier(ctx, self, node); err != nil {
 		return err
 	}
@@ -207,7 +210,7 @@ func (b *broker) server(node *membership.Node) *server.Server {
 		Image:          b.publisher.Image,
 		Refresh:        b.publisher.Refresh,
 		Replaced:       node.Replaced,
-		Store:          b.store,
+		Store:          brokerStore{b.store, b},
 		Partitions:     b.partitions,
 		Dirs:           b.dirs,
 		Producer:       producer,

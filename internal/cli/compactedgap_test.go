@@ -29,4 +29,7 @@ func TestEverybodyNamesTheGapOfACopy(t *testing.T) {
 		t.Errorf("the command says\n%s", said)
 	}
 	c.brokers[0].await(t, "a compacted log has begun anew from a copy with a gap")
+	c.awaitVerdict("cluster health", 1, "LOSS flights-0")
+	c.says("tier accept-loss flights")
+	c.awaitVerdict("cluster health", 0, "LOSSES ok")
 }

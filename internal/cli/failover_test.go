@@ -159,3 +159,25 @@ func (c groupClient) await(t *testing.T, want error, group func() string) {
 	t.Helper()
 	testwait.Until(t, processTime, want.Error(), func() bool { return c.beat(t, group()) == want })
 }
+
+// Postgres loses a commit, and its coordinator dies.
+func TestADecisionOutlivesItsCoordinator(t *testing.T) {
+	testenv.CI(t)
+	t.Parallel()
+	pg := testpg.Server(t)
+	c := newTiered(t, pg.URL())
+	c.killable = true
+	c.addBroker().addBroker().createOn("flights", []int32{1, 2})
+	mustProduce(t, c.client, "input")
+	end := c.commitInTransaction(1)
+	pg.Save()
+	end(kgo.TryCommit)
+	c.wantValues("flights", "input copied")
+
+	found := c.admin.FindTxnCoordinators(t.Context(), "copier-1")["copier-1"]
+	check(t, found.Err)
+	c.brokers[found.NodeID-1].kill(t)
+	pg.FailOver()
+	c.start(int(found.NodeID - 1))
+	c.wantCommittedOffset("flights", 1)
+}

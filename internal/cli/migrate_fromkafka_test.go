@@ -419,3 +419,24 @@ func TestClientsThatWereForgottenInKafka(t *testing.T) {
 	v.write(plain, "flights", "forgotten")
 	v.says(false, "Kafka has got records since, up to offset 2 of partition 0", "--finish")
 }
+
+// The bucket has the first pass of a migration, which no backup knows.
+func TestARestorePublishesNoUnfinishedImport(t *testing.T) {
+	testenv.CI(t)
+	t.Parallel()
+	v := startRemovalVan(t, fastBackups)
+	v.create("flights", 1)
+	v.write(v.producer(v.from), "flights", "a", "b")
+	c := v.target
+	moment := backedUpMoment(t, c.brokers[0])
+	v.says(true, "")
+	if len(c.objects(".log")) == 0 {
+		t.Fatal("nothing was copied")
+	}
+	c.lose()
+	c.restoreSaying(moment, true, "")
+	check(t, c.checkCount(0, `SELECT count(*) FROM topic`))
+	v.args[len(v.args)-1], v.to = c.config, c.addr
+	v.says(true, "", "--finish")
+	v.hasMoved("flights", "a", "b")
+}

@@ -104,7 +104,9 @@ func TestARestoreReportsAnUnreadableUpload(t *testing.T) {
 
 	index := c.objects(".idx")[0]
 	check(t, os.WriteFile(index, []byte("damaged"), 0o600))
-	said, err := c.tryRestore(testpg.URL(t), "--disks-lost")
+	_, err := c.tryRestore(testpg.URL(t), "--disks-lost")
+	wantError(t, err, "new records would reuse them")
+	said, err := c.tryRestore(testpg.URL(t), "--disks-lost", "--skip-unreadable")
 	if exitCode(err) != exitMissing {
 		t.Fatalf("%v\n%s", err, said)
 	}

@@ -50,20 +50,32 @@ func TestATransactionIsWholeAfterLostDisks(t *testing.T) {
 // A committed transaction has records in a topic that uploaded nothing.
 func TestARestoreNamesIncompleteTransactions(t *testing.T) {
 	t.Parallel()
-	c := startTiered(t, fastTails, fastBackups)
-	c.create(fastUploads)
-	c.createOn("credits", []int32{1})
-	producer := c.newClient(oneEpoch, kgo.TransactionalID("till"))
-	check(t, producer.BeginTransaction())
-	c.blockTails()
-	c.write(producer, valueTo("flights", "debit"), valueTo("credits", "credit"))
-	mustEnd(t, producer, kgo.TryCommit)
-	awaitTiered(t, c.client, 2)
-	awaitBackup(t, c.brokers[0])
-
-	said := c.restore(testpg.URL(t))
-	if !strings.Contains(said, `committed transactions of "till" may lack records in credits-0`) {
-		t.Errorf("the command says\n%s", said)
+	const lacks = `committed transactions of "till" may lack records in credits-0`
+	for name, tc := range map[string]struct {
+		tails, policy, says, has string
+		succeeds                 bool
+	}{
+		"it is aborted":            {fastTails, "delete", "the restore aborts 1 transaction", "", true},
+		"a compacted copy has it":  {fastTails, "compact", lacks, "debit", false},
+		"the cluster has no tails": {without("varve.tail.interval.ms", "its subject"), "delete", lacks, "debit", true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			c := startKillable(t, tc.tails)
+			c.create(fastUploads, "cleanup.policy="+tc.policy)
+			c.createOn("credits", []int32{1})
+			producer := c.newClient(oneEpoch, kgo.TransactionalID("till"))
+			if check(t, producer.BeginTransaction()); tc.tails == fastTails {
+				c.blockTails()
+			}
+			c.write(producer, kgo.KeyStringRecord("k", "debit"), valueTo("credits", "credit"))
+			mustEnd(t, producer, kgo.TryCommit)
+			c.awaitCount(1, `SELECT count(*) FROM remote_segment WHERE state = 1 AND end_offset = 2`)
+			moment := backedUpMoment(t, c.brokers[0])
+			c.lose()
+			c.restoreSaying(moment, tc.succeeds, tc.says)
+			c.wantValues("flights", tc.has)
+		})
 	}
 }
 

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"fmt"
 	"testing"
 	"time"
 
@@ -36,4 +37,26 @@ func TestAForkOfOldRecordsInTransactions(t *testing.T) {
 
 	commit(4, 9)
 	fork("second", minute(5), " 0 to 6 ")
+}
+
+// The records of a transaction have their events' times, which lie before the moment in only one partition.
+func TestAForkSplitsNoTransaction(t *testing.T) {
+	t.Parallel()
+	c := startTiered(t)
+	_, err := c.admin.CreateTopic(t.Context(), 2, 1, nil, "flights")
+	check(t, err)
+	job := c.newClient(kgo.TransactionalID("job"), kgo.RecordPartitioner(kgo.ManualPartitioner()))
+	began := time.Now().Add(-time.Hour).Truncate(time.Second)
+	for i, minutes := range [][]int{{0, 0}, {1, 1}, {2, 8}, {3, 9}, {10, 10}} {
+		check(t, job.BeginTransaction())
+		for p, m := range minutes {
+			c.write(job, &kgo.Record{Partition: int32(p), Timestamp: began.Add(time.Duration(m) * time.Minute),
+				Value: fmt.Append(nil, i)})
+		}
+		c.endAt(job, kgo.TryCommit, int64(2*i+1))
+	}
+	c.says("topic fork flights forked --at "+began.Add(5*time.Minute).UTC().Format(time.RFC3339),
+		"partition 0 ends before offset 3 instead of")
+	c.client = c.newClient(kgo.RecordPartitioner(kgo.ManualPartitioner()))
+	c.wantValues("forked", "0")
 }

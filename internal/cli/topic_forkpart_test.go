@@ -2,6 +2,7 @@ package cli
 
 import (
 	"testing"
+	"time"
 
 	"varve/internal/test/testenv"
 	"varve/internal/test/testpg"
@@ -45,4 +46,14 @@ func TestEraseBehindTheCutOfAFork(t *testing.T) {
 	if left := c.holders(); left != nil {
 		t.Errorf("the key is in %q", left)
 	}
+}
+
+// Only Postgres knows which segments a fork shares.
+func TestAForkTriggersABackup(t *testing.T) {
+	testenv.CI(t)
+	t.Parallel()
+	c := startTiered(t, "varve.backup.interval.ms=3600000")
+	before := time.Now()
+	forkBetweenBatches(t, c)
+	awaitBackupAfter(t, c.brokers[0], before)
 }

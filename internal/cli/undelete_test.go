@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"github.com/twmb/franz-go/pkg/kversion"
 
+	"varve/commitlog/record"
 	"varve/internal/test/testenv"
 	"varve/internal/test/testpg"
 	"varve/metadata"
@@ -383,4 +384,37 @@ func TestAnyBrokerStartsAfterLostDisks(t *testing.T) {
 			c.wantValues("flights", "uploaded")
 		})
 	}
+}
+
+// A topic gets another name after the last backup. A batch to that name is sent again after a restore.
+func TestARetryToARenamedTopicIsStoredOnce(t *testing.T) {
+	t.Parallel()
+	c := startKillable(t, fastTails)
+	c.create()
+	mustProduce(t, c.client, "old")
+	id, _, err := c.client.ProducerID(t.Context())
+	check(t, err)
+	moment := backedUpMoment(t, c.brokers[0])
+	c.deleteTopic("flights")
+	c.says("topic restore flights --as renamed")
+	b := record.NewBuilder()
+	b.ProducerID, b.ProducerEpoch, b.BaseSequence = id, 0, 0
+	batch := b.Add(time.Now().UnixMilli(), nil, []byte("new")).Build()
+	send := func() {
+		client := c.newClient(kgo.MaxVersions(kversion.V3_9_0()))
+		eventually(t, func() error {
+			resp, err := (&kmsg.ProduceRequest{Topics: []kmsg.ProduceRequestTopic{{Topic: "renamed",
+				Partitions: []kmsg.ProduceRequestTopicPartition{{Records: batch}}}}}).RequestWith(t.Context(), client)
+			if err != nil {
+				return err
+			}
+			return kerr.ErrorForCode(resp.Topics[0].Partitions[0].ErrorCode)
+		})
+	}
+	send()
+	c.awaitTail(2)
+	c.lose()
+	c.restoreSaying(moment, true, "")
+	send()
+	c.wantValues("renamed", "old new")
 }

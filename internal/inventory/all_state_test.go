@@ -17,7 +17,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"varve/internal/inventory"
+	"varve/internal/store/postgres"
 	"varve/internal/store/schema"
+	"varve/internal/table/credentials"
 	"varve/internal/test/testcluster"
 	"varve/internal/test/testenv"
 	"varve/internal/test/testpg"
@@ -88,6 +90,13 @@ func (c *cluster) useAccessAndSchemas() {
 	file := filepath.Join(c.t.TempDir(), "note.avsc")
 	c.check(os.WriteFile(file, []byte(`"string"`), 0o600))
 	c.withJobs("registry schema create notes-value --schema "+file, 0)
+
+	store, err := postgres.Open(c.t.Context(), postgres.Config{URL: c.DatabaseURL()})
+	c.check(err)
+	defer store.Close()
+	key := credentials.Key{Store: store.Tables(), Bucket: c.bucket, Now: time.Now,
+		InBucket: func() bool { return true }}
+	c.check(key.Refresh(c.t.Context()))
 }
 
 // useBackups gives backups parts, and has old ones thinned out into a journal of offsets.
@@ -118,7 +127,8 @@ func (c *cluster) produce(client *kgo.Client, topic string, padding int) {
 
 func (c *cluster) useTopics() {
 	const create, table = "topic create -c segment.bytes=1048576 ", " -c varve.table.enable=true"
-	c.varve(create + "orders -c varve.table.json.infer=true -c local.retention.bytes=1" + table)
+	c.varve(create + "orders -c varve.table.json.infer=true -c local.retention.bytes=1" + table +
+		" -c varve.table.latest.enable=true -c retention.ms=-1")
 	c.varve(create + "profiles -c cleanup.policy=compact -c min.cleanable.dirty.ratio=0" + table)
 	c.varve(create + "deleted")
 
@@ -129,6 +139,7 @@ func (c *cluster) useTopics() {
 		c.produce(transactional, "orders", 1000)
 		c.check(transactional.EndTransaction(c.t.Context(), end))
 	}
+	c.RunJobs(c.t, "backup") // before a tail has the commit
 	for _, topic := range []string{"orders", "profiles", "deleted"} {
 		for range 3 {
 			c.produce(plain, topic, 300_000)
@@ -148,6 +159,7 @@ func (c *cluster) useTopics() {
 
 func (c *cluster) awaitTables() {
 	c.untilSQL(`count(DISTINCT split_part(key, '/', 2)) = 2 FROM iceberg_object WHERE state = 2 AND row_count > 0`)
+	c.untilSQL(`count(*) > 0 FROM iceberg_object WHERE key LIKE '%/superseded-%'`)
 }
 
 // useCache reads more than memory holds, because only a chunk that is fetched twice goes to the disk.

@@ -39,7 +39,7 @@ var (
 var Kinds = []Kind{{
 	Name: Backups, Account: cost.Backups,
 	Keys: []string{"backup/{time}-{id}.json.zst", "backup-parts/{id}/{table}-{n}.zst",
-		"backup-offsets/{time}-{time}-{id}.json.zst", "backup-drill.json"},
+		"backup-offsets/{time}-{time}-{id}.json.zst", "backup-drill.json", "backup-commits.json.gz"},
 	Roles: Roles{
 		Backup:  step("copies Postgres as of one moment"),
 		Restore: step("fills Postgres from the newest whole backup"),

@@ -3,6 +3,7 @@ package inventory_test
 import (
 	"bytes"
 	"compress/flate"
+	"compress/gzip"
 	"encoding/base64"
 	"encoding/hex"
 	"errors"
@@ -67,7 +68,10 @@ func (c *cluster) decode(key string, data []byte) []byte {
 		if strings.HasSuffix(key, ".zst") {
 			r, err := zstd.NewReader(bytes.NewReader(data))
 			return c.read(r.IOReadCloser(), err)
+		} else if strings.HasSuffix(key, ".gz") {
+			return c.read(gzip.NewReader(bytes.NewReader(data)))
 		}
+	case inventory.CatalogKey: // random
 	case inventory.Schemas, inventory.Erasures, inventory.Probes, inventory.Restores, inventory.Owner: // text
 	default:
 		c.t.Errorf("the search cannot decode %s, of kind %q", key, kind)

@@ -40,6 +40,12 @@ const (
 	// CommitSearch has a JSON query in a WriteTxnMarkers request without markers, and the result in its
 	// response. That request needs the permission of a broker, and reaches deleted topics.
 	CommitSearch Tag = 0x76617281
+	// Commit describes the transaction of a commit marker: see commits.Commit.Encode.
+	Commit Tag = 0x76617282
+	// UnshippedCommits is empty in a WriteTxnMarkers request, and has commit records as JSON in its response.
+	UnshippedCommits Tag = 0x76617283
+	// Decisions has what a coordinator has just written to Postgres, in a WriteTxnMarkers request without markers.
+	Decisions Tag = 0x76617284
 )
 
 // Set adds the field to tags, which keep value.

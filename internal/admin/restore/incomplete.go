@@ -18,8 +18,8 @@ import (
 )
 
 // Partitions are uploaded each by itself. So the bucket may have a committed transaction in one, and
-// none of its records in another. Nothing records which partitions a single transaction has used.
-// But the backup has those of the id's recent transactions, and each bundle has the time of the
+// none of its records in another. This file is for producers without commit records (commits.go).
+// The backup has those of the id's recent transactions, and each bundle has the time of the
 // producer's last marker.
 
 const (
@@ -97,15 +97,19 @@ func (report *Report) addIncomplete(ctx context.Context, bucket tiering.Bucket, 
 				id.Partitions = append(id.Partitions, fmt.Sprintf("%s-%d", name, tp.Partition))
 			}
 		}
-		if len(id.Partitions) == 0 {
+		if len(id.Partitions) == 0 || report.described[row.Producer.ID] {
 			continue
 		}
 		slices.Sort(id.Partitions)
-		report.say("committed transactions of %q may lack records in %s: they went on until %s, and the bucket has "+
-			"less of these", row.ID, strings.Join(id.Partitions, ", "), textfmt.UTC(until))
-		report.Incomplete = append(report.Incomplete, id)
+		report.sayIncomplete(id)
 	}
 	return nil
+}
+
+func (report *Report) sayIncomplete(id incompleteID) {
+	report.say("committed transactions of %q may lack records in %s: they went on until %s, and the bucket has "+
+		"less of these", id.ID, strings.Join(id.Partitions, ", "), textfmt.UTC(id.Until))
+	report.Incomplete = append(report.Incomplete, id)
 }
 
 // readLogEnds reads those of the segments last whose partitions are participants of rows. A bundle

@@ -1,6 +1,8 @@
 package restore
 
 import (
+	"context"
+	"fmt"
 	"slices"
 
 	"github.com/google/uuid"
@@ -52,4 +54,21 @@ func unreadableUploads(d backup.Differences) []backup.LeftAlone {
 	return slices.DeleteFunc(slices.Clone(d.LeftAlone), func(l backup.LeftAlone) bool {
 		return l.Why != backup.Unreadable || !whole[l.Segment.ID]
 	})
+}
+
+// refuseReuse fails if a log would go on before the end of an upload that cannot be read.
+func (r *run) refuseReuse(ctx context.Context) error {
+	for _, l := range r.report.unreadable {
+		s := &l.Segment
+		p, err := r.store.PartitionSegments(ctx, s.TopicPartition, s.EndOffset)
+		if err != nil || r.SkipUnreadable || r.Clone {
+			return err
+		}
+		if n := len(p.Live); p.Exists && p.LogStart < s.EndOffset && (n == 0 || p.Live[n-1].EndOffset < s.EndOffset) {
+			return fmt.Errorf("offsets %s of %s-%d are damaged or archived, and new records would reuse them: make %s "+
+				"and its index readable, or give them up with --skip-unreadable",
+				textfmt.OffsetRange(s.BaseOffset, s.EndOffset), l.Topic, s.TopicPartition.Partition, tiering.LogKey(s))
+		}
+	}
+	return nil
 }

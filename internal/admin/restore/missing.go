@@ -1,6 +1,7 @@
 package restore
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -77,7 +78,7 @@ func (report *Report) Err() error {
 			textfmt.OffsetRange(l.Segment.BaseOffset, l.Segment.EndOffset), l.Topic, l.Segment.TopicPartition.Partition)
 	}
 	if len(report.Holes) == 0 {
-		return report.Tails.err()
+		return cmp.Or(report.Tails.err(), report.split)
 	}
 	h := report.Holes[0]
 	what := fmt.Sprintf("offsets %s of %s-%d", textfmt.OffsetRange(h.From, h.To), h.Topic, h.Partition)

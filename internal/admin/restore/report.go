@@ -15,6 +15,7 @@ import (
 	"varve/backup"
 	"varve/internal/base/textfmt"
 	"varve/internal/store/postgres"
+	"varve/internal/table"
 	"varve/metadata"
 )
 
@@ -43,13 +44,17 @@ type Report struct {
 	LostSchemas []string `json:"lost_schema_objects,omitempty"`
 
 	Incomplete []incompleteID `json:"incomplete_transactions,omitempty"`
+	Aborted    []abortedID    `json:"aborted_transactions,omitempty"`
 
 	Pending    *metadata.PendingRestore `json:"pending_restore"` // nil for a clone
 	ClonedFrom *uuid.UUID               `json:"cloned_from,omitempty"`
 
 	checkpoint       *backup.Checkpoint // nil: a joined database has kept its state
 	unreadable       []backup.LeftAlone // uploads that had ended
-	admitsOldBrokers bool               // those that know no pending restore
+	described        map[int64]bool     // the producers with commit records
+	abortedIn        map[metadata.TopicID][]table.Range
+	split            error // about a transaction that counts in only some partitions
+	admitsOldBrokers bool  // those that know no pending restore
 	say              func(format string, args ...any)
 }
 

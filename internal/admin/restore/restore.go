@@ -32,6 +32,8 @@ type Options struct {
 	Until time.Time
 	// DisksLost says that no broker has its log directories any more.
 	DisksLost bool
+	// SkipUnreadable lets new records have the offsets of a last upload that is damaged or archived.
+	SkipUnreadable bool
 	// Join says that the database has a backup of Postgres, and is not empty.
 	Join bool
 	// TakeOver takes the bucket without looking for signs of life of its cluster.

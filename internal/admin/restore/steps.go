@@ -29,7 +29,7 @@ type run struct {
 
 	store       *postgres.Store          // set by backups
 	differences backup.Differences       // set by segments
-	shipped     *tails                   // set by segments, if the disks are lost
+	shipped     *tails                   // set by segments
 	replayed    []metadata.RemoteSegment // set by tails
 }
 
@@ -81,7 +81,7 @@ func (r *run) segments(ctx context.Context) (err error) {
 // tails makes segments of the restored cluster from the tail objects.
 func (r *run) tails(ctx context.Context) error {
 	if !r.DisksLost {
-		return nil
+		return r.followCommits(ctx)
 	}
 	if r.Clone {
 		if err := r.markUnfinished(ctx); err != nil {
@@ -96,7 +96,8 @@ func (r *run) tails(ctx context.Context) error {
 	for _, t := range targets {
 		r.replayed = append(r.replayed, t.Segments...)
 	}
-	return nil
+	r.replayed = append(r.replayed, r.shipped.recovery.Rewritten...)
+	return r.followCommits(ctx)
 }
 
 // topics tells what is missing. Without disks, it has topics and groups continue from what the bucket has.
@@ -110,6 +111,9 @@ func (r *run) topics(ctx context.Context) error {
 		return err
 	}
 
+	if err := r.refuseReuse(ctx); err != nil {
+		return err
+	}
 	im, err := r.store.Snapshot(ctx)
 	if err != nil {
 		return err
@@ -121,7 +125,9 @@ func (r *run) topics(ctx context.Context) error {
 		return err
 	}
 	renamed := findRenamed(im, d)
-	r.shipped.addRenamed(im, renamed)
+	if err := r.shipped.settleRenamed(ctx, im, d, renamed); err != nil {
+		return err
+	}
 	return forgetRenamed(ctx, r.store, renamed)
 }
 

@@ -1,10 +1,13 @@
 package restore
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
+	"sync"
 
 	"golang.org/x/sync/errgroup"
 
@@ -32,42 +35,64 @@ func (o Options) reconcileTables(ctx context.Context, store *postgres.Store, rep
 
 	report.say("checking %s: brokers will convert the records after the backup again. The later files stay below %s "+
 		"until you accept the restore", textfmt.Count(len(tables), "table"), table.Prefix)
+	im, err := store.Snapshot(ctx)
+	if err != nil {
+		return err
+	}
+	var saying sync.Mutex
 	group, ctx := errgroup.WithContext(ctx)
 	group.SetLimit(parallelTables)
 	for _, t := range tables {
-		group.Go(func() error { return o.reconcileTable(ctx, store, t) })
+		group.Go(func() error {
+			rows, err := o.reconcileTable(ctx, store, t, table.Normalize(report.abortedIn[t.Topic]))
+			if topic := im.Topics[t.Topic]; rows > 0 && !t.Latest && !t.Successor && topic != nil &&
+				strings.Contains(topic.Configs["cleanup.policy"], "compact") {
+				saying.Lock()
+				defer saying.Unlock()
+				report.say("the table of %s converts %d rows again, and loses those that compaction has removed: "+
+					"copy %s before you accept the restore", topic.Name, rows, t.Prefix())
+			}
+			return err
+		})
 	}
 	return group.Wait()
 }
 
-func (o Options) reconcileTable(ctx context.Context, store *postgres.Store, t table.Table) error {
+// reconcileTable also discards the files with aborted offsets. It returns how many live rows are discarded.
+func (o Options) reconcileTable(ctx context.Context, store *postgres.Store, t table.Table,
+	aborted []table.Range) (rows int64, _ error) {
 	covered, err := commit.ApplyTombstones(ctx, o.Bucket, &t)
 	if err != nil {
-		return fmt.Errorf("listing the tombstones of %s: %w", t.Prefix(), err)
+		return 0, fmt.Errorf("listing the tombstones of %s: %w", t.Prefix(), err)
 	}
 	covered = covered || t.Successor // a canceled rebuild leaves no tombstone
 	later, err := commit.FindLater(ctx, o.Bucket, &t)
 	switch {
 	case errors.Is(err, tiering.ErrUnavailable):
-		return fmt.Errorf("reading %s: %w", t.Prefix(), err)
+		return 0, fmt.Errorf("reading %s: %w", t.Prefix(), err)
 	case err != nil: // a copy must not keep the cluster from being restored
 		o.Log.Warn("the metadata of a table cannot be read", "key", t.Prefix(), "error", err,
 			"hint", "all its records are converted again")
 		later = &commit.Later{}
 	case later == nil && covered:
 		later = &commit.Later{}
-	case later == nil:
-		return nil
+	case later == nil && len(aborted) == 0:
+		return 0, nil
 	}
 
-	empty := true
+	empty, unchanged := true, later == nil
+	later = cmp.Or(later, &commit.Later{})
 	var dropped []string // with all metadata, whose bounds have values
-	for object, err := range store.Tables().Objects(ctx, table.Filter{Prefix: t.Prefix(), NoRanges: true}) {
+	for object, err := range store.Tables().Objects(ctx,
+		table.Filter{Prefix: t.Prefix(), NoRanges: len(aborted) == 0}) {
 		if err != nil {
-			return err
+			return 0, err
 		}
-		if _, kept := slices.BinarySearch(later.Files, object.Key); covered || !kept {
-			dropped = append(dropped, object.Key)
+		_, kept := slices.BinarySearch(later.Files, object.Key)
+		if covered || !kept && !unchanged || table.Overlap(object.Ranges, aborted) {
+			if dropped = append(dropped, object.Key); object.State == table.Live {
+				rows += object.Rows
+			}
 		} else {
 			empty = false
 		}
@@ -79,5 +104,5 @@ func (o Options) reconcileTable(ctx context.Context, store *postgres.Store, t ta
 	if later.SchemaID > t.Schema.ID { // engines may remember these ids
 		t.Schema.ID, t.Schema.LastFieldID = later.SchemaID+1, max(t.Schema.LastFieldID, later.LastFieldID)
 	}
-	return store.ReconcileTable(ctx, t, dropped)
+	return rows, store.ReconcileTable(ctx, t, dropped)
 }

@@ -6,6 +6,7 @@ import (
 	"maps"
 	"slices"
 
+	"varve/backup"
 	"varve/metadata"
 	"varve/tiering"
 )
@@ -78,14 +79,26 @@ func (t *tails) isLaterThan(s *metadata.RemoteSegment) bool {
 	return last != nil && last.Epoch >= s.LeaderEpoch
 }
 
-// addRenamed adds the topics to renamed that may have batches which were written under another name than
-// that in im.
-func (t *tails) addRenamed(im *metadata.Image, renamed map[metadata.TopicID]bool) {
+// settleRenamed corrects which topics may have batches that were written under another name. If the tails state from
+// which epochs on a topic has its name, it keeps the sequences since. im has the epochs of the backup.
+func (t *tails) settleRenamed(ctx context.Context, im *metadata.Image, d backup.Differences,
+	renamed map[metadata.TopicID]bool) error {
+	outdated := map[metadata.TopicID]bool{}
+	for i := range d.Adopted {
+		if !t.isLaterThan(&d.Adopted[i]) {
+			outdated[d.Adopted[i].TopicPartition.TopicID] = true
+		}
+	}
+	var stated []*metadata.Topic
 	for _, s := range t.index.Topics() {
-		topic := im.Topics[s.ID]
-		if topic != nil && s.Version.After(t.backup) &&
-			(topic.Name != s.Name || !slices.Equal(topic.FirstEpochs, s.FirstEpochs)) {
+		switch topic := im.Topics[s.ID]; {
+		case topic == nil || !s.Version.After(t.backup):
+		case topic.IsVisible() && topic.Name == s.Name && s.Partitions > 0 && !outdated[s.ID]:
+			stated = append(stated, &metadata.Topic{ID: s.ID, FirstEpochs: s.FirstEpochs})
+			delete(renamed, s.ID)
+		case topic.Name != s.Name || !slices.Equal(topic.FirstEpochs, s.FirstEpochs):
 			renamed[s.ID] = true
 		}
 	}
+	return t.store.AdoptFirstEpochs(ctx, stated)
 }

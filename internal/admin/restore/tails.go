@@ -10,25 +10,26 @@ import (
 	"github.com/google/uuid"
 
 	"varve/backup"
+	"varve/internal/bucket/commits"
 	"varve/internal/store/postgres"
 	"varve/metadata"
 	"varve/tiering"
 )
 
-// tails are the tail objects as a restore without disks uses them. With the disks it leaves them alone:
+// tails are the tail objects as a restore without disks uses them. With the disks it takes only offsets:
 // brokers remember more, and a partition that has lost all replicas reads them when it is rebuilt.
 type tails struct {
-	index  *tiering.ReplayIndex
-	store  *postgres.Store
-	backup tiering.ReplayVersion
+	index    *tiering.ReplayIndex
+	recovery *commits.Recovery
+	store    *postgres.Store
+	backup   tiering.ReplayVersion
 	// undo says that an earlier backup was asked for. Then tails only add topics, partitions and records:
 	// a later deletion or setting may be the mistake.
 	undo bool
 }
 
-// readTails reads the directories of the tail objects. store was filled from c, which is nil if a joined
-// database has kept its own state.
-func (o Options) readTails(ctx context.Context, store *postgres.Store, c *backup.Checkpoint) (*tails, error) {
+// readTails reads the directories of the tail objects.
+func (o Options) readTails(ctx context.Context, store *postgres.Store, report *Report) (*tails, error) {
 	im, err := store.Snapshot(ctx)
 	if err != nil {
 		return nil, err
@@ -38,6 +39,10 @@ func (o Options) readTails(ctx context.Context, store *postgres.Store, c *backup
 		return nil, err
 	}
 	t := &tails{store: store, backup: tiering.ReplayVersion{Metadata: im.Version}, undo: !o.Until.IsZero()}
+	if t.recovery, err = o.newRecovery(ctx, report, rank); err != nil {
+		return nil, err
+	}
+	ctx = commits.With(ctx, t.recovery)
 	say := sayTo(o.Progress)
 	t.index, err = tiering.ReadReplayIndex(ctx, tiering.ReplayConfig{Bucket: o.Bucket, Cluster: im.ClusterID,
 		Rank: rank, Progress: func(step string, done, total int) { say("%s: %d of %d", step, done, total) }})
@@ -45,9 +50,10 @@ func (o Options) readTails(ctx context.Context, store *postgres.Store, c *backup
 		return nil, err
 	}
 
-	if c != nil {
+	if c := report.checkpoint; c != nil {
 		writer, err := c.Writer(ctx, o.Bucket)
 		t.backup.Rank, _ = rank(writer.Restore)
+		t.recovery.Add(t.backup.Rank, nil)
 		return t, err
 	}
 	if topics := t.index.Topics(); len(topics) > 0 { // the database is later than all backups
@@ -71,6 +77,15 @@ func (t *tails) targets(ctx context.Context, missing []uuid.UUID) (targets []*ti
 		for i := range rows {
 			minEnds[rows[i].TopicPartition] = max(minEnds[rows[i].TopicPartition], rows[i].EndOffset)
 		}
+	}
+	t.recovery.Stored = func(ctx context.Context, tp metadata.TopicPartition) (*commits.Stored, error) {
+		topic := im.Topics[tp.TopicID]
+		if im.Partition(tp) == nil || topic.Configs["remote.storage.enable"] == "false" ||
+			topic.Configs["remote.log.copy.disable"] == "true" {
+			return nil, nil
+		}
+		live, err := t.lastSegments(ctx, tp)
+		return &commits.Stored{Live: live, LogStart: im.Partition(tp).LogStartOffset, MinEnd: minEnds[tp]}, err
 	}
 
 	for _, shipped := range t.index.Topics() {
@@ -167,7 +182,7 @@ func (t *tails) replay(ctx context.Context, bucket tiering.Bucket, owner tiering
 	if err != nil {
 		return nil, err
 	}
-	err = t.index.Replay(ctx, targets, tiering.ReplayInto(bucket, owner, dir, t.adopt))
+	err = t.index.Replay(commits.With(ctx, t.recovery), targets, tiering.ReplayInto(bucket, owner, dir, t.adopt))
 	if err != nil {
 		return nil, err
 	}

@@ -25,10 +25,11 @@ type renamedTopic struct {
 func (o Options) reconcile(ctx context.Context, survey *backup.Survey, store *postgres.Store,
 	report *Report) (d backup.Differences, shipped *tails, err error) {
 	archived, err := store.UnarchiveTopics(ctx)
+	if err == nil {
+		shipped, err = o.readTails(ctx, store, report)
+	}
 	if err == nil && o.DisksLost {
-		if shipped, err = o.readTails(ctx, store, report.checkpoint); err == nil {
-			err = shipped.adoptTopics(ctx, report)
-		}
+		err = shipped.adoptTopics(ctx, report)
 	}
 	if err == nil {
 		d, err = survey.Reconcile(ctx, store)

@@ -53,7 +53,8 @@ func endCutTransactions(ctx context.Context, bucket tiering.Bucket, store *postg
 
 	for _, cut := range cuts {
 		committed := cut.Outcome == metadata.Committed
-		report.addCut(cutTransaction{names[cut.TopicID], cut.Partition, cut.First, committed, committed && !cut.Whole})
+		report.addCut(cutTransaction{names[cut.TopicID], cut.Partition, cut.First, committed,
+			committed && !cut.Whole && !report.described[cut.Producer.ID]})
 	}
 	return report.addIncomplete(ctx, bucket, rows, last, names)
 }

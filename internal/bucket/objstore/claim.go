@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"github.com/google/uuid"
+
+	"varve/internal/base/wait"
 )
 
 // OwnerKey is the object that names the cluster which may write in a bucket's prefix.
@@ -90,7 +92,7 @@ func Claim(ctx context.Context, b Bucket, owner Owner,
 			return err
 		}
 		if chosen {
-			if err := writeOwner(ctx, b, self, true); err != nil {
+			if err := claimFirst(ctx, b, self); err != nil {
 				return err
 			}
 		} else if !claimed {
@@ -111,23 +113,29 @@ func Claim(ctx context.Context, b Bucket, owner Owner,
 	return nil
 }
 
-// writeOwner makes self the owner, with first only if there is none. A store that refuses
-// if-none-match is written to without it: there was no owner a moment ago.
+// claimPause lets the write of a cluster arrive that has found the same place without an owner.
+const claimPause = 2 * time.Second
+
+// claimFirst makes self the owner if there is none. On a store without if-none-match the last writer wins, so it waits
+// for the others, and Claim reads next whose object it is.
+func claimFirst(ctx context.Context, b Bucket, self string) error {
+	err := writeOwner(ctx, b, self, true)
+	if err == nil || errors.Is(err, ErrUnsupported) { // a second write shows whether the store checks
+		err = writeOwner(ctx, b, self, err == nil)
+	}
+	if err != nil && !errors.Is(err, ErrExists) {
+		return err
+	} else if err == nil {
+		wait.Sleep(ctx, claimPause)
+	}
+	return ctx.Err()
+}
+
+// writeOwner makes self the owner, with first only if there is none.
 func writeOwner(ctx context.Context, b Bucket, self string, first bool) error {
 	text := []byte(self + "\n")
-	o := PutOptions{Size: int64(len(text)), CRC32C: crc32.Checksum(text, Castagnoli), IfNoneMatch: first}
-
-	err := b.Put(ctx, OwnerKey, bytes.NewReader(text), o)
-	if errors.Is(err, ErrUnsupported) {
-		o.IfNoneMatch = false
-		err = b.Put(ctx, OwnerKey, bytes.NewReader(text), o)
-	}
-
-	// Another broker was faster. Claim reads next whose object it is.
-	if errors.Is(err, ErrExists) {
-		return nil
-	}
-	return err
+	return b.Put(ctx, OwnerKey, bytes.NewReader(text),
+		PutOptions{Size: int64(len(text)), CRC32C: crc32.Checksum(text, Castagnoli), IfNoneMatch: first})
 }
 
 func readOwner(ctx context.Context, b Bucket) (string, error) {

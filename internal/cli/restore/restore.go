@@ -61,18 +61,19 @@ const exitMissing = 3
 
 // restoreOptions are the flags of varve restore.
 type restoreOptions struct {
-	flags         connect.Flags
-	settings      map[string]string // after parse
-	bucket        string
-	source, until string
-	scratchDir    string
-	cloned        bool
-	disksLost     bool
-	drilled       bool
-	joined        bool
-	takeOver      bool
-	wait          time.Duration
-	output        output.Format
+	flags          connect.Flags
+	settings       map[string]string // after parse
+	bucket         string
+	source, until  string
+	scratchDir     string
+	cloned         bool
+	disksLost      bool
+	skipUnreadable bool
+	drilled        bool
+	joined         bool
+	takeOver       bool
+	wait           time.Duration
+	output         output.Format
 }
 
 // Command returns varve restore.
@@ -97,6 +98,8 @@ func Command() *cobra.Command {
 	flags.StringVar(&r.until, "until", "", "take the newest backup that is not later than this time, as in "+
 		"2026-12-24T18:00:00Z")
 	flags.BoolVar(&r.disksLost, "disks-lost", false, "no broker has its log directories any more")
+	flags.BoolVar(&r.skipUnreadable, "skip-unreadable", false, "with --disks-lost: give up a last upload that is "+
+		"damaged or archived, and reuse its offsets")
 	flags.BoolVar(&r.drilled, "drill", false, "only try it, and say what it would take and lose")
 	flags.BoolVar(&r.joined, "join", false, "the database has a backup of Postgres: join it with the bucket")
 	flags.BoolVar(&r.cloned, "clone", false, "make another cluster of the source's backup, and only read the source")
@@ -154,7 +157,8 @@ func (r *restoreOptions) run(ctx context.Context, cmd *cobra.Command) error {
 // parse returns what the flags, the configuration and the environment say, with the bucket opened.
 func (r *restoreOptions) parse(ctx context.Context) (o restore.Options, err error) {
 	o = restore.Options{DisksLost: r.disksLost, Join: r.joined, TakeOver: r.takeOver, Wait: r.wait, Clone: r.cloned,
-		Log: logging.NewStderr()}
+		SkipUnreadable: r.skipUnreadable,
+		Log:            logging.NewStderr()}
 	if r.wait < 0 {
 		return o, errors.New("--wait is negative: give a duration such as 70s")
 	}

@@ -175,3 +175,9 @@ func (s *Store) ReplaceAbsent(ctx context.Context, evict bool) (changed int, err
 	})
 	return changed, err
 }
+
+// AdoptFirstEpochs gives topics the FirstEpochs that tail objects state.
+func (s *Store) AdoptFirstEpochs(ctx context.Context, stated []*metadata.Topic) error {
+	return s.db.Update(ctx, db.AdminOp("adopt first epochs"),
+		func(ctx context.Context, tx pgx.Tx) error { return topics.RecoverFirstEpochs(ctx, tx, stated) })
+}

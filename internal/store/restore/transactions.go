@@ -5,7 +5,9 @@ import (
 
 	"github.com/google/uuid"
 	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgconn"
 
+	"varve/internal/bucket/commits"
 	"varve/internal/store/db"
 	"varve/internal/store/manifest"
 	"varve/internal/store/schema"
@@ -107,4 +109,38 @@ func writeTransactions(ctx context.Context, tx pgx.Tx, all []metadata.Transactio
 	}
 	_, err := tx.Exec(ctx, txn.ReplayTransactions, rows.Columns()...)
 	return err
+}
+
+// MoveOffsets applies the committed offsets that are newer than the groups' own, and takes back the aborted ones that
+// the groups have. It returns how many rows have changed. No broker may use the database yet.
+func (s *Store) MoveOffsets(ctx context.Context, committed, aborted []commits.Offset) (moved int, err error) {
+	const has = ` WHERE (group_id, topic_id, partition) = ($1, $2, $3) AND committed_at >= $4`
+	var b pgx.Batch
+	queue := func(o commits.Offset, sql string, args ...any) {
+		b.Queue(sql, append([]any{append([]byte{}, o.Group...), o.TopicID, o.Partition, o.At}, args...)...).
+			Exec(func(tag pgconn.CommandTag) error {
+				moved += int(tag.RowsAffected())
+				return nil
+			})
+	}
+	for _, o := range aborted {
+		if o.From < 0 {
+			queue(o, `DELETE FROM grp_offset`+has)
+		} else {
+			queue(o, `UPDATE grp_offset SET off = $5, leader_epoch = -1, metadata = ''`+has+` AND off > $5`, o.From)
+		}
+	}
+	for _, o := range committed {
+		queue(o, `WITH made AS (INSERT INTO grp (group_id, shard) VALUES ($1, $5) ON CONFLICT DO NOTHING)
+			INSERT INTO grp_offset AS o (group_id, topic_id, partition, off, leader_epoch, metadata, committed_at)
+			SELECT $1, topic_id, $3, $6, -1, $7, $4 FROM topic AS t WHERE topic_id = $2 AND NOT `+schema.IsHidden+`
+			ON CONFLICT (group_id, topic_id, partition) DO UPDATE SET off = $6, leader_epoch = -1, metadata = $7,
+				committed_at = $4, expire_at = NULL WHERE o.committed_at < $4`,
+			o.Shard, o.To, append([]byte{}, o.Metadata...))
+	}
+	if b.Len() > 0 {
+		err = s.db.UpdateLong(ctx, db.AdminOp("restore the offsets of transactions"),
+			func(tx pgx.Tx) error { return tx.SendBatch(ctx, &b).Close() })
+	}
+	return moved, err
 }

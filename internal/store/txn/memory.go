@@ -9,6 +9,7 @@ import (
 	"github.com/google/uuid"
 	"github.com/jackc/pgx/v5"
 
+	"varve/internal/bucket/commits"
 	"varve/internal/store/groups"
 	"varve/metadata"
 )
@@ -110,6 +111,29 @@ func (m *Memory) keepLoaded(rows []metadata.Transaction, now time.Time) {
 		}
 	}
 	m.tidy(at)
+}
+
+// keepCopies notes what another broker has written, unless later writes are known.
+func (m *Memory) keepCopies(decisions []commits.Decision) {
+	now := time.Now()
+	m.mu.Lock()
+	defer m.mu.Unlock()
+
+	for _, d := range decisions {
+		if d.Row.ID = string(d.ID); m.mu.writes[d.Row.ID].value.Version < d.Row.Version {
+			written := metadata.TransactionWrite{Transaction: d.Row}
+			m.mu.writes[d.Row.ID] = remembered[metadata.TransactionWrite]{written, d.Row.Shard, now}
+		}
+		for _, o := range d.Offsets {
+			c := metadata.OffsetCommit{GroupID: string(o.Group), Offset: metadata.Offset{Offset: o.To, LeaderEpoch: -1,
+				TopicPartition: o.TopicPartition, Metadata: string(o.Metadata), CommittedAt: o.At}}
+			if m.mu.committed[keyOf(c)].value.CommittedAt.Before(o.At) {
+				settled := settledOffset{c, o.Shard, d.ID, d.Row.Version, o.From}
+				m.mu.committed[keyOf(c)] = remembered[settledOffset]{settled, o.Shard, now}
+			}
+		}
+	}
+	m.tidy(now)
 }
 
 // keepWaiting notes offsets of groups in a shard that a producer has sent in a transaction. version

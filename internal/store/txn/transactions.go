@@ -8,6 +8,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"varve/internal/bucket/commits"
 	"varve/internal/store/db"
 	"varve/internal/store/groups"
 	"varve/internal/store/schema"
@@ -101,9 +102,16 @@ func Scan(row pgx.CollectableRow) (metadata.Transaction, error) {
 // a reconciliation.
 func (s *Store) SaveTransactions(ctx context.Context, shards []metadata.ShardTransactions) (refused []error,
 	err error) {
+	refused, _, err = s.SaveAndSettle(ctx, shards)
+	return refused, err
+}
+
+// SaveAndSettle is SaveTransactions, which also returns the offsets that it has committed, by transactional id.
+func (s *Store) SaveAndSettle(ctx context.Context, shards []metadata.ShardTransactions) (refused []error,
+	moved map[string][]commits.Offset, err error) {
 	rows, err := newRows(shards)
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 
 	// Every INSERT and DELETE in the batch skips the shards whose epochs are stale.
@@ -152,8 +160,17 @@ func (s *Store) SaveTransactions(ctx context.Context, shards []metadata.ShardTra
 	if err == nil {
 		s.transactions.keep(shards, refused, committed)
 	}
-	return refused, err
+	moved = map[string][]commits.Offset{}
+	for _, o := range committed {
+		id := string(o.transaction)
+		moved[id] = append(moved[id], commits.Offset{TopicPartition: o.TopicPartition, Group: []byte(o.GroupID),
+			Shard: o.shard, From: o.before, To: o.Offset.Offset, Metadata: []byte(o.Metadata), At: o.CommittedAt})
+	}
+	return refused, moved, err
 }
+
+// RememberDecisions keeps another broker's writes, in case that dies and Postgres loses them.
+func (s *Store) RememberDecisions(decisions []commits.Decision) { s.transactions.keepCopies(decisions) }
 
 // checkTransactionShards returns an error for each shard whose epoch is stale.
 func checkTransactionShards(rows pgx.Rows, shards []metadata.ShardTransactions) ([]error, error) {
@@ -238,7 +255,9 @@ const settleOffsets = `WITH d AS MATERIALIZED (
 			metadata = excluded.metadata, committed_at = excluded.committed_at, expire_at = NULL
 		RETURNING *)
 	SELECT group_id, topic_id, partition, v.off, v.leader_epoch, v.metadata, v.committed_at,
-		(SELECT shard FROM grp WHERE grp.group_id = v.group_id), h.id, h.version
+		(SELECT shard FROM grp WHERE grp.group_id = v.group_id), h.id, h.version,
+		coalesce((SELECT off FROM grp_offset AS was
+			WHERE (was.group_id, was.topic_id, was.partition) = (v.group_id, v.topic_id, v.partition)), -1)
 	FROM visible AS v JOIN highest AS h USING (group_id, topic_id, partition)`
 
 // deleteTransactions deletes the rows of transactional ids. It leaves out the ids of a shard whose
@@ -256,13 +275,14 @@ type settledOffset struct {
 	// version that the id's row got with that commit.
 	transaction []byte
 	version     int64
+	before      int64 // the offset that it replaces, or -1
 }
 
 func scanSettled(row pgx.CollectableRow) (settledOffset, error) {
 	var o settledOffset
 	var group, text []byte
 	err := row.Scan(&group, &o.TopicID, &o.Partition, &o.Offset.Offset, &o.LeaderEpoch, &text, &o.CommittedAt, &o.shard,
-		&o.transaction, &o.version)
+		&o.transaction, &o.version, &o.before)
 	o.GroupID = string(group)
 	o.Metadata = string(text)
 	return o, err

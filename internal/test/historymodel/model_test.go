@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"math"
 	"slices"
 )
 
@@ -19,7 +20,8 @@ const partitionsPerTopic = 2
 const none = -1
 
 type model struct {
-	topics    []*topic // all that there have been
+	commits   []*transaction // in order
+	topics    []*topic       // all that there have been
 	backups   []backup
 	deletions int // of topics so far
 }
@@ -92,7 +94,9 @@ const (
 type transaction struct {
 	outcome outcome
 	group   string
-	offsets map[*partition]int64 // that the group gets with the commit
+	offsets map[*partition]int64   // that the group gets with the commit
+	before  map[*partition][]int64 // that it had until then
+	number  int                    // its place among the commits, from 1
 }
 
 func (e entry) outcome() outcome {
@@ -151,7 +155,10 @@ func (p *partition) append(records []record, txn *transaction) error {
 
 // end ends a transaction, also in topics that are deleted.
 func (m *model) end(txn *transaction, how outcome) {
-	txn.outcome = how
+	if txn.outcome = how; how == committed {
+		m.commits = append(m.commits, txn)
+		txn.number, txn.before = len(m.commits), map[*partition][]int64{}
+	}
 	m.each(func(p *partition) {
 		for i := range p.entries {
 			if p.entries[i].txn == txn {
@@ -159,9 +166,43 @@ func (m *model) end(txn *transaction, how outcome) {
 			}
 		}
 		if offset, ok := txn.offsets[p]; ok && how == committed {
-			p.groups[txn.group] = []int64{offset}
+			txn.before[p], p.groups[txn.group] = p.offsetsOf(txn.group), []int64{offset}
+			m.mayRestoreTo(p, txn.group, offset) // if its commit record is shipped
 		}
 	})
+}
+
+// mayRestoreTo lets a restore of any backup so far give a group these offsets, too.
+func (m *model) mayRestoreTo(p *partition, group string, offsets ...int64) {
+	for _, b := range m.backups {
+		then := b.partitions[p]
+		if then.groups == nil {
+			then.groups = map[string][]int64{}
+		}
+		then.groups[group] = slices.Concat(then.offsetsOf(group), offsets)
+		b.partitions[p] = then
+	}
+}
+
+// cutCommits returns the number from which on a restore may abort commits: that of the first with a lost marker, or
+// with lost input.
+func (m *model) cutCommits() int {
+	first := len(m.commits) + 1
+	m.each(func(p *partition) {
+		for _, e := range p.entries {
+			if e.txn != nil && e.txn.number > 0 && (e.markerTo == none || e.markerTo > p.shipped) {
+				first = min(first, e.txn.number)
+			}
+		}
+	})
+	for _, txn := range m.commits {
+		for p, offset := range txn.offsets {
+			if offset > p.shipped {
+				first = min(first, txn.number)
+			}
+		}
+	}
+	return first
 }
 
 // openFrom returns the first offset of each open transaction, ascending.
@@ -290,12 +331,19 @@ func (m *model) forgetRemoved() {
 // clone returns the model of a cluster that has what is uploaded of the live topics. Open transactions
 // are aborted there.
 func (m *model) clone() (c model) {
+	cut := m.commits[m.cutCommits()-1:]
+	c.commits = m.commits[:len(m.commits)-len(cut)]
 	for _, original := range m.in(live) {
 		t := c.add(original.label, original.name, original.kind)
 		t.id, t.thinned = original.id, original.thinned
 		for i, p := range t.partitions {
 			*p = *original.partitions[i]
 			p.entries, p.groups = slices.Clone(p.entries), maps.Clone(p.groups)
+			for _, txn := range cut {
+				if before := txn.before[original.partitions[i]]; before != nil {
+					p.groups[txn.group] = slices.Concat(p.offsetsOf(txn.group), before)
+				}
+			}
 			for j, e := range p.entries {
 				if e.outcome() == open {
 					p.entries[j].txn = &transaction{outcome: aborted}
@@ -314,10 +362,19 @@ func (m *model) loseDisks(producersGoOn bool) {
 	for _, t := range m.topics {
 		t.version++
 	}
+	cut := math.MaxInt
+	if !producersGoOn {
+		cut = m.cutCommits()
+		for _, txn := range m.commits[cut-1:] {
+			for p, before := range txn.before {
+				m.mayRestoreTo(p, txn.group, before...)
+			}
+		}
+	}
 	m.each(func(p *partition) {
 		p.entries = slices.DeleteFunc(p.entries, func(e entry) bool { return e.offset >= p.shipped })
 		p.end = p.shipped
-		p.doubtCommits(producersGoOn)
+		p.doubtCommits(producersGoOn, cut)
 		for i, e := range p.entries {
 			if e.markerTo == none || e.markerTo > p.shipped {
 				p.entries[i].markerFrom, p.entries[i].markerTo = min(e.markerFrom, p.shipped), none
@@ -336,9 +393,9 @@ func (m *model) loseDisks(producersGoOn bool) {
 	})
 }
 
-// doubtCommits lets the transactions count as aborted of which only tail objects had records, and no marker.
-// All others keep their outcomes.
-func (p *partition) doubtCommits(producersGoOn bool) {
+// doubtCommits lets the transactions count as aborted of which only tail objects had records, and no marker,
+// and the commits from number cut on. All others keep their outcomes.
+func (p *partition) doubtCommits(producersGoOn bool, cut int) {
 	own := map[*transaction]*transaction{}
 	for i := range p.entries {
 		e := &p.entries[i]
@@ -348,7 +405,7 @@ func (p *partition) doubtCommits(producersGoOn bool) {
 		if own[e.txn] == nil {
 			own[e.txn] = e.txn
 			mayCommit := e.outcome() == committed || e.outcome() == open && producersGoOn
-			if e.replayed && mayCommit && (e.markerTo == none || e.markerTo > p.shipped) {
+			if e.replayed && mayCommit && (e.markerTo == none || e.markerTo > p.shipped) || e.txn.number >= cut {
 				own[e.txn] = &transaction{outcome: undecided}
 			}
 		}

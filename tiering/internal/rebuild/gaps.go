@@ -38,12 +38,6 @@ type GapCloser struct {
 	gaps map[metadata.TopicPartition]foundGap // by the last search
 }
 
-// lossLedger is a ledger that keeps losses. Implemented by internal/store/postgres.
-type lossLedger interface {
-	RecordGap(ctx context.Context, tp metadata.TopicPartition, self metadata.BrokerID, leaderEpoch int32,
-		from, to int64) error
-}
-
 // foundGap is the gap that the last search has found in a partition.
 type foundGap struct {
 	manifest.Gap
@@ -140,10 +134,8 @@ func (c *GapCloser) closeGap(ctx context.Context, p *replica.Partition, seen fou
 		return found, nil
 	}
 
-	if ledger, ok := c.Config.Ledger.(lossLedger); ok {
-		if err := ledger.RecordGap(ctx, p.Key(), c.Config.Self, epoch, found.From, found.To); err != nil {
-			return found, fmt.Errorf("recording a loss: %w", err)
-		}
+	if err := c.RecordGap(ctx, p.Key(), epoch, found.Gap); err != nil {
+		return found, err
 	}
 	log := c.Log.With("topic", p.Topic(), "partition", p.Key().Partition, "first_offset", found.From, "end_offset",
 		found.To)

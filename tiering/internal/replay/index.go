@@ -12,6 +12,7 @@ import (
 
 	"varve/commitlog"
 	"varve/internal/base/memory"
+	"varve/internal/bucket/commits"
 	"varve/internal/bucket/objstore"
 	"varve/metadata"
 	"varve/tiering/internal/tail"
@@ -146,6 +147,10 @@ func (x *Index) load(ctx context.Context, at tail.Info) error {
 		return err
 	case o.Cluster == x.cfg.Cluster:
 		x.add(&at, o)
+		if recovery := commits.From[*commits.Recovery](ctx); recovery.Wants(o.Written) {
+			rank, _ := x.cfg.Rank(at.Incarnation)
+			recovery.Add(rank, o.Commits)
+		}
 	}
 	return nil
 }

@@ -6,6 +6,8 @@ import (
 	"math"
 	"slices"
 
+	"github.com/google/uuid"
+
 	"varve/commitlog"
 	"varve/internal/bucket/objstore"
 	"varve/metadata"
@@ -87,15 +89,21 @@ func (p *partition) build(scratch *spool, extents []extent, producers []byte) (*
 func Restoring(bucket objstore.Bucket, owner objstore.Owner, dir string,
 	adopt func(context.Context, metadata.SegmentEdit) error) Options {
 	publisher := manifest.NewPublisher(bucket, owner)
-	publish := func(ctx context.Context, t *Target, b *segment.Built) error {
-		edit := metadata.SegmentEdit{Partition: t.TopicPartition, Fence: metadata.Unfenced(),
-			Cause: metadata.CauseRestore, KnownStart: max(t.LogStart, t.RaisedStart)}
+	replace := func(ctx context.Context, b *segment.Built, old uuid.UUID, logStart int64) error {
+		edit := metadata.SegmentEdit{Partition: b.Segment.TopicPartition, Fence: metadata.Unfenced(),
+			Cause: metadata.CauseRestore, KnownStart: logStart}
+		if old != uuid.Nil {
+			edit.Remove, edit.Reason = []uuid.UUID{old}, metadata.ReasonReplaced
+		}
 		if err := retry(ctx, func() error { return publisher.Stage(ctx, &edit, b) }); err != nil {
 			return err
 		}
 		return adopt(ctx, edit)
 	}
+	publish := func(ctx context.Context, t *Target, b *segment.Built) error {
+		return replace(ctx, b, uuid.Nil, max(t.LogStart, t.RaisedStart))
+	}
 
 	// A small segment takes five requests in a row, and a restore shares its process with no client.
-	return Options{Dir: dir, Publish: publish, publishers: 3 * maxRequests}
+	return Options{Dir: dir, Publish: publish, replace: replace, publishers: 3 * maxRequests}
 }

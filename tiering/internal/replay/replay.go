@@ -5,6 +5,8 @@ import (
 	"context"
 	"errors"
 
+	"github.com/google/uuid"
+
 	"varve/commitlog"
 	"varve/internal/bucket/objstore"
 	"varve/metadata"
@@ -78,6 +80,8 @@ type Options struct {
 	// ProducersGoOn says that transactional producers are not fenced afterwards.
 	ProducersGoOn bool
 
+	replace func(_ context.Context, b *segment.Built, old uuid.UUID, logStart int64) error // of a restore
+
 	publishers int // at a time; 0: by the size of the tails
 }
 
@@ -89,7 +93,8 @@ type partition struct {
 	baseLost bool
 	pieces   []piece
 	extents  []extent
-	ends     []commitlog.TxnEnd // of transactions whose markers were not shipped
+	outcome  func(producer, first int64) (commit, known bool) // by commit records; nil: there are none
+	ends     []commitlog.TxnEnd                               // of transactions whose markers were not shipped
 }
 
 func (p *partition) tieredEnd() int64 { return manifest.TieredEnd(p.Live) }
@@ -115,6 +120,9 @@ func (x *Index) Replay(ctx context.Context, targets []*Target, o Options) error 
 		if err := p.locate(scratch); err != nil {
 			return err
 		}
+	}
+	if err := x.cutTransactions(ctx, all, scratch, o); err != nil {
+		return err
 	}
 	if err := x.decideTransactions(ctx, all, scratch, o.ProducersGoOn); err != nil {
 		return err

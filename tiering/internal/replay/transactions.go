@@ -114,6 +114,14 @@ func (x *Index) decideTransactions(ctx context.Context, all []*partition, scratc
 			return nil
 		}
 		open, err := p.scan(scratch, func(metadata.Producer) {})
+		for id, txn := range open {
+			if p.outcome == nil {
+				break
+			} else if commit, known := p.outcome(id, txn.first); known {
+				p.ends = append(slices.DeleteFunc(p.ends, func(e commitlog.TxnEnd) bool { return e.ProducerID == id }),
+					commitlog.TxnEnd{ProducerID: id, FirstOffset: txn.first, Commit: commit, MarkerTime: -1})
+			}
+		}
 		for _, end := range p.ends {
 			if open[end.ProducerID].first == end.FirstOffset {
 				delete(open, end.ProducerID)

@@ -51,6 +51,7 @@ type Shipper struct {
 	cancelPuts  context.CancelFunc
 	described   map[metadata.TopicID]tail.Topic
 	regressions int
+	nextCommit  int64         // the first commit record that no object has
 	cutAt       time.Time     // when the last object's records were chosen, or none were found
 	fillTime    time.Duration // in which an object fills at the last rate; 0: never
 }
@@ -152,7 +153,7 @@ func (s *Shipper) stop() {
 	}
 	s.cancelPuts()
 	<-s.last.done
-	s.last = nil
+	s.last, s.nextCommit = nil, 0
 	clear(s.described)
 	for _, p := range s.observe() {
 		p.cutEnd, p.cutLogStart = 0, -1
@@ -221,7 +222,8 @@ func (s *Shipper) shipOne(ctx context.Context) (bytes int64, full bool, err erro
 	*buf = slices.Grow(*buf, int(min(size, s.maxBytes)))
 	full, unread := s.fill(o, demands, *buf)
 	addTopics(o, im)
-	if len(o.Topics)+len(o.Gone) == 0 {
+	o.Commits, s.nextCommit = s.Commits.Unshipped(s.nextCommit) // after the markers
+	if len(o.Topics)+len(o.Gone)+len(o.Commits) == 0 {
 		return 0, false, unread
 	}
 	s.addFormerNames(ctx, o)
@@ -258,6 +260,7 @@ func (s *Shipper) send(write *tail.Write, o *tail.Object, data []byte, demands [
 	ctx, key, previous, this := s.puts, s.key, s.last, &shipment{done: make(chan struct{})}
 	s.key.Sequence++
 	s.last = this
+	nextCommit := s.nextCommit
 	go func() {
 		defer close(this.done)
 		defer func() { <-s.slots }()
@@ -273,6 +276,7 @@ func (s *Shipper) send(write *tail.Write, o *tail.Object, data []byte, demands [
 		for _, slice := range o.Slices {
 			sources[slice.Key()].advance(slice.EndOffset, slice.LastEpoch())
 		}
+		s.Commits.Shipped(nextCommit)
 		s.limitCleaners()
 		s.metrics.objects.Inc()
 		s.metrics.bytes.Add(float64(len(data)))

@@ -16,6 +16,7 @@ import (
 
 	"varve/commitlog"
 	"varve/commitlog/record"
+	"varve/internal/bucket/commits"
 	"varve/internal/bucket/objstore"
 	"varve/metadata"
 	"varve/tiering/internal/segment"
@@ -48,6 +49,8 @@ type Object struct {
 	Slices []Slice `json:"slices"` // at most one for a partition
 	// Gone has the topics that have left the metadata: they were archived, or deleted for good.
 	Gone []metadata.TopicID `json:"gone,omitempty"`
+	// Commits describes the transactions whose markers the writer has got since its last object.
+	Commits []commits.Record `json:"commits,omitempty"`
 }
 
 // A Topic is what it takes to create a topic again.

@@ -15,6 +15,7 @@ import (
 	"varve/internal/base/diskspace"
 	"varve/internal/base/jobs"
 	"varve/internal/bucket"
+	"varve/internal/bucket/commits"
 	"varve/internal/bucket/objstore"
 	"varve/internal/bucket/segmentpage"
 	"varve/internal/config/feature"
@@ -36,6 +37,7 @@ type State struct {
 	Catalog   *manifest.Catalog
 	Publisher *manifest.Publisher
 	Digests   manifest.Digests // nil with a Ledger of the released API: repairs then need equal bytes
+	Commits   *commits.Queue   // may be nil
 	Tail      *tail.Writer     // nil in a cluster without tail objects
 
 	// The transfers under way, for which an erasure waits.
@@ -90,7 +92,7 @@ func NewState(cfg Config) *State {
 		Metrics: newMetrics(cfg.Registerer),
 		Catalog: manifest.NewCatalog(cfg.Manifest), LeaderSlots: jobs.NewLimit(cfg.Uploads)}
 	s.Catalog.Pages, _ = cfg.Ledger.(segmentpage.Store)
-	s.WakeUploads = jobs.NewSignal()
+	s.WakeUploads, s.Commits = jobs.NewSignal(), commits.QueueOf(cfg.Ledger)
 	s.Uploads = s.newAttempts(cfg.TaskInterval)
 	s.RemoteRepairs = s.newAttempts(cfg.TaskInterval)
 	s.LocalRepairs = s.newAttempts(cfg.TaskInterval)
@@ -205,4 +207,20 @@ func (s *State) Now() time.Time {
 // IntentGrace for orphans. What came to the bucket after that would stay there.
 func (s *State) UploadTime(ctx context.Context) (context.Context, context.CancelFunc) {
 	return context.WithTimeout(ctx, s.Config.IntentGrace/4*3)
+}
+
+// lossLedger is a ledger that keeps losses. Implemented by internal/store/postgres.
+type lossLedger interface {
+	RecordGap(ctx context.Context, tp metadata.TopicPartition, self metadata.BrokerID, leaderEpoch int32,
+		from, to int64) error
+}
+
+// RecordGap has the cluster show lost offsets of a led partition, until an operator accepts that. It may be repeated.
+func (s *State) RecordGap(ctx context.Context, tp metadata.TopicPartition, epoch int32, g manifest.Gap) error {
+	if ledger, ok := s.Config.Ledger.(lossLedger); ok {
+		if err := ledger.RecordGap(ctx, tp, s.Config.Self, epoch, g.From, g.To); err != nil {
+			return fmt.Errorf("recording a loss: %w", err)
+		}
+	}
+	return nil
 }

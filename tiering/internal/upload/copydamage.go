@@ -1,6 +1,7 @@
 package upload
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -97,9 +98,10 @@ func (up *Uploader) mayLeaveGap(p tier.Partition) bool {
 	})
 }
 
-// warnOfGap logs, once, that consumers of p get the records of a copy that has a gap. rows are the
+// reportGaps logs once, and records as a loss, that consumers of p get a copy with a gap. rows are the
 // live segments. A gap at the log start or before the local log is left to closeGap.
-func (up *Uploader) warnOfGap(p tier.Partition, rows []metadata.RemoteSegment, o replica.Offsets) {
+func (up *Uploader) reportGaps(ctx context.Context, p tier.Partition, rows []metadata.RemoteSegment,
+	o replica.Offsets) (err error) {
 	for i := 1; i < len(rows); i++ {
 		g := manifest.Gap{From: max(rows[i-1].EndOffset, o.LogStart), To: min(rows[i].BaseOffset, o.LocalStart)}
 		if g.From < g.To && up.Copies.NoteGap(p.Key(), g.To) {
@@ -107,7 +109,11 @@ func (up *Uploader) warnOfGap(p tier.Partition, rows []metadata.RemoteSegment, o
 				p.Key().Partition, "first_offset", g.From, "end_offset", g.To,
 				"hint", "deleted keys may return, and others may be missing or have older values")
 		}
+		if g.From < g.To && p.Leading() {
+			err = cmp.Or(err, up.RecordGap(ctx, p.Key(), p.LeaderEpoch(), g))
+		}
 	}
+	return err
 }
 
 // addWhole adds a part of a segment to the copy that rows are, however far the log counts as

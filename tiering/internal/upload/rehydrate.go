@@ -31,7 +31,9 @@ func (up *Uploader) Rehydrate(ctx context.Context, p tier.Partition) error {
 	if err != nil {
 		return err
 	}
-	up.warnOfGap(p, rows, o)
+	if err := up.reportGaps(ctx, p, rows, o); err != nil {
+		return err
+	}
 	has, err := up.UpdateCoverage(ctx, p, epoch, rows)
 	if err != nil {
 		return err

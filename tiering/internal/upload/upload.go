@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"varve/commitlog"
+	"varve/internal/base/jobs"
 	"varve/internal/base/memory"
 	"varve/internal/base/wait"
 	"varve/internal/config"
@@ -142,6 +143,9 @@ func (up *Uploader) uploadNext(ctx context.Context, p tier.Partition, epoch int3
 		s, from, ok = nextUpload(local, s.EndOffset, o)
 	}
 	if !ok || p.Config().RemoteCopyDisabled {
+		return false, nil
+	}
+	if !jobs.IsManual(ctx) && !up.LowOnSpace.Load() && up.Commits.Delays(p.Key(), s.EndOffset, !copied, time.Now()) {
 		return false, nil
 	}
 
