@@ -35,6 +35,9 @@ varve.bucket.url: s3://varve?region=eu-central-1
 # fsync: what is acknowledged is on disk. async: in the page cache, as Kafka does.
 varve.durability: fsync
 
+# With acks=all, a leader never acknowledges alone. Topics with one replica are not affected.
+min.insync.replicas: 2
+
 # A quiet segment is sealed after this time so that it reaches the bucket.
 varve.upload.max.age.ms: 3600000
 

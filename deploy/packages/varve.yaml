@@ -31,3 +31,6 @@ varve.bucket.url: file:///var/lib/varve/bucket
 
 # Topics keep their records for seven days unless they say otherwise. With a bucket, they can do so for ever:
 #   log.retention.ms: -1
+
+# With acks=all, a leader never acknowledges alone. Topics with one replica are not affected.
+min.insync.replicas: 2
