@@ -4,6 +4,7 @@ import (
 	"io/fs"
 	"os"
 	"os/exec"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -136,5 +137,27 @@ func f() {
 	want := []string{"link docs/runbooks.md", "link README.md", "runbook p/x.go"}
 	if !slices.Equal(got, want) {
 		t.Errorf("found %v, want %v", found, want)
+	}
+}
+
+func TestGuaranteesNameTheirTests(t *testing.T) {
+	testenv.NoRace(t)
+	t.Parallel()
+	read := func(name string) string {
+		text, err := os.ReadFile(root + "/" + name)
+		if err != nil {
+			t.Fatal(err)
+		}
+		return string(text)
+	}
+	missing := regexp.MustCompile(`Test[A-Z]\w+`).FindAllString(read("docs/guarantees.md"), -1)
+	for _, name := range sources(t) {
+		if strings.HasSuffix(name, "_test.go") {
+			text := read(name)
+			missing = slices.DeleteFunc(missing, func(test string) bool { return strings.Contains(text, test+"(t *") })
+		}
+	}
+	if len(missing) > 0 {
+		t.Errorf("docs/guarantees.md names tests that do not exist: %v", missing)
 	}
 }
