@@ -57,6 +57,11 @@ func TestAForkSplitsNoTransaction(t *testing.T) {
 	}
 	c.says("topic fork flights forked --at "+began.Add(5*time.Minute).UTC().Format(time.RFC3339),
 		"partition 0 ends before offset 3 instead of")
-	c.client = c.newClient(kgo.RecordPartitioner(kgo.ManualPartitioner()))
-	c.wantValues("forked", "0")
+	eventually(t, func() error { // the broker may not know the fork yet
+		got, err := allOutput(t, words("topic consume forked --read-committed -o :end -f %v --brokers", c.addr)...)
+		if err == nil && got != "00" {
+			t.Errorf("the fork has %q, want the first transaction in both partitions", got)
+		}
+		return err
+	})
 }
