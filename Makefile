@@ -68,7 +68,7 @@ test-sql: ## the SQL tests on the oldest and the newest Postgres
 SUITES = cluster clients differential pipelines install upgrade tables queues ...
 
 test-e2e: build ## the binary with real clients, Kafka and faults; one suite of e2e/: make test-cluster FLAGS="-v -run TestKill"
-	$(if $(filter clients pipelines movein queues registry tables,$(SUITES)),testdata/clients/clients.sh install)
+	$(if $(filter clients pipelines mirror movein queues registry tables,$(SUITES)),testdata/clients/clients.sh install)
 	VARVE_BINARY=$(CURDIR)/bin/varve go test -tags e2e -vet=off -count=1 -p 2 -timeout 45m $(addprefix ./e2e/,$(SUITES)) $(FLAGS)
 
 test-%:

@@ -134,7 +134,7 @@ func (o options) run() (err error) {
 				p.tables = append(p.tables, r)
 			} else if m.name == agedMeasure {
 				p.aged = append(p.aged, r)
-			} else if m.operation != nil && m.name != latestMeasure().name { // which docs/latest-values.md has
+			} else if m.operation != nil && m.operation.name != "" { // the others stand in their features' pages
 				p.operations = append(p.operations, r)
 			}
 		}

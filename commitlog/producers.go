@@ -33,6 +33,7 @@ type producer struct {
 	coordinatorEpoch int32 // of the last marker, -1: none
 	lastTimestamp    int64
 	txnStart         int64 // first offset of the open transaction, -1: none
+	markerEnd        int64 // its last marker lies below; 0: unknown
 	markers          Pass  // how many have come since the log was opened; see Gate
 	ordered          lastOrder
 	batches          [rememberedBatches]batchMeta
@@ -230,6 +231,7 @@ func (s *producers) conclude(b record.Batch, marker record.Marker) {
 	s.mu.open.end(p.txnStart)
 	p.txnStart = -1
 	p.markers++
+	p.markerEnd = b.LastOffset() + 1
 	p.coordinatorEpoch = marker.CoordinatorEpoch
 }
 

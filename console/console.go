@@ -142,6 +142,7 @@ func New(cfg Config) *Console {
 	} {
 		mux.Handle(pattern, c.asPerson(c.visits, answer))
 	}
+	mux.Handle("GET /console/mirrors", c.asPerson(c.bulks, (*visit).mirrors))
 	mux.Handle("GET /console/cost", c.asPerson(c.bulks, (*visit).cost))
 	mux.Handle("GET /console/topics/{topic}/tail", c.asPerson(c.tails, (*visit).tail))
 	mux.Handle("GET /console/topics/{topic}/export/file", c.asPerson(c.bulks, (*visit).export))

@@ -19,6 +19,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"varve/console/internal/display"
+	"varve/internal/admin/mirror"
 	"varve/internal/base/textfmt"
 	"varve/internal/bucket/cost"
 	"varve/internal/registry/catalog"
@@ -32,7 +33,7 @@ var templates = sync.OnceValue(func() *template.Template {
 	return template.Must(template.New("").Funcs(template.FuncMap{
 		"count": count, "size": size, "moment": moment, "age": age, "text": display.Visible, "list": list,
 		"link": link, "rate": rate, "readable": textfmt.Setting, "amount": cost.FormatAmount,
-		"bytes": cost.FormatBytes,
+		"bytes": cost.FormatBytes, "seconds": mirror.Seconds,
 	}).ParseFS(files, "pages/*.html"))
 })
 

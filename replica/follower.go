@@ -58,9 +58,12 @@ func (p *Partition) whileFollowing(epoch int32, f func(l *commitlog.Log) error) 
 func (p *Partition) replicate(epoch int32, batches []byte) (end int64, err error) {
 	err = p.whileFollowing(epoch, func(l *commitlog.Log) error {
 		whole := record.Whole(batches)
-		err := beginWith(l, whole)
+		before, err := l.LastEpoch(), beginWith(l, whole)
 		if err == nil {
 			err = l.AppendReplicated(whole, epoch)
+		}
+		if first := p.want.Load().firstEpoch; before < first && l.LastEpoch() >= first {
+			l.ForgetSequences(first) // a snapshot would not tell which markers are older
 		}
 		end = l.End()
 		return err

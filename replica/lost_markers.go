@@ -45,6 +45,9 @@ func (r *errands) endOrphans(e endOrphans) event {
 // returns false if it gives up (Manager.retry).
 func (r *errands) writeLostMarkers(epoch int32, rebuilt bool) bool {
 	m, p, l := r.m, r.p, r.p.log.Load()
+	if p.mirrorState().IsReadOnly() { // the source has the markers, and their offsets
+		return true
+	}
 	written := lastWrite(l) // by others
 	return m.retry(p, epoch, "writing lost markers", func() error {
 		if restorer, ok := m.cfg.Restorer.(TxnRestorer); ok && rebuilt && len(openIn(p)) > 0 {

@@ -17,6 +17,7 @@ import (
 
 	"varve/commitlog"
 	"varve/internal/base/purgatory"
+	"varve/internal/cluster/mirrorstate"
 	"varve/internal/cluster/unwritable"
 	"varve/internal/config"
 	"varve/metadata"
@@ -500,6 +501,7 @@ func (m *Manager) startDrop(p *Partition, forgotten bool) {
 
 func (m *Manager) newPartition(topic string, key metadata.TopicPartition) *Partition {
 	p := &Partition{key: key, topic: topic, manager: m}
+	p.mirrorWriter = mirrorstate.NewWriter(p.writeMirrored)
 	p.machine.machine = newMachine(m.cfg.Self)
 	first := p.machine.role
 	p.role.Store(&first)

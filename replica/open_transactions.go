@@ -89,9 +89,13 @@ func (o *openTransactions) update(now time.Time) {
 		// As in Kafka, only the operator aborts a transaction that hangs (KIP-664).
 		if !t.hanging && now.Sub(t.seen) > tooLong {
 			t.hanging = true
+			remedy := "abort it with varve cluster txn abort"
+			if p.mirrorState().IsReadOnly() {
+				remedy = "see varve mirror status, or abort it at the mirror's source"
+			}
 			o.m.cfg.Logger.Warn("a transaction hangs", "topic", p.topic, "partition", p.key.Partition,
 				"producer", t.producer, "first_offset", t.first, "took", now.Sub(t.seen).Round(time.Second),
-				"hint", "it holds back readers, uploads and compaction: abort it with varve cluster txn abort")
+				"hint", "it holds back readers, uploads and compaction: "+remedy)
 		}
 
 		oldest[key] = t

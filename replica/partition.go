@@ -25,6 +25,7 @@ type Partition struct {
 	topic   string
 	manager *Manager
 	leaderAcks
+	mirrorWriter
 
 	want    atomic.Pointer[wanted]
 	work    sync.Mutex              // held by the goroutine that brings the partition to what is wanted
@@ -160,6 +161,10 @@ func (p *Partition) appendLocked(b record.Batch, acks int16, now time.Time) (com
 	r := p.role.Load()
 	if !r.leads() {
 		return commitlog.Appended{}, kerr.NotLeaderForPartition
+	}
+
+	if err := p.checkWritable(r.epoch); err != nil {
+		return commitlog.Appended{}, err
 	}
 
 	// The check comes before the append. So a producer can send a refused batch again

@@ -47,6 +47,9 @@ func (p *Partition) AppendMarker(producerID int64, epoch int16, fences bool, m r
 	order commitlog.MarkerOrder, now time.Time) (end int64, err error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
+	if err := p.checkWritable(p.LeaderEpoch()); err != nil {
+		return 0, err
+	}
 	log := p.log.Load()
 	if end, repeated := log.Repeated(producerID, order); repeated {
 		return end, nil

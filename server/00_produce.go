@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"varve/ingest"
+	"varve/internal/cluster/mirrorstate"
 	"varve/internal/protocol/kafkaerr"
 	"varve/metadata"
 )
@@ -111,6 +112,8 @@ func (x *pendingProduce) layOut(req *kmsg.ProduceRequest, im *metadata.Image) (p
 				part.Refused = kerr.UnknownTopicOrPartition
 			} else if topic.IsInternal() {
 				part.Refused = errInternalAppend
+			} else if mirrorstate.StateOf(topic).IsReadOnly() {
+				part.Refused = mirrorstate.ErrReadOnly
 			}
 
 			parts = append(parts, part)

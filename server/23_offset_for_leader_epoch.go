@@ -6,6 +6,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"varve/internal/cluster/mirrorstate"
 	"varve/metadata"
 )
 
@@ -31,7 +32,7 @@ func handleOffsetForLeaderEpoch(_ context.Context, s *Server, r *request) reply 
 			rp.LeaderEpoch = -1
 			rp.EndOffset = -1
 			if allowed {
-				rp.LeaderEpoch, rp.EndOffset, err = s.epochEnd(im.ByName[t.Topic], p)
+				rp.LeaderEpoch, rp.EndOffset, err = s.epochEnd(im.ByName[t.Topic], p, req.ReplicaID < 0)
 			}
 
 			rp.ErrorCode = s.code(err)
@@ -44,11 +45,18 @@ func handleOffsetForLeaderEpoch(_ context.Context, s *Server, r *request) reply 
 
 // epochEnd returns the greatest leader epoch of a partition at or below the one that is asked for,
 // and where it ended. Both are -1 if there is none.
-func (s *Server) epochEnd(t *metadata.Topic, p kmsg.OffsetForLeaderEpochRequestTopicPartition) (epoch int32,
-	end int64, err error) {
+func (s *Server) epochEnd(t *metadata.Topic, p kmsg.OffsetForLeaderEpochRequestTopicPartition,
+	consumer bool) (epoch int32, end int64, err error) {
 	if t == nil {
 		return -1, -1, kerr.UnknownTopicOrPartition
 	}
 	tp := metadata.TopicPartition{TopicID: t.ID, Partition: p.Partition}
+	if last := mirrorstate.LastEpoch(t, p.Partition); consumer && p.LeaderEpoch >= 0 && p.LeaderEpoch < last {
+		// The epoch may be one of the source's.
+		if epoch, end, err = s.cfg.Fetcher.EpochEnd(tp, p.CurrentLeaderEpoch, last); end >= 0 {
+			epoch = p.LeaderEpoch
+		}
+		return epoch, end, err
+	}
 	return s.cfg.Fetcher.EpochEnd(tp, p.CurrentLeaderEpoch, p.LeaderEpoch)
 }

@@ -7,6 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"varve/coordinator/txn"
+	"varve/internal/cluster/mirrorstate"
 	"varve/metadata"
 )
 
@@ -49,6 +50,9 @@ func (s *Server) declarePartitions(ctx context.Context, r *request) *kmsg.AddPar
 			tp, exists := partitionOf(im.ByName[t.Topic], p)
 			rt.Partitions[i].Partition = p
 			rt.Partitions[i].ErrorCode = whyNotAdded(allowed, exists)
+			if allowed && mirrorstate.StateOf(im.ByName[t.Topic]).IsReadOnly() {
+				rt.Partitions[i].ErrorCode = kerr.PolicyViolation.Code
+			}
 			refused = refused || rt.Partitions[i].ErrorCode != 0
 			partitions = append(partitions, tp)
 			codes = append(codes, &rt.Partitions[i].ErrorCode)

@@ -48,6 +48,7 @@ func handleWriteTxnMarkers(_ context.Context, s *Server, r *request) reply {
 		resp := s.writeMarkers(ctx, req)
 		if isBroker {
 			s.exchangeCommits(req, resp)
+			s.probeSource(ctx, req, resp)
 		}
 		commitsearch.Respond(req, resp, s.hasCommit)
 		return answer(resp)
@@ -176,5 +177,15 @@ func (s *Server) exchangeCommits(req *kmsg.WriteTxnMarkersRequest, resp *kmsg.Wr
 	if ok && protocol.Decisions.In(&req.UnknownTags) &&
 		protocol.Decisions.GetJSON(&req.UnknownTags, &decisions) == nil {
 		store.RememberDecisions(decisions)
+	}
+}
+
+// probeSource serves protocol.MirrorProbe.
+func (s *Server) probeSource(ctx context.Context, req *kmsg.WriteTxnMarkersRequest, to *kmsg.WriteTxnMarkersResponse) {
+	prober, ok := s.cfg.Store.(interface {
+		ProbeSource(ctx context.Context, name string) any
+	})
+	if name := protocol.MirrorProbe.Get(&req.UnknownTags); ok && len(name) > 0 {
+		_ = protocol.MirrorProbe.SetJSON(&to.UnknownTags, prober.ProbeSource(ctx, string(name))) // it has only strings
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"varve/internal/cluster/mirrorstate"
 	"varve/internal/protocol/kafkaerr"
 	"varve/metadata"
 )
@@ -77,6 +78,8 @@ func (s *Server) addPartitions(ctx context.Context, r *request, im *metadata.Ima
 	case topic.IsInternal():
 		return kafkaerr.New(kerr.InvalidPartitions,
 			"Internal topic %s must keep its %d partitions, one for each coordinator shard.", t.Topic, now)
+	case mirrorstate.StateOf(topic).IsReadOnly():
+		return mirrorstate.ErrReadOnly
 	case added > maxNewPartitions:
 		return errExcessive
 	}

@@ -89,6 +89,9 @@ func (p *topicPlan) plan(t kmsg.CreateTopicsRequestTopic) (n metadata.NewTopic, 
 		if c.Value == nil {
 			return n, kafkaerr.New(kerr.InvalidConfig, "Null value not supported for topic configs: %s", c.Name)
 		}
+		if config.IsReserved(c.Name) {
+			return n, kafkaerr.New(kerr.InvalidConfig, "Only varve mirror sets %s.", c.Name)
+		}
 		n.Configs[c.Name] = cleanValue(metadata.ConfigResource{Topic: t.Topic}, c.Name, *c.Value)
 	}
 

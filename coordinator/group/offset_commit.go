@@ -8,6 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"varve/coordinator"
+	"varve/internal/cluster/mirrorstate"
 	"varve/internal/config"
 	"varve/metadata"
 )
@@ -84,6 +85,8 @@ func (c *Coordinator) sortOffsets(req *kmsg.OffsetCommitRequest) (resp *kmsg.Off
 				*code = unknown.Code
 			case p.Partition < 0 || int(p.Partition) >= len(topic.Partitions):
 				*code = kerr.UnknownTopicOrPartition.Code
+			case mirrorstate.IsLate(topic, p.LeaderEpoch):
+				*code = kerr.CoordinatorLoadInProgress.Code
 			case c.isTooLarge(p.Metadata):
 				large = append(large, code)
 			default:

@@ -7,6 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"varve/coordinator"
+	"varve/internal/cluster/mirrorstate"
 	"varve/metadata"
 )
 
@@ -244,7 +245,7 @@ func offsetAnswer(o metadata.Offset) kmsg.OffsetFetchResponseGroupTopicPartition
 	p := kmsg.NewOffsetFetchResponseGroupTopicPartition()
 	p.Partition = o.Partition
 	p.Offset = o.Offset
-	p.LeaderEpoch = o.LeaderEpoch
+	p.LeaderEpoch = mirrorstate.ClientEpoch(o.LeaderEpoch)
 	p.Metadata = &o.Metadata
 	return p
 }

@@ -329,6 +329,25 @@ groups:
           summary: "{{ $labels.consumergroup }} has lost records of {{ $labels.topic }}."
           runbook: docs/runbooks.md#varve_share_group_last_loss_timestamp_seconds
 
+      - alert: VarveMirrorProblem
+        expr: max by (job, mirror) (varve_mirror_problems) > 0
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Mirror {{ $labels.mirror }} has a problem."
+          runbook: docs/runbooks.md#varve_mirror_problems
+
+      # The lag has used up half of the source's retention.
+      - alert: VarveMirrorBehind
+        expr: max by (job, topic) (varve_mirror_lag_seconds > varve_mirror_headroom_seconds)
+        for: 5m
+        labels:
+          severity: critical
+        annotations:
+          summary: "The source of {{ $labels.topic }} will delete records that are not copied."
+          runbook: docs/runbooks.md#varve_mirror_headroom_seconds
+
       # Also without members: all workers may have died.
       - alert: VarveQueueOld
         expr: max by (job, consumergroup, topic) (varve_share_group_oldest_record_age_seconds) > 3600

@@ -24,7 +24,8 @@ type newcomer struct {
 func TestREADMEAndTutorials(t *testing.T) {
 	t.Parallel()
 	need(t, "git", "make")
-	w := readWalkthrough(t, "README.md", "docs/tutorials/*.md", "docs/tables.md", "docs/latest-values.md")
+	w := readWalkthrough(t, "README.md", "docs/tutorials/first-day.md", "docs/tutorials/history.md",
+		"docs/tables.md", "docs/latest-values.md")
 
 	// The build needs the host's caches. CI runs make test itself, so here make only prints it.
 	bin := t.TempDir()

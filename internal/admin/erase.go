@@ -60,6 +60,7 @@ type EraseResult struct {
 	Estimate *EraseEstimate `json:"estimate,omitempty"`
 	// DeadLetterTopics may have copies of the records, and are not erased with this topic.
 	DeadLetterTopics []DeadLetterTopic `json:"dead_letter_topics,omitempty"`
+	Mirror           string            `json:"mirror,omitempty"` // what is left at the topic's source
 }
 
 // requireToErase returns an error unless the caller may start and see erasures of a topic. DELETE
@@ -86,6 +87,9 @@ func (s *Service) Erase(ctx context.Context, who Caller, req EraseRequest, _ Pro
 	}
 	if err == nil {
 		result.DeadLetterTopics, err = s.deadLetterTopics(ctx, result.TopicID)
+	}
+	if err == nil {
+		result.Mirror, err = s.mirrorAdvice(ctx, result.TopicID)
 	}
 	if err == nil {
 		result.Estimate, err = s.estimateErasure(ctx, result.TopicID)

@@ -39,6 +39,7 @@ type Receipt struct {
 	Namesakes []uuid.UUID `json:"deleted_namesakes,omitempty"`
 	// DeadLetterTopics may have copies of the records, and are not erased with this topic.
 	DeadLetterTopics []DeadLetterTopic `json:"dead_letter_topics,omitempty"`
+	Mirror           string            `json:"mirror,omitempty"` // what is left at the topic's source
 	// Table is the topic's table, if the erasure has been through files of it.
 	Table string `json:"table,omitempty"`
 	// NotChecked is what no erasure searches in the bucket. Complete says nothing about it.
@@ -108,6 +109,9 @@ func (s *Service) readReceipt(ctx context.Context, state postgres.ErasureState) 
 		r.Related = append(r.Related, name)
 	}
 	r.DeadLetterTopics, err = s.deadLetterTopics(ctx, state.TopicID)
+	if err == nil {
+		r.Mirror, err = s.mirrorAdvice(ctx, state.TopicID)
+	}
 	return r, err
 }
 

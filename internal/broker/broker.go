@@ -23,6 +23,7 @@ import (
 	"varve/coordinator/txn"
 	"varve/fetch"
 	"varve/internal/admin/liveness"
+	"varve/internal/admin/mirror"
 	"varve/internal/base/jobs"
 	"varve/internal/base/logging"
 	"varve/internal/base/memory"
@@ -77,9 +78,11 @@ type broker struct {
 	groups       *group.Coordinator
 	transactions *txn.Coordinator
 	commits      *commits.Queue
+	copier       *mirror.Copier
+	mirrors      *mirror.Controller
 	peers        *peers // for what returns at once
 	slowPeers    *peers // for what may take long: responses come in the order of the requests
-	letterPeers  *peers // for dead letters
+	letterPeers  *peers // for dead letters, and the offsets of mirrors
 	deadLetters  *deadletter.Writer
 	tier         *tiering.Manager
 	bucket       tiering.Bucket  // a *bucket.Handle; nil: none
@@ -229,6 +232,7 @@ func (b *broker) serve(ctx, deadline context.Context, ready func(addr net.Addr))
 	serving, stopServing := context.WithCancel(background)
 	defer stopServing()
 	context.AfterFunc(ctx, func() {
+		b.copier.Close()
 		b.handOver(deadline)
 		b.shares.Drain()
 		stopServing()

@@ -16,6 +16,7 @@ func (b *broker) runJobs(ctx context.Context, isController func() bool) {
 	dead := &deadBrokers{image: b.publisher.Image, config: b.current, store: b.store, now: time.Now, log: b.log}
 	all := []jobs.Job{
 		b.balancer.Job(),
+		b.copier.Job(),
 		b.loadJob(),
 		b.offsetsFeed.Job(),
 		b.persister.Job(),
@@ -32,6 +33,8 @@ func (b *broker) runJobs(ctx context.Context, isController func() bool) {
 	}
 	all = append(all, b.shares.Jobs()...)
 	all = append(all, b.tables.jobs...)
+	all = append(all, b.mirrors.Jobs()...)
+	defer b.mirrors.Close()
 	if b.bucket != nil {
 		all = append(all, takeover.NewJob(takeover.Config{Store: b.store, Image: b.publisher.Image,
 			IsController: isController, After: func() time.Duration { return b.current().TakeoverAfter },

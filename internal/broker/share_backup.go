@@ -8,6 +8,7 @@ import (
 	"golang.org/x/time/rate"
 
 	"varve/internal/base/jobs"
+	"varve/internal/cluster/mirrorstate"
 	"varve/internal/config"
 	"varve/internal/store/shares"
 	"varve/metadata"
@@ -15,7 +16,7 @@ import (
 
 // A shareBackups asks for a backup when a share group gets a start offset or a setting. A restore that lacked these
 // would skip records, whereas one that lacks acknowledgements only repeats some. It also asks after a fork or an
-// import, whose segments only Postgres can name.
+// import, whose segments only Postgres can name, and when a mirror changes.
 type shareBackups struct {
 	*broker
 	limiter *rate.Limiter // all backups of the last hour are kept
@@ -50,6 +51,9 @@ func (s *shareBackups) runOnce(ctx context.Context) error {
 				settings[[2]string{group, name}] = value
 			}
 		}
+	}
+	for name, link := range im.BrokerConfigs[mirrorstate.StoreID] {
+		settings[[2]string{"", name}] = link
 	}
 	copies := map[metadata.TopicID]bool{}
 	for id, t := range im.Topics {

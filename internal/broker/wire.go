@@ -101,6 +101,9 @@ func (b *broker) wire(ctx context.Context, node *membership.Node) error {
 	b.wireBalancer(node)
 	b.wireLosses()
 	b.wireTables()
+	if err := b.wireMirrors(); err != nil {
+		return err
+	}
 	b.offsetsFeed = offsetsfeed.New(offsetsfeed.Config{Store: b.store, Image: b.publisher.Image,
 		Partitions: b.partitions, CacheBytes: b.memory.OffsetsTopicBytes, Now: time.Now})
 

@@ -417,7 +417,7 @@ func TestClientsThatWereForgottenInKafka(t *testing.T) {
 	v.says(true, "made 1 topics, with the offsets of 1 groups", "--finish", "--running-groups")
 	v.says(true, "switch now", "--finish")
 	v.write(plain, "flights", "forgotten")
-	v.says(false, "Kafka has got records since, up to offset 2 of partition 0", "--finish")
+	v.says(false, "Kafka has got records since, at offsets 2 to 2 of partition 0", "--finish")
 }
 
 // The bucket has the first pass of a migration, which no backup knows.
@@ -439,4 +439,17 @@ func TestARestorePublishesNoUnfinishedImport(t *testing.T) {
 	v.args[len(v.args)-1], v.to = c.config, c.addr
 	v.says(true, "", "--finish")
 	v.hasMoved("flights", "a", "b")
+}
+
+func TestLateWritesShowBehindVarvesOwn(t *testing.T) {
+	testenv.CI(t)
+	t.Parallel()
+	v := startRemovalVan(t)
+	v.create("flights", 1)
+	v.write(v.producer(v.from), "flights", "a")
+	v.says(true, "", "--finish", "--set", fastUploads)
+	v.write(v.producer(v.to), "flights", "b", "c", "d")
+	awaitTiered(t, v.target.client, 4)
+	v.write(v.producer(v.from), "flights", "late")
+	v.says(false, "at offsets 1 to 1 of partition 0", "--finish")
 }

@@ -31,6 +31,7 @@ import (
 	"varve/internal/cli/kubernetes"
 	"varve/internal/cli/log"
 	"varve/internal/cli/migrate"
+	"varve/internal/cli/mirror"
 	"varve/internal/cli/output"
 	"varve/internal/cli/profile"
 	"varve/internal/cli/registry"
@@ -110,7 +111,7 @@ func root() *cobra.Command {
 		debug.Command(), demo.Command(), dev.Command(), doctor.Command(), group.Command(), log.Command(),
 		migrate.Command(), profile.Command(), restore.Command(), securitycmd.ACLCommand(), securitycmd.Command(),
 		serve.BrokerCommand(), serve.HealthcheckCommand(), tier.Command(), topic.Command(), version.Command(),
-		kubernetes.Command(), registry.Command(), table.Command(), manPagesCommand())
+		kubernetes.Command(), registry.Command(), table.Command(), mirror.Command(), manPagesCommand())
 
 	cmd.InitDefaultCompletionCmd() // cobra would add it later, when refuseUnknown is over
 	for _, grp := range cmd.Commands() {

@@ -32,6 +32,7 @@ type Broker struct {
 	TokenExpiryCheck               time.Duration // delegation.token.expiry.check.interval.ms
 	LogDirs                        []string
 	MetadataURL                    string // varve.metadata.url, with where the password is (see WithPassword)
+	MirrorSources                  string // varve.mirror.sources.dir
 	BucketURL                      string // varve.bucket.url, empty: no tier
 	BucketSourceURL                string // varve.bucket.source.url, empty: the cluster is no clone
 	Rack                           string
@@ -170,6 +171,7 @@ func (b *Broker) parse() (mistakes []error) {
 	b.AuditLog = text("varve.audit.log")
 	b.AuditTopic = text("varve.audit.topic")
 	b.TokenKey = text("delegation.token.secret.key")
+	b.MirrorSources = text(MirrorSources)
 	b.BucketURL = text("varve.bucket.url")
 	b.BucketSourceURL = text("varve.bucket.source.url")
 

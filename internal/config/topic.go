@@ -46,6 +46,7 @@ type Topic struct {
 	DeadLetters       bool              // errors.deadletterqueue.group.enable
 	Schemas           SchemaValidation
 	Table             Table
+	MirrorState       string
 }
 
 // localDay is the longest time that local.retention.ms = -2 stands for, in ms. Once a segment is in
@@ -181,6 +182,7 @@ func (b *Broker) Topic(overrides map[string]string) *Topic {
 		KeyFilters:         text("varve.tier.key.filters") == "true",
 		Reindex:            text("varve.tier.reindex") != "none",
 		ReindexCold:        text("varve.tier.reindex") == "all",
+		MirrorState:        overrides[MirrorState],
 		DeadLetters:        text(TopicDeadLetters) == "true",
 		RetainUnfinished:   text(RetainUnfinished) == "true",
 		Schemas:            parseSchemaValidation(text),

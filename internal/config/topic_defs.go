@@ -86,6 +86,8 @@ func fileTopicTable() []Def {
 			"Age at which a segment is sealed, in ms."),
 		hidden(topicNumber("internal.segment.bytes", Int, "", "", math.MinInt32, anyInt,
 			"Segments below segment.bytes' minimum, for tests.")),
+		hidden(Def{Name: MirrorState, Type: String, Topic: true, Doc: "The state of a mirror topic."}),
+		hidden(Def{Name: MirrorOrigin, Type: String, Topic: true, Doc: "The source of a mirror topic."}),
 	}
 }
 

@@ -294,6 +294,78 @@ paths:
                 properties:
                   result: {$ref: "#/components/schemas/TableSummary"}
         default: {$ref: "#/components/responses/Error"}
+  /mirrors/status:
+    post:
+      operationId: statusMirror
+      summary: Show mirrors
+      description: Needs DESCRIBE on the cluster.
+      requestBody: {$ref: "#/components/requestBodies/MirrorQuery"}
+      responses:
+        "200": {$ref: "#/components/responses/Mirrors"}
+        default: {$ref: "#/components/responses/Error"}
+  /mirrors/create:
+    post:
+      operationId: createMirror
+      summary: Begin to follow a cluster
+      description: Needs ALTER on the cluster.
+      requestBody: {$ref: "#/components/requestBodies/NewMirror"}
+      responses:
+        "200": {$ref: "#/components/responses/MirrorChange"}
+        default: {$ref: "#/components/responses/Error"}
+  /mirrors/pause:
+    post:
+      operationId: pauseMirror
+      summary: Stop copying
+      description: Needs ALTER on the cluster.
+      requestBody: {$ref: "#/components/requestBodies/MirrorTopics"}
+      responses:
+        "200": {$ref: "#/components/responses/MirrorChange"}
+        default: {$ref: "#/components/responses/Error"}
+  /mirrors/resume:
+    post:
+      operationId: resumeMirror
+      summary: Compare with the source, and go on copying
+      description: Needs ALTER on the cluster.
+      requestBody: {$ref: "#/components/requestBodies/MirrorTopics"}
+      responses:
+        "200": {$ref: "#/components/responses/MirrorChange"}
+        default: {$ref: "#/components/responses/Error"}
+  /mirrors/resync:
+    post:
+      operationId: resyncMirror
+      summary: Copy a topic anew
+      description: Needs ALTER on the cluster.
+      requestBody: {$ref: "#/components/requestBodies/MirrorTopics"}
+      responses:
+        "200": {$ref: "#/components/responses/MirrorChange"}
+        default: {$ref: "#/components/responses/Error"}
+  /mirrors/promote:
+    post:
+      operationId: promoteMirror
+      summary: Make topics writable that have all of their source
+      description: Needs ALTER on the cluster.
+      requestBody: {$ref: "#/components/requestBodies/MirrorTopics"}
+      responses:
+        "200": {$ref: "#/components/responses/MirrorChange"}
+        default: {$ref: "#/components/responses/Error"}
+  /mirrors/failover:
+    post:
+      operationId: failoverMirror
+      summary: Make topics writable as they are
+      description: Needs ALTER on the cluster.
+      requestBody: {$ref: "#/components/requestBodies/MirrorTopics"}
+      responses:
+        "200": {$ref: "#/components/responses/MirrorChange"}
+        default: {$ref: "#/components/responses/Error"}
+  /mirrors/delete:
+    post:
+      operationId: deleteMirror
+      summary: Forget a source
+      description: Needs ALTER on the cluster.
+      requestBody: {$ref: "#/components/requestBodies/MirrorTopics"}
+      responses:
+        "200": {$ref: "#/components/responses/MirrorChange"}
+        default: {$ref: "#/components/responses/Error"}
   /tier/cost:
     post:
       operationId: tierCost
@@ -360,6 +432,7 @@ paths:
                       id: {type: string, format: uuid, description: Missing with `validate_only`.}
                       joined: {type: boolean, description: "An erasure of the same keys was under way, and has this id."}
                       dead_letter_topics: {$ref: '#/components/schemas/DeadLetterTopics'}
+                      mirror: {type: string, description: What is left at the source of a mirror topic.}
                       cold_bytes: {type: integer, description: What the brokers read in colder storage classes.}
                       estimate:
                         type: object
@@ -521,7 +594,69 @@ components:
   securitySchemes:
     basic: {type: http, scheme: basic, description: A user of the cluster.}
     bearer: {type: http, scheme: bearer, description: An OAuth token that the listener of the API accepts.}
+  requestBodies:
+    MirrorQuery:
+      required: true
+      content:
+        application/json:
+          schema:
+            type: object
+            properties:
+              name: {type: string}
+              history: {type: boolean}
+    NewMirror:
+      required: true
+      content:
+        application/json:
+          schema:
+            type: object
+            required: [name]
+            properties:
+              name: {type: string}
+              include: {type: string}
+              exclude: {type: string}
+              groups: {type: string}
+              prefix: {type: string}
+              settings: {type: object, additionalProperties: {type: string}}
+              acls: {type: boolean}
+              schemas: {type: boolean}
+              follow_deletes: {type: boolean}
+              rate: {type: integer}
+              update: {type: boolean}
+              dry_run: {type: boolean}
+    MirrorTopics:
+      required: true
+      content:
+        application/json:
+          schema:
+            type: object
+            required: [name]
+            properties:
+              name: {type: string}
+              topics: {type: array, items: {type: string}}
+              all: {type: boolean}
+              quiet_ms: {type: integer}
+              running_groups: {type: boolean}
+              keep_as: {type: string}
+              dry_run: {type: boolean}
   responses:
+    Mirrors:
+      description: The mirrors.
+      content:
+        application/x-ndjson:
+          schema:
+            type: object
+            required: [result]
+            properties:
+              result: {type: array, items: {$ref: "#/components/schemas/Mirror"}}
+    MirrorChange:
+      description: Lines of text, and then the result or an error.
+      content:
+        application/x-ndjson:
+          schema:
+            type: object
+            properties:
+              result: {$ref: "#/components/schemas/MirrorChange"}
     Error:
       description: |
         * 401: name, password or token is missing or wrong.
@@ -861,6 +996,7 @@ components:
               reason: {type: string}
         deleted_namesakes: {type: array, items: {type: string, format: uuid}, description: Values for `topic_id`.}
         dead_letter_topics: {$ref: '#/components/schemas/DeadLetterTopics'}
+        mirror: {type: string, description: What is left at the source of a mirror topic.}
     DeadLetterTopics:
       type: array
       description: Topics whose dead letters may be copies of the records. Erase there afterwards.
@@ -888,6 +1024,68 @@ components:
               topic_id: {type: string, format: uuid}
               partition: {type: integer}
               offset: {type: integer}
+    MirrorOptions:
+      type: object
+      properties:
+        include: {type: string}
+        exclude: {type: string}
+        groups: {type: string}
+        prefix: {type: string}
+        settings: {type: object, additionalProperties: {type: string}}
+        acls: {type: boolean}
+        schemas: {type: boolean}
+        follow_deletes: {type: boolean}
+        rate: {type: integer}
+    MirrorSample:
+      type: object
+      required: [at, lag]
+      properties:
+        at: {type: string, format: date-time}
+        lag: {type: [integer, "null"]}
+    Mirror:
+      type: object
+      required: [name, state, source_cluster, options, lag]
+      properties:
+        name: {type: string}
+        state: {type: string}
+        source_cluster: {type: string}
+        options: {$ref: "#/components/schemas/MirrorOptions"}
+        lag: {type: [integer, "null"]}
+        topics: {type: array, items: {$ref: "#/components/schemas/MirrorTopic"}}
+        problems: {type: array, items: {type: string}}
+        capped_groups: {type: array, items: {type: string}}
+        local_groups: {type: array, items: {type: string}}
+        history: {type: array, items: {$ref: "#/components/schemas/MirrorSample"}}
+    MirrorTopic:
+      type: object
+      required: [topic, source, state, lag, caught_up, lag_seconds, headroom_seconds]
+      properties:
+        topic: {type: string}
+        source: {type: string}
+        state: {type: string}
+        lag: {type: [integer, "null"]}
+        caught_up: {type: boolean}
+        lag_seconds: {type: [integer, "null"]}
+        headroom_seconds: {type: [integer, "null"]}
+        problem: {type: string}
+        gaps: {type: array, items: {type: string}}
+        skipped_settings: {type: array, items: {type: string}}
+    MirrorChange:
+      type: object
+      required: [topics, dry_run]
+      properties:
+        topics: {type: array, items: {$ref: "#/components/schemas/MirrorTopicChange"}}
+        dry_run: {type: boolean}
+        capped_groups: {type: array, items: {type: string}}
+        local_groups: {type: array, items: {type: string}}
+    MirrorTopicChange:
+      type: object
+      required: [topic, state]
+      properties:
+        topic: {type: string}
+        state: {type: string}
+        last_lag: {type: integer}
+        aborted_transactions: {type: integer}
     TableRebuild:
       type: object
       required: [rows, progress, lacking_rows]

@@ -12,6 +12,7 @@ import (
 	"strings"
 
 	"varve/internal/admin"
+	"varve/internal/admin/mirror"
 	"varve/internal/client/kafkaclient"
 )
 
@@ -49,6 +50,16 @@ var (
 	RebuildTable  = register((*admin.Service).RebuildTable, admin.RebuildTableRequest{},
 		endpoint{path: "tables/rebuild"})
 
+	Mirrors      = register((*admin.Service).Mirrors, admin.MirrorsRequest{}, endpoint{path: "mirrors/status"})
+	CreateMirror = register((*admin.Service).CreateMirror, mirror.CreateRequest{},
+		endpoint{path: "mirrors/create", long: true})
+	PauseMirror    = registerMirror("pause", (*mirror.Operation).Pause)
+	ResumeMirror   = registerMirror("resume", (*mirror.Operation).Resume)
+	ResyncMirror   = registerMirror("resync", (*mirror.Operation).Resync)
+	PromoteMirror  = registerMirror("promote", (*mirror.Operation).Promote)
+	FailoverMirror = registerMirror("failover", (*mirror.Operation).Failover)
+	DeleteMirror   = registerMirror("delete", (*mirror.Operation).Delete)
+
 	Erase = register((*admin.Service).Erase, admin.EraseRequest{},
 		endpoint{path: "topics/erase", erase: true, maxBody: maxEraseBody})
 	ErasureStatus = register((*admin.Service).ErasureStatus, admin.ErasureStatusRequest{},
@@ -56,6 +67,12 @@ var (
 	CloseErasure = register((*admin.Service).CloseErasure, admin.ErasureRef{},
 		endpoint{path: "topics/erase-close", erase: true})
 )
+
+func registerMirror(verb string,
+	do func(*mirror.Operation, context.Context) error) Operation[mirror.Request, mirror.Change] {
+	return register(admin.ChangeMirror(verb, do), mirror.Request{QuietMs: mirror.DefaultQuiet.Milliseconds()},
+		endpoint{path: "mirrors/" + verb, long: true})
+}
 
 // An endpoint is an operation without its type parameters.
 type endpoint struct {
@@ -136,7 +153,7 @@ func (op Operation[Req, Res]) Call(ctx context.Context, broker *kafkaclient.Conf
 // because released commands print it as it comes.
 var flagNames = strings.NewReplacer("`all`", "--all", "`allow_gaps`", "--allow-gaps", "`dry_run`", "--dry-run",
 	"`ends`", "--offset", "`part`", "--part", "`price`", "--price", "`records`", "--records", "`topic_id`", "--deleted",
-	"`balance`", "--balance", "`force`", "--force")
+	"`balance`", "--balance", "`force`", "--force", "`update`", "--update", "`keep_as`", "--keep-as")
 
 // WithFlagNames wraps an error of the admin service, so that its text names flags. Nil stays nil.
 func WithFlagNames(err error) error {

@@ -13,6 +13,7 @@ const (
 	Schemas      Name = "schemas"
 	Tables       Name = "tables"
 	CatalogKey   Name = "catalog-key"
+	Mirrors      Name = "mirrors"
 	Erasures     Name = "erasures"
 	Cluster      Name = "cluster"
 	Regenerated  Name = "regenerated"
@@ -120,6 +121,11 @@ var Kinds = []Kind{{
 		Restore: with(Segments, "tombstones keep erased segments and table files from returning"),
 		Erase:   none("it has only salted hashes of the keys, until the erasure ends"),
 		Collect: none("any later restore may need a tombstone")},
+}, {
+	Name:   Mirrors,
+	Tables: []string{"source_checkpoint", "mirror_state"},
+	Roles: Roles{Backup: dumped, Restore: step("pauses all mirrors"), Erase: noRecords, Verify: readBack,
+		Collect: noObjects},
 }, {
 	Name: Cluster,
 	Tables: []string{"cluster", "meta_version", "history", "settled_partition", "controller_epoch", "controller_lease",

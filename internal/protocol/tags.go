@@ -46,6 +46,8 @@ const (
 	UnshippedCommits Tag = 0x76617283
 	// Decisions has what a coordinator has just written to Postgres, in a WriteTxnMarkers request without markers.
 	Decisions Tag = 0x76617284
+	// MirrorProbe names a mirror in such a request, and has what the broker finds at its source in the response.
+	MirrorProbe Tag = 0x76617285
 )
 
 // Set adds the field to tags, which keep value.

@@ -37,11 +37,13 @@ type Config struct {
 	Memory     *memory.Pool // limits the state; parsed schemas take half as much in addition
 	Registerer prometheus.Registerer
 	Logger     *slog.Logger
+	Mirror     func() string // returns the mirror whose source assigns the ids, or nothing
 }
 
 // A Service has the operations of the registry. It is safe for concurrent use. Its errors wrap *catalog.Error, its
 // lists are sorted and not nil, and its results must not be modified. A subject may name a context, and be an alias.
 type Service struct {
+	mirror  func() string // may be nil
 	log     Log
 	logger  *slog.Logger
 	syncer  *syncer
@@ -55,7 +57,8 @@ type Service struct {
 
 // New returns a Service. It needs no closing.
 func New(cfg Config) *Service {
-	s := &Service{log: cfg.Log, logger: cmp.Or(cfg.Logger, slog.New(slog.DiscardHandler)),
+	s := &Service{mirror: cfg.Mirror,
+		log: cfg.Log, logger: cmp.Or(cfg.Logger, slog.New(slog.DiscardHandler)),
 		memory: cmp.Or(cfg.Memory, memory.NewPool(defaultMemoryBytes)), syncer: &syncer{catchUp: cfg.Log.CatchUp}}
 	s.metrics = newMetrics(cfg.Registerer, s.account)
 	s.parser = newParser(cfg.Parse, s.memory.Limit()/2, s.metrics.parses)

@@ -24,6 +24,8 @@ type Cluster struct {
 	Timeout   time.Duration     // of each step
 	Passwords map[string]string // by user, for the steps that set one
 	Registry  *client.Client    // for a file with schemas
+	// ChangeMirror takes the step about a mirror, or with dry checks it.
+	ChangeMirror func(ctx context.Context, name string, dry bool) error
 
 	schemas map[string]schemaChange // by subject, from PlanSchemas
 }

@@ -66,6 +66,9 @@ func (c *Cluster) TakeNext(ctx context.Context, steps []clusterfile.Step) []erro
 // take takes a step that is not about an ACL. With dry, the brokers only check it: that is for the
 // steps that Check chooses.
 func (c *Cluster) take(ctx context.Context, step clusterfile.Step, dry bool) error {
+	if step.Kind == clusterfile.OfMirror { // it may create many topics
+		return c.ChangeMirror(ctx, step.Name, dry)
+	}
 	ctx, cancel := context.WithTimeout(ctx, c.Timeout)
 	defer cancel()
 

@@ -9,8 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"varve/commitlog/record"
-	"varve/metadata"
+	"varve/internal/client/kafkasource"
 )
 
 const (
@@ -18,17 +17,7 @@ const (
 	fetchBytes = 8 << 20
 	// fetchWaitMs is how long a broker may take to find records, as in its tier.
 	fetchWaitMs = 5_000
-	// magicAt is the position of the format's version in a batch, and in the messages of before.
-	magicAt = 16
 )
-
-// A leader is the broker that leads a partition in Kafka. Each request names its epoch. So it fails
-// after an election, which may have truncated the log.
-type leader struct {
-	broker  int32
-	epoch   int32
-	topicID [16]byte
-}
 
 // errNothing says that a fetch has brought no batch. Kafka answers so when a client is over its
 // quota, and when its tier is slow.
@@ -36,14 +25,14 @@ var errNothing = errors.New("the leader in Kafka sends no records")
 
 // fetch returns whole batches of p, at least one, from the one on that has offset or comes next.
 // They lie below the last stable offset. Markers and aborted batches are among them.
-func (s source) fetch(ctx context.Context, topic string, p *partition, offset int64) ([]byte, error) {
+func (m *Move) fetch(ctx context.Context, topic string, p *partition, offset int64) ([]byte, error) {
 	for began := time.Now(); ; {
-		batches, err := s.fetchOnce(ctx, topic, p, offset)
+		batches, err := m.fetchOnce(ctx, topic, p, offset)
 		if !errors.Is(err, errNothing) {
 			return batches, err
 		}
 		if time.Since(began) > patience {
-			return nil, fmt.Errorf("%w from offset %d on, although its log goes on to %d", err, offset, p.stable)
+			return nil, fmt.Errorf("%w from offset %d on, although its log goes on to %d", err, offset, p.Stable)
 		}
 		if err := sleep(ctx, retryPause); err != nil {
 			return nil, err
@@ -52,25 +41,25 @@ func (s source) fetch(ctx context.Context, topic string, p *partition, offset in
 }
 
 // fetchOnce is one request of fetch.
-func (s source) fetchOnce(ctx context.Context, topic string, p *partition, offset int64) ([]byte, error) {
+func (m *Move) fetchOnce(ctx context.Context, topic string, p *partition, offset int64) ([]byte, error) {
 	one := kmsg.NewFetchRequestTopicPartition()
-	one.Partition = p.number
-	one.CurrentLeaderEpoch = p.leader.epoch
+	one.Partition = p.Number
+	one.CurrentLeaderEpoch = p.Epoch
 	one.FetchOffset = offset
 	one.PartitionMaxBytes = fetchBytes
 	asked := kmsg.NewFetchRequestTopic()
 	asked.Topic = topic
-	asked.TopicID = p.leader.topicID
+	asked.TopicID = p.Topic.ID
 	asked.Partitions = append(asked.Partitions, one)
 
 	req := kmsg.NewPtrFetchRequest()
 	req.MaxWaitMillis = fetchWaitMs
 	req.MinBytes = 1
 	req.MaxBytes = fetchBytes
-	req.IsolationLevel = readCommitted
+	req.IsolationLevel = 1 // read_committed
 	req.Topics = append(req.Topics, asked)
 
-	resp, err := req.RequestWith(ctx, s.client.Broker(int(p.leader.broker)))
+	resp, err := req.RequestWith(ctx, m.source.Broker(int(p.Leader)))
 	if err != nil {
 		return nil, err
 	}
@@ -88,51 +77,20 @@ func (s source) fetchOnce(ctx context.Context, topic string, p *partition, offse
 	return wholeBatches(answer.RecordBatches)
 }
 
-// wholeBatches returns the batches that a fetch has brought, without the last one if Kafka has cut
-// that short.
+// wholeBatches is kafkasource.WholeBatches, with errors that say whether to try again.
 func wholeBatches(fetched []byte) ([]byte, error) {
-	rest := fetched
-	for len(rest) > magicAt {
-		if rest[magicAt] < record.Magic2 {
-			return nil, lasting{fmt.Errorf("offset %d is in the format of Kafka 0.10, which Varve does not read: "+
-				"copy this topic with MirrorMaker 2", record.Batch(rest).BaseOffset())}
-		}
-		_, next, err := record.Split(rest)
-		if err != nil {
-			break
-		}
-		rest = next
-	}
-
-	if len(rest) == len(fetched) {
+	whole, err := kafkasource.WholeBatches(fetched)
+	if err != nil {
+		return nil, lasting{err}
+	} else if len(whole) == 0 {
 		return nil, errNothing
 	}
-	return fetched[:len(fetched)-len(rest)], nil
+	return whole, nil
 }
 
-// stillHas reports whether the log of p has the history that a copied segment has. Two logs that
-// have the same leader epoch at an offset are the same up to there (KIP-320).
-func (s source) stillHas(ctx context.Context, topic string, p *partition, row *metadata.RemoteSegment) (bool, error) {
-	one := kmsg.NewOffsetForLeaderEpochRequestTopicPartition()
-	one.Partition = p.number
-	one.CurrentLeaderEpoch = p.leader.epoch
-	one.LeaderEpoch = row.LeaderEpoch
-	asked := kmsg.NewOffsetForLeaderEpochRequestTopic()
-	asked.Topic = topic
-	asked.Partitions = append(asked.Partitions, one)
-	req := kmsg.NewPtrOffsetForLeaderEpochRequest()
-	req.ReplicaID = -1
-	req.Topics = append(req.Topics, asked)
-
-	resp, err := req.RequestWith(ctx, s.client.Broker(int(p.leader.broker)))
-	if err != nil {
-		return false, err
-	}
-	if len(resp.Topics) != 1 || len(resp.Topics[0].Partitions) != 1 {
-		return false, kerr.LeaderNotAvailable
-	}
-
-	answer := resp.Topics[0].Partitions[0]
-	same := answer.LeaderEpoch == row.LeaderEpoch && answer.EndOffset >= row.EndOffset
-	return same, kerr.ErrorForCode(answer.ErrorCode)
+// stillHas reports whether the log of p has the history of its last copied segment.
+func (m *Move) stillHas(ctx context.Context, p *partition) (bool, error) {
+	same := kafkasource.StillHas(ctx, m.source.Broker(int(p.Leader)), map[*kafkasource.Partition]kafkasource.Position{
+		p.Partition: {End: p.last.EndOffset, Epoch: p.last.LeaderEpoch}})
+	return same[p.Partition], p.Err
 }

@@ -11,6 +11,7 @@ import (
 
 	"varve/internal/bucket/buckets"
 	"varve/internal/client/aclprobe"
+	"varve/internal/client/kafkasource"
 	"varve/internal/config"
 	"varve/internal/store/postgres"
 	"varve/tiering"
@@ -50,7 +51,7 @@ type Move struct {
 	owner       tiering.Owner // Varve's cluster
 	mayCompress bool          // its feature level allows compressed segments
 	mayFilter   bool          // and key filters
-	source      source
+	source      kafkasource.Source
 	progress    progress
 	result      Result // only the goroutine of Run writes it
 }
@@ -60,7 +61,7 @@ func (m *Move) say(format string, args ...any) { m.Say(fmt.Sprintf(format, args.
 // Run copies what Kafka has now, and does what else the options say. After any error, and after a
 // kill, the next run goes on where this one was.
 func (m *Move) Run(ctx context.Context) (err error) {
-	m.source = source{m.Kafka}
+	m.source = kafkasource.Source{Client: m.Kafka}
 	if m.Discard {
 		return m.discard(ctx)
 	}

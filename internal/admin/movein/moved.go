@@ -1,6 +1,7 @@
 package movein
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 
@@ -9,33 +10,24 @@ import (
 
 // checkLeft returns an error if Kafka has got records for t since an earlier run has made the topic
 // here of it. A forgotten producer writes those, and no run would ever copy them.
-//
-// It compares with the end of the topic's segments in the bucket. So it sees less once producers of
-// Varve have filled further segments.
 func (m *Move) checkLeft(ctx context.Context, t *topic, here *metadata.Topic) error {
 	t.id = here.ID
-	if err := m.source.updateBounds(ctx, []*topic{t}); err != nil {
+	stored, err := m.Store.Checkpoints(ctx, []metadata.TopicID{t.id})
+	if err := cmp.Or(err, m.updateBounds(ctx, []*topic{t}), m.updateLast(ctx, t, t.partitions)); err != nil {
 		return err
 	}
-	if err := m.updateLast(ctx, t, t.partitions); err != nil {
-		return err
+	ends := stored.Ends(here)
+	if len(stored) == 0 {
+		m.say("warning: topic %s was moved by an earlier version, which did not store where it ended. Late writes to "+
+			"Kafka show only if they outnumber those to Varve", t.name)
+		for i, p := range t.partitions {
+			if ends[p.Number] = p.copied(); i < len(here.Partitions) {
+				ends[p.Number] = max(p.copied(), here.Partitions[i].LogStartOffset)
+			}
+		}
 	}
-
-	for _, p := range t.partitions {
-		known := int64(0)
-		if int(p.number) < len(here.Partitions) {
-			known = here.Partitions[p.number].LogStartOffset
-		}
-		if p.last != nil {
-			known = max(known, p.last.EndOffset)
-		}
-
-		if p.end > max(known, p.start) {
-			return fmt.Errorf("topic %s has moved, but Kafka has got records since, up to offset %d of partition %d: "+
-				"stop their producer, and leave the topic out with --exclude. Only if nothing was written to it in "+
-				"Varve, you may delete it there, and give its name as an argument to copy it again",
-				t.name, p.end-1, p.number)
-		}
+	if err := t.from.LateWrites(ends); err != nil {
+		return fmt.Errorf("%w. Then leave the topic out with --exclude", err)
 	}
 	return nil
 }

@@ -11,6 +11,7 @@ import (
 
 	"varve/commitlog"
 	"varve/commitlog/record"
+	"varve/internal/client/kafkasource"
 	"varve/internal/store/postgres"
 	"varve/metadata"
 	"varve/tiering"
@@ -49,11 +50,11 @@ type partitionCopy struct {
 }
 
 func (c *partitionCopy) key() metadata.TopicPartition {
-	return metadata.TopicPartition{TopicID: c.topic.id, Partition: c.partition.number}
+	return metadata.TopicPartition{TopicID: c.topic.id, Partition: c.partition.Number}
 }
 
 func (c *partitionCopy) tell(format string, args ...any) {
-	c.say("topic %s, partition %d: %s", c.topic.name, c.partition.number, fmt.Sprintf(format, args...))
+	c.say("topic %s, partition %d: %s", c.topic.name, c.partition.Number, fmt.Sprintf(format, args...))
 }
 
 // run copies the partition up to its last stable offset. After a failure it does what the next run
@@ -78,20 +79,19 @@ func (c *partitionCopy) run(ctx context.Context) error {
 // refresh looks up the partition's leader, its bounds and the end of its copy.
 func (c *partitionCopy) refresh(ctx context.Context) error {
 	p := c.partition
-	found, err := c.source.topics(ctx, []string{c.topic.name}, anyTopic)
+	found, err := c.sourceTopics(ctx, []string{c.topic.name}, anyTopic)
 	if err != nil {
 		return err
 	}
-	if len(found) != 1 || found[0].mark != c.topic.mark || int(p.number) >= len(found[0].partitions) {
+	if len(found) != 1 || found[0].mark != c.topic.mark || int(p.Number) >= len(found[0].partitions) {
 		return lasting{errors.New("the topic was deleted in Kafka meanwhile")}
 	}
-	p.leader = found[0].partitions[p.number].leader
-
-	alone := &topic{name: c.topic.name, partitions: []*partition{p}}
-	if err := c.source.updateBounds(ctx, []*topic{alone}); err != nil {
+	now := found[0].partitions[p.Number]
+	p.Leader, p.Epoch = now.Leader, now.Epoch
+	if err := kafkasource.UpdateBounds(ctx, c.source, []*kafkasource.Partition{p.Partition}); err != nil {
 		return err
 	}
-	return c.updateLast(ctx, c.topic, alone.partitions)
+	return c.updateLast(ctx, c.topic, []*partition{p})
 }
 
 // try makes one attempt to bring the copy up to date.
@@ -100,12 +100,12 @@ func (c *partitionCopy) try(ctx context.Context) error {
 	if err := c.dropStale(ctx); err != nil {
 		return err
 	}
-	if p.copied() < p.stable {
+	if p.copied() < p.Stable {
 		if err := c.copyRest(ctx); err != nil {
 			return err
 		}
 	}
-	if c.Finish && p.last != nil && p.stable == p.end && p.last.EndOffset == p.end {
+	if c.Finish && p.last != nil && p.Stable == p.End && p.last.EndOffset == p.End {
 		return c.checkClosed(ctx)
 	}
 	return nil
@@ -114,14 +114,14 @@ func (c *partitionCopy) try(ctx context.Context) error {
 // dropStale gives up the copied segments behind which the copy cannot go on.
 func (c *partitionCopy) dropStale(ctx context.Context) error {
 	p := c.partition
-	if p.last != nil && p.last.EndOffset < p.start {
-		c.tell("Kafka has removed the offsets below %d, and the copy had come to %d only: it begins anew", p.start,
+	if p.last != nil && p.last.EndOffset < p.Start {
+		c.tell("Kafka has removed the offsets below %d, and the copy had come to %d only: it begins anew", p.Start,
 			p.last.EndOffset)
 		return c.dropAbove(ctx, 0)
 	}
 
 	for p.last != nil {
-		same, err := c.source.stillHas(ctx, c.topic.name, p, p.last)
+		same, err := c.stillHas(ctx, p)
 		if same || err != nil {
 			return err
 		}
@@ -150,7 +150,7 @@ func (c *partitionCopy) dropAbove(ctx context.Context, offset int64) error {
 // copyRest appends what the copy lacks to a scratch log, and uploads each segment of that.
 func (c *partitionCopy) copyRest(ctx context.Context) (err error) {
 	p := c.partition
-	batches, err := c.source.fetch(ctx, c.topic.name, p, p.copied())
+	batches, err := c.fetch(ctx, c.topic.name, p, p.copied())
 	if err != nil {
 		return err
 	}
@@ -168,10 +168,10 @@ func (c *partitionCopy) copyRest(ctx context.Context) (err error) {
 		if err := c.add(log, batches); err != nil {
 			return lasting{err}
 		}
-		if err := c.uploadSealed(ctx, log); err != nil || log.End() >= p.stable {
+		if err := c.uploadSealed(ctx, log); err != nil || log.End() >= p.Stable {
 			return err
 		}
-		if batches, err = c.source.fetch(ctx, c.topic.name, p, log.End()); err != nil {
+		if batches, err = c.fetch(ctx, c.topic.name, p, log.End()); err != nil {
 			return err
 		}
 	}
@@ -182,7 +182,7 @@ func (c *partitionCopy) begin(ctx context.Context, log *commitlog.Log, first rec
 	p := c.partition
 	if p.last == nil {
 		// After DeleteRecords, Kafka's log may begin in the middle of a batch.
-		return log.Reset(min(p.start, first.BaseOffset()), nil, nil)
+		return log.Reset(min(p.Start, first.BaseOffset()), nil, nil)
 	}
 
 	epochs, producers, err := tiering.StateBehind(ctx, c.Bucket, p.last)
@@ -200,7 +200,7 @@ func (c *partitionCopy) add(log *commitlog.Log, batches []byte) error {
 	}
 	c.progress.add(log.End()-before, int64(len(batches)))
 
-	if log.End() < c.partition.stable {
+	if log.End() < c.partition.Stable {
 		return nil
 	}
 	return log.Roll()

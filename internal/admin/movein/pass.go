@@ -9,6 +9,8 @@ import (
 	"github.com/google/uuid"
 	"golang.org/x/sync/errgroup"
 	"golang.org/x/sync/semaphore"
+
+	"varve/internal/client/kafkasource"
 )
 
 // A pass copies what Kafka had when a plan was made.
@@ -46,10 +48,9 @@ func (m *Move) copyAll(ctx context.Context, p *plan) (err error) {
 // transaction, before it was copied. The copy would have records for good that Kafka has deleted.
 var errOverdue = errors.New("the copy may have missed tombstones")
 
-// isOverdue reports whether Kafka may have removed tombstones of t that its copy needs. Half of
-// their time is the margin, because a round of Kafka's cleaner counts that time from its beginning.
+// isOverdue reports whether Kafka may have removed tombstones of t that its copy needs.
 func (t *topic) isOverdue(now time.Time) bool {
-	return t.compacted && now.Sub(t.caughtUp) > t.tombstonesKept/2
+	return t.compacted && kafkasource.IsOverdue(now.Sub(t.caughtUp), t.tombstonesKept)
 }
 
 // copyTopic brings the copy of t up to date. One that is overdue is given up, and begins anew.
@@ -98,7 +99,7 @@ func (s *pass) copyPartitions(ctx context.Context, t *topic) error {
 
 			c := partitionCopy{pass: s, topic: t, partition: p}
 			if err := c.run(working); err != nil {
-				return fmt.Errorf("partition %d: %w", p.number, err)
+				return fmt.Errorf("partition %d: %w", p.Number, err)
 			}
 			return nil
 		})

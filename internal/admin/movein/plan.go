@@ -12,6 +12,7 @@ import (
 
 	"github.com/google/uuid"
 
+	"varve/internal/client/kafkasource"
 	"varve/internal/config"
 	"varve/internal/config/feature"
 	"varve/internal/store/postgres"
@@ -21,16 +22,17 @@ import (
 
 // A plan is what one run has found in both clusters.
 type plan struct {
-	topics []*topic           // to be copied, by name
-	moved  []metadata.TopicID // that an earlier run has made
-	acls   []metadata.ACL     // all of Kafka's
-	access postgres.ACLImport // those that Varve lacks
-	groups *groups            // before the last pass; nil: this run need not know whether they commit
-	listed time.Time          // just before Kafka was asked where the partitions end
+	topics []*topic            // to be copied, by name
+	moved  []metadata.TopicID  // that an earlier run has made
+	acls   []metadata.ACL      // all of Kafka's
+	access postgres.ACLImport  // those that Varve lacks
+	groups *kafkasource.Groups // before the last pass; nil: this run need not know whether they commit
+	listed time.Time           // just before Kafka was asked where the partitions end
 }
 
 // A topic is one of Kafka's, and what becomes of it.
 type topic struct {
+	from       *kafkasource.Topic
 	name       string
 	mark       mark
 	partitions []*partition // by number
@@ -49,18 +51,16 @@ type topic struct {
 
 // A partition is one of Kafka's, and the end of its copy.
 type partition struct {
-	number int32
-	leader leader
-	bounds
+	*kafkasource.Partition
 	last *metadata.RemoteSegment // nil: nothing is copied
 }
 
 // copied returns the first offset that is still to be copied.
 func (p *partition) copied() int64 {
 	if p.last == nil {
-		return p.start
+		return p.Start
 	}
-	return max(p.start, p.last.EndOffset)
+	return max(p.Start, p.last.EndOffset)
 }
 
 // A mark stands for one topic of one Kafka. The id of its copy ends with the mark, by which a later
@@ -145,7 +145,7 @@ func (m *Move) makePlan(ctx context.Context) (*plan, error) {
 		return nil, err
 	}
 	if m.ACLs {
-		if p.acls, err = m.source.acls(ctx); err != nil {
+		if p.acls, err = m.source.ACLs(ctx); err != nil {
 			return nil, fmt.Errorf("reading Kafka's ACLs: %w. --acls=false leaves them out", err)
 		}
 		if p.access, err = m.Store.PlanACLImport(ctx, p.acls); err != nil {
@@ -153,19 +153,19 @@ func (m *Move) makePlan(ctx context.Context) (*plan, error) {
 		}
 	}
 	if m.Finish && !m.DryRun && !m.RunningGroups && len(p.topics) > 0 {
-		if p.groups, err = m.source.groups(ctx, p.topics); err != nil {
+		if p.groups, err = m.source.Groups(ctx, sourcesOf(p.topics)); err != nil {
 			return nil, err
 		}
 	}
 
 	p.listed = time.Now()
-	return p, m.source.updateBounds(ctx, p.topics)
+	return p, m.updateBounds(ctx, p.topics)
 }
 
 // selectTopics returns the topics of Kafka that the operator means. It names those that are left
 // out only because of how their names begin.
 func (m *Move) selectTopics(ctx context.Context) ([]*topic, error) {
-	selected, err := m.source.topics(ctx, nil, func(name string, internal bool) bool {
+	selected, err := m.sourceTopics(ctx, nil, func(name string, internal bool) bool {
 		selects := m.selects(name, internal)
 		if !selects && !internal && m.matches(name) {
 			m.result.LeftOut = append(m.result.LeftOut, name)
@@ -177,7 +177,7 @@ func (m *Move) selectTopics(ctx context.Context) ([]*topic, error) {
 	}
 	if slices.Sort(m.result.LeftOut); len(m.result.LeftOut) > 0 {
 		m.say("left out, because Kafka's own topics begin with __, too: %s. To copy one, give its name as an argument",
-			someOf(m.result.LeftOut))
+			kafkasource.SomeOf(m.result.LeftOut))
 	}
 
 	for _, name := range m.Topics {
@@ -199,7 +199,7 @@ func (m *Move) selectTopics(ctx context.Context) ([]*topic, error) {
 
 // fitTopics works out the settings and replicas that topics get, and checks that Varve takes them.
 func (m *Move) fitTopics(ctx context.Context, im *metadata.Image, topics []*topic) error {
-	described, err := m.source.settings(ctx, topics)
+	described, err := m.source.Settings(ctx, sourcesOf(topics))
 	if err != nil {
 		return err
 	}
@@ -271,7 +271,7 @@ func (m *Move) findCopies(ctx context.Context, topics []*topic) error {
 func (m *Move) updateLast(ctx context.Context, t *topic, partitions []*partition) error {
 	var numbers []int32
 	for _, p := range partitions {
-		numbers = append(numbers, p.number)
+		numbers = append(numbers, p.Number)
 	}
 	last, err := m.Store.LastSegments(ctx, t.id, numbers)
 	if err != nil {
@@ -294,7 +294,7 @@ func (t *topic) note(format string, args ...any) {
 // behind returns how many offsets Kafka has that the copy lacks.
 func (t *topic) behind() (offsets int64) {
 	for _, p := range t.partitions {
-		offsets += max(0, p.end-p.copied())
+		offsets += max(0, p.End-p.copied())
 	}
 	return offsets
 }

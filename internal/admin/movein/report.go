@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"varve/internal/client/clusterfile"
+	"varve/internal/client/kafkasource"
 	"varve/metadata"
 )
 
@@ -19,8 +20,6 @@ const (
 	progressTold = 5 * time.Second
 	// shortPass is a time for which producers may well be stopped.
 	shortPass = time.Minute
-	// mostNamed is how many groups or users a line names.
-	mostNamed = 20
 )
 
 // showPlan says what is to be copied, and what the operator should know before the switch.
@@ -30,7 +29,7 @@ func (m *Move) showPlan(ctx context.Context, p *plan) error {
 	}
 	if len(m.result.DeletedSince) > 0 {
 		m.say("left out, because they have moved before and were deleted in Varve since: %s. To copy one again, give "+
-			"its name as an argument", someOf(m.result.DeletedSince))
+			"its name as an argument", kafkasource.SomeOf(m.result.DeletedSince))
 	}
 	if len(p.topics) == 0 {
 		return nil
@@ -68,14 +67,18 @@ func (m *Move) noteExpired(ctx context.Context, topics []*topic) error {
 		return !t.effective.CleanupDelete || t.effective.RetentionMs < 0
 	})
 	now := time.Now().UnixMilli()
-	oldestKept := func(t *topic) int64 { return max(0, now-t.effective.RetentionMs) }
+	copies := map[*kafkasource.Topic]*topic{}
+	for _, t := range topics {
+		copies[t.from] = t
+	}
+	oldestKept := func(t *kafkasource.Topic) int64 { return max(0, now-copies[t].effective.RetentionMs) }
 
-	expired := map[*topic]int64{}
-	err := m.source.listOffsets(ctx, topics, readUncommitted, oldestKept, func(t *topic, p *partition, offset int64) {
+	expired, all := map[*topic]int64{}, kafkasource.PartitionsOf(sourcesOf(topics))
+	err := m.source.OffsetsAt(ctx, all, oldestKept, func(p *kafkasource.Partition, offset int64) {
 		if offset < 0 {
-			offset = p.end
+			offset = p.End
 		}
-		expired[t] += max(0, offset-p.start)
+		expired[copies[p.Topic]] += max(0, offset-p.Start)
 	})
 	for t, offsets := range expired {
 		if offsets > 0 {
@@ -105,29 +108,29 @@ func (m *Move) showAccess(ctx context.Context, p *plan) error {
 
 	const notCopied = "SCRAM users are not copied, because Kafka tells nobody their credentials: make them again " +
 		"with varve security user create"
-	switch users, err := m.source.users(ctx); {
+	switch users, err := m.source.Users(ctx); {
 	case err != nil:
 		m.Say(notCopied)
 	case len(users) > 0:
-		m.say("%s. They are %s", notCopied, someOf(users))
+		m.say("%s. They are %s", notCopied, kafkasource.SomeOf(users))
 	}
 
-	if m.result.ShareGroups = m.source.shareGroups(ctx); len(m.result.ShareGroups) > 0 {
+	if m.result.ShareGroups = m.source.ShareGroups(ctx); len(m.result.ShareGroups) > 0 {
 		m.say("share groups are not copied, and would skip their backlogs: let them finish in Kafka, or set their "+
 			"start offsets with varve group seek --share before their consumers start. They are %s",
-			someOf(m.result.ShareGroups))
+			kafkasource.SomeOf(m.result.ShareGroups))
 	}
 
 	if !m.DryRun {
 		return nil
 	}
-	groups, err := m.source.settledGroups(ctx, p.topics)
+	groups, err := m.source.SettledGroups(ctx, sourcesOf(p.topics))
 	if err != nil {
 		m.say("%v. --finish fails while that lasts", err)
 		return nil
 	}
-	m.result.Groups = &groups.count
-	m.say("--finish copies the offsets of %d groups, of which %d have members now", groups.count, len(groups.running))
+	m.result.Groups = &groups.Count
+	m.say("--finish copies the offsets of %d groups, of which %d have members now", groups.Count, len(groups.Running))
 	return nil
 }
 
@@ -138,14 +141,6 @@ func describeACLs(acls []metadata.ACL) (described []string) {
 	}
 	slices.Sort(described)
 	return described
-}
-
-// someOf lists the first ones of names.
-func someOf(names []string) string {
-	if len(names) > mostNamed {
-		return fmt.Sprintf("%q and %d more", names[:mostNamed], len(names)-mostNamed)
-	}
-	return fmt.Sprintf("%q", names)
 }
 
 // progress counts what a pass has fetched.
@@ -192,7 +187,7 @@ func (m *Move) advise(ctx context.Context, p *plan) error {
 	m.say("copied %d offsets, %.1f MB, in %s", m.progress.offsets.Load(), float64(m.progress.bytes.Load())/1e6,
 		took.Round(100*time.Millisecond))
 
-	if err := m.source.updateBounds(ctx, p.topics); err != nil {
+	if err := m.updateBounds(ctx, p.topics); err != nil {
 		return err
 	}
 	behind := p.behind()

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"varve/commitlog/record"
+	"varve/internal/client/kafkasource"
 	"varve/internal/config"
 )
 
@@ -18,12 +19,12 @@ func TestSettingsThatATopicGets(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	kafka := map[string]setting{"cleanup.policy": {value: "delete"}, "retention.ms": {value: "-1"},
-		"retention.bytes": {value: "-1"}, "max.message.bytes": {value: "5000000"},
-		"compression.type": {value: "producer"}, "segment.ms": {value: "1000"}, "flush.ms": {"5", true},
-		"segment.bytes": {"1024", true}, "message.format.version": {"2.8", true},
-		"min.insync.replicas": {"2", true}, "remote.storage.enable": {"false", true},
-		config.ValueValidation: {"true", true}}
+	kafka := map[string]kafkasource.Setting{"cleanup.policy": {Value: "delete"}, "retention.ms": {Value: "-1"},
+		"retention.bytes": {Value: "-1"}, "max.message.bytes": {Value: "5000000"},
+		"compression.type": {Value: "producer"}, "segment.ms": {Value: "1000"}, "flush.ms": {Value: "5", Own: true},
+		"segment.bytes": {Value: "1024", Own: true}, "message.format.version": {Value: "2.8", Own: true},
+		"min.insync.replicas": {Value: "2", Own: true}, "remote.storage.enable": {Value: "false", Own: true},
+		config.ValueValidation: {Value: "true", Own: true}}
 
 	moved := &topic{replicas: 1}
 	if err := moved.fitSettings(kafka, map[string]string{"flush.ms": "7"}, brokers); err != nil {
@@ -59,8 +60,8 @@ func TestAMoveKeepsTheReplicasThatAcksWaitFor(t *testing.T) {
 		t.Fatal(err)
 	}
 	for inKafka, want := range map[string]string{"1": "", "2": "", "3": "3"} {
-		kafka := map[string]setting{"cleanup.policy": {value: "delete"}, "retention.ms": {value: "-1"},
-			"retention.bytes": {value: "-1"}, "min.insync.replicas": {value: inKafka}}
+		kafka := map[string]kafkasource.Setting{"cleanup.policy": {Value: "delete"}, "retention.ms": {Value: "-1"},
+			"retention.bytes": {Value: "-1"}, "min.insync.replicas": {Value: inKafka}}
 		moved := &topic{replicas: 3}
 		if err := moved.fitSettings(kafka, nil, brokers); err != nil || moved.settings["min.insync.replicas"] != want {
 			t.Errorf("with %s in Kafka, the topic gets %v: %v", inKafka, moved.settings, err)
@@ -96,6 +97,7 @@ func TestWhatAFetchBrings(t *testing.T) {
 	}
 
 	old := slices.Clone(batch[:30])
+	const magicAt = 16
 	old[magicAt] = 1
 	if _, err := wholeBatches(slices.Concat(batch, old)); !isLasting(err) {
 		t.Errorf("a message of the old format: %v", err)

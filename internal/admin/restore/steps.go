@@ -11,6 +11,7 @@ import (
 
 	"varve/backup"
 	"varve/coordinator/txn"
+	"varve/internal/admin/mirror"
 	"varve/internal/base/progress"
 	"varve/internal/bucket/buckets"
 	"varve/internal/inventory"
@@ -43,6 +44,7 @@ func (r *run) kinds(ctx context.Context) error {
 		inventory.Transactions: r.transactions,
 		inventory.Schemas:      func(ctx context.Context) error { return r.fetchSchemas(ctx, r.store, r.report) },
 		inventory.Tables:       func(ctx context.Context) error { return r.reconcileTables(ctx, r.store, r.report) },
+		inventory.Mirrors:      r.mirrors,
 		inventory.Owner:        r.admitBrokers,
 	}
 	order, err := inventory.Order(inventory.Restore, steps)
@@ -139,6 +141,14 @@ func (r *run) transactions(ctx context.Context) error {
 		}
 	}
 	return r.store.ReplaceTransactions(ctx, txn.Retire)
+}
+
+func (r *run) mirrors(ctx context.Context) error {
+	names, err := mirror.PauseAll(ctx, r.store)
+	for _, name := range names {
+		r.report.say("mirror %s is paused: varve mirror resume %[1]s fetches again what was lost", name)
+	}
+	return err
 }
 
 // admitBrokers ends the restore.

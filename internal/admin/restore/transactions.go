@@ -2,11 +2,13 @@ package restore
 
 import (
 	"context"
+	"slices"
 
 	"github.com/google/uuid"
 
 	"varve/backup"
 	"varve/coordinator/txn"
+	"varve/internal/cluster/mirrorstate"
 	"varve/internal/store/postgres"
 	"varve/metadata"
 	"varve/tiering"
@@ -43,6 +45,13 @@ func endCutTransactions(ctx context.Context, bucket tiering.Bucket, store *postg
 	if err := withdrawMissingIndexes(ctx, bucket, store, last); err != nil {
 		return err
 	}
+	im, err := store.Snapshot(ctx)
+	if err != nil {
+		return err
+	}
+	last = slices.DeleteFunc(last, func(s metadata.RemoteSegment) bool { // a mirror's source has the markers
+		return mirrorstate.StateOf(im.Topics[s.TopicPartition.TopicID]).IsReadOnly()
+	})
 	cuts, err := backup.FindCuts(ctx, bucket, last)
 	if err == nil {
 		err = decideUnknown(ctx, store, cuts)

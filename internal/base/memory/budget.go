@@ -39,6 +39,7 @@ type Budget struct {
 	TableFresh, TableHistory *Pool
 	TableCommit              *Pool // metadata of tables, while it is written; taken from the rest
 	KeyFilters               *Pool // while they are built and uploaded; taken from the rest
+	Mirrors                  *Pool // responses of their sources; taken from the rest
 	Uploads                  *Pool // buffers and indexes of segments; taken from the rest
 
 	HistoryBytes int64 // chunks from the bucket: cached, read ahead, or unsent
@@ -92,6 +93,7 @@ func NewBudget(cfg Config) Budget {
 		CompactionBytes:   share(0, 16),
 		Uploads:           newMeasuredPool(f, "uploads", share(0, 16)),
 		RegistryRequests:  newMeasuredPool(f, "registry_requests", share(0, 64)),
+		Mirrors:           newMeasuredPool(f, "mirrors", share(0, 32)),
 		Erasure:           newMeasuredPool(f, "erasure", share(0, 32)),
 		KeyFilters:        newMeasuredPool(f, "key_filters", share(0, 16)),
 		TableReads:        newMeasuredPool(f, "table_reads", share(0, 64)),

@@ -183,6 +183,11 @@ func (a *applyOptions) run(ctx context.Context, cmd *cobra.Command, file *cluste
 	// All that can be known to fail is found before the first change.
 	steps, mistakes := clusterfile.Plan(file, now, a.setPasswords)
 	steps, refused := a.cluster.PlanSchemas(ctx, file.Schemas, steps)
+	mirrors, err := a.planMirrors(ctx, file.Mirrors)
+	if err != nil {
+		return err
+	}
+	steps = append(steps, mirrors...)
 	mistakes = slices.Concat(mistakes, refused, a.cluster.Check(ctx, steps, a.onlyPlan))
 	if !a.onlyPlan { // whoever reviews a plan need not have the secrets
 		mistakes = append(mistakes, a.findPasswords(ctx, steps)...)

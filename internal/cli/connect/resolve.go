@@ -139,7 +139,7 @@ func (f *Flags) clientSource(ctx context.Context) (_ *kafkaclient.Source, err er
 	if f.Profile != "" {
 		return nil, errors.New("--command-config and --profile both say how to log in: give one of them")
 	}
-	if source.File, err = ReadClientProperties(f.Settings); err != nil {
+	if source.File, err = kafkaclient.ReadProperties(f.Settings); err != nil {
 		return nil, fmt.Errorf("--command-config %s: %w", f.Settings, err)
 	}
 	return source, nil

@@ -29,7 +29,7 @@ type devOptions struct {
 	data, listen, http string
 	registry           string // empty: no port
 	registryFallback   bool   // any port will do if that one is in use
-	topics             []string
+	topics, sources    []string
 	ephemeral          bool
 	brokers            int
 	secure             bool
@@ -63,6 +63,8 @@ func Command() *cobra.Command {
 	cmd.Flags().StringVar(&o.registry, "registry", "127.0.0.1:8081",
 		"address of the schema registry; without this flag, any free port if 8081 is in use; empty: none")
 	cmd.Flags().StringArrayVar(&o.topics, "topic", nil, "create a topic, NAME or NAME:PARTITIONS; may be repeated")
+	cmd.Flags().StringArrayVar(&o.sources, "source", nil,
+		"a cluster for varve mirror create NAME: NAME=HOST:PORT, or NAME=FILE with client settings; may be repeated")
 	cmd.Flags().BoolVar(&o.secure, "secure", false,
 		"encrypt, have clients log in, and decide by ACLs what they may do; prints the settings of clients")
 	cmd.Flags().BoolVar(&o.ephemeral, "ephemeral", false, "keep nothing: a temporary directory, removed at the end")
@@ -105,6 +107,10 @@ func (o devOptions) run(cmd *cobra.Command) (err error) {
 	}
 
 	if err := o.loadRetention(); err != nil {
+		return err
+	}
+
+	if err := o.writeSources(); err != nil {
 		return err
 	}
 
@@ -198,6 +204,7 @@ func (o devOptions) brokerDir(id int) string {
 func (o devOptions) settings(metadataURL string) map[string]string {
 	set := map[string]string{
 		"node.id": "1", "listeners": o.listener(o.listen), "varve.http.listen": o.http,
+		config.MirrorSources: o.sourcesDir(),
 		"log.dirs":           filepath.Join(o.data, "log"),
 		"varve.metadata.url": metadataURL, "varve.bucket.url": (&url.URL{Scheme: "file",
 			Path: filepath.Join(o.data, "bucket")}).String(),

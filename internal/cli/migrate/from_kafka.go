@@ -183,7 +183,7 @@ func (f *fromKafkaFlags) openKafka(ctx context.Context, cmd *cobra.Command) (_ *
 	// VARVE_USER and VARVE_PASS are a login of Varve, and must not go to another cluster.
 	f.kafka.Env = func(string) (string, bool) { return "", false }
 	if f.properties != "" {
-		if f.kafka.File, err = connect.ReadClientProperties(f.properties); err != nil {
+		if f.kafka.File, err = kafkaclient.ReadProperties(f.properties); err != nil {
 			return nil, fmt.Errorf("--command-config %s: %w", f.properties, err)
 		}
 	}

@@ -203,6 +203,9 @@ func (e *eraseOptions) begin(ctx context.Context, keys [][]byte) (admin.ErasureR
 			"dearer tier", float64(target.ColdBytes)/1e6)
 	}
 	if !e.dryRun {
+		if target.Mirror != "" {
+			e.tell("%s", target.Mirror)
+		}
 		for _, t := range target.DeadLetterTopics {
 			e.tell("%s", deadLetterAdvice(t))
 		}

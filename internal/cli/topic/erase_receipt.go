@@ -177,6 +177,9 @@ func (r *ShownReceipt) conclusion() (lines []string) {
 		lines = append(lines, fmt.Sprintf("to erase in a deleted topic %s, repeat the command with --deleted %s",
 			r.Topic, id))
 	}
+	if r.Mirror != "" {
+		lines = append(lines, r.Mirror)
+	}
 	for _, t := range r.DeadLetterTopics {
 		lines = append(lines, deadLetterAdvice(t))
 	}

@@ -16,6 +16,7 @@ type File struct {
 	ACLs    []ACL
 	Quotas  []Quota
 	Schemas []Schema
+	Mirrors []Mirror
 }
 
 // An Entry is what all entries of a file have.

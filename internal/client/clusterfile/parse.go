@@ -48,7 +48,8 @@ func Parse(text string) (*File, []Mistake) {
 }
 
 func (p *parser) document(root *yaml.Node) {
-	top, _ := p.fields(root, "the file", "settings", "unset", "topics", "users", "acls", "quotas", "schemas")
+	top, _ := p.fields(root, "the file", "settings", "unset", "topics", "users", "acls", "quotas", "schemas",
+		"mirrors")
 	p.addBrokerSettings(p.settings(top))
 	p.refuseSecrets(p.mapping(top["settings"], "settings"))
 	for _, n := range p.list(top["topics"], "topics") {
@@ -65,6 +66,9 @@ func (p *parser) document(root *yaml.Node) {
 	}
 	for _, n := range p.list(top["schemas"], "schemas") {
 		p.schema(n)
+	}
+	for _, n := range p.list(top["mirrors"], "mirrors") {
+		p.mirror(n)
 	}
 }
 

@@ -58,6 +58,9 @@ func (p protocol) options(set map[string]string) (options []kgo.Opt, login sasl.
 // loginOf returns the client's side of sasl.mechanism, with the credentials of set.
 func loginOf(set map[string]string) (sasl.Mechanism, error) {
 	mechanism := set["sasl.mechanism"]
+	if mechanism == mskIAM {
+		return newMSKLogin(set["sasl.jaas.config"])
+	}
 	if err := checkMechanism(mechanism); err != nil {
 		return nil, err
 	}

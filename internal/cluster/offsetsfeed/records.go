@@ -9,6 +9,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"varve/internal/cluster/mirrorstate"
 	"varve/metadata"
 )
 
@@ -43,8 +44,9 @@ func records(snap metadata.ShardSnapshot, im *metadata.Image) iter.Seq2[[]byte, 
 }
 
 func offsetValue(o metadata.Offset) []byte {
-	v := kmsg.OffsetCommitValue{Version: valueVersion, Offset: o.Offset, LeaderEpoch: o.LeaderEpoch,
-		Metadata: truncate(o.Metadata), CommitTimestamp: o.CommittedAt.UnixMilli()}
+	v := kmsg.OffsetCommitValue{Version: valueVersion, Offset: o.Offset,
+		LeaderEpoch: mirrorstate.ClientEpoch(o.LeaderEpoch),
+		Metadata:    truncate(o.Metadata), CommitTimestamp: o.CommittedAt.UnixMilli()}
 	if !o.ExpireAt.IsZero() {
 		v.Version, v.ExpireTimestamp = expiringOffsetVersion, o.ExpireAt.UnixMilli()
 	}

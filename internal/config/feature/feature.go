@@ -46,6 +46,8 @@ const (
 	CatalogKey = Takeover
 	// CommitRecords lets leaders ship descriptions of transactions. A restore would miss those of older ones.
 	CommitRecords = Takeover
+	// Mirrors lets topics follow another cluster. Older brokers would let producers write to them.
+	Mirrors = Takeover
 )
 
 // Name is the feature in Kafka's ApiVersions and UpdateFeatures, and so in kafka-features.sh.
@@ -64,7 +66,7 @@ var steps = [...]Step{
 	{Enforced, "refusal of brokers that are too old for the cluster's level, the journal for small appends" +
 		", tail objects, compressed segments, share groups"},
 	{Takeover, "takeover of partitions from the bucket after a clean stop, key filters, latest-value tables, " +
-		"widening of columns, consistent restores of transactions"},
+		"widening of columns, consistent restores of transactions, mirrors"},
 }
 
 // Newest is the highest level that this program supports.

@@ -40,7 +40,8 @@ type Config struct {
 
 type handler struct {
 	Config
-	scans     chan struct{} // a semaphore
+	trusted   registry.Caller // of all requests; nil: Auth says
+	scans     chan struct{}   // a semaphore
 	requests  *prometheus.CounterVec
 	durations *prometheus.HistogramVec
 }
@@ -87,7 +88,9 @@ func (h *handler) ServeHTTP(w http.ResponseWriter, raw *http.Request) {
 }
 
 func (r *request) serve(ctx context.Context, to route) (result any, err error) {
-	if r.caller, err = r.Auth.Authenticate(ctx, r.raw, to.name); err != nil {
+	if r.trusted != nil {
+		r.caller = r.trusted
+	} else if r.caller, err = r.Auth.Authenticate(ctx, r.raw, to.name); err != nil {
 		return nil, err
 	}
 	if err := r.parseParameters(); err != nil {

@@ -10,6 +10,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"varve/internal/cluster/mirrorstate"
 	"varve/internal/config"
 	"varve/internal/share/sharestate"
 	"varve/metadata"
@@ -70,6 +71,8 @@ func (w *Writer) findDestination(ctx context.Context, key sharestate.Key, source
 
 	cfg := w.cfg.Broker().Topic(topic.Configs)
 	switch {
+	case mirrorstate.State(cfg.MirrorState).IsReadOnly():
+		return refuse("is a read-only mirror", "choose another topic")
 	case !cfg.DeadLetters:
 		return refuse("does not accept dead letters", "set "+config.TopicDeadLetters+"=true on it")
 	case cfg.CleanupCompact:

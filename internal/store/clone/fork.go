@@ -95,7 +95,7 @@ func copySettings(ctx context.Context, tx pgx.Tx, from, to metadata.TopicID) err
 			SELECT source_id, $1 FROM dead_letter_copy WHERE destination_id = $2 ON CONFLICT DO NOTHING)
 		INSERT INTO topic_config (topic_id, name, value)
 		SELECT $1, name, value FROM topic_config WHERE topic_id = $2 AND name NOT LIKE '%.throttled.replicas'
-			AND name <> 'varve.table.latest.enable'
+			AND name <> 'varve.table.latest.enable' AND name NOT LIKE 'varve.mirror.%'
 		ON CONFLICT DO NOTHING`, to, from)
 	return err
 }

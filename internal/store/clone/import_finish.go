@@ -6,6 +6,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"varve/internal/cluster/mirrorstate"
 	"varve/internal/store/db"
 	"varve/internal/store/image"
 	"varve/internal/store/topics"
@@ -154,6 +155,9 @@ func (a *Arrival) lastSteps() *pgx.Batch {
 	b.Queue(`INSERT INTO imported VALUES ('topic', $1) ON CONFLICT DO NOTHING`, a.ID[len(a.ID)-markBytes:])
 	b.Queue(`INSERT INTO topic_config (topic_id, name, value) SELECT $1, * FROM unnest($2::text[], $3::text[])`,
 		a.ID, topics.ConfigNames(a.Settings), topics.ConfigValues(a.Settings))
+	for i, p := range a.Partitions { // to find late writes
+		b.Queue(`INSERT INTO source_checkpoint VALUES ($1, $2, 0, $3)`, a.ID, i, mirrorstate.Checkpoint{End: p.End})
+	}
 	if a.Compacted {
 		b.Queue(`UPDATE remote_segment SET reason = $2, changed_at = clock_timestamp()
 			WHERE topic_id = $1 AND state = 1`, a.ID, metadata.CopyOfCompacted)

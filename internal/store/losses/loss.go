@@ -14,11 +14,12 @@ type Cause string
 // The causes of a loss.
 const (
 	UncleanElection Cause = "unclean election"
-	Restore         Cause = "restore"           // without the disks
-	ShortLog        Cause = "truncated log"     // the last in-sync replica came back with less than it had
-	Failover        Cause = "Postgres failover" // the cluster went on without the replicas that had the records
-	Gap             Cause = "missing segment"   // no replica has it, and it was never uploaded
-	DamagedObject   Cause = "damaged object"    // or a missing one, which no replica can upload again
+	Restore         Cause = "restore"               // without the disks
+	ShortLog        Cause = "truncated log"         // the last in-sync replica came back with less than it had
+	Failover        Cause = "Postgres failover"     // the cluster went on without the replicas that had the records
+	Gap             Cause = "missing segment"       // no replica has it, and it was never uploaded
+	DamagedObject   Cause = "damaged object"        // or a missing one, which no replica can upload again
+	SourceRetention Cause = "deleted at the source" // of a mirror, before they were copied
 )
 
 // A Loss is a range of a partition's acknowledged records that are or may be gone.
@@ -42,7 +43,7 @@ func (l Loss) String() string {
 		what = fmt.Sprintf("may have lost records at unknown offsets, none below %d", l.First)
 	} else if l.End != nil {
 		what = "lost offsets " + textfmt.OffsetRange(l.First, *l.End)
-		if l.Cause != Gap && l.Cause != DamagedObject { // End may come from a checkpoint, which lags
+		if l.Cause != Gap && l.Cause != DamagedObject && l.Cause != SourceRetention { // a checkpoint lags
 			what += ", and perhaps later ones"
 		}
 	}

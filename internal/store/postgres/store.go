@@ -18,6 +18,7 @@ import (
 	"varve/internal/store/image"
 	"varve/internal/store/losses"
 	"varve/internal/store/manifest"
+	"varve/internal/store/mirrors"
 	"varve/internal/store/reconcile"
 	"varve/internal/store/restore"
 	"varve/internal/store/schema"
@@ -56,6 +57,7 @@ type Store struct {
 	*reconcileStore
 	*restoreStore
 	*lossesStore
+	*mirrorsStore
 }
 
 // These aliases keep the embedded fields unexported.
@@ -74,6 +76,7 @@ type (
 	reconcileStore = reconcile.Store
 	restoreStore   = restore.Store
 	lossesStore    = losses.Store
+	mirrorsStore   = mirrors.Store
 )
 
 // Config of a Store.
@@ -150,6 +153,7 @@ func Open(ctx context.Context, cfg Config) (*Store, error) {
 		reconcileStore: reconcile.New(pg, transactions, recentShares, registry.Memory),
 		restoreStore:   restore.New(pg),
 		lossesStore:    losses.New(pg),
+		mirrorsStore:   mirrors.New(pg),
 	}, nil
 }
 

@@ -116,7 +116,7 @@ func unarchive(ctx context.Context, pg *db.DB, tx pgx.Tx, id metadata.TopicID, b
 		err = putBackPartitions(ctx, tx, id)
 	}
 	if err == nil {
-		err = beginFirstEpochs(ctx, tx, id) // those that it had were not archived
+		err = BeginFirstEpochs(ctx, tx, id) // those that it had were not archived
 	}
 	if err != nil {
 		return err

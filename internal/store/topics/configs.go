@@ -9,6 +9,7 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"varve/internal/config"
 	"varve/internal/protocol/kafkaerr"
 	"varve/internal/store/cluster"
 	"varve/internal/store/db"
@@ -36,6 +37,9 @@ func (s *Store) AlterConfigs(ctx context.Context, res metadata.ConfigResource, e
 			}
 		}
 		for _, e := range edits {
+			if config.IsReserved(e.Name) {
+				return false, kafkaerr.New(kerr.InvalidConfig, "Only varve mirror changes %s.", e.Name)
+			}
 			if err := table.apply(ctx, tx, e); err != nil {
 				return false, err
 			}
@@ -50,6 +54,19 @@ func (s *Store) AlterConfigs(ctx context.Context, res metadata.ConfigResource, e
 		}
 		return true, nil
 	})
+}
+
+// ReplaceConfigs gives a locked topic exactly these settings, reserved ones included.
+func ReplaceConfigs(ctx context.Context, tx pgx.Tx, t *metadata.Topic, configs map[string]string) error {
+	var b pgx.Batch
+	b.Queue(`DELETE FROM topic_config WHERE topic_id = $1`, t.ID)
+	b.Queue(`INSERT INTO topic_config (topic_id, name, value) SELECT $1, * FROM unnest($2::text[], $3::text[])`,
+		t.ID, ConfigNames(configs), ConfigValues(configs))
+	err := tx.SendBatch(ctx, &b).Close()
+	if err != nil || t.Configs[cluster.MinISRSetting] == configs[cluster.MinISRSetting] {
+		return err
+	}
+	return clearELR(ctx, tx, configTable{table: "topic_config", key: t.ID})
 }
 
 // lockConfigs returns where the configurations of res are. If res is a topic, it is locked FOR
@@ -75,7 +92,8 @@ type configTable struct {
 }
 
 func (c configTable) clear(ctx context.Context, tx pgx.Tx) error {
-	_, err := tx.Exec(ctx, fmt.Sprintf(`DELETE FROM %s WHERE %s = $1`, c.table, c.column), c.key)
+	_, err := tx.Exec(ctx, fmt.Sprintf(`DELETE FROM %s WHERE %s = $1 AND name NOT IN ($2, $3)`, c.table, c.column),
+		c.key, config.MirrorState, config.MirrorOrigin)
 	return err
 }
 

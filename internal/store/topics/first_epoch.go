@@ -38,13 +38,13 @@ func (s *Store) IsFirstEpoch(ctx context.Context, tp metadata.TopicPartition, ep
 // restored database that no broker uses yet, and whose epochs are above those in the bucket.
 func (s *Store) ForgetSequences(ctx context.Context, topic metadata.TopicID) error {
 	return s.db.Update(ctx, db.AdminOp("forget sequences"), func(ctx context.Context, tx pgx.Tx) error {
-		return beginFirstEpochs(ctx, tx, topic)
+		return BeginFirstEpochs(ctx, tx, topic)
 	})
 }
 
-// beginFirstEpochs has the leaders of a locked topic forget the sequences of all producers
+// BeginFirstEpochs has the leaders of a locked topic forget the sequences of all producers
 // (metadata.Topic.FirstEpochs). The noted epoch is one that no leader has, so IsFirstEpoch stays false.
-func beginFirstEpochs(ctx context.Context, tx pgx.Tx, topic metadata.TopicID) error {
+func BeginFirstEpochs(ctx context.Context, tx pgx.Tx, topic metadata.TopicID) error {
 	next := func() error {
 		_, err := tx.Exec(ctx, nextEpochs, []metadata.TopicID{topic})
 		return err

@@ -7,6 +7,8 @@ import (
 	"github.com/google/uuid"
 	"github.com/jackc/pgx/v5"
 
+	"varve/internal/cluster/mirrorstate"
+	"varve/internal/config"
 	"varve/internal/config/feature"
 	"varve/internal/store/db"
 	"varve/internal/store/image"
@@ -37,6 +39,8 @@ func hiddenPrefix(ctx context.Context, tx pgx.Tx) (prefix string, understood boo
 func hideTopics(ctx context.Context, tx pgx.Tx, ids []metadata.TopicID, prefix string) error {
 	var b pgx.Batch
 	b.Queue(`UPDATE topic SET name = $2 || topic_id, name_norm = $2 || topic_id WHERE topic_id = ANY ($1)`, ids, prefix)
+	b.Queue(`UPDATE topic_config SET value = $3 WHERE topic_id = ANY ($1) AND name = $2 AND value IN ($4, $5, $6)`, ids,
+		config.MirrorState, mirrorstate.Paused, mirrorstate.Following, mirrorstate.Orphaned, mirrorstate.Stopping)
 	b.Queue(nextEpochs, ids)
 	return tx.SendBatch(ctx, &b).Close()
 }
@@ -46,8 +50,8 @@ func hideTopics(ctx context.Context, tx pgx.Tx, ids []metadata.TopicID, prefix s
 const nextEpochs = `UPDATE partition SET leader_epoch = leader_epoch + 1, partition_epoch = partition_epoch + 1
 	WHERE topic_id = ANY ($1)`
 
-// unhideTopic gives a hidden topic a name. It fails as CreateTopics does if the name is taken.
-func unhideTopic(ctx context.Context, tx pgx.Tx, id metadata.TopicID, name string) error {
+// Rename gives a topic a name. It fails as CreateTopics does if the name is taken.
+func Rename(ctx context.Context, tx pgx.Tx, id metadata.TopicID, name string) error {
 	var b pgx.Batch
 	queueTopicLocks(&b, []metadata.TopicID{id})
 	if err := tx.SendBatch(ctx, &b).Close(); err != nil {
@@ -134,4 +138,11 @@ func RecoverKept(ctx context.Context, pg *db.DB, tx pgx.Tx, created []*metadata.
 		return err
 	}
 	return Keep(ctx, tx, unknown, pg.Undelete())
+}
+
+// Lock locks topics and their partitions.
+func Lock(ctx context.Context, tx pgx.Tx, ids []metadata.TopicID) error {
+	var b pgx.Batch
+	queueTopicLocks(&b, ids)
+	return tx.SendBatch(ctx, &b).Close()
 }

@@ -184,7 +184,7 @@ func (s *Store) RestoreTopicIf(ctx context.Context, name, as string,
 		if _, err := LockHidden(ctx, s.db, tx, id); err != nil {
 			return false, err
 		}
-		if err := unhideTopic(ctx, tx, id, as); err != nil {
+		if err := Rename(ctx, tx, id, as); err != nil {
 			return false, err
 		}
 		if err := forgetSequencesIfRenamed(ctx, tx, id, as); err != nil {
@@ -199,7 +199,7 @@ func (s *Store) RestoreTopicIf(ctx context.Context, name, as string,
 // taken.
 func (s *Store) AdoptUndeletion(ctx context.Context, id metadata.TopicID, name string) error {
 	return s.db.Update(ctx, db.AdminOp("adopt an undeletion"), func(ctx context.Context, tx pgx.Tx) error {
-		if err := unhideTopic(ctx, tx, id, name); err != nil {
+		if err := Rename(ctx, tx, id, name); err != nil {
 			return err
 		}
 		return putBackOffsets(ctx, tx, id)
@@ -216,7 +216,7 @@ func forgetSequencesIfRenamed(ctx context.Context, tx pgx.Tx, id metadata.TopicI
 	if err != nil || !renamed {
 		return err
 	}
-	return beginFirstEpochs(ctx, tx, id)
+	return BeginFirstEpochs(ctx, tx, id)
 }
 
 // keptGroups lists the groups that had offsets in a kept topic.

@@ -39,6 +39,8 @@ type Config struct {
 	// Readable reports whether all users of the topic may read another topic's subject. Columns disclose a schema, and
 	// a producer can name any id. It is nil in a cluster without ACLs.
 	Readable func(subject string) bool
+	// AwaitImport is called once, before an unknown id makes a bad row. It may be nil.
+	AwaitImport func(context.Context) error
 
 	// Evolve applies change to the table's stored schema atomically, and returns the result of its last call. If that
 	// has the same ID, there is nothing to store.

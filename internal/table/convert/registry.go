@@ -63,7 +63,12 @@ func (c *Converter) framed(ctx context.Context, frame *serde.Frame) (v value, er
 				return v, err
 			}
 		}
-		if c.flushing && c.caughtUp {
+		if c.flushing && c.caughtUp && c.cfg.AwaitImport != nil {
+			if err := c.cfg.AwaitImport(ctx); err != nil {
+				return value{}, err
+			}
+			c.cfg.AwaitImport, c.caughtUp = nil, false
+		} else if c.flushing && c.caughtUp {
 			return value{hasID: !id.IsGUID, schemaID: id.Number, invalid: fmt.Errorf(
 				"schema %s %w: register or import it under the subject %s, or let all users of the topic read its "+
 					"subject; then rebuild the table", id, errUnknown, c.subject())}, nil

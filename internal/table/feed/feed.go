@@ -55,6 +55,8 @@ type Config struct {
 	FreshMemory *memory.Pool
 	Logger      *slog.Logger
 	Registerer  prometheus.Registerer
+	// AwaitImport waits for the schemas of a mirror topic's source. It may be nil.
+	AwaitImport func(context.Context, metadata.TopicID) error
 }
 
 // A Feed converts records for all tables. Its jobs may run at the same time.

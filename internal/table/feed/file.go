@@ -15,6 +15,7 @@ import (
 	"varve/internal/table"
 	"varve/internal/table/convert"
 	"varve/internal/table/iceberg"
+	"varve/metadata"
 )
 
 const (
@@ -82,7 +83,8 @@ func (f *Feed) write(ctx context.Context, l *lane, v *view, ranges []table.Range
 		Decoding: v.table.Decoding, Latest: v.table.Latest, Legacy: v.table.Legacy,
 		Split: f.cfg.Image().CheckLevel(feature.TableRebuilds) != nil, Registry: registry{f.cfg.Registry},
 		Readable: schemaregistry.ReadableByUsersOf(f.cfg.ACLs, v.topic), Evolve: f.evolver(v.table),
-		TempFile: func() (*os.File, error) { return f.cfg.Limits.TempFile(minFileBytes) }})
+		AwaitImport: func(ctx context.Context) error { return f.awaitImport(ctx, v.table.Topic) },
+		TempFile:    func() (*os.File, error) { return f.cfg.Limits.TempFile(minFileBytes) }})
 	w := filler{to: c, cursors: f.cursors(v, ranges), history: l == &f.history, limits: f.cfg.Limits,
 		core: core{busy: f.cores}}
 	err := w.fill(ctx, maxTime)
@@ -126,6 +128,15 @@ func (f *Feed) stage(ctx context.Context, l *lane, v *view, result convert.Resul
 }
 
 type schemaChange = func(iceberg.Schema) (iceberg.Schema, error)
+
+func (f *Feed) awaitImport(ctx context.Context, topic metadata.TopicID) error {
+	if f.cfg.AwaitImport != nil {
+		if err := f.cfg.AwaitImport(ctx, topic); err != nil {
+			return fmt.Errorf("%w: %w", errRegistry, err)
+		}
+	}
+	return nil
+}
 
 // evolver returns convert.Config.Evolve for t.
 func (f *Feed) evolver(t table.Table) func(context.Context, schemaChange) (iceberg.Schema, error) {

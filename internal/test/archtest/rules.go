@@ -21,7 +21,8 @@ var layers = [][]string{
 	{"internal/store", "internal/inventory/", "internal/bucket", "internal/protocol", "internal/auth"},
 	// What storage may know of the features: their values, and the parsers of schemas.
 	{"internal/table", "internal/table/iceberg", "internal/table/source", "internal/share/sharestate",
-		"internal/registry/", "internal/registry/changelog/logstore", "internal/cluster/unwritable"},
+		"internal/registry/", "internal/registry/changelog/logstore", "internal/cluster/unwritable",
+		"internal/cluster/mirrorstate"},
 	{"internal/bucket/commits", "internal/bucket/drain", "internal/bucket/segmentpage"},
 	{"commitlog", "metadata", "internal/inventory"},
 	{"commitlog/record", "internal/config", "internal/bucket/cost", "migrations", "testdata/flights"},
@@ -59,7 +60,7 @@ const whyFree = "a helper of tests in the product would bring test servers and t
 var partOrder = map[string]map[string]int{
 	"internal/store": {"db": 1, "schema": 2, "access": 3, "shares": 3, "groups": 4, "txn": 5,
 		"image": 6, "deletions": 7, "cluster": 8, "topics": 9, "manifest": 10, "erase": 11, "clone": 12,
-		"reconcile": 13, "restore": 14, "schemas": 3, "tables": 3, "losses": 3, "postgres": 15},
+		"reconcile": 13, "restore": 14, "schemas": 3, "tables": 3, "losses": 3, "mirrors": 10, "postgres": 15},
 	"tiering/internal": {"segment": 2, "manifest": 3, "tail": 3, "reader": 4, "tier": 4,
 		"replay": 4, "upload": 5, "retention": 5, "rewrite": 5, "rebuild": 5, "clone": 5, "ship": 5},
 }
@@ -81,7 +82,8 @@ var bans = []ban{
 		"SQL lives in one place, where the order of row locks and the fences are; a query elsewhere would escape both"},
 	{[]string{"github.com/golang-migrate/"}, []string{"internal/store", "migrations"}, false,
 		"the schema has one owner, which also serializes migrations"},
-	{[]string{"github.com/aws/"}, []string{"tiering/s3", "tiering/minio", "internal/table/s3proxy"}, true,
+	{[]string{"github.com/aws/"}, []string{"tiering/s3", "tiering/minio", "internal/table/s3proxy",
+		"internal/client/kafkaclient"}, true,
 		"each object store SDK stays in its driver, or its types and retries leak into the tier"},
 	{[]string{"github.com/parquet-go/"}, []string{"internal/table/datafile"}, true,
 		"one package knows which parts of Parquet all engines read"},

@@ -139,6 +139,7 @@ type world struct {
 	model         model
 	idempotent    producer
 	transactional [2]*producer
+	mirror        *mirror
 
 	began   time.Time
 	batches int // written so far

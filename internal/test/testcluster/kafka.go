@@ -16,7 +16,9 @@ func KafkaScript(t testing.TB) string { return filepath.Join(Root(t), "testdata/
 // properties.
 func StartKafka(t testing.TB, dir string, properties ...string) *Broker {
 	t.Helper()
-	return begin(t, NewKafka(KafkaScript(t), dir, properties...))
+	b := NewKafka(KafkaScript(t), dir, properties...)
+	b.Addr = freeAddresses(t, 2) // two scripts would choose the same pair
+	return begin(t, b)
 }
 
 // NewKafka returns a reference Kafka in dir that does not run yet. The script gets args, which are

@@ -7,6 +7,8 @@ import (
 
 	"varve/commitlog"
 	"varve/commitlog/record"
+	"varve/internal/cluster/mirrorstate"
+	"varve/internal/config"
 	"varve/metadata"
 	"varve/tiering/internal/segment"
 )
@@ -112,6 +114,8 @@ func (x *Index) decideTransactions(ctx context.Context, all []*partition, scratc
 	err := each(ctx, x.cfg, "looking for open transactions", 1, all, func(_ context.Context, p *partition) error {
 		if p.ends = slices.Clone(p.before().TxnEnds); p.final != nil && p.End >= *p.final {
 			return nil
+		} else if t := x.topics[p.TopicID]; t != nil && mirrorstate.State(t.Configs[config.MirrorState]).IsReadOnly() {
+			return nil // its source has the markers
 		}
 		open, err := p.scan(scratch, func(metadata.Producer) {})
 		for id, txn := range open {

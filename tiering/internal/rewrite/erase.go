@@ -17,6 +17,7 @@ import (
 	"varve/internal/base/jobs"
 	"varve/internal/base/wait"
 	"varve/internal/bucket/objstore"
+	"varve/internal/cluster/mirrorstate"
 	"varve/internal/table"
 	"varve/metadata"
 	"varve/replica"
@@ -241,7 +242,7 @@ func (e *Eraser) setEnds(ctx context.Context, open []metadata.Erasure) (failed e
 				waiting[key] = end
 
 				// Above the high watermark, another leader may give the offsets to later records.
-				due = p.Offsets().HighWatermark >= end.offset
+				due = p.Offsets().HighWatermark >= end.offset && !e.mayFetchAgain(p, end.offset)
 			}
 			if due {
 				failed = cmp.Or(failed, e.cfg.Store.SetErasureEnd(ctx, erasure.ID, tp, e.state.Config.Self, epoch,
@@ -251,6 +252,13 @@ func (e *Eraser) setEnds(ctx context.Context, open []metadata.Erasure) (failed e
 	}
 	e.ends = waiting
 	return failed
+}
+
+// mayFetchAgain reports whether a mirror that lost its disks would get offsets below end from its source.
+func (e *Eraser) mayFetchAgain(p *replica.Partition, end int64) bool {
+	c := p.Config()
+	return mirrorstate.State(c.MirrorState).IsReadOnly() && c.InBucket() && !c.RemoteCopyDisabled &&
+		e.state.Unshipped != nil && e.state.Unshipped(p.Key(), end)
 }
 
 // endInLog returns where the erasure ends in a log with these leader epochs. That is below part.End

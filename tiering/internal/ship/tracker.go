@@ -66,6 +66,7 @@ type tracker struct {
 
 func newTracker(s *tier.State, store Store) *tracker {
 	t := &tracker{State: s, store: store}
+	s.Unshipped = t.isUnshipped
 	t.mu.led, t.mu.former = map[metadata.TopicPartition]*progress{}, map[metadata.TopicPartition]inherited{}
 	t.mu.observed = time.Now()
 	return t
@@ -269,4 +270,17 @@ func (t *tracker) report(ctx context.Context) error {
 	}
 	t.reported, t.reportedAt = r, time.Now()
 	return nil
+}
+
+func (t *tracker) isUnshipped(tp metadata.TopicPartition, end int64) bool {
+	t.mu.Lock()
+	p := t.mu.led[tp]
+	t.mu.Unlock()
+	if p == nil || t.interval() == 0 {
+		return t.interval() > 0
+	}
+	start := p.Log().LogStart()
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return max(p.mu.shipped.offset, start) < end
 }

@@ -40,6 +40,9 @@ type State struct {
 	Commits   *commits.Queue   // may be nil
 	Tail      *tail.Writer     // nil in a cluster without tail objects
 
+	// Unshipped reports whether tails have yet to ship offsets of a led partition below end. It may be nil.
+	Unshipped func(tp metadata.TopicPartition, end int64) bool
+
 	// The transfers under way, for which an erasure waits.
 	Uploads       *Attempts
 	Merges        *Attempts

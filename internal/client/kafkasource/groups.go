@@ -1,4 +1,4 @@
-package movein
+package kafkasource
 
 import (
 	"context"
@@ -10,36 +10,42 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
-
-	"varve/coordinator"
-	"varve/internal/store/postgres"
 )
 
-// groups are those of Kafka that have offsets of the topics that are copied.
-type groups struct {
-	count   int
-	running []string                             // those that have members, in order
-	offsets map[string][]postgres.ArrivingOffset // by topic
+// Groups are those of Kafka that have offsets of the topics that are copied.
+type Groups struct {
+	Count   int
+	Running []string            // those that have members, in order
+	Offsets map[string][]Offset // by topic
 }
 
-// settledGroups is groups, but it fails while a transaction has sent offsets and has not ended.
-func (s source) settledGroups(ctx context.Context, topics []*topic) (*groups, error) {
-	return s.groups(kadm.RequireStable(ctx), topics)
+// An Offset is what a group has committed.
+type Offset struct {
+	Group, Metadata        string
+	Partition, LeaderEpoch int32
+	Offset                 int64
 }
 
-// groups reads what groups have committed for topics.
-func (s source) groups(ctx context.Context, topics []*topic) (*groups, error) {
-	admin := kadm.NewClient(s.client)
+// SettledGroups is Groups, but it fails while a transaction has sent offsets and has not ended.
+func (s Source) SettledGroups(ctx context.Context, topics []*Topic) (*Groups, error) {
+	return s.Groups(kadm.RequireStable(ctx), topics)
+}
+
+// Groups reads what groups have committed for topics.
+func (s Source) Groups(ctx context.Context, topics []*Topic) (*Groups, error) {
+	admin := kadm.NewClient(s.Client)
 	listed, err := admin.ListGroups(ctx)
 	if err != nil {
 		return nil, fmt.Errorf("asking Kafka for its groups: %w", err)
 	}
+	maps.DeleteFunc(listed,
+		func(name string, _ kadm.ListedGroup) bool { return s.HasGroup != nil && !s.HasGroup(name) })
 	partitions := map[string]int{}
 	for _, t := range topics {
-		partitions[t.name] = len(t.partitions)
+		partitions[t.Name] = len(t.Partitions)
 	}
 
-	all := &groups{offsets: map[string][]postgres.ArrivingOffset{}}
+	all := &Groups{Offsets: map[string][]Offset{}}
 	for names := range slices.Chunk(listed.Groups(), askedAtOnce) {
 		fetched := admin.FetchManyOffsets(ctx, names...)
 		for _, name := range names {
@@ -52,13 +58,13 @@ func (s source) groups(ctx context.Context, topics []*topic) (*groups, error) {
 			}
 		}
 	}
-	slices.Sort(all.running)
+	slices.Sort(all.Running)
 	return all, nil
 }
 
-// shareGroups returns the names of Kafka's share groups, in order.
-func (s source) shareGroups(ctx context.Context) (names []string) {
-	listed, _ := kadm.NewClient(s.client).ListGroups(ctx) // --finish fails if groups cannot be listed
+// ShareGroups returns the names of Kafka's share groups, in order.
+func (s Source) ShareGroups(ctx context.Context) (names []string) {
+	listed, _ := kadm.NewClient(s.Client).ListGroups(ctx) // --finish fails if groups cannot be listed
 	for _, g := range listed.Sorted() {
 		if strings.EqualFold(g.GroupType, "share") {
 			names = append(names, g.Group)
@@ -68,7 +74,7 @@ func (s source) shareGroups(ctx context.Context) (names []string) {
 }
 
 // add takes the offsets of one group. partitions says how many each topic has that is copied.
-func (g *groups) add(listed kadm.ListedGroup, answer kadm.FetchOffsetsResponse, partitions map[string]int) error {
+func (g *Groups) add(listed kadm.ListedGroup, answer kadm.FetchOffsetsResponse, partitions map[string]int) error {
 	// A share group has no such offsets, and another one may be deleted by now.
 	if errors.Is(answer.Err, kerr.GroupIDNotFound) {
 		return nil
@@ -87,8 +93,8 @@ func (g *groups) add(listed kadm.ListedGroup, answer kadm.FetchOffsetsResponse, 
 		}
 		if o.At >= 0 && o.Partition >= 0 {
 			found = true
-			g.offsets[o.Topic] = append(g.offsets[o.Topic], postgres.ArrivingOffset{Group: listed.Group,
-				Shard: coordinator.ShardOf(listed.Group), Partition: o.Partition, Offset: o.At,
+			g.Offsets[o.Topic] = append(g.Offsets[o.Topic], Offset{Group: listed.Group,
+				Partition: o.Partition, Offset: o.At,
 				LeaderEpoch: o.LeaderEpoch, Metadata: o.Metadata})
 		}
 	}
@@ -97,28 +103,28 @@ func (g *groups) add(listed kadm.ListedGroup, answer kadm.FetchOffsetsResponse, 
 	}
 
 	// Before version 2.6, Kafka lists no states.
-	g.count++
+	g.Count++
 	if !slices.Contains([]string{"Empty", "Dead", ""}, listed.State) {
-		g.running = append(g.running, listed.Group)
+		g.Running = append(g.Running, listed.Group)
 	}
 	return nil
 }
 
 // checkStopped returns an error if a group has members, or has other offsets than it had before.
 // Consumers that assign partitions to themselves are no members, and only their commits show them.
-func (g *groups) checkStopped(before *groups) error {
+func (g *Groups) checkStopped(before *Groups) error {
 	const remedy = "Stop their consumers, or give --running-groups to have them read some records again"
-	if len(g.running) > 0 {
-		return fmt.Errorf("groups still have members in Kafka: %s. %s", someOf(g.running), remedy)
+	if len(g.Running) > 0 {
+		return fmt.Errorf("groups still have members in Kafka: %s. %s", SomeOf(g.Running), remedy)
 	}
 	if moving := g.movedSince(before); len(moving) > 0 {
-		return fmt.Errorf("groups still commit offsets in Kafka: %s. %s", someOf(moving), remedy)
+		return fmt.Errorf("groups still commit offsets in Kafka: %s. %s", SomeOf(moving), remedy)
 	}
 	return nil
 }
 
 // movedSince returns, in order, the groups that have an offset which they did not have before.
-func (g *groups) movedSince(before *groups) []string {
+func (g *Groups) movedSince(before *Groups) []string {
 	type position struct {
 		group     string
 		partition int32
@@ -126,9 +132,9 @@ func (g *groups) movedSince(before *groups) []string {
 	}
 
 	moved := map[string]bool{}
-	for topic, offsets := range g.offsets {
+	for topic, offsets := range g.Offsets {
 		known := map[position]bool{}
-		for _, o := range before.offsets[topic] {
+		for _, o := range before.Offsets[topic] {
 			known[position{o.Group, o.Partition, o.Offset}] = true
 		}
 		for _, o := range offsets {

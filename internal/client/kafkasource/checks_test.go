@@ -1,4 +1,4 @@
-package movein
+package kafkasource
 
 import (
 	"testing"
@@ -10,18 +10,18 @@ import (
 func TestQuietBeginsWithTheLastRecord(t *testing.T) {
 	listed := time.Now()
 	retried := listed.Add(time.Minute)
-	idle := &partition{}
-	busy := &partition{}
-	p := &plan{listed: listed, topics: []*topic{{partitions: []*partition{busy, idle}}}}
-	idle.takeEnd(0, listed)
-	busy.takeEnd(5, listed)
+	idle := &Partition{}
+	busy := &Partition{}
+	topics := []*Topic{{Partitions: []*Partition{busy, idle}}}
+	idle.TakeEnd(0, listed)
+	busy.TakeEnd(5, listed)
 
-	idle.takeEnd(0, retried)
-	if since := p.stillSince(); !since.Equal(listed) {
+	idle.TakeEnd(0, retried)
+	if since := StillSince(topics); !since.Equal(listed) {
 		t.Errorf("without new records, quiet begins %s after the plan", since.Sub(listed))
 	}
-	busy.takeEnd(6, retried)
-	if since := p.stillSince(); !since.Equal(retried) {
+	busy.TakeEnd(6, retried)
+	if since := StillSince(topics); !since.Equal(retried) {
 		t.Errorf("with a new record, quiet begins %s after the plan", since.Sub(listed))
 	}
 }

@@ -1,4 +1,4 @@
-package movein
+package kafkasource
 
 import (
 	"fmt"
@@ -6,19 +6,21 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"time"
 
 	"varve/internal/config"
 )
 
-// A setting is what Kafka says of one setting of a topic.
-type setting struct {
-	value string
-	own   bool // the topic has it, and not its brokers
+// A Setting is what the source says of one setting of a topic.
+type Setting struct {
+	Value string
+	Own   bool // the topic has it, and not its brokers
 }
 
-// kafkaTombstonesKept is Kafka's default of delete.retention.ms.
-const kafkaTombstonesKept = 24 * time.Hour
+// Number returns the Value, or 0.
+func (s Setting) Number() int64 {
+	n, _ := strconv.ParseInt(s.Value, 10, 64)
+	return n
+}
 
 var (
 	// alwaysSet decide which records stay. Each topic gets them as its own, so that no default of
@@ -48,53 +50,40 @@ func goesBeforeDefault(name, kafka, varve string) bool {
 	return there > here
 }
 
-// fitSettings works out the settings that t gets, from Kafka's and those that the operator has
-// given. It notes each one of the topic's own that is left out.
-func (t *topic) fitSettings(kafka map[string]setting, given map[string]string, brokers *config.Broker) error {
+// FitSettings returns the settings of a copy with that many replicas, from the source's and those that the operator has
+// given. It has a note for each one of the topic's own that is left out.
+func FitSettings(kafka map[string]Setting, given map[string]string, replicas int,
+	brokers *config.Broker) (settings map[string]string, notes []string, _ error) {
 	for _, name := range alwaysSet {
 		if _, found := kafka[name]; !found {
-			return fmt.Errorf("there is no %s among its settings in Kafka", name)
+			return nil, nil, fmt.Errorf("there is no %s among its settings in Kafka", name)
 		}
 	}
-	t.compacted = strings.Contains(kafka["cleanup.policy"].value, "compact")
-	kept, _ := strconv.ParseInt(kafka["delete.retention.ms"].value, 10, 64) // 0 is the safe side
-	t.tombstonesKept = config.Milliseconds(kept)
-	if t.compacted && t.tombstonesKept < kafkaTombstonesKept {
-		t.note("its tombstones stay for %s, so a pass that takes more than half of that may fail: raise its "+
-			"delete.retention.ms in Kafka", t.tombstonesKept)
-	}
-
-	t.settings = map[string]string{}
+	settings = map[string]string{}
 	for _, name := range slices.Sorted(maps.Keys(kafka)) {
 		s := kafka[name]
-		other := goesBeforeDefault(name, s.value, brokers.TopicValue(nil, name))
+		other := goesBeforeDefault(name, s.Value, brokers.TopicValue(nil, name))
 		_, isGiven := given[name]
-		if isGiven || !s.own && !other && !slices.Contains(alwaysSet, name) {
+		if isGiven || config.IsReserved(name) || !s.Own && !other && !slices.Contains(alwaysSet, name) {
 			continue
 		}
 
-		why := t.whyLeftOut(name, s.value)
+		why := whyLeftOut(name, s.Value, replicas)
 		switch {
 		case why == "":
-			t.settings[name] = s.value
+			settings[name] = s.Value
 		case slices.Contains(alwaysSet, name):
-			return fmt.Errorf("%s=%s: %s", name, s.value, why)
+			return nil, nil, fmt.Errorf("%s=%s: %s", name, s.Value, why)
 		default:
-			t.note("%s=%s is left out: %s", name, s.value, why)
+			notes = append(notes, fmt.Sprintf("%s=%s is left out: %s", name, s.Value, why))
 		}
 	}
-	maps.Copy(t.settings, given)
-
-	t.effective = brokers.Topic(t.settings)
-	if t.effective.CleanupCompact && !t.effective.RemoteCopy {
-		t.note("its copied records stay in the bucket, and are not compacted, until brokers have " +
-			"varve.tier.compacted=true")
-	}
-	return brokers.CheckTopic(t.settings)
+	maps.Copy(settings, given)
+	return settings, notes, brokers.CheckTopic(settings)
 }
 
-// whyLeftOut returns why t does not get a setting, or nothing.
-func (t *topic) whyLeftOut(name, value string) string {
+// whyLeftOut returns why a copy does not get a setting, or nothing.
+func whyLeftOut(name, value string, replicas int) string {
 	def, known := config.TopicDef(name)
 	switch {
 	case !known:
@@ -110,8 +99,8 @@ func (t *topic) whyLeftOut(name, value string) string {
 			return err.Error()
 		}
 	}
-	if least, _ := strconv.Atoi(value); name == "min.insync.replicas" && least > t.replicas {
-		return fmt.Sprintf("the topic gets %d replicas", t.replicas)
+	if least, _ := strconv.Atoi(value); name == "min.insync.replicas" && least > replicas {
+		return fmt.Sprintf("the topic gets %d replicas", replicas)
 	}
 	return ""
 }

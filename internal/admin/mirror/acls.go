@@ -1,0 +1,62 @@
+package mirror
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"varve/internal/cluster/mirrorstate"
+	"varve/internal/store/mirrors"
+	"varve/metadata"
+)
+
+// syncACLs adds the source's ACLs, and removes those that it has added and the source no longer has. It leaves the ACLs
+// of promoted topics alone: people lock producers out of the source by changing them there.
+func (v *view) syncACLs(ctx context.Context) error {
+	if !v.link.ACLs || !v.link.InUse(v.local) {
+		return nil
+	}
+	source, err := v.source.ACLs(ctx)
+	if err != nil {
+		return fmt.Errorf("reading the source's ACLs, which takes Describe on its cluster: %w", err)
+	}
+	var made []metadata.ACL
+	if err := v.Store.LoadMirrorState(ctx, v.link.ID, mirrors.ACLs, &made); err != nil {
+		return err
+	}
+	promoted := v.in(mirrorstate.Promoted)
+	isFixed := func(a metadata.ACL) bool {
+		return a.Resource == kmsg.ACLResourceTypeTopic && slices.ContainsFunc(promoted,
+			func(t *mirrorstate.Topic) bool {
+				return a.Name == t.Name || a.Name == "*" ||
+					a.Pattern == kmsg.ACLResourcePatternTypePrefixed && strings.HasPrefix(t.Name, a.Name)
+			})
+	}
+	added := slices.DeleteFunc(without(source, cmp.Or(v.image.Access, &metadata.Access{}).ACLs), isFixed)
+	removed := slices.DeleteFunc(without(made, source), isFixed)
+
+	// In this order, a crash leaves no ACL that the link does not know as its own.
+	if len(removed) > 0 {
+		err = v.Store.DeleteACLs(ctx, removed)
+	}
+	if err == nil && len(added)+len(removed) > 0 {
+		err = v.Store.SaveMirrorState(ctx, v.link.ID, mirrors.ACLs,
+			append(without(made, removed), without(added, made)...))
+	}
+	if err == nil && len(added) > 0 {
+		err = v.Store.CreateACLs(ctx, added)
+	}
+	return err
+}
+
+func without(all, others []metadata.ACL) []metadata.ACL {
+	has := map[metadata.ACL]bool{}
+	for _, a := range others {
+		has[a] = true
+	}
+	return slices.DeleteFunc(slices.Clone(all), func(a metadata.ACL) bool { return has[a] })
+}

@@ -1,0 +1,192 @@
+package mirror
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"math"
+	"strconv"
+	"time"
+
+	"varve/internal/base/textfmt"
+	"varve/internal/cluster/mirrorstate"
+	"varve/internal/store/losses"
+	"varve/internal/store/mirrors"
+	"varve/metadata"
+)
+
+// maxReportAge is after how long a report says nothing about the present.
+const maxReportAge = 3 * idleInterval
+
+// A Status is that of a link. Nil numbers are unknown.
+type Status struct {
+	Name         string               `json:"name"`
+	State        string               `json:"state"` // following, paused or deleted
+	Cluster      string               `json:"source_cluster"`
+	Options      mirrorstate.Options  `json:"options"`
+	Lag          *int64               `json:"lag"` // of the topics that follow or are paused
+	Topics       []TopicStatus        `json:"topics,omitempty"`
+	Problems     []string             `json:"problems,omitempty"`
+	CappedGroups []string             `json:"capped_groups,omitempty"` // further at the source than the copy is
+	LocalGroups  []string             `json:"local_groups,omitempty"`  // in use here, and so not copied
+	History      []mirrorstate.Sample `json:"history,omitempty"`
+}
+
+// A TopicStatus is that of one mirror topic.
+type TopicStatus struct {
+	Topic           string            `json:"topic"`
+	Source          string            `json:"source"`
+	State           mirrorstate.State `json:"state"`
+	Lag             *int64            `json:"lag"`       // offsets
+	CaughtUp        bool              `json:"caught_up"` // it has all that the source had seconds ago
+	LagSeconds      *int64            `json:"lag_seconds"`
+	HeadroomSeconds *int64            `json:"headroom_seconds"` // until the source deletes what is not copied
+	Problem         string            `json:"problem,omitempty"`
+	Gaps            []string          `json:"gaps,omitempty"` // that nobody has accepted yet
+	Skipped         []string          `json:"skipped_settings,omitempty"`
+}
+
+// CountProblems includes those of the topics.
+func (s Status) CountProblems() int {
+	n := len(s.Problems)
+	for _, t := range s.Topics {
+		if t.Problem != "" || t.Gaps != nil {
+			n++
+		}
+	}
+	return n
+}
+
+// History returns the lag of the last day.
+func (c Cluster) History(ctx context.Context, link *mirrorstate.Link) (samples []mirrorstate.Sample, err error) {
+	err = c.Store.LoadMirrorState(ctx, link.ID, mirrors.History, &samples)
+	return samples, err
+}
+
+// Status returns what leaders and the controller have last reported. It does not ask the source.
+func (c Cluster) Status(ctx context.Context, im *metadata.Image, name string) (Status, error) {
+	topics, link := mirrorstate.Topics(im)[name], mirrorstate.LinkOf(im, name)
+	checkpoints, err := c.Store.Checkpoints(ctx, idsOf(topics))
+	lost, lostErr := c.Store.Losses(ctx)
+	s := Status{Name: name, State: "deleted", Lag: new(int64)}
+	gaps := map[metadata.TopicID][]string{}
+	for _, l := range lost {
+		if l.Cause == losses.SourceRetention {
+			gaps[l.TopicID] = append(gaps[l.TopicID], fmt.Sprintf("partition %d %s", l.Partition, l))
+		}
+	}
+	for _, t := range topics {
+		status := statusOf(t, checkpoints, time.Now())
+		if status.Gaps = gaps[t.ID]; t.State == mirrorstate.Following || t.State == mirrorstate.Paused {
+			s.Lag = sum(s.Lag, status.Lag)
+		}
+		s.Topics = append(s.Topics, status)
+	}
+	if err := cmp.Or(err, lostErr); err != nil || link == nil {
+		return s, err
+	}
+
+	var report mirrorstate.Report
+	var schemas mirrorstate.SchemaReport
+	err = cmp.Or(c.Store.LoadMirrorState(ctx, link.ID, mirrors.Report, &report),
+		c.Store.LoadMirrorState(ctx, link.ID, mirrors.Schemas, &schemas))
+	s.Cluster, s.Options, s.CappedGroups, s.LocalGroups = link.Cluster, link.Options, report.Capped, report.Local
+	if s.State = string(mirrorstate.Paused); link.Paused {
+		return s, err
+	}
+	s.State, s.Problems = string(mirrorstate.Following), report.Problems
+	if !report.At.IsZero() && time.Since(report.At) > maxReportAge+syncTimeout {
+		s.Problems = append(s.Problems, "the controller has copied no metadata since "+textfmt.UTC(report.At))
+	}
+	if link.Schemas && link.InUse(topics) && schemas.Problem != "" {
+		s.Problems = append(s.Problems, schemas.Problem)
+	}
+	return s, err
+}
+
+func sum(a, b *int64) *int64 {
+	if a == nil || b == nil {
+		return nil
+	}
+	return new(*a + *b)
+}
+
+func statusOf(t *mirrorstate.Topic, checkpoints mirrorstate.Checkpoints, now time.Time) TopicStatus {
+	s := TopicStatus{Topic: t.Name, Source: t.Source, State: t.State, Skipped: t.Skipped}
+	switch t.State {
+	case mirrorstate.Diverged:
+		s.Problem = t.Reason + ". See varve mirror resync"
+	case mirrorstate.Stopping:
+		s.Problem = "its promotion is not finished: repeat it, or resume the topic"
+	case mirrorstate.FailingOver:
+		s.Problem = "its failover or resync is not finished: repeat it"
+	case mirrorstate.Following, mirrorstate.Paused:
+		s.Lag, s.CaughtUp = new(int64), true
+		for i, p := range t.Partitions {
+			c := checkpoints[p.TopicPartition]
+			fresh := now.Sub(c.Seen) < maxReportAge
+			if p.Leader == metadata.NoBroker {
+				c.Problem = "it has no leader here"
+			} else if !fresh && !c.Seen.IsZero() {
+				c.Problem = cmp.Or(c.Problem, "nothing was fetched since "+textfmt.UTC(c.Seen))
+			}
+			if c.Problem != "" && s.Problem == "" && t.State == mirrorstate.Following {
+				s.Problem = fmt.Sprintf("partition %d: %s", i, c.Problem)
+			}
+			s.add(t.Origin, c, fresh && c.Problem == "", now)
+		}
+	default:
+	}
+	return s
+}
+
+// add takes in one partition. Unless its checkpoint is current, the source may have got anything since.
+func (s *TopicStatus) add(o mirrorstate.Origin, c mirrorstate.Checkpoint, current bool, now time.Time) {
+	lag := max(c.SourceEnd-c.End, 0)
+	if s.Lag = sum(s.Lag, &lag); !current {
+		s.Lag = nil
+	}
+	since := c.CaughtUp
+	s.CaughtUp = s.CaughtUp && current && (lag == 0 || now.Sub(since) < 2*reportInterval)
+	if last := time.UnixMilli(c.Timestamp); c.Timestamp > 0 && last.After(since) && last.Before(now) {
+		since = last
+	}
+	if current && lag == 0 {
+		since = now
+	} else if since = cmp.Or(since, c.Began); since.IsZero() {
+		return
+	}
+	age := max(now.Sub(since).Seconds(), 0)
+	s.LagSeconds = new(max(int64(age), *cmp.Or(s.LagSeconds, new(int64))))
+	within := func(seconds float64) {
+		left := int64(min(max(seconds, 0), math.MaxInt32))
+		s.HeadroomSeconds = new(min(left, *cmp.Or(s.HeadroomSeconds, &left)))
+	}
+	if o.RetentionMs >= 0 {
+		within(float64(o.RetentionMs)/1000 - age)
+	}
+	if o.RetentionBytes >= 0 && lag > 0 { // a full log's start moves as fast as its end
+		within(age * float64(c.End-c.SourceStart) / float64(lag))
+	}
+	if o.TombstonesMs >= 0 {
+		within(float64(o.TombstonesMs)/2000 - min(now.Sub(c.Began), now.Sub(c.CaughtUp)).Seconds())
+	}
+}
+
+// LagText returns the Lag for people.
+func (s TopicStatus) LagText() string {
+	if s.Lag != nil {
+		return strconv.FormatInt(*s.Lag, 10)
+	} else if s.State == mirrorstate.Promoted || s.State == mirrorstate.Detached {
+		return "-"
+	}
+	return "unknown"
+}
+
+// Seconds returns one of the durations of a TopicStatus for people.
+func Seconds(n *int64) string {
+	if n == nil {
+		return "-"
+	}
+	return (time.Duration(*n) * time.Second).String()
+}

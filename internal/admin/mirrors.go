@@ -1,0 +1,121 @@
+package admin
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"varve/internal/admin/mirror"
+	"varve/internal/cluster/mirrorstate"
+	"varve/metadata"
+)
+
+// A MirrorsRequest asks for the status of one mirror, or of all.
+type MirrorsRequest struct {
+	Name    string `json:"name,omitempty"`
+	History bool   `json:"history,omitempty"`
+}
+
+// Mirrors needs DESCRIBE on the cluster and the topics. Problems may name any topic, so their texts need ALTER.
+func (s *Service) Mirrors(ctx context.Context, who Caller, req MirrorsRequest, _ Progress) ([]mirror.Status, error) {
+	if err := who.Require(kmsg.ACLOperationDescribe, ClusterResource); err != nil {
+		return nil, err
+	}
+	im, err := s.Store.Snapshot(ctx)
+	if err != nil {
+		return nil, err
+	}
+	all, c, topics := []mirror.Status{}, mirror.Cluster{Store: s.Store}, mirrorstate.Topics(im)
+	for _, name := range slices.Sorted(maps.Keys(topics)) {
+		link := mirrorstate.LinkOf(im, name)
+		if name != cmp.Or(req.Name, name) || link == nil &&
+			!slices.ContainsFunc(topics[name], func(t *mirrorstate.Topic) bool { return t.State.IsReadOnly() }) {
+			continue
+		}
+		status, err := c.Status(ctx, im, name)
+		if err == nil && req.History && link != nil {
+			status.History, err = c.History(ctx, link)
+		}
+		if err != nil {
+			return nil, err
+		}
+		status.Topics = slices.DeleteFunc(status.Topics,
+			func(t mirror.TopicStatus) bool { return !maySee(who, t.Topic) })
+		if len(status.Problems) > 0 && !who.May(kmsg.ACLOperationAlter, ClusterResource) {
+			status.Problems = []string{"there are problems, which a user with ALTER on the cluster can see"}
+		}
+		all = append(all, status)
+	}
+	if len(all) == 0 && req.Name != "" {
+		return nil, mirror.ErrUnknown(req.Name)
+	}
+	return all, nil
+}
+
+// changeMirror authorizes and audits do.
+func (s *Service) changeMirror(ctx context.Context, who Caller, verb string, req mirror.Request, progress Progress,
+	do func(*mirror.Operation, context.Context) error) (mirror.Change, error) {
+	if err := who.Require(kmsg.ACLOperationAlter, ClusterResource); err != nil {
+		return mirror.Change{}, err
+	}
+	im, err := s.Store.Snapshot(ctx)
+	if err != nil {
+		return mirror.Change{}, err
+	}
+	ask, end := askAsBroker(s.Config, im) // the broker's own connections must not wait for a source
+	defer end()
+	o := &mirror.Operation{Cluster: mirror.Cluster{Config: s.Config, Store: s.Store, Ask: ask}, Request: req, Image: im,
+		Say:    func(line string) { progress.send(Event{Text: line}) },
+		Result: mirror.Change{DryRun: req.DryRun, Topics: []mirror.TopicChange{}}}
+	if err = do(o, ctx); !req.DryRun {
+		who.Audit(kmsg.ACLOperationAlter, ClusterResource,
+			strings.Join(append([]string{verb, "mirror", req.Name}, req.Topics...), " "), err)
+	} else if err == nil {
+		o.Say("nothing was changed")
+	}
+	return o.Result, err
+}
+
+// CreateMirror is mirror.Cluster.Create for a caller with ALTER on the cluster.
+func (s *Service) CreateMirror(ctx context.Context, who Caller, req mirror.CreateRequest,
+	progress Progress) (mirror.Change, error) {
+	return s.changeMirror(ctx, who, "create", mirror.Request{Name: req.Name, DryRun: req.DryRun}, progress,
+		func(o *mirror.Operation, ctx context.Context) (err error) {
+			o.Result, err = o.Create(ctx, o.Image, req, o.Say)
+			return err
+		})
+}
+
+// ChangeMirror makes an operation of the service, which needs ALTER on the cluster, of a method of mirror.Operation.
+func ChangeMirror(verb string, do func(*mirror.Operation, context.Context) error) func(*Service, context.Context,
+	Caller, mirror.Request, Progress) (mirror.Change, error) {
+	return func(s *Service, ctx context.Context, who Caller, req mirror.Request, p Progress) (mirror.Change, error) {
+		return s.changeMirror(ctx, who, verb, req, p, do)
+	}
+}
+
+// mirrorAdvice returns what an erasure in a topic leaves at its source, or nothing.
+func (s *Service) mirrorAdvice(ctx context.Context, topic metadata.TopicID) (string, error) {
+	im, err := s.Store.Snapshot(ctx)
+	if err != nil {
+		return "", err
+	}
+	t := mirrorstate.TopicOf(im.Topics[topic])
+	if t == nil {
+		return "", nil
+	}
+	advice := fmt.Sprintf("topic %s at the source of mirror %s may have the keys, too: erase them there", t.Source,
+		t.Link)
+	status, err := mirror.Cluster{Store: s.Store}.Status(ctx, im, t.Link)
+	for _, found := range status.Topics {
+		if found.Topic == t.Name && t.State.IsReadOnly() {
+			advice += ". Offsets that are not copied yet, and will not be erased: " + found.LagText()
+		}
+	}
+	return advice, err
+}

@@ -1,0 +1,94 @@
+package mirror
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"varve/internal/admin"
+	"varve/internal/admin/mirror"
+	"varve/internal/base/textfmt"
+	"varve/internal/cli/connect"
+	"varve/internal/cluster/mirrorstate"
+	"varve/internal/httpapi"
+)
+
+func statusCommand() *cobra.Command {
+	var o options
+	var wait bool
+	cmd := &cobra.Command{Use: "status [NAME]", Short: "Show lag, problems, and the time until the source deletes",
+		Long: `Show what the brokers have reported in the last seconds. HEADROOM is the estimated time until the source
+deletes what is not copied. The exit status is 1 if there is a problem.`,
+		Args: cobra.MaximumNArgs(1), Example: "  varve mirror status prod --wait"}
+	cmd.Flags().BoolVar(&wait, "wait", false, "show progress until the copy has caught up, or has a problem")
+	return o.bind(cmd, func(args []string) error {
+		return o.place.Admin(cmd.Context(), func(a connect.Admin) error {
+			var all []mirror.Status
+			var problems int
+			err := connect.Poll(cmd.Context(), cmd.ErrOrStderr(), func(ctx context.Context) (string, bool, error) {
+				var err error
+				all, err = connect.Do(ctx, a, httpapi.Mirrors, admin.MirrorsRequest{Name: strings.Join(args, "")})
+				for _, s := range all {
+					problems += s.CountProblems()
+				}
+				if line := behind(all); wait && line != "" && problems == 0 {
+					return line, false, nil
+				}
+				return "", true, err
+			})
+			if err != nil {
+				return err
+			} else if len(all) == 0 {
+				return o.out.PrintOrSay(cmd.OutOrStdout(), all, "no mirrors: see varve mirror create --help\n")
+			} else if problems > 0 {
+				err = errors.New(textfmt.Count(problems, "problem"))
+			}
+			return errors.Join(o.out.Print(cmd.OutOrStdout(), all, tables(all)...), err)
+		})
+	})
+}
+
+// behind returns a line about a topic that has never caught up, or not in the last seconds.
+func behind(all []mirror.Status) string {
+	for _, s := range all {
+		for _, t := range s.Topics {
+			if t.State == mirrorstate.Following && !t.CaughtUp {
+				return fmt.Sprintf("the lag of %s is %s", t.Topic, t.LagText())
+			}
+		}
+	}
+	return ""
+}
+
+func tables(all []mirror.Status) []*textfmt.Table {
+	topics := &textfmt.Table{Header: []string{"MIRROR", "TOPIC", "STATE", "LAG", "BEHIND", "HEADROOM"}}
+	notes := &textfmt.Table{Header: []string{"ABOUT", "NOTE"}}
+	note := func(about, kind string, texts ...string) {
+		for _, text := range texts {
+			if text != "" {
+				notes.Add(about, kind+text)
+			}
+		}
+	}
+	for _, s := range all {
+		if s.State != string(mirrorstate.Following) || len(s.Topics) == 0 {
+			note(s.Name, "the mirror is ", s.State)
+		}
+		note(s.Name, "problem: ", s.Problems...)
+		note(s.Name, "in use here, and no longer copied: group ", s.LocalGroups...)
+		for _, t := range s.Topics {
+			topics.Add(s.Name, t.Topic, t.State, t.LagText(), mirror.Seconds(t.LagSeconds),
+				mirror.Seconds(t.HeadroomSeconds))
+			note(t.Topic, "problem: ", t.Problem)
+			note(t.Topic, "problem, until varve tier accept-loss: ", t.Gaps...)
+			note(t.Topic, "", t.Skipped...)
+		}
+	}
+	if len(notes.Rows) == 0 {
+		return []*textfmt.Table{topics}
+	}
+	return []*textfmt.Table{topics, notes}
+}

@@ -1,0 +1,47 @@
+package kafkaclient
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/aws/aws-sdk-go-v2/aws"
+	awsconfig "github.com/aws/aws-sdk-go-v2/config"
+	"github.com/aws/aws-sdk-go-v2/credentials/stscreds"
+	"github.com/aws/aws-sdk-go-v2/service/sts"
+	"github.com/twmb/franz-go/pkg/sasl"
+	saslaws "github.com/twmb/franz-go/pkg/sasl/aws"
+
+	"varve/security"
+)
+
+const mskIAM = "AWS_MSK_IAM"
+
+// newMSKLogin signs with the AWS SDK's default credentials, or as the options of IAMLoginModule say.
+func newMSKLogin(jaas string) (sasl.Mechanism, error) {
+	options, err := security.ParseJAAS(cmp.Or(jaas, "login required;"))
+	if err != nil {
+		return nil, fmt.Errorf("sasl.jaas.config: %w", err)
+	} else if options["awsRoleAccessKeyId"] != "" {
+		return nil, errors.New("awsRoleAccessKeyId is not supported: name a profile with awsProfileName")
+	}
+	cfg, err := awsconfig.LoadDefaultConfig(context.Background(), awsconfig.WithRegion(options["awsStsRegion"]),
+		awsconfig.WithDefaultRegion("us-east-1"), awsconfig.WithSharedConfigProfile(options["awsProfileName"]))
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", mskIAM, err)
+	}
+	if role := options["awsRoleArn"]; role != "" {
+		cfg.Credentials = aws.NewCredentialsCache(stscreds.NewAssumeRoleProvider(sts.NewFromConfig(cfg), role,
+			func(o *stscreds.AssumeRoleOptions) {
+				o.RoleSessionName = cmp.Or(options["awsRoleSessionName"], "varve")
+				if id := options["awsRoleExternalId"]; id != "" {
+					o.ExternalID = &id
+				}
+			}))
+	}
+	return saslaws.ManagedStreamingIAM(func(ctx context.Context) (saslaws.Auth, error) {
+		c, err := cfg.Credentials.Retrieve(ctx)
+		return saslaws.Auth{AccessKey: c.AccessKeyID, SecretKey: c.SecretAccessKey, SessionToken: c.SessionToken}, err
+	}), nil
+}
