@@ -132,6 +132,8 @@ func (o options) run() (err error) {
 				p.registry = append(p.registry, r)
 			} else if m.name == tablesMeasure {
 				p.tables = append(p.tables, r)
+			} else if m.name == mirrorMeasure().name {
+				p.mirror = append(p.mirror, r)
 			} else if m.name == agedMeasure {
 				p.aged = append(p.aged, r)
 			} else if m.operation != nil && m.operation.name != "" { // the others stand in their features' pages

@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	_ "embed"
 	"errors"
 	"flag"
 	"fmt"
@@ -25,12 +26,18 @@ const (
 	mirrorRate    = 10_000 // records of 1,000 bytes, a second
 	mirrorTimeout = 10 * time.Minute
 
-	catchUpRate, catchUpCPU = ": catch-up MB/s", ": catch-up CPU s/GB"
-	mirrorLag, mirrorCPU    = ": lag p99 ms at 10 MB/s", ": % of a core at 10 MB/s"
+	catchUpRate, catchUpCPU       = ": catch-up MB/s", ": catch-up CPU s/GB"
+	mirrorLag, mirrorCPU          = ": lag p99 ms at 10 MB/s", ": % of a core at 10 MB/s"
+	mirrorMemory                  = ": peak memory MB"
+	mirrorProduce                 = ": producers into the same broker, MB/s"
+	mirrorResume                  = ": s from a restarted broker's readiness to the next copied record"
+	mirrorPromote, mirrorFailover = ": s to promote 100 partitions, without quiet time", ": s to fail 100 over"
 )
 
 func mirrorMeasure() measure {
-	return measure{name: "mirror", systems: []string{"varve"}, operation: &operation{run: measureMirror},
+	return measure{name: "mirror", systems: []string{"varve"}, operation: &operation{run: measureMirror,
+		shown: []string{catchUpRate, catchUpCPU, mirrorLag, mirrorCPU, mirrorMemory, mirrorProduce, mirrorResume,
+			mirrorPromote, mirrorFailover}},
 		about: "a mirror of Kafka, beside MirrorMaker 2 into the same broker. CPU is that of broker and MirrorMaker"}
 }
 
@@ -49,8 +56,9 @@ func measureMirror(o options, dir string, report func(figures)) (err error) {
 		return err
 	}
 	defer producer.Close()
-	m := mirrorRun{options: o, source: source.addr, producer: producer, records: min(o.sizeMB, 1000) * 1000}
-	err = errors.Join(createTopic(source.addr, "history", 8, nil), m.produce("history", int(m.records)))
+	m := mirrorRun{options: o, source: source.addr, producer: producer, records: min(o.sizeMB, 2000) * 1000}
+	err = errors.Join(createTopic(source.addr, "history", 8, nil), m.produce("history", int(m.records)),
+		createTopic(source.addr, "promoted", 100, nil), createTopic(source.addr, "failed", 100, nil))
 	for turn := 0; turn < o.pairs && err == nil; turn++ {
 		f := figures{}
 		for _, name := range []string{"Varve", "MirrorMaker"} {
@@ -117,8 +125,12 @@ func (m mirrorRun) measure(name, dir string, f figures) (err error) {
 		_, deleted := kadm.NewClient(m.producer).DeleteTopic(context.Background(), live)
 		err = errors.Join(err, deleted, target.stop(), os.RemoveAll(dir))
 	}()
+
+	if err := pretouch(dir, m.pretouchMB*1e6); err != nil {
+		return err
+	}
 	pids := []int{target.pid}
-	if maker, err := m.start(name, dir, target.addr, "history|"+live); err != nil {
+	if maker, err := m.start(name, dir, target.addr, "history|promoted|failed|"+live); err != nil {
 		return err
 	} else if maker != nil {
 		pids = append(pids, maker.Process.Pid)
@@ -130,9 +142,9 @@ func (m mirrorRun) measure(name, dir string, f figures) (err error) {
 	}
 	defer consumer.Close()
 
-	warm, err := awaitCopied(consumer, m.records/4) // which warms up
+	warm, err := awaitCopied(target.addr, "history", m.records/4) // which warms up
 	usage := begin(pids...)
-	_, restErr := awaitCopied(consumer, m.records)
+	_, restErr := awaitCopied(target.addr, "history", m.records)
 	wall, cpu := usage.end()
 	mb := float64(m.records-warm) / 1000
 	if f[name+catchUpRate], f[name+catchUpCPU] = mb/wall, 1000*cpu/mb; err != nil || restErr != nil {
@@ -149,14 +161,57 @@ func (m mirrorRun) measure(name, dir string, f figures) (err error) {
 	wall, cpu = usage.end()
 	f[name+mirrorLag], f[name+mirrorCPU] = lags.quantile(.99), 100*cpu/wall
 	for _, pid := range pids {
-		f[name+": peak memory MB"] += peakMB(pid)
+		f[name+mirrorMemory] += peakMB(pid)
 	}
-	return nil
+	if consumer.Close(); name != "Varve" {
+		return nil
+	}
+	return m.operate(target, live, f)
 }
 
-func awaitCopied(target *kgo.Client, records int64) (copied int64, _ error) {
-	err := testwait.Retry(mirrorTimeout, 100*time.Millisecond, func() error {
-		ends, err := kadm.NewClient(target).ListEndOffsets(context.Background(), "prod.history")
+// operate measures what only Varve's mirror has.
+func (m mirrorRun) operate(target *broker, live string, f figures) error {
+	timed := func(figure string, do func() error) func() error {
+		return func() error {
+			defer func(began time.Time) { f["Varve"+figure] = time.Since(began).Seconds() }(time.Now())
+			return do()
+		}
+	}
+	command := func(args ...string) func() error {
+		return func() error {
+			out, err := exec.Command(m.varve, append(args, "--brokers", target.addr)...).CombinedOutput()
+			if err != nil {
+				return fmt.Errorf("%w: %s", err, out)
+			}
+			return nil
+		}
+	}
+
+	err := inOrder(
+		timed(mirrorPromote, command("mirror", "promote", "prod", "prod.promoted", "--quiet-for", "0s")),
+		timed(mirrorFailover, command("mirror", "failover", "prod", "prod.failed", "--no-confirm")),
+		target.restart, func() error { return m.produce(live, 1) },
+		timed(mirrorResume, func() error {
+			_, err := awaitCopied(target.addr, live, int64(7*m.length.Seconds()*mirrorRate)+1)
+			return err
+		}),
+		func() error { return createTopic(target.addr, "produced", 8, nil) },
+		func() error { return pretouch(m.dir, m.pretouchMB*1e6) },
+		timed(mirrorProduce, func() error {
+			return saturate(alone(target.addr, 8), "produced", 4, 5, newBatch(16), m.records*1000)
+		}))
+	f["Varve"+mirrorProduce] = float64(m.records) / 1000 / f["Varve"+mirrorProduce]
+	return err
+}
+
+func awaitCopied(addr, topic string, records int64) (copied int64, _ error) {
+	target, err := kgo.NewClient(kgo.SeedBrokers(addr), kgo.MetadataMinAge(100*time.Millisecond))
+	if err != nil {
+		return 0, err
+	}
+	defer target.Close()
+	err = testwait.Retry(mirrorTimeout, 100*time.Millisecond, func() error {
+		ends, err := kadm.NewClient(target).ListEndOffsets(context.Background(), "prod."+topic)
 		copied = 0
 		if ends.Each(func(o kadm.ListedOffset) { copied += o.Offset }); copied < records {
 			return errors.Join(err, fmt.Errorf("%d of %d records are copied", copied, records))
@@ -184,4 +239,14 @@ func (m mirrorRun) follow(consumer *kgo.Client, topic string, length time.Durati
 		consumer.PollFetches(ctx).EachRecord(func(r *kgo.Record) { lags = append(lags, time.Since(r.Timestamp)) })
 	}
 	return lags, errors.Join(ctx.Err(), producing.Wait())
+}
+
+const mirrorHeading = "\n## Mirrors\n"
+
+//go:embed mirror.tmpl
+var mirrorText string
+
+// renderMirror returns what follows mirrorHeading.
+func (p *page) renderMirror() (string, error) {
+	return p.renderSideBySide(mirrorText, p.mirror, "Varve", "MirrorMaker")
 }

@@ -28,6 +28,7 @@ type page struct {
 	queues     []result
 	registry   []result
 	tables     []result
+	mirror     []result
 	aged       []result
 	operations []result
 }
@@ -164,6 +165,7 @@ func (p *page) write(path string) error {
 	}{
 		{operationsHeading, p.operations, p.renderOperations},
 		{agedHeading, p.aged, p.renderAged},
+		{mirrorHeading, p.mirror, p.renderMirror},
 		{tablesHeading, p.tables, p.renderTables},
 		{registryHeading, p.registry, p.renderRegistry},
 		{queuesHeading, p.queues, p.renderQueues},
@@ -239,5 +241,22 @@ func (p *page) renderLoads(dir string) (string, error) {
 	err = errors.Join(err, template.Must(template.New("").Parse(pageText)).Execute(&b, map[string]any{
 		"Run": p.facts, "Tables": tables, "Disk": p.disk(oneBroker), "SlowDisk": p.disk(onSlowDisk),
 		"WarmUps": warmUpsOf(p.results), "Failures": failuresOf(p.results)}))
+	return b.String(), err
+}
+
+// renderSideBySide fills a template with the rows of one operation, whose figures are named "SIDE: FIGURE".
+func (p *page) renderSideBySide(text string, results []result, sides ...string) (string, error) {
+	var rows []string
+	r := results[0]
+	for _, figure := range r.measure.operation.shown {
+		row := "| " + strings.TrimPrefix(figure, ": ")
+		for _, side := range sides {
+			row += fmt.Sprint(" | ", r.series("varve", side+figure))
+		}
+		rows = append(rows, row+" |")
+	}
+	var b strings.Builder
+	err := template.Must(template.New("").Parse(text)).Execute(&b, map[string]any{"Run": p.facts, "Rows": rows,
+		"Runs": len(r.bySystem["varve"]), "Failures": failuresOf(results)})
 	return b.String(), err
 }

@@ -2,6 +2,7 @@ package server
 
 import (
 	"context"
+	"slices"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -152,6 +153,11 @@ func (d *configDescriber) describeResource(want *kmsg.DescribeConfigsRequestReso
 
 // describeTopic lists the settings of a topic. No names: all.
 func (d *configDescriber) describeTopic(t *metadata.Topic, names []string) []describedConfig {
+	// It is told only on request, because tools copy what is listed.
+	if state, ok := t.Configs[config.MirrorState]; ok && slices.Equal(names, []string{config.MirrorState}) {
+		return []describedConfig{{Name: config.MirrorState, Value: &state, ReadOnly: true,
+			Source: kmsg.ConfigSourceDynamicTopicConfig}}
+	}
 	if len(t.Configs) > 0 || len(names) > 0 {
 		return wireConfigs(topicConfigs(d.broker, d.im, d.s.cfg.Self, t.Configs), names, false, d.req)
 	}

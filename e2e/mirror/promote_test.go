@@ -130,6 +130,14 @@ func TestAPasswordIsRotated(t *testing.T) {
 	if n := testpg.Value[int](t, sql, `SELECT count(*) FROM acl WHERE principal = 'User:reader'`); n != 4 {
 		t.Errorf("%d ACLs have come", n)
 	}
+	r.source.says("security acl delete --no-confirm --topic orders"+acl+"describe"+admin, "")
+	r.eventually(func() error {
+		if n := testpg.Value[int](t, sql, `SELECT count(*) FROM acl WHERE principal = 'User:reader'`); n != 3 {
+			return fmt.Errorf("%d ACLs are left", n)
+		}
+		return nil
+	})
+
 	dump := testpg.Value[string](t, sql, `SELECT xmlagg(query_to_xml(format('SELECT t::text FROM %I AS t', tablename),
 		true, false, ''))::text FROM pg_tables WHERE schemaname = current_schema`)
 	if exec.Command("grep", "-rq", "hunter-", r.Broker(1).Dir, r.BucketDir()).Run() == nil ||

@@ -325,4 +325,31 @@ var testedMistakes = []testedMistake{
 		[]edit{{"internal/store/cluster/controller.go",
 			`SELECT l.expires_at < clock_timestamp() OR`,
 			`SELECT`}}}},
+
+	// The invariants of mirrors.
+	{"internal/admin/mirror", "TestOnlyOtherRecordsDiffer", mistake{
+		"a mirror goes on behind records that its source has replaced",
+		[]edit{{"internal/admin/mirror/batches.go",
+			`source.CRC() != local.CRC()`,
+			`false`}}}},
+	{"internal/test/historymodel", "TestMirror", mistake{
+		"a mirror takes markers of its own cluster",
+		[]edit{{"replica/mirror.go",
+			`} else if state.IsReadOnly() {`,
+			`} else if false {`}}}},
+	{"internal/test/historymodel", "TestMirror", mistake{
+		"a restore ends a mirror's open transactions",
+		[]edit{{"tiering/internal/replay/transactions.go",
+			`t != nil && mirrorstate.`,
+			`false && mirrorstate.`}}}},
+	{"internal/test/historymodel", "TestMirror", mistake{
+		"a mirror deletes what its source deletes",
+		[]edit{{"internal/admin/mirror/copier.go",
+			`x.followDeletes && `,
+			``}}}},
+	{"internal/test/historymodel", "TestMirror", mistake{
+		"a mirror creates topics at its source",
+		[]edit{{"internal/client/kafkasource/source.go",
+			`	if names != nil {`,
+			`	if req.AllowAutoTopicCreation = true; names != nil {`}}}},
 }

@@ -16,6 +16,7 @@ import (
 
 	"varve/internal/admin"
 	"varve/internal/admin/health"
+	"varve/internal/admin/mirror"
 	"varve/internal/admin/movein"
 	"varve/internal/admin/restore"
 	"varve/internal/admin/verify"
@@ -127,6 +128,15 @@ var printedBy = map[string]any{
 	"cluster partitions move-cancel": []connect.Outcome{},
 	"cluster partitions move-status": []kafkaops.MoveProgress{},
 	"cluster plan":                   admin.Plan{},
+
+	"mirror create":   mirror.Change{},
+	"mirror delete":   mirror.Change{},
+	"mirror failover": mirror.Change{},
+	"mirror pause":    mirror.Change{},
+	"mirror promote":  mirror.Change{},
+	"mirror resume":   mirror.Change{},
+	"mirror resync":   mirror.Change{},
+	"mirror status":   []mirror.Status{},
 
 	"registry compatibility-level get":    []registrycmd.ShownSetting{},
 	"registry compatibility-level set":    []registrycmd.ShownSetting{},

@@ -148,7 +148,7 @@ func FromBrokers(ctx context.Context, cl *kgo.Client) (Report, error) {
 func WithTransactions(ctx context.Context, cl *kgo.Client) (Report, error) {
 	report, err := FromBrokers(ctx, cl)
 	if err == nil {
-		report.OpenTransactions = askForTransactions(ctx, kadm.NewClient(cl))
+		report.OpenTransactions = askForTransactions(ctx, cl)
 	}
 	return report, err
 }

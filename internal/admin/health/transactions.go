@@ -8,6 +8,11 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"varve/internal/cluster/mirrorstate"
+	"varve/internal/config"
 )
 
 // longTransaction is how long a transaction has to be open before the report names it.
@@ -29,12 +34,18 @@ type OpenTransaction struct {
 	// Since is when the transaction began. If no coordinator knows that, it is when the producer
 	// wrote last.
 	Since time.Time `json:"since"`
+	// Mirrored says that the transaction is one of a mirror's source.
+	Mirrored bool `json:"mirrored,omitempty"`
 }
 
 // String says which transaction is open, and how to abort it if no coordinator will end it.
 func (t OpenTransaction) String() string {
 	text := fmt.Sprintf("%s-%d: a transaction is open since %s, from offset %d on: ", t.Topic, t.Partition,
 		t.Since.UTC().Format(time.RFC3339), t.FirstOffset)
+	if t.Mirrored {
+		return text + fmt.Sprintf("producer %d of the mirror's source: see varve mirror status, or abort it there",
+			t.ProducerID)
+	}
 	if t.TransactionalID != "" {
 		return text + fmt.Sprintf("producer %d, transactional id %q", t.ProducerID, t.TransactionalID)
 	}
@@ -48,7 +59,8 @@ func (t OpenTransaction) String() string {
 // askForTransactions returns the oldest open transaction of each partition, if it has been open for
 // long. Partitions whose brokers do not respond are left out: the rest of the report names these
 // brokers.
-func askForTransactions(ctx context.Context, admin *kadm.Client) []OpenTransaction {
+func askForTransactions(ctx context.Context, cl *kgo.Client) []OpenTransaction {
+	admin := kadm.NewClient(cl)
 	suspects := heldBack(ctx, admin)
 	if len(suspects) == 0 {
 		return nil
@@ -64,7 +76,35 @@ func askForTransactions(ctx context.Context, admin *kadm.Client) []OpenTransacti
 			oldest = append(oldest, first)
 		}
 	})
-	return longTransactions(ctx, admin, oldest)
+	open := longTransactions(ctx, admin, oldest)
+	markMirrored(ctx, cl, open)
+	return open
+}
+
+// markMirrored leaves out the topics whose settings the client cannot read.
+func markMirrored(ctx context.Context, cl *kgo.Client, open []OpenTransaction) {
+	if len(open) == 0 {
+		return
+	}
+	req := kmsg.NewPtrDescribeConfigsRequest()
+	for _, t := range open {
+		req.Resources = append(req.Resources, kmsg.DescribeConfigsRequestResource{ResourceName: t.Topic,
+			ResourceType: kmsg.ConfigResourceTypeTopic, ConfigNames: []string{config.MirrorState}})
+	}
+	resp, err := req.RequestWith(ctx, cl)
+	if err != nil {
+		return
+	}
+
+	mirrored := map[string]bool{}
+	for _, topic := range resp.Resources {
+		for _, c := range topic.Configs {
+			mirrored[topic.ResourceName] = c.Value != nil && mirrorstate.State(*c.Value).IsReadOnly()
+		}
+	}
+	for i := range open {
+		open[i].Mirrored = mirrored[open[i].Topic]
+	}
 }
 
 // transactionCoordinators is the part of kadm.Client that asks the coordinators of transactions.

@@ -6,11 +6,16 @@ import (
 	"math"
 	"os"
 	"slices"
+	"testing"
 
+	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"varve/internal/client/kafkasource"
 	"varve/internal/test/testcluster"
+	"varve/internal/test/testenv"
 	"varve/internal/test/testpg"
 )
 
@@ -31,6 +36,7 @@ var _ = register(operation{name: "mirror", run: func(w *world, _ []string) {
 			testcluster.Set("varve.mirror.sources.dir", dir))), map[string][]record{}, ""}
 		w.mirror.start()
 		w.mirror.admin(nil, "mirror", "create", "source").expect(true, "mirror create")
+		w.checkAskingCreatesNothing()
 	}
 	m := w.mirror
 	for _, t := range w.model.in(live) {
@@ -94,3 +100,28 @@ var _ = register(operation{name: "mirror-restore", run: func(w *world, _ []strin
 	m.start()
 	m.admin(nil, "mirror", "resume", "source").expect(true, "mirror resume")
 }})
+
+// A mirror goes on asking for a topic that its source has deleted.
+func (w *world) checkAskingCreatesNothing() {
+	client, err := kgo.NewClient(kgo.SeedBrokers(w.nodes[0].Addr))
+	must(err)
+	defer client.Close()
+	_, _, err = kafkasource.Source{Client: client}.Topics(w.t.Context(), []string{"deleted"})
+	must(err)
+	if _, err := kadm.NewClient(client).DeleteTopic(w.t.Context(), "deleted"); err == nil {
+		failf("the mirror has created a topic at its source")
+	}
+}
+
+// TestMirror has a name of its own for e2e/mutants.
+func TestMirror(t *testing.T) {
+	testenv.CI(t)
+	t.Parallel()
+	mustPass(t, parse(`
+# The mirror loses its disks inside a transaction, after an erasure, and with records that it has not shipped.
+create t1 a tiered; write t1 x,y; transact new t1 z; mirror; mirror-erase t1 x
+write t1 y; mirror; mirror-restore; mirror; commit new; mirror
+# It keeps what its source deletes, through an election there.
+trim t1 0; lead 2 1; transact new t1 y; abort new; write t1 z; mirror; write t1 y; mirror
+`))
+}
