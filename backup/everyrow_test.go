@@ -60,6 +60,8 @@ const rowsForAllTables = `
 	INSERT INTO iceberg_claim SELECT table_id, 0, 3, 9 FROM iceberg_table;
 	INSERT INTO iceberg_partition SELECT table_id, 0, '{}', to_jsonb(words), moment FROM iceberg_table, odd;
 	INSERT INTO iceberg_object SELECT words, topic, id, 2, 100, 6, 1, -1, 5, '{0}', '{3}', '{9}', 1 FROM odd;
+	INSERT INTO source_checkpoint SELECT topic, 0, 3, jsonb_build_object('error', words) FROM odd;
+	INSERT INTO mirror_state SELECT id, words, to_json(words) FROM odd;
 	DROP VIEW odd`
 
 // contentsOf returns the rows of each table that the database at url has, sorted. It asks Postgres'

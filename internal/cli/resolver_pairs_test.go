@@ -24,7 +24,8 @@ var changingCommands = []string{
 	"cluster txn abort --topic t --partition 0 --start-offset 1", "cluster unregister 9", "cluster upgrade",
 	"group alter-config g --delete share.delivery.count.limit", "group delete g", "group offset-delete g -t t",
 	"group redrive g", "group seek g --to start", "group seek g --at-time-of 2001-01-01T00:00:00Z",
-	"migrate up", "migrate from-kafka t --discard",
+	"migrate up", "migrate from-kafka t --discard", "mirror create m", "mirror delete m", "mirror failover m --all",
+	"mirror pause m", "mirror promote m --all", "mirror resume m", "mirror resync m t",
 	"registry compatibility-level set s --level full", "registry import --from SOURCE", "registry mode reset s",
 	"registry mode set s --mode readwrite", "registry schema create s --schema SCHEMA",
 	"registry schema delete none --schema-version 1", "registry subject delete none", "restore accept",
@@ -40,8 +41,8 @@ var changingCommands = []string{
 // otherCommands matches the commands that changingCommands may omit.
 var otherCommands = regexp.MustCompile("^(" + strings.Join([]string{
 	// These only read.
-	`.* (list|get|describe(-\w+)?|why|locks|move-status|check-compatibility|references|contexts)`,
-	`cluster (health|info|plan|status)|tier (cost|explain|verify)|topic deleted|table connect|debug bundle`,
+	`.* (list|get|describe(-\w+)?|why|locks|(move-)?status|check-compatibility|references|contexts)`,
+	`cluster (health|info|plan)|tier (cost|explain|verify)|topic deleted|table connect|debug bundle`,
 	// These are about this machine, its broker or its pod.
 	`broker|dev|doctor|healthcheck|certs|version|man.*|bucket check|log dump|(config|profile|completion|kubernetes) .*`,
 	// TestConfigAgainstVariables has restore. demo connects as topic produce does, and takes too long.

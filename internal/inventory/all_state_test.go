@@ -224,7 +224,7 @@ func (c *cluster) wantHonestChecks() {
 	resume := verify + "--report " + filepath.Join(c.t.TempDir(), "report")
 	for _, run := range [][2]string{{resume, ""}, {resume, "segments tables"}, {verify + "orders", "backups schemas"},
 		{verify + "--sample 0 --format json", "segments tails schemas tables"},
-		{"restore --drill CONFIG", "segments transactions tables owner"}} {
+		{"restore --drill CONFIG", "segments transactions tables mirrors owner"}} {
 		out := c.varve(run[0])
 		pattern := `not checked \((\w+)\)`
 		if strings.HasSuffix(run[0], "json") {

@@ -97,6 +97,7 @@ var drilled = inventory.Reports{
 	inventory.Transactions: inventory.Skipped("how those end that are open in the bucket"),
 	inventory.Schemas:      inventory.Checked(),
 	inventory.Tables:       inventory.Checked("their files, which `varve tier verify` reads"),
+	inventory.Mirrors:      inventory.Skipped("that they are paused"),
 	inventory.Owner:        inventory.Skipped("the permission to write, which `varve bucket check` tests"),
 }
 
