@@ -10,6 +10,7 @@ import (
 
 	"varve/commitlog"
 	"varve/internal/base/memory"
+	"varve/internal/bucket/bucketpath"
 	"varve/metadata"
 	"varve/replica"
 )
@@ -76,10 +77,13 @@ type PartitionResult struct {
 	Records   commitlog.Slice
 	Near      *metadata.BrokerID // the replica to read from instead, nil: this one
 
-	cold    bool               // the offset is not in the log but in the bucket
-	wait    <-chan struct{}    // closes when cold data may have come
-	replica *replica.Partition // nil: not here
+	cold         bool               // the offset is not in the log but in the bucket
+	wait         <-chan struct{}    // closes when cold data may have come
+	replica      *replica.Partition // nil: not here
+	pathResponse                    // only for followers
 }
+
+type pathResponse = bucketpath.Field[*bucketpath.Response]
 
 // Release gives the results' records back.
 func Release(results []PartitionResult) {

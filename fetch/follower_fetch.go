@@ -5,7 +5,9 @@ import (
 	"time"
 
 	"varve/commitlog"
+	"varve/internal/bucket/bucketpath"
 	"varve/metadata"
+	"varve/replica"
 )
 
 // hwInterval is how often a follower is told the high watermarks of partitions that have no records
@@ -152,8 +154,12 @@ func (s *FollowerSession) readRecords(e *followed, left int, first bool, now tim
 	var empty PartitionResult
 	log := e.partition.Log()
 	o := e.partition.Offsets()
-	end := log.End()
+	path, end := s.serve(e)
 	if e.request.Offset >= end {
+		if path != nil && o.HighWatermark > e.pushedHW {
+			e.pushedHW = o.HighWatermark
+			return e.result(o, path), something, nil
+		}
 		return empty, nothing, nil
 	}
 
@@ -162,6 +168,12 @@ func (s *FollowerSession) readRecords(e *followed, left int, first bool, now tim
 		s.ignoreNews(e)
 		time.AfterFunc(wait, func() { s.enqueue(e) })
 		return empty, nothing, nil
+	}
+
+	if path != nil && len(path.Pointers) > 0 {
+		s.ignoreNews(e)
+		e.pushedHW = o.HighWatermark
+		return e.result(o, path), something, nil
 	}
 
 	records, err := log.Read(e.request.Offset, end, min(e.request.MaxBytes, left), first)
@@ -192,9 +204,30 @@ func (s *FollowerSession) readRecords(e *followed, left int, first bool, now tim
 	}
 	s.ignoreNews(e)
 	e.partition.ChargeLeader(s.broker, records.Bytes, now)
+	r := e.result(o, path)
+	r.Records = records
+	return r, something, nil
+}
+
+// serve is bucketpath.Replica.Serve. The response is nil for a direct topic.
+func (s *FollowerSession) serve(e *followed) (_ *bucketpath.Response, end int64) {
+	if !e.partition.Config().Replication.ViaBucket {
+		return nil, e.partition.Log().End()
+	}
+	r, end := bucketpath.Of(e.partition).Serve(s.broker, e.request.Offset, e.wantsBytes)
+
+	// Pointers of a later leader epoch need not continue the follower's log.
+	if e.partition.CheckLeader(e.request.CurrentLeaderEpoch) != nil {
+		return nil, e.request.Offset
+	}
+	return &r, end
+}
+
+// result returns a result without records, and notes that the follower is told so. path may be nil.
+func (e *followed) result(o replica.Offsets, path *bucketpath.Response) PartitionResult {
 	e.toldHW = o.HighWatermark
 	return PartitionResult{HighWatermark: o.HighWatermark, LastStable: o.LastStable, LogStart: o.LogStart,
-		Records: records}, something, nil
+		pathResponse: bucketpath.NewField(path)}
 }
 
 // appendHighWatermarks adds the partitions whose high watermark has moved since it was told.
@@ -210,9 +243,11 @@ func (s *FollowerSession) appendHighWatermarks(results []FollowerResult) []Follo
 			continue
 		}
 
-		e.toldHW = o.HighWatermark
-		results = append(results, FollowerResult{key, PartitionResult{HighWatermark: o.HighWatermark,
-			LastStable: o.LastStable, LogStart: o.LogStart}})
+		path, _ := s.serve(e)
+		if path != nil {
+			path.Pointers = nil // those come in turn
+		}
+		results = append(results, FollowerResult{key, e.result(o, path)})
 	}
 	return results
 }

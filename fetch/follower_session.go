@@ -8,6 +8,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"varve/internal/bucket/bucketpath"
 	"varve/internal/protocol/kafkaerr"
 	"varve/metadata"
 	"varve/replica"
@@ -50,6 +51,10 @@ type followed struct {
 	problem *PartitionResult // known without reading: an error or a diverging epoch
 	toldHW  int64            // high watermark that it was told since it asked last, -1: none
 	removed bool
+
+	// These are for replication through the bucket.
+	wantsBytes bool
+	pushedHW   int64 // as toldHW, but it outlasts requests
 
 	// The following are guarded by FollowerSession.mu.
 
@@ -127,6 +132,7 @@ func (s *FollowerSession) follow(p *PartitionRequest, epoch metadata.BrokerEpoch
 	}
 	e.request = *p
 	e.epoch = epoch
+	e.wantsBytes = *bucketpath.In(&s.current.req.wantsBytes)
 
 	// The follower may not have taken what it was told before: its log was not that far, or not on
 	// the disk.

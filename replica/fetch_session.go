@@ -8,11 +8,14 @@ import (
 	"slices"
 	"time"
 
+	"github.com/prometheus/client_golang/prometheus"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"varve/commitlog"
 	"varve/internal/base/memory"
+	"varve/internal/bucket/bucketpath"
+	"varve/internal/protocol"
 	"varve/metadata"
 )
 
@@ -36,6 +39,8 @@ type fetchSession struct {
 
 	news        []appended      // what the last answer brought, and the disks may not have yet
 	newsAwaited <-chan struct{} // closed when the disks have the news or take too long; nil: no news
+
+	bucketReads
 }
 
 // ask has the next request ask for a partition. Answers to earlier requests do not count for the
@@ -43,7 +48,7 @@ type fetchSession struct {
 func (s *fetchSession) ask(key metadata.TopicPartition) {
 	s.dirty[key] = true
 	if x := s.f.parts[key]; x != nil {
-		x.sentIn = unasked
+		x.sentIn, x.reading = unasked, nil
 	}
 }
 
@@ -102,6 +107,10 @@ func (s *fetchSession) request() *kmsg.FetchRequest {
 	req.MaxWaitMillis = int32(cfg.ReplicaFetchWaitMax.Milliseconds())
 	req.MinBytes = 1
 	req.MaxBytes = maxFetchBytes(cfg, memory.BudgetOf(s.f.m.cfg.Store), len(s.f.m.image.Load().Brokers))
+
+	if !s.bytesUntil.IsZero() && time.Now().Before(s.bytesUntil) {
+		protocol.WantsBytes.Set(&req.UnknownTags, nil)
+	}
 
 	req.SessionID = s.id
 	req.SessionEpoch = s.epoch
@@ -228,11 +237,19 @@ func (s *fetchSession) answered(ctx context.Context, resp *kmsg.FetchResponse) e
 	}
 
 	s.id = resp.SessionID
+	var codec bucketpath.Codec
 	for i := range resp.Topics {
 		t := &resp.Topics[i]
 		for j := range t.Partitions {
 			p := &t.Partitions[j]
-			s.partitionAnswered(metadata.TopicPartition{TopicID: t.TopicID, Partition: p.Partition}, p)
+			var path bucketpath.Response
+			if p.UnknownTags.Len() > 0 && protocol.Pointers.In(&p.UnknownTags) {
+				var err error
+				if path, err = codec.Decode(protocol.Pointers.Get(&p.UnknownTags), p.HighWatermark); err != nil {
+					return err
+				}
+			}
+			s.partitionAnswered(ctx, metadata.TopicPartition{TopicID: t.TopicID, Partition: p.Partition}, p, path)
 		}
 	}
 	s.awaitNews(ctx)
@@ -240,10 +257,15 @@ func (s *fetchSession) answered(ctx context.Context, resp *kmsg.FetchResponse) e
 }
 
 // partitionAnswered handles what an answer says of one partition.
-func (s *fetchSession) partitionAnswered(key metadata.TopicPartition, p *kmsg.FetchResponseTopicPartition) {
+func (s *fetchSession) partitionAnswered(ctx context.Context, key metadata.TopicPartition,
+	p *kmsg.FetchResponseTopicPartition, path bucketpath.Response) {
 	x := s.f.parts[key]
 	if x == nil || x.sentIn > s.answers {
 		return // the answer is to a request from before the partition was asked for, or dropped
+	}
+
+	if path.Inheritable > 0 {
+		x.p.inherited.Store(&inherited{path.Inheritable, x.epoch})
 	}
 
 	at := p.DivergingEpoch
@@ -260,8 +282,11 @@ func (s *fetchSession) partitionAnswered(key metadata.TopicPartition, p *kmsg.Fe
 	case len(p.RecordBatches) == 0:
 		x.pause = 0
 		x.p.adoptHighWatermark(x.epoch, p.HighWatermark)
+		if len(path.Pointers) > 0 {
+			s.gather(ctx, x, path.Pointers, p.HighWatermark)
+		}
 	default:
-		s.replicate(key, x, p)
+		s.replicate(x, p.RecordBatches, p.HighWatermark, s.f.m.metrics.replicationBytesIn)
 	}
 }
 
@@ -308,14 +333,14 @@ func (s *fetchSession) acknowledgeDurable() {
 	s.newsAwaited = nil
 }
 
-// replicate appends the records of one partition's answer to its log.
-func (s *fetchSession) replicate(key metadata.TopicPartition, x *following, p *kmsg.FetchResponseTopicPartition) {
-	end, err := x.p.replicate(x.epoch, p.RecordBatches)
+// replicate appends the records of one partition's answer to its log, and reports whether that took them.
+func (s *fetchSession) replicate(x *following, batches []byte, hw int64, bytes prometheus.Counter) bool {
+	end, err := x.p.replicate(x.epoch, batches)
 	x.sentIn = unasked
 
 	// A throttled follower owes for the bytes whether its log took them or not.
 	now := time.Now()
-	if wait := x.noteReceived(len(p.RecordBatches), end, p.HighWatermark, now); wait > 0 {
+	if wait := x.noteReceived(len(batches), end, hw, now); wait > 0 {
 		x.retryAt = now.Add(wait)
 		s.checkSoon()
 	}
@@ -323,14 +348,15 @@ func (s *fetchSession) replicate(key metadata.TopicPartition, x *following, p *k
 	if err != nil {
 		s.checkSoon()
 		if !s.f.scheduleRetry(x, err) {
-			s.drop(key)
+			s.drop(x.p.key)
 		}
-		return
+		return false
 	}
 
-	s.f.m.metrics.replicationBytesIn.Add(float64(len(p.RecordBatches)))
+	bytes.Add(float64(len(batches)))
 	x.pause = 0
-	s.news = append(s.news, appended{x: x, end: end, hw: p.HighWatermark})
+	s.news = append(s.news, appended{x: x, end: end, hw: hw})
+	return true
 }
 
 // drop takes a partition out of the session. A new image, or the goroutine that changes its log,

@@ -234,6 +234,7 @@ func (f *fetcher) replaced(epoch metadata.BrokerEpoch) bool {
 // returns an error when no answer has come for replica.socket.timeout.ms.
 func (f *fetcher) session(ctx context.Context, conn Conn, epoch metadata.BrokerEpoch, answers <-chan received) error {
 	s := &fetchSession{f: f, dirty: map[metadata.TopicPartition]bool{}}
+	s.readDone = make(chan *bucketRead)
 	for key := range f.parts {
 		s.ask(key)
 	}
@@ -271,9 +272,9 @@ func (f *fetcher) session(ctx context.Context, conn Conn, epoch metadata.BrokerE
 			}
 		}
 
-		next := answers
+		next, readDone := answers, s.readDone
 		if s.newsAwaited != nil {
-			next = nil // the next answer waits while the disks write what the last one brought
+			next, readDone = nil, nil // the next answer waits while the disks write what the last one brought
 		}
 
 		select {
@@ -286,6 +287,10 @@ func (f *fetcher) session(ctx context.Context, conn Conn, epoch metadata.BrokerE
 			}
 		case <-s.newsAwaited:
 			s.acknowledgeDurable()
+		case <-s.gathered:
+			s.startRead(ctx)
+		case r := <-readDone:
+			s.finishRead(ctx, r, time.Now())
 		case r := <-next:
 			silence.Reset(limit)
 			doubt.Reset(patience)

@@ -28,6 +28,7 @@ type following struct {
 	behind   bool          // it lacks what is committed
 	caughtUp bool          // it has once had all that was committed
 	inflow   inflow        // of a planner's move
+	reading  *bucketRead   // nil: it waits for none
 	skipped  bool          // it has begun at the bucket's end; if the leader cuts that, it does not again
 }
 

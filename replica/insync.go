@@ -4,6 +4,7 @@ import (
 	"slices"
 	"time"
 
+	"varve/internal/bucket/bucketpath"
 	"varve/metadata"
 )
 
@@ -27,6 +28,7 @@ type inSync struct {
 	pending   []metadata.BrokerID // the ISR that Postgres was asked for and has not answered, nil: none
 	isrBefore []metadata.BrokerID // the ISR that was committed when Postgres was asked last
 	followers map[metadata.BrokerID]*progress
+	bucket    bucketpath.Gate
 }
 
 // progress is how far one follower has come.

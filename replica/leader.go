@@ -25,7 +25,7 @@ func (p *Partition) durable(int64) {
 // for that.
 func (p *Partition) advance(now time.Time) {
 	if p.raise(now) {
-		p.manager.waiters.Touch(p.key)
+		p.notifyRaised()
 	}
 }
 
@@ -114,7 +114,7 @@ func (p *Partition) ReplicaFetched(id metadata.BrokerID, epoch metadata.BrokerEp
 	}
 
 	if raised {
-		p.manager.waiters.Touch(p.key)
+		p.notifyRaised()
 	}
 	if checkISR {
 		p.manager.isr.enqueue(p)
@@ -139,7 +139,7 @@ func (p *Partition) applyISROutcome(c metadata.ISRChange, o metadata.ISROutcome,
 	raised, shrunk, grown := p.machine.applyISROutcome(p.lockMachine(), c, o, refused, now)
 	p.unlockMachine()
 	if raised {
-		p.manager.waiters.Touch(p.key)
+		p.notifyRaised()
 	}
 	return shrunk, grown
 }

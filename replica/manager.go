@@ -17,6 +17,7 @@ import (
 
 	"varve/commitlog"
 	"varve/internal/base/purgatory"
+	"varve/internal/bucket/bucketpath"
 	"varve/internal/cluster/mirrorstate"
 	"varve/internal/cluster/unwritable"
 	"varve/internal/config"
@@ -119,6 +120,7 @@ const (
 type Manager struct {
 	cfg     Config
 	metrics *metrics
+	hub     *bucketpath.Hub
 	waiters purgatory.Purgatory[metadata.TopicPartition]
 
 	elsewhere Traffic // of requests for partitions that are not here
@@ -172,7 +174,8 @@ func NewManager(cfg Config) *Manager {
 		cfg.Topic = func(o map[string]string) *config.Topic { return cfg.Broker().Topic(o) }
 	}
 	m := &Manager{cfg: cfg, metrics: newMetrics(cfg.Registerer), opening: map[*commitlog.Dir]*opening{},
-		restoring: newSlots(), rewriting: newSlots(), dropping: map[string]chan struct{}{}}
+		restoring: newSlots(), rewriting: newSlots(), dropping: map[string]chan struct{}{},
+		hub: bucketpath.HubOf(cfg.Store)}
 	for _, d := range cfg.Dirs {
 		m.opening[d] = &opening{slots: make(slots, openers)}
 	}
@@ -502,6 +505,7 @@ func (m *Manager) startDrop(p *Partition, forgotten bool) {
 func (m *Manager) newPartition(topic string, key metadata.TopicPartition) *Partition {
 	p := &Partition{key: key, topic: topic, manager: m}
 	p.mirrorWriter = mirrorstate.NewWriter(p.writeMirrored)
+	*bucketpath.In(&p.pathField) = bucketReplica{p}
 	p.machine.machine = newMachine(m.cfg.Self)
 	first := p.machine.role
 	p.role.Store(&first)

@@ -11,6 +11,7 @@ type metrics struct {
 
 	isrShrinks, isrExpands prometheus.Counter
 	replicationBytesIn     prometheus.Counter
+	bucketBytesIn          prometheus.Counter
 	fetcherFailures        prometheus.Counter
 	bootstraps             prometheus.Counter
 }
@@ -31,6 +32,8 @@ func newMetrics(reg prometheus.Registerer) *metrics {
 		replicationBytesIn: f.NewCounter(prometheus.CounterOpts{
 			Name: "kafka_server_brokertopicmetrics_replicationbytesin_total",
 			Help: "Bytes of record batches fetched from leaders."}),
+		bucketBytesIn: f.NewCounter(prometheus.CounterOpts{Name: "varve_replication_bucket_bytes_total",
+			Help: "Bytes of record batches that followers have read from the bucket instead of their leaders."}),
 		fetcherFailures: f.NewCounter(prometheus.CounterOpts{Name: "varve_replica_fetcher_failures_total",
 			Help: "Connections to leaders that failed or broke."}),
 		bootstraps: f.NewCounter(prometheus.CounterOpts{Name: "varve_replica_bootstraps_total",

@@ -35,6 +35,10 @@ func (p *Partition) writeMirrored(w mirrorstate.Write) error {
 	if need, have := p.minISR(); have < need {
 		return kerr.NotEnoughReplicas
 	}
+	if err := p.checkPath(); err != nil {
+		return err
+	}
+
 	defer func() {
 		if l.End() > w.End && !r.alone {
 			p.notifyAppended(now)

@@ -1,6 +1,7 @@
 package replica
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"sync"
@@ -26,6 +27,7 @@ type Partition struct {
 	manager *Manager
 	leaderAcks
 	mirrorWriter
+	pathField
 
 	want    atomic.Pointer[wanted]
 	work    sync.Mutex              // held by the goroutine that brings the partition to what is wanted
@@ -47,6 +49,8 @@ type Partition struct {
 	traffic Traffic
 	watch   watchers
 	hold    *removedHold // of the isrWriter's goroutine; nil: no move has waited
+
+	inherited atomic.Pointer[inherited]
 
 	mu sync.Mutex
 
@@ -163,13 +167,13 @@ func (p *Partition) appendLocked(b record.Batch, acks int16, now time.Time) (com
 		return commitlog.Appended{}, kerr.NotLeaderForPartition
 	}
 
-	if err := p.checkWritable(r.epoch); err != nil {
+	if err := cmp.Or(p.checkWritable(r.epoch), p.checkPath()); err != nil {
 		return commitlog.Appended{}, err
 	}
 
 	// The check comes before the append. So a producer can send a refused batch again
 	// without leaving a duplicate.
-	if need, have := p.minISR(); acks == -1 && have < need {
+	if need, have := p.minISR(); (acks == -1 || acks == 1 && p.viaBucket()) && have < need {
 		return commitlog.Appended{}, kafkaerr.New(kerr.NotEnoughReplicas, "%s-%d has %d in-sync replicas of %d",
 			p.topic, p.key.Partition, have, need)
 	}
@@ -184,12 +188,12 @@ func (p *Partition) appendLocked(b record.Batch, acks int16, now time.Time) (com
 }
 
 // Acked reports whether everything below end, which was appended in leaderEpoch, is acknowledged.
-// With acks 1 that takes this broker's disk, unless it is stopping, and else the high watermark. An error
-// says why it never will be: when another broker has led since then, other records may be at those
-// offsets.
+// With acks 1 that takes this broker's disk, unless it is stopping or replicates through the bucket,
+// and else the high watermark. An error says why it never will be: when another broker has led since
+// then, other records may be at those offsets.
 func (p *Partition) Acked(end int64, acks int16, leaderEpoch int32) (bool, error) {
 	reached := p.hw.Load() >= end
-	if acks == 1 && !p.manager.stopping.Load() && drain.TryAck(&p.leaderAcks, end) {
+	if acks == 1 && !p.viaBucket() && !p.manager.stopping.Load() && drain.TryAck(&p.leaderAcks, end) {
 		reached = p.log.Load().Durable() >= end
 	}
 

@@ -39,6 +39,7 @@ func (m *Manager) reconcile(p *Partition) {
 
 	led := p.role.Load()
 	m.pursue(p, imageEvent{})
+	p.applyPath()
 	if r := p.role.Load(); r.leads() && r.epoch == led.epoch && p.anyOutside() {
 		m.isr.enqueue(p) // the image may allow another replica to join
 	}

@@ -7,6 +7,7 @@ import (
 
 	"varve/commitlog"
 	"varve/internal/cluster/unwritable"
+	"varve/internal/config"
 	"varve/metadata"
 )
 
@@ -99,7 +100,8 @@ type facts struct {
 	durable   int64                                  // offsets below are on the disk
 	held      []metadata.BrokerID                    // replicas that may not join the ISR yet
 
-	unwritable unwritable.Set // of the same image as brokers
+	replication config.Replication // of the topic
+	unwritable  unwritable.Set     // of the same image as brokers
 }
 
 // An event is something that happens to a replica. Its method is the machine's answer to it.

@@ -6,19 +6,65 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"varve/internal/bucket/bucketpath"
 	"varve/metadata"
 )
 
 // raise moves the leader's high watermark as far as the in-sync replicas allow. Followers learn of
 // it with their next fetch.
 func (m *machine) raise(f facts, now time.Time) (raised bool) {
-	return m.leads() && m.raiseTo(m.followers.highWatermark(f.durable, f.minISR, now, f.lag, f.eligible))
+	return m.leads() && m.raiseTo(min(m.followers.bucket.Limit(f.replication),
+		m.followers.highWatermark(f.durable, f.minISR, now, f.lag, f.eligible)))
+}
+
+// available returns up to where all followers can copy the leader's log. Their lag counts from there, or a slow bucket
+// would empty the ISR.
+func (m *machine) available(f *facts) int64 {
+	return min(f.end, max(m.hw, m.followers.bucket.Limit(f.replication)))
+}
+
+// noteStored takes in what the bucket has.
+func (m *machine) noteStored(f facts, u bucketpath.Update, now time.Time) (raised bool) {
+	if !m.leads() || m.epoch != u.LeaderEpoch {
+		return false
+	}
+	copied := f.end
+	for _, follower := range m.followers.followers {
+		copied = min(copied, follower.end)
+	}
+	m.followers.bucket.Update(u, f.durable, copied, now)
+	m.noteAppend(f, now)
+	return m.raise(f, now)
+}
+
+func (m *machine) path(f facts) bucketpath.Path {
+	if !m.leads() {
+		return bucketpath.Direct
+	}
+	return m.followers.bucket.Path(f.replication)
+}
+
+// serve is bucketpath.Replica.Serve.
+func (m *machine) serve(f facts, id metadata.BrokerID, offset int64, wantsBytes bool) (r bucketpath.Response, _ int64) {
+	if !m.leads() {
+		return r, offset
+	}
+	gate, own, other := &m.followers.bucket, f.brokers[m.self], f.brokers[id]
+	r.Inheritable = bucketpath.Inheritable(gate.Stored(), m.hw)
+	isNear := own != nil && other != nil && own.Rack != "" && own.Rack == other.Rack
+	if wantsBytes || isNear || m.path(f) == bucketpath.Fallback {
+		return r, f.end
+	}
+	if r.Pointers = gate.Pointers(offset); r.Pointers != nil {
+		return r, f.end
+	}
+	return r, m.available(&f)
 }
 
 // noteAppend notes that the leader's log has grown.
 func (m *machine) noteAppend(f facts, now time.Time) {
 	if m.leads() {
-		m.followers.noteAppend(f.end, now)
+		m.followers.noteAppend(m.available(&f), now)
 	}
 }
 
@@ -35,7 +81,7 @@ func (m *machine) noteFetch(f facts, id metadata.BrokerID, epoch metadata.Broker
 	if m.followers.isOfEarlierProcess(id, epoch) {
 		return false, false, nil
 	}
-	if !m.followers.noteFetch(id, epoch, offset, f.end, now) {
+	if !m.followers.noteFetch(id, epoch, offset, m.available(&f), now) {
 		return false, false, kerr.UnknownLeaderEpoch
 	}
 

@@ -8,6 +8,8 @@ import (
 	"github.com/google/uuid"
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"varve/internal/bucket/bucketpath"
+	"varve/internal/config"
 	"varve/metadata"
 )
 
@@ -49,6 +51,10 @@ type simProcess struct {
 	shown     int64 // offsets below were compared with what clients were told
 	stable    int64 // offsets below were compared with how their transactions ended
 	late      []simLate
+
+	replication config.Replication
+	shipper     simShipper
+	inherited   simPosition
 }
 
 // simProduced is a record whose producer waits for all in-sync replicas.
@@ -124,6 +130,9 @@ func (p *simProcess) beat() {
 // nobody.
 func (p *simProcess) produce(all bool) {
 	m := &p.role
+	if p.role.path(p.facts()) == bucketpath.Refusing {
+		return
+	}
 	if !m.leads() || all && len(m.followers.committed) < min(p.image.minISR, m.followers.replicas) {
 		return
 	}
@@ -176,6 +185,7 @@ func (p *simProcess) raise() {
 
 // raised tells the checker how far the high watermark has come.
 func (p *simProcess) raised() {
+	p.promise()
 	p.w.checker.visible(p)
 	p.w.checker.committed(p)
 }

@@ -20,14 +20,19 @@ type simSetup struct {
 	brokers, replicas, minISR int
 	trouble                   simTrouble
 	transactions              bool // some producers write transactions
+	bucket                    bool // the topic replicates through it, at first
 }
 
 // actions are those that may happen in the cluster.
 func (s simSetup) actions() []simAction {
+	actions := simActions
 	if s.transactions {
-		return slices.Concat(simActions, simTxnActions)
+		actions = slices.Concat(actions, simTxnActions)
 	}
-	return simActions
+	if s.bucket {
+		actions = slices.Concat(actions, simBucketActions)
+	}
+	return actions
 }
 
 // simTrouble is what may happen beside crashes, wrong fencings and messages that are late or lost.
@@ -61,11 +66,16 @@ func (h simHistory) String() string {
 }
 
 // newSimHistory makes up the history of a seed.
-func newSimHistory(seed uint64, transactions bool) simHistory {
+func newSimHistory(seed uint64, transactions, bucket bool) simHistory {
 	r := rand.New(rand.NewPCG(seed, 0))
 	brokers := 3 + r.IntN(2)
 	h := simHistory{seed: seed, setup: simSetup{brokers: brokers, replicas: 1 + r.IntN(3), minISR: 1 + r.IntN(3),
 		trouble: simTroubles[r.IntN(len(simTroubles))], transactions: transactions}}
+	if h.setup.bucket = bucket; bucket {
+		h.setup.transactions = r.IntN(3) == 0
+		h.setup.replicas = max(h.setup.replicas, 1+r.IntN(3))
+		h.setup.trouble = []simTrouble{noTrouble, noTrouble, disksFail, disksUnasked}[r.IntN(4)]
+	}
 	if h.setup.trouble == brokersCopied {
 		h.setup.replicas = 3
 		h.setup.minISR = 2
@@ -121,7 +131,7 @@ func (h simHistory) play(telling bool) *simWorld {
 		w.source.Seed(s.seed, 0)
 		w.now = w.now.Add(time.Duration(w.dice.IntN(400)) * time.Millisecond)
 		actions[s.action].do(w, w.hosts[s.host])
-		if w.checker.wrong != "" {
+		if w.checkBucket(); w.checker.wrong != "" {
 			return w
 		}
 	}

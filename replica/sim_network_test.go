@@ -7,6 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"varve/commitlog"
+	"varve/internal/bucket/bucketpath"
 	"varve/metadata"
 )
 
@@ -27,6 +28,7 @@ type simMessage struct {
 	diverging *commitlog.EpochEntry
 	records   []simRecord
 	hw, end   int64
+	path      bucketpath.Response
 }
 
 // simStage is what is done when a message arrives. Serving a fetch takes several stages, between
@@ -158,7 +160,14 @@ func (p *simProcess) read(m *simMessage) {
 		m.err = kerr.NotLeaderForPartition
 		return
 	}
-	n := min(l.end()-m.offset, p.w.dice.Int64N(4))
+	end := l.end()
+	if p.replication.ViaBucket {
+		m.path, end = p.role.serve(p.facts(), m.from.id, m.offset, p.w.dice.IntN(8) == 0)
+		if p.role.epoch != m.epoch {
+			m.err = kerr.NotLeaderForPartition
+		}
+	}
+	n := min(max(end-m.offset, 0), p.w.dice.Int64N(4))
 	m.records = l.records[m.offset : m.offset+n : m.offset+n]
 }
 
@@ -176,7 +185,8 @@ func (p *simProcess) answered(m *simMessage) {
 		p.happens(divergedEvent{epoch: m.epoch, told: *m.diverging,
 			own: commitlog.EpochEntry{Epoch: epoch, StartOffset: end}})
 	default:
-		err := l.appendReplicated(m.records, m.epoch)
+		err := l.appendReplicated(p.w.bucket.resolve(m), m.epoch)
+		p.inherit(m)
 		p.written() // also the batches before one that is refused
 		if err == nil && l.durable == l.end() && p.role.adoptHighWatermark(p.facts(), m.epoch, m.hw) {
 			p.raised()

@@ -17,7 +17,7 @@ func (p *simProcess) apply(row *simRow) {
 		p.depose()
 		return
 	}
-	p.image = row
+	p.image, p.replication = row, p.w.bucket.settings
 	if p.deposed {
 		p.deposed = false
 		p.happens(registeredEvent{})
@@ -85,7 +85,7 @@ func (p *simProcess) openLog() bool {
 }
 
 func (p *simProcess) facts() facts {
-	f := facts{lag: simLag}
+	f := facts{lag: simLag, replication: p.replication}
 	if p.image != nil {
 		f.partition = p.image.partition
 		f.brokers = p.image.brokers

@@ -29,13 +29,16 @@ func TestMain(m *testing.M) { os.Exit(testenv.Main(m).Run()) }
 // simChecker knows what clients were told. docs/testing.md says more.
 //
 // The first history that fails is made as short as it can be, and told.
-func TestSimulate(t *testing.T) { simulate(t, false) }
+func TestSimulate(t *testing.T) { simulate(t, false, false) }
 
 // TestSimulateTransactions is TestSimulate with producers that write transactions.
-func TestSimulateTransactions(t *testing.T) { simulate(t, true) }
+func TestSimulateTransactions(t *testing.T) { simulate(t, true, false) }
 
-func simulate(t *testing.T, transactions bool) {
-	s := simSearch{first: *historiesSeed, transactions: transactions, began: time.Now()}
+// TestSimulateBucket is both with replication through the bucket.
+func TestSimulateBucket(t *testing.T) { simulate(t, false, true) }
+
+func simulate(t *testing.T, transactions, bucket bool) {
+	s := simSearch{first: *historiesSeed, transactions: transactions, bucket: bucket, began: time.Now()}
 	stop := make(chan struct{})
 	var progress, players sync.WaitGroup
 	progress.Go(func() { s.report(t, stop) })
@@ -59,7 +62,7 @@ func simulate(t *testing.T, transactions bool) {
 // another history.
 func TestHistoriesRepeat(t *testing.T) {
 	for seed := range testenv.Size[uint64](40, 200) {
-		h := newSimHistory(seed, seed%2 == 0)
+		h := newSimHistory(seed, seed%2 == 0, seed%3 == 0)
 		first := h.play(true).story
 		second := h.play(true).story
 		if !slices.Equal(first, second) {
@@ -84,9 +87,9 @@ func TestSimulationNoticesLoss(t *testing.T) {
 
 // simSearch is what the players have in common.
 type simSearch struct {
-	first        uint64
-	transactions bool
-	began        time.Time
+	first                uint64
+	transactions, bucket bool
+	began                time.Time
 
 	mu     sync.Mutex
 	next   uint64 // histories that were begun
@@ -108,7 +111,7 @@ func (s *simSearch) play() {
 			s.mu.Unlock()
 			return
 		}
-		h := newSimHistory(s.first+s.next, s.transactions)
+		h := newSimHistory(s.first+s.next, s.transactions, s.bucket)
 		s.next++
 		s.mu.Unlock()
 

@@ -227,6 +227,7 @@ func (w *simWorld) end(c *simClient, commit bool) {
 	d := &simDecision{number: c.number, producer: c.producer, commit: commit, fences: !c.old || c.acked < c.sent}
 	c.decided[c.number] = commit
 	c.decisions = append(c.decisions, d)
+	w.bucket.unanswered = append(w.bucket.unanswered, d)
 	if d.fences { // also an old client that has lost a record begins anew
 		d.producer.Epoch++
 		c.producer.Epoch++

@@ -21,6 +21,7 @@ type simWorld struct {
 	postgres   *simPostgres
 	hosts      []*simHost // by address
 	checker    simChecker
+	bucket     simBucket
 	lastRecord int
 	lastID     uint64
 	clients    []*simClient // that write transactions
@@ -35,6 +36,7 @@ func newSimWorld(s simSetup, telling bool) *simWorld {
 	w := &simWorld{setup: s, source: rand.NewPCG(0, 0), now: time.Unix(1000, 0)}
 	w.dice = rand.New(w.source)
 	w.checker.w = w
+	w.bucket.settings.ViaBucket = s.bucket
 
 	p := &metadata.Partition{}
 	row := &simRow{version: 1, partition: p, minISR: s.minISR, brokers: map[metadata.BrokerID]*metadata.Broker{},
@@ -103,6 +105,7 @@ func (w *simWorld) goWell(rounds int, producing bool) {
 				}
 				w.transact(p, producing)
 				p.await()
+				p.shipAtOnce()
 				p.proposeISR()
 				p.changeISR()
 				p.ask()
@@ -120,6 +123,7 @@ func (w *simWorld) goWell(rounds int, producing bool) {
 			}
 		}
 		w.postgres.elect(metadata.KeepLeader)
+		w.checkBucket()
 	}
 }
 

@@ -21,7 +21,8 @@ func (p *Partition) gather(f *facts) {
 	f.partition = p.want.Load().state
 	im := p.manager.image.Load()
 	f.brokers, f.unwritable = im.Brokers, unwritable.In(im)
-	f.minISR = int(p.cfg.Load().MinInsyncReplicas)
+	cfg := p.cfg.Load()
+	f.minISR, f.replication = int(cfg.MinInsyncReplicas), cfg.Replication
 	f.lag = p.manager.cfg.Broker().ReplicaLagTimeMax
 }
 

@@ -3,6 +3,7 @@ package server
 import (
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"strings"
 	"time"
@@ -11,7 +12,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"varve/ingest"
+	"varve/internal/bucket/bucketpath"
 	"varve/internal/cluster/mirrorstate"
+	"varve/internal/config"
 	"varve/internal/protocol/kafkaerr"
 	"varve/metadata"
 )
@@ -40,6 +43,7 @@ type pendingProduce struct {
 	listener      string
 	partitions    []metadata.TopicPartition // in the order of the answer
 	resp          *kmsg.ProduceResponse
+	bucketBytes   int // of the records that replicate through the bucket
 }
 
 // handleProduce appends at once, so that the requests of a connection are appended in order, and
@@ -75,9 +79,23 @@ func handleProduce(ctx context.Context, s *Server, r *request) reply {
 
 	// The log has the records, so the request gives its memory back before they are acknowledged.
 	timeout := time.Duration(req.TimeoutMillis) * time.Millisecond
+	end := s.countWaiting(r, x.bucketBytes)
 	return reply{requestDone: true, wait: func(ctx context.Context) reply {
+		defer end()
 		return s.answerProduce(x, pending.Wait(ctx, timeout))
 	}}
+}
+
+// countWaiting notes for varve doctor whether the bucket's latency holds a producer back.
+func (s *Server) countWaiting(r *request, bucketBytes int) (end func()) {
+	if bucketBytes == 0 || r.connection == nil {
+		return func() {}
+	}
+	if r.connection.window.Begin(bucketBytes) {
+		name := fmt.Sprintf("%.60q from %s", r.clientID, r.clientHost)
+		bucketpath.HubOf(s.cfg.Store).Producers.Add(name, s.now())
+	}
+	return r.connection.window.End
 }
 
 // layOut returns what is to be appended to each partition, and prepares an answer with a place for
@@ -114,6 +132,8 @@ func (x *pendingProduce) layOut(req *kmsg.ProduceRequest, im *metadata.Image) (p
 				part.Refused = errInternalAppend
 			} else if mirrorstate.StateOf(topic).IsReadOnly() {
 				part.Refused = mirrorstate.ErrReadOnly
+			} else if topic.Configs[config.ReplicationPath] == string(bucketpath.Bucket) {
+				x.bucketBytes += len(p.Records)
 			}
 
 			parts = append(parts, part)

@@ -196,12 +196,12 @@ func appendFetched(out []byte, p *kmsg.FetchResponseTopicPartition, version int1
 }
 
 // appendFetchedTags writes the tagged fields of a partition: diverging epoch (0) and current leader
-// (1), each only if set, each of a fixed size and without tags of its own.
+// (1), each only if set, each of a fixed size and without tags of its own. Varve's own follow.
 func appendFetchedTags(out []byte, p *kmsg.FetchResponseTopicPartition) []byte {
 	diverging := p.DivergingEpoch.Epoch != -1 || p.DivergingEpoch.EndOffset != -1
 	leader := p.CurrentLeader.LeaderID != -1 || p.CurrentLeader.LeaderEpoch != -1
 
-	// The number of fields stands before them. There are two at most, so it takes one byte.
+	// The number of fields stands before them. There are three at most, so it takes one byte.
 	count := len(out)
 	out = append(out, 0)
 
@@ -219,6 +219,11 @@ func appendFetchedTags(out []byte, p *kmsg.FetchResponseTopicPartition) []byte {
 		out = binary.BigEndian.AppendUint32(out, uint32(p.CurrentLeader.LeaderID))
 		out = binary.BigEndian.AppendUint32(out, uint32(p.CurrentLeader.LeaderEpoch))
 		out = append(out, 0)
+	}
+
+	if n := p.UnknownTags.Len(); n > 0 {
+		out[count] += byte(n)
+		out = p.UnknownTags.AppendEach(out)
 	}
 	return out
 }

@@ -9,6 +9,8 @@ import (
 
 	"varve/commitlog"
 	"varve/fetch"
+	"varve/internal/bucket/bucketpath"
+	"varve/internal/protocol"
 	"varve/internal/protocol/kafkaerr"
 	"varve/metadata"
 )
@@ -73,6 +75,7 @@ func (s *Server) beginFollowerFetch(r *request, im *metadata.Image) (*fetch.Foll
 		MinBytes: int(req.MinBytes), MaxBytes: int(req.MaxBytes),
 	}
 
+	*bucketpath.In(q) = protocol.WantsBytes.In(&req.UnknownTags)
 	for i := range req.Topics {
 		t := &req.Topics[i]
 		for j := range t.Partitions {
@@ -94,6 +97,7 @@ func (s *Server) answerFollower(req *kmsg.FetchRequest, x *fetch.FollowerFetch, 
 	resp := kmsg.NewPtrFetchResponse()
 	resp.SessionID = x.Session()
 
+	var codec bucketpath.Codec
 	owned := make([]fetch.PartitionResult, len(results))
 	records := make([]*commitlog.Slice, len(results))
 	for i := range results {
@@ -106,6 +110,8 @@ func (s *Server) answerFollower(req *kmsg.FetchRequest, x *fetch.FollowerFetch, 
 		s.fillFetched(&p, &owned[i], req, im.Topics[key.TopicID] != nil)
 		if owned[i].Err != nil {
 			p.CurrentLeader.LeaderID, p.CurrentLeader.LeaderEpoch = currentLeader(im, key)
+		} else if path := *bucketpath.In(&owned[i]); path != nil {
+			protocol.Pointers.Set(&p.UnknownTags, codec.Encode(path, p.HighWatermark))
 		}
 
 		topic := topicOfAnswer(resp, "", key.TopicID)

@@ -175,6 +175,9 @@ func checkTopicConfigs(im *metadata.Image, b *config.Broker, configs map[string]
 	if err := im.CheckLevel(feature.RetainUnfinished); err != nil && configs[config.RetainUnfinished] == "true" {
 		return fmt.Errorf("%s: %w", config.RetainUnfinished, err)
 	}
+	if err := im.CheckLevel(feature.BucketReplication); err != nil && b.Topic(configs).Replication.ViaBucket {
+		return fmt.Errorf("%s: %w", config.ReplicationPath, err)
+	}
 	if err := im.CheckLevel(feature.SchemaValidation); err != nil && b.Topic(configs).Schemas.Enabled() {
 		return fmt.Errorf("schema validation: %w", err)
 	}

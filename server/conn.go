@@ -17,6 +17,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"varve/internal/bucket/bucketpath"
 	"varve/internal/protocol/kafkaerr"
 )
 
@@ -68,6 +69,7 @@ type conn struct {
 	reserved reservation
 	account  *account // nil: none yet
 
+	window      bucketpath.Window
 	smallBuffer bool // see fitReceiveBuffer
 }
 

@@ -2,6 +2,7 @@ package tiering
 
 import (
 	"context"
+	"sync"
 	"time"
 
 	"varve/internal/base/diskspace"
@@ -13,7 +14,12 @@ import (
 // bucket or a database that does not answer holds up what needs it, and local disks are emptied all
 // the same. At the end it ships the tail once more, so the logs have to be open until it returns.
 func (m *Manager) Run(ctx context.Context) {
+	var replicating sync.WaitGroup
+	if m.shipper != nil {
+		replicating.Go(func() { m.shipper.Replicate(ctx) })
+	}
 	m.runner.Run(ctx, m.jobs()...)
+	replicating.Wait()
 	m.closeTail(ctx)
 }
 

@@ -224,8 +224,8 @@ func (c *Coordinator) End(ctx context.Context, e Ending) (metadata.Producer, *ke
 	}
 
 	reply := coordinator.NewReply[metadata.Producer]()
-	c.shell.Send(e.ID, finish{reply: reply, producer: e.Producer, commit: e.Commit, renews: e.Renews, freshID: fresh},
-		reply)
+	c.shell.Send(e.ID, finish{reply: reply, producer: e.Producer, commit: e.Commit, renews: e.Renews, freshID: fresh,
+		image: c.cfg.Image()}, reply)
 	return producerOr(reply.Wait(ctx))
 }
 

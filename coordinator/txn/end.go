@@ -4,6 +4,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"varve/coordinator"
+	"varve/internal/bucket/bucketpath"
 	"varve/metadata"
 )
 
@@ -19,6 +20,28 @@ type finish struct {
 
 	// freshID is a producer id that nobody has, in case epochs have run out.
 	freshID int64
+
+	// image says which participants replicate through the bucket. nil: none does.
+	image *metadata.Image
+}
+
+// finished responds to a finish that is decided, once the bucket has the markers that it must have.
+type finished struct {
+	finish
+	next metadata.Producer
+}
+
+func (e finished) applyTo(t *transaction, at coordinator.Moment) {
+	uses := func(p metadata.TopicPartition) bool {
+		return e.image != nil && !t.deleted[p] && bucketpath.Uses(e.image, p)
+	}
+	for _, d := range t.undelivered {
+		if bucketpath.DelaysResponse(d, uses) {
+			t.block(e, at)
+			return
+		}
+	}
+	t.do(answer[metadata.Producer]{to: e.reply, value: e.next})
 }
 
 func (e finish) refuse(t *transaction, err *kerr.Error) {
@@ -39,7 +62,7 @@ func (e finish) applyTo(t *transaction, at coordinator.Moment) {
 			e.refuse(t, kerr.InvalidTxnState)
 			return
 		}
-		t.do(answer[metadata.Producer]{to: e.reply, value: t.row.Producer})
+		finished{e, t.row.Producer}.applyTo(t, at)
 		return
 	}
 
@@ -125,9 +148,9 @@ func (e finish) decide(t *transaction, at coordinator.Moment) {
 
 	t.saveFor(e, at, &change{
 		row: row,
-		then: func(t *transaction, _ coordinator.Moment) {
+		then: func(t *transaction, at coordinator.Moment) {
 			t.end(decision)
-			t.do(answer[metadata.Producer]{to: e.reply, value: t.row.Producer})
+			finished{e, t.row.Producer}.applyTo(t, at)
 		},
 	}, &metadata.OffsetVerdict{Producer: e.producer, Commit: e.commit})
 }

@@ -14,6 +14,7 @@ import (
 	"varve/commitlog"
 	"varve/coordinator"
 	"varve/internal/base/wait"
+	"varve/internal/bucket/bucketpath"
 	"varve/internal/protocol"
 	"varve/metadata"
 )
@@ -45,11 +46,15 @@ type order struct {
 }
 
 // A route is how orders travel to a broker. Those that come again have one of their own: they may
-// wait for an in-sync replica that is gone, and would hold up the markers of healthy partitions.
+// wait for an in-sync replica that is gone, and would hold up the markers of healthy partitions. So have
+// those that wait for the bucket.
 type route struct {
-	broker metadata.BrokerID
-	again  bool
+	broker           metadata.BrokerID
+	again, viaBucket bool
 }
+
+// bucketPeers is a Store that has connections for the latter.
+type bucketPeers interface{ BucketPeers() Peers }
 
 // postman brings markers to the leaders: all that wait for one route in one request.
 type postman struct {
@@ -121,7 +126,8 @@ func (p *postman) enqueue(o order) (gone, deleted []metadata.TopicPartition) {
 			continue
 		}
 
-		to := route{leader, o.pause > 0}
+		viaBucket := func(tp metadata.TopicPartition) bool { return bucketpath.Uses(image, tp) }
+		to := route{leader, o.pause > 0, slices.ContainsFunc(partitions, viaBucket)}
 		p.mu.waiting[to] = append(p.mu.waiting[to], part)
 
 		// If enough requests are under way, none is started here. When the next of them ends, its
@@ -173,6 +179,8 @@ func (p *postman) deliver(to route, orders []order) {
 	peers := p.c.cfg.Peers
 	if to.again {
 		peers = p.c.cfg.SlowPeers
+	} else if own, ok := p.c.cfg.Store.(bucketPeers); ok && to.viaBucket {
+		peers = own.BucketPeers()
 	}
 
 	// Answers come in the order of the markers.

@@ -683,3 +683,27 @@ func TestFlinkRestoresCheckpoint(t *testing.T) {
 			metadata.Decision{Producer: producer, Commit: true, Left: []metadata.TopicPartition{p0}})
 	}
 }
+
+func TestACommitWaitsForItsMarkersInTheBucket(t *testing.T) {
+	s, direct := newStage(t), metadata.TopicPartition{}
+	producer := s.initialize(noID).value
+	s.add(implied, producer, p0, p1, direct)
+	commit := func() *coordinator.Reply[metadata.Producer] {
+		reply := coordinator.NewReply[metadata.Producer]()
+		s.send(finish{reply: reply, producer: producer, commit: true, renews: true, image: &metadata.Image{
+			Topics: map[metadata.TopicID]*metadata.Topic{
+				topic: {Configs: map[string]string{"varve.replication.path": "bucket"}}}}})
+		return reply
+	}
+
+	first := commit()
+	s.now = s.now.Add(markerPatience)
+	s.send(tick{})
+	want(t, "without markers", heard(first).err, kerr.ConcurrentTransactions)
+
+	again, marker := commit(), s.delivered[0].Producer
+	s.send(delivered{marker, []metadata.TopicPartition{p0}})
+	want(t, "waits with one marker", heard(again).waits, true)
+	s.send(delivered{marker, []metadata.TopicPartition{p1}})
+	want(t, "with both", heard(again), outcome[metadata.Producer]{value: marker})
+}

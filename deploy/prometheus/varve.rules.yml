@@ -329,6 +329,15 @@ groups:
           summary: "{{ $labels.consumergroup }} has lost records of {{ $labels.topic }}."
           runbook: docs/runbooks.md#varve_share_group_last_loss_timestamp_seconds
 
+      - alert: VarveReplicationPath
+        expr: sum by (job, path) (varve_replication_path_partitions{path!="bucket"}) > 0
+        for: 2m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Partitions cannot replicate through the bucket: {{ $labels.path }}."
+          runbook: docs/runbooks.md#varve_replication_path_partitions
+
       - alert: VarveMirrorProblem
         expr: max by (job, mirror) (varve_mirror_problems) > 0
         for: 5m

@@ -39,6 +39,7 @@ type costing struct {
 	prices   cost.Prices
 	counts   cost.Counts
 	cohorts  map[metadata.TopicID][]cost.Cohort
+	loads    map[metadata.BrokerID]metadata.BrokerLoad
 	bucket   tiering.Bucket
 	partial  bool // the caller may not see all topics
 	samples  int  // how many topics' compression was tried
@@ -81,6 +82,9 @@ func (s *Service) Cost(ctx context.Context, who Caller, req CostRequest, progres
 	if c.tableBytes, err = s.Store.Tables().StoredBytes(ctx); err != nil {
 		return nil, err
 	}
+	if c.loads, err = s.Store.BrokerLoads(ctx); err != nil {
+		return nil, err
+	}
 	if c.bucket, err = s.openBucket(ctx); err != nil {
 		return nil, err
 	}
@@ -91,7 +95,9 @@ func (s *Service) Cost(ctx context.Context, who Caller, req CostRequest, progres
 	if len(req.Topics) == 0 {
 		c.addRest(ctx)
 	}
+	delete(change, config.ReplicationPath) // it has a table of its own
 	c.addTopics(ctx, topics, change)
+	c.addReplication(topics, req.Set[config.ReplicationPath] != "")
 	c.report.Sort()
 	return c.report, c.report.Print(progress.Lines())
 }

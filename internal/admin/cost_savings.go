@@ -28,7 +28,7 @@ const (
 )
 
 // CostSettings are the topic settings that CostRequest.Set may have.
-var CostSettings = []string{"retention.ms", "retention.bytes", classSetting, compressionSetting}
+var CostSettings = []string{"retention.ms", "retention.bytes", classSetting, compressionSetting, config.ReplicationPath}
 
 // checkChange returns the settings of a request, with units resolved.
 func (c *costing) checkChange(set map[string]string) (change map[string]string, err error) {

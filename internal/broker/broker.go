@@ -28,6 +28,7 @@ import (
 	"varve/internal/base/logging"
 	"varve/internal/base/memory"
 	"varve/internal/base/spill"
+	"varve/internal/bucket/bucketpath"
 	"varve/internal/bucket/commits"
 	"varve/internal/bucket/cost"
 	"varve/internal/bucket/drain"
@@ -82,6 +83,8 @@ type broker struct {
 	mirrors      *mirror.Controller
 	peers        *peers // for what returns at once
 	slowPeers    *peers // for what may take long: responses come in the order of the requests
+	bucketPeers  *peers // for markers that wait for the bucket
+	replication  bucketpath.Hub
 	letterPeers  *peers // for dead letters, and the offsets of mirrors
 	deadLetters  *deadletter.Writer
 	tier         *tiering.Manager
@@ -243,6 +246,7 @@ func (b *broker) serve(ctx, deadline context.Context, ready func(addr net.Addr))
 
 	// Markers and dead letters of this process are the last writes that could be acknowledged.
 	b.peers.server.Store(nil)
+	b.bucketPeers.server.Store(nil)
 	b.letterPeers.server.Store(nil)
 	endWork()
 	working.Wait()
@@ -327,6 +331,7 @@ func (b *broker) close() error {
 		b.transactions.Close()
 		b.peers.others.Close()
 		b.slowPeers.others.Close()
+		b.bucketPeers.others.Close()
 		b.letterPeers.others.Close()
 	}
 	if b.partitions != nil {

@@ -140,7 +140,8 @@ func (a assessor) factsOf(other *metadata.Broker) (*health.BrokerFacts, error) {
 
 func (a assessor) ownFacts() *health.BrokerFacts {
 	b := a.b
-	facts := &health.BrokerFacts{Version: buildinfo.Version(), StalledMoves: b.balancer.StalledMoves()}
+	facts := &health.BrokerFacts{Version: buildinfo.Version(), StalledMoves: b.balancer.StalledMoves(),
+		Replication: b.replicationFacts()}
 	if err := b.publisher.Err(); err != nil {
 		facts.PostgresError = err.Error()
 	}

@@ -12,6 +12,7 @@ import (
 	"varve/coordinator/txn"
 	"varve/fetch"
 	"varve/ingest"
+	"varve/internal/base/jobs"
 	"varve/internal/base/logging"
 	"varve/internal/base/memory"
 	"varve/internal/base/vfs"
@@ -60,6 +61,7 @@ func (b *broker) membership() (*membership.Node, error) {
 // wire builds the tier and the components that follow the image.
 func (b *broker) wire(ctx context.Context, node *membership.Node) error {
 	self := metadata.BrokerID(b.cfg.NodeID)
+	b.replication.Changed = jobs.NewSignal()
 	b.commits = &commits.Queue{Interval: b.tailInterval, MaxBytes: int(min(memory.Limit()/64, 16<<20))}
 	if err := b.wireTier(ctx, self, node); err != nil {
 		return err
@@ -100,6 +102,7 @@ func (b *broker) wire(ctx context.Context, node *membership.Node) error {
 	b.wireTransactions(node)
 	b.wireBalancer(node)
 	b.wireLosses()
+	b.reg.MustRegister(pathMetrics{b})
 	b.wireTables()
 	if err := b.wireMirrors(); err != nil {
 		return err
@@ -180,9 +183,10 @@ func (b *broker) wireTransactions(node *membership.Node) {
 	clientID := fmt.Sprintf("varve-%d-transactions", self)
 	b.peers = &peers{self: self, others: transport.NewPeers(b.dialer, clientID, b.publisher.Image)}
 	b.slowPeers = &peers{self: self, others: transport.NewPeers(b.dialer, clientID+"-slow", b.publisher.Image)}
+	b.bucketPeers = &peers{self: self, others: transport.NewPeers(b.dialer, clientID+"-bucket", b.publisher.Image)}
 	b.transactions = txn.New(txn.Config{
 		Self:       self,
-		Store:      b.store,
+		Store:      brokerStore{b.store, b},
 		Peers:      b.peers,
 		SlowPeers:  b.slowPeers,
 		Image:      b.publisher.Image,
@@ -246,6 +250,7 @@ func (b *broker) server(node *membership.Node) *server.Server {
 	})
 	b.peers.server.Store(s)
 	b.slowPeers.server.Store(s)
+	b.bucketPeers.server.Store(s)
 	b.letterPeers.server.Store(s)
 	return s
 }

@@ -79,6 +79,8 @@ func TestTierCost(t *testing.T) {
 	mustRefuse(t, "there is no topic", r.as("admin", "tier cost missing")...)
 	r.logIn("admin", "127.0.0.1").see("cost?setting=retention.ms&value=1d", http.StatusOK, "retention.ms=86400000",
 		"(backups)", "Month 12")
+	r.logIn("admin", "127.0.0.1").see("cost?setting=varve.replication.path&value=bucket", http.StatusOK,
+		"Replication between zones")
 
 	r.needs("tier cost orders", kmsg.ACLOperationDescribe, admin.TopicResource("orders"))
 	if report, rows = r.cost("alice", ""); len(rows)+len(report.Savings) != 0 || *report.Trend[0].Bytes != 0 {

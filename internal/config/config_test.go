@@ -26,8 +26,8 @@ func TestDefaults(t *testing.T) {
 			}
 		}
 	}
-	if n := len(TopicDefs()); n != 55 {
-		t.Errorf("%d topic settings listed, Kafka 4.3 has 33, 4.4 one more, Confluent five, and Varve sixteen: "+
+	if n := len(TopicDefs()); n != 58 {
+		t.Errorf("%d topic settings listed, Kafka 4.3 has 33, 4.4 one more, Confluent five, and Varve nineteen: "+
 			"count a new one here", n)
 	}
 }

@@ -1,6 +1,7 @@
 package config
 
 import (
+	"cmp"
 	"fmt"
 	"math"
 	"slices"
@@ -47,6 +48,7 @@ type Topic struct {
 	Schemas           SchemaValidation
 	Table             Table
 	MirrorState       string
+	Replication       Replication
 }
 
 // localDay is the longest time that local.retention.ms = -2 stands for, in ms. Once a segment is in
@@ -95,7 +97,7 @@ func (b *Broker) checkTogether(overrides map[string]string) error {
 		return fmt.Errorf("remote.storage.enable=true needs a bucket: this cluster has none, set varve.bucket.url on " +
 			"its brokers")
 	}
-	if err := b.checkTable(t, overrides); err != nil {
+	if err := cmp.Or(b.checkTable(t, overrides), b.checkReplication(t)); err != nil {
 		return err
 	}
 	if t.MinCompactionLagMs > t.MaxCompactionLagMs {
@@ -194,6 +196,7 @@ func (b *Broker) Topic(overrides map[string]string) *Topic {
 		FollowerThrottled:  parseThrottled(text("follower.replication.throttled.replicas")),
 	}
 
+	t.Replication = t.parseReplication(text)
 	t.MinCleanableDirtyRatio, _ = parseDouble(text("min.cleanable.dirty.ratio"))
 	if math.IsNaN(t.MinCleanableDirtyRatio) { // no ratio reaches NaN in Kafka, and here none exceeds 1
 		t.MinCleanableDirtyRatio = 1

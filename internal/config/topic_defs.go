@@ -41,7 +41,7 @@ func topicThrottled(name, doc string) Def {
 // placeholders.
 func topicTable() []Def {
 	return slices.Concat(recordTopicTable(), fileTopicTable(), cleanupTopicTable(), replicaTopicTable(),
-		tierTopicTable(), schemaTopicTable(), icebergTopicTable(), shareTopicTable())
+		tierTopicTable(), schemaTopicTable(), icebergTopicTable(), shareTopicTable(), replicationTopicTable())
 }
 
 // recordTopicTable is what Kafka has for the records of a topic: their size, compression and time.

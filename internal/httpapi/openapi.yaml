@@ -895,6 +895,17 @@ components:
               now: {type: [number, "null"]}
               in_a_year: {type: [number, "null"]}
               in_a_year_rewritten: {type: [number, "null"]}
+        replication:
+          type: array
+          items:
+            type: object
+            required: [topic, path, bytes_between_zones, direct, bucket]
+            properties:
+              topic: {type: string, description: "Empty for all direct topics, switched together."}
+              path: {type: string}
+              bytes_between_zones: {type: [integer, "null"]}
+              direct: {type: [number, "null"]}
+              bucket: {type: [number, "null"]}
         request_seconds: {type: number}
         prices: {type: object, additionalProperties: {type: number}}
         notes: {type: array, items: {type: string}}

@@ -50,6 +50,12 @@ const (
 	MirrorProbe Tag = 0x76617285
 )
 
+// Pointers has a bucketpath.Response in a partition of a follower's Fetch response.
+const Pointers Tag = 0x76617286
+
+// WantsBytes is empty in the Fetch request of a follower that cannot read the bucket.
+const WantsBytes Tag = 0x76617287
+
 // Set adds the field to tags, which keep value.
 func (t Tag) Set(tags *kmsg.Tags, value []byte) { tags.Set(uint32(t), value) }
 

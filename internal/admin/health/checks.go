@@ -70,6 +70,7 @@ func (r *Report) conclude(s State) {
 	bucket := r.checkBucket(s)
 	r.Checks = []Check{r.withLogDirs(s, brokers), replicas, postgres, bucket, r.checkUploads(s), r.checkBackup(s),
 		r.checkCertificates(s), r.checkBalance(s), r.checkTail(s, bucket), r.checkQueues(s), r.checkLosses(s)}
+	r.Checks = append(r.Checks, r.checkReplication(s)...)
 	r.Reasons = []string{}
 	for _, c := range r.Checks {
 		r.Reasons = append(r.Reasons, c.failures...)

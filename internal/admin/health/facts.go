@@ -12,6 +12,8 @@ type BrokerFacts struct {
 	Certificates  []Certificate `json:"certificates,omitempty"`
 	StalledMoves  int           `json:"stalledMoves,omitempty"` // only the controller counts them
 	Queues        *QueueFacts   `json:"queues,omitempty"`       // nil: unknown
+
+	Replication *ReplicationFacts `json:"replication,omitempty"` // nil: unknown
 }
 
 // BucketFacts says whether a broker can read the bucket, and what it has yet to upload.

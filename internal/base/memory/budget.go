@@ -41,6 +41,8 @@ type Budget struct {
 	KeyFilters               *Pool // while they are built and uploaded; taken from the rest
 	Mirrors                  *Pool // responses of their sources; taken from the rest
 	Uploads                  *Pool // buffers and indexes of segments; taken from the rest
+	// ReplicationPuts and ReplicationGets have the objects of replication through the bucket; taken from the rest.
+	ReplicationPuts, ReplicationGets *Pool
 
 	HistoryBytes int64 // chunks from the bucket: cached, read ahead, or unsent
 	TailBytes    int64 // the newest bytes of all logs
@@ -94,6 +96,8 @@ func NewBudget(cfg Config) Budget {
 		Uploads:           newMeasuredPool(f, "uploads", share(0, 16)),
 		RegistryRequests:  newMeasuredPool(f, "registry_requests", share(0, 64)),
 		Mirrors:           newMeasuredPool(f, "mirrors", share(0, 32)),
+		ReplicationPuts:   newMeasuredPool(f, "replication_puts", share(0, 32)),
+		ReplicationGets:   newMeasuredPool(f, "replication_gets", share(0, 32)),
 		Erasure:           newMeasuredPool(f, "erasure", share(0, 32)),
 		KeyFilters:        newMeasuredPool(f, "key_filters", share(0, 16)),
 		TableReads:        newMeasuredPool(f, "table_reads", share(0, 64)),

@@ -72,7 +72,13 @@ func (r *Report) Print(out io.Writer) error {
 		savings.Add(s.Topic, s.Settings, FormatAmount(s.Now), FormatAmount(s.InAYear), FormatAmount(s.Rewritten))
 	}
 
-	for _, table := range []textfmt.Table{rows, trend, savings} {
+	paths := textfmt.Table{Header: []string{"TOPIC", "PATH", "BETWEEN ZONES", "DIRECT", "BUCKET", "SWITCHING"}}
+	for _, row := range r.Replication {
+		paths.Add(row.Name(), row.Path, FormatBytes(row.Bytes), FormatAmount(row.Direct), FormatAmount(row.Bucket),
+			row.Verdict())
+	}
+
+	for _, table := range []textfmt.Table{rows, trend, savings, paths} {
 		if len(table.Rows) == 0 {
 			continue
 		}

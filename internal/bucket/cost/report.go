@@ -23,6 +23,8 @@ type Report struct {
 	RequestSeconds float64     `json:"request_seconds"` // for how long the rows' requests were counted
 	Prices         Prices      `json:"prices"`
 	Notes          []string    `json:"notes"` // for people
+
+	Replication []ReplicationRow `json:"replication,omitempty"` // not a part of Trend
 }
 
 // A Row is one account.

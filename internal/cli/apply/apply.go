@@ -17,10 +17,12 @@ import (
 	"varve/internal/admin/apply"
 	"varve/internal/base/textfmt"
 	"varve/internal/base/textinput"
+	"varve/internal/bucket/bucketpath"
 	"varve/internal/cli/connect"
 	"varve/internal/cli/output"
 	"varve/internal/client/clusterfile"
 	"varve/internal/client/kafkaops"
+	"varve/internal/config"
 	"varve/internal/config/environ"
 )
 
@@ -209,6 +211,12 @@ func (a *applyOptions) run(ctx context.Context, cmd *cobra.Command, file *cluste
 			return err
 		}
 		failure = a.takeSteps(ctx, cmd, steps, applied)
+	}
+
+	if slices.ContainsFunc(steps, func(s clusterfile.Step) bool {
+		return s.Settings.Set[config.ReplicationPath] == string(bucketpath.Bucket)
+	}) {
+		defer fmt.Fprint(cmd.ErrOrStderr(), bucketpath.Advice)
 	}
 
 	keepsPasswords := !a.setPasswords &&

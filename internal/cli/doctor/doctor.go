@@ -122,7 +122,7 @@ func (d *doctor) examinations() []examination {
 			return checkOAuth(ctx, &d.static.Listeners[i])
 		}})
 	}
-	return append(all, examination{"topics", d.checkTopics})
+	return append(all, examination{"topics", d.checkTopics}, examination{"producers", d.checkProducers})
 }
 
 // examine runs all examinations at the same time, and returns what they say in their order. One

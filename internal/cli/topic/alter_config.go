@@ -4,10 +4,12 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kadm"
 
+	"varve/internal/bucket/bucketpath"
 	"varve/internal/cli/connect"
 	"varve/internal/client/kafkaops"
 )
@@ -38,7 +40,7 @@ func alterConfigCommand() *cobra.Command {
 				return errors.New("nothing to change: give --set KEY=VALUE or --delete KEY")
 			}
 
-			return a.AskForEach(cmd, "TOPIC", names, func(ctx context.Context, admin *kadm.Client, name string) error {
+			err = a.AskForEach(cmd, "TOPIC", names, func(ctx context.Context, admin *kadm.Client, name string) error {
 				alter := admin.AlterTopicConfigs
 				if dry {
 					alter = admin.ValidateAlterTopicConfigs
@@ -47,6 +49,10 @@ func alterConfigCommand() *cobra.Command {
 				response, missing := altered.On(name, nil)
 				return cmp.Or(err, missing, kafkaops.WithMessage(response.Err, response.ErrMessage))
 			})
+			if err == nil {
+				fmt.Fprint(cmd.ErrOrStderr(), bucketpath.AdviceFor(settings))
+			}
+			return err
 		},
 	}
 

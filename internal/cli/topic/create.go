@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kadm"
 
+	"varve/internal/bucket/bucketpath"
 	"varve/internal/cli/connect"
 	"varve/internal/cli/output"
 	"varve/internal/client/kafkaops"
@@ -33,7 +34,11 @@ func topicCreateCommand() *cobra.Command {
 				return err
 			}
 			var notes []string
-			defer func() { fmt.Fprint(cmd.ErrOrStderr(), strings.Join(notes, "")) }()
+			defer func() {
+				if len(notes) > 0 {
+					fmt.Fprint(cmd.ErrOrStderr(), strings.Join(notes, ""), bucketpath.AdviceFor(configs))
+				}
+			}()
 			return a.AskForEach(cmd, "TOPIC", names, func(ctx context.Context, admin *kadm.Client, name string) error {
 				create := admin.CreateTopics
 				if dry {

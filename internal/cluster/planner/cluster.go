@@ -56,6 +56,7 @@ type topic struct {
 	*metadata.Topic
 	partitions []*partition
 	deleted    bool
+	leaderRack string         // empty: any
 	pinned     bool           // only repairs and drains move it
 	counts     [][roles]int32 // by broker; nil up to smallTopic partitions
 }
@@ -111,6 +112,7 @@ func (c *cluster) broker(id metadata.BrokerID) *broker {
 func (c *cluster) newTopic(from *metadata.Topic) *topic {
 	t := &topic{Topic: from, deleted: !from.IsVisible(), partitions: make([]*partition, len(from.Partitions))}
 	t.pinned = t.deleted || t.optedOut() || c.Held[t.ID] > 0
+	t.leaderRack = t.Configs[config.LeaderRack]
 
 	all := make([]partition, len(from.Partitions))
 	for i, state := range from.Partitions {

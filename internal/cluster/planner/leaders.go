@@ -12,8 +12,30 @@ type handover struct {
 	from *broker
 }
 
-// balanceLeaders evens out the preferred leaders by reordering replicas.
-func (c *cluster) balanceLeaders() { c.eachUneven(asLeader, c.evenLeaders) }
+// balanceLeaders evens out the preferred leaders by reordering replicas, after it has brought them to the racks that
+// their topics ask for.
+func (c *cluster) balanceLeaders() {
+	for _, p := range c.partitions {
+		if p.topic.leaderRack == "" || !p.movable() || p.replicas[0].Rack == p.topic.leaderRack {
+			continue
+		}
+		i := slices.IndexFunc(p.replicas, func(b *broker) bool { return b.stays() && b.Rack == p.topic.leaderRack })
+		if i < 0 {
+			continue
+		}
+		if c.deferred = c.MaxMoves > 0 && len(c.changed) >= maxLeaderMoves; c.deferred {
+			return
+		}
+		c.exchange(p, p.replicas[0], p.replicas[i], Leaders)
+	}
+	c.eachUneven(asLeader, c.evenLeaders)
+}
+
+// keepsLeaderRack reports whether two brokers may trade places in p without undoing that.
+func (p *partition) keepsLeaderRack(from, to *broker) bool {
+	rack := p.topic.leaderRack
+	return rack == "" || (from.Rack == rack) == (to.Rack == rack)
+}
 
 // evenLeaders passes leaderships to the brokers with the fewest, until none can get any.
 func (c *cluster) evenLeaders(s *scope) {
@@ -62,7 +84,7 @@ func (s *scope) findChain(start, lowest *broker, via []handover) *broker {
 		from := queue[0]
 		for _, p := range s.movable[from.index] {
 			for _, to := range p.replicas[1:] {
-				if via[to.index].from != nil || !to.stays() || !s.allows(p, from, to) {
+				if via[to.index].from != nil || !to.stays() || !s.allows(p, from, to) || !p.keepsLeaderRack(from, to) {
 					continue
 				}
 				via[to.index] = handover{p, from}

@@ -281,3 +281,13 @@ func BenchmarkSimulate(b *testing.B) {
 		})
 	}
 }
+
+func TestLeadersGoToTheirRack(t *testing.T) {
+	w := filled(t, 6, "a", "b", "c")
+	topic := w.AddTopic(on{1, 2, 3}, on{3, 2, 1}, on{4, 5, 6}, on{6, 5, 4})
+	topic.Configs[config.LeaderRack] = "b"
+	w.settle()
+	if _, leaders := w.Counts(w.Image.Topics[topic.ID].Partitions); leaders[1] != 2 || leaders[4] != 2 {
+		t.Errorf("leaders by broker: %v", leaders)
+	}
+}

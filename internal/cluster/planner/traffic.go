@@ -164,5 +164,6 @@ func (c *cluster) permits(s swap) bool {
 		return p.has(to) || to.receives() && p.rackCost(from, to) <= 0 && to.fits(p, c.maxFill) &&
 			c.hasSlot(to, Traffic) && c.hasSlot(p.leader, Traffic)
 	}
-	return can(s.busy, s.hot, s.cold) && can(s.quiet, s.cold, s.hot)
+	return can(s.busy, s.hot, s.cold) && can(s.quiet, s.cold, s.hot) &&
+		s.busy.keepsLeaderRack(s.hot, s.cold) && s.quiet.keepsLeaderRack(s.hot, s.cold)
 }

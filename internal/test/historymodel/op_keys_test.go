@@ -15,8 +15,8 @@ var _ = register(operation{name: "filters", weight: 2,
 	run: func(w *world, args []string) {
 		t := w.topic(args[0], live)
 		w.client("topic", "alter-config", t.name, "--set", keyFilters+args[1]).expect(true, "topic alter-config")
-		w.setRetention(t, "1000000000")
-		w.setRetention(t, "-1")
+		w.configure(t, "retention.bytes", "1000000000")
+		w.configure(t, "retention.bytes", "-1")
 	}})
 
 // find TOPIC [skips] looks up each key. With skips, the filters have to save a read.

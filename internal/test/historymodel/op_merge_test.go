@@ -34,9 +34,9 @@ func (w *world) addSegments(t *topic, n int) {
 
 // mergeQuarters limits results to 43 kB, five segments of addSegments. segment.bytes cannot be so small.
 func (w *world) mergeQuarters(t *topic) {
-	w.setRetention(t, "688000")
+	w.configure(t, "retention.bytes", "688000")
 	w.mergeAged(t)
-	w.setRetention(t, "-1")
+	w.configure(t, "retention.bytes", "-1")
 }
 
 // mergeAged merges two days later, under new leaders.

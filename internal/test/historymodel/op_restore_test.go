@@ -122,7 +122,7 @@ func (w *world) completeTopics() {
 		w.client(withSettings(t.kind, "--set", "topic", "alter-config", t.name)...).expect(true, "topic alter-config")
 		if missing := partitionsPerTopic - len(served.Partitions); missing > 0 {
 			w.client("topic", "add-partitions", t.name, "-n", fmt.Sprint(missing)).expect(true, "topic add-partitions")
-			w.setRetention(t, "-1")
+			w.configure(t, "retention.bytes", "-1")
 		}
 		incomplete = incomplete || len(served.Partitions[0].Replicas) < len(w.nodes)
 	}

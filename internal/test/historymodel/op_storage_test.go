@@ -91,24 +91,24 @@ var _ = register(operation{name: "retain", weight: 2,
 	draw: func(d drawer) []string { return []string{d.topic(live), d.oneOf("0", "200")} },
 	run: func(w *world, args []string) {
 		t := w.topic(args[0], live)
-		w.setRetention(t, args[1])
+		w.configure(t, "retention.bytes", args[1])
 		w.work("retention", "trim")
-		w.setRetention(t, "-1")
+		w.configure(t, "retention.bytes", "-1")
 		for _, p := range t.partitions {
 			p.maxStart = p.stable()
 		}
 	}})
 
-// setRetention returns when all brokers know the setting, and so all changes before it.
-func (w *world) setRetention(t *topic, bytes string) {
-	w.client("topic", "alter-config", t.name, "--set", "retention.bytes="+bytes).expect(true, "topic alter-config")
+// configure returns when all brokers know the setting, and so all changes before it.
+func (w *world) configure(t *topic, name, value string) {
+	w.client("topic", "alter-config", t.name, "--set", name+"="+value).expect(true, "topic alter-config")
 	w.await("a setting", func() error {
 		for _, n := range w.running() {
 			resp, err := ask[*kmsg.DescribeConfigsResponse](w.cluster, n.id, 4, &kmsg.DescribeConfigsRequest{
 				Resources: []kmsg.DescribeConfigsRequestResource{{ResourceType: kmsg.ConfigResourceTypeTopic,
-					ResourceName: t.name, ConfigNames: []string{"retention.bytes"}}}})
+					ResourceName: t.name, ConfigNames: []string{name}}}})
 			must(err)
-			if configs := resp.Resources[0].Configs; len(configs) == 0 || *configs[0].Value != bytes {
+			if configs := resp.Resources[0].Configs; len(configs) == 0 || *configs[0].Value != value {
 				return errors.New("a broker does not know it")
 			}
 		}

@@ -101,3 +101,9 @@ func (c *cluster) crash() {
 		}
 	}
 }
+
+// path TOPIC direct|bucket changes how it replicates. Through the bucket, tails are shipped unasked. So only recorded
+// sequences have it: a drawn one could not be repeated.
+var _ = register(operation{name: "path", run: func(w *world, args []string) {
+	w.configure(w.topic(args[0], live), "varve.replication.path", args[1])
+}})

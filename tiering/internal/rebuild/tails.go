@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"varve/internal/base/spill"
 	"varve/metadata"
 	"varve/tiering/internal/manifest"
 	"varve/tiering/internal/replay"
@@ -79,6 +80,8 @@ func (r *tailReplayer) replayAll(ctx context.Context, im *metadata.Image,
 	if err != nil {
 		return nil, err
 	}
+	dir, usable := r.scratchDir()
+	ctx = spill.WithDir(ctx, dir, r.Log)
 	index, err := replay.ReadIndex(ctx, replay.Config{Bucket: r.Config.Bucket, Cluster: r.Config.ClusterID, Rank: rank,
 		Memory: r.Config.TailMemory,
 		Wanted: func(tp metadata.TopicPartition) bool { return r.isDue(im, im.Partition(tp)) },
@@ -94,9 +97,12 @@ func (r *tailReplayer) replayAll(ctx context.Context, im *metadata.Image,
 		return nil, err
 	}
 
-	dir, usable := r.scratchDir()
+	bytes, err := replay.ScratchBytes(index, targets)
+	if err != nil {
+		return nil, err
+	}
 	if usable >= 0 {
-		targets = fit(targets, first, usable/2, func(t *replay.Target) int64 { return replay.ScratchBytes(index, t) })
+		targets = fit(targets, first, usable/2, func(t *replay.Target) int64 { return bytes[t] })
 	}
 
 	publish := func(ctx context.Context, t *replay.Target, b *segment.Built) error {
@@ -152,6 +158,13 @@ func (r *tailReplayer) targets(ctx context.Context, im *metadata.Image,
 			return nil, err
 		}
 	}
+	var complete map[metadata.TopicPartition]int64
+	if r.CompleteTails != nil {
+		if complete, err = r.CompleteTails(ctx); err != nil {
+			return nil, err
+		}
+	}
+
 	for _, topic := range im.Topics {
 		for _, p := range topic.Partitions {
 			tp := p.TopicPartition
@@ -173,6 +186,8 @@ func (r *tailReplayer) targets(ctx context.Context, im *metadata.Image,
 			}
 			if final, ok := finals[tp]; ok {
 				replay.SetFinalOffset(t, final)
+			} else if end, ok := complete[tp]; ok {
+				replay.SetFinalOffset(t, max(end, index.LastLeader(tp).End))
 			}
 			targets = append(targets, t)
 		}

@@ -10,6 +10,7 @@ import (
 
 	"varve/commitlog/record"
 	"varve/internal/base/memory"
+	"varve/internal/base/spill"
 	"varve/internal/bucket/objstore"
 	"varve/tiering/internal/tail"
 )
@@ -17,33 +18,75 @@ import (
 // maxBuffered is how many bytes of slices are in memory at a time, unless one is larger.
 const maxBuffered = 32 << 20
 
-// download reads the slices of all plans into scratch. Another leader may have shipped what turns out to
-// be damaged, so it plans again until all that is chosen is sound.
-func (x *Index) download(ctx context.Context, all []*partition, scratch *spool) error {
-	buffers := cmp.Or(x.cfg.Memory, memory.NewPool(maxBuffered))
-	for {
-		wanted := map[*tail.Info][]*slice{}
-		for _, p := range all {
-			p.plan()
-			for _, piece := range p.pieces {
-				if piece.state == unread {
-					piece.spooledAt = scratch.reserve(piece.bytes)
-					wanted[piece.object] = append(wanted[piece.object], piece.slice)
-				}
+// maxWanted is from how many slices on they are read, before further shards are loaded.
+const maxWanted = 200_000
+
+// download reads the slices of all plans into scratch, and locates them there. Another leader may have shipped what
+// turns out to be damaged, so it plans again until all that is chosen is sound.
+func (x *Index) download(ctx context.Context, all []*partition, scratch *spool) (err error) {
+	for len(all) > 0 && err == nil {
+		all, err = x.downloadOnce(ctx, all, scratch)
+	}
+	return err
+}
+
+// downloadOnce returns the partitions of which it has read something.
+func (x *Index) downloadOnce(ctx context.Context, all []*partition, scratch *spool) (again []*partition, _ error) {
+	wanted, objects := spill.NewTable(ctx, rowBytes), map[*object]bool{}
+	defer wanted.Close()
+	err := x.withSlices(all, func(p *partition) error {
+		before := scratch.size
+		p.plan()
+		for _, piece := range p.pieces {
+			if piece.state == unread {
+				piece.spooledAt, objects[piece.object] = scratch.reserve(piece.bytes), true
+				piece.addTo(wanted, piece.object.number)
 			}
 		}
-		if len(wanted) == 0 {
-			return nil
+		if scratch.size > before {
+			again = append(again, p)
+			return cmp.Or(ctx.Err(), scratch.open())
 		}
-		if err := scratch.open(); err != nil {
-			return err
+		return p.locate(scratch)
+	})
+	if err != nil {
+		return nil, err
+	}
+	return again, x.readWanted(ctx, wanted, len(objects), scratch)
+}
+
+// readWanted reads each of so many objects once, and adds the outcome to x.slices.
+func (x *Index) readWanted(ctx context.Context, wanted *spill.Table, objects int, scratch *spool) error {
+	buffers, cfg, done := cmp.Or(x.cfg.Memory, memory.NewPool(maxBuffered)), x.cfg, 0
+	if x.cfg.Progress != nil {
+		cfg.Progress = func(step string, n, _ int) { x.cfg.Progress(step, done+n, objects) }
+	}
+	for shard := 0; shard < spill.Shards; {
+		var loaded []*slice
+		byObject := map[*object][]*slice{}
+		for ; shard < spill.Shards && len(loaded) < maxWanted; shard++ {
+			if err := x.eachSlice(wanted, shard, func(s *slice) {
+				loaded, byObject[s.object] = append(loaded, s), append(byObject[s.object], s)
+			}); err != nil {
+				return err
+			}
 		}
-		err := each(ctx, x.cfg, "reading tail objects", maxRequests, slices.Collect(maps.Values(wanted)),
+
+		const step = "reading tail objects"
+		if done > 0 && cfg.Progress != nil {
+			cfg.Progress(step, 0, objects)
+		}
+		err := each(ctx, cfg, step, maxRequests, slices.Collect(maps.Values(byObject)),
 			func(ctx context.Context, some []*slice) error { return x.readObject(ctx, some, buffers, scratch) })
 		if err != nil {
 			return err
 		}
+		for _, s := range loaded {
+			s.addTo(x.slices, s.leader.log.number)
+		}
+		done += len(byObject)
 	}
+	return nil
 }
 
 // readObject reads some slices of one object. Each is sound or unusable afterwards.

@@ -12,6 +12,7 @@ import (
 
 	"varve/commitlog"
 	"varve/internal/base/memory"
+	"varve/internal/base/spill"
 	"varve/internal/bucket/commits"
 	"varve/internal/bucket/objstore"
 	"varve/metadata"
@@ -33,8 +34,7 @@ type Config struct {
 	Progress func(step string, done, total int)
 }
 
-// An Index is what the directories of the tail objects say. It takes about 80 bytes for each slice. Its
-// methods must be called one at a time.
+// An Index is what the directories of the tail objects say. Its methods must be called one at a time.
 type Index struct {
 	cfg Config
 
@@ -42,6 +42,9 @@ type Index struct {
 	logs    map[metadata.TopicPartition]*shippedLog
 	topics  map[metadata.TopicID]*Topic
 	damaged map[string]bool // by key
+	objects []*object
+	writers []*writer
+	slices  *spill.Table // by the number of their log
 }
 
 // A Version orders states of the metadata across restores.
@@ -76,41 +79,22 @@ type Leader struct {
 }
 
 // compareLeaders puts the later leader first.
-func compareLeaders(a, b *Leader) int {
+func compareLeaders(a, b *writer) int {
 	return cmp.Or(cmp.Compare(b.Rank, a.Rank), cmp.Compare(b.Epoch, a.Epoch))
 }
 
 // A shippedLog is what the objects have of one partition.
 type shippedLog struct {
-	leaders []*Leader // the latest first
-	slices  []*slice  // none is empty
+	number  uint32
+	leaders []*writer // the latest first
+	slices  []*slice  // only during withSlices; none is empty
 }
-
-// A slice is a tail.Slice in little memory.
-type slice struct {
-	object          *tail.Info
-	leader          *Leader
-	base, end       int64
-	position, bytes int64 // in the object
-	spooledAt       int64 // in the scratch file
-	crc             uint32
-	state           sliceState
-	transactional   bool // known once it is read
-}
-
-type sliceState uint8
-
-const (
-	unread sliceState = iota
-	sound
-	unusable // damaged, or deleted since the listing
-)
 
 // ReadIndex lists the tail objects and reads their directories. It fails if the store does not respond,
 // but not for damage.
 func ReadIndex(ctx context.Context, cfg Config) (*Index, error) {
 	x := &Index{cfg: cfg, logs: map[metadata.TopicPartition]*shippedLog{}, topics: map[metadata.TopicID]*Topic{},
-		damaged: map[string]bool{}}
+		damaged: map[string]bool{}, slices: spill.NewTable(ctx, rowBytes)}
 	var listed []tail.Info
 	err := retry(ctx, func() (err error) {
 		listed, err = tail.ListAndProbe(ctx, cfg.Bucket)
@@ -146,7 +130,7 @@ func (x *Index) load(ctx context.Context, at tail.Info) error {
 	case err != nil:
 		return err
 	case o.Cluster == x.cfg.Cluster:
-		x.add(&at, o)
+		x.add(at, o)
 		if recovery := commits.From[*commits.Recovery](ctx); recovery.Wants(o.Written) {
 			rank, _ := x.cfg.Rank(at.Incarnation)
 			recovery.Add(rank, o.Commits)
@@ -179,7 +163,7 @@ func (x *Index) noteDamage(key tail.Key) {
 	x.damaged[key.String()] = true
 }
 
-func (x *Index) add(at *tail.Info, o *tail.Object) {
+func (x *Index) add(at tail.Info, o *tail.Object) {
 	rank, _ := x.cfg.Rank(at.Incarnation)
 	x.mu.Lock()
 	defer x.mu.Unlock()
@@ -190,6 +174,8 @@ func (x *Index) add(at *tail.Info, o *tail.Object) {
 		x.addTopic(tail.Topic{ID: id, Name: metadata.DeletedPrefix + id.String()}, Version{rank, o.MetadataVersion})
 	}
 
+	in := &object{at, uint32(len(x.objects))}
+	x.objects = append(x.objects, in)
 	for i := range o.Slices {
 		s := &o.Slices[i]
 		if x.cfg.Wanted != nil && !x.cfg.Wanted(s.Key()) {
@@ -197,13 +183,14 @@ func (x *Index) add(at *tail.Info, o *tail.Object) {
 		}
 		l := x.logs[s.Key()]
 		if l == nil {
-			l = &shippedLog{}
+			l = &shippedLog{number: uint32(len(x.logs))}
 			x.logs[s.Key()] = l
 		}
-		if leader := l.addLeader(rank, s); s.Bytes > 0 {
+		if leader := x.addLeader(l, rank, s); s.Bytes > 0 {
 			x.topics[s.TopicID].HasRecords = true
-			l.slices = append(l.slices, &slice{object: at, leader: leader, base: s.BaseOffset, end: s.EndOffset,
-				position: s.Position, bytes: s.Bytes, crc: s.CRC32C})
+			row := slice{object: in, leader: leader, base: s.BaseOffset, end: s.EndOffset,
+				position: s.Position, bytes: s.Bytes, crc: s.CRC32C}
+			row.addTo(x.slices, l.number)
 		}
 	}
 }
@@ -229,11 +216,11 @@ func (x *Index) addTopic(stated tail.Topic, v Version) {
 }
 
 // addLeader notes what s says of its writer, and returns that.
-func (l *shippedLog) addLeader(rank int, s *tail.Slice) *Leader {
-	leader := &Leader{Rank: rank, Epoch: s.LeaderEpoch}
+func (x *Index) addLeader(l *shippedLog, rank int, s *tail.Slice) *writer {
+	leader := &writer{Leader{Rank: rank, Epoch: s.LeaderEpoch}, l, uint32(len(x.writers))}
 	i, known := slices.BinarySearchFunc(l.leaders, leader, compareLeaders)
 	if !known {
-		l.leaders = slices.Insert(l.leaders, i, leader)
+		l.leaders, x.writers = slices.Insert(l.leaders, i, leader), append(x.writers, leader)
 	}
 	leader = l.leaders[i]
 	leader.LogStart, leader.End = max(leader.LogStart, s.LogStart), max(leader.End, s.EndOffset)
@@ -254,7 +241,7 @@ func (x *Index) Topics() []*Topic {
 // LastLeader returns the latest leader of tp that has shipped anything, or nil.
 func (x *Index) LastLeader(tp metadata.TopicPartition) *Leader {
 	if l := x.logs[tp]; l != nil {
-		return l.leaders[0]
+		return &l.leaders[0].Leader
 	}
 	return nil
 }

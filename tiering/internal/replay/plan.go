@@ -41,7 +41,7 @@ func prependEpochs(earlier, later []commitlog.EpochEntry) []commitlog.EpochEntry
 
 // divergence returns the first offset from from on at which an earlier leader has other records than
 // history, which is that of last.
-func divergence(leader, last *Leader, history []commitlog.EpochEntry, from int64) int64 {
+func divergence(leader, last *writer, history []commitlog.EpochEntry, from int64) int64 {
 	first := int64(math.MaxInt64)
 	if leader == last {
 		return first
@@ -61,7 +61,7 @@ func divergence(leader, last *Leader, history []commitlog.EpochEntry, from int64
 // they end. shipped is where the log is known to have ended at least.
 func (l *shippedLog) choose(from int64) (pieces []piece, end, shipped int64) {
 	history := l.history()
-	limits := map[*Leader]int64{}
+	limits := map[*writer]int64{}
 	for _, leader := range l.leaders {
 		limits[leader] = divergence(leader, l.leaders[0], history, from)
 		shipped = max(shipped, min(leader.End, limits[leader]))

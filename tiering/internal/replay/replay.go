@@ -40,17 +40,28 @@ type Target struct {
 	final *int64 // see SetFinalOffset
 }
 
-// SetFinalOffset says where the log of t had ended at a clean stop. If the tail reaches that offset, it lacks no
-// marker, and its open transactions go on. It is no method, because package tiering exports Target.
+// SetFinalOffset says where the log of t had ended at a clean stop, or while it replicated through the bucket. If
+// the tail reaches that offset, it lacks no marker, and its open transactions go on.
+// It is no method, because package tiering exports Target.
 func SetFinalOffset(t *Target, offset int64) { t.final = &offset }
 
-// ScratchBytes returns how much of the scratch file t takes at most, unless objects are damaged.
-func ScratchBytes(x *Index, t *Target) (bytes int64) {
-	pieces, _, _ := x.logs[t.TopicPartition].choose(max(manifest.TieredEnd(t.Live), t.LogStart))
-	for _, p := range pieces {
-		bytes += p.bytes
+// ScratchBytes returns how much of the scratch file each target takes at most, unless objects are damaged.
+func ScratchBytes(x *Index, targets []*Target) (map[*Target]int64, error) {
+	bytes := map[*Target]int64{}
+	return bytes, x.withSlices(x.partitionsOf(targets), func(p *partition) error {
+		pieces, _, _ := p.log.choose(max(p.tieredEnd(), p.LogStart))
+		for _, piece := range pieces {
+			bytes[p.Target] += piece.bytes
+		}
+		return nil
+	})
+}
+
+func (x *Index) partitionsOf(targets []*Target) (all []*partition) {
+	for _, t := range targets {
+		all = append(all, &partition{Target: t, log: x.logs[t.TopicPartition]})
 	}
-	return bytes
+	return all
 }
 
 // A LocalLog is what a replica that is out of sync still has.
@@ -91,10 +102,12 @@ type partition struct {
 	log      *shippedLog
 	base     segment.Bundle // the state behind Live
 	baseLost bool
-	pieces   []piece
+	pieces   []piece // only during withSlices
 	extents  []extent
 	outcome  func(producer, first int64) (commit, known bool) // by commit records; nil: there are none
 	ends     []commitlog.TxnEnd                               // of transactions whose markers were not shipped
+
+	transactional bool // the extents may have such batches
 }
 
 func (p *partition) tieredEnd() int64 { return manifest.TieredEnd(p.Live) }
@@ -103,10 +116,8 @@ func (p *partition) tieredEnd() int64 { return manifest.TieredEnd(p.Live) }
 // target must have a LastLeader. Replay may be called once. After an error, another Index goes on behind
 // the segments that were published.
 func (x *Index) Replay(ctx context.Context, targets []*Target, o Options) error {
-	all := make([]*partition, len(targets))
-	for i, t := range targets {
-		all[i] = &partition{Target: t, log: x.logs[t.TopicPartition]}
-	}
+	defer x.slices.Close()
+	all := x.partitionsOf(targets)
 	if err := each(ctx, x.cfg, "reading the ends of segments", maxRequests, all, x.readBase); err != nil {
 		return err
 	}
@@ -115,11 +126,6 @@ func (x *Index) Replay(ctx context.Context, targets []*Target, o Options) error 
 	defer scratch.close()
 	if err := x.download(ctx, all, scratch); err != nil || o.Publish == nil {
 		return err
-	}
-	for _, p := range all {
-		if err := p.locate(scratch); err != nil {
-			return err
-		}
 	}
 	if err := x.cutTransactions(ctx, all, scratch, o); err != nil {
 		return err

@@ -110,7 +110,8 @@ func sliceOf(partition int32, epochs []commitlog.EpochEntry, base int64, words s
 
 // put stores the next object, after change has had its bytes.
 func (r *rig) put(change func([]byte) []byte, all ...tail.Slice) {
-	o := tail.Object{Slices: all, Topics: []tail.Topic{{ID: topicID, Name: "t", Partitions: 9, ReplicationFactor: 1}}}
+	o := tail.Object{Slices: all,
+		Topics: []tail.Topic{{ID: topicID, Name: "t", Partitions: 999, ReplicationFactor: 1}}}
 	data, err := o.Encode()
 	r.must(err)
 	data = change(data)

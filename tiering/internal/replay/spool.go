@@ -3,6 +3,7 @@ package replay
 import (
 	"fmt"
 	"io"
+	"math"
 	"path/filepath"
 	"sort"
 
@@ -65,7 +66,11 @@ type extent struct{ base, end, position, bytes int64 }
 
 // locate finds the batches of the pieces of p. The log may begin inside the first one.
 func (p *partition) locate(s *spool) error {
+	if s.discard {
+		return nil
+	}
 	for _, piece := range p.pieces {
+		p.transactional = p.transactional || piece.transactional
 		e := extent{piece.base, piece.end, piece.spooledAt, piece.bytes}
 		if piece.from > e.base || piece.to < e.end {
 			var err error
@@ -73,9 +78,20 @@ func (p *partition) locate(s *spool) error {
 				return err
 			}
 		}
-		p.extents = append(p.extents, e)
+		if n := len(p.extents); n == 0 || !p.extents[n-1].join(e) {
+			p.extents = append(p.extents, e)
+		}
 	}
 	return nil
+}
+
+// join adds next to e if it follows in the spool, and both are a small part of a segment.
+func (e *extent) join(next extent) bool {
+	if next.position != e.position+e.bytes || e.bytes+next.bytes > segmentBytes/8 || next.end-e.base >= math.MaxInt32 {
+		return false
+	}
+	e.end, e.bytes = next.end, e.bytes+next.bytes
+	return true
 }
 
 // trim returns the batches of e that have offsets in [from, to).

@@ -63,7 +63,7 @@ func (p *partition) scan(scratch *spool, committed func(metadata.Producer)) (ope
 		return nil, nil
 	}
 	open, err := openIn(p.before().Producers)
-	if err != nil || !slices.ContainsFunc(p.pieces, func(s piece) bool { return s.transactional }) {
+	if err != nil || !p.transactional {
 		return open, err
 	}
 	return open, segment.ReadBatches(scratch.join(p.extents), "the scratch file", open.follow(committed))

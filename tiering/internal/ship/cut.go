@@ -26,26 +26,30 @@ const (
 type demand struct {
 	*progress
 	from, to, bytes int64
+	highWatermark   int64
 }
 
 // demands returns what led has to ship, the smallest first, and about how many bytes that is.
-func (s *Shipper) demands(im *metadata.Image, led []*progress) (all []demand, bytes int64) {
+func (s *stream) demands(im *metadata.Image, led []*progress) (all []demand, bytes int64) {
 	for _, p := range led {
 		if im.Partition(p.Key()) == nil {
 			continue
 		}
 		o := p.Offsets()
-		d := demand{progress: p, from: max(p.cutEnd, p.shipped().offset, o.LocalStart)}
+		d := demand{progress: p, from: max(s.cutOf(p).end, p.shipped().offset, o.LocalStart),
+			highWatermark: o.HighWatermark}
 		if d.to = max(d.from, o.HighWatermark); s.draining.Load() {
 			d.to = max(d.from, o.End)
+		} else if s.urgent {
+			d.to = max(d.to, p.Log().Durable())
 		}
 
 		// Only a new copy of a compacted log gets past what compaction has touched.
 		thinned := d.from < p.Log().Thinned()
-		if thinned && !p.awaitsCopy {
+		if thinned && !s.cutOf(p).awaitsCopy {
 			s.Copies.EndPause(p.Key())
 		}
-		p.awaitsCopy = thinned
+		s.cutOf(p).awaitsCopy = thinned
 
 		if d.from < d.to {
 			d.bytes = p.Log().BytesFrom(d.from)
@@ -53,7 +57,7 @@ func (s *Shipper) demands(im *metadata.Image, led []*progress) (all []demand, by
 		if thinned || d.bytes > uploadBacklog*s.maxBytes && s.isUploading(d) {
 			d.to, d.bytes = d.from, 0
 		}
-		if d.from < d.to || p.cutLogStart < o.LogStart {
+		if d.from < d.to || !s.cutOf(p).opened || s.cutOf(p).logStart < o.LogStart {
 			all = append(all, d)
 			bytes += d.bytes + entryBytes
 		}
@@ -63,7 +67,7 @@ func (s *Shipper) demands(im *metadata.Image, led []*progress) (all []demand, by
 }
 
 // isUploading reports whether an upload of segments is about to cover the beginning of d.
-func (s *Shipper) isUploading(d demand) bool {
+func (s *stream) isUploading(d demand) bool {
 	local := d.Log().Segments()
 	return s.Uploads.Running(d.Key()) && d.from < local[len(local)-1].BaseOffset
 }
@@ -71,7 +75,7 @@ func (s *Shipper) isUploading(d demand) bool {
 // fill reads slices into o. Each demand gets an equal share of what the smaller ones have left, so a
 // backlog in one partition delays no other. full is true if the size limit has left something out.
 // A log that cannot be read is left out, too, and err tells of it. Batches go into the capacity of buf.
-func (s *Shipper) fill(o *tail.Object, demands []demand, buf []byte) (full bool, err error) {
+func (s *stream) fill(o *tail.Object, demands []demand, buf []byte) (full bool, err error) {
 	room := s.maxBytes
 	for i, d := range demands {
 		if room <= 0 {
@@ -98,18 +102,27 @@ func (s *Shipper) fill(o *tail.Object, demands []demand, buf []byte) (full bool,
 		o.Slices = append(o.Slices, slice)
 		buf = slice.Batches[len(slice.Batches):]
 	}
-
-	// An erasure reads the slices of one topic as one range.
-	slices.SortFunc(o.Slices, func(a, b tail.Slice) int { return comparePartitions(a.Key(), b.Key()) })
 	return full, err
+}
+
+// sortSlices lets an erasure read a topic, and a follower its partitions, as few ranges.
+func (s *stream) sortSlices(o *tail.Object, im *metadata.Image) {
+	replicas := map[metadata.TopicPartition][]metadata.BrokerID{}
+	for i := 0; i < len(o.Slices) && s.urgent; i++ {
+		replicas[o.Slices[i].Key()] = slices.Sorted(slices.Values(im.Partition(o.Slices[i].Key()).Replicas))
+	}
+	slices.SortFunc(o.Slices, func(a, b tail.Slice) int {
+		return cmp.Or(slices.Compare(replicas[a.Key()], replicas[b.Key()]), comparePartitions(a.Key(), b.Key()))
+	})
 }
 
 // read returns a slice with up to share bytes of d, but at least one batch. After an error it has
 // the batches before that.
-func (s *Shipper) read(d demand, share int64, buf []byte) (slice tail.Slice, err error) {
+func (s *stream) read(d demand, share int64, buf []byte) (slice tail.Slice, err error) {
 	l := d.Log()
 	slice = tail.Slice{TopicID: d.Key().TopicID, Partition: d.Key().Partition, LeaderEpoch: d.epoch,
-		Opening: d.cutLogStart < 0, BaseOffset: d.from, EndOffset: d.from, LogStart: l.LogStart(), Epochs: l.Epochs()}
+		Opening: !s.cutOf(d.progress).opened, BaseOffset: d.from, EndOffset: d.from,
+		LogStart: l.LogStart(), Epochs: l.Epochs()}
 
 	covered := min(d.from, s.Coverages.Get(d.Key()).SharedWith(slice.Epochs).To)
 	for len(slice.Epochs) > 1 && slice.Epochs[1].StartOffset < covered {
@@ -145,8 +158,12 @@ func appendBatches(data []byte, l *commitlog.Log, from, to int64, maxBytes int) 
 
 // topicChanges returns an object with the topics that differ from what this stream has said of them.
 // The leader of a topic's first partition speaks for it.
-func (s *Shipper) topicChanges(im *metadata.Image) *tail.Object {
+func (s *stream) topicChanges(im *metadata.Image) *tail.Object {
 	o := &tail.Object{Cluster: s.Config.ClusterID, MetadataVersion: im.Version}
+	if s.urgent {
+		clear(s.described) // the other stream speaks for the topics
+		return o
+	}
 	for id, t := range im.Topics {
 		if len(t.Partitions) > 0 && t.Partitions[0].Leader == s.Config.Self && len(o.Topics) < maxTopicChanges {
 			if now := describe(t); !isSame(now, s.described[id]) {
@@ -184,7 +201,7 @@ func addTopics(o *tail.Object, im *metadata.Image) {
 
 // addFormerNames names the deleted topics of o. The bucket knows no other name of one that was deleted soon after its
 // creation.
-func (s *Shipper) addFormerNames(ctx context.Context, o *tail.Object) {
+func (s *stream) addFormerNames(ctx context.Context, o *tail.Object) {
 	var deleted []metadata.TopicID
 	for _, t := range o.Topics {
 		if metadata.IsHidden(t.Name) {

@@ -7,9 +7,9 @@ import (
 
 // metrics measures the lag when it is scraped, so that a job that hangs cannot hide it.
 type metrics struct {
-	tracker                    *tracker
-	objects, bytes             prometheus.Counter
-	lagBytes, lagAge, interval *prometheus.Desc
+	tracker                     *tracker
+	objects, bytes, failedReads prometheus.Counter
+	lagBytes, lagAge, interval  *prometheus.Desc
 }
 
 func newMetrics(t *tracker) *metrics {
@@ -20,6 +20,8 @@ func newMetrics(t *tracker) *metrics {
 		objects: f.NewCounter(prometheus.CounterOpts{Name: prefix + "objects_total", Help: "Tail objects shipped."}),
 		bytes: f.NewCounter(prometheus.CounterOpts{Name: prefix + "bytes_total",
 			Help: "Bytes of the tail objects shipped."}),
+		failedReads: f.NewCounter(prometheus.CounterOpts{Name: "varve_replication_bucket_read_failures_total",
+			Help: "Reads of tail objects after which a follower has asked its leader for the records."}),
 		lagBytes: gauge("lag_bytes", "Bytes of the tiered partitions led here that neither a tail object nor a "+
 			"segment in the bucket has: what the loss of all disks would cost now."),
 		lagAge:   gauge("lag_seconds", "Age of the oldest record in varve_tier_tail_lag_bytes; 0 without any."),

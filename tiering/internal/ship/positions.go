@@ -15,15 +15,21 @@ import (
 type position struct {
 	offset                 int64
 	lastEpoch, leaderEpoch int32
+	complete               bool // the bucket also has all that was committed later
 }
 
 func (p position) isAfter(other position) bool {
 	return cmp.Or(cmp.Compare(p.leaderEpoch, other.leaderEpoch), cmp.Compare(p.offset, other.offset)) > 0
 }
 
-// positionsVersion is the first byte of encoded positions. Each entry has a byte that is 1 if a new
-// topic id follows, and then partition, offset, lastEpoch and leaderEpoch as varints.
+// positionsVersion is the first byte of encoded positions. Each entry has a byte of flags, perhaps a
+// topic id, and then partition, offset, lastEpoch and leaderEpoch as varints.
 const positionsVersion = 1
+
+const (
+	hasTopic   byte = 1 << iota
+	isComplete      // from feature level 4 on
+)
 
 func comparePartitions(a, b metadata.TopicPartition) int {
 	return cmp.Or(bytes.Compare(a.TopicID[:], b.TopicID[:]), cmp.Compare(a.Partition, b.Partition))
@@ -33,13 +39,16 @@ func encodePositions(all map[metadata.TopicPartition]position) []byte {
 	out := []byte{positionsVersion}
 	var topic metadata.TopicID
 	for _, tp := range slices.SortedFunc(maps.Keys(all), comparePartitions) {
+		p, flags := all[tp], byte(0)
+		if p.complete {
+			flags = isComplete
+		}
 		if tp.TopicID == topic {
-			out = append(out, 0)
+			out = append(out, flags)
 		} else {
 			topic = tp.TopicID
-			out = append(append(out, 1), topic[:]...)
+			out = append(append(out, flags|hasTopic), topic[:]...)
 		}
-		p := all[tp]
 		for _, n := range [...]int64{int64(tp.Partition), p.offset, int64(p.lastEpoch), int64(p.leaderEpoch)} {
 			out = binary.AppendVarint(out, n)
 		}
@@ -56,7 +65,8 @@ func decodePositions(data []byte) map[metadata.TopicPartition]position {
 	all := map[metadata.TopicPartition]position{}
 	var topic metadata.TopicID
 	for in.Len() > 0 {
-		if isNew, _ := in.ReadByte(); isNew == 1 {
+		flags, _ := in.ReadByte()
+		if flags&hasTopic != 0 {
 			_, _ = in.Read(topic[:]) // after a short id the varints fail
 		}
 		var n [4]int64
@@ -66,7 +76,8 @@ func decodePositions(data []byte) map[metadata.TopicPartition]position {
 				return nil
 			}
 		}
-		all[metadata.TopicPartition{TopicID: topic, Partition: int32(n[0])}] = position{n[1], int32(n[2]), int32(n[3])}
+		all[metadata.TopicPartition{TopicID: topic, Partition: int32(n[0])}] = position{n[1], int32(n[2]), int32(n[3]),
+			flags&isComplete != 0}
 	}
 	return all
 }

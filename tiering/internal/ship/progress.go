@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"varve/internal/bucket/bucketpath"
 	"varve/replica"
 )
 
@@ -19,22 +20,30 @@ type mark struct {
 	at     time.Time
 }
 
+// A cut is how far one stream has read a partition. stream.cutting guards it.
+type cut struct {
+	opened     bool  // it has made a slice
+	end        int64 // objects, stored or on their way, have the records below
+	logStart   int64 // that of the last slice
+	awaitsCopy bool
+}
+
 // progress is how far a partition is shipped in one leader epoch. It is safe for concurrent use.
 type progress struct {
 	*replica.Partition
 	epoch      int32
 	unreadable atomic.Pointer[error] // why the last read has failed; nil: it has not
 
-	// Shipper.cutting guards these.
-	cutEnd      int64 // objects, stored or on their way, have the records below
-	cutLogStart int64 // that of the last slice; -1 before the opening one
-	awaitsCopy  bool
+	complete atomic.Bool // see position
+
+	cut, urgentCut cut
 
 	mu struct {
 		sync.Mutex
-		shipped position
-		marks   []mark // ascending
-		located bool   // it is known what earlier leaders have brought into the bucket
+		shipped     position
+		inheritable position // the part of that which is committed
+		marks       []mark   // ascending
+		located     bool     // it is known what earlier leaders have brought into the bucket
 	}
 }
 
@@ -46,20 +55,51 @@ func (p *progress) shipped() position {
 	return p.mu.shipped
 }
 
-// advance notes that the bucket has all below offset, where a record of lastEpoch ends.
-func (p *progress) advance(offset int64, lastEpoch int32) {
+func (p *progress) viaBucket() bool { return p.Config().Replication.ViaBucket }
+
+// advance notes that the bucket has all below offset, where a record of lastEpoch ends. The offsets below committed are
+// known to be so.
+func (p *progress) advance(offset int64, lastEpoch int32, committed int64) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
+	at := position{offset: offset, lastEpoch: lastEpoch, leaderEpoch: p.epoch}
 	if offset > p.mu.shipped.offset {
-		p.mu.shipped = position{offset, lastEpoch, p.epoch}
+		p.mu.shipped = at
+	}
+	if offset > p.mu.inheritable.offset && offset == bucketpath.Inheritable(offset, committed) {
+		p.mu.inheritable = at
 	}
 }
 
-// skipTo is advance for an offset of the log as it is now.
+// inheritable returns the position on which later leaders may rely.
+func (p *progress) inheritable() position {
+	p.mu.Lock()
+	shipped, known := p.mu.shipped, p.mu.inheritable
+	p.mu.Unlock()
+	if known == shipped { // as on the direct path
+		return known
+	}
+
+	p.skipTo(bucketpath.Inheritable(shipped.offset, p.Offsets().HighWatermark))
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.mu.inheritable
+}
+
+// updateComplete reports whether that has changed. Once the bucket has all that is committed, it stays so for as long
+// as the high watermark waits for the bucket.
+func (p *progress) updateComplete() (changed bool) {
+	path, was := bucketpath.Of(p.Partition).Path(), p.complete.Load()
+	is := (path == bucketpath.Bucket || path == bucketpath.Refusing) &&
+		(was || p.Offsets().HighWatermark <= p.shipped().offset)
+	return is != was && p.isCurrent() && p.complete.CompareAndSwap(was, is)
+}
+
+// skipTo is advance for a committed offset of the log as it is now.
 func (p *progress) skipTo(offset int64) {
 	offset = min(offset, p.Log().End())
 	if epoch := p.Log().EpochAt(offset - 1); p.isCurrent() {
-		p.advance(offset, epoch)
+		p.advance(offset, epoch, offset)
 	}
 }
 
@@ -70,7 +110,10 @@ func (p *progress) continueAt(earlier inherited) bool {
 		l.EpochAt(earlier.offset-1) != earlier.lastEpoch {
 		return false
 	}
-	p.advance(earlier.offset, earlier.lastEpoch)
+	p.advance(earlier.offset, earlier.lastEpoch, earlier.offset)
+	if !p.isLocated() && earlier.complete {
+		p.complete.Store(true)
+	}
 
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -154,7 +197,7 @@ func (p *progress) behindSince(now time.Time) (since time.Time) {
 func (p *progress) limitCleaner(hold bool) {
 	limit := int64(math.MaxInt64)
 	if hold {
-		limit = p.shipped().offset
+		limit = p.inheritable().offset
 	}
 	p.Log().LimitCompaction(limit)
 }

@@ -11,6 +11,8 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"varve/internal/base/jobs"
+	"varve/internal/bucket/bucketpath"
 	"varve/internal/config/feature"
 	"varve/metadata"
 	"varve/replica"
@@ -48,15 +50,20 @@ type inherited struct {
 // are off. It is safe for concurrent use.
 type tracker struct {
 	*tier.State
-	store   Store
-	resumed atomic.Bool // the report of this broker's previous process was read
-	forced  atomic.Bool // see Shipper.Force
+	store    Store
+	resumed  atomic.Bool // the report of this broker's previous process was read
+	forced   atomic.Bool // see Shipper.Force
+	draining atomic.Bool // see Shipper.Drain
+
+	hub        *bucketpath.Hub
+	reportSoon jobs.Signal
 
 	mu struct {
 		sync.Mutex
-		led      map[metadata.TopicPartition]*progress
-		former   map[metadata.TopicPartition]inherited
-		observed time.Time
+		led       map[metadata.TopicPartition]*progress
+		viaBucket []*progress // of led; replaced, never changed
+		former    map[metadata.TopicPartition]inherited
+		observed  time.Time
 	}
 
 	// These are report's own.
@@ -65,8 +72,8 @@ type tracker struct {
 }
 
 func newTracker(s *tier.State, store Store) *tracker {
-	t := &tracker{State: s, store: store}
-	s.Unshipped = t.isUnshipped
+	t := &tracker{State: s, store: store, hub: bucketpath.HubOf(store), reportSoon: jobs.NewSignal()}
+	s.Unshipped, s.CompleteTails = t.isUnshipped, t.completeTails
 	t.mu.led, t.mu.former = map[metadata.TopicPartition]*progress{}, map[metadata.TopicPartition]inherited{}
 	t.mu.observed = time.Now()
 	return t
@@ -74,13 +81,18 @@ func newTracker(s *tier.State, store Store) *tracker {
 
 // interval returns the time between two objects, or 0 if none may be shipped.
 func (t *tracker) interval() time.Duration {
-	if im := t.Config.Image(); im == nil || im.CheckLevel(feature.Tail) != nil || t.Ownership.Evicted() {
+	if !t.mayShip() {
 		return 0
 	}
 	if t.forced.Load() {
 		return drainWait
 	}
 	return t.Config.TailInterval()
+}
+
+func (t *tracker) mayShip() bool {
+	im := t.Config.Image()
+	return im != nil && im.CheckLevel(feature.Tail) == nil && !t.Ownership.Evicted()
 }
 
 func isTiered(p *replica.Partition) bool {
@@ -97,13 +109,18 @@ func (t *tracker) observe() []*progress {
 		if !p.isCurrent() || !isTiered(p.Partition) {
 			delete(t.mu.led, tp)
 			p.limitCleaner(false)
-			if isTiered(p.Partition) && p.shipped().offset > 0 {
-				t.mu.former[tp] = inherited{p.shipped(), p.behindSince(now), now}
+			if at := p.inheritable(); isTiered(p.Partition) && (at.offset > 0 || p.complete.Load()) {
+				at.complete = p.complete.Load()
+				t.mu.former[tp] = inherited{at, p.behindSince(now), now}
 			}
 		}
 	}
-	maps.DeleteFunc(t.mu.former, func(_ metadata.TopicPartition, f inherited) bool {
-		return now.Sub(f.ended) > handOverTime
+	maps.DeleteFunc(t.mu.former, func(tp metadata.TopicPartition, f inherited) bool {
+		if now.Sub(f.ended) <= handOverTime {
+			return false
+		}
+		p := t.Config.Image().Partition(tp) // a rebuild may yet ask for it
+		return !f.complete || p == nil || p.Leader != metadata.NoBroker && p.Recovery != metadata.Recovering
 	})
 
 	led := make([]*progress, 0, len(t.mu.led))
@@ -115,11 +132,12 @@ func (t *tracker) observe() []*progress {
 		}
 		p := t.mu.led[tp]
 		if p == nil || p.Partition != partition {
-			p = &progress{Partition: partition, epoch: partition.LeaderEpoch(), cutLogStart: -1}
+			p = &progress{Partition: partition, epoch: partition.LeaderEpoch()}
 			t.mu.led[tp] = p
 			if _, start := l.EpochEnd(p.epoch - 1); start >= 0 || p.epoch == 0 {
 				p.mark(mark{max(start, 0), t.mu.observed})
 			}
+			t.continuePredecessor(p, now)
 		}
 
 		covered := l.LocalStart()
@@ -134,7 +152,12 @@ func (t *tracker) observe() []*progress {
 		}
 		led = append(led, p)
 	})
-	t.mu.observed = now
+
+	viaBucket := onlyViaBucket(led)
+	if len(viaBucket) > len(onlyViaBucket(t.mu.viaBucket)) {
+		t.hub.Changed.Notify() // Replicate may sleep
+	}
+	t.mu.observed, t.mu.viaBucket = now, viaBucket
 	return led
 }
 
@@ -198,7 +221,7 @@ func (t *tracker) inherit(ctx context.Context) (map[metadata.TopicPartition]inhe
 	now := time.Now()
 	merge := func(into map[metadata.TopicPartition]inherited, r metadata.TailReport) {
 		for tp, p := range decodePositions(r.Positions) {
-			if r.ReportAge < maxReportAge && p.isAfter(into[tp].position) {
+			if old, known := into[tp]; r.ReportAge < maxReportAge && (!known || p.isAfter(old.position)) {
 				into[tp] = inherited{p, now.Add(-r.ReportAge - r.Age), now}
 			}
 		}
@@ -219,10 +242,13 @@ func (t *tracker) inherit(ctx context.Context) (map[metadata.TopicPartition]inhe
 }
 
 // lagOf measures up to the ends of the logs: with acks=1, records above the high watermark are
-// acknowledged.
+// acknowledged, unless they replicate through the bucket.
 func lagOf(led []*progress) (lag metadata.TailLag) {
 	now := time.Now()
 	for _, p := range led {
+		if p.viaBucket() && p.Offsets().HighWatermark <= p.shipped().offset {
+			continue
+		}
 		if n := p.Log().BytesFrom(p.shipped().offset); n > 0 {
 			lag.Bytes += n
 			lag.Age = max(lag.Age, now.Sub(p.behindSince(now)))
@@ -234,6 +260,7 @@ func lagOf(led []*progress) (lag metadata.TailLag) {
 // report tells Postgres the lag and the positions, by one write. Calls must not overlap.
 func (t *tracker) report(ctx context.Context) error {
 	led := t.observe()
+	t.limitFollowers()
 	soon, cancel := context.WithTimeout(ctx, reportInterval)
 	defer cancel()
 	if err := t.locate(soon, led); err != nil && !t.resumed.Load() {
@@ -247,8 +274,9 @@ func (t *tracker) report(ctx context.Context) error {
 	}
 	t.mu.Unlock()
 	for _, p := range led {
-		if at := p.shipped(); p.isLocated() {
-			at.leaderEpoch = p.epoch
+		if at := p.inheritable(); p.isLocated() {
+			p.updateComplete()
+			at.leaderEpoch, at.complete = p.epoch, p.complete.Load()
 			positions[p.Key()] = at
 		}
 	}

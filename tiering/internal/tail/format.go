@@ -64,8 +64,8 @@ type Topic struct {
 	FormerName        string            `json:"former_name,omitempty"`  // if Name is hidden
 }
 
-// A Slice is all batches of the offsets [BaseOffset, EndOffset) of a partition. They were below the
-// high watermark, and compaction had not touched them. It may be empty.
+// A Slice is all batches of the offsets [BaseOffset, EndOffset) of a partition. Compaction had not touched
+// them. A later leader may cut off those that were not committed. It may be empty.
 type Slice struct {
 	TopicID     metadata.TopicID `json:"topic"`
 	Partition   int32            `json:"partition"`

@@ -11,6 +11,7 @@ import (
 	"sync"
 	"time"
 
+	"varve/internal/base/jobs"
 	"varve/internal/base/memory"
 	"varve/internal/bucket/objstore"
 	"varve/metadata"
@@ -76,18 +77,32 @@ type Write struct {
 	w      *Writer
 	number int64
 	bytes  int64
+	pool   *memory.Pool
+	hedge  time.Duration // at least
+
+	// Readable is notified when the store has the object, before the bucket's owner is checked.
+	Readable jobs.Signal
 }
 
 // Begin waits for the memory to read about size bytes and encode them. The caller has to call End.
 func (w *Writer) Begin(ctx context.Context, size int64) (*Write, error) {
-	if err := w.Memory.Acquire(ctx, 2*size); err != nil {
+	return w.begin(ctx, size, w.Memory, minHedge)
+}
+
+// BeginUrgent is Begin for an object that producers wait for. It has other memory, and is sent again sooner.
+func (w *Writer) BeginUrgent(ctx context.Context, size int64, pool *memory.Pool) (*Write, error) {
+	return w.begin(ctx, size, pool, minHedge/2)
+}
+
+func (w *Writer) begin(ctx context.Context, size int64, pool *memory.Pool, hedge time.Duration) (*Write, error) {
+	if err := pool.Acquire(ctx, 2*size); err != nil {
 		return nil, err
 	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.mu.begun++
 	w.mu.open[w.mu.begun] = 1
-	return &Write{w, w.mu.begun, 2 * size}, nil
+	return &Write{w, w.mu.begun, 2 * size, pool, hedge, jobs.NewSignal()}, nil
 }
 
 // End gives the memory back as soon as no request needs it.
@@ -97,16 +112,15 @@ func (wr *Write) End() {
 	defer w.mu.Unlock()
 	if w.mu.open[wr.number]--; w.mu.open[wr.number] == 0 {
 		delete(w.mu.open, wr.number)
-		w.Memory.Release(wr.bytes)
+		wr.pool.Release(wr.bytes)
 	}
 }
 
 // Put stores data, the encoding of o. It repeats failed and slow requests until ctx ends. When it
 // returns nil, any later restore finds the object. It may be called once.
 func (wr *Write) Put(ctx context.Context, key Key, o *Object, data []byte) error {
-	w := wr.w
-	w.Memory.Charge(int64(len(data)))
-	w.Memory.Release(wr.bytes)
+	wr.pool.Charge(int64(len(data)))
+	wr.pool.Release(wr.bytes)
 	wr.bytes = int64(len(data))
 
 	results := make(chan error, maxRequests)
@@ -141,7 +155,7 @@ func (wr *Write) send(key Key, o *Object, data []byte, result chan<- error) time
 	w.mu.open[wr.number]++
 	w.running.Go(func() {
 		began := time.Now()
-		err := w.put(key, o, data)
+		err := w.put(key, o, data, wr.Readable)
 		w.mu.Lock()
 		if w.mu.failure = err; err == nil {
 			// It rises slowly and falls fast: requests that hung must not delay the hedging of later ones.
@@ -152,10 +166,10 @@ func (wr *Write) send(key Key, o *Object, data []byte, result chan<- error) time
 		wr.End()
 		result <- err
 	})
-	return max(minHedge, 2*w.mu.latency)
+	return max(wr.hedge, 2*w.mu.latency)
 }
 
-func (w *Writer) put(key Key, o *Object, data []byte) error {
+func (w *Writer) put(key Key, o *Object, data []byte, readable jobs.Signal) error {
 	ctx, cancel := context.WithTimeout(w.requests, putTimeout)
 	defer cancel()
 	if w.ownership.Unproven() {
@@ -167,6 +181,7 @@ func (w *Writer) put(key Key, o *Object, data []byte) error {
 	err := w.bucket.Put(ctx, key.String(), bytes.NewReader(data),
 		objstore.PutOptions{Size: int64(len(data)), CRC32C: crc32.Checksum(data, objstore.Castagnoli)})
 	if err == nil {
+		readable.Notify()
 		return w.prove(ctx)
 	}
 	if mayArrive(err) && len(o.Topics) > 0 {

@@ -42,6 +42,9 @@ type State struct {
 
 	// Unshipped reports whether tails have yet to ship offsets of a led partition below end. It may be nil.
 	Unshipped func(tp metadata.TopicPartition, end int64) bool
+	// CompleteTails returns the partitions whose last leaders have committed only what the bucket had, and where they
+	// end at least. It may be nil.
+	CompleteTails func(context.Context) (map[metadata.TopicPartition]int64, error)
 
 	// The transfers under way, for which an erasure waits.
 	Uploads       *Attempts

@@ -1,0 +1,57 @@
+package broker
+
+import (
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"varve/coordinator/txn"
+	"varve/internal/admin/health"
+	"varve/internal/bucket/bucketpath"
+	"varve/metadata"
+	"varve/replica"
+)
+
+func (s brokerStore) ReplicationHub() *bucketpath.Hub { return &s.b.replication }
+
+func (s brokerStore) BucketPeers() txn.Peers { return s.b.bucketPeers }
+
+// paths counts the led partitions that have chosen the bucket, by path and topic.
+func (b *broker) paths() map[bucketpath.Path]map[metadata.TopicID]int {
+	all := map[bucketpath.Path]map[metadata.TopicID]int{bucketpath.Bucket: {}, bucketpath.Fallback: {},
+		bucketpath.Refusing: {}}
+	b.partitions.Each(func(p *replica.Partition) {
+		if topics := all[bucketpath.Of(p).Path()]; topics != nil {
+			topics[p.Key().TopicID]++
+		}
+	})
+	return all
+}
+
+func (b *broker) replicationFacts() *health.ReplicationFacts {
+	paths := b.paths()
+	return &health.ReplicationFacts{Fallback: slices.Collect(maps.Keys(paths[bucketpath.Fallback])),
+		Refusing:      slices.Collect(maps.Keys(paths[bucketpath.Refusing])),
+		SlowProducers: b.replication.Producers.Names(time.Now())}
+}
+
+var pathPartitions = prometheus.NewDesc("varve_replication_path_partitions",
+	"Led partitions with varve.replication.path=bucket, by the path in use: bucket, fallback or refusing.",
+	[]string{"path"}, nil)
+
+// pathMetrics implements prometheus.Collector.
+type pathMetrics struct{ b *broker }
+
+func (pathMetrics) Describe(out chan<- *prometheus.Desc) { out <- pathPartitions }
+
+func (m pathMetrics) Collect(out chan<- prometheus.Metric) {
+	for path, topics := range m.b.paths() {
+		sum := 0
+		for _, n := range topics {
+			sum += n
+		}
+		out <- prometheus.MustNewConstMetric(pathPartitions, prometheus.GaugeValue, float64(sum), string(path))
+	}
+}

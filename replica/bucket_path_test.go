@@ -1,0 +1,78 @@
+package replica
+
+import (
+	"errors"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/google/uuid"
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"varve/internal/bucket/bucketpath"
+	"varve/metadata"
+)
+
+func TestAcksOneWaitsForTheBucket(t *testing.T) {
+	m, d, id := start(t, &ledger{})
+	im := image(id, 0, uuid.Nil, nil)
+	im.Topics[id].Configs = map[string]string{"varve.replication.path": "bucket", "remote.storage.enable": "true"}
+	m.Apply(im)
+	p := leading(t, m, id, 0)
+	mustAppend(t, p)
+	eventually(t, "the sync of "+d.Path(), func() bool { return p.Log().Durable() == 2 })
+	for _, u := range []bucketpath.Update{{Stored: 2}, {Stored: 2, Opened: true}} {
+		bucketpath.Of(p).Update(u)
+		if acked, err := p.Acked(2, 1, 0); acked != u.Opened || err != nil {
+			t.Errorf("after %+v: acknowledged %t, %v", u, acked, err)
+		}
+	}
+
+	bucketpath.Of(p).Update(bucketpath.Update{Evicted: true})
+	if _, err := p.Append(batch(), 1, time.Now()); !errors.Is(err, kerr.NotEnoughReplicas) {
+		t.Errorf("an evicted cluster's producer gets %v", err)
+	}
+}
+
+func TestOnlyTheLatestPointersAreFollowed(t *testing.T) {
+	m, _, id := start(t, &ledger{})
+	m.Apply(image(id, 1, uuid.Nil, func(p *metadata.Partition) { p.Leader = 2 }))
+	key := metadata.TopicPartition{TopicID: id}
+	x := &following{p: (*m.partitions.Load())[key], epoch: 1}
+	eventually(t, "following", func() bool { return x.p.followsIn(1) })
+	s := &fetchSession{f: newFetcher(m, fetcherID{leader: 2}), dirty: map[metadata.TopicPartition]bool{}}
+	first, second := batch(), batch()
+	first.SetLeaderEpoch(1)
+	second.SetLeaderEpoch(1)
+	second.SetBaseOffset(2)
+
+	for i, c := range []struct {
+		meanwhile func()
+		batches   [][]byte
+		end       int64
+	}{
+		{func() { s.f.parts[key] = &following{p: x.p, epoch: 2} }, [][]byte{first}, 0},
+		{func() { s.ask(key) }, [][]byte{first}, 0},
+		{func() {}, [][]byte{nil, second}, 0},
+		{func() {}, [][]byte{first, slices.Concat(first, second)}, 4},
+	} {
+		s.f.parts[key], s.gathering = x, nil
+		s.gather(t.Context(), x, make([]bucketpath.Pointer, len(c.batches)), 0)
+		c.meanwhile()
+		s.gathering.batches = c.batches
+		if s.finishRead(t.Context(), s.gathering, time.Now()); x.p.Log().End() != c.end {
+			t.Fatalf("case %d: the log ends at %d", i, x.p.Log().End())
+		}
+	}
+}
+
+func TestASlowBucketLeavesTheISRWhole(t *testing.T) {
+	w := newSimWorld(simSetup{brokers: 3, replicas: 3, minISR: 2, trouble: noTrouble, bucket: true}, false)
+	w.goWell(3, false)
+	leader := w.hosts[0].process
+	leader.produce(true)
+	w.hosts[1].process.copyMore()
+	if c, due := leader.role.propose(leader.facts(), w.now.Add(2*simLag)); due {
+		t.Errorf("the leader proposes %v", c.ISR)
+	}
+}
