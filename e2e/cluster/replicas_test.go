@@ -53,7 +53,7 @@ func (s *scene) compareReplicas() {
 // stop last take over the first one's transactions, and write their markers again without it.
 func (s *scene) awaitNoDecisions() {
 	s.t.Helper()
-	sql := testpg.Connect(s.t, s.Postgres.URL())
+	sql := testpg.Connect(s.t, s.DatabaseURL())
 	testcluster.Eventually(s.t, wait, func() error {
 		if n := testpg.Value[int](s.t, sql, `SELECT count(*) FROM txn WHERE decisions NOT IN ('[]', 'null')`); n > 0 {
 			return fmt.Errorf("%d transactions have a decision", n)
@@ -81,7 +81,7 @@ func (s *scene) copiesOf(dir string, replicas []int32) (copies []historycheck.Co
 		}
 		copies = append(copies, c)
 	}
-	if len(copies) < 3 {
+	if len(copies) < min(len(s.Brokers()), 3) {
 		s.t.Fatalf("%s: %d replicas %v", dir, len(copies), replicas)
 	}
 	return copies

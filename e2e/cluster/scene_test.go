@@ -80,10 +80,15 @@ func begin(t *testing.T, brokers int, options ...testcluster.ClusterOption) *sce
 	return s
 }
 
+// needsIdleCPU has the tests that need a healthy bucket: to a starved follower it is slow.
+var needsIdleCPU = map[string]bool{"TestOnlyPointersCrossRacks": true}
+
 // stage is a cluster without topics.
 func stage(t *testing.T, brokers int, options ...testcluster.ClusterOption) *scene {
 	t.Helper()
-	t.Parallel() // a scene waits most of the time
+	if !needsIdleCPU[t.Name()] {
+		t.Parallel() // a scene waits most of the time
+	}
 	seed := testenv.Seed(t)
 	s := &scene{t: t, seed: seed, random: rand.New(rand.NewPCG(seed, named(t.Name()))), history: historycheck.New()}
 	if *minio {
@@ -138,18 +143,19 @@ func (s *scene) createTopics(configs map[string]string) {
 		}
 		return nil
 	})
+	replicas := min(len(s.Brokers()), 3)
 	for name, n := range topics {
 		own := maps.Clone(pointers)
 		if name == transacted {
 			own["internal.segment.bytes"] = new(transactedSegmentBytes)
 		}
-		if _, err := kadm.NewClient(s.admin).CreateTopic(s.t.Context(), n, 3, own, name); err != nil {
+		if _, err := kadm.NewClient(s.admin).CreateTopic(s.t.Context(), n, int16(replicas), own, name); err != nil {
 			s.t.Fatal(err)
 		}
 	}
 	s.topics = topics
 	s.t.Logf("topic configuration %v", set)
-	s.awaitISR(3)
+	s.awaitISR(replicas)
 }
 
 func (s *scene) startLoad(prefix string) {
@@ -441,7 +447,7 @@ func (s *scene) end() {
 	s.compareReplicas()
 	s.judgeLogs()
 	objects, err := filepath.Glob(filepath.Join(s.Dir, "bucket", "*", "*"))
-	if err != nil || len(objects) == 0 && !*minio {
+	if err != nil || len(objects) == 0 && s.BucketDir() != "" {
 		s.t.Errorf("nothing was uploaded: %v", err)
 	}
 	s.judge()

@@ -14,7 +14,7 @@ import (
 func TestDocsListEveryMistake(t *testing.T) {
 	listed := documentedRows(t)
 	var planted []string
-	for _, m := range slices.Concat(mistakes, transactionMistakes) {
+	for _, m := range slices.Concat(mistakes, transactionMistakes, bucketMistakes) {
 		planted = append(planted, "| "+m.name+" | N |")
 	}
 	for _, m := range testedMistakes {

@@ -27,7 +27,7 @@ const root = "../.."
 // TestMistakesCanBePlanted holds the table against the code: who changes a guard finds its mistake
 // here, and adapts it.
 func TestMistakesCanBePlanted(t *testing.T) {
-	all := slices.Concat(mistakes, transactionMistakes)
+	all := slices.Concat(mistakes, transactionMistakes, bucketMistakes)
 	for _, m := range testedMistakes {
 		all = append(all, m.mistake)
 	}
@@ -67,6 +67,7 @@ func TestMistakesAreFound(t *testing.T) {
 	table := "| mistake | found within histories |\n|---|---:|\n"
 	table += look(t, mistakes, "^TestSimulate$")
 	table += look(t, transactionMistakes, "^TestSimulateTransactions$")
+	table += look(t, bucketMistakes, "^TestSimulateBucket$")
 	table += "\n| mistake | test that fails | in |\n|---|---|---|\n"
 	table += runNamedTests(t)
 	t.Log("\n" + table)

@@ -352,4 +352,21 @@ var testedMistakes = []testedMistake{
 		[]edit{{"internal/client/kafkasource/source.go",
 			`	if names != nil {`,
 			`	if req.AllowAutoTopicCreation = true; names != nil {`}}}},
+
+	// Replication through the bucket.
+	{"replica", "TestOnlyTheLatestPointersAreFollowed", mistake{
+		"a follower appends what an earlier leader has pointed to",
+		[]edit{{"replica/bucket_reads.go",
+			`s.f.parts[x.p.key] != x || `,
+			``}}}},
+	{"replica", "TestASlowBucketLeavesTheISRWhole", mistake{
+		"followers lag while records wait for the bucket",
+		[]edit{{"replica/role_leader.go",
+			`noteAppend(m.available(&f), now)`,
+			`noteAppend(f.end, now)`}}}},
+	{"replica", "TestAcksOneWaitsForTheBucket", mistake{
+		"acks=1 does not wait for the bucket",
+		[]edit{{"replica/partition.go",
+			`acks == 1 && !p.viaBucket() &&`,
+			`acks == 1 &&`}}}},
 }

@@ -90,9 +90,15 @@ func (l *load) createTopics(p plan, policy string, partitions int32, topics ...s
 	for name, value := range p.configs {
 		configs[name] = &value
 	}
-	created, err := kadm.NewClient(l.client()).CreateTopics(l.t.Context(), partitions, replicas, configs, topics...)
-	l.must(err)
-	l.must(created.Error())
+	for _, topic := range topics {
+		// Each sequence has both paths, also within a transaction.
+		configs["varve.replication.path"] = new("direct")
+		if (topic == transacted || topic == open) == (p.seed%3 == 1) {
+			configs["varve.replication.path"] = new("bucket")
+		}
+		_, err := kadm.NewClient(l.client()).CreateTopic(l.t.Context(), partitions, replicas, configs, topic)
+		l.must(err)
+	}
 }
 
 // begin returns a producer with an open transaction.
