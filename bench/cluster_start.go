@@ -34,7 +34,7 @@ func startVarveCluster(binary, dir, durability, more string) (*cluster, error) {
 }
 
 // startVarveClusterOn is startVarveCluster with any bucket, whose credentials are in env. Its
-// topics are tiered.
+// topics are tiered. {id} in more stands for a broker's id.
 func startVarveClusterOn(binary, dir, bucketURL, more string, env ...string) (*cluster, error) {
 	firstPort, release, err := testcluster.ReservePorts(clusterSize)
 	if err != nil {
@@ -51,7 +51,7 @@ func startVarveClusterOn(binary, dir, bucketURL, more string, env ...string) (*c
 		n.start = func() (*broker, error) { return launch(testcluster.NewBroker(binary, n.dir, n.config(), env...)) }
 		settings := fmt.Sprintf("node.id: %d\nlisteners: PLAINTEXT://%s\nvarve.http.listen: 127.0.0.1:0\n"+
 			"log.dirs: %q\nvarve.metadata.url: %q\nvarve.bucket.url: %q\n%s",
-			id, n.addr, n.logDir(), pg.URL(), bucketURL, more)
+			id, n.addr, n.logDir(), pg.URL(), bucketURL, strings.ReplaceAll(more, "{id}", fmt.Sprint(id)))
 		return n, errors.Join(os.MkdirAll(n.dir, 0o755), os.WriteFile(n.config(), []byte(settings), 0o600))
 	}
 

@@ -128,14 +128,9 @@ func (o options) run() (err error) {
 			var failed error
 			r, failed = o.measure(base, m)
 			r.err = failed
-			if m.name == registryMeasure {
-				p.registry = append(p.registry, r)
-			} else if m.name == tablesMeasure {
-				p.tables = append(p.tables, r)
-			} else if m.name == mirrorMeasure().name {
-				p.mirror = append(p.mirror, r)
-			} else if m.name == agedMeasure {
-				p.aged = append(p.aged, r)
+			if own := map[string]*[]result{registryMeasure: &p.registry, tablesMeasure: &p.tables, agedMeasure: &p.aged,
+				mirrorMeasure().name: &p.mirror, pathsMeasure().name: &p.paths}[m.name]; own != nil {
+				*own = append(*own, r)
 			} else if m.operation != nil && m.operation.name != "" { // the others stand in their features' pages
 				p.operations = append(p.operations, r)
 			}

@@ -39,7 +39,7 @@ func allMeasures() []measure {
 // pageMeasures are those of docs/benchmarks.md.
 func pageMeasures() []measure {
 	return slices.Concat(sustained(), published(), queues(), registryMeasures(), tablesMeasures(), agedMeasures(),
-		operations(), []measure{mirrorMeasure()})
+		operations(), []measure{mirrorMeasure(), pathsMeasure()})
 }
 
 // figures are the results of one run: unit in the name.

@@ -29,6 +29,7 @@ type page struct {
 	registry   []result
 	tables     []result
 	mirror     []result
+	paths      []result
 	aged       []result
 	operations []result
 }
@@ -165,6 +166,7 @@ func (p *page) write(path string) error {
 	}{
 		{operationsHeading, p.operations, p.renderOperations},
 		{agedHeading, p.aged, p.renderAged},
+		{pathsHeading, p.paths, p.renderPaths},
 		{mirrorHeading, p.mirror, p.renderMirror},
 		{tablesHeading, p.tables, p.renderTables},
 		{registryHeading, p.registry, p.renderRegistry},
