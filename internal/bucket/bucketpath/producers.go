@@ -15,7 +15,7 @@ import (
 const Advice = `The bucket delays each acknowledgement by half a second or more, so default producers are slow.
 Keep idempotence, give direct topics a producer of their own, and set:
   Java         linger.ms=100 batch.size=1000000 max.request.size=8000000 buffer.memory=268435456
-  librdkafka   linger.ms=100; a request has one partition, so use few
+  librdkafka   keep linger.ms and batch.size at their defaults; for more, add producers
   franz-go     ProducerLinger(100*time.Millisecond), MaxBufferedRecords(100000)
   others       linger for 100 ms, batch 256 KiB or more, and do not wait for each record
 varve doctor names the clients that are held back.

@@ -21,7 +21,7 @@ func (d *doctor) checkProducers(ctx context.Context) []Diagnosis {
 	case len(names) > 0:
 		found.Found = "five small requests at a time wait for the bucket: " + strings.Join(names, ", ")
 		found.Why = "such a producer sends about 15 requests a second to a broker, however many records it has"
-		found.Do = "give it linger.ms=100 and batches of 256 KiB or more"
+		found.Do = "give it larger batches: docs/replication.md has the settings for each client"
 	case err != nil:
 		found.Found = "not looked at: " + textfmt.OneLine(err)
 		found.Why, found.Do = "the bucket's latency may hold some back", "run this command again while all brokers run"
