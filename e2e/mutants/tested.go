@@ -337,7 +337,7 @@ var testedMistakes = []testedMistake{
 		[]edit{{"replica/mirror.go",
 			`} else if state.IsReadOnly() {`,
 			`} else if false {`}}}},
-	{"internal/test/historymodel", "TestMirror", mistake{
+	{"tiering/internal/replay", "TestAMirrorsTransactionsStayOpen", mistake{
 		"a restore ends a mirror's open transactions",
 		[]edit{{"tiering/internal/replay/transactions.go",
 			`t != nil && mirrorstate.`,

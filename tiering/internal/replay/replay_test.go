@@ -19,6 +19,8 @@ import (
 	"varve/commitlog"
 	"varve/commitlog/record"
 	"varve/internal/bucket/objstore"
+	"varve/internal/cluster/mirrorstate"
+	"varve/internal/config"
 	"varve/metadata"
 	"varve/tiering/file"
 	"varve/tiering/internal/replay"
@@ -37,6 +39,7 @@ type rig struct {
 	gets, brokenBodies atomic.Int32 // of tail objects
 	garbledGet         int32        // the one of gets whose bytes change in transit
 	target             replay.Target
+	configs            map[string]string // of the topic
 	producersGoOn      bool
 	afterIndex         func()
 	refused            int32 // the partition whose segments fail
@@ -111,7 +114,7 @@ func sliceOf(partition int32, epochs []commitlog.EpochEntry, base int64, words s
 // put stores the next object, after change has had its bytes.
 func (r *rig) put(change func([]byte) []byte, all ...tail.Slice) {
 	o := tail.Object{Slices: all,
-		Topics: []tail.Topic{{ID: topicID, Name: "t", Partitions: 999, ReplicationFactor: 1}}}
+		Topics: []tail.Topic{{ID: topicID, Name: "t", Partitions: 999, ReplicationFactor: 1, Configs: r.configs}}}
 	data, err := o.Encode()
 	r.must(err)
 	data = change(data)
@@ -306,6 +309,17 @@ func TestSplitTransactions(t *testing.T) {
 				t.Errorf("got %+v, %v, want outcome %v", cuts, err, c.want)
 			}
 		})
+	}
+}
+
+func TestAMirrorsTransactionsStayOpen(t *testing.T) {
+	r := newRig(t)
+	r.configs = map[string]string{config.MirrorState: string(mirrorstate.Following)}
+	r.put(bytes.Clone, sliceOf(0, first, 0, "a T5"), sliceOf(1, first, 0, "T5 C6"))
+	r.replay()
+	cuts, err := segment.CutAt(t.Context(), r, &r.live[0][0])
+	if err != nil || len(cuts) != 1 || cuts[0].Outcome != metadata.NoTransaction {
+		t.Errorf("got %+v, %v, want it left to the source's marker", cuts, err)
 	}
 }
 
