@@ -14,11 +14,12 @@ RUN mkdir -p /image/etc /image/volume \
  && printf '%s\n' root:x:0: varve:x:999: > /image/etc/group
 
 # Without VERSION, the version is the commit. .dockerignore lets only the refs of .git in, and git wants a directory
-# for objects beside them. Inlining in the AWS SDK would add 2 MB.
+# for objects beside them. Inlining in SDKs and parsers would add over 2 MB.
 ARG VERSION
 ARG TARGETARCH
 RUN if [ -z "$VERSION" ] && [ -d .git ]; then mkdir -p .git/objects .git/refs; VERSION=$(git rev-parse --short=8 HEAD); fi; \
-    CGO_ENABLED=0 GOARCH=$TARGETARCH go build -trimpath -buildvcs=false -gcflags 'github.com/aws/...=-l' \
+    CGO_ENABLED=0 GOARCH=$TARGETARCH go build -trimpath -buildvcs=false \
+      $(printf ' -gcflags=github.com/%s/...=-l' aws bufbuild minio pelletier spf13) \
       -ldflags "-s -w -X main.version=$VERSION" -o /varve ./cmd/varve
 RUN GOARCH=$TARGETARCH bash deploy/packages/notices.sh ./cmd/varve > /THIRD_PARTY_NOTICES
 
