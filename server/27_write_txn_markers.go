@@ -180,11 +180,14 @@ func (s *Server) exchangeCommits(req *kmsg.WriteTxnMarkersRequest, resp *kmsg.Wr
 	}
 }
 
+// sourceProber is a Store that can connect to the sources of mirrors.
+type sourceProber interface {
+	ProbeSource(ctx context.Context, name string) any
+}
+
 // probeSource serves protocol.MirrorProbe.
 func (s *Server) probeSource(ctx context.Context, req *kmsg.WriteTxnMarkersRequest, to *kmsg.WriteTxnMarkersResponse) {
-	prober, ok := s.cfg.Store.(interface {
-		ProbeSource(ctx context.Context, name string) any
-	})
+	prober, ok := s.cfg.Store.(sourceProber)
 	if name := protocol.MirrorProbe.Get(&req.UnknownTags); ok && len(name) > 0 {
 		_ = protocol.MirrorProbe.SetJSON(&to.UnknownTags, prober.ProbeSource(ctx, string(name))) // it has only strings
 	}

@@ -21,10 +21,12 @@ var (
 	exempt = regexp.MustCompile(
 		`/(e2e|bench|internal/test|buckettest|metadata/postgres)(/|$)|/internal/(bucket|registry/schema)$`)
 	// parts are used only through postgres.Store and tiering.Manager.
-	parts = regexp.MustCompile(`/internal/(store/(cluster|restore)\.Store|rebuild\.Restorer)$`)
+	parts = regexp.MustCompile(`/internal/(store/(cluster|restore|txn)\.Store|rebuild\.Restorer)$`)
 	// wrapped has the interfaces that the broker adds to a type by a wrapper, which is checked in its place.
 	wrapped = map[string]string{"varve/membership.dirStates": "*varve/internal/store/postgres.Store",
 		"varve/tiering/internal/rewrite.erasureLimits": "*varve/internal/store/postgres.Store",
+		"varve/coordinator/txn.bucketPeers":            "*varve/internal/store/postgres.Store",
+		"varve/server.sourceProber":                    "*varve/internal/store/postgres.Store",
 		"varve/backup.scratchSource":                   "*varve/internal/store/postgres.Store"}
 )
 
