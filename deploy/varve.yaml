@@ -29,6 +29,8 @@ varve.metadata.url: postgres://varve:varve@127.0.0.1:5432/varve
 #   s3://bucket/prefix?region=eu-central-1
 #   s3://bucket/prefix?endpoint=https://host:9000&region=us-east-1&path-style=true
 #   minio://bucket/prefix?endpoint=host:9000&secure=false
+#   gs://bucket/prefix
+#   azblob://container/prefix?account=name
 #   file:///directory (one that all brokers share)
 varve.bucket.url: s3://varve?region=eu-central-1
 

@@ -183,6 +183,15 @@ func TestSettingsReachTheFile(t *testing.T) {
 	}
 }
 
+func TestNativeDrivers(t *testing.T) {
+	testenv.CI(t)
+	for _, url := range []string{"gs://varve/a", "azblob://varve?account=shop"} {
+		if !strings.Contains(render(t, required, secure, `bucket: {url: "`+url+`"}`), url) {
+			t.Errorf("the brokers do not get %s", url)
+		}
+	}
+}
+
 // TestRefusals: values that are incomplete or not safe get a message that names what to change.
 func TestRefusals(t *testing.T) {
 	testenv.CI(t)

@@ -130,9 +130,10 @@ func ownBrokerTable() []Def {
 				"each connection, for 10 s at most.")),
 		brokerNumber("varve.metadata.standby.lag.ms", Long, "60000", false, 0, anyLong,
 			"How far behind a standby of Postgres may be when it takes over, in ms. Local copies of segments stay "+
-				"that long after their upload. 0: there is no standby, or it is synchronous."),
+				"that long after their upload. 0: there is no standby."),
 		brokerText(MirrorSources, "", "Directory with a client file, NAME.properties, for the source of each mirror."),
-		brokerSecret("varve.bucket.url", "Bucket of the tier: s3://, minio:// or file://; empty: no tier."),
+		brokerSecret("varve.bucket.url",
+			"Bucket of the tier: s3://, minio://, gs://, azblob:// or file://; empty: no tier."),
 		brokerSecret("varve.bucket.source.url", "Only of a clone (`varve restore --clone`): the bucket of the cluster "+
 			"that it was cloned from, which it only reads."),
 		web,

@@ -5,10 +5,10 @@ import (
 	"strings"
 )
 
-// storageClasses are the classes of S3, and the last two those of Google Cloud Storage, whose objects
+// storageClasses are the classes of S3, then two of Google Cloud Storage and two of Azure, whose objects
 // can be read at once. Other names are refused, because some store archives under each of the usual ones.
 var storageClasses = []string{"STANDARD", "INTELLIGENT_TIERING", "STANDARD_IA", "ONEZONE_IA", "GLACIER_IR",
-	"REDUCED_REDUNDANCY", "NEARLINE", "COLDLINE"}
+	"REDUCED_REDUNDANCY", "NEARLINE", "COLDLINE", "COOL", "COLD"}
 
 // IsArchiveClass reports whether S3 has to restore objects of a class before they can be read.
 func IsArchiveClass(class string) bool { return class == "GLACIER" || class == "DEEP_ARCHIVE" }
@@ -16,9 +16,9 @@ func IsArchiveClass(class string) bool { return class == "GLACIER" || class == "
 // MinStorageDays returns for how many days an object of a class is billed, even if it is deleted earlier.
 func MinStorageDays(class string) int64 {
 	switch class {
-	case "STANDARD_IA", "ONEZONE_IA", "NEARLINE":
+	case "STANDARD_IA", "ONEZONE_IA", "NEARLINE", "COOL":
 		return 30
-	case "GLACIER_IR", "COLDLINE":
+	case "GLACIER_IR", "COLDLINE", "COLD":
 		return 90
 	}
 	return 0

@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"math/rand/v2"
 	"net/http"
 	"net/url"
 	"strings"
@@ -26,9 +25,6 @@ import (
 const (
 	// defaultRegion is taken for a custom endpoint that names none: most such stores accept any.
 	defaultRegion = "us-east-1"
-	// maxAttempts with firstPause, which doubles, bridge a store that is away for a second.
-	maxAttempts = 5
-	firstPause  = 150 * time.Millisecond
 	// credentialsTimeout is how long the search for credentials may take.
 	credentialsTimeout = 5 * time.Second
 )
@@ -78,10 +74,7 @@ func open(ctx context.Context, u *url.URL, wait timing) (tiering.Bucket, error) 
 	// The SDK reads files with keys once. People replace keys while the broker runs.
 	cfg.Credentials = aws.NewCredentialsCache(&freshKeys{load: load, every: wait.keys})
 
-	b := &bucket{name: u.Host, prefix: strings.Trim(u.Path, "/"), silence: wait.answer, sse: newEncryption(sse)}
-	if b.prefix != "" {
-		b.prefix += "/"
-	}
+	b := &bucket{name: u.Host, prefix: objstore.PrefixOf(u), silence: wait.answer, sse: newEncryption(sse)}
 
 	b.client = s3.NewFromConfig(cfg, func(o *s3.Options) { setOptions(o, q) })
 	switch endpoint := b.client.Options().BaseEndpoint; {
@@ -151,7 +144,7 @@ func setOptions(o *s3.Options, q url.Values) {
 
 	// A conditional put that met a deletion is to be sent again.
 	o.Retryer = retry.AddWithErrorCodes(retry.NewStandard(func(r *retry.StandardOptions) {
-		r.MaxAttempts = maxAttempts
+		r.MaxAttempts = objstore.MaxAttempts
 		r.Backoff = retry.BackoffDelayerFunc(pause)
 		r.RateLimiter = ratelimit.None // else an outage uses up the retries of what comes after it
 	}), "ConditionalRequestConflict")
@@ -165,9 +158,4 @@ func signNoEncoding(stack *middleware.Stack) error {
 	return nil
 }
 
-// pause is how long to wait after an attempt. The first one is number 1. Half of the pause is by
-// chance, so that brokers that a store refused together do not come back together.
-func pause(attempt int, _ error) (time.Duration, error) {
-	whole := firstPause << (attempt - 1)
-	return whole/2 + rand.N(whole/2), nil
-}
+func pause(attempt int, _ error) (time.Duration, error) { return objstore.Pause(attempt), nil }

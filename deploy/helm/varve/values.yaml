@@ -39,6 +39,7 @@ bucket:
   # Required, such as s3://varve?region=eu-central-1 (docs/object-stores.md).
   url: ""
   # A Secret with the keys AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY. Empty: the service account has a role.
+  # For gs:// and azblob://, give a workload identity with serviceAccount.annotations and podLabels, or use extraEnv.
   existingSecret: ""
 
 tls:

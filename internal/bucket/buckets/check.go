@@ -188,7 +188,12 @@ var remedies = []remedy{
 	{[]string{"ExpiredToken", "InvalidToken"}, "renew the credentials"},
 	{[]string{"KMS.NotFoundException", "KMS.DisabledException", "KMS.KMSInvalidStateException"},
 		"enable the KMS key, or correct sse-kms-key-id in varve.bucket.url"},
-	{[]string{"NoSuchBucket"}, "make the bucket, or correct varve.bucket.url"},
+	{[]string{"NoSuchBucket", "ContainerNotFound", "notFound"}, "make the bucket, or correct varve.bucket.url"},
+	{[]string{"AuthenticationFailed", "InvalidAuthenticationInfo"},
+		"correct AZURE_STORAGE_KEY or the identity's tenant, and check this machine's clock"},
+	{[]string{"AuthorizationPermissionMismatch", "AuthorizationFailure"},
+		"the identity needs the role Storage Blob Data Owner, and the account's firewall must admit this machine"},
+	{[]string{"forbidden"}, "the identity needs the role roles/storage.objectUser on the bucket"},
 	{[]string{"InvalidObjectState"}, "a lifecycle rule has archived the object: restore it, and take the rule away"},
 	{[]string{"PermanentRedirect", "MovedPermanently", "AuthorizationHeaderMalformed", "InvalidRegionName",
 		"InvalidRegion", "IllegalLocationConstraintException"},
@@ -218,7 +223,7 @@ func SecureRemedy(err error) string {
 		return "name the store in varve.bucket.url as its certificate does"
 	case errors.As(err, &certificate):
 		return "if the store's certificate is of your own authority, name the authority's file in AWS_CA_BUNDLE for " +
-			"s3://, in SSL_CERT_FILE for minio://"
+			"s3://, in SSL_CERT_FILE for minio://, gs:// and azblob://"
 	}
 	return ""
 }

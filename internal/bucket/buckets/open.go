@@ -12,6 +12,8 @@ import (
 	"strings"
 
 	"varve/internal/bucket"
+	"varve/internal/bucket/buckets/azure"
+	"varve/internal/bucket/buckets/gcs"
 	"varve/tiering"
 	"varve/tiering/file"
 	"varve/tiering/minio"
@@ -20,7 +22,7 @@ import (
 
 // Drivers opens buckets by the scheme of their URL.
 var Drivers = map[string]func(context.Context, *url.URL) (tiering.Bucket, error){
-	"file": file.Open, "minio": minio.Open, "s3": s3.Open,
+	"file": file.Open, "minio": minio.Open, "s3": s3.Open, "gs": gcs.Open, "azblob": azure.Open,
 }
 
 // Open is OpenCluster without a source.

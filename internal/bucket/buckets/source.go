@@ -1,6 +1,7 @@
 package buckets
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -51,6 +52,10 @@ func placeOf(u *url.URL) string {
 		prefix = resolve(prefix)
 	}
 	endpoint := strings.TrimPrefix(strings.TrimPrefix(u.Query().Get("endpoint"), "http://"), "https://")
+	if u.Scheme == "gs" {
+		endpoint = cmp.Or(endpoint, "storage.googleapis.com")
+	}
+	endpoint = cmp.Or(u.Query().Get("account"), endpoint)
 	return strings.TrimSuffix(endpoint, "/") + " " + u.Host + strings.TrimSuffix(prefix, "/") + "/"
 }
 

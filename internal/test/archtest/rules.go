@@ -23,7 +23,8 @@ var layers = [][]string{
 	{"internal/table", "internal/table/iceberg", "internal/table/source", "internal/share/sharestate",
 		"internal/registry/", "internal/registry/changelog/logstore", "internal/cluster/unwritable",
 		"internal/cluster/mirrorstate"},
-	{"internal/bucket/bucketpath", "internal/bucket/commits", "internal/bucket/drain", "internal/bucket/segmentpage"},
+	{"internal/bucket/bucketpath", "internal/bucket/commits", "internal/bucket/drain", "internal/bucket/segmentpage",
+		"internal/bucket/location"},
 	{"commitlog", "metadata", "internal/inventory"},
 	{"commitlog/record", "internal/config", "internal/bucket/cost", "migrations", "testdata/flights"},
 	{"internal/protocol/kafkaerr"},
@@ -36,7 +37,8 @@ var internalEntries = set("admin", "auth", "base", "broker", "bucket", "cli", "c
 
 const whyEntries = "the entries of internal are the layers: put a new package below the one that it belongs to"
 
-const whyLayers = "a room imports only rooms below it (docs/architecture.md): what it needs from beside or above, it " +
+const whyLayers = "a room imports only rooms below it (docs/internals/architecture.md): what it needs from " +
+	"beside or above, it " +
 	"declares as an interface that internal/broker fills in"
 
 // leaves are implementations that only the binary and tests may choose: packages, or with a slash
@@ -88,6 +90,9 @@ var bans = []ban{
 	{[]string{"github.com/parquet-go/"}, []string{"internal/table/datafile"}, true,
 		"one package knows which parts of Parquet all engines read"},
 	{[]string{"github.com/minio/"}, []string{"tiering/minio"}, true,
+		"each object store SDK stays in its driver, or its types and retries leak into the tier"},
+	{[]string{"github.com/Azure/", "google.golang.org/api/"},
+		[]string{"internal/bucket/buckets/azure", "internal/bucket/buckets/gcs"}, true,
 		"each object store SDK stays in its driver, or its types and retries leak into the tier"},
 	{[]string{"github.com/spf13/cobra", "github.com/spf13/cobra/", "github.com/spf13/pflag"}, []string{"internal/cli"},
 		true, "only commands know flags; other packages get a Config with documented fields"},

@@ -9,8 +9,8 @@
 {{- if not $v.postgres.existingSecret -}}
 {{- $mistakes = append $mistakes "set postgres.existingSecret to a Secret with the URL of Postgres" -}}
 {{- end -}}
-{{- if and $v.bucket.enabled (not (regexMatch "^(s3|minio)://[^@/?]+([/?]|$)" $v.bucket.url)) -}}
-{{- $mistakes = append $mistakes "set bucket.url to s3://… or minio://… without credentials, or set bucket.enabled=false" -}}
+{{- if and $v.bucket.enabled (not (regexMatch "^(s3|minio|gs|azblob)://[^@/?]+([/?]|$)" $v.bucket.url)) -}}
+{{- $mistakes = append $mistakes "set bucket.url to s3://…, minio://…, gs://… or azblob://… without credentials, or set bucket.enabled=false" -}}
 {{- end -}}
 
 {{- if and $v.insecure (or $v.tls.existingSecret $v.sasl.existingSecret) -}}

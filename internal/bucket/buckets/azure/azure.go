@@ -1,0 +1,202 @@
+package azure
+
+import (
+	"cmp"
+	"context"
+	"crypto/rand"
+	"encoding/base64"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"strings"
+
+	"github.com/Azure/azure-sdk-for-go/sdk/azcore"
+	"github.com/Azure/azure-sdk-for-go/sdk/azcore/streaming"
+	"github.com/Azure/azure-sdk-for-go/sdk/storage/azblob/blob"
+	"github.com/Azure/azure-sdk-for-go/sdk/storage/azblob/blockblob"
+	"github.com/Azure/azure-sdk-for-go/sdk/storage/azblob/container"
+
+	"varve/internal/bucket/objstore"
+)
+
+// tiers has the access tiers whose blobs can be read at once, by storage class.
+var tiers = map[string]*blob.AccessTier{"": nil, "STANDARD": new(blob.AccessTierHot),
+	"COOL": new(blob.AccessTierCool), "COLD": new(blob.AccessTierCold)}
+
+type bucket struct {
+	client *container.Client
+	prefix string
+}
+
+var _ objstore.VersionStore = (*bucket)(nil)
+
+func (b *bucket) blob(key string) *blockblob.Client {
+	return b.client.NewBlockBlobClient(b.prefix + key)
+}
+
+// sumOf returns the MD5 that the store checks, since it knows no CRC-32C.
+func sumOf(data *io.SectionReader, crc uint32) (blob.TransferValidationTypeMD5, error) {
+	text, err := objstore.ContentMD5(data, crc)
+	if err != nil {
+		return nil, err
+	}
+	return base64.StdEncoding.DecodeString(text)
+}
+
+func (b *bucket) Put(ctx context.Context, key string, body io.ReaderAt, o objstore.PutOptions) error {
+	ctx, cancel := context.WithTimeout(ctx, objstore.PutTimeout(o.Size))
+	defer cancel()
+	tier, known := tiers[o.StorageClass]
+	if !known {
+		return failed("put", key, &objstore.Refusal{Status: http.StatusBadRequest, Code: "InvalidStorageClass",
+			Message: "Azure has STANDARD, COOL and COLD"})
+	}
+	var conditions blob.AccessConditions
+	if o.IfNoneMatch {
+		conditions.ModifiedAccessConditions = &blob.ModifiedAccessConditions{IfNoneMatch: new(azcore.ETagAny)}
+	}
+
+	if o.InParts || o.Size > objstore.MaxPartBytes {
+		ids, err := b.stage(ctx, key, body, o)
+		if err == nil {
+			_, err = b.blob(key).CommitBlockList(ctx, ids,
+				&blockblob.CommitBlockListOptions{Tier: tier, AccessConditions: &conditions})
+		}
+		return failed("put", key, err)
+	}
+
+	data := io.NewSectionReader(body, 0, o.Size)
+	sum, err := sumOf(data, o.CRC32C)
+	if err == nil {
+		_, err = b.blob(key).Upload(ctx, streaming.NopCloser(data),
+			&blockblob.UploadOptions{Tier: tier, AccessConditions: &conditions, TransactionalValidation: sum})
+	}
+	return failed("put", key, err)
+}
+
+// stage returns the ids of new blocks. Those that are never committed expire after a week.
+func (b *bucket) stage(ctx context.Context, key string, body io.ReaderAt, o objstore.PutOptions) ([]string, error) {
+	upload := rand.Text() // all writers of a blob share its ids, which must have one length
+	return objstore.SendParts(ctx, body, o, objstore.MaxPartBytes,
+		func(ctx context.Context, number int, part *io.SectionReader, crc uint32) (string, error) {
+			id := base64.StdEncoding.EncodeToString(fmt.Appendf(nil, "%.24s%06d", upload, number))
+			sum, err := sumOf(part, crc)
+			if err == nil {
+				_, err = b.blob(key).StageBlock(ctx, id, streaming.NopCloser(part),
+					&blockblob.StageBlockOptions{TransactionalValidation: sum})
+			}
+			return id, err
+		})
+}
+
+func (b *bucket) Get(ctx context.Context, key string, offset, length int64) (io.ReadCloser, error) {
+	if length == 0 {
+		return http.NoBody, nil
+	}
+	body, err := download(ctx, b.blob(key), blob.HTTPRange{Offset: offset, Count: max(length, 0)})
+	return body, failed("get", key, err)
+}
+
+func download(ctx context.Context, from *blockblob.Client, part blob.HTTPRange) (io.ReadCloser, error) {
+	ctx, end := context.WithCancel(ctx) // the body's life
+	out, err := from.DownloadStream(ctx, &blob.DownloadStreamOptions{Range: part})
+	if err != nil {
+		end()
+		return nil, err
+	}
+	body := objstore.Lively(out.Body, objstore.DefaultSilence, end)
+	if part != (blob.HTTPRange{}) && (out.ContentRange == nil || value(out.ContentLength) == 0) {
+		return nil, errors.Join(objstore.ErrRangeIgnored, body.Close())
+	}
+	return body, nil
+}
+
+func value[T any](p *T) T { return *cmp.Or(p, new(T)) }
+
+func (b *bucket) Stat(ctx context.Context, key string) (objstore.ObjectInfo, error) {
+	ctx, cancel := context.WithTimeout(ctx, objstore.RequestTimeout)
+	defer cancel()
+	out, err := b.blob(key).GetProperties(ctx, nil)
+	return objstore.ObjectInfo{Key: key, Size: value(out.ContentLength), Modified: value(out.LastModified),
+		StorageClass: strings.TrimSuffix(strings.ToUpper(value(out.AccessTier)), "HOT")}, failed("stat", key, err)
+}
+
+func (b *bucket) List(ctx context.Context, prefix, after string, f func(objstore.ObjectInfo) bool) error {
+	var options container.ListBlobsFlatOptions
+	if after > prefix {
+		options.StartFrom = new(b.prefix + after)
+	}
+	return b.list(ctx, prefix, options, func(key string, item *container.BlobItem) bool {
+		p := value(item.Properties)
+		return key <= after ||
+			f(objstore.ObjectInfo{Key: key, Size: value(p.ContentLength), Modified: value(p.LastModified)})
+	})
+}
+
+func (b *bucket) list(ctx context.Context, prefix string, options container.ListBlobsFlatOptions,
+	f func(key string, item *container.BlobItem) bool) error {
+	options.Prefix = new(b.prefix + prefix)
+	for pages := b.client.NewListBlobsFlatPager(&options); pages.More(); {
+		soon, cancel := context.WithTimeout(ctx, objstore.RequestTimeout)
+		page, err := pages.NextPage(soon)
+		if cancel(); err != nil {
+			return failed("list", prefix, err)
+		}
+		for _, item := range value(page.Segment).BlobItems {
+			if !f(strings.TrimPrefix(value(item.Name), b.prefix), item) {
+				return nil
+			}
+		}
+	}
+	return nil
+}
+
+func (b *bucket) Delete(ctx context.Context, keys []string) error {
+	return objstore.DeleteEach(ctx, keys, func(ctx context.Context, key string) error {
+		ctx, cancel := context.WithTimeout(ctx, objstore.RequestTimeout)
+		defer cancel()
+		_, err := b.blob(key).Delete(ctx,
+			&blob.DeleteOptions{DeleteSnapshots: new(blob.DeleteSnapshotsOptionTypeInclude)})
+		return failed("delete", key, err)
+	})
+}
+
+func (b *bucket) HasHadVersioning(context.Context) (bool, error) {
+	return false, objstore.VersioningUnknown()
+}
+
+func (b *bucket) ListVersions(ctx context.Context, prefix string) (all []objstore.ObjectVersion, kept error) {
+	options := container.ListBlobsFlatOptions{Include: container.ListBlobsInclude{Versions: true, Deleted: true}}
+	err := b.list(ctx, prefix, options, func(key string, item *container.BlobItem) bool {
+		id := value(item.VersionID)
+		all = append(all, objstore.ObjectVersion{Key: key, ID: cmp.Or(id, "null"),
+			Current: id == "" || value(item.IsCurrentVersion)})
+		if value(item.Deleted) {
+			kept = objstore.SoftDeleted(key)
+		}
+		return kept == nil
+	})
+	return all, cmp.Or(err, kept)
+}
+
+func (b *bucket) GetVersion(ctx context.Context, key, id string) (body io.ReadCloser, _ error) {
+	version, err := b.blob(key).WithVersionID(strings.TrimPrefix(id, "null"))
+	if err == nil {
+		body, err = download(ctx, version, blob.HTTPRange{})
+	}
+	return body, failed("get version", key, err)
+}
+
+func (b *bucket) DeleteVersion(ctx context.Context, key, id string) error {
+	ctx, cancel := context.WithTimeout(ctx, objstore.RequestTimeout)
+	defer cancel()
+	version, err := b.blob(key).WithVersionID(id)
+	if err == nil {
+		_, err = version.Delete(ctx, nil)
+	}
+	if err = failed("delete version", key, err); err == nil || errors.Is(err, objstore.ErrNotFound) {
+		_, err = b.ListVersions(ctx, key) // soft delete may keep it
+	}
+	return err
+}
