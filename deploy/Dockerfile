@@ -19,7 +19,7 @@ ARG VERSION
 ARG TARGETARCH
 RUN if [ -z "$VERSION" ] && [ -d .git ]; then mkdir -p .git/objects .git/refs; VERSION=$(git rev-parse --short=8 HEAD); fi; \
     CGO_ENABLED=0 GOARCH=$TARGETARCH go build -trimpath -buildvcs=false \
-      $(printf ' -gcflags=github.com/%s/...=-l' aws bufbuild minio pelletier spf13) \
+      $(printf ' -gcflags=github.com/%s/...=-l' aws Azure AzureAD bufbuild minio pelletier spf13) \
       -ldflags "-s -w -X main.version=$VERSION" -o /varve ./cmd/varve
 RUN GOARCH=$TARGETARCH bash deploy/packages/notices.sh ./cmd/varve > /THIRD_PARTY_NOTICES
 

@@ -73,7 +73,7 @@ func checkImage(e *engine, image, version string) {
 
 	size, err := strconv.Atoi(e.must("docker", "inspect", "-f", "{{.Size}}", image))
 	e.t.Logf("%s has %d MB", image, size/1e6)
-	if err != nil || size > 70e6 {
+	if err != nil || size > 80e6 {
 		e.t.Errorf("%s is not small: %d bytes, %v", image, size, err)
 	}
 }
