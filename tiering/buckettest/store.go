@@ -266,6 +266,7 @@ func (s *Store) putObject(w http.ResponseWriter, h http.Header, key string, body
 	if s.Checksums != noChecksums {
 		o.crc = h.Get("x-amz-checksum-crc32c")
 		o.crcOfAll = "FULL_OBJECT"
+		w.Header().Set("x-amz-checksum-crc32c", o.crc)
 	}
 	s.store(key, o)
 	w.Header().Set("ETag", o.etag)

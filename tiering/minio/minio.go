@@ -89,7 +89,10 @@ func (b *bucket) putWhole(ctx context.Context, key string, body io.ReaderAt, o t
 		opts.SetMatchETagExcept("*")
 	}
 
-	_, err = b.client.PutObject(ctx, b.name, b.prefix+key, data, o.Size, contentMD5, "", opts)
+	out, err := b.client.PutObject(ctx, b.name, b.prefix+key, data, o.Size, contentMD5, "", opts)
+	if err == nil && own && out.ChecksumCRC32C == "" { // a store that has checked it repeats it
+		b.sums.TakesMD5()
+	}
 	return err
 }
 

@@ -85,10 +85,13 @@ func (b *bucket) putWhole(ctx context.Context, key string, body io.ReaderAt, o t
 		return err
 	}
 
-	_, err = b.client.PutObject(ctx, &s3.PutObjectInput{Bucket: &b.name, Key: b.key(key), Body: data,
+	out, err := b.client.PutObject(ctx, &s3.PutObjectInput{Bucket: &b.name, Key: b.key(key), Body: data,
 		ContentLength: &o.Size, ChecksumCRC32C: crc32c, ContentMD5: contentMD5, IfNoneMatch: ifNoneMatch(o),
 		ServerSideEncryption: b.sse.algorithm, SSEKMSKeyId: b.sse.key, BucketKeyEnabled: b.sse.bucketKey,
 		StorageClass: types.StorageClass(o.StorageClass)})
+	if err == nil && own && aws.ToString(out.ChecksumCRC32C) == "" { // a store that has checked it repeats it
+		b.sums.TakesMD5()
+	}
 	return err
 }
 
