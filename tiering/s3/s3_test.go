@@ -96,6 +96,7 @@ func TestNoCredentials(t *testing.T) {
 	t.Setenv("AWS_CONFIG_FILE", os.DevNull)
 	t.Setenv("AWS_SHARED_CREDENTIALS_FILE", os.DevNull)
 	t.Setenv("AWS_EC2_METADATA_SERVICE_ENDPOINT", "http://"+silent.Addr().String())
+	t.Setenv("AWS_EC2_METADATA_DISABLED", "false")
 	u := &url.URL{Scheme: "s3", Host: "varve", RawQuery: "endpoint=" +
 		url.QueryEscape("http://"+buckettest.Amazon.Start(t).Endpoint)}
 	if _, err := Open(t.Context(), u); !errors.Is(err, tiering.ErrNoCredentials) {
