@@ -1,4 +1,4 @@
--- The digest by which a repair recognizes a segment's records in other bytes (docs/format/segment-object.md).
+-- The digest by which a repair recognizes a segment's records in other bytes (docs/internals/format/segment-object.md).
 -- Brokers of earlier versions leave it NULL.
 BEGIN;
 ALTER TABLE remote_segment ADD COLUMN records_digest bytea;

@@ -1,4 +1,4 @@
--- The bucket as an in-sync replica (docs/design/0017-shutdown.md).
+-- The bucket as an in-sync replica (docs/internals/design/0017-shutdown.md).
 BEGIN;
 ALTER TABLE partition
     ADD COLUMN final_offset   bigint, -- the bucket has all records below it, and no later one was acknowledged

@@ -1,4 +1,4 @@
--- What spares an erasure reads (docs/design/0009-erase.md). Earlier brokers read all segments.
+-- What spares an erasure reads (docs/internals/design/0009-erase.md). Earlier brokers read all segments.
 BEGIN;
 ALTER TABLE erasure
     ADD COLUMN full_scan     boolean NOT NULL DEFAULT false, -- no segment is skipped for its key filter

@@ -1,4 +1,4 @@
--- What searches know of a segment without a request to the bucket (docs/format/segment-object.md).
+-- What searches know of a segment without a request to the bucket (docs/internals/format/segment-object.md).
 -- Earlier brokers leave both NULL. For a fork's row, those of the row that it shares count.
 BEGIN;
 ALTER TABLE remote_segment

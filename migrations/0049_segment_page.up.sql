@@ -1,4 +1,4 @@
--- Summaries of live segments (docs/design/0018-manifest-pages.md). It is a cache: brokers make missing rows again.
+-- Summaries of live segments (docs/internals/design/0018-manifest-pages.md). It is a cache: brokers make missing rows again.
 BEGIN;
 CREATE TABLE segment_page (
     topic_id      uuid NOT NULL,

@@ -1,4 +1,4 @@
--- Sums over remote_segment (docs/reference/postgres.md#segment-totals). The next migration fills them.
+-- Sums over remote_segment (docs/postgres.md#segment-totals). The next migration fills them.
 BEGIN;
 -- A live or doomed segment counts twice: in a row of its partition, and in a row of its age. Writers only append
 -- deltas, so they never wait for each other. Readers sum, and a job rolls deltas up. Times are minutes since 1970.

@@ -1,4 +1,4 @@
--- What spares jobs a scan of all files of a table (docs/format/table.md). It stays right while earlier brokers write.
+-- What spares jobs a scan of all files of a table (docs/internals/format/table.md). It stays right while earlier brokers write.
 BEGIN;
 -- Erasures lock their row before objects.
 ALTER TABLE erasure ADD COLUMN table_checkpoint jsonb;

@@ -1,4 +1,4 @@
--- What keeps share groups from skipping records unnoticed (docs/format/share-state.md). Earlier brokers leave these
+-- What keeps share groups from skipping records unnoticed (docs/internals/format/share-state.md). Earlier brokers leave these
 -- columns as they are.
 BEGIN;
 -- While a restore is pending: the time of the metadata that it has loaded.

@@ -1,4 +1,4 @@
--- Several tables for a topic, and changes of their columns (docs/format/table.md). Below feature level 4, a topic has
+-- Several tables for a topic, and changes of their columns (docs/internals/format/table.md). Below feature level 4, a topic has
 -- one row, as earlier brokers expect.
 BEGIN;
 ALTER TABLE iceberg_table

@@ -1,4 +1,4 @@
--- Mirror topics (docs/design/0019-mirrors.md). Links and the states of topics are settings.
+-- Mirror topics (docs/internals/design/0019-mirrors.md). Links and the states of topics are settings.
 BEGIN;
 -- How far a partition is copied. After a promotion or a migration: where its source ended.
 CREATE TABLE source_checkpoint (

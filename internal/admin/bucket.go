@@ -5,6 +5,7 @@ import (
 
 	"varve/internal/bucket"
 	"varve/internal/bucket/buckets"
+	"varve/internal/bucket/objstore"
 )
 
 // openBucket returns s.Bucket, or else opens the bucket of s.Config.
@@ -14,8 +15,14 @@ func (s *Service) openBucket(ctx context.Context) (*bucket.Handle, error) {
 		return bucket.Of(s.Bucket), nil
 	case s.Config.BucketURL == "":
 		return nil, errNoBucket
+	case s.Store == nil:
+		h, err := buckets.OpenCluster(ctx, s.Config.BucketURL, s.Config.BucketSourceURL)
+		if err == nil {
+			err = objstore.CheckUnmarked(ctx, h)
+		}
+		return h, buckets.Explain(err)
 	}
-	h, err := buckets.OpenCluster(ctx, s.Config.BucketURL, s.Config.BucketSourceURL)
+	h, err := buckets.OpenCurrent(ctx, s.Store, s.Config.BucketURL, s.Config.BucketSourceURL)
 	return h, buckets.Explain(err)
 }
 

@@ -11,7 +11,7 @@ import (
 	"varve/metadata"
 )
 
-// Uploads pass a damaged segment (docs/design/0002-damage.md). So the end of the bucket does not
+// Uploads pass a damaged segment (docs/internals/design/0002-damage.md). So the end of the bucket does not
 // prove that it has all records before, and commands that make a topic of them look for gaps.
 
 // logStart reads the current log start offset of p.

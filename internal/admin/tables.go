@@ -83,7 +83,12 @@ func (s *Service) DescribeTable(ctx context.Context, who Caller, req TableReques
 	info.Pending = catchUp(&status.Status, v.topics[req.Topic].Topic, info.Until)
 	info.TableSummary = v.summary(req.Topic, status)
 	if status.MetadataKey != "" {
-		info.Location = string(buckets.TableLocation(s.Config.BucketURL)) + status.Prefix()
+		recorded, err := s.Store.BucketLocation(ctx)
+		if err != nil {
+			return nil, err
+		}
+		url := buckets.RouteOf(recorded, s.Config.BucketURL).Read
+		info.Location = string(buckets.TableLocation(url)) + status.Prefix()
 	}
 	order := v.topics[req.Topic].Config.Table.SortOrder
 	if _, err := datafile.ParseOrder(status.Schema, order); err != nil && status.Rows > 0 {

@@ -29,6 +29,7 @@ import (
 	"varve/internal/base/memory"
 	"varve/internal/base/spill"
 	"varve/internal/bucket/bucketpath"
+	"varve/internal/bucket/buckets"
 	"varve/internal/bucket/commits"
 	"varve/internal/bucket/cost"
 	"varve/internal/bucket/drain"
@@ -96,6 +97,7 @@ type broker struct {
 	driller      *backup.Driller      // nil: there are no backups
 	restorable   *prometheus.GaugeVec // nil without a bucket
 	meter        *cost.Meter          // nil without a bucket
+	location     *buckets.Follower    // nil without a bucket
 	liveness     *liveness.Responder  // nil without a bucket
 	listeners    []*Listener
 	web          *httpapi.Guard
@@ -197,7 +199,8 @@ func RunBroker(ctx context.Context, cfg *config.Broker, log *slog.Logger, reg pr
 	return b.serve(ctx, deadline, ready)
 }
 
-// serve runs a broker that has joined until ctx ends, and then takes the steps of docs/design/0017-shutdown.md.
+// serve runs a broker that has joined until ctx ends, and then takes the steps of
+// docs/internals/design/0017-shutdown.md.
 func (b *broker) serve(ctx, deadline context.Context, ready func(addr net.Addr)) error {
 	background := context.WithoutCancel(ctx)
 

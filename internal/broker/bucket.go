@@ -30,7 +30,13 @@ func (b *broker) openBucket(ctx context.Context) error {
 		return b.noteNoVersions(ctx, nil)
 	}
 	cfg := buckets.Config(b.cfg.BucketURL, b.cfg.BucketSourceURL)
-	cfg.Verify = b.claimBucket
+	b.location = &buckets.Follower{Store: b.store, Self: metadata.BrokerID(b.cfg.NodeID), Owner: b.owner,
+		Own: b.cfg.BucketURL, Log: b.log}
+	if err := withPostgres(ctx, b.log, func() error { return b.location.Load(ctx) }); err != nil {
+		return err
+	}
+	cfg.Open = b.location.Open
+	cfg.Verify = func(request context.Context, h *bucket.Handle) error { return b.claimBucket(request, ctx, h) }
 	h, err := openSoon(ctx, b.log, cfg)
 	if err == nil {
 		b.meter = cost.NewMeter(time.Now())
@@ -39,8 +45,9 @@ func (b *broker) openBucket(ctx context.Context) error {
 	return err
 }
 
-// claimBucket makes sure that a bucket is this cluster's, and logs what it cannot do.
-func (b *broker) claimBucket(ctx context.Context, h *bucket.Handle) error {
+// claimBucket makes sure that a bucket is this cluster's, and logs what it cannot do. The check of a copy takes
+// longer than any request, so it ends only with running.
+func (b *broker) claimBucket(ctx, running context.Context, h *bucket.Handle) error {
 	var clonedFrom uuid.UUID
 	err := withPostgres(ctx, b.log, func() (err error) {
 		clonedFrom, err = b.store.ClonedFrom(ctx)
@@ -55,15 +62,20 @@ func (b *broker) claimBucket(ctx context.Context, h *bucket.Handle) error {
 
 	// An empty place belongs to nobody yet. Postgres decides which broker may claim one, so that
 	// brokers with different settings do not claim two.
+	var isNew bool
 	choose := func(ctx context.Context) (chosen, claimed bool, err error) {
 		err = withPostgres(ctx, b.log, func() error {
 			chosen, claimed, err = b.store.ChooseBucket(ctx, metadata.BrokerID(b.cfg.NodeID))
 			return err
 		})
+		isNew = isNew || chosen
 		return chosen, claimed, err
 	}
 
-	if err := tiering.Claim(ctx, h, b.owner, choose); err != nil {
+	if err = tiering.Claim(ctx, h, b.owner, choose); err == nil {
+		err = b.location.Admit(running, h, isNew)
+	}
+	if err != nil {
 		return fmt.Errorf("varve.bucket.url: %w", buckets.Explain(err))
 	}
 
@@ -98,7 +110,8 @@ func openSoon(ctx context.Context, log *slog.Logger, cfg bucket.Config) (*bucket
 
 	switch err := buckets.Explain(h.Connect(soon)); {
 	case err == nil:
-	case ctx.Err() != nil, errors.Is(err, tiering.ErrNoCredentials), soon.Err() == nil && !isAway(err):
+	case ctx.Err() != nil, errors.Is(err, tiering.ErrNoCredentials), errors.Is(err, buckets.ErrCopy),
+		soon.Err() == nil && !isAway(err):
 		return nil, err
 	default:
 		log.Warn("object store not reachable: starting without it", "error", err,

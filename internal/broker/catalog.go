@@ -42,7 +42,7 @@ func (b *broker) openCatalog(web *httpapi.Guard) error {
 		Bucket: b.bucket, Now: time.Now,
 		InBucket: func() bool { return b.publisher.Image().CheckLevel(feature.CatalogKey) == nil }}}
 	auth, queries := httpapi.NewAuthenticator(authConfig), semaphore.NewWeighted(catalogQueries)
-	location := string(b.tables.location)
+	location := func() string { return string(b.tableLocation()) }
 	web.Catalog.Store(new(catalog.New(catalog.Config{Auth: auth, Issuer: issuer, Image: b.publisher.Image,
 		Topics: b.tableTopics, Store: store, Queries: queries, Bucket: b.bucket, Location: location, Log: b.log,
 		Discard: b.tables.committer.Discard, Memory: b.memory.TableReads})))

@@ -6,11 +6,13 @@ import (
 
 	"varve/internal/admin/liveness"
 	"varve/internal/base/jobs"
+	"varve/internal/bucket"
+	"varve/internal/bucket/buckets"
 	"varve/internal/cluster/takeover"
 )
 
 // runJobs does the periodic work that belongs to no other package, until ctx ends.
-// docs/reference/broker.md lists the names.
+// docs/internals/jobs.md lists the names.
 func (b *broker) runJobs(ctx context.Context, isController func() bool) {
 	absent := &absentBrokers{image: b.publisher.Image, replace: b.replaceAbsent}
 	dead := &deadBrokers{image: b.publisher.Image, config: b.current, store: b.store, now: time.Now, log: b.log}
@@ -36,6 +38,8 @@ func (b *broker) runJobs(ctx context.Context, isController func() bool) {
 	all = append(all, b.mirrors.Jobs()...)
 	defer b.mirrors.Close()
 	if b.bucket != nil {
+		all = append(all, jobs.Job{Name: "bucket-location", Every: buckets.FollowInterval,
+			RunOnce: func(ctx context.Context) error { return b.location.RunOnce(ctx, bucket.Of(b.bucket)) }})
 		all = append(all, takeover.NewJob(takeover.Config{Store: b.store, Image: b.publisher.Image,
 			IsController: isController, After: func() time.Duration { return b.current().TakeoverAfter },
 			EmptyDisk: b.emptyDisk, CheckBucket: b.checkBackupOwner, Now: time.Now, Logger: b.log}))

@@ -217,7 +217,7 @@ func (b *broker) checkWhoGetsIn(l *config.Listener, addr net.Addr) error {
 	}
 	b.log.Warn("everybody who reaches this listener may do everything", "listener", l.Name, "host", at.IP.String(),
 		"port", at.Port,
-		"hint", "docs/security.md makes a cluster safe in ten minutes; "+
+		"hint", "docs/security.md says how to secure a cluster; "+
 			"varve.open.listeners.enable=true says that this is meant")
 	return nil
 }

@@ -36,7 +36,7 @@ func (r snapshotISR) AlterISR(ctx context.Context, self metadata.BrokerID, epoch
 }
 
 // memoryName is the file in the first log directory that works, which has what this broker
-// remembers of the metadata (docs/format/log-directory.md).
+// remembers of the metadata (docs/internals/format/log-directory.md).
 const memoryName = "varve-memory"
 
 // snapshotFile is that file. Which directory is the first one that works may change at any time.

@@ -115,7 +115,7 @@ func (p *preflight) check(ctx context.Context) (reason string, err error) {
 		return waitJoin, nil
 	case p.usedDir == "":
 		// claimBucket would refuse too, but only after the new directories have got this cluster's id.
-		if owner, _ := p.readOwner(ctx); owner != "" && owner != self.String() {
+		if owner, _ := p.readOwner(ctx); owner != "" && objstore.WithoutMark(owner) != self.String() {
 			return "", fmt.Errorf("varve.bucket.url: %w", &objstore.OwnerError{Owner: owner, Self: self.String()})
 		}
 	}

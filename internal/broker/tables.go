@@ -7,7 +7,6 @@ import (
 	"varve/internal/base/jobs"
 	"varve/internal/table"
 	"varve/internal/table/commit"
-	"varve/internal/table/iceberg"
 	"varve/internal/table/work"
 	"varve/metadata"
 	"varve/tiering"
@@ -23,7 +22,6 @@ type tables struct {
 	newErasure func(table.ErasureRequest) table.Erasure
 
 	committer *commit.Committer
-	location  iceberg.Location
 }
 
 type tableTopics struct {

@@ -7,6 +7,7 @@ import (
 
 	"varve/internal/bucket/buckets"
 	"varve/internal/table/commit"
+	"varve/internal/table/iceberg"
 	"varve/internal/table/work"
 	"varve/metadata"
 )
@@ -15,9 +16,8 @@ import (
 const tableGrace = 15 * time.Minute
 
 func (b *broker) wireCommitter() {
-	b.tables.location = buckets.TableLocation(b.cfg.BucketURL)
 	b.tables.committer = commit.New(commit.Config{Self: metadata.BrokerID(b.cfg.NodeID), Store: b.store.Tables(),
-		Bucket: b.bucket, Location: b.tables.location, Topics: b.imageAndTableTopics, Version: b.store.Version,
+		Bucket: b.bucket, Location: b.tableLocation, Topics: b.imageAndTableTopics, Version: b.store.Version,
 		CheckOwner: b.checkTableOwner, Clock: b.clock.Now, Grace: cmp.Or(b.cfg.TierDeleteGrace, tableGrace),
 		StandbyLag: b.cfg.MetadataStandbyLag, Memory: b.memory.TableCommit, Now: b.snapshotTime, Logger: b.log,
 		Limits: b.tables.limits})
@@ -47,3 +47,5 @@ func (b *broker) snapshotTime() time.Time {
 	}
 	return time.Now()
 }
+
+func (b *broker) tableLocation() iceberg.Location { return buckets.TableLocation(b.location.URL()) }

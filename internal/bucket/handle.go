@@ -88,6 +88,22 @@ func (h *Handle) Connect(ctx context.Context) error {
 	return err
 }
 
+// IsConnected reports whether Connect has succeeded.
+func (h *Handle) IsConnected() bool { return h.driver.Load() != nil }
+
+// Switch replaces the driver. Writes that are under way are repeated with the new one.
+func (h *Handle) Switch(driver objstore.Bucket) { h.driver.Store(&driver) }
+
+// change calls do with the driver, until that has stayed the same during a call.
+func (h *Handle) change(ctx context.Context, op, key string, do func(objstore.Bucket) error) error {
+	_, err := h.forWrite(ctx, op, key)
+	for used := new(objstore.Bucket); err == nil && used != h.driver.Load(); {
+		used = h.driver.Load()
+		err = do(*used)
+	}
+	return err
+}
+
 // Source returns the read-only source of a clone, or nil.
 func (h *Handle) Source() *Handle { return h.cfg.Source }
 

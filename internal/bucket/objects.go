@@ -13,16 +13,23 @@ import (
 // Put implements objstore.Bucket.
 func (h *Handle) Put(ctx context.Context, key string, body io.ReaderAt, o objstore.PutOptions) error {
 	started := time.Now()
-	driver, err := h.forWrite(ctx, "put", key)
-	if err == nil {
-		err = driver.Put(ctx, key, body, o)
-	}
+	err := h.change(ctx, "put", key, func(driver objstore.Bucket) error { return driver.Put(ctx, key, body, o) })
 	h.metrics.observe(ctx, "put", started, err)
 	h.metrics.charge(key, cost.Requests{Puts: objstore.PutRequests(o)}, err)
 	if err == nil && h.metrics != nil {
 		h.metrics.bytes.WithLabelValues("put").Add(float64(o.Size))
 	}
 	return err
+}
+
+// PutInAnyClass is Put, in the default storage class if the store refuses that of o.
+func (h *Handle) PutInAnyClass(ctx context.Context, key string, body io.ReaderAt,
+	o objstore.PutOptions) (inClass bool, _ error) {
+	if err := h.Put(ctx, key, body, o); o.StorageClass == "" || !objstore.IsFinal(err) {
+		return true, err
+	}
+	o.StorageClass = ""
+	return false, h.Put(ctx, key, body, o)
 }
 
 // Get implements objstore.Bucket.
@@ -74,10 +81,7 @@ func (h *Handle) List(ctx context.Context, prefix, after string, f func(objstore
 // Delete implements objstore.Bucket. Data is deleted through package gc.
 func (h *Handle) Delete(ctx context.Context, keys []string) error {
 	started := time.Now()
-	driver, err := h.forWrite(ctx, "delete", "")
-	if err == nil {
-		err = driver.Delete(ctx, keys)
-	}
+	err := h.change(ctx, "delete", "", func(driver objstore.Bucket) error { return driver.Delete(ctx, keys) })
 	h.metrics.observe(ctx, "delete", started, err)
 	return err
 }

@@ -19,6 +19,7 @@ import (
 	"varve/internal/admin/mirror"
 	"varve/internal/admin/movein"
 	"varve/internal/admin/restore"
+	"varve/internal/admin/tiermove"
 	"varve/internal/admin/verify"
 	"varve/internal/broker"
 	"varve/internal/bucket/cost"
@@ -89,6 +90,7 @@ var printedBy = map[string]any{
 	"table rebuild":         admin.TableInfo{},
 	"tier accept-loss":      []admin.LostRange{},
 	"tier cost":             cost.Report{},
+	"tier move":             tiermove.Plan{},
 	"tier explain":          admin.TierReport{},
 	"tier verify":           verify.Summary{},
 	"topic add-partitions":  []connect.Outcome{},

@@ -35,7 +35,7 @@ var changingCommands = []string{
 	"security user unlock a", "table rebuild t", "tier accept-loss t", "topic add-partitions t --num 1",
 	"topic alter-config t --set retention.ms=7d", "topic consume t -o :end", "topic create u -r 9",
 	"topic copy t t", "topic erase t --key k", "topic fork t f", "topic produce t --schema-id 999", "topic restore t",
-	"topic trim-prefix t -o 0", "topic delete t",
+	"topic trim-prefix t -o 0", "topic delete t", "tier move file:///none --cancel",
 }
 
 // otherCommands matches the commands that changingCommands may omit.
@@ -47,6 +47,8 @@ var otherCommands = regexp.MustCompile("^(" + strings.Join([]string{
 	`broker|dev|doctor|healthcheck|certs|version|man.*|bucket check|log dump|(config|profile|completion|kubernetes) .*`,
 	// TestConfigAgainstVariables has restore. demo connects as topic produce does, and takes too long.
 	`restore|demo`,
+	// This takes no source but --url, and refuses a database with brokers.
+	`cluster init`,
 }, "|") + ")$")
 
 func TestEveryCommandIsClassified(t *testing.T) {

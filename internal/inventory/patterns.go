@@ -46,7 +46,7 @@ func OfKey(key string) Name {
 func (k Kind) Prefix() (prefix string) {
 	for i, pattern := range k.Keys {
 		if i == 0 {
-			prefix = pattern[:strings.IndexAny(pattern+"{", "{([")]
+			prefix = LiteralPrefix(pattern)
 		}
 		for !strings.HasPrefix(pattern, prefix) {
 			prefix = prefix[:len(prefix)-1]
@@ -64,3 +64,6 @@ func AccountOf(key string) string {
 	}
 	return cost.Other
 }
+
+// LiteralPrefix returns what all keys of a pattern begin with.
+func LiteralPrefix(pattern string) string { return pattern[:strings.IndexAny(pattern+"{", "{([")] }

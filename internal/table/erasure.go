@@ -11,8 +11,8 @@ import (
 	"varve/metadata"
 )
 
-// An Erasure is a broker's work for one erasure in the tables that a topic has or had (docs/design/0009-erase.md).
-// It is not safe for concurrent use.
+// An Erasure is a broker's work for one erasure in the tables that a topic has or had
+// (docs/internals/design/0009-erase.md). It is not safe for concurrent use.
 type Erasure interface {
 	// Adopt gives the objects that Postgres does not know a row, so that the erasure waits for them. A dry run only
 	// reads them.

@@ -16,7 +16,7 @@ import (
 	"varve/tiering"
 )
 
-// newestBackup returns the index of the newest backup (docs/format/checkpoint.md), and the zero
+// newestBackup returns the index of the newest backup (docs/internals/format/checkpoint.md), and the zero
 // value if there is none.
 func newestBackup(ctx context.Context, b tiering.Bucket) (newest tiering.ObjectInfo, err error) {
 	err = b.List(ctx, "backup/", "", func(o tiering.ObjectInfo) bool {

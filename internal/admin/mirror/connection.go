@@ -1,5 +1,6 @@
 // Package mirror has topics follow another cluster at the same offsets. A Copier fetches records on each leader, a
-// Controller copies metadata, and a Cluster has the operations of varve mirror. See docs/design/0019-mirrors.md.
+// Controller copies metadata, and a Cluster has the operations of varve mirror. See
+// docs/internals/design/0019-mirrors.md.
 package mirror
 
 import (

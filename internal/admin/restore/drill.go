@@ -14,6 +14,7 @@ import (
 	"varve/internal/admin/health"
 	"varve/internal/base/textfmt"
 	"varve/internal/bucket/buckets"
+	"varve/internal/bucket/objstore"
 	"varve/internal/client/kafkaops"
 	"varve/internal/config/configfile"
 	"varve/internal/inventory"
@@ -34,7 +35,7 @@ func Drill(ctx context.Context, o Options, connect func(context.Context) (*kgo.C
 
 	clonedFrom, err := live.ClonedFrom(ctx)
 	if err == nil {
-		err = buckets.CheckSource(ctx, o.Bucket, clonedFrom)
+		err = cmp.Or(objstore.CheckUnmarked(ctx, o.Bucket), buckets.CheckSource(ctx, o.Bucket, clonedFrom))
 	}
 	if err != nil {
 		return nil, buckets.Explain(err)

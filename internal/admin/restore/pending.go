@@ -34,7 +34,8 @@ func holdObjects(ctx context.Context, bucket tiering.Bucket, store *postgres.Sto
 // sayPending says how the restore is accepted, or taken back.
 func (report *Report) sayPending() {
 	if report.admitsOldBrokers {
-		report.say("start no broker of release 86d9cafb or earlier before you have accepted the restore: it deletes " +
+		report.say("start no broker of release 86d9cafb (0.2.0) or earlier before you have accepted the restore: " +
+			"it deletes " +
 			"objects regardless, and the cluster's feature level lets it in")
 	} else {
 		report.say("share groups that are newer than the backup begin as of its time: check their settings, and " +

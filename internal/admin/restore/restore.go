@@ -19,6 +19,7 @@ import (
 	"varve/internal/base/spill"
 	"varve/internal/bucket"
 	"varve/internal/bucket/buckets"
+	"varve/internal/bucket/objstore"
 	"varve/internal/config/configfile"
 	"varve/internal/store/postgres"
 	"varve/tiering"
@@ -148,6 +149,9 @@ var errOvertaken = errors.New("another `varve restore` has taken the bucket over
 // prepare returns the cluster that is to be restored, or why the command has to be refused. It
 // makes the tables of the database, and changes nothing in the bucket.
 func (o Options) prepare(ctx context.Context) (uuid.UUID, error) {
+	if err := objstore.CheckUnmarked(ctx, o.Bucket); err != nil {
+		return uuid.Nil, err
+	}
 	if o.Join {
 		return o.prepareJoin(ctx)
 	}

@@ -160,13 +160,13 @@ func (v *Verification) run(ctx context.Context, names []string) (problems int, e
 		return 0, errors.New("varve.bucket.url is not set: give --config FILE, or VARVE_BUCKET_URL")
 	}
 
-	if v.bucket, err = buckets.OpenCluster(ctx, cfg.BucketURL, cfg.BucketSourceURL); err != nil {
-		return 0, buckets.Explain(err)
-	}
 	if v.Store, err = postgres.Open(ctx, postgres.Config{URL: cfg.MetadataURL}); err != nil {
 		return 0, configfile.WrapMetadataError(err)
 	}
 	defer v.Store.Close()
+	if v.bucket, err = buckets.OpenCurrent(ctx, v.Store, cfg.BucketURL, cfg.BucketSourceURL); err != nil {
+		return 0, buckets.Explain(err)
+	}
 
 	// In another cluster's bucket, every segment would be missing.
 	if err := buckets.CheckOwner(ctx, v.Store, v.bucket); err != nil {

@@ -1,5 +1,6 @@
 // Package bucketpath has the rules and messages of replication through the bucket: a leader ships records before they
-// are committed, and its followers read them from the tail objects. See docs/design/0020-bucket-replication.md.
+// are committed, and its followers read them from the tail objects. See
+// docs/internals/design/0020-bucket-replication.md.
 package bucketpath
 
 import (

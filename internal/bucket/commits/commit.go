@@ -1,5 +1,5 @@
 // Package commits has the records by which a restore finds a consistent cut through transactions. A coordinator sends
-// a Commit with its markers, and each leader ships it in its tail. See docs/design/0013-tail.md.
+// a Commit with its markers, and each leader ships it in its tail. See docs/internals/design/0013-tail.md.
 package commits
 
 import (

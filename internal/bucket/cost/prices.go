@@ -26,7 +26,7 @@ const (
 // Prices is a price table. Its keys are CLASS.item.
 type Prices map[string]float64
 
-// items are what a class has prices for. docs/reference/cost.md gives their units.
+// items are what a class has prices for. docs/cost.md gives their units.
 var items = []string{"storage", "storage.30d", "storage.90d", "monitoring", "put", "get", "retrieval", "min.days"}
 
 var className = regexp.MustCompile(`^[A-Z_]{1,32}$`)
@@ -35,7 +35,7 @@ var className = regexp.MustCompile(`^[A-Z_]{1,32}$`)
 func DefaultPrices() Prices {
 	return Prices{
 		"STANDARD.storage": StandardStorage, "STANDARD.put": 0.005, "STANDARD.get": 0.0004,
-		ZoneTransfer: 0.02,
+		ZoneTransfer: 0.02, Egress: 0.09,
 
 		"INTELLIGENT_TIERING.storage": StandardStorage, "INTELLIGENT_TIERING.storage.30d": 0.0125,
 		"INTELLIGENT_TIERING.storage.90d": 0.004, "INTELLIGENT_TIERING.monitoring": 0.0025,
@@ -62,7 +62,8 @@ func (p Prices) With(list string) (Prices, error) {
 		name, value, _ := strings.Cut(entry, "=")
 		class, item, _ := strings.Cut(strings.TrimSpace(name), ".")
 		class, item = strings.ToUpper(class), strings.ToLower(item)
-		if !className.MatchString(class) || !slices.Contains(items, item) && class+"."+item != ZoneTransfer {
+		isTransfer := slices.Contains([]string{ZoneTransfer, Egress}, class+"."+item)
+		if !className.MatchString(class) || !slices.Contains(items, item) && !isTransfer {
 			return nil, fmt.Errorf("%.60q is not a price: write it like STANDARD.storage=0.021, with a decimal "+
 				"point. A class has %s", entry, strings.Join(items, ", "))
 		}

@@ -191,7 +191,7 @@ type Bucket interface {
 	Get(ctx context.Context, key string, offset, length int64) (io.ReadCloser, error)
 	Stat(ctx context.Context, key string) (ObjectInfo, error)
 	// List calls f in key order for the objects whose key begins with prefix and is > after, until
-	// f returns false.
+	// f returns false. SeaweedFS orders keys by directory: a/b before a-b.
 	List(ctx context.Context, prefix, after string, f func(ObjectInfo) bool) error
 	// Delete removes keys; those that do not exist are no error.
 	Delete(ctx context.Context, keys []string) error

@@ -41,6 +41,9 @@ func (o Owner) String() string {
 type OwnerError struct{ Owner, Self string }
 
 func (e *OwnerError) Error() string {
+	if err := markError(e.Owner); err != nil {
+		return err.Error()
+	}
 	cluster, _, restored := strings.Cut(e.Owner, " ")
 	if self, _, _ := strings.Cut(e.Self, " "); restored && cluster == self {
 		return fmt.Sprintf("cluster %s was restored from this bucket, with another metadata database: give this "+
@@ -80,8 +83,8 @@ const ownerRetry = 100 * time.Millisecond
 func Claim(ctx context.Context, b Bucket, owner Owner,
 	choose func(context.Context) (chosen, claimed bool, err error)) error {
 	self := owner.String()
-	found, err := readOwner(ctx, b)
-	for chosen, claimed := false, false; errors.Is(err, ErrNotFound); found, err = readOwner(ctx, b) {
+	found, err := ReadOwner(ctx, b)
+	for chosen, claimed := false, false; errors.Is(err, ErrNotFound); found, err = ReadOwner(ctx, b) {
 		// The cluster had claimed a bucket before the owner object was read, and it is not here.
 		if claimed {
 			return fmt.Errorf("%w. Should only the object %s be missing there, put it back: its text is %s",
@@ -138,7 +141,8 @@ func writeOwner(ctx context.Context, b Bucket, self string, first bool) error {
 		PutOptions{Size: int64(len(text)), CRC32C: crc32.Checksum(text, Castagnoli), IfNoneMatch: first})
 }
 
-func readOwner(ctx context.Context, b Bucket) (string, error) {
+// ReadOwner returns the text of the owner object.
+func ReadOwner(ctx context.Context, b Bucket) (string, error) {
 	body, err := b.Get(ctx, OwnerKey, 0, -1)
 	if err != nil {
 		return "", err

@@ -42,7 +42,7 @@ func (o *Ownership) Confirm(ctx context.Context) bool {
 	}
 
 	knewOfEviction := o.evicted.Load()
-	owner, err := readOwner(ctx, o.bucket)
+	owner, err := ReadOwner(ctx, o.bucket)
 	if err != nil {
 		if !errors.Is(err, ErrNotFound) { // somebody has deleted the object: nobody else has the bucket
 			o.proofs.doubted.Store(true)
@@ -85,7 +85,7 @@ func (o *Ownership) Prove(ctx context.Context) error {
 
 // ProveOwner is Prove for the cluster self.
 func ProveOwner(ctx context.Context, b Bucket, self Owner) error {
-	owner, err := readOwner(ctx, b)
+	owner, err := ReadOwner(ctx, b)
 	switch {
 	case errors.Is(err, ErrNotFound):
 		return nil
@@ -144,6 +144,6 @@ func (o *Ownership) IsLost(ctx context.Context, err error) bool {
 	if !errors.Is(err, ErrNotFound) && !(errors.As(err, &object) && object.Op == "decode") {
 		return false
 	}
-	owner, err := readOwner(ctx, o.bucket)
+	owner, err := ReadOwner(ctx, o.bucket)
 	return err == nil && owner == o.owner.String()
 }

@@ -2,6 +2,7 @@
 package dev
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -36,6 +37,8 @@ type devOptions struct {
 
 	security  *DevSecurity // nil: clients do not log in
 	retention string       // of retentionSetting; empty: the built-in default
+
+	movedBucket string // the URL to which varve tier move has taken the bucket, if it has
 }
 
 // Command returns varve dev.
@@ -126,6 +129,9 @@ func (o devOptions) run(cmd *cobra.Command) (err error) {
 	if _, err := postgres.Migrate(cmd.Context(), pg.URL(), "up", log); err != nil {
 		return broker.UnlessCanceled(cmd.Context(), log, err)
 	}
+	if o.movedBucket, err = readMovedBucket(cmd.Context(), pg.URL()); err != nil {
+		return broker.UnlessCanceled(cmd.Context(), log, err)
+	}
 
 	// The users have to exist before the first broker, because brokers log in to each other.
 	if o.secure {
@@ -155,6 +161,19 @@ func (o devOptions) run(cmd *cobra.Command) (err error) {
 		return err
 	}
 	return serve.Run(cmd, broker.Config{Settings: cfg, Topics: topics}, pg.Exited(), o.welcome)
+}
+
+func readMovedBucket(ctx context.Context, metadataURL string) (string, error) {
+	store, err := postgres.Open(ctx, postgres.Config{URL: metadataURL})
+	if err != nil {
+		return "", err
+	}
+	defer store.Close()
+	r, err := store.BucketLocation(ctx)
+	if len(r.Former) == 0 {
+		return "", err
+	}
+	return r.URL, err
 }
 
 // endWithPostgres has the command's context end when Postgres ends by itself, on a full disk for
@@ -206,8 +225,8 @@ func (o devOptions) settings(metadataURL string) map[string]string {
 		"node.id": "1", "listeners": o.listener(o.listen), "varve.http.listen": o.http,
 		config.MirrorSources: o.sourcesDir(),
 		"log.dirs":           filepath.Join(o.data, "log"),
-		"varve.metadata.url": metadataURL, "varve.bucket.url": (&url.URL{Scheme: "file",
-			Path: filepath.Join(o.data, "bucket")}).String(),
+		"varve.metadata.url": metadataURL, "varve.bucket.url": cmp.Or(o.movedBucket, (&url.URL{Scheme: "file",
+			Path: filepath.Join(o.data, "bucket")}).String()),
 		"remote.log.manager.task.interval.ms": "1000", "log.retention.check.interval.ms": "5000",
 		"auto.create.topics.enable":        "true",
 		"group.initial.rebalance.delay.ms": "0", "varve.metadata.standby.lag.ms": "0",

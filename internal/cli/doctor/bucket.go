@@ -13,6 +13,7 @@ import (
 
 	"varve/internal/base/textfmt"
 	"varve/internal/bucket/buckets"
+	"varve/internal/store/postgres"
 	"varve/tiering"
 )
 
@@ -32,6 +33,35 @@ func (d *doctor) checkBucket(ctx context.Context) []Diagnosis {
 	}
 	found = append(found, checkEncryption(ctx, b, d.static.BucketURL)...)
 	return append(found, judgeLargeObject(tryLargeObject(ctx, b)))
+}
+
+// checkLocation says nothing while varve.bucket.url is the cluster's one store. checkPostgres reports that server.
+func (d *doctor) checkLocation(ctx context.Context) []Diagnosis {
+	if _, err := d.image(); err != nil || d.static.BucketURL == "" {
+		return nil
+	}
+	var route buckets.Route
+	store, err := postgres.Open(ctx, postgres.Config{URL: d.static.MetadataURL})
+	if err == nil {
+		defer store.Close()
+		route, err = buckets.Locate(ctx, store, d.static.BucketURL)
+	}
+
+	f := Diagnosis{Subject: "bucket location", Status: DiagnosisWarning,
+		See: "docs/object-stores.md#move-to-another-store"}
+	switch {
+	case err != nil:
+		f.Found, f.Why = textfmt.OneLine(err), "a broker refuses a copy that is incomplete, or while others run"
+	case route.New != "":
+		f.Found, f.Why = "the bucket is moving to "+route.New, "until that ends, uploads need both stores"
+		f.Do = "unless it is running: " + commandOf("varve tier move", []string{route.New})
+	case route.Old != d.static.BucketURL:
+		f.Found, f.Why = "the bucket has moved to "+route.Old, "after losing Postgres, nothing would know that"
+		f.Do = "set varve.bucket.url to that URL"
+	default:
+		return nil
+	}
+	return []Diagnosis{f}
 }
 
 // largeObjectBytes is more than proxies take by default, and little enough for a slow line.

@@ -113,7 +113,7 @@ func (d *doctor) examinations() []examination {
 	}
 	all = append(all, examination{"open files", d.checkFiles}, examination{"Postgres", d.checkPostgres},
 		examination{"bucket", d.checkBucket}, examination{"storage classes", d.checkClasses},
-		examination{"ports", d.checkPorts})
+		examination{"bucket location", d.checkLocation}, examination{"ports", d.checkPorts})
 	for i := range d.static.Listeners {
 		name := d.static.Listeners[i].Name
 		all = append(all, examination{"listener " + name, func(ctx context.Context) []Diagnosis {

@@ -30,6 +30,6 @@ func checkOAuth(ctx context.Context, l *config.Listener) []Diagnosis {
 		f.Found = fmt.Sprintf("keys that verify signatures: %d", usable)
 		return []Diagnosis{f}
 	}
-	f.See = "docs/reference/security.md#oauth"
+	f.See = "docs/security.md#oauth"
 	return []Diagnosis{f}
 }

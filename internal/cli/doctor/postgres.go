@@ -86,7 +86,7 @@ func judgeClock(ahead time.Duration) Diagnosis {
 		f.Why = "nothing is deleted for its age, and disks fill"
 	}
 	f.Do = "install time synchronisation (chrony) on both machines, and run as root: timedatectl set-ntp true"
-	f.See = "docs/reference/storage.md#retention-and-clocks"
+	f.See = "docs/storage.md#retention-and-clocks"
 	return f
 }
 
@@ -135,7 +135,7 @@ func judgeSnapshots(transactions int64) Diagnosis {
 		f.Found = fmt.Sprintf("one keeps the rows of the last %d transactions", transactions)
 		f.Why = "heartbeats of brokers get slower by the hour"
 		f.Do = "end the forgotten transaction, or drop the replication slot that nobody reads"
-		f.See = "docs/reference/postgres.md#watch"
+		f.See = "docs/postgres.md#watch"
 	}
 	return f
 }

@@ -22,8 +22,8 @@ import (
 )
 
 const (
-	classesPage    = "docs/reference/bucket-storage.md#storage-classes"
-	encryptionPage = "docs/reference/bucket-storage.md#encryption"
+	classesPage    = "docs/object-stores.md#storage-classes"
+	encryptionPage = "docs/object-stores.md#encryption"
 )
 
 // probeObject puts a small object, returns what the store says of it, and deletes it.

@@ -16,8 +16,8 @@ import (
 
 // Command returns `varve tier`.
 func Command() *cobra.Command {
-	cmd := &cobra.Command{Use: "tier", Short: "Look at what is in the bucket, and give up what it has lost"}
-	cmd.AddCommand(costCommand(), tierAcceptLossCommand(), tierExplainCommand(), tierVerifyCommand())
+	cmd := &cobra.Command{Use: "tier", Short: "Look at what is in the bucket, move it, and give up what it has lost"}
+	cmd.AddCommand(costCommand(), newMoveCommand(), tierAcceptLossCommand(), tierExplainCommand(), tierVerifyCommand())
 	return cmd
 }
 

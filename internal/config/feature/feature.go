@@ -48,6 +48,8 @@ const (
 	CommitRecords = Takeover
 	// Mirrors lets topics follow another cluster. Older brokers would let producers write to them.
 	Mirrors = Takeover
+	// BucketMoves lets the bucket move to another store. Older brokers would stay behind.
+	BucketMoves = Takeover
 	// BucketReplication lets topics replicate through the bucket. Older brokers would acknowledge too early.
 	BucketReplication = Takeover
 )
@@ -68,7 +70,8 @@ var steps = [...]Step{
 	{Enforced, "refusal of brokers that are too old for the cluster's level, the journal for small appends" +
 		", tail objects, compressed segments, share groups"},
 	{Takeover, "takeover of partitions from the bucket after a clean stop, key filters, latest-value tables, " +
-		"widening of columns, consistent restores of transactions, mirrors, replication through the bucket"},
+		"widening of columns, consistent restores of transactions, mirrors, replication through the bucket, " +
+		"moves to another store"},
 }
 
 // Newest is the highest level that this program supports.

@@ -15,7 +15,7 @@ import (
 
 // A topic that is being copied from another cluster has live segments, and a row in kept_topic that
 // has no partitions. So no broker serves it, nobody can restore it, and the sweeper leaves its
-// segments alone until the row ends (docs/design/0010-moving-in.md). The row's deleted_at is when
+// segments alone until the row ends (docs/internals/design/0010-moving-in.md). The row's deleted_at is when
 // the copy had caught up last.
 
 // IncomingKept is for how long a copy stays to which nothing is added.

@@ -15,7 +15,7 @@ import (
 	"varve/metadata"
 )
 
-// What brokers read and write while they erase keys (docs/design/0009-erase.md). Every write may be
+// What brokers read and write while they erase keys (docs/internals/design/0009-erase.md). Every write may be
 // repeated.
 
 // OpenErasures lists the erasures that have not ended, as broker self sees them, the oldest first.

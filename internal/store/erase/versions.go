@@ -12,7 +12,7 @@ import (
 )
 
 // What leaders read and write while they erase keys from old versions of objects
-// (docs/design/0009-erase.md). Every write may be repeated.
+// (docs/internals/design/0009-erase.md). Every write may be repeated.
 //
 // A version is a finding whose name is the object's key, versionMark and the version's id. It
 // belongs to no round and to no segment.

@@ -121,10 +121,10 @@ func TestTwoTopicsOfOneName(t *testing.T) {
 
 	_, err := postgres.Migrate(t.Context(), url, "up", nil)
 	if err == nil || !strings.Contains(err.Error(), "(name)=(flights)") ||
-		!strings.Contains(err.Error(), "docs/reference/postgres.md") {
+		!strings.Contains(err.Error(), "docs/postgres.md") {
 		t.Error(err)
 	}
-	// What docs/reference/postgres.md says.
+	// What docs/postgres.md says.
 	conn := connect(t, url)
 	var id string
 	err = conn.QueryRow(t.Context(), `SELECT topic_id::text FROM topic WHERE name || '' = 'flights'

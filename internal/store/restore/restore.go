@@ -17,7 +17,7 @@ import (
 // beginRestore makes the database no broker's until EndRestore. Its history is another one from
 // then on, also in the server that had the lost database. So brokers compare it with what they
 // remember, and all epochs rise, before anything is decided
-// (docs/design/0007-forgetful-postgres.md). mark is unfinishedRestore or unfinishedJoin.
+// (docs/internals/design/0007-forgetful-postgres.md). mark is unfinishedRestore or unfinishedJoin.
 func beginRestore(ctx context.Context, tx pgx.Tx, mark uuid.UUID) error {
 	if _, err := tx.Exec(ctx, `UPDATE cluster SET restore_id = $1`, mark); err != nil {
 		return err
@@ -45,6 +45,11 @@ func beginRestore(ctx context.Context, tx pgx.Tx, mark uuid.UUID) error {
 // database does not know of.
 func (s *Store) EndRestore(ctx context.Context, id uuid.UUID) error {
 	return s.db.Update(ctx, db.AdminOp("end the restore"), func(ctx context.Context, tx pgx.Tx) error {
+		// A dump of Postgres may name another store than the one that was restored from.
+		if _, err := tx.Exec(ctx, `DELETE FROM bucket_location`); err != nil {
+			return err
+		}
+
 		// A backup has rows, and no constraints.
 		im, err := cluster.LockLevel(ctx, tx)
 		if err == nil && len(im.Brokers) > 0 {

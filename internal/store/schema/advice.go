@@ -24,7 +24,7 @@ func advise(ctx context.Context, c *db.Connector, err error) string {
 		return adviseOnPrivileges(ctx, c)
 	case pg.Code == db.UniqueViolation:
 		return pg.Detail + " The order of text has changed under this database, and a second row was let in: " +
-			"docs/reference/postgres.md says how to remove it"
+			"docs/postgres.md says how to remove it"
 	}
 	return ""
 }

@@ -54,6 +54,7 @@ var Privileges = map[string][]string{
 	"merge_cursor":      {"SELECT", "INSERT", "UPDATE"},
 	"meta_version":      {"SELECT", "UPDATE"},
 	"mirror_state":      allPrivileges,
+	"bucket_location":   allPrivileges,
 	"partition":         {"SELECT", "INSERT", "UPDATE"},
 	"partition_loss":    allPrivileges,
 	"planned_rebuild":   allPrivileges,

@@ -19,7 +19,7 @@ type Change struct {
 }
 
 // Memory has the changes that this broker has committed lately, which a standby that takes over may lack
-// (docs/design/0007-forgetful-postgres.md). It is safe for concurrent use.
+// (docs/internals/design/0007-forgetful-postgres.md). It is safe for concurrent use.
 type Memory struct {
 	mu struct {
 		sync.Mutex

@@ -1,4 +1,4 @@
-// Package tables keeps the state of Iceberg tables (docs/format/table.md).
+// Package tables keeps the state of Iceberg tables (docs/internals/format/table.md).
 //
 // A write locks the row of its table, and then rows that belong to it. Only Promote locks a second table.
 // None raises meta_version. Statements name the states of objects by the numbers of table.State.

@@ -16,7 +16,7 @@ import (
 
 // Memory has what this broker has written for transactions lately. A standby that takes
 // over may lack the last commits, and clients have been told of what was in them
-// (docs/design/0007-forgetful-postgres.md).
+// (docs/internals/design/0007-forgetful-postgres.md).
 type Memory struct {
 	lasts time.Duration // for how long a standby may be behind
 

@@ -39,7 +39,7 @@ type Config struct {
 	Queries  *semaphore.Weighted // held during each call of Store, so that readers cannot take all its connections
 	Memory   *memory.Pool
 	Bucket   tiering.Bucket
-	Location string // s3://BUCKET/PREFIX/
+	Location func() string // s3://BUCKET/PREFIX/
 	Log      *slog.Logger
 	// Discard starts the repair of missing or damaged objects.
 	Discard func(context.Context, *table.Table, ...table.File) error

@@ -108,7 +108,8 @@ func (f *fixture) start() {
 	c := catalog.Config{Auth: httpapi.NewAuthenticator(cfg), Image: cfg.Image, Store: f.store, Bucket: f.bucket,
 		Issuer: &credentials.Issuer{Key: key, SASL: f.sasl, Now: now},
 		Topics: func() []work.Topic { return f.topics }, Queries: semaphore.NewWeighted(1),
-		Location: "s3:/" + bucketPath, Memory: f.memory, Log: slog.New(slog.DiscardHandler)}
+		Location: func() string { return "s3:/" + bucketPath },
+		Memory:   f.memory, Log: slog.New(slog.DiscardHandler)}
 	c.Discard = func(ctx context.Context, t *table.Table, files ...table.File) error {
 		return f.store.Discard(ctx, *t, table.Discard{Keys: []string{files[0].Key}})
 	}

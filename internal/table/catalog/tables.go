@@ -159,7 +159,7 @@ func (c *catalog) loadTable(ctx context.Context, r request) (any, error) {
 		if strings.Contains(strings.Join(r.Header.Values("X-Iceberg-Access-Delegation"), ","), "vended-credentials") {
 			config = c.vend(r, topic.Name, t)
 		}
-		return object{"metadata-location": c.Location + t.ServedKey(), "metadata": file, "config": config}, err
+		return object{"metadata-location": c.Location() + t.ServedKey(), "metadata": file, "config": config}, err
 	}
 }
 
@@ -181,7 +181,7 @@ func (c *catalog) loadCredentials(ctx context.Context, r request) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	prefix := strings.TrimSuffix(c.Location+table.TopicPrefix(t.Topic), "/")
+	prefix := strings.TrimSuffix(c.Location()+table.TopicPrefix(t.Topic), "/")
 	return object{"storage-credentials": []object{{"prefix": prefix, "config": c.vend(r, topic.Name, t)}}}, nil
 }
 

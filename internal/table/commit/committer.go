@@ -1,5 +1,5 @@
 // Package commit publishes the files of tables as Iceberg snapshots, and deletes what no snapshot needs. Plan decides
-// what a commit writes; a Committer does the I/O and has the jobs. See docs/design/0016-tables.md.
+// what a commit writes; a Committer does the I/O and has the jobs. See docs/internals/design/0016-tables.md.
 package commit
 
 import (
@@ -44,7 +44,7 @@ type Config struct {
 	Self     metadata.BrokerID
 	Store    table.Store
 	Bucket   tiering.Bucket
-	Location iceberg.Location
+	Location func() iceberg.Location // changes when the bucket moves
 	Memory   *memory.Pool
 	Limits   *work.Limits // for latest-value tables
 	// Topics returns this broker's image, and its topics that ask for a table.
@@ -215,7 +215,7 @@ type draft struct {
 // begin reads what the next version of t builds on, which will publish the staged files.
 func (c *Committer) begin(ctx context.Context, t *table.Table, staged []table.File) (draft, error) {
 	settings := c.settings(t.Topic)
-	d := draft{Change{Table: *t, Location: c.cfg.Location, Nonce: uuid.New(), Now: c.cfg.Now(),
+	d := draft{Change{Table: *t, Location: c.cfg.Location(), Nonce: uuid.New(), Now: c.cfg.Now(),
 		Retention: settings.SnapshotRetention}, staged}
 	status, err := c.cfg.Store.Lag(ctx, *t)
 	if err != nil {
@@ -237,7 +237,7 @@ func (c *Committer) begin(ctx context.Context, t *table.Table, staged []table.Fi
 
 func (c *Committer) readMetadata(ctx context.Context, t *table.Table) (*iceberg.Metadata, error) {
 	m, err := read(ctx, c.cfg.Bucket, t.MetadataKey, iceberg.ParseMetadata)
-	if err == nil && m.Location != tableLocation(c.cfg.Location, t) {
+	if err == nil && m.Location != tableLocation(c.cfg.Location(), t) {
 		return nil, &damageError{t.MetadataKey, errors.New("the bucket has moved")}
 	}
 	return m, err
@@ -338,7 +338,7 @@ func (c *Committer) describe(ctx context.Context, t *table.Table,
 					if errors.Is(err, datafile.ErrDamaged) {
 						return c.discardDamaged(ctx, t, f.Key, datafile.ErrDamaged)
 					}
-					described[i] = iceberg.NewDataFile(c.cfg.Location.Path(f.Key), f.Bytes, metrics)
+					described[i] = iceberg.NewDataFile(c.cfg.Location().Path(f.Key), f.Bytes, metrics)
 					return err
 				})
 			}

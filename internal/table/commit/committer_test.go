@@ -191,7 +191,7 @@ func TestCheckAgainstListing(t *testing.T) {
 		"job": func(r *rig, _ table.File) { r.ok(r.c.checkAll(r.ctx)) },
 		"moved": func(r *rig, _ table.File) {
 			r.c = New(r.c.cfg)
-			r.c.cfg.Location = "s3://elsewhere/"
+			r.c.cfg.Location = func() iceberg.Location { return "s3://elsewhere/" }
 		},
 		"read": func(r *rig, lost table.File) {
 			_, err := r.c.Open(r.ctx, r.table(), lost).ReadAt(make([]byte, 1), 0)
@@ -213,7 +213,7 @@ func TestCheckAgainstListing(t *testing.T) {
 			r.run()
 			r.want(span(10, 20))
 			equal(t, r.metadata().LastSequenceNumber > sequence, true)
-			equal(t, strings.HasPrefix(r.manifests()[0].Path, string(r.c.cfg.Location)), true)
+			equal(t, strings.HasPrefix(r.manifests()[0].Path, string(r.c.cfg.Location())), true)
 			r.append(20)
 			r.want(span(0, 20))
 			r.wantNoGarbage()

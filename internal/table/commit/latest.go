@@ -119,7 +119,7 @@ func (c *Committer) resolve(ctx context.Context, change *Change, added []table.F
 			change.Deletes.Kept = append(change.Deletes.Kept, entry)
 			delete(before, name)
 		} else if s.Changed {
-			file, rows, err := datafile.WriteDeletes(c.cfg.Location.Path(s.dataKey), s.Rows)
+			file, rows, err := datafile.WriteDeletes(c.cfg.Location().Path(s.dataKey), s.Rows)
 			if err != nil {
 				return err
 			} else if rows > 0 {

@@ -126,7 +126,8 @@ func newRig(t *testing.T) *rig {
 
 func (r *rig) committer(h hook) *Committer {
 	return New(Config{Self: 1, Store: hookedStore{r.store, h}, Bucket: hookedBucket{r.Bucket, h},
-		Location: "s3://b/tables/", Version: r.Store.Version, Grace: time.Minute, Memory: memory.NewPool(32 << 20),
+		Location: func() iceberg.Location { return "s3://b/tables/" },
+		Version:  r.Store.Version, Grace: time.Minute, Memory: memory.NewPool(32 << 20),
 		Now:        func() time.Time { return r.now },
 		CheckOwner: func(ctx context.Context) error { return buckets.CheckClaim(ctx, r.Bucket, r.Owner) },
 		Topics: func() (_ *metadata.Image, topics []work.Topic) {

@@ -37,8 +37,8 @@ type Config struct {
 	Queries  *semaphore.Weighted // held during each lookup in Store
 	Memory   *memory.Pool
 	Bucket   tiering.Bucket
-	Location string       // s3://BUCKET/PREFIX/
-	Rate     func() int64 // bytes per second, of all downloads together
+	Location func() string // s3://BUCKET/PREFIX/
+	Rate     func() int64  // bytes per second, of all downloads together
 	Log      *slog.Logger
 	// Discard starts the repair of missing or damaged objects.
 	Discard func(context.Context, *table.Table, ...table.File) error
@@ -161,7 +161,7 @@ func (p *proxy) authorize(r *http.Request, user *admin.User, keys credentials.Ke
 	query := r.URL.Query()
 	query.Del("x-id") // some SDKs name the operation
 	// A rebuild moves a table, and engines keep their keys when they refresh it.
-	name, inTable := strings.CutPrefix("s3:/"+r.URL.Path, p.Location+table.TopicPrefix(id))
+	name, inTable := strings.CutPrefix("s3:/"+r.URL.Path, p.Location()+table.TopicPrefix(id))
 	reads := r.Method == http.MethodGet || r.Method == http.MethodHead
 	if !reads || len(query) > 0 || !inTable || !fileName.MatchString(name) {
 		user.AuditRefusal(topic, "the table's keys do not allow "+r.Method+" "+r.URL.Path)

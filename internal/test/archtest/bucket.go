@@ -9,6 +9,7 @@ var bucketInternals = []string{"internal/bucket", "internal/inventory/gc"}
 var deleters = set(
 	"internal/cli/doctor/bucket.go",    // its own probes
 	"internal/admin/liveness/probe.go", // its own probes, in a bucket that another cluster may own
+	"internal/admin/tiermove/copy.go",  // copies whose originals are gone
 	"internal/admin/restore/clone.go",  // what an interrupted clone has left in a place without a cluster
 )
 

@@ -138,7 +138,8 @@ func (f *file) checkLayers(at ast.Node, to string) {
 		(room(f.dir) != room(to) || room(to) == "internal"):
 		f.add(at, whyLeaves, "imports %s", to)
 	case from == unranked || target == unranked:
-		f.add(at, "every room has its place in the layers: add it to internal/test/archtest and docs/architecture.md",
+		f.add(at, "every room has its place in the layers: add it to internal/test/archtest and "+
+			"docs/internals/architecture.md",
 			"imports %s, and one of the two rooms is unknown", to)
 	case from < target, from == target && room(f.dir) != room(to):
 		f.add(at, whyLayers, "imports %s", to)

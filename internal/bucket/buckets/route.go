@@ -1,0 +1,114 @@
+package buckets
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"time"
+
+	"github.com/google/uuid"
+
+	"varve/internal/base/wait"
+	"varve/internal/bucket"
+	"varve/internal/bucket/location"
+	"varve/internal/bucket/objstore"
+	"varve/internal/store/postgres"
+)
+
+// AddressOf returns the address of a bucket's URL, as location.Record has it. That of no URL is empty.
+func AddressOf(text string) string {
+	u, err := ParseURL(text)
+	if err != nil {
+		return ""
+	}
+	return placeOf(u)
+}
+
+// WithoutUser returns a bucket's URL as Postgres may have it. Drivers refuse secrets in its other parts.
+func WithoutUser(text string) string {
+	u, err := ParseURL(text)
+	if err != nil {
+		return ""
+	}
+	u.User = nil
+	return u.String()
+}
+
+// A Route has the URLs by which one process reaches the bucket.
+type Route struct {
+	Old, New string // New is empty unless changes go to both
+	Read     string // one of the two
+}
+
+// RouteOf returns the route of a process whose varve.bucket.url is own.
+func RouteOf(r location.Record, own string) Route {
+	route, target := Route{Old: own}, r.Target
+	switch address := AddressOf(own); {
+	case r.Phase != location.Settled && address == AddressOf(r.Target):
+		route.Old, target = r.URL, own
+	case slices.Contains(r.Former, address):
+		route.Old = r.URL
+	}
+	route.Read = route.Old
+	switch r.Phase {
+	case location.Copying:
+		route.New = target
+	case location.Switched:
+		route.New, route.Read = target, target
+	case location.Checking, location.Settled:
+	}
+	return route
+}
+
+const pollInterval = 200 * time.Millisecond
+
+// Open returns the driver of r. That of two stores connects to each at its first request, so that one serves reads
+// while the other is down.
+func (r Route) Open(ctx context.Context, store *postgres.Store) (objstore.Bucket, error) {
+	if r.New == "" {
+		return openDriver(ctx, r.Old, false)
+	}
+	d := bucket.Dual{Old: bucket.New(Config(r.Old, "")), New: bucket.New(Config(r.New, ""))}
+	if d.Bucket = d.Old; r.Read == r.New {
+		d.Bucket = d.New
+	}
+	d.AwaitCopies = func(ctx context.Context, keys []string) error {
+		for {
+			if is, err := store.IsBeingCopied(ctx, keys); err != nil || !is {
+				return err
+			}
+			wait.Sleep(ctx, pollInterval)
+		}
+	}
+	return d, nil
+}
+
+// OpenCurrent is OpenCluster for the place where store has the bucket now.
+func OpenCurrent(ctx context.Context, store *postgres.Store, own, source string) (*bucket.Handle, error) {
+	route, err := Locate(ctx, store, own)
+	if err != nil {
+		return nil, err
+	}
+	cfg := Config(own, source)
+	cfg.Open = func(ctx context.Context) (objstore.Bucket, error) { return route.Open(ctx, store) }
+	h := bucket.New(cfg)
+	return h, h.Connect(ctx)
+}
+
+// IsSameStore reports whether an object that is written to from appears in b.
+func IsSameStore(ctx context.Context, from, b objstore.Bucket) (bool, error) {
+	key := CheckPrefix + uuid.NewString()
+	if err := PutAndCompare(ctx, from, key, nil, false); err != nil {
+		return false, err
+	}
+	is, err := has(ctx, b, key)
+	return is, errors.Join(err, from.Delete(ctx, []string{key}))
+}
+
+func has(ctx context.Context, b objstore.Bucket, key string) (bool, error) {
+	_, err := b.Stat(ctx, key)
+	if errors.Is(err, objstore.ErrNotFound) {
+		return false, nil
+	}
+	return err == nil, err
+}

@@ -1,0 +1,74 @@
+package bucket_test
+
+import (
+	"context"
+	"errors"
+	"io"
+	"net/url"
+	"strings"
+	"testing"
+
+	"varve/internal/bucket"
+	"varve/internal/bucket/objstore"
+	"varve/tiering/file"
+)
+
+func newDual(t *testing.T) bucket.Dual {
+	open := func() *bucket.Handle {
+		b, err := file.Open(t.Context(), &url.URL{Scheme: "file", Path: t.TempDir()})
+		if err != nil {
+			t.Fatal(err)
+		}
+		return bucket.Of(b)
+	}
+	old := open()
+	return bucket.Dual{Bucket: old, Old: old, New: open(),
+		AwaitCopies: func(context.Context, []string) error { return errors.New("no Postgres") }}
+}
+
+func putEmpty(t *testing.T, b objstore.Bucket, key string) {
+	if err := b.Put(t.Context(), key, strings.NewReader(""), objstore.PutOptions{}); err != nil {
+		t.Fatal(err)
+	}
+}
+
+// A hookedPut calls its function in place of each Put.
+type hookedPut struct {
+	objstore.Bucket
+	hook func()
+}
+
+func (b hookedPut) Put(context.Context, string, io.ReaderAt, objstore.PutOptions) error {
+	b.hook()
+	return nil
+}
+
+func TestAPutThatOverlapsASwitchReachesTheTarget(t *testing.T) {
+	t.Parallel()
+	d := newDual(t)
+	var h *bucket.Handle
+	h = bucket.Of(hookedPut{d.Old, func() { h.Switch(d) }})
+	putEmpty(t, h, "a")
+	if _, err := d.New.Stat(t.Context(), "a"); err != nil {
+		t.Error(err)
+	}
+}
+
+func TestAnErasureFindsWhatOnlyTheTargetHas(t *testing.T) {
+	t.Parallel()
+	d := newDual(t)
+	putEmpty(t, d, "kept")
+	putEmpty(t, d, "left")
+	if d.Delete(t.Context(), []string{"left"}) == nil {
+		t.Fatal("half a deletion has succeeded")
+	}
+
+	found, err := d.ListVersions(t.Context(), "")
+	if err != nil || len(found) != 1 || found[0].Key != "left" || found[0].Current {
+		t.Fatalf("versions: %+v, %v", found, err)
+	}
+	err = d.DeleteVersion(t.Context(), "left", found[0].ID)
+	if _, gone := d.New.Stat(t.Context(), "left"); !errors.Is(gone, objstore.ErrNotFound) {
+		t.Errorf("the object stays: %v, %v", err, gone)
+	}
+}

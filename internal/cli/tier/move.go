@@ -1,0 +1,147 @@
+package tier
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"varve/internal/admin/tiermove"
+	"varve/internal/base/logging"
+	"varve/internal/base/progress"
+	"varve/internal/base/textfmt"
+	"varve/internal/bucket/buckets"
+	"varve/internal/cli/connect"
+	"varve/internal/cli/output"
+	"varve/internal/config"
+	"varve/internal/store/postgres"
+)
+
+const moveLong = `Take a running cluster to another object store.
+
+Brokers write to both stores while this command copies and verifies every object. Then they use the new one alone.
+Brokers and the command need credentials for both. The target is empty, or has an earlier copy of this bucket.
+
+If the command ends early, the same command goes on. Until then, or until --cancel, uploads need both stores.
+It keeps up to eight objects in the temporary directory.`
+
+// A moveCommand has the flags of varve tier move.
+type moveCommand struct {
+	place                 connect.Flags
+	out                   output.Format
+	confirmation          output.Confirmation
+	prices                []string
+	maxRate               uint16
+	dryRun, cancel, adopt bool
+}
+
+func newMoveCommand() *cobra.Command {
+	var c moveCommand
+	cmd := &cobra.Command{
+		Use:   "move URL",
+		Short: "Take a running cluster to another object store",
+		Long:  moveLong,
+		Example: `  varve tier move gs://history/prod --dry-run --config /etc/varve/varve.yaml
+  varve tier move 's3://history/prod?region=eu-central-1' --config /etc/varve/varve.yaml`,
+		Args: cobra.ExactArgs(1),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if err := c.out.Check(); err != nil {
+				return err
+			}
+			return c.place.Direct(cmd.Context(), func(cfg *config.Broker, store *postgres.Store) error {
+				return buckets.Explain(c.run(cmd, tiermove.Options{Store: store, Settings: cfg, Target: args[0],
+					MaxRate: int(c.maxRate) * 1e6,
+					Say:     func(sentence string) { _, _ = fmt.Fprintln(c.out.Sentences(cmd), sentence) }}))
+			})
+		},
+	}
+
+	c.place.AddDirectFlags(cmd)
+	c.out.AddFlag(cmd)
+	c.confirmation.AddFlag(cmd)
+	flags := cmd.Flags()
+	flags.BoolVar(&c.dryRun, "dry-run", false, "only show what would be copied, and the price")
+	flags.BoolVar(&c.cancel, "cancel", false, "end the move to URL, and stay in the old store")
+	flags.BoolVar(&c.adopt, "adopt", false, "the old store is lost: use the copy at URL, whatever it lacks")
+	flags.Uint16Var(&c.maxRate, "max-rate", 0, "max `MB` per second that are copied; 0: no limit")
+	flags.StringArrayVar(&c.prices, "price", nil, "a price, like INTERNET.transfer=0.05 (repeatable)")
+	cmd.MarkFlagsMutuallyExclusive("dry-run", "cancel", "adopt")
+	return cmd
+}
+
+func (c *moveCommand) run(cmd *cobra.Command, o tiermove.Options) error {
+	ctx := progress.WithLogger(cmd.Context(), logging.NewStderr())
+	m, err := tiermove.Prepare(ctx, o)
+	switch {
+	case err != nil:
+	case c.cancel:
+		if err = m.Cancel(ctx); err == nil {
+			m.Say("The cluster stays in the old store. Empty the target: erasures no longer reach it.")
+		}
+	case c.adopt:
+		if err = c.confirmation.Ask(cmd, &c.place, "Give up the records that this copy lacks?"); err == nil {
+			err = m.Adopt(ctx)
+		}
+		if err == nil {
+			m.Say("Start the brokers with this URL. `varve tier verify` then names the records that are missing.")
+		}
+	default:
+		err = c.move(ctx, cmd, m)
+	}
+	return err
+}
+
+func (c *moveCommand) move(ctx context.Context, cmd *cobra.Command, m *tiermove.Move) error {
+	plan, err := m.Plan(ctx, strings.Join(c.prices, ","))
+	if err != nil {
+		return err
+	}
+	if err := c.out.Print(cmd.OutOrStdout(), plan, planTables(plan)...); err != nil || c.dryRun {
+		return err
+	}
+	if err := c.confirmation.Ask(cmd, &c.place, "Move the bucket?"); err != nil {
+		return err
+	}
+
+	bar := output.NewBytesBar(cmd.ErrOrStderr(), max(plan.Left, 1))
+	step := progress.Begin(ctx, "copying bytes", int(plan.Left))
+	m.Added = func(bytes int64) {
+		_ = bar.Add64(bytes) // the bucket may have grown
+		step.Add(int(bytes))
+	}
+	err = m.Run(ctx)
+	step.End()
+	if err = cmp.Or(err, bar.Clear()); err != nil {
+		return err
+	}
+
+	if n := m.Reclassed(); n > 0 {
+		m.Say("In the target's default storage class, for want of their own: " + textfmt.Count(int(n), "object") + ".")
+	}
+	m.Say("The cluster no longer needs the old store, and erasures no longer reach it. Delete Varve's objects there, " +
+		"unless a clone reads them.")
+	m.Say("Set varve.bucket.url to " + buckets.WithoutUser(m.Target) + ": a restore needs that. No restart is needed.")
+	return nil
+}
+
+func planTables(p tiermove.Plan) []*textfmt.Table {
+	kinds := &textfmt.Table{Header: []string{"KIND", "OBJECTS", "SIZE"}}
+	for _, kind := range slices.Sorted(maps.Keys(p.Kinds)) {
+		kinds.Add(string(kind), p.Kinds[kind].Objects, textfmt.Bytes(p.Kinds[kind].Bytes))
+	}
+	if p.Foreign.Objects > 0 {
+		kinds.Add("not Varve's, and not copied", p.Foreign.Objects, textfmt.Bytes(p.Foreign.Bytes))
+	}
+	price := &textfmt.Table{Header: []string{"PAID ONCE", "PRICE"}}
+	price.Add("requests", fmt.Sprintf("%.2f", p.Price.Requests))
+	price.Add("retrieval from cold classes", fmt.Sprintf("%.2f", p.Price.Retrieval))
+	if n := p.Price.UnpricedBytes; n > 0 {
+		price.Add("retrieval of another "+textfmt.Bytes(n), "unknown: give --price CLASS.retrieval=…")
+	}
+	price.Add("transfer, if it leaves the cloud", fmt.Sprintf("%.2f", p.Price.Egress))
+	return []*textfmt.Table{kinds, price}
+}
