@@ -369,4 +369,31 @@ var testedMistakes = []testedMistake{
 		[]edit{{"replica/partition.go",
 			`acks == 1 && !p.viaBucket() &&`,
 			`acks == 1 &&`}}}},
+
+	// Moves of the bucket.
+	{"internal/cli", "TestOnlyACompleteCopyOfTheBucketIsAccepted", mistake{
+		"move: a broker accepts a stale copy",
+		[]edit{{"internal/bucket/buckets/admit.go",
+			`err == nil && missing != ""`,
+			`false`}}}},
+	{"internal/cli", "TestAMoveIsInterruptedAndCancelled", mistake{
+		"move: a deletion does not wait for a running copy",
+		[]edit{{"internal/bucket/buckets/route.go",
+			`err != nil || !is {`,
+			`err != nil || !is || true {`}}}},
+	{"internal/bucket", "TestAPutThatOverlapsASwitchReachesTheTarget", mistake{
+		"move: an upload that began earlier misses the target",
+		[]edit{{"internal/bucket/handle.go",
+			`err = do(*used)`,
+			`return do(*used)`}}}},
+	{"internal/bucket", "TestAnErasureFindsWhatOnlyTheTargetHas", mistake{
+		"move: an erasure overlooks what only the target has",
+		[]edit{{"internal/bucket/dual.go",
+			`v.Current && exists[v.Key]`,
+			`v.Current && true`}}}},
+	{"internal/admin/tiermove", "TestPagesHaveEveryKeyOnce", mistake{
+		"move: all keys are in one listing",
+		[]edit{{"internal/admin/tiermove/list.go",
+			`return slices.Compact(all)`,
+			`return []string{""}`}}}},
 }

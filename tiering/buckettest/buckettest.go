@@ -11,6 +11,7 @@ import (
 	"io"
 	"math/rand/v2"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -24,8 +25,12 @@ var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 // large is the size of an object that drivers store in several parts, in bytes.
 const large = 66<<20 + 12345
 
-// Run tests the driver whose Bucket is b, which must be empty.
-func Run(t *testing.T, b tiering.Bucket) { suite{b, true}.run(t, func(testing.TB) {}) }
+// Run tests the driver whose Bucket is b, which must be empty. If its store ignores PutOptions.IfNoneMatch, give b a
+// method IgnoresConditions() or IgnoresConditionsOnParts(); if it lists a/b before a-b, ListsByDirectory().
+func Run(t *testing.T, b tiering.Bucket) {
+	_, ignores := b.(interface{ IgnoresConditions() })
+	suite{b, !ignores}.run(t, func(testing.TB) {})
+}
 
 // run runs the suite. Its costly tests call level first.
 func (s suite) run(t *testing.T, level func(testing.TB)) {
@@ -214,6 +219,10 @@ func (s suite) list(t *testing.T) {
 	s.put(t, "list/01-beside", []byte("list/01-beside")) // sorts between list/00/ and list/01/
 	want = append(want, "list/01-beside")
 	slices.Sort(want)
+	if _, ok := s.b.(interface{ ListsByDirectory() }); ok {
+		slices.SortFunc(want,
+			func(a, b string) int { return slices.Compare(strings.Split(a, "/"), strings.Split(b, "/")) })
+	}
 
 	list := func(prefix, after string, most int) (keys []string) {
 		err := s.b.List(t.Context(), prefix, after, func(o tiering.ObjectInfo) bool {
@@ -369,7 +378,7 @@ func (s suite) large(t *testing.T) {
 
 	// What is stored stays, whatever is refused after it.
 	other := tiering.PutOptions{Size: large - 1, CRC32C: checksum(large - 1), IfNoneMatch: true}
-	if s.conditions {
+	if _, ignores := s.b.(interface{ IgnoresConditionsOnParts() }); s.conditions && !ignores {
 		if err := s.b.Put(t.Context(), "large", pattern{}, other); !errors.Is(err, tiering.ErrExists) {
 			t.Errorf("a large put over an object, if none matches: %v", err)
 		}
