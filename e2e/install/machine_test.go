@@ -39,6 +39,7 @@ for device in null zero random urandom; do touch dev/$device; mount --bind /dev/
 ln -s /proc/self/fd dev/fd
 mkdir -m 1777 dev/shm
 mount --bind -o ro "$2" mnt
+if [ -n "${3-}" ]; then mkdir dev/shared; mount --bind "$3" dev/shared; fi
 
 mkdir run/host
 pivot_root . run/host
@@ -79,17 +80,18 @@ func need(t *testing.T, programs ...string) {
 	}
 }
 
-// startMachine returns a machine that has the directory packages at /mnt.
-func startMachine(t *testing.T, packages string) *machine {
+// startMachine returns a machine that has the directory packages at /mnt, and any shared one at /dev/shared.
+func startMachine(t *testing.T, packages string, shared ...string) *machine {
 	t.Helper()
-	return bootMachine(t, packages, "echo booted; read -r _ || true", syscall.SysProcAttr{})
+	return bootMachine(t, packages, "echo booted; read -r _ || true", syscall.SysProcAttr{}, shared...)
 }
 
 // bootMachine is startMachine with a first process that goes on with the script then, and has attr.
 // The script has to print "booted", and to end when its input does.
-func bootMachine(t *testing.T, packages, then string, attr syscall.SysProcAttr) *machine {
+func bootMachine(t *testing.T, packages, then string, attr syscall.SysProcAttr, shared ...string) *machine {
 	t.Helper()
 	first := exec.Command("bash", "-c", boot+then, "boot", t.TempDir(), packages)
+	first.Args = append(first.Args, shared...)
 	first.Env = []string{path}
 	attr.Cloneflags |= syscall.CLONE_NEWNS | syscall.CLONE_NEWPID | syscall.CLONE_NEWNET | syscall.CLONE_NEWIPC
 	first.SysProcAttr = &attr

@@ -25,7 +25,7 @@ func TestREADMEAndTutorials(t *testing.T) {
 	t.Parallel()
 	need(t, "git", "make")
 	w := readWalkthrough(t, "README.md", "docs/tutorials/first-day.md", "docs/tutorials/history.md",
-		"docs/tables.md", "docs/latest-values.md")
+		"docs/tables.md")
 
 	// The build needs the host's caches. CI runs make test itself, so here make only prints it.
 	bin := t.TempDir()
@@ -163,6 +163,6 @@ func (n newcomer) tables() {
 		query := strings.TrimPrefix(strings.Trim(n.next("Query it"), "`"), "sql")
 		n.run("newcomer", `duckdb -json -init varve.sql -c "`+query+`"`, want)
 	}
-	n.does("Enable the table", "lamp", " 2 ")
+	n.does("Latest values", "lamp", " 2 ")
 	n.interrupt(dev)
 }

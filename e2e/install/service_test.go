@@ -24,11 +24,11 @@ func (m *machine) askedOfSystemd() string {
 
 // startPostgres runs one as distributions set it up: at its socket, each user of the machine logs
 // in under the own name.
-func (m *machine) startPostgres() {
+func (m *machine) startPostgres(flags ...string) {
 	m.run("root", "install -d -o postgres /run/postgresql /run/database")
 	m.start("postgres", `programs=$(ls -d /usr/lib/postgresql/*/bin | tail -1)
 $programs/initdb --no-sync --auth-local peer --auth-host reject /run/database
-exec $programs/postgres -D /run/database`).await("ready to accept connections")
+exec $programs/postgres -D /run/database `+strings.Join(flags, " ")).await("ready to accept connections")
 }
 
 // A service is a broker that runs as its unit says.

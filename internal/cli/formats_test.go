@@ -33,6 +33,7 @@ var withoutFormat = map[string]string{
 	"completion zsh": onlyAScript,
 
 	"certs":         "its result is files",
+	"cluster init":  "its result is files",
 	"debug bundle":  "its result is a file",
 	"log dump":      "it prints what Kafka's DumpLogSegments prints",
 	"migrate":       "it prints one number, in a line that scripts read already",

@@ -39,7 +39,7 @@ func Command() *cobra.Command {
 		Short: "Check a cluster's health, and manage its brokers, settings, leaders and transactions"}
 	cmd.AddCommand(clusterHealthCommand(), clusterStatusCommand(), clusterUnregisterCommand(), clusterUpgradeCommand(),
 		infoCommand(), logDirsCommand(), configCommand(), loggersCommand(), partitionsCommand(), txnCommand(),
-		planCommand(), drainCommand())
+		planCommand(), drainCommand(), initCommand())
 	return cmd
 }
 

@@ -2,10 +2,7 @@ package dev
 
 import (
 	"context"
-	"crypto/rand"
-	"errors"
 	"fmt"
-	"io/fs"
 	"log/slog"
 	"net"
 	"os"
@@ -20,8 +17,7 @@ import (
 	"varve/internal/auth/keyfile"
 	"varve/internal/cli/certs"
 	"varve/internal/cli/connect"
-	securitycmd "varve/internal/cli/security"
-	"varve/internal/client/kafkaops"
+	"varve/internal/cli/secrets"
 	"varve/internal/store/postgres"
 	"varve/metadata"
 	"varve/security"
@@ -41,9 +37,9 @@ var devUsers = []string{"broker", "admin", "alice"}
 // DevSecurity is what varve dev --secure keeps in a directory: certificates, and for each user a
 // directory with the password and the settings of clients. All of it survives a restart.
 type DevSecurity struct {
+	secrets.Dir
 	dir         string
-	certificate string            // file with the brokers' certificate and key
-	Passwords   map[string]string // by user
+	certificate string // file with the brokers' certificate and key
 }
 
 // NewDevSecurity reads the certificates and passwords of a directory, and makes those that are
@@ -54,7 +50,7 @@ func NewDevSecurity(dir, listen string) (*DevSecurity, error) {
 		return nil, err
 	}
 
-	s := &DevSecurity{dir: dir, certificate: filepath.Join(dir, host+".pem"), Passwords: map[string]string{}}
+	s := &DevSecurity{dir: dir, certificate: filepath.Join(dir, host+".pem")}
 	if !holdsOn(s.certificate, devCertificateRest) {
 		// A client on this machine may write its address in any of these ways, and checks the
 		// certificate for the one that it uses.
@@ -64,11 +60,11 @@ func NewDevSecurity(dir, listen string) (*DevSecurity, error) {
 		}
 	}
 
-	for _, user := range devUsers {
-		if err := s.keepUser(user); err != nil {
-			return nil, err
-		}
+	users, err := secrets.Open(dir, devUsers...)
+	if err != nil {
+		return nil, err
 	}
+	s.Dir = *users
 	return s, nil
 }
 
@@ -82,63 +78,9 @@ func holdsOn(path string, rest time.Duration) bool {
 	return err == nil && time.Now().Add(rest).Before(pair.Leaf.NotAfter)
 }
 
-// keepUser reads the password of a user, or makes one. It always writes the settings of the user's
-// clients again, because they have paths and the directory may have moved.
-func (s *DevSecurity) keepUser(user string) error {
-	if err := os.MkdirAll(filepath.Join(s.dir, user), 0o700); err != nil {
-		return err
-	}
-
-	password, err := os.ReadFile(s.File(user, "password"))
-	if errors.Is(err, fs.ErrNotExist) {
-		password = []byte(rand.Text())
-		err = certs.ReplaceFile(s.File(user, "password"), password)
-	}
-	if err != nil {
-		return err
-	}
-	s.Passwords[user] = string(password)
-
-	java := fmt.Sprintf(`security.protocol=SASL_SSL
-sasl.mechanism=SCRAM-SHA-512
-sasl.jaas.config=%s
-ssl.truststore.type=PEM
-ssl.truststore.location=%s
-`, s.loginModule(user), s.Authority())
-	librdkafka := fmt.Sprintf(`security.protocol=SASL_SSL
-sasl.mechanism=SCRAM-SHA-512
-sasl.username=%s
-sasl.password=%s
-ssl.ca.location=%s
-`, user, password, s.Authority())
-	return errors.Join(certs.ReplaceFile(s.File(user, "client.properties"), []byte(java)),
-		certs.ReplaceFile(s.File(user, "kcat.conf"), []byte(librdkafka)))
-}
-
-// File returns the path of one of a user's files.
-func (s *DevSecurity) File(user, name string) string { return filepath.Join(s.dir, user, name) }
-
-// Authority returns the file with the certificate that clients trust.
-func (s *DevSecurity) Authority() string { return filepath.Join(s.dir, "ca.pem") }
-
-// loginModule returns sasl.jaas.config for a user.
-func (s *DevSecurity) loginModule(user string) string {
-	return fmt.Sprintf(`org.apache.kafka.common.security.scram.ScramLoginModule required username="%s" password="%s";`,
-		user, s.Passwords[user])
-}
-
 // Settings returns those of each broker that make it safe, apart from its listener.
 func (s *DevSecurity) Settings() map[string]string {
-	return map[string]string{
-		"ssl.keystore.location":   s.certificate,
-		"ssl.truststore.location": s.Authority(),
-		"sasl.jaas.config":        s.loginModule("broker"),
-		"authorizer.class.name":   kafkaops.StandardAuthorizer,
-		"super.users":             "User:broker;User:admin",
-		// The key has to be secret, and has to survive a restart, as tokens do. The brokers' own
-		// password is both.
-		"delegation.token.secret.key": s.Passwords["broker"],
-	}
+	return s.BrokerSettings(s.certificate, s.Authority())
 }
 
 // Enrol creates the users in the cluster, and gives alice her permissions. If somebody has changed
@@ -151,15 +93,7 @@ func (s *DevSecurity) Enrol(ctx context.Context, metadataURL string, log *slog.L
 	}
 	defer store.Close()
 
-	var users []metadata.UserChange
-	for _, user := range devUsers {
-		changes, err := securitycmd.Credentials(user, s.Passwords[user], security.MinIterations)
-		if err != nil {
-			return err
-		}
-		users = append(users, changes...)
-	}
-	if err := store.AlterUsers(ctx, users); err != nil {
+	if err := s.CreateUsers(ctx, store); err != nil {
 		return err
 	}
 	return store.CreateACLs(ctx, devACLs())

@@ -1,0 +1,50 @@
+package cli
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"varve/internal/cli/connect"
+	"varve/internal/test/testpg"
+)
+
+func TestClusterInit(t *testing.T) {
+	t.Parallel()
+	setenv(t, connect.ProfilesFileEnv, filepath.Join(t.TempDir(), "profiles.yaml"))
+	dir, database := filepath.Join(t.TempDir(), "prod"), testpg.EmptyURL(t)
+	line := func(args string) []string { return words("cluster init " + dir + " " + args) }
+	read := func(name string) string {
+		text, err := os.ReadFile(filepath.Join(dir, name))
+		check(t, err)
+		return string(text)
+	}
+
+	running := buildCluster(t)
+	running.StartAll(t)
+	flags := " --bucket s3://history --url "
+	for args, want := range map[string]string{"a": "needs --url", "../a": "is no host", "a:9092": "is no host",
+		"a --set typo=1" + flags + database: "--set typo", "a" + flags + running.DatabaseURL(): "a cluster already"} {
+		mustRefuse(t, want, line(args)...)
+	}
+
+	mustSay(t, "the profile prod", line("a b c"+flags+database)...)
+	mustSay(t, "admin", "security", "user", "list", "--url", database)
+	if info, err := os.Stat(dir + "/hosts/a/varve.yaml"); err != nil || info.Mode().Perm() != 0o600 {
+		t.Errorf("the file with the passwords: %v, %v", info, err)
+	}
+
+	// An editor has saved the password.
+	certificate, client := read("hosts/a/broker.pem"), read("admin/client.properties")
+	check(t, os.WriteFile(dir+"/admin/password", []byte("\ufeff"+read("admin/password")+"\r\n"), 0o600))
+	mustSay(t, "", line("a d=west")...)
+	if read("hosts/a/broker.pem") == certificate || read("admin/client.properties") != client ||
+		read("hosts/d/ca.pem") != read("hosts/b/ca.pem") || !strings.Contains(read("hosts/d/varve.yaml"), "west") {
+		t.Error("want a new certificate for a, and d in its rack with the same authority and logins")
+	}
+
+	mustRefuse(t, "has another varve.bucket.url", line("e --bucket s3://other")...)
+	check(t, os.Remove(dir+"/ca.pem"))
+	mustRefuse(t, "put it back", line("e")...)
+}
