@@ -142,6 +142,10 @@ func New(cfg Config) *Console {
 	} {
 		mux.Handle(pattern, c.asPerson(c.visits, answer))
 	}
+	for name, e := range edits {
+		mux.Handle("GET /console/edit/"+name, c.asPerson(c.visits, e.serve))
+		mux.Handle("POST /console/edit/"+name, c.asPerson(c.visits, e.serve))
+	}
 	mux.Handle("GET /console/mirrors", c.asPerson(c.bulks, (*visit).mirrors))
 	mux.Handle("GET /console/cost", c.asPerson(c.bulks, (*visit).cost))
 	mux.Handle("GET /console/topics/{topic}/tail", c.asPerson(c.tails, (*visit).tail))

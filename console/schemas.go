@@ -198,6 +198,13 @@ func (v *visit) addDiff(page *subjectPage) error {
 	if err != nil {
 		return err
 	}
+	diff := schemaDiff(base, page.Entry)
+	page.Base, page.Diff = base.Version, diff[:min(len(diff), maxDiffLines)]
+	page.MoreLines = len(diff) - len(page.Diff)
+	return nil
+}
+
+func schemaDiff(base, next catalog.Entry) []linediff.Line {
 	lines := func(e catalog.Entry) []string {
 		text := strings.TrimSpace(schemaText(e))
 		all := strings.SplitN(text, "\n", 20*maxDiffLines)
@@ -206,10 +213,7 @@ func (v *visit) addDiff(page *subjectPage) error {
 		}
 		return append(all, strings.FieldsFunc(annotations(e), func(r rune) bool { return r == '\n' })...)
 	}
-	diff := linediff.Collapse(linediff.Diff(lines(base), lines(page.Entry)), diffContext)
-	page.Base, page.Diff = base.Version, diff[:min(len(diff), maxDiffLines)]
-	page.MoreLines = len(diff) - len(page.Diff)
-	return nil
+	return linediff.Collapse(linediff.Diff(lines(base), lines(next)), diffContext)
 }
 
 func (v *visit) addReferrers(page *subjectPage) error {
