@@ -1,4 +1,4 @@
-# Varve's build and tests. `make help` lists the targets, and docs/testing.md explains the levels of tests.
+# Varve's build and tests. `make help` lists the targets, and docs/internals/testing.md explains the levels of tests.
 
 # The binary, tests, packages and earlier releases are built alike, so that they share one build cache.
 export CGO_ENABLED := 0
@@ -6,7 +6,8 @@ export GOFLAGS := $(filter-out -trimpath,$(shell go env GOFLAGS)) -trimpath
 
 # Tests often wait, so more of them run at once than there are cores. With many more, they would starve each other until
 # the brokers' own timeouts expire.
-GO_TEST = go test -vet=off -count=1 -parallel 4
+# No test may ask the machine's metadata service for credentials.
+GO_TEST = AWS_EC2_METADATA_DISABLED=true go test -vet=off -count=1 -parallel 4
 PACKAGES = ./... ./testdata/flights
 
 .NOTPARALLEL:
@@ -41,6 +42,7 @@ apidiff:
 vet:
 	go vet $(PACKAGES)
 	go vet -tags e2e ./e2e/...
+	go run github.com/rhysd/actionlint/cmd/actionlint@v1.7.12
 	go vet -C .ci/apicompare ./...
 
 staticcheck:

@@ -1,0 +1,32 @@
+name: ci
+on:
+  push: {branches: [main]}
+  pull_request:
+  schedule: [{cron: '17 1 * * *'}]
+permissions: {contents: read}
+
+jobs:
+  test:
+    runs-on: ubuntu-latest
+    timeout-minutes: 360
+    # The scripts install Debian's packages, and the tests of ours make namespaces and mounts.
+    container: {image: 'golang:1.26-bookworm', options: --privileged --init}
+    steps:
+      - uses: actions/checkout@v4
+        with: {fetch-depth: 0, persist-credentials: false} # tests build the earlier releases
+      - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
+      - uses: mamba-org/setup-micromamba@v2
+      - if: github.event_name != 'schedule'
+        run: .ci/run
+      - if: github.event_name == 'schedule'
+        run: .ci/install && .ci/nightly
+        env: {NIGHTLY_SIMULATE: 20m} # a job may take six hours
+
+  vulnerabilities:
+    runs-on: ubuntu-latest
+    steps:
+      - uses: actions/checkout@v4
+        with: {persist-credentials: false}
+      - uses: actions/setup-go@v5
+        with: {go-version: '1.26', check-latest: true}
+      - run: go run golang.org/x/vuln/cmd/govulncheck@v1.10.0 ./cmd/varve
