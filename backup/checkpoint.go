@@ -28,7 +28,7 @@ const (
 	timeInKey   = "20060102T150405.000Z"
 )
 
-// formatVersion is that of docs/format/checkpoint.md.
+// formatVersion is that of docs/internals/format/checkpoint.md.
 const formatVersion = 1
 
 const (

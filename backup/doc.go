@@ -4,6 +4,6 @@
 //
 // One broker, the controller, writes a checkpoint every minute. It is the state of the database at
 // one moment. What has not changed since the last one is not written again
-// (docs/format/checkpoint.md). Older checkpoints are thinned out, and journals keep their groups'
+// (docs/internals/format/checkpoint.md). Older checkpoints are thinned out, and journals keep their groups'
 // offsets for a week. If the operator wants it, the controller also tries a restore now and then.
 package backup

@@ -145,7 +145,7 @@ const noteKey = "backup-drill.json"
 // maxNote bounds what is read of that object, in bytes.
 const maxNote = 64 << 10
 
-// A drillNote tells the controllers to come of the last drill (docs/format/checkpoint.md).
+// A drillNote tells the controllers to come of the last drill (docs/internals/format/checkpoint.md).
 type drillNote struct {
 	Ended      time.Time // by Postgres' clock, as Sound
 	Sound      time.Time `json:",omitzero"` // when the last drill ended that found nothing wrong

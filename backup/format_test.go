@@ -24,14 +24,14 @@ func unpack(t *testing.T, path string) (size int, content []byte) {
 	return len(packed), content
 }
 
-// TestACheckpointIsAsThePageSays: a program that knows only docs/format/checkpoint.md finds the
+// TestACheckpointIsAsThePageSays: a program that knows only docs/internals/format/checkpoint.md finds the
 // index, knows each of its fields, and can check the rows.
 func TestACheckpointIsAsThePageSays(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
 	r.upload(t, 0, 100) // more than an index holds itself
 	r.save(t)
-	page, err := os.ReadFile("../docs/format/checkpoint.md")
+	page, err := os.ReadFile("../docs/internals/format/checkpoint.md")
 	must(t, err)
 	indexes, err := filepath.Glob(filepath.Join(r.dir, "backup", "????????T??????.???Z-*.json.zst"))
 	if err != nil || len(indexes) != 1 {

@@ -23,7 +23,7 @@ import (
 // list it.
 const journalPrefix = "backup-offsets/"
 
-// journalVersion is that of docs/format/checkpoint.md.
+// journalVersion is that of docs/internals/format/checkpoint.md.
 const journalVersion = 1
 
 // journalBytes is about how much JSON the moments of a journal have behind the first one. It bounds

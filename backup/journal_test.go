@@ -267,7 +267,7 @@ func journalAsThePageSays(t *testing.T, d *diary) {
 	must(t, err)
 	packed, unread := io.ReadAll(body)
 	text, damage := zstd.DecodeTo(nil, packed)
-	page, noPage := os.ReadFile("../docs/format/checkpoint.md")
+	page, noPage := os.ReadFile("../docs/internals/format/checkpoint.md")
 	must(t, errors.Join(unread, body.Close(), damage, noPage))
 
 	_, section, _ := strings.Cut(string(page), "## Journals of offsets")

@@ -1,5 +1,5 @@
 // Command bench measures Varve and a real Apache Kafka in turns on this machine. The method is in
-// docs/benchmarks.md, and the other measures are in docs/testing.md.
+// docs/benchmarks.md, and the other measures are in docs/internals/testing.md.
 //
 //	make bench        the loads of sustained.go and loads.go; writes docs/benchmarks.md
 //	go run ./bench -list

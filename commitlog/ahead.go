@@ -11,7 +11,7 @@ import (
 // were only written over does not, and takes half the time. So behind the end of an active segment
 // that is synced often for a little, the writer puts zeros now and then, ahead of what will be
 // appended. They are cut off when the segment is sealed or closed, and recovery takes them for the
-// end. See docs/design/0001-group-commit.md.
+// end. See docs/internals/design/0001-group-commit.md.
 
 // aheadRule says when zeros are written ahead: once for each bytes appended, if these took at least
 // syncs syncs.

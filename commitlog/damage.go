@@ -6,7 +6,7 @@ import "varve/commitlog/record"
 // leaves of bytes that were never synced, so never acknowledged: some of their blocks are there and
 // others are not, in any order. The log ends there. Rot is in bytes that were there: they may have
 // been acknowledged, and so may all that follows. Only the rotten batch is lost then. See
-// docs/design/0002-damage.md.
+// docs/internals/design/0002-damage.md.
 
 // lostRange is what recovery found damaged of a segment: offsets in [from, to), and where in the
 // file that begins.

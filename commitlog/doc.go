@@ -20,7 +20,7 @@
 //	DIR/topic-0/OFFSET.snapshot           producer state at an offset
 //	DIR/topic-0.UUID-delete, -stray       removed topics; logs that do not belong here, or may be restored
 //
-// docs/format describes the bytes. Behind the batches of an active segment there may be zeros,
+// docs/internals/format describes the bytes. Behind the batches of an active segment there may be zeros,
 // written ahead of what will be appended. The index of an active segment lives in memory; its files
 // are written when the segment is sealed or the log is closed.
 //
@@ -70,7 +70,7 @@
 // write ends the log: the segment is cut there and later segments are removed. Damage costs the
 // damaged batches: the segment stays as it is, and the log goes on in another one. Which of the two
 // it is depends on what is known to have been durable, the saved high watermark above all; see
-// docs/design/0002-damage.md. What a log once had and cannot give back, Lacking tells. A segment
+// docs/internals/design/0002-damage.md. What a log once had and cannot give back, Lacking tells. A segment
 // without its index is scanned after a clean shutdown, and below the recovery point, as well. A log
 // that ends below its log start is begun anew there.
 package commitlog

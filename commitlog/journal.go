@@ -13,7 +13,7 @@ import (
 	"varve/internal/base/vfs"
 )
 
-// See docs/design/0001-group-commit.md for the reasons behind these.
+// See docs/internals/design/0001-group-commit.md for the reasons behind these.
 const (
 	// maxJournaled is how many new bytes of one log a round copies. For more, a sync of its own is cheaper.
 	maxJournaled = 64 << 10

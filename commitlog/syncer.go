@@ -9,7 +9,7 @@ import (
 	"varve/internal/base/vfs"
 )
 
-// See docs/design/0001-group-commit.md for the measurements behind these.
+// See docs/internals/design/0001-group-commit.md for the measurements behind these.
 const (
 	syncWorkers = 8 // files of a Dir that are made durable at the same time
 	wholeFrom   = 8 // dirty logs from which making the whole file system durable may be quicker

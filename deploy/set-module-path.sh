@@ -24,5 +24,5 @@ perl -pi -e 's{"\Q$ENV{OLD}\E/"}{"$ENV{NEW}/"}' internal/test/archtest/rules.go 
 # An import that shares a group with others may have another place in the alphabet now.
 git ls-files -z --cached --others --exclude-standard '*.go' | xargs -0 gofmt -w
 
-echo "The module is $NEW now. Rewrite \"The Go module\" in docs/reference/install.md, commit, tag a version, and push."
+echo "The module is $NEW now. Rewrite \"The Go module\" in docs/install.md, commit, tag a version, and push."
 echo "Then this works: go install $NEW/cmd/varve@latest"

@@ -10,7 +10,7 @@ import (
 )
 
 // Disk is a log directory of this broker, as far as the cluster has to tell it from others and from
-// older copies of itself (docs/design/0005-stale-disks.md). Implemented by commitlog.Dir.
+// older copies of itself (docs/internals/design/0005-stale-disks.md). Implemented by commitlog.Dir.
 type Disk interface {
 	ID() metadata.DirID
 	Generation() int64

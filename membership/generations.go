@@ -15,7 +15,7 @@ import (
 const generationAge = time.Minute
 
 // renewGenerations begins a generation of the log directories now and then, until ctx ends. Copies
-// that were made before are older from then on (docs/design/0005-stale-disks.md).
+// that were made before are older from then on (docs/internals/design/0005-stale-disks.md).
 func (n *Node) renewGenerations(ctx context.Context) {
 	for {
 		// With jitter, that is generationAge at most.

@@ -48,6 +48,6 @@ func (p *Publisher) refuse(err error) {
 	if !p.refused.Swap(true) {
 		p.logger.Error("ALARM: metadata database refused", "error", err,
 			"hint", "this broker goes on with what it knew; bring the newer copy of the database back, or stop "+
-				"all brokers and run `varve restore`")
+				"all brokers and run `varve restore --join`")
 	}
 }

@@ -10,7 +10,7 @@ import (
 // the last commits, and so does a backup. Brokers have acted on those commits. So they hold a
 // hearing before anything is elected, or put in sync, in a history of the database that they have
 // not agreed on. Each broker says what it remembers, the latest memory of each partition wins, and
-// then all begin new epochs. docs/design/0007-forgetful-postgres.md has the protocol; this file and
+// then all begin new epochs. docs/internals/design/0007-forgetful-postgres.md has the protocol; this file and
 // recall.go are its rules.
 
 // EpochGap is how far epochs and the version rise when the database lost commits: logs and brokers

@@ -9,7 +9,7 @@
 // What a replica does (lead, follow, cut its log, begin it anew, rebuild it) is decided by a pure
 // state machine (machine, in the role*.go files): an event and some facts go in, changes of the log
 // and errands come out. The shell around it carries them out, and reports how that went as the next
-// event (docs/design/0006-replica-roles.md).
+// event (docs/internals/design/0006-replica-roles.md).
 //
 // The high watermark is the least durable end offset over the in-sync replicas; it stands still
 // while there are fewer of them than min.insync.replicas. A leader's view of its followers is pure

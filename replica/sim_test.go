@@ -26,7 +26,7 @@ func TestMain(m *testing.M) { os.Exit(testenv.Main(m).Run()) }
 // TestSimulate plays seeded histories of one partition: brokers that crash, stop, are fenced while
 // they live, see old images and lose answers. The production code decides who leads, who is in
 // sync, where logs are cut and what is committed; logs, network and Postgres are simulated, and
-// simChecker knows what clients were told. docs/testing.md says more.
+// simChecker knows what clients were told. docs/internals/testing.md says more.
 //
 // The first history that fails is made as short as it can be, and told.
 func TestSimulate(t *testing.T) { simulate(t, false, false) }

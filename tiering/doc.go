@@ -2,7 +2,7 @@
 // them back, applies retention over both tiers and rebuilds a partition from what is live.
 //
 // Every sealed segment becomes two objects, the segment's exact bytes and a bundle of everything
-// else (docs/format/segment-object.md), and one row in the manifest: intent before the first byte
+// else (docs/internals/format/segment-object.md), and one row in the manifest: intent before the first byte
 // is sent, live in one transaction fenced by the leader epoch, doomed when retention named it, gone
 // when its objects are deleted. What follows from that order:
 //

@@ -23,7 +23,7 @@ func (m *Manager) Run(ctx context.Context) {
 	m.closeTail(ctx)
 }
 
-// jobs returns the periodic work of m. docs/reference/broker.md lists the names.
+// jobs returns the periodic work of m. docs/internals/jobs.md lists the names.
 func (m *Manager) jobs() []jobs.Job {
 	task, retention := m.state.Config.TaskInterval, m.state.Config.RetentionInterval
 	var written jobs.Signal // all directories of a broker share it

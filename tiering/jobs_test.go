@@ -130,12 +130,12 @@ func TestEveryJobReportsItsSuccess(t *testing.T) {
 	s := startErasing(t, nil)
 	s.runConcurrently()
 	s.background(s.eraser.Run)
-	manual, err := os.ReadFile("../docs/reference/broker.md")
+	manual, err := os.ReadFile("../docs/internals/jobs.md")
 	must(t, err)
 	for _, job := range append(s.tier.Jobs(), s.eraser.Jobs()...) {
 		eventually(t, func() bool { return metric(t, s.reg, "varve_job_last_success_timestamp_seconds", job.Name) > 0 })
 		if !strings.Contains(string(manual), "| `"+job.Name+"` |") {
-			t.Errorf("docs/reference/broker.md does not list the job %s", job.Name)
+			t.Errorf("docs/internals/jobs.md does not list the job %s", job.Name)
 		}
 	}
 }

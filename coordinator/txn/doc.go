@@ -1,5 +1,5 @@
 // Package txn coordinates transactions: it fences producers with a transactional id, knows where
-// their transactions write, and decides them. docs/design/0008-transactions.md has the protocol.
+// their transactions write, and decides them. docs/internals/design/0008-transactions.md has the protocol.
 //
 // # Layout
 //

@@ -297,7 +297,7 @@ groups:
           severity: warning
         annotations:
           summary: The job {{ $labels.name }} keeps failing on {{ $labels.instance }}.
-          runbook: docs/reference/broker.md#jobs
+          runbook: docs/operations.md#jobs
 
       # A group without members may be one that nobody needs any more. Choose the limit that suits your consumers.
       - alert: VarveGroupLags

@@ -1,7 +1,7 @@
 // Package cluster holds a real cluster of three brokers, with a real Postgres and a bucket, against
 // one fault after the other while idempotent and transactional producers write, and judges what
 // clients and replicas have afterwards by the rules of internal/test/historycheck. It is a test package;
-// docs/testing.md lists the faults:
+// docs/internals/testing.md lists the faults:
 //
 //	go test -tags e2e ./e2e/cluster                              each fault once, about ten minutes
 //	go test -tags e2e ./e2e/cluster -run TestKill/leader -v      one of them

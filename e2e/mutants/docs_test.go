@@ -9,7 +9,7 @@ import (
 	"testing"
 )
 
-// TestDocsListEveryMistake: the tables in docs/testing.md have each planted mistake with what finds
+// TestDocsListEveryMistake: the tables in docs/internals/mutants.md have each planted mistake with what finds
 // it, and no other.
 func TestDocsListEveryMistake(t *testing.T) {
 	listed := documentedRows(t)
@@ -23,12 +23,12 @@ func TestDocsListEveryMistake(t *testing.T) {
 
 	for _, row := range planted {
 		if !slices.Contains(listed, row) {
-			t.Errorf("docs/testing.md lacks this row, which make simulate-mutants prints: %s", row)
+			t.Errorf("docs/internals/mutants.md lacks this row, which make simulate-mutants prints: %s", row)
 		}
 	}
 	for _, row := range listed {
 		if !slices.Contains(planted, row) {
-			t.Errorf("docs/testing.md lists what is not planted: %s", row)
+			t.Errorf("docs/internals/mutants.md lists what is not planted: %s", row)
 		}
 	}
 }
@@ -37,15 +37,13 @@ func TestDocsListEveryMistake(t *testing.T) {
 // histories.
 func documentedRows(t *testing.T) (rows []string) {
 	t.Helper()
-	page, err := os.ReadFile(filepath.Join(root, "docs", "testing.md"))
+	page, err := os.ReadFile(filepath.Join(root, "docs", "internals", "mutants.md"))
 	if err != nil {
 		t.Fatal(err)
 	}
-	_, section, _ := strings.Cut(string(page), "\n### Planted mistakes\n")
-	section, _, _ = strings.Cut(section, "\n#")
 
 	histories := regexp.MustCompile(`\| [0-9,]+ \|$`)
-	for row := range strings.SplitSeq(section, "\n") {
+	for row := range strings.SplitSeq(string(page), "\n") {
 		if strings.HasPrefix(row, "| ") && !strings.HasPrefix(row, "| mistake |") {
 			rows = append(rows, histories.ReplaceAllString(row, "| N |"))
 		}

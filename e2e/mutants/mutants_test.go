@@ -59,7 +59,7 @@ func (m mistake) planted() (map[string]string, error) {
 
 // TestMistakesAreFound builds the simulation with each mistake, without touching the code, and
 // plays histories until one fails. For a mistake that names a test, it runs that test instead. It
-// prints the tables of docs/testing.md.
+// prints the tables of docs/internals/mutants.md.
 func TestMistakesAreFound(t *testing.T) {
 	if !*find {
 		t.Skip("takes minutes: make simulate-mutants")

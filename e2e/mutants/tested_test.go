@@ -83,7 +83,7 @@ func (m testedMistake) runTest(dir string) ([]byte, error) {
 	return out, nil // the output says whether the test failed
 }
 
-// row is the mistake's line in docs/testing.md.
+// row is the mistake's line in docs/internals/mutants.md.
 func (m testedMistake) row() string {
 	return fmt.Sprintf("| %s | `%s` | `%s` |", m.name, m.test, m.dir)
 }

@@ -55,7 +55,7 @@ func newOperator(t *testing.T) *operator {
 func readCommands(t *testing.T) map[string][]string {
 	t.Helper()
 	var page []byte
-	for _, name := range []string{"disaster-recovery.md", "clone.md", "undo.md", "removed-records.md", "fork.md",
+	for _, name := range []string{"disaster-recovery.md", "clone.md", "undo.md",
 		"erasure.md", "verification.md"} {
 		text, err := os.ReadFile(filepath.Join(testcluster.Root(t), "docs", name))
 		if err != nil {

@@ -21,7 +21,7 @@ import (
 	"varve/internal/test/testpg"
 )
 
-// A step is one of the section "In ten minutes" in docs/security.md.
+// A step is one of the section "Set up by hand" in docs/security.md.
 type step struct {
 	prose string   // in one line
 	block []string // its commands or settings
@@ -34,7 +34,7 @@ func readSteps(t *testing.T) []step {
 	if err != nil {
 		t.Fatal(err)
 	}
-	_, section, _ := strings.Cut(string(page), "\n## In ten minutes\n")
+	_, section, _ := strings.Cut(string(page), "\n## Set up by hand\n")
 	section, _, _ = strings.Cut(section, "\n## ")
 
 	var all []step
@@ -64,10 +64,10 @@ type operator struct {
 // hosts are the names of the operator's brokers.
 var hosts = []string{"localhost", "127.0.0.1"}
 
-// TestTenMinutes takes commands and settings from docs/security.md, and changes nothing in them but
+// TestSetUpByHand takes commands and settings from docs/security.md, and changes nothing in them but
 // hosts, ports, paths and passwords. At the end alice writes to both brokers, and reads in her
 // group.
-func TestTenMinutes(t *testing.T) {
+func TestSetUpByHand(t *testing.T) {
 	testenv.All(t)
 	steps := readSteps(t)
 	postgres := testpg.Server(t)

@@ -55,7 +55,7 @@ const anID = "ANID"
 var topicIDPattern = regexp.MustCompile(`[\w-]{22}`)
 
 // TestTopics: topics are made, shown, changed and deleted. The fields of JSON and YAML are those of
-// docs/cli.md, and do not change.
+// json-schema.txt, and do not change.
 func TestTopics(t *testing.T) {
 	t.Parallel()
 	c := startCommandLine(t, nil)

@@ -34,7 +34,7 @@ var shareNumbers = []shareNumber{
 	{ShareDeliveryLimit, bounded{5, 2, 10}, bounded{2, 2, 5}, bounded{10, 5, 25},
 		"Max deliveries of a record to a share group."},
 	{ShareMaxRecordLocks, bounded{2000, 100, 10_000}, bounded{100, 100, 2000}, bounded{4000, 2000, 10_000},
-		"Max records of a partition that are in flight, counted from the group's oldest unfinished one."},
+		"Max records of a partition that are in flight."},
 	{ShareAssignmentInterval, bounded{1000, 0, NoLimit}, bounded{0, 0, NoLimit}, bounded{15_000, 0, NoLimit},
 		"Least time between two assignments of a share group, in ms."},
 }
@@ -68,7 +68,7 @@ func shareTable() []Def {
 func shareGroupTable() []Def {
 	defs := []Def{
 		{Name: ShareAutoOffsetReset, Type: String, Default: "latest", Check: checkOffsetReset,
-			Doc: "Where a share group begins in a partition that is new to it: latest, earliest, or by_duration: " +
+			Doc: "Where a share group begins in a topic that is new to it: latest, earliest, or by_duration: " +
 				"and an ISO 8601 duration, such as by_duration:P7D."},
 		{Name: ShareIsolationLevel, Type: String, Default: "read_uncommitted",
 			Check: oneOf(ShareIsolationLevel, false, "read_committed", "read_uncommitted"),

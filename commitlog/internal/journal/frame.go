@@ -1,5 +1,5 @@
 // Package journal is the file format of a log directory's write-ahead journal
-// (docs/format/log-directory.md). A file is a run of frames, each of which one sync has made durable.
+// (docs/internals/format/log-directory.md). A file is a run of frames, each of which one sync has made durable.
 package journal
 
 import (

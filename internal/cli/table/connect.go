@@ -60,7 +60,7 @@ and ClickHouse gets a placeholder. The brokers name the URL; behind a proxy or a
 				}
 			}
 			if target.CA != "" && engine != "duckdb" {
-				cmd.PrintErrf("the engine must trust %s: see docs/reference/table-catalog.md\n", target.CA)
+				cmd.PrintErrf("the engine must trust %s: see docs/tables.md\n", target.CA)
 			}
 			_, err = io.WriteString(cmd.OutOrStdout(), text)
 			return err

@@ -64,7 +64,7 @@ Times, and --key in a topic with varve.tier.key.filters, skip the segments in th
 a broker's HTTP port. Without it, the same records take longer.
 
 --format is json, yaml, text (the values), wide, or a layout of franz-go: '%t %p %o %k %v\n' prints topic, partition,
-offset, key and value. docs/cli.md has more.
+offset, key and value. docs/topics.md has more.
 
 Keys and values with a schema are decoded: json and yaml add key_decoded and value_decoded, and text and wide show JSON
 on a terminal. --use-schema-registry prints JSON in place of the bytes in every format.`

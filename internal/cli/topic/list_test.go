@@ -7,7 +7,7 @@ import (
 	"varve/internal/cli/output"
 )
 
-// TestDescribedFields: the fields of a description are those of docs/cli.md, and do not change.
+// TestDescribedFields: the fields of a description are those of json-schema.txt, and do not change.
 func TestDescribedFields(t *testing.T) {
 	t.Parallel()
 	start := int64(3)

@@ -65,7 +65,7 @@ Lines may be UTF-8 or UTF-16, and end as on Windows. One that does not fit the l
 layouts with sizes, and all input with --encoding binary are read byte for byte.
 
 --format json reads the records that varve topic consume or kcat -J prints. Without NAME, each record
-goes to the topic that it names. docs/cli.md has more. To copy a topic, use varve topic copy.
+goes to the topic that it names. docs/topics.md has more. To copy a topic, use varve topic copy.
 
 With --schema-id, each value is JSON, and is encoded by that schema of the registry; --schema-key-id does so for keys.`
 

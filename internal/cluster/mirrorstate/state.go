@@ -1,5 +1,5 @@
 // Package mirrorstate has the values of mirror topics. Links and topics are settings, so images, reconciliation,
-// backups and tails carry them. See docs/design/0019-mirrors.md.
+// backups and tails carry them. See docs/internals/design/0019-mirrors.md.
 package mirrorstate
 
 import (

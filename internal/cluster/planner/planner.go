@@ -1,6 +1,6 @@
 // Package planner decides which replicas move where. It is pure: the same Input gives the same
 // Result, and no function changes its arguments. Package balancer gathers the Input and applies the
-// moves. docs/design/0012-balancing.md has the invariants, and why planning ends.
+// moves. docs/internals/design/0012-balancing.md has the invariants, and why planning ends.
 package planner
 
 import (

@@ -1,5 +1,5 @@
 // Package takeover decides when an offline partition stops waiting for a disk, and goes on from the bucket
-// (docs/design/0017-shutdown.md). The store decides whether that is safe.
+// (docs/internals/design/0017-shutdown.md). The store decides whether that is safe.
 package takeover
 
 import (

@@ -27,7 +27,7 @@ func TestShippedGracePeriodsCoverTheShutdownTimeout(t *testing.T) {
 		"deploy/compose.yaml":           `stop_grace_period: (\d+)s`,
 		"deploy/helm/varve/values.yaml": `(?m)^terminationGracePeriodSeconds: (\d+)$`,
 		"deploy/Dockerfile":             `--stop-timeout (\d+)`,
-		"docs/reference/install.md":     `--stop-timeout (\d+)`,
+		"docs/install.md":               `--stop-timeout (\d+)`,
 	} {
 		text, err := os.ReadFile("../../../" + path)
 		match := regexp.MustCompile(pattern).FindSubmatch(text)

@@ -18,7 +18,8 @@ import (
 
 type position = logstore.Position
 
-// An entry is the changes of one request, or the start of an epoch. docs/format/registry-entry.md has its encoding.
+// An entry is the changes of one request, or the start of an epoch. docs/internals/format/registry-entry.md has its
+// encoding.
 type entry struct {
 	position
 	base    position         // the entry before the first one of this epoch

@@ -1,6 +1,6 @@
 // Package changelog stores the schema registry as a log of changes, in Postgres and in the bucket, and keeps a broker's
 // catalog.State current. An entry is appended in Postgres, copied to the bucket, and only then published to readers.
-// docs/design/0015-schema-registry.md explains why no id is lost or reused.
+// docs/internals/design/0015-schema-registry.md explains why no id is lost or reused.
 package changelog
 
 import (

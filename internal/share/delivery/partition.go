@@ -2,7 +2,7 @@
 // each was delivered, and which are finished. It does no I/O and reads no clock. Events return Effects, which
 // the partition's leader carries out. Cost goes by ranges of offsets, whatever their width.
 //
-// See docs/design/0014-share-groups.md.
+// See docs/internals/design/0014-share-groups.md.
 package delivery
 
 import (

@@ -7,7 +7,7 @@ import (
 	"math"
 )
 
-// encodingVersion is that of docs/format/share-state.md.
+// encodingVersion is that of docs/internals/format/share-state.md.
 const encodingVersion = 1
 
 var errMalformed = errors.New("malformed ranges")

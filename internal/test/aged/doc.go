@@ -16,5 +16,5 @@
 //   - The Store cannot copy them, and they have no versions.
 //
 // The package's tests check that jobs, commands and console pages cost no more on a longer history: see
-// docs/testing.md.
+// docs/internals/testing.md.
 package aged

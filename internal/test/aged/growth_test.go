@@ -106,7 +106,7 @@ func highest(runs []run, tables map[string]bool) (c cost, largest testpg.Scan) {
 
 // documentedJobs includes those that brokers register only with some setting.
 func documentedJobs(t *testing.T) (names []string) {
-	page, err := os.ReadFile("../../../docs/reference/broker.md")
+	page, err := os.ReadFile("../../../docs/internals/jobs.md")
 	check(t, err)
 	_, section, _ := strings.Cut(string(page), "\n## Jobs\n")
 	section, _, _ = strings.Cut(section, "\n#")

@@ -60,7 +60,7 @@ func (w *world) settle() {
 }
 
 // allTopics returns what a broker says of all topics, and of the deleted ones, which keep their
-// replicas under hidden names (docs/design/0011-deleted-topics.md).
+// replicas under hidden names (docs/internals/design/0011-deleted-topics.md).
 func (w *world) allTopics(n *node) []kmsg.MetadataResponseTopic {
 	all := w.metadata(n).Topics
 	for _, t := range w.model.in(deleted) {
@@ -240,7 +240,7 @@ func (w *world) checkGroup(group string) {
 	})
 }
 
-// An object has the records [base, end) of a partition (docs/format/segment-object.md).
+// An object has the records [base, end) of a partition (docs/internals/format/segment-object.md).
 type object struct {
 	path      string
 	base, end int64

@@ -1,6 +1,6 @@
 // Package historymodel tests that history stays right when features meet. It draws sequences of
 // operations, plays them on brokers in this process with a real Postgres and a directory as bucket,
-// and compares after each step what clients see with a model (docs/testing.md).
+// and compares after each step what clients see with a model (docs/internals/testing.md).
 //
 //	model_test.go     what clients must see; it knows nothing of how Varve works
 //	check_test.go     reads the cluster, and holds it against the model

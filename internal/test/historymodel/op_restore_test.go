@@ -79,7 +79,7 @@ func (w *world) accept() {
 }
 
 // lacksOnlyShared reports whether a restore names missing records, and all are those that a fork which is
-// newer than b had from its original (docs/reference/fork.md).
+// newer than b had from its original (docs/undo.md).
 func (w *world) lacksOnlyShared(r result, b backup) bool {
 	const exitMissing = 3
 	if r.status != exitMissing {

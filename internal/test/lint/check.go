@@ -53,6 +53,7 @@ func Check(fsys fs.FS, names []string) ([]Finding, error) {
 				return nil, err
 			}
 			all = append(all, found...)
+		case path.Dir(name) == "migrations": // released ones never change
 		case !f.test: // tests also name made-up pages, and those of earlier releases
 			all = append(all, checkPageNames(fsys, name, string(data))...)
 		}

@@ -2,8 +2,8 @@
 // ones are in .golangci.yml.
 //
 //   - Logs: a message is a short event; attributes come from one vocabulary (vocabulary.go).
-//   - Operations: the runbooks have each message of level Error; alert rules and dashboards ask for
-//     metrics that exist.
+//   - Operations: the runbooks have each alert, and each message of level Error without a hint; alert rules and
+//     dashboards ask for metrics that exist.
 //   - Text: links lead somewhere, and nothing names a machine's path, a registry, or a document
 //     that a reader cannot open.
 //   - The manual: its index has every page, its tables have headings, and pages that code names exist.

@@ -11,16 +11,16 @@ import (
 	"unicode"
 )
 
-// runbooks is the page with a heading for each message that may wake an operator.
+// runbooks is the page that explains each alert, and each message of level Error that has no hint.
 const runbooks = "docs/runbooks.md"
 
-// alarm is a log message of level Error, and where it is said.
+// alarm is a log message of level Error without a hint, and where it is said.
 type alarm struct {
 	message string
 	at      Finding
 }
 
-// collectAlarms notes the messages of level Error in f. Tests and what only measures wake nobody.
+// collectAlarms notes the alarms in f. Tests and what only measures wake nobody.
 func (f *file) collectAlarms() []alarm {
 	if f.test || strings.HasPrefix(f.name, "bench/") || strings.HasPrefix(f.name, "e2e/") ||
 		strings.HasPrefix(f.name, "internal/test") {
@@ -39,12 +39,22 @@ func (f *file) collectAlarms() []alarm {
 			return true
 		}
 
-		if message, ok := literal(call.Args[0]); ok {
+		if message, ok := literal(call.Args[0]); ok && !hasHint(call.Args[1:]) {
 			found = append(found, alarm{message, Finding{File: f.name, Line: f.line(call.Pos())}})
 		}
 		return true
 	})
 	return found
+}
+
+// hasHint reports whether the keys and values of a log call include the literal key "hint".
+func hasHint(attributes []ast.Expr) bool {
+	for i := 0; i+1 < len(attributes); i += 2 {
+		if key, _ := literal(attributes[i]); key == "hint" {
+			return true
+		}
+	}
+	return false
 }
 
 // checkRunbooks returns the alarms that the runbooks do not explain.
@@ -59,7 +69,7 @@ func checkRunbooks(page string, alarms []alarm) []Finding {
 		}
 		found := a.at
 		found.Rule = runbook
-		found.What = fmt.Sprintf("%s does not say what to do about %q", runbooks, a.message)
+		found.What = fmt.Sprintf("%q needs a hint, or an entry in %s", a.message, runbooks)
 		out = append(out, found)
 	}
 	return out

@@ -6,6 +6,7 @@ import (
 	"os/exec"
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
 	"testing/fstest"
@@ -105,7 +106,7 @@ func TestFindings(t *testing.T) {
 	}
 }
 
-// TestDocs: an operator finds what a message of level Error means, and links lead somewhere.
+// TestDocs: a message of level Error has a hint or is in the runbooks, and links lead somewhere.
 func TestDocs(t *testing.T) {
 	t.Parallel()
 	fsys := fstest.MapFS{}
@@ -119,6 +120,8 @@ package p
 func f() {
 	log.Error("the disk is full")
 	log.Error("the disk is gone")
+	log.Error("the disk is stuck", "error", err, "hint", "replace it")
+	log.Error("the disk is odd", "step", "hint", "error", err)
 	log.Warn("the disk is slow")
 }
 `,
@@ -132,9 +135,9 @@ func f() {
 	}
 	var got []string
 	for _, f := range found {
-		got = append(got, f.Rule+" "+f.File)
+		got = append(got, f.Rule+" "+f.File+":"+strconv.Itoa(f.Line))
 	}
-	want := []string{"link docs/runbooks.md", "link README.md", "runbook p/x.go"}
+	want := []string{"link docs/runbooks.md:6", "link README.md:1", "runbook p/x.go:6", "runbook p/x.go:8"}
 	if !slices.Equal(got, want) {
 		t.Errorf("found %v, want %v", found, want)
 	}

@@ -17,16 +17,11 @@ const (
 
 	// metricsPage lists the metrics of a broker with their labels.
 	metricsPage = "docs/metrics.md"
-	// watchPage has tables of the metrics to watch, below watchHeading.
-	watchPage    = "docs/reference/alerts.md"
-	watchHeading = "\n## Watch\n"
 )
 
 var (
 	// metricRow matches a row of metricsPage: name, type and labels.
 	metricRow = regexp.MustCompile("(?m)^\\| `(\\w+)` \\| (\\w+) \\| ([\\w, ]*) \\|")
-	// watchRow matches a row of watchPage that begins with a metric, which may be a link.
-	watchRow = regexp.MustCompile("(?m)^\\| \\[?`(\\w+)`")
 
 	// choices matches Grafana's query for the values that a variable can have.
 	choices = regexp.MustCompile(`^label_values\((.+), *(\w+)\)$`)
@@ -53,7 +48,7 @@ type queries struct {
 	file   string
 	fsys   fs.FS
 	labels map[string][]string // of each series that Prometheus has of a broker, by its name
-	used   []string            // names of metrics
+	advice string              // the text of the runbooks
 	out    []Finding
 }
 
@@ -61,13 +56,13 @@ type queries struct {
 func hasQueries(name string) bool { return name == alertRules || path.Dir(name) == dashboards }
 
 // checkQueries returns the places in alert rules, or in a dashboard, that name a metric or label
-// which no broker has, or a section that the manual lacks. Each metric to watch needs an alert.
+// which no broker has, or a section that the manual lacks. The runbooks must name each alert.
 func checkQueries(fsys fs.FS, name string, data []byte) ([]Finding, error) {
 	metrics, err := fs.ReadFile(fsys, metricsPage)
 	if err != nil {
 		return nil, err
 	}
-	operations, err := fs.ReadFile(fsys, watchPage)
+	advice, err := fs.ReadFile(fsys, runbooks)
 	if err != nil {
 		return nil, err
 	}
@@ -77,18 +72,8 @@ func checkQueries(fsys fs.FS, name string, data []byte) ([]Finding, error) {
 	if err := yaml.Unmarshal(data, &root); err != nil {
 		return nil, fmt.Errorf("%s: %w", name, err)
 	}
-	q := &queries{file: name, fsys: fsys, labels: seriesOf(string(metrics))}
+	q := &queries{file: name, fsys: fsys, labels: seriesOf(string(metrics)), advice: string(advice)}
 	q.visit(&root, targetLabels)
-
-	if name == alertRules {
-		_, section, _ := strings.Cut(string(operations), watchHeading)
-		section, _, _ = strings.Cut(section, "\n## ")
-		for _, row := range watchRow.FindAllStringSubmatch(section, -1) {
-			if !slices.Contains(q.used, row[1]) {
-				q.report(&root, "%s names %s, which has no alert", watchPage, row[1])
-			}
-		}
-	}
 	return q.out, nil
 }
 
@@ -131,6 +116,10 @@ func (q *queries) visit(n *yaml.Node, labels []string) {
 	if n.Kind == yaml.MappingNode {
 		for i := 0; i < len(n.Content); i += 2 {
 			switch value := n.Content[i+1]; n.Content[i].Value {
+			case "alert":
+				if q.file == alertRules && !strings.Contains(q.advice, "`"+value.Value+"`") {
+					q.report(value, "%s does not name the alert %s", runbooks, value.Value)
+				}
 			case "expr":
 				labels = q.checkExpression(value)
 			case "runbook":
@@ -166,7 +155,6 @@ func (q *queries) checkExpression(n *yaml.Node) (labels []string) {
 				q.report(n, "%s has no label %s", name, label)
 			}
 		}
-		q.used = append(q.used, name)
 		labels = append(labels, own...)
 	}
 

@@ -12,17 +12,18 @@ func TestQueries(t *testing.T) {
 	const (
 		metrics = "| Name | Type | Labels | |\n|---|---|---|---|\n| `a_total` | counter | dir | A. |\n" +
 			"| `b_seconds` | histogram | api, op | B. |\n"
-		operations = "# Operations\n\n## Watch\n\n| [`a_total`](x) | it grows |\n\n## Disk\n\n| `file` | a file |\n"
+		advice = "# Runbooks\n\n## Disk\n\n`DiskFull`: free space.\n"
 	)
 	for _, c := range []struct {
 		name, file, text string
 		want             string // "": nothing is found
 	}{
 		{"an alert", alertRules, "expr: increase(a_total{dir!=\"no_name\"}[5m] offset 1d) > 0 and on (job) up\n" +
-			"text: '{{ $labels.dir }} has {{ $value }}'\nrunbook: docs/reference/alerts.md#watch\n", ""},
-		{"no alert", alertRules, "expr: up == 0\n", "docs/reference/alerts.md names a_total, which has no alert"},
-		{"no section", alertRules, "expr: a_total\nrunbook: docs/reference/alerts.md#look\n",
-			"docs/reference/alerts.md has no heading #look"},
+			"text: '{{ $labels.dir }} has {{ $value }}'\nrunbook: docs/runbooks.md#disk\nalert: DiskFull\n", ""},
+		{"an alert without a runbook", alertRules, "alert: Disk\nexpr: up == 0\n",
+			"docs/runbooks.md does not name the alert Disk"},
+		{"no section", alertRules, "expr: a_total\nrunbook: docs/runbooks.md#look\n",
+			"docs/runbooks.md has no heading #look"},
 		{"no page", alertRules, "expr: a_total\nrunbook: docs/x.md\n", "docs/x.md is not there"},
 		{"no such label in a text", alertRules, "expr: a_total\ntext: '{{ $labels.api }}'\n",
 			"the expression has no label api"},
@@ -39,7 +40,7 @@ func TestQueries(t *testing.T) {
 			"no metric of the expression has a label op"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			fsys := fstest.MapFS{metricsPage: {Data: []byte(metrics)}, watchPage: {Data: []byte(operations)},
+			fsys := fstest.MapFS{metricsPage: {Data: []byte(metrics)}, runbooks: {Data: []byte(advice)},
 				c.file: {Data: []byte(c.text)}}
 			found, err := Check(fsys, []string{c.file})
 			if err != nil {

@@ -1,4 +1,4 @@
-// Package testtail reads the directories of tail objects in a file:// bucket, by docs/format/tail-object.md.
+// Package testtail reads the directories of tail objects in a file:// bucket, by docs/internals/format/tail-object.md.
 // It shares no code with Varve.
 package testtail
 

@@ -20,7 +20,7 @@ class Token(AbstractTokenProvider):
 
 
 COMMON = {"bootstrap_servers": sys.argv[1], "security_protocol": security.PROTOCOL}
-# As docs/reference/clients.md advises: aiokafka does not refresh metadata when ListOffsets meets a former leader.
+# As docs/clients.md advises: aiokafka does not refresh metadata when ListOffsets meets a former leader.
 COMMON["metadata_max_age_ms"] = 5000
 if security.CA:
     COMMON["ssl_context"] = create_ssl_context(cafile=security.CA, certfile=security.CERTIFICATE, keyfile=security.CERTIFICATE)

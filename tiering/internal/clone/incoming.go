@@ -17,7 +17,7 @@ import (
 )
 
 // An Incoming is a sealed segment whose batches were fetched from another cluster. Its topic does
-// not exist here yet (docs/design/0010-moving-in.md).
+// not exist here yet (docs/internals/design/0010-moving-in.md).
 type Incoming struct {
 	Row   metadata.RemoteSegment
 	Whole bool // every offset has its record: compaction has taken none

@@ -181,5 +181,5 @@ func (c *GapCloser) tellOnce(p *replica.Partition, found *foundGap, err error) {
 	}
 	c.Log.Error("the leader's log lacks records", "topic", p.Topic(), "partition", p.Key().Partition, "first_offset",
 		found.From, "end_offset", found.To, "error", err,
-		"hint", help+"; or give the records up with varve topic trim-prefix up to end_offset")
+		"hint", help+"; or give the records up with varve topic trim-prefix -p PARTITION up to end_offset")
 }

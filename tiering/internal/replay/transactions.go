@@ -15,7 +15,7 @@ import (
 
 // Streams end at different moments, so one partition may have the marker of a transaction and another
 // only its records. The new segment states the outcome if it is known, as an upload does. Restores and
-// leaders decide the others by the producer's row (docs/design/0011-deleted-topics.md).
+// leaders decide the others by the producer's row (docs/internals/design/0011-deleted-topics.md).
 
 // openTxns are the open transactions of a log, by producer id.
 type openTxns map[int64]openTxn

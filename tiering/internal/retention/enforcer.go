@@ -326,7 +326,7 @@ func (en *Enforcer) tellFuture(p *replica.Partition, s *span) {
 	en.future[p.Key()] = s.base
 	en.Log.Warn("retention waits for a record from the future", "topic", p.Topic(), "partition", p.Key().Partition,
 		"first_offset", s.base, "end_offset", s.end, "newest_record", stamp(s.maxTimestamp),
-		"hint", "varve topic trim-prefix up to end_offset gets past it")
+		"hint", "varve topic trim-prefix -p PARTITION up to end_offset gets past it")
 }
 
 // spareEndOfCopy returns what is to be doomed of v.doom. rows are the live segments. The last one

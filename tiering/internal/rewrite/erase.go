@@ -26,7 +26,7 @@ import (
 	"varve/tiering/internal/tier"
 )
 
-// An erasure goes in rounds (docs/design/0009-erase.md). In each, every leader goes through the
+// An erasure goes in rounds (docs/internals/design/0009-erase.md). In each, every leader goes through the
 // objects of its partitions, and every broker through its disks. They rewrite what has the keys.
 // Uploads, merges and repairs may carry records to a place that was clean a moment ago, and so the
 // erasure ends only after a round in which nobody has found anything.

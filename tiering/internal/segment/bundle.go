@@ -17,7 +17,7 @@ import (
 
 // A Bundle is the content of an .idx object: everything but the segment's bytes that it takes to
 // read the segment from the bucket, to rebuild its row, and to go on from its end as leader or
-// follower. docs/format/segment-object.md is the format.
+// follower. docs/internals/format/segment-object.md is the format.
 type Bundle struct {
 	ClusterID uuid.UUID
 	Topic     string

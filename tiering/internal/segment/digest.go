@@ -22,7 +22,7 @@ func isRecompressed(b record.Batch) bool {
 func NeedsDigest(b *Built) bool { return b.Sum.recompressed }
 
 // Digest returns a hash of the first size bytes of log that does not depend on who has recompressed
-// batches in them. It is a stored format: see docs/format/segment-object.md. Damage is ErrDamaged.
+// batches in them. It is a stored format: see docs/internals/format/segment-object.md. Damage is ErrDamaged.
 func Digest(log io.ReaderAt, size int64) ([]byte, error) {
 	d := digester{sum: sha256.New()}
 	err := readBatches(io.NewSectionReader(log, 0, size), "local copy", d.add)

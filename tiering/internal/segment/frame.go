@@ -15,7 +15,7 @@ import (
 
 // A compressed .log object is a sequence of zstd frames, none of which spans two chunks. Before each
 // stands a header with its sizes and its checksum, so that the object can be read without its bundle.
-// To the zstd program the header is a skippable frame. docs/format/segment-object.md is the format.
+// To the zstd program the header is a skippable frame. docs/internals/format/segment-object.md is the format.
 const (
 	// frameMagic begins a skippable frame of 12 bytes. As the base offset of a batch it would be 6·10¹⁸.
 	frameMagic       = "\x56\x2a\x4d\x18\x0c\x00\x00\x00"

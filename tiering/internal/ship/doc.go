@@ -1,3 +1,3 @@
 // Package ship keeps the bucket seconds behind the logs: it ships the newest records as tail objects,
-// measures what is not shipped yet, and deletes the objects again (docs/design/0013-tail.md).
+// measures what is not shipped yet, and deletes the objects again (docs/internals/design/0013-tail.md).
 package ship

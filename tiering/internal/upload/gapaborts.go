@@ -14,7 +14,7 @@ import (
 
 // A gap may be lost for good, and its abort markers with it. The aborted records before it would
 // count as committed then. So an upload beside a gap lists the aborted transactions that cross its
-// border. See docs/design/0002-damage.md.
+// border. See docs/internals/design/0002-damage.md.
 
 // ErrDoubtful keeps a transaction index out of the bucket, where nothing would correct it.
 var ErrDoubtful = errors.New("a damaged batch may have begun or ended a transaction, and recovery could not read it")

@@ -17,7 +17,7 @@ import (
 // that: a passed gap is any range of offsets before a live segment that the local log has and the
 // bucket lacks. So every replica sees it, also after a restart. None trims its log beyond such a
 // gap, no read of the bucket crosses it, and the first leader with sound bytes uploads it. See
-// docs/design/0002-damage.md.
+// docs/internals/design/0002-damage.md.
 
 func isDamaged(l *commitlog.Log, base int64) bool {
 	return slices.ContainsFunc(l.Damaged(), func(d commitlog.Damage) bool { return d.BaseOffset == base })
