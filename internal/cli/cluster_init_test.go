@@ -47,4 +47,6 @@ func TestClusterInit(t *testing.T) {
 	mustRefuse(t, "has another varve.bucket.url", line("e --bucket s3://other")...)
 	check(t, os.Remove(dir+"/ca.pem"))
 	mustRefuse(t, "put it back", line("e")...)
+	check(t, os.Truncate(dir+"/cluster.yaml", 0))
+	mustRefuse(t, "lacks listeners", line("e")...)
 }

@@ -189,6 +189,12 @@ func (s *setup) load() (err error) {
 	if s.shared, err = configfile.SettingsInFile(path); err != nil {
 		return err
 	}
+	for _, name := range []string{"listeners", "authorizer.class.name", "super.users"} {
+		if s.shared[name] == "" {
+			return fmt.Errorf("%s lacks %s: restore it from a host's varve.yaml", path, name)
+		}
+	}
+
 	for _, given := range append(s.set, "varve.metadata.url="+s.url, "varve.bucket.url="+s.bucket) {
 		if name, value, _ := strings.Cut(given, "="); value != "" && value != s.shared[name] {
 			return fmt.Errorf("%s has another %s: edit that file, or give a new directory", path, name)
