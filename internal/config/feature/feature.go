@@ -2,8 +2,8 @@
 // write a format that older ones cannot read only at the level that enables it, and only an
 // operator raises the level. Until then, going back to the older version is a restart.
 //
-// Levels 1 to 3 are released and closed: their brokers would not know a format that is added to them.
-// All new formats until the next release share level 4, as aliases of Takeover.
+// Levels 1 to 4 are released and closed: their brokers would not know a format that is added to them.
+// All new formats until the next release share level 5, which the first of them adds.
 //
 // To add a level, add a constant and its row in steps. Code that writes the new format asks
 // metadata.Image.CheckLevel first. Code that reads it must not ask: a restore from an earlier
@@ -35,6 +35,7 @@ const (
 	// Tables lets topics have Iceberg tables, which older brokers would neither fill nor erase in.
 	Tables = Enforced
 	// Takeover lets any broker go on from the bucket after a clean stop. Older ones would abort open transactions.
+	// It is what release 5ea2d264 supports.
 	Takeover Level = 4
 	// KeyFilters lets .idx objects have key filters, whose noncurrent versions older brokers would not erase.
 	KeyFilters = Takeover
