@@ -40,6 +40,7 @@ type Drill struct {
 	Reconcile func(ctx context.Context, survey *Survey, restored Restored, c *Checkpoint) (Differences,
 		map[metadata.TopicPartition]int64, error)
 	Logger *slog.Logger
+	Spill  *spill.Space // for the lists of all segments; nil: they stay in memory
 }
 
 // A Scratch is a database of which nothing stays.
@@ -106,7 +107,7 @@ func (d Drill) Run(ctx context.Context, now time.Time) (out Outcome, err error) 
 	if err != nil {
 		return out, err
 	}
-	segments := spill.NewTable(ctx, 0)
+	segments := d.Spill.NewTable(0)
 	defer segments.Close()
 	if err := addLiveIDs(ctx, d.Live, segments); err != nil {
 		return out, err
@@ -130,7 +131,7 @@ func (d Drill) Run(ctx context.Context, now time.Time) (out Outcome, err error) 
 	}()
 
 	began := time.Now()
-	survey := BeginSurvey(ctx, d.Bucket)
+	survey := BeginSurveyIn(ctx, d.Bucket, d.Spill)
 	defer survey.Stop()
 	var damage []error
 	c, err := rebuild(ctx, d.Bucket, scratch, d.Until, func(err error) {

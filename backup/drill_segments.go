@@ -28,8 +28,8 @@ func addLiveIDs(ctx context.Context, db Segments, ids *spill.Table) error {
 }
 
 // notLiveIn returns those of ids that are not live in db.
-func notLiveIn(ctx context.Context, db Segments, ids *spill.Table) (rest []uuid.UUID, err error) {
-	live := spill.NewTable(ctx, 0)
+func (d Drill) notLiveIn(ctx context.Context, db Segments, ids *spill.Table) (rest []uuid.UUID, err error) {
+	live := d.Spill.NewTable(0)
 	defer live.Close()
 	err = addLiveIDs(ctx, db, live)
 	for shard := 0; shard < spill.Shards && err == nil; shard++ {
@@ -50,7 +50,7 @@ func (d Drill) compareSegments(ctx context.Context, live *spill.Table, restored 
 	if !ok {
 		return nil
 	}
-	others, err := notLiveIn(ctx, restored, live)
+	others, err := d.notLiveIn(ctx, restored, live)
 	if err != nil {
 		return err
 	}

@@ -31,6 +31,7 @@ const earlyListers = 2
 // of a minute, and so does Rebuild. So a restore lets both work at the same time.
 type Survey struct {
 	bucket tiering.Bucket
+	space  *spill.Space
 	cancel context.CancelFunc
 	// awaited is closed when Reconcile waits for the listing.
 	awaited chan struct{}
@@ -44,9 +45,14 @@ type Survey struct {
 // BeginSurvey begins to list bucket. The survey may miss uploads that end from now on, so a restore
 // has to take the bucket over first. The caller has to call Stop.
 func BeginSurvey(ctx context.Context, bucket tiering.Bucket) *Survey {
+	return BeginSurveyIn(ctx, bucket, nil)
+}
+
+// BeginSurveyIn is BeginSurvey with a place for a listing that may not fit into memory.
+func BeginSurveyIn(ctx context.Context, bucket tiering.Bucket, space *spill.Space) *Survey {
 	ctx, cancel := context.WithCancel(ctx)
 	s := &Survey{bucket: bucket, cancel: cancel, awaited: make(chan struct{}), done: make(chan struct{}),
-		listed: spill.NewTable(ctx, objectsBytes)}
+		space: space, listed: space.NewTable(objectsBytes)}
 	go func() {
 		defer close(s.done)
 		s.err = s.listSegments(ctx)

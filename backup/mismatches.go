@@ -28,7 +28,7 @@ func (s *Survey) compare(ctx context.Context, m Listing) (mismatches, error) {
 
 	// By the id of the objects: the state of a row, and its own id.
 	var value [1 + len(uuid.Nil)]byte
-	rows := spill.NewTable(ctx, len(value))
+	rows := s.space.NewTable(len(value))
 	defer rows.Close()
 	err := m.EachSegment(ctx, func(id, objects uuid.UUID, state metadata.SegmentState) {
 		value[0] = byte(state)

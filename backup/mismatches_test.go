@@ -54,8 +54,8 @@ func (h syntheticHistory) EachSegment(_ context.Context, f func(_, _ uuid.UUID, 
 }
 
 func (h syntheticHistory) compare(t testing.TB) {
-	ctx := spill.WithDir(t.Context(), t.TempDir(), nil)
-	survey := BeginSurvey(ctx, h)
+	ctx := t.Context()
+	survey := BeginSurveyIn(ctx, h, spill.InDir(t.TempDir(), nil))
 	defer survey.Stop()
 	got, err := survey.compare(ctx, h)
 	if err != nil || len(got.states) != int(h.partitions) || len(got.found) != int(h.partitions) {

@@ -27,7 +27,6 @@ import (
 	"varve/internal/base/jobs"
 	"varve/internal/base/logging"
 	"varve/internal/base/memory"
-	"varve/internal/base/spill"
 	"varve/internal/bucket/bucketpath"
 	"varve/internal/bucket/buckets"
 	"varve/internal/bucket/commits"
@@ -224,7 +223,7 @@ func (b *broker) serve(ctx, deadline context.Context, ready func(addr net.Addr))
 	working.Go(func() { b.tier.Run(drain.WithHook(work, hook)) })
 	if b.backups != nil {
 		working.Go(func() { b.backups.Run(work) })
-		working.Go(func() { b.driller.Run(spill.WithDisk(work, brokerStore{b: b}.Scratch)) })
+		working.Go(func() { b.driller.Run(work) })
 	}
 	working.Go(func() { b.runJobs(work, b.node.IsController) })
 	working.Go(func() { b.eraser().Run(work) })

@@ -15,6 +15,7 @@ import (
 	"varve/internal/admin"
 	"varve/internal/admin/liveness"
 	"varve/internal/base/logging"
+	"varve/internal/base/spill"
 	"varve/internal/base/vfs"
 	"varve/internal/bucket/buckets"
 	"varve/internal/bucket/cost"
@@ -175,7 +176,7 @@ func (b *broker) drills(bucket tiering.Bucket, onDuty func(context.Context) bool
 			Paced: func(ctx context.Context, r io.Reader) io.Reader {
 				return buckets.RateLimitedReader{Ctx: ctx, R: r, Limit: limit}
 			},
-			Logger: log},
+			Spill: spill.OnDisk(brokerStore{b: b}.Scratch), Logger: log},
 		Interval: b.cfg.BackupDrillInterval, OnDuty: onDuty, Now: b.clock.Now, Logger: log, Registerer: b.reg})
 }
 

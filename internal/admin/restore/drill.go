@@ -61,6 +61,7 @@ func Drill(ctx context.Context, o Options, connect func(context.Context) (*kgo.C
 	drill.Compare = func(live, restored *metadata.Image) { differences = compareImages(live, restored) }
 	trial := &tailDrill{Options: o, report: newReport(io.Discard)}
 	drill.Reconcile = trial.reconcile
+	drill.Spill = o.scratchSpace()
 	out, err := drill.Run(o.withScratchAndLog(ctx), sessions.Now)
 	for _, key := range trial.report.Tails.Damaged {
 		out.Findings = append(out.Findings, describeDamagedTail(key))

@@ -90,6 +90,11 @@ func Run(ctx context.Context, o Options) (_ *Report, err error) {
 	return report, nil
 }
 
+// scratchSpace is where long steps put what does not fit into memory.
+func (o Options) scratchSpace() *spill.Space {
+	return spill.InDir(cmp.Or(o.ScratchDir, os.TempDir()), o.Log)
+}
+
 // withScratchAndLog returns a context in which long steps spill to disk, and log their progress.
 func (o Options) withScratchAndLog(ctx context.Context) context.Context {
 	return spill.WithDir(progress.WithLogger(ctx, o.Log), cmp.Or(o.ScratchDir, os.TempDir()), o.Log)
@@ -121,7 +126,7 @@ func (o Options) restore(ctx context.Context, report *Report) error {
 	}
 
 	// The listing of the bucket needs no database, so it runs while Postgres is filled.
-	survey := backup.BeginSurvey(ctx, o.Bucket)
+	survey := backup.BeginSurveyIn(ctx, o.Bucket, o.scratchSpace())
 	defer survey.Stop()
 
 	err = (&run{Options: o, cluster: cluster, owner: owner, survey: survey, report: report}).kinds(ctx)

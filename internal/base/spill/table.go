@@ -1,7 +1,6 @@
 package spill
 
 import (
-	"context"
 	"errors"
 	"hash/crc32"
 	"log/slog"
@@ -21,23 +20,20 @@ const (
 	idBytes    = len(uuid.Nil)
 )
 
-type configKey struct{}
-
-type config struct {
+// A Space is where tables put the rows that exceed their share of memory. The tables of a nil Space keep all in
+// memory. It is safe for concurrent use.
+type Space struct {
 	disk     Disk
 	required bool         // without the disk, fail rather than use memory
 	log      *slog.Logger // may be nil
 }
 
-// WithDisk returns a context whose tables spill to disk, and fail if that is full. It suits a process with a
-// memory budget.
-func WithDisk(ctx context.Context, disk Disk) context.Context {
-	return context.WithValue(ctx, configKey{}, config{disk: disk, required: true})
-}
+// OnDisk returns a Space whose tables fail if disk is full. It suits a process with a memory budget.
+func OnDisk(disk Disk) *Space { return &Space{disk: disk, required: true} }
 
-// WithDir returns a context whose tables spill to dir. If it is full or read-only, they warn in log and use memory.
-func WithDir(ctx context.Context, dir string, log *slog.Logger) context.Context {
-	return context.WithValue(ctx, configKey{}, config{log: log, disk: func() (*vfs.File, int64, error) {
+// InDir returns a Space in dir. If that is full or read-only, tables use memory, and warn in log unless it is nil.
+func InDir(dir string, log *slog.Logger) *Space {
+	return &Space{log: log, disk: func() (*vfs.File, int64, error) {
 		fs, path := vfs.OS(), filepath.Join(dir, uuid.NewString()+".tmp")
 		file, err := fs.Create(path)
 		if err != nil {
@@ -48,13 +44,13 @@ func WithDir(ctx context.Context, dir string, log *slog.Logger) context.Context 
 		}
 		_, usable := vfs.Space(dir)
 		return file, usable / 2, nil
-	}})
+	}}
 }
 
 // A Table has rows of an id and a value, sharded by the hash of the id. Ids may repeat. It is not safe for concurrent
 // use, and must be closed.
 type Table struct {
-	config
+	space    Space
 	buffer   Buffer
 	rowBytes int
 	blocks   [Shards][]Block
@@ -62,10 +58,12 @@ type Table struct {
 	err      error
 }
 
-// NewTable returns a Table for values of valueBytes each. Without WithDisk or WithDir, it keeps all in memory.
-func NewTable(ctx context.Context, valueBytes int) *Table {
-	cfg, _ := ctx.Value(configKey{}).(config)
-	return &Table{config: cfg, buffer: Buffer{Disk: cfg.disk}, rowBytes: idBytes + valueBytes}
+// NewTable returns a Table for values of valueBytes each.
+func (s *Space) NewTable(valueBytes int) *Table {
+	if s == nil {
+		s = &Space{}
+	}
+	return &Table{space: *s, buffer: Buffer{Disk: s.disk}, rowBytes: idBytes + valueBytes}
 }
 
 // Add copies a row into t. If that fails, so does Each.
@@ -73,7 +71,7 @@ func (t *Table) Add(id uuid.UUID, value []byte) {
 	shard := crc32.ChecksumIEEE(id[:]) % Shards
 	if full := t.pending[shard]; len(full)+t.rowBytes > blockBytes {
 		block, err := t.buffer.Add(full)
-		if err != nil && t.required {
+		if err != nil && t.space.required {
 			t.err = err
 			return
 		}
@@ -87,10 +85,10 @@ func (t *Table) Add(id uuid.UUID, value []byte) {
 }
 
 func (t *Table) warnOnce(err error) {
-	if t.log != nil {
-		t.log.Warn("scratch data stays in memory", "error", err,
+	if t.space.log != nil {
+		t.space.log.Warn("scratch data stays in memory", "error", err,
 			"hint", "if memory runs out, give a scratch directory with more space")
-		t.log = nil
+		t.space.log = nil
 	}
 }
 

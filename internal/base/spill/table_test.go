@@ -1,7 +1,6 @@
 package spill
 
 import (
-	"context"
 	"errors"
 	"path/filepath"
 	"testing"
@@ -13,15 +12,16 @@ func TestATableSpills(t *testing.T) {
 	t.Parallel()
 	const rows, valueBytes = 12_000, 1000
 	for name, c := range map[string]struct {
-		ctx    context.Context
+		space  *Space
 		onDisk bool
 		err    error
 	}{
-		"space":         {WithDir(t.Context(), t.TempDir(), nil), true, nil},
-		"no directory":  {WithDir(t.Context(), filepath.Join(t.TempDir(), "missing"), nil), false, nil},
-		"required disk": {WithDisk(t.Context(), nil), false, errNoRoom},
+		"space":         {InDir(t.TempDir(), nil), true, nil},
+		"no directory":  {InDir(filepath.Join(t.TempDir(), "missing"), nil), false, nil},
+		"required disk": {OnDisk(nil), false, errNoRoom},
+		"nil":           {nil, false, nil},
 	} {
-		table := NewTable(c.ctx, valueBytes)
+		table := c.space.NewTable(valueBytes)
 		value := make([]byte, valueBytes)
 		for i := range rows {
 			value[0] = byte(i)
