@@ -8,6 +8,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/google/uuid"
 
@@ -116,16 +117,6 @@ func TestAnErasureEndsWhileAnotherHangsAndADroppedDryRunStops(t *testing.T) {
 	eventually(t, cancelled.Load)
 }
 
-// limitedErasures is a broker's store, with its limits.
-type limitedErasures struct {
-	*postgres.Store
-	pool      *memory.Pool
-	throttled atomic.Bool
-}
-
-func (l *limitedErasures) ErasureRate() int64                 { l.throttled.Store(true); return 1 << 30 }
-func (l *limitedErasures) ErasureMemory() (_, _ *memory.Pool) { return l.pool, nil }
-
 func TestAnErasureReadsPartitionsInParallelWithinItsLimits(t *testing.T) {
 	t.Parallel()
 	w := startWatched(t, testpg.URL(t))
@@ -140,16 +131,22 @@ func TestAnErasureReadsPartitionsInParallelWithinItsLimits(t *testing.T) {
 	w.uploadKeys("b")
 	w.erasure = w.askFor("c", true, false)
 
-	store := &limitedErasures{Store: w.store, pool: memory.NewPool(1)}
-	store.pool.Charge(1)
-	e := tiering.NewEraser(w.newEraser(w.memory).tier, tiering.EraserConfig{Store: store})
+	pool := memory.NewPool(1)
+	pool.Charge(1)
+	m := tiering.New(tiering.Config{Self: 1, Bucket: w.memory, Manifest: w.store, Ledger: w.store,
+		Partitions: w.replicas, TaskInterval: time.Millisecond, Memory: &memory.Budget{Erasure: pool}})
+	var throttled atomic.Bool
+	e := tiering.NewEraser(m, tiering.EraserConfig{Store: w.store, Rate: func() int64 {
+		throttled.Store(true)
+		return 1 << 30
+	}})
 	must(t, e.Jobs()[0].RunOnce(t.Context())) // sets both ends
 	w.background(e.Run)
-	eventually(t, func() bool { return store.pool.Waiters() == 2 })
-	store.pool.Release(1)
+	eventually(t, func() bool { return pool.Waiters() == 2 })
+	pool.Release(1)
 	eventually(t, w.isDone)
-	if store.pool.Used() != 0 || !store.throttled.Load() {
-		t.Errorf("%d bytes are held; throttled: %v", store.pool.Used(), store.throttled.Load())
+	if pool.Used() != 0 || !throttled.Load() {
+		t.Errorf("%d bytes are held; throttled: %v", pool.Used(), throttled.Load())
 	}
 }
 

@@ -7,20 +7,25 @@ import (
 
 	"varve/internal/base/diskspace"
 	"varve/internal/base/jobs"
+	"varve/internal/bucket/drain"
 	"varve/tiering/internal/rebuild"
 )
 
 // Run works until ctx ends. Trimming, retention, uploads and sweeping go on beside each other: a
 // bucket or a database that does not answer holds up what needs it, and local disks are emptied all
 // the same. At the end it ships the tail once more, so the logs have to be open until it returns.
-func (m *Manager) Run(ctx context.Context) {
+func (m *Manager) Run(ctx context.Context) { m.RunAndDrain(ctx, nil) }
+
+// RunAndDrain is Run for a broker that brings its logs into the bucket when it stops. It runs hook after the jobs
+// have ended, unless hook is nil or the cluster has no tail objects.
+func (m *Manager) RunAndDrain(ctx context.Context, hook *drain.Hook) {
 	var replicating sync.WaitGroup
 	if m.shipper != nil {
 		replicating.Go(func() { m.shipper.Replicate(ctx) })
 	}
 	m.runner.Run(ctx, m.jobs()...)
 	replicating.Wait()
-	m.closeTail(ctx)
+	m.closeTail(ctx, hook)
 }
 
 // jobs returns the periodic work of m. docs/internals/jobs.md lists the names.

@@ -45,19 +45,21 @@ func (m *Manager) CollectTail(ctx context.Context) error {
 	return m.tailSweeper.Sweep(ctx)
 }
 
-// closeTail ships once more after ctx has ended.
-func (m *Manager) closeTail(ctx context.Context) {
+// closeTail ships once more after ctx has ended. hook may be nil.
+func (m *Manager) closeTail(ctx context.Context, hook *drain.Hook) {
 	if m.shipper == nil {
 		return
 	}
-	hook, drains := drain.HookOf(ctx)
-	if ctx = context.WithoutCancel(ctx); drains {
-		m.drain(hook)
+
+	ctx = context.WithoutCancel(ctx)
+	if hook != nil {
+		m.drain(*hook)
 		ctx = hook.Deadline
 	}
+
 	ctx, cancel := context.WithTimeout(ctx, lastShipTimeout)
 	defer cancel()
-	if err := m.shipper.Close(ctx); err != nil && !drains { // the hook reports what is missing
+	if err := m.shipper.Close(ctx); err != nil && hook == nil { // the hook reports what is missing
 		m.state.Log.Warn("the newest records have not reached the bucket before the stop", "error", err,
 			"hint", "keep the disks: the next leaders ship them")
 	}

@@ -4,7 +4,6 @@ import (
 	"context"
 	"slices"
 
-	"varve/internal/bucket/segmentpage"
 	"varve/metadata"
 	"varve/replica"
 	"varve/tiering/internal/manifest"
@@ -92,15 +91,27 @@ func (m *Manager) SegmentTimes(ctx context.Context, tp metadata.TopicPartition) 
 		return nil, err
 	}
 
-	list := packed.Rows
-	offset, narrowed := segmentpage.OffsetOf(ctx)
-	if narrowed {
-		list = packed.Next
+	rows, err := packed.Rows(m.state.Catalog.Loader(ctx, tp), 0)
+	return timesOf(rows), err
+}
+
+// NextSegmentTimes is SegmentTimes for the first few segments that end behind offset. Its cost does not grow with
+// the partition's history.
+func (m *Manager) NextSegmentTimes(ctx context.Context, tp metadata.TopicPartition,
+	offset int64) ([]SegmentTime, error) {
+	packed, err := m.state.Catalog.EnsurePacked(ctx, tp)
+	if err != nil {
+		return nil, err
 	}
-	rows, err := list(m.state.Catalog.Loader(ctx, tp), offset)
+
+	rows, err := packed.Next(m.state.Catalog.Loader(ctx, tp), offset)
+	return timesOf(rows), err
+}
+
+func timesOf(rows []metadata.RemoteSegment) []SegmentTime {
 	times := make([]SegmentTime, 0, len(rows))
 	for _, row := range rows {
 		times = append(times, SegmentTime{row.EndOffset, row.MaxTimestamp})
 	}
-	return times, err
+	return times
 }

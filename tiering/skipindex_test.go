@@ -116,18 +116,11 @@ func TestReindex(t *testing.T) {
 	s.wantFilter(s.live()[0], "a")
 }
 
-type budgetedLedger struct {
-	tiering.Ledger
-	budget memory.Budget
-}
-
-func (l budgetedLedger) MemoryBudget() *memory.Budget { return &l.budget }
-
 func TestUploadsAndKeyFiltersWaitForMemory(t *testing.T) {
 	t.Parallel()
 	uploads, pool := memory.NewPool(1<<20), memory.NewPool(1<<20)
 	budget := memory.Budget{Uploads: uploads, KeyFilters: pool}
-	s := startStack(t, withFilters, func(c *tiering.Config) { c.Ledger = budgetedLedger{c.Ledger, budget} })
+	s := startStack(t, withFilters, func(c *tiering.Config) { c.Memory = &budget })
 	s.appendAt(time.Now(), time.Now(), "a")
 	s.seal()
 	pool.Charge(pool.Limit())

@@ -220,7 +220,7 @@ func (b *broker) serve(ctx, deadline context.Context, ready func(addr net.Addr))
 			undrained = b.drain(deadline, ship)
 		}
 	}}
-	working.Go(func() { b.tier.Run(drain.WithHook(work, hook)) })
+	working.Go(func() { b.tier.RunAndDrain(work, &hook) })
 	if b.backups != nil {
 		working.Go(func() { b.backups.Run(work) })
 		working.Go(func() { b.driller.Run(work) })

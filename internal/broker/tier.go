@@ -92,7 +92,8 @@ func (b *broker) wireTier(ctx context.Context, self metadata.BrokerID, node *mem
 
 	// A cluster without a bucket has retention all the same.
 	b.tier = tiering.New(tiering.Config{Self: self, ClusterID: b.cluster, Owner: b.owner, Bucket: bucket,
-		Manifest: b.store, Ledger: brokerStore{b.store, b}, Now: b.clock.Now,
+		Manifest: b.store, Ledger: b.store, Now: b.clock.Now,
+		Memory: &b.memory, Hub: &b.replication, Commits: b.commits,
 		TaskInterval: b.cfg.TierTaskInterval, RetentionInterval: b.cfg.RetentionCheckInterval,
 		Incarnations: func(ctx context.Context) (func(uuid.UUID) (int, bool), error) {
 			return backup.RankIncarnations(ctx, bucket)
@@ -182,7 +183,8 @@ func (b *broker) drills(bucket tiering.Bucket, onDuty func(context.Context) bool
 
 // eraser returns what does this broker's part of varve topic erase.
 func (b *broker) eraser() *tiering.Eraser {
-	return tiering.NewEraser(b.tier, tiering.EraserConfig{Store: brokerStore{b.store, b}, Dirs: b.dirs,
+	return tiering.NewEraser(b.tier, tiering.EraserConfig{Store: b.store, Dirs: b.dirs,
+		Rate:       func() int64 { return b.current().EraseBytesPerSecond },
 		ClearCache: b.cache.Clear, AwaitCopies: b.deadLetters.AwaitCopies,
 		Tables: b.tables.newErasure, TableWork: &b.tables.work})
 }

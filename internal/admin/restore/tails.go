@@ -42,10 +42,10 @@ func (o Options) readTails(ctx context.Context, store *postgres.Store, report *R
 	if t.recovery, err = o.newRecovery(ctx, report, rank); err != nil {
 		return nil, err
 	}
-	ctx = commits.With(ctx, t.recovery)
 	say := sayTo(o.Progress)
 	t.index, err = tiering.ReadReplayIndex(ctx, tiering.ReplayConfig{Bucket: o.Bucket, Cluster: im.ClusterID,
-		Rank: rank, Progress: func(step string, done, total int) { say("%s: %d of %d", step, done, total) }})
+		Rank: rank, Recovery: t.recovery,
+		Progress: func(step string, done, total int) { say("%s: %d of %d", step, done, total) }})
 	if err != nil {
 		return nil, err
 	}
@@ -182,7 +182,7 @@ func (t *tails) replay(ctx context.Context, bucket tiering.Bucket, owner tiering
 	if err != nil {
 		return nil, err
 	}
-	err = t.index.Replay(commits.With(ctx, t.recovery), targets, tiering.ReplayInto(bucket, owner, dir, t.adopt))
+	err = t.index.Replay(ctx, targets, tiering.ReplayInto(bucket, owner, dir, t.adopt))
 	if err != nil {
 		return nil, err
 	}

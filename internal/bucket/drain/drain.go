@@ -1,5 +1,4 @@
 // Package drain connects a stopping broker with its tier, which brings the last records into the bucket.
-// The hook travels in a context, because the exported API of package tiering is frozen.
 package drain
 
 import (
@@ -25,17 +24,4 @@ type Hook struct {
 	Deadline context.Context
 	// Run may call ship repeatedly. Each call waits for the bucket for about a second at most.
 	Run func(ship func() Results)
-}
-
-type hookKey struct{}
-
-// WithHook returns a context for tiering.Manager.Run.
-func WithHook(ctx context.Context, h Hook) context.Context {
-	return context.WithValue(ctx, hookKey{}, h)
-}
-
-// HookOf returns the Hook of ctx, if it has one.
-func HookOf(ctx context.Context) (Hook, bool) {
-	h, ok := ctx.Value(hookKey{}).(Hook)
-	return h, ok
 }

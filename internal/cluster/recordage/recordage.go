@@ -8,7 +8,6 @@ import (
 
 	"varve/commitlog"
 	"varve/commitlog/record"
-	"varve/internal/bucket/segmentpage"
 	"varve/metadata"
 	"varve/replica"
 	"varve/tiering"
@@ -81,7 +80,7 @@ func (t *Finder) lookUp(ctx context.Context, p *replica.Partition, offset int64,
 	}
 
 	// The record's own time would cost a read of the bucket. The manifest has that of its segment.
-	segments, err := t.tier.SegmentTimes(segmentpage.WithOffset(ctx, offset), p.Key())
+	segments, err := t.tier.NextSegmentTimes(ctx, p.Key(), offset)
 	if err != nil {
 		return time.Time{}, err
 	}

@@ -185,9 +185,9 @@ func (r *tailReplayer) targets(ctx context.Context, im *metadata.Image,
 				t.Local = &replay.LocalLog{Epochs: local.Log().Epochs(), End: local.Log().End()}
 			}
 			if final, ok := finals[tp]; ok {
-				replay.SetFinalOffset(t, final)
+				t.FinalOffset = &final
 			} else if end, ok := complete[tp]; ok {
-				replay.SetFinalOffset(t, max(end, index.LastLeader(tp).End))
+				t.FinalOffset = new(max(end, index.LastLeader(tp).End))
 			}
 			targets = append(targets, t)
 		}

@@ -44,9 +44,9 @@ type marker struct {
 	commit   bool
 }
 
-// cutTransactions does nothing unless ctx has a commits.Recovery.
+// cutTransactions does nothing without Config.Recovery.
 func (x *Index) cutTransactions(ctx context.Context, all []*partition, scratch *spool, o Options) error {
-	c := &cutter{Index: x, ctx: ctx, recovery: commits.From[*commits.Recovery](ctx), scratch: scratch,
+	c := &cutter{Index: x, ctx: ctx, recovery: x.cfg.Recovery, scratch: scratch,
 		shipped: map[metadata.TopicPartition]*partition{}, cutLogs: map[metadata.TopicPartition]*cutLog{}}
 	if c.recovery == nil {
 		return nil

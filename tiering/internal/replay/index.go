@@ -32,6 +32,9 @@ type Config struct {
 	Memory  *memory.Pool                       // for slices on their way; nil: maxBuffered bytes
 	// Progress is called every few seconds during a long step, one call at a time. It may be nil.
 	Progress func(step string, done, total int)
+	// Recovery gets the commit records of the objects, and decides which transactions Replay aborts.
+	// nil: markers stay as they are.
+	Recovery *commits.Recovery
 }
 
 // An Index is what the directories of the tail objects say. Its methods must be called one at a time.
@@ -131,9 +134,9 @@ func (x *Index) load(ctx context.Context, at tail.Info) error {
 		return err
 	case o.Cluster == x.cfg.Cluster:
 		x.add(at, o)
-		if recovery := commits.From[*commits.Recovery](ctx); recovery.Wants(o.Written) {
+		if x.cfg.Recovery.Wants(o.Written) {
 			rank, _ := x.cfg.Rank(at.Incarnation)
-			recovery.Add(rank, o.Commits)
+			x.cfg.Recovery.Add(rank, o.Commits)
 		}
 	}
 	return nil

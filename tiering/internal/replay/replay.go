@@ -37,13 +37,10 @@ type Target struct {
 
 	Result
 
-	final *int64 // see SetFinalOffset
+	// FinalOffset is where the log had ended at a clean stop, or while it replicated through the bucket; nil: unknown.
+	// If the tail reaches that offset, it lacks no marker, and its open transactions go on.
+	FinalOffset *int64
 }
-
-// SetFinalOffset says where the log of t had ended at a clean stop, or while it replicated through the bucket. If
-// the tail reaches that offset, it lacks no marker, and its open transactions go on.
-// It is no method, because package tiering exports Target.
-func SetFinalOffset(t *Target, offset int64) { t.final = &offset }
 
 // ScratchBytes returns how much of the scratch file each target takes at most, unless objects are damaged.
 func ScratchBytes(x *Index, targets []*Target) (map[*Target]int64, error) {

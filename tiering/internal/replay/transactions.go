@@ -112,7 +112,8 @@ func (x *Index) decideTransactions(ctx context.Context, all []*partition, scratc
 		found: map[metadata.Producer]bool{}, bumpsEpochs: map[int64]bool{}}
 	undecided := map[*partition]openTxns{}
 	err := each(ctx, x.cfg, "looking for open transactions", 1, all, func(_ context.Context, p *partition) error {
-		if p.ends = slices.Clone(p.before().TxnEnds); p.final != nil && p.End >= *p.final {
+		p.ends = slices.Clone(p.before().TxnEnds)
+		if p.FinalOffset != nil && p.End >= *p.FinalOffset {
 			return nil
 		} else if t := x.topics[p.TopicID]; t != nil && mirrorstate.State(t.Configs[config.MirrorState]).IsReadOnly() {
 			return nil // its source has the markers

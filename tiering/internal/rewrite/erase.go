@@ -61,6 +61,8 @@ type EraserConfig struct {
 	// Tables begins an erasure in a topic's tables, and TableWork is what the broker does for them. Both may be nil.
 	Tables    func(table.ErasureRequest) table.Erasure
 	TableWork *table.Work
+	// Rate returns how many bytes per second all erasures of the broker may transfer. nil: no limit.
+	Rate func() int64
 }
 
 const (
@@ -157,7 +159,7 @@ type inspection struct {
 // NewErasureJob returns an erasure that has read nothing yet. The caller sets its Erasure.
 func NewErasureJob(s *tier.State, store Erasures, matches func(key []byte) bool) *erasureJob {
 	j := &erasureJob{state: s, store: store, matches: matches, saidAt: time.Now(),
-		all: newOpenJobs(), limits: newLimits(s, store), readers: newReaders(), serial: newSemaphore(1),
+		all: newOpenJobs(), limits: newLimits(s, nil), readers: newReaders(), serial: newSemaphore(1),
 		tail: tailSearch{clean: map[tail.Key]bool{}}, cleanVersions: map[objstore.ObjectVersion]bool{}}
 	j.scans, _ = store.(scanStore)
 	j.closed, j.close = context.WithCancel(context.Background())
@@ -177,7 +179,7 @@ func (j *erasureJob) erasureOf(part metadata.ErasurePartition) commitlog.Erasure
 // NewEraser returns the Eraser of a broker. sweep deletes the objects that are due.
 func NewEraser(s *tier.State, sweep func(context.Context) error, cfg EraserConfig) *Eraser {
 	return &Eraser{state: s, sweep: sweep, cfg: cfg, wake: jobs.NewSignal(), erasures: newOpenJobs(),
-		limits: newLimits(s, cfg.Store), slots: jobs.NewLimit(maxErasures),
+		limits: newLimits(s, cfg.Rate), slots: jobs.NewLimit(maxErasures),
 		steps: jobs.NewPartitions(erasureInterval, func(id uuid.UUID) string { return "erasure " + id.String() })}
 }
 

@@ -22,12 +22,6 @@ const (
 	busyDivisor = 4 // of the rate, while uploads or consumers wait
 )
 
-// erasureLimits is what a broker's Erasures also is. Without it, neither rate nor memory is limited.
-type erasureLimits interface {
-	ErasureRate() (bytesPerSecond int64)
-	ErasureMemory() (readers, responses *memory.Pool)
-}
-
 // A semaphore serves waiters in order.
 type semaphore struct{ *memory.Pool }
 
@@ -54,20 +48,21 @@ type limits struct {
 	limiter *rate.Limiter
 }
 
-func newLimits(s *tier.State, store Erasures) *limits {
-	l := &limits{readers: newReaders(), probes: newSemaphore(maxProbes), rewrites: newSemaphore(maxRewrites),
-		common: newSemaphore(1), rate: func() int64 { return math.MaxInt64 }, limiter: rate.NewLimiter(1, batchBytes)}
-	if configured, ok := store.(erasureLimits); ok {
-		var responses *memory.Pool
-		l.memory, responses = configured.ErasureMemory()
-		l.rate = func() int64 {
-			if s.LeaderSlots.Saturated() || responses.Contended() {
-				return configured.ErasureRate() / busyDivisor
-			}
-			return configured.ErasureRate()
+// newLimits takes the configured rate in bytes per second; nil: no limit.
+func newLimits(s *tier.State, configured func() int64) *limits {
+	current := func() int64 {
+		switch {
+		case configured == nil:
+			return math.MaxInt64
+		case s.LeaderSlots.Saturated() || s.Config.Memory.Responses.Contended():
+			return configured() / busyDivisor
 		}
+		return configured()
 	}
-	return l
+
+	return &limits{readers: newReaders(), probes: newSemaphore(maxProbes), rewrites: newSemaphore(maxRewrites),
+		common: newSemaphore(1), memory: s.Config.Memory.Erasure,
+		rate: current, limiter: rate.NewLimiter(1, batchBytes)}
 }
 
 // throttle waits until the rate allows so many bytes.

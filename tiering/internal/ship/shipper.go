@@ -28,7 +28,7 @@ type Shipper struct {
 func NewShipper(state *tier.State, store Store) *Shipper {
 	s := &Shipper{tracker: newTracker(state, store)}
 	s.metrics = newMetrics(s.tracker)
-	s.direct, s.viaBucket = s.newStream(state.Tail.Memory), s.newStream(memory.BudgetOf(store).ReplicationPuts)
+	s.direct, s.viaBucket = s.newStream(state.Tail.Memory), s.newStream(state.Config.Memory.ReplicationPuts)
 	s.viaBucket.urgent, s.hub.Read = true, s.readPointers
 	return s
 }

@@ -72,7 +72,7 @@ type tracker struct {
 }
 
 func newTracker(s *tier.State, store Store) *tracker {
-	t := &tracker{State: s, store: store, hub: bucketpath.HubOf(store), reportSoon: jobs.NewSignal()}
+	t := &tracker{State: s, store: store, hub: s.Config.Hub, reportSoon: jobs.NewSignal()}
 	s.Unshipped, s.CompleteTails = t.isUnshipped, t.completeTails
 	t.mu.led, t.mu.former = map[metadata.TopicPartition]*progress{}, map[metadata.TopicPartition]inherited{}
 	t.mu.observed = time.Now()

@@ -9,6 +9,8 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"varve/internal/base/memory"
+	"varve/internal/bucket/bucketpath"
+	"varve/internal/bucket/commits"
 	"varve/internal/bucket/objstore"
 	"varve/metadata"
 	"varve/replica"
@@ -89,6 +91,14 @@ type Config struct {
 	Dirs       []string
 	Logger     *slog.Logger
 	Registerer prometheus.Registerer
+
+	// Memory has the broker's shares for uploads, key filters, erasures and replication through the bucket.
+	// nil: no limits.
+	Memory *memory.Budget
+	// Hub connects the tier with the partitions that replicate through the bucket. nil: there are none.
+	Hub *bucketpath.Hub
+	// Commits has the commit records that tail objects are to carry. nil: there are none.
+	Commits *commits.Queue
 }
 
 const (

@@ -14,7 +14,9 @@ import (
 
 	"varve/internal/base/diskspace"
 	"varve/internal/base/jobs"
+	"varve/internal/base/memory"
 	"varve/internal/bucket"
+	"varve/internal/bucket/bucketpath"
 	"varve/internal/bucket/commits"
 	"varve/internal/bucket/objstore"
 	"varve/internal/bucket/segmentpage"
@@ -93,12 +95,14 @@ func NewState(cfg Config) *State {
 	if cfg.Space == nil {
 		cfg.Space = diskspace.Space
 	}
+	cfg.Memory = cmp.Or(cfg.Memory, &memory.Budget{})
+	cfg.Hub = cmp.Or(cfg.Hub, &bucketpath.Hub{Changed: jobs.NewSignal()})
 
 	s := &State{Config: cfg, Log: cmp.Or(cfg.Logger, slog.New(slog.DiscardHandler)),
 		Metrics: newMetrics(cfg.Registerer),
 		Catalog: manifest.NewCatalog(cfg.Manifest), LeaderSlots: jobs.NewLimit(cfg.Uploads)}
 	s.Catalog.Pages, _ = cfg.Ledger.(segmentpage.Store)
-	s.WakeUploads, s.Commits = jobs.NewSignal(), commits.QueueOf(cfg.Ledger)
+	s.WakeUploads, s.Commits = jobs.NewSignal(), cfg.Commits
 	s.Uploads = s.newAttempts(cfg.TaskInterval)
 	s.RemoteRepairs = s.newAttempts(cfg.TaskInterval)
 	s.LocalRepairs = s.newAttempts(cfg.TaskInterval)

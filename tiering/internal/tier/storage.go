@@ -3,7 +3,6 @@ package tier
 import (
 	"time"
 
-	"varve/internal/base/memory"
 	"varve/internal/config"
 	"varve/internal/config/feature"
 	"varve/metadata"
@@ -63,7 +62,7 @@ func (s *State) storageOf(tp metadata.TopicPartition) (storage manifest.Storage)
 		storage.Scratch = func(bytes int64) (segment.ScratchFile, error) { return s.ScratchFor(p, 2*bytes) }
 	}
 	storage.KeyFilter = s.BuildsKeyFilters(c)
-	storage.FilterMemory = memory.BudgetOf(s.Config.Ledger).KeyFilters
+	storage.FilterMemory = s.Config.Memory.KeyFilters
 	storage.Class = func(row *metadata.RemoteSegment) string {
 		return ClassOf(c, row, s.Config.MergeRate() != 0, s.Now())
 	}

@@ -11,7 +11,6 @@ import (
 
 	"varve/commitlog"
 	"varve/internal/base/jobs"
-	"varve/internal/base/memory"
 	"varve/internal/base/wait"
 	"varve/internal/config"
 	"varve/internal/protocol/kafkaerr"
@@ -262,7 +261,7 @@ const bufferBytes = 4 << 20
 // openUpload waits for memory, opens a part of a segment, and reads it once. The caller must hold no other upload.
 func (up *Uploader) openUpload(ctx context.Context, p tier.Partition, part segmentPart) (*upload, error) {
 	started := time.Now()
-	pool := memory.BudgetOf(up.Config.Ledger).Uploads
+	pool := up.Config.Memory.Uploads
 	if err := pool.Acquire(ctx, bufferBytes); err != nil {
 		return nil, err
 	}
