@@ -4,7 +4,7 @@ import (
 	"net/url"
 	"time"
 
-	"varve/internal/admin"
+	"varve/internal/admin/fork"
 	"varve/internal/client/kafkaops"
 	"varve/internal/httpapi"
 )
@@ -14,8 +14,8 @@ type forkPage struct {
 	Confirmation    url.Values // nil: there is nothing to confirm
 }
 
-func (v *visit) forkRequest() (admin.ForkRequest, error) {
-	request := admin.ForkRequest{Topic: v.r.PathValue("topic"), As: v.text("as")}
+func (v *visit) forkRequest() (fork.Request, error) {
+	request := fork.Request{Topic: v.r.PathValue("topic"), As: v.text("as")}
 	if until := v.text("until"); until != "" && until != "end" {
 		at, err := kafkaops.ParseTime(until, time.Now())
 		if err != nil {

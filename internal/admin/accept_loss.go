@@ -10,6 +10,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"varve/internal/admin/newtopic"
 	"varve/internal/store/losses"
 	"varve/metadata"
 )
@@ -24,7 +25,7 @@ type LossRequest struct {
 
 // A LostRange is what JSON says of an accepted loss. End and Bytes are -1 if they are unknown.
 type LostRange struct {
-	ShownRange
+	newtopic.Range
 	Topic string `json:"topic,omitempty"`
 }
 
@@ -120,7 +121,7 @@ func (s *Service) planAcceptance(ctx context.Context, who Caller, req LossReques
 func (t topicLosses) describe(progress Progress) (ranges []LostRange, names []string) {
 	for i := range t.segments.lost {
 		l := &t.segments.lost[i]
-		ranges = append(ranges, LostRange{ShownRange{Partition: l.TopicPartition.Partition, First: l.BaseOffset,
+		ranges = append(ranges, LostRange{newtopic.Range{Partition: l.TopicPartition.Partition, First: l.BaseOffset,
 			End: l.EndOffset, Bytes: l.LogBytes}, t.topic})
 		names = append(names, nameOffsets(l))
 		text := t.topic + ": " + names[i] + " are lost"
@@ -136,7 +137,7 @@ func (t topicLosses) describe(progress Progress) (ranges []LostRange, names []st
 		if l.Cause == losses.DamagedObject || l.Cause == losses.Gap && slices.ContainsFunc(t.segments.lost, isSame) {
 			continue // the search has the last word on these
 		}
-		r := ShownRange{Partition: l.Partition, First: l.First, End: -1, Bytes: -1}
+		r := newtopic.Range{Partition: l.Partition, First: l.First, End: -1, Bytes: -1}
 		if l.End != nil {
 			r.End = *l.End
 		}

@@ -4,19 +4,13 @@ import (
 	"context"
 	"fmt"
 	"io"
-	"slices"
 	"time"
 
+	"varve/internal/admin/erase"
 	"varve/internal/base/textfmt"
 	"varve/internal/store/postgres"
 	"varve/metadata"
 )
-
-// deletedTopics lists the deleted topics of a name that can be restored, the newest deletion first.
-func deletedTopics(ctx context.Context, store *postgres.Store, name string) ([]postgres.KeptTopic, error) {
-	kept, err := store.KeptTopics(ctx)
-	return slices.DeleteFunc(kept, func(t postgres.KeptTopic) bool { return t.Name != name }), err
-}
 
 // DeletedTopics lists the deleted topics that can be restored. It is for the console, which leaves
 // out those that its user may not describe.
@@ -34,7 +28,7 @@ func listErasures(ctx context.Context, out io.Writer, store *postgres.Store, nam
 	}
 	topic := im.ByName[name]
 	if topic == nil {
-		deleted, err := deletedTopics(ctx, store, name)
+		deleted, err := erase.DeletedTopics(ctx, store, name)
 		if err != nil || len(deleted) == 0 {
 			return err
 		}

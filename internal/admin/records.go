@@ -13,6 +13,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"varve/backup"
+	"varve/internal/admin/newtopic"
 	"varve/internal/base/textfmt"
 	"varve/internal/bucket/buckets"
 	"varve/internal/config"
@@ -39,7 +40,7 @@ type recordsRestore struct {
 	dryRun   bool
 	out      io.Writer
 	progress Progress
-	shown    []ShownRange // what comes back
+	shown    []newtopic.Range // what comes back
 
 	service *Service
 	store   *postgres.Store
@@ -64,7 +65,7 @@ func (r *recordsRestore) run(ctx context.Context) error {
 
 	// Else it would come out after the wait for uploads.
 	if !r.dryRun {
-		if err := checkNewTopic(ctx, r.store, im, r.as); err != nil {
+		if err := newtopic.Check(ctx, r.store, im, r.as); err != nil {
 			return err
 		}
 	}
@@ -127,23 +128,6 @@ func (r *recordsRestore) run(ctx context.Context) error {
 	return r.restore(ctx, topic, removed, within)
 }
 
-// checkNewTopic returns why a topic cannot be made. Else that would come out when its segments are
-// there, perhaps after hours of copying.
-func checkNewTopic(ctx context.Context, store *postgres.Store, im *metadata.Image, name string) error {
-	if im.ByName[name] != nil {
-		return nameTaken(name)
-	}
-	assignment, err := metadata.Place(im.Brokers, 0, 1, 1, 0)
-	if err != nil {
-		return err
-	}
-	checked, err := store.CreateTopics(ctx, []metadata.NewTopic{{Name: name, Assignment: assignment}}, true)
-	if err != nil {
-		return err
-	}
-	return checked[0].Err
-}
-
 // UndeleteTime returns for how long what was removed stays: varve.undelete.ms as the cluster has it
 // now.
 func UndeleteTime(cfg *config.Broker, im *metadata.Image) time.Duration {
@@ -163,11 +147,11 @@ func withoutOverlaps(all []postgres.Removal) (out []postgres.Removal) {
 }
 
 // removedRanges returns a range for each row of segments without a gap.
-func removedRanges(removed []postgres.Removal) (ranges []ShownRange) {
+func removedRanges(removed []postgres.Removal) (ranges []newtopic.Range) {
 	for _, s := range removed {
 		partition := s.TopicPartition.Partition
 		if n := len(ranges); n == 0 || ranges[n-1].Partition != partition || ranges[n-1].End != s.BaseOffset {
-			ranges = append(ranges, ShownRange{Partition: partition, First: s.BaseOffset})
+			ranges = append(ranges, newtopic.Range{Partition: partition, First: s.BaseOffset})
 		}
 		ranges[len(ranges)-1].End = s.EndOffset
 		ranges[len(ranges)-1].Bytes += s.LogBytes
@@ -273,7 +257,7 @@ func (r *recordsRestore) restore(ctx context.Context, topic *metadata.Topic, rem
 	}
 
 	if err := r.store.RestoreRecords(ctx, r.as, copies); err != nil {
-		return whyNotMade(r.as, err)
+		return newtopic.WhyNotMade(r.as, err)
 	}
 	r.say("topic %s has these records, and keeps them until you delete it", r.as)
 	r.say("to give a group its offsets there, as of a MOMENT before the removal: "+

@@ -13,6 +13,9 @@ import (
 	"varve/metadata"
 )
 
+// removedPollInterval is how often a restore checks whether removed records have reached the bucket.
+const removedPollInterval = 200 * time.Millisecond
+
 // uploadsTimeout is how long RestoreRecords waits for the next upload, beyond the
 // time in which leaders look for work. Uploads may be stuck, or a leader may not respond.
 const uploadsTimeout = time.Minute
@@ -110,7 +113,7 @@ func (r *recordsRestore) awaitUploads(ctx context.Context, im *metadata.Image, t
 	ask, end := r.ask.orAsBroker(r.service.Config, im)
 	defer end()
 	for progress := time.Now(); len(lacking) > 0 && time.Since(progress) < patience; {
-		wait.Sleep(ctx, uploadsPollInterval)
+		wait.Sleep(ctx, removedPollInterval)
 
 		// The leaders are asked first: a segment may have left a disk because it was uploaded.
 		mayCome := leadersMayHave(ctx, ask, topic, lacking)

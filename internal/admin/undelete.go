@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"varve/internal/admin/newtopic"
 	"varve/metadata"
 	"varve/server"
 )
@@ -35,7 +36,7 @@ type RestoreRequest struct {
 
 // Restore undoes the deletion of a topic. Its list of ranges is always empty.
 func (s *Service) Restore(ctx context.Context, who Caller, req RestoreRequest,
-	progress Progress) ([]ShownRange, error) {
+	progress Progress) ([]newtopic.Range, error) {
 	as := cmp.Or(req.As, req.Topic)
 	if err := CheckNames(as, req.Topic); err != nil {
 		return nil, err
@@ -74,14 +75,14 @@ func (s *Service) Restore(ctx context.Context, who Caller, req RestoreRequest,
 		return nil, whyNotRestorable(ctx, s.Store, req.Topic, as)
 	}
 	if err != nil {
-		return nil, whyNotMade(as, err)
+		return nil, newtopic.WhyNotMade(as, err)
 	}
 	progress.send(Event{Text: "topic " + as + " is back"})
 	if archived {
 		progress.send(Event{Text: "it had no replicas meanwhile: a transaction that ended in that time counts as " +
 			"aborted in it, unless Postgres still proves its commit. Its leader logs each"})
 	}
-	return []ShownRange{}, nil
+	return []newtopic.Range{}, nil
 }
 
 // A RecordsRequest names a topic whose removed records are to come back as the topic As.
@@ -95,7 +96,7 @@ type RecordsRequest struct {
 // RestoreRecords makes a topic of what was removed from another one. It waits for the uploads of
 // these records, and copies them in the bucket.
 func (s *Service) RestoreRecords(ctx context.Context, who Caller, req RecordsRequest,
-	progress Progress) ([]ShownRange, error) {
+	progress Progress) ([]newtopic.Range, error) {
 	if err := requireToUndo(who, req.Topic); err != nil {
 		return nil, err
 	}
@@ -122,5 +123,5 @@ func (s *Service) RestoreRecords(ctx context.Context, who Caller, req RecordsReq
 	if !req.DryRun {
 		who.Audit(kmsg.ACLOperationCreate, TopicResource(req.As), "the removed records of "+req.Topic, err)
 	}
-	return append([]ShownRange{}, r.shown...), err
+	return append([]newtopic.Range{}, r.shown...), err
 }

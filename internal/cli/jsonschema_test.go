@@ -18,6 +18,7 @@ import (
 	"varve/internal/admin/health"
 	"varve/internal/admin/mirror"
 	"varve/internal/admin/movein"
+	"varve/internal/admin/newtopic"
 	"varve/internal/admin/restore"
 	"varve/internal/admin/tiermove"
 	"varve/internal/admin/verify"
@@ -101,10 +102,10 @@ var printedBy = map[string]any{
 	"topic deleted":         []admin.ShownRestorable{},
 	"topic describe":        []topic.TopicReport{},
 	"topic erase":           topic.ShownReceipt{},
-	"topic fork":            []admin.ShownRange{},
+	"topic fork":            []newtopic.Range{},
 	"topic list":            []topic.ListedTopic{},
 	"topic produce":         topic.ShownRecord{},
-	"topic restore":         []admin.ShownRange{},
+	"topic restore":         []newtopic.Range{},
 	"topic trim-prefix":     []topic.Trimmed{},
 	"version":               version.ShownBuild{},
 

@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 
 	"varve/internal/admin"
+	"varve/internal/admin/fork"
 	"varve/internal/config"
 	"varve/internal/test/testenv"
 	"varve/internal/test/testfault"
@@ -99,7 +100,7 @@ func TestAGapIsFilledWhileAForkWaits(t *testing.T) {
 	go func() {
 		_, err := (&admin.Service{Config: cfg, Store: c.Store}).Fork(
 			context.WithValue(t.Context(), bucketKey{}, c.Bucket), admin.Superuser{},
-			admin.ForkRequest{Topic: "payments", As: "check", At: new(testfault.Stamp(15))}, nil)
+			fork.Request{Topic: "payments", As: "check", At: new(testfault.Stamp(15))}, nil)
 		ended <- err
 	}()
 	eventually(t, func() error {

@@ -13,7 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"varve/internal/admin"
+	"varve/internal/admin/erase"
 	"varve/internal/test/testcluster"
 	"varve/internal/test/testcluster/inprocess"
 	"varve/internal/test/testenv"
@@ -45,7 +45,7 @@ func eraseRoutes(c *testcluster.Cluster) [][]string {
 }
 
 // eraseReceipt runs varve topic erase, whose status and receipt have to agree with complete.
-func eraseReceipt(t *testing.T, complete bool, route []string, args ...string) (r admin.Receipt) {
+func eraseReceipt(t *testing.T, complete bool, route []string, args ...string) (r erase.Receipt) {
 	t.Helper()
 	var out, progress transcript
 	err := execute(t.Context(), t, nil, &out, &progress,

@@ -16,7 +16,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"varve/internal/admin"
+	"varve/internal/admin/erase"
 	"varve/internal/broker"
 	"varve/internal/test/testenv"
 	"varve/internal/test/testpg"
@@ -172,7 +172,7 @@ func TestEraseInTheBucketAndAFork(t *testing.T) {
 	}
 
 	id := regexp.MustCompile(`erasure (\S+) has begun`).FindStringSubmatch(said)[1]
-	var got admin.Receipt
+	var got erase.Receipt
 	err := json.Unmarshal([]byte(c.expect(true, "erase flights --format json --receipt "+id)), &got)
 	for i, place := range slices.Backward(got.Places) { // one may have been shipped before the upload
 		if strings.HasPrefix(place.Object, "tail/") {

@@ -12,6 +12,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"varve/internal/admin"
+	"varve/internal/admin/fork"
+	"varve/internal/admin/newtopic"
 	"varve/internal/config"
 	"varve/internal/store/postgres"
 	"varve/internal/test/testenv"
@@ -210,11 +212,11 @@ func TestFaultsOfACopyThatIsReplacedDuringAFork(t *testing.T) {
 	testfault.Each(t, []testfault.Kind{testfault.Stalled}, func(t *testing.T, p *testfault.Process) {
 		rewind(t)
 		old := c.Lead(t, "payments", 0).Segments
-		var shown []admin.ShownRange
+		var shown []newtopic.Range
 		err := p.RunWithStore(t, c.URL, func(ctx context.Context, store *postgres.Store) (err error) {
 			shown, err = (&admin.Service{Config: cfg, Store: store}).Fork(
 				context.WithValue(ctx, bucketKey{}, p.Bucket(c.Bucket)), admin.Superuser{},
-				admin.ForkRequest{Topic: "payments", As: "check"}, nil)
+				fork.Request{Topic: "payments", As: "check"}, nil)
 			return err
 		}, func() { replaceCopy(t, c) })
 		check(t, err)

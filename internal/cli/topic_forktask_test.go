@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"varve/internal/admin"
+	"varve/internal/admin/fork"
 	"varve/internal/client/kafkaops"
 	"varve/internal/config"
 	"varve/internal/store/postgres"
@@ -47,7 +48,7 @@ func TestRecordsAreRemovedDuringAFork(t *testing.T) {
 		return p.RunWithStore(t, c.URL, func(ctx context.Context, store *postgres.Store) error {
 			service := &admin.Service{Config: cfg, Store: store}
 			_, err := service.Fork(context.WithValue(ctx, bucketKey{}, p.Bucket(c.Bucket)), who,
-				admin.ForkRequest{Topic: "payments", As: "check", Ends: map[int32]int64{0: 25}}, nil)
+				fork.Request{Topic: "payments", As: "check", Ends: map[int32]int64{0: 25}}, nil)
 			return err
 		}, func() {
 			l := c.Lead(t, "payments", 0)

@@ -12,6 +12,8 @@ import (
 	"strings"
 
 	"varve/internal/admin"
+	"varve/internal/admin/erase"
+	"varve/internal/admin/fork"
 	"varve/internal/admin/mirror"
 	"varve/internal/client/kafkaclient"
 )
@@ -29,7 +31,7 @@ var (
 	Restore        = register((*admin.Service).Restore, admin.RestoreRequest{}, endpoint{path: "topics/restore"})
 	RestoreRecords = register((*admin.Service).RestoreRecords, admin.RecordsRequest{},
 		endpoint{path: "topics/restore-records", long: true})
-	Fork         = register((*admin.Service).Fork, admin.ForkRequest{}, endpoint{path: "topics/fork", long: true})
+	Fork         = register((*admin.Service).Fork, fork.Request{}, endpoint{path: "topics/fork", long: true})
 	Explain      = register((*admin.Service).Explain, admin.ExplainRequest{}, endpoint{path: "topics/explain"})
 	GroupOffsets = register((*admin.Service).GroupOffsets, admin.OffsetsRequest{}, endpoint{path: "groups/offsets-at"})
 	Candidates   = register((*admin.Service).Candidates, admin.CandidatesRequest{},
@@ -60,11 +62,11 @@ var (
 	FailoverMirror = registerMirror("failover", (*mirror.Operation).Failover)
 	DeleteMirror   = registerMirror("delete", (*mirror.Operation).Delete)
 
-	Erase = register((*admin.Service).Erase, admin.EraseRequest{},
+	Erase = register((*admin.Service).Erase, erase.Request{},
 		endpoint{path: "topics/erase", erase: true, maxBody: maxEraseBody})
-	ErasureStatus = register((*admin.Service).ErasureStatus, admin.ErasureStatusRequest{},
+	ErasureStatus = register((*admin.Service).ErasureStatus, erase.StatusRequest{},
 		endpoint{path: "topics/erase-status", erase: true})
-	CloseErasure = register((*admin.Service).CloseErasure, admin.ErasureRef{},
+	CloseErasure = register((*admin.Service).CloseErasure, erase.Ref{},
 		endpoint{path: "topics/erase-close", erase: true})
 )
 

@@ -9,7 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"varve/internal/admin"
+	"varve/internal/admin/erase"
 	"varve/internal/base/textfmt"
 	"varve/internal/base/wait"
 	"varve/internal/cli/connect"
@@ -80,9 +80,9 @@ type eraseOptions struct {
 	flags connect.Flags
 	admin connect.Admin
 
-	estimate *admin.EraseEstimate // may be nil
-	sources  []keySource          // of each key
-	indexes  []int                // of each key, as in admin.EraseResult; nil from an earlier release
+	estimate *erase.Estimate // may be nil
+	sources  []keySource     // of each key
+	indexes  []int           // of each key, as in erase.Result; nil from an earlier release
 }
 
 func topicEraseCommand() *cobra.Command {
@@ -174,15 +174,15 @@ func (e *eraseOptions) run(ctx context.Context, keys [][]byte) error {
 }
 
 // begin returns the erasure to wait for: that of --receipt, or a new one for keys.
-func (e *eraseOptions) begin(ctx context.Context, keys [][]byte) (admin.ErasureRef, error) {
-	ref := admin.ErasureRef{Topic: e.topic, ID: e.receipt}
+func (e *eraseOptions) begin(ctx context.Context, keys [][]byte) (erase.Ref, error) {
+	ref := erase.Ref{Topic: e.topic, ID: e.receipt}
 	if e.receipt != "" {
 		_, err := connect.Do(ctx, e.admin, httpapi.ErasureStatus,
-			admin.ErasureStatusRequest{ErasureRef: ref, Brief: true})
+			erase.StatusRequest{Ref: ref, Brief: true})
 		return ref, err
 	}
 
-	req := admin.EraseRequest{Topic: e.topic, TopicID: e.deleted, Keys: keys, DryRun: e.dryRun, ValidateOnly: true,
+	req := erase.Request{Topic: e.topic, TopicID: e.deleted, Keys: keys, DryRun: e.dryRun, ValidateOnly: true,
 		FullScan: e.fullScan}
 	target, err := connect.Do(ctx, e.admin, httpapi.Erase, req)
 	if err != nil {
@@ -230,7 +230,7 @@ func (e *eraseOptions) begin(ctx context.Context, keys [][]byte) (admin.ErasureR
 	return ref, err
 }
 
-func describeEstimate(e *admin.EraseEstimate) string {
+func describeEstimate(e *erase.Estimate) string {
 	price := "has no price in varve.tier.prices"
 	if e.Price != nil {
 		price = fmt.Sprintf("costs about %.2f by varve.tier.prices (default: US dollars)", *e.Price)
@@ -242,7 +242,7 @@ func describeEstimate(e *admin.EraseEstimate) string {
 
 // await returns the receipt when an erasure has ended, or the time of --timeout is over. With
 // --config it outlasts an outage of Postgres, as the brokers do.
-func (e *eraseOptions) await(ctx context.Context, ref admin.ErasureRef) (*ShownReceipt, error) {
+func (e *eraseOptions) await(ctx context.Context, ref erase.Ref) (*ShownReceipt, error) {
 	interval := erasureBrokerPollInterval
 	if e.admin.IsLocal() {
 		interval = erasurePollInterval
@@ -254,7 +254,7 @@ func (e *eraseOptions) await(ctx context.Context, ref admin.ErasureRef) (*ShownR
 	for {
 		late := e.timeout > 0 && time.Since(began) >= e.timeout
 		status, err := connect.Do(ctx, e.admin, httpapi.ErasureStatus,
-			admin.ErasureStatusRequest{ErasureRef: ref, Brief: !late})
+			erase.StatusRequest{Ref: ref, Brief: !late})
 		_, away := errors.AsType[*postgres.UnavailableError](err)
 		switch {
 		case ctx.Err() != nil && e.dryRun:

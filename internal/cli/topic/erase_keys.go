@@ -12,7 +12,7 @@ import (
 	"unicode"
 	"unicode/utf8"
 
-	"varve/internal/admin"
+	"varve/internal/admin/erase"
 	"varve/internal/base/textinput"
 )
 
@@ -77,7 +77,7 @@ func (e *eraseOptions) readKeys() (keys [][]byte, err error) {
 	if len(keys) == 0 {
 		return nil, errors.New("no key is given: name one with --key, or a file that has some with --keys-file")
 	}
-	return keys, admin.EraseRequest{Keys: keys}.Validate()
+	return keys, erase.Request{Keys: keys}.Validate()
 }
 
 // readKeysFile returns the text of --keys-file, if it is given. guessed is true if the file is not

@@ -9,26 +9,26 @@ import (
 	"strings"
 	"time"
 
-	"varve/internal/admin"
+	"varve/internal/admin/erase"
 	"varve/internal/base/textfmt"
 	"varve/internal/cli/output"
 )
 
 // A ShownReceipt is what the command prints of an erasure.
 type ShownReceipt struct {
-	admin.Receipt
+	erase.Receipt
 	ClusterID string `json:"cluster_id,omitempty"` // as Kafka clients see it; empty: unknown
 	// The lines of --keys-file and the numbers of --key, from 1, that matched no record.
 	UnmatchedLines []int `json:"unmatched_lines,omitempty"`
 	UnmatchedFlags []int `json:"unmatched_key_flags,omitempty"`
 
-	Estimate *admin.EraseEstimate `json:"estimate,omitempty"` // of a dry run
+	Estimate *erase.Estimate `json:"estimate,omitempty"` // of a dry run
 
 	misread error // about the first suspicious line that is not known to have matched
 }
 
 // newReceipt adds to the receipt in status what only this run knows: where each key was given.
-func (e *eraseOptions) newReceipt(status admin.ErasureStatus) *ShownReceipt {
+func (e *eraseOptions) newReceipt(status erase.Status) *ShownReceipt {
 	r := &ShownReceipt{Receipt: *status.Receipt}
 	if e.dryRun {
 		r.Estimate = e.estimate
@@ -197,7 +197,7 @@ func (r *ShownReceipt) conclusion() (lines []string) {
 		"on the brokers %v", r.DoneAt.Format(time.RFC3339), r.Brokers))
 }
 
-func deadLetterAdvice(t admin.DeadLetterTopic) string {
+func deadLetterAdvice(t erase.DeadLetterTopic) string {
 	return fmt.Sprintf("dead-letter topic %s may have copies: after this erasure, give the same keys to %s", t.Topic,
 		t.Command)
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"varve/internal/admin"
+	"varve/internal/admin/fork"
 	"varve/internal/cli/connect"
 	"varve/internal/cli/output"
 	"varve/internal/client/kafkaops"
@@ -45,7 +46,7 @@ func topicForkCommand() *cobra.Command {
   varve topic fork payments check --offset 0:4800,1:4711 --config /etc/varve/varve.yaml`,
 		Args: cobra.ExactArgs(2),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			t := admin.ForkRequest{Topic: args[0], As: args[1], DryRun: dryRun, AllowGaps: allowGaps}
+			t := fork.Request{Topic: args[0], As: args[1], DryRun: dryRun, AllowGaps: allowGaps}
 			if err := out.Check(); err != nil {
 				return err
 			}

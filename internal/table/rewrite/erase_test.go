@@ -17,6 +17,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"varve/internal/admin"
+	"varve/internal/admin/erase"
 	"varve/internal/config"
 	"varve/internal/store/postgres"
 	"varve/internal/table"
@@ -39,7 +40,7 @@ func (c *cluster) ask(dryRun bool) uuid.UUID {
 }
 
 // await runs the eraser and other jobs until the erasure waits for what. Empty: until it ends.
-func (c *cluster) await(id uuid.UUID, what string, others ...func()) (receipt *admin.Receipt) {
+func (c *cluster) await(id uuid.UUID, what string, others ...func()) (receipt *erase.Receipt) {
 	c.t.Helper()
 	service := admin.Service{Store: c.store, Config: c.settings}
 	c.check(testwait.Retry(30*time.Second, time.Millisecond, func() error {
@@ -48,7 +49,7 @@ func (c *cluster) await(id uuid.UUID, what string, others ...func()) (receipt *a
 		}
 		c.run("erase-poll", "erase")
 		status, err := service.ErasureStatus(c.t.Context(), admin.Superuser{},
-			admin.ErasureStatusRequest{ErasureRef: admin.ErasureRef{Topic: topic, ID: id.String()}}, nil)
+			erase.StatusRequest{Ref: erase.Ref{Topic: topic, ID: id.String()}}, nil)
 		c.check(err)
 		receipt = status.Receipt
 		if (what == "") != (receipt.DoneAt != nil) || !strings.Contains(fmt.Sprint(status.WaitingFor), what) {
@@ -60,7 +61,7 @@ func (c *cluster) await(id uuid.UUID, what string, others ...func()) (receipt *a
 }
 
 // finish ends an erasure, after which nothing in the bucket may have the key.
-func (c *cluster) finish(id uuid.UUID) *admin.Receipt {
+func (c *cluster) finish(id uuid.UUID) *erase.Receipt {
 	c.t.Helper()
 	r := c.await(id, "")
 	if left := c.holders(secret); !r.Complete || left != nil {

@@ -1,4 +1,4 @@
-package admin
+package erase
 
 import (
 	"context"
@@ -16,8 +16,8 @@ type DeadLetterTopic struct {
 	Command string    `json:"command"` // erases there, once the keys are added
 }
 
-func (s *Service) deadLetterTopics(ctx context.Context, source metadata.TopicID) (out []DeadLetterTopic, err error) {
-	topics, err := s.Store.DeadLetterTopics(ctx, source)
+func (e *Eraser) deadLetterTopics(ctx context.Context, source metadata.TopicID) (out []DeadLetterTopic, err error) {
+	topics, err := e.cfg.Store.DeadLetterTopics(ctx, source)
 	for _, t := range topics {
 		command := "varve topic erase " + t.Name
 		if t.Deleted {

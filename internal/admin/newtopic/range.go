@@ -1,8 +1,8 @@
-package admin
+package newtopic
 
-// A ShownRange is what JSON says of the records that topic fork and topic restore --records give a
+// A Range is what JSON says of the records that topic fork and topic restore --records give a
 // partition of the new topic.
-type ShownRange struct {
+type Range struct {
 	Partition int32 `json:"partition"`
 	First     int64 `json:"first_offset"`
 	End       int64 `json:"end_offset"` // one past the last one

@@ -1,4 +1,4 @@
-package admin
+package erase
 
 import (
 	"context"
@@ -35,7 +35,7 @@ type Receipt struct {
 	Places     []receiptPlace      `json:"places"`
 	Left       []string            `json:"left"`         // why it is not complete
 	Related    []string            `json:"other_topics"` // that may have the same records
-	// Namesakes are the ids of the other deleted topics of this name, for EraseRequest.TopicID.
+	// Namesakes are the ids of the other deleted topics of this name, for Request.TopicID.
 	Namesakes []uuid.UUID `json:"deleted_namesakes,omitempty"`
 	// DeadLetterTopics may have copies of the records, and are not erased with this topic.
 	DeadLetterTopics []DeadLetterTopic `json:"dead_letter_topics,omitempty"`
@@ -77,20 +77,20 @@ type receiptPlace struct {
 }
 
 // readReceipt makes the receipt of an erasure, as far as it has come.
-func (s *Service) readReceipt(ctx context.Context, state postgres.ErasureState) (*Receipt, error) {
-	places, err := s.Store.ErasedPlaces(ctx, state.ID)
+func (e *Eraser) readReceipt(ctx context.Context, state postgres.ErasureState) (*Receipt, error) {
+	places, err := e.cfg.Store.ErasedPlaces(ctx, state.ID)
 	if err != nil {
 		return nil, err
 	}
-	related, err := s.Store.RelatedTopics(ctx, state.TopicID)
+	related, err := e.cfg.Store.RelatedTopics(ctx, state.TopicID)
 	if err != nil {
 		return nil, err
 	}
-	deleted, err := deletedTopics(ctx, s.Store, state.Topic)
+	deleted, err := DeletedTopics(ctx, e.cfg.Store, state.Topic)
 	if err != nil {
 		return nil, err
 	}
-	skipped, filtered, err := s.Store.ErasureFilters(ctx, state.ID)
+	skipped, filtered, err := e.cfg.Store.ErasureFilters(ctx, state.ID)
 	if err != nil {
 		return nil, err
 	}
@@ -108,9 +108,9 @@ func (s *Service) readReceipt(ctx context.Context, state postgres.ErasureState) 
 	if name := state.Topic + " (deleted)"; r.Namesakes != nil && !slices.Contains(r.Related, name) {
 		r.Related = append(r.Related, name)
 	}
-	r.DeadLetterTopics, err = s.deadLetterTopics(ctx, state.TopicID)
+	r.DeadLetterTopics, err = e.deadLetterTopics(ctx, state.TopicID)
 	if err == nil {
-		r.Mirror, err = s.mirrorAdvice(ctx, state.TopicID)
+		r.Mirror, err = e.cfg.MirrorAdvice(ctx, state.TopicID)
 	}
 	return r, err
 }

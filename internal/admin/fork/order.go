@@ -1,4 +1,4 @@
-package admin
+package fork
 
 import (
 	"context"
@@ -25,11 +25,7 @@ func (f *forkRun) checkTimeOrder(ctx context.Context, im *metadata.Image,
 			IsLowerBound: p.more || !p.cut})
 	}
 
-	// Not Service.Ask: a fetch needs a connection, and would hold up other requests on a shared one.
-	ask, end := askAsBroker(f.service.Config, im)
+	leaders, end := f.Connect(im)
 	defer end()
-	index := NewIndex(func(ctx context.Context, req CandidatesRequest) (*CandidatesPage, error) {
-		return f.service.Candidates(ctx, f.caller, req, func(Event) {})
-	})
-	return kafkaops.CheckTimeOrder(ctx, kafkaops.PeerLeaders(ask), index, time.UnixMilli(f.until), cuts)
+	return kafkaops.CheckTimeOrder(ctx, leaders, f.Index, time.UnixMilli(f.until), cuts)
 }

@@ -1,4 +1,4 @@
-package admin
+package erase
 
 import (
 	"context"
@@ -16,12 +16,12 @@ import (
 
 // addSource corrects the receipt of a clone's erasure that has ended. A clone no longer serves the objects
 // that it has replaced, but cannot delete those of its source.
-func (s *Service) addSource(ctx context.Context, r *Receipt) error {
-	clonedFrom, err := s.Store.ClonedFrom(ctx)
+func (e *Eraser) addSource(ctx context.Context, r *Receipt) error {
+	clonedFrom, err := e.cfg.Store.ClonedFrom(ctx)
 	if err != nil || clonedFrom == uuid.Nil || r.DoneAt == nil || r.DryRun {
 		return err
 	}
-	bucket, err := s.OwnBucket(ctx)
+	bucket, err := e.cfg.OpenBucket(ctx)
 	if err != nil {
 		return fmt.Errorf("the receipt of a clone needs its source's bucket: %w", err)
 	}

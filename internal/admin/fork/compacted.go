@@ -1,4 +1,4 @@
-package admin
+package fork
 
 import (
 	"context"
@@ -6,6 +6,7 @@ import (
 	"math"
 	"slices"
 
+	"varve/internal/admin/newtopic"
 	"varve/internal/base/textfmt"
 	"varve/internal/config"
 	"varve/internal/config/feature"
@@ -56,7 +57,7 @@ func (f *forkRun) followCopy(ctx context.Context, p *forkedPartition) error {
 	}
 
 	// Retention may have taken the offsets that are missing.
-	if _, _, lacks := firstGap(p.rows, p.start, p.end); !lacks {
+	if _, _, lacks := newtopic.FirstGap(p.rows, p.start, p.end); !lacks {
 		return nil
 	}
 	start, err := f.logStart(ctx, p)
@@ -64,23 +65,11 @@ func (f *forkRun) followCopy(ctx context.Context, p *forkedPartition) error {
 		return err
 	}
 	p.start = start
-	if from, to, lacks := firstGap(p.rows, p.start, p.end); lacks {
+	if from, to, lacks := newtopic.FirstGap(p.rows, p.start, p.end); lacks {
 		return fmt.Errorf("the copy in the bucket lacks offsets %s, so a fork could lack keys, or have deleted ones. "+
 			"A leader that has these records uploads a new copy", textfmt.OffsetRange(from, to))
 	}
 	return nil
-}
-
-// firstGap returns the first offsets in [start, end) that none of rows has. rows are by offset.
-func firstGap(rows []metadata.RemoteSegment, start, end int64) (from, to int64, found bool) {
-	from = start
-	for i := range rows {
-		if rows[i].BaseOffset > from {
-			return from, min(rows[i].BaseOffset, end), from < end
-		}
-		from = max(from, rows[i].EndOffset)
-	}
-	return from, end, from < end
 }
 
 // mayLackKeys reports whether compaction may have removed values of p in favour of records that the
@@ -91,7 +80,7 @@ func (f *forkRun) mayLackKeys(p *forkedPartition) bool {
 
 // warnOfKeys says what compaction may have taken from the partitions that print has shown.
 func (f *forkRun) warnOfKeys() {
-	if slices.ContainsFunc(f.shown, func(r ShownRange) bool { return r.MayLackKeys }) {
+	if slices.ContainsFunc(f.shown, func(r newtopic.Range) bool { return r.MayLackKeys }) {
 		f.say("topic %s is compacted: keys that were overwritten or deleted after these offsets may be missing in "+
 			"the fork, or have an earlier value. All other keys are as they were then", f.topic)
 	}

@@ -1,4 +1,4 @@
-package admin
+package erase
 
 import (
 	"context"
@@ -9,9 +9,9 @@ import (
 	"varve/metadata"
 )
 
-// An EraseEstimate is what it takes to read all segments of a topic once. Key filters lower that. Rewrites, local logs,
+// An Estimate is what it takes to read all segments of a topic once. Key filters lower that. Rewrites, local logs,
 // tables and noncurrent versions add to it.
-type EraseEstimate struct {
+type Estimate struct {
 	Segments int64 `json:"segments"`
 	Bytes    int64 `json:"bytes"` // as stored
 	// Seconds is what the busiest leader needs at varve.erase.max.bytes.per.second.
@@ -20,25 +20,25 @@ type EraseEstimate struct {
 }
 
 // estimateErasure returns nil if the bucket has no segment of the topic. It reads no object.
-func (s *Service) estimateErasure(ctx context.Context, topic metadata.TopicID) (*EraseEstimate, error) {
-	sizes, err := s.Store.ScanSizes(ctx, topic)
+func (e *Eraser) estimateErasure(ctx context.Context, topic metadata.TopicID) (*Estimate, error) {
+	sizes, err := e.cfg.Store.ScanSizes(ctx, topic)
 	if err != nil || len(sizes) == 0 {
 		return nil, err
 	}
-	im, err := s.Store.Snapshot(ctx)
+	im, err := e.cfg.Store.Snapshot(ctx)
 	if err != nil {
 		return nil, err
 	}
 	defaults := im.BrokerConfigs[metadata.NoBroker]
-	configured, _ := s.Config.WithDynamic(defaults, nil).Value("varve.tier.prices")
+	configured, _ := e.cfg.Broker.WithDynamic(defaults, nil).Value("varve.tier.prices")
 	prices, err := cost.DefaultPrices().With(configured)
 	return estimateScan(sizes, prices, func(id metadata.BrokerID) int64 {
-		return s.Config.WithDynamic(defaults, im.BrokerConfigs[id]).EraseBytesPerSecond
+		return e.cfg.Broker.WithDynamic(defaults, im.BrokerConfigs[id]).EraseBytesPerSecond
 	}), err
 }
 
-func estimateScan(sizes []erase.ScanSize, prices cost.Prices, rateOf func(metadata.BrokerID) int64) *EraseEstimate {
-	e, price, byLeader := &EraseEstimate{}, 0.0, map[metadata.BrokerID]int64{}
+func estimateScan(sizes []erase.ScanSize, prices cost.Prices, rateOf func(metadata.BrokerID) int64) *Estimate {
+	e, price, byLeader := &Estimate{}, 0.0, map[metadata.BrokerID]int64{}
 	for _, size := range sizes {
 		e.Segments += size.Segments
 		e.Bytes += size.StoredBytes
@@ -48,6 +48,8 @@ func estimateScan(sizes []erase.ScanSize, prices cost.Prices, rateOf func(metada
 	for id, bytes := range byLeader {
 		e.Seconds = max(e.Seconds, int64(math.Ceil(float64(bytes)/float64(rateOf(id)))))
 	}
-	e.Price = onlyIf(!math.IsNaN(price), price)
+	if !math.IsNaN(price) {
+		e.Price = &price
+	}
 	return e
 }

@@ -1,4 +1,4 @@
-package admin
+package fork
 
 import (
 	"context"
@@ -35,11 +35,11 @@ func (f *forkRun) alignEnds(ctx context.Context, im *metadata.Image, partitions 
 		return err
 	}
 
-	ask, end := askAsBroker(f.service.Config, im)
+	leaders, end := f.Connect(im)
 	defer end()
 	reading, cancel := context.WithTimeout(ctx, alignTimeout)
 	defer cancel()
-	if err := kafkaops.AlignCuts(reading, kafkaops.PeerLeaders(ask), cuts); err != nil {
+	if err := kafkaops.AlignCuts(reading, leaders, cuts); err != nil {
 		f.say("warning: a transaction may count in only some partitions of the fork: %v", err)
 	}
 	for i, p := range partitions {
