@@ -4,9 +4,9 @@ import (
 	"time"
 
 	"varve/internal/admin"
-	"varve/internal/admin/mirror"
 	"varve/internal/cluster/mirrorstate"
 	"varve/internal/httpapi"
+	"varve/internal/mirror"
 )
 
 type mirrorView struct {

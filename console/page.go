@@ -19,9 +19,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"varve/console/internal/display"
-	"varve/internal/admin/mirror"
 	"varve/internal/base/textfmt"
 	"varve/internal/bucket/cost"
+	"varve/internal/mirror"
 	"varve/internal/registry/catalog"
 )
 

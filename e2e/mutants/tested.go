@@ -327,9 +327,9 @@ var testedMistakes = []testedMistake{
 			`SELECT`}}}},
 
 	// The invariants of mirrors.
-	{"internal/admin/mirror", "TestOnlyOtherRecordsDiffer", mistake{
+	{"internal/mirror", "TestOnlyOtherRecordsDiffer", mistake{
 		"a mirror goes on behind records that its source has replaced",
-		[]edit{{"internal/admin/mirror/batches.go",
+		[]edit{{"internal/mirror/batches.go",
 			`source.CRC() != local.CRC()`,
 			`false`}}}},
 	{"internal/test/historymodel", "TestMirror", mistake{
@@ -344,7 +344,7 @@ var testedMistakes = []testedMistake{
 			`false && mirrorstate.`}}}},
 	{"internal/test/historymodel", "TestMirror", mistake{
 		"a mirror deletes what its source deletes",
-		[]edit{{"internal/admin/mirror/copier.go",
+		[]edit{{"internal/mirror/copier.go",
 			`x.followDeletes && `,
 			``}}}},
 	{"internal/test/historymodel", "TestMirror", mistake{

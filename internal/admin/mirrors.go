@@ -10,8 +10,9 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"varve/internal/admin/mirror"
+	"varve/internal/admin/mirrorops"
 	"varve/internal/cluster/mirrorstate"
+	"varve/internal/mirror"
 	"varve/metadata"
 )
 
@@ -52,26 +53,27 @@ func (s *Service) Mirrors(ctx context.Context, who Caller, req MirrorsRequest, _
 		all = append(all, status)
 	}
 	if len(all) == 0 && req.Name != "" {
-		return nil, mirror.ErrUnknown(req.Name)
+		return nil, mirrorops.ErrUnknown(req.Name)
 	}
 	return all, nil
 }
 
 // changeMirror authorizes and audits do.
-func (s *Service) changeMirror(ctx context.Context, who Caller, verb string, req mirror.Request, progress Progress,
-	do func(*mirror.Operation, context.Context) error) (mirror.Change, error) {
+func (s *Service) changeMirror(ctx context.Context, who Caller, verb string, req mirrorops.Request, progress Progress,
+	do func(*mirrorops.Operation, context.Context) error) (mirrorops.Change, error) {
 	if err := who.Require(kmsg.ACLOperationAlter, ClusterResource); err != nil {
-		return mirror.Change{}, err
+		return mirrorops.Change{}, err
 	}
 	im, err := s.Store.Snapshot(ctx)
 	if err != nil {
-		return mirror.Change{}, err
+		return mirrorops.Change{}, err
 	}
 	ask, end := askAsBroker(s.Config, im) // the broker's own connections must not wait for a source
 	defer end()
-	o := &mirror.Operation{Cluster: mirror.Cluster{Config: s.Config, Store: s.Store, Ask: ask}, Request: req, Image: im,
+	o := &mirrorops.Operation{Cluster: mirror.Cluster{Config: s.Config, Store: s.Store, Ask: ask},
+		Request: req, Image: im,
 		Say:    func(line string) { progress.send(Event{Text: line}) },
-		Result: mirror.Change{DryRun: req.DryRun, Topics: []mirror.TopicChange{}}}
+		Result: mirrorops.Change{DryRun: req.DryRun, Topics: []mirrorops.TopicChange{}}}
 	if err = do(o, ctx); !req.DryRun {
 		who.Audit(kmsg.ACLOperationAlter, ClusterResource,
 			strings.Join(append([]string{verb, "mirror", req.Name}, req.Topics...), " "), err)
@@ -81,20 +83,21 @@ func (s *Service) changeMirror(ctx context.Context, who Caller, verb string, req
 	return o.Result, err
 }
 
-// CreateMirror is mirror.Cluster.Create for a caller with ALTER on the cluster.
-func (s *Service) CreateMirror(ctx context.Context, who Caller, req mirror.CreateRequest,
-	progress Progress) (mirror.Change, error) {
-	return s.changeMirror(ctx, who, "create", mirror.Request{Name: req.Name, DryRun: req.DryRun}, progress,
-		func(o *mirror.Operation, ctx context.Context) (err error) {
-			o.Result, err = o.Create(ctx, o.Image, req, o.Say)
+// CreateMirror is mirrorops.Create for a caller with ALTER on the cluster.
+func (s *Service) CreateMirror(ctx context.Context, who Caller, req mirrorops.CreateRequest,
+	progress Progress) (mirrorops.Change, error) {
+	return s.changeMirror(ctx, who, "create", mirrorops.Request{Name: req.Name, DryRun: req.DryRun}, progress,
+		func(o *mirrorops.Operation, ctx context.Context) (err error) {
+			o.Result, err = mirrorops.Create(ctx, o.Cluster, o.Image, req, o.Say)
 			return err
 		})
 }
 
-// ChangeMirror makes an operation of the service, which needs ALTER on the cluster, of a method of mirror.Operation.
-func ChangeMirror(verb string, do func(*mirror.Operation, context.Context) error) func(*Service, context.Context,
-	Caller, mirror.Request, Progress) (mirror.Change, error) {
-	return func(s *Service, ctx context.Context, who Caller, req mirror.Request, p Progress) (mirror.Change, error) {
+// ChangeMirror makes an operation of the service, which needs ALTER on the cluster, of a method of mirrorops.Operation.
+func ChangeMirror(verb string, do func(*mirrorops.Operation, context.Context) error) func(*Service, context.Context,
+	Caller, mirrorops.Request, Progress) (mirrorops.Change, error) {
+	return func(s *Service, ctx context.Context, who Caller, req mirrorops.Request,
+		p Progress) (mirrorops.Change, error) {
 		return s.changeMirror(ctx, who, verb, req, p, do)
 	}
 }

@@ -5,8 +5,8 @@ import (
 	"context"
 
 	"varve/internal/admin"
-	"varve/internal/admin/mirror"
 	"varve/internal/cluster/mirrorstate"
+	"varve/internal/mirror"
 	"varve/internal/registry/client"
 	"varve/internal/registry/rest"
 	"varve/metadata"

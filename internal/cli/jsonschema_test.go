@@ -16,7 +16,7 @@ import (
 
 	"varve/internal/admin"
 	"varve/internal/admin/health"
-	"varve/internal/admin/mirror"
+	"varve/internal/admin/mirrorops"
 	"varve/internal/admin/movein"
 	"varve/internal/admin/newtopic"
 	"varve/internal/admin/restore"
@@ -40,6 +40,7 @@ import (
 	"varve/internal/client/kafkaops"
 	"varve/internal/client/kafkaops/redrive"
 	"varve/internal/client/kafkaops/topiccopy"
+	"varve/internal/mirror"
 )
 
 const schemaFile = "testdata/json-schema.txt"
@@ -132,13 +133,13 @@ var printedBy = map[string]any{
 	"cluster partitions move-status": []kafkaops.MoveProgress{},
 	"cluster plan":                   admin.Plan{},
 
-	"mirror create":   mirror.Change{},
-	"mirror delete":   mirror.Change{},
-	"mirror failover": mirror.Change{},
-	"mirror pause":    mirror.Change{},
-	"mirror promote":  mirror.Change{},
-	"mirror resume":   mirror.Change{},
-	"mirror resync":   mirror.Change{},
+	"mirror create":   mirrorops.Change{},
+	"mirror delete":   mirrorops.Change{},
+	"mirror failover": mirrorops.Change{},
+	"mirror pause":    mirrorops.Change{},
+	"mirror promote":  mirrorops.Change{},
+	"mirror resume":   mirrorops.Change{},
+	"mirror resync":   mirrorops.Change{},
 	"mirror status":   []mirror.Status{},
 
 	"registry compatibility-level get":    []registrycmd.ShownSetting{},

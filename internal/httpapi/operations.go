@@ -14,7 +14,7 @@ import (
 	"varve/internal/admin"
 	"varve/internal/admin/erase"
 	"varve/internal/admin/fork"
-	"varve/internal/admin/mirror"
+	"varve/internal/admin/mirrorops"
 	"varve/internal/client/kafkaclient"
 )
 
@@ -53,14 +53,14 @@ var (
 		endpoint{path: "tables/rebuild"})
 
 	Mirrors      = register((*admin.Service).Mirrors, admin.MirrorsRequest{}, endpoint{path: "mirrors/status"})
-	CreateMirror = register((*admin.Service).CreateMirror, mirror.CreateRequest{},
+	CreateMirror = register((*admin.Service).CreateMirror, mirrorops.CreateRequest{},
 		endpoint{path: "mirrors/create", long: true})
-	PauseMirror    = registerMirror("pause", (*mirror.Operation).Pause)
-	ResumeMirror   = registerMirror("resume", (*mirror.Operation).Resume)
-	ResyncMirror   = registerMirror("resync", (*mirror.Operation).Resync)
-	PromoteMirror  = registerMirror("promote", (*mirror.Operation).Promote)
-	FailoverMirror = registerMirror("failover", (*mirror.Operation).Failover)
-	DeleteMirror   = registerMirror("delete", (*mirror.Operation).Delete)
+	PauseMirror    = registerMirror("pause", (*mirrorops.Operation).Pause)
+	ResumeMirror   = registerMirror("resume", (*mirrorops.Operation).Resume)
+	ResyncMirror   = registerMirror("resync", (*mirrorops.Operation).Resync)
+	PromoteMirror  = registerMirror("promote", (*mirrorops.Operation).Promote)
+	FailoverMirror = registerMirror("failover", (*mirrorops.Operation).Failover)
+	DeleteMirror   = registerMirror("delete", (*mirrorops.Operation).Delete)
 
 	Erase = register((*admin.Service).Erase, erase.Request{},
 		endpoint{path: "topics/erase", erase: true, maxBody: maxEraseBody})
@@ -71,8 +71,8 @@ var (
 )
 
 func registerMirror(verb string,
-	do func(*mirror.Operation, context.Context) error) Operation[mirror.Request, mirror.Change] {
-	return register(admin.ChangeMirror(verb, do), mirror.Request{QuietMs: mirror.DefaultQuiet.Milliseconds()},
+	do func(*mirrorops.Operation, context.Context) error) Operation[mirrorops.Request, mirrorops.Change] {
+	return register(admin.ChangeMirror(verb, do), mirrorops.Request{QuietMs: mirrorops.DefaultQuiet.Milliseconds()},
 		endpoint{path: "mirrors/" + verb, long: true})
 }
 

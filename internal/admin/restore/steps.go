@@ -11,7 +11,7 @@ import (
 
 	"varve/backup"
 	"varve/coordinator/txn"
-	"varve/internal/admin/mirror"
+	"varve/internal/admin/mirrorops"
 	"varve/internal/base/progress"
 	"varve/internal/bucket/buckets"
 	"varve/internal/inventory"
@@ -144,7 +144,7 @@ func (r *run) transactions(ctx context.Context) error {
 }
 
 func (r *run) mirrors(ctx context.Context) error {
-	names, err := mirror.PauseAll(ctx, r.store)
+	names, err := mirrorops.PauseAll(ctx, r.store)
 	for _, name := range names {
 		r.report.say("mirror %s is paused: varve mirror resume %[1]s fetches again what was lost", name)
 	}

@@ -6,7 +6,7 @@ import (
 	"fmt"
 
 	"varve/internal/admin"
-	"varve/internal/admin/mirror"
+	"varve/internal/admin/mirrorops"
 	"varve/internal/cli/connect"
 	"varve/internal/client/clusterfile"
 	"varve/internal/httpapi"
@@ -63,10 +63,10 @@ type mirrorChange struct {
 
 func (c mirrorChange) take(ctx context.Context, api connect.Admin, dry bool) (err error) {
 	if c.Delete {
-		_, err = connect.Do(ctx, api, httpapi.DeleteMirror, mirror.Request{Name: c.Name, DryRun: dry})
+		_, err = connect.Do(ctx, api, httpapi.DeleteMirror, mirrorops.Request{Name: c.Name, DryRun: dry})
 	} else if c.options {
 		_, err = connect.Do(ctx, api, httpapi.CreateMirror,
-			mirror.CreateRequest{Name: c.Name, Options: c.Options, Update: true, DryRun: dry})
+			mirrorops.CreateRequest{Name: c.Name, Options: c.Options, Update: true, DryRun: dry})
 	}
 	if err != nil || dry || !c.pause {
 		return err
@@ -75,6 +75,6 @@ func (c mirrorChange) take(ctx context.Context, api connect.Admin, dry bool) (er
 	if *c.Paused {
 		op = httpapi.PauseMirror
 	}
-	_, err = connect.Do(ctx, api, op, mirror.Request{Name: c.Name})
+	_, err = connect.Do(ctx, api, op, mirrorops.Request{Name: c.Name})
 	return err
 }

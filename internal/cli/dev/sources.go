@@ -7,7 +7,7 @@ import (
 	"path/filepath"
 	"strings"
 
-	"varve/internal/admin/mirror"
+	"varve/internal/mirror"
 )
 
 func (o devOptions) sourcesDir() string { return filepath.Join(o.data, "sources") }

@@ -10,7 +10,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"varve/internal/admin/mirror"
+	"varve/internal/admin/mirrorops"
 	"varve/internal/base/textfmt"
 	"varve/internal/cli/connect"
 	"varve/internal/cli/output"
@@ -54,7 +54,7 @@ const dryRunUsage = "only check, and say what would change"
 
 func createCommand() *cobra.Command {
 	var o options
-	var req mirror.CreateRequest
+	var req mirrorops.CreateRequest
 	var settings []string
 	var rate float64
 	cmd := &cobra.Command{Use: "create NAME", Short: "Begin to follow a cluster", Args: cobra.ExactArgs(1),
@@ -87,15 +87,15 @@ Its topics, also later ones, get read-only copies that keep their records for ev
 	})
 }
 
-// A change is a command with a mirror.Request.
+// A change is a command with a mirrorops.Request.
 type change struct {
 	options
-	mirror.Request
+	mirrorops.Request
 	quiet    time.Duration
 	question string // empty: it does not ask
 }
 
-func (c *change) bind(op httpapi.Operation[mirror.Request, mirror.Change], cmd *cobra.Command) *cobra.Command {
+func (c *change) bind(op httpapi.Operation[mirrorops.Request, mirrorops.Change], cmd *cobra.Command) *cobra.Command {
 	var confirmation output.Confirmation
 	if cmd.Args = cobra.MinimumNArgs(1); c.question != "" {
 		confirmation.AddFlag(cmd)
@@ -121,7 +121,8 @@ func promoteCommand() *cobra.Command {
 The command refuses while records come, a transaction is open, or a group is in use. It is safe to repeat.`,
 		Example: "  varve mirror promote prod orders"}
 	cmd.Flags().BoolVar(&c.All, "all", false, "all topics of the mirror")
-	cmd.Flags().DurationVar(&c.quiet, "quiet-for", mirror.DefaultQuiet, "for how long no record may come to the source")
+	cmd.Flags().DurationVar(&c.quiet, "quiet-for", mirrorops.DefaultQuiet,
+		"for how long no record may come to the source")
 	cmd.Flags().BoolVar(&c.RunningGroups, "running-groups", false, "although groups are in use at the source")
 	return c.bind(httpapi.PromoteMirror, cmd)
 }

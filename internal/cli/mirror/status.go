@@ -9,11 +9,11 @@ import (
 	"github.com/spf13/cobra"
 
 	"varve/internal/admin"
-	"varve/internal/admin/mirror"
 	"varve/internal/base/textfmt"
 	"varve/internal/cli/connect"
 	"varve/internal/cluster/mirrorstate"
 	"varve/internal/httpapi"
+	"varve/internal/mirror"
 )
 
 func statusCommand() *cobra.Command {

@@ -13,6 +13,7 @@ var layers = [][]string{
 	{"console", "exporter", "internal/registry/rest", "internal/table/catalog", "internal/table/s3proxy"},
 	{"internal/httpapi"},
 	{"internal/admin"},
+	{"internal/mirror"},
 	{"internal/client", "internal/bucket/buckets", "internal/broker/authconfig", "internal/auth/clienttls"},
 	{"server", "backup"},
 	{"internal/cluster", "internal/registry", "internal/registry/changelog", "internal/share", "internal/table/"},
@@ -33,7 +34,7 @@ var layers = [][]string{
 
 // internalEntries are all directories directly below internal.
 var internalEntries = set("admin", "auth", "base", "broker", "bucket", "cli", "client", "cluster", "config",
-	"httpapi", "inventory", "protocol", "registry", "share", "store", "table", "test")
+	"httpapi", "inventory", "mirror", "protocol", "registry", "share", "store", "table", "test")
 
 const whyEntries = "the entries of internal are the layers: put a new package below the one that it belongs to"
 
@@ -47,7 +48,7 @@ var leaves = []string{"internal/store/", "tiering/"}
 
 // assemblers may import leaves.
 var assemblers = []string{"cmd", "metadata/postgres", "internal/cli", "internal/broker", "internal/admin",
-	"internal/bucket/buckets"}
+	"internal/mirror", "internal/bucket/buckets"}
 
 const whyLeaves = "only assemblers build implementations; " +
 	"a package that imports one cannot be tested with, or run on, another"

@@ -94,7 +94,7 @@ func (c *Controller) syncLink(ctx context.Context, s *linkSync, im *metadata.Ima
 	err := c.Store.LoadMirrorState(ctx, link.ID, mirrors.Report, &report)
 	if report.At, report.Problems = time.Now(), nil; err == nil && !link.Paused {
 		for _, err := range c.copyMetadata(ctx, s, im, link, &report) {
-			if text := problemOf(err); err != nil && len(report.Problems) < maxProblems &&
+			if text := ProblemOf(err); err != nil && len(report.Problems) < maxProblems &&
 				!slices.Contains(report.Problems, text) {
 				report.Problems = append(report.Problems, text)
 			}
@@ -103,7 +103,7 @@ func (c *Controller) syncLink(ctx context.Context, s *linkSync, im *metadata.Ima
 	}
 	status, statusErr := c.Status(ctx, c.Image(), link.Name)
 	if err = cmp.Or(err, statusErr); err != nil {
-		return Status{Name: link.Name, Problems: []string{problemOf(err)}}, err
+		return Status{Name: link.Name, Problems: []string{ProblemOf(err)}}, err
 	} else if time.Since(s.sampled) < time.Minute {
 		return status, nil
 	}
@@ -126,33 +126,33 @@ func (c *Controller) copyMetadata(ctx context.Context, s *linkSync, im *metadata
 		return []error{err}
 	}
 	full := jobs.IsManual(ctx) || time.Since(s.full) >= settingsInterval
-	problems := v.syncTopics(ctx, full)
-	if v.cluster != link.Cluster {
+	problems := v.SyncTopics(ctx, full)
+	if v.SourceID != link.Cluster {
 		return []error{fmt.Errorf("%s.properties leads to cluster %q, and the mirror is of %q: correct the file, or "+
-			"delete the mirror and create it again", link.Name, v.cluster, link.Cluster)}
+			"delete the mirror and create it again", link.Name, v.SourceID, link.Cluster)}
 	} else if full {
-		s.full, s.problems = time.Now(), slices.Concat(problems, v.lateWrites(ctx), []error{v.syncACLs(ctx)})
+		s.full, s.problems = time.Now(), slices.Concat(problems, v.lateWrites(ctx), []error{v.SyncACLs(ctx)})
 	}
-	if topics := v.in(mirrorstate.Following); len(topics) > 0 {
+	if topics := v.In(mirrorstate.Following); len(topics) > 0 {
 		var groups *kafkasource.Groups
-		if groups, err = v.source.Groups(ctx, v.sourcesOf(topics)); err == nil {
-			report.Capped, report.Local, err = v.copyOffsets(ctx, topics, groups, mirrorstate.CopiedEpoch)
+		if groups, err = v.Source.Groups(ctx, v.SourcesOf(topics)); err == nil {
+			report.Capped, report.Local, err = v.CopyOffsets(ctx, topics, groups, mirrorstate.CopiedEpoch)
 		}
 	}
 	return append(slices.Concat(problems, s.problems), err)
 }
 
 // lateWrites looks for records that the sources of promoted topics have got since.
-func (v *view) lateWrites(ctx context.Context) []error {
-	topics := slices.DeleteFunc(v.in(mirrorstate.Promoted),
-		func(t *mirrorstate.Topic) bool { return !t.Watched || t.Cluster != v.cluster })
-	ends, err := v.Store.Checkpoints(ctx, idsOf(topics))
+func (v *View) lateWrites(ctx context.Context) []error {
+	topics := slices.DeleteFunc(v.In(mirrorstate.Promoted),
+		func(t *mirrorstate.Topic) bool { return !t.Watched || t.Cluster != v.SourceID })
+	ends, err := v.Store.Checkpoints(ctx, IDsOf(topics))
 	if err != nil {
 		return []error{err}
 	}
-	problems := []error{kafkasource.UpdateBounds(ctx, v.source, kafkasource.PartitionsOf(v.sourcesOf(topics)))}
+	problems := []error{kafkasource.UpdateBounds(ctx, v.Source, kafkasource.PartitionsOf(v.SourcesOf(topics)))}
 	for _, t := range topics {
-		if source := v.sourceOf(t); source.ID != t.TopicID && t.TopicID != uuid.Nil { // a producer has created it again
+		if source := v.SourceOf(t); source.ID != t.TopicID && t.TopicID != uuid.Nil { // a producer has created it again
 			problems = append(problems, source.LateWrites(nil))
 		} else if ends[t.Partitions[0].TopicPartition].Stopped { // a failover of Postgres may have lost it
 			problems = append(problems, source.LateWrites(ends.Ends(t.Topic)))

@@ -96,7 +96,7 @@ func (c *Controller) syncSchemas(ctx context.Context) error {
 	}
 	report := mirrorstate.SchemaReport{Began: began}
 	if err := c.importSchemas(ctx, link.Name); err != nil {
-		report = mirrorstate.SchemaReport{Problem: "importing schemas: " + problemOf(err)}
+		report = mirrorstate.SchemaReport{Problem: "importing schemas: " + ProblemOf(err)}
 	} else {
 		c.nextImport = began.Add(10 * time.Since(began))
 	}

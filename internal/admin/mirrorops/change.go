@@ -1,4 +1,6 @@
-package mirror
+// Package mirrorops has the operations of varve mirror, such as create, promote and failover. They change the state
+// in Postgres that package mirror follows. admin.Service authorizes and audits them.
+package mirrorops
 
 import (
 	"cmp"
@@ -10,6 +12,7 @@ import (
 
 	"varve/internal/client/kafkasource"
 	"varve/internal/cluster/mirrorstate"
+	"varve/internal/mirror"
 	"varve/internal/protocol/kafkaerr"
 	"varve/internal/store/mirrors"
 	"varve/internal/store/postgres"
@@ -46,7 +49,7 @@ type TopicChange struct {
 
 // An Operation is one Request at work.
 type Operation struct {
-	Cluster
+	mirror.Cluster
 	Request
 	Image  *metadata.Image // from Postgres
 	Say    func(string)
@@ -170,20 +173,22 @@ func PauseAll(ctx context.Context, store *postgres.Store) (names []string, _ err
 	return names, err
 }
 
-// connect returns a view of the link. The caller closes its source.
-func (o *Operation) connect(ctx context.Context) (*view, error) {
-	link, conn := mirrorstate.LinkOf(o.Image, o.Name), &connection{dir: o.Config.MirrorSources, name: o.Name}
+// connect returns a view of the link, which the caller closes.
+func (o *Operation) connect(ctx context.Context) (*mirror.View, error) {
+	link := mirrorstate.LinkOf(o.Image, o.Name)
 	if link == nil {
 		return nil, ErrUnknown(o.Name)
 	}
-	v, err := o.look(ctx, conn, o.Image, link)
-	if err == nil && v.cluster != link.Cluster {
-		err = fmt.Errorf("the source is cluster %q now, and was %q", v.cluster, link.Cluster)
-	}
+
+	v, err := o.Connect(ctx, o.Image, link)
 	if err != nil {
-		conn.close()
+		return nil, err
 	}
-	return v, err
+	if v.SourceID != link.Cluster {
+		v.Close()
+		return nil, fmt.Errorf("the source is cluster %q now, and was %q", v.SourceID, link.Cluster)
+	}
+	return v, nil
 }
 
 // Resync copies a topic anew. The old copy, if there is one, gets another name.
@@ -195,13 +200,13 @@ func (o *Operation) Resync(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	defer v.source.Close()
+	defer v.Close()
 	name := o.Topics[0]
-	source := kafkasource.Find(v.remote, strings.TrimPrefix(name, v.link.Prefix))
-	if source.Err != nil || source.Internal || v.link.Prefix+source.Name != name {
+	source := kafkasource.Find(v.Remote, strings.TrimPrefix(name, v.Link.Prefix))
+	if source.Err != nil || source.Internal || v.Link.Prefix+source.Name != name {
 		return cmp.Or(source.Err, fmt.Errorf("mirror %s cannot have a topic %s", o.Name, name))
 	}
-	next := v.newTopic(source)
+	next := v.NewTopic(source)
 	var old []*mirrorstate.Topic
 	if o.Image.ByName[name] != nil {
 		if old, err = o.choose("", readOnly...); err != nil {
@@ -213,7 +218,7 @@ func (o *Operation) Resync(ctx context.Context) error {
 		}
 		next.Configs, next.Followed = old[0].Configs, old[0].Followed
 	}
-	edits, problems := v.plan(ctx, []*mirrorstate.Topic{next})
+	edits, problems := v.Plan(ctx, []*mirrorstate.Topic{next})
 	if err = cmp.Or(problems...); err == nil && !o.DryRun {
 		err = o.stop(ctx, old, mirrorstate.FailingOver, func(old []*mirrorstate.Topic,
 			ends mirrorstate.Checkpoints) error {

@@ -1,4 +1,4 @@
-package mirror
+package mirrorops
 
 import (
 	"cmp"
@@ -17,6 +17,7 @@ import (
 	"varve/internal/client/kafkasource"
 	"varve/internal/cluster/mirrorstate"
 	"varve/internal/config"
+	"varve/internal/mirror"
 	"varve/internal/store/mirrors"
 	"varve/metadata"
 )
@@ -27,6 +28,10 @@ const DefaultQuiet = 10 * time.Second
 const (
 	stopTimeout    = time.Minute
 	catchUpTimeout = 10 * time.Second
+	finishTimeout  = 5 * time.Second // of the steps that follow a promotion, or its failure
+
+	pollInterval       = 200 * time.Millisecond
+	leaderPollInterval = 20 * time.Millisecond
 )
 
 var readOnly = slices.Concat(running,
@@ -63,9 +68,9 @@ func (o *Operation) stop(ctx context.Context, topics []*mirrorstate.Topic, state
 		return err
 	}
 	var pending error
-	for began := time.Now(); time.Since(began) < stopTimeout && wait.Sleep(ctx, 2*tick); {
+	for began := time.Now(); time.Since(began) < stopTimeout && wait.Sleep(ctx, pollInterval); {
 		topics, err := o.reload(ctx, topics)
-		ends, endsErr := o.Store.Checkpoints(ctx, idsOf(topics))
+		ends, endsErr := o.Store.Checkpoints(ctx, mirror.IDsOf(topics))
 		if pending = nil; err != nil || endsErr != nil {
 			return cmp.Or(err, endsErr)
 		}
@@ -92,7 +97,7 @@ func (o *Operation) stop(ctx context.Context, topics []*mirrorstate.Topic, state
 
 // awaitLeaders waits a while until brokers know the topics' new epochs: producers do not retry a POLICY_VIOLATION.
 func (o *Operation) awaitLeaders(ctx context.Context, topics []*mirrorstate.Topic) {
-	ctx, cancel := context.WithTimeout(ctx, reportInterval)
+	ctx, cancel := context.WithTimeout(ctx, finishTimeout)
 	defer cancel()
 	if topics, _ = o.reload(ctx, topics); topics == nil { // the change is made in any case
 		return
@@ -104,7 +109,8 @@ func (o *Operation) awaitLeaders(ctx context.Context, topics []*mirrorstate.Topi
 				&kmsg.MetadataRequest{Version: 9, Topics: []kmsg.MetadataRequestTopic{{Topic: &t.Name}}})
 			m, ok := resp.(*kmsg.MetadataResponse)
 			if ok && len(m.Topics) > 0 && len(m.Topics[0].Partitions) > 0 &&
-				m.Topics[0].Partitions[0].LeaderEpoch >= t.Partitions[0].LeaderEpoch || !wait.Sleep(ctx, tick/5) {
+				m.Topics[0].Partitions[0].LeaderEpoch >= t.Partitions[0].LeaderEpoch ||
+				!wait.Sleep(ctx, leaderPollInterval) {
 				break
 			}
 		}
@@ -135,7 +141,7 @@ func (o *Operation) Promote(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	defer v.source.Close()
+	defer v.Close()
 	groups, err := o.awaitQuiet(ctx, v, topics)
 	if err == nil && !o.DryRun {
 		err = o.promote(ctx, v, topics, groups)
@@ -151,29 +157,30 @@ func (o *Operation) Promote(ctx context.Context) error {
 }
 
 // awaitQuiet returns the groups of topics, unless that is nil with RunningGroups.
-func (o *Operation) awaitQuiet(ctx context.Context, v *view, topics []*mirrorstate.Topic) (*kafkasource.Groups, error) {
-	sources := v.sourcesOf(topics)
+func (o *Operation) awaitQuiet(ctx context.Context, v *mirror.View,
+	topics []*mirrorstate.Topic) (*kafkasource.Groups, error) {
+	sources := v.SourcesOf(topics)
 	for i, t := range topics {
-		if err := checkOrigin(t, v.cluster, sources[i]); err != nil {
+		if err := mirror.CheckOrigin(t, v.SourceID, sources[i]); err != nil {
 			return nil, fmt.Errorf("topic %s: %w", t.Name, err)
 		} else if len(sources[i].Partitions) > len(t.Partitions) {
 			return nil, fmt.Errorf("topic %s has just got partitions at the source: repeat the command", t.Name)
 		}
 	}
 	var groups *kafkasource.Groups
-	err := kafkasource.UpdateBounds(ctx, v.source, kafkasource.PartitionsOf(sources))
+	err := kafkasource.UpdateBounds(ctx, v.Source, kafkasource.PartitionsOf(sources))
 	if err == nil && !o.RunningGroups {
-		groups, err = v.source.Groups(ctx, sources)
+		groups, err = v.Source.Groups(ctx, sources)
 	}
 	if err == nil {
-		_, err = v.source.AwaitQuiet(ctx, sources, config.Milliseconds(o.QuietMs), groups, o.Say)
+		_, err = v.Source.AwaitQuiet(ctx, sources, config.Milliseconds(o.QuietMs), groups, o.Say)
 	}
 	if err != nil {
 		return nil, err
 	}
 	for began := time.Now(); ; {
-		err := v.checkCopied(topics, o.highWatermarks(ctx, topics))
-		if err == nil || time.Since(began) > catchUpTimeout || !wait.Sleep(ctx, 2*tick) {
+		err := checkCopied(v, topics, o.highWatermarks(ctx, topics))
+		if err == nil || time.Since(began) > catchUpTimeout || !wait.Sleep(ctx, pollInterval) {
 			return groups, err
 		}
 	}
@@ -192,14 +199,14 @@ func (o *Operation) highWatermarks(ctx context.Context, topics []*mirrorstate.To
 	ends := mirrorstate.Checkpoints{}
 	for _, p := range all {
 		ends[metadata.TopicPartition{TopicID: p.TopicID, Partition: p.Partition}] = mirrorstate.Checkpoint{
-			End: listed[p.PartitionName].Offset, Problem: problemOf(listed[p.PartitionName].Err)}
+			End: listed[p.PartitionName].Offset, Problem: mirror.ProblemOf(listed[p.PartitionName].Err)}
 	}
 	return ends
 }
 
-func (v *view) checkCopied(topics []*mirrorstate.Topic, ends mirrorstate.Checkpoints) error {
+func checkCopied(v *mirror.View, topics []*mirrorstate.Topic, ends mirrorstate.Checkpoints) error {
 	for _, t := range topics {
-		for i, p := range v.sourceOf(t).Partitions {
+		for i, p := range v.SourceOf(t).Partitions {
 			if c := ends[t.Partitions[i].TopicPartition]; c.Problem != "" {
 				return fmt.Errorf("%s-%d: %s", t.Name, i, c.Problem)
 			} else if c.End != p.End {
@@ -211,13 +218,13 @@ func (v *view) checkCopied(topics []*mirrorstate.Topic, ends mirrorstate.Checkpo
 	return nil
 }
 
-func (o *Operation) promote(ctx context.Context, v *view, topics []*mirrorstate.Topic,
+func (o *Operation) promote(ctx context.Context, v *mirror.View, topics []*mirrorstate.Topic,
 	before *kafkasource.Groups) error {
-	edits, problems := v.plan(ctx, topics)
-	err := cmp.Or(append(problems, v.syncACLs(ctx))...)
-	if err == nil && v.link.Schemas {
+	edits, problems := v.Plan(ctx, topics)
+	err := cmp.Or(append(problems, v.SyncACLs(ctx))...)
+	if err == nil && v.Link.Schemas {
 		o.Say("waiting for the next import of schemas")
-		err = AwaitSchemas(ctx, o.Store, v.link)
+		err = mirror.AwaitSchemas(ctx, o.Store, v.Link)
 	}
 	if err == nil && edits != nil {
 		if err = o.Store.EditMirror(ctx, mirrors.Edit{Topics: edits}); errors.Is(err, mirrors.ErrChanged) {
@@ -236,9 +243,10 @@ func (o *Operation) promote(ctx context.Context, v *view, topics []*mirrorstate.
 	return o.stop(ctx, topics, mirrorstate.Stopping, func(topics []*mirrorstate.Topic,
 		ends mirrorstate.Checkpoints) error {
 		o.Say("copying the offsets of groups")
-		groups, err := v.source.AwaitQuiet(ctx, v.sourcesOf(topics), 0, before, o.Say)
-		if v.image, err = o.Image, cmp.Or(err, v.checkCopied(topics, ends)); err == nil {
-			o.Result.CappedGroups, o.Result.LocalGroups, err = v.copyOffsets(ctx, topics, groups,
+		groups, err := v.Source.AwaitQuiet(ctx, v.SourcesOf(topics), 0, before, o.Say)
+		v.Image = o.Image
+		if err = cmp.Or(err, checkCopied(v, topics, ends)); err == nil {
+			o.Result.CappedGroups, o.Result.LocalGroups, err = v.CopyOffsets(ctx, topics, groups,
 				mirrorstate.FinalEpoch)
 		}
 		if err != nil {
@@ -251,7 +259,7 @@ func (o *Operation) promote(ctx context.Context, v *view, topics []*mirrorstate.
 
 // followAgain ends an unfinished promotion, also after the caller has gone.
 func (o *Operation) followAgain(ctx context.Context, topics []*mirrorstate.Topic) error {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), reportInterval)
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), finishTimeout)
 	defer cancel()
 	topics, err := o.reload(ctx, topics)
 	edit := mirrors.Edit{DryRun: o.DryRun}
@@ -276,7 +284,7 @@ func (o *Operation) Failover(ctx context.Context) error {
 		return err
 	}
 	status, err := o.Status(ctx, o.Image, o.Name)
-	ends, endsErr := o.Store.Checkpoints(ctx, idsOf(topics))
+	ends, endsErr := o.Store.Checkpoints(ctx, mirror.IDsOf(topics))
 	if err = cmp.Or(err, endsErr); err == nil && !o.DryRun {
 		err = o.stop(ctx, topics, mirrorstate.FailingOver, func(now []*mirrorstate.Topic,
 			at mirrorstate.Checkpoints) error {

@@ -1,4 +1,4 @@
-package mirror
+package mirrorops
 
 import (
 	"cmp"
@@ -9,15 +9,13 @@ import (
 	"slices"
 
 	"github.com/google/uuid"
-	"github.com/twmb/franz-go/pkg/kmsg"
-	"golang.org/x/sync/errgroup"
 
 	"varve/internal/base/textfmt"
 	"varve/internal/client/aclprobe"
 	"varve/internal/cluster/mirrorstate"
 	"varve/internal/config"
 	"varve/internal/config/feature"
-	"varve/internal/protocol"
+	"varve/internal/mirror"
 	"varve/internal/store/mirrors"
 	"varve/metadata"
 )
@@ -49,33 +47,35 @@ func (r CreateRequest) check(im *metadata.Image, old *mirrorstate.Link) error {
 }
 
 // Create makes a link and its first topics. It changes nothing if it finds a problem.
-func (c Cluster) Create(ctx context.Context, im *metadata.Image, req CreateRequest, say func(string)) (Change, error) {
+func Create(ctx context.Context, c mirror.Cluster, im *metadata.Image, req CreateRequest,
+	say func(string)) (Change, error) {
 	old, result := mirrorstate.LinkOf(im, req.Name), Change{DryRun: req.DryRun, Topics: []TopicChange{}}
 	link := new(*cmp.Or(old, &mirrorstate.Link{Name: req.Name, ID: uuid.New()}))
 	link.Options = req.Options
 	if err := req.check(im, old); err != nil {
 		return result, err
 	}
-	conn := &connection{dir: c.Config.MirrorSources, name: req.Name}
-	defer conn.close()
-	v, err := c.look(ctx, conn, im, link)
+
+	v, err := c.Connect(ctx, im, link)
 	if err != nil {
 		return result, err
 	}
-	link.Cluster = cmp.Or(link.Cluster, v.cluster)
+	defer v.Close()
+
+	link.Cluster = cmp.Or(link.Cluster, v.SourceID)
 	created := map[string]uuid.UUID{}
-	if err := cmp.Or(v.checkSource(ctx, conn),
+	if err := cmp.Or(v.CheckSource(ctx),
 		c.Store.LoadMirrorState(ctx, link.ID, mirrors.Created, &created)); err != nil {
 		return result, err
 	}
-	added, problems := v.newTopics(created)
-	edits, more := v.plan(ctx, added)
-	problems = append(slices.Concat(problems, more), v.source.CheckReadable(ctx, v.sourcesOf(added)))
+	added, problems := v.NewTopics(created)
+	edits, more := v.Plan(ctx, added)
+	problems = append(slices.Concat(problems, more), v.Source.CheckReadable(ctx, v.SourcesOf(added)))
 	if err := cmp.Or(problems...); err != nil {
 		return result, err
 	}
 
-	v.warn(ctx, added, say)
+	warn(ctx, v, added, say)
 	for _, e := range edits {
 		result.Topics = append(result.Topics, TopicChange{Topic: e.Name, State: mirrorstate.Following})
 		say(fmt.Sprintf("topic %s: %s, retention.ms=%s, cleanup.policy=%s", e.Name,
@@ -85,65 +85,26 @@ func (c Cluster) Create(ctx context.Context, im *metadata.Image, req CreateReque
 		return result, err
 	}
 	if !link.Paused {
-		if err := cmp.Or(append([]error{v.syncACLs(ctx)}, v.syncTopics(ctx, true)...)...); err != nil {
+		if err := cmp.Or(append([]error{v.SyncACLs(ctx)}, v.SyncTopics(ctx, true)...)...); err != nil {
 			return result, fmt.Errorf("the mirror was created, and brokers keep trying: %w", err)
 		}
 	}
 	say(fmt.Sprintf("mirror %s has %s: see varve mirror status %[1]s", link.Name,
-		textfmt.Count(len(v.local)+len(added), "topic")))
+		textfmt.Count(len(v.Local)+len(added), "topic")))
 	return result, nil
 }
 
-func (v *view) warn(ctx context.Context, added []*mirrorstate.Topic, say func(string)) {
-	if err := aclprobe.SeesAll(ctx, v.source.Client); err != nil {
+func warn(ctx context.Context, v *mirror.View, added []*mirrorstate.Topic, say func(string)) {
+	if err := aclprobe.SeesAll(ctx, v.Source.Client); err != nil {
 		say(fmt.Sprintf("warning: at the source, %v. What is hidden is not copied", err))
 	}
-	if len(added)+len(v.local) == 0 {
+	if len(added)+len(v.Local) == 0 {
 		say("warning: no topic of the source matches yet")
 	}
 	if slices.ContainsFunc(added, func(t *mirrorstate.Topic) bool { return t.TopicID == uuid.Nil }) {
 		say("warning: the source has no topic ids, so only its records show that a topic was created again")
 	}
-	if v.link.Paused || len(v.in(mirrorstate.Paused)) > 0 {
-		say("what is paused stays so until varve mirror resume " + v.link.Name)
+	if v.Link.Paused || len(v.In(mirrorstate.Paused)) > 0 {
+		say("what is paused stays so until varve mirror resume " + v.Link.Name)
 	}
-}
-
-// checkSource makes sure that all live brokers reach the same other cluster, with the permissions that the link needs.
-func (v *view) checkSource(ctx context.Context, conn *connection) error {
-	if v.cluster == protocol.ClusterID(v.image.ClusterID) {
-		return fmt.Errorf("%s.properties leads to this very cluster", v.link.Name)
-	}
-	var probes errgroup.Group
-	for id := range v.image.Brokers {
-		if !v.image.Live(id) {
-			continue
-		}
-		probes.Go(func() error {
-			req := &kmsg.WriteTxnMarkersRequest{Version: 2}
-			protocol.MirrorProbe.Set(&req.UnknownTags, []byte(v.link.Name))
-			var found Probe
-			resp, err := v.Ask(ctx, id, req)
-			if err == nil {
-				err = protocol.MirrorProbe.GetJSON(&resp.(*kmsg.WriteTxnMarkersResponse).UnknownTags, &found)
-			}
-			if problem := cmp.Or(problemOf(err), found.Problem); problem != "" {
-				return fmt.Errorf("broker %d: %s", id, problem)
-			} else if found.Cluster != v.link.Cluster {
-				return fmt.Errorf("on broker %d, %s.properties leads to cluster %q instead of %q", id, v.link.Name,
-					found.Cluster, v.link.Cluster)
-			}
-			return nil
-		})
-	}
-	err := probes.Wait()
-	if err == nil && v.link.ACLs {
-		if _, err = v.source.ACLs(ctx); err != nil {
-			err = fmt.Errorf("reading the source's ACLs, which takes Describe on its cluster: %w", err)
-		}
-	}
-	if err == nil && v.link.Schemas {
-		_, err = conn.readSchemas(ctx)
-	}
-	return err
 }

@@ -20,12 +20,12 @@ import (
 
 const parallelCommits = 32
 
-// copyOffsets commits what groups have at the source, as far as the records are here. It returns the groups that are
+// CopyOffsets commits what groups have at the source, as far as the records are here. It returns the groups that are
 // further there, and those that keep their own offsets. epoch is mirrorstate.CopiedEpoch or FinalEpoch.
-func (v *view) copyOffsets(ctx context.Context, topics []*mirrorstate.Topic, groups *kafkasource.Groups,
+func (v *View) CopyOffsets(ctx context.Context, topics []*mirrorstate.Topic, groups *kafkasource.Groups,
 	epoch int32) (capped, local []string, _ error) {
-	ends, err := v.Store.Checkpoints(ctx, idsOf(topics))
-	stored, storedErr := v.Store.OffsetsIn(ctx, idsOf(topics))
+	ends, err := v.Store.Checkpoints(ctx, IDsOf(topics))
+	stored, storedErr := v.Store.OffsetsIn(ctx, IDsOf(topics))
 	if err := cmp.Or(err, storedErr); err != nil {
 		return nil, nil, err
 	}
@@ -86,8 +86,8 @@ func (v *view) copyOffsets(ctx context.Context, topics []*mirrorstate.Topic, gro
 		slices.Compact(slices.Sorted(slices.Values(local))), err
 }
 
-func (v *view) commit(ctx context.Context, req *kmsg.OffsetCommitRequest) error {
-	resp, err := v.Ask(ctx, v.image.GroupShards[coordinator.ShardOf(req.Group)].Owner, req)
+func (v *View) commit(ctx context.Context, req *kmsg.OffsetCommitRequest) error {
+	resp, err := v.Ask(ctx, v.Image.GroupShards[coordinator.ShardOf(req.Group)].Owner, req)
 	if err != nil {
 		return err
 	}

@@ -45,11 +45,11 @@ func TestBadBatchesAreNamed(t *testing.T) {
 		r.end != (kafkasource.Position{End: 1, Epoch: 9}) {
 		t.Errorf("what precedes the damage ends at %v: %v", r.end, err)
 	}
-	if _, err := restamp(bad, 1, 2); !strings.Contains(problemOf(err), "offset 1 is damaged") {
+	if _, err := restamp(bad, 1, 2); !strings.Contains(ProblemOf(err), "offset 1 is damaged") {
 		t.Error(err)
 	}
 	bad[16] = 1
-	if _, err := kafkasource.WholeBatches(bad); !strings.Contains(problemOf(err), "offset 1 is in the format") {
+	if _, err := kafkasource.WholeBatches(bad); !strings.Contains(ProblemOf(err), "offset 1 is in the format") {
 		t.Error(err)
 	}
 }

@@ -59,7 +59,7 @@ func (c *cursor) release(err error) {
 	if c.backoff = min(max(2*c.backoff, tick), reportInterval); err == nil {
 		c.Problem, c.backoff = "", reportInterval
 	} else if c.backoff >= time.Second { // elections are no problems
-		c.Problem = problemOf(err)
+		c.Problem = ProblemOf(err)
 	}
 	if d, ok := errors.AsType[divergence](err); ok {
 		c.diverged.Store(&d)
@@ -247,7 +247,7 @@ func (c *cursor) failOver() {
 	c.end, c.Problem = o.End, ""
 	if open := c.openTransactions(); len(open) == 0 {
 		c.End, c.Stopped = o.End, o.HighWatermark >= o.End
-	} else if c.Problem = problemOf(c.write(nil, open)); c.Problem == "" {
+	} else if c.Problem = ProblemOf(c.write(nil, open)); c.Problem == "" {
 		c.Aborted += len(open)
 	}
 }

@@ -66,7 +66,7 @@ func (c Cluster) History(ctx context.Context, link *mirrorstate.Link) (samples [
 // Status returns what leaders and the controller have last reported. It does not ask the source.
 func (c Cluster) Status(ctx context.Context, im *metadata.Image, name string) (Status, error) {
 	topics, link := mirrorstate.Topics(im)[name], mirrorstate.LinkOf(im, name)
-	checkpoints, err := c.Store.Checkpoints(ctx, idsOf(topics))
+	checkpoints, err := c.Store.Checkpoints(ctx, IDsOf(topics))
 	lost, lostErr := c.Store.Losses(ctx)
 	s := Status{Name: name, State: "deleted", Lag: new(int64)}
 	gaps := map[metadata.TopicID][]string{}

@@ -14,21 +14,21 @@ import (
 	"varve/metadata"
 )
 
-// syncACLs adds the source's ACLs, and removes those that it has added and the source no longer has. It leaves the ACLs
+// SyncACLs adds the source's ACLs, and removes those that it has added and the source no longer has. It leaves the ACLs
 // of promoted topics alone: people lock producers out of the source by changing them there.
-func (v *view) syncACLs(ctx context.Context) error {
-	if !v.link.ACLs || !v.link.InUse(v.local) {
+func (v *View) SyncACLs(ctx context.Context) error {
+	if !v.Link.ACLs || !v.Link.InUse(v.Local) {
 		return nil
 	}
-	source, err := v.source.ACLs(ctx)
+	source, err := v.Source.ACLs(ctx)
 	if err != nil {
 		return fmt.Errorf("reading the source's ACLs, which takes Describe on its cluster: %w", err)
 	}
 	var made []metadata.ACL
-	if err := v.Store.LoadMirrorState(ctx, v.link.ID, mirrors.ACLs, &made); err != nil {
+	if err := v.Store.LoadMirrorState(ctx, v.Link.ID, mirrors.ACLs, &made); err != nil {
 		return err
 	}
-	promoted := v.in(mirrorstate.Promoted)
+	promoted := v.In(mirrorstate.Promoted)
 	isFixed := func(a metadata.ACL) bool {
 		return a.Resource == kmsg.ACLResourceTypeTopic && slices.ContainsFunc(promoted,
 			func(t *mirrorstate.Topic) bool {
@@ -36,7 +36,7 @@ func (v *view) syncACLs(ctx context.Context) error {
 					a.Pattern == kmsg.ACLResourcePatternTypePrefixed && strings.HasPrefix(t.Name, a.Name)
 			})
 	}
-	added := slices.DeleteFunc(without(source, cmp.Or(v.image.Access, &metadata.Access{}).ACLs), isFixed)
+	added := slices.DeleteFunc(without(source, cmp.Or(v.Image.Access, &metadata.Access{}).ACLs), isFixed)
 	removed := slices.DeleteFunc(without(made, source), isFixed)
 
 	// In this order, a crash leaves no ACL that the link does not know as its own.
@@ -44,7 +44,7 @@ func (v *view) syncACLs(ctx context.Context) error {
 		err = v.Store.DeleteACLs(ctx, removed)
 	}
 	if err == nil && len(added)+len(removed) > 0 {
-		err = v.Store.SaveMirrorState(ctx, v.link.ID, mirrors.ACLs,
+		err = v.Store.SaveMirrorState(ctx, v.Link.ID, mirrors.ACLs,
 			append(without(made, removed), without(added, made)...))
 	}
 	if err == nil && len(added) > 0 {

@@ -1,5 +1,5 @@
-// Package mirror has topics follow another cluster at the same offsets. A Copier fetches records on each leader, a
-// Controller copies metadata, and a Cluster has the operations of varve mirror. See
+// Package mirror has topics follow another cluster at the same offsets. A Copier fetches records on each leader, and a
+// Controller copies metadata through a View, which the operations of admin/mirrorops use too. See
 // docs/internals/design/0019-mirrors.md.
 package mirror
 
@@ -101,18 +101,8 @@ func (c *connection) topics(ctx context.Context, names []string) (cluster string
 	return cluster, all, err
 }
 
-// A Probe is what a broker finds with its own client file.
-type Probe struct{ Cluster, Problem string }
-
-// ProbeSource connects to a source once.
-func ProbeSource(ctx context.Context, dir, name string) Probe {
-	c := connection{dir: dir, name: name}
-	defer c.close()
-	cluster, _, err := c.topics(ctx, []string{})
-	return Probe{cluster, problemOf(err)}
-}
-
-func problemOf(err error) string {
+// ProblemOf returns err as one line of a status, and nothing for nil.
+func ProblemOf(err error) string {
 	if err == nil {
 		return ""
 	}
@@ -126,8 +116,8 @@ func (d divergence) Error() string { return string(d) }
 
 func diverged(format string, args ...any) error { return divergence(fmt.Sprintf(format, args...)) }
 
-// checkOrigin returns an error unless source, which is of that cluster, is what t follows.
-func checkOrigin(t *mirrorstate.Topic, cluster string, source *kafkasource.Topic) error {
+// CheckOrigin returns an error unless source, which is of that cluster, is what t follows.
+func CheckOrigin(t *mirrorstate.Topic, cluster string, source *kafkasource.Topic) error {
 	switch {
 	case cluster != t.Cluster:
 		return diverged("the source is cluster %q now, and was %q", cluster, t.Cluster)
