@@ -135,7 +135,8 @@ func (c *Controller) copyMetadata(ctx context.Context, s *linkSync, im *metadata
 	}
 	if topics := v.In(mirrorstate.Following); len(topics) > 0 {
 		var groups *kafkasource.Groups
-		if groups, err = v.Source.Groups(ctx, v.SourcesOf(topics)); err == nil {
+		groups, err = v.Source.Groups(ctx, v.SourcesOf(topics))
+		if err == nil {
 			report.Capped, report.Local, err = v.CopyOffsets(ctx, topics, groups, mirrorstate.CopiedEpoch)
 		}
 	}

@@ -90,17 +90,36 @@ func (c *cursor) isActive() bool {
 // settle publishes what is committed, and reports whether to fetch.
 func (c *cursor) settle(now time.Time) bool {
 	defer c.publish()
-	committed := c.partition.Offsets().HighWatermark
-	if c.next >= c.end && c.copied.End < c.end { // the source no longer has the last batch
+
+	highWatermark := c.partition.Offsets().HighWatermark
+	allCommitted := highWatermark >= c.end
+	comparing := c.next < c.end
+
+	// The comparison has ended before the log's last batch, which the source no longer has. The copy continues
+	// at its own end, where the source's leader epoch is unknown.
+	if !comparing && c.copied.End < c.end {
 		c.copied = kafkasource.Position{End: c.end, Epoch: -1}
 	}
-	if c.commit(committed); c.next < c.end {
-		return committed >= c.end // only that can be read
-	} else if c.topic.State == mirrorstate.Stopping {
-		c.Stopped, c.Problem = committed >= c.end, ""
+
+	// A checkpoint covers only committed records: the next leader may lack the others.
+	c.commit(highWatermark)
+
+	// The comparison reads the log as a consumer does, and so only below the high watermark.
+	if comparing {
+		return allCommitted
+	}
+
+	// After Stopped, a promotion opens the topic for producers, and nothing is fetched again. So every in-sync
+	// replica must have the whole log by then, or an election would lose its end.
+	if c.topic.State == mirrorstate.Stopping {
+		c.Stopped = allCommitted
+		c.Problem = ""
 		return false
 	}
-	return !now.Before(c.resumeAt) && c.uncommitted[0]+c.uncommitted[1] < maxUncommitted
+
+	// A leader that runs too far ahead would have its followers removed from the ISR.
+	uncommittedBytes := c.uncommitted[0] + c.uncommitted[1]
+	return !now.Before(c.resumeAt) && uncommittedBytes < maxUncommitted
 }
 
 // take compares and appends what a fetch has brought.
@@ -245,9 +264,15 @@ func (c *cursor) failOver() {
 	defer c.publish()
 	o := c.partition.Offsets()
 	c.end, c.Problem = o.End, ""
-	if open := c.openTransactions(); len(open) == 0 {
+
+	open := c.openTransactions()
+	if len(open) == 0 {
 		c.End, c.Stopped = o.End, o.HighWatermark >= o.End
-	} else if c.Problem = ProblemOf(c.write(nil, open)); c.Problem == "" {
+		return
+	}
+
+	c.Problem = ProblemOf(c.write(nil, open))
+	if c.Problem == "" {
 		c.Aborted += len(open)
 	}
 }

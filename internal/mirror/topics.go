@@ -79,7 +79,8 @@ func (c Cluster) look(ctx context.Context, conn *connection, im *metadata.Image,
 		return !t.Internal && include(t.Name) && !exclude(t.Name) &&
 			(!strings.HasPrefix(t.Name, "__") || strings.Contains(l.Include, "__"))
 	}
-	if v.SourceID, v.Remote, err = conn.topics(ctx, nil); err != nil {
+	v.SourceID, v.Remote, err = conn.topics(ctx, nil)
+	if err != nil {
 		return nil, err
 	}
 	v.Source = kafkasource.Source{Client: conn.client, HasGroup: groups}
