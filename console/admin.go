@@ -56,3 +56,17 @@ func refusalOf(code int16, message *string) error {
 	}
 	return badInput("%s", kafkaops.Reason(kafkaops.WithMessage(kerr.ErrorForCode(code), orEmpty(message))))
 }
+
+// index returns the index of keys and times, with the person's permissions.
+func (v *visit) index() kafkaops.Index {
+	return admin.NewIndex(func(ctx context.Context, req admin.CandidatesRequest) (*admin.CandidatesPage, error) {
+		if v.console.cfg.Admin == nil {
+			return nil, errNoAdminAPI
+		}
+		returned, err := v.console.cfg.Admin(ctx, func(ctx context.Context, s *admin.Service) (any, error) {
+			return s.Candidates(ctx, v.user(), req, func(admin.Event) {})
+		})
+		page, _ := returned.(*admin.CandidatesPage)
+		return page, err
+	})
+}

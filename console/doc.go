@@ -11,5 +11,5 @@
 //     only if the person may describe the cluster or the topic.
 //
 // Pages are rendered here, from the templates in pages. The script in static adds the live tail and
-// the time scrubber; all else works without it.
+// the time scrubber; all else works without it. Package records reads, searches and copies records.
 package console

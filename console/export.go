@@ -124,8 +124,8 @@ func (v *visit) exportForm() error {
 	if err != nil {
 		return err
 	}
-	return v.show("export", "topics", s.cursors[0].Topic,
-		exportPage{Range: s.rest(), Offsets: s.offsets(), Limit: s.Most, Most: mostExported, Time: exportTime})
+	return v.show("export", "topics", s.Cursors[0].Topic,
+		exportPage{Range: s.rest(), Offsets: s.Offsets(), Limit: s.Most, Most: mostExported, Time: exportTime})
 }
 
 func (v *visit) exportSelection() (selection, error) {
@@ -145,7 +145,7 @@ func (v *visit) export() error {
 	}
 
 	format := cmp.Or(v.text("format"), "jsonl")
-	file := &download{w: v.w, name: s.cursors[0].Topic + "." + format}
+	file := &download{w: v.w, name: s.Cursors[0].Topic + "." + format}
 	buffer := bufio.NewWriterSize(file, 64<<10)
 	var out recordWriter
 	switch format {
@@ -159,13 +159,13 @@ func (v *visit) export() error {
 	default:
 		return badInput("The format has to be jsonl or csv.")
 	}
-	taken, err := s.scan(exportTime, out.Write)
+	taken, err := s.Scan(v.ctx, s.Most, exportTime, out.Write)
 	if err != nil && taken == 0 && !file.hasBegun {
 		return err
 	}
 
 	// These writes fail only if the browser has left.
-	if s.hasRest() {
+	if s.HasRest() {
 		rest := s.rest()
 		rest["format"], rest["decode"] = v.r.Form["format"], v.r.Form["decode"]
 		_ = out.WriteIncomplete(whyEarly(err, taken == s.Most), taken, v.restPage("export", rest))

@@ -82,7 +82,7 @@ func (v *visit) withAges(all []kafkaops.Progress) []progressRow {
 
 	rows := make([]progressRow, len(all))
 	var requests errgroup.Group
-	requests.SetLimit(fetchesAtOnce)
+	requests.SetLimit(requestsAtOnce)
 	for i, p := range all {
 		rows[i] = progressRow{Progress: p, Age: unknown}
 		requests.Go(func() error {

@@ -7,7 +7,10 @@ import (
 	"strings"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kgo"
+
 	"varve/console/internal/filter"
+	"varve/console/internal/records"
 )
 
 const (
@@ -19,12 +22,11 @@ const (
 )
 
 type messagesPage struct {
+	records.Stats
 	Messages       []*message
 	Partitions     int
 	Newest         bool     // the page begins with the newest record
 	Notes          []string // what the page lacks, and why
-	Records, Bytes int64    // that were looked at
-	Skipped, Left  int64    // offsets that cannot match, and those for the next pages
 	ByTime         bool     // records are filtered by their timestamps
 	More           string   // address of the next page; empty: there is none
 	Tail           string   // address of what comes after the newest record
@@ -54,25 +56,26 @@ func (v *visit) messages() error {
 		return err
 	}
 
-	page.read(r)
-	if slices.ContainsFunc(r.cursors, r.hasMore) {
-		next := r.withTimes(maps.Clone(v.r.Form))
-		next.Set("at", positions(r.cursors, func(c *cursor) int64 { return c.at }))
+	page.read(v, r)
+	if r.HasRest() {
+		next := withTimes(r, maps.Clone(v.r.Form))
+		next.Set("at", positions(r.Cursors, func(c *records.Cursor) int64 { return c.At }))
 		page.More = "?" + next.Encode()
 	}
 	if page.Newest && v.text("at") == "" && v.text("until") == "" {
 		page.Tail = v.tailAddress(r)
 	}
 
-	view := r.withTimes(v.view())
+	view := withTimes(r, v.view())
 	page.Export = v.topicPage("export", view)
 	page.Replay = v.topicPage("replay", view)
 	return v.show("messages", "topics", all[0].Topic, page)
 }
 
 // newReading returns a reading of the chosen partitions that goes backward from their ends.
-func (v *visit) newReading(all []partition, page *messagesPage) (*reading, error) {
-	if err := v.require(toRead, onTopic(all[0].Topic)); err != nil {
+func (v *visit) newReading(all []partition, page *messagesPage) (*records.Reading, error) {
+	authorize := func() error { return v.require(toRead, onTopic(all[0].Topic)) }
+	if err := authorize(); err != nil {
 		return nil, err
 	}
 	partitions, err := v.chosen(all)
@@ -91,31 +94,34 @@ func (v *visit) newReading(all []partition, page *messagesPage) (*reading, error
 		return nil, badInput("The filter cannot be read: %v.", err)
 	}
 
-	r := &reading{visit: v, backward: true, committed: v.text("uncommitted") == "", filter: wanted}
-	logs := v.logRanges(partitions, r.committed)
+	r := &records.Reading{Backward: true, Config: records.Config{
+		Filter:     wanted,
+		Committed:  v.text("uncommitted") == "",
+		SchemaKeys: v.decoder != nil,
+		Fetch:      v.fetch,
+		Decode:     v.decode,
+		Index:      v.index(),
+		Authorize:  authorize,
+	}}
+	logs := v.logRanges(partitions, r.Committed)
 	for _, p := range partitions {
 		log := logs[p.PartitionName]
-		r.cursors = append(r.cursors, &cursor{partition: p, LogRange: log, at: log.End,
-			window: int64(1 + recordsPerPage/len(partitions))})
+		r.Cursors = append(r.Cursors, &records.Cursor{PartitionInfo: p, LogRange: log, At: log.End})
 	}
 	return r, nil
 }
 
 // read runs a reading, and enters what it has found.
-func (page *messagesPage) read(r *reading) {
-	page.Messages = r.run()
-	page.Records = r.records.Load()
-	page.Bytes = r.bytes.Load()
-	page.Skipped, page.ByTime = r.skipped, !r.times.IsZero()
-	if err := r.undecoded.Load(); err != nil {
-		page.Notes = append(page.Notes, fmt.Sprintf("The filter saw only the bytes of some records: %v.", *err))
+func (page *messagesPage) read(v *visit, r *records.Reading) {
+	page.Messages = records.Page(v.ctx, r, func(record *kgo.Record) *message { return v.messageOf(record, inList) })
+	page.Stats = r.Stats()
+	page.ByTime = !r.Times().IsZero()
+	if err := page.Undecoded; err != nil {
+		page.Notes = append(page.Notes, fmt.Sprintf("The filter saw only the bytes of some records: %v.", err))
 	}
 
 	failed := map[string][]int32{}
-	for _, c := range r.cursors {
-		if span := r.unread(c); r.hasMore(c) {
-			page.Left += span.End - span.First
-		}
+	for _, c := range r.Cursors {
 		if c.Err != nil {
 			why := problemOf(c.Err).text
 			failed[why] = append(failed[why], c.Partition)
@@ -128,7 +134,7 @@ func (page *messagesPage) read(r *reading) {
 }
 
 // positions writes an offset of each cursor, as in 0.120_1.98. It leaves out unknown ones.
-func positions(cursors []*cursor, offsetOf func(*cursor) int64) string {
+func positions(cursors []*records.Cursor, offsetOf func(*records.Cursor) int64) string {
 	var parts []string
 	for _, c := range cursors {
 		if offsetOf(c) != unknown {
@@ -153,8 +159,8 @@ func parsePositions(text string) (map[int32]int64, error) {
 }
 
 // tailAddress returns the address of the records that come after those of a reading.
-func (v *visit) tailAddress(r *reading) string {
-	ends := positions(r.cursors, func(c *cursor) int64 { return c.End })
+func (v *visit) tailAddress(r *records.Reading) string {
+	ends := positions(r.Cursors, func(c *records.Cursor) int64 { return c.End })
 	return link("topics/"+v.r.PathValue("topic")+"/tail") + v.sameWith("at", ends)
 }
 
@@ -176,11 +182,11 @@ func (v *visit) tail() error {
 		if err != nil {
 			return err
 		}
-		r.leaveOut(seen)
+		r.LeaveOut(seen)
 
-		if slices.ContainsFunc(r.cursors, r.hasMore) || time.Now().After(deadline) {
-			page.read(r)
-			if slices.ContainsFunc(r.cursors, r.hasMore) {
+		if r.HasRest() || time.Now().After(deadline) {
+			page.read(v, r)
+			if r.HasRest() {
 				page.Notes = append(page.Notes, "Records come faster than the tail shows them: it has skipped some.")
 			}
 			page.Tail = v.tailAddress(r)
@@ -191,20 +197,6 @@ func (v *visit) tail() error {
 		case <-time.After(tailPause):
 		case <-v.ctx.Done():
 			return v.ctx.Err()
-		}
-	}
-}
-
-// leaveOut has a backward reading end at the offsets that a tail has seen. A partition whose leader
-// does not answer keeps its offset for the next time.
-func (r *reading) leaveOut(seen map[int32]int64) {
-	for _, c := range r.cursors {
-		offset, known := seen[c.Partition]
-		switch {
-		case known && c.Err != nil:
-			c.End = offset
-		case known:
-			c.Start = max(c.Start, offset)
 		}
 	}
 }

@@ -19,6 +19,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"varve/console/internal/display"
+	"varve/console/internal/records"
 	"varve/internal/base/textfmt"
 	"varve/internal/bucket/cost"
 	"varve/internal/mirror"
@@ -94,8 +95,13 @@ func badInput(format string, args ...any) error {
 // problemOf puts any error into words for the person.
 func problemOf(err error) *problem {
 	var known *problem
+	var write *records.WriteError
 	var ofRegistry *catalog.Error
 	switch {
+	case errors.As(err, &write):
+		p := problemOf(write.Err)
+		return &problem{p.status, fmt.Sprintf("Writing to partition %d has failed, from the record at offset %d of "+
+			"partition %d on. %s", write.Partition, write.From.Offset, write.From.Partition, p.text)}
 	case errors.As(err, &known):
 		return known
 	case errors.As(err, &ofRegistry):

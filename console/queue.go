@@ -42,7 +42,7 @@ func (v *visit) readShareStats(groups []*kafkaops.Group, progress [][]kafkaops.P
 	ctx, cancel := context.WithTimeout(v.ctx, brokerTime)
 	defer cancel()
 	var requests errgroup.Group
-	requests.SetLimit(fetchesAtOnce)
+	requests.SetLimit(requestsAtOnce)
 	for i, g := range groups {
 		requests.Go(func() error {
 			g.ReadShareStats(ctx, v.broker, progress[i])

@@ -4,13 +4,13 @@ import (
 	"cmp"
 	"encoding/hex"
 	"fmt"
-	"math/rand/v2"
 	"net/http"
 	"strings"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"varve/console/internal/display"
+	"varve/console/internal/records"
 	"varve/internal/registry/serde"
 )
 
@@ -198,7 +198,7 @@ func (v *visit) produce() error {
 		err = cmp.Or(v.encode(record, serde.Key, d.KeyEncoding), v.encode(record, serde.Value, d.ValueEncoding))
 	}
 	if err == nil {
-		record.Partition = chosen[indexByKey(record, len(chosen))].Partition
+		record.Partition = chosen[records.IndexByKey(record, len(chosen))].Partition
 		err = v.client.ProduceSync(v.ctx, record).FirstErr()
 	}
 	if err != nil {
@@ -206,12 +206,4 @@ func (v *visit) produce() error {
 		return v.show("produce", "topics", name, d)
 	}
 	return v.redirect(link("topics/"+name+"/produce", "written", record.Offset, "into", record.Partition))
-}
-
-// indexByKey chooses among n partitions as Java's producer does, so a key stays in its partition.
-func indexByKey(r *kgo.Record, n int) int {
-	if r.Key == nil {
-		return rand.IntN(n)
-	}
-	return kgo.StickyKeyPartitioner(nil).ForTopic(r.Topic).Partition(r, n)
 }

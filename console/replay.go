@@ -12,6 +12,8 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"varve/console/internal/records"
 )
 
 const (
@@ -41,12 +43,10 @@ type replayPage struct {
 
 // An account says what a replay has done.
 type account struct {
-	Written  int64  // records that a leader has acknowledged
-	Doubtful int64  // records that were sent, and neither acknowledged nor refused for certain
-	Again    int64  // written records that the rest has, too
-	Failed   bool   // the replay has met an error, and not only a limit
-	Early    string // why it has ended before its range; empty: it has not
-	begin    string // the positions at which the rest begins
+	records.Account
+	Failed bool   // the replay has met an error, and not only a limit
+	Early  string // why it has ended before its range; empty: it has not
+	begin  string // the positions at which the rest begins
 }
 
 type replayedPage struct {
@@ -80,14 +80,14 @@ func (v *visit) previewReplay() error {
 
 	page.KeepsPartition = len(target) == len(all)
 	confirmation := s.rest()
-	page.Records, err = s.scan(countTime, func(r *kgo.Record) error {
-		page.Bytes += int64(bytesOf(r))
+	page.Records, err = s.Scan(v.ctx, s.Most, countTime, func(r *kgo.Record) error {
+		page.Bytes += int64(records.Size(r))
 		return nil
 	})
 	if err != nil {
 		return err
 	}
-	if s.hasRest() {
+	if s.HasRest() {
 		page.Early = whyEarly(nil, page.Records == s.Most)
 		page.Rest = v.previewAddress(s.rest())
 	}
@@ -155,22 +155,19 @@ func (v *visit) runReplay(all []partition) (account, error) {
 		return account{}, err
 	}
 
-	c := &copier{visit: v, target: target, keepsPartition: len(target) == len(all)}
-	taken, unread := s.scan(replayTime, c.add)
-	err = cmp.Or(c.flush(), unread) // what was read before a failure is written, too
+	c := records.NewCopier(records.CopierConfig{Target: target, KeepsPartition: len(target) == len(all),
+		Leaders: v.broker, Authorize: func() error { return v.require(toWrite, onTopic(target[0].Topic)) }})
+	taken, unread := s.Scan(v.ctx, s.Most, replayTime, func(r *kgo.Record) error { return c.Add(v.ctx, r) })
+	err = cmp.Or(c.Flush(v.ctx), unread) // what was read before a failure is written, too
+	c.Rewind(s.Cursors)
 
-	// The scan has passed records that were not written after all.
-	for _, cursor := range s.cursors {
-		if offset, found := c.unwritten[cursor.Partition]; found {
-			cursor.at = min(cursor.at, offset)
-		}
+	done := account{Account: c.Account}
+	if s.HasRest() {
+		done.Failed = err != nil
+		done.Early = whyEarly(err, taken == s.Most)
+		done.begin = s.rest().Get("begin")
 	}
-	if s.hasRest() {
-		c.Failed = err != nil
-		c.Early = whyEarly(err, taken == s.Most)
-		c.begin = s.rest().Get("begin")
-	}
-	return c.account, nil
+	return done, nil
 }
 
 // A replayKey stands for a person and a confirmation.

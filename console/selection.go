@@ -4,23 +4,17 @@ import (
 	"fmt"
 	"net/http"
 	"net/url"
-	"slices"
 	"strings"
-	"time"
 
-	"github.com/twmb/franz-go/pkg/kgo"
-
-	"varve/internal/client/kafkaops"
+	"varve/console/internal/records"
 )
-
-// scanBytes is about how much a scan takes of a partition at a time. It holds no more than that.
-const scanBytes = 1 << 20
 
 // A selection is all records of a view: those of its range that its filters let through. Its ends
 // are fixed when it is made, so a scan ends however fast the topic grows.
 type selection struct {
-	*reading
-	Most int64 // how many records a scan takes
+	*records.Reading
+	visit *visit
+	Most  int64 // how many records a scan takes
 }
 
 // view returns the fields of the address that say which records a person looks at. With continued,
@@ -73,31 +67,31 @@ func (v *visit) selection(all []partition, most int64) (selection, error) {
 		return selection{}, err
 	}
 
-	for _, c := range r.cursors {
+	for _, c := range r.Cursors {
 		if c.Err != nil {
 			p := problemOf(c.Err)
 			return selection{}, &problem{p.status, fmt.Sprintf("Partition %d cannot be read. %s", c.Partition, p.text)}
 		}
-		if r.backward {
-			c.at = c.Start
+		if r.Backward {
+			c.At = c.Start
 		}
 	}
-	r.backward = false
+	r.Backward = false
 	if isFixed {
 		err = v.fixRange(r)
 	}
-	return selection{r, limit}, err
+	return selection{r, v, limit}, err
 }
 
 // fixRange gives a reading the range that rest has written into an address or a form.
-func (v *visit) fixRange(r *reading) error {
+func (v *visit) fixRange(r *records.Reading) error {
 	begins, badBegin := parsePositions(v.text("begin"))
 	ends, badEnd := parsePositions(v.text("end"))
 	if badBegin != nil || badEnd != nil {
 		return badInput("The address is damaged: its range cannot be read. Open the topic again.")
 	}
 
-	for _, c := range r.cursors {
+	for _, c := range r.Cursors {
 		begin := begins[c.Partition]
 		end := ends[c.Partition]
 		isGone := begin < end && (begin < c.Start || end > c.End)
@@ -105,7 +99,7 @@ func (v *visit) fixRange(r *reading) error {
 			return &problem{http.StatusConflict, fmt.Sprintf("Partition %d no longer has all records of this range: "+
 				"some were removed, or the topic was made anew. Open the topic again.", c.Partition)}
 		}
-		c.at = begin
+		c.At = begin
 		c.End = end
 	}
 	return nil
@@ -113,71 +107,9 @@ func (v *visit) fixRange(r *reading) error {
 
 // rest returns the fields that name the records which no scan has passed yet.
 func (s selection) rest() url.Values {
-	fields := s.withTimes(s.visit.view())
-	fields.Set("id", s.cursors[0].TopicID.String())
-	fields.Set("begin", positions(s.cursors, func(c *cursor) int64 { return c.at }))
-	fields.Set("end", positions(s.cursors, func(c *cursor) int64 { return c.End }))
+	fields := withTimes(s.Reading, s.visit.view())
+	fields.Set("id", s.Cursors[0].TopicID.String())
+	fields.Set("begin", positions(s.Cursors, func(c *records.Cursor) int64 { return c.At }))
+	fields.Set("end", positions(s.Cursors, func(c *records.Cursor) int64 { return c.End }))
 	return fields
-}
-
-// hasRest returns true if a part of the range is still to be scanned.
-func (s selection) hasRest() bool { return slices.ContainsFunc(s.cursors, s.hasMore) }
-
-// offsets returns how many offsets are still to be scanned.
-func (s selection) offsets() (total int64) {
-	for _, c := range s.cursors {
-		total += max(c.End-c.at, 0)
-	}
-	return total
-}
-
-// scan calls take with each record, one partition after the other, and moves the cursors behind
-// those that take has accepted. It ends without an error at the limit of records, and at the first
-// fetch that would begin after patience. hasRest tells these ends from that of the range.
-func (s selection) scan(patience time.Duration, take func(*kgo.Record) error) (taken int64, err error) {
-	began := time.Now()
-	for _, c := range s.cursors {
-		for s.hasMore(c) {
-			if time.Since(began) > patience {
-				return taken, nil
-			}
-			if s.skip(c); !s.hasMore(c) {
-				break
-			}
-			got, err := s.fetchNext(c)
-			if err != nil {
-				return taken, err
-			}
-
-			for _, record := range got.Records {
-				if record.Offset >= c.End {
-					continue
-				}
-				c.at = record.Offset
-				if matches, err := s.match(record); err != nil {
-					return taken, err
-				} else if !matches {
-					continue
-				}
-				if taken == s.Most {
-					return taken, nil
-				}
-				if err := take(record); err != nil {
-					return taken, err
-				}
-				taken++
-			}
-			c.at = min(got.Next, c.End)
-		}
-	}
-	return taken, nil
-}
-
-// fetchNext reads a partition once. It asks for the right each time, because a scan may outlast it,
-// and other brokers do not know the person's address.
-func (s selection) fetchNext(c *cursor) (kafkaops.Fetched, error) {
-	if err := s.visit.require(toRead, onTopic(c.Topic)); err != nil {
-		return kafkaops.Fetched{}, err
-	}
-	return s.visit.fetch(c.partition, c.at, scanBytes, s.committed)
 }

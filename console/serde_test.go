@@ -8,6 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"varve/console/internal/filter"
+	"varve/console/internal/records"
 	"varve/internal/registry/schema"
 	"varve/internal/registry/serde"
 )
@@ -35,8 +36,8 @@ func TestFiltersFailOnlyForASchemaThatIsUnavailable(t *testing.T) {
 	} {
 		f, _ := filter.New(filter.Query{Where: c.where})
 		v := &visit{ctx: t.Context(), decoder: serde.NewDecoder(failingResolver{err: c.lookup})}
-		r := reading{filter: f, visit: v}
-		if _, err := r.match(&kgo.Record{Value: []byte(c.value)}); !errors.Is(err, c.want) {
+		r := records.Reading{Config: records.Config{Filter: f, Decode: v.decode}}
+		if _, err := r.Match(&kgo.Record{Value: []byte(c.value)}); !errors.Is(err, c.want) {
 			t.Errorf("%+v: got %v", c, err)
 		}
 	}

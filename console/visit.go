@@ -24,6 +24,9 @@ const clientID = "varve-console"
 // brokerTime is how long a page waits for one broker, where it can do without the answer.
 const brokerTime = 3 * time.Second
 
+// requestsAtOnce is about how many partitions the page of a group asks at a time.
+const requestsAtOnce = 4
+
 // The operations that pages need.
 const (
 	toDescribe        = kmsg.ACLOperationDescribe

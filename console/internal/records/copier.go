@@ -1,8 +1,10 @@
-package console
+package records
 
 import (
+	"context"
 	"errors"
 	"fmt"
+	"math/rand/v2"
 	"slices"
 	"strings"
 	"time"
@@ -28,19 +30,51 @@ const (
 var certainRefusals = []error{kerr.TopicAuthorizationFailed, kerr.MessageTooLarge, kerr.RecordListTooLarge,
 	kerr.InvalidRecord, kerr.CorruptMessage, kerr.InvalidTimestamp, kerr.InvalidTopicException, kerr.NotEnoughReplicas}
 
-// A copier writes copies of records into a topic, and keeps the account. It makes the batches
+// CopierConfig says where a Copier writes.
+type CopierConfig struct {
+	Target         []kafkaops.PartitionInfo // all partitions of a topic, by number
+	KeepsPartition bool                     // false: a record's key chooses the partition of its copy
+	Leaders        kafkaops.Leaders
+	// Authorize returns an error if the person may no longer write to the topic. It is called before each chunk.
+	Authorize func() error
+}
+
+// An Account counts what has become of the records that a Copier has sent.
+type Account struct {
+	Written  int64 // records that a leader has acknowledged
+	Doubtful int64 // records that were sent, and neither acknowledged nor refused for certain
+	Again    int64 // written records that the rest has, too
+}
+
+// A WriteError says from which record on the copies for a partition have failed.
+type WriteError struct {
+	Partition int32       // of the target
+	From      *kgo.Record // with its partition and offset in the source
+	Err       error
+}
+
+func (e *WriteError) Error() string {
+	return fmt.Sprintf("writing to partition %d: %v", e.Partition, e.Err)
+}
+
+func (e *WriteError) Unwrap() error { return e.Err }
+
+// A Copier writes copies of records into a topic, and keeps the account. It makes the batches
 // itself and sends each once, so it knows what has become of each record. A client's producer
 // might send further batches behind one that has failed.
-type copier struct {
-	account
-	visit          *visit
-	target         []partition
-	keepsPartition bool
+//
+// It is not safe for concurrent use.
+type Copier struct {
+	Account
+	cfg CopierConfig
 
 	chunk     []*parcel
 	bytes     int             // of the chunk
 	unwritten map[int32]int64 // by partition of the source: its first record that was not written
 }
+
+// NewCopier returns a Copier. The caller calls Flush after the last record.
+func NewCopier(cfg CopierConfig) *Copier { return &Copier{cfg: cfg} }
 
 // A parcel is a record on its way.
 type parcel struct {
@@ -56,8 +90,8 @@ const (
 	written
 )
 
-// bytesOf returns the size of a record's key, value and headers.
-func bytesOf(r *kgo.Record) int {
+// Size returns the size of a record's key, value and headers.
+func Size(r *kgo.Record) int {
 	bytes := len(r.Key) + len(r.Value)
 	for _, h := range r.Headers {
 		bytes += len(h.Key) + len(h.Value)
@@ -65,11 +99,11 @@ func bytesOf(r *kgo.Record) int {
 	return bytes
 }
 
-// add takes a record, and may write those before it. After an error it has not taken the record,
+// Add takes a record, and may write those before it. After an error it has not taken the record,
 // and must get no further one.
-func (c *copier) add(r *kgo.Record) error {
-	if c.bytes+bytesOf(r) > chunkBytes || len(c.chunk) == chunkRecords {
-		if err := c.flush(); err != nil {
+func (c *Copier) Add(ctx context.Context, r *kgo.Record) error {
+	if c.bytes+Size(r) > chunkBytes || len(c.chunk) == chunkRecords {
+		if err := c.Flush(ctx); err != nil {
 			return err
 		}
 	}
@@ -80,15 +114,15 @@ func (c *copier) add(r *kgo.Record) error {
 		own.Headers = append(own.Headers, kgo.RecordHeader{Key: strings.Clone(h.Key), Value: slices.Clone(h.Value)})
 	}
 	c.chunk = append(c.chunk, &parcel{Record: own})
-	c.bytes += bytesOf(r) + headerBytes*len(r.Headers)
+	c.bytes += Size(r) + headerBytes*len(r.Headers)
 	return nil
 }
 
 // headerBytes is the memory that even an empty header takes.
 const headerBytes = 40
 
-// flush writes the records that add has taken, and enters them in the account.
-func (c *copier) flush() error {
+// Flush writes the records that Add has taken, and enters them in the account.
+func (c *Copier) Flush(ctx context.Context) error {
 	chunk := c.chunk
 	c.chunk = nil
 	c.bytes = 0
@@ -96,7 +130,7 @@ func (c *copier) flush() error {
 		return nil
 	}
 	defer c.enter(chunk)
-	if err := c.visit.require(toWrite, onTopic(c.target[0].Topic)); err != nil {
+	if err := c.cfg.Authorize(); err != nil {
 		return err
 	}
 
@@ -108,21 +142,30 @@ func (c *copier) flush() error {
 	var writing errgroup.Group
 	writing.SetLimit(writesAtOnce)
 	for i, parcels := range byIndex {
-		writing.Go(func() error { return c.write(c.target[i], parcels) })
+		writing.Go(func() error { return c.write(ctx, c.cfg.Target[i], parcels) })
 	}
 	return writing.Wait()
 }
 
-// indexOf chooses the partition of a copy. Records without a key stay together, and so in order.
-func (c *copier) indexOf(r *kgo.Record) int {
-	if c.keepsPartition || r.Key == nil {
-		return int(r.Partition) % len(c.target)
+// Rewind moves the cursors of a scan back to the first records that it has passed, but that were not written.
+func (c *Copier) Rewind(cursors []*Cursor) {
+	for _, cursor := range cursors {
+		if offset, found := c.unwritten[cursor.Partition]; found {
+			cursor.At = min(cursor.At, offset)
+		}
 	}
-	return indexByKey(r, len(c.target))
+}
+
+// indexOf chooses the partition of a copy. Records without a key stay together, and so in order.
+func (c *Copier) indexOf(r *kgo.Record) int {
+	if c.cfg.KeepsPartition || r.Key == nil {
+		return int(r.Partition) % len(c.cfg.Target)
+	}
+	return IndexByKey(r, len(c.cfg.Target))
 }
 
 // enter adds the fates of a chunk to the account.
-func (c *copier) enter(chunk []*parcel) {
+func (c *Copier) enter(chunk []*parcel) {
 	c.unwritten = map[int32]int64{}
 	for _, p := range chunk {
 		_, isInRest := c.unwritten[p.Partition]
@@ -144,18 +187,16 @@ func (c *copier) enter(chunk []*parcel) {
 
 // write appends records to a partition in their order, and notes their fates. It halves a batch
 // that is too large for the topic, and stops at any other failure.
-func (c *copier) write(to partition, parcels []*parcel) error {
+func (c *Copier) write(ctx context.Context, to kafkaops.PartitionInfo, parcels []*parcel) error {
 	failed, err := kafkaops.SendFitting(parcels, func(part []*parcel) error {
-		_, err := kafkaops.Append(c.visit.ctx, c.visit.broker(to.Leader), to, batchOf(part, time.Now()))
+		_, err := kafkaops.Append(ctx, c.cfg.Leaders(to.Leader), to, batchOf(part, time.Now()))
 		for _, p := range part {
 			p.fate = fateAfter(err)
 		}
 		return err
 	})
 	if err != nil {
-		p := problemOf(err)
-		return &problem{p.status, fmt.Sprintf("Writing to partition %d has failed, from the record at offset %d of "+
-			"partition %d on. %s", to.Partition, failed.Offset, failed.Partition, p.text)}
+		return &WriteError{Partition: to.Partition, From: failed.Record, Err: err}
 	}
 	return nil
 }
@@ -180,4 +221,12 @@ func batchOf(parcels []*parcel, now time.Time) record.Batch {
 		kafkaops.AddCopy(b, p.Record, now)
 	}
 	return b.Build()
+}
+
+// IndexByKey chooses among n partitions as Java's producer does, so a key stays in its partition.
+func IndexByKey(r *kgo.Record, n int) int {
+	if r.Key == nil {
+		return rand.IntN(n)
+	}
+	return kgo.StickyKeyPartitioner(nil).ForTopic(r.Topic).Partition(r, n)
 }

@@ -1,4 +1,4 @@
-package console
+package records
 
 import (
 	"io"
@@ -18,9 +18,9 @@ func TestAccountOfAChunkWithHoles(t *testing.T) {
 	}
 	chunk = append(chunk, &parcel{&kgo.Record{Partition: 1}, written})
 
-	var c copier
+	var c Copier
 	c.enter(chunk)
-	if c.account != (account{Written: 4, Doubtful: 2, Again: 2}) || !maps.Equal(c.unwritten, map[int32]int64{0: 1}) {
-		t.Errorf("the account is %+v, and the rest begins at %v", c.account, c.unwritten)
+	if c.Account != (Account{Written: 4, Doubtful: 2, Again: 2}) || !maps.Equal(c.unwritten, map[int32]int64{0: 1}) {
+		t.Errorf("the account is %+v, and the rest begins at %v", c.Account, c.unwritten)
 	}
 }

@@ -1,0 +1,318 @@
+// Package records reads, searches and copies the records of a topic for the console. It knows neither HTTP nor
+// ACLs: the functions of a Config act with a person's permissions.
+package records
+
+import (
+	"context"
+	"errors"
+	"math"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+	"golang.org/x/sync/errgroup"
+
+	"varve/console/internal/filter"
+	"varve/internal/client/kafkaops"
+	"varve/internal/registry/serde"
+)
+
+const (
+	// recordsPerPage is how many records a reading returns at most.
+	recordsPerPage = 50
+	// readingBytes and readingTime bound a search. The next page goes on from where it has ended.
+	readingBytes = 64 << 20
+	readingTime  = 3 * time.Second
+	// fetchesAtOnce is how many partitions a reading asks at a time.
+	fetchesAtOnce = 4
+	// windowBytes is about how much a reading takes of a partition at a time.
+	windowBytes = 256 << 10
+)
+
+// Config says what a Reading looks for, and how it reaches the records. Its functions act for one person and one
+// request, and must be safe for concurrent use.
+type Config struct {
+	Filter     *filter.Filter
+	Committed  bool // aborted records are left out
+	SchemaKeys bool // Decode may decode keys, so that the stored key of a match can differ from the filter's
+
+	// Fetch reads about maxBytes of a partition.
+	Fetch func(p kafkaops.PartitionInfo, offset int64, maxBytes int32, committed bool) (kafkaops.Fetched, error)
+	// Decode returns a key or value as JSON, and neither JSON nor an error for data without a schema.
+	Decode func(*kgo.Record, serde.Field) (serde.Decoded, error)
+	// Index finds the offsets that may have a key or a time.
+	Index kafkaops.Index
+	// Authorize returns an error if the person may no longer read the topic. Scan calls it before each fetch.
+	Authorize func() error
+}
+
+// A Reading searches partitions of one topic. The caller positions its Cursors, and then calls Page or Scan, which
+// move them. It is not safe for concurrent use.
+type Reading struct {
+	Config
+	Backward bool
+	Cursors  []*Cursor
+
+	times   kafkaops.TimeRange
+	skipper *kafkaops.Skipper // nil: nothing is skipped
+	skipped int64             // offsets
+
+	records, bytes atomic.Int64          // that were looked at
+	undecoded      atomic.Pointer[error] // why the filter has dropped a record that it could not decode
+}
+
+// Stats says how much work a page has taken, and how much is left.
+type Stats struct {
+	Records, Bytes int64 // that were looked at
+	Skipped, Left  int64 // offsets that cannot match, and those for the next pages
+	Undecoded      error // why the filter has dropped a record that it could not decode
+}
+
+// Stats returns the totals so far.
+func (r *Reading) Stats() Stats {
+	stats := Stats{Records: r.records.Load(), Bytes: r.bytes.Load(), Skipped: r.skipped}
+	if err := r.undecoded.Load(); err != nil {
+		stats.Undecoded = *err
+	}
+
+	for _, c := range r.Cursors {
+		if span := r.unread(c); r.hasMore(c) {
+			stats.Left += span.End - span.First
+		}
+	}
+	return stats
+}
+
+// Match applies the filter. It fails if the result depends on a schema that the registry cannot supply now.
+func (r *Reading) Match(record *kgo.Record) (bool, error) {
+	if !r.times.Contains(record.Timestamp) {
+		return false, nil
+	}
+	var failure, outage error
+	if r.Filter.MatchDecoded(record, func(field serde.Field) []byte {
+		decoded, err := r.Decode(record, field)
+		if err != nil && !serde.IsPlain(err) {
+			failure = err
+			if decoded.Type == "" && !errors.Is(err, serde.ErrForbidden) {
+				outage = err
+			}
+		}
+		return decoded.JSON
+	}) {
+		return true, nil
+	}
+	if failure != nil {
+		r.undecoded.Store(new(failure))
+	}
+	return false, outage
+}
+
+func (r *Reading) wanted(record *kgo.Record) bool {
+	matches, _ := r.Match(record) // a page reports r.undecoded
+	return matches
+}
+
+// A Cursor is how far a reading has come in one partition.
+type Cursor struct {
+	kafkaops.PartitionInfo
+	kafkaops.LogRange
+	At int64 // all from here on, or backward all below, is still to be shown
+}
+
+// A pager merges partitions by the times of their records, for one call of Page.
+type pager[M any] struct {
+	*Reading
+	convert func(*kgo.Record) *M
+	buffers []*buffer[M]
+}
+
+// A buffer is a cursor with what was fetched ahead of it.
+type buffer[M any] struct {
+	*Cursor
+	window int64     // how many offsets the next step back takes
+	ahead  []stop[M] // in the order of the reading
+}
+
+// A stop is a wanted record, or the end of a stretch without one. Such an end keeps the partitions
+// of a search in step, although one of them finds nothing.
+type stop[M any] struct {
+	millis  int64
+	next    int64 // where the cursor is behind the stop
+	message *M    // nil: the end of a stretch
+}
+
+// hasMore returns true if a cursor has not reached the end of its partition.
+func (r *Reading) hasMore(c *Cursor) bool {
+	if r.Backward {
+		return c.Err == nil && c.At > c.Start
+	}
+	return c.Err == nil && c.At < c.End
+}
+
+// Page returns a page of records. It returns fewer if the partitions end, or if it has searched for
+// long enough. A partition that fails is left out, and its cursor has the error.
+//
+// A record shares the memory of its whole fetch, so Page keeps only what convert makes of it. convert is called
+// concurrently, also for records that the page does not get, and must not return nil.
+func Page[M any](ctx context.Context, r *Reading, convert func(*kgo.Record) *M) []*M {
+	p := &pager[M]{Reading: r, convert: convert}
+	for _, c := range r.Cursors {
+		p.buffers = append(p.buffers, &buffer[M]{Cursor: c, window: int64(1 + recordsPerPage/len(r.Cursors))})
+	}
+	return p.run(ctx)
+}
+
+func (r *pager[M]) run(ctx context.Context) (found []*M) {
+	began := time.Now()
+	for first := true; len(found) < recordsPerPage; first = false {
+		empty := slices.DeleteFunc(slices.Clone(r.buffers), func(c *buffer[M]) bool {
+			return len(c.ahead) > 0 || !r.hasMore(c.Cursor)
+		})
+		isSpent := r.bytes.Load() > readingBytes || time.Since(began) > readingTime
+		if len(empty) > 0 && isSpent && !first {
+			break
+		}
+
+		var cursors []*Cursor
+		for _, c := range empty {
+			cursors = append(cursors, c.Cursor)
+		}
+		r.skip(ctx, cursors...)
+		r.fill(slices.DeleteFunc(empty, func(c *buffer[M]) bool { return !r.hasMore(c.Cursor) }))
+
+		c := r.nextInOrder()
+		if c == nil {
+			break
+		}
+		if c.ahead[0].message != nil {
+			found = append(found, c.ahead[0].message)
+		}
+		c.At = c.ahead[0].next
+		c.ahead = c.ahead[1:]
+	}
+	return found
+}
+
+// nextInOrder returns the cursor whose next stop comes first, or nil if none has a stop.
+func (r *pager[M]) nextInOrder() (best *buffer[M]) {
+	for _, c := range r.buffers {
+		switch {
+		case len(c.ahead) == 0:
+		case best == nil,
+			r.Backward && c.ahead[0].millis > best.ahead[0].millis,
+			!r.Backward && c.ahead[0].millis < best.ahead[0].millis:
+			best = c
+		}
+	}
+	return best
+}
+
+// fill gives each cursor at least one stop, or an error.
+func (r *pager[M]) fill(cursors []*buffer[M]) {
+	var fetching errgroup.Group
+	fetching.SetLimit(fetchesAtOnce)
+	for _, c := range cursors {
+		fetching.Go(func() error {
+			if r.Backward {
+				c.Err = r.stepBack(c)
+			} else {
+				c.Err = r.stepForward(c)
+			}
+			return nil
+		})
+	}
+	_ = fetching.Wait() // the cursors have the errors
+}
+
+// fetchBelow reads a partition once, from an offset on, and drops the records from end on.
+func (r *pager[M]) fetchBelow(c *buffer[M], offset, end int64) (kafkaops.Fetched, error) {
+	got, err := r.Fetch(c.PartitionInfo, offset, windowBytes, r.Committed)
+	got.Records = slices.DeleteFunc(got.Records, func(record *kgo.Record) bool { return record.Offset >= end })
+	got.Next = min(got.Next, end)
+	r.records.Add(int64(len(got.Records)))
+	r.bytes.Add(got.Bytes)
+	return got, err
+}
+
+func (r *pager[M]) stepForward(c *buffer[M]) error {
+	got, err := r.fetchBelow(c, c.At, c.End)
+	if err != nil {
+		return err
+	}
+
+	end := stop[M]{millis: math.MinInt64, next: got.Next}
+	for _, record := range got.Records {
+		end.millis = record.Timestamp.UnixMilli()
+		if r.wanted(record) {
+			c.ahead = append(c.ahead, stop[M]{end.millis, record.Offset + 1, r.convert(record)})
+		}
+		if len(c.ahead) == recordsPerPage {
+			return nil
+		}
+	}
+	c.ahead = append(c.ahead, end)
+	return nil
+}
+
+// stepBack reads a window of offsets below the cursor, because a log can only be read forward. The
+// window grows while it has few bytes: records may be small, or compaction may have left few.
+func (r *pager[M]) stepBack(c *buffer[M]) error {
+	end := stop[M]{millis: math.MaxInt64, next: max(c.Start, c.At-c.window)}
+	var stops []stop[M] // the newest first
+	var bytes int64
+	fetches := 0
+	for offset := end.next; offset < c.At; fetches++ {
+		// The window has reached records that are much denser than those before.
+		if bytes > kafkaops.MaxDecompressed && c.window > 1 {
+			c.window = max(1, c.window/16)
+			return r.stepBack(c)
+		}
+
+		got, err := r.fetchBelow(c, offset, c.At)
+		if err != nil {
+			return err
+		}
+		if len(got.Records) > 0 {
+			end.millis = min(end.millis, got.Records[0].Timestamp.UnixMilli())
+		}
+		stops = append(r.newestWanted(got.Records), stops...)
+		stops = stops[:min(len(stops), recordsPerPage)]
+		bytes += got.Bytes
+		offset = got.Next
+	}
+
+	if fetches <= 2 && c.window < c.At-c.Start {
+		c.window *= 4
+	}
+	c.ahead = stops
+	if len(stops) < recordsPerPage {
+		c.ahead = append(stops, end)
+	}
+	return nil
+}
+
+// newestWanted returns stops for up to a page of the wanted records, the newest first.
+func (r *pager[M]) newestWanted(records []*kgo.Record) (stops []stop[M]) {
+	for _, record := range slices.Backward(records) {
+		if len(stops) < recordsPerPage && r.wanted(record) {
+			stops = append(stops, stop[M]{record.Timestamp.UnixMilli(), record.Offset,
+				r.convert(record)})
+		}
+	}
+	return stops
+}
+
+// LeaveOut has a backward reading end at the offsets that a tail has seen. A partition whose leader
+// does not answer keeps its offset for the next time.
+func (r *Reading) LeaveOut(seen map[int32]int64) {
+	for _, c := range r.Cursors {
+		offset, known := seen[c.Partition]
+		switch {
+		case known && c.Err != nil:
+			c.End = offset
+		case known:
+			c.Start = max(c.Start, offset)
+		}
+	}
+}
