@@ -60,6 +60,8 @@ type Config struct {
 	Cluster    ClusterFacts
 	Tier       TierFacts    // nil: the cluster has no bucket
 	Memory     *memory.Pool // for decoding records; nil: no bound
+	// Summaries outlines long histories; a broker gives its store. Nil: pages list all segments of Tier.
+	Summaries tierSummaries
 	// Admin runs a call on the broker's admin service. Nil: no restores, forks or tables.
 	Admin func(context.Context, httpapi.ServiceCall) (any, error)
 	// Settings returns the broker's current settings, for previews of changes. It may be nil.
@@ -94,6 +96,10 @@ func newLane(places int, workTime time.Duration) lane {
 
 // New returns a console. It starts no goroutine, and has nothing to close.
 func New(cfg Config) *Console {
+	if cfg.Summaries == nil {
+		cfg.Summaries = listedSummaries{cfg.Tier}
+	}
+
 	// An export stops by itself after exportTime. The further time lets it get a place before that,
 	// and finish its last step after it.
 	c := &Console{cfg: cfg, visits: newLane(mostVisits, pageTime), tails: newLane(mostTails, pageTime),

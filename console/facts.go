@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"varve/internal/bucket/segmentpage"
 	"varve/internal/client/kafkaops"
 	"varve/metadata"
 )
@@ -35,8 +36,10 @@ type TierFacts interface {
 	CachedBytes(segment *metadata.RemoteSegment) int64
 }
 
-// A segmentSampler is a TierFacts that can outline a long history without listing it.
-type segmentSampler interface {
+// tierSummaries outlines a long history without listing it.
+type tierSummaries interface {
+	// SegmentPages returns the summaries of a partition's manifest pages, by offset.
+	SegmentPages(ctx context.Context, tp metadata.TopicPartition) ([]segmentpage.Page, error)
 	// SampleSegments returns the offsets and MaxTimestamp of some live segments in [from, to), by offset: the first
 	// two, the last n, and about n in between.
 	SampleSegments(ctx context.Context, tp metadata.TopicPartition, from, to int64,

@@ -149,7 +149,8 @@ func (v *visit) newCensus(partitions []partition) (*census, error) {
 
 		if v.console.cfg.Tier != nil && local.At(p.PartitionName) > has.Start {
 			sampling.Go(func() error {
-				segments, err := v.sampleSegments(p, has.Start, local.At(p.PartitionName))
+				segments, err := v.console.cfg.Summaries.SampleSegments(v.ctx, topicPartition(p), has.Start,
+					local.At(p.PartitionName), 4*bars)
 				mu.Lock()
 				defer mu.Unlock()
 				c.timelines[p.PartitionName] = timelineOf(segments, has.Start, local.At(p.PartitionName))
@@ -158,14 +159,6 @@ func (v *visit) newCensus(partitions []partition) (*census, error) {
 		}
 	}
 	return c, sampling.Wait()
-}
-
-// sampleSegments returns enough segments of [from, to) for a timeline.
-func (v *visit) sampleSegments(p partition, from, to int64) ([]metadata.RemoteSegment, error) {
-	if sampler, ok := v.console.cfg.Tier.(segmentSampler); ok {
-		return sampler.SampleSegments(v.ctx, topicPartition(p), from, to, 4*bars)
-	}
-	return v.console.cfg.Tier.Segments(v.ctx, topicPartition(p), from, mostSegments)
 }
 
 // history returns the times of the oldest and the newest record. Without records, first is above

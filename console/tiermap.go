@@ -2,7 +2,6 @@ package console
 
 import (
 	"cmp"
-	"context"
 	"fmt"
 	"math"
 	"slices"
@@ -152,11 +151,9 @@ func (v *visit) blocksOf(p partition, removed []metadata.RemoteSegment, first, l
 			blocks = append(blocks, blockOf(s, restorable))
 		}
 	}
-	var pages []segmentpage.Page
-	if lister, ok := tier.(pageLister); ok {
-		if pages, err = lister.SegmentPages(v.ctx, topicPartition(p)); err != nil {
-			return nil, err
-		}
+	pages, err := v.console.cfg.Summaries.SegmentPages(v.ctx, topicPartition(p))
+	if err != nil {
+		return nil, err
 	}
 	closed := closedPages(pages, first, last)
 	for from := int64(0); ; {
@@ -185,11 +182,6 @@ func (v *visit) blocksOf(p partition, removed []metadata.RemoteSegment, first, l
 			return blocks, nil
 		}
 	}
-}
-
-// pageLister is a TierFacts that has the method of segmentpage.Store.
-type pageLister interface {
-	SegmentPages(ctx context.Context, tp metadata.TopicPartition) ([]segmentpage.Page, error)
 }
 
 // closedPages reports for each page whether its summary is enough for a map of the offsets from first to last.

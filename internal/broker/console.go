@@ -54,6 +54,7 @@ func (b *broker) openConsole(web *httpapi.Guard) error {
 		Cluster:  clusterFacts{b}}
 	if b.reader != nil {
 		cfg.Tier = tierFacts{b}
+		cfg.Summaries = b.store
 	}
 
 	// Without a listener the gate stays closed, and its page says why.
