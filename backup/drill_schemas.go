@@ -14,8 +14,7 @@ type withRegistry interface{ Registry() logstore.Store }
 
 // compareSchemas notes whether a restore would lack changes of the schema registry.
 func (d Drill) compareSchemas(ctx context.Context, restored Restored, out *Outcome) error {
-	live, _ := d.Live.(withRegistry)
-	scratch, _ := restored.(withRegistry)
+	live, scratch := asRegistry(d.Live), asRegistry(restored)
 	if live == nil || scratch == nil {
 		return nil
 	}

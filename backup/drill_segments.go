@@ -46,8 +46,8 @@ func (d Drill) notLiveIn(ctx context.Context, db Segments, ids *spill.Table) (re
 // or none although it has later ones. live are those that were live when the drill began.
 func (d Drill) compareSegments(ctx context.Context, live *spill.Table, restored Segments,
 	suspects map[uuid.UUID]string) error {
-	finder, ok := d.Live.(segmentFinder)
-	if !ok {
+	finder := asFinder(d.Live)
+	if finder == nil {
 		return nil
 	}
 	others, err := d.notLiveIn(ctx, restored, live)

@@ -90,7 +90,7 @@ func (s *Survey) Reconcile(ctx context.Context, m Manifest) (d Differences, err 
 
 	a := adoption{bucket: s.bucket, manifest: m, states: states, partitions: map[metadata.TopicID]int{},
 		causes: map[uuid.UUID]Obstacle{}, givenUp: map[uuid.UUID]bool{}}
-	a.editor, _ = m.(editable)
+	a.editor = asEditable(m)
 	described, err := a.describe(ctx, unknown(found, states), &d)
 	if err == nil {
 		err = a.readReplaced(ctx, described)

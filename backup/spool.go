@@ -7,7 +7,6 @@ import (
 
 	"varve/internal/base/progress"
 	"varve/internal/base/spill"
-	"varve/internal/base/vfs"
 )
 
 const (
@@ -16,12 +15,6 @@ const (
 	// recheckAfter is how long a checkpoint may take before its writer asks again whether it is on duty.
 	recheckAfter = 10 * time.Second
 )
-
-// A scratchSource is a Source with a local disk.
-type scratchSource interface {
-	// Scratch is a spill.Disk.
-	Scratch() (file *vfs.File, room int64, err error)
-}
 
 // A spool holds the new parts of a checkpoint until the database's snapshot has ended: Postgres cannot vacuum
 // meanwhile, so the snapshot must not wait for the bucket.

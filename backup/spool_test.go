@@ -3,12 +3,14 @@ package backup_test
 import (
 	"context"
 	"io"
+	"log/slog"
 	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
 	"time"
 
+	"varve/backup"
 	"varve/internal/base/vfs"
 	"varve/internal/store/postgres"
 	"varve/internal/test/testpg"
@@ -62,7 +64,8 @@ func TestASnapshotDoesNotWaitForTheBucket(t *testing.T) {
 			must(t, err)
 			w.store, w.Bucket, r.bucket = r.store, r.bucket, w
 
-			writer := r.writerOf(w, true)
+			writer := backup.New(backup.Config{Bucket: w, Source: w, Scratch: w.Scratch,
+				Now: func() (time.Time, bool) { return time.Now(), true }, Logger: slog.New(slog.DiscardHandler)})
 			err = writer.Save(t.Context())
 			if w.damage {
 				if err == nil || !strings.Contains(err.Error(), "local disk has damaged") {

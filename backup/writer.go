@@ -45,6 +45,8 @@ type Config struct {
 	Now        func() (now time.Time, sure bool)
 	Logger     *slog.Logger
 	Registerer prometheus.Registerer // may be nil
+	// Scratch holds a large checkpoint until the snapshot of Source has ended. nil: the snapshot waits for the uploads.
+	Scratch spill.Disk
 }
 
 // A Writer writes checkpoints. Run does the work.
@@ -258,8 +260,8 @@ func (w *Writer) makeCheckpoint(ctx context.Context, last *Checkpoint, plan read
 	beforePart func() error) (*Checkpoint, error) {
 	id, began := uuid.New(), w.clock()
 	parts := &spool{cfg: &w.cfg}
-	if disk, ok := w.cfg.Source.(scratchSource); ok && !w.badDisk {
-		parts.buffer.Disk = disk.Scratch
+	if !w.badDisk {
+		parts.buffer.Disk = w.cfg.Scratch
 	}
 	defer parts.buffer.Close()
 

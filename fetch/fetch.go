@@ -76,14 +76,13 @@ type PartitionResult struct {
 	Aborted   []commitlog.AbortedTxn
 	Records   commitlog.Slice
 	Near      *metadata.BrokerID // the replica to read from instead, nil: this one
+	// BucketPath tells a follower where the bucket has its records. Nil: there is nothing to tell.
+	BucketPath *bucketpath.Response
 
-	cold         bool               // the offset is not in the log but in the bucket
-	wait         <-chan struct{}    // closes when cold data may have come
-	replica      *replica.Partition // nil: not here
-	pathResponse                    // only for followers
+	cold    bool               // the offset is not in the log but in the bucket
+	wait    <-chan struct{}    // closes when cold data may have come
+	replica *replica.Partition // nil: not here
 }
-
-type pathResponse = bucketpath.Field[*bucketpath.Response]
 
 // Release gives the results' records back.
 func Release(results []PartitionResult) {

@@ -214,7 +214,7 @@ func (s *FollowerSession) serve(e *followed) (_ *bucketpath.Response, end int64)
 	if !e.partition.Config().Replication.ViaBucket {
 		return nil, e.partition.Log().End()
 	}
-	r, end := bucketpath.Of(e.partition).Serve(s.broker, e.request.Offset, e.wantsBytes)
+	r, end := e.partition.BucketPath().Serve(s.broker, e.request.Offset, e.wantsBytes)
 
 	// Pointers of a later leader epoch need not continue the follower's log.
 	if e.partition.CheckLeader(e.request.CurrentLeaderEpoch) != nil {
@@ -227,7 +227,7 @@ func (s *FollowerSession) serve(e *followed) (_ *bucketpath.Response, end int64)
 func (e *followed) result(o replica.Offsets, path *bucketpath.Response) PartitionResult {
 	e.toldHW = o.HighWatermark
 	return PartitionResult{HighWatermark: o.HighWatermark, LastStable: o.LastStable, LogStart: o.LogStart,
-		pathResponse: bucketpath.NewField(path)}
+		BucketPath: path}
 }
 
 // appendHighWatermarks adds the partitions whose high watermark has moved since it was told.

@@ -8,7 +8,6 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
-	"varve/internal/bucket/bucketpath"
 	"varve/internal/protocol/kafkaerr"
 	"varve/metadata"
 	"varve/replica"
@@ -132,7 +131,7 @@ func (s *FollowerSession) follow(p *PartitionRequest, epoch metadata.BrokerEpoch
 	}
 	e.request = *p
 	e.epoch = epoch
-	e.wantsBytes = *bucketpath.In(&s.current.req.wantsBytes)
+	e.wantsBytes = s.current.req.WantsBytes
 
 	// The follower may not have taken what it was told before: its log was not that far, or not on
 	// the disk.

@@ -8,7 +8,6 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
-	"varve/internal/bucket/bucketpath"
 	"varve/metadata"
 	"varve/replica"
 )
@@ -63,10 +62,9 @@ type FollowerRequest struct {
 	MinBytes, MaxBytes      int
 	Partitions              []PartitionRequest
 	Forgotten               []metadata.TopicPartition
-	wantsBytes              // for Partitions, until they are named again
+	// WantsBytes asks for records in place of pointers into the bucket: for Partitions, until they are named again.
+	WantsBytes bool
 }
-
-type wantsBytes = bucketpath.Field[bool]
 
 // Begin takes in a request, and counts it as the acknowledgement of everything below its offsets.
 // Requests of one session come in order. The session ends with its connection.

@@ -11,7 +11,6 @@ import (
 
 	"varve/commitlog"
 	"varve/commitlog/record"
-	"varve/internal/bucket/commits"
 	"varve/internal/protocol/kafkaerr"
 	"varve/metadata"
 	"varve/replica"
@@ -258,6 +257,7 @@ type Marker struct {
 	Commit           bool
 	CoordinatorEpoch int32
 	Order            commitlog.MarkerOrder // the same for each attempt to have this marker written
+	Time             time.Time             // its timestamp; zero: that of the write
 }
 
 // WriteMarkers appends markers, and returns when each of them is on all in-sync replicas or has
@@ -266,9 +266,8 @@ func (p *Producer) WriteMarkers(ctx context.Context, markers []Marker, timeout t
 	// Once the coordinator has its answer it may forget the transaction. So markers wait
 	// for all in-sync replicas, as with acks=all.
 	w := &Pending{producer: p, acks: -1, results: make([]PartitionResult, len(markers))}
-	times := commits.From[commits.MarkerTimes](ctx)
 	for i, m := range markers {
-		partition, end, err := p.appendMarker(m, cmp.Or(times[m.Order], now), &w.results[i])
+		partition, end, err := p.appendMarker(m, cmp.Or(m.Time, now), &w.results[i])
 		if err != nil {
 			w.results[i].Err = replica.ClientError(err)
 			continue

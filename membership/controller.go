@@ -48,6 +48,7 @@ type Controllers interface {
 // does the work, so that a long pass does not cost the lease.
 type controllerLoop struct {
 	cfg     NodeConfig
+	watched troubled // cfg.Controllers; nil: see asTroubled
 	gauge   prometheus.Gauge
 	epoch   atomic.Int64  // 0: not the controller. keepRole raises it, both goroutines may clear it
 	until   time.Time     // the lease surely lasts until then (monotonic). Owned by keepRole
@@ -58,7 +59,8 @@ type controllerLoop struct {
 }
 
 func newControllerLoop(cfg NodeConfig, gauge prometheus.Gauge) *controllerLoop {
-	return &controllerLoop{cfg: cfg, gauge: gauge, work: make(chan struct{}, 1), vacant: make(chan struct{}, 1)}
+	return &controllerLoop{cfg: cfg, gauge: gauge, watched: asTroubled(cfg.Controllers),
+		work: make(chan struct{}, 1), vacant: make(chan struct{}, 1)}
 }
 
 // onImage finds out whether the cluster lacks a controller, and whether there is work for it.
@@ -76,10 +78,10 @@ func (c *controllerLoop) onImage(im *metadata.Image) {
 // asks little.
 func (c *controllerLoop) keepRole(ctx context.Context) {
 	// Every broker watches the store meanwhile, the controller or not.
-	if store, ok := c.cfg.Controllers.(troubled); ok {
+	if c.watched != nil {
 		var watching sync.WaitGroup
 		defer watching.Wait()
-		watching.Go(func() { c.cfg.Publisher.outage.watch(ctx, store) })
+		watching.Go(func() { c.cfg.Publisher.outage.watch(ctx, c.watched) })
 	}
 
 	for {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"varve/internal/cluster/unwritable"
 	"varve/metadata"
 )
 
@@ -56,6 +57,9 @@ type NodeConfig struct {
 	Balance    Balance
 	// Cordoned returns those of Disks that take no new replicas, as of the latest image. It may be nil.
 	Cordoned func() []metadata.DirID
+	// DirStates returns all configured directories in a new slice, without waiting for a disk. nil: none is known to be
+	// full or to have failed.
+	DirStates func() []unwritable.Dir
 
 	// Probe finds out how a suspected broker is. It returns within ctx. nil: no suspicion is ever
 	// confirmed.
@@ -83,6 +87,7 @@ type Node struct {
 	controller *controllerLoop
 	suspicions *suspicions
 	dirs       *dirs
+	dirStore   completeLogDirs // cfg.LogDirs; nil: see asCompleteLogDirs
 
 	epoch    atomic.Int64          // see Epoch
 	fenced   atomic.Bool           // see Fenced
@@ -108,7 +113,7 @@ func NewNode(cfg NodeConfig) *Node {
 		cfg.Logger = slog.New(slog.DiscardHandler)
 	}
 
-	n := &Node{cfg: cfg, newImage: make(chan struct{}, 1)}
+	n := &Node{cfg: cfg, dirStore: asCompleteLogDirs(cfg.LogDirs), newImage: make(chan struct{}, 1)}
 	n.metrics = newNodeMetrics(cfg.Registerer)
 	n.controller = newControllerLoop(cfg, n.metrics.controller)
 	countOffline(cfg.Registerer, n.offlinePartitions)

@@ -13,11 +13,9 @@ import (
 // diskLookInterval is how often the log directories are checked.
 const diskLookInterval = time.Second
 
-// dirStates is a LogDirs that also knows full and failed directories, and can tell the cluster of
-// them. Implemented by internal/broker.
-type dirStates interface {
-	// DirStates returns all configured directories in a new slice. It does not wait for a disk.
-	DirStates() []unwritable.Dir
+// completeLogDirs is a LogDirs that also tells the cluster which directories cannot be written.
+type completeLogDirs interface {
+	LogDirs
 	SetUnwritable(ctx context.Context, self metadata.BrokerID, epoch metadata.BrokerEpoch, own unwritable.Set) error
 }
 
@@ -51,8 +49,8 @@ func (n *Node) watchDisks(ctx context.Context) {
 // checkDisks returns the state of each log directory. One is stuck once it has not responded for as
 // long as a follower may lag.
 func (n *Node) checkDisks() (dirs []unwritable.Dir) {
-	if states, ok := n.cfg.LogDirs.(dirStates); ok {
-		dirs = states.DirStates()
+	if n.cfg.DirStates != nil {
+		dirs = n.cfg.DirStates()
 	}
 	for _, disk := range n.dirs.online() {
 		i := slices.IndexFunc(dirs, func(d unwritable.Dir) bool { return d.ID == disk.ID() })
@@ -97,8 +95,8 @@ func (n *Node) yieldDirs(ctx context.Context, dirs []unwritable.Dir) error {
 
 	// The state comes first, or leaders would take the replicas back in.
 	own := unwritable.NewSet(self, epoch, dirs)
-	if states, ok := n.cfg.LogDirs.(dirStates); ok && !maps.Equal(own, unwritable.In(im).OfBroker(self)) {
-		err := states.SetUnwritable(ctx, self, epoch, own)
+	if n.dirStore != nil && !maps.Equal(own, unwritable.In(im).OfBroker(self)) {
+		err := n.dirStore.SetUnwritable(ctx, self, epoch, own)
 		if n.observe(ctx, err); err != nil {
 			return err
 		}

@@ -67,10 +67,6 @@ func (p *Partition) readThrough(ctx context.Context, id metadata.BrokerID, o Off
 // it cuts its log. So a new leader epoch begins first, in which it does not fetch before the cut.
 func (p *Partition) discardAsFollower(ctx context.Context, from int64) error {
 	m := p.manager
-	store, ok := m.cfg.Store.(RenewStore)
-	if !ok {
-		return errors.New("the metadata store cannot begin a leader epoch")
-	}
 
 	// While this lock is held, the replica does not take up the new epoch.
 	p.work.Lock()
@@ -80,7 +76,7 @@ func (p *Partition) discardAsFollower(ctx context.Context, from int64) error {
 		return errors.New("the replica does not follow a leader now")
 	}
 
-	if err := store.RenewLeaderEpoch(ctx, p.key, r.leader, r.epoch); err != nil {
+	if err := m.store.RenewLeaderEpoch(ctx, p.key, r.leader, r.epoch); err != nil {
 		return err
 	}
 	m.unfollow(p)

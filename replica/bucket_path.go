@@ -10,7 +10,8 @@ import (
 	"varve/metadata"
 )
 
-type pathField = bucketpath.Field[bucketpath.Replica]
+// BucketPath returns p's part in replication through the bucket.
+func (p *Partition) BucketPath() bucketpath.Replica { return bucketReplica{p} }
 
 // bucketReplica implements bucketpath.Replica.
 type bucketReplica struct{ *Partition }
@@ -66,7 +67,7 @@ func (p *Partition) notifyRaised() {
 // applyPath follows a change of the role or the topic's settings.
 func (p *Partition) applyPath() {
 	if p.viaBucket() {
-		p.manager.hub.Changed.Notify()
+		p.manager.cfg.Hub.Changed.Notify()
 	} else {
 		p.inherited.Store(nil)
 	}

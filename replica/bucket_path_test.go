@@ -22,13 +22,13 @@ func TestAcksOneWaitsForTheBucket(t *testing.T) {
 	mustAppend(t, p)
 	eventually(t, "the sync of "+d.Path(), func() bool { return p.Log().Durable() == 2 })
 	for _, u := range []bucketpath.Update{{Stored: 2}, {Stored: 2, Opened: true}} {
-		bucketpath.Of(p).Update(u)
+		p.BucketPath().Update(u)
 		if acked, err := p.Acked(2, 1, 0); acked != u.Opened || err != nil {
 			t.Errorf("after %+v: acknowledged %t, %v", u, acked, err)
 		}
 	}
 
-	bucketpath.Of(p).Update(bucketpath.Update{Evicted: true})
+	p.BucketPath().Update(bucketpath.Update{Evicted: true})
 	if _, err := p.Append(batch(), 1, time.Now()); !errors.Is(err, kerr.NotEnoughReplicas) {
 		t.Errorf("an evicted cluster's producer gets %v", err)
 	}

@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"varve/commitlog/record"
-	"varve/internal/base/memory"
 	"varve/internal/bucket/bucketpath"
 )
 
@@ -66,12 +65,12 @@ func (s *fetchSession) startRead(ctx context.Context) {
 	m, r := s.f.m, s.gathering
 	s.gathering, s.gathered = nil, nil
 	m.running.Go(func() {
-		pool := memory.BudgetOf(m.cfg.Store).ReplicationGets
+		pool := m.cfg.Memory.ReplicationGets
 		if pool.Acquire(ctx, r.bytes) != nil {
 			return
 		}
-		if r.batches = make([][]byte, len(r.pointers)); m.hub.Read != nil {
-			r.batches = m.hub.Read(ctx, s.f.id.leader, r.pointers)
+		if r.batches = make([][]byte, len(r.pointers)); m.cfg.Hub.Read != nil {
+			r.batches = m.cfg.Hub.Read(ctx, s.f.id.leader, r.pointers)
 		}
 		select {
 		case s.readDone <- r:
@@ -83,7 +82,7 @@ func (s *fetchSession) startRead(ctx context.Context) {
 
 // finishRead appends what was read, as if the leader had sent it.
 func (s *fetchSession) finishRead(ctx context.Context, r *bucketRead, now time.Time) {
-	defer memory.BudgetOf(s.f.m.cfg.Store).ReplicationGets.Release(r.bytes)
+	defer s.f.m.cfg.Memory.ReplicationGets.Release(r.bytes)
 	if !slices.ContainsFunc(r.batches, func(b []byte) bool { return b == nil }) {
 		s.bytesTime = 0
 	} else if now.After(s.bytesUntil) {

@@ -12,7 +12,6 @@ import (
 	"github.com/prometheus/client_golang/prometheus/promauto"
 
 	"varve/commitlog"
-	"varve/internal/base/memory"
 	"varve/internal/config"
 )
 
@@ -94,7 +93,7 @@ func (c *cleaner) cleanDirtiest(now time.Time) (goOn bool) {
 		return false
 	}
 
-	mapBytes := maxKeyBytes(c.m.cfg.Broker(), memory.BudgetOf(c.m.cfg.Store))
+	mapBytes := maxKeyBytes(c.m.cfg.Broker(), c.m.cfg.Memory)
 	start := time.Now()
 	l := p.log.Load()
 	throttle := c.m.throttle(c.m.ctx, &quota{}, func(b *config.Broker) float64 { return b.CleanerBytesPerSecond })

@@ -75,7 +75,7 @@ func (w *dirWriter) write(batch []dirRequest) {
 		assignments[i] = r.assignment
 	}
 
-	errs, err := w.m.cfg.Store.AssignDirs(w.m.ctx, w.m.cfg.Self, w.m.shownEpoch(), assignments)
+	errs, err := w.m.store.AssignDirs(w.m.ctx, w.m.cfg.Self, w.m.shownEpoch(), assignments)
 	for i, r := range batch {
 		if err != nil {
 			r.done <- err

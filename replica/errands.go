@@ -55,7 +55,7 @@ func (r *errands) recordDir(e recordDir) event {
 
 func (r *errands) reportLost(e reportLost) event {
 	r.m.retry(r.p, e.epoch, "recording a lost log", func() error {
-		return r.m.cfg.Store.LogLost(r.m.ctx, r.p.key, r.m.cfg.Self, r.m.shownEpoch())
+		return r.m.store.LogLost(r.m.ctx, r.p.key, r.m.cfg.Self, r.m.shownEpoch())
 	})
 	return nil
 }
@@ -65,16 +65,15 @@ func (r *errands) reportLacking(e reportLacking) event {
 		"partition", r.p.key.Partition, "offset", e.from,
 		"hint", "look at the disk; this replica leaves the in-sync ones and is copied from the others")
 
-	if store, ok := r.m.cfg.Store.(LackStore); ok { // else the replica waits, for it must not lead
-		r.m.retry(r.p, e.epoch, "recording that a log lacks records",
-			func() error { return store.LogLacks(r.m.ctx, r.p.key, r.m.cfg.Self, r.m.shownEpoch()) })
-	}
+	r.m.retry(r.p, e.epoch, "recording that a log lacks records", func() error {
+		return r.m.store.LogLacks(r.m.ctx, r.p.key, r.m.cfg.Self, r.m.shownEpoch())
+	})
 	return nil
 }
 
 func (r *errands) raiseEpoch(e raiseEpoch) event {
 	r.m.retry(r.p, e.epoch, "raising the leader epoch", func() error {
-		return r.m.cfg.Store.RaiseLeaderEpoch(r.m.ctx, r.p.key, r.m.cfg.Self, e.epoch, e.known)
+		return r.m.store.RaiseLeaderEpoch(r.m.ctx, r.p.key, r.m.cfg.Self, e.epoch, e.known)
 	})
 	return nil
 }
@@ -85,8 +84,8 @@ func (r *errands) readBucket(e readBucket) event {
 		"partition", r.p.key.Partition, "leader_epoch", e.epoch)
 
 	found := bucketEvent{epoch: e.epoch}
-	if r.m.cfg.Restorer != nil && !r.m.retry(r.p, e.epoch, "reading the bucket's end", func() (err error) {
-		found.end, found.epochs, found.snapshot, err = r.m.cfg.Restorer.Restored(r.m.ctx, r.p.key)
+	if r.m.restorer != nil && !r.m.retry(r.p, e.epoch, "reading the bucket's end", func() (err error) {
+		found.end, found.epochs, found.snapshot, err = r.m.restorer.Restored(r.m.ctx, r.p.key)
 		return err
 	}) {
 		return nil
@@ -120,11 +119,10 @@ func (r *errands) reportRebuilt(e reportRebuilt) event {
 		return nil
 	}
 	isNew := false
-	if store, ok := r.m.cfg.Store.(OriginStore); ok && !complete &&
-		!r.m.retry(r.p, e.epoch, "asking whether the partition is new", func() (err error) {
-			isNew, err = store.IsFirstEpoch(r.m.ctx, r.p.key, e.epoch)
-			return err
-		}) {
+	if !complete && !r.m.retry(r.p, e.epoch, "asking whether the partition is new", func() (err error) {
+		isNew, err = r.m.store.IsFirstEpoch(r.m.ctx, r.p.key, e.epoch)
+		return err
+	}) {
 		return nil
 	}
 
@@ -132,10 +130,7 @@ func (r *errands) reportRebuilt(e reportRebuilt) event {
 		return nil
 	}
 	if !r.m.retry(r.p, e.epoch, "recording the rebuilt log", func() error {
-		if store, ok := r.m.cfg.Store.(GroupStore); ok {
-			return store.SetRecoveredAt(r.m.ctx, r.p.key, r.m.cfg.Self, e.epoch, e.lostFrom)
-		}
-		return r.m.cfg.Store.SetRecovered(r.m.ctx, r.p.key, r.m.cfg.Self, e.epoch)
+		return r.m.store.SetRecoveredAt(r.m.ctx, r.p.key, r.m.cfg.Self, e.epoch, e.lostFrom)
 	}) {
 		return nil
 	}
@@ -171,7 +166,7 @@ func (r *errands) reportRebuilt(e reportRebuilt) event {
 const restoreWait = 30 * time.Second
 
 func (r *errands) readState(e readState) event {
-	if r.m.cfg.Restorer == nil {
+	if r.m.restorer == nil {
 		// Without a bucket there is no state of producers and leader epochs to begin with.
 		return stateEvent{epoch: e.epoch, at: e.at}
 	}
@@ -179,7 +174,7 @@ func (r *errands) readState(e readState) event {
 	ctx, cancel := context.WithTimeout(r.m.ctx, restoreWait)
 	defer cancel()
 
-	at, epochs, snapshot, err := r.m.cfg.Restorer.StateAt(ctx, r.p.key, e.at)
+	at, epochs, snapshot, err := r.m.restorer.StateAt(ctx, r.p.key, e.at)
 	if err != nil {
 		r.err = fmt.Errorf("reading producer state and leader epochs at offset %d from the bucket: %w", e.at, err)
 		return nil

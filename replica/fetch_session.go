@@ -13,7 +13,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"varve/commitlog"
-	"varve/internal/base/memory"
 	"varve/internal/bucket/bucketpath"
 	"varve/internal/protocol"
 	"varve/metadata"
@@ -106,7 +105,7 @@ func (s *fetchSession) request() *kmsg.FetchRequest {
 	// MinBytes is 1, because producers with acks=all wait for this follower.
 	req.MaxWaitMillis = int32(cfg.ReplicaFetchWaitMax.Milliseconds())
 	req.MinBytes = 1
-	req.MaxBytes = maxFetchBytes(cfg, memory.BudgetOf(s.f.m.cfg.Store), len(s.f.m.image.Load().Brokers))
+	req.MaxBytes = maxFetchBytes(cfg, s.f.m.cfg.Memory, len(s.f.m.image.Load().Brokers))
 
 	if !s.bytesUntil.IsZero() && time.Now().Before(s.bytesUntil) {
 		protocol.WantsBytes.Set(&req.UnknownTags, nil)

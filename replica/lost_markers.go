@@ -50,8 +50,8 @@ func (r *errands) writeLostMarkers(epoch int32, rebuilt bool) bool {
 	}
 	written := lastWrite(l) // by others
 	return m.retry(p, epoch, "writing lost markers", func() error {
-		if restorer, ok := m.cfg.Restorer.(TxnRestorer); ok && rebuilt && len(openIn(p)) > 0 {
-			ends, err := restorer.RestoredTxnEnds(m.ctx, p.key)
+		if m.restorer != nil && rebuilt && len(openIn(p)) > 0 {
+			ends, err := m.restorer.RestoredTxnEnds(m.ctx, p.key)
 			if err == nil {
 				err = p.endTxns(ends, epoch)
 			}

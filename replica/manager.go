@@ -16,9 +16,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"varve/commitlog"
+	"varve/internal/base/jobs"
+	"varve/internal/base/memory"
 	"varve/internal/base/purgatory"
 	"varve/internal/bucket/bucketpath"
-	"varve/internal/cluster/mirrorstate"
 	"varve/internal/cluster/unwritable"
 	"varve/internal/config"
 	"varve/metadata"
@@ -98,6 +99,11 @@ type Config struct {
 	Restorer   Restorer // nil without a bucket
 	Logger     *slog.Logger
 	Registerer prometheus.Registerer
+
+	// Memory bounds the fetches of followers, and compaction. Nil: only their settings do.
+	Memory *memory.Budget
+	// Hub is shared with the tier, for replication through the bucket. Nil: followers read nothing from there.
+	Hub *bucketpath.Hub
 }
 
 // openers is how many logs are opened in one directory at a time.
@@ -118,10 +124,11 @@ const (
 
 // Manager owns every Partition of this broker and follows the metadata image.
 type Manager struct {
-	cfg     Config
-	metrics *metrics
-	hub     *bucketpath.Hub
-	waiters purgatory.Purgatory[metadata.TopicPartition]
+	cfg      Config
+	metrics  *metrics
+	store    completeStore  // cfg.Store
+	restorer TieredRestorer // cfg.Restorer; nil without a bucket
+	waiters  purgatory.Purgatory[metadata.TopicPartition]
 
 	elsewhere Traffic // of requests for partitions that are not here
 
@@ -173,9 +180,16 @@ func NewManager(cfg Config) *Manager {
 	if cfg.Topic == nil {
 		cfg.Topic = func(o map[string]string) *config.Topic { return cfg.Broker().Topic(o) }
 	}
+	if cfg.Memory == nil {
+		cfg.Memory = &memory.Budget{}
+	}
+	if cfg.Hub == nil {
+		cfg.Hub = &bucketpath.Hub{Changed: jobs.NewSignal()}
+	}
+
 	m := &Manager{cfg: cfg, metrics: newMetrics(cfg.Registerer), opening: map[*commitlog.Dir]*opening{},
 		restoring: newSlots(), rewriting: newSlots(), dropping: map[string]chan struct{}{},
-		hub: bucketpath.HubOf(cfg.Store)}
+		store: adaptStore(cfg.Store), restorer: adaptRestorer(cfg.Restorer)}
 	for _, d := range cfg.Dirs {
 		m.opening[d] = &opening{slots: make(slots, openers)}
 	}
@@ -504,8 +518,6 @@ func (m *Manager) startDrop(p *Partition, forgotten bool) {
 
 func (m *Manager) newPartition(topic string, key metadata.TopicPartition) *Partition {
 	p := &Partition{key: key, topic: topic, manager: m}
-	p.mirrorWriter = mirrorstate.NewWriter(p.writeMirrored)
-	*bucketpath.In(&p.pathField) = bucketReplica{p}
 	p.machine.machine = newMachine(m.cfg.Self)
 	first := p.machine.role
 	p.role.Store(&first)

@@ -29,6 +29,42 @@ type ledger struct {
 	refused   atomic.Int32 // writes in that epoch
 	known     atomic.Int32 // leader epoch above which another one was asked for
 	lacking   atomic.Int32 // replicas that said they lack records, or tried
+
+	final       atomic.Int64 // the final offset of every partition; 0: none
+	recoveredAt atomic.Int64 // where the last rebuilt log has ended
+}
+
+func (s *ledger) ReachesFinalOffset(_ context.Context, _ metadata.TopicPartition, _ metadata.BrokerID, _ int32,
+	end int64) (bool, error) {
+	final := s.final.Load()
+	return final > 0 && end >= final, s.outage()
+}
+
+func (s *ledger) TakeoverEpochs(context.Context) (map[metadata.TopicPartition]int32, error) {
+	return nil, s.outage()
+}
+
+func (s *ledger) IsFirstEpoch(context.Context, metadata.TopicPartition, int32) (bool, error) {
+	return false, s.outage()
+}
+
+func (s *ledger) RecordShortLog(context.Context, metadata.TopicPartition, int32, int64, int64) error {
+	return s.outage()
+}
+
+func (s *ledger) RenewLeaderEpoch(context.Context, metadata.TopicPartition, metadata.BrokerID, int32) error {
+	return s.outage()
+}
+
+func (s *ledger) YieldPartition(context.Context, metadata.TopicPartition, metadata.BrokerID, int32) error {
+	return s.outage()
+}
+
+func (s *ledger) outage() error {
+	if s.down.Load() {
+		return kerr.RequestTimedOut
+	}
+	return nil
 }
 
 func (s *ledger) LogLacks(context.Context, metadata.TopicPartition, metadata.BrokerID, metadata.BrokerEpoch) error {
@@ -59,7 +95,12 @@ func (s *ledger) LogLost(context.Context, metadata.TopicPartition, metadata.Brok
 	return nil
 }
 
-func (s *ledger) SetRecovered(_ context.Context, _ metadata.TopicPartition, _ metadata.BrokerID, epoch int32) error {
+func (*ledger) SetRecovered(context.Context, metadata.TopicPartition, metadata.BrokerID, int32) error {
+	panic("groups would skip the records that are written in place of the lost ones")
+}
+
+func (s *ledger) SetRecoveredAt(_ context.Context, _ metadata.TopicPartition, _ metadata.BrokerID, epoch int32,
+	end int64) error {
 	if s.down.Load() {
 		return kerr.RequestTimedOut
 	}
@@ -67,6 +108,7 @@ func (s *ledger) SetRecovered(_ context.Context, _ metadata.TopicPartition, _ me
 		s.refused.Add(1)
 		return kerr.FencedLeaderEpoch
 	}
+	s.recoveredAt.Store(end)
 	s.recovered.Add(1)
 	return nil
 }
@@ -80,7 +122,7 @@ func openDir(t *testing.T, path string) *commitlog.Dir {
 	return d
 }
 
-func newManager(t *testing.T, store Store, dirs ...*commitlog.Dir) *Manager {
+func newManager(t *testing.T, store completeStore, dirs ...*commitlog.Dir) *Manager {
 	t.Helper()
 	return configured(t, nil, Config{Store: store, Dirs: dirs})
 }
@@ -109,7 +151,7 @@ func brokerWith(t *testing.T, settings map[string]string) func() *config.Broker 
 }
 
 // start runs a manager with an empty directory until the test ends. id is that of a topic to come.
-func start(t *testing.T, store Store) (m *Manager, d *commitlog.Dir, id metadata.TopicID) {
+func start(t *testing.T, store completeStore) (m *Manager, d *commitlog.Dir, id metadata.TopicID) {
 	t.Helper()
 	d = openDir(t, t.TempDir())
 	m = newManager(t, store, d)

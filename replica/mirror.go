@@ -8,8 +8,6 @@ import (
 	"varve/internal/cluster/mirrorstate"
 )
 
-type mirrorWriter = mirrorstate.Writer
-
 func (p *Partition) mirrorState() mirrorstate.State {
 	return mirrorstate.State(p.want.Load().config.MirrorState)
 }
@@ -25,7 +23,9 @@ func (p *Partition) checkWritable(epoch int32) error {
 	return nil
 }
 
-func (p *Partition) writeMirrored(w mirrorstate.Write) error {
+// WriteMirrored appends what a mirror has copied, without waiting for the disk or the followers. It fails with
+// NOT_LEADER_OR_FOLLOWER unless the conditions of w hold.
+func (p *Partition) WriteMirrored(w mirrorstate.Write) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	r, l, now := p.role.Load(), p.log.Load(), time.Now()

@@ -89,7 +89,7 @@ func startMover(t *testing.T, fs *vfs.FS, root string, settings map[string]strin
 }
 
 // newMoverManager returns a manager whose topics have small segments.
-func newMoverManager(t *testing.T, store Store, settings map[string]string, dirs []*commitlog.Dir) *Manager {
+func newMoverManager(t *testing.T, store completeStore, settings map[string]string, dirs []*commitlog.Dir) *Manager {
 	t.Helper()
 	broker := brokerWith(t, settings)
 	topic := broker().Topic(map[string]string{"internal.segment.bytes": "4000"})

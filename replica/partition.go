@@ -12,7 +12,6 @@ import (
 
 	"varve/commitlog"
 	"varve/commitlog/record"
-	"varve/internal/bucket/drain"
 	"varve/internal/config"
 	"varve/internal/protocol/kafkaerr"
 	"varve/metadata"
@@ -25,9 +24,7 @@ type Partition struct {
 	key     metadata.TopicPartition
 	topic   string
 	manager *Manager
-	leaderAcks
-	mirrorWriter
-	pathField
+	acks    leaderAcks
 
 	want    atomic.Pointer[wanted]
 	work    sync.Mutex              // held by the goroutine that brings the partition to what is wanted
@@ -59,8 +56,6 @@ type Partition struct {
 		machine
 	}
 }
-
-type leaderAcks = drain.LeaderAcks
 
 // wanted is what the image says of a partition.
 type wanted struct {
@@ -193,7 +188,7 @@ func (p *Partition) appendLocked(b record.Batch, acks int16, now time.Time) (com
 // then, other records may be at those offsets.
 func (p *Partition) Acked(end int64, acks int16, leaderEpoch int32) (bool, error) {
 	reached := p.hw.Load() >= end
-	if acks == 1 && !p.viaBucket() && !p.manager.stopping.Load() && drain.TryAck(&p.leaderAcks, end) {
+	if acks == 1 && !p.viaBucket() && !p.manager.stopping.Load() && p.acks.try(end) {
 		reached = p.log.Load().Durable() >= end
 	}
 

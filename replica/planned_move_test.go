@@ -15,7 +15,7 @@ const moveRate = 1 << 20
 
 // leadMove returns a leader whose partition the planner adds to broker 3, and whose log ends at 10.
 // Its manager's goroutines have ended: the test calls what they would.
-func leadMove(t *testing.T, tier Restorer, change func(*metadata.Partition)) *Partition {
+func leadMove(t *testing.T, tier TieredRestorer, change func(*metadata.Partition)) *Partition {
 	t.Helper()
 	d := openDir(t, t.TempDir())
 	t.Cleanup(func() { _ = d.Close() })

@@ -31,7 +31,22 @@ func (b bucket) StateAt(context.Context, metadata.TopicPartition, int64) (int64,
 	panic("nobody follows")
 }
 
-func newManagerWithBucket(t *testing.T, r Restorer, d *commitlog.Dir) *Manager {
+func (bucket) RestoredTxnEnds(context.Context, metadata.TopicPartition) ([]commitlog.TxnEnd, error) {
+	return nil, nil
+}
+
+func (b bucket) HasSegmentsFrom(_ context.Context, _ metadata.TopicPartition, offset int64) (bool, error) {
+	return offset < b.end, nil
+}
+
+func (b bucket) ReplicaStart(ctx context.Context, tp metadata.TopicPartition, _ int64) (int64, []commitlog.EpochEntry,
+	[]byte, error) {
+	return b.Restored(ctx, tp)
+}
+
+func (bucket) AwaitsUpload(*Partition, int64) bool { return false }
+
+func newManagerWithBucket(t *testing.T, r TieredRestorer, d *commitlog.Dir) *Manager {
 	t.Helper()
 	return configured(t, nil, Config{Dirs: []*commitlog.Dir{d}, Restorer: r})
 }
@@ -40,7 +55,7 @@ func newManagerWithBucket(t *testing.T, r Restorer, d *commitlog.Dir) *Manager {
 // of those that it has, as in Kafka; unless the bucket has more, or others.
 func TestAnUncleanLeaderKeepsWhatItHas(t *testing.T) {
 	for name, c := range map[string]struct {
-		restorer Restorer
+		restorer TieredRestorer
 		want     int64
 	}{
 		"no bucket":                         {nil, 6},

@@ -103,8 +103,7 @@ func (m *Manager) offline(p *Partition, err error) {
 // yield has another broker lead p, if one is in sync: this one cannot. It does not wait for that.
 func (m *Manager) yield(p *Partition) {
 	s := p.want.Load().state
-	store, ok := m.cfg.Store.(YieldStore)
-	if !ok || s.Leader != m.cfg.Self || len(s.ISR) == 1 || p.yields.Swap(true) {
+	if s.Leader != m.cfg.Self || len(s.ISR) == 1 || p.yields.Swap(true) {
 		return
 	}
 
@@ -114,7 +113,7 @@ func (m *Manager) yield(p *Partition) {
 			if p.failed.Load() == nil { // it works again
 				return nil
 			}
-			return store.YieldPartition(m.ctx, p.key, m.cfg.Self, s.LeaderEpoch)
+			return m.store.YieldPartition(m.ctx, p.key, m.cfg.Self, s.LeaderEpoch)
 		})
 	})
 }

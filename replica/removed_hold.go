@@ -32,8 +32,8 @@ func (p *Partition) heldReplicas(now time.Time) []metadata.BrokerID {
 		return nil
 	}
 	lacks := func(id metadata.BrokerID) bool { return !slices.Contains(s.ISR, id) && !slices.Contains(s.Adding, id) }
-	tier, ok := p.manager.cfg.Restorer.(removedUploader)
-	if !ok || slices.ContainsFunc(s.Replicas, lacks) {
+	tier := p.manager.restorer
+	if tier == nil || slices.ContainsFunc(s.Replicas, lacks) {
 		return nil
 	}
 

@@ -1,10 +1,7 @@
 package replica
 
 import (
-	"context"
 	"time"
-
-	"varve/metadata"
 )
 
 type (
@@ -23,14 +20,11 @@ func (shortReportedEvent) step(m *machine, now time.Time) {
 	m.proceed(now)
 }
 
-// lossStore is a Store that keeps losses. Implemented by internal/store/postgres.
-type lossStore interface {
-	RecordShortLog(ctx context.Context, tp metadata.TopicPartition, leaderEpoch int32, end, highWatermark int64) error
-}
-
 func (r *errands) reportShort(e reportShort) event {
-	if store, ok := r.m.cfg.Store.(lossStore); ok && !r.m.retry(r.p, e.epoch, "recording a loss",
-		func() error { return store.RecordShortLog(r.m.ctx, r.p.key, e.epoch, e.from, e.to) }) {
+	recorded := r.m.retry(r.p, e.epoch, "recording a loss", func() error {
+		return r.m.store.RecordShortLog(r.m.ctx, r.p.key, e.epoch, e.from, e.to)
+	})
+	if !recorded {
 		return nil
 	}
 	return shortReportedEvent{}

@@ -4,7 +4,9 @@ import (
 	"testing"
 
 	"github.com/google/uuid"
+	"github.com/prometheus/client_golang/prometheus/testutil"
 
+	"varve/commitlog"
 	"varve/metadata"
 )
 
@@ -24,5 +26,32 @@ func TestAStoppingLeaderAcknowledgesOnlyWhatItsFollowersHave(t *testing.T) {
 	eventually(t, "the leader's own disk", acked)
 	if apply(true); acked() {
 		t.Error("acks=1 is acknowledged for records that the next leader lacks")
+	}
+}
+
+func TestARebuildIsCleanOnlyIfItReachesTheFinalOffset(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		final   int64
+		unclean float64
+	}{"none": {0, 1}, "reached": {8, 0}, "missed": {9, 1}} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			d, id, store := openDir(t, t.TempDir()), uuid.New(), &ledger{}
+			defer d.Close()
+			store.final.Store(c.final)
+			m := configured(t, nil, Config{Store: store, Dirs: []*commitlog.Dir{d}, Restorer: bucket{8, 1}})
+			defer m.Close()
+
+			m.Apply(image(id, 3, uuid.Nil, func(p *metadata.Partition) { p.Recovery = metadata.Recovering }))
+			leading(t, m, id, 3)
+
+			if got := testutil.ToFloat64(m.metrics.unclean); got != c.unclean {
+				t.Errorf("%v unclean elections, want %v", got, c.unclean)
+			}
+			if got := store.recoveredAt.Load(); got != 8 {
+				t.Errorf("groups are set back to %d, want 8", got)
+			}
+		})
 	}
 }

@@ -38,8 +38,7 @@ const (
 // empty too, but in sync.
 func (x *following) maySkipTiered() bool {
 	p, m := x.p, x.p.manager
-	_, tiered := m.cfg.Restorer.(tieredHistory)
-	return tiered && !x.skipped && m.cfg.Broker().FetchLastTiered && p.Config().RemoteStorage &&
+	return m.restorer != nil && !x.skipped && m.cfg.Broker().FetchLastTiered && p.Config().RemoteStorage &&
 		!p.Config().RemoteCopyDisabled && isEmpty(p.Log()) && !slices.Contains(p.want.Load().state.ISR, m.cfg.Self)
 }
 
@@ -122,7 +121,7 @@ func (x *following) askTier(lookup func(context.Context, tieredHistory) error) e
 		}
 		ctx, cancel := context.WithTimeout(m.ctx, tieredStartTimeout)
 		defer cancel()
-		err := attempt(ctx, tierAttempts, func() error { return lookup(ctx, m.cfg.Restorer.(tieredHistory)) })
+		err := attempt(ctx, tierAttempts, func() error { return lookup(ctx, m.restorer) })
 		if err != nil {
 			m.tierFailed.Store(new(time.Now()))
 		}

@@ -17,7 +17,7 @@ import (
 
 // fakeTier has the offsets below 100, in leader epoch 3.
 type fakeTier struct {
-	Restorer
+	TieredRestorer
 	failures atomic.Int32 // still to come
 	uploaded atomic.Int64 // removed records below it
 }

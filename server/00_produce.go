@@ -93,7 +93,7 @@ func (s *Server) countWaiting(r *request, bucketBytes int) (end func()) {
 	}
 	if r.connection.window.Begin(bucketBytes) {
 		name := fmt.Sprintf("%.60q from %s", r.clientID, r.clientHost)
-		bucketpath.HubOf(s.cfg.Store).Producers.Add(name, s.now())
+		s.cfg.Hub.Producers.Add(name, s.now())
 	}
 	return r.connection.window.End
 }

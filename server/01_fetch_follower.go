@@ -75,7 +75,7 @@ func (s *Server) beginFollowerFetch(r *request, im *metadata.Image) (*fetch.Foll
 		MinBytes: int(req.MinBytes), MaxBytes: int(req.MaxBytes),
 	}
 
-	*bucketpath.In(q) = protocol.WantsBytes.In(&req.UnknownTags)
+	q.WantsBytes = protocol.WantsBytes.In(&req.UnknownTags)
 	for i := range req.Topics {
 		t := &req.Topics[i]
 		for j := range t.Partitions {
@@ -110,7 +110,7 @@ func (s *Server) answerFollower(req *kmsg.FetchRequest, x *fetch.FollowerFetch, 
 		s.fillFetched(&p, &owned[i], req, im.Topics[key.TopicID] != nil)
 		if owned[i].Err != nil {
 			p.CurrentLeader.LeaderID, p.CurrentLeader.LeaderEpoch = currentLeader(im, key)
-		} else if path := *bucketpath.In(&owned[i]); path != nil {
+		} else if path := owned[i].BucketPath; path != nil {
 			protocol.Pointers.Set(&p.UnknownTags, codec.Encode(path, p.HighWatermark))
 		}
 

@@ -118,7 +118,7 @@ func (s *Server) createTopics(ctx context.Context, topics []metadata.NewTopic,
 		return nil
 	}
 
-	outcomes, err := s.cfg.Store.CreateTopics(ctx, topics, validateOnly)
+	outcomes, err := s.store.CreateTopics(ctx, topics, validateOnly)
 	if err != nil {
 		return slices.Repeat([]metadata.CreatedTopic{{Err: err}}, len(topics))
 	}

@@ -66,7 +66,7 @@ func handleDeleteTopics(ctx context.Context, s *Server, r *request) reply {
 
 	ctx, cancel := adminContext(ctx, req.TimeoutMillis)
 	defer cancel()
-	errs, err := s.cfg.Store.DeleteTopics(withCause(ctx, r), refs)
+	errs, err := s.store.DeleteTopics(withCause(ctx, r), refs)
 
 	// The answer has no place for an error of the whole call, so each topic has it.
 	for i, place := range places {

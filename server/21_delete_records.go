@@ -87,7 +87,7 @@ func (s *Server) deleteRecords(ctx context.Context, t *metadata.Topic, partition
 	}
 
 	// Postgres first: the next leader must not show the records again.
-	start, err := s.cfg.Store.RaiseLogStart(ctx, p.Key(), s.cfg.Self, p.LeaderEpoch(), offset)
+	start, err := s.store.RaiseLogStart(ctx, p.Key(), s.cfg.Self, p.LeaderEpoch(), offset)
 	if err != nil {
 		return -1, err
 	}

@@ -104,7 +104,6 @@ func (s *Server) writeMarkers(ctx context.Context, req *kmsg.WriteTxnMarkersRequ
 
 	var markers []ingest.Marker
 	var codes []*int16 // of the answer, in the order of the markers
-	times := commits.MarkerTimes{}
 	for _, m := range req.Markers {
 		first := len(markers)
 		rm, places := layOutMarker(m)
@@ -136,7 +135,9 @@ func (s *Server) writeMarkers(ctx context.Context, req *kmsg.WriteTxnMarkersRequ
 		if at, commit, ok := commits.Split(protocol.Commit.Get(&m.UnknownTags)); ok {
 			s.queueCommit(commit, markers[first:])
 			if s.now().Sub(at).Abs() < time.Minute { // retention and the expiry of producers go by it
-				times[txn.OrderOf(&m.UnknownTags)] = at
+				for i := first; i < len(markers); i++ {
+					markers[i].Time = at
+				}
 			}
 		}
 	}
@@ -147,7 +148,7 @@ func (s *Server) writeMarkers(ctx context.Context, req *kmsg.WriteTxnMarkersRequ
 			timeout = markerTimeout
 		}
 	}
-	for i, err := range s.cfg.Producer.WriteMarkers(commits.With(ctx, times), markers, timeout, s.now()) {
+	for i, err := range s.cfg.Producer.WriteMarkers(ctx, markers, timeout, s.now()) {
 		*codes[i] = s.code(err)
 	}
 	return resp
@@ -163,32 +164,29 @@ func (s *Server) queueCommit(commit json.RawMessage, markers []ingest.Marker) {
 			r.Spans = append(r.Spans, commits.Span{TopicPartition: m.TopicPartition, From: o.LastStable, To: o.End})
 		}
 	}
-	commits.QueueOf(s.cfg.Store).Add(r, time.Now())
+	s.cfg.Commits.Add(r, time.Now())
 }
 
 // exchangeCommits serves the fields protocol.UnshippedCommits and protocol.Decisions.
 func (s *Server) exchangeCommits(req *kmsg.WriteTxnMarkersRequest, resp *kmsg.WriteTxnMarkersResponse) {
 	if protocol.UnshippedCommits.In(&req.UnknownTags) {
-		records, _ := commits.QueueOf(s.cfg.Store).Unshipped(0)
+		records, _ := s.cfg.Commits.Unshipped(0)
 		_ = protocol.UnshippedCommits.SetJSON(&resp.UnknownTags, records) // Split has checked them
 	}
 	var decisions []commits.Decision
-	store, ok := s.cfg.Store.(interface{ RememberDecisions([]commits.Decision) })
-	if ok && protocol.Decisions.In(&req.UnknownTags) &&
-		protocol.Decisions.GetJSON(&req.UnknownTags, &decisions) == nil {
-		store.RememberDecisions(decisions)
+	if protocol.Decisions.In(&req.UnknownTags) && protocol.Decisions.GetJSON(&req.UnknownTags, &decisions) == nil {
+		s.store.RememberDecisions(decisions)
 	}
 }
 
-// sourceProber is a Store that can connect to the sources of mirrors.
-type sourceProber interface {
-	ProbeSource(ctx context.Context, name string) any
+// A decisionStore remembers the decisions of other coordinators, in case Postgres loses them.
+type decisionStore interface {
+	RememberDecisions([]commits.Decision)
 }
 
 // probeSource serves protocol.MirrorProbe.
 func (s *Server) probeSource(ctx context.Context, req *kmsg.WriteTxnMarkersRequest, to *kmsg.WriteTxnMarkersResponse) {
-	prober, ok := s.cfg.Store.(sourceProber)
-	if name := protocol.MirrorProbe.Get(&req.UnknownTags); ok && len(name) > 0 {
-		_ = protocol.MirrorProbe.SetJSON(&to.UnknownTags, prober.ProbeSource(ctx, string(name))) // it has only strings
+	if name := protocol.MirrorProbe.Get(&req.UnknownTags); s.cfg.ProbeSource != nil && len(name) > 0 {
+		_ = protocol.MirrorProbe.SetJSON(&to.UnknownTags, s.cfg.ProbeSource(ctx, string(name))) // it has only strings
 	}
 }

@@ -52,5 +52,5 @@ func (s *Server) replaceConfigs(ctx context.Context, name resourceName,
 	if err := s.checkConfigs(res, current, next); err != nil || validateOnly {
 		return err
 	}
-	return s.cfg.Store.AlterConfigs(ctx, res, edits, true)
+	return s.store.AlterConfigs(ctx, res, edits, true)
 }

@@ -97,10 +97,10 @@ func (s *Server) addPartitions(ctx context.Context, r *request, im *metadata.Ima
 	}
 
 	validateOnly := r.Request.(*kmsg.CreatePartitionsRequest).ValidateOnly
-	if store, ok := s.cfg.Store.(manualPartitioner); ok && t.Assignment != nil {
-		return store.AddManualPartitions(ctx, t.Topic, assignment, now, validateOnly)
+	if t.Assignment != nil {
+		return s.store.AddManualPartitions(ctx, t.Topic, assignment, now, validateOnly)
 	}
-	return s.cfg.Store.AddPartitions(ctx, t.Topic, assignment, now, validateOnly)
+	return s.store.AddPartitions(ctx, t.Topic, assignment, now, validateOnly)
 }
 
 // A manualPartitioner is a store that remembers that a client chose the replicas.

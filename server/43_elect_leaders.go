@@ -143,7 +143,7 @@ func (s *Server) elect(ctx context.Context, im *metadata.Image, kind metadata.El
 		return nil
 	}
 
-	errs, err := s.cfg.Store.ElectLeaders(ctx, kind, tps)
+	errs, err := s.store.ElectLeaders(ctx, kind, tps)
 	if err != nil {
 		return err
 	}

@@ -86,7 +86,7 @@ func (s *Server) editConfigs(ctx context.Context, name resourceName,
 	if err := s.checkConfigs(res, current, next); err != nil || validateOnly {
 		return err
 	}
-	return s.cfg.Store.AlterConfigs(ctx, res, edits, false)
+	return s.store.AlterConfigs(ctx, res, edits, false)
 }
 
 // checkEditedOnce returns an error if two operations are about the same setting.

@@ -57,7 +57,7 @@ func handleAlterPartitionReassignments(ctx context.Context, s *Server, r *reques
 
 	ctx, cancel := adminContext(ctx, req.TimeoutMillis)
 	defer cancel()
-	errs, err := s.cfg.Store.AlterReassignments(ctx, changes, req.AllowReplicationFactorChange)
+	errs, err := s.store.AlterReassignments(ctx, changes, req.AllowReplicationFactorChange)
 	if err != nil {
 		resp.Topics = nil
 		resp.ErrorCode = s.code(err)

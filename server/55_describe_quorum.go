@@ -33,7 +33,7 @@ func handleDescribeQuorum(_ context.Context, s *Server, r *request) reply {
 	return later(func(ctx context.Context) reply {
 		ctx, cancel := adminContext(ctx, 0)
 		defer cancel()
-		q, err := s.cfg.Store.Quorum(ctx)
+		q, err := s.store.Quorum(ctx)
 		if err == nil && q.Controller == metadata.NoBroker {
 			// Clients ask again.
 			err = kafkaerr.New(kerr.NotLeaderForPartition, "No broker is the controller at the moment.")

@@ -105,11 +105,7 @@ func (s *Server) updateFeatures(ctx context.Context, req *kmsg.UpdateFeaturesReq
 		return nil
 	}
 
-	store, ok := s.cfg.Store.(levelStore)
-	if !ok {
-		return kafkaerr.New(kerr.FeatureUpdateFailed, "The metadata store of this broker has no feature level.")
-	}
-	if _, err := store.RaiseFeatureLevel(ctx, level, req.ValidateOnly); err != nil {
+	if _, err := s.store.RaiseFeatureLevel(ctx, level, req.ValidateOnly); err != nil {
 		return err
 	}
 	s.refresh(ctx)

@@ -35,7 +35,7 @@ func (s *Server) unregister(ctx context.Context, id metadata.BrokerID) error {
 	if s.cfg.Image().Brokers[id] == nil {
 		return kafkaerr.New(kerr.BrokerIDNotRegistered, "Broker ID %d is not currently registered", id)
 	}
-	if err := s.cfg.Store.RemoveBroker(ctx, id); err != nil {
+	if err := s.store.RemoveBroker(ctx, id); err != nil {
 		return err
 	}
 	s.refresh(ctx)

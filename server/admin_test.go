@@ -295,7 +295,7 @@ func TestAutoCreate(t *testing.T) {
 }
 
 // away is a metadata store that does not answer.
-type away struct{ Admin }
+type away struct{ completeStore }
 
 func (away) CreateTopics(ctx context.Context, _ []metadata.NewTopic, _ bool) ([]metadata.CreatedTopic, error) {
 	<-ctx.Done()

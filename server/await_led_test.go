@@ -18,7 +18,7 @@ import (
 // made has the metadata store of a miniature: topics are in the image when it answers, and the
 // brokers that are blind hear of them later.
 type made struct {
-	Admin
+	completeStore
 	m *miniature
 }
 

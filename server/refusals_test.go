@@ -107,7 +107,7 @@ func (c *cluster) stop(t *testing.T, id metadata.BrokerID) {
 
 // failingAdmin fails whatever is to be created with one error.
 type failingAdmin struct {
-	Admin
+	completeStore
 	err error
 }
 

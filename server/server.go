@@ -18,6 +18,8 @@ import (
 	"varve/ingest"
 	"varve/internal/base/logging"
 	"varve/internal/base/memory"
+	"varve/internal/bucket/bucketpath"
+	"varve/internal/bucket/commits"
 	"varve/internal/cluster/offsetsfeed"
 	"varve/internal/cluster/visible"
 	"varve/internal/config"
@@ -95,6 +97,12 @@ type Config struct {
 	MaxConnections int
 	// Memory bounds the requests and responses of all connections together. Zero: no bound.
 	Memory memory.Budget
+	// Hub hears of producers that the bucket's latency holds back. May be nil.
+	Hub *bucketpath.Hub
+	// Commits gets the records of committed transactions, which the tier ships. Nil: they are dropped.
+	Commits *commits.Queue
+	// ProbeSource connects to a source of mirrors, and returns its findings for JSON. Nil: such requests are ignored.
+	ProbeSource func(ctx context.Context, name string) any
 
 	Logger     *slog.Logger
 	Levels     *logging.Levels       // of all loggers of this broker; nil: clients see no loggers
@@ -108,6 +116,14 @@ type Admin interface {
 	ClusterStore
 	ProducerIDStore
 	LogStartStore
+}
+
+// completeStore is all that a Server needs of Config.Store. compat.go makes one of an older Admin.
+type completeStore interface {
+	Admin
+	manualPartitioner
+	levelStore
+	decisionStore
 }
 
 // ClusterStore changes which brokers there are, and what they have and lead.
@@ -127,7 +143,8 @@ type RemoteSizes interface {
 // Server serves Kafka clients. Its methods are safe for concurrent use.
 type Server struct {
 	cfg         Config
-	hasACLs     bool // there is an authorizer
+	store       completeStore // cfg.Store
+	hasACLs     bool          // there is an authorizer
 	log         *slog.Logger
 	metrics     *metrics
 	now         func() time.Time
@@ -166,9 +183,13 @@ func New(cfg Config) *Server {
 	if cfg.Logger == nil {
 		cfg.Logger = slog.New(slog.DiscardHandler)
 	}
+	if cfg.Hub == nil {
+		cfg.Hub = &bucketpath.Hub{}
+	}
 
 	return &Server{
 		cfg:         cfg,
+		store:       adaptStore(cfg.Store),
 		hasACLs:     hasACLs,
 		log:         cfg.Logger,
 		metrics:     newMetrics(cfg.Registerer),

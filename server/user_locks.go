@@ -130,7 +130,7 @@ func (s *Server) storeLock(ctx context.Context, who string, lock bool) error {
 	if lock {
 		edit.Value = new(userlock.Value)
 	}
-	err := s.cfg.Store.AlterConfigs(ctx, metadata.ConfigResource{Broker: userlock.StoreID},
+	err := s.store.AlterConfigs(ctx, metadata.ConfigResource{Broker: userlock.StoreID},
 		[]metadata.ConfigEdit{edit}, false)
 	if err != nil {
 		return err

@@ -24,7 +24,7 @@ func BenchmarkCommits(b *testing.B) {
 func benchmarkCommits(b *testing.B, groups, clients, partitions int) {
 	h := newHouse(b, testpg.URL(b))
 	h.createTopic(b, "many", clients*partitions)
-	counted := &countingStore{Store: h.store}
+	counted := &countingStore{completeStore: h.store}
 	c := h.own(b, func(cfg *Config) { cfg.Store = counted })
 
 	var left atomic.Int64

@@ -19,14 +19,14 @@ import (
 
 // countingStore counts the transactions of offset commits.
 type countingStore struct {
-	Store
+	completeStore
 	commits atomic.Int64
 }
 
 func (s *countingStore) CommitOffsets(ctx context.Context, shards []metadata.ShardCommits) ([]error,
 	map[metadata.TopicID]bool, error) {
 	s.commits.Add(1)
-	return s.Store.CommitOffsets(ctx, shards)
+	return s.completeStore.CommitOffsets(ctx, shards)
 }
 
 // freezeCommits has the coordinator wait for an hour before it writes offset commits, unless
@@ -78,7 +78,7 @@ func TestFetchAfterACommitWithoutRoom(t *testing.T) {
 // partition wins.
 func TestCommitsAreBatched(t *testing.T) {
 	h := newHouse(t, testpg.URL(t))
-	counted := &countingStore{Store: h.store}
+	counted := &countingStore{completeStore: h.store}
 	c := h.own(t, func(cfg *Config) { cfg.Store = counted })
 	member, generation := joinAlone(t, c, "g")
 
@@ -109,7 +109,7 @@ func TestCommitsAreBatched(t *testing.T) {
 // transactions. A group id that Postgres could not index does not get there.
 func TestRefusedCommitFailsAlone(t *testing.T) {
 	h := newHouse(t, testpg.URL(t))
-	c := h.own(t, func(cfg *Config) { cfg.Store = &faultyStore{Store: h.store, refused: "bad"} })
+	c := h.own(t, func(cfg *Config) { cfg.Store = &faultyStore{completeStore: h.store, refused: "bad"} })
 	for offset := range int64(5) {
 		bad := c.OffsetCommit(t.Context(), commitRequest("bad", "", -1, 0, 1))
 		other := c.OffsetCommit(t.Context(), commitRequest("g", "", -1, 0, offset))

@@ -353,7 +353,7 @@ func TestManyMembersAtOnce(t *testing.T) {
 	h := newHouse(t, testpg.URL(t))
 	var saves atomic.Int64
 	c := h.own(t, func(cfg *Config) {
-		cfg.Store = &faultyStore{Store: h.store, beforeSave: func() error { saves.Add(1); return nil }}
+		cfg.Store = &faultyStore{completeStore: h.store, beforeSave: func() error { saves.Add(1); return nil }}
 	})
 	goOn := stall(t, c, "g")
 	const members = 20

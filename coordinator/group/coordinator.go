@@ -75,7 +75,7 @@ type Coordinator struct {
 	shell    *coordinator.Shell[*group, event, effect]
 	commits  committer
 	breaker  *breaker
-	shares   shareStore // nil: cfg.Store cannot keep share groups
+	shares   completeStore // cfg.Store; nil: see asComplete
 
 	ctx    context.Context // of the work outside of the shell; ends with Close
 	cancel context.CancelFunc
@@ -104,7 +104,7 @@ func New(cfg Config) *Coordinator {
 	}}
 
 	c.ctx, c.cancel = context.WithCancel(context.Background())
-	c.shares, _ = cfg.Store.(shareStore)
+	c.shares = asComplete(cfg.Store)
 	c.breaker = newBreaker(cfg.CommitTimeout)
 	c.commits.c = c
 	c.commits.sooner = make(chan struct{}, 1)

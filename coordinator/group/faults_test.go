@@ -21,7 +21,7 @@ import (
 
 // faultyStore is the real store behind faults.
 type faultyStore struct {
-	Store
+	completeStore
 	beforeSave func() error       // an error is the answer instead of the store's; may be nil
 	afterFetch func(group string) // may be nil
 	refused    string             // a group whose commits fail
@@ -42,7 +42,7 @@ func (s *faultyStore) CommitOffsets(ctx context.Context, shards []metadata.Shard
 			}
 		}
 	}
-	return s.Store.CommitOffsets(ctx, shards)
+	return s.completeStore.CommitOffsets(ctx, shards)
 }
 
 func (s *faultyStore) SaveGroup(ctx context.Context, epoch int32, g metadata.GroupState) error {
@@ -52,12 +52,12 @@ func (s *faultyStore) SaveGroup(ctx context.Context, epoch int32, g metadata.Gro
 			return err
 		}
 	}
-	return s.Store.SaveGroup(ctx, epoch, g)
+	return s.completeStore.SaveGroup(ctx, epoch, g)
 }
 
 func (s *faultyStore) FetchOffsets(ctx context.Context, group string, tps []metadata.TopicPartition) ([]metadata.Offset,
 	error) {
-	offsets, err := s.Store.FetchOffsets(ctx, group, tps)
+	offsets, err := s.completeStore.FetchOffsets(ctx, group, tps)
 	if s.afterFetch != nil {
 		s.afterFetch(group)
 	}
@@ -68,7 +68,7 @@ func (s *faultyStore) FetchOffsets(ctx context.Context, group string, tps []meta
 // concerns is loaded again.
 func TestPanicOfACommit(t *testing.T) {
 	h := newHouse(t, testpg.URL(t))
-	c := h.own(t, func(cfg *Config) { cfg.Store = &faultyStore{Store: h.store, panics: "bad"} })
+	c := h.own(t, func(cfg *Config) { cfg.Store = &faultyStore{completeStore: h.store, panics: "bad"} })
 	bad := c.OffsetCommit(t.Context(), commitRequest("bad", "", -1, 0, 1))
 	other := c.OffsetCommit(t.Context(), commitRequest("g", "", -1, 0, 1))
 	expectCode(t, "the commit with the fault", commitCode(bad), kerr.CoordinatorNotAvailable)
@@ -97,7 +97,7 @@ func TestGroupGoesOnAfterAFailedWrite(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			var fail atomic.Bool
 			c := h.own(t, func(cfg *Config) {
-				cfg.Store = &faultyStore{Store: h.store, beforeSave: func() error {
+				cfg.Store = &faultyStore{completeStore: h.store, beforeSave: func() error {
 					if fail.Load() {
 						return errAway
 					}
@@ -130,7 +130,7 @@ func TestMembersThatHaveLeftDoNotComeBack(t *testing.T) {
 	h := newHouse(t, testpg.URL(t))
 	var fail atomic.Bool
 	c := h.own(t, func(cfg *Config) {
-		cfg.Store = &faultyStore{Store: h.store, beforeSave: func() error {
+		cfg.Store = &faultyStore{completeStore: h.store, beforeSave: func() error {
 			if fail.CompareAndSwap(true, false) {
 				return errAway
 			}
@@ -175,7 +175,7 @@ func TestExpiryWhileTheShardMoves(t *testing.T) {
 	h.save(t, metadata.GroupState{GroupID: "g", StateSince: time.Now().Add(-2 * time.Hour)})
 	var c *Coordinator
 	var once sync.Once
-	store := &faultyStore{Store: h.store, afterFetch: func(group string) {
+	store := &faultyStore{completeStore: h.store, afterFetch: func(group string) {
 		if group != "g" {
 			return
 		}

@@ -31,7 +31,7 @@ func TestUndecidedOffsets(t *testing.T) {
 
 // A slowStore takes the offsets of transactions when it is told to.
 type slowStore struct {
-	Store
+	completeStore
 	topic       metadata.TopicID
 	asked, goOn chan struct{}
 }
@@ -46,7 +46,7 @@ func (s *slowStore) CommitTransactionOffsets(context.Context, int32, int32, meta
 func (s *slowStore) DeleteGroups(ctx context.Context, epoch, shard int32, groups []string) error {
 	select {
 	case <-s.goOn:
-		return s.Store.DeleteGroups(ctx, epoch, shard, groups)
+		return s.completeStore.DeleteGroups(ctx, epoch, shard, groups)
 	default:
 		return kerr.UnknownServerError // what is on its way would bring the group back
 	}
@@ -97,7 +97,7 @@ func sendInTransaction(t *testing.T, c *Coordinator, producer, offset int64) <-c
 // A diary is a Store that tells which offset it is about to write. It takes those of transactions
 // when it is told to.
 type diary struct {
-	Store
+	completeStore
 	writes chan int64
 	goOn   chan struct{}
 }
@@ -105,7 +105,7 @@ type diary struct {
 func (d *diary) CommitOffsets(ctx context.Context, shards []metadata.ShardCommits) ([]error,
 	map[metadata.TopicID]bool, error) {
 	d.writes <- shards[0].Commits[0].Offset.Offset
-	return d.Store.CommitOffsets(ctx, shards)
+	return d.completeStore.CommitOffsets(ctx, shards)
 }
 
 func (d *diary) CommitTransactionOffsets(_ context.Context, _, _ int32, _ metadata.Producer,
@@ -120,7 +120,7 @@ func (d *diary) CommitTransactionOffsets(_ context.Context, _, _ int32, _ metada
 func TestTheLaterOffsetIsWrittenLater(t *testing.T) {
 	start := func(t *testing.T) (*Coordinator, *diary) {
 		h := newHouse(t, testpg.URL(t))
-		store := &diary{Store: h.store, writes: make(chan int64, 10), goOn: make(chan struct{})}
+		store := &diary{completeStore: h.store, writes: make(chan int64, 10), goOn: make(chan struct{})}
 		return h.own(t, func(cfg *Config) { cfg.Store = store }), store
 	}
 
@@ -164,7 +164,7 @@ func TestTheLaterOffsetIsWrittenLater(t *testing.T) {
 // again what the transaction is about to commit.
 func TestReadersWaitForOffsetsInTransactions(t *testing.T) {
 	h := newHouse(t, testpg.URL(t))
-	store := &slowStore{Store: h.store, topic: h.topic, asked: make(chan struct{}), goOn: make(chan struct{})}
+	store := &slowStore{completeStore: h.store, topic: h.topic, asked: make(chan struct{}), goOn: make(chan struct{})}
 	c := h.own(t, func(cfg *Config) { cfg.Store = store })
 
 	committed := commitInTransaction(t, c, store)
@@ -184,7 +184,7 @@ func TestReadersWaitForOffsetsInTransactions(t *testing.T) {
 // TestADeletedGroupStaysDeleted: also when offsets in a transaction are on their way to it.
 func TestADeletedGroupStaysDeleted(t *testing.T) {
 	h := newHouse(t, testpg.URL(t))
-	store := &slowStore{Store: h.store, topic: h.topic, asked: make(chan struct{}), goOn: make(chan struct{})}
+	store := &slowStore{completeStore: h.store, topic: h.topic, asked: make(chan struct{}), goOn: make(chan struct{})}
 	c := h.own(t, func(cfg *Config) { cfg.Store = store })
 	committed := commitInTransaction(t, c, store)
 

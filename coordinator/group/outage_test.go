@@ -33,7 +33,7 @@ var outages = map[string]storeFault{
 
 // outageStore is a Store for synctest. It keeps only the last offset.
 type outageStore struct {
-	Store
+	completeStore
 	fault  atomic.Pointer[storeFault]
 	offset atomic.Int64
 }

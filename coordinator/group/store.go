@@ -54,9 +54,11 @@ type TransactionStore interface {
 	PendingOffsets(ctx context.Context, group string) ([]metadata.TopicPartition, error)
 }
 
-// shareStore is a Store that keeps the state of share partitions. Its DeleteGroups deletes that,
+// completeStore is a Store that also keeps the state of share partitions. Its DeleteGroups deletes that,
 // too. Deleted topics are left out everywhere.
-type shareStore interface {
+type completeStore interface {
+	Store
+
 	// CreateShareStates adds the rows that are missing.
 	CreateShareStates(ctx context.Context, shard, epoch int32, group string, tps []metadata.TopicPartition) error
 	// ResetShareStates sets start offsets, and creates the group and rows if they are missing.

@@ -22,7 +22,9 @@ type Config struct {
 	// SlowPeers are asked what may take long, and must not hold up anything else: probes, and
 	// markers that were sent before. Optional: Peers.
 	SlowPeers Peers
-	Image     func() *metadata.Image // never nil
+	// BucketPeers get the markers that wait for the bucket. Optional: Peers.
+	BucketPeers Peers
+	Image       func() *metadata.Image // never nil
 
 	MaxTimeout   time.Duration // transaction.max.timeout.ms; optional: 15 min
 	Expiry       time.Duration // transactional.id.expiration.ms; optional: a week
@@ -40,6 +42,7 @@ type Config struct {
 // concurrent use. They fail with NOT_COORDINATOR if another broker owns the id.
 type Coordinator struct {
 	cfg        Config
+	settling   completeStore // cfg.Store; nil: see asComplete
 	shell      *coordinator.Shell[*transaction, event, effect]
 	flusher    flusher
 	postman    *postman
@@ -63,8 +66,11 @@ func New(cfg Config) *Coordinator {
 	if cfg.SlowPeers == nil {
 		cfg.SlowPeers = cfg.Peers
 	}
+	if cfg.BucketPeers == nil {
+		cfg.BucketPeers = cfg.Peers
+	}
 
-	c := &Coordinator{cfg: cfg, probes: make(chan struct{}, maxProbes)}
+	c := &Coordinator{cfg: cfg, settling: asComplete(cfg.Store), probes: make(chan struct{}, maxProbes)}
 	c.ctx, c.cancel = context.WithCancel(context.Background())
 	c.flusher.c = c
 	c.postman = newPostman(c)

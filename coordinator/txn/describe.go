@@ -12,18 +12,18 @@ import (
 	"varve/metadata"
 )
 
-// A settlingStore is a Store that tells which offsets a write has committed, by transactional id.
-type settlingStore interface {
+// A completeStore is a Store that also tells which offsets a write has committed, by transactional id.
+type completeStore interface {
+	Store
 	SaveAndSettle(context.Context, []metadata.ShardTransactions) ([]error, map[string][]commits.Offset, error)
 }
 
 // save writes rows, and then lets other brokers know of the decisions among them.
 func (c *Coordinator) save(ctx context.Context, shards []metadata.ShardTransactions) (refused []error, err error) {
-	store, ok := c.cfg.Store.(settlingStore)
-	if !ok || c.cfg.Now == nil || c.cfg.Image().CheckLevel(feature.CommitRecords) != nil {
+	if c.settling == nil || c.cfg.Now == nil || c.cfg.Image().CheckLevel(feature.CommitRecords) != nil {
 		return c.cfg.Store.SaveTransactions(ctx, shards)
 	}
-	refused, moved, err := store.SaveAndSettle(ctx, shards)
+	refused, moved, err := c.settling.SaveAndSettle(ctx, shards)
 	at, _ := c.cfg.Now()
 	var decisions []commits.Decision
 	for i, s := range shards {

@@ -53,9 +53,6 @@ type route struct {
 	again, viaBucket bool
 }
 
-// bucketPeers is a Store that has connections for the latter.
-type bucketPeers interface{ BucketPeers() Peers }
-
 // postman brings markers to the leaders: all that wait for one route in one request.
 type postman struct {
 	c       *Coordinator
@@ -179,8 +176,8 @@ func (p *postman) deliver(to route, orders []order) {
 	peers := p.c.cfg.Peers
 	if to.again {
 		peers = p.c.cfg.SlowPeers
-	} else if own, ok := p.c.cfg.Store.(bucketPeers); ok && to.viaBucket {
-		peers = own.BucketPeers()
+	} else if to.viaBucket {
+		peers = p.c.cfg.BucketPeers
 	}
 
 	// Answers come in the order of the markers.

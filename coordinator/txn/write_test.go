@@ -13,7 +13,7 @@ import (
 
 // frozenStore loads empty shards, and responds to no write until it is closed.
 type frozenStore struct {
-	Store
+	completeStore
 	closed chan struct{}
 }
 

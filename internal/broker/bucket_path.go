@@ -7,23 +7,18 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"varve/coordinator/txn"
 	"varve/internal/admin/health"
 	"varve/internal/bucket/bucketpath"
 	"varve/metadata"
 	"varve/replica"
 )
 
-func (s brokerStore) ReplicationHub() *bucketpath.Hub { return &s.b.replication }
-
-func (s brokerStore) BucketPeers() txn.Peers { return s.b.bucketPeers }
-
 // paths counts the led partitions that have chosen the bucket, by path and topic.
 func (b *broker) paths() map[bucketpath.Path]map[metadata.TopicID]int {
 	all := map[bucketpath.Path]map[metadata.TopicID]int{bucketpath.Bucket: {}, bucketpath.Fallback: {},
 		bucketpath.Refusing: {}}
 	b.partitions.Each(func(p *replica.Partition) {
-		if topics := all[bucketpath.Of(p).Path()]; topics != nil {
+		if topics := all[p.BucketPath().Path()]; topics != nil {
 			topics[p.Key().TopicID]++
 		}
 	})

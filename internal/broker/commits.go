@@ -26,8 +26,6 @@ import (
 // unshippedTimeout is how long a backup waits for a broker's commit records.
 const unshippedTimeout = 2 * time.Second
 
-func (s brokerStore) CommitQueue() *commits.Queue { return s.b.commits }
-
 func (b *broker) tailInterval() time.Duration {
 	if b.bucket == nil {
 		return 0
@@ -35,11 +33,14 @@ func (b *broker) tailInterval() time.Duration {
 	return b.current().TailInterval
 }
 
+// A backupSource is the database, together with the commit records that only the brokers have.
+type backupSource struct{ b *broker }
+
 // Dump implements backup.Source. The dump may have offsets of transactions that no tail has yet. It stores their
 // records, so that a restore can take those offsets back.
-func (s brokerStore) Dump(ctx context.Context, segmentsSince time.Time,
+func (s backupSource) Dump(ctx context.Context, segmentsSince time.Time,
 	table func(name string, columns []string, rows func(w io.Writer) error) error) (metadata.Moment, error) {
-	moment, err := s.Store.Dump(ctx, segmentsSince, table)
+	moment, err := s.b.store.Dump(ctx, segmentsSince, table)
 	if err != nil {
 		return moment, err
 	}

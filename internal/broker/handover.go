@@ -10,7 +10,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"varve/internal/base/wait"
-	"varve/internal/bucket/drain"
 	"varve/internal/config/feature"
 	"varve/membership"
 	"varve/metadata"
@@ -75,7 +74,7 @@ func (b *broker) awaitPeers(ctx context.Context) {
 func (b *broker) stopLeaderAcks() {
 	b.leaderAcked = map[*replica.Partition]int64{}
 	b.partitions.All(func(p *replica.Partition) {
-		end := drain.StopAcks(p)
+		end := p.StopLeaderAcks()
 		b.leaderAcked[p] = min(end, p.Log().End()) // the log may have been truncated since
 	})
 }

@@ -22,9 +22,9 @@ func (b *broker) wireMirrors() error {
 	return err
 }
 
-// ProbeSource serves protocol.MirrorProbe.
-func (s brokerStore) ProbeSource(ctx context.Context, name string) any {
-	return mirror.ProbeSource(ctx, s.b.cfg.MirrorSources, name)
+// probeSource serves protocol.MirrorProbe.
+func (b *broker) probeSource(ctx context.Context, name string) any {
+	return mirror.ProbeSource(ctx, b.cfg.MirrorSources, name)
 }
 
 // schemaMirror returns the name of the link that assigns schema ids, or nothing.

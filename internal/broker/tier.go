@@ -122,7 +122,7 @@ func (b *broker) wireTier(ctx context.Context, self metadata.BrokerID, node *mem
 		onDuty := func(ctx context.Context) bool {
 			return node.IsController() && !b.publisher.Refused() && b.tier.ConfirmOwnership(ctx)
 		}
-		b.backups = backup.New(backup.Config{Bucket: bucket, Source: brokerStore{b.store, b},
+		b.backups = backup.New(backup.Config{Bucket: bucket, Source: backupSource{b}, Scratch: b.scratch,
 			Interval: b.cfg.BackupInterval, OnDuty: onDuty, ProveOwnership: b.checkBackupOwner, Now: b.clock.Now,
 			Logger: b.logOf(logging.Backup), Registerer: b.reg})
 		b.driller = b.drills(bucket, onDuty)
@@ -177,7 +177,7 @@ func (b *broker) drills(bucket tiering.Bucket, onDuty func(context.Context) bool
 			Paced: func(ctx context.Context, r io.Reader) io.Reader {
 				return buckets.RateLimitedReader{Ctx: ctx, R: r, Limit: limit}
 			},
-			Spill: spill.OnDisk(brokerStore{b: b}.Scratch), Logger: log},
+			Spill: spill.OnDisk(b.scratch), Logger: log},
 		Interval: b.cfg.BackupDrillInterval, OnDuty: onDuty, Now: b.clock.Now, Logger: log, Registerer: b.reg})
 }
 
@@ -189,10 +189,10 @@ func (b *broker) eraser() *tiering.Eraser {
 		Tables: b.tables.newErasure, TableWork: &b.tables.work})
 }
 
-// Scratch returns a file in which a large backup waits for its upload, and how many bytes it may take.
-func (s brokerStore) Scratch() (file *vfs.File, room int64, err error) {
-	path, free := s.b.emptiestDir()
-	for _, d := range s.b.dirs {
+// scratch returns a file in which a large backup waits for its upload, and how many bytes it may take.
+func (b *broker) scratch() (file *vfs.File, room int64, err error) {
+	path, free := b.emptiestDir()
+	for _, d := range b.dirs {
 		if d.Path() == path {
 			file, err = d.Scratch()
 		}

@@ -50,10 +50,10 @@ func (b *broker) membership() (*membership.Node, error) {
 	}
 
 	return membership.NewNode(membership.NodeConfig{Registration: r, Disks: disks, Registry: b.store,
-		LogDirs: brokerStore{b.store, b}, Controllers: b.store, Publisher: b.publisher, Cordoned: b.cordonedDirs,
+		LogDirs: b.store, DirStates: b.dirStates, Controllers: b.store, Publisher: b.publisher,
 		HeartbeatInterval: b.cfg.BrokerHeartbeatInterval, SessionTimeout: b.cfg.BrokerSessionTimeout,
 		LagTimeMax: func() time.Duration { return b.current().ReplicaLagTimeMax }, Probe: b.probe,
-		Listed:  b.listsThis,
+		Listed: b.listsThis, Cordoned: b.cordonedDirs,
 		Balance: membership.Balance{Interval: b.cfg.ImbalanceCheckInterval, Percentage: int(b.cfg.ImbalancePercentage)},
 		Logger:  b.logOf(logging.Membership), Registerer: b.reg}), nil
 }
@@ -76,7 +76,7 @@ func (b *broker) wire(ctx context.Context, node *membership.Node) error {
 		Self:       self,
 		Dirs:       b.dirs,
 		Broker:     b.current,
-		Store:      brokerStore{b.store, b},
+		Store:      b.store,
 		ISR:        snapshotISR{b.store, b.publisher},
 		Dialer:     b.dialer,
 		Epoch:      node.Epoch,
@@ -85,11 +85,13 @@ func (b *broker) wire(ctx context.Context, node *membership.Node) error {
 		OnLead:     func(tp metadata.TopicPartition) { b.tier.Led(tp); b.shares.OnLead() },
 		EndOrphans: b.endOrphans,
 		Suspect:    node.Suspect,
+		Memory:     &b.memory,
+		Hub:        &b.replication,
 		Logger:     b.logOf(logging.Replica),
 		Registerer: b.reg,
 	}
 	if b.reader != nil { // without a bucket there is nothing to restore a partition from
-		partitions.Restorer = b.tier
+		partitions.Restorer = replica.TieredRestorer(b.tier)
 	}
 	b.partitions = replica.NewManager(partitions)
 
@@ -185,17 +187,18 @@ func (b *broker) wireTransactions(node *membership.Node) {
 	b.slowPeers = &peers{self: self, others: transport.NewPeers(b.dialer, clientID+"-slow", b.publisher.Image)}
 	b.bucketPeers = &peers{self: self, others: transport.NewPeers(b.dialer, clientID+"-bucket", b.publisher.Image)}
 	b.transactions = txn.New(txn.Config{
-		Self:       self,
-		Store:      brokerStore{b.store, b},
-		Peers:      b.peers,
-		SlowPeers:  b.slowPeers,
-		Image:      b.publisher.Image,
-		MaxTimeout: time.Duration(b.cfg.TransactionMaxTimeoutMs) * time.Millisecond,
-		Expiry:     b.cfg.TransactionalIDExpiration,
-		Now:        b.clock.Now,
-		Replaced:   func() bool { return node.Replaced() || node.Usurped(b.publisher.Image()) },
-		Logger:     b.logOf(logging.Coordinator),
-		Registerer: b.reg,
+		Self:        self,
+		Store:       b.store,
+		Peers:       b.peers,
+		SlowPeers:   b.slowPeers,
+		BucketPeers: b.bucketPeers,
+		Image:       b.publisher.Image,
+		MaxTimeout:  time.Duration(b.cfg.TransactionMaxTimeoutMs) * time.Millisecond,
+		Expiry:      b.cfg.TransactionalIDExpiration,
+		Now:         b.clock.Now,
+		Replaced:    func() bool { return node.Replaced() || node.Usurped(b.publisher.Image()) },
+		Logger:      b.logOf(logging.Coordinator),
+		Registerer:  b.reg,
 	})
 }
 
@@ -217,7 +220,7 @@ func (b *broker) server(node *membership.Node) *server.Server {
 		Image:          b.publisher.Image,
 		Refresh:        b.publisher.Refresh,
 		Replaced:       node.Replaced,
-		Store:          brokerStore{b.store, b},
+		Store:          b.store,
 		Partitions:     b.partitions,
 		Dirs:           b.dirs,
 		Producer:       producer,
@@ -241,6 +244,9 @@ func (b *broker) server(node *membership.Node) *server.Server {
 		Auditor:        b.auditor(),
 		MaxConnections: vfs.MaxOpenFiles() / 2,
 		Memory:         b.memory,
+		Hub:            &b.replication,
+		Commits:        b.commits,
+		ProbeSource:    b.probeSource,
 		Logger:         b.logOf(logging.Server),
 		Levels:         logging.LevelsOf(b.log),
 		Registerer:     b.reg,

@@ -168,7 +168,7 @@ func (c *cursor) take(ctx context.Context, fetched []byte, now time.Time) error 
 
 func (c *cursor) write(batches []byte, abort []commitlog.TxnEnd) error {
 	w := mirrorstate.Write{Epoch: c.epoch, State: c.topic.State, End: c.end, Batches: batches, Abort: abort}
-	if err := w.To(c.partition); err != nil {
+	if err := c.partition.WriteMirrored(w); err != nil {
 		return fmt.Errorf("writing here: %w", err)
 	}
 	return nil

@@ -52,15 +52,6 @@ type Budget struct {
 	CompactionBytes   int64 // the keys of a pass; taken from the rest
 }
 
-// BudgetOf returns the budget of a store that has the method MemoryBudget, or else the zero Budget. That is how the
-// broker passes it to packages whose released configuration cannot grow.
-func BudgetOf(store any) *Budget {
-	if s, ok := store.(interface{ MemoryBudget() *Budget }); ok {
-		return s.MemoryBudget()
-	}
-	return &Budget{}
-}
-
 // NewBudget divides the limit, and registers the metrics of the shares.
 func NewBudget(cfg Config) Budget {
 	share := func(configured, divisor int64) int64 {

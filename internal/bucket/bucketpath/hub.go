@@ -7,7 +7,7 @@ import (
 	"varve/metadata"
 )
 
-// A Hub connects the parts of one broker, whose released configurations have no fields for that. The tier sets Read
+// A Hub connects the replicas, the tier and the server of one broker. The tier sets Read
 // before any partition exists, unless it has no tails.
 type Hub struct {
 	// Changed is notified when a partition that has chosen the bucket may have begun to lead.
@@ -16,14 +16,6 @@ type Hub struct {
 	Read func(ctx context.Context, leader metadata.BrokerID, pointers []Pointer) [][]byte
 
 	Producers Producers
-}
-
-// HubOf returns the Hub of a store that has one, or else one that connects nothing. See memory.BudgetOf.
-func HubOf(store any) *Hub {
-	if s, ok := store.(interface{ ReplicationHub() *Hub }); ok {
-		return s.ReplicationHub()
-	}
-	return &Hub{Changed: jobs.NewSignal()}
 }
 
 // A Replica is a partition's part in this path. It is safe for concurrent use.
@@ -40,17 +32,3 @@ type Replica interface {
 	// Inherited returns the Inheritable offset that it was last told as a follower, and in which epoch; or 0.
 	Inherited() (offset int64, leaderEpoch int32)
 }
-
-// A Field is embedded by a released type, whose API it leaves unchanged.
-type Field[T any] struct{ value T }
-
-// NewField returns a Field with a value.
-func NewField[T any](value T) Field[T] { return Field[T]{value} }
-
-func (f *Field[T]) field() *T { return &f.value }
-
-// In returns the value of the Field that holder embeds.
-func In[T any](holder interface{ field() *T }) *T { return holder.field() }
-
-// Of returns the Replica of a partition.
-func Of(partition interface{ field() *Replica }) Replica { return *partition.field() }

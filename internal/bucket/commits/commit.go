@@ -4,14 +4,12 @@ package commits
 
 import (
 	"bytes"
-	"context"
 	"encoding/binary"
 	"encoding/json"
 	"time"
 
 	"github.com/google/uuid"
 
-	"varve/commitlog"
 	"varve/metadata"
 )
 
@@ -72,22 +70,6 @@ func Split(encoded []byte) (at time.Time, commit json.RawMessage, ok bool) {
 		return at, nil, false
 	}
 	return time.UnixMilli(int64(binary.BigEndian.Uint64(encoded))), bytes.Clone(encoded[8:]), true
-}
-
-// MarkerTimes has the timestamps that coordinators have chosen for markers.
-type MarkerTimes map[commitlog.MarkerOrder]time.Time
-
-type contextKey[T any] struct{}
-
-// With passes MarkerTimes or a *Recovery through released interfaces.
-func With[T MarkerTimes | *Recovery](ctx context.Context, value T) context.Context {
-	return context.WithValue(ctx, contextKey[T]{}, value)
-}
-
-// From returns the value of With, or nil.
-func From[T MarkerTimes | *Recovery](ctx context.Context) T {
-	value, _ := ctx.Value(contextKey[T]{}).(T)
-	return value
 }
 
 // Unshipped is the content of UnshippedKey.

@@ -28,14 +28,6 @@ type entry struct {
 
 func (r *Record) size() int { return 100 + len(r.Commit) + 100*len(r.Spans) }
 
-// QueueOf returns the Queue of a store that has one, or nil. See memory.BudgetOf.
-func QueueOf(store any) *Queue {
-	if s, ok := store.(interface{ CommitQueue() *Queue }); ok {
-		return s.CommitQueue()
-	}
-	return nil
-}
-
 // Add must precede the markers, so that none is shipped before its record.
 func (q *Queue) Add(r Record, now time.Time) {
 	if q == nil || q.Interval() == 0 {

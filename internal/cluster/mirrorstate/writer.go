@@ -12,16 +12,3 @@ type Write struct {
 	Batches []byte             // with their offsets, and Epoch
 	Abort   []commitlog.TxnEnd // before those
 }
-
-// A Writer is embedded by a partition. It has no exported method, which would join that type's frozen API.
-type Writer struct{ write func(Write) error }
-
-// NewWriter returns a Writer that calls write.
-func NewWriter(write func(Write) error) Writer { return Writer{write} }
-
-func (w *Writer) mirrorWrite() func(Write) error { return w.write }
-
-// To carries w out on a partition.
-func (w Write) To(partition interface{ mirrorWrite() func(Write) error }) error {
-	return partition.mirrorWrite()(w)
-}

@@ -89,7 +89,7 @@ func (p *progress) inheritable() position {
 // updateComplete reports whether that has changed. Once the bucket has all that is committed, it stays so for as long
 // as the high watermark waits for the bucket.
 func (p *progress) updateComplete() (changed bool) {
-	path, was := bucketpath.Of(p.Partition).Path(), p.complete.Load()
+	path, was := p.Partition.BucketPath().Path(), p.complete.Load()
 	is := (path == bucketpath.Bucket || path == bucketpath.Refusing) &&
 		(was || p.Offsets().HighWatermark <= p.shipped().offset)
 	return is != was && p.isCurrent() && p.complete.CompareAndSwap(was, is)

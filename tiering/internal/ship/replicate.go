@@ -59,7 +59,7 @@ func (s *Shipper) watch(before int) (late int) {
 		Evicted: s.Ownership.Evicted()}
 	changed, cause := false, s.Tail.Failure()
 	for _, p := range s.ledViaBucket() {
-		r := bucketpath.Of(p.Partition)
+		r := p.Partition.BucketPath()
 		if u.LeaderEpoch, u.Stored = p.epoch, p.shipped().offset; r.Update(u) {
 			r.Notify()
 		}
@@ -104,7 +104,7 @@ func (t *tracker) continuePredecessor(p *progress, now time.Time) {
 	}
 
 	// Up to its high watermark, this log is that leader's.
-	offset, epoch := bucketpath.Of(p.Partition).Inherited()
+	offset, epoch := p.Partition.BucketPath().Inherited()
 	hw := p.Offsets().HighWatermark
 	told := position{offset: min(offset, hw), leaderEpoch: epoch, complete: offset >= hw}
 	if told.lastEpoch = p.Log().EpochAt(told.offset - 1); told.lastEpoch <= epoch &&
@@ -122,7 +122,7 @@ func (t *tracker) limitFollowers() {
 		if p.Leading() || !p.Config().CleanupCompact {
 			return
 		}
-		limit, _ := bucketpath.Of(p).Inherited()
+		limit, _ := p.BucketPath().Inherited()
 		if limit == 0 || t.LowOnSpace.Load() {
 			limit = math.MaxInt64
 		}

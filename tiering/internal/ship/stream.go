@@ -312,7 +312,7 @@ func (s *stream) update(o *tail.Object, sources map[metadata.TopicPartition]dema
 		d := sources[o.Slices[i].Key()]
 		u := bucketpath.Update{LeaderEpoch: d.epoch, Evicted: s.Ownership.Evicted()}
 		fill(&o.Slices[i], &u)
-		if r := bucketpath.Of(d.Partition); r.Update(u) {
+		if r := d.Partition.BucketPath(); r.Update(u) {
 			changed = append(changed, r)
 		}
 	}

@@ -1,0 +1,22 @@
+package backup
+
+// The databases of other programs may lack newer methods. Each function here returns nil then, and its caller
+// leaves out a step for which there is no substitute.
+
+// asEditable is for the adoption by lineage.
+func asEditable(store Manifest) editable {
+	complete, _ := store.(editable)
+	return complete
+}
+
+// asFinder is for a drill's comparison of segments.
+func asFinder(store Live) segmentFinder {
+	complete, _ := store.(segmentFinder)
+	return complete
+}
+
+// asRegistry is for a drill's comparison of schemas.
+func asRegistry(store Segments) withRegistry {
+	complete, _ := store.(withRegistry)
+	return complete
+}

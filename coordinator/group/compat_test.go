@@ -1,0 +1,18 @@
+package group
+
+import (
+	"testing"
+
+	"varve/internal/store/postgres"
+)
+
+var _ completeStore = (*postgres.Store)(nil)
+
+func TestOnlyACompleteStoreKeepsShareGroups(t *testing.T) {
+	t.Parallel()
+	for store, want := range map[Store]bool{struct{ Store }{}: false, struct{ completeStore }{}: true} {
+		if got := asComplete(store) != nil; got != want {
+			t.Errorf("%T keeps share groups: %t", store, got)
+		}
+	}
+}

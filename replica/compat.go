@@ -1,0 +1,122 @@
+package replica
+
+import (
+	"context"
+	"errors"
+
+	"varve/commitlog"
+	"varve/metadata"
+)
+
+// adaptStore fills in the methods that another program's Store lacks.
+func adaptStore(store Store) completeStore {
+	if complete, ok := store.(completeStore); ok {
+		return complete
+	}
+
+	older := olderStore{store}
+	return struct {
+		Store
+		LackStore
+		YieldStore
+		RenewStore
+		OriginStore
+		GroupStore
+		takeoverStore
+		lossStore
+	}{
+		store,
+		ownOr[LackStore](store, older),
+		ownOr[YieldStore](store, older),
+		ownOr[RenewStore](store, older),
+		ownOr[OriginStore](store, older),
+		ownOr[GroupStore](store, older),
+		ownOr[takeoverStore](store, older),
+		ownOr[lossStore](store, older),
+	}
+}
+
+// adaptRestorer is adaptStore for a Restorer. Nil stays nil.
+func adaptRestorer(restorer Restorer) TieredRestorer {
+	if complete, ok := restorer.(TieredRestorer); ok || restorer == nil {
+		return complete
+	}
+
+	return struct {
+		Restorer
+		TxnRestorer
+		tieredHistory
+		removedUploader
+	}{
+		restorer,
+		ownOr[TxnRestorer](restorer, olderRestorer{}),
+		ownOr[tieredHistory](restorer, olderRestorer{}),
+		ownOr[removedUploader](restorer, olderRestorer{}),
+	}
+}
+
+// ownOr returns implementation if that is a T, or else fallback.
+func ownOr[T any](implementation any, fallback T) T {
+	if own, ok := implementation.(T); ok {
+		return own
+	}
+	return fallback
+}
+
+// olderStore has the fallbacks of adaptStore.
+type olderStore struct{ Store }
+
+// LogLacks records nothing. The replica then waits, for it must not lead.
+func (olderStore) LogLacks(context.Context, metadata.TopicPartition, metadata.BrokerID, metadata.BrokerEpoch) error {
+	return nil
+}
+
+func (olderStore) YieldPartition(context.Context, metadata.TopicPartition, metadata.BrokerID, int32) error {
+	return nil
+}
+
+// RenewLeaderEpoch must fail: without a new epoch, a follower would cut its log while it counts as in sync.
+func (olderStore) RenewLeaderEpoch(context.Context, metadata.TopicPartition, metadata.BrokerID, int32) error {
+	return errors.New("the metadata store cannot begin a leader epoch")
+}
+
+func (olderStore) IsFirstEpoch(context.Context, metadata.TopicPartition, int32) (bool, error) {
+	return false, nil
+}
+
+func (s olderStore) SetRecoveredAt(ctx context.Context, tp metadata.TopicPartition, self metadata.BrokerID,
+	leaderEpoch int32, _ int64) error {
+	return s.SetRecovered(ctx, tp, self, leaderEpoch)
+}
+
+// ReachesFinalOffset knows of none, so each rebuild counts as a loss.
+func (olderStore) ReachesFinalOffset(context.Context, metadata.TopicPartition, metadata.BrokerID, int32,
+	int64) (bool, error) {
+	return false, nil
+}
+
+func (olderStore) TakeoverEpochs(context.Context) (map[metadata.TopicPartition]int32, error) {
+	return map[metadata.TopicPartition]int32{}, nil
+}
+
+func (olderStore) RecordShortLog(context.Context, metadata.TopicPartition, int32, int64, int64) error {
+	return nil
+}
+
+// olderRestorer has the fallbacks of adaptRestorer.
+type olderRestorer struct{}
+
+func (olderRestorer) RestoredTxnEnds(context.Context, metadata.TopicPartition) ([]commitlog.TxnEnd, error) {
+	return nil, nil
+}
+
+func (olderRestorer) HasSegmentsFrom(context.Context, metadata.TopicPartition, int64) (bool, error) {
+	return false, nil
+}
+
+func (olderRestorer) ReplicaStart(_ context.Context, _ metadata.TopicPartition, from int64) (int64,
+	[]commitlog.EpochEntry, []byte, error) {
+	return from, nil, nil, nil
+}
+
+func (olderRestorer) AwaitsUpload(*Partition, int64) bool { return false }

@@ -1,0 +1,40 @@
+package replica
+
+import (
+	"context"
+
+	"varve/metadata"
+)
+
+// completeStore is all that a Manager needs of the metadata. compat.go makes one of an older Store.
+type completeStore interface {
+	Store
+	LackStore
+	YieldStore
+	RenewStore
+	OriginStore
+	GroupStore
+	takeoverStore
+	lossStore
+}
+
+// takeoverStore is a Store that knows final offsets. internal/store/cluster documents the methods.
+type takeoverStore interface {
+	ReachesFinalOffset(ctx context.Context, tp metadata.TopicPartition, self metadata.BrokerID, leaderEpoch int32,
+		end int64) (bool, error)
+	TakeoverEpochs(ctx context.Context) (map[metadata.TopicPartition]int32, error)
+}
+
+// lossStore is a Store that keeps losses. Implemented by internal/store/postgres.
+type lossStore interface {
+	RecordShortLog(ctx context.Context, tp metadata.TopicPartition, leaderEpoch int32, end, highWatermark int64) error
+}
+
+// TieredRestorer is all that a Manager uses of Config.Restorer. Implemented by tiering. With a plain Restorer, new
+// replicas copy their leader's whole local log, and moves wait for no upload.
+type TieredRestorer interface {
+	Restorer
+	TxnRestorer
+	tieredHistory
+	removedUploader
+}
