@@ -23,9 +23,10 @@ import (
 	"varve/coordinator/txn"
 	"varve/fetch"
 	"varve/internal/admin/liveness"
-	"varve/internal/base/jobs"
 	"varve/internal/base/logging"
 	"varve/internal/base/memory"
+	"varve/internal/broker/disks"
+	"varve/internal/broker/shutdown"
 	"varve/internal/bucket/bucketpath"
 	"varve/internal/bucket/buckets"
 	"varve/internal/bucket/commits"
@@ -52,7 +53,8 @@ import (
 	"varve/tiering/cache"
 )
 
-// leaveGrace bounds how long a broker that stops takes to sign off from the cluster. It fits into closeTime.
+// leaveGrace bounds how long a broker that stops takes to sign off from the cluster. It fits into the time
+// that shutdown.Deadline leaves.
 const leaveGrace = 3 * time.Second
 
 // A broker holds all components of one process, built from its settings.
@@ -70,8 +72,9 @@ type broker struct {
 	clock        *postgres.Clock
 	publisher    *membership.Publisher
 	node         *membership.Node
-	dirs         []*commitlog.Dir
-	fullness     []*fullDetector // of dirs
+	disks        *disks.Set
+	dirs         []*commitlog.Dir // of disks
+	sweeper      *disks.Sweeper
 	partitions   *replica.Manager
 	fetcher      *fetch.Fetcher
 	shares       *share.Manager
@@ -111,17 +114,13 @@ type broker struct {
 	loseDir      atomic.Pointer[func(metadata.DirID)] // tells the cluster of a failed directory; nil before node
 	dynamic      atomic.Pointer[configOf]             // what current returned last
 	visible      visible.Cache
-	shortOfSpace sync.Map // paths of the log directories that need the space of deleted topics
 	balancer     *balancer.Balancer
 	offsetsFeed  *offsetsfeed.Feed
 	tables       tables
-	keptWake     jobs.Signal // has sweepKept run
 
 	commitSearches singleflight.Group // by producer
 	healthProbes   singleflight.Group // by what is probed
 	losses         lossCache
-
-	leaderAcked map[*replica.Partition]int64 // end offsets of acks=1; set by handOver, before drain runs
 }
 
 // clientImage returns the metadata without deleted topics.
@@ -138,7 +137,7 @@ type configOf struct {
 // cluster's users are. The metadata schema must be up to date. Closing hurry is Broker.Hurry.
 func RunBroker(ctx context.Context, cfg *config.Broker, log *slog.Logger, reg prometheus.Registerer, topics []NewTopic,
 	web *httpapi.Guard, hurry <-chan struct{}, ready func(addr net.Addr)) (err error) {
-	b := &broker{cfg: cfg, log: log, reg: reg, web: web, keptWake: jobs.NewSignal(), emptyDisk: !hasLogs(cfg.LogDirs)}
+	b := &broker{cfg: cfg, log: log, reg: reg, web: web, emptyDisk: !disks.HasLogs(cfg.LogDirs)}
 	b.memory = memory.NewBudget(memory.Config{Limit: memory.Limit(), RequestBytes: cfg.QueuedMaxRequestBytes,
 		HistoryBytes: cfg.TierCacheMemoryBytes, Registerer: reg})
 	ctx, b.end = context.WithCancelCause(ctx)
@@ -193,7 +192,7 @@ func RunBroker(ctx context.Context, cfg *config.Broker, log *slog.Logger, reg pr
 		return UnlessCanceled(ctx, log, err)
 	}
 
-	deadline, cancel := shutdownDeadline(ctx, cfg.ShutdownTimeout, hurry)
+	deadline, cancel := shutdown.Deadline(ctx, cfg.ShutdownTimeout, hurry)
 	defer cancel()
 	return b.serve(ctx, deadline, ready)
 }
@@ -213,11 +212,15 @@ func (b *broker) serve(ctx, deadline context.Context, ready func(addr net.Addr))
 	member.Go(func() { b.node.Run(session) })
 	b.awaitLeadership(ctx)
 
+	stop := shutdown.New(shutdown.Config{Self: metadata.BrokerID(b.cfg.NodeID), Timeout: b.cfg.ShutdownTimeout,
+		Settings: b.current, HasBucket: b.bucket != nil, Store: b.store, Tier: b.tier, Publisher: b.publisher,
+		Node: b.node, Partitions: b.partitions, Dirs: b.dirs, Probe: b.probe, Logger: b.log})
+
 	var undrained error
 	work, endWork := context.WithCancel(background)
 	hook := drain.Hook{Deadline: deadline, Run: func(ship func() drain.Results) {
 		if endedBy(ctx) == nil { // otherwise no log can be read
-			undrained = b.drain(deadline, ship)
+			undrained = stop.Drain(deadline, ship)
 		}
 	}}
 	working.Go(func() { b.tier.RunAndDrain(work, &hook) })
@@ -238,7 +241,7 @@ func (b *broker) serve(ctx, deadline context.Context, ready func(addr net.Addr))
 	defer stopServing()
 	context.AfterFunc(ctx, func() {
 		b.copier.Close()
-		b.handOver(deadline)
+		stop.HandOver(deadline)
 		b.shares.Drain()
 		stopServing()
 	})
@@ -252,7 +255,7 @@ func (b *broker) serve(ctx, deadline context.Context, ready func(addr net.Addr))
 	b.letterPeers.server.Store(nil)
 	endWork()
 	working.Wait()
-	b.warnOfLocalTopics()
+	stop.WarnOfLocalTopics()
 	return errors.Join(endedBy(ctx), err, undrained)
 }
 

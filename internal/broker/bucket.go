@@ -4,25 +4,19 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io/fs"
 	"log/slog"
-	"net"
-	"slices"
-	"syscall"
 	"time"
 
 	"github.com/google/uuid"
 
 	"varve/internal/base/logging"
+	"varve/internal/broker/preflight"
 	"varve/internal/bucket"
 	"varve/internal/bucket/buckets"
 	"varve/internal/bucket/cost"
 	"varve/metadata"
 	"varve/tiering"
 )
-
-// bucketTimeout is how long a broker that starts waits for the object store.
-const bucketTimeout = 10 * time.Second
 
 // openBucket makes the broker's one handle of its bucket, if it has one.
 func (b *broker) openBucket(ctx context.Context) error {
@@ -32,7 +26,7 @@ func (b *broker) openBucket(ctx context.Context) error {
 	cfg := buckets.Config(b.cfg.BucketURL, b.cfg.BucketSourceURL)
 	b.location = &buckets.Follower{Store: b.store, Self: metadata.BrokerID(b.cfg.NodeID), Owner: b.owner,
 		Own: b.cfg.BucketURL, Log: b.log}
-	if err := withPostgres(ctx, b.log, func() error { return b.location.Load(ctx) }); err != nil {
+	if err := preflight.WithPostgres(ctx, b.log, func() error { return b.location.Load(ctx) }); err != nil {
 		return err
 	}
 	cfg.Open = b.location.Open
@@ -49,7 +43,7 @@ func (b *broker) openBucket(ctx context.Context) error {
 // longer than any request, so it ends only with running.
 func (b *broker) claimBucket(ctx, running context.Context, h *bucket.Handle) error {
 	var clonedFrom uuid.UUID
-	err := withPostgres(ctx, b.log, func() (err error) {
+	err := preflight.WithPostgres(ctx, b.log, func() (err error) {
 		clonedFrom, err = b.store.ClonedFrom(ctx)
 		return err
 	})
@@ -64,7 +58,7 @@ func (b *broker) claimBucket(ctx, running context.Context, h *bucket.Handle) err
 	// brokers with different settings do not claim two.
 	var isNew bool
 	choose := func(ctx context.Context) (chosen, claimed bool, err error) {
-		err = withPostgres(ctx, b.log, func() error {
+		err = preflight.WithPostgres(ctx, b.log, func() error {
 			chosen, claimed, err = b.store.ChooseBucket(ctx, metadata.BrokerID(b.cfg.NodeID))
 			return err
 		})
@@ -80,7 +74,7 @@ func (b *broker) claimBucket(ctx, running context.Context, h *bucket.Handle) err
 	}
 
 	// From now on a broker can choose another place only if it is the only live one.
-	if err := withPostgres(ctx, b.log, func() error { return b.store.ClaimBucket(ctx) }); err != nil {
+	if err := preflight.WithPostgres(ctx, b.log, func() error { return b.store.ClaimBucket(ctx) }); err != nil {
 		return err
 	}
 	buckets.Report(ctx, b.log, h)
@@ -92,7 +86,7 @@ func (b *broker) noteNoVersions(ctx context.Context, in tiering.Bucket) error {
 	if versioned, err := bucket.Of(in).SupportsVersions(ctx); versioned || err != nil {
 		return err
 	}
-	return withPostgres(ctx, b.log, func() error { return b.store.NoteNoVersions(ctx) })
+	return preflight.WithPostgres(ctx, b.log, func() error { return b.store.NoteNoVersions(ctx) })
 }
 
 // openSoon connects to a bucket. If its object store cannot be reached, the handle
@@ -105,35 +99,17 @@ func openSoon(ctx context.Context, log *slog.Logger, cfg bucket.Config) (*bucket
 		return driver, buckets.Explain(err)
 	}
 	h := bucket.New(cfg)
-	soon, cancel := context.WithTimeout(ctx, bucketTimeout)
+	soon, cancel := context.WithTimeout(ctx, preflight.BucketTimeout)
 	defer cancel()
 
 	switch err := buckets.Explain(h.Connect(soon)); {
 	case err == nil:
 	case ctx.Err() != nil, errors.Is(err, tiering.ErrNoCredentials), errors.Is(err, buckets.ErrCopy),
-		soon.Err() == nil && !isAway(err):
+		soon.Err() == nil && !preflight.IsAway(err):
 		return nil, err
 	default:
 		log.Warn("object store not reachable: starting without it", "error", err,
 			"hint", "uploads, and reads of what is only in the bucket, wait until it is back")
 	}
 	return h, nil
-}
-
-// isAway returns true if err says that the object store cannot be reached, and may come back. A
-// store whose certificate is not trusted does not: it is there. One whose certificate has expired
-// may get another one.
-//
-// Every error of the system is a net.Error, also one about a directory that cannot be made. Only
-// that of a file system whose server is away counts.
-func isAway(err error) bool {
-	var file *fs.PathError
-	if errors.As(err, &file) {
-		return slices.Contains([]error{syscall.EIO, syscall.ESTALE, syscall.ETIMEDOUT, syscall.ENOTCONN}, file.Err)
-	}
-	if buckets.SecureRemedy(err) != "" && !buckets.IsExpired(err) {
-		return false
-	}
-	var network net.Error
-	return errors.As(err, &network) || errors.Is(err, tiering.ErrUnavailable)
 }

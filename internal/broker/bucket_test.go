@@ -19,6 +19,7 @@ import (
 	"testing"
 
 	"varve/internal/base/logging"
+	"varve/internal/broker/preflight"
 	"varve/internal/bucket"
 	"varve/internal/bucket/buckets"
 	"varve/tiering"
@@ -37,7 +38,7 @@ func TestABucketThatOnlyTheOperatorCanMend(t *testing.T) {
 	if err == nil {
 		t.Errorf("the broker starts with %T", b)
 	}
-	if !isAway(&fs.PathError{Op: "mkdir", Path: "/nfs/bucket", Err: syscall.ESTALE}) {
+	if !preflight.IsAway(&fs.PathError{Op: "mkdir", Path: "/nfs/bucket", Err: syscall.ESTALE}) {
 		t.Error("a file system whose server is away ends the broker")
 	}
 }

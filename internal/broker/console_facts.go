@@ -10,7 +10,6 @@ import (
 	"varve/console"
 	"varve/internal/admin"
 	"varve/internal/admin/health"
-	"varve/internal/bucket/segmentpage"
 	"varve/internal/store/losses"
 	"varve/metadata"
 )
@@ -89,17 +88,6 @@ type tierFacts struct{ b *broker }
 func (f tierFacts) Segments(ctx context.Context, tp metadata.TopicPartition, from int64,
 	limit int) ([]metadata.RemoteSegment, error) {
 	return f.b.store.LiveSegments(ctx, tp, from, limit)
-}
-
-// SegmentPages is an optional method of console.TierFacts.
-func (f tierFacts) SegmentPages(ctx context.Context, tp metadata.TopicPartition) ([]segmentpage.Page, error) {
-	return f.b.store.SegmentPages(ctx, tp)
-}
-
-// SampleSegments is an optional method of console.TierFacts.
-func (f tierFacts) SampleSegments(ctx context.Context, tp metadata.TopicPartition, from, to int64,
-	n int) ([]metadata.RemoteSegment, error) {
-	return f.b.store.SampleSegments(ctx, tp, from, to, n)
 }
 
 // Restorable implements console.TierFacts.

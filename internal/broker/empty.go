@@ -2,9 +2,7 @@ package broker
 
 import (
 	"context"
-	"slices"
 
-	"varve/commitlog"
 	"varve/metadata"
 )
 
@@ -16,16 +14,13 @@ func (b *broker) reportIfEmpty() error {
 		return nil
 	}
 	self := b.publisher.Image().Brokers[metadata.BrokerID(b.cfg.NodeID)]
-	mayHaveLogs := func(d *commitlog.Dir) bool { return d.Failure() != nil || d.Stuck() || d.Len() > 0 }
-	if self == nil || !self.AutoID && !self.Draining || len(b.dirs) < len(b.cfg.LogDirs) ||
-		slices.ContainsFunc(b.dirs, mayHaveLogs) {
+	if self == nil || !self.AutoID && !self.Draining {
 		return nil
 	}
 
-	for _, d := range b.dirs {
-		if empty, err := d.Purge(); !empty {
-			return err
-		}
+	empty, err := b.disks.PurgeIfUnused()
+	if !empty {
+		return err
 	}
 	if err := b.cache.Clear(); err != nil {
 		return err

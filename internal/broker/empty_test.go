@@ -3,14 +3,15 @@ package broker_test
 import (
 	"os"
 	"path/filepath"
+	"slices"
 	"testing"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"varve/internal/broker"
 	"varve/internal/test/testpg"
 	"varve/internal/test/testwait"
+	"varve/metadata"
 )
 
 func TestOnlyEmptyDisksAreReportedEmpty(t *testing.T) {
@@ -34,14 +35,15 @@ func TestDrainedBrokerLeavesNoRecords(t *testing.T) {
 	c, ctx, disk := newAutoCluster(t), t.Context(), t.TempDir()
 	c.start(1001, disk, "")
 	first := *c
-	_, err := c.admin.CreateTopic(ctx, 1, 1, nil, "t")
+	created, err := c.admin.CreateTopic(ctx, 1, 1, nil, "t")
 	c.expect(err, nil)
 	c.expect(c.client.ProduceSync(ctx, &kgo.Record{Topic: "t"}).FirstErr(), nil)
 
 	c.start(1002, t.TempDir(), "")
 	c.expect(c.store.SetDraining(ctx, 1001, true), nil)
+	tp := metadata.TopicPartition{TopicID: metadata.TopicID(created.ID)}
 	testwait.Until(t, time.Minute, "the drain", func() bool {
-		return first.Jobs.RunOnce("balance") == nil && !broker.HasVisibleReplicas(c.image(), 1001)
+		return first.Jobs.RunOnce("balance") == nil && !slices.Contains(c.image().Partition(tp).Replicas, 1001)
 	})
 	first.Stop(t)
 	c.expect(c.store.RemoveDeadBroker(ctx, 1001), nil)

@@ -8,6 +8,7 @@ import (
 	"varve/internal/base/jobs"
 	"varve/internal/bucket"
 	"varve/internal/bucket/buckets"
+	"varve/internal/cluster/deadbrokers"
 	"varve/internal/cluster/takeover"
 )
 
@@ -15,7 +16,6 @@ import (
 // docs/internals/jobs.md lists the names.
 func (b *broker) runJobs(ctx context.Context, isController func() bool) {
 	absent := &absentBrokers{image: b.publisher.Image, replace: b.replaceAbsent}
-	dead := &deadBrokers{image: b.publisher.Image, config: b.current, store: b.store, now: time.Now, log: b.log}
 	all := []jobs.Job{
 		b.balancer.Job(),
 		b.copier.Job(),
@@ -24,14 +24,14 @@ func (b *broker) runJobs(ctx context.Context, isController func() bool) {
 		b.persister.Job(),
 		b.schemaLogJob(),
 		{Name: "losses", Every: lossInterval, Wake: b.losses.wake, RunOnce: b.refreshLosses},
-		{Name: "dead-brokers", Every: time.Second, Scope: jobs.Controller, RunOnce: dead.runOnce, Standby: dead.reset},
+		deadbrokers.NewJob(deadbrokers.Config{Store: b.store, Image: b.publisher.Image, Settings: b.current,
+			Now: time.Now, Logger: b.log}),
 		{Name: "absent-brokers", Every: time.Second, Scope: jobs.Controller, RunOnce: absent.runOnce,
 			Warning: "partitions of absent brokers not taken over, will be tried again"},
 		{Name: "token-expiry", Every: b.cfg.TokenExpiryCheck, Scope: jobs.Controller, RunOnce: b.sweepTokens,
 			Warning: "expired delegation tokens not deleted",
 			Hint:    "nothing to do: they let nobody in, and it is tried again"},
-		{Name: "deleted-logs", Every: keptSweep, Wake: b.keptWake, RunOnce: b.sweepKept,
-			Warning: "logs of deleted topics not removed, will be tried again"},
+		b.sweeper.Job(),
 	}
 	all = append(all, b.shares.Jobs()...)
 	all = append(all, b.tables.jobs...)

@@ -18,9 +18,6 @@ const (
 	// clients all the same.
 	settleWait = 10 * time.Second
 	settlePoll = 5 * time.Millisecond
-	// redirectDelay is how long a broker goes on serving after it has given its leaderships up. In
-	// that time it tells clients who leads now. A closed connection would tell them nothing.
-	redirectDelay = 100 * time.Millisecond
 )
 
 // awaitLeadership waits until this broker leads what it can lead, so that the first clients after a
@@ -49,25 +46,6 @@ func (b *broker) awaitLeadership(ctx context.Context) {
 		case <-ctx.Done():
 			b.log.Warn("serving before all partitions are led", "partitions", unsettled,
 				"hint", "see varve cluster status if this lasts")
-			return
-		}
-	}
-}
-
-// led returns how many partitions this broker leads.
-func (b *broker) led() (n int) {
-	b.partitions.Each(func(*replica.Partition) { n++ })
-	return n
-}
-
-// awaitHandOver waits until this broker leads nothing any more that others are to lead.
-func (b *broker) awaitHandOver(ctx context.Context) {
-	tick := time.NewTicker(settlePoll)
-	defer tick.Stop()
-	for !b.partitions.HandedOver() {
-		select {
-		case <-tick.C:
-		case <-ctx.Done():
 			return
 		}
 	}

@@ -15,6 +15,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"varve/internal/broker/preflight"
 	"varve/internal/config"
 	"varve/internal/httpapi"
 	"varve/internal/test/testpg"
@@ -90,7 +91,7 @@ func TestMetricsDoc(t *testing.T) {
 	}
 
 	r := &recorder{Registry: prometheus.NewRegistry()}
-	newWaitingGauge(r)
+	preflight.NewWaitingGauge(r)
 	ctx, stop := context.WithCancel(t.Context())
 	defer stop()
 	err = RunBroker(ctx, cfg, slog.New(slog.DiscardHandler), r, nil, &httpapi.Guard{}, nil, func(net.Addr) { stop() })

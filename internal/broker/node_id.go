@@ -6,6 +6,7 @@ import (
 	"fmt"
 
 	"varve/commitlog"
+	"varve/internal/broker/preflight"
 	"varve/internal/config"
 	"varve/metadata"
 )
@@ -67,7 +68,7 @@ func (b *broker) allocateNodeID(ctx context.Context) (id metadata.BrokerID, err 
 	}()
 
 	b.firstDir = commitlog.NewDirID()
-	err = withPostgres(ctx, b.log, func() error {
+	err = preflight.WithPostgres(ctx, b.log, func() error {
 		// If all brokers are new, nobody else ends the hearing after a failover or a restore.
 		_, err := b.store.Testify(ctx, metadata.Testimony{By: metadata.NoBroker})
 		if err == nil {

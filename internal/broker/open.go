@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"varve/internal/base/logging"
+	"varve/internal/broker/preflight"
 	"varve/internal/store/postgres"
 	"varve/membership"
 	"varve/metadata"
@@ -19,8 +20,8 @@ func (b *broker) connect(ctx context.Context, application string) error {
 	undelete := func() time.Duration { return b.current().Undelete }
 	minISR := func(overrides map[string]string) int { return int(b.current().Topic(overrides).MinInsyncReplicas) }
 
-	return withPostgres(ctx, b.log, func() (err error) {
-		// withPostgres repeats this function while Postgres is away. A store that is open already
+	return preflight.WithPostgres(ctx, b.log, func() (err error) {
+		// preflight.WithPostgres repeats this function while Postgres is away. A store that is open already
 		// is kept.
 		if b.store == nil {
 			b.store, err = postgres.Open(ctx, postgres.Config{URL: b.cfg.MetadataURL, Unclean: unclean,

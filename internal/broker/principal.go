@@ -6,6 +6,7 @@ import (
 
 	"varve/internal/auth/userlock"
 	"varve/internal/broker/authconfig"
+	"varve/internal/broker/preflight"
 	"varve/metadata"
 	"varve/security"
 )
@@ -36,7 +37,7 @@ func (b *broker) unlockSelf(ctx context.Context) error {
 	}
 	b.log.Warn("unlocking the user as which this broker connects to others", "principal", who,
 		"hint", "if its credentials have leaked, give this broker another user, and lock this one again")
-	return withPostgres(ctx, b.log, func() error {
+	return preflight.WithPostgres(ctx, b.log, func() error {
 		return b.store.AlterConfigs(ctx, metadata.ConfigResource{Broker: userlock.StoreID},
 			[]metadata.ConfigEdit{{Name: who}}, false)
 	})

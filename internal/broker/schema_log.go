@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"varve/internal/base/jobs"
+	"varve/internal/broker/preflight"
 	"varve/internal/registry/changelog"
 	"varve/metadata"
 )
@@ -13,7 +14,7 @@ func (b *broker) wireSchemaLog(ctx context.Context) error {
 	b.schemaLog = changelog.New(changelog.Config{Store: b.store.Registry(), Bucket: b.bucket, Owner: b.tier,
 		Refused: b.publisher.Refused, Logger: b.log})
 	b.publisher.OnImage(func(*metadata.Image) { b.schemaLog.Notify() })
-	return withPostgres(ctx, b.log, func() error { return b.schemaLog.Load(ctx) })
+	return preflight.WithPostgres(ctx, b.log, func() error { return b.schemaLog.Load(ctx) })
 }
 
 // schemaLogJob is the log's job. The first schema also triggers a backup: a restore needs one, and a new cluster

@@ -1,6 +1,8 @@
 package broker
 
-import "varve/internal/base/diskspace"
+import (
+	"varve/internal/base/diskspace"
+)
 
 // cacheBytes returns the capacity of the disk cache, whose default would fill a small disk.
 func (b *broker) cacheBytes() int64 {
@@ -11,12 +13,12 @@ func (b *broker) cacheBytes() int64 {
 	return b.cfg.TierCacheBytes
 }
 
-// freeSpace is dropKept, unless emptying the disk cache at least doubles the free space.
+// freeSpace is disks.Sweeper.DropKept, unless emptying the disk cache at least doubles the free space.
 func (b *broker) freeSpace(path string) (logs int) {
 	if _, usable := diskspace.Space(path); path == b.cfg.LogDirs[0] && b.cache.Bytes() > usable {
 		if b.cache.Clear() == nil {
 			return 0
 		}
 	}
-	return b.dropKept(path)
+	return b.sweeper.DropKept(path)
 }

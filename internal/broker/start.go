@@ -13,6 +13,9 @@ import (
 
 	"varve/internal/base/jobs"
 	"varve/internal/base/logging"
+	"varve/internal/broker/disks"
+	"varve/internal/broker/preflight"
+	"varve/internal/broker/shutdown"
 	"varve/internal/config"
 	"varve/internal/httpapi"
 	"varve/internal/store/postgres"
@@ -21,6 +24,9 @@ import (
 // ErrCanceled is returned by Start if its context ends before the broker is ready, and nothing
 // else has gone wrong.
 var ErrCanceled = errors.New("the broker was stopped before it was ready")
+
+// ErrDiskNeeded is wrapped by the error of a broker whose disks must be kept.
+var ErrDiskNeeded = shutdown.ErrDiskNeeded
 
 // Config says what Start starts.
 type Config struct {
@@ -78,7 +84,7 @@ func Start(ctx context.Context, cfg Config) (*Broker, error) {
 		return b, nil
 	case <-b.done:
 	}
-	if b.err == nil && b.addr == nil && cfg.Settings.BucketURL != "" && hasLogs(cfg.Settings.LogDirs) {
+	if b.err == nil && b.addr == nil && cfg.Settings.BucketURL != "" && disks.HasLogs(cfg.Settings.LogDirs) {
 		return nil, fmt.Errorf("stopped during the start, before the logs were compared with the bucket; %w",
 			ErrDiskNeeded)
 	}
@@ -149,11 +155,13 @@ func (b *Broker) run(ctx context.Context, cfg Config, ready chan<- struct{}) (er
 	// A load balancer sends no more clients to a broker that has begun to stop.
 	defer context.AfterFunc(ctx, func() { web.Ready.Store(false) })()
 
-	if err := newPreflight(cfg.Settings, log).run(ctx, b.metrics, web.Waiting.Store); err != nil {
+	err = preflight.Run(ctx, preflight.Config{Settings: cfg.Settings, ReadIdentity: postgres.ReadIdentity,
+		Show: web.Waiting.Store, Logger: log, Waiting: preflight.NewWaitingGauge(b.metrics)})
+	if err != nil {
 		return UnlessCanceled(ctx, log, err)
 	}
 	if cfg.Migrate {
-		err := withPostgres(ctx, log, func() error {
+		err := preflight.WithPostgres(ctx, log, func() error {
 			_, err := postgres.Migrate(ctx, cfg.Settings.MetadataURL, "up", log)
 			return err
 		})
@@ -168,4 +176,14 @@ func (b *Broker) run(ctx context.Context, cfg Config, ready chan<- struct{}) (er
 		web.Ready.Store(ctx.Err() == nil)
 		close(ready)
 	})
+}
+
+// UnlessCanceled returns err, with which a start failed. If ctx has ended meanwhile, that is the
+// reason for err. Then UnlessCanceled returns why ctx ended: nil if the process was told to end.
+func UnlessCanceled(ctx context.Context, log *slog.Logger, err error) error {
+	if ctx.Err() == nil || err == nil {
+		return err
+	}
+	log.Info("told to end before the start was complete", "reason", err)
+	return endedBy(ctx)
 }

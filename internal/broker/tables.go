@@ -3,13 +3,11 @@ package broker
 import (
 	"sync/atomic"
 
-	"varve/internal/base/diskspace"
 	"varve/internal/base/jobs"
 	"varve/internal/table"
 	"varve/internal/table/commit"
 	"varve/internal/table/work"
 	"varve/metadata"
-	"varve/tiering"
 )
 
 // tables has the components of Iceberg tables. They are nil without a bucket.
@@ -34,7 +32,7 @@ func (b *broker) wireTables() {
 	if b.bucket == nil {
 		return
 	}
-	b.tables.limits = &work.Limits{Memory: b.memory.TableHistory, Dir: b.emptiestDir,
+	b.tables.limits = &work.Limits{Memory: b.memory.TableHistory, Dir: b.disks.Emptiest,
 		Rate: func() int64 { return b.current().TableRateBytes }}
 	b.wireCommitter()
 	b.wireTableFeed()
@@ -49,18 +47,4 @@ func (b *broker) tableTopics() []work.Topic {
 		b.tables.topics.Store(cached)
 	}
 	return cached.topics
-}
-
-// emptiestDir returns the working log directory with the most bytes above its reserve; free is -1 if there is none.
-func (b *broker) emptiestDir() (path string, free int64) {
-	free = -1
-	for _, d := range b.dirs {
-		total, usable := diskspace.Space(d.Path())
-		minFree := tiering.MinFree(b.cfg.LogDirFreeMinBytes, total)
-		usable += min(diskspace.Of(d.Path()).Status().CachedBytes(), minFree/2) // local copies make way
-		if spare := usable - minFree; spare > free && d.Failure() == nil {
-			path, free = d.Path(), spare
-		}
-	}
-	return path, free
 }

@@ -16,7 +16,6 @@ import (
 	"varve/internal/admin/liveness"
 	"varve/internal/base/logging"
 	"varve/internal/base/spill"
-	"varve/internal/base/vfs"
 	"varve/internal/bucket/buckets"
 	"varve/internal/bucket/cost"
 	"varve/internal/store/postgres"
@@ -122,7 +121,7 @@ func (b *broker) wireTier(ctx context.Context, self metadata.BrokerID, node *mem
 		onDuty := func(ctx context.Context) bool {
 			return node.IsController() && !b.publisher.Refused() && b.tier.ConfirmOwnership(ctx)
 		}
-		b.backups = backup.New(backup.Config{Bucket: bucket, Source: backupSource{b}, Scratch: b.scratch,
+		b.backups = backup.New(backup.Config{Bucket: bucket, Source: backupSource{b}, Scratch: b.disks.Scratch,
 			Interval: b.cfg.BackupInterval, OnDuty: onDuty, ProveOwnership: b.checkBackupOwner, Now: b.clock.Now,
 			Logger: b.logOf(logging.Backup), Registerer: b.reg})
 		b.driller = b.drills(bucket, onDuty)
@@ -177,7 +176,7 @@ func (b *broker) drills(bucket tiering.Bucket, onDuty func(context.Context) bool
 			Paced: func(ctx context.Context, r io.Reader) io.Reader {
 				return buckets.RateLimitedReader{Ctx: ctx, R: r, Limit: limit}
 			},
-			Spill: spill.OnDisk(b.scratch), Logger: log},
+			Spill: spill.OnDisk(b.disks.Scratch), Logger: log},
 		Interval: b.cfg.BackupDrillInterval, OnDuty: onDuty, Now: b.clock.Now, Logger: log, Registerer: b.reg})
 }
 
@@ -187,15 +186,4 @@ func (b *broker) eraser() *tiering.Eraser {
 		Rate:       func() int64 { return b.current().EraseBytesPerSecond },
 		ClearCache: b.cache.Clear, AwaitCopies: b.deadLetters.AwaitCopies,
 		Tables: b.tables.newErasure, TableWork: &b.tables.work})
-}
-
-// scratch returns a file in which a large backup waits for its upload, and how many bytes it may take.
-func (b *broker) scratch() (file *vfs.File, room int64, err error) {
-	path, free := b.emptiestDir()
-	for _, d := range b.dirs {
-		if d.Path() == path {
-			file, err = d.Scratch()
-		}
-	}
-	return file, free / 2, err
 }

@@ -16,6 +16,7 @@ import (
 	"varve/internal/base/logging"
 	"varve/internal/base/memory"
 	"varve/internal/base/vfs"
+	"varve/internal/broker/disks"
 	"varve/internal/bucket/commits"
 	"varve/internal/cluster/offsetsfeed"
 	"varve/internal/config/feature"
@@ -44,13 +45,13 @@ func (b *broker) membership() (*membership.Node, error) {
 		}
 	}
 
-	var disks []membership.Disk
+	var all []membership.Disk
 	for _, d := range b.dirs {
-		disks = append(disks, d)
+		all = append(all, d)
 	}
 
-	return membership.NewNode(membership.NodeConfig{Registration: r, Disks: disks, Registry: b.store,
-		LogDirs: b.store, DirStates: b.dirStates, Controllers: b.store, Publisher: b.publisher,
+	return membership.NewNode(membership.NodeConfig{Registration: r, Disks: all, Registry: b.store,
+		LogDirs: b.store, DirStates: b.disks.States, Controllers: b.store, Publisher: b.publisher,
 		HeartbeatInterval: b.cfg.BrokerHeartbeatInterval, SessionTimeout: b.cfg.BrokerSessionTimeout,
 		LagTimeMax: func() time.Duration { return b.current().ReplicaLagTimeMax }, Probe: b.probe,
 		Listed: b.listsThis, Cordoned: b.cordonedDirs,
@@ -99,6 +100,8 @@ func (b *broker) wire(ctx context.Context, node *membership.Node) error {
 	// partitions. Each needs the other, so the tier gets to know the partitions here.
 	b.tier.SetPartitions(b.partitions)
 
+	b.sweeper = disks.NewSweeper(disks.SweeperConfig{Dirs: b.dirs, Store: b.store, Partitions: b.partitions,
+		Image: b.publisher.Image, Visible: b.visible.Image, Refused: b.publisher.Refused, Logger: b.log})
 	b.wireConsumers(self)
 	b.wireGroups(node)
 	b.wireTransactions(node)

@@ -1,25 +1,50 @@
 package postgres_test
 
 import (
-	"log/slog"
 	"testing"
+
+	"github.com/google/uuid"
 
 	"varve/internal/store/postgres"
 	"varve/internal/test/testpg"
 )
 
-// initdb chooses SQL_ASCII on a machine without locales.
-func TestIdentityOfADatabaseInAnotherEncoding(t *testing.T) {
+func TestIdentityThroughEachStepOfARestore(t *testing.T) {
 	t.Parallel()
-	url := testpg.CreateDatabase(t, "TEMPLATE template0 ENCODING 'SQL_ASCII' LOCALE 'C'")
-	if _, err := postgres.Migrate(t.Context(), url, "up", slog.New(slog.DiscardHandler)); err != nil {
-		t.Fatal(err)
+	url, id, restoreID := testpg.URL(t), uuid.New(), uuid.New()
+	read := func() postgres.Identity {
+		got, err := postgres.ReadIdentity(t.Context(), url)
+		if err != nil {
+			t.Fatal(err)
+		}
+		return got
 	}
-	cluster, err := openURL(t, url).ClusterID(t.Context())
+	if got := read(); got != (postgres.Identity{}) {
+		t.Errorf("an empty database is %+v", got)
+	}
+
+	conn := testpg.Connect(t, url)
+	conn.Exec(t, `INSERT INTO cluster (id, cluster_id) VALUES (1, $1)`, id.String())
+	if got := read(); got != (postgres.Identity{Cluster: id}) {
+		t.Errorf("a new cluster is %+v", got)
+	}
+
+	conn.Exec(t, `UPDATE cluster SET restore_id = $1`, uuid.Max.String())
+	if !read().Restoring {
+		t.Error("an unfinished restore is not noticed")
+	}
+
+	conn.Exec(t, `UPDATE cluster SET restore_id = $1`, restoreID.String())
+	if got := read(); got != (postgres.Identity{Cluster: id, Restore: restoreID}) {
+		t.Errorf("a restored cluster is %+v", got)
+	}
+
+	_, unlock, err := postgres.LockRestore(t.Context(), url)
 	if err != nil {
 		t.Fatal(err)
 	}
-	if id, err := postgres.ReadIdentity(t.Context(), url); err != nil || id != (postgres.Identity{Cluster: cluster}) {
-		t.Errorf("%+v, %v; want cluster %s", id, err, cluster)
+	defer unlock()
+	if !read().Restoring {
+		t.Error("a running restore is not noticed")
 	}
 }

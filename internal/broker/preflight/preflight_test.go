@@ -1,4 +1,4 @@
-package broker
+package preflight
 
 import (
 	"context"
@@ -15,7 +15,6 @@ import (
 	"varve/internal/bucket/objstore"
 	"varve/internal/config"
 	"varve/internal/store/postgres"
-	"varve/internal/test/testpg"
 )
 
 type preflightRig struct {
@@ -23,6 +22,7 @@ type preflightRig struct {
 	t       *testing.T
 	store   objstore.Bucket
 	cluster uuid.UUID
+	db      postgres.Identity
 	onOpen  func() error // of the bucket
 }
 
@@ -30,9 +30,10 @@ func newPreflightRig(t *testing.T) *preflightRig {
 	t.Helper()
 	t.Parallel()
 	store, err := buckets.Open(t.Context(), "file://"+t.TempDir())
-	r := &preflightRig{t: t, store: store, cluster: uuid.New(), onOpen: func() error { return nil },
-		preflight: newPreflight(&config.Broker{MetadataURL: testpg.URL(t)}, slog.New(slog.DiscardHandler))}
+	r := &preflightRig{t: t, store: store, cluster: uuid.New(), onOpen: func() error { return nil }}
 	r.must(err)
+	r.preflight = newPreflight(Config{Settings: &config.Broker{}, Logger: slog.New(slog.DiscardHandler),
+		ReadIdentity: func(context.Context, string) (postgres.Identity, error) { return r.db, nil }})
 	r.bucket = bucket.New(bucket.Config{
 		Open: func(context.Context) (objstore.Bucket, error) { return store, r.onOpen() }})
 	return r
@@ -50,9 +51,7 @@ func (r *preflightRig) setOwner(restore uuid.UUID) {
 }
 
 func (r *preflightRig) setDatabase(restore uuid.UUID) {
-	testpg.Connect(r.t, r.cfg.MetadataURL).Exec(r.t, `INSERT INTO cluster (id, cluster_id, restore_id)
-		VALUES (1, $1, nullif($2::uuid, $3::uuid)) ON CONFLICT (id) DO UPDATE SET restore_id = excluded.restore_id`,
-		r.cluster.String(), restore.String(), uuid.Nil.String())
+	r.db = postgres.Identity{Cluster: r.cluster, Restore: restore}
 }
 
 func (r *preflightRig) want(reason string, cause error) {
@@ -79,15 +78,10 @@ func TestPreflightWaitsThroughEachStepOfARestore(t *testing.T) {
 		r.want(waitJoin, nil)
 	}
 	r.setOwner(next)
-	r.setDatabase(uuid.Max) // unfinished
+	r.db.Restoring = true
 	r.want(waitRestoring, nil)
 	r.setDatabase(next)
 	r.want("", nil)
-
-	_, unlock, err := postgres.LockRestore(r.t.Context(), r.cfg.MetadataURL)
-	r.must(err)
-	defer unlock()
-	r.want(waitRestoring, nil)
 }
 
 func TestPreflightJoinsAClusterThatWasJustCreated(t *testing.T) {

@@ -1,4 +1,6 @@
-package broker
+// Package preflight compares database, bucket and log directories before a broker writes to any of them, and waits
+// for those that are away.
+package preflight
 
 import (
 	"cmp"
@@ -37,10 +39,20 @@ const (
 // errCheckAgain says that a preflight check has no result yet.
 var errCheckAgain = errors.New("the database or the bucket has to be read again")
 
-// A preflight compares database, bucket and log directories before the broker writes to any of them.
+// Config of Run. All fields are required.
+type Config struct {
+	Settings *config.Broker
+	// ReadIdentity is postgres.ReadIdentity, but for tests.
+	ReadIdentity func(ctx context.Context, url string) (postgres.Identity, error)
+	// Show is told why the broker waits. Its last call has nil.
+	Show    func(reason *string)
+	Logger  *slog.Logger
+	Waiting prometheus.Gauge // from NewWaitingGauge
+}
+
+// A preflight remembers what the checks so far have found.
 type preflight struct {
-	cfg     *config.Broker
-	log     *slog.Logger
+	cfg     Config
 	bucket  *bucket.Handle // nil: none
 	usedDir string         // a log directory that a broker has used; empty: all are new
 
@@ -49,33 +61,34 @@ type preflight struct {
 	lostOwner        string    // of the bucket then; empty: unknown
 }
 
-func newPreflight(cfg *config.Broker, log *slog.Logger) *preflight {
-	p := &preflight{cfg: cfg, log: log}
-	if cfg.BucketURL != "" {
-		p.bucket = bucket.New(buckets.Config(cfg.BucketURL, cfg.BucketSourceURL)).ReadOnly()
+func newPreflight(cfg Config) *preflight {
+	p := &preflight{cfg: cfg}
+	if cfg.Settings.BucketURL != "" {
+		p.bucket = bucket.New(buckets.Config(cfg.Settings.BucketURL, cfg.Settings.BucketSourceURL)).ReadOnly()
 	}
 	isUsed := func(path string) bool {
-		_, ok, _ := commitlog.ReadNodeID(path) // openDirs reports a failed disk
+		_, ok, _ := commitlog.ReadNodeID(path) // package disks reports a failed disk
 		return ok
 	}
-	if i := slices.IndexFunc(cfg.LogDirs, isUsed); i >= 0 {
-		p.usedDir = cfg.LogDirs[i]
+	if i := slices.IndexFunc(cfg.Settings.LogDirs, isUsed); i >= 0 {
+		p.usedDir = cfg.Settings.LogDirs[i]
 	}
 	return p
 }
 
-func newWaitingGauge(reg prometheus.Registerer) prometheus.Gauge {
+// NewWaitingGauge registers the metric for Config.Waiting.
+func NewWaitingGauge(reg prometheus.Registerer) prometheus.Gauge {
 	g := prometheus.NewGauge(prometheus.GaugeOpts{Name: "varve_broker_waiting_for_restore",
 		Help: "1 while the broker does not start because its metadata database has to be restored."})
 	reg.MustRegister(g)
 	return g
 }
 
-// run returns nil when the broker may start. Until then it tells show why not; the last call has nil.
-func (p *preflight) run(ctx context.Context, reg prometheus.Registerer, show func(reason *string)) error {
-	waiting := newWaitingGauge(reg)
-	defer waiting.Set(0)
-	defer show(nil)
+// Run returns nil when the broker may start. It waits for as long as a restore would make that possible.
+func Run(ctx context.Context, cfg Config) error {
+	p := newPreflight(cfg)
+	defer cfg.Waiting.Set(0)
+	defer cfg.Show(nil)
 
 	var shown string
 	var logged time.Time
@@ -89,9 +102,9 @@ func (p *preflight) run(ctx context.Context, reg prometheus.Registerer, show fun
 			// Errors do not end a wait: the operator may be recreating the database, or granting its permissions.
 			if reason = cmp.Or(reason, shown); reason != shown || time.Since(logged) >= postgresReminder {
 				shown, logged = reason, time.Now()
-				waiting.Set(1)
-				show(&reason)
-				p.log.Error("waiting for a restore", "owner_before", p.lostOwner, "error", err, "hint", reason)
+				cfg.Waiting.Set(1)
+				cfg.Show(&reason)
+				p.cfg.Logger.Error("waiting for a restore", "owner_before", p.lostOwner, "error", err, "hint", reason)
 			}
 		}
 		if !wait.Sleep(ctx, postgresRetry) {
@@ -155,24 +168,24 @@ func (p *preflight) checkEmpty(ctx context.Context) (reason string, err error) {
 // checkUnreadable is checkEmpty after reading the bucket's owner has failed with cause.
 func (p *preflight) checkUnreadable(cause error) (reason string, err error) {
 	switch {
-	case errors.Is(cause, objstore.ErrNoCredentials) || !isAway(cause):
+	case errors.Is(cause, objstore.ErrNoCredentials) || !IsAway(cause):
 		return "", cause
 	case p.lost || p.usedDir != "":
 		p.lost = true
 		return waitBucket, cause
-	case time.Since(p.unreachableSince) < bucketTimeout:
+	case time.Since(p.unreachableSince) < BucketTimeout:
 		return "", errCheckAgain
 	}
 
 	// Nothing points to an earlier cluster, and a new one may start before its object store.
-	p.log.Warn("starting a new cluster without knowing whether the bucket has one", "error", cause,
+	p.cfg.Logger.Warn("starting a new cluster without knowing whether the bucket has one", "error", cause,
 		"hint", "if it has, stop the brokers, empty their log.dirs, recreate the database, and run `varve restore`")
 	return "", nil
 }
 
 func (p *preflight) readDatabase(ctx context.Context) (db postgres.Identity, err error) {
-	err = withPostgres(ctx, p.log, func() error {
-		db, err = postgres.ReadIdentity(ctx, p.cfg.MetadataURL)
+	err = WithPostgres(ctx, p.cfg.Logger, func() error {
+		db, err = p.cfg.ReadIdentity(ctx, p.cfg.Settings.MetadataURL)
 		return err
 	})
 	return db, err
@@ -184,7 +197,7 @@ func (p *preflight) readOwner(ctx context.Context) (string, error) {
 		return "", nil
 	}
 	began := time.Now()
-	ctx, cancel := context.WithTimeout(ctx, bucketTimeout)
+	ctx, cancel := context.WithTimeout(ctx, BucketTimeout)
 	defer cancel()
 	err := p.bucket.Connect(ctx)
 	if err == nil {
@@ -198,7 +211,7 @@ func (p *preflight) readOwner(ctx context.Context) (string, error) {
 		err = fmt.Errorf("varve.bucket.url: %w", err)
 	}
 	p.unreachableSince = cmp.Or(p.unreachableSince, began)
-	if ctx.Err() != nil && !isAway(err) {
+	if ctx.Err() != nil && !IsAway(err) {
 		err = fmt.Errorf("%w: %w", err, objstore.ErrUnavailable)
 	}
 	return "", buckets.Explain(err)

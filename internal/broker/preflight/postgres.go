@@ -1,4 +1,4 @@
-package broker
+package preflight
 
 import (
 	"context"
@@ -17,10 +17,10 @@ const (
 	postgresReminder = 30 * time.Second
 )
 
-// withPostgres calls f again and again until Postgres is there, so that brokers and their database
+// WithPostgres calls f again and again until Postgres is there, so that brokers and their database
 // may start in any order. It returns at once an error that only the operator can fix, such as a
 // wrong password.
-func withPostgres(ctx context.Context, log *slog.Logger, f func() error) error {
+func WithPostgres(ctx context.Context, log *slog.Logger, f func() error) error {
 	var said time.Time
 	for {
 		err := f()
@@ -43,14 +43,4 @@ func withPostgres(ctx context.Context, log *slog.Logger, f func() error) error {
 		case <-ctx.Done():
 		}
 	}
-}
-
-// UnlessCanceled returns err, with which a start failed. If ctx has ended meanwhile, that is the
-// reason for err. Then UnlessCanceled returns why ctx ended: nil if the process was told to end.
-func UnlessCanceled(ctx context.Context, log *slog.Logger, err error) error {
-	if ctx.Err() == nil || err == nil {
-		return err
-	}
-	log.Info("told to end before the start was complete", "reason", err)
-	return endedBy(ctx)
 }

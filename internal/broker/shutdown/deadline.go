@@ -1,4 +1,4 @@
-package broker
+package shutdown
 
 import (
 	"context"
@@ -12,9 +12,9 @@ const (
 	hurryTime = 3 * time.Second
 )
 
-// shutdownDeadline returns a context that ends when a broker must stop waiting for the bucket, Postgres and
+// Deadline returns a context that ends when a broker must stop waiting for the bucket, Postgres and
 // its peers. The timeout runs from the end of ctx. hurry may be nil.
-func shutdownDeadline(ctx context.Context, timeout time.Duration, hurry <-chan struct{}) (context.Context,
+func Deadline(ctx context.Context, timeout time.Duration, hurry <-chan struct{}) (context.Context,
 	context.CancelFunc) {
 	deadline, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	context.AfterFunc(ctx, func() {

@@ -1,4 +1,4 @@
-package broker
+package disks
 
 import (
 	"path/filepath"

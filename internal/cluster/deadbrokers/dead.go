@@ -1,4 +1,7 @@
-package broker
+// Package deadbrokers has the controller's job for fenced brokers that are automatic or draining, so that
+// nobody is expected to start their ids again. It does what the planner cannot: it recovers their
+// stranded partitions if the topic allows unclean elections, and unregisters those without replicas.
+package deadbrokers
 
 import (
 	"context"
@@ -9,6 +12,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"varve/internal/base/jobs"
 	"varve/internal/config"
 	"varve/metadata"
 )
@@ -17,37 +21,45 @@ import (
 // also reused when machines only restart.
 const successorWait = time.Minute
 
-// deadStore is what deadBrokers needs of Postgres.
-type deadStore interface {
+// Store is what the job needs of Postgres.
+type Store interface {
 	Version(ctx context.Context) (int64, error)
 	RemoveDeadBroker(ctx context.Context, id metadata.BrokerID) error
 	ElectLeaders(ctx context.Context, kind metadata.ElectionType, tps []metadata.TopicPartition) ([]error, error)
 }
 
-// deadBrokers is the controller's job for fenced brokers that are automatic or draining, so that
-// nobody is expected to start their ids again. It does what the planner cannot: it recovers their
-// stranded partitions if the topic allows unclean elections, and unregisters those without replicas.
-type deadBrokers struct {
-	image  func() *metadata.Image
-	config func() *config.Broker
-	store  deadStore
-	now    func() time.Time
-	log    *slog.Logger
+// Config of the job. All fields are required.
+type Config struct {
+	Store    Store
+	Image    func() *metadata.Image
+	Settings func() *config.Broker // current, dynamic ones included
+	Now      func() time.Time
+	Logger   *slog.Logger
+}
 
+// NewJob returns the job, which runs on the controller.
+func NewJob(cfg Config) jobs.Job {
+	d := &deadBrokers{cfg: cfg}
+	return jobs.Job{Name: "dead-brokers", Every: time.Second, Scope: jobs.Controller, RunOnce: d.runOnce,
+		Standby: d.reset}
+}
+
+type deadBrokers struct {
+	cfg   Config
 	since map[metadata.BrokerEpoch]time.Time // from when each registration was seen fenced without a break
 }
 
 func (d *deadBrokers) reset() { d.since = nil }
 
 func (d *deadBrokers) runOnce(ctx context.Context) error {
-	im := d.image()
+	im := d.cfg.Image()
 	dead := d.observe(im)
 	if len(dead) == 0 {
 		return nil
 	}
 
 	// No broker can come back during an outage of Postgres, so that time does not count.
-	if version, err := d.store.Version(ctx); err != nil || version < im.Version || im.History.Unsettled {
+	if version, err := d.cfg.Store.Version(ctx); err != nil || version < im.Version || im.History.Unsettled {
 		d.reset()
 		return err
 	}
@@ -56,7 +68,7 @@ func (d *deadBrokers) runOnce(ctx context.Context) error {
 
 // observe returns the brokers that this job is for, and how long each has been dead.
 func (d *deadBrokers) observe(im *metadata.Image) map[metadata.BrokerID]time.Duration {
-	now, before := d.now(), d.since
+	now, before := d.cfg.Now(), d.since
 	d.since = map[metadata.BrokerEpoch]time.Time{}
 	dead := map[metadata.BrokerID]time.Duration{}
 	for id, b := range im.Brokers {
@@ -73,7 +85,7 @@ func (d *deadBrokers) observe(im *metadata.Image) map[metadata.BrokerID]time.Dur
 
 func (d *deadBrokers) electStranded(ctx context.Context, im *metadata.Image,
 	dead map[metadata.BrokerID]time.Duration) error {
-	cfg := d.config()
+	cfg := d.cfg.Settings()
 	lost := map[metadata.BrokerID]bool{}
 	for id, absence := range dead {
 		lost[id] = absence >= cfg.Balance.ReplaceAfter ||
@@ -92,7 +104,7 @@ func (d *deadBrokers) electStranded(ctx context.Context, im *metadata.Image,
 	}
 	const maxElections = 1000 // in one transaction
 	for some := range slices.Chunk(stranded, maxElections) {
-		if _, err := d.store.ElectLeaders(ctx, metadata.ElectUnclean, some); err != nil {
+		if _, err := d.cfg.Store.ElectLeaders(ctx, metadata.ElectUnclean, some); err != nil {
 			return err
 		}
 	}
@@ -112,15 +124,15 @@ func hasSuccessor(im *metadata.Image, dead *metadata.Broker) bool {
 func (d *deadBrokers) unregisterEmpty(ctx context.Context, im *metadata.Image,
 	dead map[metadata.BrokerID]time.Duration) error {
 	for id, absence := range dead {
-		if absence < d.config().BrokerSessionTimeout || hasVisibleReplicas(im, id) {
+		if absence < d.cfg.Settings().BrokerSessionTimeout || hasVisibleReplicas(im, id) {
 			continue
 		}
-		switch err := d.store.RemoveDeadBroker(ctx, id); {
+		switch err := d.cfg.Store.RemoveDeadBroker(ctx, id); {
 		case err == nil:
-			d.log.Info("dead broker without replicas unregistered", "broker", id)
+			d.cfg.Logger.Info("dead broker without replicas unregistered", "broker", id)
 		case errors.Is(err, kerr.InvalidRequest), errors.Is(err, kerr.BrokerIDNotRegistered):
 			// The image is behind, or a deleted topic needs the broker. An attempt locks all brokers.
-			d.log.Debug("dead broker not unregistered", "broker", id, "error", err)
+			d.cfg.Logger.Debug("dead broker not unregistered", "broker", id, "error", err)
 			delete(d.since, im.Brokers[id].Epoch)
 		default:
 			return err

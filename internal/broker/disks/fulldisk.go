@@ -1,4 +1,4 @@
-package broker
+package disks
 
 import (
 	"path/filepath"
@@ -72,18 +72,18 @@ func (d *fullDetector) canWrite() bool {
 	return file.Close() == nil && err == nil
 }
 
-// dirStates returns the state of each of log.dirs, without waiting for a disk.
-func (b *broker) dirStates() (states []unwritable.Dir) {
-	for _, path := range b.cfg.LogDirs {
+// States returns the state of each of log.dirs, without waiting for a disk.
+func (s *Set) States() (states []unwritable.Dir) {
+	for _, path := range s.cfg.Settings.LogDirs {
 		// The id of a directory that could not be opened is unknown.
 		state := unwritable.Dir{ID: uuid.NewSHA1(uuid.Nil, []byte(path)), Path: path}
-		i := slices.IndexFunc(b.dirs, func(d *commitlog.Dir) bool { return d.Path() == path })
+		i := slices.IndexFunc(s.dirs, func(d *commitlog.Dir) bool { return d.Path() == path })
 		if i >= 0 {
-			state.ID = b.dirs[i].ID()
+			state.ID = s.dirs[i].ID()
 		}
-		if i < 0 || b.dirs[i].Failure() != nil {
+		if i < 0 || s.dirs[i].Failure() != nil {
 			state.Reason = unwritable.Failed
-		} else if b.fullness[i].poll() {
+		} else if s.fullness[i].poll() {
 			state.Reason = unwritable.Full
 		}
 		states = append(states, state)

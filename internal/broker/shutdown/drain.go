@@ -1,4 +1,4 @@
-package broker
+package shutdown
 
 import (
 	"cmp"
@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"path/filepath"
 	"slices"
 	"strings"
 	"time"
@@ -15,7 +14,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"varve/commitlog"
-	"varve/internal/base/vfs"
 	"varve/internal/base/wait"
 	"varve/internal/bucket/drain"
 	"varve/internal/config"
@@ -40,96 +38,97 @@ const (
 	maxNamed       = 10 // partitions in the error; the log has all
 )
 
-// drain ships the partitions that no other broker leads, and records their final offsets. It tries until ctx
+// Drain ships the partitions that no other broker leads, and records their final offsets. It tries until ctx
 // ends, and returns ErrDiskNeeded for those that are left. The broker must acknowledge no more writes.
-func (b *broker) drain(ctx context.Context, ship func() drain.Results) error {
+func (s *Sequence) Drain(ctx context.Context, ship func() drain.Results) error {
 	// Until Postgres responds, any in-sync replica may be the last.
-	left := b.inSyncHere(b.publisher.Image())
-	if err := b.publisher.Image().CheckLevel(feature.Takeover); err != nil && b.led() > 0 {
-		b.log.Warn("no other broker will take this one's partitions over from the bucket", "error", err,
+	left := s.inSyncHere(s.cfg.Publisher.Image())
+	if err := s.cfg.Publisher.Image().CheckLevel(feature.Takeover); err != nil && s.led() > 0 {
+		s.cfg.Logger.Warn("no other broker will take this one's partitions over from the bucket", "error", err,
 			"hint", "without this disk they stay offline until the upgrade, or an unclean election")
 	}
 	causes, logged := drain.Results{}, time.Now()
 	for pause := settlePoll; ; pause = min(2*pause, maxDrainPause) {
 		shipped := ship()
-		still, err := b.resign(ctx, shipped)
+		still, err := s.resign(ctx, shipped)
 		if err == nil {
 			left = still
 		}
 		if err == nil || ctx.Err() == nil || len(causes) == 0 { // the deadline hides the real cause
-			causes = b.whyLeft(left, shipped, err)
+			causes = s.whyLeft(left, shipped, err)
 		}
 
 		mayPass := func(r drain.Result) bool { return !r.Permanent }
 		if !slices.ContainsFunc(slices.Collect(maps.Values(causes)), mayPass) || !wait.Sleep(ctx, pause) {
-			return b.diskNeeded(causes)
+			return s.diskNeeded(causes)
 		}
 		if time.Since(logged) >= drainLogPeriod {
 			logged = time.Now()
-			b.log.Info("the stop waits for the bucket or Postgres", "partitions", len(left),
+			s.cfg.Logger.Info("the stop waits for the bucket or Postgres", "partitions", len(left),
 				"reason", causes[left[0].TopicPartition].Err, "hint", "SIGINT (Ctrl-C) ends the wait")
 		}
 	}
 }
 
 // resign returns the partitions that still depend on this broker's disks.
-func (b *broker) resign(ctx context.Context, shipped drain.Results) ([]*metadata.Partition, error) {
-	if err := b.publisher.Refresh(ctx); err != nil {
+func (s *Sequence) resign(ctx context.Context, shipped drain.Results) ([]*metadata.Partition, error) {
+	if err := s.cfg.Publisher.Refresh(ctx); err != nil {
 		return nil, err
 	}
-	if _, err := b.removeSlowFollowers(ctx); err != nil {
+	if _, err := s.removeSlowFollowers(ctx); err != nil {
 		return nil, err
 	}
-	im := b.publisher.Image()
-	r := cluster.Resignation{ID: b.self(), Epoch: b.node.Epoch(), Shipped: shipped,
+	im := s.cfg.Publisher.Image()
+	r := cluster.Resignation{ID: s.cfg.Self, Epoch: s.cfg.Node.Epoch(), Shipped: shipped,
 		Takeover: im.CheckLevel(feature.Takeover) == nil}
 	for id, t := range im.Topics {
-		if !b.isShipped(b.current().Topic(t.Configs)) {
+		if !s.isShipped(s.cfg.Settings().Topic(t.Configs)) {
 			r.LocalOnly = append(r.LocalOnly, id)
 		}
 	}
 
-	left, err := b.store.Resign(ctx, r)
+	left, err := s.cfg.Store.Resign(ctx, r)
 	if errors.Is(err, kerr.StaleBrokerEpoch) { // another process is this broker, and leads what it can
-		err = b.publisher.Refresh(ctx)
-		left = slices.DeleteFunc(b.inSyncHere(b.publisher.Image()),
+		err = s.cfg.Publisher.Refresh(ctx)
+		left = slices.DeleteFunc(s.inSyncHere(s.cfg.Publisher.Image()),
 			func(p *metadata.Partition) bool { return p.Leader != metadata.NoBroker })
 	}
-	return slices.DeleteFunc(left, func(p *metadata.Partition) bool { return !b.isInSyncHere(p) }), err
+	return slices.DeleteFunc(left, func(p *metadata.Partition) bool { return !s.isInSyncHere(p) }), err
 }
 
-func (b *broker) isShipped(t *config.Topic) bool {
-	return b.bucket != nil && t.InBucket() && !t.RemoteCopyDisabled
+func (s *Sequence) isShipped(t *config.Topic) bool {
+	return s.cfg.HasBucket && t.InBucket() && !t.RemoteCopyDisabled
 }
 
 // inSyncHere returns the tiered and compacted partitions for which isInSyncHere.
-func (b *broker) inSyncHere(im *metadata.Image) (all []*metadata.Partition) {
+func (s *Sequence) inSyncHere(im *metadata.Image) (all []*metadata.Partition) {
 	for _, t := range im.Topics {
-		if b.isShipped(b.current().Topic(t.Configs)) {
+		if s.isShipped(s.cfg.Settings().Topic(t.Configs)) {
 			all = append(all, t.Partitions...)
 		}
 	}
-	return slices.DeleteFunc(all, func(p *metadata.Partition) bool { return !b.isInSyncHere(p) })
+	return slices.DeleteFunc(all, func(p *metadata.Partition) bool { return !s.isInSyncHere(p) })
 }
 
 // isInSyncHere reports whether a log directory of this process has all committed records of p.
-func (b *broker) isInSyncHere(p *metadata.Partition) bool {
-	i := slices.Index(p.Replicas, b.self())
-	return i >= 0 && (slices.Contains(p.ISR, b.self()) || slices.Contains(p.ELR, b.self())) &&
-		slices.ContainsFunc(b.dirs, func(d *commitlog.Dir) bool { return d.ID() == p.Dirs[i] || p.Dirs[i] == uuid.Nil })
+func (s *Sequence) isInSyncHere(p *metadata.Partition) bool {
+	i := slices.Index(p.Replicas, s.cfg.Self)
+	isHome := func(d *commitlog.Dir) bool { return d.ID() == p.Dirs[i] || p.Dirs[i] == uuid.Nil }
+	return i >= 0 && (slices.Contains(p.ISR, s.cfg.Self) || slices.Contains(p.ELR, s.cfg.Self)) &&
+		slices.ContainsFunc(s.cfg.Dirs, isHome)
 }
 
 // whyLeft returns an error for each of left. storeErr is that of resign.
-func (b *broker) whyLeft(left []*metadata.Partition, shipped drain.Results, storeErr error) drain.Results {
+func (s *Sequence) whyLeft(left []*metadata.Partition, shipped drain.Results, storeErr error) drain.Results {
 	causes := drain.Results{}
 	for _, p := range left {
 		r := shipped[p.TopicPartition]
-		switch _, failure := b.partitions.Partition(p.TopicPartition); {
+		switch _, failure := s.cfg.Partitions.Partition(p.TopicPartition); {
 		case r.Err != nil:
 		case storeErr != nil:
 			r.Err = fmt.Errorf("the final offset is not recorded: %w", storeErr)
-			r.Permanent = b.tier.Evicted() // a restore has replaced this database
-		case errors.Is(failure, kerr.KafkaStorageError) || p.Leader != b.self():
+			r.Permanent = s.cfg.Tier.Evicted() // a restore has replaced this database
+		case errors.Is(failure, kerr.KafkaStorageError) || p.Leader != s.cfg.Self:
 			r.Err, r.Permanent = cmp.Or(failure, errOffline), true
 		default:
 			r.Err = errNotLed
@@ -140,12 +139,12 @@ func (b *broker) whyLeft(left []*metadata.Partition, shipped drain.Results, stor
 }
 
 // diskNeeded logs each partition of causes, and returns the broker's error; nil if there are none.
-func (b *broker) diskNeeded(causes drain.Results) error {
+func (s *Sequence) diskNeeded(causes drain.Results) error {
 	byName := map[string]error{}
 	for tp, r := range causes {
-		topic := b.partitions.TopicName(tp.TopicID)
+		topic := s.cfg.Partitions.TopicName(tp.TopicID)
 		byName[fmt.Sprintf("%s-%d", topic, tp.Partition)] = r.Err
-		b.log.Error("a partition still needs this broker's disk", "topic", topic, "partition", tp.Partition,
+		s.cfg.Logger.Error("a partition still needs this broker's disk", "topic", topic, "partition", tp.Partition,
 			"error", r.Err, "hint", "keep the disk, and start the broker on it again")
 	}
 	names := slices.Sorted(maps.Keys(byName))
@@ -159,31 +158,18 @@ func (b *broker) diskNeeded(causes drain.Results) error {
 	return fmt.Errorf("not handed over to a broker or the bucket: %s (%w); %w", list, byName[names[0]], ErrDiskNeeded)
 }
 
-// warnOfLocalTopics names the topics that stay out of the bucket, and of which no live broker is in sync.
-func (b *broker) warnOfLocalTopics() {
-	im, counts := b.publisher.Image(), map[string]int{}
-	stays := func(id metadata.BrokerID) bool { return id != b.self() && im.Live(id) }
-	b.partitions.All(func(p *replica.Partition) {
-		if s := im.Partition(p.Key()); s != nil && !b.isShipped(p.Config()) && p.Log().Size() > 0 &&
-			b.isInSyncHere(s) && !slices.ContainsFunc(s.ISR, stays) && !im.Topics[s.TopicID].IsInternal() {
+// WarnOfLocalTopics names the topics that stay out of the bucket, and of which no live broker is in sync.
+func (s *Sequence) WarnOfLocalTopics() {
+	im, counts := s.cfg.Publisher.Image(), map[string]int{}
+	stays := func(id metadata.BrokerID) bool { return id != s.cfg.Self && im.Live(id) }
+	s.cfg.Partitions.All(func(p *replica.Partition) {
+		if state := im.Partition(p.Key()); state != nil && !s.isShipped(p.Config()) && p.Log().Size() > 0 &&
+			s.isInSyncHere(state) && !slices.ContainsFunc(state.ISR, stays) && !im.Topics[state.TopicID].IsInternal() {
 			counts[p.Topic()]++
 		}
 	})
 	for _, topic := range slices.Sorted(maps.Keys(counts)) {
-		b.log.Warn("a topic that is kept out of the bucket needs this broker's disk", "topic", topic,
+		s.cfg.Logger.Warn("a topic that is kept out of the bucket needs this broker's disk", "topic", topic,
 			"partitions", counts[topic], "hint", "keep the disk, or its records are lost")
 	}
-}
-
-// hasLogs reports whether any of the log directories has a partition's directory.
-func hasLogs(dirs []string) bool {
-	for _, dir := range dirs {
-		entries, _ := vfs.OS().ReadDir(dir) // one that is missing has none
-		for _, e := range entries {
-			if vfs.OS().Exists(filepath.Join(dir, e.Name(), "partition.metadata")) {
-				return true
-			}
-		}
-	}
-	return false
 }

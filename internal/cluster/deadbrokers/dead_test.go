@@ -1,4 +1,4 @@
-package broker
+package deadbrokers
 
 import (
 	"context"
@@ -60,11 +60,12 @@ func TestDeadBrokers(t *testing.T) {
 
 		cfg, _ := config.Examine(nil)
 		store, now := &fakeDeadStore{outage: c.outage}, time.Unix(0, 0)
-		d := deadBrokers{image: func() *metadata.Image { return im }, config: func() *config.Broker { return cfg },
-			store: store, now: func() time.Time { return now }, log: slog.New(slog.DiscardHandler)}
-		first := d.runOnce(t.Context())
+		d := NewJob(Config{Image: func() *metadata.Image { return im },
+			Settings: func() *config.Broker { return cfg },
+			Store:    store, Now: func() time.Time { return now }, Logger: slog.New(slog.DiscardHandler)})
+		first := d.RunOnce(t.Context())
 		store.outage, now = nil, now.Add(c.after)
-		if err := d.runOnce(t.Context()); err != nil || !errors.Is(first, c.outage) || store.did != c.want {
+		if err := d.RunOnce(t.Context()); err != nil || !errors.Is(first, c.outage) || store.did != c.want {
 			t.Errorf("%s: did %q, want %q; %v, %v", name, store.did, c.want, first, err)
 		}
 	}

@@ -1,3 +1,0 @@
-package broker
-
-var HasVisibleReplicas = hasVisibleReplicas
