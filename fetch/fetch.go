@@ -10,7 +10,7 @@ import (
 
 	"varve/commitlog"
 	"varve/internal/base/memory"
-	"varve/internal/bucket/bucketpath"
+	"varve/internal/replication/bucketpath"
 	"varve/metadata"
 	"varve/replica"
 )

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"varve/commitlog"
-	"varve/internal/bucket/bucketpath"
+	"varve/internal/replication/bucketpath"
 	"varve/metadata"
 	"varve/replica"
 )

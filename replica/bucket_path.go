@@ -5,8 +5,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
-	"varve/internal/bucket/bucketpath"
 	"varve/internal/protocol/kafkaerr"
+	"varve/internal/replication/bucketpath"
 	"varve/metadata"
 )
 

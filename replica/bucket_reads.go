@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"varve/commitlog/record"
-	"varve/internal/bucket/bucketpath"
+	"varve/internal/replication/bucketpath"
 )
 
 const (

@@ -13,8 +13,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"varve/commitlog"
-	"varve/internal/bucket/bucketpath"
 	"varve/internal/protocol"
+	"varve/internal/replication/bucketpath"
 	"varve/metadata"
 )
 

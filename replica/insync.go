@@ -4,7 +4,7 @@ import (
 	"slices"
 	"time"
 
-	"varve/internal/bucket/bucketpath"
+	"varve/internal/replication/bucketpath"
 	"varve/metadata"
 )
 

@@ -19,9 +19,9 @@ import (
 	"varve/internal/base/jobs"
 	"varve/internal/base/memory"
 	"varve/internal/base/purgatory"
-	"varve/internal/bucket/bucketpath"
 	"varve/internal/cluster/unwritable"
 	"varve/internal/config"
+	"varve/internal/replication/bucketpath"
 	"varve/metadata"
 )
 

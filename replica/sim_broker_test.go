@@ -8,8 +8,8 @@ import (
 	"github.com/google/uuid"
 	"github.com/twmb/franz-go/pkg/kerr"
 
-	"varve/internal/bucket/bucketpath"
 	"varve/internal/config"
+	"varve/internal/replication/bucketpath"
 	"varve/metadata"
 )
 

@@ -4,8 +4,8 @@ import (
 	"cmp"
 	"slices"
 
-	"varve/internal/bucket/bucketpath"
 	"varve/internal/config"
+	"varve/internal/replication/bucketpath"
 	"varve/metadata"
 )
 

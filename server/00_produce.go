@@ -12,10 +12,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"varve/ingest"
-	"varve/internal/bucket/bucketpath"
 	"varve/internal/cluster/mirrorstate"
 	"varve/internal/config"
 	"varve/internal/protocol/kafkaerr"
+	"varve/internal/replication/bucketpath"
 	"varve/metadata"
 )
 

@@ -9,9 +9,9 @@ import (
 
 	"varve/commitlog"
 	"varve/fetch"
-	"varve/internal/bucket/bucketpath"
 	"varve/internal/protocol"
 	"varve/internal/protocol/kafkaerr"
+	"varve/internal/replication/bucketpath"
 	"varve/metadata"
 )
 

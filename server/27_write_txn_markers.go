@@ -10,10 +10,10 @@ import (
 
 	"varve/coordinator/txn"
 	"varve/ingest"
-	"varve/internal/bucket/commits"
 	"varve/internal/protocol"
 	"varve/internal/protocol/commitsearch"
 	"varve/internal/protocol/kafkaerr"
+	"varve/internal/replication/commits"
 	"varve/metadata"
 )
 

@@ -5,9 +5,9 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
-	"varve/internal/bucket/commits"
 	"varve/internal/config/feature"
 	"varve/internal/protocol/kafkaerr"
+	"varve/internal/replication/commits"
 	"varve/metadata"
 )
 

@@ -17,8 +17,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"varve/internal/bucket/bucketpath"
 	"varve/internal/protocol/kafkaerr"
+	"varve/internal/replication/bucketpath"
 )
 
 const (

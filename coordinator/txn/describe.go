@@ -6,9 +6,9 @@ import (
 	"sync"
 	"time"
 
-	"varve/internal/bucket/commits"
 	"varve/internal/config/feature"
 	"varve/internal/protocol/kafkaerr"
+	"varve/internal/replication/commits"
 	"varve/metadata"
 )
 

@@ -4,7 +4,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"varve/coordinator"
-	"varve/internal/bucket/bucketpath"
+	"varve/internal/replication/bucketpath"
 	"varve/metadata"
 )
 

@@ -14,8 +14,8 @@ import (
 	"varve/commitlog"
 	"varve/coordinator"
 	"varve/internal/base/wait"
-	"varve/internal/bucket/bucketpath"
 	"varve/internal/protocol"
+	"varve/internal/replication/bucketpath"
 	"varve/metadata"
 )
 

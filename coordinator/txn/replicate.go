@@ -6,8 +6,8 @@ import (
 	"slices"
 	"sync"
 
-	"varve/internal/bucket/commits"
 	"varve/internal/protocol"
+	"varve/internal/replication/commits"
 	"varve/metadata"
 )
 

@@ -160,12 +160,12 @@ var transactionMistakes = []mistake{
 
 // bucketMistakes are those that the simulation of replication through the bucket finds.
 var bucketMistakes = []mistake{
-	{"the high watermark passes what the bucket has", []edit{{"internal/bucket/bucketpath/gate.go",
+	{"the high watermark passes what the bucket has", []edit{{"internal/replication/bucketpath/gate.go",
 		`	return g.stored
 }`,
 		`	return math.MaxInt64
 }`}}},
-	{"a topic without a fallback falls back", []edit{{"internal/bucket/bucketpath/gate.go",
+	{"a topic without a fallback falls back", []edit{{"internal/replication/bucketpath/gate.go",
 		`case g.evicted, c.NoFallback && (g.late || c.NoTail):
 		return Refusing`,
 		`case g.late:
@@ -173,10 +173,10 @@ var bucketMistakes = []mistake{
 	{"an object of an earlier leader epoch counts as stored", []edit{{"replica/role_leader.go",
 		` || m.epoch != u.LeaderEpoch`,
 		``}}},
-	{"a leader inherits a position above the high watermark", []edit{{"internal/bucket/bucketpath/gate.go",
+	{"a leader inherits a position above the high watermark", []edit{{"internal/replication/bucketpath/gate.go",
 		`min(stored, highWatermark)`,
 		`stored`}}},
-	{"EndTxn does not wait for the markers in the bucket", []edit{{"internal/bucket/bucketpath/gate.go",
+	{"EndTxn does not wait for the markers in the bucket", []edit{{"internal/replication/bucketpath/gate.go",
 		`d.Commit && `,
 		`false && `}}},
 }

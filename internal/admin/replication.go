@@ -10,10 +10,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"varve/internal/admin/health"
-	"varve/internal/bucket/bucketpath"
 	"varve/internal/bucket/cost"
 	"varve/internal/config"
 	"varve/internal/protocol"
+	"varve/internal/replication/bucketpath"
 	"varve/metadata"
 )
 

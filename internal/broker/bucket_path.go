@@ -8,7 +8,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"varve/internal/admin/health"
-	"varve/internal/bucket/bucketpath"
+	"varve/internal/replication/bucketpath"
 	"varve/metadata"
 	"varve/replica"
 )

@@ -15,10 +15,10 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"varve/internal/bucket/commits"
 	"varve/internal/bucket/objstore"
 	"varve/internal/config/feature"
 	"varve/internal/protocol"
+	"varve/internal/replication/commits"
 	"varve/metadata"
 	"varve/tiering"
 )

@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"varve/internal/base/textfmt"
-	"varve/internal/bucket/bucketpath"
+	"varve/internal/replication/bucketpath"
 	"varve/metadata"
 )
 

@@ -19,7 +19,7 @@ import (
 
 	"varve/backup"
 	"varve/internal/base/textfmt"
-	"varve/internal/bucket/commits"
+	"varve/internal/replication/commits"
 	"varve/internal/table"
 	"varve/metadata"
 	"varve/tiering"

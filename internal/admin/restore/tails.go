@@ -10,7 +10,7 @@ import (
 	"github.com/google/uuid"
 
 	"varve/backup"
-	"varve/internal/bucket/commits"
+	"varve/internal/replication/commits"
 	"varve/internal/store/postgres"
 	"varve/metadata"
 	"varve/tiering"

@@ -17,13 +17,13 @@ import (
 	"varve/internal/admin/apply"
 	"varve/internal/base/textfmt"
 	"varve/internal/base/textinput"
-	"varve/internal/bucket/bucketpath"
 	"varve/internal/cli/connect"
 	"varve/internal/cli/output"
 	"varve/internal/client/clusterfile"
 	"varve/internal/client/kafkaops"
 	"varve/internal/config"
 	"varve/internal/config/environ"
+	"varve/internal/replication/bucketpath"
 )
 
 const applyLong = `Make topics, schemas, settings of brokers, users, ACLs and quotas as a file says.

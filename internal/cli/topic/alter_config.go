@@ -9,9 +9,9 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kadm"
 
-	"varve/internal/bucket/bucketpath"
 	"varve/internal/cli/connect"
 	"varve/internal/client/kafkaops"
+	"varve/internal/replication/bucketpath"
 )
 
 func alterConfigCommand() *cobra.Command {

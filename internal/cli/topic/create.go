@@ -9,11 +9,11 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kadm"
 
-	"varve/internal/bucket/bucketpath"
 	"varve/internal/cli/connect"
 	"varve/internal/cli/output"
 	"varve/internal/client/kafkaops"
 	"varve/internal/config"
+	"varve/internal/replication/bucketpath"
 )
 
 func topicCreateCommand() *cobra.Command {

@@ -7,7 +7,7 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
 
-	"varve/internal/bucket/commits"
+	"varve/internal/replication/commits"
 	"varve/internal/store/db"
 	"varve/internal/store/manifest"
 	"varve/internal/store/schema"

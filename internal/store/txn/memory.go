@@ -9,7 +9,7 @@ import (
 	"github.com/google/uuid"
 	"github.com/jackc/pgx/v5"
 
-	"varve/internal/bucket/commits"
+	"varve/internal/replication/commits"
 	"varve/internal/store/groups"
 	"varve/metadata"
 )

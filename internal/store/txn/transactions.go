@@ -8,7 +8,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"varve/internal/bucket/commits"
+	"varve/internal/replication/commits"
 	"varve/internal/store/db"
 	"varve/internal/store/groups"
 	"varve/internal/store/schema"

@@ -24,8 +24,7 @@ var layers = [][]string{
 	{"internal/table", "internal/table/iceberg", "internal/table/source", "internal/share/sharestate",
 		"internal/registry/", "internal/registry/changelog/logstore", "internal/cluster/unwritable",
 		"internal/cluster/mirrorstate"},
-	{"internal/bucket/bucketpath", "internal/bucket/commits", "internal/bucket/drain", "internal/bucket/segmentpage",
-		"internal/bucket/location"},
+	{"internal/replication", "internal/bucket/drain", "internal/bucket/segmentpage", "internal/bucket/location"},
 	{"commitlog", "metadata", "internal/inventory"},
 	{"commitlog/record", "internal/config", "internal/bucket/cost", "migrations", "testdata/flights"},
 	{"internal/protocol/kafkaerr"},
@@ -34,7 +33,7 @@ var layers = [][]string{
 
 // internalEntries are all directories directly below internal.
 var internalEntries = set("admin", "auth", "base", "broker", "bucket", "cli", "client", "cluster", "config",
-	"httpapi", "inventory", "mirror", "protocol", "registry", "share", "store", "table", "test")
+	"httpapi", "inventory", "mirror", "protocol", "registry", "replication", "share", "store", "table", "test")
 
 const whyEntries = "the entries of internal are the layers: put a new package below the one that it belongs to"
 
@@ -166,7 +165,7 @@ var pure = []string{
 	"internal/table/rewrite/plan.go", "internal/table/commit/expire.go",
 	"internal/table/commit/plan.go", "internal/table/commit/manifests.go", "internal/table/commit/upkeep.go",
 	"replica/insync.go", "replica/role.go", "replica/role_image.go", "replica/role_follower.go",
-	"replica/role_leader.go", "internal/bucket/bucketpath/gate.go",
+	"replica/role_leader.go", "internal/replication/bucketpath/gate.go",
 	"tiering/internal/segment/keys.go", "tiering/internal/segment/bundle.go", "tiering/internal/segment/chunks.go",
 	"commitlog/record/batch.go", "commitlog/record/walk.go", "commitlog/record/rewrite.go",
 	"internal/admin/health/checks.go", "internal/admin/health/balance.go", "internal/admin/health/tail.go",

@@ -9,7 +9,7 @@ import (
 
 	"varve/commitlog"
 	"varve/commitlog/record"
-	"varve/internal/bucket/commits"
+	"varve/internal/replication/commits"
 	"varve/metadata"
 	"varve/tiering/internal/manifest"
 	"varve/tiering/internal/segment"

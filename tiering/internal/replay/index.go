@@ -13,8 +13,8 @@ import (
 	"varve/commitlog"
 	"varve/internal/base/memory"
 	"varve/internal/base/spill"
-	"varve/internal/bucket/commits"
 	"varve/internal/bucket/objstore"
+	"varve/internal/replication/commits"
 	"varve/metadata"
 	"varve/tiering/internal/tail"
 )

@@ -10,8 +10,8 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"varve/internal/bucket/bucketpath"
 	"varve/internal/bucket/objstore"
+	"varve/internal/replication/bucketpath"
 	"varve/metadata"
 	"varve/tiering/internal/tail"
 )

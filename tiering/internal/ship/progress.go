@@ -7,7 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"varve/internal/bucket/bucketpath"
+	"varve/internal/replication/bucketpath"
 	"varve/replica"
 )
 

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"varve/internal/base/wait"
-	"varve/internal/bucket/bucketpath"
+	"varve/internal/replication/bucketpath"
 	"varve/metadata"
 	"varve/replica"
 )

@@ -13,7 +13,7 @@ import (
 
 	"varve/internal/base/jobs"
 	"varve/internal/base/memory"
-	"varve/internal/bucket/bucketpath"
+	"varve/internal/replication/bucketpath"
 	"varve/metadata"
 	"varve/tiering/internal/tail"
 )

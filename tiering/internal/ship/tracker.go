@@ -12,8 +12,8 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"varve/internal/base/jobs"
-	"varve/internal/bucket/bucketpath"
 	"varve/internal/config/feature"
+	"varve/internal/replication/bucketpath"
 	"varve/metadata"
 	"varve/replica"
 	"varve/tiering/internal/tail"

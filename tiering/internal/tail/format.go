@@ -16,8 +16,8 @@ import (
 
 	"varve/commitlog"
 	"varve/commitlog/record"
-	"varve/internal/bucket/commits"
 	"varve/internal/bucket/objstore"
+	"varve/internal/replication/commits"
 	"varve/metadata"
 	"varve/tiering/internal/segment"
 )

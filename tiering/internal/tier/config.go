@@ -9,9 +9,9 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"varve/internal/base/memory"
-	"varve/internal/bucket/bucketpath"
-	"varve/internal/bucket/commits"
 	"varve/internal/bucket/objstore"
+	"varve/internal/replication/bucketpath"
+	"varve/internal/replication/commits"
 	"varve/metadata"
 	"varve/replica"
 	"varve/tiering/internal/manifest"
