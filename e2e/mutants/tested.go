@@ -371,12 +371,12 @@ var testedMistakes = []testedMistake{
 			`acks == 1 &&`}}}},
 
 	// Moves of the bucket.
-	{"internal/cli", "TestOnlyACompleteCopyOfTheBucketIsAccepted", mistake{
+	{"internal/test/scenario", "TestOnlyACompleteCopyOfTheBucketIsAccepted", mistake{
 		"move: a broker accepts a stale copy",
 		[]edit{{"internal/bucket/buckets/admit.go",
 			`err == nil && missing != ""`,
 			`false`}}}},
-	{"internal/cli", "TestAMoveIsInterruptedAndCancelled", mistake{
+	{"internal/test/scenario", "TestAMoveIsInterruptedAndCancelled", mistake{
 		"move: a deletion does not wait for a running copy",
 		[]edit{{"internal/bucket/buckets/route.go",
 			`err != nil || !is {`,

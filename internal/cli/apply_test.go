@@ -1,4 +1,4 @@
-package cli
+package cli_test
 
 import (
 	"os"
@@ -48,7 +48,7 @@ func (a *administrator) appliesFiles(t *testing.T) {
 	mustSay(t, "[]", words("topic list never --format json")...)
 
 	// A step that fails keeps the deletions after it from being taken.
-	settings, err := configfile.SettingsInFile(a.config)
+	settings, err := configfile.SettingsInFile(a.Config)
 	check(t, err)
 	testpg.Connect(t, settings["varve.metadata.url"]).Exec(t, `ALTER TABLE acl ADD CHECK (principal <> 'User:refused')`)
 	mustRefuse(t, "not done delete topic bystander", "apply", "-f", writeText(t, "late.yaml",

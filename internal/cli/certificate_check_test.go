@@ -1,4 +1,4 @@
-package cli
+package cli_test
 
 import (
 	"log/slog"
@@ -10,6 +10,7 @@ import (
 	"varve/internal/cli/certs"
 	"varve/internal/cli/doctor"
 	"varve/internal/store/postgres"
+	"varve/internal/test/testcli"
 	"varve/internal/test/testpg"
 	"varve/metadata"
 )
@@ -17,7 +18,7 @@ import (
 // TestCommandsAgreeOnCertificates: the broker, config check and doctor find the same faults.
 func TestCommandsAgreeOnCertificates(t *testing.T) {
 	t.Parallel()
-	useProcesses(t)
+	testcli.UseProcesses(t)
 	dir, database := t.TempDir(), testpg.URL(t)
 	issue := func(dir, name string, lifetime time.Duration, hosts ...string) string {
 		path, err := certs.MakeCertificate(dir, name, append(hosts, "127.0.0.1"), lifetime)
@@ -41,7 +42,7 @@ func TestCommandsAgreeOnCertificates(t *testing.T) {
 	check(t, store.AlterConfigs(t.Context(), metadata.ConfigResource{Broker: 1}, []metadata.ConfigEdit{{
 		Name:  "listener.name.ssl.ssl.keystore.location",
 		Value: new(issue(dir, "new", time.Hour, "broker.invalid"))}}, false))
-	_, addr := startConfigured(t, expired)
+	_, addr := testcli.StartConfigured(t, expired)
 
 	// Without an authorizer, certificates are locked too, except the broker's.
 	as := func(name, command string) []string {

@@ -1,4 +1,4 @@
-package cli
+package cli_test
 
 import (
 	"context"
@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kadm"
 
+	"varve/internal/cli"
 	"varve/internal/cli/cluster"
 	"varve/internal/cli/output"
 )
@@ -19,11 +20,11 @@ import (
 func (a *administrator) looksAtHealth(t *testing.T) {
 	mustSay(t, "HEALTHY true\nCONTROLLER 1\n", words("cluster health --exit-when-healthy --interval 10ms")...)
 	mustSay(t, "healthy: true\n", words("cluster status --format yaml")...)
-	mustSay(t, `"healthy": true`, words("cluster status --json --command-config", a.settings, "--brokers", a.addr)...)
+	mustSay(t, `"healthy": true`, words("cluster status --json --command-config", a.Settings, "--brokers", a.Addr)...)
 	mustRefuse(t, "not registered", words("cluster unregister 7 --profile admin")...)
 	for _, line := range []string{"cluster health -X pass=wrong", "cluster health more", "cluster status --format xml",
-		"cluster health -w --format xml", "cluster status --profile admin --config " + a.config} {
-		if _, err := runVarve(t, words(line)...); exitCode(err) != cluster.ExitCannotTell {
+		"cluster health -w --format xml", "cluster status --profile admin --config " + a.Config} {
+		if _, err := runVarve(t, words(line)...); cli.ExitCode(err) != cluster.ExitCannotTell {
 			t.Errorf("%s: %v", line, err)
 		}
 	}
@@ -49,7 +50,7 @@ func TestWatch(t *testing.T) {
 		}}
 		new(output.Format).AddFlag(cmd)
 		cmd.Flags().BoolP(output.UntilHealthyFlag, "e", false, "")
-		addWatch(cmd)
+		cli.AddWatch(cmd)
 
 		var out strings.Builder
 		cmd.SetOut(&out)
@@ -66,18 +67,18 @@ func TestWatch(t *testing.T) {
 // arguments.
 func TestHelpJSON(t *testing.T) {
 	t.Parallel()
-	var top, apply describedCommand
-	for into, line := range map[*describedCommand]string{&top: "--help-json", &apply: "apply --help-json"} {
+	var top, apply cli.DescribedCommand
+	for into, line := range map[*cli.DescribedCommand]string{&top: "--help-json", &apply: "apply --help-json"} {
 		if out, err := runVarve(t, words(line)...); errors.Join(err, json.Unmarshal([]byte(out), into)) != nil {
 			t.Fatalf("%s: %v\n%s", line, err, out)
 		}
 	}
-	isFile := func(f describedFlag) bool { return f.Name == "file" && f.Shorthand == "f" && f.Required }
+	isFile := func(f cli.DescribedFlag) bool { return f.Name == "file" && f.Shorthand == "f" && f.Required }
 	if !slices.ContainsFunc(apply.Flags, isFile) || !strings.Contains(fmt.Sprint(top), "varve security acl create") {
 		t.Errorf("%+v", apply)
 	}
 	mustSay(t, "Usage:", "apply", "--help")
-	for _, path := range watchedCommands {
+	for _, path := range cli.WatchedCommands {
 		mustSay(t, `"name": "watch"`, words(path+" --help-json")...)
 	}
 }
@@ -87,7 +88,7 @@ func (a *administrator) completesNames(t *testing.T) {
 	offsets := kadm.Offsets{}
 	offsets.AddOffset("tabbed", 0, 1, -1)
 	for _, group := range []string{"tab-readers", "tab-$(date)"} {
-		check(t, kadm.NewClient(a.client(t)).CommitAllOffsets(t.Context(), group, offsets))
+		check(t, kadm.NewClient(a.Client(t)).CommitAllOffsets(t.Context(), group, offsets))
 	}
 	for line, want := range map[string]string{"topic consume tab": "tabbed\n", "group seek tab": "tab-readers\n",
 		"group seek x --topics tab": "tabbed\n", "topic list --profile a": "admin\n", "profile use a": "admin\n",
@@ -104,13 +105,13 @@ func (a *administrator) completesNames(t *testing.T) {
 
 func (a *administrator) choosesFormats(t *testing.T) {
 	a.writeHours(t, "formed")
-	mustSay(t, `"partition": 0`, words("tier explain formed --format json --config", a.config)...)
+	mustSay(t, `"partition": 0`, words("tier explain formed --format json --config", a.Config)...)
 	mustSay(t, "[\n {\n \"partition\": 0", words("topic fork formed copy --dry-run --format json --config",
-		a.config)...)
+		a.Config)...)
 	mustSay(t, "OK", words("topic delete formed")...)
-	mustSay(t, "kind: topic\n topic: formed\n", words("topic deleted --format yaml --config", a.config)...)
-	mustSay(t, "User:admin", words("tier explain formed --format json --config", a.config)...)
-	if out := mustSay(t, "", words("topic restore formed --format json --config", a.config)...); out != "[]\n" {
+	mustSay(t, "kind: topic\n topic: formed\n", words("topic deleted --format yaml --config", a.Config)...)
+	mustSay(t, "User:admin", words("tier explain formed --format json --config", a.Config)...)
+	if out := mustSay(t, "", words("topic restore formed --format json --config", a.Config)...); out != "[]\n" {
 		t.Error(out)
 	}
 }

@@ -1,4 +1,4 @@
-package cli
+package cli_test
 
 import (
 	"os"
@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"varve/internal/cli/connect"
+	"varve/internal/test/testcli"
 	"varve/internal/test/testpg"
 )
 
@@ -21,7 +22,7 @@ func TestClusterInit(t *testing.T) {
 		return string(text)
 	}
 
-	running := buildCluster(t)
+	running := testcli.BuildCluster(t)
 	running.StartAll(t)
 	flags := " --bucket s3://history --url "
 	for args, want := range map[string]string{"a": "needs --url", "../a": "is no host", "a:9092": "is no host",

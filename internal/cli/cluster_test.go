@@ -1,4 +1,4 @@
-package cli
+package cli_test
 
 import (
 	"strings"
@@ -6,7 +6,9 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"varve/internal/cli"
 	"varve/internal/cli/cluster"
+	"varve/internal/test/testcli"
 	"varve/internal/test/testpg"
 )
 
@@ -24,13 +26,13 @@ func TestMistakesAreNotAnswers(t *testing.T) {
 			}
 		}
 	}
-	addGroups("", root())
+	addGroups("", cli.Root())
 	if mistakes["security user stauts"] == 0 {
 		t.Errorf("the tree lacks commands: %v", mistakes)
 	}
 
 	for args, code := range mistakes {
-		if _, err := runVarve(t, strings.Fields(args)...); err == nil || exitCode(err) != code {
+		if _, err := runVarve(t, strings.Fields(args)...); err == nil || cli.ExitCode(err) != code {
 			t.Errorf("varve %s: %v", args, err)
 		}
 	}
@@ -41,7 +43,7 @@ func TestMistakesAreNotAnswers(t *testing.T) {
 func TestUnregisterNamesTheSettingOnce(t *testing.T) {
 	t.Parallel()
 	_, err := runVarve(t, "cluster", "unregister", "3", "--url",
-		"postgres://varve@"+goneServer(t)+"/varve?default_query_exec_mode=exec")
+		"postgres://varve@"+testcli.GoneServer(t)+"/varve?default_query_exec_mode=exec")
 	if err == nil || strings.Count(err.Error(), "varve.metadata.url") != 1 {
 		t.Errorf("a URL that Varve refuses: %v", err)
 	}

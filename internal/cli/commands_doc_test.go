@@ -1,4 +1,4 @@
-package cli
+package cli_test
 
 import (
 	"fmt"
@@ -10,6 +10,8 @@ import (
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
+
+	"varve/internal/cli"
 )
 
 const cliDoc = "../../docs/cli.md"
@@ -54,7 +56,7 @@ func shownFlags(cmd *cobra.Command) (all []*pflag.Flag) {
 }
 
 func describeCommands() string {
-	commands, uses := shownCommands(root()), map[string]int{}
+	commands, uses := shownCommands(cli.Root()), map[string]int{}
 	for _, cmd := range commands {
 		for _, f := range shownFlags(cmd) {
 			uses[flagRow(f)]++

@@ -1,4 +1,4 @@
-package cli
+package cli_test
 
 import (
 	"encoding/json"
@@ -10,6 +10,7 @@ import (
 	configcmd "varve/internal/cli/config"
 	"varve/internal/config"
 	"varve/internal/config/configfile"
+	"varve/internal/test/testcli"
 )
 
 // TestConfigPrint: each setting is there with its value and where it was written, and no secret is.
@@ -82,7 +83,7 @@ log.retention.check.interval.ms=300000
 func TestConfigCheckOfKafka(t *testing.T) {
 	t.Parallel()
 	path := writeText(t, "server.properties", kafkaSettings)
-	said, notes, err := runWithStderr(t, "config", "check", path, "--format", "json")
+	said, notes, err := testcli.RunWithStderr(t, "config", "check", path, "--format", "json")
 	var mistakes []broker.SettingMistake
 	if err == nil || json.Unmarshal([]byte(said), &mistakes) != nil || len(mistakes) != 2 ||
 		strings.Count(notes, " has no effect: ") != 12 {

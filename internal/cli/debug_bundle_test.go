@@ -1,4 +1,4 @@
-package cli
+package cli_test
 
 import (
 	"archive/zip"
@@ -37,7 +37,7 @@ func unzipped(t *testing.T, path string) map[string]string {
 // makesBundle plants secrets wherever one can be, and searches the bundle for them. Each has the
 // word planted.
 func (a *administrator) makesBundle(t *testing.T) {
-	client := a.client(t)
+	client := a.Client(t)
 	mustSay(t, "OK", words("topic create bundled")...)
 	offsets := kadm.Offsets{}
 	offsets.Add(kadm.Offset{Topic: "bundled", At: 1, LeaderEpoch: -1, Metadata: "planted-offset"})
@@ -45,17 +45,17 @@ func (a *administrator) makesBundle(t *testing.T) {
 	check(t, client.ProduceSync(t.Context(), record).FirstErr())
 	check(t, kadm.NewClient(client).CommitAllOffsets(t.Context(), "bundlers", offsets))
 
-	settings, err := configfile.SettingsInFile(a.config)
+	settings, err := configfile.SettingsInFile(a.Config)
 	check(t, err)
 	ofBroker := settings["delegation.token.secret.key"] // is its password, too
-	ofAdmin, err := os.ReadFile(filepath.Join(a.dir, "admin", "password"))
+	ofAdmin, err := os.ReadFile(filepath.Join(a.Dir, "admin", "password"))
 	check(t, err)
 	setenv(t, "VARVE_BUCKET_URL", "minio://key:planted-bucket@store.invalid/logs")
 	setenv(t, "VARVE_SSL_KEY_PASSWORD", `planted "key" word`)
 	setenv(t, "AWS_SECRET_ACCESS_KEY", "planted/aws")
 
 	// The log has the secrets that the command knows in any place, and others in their usual ones.
-	log := writeText(t, "varve.log", a.said()+fmt.Sprintln("said", ofBroker, string(ofAdmin), "planted-bucket")+
+	log := writeText(t, "varve.log", a.Said()+fmt.Sprintln("said", ofBroker, string(ofAdmin), "planted-bucket")+
 		`said "planted \"key\" word" and planted%2Faws
 url=postgres://varve:planted@db/varve?sslpassword=planted&x=1 PGPASSWORD=planted secret='planted too'
 login required username="a" password="planted \" planted"; error="password=\"planted too\""
@@ -66,8 +66,8 @@ planted
 the last line
 `)
 	path := filepath.Join(t.TempDir(), "bundle.zip")
-	web := a.address("http")
-	line := words("debug bundle -o", path, "--config", a.config, "--http", web, "--log", log, "--log", log+".gone")
+	web := a.Address("http")
+	line := words("debug bundle -o", path, "--config", a.Config, "--http", web, "--log", log, "--log", log+".gone")
 	mustSay(t, "1 missing", line...)
 	mustRefuse(t, "file exists", line...)
 

@@ -1,4 +1,4 @@
-package cli
+package cli_test
 
 import (
 	"bytes"
@@ -18,6 +18,7 @@ import (
 	"varve/internal/base/textfmt"
 	"varve/internal/cli/certs"
 	"varve/internal/cli/doctor"
+	"varve/internal/test/testcli"
 	"varve/internal/test/testcluster"
 	"varve/internal/test/testenv"
 	"varve/internal/test/testpg"
@@ -34,7 +35,7 @@ func inShell(t *testing.T, line string, env ...string) (stdout, stderr string, e
 
 	var out, errs bytes.Buffer
 	shell := exec.CommandContext(ctx, "sh", "-c", `varve() { "$0" "$@"; }; `+line, self)
-	shell.Env = slices.Concat(environment(t), env, []string{asProgram + "=1"})
+	shell.Env = slices.Concat(testcli.Environment(t), env, []string{testcli.AsProgram + "=1"})
 	shell.Stdout = &out
 	shell.Stderr = &errs
 	shell.WaitDelay = processTime // the shell's children may outlive it
@@ -83,7 +84,7 @@ func TestDoctorTriesThePorts(t *testing.T) {
 	kafka := testcluster.FreeAddress(t)
 	web := testcluster.FreeAddress(t)
 
-	held := goneServer(t)
+	held := testcli.GoneServer(t)
 	found, err := doctorSays(t, "--config", at(held, web))
 	wantDiagnosis(t, found[kafkaPort], doctor.DiagnosisError, "another program holds "+held)
 	wantDiagnosis(t, found[httpPort], doctor.DiagnosisOK, web+" is free")
@@ -101,13 +102,14 @@ func TestDoctorTriesThePorts(t *testing.T) {
 
 	// The broker gets the ports that the doctor has tried.
 	own := at(kafka, web)
-	startConfigured(t, own)
+	testcli.StartConfigured(t, own)
 	found, _ = doctorSays(t, "--config", own)
 	wantDiagnosis(t, found[kafkaPort], doctor.DiagnosisOK, "broker 1 runs")
 	wantDiagnosis(t, found[httpPort], doctor.DiagnosisOK, "broker 1 runs")
 
 	// Somebody has copied the file for a second broker, or Postgres is away.
-	for _, change := range []string{"node.id=2", "varve.metadata.url=postgres://varve@" + goneServer(t) + "/varve"} {
+	for _, change := range []string{"node.id=2",
+		"varve.metadata.url=postgres://varve@" + testcli.GoneServer(t) + "/varve"} {
 		found, _ = doctorSays(t, "--config", at(kafka, web, change))
 		wantDiagnosis(t, found[kafkaPort], doctor.DiagnosisWarning, kafka+" is in use")
 		wantDiagnosis(t, found[httpPort], doctor.DiagnosisWarning, web+" is in use")
@@ -155,7 +157,7 @@ func TestDoctorReadsCertificates(t *testing.T) {
 	}
 
 	issue(365*24*time.Hour, "broker.invalid")
-	startConfigured(t, path)
+	testcli.StartConfigured(t, path)
 	f := look("listener SSL")
 	wantDiagnosis(t, f, doctor.DiagnosisError, "the certificate is not for 127.0.0.1")
 	obey(t, f)

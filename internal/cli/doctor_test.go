@@ -1,4 +1,4 @@
-package cli
+package cli_test
 
 import (
 	"encoding/json"
@@ -10,8 +10,10 @@ import (
 	"testing"
 	"unicode"
 
+	"varve/internal/cli"
 	"varve/internal/cli/doctor"
 	"varve/internal/config/configfile"
+	"varve/internal/test/testcli"
 )
 
 // doctorSays runs varve doctor, and returns its diagnoses by what was looked at.
@@ -45,14 +47,14 @@ func TestDoctor(t *testing.T) {
 	t.Parallel()
 	settings := map[string]string{"varve.bucket.url": "file://" + t.TempDir(),
 		"listeners": "PLAINTEXT://127.0.0.1:0,SASL_PLAINTEXT://127.0.0.1:0"}
-	config := writeBrokerConfig(t, settings)
+	config := testcli.WriteBrokerConfig(t, settings)
 	logs := settings["log.dirs"]
 	if found, err := doctorSays(t, "--config", config); err != nil ||
 		found["log directory "+logs].Status != doctor.DiagnosisWarning || found["bucket"].Status != doctor.DiagnosisOK {
 		t.Errorf("before the start: %v\n%+v", err, found)
 	}
 
-	p, _ := startConfigured(t, config)
+	p, _ := testcli.StartConfigured(t, config)
 	found, err := doctorSays(t, "--config", config)
 	if err != nil {
 		t.Errorf("%v\n%+v", err, found)
@@ -77,17 +79,18 @@ func TestDoctor(t *testing.T) {
 	if err != nil || len(left) > 0 {
 		t.Errorf("left in the log directory: %q, %v", left, err)
 	}
-	p.stop(t)
+	p.Stop(t)
 }
 
 // TestDoctorWithoutPostgres: what fails does not keep it from looking at the rest.
 func TestDoctorWithoutPostgres(t *testing.T) {
 	t.Parallel()
 	logs := t.TempDir()
-	config := writeBrokerConfig(t, map[string]string{"log.dirs": logs, "varve.bucket.url": "file://" + t.TempDir(),
-		"varve.metadata.url": "postgres://varve:hunter2@" + goneServer(t) + "/varve"})
+	config := testcli.WriteBrokerConfig(t, map[string]string{"log.dirs": logs,
+		"varve.bucket.url":   "file://" + t.TempDir(),
+		"varve.metadata.url": "postgres://varve:hunter2@" + testcli.GoneServer(t) + "/varve"})
 	found, err := doctorSays(t, "--config", config)
-	if err == nil || exitCode(err) != 1 || found["Postgres"].Status != doctor.DiagnosisError ||
+	if err == nil || cli.ExitCode(err) != 1 || found["Postgres"].Status != doctor.DiagnosisError ||
 		found["topics"].Status != doctor.DiagnosisWarning || found["bucket"].Status != doctor.DiagnosisOK ||
 		found["log directory "+logs].Status != doctor.DiagnosisOK ||
 		strings.Contains(fmt.Sprint(found), "hunter2") {

@@ -1,4 +1,4 @@
-package cli
+package cli_test
 
 import (
 	"errors"
@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"varve/internal/cli/output"
+	"varve/internal/test/testcli"
 	"varve/internal/test/testenv"
 	"varve/internal/test/testpg"
 )
@@ -19,12 +20,12 @@ import (
 // onTerminal runs a command at a terminal on which somebody has typed, and returns the screen.
 func onTerminal(t *testing.T, typed string, args ...string) (string, error) {
 	t.Helper()
-	terminal, screen := openTerminal(t)
+	terminal, screen := testcli.OpenTerminal(t)
 	_, err := screen.WriteString(typed)
 	check(t, err)
 	ended := make(chan error, 1)
 	go func() {
-		ended <- execute(t.Context(), t, terminal, terminal, terminal, args...)
+		ended <- testcli.Execute(t.Context(), t, terminal, terminal, terminal, args...)
 		_ = terminal.Close()
 	}()
 	shown, _ := io.ReadAll(screen) // it ends with an error
@@ -54,29 +55,29 @@ func TestElections(t *testing.T) {
 	testenv.CI(t)
 	t.Parallel()
 	settings := map[string]string{"varve.metadata.url": testpg.Server(t).URL(),
-		"auto.leader.rebalance.enable": off("the command elects")}
+		"auto.leader.rebalance.enable": testcli.Off("the command elects")}
 	first, addr, dir := startBroker(t, maps.Clone(settings))
 	setenv(t, "VARVE_BROKERS", addr)
 	mustSay(t, "OK", words("topic create t -p 1")...)
 	settings["node.id"] = "2"
 	second, other, _ := startBroker(t, settings)
-	awaitOutput(t, "node.id [2] STATIC_BROKER_CONFIG 2\n", "cluster config get node.id")
+	testcli.AwaitOutput(t, "node.id [2] STATIC_BROKER_CONFIG 2\n", "cluster config get node.id")
 	_, err := kadm.NewClient(newClient(t, addr)).AlterPartitionAssignments(t.Context(),
 		kadm.AlterPartitionAssignmentsReq{"t": {0: {2, 1}}})
 	check(t, err)
 
 	const list, elect = "cluster partitions list ", "cluster partitions elect "
 	mustRefuse(t, "topics or --all", words(elect+"--unclean")...)
-	awaitOutput(t, "t-0 OK", elect+"--all")
-	awaitOutput(t, "t 0 2 [2 1]", list)
+	testcli.AwaitOutput(t, "t-0 OK", elect+"--all")
+	testcli.AwaitOutput(t, "t 0 2 [2 1]", list)
 	mustSay(t, "none of these", words(elect+"t")...)
 
-	first.stop(t)
-	awaitOutput(t, "t 0 2 [2 1] [2]", list+"--brokers "+other)
-	second.stop(t)
-	_, addr = startConfigured(t, configOf(dir))
+	first.Stop(t)
+	testcli.AwaitOutput(t, "t 0 2 [2 1] [2]", list+"--brokers "+other)
+	second.Stop(t)
+	_, addr = testcli.StartConfigured(t, testcli.ConfigOf(dir))
 	setenv(t, "VARVE_BROKERS", addr)
-	awaitOutput(t, "t 0 -1 ", list)
+	testcli.AwaitOutput(t, "t 0 -1 ", list)
 	mustSay(t, "t 1 2 - -\n", words("topic list -d")...)
 	mustRefuse(t, "PREFERRED_LEADER_NOT_AVAILABLE", words(elect+"t")...)
 	if shown, err := onTerminal(t, "n\n", words(elect+"t --unclean")...); !errors.Is(err, output.ErrDeclined) {
@@ -85,5 +86,5 @@ func TestElections(t *testing.T) {
 	mustSay(t, "t 0 -1 ", words(list)...)
 	_, err = onTerminal(t, "y\n", words(elect+"t --unclean")...)
 	check(t, err)
-	awaitOutput(t, "t 0 1 ", list)
+	testcli.AwaitOutput(t, "t 0 1 ", list)
 }

@@ -1,10 +1,8 @@
-package cli
+package cli_test
 
 import (
 	"context"
-	"errors"
 	"fmt"
-	"os"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -18,6 +16,7 @@ import (
 	"varve/internal/cli/connect"
 	"varve/internal/client/kafkaops"
 	"varve/internal/config/environ"
+	"varve/internal/test/testcli"
 )
 
 func TestUnknownCommandIsNamedFirst(t *testing.T) {
@@ -35,18 +34,6 @@ func TestUnknownCommandIsNamedFirst(t *testing.T) {
 	mustSay(t, mustSay(t, "varve ", "version"), "--version")
 }
 
-// awaitOutput repeats a command until it prints want: brokers learn of changes one by one.
-func awaitOutput(t *testing.T, want, line string) {
-	t.Helper()
-	eventually(t, func() error {
-		out, err := varveSays(t, words(line)...)
-		if !strings.Contains(out, want) {
-			return errors.Join(err, fmt.Errorf("%s lacks %q:\n%s", line, want, out))
-		}
-		return err
-	})
-}
-
 // TestEverydayCommands: the subtests share a broker with logins and ACLs.
 func TestEverydayCommands(t *testing.T) {
 	t.Parallel()
@@ -59,13 +46,13 @@ func TestEverydayCommands(t *testing.T) {
 	t.Run("transactions", a.abortsTransactions)
 	t.Run("demo", func(t *testing.T) { // only the profile's broker can refuse alice the topic
 		mustRefuse(t, "TOPIC_AUTHORIZATION_FAILED", a.alicesLine("demo --http= --profile admin")...)
-		gone := goneServer(t)
+		gone := testcli.GoneServer(t)
 		mustRefuse(t, gone, words("demo --http= --timeout 100ms --brokers", gone)...)
 	})
 }
 
 func (a *administrator) alicesLine(line string) []string {
-	return words(line+" -X user=alice -X", "pass.file="+filepath.Join(a.dir, "alice", "password"))
+	return words(line+" -X user=alice -X", "pass.file="+filepath.Join(a.Dir, "alice", "password"))
 }
 
 func (a *administrator) readsMetadata(t *testing.T) {
@@ -77,7 +64,7 @@ func (a *administrator) readsMetadata(t *testing.T) {
 	mustRefuse(t, "no partition 7", words("cluster partitions list -p 0,7")...)
 
 	var rows []cluster.LogDirRow
-	check(t, printsJSON(t, &rows, words("cluster logdirs describe")...))
+	check(t, testcli.PrintsJSON(t, &rows, words("cluster logdirs describe")...))
 	if len(rows) != 2 || rows[0].Topic != "alice.own" || *rows[0].Size == 0 {
 		t.Fatalf("%+v", rows)
 	}
@@ -89,11 +76,11 @@ func (a *administrator) readsMetadata(t *testing.T) {
 	mustRefuse(t, "CLUSTER_AUTHORIZATION_FAILED", a.alicesLine("cluster logdirs describe")...)
 	mustRefuse(t, "TOPIC_AUTHORIZATION_FAILED", a.alicesLine("topic describe-storage secret")...)
 	mustSay(t, fmt.Sprintf("BUCKET-BYTES\nalice.own 1 1 %d 0\n\n", *rows[0].Size), a.alicesLine("topic list -d")...)
-	flags := connect.Flags{X: []string{"user=alice", "pass.file=" + filepath.Join(a.dir, "alice", "password")}}
-	alice, err := flags.Open(environ.With(t.Context(), environment(t)))
+	flags := connect.Flags{X: []string{"user=alice", "pass.file=" + filepath.Join(a.Dir, "alice", "password")}}
+	alice, err := flags.Open(environ.With(t.Context(), testcli.Environment(t)))
 	check(t, err)
 	defer alice.Close()
-	topics, err := kafkaops.FindTopics(t.Context(), kadm.NewClient(a.client(t)))
+	topics, err := kafkaops.FindTopics(t.Context(), kadm.NewClient(a.Client(t)))
 	check(t, err)
 	sizes := kafkaops.SizesOf(t.Context(), alice, kafkaops.Partitions(topics))
 	if sizes["secret"][0] != (kafkaops.PartitionSize{}) || sizes["alice.own"][0].Disk == nil {
@@ -105,10 +92,10 @@ func (a *administrator) changesSettings(t *testing.T) {
 	const get = "cluster config get log.retention.ms"
 	mustSay(t, "all OK", words("cluster config set log.retention.ms 9d")...)
 	mustSay(t, "1 OK", words("cluster config set log.retention.ms=-1 --node-id 1")...)
-	awaitOutput(t, "-1\n", get)
+	testcli.AwaitOutput(t, "-1\n", get)
 	mustSay(t, "OK", words("cluster config set log.retention.ms 8d --dry")...)
 	mustSay(t, "OK", words("cluster config unset log.retention.ms --node-id 1")...)
-	awaitOutput(t, "777600000\n", get)
+	testcli.AwaitOutput(t, "777600000\n", get)
 	mustSay(t, "[hidden]", words("cluster config list --filter metadata.url")...)
 	for line, want := range map[string]string{"get nonsense": "no setting", "set nonsense=1": "INVALID_CONFIG",
 		"set log.retention.ms -1": "KEY=-1", "set log.retention.ms": "KEY=VALUE", "unset nonsense": "no setting"} {
@@ -133,7 +120,7 @@ func (a *administrator) deletesOffsets(t *testing.T) {
 	for p := range int32(4) {
 		offsets.AddOffset("read", p, 0, -1)
 	}
-	check(t, kadm.NewClient(a.client(t)).CommitAllOffsets(t.Context(), "g", offsets))
+	check(t, kadm.NewClient(a.Client(t)).CommitAllOffsets(t.Context(), "g", offsets))
 	const remove = "group offset-delete g "
 	mustRefuse(t, "which offsets?", words(remove)...)
 	mustRefuse(t, "write TOPIC PARTITION", words(remove+"-f", writeText(t, "bad", "read 1\nread\n"))...)
@@ -153,7 +140,7 @@ func (c emptyCoordinators) ListTransactions(context.Context, []int64, []string) 
 }
 
 func (a *administrator) abortsTransactions(t *testing.T) {
-	producer := a.client(t, kgo.TransactionalID("payer"), kgo.DefaultProduceTopic("alice.own"),
+	producer := a.Client(t, kgo.TransactionalID("payer"), kgo.DefaultProduceTopic("alice.own"),
 		kgo.TransactionTimeout(10*time.Minute))
 	check(t, producer.BeginTransaction())
 	mustProduce(t, producer, "open")
@@ -165,7 +152,7 @@ func (a *administrator) abortsTransactions(t *testing.T) {
 	mustRefuse(t, "Describe on all transactional ids", a.alicesLine(abort)...)
 
 	try := func(offset int64, onList func() error) error {
-		return kafkaops.AbortHanging(t.Context(), emptyCoordinators{kadm.NewClient(a.client(t)), onList},
+		return kafkaops.AbortHanging(t.Context(), emptyCoordinators{kadm.NewClient(a.Client(t)), onList},
 			kafkaops.PartitionName{Topic: "alice.own"}, offset)
 	}
 	idle := func() error { return nil }
@@ -177,53 +164,26 @@ func (a *administrator) abortsTransactions(t *testing.T) {
 		}
 	}
 	check(t, try(10, idle))
-	mustProduce(t, a.client(t, kgo.DefaultProduceTopic("alice.own")), "after")
+	mustProduce(t, a.Client(t, kgo.DefaultProduceTopic("alice.own")), "after")
 	mustSay(t, "after", words("topic consume alice.own -o 10 -n 1 --read-committed")...)
-}
-
-// TestSizesAreThoseOfTheBucket compares with the objects themselves.
-func TestSizesAreThoseOfTheBucket(t *testing.T) {
-	t.Parallel()
-	dir := t.TempDir()
-	c := startCommandLine(t, map[string]string{"varve.bucket.url": "file://" + dir,
-		"remote.log.manager.task.interval.ms": "50"})
-	setenv(t, "VARVE_BROKERS", c.addr)
-	mustSay(t, "OK", words("topic create big -p 1 -c segment.bytes=1MiB")...)
-	client := newClient(t, c.addr, kgo.DefaultProduceTopic("big"), kgo.ProducerBatchCompression(kgo.NoCompression()))
-	for range 2 {
-		mustProduce(t, client, incompressible(0))
-	}
-	awaitOutput(t, "ERROR\n0 0 0 0 2 -\n", "topic describe-storage big -o")
-
-	stored := 0
-	check(t, filepath.WalkDir(dir, func(path string, _ os.DirEntry, _ error) error {
-		if ext := filepath.Ext(path); ext != ".log" && ext != ".idx" {
-			return nil
-		}
-		data, err := os.ReadFile(path)
-		stored += len(data)
-		return err
-	}))
-	mustSay(t, fmt.Sprintf("BUCKET-BYTES %d\n", stored), words("topic describe big")...)
-	mustSay(t, "LOCAL-BYTES 1.2 MiB\nBUCKET-BYTES 600.", words("topic describe-storage big -H")...)
-	mustSay(t, "\n1 1.2 MiB -\n", words("cluster logdirs describe --aggregate-into broker -H")...)
 }
 
 // TestDevWithAnotherNumberOfBrokers: every file leads to the Postgres that runs now, and missing
 // brokers are named.
 func TestDevWithAnotherNumberOfBrokers(t *testing.T) {
-	useProcesses(t)
+	testcli.UseProcesses(t)
 	t.Parallel()
 	data := filepath.Join(t.TempDir(), "data")
 	for _, brokers := range []string{"2", "1"} {
-		p := startProgram(t, words("dev --listen 127.0.0.1:0 --http 127.0.0.1:0 --brokers", brokers, "--data", data)...)
-		p.await(t, "console: ")
-		if warned := strings.Contains(p.said(), "Start all with --brokers 2"); warned != (brokers == "1") {
-			t.Error(p.said())
+		p := testcli.StartProgram(t, words("dev --listen 127.0.0.1:0 --http 127.0.0.1:0 --brokers", brokers, "--data",
+			data)...)
+		p.Await(t, "console: ")
+		if warned := strings.Contains(p.Said(), "Start all with --brokers 2"); warned != (brokers == "1") {
+			t.Error(p.Said())
 		}
 		for _, dir := range []string{"", "broker-1", "broker-2"} {
 			mustSay(t, "", words("security user list --config", filepath.Join(data, dir, "varve.properties"))...)
 		}
-		p.stop(t)
+		p.Stop(t)
 	}
 }

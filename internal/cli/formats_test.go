@@ -1,17 +1,18 @@
-package cli
+package cli_test
 
 import (
-	"encoding/json"
 	"strings"
 	"testing"
 
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"varve/internal/cli"
 	"varve/internal/cli/bucket"
 	"varve/internal/cli/output"
 	securitycmd "varve/internal/cli/security"
 	"varve/internal/store/postgres"
+	"varve/internal/test/testcli"
 	"varve/internal/test/testpg"
 	"varve/metadata"
 )
@@ -46,7 +47,7 @@ var withoutFormat = map[string]string{
 func TestEveryCommandTakesFormat(t *testing.T) {
 	t.Parallel()
 	exceptions := 0
-	eachCommand(root(), func(cmd *cobra.Command) {
+	cli.EachCommand(cli.Root(), func(cmd *cobra.Command) {
 		works := !cmd.HasSubCommands() || len(cmd.ValidArgs) > 0
 		if !works || cmd.Hidden || cmd.Name() == "help" {
 			return
@@ -72,22 +73,11 @@ func TestEveryCommandTakesFormat(t *testing.T) {
 	}
 }
 
-// printsJSON runs a command with --format json, and reads all of its standard output into value. It
-// returns the command's error.
-func printsJSON(t *testing.T, value any, args ...string) error {
-	t.Helper()
-	out, err := runVarve(t, append(args, "--format", "json")...)
-	if broken := json.Unmarshal([]byte(out), value); broken != nil {
-		t.Fatalf("%q: %v: %v in\n%s", args, err, broken, out)
-	}
-	return err
-}
-
 // TestChecksAsJSON: a program gets the answer also when the exit code says no.
 func TestChecksAsJSON(t *testing.T) {
 	t.Parallel()
 	var checked bucket.CheckedBucket
-	err := printsJSON(t, &checked, "bucket", "check", "--url", "file://"+t.TempDir())
+	err := testcli.PrintsJSON(t, &checked, "bucket", "check", "--url", "file://"+t.TempDir())
 	if err != nil || len(checked.Steps) != 4 || !checked.Steps[3].OK {
 		t.Errorf("bucket check: %+v: %v", checked, err)
 	}
@@ -101,7 +91,7 @@ func TestChecksAsJSON(t *testing.T) {
 	check(t, store.CreateACLs(t.Context(), []metadata.ACL{denial}))
 
 	var why securitycmd.Decision
-	err = printsJSON(t, &why, "acl", "why", "--principal", "User:alice", "--operation", "write", "--resource",
+	err = testcli.PrintsJSON(t, &why, "acl", "why", "--principal", "User:alice", "--operation", "write", "--resource",
 		"topic:orders", "--url", database)
 	if err == nil || why.Allowed || why.ACL == nil || why.ACL.Permission != "DENY" {
 		t.Errorf("acl why: %+v: %v", why, err)

@@ -1,4 +1,4 @@
-package cli
+package cli_test
 
 import (
 	"errors"
@@ -9,15 +9,17 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"varve/internal/test/testcli"
 )
 
 // TestGroups: a group's lag is told in records and seconds, and a dash stands for what is not
 // known. A group that has members is not deleted.
 func TestGroups(t *testing.T) {
 	t.Parallel()
-	c := startCommandLine(t, nil)
-	c.create(t, "bills", "-p", "3")
-	client := newClient(t, c.addr, kgo.RecordPartitioner(kgo.ManualPartitioner()))
+	c := testcli.StartCommandLine(t, nil)
+	c.Create(t, "bills", "-p", "3")
+	client := newClient(t, c.Addr, kgo.RecordPartitioner(kgo.ManualPartitioner()))
 	hourAgo := time.Now().Add(-time.Hour)
 	for partition, count := range []int{3, 2, 0} {
 		for range count {
@@ -34,8 +36,8 @@ func TestGroups(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	c.expect(t, "BROKER  GROUP    STATE\n1       billing  Empty\n", "group", "list")
-	out, err := c.run(t, "", "group", "describe", "billing", "none")
+	c.Expect(t, "BROKER  GROUP    STATE\n1       billing  Empty\n", "group", "list")
+	out, err := c.Run(t, "", "group", "describe", "billing", "none")
 	if err == nil || err.Error() != "1 of 2 failed" || !regexp.MustCompile(`TOTAL-LAG +2\n\n`+
 		`TOPIC +PARTITION +CURRENT-OFFSET +LOG-START-OFFSET +LOG-END-OFFSET +LAG +LAG-SECONDS .*\n`+
 		`bills +0 +1 +0 +3 +2 +3[67]\d\d .*\n`+`bills +1 +2 +0 +2 +0 +0 .*\n\n`+
@@ -50,35 +52,35 @@ func TestGroups(t *testing.T) {
 		if protocol == "consumer" { // KIP-848
 			options = append(options, kgo.ServerSideBalancer(), kgo.Balancers(kgo.RangeBalancer()))
 		}
-		member := newClient(t, c.addr, options...)
+		member := newClient(t, c.Addr, options...)
 		if got := member.PollRecords(t.Context(), 1); got.Err() != nil {
 			t.Fatal(got.Err())
 		}
 		eventually(t, func() error {
-			out, err = c.run(t, "", "group", "describe", protocol)
+			out, err = c.Run(t, "", "group", "describe", protocol)
 			if !regexp.MustCompile(`TOTAL-LAG +-\n(?s:.*)bills +2 +- +0 +0 +- +- +\S+ +reader +`).MatchString(out) {
 				return errors.Join(err, errors.New(out))
 			}
 			return nil
 		})
-		out, err := c.run(t, "", "group", "delete", protocol)
+		out, err := c.Run(t, "", "group", "delete", protocol)
 		if err == nil || !strings.Contains(out, "NON_EMPTY_GROUP") {
 			t.Errorf("%v\n%s", err, out)
 		}
 		member.Close()
 	}
-	c.expect(t, "GROUP    STATUS\nbilling  OK\n", "group", "delete", "billing")
+	c.Expect(t, "GROUP    STATUS\nbilling  OK\n", "group", "delete", "billing")
 }
 
 // TestLagOfAGroupThatReadsHistory: the lag has its seconds also if only the bucket has the next
 // record.
 func TestLagOfAGroupThatReadsHistory(t *testing.T) {
 	t.Parallel()
-	c := startCommandLine(t, map[string]string{"varve.metadata.standby.lag.ms": "0",
+	c := testcli.StartCommandLine(t, map[string]string{"varve.metadata.standby.lag.ms": "0",
 		"remote.log.manager.task.interval.ms": "100", "log.retention.check.interval.ms": "100"})
-	c.create(t, "bills", "-c", "internal.segment.bytes=1024",
+	c.Create(t, "bills", "-c", "internal.segment.bytes=1024",
 		"-c", "local.retention.bytes=1")
-	client := newClient(t, c.addr, kgo.ProducerBatchCompression(kgo.NoCompression()))
+	client := newClient(t, c.Addr, kgo.ProducerBatchCompression(kgo.NoCompression()))
 	for range 3 {
 		record := &kgo.Record{Topic: "bills", Value: make([]byte, 600), Timestamp: time.Now().Add(-time.Hour)}
 		if err := client.ProduceSync(t.Context(), record).FirstErr(); err != nil {
@@ -102,7 +104,7 @@ func TestLagOfAGroupThatReadsHistory(t *testing.T) {
 
 	// The command leaves the seconds out if the bucket takes longer than kafkaops.fetchMaxWait.
 	eventually(t, func() error {
-		out, err := c.run(t, "", "group", "describe", "billing")
+		out, err := c.Run(t, "", "group", "describe", "billing")
 		if err != nil || !regexp.MustCompile(`bills +0 +0 +0 +3 +3 +3[67]\d\d `).MatchString(out) {
 			return errors.Join(err, errors.New(out))
 		}

@@ -1,4 +1,4 @@
-package cli
+package cli_test
 
 import (
 	"fmt"
@@ -13,6 +13,7 @@ import (
 	"varve/internal/cli/topic"
 	"varve/internal/client/kafkaops"
 	"varve/internal/config/environ"
+	"varve/internal/test/testcli"
 )
 
 // writeHours makes a topic with ten records, one for each hour before now. Their keys are even and
@@ -25,14 +26,14 @@ func (a *administrator) writeHours(t *testing.T, topic string) {
 		records = append(records, &kgo.Record{Topic: topic, Key: []byte([]string{"even", "odd"}[i%2]),
 			Value: fmt.Append(nil, i), Timestamp: time.Now().Add(time.Duration(i-10) * time.Hour)})
 	}
-	if err := a.client(t).ProduceSync(t.Context(), records...).FirstErr(); err != nil {
+	if err := a.Client(t).ProduceSync(t.Context(), records...).FirstErr(); err != nil {
 		t.Fatal(err)
 	}
 }
 
 func (a *administrator) seeksGroups(t *testing.T) {
 	a.writeHours(t, "hours")
-	admin := kadm.NewClient(a.client(t))
+	admin := kadm.NewClient(a.Client(t))
 	seek := func(flags string) []string {
 		return words("group seek "+flags, "--save", filepath.Join(t.TempDir(), "before.csv"))
 	}
@@ -69,7 +70,7 @@ func (a *administrator) seeksGroups(t *testing.T) {
 	mustRefuse(t, "no partition 1", seek("day --to-file "+writeText(t, "offsets", "hours 0 1\nhours,1,1\n"))...)
 
 	// A member would overwrite the offsets.
-	member := a.client(t, kgo.ConsumerGroup("day"), kgo.ConsumeTopics("hours"), kgo.DisableAutoCommit())
+	member := a.Client(t, kgo.ConsumerGroup("day"), kgo.ConsumeTopics("hours"), kgo.DisableAutoCommit())
 	if err := member.PollFetches(t.Context()).Err(); err != nil {
 		t.Fatal(err)
 	}
@@ -94,7 +95,7 @@ func (a *administrator) consumesByKey(t *testing.T) {
 	}
 	consumer := topic.ConsumeOptions{Printed: printed, Counts: &progress,
 		Wanted: kafkaops.OffsetRange{To: kafkaops.Bound{Anchor: kafkaops.AtEnd}}}
-	err = consumer.Run(environ.With(t.Context(), environment(t)), []string{"keyed"})
+	err = consumer.Run(environ.With(t.Context(), testcli.Environment(t)), []string{"keyed"})
 	if err != nil || !strings.Contains(progress.String(), "/10,") || !strings.Contains(progress.String(), "records/") {
 		t.Errorf("%v, %q", err, progress.String())
 	}

@@ -1,4 +1,4 @@
-package cli
+package cli_test
 
 import (
 	"cmp"
@@ -24,6 +24,7 @@ import (
 	"varve/internal/admin/verify"
 	"varve/internal/broker"
 	"varve/internal/bucket/cost"
+	"varve/internal/cli"
 	"varve/internal/cli/apply"
 	"varve/internal/cli/bucket"
 	"varve/internal/cli/cluster"
@@ -48,7 +49,7 @@ const schemaFile = "testdata/json-schema.txt"
 // printedBy has a value of the type that each command gives to output.print. A flag follows the
 // command if it leads to another type.
 var printedBy = map[string]any{
-	"--help-json":           describedCommand{},
+	"--help-json":           cli.DescribedCommand{},
 	"acl why":               securitycmd.Decision{},
 	"apply":                 []apply.AppliedStep{},
 	"bucket check":          bucket.CheckedBucket{},
@@ -248,7 +249,7 @@ func (s *schema) kindOf(path string, of reflect.Type) string {
 // and none is renamed or removed. That is why -update only adds lines to the file.
 func TestJSONSchema(t *testing.T) {
 	t.Parallel()
-	eachCommand(root(), func(cmd *cobra.Command) {
+	cli.EachCommand(cli.Root(), func(cmd *cobra.Command) {
 		name := strings.TrimPrefix(cmd.CommandPath(), "varve ")
 		if has := cmd.Flag("format") != nil; has != (printedBy[name] != nil) {
 			t.Errorf("varve %s has --format: %v, but printedBy has %T for it", name, has, printedBy[name])

@@ -1,4 +1,4 @@
-package cli
+package cli_test
 
 import (
 	"encoding/binary"
@@ -10,13 +10,14 @@ import (
 	"github.com/google/uuid"
 
 	"varve/commitlog"
+	"varve/internal/test/testcli"
 	"varve/metadata"
 	"varve/tiering"
 )
 
 // runLog runs varve log dump.
 func runLog(t *testing.T, args ...string) (out, errs string, err error) {
-	return runWithStderr(t, words("log dump", args...)...)
+	return testcli.RunWithStderr(t, words("log dump", args...)...)
 }
 
 const goldenPartition = "../../testdata/golden/transactional/transactional-0"

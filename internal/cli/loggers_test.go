@@ -1,4 +1,4 @@
-package cli
+package cli_test
 
 import (
 	"fmt"
@@ -39,7 +39,7 @@ func TestARoomWritesAtItsOwnLevel(t *testing.T) {
 		if err := client.ProduceSync(t.Context(), kgo.KeyStringRecord("tea", "3")).FirstErr(); err != nil {
 			return err
 		}
-		if said := broker.said(); !strings.Contains(said, `"level":"DEBUG","msg":"compacted","topic":"prices"`) {
+		if said := broker.Said(); !strings.Contains(said, `"level":"DEBUG","msg":"compacted","topic":"prices"`) {
 			return fmt.Errorf("the cleaner says nothing:\n%s", said)
 		}
 		return nil

@@ -30,7 +30,7 @@ func writeManPages(dir string) error {
 
 	// The generator reads help as Markdown. It would drop <default>, and take what is between two
 	// stars for emphasis.
-	top := root()
+	top := Root()
 	top.DisableAutoGenTag = true
 	eachCommand(top, func(cmd *cobra.Command) {
 		cmd.Short = markdownSigns.Replace(cmd.Short)

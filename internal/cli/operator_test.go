@@ -1,31 +1,12 @@
-package cli
+package cli_test
 
 import (
 	"path/filepath"
 	"strings"
 	"testing"
 
-	"varve/internal/cli/connect"
 	securitycmd "varve/internal/cli/security"
 )
-
-// An administrator runs varve with the current profile, and no flags for the connection.
-type administrator struct {
-	*safeCluster
-	dir string // has the cluster's certificates and passwords
-}
-
-// startAdministrator starts a safe cluster, and makes a profile admin for it.
-func startAdministrator(t *testing.T) *administrator {
-	t.Helper()
-	setenv(t, connect.ProfilesFileEnv, filepath.Join(t.TempDir(), "varve", "profiles.yaml"))
-	a := &administrator{safeCluster: startSafeCluster(t)}
-	a.dir = filepath.Dir(filepath.Dir(a.settings))
-	mustSay(t, "created profile admin", "profile", "create", "admin", "-s", "brokers="+a.addr, "-s",
-		"tls.ca="+filepath.Join(a.dir, "ca.pem"), "-s", "user=admin", "-s",
-		"pass.file="+filepath.Join(a.dir, "admin", "password"))
-	return a
-}
 
 // TestOperatorsDay: an operator with a profile does everyday work on a cluster that wants
 // encryption, a login and rights. The stories share its broker.
@@ -65,15 +46,15 @@ func (a *administrator) managesUsers(t *testing.T) {
 		"pass=second one")...)
 
 	mustRefuse(t, `no user "bbo"`, words("security user delete bbo")...)
-	mustRefuse(t, "give one of them", words("security user list --profile admin --config", a.config)...)
+	mustRefuse(t, "give one of them", words("security user list --profile admin --config", a.Config)...)
 	mustSay(t, "deleted bob\n", words("security user delete bob")...)
 	mustRefuse(t, "the login is refused", asBob("second one", "SCRAM-SHA-512")...)
 	mustSay(t, "admin\nalice\nbroker\n", words("security user list")...)
-	mustSay(t, "admin\nalice\nbroker\n", words("security user list --config", a.config)...)
+	mustSay(t, "admin\nalice\nbroker\n", words("security user list --config", a.Config)...)
 }
 
 func (a *administrator) managesACLs(t *testing.T) {
-	asAlice := words("-X user=alice -X", "pass.file="+filepath.Join(a.dir, "alice", "password"))
+	asAlice := words("-X user=alice -X", "pass.file="+filepath.Join(a.Dir, "alice", "password"))
 	mustRefuse(t, "TOPIC_AUTHORIZATION_FAILED", words("topic create shop.carts", asAlice...)...)
 	mustSay(t, "User:alice * TOPIC shop. PREFIXED CREATE ALLOW OK\n", words("security acl create --allow-principal "+
 		"alice --operation create,read --topic shop. --resource-pattern-type prefixed")...)

@@ -1,4 +1,4 @@
-package cli
+package cli_test
 
 import (
 	"context"
@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"varve/internal/test/testcli"
 	"varve/internal/test/testcluster"
 	"varve/internal/test/testenv"
 	"varve/internal/test/testpg"
@@ -85,7 +86,7 @@ func startLinkedBrokers(t *testing.T, pg *testpg.Private) (links map[int]*testcl
 	t.Helper()
 	links = map[int]*testcluster.Proxy{}
 	for id := 1; id <= 3; id++ {
-		link, database := proxiedDatabase(t, pg.URL())
+		link, database := testcli.ProxiedDatabase(t, pg.URL())
 		links[id] = link
 		_, addr, _ := startBroker(t, map[string]string{"node.id": fmt.Sprint(id),
 			"varve.metadata.url": database, "varve.metadata.standby.lag.ms": "600000",

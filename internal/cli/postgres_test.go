@@ -1,4 +1,4 @@
-package cli
+package cli_test
 
 import (
 	"fmt"
@@ -9,6 +9,7 @@ import (
 
 	"varve/internal/admin/health"
 	"varve/internal/store/postgres"
+	"varve/internal/test/testcli"
 	"varve/internal/test/testcluster"
 	"varve/internal/test/testpg"
 	"varve/internal/test/testwait"
@@ -19,7 +20,7 @@ import (
 func TestStatusShowsAnOutage(t *testing.T) {
 	t.Parallel()
 	// The password is in a file: the broker has to read it again when Postgres is back.
-	link, database := proxiedDatabase(t, testpg.URL(t))
+	link, database := testcli.ProxiedDatabase(t, testpg.URL(t))
 	u, err := url.Parse(database)
 	check(t, err)
 	password, _ := u.User.Password()
@@ -41,11 +42,11 @@ func TestStatusShowsAnOutage(t *testing.T) {
 	awaitStatus("\nhealthy")
 	link.Cut(testcluster.Refused)
 	setLevel(t, newClient(t, addr), "root", "TRACE")
-	broker.await(t, `looked up later","error"`)
+	broker.Await(t, `looked up later","error"`)
 	awaitStatus(health.BrokerCutOff)
 	link.Heal()
 	awaitStatus("\nhealthy")
-	if said := broker.said(); strings.Contains(said, password) {
+	if said := broker.Said(); strings.Contains(said, password) {
 		t.Errorf("the log has the password %q:\n%s", password, said)
 	}
 }

@@ -1,4 +1,4 @@
-package cli
+package cli_test
 
 import (
 	"fmt"
@@ -9,6 +9,7 @@ import (
 
 	"varve/internal/cli/connect"
 	"varve/internal/config/environ"
+	"varve/internal/test/testcli"
 )
 
 // TestProfiles: a person keeps two clusters apart. Nobody else can read the passwords, and no
@@ -50,7 +51,7 @@ func TestProfiles(t *testing.T) {
 			if name, value, isSet := strings.Cut(c.env, "="); isSet {
 				setenv(t, name, value)
 			}
-			cfg, err := c.flags.Read(environ.With(t.Context(), environment(t)))
+			cfg, err := c.flags.Read(environ.With(t.Context(), testcli.Environment(t)))
 			check(t, err)
 			if user, _ := cfg.Login(); fmt.Sprint(cfg.Brokers, " ", user) != c.want {
 				t.Errorf("%+v with %s: %v as %q", c.flags, c.env, cfg.Brokers, user)

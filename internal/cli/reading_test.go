@@ -1,4 +1,4 @@
-package cli
+package cli_test
 
 import (
 	"bytes"
@@ -12,26 +12,27 @@ import (
 	"varve/internal/cli/connect"
 	"varve/internal/cli/topic"
 	"varve/internal/client/kafkaops"
+	"varve/internal/test/testcli"
 )
 
 // TestGroupsCommitWhatIsWritten: a group reads records again that could not be written out. It does
 // not wait for a topic that does not exist.
 func TestGroupsCommitWhatIsWritten(t *testing.T) {
 	t.Parallel()
-	c := startCommandLine(t, nil)
-	if _, err := c.run(t, "a\nb\n", "topic", "produce", "lines", "-t"); err != nil {
+	c := testcli.StartCommandLine(t, nil)
+	if _, err := c.Run(t, "a\nb\n", "topic", "produce", "lines", "-t"); err != nil {
 		t.Fatal(err)
 	}
 	full := errors.New("the disk is full")
-	err := execute(t.Context(), t, nil, failingWriter(func() error { return full }), nil,
-		words("topic consume lines -g readers --brokers", c.addr)...)
+	err := testcli.Execute(t.Context(), t, nil, failingWriter(func() error { return full }), nil,
+		words("topic consume lines -g readers --brokers", c.Addr)...)
 	if !errors.Is(err, full) {
 		t.Error(err)
 	}
-	c.expect(t, "a\nb\n", "topic", "consume", "lines", "-g", "readers", "-n", "2", "-f", "text")
+	c.Expect(t, "a\nb\n", "topic", "consume", "lines", "-g", "readers", "-n", "2", "-f", "text")
 
 	for _, args := range [][]string{{"line"}, {"line", "-r"}} {
-		out, err := c.run(t, "", append([]string{"topic", "consume", "-g", "readers"}, args...)...)
+		out, err := c.Run(t, "", append([]string{"topic", "consume", "-g", "readers"}, args...)...)
 		if err == nil || !strings.Contains(err.Error(), "no such topic") && !strings.Contains(err.Error(), "no topic") {
 			t.Errorf("%s: %v, %s", args, err, out)
 		}
@@ -41,22 +42,22 @@ func TestGroupsCommitWhatIsWritten(t *testing.T) {
 // TestNewPartitionsAreRead: a command that waits finds partitions and topics that are added.
 func TestNewPartitionsAreRead(t *testing.T) {
 	t.Parallel()
-	c := startCommandLine(t, nil)
-	c.create(t, "lines", "-p", "1")
+	c := testcli.StartCommandLine(t, nil)
+	c.Create(t, "lines", "-p", "1")
 	var out bytes.Buffer
 	printed, err := topic.NewRecordPrinter(&out, "%t %p;")
 	check(t, err)
 	waits := writerFunc(func([]byte) {
-		c.expect(t, "TOPIC  STATUS\nlines  OK\n", "topic", "add-partitions", "lines", "--num", "1")
-		c.create(t, "lines2", "-p", "1")
+		c.Expect(t, "TOPIC  STATUS\nlines  OK\n", "topic", "add-partitions", "lines", "--num", "1")
+		c.Create(t, "lines2", "-p", "1")
 		for name, partition := range map[string]string{"lines": "1", "lines2": "0"} {
-			if _, err := c.run(t, "x", "topic", "produce", name, "-p", partition); err != nil {
+			if _, err := c.Run(t, "x", "topic", "produce", name, "-p", partition); err != nil {
 				t.Error(err)
 			}
 		}
 	})
 
-	consumer := topic.ConsumeOptions{Flags: connect.Flags{Brokers: c.addr}, Num: 2, Regex: true, Printed: printed,
+	consumer := topic.ConsumeOptions{Flags: connect.Flags{Brokers: c.Addr}, Num: 2, Regex: true, Printed: printed,
 		Waits: waits,
 		Wanted: kafkaops.OffsetRange{From: kafkaops.Bound{Anchor: kafkaops.AtEnd},
 			To: kafkaops.Bound{Anchor: kafkaops.Nowhere}}}
@@ -69,22 +70,22 @@ func TestNewPartitionsAreRead(t *testing.T) {
 // TestRemovedWhileRead: a range ends if what is left of it is removed.
 func TestRemovedWhileRead(t *testing.T) {
 	t.Parallel()
-	c := startCommandLine(t, nil)
-	if _, err := c.run(t, "a\nb\n", "topic", "produce", "lines", "-t", "-p", "0"); err != nil {
+	c := testcli.StartCommandLine(t, nil)
+	if _, err := c.Run(t, "a\nb\n", "topic", "produce", "lines", "-t", "-p", "0"); err != nil {
 		t.Fatal(err)
 	}
 	printed, err := topic.NewRecordPrinter(writerFunc(func(text []byte) { t.Errorf("%q", text) }), "%v")
 	check(t, err)
-	consumer := &topic.ConsumeOptions{Flags: connect.Flags{Brokers: c.addr}, Printed: printed,
+	consumer := &topic.ConsumeOptions{Flags: connect.Flags{Brokers: c.Addr}, Printed: printed,
 		Wanted: kafkaops.OffsetRange{To: kafkaops.Bound{Anchor: kafkaops.AtEnd}}}
 	parts, err := consumer.FindParts(t.Context(), []string{"lines"})
 	check(t, err)
 
-	if out, err := c.run(t, "", "topic", "trim-prefix", "lines", "-o", "end"); err != nil {
+	if out, err := c.Run(t, "", "topic", "trim-prefix", "lines", "-o", "end"); err != nil {
 		t.Fatalf("%v\n%s", err, out)
 	}
 	r := topic.Consumer{ConsumeOptions: consumer}
-	r.Client = newClient(t, c.addr, kgo.ConsumePartitions(r.Begin(parts)))
+	r.Client = newClient(t, c.Addr, kgo.ConsumePartitions(r.Begin(parts)))
 	ctx, cancel := context.WithTimeout(t.Context(), processTime)
 	defer cancel()
 	if err := r.Run(ctx); err != nil {

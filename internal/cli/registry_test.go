@@ -1,4 +1,4 @@
-package cli
+package cli_test
 
 import (
 	"fmt"
@@ -10,12 +10,13 @@ import (
 	"strings"
 	"testing"
 
+	"varve/internal/test/testcli"
 	"varve/internal/test/testenv"
 )
 
 // A registryBroker is a broker that serves the schema registry.
 type registryBroker struct {
-	*program
+	*testcli.Program
 	t *testing.T
 }
 
@@ -25,10 +26,10 @@ func startRegistryBroker(t *testing.T) registryBroker {
 	return registryBroker{p, t}
 }
 
-func (b registryBroker) url() string { return b.address("registry") }
+func (b registryBroker) url() string { return b.Address("registry") }
 
 func (b registryBroker) on(line string, more ...string) []string {
-	return words(line, append(more, "--brokers", b.address("kafka"))...)
+	return words(line, append(more, "--brokers", b.Address("kafka"))...)
 }
 
 func (b registryBroker) says(want, line string, more ...string) string {
@@ -89,7 +90,7 @@ func TestRegistryCommands(t *testing.T) {
 		"schema get":           "give a subject",
 		"mode set --mode off":  "READWRITE",
 		"subject delete money": "references",
-		"subject list --registry http://" + b.address("http"): "check that this is a schema registry",
+		"subject list --registry http://" + b.Address("http"): "check that this is a schema registry",
 	} {
 		b.refuses(want, line)
 	}
@@ -123,7 +124,7 @@ func TestRegistryCompatibilityPolicy(t *testing.T) {
 func (a *administrator) managesSchemas(t *testing.T) {
 	create := words("registry schema create sums-value --schema", writeText(t, "a.avsc", oneFieldRecord("A", "int")))
 	mustSay(t, "sums-value 1 1", create...)
-	mustRefuse(t, "wants a valid login", append(create, "--registry", a.address("registry"), "-X", "pass=wrong")...)
+	mustRefuse(t, "wants a valid login", append(create, "--registry", a.Address("registry"), "-X", "pass=wrong")...)
 }
 
 func TestApplySchemas(t *testing.T) {
@@ -183,7 +184,7 @@ func TestSchemasPage(t *testing.T) {
 		actual = append(actual, string(file[1]), writeText(t, string(file[1]), string(file[2])))
 	}
 
-	var out transcript
+	var out testcli.Transcript
 	for line := range strings.Lines(strings.NewReplacer(actual...).Replace(string(page))) {
 		if !strings.HasPrefix(line, "    ") || line == "    varve dev\n" {
 			continue
@@ -195,20 +196,21 @@ func TestSchemasPage(t *testing.T) {
 		} else if args[2] == "import" {
 			args = empty.on(line)
 		}
-		if err := execute(t.Context(), t, strings.NewReader(input), &out, &out, args[1:]...); (err != nil) != fails {
-			t.Fatalf("%s: %v\n%s", line, err, out.said())
+		if err := testcli.Execute(t.Context(), t, strings.NewReader(input), &out, &out,
+			args[1:]...); (err != nil) != fails {
+			t.Fatalf("%s: %v\n%s", line, err, out.Said())
 		}
 	}
-	rest := tableGaps.ReplaceAllString(out.said(), " ")
+	rest := testcli.TableGaps.ReplaceAllString(out.Said(), " ")
 	for _, want := range []string{"orders-value 1 1", `{"id":1,"item":"lamp"}`, "is compatible", "orders-value 2 2",
 		"2 versions to import", "2 versions imported"} {
 		var found bool
 		if _, rest, found = strings.Cut(rest, want); !found {
-			t.Fatalf("no %q at its place in\n%s", want, out.said())
+			t.Fatalf("no %q at its place in\n%s", want, out.Said())
 		}
 	}
 
-	response, err := http.Get("http://" + b.address("http") + "/console/topics/orders")
+	response, err := http.Get("http://" + b.Address("http") + "/console/topics/orders")
 	check(t, err)
 	defer response.Body.Close()
 	if html, err := io.ReadAll(response.Body); !strings.Contains(string(html), "&#34;lamp&#34;") {

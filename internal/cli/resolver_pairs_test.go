@@ -1,4 +1,4 @@
-package cli
+package cli_test
 
 import (
 	"fmt"
@@ -12,6 +12,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"varve/internal/cli"
 	"varve/internal/test/testpg"
 	"varve/internal/test/testwait"
 )
@@ -53,13 +54,13 @@ var otherCommands = regexp.MustCompile("^(" + strings.Join([]string{
 
 func TestEveryCommandIsClassified(t *testing.T) {
 	t.Parallel()
-	tree, changing := root(), map[*cobra.Command]bool{}
+	tree, changing := cli.Root(), map[*cobra.Command]bool{}
 	for _, line := range changingCommands {
 		cmd, _, err := tree.Find(words(line))
 		check(t, err)
 		changing[cmd] = true
 	}
-	eachCommand(tree, func(cmd *cobra.Command) {
+	cli.EachCommand(tree, func(cmd *cobra.Command) {
 		path := strings.TrimPrefix(cmd.CommandPath(), "varve ")
 		if !cmd.HasSubCommands() && !changing[cmd] && !otherCommands.MatchString(path) {
 			t.Errorf("add varve %s to changingCommands or otherCommands", path)
@@ -73,7 +74,7 @@ var clusterSources = words(`--brokers --bootstrap -X --command-config --profile 
 
 // sourcePairs returns the pairs of sources that a command takes, the higher one first.
 func sourcePairs(line string) (pairs [][2]string) {
-	cmd, _, _ := root().Find(words(line))
+	cmd, _, _ := cli.Root().Find(words(line))
 	sources := slices.DeleteFunc(slices.Clone(clusterSources), func(s string) bool {
 		ofKafka := cmd.Name() == "from-kafka" && (s == "-X" || s == "--command-config")
 		return s[0] == '-' && (ofKafka || cmd.Flag(strings.TrimLeft(s, "-")) == nil)

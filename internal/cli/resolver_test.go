@@ -1,4 +1,4 @@
-package cli
+package cli_test
 
 import (
 	"context"
@@ -16,6 +16,7 @@ import (
 	"varve/internal/config/environ"
 	"varve/internal/protocol"
 	"varve/internal/store/postgres"
+	"varve/internal/test/testcli"
 	"varve/internal/test/testcluster"
 	"varve/internal/test/testcluster/inprocess"
 	"varve/internal/test/testpg"
@@ -97,7 +98,7 @@ func configWith(t *testing.T, database, bucket string) clusterSource {
 
 // runWith runs a command, and returns all that it says, its error included.
 func runWith(t *testing.T, line string, sources ...clusterSource) (string, error) {
-	args, vars := words(line), environment(t)
+	args, vars := words(line), testcli.Environment(t)
 	for _, s := range sources {
 		if s.name[0] == '-' {
 			args = append(args, s.name, s.value)
@@ -107,9 +108,9 @@ func runWith(t *testing.T, line string, sources ...clusterSource) (string, error
 	}
 	ctx, cancel := context.WithTimeout(environ.With(t.Context(), vars), processTime)
 	defer cancel()
-	var out transcript
-	err := executeIn(ctx, strings.NewReader("1\n"), &out, &out, args)
-	return fmt.Sprintln(out.said(), err), err
+	var out testcli.Transcript
+	err := testcli.ExecuteIn(ctx, strings.NewReader("1\n"), &out, &out, args)
+	return fmt.Sprintln(out.Said(), err), err
 }
 
 func worksWith(t *testing.T, want, line string, sources ...clusterSource) {

@@ -55,14 +55,14 @@ type Env struct {
 // Run runs the command line args, without the program's name, and returns its exit code. The end
 // of ctx ends the command in good order. Several commands may run at the same time.
 func Run(ctx context.Context, args []string, env Env) int {
-	cmd := root()
+	cmd := Root()
 	cmd.SetArgs(append([]string{}, args...)) // cobra takes os.Args for nil
 	cmd.SetIn(env.Stdin)
 	cmd.SetOut(env.Stdout)
 	cmd.SetErr(env.Stderr)
 	if err := cmd.ExecuteContext(environ.With(ctx, env.Vars)); err != nil {
 		fmt.Fprintln(env.Stderr, "varve:", textfmt.OneLine(err))
-		return exitCode(err)
+		return ExitCode(err)
 	}
 	return 0
 }
@@ -89,16 +89,16 @@ func endSignals() []os.Signal {
 	return signals
 }
 
-// exitCode is 1 unless err says otherwise.
-func exitCode(err error) int {
+// ExitCode is 1 unless err says otherwise.
+func ExitCode(err error) int {
 	if e := (*output.ExitError)(nil); errors.As(err, &e) {
 		return e.Code
 	}
 	return 1
 }
 
-// root is the command tree.
-func root() *cobra.Command {
+// Root returns a new command tree.
+func Root() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:           "varve",
 		Short:         "A Kafka-compatible log broker with its history in a bucket and its metadata in Postgres",

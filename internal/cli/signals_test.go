@@ -1,4 +1,4 @@
-package cli
+package cli_test
 
 import (
 	"context"
@@ -10,7 +10,9 @@ import (
 	"syscall"
 	"testing"
 
+	"varve/internal/cli"
 	"varve/internal/store/postgres"
+	"varve/internal/test/testcli"
 	"varve/internal/test/testcluster"
 	"varve/internal/test/testenv"
 	"varve/internal/test/testfault"
@@ -20,38 +22,39 @@ import (
 // TestCtrlC: a terminal sends it to every process of the group. The broker ends in good order, and
 // takes its leave of a Postgres that is still there.
 func TestCtrlC(t *testing.T) {
-	useProcesses(t)
+	testcli.UseProcesses(t)
 	t.Parallel()
-	p := startProgram(t, "dev", "--data", filepath.Join(t.TempDir(), "data"), "--listen", "127.0.0.1:0", "--http",
+	p := testcli.StartProgram(t, "dev", "--data", filepath.Join(t.TempDir(), "data"), "--listen", "127.0.0.1:0",
+		"--http",
 		"127.0.0.1:0", "--topic", "flights")
-	p.await(t, "ready ")
-	check(t, syscall.Kill(-p.cmd.Process.Pid, syscall.SIGINT))
-	if err := p.end(t); err != nil {
-		t.Errorf("%v\n%s", err, p.said())
+	p.Await(t, "ready ")
+	check(t, syscall.Kill(-p.Cmd.Process.Pid, syscall.SIGINT))
+	if err := p.End(t); err != nil {
+		t.Errorf("%v\n%s", err, p.Said())
 	}
 }
 
 // TestTerminalCloses: that ends a broker as SIGTERM does, and not as a crash. A broker under nohup
 // goes on.
 func TestTerminalCloses(t *testing.T) {
-	useProcesses(t)
+	testcli.UseProcesses(t)
 	// These tests may run under nohup themselves. A program inherits what is ignored, but nothing
 	// of what is handled.
 	hangUps := make(chan os.Signal, 1)
 	signal.Notify(hangUps, syscall.SIGHUP)
 	defer signal.Stop(hangUps)
 
-	settings := map[string]string{"varve.metadata.url": "postgres://varve@" + goneServer(t) + "/varve"}
-	p := startProgram(t, "broker", "--config", writeBrokerConfig(t, settings))
-	p.await(t, "waiting for Postgres")
-	_ = p.cmd.Process.Signal(syscall.SIGHUP)
-	if err := p.end(t); err != nil {
-		t.Errorf("%v\n%s", err, p.said())
+	settings := map[string]string{"varve.metadata.url": "postgres://varve@" + testcli.GoneServer(t) + "/varve"}
+	p := testcli.StartProgram(t, "broker", "--config", testcli.WriteBrokerConfig(t, settings))
+	p.Await(t, "waiting for Postgres")
+	_ = p.Cmd.Process.Signal(syscall.SIGHUP)
+	if err := p.End(t); err != nil {
+		t.Errorf("%v\n%s", err, p.Said())
 	}
 
 	signal.Ignore(syscall.SIGHUP) // as nohup does
 	defer signal.Reset(syscall.SIGHUP)
-	if slices.Contains(endSignals(), os.Signal(syscall.SIGHUP)) {
+	if slices.Contains(cli.EndSignals(), os.Signal(syscall.SIGHUP)) {
 		t.Error("a broker under nohup ends with its terminal")
 	}
 }
@@ -62,25 +65,25 @@ func TestToldToEndWhileItStarts(t *testing.T) {
 	testenv.CI(t)
 	t.Parallel()
 	settings := map[string]string{"varve.bucket.url": "file://" + t.TempDir()}
-	config := writeBrokerConfig(t, settings)
+	config := testcli.WriteBrokerConfig(t, settings)
 	database := settings["varve.metadata.url"]
 	for n, ready := 1, false; !ready; n++ {
 		fault := testfault.New(testfault.Stalled, n)
 		setenv(t, "VARVE_METADATA_URL", fault.URL(t, database))
-		p := startProgram(t, "broker", "--config", config)
+		p := testcli.StartProgram(t, "broker", "--config", config)
 		err := fault.Run(t, func(ctx context.Context) error {
 			select {
-			case <-p.done:
-				return p.err
+			case <-p.Done:
+				return p.Err
 			case <-ctx.Done():
 				return ctx.Err()
 			}
 		}, func() {
-			ready = strings.Contains(p.said(), "ready kafka=") // heartbeats are transactions, too
-			p.interrupt()
+			ready = strings.Contains(p.Said(), "ready kafka=") // heartbeats are transactions, too
+			p.Interrupt()
 		})
 		if err != nil {
-			t.Fatalf("told to end before transaction %d: %v\n%s", n, err, p.said())
+			t.Fatalf("told to end before transaction %d: %v\n%s", n, err, p.Said())
 		}
 		checkNoSession(t, database)
 	}
@@ -103,20 +106,21 @@ func checkNoSession(t *testing.T, url string) {
 // TestStartBeforePostgres: a broker waits for its database, and says so.
 func TestStartBeforePostgres(t *testing.T) {
 	t.Parallel()
-	link, database := proxiedDatabase(t, testpg.URL(t))
+	link, database := testcli.ProxiedDatabase(t, testpg.URL(t))
 	link.Cut(testcluster.Refused)
-	p := startProgram(t, "broker", "--config", writeBrokerConfig(t, map[string]string{"varve.metadata.url": database}))
-	p.await(t, "waiting for Postgres")
+	p := testcli.StartProgram(t, "broker", "--config", testcli.WriteBrokerConfig(t,
+		map[string]string{"varve.metadata.url": database}))
+	p.Await(t, "waiting for Postgres")
 	link.Heal()
-	p.await(t, "ready ")
-	p.stop(t)
+	p.Await(t, "ready ")
+	p.Stop(t)
 }
 
 // TestStartWithoutObjectStore: a broker whose object store is away serves what it has.
 func TestStartWithoutObjectStore(t *testing.T) {
 	t.Parallel()
 	p, _, _ := startBroker(t, map[string]string{
-		"varve.bucket.url": "minio://logs?secure=false&endpoint=" + goneServer(t)})
-	p.await(t, "object store not reachable")
-	p.stop(t)
+		"varve.bucket.url": "minio://logs?secure=false&endpoint=" + testcli.GoneServer(t)})
+	p.Await(t, "object store not reachable")
+	p.Stop(t)
 }

@@ -1,4 +1,4 @@
-package cli
+package cli_test
 
 import (
 	"context"
@@ -13,24 +13,25 @@ import (
 	"varve/internal/cli/connect"
 	"varve/internal/cli/topic"
 	"varve/internal/client/kafkaops"
+	"varve/internal/test/testcli"
 )
 
 // TestEachCodecAndTheCount: produce packs its records as -z says, and consume reads all of them. A
 // terminal is told how many records are read, and how fast.
 func TestEachCodecAndTheCount(t *testing.T) {
 	t.Parallel()
-	c := startCommandLine(t, nil)
-	c.create(t, "packed")
+	c := testcli.StartCommandLine(t, nil)
+	c.Create(t, "packed")
 	ctx, cancel := context.WithTimeout(t.Context(), processTime)
 	defer cancel()
 
 	// The codecs are in the order of their numbers. A client packs only what gets smaller by that.
 	var all string
-	reader := newClient(t, c.addr, kgo.ConsumeTopics("packed"))
+	reader := newClient(t, c.Addr, kgo.ConsumeTopics("packed"))
 	for number, codec := range []string{"none", "gzip", "snappy", "lz4", "zstd"} {
 		value := strings.Repeat(codec+" ", 100)
 		all += value
-		if out, err := c.run(t, value, "topic", "produce", "packed", "-z", codec); err != nil {
+		if out, err := c.Run(t, value, "topic", "produce", "packed", "-z", codec); err != nil {
 			t.Fatalf("%s: %v\n%s", codec, err, out)
 		}
 		read := reader.PollFetches(ctx).Records()
@@ -38,14 +39,14 @@ func TestEachCodecAndTheCount(t *testing.T) {
 			t.Fatalf("%s: the topic has %+v", codec, read)
 		}
 	}
-	c.expect(t, all, "topic", "consume", "packed", "-o", ":end", "-f", "%v")
+	c.Expect(t, all, "topic", "consume", "packed", "-o", ":end", "-f", "%v")
 
 	var terminal strings.Builder
 	printed, err := topic.NewRecordPrinter(io.Discard, "%v")
 	check(t, err)
 	wanted, err := kafkaops.ParseRange(":end", time.Now())
 	check(t, err)
-	consumer := topic.ConsumeOptions{Flags: connect.Flags{Brokers: c.addr}, Printed: printed, Counts: &terminal,
+	consumer := topic.ConsumeOptions{Flags: connect.Flags{Brokers: c.Addr}, Printed: printed, Counts: &terminal,
 		Wanted: wanted}
 	err = consumer.Run(ctx, []string{"packed"})
 	if err != nil || !regexp.MustCompile(`5/5, \d+ records/`).MatchString(terminal.String()) {

@@ -1,4 +1,4 @@
-package cli
+package cli_test
 
 import (
 	"bytes"
@@ -14,16 +14,17 @@ import (
 	"varve/internal/cli/connect"
 	"varve/internal/cli/topic"
 	"varve/internal/client/kafkaops"
+	"varve/internal/test/testcli"
 )
 
 // TestRecordsThereAndBack: what produce writes, consume prints, in the range that was asked for.
 func TestRecordsThereAndBack(t *testing.T) {
 	t.Parallel()
-	c := startCommandLine(t, nil)
-	c.create(t, "lines", "-p", "2")
+	c := testcli.StartCommandLine(t, nil)
+	c.Create(t, "lines", "-p", "2")
 	produce := func(in, want string, args ...string) {
 		t.Helper()
-		got, err := c.run(t, in, append([]string{"topic", "produce"}, args...)...)
+		got, err := c.Run(t, in, append([]string{"topic", "produce"}, args...)...)
 		if err != nil || got != want {
 			t.Errorf("produce %s: %v\n%s\nwant\n%s", args, err, got, want)
 		}
@@ -34,7 +35,7 @@ func TestRecordsThereAndBack(t *testing.T) {
 
 	// With --acks 1 the answer may come before the high watermark has risen.
 	eventually(t, func() error {
-		last, err := c.run(t, "", "topic", "consume", "lines", "-p", "0", "-o", "-1:end", "-f", "%o")
+		last, err := c.Run(t, "", "topic", "consume", "lines", "-p", "0", "-o", "-1:end", "-f", "%o")
 		if err == nil && last != "4" {
 			err = fmt.Errorf("the last offset is %q", last)
 		}
@@ -45,12 +46,12 @@ func TestRecordsThereAndBack(t *testing.T) {
 	const all = "0 key=a from:me;1 key=b from:me;2 key=c from:me;3 k1=v1 ;4 k2= ;"
 	for _, want := range []struct{ offset, out string }{{":end", all}, {"-1:end", "4 k2= ;"}, {"3:4", "3 k1=v1 ;"},
 		{"+4:end", "4 k2= ;"}, {"@-1h:end", all}, {"@-2h:-1h", ""}} {
-		c.expect(t, want.out, "topic", "consume", "lines", "-f", layout, "-o", want.offset)
+		c.Expect(t, want.out, "topic", "consume", "lines", "-f", layout, "-o", want.offset)
 	}
-	c.expect(t, "1 key=b from:me;2 key=c from:me;", "topic", "consume", "lines", "-o", "1", "-n", "2", "-f", layout)
-	c.expect(t, "", "topic", "consume", "lines", "-p", "1", "-o", ":end")
+	c.Expect(t, "1 key=b from:me;2 key=c from:me;", "topic", "consume", "lines", "-o", "1", "-n", "2", "-f", layout)
+	c.Expect(t, "", "topic", "consume", "lines", "-p", "1", "-o", ":end")
 
-	out, err := c.run(t, "", "topic", "consume", "li.*", "-r", "-o", "-1:end", "-p", "0")
+	out, err := c.Run(t, "", "topic", "consume", "li.*", "-r", "-o", "-1:end", "-p", "0")
 	if got := regexp.MustCompile(`\d{13}`).ReplaceAllString(out, "NOW"); err != nil || got != `{
   "topic": "lines",
   "key": "k2",
@@ -63,8 +64,8 @@ func TestRecordsThereAndBack(t *testing.T) {
 	}
 
 	// A group goes on where it stopped.
-	c.expect(t, "ab", "topic", "consume", "lines", "-g", "readers", "-n", "2", "-f", "%v")
-	c.expect(t, "c", "topic", "consume", "lines", "-g", "readers", "-n", "1", "-f", "%v")
+	c.Expect(t, "ab", "topic", "consume", "lines", "-g", "readers", "-n", "2", "-f", "%v")
+	c.Expect(t, "c", "topic", "consume", "lines", "-g", "readers", "-n", "1", "-f", "%v")
 
 	produce("first", "0@0 ", "made", "-t", "-o", "%p@%o ")
 
@@ -75,7 +76,7 @@ func TestRecordsThereAndBack(t *testing.T) {
 		{strings.Repeat("x", 2<<20), "lines", `%v\n`, "MESSAGE_TOO_LARGE"},
 		{"x", "lines", `%v{hex}\n`, "the input is not written as --format says"},
 	} {
-		out, err := c.run(t, wrong.in, "topic", "produce", "-f", wrong.layout, wrong.topic)
+		out, err := c.Run(t, wrong.in, "topic", "produce", "-f", wrong.layout, wrong.topic)
 		if err == nil || !strings.HasPrefix(err.Error(), wrong.want) || out != "" {
 			t.Errorf("%v, %s; want %s", err, out, wrong.want)
 		}
@@ -86,11 +87,11 @@ func TestRecordsThereAndBack(t *testing.T) {
 // can be printed.
 func TestRangesEndWithoutRecords(t *testing.T) {
 	t.Parallel()
-	c := startCommandLine(t, nil)
-	c.create(t, "paid", "-p", "2")
+	c := testcli.StartCommandLine(t, nil)
+	c.Create(t, "paid", "-p", "2")
 
 	// The markers of transactions take the last offset of their partition.
-	client := newClient(t, c.addr, kgo.TransactionalID("shop"), kgo.DefaultProduceTopic("paid"),
+	client := newClient(t, c.Addr, kgo.TransactionalID("shop"), kgo.DefaultProduceTopic("paid"),
 		kgo.RecordPartitioner(kgo.ManualPartitioner()))
 	for _, end := range []kgo.TransactionEndTry{kgo.TryCommit, kgo.TryAbort} {
 		check(t, client.BeginTransaction())
@@ -99,16 +100,16 @@ func TestRangesEndWithoutRecords(t *testing.T) {
 		check(t, errors.Join(err, client.EndTransaction(t.Context(), end)))
 	}
 
-	c.expect(t, "kept;aborted;", "topic", "consume", "paid", "-o", ":end", "-f", "%v")
-	c.expect(t, "kept;", "topic", "consume", "paid", "-o", ":end", "-f", "%v", "--read-committed")
-	c.expect(t, "", "topic", "consume", "paid", "-o", "1:2", "-f", "%v")
+	c.Expect(t, "kept;aborted;", "topic", "consume", "paid", "-o", ":end", "-f", "%v")
+	c.Expect(t, "kept;", "topic", "consume", "paid", "-o", ":end", "-f", "%v", "--read-committed")
+	c.Expect(t, "", "topic", "consume", "paid", "-o", "1:2", "-f", "%v")
 }
 
 // TestWaitingIsSaid: who sees a command wait for new records reads so, once.
 func TestWaitingIsSaid(t *testing.T) {
 	t.Parallel()
-	c := startCommandLine(t, nil)
-	c.create(t, "quiet")
+	c := testcli.StartCommandLine(t, nil)
+	c.Create(t, "quiet")
 	ctx, stop := context.WithCancel(t.Context())
 	defer stop()
 
@@ -120,12 +121,12 @@ func TestWaitingIsSaid(t *testing.T) {
 		if string(text) != "waiting for new records, Ctrl-C to stop\n" {
 			t.Errorf("%q", text)
 		}
-		client := newClient(t, c.addr, kgo.DefaultProduceTopic("quiet"))
+		client := newClient(t, c.Addr, kgo.DefaultProduceTopic("quiet"))
 		if err := client.ProduceSync(ctx, kgo.StringRecord("at last")).FirstErr(); err != nil {
 			t.Error(err)
 		}
 	})
-	consumer := topic.ConsumeOptions{Flags: connect.Flags{Brokers: c.addr}, Num: 1, Printed: printed, Waits: said,
+	consumer := topic.ConsumeOptions{Flags: connect.Flags{Brokers: c.Addr}, Num: 1, Printed: printed, Waits: said,
 		Wanted: kafkaops.OffsetRange{To: kafkaops.Bound{Anchor: kafkaops.Nowhere}}}
 	if err := consumer.Run(ctx, []string{"quiet"}); err != nil || out.String() != "at last" {
 		t.Errorf("%v, %q", err, out.String())

@@ -1,4 +1,4 @@
-package cli
+package cli_test
 
 import (
 	"fmt"
@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"varve/internal/test/testcli"
 )
 
 func TestTopicCopy(t *testing.T) {
@@ -41,10 +43,10 @@ func TestTopicCopy(t *testing.T) {
 	write(transactional, []byte("aborted"))
 	write(plain, []byte("b"))
 	mustRefuse(t, "offsets 3 to 4 wait for an open transaction", on("topic copy orders copy")...)
-	var said transcript
-	check(t, execute(t.Context(), t, nil, &said, &said, on("topic consume orders -o :end --read-committed")...))
-	if !strings.Contains(said.said(), "orders-0 ends at an open transaction") {
-		t.Errorf("an export is cut short silently: %s", said.said())
+	var said testcli.Transcript
+	check(t, testcli.Execute(t.Context(), t, nil, &said, &said, on("topic consume orders -o :end --read-committed")...))
+	if !strings.Contains(said.Said(), "orders-0 ends at an open transaction") {
+		t.Errorf("an export is cut short silently: %s", said.Said())
 	}
 	check(t, transactional.EndTransaction(t.Context(), kgo.TryAbort))
 	eventually(t, func() error { _, err := runVarve(t, on("topic copy orders copy")...); return err })
@@ -76,7 +78,7 @@ func TestTopicCopy(t *testing.T) {
 	mustRefuse(t, "keys would move", on("topic copy orders one")...)
 
 	input := strings.NewReader("a\n" + strings.Repeat("x", 3000) + "\nb\n")
-	if execute(t.Context(), t, input, nil, nil, on("topic produce one --max-message-bytes 2000")...) == nil {
+	if testcli.Execute(t.Context(), t, input, nil, nil, on("topic produce one --max-message-bytes 2000")...) == nil {
 		t.Error("a record that is too large is written")
 	}
 	if got := mustSay(t, "", on("topic consume one -o :end -f %v")...); got != "a" {

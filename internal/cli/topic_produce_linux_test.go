@@ -1,4 +1,4 @@
-package cli
+package cli_test
 
 import (
 	"context"
@@ -7,19 +7,21 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"varve/internal/test/testcli"
 )
 
 // TestProduceShowsItsProgress: a terminal shows the count and the rate while no results run over
 // it, and the line is empty at the end.
 func TestProduceShowsItsProgress(t *testing.T) {
 	t.Parallel()
-	c := startCommandLine(t, nil)
-	c.create(t, "lines", "-p", "1")
+	c := testcli.StartCommandLine(t, nil)
+	c.Create(t, "lines", "-p", "1")
 	progress := regexp.MustCompile(`\([1-9]\d*(/-)?, \d+ records/`)
 
 	// The meter draws only from time to time, so the input goes on until it is seen.
 	shownUntil := func(seen *regexp.Regexp, args ...string) string {
-		terminal, screen := openTerminal(t)
+		terminal, screen := testcli.OpenTerminal(t)
 		ctx, cancel := context.WithTimeout(t.Context(), processTime)
 		defer cancel()
 		in, lines := io.Pipe()
@@ -32,7 +34,8 @@ func TestProduceShowsItsProgress(t *testing.T) {
 
 		ended := make(chan error, 1)
 		go func() {
-			ended <- execute(ctx, t, in, terminal, terminal, words("topic produce lines --brokers "+c.addr, args...)...)
+			ended <- testcli.Execute(ctx, t, in, terminal, terminal, words("topic produce lines --brokers "+c.Addr,
+				args...)...)
 			_ = terminal.Close() // this ends the reading of the screen
 		}()
 		var shown []byte

@@ -1,4 +1,4 @@
-package cli
+package cli_test
 
 import (
 	"context"
@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"varve/internal/cli/topic"
+	"varve/internal/test/testcli"
 	"varve/internal/test/testcluster"
 )
 
@@ -18,10 +19,10 @@ func TestProduceEndsEarly(t *testing.T) {
 	link := testcluster.StartProxy(t, "")
 	_, addr, _ := startBroker(t, map[string]string{"advertised.listeners": "PLAINTEXT://" + link.Addr()})
 	link.Forward(addr)
-	c := &commandLine{link.Addr()}
-	c.create(t, "lines", "-p", "1", "-c", "max.message.bytes=3000000")
+	c := &testcli.CommandLine{link.Addr()}
+	c.Create(t, "lines", "-p", "1", "-c", "max.message.bytes=3000000")
 
-	out, err := c.run(t, "1700000000000 "+strings.Repeat("x", 2_000_000), "topic", "produce", "lines", "-f", `%d %v\n`,
+	out, err := c.Run(t, "1700000000000 "+strings.Repeat("x", 2_000_000), "topic", "produce", "lines", "-f", `%d %v\n`,
 		"--max-message-bytes", "3000000", "-o", "%o")
 	if err != nil || out != "0" {
 		t.Errorf("a large record of long ago: %v, %q", err, out)
@@ -54,7 +55,7 @@ func TestProduceEndsEarly(t *testing.T) {
 				}
 			}
 		}()
-		err := execute(ctx, t, in, printed, nil, words("topic produce lines --brokers "+c.addr, how.args...)...)
+		err := testcli.Execute(ctx, t, in, printed, nil, words("topic produce lines --brokers "+c.Addr, how.args...)...)
 		if err == nil || err.Error() != how.want {
 			t.Errorf("%s: %v, want %s", how.name, err, how.want)
 		}

@@ -1,4 +1,4 @@
-package cli
+package cli_test
 
 import (
 	"context"
@@ -9,24 +9,16 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
-)
 
-// recordsAsText describes records by partition, so that missing data differs from empty data.
-func recordsAsText(records []*kgo.Record) (lines []string) {
-	for _, r := range records {
-		lines = append(lines, fmt.Sprintf("%d@%d %d %#v %#v %#v", r.Partition, r.Offset, r.Timestamp.UnixMilli(), r.Key,
-			r.Value, r.Headers))
-	}
-	slices.Sort(lines)
-	return lines
-}
+	"varve/internal/test/testcli"
+)
 
 // TestExportAndImport: what consume prints, produce writes again byte for byte. Input that is no
 // such record ends the command, after the records before it.
 func TestExportAndImport(t *testing.T) {
 	t.Parallel()
-	c := startCommandLine(t, map[string]string{"log.retention.hours": "-1"})
-	if out, err := c.run(t, "", "topic", "create", "orders", "piped", "lines", "strict", "-p", "2"); err != nil {
+	c := testcli.StartCommandLine(t, map[string]string{"log.retention.hours": "-1"})
+	if out, err := c.Run(t, "", "topic", "create", "orders", "piped", "lines", "strict", "-p", "2"); err != nil {
 		t.Fatal(err, out)
 	}
 
@@ -40,11 +32,11 @@ func TestExportAndImport(t *testing.T) {
 		{Key: []byte{}, Value: []byte{}, Timestamp: at(5), Partition: 1},
 		{Timestamp: at(1700000000000), Partition: 1},
 	}
-	client := newClient(t, c.addr, kgo.DefaultProduceTopic("orders"), kgo.RecordPartitioner(kgo.ManualPartitioner()))
+	client := newClient(t, c.Addr, kgo.DefaultProduceTopic("orders"), kgo.RecordPartitioner(kgo.ManualPartitioner()))
 	check(t, client.ProduceSync(t.Context(), records...).FirstErr())
 	wantCopy := func(topic string) {
 		t.Helper()
-		reader := newClient(t, c.addr, kgo.ConsumeTopics(topic))
+		reader := newClient(t, c.Addr, kgo.ConsumeTopics(topic))
 		ctx, cancel := context.WithTimeout(t.Context(), processTime)
 		defer cancel()
 		var got []*kgo.Record
@@ -53,26 +45,26 @@ func TestExportAndImport(t *testing.T) {
 			check(t, fetches.Err())
 			got = append(got, fetches.Records()...)
 		}
-		if got, want := recordsAsText(got), recordsAsText(records); !slices.Equal(got, want) {
+		if got, want := testcli.RecordsAsText(got), testcli.RecordsAsText(records); !slices.Equal(got, want) {
 			t.Errorf("%s has\n%s\nwant\n%s", topic, strings.Join(got, "\n"), strings.Join(want, "\n"))
 		}
 	}
 
-	export, err := runVarve(t, words("topic consume orders -n 5 --format json --brokers", c.addr)...)
+	export, err := runVarve(t, words("topic consume orders -n 5 --format json --brokers", c.Addr)...)
 	check(t, err)
-	out, err := c.run(t, export, words("topic produce piped --format json --keep-partitions -o .")...)
+	out, err := c.Run(t, export, words("topic produce piped --format json --keep-partitions -o .")...)
 	if err != nil || out != "....." {
 		t.Fatal(err, out)
 	}
 	wantCopy("piped")
 
 	// Without a name, each record goes to the topic that it names.
-	export, err = c.run(t, "", "topic", "consume", "orders", "-n", "5", "--pretty-print=false")
+	export, err = c.Run(t, "", "topic", "consume", "orders", "-n", "5", "--pretty-print=false")
 	if err != nil {
 		t.Fatal(err, export)
 	}
 	export = strings.ReplaceAll(export, `"orders"`, `"lines"`)
-	if out, err := c.run(t, export, "topic", "produce", "-f", "json", "--keep-partitions"); err != nil {
+	if out, err := c.Run(t, export, "topic", "produce", "-f", "json", "--keep-partitions"); err != nil {
 		t.Fatal(err, out)
 	}
 	wantCopy("lines")
@@ -81,9 +73,9 @@ func TestExportAndImport(t *testing.T) {
 }
 
 // refusesBadRecords gives produce a good record, a bad one, and another good one.
-func refusesBadRecords(t *testing.T, c *commandLine) {
+func refusesBadRecords(t *testing.T, c *testcli.CommandLine) {
 	const good = `{"topic": "strict", "partition": 0, "value": "good"}` + "\n"
-	sizes, err := c.run(t, "", "topic", "consume", "orders", "-n", "1", "--meta-only")
+	sizes, err := c.Run(t, "", "topic", "consume", "orders", "-n", "1", "--meta-only")
 	if err != nil {
 		t.Fatal(err, sizes)
 	}
@@ -111,7 +103,7 @@ func refusesBadRecords(t *testing.T, c *commandLine) {
 		}
 
 		// The offset shows that no earlier run has written more than its first record.
-		out, err := c.run(t, in, "topic", "produce", "-f", "json", "--keep-partitions", "-o", "%o")
+		out, err := c.Run(t, in, "topic", "produce", "-f", "json", "--keep-partitions", "-o", "%o")
 		if err == nil || !strings.Contains(err.Error(), "record 2: ") || !strings.Contains(err.Error(), bad.want) ||
 			out != fmt.Sprint(i) {
 			t.Errorf("%q: %v, and offsets %q; want %s, and offset %d", bad.in, err, out, bad.want, i)
@@ -120,12 +112,12 @@ func refusesBadRecords(t *testing.T, c *commandLine) {
 
 	// A topic with fewer partitions takes the records, unless they are to keep theirs.
 	const far = `{"partition": 7, "key": "a", "value": "b"}`
-	out, err := c.run(t, far, "topic", "produce", "strict", "-f", "json", "-o", "%k=%v")
+	out, err := c.Run(t, far, "topic", "produce", "strict", "-f", "json", "-o", "%k=%v")
 	if err != nil || out != "a=b" {
 		t.Errorf("%v: %s", err, out)
 	}
 	for _, flags := range [][]string{{"-f", "json"}, {"-f", "json", "-p", "0"}, {}} {
-		out, err := c.run(t, far, append([]string{"topic", "produce", "strict", "--keep-partitions"}, flags...)...)
+		out, err := c.Run(t, far, append([]string{"topic", "produce", "strict", "--keep-partitions"}, flags...)...)
 		if err == nil || out != "" {
 			t.Errorf("--keep-partitions %s: %v: %s", flags, err, out)
 		}

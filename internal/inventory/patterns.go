@@ -23,6 +23,9 @@ func compile(patterns []string) *regexp.Regexp {
 	return regexp.MustCompile("^(" + placeholders.Replace(strings.Join(patterns, "|")) + ")$")
 }
 
+// Matcher returns a function that reports whether a name fits one of the patterns of a Kind.
+func Matcher(patterns ...string) func(name string) bool { return compile(patterns).MatchString }
+
 // keyPatterns is lazy, because most commands need none.
 var keyPatterns = sync.OnceValue(func() (all []*regexp.Regexp) {
 	for _, k := range Kinds {
