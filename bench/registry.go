@@ -25,6 +25,7 @@ import (
 	"varve/internal/registry/schema"
 	"varve/internal/store/postgres"
 	"varve/tiering"
+	_ "varve/tiering/minio" // the driver of the slow store
 )
 
 var registryVersions = flag.Int("registry-versions", 100_000, "schema versions in registry")

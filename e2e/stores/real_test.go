@@ -18,6 +18,8 @@ import (
 	"varve/internal/test/testcluster"
 	"varve/internal/test/testwait"
 	"varve/tiering/buckettest"
+	_ "varve/tiering/minio" // registers minio://
+	_ "varve/tiering/s3"    // registers s3://
 )
 
 // unconditional tells the driver suite that a store ignores If-None-Match.

@@ -21,6 +21,7 @@ import (
 	"varve/internal/test/testenv"
 	"varve/internal/test/testminio"
 	"varve/internal/test/testpg"
+	_ "varve/tiering/s3" // for the in-process broker on MinIO
 )
 
 // A scene is three brokers with all topics.

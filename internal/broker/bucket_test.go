@@ -24,6 +24,8 @@ import (
 	"varve/internal/bucket/buckets"
 	"varve/tiering"
 	"varve/tiering/buckettest"
+	_ "varve/tiering/minio" // registers minio://
+	_ "varve/tiering/s3"    // registers s3://
 )
 
 // A directory that cannot be made is no store that comes back: a broker that started without it

@@ -22,6 +22,7 @@ import (
 	"syscall"
 	"time"
 
+	"varve/internal/bucket/objstore"
 	"varve/tiering"
 )
 
@@ -35,6 +36,8 @@ const (
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
 type bucket struct{ root string }
+
+func init() { objstore.Drivers["file"] = Open }
 
 // Open returns the bucket of a file:// URL and makes its directory.
 func Open(_ context.Context, u *url.URL) (tiering.Bucket, error) {

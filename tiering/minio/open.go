@@ -21,6 +21,8 @@ import (
 // bridge a store that is away for a second.
 const maxAttempts = 8
 
+func init() { objstore.Drivers["minio"] = Open }
+
 // Open returns the bucket of a minio:// URL after it has asked whether it is there.
 func Open(ctx context.Context, u *url.URL) (tiering.Bucket, error) { return open(ctx, u, nil) }
 

@@ -35,6 +35,8 @@ type timing struct {
 	keys   time.Duration // after which credentials are looked for again
 }
 
+func init() { objstore.Drivers["s3"] = Open }
+
 // Open returns the bucket of an s3:// URL after it has asked whether it is there.
 func Open(ctx context.Context, u *url.URL) (tiering.Bucket, error) {
 	return open(ctx, u, timing{answer: time.Minute, keys: time.Minute})

@@ -5,6 +5,9 @@ import (
 	"net/http/httptest"
 	"strings"
 	"testing"
+
+	_ "varve/tiering/minio" // registers minio://
+	_ "varve/tiering/s3"    // registers s3://
 )
 
 // TestBucketURLsKeepSecrets: no mistake in a URL shows the credentials that somebody wrote there.

@@ -1,5 +1,5 @@
 // Package buckets opens a bucket by its URL, checks that it works and whose it is, and explains its
-// errors.
+// errors. It links only the driver for file://; see objstore.Drivers.
 package buckets
 
 import (
@@ -12,18 +12,10 @@ import (
 	"strings"
 
 	"varve/internal/bucket"
-	"varve/internal/bucket/buckets/azure"
-	"varve/internal/bucket/buckets/gcs"
+	"varve/internal/bucket/objstore"
 	"varve/tiering"
 	"varve/tiering/file"
-	"varve/tiering/minio"
-	"varve/tiering/s3"
 )
-
-// Drivers opens buckets by the scheme of their URL.
-var Drivers = map[string]func(context.Context, *url.URL) (tiering.Bucket, error){
-	"file": file.Open, "minio": minio.Open, "s3": s3.Open, "gs": gcs.Open, "azblob": azure.Open,
-}
 
 // Open is OpenCluster without a source.
 func Open(ctx context.Context, own string) (*bucket.Handle, error) { return OpenCluster(ctx, own, "") }
@@ -68,7 +60,7 @@ func openDriver(ctx context.Context, text string, readOnly bool) (tiering.Bucket
 	if err != nil {
 		return nil, err
 	}
-	open := Drivers[u.Scheme]
+	open := objstore.Drivers[u.Scheme]
 	if readOnly && u.Scheme == "file" { // file.Open makes and cleans the directory
 		open = file.OpenExisting
 	}
@@ -101,8 +93,8 @@ func ParseURL(text string) (*url.URL, error) {
 			"and values write % as %25, and / in values as %2F")
 	}
 
-	if Drivers[u.Scheme] == nil {
-		schemes := slices.Sorted(maps.Keys(Drivers))
+	if objstore.Drivers[u.Scheme] == nil {
+		schemes := slices.Sorted(maps.Keys(objstore.Drivers))
 		slices.Reverse(schemes[1:])
 		return nil, fmt.Errorf("varve.bucket.url: no driver for %s://: use %s:// or %s://", u.Scheme,
 			strings.Join(schemes[1:], "://, "), schemes[0])

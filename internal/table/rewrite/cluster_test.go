@@ -29,6 +29,7 @@ import (
 	"varve/metadata"
 	"varve/tiering"
 	"varve/tiering/buckettest"
+	_ "varve/tiering/s3" // the driver of the mocks
 )
 
 func TestMain(m *testing.M) { os.Exit(testpg.Main(m).Run()) }

@@ -19,6 +19,7 @@ import (
 	"varve/internal/test/testcluster"
 	"varve/internal/test/testcluster/inprocess"
 	"varve/internal/test/testpg"
+	_ "varve/tiering/s3" // the driver of the mocks
 )
 
 func TestMain(m *testing.M) { os.Exit(testpg.Main(m).Run()) }

@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"varve/internal/bucket/buckets"
+	"varve/internal/bucket/objstore"
 	"varve/internal/cli"
 	"varve/internal/cli/connect"
 	"varve/internal/config/environ"
@@ -46,8 +46,8 @@ func Main(m *testing.M) {
 	_ = os.Setenv("AWS_ACCESS_KEY_ID", "key-of-the-mocks")
 	_ = os.Setenv("AWS_SECRET_ACCESS_KEY", "secret-of-the-mocks")
 
-	openFile := buckets.Drivers["file"]
-	buckets.Drivers["file"] = func(ctx context.Context, u *url.URL) (tiering.Bucket, error) {
+	openFile := objstore.Drivers["file"]
+	objstore.Drivers["file"] = func(ctx context.Context, u *url.URL) (tiering.Bucket, error) {
 		if b, found := ctx.Value(BucketKey{}).(tiering.Bucket); found {
 			return b, nil
 		}

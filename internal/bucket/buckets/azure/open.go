@@ -28,6 +28,8 @@ import (
 
 var accountName = regexp.MustCompile(`^[a-z0-9]{3,24}$`)
 
+func init() { objstore.Drivers["azblob"] = Open }
+
 // Open returns the bucket of an azblob:// URL, after it has listed it.
 func Open(ctx context.Context, u *url.URL) (objstore.Bucket, error) {
 	if err := objstore.CheckURL(u, "account", "endpoint"); err != nil {

@@ -26,6 +26,8 @@ import (
 	"varve/internal/bucket/objstore"
 )
 
+func init() { objstore.Drivers["gs"] = Open }
+
 // Open returns the bucket of a gs:// URL, after it has listed it.
 func Open(ctx context.Context, u *url.URL) (objstore.Bucket, error) {
 	if err := objstore.CheckURL(u, "endpoint"); err != nil {

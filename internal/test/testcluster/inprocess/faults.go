@@ -5,15 +5,15 @@ import (
 	"io"
 	"net/url"
 
-	"varve/internal/bucket/buckets"
+	"varve/internal/bucket/objstore"
 	"varve/internal/test/testcluster"
 	"varve/tiering"
 )
 
 // Drivers has no lock, so it is changed before any test runs.
 func init() {
-	open := buckets.Drivers["file"]
-	buckets.Drivers["file"] = func(ctx context.Context, u *url.URL) (tiering.Bucket, error) {
+	open := objstore.Drivers["file"]
+	objstore.Drivers["file"] = func(ctx context.Context, u *url.URL) (tiering.Bucket, error) {
 		b, err := open(ctx, u)
 		if err != nil {
 			return nil, err
