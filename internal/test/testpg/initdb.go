@@ -17,12 +17,14 @@ import (
 	"testing"
 
 	"varve/internal/cli/pgserver"
+	"varve/internal/store/postgres"
 	"varve/internal/test/testenv"
+	"varve/migrations"
 )
 
-// prepare fills o.Dir with a copy of a new server's files: initdb takes ten times as long as that.
-// The originals are kept in the user's cache directory. Copies of one original have the same system
-// identifier, by which brokers tell servers apart, so there are several, chosen by number.
+// prepare fills o.Dir with a copy of the files of a server whose database has the schema, which spares
+// initdb and the migrations. The originals are kept in the user's cache directory. Copies of one original
+// have the same system identifier, by which brokers tell servers apart, so there are several, chosen by number.
 func prepare(ctx context.Context, o *pgserver.Options, number int) error {
 	var err error
 	if o.Binaries, err = pgserver.Find(ctx, o.Binaries); err != nil {
@@ -37,7 +39,12 @@ func prepare(ctx context.Context, o *pgserver.Options, number int) error {
 		return err
 	}
 
-	build := sha256.Sum256(fmt.Append(nil, o.Binaries, program.Size(), program.ModTime().Unix()))
+	schema, err := migrationsHash()
+	if err != nil {
+		return err
+	}
+
+	build := sha256.Sum256(fmt.Append(nil, o.Binaries, program.Size(), program.ModTime().Unix(), schema))
 	original := filepath.Join(cache, "varve", "initdb", fmt.Sprintf("%x-%d", build[:6], number))
 	if _, err := os.Stat(original); err != nil {
 		if err := initdb(ctx, o.Binaries, original); err != nil {
@@ -47,7 +54,24 @@ func prepare(ctx context.Context, o *pgserver.Options, number int) error {
 	return copyServer(original, o.Dir)
 }
 
-// initdb puts the files of a new server at path, unless another process is faster.
+var migrationsHash = sync.OnceValues(func() ([]byte, error) {
+	files, err := migrations.Files.ReadDir(".")
+	if err != nil {
+		return nil, err
+	}
+
+	hash := sha256.New()
+	for _, file := range files {
+		text, err := migrations.Files.ReadFile(file.Name())
+		if err != nil {
+			return nil, err
+		}
+		hash.Write(text)
+	}
+	return hash.Sum(nil), nil
+})
+
+// initdb puts the files of a new, migrated server at path, unless another process is faster.
 func initdb(ctx context.Context, binaries, path string) error {
 	dir, err := os.MkdirTemp(testenv.Dir(), "initdb-")
 	if err != nil {
@@ -59,7 +83,8 @@ func initdb(ctx context.Context, binaries, path string) error {
 	if err != nil {
 		return err
 	}
-	if err := errors.Join(cheapenLogin(ctx, s.URL()), s.Stop()); err != nil {
+	err = setUp(ctx, s.URL())
+	if err := errors.Join(err, s.Stop()); err != nil {
 		return err
 	}
 
@@ -72,6 +97,26 @@ func initdb(ctx context.Context, binaries, path string) error {
 		return err
 	}
 	return nil
+}
+
+// setUp does to a new server what all its copies need.
+func setUp(ctx context.Context, address string) error {
+	if err := cheapenLogin(ctx, address); err != nil {
+		return err
+	}
+	if _, err := postgres.Migrate(ctx, address, "up", nil); err != nil {
+		return err
+	}
+
+	// Each copy would otherwise write hint bits to the catalogs. Varve's own tables stay as they are: the planner
+	// treats an empty table differently once it was vacuumed.
+	var catalogs string
+	err := TryScan(ctx, address,
+		`SELECT string_agg(tablename, ', ') FROM pg_tables WHERE schemaname = 'pg_catalog'`, &catalogs)
+	if err != nil {
+		return err
+	}
+	return TryExec(ctx, address, "VACUUM (FULL, FREEZE) "+catalogs)
 }
 
 func copyServer(from, to string) error {

@@ -1,5 +1,5 @@
 // Package testpg gives tests a real Postgres: one server per test process, started by the first
-// test that asks, with the migrations applied once to a template database; each test gets a copy of
+// test that asks, with a template database that has the schema; each test gets a copy of
 // it that is dropped when the test ends. The server's files are in testenv.Dir; it ends
 // with the process. A package whose TestMain runs Main(m) leaves no trace of it; else the next test
 // process removes what is left.
@@ -26,7 +26,6 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"varve/internal/cli/pgserver"
-	"varve/internal/store/postgres"
 	"varve/internal/test/testenv"
 )
 
@@ -34,7 +33,7 @@ import (
 func binaries() string { return os.Getenv("VARVE_TEST_POSTGRES") }
 
 const (
-	template = "varve_template"
+	template = "varve"         // the database of pgserver
 	timeout  = 2 * time.Minute // generous: the first start may fetch Postgres
 )
 
@@ -64,12 +63,9 @@ var shared = sync.OnceValues(func() (*sharedServer, error) {
 	running.Store(s)
 
 	// Copying files takes half the time of logging each page, the default since Postgres 15.
-	if s.admin(ctx, "CREATE DATABASE "+template+" STRATEGY FILE_COPY") == nil {
-		s.strategy = " STRATEGY FILE_COPY"
-	} else if err := s.admin(ctx, "CREATE DATABASE "+template); err != nil {
-		return nil, err
-	}
-	_, err = postgres.Migrate(ctx, s.inDatabase(template), "up", nil)
+	// This connection also leaves the cache file of the catalogs in the template, which its copies then need not build.
+	err = TryScan(ctx, s.URL(), `SELECT CASE WHEN current_setting('server_version_num')::int >= 150000
+		THEN ' STRATEGY FILE_COPY' ELSE '' END`, &s.strategy)
 	return s, err
 })
 
@@ -159,10 +155,6 @@ func ServerOf(t testing.TB, binaries string) *Private {
 	}
 	t.Cleanup(p.Stop)
 	p.Start()
-
-	if _, err := postgres.Migrate(context.Background(), p.URL(), "up", nil); err != nil {
-		t.Fatal(err)
-	}
 	return p
 }
 
@@ -315,7 +307,7 @@ func (s *sharedServer) admin(ctx context.Context, sql string) (err error) {
 	select {
 	case conn = <-s.idle:
 	default:
-		if conn, err = pgx.Connect(ctx, s.URL()); err != nil {
+		if conn, err = pgx.Connect(ctx, s.inDatabase("postgres")); err != nil {
 			return err
 		}
 	}
