@@ -11,14 +11,16 @@ import (
 
 	"github.com/google/uuid"
 
+	"varve/internal/bucket/segmentpage"
 	"varve/metadata"
+	"varve/tiering/internal/tier"
 )
 
 // A cloud is a bucket and the manifest of one partition, in memory.
 type cloud struct {
 	Bucket // what is not needed panics
 	Manifest
-	Ledger
+	tier.Store
 
 	left     int // requests that are answered from now on
 	objects  map[string][]byte
@@ -26,14 +28,18 @@ type cloud struct {
 	saved    map[uuid.UUID]metadata.RemoteSegment // by the last checkpoint
 	uploaded []metadata.RemoteSegment             // all intents, in their order
 	logStart int64
+	digests  map[uuid.UUID][]byte
 }
+
+var _ tier.Store = (*cloud)(nil)
 
 const unlimited = 1 << 30
 
 var errAway = errors.New("no answer")
 
 func newCloud() *cloud {
-	return &cloud{left: unlimited, objects: map[string][]byte{}, rows: map[uuid.UUID]metadata.RemoteSegment{}}
+	return &cloud{left: unlimited, objects: map[string][]byte{}, rows: map[uuid.UUID]metadata.RemoteSegment{},
+		digests: map[uuid.UUID][]byte{}}
 }
 
 func (c *cloud) ask() error {
@@ -141,4 +147,27 @@ func (c *cloud) ReplaceSegments(_ context.Context, _ metadata.TopicPartition, _ 
 		}
 	}
 	return nil
+}
+
+func (c *cloud) SetDigest(_ context.Context, id uuid.UUID, digest []byte) error {
+	c.digests[id] = digest
+	return nil
+}
+
+func (c *cloud) DigestOf(_ context.Context, id uuid.UUID) ([]byte, error) { return c.digests[id], nil }
+
+func (c *cloud) SetIndexed(context.Context, uuid.UUID, int64, bool) error {
+	return nil
+}
+
+func (c *cloud) IsMissingSinceRestore(context.Context, uuid.UUID) (bool, error) {
+	return false, nil
+}
+
+func (c *cloud) RecordGap(context.Context, metadata.TopicPartition, metadata.BrokerID, int32, int64, int64) error {
+	return nil
+}
+
+func (c *cloud) SegmentPages(context.Context, metadata.TopicPartition) ([]segmentpage.Page, error) {
+	return nil, nil // a cloud has too few segments
 }

@@ -133,7 +133,7 @@ func TestASlowBucketDoesNotFillTheDisk(t *testing.T) {
 	s, sound := a.tier.state, a.tier.state.Publisher
 	s.Publisher = manifest.NewLeaderPublisher(manifest.LeaderConfig{Bucket: stalled{w.cloud,
 		func() { w.segment("newer", "key") }},
-		Ownership: s.Ownership, Manifest: w.cloud, Ledger: w.cloud, Catalog: s.Catalog, Now: s.Now, Logger: s.Log})
+		Ownership: s.Ownership, Manifest: w.cloud, Store: w.cloud, Catalog: s.Catalog, Now: s.Now, Logger: s.Log})
 	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
 	defer cancel()
 	if err := a.tier.uploader.UploadSealed(ctx, a); !errors.Is(err, upload.ErrDiskFills) {

@@ -41,8 +41,8 @@ func (c *cloud) UploadedEnd(context.Context, metadata.TopicPartition) (int64, er
 
 // cloudErasures is what an erasure needs of a cloud.
 type cloudErasures struct {
-	Erasures // what is not needed panics
-	cloud    *cloud
+	rewrite.Store // what is not needed panics
+	cloud         *cloud
 }
 
 func (cloudErasures) NoteFinding(context.Context, uuid.UUID, metadata.Finding) error { return nil }

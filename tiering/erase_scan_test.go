@@ -8,7 +8,6 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
-	"time"
 
 	"github.com/google/uuid"
 
@@ -133,8 +132,7 @@ func TestAnErasureReadsPartitionsInParallelWithinItsLimits(t *testing.T) {
 
 	pool := memory.NewPool(1)
 	pool.Charge(1)
-	m := tiering.New(tiering.Config{Self: 1, Bucket: w.memory, Manifest: w.store, Ledger: w.store,
-		Partitions: w.replicas, TaskInterval: time.Millisecond, Memory: &memory.Budget{Erasure: pool}})
+	m := w.newEraser(w.memory, func(c *tiering.Config) { c.Memory = &memory.Budget{Erasure: pool} }).tier
 	var throttled atomic.Bool
 	e := tiering.NewEraser(m, tiering.EraserConfig{Store: w.store, Rate: func() int64 {
 		throttled.Store(true)

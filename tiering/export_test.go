@@ -63,7 +63,7 @@ func (l Leader) Log() *commitlog.Log { return l.Disk }
 func (l Leader) Config() *config.Topic { return &config.Topic{IndexIntervalBytes: clone.IndexInterval} }
 
 // EraseBucket does what a leader does in the bucket in one round of an erasure.
-func (m *Manager) EraseBucket(ctx context.Context, store Erasures, l Leader, erasure commitlog.Erasure) error {
+func (m *Manager) EraseBucket(ctx context.Context, store rewrite.Store, l Leader, erasure commitlog.Erasure) error {
 	j := rewrite.NewErasureJob(m.state, store, nil)
 	j.ID = uuid.New()
 	_, err := j.EraseBucket(ctx, l, erasure)

@@ -9,17 +9,18 @@ import (
 	"varve/metadata"
 	"varve/replica"
 	"varve/tiering"
+	"varve/tiering/internal/tier"
 )
 
 // A watchedLedger calls before with the expiries of each transaction of retention.
 type watchedLedger struct {
-	tiering.Ledger
+	tier.Store
 	before func([]metadata.Expiry)
 }
 
 func (l *watchedLedger) Expire(ctx context.Context, self metadata.BrokerID, expiries ...metadata.Expiry) error {
 	l.before(expiries)
-	return l.Ledger.Expire(ctx, self, expiries...)
+	return l.Store.Expire(ctx, self, expiries...)
 }
 
 // startOverfull starts a stack with topics whose sealed segments are all in the bucket, and all due
@@ -28,7 +29,7 @@ func startOverfull(t *testing.T, topics, segments int) (*stack, *watchedLedger, 
 	t.Helper()
 	ledger := &watchedLedger{before: func([]metadata.Expiry) {}}
 	s := startStack(t, nil, func(c *tiering.Config) {
-		ledger.Ledger = c.Ledger
+		ledger.Store = c.Ledger.(tier.Store)
 		c.Ledger = ledger
 		c.MergeRate = func() int64 { return 0 }
 	})

@@ -14,8 +14,8 @@ const lastShipTimeout = 3 * time.Second
 
 // wireTail makes what ships and deletes tail objects, if the Config asks for that.
 func (m *Manager) wireTail() {
-	if store, ok := m.state.Config.Ledger.(ship.Store); ok && m.state.Tail != nil {
-		m.shipper, m.tailSweeper = ship.NewShipper(m.state, store), ship.NewSweeper(m.state, store)
+	if m.state.Tail != nil && !m.state.Unsupported.Tails {
+		m.shipper, m.tailSweeper = ship.NewShipper(m.state), ship.NewSweeper(m.state)
 	}
 }
 

@@ -47,7 +47,8 @@ func Drill(ctx context.Context, o Options, connect func(context.Context) (*kgo.C
 		return nil, err
 	}
 
-	drill := backup.Drill{Bucket: o.Bucket, Live: live, Scratch: admin.ScratchBeside(o.MetadataURL, o.Log),
+	trial := &tailDrill{Options: o, report: newReport(io.Discard)}
+	drill := backup.Drill{Bucket: o.Bucket, Live: live, Scratch: trial.newScratch, Reconcile: trial.reconcile,
 		Until: o.Until, Logger: o.Log}
 	drill.LogEnds = func(ctx context.Context) map[metadata.TopicPartition]int64 {
 		ends, err := logEnds(ctx, connect)
@@ -59,8 +60,6 @@ func Drill(ctx context.Context, o Options, connect func(context.Context) (*kgo.C
 	}
 	var differences []difference
 	drill.Compare = func(live, restored *metadata.Image) { differences = compareImages(live, restored) }
-	trial := &tailDrill{Options: o, report: newReport(io.Discard)}
-	drill.Reconcile = trial.reconcile
 	drill.Spill = o.scratchSpace()
 	out, err := drill.Run(o.withScratchAndLog(ctx), sessions.Now)
 	for _, key := range trial.report.Tails.Damaged {
@@ -106,14 +105,21 @@ var drilled = inventory.Reports{
 // A tailDrill reads and checks the tail objects that a restore without disks would use. It makes no segments.
 type tailDrill struct {
 	Options
-	report *Report
+	report  *Report
+	scratch *admin.Scratch
+}
+
+// newScratch implements backup.Drill.Scratch.
+func (t *tailDrill) newScratch(ctx context.Context) (_ backup.Scratch, err error) {
+	t.scratch, err = admin.NewScratch(ctx, t.MetadataURL, t.Log)
+	return t.scratch, err
 }
 
 // reconcile implements backup.Drill.Reconcile. It also tries the step of tables, which only reads the bucket.
-func (t *tailDrill) reconcile(ctx context.Context, survey *backup.Survey, restored backup.Restored,
+func (t *tailDrill) reconcile(ctx context.Context, survey *backup.Survey, _ backup.Restored,
 	c *backup.Checkpoint) (backup.Differences, map[metadata.TopicPartition]int64, error) {
 	t.DisksLost, t.report.checkpoint = true, c
-	store, _ := restored.(*postgres.Store) // from admin.ScratchBeside
+	store := t.scratch.Store
 	d, shipped, err := t.Options.reconcile(ctx, survey, store, t.report)
 	if err != nil {
 		return d, nil, err

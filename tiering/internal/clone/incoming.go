@@ -65,7 +65,7 @@ func NewIncoming(cluster uuid.UUID, topic string, tp metadata.TopicPartition, ep
 
 // Import takes s from intent to live in store, and notes in s.Row how it is stored.
 func (p *Publisher) Import(ctx context.Context, store manifest.Imports, s *Incoming) error {
-	pipeline := p.pipeline.ForImport(store, *s.storage)
+	pipeline := p.pipeline.ForImport(tier.AdaptImports(store), *s.storage)
 	edit, err := s.stage(ctx, pipeline)
 	if err != nil {
 		return err

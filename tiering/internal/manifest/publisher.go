@@ -27,7 +27,7 @@ type Publisher struct {
 	log    *slog.Logger
 
 	storage func(metadata.TopicPartition) Storage // nil: the zero Storage
-	deleted deletedTopics                         // nil: bundles state no former name
+	deleted DeletedTopics                         // nil: bundles state no former name
 	digests Digests                               // nil: none are stored
 	indexes SkipIndexes                           // nil: rows get no minimum timestamps
 
@@ -45,11 +45,6 @@ type editor interface {
 	apply(ctx context.Context, e metadata.SegmentEdit) error
 }
 
-// deletedTopics is a Ledger that knows the names which topics had at their deletion.
-type deletedTopics interface {
-	FormerNames(ctx context.Context, deleted []metadata.TopicID) (map[metadata.TopicID]string, error)
-}
-
 // A guard tells whether the bucket is still this cluster's.
 type guard struct {
 	// prove returns an error unless the store says so now.
@@ -64,8 +59,7 @@ type LeaderConfig struct {
 	Owner     objstore.Owner // whom the lineage of objects names
 	Ownership *objstore.Ownership
 	Manifest  Manifest
-	Ledger    Ledger
-	Digests   Digests // may be nil
+	Store     LeaderStore
 	Catalog   *Catalog
 	Now       func() time.Time // by Postgres' clock; zero while that is unknown
 	Logger    *slog.Logger
@@ -74,15 +68,13 @@ type LeaderConfig struct {
 
 // NewLeaderPublisher returns the Publisher for the partitions that a broker leads.
 func NewLeaderPublisher(c LeaderConfig) *Publisher {
-	deleted, _ := c.Ledger.(deletedTopics)
-	indexes, _ := c.Ledger.(SkipIndexes)
 	return &Publisher{bucket: c.Bucket, owner: &c.Owner, log: c.Logger, catalog: c.Catalog, now: c.Now,
 		storage:  c.Storage,
-		digests:  c.Digests,
-		deleted:  deleted,
-		indexes:  indexes,
+		digests:  c.Store,
+		deleted:  c.Store,
+		indexes:  c.Store,
 		guard:    guard{c.Ownership.ProveForUpload, c.Ownership.Unproven},
-		manifest: leaderEditor{manifest: c.Manifest, ledger: c.Ledger}}
+		manifest: leaderEditor{manifest: c.Manifest, ledger: c.Store}}
 }
 
 // NewPublisher returns a Publisher for commands that make a topic of segments. owner is the cluster
@@ -106,9 +98,9 @@ func (p *Publisher) ForErasure(m Manifest, erased ErasedSegments) *Publisher {
 }
 
 // ForImport returns a Publisher like p for a topic that comes from another cluster.
-func (p *Publisher) ForImport(store Imports, s Storage) *Publisher {
+func (p *Publisher) ForImport(store ImportStore, s Storage) *Publisher {
 	other := p.through(importEditor{store})
-	other.indexes, _ = any(store).(SkipIndexes)
+	other.indexes = store
 	other.storage = func(metadata.TopicPartition) Storage { return s }
 	return other
 }

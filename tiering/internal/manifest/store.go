@@ -113,9 +113,28 @@ type ErasedSegments interface {
 	ReplaceErased(ctx context.Context, old, by metadata.RemoteSegment) error
 }
 
-// RestoreLedger is a Ledger that knows which segments a restore has not found, and which offsets
+// RestoreLedger knows which segments a restore has not found, and which offsets
 // an operator has given up.
 type RestoreLedger interface {
 	IsMissingSinceRestore(ctx context.Context, segment uuid.UUID) (bool, error)
 	IsLossAccepted(ctx context.Context, tp metadata.TopicPartition, from, to int64) (bool, error)
+}
+
+// DeletedTopics knows the names which topics had at their deletion.
+type DeletedTopics interface {
+	FormerNames(ctx context.Context, deleted []metadata.TopicID) (map[metadata.TopicID]string, error)
+}
+
+// LeaderStore is what the Publisher of a broker needs beside the Manifest.
+type LeaderStore interface {
+	Ledger
+	DeletedTopics
+	Digests
+	SkipIndexes
+}
+
+// ImportStore is what the Publisher of an import needs.
+type ImportStore interface {
+	Imports
+	SkipIndexes
 }

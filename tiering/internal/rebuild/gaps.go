@@ -149,8 +149,8 @@ func (c *GapCloser) closeGap(ctx context.Context, p *replica.Partition, seen fou
 	}
 
 	// A restore has not found the first segments, and their objects may come back.
-	if ledger, knows := c.Config.Ledger.(manifest.RestoreLedger); knows && live.Count > 0 && c.IsRestorePending() {
-		accepted, err := ledger.IsLossAccepted(ctx, p.Key(), found.From, found.To)
+	if live.Count > 0 && c.IsRestorePending() {
+		accepted, err := c.Store.IsLossAccepted(ctx, p.Key(), found.From, found.To)
 		if err == nil && !accepted && !found.told {
 			found.told = true
 			log.Warn("consumers wait for the first records of a log", "hint",
@@ -161,7 +161,7 @@ func (c *GapCloser) closeGap(ctx context.Context, p *replica.Partition, seen fou
 		}
 	}
 
-	if _, err := c.Config.Ledger.RaiseLogStart(ctx, p.Key(), c.Config.Self, epoch, found.To); err != nil {
+	if _, err := c.Store.RaiseLogStart(ctx, p.Key(), c.Config.Self, epoch, found.To); err != nil {
 		return found, fmt.Errorf("raising the log start to %d: %w", found.To, err)
 	}
 	log.Warn("the first records of a log are gone", "hint", "the log begins after them now")

@@ -48,7 +48,7 @@ func (r *Restorer) reliableRows(ctx context.Context, tp metadata.TopicPartition,
 		end = min(end, gaps[0].From)
 	}
 	before := metadata.RemoteSegment{TopicPartition: tp, BaseOffset: rows[0].BaseOffset - 1}
-	damaged, err := r.Config.Ledger.DamagedSegments(ctx, before, 1)
+	damaged, err := r.Store.DamagedSegments(ctx, before, 1)
 	if err != nil {
 		return nil, err
 	}

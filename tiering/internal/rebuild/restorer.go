@@ -59,11 +59,10 @@ func (r *Restorer) stateBehind(ctx context.Context, row *metadata.RemoteSegment)
 	if errors.Is(err, objstore.ErrNotFound) && r.Bucket.Source() != nil && !segment.IsWithdrawn(row) {
 		state, err = segment.StateInSource(ctx, r.Bucket.Source(), row)
 	}
-	ledger, knows := r.Config.Ledger.(manifest.RestoreLedger)
-	if !knows || !errors.Is(err, objstore.ErrNotFound) {
+	if !errors.Is(err, objstore.ErrNotFound) {
 		return state, err
 	}
-	if missing, failed := ledger.IsMissingSinceRestore(ctx, row.ID); !missing {
+	if missing, failed := r.Store.IsMissingSinceRestore(ctx, row.ID); !missing {
 		return nil, errors.Join(err, failed)
 	}
 	return &segment.Bundle{}, nil

@@ -144,19 +144,12 @@ func fit(targets []*replay.Target, first metadata.TopicPartition, room int64,
 	return chosen
 }
 
-// finalOffsets is a Ledger that knows where logs had ended at a clean stop.
-type finalOffsets interface {
-	FinalOffsets(ctx context.Context, leader metadata.BrokerID) (map[metadata.TopicPartition]int64, error)
-}
-
 // targets returns the partitions that are due and have a tail. Those without one are done.
 func (r *tailReplayer) targets(ctx context.Context, im *metadata.Image,
 	index *replay.Index, rank int) (targets []*replay.Target, err error) {
-	var finals map[metadata.TopicPartition]int64
-	if store, ok := r.Config.Ledger.(finalOffsets); ok {
-		if finals, err = store.FinalOffsets(ctx, r.Config.Self); err != nil {
-			return nil, err
-		}
+	finals, err := r.Store.FinalOffsets(ctx, r.Config.Self)
+	if err != nil {
+		return nil, err
 	}
 	var complete map[metadata.TopicPartition]int64
 	if r.CompleteTails != nil {

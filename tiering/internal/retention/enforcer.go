@@ -146,11 +146,6 @@ func (en *Enforcer) tellRetentionError(ctx context.Context, p *replica.Partition
 	return nil
 }
 
-// A shareLedger is a ledger that knows share groups, as Postgres does.
-type shareLedger interface {
-	FirstUnfinished(ctx context.Context, tp metadata.TopicPartition) (int64, error)
-}
-
 // planFor returns what retention removes from p now; nil: nothing. There may be a plan
 // beside an error: what is sealed goes even if the active segment cannot be sealed because the disk
 // is full.
@@ -163,8 +158,8 @@ func (en *Enforcer) planFor(ctx context.Context, p *replica.Partition, epoch int
 	offsets := p.Offsets()
 	h := en.trimmer.LocalHoldings(p)
 	h.Stable = offsets.LastStable
-	if ledger, ok := en.Config.Ledger.(shareLedger); ok && h.Config.RetainUnfinished {
-		unfinished, err := ledger.FirstUnfinished(ctx, p.Key())
+	if h.Config.RetainUnfinished {
+		unfinished, err := en.Store.FirstUnfinished(ctx, p.Key())
 		if err != nil {
 			return nil, err
 		}
@@ -263,7 +258,7 @@ func (en *Enforcer) recordTogether(ctx context.Context, plans []*duePlan) error 
 	for i, v := range plans {
 		expiries[i] = v.expiry(0, len(v.Doom))
 	}
-	return en.Config.Ledger.Expire(ctx, en.Config.Self, expiries...)
+	return en.Store.Expire(ctx, en.Config.Self, expiries...)
 }
 
 // recordAlone tells Postgres what goes of one partition. It dooms segments in batches from the old
@@ -273,7 +268,7 @@ func (en *Enforcer) recordAlone(ctx context.Context, v *duePlan) error {
 		e := v.expiry(from, min(from+doomBatch, len(v.Doom)))
 		err := errOutdated
 		if !v.isOutdated() {
-			err = en.Config.Ledger.Expire(ctx, en.Config.Self, e)
+			err = en.Store.Expire(ctx, en.Config.Self, e)
 		}
 
 		if err != nil {

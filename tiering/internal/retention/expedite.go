@@ -11,11 +11,6 @@ import (
 	"varve/replica"
 )
 
-// uploadRequester is the part of the metadata store by which a follower asks leaders to upload.
-type uploadRequester interface {
-	WantUploads(ctx context.Context, topic metadata.TopicID, partitions []int32) error
-}
-
 // An uploadRequest asks the leader of an epoch for the records below end.
 type uploadRequest struct {
 	epoch int32
@@ -77,10 +72,6 @@ func (e *Expediter) updateFollowers(ctx context.Context, partitions []*replica.P
 
 // request asks the leaders of logs to seal and upload, except those that have yet to serve the last request.
 func (e *Expediter) request(ctx context.Context, logs []logUsage) error {
-	store, ok := e.Config.Ledger.(uploadRequester)
-	if !ok {
-		return nil
-	}
 	maps.DeleteFunc(e.requested, func(tp metadata.TopicPartition, r uploadRequest) bool {
 		p, err := e.Config.Partitions.Partition(tp)
 		return err != nil || p.LeaderEpoch() != r.epoch || max(e.Covered(p).To, p.Log().FirstSegment()) >= r.end
@@ -97,7 +88,7 @@ func (e *Expediter) request(ctx context.Context, logs []logUsage) error {
 		}
 	}
 	for topic, partitions := range byTopic {
-		if err := store.WantUploads(ctx, topic, partitions); err != nil {
+		if err := e.Store.WantUploads(ctx, topic, partitions); err != nil {
 			return err
 		}
 	}
@@ -119,7 +110,7 @@ func (e *Expediter) pollRequests(ctx context.Context) error {
 	if time.Since(e.appended) > e.Config.TaskInterval {
 		return nil
 	}
-	wanted, err := e.Config.Ledger.WantedUploads(ctx)
+	wanted, err := e.Store.WantedUploads(ctx)
 	if slices.ContainsFunc(wanted, e.Leads) {
 		e.WakeUploads.Notify()
 	}

@@ -45,7 +45,7 @@ func (s *Sweeper) SweepPass(ctx context.Context) error {
 // prune forgets deletions of long ago.
 func (s *Sweeper) prune(ctx context.Context) error {
 	for !s.Now().IsZero() {
-		n, err := s.Config.Ledger.PruneLedger(ctx, ledgerKept, pruneBatch)
+		n, err := s.Store.PruneLedger(ctx, ledgerKept, pruneBatch)
 		if err != nil || n < pruneBatch {
 			return err
 		}
@@ -59,7 +59,7 @@ func (s *Sweeper) DeleteDue(ctx context.Context) error {
 	var refused error
 	for s.Ownership.Confirm(ctx) && s.GC.Check(inventory.Segments) == nil {
 		// Postgres tells the grace by its own clock
-		segments, more, err := s.Config.Ledger.SegmentsToDelete(ctx, s.Config.DeleteGrace, s.Config.IntentGrace,
+		segments, more, err := s.Store.SegmentsToDelete(ctx, s.Config.DeleteGrace, s.Config.IntentGrace,
 			sweepBatch)
 		if err != nil || len(segments) == 0 && !more {
 			return errors.Join(refused, err)
@@ -80,7 +80,7 @@ func (s *Sweeper) DeleteDue(ctx context.Context) error {
 
 		// Segments whose objects are still there stay doomed. Postgres returns them
 		// again when this claim has expired.
-		if err := s.Config.Ledger.MarkGone(ctx, gone); err != nil {
+		if err := s.Store.MarkGone(ctx, gone); err != nil {
 			return errors.Join(refused, err)
 		}
 		s.Metrics.Deleted.Add(float64(len(gone)))

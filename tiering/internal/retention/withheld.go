@@ -145,7 +145,7 @@ func (t *Trimmer) LearnRemovals(ctx context.Context) error {
 		return jobs.ErrSkipped
 	}
 
-	ends, err := t.Config.Ledger.RemovedBefore(ctx, t.Config.Undelete())
+	ends, err := t.Store.RemovedBefore(ctx, t.Config.Undelete())
 	if err != nil {
 		return err
 	}

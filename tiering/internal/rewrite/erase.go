@@ -42,6 +42,21 @@ type Erasures interface {
 	manifest.ErasedSegments
 }
 
+// Store is all that erasures need of the metadata store. It is safe for concurrent use.
+type Store interface {
+	Erasures
+	ErasedVersions
+	versioningNotes
+	scanStore
+	erasureEnds
+	purgedSources
+}
+
+// versioningNotes record that the bucket cannot have versions.
+type versioningNotes interface {
+	NoteNoVersions(ctx context.Context) error
+}
+
 // ErasureReports are what brokers say about an erasure.
 type ErasureReports interface {
 	NoteFinding(ctx context.Context, id uuid.UUID, f metadata.Finding) error
@@ -82,6 +97,9 @@ type Eraser struct {
 	cfg   EraserConfig
 	sweep func(context.Context) error
 
+	store       Store // cfg.Store, with all methods
+	unsupported unsupported
+
 	wake jobs.Signal // of pass
 
 	ends map[erasedPartition]sampledEnd // poll's own
@@ -107,9 +125,9 @@ type sampledEnd struct {
 // restart the broker finds out again what no checkpoint has.
 type erasureJob struct {
 	metadata.Erasure
-	state *tier.State
-	store Erasures
-	scans scanStore // store, or nil
+	state       *tier.State
+	store       Store
+	unsupported unsupported
 
 	matches  func(key []byte) bool  // safe for concurrent use
 	matched  []atomic.Bool          // by the index of the key; matches updates it
@@ -157,11 +175,10 @@ type inspection struct {
 }
 
 // NewErasureJob returns an erasure that has read nothing yet. The caller sets its Erasure.
-func NewErasureJob(s *tier.State, store Erasures, matches func(key []byte) bool) *erasureJob {
+func NewErasureJob(s *tier.State, store Store, matches func(key []byte) bool) *erasureJob {
 	j := &erasureJob{state: s, store: store, matches: matches, saidAt: time.Now(),
 		all: newOpenJobs(), limits: newLimits(s, nil), readers: newReaders(), serial: newSemaphore(1),
 		tail: tailSearch{clean: map[tail.Key]bool{}}, cleanVersions: map[objstore.ObjectVersion]bool{}}
-	j.scans, _ = store.(scanStore)
 	j.closed, j.close = context.WithCancel(context.Background())
 	return j
 }
@@ -178,7 +195,9 @@ func (j *erasureJob) erasureOf(part metadata.ErasurePartition) commitlog.Erasure
 
 // NewEraser returns the Eraser of a broker. sweep deletes the objects that are due.
 func NewEraser(s *tier.State, sweep func(context.Context) error, cfg EraserConfig) *Eraser {
-	return &Eraser{state: s, sweep: sweep, cfg: cfg, wake: jobs.NewSignal(), erasures: newOpenJobs(),
+	store, unsupported := adapt(cfg.Store)
+	return &Eraser{state: s, sweep: sweep, cfg: cfg, store: store, unsupported: unsupported,
+		wake: jobs.NewSignal(), erasures: newOpenJobs(),
 		limits: newLimits(s, cfg.Rate), slots: jobs.NewLimit(maxErasures),
 		steps: jobs.NewPartitions(erasureInterval, func(id uuid.UUID) string { return "erasure " + id.String() })}
 }
@@ -194,7 +213,7 @@ func (e *Eraser) Jobs() []jobs.Job {
 
 // open returns the erasures that have not ended.
 func (e *Eraser) open(ctx context.Context) ([]metadata.Erasure, error) {
-	open, err := e.cfg.Store.OpenErasures(ctx, e.state.Config.Self)
+	open, err := e.store.OpenErasures(ctx, e.state.Config.Self)
 	if err == nil && e.state.Config.Refused() {
 		return nil, jobs.ErrSkipped
 	}
@@ -247,7 +266,7 @@ func (e *Eraser) setEnds(ctx context.Context, open []metadata.Erasure) (failed e
 				due = p.Offsets().HighWatermark >= end.offset && !e.mayFetchAgain(p, end.offset)
 			}
 			if due {
-				failed = cmp.Or(failed, e.cfg.Store.SetErasureEnd(ctx, erasure.ID, tp, e.state.Config.Self, epoch,
+				failed = cmp.Or(failed, e.store.SetErasureEnd(ctx, erasure.ID, tp, e.state.Config.Self, epoch,
 					end.offset))
 			}
 		}

@@ -28,7 +28,7 @@ const (
 	checkpointInterval = 10 * time.Second
 )
 
-// scanStore is what an Erasures also is, unless it is a store of the released API.
+// A scanStore keeps what spares an erasure reads: its checkpoints, and the hashes of its keys for key filters.
 type scanStore interface {
 	ErasureCheckpoint(ctx context.Context, id uuid.UUID, partition int32) (data []byte, verified bool, err error)
 	SaveErasureCheckpoint(ctx context.Context, id uuid.UUID, partition int32, data []byte, skipped int) error

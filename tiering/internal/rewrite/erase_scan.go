@@ -93,7 +93,7 @@ func (s *scan) loadCheckpoints(ctx context.Context, erasure commitlog.Erasure) (
 	tp := s.p.Key()
 	s.own = &checkpoint{id: s.ID, dryRun: s.DryRun, erasure: erasure, objects: s.part(tp.Partition).objects}
 	s.checkpoints = []*checkpoint{s.own}
-	if s.scans == nil {
+	if s.unsupported.checkpoints {
 		return false, nil
 	}
 
@@ -111,7 +111,7 @@ func (s *scan) loadCheckpoints(ctx context.Context, erasure commitlog.Erasure) (
 		}
 	}
 	for _, c := range s.checkpoints {
-		data, isVerified, err := s.scans.ErasureCheckpoint(ctx, c.id, tp.Partition)
+		data, isVerified, err := s.store.ErasureCheckpoint(ctx, c.id, tp.Partition)
 		if err != nil {
 			return false, err
 		}
@@ -129,8 +129,8 @@ func (s *scan) save(ctx context.Context) (err error) {
 		defer cancel()
 	}
 	for _, c := range s.checkpoints {
-		if s.scans != nil && err == nil {
-			err = c.save(ctx, s.scans, s.p.Key().Partition, s.page)
+		if err == nil {
+			err = c.save(ctx, s.store, s.p.Key().Partition, s.page)
 		}
 	}
 	s.savedAt = time.Now()
@@ -167,7 +167,7 @@ func (s *scan) eraseLive(ctx context.Context) error {
 		err = s.eraseRows(ctx, page)
 		s.page = nil
 		for _, c := range s.checkpoints {
-			if s.scans != nil {
+			if !s.unsupported.checkpoints {
 				c.leave(page)
 			}
 		}

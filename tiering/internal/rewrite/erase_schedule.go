@@ -112,17 +112,17 @@ func (e *Eraser) pass(ctx context.Context) error {
 }
 
 func (e *Eraser) addJob(ctx context.Context, id uuid.UUID) error {
-	keys, err := e.cfg.Store.ErasedKeys(ctx, id)
+	keys, err := e.store.ErasedKeys(ctx, id)
 	if err != nil {
 		return err
 	}
-	j := NewErasureJob(e.state, e.cfg.Store, nil)
+	j := NewErasureJob(e.state, e.store, nil)
 	j.limits, j.all = e.limits, e.erasures
+	j.unsupported = e.unsupported
 	j.setKeys(keys)
-	if j.scans != nil {
-		if j.hashes, j.fullScan, err = j.scans.ErasureFilterHashes(ctx, id); err != nil {
-			return err
-		}
+	j.hashes, j.fullScan, err = j.store.ErasureFilterHashes(ctx, id)
+	if err != nil {
+		return err
 	}
 	if err = j.noteNoVersions(ctx); err == nil {
 		e.erasures.add(id, j)

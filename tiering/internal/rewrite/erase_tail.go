@@ -31,12 +31,12 @@ import (
 // tailReads is how many tail objects an erasure works on at a time.
 const tailReads = 4
 
-// erasureEnds is what an Erasures also is in a cluster with tail objects.
+// erasureEnds say how far an erasure reaches in each partition.
 type erasureEnds interface {
 	ErasureEnds(ctx context.Context, id uuid.UUID) ([]metadata.ErasurePartition, error)
 }
 
-// purgedSources is what an Erasures also is, unless it is a store of the released API.
+// purgedSources are the permanently deleted topics from which a topic may have inherited records.
 type purgedSources interface {
 	PurgedSources(ctx context.Context, topic metadata.TopicID) ([]metadata.TopicID, error)
 }
@@ -123,11 +123,7 @@ func (j *erasureJob) eraseNewlyPurged(ctx context.Context) error {
 }
 
 func (j *erasureJob) loadEnds(ctx context.Context) (err error) {
-	store, ok := j.store.(erasureEnds)
-	if !ok {
-		return errors.New("its metadata store does not support tail objects")
-	}
-	if j.tail.ends, err = store.ErasureEnds(ctx, j.ID); err != nil {
+	if j.tail.ends, err = j.store.ErasureEnds(ctx, j.ID); err != nil {
 		return err
 	}
 	return j.loadPurged(ctx)
@@ -135,11 +131,10 @@ func (j *erasureJob) loadEnds(ctx context.Context) (err error) {
 
 // loadPurged updates j.tail.purged. With a new topic in it, all objects have to be read again.
 func (j *erasureJob) loadPurged(ctx context.Context) error {
-	store, ok := j.store.(purgedSources)
-	if !ok || j.state.Tail == nil {
+	if j.state.Tail == nil {
 		return nil
 	}
-	ids, err := store.PurgedSources(ctx, j.Topic)
+	ids, err := j.store.PurgedSources(ctx, j.Topic)
 	if err != nil {
 		return err
 	}

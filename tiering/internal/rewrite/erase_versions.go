@@ -63,20 +63,18 @@ type versionEraser struct {
 
 // versionsOf returns the eraser of a partition's versions, or nil if the store cannot record that step.
 func (j *erasureJob) versionsOf(tp metadata.TopicPartition) *versionEraser {
-	reports, followed := j.store.(ErasedVersions)
-	if !followed {
+	if j.unsupported.versions {
 		return nil
 	}
-	return &versionEraser{j: j, tp: tp, bucket: j.state.Bucket, reports: reports, cleanFiles: map[string]bool{}}
+	return &versionEraser{j: j, tp: tp, bucket: j.state.Bucket, reports: j.store, cleanFiles: map[string]bool{}}
 }
 
 // noteNoVersions records for all partitions if the bucket cannot have versions, which leaders of earlier releases omit.
 func (j *erasureJob) noteNoVersions(ctx context.Context) error {
-	store, ok := j.store.(interface{ NoteNoVersions(context.Context) error })
-	if versioned, err := j.state.Bucket.SupportsVersions(ctx); !ok || versioned || err != nil {
+	if versioned, err := j.state.Bucket.SupportsVersions(ctx); versioned || err != nil {
 		return nil // the leaders report on a bucket that is unreachable now
 	}
-	return store.NoteNoVersions(ctx)
+	return j.store.NoteNoVersions(ctx)
 }
 
 // plan keeps the erasure from ending before erase has run. If there can be no versions it records that at once,

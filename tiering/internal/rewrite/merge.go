@@ -26,7 +26,6 @@ type Merger struct {
 	*tier.State
 	Limit  *rate.Limiter           // of what is read and written
 	spoilt map[uuid.UUID]time.Time // when it was found out that a segment must not be merged
-	store  mergeStore              // may be nil
 	scans  map[metadata.TopicPartition]lastScan
 	ingest ingestMeter
 
@@ -38,9 +37,8 @@ const mergeBurst = 1 << 20
 
 // NewMerger returns the Merger of a broker.
 func NewMerger(s *tier.State) *Merger {
-	store, _ := s.Config.Ledger.(mergeStore)
 	return &Merger{State: s, Limit: rate.NewLimiter(0, mergeBurst), spoilt: map[uuid.UUID]time.Time{},
-		store: store, scans: map[metadata.TopicPartition]lastScan{},
+		scans:     map[metadata.TopicPartition]lastScan{},
 		reindexed: map[metadata.TopicPartition]*reindexScan{}}
 }
 

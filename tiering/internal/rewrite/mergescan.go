@@ -28,14 +28,6 @@ const (
 	idleIntervals = 12
 )
 
-// mergeStore is what a Ledger may add for merges. internal/store/manifest documents the methods. Without it, each scan
-// begins at the first segment.
-type mergeStore interface {
-	MergeCursor(ctx context.Context, tp metadata.TopicPartition) ([]byte, error)
-	SaveMergeCursor(ctx context.Context, tp metadata.TopicPartition, cursor []byte) error
-	IsBeingErased(ctx context.Context, topic metadata.TopicID) (bool, error)
-}
-
 // A lastScan is a scan that has reached the end of its partition.
 type lastScan struct {
 	epoch int32
@@ -102,10 +94,7 @@ func (m *Merger) rulesOf(p *replica.Partition) mergeRules {
 }
 
 func (m *Merger) loadCursor(ctx context.Context, tp metadata.TopicPartition) (c mergeCursor, err error) {
-	if m.store == nil {
-		return c, nil
-	}
-	data, err := m.store.MergeCursor(ctx, tp)
+	data, err := m.Store.MergeCursor(ctx, tp)
 	if json.Unmarshal(data, &c) != nil { // there is none, or it is of a later version
 		c = mergeCursor{}
 	}
@@ -114,10 +103,10 @@ func (m *Merger) loadCursor(ctx context.Context, tp metadata.TopicPartition) (c 
 
 func (m *Merger) saveCursor(ctx context.Context, tp metadata.TopicPartition, c mergeCursor) error {
 	data, err := json.Marshal(c)
-	if err != nil || m.store == nil {
+	if err != nil {
 		return err
 	}
-	return m.store.SaveMergeCursor(ctx, tp, data)
+	return m.Store.SaveMergeCursor(ctx, tp, data)
 }
 
 // rewind moves c back if blocked segments are free, or if the segments end before it.
@@ -252,10 +241,10 @@ func (m *Merger) mayMerge(ctx context.Context, p *replica.Partition, run []metad
 	if ctx.Err() != nil || !p.Leading() || !m.allowMerge(ctx) {
 		return false, nil
 	}
-	if m.store != nil { // an erasure waits for merges, and has to search their results
-		if erasing, err := m.store.IsBeingErased(ctx, p.Key().TopicID); erasing || err != nil {
-			return false, err
-		}
+
+	// An erasure waits for merges, and has to search their results.
+	if erasing, err := m.Store.IsBeingErased(ctx, p.Key().TopicID); erasing || err != nil {
+		return false, err
 	}
 	blocked, err := m.blockedAmong(ctx, run)
 	return err == nil && len(blocked) == 0, err

@@ -8,7 +8,6 @@ import (
 
 	"varve/metadata"
 	"varve/replica"
-	"varve/tiering/internal/manifest"
 )
 
 // reindexBudget is for how long one pass of merges reindexes.
@@ -32,9 +31,8 @@ type reindexGoal struct {
 // time from budget, so that years of history do not hold up the merges of other partitions.
 func (m *Merger) reindex(ctx context.Context, p *replica.Partition, epoch int32, budget *time.Duration) error {
 	c := p.Config()
-	store, _ := m.Config.Ledger.(manifest.SkipIndexes)
 	// A clone inherits the setting, and would copy its source's history.
-	if !c.Reindex || !c.RemoteStorage || c.RemoteCopyDisabled || store == nil || m.Bucket.Source() != nil {
+	if !c.Reindex || !c.RemoteStorage || c.RemoteCopyDisabled || m.Bucket.Source() != nil {
 		delete(m.reindexed, p.Key())
 		return nil
 	}
@@ -52,7 +50,7 @@ func (m *Merger) reindex(ctx context.Context, p *replica.Partition, epoch int32,
 	}
 
 	for scan.next < live.To && *budget > 0 {
-		rows, next, err := store.Unindexed(ctx, p.Key(), scan.next, scan.goal.filters)
+		rows, next, err := m.Store.Unindexed(ctx, p.Key(), scan.next, scan.goal.filters)
 		if err != nil || next == scan.next {
 			return err
 		}

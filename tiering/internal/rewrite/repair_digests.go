@@ -14,7 +14,7 @@ import (
 // DigestPass adds the digests that older brokers and restores have left out. It looks at a partition
 // once per leader epoch, because this broker's uploads have theirs. Calls must not overlap.
 func (r *Repairer) DigestPass(ctx context.Context) (failed error) {
-	if r.Config.Refused() || r.Digests == nil {
+	if r.Config.Refused() {
 		return jobs.ErrSkipped
 	}
 	checked := map[metadata.TopicPartition]int32{}
@@ -41,7 +41,7 @@ func (r *Repairer) DigestPass(ctx context.Context) (failed error) {
 // done is false without an error if a replica that may have more has not responded.
 func (r *Repairer) addDigests(ctx context.Context, p *replica.Partition) (done bool, err error) {
 	for end := int64(math.MaxInt64); ; {
-		row, err := r.Digests.LastWithoutDigest(ctx, p.Key(), end)
+		row, err := r.Store.LastWithoutDigest(ctx, p.Key(), end)
 		if row == nil || err != nil {
 			return err == nil, err
 		}
@@ -57,7 +57,7 @@ func (r *Repairer) addDigests(ctx context.Context, p *replica.Partition) (done b
 			continue
 		}
 		if err == nil {
-			err = r.Digests.SetDigest(ctx, row.ID, digest)
+			err = r.Store.SetDigest(ctx, row.ID, digest)
 		}
 		if err != nil {
 			return false, err

@@ -107,7 +107,7 @@ func (r *Repairer) reupload(ctx context.Context, p tier.Repairable, epoch int32,
 		return err
 	}
 	if left.Problem == nil && !always {
-		return r.Config.Ledger.SettleDamage(ctx, id, "")
+		return r.Store.SettleDamage(ctx, id, "")
 	}
 
 	log := r.Log.With("topic", p.Topic(), "partition", p.Key().Partition, "first_offset", row.BaseOffset, "end_offset",
@@ -132,7 +132,7 @@ func (r *Repairer) reupload(ctx context.Context, p tier.Repairable, epoch int32,
 			log.Error("a damaged segment in the bucket cannot be replaced", "reason", err,
 				"hint", "bring its object back, or give its records up with varve tier accept-loss")
 		}
-		return r.Config.Ledger.SettleDamage(ctx, id, err.Error())
+		return r.Store.SettleDamage(ctx, id, err.Error())
 	}
 	if err != nil {
 		return err
@@ -188,11 +188,9 @@ func (r *Repairer) copySegment(ctx context.Context, p tier.Repairable, row *meta
 		return c, c.fill(row, nil, func(w io.Writer) error { return copyObject(ctx, r.Config.Bucket, row, w) })
 	}
 
-	var digest []byte
-	if r.Digests != nil {
-		if digest, err = r.Digests.DigestOf(ctx, row.Objects().ID); err != nil {
-			return nil, err
-		}
+	digest, err := r.Store.DigestOf(ctx, row.Objects().ID)
+	if err != nil {
+		return nil, err
 	}
 	if row.Shares != nil && digest != nil {
 		c.source = "in the topic that it was forked from"

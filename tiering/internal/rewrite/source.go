@@ -26,11 +26,6 @@ import (
 // the source keeps inputs for a day.
 const sourceIntervals = 48
 
-// adopter is a Ledger that can make a segment of the source live. internal/store/manifest documents the method.
-type adopter interface {
-	AdoptMerged(ctx context.Context, e metadata.SegmentEdit) (bool, error)
-}
-
 // A sourceCheck is the last comparison of a partition with the source.
 type sourceCheck struct {
 	epoch int32
@@ -209,15 +204,14 @@ func (f *follower) adopt(ctx context.Context, merged metadata.RemoteSegment, own
 			break
 		}
 	}
-	store, ok := f.Config.Ledger.(adopter)
-	if !ok || merged.BaseOffset < f.p.Offsets().LogStart || !segment.IsJoinOf(&merged, inputs) {
+	if merged.BaseOffset < f.p.Offsets().LogStart || !segment.IsJoinOf(&merged, inputs) {
 		return false, nil
 	}
 
 	edit := f.EditOf(f.p, f.epoch, metadata.CauseMerge, manifest.IDsOf(inputs)...)
 	edit.Add = []metadata.RemoteSegment{merged}
 	defer f.Catalog.Forget(f.p.Key())
-	return store.AdoptMerged(ctx, edit)
+	return f.Store.AdoptMerged(ctx, edit)
 }
 
 // copyMerged fills c from the segments into which the source has merged row.

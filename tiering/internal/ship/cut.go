@@ -213,7 +213,7 @@ func (s *stream) addFormerNames(ctx context.Context, o *tail.Object) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, locateTimeout)
 	defer cancel()
-	names, _ := s.store.FormerNames(ctx, deleted) // records must not wait for Postgres
+	names, _ := s.Store.FormerNames(ctx, deleted) // records must not wait for Postgres
 	for i, t := range o.Topics {
 		o.Topics[i].FormerName = names[t.ID]
 	}

@@ -25,8 +25,8 @@ type Shipper struct {
 }
 
 // NewShipper returns the Shipper of a broker, with new streams.
-func NewShipper(state *tier.State, store Store) *Shipper {
-	s := &Shipper{tracker: newTracker(state, store)}
+func NewShipper(state *tier.State) *Shipper {
+	s := &Shipper{tracker: newTracker(state)}
 	s.metrics = newMetrics(s.tracker)
 	s.direct, s.viaBucket = s.newStream(state.Tail.Memory), s.newStream(state.Config.Memory.ReplicationPuts)
 	s.viaBucket.urgent, s.hub.Read = true, s.readPointers

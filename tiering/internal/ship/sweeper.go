@@ -48,14 +48,13 @@ type verdict struct {
 // PUTs are no special cases. It is not safe for concurrent use.
 type Sweeper struct {
 	*tier.State
-	store       Store
 	verdicts    map[tail.Key]*verdict
 	newest      map[metadata.TopicPartition]tail.Slice
 	regressions int
 }
 
 // NewSweeper returns a Sweeper that works while its broker is the controller.
-func NewSweeper(s *tier.State, store Store) *Sweeper { return &Sweeper{State: s, store: store} }
+func NewSweeper(s *tier.State) *Sweeper { return &Sweeper{State: s} }
 
 // Sweep deletes and trims what has been garbage for long enough.
 func (s *Sweeper) Sweep(ctx context.Context) error {
@@ -236,7 +235,7 @@ func (s *Sweeper) factsOf(ctx context.Context, lists [][]tail.Slice) (*facts, er
 	if len(from) == 0 {
 		return f, nil
 	}
-	rows, err := s.store.SegmentsAbove(ctx, from)
+	rows, err := s.Store.SegmentsAbove(ctx, from)
 	for _, row := range rows {
 		f.segments[row.TopicPartition] = append(f.segments[row.TopicPartition], row)
 	}

@@ -31,14 +31,6 @@ const (
 	parallelReads = 8
 )
 
-// Store is what this package needs of Postgres. internal/store/postgres says what each method does.
-type Store interface {
-	ReportTail(ctx context.Context, self metadata.BrokerID, r metadata.TailReport) error
-	TailReports(ctx context.Context) (map[metadata.BrokerID]metadata.TailReport, error)
-	SegmentsAbove(ctx context.Context, from map[metadata.TopicPartition]int64) ([]metadata.RemoteSegment, error)
-	FormerNames(ctx context.Context, deleted []metadata.TopicID) (map[metadata.TopicID]string, error)
-}
-
 // inherited is the position of an earlier leadership.
 type inherited struct {
 	position
@@ -50,7 +42,6 @@ type inherited struct {
 // are off. It is safe for concurrent use.
 type tracker struct {
 	*tier.State
-	store    Store
 	resumed  atomic.Bool // the report of this broker's previous process was read
 	forced   atomic.Bool // see Shipper.Force
 	draining atomic.Bool // see Shipper.Drain
@@ -71,8 +62,8 @@ type tracker struct {
 	reportedAt time.Time
 }
 
-func newTracker(s *tier.State, store Store) *tracker {
-	t := &tracker{State: s, store: store, hub: s.Config.Hub, reportSoon: jobs.NewSignal()}
+func newTracker(s *tier.State) *tracker {
+	t := &tracker{State: s, hub: s.Config.Hub, reportSoon: jobs.NewSignal()}
 	s.Unshipped, s.CompleteTails = t.isUnshipped, t.completeTails
 	t.mu.led, t.mu.former = map[metadata.TopicPartition]*progress{}, map[metadata.TopicPartition]inherited{}
 	t.mu.observed = time.Now()
@@ -214,7 +205,7 @@ func (t *tracker) locate(ctx context.Context, led []*progress) error {
 // inherit returns the position of the latest leader of each partition. Those of earlier ones do not
 // count: the sweeper deletes what a later history has cut off.
 func (t *tracker) inherit(ctx context.Context) (map[metadata.TopicPartition]inherited, error) {
-	reports, err := t.store.TailReports(ctx)
+	reports, err := t.Store.TailReports(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -292,7 +283,7 @@ func (t *tracker) report(ctx context.Context) error {
 		}
 		change.Positions = nil
 	}
-	if err := t.store.ReportTail(ctx, t.Config.Self, change); err != nil {
+	if err := t.Store.ReportTail(ctx, t.Config.Self, change); err != nil {
 		t.reported.Positions = nil
 		return err
 	}

@@ -174,7 +174,7 @@ func (s *State) CopiesRemoved(c *config.Topic) bool {
 // LearnUploadsOf notes which records below logStart the bucket has. Segments above it may be of
 // another history, which the leader has yet to replace.
 func (s *State) LearnUploadsOf(ctx context.Context, tp metadata.TopicPartition, epoch int32, logStart int64) error {
-	end, err := s.Config.Ledger.UploadedEnd(ctx, tp)
+	end, err := s.Store.UploadedEnd(ctx, tp)
 	if err == nil {
 		s.Removed.Finish(tp, epoch, min(end, logStart))
 	}

@@ -17,7 +17,6 @@ import (
 	"varve/internal/base/memory"
 	"varve/internal/bucket"
 	"varve/internal/bucket/objstore"
-	"varve/internal/bucket/segmentpage"
 	"varve/internal/config/feature"
 	"varve/internal/inventory/gc"
 	"varve/internal/replication/bucketpath"
@@ -33,14 +32,16 @@ type State struct {
 	Log     *slog.Logger
 	Metrics *metrics
 
+	Store       Store // Config.Ledger, with all methods
+	Unsupported Unsupported
+
 	Bucket    *bucket.Handle // of Config.Bucket, even if that is nil
 	Ownership *objstore.Ownership
 	GC        gc.Collector
 	Catalog   *manifest.Catalog
 	Publisher *manifest.Publisher
-	Digests   manifest.Digests // nil with a Ledger of the released API: repairs then need equal bytes
-	Commits   *commits.Queue   // may be nil
-	Tail      *tail.Writer     // nil in a cluster without tail objects
+	Commits   *commits.Queue // may be nil
+	Tail      *tail.Writer   // nil in a cluster without tail objects
 
 	// Unshipped reports whether tails have yet to ship offsets of a led partition below end. It may be nil.
 	Unshipped func(tp metadata.TopicPartition, end int64) bool
@@ -101,7 +102,11 @@ func NewState(cfg Config) *State {
 	s := &State{Config: cfg, Log: cmp.Or(cfg.Logger, slog.New(slog.DiscardHandler)),
 		Metrics: newMetrics(cfg.Registerer),
 		Catalog: manifest.NewCatalog(cfg.Manifest), LeaderSlots: jobs.NewLimit(cfg.Uploads)}
-	s.Catalog.Pages, _ = cfg.Ledger.(segmentpage.Store)
+	s.Store, s.Unsupported = adapt(cfg.Ledger)
+	if !s.Unsupported.Pages {
+		s.Catalog.Pages = s.Store
+	}
+
 	s.WakeUploads, s.Commits = jobs.NewSignal(), cfg.Commits
 	s.Uploads = s.newAttempts(cfg.TaskInterval)
 	s.RemoteRepairs = s.newAttempts(cfg.TaskInterval)
@@ -120,11 +125,10 @@ func NewState(cfg Config) *State {
 	if cfg.Bucket != nil && cfg.TailInterval != nil {
 		s.Tail = tail.NewWriter(cfg.Bucket, s.Ownership, cfg.TailMemory)
 	}
-	s.Digests, _ = cfg.Ledger.(manifest.Digests)
 	s.Publisher = manifest.NewLeaderPublisher(manifest.LeaderConfig{Bucket: cfg.Bucket, Ownership: s.Ownership,
 		Owner:    objstore.Owner{Cluster: cfg.ClusterID, Restore: cfg.Owner.Restore},
-		Manifest: cfg.Manifest, Ledger: cfg.Ledger, Catalog: s.Catalog, Now: s.Now, Logger: s.Log,
-		Digests: s.Digests, Storage: s.storageOf})
+		Manifest: cfg.Manifest, Store: s.Store, Catalog: s.Catalog, Now: s.Now, Logger: s.Log,
+		Storage: s.storageOf})
 	return s
 }
 
@@ -148,7 +152,7 @@ func (s *State) IsRestorePending() bool {
 // ReportSuspects tells Postgres which segments could not be read here.
 func (s *State) ReportSuspects(ctx context.Context) error {
 	for segment, problem := range s.Catalog.Suspects.Drain() {
-		if _, err := s.Config.Ledger.ReportDamage(ctx, segment, problem); err != nil {
+		if _, err := s.Store.ReportDamage(ctx, segment, problem); err != nil {
 			return err // the next read of these segments reports them again
 		}
 	}
@@ -219,18 +223,10 @@ func (s *State) UploadTime(ctx context.Context) (context.Context, context.Cancel
 	return context.WithTimeout(ctx, s.Config.IntentGrace/4*3)
 }
 
-// lossLedger is a ledger that keeps losses. Implemented by internal/store/postgres.
-type lossLedger interface {
-	RecordGap(ctx context.Context, tp metadata.TopicPartition, self metadata.BrokerID, leaderEpoch int32,
-		from, to int64) error
-}
-
 // RecordGap has the cluster show lost offsets of a led partition, until an operator accepts that. It may be repeated.
 func (s *State) RecordGap(ctx context.Context, tp metadata.TopicPartition, epoch int32, g manifest.Gap) error {
-	if ledger, ok := s.Config.Ledger.(lossLedger); ok {
-		if err := ledger.RecordGap(ctx, tp, s.Config.Self, epoch, g.From, g.To); err != nil {
-			return fmt.Errorf("recording a loss: %w", err)
-		}
+	if err := s.Store.RecordGap(ctx, tp, s.Config.Self, epoch, g.From, g.To); err != nil {
+		return fmt.Errorf("recording a loss: %w", err)
 	}
 	return nil
 }

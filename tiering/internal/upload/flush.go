@@ -10,7 +10,7 @@ import (
 // Flush seals the logs whose newest records somebody wants in the bucket (Wishes), of those that
 // are led here. The uploads that follow take them.
 func (up *Uploader) Flush(ctx context.Context) {
-	wanted, err := up.Config.Ledger.WantedUploads(ctx)
+	wanted, err := up.Store.WantedUploads(ctx)
 	if err != nil {
 		up.Log.Debug("wanted uploads are looked up later", "error", err)
 		return
@@ -40,5 +40,5 @@ func (up *Uploader) acknowledgeFlush(ctx context.Context, tp metadata.TopicParti
 		return err
 	}
 	up.Copies.EndPause(tp)
-	return up.Config.Ledger.PromiseUpload(ctx, tp, o.HighWatermark, o.LastStable)
+	return up.Store.PromiseUpload(ctx, tp, o.HighWatermark, o.LastStable)
 }

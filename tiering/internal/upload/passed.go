@@ -56,7 +56,7 @@ func (up *Uploader) uploadPassed(ctx context.Context, p tier.Partition, epoch in
 
 		// Retention removes live segments a moment before it raises the log start here, which looks
 		// like a gap. This call raises nothing, and returns the log start that Postgres has.
-		logStart, err := up.Config.Ledger.RaiseLogStart(ctx, p.Key(), up.Config.Self, epoch, 0)
+		logStart, err := up.Store.RaiseLogStart(ctx, p.Key(), up.Config.Self, epoch, 0)
 		if err != nil {
 			return false, err
 		}

@@ -1,0 +1,64 @@
+package tier
+
+import (
+	"context"
+
+	"varve/internal/bucket/segmentpage"
+	"varve/metadata"
+	"varve/tiering/internal/manifest"
+)
+
+// Store is what the tier's jobs need of the metadata store, beside the Manifest. It is safe for concurrent use.
+// internal/store/postgres implements it, and documents the methods.
+type Store interface {
+	manifest.LeaderStore
+	manifest.RestoreLedger
+	segmentpage.Store
+	tailReports
+	mergeCursors
+	mergeAdopter
+	finalOffsets
+	lossLedger
+	shareOffsets
+	uploadRequests
+}
+
+// tailReports say how far brokers have shipped, and which tail objects segments have replaced.
+type tailReports interface {
+	ReportTail(ctx context.Context, self metadata.BrokerID, r metadata.TailReport) error
+	TailReports(ctx context.Context) (map[metadata.BrokerID]metadata.TailReport, error)
+	SegmentsAbove(ctx context.Context, from map[metadata.TopicPartition]int64) ([]metadata.RemoteSegment, error)
+}
+
+// mergeCursors say where the search for small segments continues, and whether it has to wait.
+type mergeCursors interface {
+	MergeCursor(ctx context.Context, tp metadata.TopicPartition) ([]byte, error)
+	SaveMergeCursor(ctx context.Context, tp metadata.TopicPartition, cursor []byte) error
+	IsBeingErased(ctx context.Context, topic metadata.TopicID) (bool, error)
+}
+
+// A mergeAdopter makes a segment live that a clone's source has merged.
+type mergeAdopter interface {
+	AdoptMerged(ctx context.Context, e metadata.SegmentEdit) (bool, error)
+}
+
+// finalOffsets are where logs had ended at a clean stop.
+type finalOffsets interface {
+	FinalOffsets(ctx context.Context, leader metadata.BrokerID) (map[metadata.TopicPartition]int64, error)
+}
+
+// A lossLedger keeps lost offsets until an operator accepts the loss.
+type lossLedger interface {
+	RecordGap(ctx context.Context, tp metadata.TopicPartition, self metadata.BrokerID, leaderEpoch int32,
+		from, to int64) error
+}
+
+// shareOffsets say which records share groups still need.
+type shareOffsets interface {
+	FirstUnfinished(ctx context.Context, tp metadata.TopicPartition) (int64, error)
+}
+
+// uploadRequests are how a follower asks leaders to upload.
+type uploadRequests interface {
+	WantUploads(ctx context.Context, topic metadata.TopicID, partitions []int32) error
+}
