@@ -11,18 +11,18 @@ import (
 	"varve/internal/test/testpg"
 	released "varve/metadata/postgres"
 	"varve/tiering"
+	"varve/tiering/internal/erase"
 	segments "varve/tiering/internal/manifest"
-	"varve/tiering/internal/rewrite"
 	"varve/tiering/internal/tier"
 )
 
 // With a method too few, these would be adapted as older stores, and lose a feature.
 var (
 	_ tier.Store           = (*postgres.Store)(nil)
-	_ rewrite.Store        = (*postgres.Store)(nil)
+	_ erase.Store          = (*postgres.Store)(nil)
 	_ segments.ImportStore = (*postgres.Store)(nil)
 	_ tier.Store           = frailErasure{}
-	_ rewrite.Store        = frailErasure{}
+	_ erase.Store          = frailErasure{}
 )
 
 // An olderStore has only the methods of the released interfaces.

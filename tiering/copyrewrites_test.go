@@ -14,8 +14,8 @@ import (
 	"varve/commitlog"
 	"varve/metadata"
 	"varve/tiering/internal/clone"
+	"varve/tiering/internal/erase"
 	"varve/tiering/internal/manifest"
-	"varve/tiering/internal/rewrite"
 	"varve/tiering/internal/segment"
 )
 
@@ -41,8 +41,8 @@ func (c *cloud) UploadedEnd(context.Context, metadata.TopicPartition) (int64, er
 
 // cloudErasures is what an erasure needs of a cloud.
 type cloudErasures struct {
-	rewrite.Store // what is not needed panics
-	cloud         *cloud
+	erase.Store // what is not needed panics
+	cloud       *cloud
 }
 
 func (cloudErasures) NoteFinding(context.Context, uuid.UUID, metadata.Finding) error { return nil }
@@ -77,7 +77,7 @@ func (w *world) merge(i int) {
 // erase erases a key from the live segment number i.
 func (w *world) erase(i int, key string) {
 	w.rewrite("an erasure", i, func(m *Manager, row *metadata.RemoteSegment) error {
-		j := rewrite.NewErasureJob(m.state, cloudErasures{cloud: w.cloud}, nil)
+		j := erase.NewErasureJob(m.state, cloudErasures{cloud: w.cloud}, nil)
 		return j.EraseRow(w.t.Context(), w.leader, w.epoch, row, commitlog.Erasure{End: row.EndOffset,
 			LeaderEpoch: math.MaxInt32, Matches: func(k []byte) bool { return string(k) == key }})
 	})

@@ -4,30 +4,30 @@ import (
 	"context"
 
 	"varve/internal/base/jobs"
-	"varve/tiering/internal/rewrite"
+	"varve/tiering/internal/erase"
 )
 
 // Erasures is where erasures are asked for and followed.
-type Erasures = rewrite.Erasures
+type Erasures = erase.Erasures
 
 // ErasureReports are what brokers say about an erasure.
-type ErasureReports = rewrite.ErasureReports
+type ErasureReports = erase.ErasureReports
 
 // EraserConfig configures an Eraser.
-type EraserConfig = rewrite.EraserConfig
+type EraserConfig = erase.EraserConfig
 
 // ErasedVersions is what an Erasures also is if it follows that step.
-type ErasedVersions = rewrite.ErasedVersions
+type ErasedVersions = erase.ErasedVersions
 
 // An Eraser does one broker's part of all erasures.
 type Eraser struct {
 	runner *jobs.Runner
-	eraser *rewrite.Eraser
+	eraser *erase.Eraser
 }
 
 // NewEraser returns the eraser of m's broker.
 func NewEraser(m *Manager, cfg EraserConfig) *Eraser {
-	return &Eraser{m.runner, rewrite.NewEraser(m.state, m.sweeper.DeleteDue, cfg)}
+	return &Eraser{m.runner, erase.NewEraser(m.state, m.sweeper.DeleteDue, cfg)}
 }
 
 // Run works until ctx ends.

@@ -12,7 +12,7 @@ import (
 	"varve/metadata"
 	"varve/replica"
 	"varve/tiering/internal/clone"
-	"varve/tiering/internal/rewrite"
+	"varve/tiering/internal/erase"
 	"varve/tiering/internal/segment"
 	"varve/tiering/internal/tier"
 	"varve/tiering/internal/upload"
@@ -63,8 +63,8 @@ func (l Leader) Log() *commitlog.Log { return l.Disk }
 func (l Leader) Config() *config.Topic { return &config.Topic{IndexIntervalBytes: clone.IndexInterval} }
 
 // EraseBucket does what a leader does in the bucket in one round of an erasure.
-func (m *Manager) EraseBucket(ctx context.Context, store rewrite.Store, l Leader, erasure commitlog.Erasure) error {
-	j := rewrite.NewErasureJob(m.state, store, nil)
+func (m *Manager) EraseBucket(ctx context.Context, store erase.Store, l Leader, erasure commitlog.Erasure) error {
+	j := erase.NewErasureJob(m.state, store, nil)
 	j.ID = uuid.New()
 	_, err := j.EraseBucket(ctx, l, erasure)
 	return err

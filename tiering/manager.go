@@ -7,9 +7,10 @@ import (
 	"varve/internal/base/jobs"
 	"varve/metadata"
 	"varve/replica"
+	"varve/tiering/internal/merge"
 	"varve/tiering/internal/rebuild"
+	"varve/tiering/internal/repair"
 	"varve/tiering/internal/retention"
-	"varve/tiering/internal/rewrite"
 	"varve/tiering/internal/ship"
 	"varve/tiering/internal/tier"
 	"varve/tiering/internal/upload"
@@ -38,8 +39,8 @@ type Manager struct {
 	expediter *retention.Expediter
 	enforcer  *retention.Enforcer
 	sweeper   *retention.Sweeper
-	merger    *rewrite.Merger
-	repairer  *rewrite.Repairer
+	merger    *merge.Merger
+	repairer  *repair.Repairer
 	restorer  *rebuild.Restorer
 	gaps      *rebuild.GapCloser
 
@@ -52,8 +53,8 @@ type Manager struct {
 func New(cfg Config) *Manager {
 	s := tier.NewState(cfg)
 	m := &Manager{state: s, runner: jobs.NewRunner(jobs.Config{Logger: cfg.Logger, Registerer: cfg.Registerer}),
-		trimmer: retention.NewTrimmer(s), sweeper: &retention.Sweeper{State: s}, merger: rewrite.NewMerger(s),
-		repairer: &rewrite.Repairer{State: s}, gaps: &rebuild.GapCloser{State: s}}
+		trimmer: retention.NewTrimmer(s), sweeper: &retention.Sweeper{State: s}, merger: merge.NewMerger(s),
+		repairer: &repair.Repairer{State: s}, gaps: &rebuild.GapCloser{State: s}}
 	m.expediter = retention.NewExpediter(m.trimmer)
 	m.enforcer = retention.NewEnforcer(m.trimmer)
 	m.uploader = upload.NewUploader(s, m.repairer.RepairFromBucket, m.trimmer.UpdateFollower)
