@@ -8,6 +8,7 @@
 //     that a reader cannot open.
 //   - The manual: its index has every page, its tables have headings, and pages that code names exist.
 //   - Tests wait for events and do not sleep.
+//   - The header of a new if statement hides no effect (CheckIfHeaders). This rule has no exceptions.
 //   - go.mod has neither exclude nor replace.
 //
 // An exception in Go code is a comment `//lint:allow <rule> <reason>` on or right above the line.

@@ -4,6 +4,7 @@ import (
 	"io/fs"
 	"os"
 	"os/exec"
+	"path"
 	"regexp"
 	"slices"
 	"strconv"
@@ -37,6 +38,8 @@ func sources(t *testing.T) []string {
 	out, err := exec.Command("git", "-C", root, "ls-files", "-z", "--cached", "--others", "--exclude-standard").Output()
 	if err == nil && len(out) > 0 {
 		for name := range strings.SplitSeq(strings.TrimRight(string(out), "\x00"), "\x00") {
+			// Go's test cache does not see what git reads. By the directory's time, it notices a new file.
+			_, _ = os.Stat(root + "/" + path.Dir(name))
 			if info, err := os.Lstat(root + "/" + name); err == nil && info.Mode().IsRegular() {
 				names = append(names, name)
 			}

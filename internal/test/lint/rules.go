@@ -21,6 +21,7 @@ const (
 	brokenLink   = "link"
 	manual       = "manual"
 	query        = "query"
+	ifHeader     = "if-header"
 )
 
 // machinePaths begin paths that exist on one machine only; registryHosts serve packages: a build
