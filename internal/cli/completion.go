@@ -23,6 +23,17 @@ const completionTimeout = 3 * time.Second
 // A nameLister returns the names that can stand at a place of a command line.
 type nameLister func(cmd *cobra.Command) []string
 
+// prepareCompletion sets up all commands for completion if a shell asks for it. Cobra keeps the functions for flags in
+// a global map, so each call of Run would otherwise leave its command tree in memory.
+func prepareCompletion(running *cobra.Command, _ []string) {
+	if running.Name() != cobra.ShellCompRequestCmd {
+		return
+	}
+	eachCommand(running.Root(), func(cmd *cobra.Command) {
+		addCompletion(cmd, strings.TrimPrefix(cmd.CommandPath(), "varve "))
+	})
+}
+
 // addCompletion has the shell complete those arguments and flags of a command that name topics,
 // groups, subjects, users or profiles. path is the command without the word varve.
 func addCompletion(cmd *cobra.Command, path string) {

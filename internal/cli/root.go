@@ -118,10 +118,10 @@ func Root() *cobra.Command {
 		eachCommand(grp, refuseUnknown)
 	}
 
+	cmd.PersistentPreRun = prepareCompletion
 	addHelpJSON(cmd)
 	eachCommand(cmd, func(inner *cobra.Command) {
 		path := strings.TrimPrefix(inner.CommandPath(), "varve ")
-		addCompletion(inner, path)
 		if slices.Contains(watchedCommands, path) {
 			addWatch(inner)
 		}
