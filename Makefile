@@ -4,15 +4,22 @@
 export CGO_ENABLED := 0
 export GOFLAGS := $(filter-out -trimpath,$(shell go env GOFLAGS)) -trimpath
 
+# gotestsum runs go test, and prints each package as it ends. No test may ask the machine's metadata service for
+# credentials.
+GOTESTSUM = bin/gotestsum
+GO_TEST = AWS_EC2_METADATA_DISABLED=true $(GOTESTSUM) --format $(if $(filter -v,$(FLAGS)),standard-verbose,pkgname) \
+  --format-hide-empty-pkg --format-icons text --hide-summary skipped -- -vet=off -timeout 30m
+
 # Tests often wait, so more of them run at once than there are cores. With many more, they would starve each other until
 # the brokers' own timeouts expire.
-# No test may ask the machine's metadata service for credentials.
-GO_TEST = AWS_EC2_METADATA_DISABLED=true go test -vet=off -count=1 -parallel 4
-PACKAGES = ./... ./testdata/flights
+PARALLEL = -p $$(($$(getconf _NPROCESSORS_ONLN) + 1)) -parallel 4
+
+# The longest packages begin first.
+PACKAGES = ./internal/test/scenario ./server ./tiering ./... ./testdata/flights
 
 .NOTPARALLEL:
 .PHONY: run build packages help lint test test-all test-race test-long test-sql test-e2e test-bench fuzz
-.PHONY: gomod vet staticcheck golangci-lint apidiff model simulate simulate-mutants bench
+.PHONY: rules vet staticcheck golangci-lint apidiff model simulate simulate-mutants bench
 
 run: build ## build varve and start a broker for development
 	bin/varve dev
@@ -23,13 +30,16 @@ build: ## make bin/varve
 packages: ## .deb, .rpm and archives in dist/; TARGETS=linux/amd64 for one system, VERSION=1.2.3 for another version than git's
 	deploy/packages/build.sh
 
+$(GOTESTSUM):
+	GOBIN="$(CURDIR)/bin" go install gotest.tools/gotestsum@v1.13.0
+
 help: ## list the targets
 	@sed -n 's/^\([a-z0-9-]*\):.*## /\1\t/p' $(MAKEFILE_LIST) | expand -t 18
 
-lint: gomod vet staticcheck golangci-lint apidiff ## go.mod, go vet, staticcheck, golangci-lint on new lines, and the Go API against the releases
+lint: rules vet staticcheck golangci-lint apidiff ## the project's rules, go vet, staticcheck, golangci-lint on new lines, and the Go API against the releases
 
-gomod:
-	go test -run TestGoModIsInstallable ./internal/test/lint
+rules:
+	go test -vet=off -count=1 ./internal/test/lint
 
 golangci-lint:
 	.ci/lint
@@ -48,30 +58,32 @@ vet:
 staticcheck:
 	go run honnef.co/go/tools/cmd/staticcheck@v0.8.2 ./...
 
-test: ## logic, simulations, SQL and in-process brokers; needs only Go
-	$(GO_TEST) -short -timeout 30m $(PACKAGES)
+test: $(GOTESTSUM) ## logic, simulations, SQL and in-process brokers; needs only Go. FLAGS=-count=1 repeats what has passed
+	$(GO_TEST) $(PARALLEL) -short $(PACKAGES) $(FLAGS)
 
-test-all: lint test-long test-race test-sql test-e2e test-bench fuzz ## everything; .ci/install installs what it needs
+test-all: ## everything, in parts; it continues after an interruption. PARTS="lint e2e-wire" for some, PARTS=--list
+	.ci/test-all $(PARTS)
 
 RACE_LEVEL ?= ci
 
-test-race: ## the tests of make test and of CI, with the race detector; RACE_LEVEL= for those of make test alone
-	CGO_ENABLED=1 VARVE_TEST_LEVEL=$(RACE_LEVEL) $(GO_TEST) -short -race -timeout 30m $(PACKAGES)
+test-race: $(GOTESTSUM) ## the tests of make test and of CI, with the race detector; RACE_LEVEL= for those of make test alone
+	CGO_ENABLED=1 VARVE_TEST_LEVEL=$(RACE_LEVEL) $(GO_TEST) -parallel 4 -count=1 -short -race $(PACKAGES) $(FLAGS)
 
-test-long: ## all tests but the end-to-end ones, in their long forms, with MinIO
-	$(GO_TEST) -timeout 45m $(PACKAGES)
+test-long: $(GOTESTSUM) ## all tests but the end-to-end ones, in their long forms, with MinIO
+	$(GO_TEST) -parallel 4 -count=1 $(PACKAGES) $(FLAGS)
 
-test-sql: ## the SQL tests on the oldest and the newest Postgres
+test-sql: $(GOTESTSUM) ## the SQL tests on the oldest and the newest Postgres
 	testdata/postgres/postgres.sh install
 	for major in $$(testdata/postgres/postgres.sh list); do \
-	  VARVE_TEST_POSTGRES=$$(testdata/postgres/postgres.sh programs $$major) $(GO_TEST) ./internal/store/... || exit 1; done
+	  VARVE_TEST_POSTGRES=$$(testdata/postgres/postgres.sh programs $$major) \
+	  $(GO_TEST) -parallel 4 -count=1 ./internal/store/... || exit 1; done
 
 # The longest suites begin first.
 SUITES = cluster clients differential pipelines install upgrade tables queues ...
 
-test-e2e: build ## the binary with real clients, Kafka and faults; one suite of e2e/: make test-cluster FLAGS="-v -run TestKill"
+test-e2e: build $(GOTESTSUM) ## the binary with real clients, Kafka and faults; one suite of e2e/: make test-cluster FLAGS="-v -run TestKill"
 	$(if $(filter clients pipelines mirror movein queues registry tables,$(SUITES)),testdata/clients/clients.sh install)
-	VARVE_BINARY=$(CURDIR)/bin/varve go test -tags e2e -vet=off -count=1 -p 2 -timeout 45m $(addprefix ./e2e/,$(SUITES)) $(FLAGS)
+	VARVE_BINARY=$(CURDIR)/bin/varve $(GO_TEST) -tags e2e -count=1 -p 2 $(addprefix ./e2e/,$(SUITES)) $(FLAGS)
 
 test-%:
 	$(MAKE) test-e2e SUITES=$*
@@ -83,9 +95,11 @@ test-bench: build ## whether the measures of long histories and sustained loads 
 
 # Counted, not timed: when -fuzztime is a duration, go's coordinator may report its own deadline as a failure (golang/go#75804).
 FUZZ_INPUTS ?= 20000
+FUZZ_TARGETS = .
 
-fuzz: ## each fuzz target for some thousand inputs
+fuzz: ## each fuzz target for some thousand inputs; FUZZ_TARGETS=REGEXP for some
 	@grep -ro --include='*_test.go' '^func Fuzz[A-Za-z0-9]*' . | sed 's|/[^/]*:func | |' | while read -r pkg target; do \
+	  echo $$target | grep -qE '$(FUZZ_TARGETS)' || continue; \
 	  n=$(FUZZ_INPUTS); case $$pkg.$$target in *.FuzzRecovery|./security.*) n=2000;; esac; echo "fuzzing $$pkg $$target"; \
 	  go test -vet=off $$pkg -run '^$$' -fuzz "^$$target$$" -fuzztime $${n}x -fuzzminimizetime 10x || exit 1; done
 

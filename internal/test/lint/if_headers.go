@@ -36,7 +36,7 @@ func CheckIfHeaders(name, source string, old map[string]bool) ([]Finding, error)
 }
 
 // outcomeName matches the names of variables that say whether a call has succeeded.
-var outcomeName = regexp.MustCompile(`^(ok|err|\w+Err)$`)
+var outcomeName = regexp.MustCompile(`^(ok|err|\w*Err)$`)
 
 func isPlainHeader(init ast.Stmt) bool {
 	assignment, ok := init.(*ast.AssignStmt)
