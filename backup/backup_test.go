@@ -22,6 +22,7 @@ import (
 
 	"varve/backup"
 	"varve/internal/store/postgres"
+	"varve/internal/test/testenv"
 	"varve/internal/test/testpg"
 	"varve/metadata"
 	"varve/tiering"
@@ -151,6 +152,7 @@ func rowsOf(t *testing.T, s *postgres.Store) map[string][]string {
 // TestLaterStatesOfSegmentsCount: what is read of many segments after the first backup is only what
 // has changed. A segment that was doomed in between is not live again.
 func TestLaterStatesOfSegmentsCount(t *testing.T) {
+	testenv.CI(t)
 	t.Parallel()
 	r := newRig(t)
 	r.upload(t, 0, 100) // more than an index holds itself
@@ -342,6 +344,7 @@ func (r *rig) put(t *testing.T, b tiering.Bundle) {
 // TestADeletedTopicLeavesTheBucket: a topic was deleted some minutes before the backup, and its
 // objects were about to go. After a restore they go all the same.
 func TestADeletedTopicLeavesTheBucket(t *testing.T) {
+	testenv.CI(t)
 	t.Parallel()
 	r := newRig(t)
 	r.upload(t, 0, 100) // more than an index holds itself
@@ -401,6 +404,7 @@ func TestADamagedBackupIsPassedOver(t *testing.T) {
 // TestADamagedPartIsPassedOver: an object with rows is damaged that only the newest backup has. The
 // one before it counts. While the store does not answer, none is taken: an old one would be.
 func TestADamagedPartIsPassedOver(t *testing.T) {
+	testenv.CI(t)
 	t.Parallel()
 	r := newRig(t)
 	r.upload(t, 0, 100) // more than an index holds itself
@@ -541,6 +545,7 @@ func TestOffsetsOfThen(t *testing.T) {
 // and know nothing of a table that the new one has. The restored database has what every new one
 // has in that table, and works.
 func TestAnOldBrokerWritesTheBackup(t *testing.T) {
+	testenv.CI(t)
 	t.Parallel()
 	r := newRig(t)
 	must(t, r.writerOf(older{r.store}, true).Save(t.Context()))
@@ -568,6 +573,7 @@ func (o older) Dump(ctx context.Context, since time.Time,
 
 // TestAHugeGroup: Postgres has one row that is larger than the parts of a backup.
 func TestAHugeGroup(t *testing.T) {
+	testenv.CI(t)
 	t.Parallel()
 	r := newRig(t)
 	testpg.Exec(t, r.url, `INSERT INTO grp (group_id, shard, members)

@@ -6,11 +6,13 @@ import (
 	"github.com/google/uuid"
 
 	"varve/internal/store/postgres"
+	"varve/internal/test/testenv"
 	"varve/internal/test/testpg"
 	"varve/metadata"
 )
 
 func TestARestoreKeepsTheBalanceMode(t *testing.T) {
+	testenv.CI(t)
 	t.Parallel()
 	register := func(s *postgres.Store, id metadata.BrokerID) {
 		_, err := s.Register(t.Context(), metadata.Registration{ID: id, Incarnation: uuid.New(), Host: "new",

@@ -10,6 +10,7 @@ import (
 	"github.com/google/uuid"
 
 	"varve/internal/store/postgres"
+	"varve/internal/test/testenv"
 	"varve/internal/test/testpg"
 	"varve/metadata"
 )
@@ -17,6 +18,7 @@ import (
 // TestAClockThatWasAhead: Postgres' clock was a year ahead when a backup was made. That backup is
 // not the newest one for a year.
 func TestAClockThatWasAhead(t *testing.T) {
+	testenv.CI(t)
 	t.Parallel()
 	r := newRig(t)
 	must(t, r.writerOf(wrongClock{r.store, 1}, false).Save(t.Context()))
@@ -58,6 +60,7 @@ func (w wrongClock) Dump(ctx context.Context, since time.Time,
 // TestAClockThatWasBehind: a segment was replaced while Postgres' clock was an hour behind. So the
 // next backup does not have that, but has the new segment. The new one counts after a restore.
 func TestAClockThatWasBehind(t *testing.T) {
+	testenv.CI(t)
 	t.Parallel()
 	r := newRig(t)
 	r.upload(t, 0, 100) // more than an index holds itself

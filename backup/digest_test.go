@@ -3,11 +3,13 @@ package backup_test
 import (
 	"testing"
 
+	"varve/internal/test/testenv"
 	"varve/internal/test/testpg"
 )
 
 // TestADigestComesBack: also one that was added long after the segment's upload and first backup.
 func TestADigestComesBack(t *testing.T) {
+	testenv.CI(t)
 	t.Parallel()
 	r := newRig(t)
 	r.upload(t, 0, 100) // more than an index holds itself

@@ -3,9 +3,12 @@ package backup_test
 import (
 	"strings"
 	"testing"
+
+	"varve/internal/test/testenv"
 )
 
 func TestDrillRefusesAnotherClustersBackup(t *testing.T) {
+	testenv.CI(t)
 	t.Parallel()
 	live, other := newRig(t), newRig(t)
 	other.save(t)

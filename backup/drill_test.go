@@ -13,6 +13,7 @@ import (
 
 	"varve/backup"
 	"varve/internal/store/postgres"
+	"varve/internal/test/testenv"
 	"varve/tiering"
 	"varve/tiering/buckettest"
 )
@@ -74,6 +75,7 @@ func TestADrillChangesNothing(t *testing.T) {
 // TestADrillComparesWithTheLiveCluster: the cluster counts on a segment that neither the backup nor
 // the bucket has. Only the live database tells that a restore would end too early.
 func TestADrillComparesWithTheLiveCluster(t *testing.T) {
+	testenv.CI(t)
 	t.Parallel()
 	r := newRig(t)
 	r.addSegment(t, 0)
@@ -91,6 +93,7 @@ func TestADrillComparesWithTheLiveCluster(t *testing.T) {
 // TestADrillThatFallsBackFails: the newest backup is damaged, and the one before it lacks no record.
 // A restore would still lose the topics, users and offsets in between.
 func TestADrillThatFallsBackFails(t *testing.T) {
+	testenv.CI(t)
 	t.Parallel()
 	r := newRig(t)
 	r.save(t)

@@ -20,6 +20,7 @@ import (
 	"varve/commitlog/record"
 	"varve/internal/base/jobs"
 	"varve/internal/store/postgres"
+	"varve/internal/test/testenv"
 	"varve/internal/test/testpg"
 	"varve/internal/test/testwait"
 	"varve/metadata"
@@ -135,6 +136,7 @@ func (r *rig) wantNoScratch(t *testing.T) {
 // TestADrillIsDoneOnceForAllControllers: the first controller does a drill, which finds nothing
 // wrong. The next one tells the same by its metrics, and does none before it is time.
 func TestADrillIsDoneOnceForAllControllers(t *testing.T) {
+	testenv.CI(t)
 	t.Parallel()
 	r := newRig(t)
 	r.addSegment(t, 0)
@@ -194,6 +196,7 @@ func TestADrillFindsALostObject(t *testing.T) {
 // TestADrillEndsWithItsBroker: the broker stops while the store sends nothing. Nothing of the drill
 // is left, and the next controller does it.
 func TestADrillEndsWithItsBroker(t *testing.T) {
+	testenv.CI(t)
 	t.Parallel()
 	r := newRig(t)
 	r.save(t)

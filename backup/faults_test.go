@@ -216,6 +216,7 @@ func (a archive) Get(ctx context.Context, key string, offset, length int64) (io.
 // TestAPartThatAllBackupsShareIsLost: its rows never change, so no checkpoint of the day would
 // store them again. The controller notices it, and the next checkpoint is whole.
 func TestAPartThatAllBackupsShareIsLost(t *testing.T) {
+	testenv.CI(t)
 	t.Parallel()
 	for name, spoil := range map[string]func(c backedUp, keys []string) tiering.Bucket{
 		"deleted": func(c backedUp, keys []string) tiering.Bucket {

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"varve/backup"
+	"varve/internal/test/testenv"
 	"varve/internal/test/testpg"
 	"varve/tiering"
 )
@@ -32,6 +33,7 @@ func (b hookedParts) Put(ctx context.Context, key string, body io.ReaderAt, o ti
 
 // TestALongFullBackup: each of the two parts of the daily backup takes an interval, in which a segment is uploaded.
 func TestALongFullBackup(t *testing.T) {
+	testenv.CI(t)
 	t.Parallel()
 	for name, c := range map[string]struct {
 		failAt, deposeAt int // the number of a part

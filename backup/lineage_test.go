@@ -15,6 +15,7 @@ import (
 	"varve/commitlog"
 	"varve/internal/inventory/tombstone"
 	"varve/internal/store/postgres"
+	"varve/internal/test/testenv"
 	"varve/internal/test/testpg"
 	"varve/metadata"
 	"varve/tiering"
@@ -175,6 +176,7 @@ const (
 // TestAdoptionByLineage: in each story the backup has the segments a and b, with the offsets 0 to 19.
 // The restore has what the cluster had last, or names it. Brokers can delete what was replaced.
 func TestAdoptionByLineage(t *testing.T) {
+	testenv.CI(t)
 	t.Parallel()
 	for name, story := range map[string]func(h *history) outcome{
 		"an erasure replaces a segment that a fork holds": func(h *history) outcome {
@@ -426,6 +428,7 @@ func TestAnAbandonedClusterMakesNoTopic(t *testing.T) {
 // TestTheBackupOfAnAbandonedClusterIsNotRestored: it is the newest one, for the cluster that got the
 // bucket back was lost before it wrote another.
 func TestTheBackupOfAnAbandonedClusterIsNotRestored(t *testing.T) {
+	testenv.CI(t)
 	t.Parallel()
 	h := newHistory(t)
 	h.save(t)
@@ -460,6 +463,7 @@ func TestTheBackupOfAnAbandonedClusterIsNotRestored(t *testing.T) {
 // TestADrillComparesTheSegments: a restore would end where the cluster does, or later, and have other
 // records before.
 func TestADrillComparesTheSegments(t *testing.T) {
+	testenv.CI(t)
 	t.Parallel()
 	for want, story := range map[string]func(h *history){
 		"a restore has other records than the cluster": func(h *history) {

@@ -9,6 +9,7 @@ import (
 
 	"varve/backup"
 	"varve/internal/store/postgres"
+	"varve/internal/test/testenv"
 	"varve/internal/test/testpg"
 	"varve/metadata"
 )
@@ -17,6 +18,7 @@ import (
 // group has gone on, one has begun, and one has not moved. If the leader does not tell the end of
 // the log, the groups' offsets say how far it goes at least.
 func TestADrillSaysWhatWouldBeLost(t *testing.T) {
+	testenv.CI(t)
 	t.Parallel()
 	const topic = "flüge\t\\N\n"
 	r := newRig(t)

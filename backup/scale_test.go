@@ -11,6 +11,7 @@ import (
 
 	"varve/backup"
 	"varve/internal/store/postgres"
+	"varve/internal/test/testenv"
 	"varve/internal/test/testpg"
 	"varve/metadata"
 	"varve/tiering"
@@ -84,6 +85,7 @@ func (b *abreast) Get(ctx context.Context, key string, offset, length int64) (io
 // TestLateSegmentsAreReadSideBySide: each request takes its time, and thousands of segments may be
 // younger than a checkpoint. They are adopted in the order of their offsets all the same.
 func TestLateSegmentsAreReadSideBySide(t *testing.T) {
+	testenv.CI(t)
 	t.Parallel()
 	const late = 8
 	r := newRig(t)
@@ -107,6 +109,7 @@ func TestLateSegmentsAreReadSideBySide(t *testing.T) {
 // TestIndexesComeBack: a restore makes the indexes and constraints of segments after their rows.
 // They are those that the migrations make.
 func TestIndexesComeBack(t *testing.T) {
+	testenv.CI(t)
 	t.Parallel()
 	const digest = `SELECT hashtext(string_agg(made, ';' ORDER BY made)) FROM (
 		SELECT pg_get_indexdef(indexrelid) AS made FROM pg_index WHERE indrelid = 'remote_segment'::regclass

@@ -10,12 +10,14 @@ import (
 
 	"varve/backup"
 	"varve/internal/store/postgres"
+	"varve/internal/test/testenv"
 	"varve/internal/test/testpg"
 	"varve/metadata"
 )
 
 // TestStartOffsetsCountAsOffsets in backups and drills, unless they are uninitialized or of deleted topics.
 func TestStartOffsetsCountAsOffsets(t *testing.T) {
+	testenv.CI(t)
 	t.Parallel()
 	r := newRig(t)
 	offsets := func() []backup.GroupOffset {

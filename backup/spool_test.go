@@ -13,6 +13,7 @@ import (
 	"varve/backup"
 	"varve/internal/base/vfs"
 	"varve/internal/store/postgres"
+	"varve/internal/test/testenv"
 	"varve/internal/test/testpg"
 	"varve/metadata"
 	"varve/tiering"
@@ -49,6 +50,7 @@ func (w *watchedDump) Put(ctx context.Context, key string, body io.ReaderAt, o t
 }
 
 func TestASnapshotDoesNotWaitForTheBucket(t *testing.T) {
+	testenv.CI(t)
 	t.Parallel()
 	for name, w := range map[string]*watchedDump{"space": {room: 1 << 30}, "full disk": {},
 		"bad disk": {room: 1 << 30, damage: true}} {

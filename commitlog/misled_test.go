@@ -106,6 +106,7 @@ func (m *misledLog) checkOpened(t *testing.T, when, path string) {
 // the indexes of three later segments anew. It fails at each of its operations in turn. The start
 // after that lists the aborted transactions as they were before the damage.
 func TestFaultsWhileLaterSegmentsAreIndexedAnew(t *testing.T) {
+	testenv.CI(t)
 	t.Parallel()
 	m := mislead(t)
 	stopped := m.journal.Len()

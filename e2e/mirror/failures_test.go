@@ -66,7 +66,6 @@ func TestTheArchiveOutlivesItsSource(t *testing.T) {
 
 // The source's disk is rolled back, and its log grows past the copy while that is down.
 func TestATruncatedSourceStopsTheMirror(t *testing.T) {
-	testenv.All(t)
 	withEachSource(t, func(r *rig) {
 		r.follow("")
 		first := r.source.batches("orders", 0)
@@ -114,7 +113,6 @@ func TestAStandbyFollowsDeletes(t *testing.T) {
 
 // Postgres and the disks are lost after an erasure, and while a transaction is open.
 func TestARestoredMirrorResumes(t *testing.T) {
-	testenv.All(t)
 	withEachSource(t, func(r *rig) {
 		r.follow("")
 		end := r.source.begin("orders", "open")
@@ -135,7 +133,6 @@ func TestARestoredMirrorResumes(t *testing.T) {
 }
 
 func TestPostgresIsAwayAndForgetsAPromotion(t *testing.T) {
-	testenv.All(t)
 	t.Parallel()
 	pg := testpg.Server(t)
 	r := newRig(t, testcluster.New(t).Broker(1), testcluster.Postgres(pg))

@@ -19,6 +19,7 @@ import (
 	"varve/internal/store/postgres"
 	"varve/internal/test/testcluster"
 	"varve/internal/test/testcluster/inprocess"
+	"varve/internal/test/testenv"
 	"varve/internal/test/testwait"
 	"varve/metadata"
 )
@@ -72,6 +73,7 @@ func (c *autoCluster) image() *metadata.Image {
 }
 
 func TestEmptyBrokerReplacesTheOnlyOne(t *testing.T) {
+	testenv.CI(t)
 	t.Parallel()
 	c, disk := newAutoCluster(t), t.TempDir()
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
@@ -119,6 +121,7 @@ func TestEmptyBrokerReplacesTheOnlyOne(t *testing.T) {
 
 // The errors are those of Kafka 4.3.1.
 func TestCordonedLogDirs(t *testing.T) {
+	testenv.CI(t)
 	t.Parallel()
 	c, ctx, a, b := newAutoCluster(t), t.Context(), t.TempDir(), t.TempDir()
 	cordon := func(value string, broker ...int32) error {

@@ -13,6 +13,7 @@ import (
 	"varve/internal/cli/topic"
 	"varve/internal/client/kafkaops"
 	"varve/internal/test/testcli"
+	"varve/internal/test/testenv"
 )
 
 // TestGroupsCommitWhatIsWritten: a group reads records again that could not be written out. It does
@@ -41,6 +42,7 @@ func TestGroupsCommitWhatIsWritten(t *testing.T) {
 
 // TestNewPartitionsAreRead: a command that waits finds partitions and topics that are added.
 func TestNewPartitionsAreRead(t *testing.T) {
+	testenv.CI(t)
 	t.Parallel()
 	c := testcli.StartCommandLine(t, nil)
 	c.Create(t, "lines", "-p", "1")
@@ -69,6 +71,7 @@ func TestNewPartitionsAreRead(t *testing.T) {
 
 // TestRemovedWhileRead: a range ends if what is left of it is removed.
 func TestRemovedWhileRead(t *testing.T) {
+	testenv.CI(t)
 	t.Parallel()
 	c := testcli.StartCommandLine(t, nil)
 	if _, err := c.Run(t, "a\nb\n", "topic", "produce", "lines", "-t", "-p", "0"); err != nil {

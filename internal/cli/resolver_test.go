@@ -19,6 +19,7 @@ import (
 	"varve/internal/test/testcli"
 	"varve/internal/test/testcluster"
 	"varve/internal/test/testcluster/inprocess"
+	"varve/internal/test/testenv"
 	"varve/internal/test/testpg"
 )
 
@@ -132,6 +133,7 @@ func refusesBoth(t *testing.T, line string, sources ...clusterSource) {
 }
 
 func TestLeftoverVariableOfProduction(t *testing.T) {
+	testenv.CI(t)
 	t.Parallel()
 	staging, production := startTwoClusters(t)
 	for _, c := range []*namedCluster{staging, production} {
@@ -166,6 +168,7 @@ func TestLeftoverVariableOfProduction(t *testing.T) {
 }
 
 func TestConfigAgainstVariables(t *testing.T) {
+	testenv.CI(t)
 	t.Parallel()
 	staging, production := startTwoClusters(t)
 	config, bucket := staging.by("--config"), production.by("VARVE_BUCKET_URL")
@@ -201,6 +204,7 @@ func TestConfigAgainstVariables(t *testing.T) {
 }
 
 func TestSourcesWithoutClusterID(t *testing.T) {
+	testenv.CI(t)
 	t.Parallel()
 	staging, production := startTwoClusters(t)
 	brokers := staging.by("--brokers")

@@ -118,6 +118,7 @@ func TestStartBeforePostgres(t *testing.T) {
 
 // TestStartWithoutObjectStore: a broker whose object store is away serves what it has.
 func TestStartWithoutObjectStore(t *testing.T) {
+	testenv.CI(t)
 	t.Parallel()
 	p, _, _ := startBroker(t, map[string]string{
 		"varve.bucket.url": "minio://logs?secure=false&endpoint=" + testcli.GoneServer(t)})

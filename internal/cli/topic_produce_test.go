@@ -10,11 +10,13 @@ import (
 	"varve/internal/cli/topic"
 	"varve/internal/test/testcli"
 	"varve/internal/test/testcluster"
+	"varve/internal/test/testenv"
 )
 
 // TestProduceEndsEarly: who presses Ctrl-C, or has no broker any more, learns that records are
 // missing, and what else went wrong. Old timestamps and large records are no failures.
 func TestProduceEndsEarly(t *testing.T) {
+	testenv.CI(t)
 	t.Parallel()
 	link := testcluster.StartProxy(t, "")
 	_, addr, _ := startBroker(t, map[string]string{"advertised.listeners": "PLAINTEXT://" + link.Addr()})

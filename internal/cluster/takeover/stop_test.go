@@ -74,6 +74,7 @@ func (c cluster) expectAll(topic string, acked map[string]bool) {
 }
 
 func TestAllBrokersStopUnderLoadAndLoseTheirDisks(t *testing.T) {
+	testenv.CI(t)
 	t.Parallel()
 	for name, ids := range map[string]testcluster.ClusterOption{"same ids": testcluster.Options(),
 		"new ids": testcluster.AutoIDs()} {
@@ -108,6 +109,7 @@ func TestRollingReplacementAsFastAsBrokersStart(t *testing.T) {
 }
 
 func TestOpenTransactionsGoOnAfterATakeover(t *testing.T) {
+	testenv.CI(t)
 	t.Parallel()
 	for name, option := range map[string]testcluster.ClusterOption{"tails": testcluster.Options(),
 		"no tails": testcluster.Disable("varve.tail.interval.ms", "a stop must not depend on periodic shipping")} {
@@ -224,6 +226,7 @@ func TestATakeoverGivesNoRecordUp(t *testing.T) {
 }
 
 func TestABrokerThatReturnsLateRemovesWhatWasTakenOver(t *testing.T) {
+	testenv.CI(t)
 	c := start(t, testcluster.Set("varve.takeover.after.ms", "0"))
 	c.create("events", 1, 1)
 	c.produce(c.client(), "events", "a")

@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"varve/internal/registry/schema"
+	"varve/internal/test/testenv"
 )
 
 // compatibilityCases have a tighter schema, a looser one, and why the first cannot read the second's data. The
@@ -150,6 +151,7 @@ func TestLenientPolicy(t *testing.T) {
 }
 
 func TestLargeComparisons(t *testing.T) {
+	testenv.CI(t)
 	t.Parallel()
 	var cyclic []string
 	for _, name := range strings.Split(repeat(25, "dTHIS"), ",") {

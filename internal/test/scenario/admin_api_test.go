@@ -30,6 +30,7 @@ import (
 	"varve/internal/cli/connect"
 	"varve/internal/httpapi"
 	"varve/internal/test/testcli"
+	"varve/internal/test/testenv"
 	"varve/internal/test/testwait"
 	"varve/metadata"
 	"varve/security"
@@ -339,6 +340,7 @@ func apiHasGateAndBounds(r *apiRig) {
 // TestAPasswordGoesOnlyWhereItIsMeant: the port in this test answers as a broker does, with text
 // that a terminal would obey.
 func TestAPasswordGoesOnlyWhereItIsMeant(t *testing.T) {
+	testenv.CI(t)
 	t.Parallel()
 	web := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		user, _, _ := r.BasicAuth()

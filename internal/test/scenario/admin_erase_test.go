@@ -15,6 +15,7 @@ import (
 
 	"varve/internal/admin"
 	"varve/internal/test/testcli"
+	"varve/internal/test/testenv"
 	"varve/internal/test/testpg"
 	"varve/internal/test/testwait"
 )
@@ -43,6 +44,7 @@ func apiErasesNothingByDefault(r *apiRig) {
 // TestEraseThroughTheAPI: each of the two permissions alone is refused. With both, the key leaves
 // the disk and the bucket, and the audit log says who has asked, without the key.
 func TestEraseThroughTheAPI(t *testing.T) {
+	testenv.CI(t)
 	t.Parallel()
 	logDir := filepath.Join(t.TempDir(), "log")
 	r := startAPIRig(t, map[string]string{"varve.api.erase.enable": "true", "log.dirs": logDir,
@@ -120,6 +122,7 @@ func TestEraseThroughTheAPI(t *testing.T) {
 
 // TestTheAPIHasItsOwnSetting: it follows the console unless varve.api.enable says otherwise.
 func TestTheAPIHasItsOwnSetting(t *testing.T) {
+	testenv.CI(t)
 	t.Parallel()
 	no := testcli.Off("the settings are under test")
 	for name, c := range map[string]struct {

@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"varve/internal/test/testcli"
+	"varve/internal/test/testenv"
 )
 
 // frontEnds is a broker as the command line, the console and Prometheus see it.
@@ -64,6 +65,7 @@ func (f *frontEnds) mustShow(t *testing.T, page string, texts ...string) string 
 // TestLagIsTheSameEverywhere: the lag counts from the committed offset, also when the log begins
 // behind it. A consumer that has never committed has no lag, and not one of 0.
 func TestLagIsTheSameEverywhere(t *testing.T) {
+	testenv.CI(t)
 	t.Parallel()
 	old := time.Now().Add(-time.Hour)
 	f := startFrontEnds(t, old, old, old, old, old, old)
@@ -98,6 +100,7 @@ func TestLagIsTheSameEverywhere(t *testing.T) {
 // TestTimesAreReadAlike: each spelling leads to the same record in group seek, in topic consume, and
 // in the console's fields To and From.
 func TestTimesAreReadAlike(t *testing.T) {
+	testenv.CI(t)
 	t.Parallel()
 	now := time.Now().UTC()
 	noon := now.Truncate(24 * time.Hour).Add(-60 * time.Hour)

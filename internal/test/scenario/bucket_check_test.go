@@ -55,6 +55,7 @@ func TestBucketCheckOfVersions(t *testing.T) {
 // TestBrokerAtB2: a store that knows no if-none-match is one that a broker can claim, not one that
 // is away.
 func TestBrokerAtB2(t *testing.T) {
+	testenv.CI(t)
 	t.Parallel()
 	s := buckettest.B2.Start(t)
 	p, _, _ := startBroker(t, map[string]string{"varve.bucket.url": urlOf(s)})
@@ -120,6 +121,7 @@ func TestBucketCheckSaysWhatToDo(t *testing.T) {
 // TestStartSaysWhatTheBucketCannotDo: a broker starts with a bucket that refuses deletions, as it
 // always did, and its log says so at once.
 func TestStartSaysWhatTheBucketCannotDo(t *testing.T) {
+	testenv.CI(t)
 	t.Parallel()
 	s := buckettest.Kind{Refuse: forbids(http.MethodPost)}.Start(t)
 	p, _, _ := startBroker(t, map[string]string{"varve.bucket.url": urlOf(s)})

@@ -8,6 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"varve/internal/test/testenv"
 	"varve/internal/test/testpg"
 	"varve/internal/test/testwait"
 )
@@ -21,6 +22,7 @@ const aWeekBehind = `CREATE SCHEMA late;
 // TestABrokerAWeekAhead: it keeps records and offsets of groups that are new by all other clocks.
 // What goes for its size goes on.
 func TestABrokerAWeekAhead(t *testing.T) {
+	testenv.CI(t)
 	t.Parallel()
 	database := testpg.URL(t)
 	testpg.Exec(t, database, aWeekBehind)

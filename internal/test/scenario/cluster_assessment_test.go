@@ -56,6 +56,7 @@ func (c *tieredCluster) awaitHTTP(broker int, path string, status int, text stri
 
 // A user who sees no topic learns that a broker is missed. One who may not describe the cluster gets no verdict.
 func TestHealthBehindACLs(t *testing.T) {
+	testenv.CI(t)
 	t.Parallel()
 	c := startTiered(t, "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer",
 		"allow.everyone.if.no.acl.found=true").addBroker()
@@ -97,6 +98,7 @@ func TestHealthBehindACLs(t *testing.T) {
 }
 
 func TestNotSafeToStopWithoutPostgres(t *testing.T) {
+	testenv.CI(t)
 	t.Parallel()
 	for name, cut := range map[string]testcluster.Cut{"refused": testcluster.Refused, "hanging": testcluster.Silent} {
 		t.Run(name, func(t *testing.T) {

@@ -16,6 +16,7 @@ import (
 
 // A move to a stopped broker runs for as long as the test needs.
 func TestManualMoves(t *testing.T) {
+	testenv.CI(t)
 	t.Parallel()
 	c := startTiered(t, "varve.console.local.enable=true").addBroker()
 	c.createOn("flights", []int32{1})
@@ -101,6 +102,7 @@ func TestDrainThatCannotFinish(t *testing.T) {
 }
 
 func TestPlanAndDrainBehindACLs(t *testing.T) {
+	testenv.CI(t)
 	t.Parallel()
 	r := startAPIRig(t, nil)
 	r.fill("secret", 1)
@@ -119,6 +121,7 @@ func TestPlanAndDrainBehindACLs(t *testing.T) {
 }
 
 func TestStatusSaysWhatOnlyDisksHave(t *testing.T) {
+	testenv.CI(t)
 	t.Parallel()
 	c := startTiered(t, without("varve.tail.interval.ms", "health has to warn of that"))
 	c.create()

@@ -15,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"varve/internal/test/testcli"
+	"varve/internal/test/testenv"
 	"varve/internal/test/testwait"
 )
 
@@ -33,6 +34,7 @@ func (s *surfer) submit(page, form string, status int, text string, headers ...s
 // TestConsoleChangesAreGuarded: each change needs a login, the permission and the console's own
 // origin, and the audit log has it.
 func TestConsoleChangesAreGuarded(t *testing.T) {
+	testenv.CI(t)
 	t.Parallel()
 	r := &apiRig{audit: filepath.Join(t.TempDir(), "audit.log")}
 	r.consoleRig = startConsoleRig(t, map[string]string{"varve.audit.log": r.audit,
@@ -83,6 +85,7 @@ func TestConsoleChangesAreGuarded(t *testing.T) {
 }
 
 func TestConsoleRefusesMistakes(t *testing.T) {
+	testenv.CI(t)
 	t.Parallel()
 	r := startConsoleRig(t, map[string]string{"varve.api.enable": testcli.Off("the console has to refuse"),
 		"varve.undelete.ms": testcli.Off("the console has to say so")})

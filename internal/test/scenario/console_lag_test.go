@@ -7,11 +7,14 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"varve/internal/test/testenv"
 )
 
 // TestTheConsoleTellsHowFarBehindAGroupIs: the lag has its time wherever the next record is, and
 // also if the group's offset was removed.
 func TestTheConsoleTellsHowFarBehindAGroupIs(t *testing.T) {
+	testenv.CI(t)
 	t.Parallel()
 	r := startConsoleRig(t, map[string]string{"varve.metadata.standby.lag.ms": "0",
 		"remote.log.manager.task.interval.ms": "100", "log.retention.check.interval.ms": "100"})

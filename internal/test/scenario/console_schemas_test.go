@@ -19,10 +19,12 @@ import (
 
 	"varve/internal/registry/serde"
 	"varve/internal/test/testcli"
+	"varve/internal/test/testenv"
 	"varve/internal/test/testwait"
 )
 
 func TestConsoleSchemas(t *testing.T) {
+	testenv.CI(t)
 	t.Parallel()
 	r := startConsoleRig(t, map[string]string{"varve.registry.listen": "127.0.0.1:0"})
 	ca, err := os.ReadFile(r.users.Authority())

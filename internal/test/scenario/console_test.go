@@ -30,6 +30,7 @@ import (
 	"varve/internal/test/testcli"
 	"varve/internal/test/testcluster"
 	"varve/internal/test/testcluster/secure"
+	"varve/internal/test/testenv"
 	"varve/internal/test/testwait"
 	"varve/metadata"
 )
@@ -190,6 +191,7 @@ func pagesOf(topic, group string) (all []string) {
 
 // TestConsole tells its stories on one broker.
 func TestConsole(t *testing.T) {
+	testenv.CI(t)
 	t.Parallel()
 	r := startConsoleRig(t)
 	for _, story := range []struct {

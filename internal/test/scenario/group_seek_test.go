@@ -10,6 +10,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"varve/internal/test/testenv"
 )
 
 // makeFlights makes the topic flights, with 30 records.
@@ -94,6 +96,7 @@ func TestAGroupGoesBack(t *testing.T) {
 // TestWhatIsLeftOfThen: since the backup, some records were removed, and then the whole topic was
 // made again. The operator logs in by a name of its own.
 func TestWhatIsLeftOfThen(t *testing.T) {
+	testenv.CI(t)
 	t.Parallel()
 	c := startSafeCluster(t)
 	admin := c.makeFlights(t)

@@ -10,10 +10,12 @@ import (
 	"github.com/google/uuid"
 
 	"varve/internal/broker"
+	"varve/internal/test/testenv"
 )
 
 // TestNoDiskCache: who gives the tier's cache no bytes gets back those that it had.
 func TestNoDiskCache(t *testing.T) {
+	testenv.CI(t)
 	t.Parallel()
 	logDir := t.TempDir()
 	left := filepath.Join(logDir, broker.CacheDir, uuid.NewString()+"-0.chunk")

@@ -326,6 +326,7 @@ func TestKafkaChangesBetweenPasses(t *testing.T) {
 // TestMovesThatAreRefusedOrGivenUp: no topic of Varve is overwritten, and none is made of a copy
 // with a hole. A copy that is discarded leaves the bucket.
 func TestMovesThatAreRefusedOrGivenUp(t *testing.T) {
+	testenv.CI(t)
 	t.Parallel()
 	v := startRemovalVan(t)
 	v.create("flights", 1)
@@ -359,6 +360,7 @@ func TestMovesThatAreRefusedOrGivenUp(t *testing.T) {
 // TestThePlanNamesWhatMayNotMove: an expression takes in a topic that begins like Kafka's own, and
 // a compacted topic keeps its tombstones too briefly for a copy.
 func TestThePlanNamesWhatMayNotMove(t *testing.T) {
+	testenv.CI(t)
 	t.Parallel()
 	v := startRemovalVan(t)
 	v.create("shop.orders", 1, "cleanup.policy", "compact", "delete.retention.ms", "0")
@@ -376,6 +378,7 @@ func TestThePlanNamesWhatMayNotMove(t *testing.T) {
 // TestALaterRoundUndoesNothing: an ACL and a topic that the first round has brought are deleted in
 // Varve. The second round brings only what is new, and names both kinds.
 func TestALaterRoundUndoesNothing(t *testing.T) {
+	testenv.CI(t)
 	t.Parallel()
 	authorizer := []string{"authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer",
 		"super.users=User:ANONYMOUS"}
@@ -406,6 +409,7 @@ func TestALaterRoundUndoesNothing(t *testing.T) {
 // TestClientsThatWereForgottenInKafka: a consumer that is no member of its group holds the switch
 // up while it commits. A producer that writes after the switch is reported by the next run.
 func TestClientsThatWereForgottenInKafka(t *testing.T) {
+	testenv.CI(t)
 	t.Parallel()
 	v := startRemovalVan(t)
 	v.create("flights", 1)

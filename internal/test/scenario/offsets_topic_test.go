@@ -108,6 +108,7 @@ func TestOffsetsTopicFollowsPostgres(t *testing.T) {
 }
 
 func TestOffsetsTopicIsReadOnly(t *testing.T) {
+	testenv.CI(t)
 	t.Parallel()
 	const topic = metadata.OffsetsTopic
 	c, ctx := startTiered(t), t.Context()

@@ -88,6 +88,7 @@ func (c *tieredCluster) makeLeader(broker int32) {
 // command finds its end behind the gap. The gap is filled while it waits for another partition.
 // The fork would have records from after the moment.
 func TestAGapIsFilledWhileAForkWaits(t *testing.T) {
+	testenv.CI(t)
 	t.Parallel()
 	c := newFaultCluster(t)
 	c.Create(t, "payments", 2)

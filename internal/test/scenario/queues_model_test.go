@@ -242,6 +242,7 @@ func (q *queue) account() {
 }
 
 func TestEveryJobIsAccountedFor(t *testing.T) {
+	testenv.CI(t)
 	t.Parallel()
 	for seed := range uint64(testenv.Size(2, 10)) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
@@ -286,6 +287,7 @@ func TestExpiredJobsStayVisible(t *testing.T) {
 }
 
 func TestRetentionWaitsForAQueue(t *testing.T) {
+	testenv.CI(t)
 	q := newQueue(t, testcluster.ManualJobs())
 	q.work(delivery.Accept)
 	q.addPartition()
@@ -301,6 +303,7 @@ func TestRetentionWaitsForAQueue(t *testing.T) {
 }
 
 func TestRestoreOfAnOlderBackupSkipsNoJob(t *testing.T) {
+	testenv.CI(t)
 	q := newQueue(t, testcluster.ManualJobs())
 	q.RunJobs(t, "backup")
 	before := time.Now().UTC().Format(time.RFC3339Nano)
@@ -311,6 +314,7 @@ func TestRestoreOfAnOlderBackupSkipsNoJob(t *testing.T) {
 }
 
 func TestFirstStartOffsetTriggersABackup(t *testing.T) {
+	testenv.CI(t)
 	q := newQueue(t, testcluster.Set("varve.backup.interval.ms", "3600000"))
 	q.work(delivery.Accept)
 	bucket, err := buckets.Open(t.Context(), q.BucketURL())

@@ -178,6 +178,7 @@ func TestStuckQueueIsReported(t *testing.T) {
 }
 
 func TestConsoleShowsAQueue(t *testing.T) {
+	testenv.CI(t)
 	t.Parallel()
 	r := startConsoleRig(t)
 	member := stuckQueue(t, r.client)

@@ -4,12 +4,14 @@ import (
 	"os"
 	"testing"
 
+	"varve/internal/test/testenv"
 	"varve/internal/test/testpg"
 )
 
 // TestAFollowersDiskHealsTheBucket: somebody deletes the segments in the bucket. The leader keeps
 // nothing for long on its disk, but a follower does: consumers read everything from the start.
 func TestAFollowersDiskHealsTheBucket(t *testing.T) {
+	testenv.CI(t)
 	t.Parallel()
 	c := newTiered(t, testpg.URL(t), keepRecords)
 	c.addBroker("log.local.retention.ms=1").addBroker("log.local.retention.ms=-1").create(smallSegments)

@@ -34,6 +34,7 @@ func waysBack(said string) []string {
 // to a moment in between, twice, and runs for days each time. The flag that the command has named
 // brings everything back.
 func TestARestoreIsTakenBack(t *testing.T) {
+	testenv.CI(t)
 	t.Parallel()
 	lost := newFaultCluster(t)
 	for _, topic := range []string{"orders", "payments"} {
@@ -102,6 +103,7 @@ func TestAcceptanceEndsTheHold(t *testing.T) {
 
 // TestADeletedTopicOutlastsItsDeadline: it can be restored until the restore of the cluster is accepted.
 func TestADeletedTopicOutlastsItsDeadline(t *testing.T) {
+	testenv.CI(t)
 	t.Parallel()
 	lost := newFaultCluster(t)
 	for _, topic := range []string{"orders", "payments"} {
@@ -120,6 +122,7 @@ func TestADeletedTopicOutlastsItsDeadline(t *testing.T) {
 
 // TestARestoreWarnsOfOldBrokers: only the feature level keeps out brokers that know no hold.
 func TestARestoreWarnsOfOldBrokers(t *testing.T) {
+	testenv.CI(t)
 	t.Parallel()
 	lost := newFaultCluster(t)
 	lost.SQL.Exec(t, `DELETE FROM broker_config WHERE broker_id = -2`)
@@ -162,6 +165,7 @@ func TestAPendingRestoreIsShownAndErases(t *testing.T) {
 
 // TestAcceptanceNeedsAnAdministrator: it lets brokers delete history.
 func TestAcceptanceNeedsAnAdministrator(t *testing.T) {
+	testenv.CI(t)
 	t.Parallel()
 	r := startAPIRig(t, nil)
 	_, err := r.store.HoldObjects(t.Context(), nil)

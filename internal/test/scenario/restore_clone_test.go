@@ -57,6 +57,7 @@ func startClone(t *testing.T, source string, settings ...string) *tieredCluster 
 // TestACloneOnlyReadsItsSource: both clusters run, and write other records at the same offsets. The clone
 // is verified, drilled, lost and restored, and deletes its topic. The source notices nothing.
 func TestACloneOnlyReadsItsSource(t *testing.T) {
+	testenv.CI(t)
 	t.Parallel()
 	production, source := startProduction(t)
 	production.create(fastUploads)

@@ -17,6 +17,7 @@ import (
 
 // Postgres comes back empty, and a broker without node.id starts before the restore.
 func TestEarlyBrokerWaitsForTheRestore(t *testing.T) {
+	testenv.CI(t)
 	t.Parallel()
 	for _, disks := range []string{"kept", "lost"} {
 		t.Run(disks, func(t *testing.T) {
@@ -77,6 +78,7 @@ func wantPage(t *testing.T, address, text string) {
 }
 
 func TestMigrateWaitsForARestore(t *testing.T) {
+	testenv.CI(t)
 	t.Parallel()
 	database := testpg.URL(t)
 	_, unlock, err := postgres.LockRestore(t.Context(), database)

@@ -189,6 +189,7 @@ func (b pausing) List(ctx context.Context, prefix, after string, f func(tiering.
 // TestTwoOperatorsRestoreIntoOneDatabase: the second one is told to wait, and the first one is not
 // disturbed.
 func TestTwoOperatorsRestoreIntoOneDatabase(t *testing.T) {
+	testenv.CI(t)
 	t.Parallel()
 	c := testfault.OpenCluster(t, testpg.URL(t), newLostCluster(t).Bucket)
 	var second error
@@ -240,6 +241,7 @@ func TestTwoOperatorsRestoreIntoTwoDatabases(t *testing.T) {
 // TestNoBrokerStartsWithHalfARestore: the restore fails because the bucket is away. A broker cannot
 // ask the bucket whose it is either, and refuses the database all the same.
 func TestNoBrokerStartsWithHalfARestore(t *testing.T) {
+	testenv.CI(t)
 	t.Parallel()
 	c := testfault.OpenCluster(t, testpg.URL(t), newLostCluster(t).Bucket)
 	err := restoreWithDisks.run(t.Context(), c.URL, pausing{c.Bucket, func() error { return tiering.ErrUnavailable }})
@@ -253,6 +255,7 @@ func TestNoBrokerStartsWithHalfARestore(t *testing.T) {
 // TestARestoreFromABucketThatListsLate: the store lists no object of the segments that the backup
 // knows. The restore does not take them for lost.
 func TestARestoreFromABucketThatListsLate(t *testing.T) {
+	testenv.CI(t)
 	t.Parallel()
 	lost := newLostCluster(t)
 	late := lost.Lead(t, "late", 0).TopicID

@@ -241,6 +241,7 @@ func TestASlowRestoreTakesNoBucketBack(t *testing.T) {
 // segments does not wait for the database. But it waits for the fence: otherwise it would miss what
 // the old cluster uploads until then.
 func TestARestoreListsWhileItFills(t *testing.T) {
+	testenv.CI(t)
 	t.Parallel()
 	lost := newLostCluster(t)
 	c := testfault.OpenCluster(t, testpg.URL(t), lost.Bucket)
@@ -267,6 +268,7 @@ func TestARestoreListsWhileItFills(t *testing.T) {
 
 // TestDamagedBackupsFenceNobody: the bucket lists backups, and none of them can be read.
 func TestDamagedBackupsFenceNobody(t *testing.T) {
+	testenv.CI(t)
 	t.Parallel()
 	lost := newLostCluster(t)
 	for _, key := range lost.Bucket.Keys("backup/") {

@@ -65,6 +65,7 @@ func startWithSegments(t *testing.T, n int) *tieredCluster {
 // TestMissingSegmentsAreServedWhenTheyReturn: the oldest, a middle and the newest segment are absent at a
 // restore. The log goes on behind them, also with a new replica. Verify fails until they are back.
 func TestMissingSegmentsAreServedWhenTheyReturn(t *testing.T) {
+	testenv.CI(t)
 	t.Parallel()
 	c := startWithSegments(t, 5)
 	c.loseWithoutTails()
@@ -232,6 +233,7 @@ func TestTheLogStartWaitsForASegmentThatNoBackupKnows(t *testing.T) {
 // TestAForkWaitsForItsMissingObjects: it gets them back together with its original. Nobody can give them
 // up before the leaders have searched the disks.
 func TestAForkWaitsForItsMissingObjects(t *testing.T) {
+	testenv.CI(t)
 	t.Parallel()
 	lost := newLostCluster(t)
 	row := lost.Lead(t, "payments", 0).Segments[0]
@@ -254,6 +256,7 @@ func TestAForkWaitsForItsMissingObjects(t *testing.T) {
 
 // TestALossIsAcceptedByWhoMayDelete: the right is that of DeleteRecords.
 func TestALossIsAcceptedByWhoMayDelete(t *testing.T) {
+	testenv.CI(t)
 	t.Parallel()
 	r := startAPIRig(t, nil)
 	r.fill("wages", 1, threeRecords()...)

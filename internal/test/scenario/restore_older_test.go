@@ -29,6 +29,7 @@ func (c *tieredCluster) restoreWithDisks() {
 // Since the backup, a topic was deleted and made again, and its first record has left the disk. The
 // broker remembers the new topic, which keeps the name and all records.
 func TestANamesakeWinsWithTheDisks(t *testing.T) {
+	testenv.CI(t)
 	t.Parallel()
 	c := startTiered(t, fastTails, fastBackups, fastRetention)
 	c.create(fastUploads)
@@ -75,6 +76,7 @@ func TestARestoreFindsAnErasureInADeletedTopic(t *testing.T) {
 // Postgres is lost with a partition's only disk, and the restore is not told of the disk. The group
 // must not skip the new records.
 func TestARestoreWithSomeDisksSetsGroupsBack(t *testing.T) {
+	testenv.CI(t)
 	t.Parallel()
 	c := startTiered(t, fastTails, fastBackups)
 	c.create(smallSegments, "unclean.leader.election.enable=true")
@@ -95,6 +97,7 @@ func TestARestoreWithSomeDisksSetsGroupsBack(t *testing.T) {
 // The last upload is newer than the backup, and cannot be read. No later one shows a gap, but the
 // restore must not claim success. An upload that has not ended is no loss.
 func TestARestoreReportsAnUnreadableUpload(t *testing.T) {
+	testenv.CI(t)
 	t.Parallel()
 	c := startTiered(t, fastTails, fastBackups)
 	c.create(fastUploads)

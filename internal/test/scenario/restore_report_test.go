@@ -8,6 +8,7 @@ import (
 
 	"varve/internal/admin/restore"
 	"varve/internal/cli/output"
+	"varve/internal/test/testenv"
 	"varve/internal/test/testpg"
 )
 
@@ -15,6 +16,7 @@ import (
 // bucket has. People read that in a sentence. A program finds it in JSON, and nothing else on
 // standard output.
 func TestARestoreNamesTheLossOfEachGroup(t *testing.T) {
+	testenv.CI(t)
 	t.Parallel()
 	const line = `group "billing" had read payments-0 up to offset 47, and goes on from 40: 7 records are not in ` +
 		"the bucket\n"

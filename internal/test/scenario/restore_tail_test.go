@@ -148,6 +148,7 @@ func TestADamagedTailEndsTheLog(t *testing.T) {
 
 // A restore leaves tails alone if it expects disks. The partition finds them when it is rebuilt.
 func TestASingleBrokerRebuildsFromItsTail(t *testing.T) {
+	testenv.CI(t)
 	t.Parallel()
 	for name, losesPostgres := range map[string]bool{"disk": false, "disk and Postgres": true} {
 		t.Run(name, func(t *testing.T) {

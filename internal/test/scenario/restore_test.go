@@ -53,6 +53,7 @@ func TestTheBucketIsEnough(t *testing.T) {
 // database of before still runs. It writes no more backups, from which the next restore would
 // begin.
 func TestNoBackupsOfTheDatabaseOfBefore(t *testing.T) {
+	testenv.CI(t)
 	t.Parallel()
 	c := startTiered(t, fastTails, fastBackups, "remote.log.manager.task.interval.ms=3600000")
 	awaitBackup(t, c.brokers[0])

@@ -82,6 +82,7 @@ func TestARestoreNamesIncompleteTransactions(t *testing.T) {
 // A partition loses its only disk, and with it a marker. The producer's next marker must not decide
 // the transaction in which the bucket ends.
 func TestAnUncleanElectionKeepsTheOutcome(t *testing.T) {
+	testenv.CI(t)
 	t.Parallel()
 	for want, how := range map[string]kgo.TransactionEndTry{"credit 1": kgo.TryCommit, "1": kgo.TryAbort} {
 		t.Run(want, func(t *testing.T) {
@@ -105,6 +106,7 @@ func TestAnUncleanElectionKeepsTheOutcome(t *testing.T) {
 // Postgres is lost, and the disks survive with two open transactions. The backup does not know the id
 // of one. Of the other id it lists a commit, which was that of an earlier transaction.
 func TestOpenTransactionsAfterARestoreWithDisks(t *testing.T) {
+	testenv.CI(t)
 	t.Parallel()
 	c := startTiered(t, fastBackups)
 	c.create()

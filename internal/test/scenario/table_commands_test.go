@@ -96,6 +96,7 @@ func TestCatalogIsFoundAndFollowsTheConsole(t *testing.T) {
 }
 
 func TestCatalogIsClosedIfClientsNeedCertificates(t *testing.T) {
+	testenv.CI(t)
 	t.Parallel()
 	dir := t.TempDir()
 	keystore, err := certs.MakeCertificate(dir, "broker", []string{"127.0.0.1"}, time.Hour)

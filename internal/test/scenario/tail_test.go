@@ -8,11 +8,13 @@ import (
 	"strings"
 	"testing"
 
+	"varve/internal/test/testenv"
 	"varve/tiering/buckettest"
 )
 
 // TestVerifyReadsTailObjects: the broker ships when it stops, long before its interval is over.
 func TestVerifyReadsTailObjects(t *testing.T) {
+	testenv.CI(t)
 	t.Parallel()
 	c := startTiered(t, "varve.tail.interval.ms=3600000")
 	c.create()
@@ -33,6 +35,7 @@ func TestVerifyReadsTailObjects(t *testing.T) {
 
 // TestEraseInVersionsOfTailObjects: no segment has the records yet.
 func TestEraseInVersionsOfTailObjects(t *testing.T) {
+	testenv.CI(t)
 	t.Parallel()
 	store := buckettest.Kind{Versioning: "Enabled"}.Start(t)
 	c := startTiered(t, "varve.bucket.url="+urlOf(store), fastTails)

@@ -6,12 +6,14 @@ import (
 	"testing"
 
 	"varve/internal/admin"
+	"varve/internal/test/testenv"
 	"varve/internal/test/testfault"
 )
 
 // TestALongLedger: a topic has 50 removals, and then one more. The command lists the newest 50,
 // and says so only when it leaves one out. With --all it lists the oldest one, too.
 func TestALongLedger(t *testing.T) {
+	testenv.CI(t)
 	t.Parallel()
 	c := testfault.NewCluster(t)
 	c.Create(t, "flights", 1)

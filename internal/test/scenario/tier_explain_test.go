@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"varve/internal/httpapi"
+	"varve/internal/test/testenv"
 )
 
 // foresees waits until varve tier explain says something that matches want.
@@ -24,6 +25,7 @@ func (c *tieredCluster) foresees(want string) {
 // for the size of the log, one for its age, and then the active one. Each time the command has said
 // which offsets go, when and why. Without the broker it says that it does not know.
 func TestWhatIsOnlyOnDisksGoesAsForeseen(t *testing.T) {
+	testenv.CI(t)
 	t.Parallel()
 	const day = 24 * time.Hour
 	c := startTiered(t, fastRetention)
@@ -70,6 +72,7 @@ func TestWhatIsOnlyOnDisksGoesAsForeseen(t *testing.T) {
 
 // TestAClusterWithoutABucketHasForecasts: the API and the console foresee each partition.
 func TestAClusterWithoutABucketHasForecasts(t *testing.T) {
+	testenv.CI(t)
 	t.Parallel()
 	r := startConsoleRig(t, map[string]string{"varve.bucket.url": ""})
 	web := httptest.NewServer(httpapi.NewServer(prometheus.NewRegistry(), r.door,
@@ -87,6 +90,7 @@ func TestAClusterWithoutABucketHasForecasts(t *testing.T) {
 // TestAForecastLogsInAsTheBroker: with --config, the command learns of records that are not
 // uploaded yet from a leader that wants TLS and a login.
 func TestAForecastLogsInAsTheBroker(t *testing.T) {
+	testenv.CI(t)
 	t.Parallel()
 	c := startSafeCluster(t)
 	c.makeFlights(t)

@@ -3,11 +3,14 @@ package scenario
 import (
 	"strings"
 	"testing"
+
+	"varve/internal/test/testenv"
 )
 
 // TestVerifyNamesOffsetsThatNoSegmentHas: every segment that Postgres knows is sound, and it has
 // forgotten the one between them.
 func TestVerifyNamesOffsetsThatNoSegmentHas(t *testing.T) {
+	testenv.CI(t)
 	t.Parallel()
 	c := newFaultCluster(t)
 	c.Create(t, "payments", 1)

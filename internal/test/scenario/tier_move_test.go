@@ -18,6 +18,7 @@ import (
 	"varve/internal/store/postgres"
 	"varve/internal/test/testcli"
 	"varve/internal/test/testcluster"
+	"varve/internal/test/testenv"
 	"varve/internal/test/testpg"
 	"varve/internal/test/testwait"
 	"varve/tiering/buckettest"
@@ -79,6 +80,7 @@ func (c *storedTopic) configFor(dir string) string {
 }
 
 func TestOnlyACompleteCopyOfTheBucketIsAccepted(t *testing.T) {
+	testenv.CI(t)
 	t.Parallel()
 	c := startStoredTopic(t)
 	original, stale := c.BucketDir(), c.stopAndCopy()
@@ -103,6 +105,7 @@ func TestOnlyACompleteCopyOfTheBucketIsAccepted(t *testing.T) {
 }
 
 func TestAnotherAddressOfTheStoreIsAccepted(t *testing.T) {
+	testenv.CI(t)
 	t.Parallel()
 	store := buckettest.Kind{}.NewStore()
 	other := httptest.NewServer(store)
@@ -142,6 +145,7 @@ func TestTheBucketMoves(t *testing.T) {
 }
 
 func TestAMoveIsInterruptedAndCancelled(t *testing.T) {
+	testenv.CI(t)
 	t.Parallel()
 	c := startStoredTopic(t)
 	store, copying, resume := buckettest.Kind{}.NewStore(), make(chan string, 100), make(chan struct{})

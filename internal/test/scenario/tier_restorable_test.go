@@ -14,6 +14,7 @@ import (
 	"varve/internal/bucket/buckets"
 	"varve/internal/store/postgres"
 	"varve/internal/test/testcli"
+	"varve/internal/test/testenv"
 	"varve/internal/test/testpg"
 	"varve/metadata"
 	"varve/tiering"
@@ -24,6 +25,7 @@ import (
 // topic. The command reads all four at its pace, and names the damaged ones as what they are. What
 // cannot be restored any more is no problem.
 func TestVerifyReadsWhatCanBeRestored(t *testing.T) {
+	testenv.CI(t)
 	t.Parallel()
 	c := startTiered(t, fastRetention)
 	c.create(smallSegments)
@@ -55,6 +57,7 @@ func TestVerifyReadsWhatCanBeRestored(t *testing.T) {
 // TestADeletedTopicIsRepaired: its leader uploads a damaged segment again. When its time is over, it
 // ends.
 func TestADeletedTopicIsRepaired(t *testing.T) {
+	testenv.CI(t)
 	t.Parallel()
 	c := startTiered(t, fastRetention)
 	c.create(smallSegments)

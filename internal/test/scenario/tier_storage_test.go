@@ -96,6 +96,7 @@ func incompressible(int) string {
 // TestColdHistory: segments get their class, and only those read them who say so. All objects are
 // encrypted. A store that refuses or ignores the class gets the segments all the same.
 func TestColdHistory(t *testing.T) {
+	testenv.CI(t)
 	t.Parallel()
 	const classHeader, sseHeader = "X-Amz-Storage-Class", "X-Amz-Server-Side-Encryption"
 	var reads atomic.Int64
@@ -157,6 +158,7 @@ func TestColdHistory(t *testing.T) {
 // TestVerifyASample: objects that are missing or too short are found without being read. What was not read
 // counts neither as sound in a later run, nor as repaired.
 func TestVerifyASample(t *testing.T) {
+	testenv.CI(t)
 	t.Parallel()
 	c := startTiered(t, fastBackups)
 	c.create(smallSegments)
@@ -182,6 +184,7 @@ func TestVerifyASample(t *testing.T) {
 }
 
 func TestImportsAreCompressed(t *testing.T) {
+	testenv.CI(t)
 	t.Parallel()
 	v := startRemovalVan(t)
 	v.source.create()
@@ -193,6 +196,7 @@ func TestImportsAreCompressed(t *testing.T) {
 
 // TestSizesAreThoseOfTheBucket compares with the objects themselves.
 func TestSizesAreThoseOfTheBucket(t *testing.T) {
+	testenv.CI(t)
 	t.Parallel()
 	dir := t.TempDir()
 	c := testcli.StartCommandLine(t, map[string]string{"varve.bucket.url": "file://" + dir,

@@ -15,6 +15,7 @@ import (
 
 	"varve/internal/admin/verify"
 	"varve/internal/test/testcli"
+	"varve/internal/test/testenv"
 	"varve/internal/test/testfault"
 	"varve/internal/test/testpg"
 	"varve/tiering"
@@ -118,6 +119,7 @@ func unknownObjects(t *testing.T, c *tieredCluster) {
 
 // TestVerifyReadsTheNewestBackup: the command fails if a restore would fall back, or would fail.
 func TestVerifyReadsTheNewestBackup(t *testing.T) {
+	testenv.CI(t)
 	t.Parallel()
 	c := startTiered(t, fastBackups)
 	c.create()

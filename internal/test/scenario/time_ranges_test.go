@@ -13,6 +13,7 @@ import (
 
 	format "varve/internal/registry/schema"
 	"varve/internal/test/testcli"
+	"varve/internal/test/testenv"
 )
 
 const localConsole = "varve.console.local.enable=true"
@@ -74,6 +75,7 @@ func startBackfilled(t *testing.T) *tieredCluster {
 }
 
 func TestTimeRangeOfABackfilledTopic(t *testing.T) {
+	testenv.CI(t)
 	t.Parallel()
 	c := startBackfilled(t)
 	day := offsetsIn(9*24, 10*24)
@@ -106,6 +108,7 @@ func TestTimeRangeOfABackfilledTopic(t *testing.T) {
 }
 
 func TestOneOffsetForATimeWarnsOfOlderRecords(t *testing.T) {
+	testenv.CI(t)
 	t.Parallel()
 	c := startBackfilled(t)
 	c.commit(0)
@@ -188,6 +191,7 @@ func TestSearchesSkipSegments(t *testing.T) {
 
 // TestSkippingKeepsTransactionsAndNewRecords: a consumer skips into the middle of transactions, and then follows.
 func TestSkippingKeepsTransactionsAndNewRecords(t *testing.T) {
+	testenv.CI(t)
 	t.Parallel()
 	c := startTiered(t)
 	c.create(smallSegments, fastUploads, "varve.tier.key.filters=true")
@@ -214,6 +218,7 @@ func TestSkippingKeepsTransactionsAndNewRecords(t *testing.T) {
 
 // TestSkippingKeepsDecodedKeys: a key filter has the encoded bytes, and the search has the decoded key.
 func TestSkippingKeepsDecodedKeys(t *testing.T) {
+	testenv.CI(t)
 	t.Parallel()
 	c := startTiered(t, localConsole, "varve.registry.listen=127.0.0.1:0")
 	c.create(fastUploads, "varve.tier.key.filters=true")

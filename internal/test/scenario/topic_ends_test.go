@@ -6,12 +6,15 @@ import (
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"varve/internal/test/testenv"
 )
 
 // TestTransactionsOfRemovedRecords: records come back of two transactions that end in later
 // segments. Consumers of committed records see those of the committed one alone, and what is
 // written behind them. While the bucket does not have the ends, the command says so.
 func TestTransactionsOfRemovedRecords(t *testing.T) {
+	testenv.CI(t)
 	t.Parallel()
 	c := startTiered(t, fastRetention)
 	c.create(smallSegments)
@@ -36,6 +39,7 @@ func TestTransactionsOfRemovedRecords(t *testing.T) {
 // deleted before it gets the marker, which is uploaded all the same. If uploads are switched off,
 // the record comes back without the marker, and the command says what is unknown.
 func TestTheEndOfATransactionIsRemoved(t *testing.T) {
+	testenv.CI(t)
 	t.Parallel()
 	for _, stopUploads := range []bool{false, true} {
 		c := startTiered(t, fastRetention)

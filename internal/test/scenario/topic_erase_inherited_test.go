@@ -5,10 +5,13 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"varve/internal/test/testenv"
 )
 
 // The records of topic "last" are in a tail object under the id of "flights", two generations earlier.
 func TestEraseInheritedRecordsInTailObjects(t *testing.T) {
+	testenv.CI(t)
 	t.Parallel()
 	for name, inherit := range map[string]func(c *tieredCluster){
 		"fork of a fork": func(c *tieredCluster) { c.expect(true, "fork flights middle") },

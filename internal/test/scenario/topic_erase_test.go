@@ -194,6 +194,7 @@ func TestEraseInTheBucketAndAFork(t *testing.T) {
 
 // TestEraseRefuses: what cannot work is refused with its remedy, and nothing is asked for.
 func TestEraseRefuses(t *testing.T) {
+	testenv.CI(t)
 	t.Parallel()
 	c := startTiered(t)
 	c.create()
@@ -221,6 +222,7 @@ func TestEraseRefuses(t *testing.T) {
 // TestEraseNamesUnmatchedKeys: a file from Windows erases what it says, and lines that match
 // nothing are named. What brokers of an earlier release have found is unknown.
 func TestEraseNamesUnmatchedKeys(t *testing.T) {
+	testenv.CI(t)
 	t.Parallel()
 	c := startTiered(t)
 	c.create()

@@ -175,6 +175,7 @@ func TestEraseInADeletedTopic(t *testing.T) {
 // TestEraseInADeletedNamesake: another topic has the name by now. Its receipt tells how to reach
 // the deleted one, which stays deleted.
 func TestEraseInADeletedNamesake(t *testing.T) {
+	testenv.CI(t)
 	t.Parallel()
 	c := startTiered(t)
 	c.create(fastUploads)

@@ -89,6 +89,7 @@ func idOfErasure(said string) string {
 // and in that of the object which the erasure replaces. While the store keeps them, the erasure
 // fails and says so. Versions without the key stay.
 func TestEraseDeletesOldVersions(t *testing.T) {
+	testenv.CI(t)
 	t.Parallel()
 	c := startVersioned(t)
 	const erase = "erase flights --key " + forgotten

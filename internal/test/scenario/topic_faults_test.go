@@ -207,6 +207,7 @@ func isNew(topic string) bool {
 // TestUndoInABucketThatListsLate: the store lists none of its objects yet. Each command makes a
 // whole topic all the same.
 func TestUndoInABucketThatListsLate(t *testing.T) {
+	testenv.CI(t)
 	c, rewind := newUndoCluster(t)
 	for name, u := range undoings {
 		t.Run(name, func(t *testing.T) {

@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"varve/internal/test/testcli"
+	"varve/internal/test/testenv"
 )
 
 // TestForkOutlivesTheOriginal: a topic is forked as of a moment in the middle of a compressed batch
@@ -67,6 +68,7 @@ func TestForkOutlivesTheOriginal(t *testing.T) {
 // TestRetentionWhileAForkWaits: a fork waits for a transaction in one partition. Meanwhile records
 // of the other one are removed. The fork has what is left.
 func TestRetentionWhileAForkWaits(t *testing.T) {
+	testenv.CI(t)
 	t.Parallel()
 	c := startTiered(t, without("varve.undelete.ms", "only forks may keep objects"), fastRetention)
 	_, err := c.admin.CreateTopic(t.Context(), 2, 1, nil, "trains")
@@ -111,6 +113,7 @@ func TestRetentionWhileAForkWaits(t *testing.T) {
 // TestSegmentsGoWhileTheyAreForked: a segment is no longer live when the command announces it. The
 // command looks again at what there is.
 func TestSegmentsGoWhileTheyAreForked(t *testing.T) {
+	testenv.CI(t)
 	t.Parallel()
 	c := startTiered(t)
 	c.create()

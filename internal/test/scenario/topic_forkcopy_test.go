@@ -241,6 +241,7 @@ func TestFaultsOfACopyThatIsReplacedDuringAFork(t *testing.T) {
 // TestACopyWithAGapIsNotForked: a restore has not found a segment, which may have had tombstones.
 // What lies before the gap can be forked, and so can the rest when the gap is removed.
 func TestACopyWithAGapIsNotForked(t *testing.T) {
+	testenv.CI(t)
 	t.Parallel()
 	c := newCopyCluster(t)
 	l := c.Lead(t, "payments", 0)

@@ -6,12 +6,15 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"varve/internal/test/testenv"
 )
 
 // TestAForkOfOldRecordsInTransactions: a job writes flights of half an hour ago in transactions,
 // whose markers are of now. The bucket ends with such a marker. A fork at the time of a flight that
 // is not uploaded yet has all flights before that one.
 func TestAForkOfOldRecordsInTransactions(t *testing.T) {
+	testenv.CI(t)
 	t.Parallel()
 	c := startTiered(t)
 	c.create()
@@ -41,6 +44,7 @@ func TestAForkOfOldRecordsInTransactions(t *testing.T) {
 
 // The records of a transaction have their events' times, which lie before the moment in only one partition.
 func TestAForkSplitsNoTransaction(t *testing.T) {
+	testenv.CI(t)
 	t.Parallel()
 	c := startTiered(t)
 	_, err := c.admin.CreateTopic(t.Context(), 2, 1, nil, "flights")

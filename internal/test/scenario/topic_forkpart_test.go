@@ -38,6 +38,7 @@ func TestAForkWithoutObjectsIsRestored(t *testing.T) {
 // TestEraseBehindTheCutOfAFork: the fork does not have the key, but keeps an object that has it.
 // The erasure in the original says so. That in the fork leaves nothing of the key, and all else.
 func TestEraseBehindTheCutOfAFork(t *testing.T) {
+	testenv.CI(t)
 	t.Parallel()
 	c := forkBetweenBatches(t, startTiered(t))
 	c.expect(false, "erase flights --key "+forgotten, "stay for topic check", "NOT COMPLETE")

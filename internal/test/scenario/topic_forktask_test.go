@@ -14,6 +14,7 @@ import (
 	"varve/internal/config"
 	"varve/internal/store/postgres"
 	"varve/internal/test/testcli"
+	"varve/internal/test/testenv"
 	"varve/internal/test/testfault"
 	"varve/metadata"
 	"varve/security"
@@ -34,6 +35,7 @@ func (withoutDelete) Require(operation kmsg.ACLOperation, _ security.Resource) e
 // TestRecordsAreRemovedDuringAFork: DeleteRecords comes before each write of a fork. The owner of
 // the fork could restore what it shares of these records. So only who may do that gets a fork.
 func TestRecordsAreRemovedDuringAFork(t *testing.T) {
+	testenv.CI(t)
 	t.Parallel()
 	c := newFaultCluster(t)
 	c.Create(t, "payments", 1)
@@ -85,6 +87,7 @@ func TestRecordsAreRemovedDuringAFork(t *testing.T) {
 
 // TestAForkAtAMinute: the time has neither seconds nor a zone, and lies within a compressed batch.
 func TestAForkAtAMinute(t *testing.T) {
+	testenv.CI(t)
 	t.Parallel()
 	c := newFaultCluster(t)
 	c.Create(t, "payments", 1)
@@ -105,6 +108,7 @@ func TestAForkAtAMinute(t *testing.T) {
 
 // TestWhatCannotBeForked: the command says why, and makes no topic.
 func TestWhatCannotBeForked(t *testing.T) {
+	testenv.CI(t)
 	t.Parallel()
 	c := newFaultCluster(t)
 	c.Create(t, "payments", 1)

@@ -92,6 +92,7 @@ func (c *tieredCluster) wantStorageError(offset int64) {
 // TestRemovedRecordsWithGaps: uploads have passed two segments, and the log begins behind the
 // second one by now.
 func TestRemovedRecordsWithGaps(t *testing.T) {
+	testenv.CI(t)
 	t.Parallel()
 	c := newFaultCluster(t)
 	c.Create(t, "payments", 1)

@@ -5,12 +5,15 @@ import (
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"varve/internal/test/testenv"
 )
 
 // TestRemovedRecordsOfACompactedTopic: somebody deletes records up to the middle of an aborted
 // transaction. They come back without the aborted one, also when compaction and a new copy have
 // dropped what told of the abort. What is removed from that copy comes back apart from them.
 func TestRemovedRecordsOfACompactedTopic(t *testing.T) {
+	testenv.CI(t)
 	t.Parallel()
 	c := startTiered(t, fastRetention, fastCleaner)
 	c.create(smallSegments, fastUploads, "cleanup.policy=compact,delete", "min.cleanable.dirty.ratio=0",
@@ -53,6 +56,7 @@ func TestRemovedRecordsOfACompactedTopic(t *testing.T) {
 // TestRemovedRecordsThatNoCopyHad: they are in the active segment of a compacted topic when a
 // client deletes them. The command has them uploaded.
 func TestRemovedRecordsThatNoCopyHad(t *testing.T) {
+	testenv.CI(t)
 	t.Parallel()
 	c := startTiered(t)
 	c.create("cleanup.policy=compact,delete")

@@ -83,6 +83,7 @@ func (c *tieredCluster) wantCommittedOffset(topic string, want int64) {
 // A transaction ends while one of its topics is deleted. It has one outcome in both topics, and
 // the producer's next transaction has its own.
 func TestATransactionEndsInADeletedTopic(t *testing.T) {
+	testenv.CI(t)
 	t.Parallel()
 	for name, test := range map[string]struct {
 		first, second kgo.TransactionEndTry
@@ -118,6 +119,7 @@ func TestATransactionEndsInADeletedTopic(t *testing.T) {
 
 // An archived topic gets no markers. Its leader ends what is open before the producer goes on.
 func TestATransactionEndsInAnArchivedTopic(t *testing.T) {
+	testenv.CI(t)
 	t.Parallel()
 	for name, test := range map[string]struct {
 		first   kgo.TransactionEndTry
@@ -198,6 +200,7 @@ func TestAProducerGoesOnUnderANewName(t *testing.T) {
 
 // A broker has the only replica of a deleted topic, whose last record is in no uploaded segment.
 func TestScalingInKeepsADeletedTopic(t *testing.T) {
+	testenv.CI(t)
 	t.Parallel()
 	c := startTiered(t, noTakeover).addBroker()
 	c.createOn("flights", []int32{2})
@@ -225,6 +228,7 @@ func TestScalingInKeepsADeletedTopic(t *testing.T) {
 
 // Replicas of a deleted topic that have copies elsewhere do not keep their broker registered.
 func TestUnregisteringMovesReplicasOfADeletedTopic(t *testing.T) {
+	testenv.CI(t)
 	t.Parallel()
 	c := startTiered(t).addBroker().addBroker()
 	c.createOn("flights", []int32{2, 1})
@@ -239,6 +243,7 @@ func TestUnregisteringMovesReplicasOfADeletedTopic(t *testing.T) {
 
 // Nothing that clients or dashboards see has a deleted topic, and a retry of its deletion ends nothing.
 func TestADeletedTopicIsGoneForClients(t *testing.T) {
+	testenv.CI(t)
 	t.Parallel()
 	c := startTiered(t)
 	c.create()
@@ -277,6 +282,7 @@ func TestADeletedTopicIsGoneForClients(t *testing.T) {
 
 // A group has read records that are lost with all disks, while their topic is deleted.
 func TestADeletedTopicAfterLostDisks(t *testing.T) {
+	testenv.CI(t)
 	t.Parallel()
 	for _, archived := range []bool{false, true} {
 		t.Run(fmt.Sprint("archived=", archived), func(t *testing.T) {
@@ -307,6 +313,7 @@ func TestADeletedTopicAfterLostDisks(t *testing.T) {
 
 // A partition loses its only disk while Postgres lives. Its group must not skip the new records.
 func TestAnUncleanElectionSetsGroupsBack(t *testing.T) {
+	testenv.CI(t)
 	t.Parallel()
 	c := startTiered(t, fastTails)
 	c.create(smallSegments, "unclean.leader.election.enable=true")
@@ -337,6 +344,7 @@ func (c *tieredCluster) removeBackupsAfter(moment time.Time) {
 
 // Since the backup, a topic was deleted and made again under its name. No tail object says so.
 func TestARestoreFindsANamesake(t *testing.T) {
+	testenv.CI(t)
 	t.Parallel()
 	c := startTiered(t, fastTails, fastBackups)
 	c.create(fastUploads)

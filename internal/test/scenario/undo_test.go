@@ -38,6 +38,7 @@ func (c *tieredCluster) awaitSeek(line, want string) {
 // TestATrimOfAQuietTopicIsUndone: somebody deletes records of the active segment, and later the
 // topic. The records come back, and the ledger says who it was. What is kept has its price.
 func TestATrimOfAQuietTopicIsUndone(t *testing.T) {
+	testenv.CI(t)
 	t.Parallel()
 	c := startQuiet(t)
 	const who = `User:ANONYMOUS from 127\.0\.0\.1`

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"varve/internal/test/testenv"
 	"varve/tiering"
 )
 
@@ -37,9 +38,12 @@ var (
 	Failures = []Kind{KilledBefore, KilledAfter, Refused, Unanswered, PostgresGone}
 )
 
+// sampledFaults is about how many faults Each tries below the level all.
+const sampledFaults = 12
+
 // Each tells story once without a fault, and counts the writes of its Process. Then it tells it
 // again in a subtest for each of kinds at each of these writes. All runs have to begin with the
-// same state.
+// same state. Below the level all it tries an even sample, which the seed shifts.
 func Each(t *testing.T, kinds []Kind, story func(t *testing.T, p *Process)) {
 	t.Helper()
 	calm := New("", 0)
@@ -48,12 +52,17 @@ func Each(t *testing.T, kinds []Kind, story func(t *testing.T, p *Process)) {
 		t.Fatal("the operation has written nothing")
 	}
 
-	for _, kind := range kinds {
+	seed := testenv.Seed(t)
+	for i, kind := range kinds {
 		writes := calm.mu.writes
 		if kind == Stalled {
 			writes = calm.mu.stalls
 		}
-		for n := 1; n <= writes; n++ {
+
+		// Each kind begins at another write, so that together they reach as many as they can.
+		stride := testenv.Size(1+(len(kinds)*writes-1)/sampledFaults, 1)
+		first := 1 + int((seed+uint64(i))%uint64(stride))
+		for n := first; n <= writes; n += stride {
 			t.Run(fmt.Sprintf("%s write %d of %d", kind, n, writes), func(t *testing.T) { story(t, New(kind, n)) })
 		}
 	}
