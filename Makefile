@@ -47,7 +47,6 @@ golangci-lint:
 apidiff:
 	go test -C .ci/apicompare ./...
 	.ci/apidiff
-	go run -C .ci/apicompare ./optional "$(CURDIR)"
 
 vet:
 	go vet $(PACKAGES)

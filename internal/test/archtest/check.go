@@ -25,11 +25,12 @@ func (v Violation) String() string {
 	return fmt.Sprintf("%s:%d: %s\n\twhy not: %s", v.File, v.Line, v.What, v.Why)
 }
 
-// Check returns the violations in the repository at the root of fsys, by file. Directories named
+// Check returns the violations in the repository at the root of fsys. Directories named
 // testdata, and hidden ones, are left out.
 func Check(fsys fs.FS) ([]Violation, error) {
 	var all []Violation
 	seen := map[string]bool{}
+	probes := &storeProbes{interfaces: map[string]bool{}}
 	err := fs.WalkDir(fsys, ".", func(name string, d fs.DirEntry, err error) error {
 		if err != nil {
 			return err
@@ -42,10 +43,11 @@ func Check(fsys fs.FS) ([]Violation, error) {
 		}
 
 		seen[name] = true
-		found, err := checkFile(fsys, name)
+		found, err := checkFile(fsys, name, probes)
 		all = append(all, found...)
 		return err
 	})
+	all = append(all, probes.violations()...)
 
 	for _, name := range pure {
 		if !seen[name] {
@@ -66,8 +68,8 @@ type file struct {
 	out  []Violation
 }
 
-// checkFile returns the violations in one Go file.
-func checkFile(fsys fs.FS, name string) ([]Violation, error) {
+// checkFile returns the violations in one Go file, and adds the file to probes.
+func checkFile(fsys fs.FS, name string, probes *storeProbes) ([]Violation, error) {
 	src, err := fs.ReadFile(fsys, name)
 	if err != nil {
 		return nil, err
@@ -106,6 +108,7 @@ func checkFile(fsys fs.FS, name string) ([]Violation, error) {
 		f.checkPureRoom()
 	}
 	f.checkBucketUse()
+	probes.collect(f)
 	return f.out, nil
 }
 
