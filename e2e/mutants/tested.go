@@ -234,8 +234,8 @@ var testedMistakes = []testedMistake{
 	{"internal/test/historymodel", "TestRecordedSequences", mistake{
 		"a log that continues from the bucket forgets how its transactions have ended",
 		[]edit{{"replica/lost_markers.go",
-			`ok && rebuilt && len(openIn(p)) > 0 {`,
-			`ok && false {`}}}},
+			`rebuilt && len(openIn(p)) > 0 {`,
+			`false {`}}}},
 	{"server", "TestTombstonesStayWhileAReplicaCopies", mistake{
 		"tombstones go while a follower copies the log",
 		[]edit{{"replica/purge.go",
