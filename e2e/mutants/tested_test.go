@@ -10,15 +10,22 @@ import (
 	"testing"
 )
 
-// TestNamedTestsExist: whoever renames a test that a mistake relies on finds that mistake here.
-func TestNamedTestsExist(t *testing.T) {
+// TestNamedTestsRunInCI: whoever renames a test that a mistake relies on, or takes it out of CI, finds that mistake
+// here.
+func TestNamedTestsRunInCI(t *testing.T) {
 	sources := map[string][]byte{}
 	for _, m := range testedMistakes {
 		if sources[m.dir] == nil {
 			sources[m.dir] = testSources(t, m.dir)
 		}
-		if !bytes.Contains(sources[m.dir], []byte("func "+m.test+"(")) {
+		_, rest, found := bytes.Cut(sources[m.dir], []byte("func "+m.test+"("))
+		if !found {
 			t.Errorf("%s: %s has no %s", m.name, m.dir, m.test)
+		}
+
+		body, _, _ := bytes.Cut(rest, []byte("\n}\n"))
+		if bytes.Contains(body, []byte("testenv.All(")) {
+			t.Errorf("%s: CI skips %s", m.name, m.test)
 		}
 	}
 }
@@ -76,6 +83,10 @@ func (m testedMistake) runTest(dir string) ([]byte, error) {
 	// Tests find their files from the directory of their package.
 	run := exec.Command(binary, "-test.run", "^("+m.test+")$", "-test.v", "-test.timeout", "5m")
 	run.Dir = filepath.Join(root, m.dir)
+
+	// The form of the test that CI runs has to find the mistake.
+	run.Args = append(run.Args, "-test.short")
+	run.Env = append(os.Environ(), "VARVE_TEST_LEVEL=ci")
 	out, err := run.CombinedOutput()
 	if run.ProcessState == nil {
 		return nil, err
