@@ -12,7 +12,7 @@ import (
 )
 
 // FindCuts returns the transactions that are open behind last, the last segments of partitions. It
-// passes over a segment whose bundle is missing or damaged: no log begins behind that one.
+// passes over a segment whose bundle is missing or damaged: its leader ends what is open there.
 func FindCuts(ctx context.Context, bucket tiering.Bucket,
 	last []metadata.RemoteSegment) ([]metadata.CutTransaction, error) {
 	cuts := make([][]metadata.CutTransaction, len(last))

@@ -337,6 +337,16 @@ var testedMistakes = []testedMistake{
 		[]edit{{"replica/mirror.go",
 			`} else if state.IsReadOnly() {`,
 			`} else if false {`}}}},
+	{"internal/cluster/takeover", "TestATakeoverNeedsNoNewestIndex", mistake{
+		"a takeover discards the tail behind a lost index",
+		[]edit{{"tiering/internal/replay/replay.go",
+			`ends.AllOpen = true`,
+			`ends.AllOpen, ends.IndexOnly = true, true`}}}},
+	{"tiering", "TestTheStateAtTheBucketsEnd", mistake{
+		"an unreachable index counts as lost",
+		[]edit{{"tiering/internal/manifest/end_state.go",
+			`ctx.Err() != nil || errors.Is(err, objstore.ErrUnavailable) {`,
+			`ctx.Err() != nil {`}}}},
 	{"tiering/internal/replay", "TestAMirrorsTransactionsStayOpen", mistake{
 		"a restore ends a mirror's open transactions",
 		[]edit{{"tiering/internal/replay/transactions.go",

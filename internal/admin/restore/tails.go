@@ -5,7 +5,6 @@ import (
 	"errors"
 	"math"
 	"slices"
-	"strings"
 
 	"github.com/google/uuid"
 
@@ -44,7 +43,7 @@ func (o Options) readTails(ctx context.Context, store *postgres.Store, report *R
 	}
 	say := sayTo(o.Progress)
 	t.index, err = tiering.ReadReplayIndex(ctx, tiering.ReplayConfig{Bucket: o.Bucket, Cluster: im.ClusterID,
-		Rank: rank, Recovery: t.recovery,
+		Rank: rank, Recovery: t.recovery, Segments: store, Restores: store,
 		Progress: func(step string, done, total int) { say("%s: %d of %d", step, done, total) }})
 	if err != nil {
 		return nil, err
@@ -94,16 +93,16 @@ func (t *tails) targets(ctx context.Context, missing []uuid.UUID) (targets []*ti
 			continue
 		}
 		for _, p := range topic.Partitions {
-			tp := p.TopicPartition
-			if t.index.LastLeader(tp) == nil {
-				continue
-			}
-			target := &tiering.ReplayTarget{TopicPartition: tp, Topic: topic.Name, MinEnd: minEnds[tp],
-				Compacted: strings.Contains(topic.Configs["cleanup.policy"], "compact"),
-				Headless:  shipped.FirstEpochs != nil && topic.FirstEpochs == nil, Rank: t.backup.Rank}
-			if target.Live, err = t.lastSegments(ctx, tp); err != nil {
+			target, err := t.index.NewTarget(ctx, topic, p, t.backup.Rank, t.lastSegments)
+			if err != nil {
 				return nil, err
 			}
+			if target == nil {
+				continue
+			}
+
+			target.MinEnd = minEnds[p.TopicPartition]
+			target.Headless = shipped.FirstEpochs != nil && topic.FirstEpochs == nil
 			target.MayRaiseStart = !t.isOutdated(target)
 			if target.LogStart, err = t.lowerLogStart(ctx, p, target.Live); err != nil {
 				return nil, err

@@ -27,10 +27,7 @@ func (j Classifying) Get(ctx context.Context, key string, offset, length int64) 
 		return classifiedBody{body}, nil
 	}
 
-	// With this code, a lifecycle rule has archived the object. Nobody can read it as it is.
-	const archived = "InvalidObjectState"
-	var refusal *Refusal
-	if errors.Is(err, ErrNotFound) || errors.As(err, &refusal) && refusal.Code == archived {
+	if errors.Is(err, ErrNotFound) || IsArchived(err) {
 		return nil, err
 	}
 
@@ -58,4 +55,10 @@ func (b classifiedBody) Read(p []byte) (int, error) {
 		err = unanswered{err}
 	}
 	return n, err
+}
+
+// IsArchived reports whether err says that a lifecycle rule has archived an object. Nobody can read it as it is.
+func IsArchived(err error) bool {
+	refusal, refused := errors.AsType[*Refusal](err)
+	return refused && refusal.Code == "InvalidObjectState"
 }

@@ -32,6 +32,7 @@ type Forker struct {
 	bucket     objstore.Bucket
 	catalog    *manifest.Catalog
 	reader     *reader.Reader
+	ends       manifest.EndReader
 	remembered time.Duration
 }
 
@@ -41,7 +42,7 @@ func NewForker(b objstore.Bucket, m manifest.Manifest, remembered time.Duration)
 	live := manifest.NewCatalog(m)
 	r := reader.New(live, nil, reader.Config{Bucket: b})
 	r.UsePlainGets() // no consumer waits for these reads
-	return &Forker{b, live, r, remembered}
+	return &Forker{b, live, r, manifest.EndReader{Bucket: b, Segments: m}, remembered}
 }
 
 // Close ends the reads under way.
@@ -99,7 +100,11 @@ func (f *Forker) Branch(ctx context.Context, rows []metadata.RemoteSegment, star
 		return out, nil
 	}
 
-	c, err := f.cut(ctx, rows, min(end, last.EndOffset))
+	state, err := f.ends.Read(ctx, rows)
+	if err != nil {
+		return nil, err
+	}
+	c, err := f.cut(ctx, rows, state, min(end, last.EndOffset))
 	if err != nil {
 		return nil, err
 	}
@@ -110,11 +115,7 @@ func (f *Forker) Branch(ctx context.Context, rows []metadata.RemoteSegment, star
 		out.share(last, c.shared, fork)
 	}
 
-	epochs, err := segment.FetchEpochs(ctx, f.bucket, last)
-	if err != nil {
-		return nil, err
-	}
-	epochs = segment.EpochsBelow(epochs, c.end)
+	epochs := segment.EpochsBelow(state.Epochs, c.end)
 	c.fillEnd(epochs)
 	if err := c.abortOpen(epochs); err != nil || len(c.log) == 0 {
 		return out, err
@@ -142,22 +143,17 @@ type cut struct {
 }
 
 // cut cuts the last of rows at offset end, and shares whole chunks only. It also finds the producer
-// snapshot where these end, which tells of the transactions that are open there.
-func (f *Forker) cut(ctx context.Context, rows []metadata.RemoteSegment, end int64) (*cut, error) {
+// snapshot where these end, which tells of the transactions that are open there. state is that behind rows.
+func (f *Forker) cut(ctx context.Context, rows []metadata.RemoteSegment, state manifest.EndState,
+	end int64) (*cut, error) {
 	row := &rows[len(rows)-1]
 	c := &cut{shared: *row, base: row.EndOffset, end: end}
 
 	// The fork shares the whole object. The bundle mostly has the snapshot at its end. If not, the
 	// segment is from the middle of a compacted log, and may also lack its last records.
-	if row.EndOffset == end && !segment.IsPart(row) {
-		state, err := segment.FetchState(ctx, f.bucket, row)
-		if err != nil {
-			return nil, err
-		}
-		if !state.MayLackOpen {
-			c.before = state.Producers
-			return c, nil
-		}
+	if row.EndOffset == end && !segment.IsPart(row) && !state.MayLackOpen {
+		c.before = state.Producers
+		return c, nil
 	}
 
 	err := f.cutChunk(ctx, rows, end, c)
@@ -165,16 +161,16 @@ func (f *Forker) cut(ctx context.Context, rows []metadata.RemoteSegment, end int
 		return nil, err
 	}
 	if c.base == row.EndOffset && !segment.IsPart(row) {
-		c.before, err = segment.ProducersBehind(ctx, f.bucket, rows)
+		c.before, err = f.producersBehind(ctx, rows)
 		return c, err
 	}
 
 	// No bundle has a snapshot from the middle of an object. To make one, cut has to read the
 	// shared chunks. So it makes one only if a transaction may be open.
-	if near, err := f.transactionsNear(ctx, rows, c); err != nil || !near {
+	if near, err := f.transactionsNear(ctx, rows, state, c); err != nil || !near {
 		return c, err
 	}
-	c.before, err = segment.ProducersBehind(ctx, f.bucket, rows[:len(rows)-1])
+	c.before, err = f.producersBehind(ctx, rows[:len(rows)-1])
 	if err == nil && c.shared.LogBytes > 0 {
 		c.before, err = segment.ProducersAfter(ctx, f.bucket, row, c.shared.LogBytes, c.before)
 	}
@@ -302,7 +298,8 @@ func batchesBelow(data []byte, end int64) (out []byte, intact int, err error) {
 // transactionsNear reports whether a transaction may be open where c ends. If none is, nobody has
 // to read the segment for those that are. Such a transaction has records in c's log, or was open
 // where the last of rows begins, or began in the chunks that c shares.
-func (f *Forker) transactionsNear(ctx context.Context, rows []metadata.RemoteSegment, c *cut) (bool, error) {
+func (f *Forker) transactionsNear(ctx context.Context, rows []metadata.RemoteSegment, state manifest.EndState,
+	c *cut) (bool, error) {
 	for b, rest, err := record.Split(c.log); err == nil; b, rest, err = record.Split(rest) {
 		if b.Transactional() {
 			return true, nil
@@ -310,7 +307,7 @@ func (f *Forker) transactionsNear(ctx context.Context, rows []metadata.RemoteSeg
 	}
 
 	if len(rows) > 1 {
-		before, err := segment.FetchState(ctx, f.bucket, &rows[len(rows)-2])
+		before, err := f.ends.Read(ctx, rows[:len(rows)-1])
 		if err != nil || before.MayLackOpen || segment.IsOpenBelow(before.Producers, c.end) {
 			return true, err
 		}
@@ -326,24 +323,24 @@ func (f *Forker) transactionsNear(ctx context.Context, rows []metadata.RemoteSeg
 	if row.CreatedAt.Sub(time.UnixMilli(c.shared.MaxTimestamp)).Abs() > f.remembered/4 {
 		return true, nil
 	}
-	producers, known, err := f.producersAt(ctx, row)
+	producers, err := commitlog.ReadSnapshot(state.Producers)
+	if err != nil {
+		return true, segment.BrokenIdx(row, err)
+	}
+
+	// The last segment of a fork has no producers, but may have transactions, and others may lack some.
+	known := len(state.Producers) > 0 && !state.MayLackOpen
 	return !known || slices.ContainsFunc(producers, func(p commitlog.ProducerInfo) bool {
 		return openThere(p) || p.CoordinatorEpoch >= 0
-	}), err
+	}), nil
 }
 
-// producersAt lists the producers at the end of a segment's objects. known is false if these do not
-// tell: the last segment of a fork has none, but may have transactions, and others may lack some.
-func (f *Forker) producersAt(ctx context.Context, row *metadata.RemoteSegment) (producers []commitlog.ProducerInfo,
-	known bool, err error) {
-	state, err := segment.FetchState(ctx, f.bucket, row)
-	if err != nil {
-		return nil, false, err
-	}
-	if producers, err = commitlog.ReadSnapshot(state.Producers); err != nil {
-		return nil, false, segment.BrokenIdx(row, err)
-	}
-	return producers, len(state.Producers) > 0 && !state.MayLackOpen, nil
+// producersBehind returns a snapshot with all transactions that are open behind rows.
+func (f *Forker) producersBehind(ctx context.Context, rows []metadata.RemoteSegment) ([]byte, error) {
+	ends := f.ends
+	ends.AllOpen = true
+	state, err := ends.Read(ctx, rows)
+	return state.Producers, err
 }
 
 // openThere reports whether a producer has a transaction open.

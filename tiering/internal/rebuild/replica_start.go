@@ -2,11 +2,11 @@ package rebuild
 
 import (
 	"context"
+	"errors"
 
 	"varve/commitlog"
 	"varve/metadata"
 	"varve/tiering/internal/manifest"
-	"varve/tiering/internal/segment"
 	"varve/tiering/internal/tier"
 )
 
@@ -22,15 +22,18 @@ func (r *Restorer) ReplicaStart(ctx context.Context, tp metadata.TopicPartition,
 		return from, nil, nil, err
 	}
 
-	last := &rows[len(rows)-1]
-	state, err := segment.FetchState(ctx, r.Config.Bucket, last)
-	if segment.SaysDamaged(err) {
+	// A segment with a lost index counts as damaged, like those that reliableRows leaves out. The leader has its
+	// records, and the replica copies them.
+	ends := r.Ends()
+	ends.IndexOnly = true
+	state, err := ends.Read(ctx, rows)
+	if errors.Is(err, manifest.ErrNoState) {
 		return from, nil, nil, nil
 	}
 	if err != nil || state.MayLackOpen {
 		return from, nil, nil, err
 	}
-	return last.EndOffset, state.LeaderEpochs, segment.ProducersOf(last, state), nil
+	return state.Offset, state.Epochs, state.OwnProducers(), nil
 }
 
 // reliableRows returns the live segments from offset from on whose records need no local copy. The

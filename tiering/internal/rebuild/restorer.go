@@ -4,15 +4,14 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"sync"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"varve/commitlog"
-	"varve/internal/bucket/objstore"
 	"varve/internal/protocol/kafkaerr"
 	"varve/metadata"
 	"varve/tiering/internal/manifest"
-	"varve/tiering/internal/segment"
 	"varve/tiering/internal/tier"
 )
 
@@ -27,7 +26,10 @@ type Restorer struct {
 	rebuilds   chan struct{} // one for each partition whose end is being read from the bucket
 	savePassed SaveFunc
 	tails      *tailReplayer
+	stateless  sync.Map // has the partitions that wait for lost objects as keys
 }
+
+var errTailDue = errors.New("the newest segment is readable again: the next attempt continues it with the tail")
 
 // A SaveFunc uploads what only the local log has, before that log is given up. It gets the last live
 // segments and their leader epochs.
@@ -35,7 +37,8 @@ type SaveFunc func(context.Context, metadata.TopicPartition, []metadata.RemoteSe
 
 // NewRestorer returns the Restorer of a broker.
 func NewRestorer(s *tier.State, save SaveFunc) *Restorer {
-	return &Restorer{s, make(chan struct{}, rebuildsAtOnce), save, newTailReplayer(s)}
+	return &Restorer{State: s, rebuilds: make(chan struct{}, rebuildsAtOnce), savePassed: save,
+		tails: newTailReplayer(s)}
 }
 
 // RestoredTxnEnds implements replica.TxnRestorer, from the newest bundle.
@@ -44,60 +47,12 @@ func (r *Restorer) RestoredTxnEnds(ctx context.Context, tp metadata.TopicPartiti
 	if err != nil || len(rows) == 0 {
 		return nil, err
 	}
-	bundle, err := r.stateOfLast(ctx, rows)
-	if err != nil {
-		return nil, err
-	}
-	return bundle.TxnEnds, nil
-}
-
-// stateBehind is FetchState for a log that begins behind row. If a restore has not found the segment,
-// the log begins without epochs and producers: nothing else has them, and a restore fences the
-// producers of transactions. For any other lost bundle a replica waits.
-func (r *Restorer) stateBehind(ctx context.Context, row *metadata.RemoteSegment) (*segment.Bundle, error) {
-	state, err := segment.FetchState(ctx, r.Config.Bucket, row)
-	if errors.Is(err, objstore.ErrNotFound) && r.Bucket.Source() != nil && !segment.IsWithdrawn(row) {
-		state, err = segment.StateInSource(ctx, r.Bucket.Source(), row)
-	}
-	if !errors.Is(err, objstore.ErrNotFound) {
-		return state, err
-	}
-	if missing, failed := r.Store.IsMissingSinceRestore(ctx, row.ID); !missing {
-		return nil, errors.Join(err, failed)
-	}
-	return &segment.Bundle{}, nil
-}
-
-// stateOfLast is stateBehind for the last one of rows. If only its bundle is lost, the state is made of
-// its bytes: healing would do that, but needs a leader.
-func (r *Restorer) stateOfLast(ctx context.Context, rows []metadata.RemoteSegment) (*segment.Bundle, error) {
-	if len(rows) == 0 {
-		return &segment.Bundle{}, nil
-	}
-	row := &rows[len(rows)-1]
-	state, err := r.stateBehind(ctx, row)
-	if !errors.Is(err, objstore.ErrNotFound) {
-		return state, err
-	}
-
-	own, err := segment.SummarizeBytes(ctx, r.Config.Bucket, row)
-	if err != nil {
-		return nil, err
-	}
-	before, err := r.stateOfLast(ctx, rows[:len(rows)-1])
-	if err == nil && before.MayLackOpen {
-		before.Producers, err = segment.ProducersBehind(ctx, r.Config.Bucket, rows[:len(rows)-1])
-	}
-	if err != nil {
-		return nil, err
-	}
-	r.Catalog.Suspects.Add(row.ID, objstore.ErrNotFound)
-	producers, err := segment.ProducersAfter(ctx, r.Config.Bucket, row, row.LogBytes, before.Producers)
-	return &segment.Bundle{LeaderEpochs: segment.JoinEpochs(before.LeaderEpochs, own.Epochs), Producers: producers}, err
+	state, err := r.Ends().Read(ctx, rows)
+	return state.TxnEnds, err
 }
 
 // Restored implements replica.Restorer: where the live segments of tp end, and the leader epochs
-// and producer state there, from the newest bundle. A bundle that is broken is an error:
+// and producer state there, by manifest.EndReader. A state that cannot be had is an error:
 // starting lower would give out offsets again that the bucket holds. Before the log may go,
 // Restored uploads what it has of passed gaps (SavePassed). The tail objects of tp become segments first.
 func (r *Restorer) Restored(ctx context.Context, tp metadata.TopicPartition) (int64, []commitlog.EpochEntry, []byte,
@@ -118,15 +73,24 @@ func (r *Restorer) Restored(ctx context.Context, tp metadata.TopicPartition) (in
 	}
 
 	last := &rows[len(rows)-1]
-	bundle, err := r.stateOfLast(ctx, rows)
+	state, err := r.Ends().Read(ctx, rows)
+	if errors.Is(err, manifest.ErrNoState) {
+		r.stateless.Store(tp, true)
+	}
 	if err != nil {
 		return 0, nil, nil, fmt.Errorf("the newest segment of %s, [%d, %d): %w", tp, last.BaseOffset, last.EndOffset,
 			err)
 	}
-	if err := r.savePassed(ctx, tp, rows, bundle.LeaderEpochs); err != nil {
+
+	// Without the state, the tail could not be used. A log that began here would lose its records.
+	if _, waited := r.stateless.LoadAndDelete(tp); waited && r.tails.repeat(tp) {
+		return 0, nil, nil, errTailDue
+	}
+
+	if err := r.savePassed(ctx, tp, rows, state.Epochs); err != nil {
 		return 0, nil, nil, err
 	}
-	return last.EndOffset, bundle.LeaderEpochs, segment.ProducersOf(last, bundle), nil
+	return state.Offset, state.Epochs, state.OwnProducers(), nil
 }
 
 // StateAt implements replica.Restorer. It finds the live segment that has the record before offset,
@@ -156,16 +120,22 @@ func (r *Restorer) StateAt(ctx context.Context, tp metadata.TopicPartition,
 	}
 
 	// A bundle has the state at the end of its segment only, so the replica begins there.
-	bundle, err := r.stateBehind(ctx, &rows[i])
-	if err == nil && bundle.MayLackOpen {
+	state, err := r.Ends().Read(ctx, rows[:i+1])
+	if err == nil && state.MayLackOpen {
 		// The replica has to copy a passed gap from its leader. A copy of a compacted log has none.
 		for i+1 < len(rows) && (rows[i+1].BaseOffset == rows[i].EndOffset || rows[i+1].IsOfCopy()) {
 			i++
 		}
-		bundle, err = r.stateBehind(ctx, &rows[i])
+		state, err = r.Ends().Read(ctx, rows[:i+1])
 	}
 	if err != nil {
 		return 0, nil, nil, err
 	}
-	return rows[i].EndOffset, bundle.LeaderEpochs, segment.ProducersOf(&rows[i], bundle), nil
+
+	// A follower that overlooks an open transaction would not index its abort. It can wait for the leader's repair.
+	if state.Computed && state.MayLackOpen {
+		return 0, nil, nil, fmt.Errorf("%w: the index of the segment before offset %d awaits its repair",
+			manifest.ErrNoState, state.Offset)
+	}
+	return state.Offset, state.Epochs, state.OwnProducers(), nil
 }

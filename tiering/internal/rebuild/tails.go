@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strings"
+	"sync"
 
 	"varve/internal/base/spill"
 	"varve/metadata"
@@ -22,17 +22,19 @@ type tailReplayer struct {
 	*tier.State
 	turn chan struct{}                     // held during a pass, and for done
 	done map[metadata.TopicPartition]int32 // in which leader epoch
+
+	repeats sync.Map // has the partitions as keys whose entries in done no longer count
 }
 
 func newTailReplayer(s *tier.State) *tailReplayer {
-	return &tailReplayer{s, make(chan struct{}, 1), map[metadata.TopicPartition]int32{}}
+	return &tailReplayer{State: s, turn: make(chan struct{}, 1), done: map[metadata.TopicPartition]int32{}}
 }
 
 var errNotRecovering = errors.New("by the newest metadata, this broker does not rebuild the partition")
 
 // replay returns when the live segments of tp have all of its tail that can be used.
 func (r *tailReplayer) replay(ctx context.Context, tp metadata.TopicPartition) error {
-	if r.Config.Incarnations == nil || r.Config.Bucket == nil || isNew(r.Config.Image(), tp) {
+	if !r.mayHaveTail(tp) {
 		return nil
 	}
 	select {
@@ -41,6 +43,12 @@ func (r *tailReplayer) replay(ctx context.Context, tp metadata.TopicPartition) e
 	case <-ctx.Done():
 		return ctx.Err()
 	}
+
+	r.repeats.Range(func(key, _ any) bool {
+		r.repeats.Delete(key)
+		delete(r.done, key.(metadata.TopicPartition))
+		return true
+	})
 
 	im := r.Config.Image()
 	switch p := im.Partition(tp); {
@@ -52,6 +60,20 @@ func (r *tailReplayer) replay(ctx context.Context, tp metadata.TopicPartition) e
 	maps.DeleteFunc(r.done, func(tp metadata.TopicPartition, _ int32) bool { return !r.rebuilds(im.Partition(tp)) })
 	failed, err := r.replayAll(ctx, im, tp)
 	return errors.Join(err, failed[tp])
+}
+
+// repeat has the next replay read the tail of tp again, and reports whether there may be one. It does not wait for a
+// pass.
+func (r *tailReplayer) repeat(tp metadata.TopicPartition) bool {
+	if !r.mayHaveTail(tp) {
+		return false
+	}
+	r.repeats.Store(tp, true)
+	return true
+}
+
+func (r *tailReplayer) mayHaveTail(tp metadata.TopicPartition) bool {
+	return r.Config.Incarnations != nil && r.Config.Bucket != nil && !isNew(r.Config.Image(), tp)
 }
 
 // isNew reports whether tp was just made of segments, as a fork is. It has no tail then.
@@ -83,7 +105,8 @@ func (r *tailReplayer) replayAll(ctx context.Context, im *metadata.Image,
 	dir, usable := r.scratchDir()
 	ctx = spill.WithDir(ctx, dir, r.Log)
 	index, err := replay.ReadIndex(ctx, replay.Config{Bucket: r.Config.Bucket, Cluster: r.Config.ClusterID, Rank: rank,
-		Memory: r.Config.TailMemory,
+		Memory:   r.Config.TailMemory,
+		Segments: r.Config.Manifest, Restores: r.Store, Suspect: r.Catalog.Suspects.Add,
 		Wanted: func(tp metadata.TopicPartition) bool { return r.isDue(im, im.Partition(tp)) },
 		Progress: func(step string, done, total int) {
 			r.Log.Info("recovering records from tail objects", "step", fmt.Sprintf("%s: %d of %d", step, done, total))
@@ -164,16 +187,15 @@ func (r *tailReplayer) targets(ctx context.Context, im *metadata.Image,
 			if !r.isDue(im, p) {
 				continue
 			}
-			if index.LastLeader(tp) == nil {
+			t, err := index.NewTarget(ctx, topic, p, rank, r.Catalog.LoadLast)
+			if err != nil {
+				return nil, err
+			}
+			if t == nil {
 				r.done[tp] = p.LeaderEpoch
 				continue
 			}
 
-			t := &replay.Target{TopicPartition: tp, Topic: topic.Name, LogStart: p.LogStartOffset, Rank: rank,
-				Compacted: strings.Contains(topic.Configs["cleanup.policy"], "compact")}
-			if t.Live, err = r.Catalog.LoadLast(ctx, tp); err != nil {
-				return nil, err
-			}
 			if local, err := r.Config.Partitions.Partition(tp); err == nil && local.Log().Size() > 0 {
 				t.Local = &replay.LocalLog{Epochs: local.Log().Epochs(), End: local.Log().End()}
 			}

@@ -338,7 +338,7 @@ func (r *Repairer) remakeBundle(ctx context.Context, p tier.Partition, rows []me
 
 	if before.MayLackOpen {
 		var err error
-		if before.Producers, err = segment.ProducersBehind(ctx, r.Config.Bucket, rows[:i]); err != nil {
+		if before.Producers, err = manifest.ProducersBehind(ctx, r.Config.Bucket, rows[:i]); err != nil {
 			return nil, err
 		}
 	}

@@ -253,7 +253,7 @@ func (c *cutter) abort(tp metadata.TopicPartition, aborted map[int64]int64,
 // replace builds a segment again, with aborts.
 func (c *cutter) replace(l *cutLog, i int, old *segment.Bundle, aborted map[int64]int64, o Options) error {
 	row := l.Live[i]
-	before, err := segment.ProducersBehind(c.ctx, c.cfg.Bucket, l.Live[:i])
+	before, err := c.stateBehind(c.ctx, l.Live[:i])
 	if err = cmp.Or(err, c.scratch.open()); err != nil {
 		return err
 	}
@@ -267,7 +267,7 @@ func (c *cutter) replace(l *cutLog, i int, old *segment.Bundle, aborted map[int6
 		return err
 	}
 	log := c.scratch.join([]extent{e})
-	x, err := commitlog.MakeIndexes(log, e.bytes, row.BaseOffset, before, indexInterval)
+	x, err := commitlog.MakeIndexes(log, e.bytes, row.BaseOffset, before.Producers, indexInterval)
 	if err != nil {
 		return err
 	}

@@ -16,6 +16,7 @@ import (
 	"varve/internal/bucket/objstore"
 	"varve/internal/replication/commits"
 	"varve/metadata"
+	"varve/tiering/internal/manifest"
 	"varve/tiering/internal/tail"
 )
 
@@ -35,6 +36,11 @@ type Config struct {
 	// Recovery gets the commit records of the objects, and decides which transactions Replay aborts.
 	// nil: markers stay as they are.
 	Recovery *commits.Recovery
+
+	// These serve to continue a segment whose index is lost, as in manifest.EndReader. Each may be nil.
+	Segments manifest.SegmentLister
+	Restores manifest.RestoreLedger
+	Suspect  func(segment uuid.UUID, problem error)
 }
 
 // An Index is what the directories of the tail objects say. Its methods must be called one at a time.

@@ -98,7 +98,7 @@ func (p *partition) plan() {
 
 	usable := p.End >= p.MinEnd
 	if len(p.Live) > 0 && p.From == tiered {
-		stored, stated := segment.EpochAt(p.base.LeaderEpochs, tiered-1), segment.EpochAt(p.log.history(), tiered-1)
+		stored, stated := segment.EpochAt(p.base.Epochs, tiered-1), segment.EpochAt(p.log.history(), tiered-1)
 		switch {
 		case stored > last.Epoch:
 			usable, p.Shipped = false, p.From // the tail is of a history that was given up

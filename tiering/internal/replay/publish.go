@@ -21,9 +21,9 @@ const (
 )
 
 // before returns the state where the pieces of p begin. Behind removed records, none is known.
-func (p *partition) before() *segment.Bundle {
+func (p *partition) before() *manifest.EndState {
 	if len(p.extents) > 0 && p.extents[0].base > p.tieredEnd() {
-		return &segment.Bundle{}
+		return &manifest.EndState{}
 	}
 	return &p.base
 }
@@ -73,7 +73,7 @@ func (p *partition) build(scratch *spool, extents []extent, producers []byte) (*
 	if err != nil {
 		return nil, err
 	}
-	b.LeaderEpochs = prependEpochs(p.before().LeaderEpochs, prependEpochs(p.log.history(), b.Sum.Epochs))
+	b.LeaderEpochs = prependEpochs(p.before().Epochs, prependEpochs(p.log.history(), b.Sum.Epochs))
 
 	open, err := segment.OpenTransactions(&row, &b.Bundle)
 	for _, end := range p.ends {

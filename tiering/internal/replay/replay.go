@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"strings"
 
 	"github.com/google/uuid"
 
@@ -40,6 +41,22 @@ type Target struct {
 	// FinalOffset is where the log had ended at a clean stop, or while it replicated through the bucket; nil: unknown.
 	// If the tail reaches that offset, it lacks no marker, and its open transactions go on.
 	FinalOffset *int64
+}
+
+// NewTarget returns the Target of partition p of topic, or nil if p has no tail. rank is that of the incarnation
+// whose metadata these are. last returns Target.Live.
+func (x *Index) NewTarget(ctx context.Context, topic *metadata.Topic, p *metadata.Partition, rank int,
+	last func(context.Context, metadata.TopicPartition) ([]metadata.RemoteSegment, error)) (*Target, error) {
+	if x.LastLeader(p.TopicPartition) == nil {
+		return nil, nil
+	}
+
+	live, err := last(ctx, p.TopicPartition)
+	if err != nil {
+		return nil, err
+	}
+	return &Target{TopicPartition: p.TopicPartition, Topic: topic.Name, LogStart: p.LogStartOffset, Live: live,
+		Rank: rank, Compacted: strings.Contains(topic.Configs["cleanup.policy"], "compact")}, nil
 }
 
 // ScratchBytes returns how much of the scratch file each target takes at most, unless objects are damaged.
@@ -97,7 +114,7 @@ type Options struct {
 type partition struct {
 	*Target
 	log      *shippedLog
-	base     segment.Bundle // the state behind Live
+	base     manifest.EndState // behind Live
 	baseLost bool
 	pieces   []piece // only during withSlices
 	extents  []extent
@@ -145,24 +162,32 @@ func (x *Index) Replay(ctx context.Context, targets []*Target, o Options) error 
 		})
 }
 
+func (x *Index) ends() manifest.EndReader {
+	return manifest.EndReader{Bucket: x.cfg.Bucket, Segments: x.cfg.Segments, Restores: x.cfg.Restores,
+		Suspect: x.cfg.Suspect}
+}
+
+// stateBehind returns the state behind the last one of rows, with all open transactions.
+func (x *Index) stateBehind(ctx context.Context, rows []metadata.RemoteSegment) (manifest.EndState, error) {
+	ends := x.ends()
+	ends.AllOpen = true
+	return ends.Read(ctx, rows)
+}
+
 // readBase reads the producers and leader epochs behind the segments of p.
 func (x *Index) readBase(ctx context.Context, p *partition) error {
-	if len(p.Live) == 0 {
+	err := retry(ctx, func() (err error) {
+		p.base, err = x.stateBehind(ctx, p.Live)
+		return err
+	})
+	if errors.Is(err, manifest.ErrNoState) {
+		// The tail may be of another history, and its aborts could not be indexed.
+		p.baseLost = true
 		return nil
 	}
-	bucket, row := objstore.Classifying{Bucket: x.cfg.Bucket}, &p.Live[len(p.Live)-1]
-	return retry(ctx, func() error {
-		state, err := segment.FetchState(ctx, bucket, row)
-		if err == nil && state.MayLackOpen {
-			state.Producers, err = segment.ProducersBehind(ctx, bucket, p.Live)
-		}
-		if errors.Is(err, objstore.ErrUnavailable) {
-			return err
-		}
-		if p.baseLost = err != nil; !p.baseLost {
-			p.base = segment.Bundle{Producers: segment.ProducersOf(row, state), TxnEnds: state.TxnEnds,
-				LeaderEpochs: segment.EpochsBelow(state.LeaderEpochs, row.EndOffset)}
-		}
-		return ctx.Err()
-	})
+
+	// A tail from before the restore that has reset the state was given up by that restore.
+	p.baseLost = p.base.Reset && p.log.leaders[0].Rank < p.Rank
+	p.base.Producers = p.base.OwnProducers()
+	return err
 }

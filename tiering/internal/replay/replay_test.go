@@ -239,7 +239,7 @@ var stories = []struct {
 	}},
 	{"a later history was removed", "", func(r *rig) { r.target.Rank, r.target.LogStart = 1, 2 }},
 	{"a part of a missing segment", " gap 0-3", func(r *rig) { r.target.MinEnd = 4 }},
-	{"the last bundle is lost", "abc gap 3-4", func(r *rig) {
+	{"the last bundle is lost", "abcd", func(r *rig) {
 		r.replay()
 		r.must(r.Delete(r.t.Context(), []string{segment.IdxKey(&r.live[0][0])}))
 		r.ship(first, 3, "d")

@@ -168,10 +168,13 @@ func (x *Index) decideTransactions(ctx context.Context, all []*partition, scratc
 func (x *Index) searchSegments(ctx context.Context, p *partition, search *commitSearch) (err error) {
 	snapshot := p.base.Producers
 	for i := len(p.Live) - 1; i >= 0 && search.isPast(snapshot); i-- {
-		if snapshot = nil; i > 0 && p.Live[i-1].EndOffset == p.Live[i].BaseOffset {
-			if snapshot, err = segment.FetchProducers(ctx, x.cfg.Bucket, &p.Live[i-1]); err != nil {
+		snapshot = nil
+		if i > 0 && p.Live[i-1].EndOffset == p.Live[i].BaseOffset {
+			before, err := x.ends().Read(ctx, p.Live[:i])
+			if err != nil {
 				return err
 			}
+			snapshot = before.Producers
 		}
 		open, _ := openIn(snapshot) // a broken one names none
 		if err := segment.EachBatch(ctx, x.cfg.Bucket, &p.Live[i], open.follow(search.note)); err != nil {

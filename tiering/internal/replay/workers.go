@@ -10,6 +10,7 @@ import (
 
 	"varve/internal/base/wait"
 	"varve/internal/bucket/objstore"
+	"varve/tiering/internal/manifest"
 	"varve/tiering/internal/segment"
 	"varve/tiering/internal/tail"
 )
@@ -58,12 +59,13 @@ func retry(ctx context.Context, f func() error) error {
 }
 
 // isLost reports whether err says that an object is missing or damaged.
-func isLost(err error) bool { return errors.Is(err, objstore.ErrNotFound) || isDamage(err) }
+func isLost(err error) bool {
+	return errors.Is(err, objstore.ErrNotFound) || errors.Is(err, manifest.ErrNoState) || isDamage(err)
+}
 
 // isDamage reports whether err says that an object exists, and cannot be read as it is.
 func isDamage(err error) bool {
-	refusal, refused := errors.AsType[*objstore.Refusal](err)
 	_, broken := errors.AsType[*segment.BundleError](err)
-	return broken || refused && refusal.Code == "InvalidObjectState" || errors.Is(err, tail.ErrDamaged) ||
+	return broken || objstore.IsArchived(err) || errors.Is(err, tail.ErrDamaged) ||
 		errors.Is(err, segment.ErrDamaged) || errors.Is(err, objstore.ErrChecksum)
 }

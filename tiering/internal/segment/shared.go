@@ -1,8 +1,10 @@
 package segment
 
 import (
+	"cmp"
 	"context"
 	"fmt"
+	"io"
 	"slices"
 
 	"varve/commitlog"
@@ -106,38 +108,30 @@ func ProducersOf(row *metadata.RemoteSegment, b *Bundle) []byte {
 	return b.Producers
 }
 
-// ProducersBehind returns a producer snapshot at the end of rows. It lists every transaction that
-// is open there and has records in rows. nil: nothing is known of any.
-//
-// It goes back to the last segment whose bundle lists all open transactions, and reads the bytes of
-// the segments behind that one. Mostly there are none.
-func ProducersBehind(ctx context.Context, b objstore.Bucket, rows []metadata.RemoteSegment) ([]byte, error) {
-	if len(rows) == 0 {
-		return nil, nil
-	}
-	row := &rows[len(rows)-1]
-	state, err := FetchState(ctx, b, row)
-	if err != nil {
-		return nil, err
-	}
-	if !state.MayLackOpen {
-		return state.Producers, nil
-	}
-
-	before, err := ProducersBehind(ctx, b, rows[:len(rows)-1])
-	if err != nil {
-		return nil, err
-	}
-	return ProducersAfter(ctx, b, row, row.LogBytes, before)
-}
-
 // ProducersAfter returns the producer snapshot behind the first size bytes of a segment. before is
 // that where the segment begins.
 func ProducersAfter(ctx context.Context, b objstore.Bucket, row *metadata.RemoteSegment, size int64,
 	before []byte) ([]byte, error) {
-	x, err := commitlog.MakeIndexes(LogAt(ctx, b, row, size), size, row.BaseOffset, before, size)
+	log := &watchedReader{r: LogAt(ctx, b, row, size)}
+	x, err := commitlog.MakeIndexes(log, size, row.BaseOffset, before, size)
 	if err != nil {
-		return nil, &objstore.ObjectError{Op: "get", Key: LogKey(row), Err: err}
+		return nil, &objstore.ObjectError{Op: "get", Key: LogKey(row), Err: cmp.Or(log.failed, err)}
 	}
 	return x.ProducerSnapshot, nil
+}
+
+// A watchedReader keeps the error of a failed read. commitlog takes a wrapped io.EOF for the end of a file, and would
+// report a broken connection as a damaged batch.
+type watchedReader struct {
+	r      io.ReaderAt
+	failed error
+}
+
+//nolint:errorlint // only a bare io.EOF is the end of the object
+func (w *watchedReader) ReadAt(p []byte, offset int64) (int, error) {
+	n, err := w.r.ReadAt(p, offset)
+	if err != nil && err != io.EOF {
+		w.failed = err
+	}
+	return n, err
 }

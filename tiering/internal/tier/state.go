@@ -230,3 +230,9 @@ func (s *State) RecordGap(ctx context.Context, tp metadata.TopicPartition, epoch
 	}
 	return nil
 }
+
+// Ends returns the reader of the state behind this broker's segments.
+func (s *State) Ends() manifest.EndReader {
+	return manifest.EndReader{Bucket: s.Config.Bucket, Segments: s.Config.Manifest, Restores: s.Store,
+		Suspect: s.Catalog.Suspects.Add}
+}

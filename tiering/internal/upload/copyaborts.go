@@ -9,6 +9,7 @@ import (
 	"varve/commitlog"
 	"varve/commitlog/record"
 	"varve/metadata"
+	"varve/tiering/internal/manifest"
 	"varve/tiering/internal/segment"
 )
 
@@ -50,7 +51,7 @@ func (up *Uploader) openBehind(ctx context.Context, l *commitlog.Log,
 		return nil, nil
 	}
 
-	snapshot, err := segment.ProducersBehind(ctx, up.Config.Bucket, rows)
+	snapshot, err := manifest.ProducersBehind(ctx, up.Config.Bucket, rows)
 	if err != nil && up.Ownership.IsLost(ctx, err) { // uploads have to go on
 		return nil, nil
 	}
