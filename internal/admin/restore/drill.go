@@ -12,6 +12,7 @@ import (
 	"varve/backup"
 	"varve/internal/admin"
 	"varve/internal/admin/health"
+	"varve/internal/base/progress"
 	"varve/internal/base/textfmt"
 	"varve/internal/bucket/buckets"
 	"varve/internal/bucket/objstore"
@@ -61,7 +62,7 @@ func Drill(ctx context.Context, o Options, connect func(context.Context) (*kgo.C
 	var differences []difference
 	drill.Compare = func(live, restored *metadata.Image) { differences = compareImages(live, restored) }
 	drill.Spill = o.scratchSpace()
-	out, err := drill.Run(o.withScratchAndLog(ctx), sessions.Now)
+	out, err := drill.Run(progress.WithLogger(ctx, o.Log), sessions.Now)
 	for _, key := range trial.report.Tails.Damaged {
 		out.Findings = append(out.Findings, describeDamagedTail(key))
 	}

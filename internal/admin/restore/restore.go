@@ -65,7 +65,7 @@ func Run(ctx context.Context, o Options) (_ *Report, err error) {
 
 	// A restore empties what an earlier one has left, so two must not work in one database.
 	began := time.Now()
-	locked, unlock, err := postgres.LockRestore(o.withScratchAndLog(ctx), o.MetadataURL)
+	locked, unlock, err := postgres.LockRestore(progress.WithLogger(ctx, o.Log), o.MetadataURL)
 	if err != nil {
 		return nil, configfile.WrapMetadataError(err)
 	}
@@ -93,11 +93,6 @@ func Run(ctx context.Context, o Options) (_ *Report, err error) {
 // scratchSpace is where long steps put what does not fit into memory.
 func (o Options) scratchSpace() *spill.Space {
 	return spill.InDir(cmp.Or(o.ScratchDir, os.TempDir()), o.Log)
-}
-
-// withScratchAndLog returns a context in which long steps spill to disk, and log their progress.
-func (o Options) withScratchAndLog(ctx context.Context) context.Context {
-	return spill.WithDir(progress.WithLogger(ctx, o.Log), cmp.Or(o.ScratchDir, os.TempDir()), o.Log)
 }
 
 // restore is Run under the database's lock.

@@ -43,7 +43,7 @@ func (o Options) readTails(ctx context.Context, store *postgres.Store, report *R
 	}
 	say := sayTo(o.Progress)
 	t.index, err = tiering.ReadReplayIndex(ctx, tiering.ReplayConfig{Bucket: o.Bucket, Cluster: im.ClusterID,
-		Rank: rank, Recovery: t.recovery, Segments: store, Restores: store,
+		Rank: rank, Recovery: t.recovery, Segments: store, Restores: store, Spill: o.scratchSpace(),
 		Progress: func(step string, done, total int) { say("%s: %d of %d", step, done, total) }})
 	if err != nil {
 		return nil, err

@@ -103,9 +103,8 @@ func (r *tailReplayer) replayAll(ctx context.Context, im *metadata.Image,
 		return nil, err
 	}
 	dir, usable := r.scratchDir()
-	ctx = spill.WithDir(ctx, dir, r.Log)
 	index, err := replay.ReadIndex(ctx, replay.Config{Bucket: r.Config.Bucket, Cluster: r.Config.ClusterID, Rank: rank,
-		Memory:   r.Config.TailMemory,
+		Memory: r.Config.TailMemory, Spill: spill.InDir(dir, r.Log),
 		Segments: r.Config.Manifest, Restores: r.Store, Suspect: r.Catalog.Suspects.Add,
 		Wanted: func(tp metadata.TopicPartition) bool { return r.isDue(im, im.Partition(tp)) },
 		Progress: func(step string, done, total int) {

@@ -32,7 +32,7 @@ func (x *Index) download(ctx context.Context, all []*partition, scratch *spool) 
 
 // downloadOnce returns the partitions of which it has read something.
 func (x *Index) downloadOnce(ctx context.Context, all []*partition, scratch *spool) (again []*partition, _ error) {
-	wanted, objects := spill.NewTable(ctx, rowBytes), map[*object]bool{}
+	wanted, objects := x.cfg.Spill.NewTable(rowBytes), map[*object]bool{}
 	defer wanted.Close()
 	err := x.withSlices(all, func(p *partition) error {
 		before := scratch.size

@@ -31,6 +31,7 @@ type Config struct {
 	Rank    Ranking
 	Wanted  func(metadata.TopicPartition) bool // nil: all partitions
 	Memory  *memory.Pool                       // for slices on their way; nil: maxBuffered bytes
+	Spill   *spill.Space                       // for the list of all slices; nil: it stays in memory
 	// Progress is called every few seconds during a long step, one call at a time. It may be nil.
 	Progress func(step string, done, total int)
 	// Recovery gets the commit records of the objects, and decides which transactions Replay aborts.
@@ -103,7 +104,7 @@ type shippedLog struct {
 // but not for damage.
 func ReadIndex(ctx context.Context, cfg Config) (*Index, error) {
 	x := &Index{cfg: cfg, logs: map[metadata.TopicPartition]*shippedLog{}, topics: map[metadata.TopicID]*Topic{},
-		damaged: map[string]bool{}, slices: spill.NewTable(ctx, rowBytes)}
+		damaged: map[string]bool{}, slices: cfg.Spill.NewTable(rowBytes)}
 	var listed []tail.Info
 	err := retry(ctx, func() (err error) {
 		listed, err = tail.ListAndProbe(ctx, cfg.Bucket)

@@ -34,8 +34,9 @@ func TestManySlices(t *testing.T) {
 		r.put(bytes.Clone, all...)
 	}
 
-	ctx := spill.WithDir(t.Context(), t.TempDir(), nil)
-	x, err := replay.ReadIndex(ctx, replay.Config{Bucket: r, Rank: func(uuid.UUID) (int, bool) { return 0, true }})
+	ctx := t.Context()
+	x, err := replay.ReadIndex(ctx, replay.Config{Bucket: r, Spill: spill.InDir(t.TempDir(), nil),
+		Rank: func(uuid.UUID) (int, bool) { return 0, true }})
 	r.must(err)
 	var targets []*replay.Target
 	for i := range int32(brokers * led) {
