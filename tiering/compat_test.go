@@ -1,15 +1,17 @@
 package tiering_test
 
 import (
+	"context"
 	"slices"
 	"testing"
 	"time"
 
+	"github.com/google/uuid"
+
 	"varve/commitlog"
 	"varve/internal/base/jobs"
 	"varve/internal/store/postgres"
-	"varve/internal/test/testpg"
-	released "varve/metadata/postgres"
+	"varve/metadata"
 	"varve/tiering"
 	"varve/tiering/internal/erase"
 	segments "varve/tiering/internal/manifest"
@@ -31,21 +33,32 @@ type olderStore interface {
 	tiering.Erasures
 }
 
+// A releasedStore has those methods of metadata/postgres.Store that the tier uses.
+type releasedStore interface {
+	olderStore
+	tiering.ErasedVersions
+	segments.DeletedTopics
+	segments.RestoreLedger
+	ReportTail(context.Context, metadata.BrokerID, metadata.TailReport) error
+	TailReports(context.Context) (map[metadata.BrokerID]metadata.TailReport, error)
+	SegmentsAbove(context.Context, map[metadata.TopicPartition]int64) ([]metadata.RemoteSegment, error)
+	WantUploads(context.Context, metadata.TopicID, []int32) error
+	ErasureEnds(context.Context, uuid.UUID) ([]metadata.ErasurePartition, error)
+}
+
 func TestOlderStoresStillUploadAndErase(t *testing.T) {
 	t.Parallel()
 	for name, hasTails := range map[string]bool{"the released store": true, "the released interfaces": false} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			database := testpg.URL(t)
-			opened, err := released.Open(t.Context(), released.Config{URL: database})
-			must(t, err)
-			t.Cleanup(opened.Close)
-			var store olderStore = opened
-			if !hasTails {
-				store = struct{ olderStore }{opened}
-			}
-
-			s := erasingStack{stack: startStackOn(t, database, nil, func(c *tiering.Config) { c.Ledger = store })}
+			var store olderStore
+			s := erasingStack{stack: startStack(t, nil, func(c *tiering.Config) {
+				store = struct{ releasedStore }{c.Ledger.(*postgres.Store)}
+				if !hasTails {
+					store = struct{ olderStore }{store}
+				}
+				c.Ledger = store
+			})}
 			ships := slices.ContainsFunc(s.tier.Jobs(), func(j jobs.Job) bool { return j.Name == "tail-sweep" })
 			if ships != hasTails {
 				t.Errorf("the jobs for tail objects run: %v, want %v", ships, hasTails)
