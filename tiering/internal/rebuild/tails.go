@@ -224,7 +224,10 @@ func (r *tailReplayer) logResult(t *replay.Target) {
 	if t.From < t.End {
 		log.Info("records are back from tail objects", "first_offset", t.From, "end_offset", t.End)
 	}
-	if t.End < t.Shipped {
+	if t.End < t.Shipped && t.StateErr != nil {
+		log.Warn("the tail of a partition has a gap", "first_offset", t.End, "end_offset", t.Shipped,
+			"error", t.StateErr, "hint", "these records need the segment before them: bring its objects back")
+	} else if t.End < t.Shipped {
 		log.Warn("the tail of a partition has a gap", "first_offset", t.End, "end_offset", t.Shipped,
 			"hint", "these records are lost, unless this replica has them")
 	}

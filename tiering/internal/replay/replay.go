@@ -41,6 +41,8 @@ type Target struct {
 	// FinalOffset is where the log had ended at a clean stop, or while it replicated through the bucket; nil: unknown.
 	// If the tail reaches that offset, it lacks no marker, and its open transactions go on.
 	FinalOffset *int64
+	// StateErr is set by Replay if the tail is left out because objects of the last segments are lost.
+	StateErr error
 }
 
 // NewTarget returns the Target of partition p of topic, or nil if p has no tail. rank is that of the incarnation
@@ -182,7 +184,7 @@ func (x *Index) readBase(ctx context.Context, p *partition) error {
 	})
 	if errors.Is(err, manifest.ErrNoState) {
 		// The tail may be of another history, and its aborts could not be indexed.
-		p.baseLost = true
+		p.baseLost, p.StateErr = true, err
 		return nil
 	}
 
