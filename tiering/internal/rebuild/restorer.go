@@ -2,9 +2,7 @@ package rebuild
 
 import (
 	"context"
-	"errors"
 	"fmt"
-	"sync"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
@@ -26,10 +24,7 @@ type Restorer struct {
 	rebuilds   chan struct{} // one for each partition whose end is being read from the bucket
 	savePassed SaveFunc
 	tails      *tailReplayer
-	stateless  sync.Map // has the partitions that wait for lost objects as keys
 }
-
-var errTailDue = errors.New("the newest segment is readable again: the next attempt continues it with the tail")
 
 // A SaveFunc uploads what only the local log has, before that log is given up. It gets the last live
 // segments and their leader epochs.
@@ -74,19 +69,14 @@ func (r *Restorer) Restored(ctx context.Context, tp metadata.TopicPartition) (in
 
 	last := &rows[len(rows)-1]
 	state, err := r.Ends().Read(ctx, rows)
-	if errors.Is(err, manifest.ErrNoState) {
-		r.stateless.Store(tp, true)
-	}
 	if err != nil {
 		return 0, nil, nil, fmt.Errorf("the newest segment of %s, [%d, %d): %w", tp, last.BaseOffset, last.EndOffset,
 			err)
 	}
 
-	// Without the state, the tail could not be used. A log that began here would lose its records.
-	if _, waited := r.stateless.LoadAndDelete(tp); waited && r.tails.repeat(tp) {
-		return 0, nil, nil, errTailDue
+	if err := r.tails.checkLeftOut(ctx, tp, rows); err != nil {
+		return 0, nil, nil, err
 	}
-
 	if err := r.savePassed(ctx, tp, rows, state.Epochs); err != nil {
 		return 0, nil, nil, err
 	}

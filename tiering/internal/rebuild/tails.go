@@ -23,7 +23,9 @@ type tailReplayer struct {
 	turn chan struct{}                     // held during a pass, and for done
 	done map[metadata.TopicPartition]int32 // in which leader epoch
 
-	repeats sync.Map // has the partitions as keys whose entries in done no longer count
+	// leftOut has the partitions whose tails a pass could not use for lost objects, and for each whether these are
+	// back.
+	leftOut sync.Map
 }
 
 func newTailReplayer(s *tier.State) *tailReplayer {
@@ -34,7 +36,7 @@ var errNotRecovering = errors.New("by the newest metadata, this broker does not 
 
 // replay returns when the live segments of tp have all of its tail that can be used.
 func (r *tailReplayer) replay(ctx context.Context, tp metadata.TopicPartition) error {
-	if !r.mayHaveTail(tp) {
+	if r.Config.Incarnations == nil || r.Config.Bucket == nil || isNew(r.Config.Image(), tp) {
 		return nil
 	}
 	select {
@@ -44,9 +46,11 @@ func (r *tailReplayer) replay(ctx context.Context, tp metadata.TopicPartition) e
 		return ctx.Err()
 	}
 
-	r.repeats.Range(func(key, _ any) bool {
-		r.repeats.Delete(key)
-		delete(r.done, key.(metadata.TopicPartition))
+	r.leftOut.Range(func(key, back any) bool {
+		if back.(bool) {
+			r.leftOut.Delete(key)
+			delete(r.done, key.(metadata.TopicPartition))
+		}
 		return true
 	})
 
@@ -62,18 +66,28 @@ func (r *tailReplayer) replay(ctx context.Context, tp metadata.TopicPartition) e
 	return errors.Join(err, failed[tp])
 }
 
-// repeat has the next replay read the tail of tp again, and reports whether there may be one. It does not wait for a
-// pass.
-func (r *tailReplayer) repeat(tp metadata.TopicPartition) bool {
-	if !r.mayHaveTail(tp) {
-		return false
-	}
-	r.repeats.Store(tp, true)
-	return true
-}
+var errTailDue = errors.New("the newest segment is readable again: the next attempt continues it with the tail")
 
-func (r *tailReplayer) mayHaveTail(tp metadata.TopicPartition) bool {
-	return r.Config.Incarnations != nil && r.Config.Bucket != nil && !isNew(r.Config.Image(), tp)
+// checkLeftOut fails if a pass has left out the tail of tp for lost objects, and these are back: a log that began
+// behind rows would lose the tail's records. The next replay reads the tail again.
+func (r *tailReplayer) checkLeftOut(ctx context.Context, tp metadata.TopicPartition,
+	rows []metadata.RemoteSegment) error {
+	if _, ok := r.leftOut.Load(tp); !ok {
+		return nil
+	}
+
+	ends := r.Ends()
+	ends.AllOpen = true
+	_, err := ends.Read(ctx, rows)
+	if errors.Is(err, manifest.ErrNoState) {
+		return nil // another pass would leave it out again
+	}
+	if err != nil {
+		return err
+	}
+
+	r.leftOut.Store(tp, true)
+	return errTailDue
 }
 
 // isNew reports whether tp was just made of segments, as a fork is. It has no tail then.
@@ -144,6 +158,9 @@ func (r *tailReplayer) replayAll(ctx context.Context, im *metadata.Image,
 	}
 	failed = map[metadata.TopicPartition]error{}
 	for _, t := range targets {
+		if t.StateErr != nil {
+			r.leftOut.Store(t.TopicPartition, false)
+		}
 		if failed[t.TopicPartition] = t.Err; t.Err == nil {
 			r.done[t.TopicPartition] = im.Partition(t.TopicPartition).LeaderEpoch
 			r.logResult(t)
