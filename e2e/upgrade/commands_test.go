@@ -16,7 +16,8 @@ import (
 // TestCommandLines gives the new build every sub-command of a release with all of its flags:
 // scripts call them.
 func TestCommandLines(t *testing.T) {
-	testenv.CI(t)
+	testenv.All(t)
+	t.Parallel()
 	eachRelease(t, func(t *testing.T, r release) {
 		lines := commandLines(t, r.program(t))
 		words := 0
@@ -42,7 +43,7 @@ var (
 // flagValues are values for the types of flags that the help names, or for one flag of a type.
 var flagValues = map[string]string{"int": "1", "int16": "1", "int32": "1", "int32Slice": "1", "float": "1",
 	"string": "x", "strings": "x", "stringArray": "x", "duration": "1s", "int64Slice": "1", "name": "x",
-	"regexp": "x", "version": "1", "percentage": "5%",
+	"regexp": "x", "version": "1", "percentage": "5%", "id": "1", "MB": "1",
 	"--level value": "FULL", "--policy value": "LENIENT", "--mode value": "IMPORT"}
 
 // commandLines asks a program's help for the sub-commands below a path, each with all of its flags.

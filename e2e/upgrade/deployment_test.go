@@ -213,3 +213,23 @@ func (d *deployment) awaitNone(query string, args ...any) {
 		return nil
 	})
 }
+
+// command runs one that needs only the brokers.
+func (d *deployment) command(args ...string) string {
+	d.t.Helper()
+	return mustRun(d.t, d.program, append(args, "--brokers", d.Bootstrap())...)
+}
+
+// restartUpgraded migrates the database of stopped brokers, and starts them with the new build.
+func (d *deployment) restartUpgraded() {
+	d.t.Helper()
+	d.program = testcluster.Binary(d.t)
+	for _, b := range d.Brokers() {
+		b.SetProgram(d.program)
+	}
+
+	mustRun(d.t, d.program, "migrate", "up", "--url", d.db.owner)
+	d.StartAll(d.t)
+	d.awaitHealth(d.program)
+	d.connect()
+}

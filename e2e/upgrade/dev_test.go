@@ -18,6 +18,7 @@ import (
 // new build's, and then with the release's again.
 func TestDev(t *testing.T) {
 	testenv.All(t)
+	t.Parallel()
 	eachRelease(t, func(t *testing.T, r release) {
 		for _, brokers := range []string{"1", "3"} {
 			t.Run("brokers-"+brokers, func(t *testing.T) {

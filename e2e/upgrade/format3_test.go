@@ -5,7 +5,6 @@ package upgrade
 import (
 	"encoding/binary"
 	"fmt"
-	"net/url"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -17,14 +16,11 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"varve/internal/config/feature"
-	"varve/internal/table/commit"
-	"varve/internal/table/datafile/datafiletest"
 	"varve/internal/test/testcluster"
 	"varve/internal/test/testenv"
 	"varve/internal/test/testpg"
 	"varve/internal/test/testshare"
 	"varve/internal/test/testtail"
-	"varve/tiering/file"
 )
 
 const (
@@ -41,26 +37,21 @@ func TestFormat3(t *testing.T) {
 	t.Parallel()
 	eachReleaseFrom(t, feature.Enforced, func(t *testing.T, r release) {
 		f := &features{deployment: deploy(t, r, testcluster.Set("varve.registry.listen", "127.0.0.1:0"))}
-		released, built := f.program, testcluster.Binary(t)
+		released := f.program
 		f.enable()
 		f.use("released")
 
 		f.KillAll(t)
-		for _, b := range f.Brokers() {
-			b.SetProgram(built)
-		}
-		f.program = built
-		mustRun(t, built, "migrate", "up", "--url", f.db.owner)
-		f.StartAll(t)
-		f.awaitHealth(built)
-		f.connect()
+		f.restartUpgraded()
 		f.use("upgraded after a crash")
 
-		f.replaceBrokers(released, []int{1, 2})
-		f.erase("early", orders)
-		f.use("mixed")
-		f.replaceBrokers(released, []int{3})
-		f.use("returned, with the new commands")
+		if testenv.IsAll() {
+			f.replaceBrokers(released, []int{1, 2})
+			f.erase("early", orders)
+			f.use("mixed")
+			f.replaceBrokers(released, []int{3})
+			f.use("returned, with the new commands")
+		}
 
 		f.awaitTail(jobs)
 		f.awaitTail(deadLetters)
@@ -89,12 +80,6 @@ func (f *features) enable() {
 	f.command("topic", "create", deadLetters, "-c", "errors.deadletterqueue.group.enable=true")
 	f.must(testshare.Configure(f.t.Context(), f.client, workers, testshare.Earliest, "share.assignment.interval.ms=0",
 		"errors.deadletterqueue.topic.name="+deadLetters, "errors.deadletterqueue.copy.record.enable=true"))
-}
-
-// command runs one that needs only the brokers.
-func (f *features) command(args ...string) string {
-	f.t.Helper()
-	return mustRun(f.t, f.program, append(args, "--brokers", f.Bootstrap())...)
 }
 
 // use adds to each feature, and compares all that it has with the model.
@@ -163,33 +148,11 @@ func (f *features) checkSchemas() {
 	}
 }
 
-// checkTable reads the table as an engine does, and wants one row for each order.
+// checkTable wants one row for each order.
 func (f *features) checkTable() {
 	f.t.Helper()
-	dir := filepath.Join(f.Dir, "bucket")
-	bucket, err := file.OpenExisting(f.t.Context(), &url.URL{Scheme: "file", Path: dir})
-	f.must(err)
-	testcluster.Eventually(f.t, wait, func() error {
-		key := testpg.Value[string](f.t, f.sql, `SELECT coalesce(max(metadata_key), '') FROM iceberg_table`)
-		files, err := commit.ReadFiles(f.t.Context(), bucket, key, 0)
-		if err != nil {
-			return err
-		}
-		var got []string
-		for _, name := range files {
-			data, err := os.ReadFile(filepath.Join(dir, name))
-			if err != nil {
-				return err
-			}
-			for _, row := range datafiletest.Rows(f.t, data) {
-				got = append(got, itemName.FindString(fmt.Sprintf("%s", row["item"])))
-			}
-		}
-		slices.Sort(got)
-		if want := slices.Sorted(slices.Values(f.items())); !slices.Equal(got, want) {
-			return fmt.Errorf("the table has %q, want %q", got, want)
-		}
-		return nil
+	f.awaitTable(f.items(), func(row map[string]any) string {
+		return itemName.FindString(fmt.Sprintf("%s", row["item"]))
 	})
 }
 

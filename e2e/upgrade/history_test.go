@@ -22,11 +22,20 @@ func TestHistoryInPlace(t *testing.T) {
 	t.Parallel()
 	eachRelease(t, func(t *testing.T, r release) {
 		d := deploy(t, r)
-		d.writeHistory("early", "late")
+		if testenv.IsAll() {
+			d.writeHistory("early", "late")
+		} else {
+			d.writeHistory("late")
+		}
 		d.upgrade()
 
 		d.checkLevelWaits(r, false)
-		d.useHistory("early")
+		if testenv.IsAll() {
+			d.useHistory("early")
+		} else {
+			d.check("upgraded")
+		}
+
 		d.raise()
 		d.useHistory("late")
 		d.judgeLogs()
@@ -36,7 +45,7 @@ func TestHistoryInPlace(t *testing.T) {
 // TestHistoryFromTheBucket gives the new build only the bucket of a release, whose last backup
 // lacks the latest uploads.
 func TestHistoryFromTheBucket(t *testing.T) {
-	testenv.CI(t)
+	testenv.All(t)
 	t.Parallel()
 	eachRelease(t, func(t *testing.T, r release) {
 		d := deploy(t, r)

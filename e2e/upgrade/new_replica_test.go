@@ -21,6 +21,7 @@ import (
 // record. It must know the producer, and serve all history.
 func TestANewReplicaOfAReleasedLeader(t *testing.T) {
 	testenv.All(t)
+	t.Parallel()
 	eachRelease(t, func(t *testing.T, r release) {
 		must := func(err error) {
 			t.Helper()

@@ -27,9 +27,12 @@ var releases = []release{
 	{commit: "4e95ecd1343dac6077abe306b9fad92d7044cd80", schema: 12, level: feature.Initial},
 	{commit: "86d9cafb5c69821a9d9fbc0e7829010fdc4d424b", schema: 28, level: feature.Transactions},
 	{commit: "cb6c68d2ae535b29a892763f00328a1da65984bb", schema: 43, level: feature.Enforced},
+	{commit: "5ea2d264d252043682bec1fbbcda7c38ee3b4f28", schema: 58, level: feature.Takeover},
 }
 
 func (r release) String() string { return r.commit[:7] }
+
+func (r release) isNewest() bool { return r == releases[len(releases)-1] }
 
 // eachRelease runs a test for every release.
 func eachRelease(t *testing.T, test func(t *testing.T, r release)) {
@@ -74,8 +77,8 @@ func (r release) file(t *testing.T, path string) string {
 // building has a *sync.Mutex for each release, so that parallel tests build it once.
 var building sync.Map
 
-// program is the release's binary. It is kept in the user's cache, for the Go toolchain keeps
-// nothing of a tree that lies elsewhere each time.
+// program is the release's binary. It is built once, and kept in the user's cache. With -trimpath the build
+// shares dependencies and unchanged packages with that of this tree.
 func (r release) program(t *testing.T) string {
 	t.Helper()
 	mu, _ := building.LoadOrStore(r, new(sync.Mutex))
@@ -105,7 +108,8 @@ func (r release) program(t *testing.T) string {
 	// Another process may build it, too: each has a file of its own until the binary is whole.
 	built := fmt.Sprintf("%s.%d", path, os.Getpid())
 	for _, command := range [][]string{{"tar", "-xf", archive},
-		{"go", "build", "-ldflags", "-X main.version=" + r.String(), "-o", built, "./cmd/varve"}} {
+		{"go", "build", "-buildvcs=false", "-trimpath", "-ldflags", "-X main.version=" + r.String(),
+			"-o", built, "./cmd/varve"}} {
 		cmd := exec.Command(command[0], command[1:]...)
 		cmd.Dir = source
 		cmd.Env = append(os.Environ(), "CGO_ENABLED=0")

@@ -25,6 +25,7 @@ import (
 // Where it would reach for what this machine does not have, the environment says otherwise.
 func TestSettingsFile(t *testing.T) {
 	testenv.CI(t)
+	t.Parallel()
 	eachRelease(t, func(t *testing.T, r release) {
 		text := r.file(t, "deploy/varve.yaml")
 		says := startWith(t, "varve.yaml", text)
@@ -55,13 +56,14 @@ var examples = map[string]string{
 	"varve.registry.listen": "127.0.0.1:0", "varve.registry.hosts": "registry.example.com",
 	"varve.registry.advertised.url": "http://registry.example.com", "varve.registry.listener": "PLAINTEXT",
 	"varve.table.catalog.enable": "true", "varve.tier.prices": "STANDARD.storage=0.021",
-	"varve.tier.storage.class": "STANDARD",
+	"varve.tier.storage.class": "STANDARD", "varve.leader.rack": "a",
 }
 
 // givenEmpty are the beginnings of names whose values would need logins, certificates or other
 // files. The suites security and postgres give them real ones.
 var givenEmpty = regexp.MustCompile(`^(ssl\.|sasl\.|authorizer\.|delegation\.|inter\.broker\.|cordoned\.|` +
-	`varve\.(audit\.|console\.listener|metadata\.password\.|oauthbearer\.|ssl\.|bucket\.source\.))`)
+	`varve\.(audit\.|console\.listener|metadata\.password\.|oauthbearer\.|ssl\.|bucket\.source\.|` +
+	`mirror\.sources\.|table\.(sort|value)\.))`)
 
 // hidden are the settings that a broker describes to no client.
 var hidden = []string{"sasl.jaas.config", "varve.metadata.password.command", "varve.metadata.password.file"}
@@ -70,6 +72,7 @@ var hidden = []string{"sasl.jaas.config", "varve.metadata.password.command", "va
 // its default: of a broker in a file, and of a topic when it is made.
 func TestEverySetting(t *testing.T) {
 	testenv.All(t)
+	t.Parallel()
 	eachRelease(t, func(t *testing.T, r release) {
 		ofBroker, ofTopic, found := strings.Cut(r.file(t, "docs/configuration.md"), "\n## Topic settings\n")
 		if !found {

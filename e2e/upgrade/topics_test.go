@@ -82,7 +82,7 @@ func (d *deployment) create(name string, settings ...string) {
 		key, value, _ := strings.Cut(setting, "=")
 		configs[key] = &value
 	}
-	_, err := d.admin.CreateTopic(d.t.Context(), 1, brokers, configs, name)
+	_, err := d.admin.CreateTopic(d.t.Context(), 1, int16(len(d.Brokers())), configs, name)
 	d.must(err)
 	d.topics[name] = &topic{compacted: slices.Contains(settings, compact)}
 }

@@ -16,7 +16,12 @@ import (
 // the way back.
 func TestUpgrade(t *testing.T) {
 	testenv.CI(t)
+	t.Parallel()
 	eachRelease(t, func(t *testing.T, r release) {
+		if !r.isNewest() {
+			testenv.All(t)
+		}
+
 		released := r.program(t)
 		built := testcluster.Binary(t)
 		c := startRelease(t, r)
@@ -60,8 +65,12 @@ func TestUpgrade(t *testing.T) {
 			if t.Failed() {
 				t.FailNow() // what follows would only say it again
 			}
-			c.store(step.name) // what one version writes, the other must read
-			before = c.state()
+
+			// What one version writes, the other must read. CI has each of them write once.
+			if testenv.IsAll() || step.name == "upgraded" {
+				c.store(step.name)
+				before = c.state()
+			}
 		}
 
 		c.raiseLevel(r)
