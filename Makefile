@@ -78,7 +78,7 @@ test-sql: $(GOTESTSUM) ## the SQL tests on the oldest and the newest Postgres
 	  $(GO_TEST) -parallel 4 -count=1 ./internal/store/... || exit 1; done
 
 # Three suites run at once. The longest begin first, and those that mostly wait run beside those that keep the cores busy.
-SUITES = cluster faults disk restore transactions install upgrade clients tables queues ...
+SUITES = cluster faults disk upgrade restore install clients transactions tables queues ...
 
 test-e2e: build $(GOTESTSUM) ## the binary with real clients, Kafka and faults; one suite of e2e/: make test-cluster FLAGS="-v -run TestKill"
 	$(if $(filter clients pipelines mirror movein queues registry tables,$(SUITES)),testdata/clients/clients.sh install)

@@ -4,7 +4,6 @@ package upgrade
 
 import (
 	"errors"
-	"flag"
 	"os/exec"
 	"path/filepath"
 	"testing"
@@ -14,14 +13,7 @@ import (
 	"varve/internal/test/testpg"
 )
 
-func TestMain(m *testing.M) {
-	// The clusters wait for much of their time, so more of them run than a small machine has cores.
-	// A -parallel on the command line is parsed later, and wins.
-	if err := flag.Set("test.parallel", "6"); err != nil {
-		panic(err)
-	}
-	testcluster.Main(testpg.Main(m))
-}
+func TestMain(m *testing.M) { testcluster.Main(testpg.Main(m)) }
 
 // wait bounds what should take a moment.
 const wait = 60 * time.Second
