@@ -14,7 +14,8 @@ import (
 )
 
 // CI skips the test in `make test`. It is for tests that need more than Go and Postgres, start
-// processes, or take long, and that guard records, upgrades, restores or permissions.
+// processes, or take long, and that guard records, upgrades, restores or permissions. It is also
+// for all but one scenario of each feature.
 func CI(t testing.TB) {
 	t.Helper()
 	if testing.Short() && !IsCI() {
