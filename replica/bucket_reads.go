@@ -69,7 +69,9 @@ func (s *fetchSession) startRead(ctx context.Context) {
 		if pool.Acquire(ctx, r.bytes) != nil {
 			return
 		}
-		if r.batches = make([][]byte, len(r.pointers)); m.cfg.Hub.Read != nil {
+
+		r.batches = make([][]byte, len(r.pointers))
+		if m.cfg.Hub.Read != nil {
 			r.batches = m.cfg.Hub.Read(ctx, s.f.id.leader, r.pointers)
 		}
 		select {
