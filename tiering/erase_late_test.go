@@ -9,6 +9,7 @@ import (
 
 	"github.com/google/uuid"
 
+	"varve/internal/test/testenv"
 	"varve/internal/test/testpg"
 	"varve/metadata"
 	"varve/tiering"
@@ -58,6 +59,7 @@ func (w *watchedStack) awaitUpload(e eraser, row metadata.RemoteSegment) {
 // TestErasureWaitsForAnUploadThatWasGivenUp: the store may complete such an upload at any time,
 // until the sweeper has deleted its objects.
 func TestErasureWaitsForAnUploadThatWasGivenUp(t *testing.T) {
+	testenv.CI(t)
 	t.Parallel()
 	w := startWatched(t, testpg.URL(t))
 

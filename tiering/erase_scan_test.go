@@ -13,6 +13,7 @@ import (
 
 	"varve/internal/base/memory"
 	"varve/internal/store/postgres"
+	"varve/internal/test/testenv"
 	"varve/internal/test/testpg"
 	"varve/metadata"
 	"varve/tiering"
@@ -150,6 +151,7 @@ func TestAnErasureReadsPartitionsInParallelWithinItsLimits(t *testing.T) {
 
 // The segments are copies of one object, in three pages. Each pass is that of a new process.
 func TestAnErasureReadsAndListsALongHistoryOnce(t *testing.T) {
+	testenv.CI(t)
 	t.Parallel()
 	const segments = 2000
 	w := startWatched(t, testpg.URL(t))

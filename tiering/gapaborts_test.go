@@ -16,6 +16,7 @@ import (
 
 	"varve/commitlog"
 	"varve/commitlog/record"
+	"varve/internal/test/testenv"
 	"varve/metadata"
 	"varve/replica"
 	"varve/tiering"
@@ -339,6 +340,7 @@ func (s *stack) recoverWithout(offset int64, bytes int) recovered {
 // opened. Uploads go on up to the first segment whose transaction index may depend on that batch.
 // Later a replica with a sound log leads, and consumers get exactly the committed records.
 func TestUploadsPassWhatRecoveryCouldNotRead(t *testing.T) {
+	testenv.CI(t)
 	t.Parallel()
 	for name, c := range map[string]struct {
 		story     string

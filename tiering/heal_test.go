@@ -12,6 +12,7 @@ import (
 
 	"varve/commitlog"
 	"varve/commitlog/record"
+	"varve/internal/test/testenv"
 	"varve/metadata"
 	"varve/tiering"
 )
@@ -144,6 +145,7 @@ func (s *stack) awaitHealed(old metadata.RemoteSegment, log []byte,
 // TestDamageInTheBucketIsHealed: whatever is damaged or missing of a live segment, another one with
 // the same bytes and the same index takes its place, and the old objects go.
 func TestDamageInTheBucketIsHealed(t *testing.T) {
+	testenv.CI(t)
 	t.Parallel()
 	sound := func(b []byte) []byte { return b }
 	for name, c := range map[string]struct {
@@ -278,6 +280,7 @@ func TestANewLeaderHeals(t *testing.T) {
 // TestHealingIsInterrupted: whatever step fails, or ends without an answer, the segment is healed
 // in the end, and no object stays that belongs to nobody.
 func TestHealingIsInterrupted(t *testing.T) {
+	testenv.CI(t)
 	t.Parallel()
 	steps := []string{"intent", "put log", "put idx", "stat log", "stat idx", "replace"}
 	for i, step := range steps {

@@ -17,6 +17,7 @@ import (
 
 	"varve/commitlog"
 	"varve/commitlog/record"
+	"varve/internal/test/testenv"
 	"varve/internal/test/testpg"
 	"varve/metadata"
 	"varve/tiering"
@@ -167,6 +168,7 @@ func (s *merging) sealedAsOne() *commitlog.Sealed {
 // TestAMergeIsInterrupted: each step of it fails once, before or after it has done its work. No
 // record is missing at any time, the next pass merges, and nothing stays behind in the bucket.
 func TestAMergeIsInterrupted(t *testing.T) {
+	testenv.CI(t)
 	t.Parallel()
 	for step := range 6 {
 		for _, after := range []bool{false, true} {
@@ -191,6 +193,7 @@ func TestAMergeIsInterrupted(t *testing.T) {
 // TestABrokerIsKilledWhileItMerges: after each of its writes, no other one follows. The next broker
 // merges, and nothing stays behind in the bucket.
 func TestABrokerIsKilledWhileItMerges(t *testing.T) {
+	testenv.CI(t)
 	t.Parallel()
 	for step := range 6 {
 		t.Run(fmt.Sprintf("after step %d", step), func(t *testing.T) {
@@ -304,6 +307,7 @@ func TestSlowMergesAreSmall(t *testing.T) {
 // TestAMergeIsOvertaken: while the merged segment is on its way to the bucket, the parts are
 // removed, or another leader epoch begins. What Postgres says then counts.
 func TestAMergeIsOvertaken(t *testing.T) {
+	testenv.CI(t)
 	t.Parallel()
 	for name, c := range map[string]struct {
 		meanwhile func(s *merging)

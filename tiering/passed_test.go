@@ -16,6 +16,7 @@ import (
 
 	"varve/commitlog"
 	"varve/commitlog/record"
+	"varve/internal/test/testenv"
 	"varve/internal/test/testpg"
 	"varve/metadata"
 	"varve/tiering"
@@ -55,6 +56,7 @@ func (s *stack) putBack(path string, sound []byte) {
 // bucket, and nobody takes the damaged one for uploaded. A tier that remembers nothing uploads it
 // once its file is put back.
 func TestUploadsPassADamagedSegment(t *testing.T) {
+	testenv.CI(t)
 	t.Parallel()
 	for name, c := range map[string]struct {
 		damaged int64

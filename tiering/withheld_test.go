@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"varve/internal/base/blame"
+	"varve/internal/test/testenv"
 	"varve/internal/test/testpg"
 	"varve/tiering"
 )
@@ -73,6 +74,7 @@ func TestWithheldRecordsOutlastAnElection(t *testing.T) {
 
 // TestWithheldRecordsGo: they do not stay on the disk at any price.
 func TestWithheldRecordsGo(t *testing.T) {
+	testenv.CI(t)
 	t.Parallel()
 	for name, change := range map[string]func(s *stack){
 		"they have stayed long": func(s *stack) {

@@ -16,6 +16,8 @@ import (
 	"github.com/klauspost/compress/zstd"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"varve/internal/test/testenv"
 )
 
 func sample(codec Codec, n int) Batch {
@@ -89,6 +91,7 @@ func TestRewriteKeepsRecords(t *testing.T) {
 // TestWhatIsRewrittenCanBeRead: a batch may decompress to so much for its size, and a rewrite makes
 // it smaller.
 func TestWhatIsRewrittenCanBeRead(t *testing.T) {
+	testenv.CI(t)
 	noise := make([]byte, 1<<20)
 	rand.NewChaCha8([32]byte{}).Read(noise)
 	b := NewBuilder().Add(7, []byte("noise"), noise).

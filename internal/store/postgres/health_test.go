@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"varve/internal/store/postgres"
+	"varve/internal/test/testenv"
 	"varve/internal/test/testpg"
 )
 
@@ -67,6 +68,7 @@ func newRole(t *testing.T, owner string) (url, name string) {
 // connection for heartbeats goes on: clients get the codes of an outage, metric and log show it,
 // and the log tells the lasting cause.
 func TestWhatKeepsABrokerFromPostgresIsAnOutage(t *testing.T) {
+	testenv.CI(t)
 	t.Parallel()
 	for _, c := range []struct{ name, keep, cause, release string }{
 		{"a changed password", `ALTER ROLE ROLE_NAME PASSWORD 'other'`, "28P01",

@@ -136,6 +136,7 @@ func TestHeartbeatsOutliveHalfOpenConnections(t *testing.T) {
 
 // All connections of a Store are half open: work is done all the same.
 func TestWorkOutlivesHalfOpenConnections(t *testing.T) {
+	testenv.CI(t)
 	t.Parallel()
 	l := newLink(t, testpg.URL(t), 0)
 	s := openURL(t, l.url)
@@ -207,6 +208,7 @@ func (l *listens) Listen(ctx context.Context, changed func(int64)) error {
 
 // A publisher that hears nothing although the metadata changes listens on another connection.
 func TestHalfOpenListenIsNoticed(t *testing.T) {
+	testenv.CI(t)
 	t.Parallel()
 	direct := testpg.URL(t)
 	s := openURL(t, direct)

@@ -175,6 +175,7 @@ func TestMigrateBehindADump(t *testing.T) {
 // Brokers read segments while the indexes are built that find out what forks share: that takes long
 // where there are many. Only migrations 35, 44 and 48 wait for readers: they add columns, which takes a moment.
 func TestSegmentsAreReadWhileTheyAreIndexed(t *testing.T) {
+	testenv.CI(t)
 	t.Parallel()
 	url := testpg.URL(t)
 	reader, watcher := connect(t, url), connect(t, url)

@@ -10,6 +10,7 @@ import (
 	"varve/internal/table"
 	"varve/internal/table/rewrite"
 	"varve/internal/table/work"
+	"varve/internal/test/testenv"
 	"varve/tiering"
 )
 
@@ -30,6 +31,7 @@ func (b *interruptedBucket) Get(ctx context.Context, key string, offset, n int64
 }
 
 func TestEraseResumesInATable(t *testing.T) {
+	testenv.CI(t)
 	c := start(t, true)
 	for _, key := range []string{"a", "b", secret, "c"} {
 		c.add(0, key)

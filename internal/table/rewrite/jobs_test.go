@@ -28,6 +28,7 @@ func TestMergeDiscardsADamagedSource(t *testing.T) {
 
 // TestRetentionReleasesWhatItRemoves: so records are converted again if a restore lowers the log start.
 func TestRetentionReleasesWhatItRemoves(t *testing.T) {
+	testenv.CI(t)
 	c := start(t, true)
 	c.add(0, "a", "b")
 	c.produce(1, "other")

@@ -160,6 +160,7 @@ func noise(n int) []byte {
 }
 
 func TestWideningIsInvisible(t *testing.T) {
+	testenv.CI(t)
 	c := startJSON(t, "varve.table.snapshot.retention.ms=0")
 	c.write(1, 1, `{"price":10,"none":{}}`)
 	c.Update(t, c.broker.Jobs)
