@@ -32,7 +32,7 @@ type Forker struct {
 	bucket     objstore.Bucket
 	catalog    *manifest.Catalog
 	reader     *reader.Reader
-	ends       manifest.EndReader
+	ends       *manifest.EndReader // a pointer keeps the released type comparable
 	remembered time.Duration
 }
 
@@ -42,7 +42,7 @@ func NewForker(b objstore.Bucket, m manifest.Manifest, remembered time.Duration)
 	live := manifest.NewCatalog(m)
 	r := reader.New(live, nil, reader.Config{Bucket: b})
 	r.UsePlainGets() // no consumer waits for these reads
-	return &Forker{b, live, r, manifest.EndReader{Bucket: b, Segments: m}, remembered}
+	return &Forker{b, live, r, &manifest.EndReader{Bucket: b, Segments: m}, remembered}
 }
 
 // Close ends the reads under way.
@@ -337,7 +337,7 @@ func (f *Forker) transactionsNear(ctx context.Context, rows []metadata.RemoteSeg
 
 // producersBehind returns a snapshot with all transactions that are open behind rows.
 func (f *Forker) producersBehind(ctx context.Context, rows []metadata.RemoteSegment) ([]byte, error) {
-	ends := f.ends
+	ends := *f.ends
 	ends.AllOpen = true
 	state, err := ends.Read(ctx, rows)
 	return state.Producers, err

@@ -127,7 +127,7 @@ type watchedReader struct {
 	failed error
 }
 
-//nolint:errorlint // only a bare io.EOF is the end of the object
+// ReadAt takes only a bare io.EOF for the end of the object.
 func (w *watchedReader) ReadAt(p []byte, offset int64) (int, error) {
 	n, err := w.r.ReadAt(p, offset)
 	if err != nil && err != io.EOF {
