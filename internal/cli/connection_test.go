@@ -12,7 +12,7 @@ import (
 // logsIn: a command reaches brokers over TLS with SCRAM, by a file of Kafka's tools, by short
 // settings and by the environment. Without them it says what is missing, and never a password.
 func (a *administrator) logsIn(t *testing.T) {
-	c := &testcli.CommandLine{a.Addr} // with --brokers, the profile does not count
+	c := &testcli.CommandLine{Addr: a.Addr} // with --brokers, the profile does not count
 	text, err := os.ReadFile(filepath.Join(a.Dir, "admin", "password"))
 	check(t, err)
 	ca := filepath.Join(a.Dir, "ca.pem")

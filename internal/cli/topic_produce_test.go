@@ -21,7 +21,7 @@ func TestProduceEndsEarly(t *testing.T) {
 	link := testcluster.StartProxy(t, "")
 	_, addr, _ := startBroker(t, map[string]string{"advertised.listeners": "PLAINTEXT://" + link.Addr()})
 	link.Forward(addr)
-	c := &testcli.CommandLine{link.Addr()}
+	c := &testcli.CommandLine{Addr: link.Addr()}
 	c.Create(t, "lines", "-p", "1", "-c", "max.message.bytes=3000000")
 
 	out, err := c.Run(t, "1700000000000 "+strings.Repeat("x", 2_000_000), "topic", "produce", "lines", "-f", `%d %v\n`,

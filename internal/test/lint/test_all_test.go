@@ -30,7 +30,8 @@ func newScriptRepository(t *testing.T) scriptRepository {
 	r.write(".ci/test-all", string(script))
 	r.write(".gitignore", "/bin/\n")
 	r.write("e2e/cluster/x_test.go", "func TestA(\nfunc TestB(\nfunc TestC(\nfunc TestD(\n")
-	r.write("bin/functions", `make() { echo "make $*"; [[ $1 != "${INTERRUPT:-}" ]] || kill $$; [[ $1 != "${FAIL:-}" ]]; }`)
+	r.write("bin/functions",
+		`make() { echo "make $*"; [[ $1 != "${INTERRUPT:-}" ]] || kill $$; [[ $1 != "${FAIL:-}" ]]; }`)
 	r.run(0, "git init -q && git add . && git -c user.name=test -c user.email=test@example.com commit -qm test")
 	return r
 }

@@ -146,7 +146,8 @@ func (s *surfer) download(topic, page string) string {
 
 // importInto gives a file to varve topic produce.
 func (r *consoleRig) importInto(topic, file string) (string, error) {
-	return (&testcli.CommandLine{r.addr}).Run(r.t, file, "topic", "produce", topic, "-f", "json", "--keep-partitions",
+	return (&testcli.CommandLine{Addr: r.addr}).Run(r.t, file, "topic", "produce", topic, "-f", "json",
+		"--keep-partitions",
 		"--command-config", r.users.File("admin", "client.properties"))
 }
 

@@ -222,7 +222,7 @@ func TestSkippingKeepsDecodedKeys(t *testing.T) {
 	t.Parallel()
 	c := startTiered(t, localConsole, "varve.registry.listen=127.0.0.1:0")
 	c.create(fastUploads, "varve.tier.key.filters=true")
-	schemas := schemaTopics{&testcli.CommandLine{c.addr}, t}
+	schemas := schemaTopics{&testcli.CommandLine{Addr: c.addr}, t}
 	schemas.register("flights-key", format.Avro, `"string"`)
 	schemas.topic(true, "n1 ", `produce flights --schema-key-id topic -k "a"`)
 	awaitTiered(t, c.client, 1)

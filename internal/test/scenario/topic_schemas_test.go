@@ -104,7 +104,7 @@ func TestSchemaHeadersSurviveDeadLetters(t *testing.T) {
 	q.create()
 	q.configure(copiesRecords)
 	q.set("flights", "confluent.value.schema.validation=true")
-	c := schemaTopics{&testcli.CommandLine{q.addr}, t}
+	c := schemaTopics{&testcli.CommandLine{Addr: q.addr}, t}
 	id := []byte{4: byte(c.register("flights-value", format.Avro, avroCents))}
 	q.write(q.client, &kgo.Record{Key: append(id, 14), Value: []byte{10},
 		Headers: []kgo.RecordHeader{{Key: "__value_schema_id", Value: id}}})
