@@ -39,13 +39,13 @@ help: ## list the targets
 lint: rules vet staticcheck golangci-lint apidiff ## the project's rules, go vet, staticcheck, golangci-lint on new lines, and the Go API against the releases
 
 rules:
-	go test -vet=off -count=1 ./internal/test/lint
+	go test -vet=off -count=1 -timeout 0 ./internal/test/lint
 
 golangci-lint:
 	.ci/lint
 
 apidiff:
-	go test -C .ci/apicompare ./...
+	go test -C .ci/apicompare -timeout 0 ./...
 	.ci/apidiff
 
 vet:

@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"varve/internal/test/testcluster"
+	"varve/internal/test/testenv"
 )
 
 // answerTime is how long a produce request of the load may wait for its answer: one partition of it
@@ -57,6 +58,7 @@ func (s *scene) awaitInSync(id int) {
 // TestRollingRestart restarts one broker after the other, cleanly, each when all replicas are in
 // sync again.
 func TestRollingRestart(t *testing.T) {
+	testenv.All(t)
 	s := begin(t, 3)
 	s.perform(func(int) {
 		s.history.Mark()

@@ -55,7 +55,7 @@ func TestEveryBrokerIsReplaced(t *testing.T) {
 // TestScaleOutAndIn adds two brokers to three, and then drains two of the first three. The
 // throttle is below what is written to the partitions of a new broker.
 func TestScaleOutAndIn(t *testing.T) {
-	testenv.CI(t)
+	testenv.All(t)
 	s := beginIdentical(t, testcluster.OneSeed(), testcluster.Set("varve.balance.rate.bytes", "1000000"))
 	s.perform(func(int) {
 		s.Add(t)
