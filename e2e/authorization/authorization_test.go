@@ -18,14 +18,12 @@ import (
 
 	"varve/e2e/compare"
 	"varve/internal/test/testcluster"
-	"varve/internal/test/testenv"
 	"varve/internal/test/testpg"
 )
 
 var (
 	allVersions = flag.Bool("all-versions", false, "every version of each API, not only the newest or the oldest")
 	only        = flag.String("as", "", "only users with this in their names")
-	rerecord    = flag.Bool("record", false, "save Kafka's responses, with which CI compares")
 )
 
 // workers is how many users ask at the same time.
@@ -38,7 +36,7 @@ func TestMain(m *testing.M) { testcluster.Main(testpg.Main(m)) }
 func TestMatrix(t *testing.T) {
 	intended := read(t, "e2e/authorization/differences.txt")
 	users := slices.DeleteFunc(everybody(), func(u *user) bool { return !strings.Contains(u.name(), *only) })
-	p := start(t, users, chooseRecording(t))
+	p := start(t, users)
 	found := &findings{intended: slices.Concat(intended, read(t, "e2e/differential/differences.txt"))}
 
 	var queue sync.WaitGroup
@@ -65,30 +63,6 @@ func TestMatrix(t *testing.T) {
 		t.Logf("no answer needed this entry: %s", line)
 	}
 	t.Logf("%d users asked %d requests", len(users), found.asked)
-
-	if *rerecord && !t.Failed() {
-		if err := p.recording.save(); err != nil {
-			t.Error(err)
-		}
-	}
-}
-
-// chooseRecording returns the saved responses in CI, and otherwise an empty recording for a real Kafka.
-func chooseRecording(t *testing.T) *recording {
-	t.Helper()
-	otherRequests := *only != "" || *allVersions
-	if *rerecord && otherRequests {
-		t.Fatal("-record needs the requests of CI: leave out -as and -all-versions")
-	}
-	if *rerecord || otherRequests || testenv.IsAll() {
-		return newRecording()
-	}
-
-	r, err := loadRecording()
-	if err != nil {
-		t.Fatal(err)
-	}
-	return r
 }
 
 func read(t *testing.T, path string) compare.Intended {
@@ -170,7 +144,6 @@ func (s *session) compare(name string, req kmsg.Request, found *findings) error 
 			return slices.Contains(refusals, int64(code)) && !strings.Contains(kafkas, "envelope=") // its inner life
 		},
 		Suffix: lackingRight,
-		Age:    started.Sub(s.kafka.recording.Started),
 	})
 
 	answers := []string{text}

@@ -7,12 +7,11 @@
 // any right; and a super user. Each of them sends every API that Varve advertises, and names what
 // it may use, what it may not, and what is not there. Error codes, which resources are answered
 // for, authorized operations, and the messages of refusals have to be Kafka's. What differs on
-// purpose stands in differences.txt. CI starts no Kafka, and compares with its recorded responses.
+// purpose stands in differences.txt.
 //
 // TestAStrangerGetsNothing needs no Kafka. It shows that a user without rights changes nothing in a
 // cluster that is in use, and learns nothing of it.
 //
 //	go test -tags e2e ./e2e/authorization -as topic-read     the users with that in their names
 //	go test -tags e2e ./e2e/authorization -all-versions     of each API, not only the newest or the oldest
-//	go test -tags e2e ./e2e/authorization -record           after a change of the requests
 package authorization

@@ -20,30 +20,24 @@ type pair struct {
 	topics      map[string][16]byte
 	ids         map[[16]byte][16]byte // of topics, by Kafka's
 	tokens      map[string]tokens     // by the broker's address
-	recording   *recording            // of Kafka
 }
 
 // administrator is a super user who makes what the others ask for.
 var administrator = &user{grant: Administrator}
 
-// start runs both brokers, and makes in them what the users ask for. A loaded recording replaces Kafka.
-func start(t *testing.T, users []*user, r *recording) *pair {
+// start runs both brokers, and makes in them what the users ask for.
+func start(t *testing.T, users []*user) *pair {
 	t.Helper()
 	var names []string
 	for _, u := range users {
 		names = append(names, u.name())
 	}
 
-	p := &pair{tokens: map[string]tokens{}, recording: r}
-	if r.loaded {
-		p.kafka, p.here = recordingFile, startVarve(t, names).Address(1)
-	} else {
-		// The heartbeat that asks Kafka for an assignment gets it.
-		p.kafka, p.here = Start(t, names, "group.consumer.assignment.interval.ms=0",
-			"share.coordinator.state.topic.num.partitions=1", "share.coordinator.state.topic.replication.factor=1",
-			"share.coordinator.state.topic.min.isr=1")
-	}
-
+	// The heartbeat that asks Kafka for an assignment gets it.
+	p := &pair{tokens: map[string]tokens{}}
+	p.kafka, p.here = Start(t, names, "group.consumer.assignment.interval.ms=0",
+		"share.coordinator.state.topic.num.partitions=1", "share.coordinator.state.topic.replication.factor=1",
+		"share.coordinator.state.topic.min.isr=1")
 	if err := p.prepare(users); err != nil {
 		t.Fatal(err)
 	}
@@ -53,7 +47,7 @@ func start(t *testing.T, users []*user, r *recording) *pair {
 // session opens connections for a user.
 func (p *pair) session(u *user) *session {
 	s := &session{user: u, ids: compare.NewIDs(), topics: p.topics,
-		kafka: &link{addr: p.kafka, name: u.name(), tokens: p.tokens[p.kafka], recording: p.recording},
+		kafka: &link{addr: p.kafka, name: u.name(), tokens: p.tokens[p.kafka]},
 		here:  &link{addr: p.here, name: u.name(), tokens: p.tokens[p.here]}}
 	for kafka, here := range p.ids {
 		s.ids.Bind("topic", kafka, here)

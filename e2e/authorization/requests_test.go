@@ -282,7 +282,7 @@ func nameTopics(r *kmsg.MetadataRequest) {
 }
 
 func putRecords(r *kmsg.ProduceRequest, b *record.Builder) {
-	batch := b.Add(started.UnixMilli(), nil, []byte("value")).Build()
+	batch := b.Add(time.Now().UnixMilli(), nil, []byte("value")).Build()
 	for i := range r.Topics {
 		r.Topics[i].Partitions[0].Records = slices.Clone([]byte(batch))
 	}

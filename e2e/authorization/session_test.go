@@ -30,17 +30,12 @@ type session struct {
 // A link is a connection to one broker by which somebody has logged in.
 type link struct {
 	addr, name string
-	tokens     tokens     // that this broker has made
-	conn       net.Conn   // nil: to be opened
-	recording  *recording // nil for Varve
+	tokens     tokens   // that this broker has made
+	conn       net.Conn // nil: to be opened
 }
 
 // ask sends a request and returns what comes.
 func (l *link) ask(req kmsg.Request) (compare.Reply, error) {
-	if l.recording != nil && l.recording.loaded {
-		return l.recording.next(l.name, req)
-	}
-
 	if l.conn == nil {
 		if err := l.open(); err != nil {
 			return compare.Reply{}, err
@@ -49,10 +44,6 @@ func (l *link) ask(req kmsg.Request) (compare.Reply, error) {
 	reply, err := compare.Ask(l.conn, formatter.AppendRequest(nil, l.tokens.substitute(req), 7), patience)
 	if err != nil || reply.Frame == nil {
 		l.close()
-	}
-
-	if l.recording != nil {
-		l.recording.add(l.name, req, reply)
 	}
 	return reply, err
 }

@@ -51,8 +51,6 @@ type Scope struct {
 	Sentence func(code int16, kafkas string) bool
 	// Suffix matches what the broker may add to such a message; nil: nothing.
 	Suffix *regexp.Regexp
-	// Age is how much earlier Kafka's answer was recorded. It is added to the timestamps in it.
-	Age time.Duration
 }
 
 func (c *comparison) differ(path string, kafka, broker any) {
@@ -163,10 +161,6 @@ func (c *comparison) scalars(path, field string, want, got any) {
 		}
 		return
 	}
-
-	if ms, ok := want.(int64); ok && ms > 0 && (field == "Timestamp" || slices.Contains(ofTokens, field)) {
-		want = ms + c.scope.Age.Milliseconds()
-	}
 	if slices.Contains(ofTokens, field) && near(want.(int64), got.(int64)) {
 		return
 	}
@@ -198,8 +192,8 @@ func (c *comparison) bytes(path, field string, want, got []byte) {
 
 	// Equal batches have other bytes in each cluster, so descriptions of them are compared.
 	if field == "RecordBatches" || field == "Records" {
-		w := c.ids.batches(want, true, c.scope.Age.Milliseconds())
-		g := c.ids.batches(got, false, 0)
+		w := c.ids.batches(want, true)
+		g := c.ids.batches(got, false)
 		if len(w) != len(g) {
 			c.differ(path, fmt.Sprintf("%d batches: %v", len(w), w), fmt.Sprintf("%d batches: %v", len(g), g))
 			return

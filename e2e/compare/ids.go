@@ -166,8 +166,8 @@ func (m *IDs) of(kind string, want any) any {
 }
 
 // batches describes record batches for the comparison: what a broker sets and what its compressor
-// makes of the records is blanked. ageMs is added to the timestamps.
-func (m *IDs) batches(b []byte, kafkas bool, ageMs int64) []any {
+// makes of the records is blanked.
+func (m *IDs) batches(b []byte, kafkas bool) []any {
 	var all []any
 	for len(b) > 0 {
 		batch, rest, err := record.Split(b)
@@ -193,7 +193,7 @@ func (m *IDs) batches(b []byte, kafkas bool, ageMs int64) []any {
 		}
 
 		if !batch.LogAppendTime() {
-			text += fmt.Sprintf(" timestamps %d to %d,", batch.BaseTimestamp()+ageMs, batch.MaxTimestamp()+ageMs)
+			text += fmt.Sprintf(" timestamps %d to %d,", batch.BaseTimestamp(), batch.MaxTimestamp())
 		}
 		if !batch.CheckCRC() {
 			text += " wrong CRC"
