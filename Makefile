@@ -77,12 +77,12 @@ test-sql: $(GOTESTSUM) ## the SQL tests on the oldest and the newest Postgres
 	  VARVE_TEST_POSTGRES=$$(testdata/postgres/postgres.sh programs $$major) \
 	  $(GO_TEST) -parallel 4 -count=1 ./internal/store/... || exit 1; done
 
-# Three suites run at once. The longest begin first, and those that mostly wait run beside those that keep the cores busy.
+# Two suites run at once. The longest begin first, and those that mostly wait run beside those that keep the cores busy.
 SUITES = cluster faults disk upgrade restore install clients transactions tables queues ...
 
 test-e2e: build $(GOTESTSUM) ## the binary with real clients, Kafka and faults; one suite of e2e/: make test-cluster FLAGS="-v -run TestKill"
 	$(if $(filter clients pipelines mirror movein queues registry tables,$(SUITES)),testdata/clients/clients.sh install)
-	VARVE_BINARY=$(CURDIR)/bin/varve $(GO_TEST) -tags e2e -count=1 -p 3 $(addprefix ./e2e/,$(SUITES)) $(FLAGS)
+	VARVE_BINARY=$(CURDIR)/bin/varve $(GO_TEST) -tags e2e -count=1 -p 2 $(addprefix ./e2e/,$(SUITES)) $(FLAGS)
 
 test-%:
 	$(MAKE) test-e2e SUITES=$*
