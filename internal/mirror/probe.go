@@ -55,8 +55,5 @@ func (v *View) CheckSource(ctx context.Context) error {
 			err = fmt.Errorf("reading the source's ACLs, which takes Describe on its cluster: %w", err)
 		}
 	}
-	if err == nil && v.Link.Schemas {
-		_, err = v.conn.readSchemas(ctx)
-	}
 	return err
 }

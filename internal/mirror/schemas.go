@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"varve/internal/base/jobs"
+	"varve/internal/base/plan"
 	"varve/internal/base/textfmt"
 	"varve/internal/base/wait"
 	"varve/internal/client/kafkaclient"
@@ -65,6 +66,19 @@ func (c *connection) readSchemas(ctx context.Context) (importer.Snapshot, error)
 	}
 	defer from.Close()
 	return importer.Read(ctx, from, nil, noProgress)
+}
+
+// PlanSchemas checks the source's registry for a link that is being created or changed, and sets its LinkSchemas. old
+// is the link as it is stored, or nil. It stores nothing.
+func (v *View) PlanSchemas(ctx context.Context, _ *mirrorstate.Link, _ *plan.Plan) error {
+	if !v.Link.Schemas {
+		return nil
+	}
+	if other := mirrorstate.SchemaLink(v.Image); other != nil && other.Name != v.Link.Name {
+		return fmt.Errorf("mirror %s copies schemas already, and ids would collide", other.Name)
+	}
+	_, err := v.conn.readSchemas(ctx)
+	return err
 }
 
 func (c *Controller) importSchemas(ctx context.Context, link string) error {

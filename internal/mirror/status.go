@@ -98,7 +98,7 @@ func (c Cluster) Status(ctx context.Context, im *metadata.Image, name string) (S
 	if !report.At.IsZero() && time.Since(report.At) > maxReportAge+syncTimeout {
 		s.Problems = append(s.Problems, "the controller has copied no metadata since "+textfmt.UTC(report.At))
 	}
-	if link.Schemas && link.InUse(topics) && schemas.Problem != "" {
+	if link.ImportsSchemas() && link.InUse(topics) && schemas.Problem != "" {
 		s.Problems = append(s.Problems, schemas.Problem)
 	}
 	return s, err

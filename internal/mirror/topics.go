@@ -214,6 +214,8 @@ func followSettings(link *mirrorstate.Link, t mirrorstate.Topic, source map[stri
 		t.TombstonesMs = source["delete.retention.ms"].Number()
 	}
 
+	t.TopicSchemas = link.SchemasOfTopics()
+
 	given, before := map[string]string{}, t.Followed
 	if source = maps.Clone(source); !link.FollowDeletes {
 		given["retention.ms"], given["retention.bytes"] = "-1", "-1"
@@ -228,7 +230,7 @@ func followSettings(link *mirrorstate.Link, t mirrorstate.Topic, source map[stri
 		}
 	}
 	for _, name := range []string{config.KeyValidation, config.ValueValidation} {
-		if link.Schemas && source[name].Own {
+		if link.ImportsSchemas() && source[name].Own {
 			given[name] = source[name].Value
 		}
 	}

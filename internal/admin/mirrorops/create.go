@@ -10,6 +10,7 @@ import (
 
 	"github.com/google/uuid"
 
+	"varve/internal/base/plan"
 	"varve/internal/base/textfmt"
 	"varve/internal/client/aclprobe"
 	"varve/internal/cluster/mirrorstate"
@@ -29,15 +30,13 @@ type CreateRequest struct {
 }
 
 func (r CreateRequest) check(im *metadata.Image, old *mirrorstate.Link) error {
-	switch other := mirrorstate.SchemaLink(im); {
+	switch {
 	case r.ACLs && r.Prefix != "":
 		return errors.New("ACLs cannot be copied with a prefix: they would name other topics")
 	case r.Rate != 0 && r.Rate < 1000:
 		return errors.New("the rate must be at least 1000 bytes a second, or 0 for no limit")
 	case slices.ContainsFunc(slices.Collect(maps.Keys(r.Settings)), config.IsReserved):
 		return errors.New("the settings varve.mirror.* cannot be given")
-	case r.Schemas && other != nil && other.Name != r.Name:
-		return fmt.Errorf("mirror %s copies schemas already, and ids would collide", other.Name)
 	case old != nil && old.Prefix != r.Prefix:
 		return fmt.Errorf("mirror %s has the prefix %q, which cannot change", r.Name, old.Prefix)
 	case old != nil && !r.Update && !old.Equal(r.Options):
@@ -66,6 +65,9 @@ func Create(ctx context.Context, c mirror.Cluster, im *metadata.Image, req Creat
 	created := map[string]uuid.UUID{}
 	if err := cmp.Or(v.CheckSource(ctx),
 		c.Store.LoadMirrorState(ctx, link.ID, mirrors.Created, &created)); err != nil {
+		return result, err
+	}
+	if err := v.PlanSchemas(ctx, old, new(plan.Plan)); err != nil {
 		return result, err
 	}
 	added, problems := v.NewTopics(created)

@@ -222,7 +222,7 @@ func (o *Operation) promote(ctx context.Context, v *mirror.View, topics []*mirro
 	before *kafkasource.Groups) error {
 	edits, problems := v.Plan(ctx, topics)
 	err := cmp.Or(append(problems, v.SyncACLs(ctx))...)
-	if err == nil && v.Link.Schemas {
+	if err == nil && v.Link.ImportsSchemas() {
 		o.Say("waiting for the next import of schemas")
 		err = mirror.AwaitSchemas(ctx, o.Store, v.Link)
 	}

@@ -41,6 +41,7 @@ func (o Options) Equal(other Options) bool {
 // A Link follows a source, whose client file has its Name.
 type Link struct {
 	Options
+	LinkSchemas
 	Name    string    `json:"name"`
 	ID      uuid.UUID `json:"id"`
 	Cluster string    `json:"cluster"`
@@ -96,6 +97,7 @@ var ErrReadOnly = kafkaerr.New(kerr.PolicyViolation,
 
 // An Origin is what a mirror topic knows of its source.
 type Origin struct {
+	TopicSchemas
 	Link    string    `json:"link"`
 	Cluster string    `json:"cluster"`
 	Source  string    `json:"topic"`
@@ -158,16 +160,6 @@ func (l *Link) InUse(topics []*Topic) bool {
 		slices.ContainsFunc(topics, func(t *Topic) bool { return t.State == Following || t.State == Stopping }))
 }
 
-// SchemaLink returns the link that fills the registry, or nil.
-func SchemaLink(im *metadata.Image) *Link {
-	for name := range im.BrokerConfigs[StoreID] {
-		if l := LinkOf(im, name); l.Schemas && l.InUse(Topics(im)[name]) {
-			return l
-		}
-	}
-	return nil
-}
-
 // These leader epochs tell copied offsets from those that a group has committed here. Clients get -1.
 const (
 	CopiedEpoch int32 = math.MinInt32 + 1 + iota
@@ -225,12 +217,6 @@ type Report struct {
 	Problems []string  `json:"problems"`
 	Capped   []string  `json:"capped"` // groups that are further at the source than the copy is
 	Local    []string  `json:"local"`  // groups that are in use here
-}
-
-// A SchemaReport is about the last import of a link's schemas.
-type SchemaReport struct {
-	Began   time.Time `json:"began"` // zero if it has failed
-	Problem string    `json:"problem"`
 }
 
 // A Sample is the lag of a link at a time.
