@@ -5,9 +5,9 @@ import (
 	"crypto/x509"
 	"errors"
 	"fmt"
-	"os"
 
 	"varve/internal/auth/keyfile"
+	"varve/internal/base/textinput"
 )
 
 // identity returns the broker's certificate with its key, and nil if no setting names one.
@@ -24,7 +24,7 @@ func (c *TLSConfig) identity() (*tls.Certificate, error) {
 		return nil, nil
 	}
 
-	raw, err := os.ReadFile(c.KeystoreLocation)
+	raw, err := textinput.ReadBytes(c.KeystoreLocation)
 	if err != nil {
 		return nil, fmt.Errorf("ssl.keystore.location: %w", err)
 	}
@@ -41,7 +41,7 @@ func (c *TLSConfig) identity() (*tls.Certificate, error) {
 
 // withKeyFile pairs a chain in PEM with the key at KeyLocation.
 func (c *TLSConfig) withKeyFile(chain []byte) (*tls.Certificate, error) {
-	key, err := os.ReadFile(c.KeyLocation)
+	key, err := textinput.ReadBytes(c.KeyLocation)
 	if err != nil {
 		return nil, fmt.Errorf("varve.ssl.key.location: %w", err)
 	}
@@ -73,7 +73,7 @@ func (c *TLSConfig) trusted() (*x509.CertPool, error) {
 		return nil, nil
 	}
 
-	raw, err := os.ReadFile(c.TruststoreLocation)
+	raw, err := textinput.ReadBytes(c.TruststoreLocation)
 	if err != nil {
 		return nil, fmt.Errorf("ssl.truststore.location: %w", err)
 	}

@@ -6,7 +6,6 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
-	"os"
 	"strings"
 	"unicode/utf8"
 
@@ -45,7 +44,7 @@ var (
 
 // ReadFile returns the text of a file as Decode does. It fails with an *fs.PathError or an *Error.
 func ReadFile(path string) (string, error) {
-	data, err := os.ReadFile(path)
+	data, err := ReadBytes(path)
 	if err != nil {
 		return "", err
 	}
@@ -53,8 +52,13 @@ func ReadFile(path string) (string, error) {
 }
 
 // Decode returns data as UTF-8 with LF line ends and no byte order mark. It reads UTF-8, UTF-16
-// with or without a mark, and Windows-1252. Anything else is an *Error whose File is name.
+// with or without a mark, and Windows-1252. Anything else, or more than Limit, is an *Error whose
+// File is name.
 func Decode(name string, data []byte) (string, error) {
+	if len(data) > Limit {
+		return "", fileTooLarge(name, data)
+	}
+
 	order, hasMark := byteOrder(data)
 	isUTF16 := hasMark || bytes.Contains(data, []byte{0}) && countUnits(data, order).isText()
 	if isUTF16 {

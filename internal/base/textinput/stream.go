@@ -60,19 +60,28 @@ var ErrAmbiguous = errors.New("it is not UTF-8, and ends with CR LF")
 type Lines struct {
 	Number     int // of the line that Next has returned last, from 1
 	BinaryFrom int // the first line that was not text; 0: none
+	// Bound limits the size of a line.
+	Bound *Bounded
 
 	in  *bufio.Reader
 	err error // of in; a terminal reports its end only once
 }
 
 // NewLines returns the lines of in.
-func NewLines(in io.Reader) *Lines { return &Lines{in: bufio.NewReader(NewReader(in))} }
+func NewLines(in io.Reader) *Lines {
+	bound := NewBounded(NewReader(in))
+	return &Lines{Bound: bound, in: bufio.NewReader(bound)}
+}
 
 // Next returns a line without its end; the caller may keep it. It fails with io.EOF, with the
-// error of the stream, or with an *Error that wraps ErrAmbiguous.
+// error of the stream, or with an *Error that wraps ErrAmbiguous or a *TooLargeError.
 func (l *Lines) Next() (line []byte, err error) {
 	if l.err == nil {
+		l.Bound.NextRecord()
 		line, l.err = l.in.ReadBytes('\n')
+	}
+	if _, ok := errors.AsType[*TooLargeError](l.err); ok {
+		return nil, &Error{Line: l.Number + 1, Err: l.err}
 	}
 	if len(line) == 0 || l.err != nil && !errors.Is(l.err, io.EOF) {
 		return nil, l.err
@@ -88,7 +97,8 @@ func (l *Lines) Next() (line []byte, err error) {
 	case hasControl || !utf8.Valid(line):
 		l.BinaryFrom = l.Number
 	case l.Number == 1 && !hasLF && bytes.ContainsRune(text, '\r'):
-		*l = Lines{in: bufio.NewReader(bytes.NewReader(bytes.ReplaceAll(line, []byte("\r"), []byte("\n"))))}
+		line = bytes.ReplaceAll(line, []byte("\r"), []byte("\n"))
+		*l = Lines{Bound: l.Bound, in: bufio.NewReader(bytes.NewReader(line))}
 		return l.Next()
 	default:
 		line = bytes.TrimPrefix(text, []byte(bom))

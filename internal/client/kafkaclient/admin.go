@@ -11,13 +11,13 @@ import (
 	"net/http"
 	"net/netip"
 	"net/url"
-	"os"
 	"path/filepath"
 	"slices"
 	"strings"
 	"syscall"
 
 	"varve/internal/auth/clienttls"
+	"varve/internal/base/textinput"
 	tags "varve/internal/protocol"
 )
 
@@ -124,7 +124,8 @@ func checkFound(found string, brokers []string) error {
 // CAFile returns the absolute path of the truststore, if that is a PEM file.
 func (c *Config) CAFile() string {
 	path, _ := filepath.Abs(cmp.Or(c.set["ssl.truststore.location"], c.set["ssl.ca.location"])) // or the read fails
-	if text, err := os.ReadFile(path); err != nil || !bytes.Contains(text, []byte("-----BEGIN CERTIFICATE-----")) {
+	text, err := textinput.ReadBytes(path)
+	if err != nil || !bytes.Contains(text, []byte("-----BEGIN CERTIFICATE-----")) {
 		return ""
 	}
 	return path

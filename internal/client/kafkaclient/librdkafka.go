@@ -73,7 +73,7 @@ func librdkafkaPEM(set map[string]string, prefix string) (string, error) {
 func readPEM(setting, path string) (text string, err error) {
 	if entries, notDir := os.ReadDir(path); notDir == nil {
 		for _, entry := range entries {
-			data, _ := os.ReadFile(filepath.Join(path, entry.Name())) // as OpenSSL, skip what cannot be read
+			data, _ := textinput.ReadBytes(filepath.Join(path, entry.Name())) // as OpenSSL, skip what cannot be read
 			if bytes.Contains(data, []byte("-----BEGIN CERTIFICATE")) {
 				text += string(data) + "\n"
 			}

@@ -3,7 +3,6 @@ package kafkaclient
 import (
 	"cmp"
 	"fmt"
-	"os"
 	"slices"
 	"strings"
 
@@ -39,7 +38,7 @@ func readSecretFiles(given map[string]string) (err error) {
 
 // readSecret returns the first line of the file that a setting names.
 func readSecret(setting, path string) (secret string, err error) {
-	data, err := os.ReadFile(path)
+	data, err := textinput.ReadBytes(path)
 	if err == nil {
 		secret, err = textinput.Secret(path, data)
 	}

@@ -2,7 +2,6 @@ package kafkaclient
 
 import (
 	"errors"
-	"os"
 	"regexp"
 	"strings"
 
@@ -17,7 +16,10 @@ var librdkafkaLine = regexp.MustCompile(`(?m)^[ \t]*(sasl\.(username|password|oa
 // ReadProperties returns the settings of a client.properties or kcat.conf. Its errors do not
 // name path.
 func ReadProperties(path string) (map[string]string, error) {
-	data, err := os.ReadFile(path)
+	data, err := textinput.ReadBytes(path)
+	if inFile, ok := errors.AsType[*textinput.Error](err); ok {
+		return nil, &textinput.Error{Line: inFile.Line, Err: inFile.Err}
+	}
 	if err != nil {
 		return nil, errors.Unwrap(err)
 	}
