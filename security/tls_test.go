@@ -249,6 +249,7 @@ func TestKeystores(t *testing.T) {
 	p12 := write(t, filepath.Join(dir, "broker.jks"), store)
 	trust := write(t, filepath.Join(dir, "trust.p12"), trusted)
 	jks := write(t, filepath.Join(dir, "old.jks"), []byte{0xfe, 0xed, 0xfe, 0xed, 0, 0, 0, 2})
+	jceks := write(t, filepath.Join(dir, "old.jceks"), []byte{0xce, 0xce, 0xce, 0xce, 0, 0, 0, 2})
 
 	for _, c := range []struct {
 		name string
@@ -261,7 +262,8 @@ func TestKeystores(t *testing.T) {
 			"ssl.keystore.password is not"},
 		{"a wrong password of those who are trusted", TLSConfig{TruststoreLocation: trust},
 			"ssl.truststore.password is not"},
-		{"JKS", TLSConfig{KeystoreLocation: jks}, "keytool -importkeystore -srckeystore " + jks},
+		{"JKS that is cut off", TLSConfig{KeystoreLocation: jks}, "it is JKS, but damaged"},
+		{"JCEKS", TLSConfig{KeystoreLocation: jceks}, "keytool -importkeystore -srckeystore " + jceks},
 		{"no key", TLSConfig{KeystoreCertificateChain: string(own.Certificate)}, "there is no private key"},
 		{"no file", TLSConfig{TruststoreLocation: filepath.Join(dir, "none")}, "ssl.truststore.location"},
 		{"old protocols", TLSConfig{EnabledProtocols: []string{"TLSv1.1"}}, "use TLSv1.2 and TLSv1.3"},

@@ -18,9 +18,12 @@ var ErrNoKey = errors.New("there is no private key: put it into the same file, o
 	"varve.ssl.key.location")
 
 // KeyPair returns the private key in data with its certificate chain, which may be in any order.
-// storePassword opens PKCS12, and keyPassword an encrypted key in PEM. name is the file's, for
-// commands that errors suggest.
+// storePassword opens PKCS12 or JKS, and keyPassword an encrypted key in PEM or JKS. name is the
+// file's, for commands that errors suggest.
 func KeyPair(name string, data []byte, storePassword, keyPassword string) (*tls.Certificate, error) {
+	if isJKS(data) {
+		return keyPairInJKS(data, storePassword, keyPassword)
+	}
 	if isBinary(data) {
 		key, first, others, err := pkcs12.DecodeChain(data, storePassword)
 		if err != nil {
@@ -62,14 +65,9 @@ func pairBlocks(blocks []*pem.Block, keyPassword string) (_ *tls.Certificate, er
 	for _, block := range blocks {
 		switch block.Type {
 		case "CERTIFICATE":
-			c, err := x509.ParseCertificate(block.Bytes)
-			if err != nil && len(chain) == 0 {
-				return nil, fmt.Errorf("the first certificate cannot be used: %w", err)
+			if chain, err = appendToChain(chain, block.Bytes); err != nil {
+				return nil, err
 			}
-			if err != nil { // clients may accept an authority that Go does not
-				c = &x509.Certificate{Raw: block.Bytes}
-			}
-			chain = append(chain, c)
 		case "PRIVATE KEY", "RSA PRIVATE KEY", "EC PRIVATE KEY", "ENCRYPTED PRIVATE KEY":
 			if key, err = parseKey(block, keyPassword); err != nil {
 				return nil, err
@@ -80,6 +78,17 @@ func pairBlocks(blocks []*pem.Block, keyPassword string) (_ *tls.Certificate, er
 		}
 	}
 	return pair(key, chain)
+}
+
+func appendToChain(chain []*x509.Certificate, der []byte) ([]*x509.Certificate, error) {
+	c, err := x509.ParseCertificate(der)
+	if err != nil && len(chain) == 0 {
+		return nil, fmt.Errorf("the first certificate cannot be used: %w", err)
+	}
+	if err != nil { // clients may accept an authority that Go does not
+		c = &x509.Certificate{Raw: der}
+	}
+	return append(chain, c), nil
 }
 
 // pair puts the key's own certificate first, and each issuer after what it has signed.

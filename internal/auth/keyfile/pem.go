@@ -1,4 +1,4 @@
-// Package keyfile reads private keys, certificates and truststores, as PEM or PKCS12. The content
+// Package keyfile reads private keys, certificates and truststores, as PEM, PKCS12 or JKS. The content
 // tells the format, whatever a file is called. Errors name the cause, and quote no secret.
 package keyfile
 
@@ -78,8 +78,11 @@ func isBinary(data []byte) bool {
 
 // textBlocks returns the blocks of a file that is no DER. It fails if there are none.
 func textBlocks(name string, data []byte) ([]*pem.Block, error) {
-	if bytes.HasPrefix(data, []byte{0xfe, 0xed, 0xfe, 0xed}) || bytes.HasPrefix(data, []byte{0xce, 0xce, 0xce, 0xce}) {
-		return nil, fmt.Errorf("JKS is not read: convert it with keytool -importkeystore -srckeystore %s "+
+	if isJKS(data) {
+		return nil, errors.New("it is JKS, and not PEM: name it in ssl.keystore.location")
+	}
+	if bytes.HasPrefix(data, []byte{0xce, 0xce, 0xce, 0xce}) {
+		return nil, fmt.Errorf("JCEKS is not read: convert it with keytool -importkeystore -srckeystore %s "+
 			"-destkeystore %s.p12 -deststoretype pkcs12", name, name)
 	}
 	text, err := textinput.Decode(name, data)
@@ -87,7 +90,7 @@ func textBlocks(name string, data []byte) ([]*pem.Block, error) {
 		err = inFile.Err // the caller names the file
 	}
 	if err != nil {
-		return nil, fmt.Errorf("neither PEM nor PKCS12: %w", err)
+		return nil, fmt.Errorf("neither PEM, PKCS12 nor JKS: %w", err)
 	}
 
 	blocks, err := Blocks(text)
@@ -97,5 +100,5 @@ func textBlocks(name string, data []byte) ([]*pem.Block, error) {
 	case strings.HasPrefix(strings.TrimSpace(text), "LS0tLS1CRUdJ"):
 		return nil, errors.New("it is PEM in base64, as in a Kubernetes Secret: decode it with base64 -d")
 	}
-	return nil, errors.New("there is no certificate: it is not PKCS12, and has no -----BEGIN line of PEM")
+	return nil, errors.New("there is no certificate: it is not PKCS12 or JKS, and has no -----BEGIN line of PEM")
 }

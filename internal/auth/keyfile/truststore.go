@@ -28,9 +28,12 @@ func Pool(name string, data []byte, password string) (*x509.CertPool, error) {
 	return pool, nil
 }
 
-// Certificates returns those of a truststore in PEM, DER or PKCS12, which password opens. Only
-// PKCS12 may have none. name is the file's, for commands that errors suggest.
+// Certificates returns those of a truststore in PEM, DER, PKCS12 or JKS, which password opens.
+// Only the last two may have none. name is the file's, for commands that errors suggest.
 func Certificates(name string, data []byte, password string) ([]*x509.Certificate, error) {
+	if isJKS(data) {
+		return trustedInJKS(data, password)
+	}
 	if isBinary(data) {
 		if all, err := x509.ParseCertificates(data); err == nil {
 			return all, nil
@@ -66,8 +69,14 @@ func Certificates(name string, data []byte, password string) ([]*x509.Certificat
 // that key's chain is left out, because it may be a public authority's, which signs for everybody.
 func trustedInPKCS12(data []byte, password string) ([]*x509.Certificate, error) {
 	all, err := pkcs12.DecodeTrustStore(data, password)
+	if err != nil && strings.Contains(err.Error(), "no MAC in data") { // Java ignores a password that is not needed
+		all, err = pkcs12.DecodeTrustStore(data, "")
+	}
 	if err == nil {
 		return all, nil
+	}
+	if errors.Is(err, pkcs12.ErrIncorrectPassword) && password == "" {
+		return nil, errors.New("ssl.truststore.password is not set: this is PKCS12, which needs it, also in Java")
 	}
 	if strings.Contains(err.Error(), "not marked as trusted") {
 		return nil, errNotMarked

@@ -19,4 +19,11 @@ for name in ca clients; do
 	cp chain.p12 chain-trusts-$name.p12
 	$trust -file $name.pem -keystore chain-trusts-$name.p12
 done
+jks="-deststoretype JKS -deststorepass secret -srcstorepass secret -srckeystore chain-trusts-clients.p12"
+keytool -importkeystore $jks -destkeystore chain-trusts-clients.jks
+keytool -importkeystore $jks -destkeystore own-key-password.jks -srcalias 1 -destkeypass schlüssel
+$trust -file ca.pem -storetype JKS -keystore trusts-ca.jks
+$trust -file ca.pem -keystore pkcs12-trusts-ca.jks
+$trust -file ca.pem -keystore no-password.p12 -J-Dkeystore.pkcs12.certProtectionAlgorithm=NONE \
+	-J-Dkeystore.pkcs12.macAlgorithm=NONE
 rm ca.key clients.key clients.pem
