@@ -76,7 +76,7 @@ func TestRecordsThereAndBack(t *testing.T) {
 		{strings.Repeat("x", 2<<20), "lines", `%v\n`, "MESSAGE_TOO_LARGE"},
 		{"x", "lines", `%v{hex}\n`, "the input is not written as --format says"},
 	} {
-		out, err := c.Run(t, wrong.in, "topic", "produce", "-f", wrong.layout, wrong.topic)
+		out, err := c.Run(t, wrong.in, "topic", "produce", "-z", "none", "-f", wrong.layout, wrong.topic)
 		if err == nil || !strings.HasPrefix(err.Error(), wrong.want) || out != "" {
 			t.Errorf("%v, %s; want %s", err, out, wrong.want)
 		}

@@ -58,7 +58,7 @@ func TestProduceEndsEarly(t *testing.T) {
 			}
 		}()
 		err := testcli.Execute(ctx, t, in, printed, nil, words("topic produce lines --brokers "+c.Addr, how.args...)...)
-		if err == nil || err.Error() != how.want {
+		if err == nil || !strings.HasPrefix(err.Error(), how.want+". ") {
 			t.Errorf("%s: %v, want %s", how.name, err, how.want)
 		}
 		interrupt()

@@ -1,84 +1,161 @@
 package topic
 
 import (
-	"context"
 	"errors"
 	"fmt"
+	"maps"
+	"slices"
+	"strconv"
 	"strings"
-	"time"
 
 	"github.com/spf13/cobra"
-	"github.com/twmb/franz-go/pkg/kgo"
 
 	"varve/internal/base/textfmt"
 	"varve/internal/cli/connect"
 	"varve/internal/cli/output"
-	"varve/internal/client/kafkaclient"
 	"varve/internal/client/kafkaops/topiccopy"
-	"varve/internal/config/environ"
 )
 
 type copyOptions struct {
 	connect.ClientFlags
-	target  kafkaclient.Source
-	appends bool
+	from, to     copySide
+	appends      bool
+	startOffsets []string
 }
 
-func topicCopyCommand() *cobra.Command {
-	var o copyOptions
-	cmd := &cobra.Command{
-		Use:   "copy SOURCE TARGET",
-		Short: "Copy the committed records of a topic into another, also in another cluster",
-		Long: `Copy the committed records of a topic into the same partitions of another, with their timestamps.
-A missing target is created. Nothing else may write to it meanwhile.
+const copyLong = `Copy the committed records of a topic into the same partitions of another, with their timestamps.
+A missing target is created. Without --append, nothing else may write to it meanwhile.
 
 Repeat the command after an interruption, or to copy what is new: it goes on where the last run has ended. The exit
-status is 1 if the target lacks anything, as behind an open transaction.`,
+status is 1 if the target lacks anything, as behind an open transaction.
+
+--from-brokers or --from-config names another cluster for the source, and --to-brokers or --to-config for the target.
+With --to-file or --from-file, a file of JSON lines takes the place of one topic.`
+
+func topicCopyCommand() *cobra.Command {
+	o := copyOptions{from: copySide{direction: "from", role: "source"}, to: copySide{direction: "to", role: "target"}}
+	cmd := &cobra.Command{
+		Use:   "copy SOURCE TARGET",
+		Short: "Copy the committed records of a topic into another, also to or from another cluster or a file",
+		Long:  copyLong,
 		Example: `  varve topic copy orders orders-copy
-  varve topic copy orders orders --to-brokers staging:9092 --to-opt user=ann --to-opt pass.file=secret.txt`,
-		Args: cobra.ExactArgs(2),
-		RunE: func(cmd *cobra.Command, names []string) error { return o.run(cmd, names[0], names[1]) },
+  varve topic copy orders orders --to-brokers staging:9092 --to-opt user=ann --to-opt pass.file=secret.txt
+  varve topic copy orders orders --from-config kafka.properties --append --start-offsets 0:100,1:50
+  varve topic copy orders --to-file orders.jsonl
+  varve topic copy --from-file orders.jsonl orders-restored`,
+		Args: o.checkArgs,
+		RunE: o.run,
 	}
 
 	o.AddFlags(cmd)
+	o.from.addFlags(cmd)
+	o.to.addFlags(cmd)
 	flags := cmd.Flags()
-	flags.StringVar(&o.target.Brokers, "to-brokers", "", "brokers of the target, if it is in another cluster")
-	flags.StringArrayVar(&o.target.X, "to-opt", nil, "KEY=VALUE for the connection to these, as with -X "+
-		"[env: VARVE_TO_USER, VARVE_TO_PASS, VARVE_TO_TLS_CA, ...]")
+	flags.StringArrayVar(&o.from.files, "from-file", nil, "import this file, in place of SOURCE; -: standard input")
+	flags.StringArrayVar(&o.to.files, "to-file", nil,
+		"export into this new file, in place of TARGET; -: standard output")
 	flags.BoolVar(&o.appends, "append", false, "write behind the records that the target has from elsewhere")
+	flags.StringSliceVar(&o.startOffsets, "start-offsets", nil,
+		"begin at these offsets of the source, as PARTITION:OFFSET,...; other partitions begin at their starts")
 	return cmd
 }
 
-func (o *copyOptions) run(cmd *cobra.Command, source, target string) error {
-	if o.target.Brokers == "" && (len(o.target.X) > 0 || cmd.Flags().Changed("to-brokers")) {
-		return errors.New("another cluster needs its addresses in --to-brokers")
+func (o *copyOptions) checkArgs(cmd *cobra.Command, names []string) error {
+	switch {
+	case len(o.from.files)+len(o.to.files) > 1:
+		return errors.New("one side has to be a topic, and the other one file: give one --from-file or --to-file")
+	case o.from.isFile() && len(names) != 1:
+		return errors.New("with --from-file, name only the topic to write to")
+	case o.to.isFile() && len(names) != 1:
+		return errors.New("with --to-file, name only the topic to read")
+	case o.from.isFile() || o.to.isFile():
+		return nil
 	}
-	if err := o.Check(); err != nil {
+	return cobra.ExactArgs(2)(cmd, names)
+}
+
+func (o *copyOptions) checkFlags(cmd *cobra.Command) error {
+	switch {
+	case o.to.isFile() && o.appends:
+		return errors.New("--append is for a topic: export what is new into another file, with --start-offsets")
+	case o.from.isFile() && cmd.Flags().Changed("start-offsets"):
+		return errors.New("--start-offsets is for a topic: repeat an import to go on with it")
+	case cmd.Flags().Changed("start-offsets") && len(o.startOffsets) == 0:
+		return errors.New("--start-offsets is empty: write PARTITION:OFFSET, as in 0:100,1:50")
+	case !o.from.isUsualCluster() && !o.to.isUsualCluster() && o.HasFlags():
+		return errors.New("--brokers, -X, --profile and --command-config would have no effect, since the flags " +
+			"--from-* and --to-* name both sides: remove them")
+	}
+	if err := errors.Join(o.from.check(cmd), o.to.check(cmd)); err != nil {
 		return err
 	}
-	ctx, findsNewLeaders := cmd.Context(), kgo.MetadataMinAge(100*time.Millisecond)
-	from, err := o.Open(ctx, findsNewLeaders)
+	return o.Check()
+}
+
+func (o *copyOptions) run(cmd *cobra.Command, names []string) error {
+	if err := o.checkFlags(cmd); err != nil {
+		return err
+	}
+	starts, err := parseStartOffsets(o.startOffsets)
 	if err != nil {
 		return err
 	}
-	defer from.Close()
-	to := from
-	if o.target.Brokers != "" {
-		if to, err = o.openTarget(ctx, findsNewLeaders); err != nil {
-			return fmt.Errorf("--to-brokers: %w", err)
-		}
-		defer to.Close()
+
+	defer o.from.close()
+	defer o.to.close()
+	if err := o.connect(cmd); err != nil {
+		return err
 	}
 
-	out := cmd.ErrOrStderr()
-	progress := output.NewProgress(out, output.IsTerminal(out), output.UnknownTotal, "records")
-	results, err := topiccopy.Run(ctx, topiccopy.Options{Source: topiccopy.Topic{Client: from, Name: source},
-		Target: topiccopy.Topic{Client: to, Name: target}, Append: o.appends, Progress: progress.Add})
+	stderr := cmd.ErrOrStderr()
+	progress := output.NewProgress(stderr, output.IsTerminal(stderr), output.UnknownTotal, "records")
+	results, err := o.copy(cmd, topiccopy.Options{
+		Source: topiccopy.Topic{Client: o.from.client, Name: names[0]},
+		Target: topiccopy.Topic{Client: o.to.client, Name: names[len(names)-1]},
+		Append: o.appends, StartOffsets: starts, Progress: progress.Add,
+		Note: func(text string) { cmd.PrintErrln("note:", textfmt.Printable(text)) },
+	})
 	progress.Clear()
+
+	if refusal, ok := errors.AsType[*topiccopy.DoublingError](err); ok {
+		return o.adviseStartOffsets(refusal, names)
+	}
 	if err != nil {
 		return err
 	}
+	return o.report(cmd, results)
+}
 
+// connect gives a client to each side that is a topic.
+func (o *copyOptions) connect(cmd *cobra.Command) (err error) {
+	for _, side := range []*copySide{&o.from, &o.to} {
+		switch {
+		case side.isFile():
+		case !side.isUsualCluster():
+			err = side.connect(cmd)
+		case o.from.client != nil && o.from.isUsualCluster():
+			side.client = o.from.client
+		default:
+			side.client, err = o.Open(cmd.Context(), findsNewLeaders)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (o *copyOptions) copy(cmd *cobra.Command, options topiccopy.Options) ([]topiccopy.Partition, error) {
+	switch {
+	case o.from.isFile():
+		return importFile{path: o.from.files[0], stdin: cmd.InOrStdin()}.run(cmd.Context(), options)
+	case o.to.isFile():
+		return exportFile{path: o.to.files[0], stdout: cmd.OutOrStdout()}.run(cmd.Context(), options)
+	}
+	return topiccopy.Run(cmd.Context(), options)
+}
+
+func (o *copyOptions) report(cmd *cobra.Command, results []topiccopy.Partition) (err error) {
 	table := &textfmt.Table{Header: []string{"PARTITION", "COPIED", "NEXT-OFFSET", "ERROR"}, Wide: []string{"ERROR"}}
 	for _, p := range results {
 		table.Add(p.Partition, p.Copied, textfmt.OrDash(p.NextOffset), p.Error)
@@ -86,17 +163,44 @@ func (o *copyOptions) run(cmd *cobra.Command, source, target string) error {
 			table.Wide, err = nil, errors.New("the copy is incomplete")
 		}
 	}
-	return errors.Join(o.Print(cmd.OutOrStdout(), results, table), err)
+
+	out := cmd.OutOrStdout()
+	if slices.Contains(o.to.files, "-") {
+		out = cmd.ErrOrStderr()
+	}
+	return errors.Join(o.Print(out, results, table), err)
 }
 
-// openTarget connects to the other cluster, which never gets this one's login.
-func (o *copyOptions) openTarget(ctx context.Context, options ...kgo.Opt) (*kgo.Client, error) {
-	o.target.Env = func(name string) (string, bool) {
-		return environ.From(ctx).Lookup(strings.Replace(name, "VARVE_", "VARVE_TO_", 1))
+// adviseStartOffsets adds to a refusal the command that copies only what the target has not had.
+func (o *copyOptions) adviseStartOffsets(refusal *topiccopy.DoublingError, names []string) error {
+	if refusal.StartOffsets == nil {
+		return fmt.Errorf("%w. The target has removed some of them, so say with --start-offsets where each partition "+
+			"ended when the topic moved, or where it begins if you want it whole", refusal)
 	}
-	cfg, err := o.target.Read()
-	if err != nil {
-		return nil, err
+
+	var pairs []string
+	for _, partition := range slices.Sorted(maps.Keys(refusal.StartOffsets)) {
+		pairs = append(pairs, fmt.Sprintf("%d:%d", partition, refusal.StartOffsets[partition]))
 	}
-	return cfg.Connect(ctx, options...)
+	return fmt.Errorf("%w. To append only the later ones, run: varve topic copy %s %s%s%s%s --append "+
+		"--start-offsets %s", refusal, textfmt.ShellWord(names[0]), textfmt.ShellWord(names[1]), o.FlagsAgain(),
+		o.from.flagsAgain(), o.to.flagsAgain(), strings.Join(pairs, ","))
+}
+
+func parseStartOffsets(pairs []string) (topiccopy.StartOffsets, error) {
+	starts := topiccopy.StartOffsets{}
+	for _, pair := range pairs {
+		left, right, _ := strings.Cut(strings.TrimSpace(pair), ":")
+		partition, partitionErr := strconv.ParseUint(left, 10, 31)
+		offset, offsetErr := strconv.ParseUint(right, 10, 63)
+		if partitionErr != nil || offsetErr != nil {
+			return nil, fmt.Errorf("--start-offsets %q: write PARTITION:OFFSET, as in 0:100,1:50", pair)
+		}
+		if other, isRepeated := starts[int32(partition)]; isRepeated && other != int64(offset) {
+			return nil, fmt.Errorf("--start-offsets has both %d and %d for partition %d: give one", other, offset,
+				partition)
+		}
+		starts[int32(partition)] = int64(offset)
+	}
+	return starts, nil
 }

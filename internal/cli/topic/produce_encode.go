@@ -85,7 +85,6 @@ type encodedRecords struct {
 	in       recordReader
 	kafka    *kgo.Client
 	registry *client.Client
-	count    int
 }
 
 // prefetch fails before a person has typed a record if a schema of the command's topic is missing.
@@ -102,7 +101,7 @@ func (e *encodedRecords) prefetch() error {
 
 // ReadRecord returns the next record, or io.EOF. An error names the line or the record.
 func (e *encodedRecords) ReadRecord() (*kgo.Record, error) {
-	lines, byLine := e.in.(*lineRecords)
+	_, byLine := e.in.(*lineRecords)
 	r, err := e.in.ReadRecord()
 	for err == nil && byLine && e.isBlank(r) {
 		r, err = e.in.ReadRecord()
@@ -110,17 +109,16 @@ func (e *encodedRecords) ReadRecord() (*kgo.Record, error) {
 	if err != nil {
 		return nil, err
 	}
-	e.count++
 	e.complete(r, nil) // --key is encoded, and a tombstone is not
 	for _, f := range e.schemas.both() {
-		if err := e.encode(f, r); err != nil && byLine {
-			return nil, encodeError{fmt.Errorf("line %d: %w", lines.lines.Number, err)}
-		} else if err != nil {
-			return nil, encodeError{fmt.Errorf("record %d: %w", e.count, err)}
+		if err := e.encode(f, r); err != nil {
+			return nil, encodeError{fmt.Errorf("%s: %w", e.place(), err)}
 		}
 	}
 	return r, nil
 }
+
+func (e *encodedRecords) place() place { return e.in.place() }
 
 // isBlank reports whether r is an empty line between values in JSON.
 func (e *encodedRecords) isBlank(r *kgo.Record) bool {

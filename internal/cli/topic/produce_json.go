@@ -14,6 +14,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"varve/internal/base/textinput"
 	"varve/internal/registry/serde"
 )
 
@@ -40,44 +41,108 @@ type importedRecord struct {
 	TS      *int64          `json:"ts"`      // and for Timestamp
 	TSType  string          `json:"tstype"`
 	Broker  int32           `json:"broker"`
+
+	exportFrame
 }
 
 // A jsonRecords reads the records that varve topic consume prints as JSON, on one line each or on
-// several.
+// several, and the files of varve topic copy.
 type jsonRecords struct {
-	in             *json.Decoder
 	topic          string // of all records; empty: each names its own
 	needsPartition bool
 	schemas        encodeOptions
-	count          int // of the records that were begun
+
+	bound  *textinput.Bounded
+	in     *json.Decoder // reads bound
+	line   int           // in which the last value begins
+	count  int           // of the records that were begun
+	frames exportFrames
 }
 
-// ReadRecord returns the next record, or io.EOF. Any other error has the number of the record.
-func (j *jsonRecords) ReadRecord() (*kgo.Record, error) {
-	var text json.RawMessage
-	err := j.in.Decode(&text)
-	if errors.Is(err, io.EOF) {
-		return nil, io.EOF
-	}
+var errNoObject = errors.New(`want an object such as {"key": "a", "value": "b"}`)
 
-	j.count++
-	var record *kgo.Record
-	if err == nil {
-		record, err = j.recordOf(text)
-	}
+func newJSONRecords(input io.Reader) *jsonRecords {
+	bound := textinput.NewBounded(textinput.NewReader(input))
+	return &jsonRecords{bound: bound, in: json.NewDecoder(bound)}
+}
+
+func (j *jsonRecords) place() place { return place{line: j.line, number: j.count} }
+
+// ReadRecord returns the next record, or io.EOF. Any other error has the place of the record.
+func (j *jsonRecords) ReadRecord() (*kgo.Record, error) {
+	in, err := j.next()
 	if err != nil {
-		return nil, fmt.Errorf("record %d: %w", j.count, err)
+		return nil, err
+	}
+	record, err := j.recordOf(in)
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", j.place(), err)
 	}
 	return record, nil
 }
 
-// recordOf returns the record that one JSON value describes.
-func (j *jsonRecords) recordOf(text []byte) (*kgo.Record, error) {
-	in, err := parseImported(text)
-	if err != nil {
-		return nil, err
+// next returns the fields of the next record, or io.EOF.
+func (j *jsonRecords) next() (importedRecord, error) {
+	j.count++
+	for {
+		in, err := j.nextValue()
+		switch {
+		case errors.Is(err, io.EOF):
+			return in, cmp.Or(j.frames.checkEnded(j.line), io.EOF)
+		case err != nil:
+			return in, fmt.Errorf("%s: %w", j.place(), err)
+		case in.exportFrame == exportFrame{}:
+			j.frames.records++
+			return in, nil
+		}
+		if err := j.frames.add(in.exportFrame); err != nil {
+			return in, &textinput.Error{Line: j.line, Err: err}
+		}
+		if in.Begin != nil {
+			j.bound.Limit = max(j.bound.Limit, maxExportLine)
+		}
+	}
+}
+
+func (j *jsonRecords) nextValue() (importedRecord, error) {
+	j.bound.NextRecord()
+	hasMore := j.in.More() // passes over white space; Decode meets its error again
+
+	var ahead bufferedText
+	if _, err := io.Copy(&ahead, j.in.Buffered()); err != nil {
+		return importedRecord{}, err
+	}
+	if hasMore || ahead.first > ' ' {
+		j.line = 1 + j.bound.LineFeeds - ahead.lineFeeds
+	}
+	if ahead.first == '[' { // it may be the whole input
+		return importedRecord{}, fmt.Errorf("%w, and no array of them: convert it with jq -c '.[]'", errNoObject)
 	}
 
+	var text json.RawMessage
+	if err := j.in.Decode(&text); err != nil {
+		return importedRecord{}, err
+	}
+	return parseImported(text)
+}
+
+// A bufferedText learns what a decoder has read ahead.
+type bufferedText struct {
+	first     byte
+	lineFeeds int
+}
+
+// Write implements io.Writer.
+func (b *bufferedText) Write(text []byte) (int, error) {
+	if b.first == 0 && len(text) > 0 {
+		b.first = text[0]
+	}
+	b.lineFeeds += bytes.Count(text, []byte("\n"))
+	return len(text), nil
+}
+
+// recordOf returns the record that one JSON value describes.
+func (j *jsonRecords) recordOf(in importedRecord) (_ *kgo.Record, err error) {
 	r := &kgo.Record{Topic: j.topic}
 	if r.Topic == "" {
 		r.Topic = in.Topic
@@ -89,7 +154,7 @@ func (j *jsonRecords) recordOf(text []byte) (*kgo.Record, error) {
 		return nil, errors.New("it has no topic, and the command names none")
 	case j.needsPartition && (in.Partition == nil || *in.Partition < 0):
 		return nil, errors.New("it has no partition, which --keep-partitions needs")
-	case in.Timestamp != nil && (*in.Timestamp < -1 || *in.Timestamp > latestTimestamp): // Kafka's -1 is none
+	case in.Timestamp != nil && (*in.Timestamp < j.earliest() || *in.Timestamp > latestTimestamp):
 		return nil, fmt.Errorf("timestamp %d: want milliseconds since 1970", *in.Timestamp)
 	}
 	if j.needsPartition {
@@ -107,6 +172,14 @@ func (j *jsonRecords) recordOf(text []byte) (*kgo.Record, error) {
 	}
 	r.Headers, err = headersOf(in.Headers)
 	return r, err
+}
+
+// earliest returns the lowest timestamp that is believed. Kafka's -1 is none, and an export has what its topic had.
+func (j *jsonRecords) earliest() int64 {
+	if j.frames.isOpen {
+		return -latestTimestamp
+	}
+	return -1
 }
 
 // inputOf returns the decoded form of a field that is to be encoded, and else its bytes.
@@ -129,18 +202,24 @@ func headersOf(list []json.RawMessage) (headers []kgo.RecordHeader, err error) {
 	}
 	for parts := range slices.Chunk(list, width) {
 		var h struct {
-			Key   string          `json:"key"`
-			Value json.RawMessage `json:"value"`
-			Bytes []byte          `json:"value_base64"`
+			Key      string          `json:"key"`
+			KeyBytes []byte          `json:"key_base64"`
+			Value    json.RawMessage `json:"value"`
+			Bytes    []byte          `json:"value_base64"`
 		}
 		if len(parts) == 2 {
 			h.Value, err = parts[1], decodeStrictly(parts[0], &h.Key)
 		} else {
 			err = decodeStrictly(parts[0], &h)
 		}
+		if err == nil && h.Key != "" && h.KeyBytes != nil {
+			err = errors.New("it has both key and key_base64")
+		}
 		if err != nil {
 			return nil, fmt.Errorf("header %d: %w", len(headers)+1, err)
 		}
+		h.Key += string(h.KeyBytes)
+
 		value, err := dataOf("value", h.Value, h.Bytes)
 		if err != nil {
 			return nil, fmt.Errorf("header %q: %w", h.Key, err)
@@ -154,7 +233,7 @@ func headersOf(list []json.RawMessage) (headers []kgo.RecordHeader, err error) {
 // would become a record without a value, which deletes its key.
 func parseImported(text []byte) (in importedRecord, err error) {
 	if text[0] != '{' || len(bytes.Trim(text, "{} \t\r\n")) == 0 {
-		return in, errors.New(`want an object such as {"key": "a", "value": "b"}`)
+		return in, errNoObject
 	}
 	if !utf8.Valid(text) { // the decoder would replace such bytes without a word
 		return in, errors.New("it has bytes that are no UTF-8: write them as key_base64 or value_base64")
@@ -183,11 +262,13 @@ func decodeStrictly(text []byte, into any) error {
 	return err
 }
 
+func isNull(field json.RawMessage) bool { return field == nil || string(field) == "null" }
+
 // dataOf returns the bytes of the field with a name: those of a string, an object or array as
 // compact JSON, or data if the field is missing.
 func dataOf(name string, field json.RawMessage, data []byte) ([]byte, error) {
 	switch {
-	case field == nil || string(field) == "null":
+	case isNull(field):
 		return data, nil
 	case data != nil:
 		return nil, fmt.Errorf("it has both %s and %s_base64", name, name)

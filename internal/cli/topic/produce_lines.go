@@ -97,3 +97,5 @@ func (l *lineRecords) ReadRecord() (*kgo.Record, error) {
 	}
 	return record, nil
 }
+
+func (l *lineRecords) place() place { return place{line: l.lines.Number} }

@@ -63,14 +63,14 @@ const kcatRecord = `{"topic":"t","partition":0,"offset":3,"tstype":"create","ts"
 
 func TestRecordsOfKcat(t *testing.T) {
 	t.Parallel()
-	r, err := new(jsonRecords).recordOf([]byte(kcatRecord))
+	r, err := newJSONRecords(strings.NewReader(kcatRecord)).ReadRecord()
 	if err != nil || r.Key != nil || string(r.Value) != "v" || r.Timestamp.Unix() != 1700000000 ||
 		fmt.Sprintf("%s", r.Headers) != "[{h 1} {h }]" || r.Headers[1].Value != nil {
 		t.Errorf("%+v, %v", r, err)
 	}
 	for _, wrong := range []string{`{"headers":["h"]}`, `{"value":"a","payload":null}`,
 		`{"payload":null,"payload_error":"no schema"}`} {
-		if got := produced(t, "json", "auto", wrong); !strings.HasPrefix(got, "record 1: ") {
+		if got := produced(t, "json", "auto", wrong); !strings.HasPrefix(got, "line 1, record 1: ") {
 			t.Errorf("%s: %s", wrong, got)
 		}
 	}

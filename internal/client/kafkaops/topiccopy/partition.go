@@ -8,11 +8,9 @@ import (
 	"fmt"
 	"math"
 	"slices"
-	"strconv"
-	"strings"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"varve/commitlog/record"
@@ -24,8 +22,12 @@ const checkpointInterval = 5 * time.Second
 // A copier copies one partition.
 type copier struct {
 	Options
-	from, to kafkaops.Reader
+	partition   int32
+	from        reader
+	to          topicReader
+	checkpoints *checkpoints
 
+	began    checkpoint       // of this run
 	next     int64            // in the source: all below is copied
 	at       int64            // in the target: where that record belongs
 	end      int64            // of the target before this run
@@ -35,20 +37,64 @@ type copier struct {
 	saved    time.Time
 }
 
-func (c *copier) run(ctx context.Context, checkpoint kadm.Offset) error {
+// A filter returns records without those that the target has already.
+type filter func(context.Context, []*kgo.Record) ([]*kgo.Record, error)
+
+func (c *copier) result(err error) Partition {
+	p := Partition{Partition: c.partition, Copied: c.copied}
+	if c.File == nil {
+		p.NextOffset = kafkaops.OrNil(c.next)
+	}
+	if err != nil {
+		p.Error = err.Error()
+	}
+	return p
+}
+
+// lastCheckpoint returns that of an earlier run, if it has copied all from this run's start up to there.
+func (c *copier) lastCheckpoint(source kafkaops.LogRange) (last checkpoint, ok bool) {
+	last, ok = c.checkpoints.last[c.partition]
+	if start, isGiven := c.StartOffsets[c.partition]; isGiven {
+		return last, ok && last.First <= start && start <= last.Next
+	}
+	return last, ok && last.First <= source.Start
+}
+
+// checkStartOffset returns an error if the source lacks the partition's start offset, and no run has copied it.
+func (c *copier) checkStartOffset(ctx context.Context) error {
+	start, isGiven := c.StartOffsets[c.partition]
+	if !isGiven {
+		return nil
+	}
+	source, err := c.from.LogRange(ctx, false)
+	if err != nil {
+		return err
+	}
+	if _, resumes := c.lastCheckpoint(source); resumes {
+		return nil
+	}
+	return checkStart(c.partition, start, source)
+}
+
+func (c *copier) run(ctx context.Context) error {
 	all, allErr := c.from.LogRange(ctx, false)
 	source, sourceErr := c.from.LogRange(ctx, true)
 	target, targetErr := c.to.LogRange(ctx, false)
 	if err := cmp.Or(allErr, sourceErr, targetErr); err != nil {
 		return err
 	}
-	c.resume(checkpoint, source, target)
-	if c.next > source.End || c.at > c.end {
+
+	c.began = c.beginning(source, target)
+	c.next, c.at, c.end = c.began.Next, c.began.at, target.End
+	if c.next > all.End || c.at > c.end {
 		return errors.New("a topic ends before the last checkpoint, so it has lost records: copy into a new topic")
 	}
+	if c.Append {
+		c.at = c.end
+	}
 
-	began := c.at
-	err := c.copyUpTo(ctx, source.End)
+	firstCopy := c.at
+	err := c.copyAll(ctx, source.End)
 	if c.removed > 0 { // a later run could not tell, so no other error may hide this
 		err = errors.Join(fmt.Errorf("%d offsets left the source before they were copied", c.removed), err)
 	}
@@ -61,37 +107,54 @@ func (c *copier) run(ctx context.Context, checkpoint kadm.Offset) error {
 		return err
 	case target.End < c.at || target.End > c.at && !c.Append:
 		return fmt.Errorf("the target ends at offset %d, and the copy at %d", target.End, c.at)
-	case target.Start > began && c.copied > 0:
+	case target.Start > firstCopy && c.copied > 0:
 		return fmt.Errorf("the target's retention has already removed the copies below offset %d", target.Start)
-	case all.End > source.End:
+	case all.End > max(source.End, c.next):
 		return fmt.Errorf("offsets %d to %d wait for an open transaction: repeat the command when it has ended",
-			source.End, all.End-1)
+			c.next, all.End-1)
 	}
 	return nil
 }
 
-// resume finds where to begin in both topics.
-func (c *copier) resume(checkpoint kadm.Offset, source, target kafkaops.LogRange) {
-	c.next, c.at, c.end = source.Start, target.Start, target.End
-	id, text, _ := strings.Cut(checkpoint.Metadata, ":")
-	if next, err := strconv.ParseInt(text, 10, 64); err == nil && id == c.from.TopicID.String() {
-		c.next, c.at = next, checkpoint.At
-	} else if c.Append {
-		c.at = c.end
+// beginning finds where to begin in both topics.
+func (c *copier) beginning(source, target kafkaops.LogRange) checkpoint {
+	last, resumes := c.lastCheckpoint(source)
+	importsAgain := c.File != nil && last.at <= target.Start // the target has removed all that it got
+	if resumes && !importsAgain {
+		return last
 	}
+
+	start, isGiven := c.StartOffsets[c.partition]
+	if !isGiven {
+		start = source.Start
+	}
+	fresh := checkpoint{Range: Range{First: start, Next: start}, at: target.Start, shared: min(start, target.End)}
+	if c.Append {
+		fresh.at = target.End
+	}
+	return fresh
 }
 
 func (c *copier) save(ctx context.Context) error {
-	var offsets kadm.Offsets
-	offsets.Add(kadm.Offset{Topic: c.to.Topic, Partition: c.to.Partition, At: c.at, LeaderEpoch: -1,
-		Metadata: fmt.Sprintf("%s:%d", c.from.TopicID, c.next)})
+	now := c.began
+	now.Next, now.at = c.next, c.at
 	c.saved = time.Now()
-	return c.to.Retry(ctx, func() error {
-		return kadm.NewClient(c.to.Client).CommitAllOffsets(ctx, groupPrefix+c.to.Topic, offsets)
-	})
+	return c.to.Retry(ctx, func() error { return c.checkpoints.save(ctx, c.partition, now) })
 }
 
-func (c *copier) copyUpTo(ctx context.Context, end int64) error {
+func (c *copier) copyAll(ctx context.Context, end int64) (err error) {
+	if c.Append {
+		err = c.appendUpTo(ctx, end)
+	} else {
+		err = c.copyUpTo(ctx, end, c.skipExisting)
+	}
+	if err != nil {
+		return err
+	}
+	return c.save(ctx)
+}
+
+func (c *copier) copyUpTo(ctx context.Context, end int64, skip filter) error {
 	for c.next < end {
 		f, err := c.from.Fetch(ctx, c.next, true)
 		if err != nil {
@@ -102,7 +165,7 @@ func (c *copier) copyUpTo(ctx context.Context, end int64) error {
 		}
 
 		records := slices.DeleteFunc(f.Records, func(r *kgo.Record) bool { return r.Offset >= end })
-		missing, err := c.skipExisting(ctx, records)
+		missing, err := skip(ctx, records)
 		if err == nil && len(missing) > 0 {
 			err = c.write(ctx, missing)
 		}
@@ -112,10 +175,11 @@ func (c *copier) copyUpTo(ctx context.Context, end int64) error {
 		c.next = min(f.Next, end)
 		c.Progress(len(records))
 	}
-	return c.save(ctx)
+	return nil
 }
 
-// skipExisting returns records without those that an earlier run has written after its last checkpoint.
+// skipExisting is the filter for a target that has only copies: those that an earlier run has written after its last
+// checkpoint.
 func (c *copier) skipExisting(ctx context.Context, records []*kgo.Record) (_ []*kgo.Record, err error) {
 	for len(records) > 0 && c.at < c.end {
 		if len(c.existing.Records) == 0 {
@@ -123,16 +187,14 @@ func (c *copier) skipExisting(ctx context.Context, records []*kgo.Record) (_ []*
 				return nil, err
 			}
 		}
-		switch there := c.existing.Records; {
-		case len(there) > 0 && there[0].Offset == c.at && isCopy(there[0], records[0]):
-			c.next, c.at = records[0].Offset+1, c.at+1
-			c.existing.Records, records = there[1:], records[1:]
-		case c.Append:
-			c.at = c.end
-		default:
-			return nil, fmt.Errorf("offset %d of the target is no copy of offset %d: name a new topic, or add --append",
-				c.at, records[0].Offset)
+
+		there := c.existing.Records
+		if len(there) == 0 || there[0].Offset != c.at || !isCopy(there[0], records[0]) {
+			return nil, fmt.Errorf("offset %d of the target is no copy of %s: name a new topic, or add --append",
+				c.at, c.from.label(records[0].Offset))
 		}
+		c.next, c.at = records[0].Offset+1, c.at+1
+		c.existing.Records, records = there[1:], records[1:]
 	}
 	return records, nil
 }
@@ -145,16 +207,45 @@ func isCopy(a, b *kgo.Record) bool {
 
 // write appends copies of records, and stops at the first that fails. A run's first write follows a checkpoint.
 func (c *copier) write(ctx context.Context, records []*kgo.Record) error {
+	c.next = records[0].Offset
 	if time.Since(c.saved) > checkpointInterval {
 		if err := c.save(ctx); err != nil {
 			return err
 		}
 	}
+
+	garbled := slices.IndexFunc(records, func(r *kgo.Record) bool { return checkTimestamp(r) != nil })
+	if garbled < 0 {
+		return c.sendFitting(ctx, records)
+	}
+	if garbled > 0 {
+		if err := c.sendFitting(ctx, records[:garbled]); err != nil {
+			return err
+		}
+	}
+	return checkTimestamp(records[garbled])
+}
+
+func (c *copier) sendFitting(ctx context.Context, records []*kgo.Record) error {
 	failed, err := kafkaops.SendFitting(records, func(part []*kgo.Record) error { return c.send(ctx, part) })
-	if err != nil {
-		return fmt.Errorf("stopped at offset %d: %w", failed.Offset, err)
+	switch {
+	case errors.Is(err, kerr.MessageTooLarge):
+		return fmt.Errorf("stopped at %s: MESSAGE_TOO_LARGE: raise the target's %s to %d, and repeat the command",
+			c.from.label(failed.Offset), maxMessageBytes, BatchBytes(failed))
+	case err != nil:
+		return fmt.Errorf("stopped at %s: %w", c.from.label(failed.Offset), err)
 	}
 	return nil
+}
+
+// BatchBytes bounds the size of a batch with only r, also if compression makes it grow.
+func BatchBytes(r *kgo.Record) int {
+	const batchOverhead, headerOverhead = 128, 10
+	n := batchOverhead + len(r.Key) + len(r.Value)
+	for _, h := range r.Headers {
+		n += headerOverhead + len(h.Key) + len(h.Value)
+	}
+	return n + n/1000
 }
 
 // send appends one batch, as an idempotent producer.
@@ -178,8 +269,14 @@ func (c *copier) send(ctx context.Context, records []*kgo.Record) (err error) {
 		return err
 	}
 	c.copied += int64(len(records))
-	if base != c.at {
-		return fmt.Errorf("its copy got offset %d instead of %d: another producer writes to the target", base, c.at)
+
+	if c.Append && base > c.at {
+		err = c.checkOnlyRun(ctx, records[0], base)
+	} else if base != c.at {
+		err = fmt.Errorf("its copy got offset %d instead of %d: another producer writes to the target", base, c.at)
+	}
+	if err != nil {
+		return err
 	}
 	c.next, c.at = records[len(records)-1].Offset+1, base+int64(len(records))
 	return nil

@@ -1,0 +1,107 @@
+package topiccopy
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"varve/internal/client/kafkaops"
+)
+
+const (
+	timestampType   = "message.timestamp.type"
+	cleanupPolicy   = "cleanup.policy"
+	retentionMs     = "retention.ms"
+	maxMessageBytes = "max.message.bytes"
+)
+
+// inherited are the settings without which a new target might refuse or drop records that the source has.
+var inherited = []string{cleanupPolicy, retentionMs, "retention.bytes", maxMessageBytes, "min.compaction.lag.ms",
+	"delete.retention.ms"}
+
+// findTarget returns the partitions of the target, none if it does not exist, or why it cannot hold a copy.
+func (o Options) findTarget(ctx context.Context, from source) ([]kafkaops.PartitionInfo, error) {
+	name := o.Target.Name
+	topics, err := kadm.NewClient(o.Target.Client).ListTopicsWithInternal(ctx, name)
+	if errors.Is(topics[name].Err, kerr.UnknownTopicOrPartition) {
+		return nil, nil
+	}
+	if err = cmp.Or(err, kafkaops.TopicError(topics)); err != nil {
+		return nil, err
+	}
+	cluster, err := o.Target.clusterID(ctx)
+	if err != nil {
+		return nil, err
+	}
+	settings, err := o.Target.settings(ctx, timestampType, cleanupPolicy, retentionMs)
+	if err != nil {
+		return nil, err
+	}
+
+	targets := kafkaops.Partitions(topics)
+	if err := o.checkPartitionCounts(len(from.partitions), len(targets)); err != nil {
+		return nil, err
+	}
+	switch {
+	case from.origin == Origin{Cluster: cluster, Topic: name, TopicID: [16]byte(topics[name].ID)}:
+		return nil, errors.New("source and target are the same topic")
+	case settings[timestampType] == "LogAppendTime":
+		return nil, fmt.Errorf("the target would change the timestamps: set its %s=CreateTime", timestampType)
+	}
+
+	if o.File != nil && o.File.outlives(settings) {
+		o.Note(fmt.Sprintf("the file has records that are older than the %s of topic %s, which may remove them "+
+			"at once", retentionMs, name))
+	}
+	return targets, nil
+}
+
+func (o Options) checkPartitionCounts(source, target int) error {
+	// A topic that has moved may have grown since. A file may not tell of its last partitions.
+	mayHaveMore := len(o.StartOffsets) > 0 || o.File != nil && o.File.Layout.Partitions == 0
+	switch {
+	case target < source:
+		return fmt.Errorf("the source has %d partitions and the target %d, so keys would move: name a new topic, or "+
+			"add partitions to the target", source, target)
+	case target > source && !mayHaveMore:
+		return fmt.Errorf("the source has %d partitions and the target %d, so keys would move: name a new topic",
+			source, target)
+	}
+	return nil
+}
+
+func (o Options) createTarget(ctx context.Context, from source) ([]kafkaops.PartitionInfo, error) {
+	wanted, err := o.settingsOfNewTarget(ctx)
+	if err != nil {
+		return nil, err
+	}
+	settings := map[string]*string{timestampType: new("CreateTime")}
+	for name, value := range wanted {
+		settings[name] = &value
+	}
+
+	admin, name := kadm.NewClient(o.Target.Client), o.Target.Name
+	created, err := admin.CreateTopic(ctx, int32(len(from.partitions)), -1, settings, name)
+	if err != nil {
+		return nil, fmt.Errorf("creating topic %s: %s", name,
+			kafkaops.Reason(kafkaops.WithMessage(err, created.ErrMessage)))
+	}
+
+	targets := make([]kafkaops.PartitionInfo, len(from.partitions))
+	for i := range targets {
+		targets[i] = kafkaops.PartitionInfo{PartitionName: kafkaops.PartitionName{Topic: name, Partition: int32(i)},
+			TopicID: [16]byte(created.ID), Leader: kafkaops.Unknown} // a Reader finds the leader
+	}
+	return targets, nil
+}
+
+func (o Options) settingsOfNewTarget(ctx context.Context) (map[string]string, error) {
+	if o.File != nil {
+		return o.File.fittingSettings(o.Note), nil
+	}
+	return o.Source.settings(ctx, inherited...)
+}
