@@ -12,8 +12,9 @@ var (
 	quantity = regexp.MustCompile(`^(?:` + term.String() + ` *)+$`)
 	term     = regexp.MustCompile(`([0-9]+(?:\.[0-9]+)?) *([A-Za-z]+)`)
 
-	// timeUnits are in ms. They are case-sensitive, because 1M may mean a month.
-	timeUnits = map[string]int64{"ms": 1, "s": 1e3, "m": 60e3, "min": 60e3, "h": 3600e3, "d": 86400e3, "w": 604800e3}
+	// timeUnits are in ms. They are case-sensitive, because 1M may mean a month. A year has 365 days.
+	timeUnits = map[string]int64{"ms": 1, "s": 1e3, "m": 60e3, "min": 60e3, "h": 3600e3, "d": 86400e3,
+		"w": 7 * 86400e3, "y": 365 * 86400e3}
 	// timeSuffixes give the unit of a setting, in ms, by the end of its name.
 	timeSuffixes = map[string]int64{".ms": 1, ".seconds": 1e3, ".minutes": 60e3, ".hours": 3600e3}
 	// sizeUnits are in bytes. They lack K, M and G, which are binary in Java and decimal in Kubernetes.
@@ -36,7 +37,7 @@ func WithUnits(name, value string) (string, error) {
 		return value, nil
 	}
 
-	factors, expected := timeUnits, "ms, s, m, h, d or w"
+	factors, expected := timeUnits, "ms, s, m (minutes), h, d, w or y"
 	divisor, isTime := timeSuffixes[path.Ext(name)]
 	if !isTime {
 		if !sizeSetting.MatchString(name) {

@@ -14,6 +14,8 @@ func TestWithUnits(t *testing.T) {
 		{"retention.ms", "010s", "10000"},
 		{"retention.ms", "-1", "-1"},
 		{"retention.ms", "soon", "soon"},
+		{"retention.ms", "1y", "31536000000"},
+		{"retention.ms", "0.5y", "15768000000"},
 		{"retention.ms", "1M", ""},
 		{"retention.ms", "1GiB", ""},
 		{"retention.ms", "99999999999999w", ""},

@@ -14,7 +14,7 @@ var timeLayouts = []string{time.RFC3339, "2006-01-02T15:04Z07:00", "2006-01-02T1
 // ParseTime parses a time as every command and page of the console takes it:
 //
 //   - RFC 3339, also with a space for the T, and without zone (UTC), seconds or time of day;
-//   - how long before now: -15m, -1h30m, -7d;
+//   - how long before now: -15m, -1h30m, -7d, -1y;
 //   - since 1970: seconds (9 or 10 digits), milliseconds (13) or nanoseconds (19).
 //
 // A time before 1970 becomes the start of 1970, because brokers give negative timestamps other
@@ -54,8 +54,12 @@ func parseUnixTime(text string) (time.Time, bool) {
 	return time.Time{}, false
 }
 
-// parseDuration is time.ParseDuration that also takes whole days, of 24 hours each.
+// parseDuration is time.ParseDuration that also takes whole days of 24 hours, or whole years of 365 days.
 func parseDuration(text string) (time.Duration, bool) {
+	if digits, inYears := strings.CutSuffix(text, "y"); inYears {
+		years, err := strconv.ParseInt(digits, 10, 8)
+		return time.Duration(years) * 365 * 24 * time.Hour, err == nil
+	}
 	if digits, inDays := strings.CutSuffix(text, "d"); inDays {
 		days, err := strconv.ParseInt(digits, 10, 16)
 		return time.Duration(days) * 24 * time.Hour, err == nil
