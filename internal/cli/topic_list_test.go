@@ -44,8 +44,8 @@ func TestTopics(t *testing.T) {
 	c.Expect(t, "TOPIC  STATUS\nviews  OK\n", "topic", "delete", "views", "--no-confirm")
 
 	c.Expect(t, "TOPIC   STATUS\norders  OK\n", "topic", "add-partitions", "orders", "--num", "1")
-	c.Expect(t, "TOPIC   STATUS\norders  OK\n", "topic", "alter-config", "orders", "--set", "segment.bytes=1048576",
-		"--delete", "retention.ms")
+	c.Expect(t, "TOPIC   STATUS\norders  OK\n", "topic", "alter-config", "orders", "--set", "segment.bytes=1048576")
+	mustSay(t, "orders OK", words("topic alter-config orders --delete retention.ms --brokers", c.Addr)...)
 	c.Expect(t, `PARTITIONS
 ==========
 PARTITION  LEADER  EPOCH  REPLICAS  ISR  LOG-START-OFFSET  HIGH-WATERMARK

@@ -2,22 +2,28 @@ package group
 
 import (
 	"context"
-	"errors"
 	"fmt"
 
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kadm"
 
+	"varve/internal/base/plan"
 	"varve/internal/base/textfmt"
 	"varve/internal/cli/connect"
+	"varve/internal/cli/output"
 	"varve/internal/cli/topic"
 	"varve/internal/client/kafkaops"
 )
 
+// An alterConfigOptions is one run of varve group alter-config.
+type alterConfigOptions struct {
+	connect.ClientFlags
+	review output.Review
+	edit   topic.ConfigEdit
+}
+
 func alterConfigCommand() *cobra.Command {
-	var a connect.ClientFlags
-	var set, remove []string
-	var dry bool
+	var o alterConfigOptions
 	cmd := &cobra.Command{
 		Use:   "alter-config NAME...",
 		Short: "Change settings of groups, also before they exist",
@@ -25,31 +31,57 @@ func alterConfigCommand() *cobra.Command {
   varve group alter-config workers --delete share.delivery.count.limit`,
 		Args: cobra.MinimumNArgs(1),
 		RunE: func(cmd *cobra.Command, names []string) error {
-			values, err := topic.ParseSettings("--set", set)
+			values, err := o.edit.Parse()
 			if err != nil {
 				return err
 			}
-			for _, key := range remove {
-				if values[key] != nil {
-					return fmt.Errorf("%s has both --set and --delete: give one of them", key)
-				}
-				values[key] = nil
-			}
-			if len(values) == 0 {
-				return errors.New("nothing to change: give --set KEY=VALUE or --delete KEY")
-			}
-			return a.AskForEach(cmd, "GROUP", names, func(ctx context.Context, _ *kadm.Client, name string) error {
-				return kafkaops.AlterGroupConfigs(ctx, a.Client, name, values, dry)
-			})
+			return o.Ask(cmd, func(ctx context.Context, _ *kadm.Client) error { return o.run(ctx, cmd, names, values) })
 		},
 	}
 
-	a.AddFlags(cmd)
-	cmd.Flags().StringArrayVarP(&set, "set", "s", nil, "KEY=VALUE to set; may be repeated")
-	cmd.Flags().StringArrayVarP(&remove, "delete", "d", nil,
-		"key to set back to the cluster's default; may be repeated")
-	cmd.Flags().BoolVar(&dry, "dry", false, "only check whether the settings could be changed")
+	o.AddFlags(cmd)
+	o.review.AddFlags(cmd)
+	o.edit.AddFlags(cmd)
 	return cmd
+}
+
+func (o *alterConfigOptions) run(ctx context.Context, cmd *cobra.Command, names []string,
+	values map[string]*string) error {
+	refusals := map[string]error{}
+
+	// The plan has no side effects, and so matters only if somebody reads it.
+	if o.review.DryRun || o.review.Asks(cmd) && !o.edit.ValidateOnly {
+		var all plan.Plan
+		checked := connect.TryEach(ctx, names, func(ctx context.Context, name string) error {
+			p, err := o.plan(ctx, name, values)
+			all.Add(p)
+			refusals[name] = err
+			return err
+		})
+		approved, err := o.review.Approve(cmd, o, o.Format, all)
+		if err != nil {
+			return err
+		}
+		if !approved {
+			return topic.FirstFailure("group", checked)
+		}
+	}
+
+	outcomes := connect.TryEach(ctx, names, func(ctx context.Context, name string) error {
+		if refusals[name] != nil {
+			return refusals[name]
+		}
+		return kafkaops.AlterGroupConfigs(ctx, o.Client, name, values, o.edit.ValidateOnly)
+	})
+	return o.PrintOutcomes(cmd, "GROUP", outcomes)
+}
+
+// plan returns the consequences for a group, if the brokers accept the change.
+func (o *alterConfigOptions) plan(ctx context.Context, group string, values map[string]*string) (plan.Plan, error) {
+	if err := kafkaops.AlterGroupConfigs(ctx, o.Client, group, values, true); err != nil {
+		return plan.Plan{}, err
+	}
+	return kafkaops.PlanGroupConfigs(ctx, o.Client, group, o.edit.Set, o.edit.Unset)
 }
 
 func describeConfigCommand() *cobra.Command {

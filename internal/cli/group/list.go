@@ -1,7 +1,6 @@
 package group
 
 import (
-	"cmp"
 	"context"
 	"slices"
 	"strings"
@@ -11,7 +10,6 @@ import (
 
 	"varve/internal/base/textfmt"
 	"varve/internal/cli/connect"
-	"varve/internal/cli/output"
 	"varve/internal/client/kafkaops"
 )
 
@@ -62,31 +60,5 @@ func groupListCommand() *cobra.Command {
 
 	a.AddFlags(cmd)
 	cmd.Flags().StringSliceVarP(&states, "states", "s", nil, "only groups in these states, such as Empty or Stable")
-	return cmd
-}
-
-func groupDeleteCommand() *cobra.Command {
-	var a connect.ClientFlags
-	var sure output.Confirmation
-	cmd := &cobra.Command{
-		Use:     "delete NAME...",
-		Short:   "Delete groups with their offsets",
-		Long:    "Delete groups with their offsets. A group that has members stays: stop its consumers first.",
-		Example: `  varve group delete billing-test`,
-		Args:    cobra.MinimumNArgs(1),
-		RunE: func(cmd *cobra.Command, names []string) error {
-			if err := sure.Ask(cmd, &a, "Delete the offsets of "+strings.Join(names, ", ")+"?"); err != nil {
-				return err
-			}
-			return a.AskForEach(cmd, "GROUP", names, func(ctx context.Context, admin *kadm.Client, name string) error {
-				deleted, err := admin.DeleteGroups(ctx, name)
-				answer, missing := deleted.On(name, nil)
-				return kafkaops.ShareOffsetsError(cmp.Or(err, missing, answer.Err))
-			})
-		},
-	}
-
-	a.AddFlags(cmd)
-	sure.AddFlag(cmd)
 	return cmd
 }

@@ -1,10 +1,10 @@
 package group
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"slices"
 	"strconv"
 	"strings"
@@ -15,6 +15,7 @@ import (
 	"varve/internal/base/textinput"
 	"varve/internal/cli/connect"
 	"varve/internal/cli/output"
+	"varve/internal/cli/topic"
 	"varve/internal/client/kafkaops"
 )
 
@@ -23,44 +24,69 @@ const allPartitions = -1
 
 var errNoOffset = errors.New("the group has no offset there")
 
+// An offsetDeleteOptions is one run of varve group offset-delete.
+type offsetDeleteOptions struct {
+	connect.ClientFlags
+	review        output.Review
+	topics, files []string
+}
+
 func offsetDeleteCommand() *cobra.Command {
-	var a connect.ClientFlags
-	var sure output.Confirmation
-	var topics []string
-	var file string
+	var o offsetDeleteOptions
 	cmd := &cobra.Command{
 		Use:     "offset-delete GROUP",
 		Short:   "Delete a group's offsets in topics that it no longer reads",
 		Example: `  varve group offset-delete billing -t orders -t clicks:0,1`,
 		Args:    cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			selected, err := readSelections(topics, file)
+			selected, err := readSelections(o.topics, o.files)
 			if err != nil {
 				return err
 			}
-			if err := sure.Ask(cmd, &a, "Delete these offsets of "+args[0]+"?"); err != nil {
-				return err
-			}
-			return a.Ask(cmd, func(ctx context.Context, admin *kadm.Client) error {
-				outcomes, err := deleteOffsets(ctx, admin, args[0], selected)
-				if err != nil {
-					return fmt.Errorf("group %s: %s", args[0], kafkaops.Reason(err))
-				}
-				return a.PrintOutcomes(cmd, "PARTITION", outcomes)
+			return o.Ask(cmd, func(ctx context.Context, admin *kadm.Client) error {
+				return o.run(ctx, cmd, admin, args[0], selected)
 			})
 		},
 	}
 
-	a.AddFlags(cmd)
-	sure.AddFlag(cmd)
-	cmd.Flags().StringArrayVarP(&topics, "topic", "t", nil, "TOPIC, or TOPIC:0,1,2; may be repeated")
-	cmd.Flags().StringVarP(&file, "from-file", "f", "", "a file with TOPIC PARTITION on each line")
-	cmd.MarkFlagsMutuallyExclusive("topic", "from-file")
+	o.AddFlags(cmd)
+	o.review.AddFlags(cmd)
+	cmd.Flags().StringArrayVarP(&o.topics, "topic", "t", nil, "TOPIC, or TOPIC:0,1,2; may be repeated")
+	cmd.Flags().StringArrayVarP(&o.files, "from-file", "f", nil,
+		"a file with TOPIC PARTITION on each line; may be repeated")
 	return cmd
 }
 
+func (o *offsetDeleteOptions) run(ctx context.Context, cmd *cobra.Command, admin *kadm.Client, group string,
+	selected []kafkaops.PartitionName) error {
+	groupError := func(err error) error { return fmt.Errorf("group %s: %s", group, kafkaops.Reason(err)) }
+	g, err := kafkaops.FindOffsets(ctx, admin, group)
+	if err != nil {
+		return groupError(err)
+	}
+	partitions, unmatched, err := matchSelections(g, selected)
+	if err != nil {
+		return groupError(err)
+	}
+
+	p := g.PlanOffsetDeletion(partitions)
+	if approved, err := o.review.Approve(cmd, o, o.Format, p); !approved {
+		return cmp.Or(err, topic.FirstFailure("selection", unmatched))
+	}
+
+	remove := deleteOffsets
+	if g.IsShare {
+		remove = deleteShareOffsets
+	}
+	outcomes, err := remove(ctx, admin, group, partitions)
+	if err != nil {
+		return groupError(err)
+	}
+	return o.PrintOutcomes(cmd, "PARTITION", append(unmatched, outcomes...))
+}
+
 // readSelections parses the flags. It fails if they select nothing.
-func readSelections(topics []string, file string) (selected []kafkaops.PartitionName, err error) {
+func readSelections(topics, files []string) (selected []kafkaops.PartitionName, err error) {
 	for _, text := range topics {
 		named, ok := parseSelection(text)
 		if !ok {
@@ -68,13 +94,17 @@ func readSelections(topics []string, file string) (selected []kafkaops.Partition
 		}
 		selected = append(selected, named...)
 	}
-	if file != "" {
-		selected, err = readSelectionFile(file)
+	for _, file := range files {
+		named, err := readSelectionFile(file)
+		if err != nil {
+			return nil, err
+		}
+		selected = append(selected, named...)
 	}
-	if err == nil && len(selected) == 0 {
-		err = errors.New("which offsets? Give --topic, or --from-file with at least one line")
+	if len(selected) == 0 {
+		return nil, errors.New("which offsets? Give --topic, or --from-file with at least one line")
 	}
-	return selected, err
+	return selected, nil
 }
 
 func readSelectionFile(path string) (selected []kafkaops.PartitionName, err error) {
@@ -109,60 +139,63 @@ func parseSelection(text string) (selected []kafkaops.PartitionName, ok bool) {
 	return selected, true
 }
 
-// deleteOffsets reports a selection without an offset as a failure. Brokers would call it deleted.
-func deleteOffsets(ctx context.Context, admin *kadm.Client, group string,
-	selected []kafkaops.PartitionName) (outcomes []connect.Outcome, err error) {
-	g, err := kafkaops.FindOffsets(ctx, admin, group)
-	if err != nil {
-		return nil, err
+// matchSelections returns the group's partitions that are selected, in order. A selection without an offset is a
+// failure, although brokers would call it deleted.
+func matchSelections(g *kafkaops.Group,
+	selected []kafkaops.PartitionName) (partitions []kafkaops.PartitionName, unmatched []connect.Outcome, err error) {
+	byTopic := map[string][]kafkaops.PartitionName{}
+	for _, p := range g.Partitions() {
+		byTopic[p.Topic] = append(byTopic[p.Topic], p)
 	}
-	if g.IsShare {
-		return deleteShareOffsets(ctx, admin, g, selected)
-	}
-	var existing, set kadm.TopicsSet
-	for p := range g.Committed {
-		existing.Add(p.Topic, p.Partition)
-	}
+
 	for _, p := range selected {
 		switch {
-		case existing.Lookup(p.Topic, p.Partition):
-			set.Add(p.Topic, p.Partition)
-		case p.Partition != allPartitions:
-			outcomes = append(outcomes, connect.NewOutcome(p.Label(), errNoOffset))
-		case len(existing[p.Topic]) == 0:
-			outcomes = append(outcomes, connect.NewOutcome(p.Topic, errNoOffset))
+		case p.Partition == allPartitions && len(byTopic[p.Topic]) == 0:
+			unmatched = append(unmatched, connect.NewOutcome(p.Topic, errNoOffset))
+		case p.Partition == allPartitions:
+			partitions = append(partitions, byTopic[p.Topic]...)
+		case g.IsShare:
+			return nil, nil,
+				errors.New("the offsets of a share group are deleted by topic: give --topic without partitions")
+		case g.Committed.At(p) == kafkaops.Unknown:
+			unmatched = append(unmatched, connect.NewOutcome(p.Label(), errNoOffset))
 		default:
-			set.Add(p.Topic, slices.Collect(maps.Keys(existing[p.Topic]))...)
+			partitions = append(partitions, p)
 		}
 	}
 
+	slices.SortFunc(partitions, kafkaops.PartitionName.Compare)
+	return slices.Compact(partitions), unmatched, nil
+}
+
+func deleteOffsets(ctx context.Context, admin *kadm.Client, group string,
+	partitions []kafkaops.PartitionName) (outcomes []connect.Outcome, err error) {
+	var set kadm.TopicsSet
+	for _, p := range partitions {
+		set.Add(p.Topic, p.Partition)
+	}
+
 	deleted, err := admin.DeleteOffsets(ctx, group, set)
-	set.Sorted().Each(func(name string, partition int32) {
-		result, found := deleted[name][partition]
+	for _, p := range partitions {
+		result, found := deleted[p.Topic][p.Partition]
 		if !found {
 			result = kafkaops.ErrNoResponse
 		}
-		p := kafkaops.PartitionName{Topic: name, Partition: partition}
 		outcomes = append(outcomes, connect.NewOutcome(p.Label(), result))
-	})
+	}
 	return outcomes, err
 }
 
 // deleteShareOffsets is deleteOffsets for a share group, whose API takes only whole topics.
-func deleteShareOffsets(ctx context.Context, admin *kadm.Client, g *kafkaops.Group,
-	selected []kafkaops.PartitionName) (outcomes []connect.Outcome, err error) {
+func deleteShareOffsets(ctx context.Context, admin *kadm.Client, group string,
+	partitions []kafkaops.PartitionName) (outcomes []connect.Outcome, err error) {
 	var topics []string
-	for _, p := range selected {
-		switch {
-		case p.Partition != allPartitions:
-			return nil, errors.New("the offsets of a share group are deleted by topic: give --topic without partitions")
-		case !slices.Contains(g.Topics(), p.Topic):
-			outcomes = append(outcomes, connect.NewOutcome(p.Topic, errNoOffset))
-		case !slices.Contains(topics, p.Topic):
-			topics = append(topics, p.Topic)
-		}
+	for _, p := range partitions {
+		topics = append(topics, p.Topic)
 	}
-	deleted, err := admin.DeleteShareGroupOffsets(ctx, g.Name, topics...)
+	topics = slices.Compact(topics)
+
+	deleted, err := admin.DeleteShareGroupOffsets(ctx, group, topics...)
 	for _, name := range topics {
 		result, found := deleted[name]
 		if !found {

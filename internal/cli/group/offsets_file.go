@@ -12,7 +12,25 @@ import (
 	"varve/internal/client/kafkaops"
 )
 
-// readOffsetsFile reads the file of --to-file.
+// readOffsetsFiles reads the files of --to-file. They must not contradict each other.
+func readOffsetsFiles(paths []string) (kafkaops.Offsets, error) {
+	all := kafkaops.Offsets{}
+	for _, path := range paths {
+		offsets, err := readOffsetsFile(path)
+		if err != nil {
+			return nil, err
+		}
+		for name, offset := range offsets {
+			if earlier, ok := all[name]; ok && earlier != offset {
+				return nil, fmt.Errorf("%s: partition %d of %s has another offset in an earlier file: keep one",
+					path, name.Partition, name.Topic)
+			}
+			all[name] = offset
+		}
+	}
+	return all, nil
+}
+
 func readOffsetsFile(path string) (kafkaops.Offsets, error) {
 	text, err := textinput.ReadFile(path)
 	if err != nil {

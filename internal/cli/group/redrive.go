@@ -9,10 +9,12 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
+	"github.com/twmb/franz-go/pkg/kgo"
 
 	"varve/internal/base/textfmt"
 	"varve/internal/cli/connect"
 	"varve/internal/cli/output"
+	"varve/internal/cli/topic"
 	"varve/internal/client/kafkaops"
 	"varve/internal/client/kafkaops/redrive"
 	"varve/internal/share/sharestate"
@@ -34,9 +36,10 @@ Exit code 0: all chosen dead letters are sent, now or earlier; 1: some were skip
 
 type redriveOptions struct {
 	connect.ClientFlags
-	options             redrive.Options
-	since, until, cause string
-	confirm             output.Confirmation
+	options      redrive.Options
+	since, until string
+	causes       []string
+	review       output.Review
 }
 
 func groupRedriveCommand() *cobra.Command {
@@ -51,6 +54,7 @@ func groupRedriveCommand() *cobra.Command {
 		Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			r.options.Group = args[0]
+			r.options.DryRun = r.review.DryRun
 			if err := cmp.Or(r.Check(), r.readFlags(cmd)); err != nil {
 				return err
 			}
@@ -58,7 +62,7 @@ func groupRedriveCommand() *cobra.Command {
 		},
 	}
 	r.AddFlags(cmd)
-	r.confirm.AddFlag(cmd)
+	r.review.AddFlags(cmd)
 	flags, o := cmd.Flags(), &r.options
 	flags.StringVar(&o.From, "from", "", "the dead-letter topic (default: the group's)")
 	flags.StringSliceVar(&o.Topics, "topics", nil, "only records of these source topics")
@@ -66,11 +70,13 @@ func groupRedriveCommand() *cobra.Command {
 	flags.Int64SliceVar(&o.Offsets, "offsets", nil, "only records at these source offsets")
 	flags.StringVar(&r.since, "since", "", "only dead letters from this time on, such as -2h or 2026-12-24T18:00:00Z")
 	flags.StringVar(&r.until, "until", "", "only dead letters before this time")
-	flags.StringVar(&r.cause, "cause", "", "only dead letters with this cause: rejected or delivery-limit")
+	flags.StringArrayVar(&r.causes, "cause", nil,
+		"only dead letters with this cause: rejected or delivery-limit; may be repeated")
 	flags.Int64Var(&o.Limit, "limit", 0, "send at most this many records")
-	flags.BoolVar(&o.DryRun, "dry-run", false, "only show what would be sent")
+	flags.Lookup("dry-run").Usage = "only show what would be sent"
 	flags.BoolVar(&o.CopiesErased, "copies-erased", false,
 		"confirm that all keys erased in the sources were erased in the dead-letter topic too")
+	topic.AllowOneValue(cmd, "from")
 	return cmd
 }
 
@@ -87,12 +93,15 @@ func (r *redriveOptions) readFlags(cmd *cobra.Command) (err error) {
 		}
 	}
 	causes := map[string]sharestate.Cause{"rejected": sharestate.Rejected, "delivery-limit": sharestate.DeliveryLimit}
-	o.Cause = causes[r.cause]
+	for _, name := range r.causes {
+		if causes[name] == 0 {
+			return fmt.Errorf("--cause %q: want rejected or delivery-limit", name)
+		}
+		o.Causes = append(o.Causes, causes[name])
+	}
 
 	// An empty variable in a script must not choose everything.
 	switch {
-	case given("cause") && o.Cause == 0:
-		return fmt.Errorf("--cause %q: want rejected or delivery-limit", r.cause)
 	case given("limit") && o.Limit < 1:
 		return errors.New("--limit is at least 1: leave it out to send all")
 	case given("topics") && len(o.Topics) == 0:
@@ -114,9 +123,8 @@ func (r *redriveOptions) run(cmd *cobra.Command) error {
 	preparing, cancel := context.WithTimeout(cmd.Context(), connect.RequestTimeout)
 	defer cancel()
 	run, err := redrive.Prepare(preparing, client, r.options)
-	if err == nil && !r.options.DryRun && run.Total() > 0 {
-		err = r.confirm.Ask(cmd, r, fmt.Sprintf("Send the dead letters of group %s in %s back? Every group that reads "+
-			"their source topics gets the records again.", r.options.Group, run.Result.From))
+	if err == nil && run.Total() > 0 {
+		err = r.showPlan(preparing, cmd, client, run)
 	}
 	if err != nil {
 		return err
@@ -139,6 +147,28 @@ func (r *redriveOptions) run(cmd *cobra.Command) error {
 		return err
 	}
 	return cmp.Or(err, r.print(cmd, run.Result))
+}
+
+// showPlan asks a person before any redrive, since it cannot be undone. A dry run has its own output, and gets only
+// the removals.
+func (r *redriveOptions) showPlan(ctx context.Context, cmd *cobra.Command, client *kgo.Client,
+	run *redrive.Redrive) error {
+	if !r.review.DryRun && !r.review.Asks(cmd) {
+		return nil
+	}
+	p, err := kafkaops.PlanRedrive(ctx, client, r.options.Group, r.options.Topics)
+	if err != nil {
+		return err
+	}
+	for _, line := range p.Lines() {
+		cmd.PrintErrln(textfmt.Printable(line))
+	}
+
+	if r.review.DryRun {
+		return nil
+	}
+	return r.review.Ask(cmd, r, fmt.Sprintf("Send the dead letters of group %s in %s back? Every group that reads "+
+		"their source topics gets the records again.", r.options.Group, run.Result.From))
 }
 
 // print shows a result, and fails if it has skipped dead letters.

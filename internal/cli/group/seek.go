@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -16,6 +17,7 @@ import (
 
 	"varve/internal/base/textfmt"
 	"varve/internal/cli/connect"
+	"varve/internal/cli/topic"
 	"varve/internal/client/kafkaops"
 	"varve/internal/config"
 	"varve/internal/config/configfile"
@@ -28,10 +30,11 @@ type seekToOptions struct {
 	// common has the flags that --at-time-of takes, too.
 	common *seekOptions
 
-	to, toGroup, toFile string // one of them is given
-	topics              []string
-	partitions          []int32
-	allowNew            bool
+	to, toGroup string // one of them is given, or toFiles
+	toFiles     []string
+	topics      []string
+	partitions  []int32
+	allowNew    bool
 
 	target   kafkaops.SeekTarget
 	warnings []string // about the plan
@@ -53,7 +56,8 @@ func (s *seekToOptions) addFlags(cmd *cobra.Command) {
 	flags := cmd.Flags()
 	flags.StringVar(&s.to, "to", "", "start, end, an offset, +N or -N from the present offset, or a time")
 	flags.StringVar(&s.toGroup, "to-group", "", "take the offsets of this group")
-	flags.StringVar(&s.toFile, "to-file", "", "take the offsets of a file with lines TOPIC,PARTITION,OFFSET")
+	flags.StringArrayVar(&s.toFiles, "to-file", nil,
+		"take the offsets of a file with lines TOPIC,PARTITION,OFFSET; may be repeated")
 	flags.StringSliceVar(&s.topics, "topics", nil, "only these topics")
 	flags.Int32SliceVarP(&s.partitions, "partitions", "p", nil, "only these partitions; not with --at-time-of")
 	flags.BoolVar(&s.allowNew, "allow-new-topics", false, "with --to: also topics in which the group has no offsets")
@@ -78,11 +82,11 @@ func (s *seekToOptions) run(cmd *cobra.Command) error {
 			cmd.PrintErrln(textfmt.Printable(line))
 		}
 
-		if s.common.dryRun {
+		if s.common.review.DryRun {
 			s.common.say("nothing was changed")
 			return nil
 		}
-		return s.common.execute(ctx, admin, seeks)
+		return s.common.execute(admin, seeks)
 	})
 }
 
@@ -117,8 +121,8 @@ func (s *seekToOptions) readFlags() (err error) {
 
 	switch {
 	case s.toGroup != "":
-	case s.toFile != "":
-		if s.target.Offsets, err = readOffsetsFile(s.toFile); err != nil {
+	case len(s.toFiles) > 0:
+		if s.target.Offsets, err = readOffsetsFiles(s.toFiles); err != nil {
 			return fmt.Errorf("--to-file: %w", err)
 		}
 	default:
@@ -164,7 +168,7 @@ func (s *seekToOptions) plan(ctx context.Context, admin *kadm.Client) ([]kafkaop
 		})
 	}
 	if len(partitions) == 0 {
-		return nil, fmt.Errorf("%q has no offsets in partitions %v", s.toGroup+s.toFile, s.partitions)
+		return nil, fmt.Errorf("%q has no offsets in partitions %v", s.source(), s.partitions)
 	}
 
 	if s.target.Anchor == kafkaops.AtTime {
@@ -176,6 +180,9 @@ func (s *seekToOptions) plan(ctx context.Context, admin *kadm.Client) ([]kafkaop
 	}
 	return seeks, err
 }
+
+// source names where the offsets of --to-group or --to-file come from.
+func (s *seekToOptions) source() string { return s.toGroup + strings.Join(s.toFiles, ", ") }
 
 // planSeeks plans the way from the offsets of now to a target. One partition that fails stops it.
 func planSeeks(ctx context.Context, client *kgo.Client, partitions []kafkaops.PartitionInfo, now kafkaops.Offsets,
@@ -193,7 +200,7 @@ func (s *seekToOptions) chooseTopics(now kafkaops.Offsets) ([]string, error) {
 	remedy := "check the names, or give --topics and --allow-new-topics"
 	if s.target.Offsets != nil {
 		source = s.target.Offsets
-		whose = fmt.Sprintf("%q", s.toGroup+s.toFile)
+		whose = fmt.Sprintf("%q", s.source())
 		remedy = "check the names"
 	}
 	known := map[string]bool{}
@@ -202,9 +209,9 @@ func (s *seekToOptions) chooseTopics(now kafkaops.Offsets) ([]string, error) {
 	}
 
 	// A mistyped name would make a new group, and leave the one that was meant as it is.
-	for _, topic := range s.common.topics {
-		if !known[topic] && (!s.allowNew || s.target.Offsets != nil) {
-			return nil, fmt.Errorf("%s has no offsets in topic %q: %s", whose, topic, remedy)
+	for _, name := range s.common.topics {
+		if !known[name] && (!s.allowNew || s.target.Offsets != nil) {
+			return nil, fmt.Errorf("%s has no offsets in topic %q: %s", whose, name, remedy)
 		}
 	}
 	if len(s.common.topics) > 0 {
@@ -250,7 +257,8 @@ const groupSeekLong = `Set the offsets of a consumer group, or the start offsets
   --at-time-of MOMENT      the offsets that the group had then
 
 The group must have no members: stop its consumers first. The offsets of before are saved in a file, and the command
-says how to go back to them. With --dry-run, it only shows what it would change.
+says how to go back to them. With --dry-run, it only shows what it would change. A terminal asks first if the group
+would skip records, or is a share group.
 
 A share group gets every record from its new start offset on, also those that it had finished. To create one at a
 position, give --share, --topics and --allow-new-topics.
@@ -282,6 +290,8 @@ func groupSeekCommand() *cobra.Command {
 			s.group = args[0]
 			s.topics = append(s.topics, to.topics...)
 			s.out = to.Sentences(cmd)
+			s.cmd = cmd
+			s.cluster = &to.Flags
 			if cmd.Flags().Changed("at-time-of") {
 				return to.runAtTimeOf(cmd)
 			}
@@ -294,10 +304,11 @@ func groupSeekCommand() *cobra.Command {
 	flags.StringArrayVar(&s.topics, "topic", nil, "only this topic, by the name that it had then; may be repeated")
 	flags.StringVar(&s.onto, "onto", "", "set the offsets of --topic in this topic instead, such as a fork of it")
 	flags.BoolVar(&s.share, "share", false, "if the group does not exist, create a share group")
-	flags.BoolVar(&s.dryRun, "dry-run", false, "only show what would change")
 	flags.StringVar(&s.save, "save", "", "file that gets the offsets of before (default GROUP-offsets-TIME.csv)")
 	flags.StringVar(&to.Bootstrap, "bootstrap", "", "ask the brokers at HOST:PORT[,HOST:PORT...]")
 	to.addFlags(cmd)
+	s.review.AddFlags(cmd)
+	topic.AllowOneValue(cmd, "to-group", "onto")
 
 	cmd.MarkFlagsOneRequired("to", "to-group", "to-file", "at-time-of")
 	cmd.MarkFlagsMutuallyExclusive("to", "to-group", "to-file", "at-time-of")

@@ -14,6 +14,7 @@ import (
 	"text/tabwriter"
 	"time"
 
+	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -24,6 +25,7 @@ import (
 	"varve/internal/base/logging"
 	"varve/internal/base/textfmt"
 	"varve/internal/cli/connect"
+	"varve/internal/cli/output"
 	"varve/internal/client/kafkaops"
 	"varve/internal/config"
 	"varve/internal/httpapi"
@@ -37,9 +39,12 @@ type seekOptions struct {
 	topics []string // empty: all
 	onto   string   // the topic that gets the offsets of the only one of topics; empty: that one itself
 	share  bool     // it is a share group, or is to become one
-	dryRun bool
-	save   string // path, empty: a name that tells group and time
+	save   string   // path, empty: a name that tells group and time
 	out    io.Writer
+
+	cmd     *cobra.Command
+	review  output.Review
+	cluster output.Target // as the user has named it
 
 	show func([]kafkaops.Seek) error // nil: printSeeks
 }
@@ -91,11 +96,11 @@ func (s *seekOptions) run(ctx context.Context) error {
 
 	// A partition without an offset to go to is printed, and stays as it is.
 	seeks = slices.DeleteFunc(seeks, func(k kafkaops.Seek) bool { return k.To == kafkaops.Unknown })
-	if s.dryRun || len(seeks) == 0 {
+	if s.review.DryRun || len(seeks) == 0 {
 		s.say("nothing was changed")
 		return nil
 	}
-	return s.execute(ctx, adm, seeks)
+	return s.execute(adm, seeks)
 }
 
 func (s *seekOptions) say(format string, args ...any) {
@@ -307,8 +312,17 @@ func topicIDs(then []backup.GroupOffset) map[string]kadm.TopicID {
 	return ids
 }
 
-// execute sets the offsets, and says how to go back to the present ones.
-func (s *seekOptions) execute(ctx context.Context, admin *kadm.Client, seeks []kafkaops.Seek) error {
+// execute sets the offsets if that is approved, and says how to go back to the present ones.
+func (s *seekOptions) execute(admin *kadm.Client, seeks []kafkaops.Seek) error {
+	g := &kafkaops.Group{Name: s.group, IsShare: s.share}
+	if approved, err := s.review.Approve(s.cmd, s.cluster, output.Format{}, g.PlanOfSeeks(seeks)); !approved {
+		return err
+	}
+
+	// The time limit begins anew, because a person may have taken long to answer.
+	ctx, cancel := context.WithTimeout(s.cmd.Context(), connect.RequestTimeout)
+	defer cancel()
+
 	// The offsets of now are saved first: nothing else has them once they are overwritten.
 	before, after := kafkaops.SeekOffsets(seeks)
 	path, err := s.saveOffsets(before)
@@ -317,7 +331,7 @@ func (s *seekOptions) execute(ctx context.Context, admin *kadm.Client, seeks []k
 			"another file", err)
 	}
 
-	err = (&kafkaops.Group{Name: s.group, IsShare: s.share}).SetOffsets(ctx, admin, after)
+	err = g.SetOffsets(ctx, admin, after)
 	hasMembers := errors.Is(err, kafkaops.ErrGroupHasMembers)
 	if hasMembers || errors.Is(err, kafkaops.ErrDeadLetters) {
 		if path != "" {

@@ -34,9 +34,11 @@ type ConsumeOptions struct {
 	committed  bool
 	metaOnly   bool
 	pretty     bool
-	key        *keyFilter   // only records with this key are printed; nil: all
+	key        keyFilter    // only records with one of these keys are printed; nil: all
 	where      where.Clause // of the values that are printed
 	decoding   decodeOptions
+
+	keyTexts, whereTexts []string // the flags
 
 	Wanted  kafkaops.OffsetRange
 	Printed *recordPrinter
@@ -102,8 +104,10 @@ func topicConsumeCommand() *cobra.Command {
 	flags.StringVar(&c.shareGroup, "share-group", "", "work a queue as a member of this share group")
 	flags.StringVar(&c.ack, "ack", "accept", "with --share-group: accept, release or reject what was printed")
 	flags.StringVarP(&c.format, "format", "f", output.FormatJSON, "json, yaml, text, wide, or a layout")
-	flags.StringP("key", "k", "", "print only records with this key, as stored or decoded")
-	flags.String("where", "", "print only records whose JSON or decoded value matches, as: status = PAID and n > 5")
+	flags.StringArrayVarP(&c.keyTexts, "key", "k", nil,
+		"print only records with this key, as stored or decoded; may be repeated")
+	flags.StringArrayVar(&c.whereTexts, "where", nil,
+		"print only records whose JSON or decoded value matches, as: status = PAID and n > 5; if repeated, all must")
 	flags.BoolVarP(&c.Regex, "regex", "r", false, "the names are regular expressions, for whole names")
 	flags.BoolVar(&c.committed, "read-committed", false, "leave out records of transactions that are open or aborted")
 	flags.BoolVar(&c.metaOnly, "meta-only", false, "print the size of each value, and not the value")
@@ -128,14 +132,16 @@ func (c *ConsumeOptions) check(cmd *cobra.Command) error {
 		return errors.New("--group: a group reads all partitions and has no end: leave out --partitions, and the end " +
 			"of --offset")
 	}
-	if key := cmd.Flags().Lookup("key"); key.Changed {
-		if c.group != "" {
-			return errors.New("--group would commit the records that --key leaves out: give one of them")
-		}
-		c.key = newKeyFilter(key.Value.String())
+	c.key = newKeyFilter(c.keyTexts)
+	if c.key != nil && c.group != "" {
+		return errors.New("--group would commit the records that --key leaves out: give one of them")
 	}
-	if c.where, err = where.Parse(cmd.Flag("where").Value.String()); err != nil {
-		return fmt.Errorf("--where: %w", err)
+	for _, text := range c.whereTexts {
+		clause, err := where.Parse(text)
+		if err != nil {
+			return fmt.Errorf("--where: %w", err)
+		}
+		c.where = append(c.where, clause...)
 	}
 	if c.where != nil && (c.group != "" || c.shareGroup != "") {
 		return errors.New("a group would consume the records that --where leaves out: give one of them")

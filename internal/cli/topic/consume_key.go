@@ -4,27 +4,53 @@ import (
 	"bytes"
 	"encoding/json"
 	"reflect"
+	"slices"
 	"strings"
 )
 
-// A keyFilter is the value of --key.
-type keyFilter struct {
+// A keyFilter has the values of --key. A record has to have one of them.
+type keyFilter []wantedKey
+
+// newKeyFilter returns nil if there are no keys.
+func newKeyFilter(texts []string) keyFilter {
+	var f keyFilter
+	for _, text := range texts {
+		f = append(f, wantedKey{text, parseJSON([]byte(text))})
+	}
+	return f
+}
+
+// stored returns the keys as they would be stored without a schema.
+func (f keyFilter) stored() [][]byte {
+	var keys [][]byte
+	for _, k := range f {
+		keys = append(keys, []byte(k.text))
+	}
+	return keys
+}
+
+func (f keyFilter) isJSON() bool { return slices.ContainsFunc(f, wantedKey.isJSON) }
+
+func (f keyFilter) matches(stored, decoded []byte) bool {
+	return slices.ContainsFunc(f, func(k wantedKey) bool { return k.matches(stored, decoded) })
+}
+
+// A wantedKey is one value of --key.
+type wantedKey struct {
 	text   string
 	parsed any // nil: text is no JSON
 }
 
-func newKeyFilter(text string) *keyFilter { return &keyFilter{text, parseJSON([]byte(text))} }
-
 // isJSON reports whether the key is written as only decoded keys usually are.
-func (f *keyFilter) isJSON() bool { return f.parsed != nil && strings.ContainsAny(f.text, `{["`) }
+func (k wantedKey) isJSON() bool { return k.parsed != nil && strings.ContainsAny(k.text, `{["`) }
 
 // matches compares a key as it is stored, and as JSON in any order of fields. decoded may be nil.
-func (f *keyFilter) matches(stored, decoded []byte) bool {
-	if equal := stored != nil && string(stored) == f.text; equal || decoded == nil {
+func (k wantedKey) matches(stored, decoded []byte) bool {
+	if equal := stored != nil && string(stored) == k.text; equal || decoded == nil {
 		return equal
 	}
 	key := parseJSON(decoded)
-	return key == f.text || key != nil && reflect.DeepEqual(key, f.parsed)
+	return key == k.text || key != nil && reflect.DeepEqual(key, k.parsed)
 }
 
 // parseJSON returns nil for invalid JSON, and keeps all digits of numbers.

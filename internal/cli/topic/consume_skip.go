@@ -15,7 +15,8 @@ import (
 func (c *ConsumeOptions) newSkipper() *kafkaops.Skipper {
 	search := kafkaops.Search{Times: c.Wanted.Times()}
 	if c.key != nil {
-		search.Keys, search.SchemaKeys = [][]byte{[]byte(c.key.text)}, !c.decoding.isOff()
+		search.Keys = c.key.stored()
+		search.SchemaKeys = !c.decoding.isOff()
 	}
 	return kafkaops.NewSkipper(c.Index(), search)
 }

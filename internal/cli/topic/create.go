@@ -10,7 +10,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 
 	"varve/internal/cli/connect"
-	"varve/internal/cli/output"
 	"varve/internal/client/kafkaops"
 	"varve/internal/config"
 	"varve/internal/replication/bucketpath"
@@ -92,67 +91,4 @@ func ParseSettings(flag string, texts []string) (map[string]*string, error) {
 		set[key] = &value
 	}
 	return set, nil
-}
-
-func topicDeleteCommand() *cobra.Command {
-	var a connect.ClientFlags
-	var sure output.Confirmation
-	cmd := &cobra.Command{
-		Use:   "delete NAME...",
-		Short: "Delete topics with their records",
-		Long: `Delete topics with their records. For a day, or as long as varve.undelete.ms says, varve topic restore
-brings them back.`,
-		Example: `  varve topic delete orders-test
-  varve topic delete orders-test clicks-test --no-confirm`,
-		Args: cobra.MinimumNArgs(1),
-		RunE: func(cmd *cobra.Command, names []string) error {
-			if err := sure.Ask(cmd, &a, "Delete "+strings.Join(names, ", ")+" with all records?"); err != nil {
-				return err
-			}
-			return a.AskForEach(cmd, "TOPIC", names, func(ctx context.Context, admin *kadm.Client, name string) error {
-				deleted, err := admin.DeleteTopics(ctx, name)
-				response, missing := deleted.On(name, nil)
-				return cmp.Or(err, missing, kafkaops.WithMessage(response.Err, response.ErrMessage))
-			})
-		},
-	}
-
-	a.AddFlags(cmd)
-	sure.AddFlag(cmd)
-	return cmd
-}
-
-func addPartitionsCommand() *cobra.Command {
-	var a connect.ClientFlags
-	var sure output.Confirmation
-	var add int
-	cmd := &cobra.Command{
-		Use:   "add-partitions NAME...",
-		Short: "Give topics more partitions",
-		Long: `Give topics more partitions. They cannot be taken away again, and producers write many keys to other
-partitions than before.`,
-		Example: `  varve topic add-partitions orders --num 6`,
-		Args:    cobra.MinimumNArgs(1),
-		RunE: func(cmd *cobra.Command, names []string) error {
-			if add < 1 {
-				return fmt.Errorf("--num %d: take 1 or more", add)
-			}
-			question := fmt.Sprintf("Add %d partitions to %s? They cannot be taken away again, and many keys move.",
-				add, strings.Join(names, ", "))
-			if err := sure.Ask(cmd, &a, question); err != nil {
-				return err
-			}
-			return a.AskForEach(cmd, "TOPIC", names, func(ctx context.Context, admin *kadm.Client, name string) error {
-				added, err := admin.CreatePartitions(ctx, add, name)
-				response, missing := added.On(name, nil)
-				return cmp.Or(err, missing, kafkaops.WithMessage(response.Err, response.ErrMessage))
-			})
-		},
-	}
-
-	a.AddFlags(cmd)
-	sure.AddFlag(cmd)
-	cmd.Flags().IntVarP(&add, "num", "n", 0, "how many partitions to add to each topic")
-	_ = cmd.MarkFlagRequired("num") // fails only for a flag that is not there
-	return cmd
 }

@@ -62,16 +62,22 @@ type topicSections struct{ summary, partitions, configs, all bool }
 func topicDescribeCommand() *cobra.Command {
 	var a connect.ClientFlags
 	var sections topicSections
+	var selected selection
 	cmd := &cobra.Command{
 		Use:   "describe NAME...",
 		Short: "Show the partitions of topics, their offsets, sizes and settings",
 		Example: `  varve topic describe orders
   varve topic describe orders -p
+  varve topic describe -r 'orders.*' -s
   varve topic describe orders --format json`,
 		Aliases: []string{"info"},
 		Args:    cobra.MinimumNArgs(1),
-		RunE: func(cmd *cobra.Command, names []string) error {
-			return a.Ask(cmd, func(ctx context.Context, _ *kadm.Client) error {
+		RunE: func(cmd *cobra.Command, args []string) error {
+			return a.Ask(cmd, func(ctx context.Context, admin *kadm.Client) error {
+				names, err := selected.names(ctx, admin, args)
+				if err != nil {
+					return err
+				}
 				reports := []*TopicReport{}
 				failed := 0
 				var tables []*textfmt.Table
@@ -98,6 +104,7 @@ func topicDescribeCommand() *cobra.Command {
 	}
 
 	a.AddFlags(cmd)
+	selected.addFlag(cmd)
 	cmd.Flags().BoolVarP(&sections.summary, "print-summary", "s", false, "print the summary")
 	cmd.Flags().BoolVarP(&sections.partitions, "print-partitions", "p", false, "print the partitions")
 	cmd.Flags().BoolVarP(&sections.configs, "print-configs", "c", false, "print the settings")

@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"varve/internal/admin/erase"
+	"varve/internal/base/plan"
 	"varve/internal/base/textfmt"
 	"varve/internal/base/wait"
 	"varve/internal/cli/connect"
@@ -66,14 +67,13 @@ another topic needs, or versions that the store does not delete or list. Repeat 
 type eraseOptions struct {
 	topic    string
 	keys     []string
-	keysFile string
+	keyFiles []string
 	encoding string
 	receipt  string
 	deleted  string
-	dryRun   bool
 	fullScan bool
 	timeout  time.Duration
-	confirm  output.Confirmation
+	review   output.Review
 	output   output.Format
 
 	cmd   *cobra.Command
@@ -110,17 +110,19 @@ func topicEraseCommand() *cobra.Command {
 	}
 
 	e.flags.AddAdminFlags(cmd)
-	e.confirm.AddFlag(cmd)
+	e.review.AddFlags(cmd)
 	e.output.AddFlag(cmd)
 	flags := cmd.Flags()
 	flags.StringArrayVar(&e.keys, "key", nil, "a key whose records are erased; may be repeated")
-	flags.StringVar(&e.keysFile, "keys-file", "", "file with a key on each line; -: standard input")
+	flags.StringArrayVar(&e.keyFiles, "keys-file", nil,
+		"file with a key on each line; -: standard input; may be repeated")
 	flags.StringVar(&e.encoding, "key-encoding", "text", "of the keys: text, raw (exact bytes), hex or base64")
-	flags.BoolVar(&e.dryRun, "dry-run", false, "only show where the bucket and the leaders have such records")
+	flags.Lookup("dry-run").Usage = "only show where the bucket and the leaders have such records"
 	flags.BoolVar(&e.fullScan, "full-scan", false, "read all segments, also those whose key filters exclude the keys")
 	flags.StringVar(&e.receipt, "receipt", "", "id of an earlier erasure: wait for its end, and print its receipt")
 	flags.StringVar(&e.deleted, "deleted", "", "erase in the deleted topic of this name that has this id")
 	flags.DurationVar(&e.timeout, "timeout", 0, "stop waiting after this time, such as 30m; the brokers go on")
+	AllowOneValue(cmd, "receipt", "deleted")
 	return cmd
 }
 
@@ -135,7 +137,7 @@ func (e *eraseOptions) checkFlags() ([][]byte, error) {
 	if e.receipt == "" {
 		return e.readKeys()
 	}
-	if len(e.keys) > 0 || e.keysFile != "" || e.dryRun || e.deleted != "" {
+	if len(e.keys) > 0 || len(e.keyFiles) > 0 || e.review.DryRun || e.deleted != "" {
 		return nil, errors.New("--receipt is about an earlier erasure: leave out --key, --keys-file, --deleted and " +
 			"--dry-run")
 	}
@@ -182,7 +184,7 @@ func (e *eraseOptions) begin(ctx context.Context, keys [][]byte) (erase.Ref, err
 		return ref, err
 	}
 
-	req := erase.Request{Topic: e.topic, TopicID: e.deleted, Keys: keys, DryRun: e.dryRun, ValidateOnly: true,
+	req := erase.Request{Topic: e.topic, TopicID: e.deleted, Keys: keys, DryRun: e.review.DryRun, ValidateOnly: true,
 		FullScan: e.fullScan}
 	target, err := connect.Do(ctx, e.admin, httpapi.Erase, req)
 	if err != nil {
@@ -202,16 +204,17 @@ func (e *eraseOptions) begin(ctx context.Context, keys [][]byte) (erase.Ref, err
 		e.tell("the brokers will read %.1f MB in colder storage classes, which the store may bill or move to a "+
 			"dearer tier", float64(target.ColdBytes)/1e6)
 	}
-	if !e.dryRun {
+	if !e.review.DryRun {
 		if target.Mirror != "" {
 			e.tell("%s", target.Mirror)
 		}
 		for _, t := range target.DeadLetterTopics {
 			e.tell("%s", deadLetterAdvice(t))
 		}
-		err := e.confirm.Ask(e.cmd, &e.flags, fmt.Sprintf("Erase all records of %s from %s? Nothing brings them back.",
-			textfmt.Count(metadata.NewKeySet(nil, keys).Len(), "key"), called))
-		if err != nil {
+		var p plan.Plan
+		p.Remove("all records of %s from %s, and their rows in its tables. Nothing brings them back",
+			textfmt.Count(metadata.NewKeySet(nil, keys).Len(), "key"), called)
+		if approved, err := e.review.Approve(e.cmd, &e.flags, e.output, p); !approved {
 			return ref, err
 		}
 	}
@@ -224,7 +227,7 @@ func (e *eraseOptions) begin(ctx context.Context, keys [][]byte) (erase.Ref, err
 	case err != nil:
 	case started.Joined:
 		e.tell("erasure %s of these keys is under way already; records that were written since it began stay", ref.ID)
-	case !e.dryRun:
+	case !e.review.DryRun:
 		e.tell("erasure %s has begun; the brokers go on with it if this command ends", ref.ID)
 	}
 	return ref, err
@@ -257,11 +260,11 @@ func (e *eraseOptions) await(ctx context.Context, ref erase.Ref) (*ShownReceipt,
 			erase.StatusRequest{Ref: ref, Brief: !late})
 		_, away := errors.AsType[*postgres.UnavailableError](err)
 		switch {
-		case ctx.Err() != nil && e.dryRun:
+		case ctx.Err() != nil && e.review.DryRun:
 			return nil, output.ErrDeclined
 		case ctx.Err() != nil:
 			return nil, errors.New("the brokers go on: " + resume)
-		case err != nil && !e.admin.IsLocal() && !e.dryRun:
+		case err != nil && !e.admin.IsLocal() && !e.review.DryRun:
 			return nil, fmt.Errorf("%w. If the brokers go on, %s", err, resume)
 		case err != nil && (!away || late):
 			return nil, err

@@ -19,6 +19,7 @@ import (
 // A keySource says where a key was given. Messages have it in place of the key: they get into logs.
 type keySource struct {
 	flag, line int    // the number of its --key, or its line in --keys-file; the other is 0
+	file       string // its --keys-file
 	suspicion  string // why the line may not be the key that was meant; empty: no reason
 }
 
@@ -55,23 +56,12 @@ func (e *eraseOptions) readKeys() (keys [][]byte, err error) {
 		e.sources = append(e.sources, keySource{flag: i + 1})
 	}
 
-	text, guessed, err := e.readKeysFile()
-	if err != nil {
-		return nil, fmt.Errorf("--keys-file: %w", err)
-	}
-	for i, line := range strings.Split(text, "\n") {
-		key, err := decode(line)
+	for _, file := range distinct(e.keyFiles) {
+		inFile, err := e.readKeysOf(file, decode)
 		if err != nil {
-			return nil, fmt.Errorf("line %d of --keys-file is not %s", i+1, e.encoding)
+			return nil, err
 		}
-		source := keySource{line: i + 1}
-		if e.encoding == "text" {
-			source.suspicion = suspicionOf(line, guessed)
-		}
-		if len(key) > 0 && (e.encoding == "raw" || strings.TrimSpace(line) != "") {
-			keys = append(keys, key)
-			e.sources = append(e.sources, source)
-		}
+		keys = append(keys, inFile...)
 	}
 
 	if len(keys) == 0 {
@@ -80,28 +70,51 @@ func (e *eraseOptions) readKeys() (keys [][]byte, err error) {
 	return keys, erase.Request{Keys: keys}.Validate()
 }
 
-// readKeysFile returns the text of --keys-file, if it is given. guessed is true if the file is not
-// Unicode.
-func (e *eraseOptions) readKeysFile() (text string, guessed bool, err error) {
+// readKeysOf returns the keys of one --keys-file, and adds to e.sources.
+func (e *eraseOptions) readKeysOf(file string, decode func(string) ([]byte, error)) (keys [][]byte, err error) {
+	text, guessed, err := e.readKeysFile(file)
+	if err != nil {
+		return nil, fmt.Errorf("--keys-file: %w", err)
+	}
+	for i, line := range strings.Split(text, "\n") {
+		key, err := decode(line)
+		if err != nil {
+			return nil, fmt.Errorf("%s: line %d of --keys-file is not %s", file, i+1, e.encoding)
+		}
+		source := keySource{file: file, line: i + 1}
+		if e.encoding == "text" {
+			source.suspicion = suspicionOf(line, guessed)
+		}
+		if len(key) > 0 && (e.encoding == "raw" || strings.TrimSpace(line) != "") {
+			keys = append(keys, key)
+			e.sources = append(e.sources, source)
+		}
+	}
+	return keys, nil
+}
+
+// readKeysFile returns the text of a --keys-file. guessed is true if the file is not Unicode.
+func (e *eraseOptions) readKeysFile(file string) (text string, guessed bool, err error) {
 	var data []byte
-	switch e.keysFile {
+	switch file {
 	case "":
+		err = errors.New("the name is empty: is a variable of the shell not set?")
 	case "-":
 		data, err = io.ReadAll(e.cmd.InOrStdin())
 	default:
-		data, err = os.ReadFile(e.keysFile)
+		data, err = os.ReadFile(file)
 	}
 	if err != nil || e.encoding == "raw" {
 		return string(data), false, err
 	}
-	if text, err = textinput.Decode(e.keysFile, data); err != nil {
+	if text, err = textinput.Decode(file, data); err != nil {
 		return "", false, fmt.Errorf("%w; %s", err, rawKeyHint)
 	}
 
 	// The halves of a key with a CR may be the keys of others.
 	breaks := func(s string) int { return strings.Count(strings.TrimRight(s, "\r\n\x00"), "\n") }
 	if bytes.ContainsRune(data, '\n') && breaks(text) > breaks(string(data)) {
-		return "", false, fmt.Errorf("%s has a CR inside a line: remove it; %s", e.keysFile, rawKeyHint)
+		return "", false, fmt.Errorf("%s has a CR inside a line: remove it; %s", file, rawKeyHint)
 	}
 	return text, !utf8.Valid(data) && !bytes.Contains(data, []byte{0}), nil
 }

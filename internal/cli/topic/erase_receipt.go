@@ -21,16 +21,42 @@ type ShownReceipt struct {
 	// The lines of --keys-file and the numbers of --key, from 1, that matched no record.
 	UnmatchedLines []int `json:"unmatched_lines,omitempty"`
 	UnmatchedFlags []int `json:"unmatched_key_flags,omitempty"`
+	// UnmatchedFiles says which file each of UnmatchedLines is in, if there are several.
+	UnmatchedFiles []UnmatchedFile `json:"unmatched_files,omitempty"`
 
 	Estimate *erase.Estimate `json:"estimate,omitempty"` // of a dry run
 
 	misread error // about the first suspicious line that is not known to have matched
 }
 
+// An UnmatchedFile has the lines of one --keys-file that matched no record.
+type UnmatchedFile struct {
+	File  string `json:"file"`
+	Lines []int  `json:"lines"`
+}
+
+// addUnmatched notes a key that matched no record. Keys come file by file.
+func (r *ShownReceipt) addUnmatched(source keySource, severalFiles bool) {
+	if source.line == 0 {
+		r.UnmatchedFlags = append(r.UnmatchedFlags, source.flag)
+		return
+	}
+	r.UnmatchedLines = append(r.UnmatchedLines, source.line)
+	if !severalFiles {
+		return
+	}
+
+	if n := len(r.UnmatchedFiles); n == 0 || r.UnmatchedFiles[n-1].File != source.file {
+		r.UnmatchedFiles = append(r.UnmatchedFiles, UnmatchedFile{File: source.file})
+	}
+	file := &r.UnmatchedFiles[len(r.UnmatchedFiles)-1]
+	file.Lines = append(file.Lines, source.line)
+}
+
 // newReceipt adds to the receipt in status what only this run knows: where each key was given.
 func (e *eraseOptions) newReceipt(status erase.Status) *ShownReceipt {
 	r := &ShownReceipt{Receipt: *status.Receipt}
-	if e.dryRun {
+	if e.review.DryRun {
 		r.Estimate = e.estimate
 	}
 	for i, source := range e.sources {
@@ -40,14 +66,10 @@ func (e *eraseOptions) newReceipt(status erase.Status) *ShownReceipt {
 				continue
 			}
 			outcome = "matched no record"
-			if source.line > 0 {
-				r.UnmatchedLines = append(r.UnmatchedLines, source.line)
-			} else {
-				r.UnmatchedFlags = append(r.UnmatchedFlags, source.flag)
-			}
+			r.addUnmatched(source, len(e.keyFiles) > 1)
 		}
 		if source.suspicion != "" && r.misread == nil {
-			r.misread = fmt.Errorf("%s:%d: the key %s, and %s: correct the file; %s", e.keysFile, source.line,
+			r.misread = fmt.Errorf("%s:%d: the key %s, and %s: correct the file; %s", source.file, source.line,
 				source.suspicion, outcome, rawKeyHint)
 			r.Complete = false
 		}
@@ -76,7 +98,12 @@ func (r *ShownReceipt) matches() string {
 		}
 	}
 	list("--key number", r.UnmatchedFlags)
-	list("--keys-file line", r.UnmatchedLines)
+	for _, f := range r.UnmatchedFiles {
+		list(textfmt.Printable(f.File)+" line", f.Lines)
+	}
+	if len(r.UnmatchedFiles) == 0 {
+		list("--keys-file line", r.UnmatchedLines)
+	}
 	return text
 }
 

@@ -44,7 +44,8 @@ func topicForkCommand() *cobra.Command {
 		Example: `  varve topic fork payments check --at 2026-12-20T14:29:00Z --dry-run
   varve topic fork payments check --at 2026-12-20T14:29:00Z --brokers broker-1:9092
   varve topic fork payments check --offset 0:4800,1:4711 --config /etc/varve/varve.yaml`,
-		Args: cobra.ExactArgs(2),
+		Annotations: map[string]string{output.HasPlan: "true"}, // it only adds a topic, and so asks nobody
+		Args:        cobra.ExactArgs(2),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			t := fork.Request{Topic: args[0], As: args[1], DryRun: dryRun, AllowGaps: allowGaps}
 			if err := out.Check(); err != nil {

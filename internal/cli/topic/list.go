@@ -1,6 +1,7 @@
 package topic
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"maps"
@@ -104,8 +105,10 @@ func List(ctx context.Context, client *kgo.Client, topics kadm.TopicDetails,
 func matchNames(patterns []string) (func(name string) bool, error) {
 	var compiled []*regexp.Regexp
 	for i, whole := range wholeNames(patterns) {
+		// Only the pattern alone shows unbalanced parentheses: "a)|(.*" would escape the anchors.
+		_, aloneErr := regexp.Compile(patterns[i])
 		r, err := regexp.Compile(whole)
-		if err != nil {
+		if err := cmp.Or(aloneErr, err); err != nil {
 			return nil, fmt.Errorf("%q is no regular expression: %w", patterns[i], err)
 		}
 		compiled = append(compiled, r)

@@ -7,8 +7,8 @@ import (
 	"varve/internal/client/kafkaops"
 )
 
-// TestTrimQuestion: who is asked reads the time that was understood.
-func TestTrimQuestion(t *testing.T) {
+// TestDescribeTrim: who is asked reads the time that was understood.
+func TestDescribeTrim(t *testing.T) {
 	t.Parallel()
 	for text, want := range map[string]string{
 		"@2026-12-01":                "2026-12-01 00:00:00 UTC",
@@ -16,8 +16,8 @@ func TestTrimQuestion(t *testing.T) {
 		"47":                         "47",
 	} {
 		r, err := kafkaops.ParseRange(text, time.Now())
-		got := trimQuestion("orders", text, r.From)
-		if err != nil || got != "Remove the records of orders before "+want+"?" {
+		got := describeTrim("orders", text, r.From)
+		if err != nil || got != "trims topic orders before "+want {
 			t.Errorf("%s: %v, %s", text, err, got)
 		}
 	}

@@ -39,7 +39,8 @@ func topicRestoreCommand() *cobra.Command {
   varve topic restore payments --as payments-of-yesterday --brokers broker-1:9092
   varve topic restore payments --records --dry-run
   varve topic restore payments --records --as payments-removed --config /etc/varve/varve.yaml`,
-		Args: cobra.ExactArgs(1),
+		Annotations: map[string]string{output.HasPlan: "true"}, // it only adds a topic, and so asks nobody
+		Args:        cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if err := out.Check(); err != nil {
 				return err
@@ -74,5 +75,6 @@ func topicRestoreCommand() *cobra.Command {
 	cmd.Flags().BoolVar(&records, "records", false, "bring back what was removed from a topic that exists")
 	cmd.Flags().IntVar(&part, "part", 0, "with --records: which part of a compacted topic comes back (default 1)")
 	cmd.Flags().BoolVar(&dryRun, "dry-run", false, "with --records: only show what would come back")
+	AllowOneValue(cmd, "part")
 	return cmd
 }

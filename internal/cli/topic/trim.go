@@ -1,6 +1,7 @@
 package topic
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -9,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kadm"
 
+	"varve/internal/base/plan"
 	"varve/internal/base/textfmt"
 	"varve/internal/cli/connect"
 	"varve/internal/cli/output"
@@ -24,11 +26,16 @@ type Trimmed struct {
 	Error     string `json:"error,omitempty"`
 }
 
+// A trimOptions is one run of varve topic trim-prefix.
+type trimOptions struct {
+	connect.ClientFlags
+	review     output.Review
+	offset     string
+	partitions []int32
+}
+
 func trimPrefixCommand() *cobra.Command {
-	var a connect.ClientFlags
-	var sure output.Confirmation
-	var offset string
-	var partitions []int32
+	var o trimOptions
 	cmd := &cobra.Command{
 		Use:   "trim-prefix NAME",
 		Short: "Remove the oldest records of a topic",
@@ -37,99 +44,121 @@ are. With a time, each partition keeps its first record of that time or later, a
 warns if older records are among those.`,
 		Example: `  varve topic trim-prefix orders -o 47 -p 0
   varve topic trim-prefix orders -o @2026-12-01
-  varve topic trim-prefix orders -o end`,
+  varve topic trim-prefix orders -o end --dry-run`,
 		Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			// --offset is written as the beginning of a range of topic consume.
-			r, err := kafkaops.ParseRange(offset, time.Now())
+			r, err := kafkaops.ParseRange(o.offset, time.Now())
 			if err == nil && r.To.Anchor != kafkaops.Nowhere {
 				err = errors.New("take one offset or time, not a range")
 			}
 			if err != nil {
-				return fmt.Errorf("--offset %s: %w", offset, err)
+				return fmt.Errorf("--offset %s: %w", o.offset, err)
 			}
-			if err := warnOfKeptRecords(cmd, &a, args[0], partitions, r.From); err != nil {
-				return err
-			}
-			if err := sure.Ask(cmd, &a, trimQuestion(args[0], offset, r.From)); err != nil {
-				return err
-			}
-
-			return a.Ask(cmd, func(ctx context.Context, admin *kadm.Client) error {
-				topics, err := kafkaops.FindTopics(ctx, admin, args[0])
-				if err != nil {
-					return err
-				}
-				parts, err := kafkaops.PartitionRanges(ctx, kafkaops.Retrying(a.Client), r, false, partitions, topics)
-				if err != nil {
-					return err
-				}
-				return trim(ctx, &a, cmd, admin, parts)
+			return o.Ask(cmd, func(ctx context.Context, admin *kadm.Client) error {
+				return o.run(ctx, cmd, admin, args[0], r)
 			})
 		},
 	}
 
-	a.AddFlags(cmd)
-	sure.AddFlag(cmd)
-	cmd.Flags().StringVarP(&offset, "offset", "o", "",
+	o.AddFlags(cmd)
+	o.review.AddFlags(cmd)
+	cmd.Flags().StringVarP(&o.offset, "offset", "o", "",
 		"the first offset to keep: a number, end, or @TIME as in topic consume, where a date begins at midnight UTC")
-	cmd.Flags().Int32SliceVarP(&partitions, "partitions", "p", nil, "only these partitions")
+	cmd.Flags().Int32SliceVarP(&o.partitions, "partitions", "p", nil, "only these partitions")
 	_ = cmd.MarkFlagRequired("offset") // fails only for a flag that is not there
 	return cmd
 }
 
-// warnOfKeptRecords says where a trim at a time would leave older records.
-func warnOfKeptRecords(cmd *cobra.Command, a *connect.ClientFlags, topic string, partitions []int32,
-	before kafkaops.Bound) error {
-	if before.Anchor != kafkaops.AtTime {
-		return nil
+// run fixes the offsets first, so that records which arrive while a person is asked stay.
+func (o *trimOptions) run(ctx context.Context, cmd *cobra.Command, admin *kadm.Client, topic string,
+	r kafkaops.OffsetRange) error {
+	topics, err := kafkaops.FindTopics(ctx, admin, topic)
+	if err != nil {
+		return err
 	}
-	return a.Ask(cmd, func(ctx context.Context, admin *kadm.Client) error {
-		topics, err := kafkaops.FindTopics(ctx, admin, topic)
-		if err != nil {
+	parts, err := kafkaops.PartitionRanges(ctx, kafkaops.Retrying(o.Client), r, false, o.partitions, topics)
+	if err != nil {
+		return err
+	}
+	o.warnOfKeptRecords(ctx, cmd, topics[topic], parts, r.From)
+
+	// A script has named what goes, and nobody would read the plan.
+	if o.review.DryRun || o.review.Asks(cmd) {
+		approved, err := o.approve(ctx, cmd, parts, r.From)
+		if !approved {
 			return err
 		}
-		parts, err := kafkaops.PartitionRanges(ctx, kafkaops.Retrying(a.Client), kafkaops.OffsetRange{From: before},
-			false, partitions, topics)
-		if err != nil {
-			return err
-		}
-		var cuts []kafkaops.Cut
-		for _, p := range parts {
-			info := p.Written().PartitionInfo
-			info.Leader = topics[topic].Partitions[p.Partition].Leader
-			cuts = append(cuts, kafkaops.Cut{PartitionInfo: info, Offset: p.From})
-		}
-		order := kafkaops.CheckTimeOrder(ctx, kafkaops.Direct(a.Client), a.Index(), before.Time, cuts)
-		for _, line := range order.Warnings("they are not removed") {
-			cmd.PrintErrln(textfmt.Printable(line))
-		}
-		return nil
-	})
+	}
+	return o.trim(ctx, cmd, parts)
 }
 
-// trimQuestion asks whether to remove records. text is the bound as the operator has written it.
-func trimQuestion(topic, text string, before kafkaops.Bound) string {
+// approve shows the plan, and reports whether to run it.
+func (o *trimOptions) approve(ctx context.Context, cmd *cobra.Command, parts []kafkaops.PartitionRange,
+	before kafkaops.Bound) (bool, error) {
+	topic := parts[0].Topic
+	removals, err := kafkaops.PlanTrim(ctx, o.Client, parts)
+	if err != nil {
+		return false, errors.New(kafkaops.Reason(err))
+	}
+	var p plan.Plan
+	p.Change("%s", describeTrim(topic, o.offset, before))
+	p.Add(removals)
+	if approved, err := o.review.Approve(cmd, o, o.Format, p); !approved {
+		return false, err
+	}
+
+	// DeleteRecords has no topic ids, and a person may have taken long to answer.
+	now, err := lookUpTopics(ctx, &o.ClientFlags, []string{topic})
+	if err != nil {
+		return false, err
+	}
+	if now[0].ID != parts[0].TopicID {
+		return false, fmt.Errorf("nothing was changed, because topic %s was deleted or replaced meanwhile", topic)
+	}
+	return true, nil
+}
+
+// warnOfKeptRecords says where a trim at a time would leave older records.
+func (o *trimOptions) warnOfKeptRecords(ctx context.Context, cmd *cobra.Command, topic kadm.TopicDetail,
+	parts []kafkaops.PartitionRange, before kafkaops.Bound) {
+	if before.Anchor != kafkaops.AtTime {
+		return
+	}
+	var cuts []kafkaops.Cut
+	for _, p := range parts {
+		info := p.Written().PartitionInfo
+		info.Leader = topic.Partitions[p.Partition].Leader
+		cuts = append(cuts, kafkaops.Cut{PartitionInfo: info, Offset: p.From})
+	}
+	order := kafkaops.CheckTimeOrder(ctx, kafkaops.Direct(o.Client), o.Index(), before.Time, cuts)
+	for _, line := range order.Warnings("they are not removed") {
+		cmd.PrintErrln(textfmt.Printable(line))
+	}
+}
+
+// describeTrim is the first line of the plan. text is the bound as the operator has written it.
+func describeTrim(topic, text string, before kafkaops.Bound) string {
 	if before.Anchor == kafkaops.AtTime {
 		text = before.Time.UTC().Format("2006-01-02 15:04:05.999 UTC")
 	}
-	return fmt.Sprintf("Remove the records of %s before %s?", topic, text)
+	return fmt.Sprintf("trims topic %s before %s", topic, text)
 }
 
 // trim removes the records before each part, and prints where its partition starts then.
-func trim(ctx context.Context, a *connect.ClientFlags, cmd *cobra.Command, admin *kadm.Client,
-	parts []kafkaops.PartitionRange) error {
+func (o *trimOptions) trim(ctx context.Context, cmd *cobra.Command, parts []kafkaops.PartitionRange) error {
 	done := []Trimmed{}
 	failed := 0
 	for _, p := range parts {
 		result := Trimmed{Topic: p.Topic, Partition: p.Partition, Before: p.Start, After: p.Start}
 		if p.From > p.Start {
-			start, err := trimPartition(ctx, admin, p)
-			if err != nil {
+			name := p.Written().PartitionName
+			start := kafkaops.Trim(ctx, o.Client, kafkaops.Offsets{name: p.From})[name]
+			if start.Err != nil {
 				failed++
-				result.Error = kafkaops.Reason(err)
+				result.Error = kafkaops.Reason(start.Err)
 			} else {
-				result.After = start
+				result.After = start.Offset
 			}
 		}
 		done = append(done, result)
@@ -137,29 +166,10 @@ func trim(ctx context.Context, a *connect.ClientFlags, cmd *cobra.Command, admin
 
 	t := &textfmt.Table{Header: []string{"TOPIC", "PARTITION", "PRIOR-START-OFFSET", "NEW-START-OFFSET", "STATUS"}}
 	for _, d := range done {
-		status := d.Error
-		if status == "" {
-			status = "OK"
-		}
-		t.Add(d.Topic, d.Partition, d.Before, d.After, status)
+		t.Add(d.Topic, d.Partition, d.Before, d.After, cmp.Or(d.Error, "OK"))
 	}
-	if err := a.Print(cmd.OutOrStdout(), done, t); err != nil {
+	if err := o.Print(cmd.OutOrStdout(), done, t); err != nil {
 		return err
 	}
 	return connect.SomeFailed(failed, len(done))
-}
-
-// trimPartition removes the records before a part, and returns the first offset that is left.
-func trimPartition(ctx context.Context, admin *kadm.Client, p kafkaops.PartitionRange) (int64, error) {
-	offsets := kadm.Offsets{}
-	offsets.AddOffset(p.Topic, p.Partition, p.From, -1)
-	deleted, err := admin.DeleteRecords(ctx, offsets)
-	if err != nil {
-		return 0, err
-	}
-	answer, found := deleted.Lookup(p.Topic, p.Partition)
-	if !found {
-		return 0, errors.New("the broker does not say whether it did")
-	}
-	return answer.LowWatermark, answer.Err
 }

@@ -111,6 +111,7 @@ func TestRedrive(t *testing.T) {
 	q.awaitLetters(4)
 
 	q.redrive(true, "--dry-run", "would send 4 records", "other groups")
+	q.redrive(true, "--dry-run --cause rejected --cause delivery-limit", "would send 4 records")
 	for _, none := range []string{"--cause delivery-limit", "--until -1h", "--since 2100-01-01", "--offsets 9"} {
 		q.redrive(true, "--dry-run "+none, "would send 0 records")
 	}

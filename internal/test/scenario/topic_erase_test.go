@@ -235,6 +235,10 @@ func TestEraseNamesUnmatchedKeys(t *testing.T) {
 	c.expect(true, erase("\xff\xfea\x00\r\x00\n\x00")+" --dry-run", "1 key in", "every key matched")
 	c.expect(false, erase("x\ra\n"), "a CR inside a line")
 
+	first, second := writeText(t, "first", "a\nnobody\n"), writeText(t, "second", forgotten+"\n")
+	c.expect(true, "erase flights --dry-run --keys-file "+first+" --keys-file "+second,
+		"1 of 3 keys matched no record, "+first+" line [2]")
+
 	said := c.expect(true, erase("key\r\n"+forgotten+"\r\n\r\nm\xfcller\r\nkey\r\n")+" --key nobody",
 		"2 of 4 keys matched no record, --key number [1], --keys-file line [1 5]")
 	c.expectRecords("flights", "0:a", "3:\xfc\r", `4:"b"`)

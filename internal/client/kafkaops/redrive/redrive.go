@@ -31,7 +31,7 @@ type Options struct {
 	Partitions   []int32 // of the sources
 	Offsets      []int64
 	Since, Until time.Time // of the dead letters; Until is exclusive
-	Cause        sharestate.Cause
+	Causes       []sharestate.Cause
 	Limit        int64 // of records to send
 	DryRun       bool
 	CopiesErased bool // every erasure of the sources was repeated in the dead-letter topic
@@ -241,7 +241,7 @@ func (r *Redrive) choose(dead *kgo.Record) (*source, int64) {
 	case origin.Group != o.Group:
 	case !kafkaops.TimeRange{Since: o.Since, Until: o.Until}.Contains(dead.Timestamp):
 	case !allows(o.Topics, origin.Topic), !allows(o.Partitions, origin.Partition), !allows(o.Offsets, origin.Offset):
-	case o.Cause != 0 && o.Cause != origin.Cause:
+	case len(o.Causes) > 0 && !slices.Contains(o.Causes, origin.Cause):
 	case err != nil:
 		r.skip(dead, Invalid, err.Error())
 	case s == nil:
