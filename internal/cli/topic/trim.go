@@ -5,10 +5,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
 
 	"varve/internal/base/plan"
 	"varve/internal/base/textfmt"
@@ -104,7 +106,11 @@ func (o *trimOptions) approve(ctx context.Context, cmd *cobra.Command, parts []k
 	var p plan.Plan
 	p.Change("%s", describeTrim(topic, o.offset, before))
 	p.Add(removals)
-	if approved, err := o.review.Approve(cmd, o, o.Format, p); !approved {
+	approved, err := o.review.Approve(cmd, o, o.Format, p)
+	if err == nil && !approved && slices.ContainsFunc(parts, isBeyondEnd) {
+		err = fmt.Errorf("--offset %s is beyond the end of a partition: choose others with --partitions", o.offset)
+	}
+	if !approved {
 		return false, err
 	}
 
@@ -151,15 +157,12 @@ func (o *trimOptions) trim(ctx context.Context, cmd *cobra.Command, parts []kafk
 	failed := 0
 	for _, p := range parts {
 		result := Trimmed{Topic: p.Topic, Partition: p.Partition, Before: p.Start, After: p.Start}
-		if p.From > p.Start {
-			name := p.Written().PartitionName
-			start := kafkaops.Trim(ctx, o.Client, kafkaops.Offsets{name: p.From})[name]
-			if start.Err != nil {
-				failed++
-				result.Error = kafkaops.Reason(start.Err)
-			} else {
-				result.After = start.Offset
-			}
+		start, err := o.trimPartition(ctx, p)
+		if err != nil {
+			failed++
+			result.Error = kafkaops.Reason(err)
+		} else {
+			result.After = start
 		}
 		done = append(done, result)
 	}
@@ -173,3 +176,18 @@ func (o *trimOptions) trim(ctx context.Context, cmd *cobra.Command, parts []kafk
 	}
 	return connect.SomeFailed(failed, len(done))
 }
+
+// trimPartition removes the records before a part, and returns the first offset that is left.
+func (o *trimOptions) trimPartition(ctx context.Context, p kafkaops.PartitionRange) (int64, error) {
+	switch {
+	case isBeyondEnd(p): // records that have arrived since are not in the plan
+		return 0, kerr.OffsetOutOfRange
+	case p.From <= p.Start:
+		return p.Start, nil
+	}
+	name := p.Written().PartitionName
+	start := kafkaops.Trim(ctx, o.Client, kafkaops.Offsets{name: p.From})[name]
+	return start.Offset, start.Err
+}
+
+func isBeyondEnd(p kafkaops.PartitionRange) bool { return p.From > p.End }

@@ -71,7 +71,10 @@ func PlanDeletionOf(ctx context.Context, client *kgo.Client, topics []TopicInfo)
 func PlanTrim(ctx context.Context, client *kgo.Client, parts []PartitionRange) (plan.Plan, error) {
 	var p plan.Plan
 	for _, part := range parts {
-		if part.From > part.Start {
+		switch {
+		case part.From > part.End:
+			p.Change("%s stays as it is: it ends before offset %d", part.Written().Label(), part.From)
+		case part.From > part.Start:
 			p.Remove("up to %s of %s: offsets %s", textfmt.Count(int(part.From-part.Start), "record"),
 				part.Written().Label(), textfmt.OffsetRange(part.Start, part.From))
 		}
