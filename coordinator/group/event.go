@@ -148,6 +148,8 @@ type (
 		offsets    []metadata.OffsetCommit
 		// producer is set if the offsets belong to its transaction.
 		producer *metadata.Producer
+		// copied has the names of the topics if a mirror has copied all offsets from its source.
+		copied map[metadata.TopicID]string
 	}
 
 	// fetchEvent is an OffsetFetch request. It is answered when the member may read the offsets in
@@ -203,7 +205,7 @@ func (e commitEvent) applyToClassic(g *classicGroup, at coordinator.Moment) {
 	if m := g.member(e.memberID); m != nil {
 		session = m.session
 	}
-	commitIf(g, e, session, g.checkCommit(e, at.Now))
+	commitIf(g, e, session, e.allowCopy(g, g.checkCommit(e, at.Now)))
 }
 
 func (e commitEvent) applyToConsumer(g *consumerGroup, at coordinator.Moment) {
@@ -211,7 +213,7 @@ func (e commitEvent) applyToConsumer(g *consumerGroup, at coordinator.Moment) {
 	if m := g.members[e.memberID]; m != nil && m.Classic != nil {
 		session = m.Classic.SessionTimeout
 	}
-	commitIf(g, e, session, g.checkCommit(e, at.Now))
+	commitIf(g, e, session, e.allowCopy(g, g.checkCommit(e, at.Now)))
 }
 
 func (e commitEvent) create(s *settings, id string, at coordinator.Moment) (kind, *kerr.Error) {

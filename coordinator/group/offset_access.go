@@ -87,6 +87,25 @@ func (g *consumerGroup) checkCommit(e commitEvent, now time.Time) *kerr.Error {
 	return nil
 }
 
+// allowCopy takes the result of checkCommit, and withdraws the refusal of a mirror's offsets if no member reads their
+// topics. So a group can move from the mirror's source one topic at a time.
+func (e commitEvent) allowCopy(g offsetKeeper, refusal *kerr.Error) *kerr.Error {
+	if refusal == nil || refusal.Code != kerr.UnknownMemberID.Code {
+		return refusal
+	}
+	if e.copied == nil || e.names() || g.checkOffsetDelete() != nil {
+		return refusal
+	}
+
+	subscribes := g.subscription()
+	for id, name := range e.copied {
+		if subscribes(id, name) {
+			return refusal
+		}
+	}
+	return nil
+}
+
 // ownedSince returns the epoch in which the member got a partition. It returns false if the
 // partition is not the member's.
 func (m *consumerMember) ownedSince(tp metadata.TopicPartition) (epoch int32, ok bool) {

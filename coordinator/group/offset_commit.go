@@ -31,7 +31,8 @@ func (c *Coordinator) OffsetCommit(ctx context.Context,
 
 	reply := coordinator.NewReply[goneTopics]()
 	c.shell.Send(req.Group, commitEvent{reply: reply, memberID: req.MemberID, instanceID: req.InstanceID,
-		generation: req.Generation, newer: req.Version >= 9, offsets: accepted.offsets}, reply)
+		generation: req.Generation, newer: req.Version >= 9, offsets: accepted.offsets,
+		copied: copiedTopics(c.cfg.Image(), accepted.offsets)}, reply)
 	return func() *kmsg.OffsetCommitResponse {
 		gone, err := reply.Wait(ctx)
 		setCodes(accepted.codes, err)
@@ -42,6 +43,21 @@ func (c *Coordinator) OffsetCommit(ctx context.Context,
 		setCodes(large, err) // the group's refusal comes first
 		return resp
 	}
+}
+
+// copiedTopics returns the topics of offsets if all are a mirror's copies, and otherwise nil.
+func copiedTopics(image *metadata.Image, offsets []metadata.OffsetCommit) (names map[metadata.TopicID]string) {
+	for _, o := range offsets {
+		topic := image.Topics[o.TopicID]
+		if !mirrorstate.IsCopied(o.LeaderEpoch) || topic == nil {
+			return nil
+		}
+		if names == nil {
+			names = map[metadata.TopicID]string{}
+		}
+		names[topic.ID] = topic.Name
+	}
+	return names
 }
 
 // committable are offsets that may be committed, if the group allows it, and where their error
