@@ -81,7 +81,7 @@ func TestClientsResume(t *testing.T) {
 	}
 }
 
-// TestTutorial runs the page's commands, with other ports.
+// TestTutorial runs the page's commands, which are also the README's, with other ports and without pauses.
 func TestTutorial(t *testing.T) {
 	testenv.All(t)
 	t.Parallel()
@@ -95,6 +95,14 @@ func TestTutorial(t *testing.T) {
 	if len(commands) != 5 {
 		t.Fatalf("the page has %q", commands)
 	}
+	readme, err := os.ReadFile(filepath.Join(testcluster.Root(t), "README.md"))
+	kafka.must(nil, err)
+	for _, command := range commands[1:] {
+		if !strings.Contains(string(readme), "`"+strings.TrimSpace(command)+"`") {
+			t.Errorf("the README lacks %s", command)
+		}
+	}
+
 	dev := testcluster.StartDev(t, t.TempDir(), strings.Fields(commands[0])[2:]...)
 	run := func(command, want string) error {
 		cmd := exec.CommandContext(t.Context(), "bash", "-ec",
@@ -108,6 +116,5 @@ func TestTutorial(t *testing.T) {
 	}
 	kafka.must(nil, errors.Join(run(commands[1], "1 topic"), run(commands[2], "following")))
 	kafka.trim("orders", 1)
-	kafka.must(nil, run(commands[3], "lamp"))
-	kafka.eventually(func() error { return run(commands[4], "lamp") })
+	kafka.must(nil, errors.Join(run(commands[3], "lamp"), run(commands[4], "lamp")))
 }

@@ -6,6 +6,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -45,14 +46,16 @@ func TestTheArchiveOutlivesItsSource(t *testing.T) {
 		r.discardDisks()
 		r.has("orders", "0:a 4:b")
 
+		// A deletion while the mirror is not fetching would be a possible loss.
+		r.source.put("orders", "c")
+		r.has("orders", "0:a 4:b 5:c")
 		r.source.says("topic delete orders --no-confirm", "")
 		r.awaits(true, "mirror status", "source-deleted")
 		r.source.says("topic create orders", "")
 		r.source.put("orders", "anew")
-		r.awaits(false, "mirror status", "diverged.*created again")
-		r.refuses("mirror resync prod orders", "--keep-as")
-		r.says("mirror resync prod orders --keep-as old", "")
-		r.has("old", "0:a 4:b")
+		r.awaits(true, "mirror status", "orders +following.*detached")
+		status, _ := r.command("mirror status").Output()
+		r.has(regexp.MustCompile(`orders-until-\S+`).FindString(string(status)), "0:a 4:b 5:c")
 		r.has("orders", "0:anew")
 
 		r.origin.Kill(r.t)

@@ -79,7 +79,7 @@ func TestCompactedSource(t *testing.T) {
 		r.source.says("topic create prices -c cleanup.policy=compact -c segment.ms=100 -c delete.retention.ms=10000 "+
 			"-c min.cleanable.dirty.ratio=0", "")
 		r.source.compact("prices", "first")
-		r.says("mirror create prod", "cleanup.policy=compact")
+		r.says("mirror create prod --follow-deletes", "cleanup.policy=compact")
 		r.agrees("prices", "first")
 
 		r.says("mirror pause prod", "paused")

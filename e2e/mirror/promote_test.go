@@ -10,6 +10,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -58,6 +59,12 @@ func TestPromotion(t *testing.T) {
 		r.Broker(1).Kill(r.t) // a new controller looks at once
 		r.Broker(1).Start(r.t)
 		r.awaits(false, "mirror status", "at offsets 4 to 4 of partition 0")
+		status, _ := r.command("mirror status").Output()
+		advice := regexp.MustCompile(`varve (topic copy .*)`).FindSubmatch(status)
+		r.says(string(advice[1]), "")
+		r.says(string(advice[1]), "")
+		r.put("orders", "last")
+		r.has("orders", "0:a 1:b 2:c 4:d 5:e 6:late 7:last")
 	})
 }
 

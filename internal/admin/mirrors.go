@@ -10,6 +10,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"varve/internal/admin/fork"
 	"varve/internal/admin/mirrorops"
 	"varve/internal/cluster/mirrorstate"
 	"varve/internal/mirror"
@@ -73,6 +74,7 @@ func (s *Service) changeMirror(ctx context.Context, who Caller, verb string, req
 	o := &mirrorops.Operation{Cluster: mirror.Cluster{Config: s.Config, Store: s.Store, Ask: ask},
 		Request: req, Image: im,
 		Say:    func(line string) { progress.send(Event{Text: line}) },
+		Fork:   s.forkHistory,
 		Result: mirrorops.Change{DryRun: req.DryRun, Topics: []mirrorops.TopicChange{}}}
 	if err = do(o, ctx); !req.DryRun {
 		who.Audit(kmsg.ACLOperationAlter, ClusterResource,
@@ -83,14 +85,26 @@ func (s *Service) changeMirror(ctx context.Context, who Caller, verb string, req
 	return o.Result, err
 }
 
-// CreateMirror is mirrorops.Create for a caller with ALTER on the cluster.
+// forkHistory forks a promoted topic. Whoever may change mirrors may create topics through them in any case.
+func (s *Service) forkHistory(ctx context.Context, topic, as string) error {
+	_, err := s.Fork(ctx, Superuser{}, fork.Request{Topic: topic, As: as, AllowGaps: true}, func(Event) {})
+	return err
+}
+
+// CreateMirror is mirrorops.Operation.Create for a caller with ALTER on the cluster.
 func (s *Service) CreateMirror(ctx context.Context, who Caller, req mirrorops.CreateRequest,
 	progress Progress) (mirrorops.Change, error) {
-	return s.changeMirror(ctx, who, "create", mirrorops.Request{Name: req.Name, DryRun: req.DryRun}, progress,
-		func(o *mirrorops.Operation, ctx context.Context) (err error) {
-			o.Result, err = mirrorops.Create(ctx, o.Cluster, o.Image, req, o.Say)
-			return err
-		})
+	common := mirrorops.Request{Name: req.Name, DryRun: req.DryRun, AllowLoss: req.AllowLoss}
+	return s.changeMirror(ctx, who, "create", common, progress,
+		func(o *mirrorops.Operation, ctx context.Context) error { return o.Create(ctx, req) })
+}
+
+// AlterMirror is mirrorops.Operation.Alter for a caller with ALTER on the cluster.
+func (s *Service) AlterMirror(ctx context.Context, who Caller, req mirrorops.AlterRequest,
+	progress Progress) (mirrorops.Change, error) {
+	common := mirrorops.Request{Name: req.Name, DryRun: req.DryRun, AllowLoss: req.AllowLoss}
+	return s.changeMirror(ctx, who, "alter", common, progress,
+		func(o *mirrorops.Operation, ctx context.Context) error { return o.Alter(ctx, req) })
 }
 
 // ChangeMirror makes an operation of the service, which needs ALTER on the cluster, of a method of mirrorops.Operation.

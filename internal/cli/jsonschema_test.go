@@ -134,6 +134,7 @@ var printedBy = map[string]any{
 	"cluster partitions move-status": []kafkaops.MoveProgress{},
 	"cluster plan":                   admin.Plan{},
 
+	"mirror alter":    mirrorops.Change{},
 	"mirror create":   mirrorops.Change{},
 	"mirror delete":   mirrorops.Change{},
 	"mirror failover": mirrorops.Change{},

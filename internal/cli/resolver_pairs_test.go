@@ -27,7 +27,7 @@ var changingCommands = []string{
 	"group alter-config g --delete share.delivery.count.limit", "group delete g", "group offset-delete g -t t",
 	"group redrive g", "group seek g --to start", "group seek g --at-time-of 2001-01-01T00:00:00Z",
 	"migrate up", "migrate from-kafka t --discard", "mirror create m", "mirror delete m", "mirror failover m --all",
-	"mirror pause m", "mirror promote m --all", "mirror resume m", "mirror resync m t",
+	"mirror alter m --acls", "mirror pause m", "mirror promote m --all", "mirror resume m", "mirror resync m t",
 	"registry compatibility-level set s --level full", "registry import --from SOURCE", "registry mode reset s",
 	"registry mode set s --mode readwrite", "registry schema create s --schema SCHEMA",
 	"registry schema delete none --schema-version 1", "registry subject delete none", "restore accept",

@@ -312,6 +312,15 @@ paths:
       responses:
         "200": {$ref: "#/components/responses/MirrorChange"}
         default: {$ref: "#/components/responses/Error"}
+  /mirrors/alter:
+    post:
+      operationId: alterMirror
+      summary: Change some options of a mirror
+      description: Needs ALTER on the cluster.
+      requestBody: {$ref: "#/components/requestBodies/MirrorAlteration"}
+      responses:
+        "200": {$ref: "#/components/responses/MirrorChange"}
+        default: {$ref: "#/components/responses/Error"}
   /mirrors/pause:
     post:
       operationId: pauseMirror
@@ -624,6 +633,30 @@ components:
               rate: {type: integer}
               update: {type: boolean}
               dry_run: {type: boolean}
+              allow_loss: {type: boolean, description: Accepts the side effects of the plan.}
+    MirrorAlteration:
+      required: true
+      content:
+        application/json:
+          schema:
+            type: object
+            description: Options that are missing stay as they are.
+            required: [name]
+            properties:
+              name: {type: string}
+              include: {type: [string, "null"]}
+              exclude: {type: [string, "null"]}
+              add_include: {type: string}
+              add_exclude: {type: string}
+              groups: {type: [string, "null"]}
+              set: {type: object, additionalProperties: {type: string}}
+              unset: {type: array, items: {type: string}}
+              acls: {type: [boolean, "null"]}
+              schemas: {type: [boolean, "null"]}
+              follow_deletes: {type: [boolean, "null"]}
+              rate: {type: [integer, "null"]}
+              dry_run: {type: boolean}
+              allow_loss: {type: boolean, description: Accepts the side effects of the plan.}
     MirrorTopics:
       required: true
       content:
@@ -639,6 +672,10 @@ components:
               running_groups: {type: boolean}
               keep_as: {type: string}
               dry_run: {type: boolean}
+              allow_loss: {type: boolean, description: Accepts the side effects of the plan.}
+              discard_history: {type: boolean, description: Compaction begins without a fork of the archive.}
+              source_offsets: {type: array, items: {type: string}, description: Groups that get the source's offsets.}
+              local_offsets: {type: array, items: {type: string}, description: Groups that keep their offsets here.}
   responses:
     Mirrors:
       description: The mirrors.
@@ -1081,6 +1118,7 @@ components:
         problem: {type: string}
         gaps: {type: array, items: {type: string}}
         skipped_settings: {type: array, items: {type: string}}
+        notes: {type: array, items: {type: string}}
     MirrorChange:
       type: object
       required: [topics, dry_run]
@@ -1089,6 +1127,19 @@ components:
         dry_run: {type: boolean}
         capped_groups: {type: array, items: {type: string}}
         local_groups: {type: array, items: {type: string}}
+        copied_groups: {type: array, items: {type: string}}
+        plan:
+          type: object
+          properties:
+            changes: {type: array, items: {type: string}}
+            removals:
+              type: array
+              items:
+                type: object
+                required: [what]
+                properties:
+                  what: {type: string}
+                  side_effect: {type: boolean, description: It needs allow_loss.}
     MirrorTopicChange:
       type: object
       required: [topic, state]
@@ -1097,6 +1148,7 @@ components:
         state: {type: string}
         last_lag: {type: integer}
         aborted_transactions: {type: integer}
+        history: {type: string, description: The fork that keeps what compaction removes.}
     TableRebuild:
       type: object
       required: [rows, progress, lacking_rows]

@@ -55,6 +55,8 @@ var (
 	Mirrors      = register((*admin.Service).Mirrors, admin.MirrorsRequest{}, endpoint{path: "mirrors/status"})
 	CreateMirror = register((*admin.Service).CreateMirror, mirrorops.CreateRequest{},
 		endpoint{path: "mirrors/create", long: true})
+	AlterMirror = register((*admin.Service).AlterMirror, mirrorops.AlterRequest{},
+		endpoint{path: "mirrors/alter", long: true})
 	PauseMirror    = registerMirror("pause", (*mirrorops.Operation).Pause)
 	ResumeMirror   = registerMirror("resume", (*mirrorops.Operation).Resume)
 	ResyncMirror   = registerMirror("resync", (*mirrorops.Operation).Resync)

@@ -30,11 +30,7 @@ func (v *View) SyncACLs(ctx context.Context) error {
 	}
 	promoted := v.In(mirrorstate.Promoted)
 	isFixed := func(a metadata.ACL) bool {
-		return a.Resource == kmsg.ACLResourceTypeTopic && slices.ContainsFunc(promoted,
-			func(t *mirrorstate.Topic) bool {
-				return a.Name == t.Name || a.Name == "*" ||
-					a.Pattern == kmsg.ACLResourcePatternTypePrefixed && strings.HasPrefix(t.Name, a.Name)
-			})
+		return slices.ContainsFunc(promoted, func(t *mirrorstate.Topic) bool { return covers(a, t.Name) })
 	}
 	added := slices.DeleteFunc(without(source, cmp.Or(v.Image.Access, &metadata.Access{}).ACLs), isFixed)
 	removed := slices.DeleteFunc(without(made, source), isFixed)
@@ -51,6 +47,28 @@ func (v *View) SyncACLs(ctx context.Context) error {
 		err = v.Store.CreateACLs(ctx, added)
 	}
 	return err
+}
+
+func covers(a metadata.ACL, topic string) bool {
+	hasPrefix := a.Pattern == kmsg.ACLResourcePatternTypePrefixed && strings.HasPrefix(topic, a.Name)
+	return a.Resource == kmsg.ACLResourceTypeTopic && (a.Name == topic || a.Name == "*" || hasPrefix)
+}
+
+// CopyACLs gives the name to the ACLs of the topic from, before its records appear under that name. Otherwise a
+// denial would no longer hold, and readers would lose their permission.
+func (c Cluster) CopyACLs(ctx context.Context, im *metadata.Image, from, to string) error {
+	var copies []metadata.ACL
+	for _, a := range cmp.Or(im.Access, &metadata.Access{}).ACLs {
+		if covers(a, from) && !covers(a, to) {
+			a.Pattern = kmsg.ACLResourcePatternTypeLiteral
+			a.Name = to
+			copies = append(copies, a)
+		}
+	}
+	if copies == nil {
+		return nil
+	}
+	return c.Store.CreateACLs(ctx, copies)
 }
 
 func without(all, others []metadata.ACL) []metadata.ACL {

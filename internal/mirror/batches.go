@@ -1,6 +1,7 @@
 package mirror
 
 import (
+	"bytes"
 	"fmt"
 	"iter"
 
@@ -51,6 +52,8 @@ type run struct {
 	end       kafkasource.Position
 	timestamp int64 // ms, of the last one
 	compacted bool
+	// thinnedEnd is the end of the last gap or batch from which compaction has removed records.
+	thinnedEnd int64
 }
 
 // restamp makes a run that begins at an offset, in place unless it has gaps. It ends before a damaged batch, and fails
@@ -71,7 +74,10 @@ func restamp(whole []byte, from int64, epoch int32) (r run, _ error) {
 			if !r.compacted {
 				r.batches, r.compacted = append(make([]byte, 0, len(whole)), r.batches...), true
 			}
-			if r.batches = appendFillers(r.batches, r.end.End, b.BaseOffset(), epoch); b.Compacted() {
+			r.batches = appendFillers(r.batches, r.end.End, b.BaseOffset(), epoch)
+			r.thinnedEnd = b.BaseOffset()
+			if b.Compacted() {
+				r.thinnedEnd = b.LastOffset() + 1
 				b.MarkErased()
 			}
 		}
@@ -95,5 +101,12 @@ func differ(source, local record.Batch) bool {
 	case local.BaseOffset() != source.BaseOffset(), local.LastOffset() != source.LastOffset():
 		return true
 	}
-	return isWhole(source) && isWhole(local) && source.CRC() != local.CRC()
+	return isWhole(source) && isWhole(local) && source.CRC() != local.CRC() && !lostTransactionalBit(source, local)
+}
+
+// lostTransactionalBit reports whether source is local without that attribute. Redpanda's compaction clears it in the
+// batches of committed transactions.
+func lostTransactionalBit(source, local record.Batch) bool {
+	return local.Transactional() && !source.Transactional() && source.ProducerID() == local.ProducerID() &&
+		source.BaseTimestamp() == local.BaseTimestamp() && bytes.Equal(source.Records(), local.Records())
 }

@@ -6,6 +6,7 @@ package mirror
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"path/filepath"
@@ -14,6 +15,7 @@ import (
 	"time"
 
 	"github.com/google/uuid"
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"varve/internal/base/textfmt"
@@ -116,6 +118,14 @@ func (d divergence) Error() string { return string(d) }
 
 func diverged(format string, args ...any) error { return divergence(fmt.Sprintf(format, args...)) }
 
+// errRecreated is no divergence: the controller begins a new copy beside the old one.
+var errRecreated = errors.New("the topic was deleted at the source, and created again")
+
+// isGone reports whether an error of CheckOrigin says that the followed topic no longer exists.
+func isGone(err error) bool {
+	return errors.Is(err, errRecreated) || errors.Is(err, kerr.UnknownTopicOrPartition)
+}
+
 // CheckOrigin returns an error unless source, which is of that cluster, is what t follows.
 func CheckOrigin(t *mirrorstate.Topic, cluster string, source *kafkasource.Topic) error {
 	switch {
@@ -124,7 +134,7 @@ func CheckOrigin(t *mirrorstate.Topic, cluster string, source *kafkasource.Topic
 	case source.Err != nil:
 		return source.Err
 	case t.TopicID != uuid.Nil && source.ID != uuid.Nil && source.ID != t.TopicID:
-		return diverged("the topic was deleted at the source, and created again")
+		return errRecreated
 	case len(source.Partitions) < len(t.Partitions): // the broker's metadata may be stale
 		return fmt.Errorf("topic %s has only %d partitions at the source", t.Source, len(source.Partitions))
 	}

@@ -3,6 +3,7 @@ package mirror
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -43,7 +44,8 @@ type Controller struct {
 type linkSync struct {
 	connection
 	full, sampled time.Time
-	problems      []error // of the last full pass
+	problems      []error         // of the last full pass
+	unrelated     map[string]bool // the source's groups that had no offsets of the link's topics since that pass
 }
 
 // Jobs returns the work of the controller.
@@ -92,7 +94,8 @@ func (c *Controller) syncLink(ctx context.Context, s *linkSync, im *metadata.Ima
 	link *mirrorstate.Link) (Status, error) {
 	report := mirrorstate.Report{}
 	err := c.Store.LoadMirrorState(ctx, link.ID, mirrors.Report, &report)
-	if report.At, report.Problems = time.Now(), nil; err == nil && !link.Paused {
+	report.At, report.Problems = time.Now(), nil
+	if err == nil && (!link.Paused || len(watched(mirrorstate.Topics(im)[link.Name])) > 0) {
 		for _, err := range c.copyMetadata(ctx, s, im, link, &report) {
 			if text := ProblemOf(err); err != nil && len(report.Problems) < maxProblems &&
 				!slices.Contains(report.Problems, text) {
@@ -121,45 +124,76 @@ func (c *Controller) copyMetadata(ctx context.Context, s *linkSync, im *metadata
 	report *mirrorstate.Report) []error {
 	ctx, cancel := context.WithTimeout(ctx, syncTimeout)
 	defer cancel()
+	full := jobs.IsManual(ctx) || time.Since(s.full) >= settingsInterval
+	if link.Paused {
+		return c.watchPaused(ctx, s, im, link, full)
+	}
+
 	v, err := c.look(ctx, &s.connection, im, link)
 	if err != nil {
 		return []error{err}
 	}
-	full := jobs.IsManual(ctx) || time.Since(s.full) >= settingsInterval
 	problems := v.SyncTopics(ctx, full)
 	if v.SourceID != link.Cluster {
 		return []error{fmt.Errorf("%s.properties leads to cluster %q, and the mirror is of %q: correct the file, or "+
 			"delete the mirror and create it again", link.Name, v.SourceID, link.Cluster)}
-	} else if full {
-		s.full, s.problems = time.Now(), slices.Concat(problems, v.lateWrites(ctx), []error{v.SyncACLs(ctx)})
 	}
-	if topics := v.In(mirrorstate.Following); len(topics) > 0 {
-		var groups *kafkasource.Groups
-		groups, err = v.Source.Groups(ctx, v.SourcesOf(topics))
-		if err == nil {
-			report.Capped, report.Local, err = v.CopyOffsets(ctx, topics, groups, mirrorstate.CopiedEpoch)
-		}
+	if full {
+		s.full = time.Now()
+		s.problems = slices.Concat(problems, v.lateWrites(ctx), []error{v.SyncACLs(ctx)})
+		s.unrelated = map[string]bool{}
 	}
-	return append(slices.Concat(problems, s.problems), err)
+	return append(slices.Concat(problems, s.problems), s.syncOffsets(ctx, v, report))
 }
 
-// lateWrites looks for records that the sources of promoted topics have got since.
-func (v *View) lateWrites(ctx context.Context) []error {
-	topics := slices.DeleteFunc(v.In(mirrorstate.Promoted),
-		func(t *mirrorstate.Topic) bool { return !t.Watched || t.Cluster != v.SourceID })
-	ends, err := v.Store.Checkpoints(ctx, IDsOf(topics))
-	if err != nil {
-		return []error{err}
+// watchPaused only looks for late writes. A failover pauses its link, and the source may stay away for good, so that is
+// no problem.
+func (c *Controller) watchPaused(ctx context.Context, s *linkSync, im *metadata.Image, link *mirrorstate.Link,
+	full bool) []error {
+	if !full {
+		return s.problems
 	}
-	problems := []error{kafkasource.UpdateBounds(ctx, v.Source, kafkasource.PartitionsOf(v.SourcesOf(topics)))}
-	for _, t := range topics {
-		if source := v.SourceOf(t); source.ID != t.TopicID && t.TopicID != uuid.Nil { // a producer has created it again
-			problems = append(problems, source.LateWrites(nil))
-		} else if ends[t.Partitions[0].TopicPartition].Stopped { // a failover of Postgres may have lost it
-			problems = append(problems, source.LateWrites(ends.Ends(t.Topic)))
-		}
+
+	// Other links wait for this pass.
+	ctx, cancel := context.WithTimeout(ctx, reportInterval)
+	defer cancel()
+	s.full = time.Now()
+	s.unrelated = map[string]bool{}
+
+	v, err := c.look(ctx, &s.connection, im, link)
+	if err == nil {
+		s.problems = v.lateWrites(ctx)
 	}
-	return problems
+	s.problems = slices.DeleteFunc(s.problems,
+		func(err error) bool { return !errors.Is(err, kafkasource.ErrLateWrites) })
+	return s.problems
+}
+
+// syncOffsets copies the offsets of the groups that respond. It asks for unrelated groups only once in a full pass.
+func (s *linkSync) syncOffsets(ctx context.Context, v *View, report *mirrorstate.Report) error {
+	topics := v.In(mirrorstate.Following)
+	if len(topics) == 0 {
+		report.Capped, report.Local = nil, nil
+		return nil
+	}
+
+	source := v.Source
+	source.HasGroup = func(name string) bool { return !s.unrelated[name] && v.Source.HasGroup(name) }
+	groups, failed := source.Groups(ctx, v.SourcesOf(topics))
+	if groups == nil {
+		return failed
+	}
+	for _, name := range groups.Unrelated {
+		s.unrelated[name] = true
+	}
+	if len(groups.Denied) > 0 {
+		failed = fmt.Errorf("the source's user may not read the offsets of the groups %s: give it Describe on them, "+
+			"or leave them out with --groups", kafkasource.SomeOf(groups.Denied))
+	}
+
+	copied, err := v.CopyOffsets(ctx, topics, groups)
+	report.Capped, report.Local = copied.Capped, copied.Local()
+	return cmp.Or(err, failed)
 }
 
 var (

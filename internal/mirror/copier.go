@@ -85,7 +85,8 @@ func (c *Copier) Job() jobs.Job {
 		if due {
 			c.reported = time.Now()
 		}
-		return errors.Join(c.updateCursors(), c.markDiverged(), c.save(due))
+		// A diverged cursor saves its checkpoint before it goes.
+		return errors.Join(c.updateCursors(), c.save(due), c.markDiverged())
 	}}
 }
 
@@ -114,9 +115,13 @@ func (c *Copier) updateCursors() error {
 		failed = cmp.Or(failed, err)
 		var fetched []*cursor
 		for _, x := range all {
-			if cursors[x.partition.Key()] = x; x.topic.State == mirrorstate.FailingOver {
+			cursors[x.partition.Key()] = x
+			switch x.topic.State {
+			case mirrorstate.FailingOver:
 				x.failOver()
-			} else {
+			case mirrorstate.Orphaned:
+				failed = cmp.Or(failed, x.checkDeletion(time.Now()))
+			default:
 				fetched = append(fetched, x)
 			}
 		}
@@ -137,13 +142,16 @@ func (c *Copier) updateCursors() error {
 	return failed
 }
 
+// withCursors are the states in which the partitions of an existing link have cursors.
+var withCursors = []mirrorstate.State{mirrorstate.Following, mirrorstate.Stopping, mirrorstate.Paused,
+	mirrorstate.Orphaned}
+
 // cursorsOf returns the cursors of a link, which may be nil. With an error it lacks the new ones.
 func (c *Copier) cursorsOf(link *mirrorstate.Link, topics []*mirrorstate.Topic, restart bool) (all []*cursor, _ error) {
 	var added []*cursor
 	var ids []metadata.TopicID
 	for _, t := range topics {
-		if t.State != mirrorstate.FailingOver && (link == nil ||
-			t.State != mirrorstate.Following && t.State != mirrorstate.Stopping && t.State != mirrorstate.Paused) {
+		if t.State != mirrorstate.FailingOver && (link == nil || !slices.Contains(withCursors, t.State)) {
 			continue
 		}
 		for p, epoch := range c.led(t) {
@@ -166,9 +174,17 @@ func (c *Copier) cursorsOf(link *mirrorstate.Link, topics []*mirrorstate.Topic, 
 	}
 	for _, x := range added {
 		x.Checkpoint = stored[x.partition.Key()]
-		if old := c.cursors[x.partition.Key()]; old != nil {
+		old := c.cursors[x.partition.Key()]
+		if old != nil {
 			x.Checkpoint = *old.report.Load()
 		}
+
+		// A cursor for a deleted source judges how well its predecessor was watching.
+		isForDeletion := x.topic.State == mirrorstate.Orphaned || x.topic.Recreated
+		if x.GoneAt.IsZero() && (old == nil || !isForDeletion) {
+			x.Fetching = false
+		}
+
 		x.LeaderEpoch, x.Stopped, x.Problem = x.epoch, false, ""
 		x.owner.Store(unassigned)
 		x.publish()
@@ -203,7 +219,8 @@ func (c *Copier) save(due bool) (failed error) {
 	changed := mirrorstate.Checkpoints{}
 	for tp, x := range c.cursors {
 		now, old := *x.report.Load(), x.saved
-		urgent := now.Stopped != old.Stopped || now.CaughtUp.IsZero() != old.CaughtUp.IsZero()
+		urgent := now.Stopped != old.Stopped || now.CaughtUp.IsZero() != old.CaughtUp.IsZero() ||
+			now.MayLackTombstones != old.MayLackTombstones || !now.GoneAt.Equal(old.GoneAt) || x.diverged.Load() != nil
 		if now.Seen.Sub(old.Seen) < idleInterval {
 			old.Seen, old.Began, old.CaughtUp = now.Seen, now.Began, now.CaughtUp
 		}

@@ -8,6 +8,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kmsg"
+
 	"varve/commitlog"
 	"varve/commitlog/record"
 	"varve/fetch"
@@ -46,6 +48,9 @@ type cursor struct {
 	near      int32 // the replica that the source's leader recommends
 	resumeAt  time.Time
 	backoff   time.Duration
+
+	compactionLossEnd int64 // below it, a stored loss covers what the source has compacted
+	deletionChecked   bool  // checkDeletion has succeeded
 }
 
 func (c *cursor) publish() {
@@ -122,8 +127,8 @@ func (c *cursor) settle(now time.Time) bool {
 	return !now.Before(c.resumeAt) && uncommittedBytes < maxUncommitted
 }
 
-// take compares and appends what a fetch has brought.
-func (c *cursor) take(ctx context.Context, fetched []byte, now time.Time) error {
+// take compares and appends what a fetch from broker has brought.
+func (c *cursor) take(ctx context.Context, broker kmsg.Requestor, fetched []byte, now time.Time) error {
 	whole, err := kafkasource.WholeBatches(fetched)
 	if err == nil && c.next < c.end {
 		whole, err = c.compare(ctx, whole)
@@ -142,6 +147,13 @@ func (c *cursor) take(ctx context.Context, fetched []byte, now time.Time) error 
 	if from < c.end && !isEmpty {
 		return diverged("a batch of the source spans offset %d, where the copy ends", c.end)
 	}
+	if from == c.end && c.isArchive() && c.mayLackTombstones(c.topic.TombstonesMs, now) {
+		whole, err = c.abortUnmarked(ctx, broker, whole)
+		if err != nil || len(whole) == 0 {
+			return err
+		}
+	}
+
 	r, err := restamp(whole, from, c.epoch)
 	if err != nil {
 		return err
@@ -151,11 +163,10 @@ func (c *cursor) take(ctx context.Context, fetched []byte, now time.Time) error 
 	if isEmpty {
 		c.Began = now
 	}
-	// Without its marker, a transaction would stay open, or be decided by the next one.
-	if _, open := c.partition.Log().FirstUnstable(); r.compacted && (open || c.partition.Config().CleanupCompact) &&
-		c.mayLackTombstones(c.topic.TombstonesMs, now) {
-		return diverged("the source has compacted offsets from %d on, and may have removed tombstones there: raise "+
-			"its delete.retention.ms", c.end)
+	if r.compacted {
+		if err := c.acceptCompacted(ctx, from, r, now); err != nil {
+			return err
+		}
 	}
 	if from > c.end {
 		err = c.skipTo(ctx, from)
@@ -206,14 +217,10 @@ func (c *cursor) skipTo(ctx context.Context, to int64) error {
 		return diverged("the source has deleted offsets %s, which cannot hold the markers of %s",
 			textfmt.OffsetRange(c.end, to), textfmt.Count(len(open), "open transaction"))
 	}
-	if tp := c.partition.Key(); !c.followDeletes {
-		ctx, cancel := context.WithTimeout(ctx, time.Second) // other partitions wait
-		defer cancel()
-		if err := c.cfg.Store.RecordLosses(ctx, losses.Loss{TopicID: tp.TopicID, Partition: tp.Partition,
-			LeaderEpoch: -1, First: c.end, End: &to, Cause: losses.SourceRetention}); err != nil {
-			return err
-		}
+	if err := c.recordLoss(ctx, losses.SourceRetention, c.end, &to); err != nil {
+		return err
 	}
+
 	err := c.write(appendFillers(nil, c.end+int64(len(open)), to, c.epoch), open)
 	if err == nil {
 		c.end = to
@@ -264,6 +271,13 @@ func (c *cursor) failOver() {
 	defer c.publish()
 	o := c.partition.Offsets()
 	c.end, c.Problem = o.End, ""
+
+	if c.topic.Recreated {
+		c.Problem = ProblemOf(c.checkDeletion(time.Now()))
+	}
+	if c.Problem != "" {
+		return
+	}
 
 	open := c.openTransactions()
 	if len(open) == 0 {

@@ -175,9 +175,10 @@ func (f *fetcher) fetch(ctx context.Context, broker kmsg.Requestor, due []*curso
 		t, n := c.source.Topic, c.source.Number
 		answer := cmp.Or(answers[key{"", t.ID, n}], answers[key{t.Name, uuid.Nil, n}])
 		if answer != nil {
-			c.apply(ctx, answer, asked)
+			c.apply(ctx, broker, answer, asked)
 		} else if resp.ThrottleMillis == 0 { // nothing has changed
 			c.observe(c.SourceStart, c.SourceEnd, asked)
+			c.Fetching = true
 		}
 	}
 	pool.Release(reserved + excess)
@@ -186,7 +187,8 @@ func (f *fetcher) fetch(ctx context.Context, broker kmsg.Requestor, due []*curso
 	}
 }
 
-func (c *cursor) apply(ctx context.Context, answer *kmsg.FetchResponseTopicPartition, asked time.Time) {
+func (c *cursor) apply(ctx context.Context, broker kmsg.Requestor, answer *kmsg.FetchResponseTopicPartition,
+	asked time.Time) {
 	if err := kerr.ErrorForCode(answer.ErrorCode); err != nil {
 		c.release(fmt.Errorf("fetching offset %d: %w", c.next, err))
 		return
@@ -195,8 +197,10 @@ func (c *cursor) apply(ctx context.Context, answer *kmsg.FetchResponseTopicParti
 		return
 	}
 	c.observe(max(answer.LogStartOffset, c.SourceStart), answer.HighWatermark, asked)
+	c.Fetching = true
+
 	end := c.end
-	if err := c.take(ctx, answer.RecordBatches, time.Now()); err != nil {
+	if err := c.take(ctx, broker, answer.RecordBatches, time.Now()); err != nil {
 		c.release(err)
 	} else if c.end > end || c.next >= c.SourceEnd {
 		c.Problem, c.backoff = "", 0

@@ -92,7 +92,12 @@ func (l *linkCopier) assign(ctx context.Context, conn *connection) {
 	l.client.Store(conn.client)
 	for _, c := range due {
 		source, n := kafkasource.Find(topics, c.topic.Source), c.partition.Key().Partition
-		if err := cmp.Or(failed, CheckOrigin(c.topic, cluster, source)); err != nil {
+		err := cmp.Or(failed, CheckOrigin(c.topic, cluster, source))
+		if isGone(err) && c.GoneAt.IsZero() {
+			c.GoneAt = time.Now()
+		}
+
+		if err != nil {
 			c.release(err)
 		} else if c.source = new(*source.Partitions[n]); c.source.Leader < 0 {
 			c.release(errors.New("the partition has no leader at the source"))

@@ -33,7 +33,11 @@ func (p *progress) rewind(start, end int64, now time.Time) int64 {
 
 // observe takes in the source's bounds.
 func (p *progress) observe(start, end int64, now time.Time) {
+	if p.Seen.IsZero() {
+		p.FirstEnd = end
+	}
 	p.SourceStart, p.SourceEnd, p.Seen = start, end, now
+	p.GoneAt = time.Time{}
 	if p.targetAt.IsZero() {
 		p.target, p.targetAt = end, now
 	}

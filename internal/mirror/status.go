@@ -6,11 +6,11 @@ import (
 	"fmt"
 	"math"
 	"strconv"
+	"strings"
 	"time"
 
 	"varve/internal/base/textfmt"
 	"varve/internal/cluster/mirrorstate"
-	"varve/internal/store/losses"
 	"varve/internal/store/mirrors"
 	"varve/metadata"
 )
@@ -44,6 +44,7 @@ type TopicStatus struct {
 	Problem         string            `json:"problem,omitempty"`
 	Gaps            []string          `json:"gaps,omitempty"` // that nobody has accepted yet
 	Skipped         []string          `json:"skipped_settings,omitempty"`
+	Notes           []string          `json:"notes,omitempty"` // that are no problems
 }
 
 // CountProblems includes those of the topics.
@@ -71,13 +72,20 @@ func (c Cluster) Status(ctx context.Context, im *metadata.Image, name string) (S
 	s := Status{Name: name, State: "deleted", Lag: new(int64)}
 	gaps := map[metadata.TopicID][]string{}
 	for _, l := range lost {
-		if l.Cause == losses.SourceRetention {
+		if l.Cause.IsOfMirror() {
 			gaps[l.TopicID] = append(gaps[l.TopicID], fmt.Sprintf("partition %d %s", l.Partition, l))
 		}
 	}
+
+	var patterns *Patterns
+	if link != nil {
+		patterns, _ = CompilePatterns(link.Options) // the controller reports bad ones
+	}
 	for _, t := range topics {
 		status := statusOf(t, checkpoints, time.Now())
-		if status.Gaps = gaps[t.ID]; t.State == mirrorstate.Following || t.State == mirrorstate.Paused {
+		status.Gaps = gaps[t.ID]
+		status.Notes = notesOn(t, link, patterns)
+		if t.State == mirrorstate.Following || t.State == mirrorstate.Paused {
 			s.Lag = sum(s.Lag, status.Lag)
 		}
 		s.Topics = append(s.Topics, status)
@@ -91,7 +99,11 @@ func (c Cluster) Status(ctx context.Context, im *metadata.Image, name string) (S
 	err = cmp.Or(c.Store.LoadMirrorState(ctx, link.ID, mirrors.Report, &report),
 		c.Store.LoadMirrorState(ctx, link.ID, mirrors.Schemas, &schemas))
 	s.Cluster, s.Options, s.CappedGroups, s.LocalGroups = link.Cluster, link.Options, report.Capped, report.Local
-	if s.State = string(mirrorstate.Paused); link.Paused {
+	if link.Paused {
+		s.State = string(mirrorstate.Paused)
+		if len(watched(topics)) > 0 {
+			s.Problems = report.Problems
+		}
 		return s, err
 	}
 	s.State, s.Problems = string(mirrorstate.Following), report.Problems
@@ -115,29 +127,69 @@ func statusOf(t *mirrorstate.Topic, checkpoints mirrorstate.Checkpoints, now tim
 	s := TopicStatus{Topic: t.Name, Source: t.Source, State: t.State, Skipped: t.Skipped}
 	switch t.State {
 	case mirrorstate.Diverged:
-		s.Problem = t.Reason + ". See varve mirror resync"
+		s.Problem = t.Reason + ". To copy it anew: " + ResyncCommand(t)
 	case mirrorstate.Stopping:
 		s.Problem = "its promotion is not finished: repeat it, or resume the topic"
 	case mirrorstate.FailingOver:
-		s.Problem = "its failover or resync is not finished: repeat it"
+		if !t.Unattended {
+			s.Problem = "its failover or resync is not finished: repeat it"
+		}
 	case mirrorstate.Following, mirrorstate.Paused:
 		s.Lag, s.CaughtUp = new(int64), true
-		for i, p := range t.Partitions {
-			c := checkpoints[p.TopicPartition]
-			fresh := now.Sub(c.Seen) < maxReportAge
-			if p.Leader == metadata.NoBroker {
-				c.Problem = "it has no leader here"
-			} else if !fresh && !c.Seen.IsZero() {
-				c.Problem = cmp.Or(c.Problem, "nothing was fetched since "+textfmt.UTC(c.Seen))
-			}
-			if c.Problem != "" && s.Problem == "" && t.State == mirrorstate.Following {
-				s.Problem = fmt.Sprintf("partition %d: %s", i, c.Problem)
-			}
-			s.add(t.Origin, c, fresh && c.Problem == "", now)
-		}
 	default:
+		if t.AwaitsSettings() {
+			s.Problem = "it is writable, but lacks its source's settings. To finish: varve mirror promote " + t.Link +
+				" " + t.Name
+		}
+		return s
+	}
+
+	// A copy that has stopped falls behind too, and the alert must fire before the source deletes.
+	isWatched := s.Lag != nil
+	for i, p := range t.Partitions {
+		c := checkpoints[p.TopicPartition]
+		fresh := now.Sub(c.Seen) < maxReportAge
+		if p.Leader == metadata.NoBroker {
+			c.Problem = "it has no leader here"
+		} else if !fresh && !c.Seen.IsZero() {
+			c.Problem = cmp.Or(c.Problem, "nothing was fetched since "+textfmt.UTC(c.Seen))
+		}
+		if c.Problem != "" && s.Problem == "" && t.State != mirrorstate.Paused && (!fresh || isWatched) {
+			s.Problem = fmt.Sprintf("partition %d: %s", i, c.Problem)
+		}
+		s.add(t.Origin, c, isWatched && fresh && c.Problem == "", now)
 	}
 	return s
+}
+
+// notesOn says where a topic differs from what its link's options suggest. link and patterns may be nil.
+func notesOn(t *mirrorstate.Topic, link *mirrorstate.Link, patterns *Patterns) (notes []string) {
+	if patterns == nil || !t.State.IsReadOnly() {
+		return nil
+	}
+
+	if t.Unattended {
+		notes = append(notes, "its source was created again: a new copy is about to begin beside this one")
+	}
+	if t.State == mirrorstate.Detached {
+		notes = append(notes, "it has the earlier records of "+link.Prefix+t.Source)
+	}
+
+	_, isGiven := link.Settings[cleanupPolicy]
+	if strings.Contains(t.Configs[cleanupPolicy], "compact") && !link.FollowDeletes && !isGiven {
+		notes = append(notes, "it is compacted here. To keep every value: varve topic alter-config "+t.Name+
+			" --set cleanup.policy=delete")
+	}
+
+	switch {
+	case patterns.Selects(t.Source):
+	case t.State == mirrorstate.Following:
+		notes = append(notes, "it is copied although the mirror's patterns leave it out. To stop that: varve mirror "+
+			"pause "+t.Link+" "+t.Name)
+	case t.State == mirrorstate.Paused:
+		notes = append(notes, "the mirror's patterns leave it out")
+	}
+	return notes
 }
 
 // add takes in one partition. Unless its checkpoint is current, the source may have got anything since.

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"regexp"
 	"slices"
 	"strings"
 
@@ -17,6 +16,7 @@ import (
 	"varve/internal/client/kafkasource"
 	"varve/internal/cluster/mirrorstate"
 	"varve/internal/config"
+	"varve/internal/store/losses"
 	"varve/internal/store/mirrors"
 	"varve/internal/store/postgres"
 	"varve/metadata"
@@ -30,6 +30,11 @@ type Cluster struct {
 	Ask    func(context.Context, metadata.BrokerID, kmsg.Request) (kmsg.Response, error)
 }
 
+// Brokers returns the settings that topics inherit in an image.
+func (c Cluster) Brokers(im *metadata.Image) *config.Broker {
+	return c.Config.WithDynamic(im.BrokerConfigs[metadata.NoBroker], nil)
+}
+
 // A View is a link in both clusters at one time. It is not safe for concurrent use.
 type View struct {
 	Cluster
@@ -40,8 +45,9 @@ type View struct {
 	SourceID string               // the cluster id that the source reports, which may differ from the link's
 	Remote   []*kafkasource.Topic // all topics of the source, by name
 
-	conn    *connection
-	selects func(*kafkasource.Topic) bool
+	Patterns *Patterns // of Link
+
+	conn *connection
 }
 
 // Connect opens a connection to the source of a link, and reads its topics. The caller closes the view.
@@ -58,35 +64,22 @@ func (c Cluster) Connect(ctx context.Context, im *metadata.Image, link *mirrorst
 // Close ends the connection to the source.
 func (v *View) Close() { v.conn.close() }
 
-func compile(what, pattern string) (func(string) bool, error) {
-	if _, err := regexp.Compile(pattern); err != nil {
-		return nil, fmt.Errorf("%s is no regular expression, such as 'orders.*': %w", what, err)
-	}
-	whole, err := regexp.Compile(`^(?s:` + pattern + `)$`)
-	return whole.MatchString, err
-}
-
 // look reads the topics of the source.
 func (c Cluster) look(ctx context.Context, conn *connection, im *metadata.Image, l *mirrorstate.Link) (*View, error) {
-	include, err1 := compile("include", cmp.Or(l.Include, ".*"))
-	exclude, err2 := compile("exclude", l.Exclude)
-	groups, err := compile("groups", cmp.Or(l.Groups, ".*"))
-	if err := cmp.Or(err1, err2, err); err != nil {
+	patterns, err := CompilePatterns(l.Options)
+	if err != nil {
 		return nil, err
 	}
-	v := &View{Cluster: c, Link: l, Image: im, Local: mirrorstate.Topics(im)[l.Name], conn: conn}
-	v.selects = func(t *kafkasource.Topic) bool { // Kafka does not call all its own topics internal
-		return !t.Internal && include(t.Name) && !exclude(t.Name) &&
-			(!strings.HasPrefix(t.Name, "__") || strings.Contains(l.Include, "__"))
-	}
+
+	v := &View{Cluster: c, Link: l, Image: im, Local: mirrorstate.Topics(im)[l.Name], Patterns: patterns, conn: conn}
 	v.SourceID, v.Remote, err = conn.topics(ctx, nil)
 	if err != nil {
 		return nil, err
 	}
-	v.Source = kafkasource.Source{Client: conn.client, HasGroup: groups}
+	v.Source = kafkasource.Source{Client: conn.client, HasGroup: patterns.groups}
 
 	var missing []string // by name, the source says whether they are deleted or hidden
-	for _, t := range v.In(mirrorstate.Following, mirrorstate.Orphaned) {
+	for _, t := range v.In(mirrorstate.Following, mirrorstate.Orphaned, mirrorstate.Diverged) {
 		if v.SourceOf(t).Err != nil {
 			missing = append(missing, t.Source)
 		}
@@ -143,9 +136,13 @@ func (v *View) NewTopics(created map[string]uuid.UUID) (added []*mirrorstate.Top
 		}
 	}
 	for _, source := range v.Remote {
-		if id, had := created[source.Name]; has[source.Name] || had && id == source.ID || !v.selects(source) {
+		if id, had := created[source.Name]; has[source.Name] || had && id == source.ID {
 			continue
 		}
+		if source.Internal || !v.Patterns.Selects(source.Name) {
+			continue
+		}
+
 		t := v.NewTopic(source)
 		err := cmp.Or(source.Err, server.CheckTopicName(t.Name))
 		if err == nil && v.Image.ByName[t.Name] != nil {
@@ -168,7 +165,7 @@ func (v *View) Plan(ctx context.Context, topics []*mirrorstate.Topic) (edits []m
 	}
 	settings, err := v.Source.Settings(ctx, v.SourcesOf(topics))
 	problems = append(problems, err, kafkasource.UpdateBounds(ctx, v.Source, added))
-	brokers := v.Config.WithDynamic(v.Image.BrokerConfigs[metadata.NoBroker], nil)
+	brokers := v.Brokers(v.Image)
 	for _, t := range topics {
 		source := v.SourceOf(t)
 		added := source.Partitions[len(t.Partitions):]
@@ -188,7 +185,12 @@ func (v *View) Plan(ctx context.Context, topics []*mirrorstate.Topic) (edits []m
 			}
 		}
 		for _, p := range added {
-			edit.Starts = append(edit.Starts, p.Start)
+			// An archive's leader finds that the source starts later, and stores the loss.
+			start := int64(0)
+			if int(p.Number) < t.Initial || v.Link.FollowDeletes {
+				start = p.Start
+			}
+			edit.Starts = append(edit.Starts, start)
 		}
 		if edit.Replicas = replicas; t.Partitions == nil {
 			edit.From = nil
@@ -198,58 +200,6 @@ func (v *View) Plan(ctx context.Context, topics []*mirrorstate.Topic) (edits []m
 		}
 	}
 	return edits, problems
-}
-
-// fixedSettings decide what an archive keeps, so a mistake at the source must not reach them.
-var fixedSettings = []string{"cleanup.policy", "delete.retention.ms", "min.compaction.lag.ms", "max.compaction.lag.ms"}
-
-// followSettings returns the edit that gives t the source's settings, except those that a user has changed here.
-func followSettings(link *mirrorstate.Link, t mirrorstate.Topic, source map[string]kafkasource.Setting, replicas int,
-	brokers *config.Broker) (mirrors.TopicEdit, error) {
-	policy := source["cleanup.policy"].Value
-	if t.RetentionMs, t.RetentionBytes, t.TombstonesMs = -1, -1, -1; strings.Contains(policy, "delete") {
-		t.RetentionMs, t.RetentionBytes = source["retention.ms"].Number(), source["retention.bytes"].Number()
-	}
-	if strings.Contains(policy, "compact") {
-		t.TombstonesMs = source["delete.retention.ms"].Number()
-	}
-
-	t.TopicSchemas = link.SchemasOfTopics()
-
-	given, before := map[string]string{}, t.Followed
-	if source = maps.Clone(source); !link.FollowDeletes {
-		given["retention.ms"], given["retention.bytes"] = "-1", "-1"
-		maps.DeleteFunc(source,
-			func(name string, _ kafkasource.Setting) bool { return strings.HasPrefix(name, "varve.") })
-		for _, name := range fixedSettings {
-			if value, had := before[name]; had {
-				given[name] = value
-			} else if before != nil {
-				delete(source, name)
-			}
-		}
-	}
-	for _, name := range []string{config.KeyValidation, config.ValueValidation} {
-		if link.ImportsSchemas() && source[name].Own {
-			given[name] = source[name].Value
-		}
-	}
-	maps.Copy(given, link.Settings)
-	var err error
-	t.Followed, t.Skipped, err = kafkasource.FitSettings(source, given, replicas, brokers)
-
-	edit := mirrors.SetState(&t, t.State)
-	for name, value := range before {
-		if t.Configs[name] == value {
-			delete(edit.Configs, name)
-		}
-	}
-	for name, value := range t.Followed {
-		if t.Configs[name] == before[name] {
-			edit.Configs[name] = value
-		}
-	}
-	return edit, cmp.Or(err, brokers.CheckTopic(edit.Configs))
 }
 
 // SyncTopics follows new topics and partitions, deletions, and with settings those.
@@ -265,21 +215,21 @@ func (v *View) SyncTopics(ctx context.Context, settings bool) (problems []error)
 	}
 
 	var edits []mirrors.TopicEdit
-	for _, t := range v.In(mirrorstate.Following, mirrorstate.Orphaned) {
-		was, err := t.State, CheckOrigin(t, v.SourceID, v.SourceOf(t))
-		if d, ok := errors.AsType[divergence](err); ok {
-			t.State, t.Reason = mirrorstate.Diverged, string(d)
-		} else if errors.Is(err, kerr.UnknownTopicOrPartition) {
-			t.State = mirrorstate.Orphaned
-		} else if problems = append(problems, err); err == nil {
-			t.State = mirrorstate.Following
+	for _, t := range v.In(mirrorstate.Following, mirrorstate.Orphaned, mirrorstate.Diverged) {
+		edit, changes, err := v.followState(ctx, t)
+		problems = append(problems, err)
+		if changes {
+			edits = append(edits, edit)
+			continue
 		}
-		if t.State != was {
-			edits = append(edits, mirrors.SetState(t, t.State))
-		} else if err == nil && (settings || len(v.SourceOf(t).Partitions) > len(t.Partitions)) {
+
+		hasGrown := len(v.SourceOf(t).Partitions) > len(t.Partitions)
+		if err == nil && t.State == mirrorstate.Following && (settings || hasGrown) {
 			planned = append(planned, t)
 		}
 	}
+	problems = append(problems, v.finishResyncs(ctx)...)
+
 	more, failed := v.Plan(ctx, planned)
 	for _, edit := range append(edits, more...) { // each by itself, so that one holds up no other
 		err := v.Store.EditMirror(ctx, mirrors.Edit{From: v.Link, To: v.Link, Topics: []mirrors.TopicEdit{edit}})
@@ -293,4 +243,40 @@ func (v *View) SyncTopics(ctx context.Context, settings bool) (problems []error)
 		failed = append(failed, v.Store.SaveMirrorState(ctx, v.Link.ID, mirrors.Created, created))
 	}
 	return append(problems, failed...)
+}
+
+// followState returns the edit for a topic whose source was deleted, recreated or replaced, or is back. It then also
+// sets t.State. The error is a problem for the status.
+func (v *View) followState(ctx context.Context, t *mirrorstate.Topic) (_ mirrors.TopicEdit, changes bool, _ error) {
+	was := t.State
+	err := CheckOrigin(t, v.SourceID, v.SourceOf(t))
+	reason, hasDiverged := errors.AsType[divergence](err)
+
+	switch {
+	case errors.Is(err, errRecreated):
+		t.State = mirrorstate.FailingOver
+		t.Recreated = true
+		t.Unattended = true
+	case errors.Is(err, kerr.UnknownTopicOrPartition):
+		t.State = mirrorstate.Orphaned
+	case was == mirrorstate.Diverged: // until a user resumes or resyncs it
+	case hasDiverged:
+		t.State = mirrorstate.Diverged
+		t.Reason = string(reason)
+	case err != nil:
+		return mirrors.TopicEdit{}, false, err
+	case was == mirrorstate.Orphaned: // the source has restored the topic, or its metadata was stale
+		if err := v.Store.WithdrawLosses(ctx, t.ID, losses.SourceDeleted); err != nil {
+			return mirrors.TopicEdit{}, false, err
+		}
+		t.State = mirrorstate.Following
+		t.Reason = ""
+	}
+
+	if t.State == was {
+		return mirrors.TopicEdit{}, false, nil
+	}
+	edit := mirrors.SetState(t, t.State)
+	edit.Stop = t.State == mirrorstate.FailingOver
+	return edit, true, nil
 }

@@ -8,16 +8,15 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 
-	"varve/internal/client/kafkasource"
+	"varve/internal/base/plan"
+	"varve/internal/base/textfmt"
 	"varve/internal/cluster/mirrorstate"
 	"varve/internal/mirror"
 	"varve/internal/protocol/kafkaerr"
 	"varve/internal/store/mirrors"
 	"varve/internal/store/postgres"
 	"varve/metadata"
-	"varve/server"
 )
 
 // A Request names a link and some of its topics, by their names here.
@@ -29,6 +28,13 @@ type Request struct {
 	RunningGroups bool     `json:"running_groups,omitempty"` // promote: although groups are in use there
 	KeepAs        string   `json:"keep_as,omitempty"`        // resync: the new name of the old copy
 	DryRun        bool     `json:"dry_run"`
+
+	AllowLoss bool `json:"allow_loss,omitempty"` // accept the side effects of the plan
+	// DiscardHistory lets promote and failover begin compaction without a fork of what the archive has.
+	DiscardHistory bool `json:"discard_history,omitempty"`
+	// These say which offsets a promotion takes for groups that have moved in both clusters. * names all groups.
+	SourceOffsets []string `json:"source_offsets,omitempty"`
+	LocalOffsets  []string `json:"local_offsets,omitempty"`
 }
 
 // A Change is what an operation has done, or would do.
@@ -36,7 +42,9 @@ type Change struct {
 	Topics       []TopicChange `json:"topics"`
 	CappedGroups []string      `json:"capped_groups,omitempty"`
 	LocalGroups  []string      `json:"local_groups,omitempty"`
+	CopiedGroups []string      `json:"copied_groups,omitempty"` // that a promotion has given the source's offsets
 	DryRun       bool          `json:"dry_run"`
+	Plan         plan.Plan     `json:"plan,omitzero"`
 }
 
 // A TopicChange has the new state of a topic.
@@ -45,15 +53,27 @@ type TopicChange struct {
 	State   mirrorstate.State `json:"state"`
 	LastLag *int64            `json:"last_lag,omitempty"` // of a failover: when the source was last seen
 	Aborted int               `json:"aborted_transactions,omitempty"`
+	History string            `json:"history,omitempty"` // the fork that keeps what compaction removes
 }
 
 // An Operation is one Request at work.
 type Operation struct {
 	mirror.Cluster
 	Request
-	Image  *metadata.Image // from Postgres
-	Say    func(string)
+	Image *metadata.Image // from Postgres
+	Say   func(string)
+	// Fork makes a topic that shares all records of another.
+	Fork   func(ctx context.Context, topic, as string) error
 	Result Change
+}
+
+// approve shows the plan in o.Result, and returns an error if it has side effects that the request does not allow.
+// Every operation calls it before its first change.
+func (o *Operation) approve() error {
+	for _, line := range o.Result.Plan.Lines() {
+		o.Say(line)
+	}
+	return o.Result.Plan.Check(o.AllowLoss)
 }
 
 // ErrUnknown returns the error for a link that does not exist.
@@ -104,10 +124,22 @@ func (o *Operation) move(ctx context.Context, change func(mirrorstate.Link) *mir
 	if err != nil || link == nil {
 		return cmp.Or(err, ErrUnknown(o.Name))
 	}
+
 	edit := mirrors.Edit{From: link, To: link, DryRun: o.DryRun}
 	if len(o.Topics) == 0 || to == mirrorstate.Following { // a topic needs its metadata
 		edit.To = change(*link)
 	}
+	if len(o.Topics) == 0 && to == mirrorstate.Following {
+		topics, err = o.selected(link, topics)
+	}
+	if edit.To == nil {
+		o.Result.Plan.Remove("mirror %s: its %s stay read-only, and get no more records", o.Name,
+			textfmt.Count(len(topics), "following topic"))
+	}
+	if err := cmp.Or(err, o.approve()); err != nil {
+		return err
+	}
+
 	for _, t := range topics {
 		t.Reason = ""
 		edit.Topics = append(edit.Topics, mirrors.SetState(t, to))
@@ -119,6 +151,24 @@ func (o *Operation) move(ctx context.Context, change func(mirrorstate.Link) *mir
 		o.note(t.Name, to)
 	}
 	return nil
+}
+
+// selected returns those of topics that the link's patterns ask for.
+func (o *Operation) selected(link *mirrorstate.Link, topics []*mirrorstate.Topic) (chosen []*mirrorstate.Topic,
+	_ error) {
+	patterns, err := mirror.CompilePatterns(link.Options)
+	if err != nil {
+		return nil, err
+	}
+
+	for _, t := range topics {
+		if patterns.Selects(t.Source) {
+			chosen = append(chosen, t)
+		} else {
+			o.Result.Plan.Change("topic %s stays %s, because the mirror's patterns leave it out", t.Name, t.State)
+		}
+	}
+	return chosen, nil
 }
 
 func setPaused(paused bool) func(mirrorstate.Link) *mirrorstate.Link {
@@ -189,52 +239,4 @@ func (o *Operation) connect(ctx context.Context) (*mirror.View, error) {
 		return nil, fmt.Errorf("the source is cluster %q now, and was %q", v.SourceID, link.Cluster)
 	}
 	return v, nil
-}
-
-// Resync copies a topic anew. The old copy, if there is one, gets another name.
-func (o *Operation) Resync(ctx context.Context) error {
-	if len(o.Topics) != 1 {
-		return errors.New("name one topic")
-	}
-	v, err := o.connect(ctx)
-	if err != nil {
-		return err
-	}
-	defer v.Close()
-	name := o.Topics[0]
-	source := kafkasource.Find(v.Remote, strings.TrimPrefix(name, v.Link.Prefix))
-	if source.Err != nil || source.Internal || v.Link.Prefix+source.Name != name {
-		return cmp.Or(source.Err, fmt.Errorf("mirror %s cannot have a topic %s", o.Name, name))
-	}
-	next := v.NewTopic(source)
-	var old []*mirrorstate.Topic
-	if o.Image.ByName[name] != nil {
-		if old, err = o.choose("", readOnly...); err != nil {
-			return err
-		} else if o.KeepAs == "" || o.Image.ByName[o.KeepAs] != nil {
-			return fmt.Errorf("give `keep_as` a free name for what %s has now, or delete that topic first", name)
-		} else if err := server.CheckTopicName(o.KeepAs); err != nil {
-			return err
-		}
-		next.Configs, next.Followed = old[0].Configs, old[0].Followed
-	}
-	edits, problems := v.Plan(ctx, []*mirrorstate.Topic{next})
-	if err = cmp.Or(problems...); err == nil && !o.DryRun {
-		err = o.stop(ctx, old, mirrorstate.FailingOver, func(old []*mirrorstate.Topic,
-			ends mirrorstate.Checkpoints) error {
-			kept := finalEdits(old, mirrorstate.Detached, ends)
-			for i := range kept {
-				kept[i].Name = o.KeepAs
-			}
-			return o.Store.EditMirror(ctx, mirrors.Edit{Topics: append(kept, edits...)})
-		})
-	}
-	if err != nil {
-		return err
-	} else if old != nil {
-		o.note(o.KeepAs, mirrorstate.Detached)
-	}
-	o.note(name, mirrorstate.Following)
-	o.Say("keys that were erased only here come back")
-	return nil
 }

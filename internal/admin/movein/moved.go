@@ -26,8 +26,9 @@ func (m *Move) checkLeft(ctx context.Context, t *topic, here *metadata.Topic) er
 			}
 		}
 	}
-	if err := t.from.LateWrites(ends); err != nil {
-		return fmt.Errorf("%w. Then leave the topic out with --exclude", err)
+	if err := t.from.LateWrites(m.source.Address(""), here.Name, ends); err != nil {
+		return fmt.Errorf("%w. If Kafka needs TLS or a login, give --from-config FILE in place of --from-brokers. "+
+			"Then leave the topic out with --exclude", err)
 	}
 	return nil
 }

@@ -2,16 +2,11 @@
 package mirror
 
 import (
-	"cmp"
-	"fmt"
-	"math"
-	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"varve/internal/admin/mirrorops"
-	"varve/internal/base/textfmt"
 	"varve/internal/cli/connect"
 	"varve/internal/cli/output"
 	"varve/internal/httpapi"
@@ -23,10 +18,11 @@ func Command() *cobra.Command {
 		Example: `  varve mirror create prod --include 'orders.*'
   varve mirror status prod
   varve mirror promote prod orders`}
-	cmd.AddCommand(createCommand(), statusCommand(), promoteCommand(), failoverCommand(), resyncCommand(),
-		new(change).bind(httpapi.PauseMirror, &cobra.Command{Use: "pause NAME [TOPIC...]",
+	cmd.AddCommand(createCommand(), alterCommand(), statusCommand(), promoteCommand(), failoverCommand(),
+		resyncCommand(),
+		new(change).bindSafe(httpapi.PauseMirror, &cobra.Command{Use: "pause NAME [TOPIC...]",
 			Short: "Stop copying a mirror, or some of its topics", Example: "  varve mirror pause prod"}),
-		new(change).bind(httpapi.ResumeMirror, &cobra.Command{Use: "resume NAME [TOPIC...]",
+		new(change).bindSafe(httpapi.ResumeMirror, &cobra.Command{Use: "resume NAME [TOPIC...]",
 			Short: "Compare with the source, and go on copying", Example: "  varve mirror resume prod"}),
 		new(change).bind(httpapi.DeleteMirror, &cobra.Command{Use: "delete NAME",
 			Short: "Forget a source, and keep its topics read-only", Example: "  varve mirror delete prod"}))
@@ -34,8 +30,10 @@ func Command() *cobra.Command {
 }
 
 type options struct {
-	place connect.Flags
-	out   output.Format
+	place   connect.Flags
+	out     output.Format
+	review  output.Review
+	removes string // what to ask about if the plan removes nothing: brokers of release 0.4.0 make none
 }
 
 func (o *options) bind(cmd *cobra.Command, run func(args []string) error) *cobra.Command {
@@ -50,91 +48,101 @@ func (o *options) bind(cmd *cobra.Command, run func(args []string) error) *cobra
 	return cmd
 }
 
-const dryRunUsage = "only check, and say what would change"
-
-func createCommand() *cobra.Command {
-	var o options
-	var req mirrorops.CreateRequest
-	var settings []string
-	var rate float64
-	cmd := &cobra.Command{Use: "create NAME", Short: "Begin to follow a cluster", Args: cobra.ExactArgs(1),
-		Long: `Begin to follow the cluster of NAME.properties, a client file in each broker's varve.mirror.sources.dir.
-Its topics, also later ones, get read-only copies that keep their records for ever. The source is only read.`,
-		Example: `  varve mirror create prod --include 'orders.*' --set varve.table.enable=true
-  varve mirror create primary --follow-deletes --acls --schemas`}
-	flags := cmd.Flags()
-	flags.StringVar(&req.Include, "include", "", "copy the topics whose whole name matches this regular expression")
-	flags.StringVar(&req.Exclude, "exclude", "", "leave out the topics whose whole name matches this one")
-	flags.StringVar(&req.Groups, "groups", "", "copy the offsets of the groups that match this one (default: all)")
-	flags.StringVar(&req.Prefix, "prefix", "", "put this before the names of the topics")
-	flags.StringArrayVar(&settings, "set", nil, "NAME=VALUE: a setting of all topics, in place of the source's")
-	flags.BoolVar(&req.ACLs, "acls", false, "follow the source's ACLs")
-	flags.BoolVar(&req.Schemas, "schemas", false, "follow the registry at the file's schema.registry.url")
-	flags.BoolVar(&req.FollowDeletes, "follow-deletes", false, "delete records when the source does, as a standby")
-	flags.Float64Var(&rate, "rate", 0, "most MB per second that each broker fetches (default: no limit)")
-	flags.BoolVar(&req.Update, "update", false, "replace all options of an existing mirror by these")
-	flags.BoolVar(&req.DryRun, "dry-run", false, dryRunUsage)
-	return o.bind(cmd, func(args []string) error {
-		req.Name, req.Rate, req.Settings = args[0], int64(math.Ceil(rate*1e6)), map[string]string{}
-		for _, text := range settings {
-			name, value, found := strings.Cut(text, "=")
-			if !found {
-				return fmt.Errorf("--set %s: want NAME=VALUE", text)
-			}
-			req.Settings[name] = value
+// runPlanned runs an operation that prints and checks its plan. A person at a terminal first sees the plan of the
+// request preview, which must be a dry run, and is asked if that removes something.
+func runPlanned[Req any](cmd *cobra.Command, o *options, op httpapi.Operation[Req, mirrorops.Change],
+	req, preview Req) error {
+	if o.review.Asks(cmd) {
+		var planned mirrorops.Change
+		err := o.place.Admin(cmd.Context(), func(a connect.Admin) (err error) {
+			planned, err = connect.Do(cmd.Context(), a, op, preview)
+			return err
+		})
+		if err != nil {
+			return err
 		}
-		return connect.Run(cmd, &o.place, httpapi.CreateMirror, req, o.out, o.out.Sentences(cmd))
-	})
+
+		if !planned.Plan.Removes() && o.removes != "" {
+			planned.Plan.Remove("%s", o.removes)
+		}
+		if _, err := o.review.Approve(cmd, &o.place, o.out, planned.Plan); err != nil {
+			return err
+		}
+	}
+	return connect.Run(cmd, &o.place, op, req, o.out, o.out.Sentences(cmd))
 }
 
 // A change is a command with a mirrorops.Request.
 type change struct {
 	options
 	mirrorops.Request
-	quiet    time.Duration
-	question string // empty: it does not ask
+	quiet time.Duration
 }
 
-func (c *change) bind(op httpapi.Operation[mirrorops.Request, mirrorops.Change], cmd *cobra.Command) *cobra.Command {
-	var confirmation output.Confirmation
-	if cmd.Args = cobra.MinimumNArgs(1); c.question != "" {
-		confirmation.AddFlag(cmd)
-	}
-	cmd.Flags().BoolVar(&c.DryRun, "dry-run", false, dryRunUsage)
+type changeOperation = httpapi.Operation[mirrorops.Request, mirrorops.Change]
+
+// bindSafe is bind for a command that removes nothing.
+func (c *change) bindSafe(op changeOperation, cmd *cobra.Command) *cobra.Command {
+	cmd.Args = cobra.MinimumNArgs(1)
+	cmd.Flags().BoolVar(&c.DryRun, "dry-run", false, "only check, and print what would change")
 	return c.options.bind(cmd, func(args []string) error {
-		c.Name, c.Topics, c.QuietMs = args[0], args[1:], c.quiet.Milliseconds()
-		if c.question != "" && !c.DryRun {
-			about := &textfmt.Table{Header: []string{"MIRROR", "TOPICS"}}
-			about.Add(c.Name, cmp.Or(strings.Join(c.Topics, " "), "all"))
-			if err := confirmation.AskAbout(cmd, &c.place, about, c.question); err != nil {
-				return err
-			}
-		}
+		c.Name, c.Topics = args[0], args[1:]
 		return connect.Run(cmd, &c.place, op, c.Request, c.out, c.out.Sentences(cmd))
 	})
+}
+
+func (c *change) bind(op changeOperation, cmd *cobra.Command) *cobra.Command {
+	cmd.Args = cobra.MinimumNArgs(1)
+	c.review.AddFlags(cmd)
+	return c.options.bind(cmd, func(args []string) error {
+		c.Name, c.Topics = args[0], args[1:]
+		c.QuietMs = c.quiet.Milliseconds()
+		c.DryRun, c.AllowLoss = c.review.DryRun, c.review.AllowLoss
+
+		// Only the real run has to watch the source.
+		preview := c.Request
+		preview.DryRun, preview.QuietMs = true, 0
+		return runPlanned(cmd, &c.options, op, c.Request, preview)
+	})
+}
+
+func (c *change) addFinishFlags(cmd *cobra.Command) {
+	cmd.Flags().BoolVar(&c.All, "all", false, "all topics of the mirror")
+	cmd.Flags().BoolVar(&c.DiscardHistory, "discard-history", false,
+		"begin to compact without keeping the earlier values as a fork")
 }
 
 func promoteCommand() *cobra.Command {
 	var c change
 	cmd := &cobra.Command{Use: "promote NAME [TOPIC...]", Short: "Make topics writable, without losing anything",
 		Long: `Make topics writable that have all of their source. Stop their producers and consumers there first.
-The command refuses while records come, a transaction is open, or a group is in use. It is safe to repeat.`,
-		Example: "  varve mirror promote prod orders"}
-	cmd.Flags().BoolVar(&c.All, "all", false, "all topics of the mirror")
-	cmd.Flags().DurationVar(&c.quiet, "quiet-for", mirrorops.DefaultQuiet,
-		"for how long no record may come to the source")
-	cmd.Flags().BoolVar(&c.RunningGroups, "running-groups", false, "although groups are in use at the source")
+The command refuses while records come, a transaction is open, or a group is in use, and if records or offsets
+would differ from the source's. It is safe to repeat.
+
+A topic whose source is compacted becomes compacted. A fork, history.TOPIC, keeps every value that it has had.`,
+		Example: `  varve mirror promote prod orders --dry-run
+  varve mirror promote prod orders`}
+	c.addFinishFlags(cmd)
+	c.review.AddAllowLossFlag(cmd)
+
+	flags := cmd.Flags()
+	flags.DurationVar(&c.quiet, "quiet-for", mirrorops.DefaultQuiet, "for how long no record may come to the source")
+	flags.BoolVar(&c.RunningGroups, "running-groups", false, "although groups are in use at the source")
+	flags.StringArrayVar(&c.SourceOffsets, "source-offsets", nil,
+		"a group that gets the source's offsets although it has committed here; '*' for all")
+	flags.StringArrayVar(&c.LocalOffsets, "local-offsets", nil,
+		"a group that keeps its offsets here although the source has others; '*' for all")
 	return c.bind(httpapi.PromoteMirror, cmd)
 }
 
 func failoverCommand() *cobra.Command {
-	c := change{question: "Give up what is not copied, and make these topics writable?"}
+	c := change{options: options{removes: "what is not copied yet"}}
 	cmd := &cobra.Command{Use: "failover NAME [TOPIC...]", Short: "Make topics writable whose source is gone",
 		Long: `Make topics writable as they are, without asking the source. Open transactions are aborted.
 Partitions end at different moments, so a transaction may be split, and input may be processed twice.
 It cannot be undone.`,
 		Example: "  varve mirror failover prod --all"}
-	cmd.Flags().BoolVar(&c.All, "all", false, "all topics of the mirror")
+	c.addFinishFlags(cmd)
 	return c.bind(httpapi.FailoverMirror, cmd)
 }
 
@@ -142,6 +150,6 @@ func resyncCommand() *cobra.Command {
 	var c change
 	cmd := &cobra.Command{Use: "resync NAME TOPIC", Short: "Copy a topic anew, and keep the old copy",
 		Example: "  varve mirror resync prod orders --keep-as orders-2026"}
-	cmd.Flags().StringVar(&c.KeepAs, "keep-as", "", "the new name of the old copy, unless you have deleted that")
+	cmd.Flags().StringVar(&c.KeepAs, "keep-as", "", "the new name of the old copy (default: TOPIC-until-DATE)")
 	return c.bind(httpapi.ResyncMirror, cmd)
 }

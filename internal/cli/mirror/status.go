@@ -11,6 +11,7 @@ import (
 	"varve/internal/admin"
 	"varve/internal/base/textfmt"
 	"varve/internal/cli/connect"
+	"varve/internal/cli/table"
 	"varve/internal/cluster/mirrorstate"
 	"varve/internal/httpapi"
 	"varve/internal/mirror"
@@ -23,7 +24,8 @@ func statusCommand() *cobra.Command {
 		Long: `Show what the brokers have reported in the last seconds. HEADROOM is the estimated time until the source
 deletes what is not copied. The exit status is 1 if there is a problem.`,
 		Args: cobra.MaximumNArgs(1), Example: "  varve mirror status prod --wait"}
-	cmd.Flags().BoolVar(&wait, "wait", false, "show progress until the copy has caught up, or has a problem")
+	cmd.Flags().BoolVar(&wait, "wait", false,
+		"show progress until the copy and its tables have caught up, or there is a problem")
 	return o.bind(cmd, func(args []string) error {
 		return o.place.Admin(cmd.Context(), func(a connect.Admin) error {
 			var all []mirror.Status
@@ -45,10 +47,37 @@ deletes what is not copied. The exit status is 1 if there is a problem.`,
 				return o.out.PrintOrSay(cmd.OutOrStdout(), all, "no mirrors: see varve mirror create --help\n")
 			} else if problems > 0 {
 				err = errors.New(textfmt.Count(problems, "problem"))
+			} else if wait {
+				err = awaitTables(cmd, a, all)
 			}
 			return errors.Join(o.out.Print(cmd.OutOrStdout(), all, tables(all)...), err)
 		})
 	})
+}
+
+// awaitTables returns when the tables of following topics have what these have now.
+func awaitTables(cmd *cobra.Command, a connect.Admin, all []mirror.Status) error {
+	follows := map[string]bool{}
+	for _, s := range all {
+		for _, t := range s.Topics {
+			follows[t.Topic] = t.State == mirrorstate.Following
+		}
+	}
+
+	tables, err := connect.Do(cmd.Context(), a, httpapi.ListTables, admin.TablesRequest{})
+	if err != nil {
+		return err
+	}
+	for _, t := range tables {
+		if !follows[t.Topic] {
+			continue
+		}
+		req := admin.TableRequest{Topic: t.Topic, Latest: t.Namespace == "latest"}
+		if _, err := table.Wait(cmd.Context(), a, req, cmd.ErrOrStderr()); err != nil {
+			return fmt.Errorf("the table of %s: %w", t.Topic, err)
+		}
+	}
+	return nil
 }
 
 // behind returns a line about a topic that has never caught up, or not in the last seconds.
@@ -57,6 +86,9 @@ func behind(all []mirror.Status) string {
 		for _, t := range s.Topics {
 			if t.State == mirrorstate.Following && !t.CaughtUp {
 				return fmt.Sprintf("the lag of %s is %s", t.Topic, t.LagText())
+			}
+			if t.State == mirrorstate.FailingOver {
+				return "a new copy of " + t.Topic + " begins"
 			}
 		}
 	}
@@ -83,7 +115,10 @@ func tables(all []mirror.Status) []*textfmt.Table {
 			topics.Add(s.Name, t.Topic, t.State, t.LagText(), mirror.Seconds(t.LagSeconds),
 				mirror.Seconds(t.HeadroomSeconds))
 			note(t.Topic, "problem: ", t.Problem)
-			note(t.Topic, "problem, until varve tier accept-loss: ", t.Gaps...)
+			for _, gap := range t.Gaps {
+				note(t.Topic, "problem: ", gap+". To accept that: varve tier accept-loss "+t.Topic)
+			}
+			note(t.Topic, "", t.Notes...)
 			note(t.Topic, "", t.Skipped...)
 		}
 	}

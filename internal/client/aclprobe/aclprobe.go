@@ -15,9 +15,14 @@ import (
 // probeName stands for the topics that no ACL names.
 const probeName = "varve-permission-check"
 
-// SeesAll returns nil if brokers list all topics and groups to the client. Otherwise the error names the
-// missing permission, or says why that is unknown.
-func SeesAll(ctx context.Context, client *kgo.Client) error {
+// SeesAllGroups is SeesAll for groups alone.
+func SeesAllGroups(ctx context.Context, client *kgo.Client) error {
+	_, err := topicACLs(ctx, client)
+	return err
+}
+
+// topicACLs needs the permission that also lists all groups. It returns nil if the brokers have no authorizer.
+func topicACLs(ctx context.Context, client *kgo.Client) (*kmsg.DescribeACLsResponse, error) {
 	acls := kmsg.NewPtrDescribeACLsRequest()
 	acls.ResourceType = kmsg.ACLResourceTypeTopic
 	acls.ResourcePatternType = kmsg.ACLResourcePatternTypeAny
@@ -29,11 +34,21 @@ func SeesAll(ctx context.Context, client *kgo.Client) error {
 	}
 	switch {
 	case errors.Is(err, kerr.SecurityDisabled):
-		return nil
-	case errors.Is(err, kerr.ClusterAuthorizationFailed): // the permission that also lists all groups
-		return errors.New("ACLs may hide topics and groups: this user lacks Describe on the cluster")
+		return nil, nil
+	case errors.Is(err, kerr.ClusterAuthorizationFailed):
+		return nil, errors.New("ACLs may hide topics and groups: this user lacks Describe on the cluster")
 	case err != nil:
-		return fmt.Errorf("it is unknown whether ACLs hide topics or groups: %w", err)
+		return nil, fmt.Errorf("it is unknown whether ACLs hide topics or groups: %w", err)
+	}
+	return listed, nil
+}
+
+// SeesAll returns nil if brokers list all topics and groups to the client. Otherwise the error names the
+// missing permission, or says why that is unknown.
+func SeesAll(ctx context.Context, client *kgo.Client) error {
+	listed, err := topicACLs(ctx, client)
+	if listed == nil {
+		return err
 	}
 
 	// Only brokers know the client's principal and the super users, so they decide on one name for each

@@ -33,7 +33,7 @@ type Fetched struct {
 
 // Fetch sends one request to the leader of a partition. Without an error, Next is above the offset.
 func Fetch(ctx context.Context, leader kmsg.Requestor, p PartitionInfo, o FetchOptions) (Fetched, error) {
-	raw, err := fetchBatches(ctx, leader, p, o)
+	raw, err := FetchBatches(ctx, leader, p, o)
 	if err != nil {
 		return Fetched{}, err
 	}
@@ -63,8 +63,8 @@ func Fetch(ctx context.Context, leader kmsg.Requestor, p PartitionInfo, o FetchO
 	return Fetched{found.Records, next, max(int64(len(raw.RecordBatches)), d.bytes)}, nil
 }
 
-// fetchBatches is Fetch without decoding. The response may have no batch.
-func fetchBatches(ctx context.Context, leader kmsg.Requestor, p PartitionInfo,
+// FetchBatches is Fetch without decoding. The response may have no batch.
+func FetchBatches(ctx context.Context, leader kmsg.Requestor, p PartitionInfo,
 	o FetchOptions) (*kmsg.FetchResponseTopicPartition, error) {
 	resp, err := fetchRequest(p, o).RequestWith(ctx, leader)
 	if err != nil {

@@ -159,7 +159,7 @@ func (c *orderCheck) read(ctx context.Context, leaders Leaders, bytes *atomic.In
 		return errOrderLimit
 	}
 	from := c.left[0].First
-	raw, err := fetchBatches(ctx, leaders(c.Leader), c.PartitionInfo,
+	raw, err := FetchBatches(ctx, leaders(c.Leader), c.PartitionInfo,
 		FetchOptions{Offset: from, MaxBytes: orderFetchBytes})
 	if err != nil {
 		return err

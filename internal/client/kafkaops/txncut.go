@@ -122,7 +122,7 @@ func (s *markerScan) read(ctx context.Context, leader kmsg.Requestor, from int64
 	if s.bytes > maxAlignBytes {
 		return from, errAlignLimit
 	}
-	raw, err := fetchBatches(ctx, leader, s.PartitionInfo, FetchOptions{Offset: from, MaxBytes: orderFetchBytes})
+	raw, err := FetchBatches(ctx, leader, s.PartitionInfo, FetchOptions{Offset: from, MaxBytes: orderFetchBytes})
 	if err != nil {
 		return from, err
 	}

@@ -4,13 +4,11 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"strings"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"varve/commitlog/record"
-	"varve/internal/base/textfmt"
 	"varve/internal/base/wait"
 )
 
@@ -123,23 +121,6 @@ func (s Source) AwaitQuiet(ctx context.Context, topics []*Topic, quiet time.Dura
 		return nil, err
 	}
 	return groups, s.CheckStill(ctx, topics) // reading the groups takes time
-}
-
-// LateWrites returns an error if t has got records since it ended at ends. A forgotten producer writes those.
-func (t *Topic) LateWrites(ends map[int32]int64) error {
-	var late []string
-	for _, p := range t.Partitions {
-		if p.Err == nil && p.End > ends[p.Number] {
-			late = append(late, fmt.Sprintf("%s of partition %d", textfmt.OffsetRange(ends[p.Number], p.End), p.Number))
-		}
-	}
-	if late == nil {
-		return nil
-	} else if len(late) > mostNamed {
-		late = append(late[:mostNamed], fmt.Sprintf("and in %d more partitions", len(late)-mostNamed))
-	}
-	return fmt.Errorf("topic %s has moved, but Kafka has got records since, at offsets %s: stop their producer, and "+
-		"append them with varve topic copy", t.Name, strings.Join(late, ", "))
 }
 
 // SomeOf lists the first ones of names.

@@ -17,6 +17,9 @@ type Groups struct {
 	Count   int
 	Running []string            // those that have members, in order
 	Offsets map[string][]Offset // by topic
+
+	Unrelated []string // other groups, which have no such offsets
+	Denied    []string // groups that are listed, but whose offsets the client may not read; in order
 }
 
 // An Offset is what a group has committed.
@@ -31,15 +34,24 @@ func (s Source) SettledGroups(ctx context.Context, topics []*Topic) (*Groups, er
 	return s.Groups(kadm.RequireStable(ctx), topics)
 }
 
-// Groups reads what groups have committed for topics.
-func (s Source) Groups(ctx context.Context, topics []*Topic) (*Groups, error) {
-	admin := kadm.NewClient(s.Client)
-	listed, err := admin.ListGroups(ctx)
+// ListGroups returns the groups that count.
+func (s Source) ListGroups(ctx context.Context) (kadm.ListedGroups, error) {
+	listed, err := kadm.NewClient(s.Client).ListGroups(ctx)
 	if err != nil {
 		return nil, fmt.Errorf("asking Kafka for its groups: %w", err)
 	}
 	maps.DeleteFunc(listed,
 		func(name string, _ kadm.ListedGroup) bool { return s.HasGroup != nil && !s.HasGroup(name) })
+	return listed, nil
+}
+
+// Groups reads what groups have committed for topics. If some groups fail, it returns the others with the first error.
+func (s Source) Groups(ctx context.Context, topics []*Topic) (_ *Groups, failed error) {
+	admin := kadm.NewClient(s.Client)
+	listed, err := s.ListGroups(ctx)
+	if err != nil {
+		return nil, err
+	}
 	partitions := map[string]int{}
 	for _, t := range topics {
 		partitions[t.Name] = len(t.Partitions)
@@ -53,13 +65,55 @@ func (s Source) Groups(ctx context.Context, topics []*Topic) (*Groups, error) {
 			if !answered {
 				answer.Err = kerr.CoordinatorNotAvailable
 			}
-			if err := all.add(listed[name], answer, partitions); err != nil {
-				return nil, fmt.Errorf("asking Kafka for the offsets of group %q: %w", name, err)
+
+			err := all.add(listed[name], answer, partitions)
+			if errors.Is(err, kerr.GroupAuthorizationFailed) {
+				all.Denied = append(all.Denied, name)
+			}
+			if err != nil && failed == nil {
+				failed = fmt.Errorf("asking Kafka for the offsets of group %q: %w", name, err)
 			}
 		}
 	}
 	slices.Sort(all.Running)
+	return all, failed
+}
+
+// A ShareGroup is one of the source's, and reads some of the topics that are copied.
+type ShareGroup struct {
+	Name    string
+	Running bool // it has members
+}
+
+// ShareGroupsOf returns, in order, the share groups that have state in topics.
+func (s Source) ShareGroupsOf(ctx context.Context, topics []*Topic) (all []ShareGroup, _ error) {
+	listed, err := s.ListGroups(ctx)
+	if err != nil {
+		return nil, err
+	}
+	maps.DeleteFunc(listed, func(_ string, g kadm.ListedGroup) bool { return !strings.EqualFold(g.GroupType, "share") })
+	if len(listed) == 0 {
+		return nil, nil
+	}
+
+	described, err := kadm.NewClient(s.Client).DescribeShareGroupOffsets(ctx, listed.Groups()...)
+	if err != nil {
+		return nil, fmt.Errorf("asking Kafka for the offsets of its share groups: %w", err)
+	}
+	for _, g := range described.Sorted() {
+		if g.Err != nil && !errors.Is(g.Err, kerr.GroupIDNotFound) {
+			return nil, fmt.Errorf("asking Kafka for the offsets of share group %q: %w", g.Group, g.Err)
+		}
+		if slices.ContainsFunc(topics, func(t *Topic) bool { return len(g.Offsets[t.Name]) > 0 }) {
+			all = append(all, ShareGroup{Name: g.Group, Running: hasMembers(listed[g.Group])})
+		}
+	}
 	return all, nil
+}
+
+// hasMembers is false before version 2.6, when Kafka lists no states.
+func hasMembers(g kadm.ListedGroup) bool {
+	return !slices.Contains([]string{"Empty", "Dead", ""}, g.State)
 }
 
 // ShareGroups returns the names of Kafka's share groups, in order.
@@ -99,12 +153,12 @@ func (g *Groups) add(listed kadm.ListedGroup, answer kadm.FetchOffsetsResponse, 
 		}
 	}
 	if !found {
+		g.Unrelated = append(g.Unrelated, listed.Group)
 		return nil
 	}
 
-	// Before version 2.6, Kafka lists no states.
 	g.Count++
-	if !slices.Contains([]string{"Empty", "Dead", ""}, listed.State) {
+	if hasMembers(listed) {
 		g.Running = append(g.Running, listed.Group)
 	}
 	return nil

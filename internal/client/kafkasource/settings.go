@@ -55,8 +55,10 @@ func goesBeforeDefault(name, kafka, varve string) bool {
 func FitSettings(kafka map[string]Setting, given map[string]string, replicas int,
 	brokers *config.Broker) (settings map[string]string, notes []string, _ error) {
 	for _, name := range alwaysSet {
-		if _, found := kafka[name]; !found {
-			return nil, nil, fmt.Errorf("there is no %s among its settings in Kafka", name)
+		_, found := kafka[name]
+		_, isGiven := given[name]
+		if !found && !isGiven {
+			return nil, nil, fmt.Errorf("there is no %s among its settings in Kafka: give it with --set", name)
 		}
 	}
 	settings = map[string]string{}

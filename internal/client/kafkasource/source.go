@@ -121,6 +121,7 @@ func PartitionsOf(topics []*Topic) (all []*Partition) {
 }
 
 // Settings returns all settings of topics, by the names of topic and setting. With an error, some topics are missing.
+// A source that lacks the request, as some that only speak Kafka's protocol do, gives each topic no settings.
 func (s Source) Settings(ctx context.Context, topics []*Topic) (all map[string]map[string]Setting, failed error) {
 	all = map[string]map[string]Setting{}
 	for some := range slices.Chunk(topics, askedAtOnce) {
@@ -130,6 +131,12 @@ func (s Source) Settings(ctx context.Context, topics []*Topic) (all map[string]m
 				kmsg.DescribeConfigsRequestResource{ResourceType: kmsg.ConfigResourceTypeTopic, ResourceName: t.Name})
 		}
 		resp, err := req.RequestWith(ctx, s)
+		if err != nil && s.lacks(ctx, kmsg.DescribeConfigs) {
+			for _, t := range topics {
+				all[t.Name] = map[string]Setting{}
+			}
+			return all, nil
+		}
 		if err != nil {
 			return all, fmt.Errorf("asking Kafka for settings: %w", err)
 		}
@@ -148,6 +155,19 @@ func (s Source) Settings(ctx context.Context, topics []*Topic) (all map[string]m
 		}
 	}
 	return all, failed
+}
+
+// lacks reports whether the source says that it does not serve a request.
+func (s Source) lacks(ctx context.Context, key kmsg.Key) bool {
+	req := kmsg.NewPtrApiVersionsRequest()
+	req.ClientSoftwareName = "varve"
+	req.ClientSoftwareVersion = "unknown"
+	resp, err := req.RequestWith(ctx, s)
+	if err != nil || resp.ErrorCode != 0 {
+		return false
+	}
+	return !slices.ContainsFunc(resp.ApiKeys,
+		func(k kmsg.ApiVersionsResponseApiKey) bool { return k.ApiKey == key.Int16() })
 }
 
 // ACLs returns all ACLs. A Kafka without an authorizer has none.

@@ -110,8 +110,28 @@ type Origin struct {
 	RetentionMs    int64 `json:"retention_ms"`
 	RetentionBytes int64 `json:"retention_bytes"`
 	TombstonesMs   int64 `json:"tombstones_ms"`
-	// Watched says that a promotion has verified the ends, so that later records at the source are late writes.
+	// Watched says that the checkpoints have the ends at a promotion or failover, beyond which the source must not go.
 	Watched bool `json:"watched,omitempty"`
+
+	// Deferred has the source's settings that an archive gets only with its promotion; an empty value unsets one.
+	// It is nil if release 0.4.0 has written the Origin.
+	Deferred map[string]string `json:"deferred"`
+	// SettingsUnknown is set if the source does not describe the settings of its topics.
+	SettingsUnknown bool `json:"settings_unknown,omitempty"`
+	// KeepsPolicy is set for an archive that compacts because release 0.4.0 has given it its source's policy.
+	KeepsPolicy bool `json:"keeps_policy,omitempty"`
+	// Compacted stays set once the copy has had a cleanup.policy with compact.
+	Compacted bool `json:"compacted,omitempty"`
+	// Initial is how many partitions the source had when a user asked for the topic. What these lacked by then is no
+	// loss. All other partitions are owed from offset 0.
+	Initial int `json:"initial,omitempty"`
+
+	// Recreated is set while a resync stops the copy of a topic that its source has replaced.
+	Recreated bool `json:"recreated,omitempty"`
+	// Unattended is set if the controller has begun that resync, and so is to finish it.
+	Unattended bool `json:"unattended,omitempty"`
+	// History names the fork that must exist before a promoted topic gets its Deferred settings.
+	History string `json:"history,omitempty"`
 }
 
 // A Topic is one that is or was a mirror.
@@ -120,6 +140,9 @@ type Topic struct {
 	Origin
 	State State
 }
+
+// AwaitsSettings reports whether t is promoted, and has yet to get the Deferred settings.
+func (t *Topic) AwaitsSettings() bool { return t.State == Promoted && len(t.Deferred) > 0 }
 
 // TopicOf returns nil if t, which may be nil, has no State.
 func TopicOf(t *metadata.Topic) *Topic {
@@ -197,16 +220,26 @@ type Checkpoint struct {
 	Stopped     bool      `json:"stopped,omitempty"` // End is final in LeaderEpoch
 	Aborted     int       `json:"aborted,omitempty"` // transactions, by a failover
 	LeaderEpoch int32     `json:"leader_epoch"`
+
+	FirstEnd int64     `json:"first_end,omitempty"` // the source's end when it was first seen
+	GoneAt   time.Time `json:"gone_at,omitzero"`    // when the leader learned that the source's topic is deleted
+	// Fetching says that this leader was fetching at Seen. Otherwise the source may have got records unnoticed.
+	Fetching bool `json:"fetching,omitempty"`
+	// MayLackTombstones is set once the source may have removed a tombstone for a value that the copy has.
+	MayLackTombstones bool `json:"may_lack_tombstones,omitempty"`
 }
+
+// CopiedEnd returns where the source's records end in a stopped copy: before the markers of a failover.
+func (c Checkpoint) CopiedEnd() int64 { return c.End - int64(c.Aborted) }
 
 // Checkpoints are those of some partitions.
 type Checkpoints map[metadata.TopicPartition]Checkpoint
 
-// Ends returns the End of each partition of t.
+// Ends returns the CopiedEnd of each partition of t.
 func (c Checkpoints) Ends(t *metadata.Topic) map[int32]int64 {
 	ends := map[int32]int64{}
 	for i, p := range t.Partitions {
-		ends[int32(i)] = c[p.TopicPartition].End
+		ends[int32(i)] = c[p.TopicPartition].CopiedEnd()
 	}
 	return ends
 }

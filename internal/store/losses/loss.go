@@ -20,7 +20,16 @@ const (
 	Gap             Cause = "missing segment"       // no replica has it, and it was never uploaded
 	DamagedObject   Cause = "damaged object"        // or a missing one, which no replica can upload again
 	SourceRetention Cause = "deleted at the source" // of a mirror, before they were copied
+
+	SourceCompaction Cause = "compacted at the source"     // of a mirror, before they were copied
+	SourceDeleted    Cause = "topic deleted at the source" // of a mirror, before it had all records
+	MirrorFailover   Cause = "failover of a mirror"        // the source had them when it was last seen
 )
+
+// IsOfMirror reports whether the records were lost between a source and its mirror.
+func (c Cause) IsOfMirror() bool {
+	return c == SourceRetention || c == SourceCompaction || c == SourceDeleted || c == MirrorFailover
+}
 
 // A Loss is a range of a partition's acknowledged records that are or may be gone.
 type Loss struct {
@@ -41,6 +50,8 @@ func (l Loss) String() string {
 	what := fmt.Sprintf("may have lost records from offset %d on", l.First)
 	if l.Cause == Failover {
 		what = fmt.Sprintf("may have lost records at unknown offsets, none below %d", l.First)
+	} else if l.Cause == SourceCompaction && l.End != nil {
+		what = "lost some of the offsets " + textfmt.OffsetRange(l.First, *l.End)
 	} else if l.End != nil {
 		what = "lost offsets " + textfmt.OffsetRange(l.First, *l.End)
 		if l.Cause != Gap && l.Cause != DamagedObject && l.Cause != SourceRetention { // a checkpoint lags

@@ -46,6 +46,14 @@ func (s *Store) RecordLosses(ctx context.Context, losses ...Loss) error {
 	})
 }
 
+// WithdrawLosses deletes a topic's losses of one cause, because the records have turned up.
+func (s *Store) WithdrawLosses(ctx context.Context, topic metadata.TopicID, cause Cause) error {
+	return s.db.Change(ctx, db.BrokerOp("withdraw losses"), func(ctx context.Context, tx pgx.Tx) (bool, error) {
+		tag, err := tx.Exec(ctx, `DELETE FROM partition_loss WHERE (topic_id, cause) = ($1, $2)`, topic, string(cause))
+		return tag.RowsAffected() > 0, err
+	})
+}
+
 // RecordShortLog stores that tp is about to be led in leaderEpoch by a log that ends at offset end, although its high
 // watermark had reached a later one.
 func (s *Store) RecordShortLog(ctx context.Context, tp metadata.TopicPartition, leaderEpoch int32,

@@ -12,6 +12,7 @@ import (
 	"varve/internal/config"
 	"varve/internal/store/db"
 	"varve/internal/store/image"
+	"varve/internal/store/losses"
 	"varve/internal/store/topics"
 	"varve/metadata"
 )
@@ -24,6 +25,7 @@ type Edit struct {
 	// From is the link as it must be, and To as it is to be; nil: absent. If both are nil, the link does not matter.
 	From, To *mirrorstate.Link
 	Topics   []TopicEdit
+	Losses   []losses.Loss // that the edit makes final
 	DryRun   bool
 }
 
@@ -60,6 +62,9 @@ func (s *Store) EditMirror(ctx context.Context, e Edit) error {
 		}
 		for i := 0; i < len(e.Topics) && err == nil; i++ {
 			err = e.Topics[i].write(ctx, tx, brokers)
+		}
+		if err == nil {
+			_, err = losses.Record(ctx, tx, e.Losses...)
 		}
 		if err == nil && e.DryRun {
 			err = db.ErrRollback

@@ -73,6 +73,8 @@ const (
 	History Kind = "history" // []mirrorstate.Sample
 	ACLs    Kind = "acls"    // []metadata.ACL that the link has made
 	Created Kind = "created" // map[string]uuid.UUID: the source's topics that have had a mirror
+
+	LateCopies Kind = "late-copies" // by promoted topic, what varve topic copy has exchanged with its source
 )
 
 // LoadMirrorState leaves value as it is if nothing is stored.
