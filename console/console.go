@@ -148,6 +148,13 @@ func New(cfg Config) *Console {
 	} {
 		mux.Handle(pattern, c.asPerson(c.visits, answer))
 	}
+	for page, form := range map[string]struct{ preview, confirm func(*visit) error }{
+		"add-partitions": {(*visit).previewPartitions, (*visit).addPartitions},
+		"empty":          {(*visit).confirmEmptyTopic, (*visit).emptyTopic},
+	} {
+		mux.Handle("GET /console/topics/{topic}/"+page, c.asPerson(c.visits, form.preview))
+		mux.Handle("POST /console/topics/{topic}/"+page, c.asPerson(c.visits, form.confirm))
+	}
 	for name, e := range edits {
 		mux.Handle("GET /console/edit/"+name, c.asPerson(c.visits, e.serve))
 		mux.Handle("POST /console/edit/"+name, c.asPerson(c.visits, e.serve))

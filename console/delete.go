@@ -8,12 +8,14 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"varve/internal/base/plan"
 	"varve/internal/base/textfmt"
 	"varve/internal/client/kafkaops"
 )
 
 type deleteTopicPage struct {
 	ID       string
+	Plan     plan.Plan
 	Undelete string // for how long the topic can be restored; empty: it cannot
 	Mistake  string
 }
@@ -23,11 +25,14 @@ func (v *visit) confirmDeleteTopic() error {
 	if err != nil {
 		return err
 	}
-	return v.showDeleteTopic(partitions[0], "")
+	return v.showDeleteTopic(partitions, "")
 }
 
-func (v *visit) showDeleteTopic(p partition, mistake string) error {
+func (v *visit) showDeleteTopic(partitions []partition, mistake string) error {
+	p := partitions[0]
 	page := deleteTopicPage{ID: p.TopicID.String(), Mistake: mistake}
+	topic := kafkaops.TopicInfo{Name: p.Topic, ID: p.TopicID, Partitions: partitions}
+	page.Plan = kafkaops.PlanDeletionOf(v.ctx, v.client, []kafkaops.TopicInfo{topic})
 	if settings := v.console.cfg.Settings; settings != nil && settings().Undelete > 0 {
 		page.Undelete = textfmt.Duration(settings().Undelete.Milliseconds())
 	}
@@ -41,11 +46,8 @@ func (v *visit) deleteTopic() error {
 		return err
 	}
 	p := partitions[0]
-	switch {
-	case v.text("confirm") != p.Topic:
-		return v.showDeleteTopic(p, "Nothing was deleted: that is not the topic's name.")
-	case v.text("id") != p.TopicID.String():
-		return v.showDeleteTopic(p, "Nothing was deleted: another topic has got this name since you opened the page.")
+	if mistake := v.checkNameAndID(p); mistake != "" {
+		return v.showDeleteTopic(partitions, mistake)
 	}
 
 	request := kmsg.NewPtrDeleteTopicsRequest()
@@ -62,14 +64,37 @@ func (v *visit) deleteTopic() error {
 	return v.redirect(link("topics", "done", "deleted"))
 }
 
+// checkNameAndID returns a mistake unless the person has typed the topic's name, and the form is about this topic.
+func (v *visit) checkNameAndID(p partition) string {
+	switch {
+	case v.text("confirm") != p.Topic:
+		return "Nothing was deleted: that is not the topic's name."
+	case v.text("id") != p.TopicID.String():
+		return "Nothing was deleted: another topic has got this name since you opened the page."
+	}
+	return ""
+}
+
+type deleteGroupPage struct {
+	groupPage
+	Plan plan.Plan
+}
+
 func (v *visit) confirmDeleteGroup() error {
 	if err := v.require(toDelete, onGroup(v.r.Form.Get("name"))); err != nil {
 		return err
 	}
-	page, _, err := v.chosenGroup()
+	group, progress, err := v.chosenGroup()
 	if err != nil {
 		return err
 	}
+
+	// progress has only the topics that the person may describe from the browser's address.
+	var partitions []kafkaops.PartitionName
+	for _, p := range progress {
+		partitions = append(partitions, p.PartitionName)
+	}
+	page := deleteGroupPage{group, group.PlanOffsetDeletion(partitions)}
 	return v.show("delete-group", "groups", page.Name, page)
 }
 

@@ -11,6 +11,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 
+	"varve/internal/base/plan"
 	"varve/internal/client/kafkaops"
 )
 
@@ -18,6 +19,7 @@ type seekPage struct {
 	groupPage
 	Moves   []move
 	Notes   []string
+	Plan    plan.Plan
 	Offsets string // of the moves, for the form that makes them
 	Again   int64  // records that the group reads once more
 	Skipped int64  // records that it never reads
@@ -87,6 +89,7 @@ func (v *visit) previewSeek() error {
 		partitions = append(partitions, p.PartitionInfo)
 	}
 	page.Notes = kafkaops.SeekWarnings(v.ctx, v.broker, v.index(), partitions, target, seeks)
+	page.Plan = group.PlanOfSeeks(seeks)
 	_, after := kafkaops.SeekOffsets(seeks)
 	page.Offsets = writeOffsets(after)
 	return v.show("seek", "groups", page.Name, page)

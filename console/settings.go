@@ -6,10 +6,11 @@ import (
 	"net/http"
 	"net/url"
 	"slices"
-	"strings"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"varve/internal/base/plan"
+	"varve/internal/client/kafkaops"
 	"varve/internal/config"
 	"varve/internal/protocol/kafkaerr"
 )
@@ -43,11 +44,6 @@ func (s setting) IsDefault() bool { return s.source == kmsg.ConfigSourceDefaultC
 
 // IsOverride reports whether the value is set on the topic.
 func (s setting) IsOverride() bool { return s.source == kmsg.ConfigSourceDynamicTopicConfig }
-
-// RemovesRecords reports whether a change can make brokers remove records.
-func (s setting) RemovesRecords() bool {
-	return strings.HasPrefix(s.Name, "retention.") || s.Name == "cleanup.policy" || s.Name == "remote.storage.enable"
-}
 
 // describeConfigs returns the settings of a resource that match the field q: its own first, and
 // the defaults last.
@@ -121,7 +117,18 @@ type settingPage struct {
 	setting
 	New          *settingValue // nil: unknown
 	Mistake      string
+	Plan         plan.Plan
 	Confirmation url.Values // nil: there is nothing to confirm
+}
+
+// HasSideEffects reports whether the person has to accept a loss that they have not asked for.
+func (p settingPage) HasSideEffects() bool { return p.Plan.Check(false) != nil }
+
+// A settingEdit is what the form does to one setting of a topic.
+type settingEdit struct {
+	topic string
+	set   map[string]string // parsed
+	unset []string
 }
 
 // chosenSetting returns the topic's setting that the field name has, if the person may change it.
@@ -150,6 +157,40 @@ func (v *visit) chosenSetting() (chosen setting, others map[string]string, err e
 	return chosen, others, err
 }
 
+// planSetting checks the form as varve topic alter-config checks its flags, and returns the preview. That has a
+// Mistake if the change is refused.
+func (v *visit) planSetting(s setting, others map[string]string) (settingPage, settingEdit, error) {
+	page := settingPage{setting: s}
+	edit := settingEdit{topic: v.r.PathValue("topic")}
+	confirmation := url.Values{"name": {s.Name}}
+	if v.text("reset") != "" {
+		edit.unset = []string{s.Name}
+		confirmation.Set("reset", "1")
+		// The synonyms of DescribeConfigs lack defaults that depend on other settings.
+		if settings := v.console.cfg.Settings; settings != nil {
+			page.New = &settingValue{s.Name, settings().TopicValue(others, s.Name)}
+		}
+	} else {
+		value, err := config.WithUnits(s.Name, v.text("value"))
+		if err != nil {
+			page.Mistake = err.Error()
+			return page, edit, nil
+		}
+		edit.set = map[string]string{s.Name: value}
+		confirmation.Set("value", value)
+		page.New = &settingValue{s.Name, value}
+	}
+
+	err := kafkaops.AlterTopicConfigs(v.ctx, v.here, edit.topic, edit.set, edit.unset, true)
+	if err != nil {
+		page.Mistake = kafkaops.Reason(err)
+		return page, edit, nil
+	}
+	page.Confirmation = confirmation
+	page.Plan, err = kafkaops.PlanTopicConfigs(v.ctx, v.client, edit.topic, edit.set, edit.unset)
+	return page, edit, err
+}
+
 // previewSetting asks for a value, and then shows what it means: 7 is not 7d.
 func (v *visit) previewSetting() error {
 	s, others, err := v.chosenSetting()
@@ -157,47 +198,36 @@ func (v *visit) previewSetting() error {
 		return err
 	}
 	page := settingPage{setting: s}
-	switch value, err := config.WithUnits(s.Name, v.text("value")); {
-	case err != nil:
-		page.Mistake = err.Error()
-	case v.text("reset") != "":
-		page.Confirmation = url.Values{"name": {s.Name}, "reset": {"1"}}
-		// The synonyms of DescribeConfigs lack defaults in other units, such as log.retention.hours.
-		if settings := v.console.cfg.Settings; settings != nil {
-			page.New = &settingValue{s.Name, settings().TopicValue(others, s.Name)}
+	if v.r.Form.Has("value") || v.text("reset") != "" {
+		if page, _, err = v.planSetting(s, others); err != nil {
+			return err
 		}
-	case v.r.Form.Has("value"):
-		page.New = &settingValue{s.Name, value}
-		page.Confirmation = url.Values{"name": {s.Name}, "value": {value}}
 	}
 	return v.show("setting", "topics", v.r.PathValue("topic"), page)
 }
 
 // alterSetting sets or resets one setting of a topic, and leaves the others.
 func (v *visit) alterSetting() error {
-	s, _, err := v.chosenSetting()
+	s, others, err := v.chosenSetting()
 	if err != nil {
 		return err
 	}
-	change := kmsg.IncrementalAlterConfigsRequestResourceConfig{Name: s.Name, Value: new(v.text("value"))}
-	if v.text("reset") != "" {
-		change.Op, change.Value = kmsg.IncrementalAlterConfigOpDelete, nil
-	}
-	topic := v.r.PathValue("topic")
-	request := kmsg.NewPtrIncrementalAlterConfigsRequest()
-	request.Resources = []kmsg.IncrementalAlterConfigsRequestResource{{ResourceType: kmsg.ConfigResourceTypeTopic,
-		ResourceName: topic, Configs: []kmsg.IncrementalAlterConfigsRequestResourceConfig{change}}}
-	response, err := request.RequestWith(v.ctx, v.here)
+	page, edit, err := v.planSetting(s, others)
 	if err != nil {
 		return err
 	}
-	for _, r := range response.Resources {
-		if err := refusalOf(r.ErrorCode, r.ErrorMessage); err != nil {
-			return v.show("setting", "topics", topic, settingPage{setting: s, Mistake: err.Error()})
-		}
+	if page.HasSideEffects() && v.text("allow-loss") == "" {
+		page.Mistake = "Nothing was changed, because this also removes data. Accept that below."
+	}
+	if page.Mistake != "" {
+		return v.show("setting", "topics", edit.topic, page)
+	}
+
+	if err := kafkaops.AlterTopicConfigs(v.ctx, v.here, edit.topic, edit.set, edit.unset, false); err != nil {
+		return v.show("setting", "topics", edit.topic, settingPage{setting: s, Mistake: kafkaops.Reason(err)})
 	}
 	if s.Name == config.TableEnable && v.console.cfg.Admin != nil {
-		return v.redirect(link("topics/" + topic + "/table"))
+		return v.redirect(link("topics/" + edit.topic + "/table"))
 	}
-	return v.redirect(link("topics/"+topic+"/settings", "done", "changed"))
+	return v.redirect(link("topics/"+edit.topic+"/settings", "done", "changed"))
 }

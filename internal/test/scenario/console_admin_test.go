@@ -44,6 +44,7 @@ func TestConsoleChangesAreGuarded(t *testing.T) {
 	admin, alice := r.logIn("admin", "127.0.0.5"), r.logIn("alice", "127.0.0.1")
 	stranger := &surfer{consoleRig: r.consoleRig, from: "127.0.0.9"}
 	id := lastForm(admin.see("topics/bills/delete", http.StatusOK, "for up to 1 day")).Encode()
+	empty := lastForm(admin.see("topics/bills/empty", http.StatusOK)).Encode()
 
 	// Alice sees the topic, so only the permission to change it is missing.
 	created, err := r.admin.CreateACLs(t.Context(), kadm.NewACLs().Allow("User:alice").AllowHosts().Topics("bills").
@@ -64,6 +65,8 @@ func TestConsoleChangesAreGuarded(t *testing.T) {
 		{"create-topic", "name=new", http.StatusSeeOther, "CREATE", "new"},
 		{"topics/bills/setting", "name=retention.ms&value=-1", http.StatusSeeOther, "ALTER_CONFIGS", "bills"},
 		{"topics/bills/fork", "as=copy", http.StatusOK, "CREATE", "copy"},
+		{"topics/bills/add-partitions", "add=1&present=1&" + id, http.StatusSeeOther, "ALTER", "bills"},
+		{"topics/bills/empty", "confirm=bills&" + empty, http.StatusSeeOther, "DELETE", "bills"},
 		{"group/delete", "name=billing", http.StatusSeeOther, "DELETE", "billing"},
 		{"topics/bills/delete", "confirm=bills&" + id, http.StatusSeeOther, "DELETE", "bills"},
 		{"deleted/restore", "topic=bills&as=back", http.StatusOK, "CREATE", "back"},
@@ -98,7 +101,8 @@ func TestConsoleRefusesMistakes(t *testing.T) {
 		admin.submit("create-topic", form, http.StatusOK, want)
 	}
 	admin.submit("topics/bills/setting", "name=retention.ms&value=long", http.StatusOK, "INVALID_CONFIG")
-	admin.see("topics/bills/setting?name=retention.ms&value=7", http.StatusOK, "(7 milliseconds)", "may remove")
+	admin.see("topics/bills/setting?name=retention.ms&value=7", http.StatusOK, "(7 milliseconds)",
+		"This removes up to 3 records of topic bills")
 	admin.see("topics?q=bills&done=created", http.StatusOK, "It keeps records for")
 	admin.see("brokers/7", http.StatusNotFound)
 	admin.submit("topics/bills/fork", "as=copy", http.StatusForbidden, "varve.api.enable")

@@ -32,7 +32,7 @@ func consoleShowsTables(r *consoleRig) {
 	if strings.Contains(body, "<script>") {
 		r.t.Errorf("text has become markup:\n%s", body)
 	}
-	admin.see("topics/sales/setting?name=varve.table.enable&value=false", http.StatusOK, "deletes the table")
+	admin.see("topics/sales/setting?name=varve.table.enable&value=false", http.StatusOK, "removes table topics.sales")
 
 	admin.see(rebuild, http.StatusOK, "2 rows")
 	alice.see(rebuild, http.StatusForbidden)

@@ -180,7 +180,8 @@ func pagesOf(topic, group string) (all []string) {
 	for _, page := range []string{"?from=start", "/record?partition=0&offset=0", "/produce?partition=0&offset=0",
 		"/partitions", "/tier", "/why", "/settings", "/scrubber", "/tail?at=0.0", "/export?q=" + text,
 		"/replay?to=" + topic + "&q=" + text, "/replay?to=" + text, "/consumers", "/delete",
-		"/fork?as=" + text, "/setting?name=cleanup.policy&value=" + text, "/export?key=" + text, "/table"} {
+		"/fork?as=" + text, "/setting?name=cleanup.policy&value=" + text, "/export?key=" + text, "/table",
+		"/empty", "/add-partitions?add=" + text} {
 		all = append(all, "topics/"+topic+page)
 	}
 	name := url.QueryEscape(group)
