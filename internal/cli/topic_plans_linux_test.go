@@ -3,6 +3,7 @@ package cli_test
 import (
 	"errors"
 	"fmt"
+	"os"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -11,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"varve/internal/base/textinput"
 	"varve/internal/cli/output"
 	"varve/internal/client/kafkaops"
 	"varve/internal/test/testcli"
@@ -228,6 +230,12 @@ func (r planRig) removesOffsets() {
 	r.accepts("group seek billing --to end" + save)
 	r.says("group delete billing --dry-run", "5 in partition 0")
 
+	r.fill("jobs", "-c cleanup.policy=compact")
+	p, err := kafkaops.PlanRedrive(r.Context(), r.client, "workers", []string{"bills", "jobs"})
+	if err != nil || len(p.Removals) != 1 || !strings.Contains(p.Removals[0].What, "topic jobs, which is compacted") {
+		r.Errorf("a redrive: %+v, %v", p, err)
+	}
+
 	r.says("group alter-config workers -s share.record.lock.duration.ms=1m --dry-run", "to 60000 (1 minute)")
 	r.says("group describe-config workers", "share.record.lock.duration.ms 30000")
 }
@@ -245,6 +253,9 @@ func (r planRig) addsUpFlags() {
 	seek := "group seek readers --dry-run --to-file " + file("people,0,4") + " --to-file "
 	r.says(seek+file("people,1,0"), "people 0 0 4", "people 1 0 0")
 	r.refuses(seek+file("people,0,3"), "another offset")
+	large := file("")
+	check(r.T, os.Truncate(large, textinput.Limit+1))
+	r.refuses("topic erase people --keys-file "+large, ":1: it is larger than the limit")
 	r.refuses("group seek readers --to-group a --to-group b", "it takes one value")
 	r.says("group offset-delete readers -f "+file("people 0")+" -f "+file("people 1"), "people-0 OK\npeople-1 OK\n")
 }

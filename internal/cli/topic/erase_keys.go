@@ -6,8 +6,6 @@ import (
 	"encoding/hex"
 	"errors"
 	"fmt"
-	"io"
-	"os"
 	"strings"
 	"unicode"
 	"unicode/utf8"
@@ -100,9 +98,9 @@ func (e *eraseOptions) readKeysFile(file string) (text string, guessed bool, err
 	case "":
 		err = errors.New("the name is empty: is a variable of the shell not set?")
 	case "-":
-		data, err = io.ReadAll(e.cmd.InOrStdin())
+		data, err = textinput.ReadAll("standard input", e.cmd.InOrStdin())
 	default:
-		data, err = os.ReadFile(file)
+		data, err = textinput.ReadBytes(file)
 	}
 	if err != nil || e.encoding == "raw" {
 		return string(data), false, err

@@ -135,7 +135,7 @@ func PlanGroupConfigs(ctx context.Context, client *kgo.Client, group string, set
 	case deadLetters.before != "":
 		waiting := countInQueue(ctx, client, group, func(s *sharestats.Stats) int64 { return s.AwaitingDeadLetter })
 		if !waiting.isZero() {
-			p.Remove("%s that wait to be written to %s", waiting.of("group "+group), deadLetters.before)
+			p.Remove("%s before they reach the dead-letter topic %s", waiting.of("group "+group), deadLetters.before)
 		}
 		p.Change("group %s skips the records that are rejected or reach the delivery limit", group)
 	case limit.isLowered():

@@ -222,7 +222,10 @@ func TestConsoleShowsAQueue(t *testing.T) {
 	mustRefuse(t, cause, as("admin", "group seek workers --to end --save "+filepath.Join(t.TempDir(), "before"))...)
 	mustRefuse(t, cause, as("admin", "group offset-delete workers -t jobs")...)
 	mustRefuse(t, cause, as("admin", "group delete workers")...)
-	mustSay(t, "OK", as("admin", "group alter-config workers --delete errors.deadletterqueue.topic.name")...)
+	const giveUp = "group alter-config workers --delete errors.deadletterqueue.topic.name"
+	mustSay(t, "removes up to 1 record of group workers before", as("admin", giveUp+" --dry-run")...)
+	mustSay(t, "removes the acknowledgements", as("admin", "group delete workers --dry-run")...)
+	mustSay(t, "OK", as("admin", giveUp)...)
 	eventuallySays(t, "BACKLOG 8\n", as("admin", "group describe workers")...)
 	mustSay(t, "LOST 1 (1 rejected)\n", as("admin", "group describe workers")...)
 	admin.see("group?name=workers", http.StatusOK, `id="lost"`, "1 rejected")

@@ -2,12 +2,15 @@ package scenario
 
 import (
 	"net/http"
+	"strings"
 	"testing"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"varve/internal/cli/connect"
+	"varve/internal/client/kafkaops"
 	"varve/internal/test/testcli"
 	"varve/internal/test/testenv"
 	"varve/internal/test/testwait"
@@ -69,6 +72,17 @@ func TestPlansOfFormsAndRestrictedUsers(t *testing.T) {
 	})
 	mustSay(t, "an unknown number of records of topic secret (TOPIC_AUTHORIZATION", alice(unset+" --dry-run")...)
 	mustSay(t, "secret OK", alice(unset)...)
+
+	flags := connect.Flags{Brokers: r.addr, Settings: r.users.File("alice", "client.properties")}
+	client, err := flags.Open(t.Context())
+	r.must(err)
+	defer client.Close()
+	p, err := kafkaops.PlanBrokerConfigs(t.Context(), client, nil, []string{"log.retention.ms"})
+	if lines := strings.Join(p.Lines(), "\n"); err != nil || p.Check(false) != nil ||
+		!strings.Contains(lines, "topics that the user may not describe") {
+		t.Errorf("a default that hidden topics inherit: %v\n%s", err, lines)
+	}
+
 	mustSay(t, "it is unknown whether it has any", alice("topic trim-prefix bills -o end --dry-run")...)
 	mustSay(t, "it is unknown whether it has any", alice("topic delete bills --dry-run")...)
 	mustSay(t, "bills OK", alice("topic delete bills")...)
