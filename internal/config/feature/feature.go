@@ -3,7 +3,7 @@
 // operator raises the level. Until then, going back to the older version is a restart.
 //
 // Levels 1 to 4 are released and closed: their brokers would not know a format that is added to them.
-// All new formats until the next release share level 5, which the first of them adds.
+// All new formats until the next release share level 5.
 //
 // To add a level, add a constant and its row in steps. Code that writes the new format asks
 // metadata.Image.CheckLevel first. Code that reads it must not ask: a restore from an earlier
@@ -53,6 +53,9 @@ const (
 	BucketMoves = Takeover
 	// BucketReplication lets topics replicate through the bucket. Older brokers would acknowledge too early.
 	BucketReplication = Takeover
+	// MirrorContexts lets a mirror have its own registry context. Older brokers would decode its records by the ids of
+	// the default one, and could not change its link.
+	MirrorContexts Level = 5
 )
 
 // Name is the feature in Kafka's ApiVersions and UpdateFeatures, and so in kafka-features.sh.
@@ -73,6 +76,7 @@ var steps = [...]Step{
 	{Takeover, "takeover of partitions from the bucket after a clean stop, key filters, latest-value tables, " +
 		"widening of columns, consistent restores of transactions, mirrors, replication through the bucket, " +
 		"moves to another store"},
+	{MirrorContexts, "a registry context for each mirror"},
 }
 
 // Newest is the highest level that this program supports.
