@@ -1,6 +1,7 @@
 package server
 
 import (
+	"cmp"
 	"maps"
 	"slices"
 	"strconv"
@@ -13,6 +14,7 @@ import (
 	"varve/internal/cluster/planner"
 	"varve/internal/config"
 	"varve/internal/protocol/kafkaerr"
+	"varve/internal/registry/mirrored"
 	"varve/metadata"
 )
 
@@ -70,6 +72,11 @@ func topicConfigs(b *config.Broker, im *metadata.Image, self metadata.BrokerID,
 		v.shown = len(v.synonyms)
 		if len(v.synonyms) == 0 {
 			v.synonyms = []synonym{defaultSynonym(d)}
+		}
+
+		// A mirror's context shows as the topic's default, so that decoders find it and tools do not copy it.
+		if d.Name == config.SchemaContext {
+			v.value = cmp.Or(mirrored.TopicOf(&metadata.Topic{Configs: overrides}).NamedContext(), v.value)
 		}
 		values = append(values, v)
 	}

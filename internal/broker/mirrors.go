@@ -7,7 +7,9 @@ import (
 	"varve/internal/admin"
 	"varve/internal/cluster/mirrorstate"
 	"varve/internal/mirror"
+	"varve/internal/registry/catalog"
 	"varve/internal/registry/client"
+	"varve/internal/registry/mirrored"
 	"varve/internal/registry/rest"
 	"varve/metadata"
 )
@@ -27,17 +29,21 @@ func (b *broker) probeSource(ctx context.Context, name string) any {
 	return mirror.ProbeSource(ctx, b.cfg.MirrorSources, name)
 }
 
-// schemaMirror returns the name of the link that assigns schema ids, or nothing.
-func (b *broker) schemaMirror() string {
-	return cmp.Or(mirrorstate.SchemaLink(b.publisher.Image()), &mirrorstate.Link{}).Name
+// mirrorContext returns the registry context that a mirror has given to a topic, or nothing.
+func (b *broker) mirrorContext(topic string) string {
+	return mirrored.TopicOf(b.publisher.Image().ByName[topic]).NamedContext()
 }
 
 // awaitSchemas waits for the next import if a topic's schemas come from a mirror's source.
 func (b *broker) awaitSchemas(ctx context.Context, topic metadata.TopicID) error {
 	im := b.publisher.Image()
-	t, link := mirrorstate.TopicOf(im.Topics[topic]), mirrorstate.SchemaLink(im)
-	if t == nil || link == nil || t.Link != link.Name || !t.State.IsReadOnly() {
+	t := mirrorstate.TopicOf(im.Topics[topic])
+	if t == nil || !t.State.IsReadOnly() {
 		return nil
 	}
-	return mirror.AwaitSchemas(ctx, b.store, link)
+	link := mirrored.Importer(im, cmp.Or(t.SchemaContext, catalog.DefaultContext))
+	if link == nil || link.Name != t.Link {
+		return nil
+	}
+	return mirror.AwaitImport(ctx, b.store, link, t.Source)
 }

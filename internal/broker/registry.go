@@ -18,7 +18,7 @@ import (
 // wireRegistry builds the schema registry. Validation and the console need it also without its port.
 func (b *broker) wireRegistry() {
 	b.registry = registry.New(registry.Config{Log: b.schemaLog, Parse: formats.Parse, Memory: b.memory.Schemas,
-		Mirror: b.schemaMirror, Logger: b.log, Registerer: b.reg})
+		Image: b.publisher.Image, Logger: b.log, Registerer: b.reg})
 }
 
 // serveRegistry serves the registry's port until ctx ends.

@@ -216,6 +216,7 @@ func (b *broker) server(node *membership.Node) *server.Server {
 	producer := ingest.New(b.partitions, b.transactions, b.logOf(logging.Ingest))
 	producer.Decompression = b.memory.Decompression
 	producer.Schemas = validation.New(b.registry.ForValidation(), b.reg)
+	producer.Schemas.ContextOf = b.mirrorContext
 
 	s := server.New(server.Config{
 		Self:           metadata.BrokerID(b.cfg.NodeID),

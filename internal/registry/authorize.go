@@ -1,8 +1,6 @@
 package registry
 
 import (
-	"strings"
-
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"varve/internal/registry/catalog"
@@ -46,11 +44,8 @@ func permission(op kmsg.ACLOperation, scope string) (kmsg.ACLOperation, security
 	if name == "" || op == opImport {
 		return kmsg.ACLOperationAlter, security.Resource{Type: kmsg.ACLResourceTypeCluster, Name: "kafka-cluster"}
 	}
-	for _, suffix := range []string{"-key", "-value"} {
-		if topic, ok := strings.CutSuffix(name, suffix); ok && topic != "" {
-			name = topic
-			break
-		}
+	if topic, _, ok := catalog.CutField(scope); ok {
+		name = topic
 	}
 	return op, security.Resource{Type: kmsg.ACLResourceTypeTopic, Name: name}
 }

@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"varve/internal/registry/catalog"
+	"varve/internal/registry/mirrored"
 	"varve/internal/registry/schema"
 	"varve/internal/registry/serde"
 )
@@ -50,30 +51,48 @@ func (s *Service) find(ctx context.Context, c Caller, name any, hint string, upT
 
 func (s *Service) byID(ctx context.Context, c Caller, id int32, subject string,
 	upTo catalog.Deletion) (catalog.Entry, error) {
-	if state := s.log.State(); state.IsAmbiguous(id, state.ResolveAlias(subject)) && !s.syncer.sync(ctx, true) {
+	state := s.log.State()
+	subject = mirrored.TopicOfSubject(s.image(), subject).SubjectOfID(state, subject, id)
+	if state.IsAmbiguous(id, state.ResolveAlias(subject)) && !s.syncer.sync(ctx, true) {
 		s.metrics.unconfirmed.Inc()
 		return catalog.Entry{}, errUnavailable
 	}
-	return s.find(ctx, c, id, subject, upTo, func(state *catalog.State) iter.Seq[catalog.Version] {
-		return state.ByID(id, state.ResolveAlias(subject), upTo)
+
+	entry, err := s.find(ctx, c, id, subject, upTo, func(state *catalog.State) iter.Seq[catalog.Version] {
+		return s.withKept(state, upTo, func(upTo catalog.Deletion) iter.Seq[catalog.Version] {
+			return state.ByID(id, state.ResolveAlias(subject), upTo)
+		})
 	})
+	if err != nil {
+		return catalog.Entry{}, err
+	}
+
+	state = s.log.State()
+	if err := state.CheckReuse(id, state.ResolveAlias(subject)); err != nil {
+		return catalog.Entry{}, err
+	}
+	return entry, nil
 }
 
 func (s *Service) byGUID(ctx context.Context, c Caller, guid string, upTo catalog.Deletion) (catalog.Entry, error) {
 	return s.find(ctx, c, guid, "", upTo, func(state *catalog.State) iter.Seq[catalog.Version] {
-		return state.ByGUID(guid, upTo)
+		return s.withKept(state, upTo, func(upTo catalog.Deletion) iter.Seq[catalog.Version] {
+			return state.ByGUID(guid, upTo)
+		})
 	})
 }
 
 // SchemaByID returns a schema with one of its versions that the caller may read, which may be soft-deleted. subject
-// selects the context, as in catalog.State.ByID.
+// selects the context, as in catalog.State.ByID. A mirror's schema is found even after its permanent deletion.
 func (s *Service) SchemaByID(ctx context.Context, c Caller, id int32, subject string) (catalog.Entry, error) {
-	return s.byID(ctx, c, id, subject, catalog.Soft)
+	e, err := s.byID(ctx, c, id, subject, catalog.Soft)
+	return s.forClientOf(subject, s.withKeptReferences(e)), err
 }
 
 // SchemaByGUID is like SchemaByID, in all contexts.
 func (s *Service) SchemaByGUID(ctx context.Context, c Caller, guid string) (catalog.Entry, error) {
-	return s.byGUID(ctx, c, guid, catalog.Soft)
+	e, err := s.byGUID(ctx, c, guid, catalog.Soft)
+	return s.withKeptReferences(e), err
 }
 
 // VersionsByID lists the versions that have the schema of SchemaByID, and that the caller may read.
@@ -118,6 +137,9 @@ type resolver struct {
 }
 
 func (r resolver) SchemaByID(ctx context.Context, id int32, subject string) (schema.Source, error) {
+	if err := r.service.CheckKnown(ctx, r.caller, id, subject); err != nil {
+		return r.source(catalog.Entry{}, err)
+	}
 	return r.source(r.service.byID(ctx, r.caller, id, subject, catalog.Permanent))
 }
 
@@ -129,7 +151,7 @@ func (r resolver) source(e catalog.Entry, err error) (schema.Source, error) {
 	state := r.service.log.State()
 	switch sc := state.Schema(e.Key()); {
 	case catalog.IsNotFound(err):
-		return schema.Source{}, serde.ErrNotFound
+		return schema.Source{}, serde.NotFound(err)
 	case catalog.CodeOf(err) == catalog.Forbidden:
 		return schema.Source{}, serde.ErrForbidden
 	case err != nil || sc == nil:

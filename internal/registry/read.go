@@ -49,7 +49,7 @@ func readSubject[T any](ctx context.Context, s *Service, c Caller, subject strin
 // permissions in all of them.
 func (s *Service) readEntry(ctx context.Context, c Caller, subject string,
 	query func(state *catalog.State, subject string) (catalog.Entry, error)) (catalog.Entry, error) {
-	if _, name := catalog.Split(subject); name != subject {
+	if catalog.IsQualified(subject) && catalog.ContextOf(subject) == catalog.DefaultContext {
 		return readSubject(ctx, s, c, subject, query)
 	}
 	return readSubject(ctx, s, c, subject, func(state *catalog.State, subject string) (catalog.Entry, error) {
@@ -98,10 +98,20 @@ func (s *Service) Versions(ctx context.Context, c Caller, subject string, f cata
 // Version returns a version, which may be catalog.Latest, and with deleted, soft-deleted.
 func (s *Service) Version(ctx context.Context, c Caller, subject string, version int32,
 	deleted bool) (catalog.Entry, error) {
-	return s.readEntry(ctx, c, subject, func(state *catalog.State, subject string) (catalog.Entry, error) {
+	query := func(state *catalog.State, subject string) (catalog.Entry, error) {
 		v, err := state.Version(subject, version, deleted)
+		if kept, ok := state.VersionByID(subject, version); err != nil && ok && s.keeps(state, kept) {
+			return state.WithStableReferences(state.Entry(kept)), nil
+		}
 		return state.Entry(v), err
-	})
+	}
+
+	// A number comes from the list of Versions, which is that of the default context if it has the subject.
+	if version != catalog.Latest && s.log.State().HasSubject(subject, true) {
+		return s.readEntry(ctx, c, subject, query)
+	}
+	e, err := s.readEntry(ctx, c, s.inTopicContext(subject), query)
+	return s.forClientOf(subject, e), err
 }
 
 // ReferencedBy lists the ids of the live schemas that refer to a version, and that the caller may read.
@@ -125,14 +135,17 @@ func (s *Service) ReferencedBy(ctx context.Context, c Caller, subject string, ve
 // LatestWithMetadata returns the highest version whose metadata has all the properties.
 func (s *Service) LatestWithMetadata(ctx context.Context, c Caller, subject string, properties map[string]string,
 	deleted bool) (catalog.Entry, error) {
-	return s.readEntry(ctx, c, subject, func(state *catalog.State, subject string) (catalog.Entry, error) {
+	query := func(state *catalog.State, subject string) (catalog.Entry, error) {
 		return state.LatestWithMetadata(subject, properties, deleted)
-	})
+	}
+	e, err := s.readEntry(ctx, c, s.inTopicContext(subject), query)
+	return s.forClientOf(subject, e), err
 }
 
 // Lookup returns the version of a subject that has a schema.
 func (s *Service) Lookup(ctx context.Context, c Caller, subject string, r catalog.Request,
 	deleted bool) (catalog.Entry, error) {
+	subject = s.inTopicContext(subject)
 	return s.readEntry(ctx, c, subject, func(state *catalog.State, subject string) (catalog.Entry, error) {
 		return catalog.Lookup(state, s.newEnv(ctx, c), subject, r, deleted)
 	})
@@ -142,6 +155,7 @@ func (s *Service) Lookup(ctx context.Context, c Caller, subject string, r catalo
 // subject's level names. No messages mean that it is compatible.
 func (s *Service) CheckCompatibility(ctx context.Context, c Caller, subject string, version int32,
 	r catalog.Request) ([]string, error) {
+	subject = s.inTopicContext(subject)
 	messages, err := readSubject(ctx, s, c, subject, func(state *catalog.State, subject string) ([]string, error) {
 		missing := state.RequireSubject(subject, false)
 		messages, err := catalog.CheckCompatibility(state, s.newEnv(ctx, c), subject, version, r)

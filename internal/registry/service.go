@@ -13,6 +13,7 @@ import (
 	"varve/internal/base/memory"
 	"varve/internal/registry/catalog"
 	"varve/internal/registry/schema"
+	"varve/metadata"
 )
 
 // defaultMemoryBytes is the limit of a Service without a pool.
@@ -37,13 +38,13 @@ type Config struct {
 	Memory     *memory.Pool // limits the state; parsed schemas take half as much in addition
 	Registerer prometheus.Registerer
 	Logger     *slog.Logger
-	Mirror     func() string // returns the mirror whose source assigns the ids, or nothing
+	Image      func() *metadata.Image // for its mirrors; nil: there are none
 }
 
 // A Service has the operations of the registry. It is safe for concurrent use. Its errors wrap *catalog.Error, its
 // lists are sorted and not nil, and its results must not be modified. A subject may name a context, and be an alias.
 type Service struct {
-	mirror  func() string // may be nil
+	image   func() *metadata.Image
 	log     Log
 	logger  *slog.Logger
 	syncer  *syncer
@@ -57,7 +58,12 @@ type Service struct {
 
 // New returns a Service. It needs no closing.
 func New(cfg Config) *Service {
-	s := &Service{mirror: cfg.Mirror,
+	if cfg.Image == nil {
+		empty := &metadata.Image{}
+		cfg.Image = func() *metadata.Image { return empty }
+	}
+
+	s := &Service{image: cfg.Image,
 		log: cfg.Log, logger: cmp.Or(cfg.Logger, slog.New(slog.DiscardHandler)),
 		memory: cmp.Or(cfg.Memory, memory.NewPool(defaultMemoryBytes)), syncer: &syncer{catchUp: cfg.Log.CatchUp}}
 	s.metrics = newMetrics(cfg.Registerer, s.account)

@@ -131,6 +131,8 @@ func (s *Service) Register(ctx context.Context, c Caller, subject string, r cata
 	op, verb := opRegister, "register"
 	if r.ID > 0 {
 		op, verb = opImport, "import"
+	} else {
+		subject = s.inTopicContext(subject)
 	}
 	subject, err := authorizeSubject(c, op, subject)
 	if err != nil {
@@ -139,11 +141,7 @@ func (s *Service) Register(ctx context.Context, c Caller, subject string, r cata
 	a, env := &action{c, op, subject, verb}, s.newEnv(ctx, c)
 	decide := throughAlias(a,
 		func(state *catalog.State, subject string, nextID catalog.NextID) (catalog.Entry, []catalog.Change, error) {
-			entry, changes, err := catalog.Register(state, env, nextID, subject, r)
-			if r.ID <= 0 && len(changes) > 0 && s.mirror != nil && s.mirror() != "" {
-				return entry, nil, catalog.Errorf(catalog.NotPermitted,
-					"The registry follows mirror '%s': register at its source, or promote all its topics", s.mirror())
-			}
+			entry, changes, err := s.registerBesideMirrors(state, env, nextID, subject, r)
 			if a.what = verb; err == nil && entry.ID > 0 {
 				a.what = fmt.Sprintf("%s version %d with id %d", verb, entry.Version, entry.ID)
 			}

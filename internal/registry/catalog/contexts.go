@@ -5,7 +5,8 @@ import (
 	"slices"
 )
 
-// inOtherContexts returns the subjects that other contexts have or had under an unqualified name, by context.
+// inOtherContexts returns the subjects that other contexts have or had under an unqualified name, by context. For a
+// subject in the context of a mirror, it returns those in the other contexts of its source.
 func (s *State) inOtherContexts(name string) []string {
 	return slices.SortedFunc(slices.Values(get(s, s.byName, name)),
 		func(a, b string) int { return cmp.Compare(ContextOf(a), ContextOf(b)) })

@@ -41,6 +41,7 @@ type draft struct {
 	previous  Content       // of the latest live version
 	parsed    schema.Schema // nil if it is Opaque
 	reprinted string        // the hash of parsed.Text()
+	minID     int32         // the result of request.MinID
 	strictErr error         // why it may only be looked up or imported
 }
 

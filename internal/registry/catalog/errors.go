@@ -17,6 +17,7 @@ const (
 	VersionNotSoftDeleted = 40407
 	ConfigNotFound        = 40408
 	ModeNotFound          = 40409
+	UnusableID            = 40499 // Varve's: the id may mean another schema in the client's records
 	Incompatible          = 40901
 	InvalidSchema         = 42201
 	InvalidVersion        = 42202

@@ -178,13 +178,13 @@ func (d *draft) highestVersion(deleted, anyLayout bool) (Version, error) {
 	return best, nil
 }
 
-// findSchema returns the equal schema with the lowest id that is not permanently deleted, or nil.
+// findSchema returns the equal schema with the lowest id above minID that is not permanently deleted, or nil.
 func (d *draft) findSchema() (*Schema, error) { return preferSameLayout(d, d.lowestSchema) }
 
 func (d *draft) lowestSchema(anyLayout bool) (*Schema, error) {
 	var best *Schema
 	for _, sc := range d.similar() {
-		if best != nil && best.ID <= sc.ID {
+		if sc.ID <= d.minID || best != nil && best.ID <= sc.ID {
 			continue
 		}
 		same, err := d.equals(sc, anyLayout)

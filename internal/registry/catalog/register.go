@@ -53,6 +53,9 @@ func Register(s *State, env Env, nextID NextID, subject string, r Request) (Entr
 	if err != nil {
 		return Entry{}, nil, err
 	}
+	if r.MinID != nil {
+		d.minID = r.MinID()
+	}
 	sc, err := d.findSchema()
 	if err != nil {
 		return Entry{}, nil, err
@@ -61,6 +64,9 @@ func Register(s *State, env Env, nextID NextID, subject string, r Request) (Entr
 		d.GUID = s.newGUID(&d.Schema)
 		if d.ID, err = nextID(d.Context); err != nil {
 			return Entry{}, nil, err
+		}
+		if d.minID > 0 && s.MaxID(d.Context) <= d.minID { // else nextID is above it
+			d.ID = max(d.ID, d.minID+1)
 		}
 		if s.Schema(d.Key()) != nil {
 			return Entry{}, nil, Errorf(StoreFailed, "The store gave out the id %d, which is in use", d.ID)

@@ -16,8 +16,8 @@ func lineage(scope string) []string {
 // hasDefaults reports whether a scope shows the defaults while nothing is set for it.
 func hasDefaults(scope string) bool { return scope == "" || scope == GlobalScope }
 
-// or returns c with its unset fields taken from other, which may be nil.
-func (c Config) or(other *Config) Config {
+// Or returns c with its unset fields taken from other, which may be nil.
+func (c Config) Or(other *Config) Config {
 	if other == nil {
 		return c
 	}
@@ -39,9 +39,9 @@ func (c Config) or(other *Config) Config {
 func (s *State) effectiveConfig(scope string) Config {
 	var c Config
 	for _, from := range lineage(scope) {
-		c = c.or(get(s, s.configs, from))
+		c = c.Or(get(s, s.configs, from))
 	}
-	return c.or(&Config{Level: Backward})
+	return c.Or(&Config{Level: Backward})
 }
 
 // Config returns what is set for a scope, or with inherit, what applies to it.
@@ -66,7 +66,7 @@ func (s *State) ResolveAlias(subject string) string {
 // SetConfig changes the fields that are set in update.
 func SetConfig(s *State, scope string, update Config) ([]Change, error) {
 	old := get(s, s.configs, scope)
-	c := update.or(old)
+	c := update.Or(old)
 	c.Level, c.Policy = upper(c.Level), upper(c.Policy)
 	for _, field := range []**string{&c.Alias, &c.Group} {
 		if *field != nil && **field == "" {

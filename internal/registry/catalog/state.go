@@ -40,6 +40,8 @@ type State struct {
 	indexed  map[string]bool // the subjects in byName
 	stats    Stats
 
+	maxImported map[string]int32 // by context
+
 	// These slices only grow, so readers may keep them after unlocking.
 	byGUID    map[string][]*Schema
 	byHash    map[string][]*Schema
@@ -47,7 +49,7 @@ type State struct {
 	users     map[SchemaKey][]string // every subject that ever had the schema
 	// These have only what is outside the default context, so that no look-up visits every context.
 	byID   map[int32][]*Schema
-	byName map[string][]string // every subject that ever existed
+	byName map[string][]string // every subject that ever existed, by the one whose look-ups also try it
 }
 
 // Stats are the figures of a State.
@@ -63,7 +65,7 @@ func NewState() *State {
 		maxIDs: map[string]int32{DefaultContext: 0}, configs: map[string]*Config{}, modes: map[string]Mode{},
 		byGUID: map[string][]*Schema{}, byHash: map[string][]*Schema{}, referrers: map[versionKey][]*Schema{},
 		users: map[SchemaKey][]string{}, byID: map[int32][]*Schema{}, byName: map[string][]string{},
-		indexed: map[string]bool{}}
+		indexed: map[string]bool{}, maxImported: map[string]int32{}}
 }
 
 // Apply makes changes visible together, and takes ownership of them. It is idempotent, and never replaces a Schema.
@@ -105,6 +107,9 @@ func (s *State) addSchema(sc *Schema) {
 	}
 	s.schemas[sc.Key()] = sc
 	s.maxIDs[sc.Context] = max(s.maxIDs[sc.Context], sc.ID)
+	if sc.Imported {
+		s.maxImported[sc.Context] = max(s.maxImported[sc.Context], sc.ID)
+	}
 	if sc.Context != DefaultContext {
 		s.byID[sc.ID] = append(s.byID[sc.ID], sc)
 	}
@@ -122,9 +127,11 @@ func (s *State) addSchema(sc *Schema) {
 }
 
 func (s *State) putVersion(v Version) {
-	if context, name := Split(v.Subject); context != DefaultContext && !s.indexed[v.Subject] {
+	context, name := Split(v.Subject)
+	if from := SearchedFrom(context); from != "" && !s.indexed[v.Subject] {
+		searching := Qualify(from, name)
 		s.indexed[v.Subject] = true
-		s.byName[name] = append(s.byName[name], v.Subject)
+		s.byName[searching] = append(s.byName[searching], v.Subject)
 	}
 	use := useKey{v.Subject, v.ID}
 	if _, known := s.uses[use]; !known {

@@ -16,9 +16,23 @@ const (
 // MaxSubjectBytes limits a subject with its context.
 const MaxSubjectBytes = 1024
 
+// IsQualified reports whether a subject names its context, which may be the default one.
+func IsQualified(subject string) bool { return strings.HasPrefix(subject, ":.") }
+
+// CutField splits the name of a subject that TopicNameStrategy makes into the topic, and "-key" or "-value".
+func CutField(subject string) (topic, suffix string, ok bool) {
+	_, name := Split(subject)
+	for _, suffix := range []string{"-key", "-value"} {
+		if topic, ok := strings.CutSuffix(name, suffix); ok && topic != "" {
+			return topic, suffix, true
+		}
+	}
+	return "", "", false
+}
+
 // Split returns the context of a subject, such as ".prod" for ":.prod:orders", and the name in it.
 func Split(subject string) (context, name string) {
-	if !strings.HasPrefix(subject, ":.") {
+	if !IsQualified(subject) {
 		return DefaultContext, subject
 	}
 	context, name, _ = strings.Cut(subject[1:], ":")
@@ -33,7 +47,7 @@ func ContextOf(subject string) string {
 
 // Qualify puts a subject into a context, unless it names one itself. The default context gets no prefix.
 func Qualify(context, subject string) string {
-	if strings.HasPrefix(subject, ":.") {
+	if IsQualified(subject) {
 		context, subject = Split(subject)
 	}
 	if context == DefaultContext {

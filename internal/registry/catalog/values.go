@@ -89,6 +89,8 @@ type Request struct {
 	Normalize bool   `json:"-"`
 	// AllowOpaque imports a text even if it cannot be parsed.
 	AllowOpaque bool `json:"allowOpaque,omitempty"`
+	// MinID returns the id above which that of a new version must lie. It may be nil, and is not called for a repeat.
+	MinID func() int32 `json:"-"`
 }
 
 // A Filter selects subjects or versions.

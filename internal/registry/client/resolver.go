@@ -35,7 +35,7 @@ func (c *Client) resolve(ctx context.Context, path, subject string) (source sche
 	}
 	switch {
 	case catalog.IsNotFound(err):
-		return source, serde.ErrNotFound
+		return source, serde.NotFound(err)
 	case Status(err) == http.StatusForbidden:
 		return source, serde.ErrForbidden
 	}

@@ -1,6 +1,7 @@
 // Package importer copies a schema registry into another over REST, keeping ids, versions and guids.
 //
-// It keeps no state: each run reads both registries, and plans what the target lacks.
+// It keeps no state: each run reads both registries, and plans what the target lacks. An import (NewPlan) writes all
+// or nothing, and a mirror (Follow) each subject by itself.
 package importer
 
 import (
@@ -46,6 +47,34 @@ func Read(ctx context.Context, c *client.Client, exclude *regexp.Regexp, progres
 		func(ctx context.Context, name string) (excluded, error) { return readExcluded(ctx, c, name), ctx.Err() })
 	s.maxIDs = s.readMaxIDs(ctx, c)
 	return s, err
+}
+
+// ReadAvailable reads the source of Follow. Unlike Read, it goes on if the registry refuses a subject or fails for it.
+func ReadAvailable(ctx context.Context, c *client.Client) (Snapshot, error) {
+	names, err := listScopes(ctx, c)
+	if err != nil {
+		return Snapshot{}, err
+	}
+	slices.Sort(names)
+
+	read := func(ctx context.Context, name string) (scope, error) {
+		s, err := readScope(ctx, c, name)
+		if client.Status(err) != 0 && catalog.IsSubject(name) {
+			return scope{err: err}, nil
+		}
+		if err != nil {
+			return s, fmt.Errorf("%s: %w", describe(name), err)
+		}
+		return s, nil
+	}
+	scopes, err := readEach(ctx, slices.Compact(names), func(int, int) {}, read)
+	if err != nil {
+		return Snapshot{}, err
+	}
+
+	s := Snapshot{scopes: scopes}
+	s.maxIDs = s.readMaxIDs(ctx, c)
+	return s.withoutInherited(), nil
 }
 
 func readScopes(ctx context.Context, c *client.Client, names []string, progress Progress) (Snapshot, error) {

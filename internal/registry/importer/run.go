@@ -13,6 +13,7 @@ type step struct {
 	scope      string
 	register   *catalog.Entry
 	softDelete int32 // a version
+	displace   int32 // a version, which is deleted permanently
 	reserve    int32 // the ids up to this one
 	config     *catalog.Config
 	mode       catalog.Mode
@@ -42,6 +43,8 @@ func (s step) run(ctx context.Context, target *client.Client) error {
 		return target.ReserveIDs(ctx, catalog.SchemaKey{Context: catalog.ContextOf(s.scope), ID: s.reserve})
 	case s.softDelete != 0:
 		return target.Delete(ctx, s.scope, s.softDelete, false)
+	case s.displace != 0:
+		return target.Delete(ctx, s.scope, s.displace, true)
 	case s.config != nil:
 		return target.SetConfig(ctx, s.scope, *s.config)
 	}

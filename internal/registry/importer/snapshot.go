@@ -15,6 +15,7 @@ type scope struct {
 	versions []catalog.Entry // oldest first
 	config   catalog.Config
 	mode     catalog.Mode
+	err      error // why a subject cannot be read; only from ReadAvailable
 }
 
 // A Snapshot is what a registry holds.
@@ -49,7 +50,7 @@ func contextScope(subject string) string { return catalog.Qualify(catalog.Contex
 func (s Snapshot) withoutInherited() Snapshot {
 	allConfigs, allModes := true, true
 	for name, own := range s.scopes {
-		if catalog.IsSubject(name) {
+		if catalog.IsSubject(name) && own.err == nil {
 			allConfigs = allConfigs && own.config != catalog.Config{}
 			allModes = allModes && own.mode != ""
 		}

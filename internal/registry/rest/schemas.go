@@ -26,8 +26,14 @@ func (r *request) scan(ctx context.Context, f catalog.Filter) ([]catalog.Entry, 
 }
 
 func (r *request) getSchema(ctx context.Context) (any, error) {
+	if r.flag("permanent") { // only Varve's commands send it
+		if err := r.Service.CheckKnown(ctx, r.caller, r.id, r.subjectHint()); err != nil {
+			return nil, err
+		}
+	}
+
 	e, err := r.Service.SchemaByID(ctx, r.caller, r.id, r.subjectHint())
-	if catalog.IsNotFound(err) && r.flag("permanent") {
+	if catalog.CodeOf(err) == catalog.SchemaNotFound && r.flag("permanent") {
 		return deletedSchema(r.Service.Resolver(r.caller).SchemaByID(ctx, r.id, r.subjectHint()))
 	}
 	if e, err = r.formatted(ctx, e, err); err != nil || !r.flag("fetchMaxId") {

@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"varve/internal/base/lru"
+	"varve/internal/registry/catalog"
 	"varve/internal/registry/formats"
 	"varve/internal/registry/schema"
 )
@@ -29,6 +30,19 @@ var (
 	ErrNotFound  = errors.New("not in the registry")
 	ErrForbidden = errors.New("no permission to read it")
 )
+
+// NotFound returns the error of a Resolver for a registry's 404. It is ErrNotFound, and has the registry's reason if
+// that refuses to resolve the id.
+func NotFound(cause error) error {
+	if catalog.CodeOf(cause) == catalog.UnusableID {
+		return unusableError{cause}
+	}
+	return ErrNotFound
+}
+
+type unusableError struct{ error }
+
+func (e unusableError) Unwrap() []error { return []error{ErrNotFound, e.error} }
 
 // ErrSkipped says that an id was not looked up, since the data seems to be binary that only looks framed.
 var ErrSkipped = errors.New("not looked up after too many unknown ids")

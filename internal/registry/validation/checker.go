@@ -61,6 +61,9 @@ type match struct {
 
 // NewChecker returns a Checker, which lives no longer than ctx.
 func (v *Validator) NewChecker(ctx context.Context, o Options) *Checker {
+	if v.ContextOf != nil {
+		o.Context = cmp.Or(v.ContextOf(o.Topic), o.Context)
+	}
 	return &Checker{ctx: ctx, registry: v.Registry, options: o, timeout: v.Timeout,
 		key: field{name: serde.Key, strategy: o.Key}, value: field{name: serde.Value, strategy: o.Value}}
 }
@@ -147,7 +150,7 @@ func (c *Checker) match(f *field, id serde.ID) *match {
 }
 
 // find returns the schema that id means in this topic. As in Confluent Cloud, only TopicNameStrategy searches all
-// contexts, and only if the topic names none.
+// contexts, and only if the topic names none. A mirror's context stands for the default one of its source.
 func (c *Checker) find(f *field, id serde.ID) (*catalog.Schema, error) {
 	byTopic, subject := f.strategy == config.TopicNameStrategy, f.name.Subject(c.options.Topic)
 	own := cmp.Or(c.options.Context, catalog.DefaultContext)
@@ -158,9 +161,9 @@ func (c *Checker) find(f *field, id serde.ID) (*catalog.Schema, error) {
 	} else {
 		candidates = state.SchemasWithID(id.Number)
 	}
-	known := false
+	known, searches := false, byTopic && c.options.Context != catalog.DefaultContext
 	for _, s := range candidates {
-		if s.Context == own || byTopic && c.options.Context == "" {
+		if s.Context == own || searches && catalog.SearchedFrom(s.Context) == own {
 			if !byTopic || state.InSubject(s, subject) {
 				return s, nil
 			}

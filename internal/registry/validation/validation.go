@@ -69,15 +69,19 @@ type Validator struct {
 	// Timeout bounds one pass over a batch's payloads, which holds memory that other producers wait for. The formats
 	// bound only the work per record, and a batch can have millions. It must not change once checks run.
 	Timeout time.Duration
-	refused *prometheus.CounterVec
+	// ContextOf returns the context that takes the place of a topic's setting, or nothing. It may be nil, and must not
+	// change once checks run.
+	ContextOf func(topic string) string
+	refused   *prometheus.CounterVec
 }
 
 // New returns a Validator. metrics may be nil.
 func New(r Registry, metrics prometheus.Registerer) *Validator {
-	v := &Validator{r, defaultTimeout, promauto.With(metrics).NewCounterVec(prometheus.CounterOpts{
+	refused := promauto.With(metrics).NewCounterVec(prometheus.CounterOpts{
 		Name: "varve_schema_validation_failures_total",
 		Help: "Batches that schema validation refused, by the first reason. Producers retry after unavailable.",
-	}, []string{"reason"})}
+	}, []string{"reason"})
+	v := &Validator{Registry: r, Timeout: defaultTimeout, refused: refused}
 	for _, reason := range []Reason{NoID, UnknownID, WrongSubject, InvalidPayload, Unavailable} {
 		v.refused.WithLabelValues(string(reason))
 	}

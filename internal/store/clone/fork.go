@@ -81,7 +81,7 @@ func beginAt(p *metadata.Partition, start int64) *metadata.Partition {
 
 // copySettings gives a topic the settings of another one that it has not yet. Which replicas are
 // throttled is not among them: the topics are on other brokers. If the other has dead letters, erasures
-// in their sources name the new topic too.
+// in their sources name the new topic too. A mirror's origin is copied, since it says where the schemas are.
 func copySettings(ctx context.Context, tx pgx.Tx, from, to metadata.TopicID) error {
 	// A table would convert all that the copy shares for free. Where nobody uses tables the setting is left out,
 	// because brokers that do not know it refuse to alter such a topic.
@@ -95,7 +95,7 @@ func copySettings(ctx context.Context, tx pgx.Tx, from, to metadata.TopicID) err
 			SELECT source_id, $1 FROM dead_letter_copy WHERE destination_id = $2 ON CONFLICT DO NOTHING)
 		INSERT INTO topic_config (topic_id, name, value)
 		SELECT $1, name, value FROM topic_config WHERE topic_id = $2 AND name NOT LIKE '%.throttled.replicas'
-			AND name <> 'varve.table.latest.enable' AND name NOT LIKE 'varve.mirror.%'
+			AND name <> 'varve.table.latest.enable' AND name <> 'varve.mirror.state'
 		ON CONFLICT DO NOTHING`, to, from)
 	return err
 }

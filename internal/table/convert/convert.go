@@ -8,6 +8,7 @@ import (
 	"os"
 
 	"varve/commitlog/record"
+	"varve/internal/registry/mirrored"
 	"varve/internal/registry/serde"
 	"varve/internal/registry/validation"
 	"varve/internal/table"
@@ -28,6 +29,7 @@ const (
 type Config struct {
 	Topic   string
 	Context string // of the topic's schemas, with its dot; may be empty
+	Origin  mirrored.Topic
 	Schema  iceberg.Schema
 	table.Decoding
 	Latest, Legacy bool // see table.Table

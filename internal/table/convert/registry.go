@@ -69,14 +69,35 @@ func (c *Converter) framed(ctx context.Context, frame *serde.Frame) (v value, er
 			}
 			c.cfg.AwaitImport, c.caughtUp = nil, false
 		} else if c.flushing && c.caughtUp {
-			return value{hasID: !id.IsGUID, schemaID: id.Number, invalid: fmt.Errorf(
-				"schema %s %w: register or import it under the subject %s, or let all users of the topic read its "+
-					"subject; then rebuild the table", id, errUnknown, c.subject())}, nil
+			return value{hasID: !id.IsGUID, schemaID: id.Number, invalid: c.whyUnknown(id)}, nil
 		}
 		if err := c.catchUp(ctx); err != nil {
 			return value{}, err
 		}
 	}
+}
+
+// whyUnknown returns the error of a row whose schema the topic may not use.
+func (c *Converter) whyUnknown(id serde.ID) error {
+	if _, err := c.subjectOfID(c.cfg.Registry.State(), id); err != nil {
+		return fmt.Errorf("schema %s %w. %w", id, errUnknown, err)
+	}
+	return fmt.Errorf("schema %s %w: register or import it under the subject %s, or let all users of the topic read "+
+		"its subject; then rebuild the table", id, errUnknown, c.subject())
+}
+
+// subjectOfID returns the subject by which an id resolves. It fails if the id may mean another schema in the records
+// of a mirror.
+func (c *Converter) subjectOfID(state *catalog.State, id serde.ID) (string, error) {
+	if id.IsGUID {
+		return "", nil
+	}
+	subject := c.cfg.Origin.SubjectOfID(state, c.subject(), id.Number)
+	if err := c.cfg.Origin.CheckKnown(state, subject, id.Number); err != nil {
+		return "", err
+	}
+	subject = state.ResolveAlias(subject)
+	return subject, state.CheckReuse(id.Number, subject)
 }
 
 // catchUp makes sure that the registry has the schemas of all pending records.
@@ -105,7 +126,11 @@ func (c *Converter) lookUp(ctx context.Context, id serde.ID) (err error) {
 		}
 		state = c.cfg.Registry.State()
 	}
-	versions := state.ByID(id.Number, subject, catalog.Permanent)
+	hint, refusal := c.subjectOfID(state, id)
+	if refusal != nil {
+		return nil // whyUnknown puts it into the row
+	}
+	versions := state.ByID(id.Number, hint, catalog.Permanent)
 	if id.IsGUID {
 		versions = state.ByGUID(id.String(), catalog.Permanent)
 	}

@@ -11,6 +11,7 @@ import (
 
 	"varve/internal/config/feature"
 	schemaregistry "varve/internal/registry"
+	"varve/internal/registry/mirrored"
 	"varve/internal/registry/validation"
 	"varve/internal/table"
 	"varve/internal/table/convert"
@@ -78,8 +79,9 @@ func (f *Feed) write(ctx context.Context, l *lane, v *view, ranges []table.Range
 	}
 	defer l.memory.Release(held)
 
-	schemas := v.settings.Config.Schemas
-	c := convert.New(convert.Config{Topic: v.topic, Context: schemas.Context, Schema: v.table.Schema,
+	origin := mirrored.TopicOf(v.settings.Topic)
+	c := convert.New(convert.Config{Topic: v.topic, Origin: origin, Schema: v.table.Schema,
+		Context:  cmp.Or(origin.Context, v.settings.Config.Schemas.Context),
 		Decoding: v.table.Decoding, Latest: v.table.Latest, Legacy: v.table.Legacy,
 		Split: f.cfg.Image().CheckLevel(feature.TableRebuilds) != nil, Registry: registry{f.cfg.Registry},
 		Readable: schemaregistry.ReadableByUsersOf(f.cfg.ACLs, v.topic), Evolve: f.evolver(v.table),
