@@ -20,3 +20,9 @@ func asRegistry(store Segments) withRegistry {
 	complete, _ := store.(withRegistry)
 	return complete
 }
+
+// asIndexObserver is for the report of a restore.
+func asIndexObserver(store Manifest) indexObserver {
+	complete, _ := store.(indexObserver)
+	return complete
+}

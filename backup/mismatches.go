@@ -61,7 +61,7 @@ func (m mismatches) add(rows *spill.Table, shard int, found map[uuid.UUID]object
 	err := rows.Each(shard, func(objects uuid.UUID, value []byte) {
 		state, id := metadata.SegmentState(value[0]), uuid.UUID(value[1:])
 		hasRow[id] = true
-		if state == metadata.SegmentIntent || state == metadata.SegmentLive && !found[objects].log {
+		if state == metadata.SegmentIntent || state == metadata.SegmentLive && !found[objects].whole() {
 			inDoubt[objects] = true
 		}
 	})

@@ -56,6 +56,11 @@ type Differences struct {
 	FormerNames map[metadata.TopicID]string
 }
 
+// An indexObserver is a Manifest that is told of the live segments whose records are in the bucket without an index.
+type indexObserver interface {
+	NoteLostIndex(segment uuid.UUID)
+}
+
 // forgetBatch is how many segments one transaction forgets.
 const forgetBatch = 1000
 
@@ -73,11 +78,15 @@ func (s *Survey) Reconcile(ctx context.Context, m Manifest) (d Differences, err 
 
 	// A live segment is lost if the bucket lacks its log. Without its bundle it can still be read.
 	// A segment that shares the objects of another waits for ForgetShared, below.
+	observer := asIndexObserver(m)
 	lost := map[uuid.UUID]bool{} // whose objects are missing, also those that forks share
 	for id, state := range states {
 		objects, shared := shares[id]
 		if !shared {
 			objects = id
+		}
+		if state == metadata.SegmentLive && found[objects].log && !found[objects].idx && observer != nil {
+			observer.NoteLostIndex(id)
 		}
 		if state != metadata.SegmentLive || found[objects].log {
 			continue

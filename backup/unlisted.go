@@ -25,7 +25,7 @@ func findUnlisted(ctx context.Context, bucket tiering.Bucket, m Manifest, states
 			objects = id
 		}
 		o := found[objects]
-		if state == metadata.SegmentLive && !o.log || state == metadata.SegmentIntent && !o.whole() {
+		if (state == metadata.SegmentLive || state == metadata.SegmentIntent) && !o.whole() {
 			unlisted = append(unlisted, objects)
 		}
 	}

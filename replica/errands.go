@@ -156,7 +156,7 @@ func (r *errands) reportRebuilt(e reportRebuilt) event {
 
 	r.m.metrics.recoveries.Inc()
 	r.m.metrics.unclean.Inc()
-	r.m.cfg.Logger.Warn("partition rebuilt from the bucket: later records are lost", "topic", r.p.topic,
+	r.m.cfg.Logger.Warn("partition rebuilt from the bucket: it may have had later records", "topic", r.p.topic,
 		"partition", r.p.key.Partition, "leader_epoch", e.epoch, "offset", e.lostFrom)
 	return rebuiltEvent{e.epoch}
 }

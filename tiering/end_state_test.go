@@ -135,7 +135,7 @@ func (b hangsUpOnRanges) Get(ctx context.Context, key string, offset, length int
 
 // becomeClone leaves the last two segments only in a source that has merged them. Reads of it fail with err.
 func (e *bucketEnd) becomeClone(abortAt int64, err error) {
-	before, failed := segments.ProducersBehind(e.t.Context(), e.memory, e.rows[:2])
+	before, failed := segments.EndReader{Bucket: e.memory}.ProducersBehind(e.t.Context(), e.rows[:2])
 	must(e.t, failed)
 	merged := &testfault.Memory{}
 	e.put(merged, 2, 4, slices.Concat(endBatch(2, abortAt), endBatch(3, abortAt)), before)

@@ -11,6 +11,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"varve/internal/admin/newtopic"
+	"varve/internal/base/plan"
+	"varve/internal/base/textfmt"
+	"varve/internal/bucket/objstore"
 	"varve/internal/store/losses"
 	"varve/metadata"
 )
@@ -36,11 +39,12 @@ func (s *Service) AcceptLoss(ctx context.Context, who Caller, req LossRequest, p
 	if err != nil {
 		return nil, err
 	}
-	shown, givesUp := []LostRange{}, false
+	shown, givesUp, reindexes := []LostRange{}, false, false
 	for _, p := range plans {
 		ranges, names := p.describe(progress)
 		shown = append(shown, ranges...)
 		givesUp = givesUp || len(p.segments.lost) > 0
+		reindexes = reindexes || len(p.segments.unindexed) > 0
 		if req.DryRun {
 			continue
 		}
@@ -54,6 +58,8 @@ func (s *Service) AcceptLoss(ctx context.Context, who Caller, req LossRequest, p
 	}
 
 	switch {
+	case len(shown) == 0 && reindexes:
+		progress.send(Event{Text: "no loss is known, and nothing is given up"})
 	case len(shown) == 0:
 		progress.send(Event{Text: "no loss is known: `varve tier verify` finds and reports one"})
 	case req.DryRun:
@@ -64,6 +70,23 @@ func (s *Service) AcceptLoss(ctx context.Context, who Caller, req LossRequest, p
 		progress.send(Event{Text: "the loss is accepted: health and alerts no longer show it"})
 	}
 	return shown, nil
+}
+
+// PlanOfLosses returns the consequences of accepting what a dry run of AcceptLoss has returned.
+func PlanOfLosses(ranges []LostRange) (p plan.Plan) {
+	for _, r := range ranges {
+		where := fmt.Sprintf("%s-%d", r.Topic, r.Partition)
+		switch {
+		case r.Bytes < 0:
+			p.Remove("the warning that %s has or may have lost records from offset %d on", where, r.First)
+		case r.MayLackKeys:
+			p.Remove("offsets %s of %s, even if their objects come back: deleted keys may return, and others may "+
+				"have older values", textfmt.OffsetRange(r.First, r.End), where)
+		default:
+			p.Remove("offsets %s of %s, even if their objects come back", textfmt.OffsetRange(r.First, r.End), where)
+		}
+	}
+	return p
 }
 
 // topicLosses are the losses of one topic.
@@ -119,10 +142,14 @@ func (s *Service) planAcceptance(ctx context.Context, who Caller, req LossReques
 
 // describe sends a line for each loss, and returns them for JSON and for the audit log.
 func (t topicLosses) describe(progress Progress) (ranges []LostRange, names []string) {
+	for i := range t.segments.unindexed {
+		progress.send(Event{Text: t.topic + ": " + nameOffsets(&t.segments.unindexed[i]) + " are intact, and stay: " +
+			"only their index is missing or damaged, and the leader rebuilds it"})
+	}
 	for i := range t.segments.lost {
 		l := &t.segments.lost[i]
 		ranges = append(ranges, LostRange{newtopic.Range{Partition: l.TopicPartition.Partition, First: l.BaseOffset,
-			End: l.EndOffset, Bytes: l.LogBytes}, t.topic})
+			End: l.EndOffset, Bytes: l.LogBytes, MayLackKeys: l.IsOfCopy()}, t.topic})
 		names = append(names, nameOffsets(l))
 		text := t.topic + ": " + names[i] + " are lost"
 		if l.IsOfCopy() {
@@ -152,6 +179,11 @@ func (t topicLosses) describe(progress Progress) (ranges []LostRange, names []st
 func (s *Service) applyAcceptance(ctx context.Context, t topicLosses) error {
 	for _, id := range t.segments.intact {
 		if err := s.Store.SettleDamage(ctx, id, ""); err != nil {
+			return err
+		}
+	}
+	for i := range t.segments.unindexed {
+		if err := RequestIndex(ctx, s.Store, &t.segments.unindexed[i], objstore.ErrIndexOnly.Error()); err != nil {
 			return err
 		}
 	}

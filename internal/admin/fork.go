@@ -46,6 +46,7 @@ func (s *Service) Fork(ctx context.Context, who Caller, req fork.Request,
 		AuthorizeRemoved: func() error { return requireToUndo(who, req.Topic) },
 	}, req)
 	if !req.DryRun {
+		s.reportLostObject(ctx, err)
 		who.Audit(kmsg.ACLOperationCreate, TopicResource(req.As), "a fork of "+req.Topic, err)
 	}
 	return ranges, err

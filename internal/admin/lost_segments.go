@@ -23,7 +23,7 @@ func nameOffsets(s *metadata.RemoteSegment) string {
 
 // findLostSegments searches the manifest of a topic, and reads the segments that were reported as damaged.
 func (s *Service) findLostSegments(ctx context.Context, topic *metadata.Topic) (search *lossSearch, err error) {
-	search = &lossSearch{store: s.Store}
+	search = &lossSearch{topic: topic.Name, store: s.Store}
 	if bucket, err := s.OwnBucket(ctx); err == nil {
 		search.bucket = bucket
 	} else if !errors.Is(err, errNoBucket) { // a cluster without one can lose records, too
@@ -42,11 +42,13 @@ func (s *Service) findLostSegments(ctx context.Context, topic *metadata.Topic) (
 
 // A lossSearch collects the losses of a topic.
 type lossSearch struct {
+	topic         string
 	store         *postgres.Store
 	bucket        tiering.Bucket
 	irreplaceable map[uuid.UUID]bool       // of the segments that were reported
 	lost          []metadata.RemoteSegment // with one of a new id for each gap between others
 	intact        []uuid.UUID              // were irreplaceable, and are back
+	unindexed     []metadata.RemoteSegment // have all their records, and need a new index
 }
 
 // lossPage is how many segments a lossSearch reads at a time.
@@ -106,6 +108,10 @@ func (s *lossSearch) isLost(ctx context.Context, row *metadata.RemoteSegment) (b
 	if errors.Is(err, skipindex.ErrDamaged) { // all records can be read
 		err = nil
 	}
+	if IsIndexOnly(err) {
+		s.unindexed = append(s.unindexed, *row)
+		return false, nil
+	}
 	if !tiering.Damaged(ctx, s.bucket, row, err) {
 		if err == nil && irreplaceable {
 			s.intact = append(s.intact, row.ID)
@@ -134,6 +140,7 @@ func (s *lossSearch) checkAborts(ctx context.Context, before, lost *metadata.Rem
 		return err
 	}
 	return fmt.Errorf("%s may have the abort of a transaction from offset %d on, whose records would count as "+
-		"committed: bring the objects back, or give up all before offset %d with `varve topic trim-prefix`",
-		nameOffsets(lost), open[0].First, lost.EndOffset)
+		"committed: bring the objects back, or give up all records before its end with "+
+		"`varve topic trim-prefix %s -p %d -o %d`", nameOffsets(lost), open[0].First, s.topic,
+		lost.TopicPartition.Partition, lost.EndOffset)
 }

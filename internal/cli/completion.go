@@ -15,6 +15,8 @@ import (
 	"varve/internal/cli/connect"
 	"varve/internal/cli/output"
 	"varve/internal/client/kafkaops"
+	"varve/internal/config"
+	"varve/internal/store/postgres"
 )
 
 // completionTimeout is how long a shell waits for the names that brokers know.
@@ -42,7 +44,7 @@ func addCompletion(cmd *cobra.Command, path string) {
 		"topic consume", "topic produce", "topic fork", "tier explain", "topic describe-storage", "cluster info",
 		"cluster partitions list", "cluster partitions elect", "cluster partitions move",
 		"cluster partitions move-status", "cluster partitions move-cancel", "table describe", "table rebuild",
-		"topic copy":
+		"topic copy", "tier verify", "tier accept-loss", "tier cost":
 		cmd.ValidArgsFunction = completeWith(topicNames)
 	case "group describe", "group delete", "group seek", "group offset-delete", "group alter-config",
 		"group describe-config", "group redrive":
@@ -122,10 +124,37 @@ func subjectNames(cmd *cobra.Command) []string {
 }
 
 func topicNames(cmd *cobra.Command) []string {
+	flags := cmd.Flags()
+	if flags.Lookup("url") != nil && (flags.Lookup("X") == nil || flags.Changed("config") || flags.Changed("url")) {
+		return topicNamesInPostgres(cmd)
+	}
 	return askForNames(cmd, func(ctx context.Context, admin *kadm.Client) []string {
 		topics, _ := admin.ListTopics(ctx)
 		return topics.Names()
 	})
+}
+
+// topicNamesInPostgres is topicNames for a command line that asks no broker.
+func topicNamesInPostgres(cmd *cobra.Command) (names []string) {
+	ctx, cancel := context.WithTimeout(cmd.Context(), completionTimeout)
+	defer cancel()
+
+	var place connect.Flags
+	place.Config, _ = cmd.Flags().GetString("config")
+	place.URL, _ = cmd.Flags().GetString("url")
+	_ = place.Direct(ctx, func(_ *config.Broker, store *postgres.Store) error { // after an error there are no names
+		im, err := store.Snapshot(ctx)
+		if err != nil {
+			return err
+		}
+		for _, t := range im.Topics {
+			if t.IsVisible() && !t.IsInternal() {
+				names = append(names, t.Name)
+			}
+		}
+		return nil
+	})
+	return names
 }
 
 func groupNames(cmd *cobra.Command) []string {

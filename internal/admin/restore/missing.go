@@ -86,7 +86,7 @@ func (report *Report) Err() error {
 		what += fmt.Sprintf(", and %d more ranges", n)
 	}
 	return fmt.Errorf("the restore is complete, but the bucket lacks %s: bring the objects back, or start the brokers "+
-		"and give the records up with `varve tier accept-loss`", what)
+		"and give the records up with `varve tier accept-loss %s`", what, h.Topic)
 }
 
 // splitByHoles returns for people which of the offsets [from, to) the bucket has, and which it lacks.

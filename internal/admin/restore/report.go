@@ -32,7 +32,8 @@ type Report struct {
 	Holes      []Hole      `json:"missing"`
 	LeftAlone  []leftAlone `json:"left_alone"`
 
-	Renamed []renamedTopic `json:"renamed_topics,omitempty"`
+	Renamed     []renamedTopic `json:"renamed_topics,omitempty"`
+	LostIndexes []lostIndex    `json:"lost_indexes,omitempty"`
 
 	// These are empty without --disks-lost.
 	Remnants []remnant        `json:"partitions"`

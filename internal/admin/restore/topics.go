@@ -31,8 +31,12 @@ func (o Options) reconcile(ctx context.Context, survey *backup.Survey, store *po
 	if err == nil && o.DisksLost {
 		err = shipped.adoptTopics(ctx, report)
 	}
+	observed := &observedStore{Store: store}
 	if err == nil {
-		d, err = survey.Reconcile(ctx, store)
+		d, err = survey.Reconcile(ctx, observed)
+	}
+	if err == nil {
+		err = report.addLostIndexes(ctx, store, observed.unindexed)
 	}
 	if err == nil && !o.DisksLost {
 		err = store.RearchiveTopics(ctx, archived)

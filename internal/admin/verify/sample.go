@@ -64,6 +64,12 @@ func (v *Verification) check(ctx context.Context, row *metadata.RemoteSegment, r
 			break
 		}
 	}
+
+	// Only the records tell whether more than an index is lost.
+	if object, ok := errors.AsType[*tiering.ObjectError](err); ok && !read && object.Key == tiering.IdxKey(row) &&
+		tiering.Damaged(ctx, v.bucket, row, err) {
+		return v.check(ctx, row, true)
+	}
 	return err
 }
 

@@ -77,6 +77,7 @@ type Verification struct {
 	segments int
 	bytes    int64
 	problems int
+	indexes  int // of the problems, those that leave all records intact
 
 	unread      map[uuid.UUID]bool // the objects outside the sample in which nothing wrong was found
 	unreadBytes int64
@@ -108,6 +109,7 @@ type Summary struct {
 	Problems []Result `json:"problems"`
 	Unknown  []Result `json:"unknown_objects"`
 
+	IndexProblems  int   `json:"index_problems,omitempty"`  // of Problems, those with IndexOnly
 	TailObjects    int   `json:"tail_objects,omitempty"`    // that were read whole
 	ColdBytes      int64 `json:"cold_bytes,omitempty"`      // of Bytes, in colder storage classes
 	UnreadSegments int   `json:"unread_segments,omitempty"` // outside the sample
@@ -119,7 +121,7 @@ type Summary struct {
 // summary returns what the run has found.
 func (v *Verification) summary() Summary {
 	all := Summary{Segments: v.segments, Bytes: v.bytes, Problems: []Result{}, Unknown: []Result{},
-		TailObjects: v.tailObjects, NotChecked: v.unchecked,
+		IndexProblems: v.indexes, TailObjects: v.tailObjects, NotChecked: v.unchecked,
 		ColdBytes: v.coldBytes, UnreadSegments: v.unreadCount, UnreadBytes: v.unreadBytes}
 	for _, found := range v.findings {
 		if found.Unknown {
@@ -142,14 +144,15 @@ type Result struct {
 	Segment     uuid.UUID `json:"segment,omitzero"`
 	Object      string    `json:"object,omitempty"`
 	Bytes       int64     `json:"bytes,omitempty"`
-	Problem     string    `json:"problem,omitempty"` // empty: none
-	Repair      string    `json:"healing,omitempty"` // whether the brokers replace the segment
-	Unknown     bool      `json:"unknown,omitempty"` // without a topic, the object is none of Varve
-	Backup      bool      `json:"backup,omitempty"`  // the problem is with the newest backup of the metadata
-	Tail        bool      `json:"tail,omitempty"`    // the problem is with a tail object
-	Schema      bool      `json:"schema,omitempty"`  // the problem is with an object of the schema registry
-	Table       bool      `json:"table,omitempty"`   // the object is of the topic's table
-	Modified    time.Time `json:"modified,omitzero"` // of an unknown object
+	Problem     string    `json:"problem,omitempty"`    // empty: none
+	Repair      string    `json:"healing,omitempty"`    // whether the brokers replace the segment
+	IndexOnly   bool      `json:"index_only,omitempty"` // the records are intact
+	Unknown     bool      `json:"unknown,omitempty"`    // without a topic, the object is none of Varve
+	Backup      bool      `json:"backup,omitempty"`     // the problem is with the newest backup of the metadata
+	Tail        bool      `json:"tail,omitempty"`       // the problem is with a tail object
+	Schema      bool      `json:"schema,omitempty"`     // the problem is with an object of the schema registry
+	Table       bool      `json:"table,omitempty"`      // the object is of the topic's table
+	Modified    time.Time `json:"modified,omitzero"`    // of an unknown object
 	CheckedAt   time.Time `json:"checked_at"`
 }
 
@@ -461,6 +464,7 @@ func (v *Verification) segment(ctx context.Context, t Subject, row *metadata.Rem
 		EndOffset: row.EndOffset, Restorable: t.Restorable, Segment: row.ID, Object: tiering.LogKey(row), Bytes: size}
 	if err != nil {
 		found.Problem = err.Error()
+		found.IndexOnly = admin.IsIndexOnly(err)
 		found.Repair = v.repairOutcome(ctx, t, row, err)
 	}
 	return v.Note(found)
@@ -472,6 +476,13 @@ func (v *Verification) reportDamage(ctx context.Context, row *metadata.RemoteSeg
 	if !tiering.Damaged(ctx, v.bucket, row, problem) {
 		return ""
 	}
+	if admin.IsIndexOnly(problem) {
+		if err := admin.RequestIndex(ctx, v.Store, row, problem.Error()); err != nil {
+			return fmt.Sprintf("the brokers could not be told: %v", err)
+		}
+		return "the leader rebuilds the index"
+	}
+
 	refused, err := v.Store.ReportDamage(ctx, row.ID, problem.Error())
 	switch {
 	case err != nil:
@@ -484,6 +495,9 @@ func (v *Verification) reportDamage(ctx context.Context, row *metadata.RemoteSeg
 
 // Note writes a result to the report, and tells of a problem.
 func (v *Verification) Note(found Result) error {
+	if found.IndexOnly {
+		v.indexes++
+	}
 	if found.Problem != "" {
 		v.problems++
 		repair := ""

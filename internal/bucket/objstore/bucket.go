@@ -21,6 +21,8 @@ var (
 	ErrExists = errors.New("object exists")
 	// ErrChecksum says that bytes do not have the checksum that was given for them.
 	ErrChecksum = errors.New("checksum mismatch")
+	// ErrIndexOnly accompanies the error about a segment's index if all its records were read, and are sound.
+	ErrIndexOnly = errors.New("only the index is affected, the records are intact")
 
 	// ErrUnavailable says that the store, or a proxy before it, cannot answer now.
 	ErrUnavailable = errors.New("the object store is not available")

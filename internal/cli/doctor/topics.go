@@ -67,7 +67,7 @@ func judgeTopics(im *metadata.Image, cfg *config.Broker) []Diagnosis {
 	note(unclean, "unclean.leader.election.enable=true",
 		"if all replicas in sync are away, another one leads, and acknowledged records are lost",
 		alteration("unclean.leader.election.enable=false", unclean),
-		"docs/runbooks.md#partition-rebuilt-from-the-bucket-later-records-are-lost")
+		"docs/runbooks.md#partition-rebuilt-from-the-bucket-it-may-have-had-later-records")
 	if cfg.DefaultReplicationFactor == 1 && len(im.Brokers) > 1 {
 		found = append(found, Diagnosis{"new topics", DiagnosisWarning, "default.replication.factor=1",
 			"topics that are made without a number of replicas get one", "set default.replication.factor=3",

@@ -2,6 +2,7 @@
 package tier
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 
@@ -87,11 +88,7 @@ func tierVerifyCommand() *cobra.Command {
 			if err == nil && out.IsForPrograms() {
 				err = out.Print(cmd.OutOrStdout(), summary)
 			}
-			if err == nil && problems > 0 {
-				err = fmt.Errorf("%d problems: docs/runbooks.md says what to do about an object that the bucket has "+
-					"lost", problems)
-			}
-			return err
+			return cmp.Or(err, verdict(problems, summary.IndexProblems))
 		},
 	}
 
@@ -107,4 +104,17 @@ func tierVerifyCommand() *cobra.Command {
 		})
 	flags.StringVar(&report, "report", "", "file that gets a line of JSON for each segment and unknown object")
 	return cmd
+}
+
+// verdict returns the error of a verification that has found problems, of which some are only with indexes.
+func verdict(problems, ofIndexes int) error {
+	switch problems {
+	case 0:
+		return nil
+	case ofIndexes:
+		return fmt.Errorf("%d problems, all with indexes: no record is lost. Leaders rebuild the indexes of their "+
+			"topics, so repeat the command later", problems)
+	}
+	return fmt.Errorf("%d problems: docs/runbooks.md says what to do about an object that the bucket has lost",
+		problems)
 }

@@ -175,6 +175,7 @@ func (j *erasureJob) rewrite(ctx context.Context, p tier.Partition, epoch int32,
 
 	bundle, err := segment.FetchBundle(ctx, m.Config.Bucket, old)
 	if err != nil {
+		m.NoteDamage(ctx, old, err)
 		return err
 	}
 	if old.State == metadata.SegmentLive && differsFrom(p, old, bundle) {

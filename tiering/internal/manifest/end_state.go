@@ -80,6 +80,8 @@ func (r EndReader) Read(ctx context.Context, rows []metadata.RemoteSegment) (End
 	state, err := r.fromIndex(ctx, row)
 	if errors.Is(err, ErrNoState) && !r.IndexOnly {
 		state, err = r.withoutIndex(ctx, rows, err)
+	} else if errors.Is(err, ErrNoState) {
+		r.suspect(row, err)
 	}
 	if err == nil && r.AllOpen && state.MayLackOpen && !state.Computed {
 		state.Producers, err = r.allProducers(ctx, rows)
@@ -96,9 +98,18 @@ func (r EndReader) Read(ctx context.Context, rows []metadata.RemoteSegment) (End
 
 // ProducersBehind returns a producer snapshot at the end of rows. It lists every transaction that is open there and
 // has records in rows. It is for leaders, which repair a lost index instead of doing without it.
-func ProducersBehind(ctx context.Context, b objstore.Bucket, rows []metadata.RemoteSegment) ([]byte, error) {
-	state, err := EndReader{Bucket: b, IndexOnly: true, AllOpen: true}.Read(ctx, rows)
+func (r EndReader) ProducersBehind(ctx context.Context, rows []metadata.RemoteSegment) ([]byte, error) {
+	r.IndexOnly = true
+	r.AllOpen = true
+	state, err := r.Read(ctx, rows)
 	return state.Producers, err
+}
+
+// suspect has the lost index of row repaired. An archived one is the operator's to restore.
+func (r EndReader) suspect(row *metadata.RemoteSegment, lost error) {
+	if r.Suspect != nil && !objstore.IsArchived(lost) {
+		r.Suspect(row.ID, lost)
+	}
 }
 
 func (r EndReader) objects() objstore.Bucket { return objstore.Classifying{Bucket: r.Bucket} }
@@ -165,9 +176,7 @@ func (r EndReader) withoutIndex(ctx context.Context, rows []metadata.RemoteSegme
 	}
 
 	// This comes first, so that a caller whose time is too short for the records finds a repaired index later.
-	if r.Suspect != nil && !archived {
-		r.Suspect(row.ID, lost)
-	}
+	r.suspect(row, lost)
 
 	state, err := r.fromRecords(ctx, rows)
 	if errors.Is(err, ErrNoState) {

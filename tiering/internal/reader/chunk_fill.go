@@ -102,12 +102,21 @@ func (r *Reader) failed(row *metadata.RemoteSegment, err error) error {
 	} else {
 		r.catalog.Forget(row.TopicPartition)
 		if r.missing.ShouldLog(row.ID, time.Now()) {
-			log.Error("the bucket has lost an object", "hint", "consumers wait for it. The leader uploads it again if "+
-				"a replica has its records; else bring it back, or give them up with varve tier accept-loss; let no "+
-				"lifecycle rule expire objects")
+			log.Error("the bucket has lost an object", "hint", r.remedyForLost(row, err))
 		}
 	}
 	return kafkaerr.New(kerr.KafkaStorageError, "offsets [%d, %d): %w", row.BaseOffset, row.EndOffset, err)
+}
+
+// remedyForLost returns the hint for the object of row that err has not found.
+func (r *Reader) remedyForLost(row *metadata.RemoteSegment, err error) string {
+	if object, ok := errors.AsType[*objstore.ObjectError](err); ok && object.Key == segment.IdxKey(row) {
+		return "consumers wait while the leader rebuilds this index from the records. It logs an error if these are " +
+			"lost, too; let no lifecycle rule expire objects"
+	}
+	return "consumers wait for it. The leader uploads it again if a replica has its records; else bring it back, or " +
+		"give them up with `varve tier accept-loss " + r.host.TopicName(row.TopicPartition) + "`; let no lifecycle " +
+		"rule expire objects"
 }
 
 // tableOfBytes makes the chunk table of a segment without its index. That takes as long as the

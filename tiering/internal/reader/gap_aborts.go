@@ -25,6 +25,7 @@ func (r *Reader) abortsBeforeGap(row *metadata.RemoteSegment) ([]byte, <-chan st
 	wait, err := r.tableGets.start(key, func(ctx context.Context) error {
 		b, err := segment.FetchState(ctx, r.cfg.Bucket, row)
 		if errors.Is(err, objstore.ErrNotFound) && !segment.IsWithdrawn(row) {
+			r.catalog.Suspects.Add(row.ID, err)
 			b, err = &segment.Bundle{}, nil // a segment stays readable without its index
 		}
 		if err != nil {

@@ -154,7 +154,8 @@ func (c *GapCloser) closeGap(ctx context.Context, p *replica.Partition, seen fou
 		if err == nil && !accepted && !found.told {
 			found.told = true
 			log.Warn("consumers wait for the first records of a log", "hint",
-				"bring their objects back and restore again, or give them up with varve tier accept-loss")
+				"bring their objects back and restore again, or give them up with `varve tier accept-loss "+
+					p.Topic()+"`")
 		}
 		if !accepted {
 			return found, err
@@ -181,5 +182,6 @@ func (c *GapCloser) tellOnce(p *replica.Partition, found *foundGap, err error) {
 	}
 	c.Log.Error("the leader's log lacks records", "topic", p.Topic(), "partition", p.Key().Partition, "first_offset",
 		found.From, "end_offset", found.To, "error", err,
-		"hint", help+"; or give the records up with varve topic trim-prefix -p PARTITION up to end_offset")
+		"hint", fmt.Sprintf("%s; or give up these and all earlier records with `varve topic trim-prefix %s -p %d -o %d`",
+			help, p.Topic(), p.Key().Partition, found.To))
 }

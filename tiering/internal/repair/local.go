@@ -82,6 +82,7 @@ func (r *Repairer) repairSegment(ctx context.Context, l *commitlog.Log, s commit
 	}
 	body, err := segment.GetLog(ctx, r.Config.Bucket, row)
 	if err != nil {
+		r.NoteDamage(ctx, row, err)
 		return err
 	}
 	defer body.Close()
@@ -107,6 +108,7 @@ func (r *Repairer) repairFromChunks(ctx context.Context, l *commitlog.Log, s com
 	}
 	table, err := segment.FetchTable(ctx, r.Config.Bucket, row)
 	if err != nil {
+		r.NoteDamage(ctx, row, err)
 		return err
 	}
 	read := func(from, to int64) *partReader {

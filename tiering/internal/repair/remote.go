@@ -130,7 +130,7 @@ func (r *Repairer) reupload(ctx context.Context, p tier.Repairable, epoch int32,
 	if errors.Is(err, errNowhere) {
 		if !segment.IsWithdrawn(row) || r.awaited.ShouldLog(id, time.Now()) {
 			log.Error("a damaged segment in the bucket cannot be replaced", "reason", err,
-				"hint", "bring its object back, or give its records up with varve tier accept-loss")
+				"hint", "bring its object back, or give its records up with `varve tier accept-loss "+p.Topic()+"`")
 		}
 		return r.Store.SettleDamage(ctx, id, err.Error())
 	}
@@ -329,16 +329,14 @@ func (r *Repairer) remakeBundle(ctx context.Context, p tier.Partition, rows []me
 		var err error
 		if before, err = segment.FetchBundle(ctx, r.Config.Bucket, previous); err != nil {
 			// Segments are dealt with by offset, so the next pass begins with that one.
-			if segment.Damaged(ctx, r.Config.Bucket, previous, err) {
-				r.Catalog.Suspects.Add(previous.ID, err)
-			}
+			r.NoteDamage(ctx, previous, err)
 			return nil, fmt.Errorf("the index of the segment before is needed: %w", err)
 		}
 	}
 
 	if before.MayLackOpen {
 		var err error
-		if before.Producers, err = manifest.ProducersBehind(ctx, r.Config.Bucket, rows[:i]); err != nil {
+		if before.Producers, err = r.Ends().ProducersBehind(ctx, rows[:i]); err != nil {
 			return nil, err
 		}
 	}

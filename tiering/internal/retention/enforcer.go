@@ -321,7 +321,8 @@ func (en *Enforcer) tellFuture(p *replica.Partition, s *span) {
 	en.future[p.Key()] = s.base
 	en.Log.Warn("retention waits for a record from the future", "topic", p.Topic(), "partition", p.Key().Partition,
 		"first_offset", s.base, "end_offset", s.end, "newest_record", stamp(s.maxTimestamp),
-		"hint", "varve topic trim-prefix -p PARTITION up to end_offset gets past it")
+		"hint", fmt.Sprintf("to remove it and all earlier records, run `varve topic trim-prefix %s -p %d -o %d`",
+			p.Topic(), p.Key().Partition, s.end))
 }
 
 // spareEndOfCopy returns what is to be doomed of v.doom. rows are the live segments. The last one

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 
+	"varve/commitlog/record"
 	"varve/internal/bucket/objstore"
 	"varve/internal/bucket/skipindex"
 	"varve/internal/config"
@@ -19,33 +20,55 @@ var ErrDisagree = errors.New("bytes, index and metadata of the segment disagree"
 // offsets, and every part of the index. An error says what is wrong: ErrNotFound if an object is
 // missing, and any other one but ErrUnavailable and that of ctx if one is damaged. ErrUnavailable
 // also stands for a connection that broke, and for credentials without the right to read. paced may
-// slow the reading down. With skipindex.ErrDamaged, all else is sound.
+// slow the reading down. With objstore.ErrIndexOnly the records are sound, and with skipindex.ErrDamaged all else is.
 func Verify(ctx context.Context, b objstore.Bucket, row *metadata.RemoteSegment,
 	paced func(io.Reader) io.Reader) error {
 	b = objstore.Classifying{Bucket: b}
 	bundle, size, err := fetchBundle(ctx, b, row)
+	if Damaged(ctx, b, row, err) {
+		return verifyWithoutIndex(ctx, b, row, paced, err)
+	}
 	if err != nil {
 		return err
 	}
-	check, finish := checkSkipIndex(ctx, b, row, size)
 
-	body, err := getObject(ctx, b, row)
-	if err != nil {
-		return err
-	}
-	defer func() { _ = body.Close() }()
-	s, err := summarizeObject(paced(body), row, check)
+	check, finish := checkSkipIndex(ctx, b, row, size)
+	s, err := summarizePaced(ctx, b, row, paced, check)
 	if err != nil {
 		return err
 	}
 
 	switch {
 	case !bundle.describes(row, s):
-		return fmt.Errorf("%w: the index has %d chunks, the segment %d", ErrDisagree, len(bundle.Chunks), len(s.Chunks))
+		return fmt.Errorf("%w: the index has %d chunks, the segment %d: %w", ErrDisagree, len(bundle.Chunks),
+			len(s.Chunks), objstore.ErrIndexOnly)
 	case s.MaxTimestamp != row.MaxTimestamp:
 		return fmt.Errorf("%w: the newest record is of %d, not of %d", ErrDisagree, s.MaxTimestamp, row.MaxTimestamp)
 	}
 	return finish()
+}
+
+// verifyWithoutIndex returns lost, the error of the index, and says whether the records are affected, too.
+func verifyWithoutIndex(ctx context.Context, b objstore.Bucket, row *metadata.RemoteSegment,
+	paced func(io.Reader) io.Reader, lost error) error {
+	_, err := summarizePaced(ctx, b, row, paced, nil)
+	switch {
+	case err == nil:
+		return fmt.Errorf("%w: %w", lost, objstore.ErrIndexOnly)
+	case Damaged(ctx, b, row, err):
+		return fmt.Errorf("%w, and %w", lost, err)
+	}
+	return err // the records may be intact
+}
+
+func summarizePaced(ctx context.Context, b objstore.Bucket, row *metadata.RemoteSegment,
+	paced func(io.Reader) io.Reader, visit func(record.Batch)) (Summary, error) {
+	body, err := getObject(ctx, b, row)
+	if err != nil {
+		return Summary{}, err
+	}
+	defer func() { _ = body.Close() }()
+	return summarizeObject(paced(body), row, visit)
 }
 
 // VerifyMetadata is Verify without reading a batch. It reads the index, and compares what a HEAD request

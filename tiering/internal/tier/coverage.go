@@ -184,6 +184,9 @@ func (s *State) EpochsOf(ctx context.Context, p Partition,
 	if errors.Is(err, objstore.ErrNotFound) && !replaceable {
 		return s.epochsOfBytes(ctx, p, rows)
 	}
+	if !replaceable {
+		s.NoteDamage(ctx, row, err)
+	}
 	if err == nil || !replaceable || !s.Ownership.IsLost(ctx, err) {
 		return epochs, err
 	}

@@ -43,6 +43,7 @@ func (s *State) findSeam(ctx context.Context, p Partition, rows []metadata.Remot
 			continue
 		}
 		state, err := segment.FetchState(ctx, s.Config.Bucket, &rows[i])
+		s.NoteDamage(ctx, &rows[i], err)
 		if err != nil && !s.Ownership.IsLost(ctx, err) {
 			return seam{}
 		}

@@ -23,6 +23,7 @@ import (
 	"varve/internal/replication/commits"
 	"varve/metadata"
 	"varve/tiering/internal/manifest"
+	"varve/tiering/internal/segment"
 	"varve/tiering/internal/tail"
 )
 
@@ -149,10 +150,17 @@ func (s *State) IsRestorePending() bool {
 	return s.Config.Image != nil && s.Config.Image().PendingRestore != nil
 }
 
+// NoteDamage has row repaired if err, with which it could not be read, says that an object is missing or damaged.
+func (s *State) NoteDamage(ctx context.Context, row *metadata.RemoteSegment, err error) {
+	if segment.Damaged(ctx, s.Config.Bucket, row, err) {
+		s.Catalog.Suspects.Add(row.ID, err)
+	}
+}
+
 // ReportSuspects tells Postgres which segments could not be read here.
 func (s *State) ReportSuspects(ctx context.Context) error {
-	for segment, problem := range s.Catalog.Suspects.Drain() {
-		if _, err := s.Store.ReportDamage(ctx, segment, problem); err != nil {
+	for id, problem := range s.Catalog.Suspects.Drain() {
+		if _, err := s.Store.ReportDamage(ctx, id, problem); err != nil {
 			return err // the next read of these segments reports them again
 		}
 	}

@@ -130,6 +130,7 @@ func (up *Uploader) checkAddable(ctx context.Context, p tier.Partition, rows []m
 	}
 	last := &rows[len(rows)-1]
 	snapshot, err := segment.FetchProducers(ctx, up.Config.Bucket, last)
+	up.NoteDamage(ctx, last, err)
 	if err != nil && !up.Ownership.IsLost(ctx, err) {
 		return err
 	}

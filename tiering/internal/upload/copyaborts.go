@@ -9,7 +9,6 @@ import (
 	"varve/commitlog"
 	"varve/commitlog/record"
 	"varve/metadata"
-	"varve/tiering/internal/manifest"
 	"varve/tiering/internal/segment"
 )
 
@@ -30,6 +29,7 @@ import (
 // transactions. It is false if the bucket does not say.
 func (up *Uploader) tellsTheSame(ctx context.Context, row *metadata.RemoteSegment, u *upload) bool {
 	live, err := segment.FetchBundle(ctx, up.Config.Bucket, row)
+	up.NoteDamage(ctx, row, err)
 	if err != nil || !bytes.Equal(live.TxnIndex, u.TxnIndex) {
 		return false
 	}
@@ -51,7 +51,7 @@ func (up *Uploader) openBehind(ctx context.Context, l *commitlog.Log,
 		return nil, nil
 	}
 
-	snapshot, err := manifest.ProducersBehind(ctx, up.Config.Bucket, rows)
+	snapshot, err := up.Ends().ProducersBehind(ctx, rows)
 	if err != nil && up.Ownership.IsLost(ctx, err) { // uploads have to go on
 		return nil, nil
 	}

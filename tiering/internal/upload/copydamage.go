@@ -166,6 +166,7 @@ func (up *Uploader) joinTransactions(ctx context.Context, p tier.Partition, rows
 	}
 
 	state, err := segment.FetchState(ctx, up.Config.Bucket, last)
+	up.NoteDamage(ctx, last, err)
 	if err != nil && up.Ownership.IsLost(ctx, err) {
 		return errCompacted
 	}

@@ -121,11 +121,13 @@ func (up *Uploader) downloadSegment(ctx context.Context, row *metadata.RemoteSeg
 
 	bundle, err := segment.FetchBundle(ctx, up.Config.Bucket, row)
 	if err != nil {
+		up.NoteDamage(ctx, row, err)
 		take(commitlog.Earlier{}, err)
 		return false
 	}
 	body, err := segment.GetLog(ctx, up.Config.Bucket, row)
 	if err != nil {
+		up.NoteDamage(ctx, row, err)
 		take(commitlog.Earlier{}, err)
 		return false
 	}
