@@ -35,7 +35,10 @@ type timing struct {
 	keys   time.Duration // after which credentials are looked for again
 }
 
-func init() { objstore.Drivers["s3"] = Open }
+func init() {
+	objstore.Drivers["s3"] = Open
+	objstore.Endpoints["s3"] = resolveEndpoint
+}
 
 // Open returns the bucket of an s3:// URL after it has asked whether it is there.
 func Open(ctx context.Context, u *url.URL) (tiering.Bucket, error) {
@@ -57,13 +60,7 @@ func open(ctx context.Context, u *url.URL, wait timing) (tiering.Bucket, error) 
 		t.MaxIdleConns, t.MaxIdleConnsPerHost = objstore.IdleConnections, objstore.IdleConnections
 		t.DisableCompression = true
 	})
-	load := []func(*config.LoadOptions) error{config.WithHTTPClient(transport)}
-	if region := q.Get("region"); region != "" {
-		load = append(load, config.WithRegion(region))
-	}
-	if profile := q.Get("profile"); profile != "" { // it counts before keys in the environment
-		load = append(load, config.WithSharedConfigProfile(profile))
-	}
+	load := append(loadOptions(q), config.WithHTTPClient(transport))
 
 	cfg, err := config.LoadDefaultConfig(ctx, load...)
 	if err != nil {
@@ -91,6 +88,26 @@ func open(ctx context.Context, u *url.URL, wait timing) (tiering.Bucket, error) 
 		return nil, fmt.Errorf("bucket %s %w", tiering.Place(u), err)
 	}
 	return b, nil
+}
+
+// loadOptions returns what a URL tells the SDK about its configuration.
+func loadOptions(q url.Values) (load []func(*config.LoadOptions) error) {
+	if region := q.Get("region"); region != "" {
+		load = append(load, config.WithRegion(region))
+	}
+	if profile := q.Get("profile"); profile != "" { // it counts before keys in the environment
+		load = append(load, config.WithSharedConfigProfile(profile))
+	}
+	return load
+}
+
+// resolveEndpoint returns the endpoint that the SDK takes from a profile or from its variables.
+func resolveEndpoint(ctx context.Context, u *url.URL) (string, error) {
+	cfg, err := config.LoadDefaultConfig(ctx, loadOptions(u.Query())...)
+	if err != nil {
+		return "", err
+	}
+	return aws.ToString(s3.NewFromConfig(cfg).Options().BaseEndpoint), nil
 }
 
 // reach checks that the bucket answers. HEAD needs the right to list the whole bucket, and a

@@ -39,7 +39,9 @@ type Move struct {
 	Options
 	record   location.Record
 	owner    objstore.Owner
-	from, to *bucket.Handle // nil if the cluster is at the target already
+	old      string // the URL of from
+	from, to *bucket.Handle
+	arrived  bool // the target has an address of the cluster's bucket, so nothing is copied
 
 	id         uuid.UUID // holds the lease
 	checkpoint location.Checkpoint
@@ -47,7 +49,8 @@ type Move struct {
 	reclassed  atomic.Int64
 }
 
-// Prepare returns a Move, or why there can be none. It changes nothing.
+// Prepare returns a Move, or why there can be none. It asks no store, and changes nothing. It may add the endpoint to
+// the Move's Target.
 func Prepare(ctx context.Context, o Options) (*Move, error) {
 	m := &Move{Options: o, id: uuid.New(), limit: rate.NewLimiter(rate.Limit(o.MaxRate), o.MaxRate)}
 	_, err := buckets.ParseURL(o.Target)
@@ -58,36 +61,43 @@ func Prepare(ctx context.Context, o Options) (*Move, error) {
 		m.record, err = o.Store.BucketLocation(ctx)
 	}
 
-	switch r, address := m.record, buckets.AddressOf(o.Target); {
-	case err != nil:
+	if err != nil {
 		return nil, err
-	case r.Version == 0:
+	}
+	if m.record.Version == 0 {
 		return nil, errors.New("no bucket is recorded for this cluster: start a broker with varve.bucket.url first")
-	case r.Phase != location.Settled && address != buckets.AddressOf(r.Target):
-		return nil, fmt.Errorf("the bucket is moving to %s: finish that move, or end it with --cancel", r.Target)
-	case slices.Contains(r.Addresses, address):
-		return m, nil
 	}
 
-	// An address that no broker has proven may be that of a copy.
-	old := m.record.URL
-	if slices.Contains(m.record.Addresses, buckets.AddressOf(o.Settings.BucketURL)) {
-		old = o.Settings.BucketURL
+	m.old = m.currentURL()
+	m.Target = m.distinctTarget(ctx)
+	address := buckets.AddressOf(m.Target)
+	if r := m.record; r.Phase != location.Settled && address != buckets.AddressOf(r.Target) {
+		return nil, fmt.Errorf("the bucket is moving to %s: finish that move, or end it with "+
+			"`varve tier move %s --cancel`", r.Target, textfmt.ShellWord(r.Target))
 	}
-	if buckets.CheckApart(old, o.Target) != nil {
-		return nil, errors.New("the target and the bucket overlap: give another bucket, or a prefix beside the old one")
+
+	m.arrived = slices.Contains(m.record.Addresses, address)
+	if !m.arrived && buckets.CheckApart(m.old, m.Target) != nil {
+		return nil, errOverlap
 	}
-	m.from, m.to = bucket.New(buckets.Config(old, "")), bucket.New(buckets.Config(o.Target, ""))
+	m.from = bucket.New(buckets.Config(m.old, ""))
+	m.to = bucket.New(buckets.Config(m.Target, ""))
 	return m, nil
 }
 
-// Run goes on from where the last one ended. When it returns nil, no broker needs the old store.
+var errOverlap = errors.New("the target and the bucket overlap: give another bucket, or a prefix beside the old one")
+
+// Run goes on from where the last one ended. It follows Plan. When it returns nil, all brokers use the target alone.
 func (m *Move) Run(ctx context.Context) error {
 	return m.withLease(ctx, func(ctx context.Context) error {
+		if err := m.checkWithBrokers(ctx); err != nil {
+			return err
+		}
+
 		steps := []func(context.Context) error{m.begin, m.check, m.copyAll, m.settle}
 		done := slices.Index([]location.Phase{location.Settled, location.Checking, location.Copying, location.Switched},
 			m.record.Phase)
-		if m.from == nil {
+		if m.arrived {
 			done = len(steps)
 		}
 		for _, step := range append(steps[done:], m.awaitBrokers, m.Store.RevisitTables) {
@@ -110,6 +120,14 @@ func (m *Move) begin(ctx context.Context) error {
 		return cmp.Or(err, errors.New("the target is the same store at another address: nothing needs to move. "+
 			"Change varve.bucket.url, and restart the brokers one at a time"))
 	}
+	inside, err := buckets.LiesIn(ctx, m.to, m.Target, m.from)
+	if err != nil {
+		return err
+	}
+	if inside {
+		return errOverlap
+	}
+
 	if err := objstore.SetMark(ctx, m.to, m.owner, objstore.Incomplete); err != nil {
 		return err
 	}
@@ -177,10 +195,12 @@ func (m *Move) settle(ctx context.Context) error {
 	return m.Store.SetBucketLocation(ctx, &m.record, false)
 }
 
+var errNoMove = errors.New("no move is under way")
+
 // Cancel leaves the cluster in the old store. The target may be down, and keeps what was copied.
 func (m *Move) Cancel(ctx context.Context) error {
 	if m.record.Phase == location.Settled {
-		return errors.New("no move is under way")
+		return errNoMove
 	}
 	return m.withLease(ctx, func(ctx context.Context) error {
 		if m.record.Phase == location.Switched {
@@ -191,25 +211,39 @@ func (m *Move) Cancel(ctx context.Context) error {
 		if err := m.mark(ctx, m.from, objstore.Unmarked); err != nil {
 			return err
 		}
-		if err := m.mark(ctx, m.to, objstore.Incomplete); err != nil {
-			m.Say("the target could not be marked as incomplete, so never restore from it: " + textfmt.OneLine(err))
+		unmarked := m.mark(ctx, m.to, objstore.Incomplete)
+		if err := cmp.Or(m.enter(ctx, location.Settled), m.awaitBrokers(ctx)); err != nil {
+			return err
 		}
-		return cmp.Or(m.enter(ctx, location.Settled), m.awaitBrokers(ctx))
+
+		m.Say("The cluster stays in the old store, " + describe(ctx, m.old) + ".")
+		if unmarked != nil {
+			m.Say("The target could not be marked as incomplete, so never restore from it. Erasures no longer reach " +
+				"it: " + textfmt.OneLine(unmarked))
+			return nil
+		}
+		m.Say("Delete Varve's objects in " + describe(ctx, m.Target) + ": erasures no longer reach them.")
+		return nil
 	})
 }
 
 // Adopt makes the target the bucket as it is, for a cluster whose store is lost and whose brokers are stopped.
 func (m *Move) Adopt(ctx context.Context) error {
-	if live, err := m.Store.LocationReports(ctx); err != nil || len(live) > 0 {
-		return cmp.Or(err, errors.New("brokers are running: stop them all first"))
-	}
-	if m.to == nil {
-		return nil
+	if err := m.checkStopped(ctx); err != nil {
+		return err
 	}
 	if err := m.mark(ctx, m.to, objstore.Unmarked); err != nil {
 		return err
 	}
 	return buckets.Adopt(ctx, m.Store, m.record, m.Target)
+}
+
+func (m *Move) checkStopped(ctx context.Context) error {
+	live, err := m.Store.LocationReports(ctx)
+	if err == nil && len(live) > 0 {
+		return errors.New("brokers are running: stop them all first")
+	}
+	return err
 }
 
 // markOf fails if b is not the cluster's, as after a restore.

@@ -11,6 +11,7 @@ import (
 	"github.com/google/uuid"
 
 	"varve/internal/base/progress"
+	"varve/internal/base/textfmt"
 	"varve/internal/base/wait"
 	"varve/internal/bucket"
 	"varve/internal/bucket/location"
@@ -68,18 +69,18 @@ func (f *Follower) admitUnknown(ctx context.Context, b objstore.Bucket, r locati
 	checkAlone := func() error {
 		others, err := f.others(ctx)
 		if err == nil && (len(others) > 0 || r.Phase != location.Settled) {
-			err = fmt.Errorf("%w, which is in use at %s: give all brokers the same one, or run `varve tier move`",
-				ErrCopy, r.URL)
+			err = fmt.Errorf("%w, which is in use at %s: give all brokers the same one. To change stores, see "+
+				"`varve tier move --help`", ErrCopy, r.URL)
 		}
 		return err
 	}
 	if err := checkAlone(); err != nil {
 		return err
 	}
-	missing, err := findMissing(progress.WithLogger(ctx, f.Log), f.Store, b, f.Owner.Cluster)
+	missing, err := FindMissing(progress.WithLogger(ctx, f.Log), f.Store, b, f.Owner.Cluster)
 	if err == nil && missing != "" {
 		err = fmt.Errorf("%w that lacks %s: go back to %s, or complete the copy. If that store is lost for good, "+
-			"run `varve tier move --adopt`", ErrCopy, missing, r.URL)
+			"run `varve tier move %s --adopt`", ErrCopy, missing, r.URL, textfmt.ShellWord(WithoutUser(f.Own)))
 	}
 	if err = cmp.Or(err, checkAlone()); err != nil {
 		return err

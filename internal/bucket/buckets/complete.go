@@ -12,9 +12,9 @@ import (
 	"varve/tiering"
 )
 
-// findMissing names records that Postgres has in the bucket and b lacks, or returns "". Tables, schemas and backups
+// FindMissing names records that Postgres has in the bucket and b lacks, or returns "". Tables, schemas and backups
 // can be written again.
-func findMissing(ctx context.Context, store *postgres.Store, b objstore.Bucket, cluster uuid.UUID) (string, error) {
+func FindMissing(ctx context.Context, store *postgres.Store, b objstore.Bucket, cluster uuid.UUID) (string, error) {
 	ends, err := store.TailEnds(ctx)
 	if err != nil {
 		return "", err

@@ -1,11 +1,11 @@
 package buckets
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"log/slog"
+	"strings"
 	"sync/atomic"
 	"time"
 
@@ -114,7 +114,9 @@ func (f *Follower) follow(ctx context.Context, h *bucket.Handle, r location.Reco
 		}
 	}
 	if r.Phase == location.Checking {
-		return f.checkTarget(ctx, r.Target)
+		// A broker whose own URL has the target's address would use that one.
+		r.Phase = location.Copying
+		return f.checkTarget(ctx, RouteOf(r, own).New)
 	}
 	return nil
 }
@@ -124,8 +126,13 @@ func (f *Follower) checkTarget(ctx context.Context, url string) error {
 	if err != nil {
 		return err
 	}
-	if marked, err := has(ctx, target, objstore.OwnerKey); !marked {
-		return cmp.Or(err, errors.New("it sees another store at that URL than the command does"))
+	owner, err := objstore.ReadOwner(ctx, target)
+	if err != nil && !errors.Is(err, objstore.ErrNotFound) {
+		return err
+	}
+	if !strings.HasSuffix(owner, string(objstore.Incomplete)) {
+		return errors.New("it sees another store at that address than the command does: add endpoint= to the " +
+			"target's URL, or give it another prefix")
 	}
 	for _, step := range Check(ctx, target) {
 		if step.Err != nil {

@@ -20,6 +20,11 @@ import (
 // Open is OpenCluster without a source.
 func Open(ctx context.Context, own string) (*bucket.Handle, error) { return OpenCluster(ctx, own, "") }
 
+// OpenExisting returns a bucket without making its directory.
+func OpenExisting(ctx context.Context, url string) (tiering.Bucket, error) {
+	return openDriver(ctx, url, true)
+}
+
 // OpenCluster returns a connected Handle of Config(own, source).
 func OpenCluster(ctx context.Context, own, source string) (*bucket.Handle, error) {
 	h := bucket.New(Config(own, source))

@@ -23,6 +23,10 @@ const RequestTimeout = 2 * time.Minute
 
 const parallelDeletes = 32
 
+// Endpoints has, by scheme, how a driver finds the endpoint of a URL that names none, such as in a profile. The
+// function asks no store, and returns "" for the cloud's own endpoint. Only init functions write the map.
+var Endpoints = map[string]func(context.Context, *url.URL) (string, error){}
+
 // Pause is how long to wait after an attempt. The first one is number 1. Half of the pause is by
 // chance, so that brokers that a store refused together do not come back together.
 func Pause(attempt int) time.Duration {

@@ -12,6 +12,7 @@ import (
 
 	"varve/internal/admin/tiermove"
 	"varve/internal/base/logging"
+	"varve/internal/base/plan"
 	"varve/internal/base/progress"
 	"varve/internal/base/textfmt"
 	"varve/internal/bucket/buckets"
@@ -25,18 +26,19 @@ const moveLong = `Take a running cluster to another object store.
 
 Brokers write to both stores while this command copies and verifies every object. Then they use the new one alone.
 Brokers and the command need credentials for both. The target is empty, or has an earlier copy of this bucket.
+--dry-run shows what would be copied, and the price.
 
 If the command ends early, the same command goes on. Until then, or until --cancel, uploads need both stores.
 It keeps up to eight objects in the temporary directory.`
 
 // A moveCommand has the flags of varve tier move.
 type moveCommand struct {
-	place                 connect.Flags
-	out                   output.Format
-	confirmation          output.Confirmation
-	prices                []string
-	maxRate               uint16
-	dryRun, cancel, adopt bool
+	place         connect.Flags
+	out           output.Format
+	review        output.Review
+	prices        []string
+	maxRate       uint16
+	cancel, adopt bool
 }
 
 func newMoveCommand() *cobra.Command {
@@ -62,14 +64,13 @@ func newMoveCommand() *cobra.Command {
 
 	c.place.AddDirectFlags(cmd)
 	c.out.AddFlag(cmd)
-	c.confirmation.AddFlag(cmd)
+	c.review.AddFlags(cmd)
 	flags := cmd.Flags()
-	flags.BoolVar(&c.dryRun, "dry-run", false, "only show what would be copied, and the price")
 	flags.BoolVar(&c.cancel, "cancel", false, "end the move to URL, and stay in the old store")
 	flags.BoolVar(&c.adopt, "adopt", false, "the old store is lost: use the copy at URL, whatever it lacks")
 	flags.Uint16Var(&c.maxRate, "max-rate", 0, "max `MB` per second that are copied; 0: no limit")
 	flags.StringArrayVar(&c.prices, "price", nil, "a price, like INTERNET.transfer=0.05 (repeatable)")
-	cmd.MarkFlagsMutuallyExclusive("dry-run", "cancel", "adopt")
+	cmd.MarkFlagsMutuallyExclusive("cancel", "adopt")
 	return cmd
 }
 
@@ -78,37 +79,51 @@ func (c *moveCommand) run(cmd *cobra.Command, o tiermove.Options) error {
 	m, err := tiermove.Prepare(ctx, o)
 	switch {
 	case err != nil:
+		return err
 	case c.cancel:
-		if err = m.Cancel(ctx); err == nil {
-			m.Say("The cluster stays in the old store. Empty the target: erasures no longer reach it.")
-		}
+		return c.runReviewed(ctx, cmd, m.PlanCancel, m.Cancel)
 	case c.adopt:
-		if err = c.confirmation.Ask(cmd, &c.place, "Give up the records that this copy lacks?"); err == nil {
-			err = m.Adopt(ctx)
-		}
-		if err == nil {
-			m.Say("Start the brokers with this URL. `varve tier verify` then names the records that are missing.")
-		}
-	default:
-		err = c.move(ctx, cmd, m)
+		return c.runReviewed(ctx, cmd, m.PlanAdopt, func(ctx context.Context) error { return adopt(ctx, m) })
 	}
-	return err
+	return c.move(ctx, cmd, m)
 }
 
-func (c *moveCommand) move(ctx context.Context, cmd *cobra.Command, m *tiermove.Move) error {
-	plan, err := m.Plan(ctx, strings.Join(c.prices, ","))
+// runReviewed calls do if its plan is approved.
+func (c *moveCommand) runReviewed(ctx context.Context, cmd *cobra.Command,
+	makePlan func(context.Context) (plan.Plan, error), do func(context.Context) error) error {
+	p, err := makePlan(ctx)
 	if err != nil {
 		return err
 	}
-	if err := c.out.Print(cmd.OutOrStdout(), plan, planTables(plan)...); err != nil || c.dryRun {
+	if approved, err := c.review.Approve(cmd, &c.place, c.out, p); !approved {
 		return err
 	}
-	if err := c.confirmation.Ask(cmd, &c.place, "Move the bucket?"); err != nil {
+	return do(ctx)
+}
+
+func adopt(ctx context.Context, m *tiermove.Move) error {
+	if err := m.Adopt(ctx); err != nil {
+		return err
+	}
+	m.Say("Start the brokers with varve.bucket.url=" + buckets.WithoutUser(m.Target) + ". `varve tier verify` then " +
+		"names the records that are missing.")
+	return nil
+}
+
+func (c *moveCommand) move(ctx context.Context, cmd *cobra.Command, m *tiermove.Move) error {
+	copies, err := m.Plan(ctx, strings.Join(c.prices, ","))
+	if err != nil {
+		return err
+	}
+	if err := c.out.Print(cmd.OutOrStdout(), copies, planTables(copies)...); err != nil || c.review.DryRun {
+		return err
+	}
+	if err := c.review.Ask(cmd, &c.place, "Tables lose their old snapshots. Move the bucket?"); err != nil {
 		return err
 	}
 
-	bar := output.NewBytesBar(cmd.ErrOrStderr(), max(plan.Left, 1))
-	step := progress.Begin(ctx, "copying bytes", int(plan.Left))
+	bar := output.NewBytesBar(cmd.ErrOrStderr(), max(copies.Left, 1))
+	step := progress.Begin(ctx, "copying bytes", int(copies.Left))
 	m.Added = func(bytes int64) {
 		_ = bar.Add64(bytes) // the bucket may have grown
 		step.Add(int(bytes))
@@ -122,8 +137,17 @@ func (c *moveCommand) move(ctx context.Context, cmd *cobra.Command, m *tiermove.
 	if n := m.Reclassed(); n > 0 {
 		m.Say("In the target's default storage class, for want of their own: " + textfmt.Count(int(n), "object") + ".")
 	}
-	m.Say("The cluster no longer needs the old store, and erasures no longer reach it. Delete Varve's objects there, " +
-		"unless a clone reads them.")
+
+	left, err := m.LeftStore(ctx)
+	if err != nil {
+		return err
+	}
+	if left == "" {
+		m.Say("The cluster is in this store already: nothing was copied.")
+	} else {
+		m.Say("The cluster no longer needs the old store, and erasures no longer reach it. Unless a clone reads " +
+			"them, delete Varve's objects in " + left)
+	}
 	m.Say("Set varve.bucket.url to " + buckets.WithoutUser(m.Target) + ": a restore needs that. No restart is needed.")
 	return nil
 }
