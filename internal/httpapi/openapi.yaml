@@ -580,10 +580,13 @@ paths:
         required: true
         content:
           application/json:
-            schema: {type: object}
+            schema:
+              type: object
+              properties:
+                dry_run: {type: boolean}
       responses:
         "200":
-          description: No restore is pending any more.
+          description: No restore is pending any more, unless this was a dry run.
           content:
             application/x-ndjson:
               schema:
@@ -598,6 +601,7 @@ paths:
                         required: [restored_at]
                         properties:
                           restored_at: {type: [string, "null"], format: date-time, description: Null if none was pending.}
+                          removes: {type: array, items: {type: string}, description: Only of a dry run.}
         default: {$ref: "#/components/responses/Error"}
 components:
   securitySchemes:

@@ -5,10 +5,12 @@ import (
 	"errors"
 	"fmt"
 	"regexp"
+	"slices"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	consequences "varve/internal/base/plan"
 	"varve/internal/bucket/buckets"
 	"varve/internal/client/aclprobe"
 	"varve/internal/client/kafkasource"
@@ -47,6 +49,8 @@ type Move struct {
 	Bucket tiering.Bucket
 	// Say shows a line, which may have any text of Kafka's users. Several goroutines call it.
 	Say func(line string)
+	// Approve gets what a real run removes, before its first change. An error ends the run. May be nil.
+	Approve func(consequences.Plan) error
 
 	owner       tiering.Owner // Varve's cluster
 	mayCompress bool          // its feature level allows compressed segments
@@ -86,6 +90,12 @@ func (m *Move) Run(ctx context.Context) (err error) {
 		return nil
 	}
 
+	if m.Finish {
+		if err := m.approveACLs(p.access.Added); err != nil {
+			return err
+		}
+	}
+
 	if err := m.copyAll(ctx, p); err != nil {
 		return fmt.Errorf("%w. What was copied stays; repeat the command to go on", err)
 	}
@@ -103,12 +113,17 @@ func (m *Move) discard(ctx context.Context) error {
 		return err
 	}
 
-	found := false
-	for _, t := range all {
-		if !m.selects(t.Name, false) {
-			continue
+	selected := slices.DeleteFunc(all, func(t postgres.IncomingTopic) bool { return !m.selects(t.Name, false) })
+	if len(selected) == 0 {
+		return errors.New("there is no unfinished copy of such a topic")
+	}
+	if !m.DryRun {
+		if err := m.approveDiscard(ctx, selected); err != nil {
+			return err
 		}
-		found = true
+	}
+
+	for _, t := range selected {
 		if m.DryRun {
 			m.say("the copy of topic %s would be given up", t.Name)
 			m.result.Discarded = append(m.result.Discarded, t.Name)
@@ -119,9 +134,6 @@ func (m *Move) discard(ctx context.Context) error {
 		}
 		m.say("the copy of topic %s is given up: brokers remove it from the bucket", t.Name)
 		m.result.Discarded = append(m.result.Discarded, t.Name)
-	}
-	if !found {
-		return errors.New("there is no unfinished copy of such a topic")
 	}
 	return nil
 }

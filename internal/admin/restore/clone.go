@@ -35,6 +35,9 @@ func (o Options) checkClonable(ctx context.Context, clonedFrom uuid.UUID) error 
 
 	// An attempt that was killed at its very end has claimed the place for a database that nobody can use.
 	earlier, err := postgres.ReadRevival(ctx, o.MetadataURL)
+	if earlier.GivenUp && o.DryRun {
+		return nil
+	}
 	if err == nil && earlier.GivenUp && earlier.ClonedFrom != uuid.Nil {
 		claimed, err := buckets.BelongsTo(ctx, o.own, earlier.ClusterID)
 		if claimed {

@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"maps"
 	"slices"
+	"time"
 
 	"github.com/google/uuid"
 
@@ -21,7 +22,7 @@ import (
 // bucket. It changes only the schema of the database.
 func (o Options) prepareJoin(ctx context.Context) (uuid.UUID, error) {
 	// join meets the damaged backups again, and names them.
-	own, _, err := compareStates(ctx, o.Bucket, o.MetadataURL, slog.New(slog.DiscardHandler))
+	own, later, err := compareStates(ctx, o.Bucket, o.MetadataURL, slog.New(slog.DiscardHandler))
 	if err != nil {
 		return uuid.Nil, err
 	}
@@ -30,6 +31,17 @@ func (o Options) prepareJoin(ctx context.Context) (uuid.UUID, error) {
 		return uuid.Nil, err
 	}
 	if err := o.checkStopped(ctx, own.ClusterID, slices.Collect(maps.Values(brokers))); err != nil {
+		return uuid.Nil, err
+	}
+
+	of, replaced := own.UsedAt, time.Time{}
+	if later != nil {
+		of = later.TakenAt
+	}
+	if later != nil && !own.GivenUp {
+		replaced = own.UsedAt
+	}
+	if err := o.approve(own.ClusterID, of, replaced); err != nil {
 		return uuid.Nil, err
 	}
 	return own.ClusterID, postgres.PrepareRevival(ctx, o.MetadataURL, o.Log)

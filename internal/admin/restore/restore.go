@@ -15,6 +15,7 @@ import (
 	"github.com/google/uuid"
 
 	"varve/backup"
+	"varve/internal/base/plan"
 	"varve/internal/base/progress"
 	"varve/internal/base/spill"
 	"varve/internal/bucket"
@@ -46,6 +47,11 @@ type Options struct {
 	// ScratchDir needs room for the records of tail objects, and for the listing of the bucket. Empty: the
 	// directory for temporary files.
 	ScratchDir string
+
+	// Approve gets the plan before the first change, and reports whether to go on. May be nil.
+	Approve func(plan.Plan) (bool, error)
+	// DryRun says that Approve will not go on. What an earlier attempt has left then stays.
+	DryRun bool
 
 	Progress io.Writer // gets a line for people at each step
 	Log      *slog.Logger
@@ -174,6 +180,9 @@ func (o Options) prepare(ctx context.Context) (uuid.UUID, error) {
 		err = o.checkStopped(ctx, c.ClusterID, nil)
 	}
 	if err != nil {
+		return uuid.Nil, err
+	}
+	if err := o.approve(c.ClusterID, c.TakenAt, time.Time{}); err != nil {
 		return uuid.Nil, err
 	}
 	return c.ClusterID, refill.Prepare(ctx, c.Schema)

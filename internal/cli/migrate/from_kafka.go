@@ -15,6 +15,7 @@ import (
 
 	"varve/internal/admin"
 	"varve/internal/admin/movein"
+	"varve/internal/base/plan"
 	"varve/internal/base/textfmt"
 	"varve/internal/bucket/buckets"
 	"varve/internal/cli/connect"
@@ -40,9 +41,10 @@ type fromKafkaFlags struct {
 	varve            connect.Flags
 	kafka            kafkaclient.Source
 	properties       string // path of client.properties
-	include, exclude string
+	include, exclude []string
 	set              []string
 	out              output.Format
+	review           output.Review
 }
 
 func fromKafkaCommand() *cobra.Command {
@@ -57,6 +59,7 @@ func fromKafkaCommand() *cobra.Command {
   varve migrate from-kafka --from kafka-1:9092 --config /etc/varve/varve.yaml --finish`,
 		RunE: func(cmd *cobra.Command, topics []string) error {
 			o.Topics = topics
+			o.DryRun = f.review.DryRun
 			if err := f.complete(&o); err != nil {
 				return err
 			}
@@ -72,19 +75,21 @@ func fromKafkaCommand() *cobra.Command {
 
 	f.varve.AddDirectFlags(cmd)
 	f.out.AddFlag(cmd)
+	f.review.AddFlags(cmd)
 	flags := cmd.Flags()
 	flags.StringVar(&f.kafka.Brokers, "from", "", "addresses of Kafka's brokers, HOST:PORT[,HOST:PORT...]")
 	flags.StringVar(&f.properties, "command-config", "", "client.properties with how to log in to Kafka")
 	flags.StringArrayVarP(&f.kafka.X, "X", "X", nil,
 		"a setting of the connection to Kafka, as in -X tls.ca=ca.pem -X user=alice; see docs/cli.md")
 
-	flags.StringVar(&f.include, "include", "", "copy the topics whose whole name matches this regular expression")
-	flags.StringVar(&f.exclude, "exclude", "", "leave out the topics whose whole name matches this regular expression")
+	flags.StringArrayVar(&f.include, "include", nil,
+		"copy the topics whose whole name matches this regular expression (repeatable)")
+	flags.StringArrayVar(&f.exclude, "exclude", nil,
+		"leave out the topics whose whole name matches this regular expression (repeatable)")
 	flags.StringArrayVar(&f.set, "set", nil, "NAME=VALUE: a setting that all topics get, in the place of Kafka's")
 	flags.IntVar(&o.Replicas, "replicas", 0, "replicas of each partition (default: as in Kafka, or one on each broker)")
 	flags.BoolVar(&o.ACLs, "acls", true, "copy all of Kafka's ACLs")
 
-	flags.BoolVar(&o.DryRun, "dry-run", false, "only show what would be done")
 	flags.BoolVar(&o.Finish, "finish", false, "copy the rest, and make the topics if Kafka stands still")
 	flags.BoolVar(&o.Discard, "discard", false, "give up the unfinished copies of the topics")
 	flags.DurationVar(&o.Quiet, "quiet-for", 10*time.Second, "with --finish: for how long no record may come to Kafka")
@@ -130,15 +135,21 @@ func (f *fromKafkaFlags) complete(o *movein.Options) (err error) {
 	return nil
 }
 
-// namesOfFlag returns an expression that matches whole names only, or nil if the flag is not given.
-func namesOfFlag(flag, expression string) (*regexp.Regexp, error) {
-	if expression == "" {
+// namesOfFlag returns an expression for the whole names that match any of a flag's values, or nil if it has none.
+func namesOfFlag(flag string, expressions []string) (*regexp.Regexp, error) {
+	var alternatives []string
+	for _, expression := range expressions {
+		if _, err := regexp.Compile(expression); err != nil {
+			return nil, fmt.Errorf("%s takes a regular expression, such as 'orders.*': %w", flag, err)
+		}
+		if expression != "" {
+			alternatives = append(alternatives, "(?:"+expression+")")
+		}
+	}
+	if len(alternatives) == 0 {
 		return nil, nil
 	}
-	if _, err := regexp.Compile(expression); err != nil {
-		return nil, fmt.Errorf("%s takes a regular expression, such as 'orders.*': %w", flag, err)
-	}
-	return regexp.Compile("^(?:" + expression + ")$")
+	return regexp.Compile("^(?:" + strings.Join(alternatives, "|") + ")$")
 }
 
 // move connects m to the bucket, to Kafka and to the command's output, and runs it.
@@ -148,6 +159,10 @@ func (f *fromKafkaFlags) move(cmd *cobra.Command, m *movein.Move) (err error) {
 		saying.Lock()
 		defer saying.Unlock()
 		_, _ = fmt.Fprintln(f.out.Sentences(cmd), textfmt.Printable(line)) // the copy goes on without a reader
+	}
+	m.Approve = func(p plan.Plan) error {
+		_, err := f.review.Approve(cmd, &f.varve, f.out, p) // a dry run does not come here
+		return err
 	}
 	if m.Discard {
 		return m.Run(cmd.Context())

@@ -1,9 +1,13 @@
 package restore
 
 import (
+	"context"
+	"strings"
+
 	"github.com/spf13/cobra"
 
 	"varve/internal/admin"
+	"varve/internal/base/plan"
 	"varve/internal/cli/connect"
 	"varve/internal/cli/output"
 	"varve/internal/httpapi"
@@ -22,27 +26,56 @@ Run varve tier verify first, and look at the topics that matter.`
 func acceptCommand() *cobra.Command {
 	var place connect.Flags
 	var out output.Format
-	var confirmation output.Confirmation
+	var review output.Review
 	cmd := &cobra.Command{
 		Use:   "accept",
 		Short: "Keep the result of a restore, and let the cluster delete objects from before it",
 		Long:  acceptLong,
-		Example: `  varve restore accept --config /etc/varve/varve.yaml
+		Example: `  varve restore accept --config /etc/varve/varve.yaml --dry-run
   varve restore accept --brokers broker-1:9092`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if err := out.Check(); err != nil {
 				return err
 			}
-			const question = "The restore cannot be taken back afterwards. Accept it?"
-			if err := confirmation.Ask(cmd, &place, question); err != nil {
-				return err
+			if review.DryRun || review.Asks(cmd) {
+				p, err := planAcceptance(cmd.Context(), &place)
+				if err != nil {
+					return err
+				}
+				if approved, err := review.Approve(cmd, &place, out, p); !approved {
+					return err
+				}
 			}
 			return connect.Run(cmd, &place, httpapi.AcceptRestore, admin.AcceptRequest{}, out, out.Sentences(cmd))
 		},
 	}
 	place.AddAdminFlags(cmd)
 	out.AddFlag(cmd)
-	confirmation.AddFlag(cmd)
+	review.AddFlags(cmd)
 	return cmd
+}
+
+// planAcceptance asks the cluster what it would delete.
+func planAcceptance(ctx context.Context, place *connect.Flags) (p plan.Plan, _ error) {
+	var found admin.Acceptance
+	err := place.Admin(ctx, func(a connect.Admin) (err error) {
+		found, err = connect.Do(ctx, a, httpapi.AcceptRestore, admin.AcceptRequest{DryRun: true})
+		return err
+	})
+	if err != nil && strings.Contains(err.Error(), `unknown field "dry_run"`) {
+		p.Remove("the way to take back a pending restore, and what that keeps: this broker is too old to list it")
+		return p, nil
+	}
+	if err != nil {
+		return p, err
+	}
+
+	if found.RestoredAt == nil {
+		p.Change("no restore waits to be accepted")
+	}
+	for _, what := range found.Removes {
+		p.Remove("%s", what)
+	}
+	return p, nil
 }

@@ -16,6 +16,7 @@ import (
 	"varve/internal/admin/liveness"
 	"varve/internal/admin/restore"
 	"varve/internal/base/logging"
+	"varve/internal/base/plan"
 	"varve/internal/bucket/buckets"
 	"varve/internal/cli/connect"
 	"varve/internal/cli/output"
@@ -33,7 +34,8 @@ afterwards, as always. If the command fails or is killed, repeat it.
 
 The command first checks the database and the backup, and looks for signs of life of the cluster for a few seconds. It
 refuses a cluster that still runs, unless you give --take-over. Then it takes the bucket over: brokers with the old
-database may neither write nor delete there any more.
+database may neither write nor delete there any more. --dry-run stops before that, and says which backup it would take.
+On a terminal the command asks if --disks-lost, --until, --take-over or --join gives something up.
 
 The restored cluster deletes nothing that the bucket had before, until you run varve restore accept. Until then another
 restore can take this one back. The command prints the --until for that.
@@ -74,6 +76,7 @@ type restoreOptions struct {
 	takeOver       bool
 	wait           time.Duration
 	output         output.Format
+	review         output.Review
 }
 
 // Command returns varve restore.
@@ -109,6 +112,8 @@ func Command() *cobra.Command {
 	flags.StringVar(&r.scratchDir, "scratch-dir", "", "directory with room for the records of tail objects (default: "+
 		"the first of log.dirs if it exists, else that for temporary files)")
 	r.output.AddFlag(cmd)
+	r.review.AddFlags(cmd)
+	cmd.MarkFlagsMutuallyExclusive("dry-run", "drill")
 	cmd.MarkFlagsMutuallyExclusive("take-over", "drill")
 	cmd.MarkFlagsMutuallyExclusive("disks-lost", "drill")
 	cmd.MarkFlagsMutuallyExclusive("join", "drill")
@@ -141,7 +146,13 @@ func (r *restoreOptions) run(ctx context.Context, cmd *cobra.Command) error {
 		return cmp.Or(r.output.Print(cmd.OutOrStdout(), report, report.Tables()...), report.Err())
 	}
 
+	target := output.NamedTarget("Bucket " + buckets.WithoutUser(r.settings["varve.bucket.url"]))
+	o.DryRun = r.review.DryRun
+	o.Approve = func(p plan.Plan) (bool, error) { return r.review.Approve(cmd, target, r.output, p) }
 	report, err := restore.Run(ctx, o)
+	if errors.Is(err, restore.ErrNotApproved) {
+		return nil // a dry run
+	}
 	if err != nil {
 		return err
 	}

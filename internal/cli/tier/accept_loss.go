@@ -1,6 +1,9 @@
 package tier
 
 import (
+	"errors"
+	"slices"
+
 	"github.com/spf13/cobra"
 
 	"varve/internal/admin"
@@ -20,13 +23,13 @@ come back. After this command consumers pass over these offsets, and they are no
 stay. Objects that come back later are not read.
 
 It gives up only what a restore, a consumer or varve tier verify has reported, what no replica has on its disk, and
-what still cannot be read.`
+what still cannot be read. It never gives up a segment of which only the index is lost: the leader rebuilds that.`
 
 func tierAcceptLossCommand() *cobra.Command {
 	var place connect.Flags
 	var out output.Format
-	var confirmation output.Confirmation
-	var dryRun, all bool
+	var review output.Review
+	var all bool
 	cmd := &cobra.Command{
 		Use:   "accept-loss TOPIC",
 		Short: "Accept that records of a topic are lost",
@@ -41,24 +44,46 @@ func tierAcceptLossCommand() *cobra.Command {
 			return cobra.ExactArgs(1)(cmd, args)
 		},
 		RunE: func(cmd *cobra.Command, args []string) error {
-			req, which := admin.LossRequest{All: all, DryRun: dryRun}, "all topics"
-			if !all {
-				req.Topic, which = args[0], args[0]
-			}
-			err := out.Check()
-			if err == nil && !dryRun {
-				err = confirmation.Ask(cmd, &place, "Give up the lost records of "+which+" for good?")
-			}
-			if err != nil {
+			if err := out.Check(); err != nil {
 				return err
+			}
+			req := admin.LossRequest{All: all, DryRun: review.DryRun}
+			if !all {
+				req.Topic = args[0]
+			}
+
+			if review.Asks(cmd) {
+				if err := askAboutLosses(cmd, &place, &review, req); err != nil {
+					return err
+				}
 			}
 			return connect.Run(cmd, &place, httpapi.AcceptLoss, req, out, out.Sentences(cmd))
 		},
 	}
-	cmd.Flags().BoolVar(&dryRun, "dry-run", false, "only show what would be given up")
 	cmd.Flags().BoolVar(&all, "all", false, "in place of TOPIC: all topics in which health shows a loss")
 	place.AddAdminFlags(cmd)
 	out.AddFlag(cmd)
-	confirmation.AddFlag(cmd)
+	review.AddFlags(cmd)
 	return cmd
+}
+
+// askAboutLosses shows a person what req would give up, and returns an error unless they agree to just that.
+func askAboutLosses(cmd *cobra.Command, place *connect.Flags, review *output.Review, req admin.LossRequest) error {
+	req.DryRun = true
+	return place.Admin(cmd.Context(), func(a connect.Admin) error {
+		shown, err := connect.Do(cmd.Context(), a, httpapi.AcceptLoss, req)
+		if err != nil {
+			return err
+		}
+		if _, err := review.Approve(cmd, place, output.Format{}, admin.PlanOfLosses(shown)); err != nil {
+			return err
+		}
+
+		// A person may take long to answer.
+		current, err := connect.Do(cmd.Context(), a, httpapi.AcceptLoss, req)
+		if err == nil && !slices.Equal(shown, current) {
+			return errors.New("nothing was changed, because the losses are others by now: repeat the command")
+		}
+		return err
+	})
 }
