@@ -1,6 +1,7 @@
 package replica
 
 import (
+	"fmt"
 	"strconv"
 	"sync"
 	"time"
@@ -89,7 +90,9 @@ func (o *openTransactions) update(now time.Time) {
 		// As in Kafka, only the operator aborts a transaction that hangs (KIP-664).
 		if !t.hanging && now.Sub(t.seen) > tooLong {
 			t.hanging = true
-			remedy := "abort it with varve cluster txn abort"
+			remedy := fmt.Sprintf("if `varve cluster txn describe-producers --hanging` lists it, abort it with "+
+				"`varve cluster txn abort --topic %s --partition %d --start-offset %d`", p.topic, p.key.Partition,
+				t.first)
 			if p.mirrorState().IsReadOnly() {
 				remedy = "see varve mirror status, or abort it at the mirror's source"
 			}

@@ -16,6 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kversion"
 
 	"varve/commitlog/record"
+	"varve/internal/test/testcli"
 	"varve/internal/test/testcluster"
 	"varve/internal/test/testenv"
 )
@@ -133,8 +134,9 @@ func TestStatusTellsWhoHoldsAPartitionBack(t *testing.T) {
 		t.Errorf("it says:\n%s", out)
 	}
 
+	abort := strings.Join(testcli.Advice(t, string(out), "cluster txn abort")[2:], " ")
 	for _, step := range [][2]string{{"describe-producers --hanging --format json", `"partition": 1`},
-		{"abort --topic ledger --partition 1 --start-offset 0", "OK"},
+		{abort, "OK"},
 		{"describe-producers --hanging --format json", "[]"}} {
 		args := strings.Fields("cluster txn " + step[0] + " --brokers " + varve.Addr)
 		out, err := exec.Command(testcluster.Binary(t), args...).CombinedOutput()

@@ -84,7 +84,8 @@ func TestElections(t *testing.T) {
 		t.Fatal(shown, err)
 	}
 	mustSay(t, "t 0 -1 ", words(list)...)
-	_, err = onTerminal(t, "y\n", words(elect+"t --unclean")...)
+	status, _ := runVarve(t, "cluster", "status") // it fails without a leader
+	_, err = onTerminal(t, "y\n", testcli.Advice(t, status, elect)...)
 	check(t, err)
 	testcli.AwaitOutput(t, "t 0 1 ", list)
 }

@@ -63,7 +63,11 @@ func TestWhatEndsAStart(t *testing.T) {
 		t.Fatal(err)
 	}
 	setenv(t, "VARVE_METADATA_URL", good)
-	mustRefuse(t, "varve migrate up", "broker", "--migrate=false")
+	_, refusal := runVarve(t, "broker", "--migrate=false")
+	mustSay(t, "migrates the schema from version", "migrate", "up", "--dry-run")
+	migrated := testcli.RunAdvice(t, fmt.Sprint(refusal), "migrate up")
+	mustSay(t, "removes "+strings.TrimSpace(migrated), "migrate", "down", "--dry-run")
+	mustSay(t, migrated, "migrate", "version")
 
 	setenv(t, "VARVE_METADATA_PASSWORD_FILE", writeText(t, "password", "wrong"))
 	bare, err := url.Parse(good)

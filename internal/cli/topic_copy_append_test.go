@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"varve/internal/client/kafkaops/topiccopy"
+	"varve/internal/test/testcli"
 )
 
 // A copyEnd is one of two clusters.
@@ -76,11 +77,7 @@ func moveTopic(old, here copyEnd, name string, partitions ...string) {
 func advised(t *testing.T, args []string) []string {
 	t.Helper()
 	_, err := runVarve(t, args...)
-	_, command, found := strings.Cut(fmt.Sprint(err), "run: varve ")
-	if !found {
-		t.Fatalf("varve %s: %v", args, err)
-	}
-	return words(command)
+	return testcli.Advice(t, fmt.Sprint(err), "topic copy")
 }
 
 func TestCopyFromStartOffsets(t *testing.T) {

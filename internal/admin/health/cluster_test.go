@@ -73,8 +73,8 @@ func TestJudge(t *testing.T) {
 			p.ISR = ids(2)
 			p.Leader = metadata.NoBroker
 		}, Leaderless, []string{"broker 2 is fenced since 2026-01-02T03:04:05Z: start it",
-			"no in-sync replica is live: ISR [2]; if none comes back, elect uncleanly with varve cluster partitions " +
-				"elect --unclean to rebuild from the bucket"}, [3]int{1, 1, 1}},
+			"no in-sync replica is live: ISR [2]; if none comes back, give up the records that the bucket lacks " +
+				"with `varve cluster partitions elect orders -p 0 --unclean`"}, [3]int{1, 1, 1}},
 		{"a leader that is about to be", func(_ *State, p *metadata.Partition) { p.Leader = metadata.NoBroker },
 			Leaderless, []string{"broker 1 can lead and is about to be elected; if it stays so, see the controller's " +
 				"log"}, [3]int{1, 0, 0}},

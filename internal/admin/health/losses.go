@@ -27,8 +27,8 @@ func (r *Report) checkLosses(s State) Check {
 		}
 	}
 	if len(others) > 0 {
-		c.add(Failing, "acknowledged records of %s are or may be lost: accept that with varve tier accept-loss",
-			textfmt.Count(len(others), "partition"))
+		c.add(Failing, "acknowledged records of %s are or may be lost: accept that with "+
+			"varve tier accept-loss --all", textfmt.Count(len(others), "partition"))
 	}
 	if len(restored) > 0 { // scripts wait for health before they accept a restore
 		c.add(Warning, "the restore may have lost the last records of %s: accept that with varve restore accept",

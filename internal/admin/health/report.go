@@ -291,7 +291,7 @@ func (r *Report) evaluatePartition(s State, topic string, p *metadata.Partition,
 	case "":
 		return
 	case Leaderless:
-		f.Why = s.whyLeaderless(p)
+		f.Why = s.whyLeaderless(f.Topic, p)
 	default:
 		f.Why = s.whyMissing(p)
 	}
@@ -325,7 +325,7 @@ func (s State) describeBroker(b *metadata.Broker) *BrokerStatus {
 }
 
 // whyLeaderless says what keeps each broker that could lead p from it, and what can be done.
-func (s State) whyLeaderless(p *metadata.Partition) []string {
+func (s State) whyLeaderless(topic string, p *metadata.Partition) []string {
 	var why []string
 
 	// Only in-sync and eligible replicas have every committed record, so only they can lead
@@ -343,8 +343,9 @@ func (s State) whyLeaderless(p *metadata.Partition) []string {
 	if len(p.ELR) > 0 {
 		in += fmt.Sprintf(", eligible %v", p.ELR)
 	}
-	return append(why, fmt.Sprintf("no in-sync replica is live: %s; if none comes back, elect uncleanly with "+
-		"varve cluster partitions elect --unclean to rebuild from the bucket", in))
+	return append(why, fmt.Sprintf("no in-sync replica is live: %s; if none comes back, give up the records that the "+
+		"bucket lacks with `varve cluster partitions elect %s -p %d --unclean`", in,
+		topic, p.TopicPartition.Partition))
 }
 
 // whyMissing says why each replica outside of the ISR is not in it, and which cannot be written.

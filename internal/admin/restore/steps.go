@@ -146,7 +146,7 @@ func (r *run) transactions(ctx context.Context) error {
 func (r *run) mirrors(ctx context.Context) error {
 	names, err := mirrorops.PauseAll(ctx, r.store)
 	for _, name := range names {
-		r.report.say("mirror %s is paused: varve mirror resume %[1]s fetches again what was lost", name)
+		r.report.say("mirror %s is paused: `varve mirror resume %[1]s` fetches again what was lost", name)
 	}
 	return err
 }

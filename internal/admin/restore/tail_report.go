@@ -45,7 +45,9 @@ func (report *Report) addShippedTopic(was, is *metadata.Topic, s *tiering.Replay
 		report.sayNameTaken(s.Name)
 	case !is.IsVisible():
 		if was == nil || was.IsVisible() {
-			add(cmp.Or(s.VisibleName, cmp.Or(was, is).Name), "deleted", "and stays so: `varve topic restore` undoes it")
+			name := cmp.Or(s.VisibleName, cmp.Or(was, is).Name)
+			add(name, "deleted", "and stays so: `varve topic restore "+name+"` undoes it, with --as if the name "+
+				"is taken")
 		}
 	case was == nil:
 		add(is.Name, "created", "and comes back with its settings")

@@ -250,7 +250,7 @@ func (e *eraseOptions) await(ctx context.Context, ref erase.Ref) (*ShownReceipt,
 	if e.admin.IsLocal() {
 		interval = erasurePollInterval
 	}
-	resume := fmt.Sprintf("varve topic erase %s --receipt %s waits for them", ref.Topic, ref.ID)
+	resume := fmt.Sprintf("`varve topic erase %s --receipt %s` waits for them", ref.Topic, ref.ID)
 	began := time.Now()
 	toldAt := began
 	told := ""

@@ -14,6 +14,7 @@ import (
 	"varve/internal/cli"
 	"varve/internal/config"
 	"varve/internal/table"
+	"varve/internal/test/testcli"
 	"varve/internal/test/testenv"
 	"varve/internal/test/testpg"
 )
@@ -124,11 +125,12 @@ func TestRebuildAsksBeforeItDropsRows(t *testing.T) {
 	c.varve("table rebuild orders --no-confirm --cancel --wait")
 	c.varve("table rebuild orders --no-confirm --drop-rows 979")
 	c.work(waits)
-	if out, status := c.try("table", "describe", topic, "--wait"); status == 0 || !strings.Contains(out, "-rows 980") {
+	out, status := c.try("table", "describe", topic, "--wait")
+	if status == 0 || !strings.Contains(out, "-rows 980") {
 		t.Errorf("status %d: %s", status, out)
 	}
 	c.finish(c.ask(false)) // in both tables
-	c.varve("table rebuild orders --no-confirm --drop-rows 980")
+	c.varve(strings.Join(testcli.Advice(t, out, "table rebuild"), " "))
 	c.work(ready)
 	c.wantSum(20, 20)
 }

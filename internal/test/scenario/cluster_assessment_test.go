@@ -37,8 +37,8 @@ func (c *tieredCluster) awaitVerdict(line string, code int, patterns ...string) 
 	return out
 }
 
-// awaitHTTP waits until a path of a broker's HTTP port has this status and text.
-func (c *tieredCluster) awaitHTTP(broker int, path string, status int, text string) {
+// awaitHTTP returns the page at a path of a broker's HTTP port, once it has this status and text.
+func (c *tieredCluster) awaitHTTP(broker int, path string, status int, text string) (page string) {
 	c.t.Helper()
 	eventually(c.t, func() error {
 		resp, err := http.Get("http://" + c.brokers[broker].Address("http") + path)
@@ -50,8 +50,10 @@ func (c *tieredCluster) awaitHTTP(broker int, path string, status int, text stri
 		if resp.StatusCode != status || !strings.Contains(string(body), text) {
 			return fmt.Errorf("%s: want %d and %q, got %s\n%s", path, status, text, resp.Status, body)
 		}
+		page = string(body)
 		return err
 	})
+	return page
 }
 
 // A user who sees no topic learns that a broker is missed. One who may not describe the cluster gets no verdict.

@@ -64,8 +64,8 @@ func TestPlanAndDrain(t *testing.T) {
 	c.refuses("cluster plan --balance on", `--balance "on"`)
 
 	c.addBroker()
-	c.says("cluster plan", `flights-\d +\[1\] +\[2\] .*replica-balance`, `1 +- +4 -> 2 +4 -> 2`, "2 moves planned",
-		"preview: varve.balance is off")
+	preview := c.says("cluster plan", `flights-\d +\[1\] +\[2\] .*replica-balance`, `1 +- +4 -> 2 +4 -> 2`,
+		"2 moves planned", "preview: varve.balance is off")
 	c.says("cluster plan --drain 1", `4 -> 0 .*live, draining`, "4 moves planned")
 	c.says("cluster plan --balance off", "0 moves planned .*, 0 running") // refusals and previews changed nothing
 
@@ -75,6 +75,11 @@ func TestPlanAndDrain(t *testing.T) {
 	c.awaitHTTP(0, "/console/cluster", http.StatusOK, ">drained<")
 	c.refuses("cluster drain 2", "too few")
 	c.says("cluster drain 1 --cancel", "broker 1 is not draining")
+
+	testcli.RunAdvice(t, preview, "cluster config set", "--brokers", c.addr)
+	if said := c.says("cluster plan"); strings.Contains(said, "preview") {
+		t.Errorf("the advice has not turned balancing on:\n%s", said)
+	}
 }
 
 func TestDrainThatCannotFinish(t *testing.T) {

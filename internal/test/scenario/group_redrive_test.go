@@ -21,6 +21,7 @@ import (
 	"varve/internal/client/kafkaops/redrive"
 	"varve/internal/protocol/peerclient"
 	"varve/internal/share/deadletter"
+	"varve/internal/test/testcli"
 	"varve/internal/test/testcluster"
 	"varve/internal/test/testenv"
 	"varve/internal/test/testpg"
@@ -233,7 +234,7 @@ func TestErasureAndDeadLetters(t *testing.T) {
 	q.reject(2)
 	q.awaitLetters(2)
 	const erase, advice = "erase flights --key " + forgotten, "keys to varve topic erase dlq.flights"
-	q.expect(true, erase, advice)
+	said := q.expect(true, erase, advice)
 	q.redrive(false, "--dry-run", "would send 1 record", "gone .* erased")
 
 	// After a move to the new broker, erasures would wait a minute for the old replica's deletion.
@@ -248,7 +249,7 @@ func TestErasureAndDeadLetters(t *testing.T) {
 
 	q.deleteRecords(latest)
 	q.redrive(false, "", "sent 0 records", "maybe_erased")
-	q.expect(true, "erase dlq.flights --key "+forgotten)
+	testcli.RunAdvice(t, said, "topic erase dlq.flights", "--key", forgotten, "--config", q.config)
 	q.redrive(true, "--copies-erased", "sent 1 record")
 	q.wantKeys("a")
 	if left := q.holders(); left != nil {

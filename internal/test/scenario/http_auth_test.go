@@ -10,15 +10,11 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/twmb/franz-go/pkg/kmsg"
-
 	"varve/internal/cli/dev"
-	"varve/internal/store/postgres"
 	"varve/internal/test/testcli"
 	"varve/internal/test/testcluster"
 	"varve/internal/test/testcluster/secure"
 	"varve/internal/test/testpg"
-	"varve/metadata"
 )
 
 // A scraper asks a broker's HTTP port as Prometheus does.
@@ -110,16 +106,8 @@ func TestMetricsForUsers(t *testing.T) {
 		t.Errorf("alice hears %q", why)
 	}
 	p.Await(t, `"principal":"User:alice","clientHost":"127.0.0.1","listener":"HTTP","api":"GET /metrics"`)
-	store, err := postgres.Open(t.Context(), postgres.Config{URL: database, Application: "test"})
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer store.Close()
-	if err := store.CreateACLs(t.Context(), []metadata.ACL{{Resource: kmsg.ACLResourceTypeCluster,
-		Pattern: kmsg.ACLResourcePatternTypeLiteral, Name: "kafka-cluster", Principal: "User:alice", Host: "*",
-		Operation: kmsg.ACLOperationDescribe, Allow: true}}); err != nil {
-		t.Fatal(err)
-	}
+	testcli.RunAdvice(t, why, "security acl create", "--brokers", p.Address("kafka"), "--command-config",
+		users.File("admin", "client.properties"))
 	testcluster.Eventually(t, processTime, func() error {
 		_, err := s.ask("/metrics", "alice", users.Passwords["alice"], http.StatusOK)
 		return err

@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"varve/internal/admin"
+	"varve/internal/test/testcli"
 	"varve/internal/test/testenv"
 	"varve/internal/test/testpg"
 )
@@ -68,7 +69,8 @@ func TestAKnownLossShowsUntilItIsAccepted(t *testing.T) {
 	c.says("topic restore flights")
 	c.awaitLossShown(text, 2)
 
-	c.says("tier accept-loss flights", text, "the loss is accepted")
+	why := c.awaitHTTP(0, "/console/topics/flights/why", http.StatusOK, text)
+	c.says(strings.Join(testcli.Advice(t, why, "tier accept-loss"), " "), text, "the loss is accepted")
 	c.awaitNoLossShown()
 	c.says("tier accept-loss --all", "no loss is known")
 }
@@ -83,6 +85,9 @@ func TestAKnownLossOfTheOnlyDisk(t *testing.T) {
 	check(t, os.Truncate(c.file(0, 0), 0))
 	c.start(0)
 	c.awaitLossShown("lost offsets 0 to 1, and perhaps later ones", 0)
+
+	testcli.RunAdvice(t, c.refuses("cluster status"), "tier accept-loss", "--config", c.config)
+	c.awaitNoLossShown()
 }
 
 // Scripts wait for health before they accept a restore.
@@ -91,9 +96,10 @@ func TestAKnownLossOfARestoreIsAcceptedWithIt(t *testing.T) {
 	t.Parallel()
 	c := startWithSegments(t, 1)
 	c.restore(testpg.URL(t))
-	c.awaitVerdict("cluster health", 0, "LOSSES warning", `flights-0 may have lost records from offset 1 on \(restore`)
+	said := c.awaitVerdict("cluster health", 0, "LOSSES warning",
+		`flights-0 may have lost records from offset 1 on \(restore`)
 	c.awaitMetric(lostFromMetric, isPositive)
-	c.says("restore accept")
+	testcli.RunAdvice(t, said, "restore accept", "--config", c.config)
 	c.awaitNoLossShown()
 }
 

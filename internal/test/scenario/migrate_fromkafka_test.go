@@ -346,7 +346,7 @@ func TestMovesThatAreRefusedOrGivenUp(t *testing.T) {
 	v.must(nil, plain.ProduceSync(v.ctx, &kgo.Record{Topic: "flights", Timestamp: time.UnixMilli(1)}).FirstErr())
 	v.says(true, "1 offsets are older than retention.ms=60000", "flights", "--set", "retention.ms=60000")
 	v.write(plain, "flights", "second")
-	v.says(true, "copied 1 offsets", "--exclude", "t.*")
+	v.says(true, "copied 1 offsets", "--exclude", "t.*", "--exclude", "x{1,2}")
 
 	v.target.sql.Exec(t, `UPDATE remote_segment SET state = 2 WHERE base_offset = 0`)
 	v.says(false, "the copy has to be discarded", "flights", "--finish")

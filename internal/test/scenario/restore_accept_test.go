@@ -156,6 +156,8 @@ func TestAPendingRestoreIsShownAndErases(t *testing.T) {
 		t.Errorf("the key is in %q", left)
 	}
 
+	c.says("restore accept --dry-run", "removes the way to take back the restore", "nothing was changed")
+	c.says("cluster status", reminder)
 	c.says("restore accept")
 	c.awaitMetric(metric, isZero)
 	if said := c.says("cluster status"); regexp.MustCompile(reminder).MatchString(said) {
@@ -171,6 +173,7 @@ func TestAcceptanceNeedsAnAdministrator(t *testing.T) {
 	_, err := r.store.HoldObjects(t.Context(), nil)
 	check(t, err)
 	r.needs("restore accept", kmsg.ACLOperationAlter, admin.ClusterResource)
+	mustSay(t, "removes the way to take back", r.as("alice", "restore accept --dry-run")...)
 	mustSay(t, "is accepted", r.as("alice", "restore accept")...)
 	r.awaitAudit(`"User:alice".*accept the restore`)
 }

@@ -54,9 +54,7 @@ func TestEarlyBrokerWaitsForTheRestore(t *testing.T) {
 			check(t, err)
 			mustRefuse(t, "varve restore", "tier", "verify", "--config", config)
 
-			if said, err := c.tryRestore(database, flags...); err != nil {
-				t.Fatalf("%v\n%s", err, said)
-			}
+			testcli.RunAdvice(t, early.Said(), "restore", append(flags, "--config", config, "--wait=0")...)
 			early.Await(t, "ready kafka=")
 			wantPage(t, web+"/metrics", "\nvarve_broker_waiting_for_restore 0")
 			c.expectRecords("flights", "0:a", "1:b")

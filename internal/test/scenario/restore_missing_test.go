@@ -5,6 +5,8 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -13,6 +15,7 @@ import (
 
 	"varve/internal/admin"
 	"varve/internal/cli"
+	"varve/internal/test/testcli"
 	"varve/internal/test/testenv"
 	"varve/internal/test/testfault"
 	"varve/internal/test/testpg"
@@ -108,11 +111,15 @@ func TestALossIsAccepted(t *testing.T) {
 	for _, offset := range []int{0, 2, 4} {
 		c.takeAway(offset, "")
 	}
-	c.restoreWithLoss()
+	said := c.restoreWithLoss()
 
 	c.awaitCount(0, `SELECT count(*) FROM planned_rebuild`)
 	c.awaitSays("tier accept-loss flights --dry-run", "offsets 2 to 2 of partition 0", "nothing was changed")
-	c.says("tier accept-loss flights", "given up")
+	advice := testcli.Advice(t, said, "tier accept-loss")
+	if logged := testcli.Advice(t, c.brokers[0].Said(), "tier accept-loss"); !slices.Equal(logged, advice) {
+		t.Errorf("the leader advises %q, and the restore %q", logged, advice)
+	}
+	mustSay(t, "given up", append(advice, "--config", c.config)...)
 	c.fill(large, 5, 6)
 	c.wantOffsets("flights", large, []int{1, 3, 5})
 	c.awaitCount(1, `SELECT count(*) FROM remote_segment WHERE state = 1 AND base_offset = 5`)
@@ -141,10 +148,14 @@ func TestALossMustNotRevealAbortedRecords(t *testing.T) {
 
 	c.takeAway(1, "")
 	c.restoreWithLoss()
-	eventually(t, func() error {
-		_, err := c.try(false, "tier accept-loss flights", "would count as committed")
+	var said string
+	eventually(t, func() (err error) {
+		said, err = c.try(false, "tier accept-loss flights", "would count as committed")
 		return err
 	})
+
+	testcli.RunAdvice(t, said, "topic trim-prefix", "--brokers", c.addr)
+	c.wantValues("flights", "3 4")
 }
 
 // TestAGapRevealsNoAbortedRecords: no backup knows the missing segment that has the marker, so consumers
@@ -201,7 +212,10 @@ func TestALeaderNeedsNoNewestIndex(t *testing.T) {
 	c := startWithSegments(t, 2)
 	c.loseWithoutTails()
 	c.takeAway(1, ".idx")
-	c.restore(testpg.URL(t))
+	said := c.restore(testpg.URL(t))
+	if !strings.Contains(said, "flights-0: the index of offsets 1 to 1 is missing. Their records are in the bucket") {
+		t.Errorf("the command says\n%s", said)
+	}
 	c.fill(large, 2, 3)
 	c.wantOffsets("flights", large, offsetsIn(0, 3))
 	c.awaitSays("tier verify --max-rate 0", "0 problems")

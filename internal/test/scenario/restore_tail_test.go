@@ -15,6 +15,7 @@ import (
 	"varve/internal/admin/restore"
 	"varve/internal/bucket"
 	"varve/internal/bucket/buckets"
+	"varve/internal/test/testcli"
 	"varve/internal/test/testenv"
 	"varve/internal/test/testpg"
 	"varve/internal/test/testtail"
@@ -50,7 +51,7 @@ func (c *tieredCluster) awaitTail(end int64) (path string) {
 }
 
 // restoreSaying restores the backup of a moment as the newest one, without disks. The brokers have stopped.
-func (c *tieredCluster) restoreSaying(moment time.Time, succeeds bool, texts ...string) {
+func (c *tieredCluster) restoreSaying(moment time.Time, succeeds bool, texts ...string) string {
 	c.t.Helper()
 	c.removeBackupsAfter(moment)
 	database := testpg.URL(c.t)
@@ -61,6 +62,7 @@ func (c *tieredCluster) restoreSaying(moment time.Time, succeeds bool, texts ...
 		}
 	}
 	c.startAnew(database)
+	return said
 }
 
 func TestTailsBringBackChangesOfTopics(t *testing.T) {
@@ -74,12 +76,12 @@ func TestTailsBringBackChangesOfTopics(t *testing.T) {
 	c.deleteRecords(1)
 	c.lose()
 
-	c.restoreSaying(moment, true, "bring back 4 records in 2 partitions", `"flights" was deleted`,
+	said := c.restoreSaying(moment, true, "bring back 4 records in 2 partitions", `"flights" was deleted`,
 		`"flights" was created`, `"empty" was created`)
 	c.wantAll("flights", "1:y=about y")
 	c.wantSettings("flights", "cleanup.policy=compact,delete", "retention.ms=86400001")
 	c.awaitCount(3, `SELECT count(*) FROM partition JOIN topic USING (topic_id) WHERE name = 'empty'`)
-	c.says("topic restore flights --as old")
+	testcli.RunAdvice(t, said, "topic restore", "--as", "old", "--config", c.config)
 	c.wantAll("old", abc)
 }
 

@@ -2,6 +2,7 @@ package scenario
 
 import (
 	"context"
+	"fmt"
 	"net/http"
 	"net/http/httptest"
 	"os"
@@ -31,8 +32,8 @@ type storedTopic struct {
 	records int
 }
 
-func startStoredTopic(t *testing.T) *storedTopic {
-	c := &storedTopic{Cluster: testcli.BuildCluster(t), t: t}
+func startStoredTopic(t *testing.T, options ...testcluster.ClusterOption) *storedTopic {
+	c := &storedTopic{Cluster: testcli.BuildCluster(t, options...), t: t}
 	c.StartAll(t)
 	mustSay(t, "OK", words("topic create orders -c segment.bytes=1048576 -c local.retention.bytes=1 --brokers",
 		c.Bootstrap())...)
@@ -69,9 +70,14 @@ func (c *storedTopic) stopAndCopy() string {
 	return dir
 }
 
-func (c *storedTopic) wantRefused(dir, why string) {
+// wantRefused returns why a broker with its bucket in dir does not start.
+func (c *storedTopic) wantRefused(dir, why string) string {
 	c.t.Helper()
-	mustRefuse(c.t, why, "broker", "--config", c.configFor(dir))
+	said, err := allOutput(c.t, "broker", "--config", c.configFor(dir))
+	if err == nil || !strings.Contains(said, why) {
+		c.t.Fatalf("%v, want an error with %q in\n%s", err, why, said)
+	}
+	return said
 }
 
 func (c *storedTopic) configFor(dir string) string {
@@ -97,9 +103,12 @@ func TestOnlyACompleteCopyOfTheBucketIsAccepted(t *testing.T) {
 	c.wantAll()
 	mustRefuse(t, "stop them all first", c.move(original, "--adopt")...)
 	c.StopAll(t)
-	c.wantRefused(original, "that lacks the object")
+	said := c.wantRefused(original, "that lacks the object")
 
-	mustSay(t, "tier verify", c.move(original, "--adopt")...)
+	mustRefuse(t, "is no copy", c.move(t.TempDir(), "--adopt")...)
+	mustSay(t, "removes the records that neither this copy", c.move(original, "--adopt --dry-run")...)
+	c.wantRefused(original, "that lacks the object")
+	mustSay(t, "tier verify", append(testcli.Advice(t, said, "tier move"), "--config", c.ConfigFile(1))...)
 	c.Reconfigure(t, testcluster.BucketDir(original))
 	c.StartAll(t)
 }
@@ -114,6 +123,8 @@ func TestAnotherAddressOfTheStoreIsAccepted(t *testing.T) {
 	c.StartAll(t)
 	url := "s3://varve/p?region=us-east-1&endpoint=" + other.URL
 	mustRefuse(t, "the same store at another address", "tier", "move", url, "--config", c.ConfigFile(1))
+	below := strings.Replace(url, "/p?", "/p/below?", 1)
+	mustRefuse(t, "overlap", "tier", "move", below, "--config", c.ConfigFile(1))
 
 	// The new broker cannot reach the recorded address, so the running one has to write the probe.
 	testpg.Connect(t, c.DatabaseURL()).Exec(t, `UPDATE bucket_location SET record = record || '{"url": ""}'`)
@@ -128,8 +139,13 @@ func TestTheBucketMoves(t *testing.T) {
 	mustRefuse(t, "give an empty bucket", c.move(filepath.Dir(writeText(t, "notes", "mine")), "")...)
 	mustSay(t, "segments", c.move(target, "--dry-run")...)
 	mustRefuse(t, "no move is under way", c.move(target, "--cancel")...)
+	link := filepath.Join(t.TempDir(), "link")
+	check(t, os.Symlink(c.BucketDir(), link))
+	if said := mustSay(t, "in this store already", c.move(link, "")...); strings.Contains(said, "elete") {
+		t.Errorf("a move to the same directory says\n%s", said)
+	}
 	for range 2 {
-		mustSay(t, "no longer needs the old store", c.move(target, "")...)
+		mustSay(t, "delete Varve's objects in "+c.BucketURL()+"\n", c.move(target, "")...)
 	}
 	mustRefuse(t, "away from this bucket", "restore", "--bucket", c.BucketURL(), "--metadata", testpg.URL(t))
 
@@ -171,7 +187,8 @@ func TestAMoveIsInterruptedAndCancelled(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	mustRefuse(t, "finish that move", c.move(t.TempDir(), "")...)
+	_, refusal := runVarve(t, c.move(t.TempDir(), "")...)
+	cancel := append(testcli.Advice(t, fmt.Sprint(refusal), "tier move"), "--config", c.ConfigFile(1))
 	mustRefuse(t, "has not finished copying", "restore", "--bucket", url, "--metadata", testpg.URL(t))
 	if out, _ := runVarve(t, "doctor", "--config", c.ConfigFile(1)); !strings.Contains(out, "the bucket is moving") {
 		t.Errorf("doctor says:\n%s", out)
@@ -182,7 +199,8 @@ func TestAMoveIsInterruptedAndCancelled(t *testing.T) {
 		t.Fatal("the move has succeeded without its segments")
 	}
 	testpg.Connect(t, c.DatabaseURL()).Exec(t, `UPDATE bucket_location SET lease_until = now()`)
-	mustSay(t, "stays in the old store", append(move, "--cancel")...)
+	mustSay(t, "which has all records", append(cancel, "--dry-run")...)
+	mustSay(t, "stays in the old store", cancel...)
 	server.Close()
 	c.write(large, 5)
 	c.wantAll()

@@ -1,7 +1,6 @@
 package scenario
 
 import (
-	"regexp"
 	"strings"
 	"testing"
 
@@ -40,13 +39,7 @@ func TestATrimOfATopicWithoutUploadsIsUndone(t *testing.T) {
 
 	c.says("topic restore flights --records --dry-run", `only on the brokers' disks.*\nnothing was changed`)
 	said := c.expect(false, "restore flights --records --as back", "only on the brokers' disks")
-	step := regexp.MustCompile(`: varve (topic alter-config .*)`).FindStringSubmatch(said)
-	if step == nil {
-		t.Fatalf("no command in %s", said)
-	}
-	if said, err := testcli.VarveSays(t, append(strings.Fields(step[1]), "--brokers", c.addr)...); err != nil {
-		t.Fatalf("%v\n%s", err, said)
-	}
+	testcli.RunAdvice(t, said, "topic alter-config", "--brokers", c.addr)
 	c.says("topic restore flights --records --as back", `0 +3 +0 to 2 .*DeleteRecords\n`)
 	c.expectRecords("back", "0:first", "2:last")
 	c.awaitMetric(kept, isZero)

@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"varve/internal/test/testcli"
 	"varve/internal/test/testenv"
 )
 
@@ -48,8 +49,7 @@ func TestRestoredRecordsHaveSettingsAndGroups(t *testing.T) {
 	c.set("flights", "max.message.bytes=4321", "retention.ms=86400000", "retention.bytes=1000000",
 		"cleanup.policy=compact,delete", noUploads, "remote.storage.enable=false")
 
-	const step = "group seek GROUP --at-time-of MOMENT --topic flights --onto back"
-	c.says("topic restore flights --records --as back", ": varve "+step+`\n`)
+	step := strings.Join(testcli.Advice(t, c.says("topic restore flights --records --as back"), "group seek"), " ")
 	c.awaitSeek(strings.NewReplacer("GROUP", "billing", "MOMENT", moment).Replace(step),
 		`back +0 +- +10 +-\nthe offsets are set`)
 	c.wantSettings("back", "max.message.bytes=4321", "retention.ms=-1", "retention.bytes=-1", "cleanup.policy=delete",

@@ -15,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kversion"
 
 	"varve/commitlog/record"
+	"varve/internal/test/testcli"
 	"varve/internal/test/testenv"
 	"varve/internal/test/testpg"
 	"varve/metadata"
@@ -371,6 +372,11 @@ func TestARestoreFindsANamesake(t *testing.T) {
 	c.wantValues("flights", "old")
 	c.wantValues(spare, "new")
 	check(t, c.checkCount(1, `SELECT count(*) FROM acl WHERE NOT allow AND name = '`+spare+`'`))
+
+	c.deleteTopic("flights")
+	c.deleteTopic(spare)
+	testcli.RunAdvice(t, said, "topic restore", "--config", c.config)
+	testcli.AwaitOutput(t, "new", "topic consume flights -o :end -f %v --brokers "+c.addr)
 }
 
 // Of two brokers, only one starts after the restore, under its old id or under another one.

@@ -138,6 +138,10 @@ func TestUserCommandsSayWhatTheyDid(t *testing.T) {
 		if err != nil || !strings.Contains(stderr, note) {
 			t.Errorf("%s: %v\n%s", command, err, stderr)
 		}
+		if command == "delete alice" {
+			lock := testcli.Advice(t, stderr, "security user lock")
+			mustSay(t, "locked alice", r.userCommand("admin", strings.Join(lock[2:], " "))...)
+		}
 	}
 }
 

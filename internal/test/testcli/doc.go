@@ -3,6 +3,7 @@
 // Commands run in the test's process:
 //   - RunVarve, VarveSays, MustSay and MustRefuse run one to its end.
 //   - Execute does so with the caller's context, standard input and outputs.
+//   - RunAdvice runs the one that a message advises, as printed.
 //   - StartProgram runs one in the background, and keeps its output.
 //
 // Their environment has no profiles and no VARVE_* of whoever runs the tests. Setenv adds to it,
