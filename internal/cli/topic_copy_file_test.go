@@ -109,21 +109,24 @@ func TestCopyThroughAFile(t *testing.T) {
 func refusesBadExports(t *testing.T, c *testcli.CommandLine, export string) {
 	lines := strings.SplitAfter(export, "\n")
 	begin, record, end := lines[0], lines[1], lines[2]
-	for in, want := range map[string]string{
-		begin + record:                "line 2: the export is cut off",
-		begin + record[:20]:           "line 2, record 1: unexpected EOF",
-		begin + record + record + end: "line 4: the export had 1 records, and has 2",
-		begin + export:                "line 2: an export begins",
-		record + `{"value": "a"}`:     "line 2, record 2: it lacks its partition",
-		"[" + record + "]":            "no array",
-		"":                            "no records",
-		record + strings.Replace(record, "orders", "bills", 1):       "one topic at a time",
-		strings.Replace(export, `"version":1`, `"version":2`, 1):     "newer varve",
-		strings.Replace(export, `"partition":1`, `"partition":3`, 1): "partition 3: want 0 to 2",
+	for _, bad := range []struct{ in, want string }{
+		{begin + record, "line 2: the export is cut off"},
+		{begin + record[:20], "line 2, record 1: unexpected EOF"},
+		{begin + record + record + end, "line 4: the export had 1 records, and has 2"},
+		{begin + export, "line 2: an export begins"},
+		{record + `{"value": "a"}`, "line 2, record 2: it lacks its partition"},
+		{"[" + record + "]", "no array"},
+		{"", "no records"},
+		{record + strings.Replace(record, "orders", "bills", 1), "one topic at a time"},
+		{strings.Replace(export, `"version":1`, `"version":2`, 1), "newer varve"},
+		{strings.Replace(export, `"partition":1`, `"partition":3`, 1), "partition 3: want 0 to 2"},
+		{strings.Replace(export, `"partitions":3`, `"partitions":"3"`, 1), ": partitions cannot be this JSON string"},
+		{strings.Replace(export, "1700000000000", "1700000000.0", 1), "want whole milliseconds"},
+		{"// orders\n" + export, "line 1, record 1: it is no JSON"},
 	} {
-		out, err := c.Run(t, in, words("topic copy --from-file - bad")...)
-		if err == nil || !strings.Contains(err.Error(), want) {
-			t.Errorf("%s: %v, %s; want %s", in, err, out, want)
+		out, err := c.Run(t, bad.in, words("topic copy --from-file - bad")...)
+		if err == nil || !strings.Contains(err.Error(), bad.want) {
+			t.Errorf("%s: %v, %s; want %s", bad.in, err, out, bad.want)
 		}
 	}
 	mustRefuse(t, "", words("topic describe bad --brokers", c.Addr)...)

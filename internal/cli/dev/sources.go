@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 	"strings"
 
+	"varve/internal/base/textinput"
 	"varve/internal/mirror"
 )
 
@@ -16,7 +17,7 @@ func (o devOptions) sourcesDir() string { return filepath.Join(o.data, "sources"
 func (o devOptions) writeSources() error {
 	for _, flag := range o.sources {
 		name, source, _ := strings.Cut(flag, "=")
-		text, err := os.ReadFile(source)
+		text, err := textinput.ReadBytes(source)
 		if errors.Is(err, os.ErrNotExist) && strings.Contains(source, ":") {
 			text = []byte("bootstrap.servers=" + source + "\n")
 		} else if err != nil {

@@ -13,6 +13,7 @@ import (
 
 	"varve/internal/auth/keyfile"
 	"varve/internal/base/textfmt"
+	"varve/internal/base/textinput"
 	"varve/internal/broker"
 	"varve/internal/config"
 )
@@ -51,7 +52,7 @@ func renewalOf(l *config.Listener) string {
 
 // FirstCertificate returns the first certificate of a PEM file.
 func FirstCertificate(path string) (*x509.Certificate, error) {
-	data, err := os.ReadFile(path)
+	data, err := textinput.ReadBytes(path)
 	if err != nil {
 		return nil, err
 	}

@@ -92,7 +92,7 @@ func readSchema(path string, stdin io.Reader) (string, error) {
 	if path != "-" {
 		return textinput.ReadFile(path)
 	}
-	data, err := io.ReadAll(stdin)
+	data, err := textinput.ReadAll("standard input", stdin)
 	if err != nil {
 		return "", err
 	}

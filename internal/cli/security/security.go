@@ -101,10 +101,10 @@ func readPassword(cmd *cobra.Command, file string) (string, error) {
 		fmt.Fprintln(cmd.ErrOrStderr())
 		line = string(typed)
 	} else {
-		line, err = bufio.NewReader(textinput.NewReader(in)).ReadString('\n')
+		line, err = bufio.NewReader(textinput.NewBounded(textinput.NewReader(in))).ReadString('\n')
 	}
 	if err != nil && !errors.Is(err, io.EOF) {
-		return "", err
+		return "", &textinput.Error{File: file, Line: 1, Err: err}
 	}
 
 	password, err := textinput.Secret(file, []byte(line))

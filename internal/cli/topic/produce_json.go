@@ -9,6 +9,7 @@ import (
 	"io"
 	"math"
 	"slices"
+	"strings"
 	"time"
 	"unicode/utf8"
 
@@ -120,7 +121,11 @@ func (j *jsonRecords) nextValue() (importedRecord, error) {
 	}
 
 	var text json.RawMessage
-	if err := j.in.Decode(&text); err != nil {
+	err := j.in.Decode(&text)
+	if _, ok := errors.AsType[*json.SyntaxError](err); ok {
+		return importedRecord{}, fmt.Errorf("it is no JSON: %w", err)
+	}
+	if err != nil {
 		return importedRecord{}, err
 	}
 	return parseImported(text)
@@ -256,8 +261,16 @@ func decodeStrictly(text []byte, into any) error {
 	fields := json.NewDecoder(bytes.NewReader(text))
 	fields.DisallowUnknownFields()
 	err := fields.Decode(into)
-	if wrong, ok := errors.AsType[*json.UnmarshalTypeError](err); ok { // its own text names types of Go
-		return fmt.Errorf("%s cannot be this JSON %s", cmp.Or(wrong.Field, "it"), wrong.Value)
+	wrong, ok := errors.AsType[*json.UnmarshalTypeError](err)
+	if !ok {
+		return err
+	}
+
+	// Its own text, and its path, name types of Go.
+	field := wrong.Field[strings.LastIndex(wrong.Field, ".")+1:]
+	err = fmt.Errorf("%s cannot be this JSON %s", cmp.Or(field, "it"), wrong.Value)
+	if field == "timestamp" || field == "ts" {
+		return fmt.Errorf("%w: want whole milliseconds since 1970", err)
 	}
 	return err
 }

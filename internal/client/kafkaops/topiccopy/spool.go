@@ -143,7 +143,7 @@ func (s *Spool) flush(partitions ...*spooled) error {
 func (s *Spool) open() (source, error) {
 	s.grow(int(s.Layout.Partitions))
 	if len(s.partitions) == 0 {
-		return source{}, errors.New("the file has no records")
+		return source{}, errors.New("the file has no records: check what has written it")
 	}
 	if err := s.flush(s.partitions...); err != nil {
 		return source{}, err
