@@ -4,13 +4,18 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"strconv"
+	"slices"
 	"strings"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"varve/internal/base/plan"
+	"varve/internal/base/textfmt"
+	"varve/internal/client/accessplan"
+	"varve/internal/client/clusterfile"
 	"varve/internal/client/kafkaops"
+	"varve/metadata"
 	"varve/security"
 )
 
@@ -19,6 +24,22 @@ import (
 const remove = "delete"
 
 func mayAlterCluster(v *visit) error { return v.require(kmsg.ACLOperationAlter, theCluster) }
+
+// previewOf returns a change that shows an access plan. The person who confirms it accepts its side effects.
+func previewOf(p plan.Plan, then string) *change {
+	sentences := func(lines []string) string {
+		if len(lines) == 0 {
+			return ""
+		}
+		return textfmt.Printable("This " + strings.Join(lines, ". It ") + ".")
+	}
+
+	c := &change{Effect: sentences(p.Changes), Warning: sentences(plan.Plan{Removals: p.Removals}.Lines()), then: then}
+	if len(p.Lines()) == 0 {
+		c.Effect = "This changes nothing."
+	}
+	return c
+}
 
 var userEdit = edit{Title: "Change a user", section: "security", open: mayAlterCluster, plan: (*visit).planUser,
 	Fields: []field{{Name: "action", Label: "Action", Choices: []string{"set the password", remove}},
@@ -33,24 +54,21 @@ func (v *visit) planUser() (*change, error) {
 	if err != nil {
 		return nil, err
 	}
-	had := users[name]
-	c := &change{NeedsPassword: v.text("action") != remove, then: link("security", "done", 1),
-		Effect: fmt.Sprintf("This creates user %q.", name)}
-	switch {
-	case !c.NeedsPassword && len(had) == 0:
-		return nil, badInput("There is no user %q.", name)
-	case !c.NeedsPassword:
-		c.Effect = fmt.Sprintf("This deletes user %q. Its ACLs and quotas stay.", name)
-	case len(had) > 0:
-		c.Effect = fmt.Sprintf("This replaces the password of user %q.", name)
+
+	deletes := v.text("action") == remove
+	planChange := accessplan.SetPassword
+	if deletes {
+		planChange = accessplan.DeleteUser
 	}
-	if len(had) > 0 {
-		c.Warning = "Clients and brokers with the old password cannot log in again. Their open connections stay: " +
-			"varve security user lock closes them."
+	p, err := planChange(name, len(users[name]) > 0)
+	if err != nil {
+		return nil, badInput("%v", err)
 	}
 
+	c := previewOf(p, link("security", "done", 1))
+	c.NeedsPassword = !deletes
 	c.apply = func() error {
-		if !c.NeedsPassword {
+		if deletes {
 			return kafkaops.DeleteUser(v.ctx, store, name)
 		}
 		if password := v.r.PostForm.Get("password"); password != "" {
@@ -72,20 +90,18 @@ var aclEdit = edit{Title: "Change an ACL", section: "security", open: mayAlterCl
 		{Name: "pattern", Label: "Pattern", Choices: strings.Fields("LITERAL PREFIXED")},
 		{Name: "name", Label: "Name, or * for all"}, {Name: "host", Label: "From the IP address (empty: any)"}}}
 
-func (v *visit) chosenACL() (a kmsg.CreateACLsRequestCreation, _ error) {
-	a.Principal, a.ResourceName, a.Host = v.r.Form.Get("principal"), v.r.Form.Get("name"), cmp.Or(v.text("host"), "*")
-	err := errors.Join(a.PermissionType.UnmarshalText([]byte(v.text("permission"))),
-		a.Operation.UnmarshalText([]byte(v.text("operation"))),
-		a.ResourceType.UnmarshalText([]byte(v.text("resource"))),
-		a.ResourcePatternType.UnmarshalText([]byte(v.text("pattern"))))
-	if a.ResourceType == theCluster.Type {
-		a.ResourceName = theCluster.Name
+func (v *visit) chosenACL() (metadata.ACL, error) {
+	principal := v.r.Form.Get("principal")
+	a := metadata.ACL{Principal: clusterfile.Principal(principal), Name: v.r.Form.Get("name"),
+		Host: cmp.Or(v.text("host"), "*"), Allow: v.text("permission") == "ALLOW"}
+	err := errors.Join(a.Operation.UnmarshalText([]byte(v.text("operation"))),
+		a.Resource.UnmarshalText([]byte(v.text("resource"))),
+		a.Pattern.UnmarshalText([]byte(v.text("pattern"))))
+	if a.Resource == theCluster.Type {
+		a.Name = theCluster.Name
 	}
-	if a.Principal == "" || a.ResourceName == "" {
+	if principal == "" || a.Name == "" {
 		return a, badInput("An ACL needs a principal and a name.")
-	}
-	if !strings.Contains(a.Principal, ":") {
-		a.Principal = string(security.User(a.Principal))
 	}
 	return a, err
 }
@@ -95,29 +111,38 @@ func (v *visit) planACL() (*change, error) {
 	if err != nil {
 		return nil, err
 	}
-	which := fmt.Sprintf("named %q", a.ResourceName)
-	if a.ResourcePatternType == kmsg.ACLResourcePatternTypePrefixed {
-		which = fmt.Sprintf("whose name begins with %q", a.ResourceName)
-	} else if a.ResourceName == "*" {
-		which = "of any name"
+	authorizer := v.console.cfg.Authorizer
+	if authorizer == nil {
+		return nil, badInput("The brokers have no ACLs, because authorizer.class.name is not set.")
 	}
-	c := &change{then: link("security", "list", "acls", "done", 1), apply: func() error { return v.createACL(a) },
-		Effect: fmt.Sprintf("This %ss the rule: %s %q to %s a %s %s, from host %s.", v.text("action"), a.PermissionType,
-			a.Principal, a.Operation, strings.ToLower(a.ResourceType.String()), which, a.Host)}
+	now := accessplan.ACLs{Open: &authorizer.OpenWithoutACL, Caller: string(v.user().Principal())}
+	if access := authorizer.Access(); access != nil {
+		now.All = access.ACLs
+	}
+	then := link("security", "list", "acls", "done", 1)
 
-	removes := v.text("action") == remove
-	if removes {
+	if v.text("action") == remove {
+		if !slices.Contains(now.All, a) {
+			return nil, badInput("There is no such ACL.")
+		}
+		c := previewOf(now.Delete([]metadata.ACL{a}), then)
 		c.apply = func() error { return v.deleteACL(a) }
+		return c, nil
 	}
-	isOwn := a.Principal == string(v.user().Principal()) || a.Principal == "User:*"
-	if isOwn && removes == (a.PermissionType == kmsg.ACLPermissionTypeAllow) {
-		c.Warning = "You may lose this permission yourself."
+
+	p, err := now.Create([]metadata.ACL{a})
+	if err != nil {
+		return nil, badInput("%v", err)
 	}
+	c := previewOf(p, then)
+	c.apply = func() error { return v.createACL(a) }
 	return c, nil
 }
 
-func (v *visit) createACL(a kmsg.CreateACLsRequestCreation) error {
-	request := kmsg.CreateACLsRequest{Creations: []kmsg.CreateACLsRequestCreation{a}}
+func (v *visit) createACL(a metadata.ACL) error {
+	request := kmsg.CreateACLsRequest{Creations: []kmsg.CreateACLsRequestCreation{{ResourceType: a.Resource,
+		ResourceName: a.Name, ResourcePatternType: a.Pattern, Principal: a.Principal, Host: a.Host,
+		Operation: a.Operation, PermissionType: kafkaops.PermissionType(a)}}}
 	response, err := request.RequestWith(v.ctx, v.here)
 	if err != nil {
 		return err
@@ -125,10 +150,10 @@ func (v *visit) createACL(a kmsg.CreateACLsRequestCreation) error {
 	return refusalOf(response.Results[0].ErrorCode, response.Results[0].ErrorMessage)
 }
 
-func (v *visit) deleteACL(a kmsg.CreateACLsRequestCreation) error {
-	request := kmsg.DeleteACLsRequest{Filters: []kmsg.DeleteACLsRequestFilter{{ResourceType: a.ResourceType,
-		ResourceName: &a.ResourceName, ResourcePatternType: a.ResourcePatternType, Principal: &a.Principal,
-		Host: &a.Host, Operation: a.Operation, PermissionType: a.PermissionType}}}
+func (v *visit) deleteACL(a metadata.ACL) error {
+	request := kmsg.DeleteACLsRequest{Filters: []kmsg.DeleteACLsRequestFilter{{ResourceType: a.Resource,
+		ResourceName: &a.Name, ResourcePatternType: a.Pattern, Principal: &a.Principal, Host: &a.Host,
+		Operation: a.Operation, PermissionType: kafkaops.PermissionType(a)}}}
 	response, err := request.RequestWith(v.ctx, v.here)
 	if err != nil {
 		return err
@@ -141,7 +166,7 @@ func (v *visit) deleteACL(a kmsg.CreateACLsRequestCreation) error {
 }
 
 // eachEntity stands for the default of an entity type in a quota's form, as in Kafka's tools.
-const eachEntity = "<default>"
+const eachEntity = clusterfile.DefaultEntity
 
 var quotaEdit = edit{Title: "Change a quota", section: "security", plan: (*visit).planQuota,
 	open: func(v *visit) error { return v.require(toAlterConfigs, theCluster) },
@@ -151,36 +176,98 @@ var quotaEdit = edit{Title: "Change a quota", section: "security", plan: (*visit
 			"request_percentage controller_mutation_rate connection_creation_rate")},
 		{Name: "limit", Label: "Limit on each broker (empty: none)"}}}
 
-func (v *visit) planQuota() (_ *change, err error) {
-	op := kmsg.AlterClientQuotasRequestEntryOp{Key: v.text("key"), Remove: v.text("limit") == ""}
-	if op.Value, err = strconv.ParseFloat(cmp.Or(v.text("limit"), "0"), 64); err != nil {
-		return nil, badInput("The limit has to be a number without a unit.")
+func (v *visit) planQuota() (*change, error) {
+	entity, err := v.chosenEntity()
+	if err != nil {
+		return nil, err
 	}
-	entry := kmsg.AlterClientQuotasRequestEntry{Ops: []kmsg.AlterClientQuotasRequestEntryOp{op}}
-	var whose []string
-	for _, kind := range []string{"user", "client-id", "ip"} {
-		name := new(v.r.Form.Get(kind))
-		if *name == "" {
-			continue
-		} else if *name == eachEntity {
-			name = nil
-		}
-		entry.Entity = append(entry.Entity, kmsg.AlterClientQuotasRequestEntryEntity{Type: kind, Name: name})
-		whose = append(whose, entityInWords(kind, name))
+	key, limit := v.text("key"), v.text("limit")
+	set, unset := map[string]string{key: limit}, []string(nil)
+	if limit == "" {
+		set, unset = nil, []string{key}
 	}
 
-	alter := func(dryRun bool) error {
-		request := kmsg.AlterClientQuotasRequest{Entries: []kmsg.AlterClientQuotasRequestEntry{entry},
-			ValidateOnly: dryRun}
-		response, err := request.RequestWith(v.ctx, v.here)
-		if err != nil {
+	now, err := v.quotasOf(entity)
+	if err != nil {
+		return nil, err
+	}
+	p, err := accessplan.Quotas(entity, now, set, unset)
+	if err != nil {
+		return nil, badInput("%v", err)
+	}
+
+	c := previewOf(p, link("security", "list", "quotas", "done", 1))
+	c.apply = func() error { return v.alterQuota(entity, key, limit, false) }
+	return c, v.alterQuota(entity, key, limit, true)
+}
+
+func (v *visit) chosenEntity() (entity metadata.QuotaEntity, _ error) {
+	for _, kind := range clusterfile.EntityTypes {
+		name := v.r.Form.Get(kind)
+		if name == "" {
+			continue
+		}
+		if err := clusterfile.NameEntity(&entity, kind, name); err != nil {
+			return entity, badInput("%v", err)
+		}
+	}
+	if entity == (metadata.QuotaEntity{}) {
+		return entity, badInput("A quota needs a user, a client id or an IP address.")
+	}
+	return entity, nil
+}
+
+// quotasOf asks this broker, which alone sees the person at the browser's address.
+func (v *visit) quotasOf(entity metadata.QuotaEntity) (map[string]float64, error) {
+	request := kmsg.DescribeClientQuotasRequest{Strict: true}
+	for _, part := range entityParts(entity) {
+		component := kmsg.DescribeClientQuotasRequestComponent{EntityType: part.Type, Match: part.Name}
+		if part.Name == nil {
+			component.MatchType = kmsg.QuotasMatchTypeDefault
+		}
+		request.Components = append(request.Components, component)
+	}
+	response, err := request.RequestWith(v.ctx, v.here)
+	if err != nil {
+		return nil, err
+	}
+
+	quotas := map[string]float64{}
+	for _, entry := range response.Entries {
+		for _, quota := range entry.Values {
+			quotas[quota.Key] = quota.Value
+		}
+	}
+	return quotas, refusalOf(response.ErrorCode, response.ErrorMessage)
+}
+
+// alterQuota sets a quota, or removes it if limit is empty.
+func (v *visit) alterQuota(entity metadata.QuotaEntity, key, limit string, dryRun bool) (err error) {
+	op := kmsg.AlterClientQuotasRequestEntryOp{Key: key, Remove: limit == ""}
+	if !op.Remove {
+		if op.Value, err = clusterfile.ParseQuota(limit); err != nil {
 			return err
 		}
-		return refusalOf(response.Entries[0].ErrorCode, response.Entries[0].ErrorMessage)
 	}
-	return &change{then: link("security", "list", "quotas", "done", 1), apply: func() error { return alter(false) },
-		Effect: fmt.Sprintf("This sets %s for %s to %s.", op.Key, strings.Join(whose, ", "),
-			cmp.Or(v.text("limit"), "the default"))}, alter(true)
+
+	request := kmsg.AlterClientQuotasRequest{ValidateOnly: dryRun, Entries: []kmsg.AlterClientQuotasRequestEntry{
+		{Entity: entityParts(entity), Ops: []kmsg.AlterClientQuotasRequestEntryOp{op}}}}
+	response, err := request.RequestWith(v.ctx, v.here)
+	if err != nil {
+		return err
+	}
+	return refusalOf(response.Entries[0].ErrorCode, response.Entries[0].ErrorMessage)
+}
+
+func entityParts(entity metadata.QuotaEntity) (parts []kmsg.AlterClientQuotasRequestEntryEntity) {
+	for kind, name := range clusterfile.EntityNames(entity) {
+		part := kmsg.AlterClientQuotasRequestEntryEntity{Type: kind}
+		if name != eachEntity {
+			part.Name = &name
+		}
+		parts = append(parts, part)
+	}
+	return parts
 }
 
 func entityInWords(kind string, name *string) string {

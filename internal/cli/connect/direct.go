@@ -30,9 +30,12 @@ func (c *Cluster) Direct(ctx context.Context, do func(*config.Broker, *postgres.
 		return err
 	}
 	defer store.Close()
-	c.use(c.find(postgresKind))
+	c.UsePostgres()
 	return do(cfg, store)
 }
+
+// UsePostgres has ID and Describe name the database, for a command that opens it without Direct.
+func (c *Cluster) UsePostgres() { c.use(c.find(postgresKind)) }
 
 // IsDirect reports whether a command that can ask either Postgres or the brokers asks Postgres. Flags decide. Without
 // any it does so if the environment has the Postgres of this cluster.

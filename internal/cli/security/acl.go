@@ -4,15 +4,15 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
-	"slices"
 
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
 
 	"varve/internal/base/textfmt"
 	"varve/internal/cli/connect"
 	"varve/internal/cli/output"
+	"varve/internal/client/accessplan"
 	"varve/internal/client/kafkaops"
 	"varve/metadata"
 )
@@ -28,11 +28,15 @@ const filterPatterns = "literal, prefixed, any, or match: all ACLs that count fo
 
 func aclCreateCommand() *cobra.Command {
 	var a connect.ClientFlags
+	var review output.Review
 	var flags aclFlags
 	cmd := &cobra.Command{
 		Use:   "create",
 		Short: "Allow or deny something",
-		Long:  "Create an ACL for each combination of principal, host, resource and operation.",
+		Long: `Create an ACL for each combination of principal, host, resource and operation.
+
+With allow.everyone.if.no.acl.found=true, the first ACL about a resource locks out all whom it does not allow. That
+needs --allow-loss.`,
 		Example: `  varve security acl create --allow-principal alice --operation read --topic orders --group billing
   varve security acl create --allow-principal shop --operation write --topic shop. --resource-pattern-type prefixed`,
 		Args: cobra.NoArgs,
@@ -44,13 +48,29 @@ func aclCreateCommand() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			return a.Ask(cmd, func(context.Context, *kadm.Client) error {
-				return changeACLs(&a, cmd, kafkaops.SendACLs,
-					acls)
+			return a.Ask(cmd, func(ctx context.Context, _ *kadm.Client) error {
+				now, err := readACLs(ctx, &a)
+				if errors.Is(err, kerr.ClusterAuthorizationFailed) && !review.DryRun {
+					err = nil // whoever is denied Describe may still have Alter
+				}
+				if err != nil {
+					return errors.New(kafkaops.Reason(err))
+				}
+
+				p, err := now.Create(acls)
+				if err != nil {
+					return err
+				}
+				if ok, err := review.Approve(cmd, &a, a.Format, p); !ok {
+					return err
+				}
+				return changeACLs(&a, cmd, kafkaops.SendACLs, acls)
 			})
 		},
 	}
 	a.AddFlags(cmd)
+	review.AddFlags(cmd)
+	review.AddAllowLossFlag(cmd)
 	flags.addFlags(cmd, "literal", "literal: the whole name of a resource; prefixed: how names begin")
 	return cmd
 }
@@ -86,7 +106,7 @@ func aclListCommand() *cobra.Command {
 
 func aclDeleteCommand() *cobra.Command {
 	var a connect.ClientFlags
-	var sure output.Confirmation
+	var review output.Review
 	var filter aclFlags
 	var dry bool
 	cmd := &cobra.Command{
@@ -104,20 +124,20 @@ func aclDeleteCommand() *cobra.Command {
 			}
 
 			return a.Ask(cmd, func(ctx context.Context, _ *kadm.Client) error {
-				acls, err := selectACLs(ctx, &a, &filter)
+				now, err := readACLs(ctx, &a)
 				if err != nil {
-					return err
+					return errors.New(kafkaops.Reason(err))
 				}
+				acls := filter.among(now.All)
 				if len(acls) == 0 {
 					return errors.New("no ACL matches: varve security acl list shows all")
 				}
 
-				shown := ShowACLs(acls)
 				if dry {
+					shown := ShowACLs(acls)
 					return a.Print(cmd.OutOrStdout(), shown, aclTable(shown, false))
 				}
-				question := fmt.Sprintf("Delete these %d ACLs?", len(acls))
-				if err := sure.AskAbout(cmd, &a, aclTable(shown, false), question); err != nil {
+				if ok, err := review.Approve(cmd, &a, a.Format, now.Delete(acls)); !ok {
 					return err
 				}
 				return changeACLs(&a, cmd, kafkaops.WithdrawACLs, acls)
@@ -126,7 +146,7 @@ func aclDeleteCommand() *cobra.Command {
 	}
 
 	a.AddFlags(cmd)
-	sure.AddFlag(cmd)
+	review.AddFlags(cmd)
 	filter.addFlags(cmd, "any", filterPatterns)
 	cmd.Flags().BoolVarP(&dry, "dry", "d", false, "only show which ACLs would be deleted")
 	return cmd
@@ -140,7 +160,26 @@ func selectACLs(ctx context.Context, a *connect.ClientFlags, filter *aclFlags) (
 	if err != nil {
 		return nil, errors.New(kafkaops.Reason(err))
 	}
-	return slices.DeleteFunc(acls, func(acl metadata.ACL) bool { return !filter.selects(acl) }), nil
+	return filter.among(acls), nil
+}
+
+// readACLs returns what a plan needs to know of the cluster.
+func readACLs(ctx context.Context, a *connect.ClientFlags) (now accessplan.ACLs, _ error) {
+	ctx, cancel := context.WithTimeout(ctx, connect.RequestTimeout)
+	defer cancel()
+
+	connection, err := a.Read(ctx)
+	if err != nil {
+		return now, err
+	}
+	user, _ := connection.Login()
+	now.Caller = "User:" + user
+
+	if now.All, err = kafkaops.FetchACLs(ctx, a.Client); err != nil {
+		return now, err
+	}
+	now.Open, err = accessplan.ReadOpen(ctx, a.Client)
+	return now, err
 }
 
 // changeACLs creates or deletes ACLs, and prints what has become of each.

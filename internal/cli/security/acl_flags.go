@@ -127,7 +127,7 @@ func (f *aclFlags) combine() ([]metadata.ACL, error) {
 			}
 		}
 	}
-	if err := aclcheck.Check(acls); err != nil {
+	if err := aclcheck.Check(acls); err != nil { // before any broker is asked
 		return nil, err
 	}
 	return acls, nil
@@ -151,6 +151,11 @@ func (g aclGrantees) begin(allow bool) []metadata.ACL {
 // selectsAll returns true if the filter names no principal, host, resource or operation.
 func (f *aclFlags) selectsAll() bool {
 	return f.allow.isEmpty() && f.deny.isEmpty() && len(f.resources)+len(f.operations) == 0
+}
+
+// among returns those of acls that the filter matches.
+func (f *aclFlags) among(acls []metadata.ACL) []metadata.ACL {
+	return slices.DeleteFunc(slices.Clone(acls), func(a metadata.ACL) bool { return !f.selects(a) })
 }
 
 // selects returns true if the filter matches an ACL. What the flags do not name matches everything.

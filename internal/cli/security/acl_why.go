@@ -13,6 +13,7 @@ import (
 	"varve/internal/broker/authconfig"
 	"varve/internal/cli/connect"
 	"varve/internal/cli/output"
+	"varve/internal/cli/topic"
 	"varve/internal/client/kafkaops"
 	"varve/internal/config"
 	"varve/internal/config/configfile"
@@ -80,6 +81,7 @@ super.users and allow.everyone.if.no.acl.found. Without it, the ACLs alone decid
 	cmd.Flags().StringVar(&q.host, "host", "127.0.0.1", "the address from which it connects")
 	cmd.Flags().StringVar(&q.operation, "operation", "", "what, as read or alter_configs")
 	cmd.Flags().StringVar(&q.resource, "resource", "", "on what: topic:NAME, group:ID, transactional_id:ID or cluster")
+	topic.AllowOneValue(cmd, "principal", "host", "operation", "resource")
 	for _, name := range []string{"principal", "operation", "resource"} {
 		_ = cmd.MarkFlagRequired(name) // fails only for a flag that is not there
 	}

@@ -13,6 +13,8 @@ import (
 
 	"varve/internal/base/textfmt"
 	"varve/internal/cli/connect"
+	"varve/internal/cli/output"
+	"varve/internal/client/accessplan"
 	"varve/internal/client/clusterfile"
 	"varve/internal/client/kafkaops"
 	"varve/metadata"
@@ -57,11 +59,26 @@ func (f *entityFlags) readOne() (metadata.QuotaEntity, error) {
 	return f.read()
 }
 
+// A quotaChange is one run of varve security quota alter or delete.
+type quotaChange struct {
+	connect.ClientFlags
+	review    output.Review
+	whom      entityFlags
+	set       map[string]string
+	unset     []string
+	unsetsAll bool
+	onlyCheck bool
+}
+
+func (c *quotaChange) addFlags(cmd *cobra.Command) {
+	c.AddFlags(cmd)
+	c.review.AddFlags(cmd)
+	c.whom.addFlags(cmd)
+}
+
 func quotaAlterCommand() *cobra.Command {
-	var a connect.ClientFlags
-	var whom entityFlags
-	var add, remove []string
-	var dry bool
+	c := quotaChange{set: map[string]string{}}
+	var add []string
 	cmd := &cobra.Command{
 		Use:   "alter",
 		Short: "Set and remove quotas",
@@ -72,73 +89,93 @@ request_percentage and controller_mutation_rate. Addresses can have connection_c
 		Aliases: []string{"create"},
 		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			entity, err := whom.readOne()
+			entity, err := c.whom.readOne()
 			if err != nil {
 				return err
 			}
-			set := map[string]string{}
 			for _, text := range add {
 				key, value, _ := strings.Cut(text, "=")
 				if _, err := clusterfile.ParseQuota(value); err != nil {
 					return fmt.Errorf("--add %s: write KEY=VALUE: %w", text, err)
 				}
-				set[key] = value
+				c.set[key] = value
 			}
-			if len(set)+len(remove) == 0 {
+			if len(c.set)+len(c.unset) == 0 {
 				return errors.New("nothing to change: give --add KEY=VALUE or --delete KEY")
 			}
-
-			return tryQuota(&a, cmd, entity, func(ctx context.Context, admin *kadm.Client) error {
-				return kafkaops.AlterQuotas(ctx, admin, entity, set, remove, dry)
-			})
+			return c.Ask(cmd, func(_ context.Context, admin *kadm.Client) error { return c.run(cmd, admin, entity) })
 		},
 	}
 
-	a.AddFlags(cmd)
-	whom.addFlags(cmd)
+	c.addFlags(cmd)
 	cmd.Flags().StringSliceVar(&add, "add", nil, "KEY=VALUE to set; may be repeated")
-	cmd.Flags().StringSliceVar(&remove, "delete", nil, "key to remove; may be repeated")
-	cmd.Flags().BoolVar(&dry, "dry", false, "only check whether the quotas could be changed")
+	cmd.Flags().StringSliceVar(&c.unset, "delete", nil, "key to remove; may be repeated")
+	cmd.Flags().BoolVar(&c.onlyCheck, "dry", false, "only check whether the quotas could be changed")
 	return cmd
 }
 
 func quotaDeleteCommand() *cobra.Command {
-	var a connect.ClientFlags
-	var whom entityFlags
+	c := quotaChange{unsetsAll: true}
 	cmd := &cobra.Command{
 		Use:     "delete",
 		Short:   "Remove all quotas of a user, client or address",
 		Example: `  varve security quota delete --name user=alice`,
 		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			entity, err := whom.readOne()
+			entity, err := c.whom.readOne()
 			if err != nil {
 				return err
 			}
-			return tryQuota(&a, cmd, entity, func(ctx context.Context, admin *kadm.Client) error {
-				all, err := kafkaops.FetchQuotas(ctx, admin)
-				if err != nil {
-					return err
-				}
-				if len(all[entity]) == 0 {
-					return errors.New("it has no quota: varve security quota list shows all")
-				}
-				return kafkaops.AlterQuotas(ctx, admin, entity, nil, slices.Collect(maps.Keys(all[entity])), false)
-			})
+			return c.Ask(cmd, func(_ context.Context, admin *kadm.Client) error { return c.run(cmd, admin, entity) })
 		},
 	}
-	a.AddFlags(cmd)
-	whom.addFlags(cmd)
+	c.addFlags(cmd)
 	return cmd
 }
 
-// tryQuota calls change, and prints whether it has succeeded for entity.
-func tryQuota(a *connect.ClientFlags, cmd *cobra.Command, entity metadata.QuotaEntity,
-	change func(context.Context, *kadm.Client) error) error {
-	return a.Ask(cmd, func(ctx context.Context, admin *kadm.Client) error {
-		try := func(ctx context.Context, _ string) error { return change(ctx, admin) }
-		return a.PrintOutcomes(cmd, "ENTITY", connect.TryEach(ctx, []string{clusterfile.DescribeEntity(entity)}, try))
-	})
+func (c *quotaChange) run(cmd *cobra.Command, admin *kadm.Client, entity metadata.QuotaEntity) error {
+	finish := func(err error) error {
+		outcome := connect.NewOutcome(clusterfile.DescribeEntity(entity), err)
+		return c.PrintOutcomes(cmd, "ENTITY", []connect.Outcome{outcome})
+	}
+	alter := func(onlyCheck bool) error {
+		ctx, cancel := context.WithTimeout(cmd.Context(), connect.RequestTimeout)
+		defer cancel()
+		return kafkaops.AlterQuotas(ctx, admin, entity, c.set, c.unset, onlyCheck)
+	}
+
+	// A script that names its keys needs no permission to read quotas.
+	isShown := c.review.DryRun || c.review.Asks(cmd)
+	var now map[string]float64
+	if isShown || c.unsetsAll {
+		ctx, cancel := context.WithTimeout(cmd.Context(), connect.RequestTimeout)
+		defer cancel()
+		all, err := kafkaops.FetchQuotas(ctx, admin)
+		if err != nil {
+			return finish(err)
+		}
+		now = all[entity]
+	}
+	if c.unsetsAll {
+		if len(now) == 0 {
+			return finish(errors.New("it has no quota: varve security quota list shows all"))
+		}
+		c.unset = slices.Sorted(maps.Keys(now))
+	}
+
+	p, err := accessplan.Quotas(entity, now, c.set, c.unset)
+	if err != nil {
+		return err
+	}
+	if isShown || c.onlyCheck {
+		if err := alter(true); err != nil || c.onlyCheck {
+			return finish(err)
+		}
+	}
+	if ok, err := c.review.Approve(cmd, c, c.Format, p); !ok {
+		return err
+	}
+	return finish(alter(false))
 }
 
 // A ShownQuota is what varve security quota list says of a user, client or address.

@@ -11,8 +11,11 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kadm"
 
+	"varve/internal/base/plan"
 	"varve/internal/base/textfmt"
 	"varve/internal/cli/connect"
+	"varve/internal/cli/output"
+	"varve/internal/client/accessplan"
 	"varve/internal/client/kafkaops"
 	"varve/internal/store/postgres"
 	"varve/security"
@@ -21,6 +24,7 @@ import (
 // userFlags are the flags of the commands about users.
 type userFlags struct {
 	connect.ClientFlags
+	review   output.Review
 	migrates bool // see openStore
 }
 
@@ -41,20 +45,19 @@ func (p *userFlags) with(cmd *cobra.Command, do func(context.Context, kafkaops.U
 	}
 	if !direct {
 		return p.Ask(cmd, func(ctx context.Context, admin *kadm.Client) error {
-			ctx, cancel := context.WithTimeout(ctx, connect.RequestTimeout)
-			defer cancel()
-			return do(ctx, kafkaops.Users{Admin: admin})
+			return do(ctx, usersOfBrokers{kafkaops.Users{Admin: admin}})
 		})
 	}
 
 	if err := p.Check(); err != nil {
 		return err
 	}
-	store, err := openStore(cmd.Context(), &p.Flags, p.migrates)
+	store, err := openStore(cmd.Context(), &p.Flags, p.migrates && !p.review.DryRun)
 	if err != nil {
 		return err
 	}
 	defer store.Close()
+	cluster.UsePostgres()
 	return do(cmd.Context(), usersInPostgres{store})
 }
 
@@ -91,15 +94,35 @@ func createUserCommand() *cobra.Command {
 				return fmt.Errorf("--iterations: %s: use %d to %d", err.Sentence, security.MinIterations,
 					security.MaxIterations)
 			}
-			password, err := readPassword(cmd, file)
-			if err != nil {
-				return err
+			var password string
+			if !place.review.DryRun { // whoever reviews a plan need not have the secret
+				var err error
+				if password, err = readPassword(cmd, file); err != nil {
+					return err
+				}
 			}
 
 			return place.with(cmd, func(ctx context.Context, users kafkaops.UserStore) error {
 				known, listErr := users.List(ctx)
 				existed := len(known[args[0]]) > 0
-				err := users.SetPassword(ctx, args[0], password, iterations)
+				p, err := accessplan.SetPassword(args[0], existed)
+				if err != nil {
+					return err
+				}
+				if listErr != nil && place.review.DryRun {
+					return errors.New(kafkaops.Reason(listErr))
+				}
+				if listErr != nil { // whoever is denied Describe may still have Alter
+					p = plan.Plan{}
+					p.Remove("the password of user %q, if that exists", args[0])
+				}
+				if !beforeBroker || place.review.DryRun { // nobody attends a start script, even on a terminal
+					if ok, err := place.review.Approve(cmd, &place, place.Format, p); !ok {
+						return err
+					}
+				}
+
+				err = users.SetPassword(ctx, args[0], password, iterations)
 				if beforeBroker && waitsForBrokers(err) && existed {
 					return place.printDone(cmd, "kept the password of", args[0])
 				}
@@ -116,6 +139,7 @@ func createUserCommand() *cobra.Command {
 		},
 	}
 	place.addFlags(cmd)
+	place.review.AddFlags(cmd)
 	cmd.Flags().StringVar(&file, "password-file", "", "file with the password; - is standard input")
 	cmd.Flags().Int32Var(&iterations, "iterations", security.MinIterations, "how often the password is hashed")
 	cmd.Flags().BoolVar(&beforeBroker, "before-broker", false,
@@ -139,7 +163,20 @@ func deleteUserCommand() *cobra.Command {
 		Args:    cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return place.with(cmd, func(ctx context.Context, users kafkaops.UserStore) error {
-				if err := kafkaops.DeleteUser(ctx, users, args[0]); err != nil {
+				known, err := users.List(ctx)
+				if err != nil {
+					return errors.New(kafkaops.Reason(err))
+				}
+				mechanisms, exists := known[args[0]]
+				p, err := accessplan.DeleteUser(args[0], exists)
+				if err != nil {
+					return err
+				}
+				if ok, err := place.review.Approve(cmd, &place, place.Format, p); !ok {
+					return err
+				}
+
+				if err := users.Remove(ctx, args[0], mechanisms); err != nil {
 					return errors.New(kafkaops.Reason(err))
 				}
 				fmt.Fprintf(cmd.ErrOrStderr(), "note: only the password is deleted. ACLs and quotas remain. "+
@@ -150,6 +187,7 @@ func deleteUserCommand() *cobra.Command {
 		},
 	}
 	place.addFlags(cmd)
+	place.review.AddFlags(cmd)
 	return cmd
 }
 

@@ -11,6 +11,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 
 	"varve/internal/base/textfmt"
+	"varve/internal/cli/connect"
+	"varve/internal/client/accessplan"
 	"varve/internal/client/kafkaops"
 	"varve/security"
 )
@@ -36,6 +38,9 @@ func lockUserCommand() *cobra.Command {
 		RunE: func(cmd *cobra.Command, args []string) error {
 			name := strings.TrimPrefix(args[0], "User:")
 			return place.Ask(cmd, func(ctx context.Context, admin *kadm.Client) error {
+				if ok, err := approveLock(cmd, &place, admin, name); !ok {
+					return err
+				}
 				if err := kafkaops.SetLock(ctx, place.Client, string(security.User(name)), true); err != nil {
 					return errors.New(kafkaops.Reason(err))
 				}
@@ -48,7 +53,23 @@ func lockUserCommand() *cobra.Command {
 		},
 	}
 	place.AddFlags(cmd)
+	place.review.AddFlags(cmd)
 	return cmd
+}
+
+// approveLock reports whether to lock a user. A lock is urgent, so a script waits for no plan that nobody reads.
+func approveLock(cmd *cobra.Command, place *userFlags, admin *kadm.Client, name string) (bool, error) {
+	if !place.review.DryRun && !place.review.Asks(cmd) {
+		return true, nil
+	}
+	ctx, cancel := context.WithTimeout(cmd.Context(), connect.RequestTimeout)
+	defer cancel()
+
+	if err := kafkaops.CheckLock(ctx, place.Client, string(security.User(name))); err != nil {
+		return false, errors.New(kafkaops.Reason(err))
+	}
+	tokens, _ := admin.DescribeDelegationTokens(ctx) // most clusters have none; the plan then names no number
+	return place.review.Approve(cmd, place, place.Format, accessplan.LockUser(name, tokens))
 }
 
 func unlockUserCommand() *cobra.Command {

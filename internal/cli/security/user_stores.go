@@ -5,9 +5,32 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 
+	"varve/internal/cli/connect"
+	"varve/internal/client/kafkaops"
 	"varve/internal/store/postgres"
 	"varve/metadata"
 )
+
+// usersOfBrokers gives each call its own timeout, since a person may think for long between two of them.
+type usersOfBrokers struct{ users kafkaops.Users }
+
+func (u usersOfBrokers) List(ctx context.Context) (map[string][]kadm.ScramMechanism, error) {
+	ctx, cancel := context.WithTimeout(ctx, connect.RequestTimeout)
+	defer cancel()
+	return u.users.List(ctx)
+}
+
+func (u usersOfBrokers) SetPassword(ctx context.Context, name, password string, iterations int32) error {
+	ctx, cancel := context.WithTimeout(ctx, connect.RequestTimeout)
+	defer cancel()
+	return u.users.SetPassword(ctx, name, password, iterations)
+}
+
+func (u usersOfBrokers) Remove(ctx context.Context, name string, mechanisms []kadm.ScramMechanism) error {
+	ctx, cancel := context.WithTimeout(ctx, connect.RequestTimeout)
+	defer cancel()
+	return u.users.Remove(ctx, name, mechanisms)
+}
 
 // usersInPostgres is the userStore that needs no broker. The metadata numbers mechanisms as Kafka's
 // protocol does.

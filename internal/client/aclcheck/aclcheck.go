@@ -1,5 +1,5 @@
-// Package aclcheck finds ACLs that would not match what their author means. Brokers store such
-// ACLs, as Kafka's do, so commands refuse them: a denial would deny nothing.
+// Package aclcheck finds ACLs, users and quotas that would not match what their author means. Brokers
+// store them, as Kafka's do, so commands refuse them: a denial would deny nothing.
 package aclcheck
 
 import (
@@ -19,7 +19,7 @@ import (
 
 // An Error says which part of a rule cannot match, and what to write.
 type Error struct {
-	Field         string // principal, host, topic, group, transactional_id or deny
+	Field         string // of an ACL: principal, host, topic, group, transactional_id or deny
 	Value, Remedy string
 }
 
@@ -60,7 +60,10 @@ var neverChecked = map[kmsg.ACLResourceType][]kmsg.ACLOperation{
 // spacedSubject matches a certificate's subject as openssl and keytool print it.
 var spacedSubject = regexp.MustCompile(`^\w+( = |=.*[^\\], +\w+=)`)
 
-const trimRemedy = "remove the spaces, quotes or invisible characters around the name"
+const (
+	trimRemedy    = "remove the spaces, quotes or invisible characters around the name"
+	subjectRemedy = "write a subject without spaces between its parts, as in CN=alice,O=shop"
+)
 
 func isPadded(name string) bool {
 	return name != strings.TrimFunc(name, func(r rune) bool {
@@ -81,7 +84,7 @@ func checkPrincipal(principal string) *Error {
 	case name != "*" && strings.HasSuffix(name, "*"):
 		err.Remedy = "write a whole name, or User:* for everybody"
 	case spacedSubject.MatchString(name):
-		err.Remedy = "write a subject without spaces between its parts, as in CN=alice,O=shop"
+		err.Remedy = subjectRemedy
 	default:
 		return nil
 	}

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"math"
 	"net/netip"
+	"regexp"
 	"strconv"
 	"strings"
 
@@ -119,6 +120,18 @@ func ParseQuota(text string) (float64, error) {
 		return 0, fmt.Errorf("%q is no quota: take a number above 0, without a unit", text)
 	}
 	return value, nil
+}
+
+// groupedDigits matches a number that is a thousand times more where a dot groups digits.
+var groupedDigits = regexp.MustCompile(`^[1-9]\d{0,2}\.\d{3}$`)
+
+// ParseQuotaOf is ParseQuota for the quota with a name. It refuses 10.000 bytes, which would be ten.
+func ParseQuotaOf(name, text string) (float64, error) {
+	isWhole := strings.HasSuffix(name, "_byte_rate") || name == "connection_creation_rate"
+	if isWhole && groupedDigits.MatchString(text) {
+		return 0, fmt.Errorf("%q is ambiguous: write a whole number without a dot", text)
+	}
+	return ParseQuota(text)
 }
 
 // FormatQuota writes the value of a quota with all its digits.

@@ -19,23 +19,27 @@ import (
 // A parser makes a File.
 type parser struct {
 	reader
-	file File
-	// lines has the line of each thing that the file has named so far, by its words.
+	sources Sources
+	start   int // what the lines of the current source are counted from in file and lines
+	file    File
+	// lines has the line of each thing that the sources have named so far, by its words.
 	lines map[string]int
 }
 
 // Parse reads all YAML documents of a file, which may be Strimzi's KafkaTopic resources.
 // If there are mistakes, it returns them by line, and the file is of no use.
 // No mistake repeats what stands in place of a password.
-func Parse(text string) (*File, []Mistake) {
-	p := &parser{lines: map[string]int{}}
+func Parse(text string) (*File, []Mistake) { return Sources{{Text: text}}.Parse() }
+
+// parse adds a source to p.file, and returns its mistakes with their own lines.
+func (p *parser) parse(text string) []Mistake {
+	p.mistakes = nil
 	for i, line := range strings.Split(text, "\n") {
 		if !utf8.ValidString(line) {
-			return nil, []Mistake{{i + 1, "this line is not UTF-8: save the file in that encoding"}}
+			return []Mistake{{i + 1, "this line is not UTF-8: save the file in that encoding"}}
 		}
 	}
 
-	p.file.Brokers.Set = map[string]string{}
 	for _, n := range p.documents(text) {
 		if p.mapping(n, "the file")["kind"] != nil {
 			p.kubernetesObject(n)
@@ -44,7 +48,7 @@ func Parse(text string) (*File, []Mistake) {
 		}
 	}
 	slices.SortStableFunc(p.mistakes, func(a, b Mistake) int { return cmp.Compare(a.Line, b.Line) })
-	return &p.file, p.mistakes
+	return p.mistakes
 }
 
 func (p *parser) document(root *yaml.Node) {
@@ -78,7 +82,9 @@ func (p *parser) addBrokerSettings(s Settings) {
 		p.once(s.Line, "setting "+name)
 	}
 	all := &p.file.Brokers
-	all.Line = cmp.Or(all.Line, s.Line)
+	if all.Line == 0 && s.Line != 0 {
+		all.Line = p.start + s.Line
+	}
 	all.Unset = append(all.Unset, s.Unset...)
 	maps.Copy(all.Set, s.Set)
 }
@@ -86,10 +92,10 @@ func (p *parser) addBrokerSettings(s Settings) {
 // once notes a mistake if the file has named a thing before: the two entries may disagree.
 func (p *parser) once(line int, thing string) {
 	if before, isNamed := p.lines[thing]; isNamed {
-		p.note(line, "%s is in line %d already: keep one of them", thing, before)
+		p.note(line, "%s is in %s already: keep one of them", thing, p.place(before))
 		return
 	}
-	p.lines[thing] = line
+	p.lines[thing] = p.start + line
 }
 
 // settings reads the fields settings and unset.
@@ -135,7 +141,7 @@ func (p *parser) refuseSecrets(settings map[string]*yaml.Node) {
 
 // entry reads what all entries have. One that is deleted has none of the fields in notDeleted.
 func (p *parser) entry(n *yaml.Node, fields map[string]*yaml.Node, notDeleted ...string) Entry {
-	e := Entry{Line: n.Line, Delete: p.truth(fields["delete"], "delete")}
+	e := Entry{Line: p.start + n.Line, Delete: p.truth(fields["delete"], "delete")}
 	for _, name := range notDeleted {
 		// A forgotten hyphen would join a deletion to the entry before it.
 		if e.Delete && fields[name] != nil {
@@ -315,7 +321,7 @@ func (p *parser) quota(n *yaml.Node) {
 
 	values := p.mapping(fields["settings"], "settings")
 	for name, text := range q.Settings.Set {
-		if _, err := ParseQuota(text); err != nil {
+		if _, err := ParseQuotaOf(name, text); err != nil {
 			p.note(values[name].Line, "%s: %v", name, err)
 		}
 	}

@@ -247,7 +247,13 @@ func (p *planner) quota(q Quota) {
 	case len(now) == 0:
 		step.Action = Create
 	}
-	p.changeSettings(step, q.Settings, now, cleanNumber)
+
+	// The plan shows the values as brokers will store them.
+	wanted := Settings{Set: map[string]string{}, Unset: q.Settings.Unset}
+	for name, text := range q.Settings.Set {
+		wanted.Set[name] = cleanNumber(name, text)
+	}
+	p.changeSettings(step, wanted, now, cleanNumber)
 }
 
 func (p *planner) user(u User, setPassword bool) {

@@ -73,7 +73,10 @@ func TestHealthBehindACLs(t *testing.T) {
 	}
 	bundle(" 0 missing")
 
-	const deny = "security acl create --deny-principal ANONYMOUS --operation describe "
+	firstACL := words("security acl create --allow-principal ann --operation read --topic secret --brokers", c.addr)
+	mustRefuse(t, `also removes all access to topic "secret"`, firstACL...)
+
+	const deny = "security acl create --allow-loss --deny-principal ANONYMOUS --operation describe "
 	c.awaitVerdict(deny+"--topic sec --resource-pattern-type prefixed", 0, "OK")
 	c.awaitVerdict("cluster status", 0, "of 1 topic, on which this user lacks Describe")
 

@@ -19,12 +19,32 @@ func TestConsoleEdits(t *testing.T) {
 	log := filepath.Join(t.TempDir(), "audit")
 	r := startConsoleRig(t, map[string]string{"varve.audit.log": log})
 	admin, alice := r.logIn("admin", "127.0.0.1"), r.logIn("alice", "127.0.0.1")
+
+	// What would match nothing is refused, even if it is confirmed.
+	const denial = "acl?permission=DENY&"
+	for address, want := range map[string]string{
+		denial + "principal=alice&name=pay*":               "leave out the *",
+		denial + "principal=alice&name=pay+":               "remove the spaces",
+		denial + "principal=user:alice&name=pay":           "capital U",
+		denial + "principal=alice&name=pay&host=localhost": "one IP address",
+		"user?name=bob+&password=x":                        "remove the spaces",
+		"quota?user=User:alice&limit=5":                    "leave out User:",
+		"quota?user=alice&limit=10.000":                    "without a dot",
+	} {
+		page, query, _ := strings.Cut(address, "?")
+		form, err := url.ParseQuery(query + "&confirm=")
+		check(t, err)
+		if body := admin.send("edit/"+page, form).Body.String(); !strings.Contains(body, want) {
+			t.Errorf("%s lacks %q: %s", address, want, body)
+		}
+	}
+
 	for _, c := range []struct{ page, form, preview, list, shows, audited string }{
 		{"user", "name=<b>&password=hunter2", `creates user "<b>"`, "security", "&lt;b&gt;", "AlterUser"},
 		{"user", "name=<b>&action=delete", "deletes user", "security", "&lt;b&gt;", "AlterUser"},
-		{"acl", "principal=bob&name=*", "of any name", "security?list=acls", "User:bob", "CreateA"},
-		{"acl", "principal=bob&name=*&action=delete", "deletes the rule", "security?list=acls", "User:bob", "DeleteA"},
-		{"quota", "user=<default>&limit=7654321", "each user", "security?list=quotas", "7654321", "AlterClientQuotas"},
+		{"acl", "principal=bob&name=*", `topic "*"`, "security?list=acls", "User:bob", "CreateA"},
+		{"acl", "principal=bob&name=*&action=delete", "removes the ACL", "security?list=acls", "User:bob", "DeleteA"},
+		{"quota", "user=<default>&limit=7.654321e6", "to 7654321", "security?list=quotas", "7654321", "AlterClientQ"},
 		{"quota", "user=<default>", "the default", "security?list=quotas", "7654321", "AlterClientQuotas"},
 		{"schema", `name=pay-value&schema="int"`, "adds a version", "schemas", "pay-value", "register version 1"},
 		{"compatibility", "name=pay-value&level=FULL", "from BACKWARD to FULL", "schemas", "FULL", "set config"},

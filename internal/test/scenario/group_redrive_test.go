@@ -280,7 +280,7 @@ func TestDeadLettersBetweenSecuredBrokers(t *testing.T) {
 	}
 	for _, acl := range []string{"ANONYMOUS --operation alter,create,describe --cluster",
 		"broker --operation cluster_action --cluster", "ANONYMOUS --operation read --topic dlq.flights"} {
-		q.awaitVerdict("security acl create --allow-principal "+acl, 0, "OK")
+		q.awaitVerdict("security acl create --allow-loss --allow-principal "+acl, 0, "OK")
 	}
 	q.createOn("flights", []int32{1})
 	q.awaitCount(2, `SELECT count(DISTINCT owner) FROM coordinator_shard WHERE owner > 0`)
