@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"varve/internal/base/plan"
 	"varve/internal/client/clusterfile"
 	"varve/internal/client/kafkaops"
 	"varve/internal/registry/client"
@@ -24,8 +25,9 @@ type Cluster struct {
 	Timeout   time.Duration     // of each step
 	Passwords map[string]string // by user, for the steps that set one
 	Registry  *client.Client    // for a file with schemas
-	// ChangeMirror takes the step about a mirror, or with dry checks it.
-	ChangeMirror func(ctx context.Context, name string, dry bool) error
+	// PlanMirror checks the step about a mirror, and ChangeMirror takes it.
+	PlanMirror   func(ctx context.Context, name string) (plan.Plan, error)
+	ChangeMirror func(ctx context.Context, name string) error
 
 	schemas map[string]schemaChange // by subject, from PlanSchemas
 }

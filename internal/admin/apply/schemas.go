@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"slices"
 
+	"varve/internal/base/plan"
 	"varve/internal/client/clusterfile"
 	"varve/internal/registry/catalog"
 	"varve/internal/registry/client"
@@ -19,6 +20,7 @@ type schemaChange struct {
 	level   catalog.Level    // empty: it stays
 	request *catalog.Request // nil: no new version
 	version int32            // that has the file's schema afterwards; 0: the file has none
+	deleted []int32          // the versions that a deletion takes
 }
 
 type schemaPlanner struct {
@@ -211,13 +213,39 @@ func (p *schemaPlanner) deletions(schemas []clusterfile.Schema) (steps []cluster
 			if !s.Delete || !p.copy.HasSubject(s.Subject, false) {
 				continue
 			}
-			if p.results[s.Subject] = p.copy.SoftDelete(s.Subject, 0); p.results[s.Subject] == nil {
+			var live []int32
+			for _, v := range p.copy.Versions(s.Subject, catalog.Filter{}) {
+				live = append(live, v.Version)
+			}
+			p.results[s.Subject] = p.copy.SoftDelete(s.Subject, 0)
+			if p.results[s.Subject] == nil {
+				p.changes[s.Subject] = schemaChange{deleted: live}
 				steps = append(steps, clusterfile.Step{Action: clusterfile.Delete, Kind: clusterfile.OfSchema,
 					Name: s.Subject, Line: s.Line, Details: []string{"all versions; records stay readable"}})
 			}
 		}
 	}
 	return steps
+}
+
+// PlanSchemaDeletion plans to delete versions of a subject, which are in ascending order.
+func PlanSchemaDeletion(subject string, versions []int32, permanent bool) (p plan.Plan) {
+	var what string
+	switch n := len(versions); n {
+	case 0:
+		return p
+	case 1:
+		what = fmt.Sprintf("version %d of subject %s", versions[0], subject)
+	default:
+		what = fmt.Sprintf("%d versions of subject %s, from %d to %d", n, subject, versions[0], versions[n-1])
+	}
+
+	if permanent {
+		p.Remove("%s, permanently: clients may no longer be able to decode the records", what)
+	} else {
+		p.Remove("%s; the records stay readable", what)
+	}
+	return p
 }
 
 // changeSchema takes a step of PlanSchemas.

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -16,11 +15,12 @@ import (
 )
 
 // Check has the brokers check the steps without taking them, and returns what they refuse.
-// Kafka's protocol has no such check for users, ACLs and deletions.
+// Kafka's protocol has no such check for users, ACLs and deletions. Consequences checks mirrors.
 func (c *Cluster) Check(ctx context.Context, steps []clusterfile.Step,
 	onlyPlan bool) (mistakes []clusterfile.Mistake) {
 	for _, step := range steps {
-		if step.Action == clusterfile.Delete || step.Kind == clusterfile.OfUser || step.Kind == clusterfile.OfACL {
+		if step.Action == clusterfile.Delete || step.Kind == clusterfile.OfUser || step.Kind == clusterfile.OfACL ||
+			step.Kind == clusterfile.OfMirror {
 			continue
 		}
 		err := c.take(ctx, step, true)
@@ -29,8 +29,7 @@ func (c *Cluster) Check(ctx context.Context, steps []clusterfile.Step,
 		if err == nil || onlyPlan && lacksPermission(err) {
 			continue
 		}
-		mistakes = append(mistakes, clusterfile.Mistake{Line: step.Line,
-			Text: fmt.Sprintf("%s %s: %s", step.Kind, step.Name, kafkaops.Reason(err))})
+		mistakes = append(mistakes, stepMistake(step, err))
 	}
 	return mistakes
 }
@@ -67,7 +66,7 @@ func (c *Cluster) TakeNext(ctx context.Context, steps []clusterfile.Step) []erro
 // steps that Check chooses.
 func (c *Cluster) take(ctx context.Context, step clusterfile.Step, dry bool) error {
 	if step.Kind == clusterfile.OfMirror { // it may create many topics
-		return c.ChangeMirror(ctx, step.Name, dry)
+		return c.ChangeMirror(ctx, step.Name)
 	}
 	ctx, cancel := context.WithTimeout(ctx, c.Timeout)
 	defer cancel()

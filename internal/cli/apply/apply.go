@@ -6,23 +6,20 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
-	"os"
-	"path/filepath"
 	"slices"
+	"strings"
 
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kadm"
 
 	"varve/internal/admin/apply"
+	"varve/internal/base/plan"
 	"varve/internal/base/textfmt"
-	"varve/internal/base/textinput"
 	"varve/internal/cli/connect"
 	"varve/internal/cli/output"
 	"varve/internal/client/clusterfile"
 	"varve/internal/client/kafkaops"
 	"varve/internal/config"
-	"varve/internal/config/environ"
 	"varve/internal/replication/bucketpath"
 )
 
@@ -32,7 +29,10 @@ What the file does not name stays as it is. Only "delete: true" deletes somethin
 Topics, schemas, settings and quotas are checked before anything is changed. If a step fails all the same, the command
 stops there. Run it again to go on: a second run changes nothing that is done.
 
-The file may have several YAML documents, and KafkaTopic resources of Strimzi.
+Each step says what it removes. A loss that the file does not ask for, but only causes, needs --allow-loss.
+
+The file may have several YAML documents, and KafkaTopic resources of Strimzi. Several files are applied as one, and
+must not name the same thing.
 
   topics:
     - name: orders
@@ -55,19 +55,22 @@ docs/cli.md has all fields.`
 // applyOptions are the flags and the state of varve apply.
 type applyOptions struct {
 	connect.ClientFlags
-	sure         output.Confirmation
-	path         string
+	review       output.Review
+	paths        []string
 	onlyPlan     bool
 	setPasswords bool
 
+	sources clusterfile.Sources
 	cluster apply.Cluster
 }
 
 // An AppliedStep is what varve apply says of a step.
 type AppliedStep struct {
 	clusterfile.Step
-	Done  bool   `json:"done"`
-	Error string `json:"error,omitempty"`
+	File         string    `json:"file"`
+	Consequences plan.Plan `json:"consequences,omitzero"`
+	Done         bool      `json:"done"`
+	Error        string    `json:"error,omitempty"`
 }
 
 // Command returns varve apply.
@@ -78,10 +81,10 @@ func Command() *cobra.Command {
 		Short: "Make topics, schemas, settings, users, ACLs and quotas as a file says",
 		Long:  applyLong,
 		Example: `  varve apply -f cluster.yaml --plan
-  varve apply -f cluster.yaml --profile prod`,
+  varve apply -f topics.yaml -f users.yaml --profile prod`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			file, err := a.readFile(cmd)
+			file, err := a.readFiles(cmd)
 			if err != nil {
 				return err
 			}
@@ -100,74 +103,14 @@ func Command() *cobra.Command {
 
 	a.AddFlags(cmd)
 	a.AddRegistryFlag(cmd)
-	a.sure.AddFlag(cmd)
-	cmd.Flags().StringVarP(&a.path, "file", "f", "", "the file, in YAML; - is standard input")
-	cmd.Flags().BoolVar(&a.onlyPlan, "plan", false, "only show what would change")
+	a.review.AddFlags(cmd)
+	a.review.AddAllowLossFlag(cmd)
+	cmd.Flags().StringArrayVarP(&a.paths, "file", "f", nil, "a file in YAML; - is standard input; may be repeated")
+	cmd.Flags().BoolVar(&a.onlyPlan, "plan", false,
+		"only show the steps; unlike --dry-run, also succeeds if they need --allow-loss")
 	cmd.Flags().BoolVar(&a.setPasswords, "set-passwords", false, "set the passwords of users who exist, too")
 	_ = cmd.MarkFlagRequired("file") // fails only for a flag that is not there
 	return cmd
-}
-
-func (a *applyOptions) readFile(cmd *cobra.Command) (*clusterfile.File, error) {
-	var data []byte
-	var err error
-	if a.path == "-" {
-		data, err = io.ReadAll(cmd.InOrStdin())
-	} else {
-		data, err = os.ReadFile(a.path)
-	}
-	if err != nil {
-		return nil, fmt.Errorf("--file: %w", err)
-	}
-	text, err := textinput.Decode(a.path, data)
-	if err != nil {
-		return nil, err
-	}
-	file, mistakes := clusterfile.Parse(text)
-	if len(mistakes) == 0 {
-		mistakes = readSchemas(file.Schemas, filepath.Dir(a.path))
-	}
-	return file, a.refuse(cmd, mistakes)
-}
-
-// readSchemas replaces the files of schemas by their text. A path that is relative begins in dir.
-func readSchemas(schemas []clusterfile.Schema, dir string) (mistakes []clusterfile.Mistake) {
-	for i, s := range schemas {
-		if s.File == "" {
-			continue
-		}
-		text, err := textinput.ReadFile(resolve(s.File, dir))
-		if err == nil && text == "" {
-			err = fmt.Errorf("%s is empty", s.File)
-		}
-		if err != nil {
-			mistakes = append(mistakes, clusterfile.Mistake{Line: s.Line,
-				Text: fmt.Sprintf("schema %s: %v", s.Subject, err)})
-		}
-		schemas[i].Text, schemas[i].File = text, ""
-	}
-	return mistakes
-}
-
-func resolve(path, dir string) string {
-	if filepath.IsAbs(path) {
-		return path
-	}
-	return filepath.Join(dir, path)
-}
-
-// refuse returns an error if there are mistakes. Of several, each gets a line of its own first.
-func (a *applyOptions) refuse(cmd *cobra.Command, mistakes []clusterfile.Mistake) error {
-	switch len(mistakes) {
-	case 0:
-		return nil
-	case 1:
-		return errors.New(mistakes[0].In(a.path))
-	}
-	for _, m := range mistakes {
-		fmt.Fprintln(cmd.ErrOrStderr(), textfmt.Printable(m.In(a.path)))
-	}
-	return fmt.Errorf("%d mistakes in %s: nothing was changed", len(mistakes), a.path)
 }
 
 func (a *applyOptions) run(ctx context.Context, cmd *cobra.Command, file *clusterfile.File) error {
@@ -182,32 +125,22 @@ func (a *applyOptions) run(ctx context.Context, cmd *cobra.Command, file *cluste
 	}
 	now.Caller, _ = connection.Login()
 
-	// All that can be known to fail is found before the first change.
-	steps, mistakes := clusterfile.Plan(file, now, a.setPasswords)
-	steps, refused := a.cluster.PlanSchemas(ctx, file.Schemas, steps)
-	mirrors, err := a.planMirrors(ctx, file.Mirrors)
+	steps, applied, err := a.planSteps(ctx, cmd, file, now)
 	if err != nil {
 		return err
 	}
-	steps = append(steps, mirrors...)
-	mistakes = slices.Concat(mistakes, refused, a.cluster.Check(ctx, steps, a.onlyPlan))
-	if !a.onlyPlan { // whoever reviews a plan need not have the secrets
-		mistakes = append(mistakes, a.findPasswords(ctx, steps)...)
-	}
-	if ctx.Err() != nil {
-		return output.ErrDeclined
-	}
-	if err := a.refuse(cmd, mistakes); err != nil {
+	if a.review.DryRun {
+		_, err := a.review.Approve(cmd, a, a.Format, planOf(applied))
 		return err
 	}
 
-	applied := []AppliedStep{}
-	for _, step := range steps {
-		applied = append(applied, AppliedStep{Step: step})
-	}
 	var failure error
 	if !a.onlyPlan && len(steps) > 0 {
-		if err := a.sure.AskAbout(cmd, a, stepTable(applied, false), "Make these changes?"); err != nil {
+		if err := planOf(applied).Check(a.review.AllowLoss); err != nil {
+			return err
+		}
+		// A file may have been edited by somebody else, so a person is also asked if it removes nothing.
+		if err := a.review.AskAbout(cmd, a, stepTable(applied, false), "Make these changes?"); err != nil {
 			return err
 		}
 		failure = a.takeSteps(ctx, cmd, steps, applied)
@@ -224,39 +157,54 @@ func (a *applyOptions) run(ctx context.Context, cmd *cobra.Command, file *cluste
 	return errors.Join(failure, a.printSteps(cmd, applied, keepsPasswords))
 }
 
-// findPasswords reads the passwords that the steps set.
-func (a *applyOptions) findPasswords(ctx context.Context, steps []clusterfile.Step) (mistakes []clusterfile.Mistake) {
-	a.cluster.Passwords = map[string]string{}
-	for _, step := range steps {
-		if step.Kind != clusterfile.OfUser || step.Action == clusterfile.Delete {
-			continue
-		}
-		password, err := readSecret(ctx, step.Password, filepath.Dir(a.path))
-		if err != nil {
-			mistakes = append(mistakes, clusterfile.Mistake{Line: step.Line,
-				Text: fmt.Sprintf("the password of %s: %v", step.Name, err)})
-		}
-		a.cluster.Passwords[step.Name] = password
+// planSteps finds all that can be known to fail before the first change. It returns each step twice: to take it, and
+// to show it.
+func (a *applyOptions) planSteps(ctx context.Context, cmd *cobra.Command, file *clusterfile.File,
+	now *clusterfile.Cluster) ([]clusterfile.Step, []AppliedStep, error) {
+	steps, mistakes := clusterfile.Plan(file, now, a.setPasswords)
+	steps, refused := a.cluster.PlanSchemas(ctx, file.Schemas, steps)
+	mirrors, err := a.planMirrors(ctx, file.Mirrors)
+	if err != nil {
+		return nil, nil, err
 	}
-	return mistakes
+	steps = append(steps, mirrors...)
+
+	onlyShows := a.onlyPlan || a.review.DryRun
+	mistakes = slices.Concat(mistakes, refused, a.cluster.Check(ctx, steps, onlyShows))
+	var consequences []plan.Plan
+	if len(mistakes) == 0 { // a value that the brokers refuse has none
+		consequences, mistakes = a.cluster.Consequences(ctx, now, steps)
+	}
+	if !onlyShows { // whoever reviews a plan need not have the secrets
+		mistakes = append(mistakes, a.findPasswords(ctx, steps)...)
+	}
+	if ctx.Err() != nil {
+		return nil, nil, output.ErrDeclined
+	}
+	if err := a.refuse(cmd, mistakes); err != nil {
+		return nil, nil, err
+	}
+
+	shown := []AppliedStep{}
+	for i, step := range steps {
+		s := AppliedStep{Step: step, Consequences: consequences[i]}
+		s.File, s.Line = a.sources.Locate(step.Line)
+		shown = append(shown, s)
+	}
+	return steps, shown, nil
 }
 
-// readSecret returns the value of a variable, or the first line of a file. A path that is relative
-// begins in dir.
-func readSecret(ctx context.Context, s clusterfile.Secret, dir string) (string, error) {
-	if s.Env != "" {
-		if environ.From(ctx).Get(s.Env) == "" {
-			return "", fmt.Errorf("set the variable %s", s.Env)
+// planOf returns the steps as one plan.
+func planOf(steps []AppliedStep) (p plan.Plan) {
+	for _, step := range steps {
+		name := step.Name
+		if step.Kind == clusterfile.OfBrokers || step.Kind == clusterfile.OfACL || step.Kind == clusterfile.OfQuota {
+			name = "of " + name
 		}
-		return environ.From(ctx).Get(s.Env), nil
+		p.Change("%ss %s %s: %s", step.Action, step.Kind, name, strings.Join(step.Details, "; "))
+		p.Add(step.Consequences)
 	}
-
-	path := resolve(s.File, dir)
-	data, err := os.ReadFile(path)
-	if err != nil {
-		return "", err
-	}
-	return textinput.Secret(path, data)
+	return p
 }
 
 // printSteps prints the steps, and below them what they come to.
@@ -282,6 +230,9 @@ func (a *applyOptions) printSteps(cmd *cobra.Command, steps []AppliedStep, keeps
 			count[clusterfile.Delete]))
 	}
 
+	if a.onlyPlan && planOf(steps).Check(a.review.AllowLoss) != nil {
+		summary.Add("some removals are side effects, which need --allow-loss")
+	}
 	if keepsPasswords {
 		summary.Add("users who exist keep their passwords, which brokers do not tell: --set-passwords sets them")
 	}
@@ -291,6 +242,7 @@ func (a *applyOptions) printSteps(cmd *cobra.Command, steps []AppliedStep, keeps
 // stepTable returns steps for people, with a line for each detail.
 func stepTable(steps []AppliedStep, withStatus bool) *textfmt.Table {
 	t := &textfmt.Table{Header: []string{"STATUS", "ACTION", "KIND", "NAME", "LINE", "DETAILS"}, Wide: []string{"LINE"}}
+	severalFiles := slices.ContainsFunc(steps, func(s AppliedStep) bool { return s.File != steps[0].File })
 	for _, step := range steps {
 		status := "not done"
 		switch {
@@ -299,8 +251,12 @@ func stepTable(steps []AppliedStep, withStatus bool) *textfmt.Table {
 		case step.Error != "":
 			status = "FAILED"
 		}
-		t.Add(status, step.Action, step.Kind, step.Name, step.Line, step.Details[0])
-		for _, detail := range step.Details[1:] {
+		line := fmt.Sprint(step.Line)
+		if severalFiles {
+			line = step.File + ":" + line
+		}
+		t.Add(status, step.Action, step.Kind, step.Name, line, step.Details[0])
+		for _, detail := range slices.Concat(step.Details[1:], step.Consequences.Lines()) {
 			t.Rows = append(t.Rows, []string{"", "", "", "", "", textfmt.Printable(detail)})
 		}
 	}
@@ -329,8 +285,8 @@ func (a *applyOptions) takeSteps(ctx context.Context, cmd *cobra.Command, planne
 			step.Done = err == nil
 			if err != nil {
 				step.Error = kafkaops.Reason(err)
-				first = cmp.Or(first, fmt.Errorf("%s:%d: %s %s: %s. Run the command again to go on", a.path, step.Line,
-					step.Kind, step.Name, step.Error))
+				first = cmp.Or(first, fmt.Errorf("%s:%d: %s %s: %s. Run the command again to go on", step.File,
+					step.Line, step.Kind, step.Name, step.Error))
 			}
 		}
 		if first != nil {
