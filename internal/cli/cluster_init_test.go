@@ -39,7 +39,9 @@ func TestClusterInit(t *testing.T) {
 	// An editor has saved the password.
 	certificate, client := read("hosts/a/broker.pem"), read("admin/client.properties")
 	check(t, os.WriteFile(dir+"/admin/password", []byte("\ufeff"+read("admin/password")+"\r\n"), 0o600))
-	mustSay(t, "", line("a d=west")...)
+	mustSay(t, "", words("profile create staging")...)
+	mustSay(t, "with --profile prod.", line("a d=west")...)
+	mustSay(t, "prod false a:9092,b:9092,c:9092,d:9092 admin\nstaging true", words("profile list")...)
 	if read("hosts/a/broker.pem") == certificate || read("admin/client.properties") != client ||
 		read("hosts/d/ca.pem") != read("hosts/b/ca.pem") || !strings.Contains(read("hosts/d/varve.yaml"), "west") {
 		t.Error("want a new certificate for a, and d in its rack with the same authority and logins")

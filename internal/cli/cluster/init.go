@@ -21,6 +21,7 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"varve/internal/base/logging"
+	"varve/internal/base/textfmt"
 	"varve/internal/bucket/buckets"
 	"varve/internal/cli/certs"
 	"varve/internal/cli/connect"
@@ -36,7 +37,8 @@ The brokers get TLS, SCRAM logins, ACLs, an audit log and up to three replicas, 
 broker and admin are created in Postgres. HOST is the name or address by which clients reach a broker.
 
 Keep DIRECTORY: it has the certificate authority and the passwords. With it, the command adds hosts and needs no
-flags. For a host that it knows, it renews the certificate, which is valid for a year.`
+flags. For a host that it knows, it renews the certificate, which is valid for a year. Only the first run
+makes the profile the current one.`
 
 // sharedFile has the settings of all brokers, for hosts that are added later.
 const sharedFile = "cluster.yaml"
@@ -94,7 +96,9 @@ func (s *setup) parse(args []string) (err error) {
 }
 
 func (s *setup) run(cmd *cobra.Command) (err error) {
-	if _, err = os.Stat(filepath.Join(s.dir, sharedFile)); errors.Is(err, fs.ErrNotExist) {
+	_, err = os.Stat(filepath.Join(s.dir, sharedFile))
+	isNew := errors.Is(err, fs.ErrNotExist)
+	if isNew {
 		err = s.create(cmd.Context())
 	} else if err == nil {
 		err = s.load()
@@ -108,16 +112,22 @@ func (s *setup) run(cmd *cobra.Command) (err error) {
 			return err
 		}
 	}
-	if err := s.writeProfile(cmd.Context()); err != nil {
+	isCurrent, err := s.writeProfile(cmd.Context(), isNew)
+	if err != nil {
 		return err
+	}
+
+	usage := "Commands here now use the profile " + s.profile
+	if !isCurrent {
+		usage = "Commands use this cluster with --profile " + textfmt.ShellWord(s.profile)
 	}
 	_, err = fmt.Fprintf(cmd.OutOrStdout(), `Copy each host its directory from %s. In that directory, run as root:
 
     install -m 640 -g varve * /etc/varve
     systemctl enable --now varve
 
-Commands here now use the profile %s. Kafka's tools take %s.
-`, filepath.Join(s.dir, "hosts"), s.profile, s.secrets.File("admin", "client.properties"))
+%s. Kafka's tools take %s.
+`, filepath.Join(s.dir, "hosts"), usage, s.secrets.File("admin", "client.properties"))
 	return err
 }
 
@@ -251,17 +261,18 @@ func writeSettings(path string, set map[string]string) error {
 	return certs.ReplaceFile(path, text)
 }
 
-func (s *setup) writeProfile(ctx context.Context) error {
+// writeProfile makes only the profile of a new cluster the current one: after a renewal, commands go where they went.
+func (s *setup) writeProfile(ctx context.Context, isNew bool) (isCurrent bool, _ error) {
 	all, err := connect.ReadProfiles(ctx)
 	if err != nil {
-		return err
+		return false, err
 	}
 	profile, exists := all.Profiles[s.profile]
 	if !exists {
 		profile = map[string]string{"tls.ca": s.secrets.Authority(), "user": "admin",
 			"pass.file": s.secrets.File("admin", "password")}
 	} else if profile["tls.ca"] != s.secrets.Authority() {
-		return fmt.Errorf("the profile %s is another cluster's: repeat the command with --name", s.profile)
+		return false, fmt.Errorf("the profile %s is another cluster's: repeat the command with --name", s.profile)
 	}
 
 	seeds := strings.FieldsFunc(profile["brokers"], func(r rune) bool { return r == ',' })
@@ -270,6 +281,9 @@ func (s *setup) writeProfile(ctx context.Context) error {
 	}
 	slices.Sort(seeds)
 	profile["brokers"] = strings.Join(slices.Compact(seeds), ",")
-	all.Current, all.Profiles[s.profile] = s.profile, profile
-	return all.Write(ctx)
+	all.Profiles[s.profile] = profile
+	if isNew {
+		all.Current = s.profile
+	}
+	return all.Current == s.profile, all.Write(ctx)
 }

@@ -19,6 +19,7 @@ import (
 	"varve/console"
 	"varve/internal/base/logging"
 	"varve/internal/broker"
+	"varve/internal/cli/connect"
 	"varve/internal/cli/pgserver"
 	"varve/internal/cli/serve"
 	"varve/internal/config"
@@ -39,6 +40,9 @@ type devOptions struct {
 	retention string       // of retentionSetting; empty: the built-in default
 
 	movedBucket string // the URL to which varve tier move has taken the bucket, if it has
+
+	metadataURL string
+	chosen      []connect.Choice // where commands without flags go
 }
 
 // Command returns varve dev.
@@ -96,6 +100,9 @@ func (o devOptions) run(cmd *cobra.Command) (err error) {
 	}
 
 	log := logging.NewStderr()
+	if o.chosen, err = connect.Choices(cmd.Context()); err != nil {
+		log.Warn("cannot tell which cluster other commands use", "error", err)
+	}
 	if o.ephemeral {
 		if o.data, err = os.MkdirTemp("", "varve-dev-"); err != nil {
 			return err
@@ -123,6 +130,7 @@ func (o devOptions) run(cmd *cobra.Command) (err error) {
 	}
 	defer func() { err = errors.Join(err, pg.Stop()) }()
 	defer endWithPostgres(cmd, pg, &err)()
+	o.metadataURL = pg.URL()
 
 	// The brokers are started without a migration of their own, so the schema has to be there
 	// before them.
@@ -258,7 +266,7 @@ func (o devOptions) listener(addr string) string {
 // welcome returns what follows the addresses on the ready line: where the data is, and lines that a
 // person can copy. addr may be several addresses, comma-separated. web is an HTTP port, registry a URL.
 func (o devOptions) welcome(addr, web, registry string) string {
-	data := " data=" + o.data + "\n" + o.missingBrokersWarning()
+	data := " data=" + o.data + "\n" + o.missingBrokersWarning() + o.otherClusterWarning(addr, web, registry)
 	urls := consoleLine(web)
 	if registry != "" {
 		urls = "registry: " + registry + "\n" + urls
