@@ -80,6 +80,7 @@ func TestElections(t *testing.T) {
 	testcli.AwaitOutput(t, "t 0 -1 ", list)
 	mustSay(t, "t 1 2 - -\n", words("topic list -d")...)
 	mustRefuse(t, "PREFERRED_LEADER_NOT_AVAILABLE", words(elect+"t")...)
+	mustSay(t, "removes an unknown number of records of t-0", words(elect+"t --unclean --dry-run")...)
 	if shown, err := onTerminal(t, "n\n", words(elect+"t --unclean")...); !errors.Is(err, output.ErrDeclined) {
 		t.Fatal(shown, err)
 	}

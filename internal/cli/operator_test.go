@@ -18,6 +18,7 @@ func TestOperatorsDay(t *testing.T) {
 	t.Run("ACLs", a.managesACLs)
 	t.Run("quotas", a.managesQuotas)
 	t.Run("apply", a.appliesFiles)
+	t.Run("plans", a.reviewsPlans)
 	t.Run("schemas", a.managesSchemas)
 	t.Run("seek", a.seeksGroups)
 	t.Run("consume by key", a.consumesByKey)

@@ -78,7 +78,7 @@ func TestRegistryImport(t *testing.T) {
 	to.refuses("theirs: version 1: its id 6 means another schema: version 1 of mine", importing)
 	to.says("OK", "subject delete mine --permanent")
 	to.refuses("its id 6 means a permanently deleted schema", importing)
-	to.refuses("missing or excluded", importing+" --exclude money")
+	to.refuses("missing or excluded", importing+" --exclude money --exclude nothing")
 	to.refuses("not found", "schema get harmless")
 	to.says("7 versions imported", importing+" --context old")
 	to.says(":.old:theirs 1 6", "schema get :.old:theirs")

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
 
@@ -14,6 +13,7 @@ import (
 
 	"varve/internal/base/textfmt"
 	"varve/internal/cli/connect"
+	"varve/internal/cli/output"
 	"varve/internal/cli/topic"
 	"varve/internal/client/kafkaops"
 	"varve/internal/config"
@@ -42,12 +42,14 @@ type configOptions struct {
 	kind   kmsg.ConfigResourceType
 	broker int32
 	dry    bool
+	review output.Review // of settings; loggers have none
 }
 
 func addConfigFlags(cmd *cobra.Command, kind kmsg.ConfigResourceType) *configOptions {
 	o := &configOptions{kind: kind}
 	o.AddFlags(cmd)
 	cmd.Flags().Int32Var(&o.broker, "node-id", -1, "only the broker with this id")
+	topic.AllowOneValue(cmd, "node-id")
 	return o
 }
 
@@ -62,14 +64,17 @@ func configCommand() *cobra.Command {
 func configListCommand(kind kmsg.ConfigResourceType, short string) *cobra.Command {
 	cmd := &cobra.Command{Use: "list", Short: short, Aliases: []string{"ls"}, Args: cobra.NoArgs}
 	o := addConfigFlags(cmd, kind)
-	filter := cmd.Flags().String("filter", "", "only names in which this regular expression is found")
+	filters := cmd.Flags().StringArray("filter", nil,
+		"only names in which this regular expression is found; may be repeated")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
-		pattern, err := regexp.Compile(*filter)
+		pattern, err := output.AnyPattern(*filters)
 		if err != nil {
 			return fmt.Errorf("--filter: %w", err)
 		}
 		return o.Ask(cmd, func(ctx context.Context, admin *kadm.Client) error {
-			settings, err := o.describe(ctx, admin, pattern.MatchString)
+			settings, err := o.describe(ctx, admin, func(key string) bool {
+				return pattern == nil || pattern.MatchString(key)
+			})
 			if err != nil {
 				return err
 			}
@@ -121,6 +126,7 @@ all brokers. Times and sizes may have units.`,
 	}
 	o := addConfigFlags(cmd, kmsg.ConfigResourceTypeBroker)
 	cmd.Flags().BoolVar(&o.dry, "dry", false, "only check whether the settings could be changed")
+	o.addReviewFlags(cmd)
 	cmd.SetFlagErrorFunc(func(_ *cobra.Command, err error) error {
 		return fmt.Errorf("%w (write a negative value as KEY=-1)", err)
 	})
@@ -140,6 +146,9 @@ all brokers. Times and sizes may have units.`,
 func configUnsetCommand(kind kmsg.ConfigResourceType, noun, short string) *cobra.Command {
 	cmd := &cobra.Command{Use: "unset " + noun + "...", Short: short, Args: cobra.MinimumNArgs(1)}
 	o := addConfigFlags(cmd, kind)
+	if kind == kmsg.ConfigResourceTypeBroker {
+		o.addReviewFlags(cmd)
+	}
 	cmd.RunE = func(cmd *cobra.Command, keys []string) error {
 		for _, key := range keys {
 			// Brokers call the deletion of a misspelt setting a success.
@@ -203,14 +212,16 @@ func (o *configOptions) alter(cmd *cobra.Command, values map[string]*string) err
 				return err
 			}
 		}
+		if o.kind == kmsg.ConfigResourceTypeBroker && !o.dry {
+			if ok, err := o.approve(cmd, brokers[0], values); !ok {
+				return err
+			}
+		}
+
 		var outcomes []connect.Outcome
 		for _, id := range brokers {
-			name := "all"
-			if id >= 0 {
-				name = fmt.Sprint(id)
-			}
 			err := kafkaops.AlterBrokerConfigs(ctx, o.Client, o.kind, id, values, o.dry)
-			outcomes = append(outcomes, connect.NewOutcome(name, err))
+			outcomes = append(outcomes, connect.NewOutcome(brokerName(id), err))
 		}
 		return o.PrintOutcomes(cmd, "BROKER", outcomes)
 	})

@@ -15,6 +15,7 @@ import (
 	"varve/internal/base/textfmt"
 	"varve/internal/cli/connect"
 	"varve/internal/cli/output"
+	"varve/internal/cli/topic"
 	"varve/internal/client/kafkaops"
 )
 
@@ -66,6 +67,7 @@ func logDirsCommand() *cobra.Command {
 	o.AddFlags(cmd)
 	o.sizes.AddFlag(cmd)
 	cmd.Flags().Int32VarP(&o.broker, "broker", "b", -1, "only the broker with this id")
+	topic.AllowOneValue(cmd, "broker")
 	cmd.Flags().StringSliceVar(&o.topics, "topics", nil, "only these topics")
 	cmd.Flags().StringVar(&o.level, "aggregate-into", "partition", "a row for each broker, dir, topic or partition")
 	cmd.Flags().BoolVar(&o.bySize, "sort-by-size", false, "the largest first")

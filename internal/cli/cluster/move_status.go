@@ -21,13 +21,13 @@ const noMoves = "no partition is moving\n"
 type moveFilter struct {
 	connect.ClientFlags
 	numbers []int32
-	node    int32
+	nodes   []int32
 }
 
 func (f *moveFilter) addFlags(cmd *cobra.Command) {
 	f.AddFlags(cmd)
 	cmd.Flags().Int32SliceVarP(&f.numbers, "partition", "p", nil, "only these partitions")
-	cmd.Flags().Int32Var(&f.node, "node", -1, "only moves to or from this broker")
+	cmd.Flags().Int32SliceVar(&f.nodes, "node", nil, "only moves to or from one of these brokers")
 }
 
 // find returns the selected moves of topics; none: of all. Only Varve's brokers tell reasons and sizes.
@@ -41,8 +41,10 @@ func (f *moveFilter) find(ctx context.Context, admin *kadm.Client, topics []stri
 		only = topicsSet(partitions)
 	}
 	moves, err := kafkaops.ListMoves(ctx, f.Client, only)
+	allNodes := len(f.nodes) == 0 || slices.Equal(f.nodes, []int32{-1})
+	isSelected := func(id int32) bool { return slices.Contains(f.nodes, id) }
 	moves = slices.DeleteFunc(moves, func(m kafkaops.Move) bool {
-		return f.node != -1 && !slices.Contains(append(m.Adding(), m.Removing()...), f.node)
+		return !allNodes && !slices.ContainsFunc(append(m.Adding(), m.Removing()...), isSelected)
 	})
 	if err != nil || len(moves) == 0 {
 		return nil, err

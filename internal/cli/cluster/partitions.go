@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"varve/internal/base/plan"
 	"varve/internal/cli/connect"
 	"varve/internal/cli/output"
 	"varve/internal/cli/topic"
@@ -77,7 +78,7 @@ func partitionsListCommand() *cobra.Command {
 
 type electOptions struct {
 	connect.ClientFlags
-	sure         output.Confirmation
+	review       output.Review
 	numbers      []int32
 	all, unclean bool
 }
@@ -109,28 +110,41 @@ it nor the bucket has are lost, also acknowledged ones. Partitions that need no 
 	}
 
 	o.AddFlags(cmd)
-	o.sure.AddFlag(cmd)
+	o.review.AddFlags(cmd)
 	cmd.Flags().BoolVarP(&o.all, "all", "a", false, "all topics that you may describe")
 	cmd.Flags().Int32SliceVarP(&o.numbers, "partition", "p", nil, "only these partitions")
 	cmd.Flags().BoolVar(&o.unclean, "unclean", false, "accept a leader that lacks records")
 	return cmd
 }
 
+// planElection cannot count the records that an unclean election loses: only the replicas that are down know them.
+func planElection(partitions []kafkaops.PartitionInfo, unclean bool) (p plan.Plan) {
+	for _, at := range partitions {
+		switch {
+		case unclean:
+			p.Remove("an unknown number of records of %s, also acknowledged ones: those that neither the bucket nor "+
+				"the new leader has (replicas %v, last in sync %v)", at.Label(), at.Replicas, at.ISR)
+		case len(at.Replicas) > 0 && at.Leader != at.Replicas[0]:
+			p.Change("makes broker %d the leader of %s, if it is in sync", at.Replicas[0], at.Label())
+		}
+	}
+	return p
+}
+
 func (o *electOptions) elect(cmd *cobra.Command, admin *kadm.Client, partitions []kafkaops.PartitionInfo) error {
 	const notNeeded = "none of these partitions needs an election\n"
 	outcomes := []connect.Outcome{}
+	if ok, err := o.review.Approve(cmd, o, o.Format, planElection(partitions, o.unclean)); !ok {
+		return err
+	}
 	if len(partitions) == 0 { // a request without partitions would stand for all
 		return o.PrintOrSay(cmd.OutOrStdout(), outcomes, notNeeded)
 	}
+
 	how := kadm.ElectPreferredReplica
 	if o.unclean {
 		how = kadm.ElectLiveReplica
-		_, t := topic.ListPartitions(partitions)
-		if err := o.sure.AskAbout(cmd, o, t, "Elect unclean leaders? Acknowledged records may be lost."); err != nil {
-			return err
-		}
 	}
-
 	results, err := admin.ElectLeaders(cmd.Context(), how, topicsSet(partitions))
 	if err != nil {
 		return err

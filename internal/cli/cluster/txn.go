@@ -9,9 +9,11 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kadm"
 
+	"varve/internal/base/plan"
 	"varve/internal/base/textfmt"
 	"varve/internal/cli/connect"
 	"varve/internal/cli/output"
+	"varve/internal/cli/topic"
 	"varve/internal/client/kafkaops"
 )
 
@@ -137,9 +139,30 @@ func listProducers(producers []kadm.DescribedProducer) ([]ListedProducer, *textf
 	return listed, t
 }
 
+// planAbort fails unless a hanging transaction begins at offset.
+func planAbort(ctx context.Context, admin kafkaops.TransactionAdmin, at kafkaops.PartitionName,
+	offset int64) (p plan.Plan, _ error) {
+	set := kadm.TopicsSet{}
+	set.Add(at.Topic, at.Partition)
+	hanging, err := kafkaops.HangingProducers(ctx, admin, set)
+	if err != nil {
+		return p, err
+	}
+
+	for _, producer := range hanging {
+		if producer.CurrentTxnStartOffset == offset {
+			p.Remove("the records that producer %d has written to %s from offset %d on: read_committed consumers "+
+				"will never get them", producer.ProducerID, at.Label(), offset)
+			return p, nil
+		}
+	}
+	return p, fmt.Errorf("no hanging transaction begins at offset %d: check the offset. If varve cluster txn list "+
+		"has the producer, stop it and wait for its transaction's timeout", offset)
+}
+
 func txnAbortCommand() *cobra.Command {
 	var a connect.ClientFlags
-	var sure output.Confirmation
+	var review output.Review
 	var at kafkaops.PartitionName
 	var offset int64
 	cmd := &cobra.Command{
@@ -152,10 +175,16 @@ ACL hides from you looks as if it were hanging.`,
 		Example: `  varve cluster txn abort --topic orders --partition 3 --start-offset 4711`,
 		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			if err := sure.Ask(cmd, &a, "Abort it? read_committed consumers will never get its records."); err != nil {
-				return err
-			}
 			return a.Ask(cmd, func(ctx context.Context, admin *kadm.Client) error {
+				p, err := planAbort(ctx, admin, at, offset)
+				if err != nil {
+					return err
+				}
+				if ok, err := review.Approve(cmd, &a, a.Format, p); !ok {
+					return err
+				}
+
+				// It checks again that the transaction hangs, since the question may have taken long.
 				if err := kafkaops.AbortHanging(ctx, admin, at, offset); err != nil {
 					return err
 				}
@@ -165,11 +194,12 @@ ACL hides from you looks as if it were hanging.`,
 	}
 
 	a.AddFlags(cmd)
-	sure.AddFlag(cmd)
+	review.AddFlags(cmd)
 	cmd.Flags().StringVarP(&at.Topic, "topic", "t", "", "the topic")
 	cmd.Flags().Int32VarP(&at.Partition, "partition", "p", 0, "the partition")
 	cmd.Flags().Int64Var(&offset, "start-offset", 0, "offset of the transaction's first record")
 	for _, flag := range []string{"topic", "partition", "start-offset"} {
+		topic.AllowOneValue(cmd, flag)
 		_ = cmd.MarkFlagRequired(flag) // fails only for a flag that is not there
 	}
 	return cmd

@@ -2,11 +2,13 @@ package cluster
 
 import (
 	"context"
+	"strings"
 
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"varve/internal/admin/health"
+	"varve/internal/base/plan"
 	"varve/internal/cli/connect"
 	"varve/internal/cli/output"
 	"varve/internal/config"
@@ -16,7 +18,7 @@ import (
 func clusterUpgradeCommand() *cobra.Command {
 	var target connect.Flags
 	var out output.Format
-	var dryRun bool
+	var review output.Review
 	cmd := &cobra.Command{
 		Use:   "upgrade",
 		Short: "Raise the feature level, after all brokers are upgraded",
@@ -34,14 +36,17 @@ ALTER on the cluster.`,
 			if err := out.Check(); err != nil {
 				return err
 			}
-			var upgrade health.Upgrade
-			err := target.KafkaOrDirect(cmd.Context(), func(ctx context.Context, client *kgo.Client) (err error) {
-				upgrade, err = health.UpgradeByBrokers(ctx, client, dryRun)
-				return err
-			}, func(ctx context.Context, _ *config.Broker, store *postgres.Store) (err error) {
-				upgrade, err = health.UpgradeInPostgres(ctx, store, dryRun)
-				return err
-			})
+			if review.Asks(cmd) {
+				planned, err := raiseLevel(cmd.Context(), &target, true)
+				if err != nil {
+					return err
+				}
+				if ok, err := review.Approve(cmd, &target, out, planUpgrade(planned)); !ok {
+					return err
+				}
+			}
+
+			upgrade, err := raiseLevel(cmd.Context(), &target, review.DryRun)
 			if err != nil {
 				return err
 			}
@@ -51,6 +56,27 @@ ALTER on the cluster.`,
 
 	target.AddKafkaOrDirectFlags(cmd)
 	out.AddFlag(cmd)
-	cmd.Flags().BoolVar(&dryRun, "dry-run", false, "only check it, and say what it would enable")
+	review.AddFlags(cmd)
 	return cmd
+}
+
+func raiseLevel(ctx context.Context, target *connect.Flags, dryRun bool) (upgrade health.Upgrade, err error) {
+	err = target.KafkaOrDirect(ctx, func(ctx context.Context, client *kgo.Client) (err error) {
+		upgrade, err = health.UpgradeByBrokers(ctx, client, dryRun)
+		return err
+	}, func(ctx context.Context, _ *config.Broker, store *postgres.Store) (err error) {
+		upgrade, err = health.UpgradeInPostgres(ctx, store, dryRun)
+		return err
+	})
+	return upgrade, err
+}
+
+// planUpgrade takes the result of a dry run.
+func planUpgrade(u health.Upgrade) (p plan.Plan) {
+	if u.From == u.To {
+		return p
+	}
+	p.Changes = strings.Split(u.String(), "\n")
+	p.Remove("the way back: the level cannot be lowered, and versions without level %d can no longer join", u.To)
+	return p
 }

@@ -2,6 +2,8 @@
 package profile
 
 import (
+	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"maps"
@@ -12,6 +14,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"varve/internal/base/plan"
 	"varve/internal/base/textfmt"
 	"varve/internal/base/urls"
 	"varve/internal/cli/connect"
@@ -149,13 +152,47 @@ func profileUseCommand() *cobra.Command {
 	}
 }
 
+// localProfiles is the target of a question about a profile, which concerns no cluster.
+type localProfiles struct{}
+
+// Describe implements output.Target.
+func (localProfiles) Describe(context.Context) (string, error) {
+	return "Your profiles on this machine; the cluster stays as it is", nil
+}
+
+func planDeletion(f *connect.ProfileFile, name string) (p plan.Plan, _ error) {
+	settings, err := f.Find(name)
+	if err != nil {
+		return p, err
+	}
+	if f.Current == name {
+		p.Change("leaves no current profile, so that commands go to %s", kafkaclient.DefaultBrokers)
+	}
+	keys := cmp.Or(strings.Join(slices.Sorted(maps.Keys(settings)), ", "), "none")
+	p.Remove("profile %s, with its settings: %s", name, keys)
+	return p, nil
+}
+
 func profileDeleteCommand() *cobra.Command {
-	return &cobra.Command{
+	var review output.Review
+	cmd := &cobra.Command{
 		Use:     "delete NAME",
 		Short:   "Delete a profile",
 		Example: `  varve profile delete staging`,
 		Args:    cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
+			all, err := connect.ReadProfiles(cmd.Context())
+			if err != nil {
+				return err
+			}
+			p, err := planDeletion(all, args[0])
+			if err != nil {
+				return err
+			}
+			if ok, err := review.Approve(cmd, localProfiles{}, output.Format{}, p); !ok {
+				return err
+			}
+
 			return changeProfiles(cmd, "deleted profile "+args[0], func(f *connect.ProfileFile) error {
 				_, err := f.Find(args[0])
 				delete(f.Profiles, args[0])
@@ -166,6 +203,8 @@ func profileDeleteCommand() *cobra.Command {
 			})
 		},
 	}
+	review.AddFlags(cmd)
+	return cmd
 }
 
 // A ShownProfile is what varve profile list and print say of a profile.

@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"varve/internal/base/textinput"
+	"varve/internal/cli/topic"
 	"varve/internal/registry/catalog"
 	"varve/internal/registry/schema"
 )
@@ -21,6 +22,7 @@ type versionFlag struct{ number int32 }
 
 func (v *versionFlag) add(cmd *cobra.Command, usage string) {
 	cmd.Flags().Var(v, "schema-version", usage)
+	topic.AllowOneValue(cmd, "schema-version")
 	offer(cmd, "schema-version", "latest")
 }
 
@@ -64,6 +66,7 @@ func (f *schemaFlags) add(cmd *cobra.Command) {
 	flags.StringSliceVar(&f.references, "references", nil,
 		"NAME:SUBJECT:VERSION[,...], or a file with NAME SUBJECT VERSION in each line")
 	flags.BoolVar(&f.normalize, "normalize", false, "normalize the schema first")
+	topic.AllowOneValue(cmd, "schema")
 	offer(cmd, "type", "avro", "protobuf", "json")
 }
 

@@ -5,7 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"regexp"
+	"slices"
 	"strings"
 	"time"
 
@@ -14,6 +14,7 @@ import (
 	"varve/internal/base/textfmt"
 	"varve/internal/cli/connect"
 	"varve/internal/cli/output"
+	"varve/internal/cli/topic"
 	"varve/internal/client/kafkaclient"
 	"varve/internal/config/environ"
 	"varve/internal/registry/catalog"
@@ -38,10 +39,9 @@ type importOptions struct {
 	from     string
 	context  string // empty: the default one
 	settings []string
-	exclude  *regexp.Regexp
+	exclude  []string
 	plan     importer.Options
-	dryRun   bool
-	sure     output.Confirmation
+	review   output.Review
 }
 
 // An ImportResult is what varve registry import prints.
@@ -64,12 +64,8 @@ func importCommand() *cobra.Command {
 	flags.StringVar(&o.from, "from", "", "URL of a registry with Confluent's REST API")
 	flags.StringArrayVar(&o.settings, "from-opt", nil, "KEY=VALUE for the connection to the source, as with -X "+
 		"[env: VARVE_FROM_USER, VARVE_FROM_PASS, VARVE_FROM_TLS_CA, ...]")
-	flags.Func("exclude", "leave out the subjects that this `regexp` matches", func(text string) (err error) {
-		if text != "" {
-			o.exclude, err = regexp.Compile(text)
-		}
-		return err
-	})
+	flags.StringArrayVar(&o.exclude, "exclude", nil,
+		"leave out the subjects that this `regexp` matches; may be repeated")
 	flags.Func("context", "put the source's default context into the one with this `name`", func(text string) error {
 		if text == "" { // an unset shell variable must not take ids of the default context
 			return errors.New("it cannot be empty")
@@ -84,8 +80,8 @@ func importCommand() *cobra.Command {
 		"leave out the versions that are too large, of an unknown type, or lack a reference")
 	flags.Int32Var(&o.plan.ReserveIDs, "reserve-ids", 0,
 		"give new schemas ids above this `id`, if the source hides subjects or has deleted some permanently")
-	flags.BoolVar(&o.dryRun, "dry-run", false, "only show what would be copied, and the conflicts")
-	o.sure.AddFlag(cmd)
+	o.review.AddFlags(cmd)
+	topic.AllowOneValue(cmd, "from", "context")
 	require(cmd, "from")
 	return withRegistry(cmd, o.run)
 }
@@ -112,6 +108,12 @@ func (o *importOptions) run(ctx context.Context, r *run, _ []string) error {
 	if o.plan.ReserveIDs < 0 || o.plan.ReserveIDs > catalog.MaxReservedID {
 		return fmt.Errorf("--reserve-ids: take an id up to %d", catalog.MaxReservedID)
 	}
+	// An unset shell variable excludes nothing.
+	exclude, err := output.AnyPattern(slices.DeleteFunc(o.exclude, func(text string) bool { return text == "" }))
+	if err != nil {
+		return fmt.Errorf("--exclude: %w", err)
+	}
+
 	from, err := o.openSource(ctx)
 	if err != nil {
 		return err
@@ -119,7 +121,7 @@ func (o *importOptions) run(ctx context.Context, r *run, _ []string) error {
 	defer from.Close()
 	from.Retries, r.registry.Retries = importRetries, importRetries
 
-	source, err := importer.Read(ctx, from, o.exclude, r.progress("subjects read from the source"))
+	source, err := importer.Read(ctx, from, exclude, r.progress("subjects read from the source"))
 	if err != nil {
 		return fmt.Errorf("reading the source: %w", err)
 	}
@@ -141,15 +143,15 @@ func (o *importOptions) run(ctx context.Context, r *run, _ []string) error {
 			fmt.Errorf("%s, so nothing was changed: resolve them, --skip-invalid versions, --exclude subjects, or "+
 				"import into a --context", textfmt.Count(n, "conflict")))
 	}
-	if !o.dryRun && !plan.IsEmpty() {
-		if err := o.sure.AskAbout(r.cmd, r, result.table(), "Import? Ids cannot be taken back."); err != nil {
+	if !o.review.DryRun && !plan.IsEmpty() {
+		if err := o.review.AskAbout(r.cmd, r, result.table(), "Import? Ids cannot be taken back."); err != nil {
 			return err
 		}
 		if err := plan.Run(ctx, r.registry, r.progress("changes")); err != nil {
 			return fmt.Errorf("%w. Run the command again to go on: unfinished subjects stay in the mode IMPORT", err)
 		}
 	}
-	result.Done = !o.dryRun
+	result.Done = !o.review.DryRun
 	return r.Print(r.cmd.OutOrStdout(), result, result.table())
 }
 

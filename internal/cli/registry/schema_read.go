@@ -14,6 +14,7 @@ import (
 
 	"varve/internal/base/textfmt"
 	"varve/internal/cli/output"
+	"varve/internal/cli/topic"
 	"varve/internal/registry/catalog"
 	"varve/internal/registry/schema"
 )
@@ -69,6 +70,7 @@ func getCommand() *cobra.Command {
 	o.version.add(cmd, "a number, or latest (the default)")
 	addDeleted(cmd, &o.deleted)
 	cmd.Flags().Int32Var(&o.id, "id", 0, "find the versions with this id; SUBJECT may then be a context, as :.name:")
+	topic.AllowOneValue(cmd, "id")
 	cmd.Flags().BoolVar(&o.printText, "print-schema", false, "print the schema's text instead of a table")
 	cmd.MarkFlagsMutuallyExclusive("schema", "schema-version", "id")
 

@@ -9,8 +9,6 @@ import (
 	"github.com/spf13/cobra"
 
 	"varve/internal/base/textfmt"
-	"varve/internal/cli/connect"
-	"varve/internal/cli/output"
 	"varve/internal/registry/catalog"
 )
 
@@ -98,29 +96,4 @@ func deleteCommand() *cobra.Command {
 	version.add(cmd, "a number, or latest")
 	require(cmd, "schema-version")
 	return withDeletion(cmd, &version)
-}
-
-// withDeletion has cmd delete a version of each subject, or all if version stays 0.
-func withDeletion(cmd *cobra.Command, version *versionFlag) *cobra.Command {
-	var sure output.Confirmation
-	sure.AddFlag(cmd)
-	permanent := cmd.Flags().Bool("permanent", false, "delete permanently: clients can no longer look the ids up")
-
-	return withRegistry(cmd, func(ctx context.Context, r *run, subjects []string) error {
-		what := textfmt.SomeNames(subjects)
-		if version.number != 0 {
-			what = fmt.Sprintf("version %s of %s", version, what)
-		}
-		question := "Delete " + what + "? Records stay readable."
-		if *permanent {
-			question = "Delete " + what + " permanently? Clients may no longer be able to decode the records."
-		}
-		if err := sure.Ask(cmd, r, question); err != nil {
-			return err
-		}
-		remove := func(ctx context.Context, subject string) error {
-			return r.registry.Delete(ctx, subject, version.number, *permanent)
-		}
-		return r.PrintOutcomes(cmd, "SUBJECT", connect.TryEach(ctx, subjects, remove))
-	})
 }

@@ -10,6 +10,7 @@ import (
 
 	"varve/internal/base/textfmt"
 	"varve/internal/cli/connect"
+	"varve/internal/cli/output"
 	"varve/internal/registry/catalog"
 	"varve/internal/registry/client"
 	"varve/internal/registry/schema"
@@ -32,34 +33,47 @@ var (
 	modeHeader  = []string{"SUBJECT", "MODE", "ERROR"}
 )
 
+// A scopeAction gets or sets a setting of one scope.
+type scopeAction func(ctx context.Context, c *client.Client, scope string) (ShownSetting, error)
+
 // forScopes has cmd call do for each argument, or for the whole registry, and print the results under header.
-func forScopes(cmd *cobra.Command, header []string,
-	do func(ctx context.Context, c *client.Client, scope string) (ShownSetting, error)) *cobra.Command {
+func forScopes(cmd *cobra.Command, header []string, do scopeAction) *cobra.Command {
+	return withScopes(cmd, func(ctx context.Context, r *run, scopes []string) error {
+		return r.eachScope(ctx, scopes, header, do)
+	})
+}
+
+// withScopes is withRegistry for a command whose arguments may stand for the whole registry.
+func withScopes(cmd *cobra.Command, do func(ctx context.Context, r *run, scopes []string) error) *cobra.Command {
 	global := cmd.Flags().Bool("global", false, "the whole registry in addition to the subjects")
 
 	return withRegistry(cmd, func(ctx context.Context, r *run, scopes []string) error {
 		if *global || len(scopes) == 0 {
 			scopes = append([]string{""}, scopes...)
 		}
-		var shown []ShownSetting
-		t := &textfmt.Table{Header: header, Wide: []string{"ERROR"}}
-		failed := 0
-		for _, scope := range scopes {
-			s, err := do(ctx, r.registry, scope)
-			if err != nil {
-				s, t.Wide = ShownSetting{Error: err.Error()}, nil
-				failed++
-			}
-			s.Subject = cmp.Or(scope, globalName)
-			shown = append(shown, s)
-			if slices.Contains(header, "MODE") {
-				t.Add(s.Subject, string(s.Mode), s.Error)
-			} else {
-				t.Add(s.Subject, string(s.Level), string(s.Policy), s.Error)
-			}
-		}
-		return cmp.Or(r.Print(cmd.OutOrStdout(), shown, t), connect.SomeFailed(failed, len(scopes)))
+		return do(ctx, r, scopes)
 	})
+}
+
+func (r *run) eachScope(ctx context.Context, scopes, header []string, do scopeAction) error {
+	var shown []ShownSetting
+	t := &textfmt.Table{Header: header, Wide: []string{"ERROR"}}
+	failed := 0
+	for _, scope := range scopes {
+		s, err := do(ctx, r.registry, scope)
+		if err != nil {
+			s, t.Wide = ShownSetting{Error: err.Error()}, nil
+			failed++
+		}
+		s.Subject = cmp.Or(scope, globalName)
+		shown = append(shown, s)
+		if slices.Contains(header, "MODE") {
+			t.Add(s.Subject, string(s.Mode), s.Error)
+		} else {
+			t.Add(s.Subject, string(s.Level), string(s.Policy), s.Error)
+		}
+	}
+	return cmp.Or(r.Print(r.cmd.OutOrStdout(), shown, t), connect.SomeFailed(failed, len(scopes)))
 }
 
 // addChoice adds a flag that takes one of known.
@@ -115,9 +129,23 @@ func modeSetCommand() *cobra.Command {
 	}
 	mode := addChoice(cmd, "mode", catalog.Modes)
 	require(cmd, "mode")
-	force := cmd.Flags().Bool("force", false, "enter IMPORT although there are schemas")
-	return forScopes(cmd, modeHeader, func(ctx context.Context, c *client.Client, scope string) (ShownSetting, error) {
+	force := cmd.Flags().Bool("force", false, "enter IMPORT although there are schemas, and keep soft-deleted ones")
+	var review output.Review
+	review.AddFlags(cmd)
+	review.AddAllowLossFlag(cmd)
+
+	set := func(ctx context.Context, c *client.Client, scope string) (ShownSetting, error) {
 		return ShownSetting{Mode: *mode}, c.SetMode(ctx, scope, *mode, *force)
+	}
+	return withScopes(cmd, func(ctx context.Context, r *run, scopes []string) error {
+		p, err := planMode(ctx, r.registry, scopes, *mode, *force)
+		if err != nil {
+			return err
+		}
+		if ok, err := review.Approve(cmd, r, r.Format, p); !ok {
+			return err
+		}
+		return r.eachScope(ctx, scopes, modeHeader, set)
 	})
 }
 

@@ -2,6 +2,7 @@ package registry
 
 import (
 	"context"
+	"slices"
 
 	"github.com/spf13/cobra"
 
@@ -12,10 +13,24 @@ func subjectListCommand() *cobra.Command {
 	var deleted bool
 	cmd := &cobra.Command{Use: "list", Short: "List the subjects", Aliases: []string{"ls"}, Args: cobra.NoArgs}
 	addDeleted(cmd, &deleted)
-	prefix := cmd.Flags().String("prefix", "", "only those that begin so; :.name: selects a context")
+	prefixes := cmd.Flags().StringArray("prefix", nil,
+		"only those that begin so; :.name: selects a context; may be repeated")
 
 	return withRegistry(cmd, func(ctx context.Context, r *run, _ []string) error {
-		return r.printNames(r.registry.Subjects(ctx, *prefix, deleted))
+		if len(*prefixes) == 0 {
+			return r.printNames(r.registry.Subjects(ctx, "", deleted))
+		}
+
+		all := []string{}
+		for _, prefix := range *prefixes {
+			subjects, err := r.registry.Subjects(ctx, prefix, deleted)
+			if err != nil {
+				return err
+			}
+			all = append(all, subjects...)
+		}
+		slices.Sort(all)
+		return r.printNames(slices.Compact(all), nil)
 	})
 }
 

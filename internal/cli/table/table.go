@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"varve/internal/admin"
+	"varve/internal/base/plan"
 	"varve/internal/base/textfmt"
 	"varve/internal/cli/connect"
 	"varve/internal/cli/output"
@@ -84,7 +85,7 @@ func describeCommand() *cobra.Command {
 
 func rebuildCommand() *cobra.Command {
 	var o options
-	var confirmation output.Confirmation
+	var review output.Review
 	var req admin.RebuildTableRequest
 	cmd := &cobra.Command{Use: "rebuild TOPIC", Short: "Convert a topic again, and replace its table by the result",
 		Long: `Convert a topic again, as after importing missing schemas. Queries see the old table until the new one is
@@ -94,7 +95,7 @@ If the log no longer has some of the rows, as after compaction, the rebuild coun
 --cancel. Ctrl-C and --timeout end only the wait.`,
 		Args: cobra.ExactArgs(1), Example: "  varve table rebuild flights --wait"}
 	o.addTableFlags(cmd)
-	confirmation.AddFlag(cmd)
+	review.AddFlags(cmd)
 	cmd.Flags().Int64Var(&req.DropRows, "drop-rows", 0, "accept the loss of up to this many rows that the log lacks")
 	cmd.Flags().BoolVar(&req.Cancel, "cancel", false, "end a rebuild, and keep the table as it is")
 	cmd.MarkFlagsMutuallyExclusive("drop-rows", "cancel")
@@ -104,12 +105,19 @@ If the log no longer has some of the rows, as after compaction, the rebuild coun
 		if err != nil {
 			return err
 		}
-		question, outcome := "Replace this table and its snapshots?", "is being rebuilt"
-		if req.Topic, req.Latest = topic, o.latest; req.Cancel {
-			question, outcome = "Cancel the rebuild?", "stays as it is"
-		}
-		if err := confirmation.AskAbout(cmd, &o.place, summaries(info.TableSummary), question); err != nil {
+		req.Topic = topic
+		req.Latest = o.latest
+		p, err := planRebuild(info, req)
+		if err != nil {
 			return err
+		}
+		if ok, err := review.Approve(cmd, &o.place, o.out, p); !ok {
+			return err
+		}
+
+		outcome := "is being rebuilt"
+		if req.Cancel {
+			outcome = "stays as it is"
 		}
 		if _, err := connect.Do(ctx, a, httpapi.RebuildTable, req); err != nil {
 			return err
@@ -120,6 +128,33 @@ If the log no longer has some of the rows, as after compaction, the rebuild coun
 		}
 		return o.describe(cmd, a, topic)
 	})
+}
+
+func planRebuild(info *admin.TableInfo, req admin.RebuildTableRequest) (p plan.Plan, _ error) {
+	if req.Cancel {
+		if info.Rebuild == nil {
+			return p, errors.New("there is no rebuild to cancel")
+		}
+		p.Change("keeps the table of %s as it is", req.Topic)
+		p.Remove("the unfinished rebuild, with the %d rows that it has converted", info.Rebuild.Rows)
+		return p, nil
+	}
+
+	p.Change("converts topic %s again, and replaces its table of %d rows", req.Topic, info.Rows)
+	since := ""
+	if info.OldestSnapshot != nil {
+		since = " since " + textfmt.UTC(*info.OldestSnapshot)
+	}
+	p.Remove("the table's snapshots%s, and with them queries of its earlier states", since)
+
+	if req.DropRows > 0 {
+		counted := ""
+		if info.Rebuild != nil && info.Rebuild.LackingRows > 0 {
+			counted = fmt.Sprintf(" (the rebuild has counted %d)", info.Rebuild.LackingRows)
+		}
+		p.Remove("up to %d rows that the log no longer has%s", req.DropRows, counted)
+	}
+	return p, nil
 }
 
 func (o *options) describe(cmd *cobra.Command, a connect.Admin, topic string) (err error) {

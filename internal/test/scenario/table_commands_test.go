@@ -39,6 +39,8 @@ func TestTableCommands(t *testing.T) {
 	mustSay(t, "list<struct<key: string, value: binary>>", r.as("alice", "table describe wages")...)
 	mustSay(t, "LOCATION s3://", r.as("alice", "table describe wages")...)
 	r.needs("table rebuild wages", kmsg.ACLOperationAlterConfigs, wages)
+	mustSay(t, "removes up to 2 rows", r.as("alice", "table rebuild wages --drop-rows 2 --dry-run")...)
+	mustRefuse(t, "no rebuild to cancel", r.as("alice", "table rebuild wages --cancel")...)
 	mustSay(t, "\nROWS 3\n", r.as("alice", "table rebuild wages --wait")...)
 	r.awaitAudit(`"User:alice".*a rebuild of its table.*"ALLOWED"`)
 	out := mustSay(t, "CLIENT_ID 'alice'", r.as("alice", "table connect duckdb")...)
