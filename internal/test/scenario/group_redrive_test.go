@@ -249,7 +249,7 @@ func TestErasureAndDeadLetters(t *testing.T) {
 
 	q.deleteRecords(latest)
 	q.redrive(false, "", "sent 0 records", "maybe_erased")
-	testcli.RunAdvice(t, said, "topic erase dlq.flights", "--key", forgotten, "--config", q.config)
+	q.expect(true, strings.Join(testcli.Advice(t, said, "topic erase dlq.flights")[1:], " ")+" --key "+forgotten)
 	q.redrive(true, "--copies-erased", "sent 1 record")
 	q.wantKeys("a")
 	if left := q.holders(); left != nil {
