@@ -151,7 +151,9 @@ func TestSchemasFollow(t *testing.T) {
 	r.source.says("registry schema create orders-value --schema "+file, "")
 	r.source.put("orders", "\x00\x00\x00\x00\x01\x02")
 	r.awaits(true, "table describe orders --format json", `"rows": ?1,\s*"bad_rows": ?0`)
-	r.refuses("registry schema create local --schema "+file, "follows mirror")
+	r.says("registry schema create local --schema "+file, "")
+	r.must(nil, os.WriteFile(file, []byte(`{"type":"record","name":"O","fields":[{"name":"n","type":"long"}]}`), 0o600))
+	r.refuses("registry schema create orders-value --schema "+file, "follows mirror")
 	r.says("mirror promote prod --all --quiet-for 0s", "promoted")
-	r.awaits(true, "registry schema create local --schema "+file, "")
+	r.awaits(true, "registry schema create orders-value --schema "+file, "")
 }

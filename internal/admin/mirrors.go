@@ -128,6 +128,11 @@ func (s *Service) mirrorAdvice(ctx context.Context, topic metadata.TopicID) (str
 	}
 	advice := fmt.Sprintf("topic %s at the source of mirror %s may have the keys, too: erase them there", t.Source,
 		t.Link)
+	if copies := otherCopies(im, t); copies != nil {
+		advice += ". So may the mirror's other copies of it, which this erasure does not reach: " +
+			strings.Join(copies, ", ")
+	}
+
 	status, err := mirror.Cluster{Store: s.Store}.Status(ctx, im, t.Link)
 	for _, found := range status.Topics {
 		if found.Topic == t.Name && t.State.IsReadOnly() {
@@ -135,4 +140,20 @@ func (s *Service) mirrorAdvice(ctx context.Context, topic metadata.TopicID) (str
 		}
 	}
 	return advice, err
+}
+
+// otherCopies returns the topics that resyncs and promotions have made of the source of t.
+func otherCopies(im *metadata.Image, t *mirrorstate.Topic) (names []string) {
+	for _, other := range mirrorstate.Topics(im)[t.Link] {
+		if other.Source != t.Source {
+			continue
+		}
+		if other.ID != t.ID {
+			names = append(names, other.Name)
+		}
+		if im.ByName[other.History] != nil {
+			names = append(names, other.History)
+		}
+	}
+	return names
 }

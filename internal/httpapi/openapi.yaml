@@ -1108,6 +1108,7 @@ components:
         capped_groups: {type: array, items: {type: string}}
         local_groups: {type: array, items: {type: string}}
         history: {type: array, items: {$ref: "#/components/schemas/MirrorSample"}}
+        schema_context: {type: string, description: The registry context that has the source's ids.}
     MirrorTopic:
       type: object
       required: [topic, source, state, lag, caught_up, lag_seconds, headroom_seconds]

@@ -35,9 +35,8 @@ type Controller struct {
 	Image    func() *metadata.Image
 	Registry *client.Client // this cluster's
 
-	links      map[uuid.UUID]*linkSync
-	nextImport time.Time
-	statuses   atomic.Pointer[[]Status]
+	links    map[uuid.UUID]*linkSync
+	statuses atomic.Pointer[[]Status]
 }
 
 // A linkSync is what the controller remembers of a link.

@@ -44,7 +44,9 @@ func (v *View) Address() kafkasource.Address {
 
 // lateWrites looks for records that the sources of promoted topics have, and that are not here.
 func (v *View) lateWrites(ctx context.Context) []error {
-	topics := slices.DeleteFunc(watched(v.Local), func(t *mirrorstate.Topic) bool { return t.Cluster != v.SourceID })
+	// A renamed old copy has a successor, which gets the source's records.
+	topics := slices.DeleteFunc(watched(v.Local),
+		func(t *mirrorstate.Topic) bool { return t.Cluster != v.SourceID || t.Name != v.Link.Prefix+t.Source })
 	if len(topics) == 0 {
 		return nil
 	}

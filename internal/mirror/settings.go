@@ -37,12 +37,8 @@ func followSettings(link *mirrorstate.Link, t mirrorstate.Topic, source map[stri
 	compacts := brokers.Topic(t.Configs).CleanupCompact && t.Partitions != nil
 	t.KeepsPolicy = (t.KeepsPolicy || isOfRelease4) && compacts && !link.FollowDeletes
 
-	given := map[string]string{}
-	for _, name := range []string{config.KeyValidation, config.ValueValidation} {
-		if link.ImportsSchemas() && source[name].Own {
-			given[name] = source[name].Value
-		}
-	}
+	source = maps.Clone(source)
+	given := schemaSettings(link, source)
 	maps.Copy(given, link.Settings)
 
 	var followed map[string]string
@@ -56,6 +52,26 @@ func followSettings(link *mirrorstate.Link, t mirrorstate.Topic, source map[stri
 
 	edit := changeFollowed(t, followed, brokers)
 	return edit, cmp.Or(err, brokers.CheckTopic(edit.Configs))
+}
+
+// schemaSettings returns the source's settings that need its schemas, if the link imports those. It takes the name of
+// a registry context out of source: without an import, that would mean a context of this cluster.
+func schemaSettings(link *mirrorstate.Link, source map[string]kafkasource.Setting) map[string]string {
+	settings := map[string]string{}
+	context := source[config.SchemaContext].Value
+	if link.SchemaImport != "" { // older links have no context of their own
+		delete(source, config.SchemaContext)
+	}
+	if link.SchemaContext != "" && config.ParseSchemaContext(context) != "" {
+		settings[config.SchemaContext] = context
+	}
+
+	for _, name := range []string{config.KeyValidation, config.ValueValidation} {
+		if link.ImportsSchemas() && source[name].Own {
+			settings[name] = source[name].Value
+		}
+	}
+	return settings
 }
 
 // noteRetention notes how soon the source removes records and tombstones.
@@ -74,10 +90,10 @@ func noteRetention(o *mirrorstate.Origin, source map[string]kafkasource.Setting)
 }
 
 // fitArchive returns the settings that an archive follows, and sets its Skipped and Deferred. given override all.
+// It changes source.
 func fitArchive(o *mirrorstate.Origin, source map[string]kafkasource.Setting, given map[string]string, replicas int,
 	brokers *config.Broker) (map[string]string, error) {
 	// Varve's own settings, such as tables and storage classes, are the choice of the source's operator.
-	source = maps.Clone(source)
 	maps.DeleteFunc(source, func(name string, _ kafkasource.Setting) bool { return strings.HasPrefix(name, "varve.") })
 
 	// Retention stays unlimited after a promotion, unless the topic is compacted too: it must then fit on the disks.

@@ -11,6 +11,7 @@ import (
 
 	"varve/internal/base/textfmt"
 	"varve/internal/cluster/mirrorstate"
+	"varve/internal/registry/catalog"
 	"varve/internal/store/mirrors"
 	"varve/metadata"
 )
@@ -30,6 +31,8 @@ type Status struct {
 	CappedGroups []string             `json:"capped_groups,omitempty"` // further at the source than the copy is
 	LocalGroups  []string             `json:"local_groups,omitempty"`  // in use here, and so not copied
 	History      []mirrorstate.Sample `json:"history,omitempty"`
+
+	SchemaContext string `json:"schema_context,omitempty"` // of the registry: it has the source's ids
 }
 
 // A TopicStatus is that of one mirror topic.
@@ -99,6 +102,7 @@ func (c Cluster) Status(ctx context.Context, im *metadata.Image, name string) (S
 	err = cmp.Or(c.Store.LoadMirrorState(ctx, link.ID, mirrors.Report, &report),
 		c.Store.LoadMirrorState(ctx, link.ID, mirrors.Schemas, &schemas))
 	s.Cluster, s.Options, s.CappedGroups, s.LocalGroups = link.Cluster, link.Options, report.Capped, report.Local
+	s.SchemaContext = link.SchemaContext
 	if link.Paused {
 		s.State = string(mirrorstate.Paused)
 		if len(watched(topics)) > 0 {
@@ -138,8 +142,7 @@ func statusOf(t *mirrorstate.Topic, checkpoints mirrorstate.Checkpoints, now tim
 		s.Lag, s.CaughtUp = new(int64), true
 	default:
 		if t.AwaitsSettings() {
-			s.Problem = "it is writable, but lacks its source's settings. To finish: varve mirror promote " + t.Link +
-				" " + t.Name
+			s.Problem = "it is writable, but lacks its source's settings. To finish: " + FinishCommand(t)
 		}
 		return s
 	}
@@ -223,6 +226,17 @@ func (s *TopicStatus) add(o mirrorstate.Origin, c mirrorstate.Checkpoint, curren
 	if o.TombstonesMs >= 0 {
 		within(float64(o.TombstonesMs)/2000 - min(now.Sub(c.Began), now.Sub(c.CaughtUp)).Seconds())
 	}
+}
+
+// FinishCommand returns the command that continues the promotion of t.
+func FinishCommand(t *mirrorstate.Topic) string { return "varve mirror promote " + t.Link + " " + t.Name }
+
+// RegistryNote tells clients where the schemas of a link with that context are, unless they need to change nothing.
+func RegistryNote(context string) string {
+	if context == "" || context == catalog.DefaultContext {
+		return ""
+	}
+	return "clients add /contexts/" + context + " to the URL of this cluster's registry"
 }
 
 // LagText returns the Lag for people.

@@ -150,7 +150,12 @@ func (o *Operation) configure(ctx context.Context, old *mirrorstate.Link, option
 	if err := v.PlanSchemas(ctx, old, &o.Result.Plan); err != nil {
 		return err
 	}
-	added, err := o.planNewTopics(ctx, v)
+
+	created := map[string]uuid.UUID{}
+	if err := o.Store.LoadMirrorState(ctx, link.ID, mirrors.Created, &created); err != nil {
+		return err
+	}
+	added, err := o.planNewTopics(ctx, v, created)
 	if err != nil {
 		return err
 	}
@@ -167,7 +172,8 @@ func (o *Operation) configure(ctx context.Context, old *mirrorstate.Link, option
 		return err
 	}
 
-	if err := v.SyncACLs(ctx); err != nil {
+	// A topic that the user deletes at once must stay deleted too.
+	if err := cmp.Or(o.Store.SaveMirrorState(ctx, link.ID, mirrors.Created, created), v.SyncACLs(ctx)); err != nil {
 		return fmt.Errorf("the mirror is stored, and brokers keep trying: %w", err)
 	}
 	o.Say(fmt.Sprintf("mirror %s has %s: see varve mirror status %[1]s", link.Name,
@@ -175,15 +181,13 @@ func (o *Operation) configure(ctx context.Context, old *mirrorstate.Link, option
 	return nil
 }
 
-// planNewTopics returns the edits that create the topics which the link selects and lacks.
-func (o *Operation) planNewTopics(ctx context.Context, v *mirror.View) ([]mirrors.TopicEdit, error) {
-	created := map[string]uuid.UUID{}
-	if err := o.Store.LoadMirrorState(ctx, v.Link.ID, mirrors.Created, &created); err != nil {
-		return nil, err
-	}
-
+// planNewTopics returns the edits that create the topics which the link selects and lacks. created has those that have
+// existed, and gets all others.
+func (o *Operation) planNewTopics(ctx context.Context, v *mirror.View,
+	created map[string]uuid.UUID) ([]mirrors.TopicEdit, error) {
 	added, problems := v.NewTopics(created)
 	for _, t := range added {
+		created[t.Source] = t.TopicID
 		t.Initial = len(v.SourceOf(t).Partitions)
 		if v.Link.Paused {
 			t.State = mirrorstate.Paused

@@ -167,8 +167,8 @@ func (o *Operation) finish(ctx context.Context, all map[metadata.TopicID]finishi
 
 		work.Go(func() error {
 			if err := o.finishTopic(ctx, im, t, f); err != nil {
-				return fmt.Errorf("topic %s is writable, but lacks its source's settings: %w. To finish: varve mirror "+
-					"promote %s %s", t.Name, err, o.Name, t.Name)
+				return fmt.Errorf("topic %s is writable, but lacks its source's settings: %w. To finish: %s", t.Name, err,
+					mirror.FinishCommand(t))
 			}
 			return nil
 		})
@@ -193,7 +193,7 @@ func (o *Operation) finishTopic(ctx context.Context, im *metadata.Image, t *mirr
 		}
 	}
 
-	t.Deferred, t.History = nil, ""
+	t.Deferred, t.History = nil, f.history
 	edit := mirrors.SetState(t, mirrorstate.Promoted)
 	edit.Configs = f.apply(edit.Configs)
 	return o.Store.EditMirror(ctx, mirrors.Edit{Topics: []mirrors.TopicEdit{edit}})

@@ -118,6 +118,10 @@ func (o *Operation) planPromotion(ctx context.Context, v *mirror.View, topics []
 		p.finishing[t.ID] = o.planFinishing(t, hasRecords)
 	}
 
+	if note := mirror.RegistryNote(v.Link.SchemaContext); note != "" {
+		o.Result.Plan.Change("%s", note)
+	}
+
 	if err := o.planDifferences(ctx, v, current); err != nil {
 		return nil, err
 	}
@@ -249,7 +253,11 @@ func (o *Operation) promote(ctx context.Context, v *mirror.View, p *promotion) e
 	err := v.SyncACLs(ctx)
 	if err == nil && v.Link.ImportsSchemas() {
 		o.Say("waiting for the next import of schemas")
-		err = mirror.AwaitSchemas(ctx, o.Store, v.Link)
+		var sources []string
+		for _, t := range p.topics {
+			sources = append(sources, t.Source)
+		}
+		err = mirror.AwaitSchemas(ctx, o.Store, v.Link, sources...)
 	}
 	if err == nil && p.settings != nil {
 		err = o.Store.EditMirror(ctx, mirrors.Edit{Topics: p.settings})

@@ -110,6 +110,7 @@ func tables(all []mirror.Status) []*textfmt.Table {
 			note(s.Name, "the mirror is ", s.State)
 		}
 		note(s.Name, "problem: ", s.Problems...)
+		note(s.Name, "", mirror.RegistryNote(s.SchemaContext))
 		note(s.Name, "in use here, and no longer copied: group ", s.LocalGroups...)
 		for _, t := range s.Topics {
 			topics.Add(s.Name, t.Topic, t.State, t.LagText(), mirror.Seconds(t.LagSeconds),
