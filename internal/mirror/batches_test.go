@@ -64,3 +64,37 @@ func TestOnlyOtherRecordsDiffer(t *testing.T) {
 		}
 	}
 }
+
+func TestABatchWithoutItsTransactionalBitIsTheSame(t *testing.T) {
+	t.Parallel()
+	build := func(transactional bool, value string) record.Batch {
+		b := record.NewBuilder()
+		b.ProducerID, b.Transactional = 7, transactional
+		return b.Add(1, nil, []byte(value)).Build()
+	}
+	if differ(build(false, "a"), build(true, "a")) || !differ(build(false, "b"), build(true, "a")) {
+		t.Error("only the records count")
+	}
+}
+
+func TestAGapMayHaveHadAMarker(t *testing.T) {
+	t.Parallel()
+	emptyMarker := record.Empty(record.NewMarker(7, 0, record.Marker{}, 1))
+	emptyMarker.SetBaseOffset(1)
+	first := batchAt(0, "a")
+
+	for i, c := range []struct {
+		whole  []byte
+		dense  int
+		gapEnd int64
+	}{
+		{slices.Concat(first, batchAt(1, "b")), 2 * len(first), 2},
+		{slices.Concat(first, batchAt(3, "b"), batchAt(9, "c")), len(first), 3},
+		{slices.Concat(first, emptyMarker, batchAt(2, "b")), len(first), 2},
+		{emptyMarker, 0, 2},
+	} {
+		if dense, gapEnd := splitAtGap(c.whole, 0); len(dense) != c.dense || gapEnd != c.gapEnd {
+			t.Errorf("case %d: %d bytes, and a gap up to %d", i, len(dense), gapEnd)
+		}
+	}
+}
