@@ -61,7 +61,8 @@ func (a *administrator) seeksGroups(t *testing.T) {
 
 	// The command that is printed undoes the seek.
 	out := mustSay(t, "not 99: the log ends here", seek("night --to 99 --profile admin")...)
-	mustSay(t, `"new_offset": 6`, append(testcli.Advice(t, out, "group seek"), "--format", "json")...)
+	mustSay(t, `"new_offset": 6`, append(testcli.Advice(t, out, "group seek"), "--format", "json",
+		"--save", filepath.Join(t.TempDir(), "again.csv"))...)
 	isAt("night", 6)
 	mustSay(t, "hours 0 - 6", seek("day --to-group night")...)
 	mustRefuse(t, `"nihgt" has no offsets`, seek("day --to-group nihgt")...)
