@@ -162,6 +162,10 @@ func (o *copyOptions) report(cmd *cobra.Command, results []topiccopy.Partition) 
 		if p.Error != "" {
 			table.Wide, err = nil, errors.New("the copy is incomplete")
 		}
+		if p.Superseded > 0 {
+			cmd.PrintErrf("partition %d: left out %s, because the compacted target has newer values of the same keys\n",
+				p.Partition, textfmt.Count(int(p.Superseded), "record"))
+		}
 	}
 
 	out := cmd.OutOrStdout()

@@ -33,6 +33,11 @@ type window struct {
 	oldest, newest int64 // timestamps
 	tallies        map[digest]tally
 	unfound        int // records of the target that could still be counted
+
+	// overwritten has, for each key of the window, the newest timestamp of the target's own records with it. It is nil
+	// unless the target is compacted, where an appended older value would replace the newer one.
+	overwritten map[digest]int64
+	superseded  int64 // records that were left out for that
 }
 
 func (c *copier) appendUpTo(ctx context.Context, end int64) error {
@@ -41,7 +46,9 @@ func (c *copier) appendUpTo(ctx context.Context, end int64) error {
 		if err != nil {
 			return err
 		}
-		if err := c.copyUpTo(ctx, w.end, w.skipFound); err != nil {
+		err = c.copyUpTo(ctx, w.end, w.skipFound)
+		c.superseded += w.superseded
+		if err != nil {
 			return err
 		}
 	}
@@ -83,6 +90,10 @@ func (c *copier) compare(ctx context.Context, end int64) (*window, error) {
 
 func (c *copier) readWindow(ctx context.Context, end int64) (*window, error) {
 	w := &window{end: end, oldest: math.MaxInt64, newest: math.MinInt64, tallies: map[digest]tally{}}
+	if c.keepsNewer {
+		w.overwritten = map[digest]int64{}
+	}
+
 	source := cursor{from: c.from, end: end, committed: true}
 	return w, source.each(ctx, c.next, func(r *kgo.Record) (bool, error) {
 		if w.unfound == windowRecords {
@@ -95,6 +106,10 @@ func (c *copier) readWindow(ctx context.Context, end int64) (*window, error) {
 		t.wanted++
 		w.tallies[id] = t
 		w.unfound++
+
+		if c.keepsNewer {
+			w.overwritten[keyOf(r)] = math.MinInt64
+		}
 
 		w.oldest = min(w.oldest, r.Timestamp.UnixMilli())
 		w.newest = max(w.newest, r.Timestamp.UnixMilli())
@@ -133,7 +148,11 @@ func (c *copier) countFound(ctx context.Context, w *window, floor int64) error {
 	history := cursor{from: c.from, end: c.began.shared}
 	count := func(r *kgo.Record) (bool, error) {
 		id, t, isWanted := w.find(r)
-		if !isWanted || t.found == t.earlier+t.wanted || r.Offset >= stable.End && r.Attrs.IsTransactional() {
+		isUndecided := r.Offset >= stable.End && r.Attrs.IsTransactional()
+		if !isWanted && !isUndecided && r.Offset >= c.began.shared {
+			w.noteOwn(r)
+		}
+		if !isWanted || t.found == t.earlier+t.wanted || isUndecided {
 			return true, nil
 		}
 
@@ -168,16 +187,37 @@ func (w *window) find(r *kgo.Record) (id digest, t tally, ok bool) {
 	return id, t, ok
 }
 
+// noteOwn takes in a record that was written to the target, and is no copy of one in the window.
+func (w *window) noteOwn(r *kgo.Record) {
+	if w.overwritten == nil {
+		return
+	}
+	key := keyOf(r)
+	if newest, isWanted := w.overwritten[key]; isWanted {
+		w.overwritten[key] = max(newest, r.Timestamp.UnixMilli())
+	}
+}
+
+func keyOf(r *kgo.Record) digest {
+	sum := sha256.Sum256(r.Key)
+	return digest(sum[:])
+}
+
 // skipFound is the filter for the window's records.
 func (w *window) skipFound(_ context.Context, records []*kgo.Record) ([]*kgo.Record, error) {
 	return slices.DeleteFunc(records, func(r *kgo.Record) bool {
 		id, t, _ := w.find(r)
-		if t.found <= t.earlier {
-			return false
+		if t.found > t.earlier {
+			t.found--
+			w.tallies[id] = t
+			return true
 		}
-		t.found--
-		w.tallies[id] = t
-		return true
+
+		if w.overwritten != nil && w.overwritten[keyOf(r)] > r.Timestamp.UnixMilli() {
+			w.superseded++
+			return true
+		}
+		return false
 	}), nil
 }
 

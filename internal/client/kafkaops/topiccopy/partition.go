@@ -26,22 +26,24 @@ type copier struct {
 	from        reader
 	to          topicReader
 	checkpoints *checkpoints
+	keepsNewer  bool // the target is compacted, and has had other producers since a start offset
 
-	began    checkpoint       // of this run
-	next     int64            // in the source: all below is copied
-	at       int64            // in the target: where that record belongs
-	end      int64            // of the target before this run
-	existing kafkaops.Fetched // records of the target from at on
-	removed  int64            // offsets that the source has lost before they were read
-	copied   int64
-	saved    time.Time
+	began      checkpoint       // of this run
+	next       int64            // in the source: all below is copied
+	at         int64            // in the target: where that record belongs
+	end        int64            // of the target before this run
+	existing   kafkaops.Fetched // records of the target from at on
+	removed    int64            // offsets that the source has lost before they were read
+	copied     int64
+	superseded int64
+	saved      time.Time
 }
 
 // A filter returns records without those that the target has already.
 type filter func(context.Context, []*kgo.Record) ([]*kgo.Record, error)
 
 func (c *copier) result(err error) Partition {
-	p := Partition{Partition: c.partition, Copied: c.copied}
+	p := Partition{Partition: c.partition, Copied: c.copied, Superseded: c.superseded}
 	if c.File == nil {
 		p.NextOffset = kafkaops.OrNil(c.next)
 	}

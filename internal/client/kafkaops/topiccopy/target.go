@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -24,40 +25,41 @@ var inherited = []string{cleanupPolicy, retentionMs, "retention.bytes", maxMessa
 	"delete.retention.ms"}
 
 // findTarget returns the partitions of the target, none if it does not exist, or why it cannot hold a copy.
-func (o Options) findTarget(ctx context.Context, from source) ([]kafkaops.PartitionInfo, error) {
+func (o Options) findTarget(ctx context.Context, from source) (_ []kafkaops.PartitionInfo, isCompacted bool,
+	_ error) {
 	name := o.Target.Name
 	topics, err := kadm.NewClient(o.Target.Client).ListTopicsWithInternal(ctx, name)
 	if errors.Is(topics[name].Err, kerr.UnknownTopicOrPartition) {
-		return nil, nil
+		return nil, false, nil
 	}
 	if err = cmp.Or(err, kafkaops.TopicError(topics)); err != nil {
-		return nil, err
+		return nil, false, err
 	}
 	cluster, err := o.Target.clusterID(ctx)
 	if err != nil {
-		return nil, err
+		return nil, false, err
 	}
 	settings, err := o.Target.settings(ctx, timestampType, cleanupPolicy, retentionMs)
 	if err != nil {
-		return nil, err
+		return nil, false, err
 	}
 
 	targets := kafkaops.Partitions(topics)
 	if err := o.checkPartitionCounts(len(from.partitions), len(targets)); err != nil {
-		return nil, err
+		return nil, false, err
 	}
 	switch {
 	case from.origin == Origin{Cluster: cluster, Topic: name, TopicID: [16]byte(topics[name].ID)}:
-		return nil, errors.New("source and target are the same topic")
+		return nil, false, errors.New("source and target are the same topic")
 	case settings[timestampType] == "LogAppendTime":
-		return nil, fmt.Errorf("the target would change the timestamps: set its %s=CreateTime", timestampType)
+		return nil, false, fmt.Errorf("the target would change the timestamps: set its %s=CreateTime", timestampType)
 	}
 
 	if o.File != nil && o.File.outlives(settings) {
 		o.Note(fmt.Sprintf("the file has records that are older than the %s of topic %s, which may remove them "+
 			"at once", retentionMs, name))
 	}
-	return targets, nil
+	return targets, strings.Contains(settings[cleanupPolicy], "compact"), nil
 }
 
 func (o Options) checkPartitionCounts(source, target int) error {

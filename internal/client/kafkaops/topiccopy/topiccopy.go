@@ -41,6 +41,8 @@ type Options struct {
 type Partition struct {
 	Partition int32 `json:"partition"`
 	Copied    int64 `json:"copied"` // records that this run has written
+	// Superseded counts the records that were left out, because a compacted target has newer values of their keys.
+	Superseded int64 `json:"superseded,omitempty"`
 	// NextOffset is where a later run goes on in the source; nil: unknown, or the source is a file.
 	NextOffset *int64 `json:"next_offset"`
 	// Error says what the target lacks, and why; empty: nothing that the source had when this partition's turn came.
@@ -57,7 +59,7 @@ func Run(ctx context.Context, o Options) ([]Partition, error) {
 	if err := o.StartOffsets.checkPartitions(len(from.partitions)); err != nil {
 		return nil, err
 	}
-	targets, err := o.findTarget(ctx, from)
+	targets, isCompacted, err := o.findTarget(ctx, from)
 	if err != nil {
 		return nil, err
 	}
@@ -72,7 +74,7 @@ func Run(ctx context.Context, o Options) ([]Partition, error) {
 	copiers := make([]*copier, len(from.partitions))
 	for i, partition := range from.partitions {
 		copiers[i] = &copier{Options: o, partition: int32(i), from: partition, checkpoints: saved,
-			next: kafkaops.Unknown}
+			next: kafkaops.Unknown, keepsNewer: isCompacted && o.Append && saved.hasRanges && o.File == nil}
 	}
 	if err := forEach(copiers, func(c *copier) error { return c.checkStartOffset(ctx) }); err != nil {
 		return nil, err
