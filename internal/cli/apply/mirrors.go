@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"strings"
 
 	"varve/internal/admin"
 	"varve/internal/admin/mirrorops"
@@ -113,6 +114,17 @@ func (c mirrorChange) take(ctx context.Context, api connect.Admin, allowLoss boo
 
 // send deletes the mirror, or gives it its options.
 func (c mirrorChange) send(ctx context.Context, api connect.Admin, dryRun, allowLoss bool) (mirrorops.Change, error) {
+	change, err := c.request(ctx, api, dryRun, allowLoss)
+
+	// Brokers of release 0.4.0 make no plans, and need no consent.
+	if err != nil && strings.Contains(err.Error(), `unknown field "allow_loss"`) {
+		return c.request(ctx, api, dryRun, false)
+	}
+	return change, err
+}
+
+func (c mirrorChange) request(ctx context.Context, api connect.Admin, dryRun, allowLoss bool) (mirrorops.Change,
+	error) {
 	switch {
 	case c.Delete:
 		return connect.Do(ctx, api, httpapi.DeleteMirror,

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"net/http"
 
 	"varve/internal/admin/apply"
 	"varve/internal/base/plan"
@@ -23,6 +24,10 @@ func planMode(ctx context.Context, c *client.Client, scopes []string, mode catal
 		}
 
 		purged, err := planPurge(ctx, c, scope)
+		if client.Status(err) == http.StatusForbidden { // whoever may not read a subject may still set its mode
+			p.Remove("any soft-deleted versions of %s, which you may not list", name)
+			continue
+		}
 		if err != nil {
 			return p, fmt.Errorf("cannot tell what IMPORT would delete of %s (--force deletes nothing): %w", name, err)
 		}

@@ -67,7 +67,12 @@ func (p *producedTopics) find(ctx context.Context, name string) producedTopic {
 
 	ctx, cancel := context.WithTimeout(ctx, lookUpTimeout)
 	defer cancel()
-	topic := producedTopic{partitions: p.countPartitions(ctx, name)}
+	partitions, mayDescribe := p.lookUp(ctx, name)
+	topic := producedTopic{partitions: partitions}
+	if !mayDescribe { // brokers would log a denial
+		p.known.Store(name, topic)
+		return topic
+	}
 
 	// After an error, the broker's response to the first record tells what matters.
 	described, _ := kadm.NewClient(p.client).DescribeTopicConfigs(ctx, name)
@@ -91,18 +96,23 @@ func (p *producedTopics) recount(ctx context.Context, name string) producedTopic
 	ctx, cancel := context.WithTimeout(ctx, lookUpTimeout)
 	defer cancel()
 	topic, _ := p.load(name)
-	topic.partitions = p.countPartitions(ctx, name)
+	topic.partitions, _ = p.lookUp(ctx, name)
 	p.known.Store(name, topic)
 	return topic
 }
 
-// countPartitions asks a broker, and not the client's cache. It returns 0 for any failure.
-func (p *producedTopics) countPartitions(ctx context.Context, name string) int32 {
+// lookUp asks a broker, and not the client's cache, for the number of partitions, and whether the user may read the
+// settings. It returns zero values for any failure.
+func (p *producedTopics) lookUp(ctx context.Context, name string) (partitions int32, mayDescribe bool) {
 	req := kmsg.NewPtrMetadataRequest()
 	req.Topics = []kmsg.MetadataRequestTopic{{Topic: &name}}
+	req.IncludeTopicAuthorizedOperations = true
 	resp, err := req.RequestWith(ctx, p.client)
 	if err != nil || len(resp.Topics) == 0 {
-		return 0
+		return 0, false
 	}
-	return int32(len(resp.Topics[0].Partitions))
+
+	// Before Kafka 2.3 the operations are unknown, and negative.
+	allowed := resp.Topics[0].AuthorizedOperations
+	return int32(len(resp.Topics[0].Partitions)), allowed < 0 || allowed&(1<<kmsg.ACLOperationDescribeConfigs) != 0
 }

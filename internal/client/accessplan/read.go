@@ -29,17 +29,21 @@ func ReadOpen(ctx context.Context, client *kgo.Client) (*bool, error) {
 			return nil, nil
 		}
 		if err == nil {
-			return new(isOpen(settings)), nil
+			return isOpen(settings), nil
 		}
 	}
 	return nil, err
 }
 
-func isOpen(settings []kmsg.DescribeConfigsResponseResourceConfig) bool {
+// isOpen returns nil if the broker hides the value, as Kafka does with all settings of an authorizer.
+func isOpen(settings []kmsg.DescribeConfigsResponseResourceConfig) *bool {
 	for _, s := range settings {
-		if s.Name == openSetting && s.Value != nil {
-			return strings.EqualFold(strings.TrimSpace(*s.Value), "true")
+		if s.Name == openSetting && s.Value == nil {
+			return nil
+		}
+		if s.Name == openSetting {
+			return new(strings.EqualFold(strings.TrimSpace(*s.Value), "true"))
 		}
 	}
-	return false
+	return new(false)
 }

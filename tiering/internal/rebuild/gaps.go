@@ -182,6 +182,6 @@ func (c *GapCloser) tellOnce(p *replica.Partition, found *foundGap, err error) {
 	}
 	c.Log.Error("the leader's log lacks records", "topic", p.Topic(), "partition", p.Key().Partition, "first_offset",
 		found.From, "end_offset", found.To, "error", err,
-		"hint", fmt.Sprintf("%s; or give up these and all earlier records with `varve topic trim-prefix %s -p %d -o %d`",
-			help, p.Topic(), p.Key().Partition, found.To))
+		"hint", fmt.Sprintf("%s; or give up these and all earlier records with "+
+			"`varve topic trim-prefix %s -p %d -o %d`", help, p.Topic(), p.Key().Partition, found.To))
 }
