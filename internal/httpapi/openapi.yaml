@@ -648,17 +648,17 @@ components:
             required: [name]
             properties:
               name: {type: string}
-              include: {type: [string, "null"]}
-              exclude: {type: [string, "null"]}
+              include: {type: string}
+              exclude: {type: string}
               add_include: {type: string}
               add_exclude: {type: string}
-              groups: {type: [string, "null"]}
+              groups: {type: string}
               set: {type: object, additionalProperties: {type: string}}
               unset: {type: array, items: {type: string}}
-              acls: {type: [boolean, "null"]}
-              schemas: {type: [boolean, "null"]}
-              follow_deletes: {type: [boolean, "null"]}
-              rate: {type: [integer, "null"]}
+              acls: {type: boolean}
+              schemas: {type: boolean}
+              follow_deletes: {type: boolean}
+              rate: {type: integer}
               dry_run: {type: boolean}
               allow_loss: {type: boolean, description: Accepts the side effects of the plan.}
     MirrorTopics:

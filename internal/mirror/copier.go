@@ -220,7 +220,8 @@ func (c *Copier) save(due bool) (failed error) {
 	for tp, x := range c.cursors {
 		now, old := *x.report.Load(), x.saved
 		urgent := now.Stopped != old.Stopped || now.CaughtUp.IsZero() != old.CaughtUp.IsZero() ||
-			now.MayLackTombstones != old.MayLackTombstones || !now.GoneAt.Equal(old.GoneAt) || x.diverged.Load() != nil
+			now.Aborted != old.Aborted || now.TombstonesChecked != old.TombstonesChecked ||
+			!now.GoneAt.Equal(old.GoneAt) || x.diverged.Load() != nil
 		if now.Seen.Sub(old.Seen) < idleInterval {
 			old.Seen, old.Began, old.CaughtUp = now.Seen, now.Began, now.CaughtUp
 		}

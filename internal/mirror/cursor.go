@@ -80,6 +80,12 @@ func (c *cursor) begin(now time.Time) error {
 	if s.Err != nil {
 		return s.Err
 	}
+
+	// A copy that compacts has stopped wherever it might have missed a tombstone.
+	if o.LogStart == o.End || c.partition.Config().CleanupCompact {
+		c.TombstonesChecked = true
+	}
+
 	c.end, c.SourceEpoch = o.End, s.Epoch
 	c.next = max(c.rewind(o.LogStart, o.End, now), s.Start)
 	if c.observe(s.Start, s.End, now); s.End < c.end && c.isActive() {
@@ -286,7 +292,13 @@ func (c *cursor) failOver() {
 	}
 
 	c.Problem = ProblemOf(c.write(nil, open))
-	if c.Problem == "" {
-		c.Aborted += len(open)
+	if c.Problem != "" {
+		return
+	}
+	for _, txn := range open {
+		if c.Aborted == 0 || txn.FirstOffset < c.AbortedFrom {
+			c.AbortedFrom = txn.FirstOffset
+		}
+		c.Aborted++
 	}
 }

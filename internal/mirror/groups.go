@@ -219,8 +219,8 @@ func (v *View) commit(ctx context.Context, req *kmsg.OffsetCommitRequest) error 
 	return err
 }
 
-// DeleteOffsets deletes a group's offsets of some partitions. They stay if members here read the topic.
-func (v *View) DeleteOffsets(ctx context.Context, s Subscription, partitions []int32) error {
+// DeleteOffsets deletes a group's offsets of some partitions, unless members here read the topic.
+func (v *View) DeleteOffsets(ctx context.Context, s Subscription, partitions []int32) (deleted bool, _ error) {
 	topic := kmsg.OffsetDeleteRequestTopic{Topic: s.Topic}
 	for _, p := range partitions {
 		topic.Partitions = append(topic.Partitions, kmsg.OffsetDeleteRequestTopicPartition{Partition: p})
@@ -228,11 +228,20 @@ func (v *View) DeleteOffsets(ctx context.Context, s Subscription, partitions []i
 
 	resp, err := v.askCoordinator(ctx, s.Group,
 		&kmsg.OffsetDeleteRequest{Group: s.Group, Topics: []kmsg.OffsetDeleteRequestTopic{topic}})
-	if err == nil {
-		err = kerr.ErrorForCode(resp.(*kmsg.OffsetDeleteResponse).ErrorCode)
+	if result, ok := resp.(*kmsg.OffsetDeleteResponse); ok && err == nil {
+		err = kerr.ErrorForCode(result.ErrorCode)
+		for _, t := range result.Topics {
+			for _, p := range t.Partitions {
+				err = cmp.Or(err, kerr.ErrorForCode(p.ErrorCode))
+			}
+		}
 	}
-	if err != nil && !errors.Is(err, kerr.GroupIDNotFound) && !errors.Is(err, kerr.NonEmptyGroup) {
-		return fmt.Errorf("deleting the offsets of group %q: %w", s.Group, err)
+
+	switch {
+	case err == nil, errors.Is(err, kerr.GroupIDNotFound):
+		return true, nil
+	case errors.Is(err, kerr.NonEmptyGroup), errors.Is(err, kerr.GroupSubscribedToTopic):
+		return false, nil
 	}
-	return nil
+	return false, fmt.Errorf("deleting the offsets of group %q: %w", s.Group, err)
 }

@@ -13,6 +13,7 @@ import (
 	"varve/internal/client/kafkasource"
 	"varve/internal/cluster/mirrorstate"
 	"varve/internal/protocol"
+	"varve/internal/store/losses"
 	"varve/internal/store/mirrors"
 	"varve/metadata"
 )
@@ -79,7 +80,7 @@ func (v *View) lateWrites(ctx context.Context) []error {
 			continue
 		}
 
-		done, err := v.findCopies(ctx, t, done)
+		done, err := v.findCopies(ctx, t, done, checkpoints)
 		copies[t.ID] = done
 		if err == nil && !done.Returned {
 			err = source.LateWrites(v.Address(), t.Name, done.Ends)
@@ -94,7 +95,9 @@ func (v *View) lateWrites(ctx context.Context) []error {
 }
 
 // findCopies returns done with what the checkpoints of varve topic copy say, in both clusters.
-func (v *View) findCopies(ctx context.Context, t *mirrorstate.Topic, done lateCopy) (lateCopy, error) {
+// It withdraws the loss of a failover once its records are appended.
+func (v *View) findCopies(ctx context.Context, t *mirrorstate.Topic, done lateCopy,
+	checkpoints mirrorstate.Checkpoints) (lateCopy, error) {
 	offsets, err := v.Store.OffsetsIn(ctx, []metadata.TopicID{t.ID})
 	if err != nil {
 		return done, err
@@ -104,6 +107,7 @@ func (v *View) findCopies(ctx context.Context, t *mirrorstate.Topic, done lateCo
 	there := topiccopy.Origin{Cluster: v.SourceID, Topic: t.Source, TopicID: source.ID}
 	group := topiccopy.CheckpointGroup(there, t.Name)
 	done.Ends = maps.Clone(done.Ends)
+	appended := map[int32]topiccopy.Range{}
 	for _, o := range offsets {
 		copied, ok := topiccopy.ParseCheckpoint(o.Metadata)
 		if !ok || o.GroupID != group || int(o.Partition) >= len(source.Partitions) {
@@ -113,6 +117,17 @@ func (v *View) findCopies(ctx context.Context, t *mirrorstate.Topic, done lateCo
 		// Nobody can append what the source has deleted.
 		next := max(done.Ends[o.Partition], source.Partitions[o.Partition].Start)
 		done.Ends[o.Partition] = copied.Advance(next)
+		appended[o.Partition] = copied
+	}
+
+	isLacking := func(p *metadata.Partition) bool {
+		c := checkpoints[p.TopicPartition]
+		return appended[p.TopicPartition.Partition].Advance(c.CopiedEnd()) < c.SourceEnd
+	}
+	if len(appended) > 0 && source.ID == t.TopicID && !slices.ContainsFunc(t.Partitions, isLacking) {
+		if err := v.Store.WithdrawLosses(ctx, t.ID, losses.MirrorFailover); err != nil {
+			return done, err
+		}
 	}
 
 	// If the source's user may not read that group, the copies count as late writes.

@@ -12,6 +12,7 @@ import (
 	"varve/commitlog/record"
 	"varve/internal/base/textfmt"
 	"varve/internal/client/kafkaops"
+	"varve/internal/cluster/mirrorstate"
 	"varve/internal/store/losses"
 )
 
@@ -76,18 +77,16 @@ func (c *cursor) acceptCompacted(ctx context.Context, from int64, r run, now tim
 			"its delete.retention.ms", c.end)
 	}
 
-	// What was compacted before a user asked for the topic is no loss.
-	owedFrom := int64(0)
-	if int(c.partition.Key().Partition) < c.topic.Initial {
-		owedFrom = c.FirstEnd
-	}
+	owedFrom := c.owedFrom()
 	isLoss := r.thinnedEnd > owedFrom
 
 	// One response is consistent in itself, so the first one cannot lack a tombstone for a value that it has. If the
 	// source no longer compacts, it is unknown for how long it kept tombstones.
 	isFirst := c.partition.Log().LogStart() == c.end
 	if !isFirst && (isOverdue || isLoss && c.topic.TombstonesMs < 0) {
-		c.MayLackTombstones = true
+		if err := c.markTombstonesInDoubt(ctx); err != nil {
+			return err
+		}
 	}
 
 	if !isLoss || r.thinnedEnd <= c.compactionLossEnd {
@@ -100,6 +99,38 @@ func (c *cursor) acceptCompacted(ctx context.Context, from int64, r run, now tim
 		return err
 	}
 	c.compactionLossEnd = end
+	return nil
+}
+
+// owedFrom returns the offset from which a record is a loss if the source has compacted it away. What it had compacted
+// before a user asked for the topic is none.
+func (c *cursor) owedFrom() int64 {
+	partition := int(c.partition.Key().Partition)
+	switch {
+	case partition < len(c.topic.OldEnds):
+		return min(c.FirstEnd, c.topic.OldEnds[partition])
+	case partition < c.topic.Initial, c.topic.Deferred == nil: // release 0.4.0 did not note Initial
+		return c.FirstEnd
+	}
+	return 0
+}
+
+// markTombstonesInDoubt stores MayLackTombstones. That must come before the append, which no later leader judges again.
+func (c *cursor) markTombstonesInDoubt(ctx context.Context) error {
+	if c.MayLackTombstones {
+		return nil
+	}
+
+	ctx, cancel := context.WithTimeout(ctx, lossTimeout)
+	defer cancel()
+	marked := c.Checkpoint
+	marked.MayLackTombstones = true
+	if err := c.cfg.Store.SaveCheckpoints(ctx, mirrorstate.Checkpoints{c.partition.Key(): marked}); err != nil {
+		return err
+	}
+
+	c.MayLackTombstones = true
+	c.publish()
 	return nil
 }
 
@@ -143,10 +174,12 @@ func (c *cursor) abortUnmarked(ctx context.Context, broker kmsg.Requestor, whole
 	if err := c.recordLoss(ctx, losses.SourceCompaction, first, &gapEnd); err != nil {
 		return nil, err
 	}
+	if err := c.markTombstonesInDoubt(ctx); err != nil {
+		return nil, err
+	}
 	if err := c.write(nil, unmarked); err != nil {
 		return nil, err
 	}
-	c.MayLackTombstones = true
 	c.end += int64(len(unmarked))
 	c.next = c.end
 	return nil, nil

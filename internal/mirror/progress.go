@@ -33,8 +33,8 @@ func (p *progress) rewind(start, end int64, now time.Time) int64 {
 
 // observe takes in the source's bounds.
 func (p *progress) observe(start, end int64, now time.Time) {
-	if p.Seen.IsZero() {
-		p.FirstEnd = end
+	if !p.HasFirstEnd {
+		p.FirstEnd, p.HasFirstEnd = end, true
 	}
 	p.SourceStart, p.SourceEnd, p.Seen = start, end, now
 	p.GoneAt = time.Time{}

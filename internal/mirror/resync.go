@@ -5,10 +5,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"time"
 
 	"varve/internal/client/kafkasource"
 	"varve/internal/cluster/mirrorstate"
+	"varve/internal/config"
 	"varve/internal/store/losses"
 	"varve/internal/store/mirrors"
 	"varve/metadata"
@@ -53,8 +55,10 @@ func (v *View) IsRecreated(t *mirrorstate.Topic) bool {
 func (v *View) PlanCopy(ctx context.Context, source *kafkasource.Topic, old *mirrorstate.Topic) (mirrors.TopicEdit,
 	error) {
 	next := v.NewTopic(source)
-	if old == nil || !v.IsRecreated(old) {
+	if old == nil {
 		next.Initial = len(source.Partitions)
+	} else if !v.IsRecreated(old) {
+		next.Initial = min(len(source.Partitions), len(old.Partitions))
 	}
 	if old != nil {
 		next.Configs = old.Configs
@@ -100,16 +104,23 @@ func (v *View) Replace(ctx context.Context, old *mirrorstate.Topic, ends mirrors
 	if next == nil {
 		return v.Store.EditMirror(ctx, edit)
 	}
-	edit.Topics = append(edit.Topics, *next)
 
-	// Neither copy has what the source has deleted while the old one stood still.
-	for i, p := range old.Partitions[:min(len(old.Partitions), len(next.Starts))] {
+	// Neither copy has what the source has deleted while the old one stood still. The new one's leaders find what it
+	// has compacted.
+	origin, _ := mirrorstate.OriginOf(&metadata.Topic{Configs: next.Configs}) // PlanCopy has written it
+	for i, p := range old.Partitions[:origin.Initial] {
 		end := ends[p.TopicPartition].CopiedEnd()
+		origin.OldEnds = append(origin.OldEnds, end)
 		if next.Starts[i] > end && !v.Link.FollowDeletes {
 			edit.Losses = append(edit.Losses, losses.Loss{TopicID: old.ID, Partition: int32(i), LeaderEpoch: -1,
 				First: end, End: &next.Starts[i], Cause: losses.SourceRetention})
 		}
 	}
+
+	begun := *next
+	begun.Configs = maps.Clone(next.Configs)
+	begun.Configs[config.MirrorOrigin] = mirrorstate.Encode(origin)
+	edit.Topics = append(edit.Topics, begun)
 	return v.Store.EditMirror(ctx, edit)
 }
 

@@ -34,6 +34,9 @@ func followSettings(link *mirrorstate.Link, t mirrorstate.Topic, source map[stri
 	t.TopicSchemas = link.SchemasOfTopics()
 
 	isOfRelease4 := t.Deferred == nil && t.Followed != nil
+	if isOfRelease4 && t.Partitions != nil {
+		t.Initial = len(t.Partitions)
+	}
 	compacts := brokers.Topic(t.Configs).CleanupCompact && t.Partitions != nil
 	t.KeepsPolicy = (t.KeepsPolicy || isOfRelease4) && compacts && !link.FollowDeletes
 

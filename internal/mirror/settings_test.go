@@ -11,7 +11,8 @@ import (
 )
 
 // follow returns t after it has followed a source with these settings.
-func follow(t *testing.T, link *mirrorstate.Link, topic *mirrorstate.Topic, source map[string]string) *mirrorstate.Topic {
+func follow(t *testing.T, link *mirrorstate.Link, topic *mirrorstate.Topic,
+	source map[string]string) *mirrorstate.Topic {
 	t.Helper()
 	brokers, err := config.NewBroker(map[string]string{"varve.metadata.url": "postgres://127.0.0.1/varve"})
 	if err != nil {

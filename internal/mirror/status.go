@@ -229,7 +229,9 @@ func (s *TopicStatus) add(o mirrorstate.Origin, c mirrorstate.Checkpoint, curren
 }
 
 // FinishCommand returns the command that continues the promotion of t.
-func FinishCommand(t *mirrorstate.Topic) string { return "varve mirror promote " + t.Link + " " + t.Name }
+func FinishCommand(t *mirrorstate.Topic) string {
+	return "varve mirror promote " + t.Link + " " + t.Name
+}
 
 // RegistryNote tells clients where the schemas of a link with that context are, unless they need to change nothing.
 func RegistryNote(context string) string {

@@ -19,7 +19,8 @@ func TestAStoppedCopyFallsBehind(t *testing.T) {
 		topic := &mirrorstate.Topic{Topic: &metadata.Topic{Partitions: []*metadata.Partition{{}}}, State: state,
 			Origin: mirrorstate.Origin{RetentionMs: time.Hour.Milliseconds(), RetentionBytes: -1, TombstonesMs: -1}}
 		s := statusOf(topic, checkpoints, now)
-		if Seconds(s.LagSeconds) != "40m0s" || Seconds(s.HeadroomSeconds) != "20m0s" || s.Lag != nil || s.Problem == "" {
+		if Seconds(s.LagSeconds) != "40m0s" || Seconds(s.HeadroomSeconds) != "20m0s" ||
+			s.Lag != nil || s.Problem == "" {
 			t.Errorf("%s: %+v", state, s)
 		}
 	}

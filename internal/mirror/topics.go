@@ -266,7 +266,11 @@ func (v *View) followState(ctx context.Context, t *mirrorstate.Topic) (_ mirrors
 	case err != nil:
 		return mirrors.TopicEdit{}, false, err
 	case was == mirrorstate.Orphaned: // the source has restored the topic, or its metadata was stale
-		if err := v.Store.WithdrawLosses(ctx, t.ID, losses.SourceDeleted); err != nil {
+		// Without ids, it may as well be a new topic.
+		if t.TopicID != uuid.Nil && v.SourceOf(t).ID == t.TopicID {
+			err = v.Store.WithdrawLosses(ctx, t.ID, losses.SourceDeleted)
+		}
+		if err != nil {
 			return mirrors.TopicEdit{}, false, err
 		}
 		t.State = mirrorstate.Following

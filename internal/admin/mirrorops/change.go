@@ -65,6 +65,8 @@ type Operation struct {
 	// Fork makes a topic that shares all records of another.
 	Fork   func(ctx context.Context, topic, as string) error
 	Result Change
+
+	histories []string // the forks that the plan has named
 }
 
 // approve shows the plan in o.Result, and returns an error if it has side effects that the request does not allow.

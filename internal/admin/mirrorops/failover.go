@@ -36,8 +36,8 @@ func (o *Operation) Failover(ctx context.Context) error {
 	for _, t := range topics {
 		// The checkpoints are seconds old, so even a topic that looks empty may have records.
 		finishing[t.ID] = o.planFinishing(t, true)
-		o.Result.Plan.Remove("what topic %s has not copied, and its open transactions: %s", t.Name,
-			lagOf(t, ends).String())
+		o.Result.Plan.Remove("the open transactions of topic %s, and its chance to catch up (%s)", t.Name,
+			lagOf(t, ends))
 	}
 	if err := o.approve(); err != nil {
 		return err

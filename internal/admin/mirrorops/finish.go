@@ -79,7 +79,7 @@ func (o *Operation) planFinishing(t *mirrorstate.Topic, hasRecords bool) finishi
 				compact)
 			return finishing{}
 		}
-		f.history = mirror.FreeName(o.Image, historyPrefix+t.Name, func(string) bool { return false })
+		f.history = o.nameHistory(t)
 	}
 
 	o.describeFinishing(t, f, removes && hasRecords)
@@ -88,6 +88,20 @@ func (o *Operation) planFinishing(t *mirrorstate.Topic, hasRecords bool) finishi
 			showSetting("retention.ms", fmt.Sprint(t.RetentionMs)))
 	}
 	return f
+}
+
+// nameHistory chooses the name of a fork that no topic and no other fork of the operation has.
+func (o *Operation) nameHistory(t *mirrorstate.Topic) string {
+	name := mirror.FreeName(o.Image, historyPrefix+t.Name,
+		func(name string) bool { return slices.Contains(o.histories, name) })
+	o.histories = append(o.histories, name)
+	return name
+}
+
+// hasHistory reports whether the fork of a promoted topic exists. A fork inherits the origin that names it.
+func hasHistory(im *metadata.Image, t *mirrorstate.Topic, name string) bool {
+	origin, ok := mirrorstate.OriginOf(im.ByName[name])
+	return ok && origin.History == t.History && origin.Link == t.Link && origin.Source == t.Source
 }
 
 func (o *Operation) describeFinishing(t *mirrorstate.Topic, f finishing, removes bool) {
@@ -114,9 +128,12 @@ func (o *Operation) planUnfinished() map[metadata.TopicID]finishing {
 		}
 
 		f := finishing{settings: t.Deferred, history: t.History}
-		discards := o.DiscardHistory && f.history != "" && o.Image.ByName[f.history] == nil
+		lacksHistory := f.history != "" && !hasHistory(o.Image, t, f.history)
+		discards := lacksHistory && o.DiscardHistory
 		if discards {
 			f.history = ""
+		} else if lacksHistory {
+			f.history = o.nameHistory(t) // another topic may have taken its name
 		}
 		o.describeFinishing(t, f, discards)
 		all[t.ID] = f
@@ -167,8 +184,8 @@ func (o *Operation) finish(ctx context.Context, all map[metadata.TopicID]finishi
 
 		work.Go(func() error {
 			if err := o.finishTopic(ctx, im, t, f); err != nil {
-				return fmt.Errorf("topic %s is writable, but lacks its source's settings: %w. To finish: %s", t.Name, err,
-					mirror.FinishCommand(t))
+				return fmt.Errorf("topic %s is writable, but lacks its source's settings: %w. To finish: %s",
+					t.Name, err, mirror.FinishCommand(t))
 			}
 			return nil
 		})
@@ -177,7 +194,18 @@ func (o *Operation) finish(ctx context.Context, all map[metadata.TopicID]finishi
 }
 
 func (o *Operation) finishTopic(ctx context.Context, im *metadata.Image, t *mirrorstate.Topic, f finishing) error {
-	if f.history != "" && im.ByName[f.history] == nil {
+	ends, err := o.Store.Checkpoints(ctx, []metadata.TopicID{t.ID})
+	if err != nil {
+		return err
+	}
+
+	// A failover learns only now that a topic is empty, and so cannot be forked.
+	if !slices.ContainsFunc(t.Partitions, func(p *metadata.Partition) bool {
+		return !ends[p.TopicPartition].Stopped || ends[p.TopicPartition].End > p.LogStartOffset
+	}) {
+		f.history = ""
+	}
+	if f.history != "" && !hasHistory(im, t, f.history) {
 		if err := o.CopyACLs(ctx, im, t.Name, f.history); err != nil {
 			return err
 		}
@@ -188,7 +216,7 @@ func (o *Operation) finishTopic(ctx context.Context, im *metadata.Image, t *mirr
 
 	// Keys that the source has deleted with the start of its log must not come back.
 	if strings.Contains(f.settings["cleanup.policy"], "compact") && !o.Brokers(im).Topic(t.Configs).CleanupCompact {
-		if err := o.trimToSource(ctx, t); err != nil {
+		if err := o.trimToSource(ctx, t, ends); err != nil {
 			return err
 		}
 	}
@@ -200,12 +228,7 @@ func (o *Operation) finishTopic(ctx context.Context, im *metadata.Image, t *mirr
 }
 
 // trimToSource deletes the records that the source had deleted when it was last seen.
-func (o *Operation) trimToSource(ctx context.Context, t *mirrorstate.Topic) error {
-	ends, err := o.Store.Checkpoints(ctx, []metadata.TopicID{t.ID})
-	if err != nil {
-		return err
-	}
-
+func (o *Operation) trimToSource(ctx context.Context, t *mirrorstate.Topic, ends mirrorstate.Checkpoints) error {
 	for i, p := range t.Partitions {
 		c := ends[p.TopicPartition]
 		start := min(c.SourceStart, c.CopiedEnd())

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"varve/internal/base/textfmt"
@@ -36,6 +37,9 @@ func (o *Operation) Promote(ctx context.Context) error {
 	}
 
 	finishing := o.planUnfinished()
+	if topics == nil && len(finishing) == 0 {
+		o.Say("nothing is left to promote")
+	}
 	if topics == nil {
 		return o.finishAlone(ctx, finishing)
 	}
@@ -162,6 +166,12 @@ func (o *Operation) planDifferences(ctx context.Context, v *mirror.View, topics 
 		if what := differenceOf(t, v.Link, v.SourceOf(t), checkpoints, lost); what != "" {
 			o.Result.Plan.RemoveAsSideEffect("%s (to copy it anew: %s)", what, mirror.ResyncCommand(t))
 		}
+		for _, l := range lost {
+			if l.TopicID == t.ID && l.Cause.IsOfMirror() {
+				o.Result.Plan.Change("topic %s lacks records that its source no longer has either: partition %d %s",
+					t.Name, l.Partition, l)
+			}
+		}
 	}
 	return nil
 }
@@ -175,10 +185,13 @@ func differenceOf(t *mirrorstate.Topic, link *mirrorstate.Link, source *kafkasou
 
 	// A standby's retention is the source's, which is about to remove the same records.
 	sharesRetention := link.FollowDeletes && (t.RetentionMs >= 0 || t.RetentionBytes >= 0)
+	willCompact := strings.Contains(t.Deferred["cleanup.policy"], "compact")
 	for i, p := range t.Partitions {
-		if checkpoints[p.TopicPartition].MayLackTombstones {
-			return fmt.Sprintf("deletions of keys in topic %s, if the source has removed tombstones before they were "+
-				"copied: raise its delete.retention.ms first", t.Name)
+		c := checkpoints[p.TopicPartition]
+		isUnchecked := !c.TombstonesChecked && c.End > p.LogStartOffset && willCompact
+		if c.MayLackTombstones || isUnchecked {
+			return fmt.Sprintf("tombstones of topic %s that the source may have compacted away before they were "+
+				"copied, so that deleted keys would come back. Raise its delete.retention.ms first", t.Name)
 		}
 		if start := source.Partitions[i].Start; p.LogStartOffset > start && !sharesRetention {
 			return fmt.Sprintf("offsets %s of %s-%d, which were deleted only here",

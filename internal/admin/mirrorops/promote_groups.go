@@ -65,7 +65,7 @@ func (o *Operation) planVisibleGroups(ctx context.Context, v *mirror.View, p *pr
 // An offsetPlan says what becomes of the groups of some topics.
 type offsetPlan struct {
 	commit   map[mirror.Subscription][]mirror.OffsetPair // the source's offsets
-	obsolete map[mirror.Subscription][]int32             // partitions whose copied offsets the source no longer has
+	obsolete map[mirror.Subscription][]int32             // partitions whose offsets go, because the source has none
 	replaced []mirror.Subscription                       // of commit: they had other offsets of their own
 	kept     []mirror.Subscription                       // they keep other offsets than the source's
 }
@@ -81,22 +81,26 @@ func (r Request) decideOffsets(offsets mirror.Offsets, counts func(group string)
 		differing := slices.IndexFunc(pairs, mirror.OffsetPair.Differs)
 		useSource, useLocal := r.sideOf(s.Group)
 
+		// * does not reach a group that has only ever read here.
+		isAtSource := slices.ContainsFunc(pairs, func(p mirror.OffsetPair) bool { return p.Source != nil })
+		replaces := useSource && !useLocal && (isAtSource || slices.Contains(r.SourceOffsets, s.Group))
+
 		switch {
-		case !offsets.InUse[s]:
+		case !offsets.InUse[s] || replaces:
 			p.commit[s] = pairs
 			for _, pair := range pairs {
 				if pair.Source == nil && counts(s.Group) {
 					p.obsolete[s] = append(p.obsolete[s], pair.Partition)
 				}
 			}
+			if offsets.InUse[s] && (differing >= 0 || p.obsolete[s] != nil) {
+				p.replaced = append(p.replaced, s)
+			}
 		case differing < 0:
-		case useSource && !useLocal:
-			p.commit[s] = pairs
-			p.replaced = append(p.replaced, s)
 		case useLocal && !useSource:
 			p.kept = append(p.kept, s)
 		default:
-			conflicts = append(conflicts, describeConflict(s, pairs[differing]))
+			conflicts = append(conflicts, describeConflict(s, pairs))
 			groups = append(groups, s.Group)
 		}
 	}
@@ -121,13 +125,22 @@ func (r Request) sideOf(group string) (source, local bool) {
 	return slices.Contains(r.SourceOffsets, "*"), slices.Contains(r.LocalOffsets, "*")
 }
 
-func describeConflict(s mirror.Subscription, p mirror.OffsetPair) string {
-	here := "no offset"
+// describeConflict shows one of the pairs that differ.
+func describeConflict(s mirror.Subscription, pairs []mirror.OffsetPair) string {
+	i := slices.IndexFunc(pairs, mirror.OffsetPair.Differs)
+	if i < 0 {
+		i = slices.IndexFunc(pairs, func(p mirror.OffsetPair) bool { return p.Source == nil })
+	}
+
+	p, here, source := pairs[i], "no offset", "none"
 	if p.Here != nil {
 		here = fmt.Sprint(p.Here.Offset)
 	}
-	return fmt.Sprintf("in %s-%d, group %q has %s here and %d at the source", s.Topic, p.Partition, s.Group, here,
-		p.Source.Offset)
+	if p.Source != nil {
+		source = fmt.Sprint(p.Source.Offset)
+	}
+	return fmt.Sprintf("in %s-%d, group %q has %s here and %s at the source", s.Topic, p.Partition, s.Group, here,
+		source)
 }
 
 // planOffsets adds the groups to the plan. It makes the controller's periodic copy once more, because only a refused
@@ -159,12 +172,12 @@ func (o *Operation) planOffsets(ctx context.Context, v *mirror.View, p *promotio
 		plan.Change("no group gets offsets from the source")
 	}
 	for _, s := range slices.SortedFunc(maps.Keys(decided.obsolete), mirror.Subscription.Compare) {
-		plan.Change("group %q no longer has offsets of %s at the source, so their copies go", s.Group, s.Topic)
+		if !offsets.InUse[s] {
+			plan.Change("group %q no longer has offsets of %s at the source, so their copies go", s.Group, s.Topic)
+		}
 	}
 	for _, s := range decided.replaced {
-		pairs := offsets.Pairs[s]
-		plan.Remove("offsets that were committed here: %s",
-			describeConflict(s, pairs[slices.IndexFunc(pairs, mirror.OffsetPair.Differs)]))
+		plan.Remove("offsets that were committed here: %s", describeConflict(s, offsets.Pairs[s]))
 	}
 	return nil
 }
@@ -207,6 +220,17 @@ func (o *Operation) commitFinalOffsets(ctx context.Context, v *mirror.View, p *p
 	if err != nil {
 		return err
 	}
+	for s, partitions := range decided.obsolete {
+		deleted, err := v.DeleteOffsets(ctx, s, partitions)
+		if err != nil {
+			return err
+		}
+		if !deleted {
+			refused = append(refused, s)
+		}
+	}
+
+	// Members here read those topics, which only a refusal shows.
 	for _, s := range refused {
 		offsets.InUse[s] = true
 	}
@@ -221,11 +245,6 @@ func (o *Operation) commitFinalOffsets(ctx context.Context, v *mirror.View, p *p
 		}
 	}
 
-	for s, partitions := range decided.obsolete {
-		if err := v.DeleteOffsets(ctx, s, partitions); err != nil {
-			return err
-		}
-	}
 	o.noteOffsets(offsets, decided)
 	return nil
 }

@@ -1,10 +1,12 @@
 package mirror
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -16,6 +18,8 @@ import (
 	"varve/internal/httpapi"
 	"varve/internal/mirror"
 )
+
+const tableCheckInterval = time.Minute
 
 func statusCommand() *cobra.Command {
 	var o options
@@ -65,6 +69,9 @@ func awaitTables(cmd *cobra.Command, a connect.Admin, all []mirror.Status) error
 	}
 
 	tables, err := connect.Do(cmd.Context(), a, httpapi.ListTables, admin.TablesRequest{})
+	if err != nil && strings.HasPrefix(err.Error(), admin.ErrNoTable.Error()) { // the cluster has no bucket
+		return nil
+	}
 	if err != nil {
 		return err
 	}
@@ -73,11 +80,30 @@ func awaitTables(cmd *cobra.Command, a connect.Admin, all []mirror.Status) error
 			continue
 		}
 		req := admin.TableRequest{Topic: t.Topic, Latest: t.Namespace == "latest"}
-		if _, err := table.Wait(cmd.Context(), a, req, cmd.ErrOrStderr()); err != nil {
+		if err := awaitTable(cmd, a, req); err != nil {
 			return fmt.Errorf("the table of %s: %w", t.Topic, err)
 		}
 	}
 	return nil
+}
+
+// awaitTable is table.Wait, but gives up if a job of the table fails and it makes no progress.
+func awaitTable(cmd *cobra.Command, a connect.Admin, req admin.TableRequest) error {
+	for pending := int64(-1); ; {
+		ctx, cancel := context.WithTimeout(cmd.Context(), tableCheckInterval)
+		info, err := table.Wait(ctx, a, req, cmd.ErrOrStderr())
+		isStillWaiting := err != nil && ctx.Err() != nil && cmd.Context().Err() == nil
+		cancel()
+		if !isStillWaiting || info == nil {
+			return err
+		}
+
+		now := *cmp.Or(info.Pending, &pending)
+		if now == pending && len(info.Errors) > 0 {
+			return fmt.Errorf("its job %s fails: see varve table describe %s", info.Errors[0].Job, req.Topic)
+		}
+		pending, req.Until = now, info.Until
+	}
 }
 
 // behind returns a line about a topic that has never caught up, or not in the last seconds.

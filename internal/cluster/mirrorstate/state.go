@@ -125,6 +125,8 @@ type Origin struct {
 	// Initial is how many partitions the source had when a user asked for the topic. What these lacked by then is no
 	// loss. All other partitions are owed from offset 0.
 	Initial int `json:"initial,omitempty"`
+	// OldEnds are those of the copy that a resync has replaced. What neither copy has beyond them is a loss.
+	OldEnds []int64 `json:"old_ends,omitempty"`
 
 	// Recreated is set while a resync stops the copy of a topic that its source has replaced.
 	Recreated bool `json:"recreated,omitempty"`
@@ -141,6 +143,15 @@ type Topic struct {
 	State State
 }
 
+// OriginOf returns false unless t, which may be nil, is or was a mirror, or is a fork of one.
+func OriginOf(t *metadata.Topic) (origin Origin, ok bool) {
+	if t == nil || t.Configs[config.MirrorOrigin] == "" {
+		return origin, false
+	}
+	err := json.Unmarshal([]byte(t.Configs[config.MirrorOrigin]), &origin)
+	return origin, err == nil
+}
+
 // AwaitsSettings reports whether t is promoted, and has yet to get the Deferred settings.
 func (t *Topic) AwaitsSettings() bool { return t.State == Promoted && len(t.Deferred) > 0 }
 
@@ -149,9 +160,8 @@ func TopicOf(t *metadata.Topic) *Topic {
 	if StateOf(t) == "" {
 		return nil
 	}
-	m := &Topic{Topic: t, State: StateOf(t)}
-	_ = json.Unmarshal([]byte(t.Configs[config.MirrorOrigin]), &m.Origin) // Encode wrote it
-	return m
+	origin, _ := OriginOf(t) // Encode wrote it
+	return &Topic{Topic: t, Origin: origin, State: StateOf(t)}
 }
 
 // Encode returns a Link or an Origin as the value of a setting.
@@ -221,12 +231,19 @@ type Checkpoint struct {
 	Aborted     int       `json:"aborted,omitempty"` // transactions, by a failover
 	LeaderEpoch int32     `json:"leader_epoch"`
 
-	FirstEnd int64     `json:"first_end,omitempty"` // the source's end when it was first seen
-	GoneAt   time.Time `json:"gone_at,omitzero"`    // when the leader learned that the source's topic is deleted
+	// Leaders of release 0.4.0 drop the following fields.
+
+	FirstEnd    int64     `json:"first_end,omitempty"` // the source's end when it was first seen
+	HasFirstEnd bool      `json:"has_first_end,omitempty"`
+	GoneAt      time.Time `json:"gone_at,omitzero"` // when the leader learned that the source's topic is deleted
+	// AbortedFrom is the first offset of the transactions that Aborted counts.
+	AbortedFrom int64 `json:"aborted_from,omitempty"`
 	// Fetching says that this leader was fetching at Seen. Otherwise the source may have got records unnoticed.
 	Fetching bool `json:"fetching,omitempty"`
 	// MayLackTombstones is set once the source may have removed a tombstone for a value that the copy has.
 	MayLackTombstones bool `json:"may_lack_tombstones,omitempty"`
+	// TombstonesChecked says that MayLackTombstones covers the whole copy.
+	TombstonesChecked bool `json:"tombstones_checked,omitempty"`
 }
 
 // CopiedEnd returns where the source's records end in a stopped copy: before the markers of a failover.
@@ -235,11 +252,16 @@ func (c Checkpoint) CopiedEnd() int64 { return c.End - int64(c.Aborted) }
 // Checkpoints are those of some partitions.
 type Checkpoints map[metadata.TopicPartition]Checkpoint
 
-// Ends returns the CopiedEnd of each partition of t.
+// Ends returns, for each partition of t, the offset from which its source may have committed records that it lacks.
+// That is its End, unless a failover has aborted transactions.
 func (c Checkpoints) Ends(t *metadata.Topic) map[int32]int64 {
 	ends := map[int32]int64{}
 	for i, p := range t.Partitions {
-		ends[int32(i)] = c[p.TopicPartition].CopiedEnd()
+		last := c[p.TopicPartition]
+		ends[int32(i)] = last.End
+		if last.Aborted > 0 {
+			ends[int32(i)] = last.AbortedFrom
+		}
 	}
 	return ends
 }

@@ -51,7 +51,7 @@ func Claims(im *metadata.Image) map[Claim]bool {
 		}
 	}
 	for _, t := range im.Topics {
-		if origin, ok := originOf(t); ok && !origin.SchemasUnknown {
+		if origin, ok := mirrorstate.OriginOf(t); ok && !origin.SchemasUnknown {
 			root := cmp.Or(origin.SchemaContext, catalog.DefaultContext)
 			claims[Claim{root, origin.Link, origin.Cluster, origin.SchemaContext == ""}] = true
 		}

@@ -4,7 +4,6 @@ package mirrored
 
 import (
 	"cmp"
-	"encoding/json"
 
 	"varve/internal/cluster/mirrorstate"
 	"varve/internal/config"
@@ -22,21 +21,12 @@ type Topic struct {
 	Unknown bool
 }
 
-// originOf returns false unless t, which may be nil, is or was a mirror, or is a fork of one.
-func originOf(t *metadata.Topic) (origin mirrorstate.Origin, ok bool) {
-	if t == nil || t.Configs[config.MirrorOrigin] == "" {
-		return origin, false
-	}
-	err := json.Unmarshal([]byte(t.Configs[config.MirrorOrigin]), &origin)
-	return origin, err == nil
-}
-
 // TopicOf returns the Topic of t, which may be nil.
 //
 // The setting config.SchemaContext names a context of the source's registry. If that is not imported, the setting is
 // how a user says where its schemas are.
 func TopicOf(t *metadata.Topic) Topic {
-	origin, ok := originOf(t)
+	origin, ok := mirrorstate.OriginOf(t)
 	if !ok {
 		return Topic{}
 	}

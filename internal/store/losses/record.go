@@ -46,10 +46,12 @@ func (s *Store) RecordLosses(ctx context.Context, losses ...Loss) error {
 	})
 }
 
-// WithdrawLosses deletes a topic's losses of one cause, because the records have turned up.
+// WithdrawLosses accepts a topic's losses of one cause, because the records have turned up. Brokers would write a
+// deleted row back.
 func (s *Store) WithdrawLosses(ctx context.Context, topic metadata.TopicID, cause Cause) error {
 	return s.db.Change(ctx, db.BrokerOp("withdraw losses"), func(ctx context.Context, tx pgx.Tx) (bool, error) {
-		tag, err := tx.Exec(ctx, `DELETE FROM partition_loss WHERE (topic_id, cause) = ($1, $2)`, topic, string(cause))
+		tag, err := tx.Exec(ctx, `UPDATE partition_loss SET accepted_at = clock_timestamp()
+			WHERE (topic_id, cause) = ($1, $2) AND accepted_at IS NULL`, topic, string(cause))
 		return tag.RowsAffected() > 0, err
 	})
 }

@@ -40,7 +40,7 @@ func (s *Store) Checkpoints(ctx context.Context, topics []metadata.TopicID) (all
 	return all, err
 }
 
-// SaveCheckpoints stores those whose leader epochs are not over.
+// SaveCheckpoints stores those whose leader epochs are not over. It never clears MayLackTombstones.
 func (s *Store) SaveCheckpoints(ctx context.Context, all mirrorstate.Checkpoints) error {
 	var topics []metadata.TopicID
 	var partitions, epochs []int32
@@ -57,7 +57,9 @@ func (s *Store) SaveCheckpoints(ctx context.Context, all mirrorstate.Checkpoints
 			FROM unnest($1::uuid[], $2::int[], $3::int[], $4::text[]) AS n (topic_id, partition, leader_epoch, c)
 				JOIN partition USING (topic_id, partition, leader_epoch) ORDER BY 1, 2
 			ON CONFLICT (topic_id, partition) DO UPDATE SET leader_epoch = excluded.leader_epoch,
-				checkpoint = excluded.checkpoint WHERE old.leader_epoch <= excluded.leader_epoch`,
+				checkpoint = excluded.checkpoint || jsonb_strip_nulls(
+					jsonb_build_object('may_lack_tombstones', old.checkpoint->'may_lack_tombstones'))
+				WHERE old.leader_epoch <= excluded.leader_epoch`,
 			topics, partitions, epochs, texts)
 		return tx.SendBatch(ctx, &b).Close()
 	})

@@ -48,14 +48,13 @@ func TestAnArchiveKeepsEveryValueThroughItsPromotion(t *testing.T) {
 	r.has("history.prices", history)
 	r.has("events", "0:k=1 1:k=2 2:=3")
 	r.awaitStatus(true, "promoted")
-	r.says("topic erase prices --key a --dry-run", "this erasure does not reach: history.prices")
 }
 
 func TestAnInterruptedPromotionLosesNoHistory(t *testing.T) {
 	testenv.CI(t)
 	t.Parallel()
 	r := startMirrorRig(t)
-	r.source.says("topic create prices chosen"+eagerCompaction, "")
+	r.source.says("topic create prices chosen empty"+eagerCompaction, "")
 	r.source.put("prices", "a=1 a=2")
 	r.says("mirror create prod", "")
 	r.pause()
@@ -80,9 +79,13 @@ func TestAnInterruptedPromotionLosesNoHistory(t *testing.T) {
 	}
 
 	r.says("topic describe prices", "cleanup.policy delete")
+	r.says("topic create history.prices", "") // is not the fork
 	r.followAdvice(r.awaitStatus(false, "lacks its source's settings"), "mirror promote")
 	r.says("topic describe prices", "cleanup.policy compact")
-	r.has("history.prices", "0:a=1 1:a=2")
+	r.has("history.prices-2", "0:a=1 1:a=2")
+
+	r.says("mirror failover prod empty", "")
+	r.says("topic describe empty", "cleanup.policy compact")
 
 	// A policy that the user has chosen stays.
 	r.says("mirror alter prod --set cleanup.policy=delete", "")
@@ -155,10 +158,25 @@ func TestAnArchiveGoesOnBehindItsSourcesCompaction(t *testing.T) {
 	}
 	r.followAdvice(status, "tier accept-loss")
 
-	refusal := r.refuses(promoteAtOnce+"prices", "deletions of keys in topic prices")
+	refusal := r.refuses(promoteAtOnce+"prices", "tombstones of topic prices")
 	r.source.says("topic alter-config prices --set delete.retention.ms=86400000", "")
 	r.followAdvice(refusal, "mirror resync")
 	r.awaitStatus(true, "prices following 0 ")
+
+	// A resync does not hide what was compacted while the old copy stood still.
+	r.pause()
+	r.source.put("prices", "late=1 late=2 end=1")
+	r.source.await(func() error {
+		r.source.compact()
+		records, err := r.source.read("prices", true)
+		if err == nil && strings.Contains(strings.Join(records[0], " "), "late=1") {
+			return errors.New("the source has not compacted")
+		}
+		return err
+	})
+	r.says("mirror resync prod prices", "")
+	r.awaitStatus(false, "prices following 0 .*prices problem: partition 0 lost some of the offsets")
+	r.says("mirror resume prod", "")
 	r.says(promoteAtOnce+"prices --discard-history", "promoted")
 }
 

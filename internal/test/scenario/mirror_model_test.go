@@ -341,7 +341,8 @@ func (m *mirrorModel) register(topic *drawnTopic) {
 	m.serial++
 	field, subject := fmt.Sprint("f", m.serial, "x"), topic.name+"-value"
 	schema := `{"type":"record","name":"R","fields":[{"name":"` + field + `","type":"int","default":0}]}`
-	text, err := m.askRegistry(m.source, "POST", "/subjects/"+subject+"/versions", `{"schema":`+strconv.Quote(schema)+`}`)
+	text, err := m.askRegistry(m.source, "POST", "/subjects/"+subject+"/versions",
+		`{"schema":`+strconv.Quote(schema)+`}`)
 	check(m.t, err)
 
 	var registered struct{ ID int }

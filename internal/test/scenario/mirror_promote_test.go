@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
@@ -52,18 +53,21 @@ func TestAPromotionGivesGroupsTheirOffsetsOrRefuses(t *testing.T) {
 
 	r.commit("trial", "b", 4)
 	r.commit("moved", "b", 3)
+	r.commit("analytics", "b", 4)
+	r.commit("unborn", "b", 4) // a trial of a group that has yet to start
 	leave := r.join("reading", "b")
 	r.source.commit("reading", "b", 2)
 	r.source.says("group delete deleted", "")
 
 	r.refuses(promoteAtOnce+"b --dry-run", `"moved" has 3 here and 1 at the source.*"reading" has 1 here and 2 at the `+
 		`source.*"trial" has 4 here and 1 at the source.*--source-offsets moved or --local-offsets moved`)
-	const choice = "b --local-offsets moved --source-offsets *"
+	const choice = "b --local-offsets moved --source-offsets * --source-offsets unborn"
 	r.refuses(promoteAtOnce+choice, `"reading" has members here`)
 	r.awaitStatus(true, "b following")
 	leave()
 	r.says(promoteAtOnce+choice, `get their offsets from the source: \["both" "reading".*keep their own offsets`)
-	for group, want := range map[string]int64{"both": 3, "trial": 1, "moved": 3, "reading": 2, "deleted": -1} {
+	for group, want := range map[string]int64{"both": 3, "trial": 1, "moved": 3, "reading": 2, "deleted": -1,
+		"analytics": 4, "unborn": -1} {
 		if got := r.offsetOf(group, "b"); got != want {
 			t.Errorf("group %s is at %d, want %d", group, got, want)
 		}
@@ -108,13 +112,46 @@ func TestLateWritesAndTheWayBackDoubleNothing(t *testing.T) {
 	r.source.has("back", "0:=a 1:=b 2:=here")
 	r.awaitStatus(true, "back promoted")
 
-	// A failover pauses the link, which still reports what only the source has.
+	// A failover pauses the link, which still reports what only the source has, aborted transactions too.
+	producer := r.source.newClient(kgo.TransactionalID("till"), kgo.TransactionTimeout(10*time.Minute))
+	check(t, producer.BeginTransaction())
+	r.source.send(producer, "failed", 0, "=c")
+	r.await(func() error { return r.checkEnd("failed", 3) })
 	r.pause()
-	r.source.put("failed", "=c")
-	r.says("mirror failover prod --all", "failed is promoted")
-	status = r.awaitStatus(false, "topic failed has moved.* offsets 2 to 2 of partition 0")
+	r.source.send(producer, "failed", 0, "=d")
+	r.StopAll(t) // a new leader looks at the source at once
+	r.StartAll(t)
+	r.awaitStatus(true, "failed paused 1 ")
+	r.says("mirror failover prod --all", "failed is promoted.*lacks 1 offsets.*aborted 1 open")
+
+	check(t, producer.EndTransaction(t.Context(), kgo.TryCommit))
+	r.source.has("failed", "0:=a 1:=b 2:=c 3:=d")
+	status = r.awaitStatus(false, "topic failed has moved.* offsets 2 to 4 of partition 0.*failover of a mirror")
 	r.followAdvice(status, "topic copy")
-	r.has("failed", "0:=a 1:=b 2:=c")
+	r.has("failed", "0:=a 1:=b 4:=c 5:=d")
+	r.awaitStatus(true, "failed promoted")
+}
+
+// An older value must not replace a newer one.
+func TestLateWritesOverwriteNoNewerValue(t *testing.T) {
+	testenv.CI(t)
+	t.Parallel()
+	r := startMirrorRig(t)
+	r.source.says("topic create prices -c cleanup.policy=compact", "")
+	r.source.put("prices", "a=1")
+	r.says("mirror create prod", "")
+	r.has("prices", "0:a=1")
+	promoted := r.says(promoteAtOnce+"prices --discard-history", "promoted")
+
+	r.source.put("prices", "a=late b=late")
+	r.clock = r.source.clock
+	r.put("prices", "a=new")
+	if said := r.followAdvice(r.awaitStatus(false, "has moved"), "topic copy"); !strings.Contains(said, "left out 1 ") {
+		t.Errorf("the copy says %s", said)
+	}
+	r.has("prices", "0:a=1 1:a=new 2:b=late")
+	r.followAdvice(promoted, "topic copy")
+	r.source.has("prices", "0:a=1 1:a=late 2:b=late 3:a=new")
 }
 
 func TestAPromotionDoesNotOverlookHiddenGroups(t *testing.T) {

@@ -46,8 +46,8 @@ const eagerCompaction = " -c cleanup.policy=compact -c segment.ms=1 -c min.clean
 func startMirrorSide(t *testing.T, options ...testcluster.ClusterOption) *mirrorSide {
 	s := &mirrorSide{t: t, clock: time.Now().Add(-time.Hour)}
 	s.Cluster = testcluster.New(t, inprocess.Run(), testcluster.ManualJobs(), testcluster.Database(testpg.URL(t)),
-		testcluster.Settings("varve.upload.max.age.ms=1", "varve.console.local.enable=true",
-			"varve.api.erase.enable=true", "group.initial.rebalance.delay.ms=0"), testcluster.Options(options...))
+		testcluster.Settings("varve.upload.max.age.ms=1", "varve.console.local.enable=true"),
+		testcluster.Options(options...))
 	s.client = s.newClient()
 	s.admin = kadm.NewClient(s.client)
 	return s
