@@ -573,7 +573,7 @@ func (o older) Dump(ctx context.Context, since time.Time,
 
 // TestAHugeGroup: Postgres has one row that is larger than the parts of a backup.
 func TestAHugeGroup(t *testing.T) {
-	testenv.CI(t)
+	testenv.All(t)
 	t.Parallel()
 	r := newRig(t)
 	testpg.Exec(t, r.url, `INSERT INTO grp (group_id, shard, members)

@@ -125,7 +125,7 @@ func (c backedUp) offsets(t *testing.T) (all []string, parts []string) {
 // bucket is whole at once, and the newest is the last one or the new one. The next controller
 // leaves no object that no checkpoint names.
 func TestFaultsOfABackup(t *testing.T) {
-	testenv.CI(t)
+	testenv.All(t)
 	testenv.NoRace(t)
 	t.Parallel()
 	c := newBackedUp(t)

@@ -50,7 +50,7 @@ func (w *watchedDump) Put(ctx context.Context, key string, body io.ReaderAt, o t
 }
 
 func TestASnapshotDoesNotWaitForTheBucket(t *testing.T) {
-	testenv.CI(t)
+	testenv.All(t)
 	t.Parallel()
 	for name, w := range map[string]*watchedDump{"space": {room: 1 << 30}, "full disk": {},
 		"bad disk": {room: 1 << 30, damage: true}} {

@@ -182,7 +182,7 @@ func (w *watchedStack) work(ctx context.Context, e eraser) error {
 // broker goes on with the bucket and its disk. When Postgres is back, the same process ends the
 // erasure with all that it remembers.
 func TestFaultsOfAnErasureWithoutPostgres(t *testing.T) {
-	testenv.CI(t)
+	testenv.All(t)
 	testenv.NoRace(t)
 	t.Parallel()
 	w := startWatched(t, testpg.URL(t))
@@ -251,7 +251,7 @@ func TestARunningEraserOutlastsPostgres(t *testing.T) {
 // works on the erasure. The receipt waits for a deletion that hangs, until the second process takes
 // it over. The write that arrives afterwards does no harm.
 func TestFaultsOfAnErasureInABucketThatStalls(t *testing.T) {
-	testenv.CI(t)
+	testenv.All(t)
 	testenv.NoRace(t)
 	t.Parallel()
 	w := startWatched(t, testpg.URL(t))

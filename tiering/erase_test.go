@@ -221,7 +221,7 @@ func keysOfBatches(data []byte) string {
 // restored, in an upload that was given up and in the active segment. Each kind of write fails
 // once before its work. It also fails once after it, and then the eraser is killed.
 func TestErasureSurvivesAFailureAtEveryWrite(t *testing.T) {
-	testenv.CI(t)
+	testenv.All(t)
 	testenv.NoRace(t)
 	t.Parallel()
 	s := startErasing(t, nil)

@@ -373,7 +373,7 @@ func (e *explorer) explore(from state, n int) {
 // deleted. The same goes for sequences with erasures and with new copies of a compacted log, from a
 // topic, and from a topic with a fork.
 func TestEverySequence(t *testing.T) {
-	testenv.CI(t)
+	testenv.All(t)
 	testenv.NoRace(t)
 	t.Parallel()
 	c := testfault.NewCluster(t)
@@ -403,7 +403,7 @@ func TestEverySequence(t *testing.T) {
 			steps := s.promise.steps()
 			s = e.take(steps[slices.IndexFunc(steps, func(s step) bool { return s.name == name })])
 		}
-		e.explore(s, cmp.Or(*exploredSteps, testenv.Size(2, 3)))
+		e.explore(s, cmp.Or(*exploredSteps, 3))
 		t.Logf("after %s, %d steps have led to %d different states", time.Since(began).Round(time.Second), e.taken,
 			len(e.verified))
 	}

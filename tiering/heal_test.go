@@ -280,7 +280,7 @@ func TestANewLeaderHeals(t *testing.T) {
 // TestHealingIsInterrupted: whatever step fails, or ends without an answer, the segment is healed
 // in the end, and no object stays that belongs to nobody.
 func TestHealingIsInterrupted(t *testing.T) {
-	testenv.CI(t)
+	testenv.All(t)
 	t.Parallel()
 	steps := []string{"intent", "put log", "put idx", "stat log", "stat idx", "replace"}
 	for i, step := range steps {

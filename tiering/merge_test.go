@@ -168,7 +168,7 @@ func (s *merging) sealedAsOne() *commitlog.Sealed {
 // TestAMergeIsInterrupted: each step of it fails once, before or after it has done its work. No
 // record is missing at any time, the next pass merges, and nothing stays behind in the bucket.
 func TestAMergeIsInterrupted(t *testing.T) {
-	testenv.CI(t)
+	testenv.All(t)
 	t.Parallel()
 	for step := range 6 {
 		for _, after := range []bool{false, true} {

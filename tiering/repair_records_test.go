@@ -78,7 +78,7 @@ var indexEachBatch = map[string]string{"local.retention.ms": "-1", "retention.ms
 // TestRepairAcrossCompressionLevels: the bucket and a replica that have compressed an erasure's
 // batches differently repair each other.
 func TestRepairAcrossCompressionLevels(t *testing.T) {
-	testenv.CI(t)
+	testenv.All(t)
 	t.Parallel()
 	testbatch.EachCodec(t, func(t *testing.T, codec record.Codec) {
 		s := startErasing(t, indexEachBatch)

@@ -91,7 +91,7 @@ func TestRewriteKeepsRecords(t *testing.T) {
 // TestWhatIsRewrittenCanBeRead: a batch may decompress to so much for its size, and a rewrite makes
 // it smaller.
 func TestWhatIsRewrittenCanBeRead(t *testing.T) {
-	testenv.CI(t)
+	testenv.All(t)
 	noise := make([]byte, 1<<20)
 	rand.NewChaCha8([32]byte{}).Read(noise)
 	b := NewBuilder().Add(7, []byte("noise"), noise).

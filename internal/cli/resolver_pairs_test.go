@@ -107,7 +107,7 @@ func (c *namedCluster) requests(t *testing.T) (counts string) {
 // TestConflictingSources: the higher source names staging, and the lower one production, which is asked for nothing but
 // its id. With -short, the commands share the pairs.
 func TestConflictingSources(t *testing.T) {
-	testenv.CI(t)
+	testenv.All(t)
 	t.Parallel()
 	staging, production := startTwoClusters(t)
 	mustSay(t, "OK", words("topic create t --brokers", production.Bootstrap())...)

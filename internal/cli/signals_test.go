@@ -62,7 +62,7 @@ func TestTerminalCloses(t *testing.T) {
 // TestToldToEndWhileItStarts: a broker is told to end before each transaction of its start. It ends
 // well, and nobody has to wait for the end of a session.
 func TestToldToEndWhileItStarts(t *testing.T) {
-	testenv.CI(t)
+	testenv.All(t)
 	t.Parallel()
 	settings := map[string]string{"varve.bucket.url": "file://" + t.TempDir()}
 	config := testcli.WriteBrokerConfig(t, settings)

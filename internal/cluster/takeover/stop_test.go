@@ -95,7 +95,7 @@ func TestAllBrokersStopUnderLoadAndLoseTheirDisks(t *testing.T) {
 
 // Nothing waits for replicas here, as with /readyz.
 func TestRollingReplacementAsFastAsBrokersStart(t *testing.T) {
-	testenv.CI(t)
+	testenv.All(t)
 	c := start(t, testcluster.Brokers(3), testcluster.AutoIDs())
 	c.create("events", 6, 3)
 	end := c.load("events")

@@ -59,7 +59,7 @@ func readingACL(principal string) metadata.ACL {
 // The drill names these and no others, shows no value, and succeeds. After the next backup it finds
 // no difference.
 func TestADrillNamesWhatDiffers(t *testing.T) {
-	testenv.CI(t)
+	testenv.All(t)
 	t.Parallel()
 	c := newFaultCluster(t)
 	for _, name := range []string{"payments", "same", "again", "gone"} {

@@ -11,7 +11,7 @@ import (
 // The operator's own drill names it. The broker stops, and leaves nothing of its drills in the
 // database.
 func TestABrokerTriesRestores(t *testing.T) {
-	testenv.CI(t)
+	testenv.All(t)
 	t.Parallel()
 	c := startTiered(t, fastTails, fastBackups)
 	c.create(smallSegments)

@@ -146,7 +146,7 @@ func TestOffsetsTopicIsReadOnly(t *testing.T) {
 }
 
 func TestOffsetsTopicAfterFailoverAndRestore(t *testing.T) {
-	testenv.CI(t)
+	testenv.All(t)
 	t.Parallel()
 	c := startTiered(t, fastBackups, fastTails).addBroker()
 	c.create()

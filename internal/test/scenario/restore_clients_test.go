@@ -149,7 +149,7 @@ func testTransactionsComeBack(t *testing.T, released bool) {
 // have the time of Postgres all the same, so --until finds the right one. Records and a deleted
 // topic that are kept for a day come back, and stay.
 func TestARestoreWithAWrongClock(t *testing.T) {
-	testenv.CI(t)
+	testenv.All(t)
 	t.Parallel()
 	const week = 7 * 24 * time.Hour
 	for name, clock := range map[string]struct {

@@ -123,7 +123,7 @@ func TestAnErasureInACloneNamesItsSource(t *testing.T) {
 // TestACloneOfMoreBrokers: the source has two brokers, and the clone one. That one leads, and never
 // reaches those of the source, whose ids are the same.
 func TestACloneOfMoreBrokers(t *testing.T) {
-	testenv.CI(t)
+	testenv.All(t)
 	t.Parallel()
 	production, source := startProduction(t)
 	production.addBroker().create(fastUploads)

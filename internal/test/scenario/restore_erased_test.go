@@ -35,7 +35,7 @@ func (c *tieredCluster) sweepBelow(topic string, offset int64) {
 // A topic and its fork share an object with the key, which is erased in one of them. The bucket has no
 // rewritten segment any more, or never had one. The backup is from before all that.
 func TestErasedKeysStayErasedWithoutAReplacement(t *testing.T) {
-	testenv.CI(t)
+	testenv.All(t)
 	t.Parallel()
 	for name, test := range map[string]struct {
 		erased, other string

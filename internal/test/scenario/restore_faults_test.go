@@ -33,14 +33,8 @@ const (
 	restoreWithoutDisks typedCommand = "restore --take-over --disks-lost"
 )
 
-// kindsToTry returns the faults for each write. Below the level all that is the kill after it, which
-// leaves what the loss of the next write does.
-func kindsToTry() []testfault.Kind {
-	if testenv.IsAll() {
-		return append(slices.Clone(testfault.Failures), testfault.Stalled)
-	}
-	return []testfault.Kind{testfault.KilledAfter}
-}
+// kindsToTry returns the faults for each write.
+func kindsToTry() []testfault.Kind { return append(slices.Clone(testfault.Failures), testfault.Stalled) }
 
 // newLostCluster returns a cluster with a fork, a deleted topic and a group. After its last backup
 // an upload has ended, and a topic was made.
@@ -105,7 +99,7 @@ func wantRestored(t *testing.T, c *testfault.Cluster, command typedCommand) {
 // answer. Brokers refuse the database unless it is complete. The operator repeats the command, with
 // the other flag, and needs to do nothing else.
 func TestFaultsOfARestore(t *testing.T) {
-	testenv.CI(t)
+	testenv.All(t)
 	testenv.NoRace(t)
 	t.Parallel()
 	lost := newLostCluster(t)
@@ -113,9 +107,6 @@ func TestFaultsOfARestore(t *testing.T) {
 	stories := []struct{ first, second typedCommand }{
 		{restoreWithoutDisks, restoreWithDisks}, // it has all writes of a restore with the disks
 		{restoreWithDisks, restoreWithoutDisks},
-	}
-	if !testenv.IsAll() {
-		stories = stories[:1]
 	}
 	for _, story := range stories {
 		t.Run(string(story.first), func(t *testing.T) {
@@ -143,7 +134,7 @@ func TestFaultsOfARestore(t *testing.T) {
 // killed after each write of the first migration, and at the level all of every migration. Each
 // attempt goes on with what the one before it has left.
 func TestARestoreIsKilledWhileItMakesTables(t *testing.T) {
-	testenv.CI(t)
+	testenv.All(t)
 	testenv.NoRace(t)
 	t.Parallel()
 	lost := newLostCluster(t)

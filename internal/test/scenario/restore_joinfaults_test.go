@@ -133,7 +133,7 @@ func wantRows(t *testing.T, got, want []string) {
 // at each write, or that write fails. The operator repeats the command, and gets the database that
 // an undisturbed join makes.
 func TestFaultsOfAJoin(t *testing.T) {
-	testenv.CI(t)
+	testenv.All(t)
 	testenv.NoRace(t)
 	t.Parallel()
 	lost, older, newer := newJoinableCluster(t)

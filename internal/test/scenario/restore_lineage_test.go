@@ -56,7 +56,7 @@ func TestATrialLeavesNoRecordsInALaterRestore(t *testing.T) {
 // TestARestoredClusterIsLostBeforeItsFirstBackup: the next restore begins with the same backup, and
 // has the records of both clusters.
 func TestARestoredClusterIsLostBeforeItsFirstBackup(t *testing.T) {
-	testenv.CI(t)
+	testenv.All(t)
 	t.Parallel()
 	c := startTiered(t, fastTails, fastBackups)
 	c.create(fastUploads)

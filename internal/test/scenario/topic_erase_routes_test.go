@@ -100,7 +100,7 @@ func TestEraseAfterAStartWithoutTheBucket(t *testing.T) {
 }
 
 func TestReceiptIsTheSameOnEveryRoute(t *testing.T) {
-	testenv.CI(t)
+	testenv.All(t)
 	t.Parallel()
 	for name, bucket := range map[string]testcluster.ClusterOption{
 		"directory": testcluster.Options(),

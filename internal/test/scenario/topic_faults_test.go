@@ -85,7 +85,7 @@ func (u undoing) wantWhole(t *testing.T, c *testfault.Cluster) {
 // or not at all. The operator repeats the command, which makes the topic or says that it is there.
 // What the first attempt has left goes by itself.
 func TestFaultsWhileATopicIsMade(t *testing.T) {
-	testenv.CI(t)
+	testenv.All(t)
 	testenv.NoRace(t)
 	c, rewind := newUndoCluster(t)
 	for name, u := range undoings {
@@ -113,7 +113,7 @@ func TestFaultsWhileATopicIsMade(t *testing.T) {
 // TestTwoOperatorsMakeATopic: before each write of one operator's command, another one runs all of
 // the same command. Only one of them succeeds.
 func TestTwoOperatorsMakeATopic(t *testing.T) {
-	testenv.CI(t)
+	testenv.All(t)
 	c, rewind := newUndoCluster(t)
 	for name, u := range undoings {
 		t.Run(name, func(t *testing.T) {
@@ -137,7 +137,7 @@ func TestTwoOperatorsMakeATopic(t *testing.T) {
 // TestASlowCommand: one write takes hours, or days. Meanwhile the original is merged or loses a
 // segment, and brokers sweep. The command makes a whole topic, or none.
 func TestASlowCommand(t *testing.T) {
-	testenv.CI(t)
+	testenv.All(t)
 	testenv.NoRace(t)
 	const (
 		hours = 3 * time.Hour // less than commands hold what they need
