@@ -22,7 +22,7 @@ func TestAnArchiveKeepsEveryValueThroughItsPromotion(t *testing.T) {
 	r := startMirrorRig(t)
 	r.source.says("topic create prices events -c unclean.leader.election.enable=true"+eagerCompaction, "")
 	r.says("mirror create prod", "prices: 1 partition, retention.ms=-1, cleanup.policy=delete")
-	r.says("topic describe prices", `\nsegment.ms 604800000 .*\nunclean.leader.election.enable false`)
+	r.awaitOutput("topic describe prices", `\nsegment.ms 604800000 .*\nunclean.leader.election.enable false`)
 
 	const history = "0:a=1 1:a=2 2:b=1 3:b= 4:c=1"
 	r.source.put("prices", "a=1 a=2 b=1 b= c=1")
@@ -39,8 +39,9 @@ func TestAnArchiveKeepsEveryValueThroughItsPromotion(t *testing.T) {
 	r.says(promoteAtOnce+"--all --dry-run --discard-history", "removes the overwritten.* of topic prices")
 	r.says(promoteAtOnce+"--all --dry-run", "fork history.prices keeps.*nothing was changed")
 	r.says(promoteAtOnce+"--all", "prices is promoted")
-	r.says("topic describe events", `cleanup.policy delete.*\nretention.ms -1`)
-	r.says("topic describe prices", `cleanup.policy compact.*\nsegment.ms 1 .*unclean.leader.election.enable true`)
+	r.awaitOutput("topic describe events", `cleanup.policy delete.*\nretention.ms -1`)
+	r.awaitOutput("topic describe prices",
+		`cleanup.policy compact.*\nsegment.ms 1 .*unclean.leader.election.enable true`)
 	r.refuses("topic describe history.events", "")
 
 	r.put("prices", "d=1")
@@ -78,19 +79,19 @@ func TestAnInterruptedPromotionLosesNoHistory(t *testing.T) {
 		t.Fatal("the interrupted command succeeds")
 	}
 
-	r.says("topic describe prices", "cleanup.policy delete")
+	r.awaitOutput("topic describe prices", "cleanup.policy delete")
 	r.says("topic create history.prices", "") // is not the fork
 	r.followAdvice(r.awaitStatus(false, "lacks its source's settings"), "mirror promote")
-	r.says("topic describe prices", "cleanup.policy compact")
+	r.awaitOutput("topic describe prices", "cleanup.policy compact")
 	r.has("history.prices-2", "0:a=1 1:a=2")
 
 	r.says("mirror failover prod empty", "")
-	r.says("topic describe empty", "cleanup.policy compact")
+	r.awaitOutput("topic describe empty", "cleanup.policy compact")
 
 	// A policy that the user has chosen stays.
 	r.says("mirror alter prod --set cleanup.policy=delete", "")
 	r.followAdvice(r.says(promoteAtOnce+"chosen", "chosen stays uncompacted"), "topic alter-config")
-	r.says("topic describe chosen", "cleanup.policy compact")
+	r.awaitOutput("topic describe chosen", "cleanup.policy compact")
 }
 
 // Release 0.4.0 gave an archive its source's policy, and noted nothing about deferred settings.
@@ -116,7 +117,7 @@ func TestAnOlderArchiveKeepsItsPolicy(t *testing.T) {
 	r.followAdvice(refusal, "mirror resync")
 	r.has("prices", "0:k=1 1:k=2")
 	r.says(promoteAtOnce+"prices", "promoted")
-	r.says("topic describe prices", "cleanup.policy delete")
+	r.awaitOutput("topic describe prices", "cleanup.policy delete")
 }
 
 func TestAnArchiveGoesOnBehindItsSourcesCompaction(t *testing.T) {

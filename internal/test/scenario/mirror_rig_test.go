@@ -133,6 +133,15 @@ func (s *mirrorSide) refuses(line, pattern string) string {
 	return said
 }
 
+// awaitOutput is says for what the broker learns a moment after a command has ended.
+func (s *mirrorSide) awaitOutput(line, pattern string) {
+	s.t.Helper()
+	s.await(func() error {
+		_, err := s.try(true, line, pattern)
+		return err
+	})
+}
+
 // awaitStatus waits until mirror status matches a pattern, and finds problems or not.
 func (s *mirrorSide) awaitStatus(healthy bool, pattern string) (said string) {
 	s.t.Helper()
