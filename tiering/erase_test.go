@@ -234,13 +234,9 @@ func TestErasureSurvivesAFailureAtEveryWrite(t *testing.T) {
 		}
 	}
 
-	// Later segments and rounds repeat the writes of the first ones.
-	for n, write := range writes {
-		first := !strings.HasPrefix(write, "stat") && slices.Index(writes, write) == n
-		if first || write == "replace" || testenv.IsAll() {
-			s.eraseWithFailure(fmt.Sprint("before-", n), n, false)
-			s.eraseWithFailure(fmt.Sprint("after-", n), n, true)
-		}
+	for n := range writes {
+		s.eraseWithFailure(fmt.Sprint("before-", n), n, false)
+		s.eraseWithFailure(fmt.Sprint("after-", n), n, true)
 	}
 }
 

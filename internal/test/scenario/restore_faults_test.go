@@ -146,12 +146,8 @@ func TestARestoreIsKilledWhileItMakesTables(t *testing.T) {
 		}
 		return testpg.Value[int](t, session, `SELECT coalesce(max(version), 0) FROM schema_applied`)
 	}
-	last := 2 // the first migration has writes after the one that applies it
-	if testenv.IsAll() {
-		last = migrations.Version
-	}
 
-	for version := 1; version <= last; version++ {
+	for version := 1; version <= migrations.Version; version++ {
 		restoreWithDisks.killUntil(t, database, lost.Bucket, func() bool { return applied() >= version })
 		if got := applied(); got != version {
 			t.Fatalf("the kills have passed over writes: they have reached migration %d, want %d", got, version)
