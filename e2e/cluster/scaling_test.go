@@ -28,7 +28,7 @@ func beginIdentical(t *testing.T, options ...testcluster.ClusterOption) *scene {
 // TestEveryBrokerIsReplaced kills each broker for good, and starts an empty one with the same
 // configuration file. Nobody runs a command. In the end only the bucket has the first records.
 func TestEveryBrokerIsReplaced(t *testing.T) {
-	testenv.CI(t)
+	testenv.All(t)
 	s := beginIdentical(t)
 	s.perform(func(int) {
 		for i, b := range s.Brokers() {

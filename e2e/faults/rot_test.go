@@ -18,6 +18,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"varve/internal/test/testcluster"
+	"varve/internal/test/testenv"
 )
 
 // TestRottenSegments flips a bit in every sealed segment of a partition and in its active one,
@@ -25,6 +26,7 @@ import (
 // are repaired; of the active segment all records but those of the damaged batch are served, and
 // never a changed one; a metric and a line of the log say so. A scrub finds what nobody reads.
 func TestRottenSegments(t *testing.T) {
+	testenv.All(t)
 	b := testcluster.StartDev(t, t.TempDir())
 	cl := connect(t, b.Addr, kgo.ProducerBatchMaxBytes(20_000))
 	create(t, cl, "t", map[string]string{"segment.bytes": "1048576", "local.retention.ms": "-1", "retention.ms": "-1"})

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"varve/internal/test/testcluster"
+	"varve/internal/test/testenv"
 	"varve/internal/test/testpg"
 )
 
@@ -20,6 +21,7 @@ import (
 // last backup in the bucket. An operator loads each dump into another server, and joins it, with
 // the commands of docs/disaster-recovery.md. The later state wins, and all records come back.
 func TestADumpIsJoined(t *testing.T) {
+	testenv.All(t)
 	o := newOperator(t)
 	o.create(topic, map[string]*string{"varve.upload.max.age.ms": new("1000")})
 	o.write(topic, 0, 10, time.Now())
