@@ -34,7 +34,9 @@ const (
 )
 
 // kindsToTry returns the faults for each write.
-func kindsToTry() []testfault.Kind { return append(slices.Clone(testfault.Failures), testfault.Stalled) }
+func kindsToTry() []testfault.Kind {
+	return append(slices.Clone(testfault.Failures), testfault.Stalled)
+}
 
 // newLostCluster returns a cluster with a fork, a deleted topic and a group. After its last backup
 // an upload has ended, and a topic was made.
