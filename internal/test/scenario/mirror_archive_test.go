@@ -56,13 +56,13 @@ func TestAnInterruptedPromotionLosesNoHistory(t *testing.T) {
 	t.Parallel()
 	r := startMirrorRig(t)
 	r.source.says("topic create prices chosen empty"+eagerCompaction, "")
-	r.source.put("prices", "a=1 a=2")
 	r.says("mirror create prod", "")
 	r.pause()
 	r.followAdvice(r.says("mirror alter prod --rate 1", "what is paused"), "mirror resume")
+	r.source.put("prices", "a=1 a=2")
 	r.has("prices", "0:a=1 1:a=2")
 
-	// Without uploads, the fork waits.
+	// No upload has run since those records came, so the fork waits.
 	ctx, interrupt := context.WithCancel(t.Context())
 	ended := make(chan error)
 	go func() {

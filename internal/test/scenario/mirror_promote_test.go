@@ -2,6 +2,7 @@ package scenario
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -14,6 +15,7 @@ import (
 	"varve/internal/test/testcli"
 	"varve/internal/test/testcluster"
 	"varve/internal/test/testenv"
+	"varve/internal/test/testpg"
 	"varve/internal/test/testshare"
 )
 
@@ -121,7 +123,14 @@ func TestLateWritesAndTheWayBackDoubleNothing(t *testing.T) {
 	r.source.send(producer, "failed", 0, "=d")
 	r.StopAll(t) // a new leader looks at the source at once
 	r.StartAll(t)
-	r.awaitStatus(true, "failed paused 1 ")
+	r.await(func() error {
+		const seen = `SELECT count(*) FROM source_checkpoint JOIN topic USING (topic_id)
+			WHERE name = 'failed' AND checkpoint->>'source_end' = '4'`
+		if testpg.Count(t, r.DatabaseURL(), seen) == 0 {
+			return errors.New("the leader has not seen the source's end")
+		}
+		return nil
+	})
 	r.says("mirror failover prod --all", "failed is promoted.*lacks 1 offsets.*aborted 1 open")
 
 	check(t, producer.EndTransaction(t.Context(), kgo.TryCommit))
@@ -182,7 +191,7 @@ func TestAPromotionDoesNotOverlookHiddenGroups(t *testing.T) {
 
 	// Now the group is listed. That its offsets cannot be read stops no other group.
 	atSource(allow + "describe --cluster")
-	atSource("group seek visible --to start --topics orders")
+	atSource("group seek visible --to start --topics orders --save " + filepath.Join(dir, "before.csv"))
 	r.awaitStatus(false, `may not read the offsets of the groups \["secret"\]`)
 	r.awaitOffset("visible", "orders", 0)
 	r.refuses(promoteAtOnce+"orders", `groups \["secret"\]: its user lacks Describe`)
