@@ -146,6 +146,9 @@ type Partition struct {
 	// MoveReason is why the controller started the running reassignment. It is empty if none runs, or
 	// if a client asked for it.
 	MoveReason string `json:",omitempty"`
+	// BucketInSync says that the bucket has all committed records, like a member of the ISR. Until a leader has taken
+	// it out, no leader commits what the bucket lacks.
+	BucketInSync bool `json:",omitempty"`
 }
 
 // Shard is the ownership of one coordinator shard.

@@ -13,8 +13,8 @@ import (
 // ReplicationControlManager.alterPartition). p is nil if the partition does not exist. brokers must
 // hold self, whose broker epoch has been checked. minISR is min.insync.replicas of the topic.
 //
-// The result is p itself if the set is the one that is there. There is one exception: if others are
-// eligible, and the set is large enough, the same set again ends their eligibility. A leader asks
+// The result is p itself if the set, with the bucket, is the one that is there. There is one exception: if others
+// are eligible, and the set is large enough, the same set again ends their eligibility. A leader asks
 // for that before it commits anything alone (see enough).
 //
 // Errors, in the order in which they are looked for: UNKNOWN_TOPIC_OR_PARTITION; NOT_CONTROLLER if
@@ -36,7 +36,7 @@ func AlterISR(p *Partition, change ISRChange, self BrokerID, brokers map[BrokerI
 	}
 
 	if sameMembers(isr, p.ISR) && (len(p.ELR) == 0 || len(isr) < enough(p, minISR)) {
-		return p, nil
+		return withBucket(p, change.BucketInSync), nil
 	}
 
 	for _, m := range change.ISR {
@@ -52,8 +52,21 @@ func AlterISR(p *Partition, change ISRChange, self BrokerID, brokers map[BrokerI
 
 	next := *p
 	setISR(&next, isr, minISR)
+	next.BucketInSync = change.BucketInSync
 	next.PartitionEpoch++
 	return &next, nil
+}
+
+// withBucket returns p with the bucket in its ISR, or without. The result is p itself if nothing changes.
+func withBucket(p *Partition, inSync bool) *Partition {
+	if p.BucketInSync == inSync {
+		return p
+	}
+
+	next := *p
+	next.BucketInSync = inSync
+	next.PartitionEpoch++
+	return &next
 }
 
 // checkISRFence returns an error unless self leads p and knows its current state.

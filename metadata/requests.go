@@ -106,6 +106,7 @@ type ISRChange struct {
 	LeaderEpoch    int32
 	PartitionEpoch int32
 	ISR            []ISRMember
+	BucketInSync   bool // see Partition
 }
 
 // ISRMember is a replica with the registration in which the leader saw it catch up.

@@ -23,6 +23,12 @@ type inherited struct {
 }
 
 func (p bucketReplica) Update(u bucketpath.Update) bool {
+	changed := p.noteStored(u)
+	p.checkBucketISR()
+	return changed
+}
+
+func (p bucketReplica) noteStored(u bucketpath.Update) bool {
 	f, m := p.lockMachine(), &p.machine
 	defer p.unlockMachine()
 	if !m.leads() {
@@ -55,6 +61,18 @@ func (p bucketReplica) Inherited() (offset int64, leaderEpoch int32) {
 
 func (p *Partition) viaBucket() bool { return p.cfg.Load().Replication.ViaBucket }
 
+// awaitsBucket reports whether even acks=1 has to wait for the high watermark.
+func (p *Partition) awaitsBucket() bool { return p.viaBucket() || p.bucketInSync.Load() }
+
+// checkBucketISR has the bucket put into the ISR, or taken out, if that is due.
+func (p *Partition) checkBucketISR() {
+	due := p.machine.isBucketChangeDue(p.lockMachine())
+	p.unlockMachine()
+	if due {
+		p.manager.isr.enqueue(p)
+	}
+}
+
 // notifyRaised wakes those who wait for the high watermark. Through the bucket that includes followers, whose consumers
 // have waited long enough.
 func (p *Partition) notifyRaised() {
@@ -73,6 +91,7 @@ func (p *Partition) applyPath() {
 	}
 	if p.Leading() {
 		p.notifyAppended(time.Now()) // followers may have waited for the bucket
+		p.checkBucketISR()
 	}
 }
 

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"time"
 
+	"varve/internal/config"
 	"varve/internal/replication/bucketpath"
 	"varve/metadata"
 )
@@ -23,12 +24,14 @@ type inSync struct {
 	committed      []metadata.BrokerID
 	// hasELR says that replicas outside the ISR may be elected cleanly (ELR). They have all that is
 	// committed, and it must stay so: the high watermark does not move meanwhile.
-	hasELR bool
+	hasELR       bool
+	bucketInSync bool
 
-	pending   []metadata.BrokerID // the ISR that Postgres was asked for and has not answered, nil: none
-	isrBefore []metadata.BrokerID // the ISR that was committed when Postgres was asked last
-	followers map[metadata.BrokerID]*progress
-	bucket    bucketpath.Gate
+	pending       []metadata.BrokerID // the ISR that Postgres was asked for and has not answered, nil: none
+	isrBefore     []metadata.BrokerID // the ISR that was committed when Postgres was asked last
+	pendingBucket bool                // pending includes the bucket
+	followers     map[metadata.BrokerID]*progress
+	bucket        bucketpath.Gate
 }
 
 // progress is how far one follower has come.
@@ -70,6 +73,7 @@ func (x *inSync) adopt(s *metadata.Partition, now time.Time) {
 	x.replicas = len(s.Replicas) - len(s.Adding)
 	x.committed = slices.Clone(s.ISR)
 	x.hasELR = len(s.ELR) > 0
+	x.bucketInSync = s.BucketInSync
 	x.updateFollowers(s, was, now)
 }
 
@@ -178,6 +182,16 @@ func (x *inSync) inMaximalISR(id metadata.BrokerID) bool {
 	return slices.Contains(x.committed, id) || slices.Contains(x.pending, id)
 }
 
+// bucketInMaximalISR is inMaximalISR for the bucket.
+func (x *inSync) bucketInMaximalISR() bool {
+	return x.bucketInSync || x.pending != nil && x.pendingBucket
+}
+
+// bucketLimit returns the offset that the high watermark must not pass because of the bucket.
+func (x *inSync) bucketLimit(c config.Replication) int64 {
+	return x.bucket.Limit(c, x.bucketInMaximalISR())
+}
+
 // highWatermark returns the offset below which every in-sync replica is durable. ownDurable is that
 // of this leader. The result is -1 while the high watermark must not move: there are fewer in-sync
 // replicas than need (strict min ISR), or replicas outside the ISR are eligible.
@@ -244,14 +258,16 @@ func (x *inSync) propose(hw int64, need int, now time.Time, lag time.Duration,
 	return isr, !slices.Equal(isr, was) || x.hasELR && len(isr) >= min(need, x.replicas)
 }
 
-// begin notes that Postgres is asked for isr, and returns the request.
-func (x *inSync) begin(tp metadata.TopicPartition, isr []metadata.BrokerID) metadata.ISRChange {
+// begin notes that Postgres is asked for isr, with the bucket or without, and returns the request.
+func (x *inSync) begin(tp metadata.TopicPartition, isr []metadata.BrokerID, bucket bool) metadata.ISRChange {
 	x.pending = isr
+	x.pendingBucket = bucket
 	x.isrBefore = x.committed
 
 	// Postgres refuses a member that has registered again since it fetched: its disk may
 	// have less than the process before had acknowledged.
-	c := metadata.ISRChange{TopicPartition: tp, LeaderEpoch: x.epoch, PartitionEpoch: x.partitionEpoch}
+	c := metadata.ISRChange{TopicPartition: tp, LeaderEpoch: x.epoch, PartitionEpoch: x.partitionEpoch,
+		BucketInSync: bucket}
 	for _, id := range isr {
 		m := metadata.ISRMember{ID: id, Epoch: -1}
 		if f := x.followers[id]; f != nil {

@@ -61,7 +61,7 @@ func TestLaggardLeavesAndReturns(t *testing.T) {
 	}
 
 	// Postgres is asked to take it out, and has not answered yet.
-	c := x.begin(metadata.TopicPartition{}, isr)
+	c := x.begin(metadata.TopicPartition{}, isr, false)
 	if c.PartitionEpoch != 5 || c.LeaderEpoch != 4 || len(c.ISR) != 2 || c.ISR[0].Epoch != -1 || c.ISR[1].Epoch != 7 {
 		t.Fatalf("%+v", c)
 	}
@@ -96,7 +96,7 @@ func TestLaggardLeavesAndReturns(t *testing.T) {
 	}
 
 	// Postgres is asked to take it in. Older states that arrive meanwhile are no answer.
-	x.begin(metadata.TopicPartition{}, isr)
+	x.begin(metadata.TopicPartition{}, isr, false)
 	if x.shrinks(isr) || !x.grows(isr) {
 		t.Error("one has joined, and nobody has left")
 	}
@@ -255,7 +255,7 @@ func TestNothingIsCommittedWhileOthersAreEligible(t *testing.T) {
 	if !ok || !slices.Equal(isr, []metadata.BrokerID{1}) {
 		t.Fatal(isr, ok)
 	}
-	x.begin(metadata.TopicPartition{}, isr)
+	x.begin(metadata.TopicPartition{}, isr, false)
 	if x.grows(isr) || x.shrinks(isr) {
 		t.Error("the same replicas count as a change of them")
 	}

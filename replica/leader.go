@@ -136,9 +136,10 @@ func (p *Partition) proposeISR(now time.Time) (c metadata.ISRChange, ok bool) {
 // in sync, and grown is true if another one is in sync now.
 func (p *Partition) applyISROutcome(c metadata.ISRChange, o metadata.ISROutcome, refused bool,
 	now time.Time) (shrunk, grown bool) {
+	awaitedBucket := p.bucketInSync.Load()
 	raised, shrunk, grown := p.machine.applyISROutcome(p.lockMachine(), c, o, refused, now)
 	p.unlockMachine()
-	if raised {
+	if raised || awaitedBucket != p.bucketInSync.Load() {
 		p.notifyRaised()
 	}
 	return shrunk, grown

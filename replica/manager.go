@@ -21,6 +21,7 @@ import (
 	"varve/internal/base/purgatory"
 	"varve/internal/cluster/unwritable"
 	"varve/internal/config"
+	"varve/internal/config/feature"
 	"varve/internal/replication/bucketpath"
 	"varve/metadata"
 )
@@ -148,8 +149,9 @@ type Manager struct {
 
 	tierFailed atomic.Pointer[time.Time] // when askTier has failed last
 
-	wishes   wishes
-	stopping atomic.Bool // by the image: the next leaders must have what is acknowledged from now on
+	wishes        wishes
+	stopping      atomic.Bool // by the image: the next leaders must have what is acknowledged from now on
+	bucketMayJoin atomic.Bool // by the image: see facts
 
 	isr      *isrWriter
 	dirs     *dirWriter
@@ -238,6 +240,7 @@ func (m *Manager) Apply(im *metadata.Image) {
 		m.resumeMoves(im)
 	}
 
+	m.bucketMayJoin.Store(im.CheckLevel(feature.BucketInSync) == nil)
 	m.image.Store(im)
 	own := im.Brokers[m.cfg.Self]
 	m.stopping.Store(own != nil && own.InShutdown)

@@ -47,7 +47,8 @@ type Partition struct {
 	watch   watchers
 	hold    *removedHold // of the isrWriter's goroutine; nil: no move has waited
 
-	inherited atomic.Pointer[inherited]
+	inherited    atomic.Pointer[inherited]
+	bucketInSync atomic.Bool // as the last leader here had it; unlockMachine writes it
 
 	mu sync.Mutex
 
@@ -183,12 +184,12 @@ func (p *Partition) appendLocked(b record.Batch, acks int16, now time.Time) (com
 }
 
 // Acked reports whether everything below end, which was appended in leaderEpoch, is acknowledged.
-// With acks 1 that takes this broker's disk, unless it is stopping or replicates through the bucket,
+// With acks 1 that takes this broker's disk, unless it is stopping or has to wait for the bucket,
 // and else the high watermark. An error says why it never will be: when another broker has led since
 // then, other records may be at those offsets.
 func (p *Partition) Acked(end int64, acks int16, leaderEpoch int32) (bool, error) {
 	reached := p.hw.Load() >= end
-	if acks == 1 && !p.viaBucket() && !p.manager.stopping.Load() && p.acks.try(end) {
+	if acks == 1 && !p.awaitsBucket() && !p.manager.stopping.Load() && p.acks.try(end) {
 		reached = p.log.Load().Durable() >= end
 	}
 

@@ -100,8 +100,9 @@ type facts struct {
 	durable   int64                                  // offsets below are on the disk
 	held      []metadata.BrokerID                    // replicas that may not join the ISR yet
 
-	replication config.Replication // of the topic
-	unwritable  unwritable.Set     // of the same image as brokers
+	replication   config.Replication // of the topic
+	unwritable    unwritable.Set     // of the same image as brokers
+	bucketMayJoin bool               // the feature level lets the bucket be in the ISR
 }
 
 // An event is something that happens to a replica. Its method is the machine's answer to it.

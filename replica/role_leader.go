@@ -13,14 +13,14 @@ import (
 // raise moves the leader's high watermark as far as the in-sync replicas allow. Followers learn of
 // it with their next fetch.
 func (m *machine) raise(f facts, now time.Time) (raised bool) {
-	return m.leads() && m.raiseTo(min(m.followers.bucket.Limit(f.replication),
+	return m.leads() && m.raiseTo(min(m.followers.bucketLimit(f.replication),
 		m.followers.highWatermark(f.durable, f.minISR, now, f.lag, f.eligible)))
 }
 
 // available returns up to where all followers can copy the leader's log. Their lag counts from there, or a slow bucket
 // would empty the ISR.
 func (m *machine) available(f *facts) int64 {
-	return min(f.end, max(m.hw, m.followers.bucket.Limit(f.replication)))
+	return min(f.end, max(m.hw, m.followers.bucketLimit(f.replication)))
 }
 
 // noteStored takes in what the bucket has.
@@ -94,15 +94,27 @@ func (m *machine) noteFetch(f facts, id metadata.BrokerID, epoch metadata.Broker
 // propose returns the change of the in-sync replicas that is due. From then on it is under way,
 // until applyISROutcome gets Postgres's answer.
 func (m *machine) propose(f facts, now time.Time) (c metadata.ISRChange, ok bool) {
-	if !m.leads() || m.alone {
+	if !m.leads() {
 		return c, false
 	}
 
 	isr, ok := m.followers.propose(m.hw, f.minISR, now, f.lag, f.eligible)
-	if !ok {
+	if !ok && !m.isBucketChangeDue(f) {
 		return c, false
 	}
-	return m.followers.begin(f.partition.TopicPartition, isr), true
+	return m.followers.begin(f.partition.TopicPartition, isr, m.wantsBucket(f)), true
+}
+
+// wantsBucket reports whether a leader's ISR is to have the bucket. Earlier leaders may have committed all that the log
+// had when this epoch began.
+func (m *machine) wantsBucket(f facts) bool {
+	x := m.followers
+	return f.bucketMayJoin && x.bucket.BelongsInISR(f.replication, x.bucketInSync, max(m.hw, x.epochStart))
+}
+
+// isBucketChangeDue reports whether the bucket has to join the ISR or leave it, and Postgres can be asked now.
+func (m *machine) isBucketChangeDue(f facts) bool {
+	return m.leads() && m.followers.pending == nil && m.wantsBucket(f) != m.followers.bucketInSync
 }
 
 // applyISROutcome takes in Postgres's answer to a change. refused says that the change has not

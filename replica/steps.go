@@ -23,6 +23,7 @@ func (p *Partition) gather(f *facts) {
 	f.brokers, f.unwritable = im.Brokers, unwritable.In(im)
 	cfg := p.cfg.Load()
 	f.minISR, f.replication = int(cfg.MinInsyncReplicas), cfg.Replication
+	f.bucketMayJoin = p.manager.bucketMayJoin.Load()
 	f.lag = p.manager.cfg.Broker().ReplicaLagTimeMax
 }
 
@@ -38,8 +39,11 @@ func (p *Partition) lockMachine() (f facts) {
 	return f
 }
 
-// unlockMachine publishes the high watermark, and unlocks the machine.
+// unlockMachine publishes the high watermark and whether the bucket is in sync, and unlocks the machine.
 func (p *Partition) unlockMachine() {
+	if x := p.machine.followers; x != nil && x.bucketInMaximalISR() != p.bucketInSync.Load() {
+		p.bucketInSync.Store(x.bucketInMaximalISR())
+	}
 	if p.machine.hw != p.hw.Load() {
 		p.hw.Store(p.machine.hw)
 	}

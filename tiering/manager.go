@@ -106,6 +106,9 @@ func (m *Manager) ConfirmOwnership(ctx context.Context) bool { return m.state.Ow
 // ProveOwnership returns an error unless the store answers now that no other cluster has the bucket.
 func (m *Manager) ProveOwnership(ctx context.Context) error { return m.state.Ownership.Prove(ctx) }
 
+// CanFence reports whether the store can keep a replaced leader from acknowledging. It takes one or two requests.
+func (m *Manager) CanFence(ctx context.Context) (bool, error) { return m.state.Fences.CanFence(ctx) }
+
 // Evicted reports whether the store has last said that the bucket belongs to another cluster.
 func (m *Manager) Evicted() bool { return m.state.Ownership.Evicted() }
 

@@ -42,7 +42,8 @@ func (b *broker) runJobs(ctx context.Context, isController func() bool) {
 			RunOnce: func(ctx context.Context) error { return b.location.RunOnce(ctx, bucket.Of(b.bucket)) }})
 		all = append(all, takeover.NewJob(takeover.Config{Store: b.store, Image: b.publisher.Image,
 			IsController: isController, After: func() time.Duration { return b.current().TakeoverAfter },
-			EmptyDisk: b.emptyDisk, CheckBucket: b.checkBackupOwner, Now: time.Now, Logger: b.log}))
+			EmptyDisk: b.emptyDisk, CheckBucket: b.checkBackupOwner, CanFence: b.tier.CanFence,
+			Now: time.Now, Logger: b.log}))
 	}
 	if b.backups != nil {
 		all = append(all, b.shareBackupJob())

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"varve/internal/bucket/fence"
 	"varve/internal/bucket/objstore"
 )
 
@@ -34,6 +35,9 @@ func (d Dual) Put(ctx context.Context, key string, body io.ReaderAt, o objstore.
 
 // Get implements objstore.Bucket. A restore from either store changes the owner.
 func (d Dual) Get(ctx context.Context, key string, offset, length int64) (io.ReadCloser, error) {
+	if strings.HasPrefix(key, fence.Prefix) {
+		return d.getFence(ctx, key, offset, length)
+	}
 	if key != objstore.OwnerKey {
 		return d.Bucket.Get(ctx, key, offset, length)
 	}
@@ -48,6 +52,18 @@ func (d Dual) Get(ctx context.Context, key string, offset, length int64) (io.Rea
 		}
 	}
 	return io.NopCloser(strings.NewReader(strings.Join(slices.Compact(owners), " and "))), nil
+}
+
+// getFence returns a fence only when both stores have it. At either end of a move, some brokers use only one of them.
+func (d Dual) getFence(ctx context.Context, key string, offset, length int64) (io.ReadCloser, error) {
+	err := fence.Copy(ctx, d.Old, d.New, key)
+	if errors.Is(err, objstore.ErrNotFound) {
+		err = fence.Copy(ctx, d.New, d.Old, key)
+	}
+	if err != nil {
+		return nil, err
+	}
+	return d.Bucket.Get(ctx, key, offset, length)
 }
 
 // Delete implements objstore.Bucket.

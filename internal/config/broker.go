@@ -78,6 +78,7 @@ type Broker struct {
 	TailInterval                   time.Duration // varve.tail.interval.ms, 0: no tail objects are shipped
 	ShutdownTimeout                time.Duration // varve.shutdown.timeout.ms
 	TakeoverAfter                  time.Duration // varve.takeover.after.ms
+	BucketPath                     BucketPath
 	UndeleteDiskMaxPercent         int64         // varve.undelete.disk.max.percent
 	BackupDrillInterval            time.Duration // varve.backup.drill.interval.ms, 0: no drills
 	TierCompacted                  bool          // varve.tier.compacted
@@ -201,6 +202,7 @@ func (b *Broker) parse() (mistakes []error) {
 
 	b.QuotaSamples = quotaSamples("", number)
 	b.ControllerQuotaSamples = quotaSamples("controller.", number)
+	b.BucketPath = parseBucketPath(text, number)
 	b.parseNumbers(number)
 	if _, set := b.Value("varve.tier.cache.memory.bytes"); !set {
 		b.TierCacheMemoryBytes = 0

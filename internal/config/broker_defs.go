@@ -40,7 +40,8 @@ func brokerFlag(name, value string, dynamic bool, doc string) Def {
 func brokerTable() []Def {
 	return slices.Concat(ownBrokerTable(), tierTable(), behindTopics(), unitTable(), kafkaBrokerTable(), groupTable(),
 		producerTable(), replicationTable(), quotaTable(), securityTable(), consoleTable(), apiTable(),
-		registryTable(), metricsTable(), connectionTable(), balanceTable(), shareTable(), icebergTable())
+		registryTable(), metricsTable(), connectionTable(), balanceTable(), shareTable(), icebergTable(),
+		replicationBrokerTable())
 }
 
 // behindTopics makes the broker settings that are defaults of topic settings: bounds and text are
@@ -202,7 +203,8 @@ func tierTable() []Def {
 				"handed its partitions to others or to the bucket by then exits with status 3."),
 		brokerNumber("varve.takeover.after.ms", Long, "10000", true, 0, anyLong,
 			"How long a partition waits for a cleanly stopped broker to return with its disk. Then other brokers "+
-				"take it over from the bucket. It needs feature level 4."),
+				"take it over from the bucket. After a crash, a partition that the bucket has whole does not wait. "+
+				"It needs feature level 4."),
 		brokerNumber("varve.tier.merge.max.bytes.per.second", Long, "16777216", true, -1, anyLong,
 			"Most bytes per second that a broker reads and writes, together, to merge small segments in the bucket. "+
 				"-1: 16 MiB plus six times the rate of its uploads. 0: none are merged."),

@@ -1,6 +1,9 @@
 package config
 
-import "errors"
+import (
+	"errors"
+	"math"
+)
 
 // ReplicationPath is the topic setting that says where followers get records.
 const ReplicationPath = "varve.replication.path"
@@ -8,7 +11,8 @@ const ReplicationPath = "varve.replication.path"
 // LeaderRack is the topic setting that says where its leaders should be.
 const LeaderRack = "varve.leader.rack"
 
-const replicationFallback = "varve.replication.fallback"
+// ReplicationFallback is the topic setting that says what happens when the bucket fails.
+const ReplicationFallback = "varve.replication.fallback"
 
 // Replication is how a topic's records reach followers.
 type Replication struct {
@@ -22,7 +26,7 @@ func replicationTopicTable() []Def {
 		topicChoice(ReplicationPath, String, "", "direct",
 			"bucket has followers read records from the bucket, from feature level 4 on. That saves the traffic "+
 				"between zones, and delays each acknowledgement until the bucket has the record.", "direct", "bucket"),
-		topicChoice(replicationFallback, String, "", "direct",
+		topicChoice(ReplicationFallback, String, "", "direct",
 			"What a topic that replicates through the bucket does when that fails: direct goes on without it, and "+
 				"none refuses writes.", "direct", "none"),
 		{Name: LeaderRack, Type: String, Topic: true, Dynamic: true,
@@ -30,8 +34,44 @@ func replicationTopicTable() []Def {
 	}
 }
 
+// BucketPath has a broker's settings for replication through the bucket.
+type BucketPath struct {
+	DefaultPath     string // varve.default.replication.path
+	DefaultFallback string // varve.default.replication.fallback
+	TailMaxBytes    int64  // varve.replication.tail.max.bytes, 0: no limit
+	TailMaxObjects  int64  // varve.replication.tail.max.objects, 0: no limit
+}
+
+const (
+	defaultPath     = "varve.default.replication.path"
+	defaultFallback = "varve.default.replication.fallback"
+	tailMaxBytes    = "varve.replication.tail.max.bytes"
+	tailMaxObjects  = "varve.replication.tail.max.objects"
+)
+
+func replicationBrokerTable() []Def {
+	return []Def{
+		{Name: defaultPath, Type: String, Default: "direct", Broker: true, Dynamic: true,
+			Check: oneOf(defaultPath, false, "direct", "bucket"),
+			Doc:   "The " + ReplicationPath + " of new topics that name none. Existing topics keep theirs."},
+		{Name: defaultFallback, Type: String, Default: "direct", Broker: true, Dynamic: true,
+			Check: oneOf(defaultFallback, false, "direct", "none"),
+			Doc:   "The " + ReplicationFallback + " of new topics that name none. Existing topics keep theirs."},
+		brokerNumber(tailMaxBytes, Long, "268435456", true, 0, math.MaxInt64,
+			"How many bytes of a broker's topics that replicate through the bucket may be only in tail objects. "+
+				"Beyond that it uploads segments early. Less shortens a takeover, and costs requests. 0: no limit."),
+		brokerNumber(tailMaxObjects, Long, "2048", true, 0, math.MaxInt64,
+			"Like "+tailMaxBytes+", for the number of tail objects that a takeover has to read. 0: no limit."),
+	}
+}
+
+func parseBucketPath(text func(string) string, number func(string) int64) BucketPath {
+	return BucketPath{DefaultPath: text(defaultPath), DefaultFallback: text(defaultFallback),
+		TailMaxBytes: number(tailMaxBytes), TailMaxObjects: number(tailMaxObjects)}
+}
+
 func (t *Topic) parseReplication(text func(string) string) Replication {
-	return Replication{ViaBucket: text(ReplicationPath) == "bucket", NoFallback: text(replicationFallback) == "none",
+	return Replication{ViaBucket: text(ReplicationPath) == "bucket", NoFallback: text(ReplicationFallback) == "none",
 		NoTail: !t.InBucket() || t.RemoteCopyDisabled}
 }
 

@@ -7,6 +7,7 @@ const (
 	Backups      Name = "backups"
 	Segments     Name = "segments"
 	Tails        Name = "tails"
+	Fences       Name = "fences"
 	Topics       Name = "topics"
 	Groups       Name = "groups"
 	Transactions Name = "transactions"
@@ -66,6 +67,13 @@ var Kinds = []Kind{{
 		Erase:   step("rewrites objects, and deletes old versions"),
 		Verify:  step("reads those that exist; only a drill shows what a missing one costs"),
 		Collect: step("deletes those whose records are in segments")},
+}, {
+	Name: Fences, Account: cost.Tails,
+	Keys: []string{"fence/{id}/{n}"},
+	Roles: Roles{Backup: inBucket, Erase: noRecords,
+		Restore: none("a restored cluster begins its own"),
+		Verify:  none("only the next one counts, which does not exist yet"),
+		Collect: none("a paused broker may need any of them; a takeover leaves one of a few bytes")},
 }, {
 	Name: Topics,
 	Tables: []string{"topic", "topic_config", "partition", "deleted_topic", "kept_topic", "kept_offset",

@@ -80,7 +80,7 @@ func (s *Sequence) resign(ctx context.Context, shipped drain.Results) ([]*metada
 	}
 	im := s.cfg.Publisher.Image()
 	r := cluster.Resignation{ID: s.cfg.Self, Epoch: s.cfg.Node.Epoch(), Shipped: shipped,
-		Takeover: im.CheckLevel(feature.Takeover) == nil}
+		Takeover: im.CheckLevel(feature.Takeover) == nil, BucketInSync: im.CheckLevel(feature.BucketInSync) == nil}
 	for id, t := range im.Topics {
 		if !s.isShipped(s.cfg.Settings().Topic(t.Configs)) {
 			r.LocalOnly = append(r.LocalOnly, id)

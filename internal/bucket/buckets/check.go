@@ -19,6 +19,7 @@ import (
 	"github.com/google/uuid"
 
 	"varve/internal/bucket"
+	"varve/internal/bucket/fence"
 	"varve/tiering"
 )
 
@@ -148,6 +149,18 @@ func CheckVersions(ctx context.Context, b tiering.Bucket) error {
 		_ = body.Close()
 	}
 	return cmp.Or(store.DeleteVersion(ctx, key, versions[0].ID), unread)
+}
+
+// CannotFence tells the operator what it means that a store replaces objects in spite of if-none-match.
+const CannotFence = "the store ignores if-none-match, so it cannot fence a broker: after a crash, partitions without " +
+	"another in-sync replica wait for its disk, or for an unclean election (docs/replication.md)"
+
+// CanFence reports whether b can keep a replaced leader from acknowledging. It tries that with a small object of its
+// own.
+func CanFence(ctx context.Context, b tiering.Bucket) (bool, error) {
+	key := CheckPrefix + uuid.NewString()
+	ok, err := fence.RefusesOverwrite(ctx, b, key)
+	return ok, errors.Join(err, b.Delete(ctx, []string{key}))
 }
 
 // Report checks the bucket and logs each step that fails. The broker goes on all the same: it

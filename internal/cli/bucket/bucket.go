@@ -2,6 +2,7 @@
 package bucket
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"strings"
@@ -76,6 +77,8 @@ type CheckedBucket struct {
 	KeepsVersions bool              `json:"keeps_versions"` // false also if the store does not tell
 	// ErasureProblem says why an erasure could not list, read or delete old versions.
 	ErasureProblem string `json:"erasure_problem,omitempty"`
+	// TakeoverProblem says why partitions could not be taken over from the bucket after a crash.
+	TakeoverProblem string `json:"takeover_problem,omitempty"`
 }
 
 // printBucketCheck prints the outcome of each step. The error counts those that failed.
@@ -106,6 +109,11 @@ func printBucketCheck(cmd *cobra.Command, out *output.Format, b tiering.Bucket) 
 			fmt.Fprintln(&text, "warning: varve topic erase has to list, read and delete old versions:",
 				found.ErasureProblem)
 		}
+
+		found.TakeoverProblem = takeoverProblem(cmd.Context(), b)
+		if found.TakeoverProblem != "" {
+			fmt.Fprintln(&text, "warning:", found.TakeoverProblem)
+		}
 	}
 	if err := out.PrintOrSay(cmd.OutOrStdout(), found, text.String()); err != nil {
 		return err
@@ -115,4 +123,15 @@ func printBucketCheck(cmd *cobra.Command, out *output.Format, b tiering.Bucket) 
 		return fmt.Errorf("the bucket fails in %d of %d steps", failed, len(steps))
 	}
 	return nil
+}
+
+// takeoverProblem returns why b is not known to support takeovers after a crash, or nothing.
+func takeoverProblem(ctx context.Context, b tiering.Bucket) string {
+	switch ok, err := buckets.CanFence(ctx, b); {
+	case err != nil:
+		return "it is not known whether the store can fence a broker: " + textfmt.OneLine(buckets.Explain(err))
+	case !ok:
+		return buckets.CannotFence
+	}
+	return ""
 }

@@ -25,7 +25,7 @@ const (
 
 // Store is what the job needs of Postgres. internal/store/cluster documents it.
 type Store interface {
-	TakeOver(ctx context.Context, offline []*metadata.Partition, derived metadata.TopicID) (int, error)
+	TakeOver(ctx context.Context, offline []*metadata.Partition, derived metadata.TopicID, canFence bool) (int, error)
 }
 
 // Config of the job. All fields are required.
@@ -39,8 +39,10 @@ type Config struct {
 	EmptyDisk bool
 	// CheckBucket fails unless the bucket responds. Otherwise a disk may be back sooner.
 	CheckBucket func(context.Context) error
-	Now         func() time.Time
-	Logger      *slog.Logger
+	// CanFence reports whether the store can keep a leader that has not stopped from acknowledging.
+	CanFence func(context.Context) (bool, error)
+	Now      func() time.Time
+	Logger   *slog.Logger
 }
 
 // NewJob returns the job. Every broker keeps the time, so that a change of controllers prolongs no wait.
@@ -56,6 +58,7 @@ type watcher struct {
 	offline map[metadata.TopicPartition]time.Time // since when; zero: no disk is awaited
 	joined  time.Time                             // when a broker last became live
 	asked   int                                   // for how many partitions of image the store has decided
+	warned  bool                                  // that the store cannot fence
 }
 
 func (w *watcher) runOnce(ctx context.Context) error {
@@ -73,13 +76,17 @@ func (w *watcher) runOnce(ctx context.Context) error {
 	if err := w.CheckBucket(probe); err != nil {
 		return err
 	}
+	canFence, err := w.canFence(probe, due)
+	if err != nil {
+		return err
+	}
 
 	var derived metadata.TopicID
 	if t := w.image.ByName[metadata.OffsetsTopic]; t.IsInternal() {
 		derived = t.ID
 	}
 	for some := range slices.Chunk(due, maxElections) {
-		elected, err := w.Store.TakeOver(ctx, some, derived)
+		elected, err := w.Store.TakeOver(ctx, some, derived, canFence)
 		if err != nil {
 			return err
 		}
@@ -89,6 +96,21 @@ func (w *watcher) runOnce(ctx context.Context) error {
 	}
 	w.asked = len(due)
 	return nil
+}
+
+// canFence asks the store only if the answer matters.
+func (w *watcher) canFence(ctx context.Context, due []*metadata.Partition) (bool, error) {
+	if !slices.ContainsFunc(due, func(p *metadata.Partition) bool { return p.BucketInSync }) {
+		return false, nil
+	}
+
+	ok, err := w.CanFence(ctx)
+	if !ok && err == nil && !w.warned {
+		w.warned = true
+		w.Logger.Warn("the object store ignores if-none-match, so no partition is taken over after a crash",
+			"hint", "make sure that the broker is dead, then elect uncleanly: see docs/replication.md")
+	}
+	return ok, err
 }
 
 func (w *watcher) observe(im *metadata.Image, now time.Time) {
@@ -127,17 +149,22 @@ func (w *watcher) due(now time.Time) (due []*metadata.Partition) {
 	}
 	after := w.After()
 	for tp, since := range w.offline {
-		if p := w.image.Partition(tp); now.Sub(since) >= after || !mayReturn(p, w.image) {
+		if p := w.image.Partition(tp); now.Sub(since) >= after || !isAwaited(p, w.image) {
 			due = append(due, p)
 		}
 	}
 	return due
 }
 
-// mayReturn reports whether a broker is still registered with a disk that has all records of p.
-func mayReturn(p *metadata.Partition, im *metadata.Image) bool {
+// isAwaited reports whether a broker is still registered with a disk that has all records of p. If the bucket has them
+// too, only one that has stopped counts: it is likely to be restarting, while a crash has cost enough time already.
+func isAwaited(p *metadata.Partition, im *metadata.Image) bool {
 	for i, id := range p.Replicas {
-		if b := im.Brokers[id]; b != nil && (slices.Contains(p.ISR, id) || slices.Contains(p.ELR, id)) &&
+		b := im.Brokers[id]
+		if b == nil || p.BucketInSync && !b.InShutdown {
+			continue
+		}
+		if (slices.Contains(p.ISR, id) || slices.Contains(p.ELR, id)) &&
 			(p.Dirs[i] == uuid.Nil || slices.Contains(b.Dirs, p.Dirs[i])) {
 			return true
 		}

@@ -15,7 +15,7 @@ import (
 
 type countingStore struct{ calls int }
 
-func (s *countingStore) TakeOver(context.Context, []*metadata.Partition, metadata.TopicID) (int, error) {
+func (s *countingStore) TakeOver(context.Context, []*metadata.Partition, metadata.TopicID, bool) (int, error) {
 	s.calls++
 	return 0, nil
 }

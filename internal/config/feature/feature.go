@@ -56,6 +56,8 @@ const (
 	// MirrorContexts lets a mirror have its own registry context. Older brokers would decode its records by the ids of
 	// the default one, and could not change its link.
 	MirrorContexts Level = 5
+	// BucketInSync lets the bucket join the ISR. Older brokers would neither take it out nor obey a fence.
+	BucketInSync = MirrorContexts
 )
 
 // Name is the feature in Kafka's ApiVersions and UpdateFeatures, and so in kafka-features.sh.
@@ -76,7 +78,7 @@ var steps = [...]Step{
 	{Takeover, "takeover of partitions from the bucket after a clean stop, key filters, latest-value tables, " +
 		"widening of columns, consistent restores of transactions, mirrors, replication through the bucket, " +
 		"moves to another store"},
-	{MirrorContexts, "a registry context for each mirror"},
+	{MirrorContexts, "a registry context for each mirror, takeover of partitions from the bucket after a crash"},
 }
 
 // Newest is the highest level that this program supports.

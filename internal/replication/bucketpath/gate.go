@@ -96,12 +96,27 @@ func (g *Gate) Path(c config.Replication) Path {
 	return Bucket
 }
 
-// Limit returns the offset that the high watermark must not pass.
-func (g *Gate) Limit(c config.Replication) int64 {
-	if path := g.Path(c); path == Direct || path == Fallback {
+// Limit returns the offset that the high watermark must not pass. inSync says that Postgres has the bucket in the ISR,
+// or may have.
+func (g *Gate) Limit(c config.Replication, inSync bool) int64 {
+	if g.bypasses(c) && !inSync {
 		return math.MaxInt64
 	}
 	return g.stored
+}
+
+func (g *Gate) bypasses(c config.Replication) bool {
+	path := g.Path(c)
+	return path == Direct || path == Fallback
+}
+
+// BelongsInISR reports whether the bucket is to be in the ISR. inSync says that it is. No leader has committed an
+// offset from committed on.
+func (g *Gate) BelongsInISR(c config.Replication, inSync bool, committed int64) bool {
+	if g.bypasses(c) || c.NoTail {
+		return false
+	}
+	return inSync || g.opened && g.stored >= committed
 }
 
 // Stored returns the offset below which the bucket has all.
@@ -132,4 +147,11 @@ func Uses(im *metadata.Image, tp metadata.TopicPartition) bool {
 // a restore of the commit.
 func DelaysResponse(d metadata.Decision, uses func(metadata.TopicPartition) bool) bool {
 	return d.Commit && slices.ContainsFunc(d.Left, uses)
+}
+
+// Counts reports whether what the leader of leaderEpoch has stored of a partition may be committed. p is that partition
+// in an image that is at least as new as the fences were after the PUT. A takeover that p does not show has yet to
+// list the bucket, and will find the records.
+func Counts(p *metadata.Partition, leaderEpoch int32) bool {
+	return p != nil && p.LeaderEpoch == leaderEpoch
 }

@@ -51,6 +51,8 @@ type Resignation struct {
 	LocalOnly []metadata.TopicID
 	// Takeover says that the feature level lets other brokers go on from the bucket.
 	Takeover bool
+	// BucketInSync says that it lets the bucket join the ISR.
+	BucketInSync bool
 }
 
 // Resign hands each partition that a stopping broker leads to an in-sync replica or, with its final offset,
@@ -136,6 +138,7 @@ func (r Resignation) plan(partitions []*metadata.Partition, known map[metadata.T
 			if shipped.HighWatermark < shipped.End && r.Takeover && slices.Contains(next.ISR, r.ID) {
 				next.ISR, next.ELR = []metadata.BrokerID{r.ID}, nil // the others may lack records of acks=1
 			}
+			next.BucketInSync = r.BucketInSync
 			plan.finished, plan.offsets = append(plan.finished, next), append(plan.offsets, shipped.End)
 		default:
 			plan.left = append(plan.left, next)

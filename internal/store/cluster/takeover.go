@@ -13,9 +13,11 @@ import (
 	"varve/metadata"
 )
 
-// TakeOver elects leaders that go on from the bucket, for those of offline that still have no leader and have a
-// final offset. The topic derived needs none: Postgres has its content. It returns how many it has elected.
-func (s *Store) TakeOver(ctx context.Context, offline []*metadata.Partition, derived metadata.TopicID) (int, error) {
+// TakeOver elects leaders that go on from the bucket, for those of offline that still have no leader, and that the
+// bucket has whole. Unless the store can fence, that takes a final offset: a leader that has not stopped may still
+// acknowledge. The topic derived needs neither, because Postgres has its content. It returns how many it has elected.
+func (s *Store) TakeOver(ctx context.Context, offline []*metadata.Partition, derived metadata.TopicID,
+	canFence bool) (int, error) {
 	var elected []*metadata.Partition
 	err := s.db.Change(ctx, db.AdminOp("take partitions over"), func(ctx context.Context, tx pgx.Tx) (bool, error) {
 		brokers, err := image.ReadBrokers(ctx, tx, `FOR SHARE`)
@@ -24,8 +26,8 @@ func (s *Store) TakeOver(ctx context.Context, offline []*metadata.Partition, der
 		}
 		topics, indexes := keysOf(offline)
 		locked, err := image.LockPartitions(ctx, tx, `WHERE `+inKeys+` AND leader = -1
-			AND (final_offset IS NOT NULL AND takeover_epoch IS DISTINCT FROM -1 OR topic_id = $3)`,
-			topics, indexes, derived)
+			AND (topic_id = $3 OR CASE WHEN final_offset IS NULL THEN bucket_in_sync AND $4
+				ELSE takeover_epoch IS DISTINCT FROM -1 END)`, topics, indexes, derived, canFence)
 		if err != nil {
 			return false, err
 		}
@@ -44,7 +46,10 @@ func (s *Store) TakeOver(ctx context.Context, offline []*metadata.Partition, der
 			return false, err
 		}
 		topics, indexes = keysOf(elected)
-		_, err = tx.Exec(ctx, `UPDATE partition SET takeover_epoch = leader_epoch WHERE `+inKeys, topics, indexes)
+
+		// After a crash, the new leader raises the final offset when it has read the tail.
+		_, err = tx.Exec(ctx, `UPDATE partition SET takeover_epoch = leader_epoch,
+			final_offset = coalesce(final_offset, CASE WHEN bucket_in_sync THEN 0 END) WHERE `+inKeys, topics, indexes)
 		return true, err
 	})
 	return len(elected), err
@@ -61,7 +66,8 @@ func fromBucket(p *metadata.Partition, brokers image.BrokersByID, turn int) *met
 	}
 	isLive := (&metadata.Image{Brokers: brokers}).Live
 	next := &metadata.Partition{TopicPartition: p.TopicPartition, LeaderEpoch: p.LeaderEpoch + 1,
-		PartitionEpoch: p.PartitionEpoch + 1, Recovery: metadata.Recovering, LogStartOffset: p.LogStartOffset}
+		PartitionEpoch: p.PartitionEpoch + 1, Recovery: metadata.Recovering, LogStartOffset: p.LogStartOffset,
+		BucketInSync: p.BucketInSync}
 	for i, id := range p.Replicas {
 		if !slices.Contains(p.Removing, id) { // a reassignment has nothing left to copy from
 			next.Replicas, next.Dirs = append(next.Replicas, id), append(next.Dirs, p.Dirs[i])
@@ -122,7 +128,7 @@ func (s *Store) ReachesFinalOffset(ctx context.Context, tp metadata.TopicPartiti
 	if err != nil {
 		return false, err
 	}
-	s.db.Logger.Error("the bucket lacks records that a stopping broker had shipped", "topic", topic,
+	s.db.Logger.Error("the bucket lacks records that it had stored", "topic", topic,
 		"partition", tp.Partition, "first_offset", end, "end_offset", *final,
 		"hint", "it stays offline: put the tail objects or the old log back if you can, then elect uncleanly")
 	return false, fmt.Errorf("the bucket ends at offset %d, before the final offset %d", end, *final)

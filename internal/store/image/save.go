@@ -24,6 +24,7 @@ type partitionColumns struct {
 	leaders                []int32
 	recovery               []int16
 	isr, elr, lastKnownELR []string
+	bucketInSync           []bool
 }
 
 // partitionState is who leads and who is in sync.
@@ -31,6 +32,7 @@ type partitionState struct {
 	leader                 int32
 	recovery               int16
 	isr, elr, lastKnownELR string
+	bucketInSync           bool
 }
 
 // SavePartitions writes what elections, in-sync sets and reassignments change of partitions that
@@ -62,11 +64,13 @@ func (c *partitionColumns) save(ctx context.Context, tx pgx.Tx) error {
 		return nil
 	}
 	_, err := tx.Exec(ctx, `WITH s AS MATERIALIZED (
-			SELECT state, leader, recovery, isr::int[] AS isr, elr::int[] AS elr, last_known_elr::int[] AS last_known_elr
-			FROM unnest($1::int[], $2::smallint[], $3::text[], $4::text[], $5::text[]) WITH ORDINALITY
-				AS s (leader, recovery, isr, elr, last_known_elr, state))
+			SELECT state, leader, recovery, isr::int[] AS isr, elr::int[] AS elr, last_known_elr::int[] AS last_known_elr,
+				bucket_in_sync
+			FROM unnest($1::int[], $2::smallint[], $3::text[], $4::text[], $5::text[], $16::bool[]) WITH ORDINALITY
+				AS s (leader, recovery, isr, elr, last_known_elr, bucket_in_sync, state))
 		UPDATE partition p SET changed = pg_current_xact_id(), leader = s.leader, leader_epoch = n.leader_epoch, partition_epoch = n.partition_epoch,
 			recovery = s.recovery, isr = s.isr, elr = s.elr, last_known_elr = s.last_known_elr,
+			bucket_in_sync = s.bucket_in_sync,
 			replicas = coalesce(n.replicas::int[], p.replicas), adding = coalesce(n.adding::int[], p.adding),
 			removing = coalesce(n.removing::int[], p.removing), dirs = coalesce(n.dirs::uuid[], p.dirs),
 			move_reason = nullif(coalesce(n.reason, p.move_reason), ''),
@@ -81,7 +85,7 @@ func (c *partitionColumns) save(ctx context.Context, tx pgx.Tx) error {
 		WHERE p.topic_id = n.topic_id AND p.partition = n.partition`,
 		c.leaders, c.recovery, c.isr, c.elr, c.lastKnownELR,
 		c.topics, c.indexes, c.leaderEpochs, c.partitionEpochs, c.states, c.replicas, c.adding, c.removing, c.dirs,
-		c.reasons)
+		c.reasons, c.bucketInSync)
 	return err
 }
 
@@ -91,7 +95,7 @@ func (c *partitionColumns) addState(p *metadata.Partition) {
 	c.leaderEpochs = append(c.leaderEpochs, p.LeaderEpoch)
 	c.partitionEpochs = append(c.partitionEpochs, p.PartitionEpoch)
 	c.states = append(c.states, c.numberState(partitionState{int32(p.Leader), int16(p.Recovery), idArray(p.ISR),
-		idArray(p.ELR), idArray(p.LastKnownELR)}))
+		idArray(p.ELR), idArray(p.LastKnownELR), p.BucketInSync}))
 }
 
 // numberState returns the number of s, which it gives to a state that is new.
@@ -108,6 +112,7 @@ func (c *partitionColumns) numberState(s partitionState) int32 {
 	c.isr = append(c.isr, s.isr)
 	c.elr = append(c.elr, s.elr)
 	c.lastKnownELR = append(c.lastKnownELR, s.lastKnownELR)
+	c.bucketInSync = append(c.bucketInSync, s.bucketInSync)
 
 	// WITH ORDINALITY counts from 1: the number of a state is its place in the columns.
 	n := int32(len(c.leaders))

@@ -56,7 +56,7 @@ func (s stopping) resign(id metadata.BrokerID, shipped drain.Result, wantLeft in
 
 func (s stopping) takeOver(want int) {
 	s.t.Helper()
-	elected, err := s.TakeOver(s.t.Context(), []*metadata.Partition{s.state()}, uuid.Nil)
+	elected, err := s.TakeOver(s.t.Context(), []*metadata.Partition{s.state()}, uuid.Nil, true)
 	if s.check(err); elected != want {
 		s.t.Fatalf("%d takeovers, want %d: %+v", elected, want, s.state())
 	}

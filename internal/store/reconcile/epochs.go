@@ -113,6 +113,9 @@ func raiseAll(ctx context.Context, tx pgx.Tx, floor, by int32) error {
 		}
 	}
 
+	if err := cluster.RemoveBucketAfterFailover(ctx, tx, nil); err != nil {
+		return err
+	}
 	if err := cluster.SkipNodeIDs(ctx, tx); err != nil {
 		return err
 	}

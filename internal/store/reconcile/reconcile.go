@@ -336,6 +336,11 @@ func (s *Store) compareLate(ctx context.Context, tx pgx.Tx, r History, t metadat
 	if err := s.writeForgotten(ctx, tx, found, t.Memory, f); err != nil {
 		return false, err
 	}
+	if len(f.Partitions) > 0 {
+		if err := cluster.RemoveBucketAfterFailover(ctx, tx, f.Partitions); err != nil {
+			return false, err
+		}
+	}
 
 	// Topics that were created here count as settled, too: the next broker that comes late must not
 	// bring them back when they are deleted.

@@ -63,8 +63,8 @@ func (s *Store) EndRestore(ctx context.Context, id uuid.UUID) error {
 		}
 
 		// Leaders may have taken writes since the backup.
-		_, err = tx.Exec(ctx, `UPDATE partition SET final_offset = NULL, takeover_epoch = NULL
-			WHERE final_offset IS NOT NULL OR takeover_epoch IS NOT NULL`)
+		_, err = tx.Exec(ctx, `UPDATE partition SET bucket_in_sync = false, final_offset = NULL, takeover_epoch = NULL
+			WHERE bucket_in_sync OR final_offset IS NOT NULL OR takeover_epoch IS NOT NULL`)
 		if err != nil {
 			return err
 		}

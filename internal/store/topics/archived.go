@@ -131,7 +131,7 @@ func unarchive(ctx context.Context, pg *db.DB, tx pgx.Tx, id metadata.TopicID, b
 
 // putBackPartitions inserts the partitions of a kept topic, without leaders and in later epochs
 // than they had. The database may have lost the latest ones before the topic was deleted, and logs
-// may have them.
+// may have them. The bucket is not in sync: the sweeper may have deleted their tails.
 func putBackPartitions(ctx context.Context, tx pgx.Tx, id uuid.UUID) error {
 	// The table may have got columns since the topic was deleted. They have their defaults then, so
 	// only those are named that were there. Which transaction has changed a row is another one now.
@@ -146,6 +146,7 @@ func putBackPartitions(ctx context.Context, tx pgx.Tx, id uuid.UUID) error {
 	_, err = tx.Exec(ctx, fmt.Sprintf(`INSERT INTO partition (%s) SELECT r.%s
 		FROM kept_topic AS k CROSS JOIN jsonb_array_elements(k.partitions) AS p
 			CROSS JOIN jsonb_populate_record(NULL::partition, p || jsonb_build_object('leader', -1,
+				'bucket_in_sync', false,
 				'leader_epoch', (p ->> 'leader_epoch')::int + $2,
 				'partition_epoch', (p ->> 'partition_epoch')::int + $2)) AS r
 		WHERE k.topic_id = $1`, strings.Join(columns, ", "), strings.Join(columns, ", r.")), id, metadata.EpochGap)

@@ -190,7 +190,10 @@ func InsertPartitions(ctx context.Context, tx pgx.Tx, partitions []*metadata.Par
 	}
 
 	_, err := tx.CopyFrom(ctx, pgx.Identifier{"partition"}, columns, pgx.CopyFromSlice(len(partitions), row))
-	return err
+	if err != nil {
+		return err
+	}
+	return cluster.AddBucketToNew(ctx, tx, partitions)
 }
 
 // findTopic returns the id of an existing topic, Nil when there is none.

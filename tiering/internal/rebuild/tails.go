@@ -116,6 +116,11 @@ func (r *tailReplayer) replayAll(ctx context.Context, im *metadata.Image,
 	if err != nil {
 		return nil, err
 	}
+	isFenced, err := r.fence(ctx, im)
+	if err != nil {
+		return nil, err
+	}
+
 	dir, usable := r.scratchDir()
 	index, err := replay.ReadIndex(ctx, replay.Config{Bucket: r.Config.Bucket, Cluster: r.Config.ClusterID, Rank: rank,
 		Memory: r.Config.TailMemory, Spill: spill.InDir(dir, r.Log),
@@ -128,6 +133,11 @@ func (r *tailReplayer) replayAll(ctx context.Context, im *metadata.Image,
 		return nil, err
 	}
 	own, _ := rank(r.Config.Owner.Restore)
+	if isFenced {
+		if err := r.storeFinalOffsets(ctx, im, index, own); err != nil {
+			return nil, err
+		}
+	}
 	targets, err := r.targets(ctx, im, index, own)
 	if err != nil {
 		return nil, err
@@ -190,12 +200,6 @@ func (r *tailReplayer) targets(ctx context.Context, im *metadata.Image,
 	if err != nil {
 		return nil, err
 	}
-	var complete map[metadata.TopicPartition]int64
-	if r.CompleteTails != nil {
-		if complete, err = r.CompleteTails(ctx); err != nil {
-			return nil, err
-		}
-	}
 
 	for _, topic := range im.Topics {
 		for _, p := range topic.Partitions {
@@ -217,8 +221,6 @@ func (r *tailReplayer) targets(ctx context.Context, im *metadata.Image,
 			}
 			if final, ok := finals[tp]; ok {
 				t.FinalOffset = &final
-			} else if end, ok := complete[tp]; ok {
-				t.FinalOffset = new(max(end, index.LastLeader(tp).End))
 			}
 			targets = append(targets, t)
 		}

@@ -227,13 +227,14 @@ func (x *Index) addTopic(stated tail.Topic, v Version) {
 
 // addLeader notes what s says of its writer, and returns that.
 func (x *Index) addLeader(l *shippedLog, rank int, s *tail.Slice) *writer {
-	leader := &writer{Leader{Rank: rank, Epoch: s.LeaderEpoch}, l, uint32(len(x.writers))}
+	leader := &writer{Leader: Leader{Rank: rank, Epoch: s.LeaderEpoch}, log: l, number: uint32(len(x.writers))}
 	i, known := slices.BinarySearchFunc(l.leaders, leader, compareLeaders)
 	if !known {
 		l.leaders, x.writers = slices.Insert(l.leaders, i, leader), append(x.writers, leader)
 	}
 	leader = l.leaders[i]
 	leader.LogStart, leader.End = max(leader.LogStart, s.LogStart), max(leader.End, s.EndOffset)
+	leader.committed = max(leader.committed, s.Committed)
 	if len(leader.Epochs) == 0 || len(s.Epochs) > 0 && s.Epochs[0].StartOffset < leader.Epochs[0].StartOffset {
 		leader.Epochs = s.Epochs
 	}

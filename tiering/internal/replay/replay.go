@@ -38,7 +38,7 @@ type Target struct {
 
 	Result
 
-	// FinalOffset is where the log had ended at a clean stop, or while it replicated through the bucket; nil: unknown.
+	// FinalOffset says that the bucket got all acknowledged records, and how far they reach at least; nil: unknown.
 	// If the tail reaches that offset, it lacks no marker, and its open transactions go on.
 	FinalOffset *int64
 	// StateErr is set by Replay if the tail is left out because objects of the last segments are lost.

@@ -42,8 +42,9 @@ type object struct {
 // A writer is Index.writers[number].
 type writer struct {
 	Leader
-	log    *shippedLog
-	number uint32
+	log       *shippedLog
+	number    uint32
+	committed int64 // the highest high watermark that it has stated
 }
 
 const rowBytes = 3*4 + 5*8 + 2

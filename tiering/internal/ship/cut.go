@@ -122,7 +122,7 @@ func (s *stream) read(d demand, share int64, buf []byte) (slice tail.Slice, err 
 	l := d.Log()
 	slice = tail.Slice{TopicID: d.Key().TopicID, Partition: d.Key().Partition, LeaderEpoch: d.epoch,
 		Opening: !s.cutOf(d.progress).opened, BaseOffset: d.from, EndOffset: d.from,
-		LogStart: l.LogStart(), Epochs: l.Epochs()}
+		LogStart: l.LogStart(), Committed: d.highWatermark, Epochs: l.Epochs()}
 
 	covered := min(d.from, s.Coverages.Get(d.Key()).SharedWith(slice.Epochs).To)
 	for len(slice.Epochs) > 1 && slice.Epochs[1].StartOffset < covered {

@@ -15,7 +15,6 @@ import (
 type position struct {
 	offset                 int64
 	lastEpoch, leaderEpoch int32
-	complete               bool // the bucket also has all that was committed later
 }
 
 func (p position) isAfter(other position) bool {
@@ -26,10 +25,8 @@ func (p position) isAfter(other position) bool {
 // topic id, and then partition, offset, lastEpoch and leaderEpoch as varints.
 const positionsVersion = 1
 
-const (
-	hasTopic   byte = 1 << iota
-	isComplete      // from feature level 4 on
-)
+// hasTopic is a flag. Release 0.4.0 also sets the next one, which means nothing any more.
+const hasTopic byte = 1
 
 func comparePartitions(a, b metadata.TopicPartition) int {
 	return cmp.Or(bytes.Compare(a.TopicID[:], b.TopicID[:]), cmp.Compare(a.Partition, b.Partition))
@@ -39,15 +36,12 @@ func encodePositions(all map[metadata.TopicPartition]position) []byte {
 	out := []byte{positionsVersion}
 	var topic metadata.TopicID
 	for _, tp := range slices.SortedFunc(maps.Keys(all), comparePartitions) {
-		p, flags := all[tp], byte(0)
-		if p.complete {
-			flags = isComplete
-		}
+		p := all[tp]
 		if tp.TopicID == topic {
-			out = append(out, flags)
+			out = append(out, 0)
 		} else {
 			topic = tp.TopicID
-			out = append(append(out, flags|hasTopic), topic[:]...)
+			out = append(append(out, hasTopic), topic[:]...)
 		}
 		for _, n := range [...]int64{int64(tp.Partition), p.offset, int64(p.lastEpoch), int64(p.leaderEpoch)} {
 			out = binary.AppendVarint(out, n)
@@ -76,8 +70,7 @@ func decodePositions(data []byte) map[metadata.TopicPartition]position {
 				return nil
 			}
 		}
-		all[metadata.TopicPartition{TopicID: topic, Partition: int32(n[0])}] = position{n[1], int32(n[2]), int32(n[3]),
-			flags&isComplete != 0}
+		all[metadata.TopicPartition{TopicID: topic, Partition: int32(n[0])}] = position{n[1], int32(n[2]), int32(n[3])}
 	}
 	return all
 }

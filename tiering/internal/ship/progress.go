@@ -34,8 +34,6 @@ type progress struct {
 	epoch      int32
 	unreadable atomic.Pointer[error] // why the last read has failed; nil: it has not
 
-	complete atomic.Bool // see position
-
 	cut, urgentCut cut
 
 	mu struct {
@@ -86,15 +84,6 @@ func (p *progress) inheritable() position {
 	return p.mu.inheritable
 }
 
-// updateComplete reports whether that has changed. Once the bucket has all that is committed, it stays so for as long
-// as the high watermark waits for the bucket.
-func (p *progress) updateComplete() (changed bool) {
-	path, was := p.Partition.BucketPath().Path(), p.complete.Load()
-	is := (path == bucketpath.Bucket || path == bucketpath.Refusing) &&
-		(was || p.Offsets().HighWatermark <= p.shipped().offset)
-	return is != was && p.isCurrent() && p.complete.CompareAndSwap(was, is)
-}
-
 // skipTo is advance for a committed offset of the log as it is now.
 func (p *progress) skipTo(offset int64) {
 	offset = min(offset, p.Log().End())
@@ -111,9 +100,6 @@ func (p *progress) continueAt(earlier inherited) bool {
 		return false
 	}
 	p.advance(earlier.offset, earlier.lastEpoch, earlier.offset)
-	if !p.isLocated() && earlier.complete {
-		p.complete.Store(true)
-	}
 
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -9,7 +9,6 @@ import (
 
 	"varve/internal/base/wait"
 	"varve/internal/replication/bucketpath"
-	"varve/metadata"
 	"varve/replica"
 )
 
@@ -57,21 +56,17 @@ func (s *Shipper) watch(before int) (late int) {
 	oldest := s.viaBucket.oldest.Load()
 	u := bucketpath.Update{Stalled: oldest != nil && time.Since(*oldest) >= bucketpath.Timeout,
 		Evicted: s.Ownership.Evicted()}
-	changed, cause := false, s.Tail.Failure()
+	cause := cmp.Or(s.viaBucket.fenceFailure(), s.Tail.Failure())
 	for _, p := range s.ledViaBucket() {
 		r := p.Partition.BucketPath()
 		if u.LeaderEpoch, u.Stored = p.epoch, p.shipped().offset; r.Update(u) {
 			r.Notify()
 		}
-		changed = p.updateComplete() || changed
 		if path := r.Path(); path == bucketpath.Fallback || path == bucketpath.Refusing {
 			late, cause = late+1, *cmp.Or(p.unreadable.Load(), &cause)
 		}
 	}
 
-	if changed {
-		s.reportSoon.Notify()
-	}
 	if late > 0 && before == 0 {
 		s.Log.Warn("partitions cannot replicate through the bucket", "partitions", late,
 			"error", cmp.Or(cause, errBehind), "hint", "they fall back or refuse writes: see varve cluster status")
@@ -106,7 +101,7 @@ func (t *tracker) continuePredecessor(p *progress, now time.Time) {
 	// Up to its high watermark, this log is that leader's.
 	offset, epoch := p.Partition.BucketPath().Inherited()
 	hw := p.Offsets().HighWatermark
-	told := position{offset: min(offset, hw), leaderEpoch: epoch, complete: offset >= hw}
+	told := position{offset: min(offset, hw), leaderEpoch: epoch}
 	if told.lastEpoch = p.Log().EpochAt(told.offset - 1); told.lastEpoch <= epoch &&
 		told.isAfter(t.mu.former[p.Key()].position) {
 		t.mu.former[p.Key()] = inherited{told, now, now}
@@ -128,16 +123,4 @@ func (t *tracker) limitFollowers() {
 		}
 		p.Log().LimitCompaction(limit)
 	})
-}
-
-// completeTails is tier.State.CompleteTails.
-func (t *tracker) completeTails(ctx context.Context) (map[metadata.TopicPartition]int64, error) {
-	all, err := t.inherit(ctx)
-	ends, im := map[metadata.TopicPartition]int64{}, t.Config.Image()
-	for tp, last := range all {
-		if last.complete && bucketpath.Uses(im, tp) {
-			ends[tp] = last.offset
-		}
-	}
-	return ends, err
 }

@@ -53,7 +53,7 @@ func (s *Shipper) Jobs() []jobs.Job {
 		{Name: "tail", Every: time.Second, Wake: s.direct.wake, RunOnce: ship,
 			Warning: "the newest records do not reach the bucket", Recovery: "the newest records reach the bucket",
 			Hint: "it is retried: until then they are only on the disks"},
-		{Name: "tail-report", Every: reportInterval, Wake: s.reportSoon, RunOnce: s.report},
+		{Name: "tail-report", Every: reportInterval, RunOnce: s.report},
 	}
 }
 

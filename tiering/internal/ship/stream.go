@@ -286,13 +286,17 @@ func (s *stream) send(write *tail.Write, o *tail.Object, data []byte, demands []
 		case <-ctx.Done():
 		}
 		this.err = cmp.Or(this.err, <-result)
+		if this.err == nil && s.urgent {
+			this.err = s.dropFenced(ctx, sources)
+		}
 		if s.oldest.Store(nil); this.err != nil {
 			return
 		}
 
 		for _, slice := range o.Slices {
-			d := sources[slice.Key()]
-			d.advance(slice.EndOffset, slice.LastEpoch(), d.highWatermark)
+			if d, ok := sources[slice.Key()]; ok {
+				d.advance(slice.EndOffset, slice.LastEpoch(), d.highWatermark)
+			}
 		}
 		s.update(o, sources, func(slice *tail.Slice, u *bucketpath.Update) {
 			u.Opened, u.Stored = true, slice.EndOffset
@@ -309,7 +313,10 @@ func (s *stream) update(o *tail.Object, sources map[metadata.TopicPartition]dema
 	fill func(*tail.Slice, *bucketpath.Update)) {
 	var changed []bucketpath.Replica
 	for i := 0; i < len(o.Slices) && s.urgent; i++ {
-		d := sources[o.Slices[i].Key()]
+		d, ok := sources[o.Slices[i].Key()]
+		if !ok {
+			continue
+		}
 		u := bucketpath.Update{LeaderEpoch: d.epoch, Evicted: s.Ownership.Evicted()}
 		fill(&o.Slices[i], &u)
 		if r := d.Partition.BucketPath(); r.Update(u) {

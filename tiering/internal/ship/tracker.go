@@ -11,7 +11,6 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"varve/internal/base/jobs"
 	"varve/internal/config/feature"
 	"varve/internal/replication/bucketpath"
 	"varve/metadata"
@@ -46,8 +45,7 @@ type tracker struct {
 	forced   atomic.Bool // see Shipper.Force
 	draining atomic.Bool // see Shipper.Drain
 
-	hub        *bucketpath.Hub
-	reportSoon jobs.Signal
+	hub *bucketpath.Hub
 
 	mu struct {
 		sync.Mutex
@@ -63,8 +61,8 @@ type tracker struct {
 }
 
 func newTracker(s *tier.State) *tracker {
-	t := &tracker{State: s, hub: s.Config.Hub, reportSoon: jobs.NewSignal()}
-	s.Unshipped, s.CompleteTails = t.isUnshipped, t.completeTails
+	t := &tracker{State: s, hub: s.Config.Hub}
+	s.Unshipped, s.ReportedEnds = t.isUnshipped, t.reportedEnds
 	t.mu.led, t.mu.former = map[metadata.TopicPartition]*progress{}, map[metadata.TopicPartition]inherited{}
 	t.mu.observed = time.Now()
 	return t
@@ -100,18 +98,13 @@ func (t *tracker) observe() []*progress {
 		if !p.isCurrent() || !isTiered(p.Partition) {
 			delete(t.mu.led, tp)
 			p.limitCleaner(false)
-			if at := p.inheritable(); isTiered(p.Partition) && (at.offset > 0 || p.complete.Load()) {
-				at.complete = p.complete.Load()
+			if at := p.inheritable(); isTiered(p.Partition) && at.offset > 0 {
 				t.mu.former[tp] = inherited{at, p.behindSince(now), now}
 			}
 		}
 	}
-	maps.DeleteFunc(t.mu.former, func(tp metadata.TopicPartition, f inherited) bool {
-		if now.Sub(f.ended) <= handOverTime {
-			return false
-		}
-		p := t.Config.Image().Partition(tp) // a rebuild may yet ask for it
-		return !f.complete || p == nil || p.Leader != metadata.NoBroker && p.Recovery != metadata.Recovering
+	maps.DeleteFunc(t.mu.former, func(_ metadata.TopicPartition, f inherited) bool {
+		return now.Sub(f.ended) > handOverTime
 	})
 
 	led := make([]*progress, 0, len(t.mu.led))
@@ -232,6 +225,24 @@ func (t *tracker) inherit(ctx context.Context) (map[metadata.TopicPartition]inhe
 	return all, nil
 }
 
+// reportedEnds is tier.State.ReportedEnds. Unlike for inherit, old reports count: what was committed stays so.
+func (t *tracker) reportedEnds(ctx context.Context) (map[metadata.TopicPartition]tier.ReportedEnd, error) {
+	reports, err := t.Store.TailReports(ctx)
+	if err != nil {
+		return nil, err
+	}
+
+	ends := map[metadata.TopicPartition]tier.ReportedEnd{}
+	for _, r := range reports {
+		for tp, p := range decodePositions(r.Positions) {
+			if known := ends[tp]; p.isAfter(position{offset: known.End, leaderEpoch: known.LeaderEpoch}) {
+				ends[tp] = tier.ReportedEnd{End: p.offset, LeaderEpoch: p.leaderEpoch}
+			}
+		}
+	}
+	return ends, nil
+}
+
 // lagOf measures up to the ends of the logs: with acks=1, records above the high watermark are
 // acknowledged, unless they replicate through the bucket.
 func lagOf(led []*progress) (lag metadata.TailLag) {
@@ -266,8 +277,7 @@ func (t *tracker) report(ctx context.Context) error {
 	t.mu.Unlock()
 	for _, p := range led {
 		if at := p.inheritable(); p.isLocated() {
-			p.updateComplete()
-			at.leaderEpoch, at.complete = p.epoch, p.complete.Load()
+			at.leaderEpoch = p.epoch
 			positions[p.Key()] = at
 		}
 	}

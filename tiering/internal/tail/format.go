@@ -74,6 +74,7 @@ type Slice struct {
 	BaseOffset  int64            `json:"base_offset"`
 	EndOffset   int64            `json:"end_offset"`
 	LogStart    int64            `json:"log_start"`
+	Committed   int64            `json:"committed,omitempty"` // the writer's high watermark; 0 up to release 0.4.0
 	// Epochs is the writer's history up to LeaderEpoch, which may begin above EndOffset. It goes back
 	// at least to the last record that segments had, if the log knew that one.
 	Epochs []commitlog.EpochEntry `json:"epochs"`

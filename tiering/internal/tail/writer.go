@@ -2,6 +2,7 @@ package tail
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"hash/crc32"
@@ -11,8 +12,11 @@ import (
 	"sync"
 	"time"
 
+	"golang.org/x/sync/errgroup"
+
 	"varve/internal/base/jobs"
 	"varve/internal/base/memory"
+	"varve/internal/bucket/fence"
 	"varve/internal/bucket/objstore"
 	"varve/metadata"
 )
@@ -34,6 +38,7 @@ const (
 // bucket. It is safe for concurrent use.
 type Writer struct {
 	Memory *memory.Pool // for the bytes of objects, read or written
+	Fences *fence.Chain // read after each urgent PUT; nil: there are none. Set it before the first one
 
 	bucket    objstore.Bucket
 	ownership *objstore.Ownership
@@ -78,7 +83,7 @@ type Write struct {
 	number int64
 	bytes  int64
 	pool   *memory.Pool
-	hedge  time.Duration // at least
+	urgent bool
 
 	// Readable is notified when the store has the object, before the bucket's owner is checked.
 	Readable jobs.Signal
@@ -86,15 +91,16 @@ type Write struct {
 
 // Begin waits for the memory to read about size bytes and encode them. The caller has to call End.
 func (w *Writer) Begin(ctx context.Context, size int64) (*Write, error) {
-	return w.begin(ctx, size, w.Memory, minHedge)
+	return w.begin(ctx, size, w.Memory, false)
 }
 
-// BeginUrgent is Begin for an object that producers wait for. It has other memory, and is sent again sooner.
+// BeginUrgent is Begin for an object that producers wait for. It has other memory, is sent again sooner, and
+// Fences are read behind it.
 func (w *Writer) BeginUrgent(ctx context.Context, size int64, pool *memory.Pool) (*Write, error) {
-	return w.begin(ctx, size, pool, minHedge/2)
+	return w.begin(ctx, size, pool, true)
 }
 
-func (w *Writer) begin(ctx context.Context, size int64, pool *memory.Pool, hedge time.Duration) (*Write, error) {
+func (w *Writer) begin(ctx context.Context, size int64, pool *memory.Pool, urgent bool) (*Write, error) {
 	if err := pool.Acquire(ctx, 2*size); err != nil {
 		return nil, err
 	}
@@ -102,7 +108,7 @@ func (w *Writer) begin(ctx context.Context, size int64, pool *memory.Pool, hedge
 	defer w.mu.Unlock()
 	w.mu.begun++
 	w.mu.open[w.mu.begun] = 1
-	return &Write{w, w.mu.begun, 2 * size, pool, hedge, jobs.NewSignal()}, nil
+	return &Write{w, w.mu.begun, 2 * size, pool, urgent, jobs.NewSignal()}, nil
 }
 
 // End gives the memory back as soon as no request needs it.
@@ -155,7 +161,7 @@ func (wr *Write) send(key Key, o *Object, data []byte, result chan<- error) time
 	w.mu.open[wr.number]++
 	w.running.Go(func() {
 		began := time.Now()
-		err := w.put(key, o, data, wr.Readable)
+		err := wr.put(key, o, data)
 		w.mu.Lock()
 		if w.mu.failure = err; err == nil {
 			// It rises slowly and falls fast: requests that hung must not delay the hedging of later ones.
@@ -166,10 +172,14 @@ func (wr *Write) send(key Key, o *Object, data []byte, result chan<- error) time
 		wr.End()
 		result <- err
 	})
-	return max(wr.hedge, 2*w.mu.latency)
+	if wr.urgent {
+		return max(minHedge/2, 2*w.mu.latency)
+	}
+	return max(minHedge, 2*w.mu.latency)
 }
 
-func (w *Writer) put(key Key, o *Object, data []byte, readable jobs.Signal) error {
+func (wr *Write) put(key Key, o *Object, data []byte) error {
+	w := wr.w
 	ctx, cancel := context.WithTimeout(w.requests, putTimeout)
 	defer cancel()
 	if w.ownership.Unproven() {
@@ -181,8 +191,8 @@ func (w *Writer) put(key Key, o *Object, data []byte, readable jobs.Signal) erro
 	err := w.bucket.Put(ctx, key.String(), bytes.NewReader(data),
 		objstore.PutOptions{Size: int64(len(data)), CRC32C: crc32.Checksum(data, objstore.Castagnoli)})
 	if err == nil {
-		readable.Notify()
-		return w.prove(ctx)
+		wr.Readable.Notify()
+		return wr.confirm(ctx)
 	}
 	if mayArrive(err) && len(o.Topics) > 0 {
 		late := Late{Until: time.Now().Add(LateGrace)}
@@ -192,6 +202,16 @@ func (w *Writer) put(key Key, o *Object, data []byte, readable jobs.Signal) erro
 		w.NoteLate(key, late)
 	}
 	return err
+}
+
+// confirm follows a PUT. A restore and a takeover both write their fence before they list the bucket. So either they
+// find the object, or this finds them.
+func (wr *Write) confirm(ctx context.Context) error {
+	var fences errgroup.Group
+	if wr.urgent && wr.w.Fences != nil {
+		fences.Go(func() error { return wr.w.Fences.Read(ctx) })
+	}
+	return cmp.Or(wr.w.prove(ctx), fences.Wait())
 }
 
 // prove checks the bucket's owner by a request of its own: a shared one that hangs would hold up the

@@ -151,6 +151,15 @@ func (absent) FinalOffsets(context.Context, metadata.BrokerID) (map[metadata.Top
 	return nil, nil
 }
 
+func (absent) RaiseFinalOffsets(context.Context, metadata.BrokerID, *metadata.Image,
+	map[metadata.TopicPartition]int64) error {
+	return nil
+}
+
+func (absent) RaiseVersion(context.Context, int64) error {
+	return errors.ErrUnsupported
+}
+
 func (absent) RecordGap(context.Context, metadata.TopicPartition, metadata.BrokerID, int32, int64, int64) error {
 	return nil
 }

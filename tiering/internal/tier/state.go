@@ -16,6 +16,7 @@ import (
 	"varve/internal/base/jobs"
 	"varve/internal/base/memory"
 	"varve/internal/bucket"
+	"varve/internal/bucket/fence"
 	"varve/internal/bucket/objstore"
 	"varve/internal/config/feature"
 	"varve/internal/inventory/gc"
@@ -38,6 +39,7 @@ type State struct {
 
 	Bucket    *bucket.Handle // of Config.Bucket, even if that is nil
 	Ownership *objstore.Ownership
+	Fences    *fence.Chain
 	GC        gc.Collector
 	Catalog   *manifest.Catalog
 	Publisher *manifest.Publisher
@@ -46,9 +48,8 @@ type State struct {
 
 	// Unshipped reports whether tails have yet to ship offsets of a led partition below end. It may be nil.
 	Unshipped func(tp metadata.TopicPartition, end int64) bool
-	// CompleteTails returns the partitions whose last leaders have committed only what the bucket had, and where they
-	// end at least. It may be nil.
-	CompleteTails func(context.Context) (map[metadata.TopicPartition]int64, error)
+	// ReportedEnds returns how far the bucket had each partition by the brokers' last reports. It may be nil.
+	ReportedEnds func(context.Context) (map[metadata.TopicPartition]ReportedEnd, error)
 
 	// The transfers under way, for which an erasure waits.
 	Uploads       *Attempts
@@ -67,6 +68,12 @@ type State struct {
 	Removed    Removals
 
 	degradedLog rate.Sometimes
+}
+
+// A ReportedEnd says that the leader of LeaderEpoch has committed the offsets below End, and that the bucket had them.
+type ReportedEnd struct {
+	End         int64
+	LeaderEpoch int32
 }
 
 // NewState returns the State of a broker that knows nothing yet, with the defaults filled into cfg.
@@ -118,6 +125,7 @@ func NewState(cfg Config) *State {
 
 	s.Bucket = bucket.Of(cfg.Bucket).OwnedBy(cfg.Owner, s.Log)
 	s.Ownership = s.Bucket.Ownership()
+	s.Fences = fence.NewChain(s.Bucket, cfg.Owner.Restore)
 	s.GC = gc.Collector{Bucket: s.Bucket, LostCommits: cfg.Refused, Now: cfg.Now, Grace: cfg.DeleteGrace}
 	if cfg.Image != nil {
 		s.GC.LostCommits = func() bool { return cfg.Refused() || cfg.Image().History.Unsettled }
@@ -125,6 +133,7 @@ func NewState(cfg Config) *State {
 	}
 	if cfg.Bucket != nil && cfg.TailInterval != nil {
 		s.Tail = tail.NewWriter(cfg.Bucket, s.Ownership, cfg.TailMemory)
+		s.Tail.Fences = s.Fences
 	}
 	s.Publisher = manifest.NewLeaderPublisher(manifest.LeaderConfig{Bucket: cfg.Bucket, Ownership: s.Ownership,
 		Owner:    objstore.Owner{Cluster: cfg.ClusterID, Restore: cfg.Owner.Restore},

@@ -42,9 +42,12 @@ type mergeAdopter interface {
 	AdoptMerged(ctx context.Context, e metadata.SegmentEdit) (bool, error)
 }
 
-// finalOffsets are where logs had ended at a clean stop.
+// finalOffsets are how far the logs of a takeover have to reach.
 type finalOffsets interface {
 	FinalOffsets(ctx context.Context, leader metadata.BrokerID) (map[metadata.TopicPartition]int64, error)
+	RaiseFinalOffsets(ctx context.Context, leader metadata.BrokerID, im *metadata.Image,
+		ends map[metadata.TopicPartition]int64) error
+	RaiseVersion(ctx context.Context, version int64) error
 }
 
 // A lossLedger keeps lost offsets until an operator accepts the loss.
