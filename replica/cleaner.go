@@ -12,6 +12,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus/promauto"
 
 	"varve/commitlog"
+	"varve/internal/base/reserve"
 	"varve/internal/config"
 )
 
@@ -97,6 +98,12 @@ func (c *cleaner) cleanDirtiest(now time.Time) (goOn bool) {
 	start := time.Now()
 	l := p.log.Load()
 	throttle := c.m.throttle(c.m.ctx, &quota{}, func(b *config.Broker) float64 { return b.CleanerBytesPerSecond })
+
+	// The reservation is for the worst case, in which nothing goes. So a pass is tried without it, too.
+	request := spaceForPass(p, l, dirty)
+	if space, err := c.m.cfg.Disk.Reserve(request); err == nil {
+		defer space.Release()
+	}
 	done, err := l.Clean(dirty, commitlog.CleanOptions{Now: now, MapBytes: mapBytes,
 		KeepTombstones: p.awaitsCopy(dirty.To), Throttle: throttle})
 	c.metrics.count(done, time.Since(start))
@@ -104,6 +111,7 @@ func (c *cleaner) cleanDirtiest(now time.Time) (goOn bool) {
 	log := c.m.cfg.Logger.With("topic", p.topic, "partition", p.key.Partition)
 	switch {
 	case err == nil:
+		c.m.cfg.Disk.Withdraw(request)
 		log.Debug("compacted", "first_offset", done.From, "end_offset", done.To, "kept", done.Kept,
 			"removed", done.Removed, "bytes_before", done.BytesRead, "bytes_after", done.BytesWritten,
 			"took", time.Since(start))
@@ -123,6 +131,18 @@ func (c *cleaner) cleanDirtiest(now time.Time) (goOn bool) {
 		return true // the others have their turn at once
 	}
 	return false
+}
+
+// spaceForPass returns the disk space that a pass needs at most: it writes one segment at a time.
+func spaceForPass(p *Partition, l *commitlog.Log, dirty commitlog.Dirty) reserve.Request {
+	var bytes int64
+	for _, s := range l.Segments() {
+		if s.EndOffset <= dirty.To {
+			bytes += s.Bytes
+		}
+	}
+	return reserve.Request{Dir: l.DirPath(), Bytes: min(bytes, p.cfg.Load().SegmentBytes), Job: "compaction",
+		Subject: p.key.String()}
 }
 
 // dirtiest finds the log with the greatest dirty ratio of those that are due; nil: none is.

@@ -19,6 +19,7 @@ import (
 	"varve/internal/base/jobs"
 	"varve/internal/base/memory"
 	"varve/internal/base/purgatory"
+	"varve/internal/base/reserve"
 	"varve/internal/cluster/unwritable"
 	"varve/internal/config"
 	"varve/internal/config/feature"
@@ -103,6 +104,8 @@ type Config struct {
 
 	// Memory bounds the fetches of followers, and compaction. Nil: only their settings do.
 	Memory *memory.Budget
+	// Disk makes room for compaction, and for logs that move. Nil: they have what is free.
+	Disk *reserve.Ledger
 	// Hub is shared with the tier, for replication through the bucket. Nil: followers read nothing from there.
 	Hub *bucketpath.Hub
 }

@@ -70,6 +70,9 @@ func (p *Partition) moveTo(to *commitlog.Dir) error {
 	}
 
 	_, free := diskspace.Space(to.Path())
+	if free >= 0 {
+		free += p.manager.cfg.Disk.Reclaimable(to.Path()) // the space budget drops these as the copy grows
+	}
 	if size := p.Log().Size(); p.dir() != to && free >= 0 && free < size {
 		return kafkaerr.New(kerr.KafkaStorageError, "%s has %d bytes free, and %s has %d", to.Path(), free, p.name(),
 			size)

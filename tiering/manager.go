@@ -54,7 +54,9 @@ func New(cfg Config) *Manager {
 	s := tier.NewState(cfg)
 	m := &Manager{state: s, runner: jobs.NewRunner(jobs.Config{Logger: cfg.Logger, Registerer: cfg.Registerer}),
 		trimmer: retention.NewTrimmer(s), sweeper: &retention.Sweeper{State: s}, merger: merge.NewMerger(s),
-		repairer: &repair.Repairer{State: s}, gaps: &rebuild.GapCloser{State: s}}
+		gaps: &rebuild.GapCloser{State: s}}
+	s.Disk.AddReclaimer(m.trimmer)
+	m.repairer = &repair.Repairer{State: s, KeepLastCopies: m.trimmer.KeepLastCopies}
 	m.expediter = retention.NewExpediter(m.trimmer)
 	m.enforcer = retention.NewEnforcer(m.trimmer)
 	m.uploader = upload.NewUploader(s, m.repairer.RepairFromBucket, m.trimmer.UpdateFollower)

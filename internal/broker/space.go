@@ -2,6 +2,7 @@ package broker
 
 import (
 	"varve/internal/base/diskspace"
+	"varve/tiering/cache"
 )
 
 // cacheBytes returns the capacity of the disk cache, whose default would fill a small disk.
@@ -21,4 +22,30 @@ func (b *broker) freeSpace(path string) (logs int) {
 		}
 	}
 	return b.sweeper.DropKept(path)
+}
+
+// A cacheReclaimer gives up the disk cache, which is in the log directory dir, for reservations.
+type cacheReclaimer struct {
+	dir   string
+	cache *cache.Disk // may be nil
+}
+
+// Reclaimable implements reserve.Reclaimer.
+func (c cacheReclaimer) Reclaimable(dir string) int64 {
+	if dir != c.dir {
+		return 0
+	}
+	return c.cache.Bytes()
+}
+
+// Reclaim implements reserve.Reclaimer. It empties the whole cache.
+func (c cacheReclaimer) Reclaim(dir string, _ int64) int64 {
+	bytes := c.Reclaimable(dir)
+	if bytes == 0 {
+		return 0
+	}
+	if err := c.cache.Clear(); err != nil {
+		return 0
+	}
+	return bytes
 }

@@ -32,7 +32,7 @@ func (b *broker) wireTables() {
 	if b.bucket == nil {
 		return
 	}
-	b.tables.limits = &work.Limits{Memory: b.memory.TableHistory, Dir: b.disks.Emptiest,
+	b.tables.limits = &work.Limits{Memory: b.memory.TableHistory, Dir: b.disks.Emptiest, Disk: b.disks.Ledger(),
 		Rate: func() int64 { return b.current().TableRateBytes }}
 	b.wireCommitter()
 	b.wireTableFeed()

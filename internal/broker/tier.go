@@ -92,7 +92,7 @@ func (b *broker) wireTier(ctx context.Context, self metadata.BrokerID, node *mem
 	// A cluster without a bucket has retention all the same.
 	b.tier = tiering.New(tiering.Config{Self: self, ClusterID: b.cluster, Owner: b.owner, Bucket: bucket,
 		Manifest: b.store, Ledger: b.store, Now: b.clock.Now,
-		Memory: &b.memory, Hub: &b.replication, Commits: b.commits,
+		Memory: &b.memory, Hub: &b.replication, Commits: b.commits, Disk: b.disks.Ledger(),
 		TaskInterval: b.cfg.TierTaskInterval, RetentionInterval: b.cfg.RetentionCheckInterval,
 		Incarnations: func(ctx context.Context) (func(uuid.UUID) (int, bool), error) {
 			return backup.RankIncarnations(ctx, bucket)
@@ -134,6 +134,7 @@ func (b *broker) wireTier(ctx context.Context, self metadata.BrokerID, node *mem
 		b.log.Warn("disk cache of the tier not opened", "error", err,
 			"hint", "nothing to do: reads of old records come from the bucket")
 	}
+	b.disks.Ledger().AddReclaimer(cacheReclaimer{b.cfg.LogDirs[0], b.cache})
 	b.reader = tiering.NewReader(b.tier, tiering.ReaderConfig{Bucket: bucket, MemoryBytes: b.memory.HistoryBytes,
 		Disk: b.cache, FetchRate: tierFetchRate{b}, Logger: b.logOf(logging.Tiering), Registerer: b.reg})
 	return nil

@@ -94,6 +94,7 @@ func (b *broker) wire(ctx context.Context, node *membership.Node) error {
 	if b.reader != nil { // without a bucket there is nothing to restore a partition from
 		partitions.Restorer = replica.TieredRestorer(b.tier)
 	}
+	partitions.Disk = b.disks.Ledger()
 	b.partitions = replica.NewManager(partitions)
 
 	// The partitions tell the tier what this broker leads, and the tier uploads from the

@@ -17,6 +17,7 @@ import (
 	"varve/internal/base/diskspace"
 	"varve/internal/base/jobs"
 	"varve/internal/base/logging"
+	"varve/internal/base/reserve"
 	"varve/internal/base/vfs"
 	"varve/internal/config"
 	"varve/metadata"
@@ -39,10 +40,11 @@ type Set struct {
 	cfg      Config
 	dirs     []*commitlog.Dir
 	fullness []*fullDetector // of dirs
+	ledger   *reserve.Ledger
 }
 
 // New returns a Set that has touched no disk yet. It must be closed, also if Open fails.
-func New(cfg Config) *Set { return &Set{cfg: cfg} }
+func New(cfg Config) *Set { return &Set{cfg: cfg, ledger: newLedger(cfg.Settings)} }
 
 // Dirs returns the directories that Open could open, in the order of log.dirs. The caller must not change the slice.
 func (s *Set) Dirs() []*commitlog.Dir { return s.dirs }

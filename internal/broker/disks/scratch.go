@@ -2,19 +2,33 @@ package disks
 
 import (
 	"varve/internal/base/diskspace"
+	"varve/internal/base/reserve"
 	"varve/internal/base/vfs"
+	"varve/internal/config"
 	"varve/tiering"
 )
 
-// Emptiest returns the working log directory with the most bytes above its reserve; free is -1 if there is none.
+// newLedger returns the reservations of the log directories.
+func newLedger(settings *config.Broker) *reserve.Ledger {
+	return reserve.New(reserve.Config{Space: diskspace.Space, Capped: settings.LogDirMaxBytes >= 0,
+		MinFree: func(total int64) int64 { return tiering.MinFree(settings.LogDirFreeMinBytes, total) }})
+}
+
+// Ledger returns the reservations of disk space, which all jobs of the broker share.
+func (s *Set) Ledger() *reserve.Ledger { return s.ledger }
+
+// Emptiest returns the working log directory that has the most room for jobs, and how many bytes they may write
+// there without a reservation, which may be negative. path is empty if no directory works.
 func (s *Set) Emptiest() (path string, free int64) {
-	free = -1
+	var most int64
 	for _, d := range s.dirs {
 		total, usable := diskspace.Space(d.Path())
 		minFree := tiering.MinFree(s.cfg.Settings.LogDirFreeMinBytes, total)
-		usable += min(diskspace.Of(d.Path()).Status().CachedBytes(), minFree/2) // local copies make way
-		if spare := usable - minFree; spare > free && d.Failure() == nil {
-			path, free = d.Path(), spare
+		spare := usable - minFree - s.ledger.Pending(d.Path())
+		copies := diskspace.Of(d.Path()).Status().CachedBytes()
+		if d.Failure() == nil && (path == "" || spare+copies > most) {
+			path, most = d.Path(), spare+copies
+			free = spare + min(copies, minFree/2) // the space budget drops these in time
 		}
 	}
 	return path, free
@@ -24,7 +38,7 @@ func (s *Set) Emptiest() (path string, free int64) {
 func (s *Set) Scratch() (file *vfs.File, room int64, err error) {
 	path, free := s.Emptiest()
 	for _, d := range s.dirs {
-		if d.Path() == path {
+		if d.Path() == path && free >= 0 {
 			file, err = d.Scratch()
 		}
 	}

@@ -69,16 +69,26 @@ func (q *Queue) Shipped(next int64) {
 // Delays reports whether the upload of a partition's offsets below end is to wait, for two intervals at most: for the
 // record of a transaction in them, or if a restore could not abort that in the segment, for the other tails too.
 func (q *Queue) Delays(tp metadata.TopicPartition, end int64, abortable bool, now time.Time) bool {
+	return q.hasRecent(abortable, now, func(s Span) bool { return s.TopicPartition == tp && s.From < end })
+}
+
+// DelaysMarkers is Delays for an upload that can be aborted, and waits only for the transactions whose markers it has.
+func (q *Queue) DelaysMarkers(tp metadata.TopicPartition, end int64, now time.Time) bool {
+	return q.hasRecent(true, now, func(s Span) bool { return s.TopicPartition == tp && s.To < end })
+}
+
+// hasRecent reports whether a recent record has a span that matches.
+func (q *Queue) hasRecent(onlyUnshipped bool, now time.Time, matches func(Span) bool) bool {
 	if q == nil {
 		return false
 	}
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	for i, e := range slices.Backward(q.entries) {
-		if e.until.Before(now) || abortable && q.first+int64(i) < q.shipped {
+		if e.until.Before(now) || onlyUnshipped && q.first+int64(i) < q.shipped {
 			break
 		}
-		if slices.ContainsFunc(e.Spans, func(s Span) bool { return s.TopicPartition == tp && s.From < end }) {
+		if slices.ContainsFunc(e.Spans, matches) {
 			return true
 		}
 	}

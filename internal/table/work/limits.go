@@ -2,10 +2,11 @@ package work
 
 import (
 	"context"
-	"errors"
+	"fmt"
 	"math"
 	"os"
 	"path/filepath"
+	"strconv"
 	"sync"
 	"time"
 
@@ -13,18 +14,21 @@ import (
 	"golang.org/x/time/rate"
 
 	"varve/internal/base/memory"
+	"varve/internal/base/reserve"
 	"varve/internal/base/vfs"
 )
 
 // ErrNoSpace is returned if a temporary file would take disk space that the logs need.
-var ErrNoSpace = errors.New("no log directory has space for a temporary file: free some, or lower local.retention.ms")
+var ErrNoSpace = reserve.ErrNoSpace
 
 // Limits keep the work on tables from disturbing clients. The zero value limits nothing. It is safe for concurrent use.
 type Limits struct {
 	Memory *memory.Pool // for history and rewrites
 	Rate   func() int64 // bytes per second, at least 1; may change
-	// Dir returns a directory whose *.tmp files are removed at startup, and how many bytes may be written there.
-	Dir func() (path string, free int64)
+	// Dir returns a directory whose *.tmp files are removed at startup, and about how many bytes may be written
+	// there. The path is empty if no directory works.
+	Dir  func() (path string, free int64)
+	Disk *reserve.Ledger
 
 	once    sync.Once
 	limiter *rate.Limiter
@@ -52,18 +56,26 @@ func (l *Limits) Pace(ctx context.Context, bytes int64) error {
 // TempFile returns an empty file for about that many bytes, or ErrNoSpace. It has no name, so it is gone when the
 // caller closes it or the process ends.
 func (l *Limits) TempFile(bytes int64) (*os.File, error) {
-	dir, free := os.TempDir(), bytes
+	dir := os.TempDir()
 	if l.Dir != nil {
-		dir, free = l.Dir()
+		dir, _ = l.Dir()
 	}
-	if free < bytes {
-		return nil, ErrNoSpace
+	if dir == "" {
+		return nil, fmt.Errorf("%w: no log directory works", ErrNoSpace)
 	}
-	path := filepath.Join(dir, uuid.NewString()+".tmp")
-	f, err := vfs.OS().CreateScratch(path)
+	space, err := l.Disk.Reserve(reserve.Request{Dir: dir, Bytes: bytes, Job: "work on tables",
+		Subject: strconv.FormatInt(bytes, 10), KeepMinFree: true}) // a retry asks for the same size
 	if err != nil {
 		return nil, err
 	}
+
+	path := filepath.Join(dir, uuid.NewString()+".tmp")
+	f, err := vfs.OS().CreateScratch(path)
+	if err != nil {
+		space.Release()
+		return nil, err
+	}
+	space.Bind(f.OS())
 	writeBehind(f.OS(), 0, f.WriteBack)
 	return f.OS(), nil
 }

@@ -7,6 +7,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"varve/internal/base/reserve"
 )
 
 func TestPace(t *testing.T) {
@@ -22,7 +24,8 @@ func TestPace(t *testing.T) {
 func TestTempFileHasNoNameAndNeedsSpace(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
-	l := Limits{Dir: func() (string, int64) { return dir, 100 }}
+	l := Limits{Dir: func() (string, int64) { return dir, 100 }, Disk: reserve.New(reserve.Config{
+		Space: func(string) (int64, int64) { return 1000, 110 }, MinFree: func(int64) int64 { return 10 }})}
 	if _, err := l.TempFile(101); !errors.Is(err, ErrNoSpace) {
 		t.Error(err)
 	}

@@ -316,7 +316,7 @@ func (f *Forker) transactionsNear(ctx context.Context, rows []metadata.RemoteSeg
 		return false, nil
 	}
 
-	// The segment ends below the last stable offset. So a transaction that began in its chunks has
+	// A transaction that began in the segment's chunks has
 	// its marker there, or is open at its end: the producers known there tell, unless they were
 	// forgotten by then. Much less time than that leaves room for clocks that differ.
 	row := &rows[len(rows)-1]

@@ -183,7 +183,7 @@ func (j *erasureJob) rewrite(ctx context.Context, p tier.Partition, epoch int32,
 			"them first", old.EndOffset)
 	}
 
-	file, err := m.ScratchFor(p, old.LogBytes)
+	file, err := m.ScratchFor("erasure", p, old.LogBytes)
 	if err != nil {
 		return err
 	}

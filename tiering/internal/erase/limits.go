@@ -14,7 +14,7 @@ import (
 const (
 	maxReaders  = 8   // of segments, in a broker; also the partitions in progress, and the read-ahead in each
 	maxProbes   = 16  // of key filters, which mostly wait for the store
-	maxRewrites = 2   // ScratchFor makes sure of space for two
+	maxRewrites = 2   // each reserves disk space for a segment
 	maxErasures = 256 // in progress at a time
 
 	readerBytes = 4 << 20 // a frame before and after decompression, buffers, and a batch of up to batchBytes

@@ -118,7 +118,7 @@ func (m *Merger) merge(ctx context.Context, p tier.Partition, epoch int32, run [
 	for i := range run {
 		size += run[i].LogBytes
 	}
-	file, err := m.ScratchFor(p, size)
+	file, err := m.ScratchFor("merging", p, size)
 	if err != nil {
 		return err
 	}

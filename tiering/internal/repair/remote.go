@@ -33,6 +33,9 @@ import (
 // A Repairer replaces damaged segments, in the bucket and on the local disks.
 type Repairer struct {
 	*tier.State
+	// KeepLastCopies keeps the local copies of damaged segments from being dropped.
+	KeepLastCopies func(context.Context) error
+
 	awaited manifest.MissingObjects // segments with withdrawn bundles, which each pass looks for
 
 	digestsChecked map[metadata.TopicPartition]int32       // in which leader epoch; DigestPass's own
@@ -52,12 +55,20 @@ func (r *Repairer) RemotePass(ctx context.Context) error {
 
 	round := r.RemoteRepairs.Round()
 	unfollowed := r.followSource(ctx, round)
+
+	// The reservation of a repair must not drop the copy that it repairs from.
+	keepCopies := sync.OnceValue(func() error { return r.KeepLastCopies(ctx) })
 	err := manifest.EachDamaged(ctx, r.Config.Ledger, func(row *metadata.RemoteSegment) {
 		p, err := r.Config.Partitions.Partition(row.TopicPartition)
 		if err == nil && p.Leading() && p.Config().InBucket() && !p.Config().RemoteCopyDisabled &&
 			r.Ownership.Confirm(ctx) {
 			epoch := p.LeaderEpoch()
-			round.Do(ctx, p.Key(), epoch, func() error { return r.repairLed(ctx, p, epoch, row) })
+			round.Do(ctx, p.Key(), epoch, func() error {
+				if err := keepCopies(); err != nil {
+					return err
+				}
+				return r.repairLed(ctx, p, epoch, row)
+			})
 		}
 	})
 	r.RemoteRepairs.RetainOnly(r.Leads)
@@ -172,7 +183,7 @@ type segmentCopy struct {
 // that somebody may have them. left is what the bucket has.
 func (r *Repairer) copySegment(ctx context.Context, p tier.Repairable, row *metadata.RemoteSegment,
 	left segment.Condition) (c *segmentCopy, err error) {
-	scratch, err := r.ScratchFor(p, row.Objects().LogBytes)
+	scratch, err := r.ScratchFor("repair", p, row.Objects().LogBytes)
 	if err != nil {
 		return nil, err
 	}

@@ -21,6 +21,8 @@ const (
 	// Writers are throttled when less than one part in throttleShare of the buffer is not backlog.
 	// They may then use that rest in throttleSeconds. It shrinks until they are as fast as the uploads.
 	throttleShare, throttleSeconds = 4, 10
+	// Segments wait for open transactions until they take one part in heldShare of the buffer together.
+	heldShare = 8
 	// minRate lets transactions end, which uploads may wait for. In bytes per second.
 	minRate = 64 << 10
 )
@@ -32,12 +34,13 @@ type logUsage struct {
 	copies    int64 // in the bucket
 	sealed    int64 // waiting for their upload
 	sealedEnd int64 // the offset at which these end
+	held      int64 // of the sealed ones, those that wait for a transaction unless their upload is requested
 	active    int64 // of the active segment
 }
 
 // usage sorts the bytes of a log. has is what allows trimming, tiered the end of all that the bucket has,
-// and firstOpen the start of the oldest open transaction.
-func (h holdings) usage(has tier.Coverage, tiered, firstOpen int64) (u logUsage) {
+// and firstOpen the start of the oldest open transaction. mayUploadOpen is State.MayUploadOpen.
+func (h holdings) usage(has tier.Coverage, tiered, firstOpen int64, mayUploadOpen bool) (u logUsage) {
 	end := int64(-1)
 	for _, c := range h.copies(u.partition, has) {
 		u.copies, end = u.copies+c.bytes, c.end
@@ -50,10 +53,15 @@ func (h holdings) usage(has tier.Coverage, tiered, firstOpen int64) (u logUsage)
 		case !s.Sealed:
 			u.active = s.Bytes
 		case s.EndOffset <= end:
-		case s.EndOffset > firstOpen, s.EndOffset <= tiered && !has.Holds(max(s.BaseOffset, h.LogStart), s.EndOffset):
-			return u // it waits for a transaction or a repair, and keeps all later ones
+		case s.EndOffset > firstOpen && !mayUploadOpen:
+			return u // it waits for a transaction, and keeps all later ones
+		case s.EndOffset <= tiered && !has.Holds(max(s.BaseOffset, h.LogStart), s.EndOffset):
+			return u // it waits for a repair
 		default:
 			u.sealed, u.sealedEnd = u.sealed+s.Bytes, s.EndOffset
+			if s.EndOffset > firstOpen {
+				u.held += s.Bytes
+			}
 		}
 	}
 	return u
@@ -66,6 +74,7 @@ type spacePlan struct {
 	upload  bool                      // sealed segments of led partitions wait
 	lagging bool                      // the backlog is over half of the buffer
 	request []logUsage                // followers whose leaders have to upload
+	early   []logUsage                // leaders that have to upload although transactions are open
 	rate    int64                     // diskspace.Status.Rate
 }
 
@@ -74,14 +83,21 @@ func hasPlenty(logBytes, usable int64) bool { return logBytes <= (logBytes+usabl
 
 // planSpace plans for a directory with these logs, which it reorders, and usable free bytes.
 func planSpace(logs []logUsage, usable int64) (plan spacePlan) {
-	var active, copies int64
+	var active, copies, held int64
 	for _, l := range logs {
-		active, copies = active+l.active, copies+l.copies
+		active, copies, held = active+l.active, copies+l.copies, held+l.held
 		plan.backlog += l.active + l.sealed
-		plan.upload = plan.upload || l.leading && l.sealed > 0
+		plan.upload = plan.upload || l.leading && l.sealed > l.held
 	}
 	buffer := plan.backlog + copies + usable
 	plan.lagging = plan.backlog > buffer/2
+
+	for _, l := range logs {
+		if l.leading && l.held > 0 && (plan.lagging || held > buffer/heldShare) {
+			plan.early = append(plan.early, l)
+			plan.upload = true
+		}
+	}
 
 	slices.SortFunc(logs, func(a, b logUsage) int { return cmp.Compare(b.active, a.active) })
 	for _, l := range logs {

@@ -39,27 +39,48 @@ func TestPlanSpace(t *testing.T) {
 	}
 }
 
+func TestSegmentsWaitForTransactionsWhileThereIsRoom(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		log    logUsage
+		usable int64
+		early  bool
+	}{
+		"a short transaction": {logUsage{leading: true, sealed: 10, held: 10, copies: 80}, 10, false},
+		"a long one":          {logUsage{leading: true, sealed: 20, held: 20, copies: 70}, 10, true},
+		"uploads lag":         {logUsage{leading: true, sealed: 60, held: 10}, 40, true},
+		"a follower":          {logUsage{sealed: 20, held: 20}, 80, false},
+	} {
+		p := planSpace([]logUsage{c.log}, c.usable)
+		if (len(p.early) > 0) != c.early || p.upload != c.early {
+			t.Errorf("%s: %+v", name, p)
+		}
+	}
+}
+
 // TestOnlyWhatUploadsCanFreeIsBacklog, so that nobody is throttled in vain.
 func TestOnlyWhatUploadsCanFreeIsBacklog(t *testing.T) {
 	t.Parallel()
 	const none = math.MaxInt64
 	for name, c := range map[string]struct {
-		disabled          bool
+		disabled, early   bool
 		tiered, firstOpen int64
 		want              logUsage
 	}{
-		"uploads work":         {false, 10, none, logUsage{copies: 100, sealed: 200, sealedEnd: 30, active: 100}},
-		"a new transaction":    {false, 10, 30, logUsage{copies: 100, sealed: 200, sealedEnd: 30, active: 100}},
-		"an old transaction":   {false, 10, 25, logUsage{copies: 100, sealed: 100, sealedEnd: 20}},
-		"a damaged object":     {false, 30, none, logUsage{copies: 100}},
-		"uploads are disabled": {true, 10, none, logUsage{copies: 100}},
+		"uploads work":         {false, false, 10, none, logUsage{copies: 100, sealed: 200, sealedEnd: 30, active: 100}},
+		"a new transaction":    {false, false, 10, 30, logUsage{copies: 100, sealed: 200, sealedEnd: 30, active: 100}},
+		"an old transaction":   {false, false, 10, 25, logUsage{copies: 100, sealed: 100, sealedEnd: 20}},
+		"a damaged object":     {false, false, 30, none, logUsage{copies: 100}},
+		"uploads are disabled": {true, false, 10, none, logUsage{copies: 100}},
+		"uploads need not wait": {false, true, 10, 25,
+			logUsage{copies: 100, sealed: 200, sealedEnd: 30, held: 100, active: 100}},
 	} {
 		h := holdings{Config: &config.Topic{RemoteStorage: true, RemoteCopyDisabled: c.disabled}}
 		for base := int64(0); base < 40; base += 10 {
 			h.local = append(h.local,
 				commitlog.SegmentInfo{BaseOffset: base, EndOffset: base + 10, Bytes: 100, Sealed: base < 30})
 		}
-		if got := h.usage(tier.Coverage{To: 10}, c.tiered, c.firstOpen); got != c.want {
+		if got := h.usage(tier.Coverage{To: 10}, c.tiered, c.firstOpen, c.early); got != c.want {
 			t.Errorf("%s: %+v", name, got)
 		}
 	}

@@ -46,6 +46,9 @@ func (e *Expediter) Pass(ctx context.Context) (err error) {
 			e.retried = time.Now()
 			e.Uploads.EndBackoff()
 		}
+		for _, l := range plan.early {
+			e.UploadRequests.Raise(l.partition, l.sealedEnd)
+		}
 		if plan.upload {
 			e.WakeUploads.Notify()
 		}

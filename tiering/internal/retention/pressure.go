@@ -66,6 +66,17 @@ type dirState struct {
 	trimLog, throttleLog, shortLog, errorLog rate.Sometimes
 }
 
+// stateOf REQUIRES: relieving.
+func (t *Trimmer) stateOf(dir string) *dirState {
+	if t.dirs[dir] == nil {
+		d := &dirState{}
+		d.trimLog.Interval, d.errorLog.Interval = 24*time.Hour, time.Minute
+		d.throttleLog.Interval, d.shortLog.Interval = 10*time.Minute, time.Hour
+		t.dirs[dir] = d
+	}
+	return t.dirs[dir]
+}
+
 // Relieve keeps each log directory within its space budget (budget.go). It trims local copies where too
 // little space is left, also those that local retention would keep, seals segments early, and sets the
 // throttle. Withheld segments go before all copies (withheld.go).
@@ -81,12 +92,6 @@ func (t *Trimmer) relieve(thoroughEvery time.Duration) {
 
 	shortfall := int64(0)
 	for dir, partitions := range t.byDir() {
-		if t.dirs[dir] == nil {
-			d := &dirState{}
-			d.trimLog.Interval, d.errorLog.Interval = 24*time.Hour, time.Minute
-			d.throttleLog.Interval, d.shortLog.Interval = 10*time.Minute, time.Hour
-			t.dirs[dir] = d
-		}
 		if len(partitions) == 0 || !partitions[0].Log().Dir().Stuck() { // it would hold up the others
 			shortfall += t.relieveDir(dir, partitions, thoroughEvery)
 		}
@@ -116,14 +121,16 @@ func logBytes(partitions []*replica.Partition) (bytes int64) {
 	return bytes
 }
 
+// measure returns the size of dir and its free bytes. REQUIRES: relieving.
+func (t *Trimmer) measure(dir string, partitions []*replica.Partition) (total, usable int64) {
+	diskspace.Of(dir).Measure(len(partitions), func() int64 { return logBytes(partitions) }, time.Now())
+	return t.Config.Space(dir)
+}
+
 // relieveDir returns how many bytes dir still lacks to its minimum of free space.
 func (t *Trimmer) relieveDir(dir string, partitions []*replica.Partition, thoroughEvery time.Duration) int64 {
-	measure := func() (total, usable int64) {
-		diskspace.Of(dir).Measure(len(partitions), func() int64 { return logBytes(partitions) }, time.Now())
-		return t.Config.Space(dir)
-	}
-	d := t.dirs[dir]
-	total, usable := measure()
+	d := t.stateOf(dir)
+	total, usable := t.measure(dir, partitions)
 	minFree := tier.MinFree(t.Config.MinFree, total)
 	need := minFree - usable
 
@@ -135,9 +142,11 @@ func (t *Trimmer) relieveDir(dir string, partitions []*replica.Partition, thorou
 	if total < 0 {
 		return 0
 	}
-	if need > 0 {
-		need -= t.dropCopies(dir, partitions, need)
-		_, usable = measure()
+
+	// Only copies make way for reservations, which are upper bounds: nobody is throttled for one, and nothing is lost.
+	if wanted := need + t.Disk.Pending(dir); wanted > 0 {
+		need -= t.dropCopies(dir, partitions, wanted)
+		_, usable = t.measure(dir, partitions)
 	}
 
 	// What cannot come back goes only if uploads will not free enough, or not in time.
@@ -148,6 +157,16 @@ func (t *Trimmer) relieveDir(dir string, partitions []*replica.Partition, thorou
 	return max(need, 0)
 }
 
+// localCopies returns those of all partitions.
+func (t *Trimmer) localCopies(partitions []*replica.Partition) (copies []localCopy) {
+	for _, p := range partitions {
+		if p.Log().Sealed() > 0 && p.Config().RemoteStorage {
+			copies = append(copies, t.LocalHoldings(p).copies(p.Key(), t.Covered(p))...)
+		}
+	}
+	return copies
+}
+
 // dropCopies trims need bytes of local copies, as far as there are any, and returns what it has freed.
 func (t *Trimmer) dropCopies(dir string, partitions []*replica.Partition, need int64) (freed int64) {
 	t.Trimming.Lock()
@@ -155,13 +174,10 @@ func (t *Trimmer) dropCopies(dir string, partitions []*replica.Partition, need i
 
 	// TrimPass waits until a standby of Postgres knows of the segments. This does not,
 	// because a full disk refuses records.
-	var copies []localCopy
+	copies := t.localCopies(partitions)
 	byKey := map[metadata.TopicPartition]*replica.Partition{}
 	for _, p := range partitions {
-		if p.Log().Sealed() > 0 && p.Config().RemoteStorage {
-			copies = append(copies, t.LocalHoldings(p).copies(p.Key(), t.Covered(p))...)
-			byKey[p.Key()] = p
-		}
+		byKey[p.Key()] = p
 	}
 
 	// A partition that fails must not keep the copies of the others.
@@ -178,7 +194,7 @@ func (t *Trimmer) dropCopies(dir string, partitions []*replica.Partition, need i
 
 	if freed > 0 {
 		t.Metrics.Relieved.Add(float64(freed))
-		t.dirs[dir].trimLog.Do(func() {
+		t.stateOf(dir).trimLog.Do(func() {
 			t.Log.Info("log directory nearly full: local copies dropped early", "dir", dir, "bytes", freed,
 				"hint", "nothing to do: their records are read from the bucket")
 		})
@@ -191,7 +207,7 @@ func (t *Trimmer) reportRelief(dir string, tp metadata.TopicPartition, err error
 		return
 	}
 	t.Metrics.Errors.WithLabelValues("trim").Inc()
-	t.dirs[dir].errorLog.Do(func() {
+	t.stateOf(dir).errorLog.Do(func() {
 		t.Log.Warn("nearly full disk not relieved, will be tried again", "topic", t.TopicName(tp),
 			"partition", tp.Partition, "error", err)
 	})
@@ -212,7 +228,7 @@ func (t *Trimmer) dropRestorable(dir string, partitions []*replica.Partition, ne
 			return freed
 		}
 	}
-	t.dirs[dir].shortLog.Do(func() {
+	t.stateOf(dir).shortLog.Do(func() {
 		t.Log.Warn("log directory nearly full, and nothing is left to drop", "dir", dir,
 			"missing_bytes", need-freed, "hint", "make space, or look why uploads lag")
 	})
@@ -236,7 +252,7 @@ func (t *Trimmer) applyBudget(dir string, partitions []*replica.Partition, total
 	plan := planSpace(logs, usable)
 	diskspace.Of(dir).SetStatus(diskspace.Status{Rate: plan.rate, Cached: cached})
 	if plan.rate > 0 {
-		t.dirs[dir].throttleLog.Do(func() {
+		t.stateOf(dir).throttleLog.Do(func() {
 			t.Log.Warn("log directory fills faster than it uploads: writes are throttled", "dir", dir,
 				"backlog_bytes", plan.backlog, "hint", "look why uploads lag, or add brokers")
 		})
@@ -268,7 +284,7 @@ func (t *Trimmer) usageOf(p *replica.Partition) (u logUsage) {
 		if c := t.Coverages.Get(p.Key()); c.Since == p.LeaderEpoch() {
 			tiered = c.To
 		}
-		u = t.LocalHoldings(p).usage(t.Covered(p), tiered, firstOpen)
+		u = t.LocalHoldings(p).usage(t.Covered(p), tiered, firstOpen, t.MayUploadOpen(p))
 	}
 	u.partition, u.leading = p.Key(), p.Leading()
 	return u

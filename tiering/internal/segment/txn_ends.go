@@ -10,8 +10,8 @@ import (
 	"varve/metadata"
 )
 
-// The bucket's log may end inside a transaction, whose marker only the disks have. Segments are
-// uploaded when all of their transactions are decided, so each bundle says how these have ended.
+// The bucket's log may end inside a transaction, whose marker only the disks have. Most segments are
+// uploaded when all of their transactions are decided, and then the bundle says how these have ended.
 
 // txnEndBytes is the size of an entry of sectionTxnEnds.
 const txnEndBytes = 8 + 8 + 8 + 1

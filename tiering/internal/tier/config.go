@@ -9,6 +9,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"varve/internal/base/memory"
+	"varve/internal/base/reserve"
 	"varve/internal/bucket/objstore"
 	"varve/internal/replication/bucketpath"
 	"varve/internal/replication/commits"
@@ -95,6 +96,9 @@ type Config struct {
 	// Memory has the broker's shares for uploads, key filters, erasures and replication through the bucket.
 	// nil: no limits.
 	Memory *memory.Budget
+	// Disk has the broker's reservations of disk space. The tier adds its local copies to what they may drop.
+	// nil: the tier has reservations of its own.
+	Disk *reserve.Ledger
 	// Hub connects the tier with the partitions that replicate through the bucket. nil: there are none.
 	Hub *bucketpath.Hub
 	// Commits has the commit records that tail objects are to carry. nil: there are none.

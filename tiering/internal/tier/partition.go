@@ -3,7 +3,6 @@ package tier
 import (
 	"context"
 	"errors"
-	"fmt"
 	"io"
 	"math"
 	"time"
@@ -11,7 +10,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"varve/commitlog"
-	"varve/internal/base/vfs"
 	"varve/internal/config"
 	"varve/metadata"
 	"varve/replica"
@@ -91,14 +89,4 @@ func (s *State) BoundsOf(tp metadata.TopicPartition) manifest.LocalBounds {
 		}
 	}
 	return manifest.LocalBounds{First: math.MaxInt64}
-}
-
-// ScratchFor returns a file for so many bytes on the disk of p's log, which is gone when it is
-// closed. It must not fill the disk on which the log goes on.
-func (s *State) ScratchFor(p Partition, bytes int64) (*vfs.File, error) {
-	if _, free := s.Config.Space(p.Log().DirPath()); free >= 0 && free < 2*bytes {
-		return nil, fmt.Errorf("a copy of %d bytes needs more space than the %d bytes that are free on %s", bytes, free,
-			p.Log().DirPath())
-	}
-	return p.Log().Dir().Scratch()
 }

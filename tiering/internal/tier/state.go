@@ -15,6 +15,7 @@ import (
 	"varve/internal/base/diskspace"
 	"varve/internal/base/jobs"
 	"varve/internal/base/memory"
+	"varve/internal/base/reserve"
 	"varve/internal/bucket"
 	"varve/internal/bucket/fence"
 	"varve/internal/bucket/objstore"
@@ -60,6 +61,9 @@ type State struct {
 	LeaderSlots *jobs.Limit // of uploads; no merge begins while one waits
 	LowOnSpace  atomic.Bool // some log directory has too little space, and no local copies left
 	WakeUploads jobs.Signal // starts a pass of uploads before the task interval is over
+
+	Disk           *reserve.Ledger // every job that writes large files reserves their space here
+	UploadRequests requestedEnds
 
 	Trimming   sync.Mutex // held while local copies are dropped, from the question whether the bucket has them on
 	Coverages  coverages
@@ -115,6 +119,11 @@ func NewState(cfg Config) *State {
 		s.Catalog.Pages = s.Store
 	}
 
+	s.Disk = cfg.Disk
+	if s.Disk == nil {
+		s.Disk = reserve.New(reserve.Config{Space: cfg.Space,
+			MinFree: func(total int64) int64 { return MinFree(cfg.MinFree, total) }})
+	}
 	s.WakeUploads, s.Commits = jobs.NewSignal(), cfg.Commits
 	s.Uploads = s.newAttempts(cfg.TaskInterval)
 	s.RemoteRepairs = s.newAttempts(cfg.TaskInterval)

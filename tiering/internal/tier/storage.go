@@ -58,8 +58,11 @@ func (s *State) storageOf(tp metadata.TopicPartition) (storage manifest.Storage)
 
 	c := p.Config()
 	if c.TierCompression && (s.Config.Image == nil || s.Config.Image().CheckLevel(feature.CompressedSegments) == nil) {
-		// Other uploads may ask for the same free space at this moment.
-		storage.Scratch = func(bytes int64) (segment.ScratchFile, error) { return s.ScratchFor(p, 2*bytes) }
+		storage.Scratch = func(bytes int64) (segment.ScratchFile, error) {
+			q := SpaceRequest("compression", p, bytes)
+			q.Optional = true
+			return s.scratch(p, q)
+		}
 	}
 	storage.KeyFilter = s.BuildsKeyFilters(c)
 	storage.FilterMemory = s.Config.Memory.KeyFilters

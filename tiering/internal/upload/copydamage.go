@@ -60,8 +60,8 @@ func (up *Uploader) addDespiteDamage(ctx context.Context, p tier.Partition, epoc
 	}
 
 	local := p.Log().Segments()
-	s, from, ok := nextUpload(local, manifest.TieredEnd(rows), o)
-	for passed := from; ok; s, from, ok = nextUpload(local, s.EndOffset, o) {
+	s, from, ok := nextUpload(local, manifest.TieredEnd(rows), o, 0)
+	for passed := from; ok; s, from, ok = nextUpload(local, s.EndOffset, o, 0) {
 		err := up.addWhole(ctx, p, epoch, RestOf(s, from), rows)
 		if err == nil && passed < from {
 			up.Log.Warn("the copy of a compacted log has skipped records", "topic", p.Topic(), "partition",

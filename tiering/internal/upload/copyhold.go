@@ -35,7 +35,7 @@ func (up *Uploader) holdCompaction(ctx context.Context,
 		for held.Err() == nil {
 			wait.Sleep(held, up.Config.TaskInterval)
 			growth := l.Size() - size
-			if held.Err() == nil && growth > size/heldGrowthShare && !up.hasRoom(p, growth) {
+			if held.Err() == nil && growth > size/heldGrowthShare && up.Disk.Available(l.DirPath()) < growth {
 				cancel(ErrDiskFills)
 			}
 		}

@@ -119,7 +119,7 @@ func TestNextUpload(t *testing.T) {
 	}{{0, 0, 250, 0, 0, true}, {100, 0, 250, 100, 100, true}, {200, 0, 250, 200, 200, false},
 		{100, 0, 199, 100, 100, false}, {0, 0, 99, 0, 0, false}, {50, 0, 250, 0, 50, true},
 		{0, 100, 250, 100, 100, true}, {0, 99, 250, 0, 0, true}} {
-		s, from, ok := nextUpload(local, c.tiered, replica.Offsets{LogStart: c.start, LastStable: c.stable})
+		s, from, ok := nextUpload(local, c.tiered, replica.Offsets{LogStart: c.start, LastStable: c.stable}, 0)
 		if ok != c.ok || s.BaseOffset != c.base || from != c.from {
 			t.Errorf("tiered to %d, log start %d, stable to %d: [%d, %d) from %d on, %v", c.tiered, c.start, c.stable,
 				s.BaseOffset, s.EndOffset, from, ok)

@@ -40,5 +40,12 @@ func (up *Uploader) acknowledgeFlush(ctx context.Context, tp metadata.TopicParti
 		return err
 	}
 	up.Copies.EndPause(tp)
-	return up.Store.PromiseUpload(ctx, tp, o.HighWatermark, o.LastStable)
+
+	// Who asks may be a follower whose disk fills up, so the upload waits for no transaction if it need not.
+	unhindered := o.LastStable
+	if up.MayUploadOpen(p) {
+		up.UploadRequests.Raise(tp, o.HighWatermark)
+		unhindered = o.HighWatermark
+	}
+	return up.Store.PromiseUpload(ctx, tp, o.HighWatermark, unhindered)
 }

@@ -25,7 +25,7 @@ func (up *Uploader) isThrottled(p tier.Partition, rows []metadata.RemoteSegment)
 	if !up.throttle.Exceeded() || p.Config().RemoteCopyDisabled {
 		return false
 	}
-	_, _, ok := nextUpload(p.Log().Segments(), manifest.TieredEnd(rows), p.Offsets())
+	_, _, ok := nextUpload(p.Log().Segments(), manifest.TieredEnd(rows), p.Offsets(), up.RequestedEnd(p))
 	return ok
 }
 

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"varve/commitlog"
+	"varve/internal/base/reserve"
 	"varve/internal/bucket/objstore"
 	"varve/metadata"
 	"varve/replica"
@@ -43,17 +44,22 @@ func (up *Uploader) Rehydrate(ctx context.Context, p tier.Partition) error {
 	if len(missing) == 0 {
 		return nil
 	}
-	if need := diskBytes(missing); !up.hasRoom(p, need) {
-		up.warnNoRoom(p, need)
+	request := tier.SpaceRequest("the download of a compacted log", p, diskBytes(missing))
+	request.KeepMinFree = true
+	space, err := up.Disk.Reserve(request)
+	if err != nil {
+		up.warnNoRoom(p, err)
 		return nil
 	}
+	defer space.Release()
+
 	ctx, release, ok := up.holdCompaction(ctx, p)
 	if !ok {
 		return nil
 	}
 	defer release()
 
-	if err := p.Log().Prepend(up.download(ctx, p, missing)); err != nil {
+	if err := p.Log().Prepend(up.download(ctx, p, missing, space)); err != nil {
 		return fmt.Errorf("bringing [%d, %d) back to the disk: %w", o.LogStart, o.LocalStart, whyGivenUp(ctx, err))
 	}
 	up.Log.Info("a compacted log is whole again", "topic", p.Topic(), "partition", p.Key().Partition, "log_start",
@@ -62,8 +68,8 @@ func (up *Uploader) Rehydrate(ctx context.Context, p tier.Partition) error {
 }
 
 // download returns the segments of rows, the newest first. It logs its progress.
-func (up *Uploader) download(ctx context.Context, p tier.Partition,
-	rows []metadata.RemoteSegment) iter.Seq2[commitlog.Earlier, error] {
+func (up *Uploader) download(ctx context.Context, p tier.Partition, rows []metadata.RemoteSegment,
+	space *reserve.Reservation) iter.Seq2[commitlog.Earlier, error] {
 	return func(yield func(commitlog.Earlier, error) bool) {
 		var told time.Time
 		for i := len(rows) - 1; i >= 0; i-- {
@@ -75,6 +81,7 @@ func (up *Uploader) download(ctx context.Context, p tier.Partition,
 			if !up.downloadSegment(ctx, &rows[i], yield) {
 				return
 			}
+			space.Wrote(diskBytes(rows[i : i+1]))
 		}
 	}
 }
@@ -98,17 +105,11 @@ func diskBytes(rows []metadata.RemoteSegment) (bytes int64) {
 	return bytes
 }
 
-// hasRoom returns true if the disk of p has room for need bytes, besides what is kept free.
-func (up *Uploader) hasRoom(p tier.Partition, need int64) bool {
-	total, usable := up.Config.Space(p.Log().DirPath())
-	return total < 0 || usable-tier.MinFree(up.Config.MinFree, total) >= need
-}
-
-// warnNoRoom logs that the disk of p has no room for need bytes, unless the log has said so before.
-func (up *Uploader) warnNoRoom(p tier.Partition, need int64) {
+// warnNoRoom logs that the disk of p has no room for its log, unless the log has said so before.
+func (up *Uploader) warnNoRoom(p tier.Partition, err error) {
 	if up.Copies.NoteNoRoom(p.Key()) {
 		up.Log.Warn("a compacted log has no room on the disk", "topic", p.Topic(), "partition", p.Key().Partition,
-			"bytes", need, "hint", "its older records are read from the bucket, and are not compacted; make space")
+			"error", err, "hint", "its older records are read from the bucket, and are not compacted; make space")
 	}
 }
 

@@ -67,7 +67,7 @@ func (up *Uploader) uploadRemovedWith(ctx context.Context, p tier.Partition, epo
 	}
 
 	// Records that clients can read have no other copy than those on the disks while they wait.
-	_, _, readableWaits := nextUpload(p.Log().Segments(), tiered, p.Offsets())
+	_, _, readableWaits := nextUpload(p.Log().Segments(), tiered, p.Offsets(), up.RequestedEnd(p))
 	r := up.Removed.Get(p.Key(), epoch)
 
 	// Those of a withheld topic have never had one. Its uploads were switched on for the removed

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"slices"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -24,13 +25,18 @@ import (
 // nextUpload picks the next segment to upload, and the offset in it from which on the bucket lacks
 // it: another leader may have sealed its segments at other offsets, so that a part of this one is
 // there. It is the first local segment that ends above tiered and above the log start. ok is false
-// until that is sealed and lies wholly below the last stable offset. Then no open transaction
-// reaches into it, and its transaction index is final.
-func nextUpload(local []commitlog.SegmentInfo, tiered int64, o replica.Offsets) (s commitlog.SegmentInfo, from int64,
-	ok bool) {
+// until that is sealed and lies wholly below the last stable offset. If the bucket lacks offsets of it
+// below requested (tier.State.RequestedEnd), the high watermark takes the place of that offset.
+func nextUpload(local []commitlog.SegmentInfo, tiered int64, o replica.Offsets,
+	requested int64) (s commitlog.SegmentInfo, from int64, ok bool) {
 	for _, s := range local {
 		if s.EndOffset > max(tiered, o.LogStart) && s.EndOffset > s.BaseOffset {
-			return s, max(s.BaseOffset, tiered), s.Sealed && s.EndOffset <= o.LastStable
+			from = max(s.BaseOffset, tiered)
+			limit := o.LastStable
+			if from < requested {
+				limit = o.HighWatermark
+			}
+			return s, from, s.Sealed && s.EndOffset <= limit
 		}
 	}
 	return s, 0, false
@@ -136,15 +142,19 @@ func (up *Uploader) uploadNext(ctx context.Context, p tier.Partition, epoch int3
 	}
 
 	local := p.Log().Segments()
-	s, from, ok := nextUpload(local, tiered, o)
+	requested := int64(0)
+	if !copied {
+		requested = up.RequestedEnd(p)
+	}
+	s, from, ok := nextUpload(local, tiered, o, requested)
 	passed := from
 	for ok && !copied && up.mayPass(p, s) {
-		s, from, ok = nextUpload(local, s.EndOffset, o)
+		s, from, ok = nextUpload(local, s.EndOffset, o, 0) // the upload behind a gap has to list its aborts
 	}
 	if !ok || p.Config().RemoteCopyDisabled {
 		return false, nil
 	}
-	if !jobs.IsManual(ctx) && !up.LowOnSpace.Load() && up.Commits.Delays(p.Key(), s.EndOffset, !copied, time.Now()) {
+	if !jobs.IsManual(ctx) && !up.LowOnSpace.Load() && up.awaitsCommitRecords(p, s.EndOffset, o, copied) {
 		return false, nil
 	}
 
@@ -173,6 +183,27 @@ func (up *Uploader) uploadNext(ctx context.Context, p tier.Partition, epoch int3
 		err = fmt.Errorf("uploading [%d, %d): %w", from, s.EndOffset, err)
 	}
 	return err == nil, err
+}
+
+// awaitsCommitRecords reports whether the upload of the offsets below end has to wait for commit records.
+func (up *Uploader) awaitsCommitRecords(p tier.Partition, end int64, o replica.Offsets, copied bool) bool {
+	// Behind an open transaction, every new commit may have records in the segment, so that wait might never end.
+	// The bundle leaves out their outcomes instead (txnEnds).
+	if end > o.LastStable {
+		return up.Commits.DelaysMarkers(p.Key(), end, time.Now())
+	}
+	return up.Commits.Delays(p.Key(), end, !copied, time.Now())
+}
+
+// txnEnds returns the outcomes that the bundle of b states. A restore must not find a commit without its record.
+func (up *Uploader) txnEnds(p tier.Partition, b *segment.Built) []commitlog.TxnEnd {
+	end := b.Segment.EndOffset
+	ends := p.Log().TxnEnds(b.Producers, end)
+	mayBeEarly := b.Segment.BaseOffset < up.RequestedEnd(p)
+	if mayBeEarly && up.Commits.Delays(p.Key(), end, true, time.Now()) {
+		return slices.DeleteFunc(ends, func(e commitlog.TxnEnd) bool { return e.Commit })
+	}
+	return ends
 }
 
 // disown gives up the live segments from offset on, because they hold other records than the
@@ -288,7 +319,7 @@ func (up *Uploader) openUpload(ctx context.Context, p tier.Partition, part segme
 		return nil, errors.Join(p.Log().Verify(part.base), err)
 	}
 
-	b.TxnEnds = p.Log().TxnEnds(b.Producers, b.Segment.EndOffset)
+	b.TxnEnds = up.txnEnds(p, b)
 
 	// A log forgets the leader epochs below its start. The batches still have them.
 	if len(b.LeaderEpochs) == 0 {

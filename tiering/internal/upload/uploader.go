@@ -56,6 +56,7 @@ func (up *Uploader) UploadPass(ctx context.Context, leading bool) error {
 	// Another leader changes its segments without telling this broker. So the catalog
 	// keeps only partitions that are led here.
 	up.Catalog.RetainOnly(func(tp metadata.TopicPartition) bool { return led[tp] })
+	up.UploadRequests.RetainOnly(up.Leads)
 	up.Coverages.RetainOnly(func(tp metadata.TopicPartition) bool { return here[tp] })
 	up.Uploads.RetainOnly(func(tp metadata.TopicPartition) bool { return here[tp] })
 	up.Copies.RetainOnly(func(tp metadata.TopicPartition) bool { return here[tp] })

@@ -1,0 +1,31 @@
+package tier
+
+import (
+	"varve/internal/base/reserve"
+	"varve/internal/base/vfs"
+)
+
+// SpaceRequest returns the request of a job, as "erasure", for so many bytes on the disk of p's log.
+func SpaceRequest(job string, p Partition, bytes int64) reserve.Request {
+	return reserve.Request{Dir: p.Log().DirPath(), Bytes: bytes, Job: job, Subject: p.Key().String()}
+}
+
+// ScratchFor returns a file for so many bytes on the disk of p's log. The file and its reservation are gone when it
+// is closed. The error may be a reserve.ErrNoSpace. The caller must not hold Trimming.
+func (s *State) ScratchFor(job string, p Partition, bytes int64) (*vfs.File, error) {
+	return s.scratch(p, SpaceRequest(job, p, bytes))
+}
+
+func (s *State) scratch(p Partition, q reserve.Request) (*vfs.File, error) {
+	space, err := s.Disk.Reserve(q)
+	if err != nil {
+		return nil, err
+	}
+	file, err := p.Log().Dir().Scratch()
+	if err != nil {
+		space.Release()
+		return nil, err
+	}
+	space.Bind(file.OS())
+	return file, nil
+}
