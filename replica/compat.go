@@ -99,7 +99,14 @@ func (olderStore) TakeoverEpochs(context.Context) (map[metadata.TopicPartition]i
 	return map[metadata.TopicPartition]int32{}, nil
 }
 
-func (olderStore) RecordShortLog(context.Context, metadata.TopicPartition, int32, int64, int64) error {
+// RecordRebuildLoss leaves the loss to SetRecoveredAt, and open transactions to Config.EndOrphans.
+func (olderStore) RecordRebuildLoss(context.Context, metadata.TopicPartition, metadata.BrokerID, int32, int64,
+	[]metadata.CutTransaction) error {
+	return nil
+}
+
+func (olderStore) RecordShortLog(context.Context, metadata.TopicPartition, metadata.BrokerID, int32, int64, int64,
+	[]metadata.CutTransaction) error {
 	return nil
 }
 

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"time"
 
+	"varve/commitlog"
 	"varve/metadata"
 )
 
@@ -126,7 +127,13 @@ func (r *errands) reportRebuilt(e reportRebuilt) event {
 		return nil
 	}
 
-	if !r.writeLostMarkers(e.epoch, !complete) {
+	var ends []commitlog.TxnEnd
+	if !complete {
+		if ends, ok = r.recordRebuildLoss(e); !ok {
+			return nil
+		}
+	}
+	if !r.writeLostMarkers(e.epoch, ends) {
 		return nil
 	}
 	if !r.m.retry(r.p, e.epoch, "recording the rebuilt log", func() error {

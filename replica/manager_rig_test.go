@@ -48,7 +48,13 @@ func (s *ledger) IsFirstEpoch(context.Context, metadata.TopicPartition, int32) (
 	return false, s.outage()
 }
 
-func (s *ledger) RecordShortLog(context.Context, metadata.TopicPartition, int32, int64, int64) error {
+func (s *ledger) RecordRebuildLoss(context.Context, metadata.TopicPartition, metadata.BrokerID, int32, int64,
+	[]metadata.CutTransaction) error {
+	return s.outage()
+}
+
+func (s *ledger) RecordShortLog(context.Context, metadata.TopicPartition, metadata.BrokerID, int32, int64, int64,
+	[]metadata.CutTransaction) error {
 	return s.outage()
 }
 

@@ -136,6 +136,7 @@ func (m *machine) proceedToLead(p *metadata.Partition, now time.Time) {
 		m.raise(m.facts, now)
 	case !m.leads() && m.lacking >= 0 && m.facts.end < m.promised:
 		// New records are about to take these offsets, and then nothing shows the loss.
+		m.become(role{mode: modeRebuilding, epoch: p.LeaderEpoch, leader: metadata.NoBroker})
 		m.run(reportShort{p.LeaderEpoch, m.facts.end, m.promised})
 	case !m.leads() && m.suspect > 0 && m.suspect <= p.LeaderEpoch:
 		m.become(role{mode: modeRebuilding, epoch: p.LeaderEpoch, leader: metadata.NoBroker})

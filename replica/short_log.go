@@ -2,10 +2,13 @@ package replica
 
 import (
 	"time"
+
+	"varve/metadata"
 )
 
 type (
-	// reportShort tells Postgres that no replica has the offsets [from, to) any more: shortReportedEvent.
+	// reportShort tells Postgres that no replica has the offsets [from, to) any more, and writes the markers that were
+	// among them: shortReportedEvent.
 	reportShort struct {
 		epoch    int32
 		from, to int64
@@ -21,10 +24,10 @@ func (shortReportedEvent) step(m *machine, now time.Time) {
 }
 
 func (r *errands) reportShort(e reportShort) event {
-	recorded := r.m.retry(r.p, e.epoch, "recording a loss", func() error {
-		return r.m.store.RecordShortLog(r.m.ctx, r.p.key, e.epoch, e.from, e.to)
+	ends, ok := r.recordLoss(e.epoch, nil, func(open []metadata.CutTransaction) error {
+		return r.m.store.RecordShortLog(r.m.ctx, r.p.key, r.m.cfg.Self, e.epoch, e.from, e.to, open)
 	})
-	if !recorded {
+	if !ok || !r.writeLostMarkers(e.epoch, ends) {
 		return nil
 	}
 	return shortReportedEvent{}

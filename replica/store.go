@@ -25,9 +25,13 @@ type takeoverStore interface {
 	TakeoverEpochs(ctx context.Context) (map[metadata.TopicPartition]int32, error)
 }
 
-// lossStore is a Store that keeps losses. Implemented by internal/store/postgres.
+// lossStore is a Store that keeps losses, and aborts the transactions that they concern. internal/store/cluster
+// documents the methods.
 type lossStore interface {
-	RecordShortLog(ctx context.Context, tp metadata.TopicPartition, leaderEpoch int32, end, highWatermark int64) error
+	RecordRebuildLoss(ctx context.Context, tp metadata.TopicPartition, self metadata.BrokerID, leaderEpoch int32,
+		end int64, open []metadata.CutTransaction) error
+	RecordShortLog(ctx context.Context, tp metadata.TopicPartition, self metadata.BrokerID, leaderEpoch int32,
+		end, highWatermark int64, open []metadata.CutTransaction) error
 }
 
 // TieredRestorer is all that a Manager uses of Config.Restorer. Implemented by tiering. With a plain Restorer, new

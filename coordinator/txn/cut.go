@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"varve/coordinator"
+	"varve/internal/replication/txnrow"
 	"varve/metadata"
 )
 
@@ -32,7 +33,7 @@ func EndCut(rows []metadata.Transaction, cuts []metadata.CutTransaction) (change
 			byProducer[id] = strayRow(cut.Producer)
 		}
 		producers = append(producers, id)
-		committed = append(committed, isCommitted(byProducer[id], cut))
+		committed = append(committed, txnrow.ProvesCommit(byProducer[id], cut.Producer))
 	}
 
 	// This comes second, because it may replace what a row says of an earlier transaction.
@@ -57,37 +58,15 @@ func strayRow(p metadata.Producer) *metadata.Transaction {
 		Timeout: strayTimeout}
 }
 
-// markerOf returns what the marker of cut names. It has the next epoch, so it ends no later
-// transaction, however late it comes.
-func markerOf(cut metadata.CutTransaction) metadata.Producer {
-	return metadata.Producer{ID: cut.Producer.ID, Epoch: min(cut.Producer.Epoch, lastEpoch) + 1}
-}
-
-// isAbout reports whether d ends the epoch of cut, and so decides it.
-func isAbout(d metadata.Decision, cut metadata.CutTransaction) bool {
-	return d.Fences && d.Producer == markerOf(cut)
-}
-
-// isCommitted reports whether row proves that cut was committed. It never does for a client with
-// one epoch for all transactions: its last commit may be that of a later one.
-func isCommitted(row *metadata.Transaction, cut metadata.CutTransaction) bool {
-	for _, d := range row.Decisions {
-		if isAbout(d, cut) {
-			return d.Commit
-		}
-	}
-	return row.Previous == cut.Producer && row.Outcome == metadata.Committed
-}
-
 // endCut adds the decision about cut to row.
 func endCut(row *metadata.Transaction, cut metadata.CutTransaction, commit bool) {
-	marker := markerOf(cut)
+	marker := txnrow.FencingMarker(cut.Producer)
 
 	// The partition gets this marker before any other one, which would decide the transaction, too.
 	next := slices.IndexFunc(row.Decisions, func(d metadata.Decision) bool {
 		return slices.Contains(d.Left, cut.TopicPartition)
 	})
-	if next < 0 || !isAbout(row.Decisions[next], cut) {
+	if next < 0 || !txnrow.IsAbout(row.Decisions[next], cut.Producer) {
 		first := metadata.Decision{Producer: marker, Fences: true, Commit: commit,
 			Left: []metadata.TopicPartition{cut.TopicPartition}}
 		row.Decisions = append([]metadata.Decision{first}, row.Decisions...)

@@ -6,6 +6,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"varve/coordinator"
+	"varve/internal/replication/txnrow"
 	"varve/metadata"
 )
 
@@ -121,21 +122,7 @@ func (tick) applyTo(t *transaction, at coordinator.Moment) {
 // timeOut aborts the transaction, and ends its producer's epoch.
 func (t *transaction) timeOut() {
 	abort := t.abortDecision()
-	row := t.nextAfter(abort)
-
-	// The row takes the epoch of the markers, which fences the producer. If its id has no epochs
-	// left then, the next InitProducerId gives another id.
-	row.Producer = abort.Producer
-	row.Outcome = metadata.Aborted
-
-	// Nobody has replaced the producer, so it may go on (KIP-588). It is treated as one that has
-	// aborted and lost the answer: EndTxn or InitProducerId in its old epoch tell it the new one.
-	// That cannot be the epoch after lastEpoch, which is for markers alone.
-	row.Previous = noProducer
-	if row.Producer.Epoch <= lastEpoch {
-		row.Previous = t.row.Producer
-	}
-
+	row := txnrow.EndEpoch(t.nextAfter(abort))
 	t.save(&change{row: row, then: func(t *transaction, _ coordinator.Moment) { t.end(abort) }},
 		&metadata.OffsetVerdict{Producer: t.row.Producer})
 }

@@ -33,6 +33,8 @@
 //     the first.
 //   - A producer hears its epoch from InitProducerId only when no partition lacks a marker of the
 //     id. From then on no leader acknowledges a batch of its predecessor.
+//   - A loss of records aborts the undecided transactions of its partition. The store does that, and raises the
+//     shard's epoch. While such a loss may yet be found, no commit is decided.
 //   - A second after a transaction began, its start is on its way into Postgres.
 //   - An id has one write under way. Requests that come meanwhile wait for it.
 package txn

@@ -1,10 +1,13 @@
 package txn
 
 import (
+	"slices"
+
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"varve/coordinator"
 	"varve/internal/replication/bucketpath"
+	"varve/internal/replication/txnrow"
 	"varve/metadata"
 )
 
@@ -21,7 +24,7 @@ type finish struct {
 	// freshID is a producer id that nobody has, in case epochs have run out.
 	freshID int64
 
-	// image says which participants replicate through the bucket. nil: none does.
+	// image says which participants replicate through the bucket, or may have lost records. nil: none does.
 	image *metadata.Image
 }
 
@@ -75,7 +78,26 @@ func (e finish) applyTo(t *transaction, at coordinator.Moment) {
 		e.refuse(t, kerr.InvalidTxnState)
 		return
 	}
+
+	// The client asks again. If records are lost, it finds its transaction aborted by then.
+	if e.commit && slices.ContainsFunc(t.usedParticipants(), e.mayHaveLost) {
+		e.refuse(t, kerr.ConcurrentTransactions)
+		return
+	}
 	e.decide(t, at)
+}
+
+// mayHaveLost returns true if it is not known yet whether a partition still has all its records: it is offline or being
+// rebuilt, and the bucket is not in its ISR. Deleting its topic ends the wait.
+func (e finish) mayHaveLost(tp metadata.TopicPartition) bool {
+	if e.image == nil {
+		return false
+	}
+	p := e.image.Partition(tp)
+	if p == nil || p.BucketInSync || !e.image.Topics[tp.TopicID].IsVisible() {
+		return false
+	}
+	return p.Leader == metadata.NoBroker || p.Recovery == metadata.Recovering
 }
 
 // repeats returns true if the client asks again because it has not heard the answer. A client with
@@ -161,22 +183,22 @@ func (t *transaction) abortDecision() *metadata.Decision { return t.decision(fal
 // decision returns a decision about the running transaction, with the participants that need its
 // marker. If it fences the producer, the markers have the next epoch.
 func (t *transaction) decision(commit, fences bool) *metadata.Decision {
-	d := &metadata.Decision{Producer: t.row.Producer, Commit: commit, Fences: fences}
+	d := &metadata.Decision{Producer: t.row.Producer, Commit: commit, Fences: fences, Left: t.usedParticipants()}
 	if fences {
-		// Leaders that have this marker refuse what the producer still sends in its old epoch. The
-		// epoch after lastEpoch is for markers alone. If a transaction has timed out in lastEpoch,
-		// the row has the epoch after it already.
-		d.Producer.Epoch = min(d.Producer.Epoch, lastEpoch) + 1
-	}
-
-	// A new coordinator does not know which participants were touched. It takes all: a marker
-	// does no harm where nothing is open.
-	for _, p := range t.row.Participants {
-		if t.writesUnknown || t.touched[p] {
-			d.Left = append(d.Left, p)
-		}
+		d.Producer = txnrow.FencingMarker(d.Producer)
 	}
 	return d
+}
+
+// usedParticipants returns those that the running transaction may have written to. A new coordinator does not know
+// which were touched. It takes all: a marker does no harm where nothing is open.
+func (t *transaction) usedParticipants() (used []metadata.TopicPartition) {
+	for _, p := range t.row.Participants {
+		if t.writesUnknown || t.touched[p] {
+			used = append(used, p)
+		}
+	}
+	return used
 }
 
 // end forgets the running transaction, whose decision d is in Postgres now, and has the markers

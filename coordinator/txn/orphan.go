@@ -4,6 +4,7 @@ import (
 	"slices"
 	"time"
 
+	"varve/internal/replication/txnrow"
 	"varve/metadata"
 )
 
@@ -11,7 +12,7 @@ import (
 const clockSlack = 100 * time.Millisecond
 
 // EndOrphan decides about a transaction that is open in a log which may have missed markers: it comes
-// back from an archived topic, a stale replica or a restore. rows are those that name its producer.
+// back from an archived topic or a restore. rows are those that name its producer.
 // written is when the log was written last, by Postgres's clock.
 //
 // It returns Undecided if the transaction may still run, or if its marker is on its way. Otherwise the
@@ -22,15 +23,15 @@ func EndOrphan(rows []metadata.Transaction, open metadata.CutTransaction, writte
 			// A log that was written after the backup has got the marker that the backup lists.
 			outdated := !d.Restored.IsZero() && written.After(d.Restored)
 			return slices.Contains(d.Left, open.TopicPartition) &&
-				(isAbout(d, open) || !d.Fences && d.Producer == open.Producer && !outdated)
+				(txnrow.IsAbout(d, open.Producer) || !d.Fences && d.Producer == open.Producer && !outdated)
 		}
 		isLater := row.Outcome == metadata.Undecided && row.StartedAt.After(written.Add(clockSlack))
-		mayRun := row.Outcome == metadata.NoTransaction || row.Outcome == metadata.Undecided || row.Previous.ID >= 0
+		mayRun := txnrow.MayRun(&row)
 
 		switch {
 		case slices.ContainsFunc(row.Decisions, isOwn), row.Producer == open.Producer && mayRun && !isLater:
 			return metadata.Undecided
-		case isCommitted(&row, open):
+		case txnrow.ProvesCommit(&row, open.Producer):
 			return metadata.Committed
 		}
 	}
@@ -40,7 +41,5 @@ func EndOrphan(rows []metadata.Transaction, open metadata.CutTransaction, writte
 // IsForgotten reports whether a restore may have lost decisions of a producer: it has retired its row, or
 // there is none. rows are those that name it.
 func IsForgotten(rows []metadata.Transaction, producerID int64) bool {
-	return !slices.ContainsFunc(rows, func(row metadata.Transaction) bool {
-		return row.Producer.ID == producerID && row.Producer.Epoch <= lastEpoch
-	})
+	return txnrow.IsForgotten(rows, producerID)
 }

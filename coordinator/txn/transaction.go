@@ -7,13 +7,12 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"varve/coordinator"
+	"varve/internal/replication/txnrow"
 	"varve/metadata"
 )
 
 const (
-	// lastEpoch is the highest epoch that a producer gets. It is one below the largest int16,
-	// because the marker that ends a transaction may carry the producer's epoch plus one.
-	lastEpoch = 1<<15 - 2
+	lastEpoch = txnrow.LastEpoch
 
 	// A participant of a transactional id is a partition that the id's transactions may have
 	// written to. The id's row in Postgres lists its participants. A participant is dropped from

@@ -19,10 +19,11 @@ import (
 )
 
 // TestLostParticipant: a transaction has written to two topics, and one of them cannot take its
-// marker any more. The other one gets it, and the producer's next transaction is committed.
+// marker any more. The other one gets it, and the producer's next transaction is committed. A commit waits
+// for an offline partition, which may have lost records, and an abort does not.
 func TestLostParticipant(t *testing.T) {
 	cluster := testcluster.StartCluster(t, t.TempDir(), 3)
-	for _, fate := range []string{"deleted", "offline"} {
+	for _, fate := range []string{"deleted", "offline", "offline-aborted"} {
 		t.Run(fate, func(t *testing.T) {
 			ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
 			defer cancel()
@@ -42,23 +43,39 @@ func TestLostParticipant(t *testing.T) {
 				t.Fatal(err)
 			}
 
-			if fate == "offline" {
+			how, want := kgo.TryCommit, []string{"first", "next"}
+			switch fate {
+			case "deleted":
+				if _, err := kadm.NewClient(newClient(t, cluster)).DeleteTopic(ctx, fate); err != nil {
+					t.Fatal(err)
+				}
+			case "offline":
 				cluster.Broker(holder).Kill(t)
-			} else if _, err := kadm.NewClient(newClient(t, cluster)).DeleteTopic(ctx, fate); err != nil {
-				t.Fatal(err)
+				cluster.Broker(holder).Start(t)
+			case "offline-aborted":
+				cluster.Broker(holder).Kill(t)
+				how, want = kgo.TryAbort, want[1:]
 			}
-			if err := producer.EndTransaction(ctx, kgo.TryCommit); err != nil {
+			if err := producer.EndTransaction(ctx, how); err != nil {
 				t.Fatal(err)
 			}
 			commit(ctx, t, producer, "next")
-			if seen := readUntil(ctx, t, cluster, kept, "next"); !slices.Equal(seen, []string{"first", "next"}) {
+			if seen := readUntil(ctx, t, cluster, kept, "next"); !slices.Equal(seen, want) {
 				t.Errorf("readers of committed records see %v", seen)
 			}
 
-			// The marker has waited for the partition.
-			if fate == "offline" {
-				cluster.Broker(holder).Start(t)
+			switch fate {
+			case "offline":
 				readUntil(ctx, t, cluster, fate, "first")
+			case "offline-aborted": // the marker has waited for the partition
+				cluster.Broker(holder).Start(t)
+				if err := newClient(t, cluster).ProduceSync(ctx,
+					&kgo.Record{Topic: fate, Value: []byte("last")}).FirstErr(); err != nil {
+					t.Fatal(err)
+				}
+				if seen := readUntil(ctx, t, cluster, fate, "last"); len(seen) != 1 {
+					t.Errorf("readers of committed records see %v", seen)
+				}
 			}
 		})
 	}

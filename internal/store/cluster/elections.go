@@ -147,7 +147,7 @@ func (s *Store) SetRecovered(ctx context.Context, tp metadata.TopicPartition, se
 
 // SetRecoveredAt is SetRecovered for a log that goes on from offset end. Groups that had read more go
 // on from there, too. Otherwise they would skip the new records that get these offsets. The possible loss
-// is stored in the same transaction.
+// is stored in the same transaction, unless RecordRebuildLoss has stored it.
 func (s *Store) SetRecoveredAt(ctx context.Context, tp metadata.TopicPartition, self metadata.BrokerID,
 	leaderEpoch int32, end int64) error {
 	var back []groups.SetBack

@@ -56,14 +56,6 @@ func (s *Store) WithdrawLosses(ctx context.Context, topic metadata.TopicID, caus
 	})
 }
 
-// RecordShortLog stores that tp is about to be led in leaderEpoch by a log that ends at offset end, although its high
-// watermark had reached a later one.
-func (s *Store) RecordShortLog(ctx context.Context, tp metadata.TopicPartition, leaderEpoch int32,
-	end, highWatermark int64) error {
-	return s.RecordLosses(ctx, Loss{TopicID: tp.TopicID, Partition: tp.Partition, LeaderEpoch: leaderEpoch, First: end,
-		End: &highWatermark, Cause: ShortLog})
-}
-
 // Purge deletes the losses of topics that are gone for good, and the plans of rebuilds that are over: a broker of an
 // earlier version has done them, or the logs have turned up.
 func Purge(ctx context.Context, tx pgx.Tx) error {

@@ -148,16 +148,21 @@ func TestLossesOfSegments(t *testing.T) {
 	r.want("[]")
 }
 
-// The only replica that a late broker remembers as in sync is not one of the partition's any more.
+// testifyLate has a broker come late. The only replica that it remembers as in sync is not one of the partition's any
+// more.
+func (r lossRig) testifyLate() {
+	memory := snapshot(r.t, r.Store)
+	p := memory.Partition(r.tp)
+	p.ISR, p.PartitionEpoch = ids{9}, p.PartitionEpoch+1
+	r.sql.Exec(r.t, `UPDATE history SET before_id = history_id, history_id = gen_random_uuid()`)
+	r.sql.Exec(r.t, `INSERT INTO settled_partition SELECT topic_id, partition, partition_epoch FROM partition`)
+	_, err := r.Testify(r.t.Context(), metadata.Testimony{By: 9, Memory: memory})
+	r.must(err)
+}
+
 func TestLossesOfAFailover(t *testing.T) {
 	t.Parallel()
 	r := newLossRig(t)
-	memory := snapshot(t, r.Store)
-	p := memory.Partition(r.tp)
-	p.ISR, p.PartitionEpoch = ids{9}, p.PartitionEpoch+1
-	r.sql.Exec(t, `UPDATE history SET before_id = history_id, history_id = gen_random_uuid()`)
-	r.sql.Exec(t, `INSERT INTO settled_partition SELECT topic_id, partition, partition_epoch FROM partition`)
-	_, err := r.Testify(t.Context(), metadata.Testimony{By: 9, Memory: memory})
-	r.must(err)
+	r.testifyLate()
 	r.want("[Postgres failover at 0]")
 }

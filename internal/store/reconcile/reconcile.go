@@ -14,6 +14,7 @@ import (
 	"varve/internal/store/image"
 	"varve/internal/store/losses"
 	"varve/internal/store/topics"
+	"varve/internal/store/txn"
 	"varve/metadata"
 )
 
@@ -321,7 +322,7 @@ func (s *Store) compareLate(ctx context.Context, tx pgx.Tx, r History, t metadat
 		s.db.Logger.Error("changes of partitions came too late: acknowledged records may be lost",
 			"partitions", len(lost), "example", lost[0],
 			"hint", "brokers that were away had acknowledged them, and the others went on")
-		if err := recordLate(ctx, tx, found, lost); err != nil {
+		if err := s.recordLate(ctx, tx, found, lost); err != nil {
 			return false, err
 		}
 		changed = true
@@ -351,11 +352,18 @@ func (s *Store) compareLate(ctx context.Context, tx pgx.Tx, r History, t metadat
 	return true, saveSettledEpochs(ctx, tx, settled, t.Memory)
 }
 
-// recordLate stores the possible losses of partitions that went on without a broker that comes late. Only its log
-// knows the offsets, so the log start is the bound.
-func recordLate(ctx context.Context, tx pgx.Tx, found *metadata.Image, lost []metadata.TopicPartition) error {
+// recordLate stores the possible losses of partitions that went on without a broker that comes late, and aborts their
+// transactions. Only its log knows the offsets, so the log start is the bound.
+func (s *Store) recordLate(ctx context.Context, tx pgx.Tx, found *metadata.Image,
+	lost []metadata.TopicPartition) error {
 	var all []losses.Loss
 	for _, tp := range lost {
+		affected, err := txn.AbortAfterLoss(ctx, tx, tp)
+		if err != nil {
+			return err
+		}
+		affected.Log(s.db.Logger)
+
 		p := found.Partition(tp)
 		all = append(all, losses.Loss{TopicID: tp.TopicID, Partition: tp.Partition, LeaderEpoch: p.LeaderEpoch,
 			First: p.LogStartOffset, Cause: losses.Failover})

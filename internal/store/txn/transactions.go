@@ -53,15 +53,19 @@ func (s *Store) TransactionsOf(ctx context.Context, producers []int64) (all []me
 			if _, err := tx.Exec(ctx, schema.AskHistory); err != nil {
 				return err
 			}
-			rows, err := tx.Query(ctx, `SELECT `+Fields+` FROM txn WHERE producer_id = ANY ($1)
-			OR previous_id = ANY ($1) OR decisions::text LIKE ANY (SELECT '%' || unnest($1::bigint[]) || '%')`,
-				producers)
-			if err == nil {
-				all, err = pgx.CollectRows(rows, Scan)
-			}
+			all, err = rowsOf(ctx, tx, producers)
 			return err
 		})
 	return all, err
+}
+
+func rowsOf(ctx context.Context, tx pgx.Tx, producers []int64) ([]metadata.Transaction, error) {
+	rows, err := tx.Query(ctx, `SELECT `+Fields+` FROM txn WHERE producer_id = ANY ($1) OR previous_id = ANY ($1)
+		OR decisions::text LIKE ANY (SELECT '%' || unnest($1::bigint[]) || '%')`, producers)
+	if err != nil {
+		return nil, err
+	}
+	return pgx.CollectRows(rows, Scan)
 }
 
 // Scan reads a row of Fields.

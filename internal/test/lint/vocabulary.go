@@ -33,6 +33,8 @@ var vocabulary = map[string]string{
 	"logger":    "name of a logger: root, or a room",
 	"log_level": "level of a logger",
 
+	"transactional_id": "transactional.id of a producer",
+
 	"broker":           "id of a broker",
 	"leader":           "id of the broker that leads a partition",
 	"replica":          "id of the broker that has a replica",

@@ -109,7 +109,8 @@ func TestAKnownLossBehindACLs(t *testing.T) {
 	r.fill("wages", 1, threeRecords()...)
 	im, err := r.store.Snapshot(t.Context())
 	check(t, err)
-	check(t, r.store.RecordShortLog(t.Context(), im.ByName["wages"].Partitions[0].TopicPartition, 0, 3, 5))
+	p := im.ByName["wages"].Partitions[0]
+	check(t, r.store.RecordShortLog(t.Context(), p.TopicPartition, p.Leader, p.LeaderEpoch, 3, 5, nil))
 
 	const accept = "tier accept-loss --all"
 	mustSay(t, "no loss is known", r.as("alice", accept)...)

@@ -32,7 +32,8 @@ func TestAcceptancesShowTheirPlanAndAsk(t *testing.T) {
 	r.fill("wages", 1, threeRecords()...)
 	im, err := r.store.Snapshot(t.Context())
 	check(t, err)
-	check(t, r.store.RecordShortLog(t.Context(), im.ByName["wages"].Partitions[0].TopicPartition, 0, 3, 5))
+	p := im.ByName["wages"].Partitions[0]
+	check(t, r.store.RecordShortLog(t.Context(), p.TopicPartition, p.Leader, p.LeaderEpoch, 3, 5, nil))
 	_, err = r.store.HoldObjects(t.Context(), nil)
 	check(t, err)
 

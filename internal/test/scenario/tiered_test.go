@@ -79,6 +79,8 @@ type tieredCluster struct {
 	killable bool     // the brokers are subprocesses
 	blocked  bool     // see blockTails
 
+	options []testcluster.ClusterOption // further ones, for the first addBroker
+
 	built   *testcluster.Cluster // nil before the first broker
 	brokers []*testcli.Program
 	logDirs []string
@@ -120,7 +122,7 @@ func (c *tieredCluster) addBroker(own ...string) *tieredCluster {
 		if c.killable {
 			options = append(options, testcli.AsProcesses(c.t))
 		}
-		c.built = testcli.BuildCluster(c.t, options...)
+		c.built = testcli.BuildCluster(c.t, append(options, c.options...)...)
 	}
 	c.brokers = append(c.brokers, testcli.RunBroker(c.t, c.built.Add(c.t, withLines(own))))
 	c.logDirs = append(c.logDirs, c.built.LogDir(i+1))

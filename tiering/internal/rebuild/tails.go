@@ -158,7 +158,7 @@ func (r *tailReplayer) replayAll(ctx context.Context, im *metadata.Image,
 		return r.Publisher.Publish(ctx, metadata.SegmentEdit{Partition: t.TopicPartition, Fence: fence,
 			Cause: metadata.CauseUpload, Tiered: manifest.TieredEnd(t.Live), KnownStart: t.LogStart}, b)
 	}
-	err = index.Replay(ctx, targets, replay.Options{Dir: dir, Publish: publish, ProducersGoOn: true})
+	err = index.Replay(ctx, targets, replay.Options{Dir: dir, Publish: publish})
 	if err != nil {
 		return nil, err
 	}

@@ -152,7 +152,7 @@ func (x *Index) decideTransactions(ctx context.Context, all []*partition, scratc
 	for p, open := range undecided {
 		for id, txn := range open {
 			// The row of a producer with one epoch does not tell its transactions apart. If it goes on, its
-			// next commit would also commit these records, which may have been aborted.
+			// next commit would also commit these records, which may have been aborted. Brokers never let it go on.
 			commit := search.found[metadata.Producer{ID: id, Epoch: txn.epoch}]
 			if commit || producersGoOn && !search.bumpsEpochs[id] {
 				p.ends = append(p.ends, commitlog.TxnEnd{ProducerID: id, FirstOffset: txn.first, Commit: commit,
