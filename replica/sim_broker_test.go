@@ -8,6 +8,7 @@ import (
 	"github.com/google/uuid"
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"varve/internal/bucket/fence"
 	"varve/internal/config"
 	"varve/internal/replication/bucketpath"
 	"varve/metadata"
@@ -55,6 +56,8 @@ type simProcess struct {
 	replication config.Replication
 	shipper     simShipper
 	inherited   simPosition
+	fences      *fence.Chain // see chain
+	rebuilding  simRebuild
 }
 
 // simProduced is a record whose producer waits for all in-sync replicas.

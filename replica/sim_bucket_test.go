@@ -2,6 +2,7 @@ package replica
 
 import (
 	"cmp"
+	"context"
 	"slices"
 
 	"varve/internal/config"
@@ -9,11 +10,14 @@ import (
 	"varve/metadata"
 )
 
-// simBucket has the slices of the partition's tail objects. No segment covers them, so only elections make garbage.
+// simBucket has the slices of the partition's tail objects. Only elections make garbage, and only takeovers segments.
 type simBucket struct {
-	settings config.Replication
-	slices   []*simSlice // by the Sequence of their objects
-	reported simPosition // the latest one in Postgres
+	settings     config.Replication
+	configuredAt int // how many versions Postgres had when settings were set
+	fences       simFences
+	segments     []simRecord
+	slices       []*simSlice // by the Sequence of their objects
+	reported     simPosition // the latest one in Postgres
 
 	promised   int64          // the highest watermark that was reached outside a fallback
 	unanswered []*simDecision // whose EndTxn waits
@@ -23,12 +27,13 @@ type simBucket struct {
 }
 
 type simSlice struct {
-	epoch  int32
-	base   int64
-	log    []simRecord // the writer's, from offset 0
-	end    int64
-	stored bool
-	sent   bool // it is not on its way any more
+	epoch   int32
+	base    int64
+	log     []simRecord // the writer's, from offset 0
+	end     int64
+	stored  bool
+	sent    bool // it is not on its way any more
+	checked bool // its writer has read the fences since
 }
 
 type simPosition struct {
@@ -48,12 +53,17 @@ var simBucketActions = []simAction{
 	{"cut a slice", 80, running((*simProcess).cutSlice), 0},
 	{"ship at once", 150, running((*simProcess).shipAtOnce), 0},
 	{"complete a PUT", 80, func(w *simWorld, _ *simHost) { w.completePut() }, 0},
+	{"read the fences", 100, running((*simProcess).readFences), 0},
 	{"hear from the bucket", 100, running((*simProcess).hearFromBucket), 0},
 	{"report the position", 60, running((*simProcess).reportPosition), toPostgres},
 	{"sweep", 100, func(w *simWorld, _ *simHost) { w.sweep() }, 0},
 	{"hand the partition over", 40, func(w *simWorld, h *simHost) { w.handOverTo(h) }, 0},
 	{"change the path", 10, func(w *simWorld, _ *simHost) {
-		w.bucket.settings = config.Replication{ViaBucket: w.dice.IntN(5) > 0, NoFallback: w.dice.IntN(3) > 0}
+		if !w.setup.strict && w.postgres.settled() {
+			w.bucket.settings = config.Replication{ViaBucket: w.dice.IntN(5) > 0, NoFallback: w.dice.IntN(3) > 0}
+			w.bucket.configuredAt = len(w.postgres.rows)
+			w.tell("the topic has the settings %+v", w.bucket.settings)
+		}
 	}, 0},
 }
 
@@ -84,6 +94,9 @@ func (p *simProcess) cutSlice() {
 		if at := b.reported.later(p.inherited); at.offset > 0 && at.offset <= l.end() &&
 			l.records[at.offset-1].epoch == at.lastEpoch {
 			s.cut = at.offset
+		}
+		if n := int64(len(b.segments)); n > s.cut && l.has(n-1, b.segments[n-1]) {
+			s.cut = n
 		}
 	}
 	if end := max(s.cut, l.durable); opening || end > s.cut {
@@ -122,7 +135,17 @@ func (p *simProcess) shipAtOnce() {
 		for _, i := range p.shipper.waiting {
 			p.w.store(p.w.bucket.slices[i])
 		}
+		p.readFences()
 		p.hearFromBucket()
+	}
+}
+
+// readFences is Write.confirm.
+func (p *simProcess) readFences() {
+	for _, i := range p.shipper.waiting {
+		if s := p.w.bucket.slices[i]; s.sent && !s.checked {
+			s.checked = p.chain().Read(context.Background()) == nil
+		}
 	}
 }
 
@@ -133,7 +156,16 @@ func (p *simProcess) hearFromBucket() {
 			p.raised()
 		}
 	}
-	for s := &p.shipper; len(s.waiting) > 0 && p.w.bucket.slices[s.waiting[0]].sent; s.waiting = s.waiting[1:] {
+	for s := &p.shipper; len(s.waiting) > 0 && p.w.bucket.slices[s.waiting[0]].checked; s.waiting = s.waiting[1:] {
+		// This is stream.dropFenced. The replica may not have acted on that image yet.
+		image := p.memory.row
+		if image.version < p.chain().Version() {
+			break
+		}
+		if !bucketpath.Counts(image.partition, s.epoch) {
+			continue
+		}
+
 		slice := p.w.bucket.slices[s.waiting[0]]
 		s.stored = slice.end
 		update(bucketpath.Update{LeaderEpoch: s.epoch, Opened: true, Stored: s.stored, Pointer: bucketpath.Pointer{
@@ -173,14 +205,35 @@ func (b *simBucket) resolve(m *simMessage) (records []simRecord) {
 	return records
 }
 
-// counting calls f with the end of that part of each slice which agrees with the latest leader's history.
-func (b *simBucket) counting(f func(s *simSlice, end int64)) {
+// lastLeader returns the last slice of the latest leader.
+func (b *simBucket) lastLeader() *simSlice {
 	last := &simSlice{}
 	for _, s := range b.slices {
 		if s.stored && s.epoch >= last.epoch {
 			last = s
 		}
 	}
+	return last
+}
+
+// contents returns the segments, and behind them the tail up to its first gap if it continues them.
+func (b *simBucket) contents() []simRecord {
+	history, n := b.lastLeader().log, len(b.segments)
+	log := make([]simRecord, max(len(history), n)+1)
+	if n == 0 || n <= len(history) && history[n-1] == b.segments[n-1] {
+		b.counting(func(s *simSlice, end int64) {
+			if s.base < end {
+				copy(log[s.base:], s.log[s.base:end])
+			}
+		})
+	}
+	copy(log, b.segments)
+	return log[:slices.Index(log, simRecord{})]
+}
+
+// counting calls f with the end of that part of each slice which agrees with the latest leader's history.
+func (b *simBucket) counting(f func(s *simSlice, end int64)) {
+	last := b.lastLeader()
 	for _, s := range b.slices {
 		end := s.base
 		for end < min(s.end, int64(len(last.log))) && s.log[end].epoch == last.log[end].epoch {
@@ -238,13 +291,16 @@ func (w *simWorld) checkBucket() {
 	if !w.setup.bucket || c.wrong != "" {
 		return
 	}
+
+	// A takeover could begin at any time.
+	if n := int64(len(c.facts)); w.postgres.settled() && w.postgres.now().partition.BucketInSync && n > b.promised {
+		b.promised, b.changed = n, true
+	}
 	if b.answerCommits(); !b.changed {
 		return
 	}
 	b.changed = false
-	log := make([]simRecord, w.lastRecord+1)
-	b.counting(func(s *simSlice, end int64) { copy(log[s.base:], s.log[s.base:end]) })
-	log = log[:slices.Index(log, simRecord{})]
+	log := b.contents()
 
 	for offset, fact := range c.facts[:b.promised] {
 		if offset >= len(log) || log[offset] != fact.record {

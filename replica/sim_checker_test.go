@@ -77,6 +77,10 @@ func (c *simChecker) judge(healthy bool) {
 		// lost: that takes an unclean election
 		return
 	}
+	if p := now.partition; c.w.setup.trouble == machinesVanish && !c.w.setup.strict && !p.BucketInSync &&
+		p.Leader == metadata.NoBroker {
+		return // its disks have vanished in a fallback, and everybody sees that
+	}
 	if !healthy {
 		c.fail("all faults are over, and the partition does not come back: %s", now)
 		return
@@ -207,6 +211,9 @@ func (c *simChecker) elections() {
 	}
 	now := c.w.postgres.now()
 	p := now.partition
+	if p.Recovery == metadata.Recovering {
+		return // the bucket has the records
+	}
 	for i, id := range p.Replicas {
 		if !slices.Contains(p.ISR, id) && !slices.Contains(p.ELR, id) {
 			continue

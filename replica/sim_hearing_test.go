@@ -121,7 +121,7 @@ func (r *simRow) settle(pg *simPostgres) {
 	floor := metadata.EpochFloor(pg.w.now.AddDate(57, 0, 0)) // the simulated clock begins long ago
 	p.LeaderEpoch = max(p.LeaderEpoch, floor) + metadata.EpochGap
 	p.PartitionEpoch = max(p.PartitionEpoch, floor) + metadata.EpochGap
-	r.partition = &p
+	r.partition = pg.w.bucket.afterFailover(&p)
 	r.version = max(r.version, a.hearing.Known, int64(floor)) + metadata.EpochGap
 	a.version = r.version
 }
@@ -155,7 +155,7 @@ func (pg *simPostgres) testifyLate(t metadata.Testimony) {
 	settlement := metadata.Settlement{Version: a.version, Heard: a.hearing.Heard, Brokers: next.brokers}
 	p, lost := settlement.RecallLate(next.partition, t.Memory.Partition(next.partition.TopicPartition), a.settledEpoch)
 	if p != next.partition {
-		next.partition = p
+		next.partition = pg.w.bucket.afterFailover(p)
 		a.settledEpoch = t.Memory.Partition(p.TopicPartition).PartitionEpoch
 	}
 	a.hearing.Heard = a.hearing.Hear(metadata.Testimony{By: t.By}, pg.w.now).Heard

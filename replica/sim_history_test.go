@@ -21,6 +21,7 @@ type simSetup struct {
 	trouble                   simTrouble
 	transactions              bool // some producers write transactions
 	bucket                    bool // the topic replicates through it, at first
+	strict                    bool // it always does, without a fallback
 }
 
 // actions are those that may happen in the cluster.
@@ -32,6 +33,9 @@ func (s simSetup) actions() []simAction {
 	if s.bucket {
 		actions = slices.Concat(actions, simBucketActions)
 	}
+	if s.trouble == machinesVanish {
+		actions = slices.Concat(actions, simTakeoverActions)
+	}
 	return actions
 }
 
@@ -40,12 +44,13 @@ func (s simSetup) actions() []simAction {
 type simTrouble string
 
 const (
-	noTrouble     simTrouble = "no other trouble"
-	postgresFails simTrouble = "a Postgres that fails over"
-	disksFail     simTrouble = "disks that are lost or forget"
-	brokersCopied simTrouble = "a copy of a running machine"
-	leadersForced simTrouble = "unclean elections"
-	disksUnasked  simTrouble = "records that are acknowledged before they are on a disk (varve.durability=async)"
+	noTrouble      simTrouble = "no other trouble"
+	postgresFails  simTrouble = "a Postgres that fails over"
+	disksFail      simTrouble = "disks that are lost or forget"
+	brokersCopied  simTrouble = "a copy of a running machine"
+	leadersForced  simTrouble = "unclean elections"
+	disksUnasked   simTrouble = "records that are acknowledged before they are on a disk (varve.durability=async)"
+	machinesVanish simTrouble = "machines that vanish, takeovers, and a Postgres that forgets"
 )
 
 // simTroubles has twice what is worth more histories.
@@ -74,7 +79,12 @@ func newSimHistory(seed uint64, transactions, bucket bool) simHistory {
 	if h.setup.bucket = bucket; bucket {
 		h.setup.transactions = r.IntN(3) == 0
 		h.setup.replicas = max(h.setup.replicas, 1+r.IntN(3))
-		h.setup.trouble = []simTrouble{noTrouble, noTrouble, disksFail, disksUnasked}[r.IntN(4)]
+		h.setup.trouble = []simTrouble{noTrouble, noTrouble, disksFail, disksUnasked, machinesVanish,
+			machinesVanish, machinesVanish}[r.IntN(7)]
+	}
+	if h.setup.trouble == machinesVanish {
+		h.setup.replicas = []int{1, 1, 2, 3}[r.IntN(4)]
+		h.setup.strict = r.IntN(2) == 0
 	}
 	if h.setup.trouble == brokersCopied {
 		h.setup.replicas = 3

@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"varve/internal/cluster/unwritable"
+	"varve/internal/replication/bucketisr"
 	"varve/metadata"
 )
 
@@ -87,6 +88,9 @@ func (r *simRow) String() string {
 	s := fmt.Sprintf("leader %d in epoch %d/%d, in sync %v", p.Leader, p.LeaderEpoch, p.PartitionEpoch, p.ISR)
 	if len(p.ELR) > 0 {
 		s += fmt.Sprintf(", eligible %v", p.ELR)
+	}
+	if p.BucketInSync {
+		s += ", and the bucket"
 	}
 	if p.Reassigning() {
 		s += fmt.Sprintf(", replicas %v adding %v removing %v", p.Replicas, p.Adding, p.Removing)
@@ -252,6 +256,7 @@ func (pg *simPostgres) alterISR(id metadata.BrokerID, epoch metadata.BrokerEpoch
 	if !pg.isRegistered(id, epoch) {
 		return metadata.ISROutcome{}, kerr.StaleBrokerEpoch
 	}
+	c = bucketisr.Permit(now.partition, c, pg.w.bucket.isStrict())
 	next, err := metadata.AlterISR(now.partition, c, id, now.brokers, now.minISR)
 	if err == nil && next != now.partition {
 		next = metadata.FinishReassignment(now.partition, next, now.brokers, now.minISR)

@@ -85,7 +85,7 @@ func (p *simProcess) openLog() bool {
 }
 
 func (p *simProcess) facts() facts {
-	f := facts{lag: simLag, replication: p.replication}
+	f := facts{lag: simLag, replication: p.replication, bucketMayJoin: p.w.setup.bucket}
 	if p.image != nil {
 		f.partition = p.image.partition
 		f.brokers = p.image.brokers
@@ -144,6 +144,10 @@ func (p *simProcess) truncate(e truncate) event {
 
 func (p *simProcess) restart(e restart) event {
 	p.truncate(truncate{0})
+	for _, record := range p.w.bucket.segments[:e.at] { // the log stands for both tiers
+		p.disk.log.append(record)
+	}
+	p.disk.log.sync()
 	return beganEvent{at: e.at, toLead: e.toLead}
 }
 
@@ -225,6 +229,9 @@ func (p *simProcess) raiseEpoch(e raiseEpoch) event {
 }
 
 func (p *simProcess) readBucket(e readBucket) event {
+	if p.w.setup.trouble == machinesVanish {
+		return p.rebuild(e)
+	}
 	return bucketEvent{epoch: e.epoch, own: slices.Clone(p.disk.log.epochs)}
 }
 
@@ -232,6 +239,9 @@ func (p *simProcess) readBucket(e readBucket) event {
 func (p *simProcess) endOrphans(endOrphans) event { return orphansEndedEvent{} }
 
 func (p *simProcess) reportRebuilt(e reportRebuilt) event {
+	if p.w.setup.trouble == machinesVanish {
+		p.disk.log.sync() // as writeLostMarkers does
+	}
 	p.w.postgres.rebuilt(p.id, e.epoch)
 	return rebuiltEvent{e.epoch}
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/google/uuid"
 
+	"varve/internal/config"
 	"varve/metadata"
 )
 
@@ -36,9 +37,10 @@ func newSimWorld(s simSetup, telling bool) *simWorld {
 	w := &simWorld{setup: s, source: rand.NewPCG(0, 0), now: time.Unix(1000, 0)}
 	w.dice = rand.New(w.source)
 	w.checker.w = w
-	w.bucket.settings.ViaBucket = s.bucket
+	w.bucket.settings = config.Replication{ViaBucket: s.bucket, NoFallback: s.strict}
+	w.bucket.fences.objects = map[string][]byte{}
 
-	p := &metadata.Partition{}
+	p := &metadata.Partition{BucketInSync: s.bucket}
 	row := &simRow{version: 1, partition: p, minISR: s.minISR, brokers: map[metadata.BrokerID]*metadata.Broker{},
 		processes: map[metadata.BrokerID]simRegistered{}, generations: map[metadata.DirID]int64{}}
 	for i := range s.brokers {
@@ -123,6 +125,9 @@ func (w *simWorld) goWell(rounds int, producing bool) {
 			}
 		}
 		w.postgres.elect(metadata.KeepLeader)
+		if w.setup.trouble == machinesVanish {
+			w.postgres.takeOver()
+		}
 		w.checkBucket()
 	}
 }

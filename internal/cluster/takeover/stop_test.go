@@ -216,7 +216,7 @@ func TestATakeoverGivesNoRecordUp(t *testing.T) {
 	c.wipe(1)
 	c.check(os.RemoveAll(filepath.Join(c.BucketDir(), "tail")))
 	c.StartAll(t)
-	c.awaitLog(1, "the bucket lacks records that a stopping broker had shipped")
+	c.awaitLog(1, "the bucket lacks records that it had stored")
 	c.await(1, "partition WHERE leader = -1")
 
 	_, err := kadm.NewClient(c.client()).ElectLeaders(c.ctx, kadm.ElectLiveReplica, kadm.TopicsSet{"events": {0: {}}})

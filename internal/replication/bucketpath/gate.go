@@ -113,7 +113,7 @@ func (g *Gate) bypasses(c config.Replication) bool {
 // BelongsInISR reports whether the bucket is to be in the ISR. inSync says that it is. No leader has committed an
 // offset from committed on.
 func (g *Gate) BelongsInISR(c config.Replication, inSync bool, committed int64) bool {
-	if g.bypasses(c) || c.NoTail {
+	if g.bypasses(c) {
 		return false
 	}
 	return inSync || g.opened && g.stored >= committed

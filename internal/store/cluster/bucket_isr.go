@@ -2,22 +2,24 @@ package cluster
 
 import (
 	"context"
+	"slices"
 
 	"github.com/jackc/pgx/v5"
 
 	"varve/internal/config"
 	"varve/internal/config/feature"
+	"varve/internal/replication/bucketisr"
 	"varve/internal/store/db"
 	"varve/internal/store/image"
 	"varve/metadata"
 )
 
-// These conditions are about a row p of partition.
+// These conditions are about a row p with a topic_id.
 const (
 	usesBucketPath = `EXISTS (SELECT FROM topic_config AS c
 		WHERE (c.topic_id, c.name, c.value) = (p.topic_id, '` + config.ReplicationPath + `', 'bucket'))`
-	hasNoFallback = `EXISTS (SELECT FROM topic_config AS c
-		WHERE (c.topic_id, c.name, c.value) = (p.topic_id, '` + config.ReplicationFallback + `', 'none'))`
+	isStrict = `(` + usesBucketPath + ` AND EXISTS (SELECT FROM topic_config AS c
+		WHERE (c.topic_id, c.name, c.value) = (p.topic_id, '` + config.ReplicationFallback + `', 'none')))`
 )
 
 // AddBucketToNew puts the bucket into the ISR of partitions that were just inserted, if they replicate through it.
@@ -30,13 +32,43 @@ func AddBucketToNew(ctx context.Context, tx pgx.Tx, partitions []*metadata.Parti
 	return err
 }
 
+// permitChanges applies bucketisr.Permit to changes of the locked partitions.
+func permitChanges(ctx context.Context, tx pgx.Tx, locked []*metadata.Partition,
+	changes []metadata.ISRChange) ([]metadata.ISRChange, error) {
+	withBucket := map[metadata.TopicPartition]*metadata.Partition{}
+	for _, p := range locked {
+		if p.BucketInSync {
+			withBucket[p.TopicPartition] = p
+		}
+	}
+	if len(withBucket) == 0 {
+		return changes, nil
+	}
+
+	topics, _ := keysOf(locked)
+	rows, err := tx.Query(ctx, `SELECT topic_id FROM topic AS p WHERE topic_id = ANY ($1) AND `+isStrict, topics)
+	if err != nil {
+		return nil, err
+	}
+	strict, err := pgx.CollectRows(rows, pgx.RowTo[metadata.TopicID])
+	if err != nil {
+		return nil, err
+	}
+
+	permitted := make([]metadata.ISRChange, len(changes))
+	for i, c := range changes {
+		permitted[i] = bucketisr.Permit(withBucket[c.TopicPartition], c, slices.Contains(strict, c.TopicID))
+	}
+	return permitted, nil
+}
+
 // RemoveBucketAfterFailover takes the bucket out of every ISR from which a lost commit may have taken it: only that
 // leader knew, and it may be gone. Leaders that live put it back. It looks at all partitions if partitions is
 // nil. The caller has to lock them, and to give them new epochs in tx.
 func RemoveBucketAfterFailover(ctx context.Context, tx pgx.Tx, partitions []*metadata.Partition) error {
 	topics, indexes := keysOf(partitions)
 	_, err := tx.Exec(ctx, `UPDATE partition AS p SET bucket_in_sync = false
-		WHERE bucket_in_sync AND final_offset IS NULL AND NOT (`+usesBucketPath+` AND `+hasNoFallback+`)
+		WHERE bucket_in_sync AND final_offset IS NULL AND NOT `+isStrict+`
 			AND ($1::uuid[] IS NULL OR `+inKeys+`)`, topics, indexes)
 	return err
 }

@@ -49,7 +49,12 @@ func (s *Store) AlterISR(ctx context.Context, self metadata.BrokerID, epoch meta
 			return false, err
 		}
 
-		outcomes, changed := alterISRs(locked, changes, self, brokers, minISR)
+		permitted, err := permitChanges(ctx, tx, locked, changes)
+		if err != nil {
+			return false, err
+		}
+
+		outcomes, changed := alterISRs(locked, permitted, self, brokers, minISR)
 		out = outcomes
 		return len(changed) > 0, image.SavePartitions(ctx, tx, slices.Collect(maps.Values(changed)))
 	})

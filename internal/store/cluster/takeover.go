@@ -3,11 +3,11 @@ package cluster
 import (
 	"context"
 	"fmt"
-	"slices"
 
 	"github.com/google/uuid"
 	"github.com/jackc/pgx/v5"
 
+	"varve/internal/replication/bucketisr"
 	"varve/internal/store/db"
 	"varve/internal/store/image"
 	"varve/metadata"
@@ -38,7 +38,7 @@ func (s *Store) TakeOver(ctx context.Context, offline []*metadata.Partition, der
 
 		elected = nil
 		for turn, p := range locked {
-			if next := fromBucket(p, brokers, turn); next != p {
+			if next := bucketisr.Elect(p, brokers, turn); next != p {
 				elected = append(elected, set.RebuildElsewhere(next, brokers))
 			}
 		}
@@ -57,41 +57,6 @@ func (s *Store) TakeOver(ctx context.Context, offline []*metadata.Partition, der
 
 // inKeys selects the partitions of keysOf.
 const inKeys = `(topic_id, partition) IN (SELECT * FROM unnest($1::uuid[], $2::int[]))`
-
-// fromBucket returns p with live brokers in place of absent ones, as far as there are any, and led by the first
-// of them. Among equal brokers, turn chooses. The result is p itself if a disk can lead, or no broker can.
-func fromBucket(p *metadata.Partition, brokers image.BrokersByID, turn int) *metadata.Partition {
-	if metadata.Elect(p, brokers, metadata.KeepLeader, false, 1).Leader != metadata.NoBroker {
-		return p
-	}
-	isLive := (&metadata.Image{Brokers: brokers}).Live
-	next := &metadata.Partition{TopicPartition: p.TopicPartition, LeaderEpoch: p.LeaderEpoch + 1,
-		PartitionEpoch: p.PartitionEpoch + 1, Recovery: metadata.Recovering, LogStartOffset: p.LogStartOffset,
-		BucketInSync: p.BucketInSync}
-	for i, id := range p.Replicas {
-		if !slices.Contains(p.Removing, id) { // a reassignment has nothing left to copy from
-			next.Replicas, next.Dirs = append(next.Replicas, id), append(next.Dirs, p.Dirs[i])
-		}
-	}
-	for i, id := range next.Replicas {
-		if !isLive(id) {
-			if id = metadata.SpareBroker(next, brokers, turn); id == metadata.NoBroker {
-				continue
-			}
-		}
-		if next.Replicas[i] = id; !slices.Contains(brokers[id].Dirs, next.Dirs[i]) {
-			next.Dirs[i] = uuid.Nil
-		}
-	}
-
-	first := slices.IndexFunc(next.Replicas, isLive)
-	if first < 0 {
-		return p
-	}
-	next.Leader = next.Replicas[first]
-	next.ISR = []metadata.BrokerID{next.Leader}
-	return next
-}
 
 // ReachesFinalOffset reports whether the log that self has rebuilt up to end has every acknowledged record.
 //

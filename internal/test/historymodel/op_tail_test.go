@@ -94,7 +94,7 @@ func (c *cluster) crash() {
 	}
 	before := list()
 	must(c.stop(c.running()...))
-	c.sql.Exec(c.t, `UPDATE partition SET final_offset = NULL`)
+	c.sql.Exec(c.t, `UPDATE partition SET final_offset = NULL, bucket_in_sync = false`)
 	for _, path := range list() {
 		if !slices.Contains(before, path) {
 			must(os.Remove(path))

@@ -1,0 +1,196 @@
+package replica
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"io"
+	"maps"
+	"slices"
+
+	"github.com/google/uuid"
+
+	"varve/commitlog"
+	"varve/internal/bucket/fence"
+	"varve/internal/bucket/objstore"
+	"varve/internal/replication/bucketisr"
+	"varve/metadata"
+)
+
+// simTakeoverActions are for machines that vanish. A process that gets no step for a while is a paused one.
+var simTakeoverActions = []simAction{
+	{"vanish", 12, func(_ *simWorld, h *simHost) { h.vanish() }, 0},
+	{"replace the leader", 25, func(w *simWorld, _ *simHost) { w.replaceLeader() }, 0},
+	{"take over", 60, func(w *simWorld, _ *simHost) { w.postgres.takeOver() }, 0},
+	{"complete a fence", 30, func(w *simWorld, _ *simHost) { w.bucket.fences.complete(w) }, 0},
+	{"fail Postgres over briefly", 10, func(w *simWorld, _ *simHost) { w.forgetBucketChanges() }, 0},
+}
+
+// vanish takes a machine away with its disk, whatever that has.
+func (h *simHost) vanish() {
+	if h.id != metadata.NoBroker {
+		h.process = nil
+		h.loseDisk()
+	}
+}
+
+// replaceLeader is what the others do when all in-sync replicas are silent. These may well live.
+func (w *simWorld) replaceLeader() {
+	for range w.hosts {
+		if leader := w.postgres.now().partition.Leader; leader != metadata.NoBroker {
+			w.postgres.fence(leader)
+		}
+	}
+	w.postgres.takeOver()
+
+	leader := w.postgres.now().brokers[w.postgres.now().partition.Leader]
+	if leader == nil || w.hostOf(leader).process == nil {
+		return
+	}
+	p := w.hostOf(leader).process
+	p.load(0)
+	for range w.dice.IntN(8) {
+		p.runErrand()
+	}
+}
+
+// takeOver is Store.TakeOver.
+func (pg *simPostgres) takeOver() {
+	if now := pg.now(); now.partition.Leader == metadata.NoBroker && now.partition.BucketInSync {
+		pg.change(bucketisr.Elect(now.partition, now.brokers, pg.w.dice.IntN(4)), "a takeover")
+	}
+}
+
+// forgetBucketChanges has Postgres lose its last commits, if they only added the bucket or took it out. A lost election
+// needs a broker that remembers it, which a disk that vanishes cannot promise.
+func (w *simWorld) forgetBucketChanges() {
+	pg, lacks := w.postgres, 0
+	for i := len(pg.rows) - 1; i >= max(w.bucket.configuredAt, 1); i-- {
+		row, before := pg.rows[i], pg.rows[i-1]
+		if row.partition.BucketInSync == before.partition.BucketInSync || row.agreed.id != before.agreed.id ||
+			!slices.Equal(row.partition.ISR, before.partition.ISR) ||
+			!slices.Equal(row.partition.ELR, before.partition.ELR) ||
+			row.partition.LeaderEpoch != before.partition.LeaderEpoch {
+			break
+		}
+		lacks++
+	}
+	if lacks > 0 && !pg.inDoubt() && !pg.lateUnread() {
+		pg.failOver(lacks, false)
+	}
+}
+
+// afterFailover is cluster.RemoveBucketAfterFailover.
+func (b *simBucket) afterFailover(p *metadata.Partition) *metadata.Partition {
+	next := *p
+	next.BucketInSync = p.BucketInSync && b.isStrict()
+	return &next
+}
+
+func (b *simBucket) isStrict() bool { return b.settings.ViaBucket && b.settings.NoFallback }
+
+// simFences is the part of the store that package fence uses. A PUT may time out, and arrive at any later time.
+type simFences struct {
+	objstore.Bucket
+	objects map[string][]byte
+	late    []simFencePut
+	isSlow  bool
+}
+
+type simFencePut struct {
+	key         string
+	data        []byte
+	ifNoneMatch bool
+}
+
+var errSimTimeout = errors.New("no response")
+
+func (f *simFences) Put(_ context.Context, key string, body io.ReaderAt, o objstore.PutOptions) error {
+	put := simFencePut{key, make([]byte, o.Size), o.IfNoneMatch}
+	if _, err := body.ReadAt(put.data, 0); err != nil {
+		return err
+	}
+	if f.isSlow {
+		f.late = append(f.late, put)
+		return errSimTimeout
+	}
+	return f.apply(put)
+}
+
+func (f *simFences) apply(put simFencePut) error {
+	if f.objects[put.key] != nil && put.ifNoneMatch {
+		return objstore.ErrExists
+	}
+	f.objects[put.key] = put.data
+	return nil
+}
+
+func (f *simFences) complete(w *simWorld) {
+	if len(f.late) > 0 {
+		i := w.dice.IntN(len(f.late))
+		err := f.apply(f.late[i])
+		w.tell("the fence %q of version %s arrives late: %v", f.late[i].key, bytes.TrimSpace(f.late[i].data), err)
+		f.late = slices.Delete(f.late, i, i+1)
+	}
+}
+
+func (f *simFences) Get(_ context.Context, key string, _, _ int64) (io.ReadCloser, error) {
+	if f.objects[key] == nil {
+		return nil, objstore.ErrNotFound
+	}
+	return io.NopCloser(bytes.NewReader(f.objects[key])), nil
+}
+
+func (f *simFences) List(_ context.Context, _, _ string, each func(objstore.ObjectInfo) bool) error {
+	for _, key := range slices.Sorted(maps.Keys(f.objects)) {
+		each(objstore.ObjectInfo{Key: key})
+	}
+	return nil
+}
+
+func (p *simProcess) chain() *fence.Chain {
+	if p.fences == nil {
+		p.fences = fence.NewChain(&p.w.bucket.fences, uuid.Nil)
+	}
+	return p.fences
+}
+
+// A simRebuild is how far a process has come with Restorer.Restored.
+type simRebuild struct {
+	epoch  int32
+	fenced bool
+	listed []simRecord // what segments and tails had; nil: it has not looked
+}
+
+// rebuild takes one step, so that anything can happen between the fence, the listing and the upload.
+func (p *simProcess) rebuild(e readBucket) event {
+	b, r := &p.w.bucket, &p.rebuilding
+	if r.epoch != e.epoch {
+		*r = simRebuild{epoch: e.epoch}
+	}
+
+	switch {
+	case !r.fenced:
+		b.fences.isSlow = p.w.dice.IntN(3) == 0
+		r.fenced = p.chain().Raise(context.Background(), p.image.version) == nil
+		p.w.tell("broker %d writes a fence of version %d: %t", p.id, p.image.version, r.fenced)
+		return p.again(e, e.epoch)
+	case r.listed == nil:
+		r.listed = b.contents()
+		p.w.tell("broker %d lists the bucket, which has %d records", p.id, len(r.listed))
+		return p.again(e, e.epoch)
+	case p.w.postgres.now().partition.LeaderEpoch != e.epoch || !p.w.postgres.settled():
+		return p.again(e, e.epoch) // no segment becomes live
+	}
+
+	// As in replay.LocalLog.supersedes, a log with a later history is left alone.
+	if l := p.disk.log; l.end() == 0 || l.records[l.end()-1].epoch <= b.lastLeader().epoch {
+		b.segments, b.changed = r.listed, true
+	}
+	var epochs simLog
+	for _, record := range b.segments {
+		epochs.append(record)
+	}
+	return bucketEvent{epoch: e.epoch, end: epochs.end(), epochs: epochs.epochs,
+		own: append([]commitlog.EpochEntry(nil), p.disk.log.epochs...)}
+}
