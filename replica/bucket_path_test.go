@@ -9,6 +9,7 @@ import (
 	"github.com/google/uuid"
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"varve/commitlog"
 	"varve/internal/replication/bucketpath"
 	"varve/metadata"
 )
@@ -75,4 +76,32 @@ func TestASlowBucketLeavesTheISRWhole(t *testing.T) {
 	if c, due := leader.role.propose(leader.facts(), w.now.Add(2*simLag)); due {
 		t.Errorf("the leader proposes %v", c.ISR)
 	}
+}
+
+// A clean stop has left the bucket in the ISR of a direct topic.
+func TestNothingIsAcknowledgedBeforeTheBucketHasLeftTheISR(t *testing.T) {
+	postgres := make(silent, 1)
+	d := openDir(t, t.TempDir())
+	m := configured(t, nil, Config{Dirs: []*commitlog.Dir{d}, ISR: postgres,
+		Epoch: func() metadata.BrokerEpoch { return 1 }})
+	defer d.Close()
+	defer m.Close()
+
+	id := uuid.New()
+	m.Apply(image(id, 0, uuid.Nil, func(p *metadata.Partition) { p.BucketInSync = true }))
+	p := leading(t, m, id, 0)
+	mustAppend(t, p)
+	eventually(t, "the sync", func() bool { return p.Log().Durable() == 2 })
+	<-postgres
+	for _, acks := range []int16{1, -1} {
+		if acked, err := p.Acked(2, acks, 0); acked || err != nil {
+			t.Errorf("acks=%d: acknowledged %t, %v", acks, acked, err)
+		}
+	}
+
+	m.Apply(image(id, 0, uuid.Nil, func(p *metadata.Partition) { p.PartitionEpoch++ }))
+	eventually(t, "the acknowledgement", func() bool {
+		acked, _ := p.Acked(2, -1, 0)
+		return acked
+	})
 }

@@ -1,12 +1,26 @@
 package replica
 
 import (
+	"cmp"
 	"context"
 	"errors"
 
 	"varve/commitlog"
 	"varve/metadata"
 )
+
+// adaptISR serves programs that set no Config.ISR because their partitions have one replica. Such a partition may
+// still have the bucket in its ISR, which its leader has to take out.
+func (m *Manager) adaptISR() {
+	if m.cfg.ISR == nil {
+		m.cfg.ISR, _ = m.cfg.Store.(ISRStore)
+	}
+	if m.cfg.Epoch == nil {
+		m.cfg.Epoch = func() metadata.BrokerEpoch {
+			return cmp.Or(m.image.Load().Brokers[m.cfg.Self], &metadata.Broker{Epoch: -1}).Epoch
+		}
+	}
+}
 
 // adaptStore fills in the methods that another program's Store lacks.
 func adaptStore(store Store) completeStore {

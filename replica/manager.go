@@ -195,6 +195,7 @@ func NewManager(cfg Config) *Manager {
 	m := &Manager{cfg: cfg, metrics: newMetrics(cfg.Registerer), opening: map[*commitlog.Dir]*opening{},
 		restoring: newSlots(), rewriting: newSlots(), dropping: map[string]chan struct{}{},
 		store: adaptStore(cfg.Store), restorer: adaptRestorer(cfg.Restorer)}
+	m.adaptISR()
 	for _, d := range cfg.Dirs {
 		m.opening[d] = &opening{slots: make(slots, openers)}
 	}

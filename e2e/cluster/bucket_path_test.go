@@ -67,7 +67,7 @@ type zeroing struct{ http.ResponseWriter }
 func (w zeroing) Write(p []byte) (int, error) { return w.ResponseWriter.Write(make([]byte, len(p))) }
 
 func stagePath(t *testing.T, brokers int) *pathScene {
-	s := &pathScene{store: buckettest.Kind{}.NewStore()}
+	s := &pathScene{store: buckettest.Kind{Conditions: true}.NewStore()}
 	s.scene = stage(t, brokers, testcluster.MockBucket(s), testcluster.SetBroker(1, "broker.rack", "a"),
 		testcluster.SetBroker(2, "broker.rack", "b"), testcluster.SetBroker(3, "broker.rack", "c"),
 		testcluster.Settings("replica.lag.time.max.ms=8000", "varve.console.local.enable=true",
@@ -191,10 +191,11 @@ func TestTheBucketPathFails(t *testing.T) {
 			s.history.Mark()
 			s.fault.Store("PUT hangs")
 			if fallback == "direct" {
+				s.checkSilence(3 * time.Second) // the bucket cannot leave the ISR
+				s.Postgres.Start()
+				s.awaitAcks("in a fallback")
 				s.awaitOnly(bytesFromLeaders, bytesFromBucket)
 				s.says("cluster status", "replication +warning: fallen back.*faults")
-				s.silences("the bucket hangs", allPartitions())
-				s.Postgres.Start()
 			} else {
 				s.says("cluster status", "replication +failing: writes are refused.*faults")
 				s.Postgres.Start()
@@ -251,9 +252,6 @@ func (s *pathScene) loseDisks(andPostgres bool) {
 		s.says("restore --disks-lost --take-over --wait 0 --config "+s.ConfigFile(1), "varve restore accept")
 	}
 	s.StartAll(s.t)
-	if !andPostgres {
-		s.says("cluster partitions elect --all --unclean --no-confirm", "OK")
-	}
 	s.awaitISR(len(s.Brokers()))
 	s.awaitAcks("after the loss")
 	s.excused = []string{"partition is offline"}

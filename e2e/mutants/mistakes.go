@@ -179,4 +179,32 @@ var bucketMistakes = []mistake{
 	{"EndTxn does not wait for the markers in the bucket", []edit{{"internal/replication/bucketpath/gate.go",
 		`d.Commit && `,
 		`false && `}}},
+
+	// The bucket as a member of the ISR.
+	{"a leader falls back before the bucket has left the ISR", []edit{{"internal/replication/bucketpath/gate.go",
+		`g.bypasses(c) && !inSync`,
+		`g.bypasses(c)`}}},
+	{"a bucket that Postgres was asked to add does not count yet", []edit{{"replica/insync.go",
+		`x.bucketInSync || x.pending != nil && x.pendingBucket`,
+		`x.bucketInSync`}}},
+	{"the bucket joins the ISR below the high watermark", []edit{{"replica/role_leader.go",
+		`max(m.hw, x.epochStart)`,
+		`x.epochStart`}}},
+	{"the bucket joins the ISR below the beginning of the leader epoch", []edit{{"replica/role_leader.go",
+		`max(m.hw, x.epochStart)`,
+		`m.hw`}}},
+	{"a takeover takes the bucket out of the ISR", []edit{{"internal/replication/bucketisr/bucketisr.go",
+		`BucketInSync: p.BucketInSync}`,
+		`BucketInSync: false}`}}},
+	{"fence: a leader that has read of its successor counts its object", []edit{{
+		"internal/replication/bucketpath/gate.go",
+		`p != nil && p.LeaderEpoch == leaderEpoch`,
+		`p != nil`}}},
+	{"fence: an older fence is taken for the new one", []edit{{"internal/bucket/fence/fence.go",
+		`err != nil || at.version >= version:`,
+		`err != nil || at.version > 0:`}}},
+	{"fence: a leader reads only the fences that it knows", []edit{{"internal/bucket/fence/fence.go",
+		`	_, err := c.read(ctx)
+	return err`,
+		`	return nil`}}},
 }

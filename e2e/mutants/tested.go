@@ -377,8 +377,60 @@ var testedMistakes = []testedMistake{
 	{"replica", "TestAcksOneWaitsForTheBucket", mistake{
 		"acks=1 does not wait for the bucket",
 		[]edit{{"replica/partition.go",
-			`acks == 1 && !p.viaBucket() &&`,
+			`acks == 1 && !p.awaitsBucket() &&`,
 			`acks == 1 &&`}}}},
+
+	// Takeovers after a crash.
+	{"replica", "TestNothingIsAcknowledgedBeforeTheBucketHasLeftTheISR", mistake{
+		"acks=1 does not wait until the bucket has left the ISR",
+		[]edit{{"replica/bucket_path.go",
+			`p.viaBucket() || p.bucketInSync.Load()`,
+			`p.viaBucket()`}}}},
+	{"internal/cluster/takeover", "TestAReplacedLeaderAcknowledgesNothing", mistake{
+		"fence: a takeover writes none",
+		[]edit{{"tiering/internal/rebuild/takeover.go",
+			`r.Fences.Raise(ctx, im.Version)`,
+			`r.Fences.Raise(ctx, 0)`}}}},
+	{"internal/cluster/takeover", "TestAReplacedLeaderAcknowledgesNothing", mistake{
+		"fence: a leader reads none behind its PUT",
+		[]edit{{"tiering/internal/tail/writer.go",
+			`wr.urgent && wr.w.Fences != nil`,
+			`false`}}}},
+	{"internal/cluster/takeover", "TestAReplacedLeaderAcknowledgesNothing", mistake{
+		"fence: a leader goes by an image that is older",
+		[]edit{{"tiering/internal/ship/fence.go",
+			`version := s.Fences.Version()`,
+			`version := int64(0)`}}}},
+	{"internal/bucket/fence", "TestALateWriterUndoesNoFence", mistake{
+		"fence: a late writer replaces a newer one",
+		[]edit{{"internal/bucket/fence/fence.go",
+			`c.key(at.next), version, true)`,
+			`c.key(at.next), version, false)`}}}},
+	{"internal/bucket", "TestAFenceCountsOnlyInBothStoresOfAMove", mistake{
+		"fence: one store of a move lacks it",
+		[]edit{{"internal/bucket/dual.go",
+			`if strings.HasPrefix(key, fence.Prefix) {`,
+			`if false {`}}}},
+	{"internal/store/postgres", "TestACrashIsTakenOverOnlyWithTheBucketInSyncAndAFence", mistake{
+		"fence: a store that cannot keep one gets takeovers",
+		[]edit{{"internal/store/cluster/takeover.go",
+			`derived, canFence)`,
+			`derived, true)`}}}},
+	{"internal/store/postgres", "TestAFailoverMayHaveForgottenThatTheBucketLeft", mistake{
+		"the bucket stays in the ISR through a failover of Postgres",
+		[]edit{{"internal/store/cluster/bucket_isr.go",
+			`WHERE bucket_in_sync AND final_offset IS NULL`,
+			`WHERE false AND final_offset IS NULL`}}}},
+	{"internal/store/postgres", "TestTheBucketStaysInSyncForATopicWithoutAFallback", mistake{
+		"the bucket leaves the ISR of a topic without a fallback",
+		[]edit{{"internal/replication/bucketisr/bucketisr.go",
+			`if isStrict && `,
+			`if false && `}}}},
+	{"internal/cluster/takeover", "TestATakeoverAfterACrashNoticesALostTailObject", mistake{
+		"a takeover overlooks a gap below the high watermark",
+		[]edit{{"tiering/internal/replay/committed.go",
+			`surviving(leader.committed, leader.Epoch)`,
+			`0`}}}},
 
 	// Moves of the bucket.
 	{"internal/test/scenario", "TestOnlyACompleteCopyOfTheBucketIsAccepted", mistake{

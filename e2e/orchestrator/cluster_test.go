@@ -28,9 +28,11 @@ var machines = []int{1, 2, 3, 4, 5}
 type cluster struct {
 	*testcluster.Cluster
 	t        *testing.T
+	plan     plan
 	logs     string             // directory
 	service  *testcluster.Proxy // the clients' bootstrap address
 	postgres *testcluster.Proxy
+	links    [maxBrokers + 1]*testcluster.Proxy // by machine: its way to postgres
 	bucket   stallingStore
 	fault    sync.WaitGroup // done when the step's fault is over
 
@@ -40,13 +42,13 @@ type cluster struct {
 }
 
 func newCluster(t *testing.T, p plan) *cluster {
-	c := &cluster{t: t}
+	c := &cluster{t: t, plan: p}
 	c.logf("%v", p)
 	database, err := url.Parse(testpg.Server(t).URL())
 	c.must(err)
 	c.postgres = testcluster.StartProxy(t, database.Host)
 	database.Host = c.postgres.Addr()
-	c.bucket.store = buckettest.Kind{}.NewStore()
+	c.bucket.store = buckettest.Kind{Conditions: true}.NewStore()
 
 	options := []testcluster.ClusterOption{testcluster.Brokers(0), testcluster.Stopped(),
 		testcluster.Database(database.String()), testcluster.MockBucket(&c.bucket),
@@ -61,7 +63,10 @@ func newCluster(t *testing.T, p plan) *cluster {
 			t.Skipf("NOT TESTED: mounting a tmpfs needs root: %v", err)
 		}
 		t.Cleanup(func() { c.must(syscall.Unmount(c.disk(m), syscall.MNT_DETACH)) })
-		c.Add(t, testcluster.Set("log.dirs", filepath.Join(c.disk(m), "log")))
+
+		c.links[m] = testcluster.StartProxy(t, c.postgres.Addr())
+		database.Host = c.links[m].Addr()
+		c.Add(t, testcluster.Set("log.dirs", filepath.Join(c.disk(m), "log")), testcluster.Database(database.String()))
 	}
 
 	c.service = testcluster.StartProxy(t, c.Address(1))
@@ -118,7 +123,7 @@ func (c *cluster) updateService() {
 	}
 }
 
-// stop sends SIGTERM to brokers at once, and wipes the disks of those that exit with 0.
+// stop sends SIGTERM to brokers at once, and wipes the disks of those that exit with 0, or are ephemeral.
 func (c *cluster) stop(chosen []int) {
 	c.must(atOnce(chosen, func(m int) error {
 		status, err := c.Broker(m).Terminate(gracePeriod)
@@ -126,8 +131,8 @@ func (c *cluster) stop(chosen []int) {
 			return err
 		}
 		c.logf("%d has exited with %d", m, status)
-		c.kept[m] = status != 0
-		if c.kept[m] && !c.disturbed { // or else brokers could pass by always asking for their disks
+		c.kept[m] = status != 0 && !c.plan.ephemeral
+		if status != 0 && !c.disturbed { // or else brokers could pass by always asking for their disks
 			return errors.New("it asks for its disk, although nothing has failed")
 		}
 		return nil

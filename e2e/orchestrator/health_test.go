@@ -83,7 +83,7 @@ func (c *cluster) health() (health.Report, error) {
 
 	topics, err := kadm.NewClient(cl).ListTopics(ctx)
 	topics.EachPartition(func(p kadm.PartitionDetail) {
-		if len(p.ISR) < replicas {
+		if len(p.ISR) < c.plan.replicas {
 			err = fmt.Errorf("%s-%d has the ISR %v of %v", p.Topic, p.Partition, p.ISR, p.Replicas)
 		}
 	})

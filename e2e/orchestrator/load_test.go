@@ -40,6 +40,7 @@ type load struct {
 	stopPlain func(within time.Duration) error
 	writers   *historycheck.Writers
 	copiers   *historycheck.Copiers
+	libraries []*libraryWriter
 
 	committer, aborter *kgo.Client // of the open transactions
 	opened             time.Time
@@ -79,9 +80,17 @@ func startLoad(c *cluster, p plan) *load {
 		c.must(file.Close())
 	})
 
+	if p.ephemeral {
+		l.libraries = []*libraryWriter{l.startLibrary("java", "java", "TransactionWriter"),
+			l.startLibrary("librdkafka", "python", "transaction_writer")}
+	}
+
 	l.opened = time.Now()
 	l.committer, l.aborter = l.begin("committer"), l.begin("aborter")
 	testcluster.Eventually(c.t, timeout, func() error { return l.copiers.Copied(1) })
+	for _, w := range l.libraries {
+		w.awaitCommit()
+	}
 	return l
 }
 
@@ -91,12 +100,12 @@ func (l *load) createTopics(p plan, policy string, partitions int32, topics ...s
 		configs[name] = &value
 	}
 	for _, topic := range topics {
-		// Each sequence has both paths, also within a transaction.
+		// Unless it is ephemeral, each sequence has both paths, also within a transaction.
 		configs["varve.replication.path"] = new("direct")
-		if (topic == transacted || topic == open) == (p.seed%3 == 1) {
+		if (topic == transacted || topic == open) == (p.seed%3 == 1) || p.ephemeral {
 			configs["varve.replication.path"] = new("bucket")
 		}
-		_, err := kadm.NewClient(l.client()).CreateTopic(l.t.Context(), partitions, replicas, configs, topic)
+		_, err := kadm.NewClient(l.client()).CreateTopic(l.t.Context(), partitions, int16(p.replicas), configs, topic)
 		l.must(err)
 	}
 }
@@ -132,6 +141,10 @@ func (l *load) check() {
 	l.must(l.awaitCommits(timeout))
 	l.writers.Stop()
 	l.must(l.stopPlain(timeout))
+	for _, w := range l.libraries {
+		w.awaitCommit()
+		w.stop()
+	}
 
 	ctx, cancel := context.WithTimeout(l.t.Context(), timeout)
 	defer cancel()
@@ -142,6 +155,9 @@ func (l *load) check() {
 	l.must(l.copiers.Finish(ctx))
 	l.must(historycheck.AwaitStable(ctx, l.service.Addr(), copies))
 	l.must(l.copiers.Check(ctx))
+	for _, w := range l.libraries {
+		w.check(ctx)
+	}
 	if time.Since(l.opened) < maxTransactionTimeout-time.Minute { // with -patient they may time out
 		l.checkOpenTransactions(ctx)
 	}

@@ -5,9 +5,9 @@ package orchestrator
 import (
 	"cmp"
 	"flag"
-	"fmt"
 	"sync"
 	"testing"
+	"time"
 
 	"varve/internal/test/testcluster"
 	"varve/internal/test/testenv"
@@ -15,7 +15,7 @@ import (
 )
 
 var (
-	sequences  = flag.Int("sequences", 0, "how many sequences run (default 10, in CI 3)")
+	sequences  = flag.Int("sequences", 0, "how many sequences run (default 10 of each kind, in CI 5 in all)")
 	steps      = flag.Int("steps", 0, "steps of a sequence (default 6, in CI 2)")
 	firstSeed  = flag.Uint64("seed", 0, "seed of the first sequence (default VARVE_TEST_SEED, or 1)")
 	concurrent = flag.Int("concurrent", 12, "how many sequences run at once")
@@ -28,7 +28,10 @@ func TestMain(m *testing.M) { testcluster.Main(testpg.Main(m)) }
 // and with full disks before a kill.
 var ciSeeds = []uint64{3, 4, 11}
 
-func seeds(t *testing.T) (all []uint64) {
+// ciEphemeralSeeds are described by their plans.
+var ciEphemeralSeeds = []uint64{1, 2}
+
+func seeds(t *testing.T, ciSeeds []uint64) (all []uint64) {
 	first := *firstSeed
 	if first == 0 {
 		first = testenv.Seed(t)
@@ -45,15 +48,23 @@ func seeds(t *testing.T) (all []uint64) {
 func TestCarelessOrchestrator(t *testing.T) {
 	testenv.CI(t)
 
+	var plans []plan
+	length := cmp.Or(*steps, testenv.Size(2, 6))
+	for _, seed := range seeds(t, ciSeeds) {
+		plans = append(plans, draw(seed, length))
+	}
+	for _, seed := range seeds(t, ciEphemeralSeeds) {
+		plans = append(plans, drawEphemeral(seed, length))
+	}
+
 	// Sequences mostly wait, and t.Parallel would run only one per core.
 	var running sync.WaitGroup
 	slots := make(chan struct{}, *concurrent)
-	for _, seed := range seeds(t) {
-		p := draw(seed, cmp.Or(*steps, testenv.Size(2, 6)))
+	for _, p := range plans {
 		slots <- struct{}{}
 		running.Go(func() {
 			defer func() { <-slots }()
-			t.Run(fmt.Sprintf("seed-%d", p.seed), func(t *testing.T) { play(t, p) })
+			t.Run(p.name(), func(t *testing.T) { play(t, p) })
 		})
 	}
 	running.Wait()
@@ -106,15 +117,45 @@ func (c *cluster) act(s step) {
 		c.start(firstN(c.stopped(s.order), s.n-len(running)))
 	case kill:
 		c.awaitHealthy()
-		for _, m := range chosen {
-			c.logf("kill and wipe %d", m)
-			c.Broker(m).Kill(c.t)
-			c.wipe(m)
-		}
-		c.disturbed = true
+		c.killAndWipe(chosen)
 		c.start(chosen)
+	case crash:
+		c.killAndWipe(chosen)
+		c.start(chosen)
+	case vanish:
+		c.killAndWipe(chosen)
+	case pause:
+		c.replaceWhileAbsent(s, chosen, func(m int) { c.Broker(m).Pause(c.t) }, func(m int) { c.Broker(m).Resume(c.t) })
+	case cutOff:
+		c.replaceWhileAbsent(s, chosen, func(m int) { c.links[m].Cut(testcluster.Silent) },
+			func(m int) { c.links[m].Heal() })
 	}
 	c.peak = max(c.peak, len(c.running(machines)))
+}
+
+func (c *cluster) killAndWipe(chosen []int) {
+	c.disturbed = true
+	c.logf("kill and wipe %v", chosen)
+	c.must(atOnce(chosen, func(m int) error { return c.Broker(m).TryKill() }))
+	for _, m := range chosen {
+		c.wipe(m)
+	}
+	c.updateService()
+}
+
+// replaceWhileAbsent starts spare machines while the chosen ones seem dead. These come back, and believe that they lead.
+func (c *cluster) replaceWhileAbsent(s step, chosen []int, begin, end func(m int)) {
+	c.disturbed = true
+	over := time.After(s.absence)
+	for _, m := range chosen {
+		begin(m)
+	}
+	c.start(firstN(c.stopped(s.order), len(chosen)))
+
+	<-over
+	for _, m := range chosen {
+		end(m)
+	}
 }
 
 func firstN(all []int, n int) []int { return all[:max(0, min(n, len(all)))] }

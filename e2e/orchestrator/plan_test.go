@@ -23,6 +23,12 @@ const (
 	surge   action = "start first, then stop"
 	scale   action = "scale to"
 	kill    action = "kill and replace" // once all replicas are in sync
+
+	// These are for ephemeral clusters, and wait for nothing.
+	crash  action = "kill, wipe and replace"
+	vanish action = "kill and wipe"
+	pause  action = "pause"
+	cutOff action = "cut off from Postgres"
 )
 
 type fault string
@@ -44,10 +50,15 @@ type step struct {
 
 	fault    fault // empty: none
 	duration time.Duration
+	// absence is how long a pause or a cut lasts. Spare machines start meanwhile.
+	absence time.Duration
 }
 
 func (s step) String() string {
 	text := fmt.Sprintf("%s %d of %v", s.action, s.n, s.order)
+	if s.absence > 0 {
+		text += fmt.Sprintf(" for %v", s.absence)
+	}
 	if s.fault != "" {
 		text += fmt.Sprintf(", with %s for %v", s.fault, s.duration)
 	}
@@ -60,16 +71,28 @@ type plan struct {
 	autoIDs bool              // the brokers have no node.id
 	configs map[string]string // of the topics
 	steps   []step
+
+	// ephemeral says that all topics replicate through the bucket without a fallback. No disk is ever kept then.
+	ephemeral bool
+	replicas  int // of the topics
+}
+
+func (p plan) name() string {
+	if p.ephemeral {
+		return fmt.Sprintf("ephemeral-%d", p.seed)
+	}
+	return fmt.Sprintf("seed-%d", p.seed)
 }
 
 func (p plan) String() string {
-	return fmt.Sprintf("seed %d, node.id set: %t, topic configs: %v", p.seed, !p.autoIDs, p.configs)
+	return fmt.Sprintf("%s, node.id set: %t, replicas: %d, topic configs: %v", p.name(), !p.autoIDs, p.replicas,
+		p.configs)
 }
 
 // draw returns the plan of a seed. One with fewer steps is a prefix of it.
 func draw(seed uint64, steps int) plan {
 	random := rand.New(rand.NewPCG(seed, 0))
-	p := plan{seed: seed, autoIDs: seed%2 == 0, configs: map[string]string{}}
+	p := plan{seed: seed, autoIDs: seed%2 == 0, configs: map[string]string{}, replicas: replicas}
 	if random.IntN(2) == 0 {
 		p.configs["min.insync.replicas"] = "2"
 	}
@@ -82,6 +105,32 @@ func draw(seed uint64, steps int) plan {
 		s := drawStep(random, size)
 		if s.action == scale {
 			size = s.n
+		}
+		p.steps = append(p.steps, s)
+	}
+	return p
+}
+
+// drawEphemeral is draw for machines that may vanish at any time.
+func drawEphemeral(seed uint64, steps int) plan {
+	p := draw(seed, 0)
+	random := rand.New(rand.NewPCG(seed, 1))
+	p.ephemeral = true
+	p.replicas = pick(random, 1, 1, 1, replicas)
+	p.configs["varve.replication.fallback"] = "none"
+
+	for range steps {
+		s := drawStep(random, replicas)
+		if random.IntN(5) > 0 {
+			s.action = pick(random, crash, crash, vanish, pause, cutOff)
+			s.n = pick(random, 1, 1, 2, maxBrokers)
+		}
+		if s.action == pause || s.action == cutOff {
+			// Below a broker's session, about as long as a takeover needs, and longer.
+			s.absence = time.Duration(pick(random, 3, 12, 20)) * time.Second
+		}
+		if s.action == kill {
+			s.action = crash
 		}
 		p.steps = append(p.steps, s)
 	}

@@ -8,7 +8,10 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/google/uuid"
+
 	"varve/internal/bucket"
+	"varve/internal/bucket/fence"
 	"varve/internal/bucket/objstore"
 	"varve/tiering/file"
 )
@@ -70,5 +73,23 @@ func TestAnErasureFindsWhatOnlyTheTargetHas(t *testing.T) {
 	err = d.DeleteVersion(t.Context(), "left", found[0].ID)
 	if _, gone := d.New.Stat(t.Context(), "left"); !errors.Is(gone, objstore.ErrNotFound) {
 		t.Errorf("the object stays: %v, %v", err, gone)
+	}
+}
+
+// The PUT of another broker has reached only one of the stores.
+func TestAFenceCountsOnlyInBothStoresOfAMove(t *testing.T) {
+	t.Parallel()
+	for _, inOld := range []bool{true, false} {
+		d := newDual(t)
+		has, lacks := d.New, d.Old
+		if inOld {
+			has, lacks = lacks, has
+		}
+		leader := fence.NewChain(lacks, uuid.Nil)
+		err := errors.Join(fence.NewChain(has, uuid.Nil).Raise(t.Context(), 7),
+			fence.NewChain(d, uuid.Nil).Raise(t.Context(), 7), leader.Read(t.Context()))
+		if err != nil || leader.Version() != 7 {
+			t.Errorf("first in the old store: %t: version %d, %v", inOld, leader.Version(), err)
+		}
 	}
 }

@@ -29,9 +29,16 @@ func TestWhenAPartitionStopsWaitingForItsDisk(t *testing.T) {
 	}{
 		"may return": {func(*Config, *metadata.Image) {}, 10 * time.Second},
 		"wiped":      {func(_ *Config, im *metadata.Image) { im.Brokers[1].Dirs = nil }, settleTime},
-		"new pool":   {func(c *Config, _ *metadata.Image) { c.EmptyDisk = true }, settleTime},
-		"level 3":    {func(_ *Config, im *metadata.Image) { im.BrokerConfigs[-2][feature.Name] = "3" }, never},
-		"standby":    {func(c *Config, _ *metadata.Image) { c.IsController = func() bool { return false } }, never},
+		"crashed, with the bucket in sync": {func(_ *Config, im *metadata.Image) {
+			im.Partition(metadata.TopicPartition{}).BucketInSync = true
+		}, settleTime},
+		"stopped, with the bucket in sync": {func(_ *Config, im *metadata.Image) {
+			im.Partition(metadata.TopicPartition{}).BucketInSync = true
+			im.Brokers[1].InShutdown = true
+		}, 10 * time.Second},
+		"new pool": {func(c *Config, _ *metadata.Image) { c.EmptyDisk = true }, settleTime},
+		"level 3":  {func(_ *Config, im *metadata.Image) { im.BrokerConfigs[-2][feature.Name] = "3" }, never},
+		"standby":  {func(c *Config, _ *metadata.Image) { c.IsController = func() bool { return false } }, never},
 		"no bucket": {func(c *Config, _ *metadata.Image) {
 			c.CheckBucket = func(context.Context) error { return errors.New("away") }
 		}, never},
@@ -46,6 +53,7 @@ func TestWhenAPartitionStopsWaitingForItsDisk(t *testing.T) {
 		cfg := Config{Store: store, Image: func() *metadata.Image { return im }, Logger: slog.New(slog.DiscardHandler),
 			IsController: func() bool { return true }, After: func() time.Duration { return 10 * time.Second },
 			CheckBucket: func(context.Context) error { return nil },
+			CanFence:    func(context.Context) (bool, error) { return true, nil },
 			Now:         func() time.Time { return time.Unix(1e9, 0).Add(elapsed) }}
 		c.change(&cfg, im)
 

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"maps"
+	"sync"
 	"time"
 
 	"varve/internal/base/wait"
@@ -24,9 +25,17 @@ var errFenced = errors.New("partitions were taken over, and this broker has yet 
 // stored. It waits until the broker's image is as new as the fences, or ctx ends.
 func (s *stream) dropFenced(ctx context.Context, sources map[metadata.TopicPartition]demand) error {
 	version := s.Fences.Version()
+	warn := sync.OnceFunc(func() {
+		s.Log.Warn("a takeover has fenced this broker: it acknowledges nothing through the bucket", "version", version,
+			"hint", "it goes on when it has read from Postgres which partitions it still leads")
+	})
+
 	for since := time.Now(); s.Config.Image().Version < version; wait.Sleep(ctx, imagePoll) {
 		if err := ctx.Err(); err != nil {
 			return err
+		}
+		if time.Since(since) >= bucketpath.Timeout {
+			warn()
 		}
 		if time.Since(since) >= fenceTimeout && !s.Config.Refused() {
 			_ = s.Store.RaiseVersion(ctx, version) // it is repeated
