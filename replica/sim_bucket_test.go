@@ -288,7 +288,7 @@ func (b *simBucket) answerCommits() {
 // checkBucket loses all disks and Postgres: the bucket alone must have all that was promised.
 func (w *simWorld) checkBucket() {
 	b, c := &w.bucket, &w.checker
-	if !w.setup.bucket || c.wrong != "" {
+	if !w.setup.bucket || c.wrong != "" || c.blind() {
 		return
 	}
 

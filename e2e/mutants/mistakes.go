@@ -169,7 +169,9 @@ var bucketMistakes = []mistake{
 		`case g.evicted, c.NoFallback && (g.late || c.NoTail):
 		return Refusing`,
 		`case g.late:
-		return Fallback`}}},
+		return Fallback`}, {"internal/replication/bucketisr/bucketisr.go",
+		`if isStrict && `,
+		`if false && `}}},
 	{"an object of an earlier leader epoch counts as stored", []edit{{"replica/role_leader.go",
 		` || m.epoch != u.LeaderEpoch`,
 		``}}},

@@ -14,7 +14,7 @@ import (
 const maxExcerptLines = 20
 
 var (
-	crash   = regexp.MustCompile(`(?m)^(panic|fatal error): .*`)
+	panics  = regexp.MustCompile(`(?m)^(panic|fatal error): .*`)
 	routine = regexp.MustCompile(`\b(INFO|DEBUG)\b`)
 	message = regexp.MustCompile(`msg"?[=:]"[^"]*"`)
 )
@@ -40,7 +40,7 @@ func (c *cluster) collectLogs(p plan) {
 		for _, m := range machines {
 			b := c.Broker(m)
 			text := b.LogText(c.t)
-			if found := crash.FindString(text); found != "" {
+			if found := panics.FindString(text); found != "" {
 				c.t.Errorf("machine %d: %s", m, found)
 			}
 			// After a failure, testcluster prints the end of b.Log.
