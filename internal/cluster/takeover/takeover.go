@@ -107,7 +107,7 @@ func (w *watcher) canFence(ctx context.Context, due []*metadata.Partition) (bool
 	ok, err := w.CanFence(ctx)
 	if !ok && err == nil && !w.warned {
 		w.warned = true
-		w.Logger.Warn("the object store ignores if-none-match, so no partition is taken over after a crash",
+		w.Logger.Warn("the store ignores if-none-match: no partition is taken over after a crash",
 			"hint", "make sure that the broker is dead, then elect uncleanly: see docs/replication.md")
 	}
 	return ok, err
