@@ -1039,7 +1039,7 @@ components:
         other_topics: {type: array, items: {type: string}, description: Topics that may have the same records.}
         not_checked:
           type: array
-          description: What no erasure searches in the bucket. `complete` says nothing about it.
+          description: What no erasure searches in the bucket, and the disks of former brokers. `complete` says nothing about it.
           items:
             type: object
             required: [kind, reason]

@@ -1,7 +1,9 @@
 package erase
 
 import (
+	"cmp"
 	"context"
+	"encoding/base64"
 	"fmt"
 	"slices"
 	"strings"
@@ -28,7 +30,7 @@ type Receipt struct {
 	UnmatchedKeys *int `json:"unmatched_keys"`
 	// SkippedSegments were not read, because their key filters exclude the keys.
 	SkippedSegments int64 `json:"skipped_segments,omitempty"`
-	// Complete is true if no file, no object and no version of the topic has such records any more.
+	// Complete is true if no file of Brokers, no object and no version of the topic has such records any more.
 	Complete   bool                `json:"complete"`
 	Partitions []receiptPartition  `json:"partitions"`
 	Brokers    []metadata.BrokerID `json:"brokers"` // that have finished
@@ -42,12 +44,13 @@ type Receipt struct {
 	Mirror           string            `json:"mirror,omitempty"` // what is left at the topic's source
 	// Table is the topic's table, if the erasure has been through files of it.
 	Table string `json:"table,omitempty"`
-	// NotChecked is what no erasure searches in the bucket. Complete says nothing about it.
+	// NotChecked is what no erasure searches in the bucket, and the disks of former brokers. Complete says nothing
+	// about it.
 	NotChecked []inventory.Unchecked `json:"not_checked,omitempty"`
 }
 
-// notSearched is Receipt.NotChecked. S3 lets nobody read the parts of an upload, and Postgres forgets whose objects a
-// fork has shared.
+// notSearched is in each Receipt.NotChecked. S3 lets nobody read the parts of an upload, and Postgres forgets whose
+// objects a fork has shared.
 var notSearched = []inventory.Unchecked{
 	{Kind: inventory.Segments, Reason: "incomplete multipart uploads, also of tables: abort them by a lifecycle rule"},
 	{Kind: inventory.Segments, Reason: "noncurrent versions of other topics, such as a fork's original: erase there " +
@@ -211,13 +214,29 @@ func newReceipt(s postgres.ErasureState, places []postgres.ErasedPlace, related 
 		r.Places = append(r.Places, place)
 		leave(place.KeptBecause)
 	}
-	r.Complete, r.NotChecked = erased && len(r.Left) == 0, notSearched
+	r.Complete = erased && len(r.Left) == 0
+	r.NotChecked = slices.Concat(notSearched, formerDisks(s))
 	return r
+}
+
+// formerDisks names the disks that have left the cluster with logs of the topic. They keep no erasure from being
+// complete, however their broker has ended: where disks are ephemeral, each replaced machine leaves one.
+func formerDisks(s postgres.ErasureState) (disks []inventory.Unchecked) {
+	for _, id := range s.Unreached {
+		var dirs []string
+		for _, dir := range s.UnreachedDirs[id] {
+			dirs = append(dirs, base64.RawURLEncoding.EncodeToString(dir[:])) // as in meta.properties
+		}
+		disks = append(disks, inventory.Unchecked{Kind: inventory.Logs, Reason: fmt.Sprintf(
+			"the disks of former broker %d (directory.id %s): destroy them if they still exist", id,
+			cmp.Or(strings.Join(dirs, ", "), "unknown"))})
+	}
+	return disks
 }
 
 // erasureReports says, from what brokers have recorded, which state an erasure that has ended has covered.
 func erasureReports(s postgres.ErasureState, unknown map[int32]string) inventory.Reports {
-	var inBucket, onDisks []string
+	var inBucket []string
 	for _, p := range s.Partitions {
 		if why := unknown[p.Partition]; why != "" {
 			inBucket = append(inBucket, "the bucket may have old versions with such records, and "+why+repeatLater)
@@ -226,16 +245,12 @@ func erasureReports(s postgres.ErasureState, unknown map[int32]string) inventory
 			inBucket = append(inBucket, "not all leaders have reported on the bucket: repeat the command")
 		}
 	}
-	for _, id := range s.Unreached {
-		onDisks = append(onDisks, fmt.Sprintf("the disks of former broker %d may have such records: destroy them, "+
-			"and confirm it with varve cluster unregister %[1]d%s", id, repeatLater))
-	}
 
 	// The report on partition 0 covers tail objects. No erasure ends before tables and all registered brokers have
 	// reported. TableDue proves nothing afterwards: a table that is enabled later sets it again.
 	objects := inventory.Checked(inBucket...)
 	return inventory.Reports{inventory.Segments: objects, inventory.Tails: objects, inventory.Tables: objects,
-		inventory.Logs: inventory.Checked(onDisks...)}
+		inventory.Logs: inventory.Checked()}
 }
 
 const repeatLater = ". Then repeat the command"

@@ -157,6 +157,8 @@ type ErasureState struct {
 	// Unreached are the brokers that the controller had unregistered when the erasure ended, and
 	// whose disks may have the topic.
 	Unreached []int32
+	// UnreachedDirs has the log directories of these brokers.
+	UnreachedDirs map[int32][]metadata.DirID
 
 	Table          bool  // the erasure has been through objects of the topic's tables
 	TableDue       bool  // the round waits for that
@@ -173,6 +175,10 @@ type ErasureBroker struct {
 
 // ErrNoErasure says that the database does not know an erasure.
 var ErrNoErasure = errors.New("there is no such erasure")
+
+// unreachedDirs selects ErasureState.UnreachedDirs of erasure e.
+const unreachedDirs = `(SELECT jsonb_object_agg(node_id, dirs) FROM (SELECT node_id,
+	array_agg(dir_id ORDER BY dir_id) AS dirs FROM log_dir WHERE node_id = ANY (e.unreached) GROUP BY node_id) AS d)`
 
 // ErasureState returns how far an erasure has come, or ErrNoErasure.
 func (s *Store) ErasureState(ctx context.Context, id uuid.UUID) (state ErasureState, err error) {
@@ -198,13 +204,13 @@ func (s *Store) ErasureState(ctx context.Context, id uuid.UUID) (state ErasureSt
 		if err != nil {
 			return err
 		}
-		return tx.QueryRow(ctx, `SELECT topic_id IN (SELECT topic_id FROM topic),
+		return tx.QueryRow(ctx, `SELECT topic_id IN (SELECT topic_id FROM topic), `+unreachedDirs+`,
 				(SELECT count(*) FROM erasure_finding WHERE erasure_id = $1), (SELECT count(*) FROM (`+undeleted+
 			`) AS u), unreached, table_round > 0, `+tablesDue+`,
 				(SELECT count(*) FROM iceberg_object WHERE `+tableAwaited+`)
 			FROM erasure AS e WHERE erasure_id = $1`, id, metadata.ReasonErased, manifest.ReasonsToStay()).
-			Scan(&state.TopicExists, &state.Found, &state.Undeleted, &state.Unreached, &state.Table,
-				&state.TableDue, &state.TableUndeleted)
+			Scan(&state.TopicExists, &state.UnreachedDirs, &state.Found, &state.Undeleted, &state.Unreached,
+				&state.Table, &state.TableDue, &state.TableUndeleted)
 	})
 	if err == nil && state.ID != id {
 		err = ErrNoErasure

@@ -93,6 +93,7 @@ func TestRemovalOfADrainedBroker(t *testing.T) {
 	s, ctx := open(t), t.Context()
 	newBroker(1).join(t, s)
 	orders := topic(t, s, "orders", ids{1})
+	b := newBroker(2)
 	expectUnreached := func(want ...int32) {
 		t.Helper()
 		id, _, err := s.AskErasure(ctx, postgres.ErasureRequest{Topic: orders, Keys: [][]byte{{1}}})
@@ -102,11 +103,14 @@ func TestRemovalOfADrainedBroker(t *testing.T) {
 			_, err = s.AdvanceErasure(ctx, id)
 			requireError(t, err, nil)
 		}
-		if state, err := s.ErasureState(ctx, id); state.DoneAt == nil || !slices.Equal(state.Unreached, want) {
+		state, err := s.ErasureState(ctx, id)
+		if state.DoneAt == nil || !slices.Equal(state.Unreached, want) {
 			t.Fatalf("%+v, %v; want unreached brokers %v", state, err, want)
 		}
+		if len(state.UnreachedDirs) != len(want) || len(want) > 0 && !slices.Equal(state.UnreachedDirs[2], b.Dirs) {
+			t.Fatalf("unreached directories %v, of broker 2 with %v", state.UnreachedDirs, b.Dirs)
+		}
 	}
-	b := newBroker(2)
 	startAndStop := func() (draining bool) {
 		b.Incarnation = uuid.New()
 		b.join(t, s)
