@@ -10,6 +10,7 @@ import (
 	"varve/internal/cluster/planner"
 	"varve/internal/config"
 	"varve/internal/protocol/kafkaerr"
+	"varve/internal/replication/topicdefaults"
 	"varve/metadata"
 )
 
@@ -95,6 +96,7 @@ func (p *topicPlan) plan(t kmsg.CreateTopicsRequestTopic) (n metadata.NewTopic, 
 		n.Configs[c.Name] = cleanValue(metadata.ConfigResource{Topic: t.Topic}, c.Name, *c.Value)
 	}
 
+	n.Configs = topicdefaults.Add(p.broker, n.Configs)
 	if err := checkTopicConfigs(p.image, p.broker, n.Configs); err != nil {
 		return n, kafkaerr.New(kerr.InvalidConfig, "%w", err)
 	}

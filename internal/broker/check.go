@@ -13,6 +13,7 @@ import (
 	"varve/internal/config"
 	"varve/internal/config/configfile"
 	"varve/internal/httpapi"
+	"varve/internal/replication/topicdefaults"
 	"varve/internal/store/postgres"
 	"varve/server"
 )
@@ -89,6 +90,7 @@ func unusableSettings(cfg *config.Broker) []error {
 		}
 		note(err)
 	}
+	note(topicdefaults.Check(cfg))
 	if cfg.AuditTopic != "" {
 		if err := server.CheckTopicName(cfg.AuditTopic); err != nil {
 			note(fmt.Errorf("varve.audit.topic %q: %w", cfg.AuditTopic, err))

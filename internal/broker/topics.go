@@ -9,6 +9,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"varve/internal/replication/topicdefaults"
 	"varve/metadata"
 	"varve/server"
 )
@@ -59,7 +60,8 @@ func (b *broker) createTopics(ctx context.Context, topics []NewTopic) error {
 		for p := range assignment {
 			assignment[p] = []metadata.BrokerID{metadata.BrokerID(b.cfg.NodeID)}
 		}
-		create = append(create, metadata.NewTopic{Name: t.Name, Assignment: assignment})
+		create = append(create, metadata.NewTopic{Name: t.Name, Assignment: assignment,
+			Configs: topicdefaults.Add(b.current(), nil)})
 	}
 
 	created, err := b.store.CreateTopics(ctx, create, false)

@@ -9,6 +9,7 @@ import (
 	"varve/internal/client/kafkasource"
 	"varve/internal/cluster/mirrorstate"
 	"varve/internal/config"
+	"varve/internal/replication/topicdefaults"
 	"varve/internal/store/mirrors"
 )
 
@@ -54,6 +55,9 @@ func followSettings(link *mirrorstate.Link, t mirrorstate.Topic, source map[stri
 	}
 
 	edit := changeFollowed(t, followed, brokers)
+	if t.Partitions == nil {
+		edit.Configs = topicdefaults.Add(brokers, edit.Configs)
+	}
 	return edit, cmp.Or(err, brokers.CheckTopic(edit.Configs))
 }
 

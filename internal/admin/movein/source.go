@@ -7,6 +7,7 @@ import (
 
 	"varve/internal/client/kafkasource"
 	"varve/internal/config"
+	"varve/internal/replication/topicdefaults"
 )
 
 // sourceTopics returns the topics of Kafka that wanted accepts, by name. names are those to ask for; nil: all.
@@ -52,6 +53,7 @@ func (t *topic) fitSettings(kafka map[string]kafkasource.Setting, given map[stri
 			"delete.retention.ms in Kafka", t.tombstonesKept)
 	}
 	settings, notes, err := kafkasource.FitSettings(kafka, given, t.replicas, brokers)
+	settings = topicdefaults.Add(brokers, settings)
 	t.settings, t.effective, t.notes = settings, brokers.Topic(settings), append(t.notes, notes...)
 	if t.effective.CleanupCompact && !t.effective.RemoteCopy {
 		t.note("its copied records stay in the bucket, and are not compacted, until brokers have " +
