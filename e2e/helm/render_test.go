@@ -29,6 +29,7 @@ sasl: {existingSecret: sasl}`
 	insecure = `insecure: true`
 
 	ephemeral = `storage: {ephemeral: true, size: 2Gi}`
+	stateless = `stateless: true`
 
 	noRack   = `rack: {source: none}`
 	noBucket = `bucket: {enabled: false}`
@@ -90,6 +91,7 @@ func TestManifestsAreKubernetesTypes(t *testing.T) {
 		"one, without bucket": {required, insecure, `{replicas: 1, bucket: {enabled: false}, settings: null}`},
 		"exposed":             {required, secure, exposed},
 		"ephemeral, stopped":  {required, secure, ephemeral, `replicas: 0`},
+		"stateless":           {required, secure, stateless},
 		"everything":          {required, secure, monitored, everything},
 	} {
 		if out, err := helm(t, "lint --strict", values...); err != nil {
@@ -195,6 +197,7 @@ func TestNativeDrivers(t *testing.T) {
 // TestRefusals: values that are incomplete or not safe get a message that names what to change.
 func TestRefusals(t *testing.T) {
 	testenv.CI(t)
+	const pathVariable = `extraEnv: [{name: VARVE_DEFAULT_REPLICATION_PATH}]`
 	for want, values := range map[string][]string{
 		"set image.repository":          {},
 		"set postgres.existingSecret":   {},
@@ -214,6 +217,12 @@ func TestRefusals(t *testing.T) {
 		"ephemeral needs a bucket":      {required, secure, ephemeral, noBucket},
 		"1Gi or more":                   {required, secure, ephemeral, `storage: {size: 500Mi}`},
 		"remove varve.log.dir.max":      {required, secure, ephemeral, `settings: {varve.log.dir.max.bytes: -1}`},
+		"stateless needs a bucket":      {required, secure, stateless, noBucket},
+		"stateless needs tail objects":  {required, secure, stateless, `settings: {varve.tail.interval.ms: 0}`},
+		"pods have no volumes":          {required, secure, stateless, `storage: {className: fast}`},
+		"remove min.insync.replicas":    {required, secure, stateless, `settings: {min.insync.replicas: 2}`},
+		"remove varve.default.repl":     {required, secure, stateless, `settings: {varve.default.replication.path: x}`},
+		"which stateless sets":          {required, secure, stateless, pathVariable},
 		"brokers would be killed":       {required, secure, `settings: {varve.shutdown.timeout.ms: 60000}`},
 		"replicaCount":                  {required, secure, `replicaCount: 3`},
 		"remove authorizer.class.name":  {required, secure, `settings: {authorizer.class.name: ""}`},

@@ -34,6 +34,12 @@ func TestCombinedValues(t *testing.T) {
 		{ephemeral, `varve.log.dir.max.bytes: "1932735283"`, "--volume-size"},
 		{ephemeral, `varve.tier.cache.bytes: "214748364"`, "storageClassName"},
 		{`storage: {ephemeral: true}`, "ephemeral-storage: 100Gi", "varve.tier.cache.bytes"},
+		{`{}`, `storage: "100Gi"`, "varve.default.replication"},
+		{stateless, `emptyDir: {sizeLimit: "20Gi"}`, "volumeClaimTemplates"},
+		{stateless, `varve.log.dir.max.bytes: "19327352832"`, "--volume-size"},
+		{stateless, `varve.default.replication.path: "bucket"`, "default.replication.factor: 3"},
+		{stateless, `varve.default.replication.fallback: "none"`, "min.insync.replicas: 2"},
+		{`{stateless: true, replicas: 1, storage: {size: 2Gi}}`, "ephemeral-storage: 2Gi", "--low-defaults"},
 		{`replicas: 0`, "default.replication.factor: 3", "--low-defaults"},
 		// Released images refuse a file with these two settings.
 		{`{}`, `value: "50000"`, "varve.log.dir.max.bytes"},

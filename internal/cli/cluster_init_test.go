@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"varve/internal/cli/connect"
+	"varve/internal/config/configfile"
 	"varve/internal/test/testcli"
 	"varve/internal/test/testpg"
 )
@@ -48,8 +49,35 @@ func TestClusterInit(t *testing.T) {
 	}
 
 	mustRefuse(t, "has another varve.bucket.url", line("e --bucket s3://other")...)
+	mustRefuse(t, "has another varve.default.replication", line("e --stateless")...)
 	check(t, os.Remove(dir+"/ca.pem"))
 	mustRefuse(t, "put it back", line("e")...)
 	check(t, os.Truncate(dir+"/cluster.yaml", 0))
 	mustRefuse(t, "lacks listeners", line("e")...)
+}
+
+func TestClusterInitStateless(t *testing.T) {
+	t.Parallel()
+	setenv(t, connect.ProfilesFileEnv, filepath.Join(t.TempDir(), "profiles.yaml"))
+	dir := filepath.Join(t.TempDir(), "prod")
+	command := "cluster init " + dir + " a b c --stateless --bucket s3://history --url " + testpg.EmptyURL(t)
+
+	for setting, want := range map[string]string{
+		"varve.default.replication.fallback=direct": "needs varve.default.replication.fallback=none",
+		"min.insync.replicas=2":                     "leave out --set min.insync.replicas=2",
+		"varve.tail.interval.ms=0":                  "needs tail objects",
+	} {
+		mustRefuse(t, want, words(command+" --set "+setting)...)
+	}
+
+	mustSay(t, "the profile prod", words(command)...)
+	mustSay(t, "profile prod", "cluster", "init", dir, "d")
+	set, err := configfile.SettingsInFile(dir + "/hosts/d/varve.yaml")
+	check(t, err)
+	for name, want := range map[string]string{"default.replication.factor": "1", "min.insync.replicas": "1",
+		"varve.default.replication.path": "bucket", "varve.default.replication.fallback": "none", "node.id": ""} {
+		if set[name] != want {
+			t.Errorf("%s is %q, want %q", name, set[name], want)
+		}
+	}
 }

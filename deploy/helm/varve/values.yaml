@@ -11,6 +11,10 @@ image:
 # 0 stops all of them, and drains nothing.
 replicas: 3
 
+# true: pods need no volumes, and may vanish at any time. New topics have one replica, and writes wait for the bucket.
+# It implies storage.ephemeral. Read "Stateless brokers" in docs/kubernetes.md first.
+stateless: false
+
 # A Job before each upgrade and rollback. It checks the change, grows volumes, and drains brokers.
 hooks:
   enabled: true
@@ -92,14 +96,14 @@ audit:
   topic: "" # a topic that gets it
 
 # Settings of the brokers (docs/configuration.md). With three brokers or more, the chart begins with
-# default.replication.factor=3 and min.insync.replicas=2. Put numbers of more than 15 digits in quotes.
+# default.replication.factor=3 and min.insync.replicas=2, unless stateless. Put numbers of more than 15 digits in quotes.
 settings:
   log.retention.ms: auto # for ever, unless you set log.retention.hours or log.retention.minutes
 
 storage:
   # true: each pod has an emptyDir of this size instead of a volume. Read "Ephemeral disks" in docs/kubernetes.md first.
   ephemeral: false
-  size: 100Gi # raise it to grow the volumes
+  size: "" # empty: 100Gi, or 20Gi if stateless. Raise it to grow the volumes
   # Only for Argo CD and helm template: when you first change size, put its old value here.
   initialSize: ""
   className: "" # empty: the cluster's default

@@ -28,6 +28,7 @@ import (
 	"varve/internal/cli/secrets"
 	"varve/internal/config"
 	"varve/internal/config/configfile"
+	"varve/internal/replication/topicdefaults"
 	"varve/internal/store/postgres"
 )
 
@@ -35,6 +36,9 @@ const initLong = `Write a ready directory for each broker of a secure cluster, a
 
 The brokers get TLS, SCRAM logins, ACLs, an audit log and up to three replicas, and keep records for ever. The users
 broker and admin are created in Postgres. HOST is the name or address by which clients reach a broker.
+
+With --stateless, no broker needs its disk again. New topics have one replica, and a write is acknowledged when the
+bucket has it. Any broker takes their partitions over, also after a crash.
 
 Keep DIRECTORY: it has the certificate authority and the passwords. With it, the command adds hosts and needs no
 flags. For a host that it knows, it renews the certificate, which is valid for a year. Only the first run
@@ -47,10 +51,14 @@ const certificateLife = 365 * 24 * time.Hour
 
 var hostName = regexp.MustCompile(`^[a-zA-Z0-9]([a-zA-Z0-9.-]{0,251}[a-zA-Z0-9])?$`)
 
+// statelessSettings are those of --stateless.
+var statelessSettings = map[string]string{topicdefaults.Path: "bucket", topicdefaults.Fallback: "none"}
+
 // A setup is one run of varve cluster init.
 type setup struct {
 	dir, url, bucket, profile string
 	set                       []string
+	stateless                 bool
 	racks                     map[string]string // by host
 
 	secrets *secrets.Dir
@@ -78,6 +86,8 @@ func initCommand() *cobra.Command {
 	flags.StringVar(&s.bucket, "bucket", "", "URL of the bucket")
 	flags.StringVar(&s.profile, "name", "", "name of the administrator's profile (default: that of DIRECTORY)")
 	flags.StringArrayVar(&s.set, "set", nil, "`name=value` of a further setting for all brokers (repeatable)")
+	flags.BoolVar(&s.stateless, "stateless", false,
+		"for disks that may vanish: new topics have one replica, and writes wait for the bucket")
 	return cmd
 }
 
@@ -182,6 +192,10 @@ func (s *setup) settings() (map[string]string, error) {
 		"varve.http.security.protocol": "SASL_SSL", "varve.audit.log": "/var/log/varve/audit.log",
 		"log.dirs": "/var/lib/varve/log", "log.retention.ms": "-1", "auto.create.topics.enable": "false",
 		"default.replication.factor": strconv.Itoa(replicas), "min.insync.replicas": "2"})
+	if s.stateless {
+		maps.Copy(set, statelessSettings)
+		set["default.replication.factor"], set["min.insync.replicas"] = "1", "1"
+	}
 	for _, setting := range s.set {
 		name, value, found := strings.Cut(setting, "=")
 		if !found || len(config.UnknownNames(map[string]string{name: value})) > 0 {
@@ -189,9 +203,27 @@ func (s *setup) settings() (map[string]string, error) {
 		}
 		set[name] = value
 	}
-	_, wrong := config.Examine(set)
+	cfg, wrong := config.Examine(set)
 	_, err := buckets.ParseURL(s.bucket)
-	return set, errors.Join(append(wrong, err)...)
+	return set, errors.Join(append(wrong, err, topicdefaults.Check(cfg), s.checkStateless(cfg))...)
+}
+
+// checkStateless returns an error if cfg contradicts --stateless.
+func (s *setup) checkStateless(cfg *config.Broker) error {
+	if !s.stateless {
+		return nil
+	}
+	for _, name := range slices.Sorted(maps.Keys(statelessSettings)) {
+		if value, _ := cfg.Value(name); value != statelessSettings[name] {
+			return fmt.Errorf("--stateless needs %s=%s: leave out the flag, or --set %[1]s", name,
+				statelessSettings[name])
+		}
+	}
+	if least := cfg.Topic(nil).MinInsyncReplicas; least > cfg.DefaultReplicationFactor {
+		return fmt.Errorf("with --stateless, the bucket keeps records safe: leave out --set min.insync.replicas=%d, "+
+			"or raise default.replication.factor to it", least)
+	}
+	return nil
 }
 
 func (s *setup) load() (err error) {
@@ -205,7 +237,13 @@ func (s *setup) load() (err error) {
 		}
 	}
 
-	for _, given := range append(s.set, "varve.metadata.url="+s.url, "varve.bucket.url="+s.bucket) {
+	wanted := append(slices.Clone(s.set), "varve.metadata.url="+s.url, "varve.bucket.url="+s.bucket)
+	if s.stateless {
+		for _, name := range slices.Sorted(maps.Keys(statelessSettings)) {
+			wanted = append(wanted, name+"="+statelessSettings[name])
+		}
+	}
+	for _, given := range wanted {
 		if name, value, _ := strings.Cut(given, "="); value != "" && value != s.shared[name] {
 			return fmt.Errorf("%s has another %s: edit that file, or give a new directory", path, name)
 		}

@@ -33,11 +33,27 @@
 {{- $mistakes = append $mistakes "extraEnv: with VARVE_NODE_ID the hook would drain the wrong brokers: set hooks.enabled=false" -}}
 {{- end -}}
 
+{{- $ephemeral := empty $v.stateless | ternary "storage.ephemeral" "stateless" -}}
 {{- if and $v.storage.ephemeral (not $v.bucket.enabled) -}}
-{{- $mistakes = append $mistakes "storage.ephemeral needs a bucket: set bucket.enabled=true, or keep volumes" -}}
+{{- $mistakes = append $mistakes (print $ephemeral " needs a bucket: set bucket.enabled=true, or keep volumes") -}}
+{{- end -}}
+{{- if $v.stateless -}}
+{{- $settings := include "varve.settings" . | fromYaml -}}
+{{- if or $v.storage.className $v.storage.initialSize -}}
+{{- $mistakes = append $mistakes "stateless pods have no volumes: remove storage.className and storage.initialSize" -}}
+{{- end -}}
+{{- if gt (get $settings "min.insync.replicas" | int) (get $settings "default.replication.factor" | int) -}}
+{{- $mistakes = append $mistakes "settings: with stateless, the bucket keeps records safe: remove min.insync.replicas, or raise default.replication.factor to it" -}}
+{{- end -}}
+{{- if eq (get $settings "varve.tail.interval.ms" | toString) "0" -}}
+{{- $mistakes = append $mistakes "settings: stateless needs tail objects: remove varve.tail.interval.ms" -}}
+{{- end -}}
+{{- if include "varve.hasEnv" (list . "VARVE_DEFAULT_REPLICATION_PATH" "VARVE_DEFAULT_REPLICATION_FALLBACK") -}}
+{{- $mistakes = append $mistakes "extraEnv: remove VARVE_DEFAULT_REPLICATION_PATH and VARVE_DEFAULT_REPLICATION_FALLBACK, which stateless sets" -}}
+{{- end -}}
 {{- end -}}
 {{- if and $v.storage.ephemeral (include "varve.isLess" (list $v.storage.size "1Gi")) -}}
-{{- $mistakes = append $mistakes "storage.ephemeral needs a storage.size of 1Gi or more" -}}
+{{- $mistakes = append $mistakes (print $ephemeral " needs a storage.size of 1Gi or more") -}}
 {{- end -}}
 {{- if ge (get $v.settings "varve.shutdown.timeout.ms" | int64) (mul $v.terminationGracePeriodSeconds 1000) -}}
 {{- $mistakes = append $mistakes "settings: brokers would be killed within varve.shutdown.timeout.ms: remove it, and raise terminationGracePeriodSeconds" -}}
@@ -52,7 +68,7 @@
 {{- $mistakes = append $mistakes "chart 0.1.0 ignored your log.retention.hours or log.retention.minutes, which would now delete records: in settings, set log.retention.ms to null to accept that, or to -1 to keep them" -}}
 {{- end -}}
 {{- if ne (empty .spec.volumeClaimTemplates) (not (empty $v.storage.ephemeral)) -}}
-{{- $mistakes = append $mistakes "a StatefulSet cannot change storage.ephemeral: first upgrade to replicas=0, and delete the StatefulSet" -}}
+{{- $mistakes = append $mistakes (print "a StatefulSet cannot change " $ephemeral ": first upgrade to replicas=0, and delete the StatefulSet") -}}
 {{- else if .spec.volumeClaimTemplates -}}
 {{- $claim := (first .spec.volumeClaimTemplates).spec -}}
 {{- if ne ($claim.storageClassName | default "") ($v.storage.className | default "") -}}

@@ -8,6 +8,10 @@ and so do not run on disks whose records they would lose.
 */}}
 varve.log.dir.max.bytes: "{{ include "varve.quantity" .Values.storage.size | mulf 0.9 | int64 }}"
 {{- end }}
+{{- if .Values.stateless }}
+varve.default.replication.path: bucket
+varve.default.replication.fallback: none
+{{- end }}
 varve.http.listen: ":9644"
 {{ include "varve.listenerSettings" . }}
 {{- if .Values.insecure }}
@@ -46,9 +50,9 @@ varve.bucket.url: {{ .Values.bucket.url | quote }}
 
 {{/* The settings that the value `settings` may change. */}}
 {{- define "varve.defaultSettings" -}}
-{{- $brokers := int .Values.replicas | default 3 -}}
-default.replication.factor: {{ min 3 $brokers }}
-min.insync.replicas: {{ ge $brokers 3 | ternary 2 1 }}
+{{- $factor := empty .Values.stateless | ternary (int .Values.replicas | default 3 | min 3) 1 -}}
+default.replication.factor: {{ $factor }}
+min.insync.replicas: {{ eq (int $factor) 3 | ternary 2 1 }}
 {{- if and .Values.storage.ephemeral (include "varve.isLess" (list .Values.storage.size "10Gi")) }}
 varve.tier.cache.bytes: "{{ include "varve.quantity" .Values.storage.size | mulf 0.1 | int64 }}"
 {{- end }}

@@ -1,6 +1,6 @@
 {{/*
 Adds the defaults of values that chart 0.1.0 lacks: helm upgrade --reuse-values does not read the new values.yaml.
-Each file that needs these values begins with it.
+It also fills in what follows from stateless. Each file that needs these values begins with it.
 */}}
 {{- define "varve.defaults" -}}
 {{- range $name, $default := include "varve.newValues" . | fromYaml -}}
@@ -9,6 +9,10 @@ Each file that needs these values begins with it.
 {{- if kindIs "map" $default -}}
 {{- $_ := set $.Values $name (mergeOverwrite $default $given) -}}
 {{- end -}}
+{{- end -}}
+{{- $_ := set .Values.storage "size" (.Values.storage.size | default (empty .Values.stateless | ternary "100Gi" "20Gi")) -}}
+{{- if .Values.stateless -}}
+{{- $_ := set .Values.storage "ephemeral" true -}}
 {{- end -}}
 {{- end -}}
 
@@ -44,7 +48,7 @@ settings: {}
 {{/* Not empty if the number of brokers, and not the operator, has chosen less than the usual durability. */}}
 {{- define "varve.hasLowDefaults" -}}
 {{- range list "default.replication.factor" "min.insync.replicas" -}}
-{{- if and (has (int $.Values.replicas) (list 1 2)) (not (include "varve.isSet" (list $ .))) }}true{{ end -}}
+{{- if and (has (int $.Values.replicas) (list 1 2)) (not $.Values.stateless) (not (include "varve.isSet" (list $ .))) }}true{{ end -}}
 {{- end -}}
 {{- end -}}
 
