@@ -15,9 +15,10 @@ type partitionsPage struct {
 type partitionRow struct {
 	partition
 	kafkaops.LogRange
-	LocalStart int64
-	Usage      usage
-	Moving     bool // only replicas that a move adds are out of sync
+	LocalStart   int64
+	Usage        usage
+	Moving       bool // only replicas that a move adds are out of sync
+	BucketInSync bool
 }
 
 // PageNumber returns the page that has the partition in lists that are sorted by number.
@@ -45,9 +46,10 @@ func (v *visit) partitions() error {
 
 	local := v.listOffsets(all, kafkaops.EarliestLocal, false)
 	for _, p := range all {
-		name := p.PartitionName
+		name, state := p.PartitionName, v.stateOf(p.TopicID, p.Partition)
 		page.Partitions = append(page.Partitions, partitionRow{p, logs[name], local.At(name), usages[name],
-			len(p.ISR) < len(p.Replicas) && v.onlyGainsReplicas(p.TopicID, p.Partition)})
+			len(p.ISR) < len(p.Replicas) && v.onlyGainsReplicas(p.TopicID, p.Partition),
+			state != nil && state.BucketInSync})
 	}
 	return v.show("partitions", "topics", all[0].Topic, page)
 }

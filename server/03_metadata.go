@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"varve/internal/cluster/offsetsfeed"
+	"varve/internal/protocol"
 	"varve/metadata"
 )
 
@@ -166,6 +167,11 @@ func (s *Server) describeWanted(r *request, im *metadata.Image, w topicRef) (rt 
 		return forbiddenTopic(w), false
 	case w.topic != nil:
 		rt = describeTopic(im, w.topic, r.listener, req.Version)
+		if protocol.BucketInSync.In(&req.UnknownTags) {
+			for i, p := range w.topic.Partitions {
+				_ = protocol.BucketInSync.SetJSON(&rt.Partitions[i].UnknownTags, p.BucketInSync) // always encodes
+			}
+		}
 	default:
 		rt = refuseTopic(w)
 	}

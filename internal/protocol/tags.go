@@ -56,6 +56,9 @@ const Pointers Tag = 0x76617286
 // WantsBytes is empty in the Fetch request of a follower that cannot read the bucket.
 const WantsBytes Tag = 0x76617287
 
+// BucketInSync is empty in a Metadata request, and has a JSON boolean in each partition of its response.
+const BucketInSync Tag = 0x76617288
+
 // Set adds the field to tags, which keep value.
 func (t Tag) Set(tags *kmsg.Tags, value []byte) { tags.Set(uint32(t), value) }
 

@@ -61,9 +61,10 @@ func partitionsListCommand() *cobra.Command {
 				if err != nil {
 					return err
 				}
-				listed, t := topic.ListPartitions(slices.DeleteFunc(partitions, func(p kafkaops.PartitionInfo) bool {
+				partitions = slices.DeleteFunc(partitions, func(p kafkaops.PartitionInfo) bool {
 					return slices.ContainsFunc(brokers, func(id int32) bool { return !slices.Contains(p.Replicas, id) })
-				}))
+				})
+				listed, t := topic.ListPartitions(ctx, a.Client, partitions)
 				return a.Print(cmd.OutOrStdout(), listed, t)
 			})
 		},

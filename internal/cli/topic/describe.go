@@ -42,6 +42,8 @@ type PartitionReport struct {
 	Epoch     int32   `json:"epoch"`
 	Replicas  []int32 `json:"replicas"`
 	ISR       []int32 `json:"isr"`
+	// BucketInSync says that the bucket has all committed records. nil: the broker does not tell.
+	BucketInSync *bool `json:"bucket_in_sync"`
 	// The first offset, and that of the next record. nil: nobody can say, as without a leader.
 	Start *int64 `json:"log_start_offset"`
 	End   *int64 `json:"high_watermark"`
@@ -137,11 +139,13 @@ func describeTopic(ctx context.Context, client *kgo.Client, name string) (*Topic
 		Size: Size(kafkaops.TotalSize(sizes))}
 	// Errors of partitions are among the offsets. The rest of the topic is shown without them.
 	logs := kafkaops.LogRanges(ctx, kafkaops.Retrying(client), partitions, false)
+	inBucket := kafkaops.BucketInSync(ctx, client, partitions)
 	for _, p := range topic.Partitions.Sorted() {
+		key := kafkaops.PartitionName{Topic: name, Partition: p.Partition}
 		reported := PartitionReport{Partition: p.Partition, Leader: p.Leader, Epoch: p.LeaderEpoch,
 			Replicas: slices.Concat([]int32{}, p.Replicas), ISR: slices.Concat([]int32{}, p.ISR),
-			Size: Size(sizes[p.Partition])}
-		log := logs[kafkaops.PartitionName{Topic: name, Partition: p.Partition}]
+			BucketInSync: inBucket[key], Size: Size(sizes[p.Partition])}
+		log := logs[key]
 		reported.Start, reported.End = kafkaops.OrNil(log.Start), kafkaops.OrNil(log.End)
 		if log.Err != nil {
 			reported.Error = kafkaops.Reason(log.Err)
@@ -196,8 +200,8 @@ func (r *TopicReport) tables(wanted topicSections) []*textfmt.Table {
 		Header: []string{"PARTITION", "LEADER", "EPOCH", "REPLICAS", "ISR",
 			"LOG-START-OFFSET", "HIGH-WATERMARK", "ERROR"}, Wide: []string{"ERROR"}}
 	for _, p := range r.Partitions {
-		partitions.Add(p.Partition, p.Leader, p.Epoch, p.Replicas, p.ISR, textfmt.OrDash(p.Start),
-			textfmt.OrDash(p.End), p.Error)
+		partitions.Add(p.Partition, p.Leader, p.Epoch, p.Replicas, withBucket(p.ISR, p.BucketInSync),
+			textfmt.OrDash(p.Start), textfmt.OrDash(p.End), p.Error)
 	}
 
 	configs := &textfmt.Table{Title: "CONFIGS", Header: []string{"KEY", "VALUE", "SOURCE"}}

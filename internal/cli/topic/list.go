@@ -79,7 +79,7 @@ func List(ctx context.Context, client *kgo.Client, topics kadm.TopicDetails,
 	if detailed {
 		partitions := kafkaops.Partitions(topics)
 		sizes = kafkaops.SizesOf(ctx, client, partitions)
-		listed, table := ListPartitions(partitions)
+		listed, table := ListPartitions(ctx, client, partitions)
 		for _, p := range listed {
 			details[p.Topic] = append(details[p.Topic], p)
 		}
