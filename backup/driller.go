@@ -81,7 +81,7 @@ func (d *Driller) drillIfDue(ctx context.Context) error {
 		return jobs.ErrSkipped
 	}
 
-	// A new cluster has no backup in its first minute.
+	// A new cluster may have no backup yet.
 	keys, err := list(ctx, d.cfg.Drill.Bucket)
 	if err != nil || len(keys) == 0 {
 		return cmp.Or(err, jobs.ErrSkipped)

@@ -20,8 +20,9 @@ type Target interface {
 }
 
 // ErrNone says that there is no checkpoint.
-var ErrNone = errors.New("the bucket has no backup of the metadata: it is another bucket or prefix, its cluster " +
-	"never ran a version that makes them, or varve.backup.interval.ms is 0")
+var ErrNone = errors.New("the bucket has no backup of the metadata: it is another bucket or prefix, or its " +
+	"cluster has written none, because it ended during its first start (up to 0.4.0, its first minute), its " +
+	"backups failed, or varve.backup.interval.ms is 0")
 
 // errAbandoned says that all checkpoints are of abandoned incarnations.
 var errAbandoned = errors.New("the backups of the metadata are all of a restored cluster from which the bucket was " +

@@ -166,17 +166,8 @@ func (w *Writer) thinOut(ctx context.Context) {
 
 // Save stores the present state of the database, unless the last checkpoint has it.
 func (w *Writer) Save(ctx context.Context) error {
-	// A restore would take a checkpoint of a cluster that was replaced for the newest one.
-	if err := w.cfg.ProveOwnership(ctx); err != nil {
-		return fmt.Errorf("asking whose the bucket is: %w", err)
-	}
-
-	if w.last == nil {
-		last, err := newest(ctx, w.cfg.Bucket)
-		if err != nil {
-			return err
-		}
-		w.last = last
+	if err := w.prepare(ctx); err != nil {
+		return err
 	}
 
 	base := w.last
@@ -204,6 +195,49 @@ func (w *Writer) Save(ctx context.Context) error {
 		return err
 	}
 	return w.publish(ctx, next)
+}
+
+// Flush is Save for a broker that stops, on duty or not. It adds only changes to the bucket's newest checkpoint, even
+// if a full one is due, and several brokers may do so at once. Run must have returned.
+func (w *Writer) Flush(ctx context.Context) error {
+	w.last, w.later = nil, false
+	if err := w.prepare(ctx); err != nil {
+		return err
+	}
+
+	plan := planTables(w.last, planChanges)
+	next, err := w.makeCheckpoint(ctx, w.last, plan, nil)
+	if err == nil && !plan.isSound(w.last, next) {
+		next, err = w.makeCheckpoint(ctx, w.last, nil, nil)
+	}
+	w.badDisk = w.badDisk || errors.Is(err, spill.ErrDamaged)
+	if err != nil {
+		return err
+	}
+
+	// After a first checkpoint, publish would delete the newer ones of the brokers that stop with this one.
+	if w.last == nil {
+		_, err = next.write(ctx, w.cfg.Bucket)
+		return err
+	}
+	return w.publish(ctx, next)
+}
+
+// prepare makes sure that the bucket is this cluster's, and reads w.last from it if that is not known.
+func (w *Writer) prepare(ctx context.Context) error {
+	// A restore would take a checkpoint of a cluster that was replaced for the newest one.
+	if err := w.cfg.ProveOwnership(ctx); err != nil {
+		return fmt.Errorf("asking whose the bucket is: %w", err)
+	}
+	if w.last != nil {
+		return nil
+	}
+
+	last, err := newest(ctx, w.cfg.Bucket)
+	if err == nil {
+		w.last = last
+	}
+	return err
 }
 
 // publish writes the index of next, unless the last checkpoint has the same state.

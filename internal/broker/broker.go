@@ -41,6 +41,7 @@ import (
 	"varve/internal/registry/changelog"
 	"varve/internal/replication/bucketpath"
 	"varve/internal/replication/commits"
+	"varve/internal/replication/topicdefaults"
 	"varve/internal/share"
 	"varve/internal/share/deadletter"
 	"varve/internal/share/persister"
@@ -118,8 +119,9 @@ type broker struct {
 	offsetsFeed  *offsetsfeed.Feed
 	tables       tables
 
-	commitSearches singleflight.Group // by producer
-	healthProbes   singleflight.Group // by what is probed
+	commitSearches singleflight.Group         // by producer
+	healthProbes   singleflight.Group         // by what is probed
+	fenceProbe     atomic.Pointer[fenceProbe] // the last one; nil: none
 	losses         lossCache
 }
 
@@ -144,6 +146,9 @@ func RunBroker(ctx context.Context, cfg *config.Broker, log *slog.Logger, reg pr
 	defer b.end(nil)
 	defer func() { err = errors.Join(err, b.close()) }()
 
+	if err := topicdefaults.Check(cfg); err != nil {
+		return err
+	}
 	for _, note := range cfg.Notes() {
 		log.Warn("a setting has no effect", "hint", note)
 	}
@@ -256,7 +261,10 @@ func (b *broker) serve(ctx, deadline context.Context, ready func(addr net.Addr))
 	endWork()
 	working.Wait()
 	stop.WarnOfLocalTopics()
-	return errors.Join(endedBy(ctx), err, undrained)
+	if failure := endedBy(ctx); failure != nil {
+		return errors.Join(failure, err, undrained)
+	}
+	return errors.Join(err, b.writeLastBackup(deadline), undrained)
 }
 
 // build makes all components. Nothing of it can be seen from outside but the listeners, which

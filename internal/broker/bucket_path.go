@@ -9,6 +9,7 @@ import (
 
 	"varve/internal/admin/health"
 	"varve/internal/replication/bucketpath"
+	"varve/internal/replication/topicdefaults"
 	"varve/metadata"
 	"varve/replica"
 )
@@ -29,7 +30,34 @@ func (b *broker) replicationFacts() *health.ReplicationFacts {
 	paths := b.paths()
 	return &health.ReplicationFacts{Fallback: slices.Collect(maps.Keys(paths[bucketpath.Fallback])),
 		Refusing:      slices.Collect(maps.Keys(paths[bucketpath.Refusing])),
-		SlowProducers: b.replication.Producers.Names(time.Now())}
+		SlowProducers: b.replication.Producers.Names(time.Now()), ByDefault: topicdefaults.ViaBucket(b.current()),
+		CanFence: b.canFence()}
+}
+
+// fenceProbeLife is how long health reports go by one probe of the store, which takes two PUTs.
+const fenceProbeLife = 10 * time.Minute
+
+// A fenceProbe is what the store has answered at some time.
+type fenceProbe struct {
+	at       time.Time
+	canFence bool
+}
+
+// canFence returns health.ReplicationFacts.CanFence. It takes up to storeProbeTimeout.
+func (b *broker) canFence() *bool {
+	if b.bucket == nil || !b.node.IsController() || !health.NeedsFences(b.publisher.Image()) {
+		return nil
+	}
+	if last := b.fenceProbe.Load(); last != nil && time.Since(last.at) < fenceProbeLife {
+		return new(last.canFence)
+	}
+
+	canFence, err := sharedProbe(&b.healthProbes, "fence", storeProbeTimeout, b.tier.CanFence)
+	if err != nil {
+		return nil
+	}
+	b.fenceProbe.Store(&fenceProbe{at: time.Now(), canFence: canFence})
+	return &canFence
 }
 
 var pathPartitions = prometheus.NewDesc("varve_replication_path_partitions",

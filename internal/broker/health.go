@@ -140,8 +140,7 @@ func (a assessor) factsOf(other *metadata.Broker) (*health.BrokerFacts, error) {
 
 func (a assessor) ownFacts() *health.BrokerFacts {
 	b := a.b
-	facts := &health.BrokerFacts{Version: buildinfo.Version(), StalledMoves: b.balancer.StalledMoves(),
-		Replication: b.replicationFacts()}
+	facts := &health.BrokerFacts{Version: buildinfo.Version(), StalledMoves: b.balancer.StalledMoves()}
 	if err := b.publisher.Err(); err != nil {
 		facts.PostgresError = err.Error()
 	}
@@ -149,6 +148,7 @@ func (a assessor) ownFacts() *health.BrokerFacts {
 	// Beside the probe of the bucket: one after the other, they could outlast peerProbeTimeout.
 	var probing sync.WaitGroup
 	defer probing.Wait()
+	probing.Go(func() { facts.Replication = b.replicationFacts() })
 	probing.Go(func() { facts.Queues, _ = sharedProbe(&b.healthProbes, "queues", storeProbeTimeout, b.queueFacts) })
 	if b.bucket != nil {
 		_, sizes := b.tier.Sizes()

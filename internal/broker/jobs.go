@@ -46,7 +46,7 @@ func (b *broker) runJobs(ctx context.Context, isController func() bool) {
 			Now: time.Now, Logger: b.log}))
 	}
 	if b.backups != nil {
-		all = append(all, b.shareBackupJob())
+		all = append(all, b.firstBackupJob(), b.shareBackupJob())
 	}
 	if b.liveness != nil {
 		all = append(all, jobs.Job{Name: "restore-probe", Every: liveness.RespondInterval, RunOnce: b.liveness.RunOnce})

@@ -17,8 +17,8 @@ func (b *broker) wireSchemaLog(ctx context.Context) error {
 	return preflight.WithPostgres(ctx, b.log, func() error { return b.schemaLog.Load(ctx) })
 }
 
-// schemaLogJob is the log's job. The first schema also triggers a backup: a restore needs one, and a new cluster
-// would have none for a whole interval.
+// schemaLogJob is the log's job. The first schema also triggers a backup: a restore needs one, and that of the
+// cluster's start may have failed.
 func (b *broker) schemaLogJob() jobs.Job {
 	isEmpty := func() bool { return b.schemaLog.State().Stats().Versions == 0 }
 	job, wasEmpty := b.schemaLog.Job(), isEmpty()

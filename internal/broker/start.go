@@ -106,7 +106,8 @@ func (b *Broker) RegistryURL() string { return b.registry }
 // Metrics returns what /metrics serves.
 func (b *Broker) Metrics() prometheus.Gatherer { return b.metrics }
 
-// Wait returns when the broker has stopped: nil if it was told to, and its disks can go. See ErrDiskNeeded.
+// Wait returns when the broker has stopped: nil if it was told to, and its disks can go. See ErrDiskNeeded and
+// ErrNotBackedUp.
 func (b *Broker) Wait() error {
 	<-b.done
 	return b.err

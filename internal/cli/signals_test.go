@@ -123,5 +123,5 @@ func TestStartWithoutObjectStore(t *testing.T) {
 	p, _, _ := startBroker(t, map[string]string{
 		"varve.bucket.url": "minio://logs?secure=false&endpoint=" + testcli.GoneServer(t)})
 	p.Await(t, "object store not reachable")
-	p.Stop(t)
+	p.Broker.StopInOutage(t)
 }

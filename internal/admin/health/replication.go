@@ -1,10 +1,14 @@
 package health
 
 import (
+	"cmp"
+	"fmt"
 	"maps"
 	"slices"
 
 	"varve/internal/base/textfmt"
+	"varve/internal/config"
+	"varve/internal/config/feature"
 	"varve/internal/replication/bucketpath"
 	"varve/metadata"
 )
@@ -14,6 +18,10 @@ type ReplicationFacts struct {
 	Fallback      []metadata.TopicID `json:"fallback,omitempty"`
 	Refusing      []metadata.TopicID `json:"refusing,omitempty"`
 	SlowProducers []string           `json:"slowProducers,omitempty"`
+	// ByDefault says that the broker gives new topics that path.
+	ByDefault bool `json:"byDefault,omitempty"`
+	// CanFence says whether the store can fence a broker. Only the controller tells it, if NeedsFences.
+	CanFence *bool `json:"canFence,omitempty"`
 }
 
 // CountViaBucket returns how many topics have varve.replication.path=bucket.
@@ -26,17 +34,55 @@ func CountViaBucket(im *metadata.Image) (n int) {
 	return n
 }
 
-// checkReplication returns no check while all topics replicate directly.
+// NeedsFences reports whether a topic relies on a takeover from the bucket to outlast the crash of one broker.
+func NeedsFences(im *metadata.Image) bool {
+	viaBucket, _ := withOneReplica(im)
+	return len(viaBucket) > 0
+}
+
+// withOneReplica returns the topics of users that have a partition with one replica, by their path.
+func withOneReplica(im *metadata.Image) (viaBucket, direct []metadata.TopicID) {
+	isSingle := func(p *metadata.Partition) bool { return len(p.Replicas) == 1 }
+	for id, t := range im.Topics {
+		switch {
+		case !t.IsVisible() || t.IsInternal() || !slices.ContainsFunc(t.Partitions, isSingle):
+		case bucketpath.Uses(im, metadata.TopicPartition{TopicID: id}):
+			viaBucket = append(viaBucket, id)
+		default:
+			direct = append(direct, id)
+		}
+	}
+	return viaBucket, direct
+}
+
+// countInSync returns of how many partitions that replicate through the bucket it is in sync, and how many there are.
+func countInSync(im *metadata.Image) (inSync, all int) {
+	for id, t := range im.Topics {
+		if !t.IsVisible() || !bucketpath.Uses(im, metadata.TopicPartition{TopicID: id}) {
+			continue
+		}
+		all += len(t.Partitions)
+		for _, p := range t.Partitions {
+			if p.BucketInSync {
+				inSync++
+			}
+		}
+	}
+	return inSync, all
+}
+
+// checkReplication returns no check while all topics replicate directly, and new ones will.
 func (r *Report) checkReplication(s State) []Check {
 	n, c := CountViaBucket(s.Image), Check{Name: "replication"}
-	if n == 0 {
-		return nil
-	}
 	var all ReplicationFacts
 	for _, b := range r.reporting(s, &c) {
 		if f := b.Facts.Replication; f != nil {
 			all.Fallback, all.Refusing = append(all.Fallback, f.Fallback...), append(all.Refusing, f.Refusing...)
+			all.ByDefault, all.CanFence = all.ByDefault || f.ByDefault, cmp.Or(all.CanFence, f.CanFence)
 		}
+	}
+	if n == 0 && !all.ByDefault {
+		return nil
 	}
 
 	if len(all.Refusing) > 0 {
@@ -46,7 +92,33 @@ func (r *Report) checkReplication(s State) []Check {
 		c.add(Warning, "fallen back to direct replication until the bucket has worked for 30 s: %s",
 			s.nameTopics(all.Fallback))
 	}
-	return []Check{c.orElse(OK, "%s through the bucket", textfmt.Count(n, "topic"))}
+	s.checkTakeovers(&c, all)
+
+	detail := textfmt.Count(n, "topic") + " through the bucket"
+	if inSync, of := countInSync(s.Image); of > 0 && s.Image.CheckLevel(feature.BucketInSync) == nil {
+		detail += fmt.Sprintf(", which is in sync for %d of %s", inSync, textfmt.Count(of, "partition"))
+	}
+	return []Check{c.orElse(OK, "%s", detail)}
+}
+
+// checkTakeovers notes in c the topics with one replica that a crash would leave offline against expectation.
+func (s State) checkTakeovers(c *Check, facts ReplicationFacts) {
+	const waits = "after a crash, topics with one replica wait for their disk, because "
+	viaBucket, direct := withOneReplica(s.Image)
+	switch {
+	case len(viaBucket) == 0:
+	case s.Image.CheckLevel(feature.BucketInSync) != nil:
+		c.add(Warning, waits+"the feature level is below %d: %s", feature.BucketInSync, s.nameTopics(viaBucket))
+	case facts.CanFence == nil:
+		c.add(Unknown, "the controller does not report whether the store can fence a broker")
+	case !*facts.CanFence:
+		c.add(Warning, waits+"the store ignores if-none-match: %s", s.nameTopics(viaBucket))
+	}
+
+	if facts.ByDefault && len(direct) > 0 {
+		c.add(Warning, waits+"they lack %s=bucket, which new topics get: %s", config.ReplicationPath,
+			s.nameTopics(direct))
+	}
 }
 
 func (s State) nameTopics(ids []metadata.TopicID) string {

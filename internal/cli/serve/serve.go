@@ -107,12 +107,18 @@ func OnHurry(ctx context.Context, hurry <-chan struct{}, f func()) (stop func())
 	}
 }
 
-// statusDiskNeeded is the exit status for broker.ErrDiskNeeded.
-const statusDiskNeeded = 3
+// The exit statuses for broker.ErrDiskNeeded and broker.ErrNotBackedUp.
+const (
+	statusDiskNeeded  = 3
+	statusNotBackedUp = 4
+)
 
 func withStatus(err error) error {
-	if errors.Is(err, broker.ErrDiskNeeded) {
+	switch {
+	case errors.Is(err, broker.ErrDiskNeeded):
 		return &output.ExitError{Code: statusDiskNeeded, Err: err}
+	case errors.Is(err, broker.ErrNotBackedUp):
+		return &output.ExitError{Code: statusNotBackedUp, Err: err}
 	}
 	return err
 }

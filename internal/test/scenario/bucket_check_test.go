@@ -18,14 +18,17 @@ func urlOf(s *buckettest.Store) string {
 	return "s3://varve/p?region=" + s.Region + "&endpoint=" + url.QueryEscape("http://"+s.Endpoint)
 }
 
-// TestBucketCheck: each store that people have passes, and is left as it was.
+// TestBucketCheck: each store that people have passes, and is left as it was. One that ignores or rejects
+// if-none-match gets a warning.
 func TestBucketCheck(t *testing.T) {
 	t.Parallel()
 	for _, kind := range buckettest.Kinds {
 		t.Run(kind.Name, func(t *testing.T) {
 			s := kind.Start(t)
 			said, err := runVarve(t, "bucket", "check", "--url", urlOf(s))
-			if err != nil || strings.Count(said, " ok\n") != 4 || strings.Contains(said, "warning") ||
+			if err != nil || strings.Count(said, " ok\n") != 4 || strings.Contains(said, "varve topic erase") ||
+				strings.Contains(said, "warning") == kind.Conditions ||
+				strings.Contains(said, "cannot fence a broker") == kind.Conditions ||
 				strings.Contains(said, "versions") != (kind.Versioning != "") {
 				t.Errorf("%v\n%s", err, said)
 			}
@@ -59,7 +62,7 @@ func TestBrokerAtB2(t *testing.T) {
 	t.Parallel()
 	s := buckettest.B2.Start(t)
 	p, _, _ := startBroker(t, map[string]string{"varve.bucket.url": urlOf(s)})
-	if keys := s.Keys(); !slices.Equal(keys, []string{"p/varve-owner"}) ||
+	if keys := s.Keys(); !slices.Contains(keys, "p/varve-owner") ||
 		strings.Contains(p.Said(), "not reachable") {
 		t.Errorf("%q\n%s", keys, p.Said())
 	}

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"os"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -154,9 +155,13 @@ func (c *tieredCluster) blockTails() {
 	c.blocked = true
 }
 
-// lose ends all brokers, and returns when they are gone.
+// lose ends all brokers, and returns when they are gone. Those that cannot be killed stop, and the backups of their
+// stop are removed.
 func (c *tieredCluster) lose() {
 	c.t.Helper()
+	if !c.killable {
+		defer c.removeBackupsBut(c.backups())
+	}
 	for _, p := range c.brokers {
 		if c.killable && p.Broker != nil && p.Broker.Up() {
 			p.Broker.Pause(c.t) // or the last ones might fence the first
@@ -174,6 +179,21 @@ func (c *tieredCluster) lose() {
 	}
 	c.built.UnblockTails(c.t)
 	c.blocked = false
+}
+
+// backups returns the paths of the indexes of all backups.
+func (c *tieredCluster) backups() []string {
+	paths, err := filepath.Glob(filepath.Join(c.bucket, "backup", "*"))
+	check(c.t, err)
+	return paths
+}
+
+func (c *tieredCluster) removeBackupsBut(kept []string) {
+	for _, path := range c.backups() {
+		if !slices.Contains(kept, path) {
+			check(c.t, os.Remove(path))
+		}
+	}
 }
 
 // tryRestore runs varve restore into a database. It does not wait for signs of life.

@@ -9,8 +9,9 @@ import (
 )
 
 const (
-	statusDiskNeeded = 3
-	hurryInterval    = 100 * time.Millisecond
+	statusDiskNeeded  = 3
+	statusNotBackedUp = 4
+	hurryInterval     = 100 * time.Millisecond
 )
 
 // ErrDiskNeeded stands for exit status 3 of a broker in this process. Tests use IsDiskNeeded.
@@ -22,8 +23,17 @@ func IsDiskNeeded(err error) bool {
 	return errors.Is(err, ErrDiskNeeded) || errors.As(err, &exit) && exit.ExitCode() == statusDiskNeeded
 }
 
+// ErrNotBackedUp stands for exit status 4 of a broker in this process. Tests use IsNotBackedUp.
+var ErrNotBackedUp = errors.New("exit status 4")
+
+// IsNotBackedUp reports whether an error of TryStop means exit status 4: the last backup has failed.
+func IsNotBackedUp(err error) bool {
+	var exit *exec.ExitError
+	return errors.Is(err, ErrNotBackedUp) || errors.As(err, &exit) && exit.ExitCode() == statusNotBackedUp
+}
+
 // StopInOutage is Stop for a broker that may be unable to hand its partitions over. It waits only a few seconds
-// for the bucket, Postgres and other brokers, and may end with exit status 0 or 3.
+// for the bucket, Postgres and other brokers, and may end with exit status 0, 3 or 4.
 func (b *Broker) StopInOutage(t testing.TB) {
 	t.Helper()
 	b.end(t, b.TryStopInOutage)
@@ -43,7 +53,7 @@ func (b *Broker) TryStopInOutage() error {
 		select {
 		case err := <-stopped:
 			// A stop that hangs ends with status 3 too, at its timeout.
-			if IsDiskNeeded(err) && !strings.Contains(err.Error(), "varve.shutdown.timeout.ms") {
+			if IsNotBackedUp(err) || IsDiskNeeded(err) && !strings.Contains(err.Error(), "varve.shutdown.timeout.ms") {
 				return nil
 			}
 			return err

@@ -57,8 +57,11 @@ type launched struct{ *broker.Broker }
 
 func (l launched) Wait() error {
 	err := l.Broker.Wait()
-	if errors.Is(err, broker.ErrDiskNeeded) {
+	switch {
+	case errors.Is(err, broker.ErrDiskNeeded):
 		return fmt.Errorf("%w (%w)", err, testcluster.ErrDiskNeeded)
+	case errors.Is(err, broker.ErrNotBackedUp):
+		return fmt.Errorf("%w (%w)", err, testcluster.ErrNotBackedUp)
 	}
 	return err
 }
