@@ -87,7 +87,7 @@ func (w *world) erase(i int, key string) {
 func (w *world) heal(i int, keyOf func(*metadata.RemoteSegment) string) {
 	w.rewrite("a healing", i, func(m *Manager, row *metadata.RemoteSegment) error {
 		delete(w.cloud.objects, keyOf(row))
-		return m.repairer.RepairRemote(w.t.Context(), w.leader, w.epoch, row.ID)
+		return m.repairer.RepairRemote(w.t.Context(), w.leader, w.epoch, row)
 	})
 }
 

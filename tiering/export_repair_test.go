@@ -3,12 +3,11 @@ package tiering
 import (
 	"context"
 
-	"github.com/google/uuid"
-
+	"varve/metadata"
 	"varve/tiering/internal/tier"
 )
 
 // RepairRemote uploads a damaged segment again from the replicas of p.
-func (m *Manager) RepairRemote(ctx context.Context, p tier.Repairable, id uuid.UUID) error {
-	return m.repairer.RepairRemote(ctx, p, p.LeaderEpoch(), id)
+func (m *Manager) RepairRemote(ctx context.Context, p tier.Repairable, row *metadata.RemoteSegment) error {
+	return m.repairer.RepairRemote(ctx, p, p.LeaderEpoch(), row)
 }

@@ -58,7 +58,7 @@ func (s *stack) repairWith(batches []byte) bool {
 	s.t.Helper()
 	old := s.live()[0]
 	s.spoil(tiering.LogKey(&old), gone)
-	must(s.t, s.tier.RepairRemote(s.t.Context(), otherReplica{s.partition, batches}, old.ID))
+	must(s.t, s.tier.RepairRemote(s.t.Context(), otherReplica{s.partition, batches}, &old))
 	row := s.live()[0]
 	if row.ID == old.ID {
 		return false

@@ -225,7 +225,7 @@ func TestDamagedKeyFilters(t *testing.T) {
 				t.Errorf("%s: %v", name, err)
 			}
 		}
-		must(t, s.tier.RepairRemote(t.Context(), s.partition, row.ID))
+		must(t, s.tier.RepairRemote(t.Context(), s.partition, &row))
 		s.wantFilter(s.live()[0], "a")
 	}
 }

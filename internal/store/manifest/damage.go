@@ -23,13 +23,6 @@ const refusalHolds = time.Hour
 // have the records.
 func (s *Store) ReportDamage(ctx context.Context, id uuid.UUID, problem string) (refused string, err error) {
 	err = s.db.Update(ctx, db.TieringOp("report a damaged segment"), func(ctx context.Context, tx pgx.Tx) error {
-		// Replaced and removed segments need their reports no longer. Nobody else deletes those.
-		_, err := tx.Exec(ctx, `DELETE FROM damaged_segment d WHERE NOT EXISTS
-			(SELECT FROM remote_segment s WHERE s.segment_id = d.segment_id AND state = 1)`)
-		if err != nil {
-			return err
-		}
-
 		rows, err := tx.Query(ctx, `INSERT INTO damaged_segment AS d (segment_id, problem)
 			SELECT segment_id, $2 FROM remote_segment WHERE state = 1 AND segment_id =
 				coalesce((SELECT o.segment_id FROM remote_segment f JOIN remote_segment o ON o.segment_id = f.shares
@@ -47,6 +40,16 @@ func (s *Store) ReportDamage(ctx context.Context, id uuid.UUID, problem string) 
 	return refused, err
 }
 
+// pruneReports deletes the reports about segments that are not live any more, which every query passes over. The
+// subquery is a lookup for each report, whereas Postgres would scan all segments for NOT EXISTS.
+func pruneReports(ctx context.Context, tx pgx.Tx) error {
+	_, err := tx.Exec(ctx, `DELETE FROM damaged_segment WHERE segment_id IN (
+		SELECT segment_id FROM damaged_segment AS d
+		WHERE (SELECT state FROM remote_segment AS s WHERE s.segment_id = d.segment_id) IS DISTINCT FROM 1
+		FOR UPDATE SKIP LOCKED)`)
+	return err
+}
+
 // DamagedSegments lists live segments that were reported and may be uploaded again, of all
 // partitions, by offset: at most limit of those that come after the segment after. The zero value
 // comes before all. One whose index is withdrawn is always listed: nobody else notices its return.
@@ -54,11 +57,12 @@ func (s *Store) DamagedSegments(ctx context.Context, after metadata.RemoteSegmen
 	limit int) ([]metadata.RemoteSegment, error) {
 	var out []metadata.RemoteSegment
 	err := s.db.Query(ctx, db.TieringOp("list damaged segments"), func(ctx context.Context, q db.Querier) error {
-		rows, err := q.Query(ctx, `SELECT `+SegmentColumns+` FROM remote_segment
-			WHERE state = 1 AND segment_id IN (SELECT segment_id FROM damaged_segment AS d
-					WHERE refused = ''
-						OR at_restore AND (SELECT idx_bytes = 0 FROM remote_segment WHERE segment_id = d.segment_id))
-				AND (topic_id, partition, base_offset) > ($2, $3, $4)
+		// OFFSET 0 makes Postgres look up the segment of each report. For a join it may scan all segments.
+		rows, err := q.Query(ctx, `SELECT `+SegmentColumns+` FROM (
+				SELECT s.* FROM damaged_segment AS d,
+					LATERAL (SELECT * FROM remote_segment WHERE segment_id = d.segment_id OFFSET 0) AS s
+				WHERE (d.refused = '' OR d.at_restore) AND (d.refused = '' OR s.idx_bytes = 0)) AS remote_segment
+			WHERE state = 1 AND (topic_id, partition, base_offset) > ($2, $3, $4)
 			ORDER BY topic_id, partition, base_offset LIMIT $1`,
 			limit, after.TopicPartition.TopicID, after.TopicPartition.Partition, after.BaseOffset)
 		if err != nil {

@@ -37,7 +37,8 @@ func (s *Store) LastWithoutDigest(ctx context.Context, tp metadata.TopicPartitio
 	const (
 		live     = ` FROM remote_segment WHERE topic_id = $1 AND partition = $2 AND state = 1 AND `
 		lastThat = ` AND records_digest IS NULL AND shares IS NULL
-			AND segment_id NOT IN (SELECT segment_id FROM damaged_segment) ORDER BY end_offset DESC LIMIT 1`
+			AND NOT EXISTS (SELECT FROM damaged_segment AS d WHERE d.segment_id = remote_segment.segment_id)
+			ORDER BY end_offset DESC LIMIT 1`
 	)
 	err = s.db.Query(ctx, db.TieringOp("find a missing digest"), func(ctx context.Context, q db.Querier) error {
 		// Each new leader asks, so both halves search a range of an index.

@@ -329,6 +329,7 @@ func (s *Store) MarkGone(ctx context.Context, ids []uuid.UUID) error {
 // PruneLedger forgets up to limit segments that have been gone for longer than keep, and returns
 // how many. One that another segment still names stays (RemoteSegment.Shares): a restored database
 // may have lost that the objects are gone for both. So does an accepted loss.
+// Reports of damage go as soon as their segment is not live.
 func (s *Store) PruneLedger(ctx context.Context, keep time.Duration, limit int) (int, error) {
 	var n int
 	err := s.db.Update(ctx, db.TieringOp("prune deletion ledger"), func(ctx context.Context, tx pgx.Tx) error {
@@ -337,8 +338,11 @@ func (s *Store) PruneLedger(ctx context.Context, keep time.Duration, limit int) 
 				AND NOT EXISTS (SELECT FROM remote_segment AS f WHERE f.shares = o.segment_id)
 				AND NOT `+IsAcceptedLoss+`
 			ORDER BY changed_at LIMIT $2 FOR UPDATE SKIP LOCKED)`, keep, limit)
+		if err != nil {
+			return err
+		}
 		n = int(tag.RowsAffected())
-		return err
+		return pruneReports(ctx, tx)
 	})
 	return n, err
 }

@@ -3,6 +3,7 @@ package postgres_test
 import (
 	"slices"
 	"testing"
+	"time"
 
 	"github.com/google/uuid"
 
@@ -70,6 +71,9 @@ func TestDamageReports(t *testing.T) {
 
 	if refused := report(t, s, second); refused != "nobody has it" {
 		t.Errorf("refused: %q", refused)
+	}
+	if _, err := s.PruneLedger(t.Context(), time.Hour, 1); err != nil {
+		t.Fatal(err)
 	}
 	if n := testpg.Count(t, url, `SELECT count(*) FROM damaged_segment`); n != 1 {
 		t.Errorf("%d reports, want that of the one segment", n)

@@ -61,6 +61,17 @@ func (s *Store) add(topics []*Topic) {
 	s.history.Store(h)
 }
 
+// SetMissing hides the generated objects of a segment, or brings them back.
+func (s *Store) SetMissing(row *metadata.RemoteSegment, missing bool) {
+	for _, key := range []string{tiering.LogKey(row), tiering.IdxKey(row)} {
+		if missing {
+			s.deleted.Store(s.prefix+key, true)
+		} else {
+			s.deleted.Delete(s.prefix + key)
+		}
+	}
+}
+
 // ServeHTTP responds to a path-style request of S3.
 func (s *Store) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	s.Requests.Add(1)

@@ -76,6 +76,7 @@ func (s *survey) measureAll() {
 		s.runJob(name)
 	}
 	s.read()
+	s.damage()
 }
 
 // change adds a segment and a table file to each partition, lets the oldest ones expire, and runs all jobs but the

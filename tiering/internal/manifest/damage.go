@@ -42,14 +42,16 @@ func (s *suspects) Drain() map[uuid.UUID]string {
 	return maps.Clone(s.mu.problems)
 }
 
-// damagedPage is how many damaged segments are read from Postgres at a time.
-const damagedPage = 1000
+// damagedPage is how many damaged segments are read from Postgres at first. Each query sorts all of them, so later
+// pages double up to maxDamagedPage.
+const damagedPage, maxDamagedPage = 1000, 16_000
 
 // EachDamaged calls f for all damaged segments, by partition and offset. No query is open
 // meanwhile, so f may take its time.
 func EachDamaged(ctx context.Context, d Damages, f func(*metadata.RemoteSegment)) error {
-	for after := (metadata.RemoteSegment{}); ; {
-		page, err := d.DamagedSegments(ctx, after, damagedPage)
+	var after metadata.RemoteSegment
+	for limit := damagedPage; ; limit = min(2*limit, maxDamagedPage) {
+		page, err := d.DamagedSegments(ctx, after, limit)
 		if err != nil {
 			return err
 		}
@@ -57,7 +59,7 @@ func EachDamaged(ctx context.Context, d Damages, f func(*metadata.RemoteSegment)
 			f(&page[i])
 		}
 
-		if len(page) < damagedPage {
+		if len(page) < limit {
 			return nil
 		}
 		after = page[len(page)-1]

@@ -78,7 +78,7 @@ func (r *Repairer) RemotePass(ctx context.Context) error {
 // repairLed is heal for a partition that is led here. It logs and counts a failure.
 func (r *Repairer) repairLed(ctx context.Context, p *replica.Partition, epoch int32,
 	row *metadata.RemoteSegment) error {
-	err := r.RepairRemote(ctx, p, epoch, row.ID)
+	err := r.RepairRemote(ctx, p, epoch, row)
 	if err == nil || ctx.Err() != nil || tier.Overtaken(p, epoch, err) {
 		return nil // if anything is left, the next leader does it
 	}
@@ -93,16 +93,20 @@ var errNowhere = errors.New("no replica has these records on its disk")
 
 // RepairRemote uploads a live segment of p again if it is damaged, as the leader in epoch epoch. If that is
 // not possible, Postgres is told why.
-func (r *Repairer) RepairRemote(ctx context.Context, p tier.Repairable, epoch int32, id uuid.UUID) error {
-	return r.reupload(ctx, p, epoch, id, false)
+func (r *Repairer) RepairRemote(ctx context.Context, p tier.Repairable, epoch int32,
+	row *metadata.RemoteSegment) error {
+	return r.reupload(ctx, p, epoch, row, false)
 }
 
 // reupload is RepairRemote. With always, it replaces a sound segment too.
-func (r *Repairer) reupload(ctx context.Context, p tier.Repairable, epoch int32, id uuid.UUID, always bool) error {
+func (r *Repairer) reupload(ctx context.Context, p tier.Repairable, epoch int32, listed *metadata.RemoteSegment,
+	always bool) error {
 	ctx, cancel := r.UploadTime(ctx)
 	defer cancel()
 
-	rows, err := r.Catalog.Load(ctx, p.Key())
+	// Only its neighbours are read: every segment of a long history may be damaged.
+	id := listed.ID
+	rows, err := r.Config.Manifest.LiveSegments(ctx, p.Key(), listed.BaseOffset-1, 3)
 	if err != nil {
 		return err
 	}
@@ -323,12 +327,28 @@ func copyObject(ctx context.Context, b objstore.Bucket, row *metadata.RemoteSegm
 	return err
 }
 
+// rowsBefore returns all live segments before row.
+func (r *Repairer) rowsBefore(ctx context.Context, row *metadata.RemoteSegment) ([]metadata.RemoteSegment, error) {
+	rows, err := r.Catalog.Load(ctx, row.TopicPartition)
+	return rows[:manifest.SegmentOf(rows, row.BaseOffset)], err
+}
+
 // remakeBundle makes the bundle of the live segment rows[i] from its bytes and from the bundle of
 // the segment before. That one has the transactions that were open, the producers, and the leader
-// epochs so far.
+// epochs so far. rows are the segment and its neighbours.
 func (r *Repairer) remakeBundle(ctx context.Context, p tier.Partition, rows []metadata.RemoteSegment, i int,
 	c *segmentCopy) (*segment.Bundle, error) {
-	row := &rows[i]
+	row, isLast := &rows[i], i == len(rows)-1
+	earlier := rows[:i]
+	if i == 0 { // one may lie before a gap
+		var err error
+		if earlier, err = r.rowsBefore(ctx, row); err != nil {
+			return nil, err
+		}
+	}
+	rows = slices.Concat(earlier, rows[i:])
+	i = len(earlier)
+
 	endsHere := func(g manifest.Gap) bool { return g.To == row.BaseOffset }
 	if tier.MayHaveGaps(p) && slices.ContainsFunc(manifest.PassedGapsOf(p.Log(), rows), endsHere) {
 		return nil, errors.New("the index of the segment before is needed, and uploads have passed that one")
@@ -346,8 +366,11 @@ func (r *Repairer) remakeBundle(ctx context.Context, p tier.Partition, rows []me
 	}
 
 	if before.MayLackOpen {
-		var err error
-		if before.Producers, err = r.Ends().ProducersBehind(ctx, rows[:i]); err != nil {
+		all, err := r.rowsBefore(ctx, row)
+		if err != nil {
+			return nil, err
+		}
+		if before.Producers, err = r.Ends().ProducersBehind(ctx, all); err != nil {
 			return nil, err
 		}
 	}
@@ -361,7 +384,7 @@ func (r *Repairer) remakeBundle(ctx context.Context, p tier.Partition, rows []me
 	// All such transactions have ended where the last live segment does (see planOf).
 	thinned := !c.Whole || before.MayLackOpen && !segment.IsPart(&rows[i-1])
 	return &segment.Bundle{Index: x.Index, TimeIndex: x.TimeIndex, TxnIndex: x.TxnIndex, Producers: x.ProducerSnapshot,
-		LeaderEpochs: segment.JoinEpochs(before.LeaderEpochs, c.Epochs), MayLackOpen: thinned && i < len(rows)-1}, nil
+		LeaderEpochs: segment.JoinEpochs(before.LeaderEpochs, c.Epochs), MayLackOpen: thinned && !isLast}, nil
 }
 
 // replaceSegment uploads the segment of old again, with the batches of c, and has the new objects

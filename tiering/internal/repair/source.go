@@ -190,7 +190,7 @@ func (f *follower) followRow(ctx context.Context, row *metadata.RemoteSegment, l
 	if !replaced || f.p.Config().RemoteCopyDisabled {
 		return 0, nil
 	}
-	return 0, f.reupload(ctx, f.p, f.epoch, row.ID, true)
+	return 0, f.reupload(ctx, f.p, f.epoch, row, true)
 }
 
 // adopt puts a segment of the source in the place of the source's segments that have the same offsets and bytes.
