@@ -34,7 +34,8 @@ type RestoreRequest struct {
 	As    string `json:"as"` // its new name; empty: the one that it had
 }
 
-// Restore undoes the deletion of a topic. Its list of ranges is always empty.
+// Restore undoes the deletion of a topic. Its list of ranges is always empty. If partitions stay offline although
+// their brokers are live, the topic is restored and the error says so.
 func (s *Service) Restore(ctx context.Context, who Caller, req RestoreRequest,
 	progress Progress) ([]newtopic.Range, error) {
 	as := cmp.Or(req.As, req.Topic)
@@ -52,14 +53,20 @@ func (s *Service) Restore(ctx context.Context, who Caller, req RestoreRequest,
 		return nil, err
 	}
 
-	archived, err := s.Store.MayLackMarkers(ctx, req.Topic)
+	mayLackMarkers, err := s.Store.MayLackMarkers(ctx, req.Topic)
+	if err != nil {
+		return nil, err
+	}
+	before, err := s.Store.Snapshot(ctx)
 	if err != nil {
 		return nil, err
 	}
 
 	// The store asks while it holds the topic, so no other one of that name can take its place.
 	var refusal error
+	var restored metadata.TopicID
 	err = s.Store.RestoreTopicIf(ctx, req.Topic, as, func(id metadata.TopicID, groups []string) error {
+		restored = id
 		refusal = requireDeleter(who, id, deletions)
 		if refusal == nil {
 			refusal = requireToCommit(who, as, groups)
@@ -77,12 +84,12 @@ func (s *Service) Restore(ctx context.Context, who Caller, req RestoreRequest,
 	if err != nil {
 		return nil, newtopic.WhyNotMade(as, err)
 	}
-	progress.send(Event{Text: "topic " + as + " is back"})
-	if archived {
+	err = s.awaitOnline(ctx, restored, as, before.Topics[restored] == nil, progress)
+	if mayLackMarkers {
 		progress.send(Event{Text: "it had no replicas meanwhile: a transaction that ended in that time counts as " +
 			"aborted in it, unless Postgres still proves its commit. Its leader logs each"})
 	}
-	return []newtopic.Range{}, nil
+	return []newtopic.Range{}, err
 }
 
 // A RecordsRequest names a topic whose removed records are to come back as the topic As.

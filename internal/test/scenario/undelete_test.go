@@ -491,3 +491,30 @@ func TestUndelete(t *testing.T) {
 		}
 	}
 }
+
+// A full disk has dropped the log of a deleted topic.
+func TestARestoredTopicWithoutLogsIsNotBack(t *testing.T) {
+	testenv.CI(t)
+	t.Parallel()
+	c := startTiered(t)
+	c.create(fastUploads)
+	c.write(c.client, valueTo("flights", "first"))
+	awaitTiered(t, c.client, 1)
+	c.deleteTopic("flights")
+	hidden := c.hiddenName()
+	c.deleteTopic(hidden)
+	c.lose()
+	for _, name := range []string{"flights", hidden} {
+		logs, err := filepath.Glob(filepath.Join(c.logDirs[0], name+"*"))
+		check(t, err)
+		for _, log := range logs {
+			check(t, os.RemoveAll(log))
+		}
+	}
+	c.start(0)
+	c.client = c.newClient()
+
+	said := c.refuses("topic restore flights", "stays offline in 1 partition")
+	testcli.RunAdvice(t, said, "cluster partitions elect", "--brokers", c.addr)
+	c.wantValues("flights", "first")
+}
