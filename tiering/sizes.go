@@ -67,6 +67,23 @@ func (m *Manager) sizesOf(p *replica.Partition) (sizes Sizes) {
 	return sizes
 }
 
+// HeldBytes returns the size of the sealed segments of led partitions whose uploads wait for open transactions.
+func (m *Manager) HeldBytes() (bytes int64) {
+	m.state.Config.Partitions.Each(func(p *replica.Partition) {
+		firstOpen, isOpen := p.Log().FirstUnstable()
+		if cfg := p.Config(); !isOpen || !cfg.InBucket() || cfg.RemoteCopyDisabled {
+			return
+		}
+		released := max(firstOpen, m.TieredEnd(p.Key()), m.state.RequestedEnd(p))
+		for _, s := range p.Log().Segments() {
+			if s.Sealed && s.EndOffset > released {
+				bytes += s.Bytes
+			}
+		}
+	})
+	return bytes
+}
+
 // FailingPartitions returns for how many partitions the last upload or repair has failed.
 func (m *Manager) FailingPartitions() int { return m.state.Uploads.Failing() }
 

@@ -140,7 +140,8 @@ func (a assessor) factsOf(other *metadata.Broker) (*health.BrokerFacts, error) {
 
 func (a assessor) ownFacts() *health.BrokerFacts {
 	b := a.b
-	facts := &health.BrokerFacts{Version: buildinfo.Version(), StalledMoves: b.balancer.StalledMoves()}
+	facts := &health.BrokerFacts{Version: buildinfo.Version(), StalledMoves: b.balancer.StalledMoves(),
+		BlockedJobs: b.disks.Ledger().Blocked()}
 	if err := b.publisher.Err(); err != nil {
 		facts.PostgresError = err.Error()
 	}
@@ -153,7 +154,7 @@ func (a assessor) ownFacts() *health.BrokerFacts {
 	if b.bucket != nil {
 		_, sizes := b.tier.Sizes()
 		facts.Bucket = &health.BucketFacts{BacklogSegments: sizes.LagSegments, BacklogBytes: sizes.LagBytes,
-			FailingPartitions: b.tier.FailingPartitions()}
+			FailingPartitions: b.tier.FailingPartitions(), HeldBytes: b.tier.HeldBytes()}
 		if lag, known := b.tier.TailLag(); known {
 			facts.Bucket.Tail = &health.TailFacts{Bytes: lag.Bytes, AgeMs: lag.Age.Milliseconds()}
 		}

@@ -67,9 +67,10 @@ func (c Check) orElse(state, format string, args ...any) Check {
 // conclude adds the checks and the verdicts to a report that has its brokers and findings.
 func (r *Report) conclude(s State) {
 	brokers, replicas, postgres := r.checkBrokers(s), r.checkReplicas(s), checkPostgres(s)
-	bucket := r.checkBucket(s)
-	r.Checks = []Check{r.withLogDirs(s, brokers), replicas, postgres, bucket, r.checkUploads(s), r.checkBackup(s),
-		r.checkCertificates(s), r.checkBalance(s), r.checkTail(s, bucket), r.checkQueues(s), r.checkLosses(s)}
+	bucket, uploads := r.checkBucket(s), r.checkUploads(s)
+	r.Checks = []Check{r.withLogDirs(s, brokers), replicas, postgres, bucket, uploads, r.checkBackup(s),
+		r.checkCertificates(s), r.checkBalance(s), r.checkTail(s, bucket, uploads), r.checkQueues(s),
+		r.checkLosses(s)}
 	r.Checks = append(r.Checks, r.checkReplication(s)...)
 	r.Reasons = []string{}
 	for _, c := range r.Checks {
@@ -100,8 +101,8 @@ func (r *Report) checkBrokers(s State) Check {
 	return c.orElse(OK, "%d of %d live", live, len(r.Brokers))
 }
 
-// withLogDirs adds the directories that cannot be written to c. They alone do not make a stop unsafe: a
-// failed one needs a restart.
+// withLogDirs adds to c the directories that cannot be written, and the jobs that have no room. They alone do not
+// make a stop unsafe: a failed one needs a restart.
 func (r *Report) withLogDirs(s State, c Check) Check {
 	for _, b := range r.Brokers {
 		if b.IsDown() {
@@ -110,8 +111,18 @@ func (r *Report) withLogDirs(s State, c Check) Check {
 		for _, d := range unwritable.In(s.Image).Dirs(s.Image.Brokers[b.ID]) {
 			c.add(Failing, "%s", d.Explain(b.ID))
 		}
+		for _, job := range cmp.Or(b.Facts, &BrokerFacts{}).BlockedJobs {
+			c.add(Warning, "%s on broker %d waits for %s more in log directory %s: enlarge it, or move partitions away",
+				job.Job, b.ID, textfmt.Bytes(job.MissingBytes), job.Dir)
+		}
 	}
 	return c
+}
+
+// isFull reports whether broker id refuses writes for lack of space.
+func (s State) isFull(id metadata.BrokerID) bool {
+	dirs := unwritable.In(s.Image).Dirs(s.Image.Brokers[id])
+	return slices.ContainsFunc(dirs, func(d unwritable.Dir) bool { return d.Reason == unwritable.Full })
 }
 
 func (r *Report) checkReplicas(s State) Check {
@@ -170,8 +181,8 @@ func (r *Report) checkBucket(s State) Check {
 
 func (r *Report) checkUploads(s State) Check {
 	c := Check{Name: "uploads"}
-	var segments, bytes int64
-	hasBucket := false
+	var segments, bytes, held int64
+	hasBucket, anyFull := false, false
 	told := r.reporting(s, &c)
 	isPartial := c.State == Unknown || r.Leaderless > 0 // only leaders know their backlog
 	for _, b := range told {
@@ -182,13 +193,25 @@ func (r *Report) checkUploads(s State) Check {
 		hasBucket = true
 		segments += f.BacklogSegments
 		bytes += f.BacklogBytes
+		held += f.HeldBytes
+		anyFull = anyFull || s.isFull(b.ID)
 		if f.Error != "" || f.BacklogSegments > 0 && f.FailingPartitions > 0 {
 			c.add(Failing, "uploads of broker %d fail: see its log", b.ID)
 		} else if f.FailingPartitions > 0 {
 			c.add(Warning, "broker %d retries uploads or repairs: see its log", b.ID)
+		} else if f.BacklogBytes > f.HeldBytes && s.isFull(b.ID) {
+			c.add(Warning, "the disk of broker %d is full before its uploads are done", b.ID)
 		}
 	}
+
+	// What a leader holds back fills the disks of its followers, too.
+	if held > 0 && anyFull {
+		c.add(Failing, "a disk is full, and uploads of %s wait for open transactions: end these", textfmt.Bytes(held))
+	}
 	backlog := textfmt.Bytes(bytes) + " in " + textfmt.Count(int(segments), "segment")
+	if held > 0 {
+		backlog += ", of which " + textfmt.Bytes(held) + " wait for open transactions"
+	}
 	if hasBucket && isPartial {
 		c.add(Unknown, "backlog of at least %s", backlog)
 	} else if hasBucket {

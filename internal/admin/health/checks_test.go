@@ -9,6 +9,8 @@ import (
 
 	"github.com/google/uuid"
 
+	"varve/internal/base/reserve"
+	"varve/internal/cluster/unwritable"
 	"varve/metadata"
 )
 
@@ -43,6 +45,10 @@ func TestChecks(t *testing.T) {
 		{"uploads", OK, "3 segments", true, true, func(*State) {}},
 		{"uploads", Unknown, "at least", true, true, func(s *State) { delete(s.Facts, 2) }},
 		{"uploads", Failing, "broker 2", false, true, func(s *State) { s.Facts[2].Bucket.FailingPartitions = 1 }},
+		{"uploads", OK, "wait for open transactions", true, true, func(s *State) { s.Facts[2].Bucket.HeldBytes = 1 }},
+		{"brokers", Warning, "erasure on broker 2 waits for 5 b", true, true, func(s *State) {
+			s.Facts[2].BlockedJobs = []reserve.BlockedJob{{Job: "erasure", Dir: "/data", MissingBytes: 5}}
+		}},
 		{"backup", Off, "", true, true, func(s *State) { s.Facts[1].Backup = nil }},
 		{"backup", Unknown, "controller", true, true, func(s *State) { delete(s.Facts, 1) }},
 		{"backup", Unknown, "none yet", true, true, func(s *State) { s.Facts[1].Backup.AgeMs = nil }},
@@ -63,6 +69,20 @@ func TestChecks(t *testing.T) {
 		if got.State != c.state || !strings.Contains(got.Detail, c.detail) || r.Healthy != c.healthy ||
 			r.SafeToStop != c.safe {
 			t.Errorf("%s, healthy %t, safe to stop %t; want %+v", got, r.Healthy, r.SafeToStop, c)
+		}
+	}
+}
+
+func TestUploadsAreNotOKWhileTheyFillADisk(t *testing.T) {
+	t.Parallel()
+	for held, want := range map[int64]string{0: Warning, 100: Failing} {
+		s := reported()
+		*s.Facts[1].Bucket = BucketFacts{BacklogSegments: 1, BacklogBytes: 100, HeldBytes: held}
+		full := unwritable.NewSet(1, s.Image.Brokers[1].Epoch, []unwritable.Dir{{Path: "/d", Reason: unwritable.Full}})
+		s.Image.BrokerConfigs = map[metadata.BrokerID]map[string]string{unwritable.StoreID: full}
+		r := Evaluate(s)
+		if got := r.checkUploads(s); got.State != want {
+			t.Errorf("%d bytes are held: %s", held, got)
 		}
 	}
 }

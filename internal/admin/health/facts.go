@@ -1,6 +1,10 @@
 package health
 
-import "time"
+import (
+	"time"
+
+	"varve/internal/base/reserve"
+)
 
 // BrokerFacts is what only a broker knows of itself. Brokers of different versions exchange it as JSON.
 // It names no topic.
@@ -13,7 +17,8 @@ type BrokerFacts struct {
 	StalledMoves  int           `json:"stalledMoves,omitempty"` // only the controller counts them
 	Queues        *QueueFacts   `json:"queues,omitempty"`       // nil: unknown
 
-	Replication *ReplicationFacts `json:"replication,omitempty"` // nil: unknown
+	Replication *ReplicationFacts    `json:"replication,omitempty"` // nil: unknown
+	BlockedJobs []reserve.BlockedJob `json:"blockedJobs,omitempty"` // for lack of disk space
 }
 
 // BucketFacts says whether a broker can read the bucket, and what it has yet to upload.
@@ -21,7 +26,8 @@ type BucketFacts struct {
 	Error             string `json:"error,omitempty"`
 	BacklogSegments   int64  `json:"backlogSegments"`
 	BacklogBytes      int64  `json:"backlogBytes"`
-	FailingPartitions int    `json:"failingPartitions"` // whose last upload or repair failed
+	FailingPartitions int    `json:"failingPartitions"`   // whose last upload or repair failed
+	HeldBytes         int64  `json:"heldBytes,omitempty"` // of the backlog, which wait for open transactions
 
 	Tail *TailFacts `json:"tail,omitempty"` // nil: unknown
 }

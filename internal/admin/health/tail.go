@@ -54,7 +54,7 @@ func (a *AtRisk) String() string {
 }
 
 // checkTail also sets r.AtRisk, unless that would be a zero on which nobody can rely.
-func (r *Report) checkTail(s State, bucket Check) Check {
+func (r *Report) checkTail(s State, bucket, uploads Check) Check {
 	c := Check{Name: "tail"}
 	if bucket.State == Off {
 		return c.orElse(Off, "there is no bucket: losing all disks loses all records")
@@ -80,7 +80,11 @@ func (r *Report) checkTail(s State, bucket Check) Check {
 		c.add(state, "losing all disks now loses %s, written in the last %s", r.AtRisk, max(age, time.Second))
 	} else if sum.Complete && state == OK {
 		r.AtRisk = &sum
-		c.add(OK, "the brokers report that the bucket has all records")
+		if uploads.State == Failing {
+			c.add(OK, "tail objects have the records that wait for their upload")
+		} else {
+			c.add(OK, "the brokers report that the bucket has all records")
+		}
 	}
 	if n := s.Tails.LocalTopics; n > 0 {
 		c.add(Warning, "losing all disks loses the records of %s without uploads", textfmt.Count(n, "topic"))
