@@ -12,6 +12,7 @@ import (
 
 	"varve/commitlog"
 	"varve/commitlog/record"
+	"varve/internal/base/reserve"
 	"varve/internal/config"
 	"varve/metadata"
 )
@@ -98,6 +99,40 @@ func TestTheCleanerCompactsTheDirtiestLogFirst(t *testing.T) {
 	fill(t, p[1], 8)
 	if best, d := m.cleaner.dirtiest(time.Now()); best != p[0] {
 		t.Errorf("partition %d is taken for the dirtiest, %+v", best.Key().Partition, d)
+	}
+}
+
+// localCopies are bytes that a reservation may drop.
+type localCopies struct{ bytes int64 }
+
+func (c *localCopies) Reclaimable(string) int64 { return c.bytes }
+
+func (c *localCopies) Reclaim(_ string, bytes int64) int64 {
+	c.bytes -= bytes
+	return bytes
+}
+
+// Compaction frees space itself, so it is tried even if its worst case does not fit.
+func TestTheCleanerMakesRoom(t *testing.T) {
+	t.Parallel()
+	for before, after := range map[int64]int64{5000: 4000, 500: 500} {
+		m, p := compacting(t, smallCompacted)
+		copies := &localCopies{before}
+		disk := reserve.New(reserve.Config{Space: func(string) (int64, int64) { return 1 << 20, 0 },
+			MinFree: func(int64) int64 { return 0 }})
+		disk.AddReclaimer(copies)
+		m.cleaner.passing.Lock()
+		m.cfg.Disk = disk
+		m.cleaner.passing.Unlock()
+
+		fill(t, p[0], 200)
+		if err := m.CompactOnce(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		if size := p[0].Log().Size(); size > 2500 || copies.bytes > after || disk.Blocked() != nil {
+			t.Errorf("the log has %d bytes, %d of %d bytes of copies are left, and %v are blocked", size, copies.bytes,
+				before, disk.Blocked())
+		}
 	}
 }
 

@@ -23,8 +23,8 @@ const (
 )
 
 // openTransactions knows since when the oldest open transaction of each partition led here is open.
-// Such a transaction holds back consumers that read committed records, uploads to the bucket, and
-// compaction.
+// Such a transaction holds back consumers that read committed records, compaction, and uploads to the bucket
+// while the disk has room.
 type openTransactions struct {
 	m       *Manager
 	open    *prometheus.Desc

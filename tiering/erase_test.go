@@ -83,7 +83,7 @@ type erasingStack struct {
 	eraser *tiering.Eraser
 }
 
-func startErasing(t *testing.T, set map[string]string) erasingStack {
+func startErasing(t *testing.T, set map[string]string, adjust ...func(*tiering.Config)) erasingStack {
 	t.Helper()
 	writes := &frailErasure{}
 	s := startStack(t, set, func(c *tiering.Config) {
@@ -91,6 +91,9 @@ func startErasing(t *testing.T, set map[string]string) erasingStack {
 		c.Bucket = writes
 		c.Ledger = writes
 		c.MergeRate = func() int64 { return 0 }
+		for _, f := range adjust {
+			f(c)
+		}
 	})
 	s.undelete.Store(int64(time.Hour))
 	e := erasingStack{stack: s, writes: writes}

@@ -8,6 +8,7 @@ import (
 
 	"varve/commitlog"
 	"varve/internal/base/jobs"
+	"varve/internal/base/reserve"
 	"varve/internal/config"
 	"varve/metadata"
 	"varve/replica"
@@ -100,6 +101,14 @@ func (m *Manager) UploadOnce(ctx context.Context, p tier.Partition) error {
 
 // HurryOnce answers those who want uploads, while Run does not.
 func (m *Manager) HurryOnce(ctx context.Context) { m.uploader.Flush(ctx) }
+
+// RequestUpload has the offsets of p below end uploaded, whatever transactions are open.
+func (m *Manager) RequestUpload(p tier.Partition, end int64) error {
+	return m.state.RequestUpload(p, end)
+}
+
+// BlockedJobs returns those that wait for disk space.
+func (m *Manager) BlockedJobs() []reserve.BlockedJob { return m.state.Disk.Blocked() }
 
 // RetainOnce applies retention to every partition that is led here, while Run does not.
 func (m *Manager) RetainOnce(ctx context.Context) { _ = m.enforcer.RetainPass(ctx) }

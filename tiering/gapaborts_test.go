@@ -35,6 +35,13 @@ func mergingAtOnce(c *tiering.Config) {
 //   - a+, a!: the producer's commit marker, and its abort marker.
 func (s *stack) tell(story string) {
 	s.t.Helper()
+	s.begin(story)
+	eventually(s.t, func() bool { return s.partition.Offsets().LastStable == s.partition.Offsets().End })
+}
+
+// begin is tell for a story whose transactions may stay open.
+func (s *stack) begin(story string) {
+	s.t.Helper()
 	sequences := map[byte]int32{}
 	for word := range strings.FieldsSeq(story) {
 		var err error
@@ -60,7 +67,7 @@ func (s *stack) tell(story string) {
 		must(s.t, err)
 	}
 
-	eventually(s.t, func() bool { return s.partition.Offsets().LastStable == s.partition.Offsets().End })
+	eventually(s.t, func() bool { return s.partition.Offsets().HighWatermark == s.partition.Offsets().End })
 }
 
 // spoilBatch changes so many bytes at the end of the batch at offset, in the log directory

@@ -14,6 +14,7 @@ import (
 	"net/http/httputil"
 	"net/url"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"sync/atomic"
 	"syscall"
@@ -31,8 +32,8 @@ import (
 )
 
 var (
-	aimFor   = flag.Duration("for", time.Minute, "how long TestSmallDisksUnderLoad produces")
-	aimScale = flag.Int("scale", 1, "divides the disks, partitions and rate of TestSmallDisksUnderLoad")
+	aimFor   = flag.Duration("for", time.Minute, "how long the tests under load produce")
+	aimScale = flag.Int("scale", 1, "divides the disks, partitions and rate of the tests under load")
 )
 
 const (
@@ -71,6 +72,12 @@ func (w *writer) OnBrokerThrottle(kgo.BrokerMetadata, time.Duration, bool) { w.t
 
 func newWriter(t *testing.T, c *testcluster.Cluster, partitions int, configs map[string]*string) *writer {
 	t.Helper()
+	return newReplicatedWriter(t, c, partitions, int16(len(c.Brokers())), configs)
+}
+
+func newReplicatedWriter(t *testing.T, c *testcluster.Cluster, partitions int, replicas int16,
+	configs map[string]*string) *writer {
+	t.Helper()
 	w := &writer{cluster: c}
 	var err error
 	w.Client, err = kgo.NewClient(kgo.SeedBrokers(c.Address(1)), kgo.DefaultProduceTopic(topic), kgo.WithHooks(w),
@@ -78,7 +85,6 @@ func newWriter(t *testing.T, c *testcluster.Cluster, partitions int, configs map
 		kgo.MaxBufferedBytes(max(mib, partitions*recordBytes)), kgo.MetadataMinAge(100*time.Millisecond))
 	must(t, err)
 	t.Cleanup(w.Close)
-	replicas := int16(len(c.Brokers()))
 	_, err = kadm.NewClient(w.Client).CreateTopic(t.Context(), int32(partitions), replicas, configs, topic)
 	must(t, err)
 	return w
@@ -250,5 +256,40 @@ func TestSmallDisksUnderLoad(t *testing.T) {
 	perSecond, began := 20_000_000 / *aimScale, time.Now()
 	w.write(t, perSecond*int(aimFor.Seconds()), perSecond)
 	t.Logf("%.1f MB/s", float64(w.records*recordBytes)/1e6/time.Since(began).Seconds())
+	w.wantNoneRefused(t)
+}
+
+// TestAllWorkFitsOnSmallDisks: the same load with one replica on the bucket path. A transaction stays open in every
+// partition, and an early key is erased when the disks are full of local copies.
+func TestAllWorkFitsOnSmallDisks(t *testing.T) {
+	testenv.All(t)
+	c := testcluster.New(t, testcluster.DefaultIntervals(), testcluster.Brokers(3), slowStore(t),
+		testcluster.Set("varve.log.dir.max.bytes", fmt.Sprint(2048*mib / *aimScale)))
+	partitions, perSecond := 1000 / *aimScale, 20_000_000 / *aimScale
+	w := newReplicatedWriter(t, c, partitions, 1, map[string]*string{
+		"varve.replication.path": kadm.StringPtr("bucket")})
+	must(t, w.ProduceSync(t.Context(), kgo.KeyStringRecord("erased", "value")).FirstErr())
+
+	open, err := kgo.NewClient(kgo.SeedBrokers(c.Address(1)), kgo.TransactionalID("crashed"),
+		kgo.TransactionTimeout(15*time.Minute), kgo.RecordPartitioner(kgo.ManualPartitioner()))
+	must(t, err)
+	defer open.Close()
+	must(t, open.BeginTransaction())
+	var records []*kgo.Record
+	for p := range int32(partitions) {
+		records = append(records, &kgo.Record{Topic: topic, Partition: p})
+	}
+	must(t, open.ProduceSync(t.Context(), records...).FirstErr())
+
+	w.write(t, 7000*mib / *aimScale, perSecond)
+	erased := make(chan error, 1)
+	go func() {
+		said, err := exec.CommandContext(t.Context(), testcluster.Binary(t), "topic", "erase", topic, "--key", "erased",
+			"--config", c.ConfigFile(1)).CombinedOutput()
+		t.Logf("%s", said)
+		erased <- err
+	}()
+	w.write(t, perSecond*int(aimFor.Seconds()), perSecond)
+	must(t, <-erased)
 	w.wantNoneRefused(t)
 }

@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// refusalLife is how long a refusal counts unless it is repeated. Jobs retry sooner, so this one is not needed any more.
+// refusalLife is how long a refusal counts unless it is repeated. A job that still needs the space retries sooner.
 const refusalLife = 20 * time.Minute
 
 type requestKey struct{ job, subject string }

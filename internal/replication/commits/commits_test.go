@@ -65,3 +65,16 @@ func TestAbortsCascade(t *testing.T) {
 		t.Errorf("aborted %v, want %v", got, want)
 	}
 }
+
+// Behind an open transaction, the span of each new commit begins at the same offset.
+func TestAnEarlyUploadWaitsOnlyForItsOwnMarkers(t *testing.T) {
+	t.Parallel()
+	var tp metadata.TopicPartition
+	q := &Queue{Interval: func() time.Duration { return time.Second }, MaxBytes: 1 << 20}
+	q.Add(Record{Spans: []Span{{TopicPartition: tp, From: 0, To: 100}}}, start)
+	for end, want := range map[int64]bool{100: false, 101: true} {
+		if got := q.DelaysMarkers(tp, end, start); got != want || !q.Delays(tp, end, true, start) {
+			t.Errorf("the upload of the offsets below %d waits: %t", end, got)
+		}
+	}
+}

@@ -47,6 +47,32 @@ func TestATransactionIsWholeAfterLostDisks(t *testing.T) {
 	c.wantValues("flights", "credit 1")
 }
 
+// A topic ends with a segment that was uploaded while the transaction was open. Only the commit record tells its end.
+func TestACommitReachesASegmentThatWasUploadedBefore(t *testing.T) {
+	testenv.CI(t)
+	t.Parallel()
+	c := startTiered(t, fastTails, fastBackups)
+	c.create()
+	c.createOn("debits", []int32{1}, fastUploads)
+	producer := c.newClient(oneEpoch, kgo.TransactionalID("till"))
+	check(t, producer.BeginTransaction())
+	c.write(producer, valueTo("debits", "debit"), valueTo("flights", "credit"))
+	c.sql.Exec(t, `INSERT INTO wanted_upload (topic_id, partition)
+		SELECT topic_id, 0 FROM topic WHERE name = 'flights'`)
+	awaitTiered(t, c.client, 1)
+
+	c.blockTails()
+	c.endAt(producer, kgo.TryCommit, 1)
+	c.awaitCount(1, `SELECT count(*) FROM remote_segment JOIN topic USING (topic_id)
+		WHERE name = 'debits' AND state = 1 AND end_offset = 2`)
+	c.awaitCount(0, `SELECT count(*) FROM txn WHERE decisions NOT IN ('[]', 'null')`)
+	awaitBackup(t, c.brokers[0])
+
+	c.restore(testpg.URL(t))
+	c.wantValues("debits", "debit")
+	c.wantValues("flights", "credit")
+}
+
 // A committed transaction has records in a topic that uploaded nothing.
 func TestARestoreNamesIncompleteTransactions(t *testing.T) {
 	t.Parallel()

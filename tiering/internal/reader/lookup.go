@@ -250,7 +250,7 @@ func (r *Reader) abortedIn(rows *manifest.Index, from, upTo int64) (txns []commi
 			}
 		}
 		if source.BeforeGap {
-			index, wait, err := r.abortsBeforeGap(row)
+			index, wait, err := r.abortsBeforeGap(rows, row)
 			if wait != nil || err != nil {
 				return nil, false, wait, err
 			}

@@ -84,6 +84,8 @@ func (x *Index) cutTransactions(ctx context.Context, all []*partition, scratch *
 		}
 		if since[tp] != 0 && c.load(tp, since[tp]).exists && c.err == nil {
 			c.err = c.abort(tp, aborted, outcome, o)
+		} else if c.err == nil && c.endsInSegment(tp) {
+			c.err = c.abort(tp, nil, outcome, o)
 		}
 	}
 	return c.err
@@ -201,7 +203,27 @@ func abortMarker(b record.Batch, aborted map[int64]int64) {
 	}
 }
 
-// abort changes the markers of one log.
+// endsInSegment reports whether no tail follows the live segments of tp.
+func (c *cutter) endsInSegment(tp metadata.TopicPartition) bool {
+	return c.shipped[tp] == nil || len(c.shipped[tp].extents) == 0
+}
+
+// stateCommits adds to b the commits that have come after row was uploaded, and reports whether there are any. No
+// segment follows that could state them.
+func stateCommits(row *metadata.RemoteSegment, b *segment.Bundle,
+	outcome func(producer, first int64) (commit, known bool)) (added bool) {
+	undecided, _ := segment.WithoutOutcome(row, b) // a broken snapshot names none
+	for _, t := range undecided {
+		if commit, known := outcome(t.Producer, t.First); known && commit {
+			b.TxnEnds = append(b.TxnEnds,
+				commitlog.TxnEnd{ProducerID: t.Producer, FirstOffset: t.First, Commit: true, MarkerTime: -1})
+			added = true
+		}
+	}
+	return added
+}
+
+// abort changes the markers of one log, and the outcomes at its end. aborted is nil if it has no aborted commit.
 func (c *cutter) abort(tp metadata.TopicPartition, aborted map[int64]int64,
 	outcome func(producer, first int64) (commit, known bool), o Options) error {
 	l, outdated := c.log(tp), map[int]bool{}
@@ -234,9 +256,12 @@ func (c *cutter) abort(tp metadata.TopicPartition, aborted map[int64]int64,
 			}
 			for k, end := range old.TxnEnds { // they count where a log ends
 				if commit, known := outcome(end.ProducerID, end.FirstOffset); known && !commit && end.Commit &&
-					(c.shipped[tp] == nil || len(c.shipped[tp].extents) == 0) {
+					aborted != nil && c.endsInSegment(tp) {
 					old.TxnEnds[k].Commit, outdated[i] = false, true
 				}
+			}
+			if i == len(l.Live)-1 && c.endsInSegment(tp) && stateCommits(&l.Live[i], old, outcome) {
+				outdated[i] = true
 			}
 			if !outdated[i] {
 				return nil
@@ -273,7 +298,7 @@ func (c *cutter) replace(l *cutLog, i int, old *segment.Bundle, aborted map[int6
 	}
 	built, err := segment.Build(segment.Source{Log: log, Bundle: segment.Bundle{Topic: old.Topic, Index: x.Index,
 		TimeIndex: x.TimeIndex, TxnIndex: x.TxnIndex, Producers: old.Producers, LeaderEpochs: old.LeaderEpochs,
-		TxnEnds: old.TxnEnds, MayLackOpen: old.MayLackOpen,
+		TxnEnds: old.TxnEnds, Undecided: old.Undecided, MayLackOpen: old.MayLackOpen,
 		Segment: metadata.RemoteSegment{TopicPartition: row.TopicPartition, BaseOffset: row.BaseOffset,
 			EndOffset: row.EndOffset, LogBytes: e.bytes, LeaderEpoch: row.LeaderEpoch, Uploader: metadata.NoBroker}}})
 	if err == nil {

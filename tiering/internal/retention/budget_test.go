@@ -67,7 +67,8 @@ func TestOnlyWhatUploadsCanFreeIsBacklog(t *testing.T) {
 		tiered, firstOpen int64
 		want              logUsage
 	}{
-		"uploads work":         {false, false, 10, none, logUsage{copies: 100, sealed: 200, sealedEnd: 30, active: 100}},
+		"uploads work": {false, false, 10, none,
+			logUsage{copies: 100, sealed: 200, sealedEnd: 30, active: 100}},
 		"a new transaction":    {false, false, 10, 30, logUsage{copies: 100, sealed: 200, sealedEnd: 30, active: 100}},
 		"an old transaction":   {false, false, 10, 25, logUsage{copies: 100, sealed: 100, sealedEnd: 20}},
 		"a damaged object":     {false, false, 30, none, logUsage{copies: 100}},

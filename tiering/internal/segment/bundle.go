@@ -42,6 +42,9 @@ type Bundle struct {
 	MayLackOpen bool
 	// TxnEnds tell how the open transactions of Producers have ended, as far as that is known.
 	TxnEnds []commitlog.TxnEnd
+	// Undecided is true if the segment was uploaded before its transactions had ended. One without an entry in
+	// TxnEnds may have been aborted later.
+	Undecided bool
 	// StoredEnds has for each chunk where it ends in a compressed .log object, and StoredCRC32C is the
 	// checksum of that object. nil: the object is not compressed.
 	StoredEnds   []int64
@@ -100,6 +103,7 @@ const (
 	sectionStored // follows the chunk table, as a part of the head
 	sectionClass
 	sectionFormerName
+	sectionUndecided
 )
 
 type section struct {
@@ -147,6 +151,9 @@ func (b *Bundle) parts() ([]part, uint32) {
 	}
 	if b.MayLackOpen {
 		bodies = append(bodies, part{sectionMayLackOpen, nil})
+	}
+	if b.Undecided {
+		bodies = append(bodies, part{sectionUndecided, nil})
 	}
 	return bodies, version
 }
@@ -262,6 +269,8 @@ func Decode(data []byte) (*Bundle, error) {
 			b.MayLackOpen = b.MayLackOpen || isInsideCopy(body, b.Segment.ID)
 		case sectionMayLackOpen:
 			b.MayLackOpen = true
+		case sectionUndecided:
+			b.Undecided = true
 		case sectionClass:
 			b.Segment.StorageClass = string(body)
 		case sectionLineage:

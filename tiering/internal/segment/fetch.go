@@ -58,7 +58,7 @@ func bundleSize(head []byte) int64 {
 }
 
 // FetchState reads and checks what a log needs to go on behind a live segment: the leader epochs,
-// the producers, TxnEnds and MayLackOpen of its bundle. The result may lack all else.
+// the producers, TxnEnds, Undecided and MayLackOpen of its bundle. The result may lack all else.
 func FetchState(ctx context.Context, b objstore.Bucket, row *metadata.RemoteSegment) (*Bundle, error) {
 	if row.IdxBytes <= SmallBundle {
 		return FetchBundle(ctx, b, row)
@@ -99,9 +99,11 @@ func FetchState(ctx context.Context, b objstore.Bucket, row *metadata.RemoteSegm
 
 	ids, copied, err := fetchSection(ctx, b, row, sections, sectionCopy)
 	inside := copied && isInsideCopy(ids, row.Objects().ID)
-	marked := slices.ContainsFunc(sections, func(s section) bool { return s.kind == sectionMayLackOpen })
+	has := func(kind uint32) bool {
+		return slices.ContainsFunc(sections, func(s section) bool { return s.kind == kind })
+	}
 	return &Bundle{Producers: producers, TxnEnds: ends, LeaderEpochs: EpochsBelow(epochs, row.EndOffset),
-		MayLackOpen: inside || marked || IsPart(row)}, err
+		Undecided: has(sectionUndecided), MayLackOpen: inside || has(sectionMayLackOpen) || IsPart(row)}, err
 }
 
 // FetchTable reads and checks the part of a live segment's bundle that readers of the segment need:

@@ -29,6 +29,16 @@ func OpenTransactions(row *metadata.RemoteSegment, b *Bundle) (open []Transactio
 	return open, nil
 }
 
+// WithoutOutcome lists those of OpenTransactions of which the bundle does not say how they have ended.
+func WithoutOutcome(row *metadata.RemoteSegment, b *Bundle) ([]Transaction, error) {
+	open, err := OpenTransactions(row, b)
+	return slices.DeleteFunc(open, func(t Transaction) bool {
+		return slices.ContainsFunc(b.TxnEnds, func(e commitlog.TxnEnd) bool {
+			return e.ProducerID == t.Producer && e.FirstOffset == t.First
+		})
+	}), err
+}
+
 // isInsideCopy reports whether a segment whose bundle has that section of Copy is not the last one
 // of its copy. Its producer snapshot may lack a transaction then.
 func isInsideCopy(section []byte, segment uuid.UUID) bool {
@@ -42,7 +52,7 @@ func TakeProducers(b *Bundle, old *metadata.RemoteSegment, from *Bundle) {
 	losesOpen := old.Shares != nil && IsOpenBelow(from.Producers, old.EndOffset)
 	b.MayLackOpen = from.MayLackOpen || losesOpen
 	b.Producers = ProducersOf(old, from)
-	b.TxnEnds = from.TxnEnds
+	b.TxnEnds, b.Undecided = from.TxnEnds, from.Undecided
 }
 
 // IsOpenBelow reports whether a producer snapshot may have an open transaction that began below

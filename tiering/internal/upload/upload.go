@@ -188,22 +188,27 @@ func (up *Uploader) uploadNext(ctx context.Context, p tier.Partition, epoch int3
 // awaitsCommitRecords reports whether the upload of the offsets below end has to wait for commit records.
 func (up *Uploader) awaitsCommitRecords(p tier.Partition, end int64, o replica.Offsets, copied bool) bool {
 	// Behind an open transaction, every new commit may have records in the segment, so that wait might never end.
-	// The bundle leaves out their outcomes instead (txnEnds).
+	// The bundle leaves out their outcomes instead (stateOutcomes).
 	if end > o.LastStable {
 		return up.Commits.DelaysMarkers(p.Key(), end, time.Now())
 	}
 	return up.Commits.Delays(p.Key(), end, !copied, time.Now())
 }
 
-// txnEnds returns the outcomes that the bundle of b states. A restore must not find a commit without its record.
-func (up *Uploader) txnEnds(p tier.Partition, b *segment.Built) []commitlog.TxnEnd {
+// stateOutcomes has the bundle of b say how the transactions have ended that are open at its end.
+func (up *Uploader) stateOutcomes(p tier.Partition, b *segment.Built) {
 	end := b.Segment.EndOffset
-	ends := p.Log().TxnEnds(b.Producers, end)
-	mayBeEarly := b.Segment.BaseOffset < up.RequestedEnd(p)
-	if mayBeEarly && up.Commits.Delays(p.Key(), end, true, time.Now()) {
-		return slices.DeleteFunc(ends, func(e commitlog.TxnEnd) bool { return e.Commit })
+	b.TxnEnds = p.Log().TxnEnds(b.Producers, end)
+	if b.Segment.BaseOffset >= up.RequestedEnd(p) {
+		return
 	}
-	return ends
+
+	// A restore must not find a commit without its record.
+	if up.Commits.Delays(p.Key(), end, true, time.Now()) {
+		b.TxnEnds = slices.DeleteFunc(b.TxnEnds, func(e commitlog.TxnEnd) bool { return e.Commit })
+	}
+	undecided, _ := segment.WithoutOutcome(&b.Segment, &b.Bundle) // a broken snapshot names none
+	b.Undecided = len(undecided) > 0
 }
 
 // disown gives up the live segments from offset on, because they hold other records than the
@@ -319,7 +324,7 @@ func (up *Uploader) openUpload(ctx context.Context, p tier.Partition, part segme
 		return nil, errors.Join(p.Log().Verify(part.base), err)
 	}
 
-	b.TxnEnds = up.txnEnds(p, b)
+	up.stateOutcomes(p, b)
 
 	// A log forgets the leader epochs below its start. The batches still have them.
 	if len(b.LeaderEpochs) == 0 {
