@@ -23,8 +23,11 @@ func (m *Manager) tailJobs() []jobs.Job {
 	if m.shipper == nil {
 		return nil
 	}
-	return append(m.shipper.Jobs(), jobs.Job{Name: "tail-sweep", Every: m.state.Config.RetentionInterval,
-		RunOnce: m.CollectTail, Warning: "old tail objects not deleted, will be tried again"})
+	return append(m.shipper.Jobs(),
+		jobs.Job{Name: "tail-limit", Every: time.Second, MaxBackoff: time.Second, RunOnce: m.limitTail,
+			Warning: "early uploads fail, so a takeover would take longer", Recovery: "early uploads go on"},
+		jobs.Job{Name: "tail-sweep", Every: m.state.Config.RetentionInterval, RunOnce: m.CollectTail,
+			Warning: "old tail objects not deleted, will be tried again"})
 }
 
 // ShipTail ships the committed records of all partitions that are led here, and waits until the

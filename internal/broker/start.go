@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"log/slog"
 	"net"
+	"sync"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -49,7 +50,8 @@ type Broker struct {
 	registry string
 	metrics  *prometheus.Registry
 	stop     context.CancelFunc
-	hurry    chan struct{} // capacity 1
+	hurry    chan struct{} // closed by Hurry
+	hurried  sync.Once
 	done     chan struct{}
 	err      error // set before done is closed
 }
@@ -58,7 +60,7 @@ type Broker struct {
 // away or has to be restored. The broker runs until ctx ends, Stop is called, or it fails.
 // After an error nothing runs.
 func Start(ctx context.Context, cfg Config) (*Broker, error) {
-	b := &Broker{metrics: prometheus.NewRegistry(), hurry: make(chan struct{}, 1), done: make(chan struct{})}
+	b := &Broker{metrics: prometheus.NewRegistry(), hurry: make(chan struct{}), done: make(chan struct{})}
 	if cfg.Jobs != nil {
 		ctx = jobs.WithManual(ctx, cfg.Jobs)
 	}
@@ -120,12 +122,7 @@ func (b *Broker) Stop() error {
 }
 
 // Hurry has the stop wait only a few more seconds for the bucket, Postgres and other brokers. It does not block.
-func (b *Broker) Hurry() {
-	select {
-	case b.hurry <- struct{}{}:
-	default:
-	}
-}
+func (b *Broker) Hurry() { b.hurried.Do(func() { close(b.hurry) }) }
 
 // run serves until ctx ends, and closes ready when clients are served.
 func (b *Broker) run(ctx context.Context, cfg Config, ready chan<- struct{}) (err error) {

@@ -100,7 +100,11 @@ func (b *broker) wireTier(ctx context.Context, self metadata.BrokerID, node *mem
 		MinFree: b.cfg.LogDirFreeMinBytes, DropKept: b.freeSpace, Dirs: dirs, DeleteGrace: b.cfg.TierDeleteGrace,
 		StandbyLag: b.cfg.MetadataStandbyLag, Refused: b.publisher.Refused, Image: b.publisher.Image,
 		TailInterval: func() time.Duration { return b.current().TailInterval },
-		TailMemory:   b.memory.Shipping, IsController: node.IsController, BackedUp: b.backedUp,
+		TailLimits: func() (bytes, objects int64) {
+			path := b.current().BucketPath
+			return path.TailMaxBytes, path.TailMaxObjects
+		},
+		TailMemory: b.memory.Shipping, IsController: node.IsController, BackedUp: b.backedUp,
 		InBucket:  func(t *metadata.Topic) bool { return b.current().Topic(t.Configs).InBucket() },
 		MergeRate: func() int64 { return b.current().TierMergeBytesPerSecond },
 		CopyRate:  func() int64 { return b.current().TierCopyBytesPerSecond },

@@ -50,6 +50,7 @@ func (s *Sequence) Drain(ctx context.Context, ship func() drain.Results) error {
 	causes, logged := drain.Results{}, time.Now()
 	for pause := settlePoll; ; pause = min(2*pause, maxDrainPause) {
 		shipped := ship()
+		s.uploadBacklogs(ctx, shipped)
 		still, err := s.resign(ctx, shipped)
 		if err == nil {
 			left = still
@@ -68,6 +69,29 @@ func (s *Sequence) Drain(ctx context.Context, ship func() drain.Results) error {
 				"reason", causes[left[0].TopicPartition].Err, "hint", "SIGINT (Ctrl-C) ends the wait")
 		}
 	}
+}
+
+// uploadBacklogs spares the next leaders a replay, once, and for up to a tenth of the timeout. Only a leader can
+// upload, so it comes before the final offsets. A stop that is late, hurried or behind keeps its time for these.
+func (s *Sequence) uploadBacklogs(ctx context.Context, shipped drain.Results) {
+	isBehind := func(r drain.Result) bool { return r.Err != nil }
+	if time.Now().After(s.uploadUntil) || slices.ContainsFunc(slices.Collect(maps.Values(shipped)), isBehind) {
+		return
+	}
+	s.uploadUntil = time.Time{}
+
+	// After a deadline, unlike after a cancellation, uploads would take time to delete their objects.
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	go func() {
+		defer cancel()
+		select {
+		case <-time.After(s.cfg.Timeout / 10):
+		case <-s.cfg.Hurry:
+		case <-ctx.Done():
+		}
+	}()
+	s.cfg.Tier.UploadBacklogs(ctx)
 }
 
 // resign returns the partitions that still depend on this broker's disks.

@@ -30,6 +30,7 @@ const (
 // of varve.shutdown.timeout.ms, and leaves to Drain what it has not achieved.
 func (s *Sequence) HandOver(ctx context.Context) {
 	tenth := s.cfg.Timeout / 10
+	s.uploadUntil = time.Now().Add(2 * tenth)
 	step := func(limit time.Duration, f func(context.Context)) {
 		ctx, cancel := context.WithTimeout(ctx, limit)
 		defer cancel()

@@ -26,6 +26,7 @@ type Store interface {
 // Tier is what a stopping broker needs of tiering.Manager, which documents the methods.
 type Tier interface {
 	ShipTail(ctx context.Context) error
+	UploadBacklogs(ctx context.Context)
 	Evicted() bool
 }
 
@@ -44,12 +45,15 @@ type Config struct {
 	// Probe finds out how another broker is. It returns within ctx.
 	Probe  func(ctx context.Context, b *metadata.Broker) membership.Vital
 	Logger *slog.Logger
+	// Hurry is closed when the stop is hurried. It may be nil.
+	Hurry <-chan struct{}
 }
 
 // A Sequence is one stop of a broker. Its steps are HandOver, Drain and WarnOfLocalTopics, one after the other.
 type Sequence struct {
 	cfg         Config
 	leaderAcked map[*replica.Partition]int64 // end offsets of acks=1; set by HandOver
+	uploadUntil time.Time                    // no uploads begin later; set by HandOver, and zero after them
 }
 
 // New returns a Sequence that has taken no step yet.

@@ -260,3 +260,18 @@ func TestColdSegmentsAreNotMerged(t *testing.T) {
 		}
 	}
 }
+
+// A limited tail gives each of a thousand partitions a segment every 80 s.
+func TestEarlySegmentsAreMerged(t *testing.T) {
+	t.Parallel()
+	q := newQuiet(-1)
+	for range 3 * day / (80 * time.Second) {
+		q.upload(1_600_000)
+		q.rules.now = q.rules.now.Add(80 * time.Second)
+	}
+	q.rules.now = q.rules.now.Add(2 * day)
+	q.merge()
+	if len(q.rows) != 3*3 {
+		t.Errorf("three days have %d segments, want three each", len(q.rows))
+	}
+}

@@ -3,67 +3,160 @@ package rebuild
 import (
 	"context"
 	"errors"
-	"fmt"
 	"maps"
-	"slices"
 	"sync"
 
-	"varve/internal/base/spill"
 	"varve/metadata"
 	"varve/tiering/internal/manifest"
-	"varve/tiering/internal/replay"
-	"varve/tiering/internal/segment"
 	"varve/tiering/internal/tier"
 )
 
-// A tailReplayer makes segments of the tails of partitions that this broker rebuilds. The first one
-// that asks does so for all, which share the objects. It is safe for concurrent use.
+// passesAtOnce lets partitions that are elected during a long pass have their own.
+const passesAtOnce = 3
+
+// A tailReplayer makes segments of the tails of partitions that this broker rebuilds. The first one that asks begins a
+// pass for all, which share the objects. It is safe for concurrent use.
 type tailReplayer struct {
 	*tier.State
-	turn chan struct{}                     // held during a pass, and for done
-	done map[metadata.TopicPartition]int32 // in which leader epoch
+	passes chan struct{} // one for each that runs
 
-	// leftOut has the partitions whose tails a pass could not use for lost objects, and for each whether these are
-	// back.
+	mu struct {
+		sync.Mutex
+		attempts map[metadata.TopicPartition]*attempt // the latest of each
+		queued   []*attempt                           // for the pass that waits for its turn
+	}
+
+	// leftOut has the partitions whose tails a pass could not use for lost objects.
 	leftOut sync.Map
 }
 
-func newTailReplayer(s *tier.State) *tailReplayer {
-	return &tailReplayer{State: s, turn: make(chan struct{}, 1), done: map[metadata.TopicPartition]int32{}}
+// An attempt is the replay of one partition in one leader epoch.
+type attempt struct {
+	metadata.TopicPartition
+	epoch int32
+
+	once sync.Once
+	done chan struct{}
+	err  error // set before done is closed
 }
 
-var errNotRecovering = errors.New("by the newest metadata, this broker does not rebuild the partition")
+// finish releases the partition. Only the first call counts.
+func (a *attempt) finish(err error) {
+	a.once.Do(func() {
+		a.err = err
+		close(a.done)
+	})
+}
 
-// replay returns when the live segments of tp have all of its tail that can be used.
+func (a *attempt) hasFailed() bool {
+	select {
+	case <-a.done:
+		return a.err != nil
+	default:
+		return false
+	}
+}
+
+func newTailReplayer(s *tier.State) *tailReplayer {
+	r := &tailReplayer{State: s, passes: make(chan struct{}, passesAtOnce)}
+	r.mu.attempts = map[metadata.TopicPartition]*attempt{}
+	return r
+}
+
+var (
+	errNotRecovering = errors.New("by the newest metadata, this broker does not rebuild the partition")
+	errPostponed     = errors.New("other partitions have taken the room on the disk")
+)
+
+// replay returns when the live segments of tp have all of its tail that can be used. A pass that it begins goes on for
+// other partitions, until ctx ends.
 func (r *tailReplayer) replay(ctx context.Context, tp metadata.TopicPartition) error {
 	if r.Config.Incarnations == nil || r.Config.Bucket == nil || isNew(r.Config.Image(), tp) {
 		return nil
 	}
-	select {
-	case r.turn <- struct{}{}:
-		defer func() { <-r.turn }()
-	case <-ctx.Done():
-		return ctx.Err()
-	}
 
-	r.leftOut.Range(func(key, back any) bool {
-		if back.(bool) {
-			r.leftOut.Delete(key)
-			delete(r.done, key.(metadata.TopicPartition))
+	for {
+		a := r.request(ctx, tp)
+		if a == nil {
+			return errNotRecovering
 		}
-		return true
-	})
+		select {
+		case <-a.done:
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+		if !errors.Is(a.err, errPostponed) {
+			return a.err
+		}
+	}
+}
 
-	im := r.Config.Image()
-	switch p := im.Partition(tp); {
-	case !r.rebuilds(p):
-		return errNotRecovering
-	case !r.isDue(im, p):
+// request returns an attempt for tp that has not failed yet, or nil if this broker does not rebuild it.
+func (r *tailReplayer) request(ctx context.Context, tp metadata.TopicPartition) *attempt {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	p := r.Config.Image().Partition(tp)
+	if !r.rebuilds(p) {
 		return nil
 	}
-	maps.DeleteFunc(r.done, func(tp metadata.TopicPartition, _ int32) bool { return !r.rebuilds(im.Partition(tp)) })
-	failed, err := r.replayAll(ctx, im, tp)
-	return errors.Join(err, failed[tp])
+
+	if r.enqueue(p) && len(r.mu.queued) == 1 {
+		go r.runPass(ctx)
+	}
+	return r.mu.attempts[tp]
+}
+
+// enqueue adds an attempt for p, unless one is under way or has succeeded. REQUIRES: mu.
+func (r *tailReplayer) enqueue(p *metadata.Partition) (added bool) {
+	if a := r.mu.attempts[p.TopicPartition]; a != nil && a.epoch == p.LeaderEpoch && !a.hasFailed() {
+		return false
+	}
+
+	a := &attempt{TopicPartition: p.TopicPartition, epoch: p.LeaderEpoch, done: make(chan struct{})}
+	r.mu.attempts[p.TopicPartition] = a
+	r.mu.queued = append(r.mu.queued, a)
+	return true
+}
+
+// runPass finishes the queued attempts. A pass ends with its context, so the wait for a turn does, too.
+func (r *tailReplayer) runPass(ctx context.Context) {
+	r.passes <- struct{}{}
+	defer func() { <-r.passes }()
+
+	im, due := r.takeDue()
+	p := &pass{tailReplayer: r, image: im, due: due}
+	err := p.run(ctx)
+	for _, a := range due {
+		a.finish(err)
+	}
+}
+
+// takeDue empties the queue. It returns an attempt for each partition that needs one by im, even if it has not asked.
+func (r *tailReplayer) takeDue() (im *metadata.Image, due map[metadata.TopicPartition]*attempt) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	im = r.Config.Image()
+	maps.DeleteFunc(r.mu.attempts, func(tp metadata.TopicPartition, _ *attempt) bool {
+		return !r.rebuilds(im.Partition(tp))
+	})
+	for _, topic := range im.Topics {
+		for _, p := range topic.Partitions {
+			if r.rebuilds(p) && !isNew(im, p.TopicPartition) {
+				r.enqueue(p)
+			}
+		}
+	}
+
+	due = map[metadata.TopicPartition]*attempt{}
+	for _, a := range r.mu.queued {
+		if r.mu.attempts[a.TopicPartition] == a {
+			due[a.TopicPartition] = a
+		} else {
+			a.finish(errNotRecovering)
+		}
+	}
+	r.mu.queued = nil
+	return im, due
 }
 
 var errTailDue = errors.New("the newest segment is readable again: the next attempt continues it with the tail")
@@ -86,7 +179,10 @@ func (r *tailReplayer) checkLeftOut(ctx context.Context, tp metadata.TopicPartit
 		return err
 	}
 
-	r.leftOut.Store(tp, true)
+	r.leftOut.Delete(tp)
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	delete(r.mu.attempts, tp)
 	return errTailDue
 }
 
@@ -98,156 +194,4 @@ func isNew(im *metadata.Image, tp metadata.TopicPartition) bool {
 
 func (r *tailReplayer) rebuilds(p *metadata.Partition) bool {
 	return p != nil && p.Leader == r.Config.Self && p.Recovery == metadata.Recovering
-}
-
-func (r *tailReplayer) isDue(im *metadata.Image, p *metadata.Partition) bool {
-	if !r.rebuilds(p) || isNew(im, p.TopicPartition) {
-		return false
-	}
-	epoch, done := r.done[p.TopicPartition]
-	return !done || epoch != p.LeaderEpoch
-}
-
-// replayAll is one pass over first, and as many other due partitions as the disk has room for. failed has the
-// errors of single ones.
-func (r *tailReplayer) replayAll(ctx context.Context, im *metadata.Image,
-	first metadata.TopicPartition) (failed map[metadata.TopicPartition]error, err error) {
-	rank, err := r.Config.Incarnations(ctx)
-	if err != nil {
-		return nil, err
-	}
-	isFenced, err := r.fence(ctx, im)
-	if err != nil {
-		return nil, err
-	}
-
-	dir, usable := r.scratchDir()
-	index, err := replay.ReadIndex(ctx, replay.Config{Bucket: r.Config.Bucket, Cluster: r.Config.ClusterID, Rank: rank,
-		Memory: r.Config.TailMemory, Spill: spill.InDir(dir, r.Log),
-		Segments: r.Config.Manifest, Restores: r.Store, Suspect: r.Catalog.Suspects.Add,
-		Wanted: func(tp metadata.TopicPartition) bool { return r.isDue(im, im.Partition(tp)) },
-		Progress: func(step string, done, total int) {
-			r.Log.Info("recovering records from tail objects", "step", fmt.Sprintf("%s: %d of %d", step, done, total))
-		}})
-	if err != nil {
-		return nil, err
-	}
-	own, _ := rank(r.Config.Owner.Restore)
-	if isFenced {
-		if err := r.storeFinalOffsets(ctx, im, index, own); err != nil {
-			return nil, err
-		}
-	}
-	targets, err := r.targets(ctx, im, index, own)
-	if err != nil {
-		return nil, err
-	}
-
-	bytes, err := replay.ScratchBytes(index, targets)
-	if err != nil {
-		return nil, err
-	}
-	if usable >= 0 {
-		targets = fit(targets, first, usable/2, func(t *replay.Target) int64 { return bytes[t] })
-	}
-
-	publish := func(ctx context.Context, t *replay.Target, b *segment.Built) error {
-		ctx, cancel := r.UploadTime(ctx)
-		defer cancel()
-		fence := metadata.Fence{Leader: r.Config.Self, Epoch: im.Partition(t.TopicPartition).LeaderEpoch}
-		return r.Publisher.Publish(ctx, metadata.SegmentEdit{Partition: t.TopicPartition, Fence: fence,
-			Cause: metadata.CauseUpload, Tiered: manifest.TieredEnd(t.Live), KnownStart: t.LogStart}, b)
-	}
-	err = index.Replay(ctx, targets, replay.Options{Dir: dir, Publish: publish})
-	if err != nil {
-		return nil, err
-	}
-
-	for _, key := range index.Damaged() {
-		r.Log.Warn("a tail object is damaged", "key", key, "hint", "partitions are rebuilt without its records")
-	}
-	failed = map[metadata.TopicPartition]error{}
-	for _, t := range targets {
-		if t.StateErr != nil {
-			r.leftOut.Store(t.TopicPartition, false)
-		}
-		if failed[t.TopicPartition] = t.Err; t.Err == nil {
-			r.done[t.TopicPartition] = im.Partition(t.TopicPartition).LeaderEpoch
-			r.logResult(t)
-		}
-	}
-	return failed, nil
-}
-
-// fit returns first, and those other targets that fit into room bytes with it.
-func fit(targets []*replay.Target, first metadata.TopicPartition, room int64,
-	bytes func(*replay.Target) int64) (chosen []*replay.Target) {
-	if i := slices.IndexFunc(targets, func(t *replay.Target) bool { return t.TopicPartition == first }); i > 0 {
-		targets[0], targets[i] = targets[i], targets[0]
-	}
-	for i, t := range targets {
-		if n := bytes(t); i == 0 || n <= max(room, 0) {
-			chosen, room = append(chosen, t), room-n
-		}
-	}
-	return chosen
-}
-
-// targets returns the partitions that are due and have a tail. Those without one are done.
-func (r *tailReplayer) targets(ctx context.Context, im *metadata.Image,
-	index *replay.Index, rank int) (targets []*replay.Target, err error) {
-	finals, err := r.Store.FinalOffsets(ctx, r.Config.Self)
-	if err != nil {
-		return nil, err
-	}
-
-	for _, topic := range im.Topics {
-		for _, p := range topic.Partitions {
-			tp := p.TopicPartition
-			if !r.isDue(im, p) {
-				continue
-			}
-			t, err := index.NewTarget(ctx, topic, p, rank, r.Catalog.LoadLast)
-			if err != nil {
-				return nil, err
-			}
-			if t == nil {
-				r.done[tp] = p.LeaderEpoch
-				continue
-			}
-
-			if local, err := r.Config.Partitions.Partition(tp); err == nil && local.Log().Size() > 0 {
-				t.Local = &replay.LocalLog{Epochs: local.Log().Epochs(), End: local.Log().End()}
-			}
-			if final, ok := finals[tp]; ok {
-				t.FinalOffset = &final
-			}
-			targets = append(targets, t)
-		}
-	}
-	return targets, nil
-}
-
-// scratchDir returns the log directory with the most free space, and that space in bytes; negative: unknown.
-func (r *tailReplayer) scratchDir() (best string, most int64) {
-	for _, dir := range r.Config.Dirs {
-		if _, usable := r.Config.Space(dir); best == "" || usable > most {
-			best, most = dir, usable
-		}
-	}
-	return best, most
-}
-
-func (r *tailReplayer) logResult(t *replay.Target) {
-	log := r.Log.With("topic", t.Topic, "partition", t.Partition)
-	if t.From < t.End {
-		log.Info("records are back from tail objects", "first_offset", t.From, "end_offset", t.End)
-	}
-	if t.End < t.Shipped && t.StateErr != nil {
-		log.Warn("the tail of a partition has a gap", "first_offset", t.End, "end_offset", t.Shipped,
-			"error", t.StateErr, "hint", "these records need the segment before them: bring its objects back")
-	} else if t.End < t.Shipped {
-		log.Warn("the tail of a partition has a gap", "first_offset", t.End, "end_offset", t.Shipped,
-			"hint", "these records are lost, unless this replica has them")
-	}
 }

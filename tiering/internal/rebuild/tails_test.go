@@ -10,14 +10,15 @@ import (
 
 func TestAPassTakesWhatTheDiskHasRoomFor(t *testing.T) {
 	t.Parallel()
-	for room, want := range map[int64][]int32{100: {30, 20, 10, 0}, 45: {30, 10, 0}, 5: {30, 0}} {
+	for room, want := range map[int64][]int32{100: {5, 10, 20, 30}, 45: {5, 10, 20}, 1: {5}} {
 		var targets []*replay.Target
-		for _, size := range []int32{10, 20, 30, 0} {
-			targets = append(targets, &replay.Target{TopicPartition: metadata.TopicPartition{Partition: size}})
+		bytes := map[*replay.Target]int64{}
+		for _, size := range []int32{10, 20, 30, 5} {
+			target := &replay.Target{TopicPartition: metadata.TopicPartition{Partition: size}}
+			targets, bytes[target] = append(targets, target), int64(size)
 		}
 		var got []int32
-		bytes := func(t *replay.Target) int64 { return int64(t.Partition) }
-		for _, target := range fit(targets, targets[2].TopicPartition, room, bytes) {
+		for _, target := range fit(targets, bytes, room) {
 			got = append(got, target.Partition)
 		}
 		if !slices.Equal(got, want) {

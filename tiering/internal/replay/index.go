@@ -46,7 +46,8 @@ type Config struct {
 
 // An Index is what the directories of the tail objects say. Its methods must be called one at a time.
 type Index struct {
-	cfg Config
+	cfg    Config
+	starts map[metadata.TopicPartition]int64 // see Survey.ReadIndex; nil: all objects were read
 
 	mu      sync.Mutex // for the workers of one call
 	logs    map[metadata.TopicPartition]*shippedLog
@@ -55,6 +56,8 @@ type Index struct {
 	objects []*object
 	writers []*writer
 	slices  *spill.Table // by the number of their log
+
+	missesObject bool // a listed one was gone or damaged
 }
 
 // A Version orders states of the metadata across restores.
@@ -103,35 +106,58 @@ type shippedLog struct {
 // ReadIndex lists the tail objects and reads their directories. It fails if the store does not respond,
 // but not for damage.
 func ReadIndex(ctx context.Context, cfg Config) (*Index, error) {
-	x := &Index{cfg: cfg, logs: map[metadata.TopicPartition]*shippedLog{}, topics: map[metadata.TopicID]*Topic{},
-		damaged: map[string]bool{}, slices: cfg.Spill.NewTable(rowBytes)}
-	var listed []tail.Info
-	err := retry(ctx, func() (err error) {
-		listed, err = tail.ListAndProbe(ctx, cfg.Bucket)
-		return err
-	})
+	current, err := listCurrent(ctx, cfg)
 	if err != nil {
 		return nil, err
 	}
+	x := newIndex(cfg)
+	return x, x.loadAll(ctx, current)
+}
+
+func newIndex(cfg Config) *Index {
+	return &Index{cfg: cfg, logs: map[metadata.TopicPartition]*shippedLog{}, topics: map[metadata.TopicID]*Topic{},
+		damaged: map[string]bool{}, slices: cfg.Spill.NewTable(rowBytes)}
+}
+
+// listCurrent returns the objects that count, by stream and sequence.
+func listCurrent(ctx context.Context, cfg Config) (current []tail.Info, err error) {
+	var listed []tail.Info
+	err = retry(ctx, func() (err error) {
+		listed, err = tail.ListAndProbe(ctx, cfg.Bucket)
+		return err
+	})
 
 	// An earlier revision may have erased keys.
-	var current []tail.Info
 	for i, at := range listed {
 		replaced := i+1 < len(listed) && listed[i+1].Stream == at.Stream && listed[i+1].Sequence == at.Sequence
 		if _, ok := cfg.Rank(at.Incarnation); ok && !replaced {
 			current = append(current, at)
 		}
 	}
-	return x, each(ctx, cfg, "reading the directories of tail objects", maxRequests, current, x.load)
+	return current, err
+}
+
+func readDirectory(ctx context.Context, b objstore.Bucket, at tail.Info) (o *tail.Object, err error) {
+	err = retry(ctx, func() error {
+		o, err = tail.ReadDirectory(ctx, b, at)
+		return err
+	})
+	return o, err
+}
+
+func (x *Index) loadAll(ctx context.Context, objects []tail.Info) error {
+	return each(ctx, x.cfg, "reading the directories of tail objects", maxRequests, objects, x.load)
 }
 
 // load adds the directory of an object.
 func (x *Index) load(ctx context.Context, at tail.Info) error {
-	var o *tail.Object
-	err := retry(ctx, func() (err error) {
-		o, err = tail.ReadDirectory(ctx, x.cfg.Bucket, at)
-		return err
-	})
+	o, err := readDirectory(ctx, x.cfg.Bucket, at)
+	if err != nil {
+		x.mu.Lock()
+		x.missesObject = true
+		x.mu.Unlock()
+	}
+
 	switch {
 	case errors.Is(err, objstore.ErrNotFound):
 		return x.loadRevision(ctx, at.Key)

@@ -114,10 +114,42 @@ func (p *partition) plan() {
 	}
 	if !usable {
 		p.pieces, p.End, p.RaisedStart = nil, p.From, 0
+	} else if from, pieces := p.withRemoved(p.From, p.End); pieces != nil && (from > tiered || p.continuesBase()) {
+		p.From, p.pieces = from, pieces
 	}
 	if p.Shipped <= last.LogStart {
 		p.Shipped = p.End
 	}
+}
+
+// withRemoved returns the longest run of pieces that begins among the wanted removed records, and ends at end like the
+// one that begins at start. Without such a run, pieces is nil.
+func (p *partition) withRemoved(start, end int64) (from int64, pieces []piece) {
+	if p.log.leaders[0].Rank != p.Rank { // the removed records may be others
+		return start, nil
+	}
+
+	for from = p.removedFrom; from < min(start, p.LogStart); {
+		run, reached, _ := p.log.choose(from)
+		if reached == end {
+			return from, run
+		}
+
+		from = start
+		for _, s := range p.log.slices {
+			if s.base > reached {
+				from = min(from, s.base)
+			}
+		}
+	}
+	return start, nil
+}
+
+// continuesBase reports whether the tail is known to be of the same history as the live segments, if there are any.
+func (p *partition) continuesBase() bool {
+	last := p.tieredEnd() - 1
+	stored, stated := segment.EpochAt(p.base.Epochs, last), segment.EpochAt(p.log.history(), last)
+	return !p.baseLost && stored <= p.log.leaders[0].Epoch && (stored < 0 || stated < 0 || stored == stated)
 }
 
 // firstOffset returns the lowest offset that was shipped, or 0.

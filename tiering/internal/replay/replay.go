@@ -4,11 +4,14 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"slices"
 	"strings"
+	"sync/atomic"
 
 	"github.com/google/uuid"
 
 	"varve/commitlog"
+	"varve/internal/base/reserve"
 	"varve/internal/bucket/objstore"
 	"varve/metadata"
 	"varve/tiering/internal/manifest"
@@ -57,6 +60,9 @@ func (x *Index) NewTarget(ctx context.Context, topic *metadata.Topic, p *metadat
 	if err != nil {
 		return nil, err
 	}
+	if x.starts != nil { // objects that were not read may have later settings
+		x.topics[topic.ID].Configs = topic.Configs
+	}
 	return &Target{TopicPartition: p.TopicPartition, Topic: topic.Name, LogStart: p.LogStartOffset, Live: live,
 		Rank: rank, Compacted: strings.Contains(topic.Configs["cleanup.policy"], "compact")}, nil
 }
@@ -65,7 +71,11 @@ func (x *Index) NewTarget(ctx context.Context, topic *metadata.Topic, p *metadat
 func ScratchBytes(x *Index, targets []*Target) (map[*Target]int64, error) {
 	bytes := map[*Target]int64{}
 	return bytes, x.withSlices(x.partitionsOf(targets), func(p *partition) error {
-		pieces, _, _ := p.log.choose(max(p.tieredEnd(), p.LogStart))
+		from := max(p.tieredEnd(), p.LogStart)
+		pieces, end, _ := p.log.choose(from)
+		if _, longer := p.withRemoved(from, end); longer != nil {
+			pieces = longer
+		}
 		for _, piece := range pieces {
 			bytes[p.Target] += piece.bytes
 		}
@@ -75,7 +85,11 @@ func ScratchBytes(x *Index, targets []*Target) (map[*Target]int64, error) {
 
 func (x *Index) partitionsOf(targets []*Target) (all []*partition) {
 	for _, t := range targets {
-		all = append(all, &partition{Target: t, log: x.logs[t.TopicPartition]})
+		p := &partition{Target: t, log: x.logs[t.TopicPartition], removedFrom: t.LogStart}
+		if start, ok := x.starts[t.TopicPartition]; ok {
+			p.removedFrom = start
+		}
+		all = append(all, p)
 	}
 	return all
 }
@@ -110,6 +124,17 @@ type Options struct {
 	replace func(_ context.Context, b *segment.Built, old uuid.UUID, logStart int64) error // of a restore
 
 	publishers int // at a time; 0: by the size of the tails
+
+	// These are a leader's.
+	done  func(*Target)
+	space *reserve.Reservation // for the scratch file
+}
+
+// Leading returns the Options of a leader that rebuilds partitions. Replay begins the targets in their order, and calls
+// done for each as soon as it has its Result, concurrently. If Replay fails, it leaves some out.
+func Leading(dir string, space *reserve.Reservation, publish func(context.Context, *Target, *segment.Built) error,
+	done func(*Target)) Options {
+	return Options{Dir: dir, Publish: publish, done: done, space: space}
 }
 
 // A partition is a Target at work.
@@ -123,6 +148,8 @@ type partition struct {
 	outcome  func(producer, first int64) (commit, known bool) // by commit records; nil: there are none
 	ends     []commitlog.TxnEnd                               // of transactions whose markers were not shipped
 
+	removedFrom int64 // the records from here to LogStart are wanted, if the tail has them
+
 	transactional bool // the extents may have such batches
 }
 
@@ -133,12 +160,12 @@ func (p *partition) tieredEnd() int64 { return manifest.TieredEnd(p.Live) }
 // the segments that were published.
 func (x *Index) Replay(ctx context.Context, targets []*Target, o Options) error {
 	defer x.slices.Close()
-	all := x.partitionsOf(targets)
-	if err := each(ctx, x.cfg, "reading the ends of segments", maxRequests, all, x.readBase); err != nil {
+	all, err := x.readBases(ctx, x.partitionsOf(targets), o)
+	if err != nil {
 		return err
 	}
 
-	scratch := &spool{dir: o.Dir, discard: o.Publish == nil}
+	scratch := &spool{dir: o.Dir, space: o.space, discard: o.Publish == nil}
 	defer scratch.close()
 	if err := x.download(ctx, all, scratch); err != nil || o.Publish == nil {
 		return err
@@ -153,15 +180,54 @@ func (x *Index) Replay(ctx context.Context, targets []*Target, o Options) error 
 	if scratch.size <= int64(len(all))*smallTail {
 		publishers *= 3
 	}
+	failures := o.newFailures()
 	return each(ctx, x.cfg, "making segments of tails", cmp.Or(o.publishers, publishers), all,
 		func(ctx context.Context, p *partition) error {
 			p.Err = p.publish(ctx, scratch, o)
-			if _, evicted := errors.AsType[*objstore.OwnerError](p.Err); evicted ||
-				errors.Is(p.Err, objstore.ErrUnavailable) {
-				return p.Err // the other partitions would fail, too
+			if o.done != nil {
+				o.done(p.Target)
 			}
-			return nil
+			return failures.note(p.Err)
 		})
+}
+
+// failures tells the failures of single partitions from an outage. It is safe for concurrent use.
+type failures struct{ tolerated atomic.Int64 }
+
+// newFailures tolerates none in a restore, which is of no use without all partitions.
+func (o Options) newFailures() *failures {
+	f := &failures{}
+	if o.done != nil {
+		f.tolerated.Store(maxRequests)
+	}
+	return f
+}
+
+// note returns the error of a partition if the others would fail, too.
+func (f *failures) note(err error) error {
+	_, evicted := errors.AsType[*objstore.OwnerError](err)
+	if evicted || errors.Is(err, objstore.ErrUnavailable) && f.tolerated.Add(-1) < 0 {
+		return err
+	}
+	return nil
+}
+
+// readBases returns the partitions that can go on. A leader goes on without one that fails, unless it may have the
+// markers that another lacks.
+func (x *Index) readBases(ctx context.Context, all []*partition, o Options) ([]*partition, error) {
+	together := o.done == nil || slices.ContainsFunc(all, func(p *partition) bool { return p.FinalOffset == nil })
+	failures := o.newFailures()
+	err := each(ctx, x.cfg, "reading the ends of segments", maxRequests, all,
+		func(ctx context.Context, p *partition) error {
+			err := x.readBase(ctx, p)
+			if err == nil || together {
+				return err
+			}
+			p.Err = err
+			o.done(p.Target)
+			return failures.note(err)
+		})
+	return slices.DeleteFunc(all, func(p *partition) bool { return p.Err != nil }), err
 }
 
 func (x *Index) ends() manifest.EndReader {

@@ -10,6 +10,7 @@ import (
 	"github.com/google/uuid"
 
 	"varve/commitlog/record"
+	"varve/internal/base/reserve"
 	"varve/internal/base/vfs"
 )
 
@@ -17,7 +18,8 @@ import (
 // Writes and reads may be concurrent.
 type spool struct {
 	dir     string
-	discard bool // nothing is written
+	space   *reserve.Reservation // may be nil
+	discard bool                 // nothing is written
 	file    *vfs.File
 	size    int64
 }
@@ -36,6 +38,9 @@ func (s *spool) open() (err error) {
 	fs, path := vfs.OS(), filepath.Join(s.dir, uuid.NewString()+".tmp")
 	if s.file, err = fs.Create(path); err == nil {
 		err = fs.Remove(path)
+	}
+	if err == nil && s.space != nil {
+		s.space.Bind(s.file.OS())
 	}
 	return s.explain(err)
 }

@@ -67,7 +67,7 @@ func TestMarksKeepTheOldestAndTheNewest(t *testing.T) {
 }
 
 func FuzzDecodePositions(f *testing.F) {
-	f.Add(encodePositions(map[metadata.TopicPartition]position{{TopicID: metadata.TopicID{1}}: {1 << 40, -1, 3, true}}))
+	f.Add(encodePositions(map[metadata.TopicPartition]position{{TopicID: metadata.TopicID{1}}: {1 << 40, -1, 3}}))
 	f.Fuzz(func(t *testing.T, data []byte) {
 		want := decodePositions(data)
 		if got := decodePositions(encodePositions(want)); !maps.Equal(got, want) {

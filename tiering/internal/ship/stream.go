@@ -45,6 +45,7 @@ type stream struct {
 	wake     jobs.Signal
 	newEpoch atomic.Bool
 	oldest   atomic.Pointer[time.Time] // when the first object that is on its way was sent; nil: none is
+	contents contents
 
 	cutting     *semaphore.Weighted // held by whoever makes objects; guards the rest
 	key         tail.Key            // of the next object
@@ -202,7 +203,8 @@ func (s *stream) shipOne(ctx context.Context) (bytes int64, full bool, err error
 	}
 	im := s.Config.Image()
 	demands, size := s.demands(im, led)
-	if s.urgent && len(demands) == 0 {
+	wantsSummary, summaryAlone := s.contents.wantsSummary(s.draining.Load())
+	if s.urgent && len(demands) == 0 && !summaryAlone {
 		return 0, false, nil
 	}
 	if write, err = s.begin(ctx, min(size, s.maxBytes)); err != nil {
@@ -218,8 +220,11 @@ func (s *stream) shipOne(ctx context.Context) (bytes int64, full bool, err error
 	s.sortSlices(o, im)
 	addTopics(o, im)
 	o.Commits, s.nextCommit = s.Commits.Unshipped(s.nextCommit) // after the markers
-	if len(o.Topics)+len(o.Gone)+len(o.Commits) == 0 {
+	if len(o.Topics)+len(o.Gone)+len(o.Commits) == 0 && !summaryAlone {
 		return 0, false, unread
+	}
+	if wantsSummary {
+		o.Summary = s.summarize(led)
 	}
 	s.addFormerNames(ctx, o)
 	now, _ := s.Config.Now()
@@ -256,6 +261,7 @@ func (s *stream) send(write *tail.Write, o *tail.Object, data []byte, demands []
 		c := s.cutOf(sources[slice.Key()].progress)
 		c.opened, c.end, c.logStart = true, slice.EndOffset, slice.LogStart
 	}
+	s.contents.note(o, func(tp metadata.TopicPartition) int64 { return s.coveredEnd(sources[tp].progress) }, time.Now())
 	for _, t := range o.Topics {
 		s.described[t.ID] = t
 	}

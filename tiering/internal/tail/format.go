@@ -51,6 +51,8 @@ type Object struct {
 	Gone []metadata.TopicID `json:"gone,omitempty"`
 	// Commits describes the transactions whose markers the writer has got since its last object.
 	Commits []commits.Record `json:"commits,omitempty"`
+	// Summary describes earlier objects of the stream. Most objects have none.
+	Summary *Summary `json:"summary,omitempty"`
 }
 
 // A Topic is what it takes to create a topic again.

@@ -81,6 +81,9 @@ type Config struct {
 	// nil: the cluster has no tail objects. Otherwise Image must be set.
 	TailInterval func() time.Duration
 	TailMemory   *memory.Pool // for tail objects; nil: no limit
+	// TailLimits (varve.replication.tail.max.bytes and .objects) bound what only tail objects have of the topics that
+	// replicate through the bucket. 0, or nil: no limit.
+	TailLimits func() (bytes, objects int64)
 	// IsController says whether this broker deletes the cluster's tail objects. nil: it does.
 	IsController func() bool
 	// BackedUp returns when the last successful backup of the metadata began, by this machine's

@@ -1,0 +1,271 @@
+package rebuild
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"sync"
+
+	"golang.org/x/sync/errgroup"
+
+	"varve/internal/base/spill"
+	"varve/metadata"
+	"varve/tiering/internal/manifest"
+	"varve/tiering/internal/replay"
+	"varve/tiering/internal/segment"
+	"varve/tiering/internal/tier"
+)
+
+// fewObjects is up to how many tail objects a partition does not wait for those that need more. Both may read the same.
+const fewObjects = 32
+
+// A pass replays the tails of some partitions from one listing, and releases each as soon as it has its segments.
+type pass struct {
+	*tailReplayer
+	image *metadata.Image
+	due   map[metadata.TopicPartition]*attempt
+
+	// These do not change once the batches run.
+	rank     int  // of this incarnation
+	isFenced bool // see fence
+	survey   *replay.Survey
+	reported map[metadata.TopicPartition]tier.ReportedEnd
+}
+
+// A member is a partition of a batch, which reads each of its objects once for all members.
+type member struct {
+	*attempt
+	live    []metadata.RemoteSegment // the last ones
+	start   int64                    // the lowest offset that it takes from the tail
+	objects int                      // how many it needs
+}
+
+// run finishes all attempts, unless it returns an error.
+func (p *pass) run(ctx context.Context) error {
+	if len(p.due) == 0 {
+		return nil
+	}
+	if err := p.list(ctx); err != nil {
+		return err
+	}
+	batches, err := p.batches(ctx, p.members(ctx))
+	if err != nil {
+		return err
+	}
+
+	var running sync.WaitGroup
+	defer running.Wait()
+	for _, batch := range batches {
+		running.Go(func() {
+			err := p.replayBatch(ctx, batch)
+			for _, m := range batch {
+				m.finish(err)
+			}
+		})
+	}
+	return nil
+}
+
+// list finds out what the bucket has behind the fence.
+func (p *pass) list(ctx context.Context) error {
+	rank, err := p.Config.Incarnations(ctx)
+	if err != nil {
+		return err
+	}
+	p.rank, _ = rank(p.Config.Owner.Restore)
+	if p.isFenced, err = p.fence(ctx, p.image); err != nil {
+		return err
+	}
+
+	dir, _ := p.scratchDir()
+	p.survey, err = replay.NewSurvey(ctx, replay.Config{Bucket: p.Config.Bucket, Cluster: p.Config.ClusterID,
+		Rank: rank, Memory: p.Config.TailMemory, Spill: spill.InDir(dir, p.Log),
+		Segments: p.Config.Manifest, Restores: p.Store, Suspect: p.Catalog.Suspects.Add,
+		Wanted: func(tp metadata.TopicPartition) bool { return p.due[tp] != nil },
+		Progress: func(step string, done, total int) {
+			p.Log.Info("recovering records from tail objects", "step", fmt.Sprintf("%s: %d of %d", step, done, total))
+		}})
+	if err == nil && p.isFenced && p.ReportedEnds != nil {
+		p.reported, err = p.ReportedEnds(ctx)
+	}
+	return err
+}
+
+// members returns the due partitions. It finishes those whose segments it cannot look up.
+func (p *pass) members(ctx context.Context) (all []*member) {
+	var lookups errgroup.Group
+	lookups.SetLimit(rebuildsAtOnce)
+	for _, a := range p.due {
+		m := &member{attempt: a}
+		all = append(all, m)
+		lookups.Go(func() error {
+			if err := p.locate(ctx, m); err != nil {
+				m.finish(err)
+			}
+			return nil
+		})
+	}
+	_ = lookups.Wait() // the errors are in the attempts
+	return slices.DeleteFunc(all, (*member).hasFailed)
+}
+
+// locate finds out where the segments of m end, and what it needs behind them.
+func (p *pass) locate(ctx context.Context, m *member) (err error) {
+	tp := m.TopicPartition
+	if p.survey.Count(tp, 0) == 0 {
+		return nil
+	}
+	if m.live, err = p.Catalog.LoadLast(ctx, tp); err != nil {
+		return err
+	}
+
+	tiered, logStart := manifest.TieredEnd(m.live), p.image.Partition(tp).LogStartOffset
+	m.start = max(tiered, logStart)
+	if tiered < logStart && p.Config.Undelete() > 0 { // only the tail may have removed records
+		uploaded, err := p.Store.UploadedEnd(ctx, tp)
+		if err != nil {
+			return err
+		}
+		m.start = min(max(tiered, uploaded), logStart)
+	}
+	m.objects = p.survey.Count(tp, m.start)
+	return nil
+}
+
+// batches divides partitions into those that need no object, a few, and many.
+func (p *pass) batches(ctx context.Context, all []*member) ([][]*member, error) {
+	finals, err := p.Store.FinalOffsets(ctx, p.Config.Self)
+	if err != nil {
+		return nil, err
+	}
+
+	// A tail that may lack markers is searched for them together with all others.
+	together := slices.ContainsFunc(all, func(m *member) bool {
+		_, isFinal := finals[m.TopicPartition]
+		isWhole := isFinal || p.isFenced && p.image.Partition(m.TopicPartition).BucketInSync
+		return m.objects > 0 && !isWhole && !p.image.Topics[m.TopicID].IsInternal()
+	})
+
+	var none, few, many []*member
+	for _, m := range all {
+		switch {
+		case m.objects == 0:
+			none = append(none, m)
+		case m.objects <= fewObjects && !together:
+			few = append(few, m)
+		default:
+			many = append(many, m)
+		}
+	}
+	return slices.DeleteFunc([][]*member{none, few, many}, func(batch []*member) bool { return len(batch) == 0 }), nil
+}
+
+// replayBatch finishes all members, unless it returns an error. That is errPostponed if the disk lacks room for some.
+func (p *pass) replayBatch(ctx context.Context, batch []*member) error {
+	starts := map[metadata.TopicPartition]int64{}
+	for _, m := range batch {
+		starts[m.TopicPartition] = m.start
+	}
+	index, err := p.survey.ReadIndex(ctx, starts)
+	if err != nil {
+		return err
+	}
+
+	// Each partition is compared with its final offset once it is released.
+	if err := p.storeFinalOffsets(ctx, batch, index); err != nil {
+		return err
+	}
+	targets, err := p.targets(ctx, batch, index)
+	if err != nil || len(targets) == 0 {
+		return err
+	}
+
+	bytes, err := replay.ScratchBytes(index, targets)
+	if err != nil {
+		return err
+	}
+	room, err := p.takeRoom(targets, bytes)
+	if err != nil {
+		return err
+	}
+	defer room.Release()
+
+	err = index.Replay(ctx, room.targets, replay.Leading(room.dir, room.Reservation, p.publish, p.release))
+	for _, key := range index.Damaged() {
+		p.Log.Warn("a tail object is damaged", "key", key, "hint", "partitions are rebuilt without its records")
+	}
+	if err == nil && len(room.targets) < len(targets) {
+		return errPostponed
+	}
+	return err
+}
+
+// targets returns the members that have a tail, and finishes the others.
+func (p *pass) targets(ctx context.Context, batch []*member, index *replay.Index) (targets []*replay.Target, _ error) {
+	finals, err := p.Store.FinalOffsets(ctx, p.Config.Self)
+	if err != nil {
+		return nil, err
+	}
+
+	for _, m := range batch {
+		tp := m.TopicPartition
+		live := func(context.Context, metadata.TopicPartition) ([]metadata.RemoteSegment, error) { return m.live, nil }
+		t, err := index.NewTarget(ctx, p.image.Topics[tp.TopicID], p.image.Partition(tp), p.rank, live)
+		if t == nil {
+			m.finish(err)
+			continue
+		}
+
+		t.Local = p.localLog(tp)
+		if final, ok := finals[tp]; ok {
+			t.FinalOffset = &final
+		}
+		targets = append(targets, t)
+	}
+	return targets, nil
+}
+
+// localLog returns nil unless a disk here has records of tp.
+func (p *pass) localLog(tp metadata.TopicPartition) *replay.LocalLog {
+	if p.Config.Partitions == nil {
+		return nil
+	}
+	local, err := p.Config.Partitions.Partition(tp)
+	if err != nil || local.Log().Size() == 0 {
+		return nil
+	}
+	return &replay.LocalLog{Epochs: local.Log().Epochs(), End: local.Log().End()}
+}
+
+func (p *pass) publish(ctx context.Context, t *replay.Target, b *segment.Built) error {
+	ctx, cancel := p.UploadTime(ctx)
+	defer cancel()
+	fence := metadata.Fence{Leader: p.Config.Self, Epoch: p.due[t.TopicPartition].epoch}
+	return p.Publisher.Publish(ctx, metadata.SegmentEdit{Partition: t.TopicPartition, Fence: fence,
+		Cause: metadata.CauseUpload, Tiered: manifest.TieredEnd(t.Live), KnownStart: t.LogStart}, b)
+}
+
+// release finishes the attempt of a target that has its result.
+func (p *pass) release(t *replay.Target) {
+	if t.StateErr != nil {
+		p.leftOut.Store(t.TopicPartition, true)
+	}
+	if t.Err == nil {
+		p.logResult(t)
+	}
+	p.due[t.TopicPartition].finish(t.Err)
+}
+
+func (r *tailReplayer) logResult(t *replay.Target) {
+	log := r.Log.With("topic", t.Topic, "partition", t.Partition)
+	if t.From < t.End {
+		log.Info("records are back from tail objects", "first_offset", t.From, "end_offset", t.End)
+	}
+	if t.End < t.Shipped && t.StateErr != nil {
+		log.Warn("the tail of a partition has a gap", "first_offset", t.End, "end_offset", t.Shipped,
+			"error", t.StateErr, "hint", "these records need the segment before them: bring its objects back")
+	} else if t.End < t.Shipped {
+		log.Warn("the tail of a partition has a gap", "first_offset", t.End, "end_offset", t.Shipped,
+			"hint", "these records are lost, unless this replica has them")
+	}
+}

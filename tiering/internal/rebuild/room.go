@@ -1,0 +1,52 @@
+package rebuild
+
+import (
+	"cmp"
+	"slices"
+
+	"varve/internal/base/reserve"
+	"varve/tiering/internal/replay"
+)
+
+// A room is disk space for the scratch file of some targets.
+type room struct {
+	*reserve.Reservation
+	dir     string
+	targets []*replay.Target // the smallest first
+}
+
+// takeRoom reserves room for at least one target. It leaves half of the disk to other batches, and to the partitions
+// that are served meanwhile. bytes is what each target needs.
+func (r *tailReplayer) takeRoom(targets []*replay.Target, bytes map[*replay.Target]int64) (room, error) {
+	dir, available := r.scratchDir()
+	targets = fit(targets, bytes, available/2)
+
+	request := reserve.Request{Dir: dir, Job: "takeover"}
+	for _, t := range targets {
+		request.Bytes += bytes[t]
+	}
+	space, err := r.Disk.Reserve(request)
+	return room{space, dir, targets}, err
+}
+
+// fit returns the smallest targets that need no more than limit bytes together, but at least one.
+func fit(targets []*replay.Target, bytes map[*replay.Target]int64, limit int64) []*replay.Target {
+	slices.SortFunc(targets, func(a, b *replay.Target) int { return cmp.Compare(bytes[a], bytes[b]) })
+	for i, t := range targets {
+		limit -= bytes[t]
+		if i > 0 && limit < 0 {
+			return targets[:i]
+		}
+	}
+	return targets
+}
+
+// scratchDir returns the log directory in which most can be reserved, and that in bytes.
+func (r *tailReplayer) scratchDir() (best string, most int64) {
+	for _, dir := range r.Config.Dirs {
+		if available := r.Disk.Available(dir); best == "" || available > most {
+			best, most = dir, available
+		}
+	}
+	return best, most
+}

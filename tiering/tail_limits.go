@@ -1,0 +1,78 @@
+package tiering
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"varve/tiering/internal/ship"
+	"varve/tiering/internal/tier"
+)
+
+const (
+	// minStopBacklog is from how many bytes on uploads at a stop shorten a takeover by more than they take.
+	minStopBacklog = 16 << 20
+	stopUploads    = 32 // partitions at a time
+)
+
+// limitTail uploads segments early, so that a takeover has no more to read than Config.TailLimits allow.
+func (m *Manager) limitTail(ctx context.Context) error {
+	if m.state.Config.TailLimits == nil || m.state.Ownership.Evicted() {
+		return nil
+	}
+
+	maxBytes, maxObjects := m.state.Config.TailLimits()
+	round := m.state.Uploads.Round()
+	for _, b := range ship.Excess(m.shipper.Backlogs(), maxBytes, maxObjects) {
+		epoch := b.LeaderEpoch()
+		round.Go(ctx, m.state.LeaderSlots, b.Key(), epoch, func() error {
+			err := m.uploadBacklog(ctx, b)
+			if ctx.Err() != nil || tier.Overtaken(b.Partition, epoch, err) {
+				return nil
+			}
+			return err
+		})
+	}
+	return round.Wait(ctx)
+}
+
+// uploadBacklog seals only a log whose sealed segments are uploaded. Otherwise one whose uploads are held up would get
+// another tiny segment with each call. A segment waits for its transactions until the next call.
+func (m *Manager) uploadBacklog(ctx context.Context, b ship.Backlog) error {
+	local := b.Log().Segments()
+	if active := local[len(local)-1]; b.From < active.BaseOffset {
+		m.state.UploadRequests.Raise(b.Key(), active.BaseOffset)
+	} else if err := b.RollIfDue(time.Now(), 0); err != nil {
+		return err
+	}
+	return m.uploader.UploadSealed(ctx, b.Partition)
+}
+
+// UploadBacklogs makes segments of what only tail objects have of led partitions that replicate through the bucket,
+// unless that is little. It is for a broker that stops, and ends with ctx. What fails is left to the takeover.
+func (m *Manager) UploadBacklogs(ctx context.Context) {
+	if m.shipper == nil {
+		return
+	}
+	backlogs := m.shipper.Backlogs()
+	if len(ship.Excess(backlogs, minStopBacklog, 0)) == 0 {
+		return
+	}
+
+	var uploads errgroup.Group
+	uploads.SetLimit(stopUploads)
+	for _, b := range backlogs {
+		uploads.Go(func() error {
+			if err := ctx.Err(); err != nil {
+				return err
+			}
+			return errors.Join(m.state.RequestUpload(b.Partition, b.Log().End()),
+				m.uploader.UploadSealed(ctx, b.Partition))
+		})
+	}
+	if err := uploads.Wait(); err != nil {
+		m.state.Log.Info("not all of the tail has become segments before the stop", "reason", err)
+	}
+}
