@@ -10,6 +10,8 @@ import (
 	"varve/internal/bucket/buckets"
 	"varve/internal/cluster/deadbrokers"
 	"varve/internal/cluster/takeover"
+	"varve/metadata"
+	"varve/replica/transport"
 )
 
 // runJobs does the periodic work that belongs to no other package, until ctx ends.
@@ -44,6 +46,11 @@ func (b *broker) runJobs(ctx context.Context, isController func() bool) {
 			IsController: isController, After: func() time.Duration { return b.current().TakeoverAfter },
 			EmptyDisk: b.emptyDisk, CheckBucket: b.checkBackupOwner, CanFence: b.tier.CanFence,
 			Now: time.Now, Logger: b.log}))
+
+		watched := transport.NewPeers(b.dialer, "probe", b.publisher.Image)
+		defer watched.Close()
+		all = append(all, takeover.NewProbeJob(takeover.ProbeConfig{Self: metadata.BrokerID(b.cfg.NodeID),
+			Image: b.publisher.Image, Peers: watched, Suspect: b.node.Suspect}))
 	}
 	if b.backups != nil {
 		all = append(all, b.firstBackupJob(), b.shareBackupJob())
