@@ -39,6 +39,9 @@ func SlowProducers(ctx context.Context, cfg *config.Broker, im *metadata.Image) 
 
 // addReplication compares the paths of the topics that cross zones or use the bucket; with all, of any that can.
 func (c *costing) addReplication(topics []*metadata.Topic, all bool) {
+	limits := c.settings.BucketPath
+	c.report.LimitTails(cost.TailLimits{Bytes: limits.TailMaxBytes, Objects: limits.TailMaxObjects})
+
 	shared := cost.Streams{}
 	for id, t := range c.image.Topics {
 		if bucketpath.Uses(c.image, metadata.TopicPartition{TopicID: id}) {

@@ -13,7 +13,7 @@ const (
 	monthSeconds = monthDays * 24 * 3600
 	// A leader of busy partitions writes an object four times a second, or for each objectBytes.
 	objectsPerSecond, objectBytes = 4, 8 << 20
-	getsPerObject                 = 3   // besides those of followers: the owner check, and two sweeps
+	getsPerObject                 = 4   // besides those of followers: the owner check, the next fence, and two sweeps
 	pointerBytes                  = 150 // for a slice and a follower, with the acknowledgement and the high watermark
 	minBatchBytes                 = 100 // assumed, to bound how often a quiet topic is written
 )
@@ -52,14 +52,18 @@ func (r ReplicationRow) Verdict() string {
 	return "costs " + FormatAmount(new(math.Abs(saving))) + " more"
 }
 
-// Streams has the bytes a second of flows through the bucket, by leader and follower. The follower -1 is the bucket.
-type Streams map[[2]int32]float64
+// Streams has the flows through the bucket, by leader and follower. The follower -1 is the bucket.
+type Streams map[[2]int32]*stream
 
 // Add adds flows, or with the sign -1 takes them out.
 func (s Streams) Add(flows []Flow, sign float64) {
 	for _, f := range flows {
 		for _, to := range append([]int32{-1}, f.Followers...) {
-			s[[2]int32{f.Leader, to}] += sign * f.BytesPerSecond
+			pair := [2]int32{f.Leader, to}
+			if s[pair] == nil {
+				s[pair] = &stream{}
+			}
+			s[pair].add(f.BytesPerSecond, sign)
 		}
 	}
 }
@@ -79,12 +83,17 @@ func (r *Report) AddReplication(topic, path string, flows []Flow, others Streams
 
 	own := Streams{}
 	own.Add(flows, 1)
-	for pair, rate := range own {
-		price := prices.get
+	ofFollower := func(s *stream) float64 { return objectRate(s.bytesPerSecond) * prices.get }
+	ofLeader := func(s *stream) float64 {
+		return objectRate(s.bytesPerSecond)*(prices.put+getsPerObject*prices.get) +
+			r.tailLimits.earlySegments(s)*(putsPerSegment*prices.put+getsPerSegment*prices.get)
+	}
+	for pair, added := range own {
+		price, before := ofFollower, cmp.Or(others[pair], &stream{})
 		if pair[1] < 0 {
-			price = prices.put + getsPerObject*prices.get
+			price = ofLeader
 		}
-		bucket += (objectRate(others[pair]+rate) - objectRate(others[pair])) * price
+		bucket += price(before.plus(added)) - price(before)
 	}
 	r.Replication = append(r.Replication, ReplicationRow{topic, path, known[int64](bytes * monthSeconds),
 		known[float64](bytes * monthSeconds * perByte), known[float64](bucket * monthSeconds)})

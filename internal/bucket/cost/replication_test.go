@@ -6,6 +6,8 @@ import (
 	"testing"
 )
 
+var defaultLimits = TailLimits{Bytes: 256 << 20, Objects: 2048}
+
 // The example of docs/replication.md.
 func TestReplicationPays(t *testing.T) {
 	t.Parallel()
@@ -16,15 +18,44 @@ func TestReplicationPays(t *testing.T) {
 		return all
 	}
 	r, busy := NewReport(DefaultPrices(), 0), Streams{}
+	r.LimitTails(defaultLimits)
 	busy.Add(flows(20e6), 1)
 	r.AddReplication("", "direct", flows(20e6), nil)
 	r.AddReplication("", "direct", flows(1e6), nil)
 	r.AddReplication("", "bucket", flows(1e6), nil)
 	r.AddReplication("", "direct", flows(1e6), busy)
 	r.AddReplication("", "direct", flows(math.NaN()), nil)
-	for i, want := range []string{"saves 1655.", "costs 179.", "saves 179.", "saves 38.", "unknown"} {
+	for i, want := range []string{"saves 1264.", "costs 243.", "saves 243.", "costs 194.", "unknown"} {
 		if got := r.Replication[i].Verdict(); !strings.HasPrefix(got, want) {
 			t.Errorf("row %d %s, want %s", i, got, want)
+		}
+	}
+}
+
+// The table of docs/cost.md.
+func TestThePriceOfOneReplica(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct {
+		partitions int32
+		limits     TailLimits
+		want       float64
+	}{
+		{12, TailLimits{}, 205},
+		{12, defaultLimits, 211},
+		{1000, TailLimits{}, 205},
+		{1000, defaultLimits, 584},
+		{1000, TailLimits{Bytes: 1 << 30, Objects: 2048}, 293},
+		{1000, TailLimits{Objects: 2048}, 257},
+	} {
+		var flows []Flow
+		for i := range c.partitions {
+			flows = append(flows, Flow{BytesPerSecond: 20e6 / float64(c.partitions), Leader: i % 3})
+		}
+		r := NewReport(DefaultPrices(), 0)
+		r.LimitTails(c.limits)
+		r.AddReplication("", "bucket", flows, nil)
+		if got := *r.Replication[0].Bucket; math.Round(got) != c.want {
+			t.Errorf("%d partitions within %+v cost %.1f, want %v", c.partitions, c.limits, got, c.want)
 		}
 	}
 }

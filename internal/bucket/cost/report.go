@@ -25,6 +25,8 @@ type Report struct {
 	Notes          []string    `json:"notes"` // for people
 
 	Replication []ReplicationRow `json:"replication,omitempty"` // not a part of Trend
+
+	tailLimits TailLimits
 }
 
 // A Row is one account.
