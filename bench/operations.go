@@ -23,6 +23,9 @@ func operations() (all []measure) {
 		// Replacing all brokers.
 		statelessOperation(),
 
+		// Losing brokers of topics with one replica.
+		takeoverOperation(),
+
 		// Requests for tails.
 		tailPutsOperation(),
 

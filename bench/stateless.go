@@ -82,8 +82,7 @@ func replaceAllBrokers(binary, dir, ids string, f figures) (err error) {
 		return err
 	}
 
-	r := &statelessRun{cluster: c}
-	r.mu.acked = map[recordPosition]uint32{}
+	r := newStatelessRun(c, *statelessPartitions, statelessInterval, *statelessLoad)
 	if f[ids+acknowledgedMB], f[ids+untilStopped], err = r.stopUnderLoad(); err != nil {
 		return err
 	}
@@ -118,10 +117,21 @@ type recordPosition struct {
 // A statelessRun is a cluster, and what it has acknowledged.
 type statelessRun struct {
 	*cluster
+	partitions int
+	interval   time.Duration // between two records
+	load       time.Duration
+
 	mu struct {
 		sync.Mutex
-		acked map[recordPosition]uint32 // the checksums of the values
+		acked  map[recordPosition]uint32 // the checksums of the values
+		failed int                       // records
 	}
+}
+
+func newStatelessRun(c *cluster, partitions int, interval, load time.Duration) *statelessRun {
+	r := &statelessRun{cluster: c, partitions: partitions, interval: interval, load: load}
+	r.mu.acked = map[recordPosition]uint32{}
+	return r
 }
 
 // connect returns a client that retries soon, so that its backoff is not measured.
@@ -132,24 +142,37 @@ func (r *statelessRun) connect(options ...kgo.Opt) (*kgo.Client, error) {
 		kgo.RetryBackoffFn(func(int) time.Duration { return 250 * time.Millisecond }))...)
 }
 
-func (r *statelessRun) stopUnderLoad() (mbPerSecond, seconds float64, err error) {
-	cl, err := r.connect()
+// startLoad produces until end is called.
+func (r *statelessRun) startLoad(options ...kgo.Opt) (end func(), err error) {
+	cl, err := r.connect(options...)
 	if err != nil {
-		return 0, 0, err
+		return nil, err
 	}
 	ctx, cancel := context.WithCancel(context.Background())
 	var producer sync.WaitGroup
 	producer.Go(func() { r.produce(ctx, cl) })
-	defer func() {
+	return sync.OnceFunc(func() {
 		cancel()
 		producer.Wait()
 		cl.Close()
-	}()
+	}), nil
+}
 
-	time.Sleep(*statelessLoad)
+// outcome returns the rate of acknowledgements, if the load has run for its time, and how many records have failed.
+func (r *statelessRun) outcome() (mbPerSecond float64, failed int) {
 	r.mu.Lock()
-	mbPerSecond = float64(len(r.mu.acked)) * statelessRecordBytes / 1e6 / statelessLoad.Seconds()
-	r.mu.Unlock()
+	defer r.mu.Unlock()
+	return float64(len(r.mu.acked)) * statelessRecordBytes / 1e6 / r.load.Seconds(), r.mu.failed
+}
+
+func (r *statelessRun) stopUnderLoad() (mbPerSecond, seconds float64, err error) {
+	end, err := r.startLoad()
+	if err != nil {
+		return 0, 0, err
+	}
+	defer end()
+	time.Sleep(r.load)
+	mbPerSecond, _ = r.outcome()
 
 	began := time.Now()
 	var g errgroup.Group
@@ -164,38 +187,57 @@ func (r *statelessRun) stopUnderLoad() (mbPerSecond, seconds float64, err error)
 func (r *statelessRun) produce(ctx context.Context, cl *kgo.Client) {
 	values := noise(make([]byte, 16<<20))
 	for i, began := 0, time.Now(); ctx.Err() == nil; i++ {
-		time.Sleep(time.Until(began.Add(time.Duration(i) * statelessInterval)))
+		time.Sleep(time.Until(began.Add(time.Duration(i) * r.interval)))
 		value := values[rand.N(len(values)-statelessRecordBytes):][:statelessRecordBytes]
-		cl.Produce(ctx, &kgo.Record{Partition: int32(i % *statelessPartitions), Value: value},
+		cl.Produce(ctx, &kgo.Record{Partition: int32(i % r.partitions), Value: value},
 			func(record *kgo.Record, err error) {
-				if err == nil {
-					r.mu.Lock()
-					defer r.mu.Unlock()
-					r.mu.acked[recordPosition{record.Partition, record.Offset}] = crc32.ChecksumIEEE(value)
+				r.mu.Lock()
+				defer r.mu.Unlock()
+				if err != nil {
+					r.mu.failed++
+					return
 				}
+				r.mu.acked[recordPosition{record.Partition, record.Offset}] = crc32.ChecksumIEEE(value)
 			})
 	}
 }
 
 // writeToAll returns when each partition has acknowledged a record.
 func (r *statelessRun) writeToAll() error {
+	all := make([]int32, r.partitions)
+	for i := range all {
+		all[i] = int32(i)
+	}
+	_, err := r.writeTo(all, time.Now())
+	return err
+}
+
+// writeTo returns how long after began each of some partitions has acknowledged a record.
+func (r *statelessRun) writeTo(partitions []int32, began time.Time) (took latencies, err error) {
 	cl, err := r.connect()
 	if err != nil {
-		return err
+		return nil, err
 	}
 	closeClient := sync.OnceFunc(cl.Close)
 	defer closeClient()
 	// An idempotent producer outlasts its context, but not Close.
 	timeout := time.AfterFunc(statelessTimeout, closeClient)
 	defer timeout.Stop()
-	records := make([]*kgo.Record, *statelessPartitions)
-	for i := range records {
-		records[i] = &kgo.Record{Partition: int32(i), Value: []byte("probe")}
+
+	took = make(latencies, len(partitions))
+	var probes errgroup.Group
+	for i, partition := range partitions {
+		probes.Go(func() error {
+			probe := &kgo.Record{Partition: partition, Value: []byte("probe")}
+			err := cl.ProduceSync(context.Background(), probe).FirstErr()
+			took[i] = time.Since(began)
+			return err
+		})
 	}
-	if err := cl.ProduceSync(context.Background(), records...).FirstErr(); err != nil {
-		return fmt.Errorf("not every partition takes writes within %v: %w", statelessTimeout, err)
+	if err := probes.Wait(); err != nil {
+		return nil, fmt.Errorf("not every partition takes writes within %v: %w", statelessTimeout, err)
 	}
-	return nil
+	return took, nil
 }
 
 // readBack returns an error unless each acknowledged record is at its offset.
@@ -205,7 +247,7 @@ func (r *statelessRun) readBack() error {
 		return err
 	}
 	defer cl.Close()
-	ctx, cancel := context.WithTimeout(context.Background(), statelessTimeout+*statelessLoad)
+	ctx, cancel := context.WithTimeout(context.Background(), statelessTimeout+r.load)
 	defer cancel()
 
 	r.mu.Lock()
