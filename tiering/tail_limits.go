@@ -3,10 +3,12 @@ package tiering
 import (
 	"context"
 	"errors"
+	"slices"
 	"time"
 
 	"golang.org/x/sync/errgroup"
 
+	"varve/metadata"
 	"varve/tiering/internal/ship"
 	"varve/tiering/internal/tier"
 )
@@ -17,15 +19,18 @@ const (
 	stopUploads    = 32 // partitions at a time
 )
 
-// limitTail uploads segments early, so that a takeover has no more to read than Config.TailLimits allow.
+// limitTail uploads segments early, so that a takeover has no more to read than Config.TailLimits allow. That
+// costs requests, so it is only for partitions with one replica. The others need a takeover only if all their disks go.
 func (m *Manager) limitTail(ctx context.Context) error {
 	if m.state.Config.TailLimits == nil || m.state.Ownership.Evicted() {
 		return nil
 	}
 
 	maxBytes, maxObjects := m.state.Config.TailLimits()
+	backlogs := slices.DeleteFunc(m.shipper.Backlogs(), func(b ship.Backlog) bool { return !m.isAlone(b.Key()) })
+
 	round := m.state.Uploads.Round()
-	for _, b := range ship.Excess(m.shipper.Backlogs(), maxBytes, maxObjects) {
+	for _, b := range ship.Excess(backlogs, maxBytes, maxObjects) {
 		epoch := b.LeaderEpoch()
 		round.Go(ctx, m.state.LeaderSlots, b.Key(), epoch, func() error {
 			err := m.uploadBacklog(ctx, b)
@@ -36,6 +41,11 @@ func (m *Manager) limitTail(ctx context.Context) error {
 		})
 	}
 	return round.Wait(ctx)
+}
+
+func (m *Manager) isAlone(tp metadata.TopicPartition) bool {
+	p := m.state.Config.Image().Partition(tp)
+	return p != nil && p.ReplicationFactor() == 1
 }
 
 // uploadBacklog seals only a log whose sealed segments are uploaded. Otherwise one whose uploads are held up would get

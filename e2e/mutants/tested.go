@@ -431,6 +431,11 @@ var testedMistakes = []testedMistake{
 		[]edit{{"tiering/internal/replay/committed.go",
 			`surviving(leader.committed, leader.Epoch)`,
 			`0`}}}},
+	{"internal/store/postgres", "TestALossAbortsWhatACoordinatorStillRuns", mistake{
+		"a coordinator does not learn that a loss has aborted its transaction",
+		[]edit{{"internal/store/txn/lost.go",
+			`SET epoch = epoch + 1 WHERE`,
+			`SET epoch = epoch WHERE`}}}},
 
 	// Moves of the bucket.
 	{"internal/test/scenario", "TestOnlyACompleteCopyOfTheBucketIsAccepted", mistake{

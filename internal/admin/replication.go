@@ -80,7 +80,7 @@ func (c *costing) flowsOf(t *metadata.Topic) (flows []cost.Flow) {
 	weekly := cost.Account{Cohorts: c.cohorts[t.ID], Settings: c.settingsOf(t, nil)}.BytesPerSecond()
 	rack := func(id metadata.BrokerID) string { return cmp.Or(c.image.Brokers[id], &metadata.Broker{}).Rack }
 	for _, p := range t.Partitions {
-		f := cost.Flow{BytesPerSecond: math.NaN(), Leader: int32(p.Leader)}
+		f := cost.Flow{BytesPerSecond: math.NaN(), Leader: int32(p.Leader), Alone: len(p.Replicas) == 1}
 		if weekly > 0 {
 			f.BytesPerSecond = weekly / float64(len(t.Partitions))
 		} else if load, known := c.loads[p.Leader].Partitions[p.TopicPartition]; known {

@@ -58,7 +58,7 @@ func replicationBrokerTable() []Def {
 			Check: oneOf(defaultFallback, false, "direct", "none"),
 			Doc:   "The " + ReplicationFallback + " of new topics that name none. Existing topics keep theirs."},
 		brokerNumber(tailMaxBytes, Long, "268435456", true, 0, math.MaxInt64,
-			"How many bytes of a broker's topics that replicate through the bucket may be only in tail objects. "+
+			"How many bytes of a broker's partitions with one replica on the bucket path may be only in tail objects. "+
 				"Beyond that it uploads segments early. Less shortens a takeover, and costs requests. 0: no limit."),
 		brokerNumber(tailMaxObjects, Long, "2048", true, 0, math.MaxInt64,
 			"Like "+tailMaxBytes+", for the number of tail objects that a takeover has to read. 0: no limit."),

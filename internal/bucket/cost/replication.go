@@ -23,6 +23,7 @@ type Flow struct {
 	BytesPerSecond float64
 	Leader         int32
 	Followers      []int32 // in other zones
+	Alone          bool    // the partition has one replica
 }
 
 // A ReplicationRow compares the monthly price of the two paths for a topic, with all others as they are.
@@ -63,7 +64,7 @@ func (s Streams) Add(flows []Flow, sign float64) {
 			if s[pair] == nil {
 				s[pair] = &stream{}
 			}
-			s[pair].add(f.BytesPerSecond, sign)
+			s[pair].add(f, sign)
 		}
 	}
 }

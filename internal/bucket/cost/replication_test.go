@@ -13,7 +13,7 @@ func TestReplicationPays(t *testing.T) {
 	t.Parallel()
 	flows := func(rate float64) (all []Flow) {
 		for i := range int32(1000) {
-			all = append(all, Flow{rate / 1000, i % 3, []int32{(i + 1) % 3, (i + 2) % 3}})
+			all = append(all, Flow{rate / 1000, i % 3, []int32{(i + 1) % 3, (i + 2) % 3}, false})
 		}
 		return all
 	}
@@ -25,7 +25,7 @@ func TestReplicationPays(t *testing.T) {
 	r.AddReplication("", "bucket", flows(1e6), nil)
 	r.AddReplication("", "direct", flows(1e6), busy)
 	r.AddReplication("", "direct", flows(math.NaN()), nil)
-	for i, want := range []string{"saves 1264.", "costs 243.", "saves 243.", "costs 194.", "unknown"} {
+	for i, want := range []string{"saves 1643.", "costs 191.", "saves 191.", "saves 38.", "unknown"} {
 		if got := r.Replication[i].Verdict(); !strings.HasPrefix(got, want) {
 			t.Errorf("row %d %s, want %s", i, got, want)
 		}
@@ -49,7 +49,7 @@ func TestThePriceOfOneReplica(t *testing.T) {
 	} {
 		var flows []Flow
 		for i := range c.partitions {
-			flows = append(flows, Flow{BytesPerSecond: 20e6 / float64(c.partitions), Leader: i % 3})
+			flows = append(flows, Flow{BytesPerSecond: 20e6 / float64(c.partitions), Leader: i % 3, Alone: true})
 		}
 		r := NewReport(DefaultPrices(), 0)
 		r.LimitTails(c.limits)

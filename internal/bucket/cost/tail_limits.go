@@ -15,17 +15,17 @@ const (
 // A stream is the sum of some flows.
 type stream struct {
 	bytesPerSecond float64
-	// classes has the partitions that are written, by the binary logarithm of their rates.
+	// classes has the partitions with one replica that are written, by the binary logarithm of their rates.
 	classes [32]struct{ partitions, bytesPerSecond float64 }
 }
 
 // add adds a partition, or with the sign -1 takes it out.
-func (s *stream) add(bytesPerSecond, sign float64) {
-	s.bytesPerSecond += sign * bytesPerSecond
-	if bytesPerSecond > 0 {
-		class := &s.classes[bits.Len32(uint32(min(bytesPerSecond, segmentBytes)))]
+func (s *stream) add(f Flow, sign float64) {
+	s.bytesPerSecond += sign * f.BytesPerSecond
+	if f.Alone && f.BytesPerSecond > 0 {
+		class := &s.classes[bits.Len32(uint32(min(f.BytesPerSecond, segmentBytes)))]
 		class.partitions += sign
-		class.bytesPerSecond += sign * bytesPerSecond
+		class.bytesPerSecond += sign * f.BytesPerSecond
 	}
 }
 

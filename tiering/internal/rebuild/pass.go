@@ -261,6 +261,11 @@ func (r *tailReplayer) logResult(t *replay.Target) {
 	if t.From < t.End {
 		log.Info("records are back from tail objects", "first_offset", t.From, "end_offset", t.End)
 	}
+
+	// Objects arrive in any order. Those behind a missing one were not acknowledged.
+	if t.FinalOffset != nil && t.End >= *t.FinalOffset && t.StateErr == nil {
+		return
+	}
 	if t.End < t.Shipped && t.StateErr != nil {
 		log.Warn("the tail of a partition has a gap", "first_offset", t.End, "end_offset", t.Shipped,
 			"error", t.StateErr, "hint", "these records need the segment before them: bring its objects back")
