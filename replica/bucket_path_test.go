@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"varve/commitlog"
+	"varve/internal/config"
 	"varve/internal/replication/bucketpath"
 	"varve/metadata"
 )
@@ -104,4 +105,48 @@ func TestNothingIsAcknowledgedBeforeTheBucketHasLeftTheISR(t *testing.T) {
 		acked, _ := p.Acked(2, -1, 0)
 		return acked
 	})
+}
+
+// A soleLeader leads in epoch 5 with a log of 10 records, without the bucket in its ISR.
+type soleLeader struct {
+	machine
+	f facts
+}
+
+func newSoleLeader(c config.Replication) *soleLeader {
+	p := &metadata.Partition{Leader: self, LeaderEpoch: 5, Replicas: []metadata.BrokerID{self},
+		ISR: []metadata.BrokerID{self}}
+	l := &soleLeader{machine: newMachine(self),
+		f: facts{partition: p, end: 10, durable: 10, minISR: 1, replication: c, bucketMayJoin: true}}
+	l.Step(ledEvent{p: p}, l.f, time.Unix(1, 0))
+	return l
+}
+
+func (l *soleLeader) expect(t *testing.T, u bucketpath.Update, highWatermark int64, joins bool) {
+	t.Helper()
+	l.noteStored(l.f, u, time.Unix(1, 0))
+	change, _ := l.propose(l.f, time.Unix(1, 0))
+	if l.hw != highWatermark || change.BucketInSync != joins {
+		t.Fatalf("after %+v: high watermark %d, and the proposal %+v", u, l.hw, change)
+	}
+}
+
+func TestTheBucketJoinsTheISRAsAFollowerDoes(t *testing.T) {
+	t.Parallel()
+	l := newSoleLeader(config.Replication{ViaBucket: true})
+	l.expect(t, bucketpath.Update{LeaderEpoch: 5, Opened: true, Stored: 6}, 6, false)
+	l.expect(t, bucketpath.Update{LeaderEpoch: 4, Opened: true, Stored: 10}, 6, false)
+	l.expect(t, bucketpath.Update{LeaderEpoch: 5, Stored: 10}, 10, true)
+
+	// Postgres may have added it, so no fallback begins.
+	l.f.end, l.f.durable = 12, 12
+	l.expect(t, bucketpath.Update{LeaderEpoch: 5, Stalled: true}, 10, false)
+	l.followers.abandon()
+	l.expect(t, bucketpath.Update{LeaderEpoch: 5, Stalled: true}, 12, false)
+}
+
+func TestATopicWithoutAFallbackWaitsEvenIfTheBucketIsNotInSync(t *testing.T) {
+	t.Parallel()
+	l := newSoleLeader(config.Replication{ViaBucket: true, NoFallback: true})
+	l.expect(t, bucketpath.Update{LeaderEpoch: 5, Stalled: true}, 0, false)
 }

@@ -381,6 +381,21 @@ var testedMistakes = []testedMistake{
 			`acks == 1 &&`}}}},
 
 	// Takeovers after a crash.
+	{"replica", "TestTheBucketJoinsTheISRAsAFollowerDoes", mistake{
+		"a bucket that Postgres was asked to add does not count yet",
+		[]edit{{"replica/insync.go",
+			`x.bucketInSync || x.pending != nil && x.pendingBucket`,
+			`x.bucketInSync`}}}},
+	{"replica", "TestTheBucketJoinsTheISRAsAFollowerDoes", mistake{
+		"the bucket joins the ISR below the beginning of the leader epoch",
+		[]edit{{"replica/role_leader.go",
+			`max(m.hw, x.epochStart)`,
+			`m.hw`}}}},
+	{"replica", "TestTheBucketJoinsTheISRAsAFollowerDoes", mistake{
+		"an object of an earlier leader epoch counts as stored",
+		[]edit{{"replica/role_leader.go",
+			` || m.epoch != u.LeaderEpoch`,
+			``}}}},
 	{"replica", "TestNothingIsAcknowledgedBeforeTheBucketHasLeftTheISR", mistake{
 		"acks=1 does not wait until the bucket has left the ISR",
 		[]edit{{"replica/bucket_path.go",
