@@ -59,6 +59,12 @@ func (p bucketReplica) Inherited() (offset int64, leaderEpoch int32) {
 	return 0, -1
 }
 
+func (p bucketReplica) RebuiltIn() int32 {
+	p.machine.Lock()
+	defer p.machine.Unlock()
+	return p.machine.rebuilt
+}
+
 func (p *Partition) viaBucket() bool { return p.cfg.Load().Replication.ViaBucket }
 
 // awaitsBucket reports whether even acks=1 has to wait for the high watermark.

@@ -118,6 +118,7 @@ func newSoleLeader(c config.Replication) *soleLeader {
 		ISR: []metadata.BrokerID{self}}
 	l := &soleLeader{machine: newMachine(self),
 		f: facts{partition: p, end: 10, durable: 10, minISR: 1, replication: c, bucketMayJoin: true}}
+	l.mode = modeFollowing
 	l.Step(ledEvent{p: p}, l.f, time.Unix(1, 0))
 	return l
 }

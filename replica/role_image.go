@@ -127,6 +127,9 @@ func (m *machine) proceedToLead(p *metadata.Partition, now time.Time) {
 		// What an older epoch still led must take no record while its log is thrown away.
 		m.become(role{mode: modeRebuilding, epoch: p.LeaderEpoch, leader: metadata.NoBroker})
 		m.run(readBucket{p.LeaderEpoch})
+	case m.isShort() && p.BucketInSync && m.rebuilt != p.LeaderEpoch:
+		// The bucket has the missing records, and a takeover brings them back. Leading would cut them off there.
+		m.run(reportLost{p.LeaderEpoch})
 	case m.facts.end < p.LogStartOffset:
 		// A power cut took the log's end. Nobody would see what is appended below the log start.
 		m.edit(restart{at: p.LogStartOffset, toLead: true})
@@ -134,7 +137,7 @@ func (m *machine) proceedToLead(p *metadata.Partition, now time.Time) {
 		m.alone = len(p.Replicas) == 1
 		m.followers.adopt(p, now)
 		m.raise(m.facts, now)
-	case !m.leads() && m.lacking >= 0 && m.facts.end < m.promised:
+	case m.isShort():
 		// New records are about to take these offsets, and then nothing shows the loss.
 		m.become(role{mode: modeRebuilding, epoch: p.LeaderEpoch, leader: metadata.NoBroker})
 		m.run(reportShort{p.LeaderEpoch, m.facts.end, m.promised})
@@ -145,6 +148,9 @@ func (m *machine) proceedToLead(p *metadata.Partition, now time.Time) {
 		m.edit(lead{p})
 	}
 }
+
+// isShort reports whether a log that is not led yet ends below a high watermark that it once had.
+func (m *machine) isShort() bool { return !m.leads() && m.lacking >= 0 && m.facts.end < m.promised }
 
 func (orphansEndedEvent) step(m *machine, now time.Time) {
 	m.suspect = 0

@@ -20,6 +20,11 @@ import (
 // simTakeoverActions are for machines that vanish. A process that gets no step for a while is a paused one.
 var simTakeoverActions = []simAction{
 	{"vanish", 12, func(_ *simWorld, h *simHost) { h.vanish() }, 0},
+	{"forget the end of a log", 20, func(w *simWorld, h *simHost) {
+		if w.setup.strict && h.process == nil {
+			h.forget()
+		}
+	}, 0},
 	{"replace the leader", 25, func(w *simWorld, _ *simHost) { w.replaceLeader() }, 0},
 	{"take over", 60, func(w *simWorld, _ *simHost) { w.postgres.takeOver() }, 0},
 	{"complete a fence", 30, func(w *simWorld, _ *simHost) { w.bucket.fences.complete(w) }, 0},

@@ -419,8 +419,8 @@ var testedMistakes = []testedMistake{
 	{"internal/bucket/fence", "TestALateWriterUndoesNoFence", mistake{
 		"fence: a late writer replaces a newer one",
 		[]edit{{"internal/bucket/fence/fence.go",
-			`c.key(at.next), version, true)`,
-			`c.key(at.next), version, false)`}}}},
+			`put(ctx, b, key, version, true)`,
+			`put(ctx, b, key, version, false)`}}}},
 	{"internal/bucket", "TestAFenceCountsOnlyInBothStoresOfAMove", mistake{
 		"fence: one store of a move lacks it",
 		[]edit{{"internal/bucket/dual.go",

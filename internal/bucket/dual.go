@@ -28,7 +28,7 @@ func (d Dual) Put(ctx context.Context, key string, body io.ReaderAt, o objstore.
 	if _, err := d.Old.PutInAnyClass(ctx, key, body, o); err != nil {
 		return err
 	}
-	o.IfNoneMatch = false
+	o.IfNoneMatch = o.IfNoneMatch && strings.HasPrefix(key, fence.Prefix) // a later takeover may have only New
 	_, err := d.New.PutInAnyClass(ctx, key, body, o)
 	return err
 }

@@ -93,3 +93,20 @@ func TestAFenceCountsOnlyInBothStoresOfAMove(t *testing.T) {
 		}
 	}
 }
+
+// The move has ended while a broker was paused before its PUT.
+func TestAFenceFromAMoveReplacesNoLaterOne(t *testing.T) {
+	t.Parallel()
+	d := newDual(t)
+	if err := fence.NewChain(d.New, uuid.Nil).Raise(t.Context(), 7); err != nil {
+		t.Fatal(err)
+	}
+	key := fence.Prefix + uuid.Nil.String() + "/00000000000000000001"
+	late := d.Put(t.Context(), key, strings.NewReader(""), objstore.PutOptions{IfNoneMatch: true})
+
+	leader := fence.NewChain(d.New, uuid.Nil)
+	err := errors.Join(fence.NewChain(d, uuid.Nil).Read(t.Context()), leader.Read(t.Context()))
+	if !errors.Is(late, objstore.ErrExists) || err != nil || leader.Version() != 7 {
+		t.Errorf("the late PUT: %v; version %d, %v", late, leader.Version(), err)
+	}
+}

@@ -116,11 +116,7 @@ func (c *Chain) Raise(ctx context.Context, version int64) error {
 		}
 
 		tried = at.next
-		err = put(ctx, c.bucket, c.key(at.next), version, true)
-		if errors.Is(err, objstore.ErrUnsupported) {
-			err = put(ctx, c.bucket, c.key(at.next), version, false)
-		}
-		if err != nil && !errors.Is(err, objstore.ErrExists) {
+		if err := create(ctx, c.bucket, c.key(at.next), version); err != nil {
 			return err
 		}
 	}
@@ -148,13 +144,25 @@ func RefusesOverwrite(ctx context.Context, b objstore.Bucket, key string) (bool,
 	return false, err
 }
 
-// Copy gives to the fence that from has at key. The error is objstore.ErrNotFound if there is none.
+// Copy gives to the fence that from has at key, unless it has one. The error is objstore.ErrNotFound if there is none.
 func Copy(ctx context.Context, from, to objstore.Bucket, key string) error {
 	version, err := get(ctx, from, key)
 	if err != nil {
 		return err
 	}
-	return put(ctx, to, key, version, false)
+	return create(ctx, to, key, version)
+}
+
+// create stores a fence unless there is one at key, as far as the store can tell.
+func create(ctx context.Context, b objstore.Bucket, key string, version int64) error {
+	err := put(ctx, b, key, version, true)
+	switch {
+	case errors.Is(err, objstore.ErrUnsupported):
+		return put(ctx, b, key, version, false)
+	case errors.Is(err, objstore.ErrExists):
+		return nil
+	}
+	return err
 }
 
 func put(ctx context.Context, b objstore.Bucket, key string, version int64, ifNoneMatch bool) error {

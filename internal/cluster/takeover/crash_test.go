@@ -134,6 +134,38 @@ func TestATakeoverAfterACrashNoticesALostTailObject(t *testing.T) {
 	c.await(0, "partition_loss")
 }
 
+// The operator brings the old log back, and not the object. Nothing but that disk would have its records.
+func TestARebuildShipsAgainWhatTheTailHasLost(t *testing.T) {
+	testenv.CI(t)
+	c := start(t)
+	c.create("events", 1, 1, strict...)
+	c.produce(c.client(), "events", "a", "b")
+	c.StopAll(t)
+	c.check(os.RemoveAll(filepath.Join(c.BucketDir(), "tail")))
+	testpg.Exec(t, c.DatabaseURL(), "UPDATE partition SET recovery = 1")
+	c.StartAll(t)
+	c.produce(c.client(), "events", "c")
+
+	c.StopAll(t)
+	c.wipe(1)
+	c.StartAll(t)
+	c.awaitLeadersWithoutLoss()
+	c.expect(c.reader("events"), "a", "b", "c")
+}
+
+func TestTheBucketCorrectsATruncatedLog(t *testing.T) {
+	testenv.CI(t)
+	c := start(t)
+	c.create("events", 1, 1, strict...)
+	c.produce(c.client(), "events", "a", "b")
+	c.StopAll(t)
+	c.check(os.Truncate(filepath.Join(c.LogDir(1), "events-0", "00000000000000000000.log"), 0))
+	c.StartAll(t)
+	c.produce(c.client(), "events", "c")
+	c.expect(c.reader("events"), "a", "b", "c")
+	c.await(0, "partition_loss")
+}
+
 func TestAFallbackTakesTheBucketOutOfTheISRFirst(t *testing.T) {
 	testenv.CI(t)
 	c := start(t)

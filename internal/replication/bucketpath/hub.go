@@ -31,4 +31,6 @@ type Replica interface {
 	Serve(follower metadata.BrokerID, offset int64, wantsBytes bool) (_ Response, end int64)
 	// Inherited returns the Inheritable offset that it was last told as a follower, and in which epoch; or 0.
 	Inherited() (offset int64, leaderEpoch int32)
+	// RebuiltIn returns the leader epoch in which this process has last rebuilt the log, or -1.
+	RebuiltIn() int32
 }

@@ -102,8 +102,8 @@ func assignDir(p *metadata.Partition, self metadata.BrokerID, a metadata.DirAssi
 
 // LogLost records that broker self no longer has its replica of tp although the directory that held
 // it is online: somebody removed the log. From then on the replica counts as being in a directory
-// that does not exist, as after the loss of a whole disk: it leads only after an unclean election,
-// which rebuilds it from the bucket. It fails with STALE_BROKER_EPOCH if self is no longer
+// that does not exist, as after the loss of a whole disk: it leads only after a takeover or an unclean
+// election, which rebuild it from the bucket. It fails with STALE_BROKER_EPOCH if self is no longer
 // registered with this epoch: the process that is may have the log.
 func (s *Store) LogLost(ctx context.Context, tp metadata.TopicPartition, self metadata.BrokerID,
 	epoch metadata.BrokerEpoch) error {

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/google/uuid"
 	"github.com/jackc/pgx/v5"
 
 	"varve/internal/store/db"
@@ -264,6 +265,10 @@ func TakeAway(ctx context.Context, pg *db.DB, tx pgx.Tx, partitions []*metadata.
 		}
 		next := without(p, id, brokers, minISR(p.TopicID), how)
 		switch {
+		case how == uncleanEnd && next.BucketInSync && slices.Contains(next.ISR, id):
+			// Its page cache may have lost what the bucket has. As in LogLost, no directory has the new id.
+			lostLog := metadata.WithDir(p, id, uuid.New(), true)
+			moving = append(moving, without(lostLog, id, brokers, minISR(p.TopicID), how))
 		case next == p:
 		case p.Reassigning():
 			moving = append(moving, next)

@@ -84,7 +84,7 @@ func (s *Store) ReachesFinalOffset(ctx context.Context, tp metadata.TopicPartiti
 		}
 
 		// As in LogLost, no directory has the new id. Otherwise self would be elected again.
-		return true, tx.QueryRow(ctx, `UPDATE partition SET takeover_epoch = -1, leader = -1,
+		return true, tx.QueryRow(ctx, `UPDATE partition SET takeover_epoch = -1, bucket_in_sync = false, leader = -1,
 				leader_epoch = leader_epoch + 1, partition_epoch = partition_epoch + 1,
 				dirs[array_position(replicas, leader)] = $3
 			WHERE topic_id = $1 AND partition = $2 RETURNING (SELECT name FROM topic WHERE topic_id = $1)`,

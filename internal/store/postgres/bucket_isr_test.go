@@ -100,6 +100,17 @@ func TestACrashIsTakenOverOnlyWithTheBucketInSyncAndAFence(t *testing.T) {
 		t.Fatalf("complete: %t, %v", complete, err)
 	}
 	s.takeOver(0)
+	s.expectBucket(false) // or transactions would commit without their records
+}
+
+// The broker has acknowledged from its page cache, as with varve.durability=async.
+func TestALogThatMayHaveLostItsEndIsTakenOver(t *testing.T) {
+	t.Parallel()
+	s := newSoleReplica(t, testpg.URL(t), strict)
+	s.crash(1)
+	s.brokers[1].upgrade(t, s.Store)
+	assigned(t, s.Store, 3)
+	s.takeOver(1)
 }
 
 func TestTheBucketStaysInSyncForATopicWithoutAFallback(t *testing.T) {

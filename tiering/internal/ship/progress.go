@@ -94,6 +94,11 @@ func (p *progress) skipTo(offset int64) {
 
 // continueAt takes over an earlier leader's position, if the log has the same records up to there.
 func (p *progress) continueAt(earlier inherited) bool {
+	// A rebuild may have kept the local log because the tail has lost an object.
+	if earlier.leaderEpoch < p.Partition.BucketPath().RebuiltIn() {
+		return false
+	}
+
 	l := p.Log()
 	if earlier.offset == 0 || earlier.offset > l.End() || earlier.lastEpoch < 0 ||
 		l.EpochAt(earlier.offset-1) != earlier.lastEpoch {
