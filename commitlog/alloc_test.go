@@ -94,11 +94,11 @@ func TestIdleLogsAreSmall(t *testing.T) {
 	const logs = 1000
 	path := t.TempDir()
 	d := openDir(t, path, DirOptions{NodeID: 1, Durability: Async})
-	heap := func() uint64 {
+	heap := func() int64 { // signed: the garbage of earlier tests may go meanwhile
 		var m runtime.MemStats
 		runtime.GC()
 		runtime.ReadMemStats(&m)
-		return m.HeapAlloc
+		return int64(m.HeapAlloc)
 	}
 
 	for _, when := range []string{"new", "restarted"} {

@@ -234,7 +234,7 @@ var testedMistakes = []testedMistake{
 	{"internal/test/historymodel", "TestRecordedSequences", mistake{
 		"a log that continues from the bucket forgets how its transactions have ended",
 		[]edit{{"replica/lost_markers.go",
-			`rebuilt && len(openIn(p)) > 0 {`,
+			`m.restorer != nil && len(openIn(p)) > 0 {`,
 			`false {`}}}},
 	{"server", "TestTombstonesStayWhileAReplicaCopies", mistake{
 		"tombstones go while a follower copies the log",

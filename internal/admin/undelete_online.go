@@ -5,7 +5,10 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"sync"
 	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"varve/internal/base/textfmt"
 	"varve/internal/base/wait"
@@ -24,6 +27,7 @@ type offlinePartitions struct {
 	away    int // a broker with a replica is not live
 	lost    int // all of their brokers are live, and none has the log
 	pending int // they are about to be led
+	unknown int // their leaders cannot be reached from here
 }
 
 // awaitOnline waits until the restored topic name serves clients, as far as its brokers are live, and says so. Brokers
@@ -44,6 +48,10 @@ func (s *Service) awaitOnline(ctx context.Context, id metadata.TopicID, name str
 		case offline.pending > 0:
 			return fmt.Errorf("topic %s is restored, but no leader has responded for %s within %s: see varve cluster "+
 				"status", name, textfmt.Count(offline.pending, "partition"), onlineTimeout)
+		case offline.unknown > 0:
+			progress.send(Event{Text: fmt.Sprintf("topic %s is restored. The leaders of %s cannot be reached from "+
+				"here, and may lack its logs: see varve cluster status", name,
+				textfmt.Count(offline.unknown, "partition"))})
 		case offline.away > 0:
 			progress.send(Event{Text: fmt.Sprintf("topic %s is restored, and waits for the brokers of %s", name,
 				textfmt.Count(offline.away, "partition"))})
@@ -79,18 +87,40 @@ func (s *Service) findOffline(ctx context.Context, id metadata.TopicID, askLeade
 		}
 	}
 	if askLeaders {
-		offline.pending += len(led) - s.countServed(ctx, im, led)
+		unserved, unknown := s.askForEnds(ctx, im, led)
+		offline.pending += unserved
+		offline.unknown = unknown
 	}
 	return offline, nil
 }
 
-// countServed returns for how many partitions their leaders tell an end offset.
-func (s *Service) countServed(ctx context.Context, im *metadata.Image, led []metadata.TopicPartition) int {
+// askForEnds returns for how many partitions their leaders tell no end offset, and for how many they do not respond.
+func (s *Service) askForEnds(ctx context.Context, im *metadata.Image,
+	led []metadata.TopicPartition) (unserved, unknown int) {
 	ask, end := s.Ask.orAsBroker(s.Config, im)
 	defer end()
 	ctx, cancel := context.WithTimeout(ctx, leadersTimeout)
 	defer cancel()
 
-	ends, _ := kafkaops.HighWatermarks(ctx, kafkaops.PeerLeaders(ask), im, led) // the others are asked again
-	return len(ends)
+	var responded sync.Map // by broker
+	noting := func(ctx context.Context, id metadata.BrokerID, req kmsg.Request) (kmsg.Response, error) {
+		response, err := ask(ctx, id, req)
+		if err == nil {
+			responded.Store(id, true)
+		}
+		return response, err
+	}
+	ends, _ := kafkaops.HighWatermarks(ctx, kafkaops.PeerLeaders(noting), im, led) // the others are counted
+
+	for _, tp := range led {
+		_, isServed := ends[tp]
+		_, isReached := responded.Load(im.Partition(tp).Leader)
+		switch {
+		case !isReached:
+			unknown++
+		case !isServed:
+			unserved++
+		}
+	}
+	return unserved, unknown
 }

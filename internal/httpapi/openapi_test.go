@@ -50,7 +50,7 @@ func (s shape) addType(path string, of reflect.Type, isResult, optional bool) {
 	case of.Kind() == reflect.Struct:
 		kind = "object"
 		for _, field := range reflect.VisibleFields(of) {
-			if name, options, _ := strings.Cut(field.Tag.Get("json"), ","); !field.Anonymous {
+			if name, options, _ := strings.Cut(field.Tag.Get("json"), ","); field.IsExported() && !field.Anonymous {
 				s.addType(path+"."+name, field.Type, isResult, options != "")
 			}
 		}

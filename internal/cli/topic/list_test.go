@@ -36,6 +36,7 @@ func TestDescribedFields(t *testing.T) {
         - 2
       isr:
         - 1
+      bucket_in_sync: null
       log_start_offset: 3
       high_watermark: 5
   configs:

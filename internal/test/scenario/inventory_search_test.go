@@ -72,7 +72,8 @@ func (c *stateCluster) decode(key string, data []byte) []byte {
 			return c.read(gzip.NewReader(bytes.NewReader(data)))
 		}
 	case inventory.CatalogKey: // random
-	case inventory.Schemas, inventory.Erasures, inventory.Probes, inventory.Restores, inventory.Owner: // text
+	case inventory.Schemas, inventory.Erasures, inventory.Probes, inventory.Restores, inventory.Fences,
+		inventory.Owner: // text
 	default:
 		c.t.Errorf("the search cannot decode %s, of kind %q", key, kind)
 	}
