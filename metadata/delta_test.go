@@ -122,6 +122,8 @@ func TestPartitionEqualComparesEveryField(t *testing.T) {
 			q.TopicPartition.Partition++
 		case reflect.String:
 			f.SetString("other")
+		case reflect.Bool:
+			f.SetBool(!f.Bool())
 		case reflect.Slice:
 			f.Set(reflect.MakeSlice(f.Type(), 3, 3))
 		default:
