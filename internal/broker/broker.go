@@ -264,7 +264,12 @@ func (b *broker) serve(ctx, deadline context.Context, hurry <-chan struct{}, rea
 	if failure := endedBy(ctx); failure != nil {
 		return errors.Join(failure, err, undrained)
 	}
-	return errors.Join(err, b.writeLastBackup(deadline), undrained)
+
+	unsaved := b.writeLastBackup(deadline)
+	if unsaved != nil && undrained != nil {
+		return errors.Join(err, fmt.Errorf("%w; also: %w", undrained, unsaved))
+	}
+	return errors.Join(err, unsaved, undrained)
 }
 
 // build makes all components. Nothing of it can be seen from outside but the listeners, which

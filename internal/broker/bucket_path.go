@@ -31,7 +31,8 @@ func (b *broker) replicationFacts() *health.ReplicationFacts {
 	return &health.ReplicationFacts{Fallback: slices.Collect(maps.Keys(paths[bucketpath.Fallback])),
 		Refusing:      slices.Collect(maps.Keys(paths[bucketpath.Refusing])),
 		SlowProducers: b.replication.Producers.Names(time.Now()), ByDefault: topicdefaults.ViaBucket(b.current()),
-		CanFence: b.canFence()}
+		NoFallback: topicdefaults.ViaBucket(b.current()) && b.current().BucketPath.DefaultFallback == "none",
+		CanFence:   b.canFence()}
 }
 
 // fenceProbeLife is how long health reports go by one probe of the store, which takes two PUTs.

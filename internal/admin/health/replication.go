@@ -20,6 +20,8 @@ type ReplicationFacts struct {
 	SlowProducers []string           `json:"slowProducers,omitempty"`
 	// ByDefault says that the broker gives new topics that path.
 	ByDefault bool `json:"byDefault,omitempty"`
+	// NoFallback says that it also gives them varve.replication.fallback=none.
+	NoFallback bool `json:"noFallback,omitempty"`
 	// CanFence says whether the store can fence a broker. Only the controller tells it, if NeedsFences.
 	CanFence *bool `json:"canFence,omitempty"`
 }
@@ -79,6 +81,7 @@ func (r *Report) checkReplication(s State) []Check {
 		if f := b.Facts.Replication; f != nil {
 			all.Fallback, all.Refusing = append(all.Fallback, f.Fallback...), append(all.Refusing, f.Refusing...)
 			all.ByDefault, all.CanFence = all.ByDefault || f.ByDefault, cmp.Or(all.CanFence, f.CanFence)
+			all.NoFallback = all.NoFallback || f.NoFallback
 		}
 	}
 	if n == 0 && !all.ByDefault {
@@ -116,8 +119,16 @@ func (s State) checkTakeovers(c *Check, facts ReplicationFacts) {
 	}
 
 	if facts.ByDefault && len(direct) > 0 {
-		c.add(Warning, waits+"they lack %s=bucket, which new topics get: %s", config.ReplicationPath,
-			s.nameTopics(direct))
+		c.add(Warning, waits+"they lack %s=bucket and %s=none, which new topics get: %s", config.ReplicationPath,
+			config.ReplicationFallback, s.nameTopics(direct))
+	}
+
+	mayFallBack := slices.DeleteFunc(viaBucket, func(id metadata.TopicID) bool {
+		return s.Image.Topics[id].Configs[config.ReplicationFallback] == "none"
+	})
+	if facts.NoFallback && len(mayFallBack) > 0 {
+		c.add(Warning, "while the bucket fails, topics with one replica keep records on one disk, because they lack "+
+			"%s=none, which new topics get: %s", config.ReplicationFallback, s.nameTopics(mayFallBack))
 	}
 }
 

@@ -25,6 +25,8 @@ func TestReplicationOfTopicsWithOneReplica(t *testing.T) {
 		{Unknown, "whether the store can fence", "bucket", feature.Newest, ReplicationFacts{}},
 		{Warning, "level is below 5: orders", "bucket", feature.Takeover, ReplicationFacts{CanFence: new(true)}},
 		{Warning, "which new topics get: orders", "direct", feature.Newest, ReplicationFacts{ByDefault: true}},
+		{Warning, "fallback=none, which new topics get: orders", "bucket", feature.Newest,
+			ReplicationFacts{ByDefault: true, NoFallback: true, CanFence: new(true)}},
 		{"", "", "direct", feature.Newest, ReplicationFacts{}},
 	} {
 		s := reported()
@@ -43,6 +45,23 @@ func TestReplicationOfTopicsWithOneReplica(t *testing.T) {
 		if got.State != c.state || !strings.Contains(got.Detail, c.detail) {
 			t.Errorf("got %q, want %s: %s", got, c.state, c.detail)
 		}
+	}
+}
+
+func TestAPartitionIsNotHealthyBeforeItIsRebuilt(t *testing.T) {
+	t.Parallel()
+	s := reported()
+	p := s.Image.Topics[uuid.UUID{9}].Partitions[0]
+	p.Replicas, p.ISR, p.Dirs = p.Replicas[:1], p.ISR[:1], p.Dirs[:1]
+	p.LeaderEpoch, p.Recovery = 7, metadata.Recovering
+	if r := Evaluate(s); r.Healthy || !strings.Contains(fmt.Sprint(r.Findings), "rebuilds the partition") {
+		t.Errorf("healthy: %t, with %v", r.Healthy, r.Findings)
+	}
+
+	p.Leader, p.BucketInSync = metadata.NoBroker, true
+	s.Image.Brokers[p.ISR[0]].Fenced = true
+	if found := fmt.Sprint(Evaluate(s).Findings); !strings.Contains(found, "takes it over by itself") {
+		t.Errorf("the advice is %s", found)
 	}
 }
 

@@ -275,7 +275,7 @@ func (r *Report) evaluatePartition(s State, topic string, p *metadata.Partition,
 		r.UnderReplicated++
 		f.State = UnderReplicated
 	}
-	if len(p.ISR) < need {
+	if len(p.ISR) < need || isRebuilding(s.Image, p) {
 		r.UnderMinISR++
 		f.State = UnderMinISR
 	}
@@ -296,6 +296,14 @@ func (r *Report) evaluatePartition(s State, topic string, p *metadata.Partition,
 		f.Why = s.whyMissing(p)
 	}
 	r.Findings = append(r.Findings, f)
+}
+
+// isRebuilding reports whether the leader of p has yet to get its log from the bucket, and so may still find a loss. The
+// first log of a fork or an import does not count.
+func isRebuilding(im *metadata.Image, p *metadata.Partition) bool {
+	t := im.Topics[p.TopicID]
+	return p.Recovery == metadata.Recovering && p.Leader != metadata.NoBroker &&
+		(t == nil || p.LeaderEpoch != t.FirstEpoch(p.TopicPartition.Partition))
 }
 
 func (s State) describeBroker(b *metadata.Broker) *BrokerStatus {
@@ -337,6 +345,11 @@ func (s State) whyLeaderless(topic string, p *metadata.Partition) []string {
 				"see the controller's log")}
 		}
 		why = append(why, reason)
+	}
+
+	if p.BucketInSync {
+		return append(why, "the bucket has all its records: a live broker takes it over by itself once the bucket "+
+			"responds, unless the check of replication says that the store cannot fence")
 	}
 
 	in := fmt.Sprintf("ISR %v", p.ISR)
