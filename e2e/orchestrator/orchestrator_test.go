@@ -28,8 +28,9 @@ func TestMain(m *testing.M) { testcluster.Main(testpg.Main(m)) }
 // and with full disks before a kill.
 var ciSeeds = []uint64{3, 4, 11}
 
-// ciEphemeralSeeds are described by their plans.
-var ciEphemeralSeeds = []uint64{1, 2}
+// ciEphemeralSeeds have one replica. With node.id, two brokers are killed and then all are cut off. Without, two are
+// cut off and then all are killed.
+var ciEphemeralSeeds = []uint64{1, 26}
 
 func seeds(t *testing.T, ciSeeds []uint64) (all []uint64) {
 	first := *firstSeed
