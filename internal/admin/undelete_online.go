@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"sync"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -73,54 +72,43 @@ func (s *Service) findOffline(ctx context.Context, id metadata.TopicID, askLeade
 		return offline, errors.New("it was deleted again")
 	}
 
+	ask, end := s.Ask.orAsBroker(s.Config, im)
+	defer end()
+	ctx, cancel := context.WithTimeout(ctx, leadersTimeout)
+	defer cancel()
+	isReachable := reachable(ctx, ask)
+
 	var led []metadata.TopicPartition
 	for _, p := range topic.Partitions {
+		leader := metadata.Elect(p, im.Brokers, metadata.KeepLeader, false, 1).Leader
 		switch {
+		case p.Leader != metadata.NoBroker && !askLeaders:
+		case leader != metadata.NoBroker && !isReachable(leader):
+			offline.unknown++
 		case p.Leader != metadata.NoBroker:
 			led = append(led, p.TopicPartition)
 		case slices.ContainsFunc(p.Replicas, func(b metadata.BrokerID) bool { return !im.Live(b) }):
 			offline.away++
-		case p.BucketInSync || metadata.Elect(p, im.Brokers, metadata.KeepLeader, false, 1).Leader != metadata.NoBroker:
+		case p.BucketInSync || leader != metadata.NoBroker:
 			offline.pending++
 		default:
 			offline.lost++
 		}
 	}
-	if askLeaders {
-		unserved, unknown := s.askForEnds(ctx, im, led)
-		offline.pending += unserved
-		offline.unknown = unknown
-	}
+
+	ends, _ := kafkaops.HighWatermarks(ctx, kafkaops.PeerLeaders(ask), im, led) // the others are asked again
+	offline.pending += len(led) - len(ends)
 	return offline, nil
 }
 
-// askForEnds returns for how many partitions their leaders tell no end offset, and for how many they do not respond.
-func (s *Service) askForEnds(ctx context.Context, im *metadata.Image,
-	led []metadata.TopicPartition) (unserved, unknown int) {
-	ask, end := s.Ask.orAsBroker(s.Config, im)
-	defer end()
-	ctx, cancel := context.WithTimeout(ctx, leadersTimeout)
-	defer cancel()
-
-	var responded sync.Map // by broker
-	noting := func(ctx context.Context, id metadata.BrokerID, req kmsg.Request) (kmsg.Response, error) {
-		response, err := ask(ctx, id, req)
-		if err == nil {
-			responded.Store(id, true)
+// reachable returns a function that reports whether a broker responds. It asks each one once.
+func reachable(ctx context.Context, ask askBroker) func(metadata.BrokerID) bool {
+	known := map[metadata.BrokerID]bool{}
+	return func(id metadata.BrokerID) bool {
+		if _, asked := known[id]; !asked {
+			_, err := ask(ctx, id, kmsg.NewPtrApiVersionsRequest())
+			known[id] = err == nil
 		}
-		return response, err
+		return known[id]
 	}
-	ends, _ := kafkaops.HighWatermarks(ctx, kafkaops.PeerLeaders(noting), im, led) // the others are counted
-
-	for _, tp := range led {
-		_, isServed := ends[tp]
-		_, isReached := responded.Load(im.Partition(tp).Leader)
-		switch {
-		case !isReached:
-			unknown++
-		case !isServed:
-			unserved++
-		}
-	}
-	return unserved, unknown
 }
