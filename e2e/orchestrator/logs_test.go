@@ -51,7 +51,7 @@ func (c *cluster) collectLogs(p plan) {
 			c.must(os.RemoveAll(c.logs))
 			return
 		}
-		c.t.Logf(`logs are in %s; to repeat: make test-orchestrator FLAGS="-v -run /%s -sequences 1 -seed %d -steps %d"`,
+		c.t.Logf(`logs are in %s; repeat: make test-orchestrator FLAGS="-v -run /%s -sequences 1 -seed %d -steps %d"`,
 			c.logs, p.name(), p.seed, len(p.steps))
 	})
 }

@@ -144,7 +144,7 @@ func (c *cluster) killAndWipe(chosen []int) {
 	c.updateService()
 }
 
-// replaceWhileAbsent starts spare machines while the chosen ones seem dead. These come back, and believe that they lead.
+// replaceWhileAbsent starts spare machines while the chosen ones seem dead. These come back as former leaders.
 func (c *cluster) replaceWhileAbsent(s step, chosen []int, begin, end func(m int)) {
 	c.disturbed = true
 	over := time.After(s.absence)

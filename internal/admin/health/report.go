@@ -298,7 +298,7 @@ func (r *Report) evaluatePartition(s State, topic string, p *metadata.Partition,
 	r.Findings = append(r.Findings, f)
 }
 
-// isRebuilding reports whether the leader of p has yet to get its log from the bucket, and so may still find a loss. The
+// isRebuilding reports whether the leader of p has yet to get its log from the bucket, and may still find a loss. The
 // first log of a fork or an import does not count.
 func isRebuilding(im *metadata.Image, p *metadata.Partition) bool {
 	t := im.Topics[p.TopicID]

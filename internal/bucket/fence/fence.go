@@ -2,7 +2,7 @@
 // docs/internals/design/0017-shutdown.md.
 //
 // A fence is a small object with a version of the metadata. The fences of a cluster are numbered without gaps, and none
-// is ever replaced. So one request tells a leader that there is no new one, and a writer that comes late undoes nothing.
+// is ever replaced. So one request tells a leader that there is no new one, and a late writer undoes nothing.
 package fence
 
 import (

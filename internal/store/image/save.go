@@ -64,8 +64,8 @@ func (c *partitionColumns) save(ctx context.Context, tx pgx.Tx) error {
 		return nil
 	}
 	_, err := tx.Exec(ctx, `WITH s AS MATERIALIZED (
-			SELECT state, leader, recovery, isr::int[] AS isr, elr::int[] AS elr, last_known_elr::int[] AS last_known_elr,
-				bucket_in_sync
+			SELECT state, leader, recovery, isr::int[] AS isr, elr::int[] AS elr,
+				last_known_elr::int[] AS last_known_elr, bucket_in_sync
 			FROM unnest($1::int[], $2::smallint[], $3::text[], $4::text[], $5::text[], $16::bool[]) WITH ORDINALITY
 				AS s (leader, recovery, isr, elr, last_known_elr, bucket_in_sync, state))
 		UPDATE partition p SET changed = pg_current_xact_id(), leader = s.leader, leader_epoch = n.leader_epoch, partition_epoch = n.partition_epoch,

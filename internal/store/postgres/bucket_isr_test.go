@@ -95,7 +95,8 @@ func TestACrashIsTakenOverOnlyWithTheBucketInSyncAndAFence(t *testing.T) {
 
 	// The log falls short of what the tail shows to be committed.
 	p := s.state()
-	s.check(s.RaiseFinalOffsets(t.Context(), p.Leader, snapshot(t, s.Store), map[metadata.TopicPartition]int64{s.tp: 7}))
+	ends := map[metadata.TopicPartition]int64{s.tp: 7}
+	s.check(s.RaiseFinalOffsets(t.Context(), p.Leader, snapshot(t, s.Store), ends))
 	if complete, err := s.ReachesFinalOffset(t.Context(), s.tp, p.Leader, p.LeaderEpoch, 6); complete || err == nil {
 		t.Fatalf("complete: %t, %v", complete, err)
 	}
