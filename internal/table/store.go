@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"iter"
+	"math"
 	"time"
 
 	"github.com/google/uuid"
@@ -79,6 +80,15 @@ type Epoch struct {
 type Claims struct {
 	Ranges    []Range    // normalized
 	Positions []Position // by partition
+}
+
+// NoTable is the Converted offset of a topic without such a table. It is above all others.
+const NoTable int64 = math.MaxInt64
+
+// Converted has the lowest offsets of a partition, from its log start on, that some table has yet to convert.
+type Converted struct {
+	All    int64 // of all tables of the topic, successors too
+	Latest int64 // of its latest-value table, and that one's successor
 }
 
 // A Conversion is the result of converting some ranges.
@@ -157,6 +167,10 @@ type Store interface {
 
 	// Claims returns what is converted.
 	Claims(ctx context.Context, t Table) (Claims, error)
+	// ConvertedOffsets tells compaction what the tables still need. A table has converted nothing if only the settings
+	// in Postgres have it so far, if it is Unchecked, or until a new leader has compared it with its log. A paused or
+	// stuck one counts like any other. One that only a broker's file enables counts once it is created.
+	ConvertedOffsets(ctx context.Context, tp metadata.TopicPartition) (Converted, error)
 	// Intend records keys before their upload. Unless staged or committed within ttl, the objects are deleted.
 	Intend(ctx context.Context, t Table, ttl time.Duration, keys ...string) error
 	// Abandon dooms those of keys that are still intents. Their uploads must have ended.
