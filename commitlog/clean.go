@@ -13,6 +13,8 @@ type CleanOptions struct {
 	MapBytes int64     // log.cleaner.dedupe.buffer.size: memory for the keys of one pass
 	// KeepTombstones has tombstones and markers stay even if their time is over.
 	KeepTombstones bool
+	// KeepTombstonesFrom does that only for the batches that reach this offset. nil: for none.
+	KeepTombstonesFrom *int64
 	// Throttle is told how many bytes were read or written, and waits as it likes
 	// (log.cleaner.io.max.bytes.per.second). Its error ends the pass, which leaves the log as it
 	// was. nil: no limit.

@@ -37,7 +37,8 @@ func (p *cleanPass) filter(b record.Batch) (out record.Batch, aborted *AbortedTx
 	now := p.o.Now.UnixMilli()
 	expiring := p.history == 0 && !p.o.Now.IsZero() // tombstones and markers grow older in this pass
 	horizon, counting := p.horizonOf(b)
-	passed := counting && horizon <= now && expiring && !p.o.KeepTombstones
+	needed := p.o.KeepTombstones || p.o.KeepTombstonesFrom != nil && b.LastOffset() >= *p.o.KeepTombstonesFrom
+	passed := counting && horizon <= now && expiring && !needed
 
 	discard := false
 	emptyTxn := false

@@ -105,7 +105,7 @@ func (c *cleaner) cleanDirtiest(now time.Time) (goOn bool) {
 		defer space.Release()
 	}
 	done, err := l.Clean(dirty, commitlog.CleanOptions{Now: now, MapBytes: mapBytes,
-		KeepTombstones: p.awaitsCopy(dirty.To), Throttle: throttle})
+		KeepTombstones: p.awaitsCopy(dirty.To), KeepTombstonesFrom: c.unconverted(p), Throttle: throttle})
 	c.metrics.count(done, time.Since(start))
 
 	log := c.m.cfg.Logger.With("topic", p.topic, "partition", p.key.Partition)
@@ -131,6 +131,21 @@ func (c *cleaner) cleanDirtiest(now time.Time) (goOn bool) {
 		return true // the others have their turn at once
 	}
 	return false
+}
+
+// unconverted returns the first offset that p's latest-value table has yet to convert: 0 if that is unknown, and nil
+// without such a table.
+func (c *cleaner) unconverted(p *Partition) *int64 {
+	if c.m.cfg.Converted == nil || !p.cfg.Load().Table.Latest {
+		return nil
+	}
+	converted, err := c.m.cfg.Converted(c.m.ctx, p.key)
+	if err != nil {
+		c.m.cfg.Logger.Info("tombstones stay until the progress of the table is known", "topic", p.topic,
+			"partition", p.key.Partition, "error", err)
+		return new(int64)
+	}
+	return &converted.Latest
 }
 
 // spaceForPass returns the disk space that a pass needs at most: it writes one segment at a time.

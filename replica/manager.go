@@ -24,6 +24,7 @@ import (
 	"varve/internal/config"
 	"varve/internal/config/feature"
 	"varve/internal/replication/bucketpath"
+	"varve/internal/table"
 	"varve/metadata"
 )
 
@@ -108,6 +109,8 @@ type Config struct {
 	Disk *reserve.Ledger
 	// Hub is shared with the tier, for replication through the bucket. Nil: followers read nothing from there.
 	Hub *bucketpath.Hub
+	// Converted tells compaction which tombstones a latest-value table still needs. Nil: none.
+	Converted func(context.Context, metadata.TopicPartition) (table.Converted, error)
 }
 
 // openers is how many logs are opened in one directory at a time.

@@ -88,6 +88,7 @@ func (b *broker) wire(ctx context.Context, node *membership.Node) error {
 		Suspect:    node.Suspect,
 		Memory:     &b.memory,
 		Hub:        &b.replication,
+		Converted:  b.store.Tables().ConvertedOffsets,
 		Logger:     b.logOf(logging.Replica),
 		Registerer: b.reg,
 	}
