@@ -64,9 +64,9 @@ var topics = []topic{
 		{jsonHead + `,"gift":{"type":"boolean"}}}},"day":{"type":"string","format":"date"}}}`,
 			newOrder + `,"day":"2026-03-04"}`, newOrder + `,"day":"2026-03-04"}`}}},
 	{name: "inferred", infer: true, versions: [2]version{
-		{"", oldOrder + `,"total":1,"zip":[1]}`, oldOrder + `,"total":1,"zip":["1"]}`},
-		{"", newOrder + `,"net price":0.5,"total":1.5,"zip":["A"]}`,
-			newOrder + `,"net price":0.5,"total":1.5,"zip":["A"]}`}}},
+		{"", oldOrder + `,"total":1,"zip":[1]}`, oldOrder + `,"total":1,"zip":[1]}`},
+		{"", newOrder + `,"net price":0.5,"total":1.5,"zip":[0.5]}`,
+			newOrder + `,"net price":0.5,"total":1.5,"zip":[0.5]}`}}},
 	{name: "text", versions: [2]version{
 		{"", `{"id":$N}`, `{"value":"{\"id\":$N}"}`},
 		{"", `é $N`, `{"value":"é $N"}`}}},

@@ -8,6 +8,7 @@ import (
 	"github.com/google/uuid"
 
 	"varve/internal/registry/avro"
+	"varve/internal/table/columns"
 	"varve/internal/table/datafile"
 	"varve/internal/table/iceberg"
 	"varve/internal/table/rowvalue"
@@ -15,8 +16,11 @@ import (
 
 // logical returns nil unless the type has a valid logical type, or one of Connect's or Debezium's names.
 func (d *decoder) logical(t avro.Type) *node {
+	if n := d.connectDecimal(t); n != nil {
+		return n
+	}
 	if precision, scale := t.Decimal(); precision > 0 {
-		return d.decimal(t, precision, scale)
+		return d.decimal(t, rowvalue.DecimalShape(precision, scale), scale)
 	}
 	if t.IsFixedUUID() {
 		return d.newNode(iceberg.String, func(c *datafile.Column) error {
@@ -31,11 +35,6 @@ func (d *decoder) logical(t avro.Type) *node {
 		switch {
 		case rowvalue.TimeTypes[name].Encoding == t.Kind():
 			return d.time(t, rowvalue.TimeTypes[name])
-		case name == rowvalue.ConnectDecimal && t.Kind() == "bytes":
-			precision, _ := strconv.Atoi(t.Property("connect.parameters", "connect.decimal.precision"))
-			if scale, err := strconv.Atoi(t.Property("connect.parameters", "scale")); err == nil {
-				return d.decimal(t, precision, scale)
-			}
 		case name == "big-decimal" && t.Kind() == "bytes":
 			return d.bigDecimal(t)
 		case name == rowvalue.VariableScaleDecimal && t.Kind() == "record" && t.Len() == 2:
@@ -45,7 +44,26 @@ func (d *decoder) logical(t avro.Type) *node {
 	return nil
 }
 
-func (d *decoder) decimal(t avro.Type, precision, scale int) *node {
+// connectDecimal returns nil unless the type has the name and the parameters of Connect's Decimal.
+func (d *decoder) connectDecimal(t avro.Type) *node {
+	const unknownPrecision = 64 // which Confluent's converter gives the logical type
+	if t.Property("connect.name") != rowvalue.ConnectDecimal || t.Kind() != "bytes" {
+		return nil
+	}
+	precision, scale := t.Decimal()
+	if precision == 0 {
+		var err error
+		if scale, err = strconv.Atoi(t.Property("connect.parameters", "scale")); err != nil {
+			return nil
+		}
+	}
+	if precision == 0 || precision == unknownPrecision {
+		precision, _ = strconv.Atoi(t.Property("connect.parameters", "connect.decimal.precision"))
+	}
+	return d.decimal(t, rowvalue.ConnectDecimalShape(precision, scale), scale)
+}
+
+func (d *decoder) decimal(t avro.Type, shape *columns.Shape, scale int) *node {
 	n := d.newNode(iceberg.Decimal, func(c *datafile.Column) error {
 		unscaled, err := d.in.Bytes(t)
 		if err != nil {
@@ -53,7 +71,7 @@ func (d *decoder) decimal(t avro.Type, precision, scale int) *node {
 		}
 		return d.budget.SetDecimal(c, unscaled, scale)
 	})
-	n.shape = rowvalue.DecimalShape(precision, scale)
+	n.shape = shape
 	return n
 }
 

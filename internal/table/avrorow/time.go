@@ -2,7 +2,6 @@ package avrorow
 
 import (
 	"fmt"
-	"time"
 
 	"varve/internal/registry/avro"
 	"varve/internal/table/datafile"
@@ -26,16 +25,13 @@ func (d *decoder) time(t avro.Type, typ rowvalue.TimeType) *node {
 
 func (d *decoder) readTimestampText(c *datafile.Column) error {
 	text, err := d.in.Text()
-	var at time.Time
-	switch {
-	case err != nil:
+	if err != nil {
 		return err
-	case rowvalue.Infinities[string(text)] != 0:
-		c.SetLong(rowvalue.Infinities[string(text)])
-	case at.UnmarshalText(text) != nil:
-		return fmt.Errorf("%.40q is not an RFC 3339 timestamp", text)
-	default:
-		c.SetLong(at.UnixMicro())
 	}
+	micros, _, ok := rowvalue.ParseTimestamp(text)
+	if !ok {
+		return fmt.Errorf("%.40q is not an RFC 3339 timestamp, or out of range", text)
+	}
+	c.SetLong(micros)
 	return nil
 }

@@ -139,6 +139,8 @@ var wider = map[iceberg.Kind]iceberg.Kind{iceberg.Int: iceberg.Long, iceberg.Flo
 // fits reports whether f can take the values of s. Iceberg does not widen the keys of maps.
 func fits(f *iceberg.Field, s *Shape, mayWiden bool) bool {
 	switch {
+	case s.OrString && f.Kind == iceberg.String:
+		return !f.IsJSON()
 	case f.Kind != s.Kind:
 		return wider[s.Kind] == f.Kind || mayWiden && wider[f.Kind] == s.Kind
 	case f.Kind == iceberg.List:
@@ -220,9 +222,14 @@ func (m *merger) field(f *iceberg.Field, s *Shape, depth int) {
 			f.Sources = []string{iceberg.JSONSource}
 		case s.Union:
 			f.Sources = []string{iceberg.UnionSource}
+		case s.Kind == iceberg.Float || s.Kind == iceberg.Double:
+			f.Sources = append(f.Sources, iceberg.FloatSource) // a widened field has its names already
 		}
 	}
-	m.binding[s], f.Precision = f.ID, max(f.Precision, s.Precision)
+	m.binding[s] = f.ID
+	if f.Kind == s.Kind {
+		f.Precision = max(f.Precision, s.Precision)
+	}
 	switch s.Kind {
 	case wider[f.Kind]:
 		f.Kind = s.Kind

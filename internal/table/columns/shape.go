@@ -33,6 +33,7 @@ type Shape struct {
 	Kind             iceberg.Kind
 	Precision, Scale int
 	JSON             bool // a string of JSON text
+	OrString         bool // a decimal whose decoder also writes to a string, if the table has that already
 	Union            bool // a struct in which one member is set
 	// Fields are the members of a struct, the element of a list, or the key and value of a map. Only the root may be
 	// a struct without members.
@@ -40,7 +41,8 @@ type Shape struct {
 }
 
 // A Binding has the field id of each node of a Shape, except a root struct. No two nodes have the same. A field has
-// its node's kind and scale, or is wider: long for int, double for float, or a greater precision. It may be a variant.
+// its node's kind and scale, or is wider: long for int, double for float, or a greater precision. It may be a variant,
+// or a string for OrString.
 type Binding map[*Shape]int
 
 // A Decoder reads the payloads of one schema, or of one Protobuf message. It is used by one goroutine.

@@ -19,7 +19,7 @@ func (m *merger) widen(f *iceberg.Field, s *Shape, depth int) *iceberg.Field {
 		old, sources := *f, f.Sources
 		*f, old.Name, old.Sources, old.Variants = iceberg.Field{Name: f.Name}, "", nil, nil
 		for _, id := range sources {
-			if id == iceberg.JSONSource || id == iceberg.UnionSource {
+			if id == iceberg.JSONSource || id == iceberg.UnionSource || id == iceberg.FloatSource {
 				old.Sources = append(old.Sources, id)
 			} else {
 				f.Sources = append(f.Sources, id)

@@ -5,6 +5,7 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"log/slog"
 	"os"
 
 	"varve/commitlog/record"
@@ -36,6 +37,7 @@ type Config struct {
 	Split          bool // use columns.MergeSplit
 	// TempFile returns an empty file that vanishes when it is closed.
 	TempFile func() (*os.File, error)
+	Logger   *slog.Logger // gets the widenings of columns; may be nil
 
 	Registry validation.Registry
 	// Readable reports whether all users of the topic may read another topic's subject. Columns disclose a schema, and
@@ -71,6 +73,10 @@ type Converter struct {
 	pendingBytes int
 	flushing     bool
 	caughtUp     bool // with the registry, since the last pending record arrived
+
+	// A widening is caused by the record that is being classified, or by one of the sample.
+	current jsonrow.Origin
+	causes  map[int]jsonrow.Origin
 
 	schemas        map[serde.ID]*registered
 	embedded       map[string]*decoder // by Connect's schema
@@ -131,7 +137,7 @@ func (c *Converter) flush(ctx context.Context) error {
 			return err
 		}
 		if v.decoder != nil && v.decoder == c.inferred {
-			sample.Add(v.payload)
+			sample.Add(v.payload, c.current)
 		}
 	}
 	if err := c.infer(ctx, &sample); err != nil {

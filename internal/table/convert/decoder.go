@@ -2,9 +2,11 @@ package convert
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 
+	"varve/internal/table"
 	"varve/internal/table/columns"
 	"varve/internal/table/datafile"
 	"varve/internal/table/iceberg"
@@ -84,8 +86,10 @@ func (c *Converter) infer(ctx context.Context, sample *jsonrow.Sample) error {
 	if c.inferred == nil {
 		return nil
 	}
+	defer func() { c.causes = nil }()
 	return c.evolve(ctx, func(s iceberg.Schema) iceberg.Schema {
 		s, _, _ = c.merge(s, sample.Shape(s, &c.inference), 0) // in a full table, the members go to columns.Rest
+		c.causes = sample.Causes
 		return s
 	})
 }
@@ -98,7 +102,15 @@ func (c *Converter) evolve(ctx context.Context, change func(iceberg.Schema) iceb
 	if !c.flushing {
 		return errPending
 	}
-	c.cfg.Schema, err = c.cfg.Evolve(ctx, func(s iceberg.Schema) (iceberg.Schema, error) { return change(s), nil })
+	var before iceberg.Schema
+	c.cfg.Schema, err = c.cfg.Evolve(ctx, func(s iceberg.Schema) (iceberg.Schema, error) {
+		before = s
+		return change(s), nil
+	})
+	// A widening that replaces a field fences its own converter.
+	if c.cfg.Logger != nil && (err == nil || errors.Is(err, table.ErrFenced)) {
+		c.logWidening("", before.Fields, c.cfg.Schema.Fields)
+	}
 	return err
 }
 

@@ -42,13 +42,18 @@ func (c *Converter) plain(ctx context.Context, data []byte) (v value, err error)
 	}
 	if c.cfg.Latest {
 		if op, after := c.unwrapper.Debezium(data); op != nil {
-			if v.deleted, v.invalid = effectOf(op); v.deleted || v.invalid != nil {
-				return value{deleted: v.deleted, invalid: v.invalid}, nil
+			change, invalid := parseChange(op, after != nil)
+			if invalid != nil {
+				return value{invalid: invalid}, nil
 			}
-			data = after
+			return c.document(ctx, change, after)
 		}
 	}
+	return c.schemaless(ctx, data)
+}
 
+// schemaless classifies a value by inference, or as text.
+func (c *Converter) schemaless(ctx context.Context, data []byte) (v value, err error) {
 	switch v.payload = data; {
 	case c.infers(data):
 		if c.inferred == nil {

@@ -2,6 +2,7 @@ package convert
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/binary"
 	"errors"
@@ -44,9 +45,13 @@ type value struct {
 	deleted  bool // a tombstone, or an event that stands for one
 	schemaID int32
 	invalid  error // makes a bad row
+
+	change     change
+	incomplete error // is the error of a row that keeps its columns
 }
 
-func (c *Converter) classify(ctx context.Context, r *row) (v value, err error) {
+// byFormat classifies a value by its framing.
+func (c *Converter) byFormat(ctx context.Context, r *row) (v value, err error) {
 	var frame serde.Frame
 	header := r.LastHeader(serde.Value.Header())
 	switch {
@@ -91,9 +96,10 @@ func (c *Converter) write(ctx context.Context, r *row) error {
 		} else if v.decoder == c.inferred && c.inference.WantsColumns() && !c.flushing {
 			w.Rollback()
 			return errPending
-		} else if e, ok := v.decoder.Decoder.(*envelope); ok {
-			v.deleted = e.deleted
 		}
+	}
+	if c.cfg.Latest {
+		v.checkRow(w, r.Key != nil)
 	}
 
 	base[table.FieldPartition].SetInt(r.partition)
@@ -105,8 +111,8 @@ func (c *Converter) write(ctx context.Context, r *row) error {
 	if v.hasID {
 		base[table.FieldSchemaID].SetInt(v.schemaID)
 	}
-	if v.invalid != nil {
-		base[table.FieldError].SetString(fmt.Sprintf("%.*s", maxErrorRunes, v.invalid))
+	if problem := cmp.Or(v.invalid, v.incomplete); problem != nil {
+		base[table.FieldError].SetString(fmt.Sprintf("%.*s", maxErrorRunes, problem))
 	}
 	if r.Key != nil && len(r.Key) <= maxRecordBytes { // erasure finds the row by it
 		base[table.FieldKey].SetBytes(r.Key)

@@ -12,6 +12,7 @@ import (
 
 func TestTypesWidenInAnyOrder(t *testing.T) {
 	t.Parallel()
+	const many = 100                            // fewer values do not make a column text
 	for column, c := range map[string][]string{ // two values, and their cells
 		"double":      {`10`, `24.5`, `10`, `24.5`},
 		"decimal":     {`-1`, `18446744073709551616`, `"-1"`, `"18446744073709551616"`},
@@ -28,11 +29,11 @@ func TestTypesWidenInAnyOrder(t *testing.T) {
 			f := newFixture(t, true)
 			file := f.open()
 			for i := range 3 {
-				must(0, f.add(file, `{"a":`+c[(first+i)%2]+`}`).flush(t.Context()))
+				must(0, f.add(file, repeat(many, `{"a":`+c[(first+i)%2]+`}`)...).flush(t.Context()))
 			}
 			for i, row := range f.rows(file) {
-				if want := `{"a":` + c[2+(first+i)%2] + `}`; show(row) != want {
-					t.Errorf("%s first: got %s, want %s", c[first], show(row), want)
+				if want := `{"a":` + c[2+(first+i/many)%2] + `}`; show(row) != want {
+					t.Fatalf("%s first: got %s, want %s", c[first], show(row), want)
 				}
 			}
 			f.hasColumns("a:" + strings.TrimSpace(column))
@@ -72,6 +73,9 @@ func TestConnectWrapper(t *testing.T) {
 func FuzzWrappers(f *testing.F) {
 	f.Add(wrapped)
 	f.Add(`{"before":null,"after":{"a":1},"op":"c"}`)
+	f.Add(`{"before":null,"after":"{\"a\":[95]}","op":"c","source":{"connector":1},"b":2}`)
+	f.Add(`{"schema":{"type":"struct","fields":[{"field":"a","type":"string",
+		"name":"io.debezium.time.ZonedTimestamp"}]},"payload":{"a":"-4712-01-01T00:00:00Z"}}`)
 	f.Fuzz(func(t *testing.T, value string) {
 		f := newFixture(t, true)
 		f.Latest = true
@@ -115,23 +119,4 @@ func TestDeclaredSchema(t *testing.T) {
 	f.register("avro", 2, schema.Avro, avroRecord(`{"name":"n","type":"int"}`))
 	f.register("avro", 3, schema.Avro, avroRecord(`{"name":"n","type":"int"},{"name":"s","type":"string"}`))
 	f.converts("\x02", `{"n":1}`, "\x00\x08like", `{"n":0,"s":"like"}`)
-}
-
-func TestChangeEventsAreUnwrapped(t *testing.T) {
-	t.Parallel()
-	f := newFixture(t, true)
-	f.Latest = true
-	id := f.register("orders-value", 1, schema.Avro, avroRecord(`{"name":"before","type":["null",
-		{"type":"record","name":"V","fields":[{"name":"n","type":"int"}]}]},
-		{"name":"after","type":["null","V"]},{"name":"op","type":"string"}`))
-	var got []string
-	for _, row := range f.rows(f.add(f.open(), id+"\x02\x02\x02\x04\x02u", id+"\x02\x04\x00\x02d",
-		`{"before":null,"after":{"n":3},"op":"c"}`, `{"before":{"n":3},"after":null,"op":"d"}`)) {
-		got = append(got, fmt.Sprint(show(row), row["kafka_tombstone"]))
-	}
-	if want := `[{"n":2}false {}true {"n":3}false {}true]`; fmt.Sprint(got) != want {
-		t.Errorf("got %s, want %s", got, want)
-	}
-	f.converts(id+"\x00\x00\x02t", "!cannot apply")
-	f.hasColumns("n:long")
 }

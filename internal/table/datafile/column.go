@@ -109,6 +109,15 @@ func (c *Column) at(slot int32) []byte {
 // Bytes returns the string or binary that is set in the current row or element, or nil. It is not a copy.
 func (c *Column) Bytes() []byte { return c.at(*c.slot) }
 
+// Len returns the number of elements or entries of a list or map that is set in the current row, and has ended.
+func (c *Column) Len() int { return int(c.next - c.values[len(c.values)-1].start) }
+
+// Element returns one of the Len scalar elements or keys, or nil for a null. Integers are in little-endian order. It
+// is not a copy.
+func (c *Column) Element(i int) []byte {
+	return c.Children[0].at(c.values[len(c.values)-1].start + int32(i))
+}
+
 // SetBool sets a boolean.
 func (c *Column) SetBool(v bool) {
 	c.add(1)

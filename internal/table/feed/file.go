@@ -85,6 +85,7 @@ func (f *Feed) write(ctx context.Context, l *lane, v *view, ranges []table.Range
 		Decoding: v.table.Decoding, Latest: v.table.Latest, Legacy: v.table.Legacy,
 		Split: f.cfg.Image().CheckLevel(feature.TableRebuilds) != nil, Registry: registry{f.cfg.Registry},
 		Readable: schemaregistry.ReadableByUsersOf(f.cfg.ACLs, v.topic), Evolve: f.evolver(v.table),
+		Logger:      f.cfg.Logger.With("table", v.table.Label(v.topic)),
 		AwaitImport: func(ctx context.Context) error { return f.awaitImport(ctx, v.table.Topic) },
 		TempFile:    func() (*os.File, error) { return f.cfg.Limits.TempFile(minFileBytes) }})
 	w := filler{to: c, cursors: f.cursors(v, ranges), history: l == &f.history, limits: f.cfg.Limits,

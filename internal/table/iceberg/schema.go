@@ -51,6 +51,9 @@ const (
 	NameSource  = "name:" // and the name in records, quoted, since Postgres refuses NUL
 	JSONSource  = "json"  // a string of JSON text
 	UnionSource = "union" // a struct in which one member is set
+	// FloatSource marks the floats and doubles since 0.4.0. In an unmarked double, Connect's JSON for a float of 32
+	// bits stays the double that is nearest to its text, so that 0.1 equals the 0.1 of earlier rows.
+	FloatSource = "float"
 )
 
 // Source returns the rest of the first source with a prefix.

@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strconv"
 
+	"github.com/go-json-experiment/json/jsontext"
+
 	"varve/internal/registry/jsonschema"
 	"varve/internal/table/columns"
 	"varve/internal/table/rowvalue"
@@ -15,16 +17,17 @@ import (
 // are parts of the argument.
 type Unwrapper struct{ scanner }
 
-// members stores the values of an object's members by the order of names. It returns false for invalid JSON, and
-// unless others are allowed, at the first other member.
-func (u *Unwrapper) members(object []byte, others bool, names []string, values [][]byte) bool {
+// members stores the values of an object's members by the order of names. It returns false for invalid JSON, and at
+// the first other member that allow refuses.
+func (u *Unwrapper) members(object []byte, names []string, values [][]byte, allow func(name []byte) bool) bool {
 	if !IsObject(object) {
 		return false
 	}
 	u.reset(object)
 	for u.delimiter(); u.more('}'); {
-		i := slices.Index(names, string(u.unquote(u.value())))
-		if i < 0 && !others {
+		name := u.unquote(u.value())
+		i := slices.Index(names, string(name))
+		if i < 0 && !allow(name) {
 			return false
 		}
 		if n := int64(len(u.value())); i >= 0 {
@@ -37,20 +40,49 @@ func (u *Unwrapper) members(object []byte, others bool, names []string, values [
 // Connect returns the parts of what JsonConverter writes with schemas.enable=true, and else nil.
 func (u *Unwrapper) Connect(value []byte) (schema, payload []byte) {
 	var parts [2][]byte
-	if !u.members(value, false, []string{"schema", "payload"}, parts[:]) || parts[0] == nil || parts[1] == nil {
+	ok := u.members(value, []string{"schema", "payload"}, parts[:], func([]byte) bool { return false })
+	if !ok || parts[0] == nil || parts[1] == nil {
 		return nil, nil
 	}
 	return parts[0], parts[1]
 }
 
-// Debezium returns the operation and the new row of a change event without a schema, and else nil.
+// Debezium returns the operation and the Document of a change event without a schema. Otherwise op is nil.
 func (u *Unwrapper) Debezium(value []byte) (op, after []byte) {
-	var parts [3][]byte
-	if !bytes.Contains(value, []byte(`"op"`)) || !u.members(value, true, []string{"op", "before", "after"}, parts[:]) ||
-		len(parts[0]) != len(`"c"`) || parts[1] == nil || parts[2] == nil {
+	if !bytes.Contains(value, []byte(`"op"`)) {
 		return nil, nil
 	}
-	return parts[0][1:2], parts[2]
+	var signs rowvalue.Envelope
+	var parts [4][]byte
+	ok := u.members(value, []string{"op", "before", "after", "source"}, parts[:], func(name []byte) bool {
+		signs.HasOthers = signs.HasOthers || !rowvalue.IsEnvelopeMember(string(name))
+		return true
+	})
+	if !ok || len(parts[0]) != len(`"c"`) || parts[0][0] != '"' || parts[1] == nil || parts[2] == nil {
+		return nil, nil
+	}
+	if signs.HasOthers {
+		var connector [1][]byte
+		u.members(parts[3], []string{"connector"}, connector[:], func([]byte) bool { return true })
+		signs.HasConnector = connector[0] != nil
+	}
+	if !signs.IsChangeEvent() {
+		return nil, nil
+	}
+	return parts[0][1:2], Document(parts[2])
+}
+
+// Document takes the JSON of an event's "after". It returns nil for null, and the text of a string, in which MongoDB's
+// connector sends its documents.
+func Document(after []byte) []byte {
+	if string(after) == "null" {
+		return nil
+	}
+	if !bytes.HasPrefix(after, []byte(`"`)) {
+		return after
+	}
+	text, _ := jsontext.AppendUnquote([]byte{}, after) // it is valid JSON
+	return text
 }
 
 // A connectSchema is a schema as JsonConverter writes it.

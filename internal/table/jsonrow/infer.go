@@ -43,6 +43,7 @@ func (*Inference) Shape() *columns.Shape { return onlyRest }
 // Plan implements columns.Decoder.
 func (i *Inference) Plan(column func(*columns.Shape) *datafile.Column) columns.Plan {
 	i.reader.root, i.reader.restColumn = &node{kind: iceberg.Struct}, column(restShape)
+	i.reader.restOf = i.reader.root
 	i.addColumns(i.reader.root, i.Writer.Columns())
 	return i.reader.read
 }

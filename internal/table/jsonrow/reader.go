@@ -110,7 +110,7 @@ type node struct {
 }
 
 func (n *node) takesText() bool {
-	return n.kind == iceberg.String || n.kind == iceberg.Binary && !n.base64
+	return (n.kind == iceberg.String || n.kind == iceberg.Binary) && !n.base64 && !n.variableScale
 }
 
 func (n *node) add(child *node) {
@@ -137,6 +137,7 @@ func (n *node) add(child *node) {
 type reader struct {
 	scanner
 	root       *node
+	restOf     *node            // the struct whose members restColumn keeps: root, or one of its members
 	restColumn *datafile.Column // nil unless root is a struct
 	rest       []byte
 
@@ -213,7 +214,7 @@ func (r *reader) into(n *node) (misfit []byte) {
 			return nil
 		}
 	}
-	r.inexact, r.wantsColumns = true, r.wantsColumns || n != nil && !n.declared
+	r.inexact, r.wantsColumns = true, r.wantsColumns || n != nil && !n.declared && string(raw) != `""`
 	return raw
 }
 
@@ -240,8 +241,11 @@ func (r *reader) object(n *node) {
 		if raw := r.into(member); raw != nil && string(raw) != "{}" && string(raw) != "[]" {
 			r.wantsColumns = r.wantsColumns || member == nil && len(n.members) < maxMembers
 		}
-		if n == r.root && r.inexact {
-			r.rest, r.inexact = append(append(r.rest, ','), r.payload[start:r.decoder.InputOffset()]...), false
+		if n == r.restOf && r.inexact {
+			r.rest = append(append(r.rest, ','), r.payload[start:r.decoder.InputOffset()]...)
+		}
+		if n == r.restOf || n == r.root {
+			r.inexact = false
 		}
 	}
 }

@@ -2,10 +2,8 @@ package jsonrow
 
 import (
 	"bytes"
-	"cmp"
 	"slices"
 	"strconv"
-	"strings"
 
 	"github.com/go-json-experiment/json/jsontext"
 
@@ -22,28 +20,20 @@ const (
 // A Sample chooses types for the members of JSON objects. The zero value is empty.
 type Sample struct {
 	Split bool // its shapes are for columns.MergeSplit
+	// Causes is set by Shape: by the id of a field that is to be widened, a record that needs it.
+	Causes map[int]Origin
 
 	scanner
+	origin   Origin // of the payload that is being counted
 	declared map[int]encoding
 	root     counts
 	fields   int
 	room     int // fields that Shape may still add
 }
 
-// counts are the values at one path that are not null.
-type counts struct {
-	name                                        string
-	objects, arrays, strings, numbers, booleans int
-	textKind                                    iceberg.Kind // that holds all strings
-	fractions, bigIntegers                      bool
-
-	members []*counts // in order of appearance
-	byName  map[string]*counts
-	element *counts
-}
-
 // Add counts the values of a payload, unless it is invalid.
-func (s *Sample) Add(payload []byte) {
+func (s *Sample) Add(payload []byte, origin Origin) {
+	s.origin = origin
 	if s.reset(payload); jsontext.Value(s.payload).IsValid(allowDuplicates) {
 		s.count(&s.root, 0)
 	}
@@ -53,15 +43,16 @@ func (s *Sample) count(c *counts, depth int) {
 	switch first := s.peek(); {
 	case c == nil || first == 'n' || depth > columns.MaxDepth:
 		if s.value(); c != nil && first != 'n' {
-			c.strings++ // its parent becomes text
+			c.values[texts].add(iceberg.String, s.origin) // its parent becomes text
 		}
 	case first == '{':
-		c.objects++
+		c.values[objects].add(iceberg.Struct, s.origin)
 		for s.delimiter(); s.more('}'); {
 			s.count(s.member(c, s.unquote(s.value())), depth+1)
 		}
 	case first == '[':
-		if c.arrays++; c.element == nil {
+		c.values[arrays].add(iceberg.List, s.origin)
+		if c.element == nil {
 			c.element = &counts{}
 			s.fields++
 		}
@@ -69,25 +60,34 @@ func (s *Sample) count(c *counts, depth int) {
 			s.count(c.element, depth+1)
 		}
 	case first == '"':
-		c.strings++
-		if raw := s.value(); c.textKind != iceberg.String && len(raw) > len(`""`) { // "" often stands for no time
-			if _, kind := parseTime(s.unquote(raw)); c.textKind == "" {
-				c.textKind = kind
-			} else if kind != c.textKind {
-				c.textKind = columns.CommonType(&columns.Shape{Kind: kind}, &columns.Shape{Kind: c.textKind}).Kind
-			}
-		}
+		s.countString(c, s.unquote(s.value()))
 	case first == 't' || first == 'f':
-		c.booleans++
+		c.values[booleans].add(iceberg.Boolean, s.origin)
 		s.value()
 	default:
-		c.numbers++
-		if raw := s.value(); bytes.ContainsAny(raw, ".eE") || len(bytes.TrimLeft(raw, "-")) > maxDigits {
-			c.fractions = true
-		} else if _, err := strconv.ParseInt(string(raw), 10, 64); err != nil {
-			c.bigIntegers = true
-		}
+		c.values[numbers].add(numberKind(s.value()), s.origin)
 	}
+}
+
+func (s *Sample) countString(c *counts, text []byte) {
+	switch _, kind := parseTime(text); {
+	case len(text) == 0:
+		c.blanks++
+	case kind == iceberg.String:
+		c.values[texts].add(kind, s.origin)
+	default:
+		c.values[times].add(kind, s.origin)
+	}
+}
+
+func numberKind(raw []byte) iceberg.Kind {
+	if bytes.ContainsAny(raw, ".eE") || len(bytes.TrimLeft(raw, "-")) > maxDigits {
+		return iceberg.Double
+	}
+	if _, err := strconv.ParseInt(string(raw), 10, 64); err != nil {
+		return iceberg.Decimal
+	}
+	return iceberg.Long
 }
 
 // member returns nil beyond the limits.
@@ -105,17 +105,10 @@ func (s *Sample) member(c *counts, name []byte) *counts {
 	return m
 }
 
-func (c *counts) most() int { return max(c.objects, c.arrays, c.strings, c.numbers, c.booleans) }
-
-// nameIsData reports whether a member's name looks like an id, a date or an address.
-func (c *counts) nameIsData() bool {
-	return strings.IndexAny(c.name, "0123456789") == 0 || strings.Index(c.name, "@") > 0
-}
-
 // Shape returns the columns that schema lacks or must widen, with the structs and lists that lead to them.
 func (s *Sample) Shape(schema iceberg.Schema, of *Inference) *columns.Shape {
 	used, _ := columns.Size(schema.Fields)
-	s.room, s.declared = maxFields-used, of.declared
+	s.room, s.declared, s.Causes = maxFields-used, of.declared, map[int]Origin{}
 	return &columns.Shape{Kind: iceberg.Struct, Fields: s.members(&s.root, schema.Fields, 1)}
 }
 
@@ -127,14 +120,14 @@ func (s *Sample) members(c *counts, fields []iceberg.Field, depth int) (shapes [
 		}
 	}
 	if len(c.members) > maxMembers {
-		slices.SortStableFunc(c.members, func(a, b *counts) int { return b.most() - a.most() })
+		slices.SortStableFunc(c.members, func(a, b *counts) int { return b.total() - a.total() })
 	}
 	free := maxMembers - len(existing)
 	for _, m := range c.members {
 		var shape *columns.Shape
 		switch old := existing[m.name]; {
-		case s.Split && len(old) == 1 && isInteger(old[0].Kind) && m.fractions:
-			shape = s.create(&counts{name: m.name, numbers: 1, fractions: true}, depth)
+		case s.Split && len(old) == 1 && isInteger(old[0].Kind) && m.values[numbers].kind == iceberg.Double:
+			shape = s.create(&counts{name: m.name, values: [classCount]tally{numbers: m.values[numbers]}}, depth)
 		case len(old) > 0:
 			shape = s.extend(m, &old[0], depth, !s.Split && len(old) == 1)
 		case free > 0 && (depth == 1 || !m.nameIsData()):
@@ -149,46 +142,11 @@ func (s *Sample) members(c *counts, fields []iceberg.Field, depth int) (shapes [
 	return shapes
 }
 
-// commonType returns the type that holds all values, without its fields, or nil if no value tells one.
-func (c *counts) commonType() (shape *columns.Shape) {
-	add := func(kind iceberg.Kind, occurs bool) {
-		if occurs && shape != nil {
-			shape.Kind = iceberg.String
-		} else if occurs {
-			shape = &columns.Shape{Name: c.name, Kind: kind}
-		}
-	}
-	add(iceberg.Double, c.fractions)
-	add(iceberg.Decimal, c.bigIntegers && !c.fractions)
-	add(iceberg.Long, c.numbers > 0 && !c.bigIntegers && !c.fractions)
-	add(iceberg.Boolean, c.booleans > 0)
-	add(cmp.Or(c.textKind, iceberg.String), c.strings > 0)
-	add(iceberg.Struct, slices.ContainsFunc(c.members, func(m *counts) bool { return m.commonType() != nil }))
-	add(iceberg.List, c.element != nil && c.element.commonType() != nil)
-	if shape != nil && shape.Kind == iceberg.Decimal {
-		shape.Precision = maxDigits
-	}
-	return shape
-}
-
-// widen returns the type that f needs for the values, or nil if it has their kind.
-func (c *counts) widen(f *iceberg.Field) *columns.Shape {
-	if c.textKind == "" && (f.Kind == iceberg.Date || f.Kind == iceberg.Timestamptz) {
-		c.textKind = f.Kind // of ""
-	}
-	seen := c.commonType()
-	if seen == nil || seen.Kind == f.Kind || f.IsJSON() || seen.Kind == iceberg.Struct && f.Kind == iceberg.Map {
-		return nil
-	}
-	wide := columns.CommonType(columns.TypeOf(f), seen)
-	wide.Name = c.name
-	return wide
-}
-
 // extend returns nil if there is nothing to change in f.
 func (s *Sample) extend(c *counts, f *iceberg.Field, depth int, mayWiden bool) *columns.Shape {
 	if _, declared := s.declared[f.ID]; mayWiden && !declared {
-		if wide := c.widen(f); wide != nil {
+		if wide, cause := c.widen(f); wide != nil {
+			s.Causes[f.ID] = cause
 			return wide
 		}
 	}

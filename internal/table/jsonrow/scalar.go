@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/base64"
 	"encoding/json"
+	"math"
 	"math/big"
 	"slices"
 	"strconv"
@@ -25,8 +26,14 @@ const (
 // An encoding is how Kafka Connect writes a type that JSON lacks.
 type encoding struct {
 	base64, variableScale bool
+	decimal               bool // with a fixed scale, as base64 or as a number
+	scale                 int
+	ieee                  bool // a float or double, which its text identifies; also NaN and the infinities
 	time                  *rowvalue.TimeType
 }
+
+// nonFinite has the strings that Jackson writes in place of numbers.
+var nonFinite = map[string]float64{"NaN": math.NaN(), "Infinity": math.Inf(1), "-Infinity": math.Inf(-1)}
 
 func isNumber(raw []byte) bool { return raw[0] == '-' || raw[0] >= '0' && raw[0] <= '9' }
 
@@ -42,8 +49,7 @@ func (r *reader) scalar(n *node, raw []byte) bool {
 			Scale int
 			Value []byte
 		}
-		return json.Unmarshal(raw, &v) == nil &&
-			new(rowvalue.NewBudget(raw)).SetDecimal(n.column, v.Value, v.Scale) == nil
+		return json.Unmarshal(raw, &v) == nil && v.Value != nil && setDecimal(n, v.Value, v.Scale)
 	case raw[0] == '"':
 		return r.text(n, r.unquote(raw))
 	case isNumber(raw):
@@ -55,21 +61,35 @@ func (r *reader) scalar(n *node, raw []byte) bool {
 	return false
 }
 
+func setDecimal(n *node, unscaled []byte, scale int) bool {
+	return new(rowvalue.NewBudget(unscaled)).SetDecimal(n.column, unscaled, scale) == nil
+}
+
 func (r *reader) text(n *node, text []byte) bool {
 	switch {
 	case n.takesText():
 		return n.column.SetBytes(text)
 	case n.base64:
 		b, err := base64.StdEncoding.AppendDecode(nil, text)
-		if n.kind == iceberg.Decimal {
-			return err == nil && len(b) > 0 && n.column.SetDecimal(b)
+		if n.decimal {
+			return err == nil && len(b) > 0 && setDecimal(n, b, n.scale)
 		}
 		return err == nil && n.column.SetBytes(b)
+	case n.ieee:
+		v, ok := nonFinite[string(text)]
+		if ok {
+			n.column.SetDouble(v)
+		}
+		return ok
+	case n.time != nil && n.time.Encoding == "string":
+		if micros, exact, ok := rowvalue.ParseTimestamp(text); ok {
+			n.column.SetLong(micros)
+			r.inexact = r.inexact || !exact
+			return true
+		}
 	}
 	t, kind := parseTime(text)
 	switch {
-	case n.time != nil && n.time.Encoding == "string" && rowvalue.Infinities[string(text)] != 0:
-		n.column.SetLong(rowvalue.Infinities[string(text)])
 	case kind == iceberg.Date && (n.kind == iceberg.Timestamp || n.kind == iceberg.Timestamptz):
 		n.column.SetLong(t.UnixMicro())
 	case kind != n.kind && (n.time == nil || kind != iceberg.Timestamptz || n.time.Encoding != "string"):
@@ -113,19 +133,19 @@ func (r *reader) number(n *node, raw []byte) bool {
 	switch {
 	case n.kind == iceberg.Double || n.kind == iceberg.Float:
 		return r.float(n, raw)
+	case n.decimal:
+		v, ok := new(big.Int).SetString(scaled(raw, n.scale, rowvalue.MaxDigits), 10)
+		return ok && setDecimal(n, rowvalue.TwosComplement(v), n.scale)
 	case n.kind == iceberg.Decimal:
-		v, ok := new(big.Int).SetString(scaled(raw, n.column.Field.Scale), 10)
-		if ok && v.Sign() < 0 { // two's complement
-			v.Add(v, new(big.Int).Lsh(big.NewInt(1), 128))
-		}
-		return ok && n.column.SetDecimal(v.FillBytes(make([]byte, 16)))
+		v, ok := new(big.Int).SetString(scaled(raw, n.column.Field.Scale, maxDigits), 10)
+		return ok && n.column.SetDecimal(rowvalue.TwosComplement(v))
 	case !isInteger(n.kind) && (n.time == nil || n.time.Encoding == "string"):
 		return false
 	}
 
 	v, err := strconv.ParseInt(string(raw), 10, 64)
 	if err != nil { // such as 1.0 or 1e3
-		v, err = strconv.ParseInt(scaled(raw, 0), 10, 64)
+		v, err = strconv.ParseInt(scaled(raw, 0, maxDigits), 10, 64)
 	}
 	if err != nil || v != int64(int32(v)) && (n.kind == iceberg.Int || n.kind == iceberg.Date) {
 		return false
@@ -152,7 +172,7 @@ func (r *reader) float(n *node, raw []byte) bool {
 		return false
 	}
 	n.column.SetDouble(v)
-	if tiny := v*v == 0; bits == 32 || len(raw) > exactDigits || tiny {
+	if tiny := v*v == 0; !n.ieee && (bits == 32 || len(raw) > exactDigits || tiny) {
 		if r.scratch = strconv.AppendFloat(r.scratch[:0], v, 'f', -1, bits); !bytes.Equal(r.scratch, raw) {
 			want, _ := significant(raw)
 			got, _ := significant(r.scratch)
@@ -174,13 +194,13 @@ func significant(raw []byte) (digits string, exponent int64) {
 	return digits, exponent + int64(len(all)-len(digits)-len(fraction))
 }
 
-// scaled returns a number times 10^scale, or "" if that is no integer of at most maxDigits.
-func scaled(raw []byte, scale int) string {
+// scaled returns a number times 10^scale, or "" if that is no integer of at most limit digits.
+func scaled(raw []byte, scale int, limit int64) string {
 	digits, zeros := significant(raw)
 	switch zeros += int64(scale); {
 	case digits == "":
 		return "0"
-	case zeros < 0 || int64(len(digits))+zeros > maxDigits:
+	case zeros < 0 || int64(len(digits))+zeros > limit:
 		return ""
 	case raw[0] == '-':
 		digits = "-" + digits

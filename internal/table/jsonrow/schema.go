@@ -21,6 +21,13 @@ var scalars = map[[2]string]iceberg.Kind{
 	{"string", "date-time"}: iceberg.Timestamptz, {"string", "date"}: iceberg.Date, {"string", "bytes"}: iceberg.Binary,
 }
 
+// connectNumbers are keyed by a JSON type, and by the name that JsonConverter or a connect.type has for it.
+var connectNumbers = map[[2]string]iceberg.Kind{
+	{"integer", "int8"}: iceberg.Int, {"integer", "int16"}: iceberg.Int, {"integer", "int32"}: iceberg.Int,
+	{"number", "float"}: iceberg.Float, {"number", "float32"}: iceberg.Float,
+	{"number", "double"}: iceberg.Double, {"number", "float64"}: iceberg.Double,
+}
+
 // jsonTypes are keyed by the encodings of times.
 var jsonTypes = map[string]string{"int": "integer", "long": "integer", "string": "string"}
 
@@ -30,7 +37,10 @@ func scalarOf(o *jsonschema.Outline) (iceberg.Kind, encoding) {
 		return t.Kind, encoding{time: &t}
 	}
 	if o.Title == rowvalue.ConnectDecimal && (o.Type == "number" || o.Type == "string") {
-		return iceberg.Decimal, encoding{base64: true}
+		return iceberg.Decimal, encoding{base64: true, decimal: true, scale: o.Scale}
+	}
+	if kind, ok := connectNumbers[[2]string{o.Type, o.ConnectType}]; ok {
+		return kind, encoding{ieee: kind != iceberg.Int}
 	}
 	kind := cmp.Or(scalars[[2]string{o.Type, cmp.Or(o.Format, o.ConnectType)}], scalars[[2]string{o.Type}])
 	return kind, encoding{base64: kind == iceberg.Binary}
@@ -39,12 +49,21 @@ func scalarOf(o *jsonschema.Outline) (iceberg.Kind, encoding) {
 type decoder struct {
 	text      string
 	shape     *columns.Shape
+	restOf    *columns.Shape // see LimitRest
 	encodings map[*columns.Shape]encoding
 }
 
 // New returns the decoder of a *jsonschema.Schema. Like Confluent's deserializer, it does not validate.
 func New(s schema.Schema, _ []int) (columns.Decoder, error) {
 	return newDecoder(s.Text(), s.(*jsonschema.Schema).Outline(columns.MaxDepth-1, maxFields)), nil
+}
+
+// LimitRest makes columns.Rest keep only the members of a top-level struct, as if they were at the top level. It must
+// precede Plan, and does nothing to the decoders of other packages.
+func LimitRest(d columns.Decoder, member *columns.Shape) {
+	if own, ok := d.(*decoder); ok {
+		own.restOf = member
+	}
 }
 
 func newDecoder(text string, o *jsonschema.Outline) *decoder {
@@ -70,11 +89,11 @@ func (d *decoder) shapeOf(o *jsonschema.Outline) *columns.Shape {
 		s.Kind, s.Fields = iceberg.List, listOf(d.shapeOf(o.Element))
 	case o.Type == "object" && o.Element.Type != "":
 		s.Kind, s.Fields = iceberg.Map, []*columns.Shape{{Kind: iceberg.String}, d.shapeOf(o.Element)}
-	case kind == "", kind == iceberg.Decimal && (min(o.Scale, o.Precision) < 0 ||
-		max(o.Scale, o.Precision) > maxDigits):
+	case kind == "":
 		s.Kind, s.JSON = iceberg.String, true
 	case kind == iceberg.Decimal:
-		s.Kind, s.Precision, s.Scale = kind, max(cmp.Or(o.Precision, maxDigits), o.Scale), o.Scale
+		s = rowvalue.ConnectDecimalShape(o.Precision, o.Scale)
+		s.Name = o.Name
 	default:
 		s.Kind = kind
 	}
@@ -98,7 +117,10 @@ func (d *decoder) Shape() *columns.Shape { return d.shape }
 func (d *decoder) Plan(column func(*columns.Shape) *datafile.Column) columns.Plan {
 	r := &reader{root: d.node(d.shape, column)}
 	if d.shape.Kind == iceberg.Struct {
-		r.restColumn = column(restShape)
+		r.restOf, r.restColumn = r.root, column(restShape)
+	}
+	if d.restOf != nil {
+		r.restOf = r.root.members[d.restOf.Name]
 	}
 	return func(payload []byte) error {
 		defer r.release()
@@ -108,6 +130,9 @@ func (d *decoder) Plan(column func(*columns.Shape) *datafile.Column) columns.Pla
 
 func (d *decoder) node(s *columns.Shape, column func(*columns.Shape) *datafile.Column) *node {
 	n := &node{name: s.Name, column: column(s), kind: s.Kind, isJSON: s.JSON, encoding: d.encodings[s]}
+	if n.decimal || s.Kind == iceberg.Float && !slices.Contains(n.column.Field.Sources, iceberg.FloatSource) {
+		n.kind = n.column.Field.Kind // the column may be from before it had this shape
+	}
 	for _, child := range s.Fields {
 		if child != restShape {
 			n.add(d.node(child, column))

@@ -140,6 +140,9 @@ func plain(v any) any {
 		}
 		return v
 	case map[string]any:
+		if rest, ok := v["kafka_rest"].(string); ok && json.Unmarshal([]byte(rest), &v) != nil { // stray values
+			return rest
+		}
 		maps.DeleteFunc(v, func(name string, x any) bool { return x == nil || strings.HasPrefix(name, "kafka_") })
 		for name := range v {
 			if v[name] = plain(v[name]); name == "string" { // a union's branch

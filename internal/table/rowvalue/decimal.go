@@ -2,6 +2,7 @@ package rowvalue
 
 import (
 	"bytes"
+	"cmp"
 	"fmt"
 	"math/big"
 
@@ -11,10 +12,10 @@ import (
 	"varve/internal/table/iceberg"
 )
 
-const (
-	maxPrecision = columns.MaxPrecision
-	maxDigits    = 1000 // of a scale, and bytes of a value: conversion takes more than linear time
-)
+const maxPrecision = columns.MaxPrecision
+
+// MaxDigits bounds a decimal's scale, and the bytes of its value: conversion takes more than linear time.
+const MaxDigits = 1000
 
 // ConnectDecimal is the name of Kafka Connect's decimal type.
 const ConnectDecimal = connect + "Decimal"
@@ -30,9 +31,16 @@ func DecimalShape(precision, scale int) *columns.Shape {
 	return &columns.Shape{Kind: iceberg.Decimal, Precision: precision, Scale: scale}
 }
 
+// ConnectDecimalShape is the DecimalShape of a ConnectDecimal, whose precision is optional and may be below its scale.
+func ConnectDecimalShape(precision, scale int) *columns.Shape {
+	s := DecimalShape(max(cmp.Or(precision, maxPrecision), scale), scale)
+	s.OrString = precision == 0 || precision < scale // 0.4.0 made strings of these in Avro
+	return s
+}
+
 // SetDecimal sets the column of a DecimalShape from a big-endian two's complement integer. It never rounds.
 func (b *Budget) SetDecimal(c *datafile.Column, unscaled []byte, scale int) error {
-	if len(unscaled) > maxDigits || scale > maxDigits || scale < -maxDigits {
+	if len(unscaled) > MaxDigits || scale > MaxDigits || scale < -MaxDigits {
 		return fmt.Errorf("a decimal of %d bytes with scale %d is too large", len(unscaled), scale)
 	}
 	if c.Field.Kind == iceberg.String {
@@ -59,8 +67,12 @@ func shift(unscaled []byte, digits int) (result []byte, exact bool) {
 		return unscaled, true
 	}
 	product, _ := new(big.Rat).SetString(string(decimalText(unscaled, -digits)))
-	number := product.Num()
-	result = make([]byte, number.BitLen()/8+1)
+	return TwosComplement(product.Num()), product.IsInt()
+}
+
+// TwosComplement returns an integer in big-endian order.
+func TwosComplement(n *big.Int) []byte {
+	result := make([]byte, n.BitLen()/8+1)
 	modulus := new(big.Int).Lsh(big.NewInt(1), uint(8*len(result)))
-	return new(big.Int).Mod(number, modulus).FillBytes(result), product.IsInt()
+	return new(big.Int).Mod(n, modulus).FillBytes(result)
 }

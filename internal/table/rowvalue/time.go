@@ -1,7 +1,10 @@
 package rowvalue
 
 import (
+	"bytes"
 	"math"
+	"slices"
+	"strconv"
 	"time"
 
 	"varve/internal/table/iceberg"
@@ -43,25 +46,65 @@ var TimeTypes = map[string]TimeType{
 	debezium + "ZonedTimestamp": {"string", iceberg.Timestamptz, 0},
 }
 
-// Debezium sends Postgres's infinite timestamps as the JDBC driver's constants, in ms and µs alike. Tables have
-// ±MaxInt64, which keeps their order and is DuckDB's infinity.
+// Debezium sends Postgres's infinite timestamps as the JDBC driver's constants, taken for µs, or in ms as they are or
+// divided by 1000. Tables have ±MaxInt64, which keeps their order and is DuckDB's infinity.
 const jdbcInfinity, jdbcMinusInfinity = 9223372036825200000, -9223372036832400000
 
-// Infinities are the values of Debezium's texts for them.
-var Infinities = map[string]int64{"infinity": math.MaxInt64, "-infinity": -math.MaxInt64}
+// maxMicros bounds the finite timestamps. DuckDB fails on the last days that a long can hold.
+const maxMicros = 9.2e18
+
+// infiniteDates has what Debezium 3.4 sends for Postgres's infinite dates, which overflow its 32 bits. They lie over a
+// million years before Postgres's first date. A snapshot converts them in the connector's time zone, so they may be a
+// day off. Tables have DuckDB's infinity.
+var infiniteDates = map[int64]int64{
+	-2147472692: math.MaxInt32, -2147472691: -math.MaxInt32, // from the log
+	-622191235: math.MaxInt32, -622191234: math.MaxInt32, -622191233: math.MaxInt32,
+	-625821273: -math.MaxInt32, -625821272: -math.MaxInt32, -625821271: -math.MaxInt32,
+}
 
 // Value converts a number to its column's unit, rounding down. It returns false if the result is out of range.
 func (t TimeType) Value(v int64) (int64, bool) {
-	const limit = 9.2e18 // µs. DuckDB fails on the last days that a long can hold
+	millis := t.Unit == time.Millisecond
 	switch {
-	case v == jdbcInfinity || v == math.MaxInt64:
+	case t.Kind == iceberg.Date && v < -1<<29 && infiniteDates[v] != 0:
+		return infiniteDates[v], true
+	case v == jdbcInfinity || v == math.MaxInt64 || millis && v == jdbcInfinity/1000:
 		return math.MaxInt64, true
-	case v == jdbcMinusInfinity || v <= -math.MaxInt64:
+	case v == jdbcMinusInfinity || v <= -math.MaxInt64 || millis && v == jdbcMinusInfinity/1000:
 		return -math.MaxInt64, true
 	case t.Unit == time.Nanosecond:
 		return time.Unix(0, v).UnixMicro(), true
-	case t.Unit == time.Millisecond:
-		return v * 1000, max(v, -v) <= limit/1000
+	case millis:
+		return v * 1000, max(v, -v) <= maxMicros/1000
 	}
-	return v, max(v, -v) <= limit
+	return v, max(v, -v) <= maxMicros
+}
+
+// ParseTimestamp returns the µs of a TimeType's text, rounded down: RFC 3339, ISO 8601's years with a sign, as Java
+// writes those beyond 0 to 9999, or Debezium's words for infinity. ok is false for other text, and out of range.
+func ParseTimestamp(text []byte) (micros int64, exact, ok bool) {
+	switch string(text) {
+	case "infinity":
+		return math.MaxInt64, true, true
+	case "-infinity":
+		return -math.MaxInt64, true, true
+	}
+
+	// Package time reads only years of four digits, but the calendar repeats every 400.
+	var addedYears int
+	if len(text) > 0 && (text[0] == '+' || text[0] == '-') {
+		end := 1 + bytes.IndexByte(text[1:], '-')
+		year, err := strconv.ParseInt(string(text[:end]), 10, 32)
+		if err != nil {
+			return 0, false, false
+		}
+		like := 2000 + int(year)%400
+		addedYears, text = int(year)-like, slices.Concat([]byte(strconv.Itoa(like)), text[end:])
+	}
+	var at time.Time
+	if at.UnmarshalText(text) != nil {
+		return 0, false, false
+	}
+	at = at.UTC().AddDate(addedYears, 0, 0)
+	return at.UnixMicro(), at.Nanosecond()%1000 == 0, max(at.Unix(), -at.Unix()) <= maxMicros/1e6
 }
