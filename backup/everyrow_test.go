@@ -77,7 +77,7 @@ func contentsOf(t *testing.T, url string) map[string]string {
 		WHERE schemaname = current_schema()
 			AND tablename NOT IN ('schema_applied', 'broker_load', 'tail_stream', 'iceberg_secret', 'segment_page',
 				'segment_total', 'iceberg_deletion', 'iceberg_audit', 'iceberg_bound', 'iceberg_group',
-				'merge_cursor', 'bucket_location')`)
+				'merge_cursor', 'compaction', 'bucket_location')`)
 	all := map[string]string{}
 	for _, name := range tables {
 		all[name] = testpg.Value[string](t, db, `SELECT coalesce(string_agg(line, E'\n' ORDER BY line), '')

@@ -68,7 +68,7 @@ type cleanPass struct {
 	done      Cleaned
 	to        int64 // the end of what the pass reads
 	since     int   // the log's generation before that
-	history   int64 // what lies below is read from the bucket, which is not compacted; 0: nothing is
+	history   int64 // what lies below is read from the bucket; 0: nothing is
 
 	keys    *offsetMap
 	upTo    int64 // keys of [done.From, upTo) are in the map
@@ -95,13 +95,12 @@ func (p *cleanPass) run(d Dirty) error {
 		return p.conclude()
 	}
 
-	// Older segments are in the bucket, which is never compacted. Readers who come from there need
-	// the tombstones and markers that follow.
-	if p.l.LogStart() < v.base() {
-		p.history = v.base()
+	// Readers who come from older segments in the bucket need the tombstones and markers that follow.
+	if local := max(v.base(), p.l.remoteCompacted.Load()); p.l.LogStart() < local {
+		p.history = local
 	}
 
-	aborted, err := p.l.Aborted(v.base(), d.To)
+	aborted, err := p.l.storedAborted(v.base(), d.To)
 	if err != nil {
 		return err
 	}
@@ -177,7 +176,7 @@ func (p *cleanPass) conclude() error {
 // compactedUpTo reports whether nothing below offset is left to compact. That ends when the log is
 // truncated or begun anew, or gets earlier segments back.
 func (l *Log) compactedUpTo(offset int64) bool {
-	return offset <= max(l.compacted.Load(), l.localStart(l.view.Load()))
+	return offset <= max(l.compacted.Load(), l.storedStart(l.view.Load()))
 }
 
 // mapSegments takes the keys of the segments [first, n) of v into the map. It returns n, or how

@@ -44,7 +44,7 @@ func (l *Log) Dirty(stable int64, now time.Time) Dirty { return l.DirtyByClocks(
 func (l *Log) DirtyByClocks(stable int64, own, now time.Time) Dirty {
 	v := l.view.Load()
 	cfg := l.cfg.Load().Compaction
-	d := Dirty{From: max(l.compacted.Load(), l.localStart(v))}
+	d := Dirty{From: max(l.compacted.Load(), l.storedStart(v))}
 	d.To = d.From
 	if limit := l.compactBelow.Load(); limit != nil {
 		stable = min(stable, *limit)

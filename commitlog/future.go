@@ -290,6 +290,7 @@ func (f *Future) Replace(most int) (next *Log, ok bool, err error) {
 	to.epochs.set(f.from.epochs.all()) // an epoch without records is in no batch
 	to.producers.inherit(&f.from.producers)
 	to.compacted.Store(f.from.compacted.Load())
+	to.remoteCompacted.Store(f.from.remoteCompacted.Load())
 	raise(&to.purged, f.from.purged.Load())
 
 	// Until Commit, a crash leaves the old log. So what is appended now must not count as durable.

@@ -29,7 +29,8 @@ type Log struct {
 	held      atomic.Bool  // cleaning is held to keep others from a pass
 	delayed   atomic.Int64 // compaction is not due before, in ms since 1970
 
-	compactBelow atomic.Pointer[int64] // see LimitCompaction; nil: no limit
+	compactBelow    atomic.Pointer[int64] // see LimitCompaction; nil: no limit
+	remoteCompacted atomic.Int64          // see SetRemoteCompacted
 
 	cfg           atomic.Pointer[Config]
 	logStart      atomic.Int64
@@ -104,7 +105,10 @@ func (l *Log) EpochAt(offset int64) int32 { return l.epochs.at(offset) }
 // LocalStart returns the first offset that the local files serve.
 func (l *Log) LocalStart() int64 { return l.localStart(l.view.Load()) }
 
-func (l *Log) localStart(v *view) int64 { return max(v.base(), l.logStart.Load()) }
+func (l *Log) localStart(v *view) int64 { return max(l.firstValid(v), l.logStart.Load()) }
+
+// storedStart is localStart with the records for which only the bucket counts.
+func (l *Log) storedStart(v *view) int64 { return max(v.base(), l.logStart.Load()) }
 
 // EpochEnd is Kafka's endOffsetFor: the greatest leader epoch at or below epoch and the offset
 // where it ended, the log end for the newest one; (-1, -1) when unknown.

@@ -30,7 +30,7 @@ func (l *Log) TruncateTo(offset int64) error {
 
 	// Below thinned, records have gone in favour of some above offset: all of it is to be copied
 	// again.
-	if start := l.localStart(v); offset < v.base() || offset < thinned && start < thinned {
+	if start := l.storedStart(v); offset < v.base() || offset < thinned && start < thinned {
 		offset = min(offset, start)
 		epochs := l.epochs.below(offset)
 		if err := l.holdRoom(epochs, nil); err != nil {

@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"io/fs"
+	"slices"
 )
 
 // AbortedTxn is one aborted transaction that a read_committed reader must skip: the data of
@@ -106,6 +107,14 @@ func (s *segment) readAborted() ([]byte, error) {
 
 // Aborted lists the aborted transactions that overlap [from, upTo), by last offset.
 func (l *Log) Aborted(from, upTo int64) ([]AbortedTxn, error) {
+	// If the bucket has dropped a marker, consumers would skip the producer's later records, too.
+	compacted := l.RemoteCompacted()
+	aborted, err := l.storedAborted(from, upTo)
+	return slices.DeleteFunc(aborted, func(a AbortedTxn) bool { return a.LastOffset < compacted }), err
+}
+
+// storedAborted is Aborted with the transactions that end below RemoteCompacted.
+func (l *Log) storedAborted(from, upTo int64) ([]AbortedTxn, error) {
 	for {
 		v := l.view.Load()
 		out, err := v.aborted(from, upTo)

@@ -129,9 +129,10 @@ func (f *Fetcher) readRecords(r *PartitionResult, q reading) (err error) {
 }
 
 // wasCompacted reports whether the log or the bucket may lack records at the offsets of q. Then one
-// is no substitute for the other: it may have a value of which the other lacks the tombstone.
+// is no substitute for the other: it may have a value of which the other lacks the tombstone. Behind what was compacted
+// in the bucket, that has all records.
 func wasCompacted(r *PartitionResult, q reading) bool {
-	return r.replica.Config().CleanupCompact || q.from < q.log.Thinned()
+	return r.replica.Config().CleanupCompact && q.log.RemoteCompacted() == 0 || q.from < q.log.Thinned()
 }
 
 // readCold reads records from the bucket that the log no longer has, or that it cannot read because
@@ -192,7 +193,7 @@ func (f *Fetcher) listAborted(r *PartitionResult, q reading) error {
 	}
 
 	if r.cold {
-		remote, wait, err := f.remote.Aborted(q.key, q.from, upTo, q.log.FirstSegment())
+		remote, wait, err := f.remote.Aborted(q.key, q.from, upTo, q.log.FirstValid())
 		if wait != nil {
 			// Without the list the consumer would take aborted records for committed ones.
 			r.Records.Release()

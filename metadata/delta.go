@@ -134,5 +134,5 @@ func (p *Partition) equal(q *Partition) bool {
 		slices.Equal(p.ELR, q.ELR) && slices.Equal(p.LastKnownELR, q.LastKnownELR) &&
 		slices.Equal(p.Adding, q.Adding) && slices.Equal(p.Removing, q.Removing) && p.MoveReason == q.MoveReason &&
 		slices.Equal(p.Dirs, q.Dirs) && p.Recovery == q.Recovery && p.LogStartOffset == q.LogStartOffset &&
-		p.BucketInSync == q.BucketInSync
+		p.BucketInSync == q.BucketInSync && p.CompactedOffset == q.CompactedOffset
 }

@@ -48,6 +48,9 @@ type RemoteSegment struct {
 	// those of Objects count.
 	StoredBytes  int64
 	StorageClass string
+	// CompactedTo is the offset up to which compaction has looked for later records: the segment may lack some in favour
+	// of those, so a log with it has to reach that far. 0: it has all its records, or belongs to a copy.
+	CompactedTo int64 `json:",omitempty"`
 }
 
 // IsCold reports whether reading the batches of s may cost a retrieval fee, or move them to a dearer
@@ -83,6 +86,9 @@ const (
 // ReasonMerged is why a segment was doomed whose records a larger one has. Nothing was taken out of
 // the history.
 const ReasonMerged = "merged into a larger segment"
+
+// ReasonCompacted is why a segment was doomed whose place a compacted one has taken.
+const ReasonCompacted = "compacted"
 
 // ReasonNewCopy is why a segment was doomed whose place a new copy of a compacted log has taken.
 const ReasonNewCopy = "replaced by the compacted log"

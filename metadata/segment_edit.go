@@ -1,6 +1,10 @@
 package metadata
 
-import "github.com/google/uuid"
+import (
+	"time"
+
+	"github.com/google/uuid"
+)
 
 // A SegmentEdit is one change of the live segments of a partition, as a value. All of it is applied
 // or nothing, so readers never miss an offset.
@@ -21,6 +25,8 @@ type SegmentEdit struct {
 	KnownStart int64
 	// NeedsEntry says that records go of which no doomed segment tells, so the ledger has to.
 	NeedsEntry bool
+	// Hold is for how long the objects of Remove stay, for CauseCompaction; at most for varve.undelete.ms.
+	Hold time.Duration
 }
 
 // A Fence names the leader that makes an edit. The edit fails if that leader epoch is over.
@@ -51,6 +57,7 @@ const (
 	CauseDisown       Cause = 10 // removes segments that have other records than the leader's log
 	CauseAbandon      Cause = 11 // removes segments of a topic under construction
 	CauseRestore      Cause = 12 // gives a restored database an edit that its backup lacks
+	CauseCompaction   Cause = 13 // replaces segments by one without superseded records
 )
 
 // Reason returns what the row of a segment says that an edit of this cause has removed. It is empty
@@ -59,6 +66,8 @@ func (c Cause) Reason() string {
 	switch c {
 	case CauseMerge:
 		return ReasonMerged
+	case CauseCompaction:
+		return ReasonCompacted
 	case CauseRepair:
 		return "damaged or missing in the bucket"
 	case CauseSnapshot:

@@ -16,7 +16,7 @@ import (
 	"varve/internal/config"
 )
 
-// A cleaner compacts the logs of topics whose cleanup.policy has compact, one at a time, the one
+// A cleaner compacts the logs of topics that are not compacted in the bucket, one at a time, the one
 // with the greatest share of uncompacted bytes first. It pauses for log.cleaner.backoff.ms when
 // none is due. A log that cannot be compacted (a damaged batch, say) is set aside until the broker
 // is started again or the partition comes anew: it goes on serving, and the others are compacted
@@ -94,7 +94,7 @@ func (c *cleaner) cleanDirtiest(now time.Time) (goOn bool) {
 		return false
 	}
 
-	mapBytes := maxKeyBytes(c.m.cfg.Broker(), c.m.cfg.Memory)
+	mapBytes := c.m.cfg.Broker().CleanerMemory(c.m.cfg.Memory.CompactionBytes)
 	start := time.Now()
 	l := p.log.Load()
 	throttle := c.m.throttle(c.m.ctx, &quota{}, func(b *config.Broker) float64 { return b.CleanerBytesPerSecond })
@@ -172,7 +172,10 @@ func (c *cleaner) dirtiest(now time.Time) (best *Partition, dirty commitlog.Dirt
 		}
 
 		open[l] = true
-		if !p.cfg.Load().CleanupCompact || p.failed.Load() != nil || c.isSetAside(l) || own.Before(c.full[l]) {
+		if cfg := p.cfg.Load(); !cfg.CleanupCompact || cfg.CompactsInBucket() {
+			continue
+		}
+		if p.failed.Load() != nil || c.isSetAside(l) || own.Before(c.full[l]) {
 			continue
 		}
 

@@ -535,12 +535,12 @@ func (m *Manager) newPartition(topic string, key metadata.TopicPartition) *Parti
 }
 
 // same reports whether s and cfg ask the same of the replica as was did. It need not compare the
-// other lists of replicas: PartitionEpoch grows when they change. LogStartOffset can rise without
-// a new epoch.
+// other lists of replicas: PartitionEpoch grows when they change. LogStartOffset and CompactedOffset
+// change without a new epoch.
 func same(was *wanted, s *metadata.Partition, cfg *config.Topic) bool {
 	o := was.state
 	return o.LeaderEpoch == s.LeaderEpoch && o.PartitionEpoch == s.PartitionEpoch && o.Leader == s.Leader &&
-		o.Recovery == s.Recovery && o.LogStartOffset == s.LogStartOffset &&
+		o.Recovery == s.Recovery && o.LogStartOffset == s.LogStartOffset && o.CompactedOffset == s.CompactedOffset &&
 		slices.Equal(o.Dirs, s.Dirs) && slices.Equal(o.ISR, s.ISR) && *was.config == *cfg
 }
 

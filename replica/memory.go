@@ -19,11 +19,3 @@ func maxFetchBytes(cfg *config.Broker, budget *memory.Budget, brokers int) int32
 	}
 	return int32(min(int64(cfg.ReplicaFetchResponseMaxBytes), limit))
 }
-
-// maxKeyBytes returns the memory for the keys of one pass of compaction.
-func maxKeyBytes(cfg *config.Broker, budget *memory.Budget) int64 {
-	if _, set := cfg.Value("log.cleaner.dedupe.buffer.size"); set || budget.CompactionBytes == 0 {
-		return cfg.CleanerMapBytes
-	}
-	return min(cfg.CleanerMapBytes, budget.CompactionBytes)
-}

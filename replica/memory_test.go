@@ -19,7 +19,7 @@ func TestUnsetSizesShrinkToTheMemoryBudget(t *testing.T) {
 		{set, 3, 512, 10, 128}} {
 		cfg, _ := config.Examine(c.settings)
 		budget := memory.NewBudget(memory.Config{Limit: c.limitMiB << 20})
-		fetched, keys := int64(maxFetchBytes(cfg, &budget, c.brokers)), maxKeyBytes(cfg, &budget)
+		fetched, keys := int64(maxFetchBytes(cfg, &budget, c.brokers)), cfg.CleanerMemory(budget.CompactionBytes)
 		if fetched != c.fetched<<20 || keys != c.keys<<20 {
 			t.Errorf("%+v: %d bytes for a response, %d for keys", c, fetched, keys)
 		}

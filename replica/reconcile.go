@@ -130,6 +130,7 @@ func (m *Manager) open(p *Partition, w *wanted) error {
 	defer p.mu.Unlock()
 	l := p.log.Load()
 	l.SetConfig(m.logConfig(w.config))
+	l.SetRemoteCompacted(w.state.CompactedOffset)
 	return l.SetLogStart(w.state.LogStartOffset)
 }
 
@@ -171,6 +172,7 @@ func (m *Manager) openLog(p *Partition, w *wanted) error {
 	}
 
 	p.refused = nil
+	l.SetRemoteCompacted(w.state.CompactedOffset)
 	saved := m.remembered(name, w.state, dir)
 
 	if assigned, counts := m.assigned(w.state); counts && assigned != dir.ID() {

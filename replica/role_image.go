@@ -130,6 +130,10 @@ func (m *machine) proceedToLead(p *metadata.Partition, now time.Time) {
 	case m.isShort() && p.BucketInSync && m.rebuilt != p.LeaderEpoch:
 		// The bucket has the missing records, and a takeover brings them back. Leading would cut them off there.
 		m.run(reportLost{p.LeaderEpoch})
+	case m.facts.end < p.CompactedOffset && m.rebuilt != p.LeaderEpoch:
+		// The bucket has dropped records in favour of some that this log has lost, so it cannot be cut to fit.
+		m.become(role{mode: modeRebuilding, epoch: p.LeaderEpoch, leader: metadata.NoBroker})
+		m.run(readBucket{p.LeaderEpoch})
 	case m.facts.end < p.LogStartOffset:
 		// A power cut took the log's end. Nobody would see what is appended below the log start.
 		m.edit(restart{at: p.LogStartOffset, toLead: true})
@@ -190,7 +194,8 @@ func (e bucketEvent) step(m *machine, now time.Time) {
 		return
 	}
 
-	end := max(e.end, p.LogStartOffset)
+	// If the bucket has lost its last segments, no offset below these is given out again.
+	end := max(e.end, p.LogStartOffset, p.CompactedOffset)
 	if !e.goesOnFrom(end, m.facts.end) {
 		m.edit(restart{at: end, epochs: e.epochs, snapshot: e.snapshot})
 		return
@@ -211,7 +216,7 @@ func (e bucketEvent) goesOnFrom(end, own int64) bool {
 		return false
 	}
 	// Two logs that have the same leader epoch at an offset are the same up to there.
-	return len(e.epochs) == 0 || end <= e.logStart || epochAt(e.own, end-1) == e.epochs[len(e.epochs)-1].Epoch
+	return len(e.epochs) == 0 || end <= e.logStart || epochAt(e.own, e.end-1) == e.epochs[len(e.epochs)-1].Epoch
 }
 
 // epochAt returns the leader epoch of the record at offset, -1: unknown.

@@ -100,7 +100,7 @@ func (d *drainer) checkHistories(ctx context.Context, results drain.Results) {
 		if err = cmp.Or(err, storeErr); err != nil {
 			r.Err = fmt.Errorf("checking the older segments: %w", err)
 			r.Permanent = d.state.Ownership.Evicted()
-		} else if len(rows.PassedGaps(p.Log().FirstSegment(), p.Log().LogStart())) > 0 || d.trimmer.HasLastCopy(tp) {
+		} else if len(rows.PassedGaps(p.Log().FirstValid(), p.Log().LogStart())) > 0 || d.trimmer.HasLastCopy(tp) {
 			r.Err, r.Permanent = errDamagedHistory, true
 		}
 		results[tp] = r

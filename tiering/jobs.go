@@ -65,6 +65,11 @@ func (m *Manager) jobs() []jobs.Job {
 		{Name: "repair-remote", Every: task, RunOnce: m.repairer.RemotePass},
 		{Name: "digest", Every: task, RunOnce: m.repairer.DigestPass},
 		{Name: "merge", Every: retention, RunOnce: m.merger.MergePass},
+		// Small partitions do not wait for a pass over a large one.
+		{Name: "compact-small", Every: min(task, time.Second), RunOnce: m.compactor.CompactSmall,
+			Warning: "compaction fails and will be tried again", Recovery: "compaction goes on"},
+		{Name: "compact-large", Every: min(task, 15*time.Second), RunOnce: m.compactor.CompactLarge,
+			Warning: "compaction fails and will be tried again", Recovery: "compaction goes on"},
 		{Name: "sweep", Every: retention, RunOnce: m.sweeper.SweepPass,
 			Warning: "sweeping the bucket will be tried again"},
 	}...)

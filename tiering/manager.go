@@ -7,6 +7,7 @@ import (
 	"varve/internal/base/jobs"
 	"varve/metadata"
 	"varve/replica"
+	"varve/tiering/internal/compact"
 	"varve/tiering/internal/merge"
 	"varve/tiering/internal/rebuild"
 	"varve/tiering/internal/repair"
@@ -40,6 +41,7 @@ type Manager struct {
 	enforcer  *retention.Enforcer
 	sweeper   *retention.Sweeper
 	merger    *merge.Merger
+	compactor *compact.Compactor
 	repairer  *repair.Repairer
 	restorer  *rebuild.Restorer
 	gaps      *rebuild.GapCloser
@@ -54,7 +56,7 @@ func New(cfg Config) *Manager {
 	s := tier.NewState(cfg)
 	m := &Manager{state: s, runner: jobs.NewRunner(jobs.Config{Logger: cfg.Logger, Registerer: cfg.Registerer}),
 		trimmer: retention.NewTrimmer(s), sweeper: &retention.Sweeper{State: s}, merger: merge.NewMerger(s),
-		gaps: &rebuild.GapCloser{State: s}}
+		compactor: compact.New(s), gaps: &rebuild.GapCloser{State: s}}
 	s.Disk.AddReclaimer(m.trimmer)
 	m.repairer = &repair.Repairer{State: s, KeepLastCopies: m.trimmer.KeepLastCopies}
 	m.expediter = retention.NewExpediter(m.trimmer)

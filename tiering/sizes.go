@@ -49,7 +49,7 @@ func (m *Manager) sizesOf(p *replica.Partition) (sizes Sizes) {
 		sizes.Segments = int64(packed.Count)
 		sizes.Bytes = packed.OwnBytes
 		tiered = packed.To
-		gaps = packed.PassedGaps(p.Log().FirstSegment(), p.Log().LogStart())
+		gaps = packed.PassedGaps(p.Log().FirstValid(), p.Log().LogStart())
 	}
 
 	if cfg := p.Config(); !cfg.InBucket() || cfg.RemoteCopyDisabled || p.Log().Sealed() == 0 {

@@ -13,6 +13,7 @@ import (
 
 	"varve/internal/base/textfmt"
 	"varve/internal/bucket/cost"
+	"varve/internal/cluster/clusterconfig"
 	"varve/internal/config"
 	"varve/internal/config/feature"
 	"varve/internal/inventory"
@@ -60,7 +61,7 @@ func (s *Service) Cost(ctx context.Context, who Caller, req CostRequest, progres
 		return nil, err
 	}
 	c := costing{Service: s, who: who, image: im,
-		settings: s.Config.WithDynamic(im.BrokerConfigs[metadata.NoBroker], nil)}
+		settings: clusterconfig.Of(s.Config, im)}
 	configured, _ := c.settings.Value("varve.tier.prices")
 	if c.prices, err = cost.DefaultPrices().With(configured + "," + req.Prices); err != nil {
 		return nil, err

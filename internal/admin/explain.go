@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"varve/internal/base/textfmt"
+	"varve/internal/cluster/clusterconfig"
 	"varve/internal/config"
 	"varve/internal/store/postgres"
 	"varve/metadata"
@@ -131,7 +132,7 @@ func (s *Service) forecastTopic(ctx context.Context, im *metadata.Image,
 	}
 
 	// The cluster's defaults may have been changed while brokers run. Those go before the file.
-	settings := s.Config.WithDynamic(im.BrokerConfigs[metadata.NoBroker], nil).Topic(topic.Configs)
+	settings := clusterconfig.Of(s.Config, im).Topic(topic.Configs)
 	ask, end := s.Ask.orAsBroker(s.Config, im)
 	defer end()
 	f := forecaster{Store: s.Store, Ask: ask, Topic: topic, Settings: settings, Now: sessions.Now}

@@ -12,6 +12,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"varve/internal/base/textfmt"
+	"varve/internal/cluster/clusterconfig"
 	"varve/internal/config"
 	"varve/internal/store/postgres"
 	"varve/metadata"
@@ -71,7 +72,7 @@ type localOnlyTotal struct {
 // localOnlyTotals asks the leaders what they keep of the local-only topics that the caller may see.
 // It leaves out topics of which they keep nothing.
 func (s *Service) localOnlyTotals(ctx context.Context, who Caller, im *metadata.Image) ([]localOnlyTotal, error) {
-	brokers := s.Config.WithDynamic(im.BrokerConfigs[metadata.NoBroker], nil)
+	brokers := clusterconfig.Of(s.Config, im)
 	var topics []*metadata.Topic
 	for _, name := range slices.Sorted(maps.Keys(im.ByName)) {
 		t := im.ByName[name]

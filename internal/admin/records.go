@@ -16,6 +16,7 @@ import (
 	"varve/internal/admin/newtopic"
 	"varve/internal/base/textfmt"
 	"varve/internal/bucket/buckets"
+	"varve/internal/cluster/clusterconfig"
 	"varve/internal/config"
 	"varve/internal/store/postgres"
 	"varve/metadata"
@@ -74,7 +75,7 @@ func (r *recordsRestore) run(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	brokers := r.service.Config.WithDynamic(im.BrokerConfigs[metadata.NoBroker], nil)
+	brokers := clusterconfig.Of(r.service.Config, im)
 	pending, err := r.awaitRemoved(ctx, im, brokers, topic, ledger)
 	if err != nil {
 		return err
@@ -131,7 +132,7 @@ func (r *recordsRestore) run(ctx context.Context) error {
 // UndeleteTime returns for how long what was removed stays: varve.undelete.ms as the cluster has it
 // now.
 func UndeleteTime(cfg *config.Broker, im *metadata.Image) time.Duration {
-	return cfg.WithDynamic(im.BrokerConfigs[metadata.NoBroker], nil).Undelete
+	return clusterconfig.Of(cfg, im).Undelete
 }
 
 // withoutOverlaps leaves out segments that have offsets of an earlier one. all are in the order of

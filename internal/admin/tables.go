@@ -15,6 +15,7 @@ import (
 	"varve/internal/bucket/buckets"
 	"varve/internal/bucket/cost"
 	"varve/internal/client/kafkaops"
+	"varve/internal/cluster/clusterconfig"
 	"varve/internal/config"
 	"varve/internal/config/feature"
 	"varve/internal/table"
@@ -162,7 +163,7 @@ func (s *Service) viewTables(ctx context.Context) (*tablesView, error) {
 		return nil, fmt.Errorf("%w: %w", ErrNoTable, errNoBucket)
 	}
 	v := &tablesView{Service: s, image: im, topics: map[string]work.Topic{}}
-	settings := s.Config.WithDynamic(im.BrokerConfigs[metadata.NoBroker], nil)
+	settings := clusterconfig.Of(s.Config, im)
 	for _, t := range work.Topics(im, settings) {
 		if t.IsVisible() {
 			v.topics[t.Name] = t

@@ -322,6 +322,7 @@ func (b *broker) current() *config.Broker {
 	if len(all) > 0 || len(own) > 0 {
 		next = b.cfg.WithDynamic(all, own)
 	}
+	next = next.AtLevel(im.FeatureLevel())
 
 	b.dynamic.Store(&configOf{im, next})
 	return next

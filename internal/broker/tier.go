@@ -109,7 +109,12 @@ func (b *broker) wireTier(ctx context.Context, self metadata.BrokerID, node *mem
 		MergeRate: func() int64 { return b.current().TierMergeBytesPerSecond },
 		CopyRate:  func() int64 { return b.current().TierCopyBytesPerSecond },
 		Undelete:  func() time.Duration { return b.current().Undelete },
-		Logger:    b.logOf(logging.Tiering), Registerer: b.reg,
+		Converted: b.store.Tables().ConvertedOffsets,
+		Cleaner: func() (int64, float64) {
+			cfg := b.current()
+			return cfg.CleanerMemory(b.memory.CompactionBytes), cfg.CleanerBytesPerSecond
+		},
+		Logger: b.logOf(logging.Tiering), Registerer: b.reg,
 		WithheldPercent: func() int64 { return b.current().UndeleteDiskMaxPercent }})
 	if bucket == nil {
 		return nil

@@ -7,6 +7,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"varve/internal/config/feature"
 )
 
 // Broker is a broker's effective configuration, parsed. It is immutable: WithDynamic makes a new
@@ -14,6 +16,8 @@ import (
 type Broker struct {
 	// TierDeleteGrace is tiering.Config.DeleteGrace. It has no setting: only tests shorten it.
 	TierDeleteGrace time.Duration
+
+	level feature.Level // see AtLevel
 
 	NodeID                         int32 // may be NoNodeID
 	Listeners                      []Listener
@@ -343,4 +347,20 @@ func (b *Broker) WithDynamic(clusterDefault, own map[string]string) *Broker {
 		return b
 	}
 	return &next
+}
+
+// AtLevel returns the configuration of a broker in a cluster at that feature level, which decides whether compacted
+// topics are tiered. Without it they are not.
+func (b *Broker) AtLevel(level feature.Level) *Broker {
+	next := *b
+	next.level = level
+	return &next
+}
+
+// CleanerMemory returns the bytes for the keys of one pass of compaction. share is that of the memory budget; 0: none.
+func (b *Broker) CleanerMemory(share int64) int64 {
+	if _, set := b.Value("log.cleaner.dedupe.buffer.size"); set || share == 0 {
+		return b.CleanerMapBytes
+	}
+	return min(b.CleanerMapBytes, share)
 }

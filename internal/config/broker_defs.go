@@ -213,8 +213,8 @@ func tierTable() []Def {
 			"Most bytes of segments per second that a broker reads from the bucket for all erasures. It reads a "+
 				"quarter of that while uploads or consumers of history wait."),
 		brokerFlag("varve.tier.compacted", "true", true,
-			"Keep a copy of compacted topics in the bucket, for the case that disks are lost. All of such a topic "+
-				"stays on local disk, too. Topics with remote.storage.enable=false have no copy."),
+			"Tier compacted topics, and compact them in the bucket. Below feature level 5 the disks keep all of such "+
+				"a topic, and the bucket has a copy. false: they are only on the disks."),
 		brokerNumber("varve.tier.cache.memory.bytes", Long, "67108864", false, 0, anyLong,
 			"Memory for chunks read from the bucket, in bytes. Unless it is set, they may take a quarter of the "+
 				"memory budget, at most 1 GiB."),

@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strconv"
 	"time"
+
+	"varve/internal/config/feature"
 )
 
 // Topic is a topic's effective configuration, parsed.
@@ -24,7 +26,7 @@ type Topic struct {
 	LocalRetentionMs              int64 // resolved, never -2; -1: unlimited
 	LocalRetentionBytes           int64
 	RemoteStorage                 bool // tiered
-	RemoteCopy                    bool // compacted: the disks keep all of it, and the bucket has a copy
+	RemoteCopy                    bool // compacted below feature level 5: the disks keep all, the bucket has a copy
 	RemoteCopyDisabled            bool // remote.log.copy.disable: nothing more is uploaded
 	SegmentBytes                  int64
 	SegmentMs, SegmentJitterMs    int64
@@ -89,9 +91,9 @@ func (b *Broker) checkTogether(overrides map[string]string) error {
 		return err
 	}
 	tiered := overrides["remote.storage.enable"] == "true"
-	if tiered && t.CleanupCompact {
-		return fmt.Errorf("remote.storage.enable=true and cleanup.policy with compact exclude each other: " +
-			"a compacted topic stays on local disk; unset one of the two")
+	if tiered && t.CleanupCompact && !b.tiersCompacted() {
+		return fmt.Errorf("remote.storage.enable=true and cleanup.policy with compact exclude each other below "+
+			"feature level %d, and with varve.tier.compacted=false: unset one of the two", feature.BucketCompaction)
 	}
 	if tiered && b.BucketURL == "" {
 		return fmt.Errorf("remote.storage.enable=true needs a bucket: this cluster has none, set varve.bucket.url on " +
@@ -140,13 +142,19 @@ func (b *Broker) TopicValue(overrides map[string]string, name string) string {
 		}
 	}
 
-	// If there is a bucket, a topic is tiered unless it says otherwise. A compacted topic
-	// always stays on local disk.
-	if name == "remote.storage.enable" && b.BucketURL != "" &&
-		!slices.Contains(splitList(b.TopicValue(overrides, "cleanup.policy")), "compact") {
+	// If there is a bucket, a topic is tiered unless it says otherwise.
+	if name == "remote.storage.enable" && b.BucketURL != "" && b.mayTier(overrides) {
 		return "true"
 	}
 	return d.Default
+}
+
+// tiersCompacted reports whether compacted topics may be tiered.
+func (b *Broker) tiersCompacted() bool { return b.TierCompacted && b.level >= feature.BucketCompaction }
+
+// mayTier reports whether the cleanup policy of a topic lets it be tiered.
+func (b *Broker) mayTier(overrides map[string]string) bool {
+	return b.tiersCompacted() || !slices.Contains(splitList(b.TopicValue(overrides, "cleanup.policy")), "compact")
 }
 
 // Topic resolves a topic's configuration. A stored value that is no longer acceptable gives way to
@@ -168,8 +176,8 @@ func (b *Broker) Topic(overrides map[string]string) *Topic {
 		UncleanLeaderElection:  text("unclean.leader.election.enable") == "true",
 		RetentionMs:            number("retention.ms"),
 		RetentionBytes:         max(number("retention.bytes"), -1), // Kafka takes every negative number for no limit
-		RemoteStorage:          text("remote.storage.enable") == "true" && !slices.Contains(policy, "compact"),
-		RemoteCopy: b.TierCompacted && b.BucketURL != "" && slices.Contains(policy, "compact") &&
+		RemoteStorage:          text("remote.storage.enable") == "true" && b.mayTier(overrides),
+		RemoteCopy: b.TierCompacted && b.BucketURL != "" && !b.mayTier(overrides) &&
 			overrides["remote.storage.enable"] != "false",
 		RemoteCopyDisabled: text("remote.log.copy.disable") == "true",
 		SegmentBytes:       number("segment.bytes"),
@@ -234,3 +242,6 @@ func Milliseconds(ms int64) time.Duration {
 
 // Offloads reports whether new records of the topic can leave the disks once they are uploaded.
 func (t *Topic) Offloads() bool { return t.RemoteStorage && !t.RemoteCopyDisabled }
+
+// CompactsInBucket reports whether the leader compacts the topic's segments in the bucket, and no replica its log.
+func (t *Topic) CompactsInBucket() bool { return t.CleanupCompact && t.Offloads() }

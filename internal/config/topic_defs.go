@@ -146,9 +146,8 @@ func tierTopicTable() []Def {
 				"local disk."),
 		topicFlag("remote.log.delete.on.disable", "", "false", ""),
 		topicFlag("remote.storage.enable", "", "false",
-			"Keep the topic's history in the bucket. The default is true if the brokers have a bucket and the topic "+
-				"is not compacted, and false otherwise. Of compacted topics the bucket has a copy, unless "+
-				"this or the broker's varve.tier.compacted is set to false."),
+			"Keep the topic's history in the bucket. The default is true if the brokers have a bucket. For "+
+				"compacted topics, see varve.tier.compacted."),
 		topicChoice("varve.tier.compression", String, "varve.tier.compression", "zstd",
 			"zstd compresses segments in the bucket where that saves a tenth, from feature level 3 on; none does "+
 				"not. Consumers get the same bytes. Existing objects stay as they are.", "zstd", "none"),

@@ -145,7 +145,7 @@ var Kinds = []Kind{{
 	Name: Regenerated,
 	Tables: []string{"schema_migrations", "schema_applied", "broker_load", "segment_page",
 		"segment_total", "iceberg_deletion", "iceberg_audit", "iceberg_bound", "iceberg_count",
-		"iceberg_group", "merge_cursor", "bucket_location"},
+		"iceberg_group", "merge_cursor", "compaction", "bucket_location"},
 	Roles: Roles{Erase: noRecords, Verify: noObjects, Collect: noObjects,
 		Backup:  none("a restore needs none of it"),
 		Restore: none("migrations and brokers write it again")},

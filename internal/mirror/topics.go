@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"varve/internal/client/kafkasource"
+	"varve/internal/cluster/clusterconfig"
 	"varve/internal/cluster/mirrorstate"
 	"varve/internal/config"
 	"varve/internal/store/losses"
@@ -32,7 +33,7 @@ type Cluster struct {
 
 // Brokers returns the settings that topics inherit in an image.
 func (c Cluster) Brokers(im *metadata.Image) *config.Broker {
-	return c.Config.WithDynamic(im.BrokerConfigs[metadata.NoBroker], nil)
+	return clusterconfig.Of(c.Config, im)
 }
 
 // A View is a link in both clusters at one time. It is not safe for concurrent use.

@@ -19,6 +19,7 @@ import (
 	"varve/internal/base/textfmt"
 	"varve/internal/bucket/buckets"
 	"varve/internal/client/kafkaops"
+	"varve/internal/cluster/clusterconfig"
 	"varve/internal/config"
 	"varve/internal/store/postgres"
 	"varve/metadata"
@@ -82,7 +83,7 @@ func (f *forkRun) run(ctx context.Context) error {
 
 	// The topic's settings are worked out as a broker does it, with the defaults that kafka-configs
 	// has set for the cluster.
-	brokers := f.Broker.WithDynamic(im.BrokerConfigs[metadata.NoBroker], nil)
+	brokers := clusterconfig.Of(f.Broker, im)
 	settings := brokers.Topic(topic.Configs)
 	if err := f.checkOriginal(topic, settings); err != nil {
 		return err

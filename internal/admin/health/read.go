@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"varve/internal/cluster/balancer"
+	"varve/internal/cluster/clusterconfig"
 	"varve/internal/cluster/planner"
 	"varve/internal/config"
 	"varve/internal/config/configfile"
@@ -47,7 +48,7 @@ func FromPostgres(ctx context.Context, cfg *config.Broker, store *postgres.Store
 	planning, _ := ReadPlanning(ctx, store, im, cfg)
 	tails, _ := ReadTails(ctx, store, im, cfg)
 
-	effective := cfg.WithDynamic(im.BrokerConfigs[metadata.NoBroker], nil)
+	effective := clusterconfig.Of(cfg, im)
 	return Evaluate(State{
 		factsUnknown:   "only brokers know it: ask them with --brokers",
 		Planning:       planning,
@@ -81,7 +82,7 @@ func ReadTails(ctx context.Context, store *postgres.Store, im *metadata.Image, c
 	if err != nil {
 		return nil, err
 	}
-	cfg = cfg.WithDynamic(im.BrokerConfigs[metadata.NoBroker], nil)
+	cfg = clusterconfig.Of(cfg, im)
 	tails := &Tails{Lags: lags, Interval: cfg.TailInterval}
 	isLocal := map[[3]string]bool{} // there may be thousands of topics
 	for _, t := range im.Topics {

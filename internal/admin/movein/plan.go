@@ -13,6 +13,7 @@ import (
 	"github.com/google/uuid"
 
 	"varve/internal/client/kafkasource"
+	"varve/internal/cluster/clusterconfig"
 	"varve/internal/config"
 	"varve/internal/config/feature"
 	"varve/internal/store/postgres"
@@ -203,7 +204,7 @@ func (m *Move) fitTopics(ctx context.Context, im *metadata.Image, topics []*topi
 	if err != nil {
 		return err
 	}
-	brokers := m.Broker.WithDynamic(im.BrokerConfigs[metadata.NoBroker], nil)
+	brokers := clusterconfig.Of(m.Broker, im)
 
 	var trials []metadata.NewTopic
 	for _, t := range topics {

@@ -77,6 +77,7 @@ func (d *doctor) checkClasses(ctx context.Context) (found []Diagnosis) {
 	var topics []*metadata.Topic
 	if im, err := d.image(); err == nil {
 		cfg = cfg.WithDynamic(im.BrokerConfigs[metadata.NoBroker], im.BrokerConfigs[metadata.BrokerID(cfg.NodeID)])
+		cfg = cfg.AtLevel(im.FeatureLevel())
 		topics = metadata.TopicsByName(visible.Image(im).Topics)
 	}
 

@@ -7,6 +7,7 @@ import (
 
 	"varve/internal/admin/health"
 	"varve/internal/base/textfmt"
+	"varve/internal/cluster/clusterconfig"
 	"varve/internal/cluster/visible"
 	"varve/internal/config"
 	"varve/metadata"
@@ -19,7 +20,7 @@ func (d *doctor) checkTopics(context.Context) []Diagnosis {
 		return []Diagnosis{{"topics", DiagnosisWarning, "not looked at: Postgres did not tell their settings",
 			"some may be at risk", "fix what is wrong with Postgres, then run this command again", ""}}
 	}
-	return judgeTopics(visible.Image(im), d.static.WithDynamic(im.BrokerConfigs[metadata.NoBroker], nil))
+	return judgeTopics(visible.Image(im), clusterconfig.Of(d.static, im))
 }
 
 // judgeTopics returns a diagnosis for each risk that some topics have. cfg has the settings of

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 
+	"varve/internal/cluster/clusterconfig"
 	"varve/internal/config"
 	"varve/metadata"
 )
@@ -24,7 +25,7 @@ func (u Upgrade) checkDurability(im *metadata.Image, cfg *config.Broker, leaving
 		}
 	}
 
-	cfg = cfg.WithDynamic(im.BrokerConfigs[metadata.NoBroker], nil)
+	cfg = clusterconfig.Of(cfg, im)
 	if need := max(int(cfg.DefaultReplicationFactor), int(cfg.Topic(nil).MinInsyncReplicas)); need > len(remaining) {
 		return fmt.Errorf("default.replication.factor and min.insync.replicas need %d brokers, and %d would remain: "+
 			"keep more replicas, or lower these settings", need, len(remaining))

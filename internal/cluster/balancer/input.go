@@ -42,7 +42,8 @@ func Gather(ctx context.Context, source Source, im *metadata.Image, static *conf
 }
 
 func settingsOf(im *metadata.Image, static *config.Broker) *config.Broker {
-	return static.WithDynamic(im.BrokerConfigs[metadata.NoBroker], im.BrokerConfigs[im.Controller])
+	return static.WithDynamic(im.BrokerConfigs[metadata.NoBroker], im.BrokerConfigs[im.Controller]).
+		AtLevel(im.FeatureLevel())
 }
 
 // baseInput returns the part of the input that needs no query.

@@ -58,6 +58,8 @@ const (
 	MirrorContexts Level = 5
 	// BucketInSync lets the bucket join the ISR. Older brokers would neither take it out nor obey a fence.
 	BucketInSync = MirrorContexts
+	// BucketCompaction lets leaders compact in the bucket. Older brokers would compact their own logs, and upload those.
+	BucketCompaction = MirrorContexts
 )
 
 // Name is the feature in Kafka's ApiVersions and UpdateFeatures, and so in kafka-features.sh.
@@ -78,7 +80,8 @@ var steps = [...]Step{
 	{Takeover, "takeover of partitions from the bucket after a clean stop, key filters, latest-value tables, " +
 		"widening of columns, consistent restores of transactions, mirrors, replication through the bucket, " +
 		"moves to another store"},
-	{MirrorContexts, "a registry context for each mirror, takeover of partitions from the bucket after a crash"},
+	{MirrorContexts, "a registry context for each mirror, takeover of partitions from the bucket after a crash, " +
+		"compaction in the bucket"},
 }
 
 // Newest is the highest level that this program supports.

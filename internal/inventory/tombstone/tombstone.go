@@ -1,4 +1,4 @@
-// Package tombstone names the objects by which an erasure tells a restore that a partition has given
+// Package tombstone names the objects by which erasure and compaction tell a restore that a partition has given
 // up segments whose objects stay, because a fork, its original or the source of a clone has them, too.
 //
 // The lineage of a rewritten segment says the same, but only until retention deletes that segment.

@@ -140,7 +140,7 @@ func ReadPartitions(ctx context.Context, q db.Querier, clause string, args []any
 // selectPartitions selects some sets as NULL if they are empty, which they nearly always are: then
 // there is nothing to convert, in perhaps many thousand rows.
 const selectPartitions = `SELECT topic_id, partition, leader, leader_epoch, partition_epoch, replicas, isr, dirs,
-	recovery, log_start_offset, bucket_in_sync,
+	recovery, log_start_offset, bucket_in_sync, coalesce(compacted_offset, 0),
 	nullif(elr, '{}'), nullif(last_known_elr, '{}'), nullif(adding, '{}'), nullif(removing, '{}'),
 	CASE WHEN move_replicas = replicas AND adding || removing <> '{}' THEN move_reason ELSE '' END FROM partition `
 
@@ -149,8 +149,8 @@ func scanPartitions(rows pgx.Rows, f func(*metadata.Partition) error) error {
 	var replicas, isr, elr, lastKnown, adding, removing []int32
 	dirs := (*pgtype.FlatArray[metadata.DirID])(&p.Dirs) // spares pgx reflection
 	fields := []any{&p.TopicID, &p.TopicPartition.Partition, &p.Leader, &p.LeaderEpoch, &p.PartitionEpoch, &replicas,
-		&isr, dirs, &p.Recovery, &p.LogStartOffset, &p.BucketInSync, &elr, &lastKnown, &adding, &removing,
-		&p.MoveReason}
+		&isr, dirs, &p.Recovery, &p.LogStartOffset, &p.BucketInSync, &p.CompactedOffset, &elr, &lastKnown, &adding,
+		&removing, &p.MoveReason}
 	_, err := pgx.ForEachRow(rows, fields, func() error {
 		row := p
 		row.Replicas = db.BrokerIDs(replicas)

@@ -23,9 +23,8 @@ import (
 // commitEdit applies an edit that raises no log start, in a transaction of its own. If the
 // connection breaks at COMMIT, it reads what became of it.
 func (s *Store) commitEdit(ctx context.Context, o db.Op, e metadata.SegmentEdit) error {
-	err := s.db.Update(ctx, o, func(ctx context.Context, tx pgx.Tx) error {
-		_, err := ApplyEdits(ctx, s.db, tx, e)
-		return err
+	err := s.db.Change(ctx, o, func(ctx context.Context, tx pgx.Tx) (bool, error) {
+		return ApplyEdits(ctx, s.db, tx, e)
 	})
 
 	// All of them became live or none, so the first tells what became of the rest.
@@ -37,7 +36,7 @@ func (s *Store) commitEdit(ctx context.Context, o db.Op, e metadata.SegmentEdit)
 }
 
 // ApplyEdits makes segments live, and takes them out of the history, for every operation. raised is
-// true if a log start has risen. After an error tx must not commit. That is db.ErrRollback if an
+// true if a log start or a compacted offset has risen. After an error tx must not commit. That is db.ErrRollback if an
 // earlier transaction has applied the edits.
 //
 // It fails with FENCED_LEADER_EPOCH or UNKNOWN_TOPIC_OR_PARTITION unless every fence holds, with an
@@ -80,7 +79,11 @@ func lockFences(ctx context.Context, tx pgx.Tx, edits []metadata.SegmentEdit) er
 		if e.Fence == metadata.Unfenced() {
 			continue
 		}
-		if err := cluster.LockLed(ctx, tx, e.Partition, e.Fence.Leader, e.Fence.Epoch, `FOR SHARE`); err != nil {
+		lock := `FOR SHARE`
+		if compactedOffsetOf(e) > 0 {
+			lock = `FOR NO KEY UPDATE`
+		}
+		if err := cluster.LockLed(ctx, tx, e.Partition, e.Fence.Leader, e.Fence.Epoch, lock); err != nil {
 			return err
 		}
 	}
@@ -95,6 +98,8 @@ type editEffect struct {
 	foreign  int                      // live segments of Remove that are of another partition
 	removed  []metadata.RemoteSegment // only their offsets
 	added    int
+
+	compactedOffset int64 // in force
 }
 
 // queueEdit adds the statements of e to batch. They fill in effect.
@@ -105,21 +110,28 @@ func queueEdit(ctx context.Context, pg *db.DB, tx pgx.Tx, batch *pgx.Batch, e me
 		cause := blame.Cause{Who: fmt.Sprintf("broker %d", e.Fence.Leader), Why: e.Reason}
 		batch.Queue(deletions.InsertRemoval, deletions.RemovalArgs(tp, e.LogStart, cause)...)
 	}
+	noteRaise := func(tag pgconn.CommandTag) error {
+		effect.raised = effect.raised || tag.RowsAffected() > 0
+		return nil
+	}
 	if e.LogStart > 0 {
-		batch.Queue(cluster.RaiseStart, tp.TopicID, tp.Partition, e.LogStart).Exec(func(tag pgconn.CommandTag) error {
-			effect.raised = tag.RowsAffected() > 0
-			return nil
-		})
+		batch.Queue(cluster.RaiseStart, tp.TopicID, tp.Partition, e.LogStart).Exec(noteRaise)
+	}
+	if offset := compactedOffsetOf(e); offset > 0 {
+		batch.Queue(raiseCompacted, tp.TopicID, tp.Partition, offset).Exec(noteRaise)
 	}
 	if len(e.Add)+len(e.Remove) == 0 || e.Cause == metadata.CauseEraseRemoved { // no live segment changes
 		return nil
 	}
 
 	batch.Queue(`SELECT coalesce((SELECT log_start_offset FROM partition WHERE topic_id = $1 AND partition = $2), 0),
+		coalesce((SELECT compacted_offset FROM partition WHERE topic_id = $1 AND partition = $2), 0),
 		coalesce((SELECT max(end_offset) FROM remote_segment WHERE topic_id = $1 AND partition = $2 AND state = 1), 0),
 		(SELECT count(*) FROM remote_segment WHERE segment_id = ANY ($3) AND state = 1
 			AND (topic_id, partition) <> ($1, $2))`, tp.TopicID, tp.Partition, e.Remove).
-		QueryRow(func(row pgx.Row) error { return row.Scan(&effect.logStart, &effect.liveEnd, &effect.foreign) })
+		QueryRow(func(row pgx.Row) error {
+			return row.Scan(&effect.logStart, &effect.compactedOffset, &effect.liveEnd, &effect.foreign)
+		})
 
 	// The old ones go first: the database lets no two live segments cover one offset.
 	if len(e.Remove) > 0 {
@@ -138,9 +150,13 @@ func queueEdit(ctx context.Context, pg *db.DB, tx pgx.Tx, batch *pgx.Batch, e me
 // queueRemove dooms the live segments of e.Remove. Those in restorable count as removed records.
 //
 // For the reasons in ReasonsToStay, claimed_until holds their objects in the bucket for the time of
-// Config.Undelete. The whole second tells that hold from a claim (see claim).
+// Config.Undelete, and the inputs of compaction for e.Hold. The whole second tells that hold from a claim (see claim).
 func queueRemove(pg *db.DB, batch *pgx.Batch, e metadata.SegmentEdit, restorable []uuid.UUID, effect *editEffect) {
 	reason := cmp.Or(e.Reason, e.Cause.Reason())
+	held, hold := slices.Contains(ReasonsToStay(), reason), pg.Undelete()
+	if e.Hold > 0 {
+		held, hold = true, min(hold, e.Hold)
+	}
 	doom := batch.Queue(`UPDATE remote_segment
 		SET state = 2, changed_at = clock_timestamp(), doomed_by = nullif($5::int, -1),
 			reason = CASE WHEN segment_id = ANY ($8) THEN $9::text ELSE $4::text END,
@@ -148,8 +164,7 @@ func queueRemove(pg *db.DB, batch *pgx.Batch, e metadata.SegmentEdit, restorable
 				THEN date_trunc('second', clock_timestamp() + $7::interval) END
 		WHERE segment_id = ANY ($1) AND topic_id = $2 AND partition = $3 AND state = 1
 		RETURNING base_offset, end_offset`, e.Remove, e.Partition.TopicID, e.Partition.Partition, reason,
-		e.Fence.Leader, slices.Contains(ReasonsToStay(), reason), pg.Undelete(), restorable,
-		metadata.ReasonLogStart+metadata.OfCompacted)
+		e.Fence.Leader, held, hold, restorable, metadata.ReasonLogStart+metadata.OfCompacted)
 	doom.Query(func(rows pgx.Rows) error {
 		var was metadata.RemoteSegment
 		_, err := pgx.ForEachRow(rows, []any{&was.BaseOffset, &was.EndOffset}, func() error {
@@ -165,11 +180,12 @@ func queueAdd(batch *pgx.Batch, e metadata.SegmentEdit, effect *editEffect) {
 	for _, seg := range e.Add {
 		add := batch.Queue(`UPDATE remote_segment SET state = 1, changed_at = clock_timestamp(), max_timestamp = $6,
 			log_bytes = $7, idx_bytes = $8, log_crc32c = $9, has_txn_index = $10,
-			stored_bytes = nullif($11::bigint, 0), storage_class = nullif($12, '')
+			stored_bytes = nullif($11::bigint, 0), storage_class = nullif($12, ''),
+			compacted_to = nullif($13::bigint, 0)
 			WHERE segment_id = $1 AND topic_id = $2 AND partition = $3 AND base_offset = $4 AND end_offset = $5
 				AND state = 0`, seg.ID, e.Partition.TopicID, e.Partition.Partition, seg.BaseOffset, seg.EndOffset,
 			seg.MaxTimestamp, seg.LogBytes, seg.IdxBytes, int64(seg.LogCRC32C), seg.HasTxnIndex, seg.StoredBytes,
-			seg.StorageClass)
+			seg.StorageClass, seg.CompactedTo)
 		add.Fn = func(results pgx.BatchResults) error {
 			tag, err := results.Exec()
 			if db.SQLState(err) == db.ExclusionViolation {
@@ -185,6 +201,8 @@ func queueAdd(batch *pgx.Batch, e metadata.SegmentEdit, effect *editEffect) {
 //   - KAFKA_STORAGE_ERROR if a segment to add has no intent with its offsets, because that was given
 //     up or never announced. It has to be uploaded again under a new id.
 //   - KAFKA_STORAGE_ERROR if neither live segments nor the log start reach e.Tiered.
+//   - KAFKA_STORAGE_ERROR if an upload fills a gap below the compacted offset. Its values may have lost their
+//     tombstones.
 //   - INVALID_REQUEST if retention removes a segment that reaches beyond the log start.
 //   - the errors of checkReplacement.
 func checkEdit(ctx context.Context, tx pgx.Tx, e metadata.SegmentEdit, effect editEffect) error {
@@ -206,6 +224,11 @@ func checkEdit(ctx context.Context, tx pgx.Tx, e metadata.SegmentEdit, effect ed
 	}
 
 	switch e.Cause {
+	case metadata.CauseUpload:
+		if seg := e.Add[0]; seg.BaseOffset < min(effect.liveEnd, effect.compactedOffset) {
+			return kafkaerr.New(kerr.KafkaStorageError, "%s is compacted up to offset %d, and takes no upload at %d",
+				e.Partition, effect.compactedOffset, seg.BaseOffset)
+		}
 	case metadata.CauseRetention:
 		readable := effect.foreign
 		for _, was := range effect.removed {
@@ -217,7 +240,8 @@ func checkEdit(ctx context.Context, tx pgx.Tx, e metadata.SegmentEdit, effect ed
 			return kafkaerr.New(kerr.InvalidRequest, "%d of the segments to doom reach beyond the log start of %s",
 				readable, e.Partition)
 		}
-	case metadata.CauseMerge, metadata.CauseRepair, metadata.CauseSnapshot, metadata.CauseErase:
+	case metadata.CauseMerge, metadata.CauseRepair, metadata.CauseSnapshot, metadata.CauseErase,
+		metadata.CauseCompaction:
 		return checkReplacement(e, effect)
 	default:
 	}
@@ -238,7 +262,15 @@ func finishEdit(ctx context.Context, pg *db.DB, tx pgx.Tx, e metadata.SegmentEdi
 			return err
 		}
 		return reportSharers(ctx, tx, e.Remove)
+	case metadata.CauseCompaction:
+		return inheritAge(ctx, tx, e.Remove, e.Add[0].ID)
 	case metadata.CauseSnapshot:
+		if compactedOffsetOf(e) > 0 {
+			if err := ResetCompaction(ctx, tx, e.Partition); err != nil {
+				return err
+			}
+		}
+
 		// Forks keep what they share. A segment of a new copy may have the same bytes and another
 		// index, which need not list the aborts of records that only the fork still has.
 		return EndRemovedCopy(ctx, pg, tx, e.Partition, "", metadata.OfCompacted)
@@ -246,7 +278,7 @@ func finishEdit(ctx context.Context, pg *db.DB, tx pgx.Tx, e metadata.SegmentEdi
 		if err := ShareInstead(ctx, tx, e.Remove); err != nil {
 			return err
 		}
-		return inheritAge(ctx, tx, e.Remove[0], e.Add[0].ID)
+		return inheritAge(ctx, tx, e.Remove, e.Add[0].ID)
 	case metadata.CauseEraseRemoved:
 		return replaceRemoved(ctx, pg, tx, e.Remove[0], e.Add[0], e.Fence.Leader)
 	default:

@@ -80,12 +80,14 @@ func (s *Store) ReplaceErased(ctx context.Context, old, by metadata.RemoteSegmen
 	return s.commitEdit(ctx, db.TieringOp("replace a segment with erased keys"), e)
 }
 
-// inheritAge has the segment by count as created when old was, as ReplaceErased says.
-func inheritAge(ctx context.Context, tx pgx.Tx, old, by uuid.UUID) error {
+// inheritAge has the segment by count as created when the newest of old was, as ReplaceErased says.
+func inheritAge(ctx context.Context, tx pgx.Tx, old []uuid.UUID, by uuid.UUID) error {
 	_, err := tx.Exec(ctx, `UPDATE remote_segment AS n SET created_at = CASE
 			WHEN n.max_timestamp < 0 AND o.max_timestamp BETWEEN 0 AND extract(epoch FROM o.created_at) * 1000
 			THEN to_timestamp(o.max_timestamp / 1000.0) ELSE o.created_at END
-		FROM remote_segment AS o WHERE n.segment_id = $1 AND o.segment_id = $2`, by, old)
+		FROM (SELECT max(max_timestamp) AS max_timestamp, max(created_at) AS created_at FROM remote_segment
+			WHERE segment_id = ANY ($2)) AS o
+		WHERE n.segment_id = $1 AND o.created_at IS NOT NULL`, by, old)
 	return err
 }
 
@@ -98,10 +100,11 @@ func replaceRemoved(ctx context.Context, pg *db.DB, tx pgx.Tx, old uuid.UUID, by
 		UPDATE remote_segment SET state = 2, changed_at = clock_timestamp(), reason = was.reason,
 			doomed_by = was.doomed_by, claimed_until = date_trunc('second', clock_timestamp() + $3::interval),
 			max_timestamp = $5, log_bytes = $6, idx_bytes = $7, log_crc32c = $8, has_txn_index = $9,
-			stored_bytes = nullif($10::bigint, 0), storage_class = nullif($11, '')
+			stored_bytes = nullif($10::bigint, 0), storage_class = nullif($11, ''),
+			compacted_to = nullif($12::bigint, 0)
 		FROM was WHERE segment_id = $4 AND state = 0`, old, metadata.RetentionReasons(), pg.Undelete(),
 		by.ID, by.MaxTimestamp, by.LogBytes, by.IdxBytes, int64(by.LogCRC32C), by.HasTxnIndex, by.StoredBytes,
-		by.StorageClass)
+		by.StorageClass, by.CompactedTo)
 	if err != nil {
 		return err
 	}
@@ -112,7 +115,10 @@ func replaceRemoved(ctx context.Context, pg *db.DB, tx pgx.Tx, old uuid.UUID, by
 	if err := DeleteErased(ctx, tx, old, self); err != nil {
 		return err
 	}
-	return inheritAge(ctx, tx, old, by.ID)
+	if err := postponeHorizon(ctx, tx, by.TopicPartition); err != nil {
+		return err
+	}
+	return inheritAge(ctx, tx, []uuid.UUID{old}, by.ID)
 }
 
 // ShareInstead has those who share the objects of old, which are doomed, share live ones with the

@@ -36,7 +36,8 @@ func ReasonsToStay() []string { return append(metadata.RetentionReasons(), metad
 // SegmentColumns are the columns of remote_segment that ScanSegment reads.
 const SegmentColumns = `segment_id, topic_id, partition, base_offset, end_offset, leader_epoch, state, max_timestamp,
 	log_bytes, idx_bytes, log_crc32c, has_txn_index, uploader, created_at, changed_at, reason,
-	coalesce(stored_bytes, 0) AS stored_bytes, coalesce(storage_class, '') AS storage_class, ` + sharedSegment
+	coalesce(stored_bytes, 0) AS stored_bytes, coalesce(storage_class, '') AS storage_class,
+	coalesce(compacted_to, 0) AS compacted_to, ` + sharedSegment
 
 // sharedSegment selects what a row shares, as metadata.RemoteSegment in JSON. The names of o are
 // none of the table's, so that shares is that of the row itself.
@@ -44,14 +45,15 @@ const sharedSegment = `CASE WHEN shares IS NOT NULL THEN (SELECT described FROM 
 		jsonb_build_object('ID', segment_id, 'TopicPartition', jsonb_build_object('TopicID', topic_id, 'Partition', partition),
 			'BaseOffset', base_offset, 'EndOffset', end_offset, 'LeaderEpoch', leader_epoch, 'State', state,
 			'MaxTimestamp', max_timestamp, 'LogBytes', log_bytes, 'IdxBytes', idx_bytes, 'LogCRC32C', log_crc32c,
-			'HasTxnIndex', has_txn_index, 'StoredBytes', stored_bytes, 'StorageClass', storage_class)
+			'HasTxnIndex', has_txn_index, 'StoredBytes', stored_bytes, 'StorageClass', storage_class,
+			'CompactedTo', compacted_to)
 		AS described FROM remote_segment) AS o WHERE o.id = shares) END AS shared`
 
 // ScanSegment reads a row of SegmentColumns.
 func ScanSegment(row pgx.CollectableRow) (s metadata.RemoteSegment, err error) {
 	err = row.Scan(&s.ID, &s.TopicPartition.TopicID, &s.TopicPartition.Partition, &s.BaseOffset, &s.EndOffset,
 		&s.LeaderEpoch, &s.State, &s.MaxTimestamp, &s.LogBytes, &s.IdxBytes, &s.LogCRC32C, &s.HasTxnIndex, &s.Uploader,
-		&s.CreatedAt, &s.ChangedAt, &s.Reason, &s.StoredBytes, &s.StorageClass, &s.Shares)
+		&s.CreatedAt, &s.ChangedAt, &s.Reason, &s.StoredBytes, &s.StorageClass, &s.CompactedTo, &s.Shares)
 	return s, err
 }
 
@@ -354,12 +356,13 @@ type Removal struct {
 }
 
 // Removals lists the newest removals of a topic, as long as the ledger has them (PruneLedger).
-// Segments that were merged are not among them. limit bounds how many.
+// Segments that were merged or compacted are not among them. limit bounds how many.
 func (s *Store) Removals(ctx context.Context, topic metadata.TopicID, limit int) ([]Removal, error) {
 	var out []Removal
 	err := s.db.ViewLong(ctx, db.TieringOp("list removals"), func(ctx context.Context, tx pgx.Tx) error {
 		rows, err := tx.Query(ctx, `SELECT `+RemovalColumns+` FROM remote_segment
-			WHERE topic_id = $1 AND `+IsRemoval+` ORDER BY changed_at DESC LIMIT $2`, topic, limit)
+			WHERE topic_id = $1 AND `+IsRemoval+` AND reason <> $3 ORDER BY changed_at DESC LIMIT $2`, topic, limit,
+			metadata.ReasonCompacted)
 		if err != nil {
 			return err
 		}
@@ -380,7 +383,8 @@ func ScanRemoval(row pgx.CollectableRow) (r Removal, err error) {
 	g := &r.RemoteSegment
 	err = row.Scan(&g.ID, &g.TopicPartition.TopicID, &g.TopicPartition.Partition, &g.BaseOffset, &g.EndOffset,
 		&g.LeaderEpoch, &g.State, &g.MaxTimestamp, &g.LogBytes, &g.IdxBytes, &g.LogCRC32C, &g.HasTxnIndex,
-		&g.Uploader, &g.CreatedAt, &g.ChangedAt, &g.Reason, &g.StoredBytes, &g.StorageClass, &g.Shares, &r.By)
+		&g.Uploader, &g.CreatedAt, &g.ChangedAt, &g.Reason, &g.StoredBytes, &g.StorageClass, &g.CompactedTo,
+		&g.Shares, &r.By)
 	return r, err
 }
 

@@ -311,7 +311,8 @@ func (s *Store) AdoptDoomed(ctx context.Context, segs []metadata.RemoteSegment) 
 			for _, seg := range some {
 				batch.Queue(insertDoomed, seg.ID, seg.TopicPartition.TopicID, seg.TopicPartition.Partition,
 					seg.BaseOffset, seg.EndOffset, seg.LeaderEpoch, seg.MaxTimestamp, seg.LogBytes, seg.IdxBytes,
-					int64(seg.LogCRC32C), seg.HasTxnIndex, seg.Reason, seg.StoredBytes, seg.StorageClass)
+					int64(seg.LogCRC32C), seg.HasTxnIndex, seg.Reason, seg.StoredBytes, seg.StorageClass,
+					seg.CompactedTo)
 			}
 			return tx.SendBatch(ctx, &batch).Close()
 		})
@@ -325,9 +326,11 @@ func (s *Store) AdoptDoomed(ctx context.Context, segs []metadata.RemoteSegment) 
 // insertDoomed is the statement of AdoptDoomed. The copy may have the intent of the segment.
 const insertDoomed = `INSERT INTO remote_segment (segment_id, topic_id, partition, base_offset, end_offset,
 		leader_epoch, state, max_timestamp, log_bytes, idx_bytes, log_crc32c, has_txn_index, uploader, reason,
-		stored_bytes, storage_class)
-	VALUES ($1, $2, $3, $4, $5, $6, 2, $7, $8, $9, $10, $11, -1, $12, nullif($13::bigint, 0), nullif($14, ''))
+		stored_bytes, storage_class, compacted_to)
+	VALUES ($1, $2, $3, $4, $5, $6, 2, $7, $8, $9, $10, $11, -1, $12, nullif($13::bigint, 0), nullif($14, ''),
+		nullif($15::bigint, 0))
 	ON CONFLICT (segment_id) DO UPDATE SET state = 2, changed_at = clock_timestamp(), max_timestamp = $7,
 		log_bytes = $8, idx_bytes = $9, log_crc32c = $10, has_txn_index = $11, reason = $12,
-		stored_bytes = excluded.stored_bytes, storage_class = excluded.storage_class
+		stored_bytes = excluded.stored_bytes, storage_class = excluded.storage_class,
+		compacted_to = excluded.compacted_to
 		WHERE remote_segment.state = 0`

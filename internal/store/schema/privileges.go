@@ -51,6 +51,7 @@ var Privileges = map[string][]string{
 	"kept_offset":       allPrivileges,
 	"kept_topic":        allPrivileges,
 	"log_dir":           {"SELECT", "INSERT", "UPDATE"},
+	"compaction":        {"SELECT", "INSERT", "UPDATE"},
 	"merge_cursor":      {"SELECT", "INSERT", "UPDATE"},
 	"meta_version":      {"SELECT", "UPDATE"},
 	"mirror_state":      allPrivileges,

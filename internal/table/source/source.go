@@ -144,7 +144,7 @@ func (r *Reader) readRemote(ctx context.Context, chunk Chunk, from, to int64) ([
 		if local, err = r.Log.Aborted(from, to); err != nil {
 			return nil, err
 		}
-		bucketEnd = r.Log.FirstSegment()
+		bucketEnd = r.Log.FirstValid()
 	}
 	remote, err := chunk.Aborted(ctx, from, to, bucketEnd)
 	return committed(batches, from, to, append(local, remote...)), err

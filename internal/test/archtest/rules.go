@@ -24,7 +24,8 @@ var layers = [][]string{
 	{"internal/table", "internal/table/iceberg", "internal/table/source", "internal/share/sharestate",
 		"internal/registry/", "internal/registry/changelog/logstore", "internal/cluster/unwritable",
 		"internal/cluster/mirrorstate"},
-	{"internal/replication", "internal/bucket/drain", "internal/bucket/segmentpage", "internal/bucket/location"},
+	{"internal/replication", "internal/bucket/drain", "internal/bucket/segmentpage", "internal/bucket/location",
+		"internal/bucket/compaction"},
 	{"commitlog", "metadata", "internal/inventory"},
 	{"commitlog/record", "internal/config", "internal/bucket/cost", "migrations", "testdata/flights"},
 	{"internal/protocol/kafkaerr"},
@@ -65,7 +66,7 @@ var partOrder = map[string]map[string]int{
 		"reconcile": 13, "restore": 14, "schemas": 3, "tables": 3, "losses": 3, "mirrors": 10, "postgres": 15},
 	"tiering/internal": {"segment": 2, "manifest": 3, "tail": 3, "reader": 4, "tier": 4,
 		"replay": 4, "upload": 5, "retention": 5, "rebuild": 5, "clone": 5, "ship": 5,
-		"erase": 5, "merge": 5, "repair": 5},
+		"erase": 5, "merge": 5, "compact": 5, "repair": 5},
 }
 
 const whyPartOrder = "a part of the metadata store or the tier imports only those of lower rank in partOrder, so " +

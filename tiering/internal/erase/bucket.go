@@ -1,11 +1,9 @@
 package erase
 
 import (
-	"bufio"
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"slices"
 	"strings"
 
@@ -188,28 +186,25 @@ func (j *erasureJob) rewrite(ctx context.Context, p tier.Partition, epoch int32,
 		return err
 	}
 	defer func() { _ = file.Close() }() // it has no name any more
-	size, err := j.copyWithout(ctx, old, erasure, io.NewOffsetWriter(file, 0))
-	if err != nil {
-		return err
+
+	// All batches stay, and with them the aborted transactions and the leader epochs.
+	rewrite := m.Rewrite(p, nil)
+	rewrite.LastBundle = bundle
+	rewrite.Filter = func(_ int, b record.Batch) (record.Batch, error) { return erasure.Apply(b) }
+	made, err := rewrite.Build(ctx, []metadata.RemoteSegment{*old}, file)
+	if input, ok := errors.AsType[*segment.InputError](err); ok {
+		return input.Err
+	}
+	if err != nil { // not wrapped: the errors of the new objects must not pass for damage of the old ones
+		return fmt.Errorf("the rewritten segment [%d, %d): %v", old.BaseOffset, old.EndOffset, err)
 	}
 
-	// All batches have stayed, and with them the aborted transactions and the leader epochs.
-	src := segment.Source{Log: file, Reindex: true, IndexInterval: p.Config().IndexIntervalBytes,
-		Bundle: segment.Bundle{Topic: p.Topic(), TxnIndex: bundle.TxnIndex, LeaderEpochs: bundle.LeaderEpochs}}
-	segment.TakeProducers(&src.Bundle, old, bundle)
-	row := &src.Segment
-	*row = metadata.RemoteSegment{ID: id, TopicPartition: old.TopicPartition,
-		BaseOffset: old.BaseOffset, EndOffset: old.EndOffset, LogBytes: size}
+	row := &made.Segment
+	row.ID = id
 	edit := m.EditOf(p, epoch, metadata.CauseEraseRemoved, old.ID)
 	if old.State == metadata.SegmentLive {
 		row.Reason = old.Reason
 		edit.Cause = metadata.CauseErase
-	}
-
-	// The errors of the new objects are not wrapped: they must not pass for damage of the old ones.
-	made, err := segment.Build(src)
-	if err != nil {
-		return fmt.Errorf("the rewritten segment [%d, %d): %v", row.BaseOffset, row.EndOffset, err)
 	}
 	if made.Copy, err = j.copyWith(ctx, p, old, row.ID); err != nil {
 		return err
@@ -260,23 +255,4 @@ func (j *erasureJob) copyWith(ctx context.Context, p tier.Partition, old *metada
 func differsFrom(p tier.Partition, row *metadata.RemoteSegment, b *segment.Bundle) bool {
 	shared := tier.Coverage{To: row.EndOffset, Epochs: b.LeaderEpochs}.SharedWith(p.Log().Epochs())
 	return shared.Epochs != nil && shared.To < row.EndOffset
-}
-
-// copyWithout writes the batches of a segment to w, without the records of the erasure.
-func (j *erasureJob) copyWithout(ctx context.Context, row *metadata.RemoteSegment, erasure commitlog.Erasure,
-	w io.Writer) (size int64, err error) {
-	out := bufio.NewWriterSize(w, 1<<20)
-	err = segment.EachBatch(ctx, j.state.Config.Bucket, row, func(b record.Batch) error {
-		kept, err := erasure.Apply(b)
-		if err != nil {
-			return err
-		}
-		size += int64(len(kept))
-		_, err = out.Write(kept)
-		return err
-	})
-	if err != nil {
-		return 0, err
-	}
-	return size, out.Flush()
 }

@@ -462,13 +462,13 @@ func (j *erasureJob) finishBucket(ctx context.Context, p *replica.Partition, era
 	return j.store.ReportBucketErased(ctx, j.ID, p.Key().Partition, j.Round)
 }
 
-// awaitTransfers waits until every upload, repair, merge and healing of p has ended that is under
+// awaitTransfers waits until every upload, repair, merge and compaction of p has ended that is under
 // way now. They may have read records that are gone from their source by now.
 func (j *erasureJob) awaitTransfers(ctx context.Context, p *replica.Partition) error {
 	for _, transfers := range []*tier.Attempts{j.state.Uploads, j.state.RemoteRepairs, j.state.LocalRepairs,
-		j.state.Merges} {
+		j.state.Merges, j.state.Compactions} {
 		if !soon(ctx, func() bool { return !transfers.Running(p.Key()) }) {
-			return errors.New("an upload, a repair or a merge has to end first")
+			return errors.New("an upload, a repair, a merge or a compaction has to end first")
 		}
 	}
 	return nil

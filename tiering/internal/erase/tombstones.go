@@ -1,12 +1,8 @@
 package erase
 
 import (
-	"bytes"
 	"context"
-	"fmt"
-	"hash/crc32"
 
-	"varve/internal/bucket/objstore"
 	"varve/internal/inventory/tombstone"
 	"varve/metadata"
 	"varve/tiering/internal/segment"
@@ -59,16 +55,12 @@ func (j *erasureJob) markUnshared(ctx context.Context, tp metadata.TopicPartitio
 // putTombstones writes those that the job has not written yet.
 func (j *erasureJob) putTombstones(ctx context.Context, all ...tombstone.Tombstone) error {
 	for _, t := range all {
-		t.Incarnation = j.state.Config.Owner.Restore
 		key, written := t.Key(), j.part(t.Partition).tombstones
 		if written[key] {
 			continue
 		}
-		body := []byte("erased\n")
-		options := objstore.PutOptions{Size: int64(len(body)),
-			CRC32C: crc32.Checksum(body, crc32.MakeTable(crc32.Castagnoli))}
-		if err := j.state.Config.Bucket.Put(ctx, key, bytes.NewReader(body), options); err != nil {
-			return fmt.Errorf("writing a tombstone: %v", err) // not wrapped: it is no damage of the segment
+		if err := j.state.PutTombstone(ctx, t); err != nil {
+			return err
 		}
 		written[key] = true
 	}

@@ -12,7 +12,7 @@ import (
 // leaderEditor makes the edits of a partition's leader.
 type leaderEditor struct {
 	manifest Manifest
-	ledger   Ledger
+	ledger   LeaderStore
 	erased   ErasedSegments // nil outside an erasure
 }
 
@@ -24,6 +24,8 @@ func (l leaderEditor) apply(ctx context.Context, e metadata.SegmentEdit) error {
 	switch f := e.Fence; e.Cause {
 	case metadata.CauseUpload:
 		return l.manifest.CommitSegment(ctx, e.Add[0], e.Tiered)
+	case metadata.CauseCompaction:
+		return l.ledger.CommitCompaction(ctx, e)
 	case metadata.CauseDisown:
 		return l.ledger.DisownSegments(ctx, e.Partition, f.Leader, f.Epoch, e.Remove, e.Cause.Reason())
 	case metadata.CauseErase, metadata.CauseEraseRemoved:

@@ -47,7 +47,7 @@ func PassedGaps(rows []metadata.RemoteSegment, first, logStart int64) (gaps []Ga
 
 // PassedGapsOf is PassedGaps for the log l.
 func PassedGapsOf(l *commitlog.Log, rows []metadata.RemoteSegment) []Gap {
-	return PassedGaps(rows, l.FirstSegment(), l.LogStart())
+	return PassedGaps(rows, l.FirstValid(), l.LogStart())
 }
 
 // PassedGaps is the function of that name, but unpacks the rows only if they have such a gap.

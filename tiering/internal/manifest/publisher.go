@@ -282,7 +282,7 @@ func (p *Publisher) Commit(ctx context.Context, e metadata.SegmentEdit) error {
 	err := p.manifest.apply(ctx, e)
 	switch {
 	case p.catalog == nil:
-	case e.Cause != metadata.CauseUpload && e.Cause != metadata.CauseMerge:
+	case e.Cause != metadata.CauseUpload && e.Cause != metadata.CauseMerge && e.Cause != metadata.CauseCompaction:
 		// Whatever the outcome is, nobody is to go on reading the old objects.
 		p.catalog.Forget(e.Partition)
 	case err != nil:
@@ -293,7 +293,7 @@ func (p *Publisher) Commit(ctx context.Context, e metadata.SegmentEdit) error {
 		row.ChangedAt = p.now()
 		row.CreatedAt = row.ChangedAt
 		p.catalog.replace(e.Remove, row)
-		if row.ChangedAt.IsZero() {
+		if row.ChangedAt.IsZero() || row.MaxTimestamp < 0 && e.Cause == metadata.CauseCompaction {
 			p.catalog.Invalidate(e.Partition) // only Postgres can say when that was
 		}
 	}

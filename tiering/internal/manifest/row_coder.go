@@ -36,6 +36,7 @@ const (
 	atPartition
 	atTopicHigh
 	atTopicLow
+	atCompactedTo
 	atNewClass // 1: the storage class differs from that of the row before, and follows the numbers
 	numberCount
 )
@@ -133,6 +134,7 @@ func numbersOfRow(s *metadata.RemoteSegment) rowNumbers {
 		atEpoch: int64(s.LeaderEpoch), atState: int64(s.State), atMaxTimestamp: s.MaxTimestamp,
 		atLogBytes: s.LogBytes, atIdxBytes: s.IdxBytes, atCRC: int64(s.LogCRC32C), atStoredBytes: s.StoredBytes,
 		atTxnIndex: oneIf(s.HasTxnIndex), atUploader: int64(s.Uploader), atShares: oneIf(s.Shares != nil),
+		atCompactedTo:    s.CompactedTo,
 		atCreatedSeconds: s.CreatedAt.Unix(), atCreatedMicros: created / 1000, atCreatedNanos: created % 1000,
 		atChangedSeconds: s.ChangedAt.Unix(), atChangedMicros: changed / 1000, atChangedNanos: changed % 1000,
 	}
@@ -145,8 +147,9 @@ func rowOfNumbers(n *rowNumbers) metadata.RemoteSegment {
 		EndOffset: n[atBase] + n[atLength], LeaderEpoch: int32(n[atEpoch]), State: metadata.SegmentState(n[atState]),
 		MaxTimestamp: n[atMaxTimestamp], LogBytes: n[atLogBytes], IdxBytes: n[atIdxBytes], LogCRC32C: uint32(n[atCRC]),
 		HasTxnIndex: n[atTxnIndex] == 1, Uploader: metadata.BrokerID(n[atUploader]), StoredBytes: n[atStoredBytes],
-		CreatedAt: timeOfNumbers(n[atCreatedSeconds], n[atCreatedMicros]*1000+n[atCreatedNanos]),
-		ChangedAt: timeOfNumbers(n[atChangedSeconds], n[atChangedMicros]*1000+n[atChangedNanos]),
+		CompactedTo: n[atCompactedTo],
+		CreatedAt:   timeOfNumbers(n[atCreatedSeconds], n[atCreatedMicros]*1000+n[atCreatedNanos]),
+		ChangedAt:   timeOfNumbers(n[atChangedSeconds], n[atChangedMicros]*1000+n[atChangedNanos]),
 	}
 	binary.BigEndian.PutUint64(s.TopicPartition.TopicID[:8], uint64(n[atTopicHigh]))
 	binary.BigEndian.PutUint64(s.TopicPartition.TopicID[8:], uint64(n[atTopicLow]))

@@ -6,6 +6,7 @@ import (
 
 	"github.com/google/uuid"
 
+	"varve/internal/bucket/compaction"
 	"varve/metadata"
 )
 
@@ -131,6 +132,7 @@ type LeaderStore interface {
 	DeletedTopics
 	Digests
 	SkipIndexes
+	compaction.Store
 }
 
 // ImportStore is what the Publisher of an import needs.

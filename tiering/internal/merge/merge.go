@@ -3,21 +3,15 @@ package merge
 import (
 	"context"
 	"errors"
-	"fmt"
-	"io"
 	"maps"
 	"time"
 
 	"github.com/google/uuid"
 	"golang.org/x/time/rate"
 
-	"varve/internal/base/vfs"
-	"varve/internal/bucket"
-	"varve/internal/bucket/objstore"
 	"varve/metadata"
 	"varve/replica"
 	"varve/tiering/internal/manifest"
-	"varve/tiering/internal/segment"
 	"varve/tiering/internal/tier"
 )
 
@@ -124,11 +118,9 @@ func (m *Merger) merge(ctx context.Context, p tier.Partition, epoch int32, run [
 	}
 	defer func() { _ = file.Close() }() // it has no name any more
 
-	merged, err := m.join(ctx, p, run, file)
-	var damaged *partError
-	if errors.As(err, &damaged) && segment.Damaged(ctx, m.Config.Bucket, damaged.row, damaged.error) {
-		m.spoilt[damaged.row.ID] = time.Now()
-		m.Catalog.Suspects.Add(damaged.row.ID, damaged.error)
+	merged, err := m.Rewrite(p, m.Limit).Build(tier.ForReading(ctx, run), run, file)
+	if damaged := m.NoteDamagedInput(ctx, err); damaged != nil {
+		m.spoilt[damaged.ID] = time.Now()
 		return errPostponed
 	}
 	if err != nil {
@@ -136,7 +128,6 @@ func (m *Merger) merge(ctx context.Context, p tier.Partition, epoch int32, run [
 	}
 
 	row := &merged.Segment
-	merged.Log = pacedAt{ctx, file, m.Limit}
 	edit := m.EditOf(p, epoch, metadata.CauseMerge, manifest.IDsOf(run)...)
 	if err := m.Publisher.Stage(ctx, &edit, merged); err != nil {
 		return err
@@ -153,103 +144,4 @@ func (m *Merger) merge(ctx context.Context, p tier.Partition, epoch int32, run [
 		"first_offset", row.BaseOffset, "end_offset", row.EndOffset, "segments", len(run), "bytes", row.LogBytes,
 		"took", time.Since(started))
 	return nil
-}
-
-// A partError says which part of a merged segment could not be read, and why.
-type partError struct {
-	row *metadata.RemoteSegment
-	error
-}
-
-func (e *partError) Unwrap() error { return e.error }
-
-// join reads run from the bucket into file, and builds one segment of it. The error may be a
-// *partError.
-func (m *Merger) join(ctx context.Context, p tier.Partition, run []metadata.RemoteSegment,
-	file *vfs.File) (*segment.Built, error) {
-	last := &run[len(run)-1]
-	src := segment.Source{Log: file, Reindex: true, IndexInterval: p.Config().IndexIntervalBytes}
-	src.Topic = p.Topic()
-	src.Segment = metadata.RemoteSegment{TopicPartition: p.Key(), BaseOffset: run[0].BaseOffset,
-		EndOffset: last.EndOffset}
-
-	// The bytes follow one another, and so do the aborted transactions, whose offsets are absolute.
-	// What is known at the end of the last part is known at the end of all.
-	for i := range run {
-		part := &run[i]
-		if err := m.fetchPart(ctx, part, io.NewOffsetWriter(file, src.Segment.LogBytes)); err != nil {
-			return nil, &partError{part, err}
-		}
-		src.Segment.LogBytes += part.LogBytes
-		if !part.HasTxnIndex && part != last {
-			continue
-		}
-
-		b, err := segment.FetchBundle(ctx, m.Config.Bucket, part)
-		if err != nil {
-			return nil, &partError{part, err}
-		}
-		src.TxnIndex = append(src.TxnIndex, b.TxnIndex...)
-		segment.TakeProducers(&src.Bundle, part, b)
-		src.LeaderEpochs = b.LeaderEpochs
-	}
-	src.TxnIndex = segment.SortAborted(src.TxnIndex)
-
-	// Every batch is read once more, from the file: the disk may have damaged it.
-	return segment.Build(src)
-}
-
-// fetchPart copies the bytes of a live segment to w, and checks that they are all there.
-func (m *Merger) fetchPart(ctx context.Context, row *metadata.RemoteSegment, w io.Writer) error {
-	if !row.IsCold() {
-		ctx = bucket.WithoutRetrieval(ctx)
-	}
-	body, err := segment.GetLog(ctx, m.Config.Bucket, row)
-	if err != nil {
-		return err
-	}
-	defer func() { _ = body.Close() }()
-
-	n, err := io.Copy(w, &objstore.CheckedReader{R: paced{ctx, body, m.Limit}, Want: row.LogCRC32C,
-		Key: segment.LogKey(row)})
-	if err == nil && n != row.LogBytes {
-		err = &objstore.ObjectError{Op: "get", Key: segment.LogKey(row),
-			Err: fmt.Errorf("%w: %d bytes, not %d", segment.ErrDisagree, n, row.LogBytes)}
-	}
-	return err
-}
-
-// paced reads no faster than its limit.
-type paced struct {
-	ctx   context.Context
-	r     io.Reader
-	limit *rate.Limiter
-}
-
-func (p paced) Read(b []byte) (int, error) {
-	n, err := p.r.Read(b[:min(len(b), p.limit.Burst())])
-	if late := p.limit.WaitN(p.ctx, n); late != nil {
-		return n, late
-	}
-	return n, err
-}
-
-// pacedAt is paced for what a driver sends.
-type pacedAt struct {
-	ctx   context.Context
-	r     io.ReaderAt
-	limit *rate.Limiter
-}
-
-func (p pacedAt) ReadAt(b []byte, offset int64) (n int, err error) {
-	for n < len(b) && err == nil {
-		part := b[n:min(len(b), n+p.limit.Burst())]
-		if err := p.limit.WaitN(p.ctx, len(part)); err != nil {
-			return n, err
-		}
-		var read int
-		read, err = p.r.ReadAt(part, offset+int64(n))
-		n += read
-	}
-	return n, err
 }

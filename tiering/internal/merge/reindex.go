@@ -99,7 +99,7 @@ func (m *Merger) reindexSegment(ctx context.Context, p *replica.Partition, scan 
 		return nil
 	}
 
-	if ok, err := m.hasLeadersRecords(ctx, p); !ok {
+	if ok, err := m.HasLeadersRecords(ctx, p); !ok {
 		return cmp.Or(err, errPostponed)
 	}
 	if ok, err := m.mayMerge(ctx, p, run); !ok {

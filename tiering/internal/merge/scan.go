@@ -63,7 +63,7 @@ func (m *Merger) mergePartition(ctx context.Context, p *replica.Partition, epoch
 		return err
 	}
 	limit := int64(math.MaxInt64)
-	if gaps := live.PassedGaps(p.Log().FirstSegment(), rules.logStart); len(gaps) > 0 {
+	if gaps := live.PassedGaps(p.Log().FirstValid(), rules.logStart); len(gaps) > 0 {
 		limit = gaps[0].From // uploads will fill it
 	}
 
@@ -163,7 +163,7 @@ func (m *Merger) mergeNext(ctx context.Context, p *replica.Partition, epoch int3
 	if err != nil || len(runs) == 0 {
 		return after, more, err
 	}
-	if ok, err := m.hasLeadersRecords(ctx, p); !ok {
+	if ok, err := m.HasLeadersRecords(ctx, p); !ok {
 		return scan, false, cmp.Or(err, errPostponed)
 	}
 
@@ -217,28 +217,9 @@ func (m *Merger) planFit(ctx context.Context, scan mergeScan, rows []metadata.Re
 	return nil, after, nil
 }
 
-// hasLeadersRecords is false if the bucket has other records than p's log, after an unclean election. They are about
-// to be replaced.
-func (m *Merger) hasLeadersRecords(ctx context.Context, p *replica.Partition) (bool, error) {
-	live, err := m.PackedRows(ctx, p)
-	if err != nil {
-		return false, err
-	}
-	rows, err := m.RecentRows(ctx, p, live)
-	if err != nil {
-		return false, err
-	}
-	epochs, err := m.EpochsOf(ctx, p, rows)
-	if err != nil {
-		return false, err
-	}
-	has := tier.Coverage{To: manifest.TieredEnd(rows), Epochs: epochs}
-	return has.SharedWith(p.Log().Epochs()).To >= has.To && !manifest.AnyFollowsOtherRecords(p.Log(), rows), nil
-}
-
 // mayMerge reports whether the merge of run may begin now. Its plan may be hours old.
 func (m *Merger) mayMerge(ctx context.Context, p *replica.Partition, run []metadata.RemoteSegment) (bool, error) {
-	if ctx.Err() != nil || !p.Leading() || !m.allowMerge(ctx) {
+	if ctx.Err() != nil || !p.Leading() || m.Compactions.Running(p.Key()) || !m.allowMerge(ctx) {
 		return false, nil
 	}
 

@@ -23,6 +23,8 @@ type holdings struct {
 	thinned  int64 // local segments that begin below it may lack records (commitlog.Log.Thinned)
 	local    []commitlog.SegmentInfo
 	Remote   []metadata.RemoteSegment
+
+	compacted int64 // local records below it are not served (commitlog.Log.RemoteCompacted)
 }
 
 // A plan says which segments go, and why.

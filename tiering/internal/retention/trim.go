@@ -18,6 +18,7 @@ type Trimmer struct {
 	*tier.State
 	LastCopies lastCopies
 	stays      stays
+	compacted  compactedOffsets
 
 	relieving sync.Mutex // held during a pass of Relieve, before Trimming; guards what follows
 	dirs      map[string]*dirState
@@ -55,7 +56,7 @@ func (t *Trimmer) TrimPass() (failed error) {
 
 		// A standby of Postgres that takes over may not know of the newest segments.
 		// Their local copies stay until it does.
-		has.To = min(has.To, has.Settled)
+		has.To = min(has.To, max(has.Settled, t.compacted.settled(p, t.Config.StandbyLag, time.Now())))
 		err := errors.Join(sealing, t.trim(p, max(t.droppable(p), h.TrimTo(has))))
 		t.Trimming.Unlock()
 
@@ -66,6 +67,7 @@ func (t *Trimmer) TrimPass() (failed error) {
 				p.Key().Partition, "error", err)
 		}
 	})
+	t.compacted.endPass()
 	return failed
 }
 
@@ -86,7 +88,7 @@ func sealDeleted(p *replica.Partition, minAge time.Duration) error {
 // LocalHoldings returns p's local segments, and what else decides which of them go.
 func (t *Trimmer) LocalHoldings(p tier.Partition) holdings {
 	return holdings{now: t.Now(), Config: p.Config(), LogStart: p.Offsets().LogStart, local: p.Log().Segments(),
-		thinned: p.Log().Thinned()}
+		thinned: p.Log().Thinned(), compacted: p.Log().RemoteCompacted()}
 }
 
 // Covered returns which part of p's log is known to be in the bucket with the same records, and
@@ -108,9 +110,10 @@ func (t *Trimmer) Covered(p tier.Partition) tier.Coverage {
 //
 // Segments go oldest first, and the first one that has to stay keeps all later ones. A segment goes
 // only if it is sealed, and the bucket has its records from the log start on. It must also be older
-// than local.retention.ms, or leave at least local.retention.bytes on the disk when it goes.
+// than local.retention.ms, or leave at least local.retention.bytes on the disk when it goes, unless it
+// is compacted in the bucket.
 //
-// Segments that were compacted go all together. One that stayed might lack the tombstone of a value
+// Segments that were compacted on the disk go all together. One that stayed might lack the tombstone of a value
 // that the bucket has.
 func (h holdings) TrimTo(has tier.Coverage) int64 {
 	if !h.Config.RemoteStorage {
@@ -130,7 +133,7 @@ func (h holdings) TrimTo(has tier.Coverage) int64 {
 		old := h.Config.LocalRetentionMs >= 0 &&
 			h.age(s.MaxTimestamp, s.Modified) > config.Milliseconds(h.Config.LocalRetentionMs)
 		much := h.Config.LocalRetentionBytes >= 0 && total-s.Bytes >= h.Config.LocalRetentionBytes
-		if !old && !much {
+		if !old && !much && s.EndOffset > h.compacted {
 			break
 		}
 		if s.EndOffset >= max(h.thinned, has.Seam.From) {

@@ -22,7 +22,7 @@ type Bundle struct {
 	ClusterID uuid.UUID
 	Topic     string
 	// of the row: ID, TopicPartition, offsets, LeaderEpoch, MaxTimestamp, LogBytes, LogCRC32C,
-	// StoredBytes, StorageClass
+	// StoredBytes, StorageClass, CompactedTo
 	Segment      metadata.RemoteSegment
 	Chunks       []Chunk
 	Index        []byte // the offset index, byte for byte as on local disk
@@ -104,6 +104,7 @@ const (
 	sectionClass
 	sectionFormerName
 	sectionUndecided
+	sectionCompactedTo
 )
 
 type section struct {
@@ -130,6 +131,9 @@ func (b *Bundle) parts() ([]part, uint32) {
 	}
 	if class := b.Segment.StorageClass; class != "" {
 		bodies = append(bodies, part{sectionClass, []byte(class)})
+	}
+	if offset := b.Segment.CompactedTo; offset > 0 {
+		bodies = append(bodies, part{sectionCompactedTo, binary.BigEndian.AppendUint64(nil, uint64(offset))})
 	}
 	if b.FormerName != "" {
 		bodies = append(bodies, part{sectionFormerName, []byte(b.FormerName)})
@@ -273,6 +277,8 @@ func Decode(data []byte) (*Bundle, error) {
 			b.Undecided = true
 		case sectionClass:
 			b.Segment.StorageClass = string(body)
+		case sectionCompactedTo:
+			b.Segment.CompactedTo, err = decodeCompactedTo(body)
 		case sectionLineage:
 			b.Lineage, err = decodeLineage(body)
 		}
@@ -449,6 +455,13 @@ func decodeChunks(body []byte, logBytes int64) ([]Chunk, error) {
 		return nil, &BundleError{"chunk table", fmt.Errorf("ends at %d of %d bytes", end, logBytes)}
 	}
 	return chunks, nil
+}
+
+func decodeCompactedTo(body []byte) (int64, error) {
+	if len(body) != 8 || int64(binary.BigEndian.Uint64(body)) < 0 {
+		return 0, &BundleError{"compacted offset", errShort}
+	}
+	return int64(binary.BigEndian.Uint64(body)), nil
 }
 
 func decodeIDs(body []byte) ([]uuid.UUID, error) {

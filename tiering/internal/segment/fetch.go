@@ -259,7 +259,7 @@ func Describe(ctx context.Context, b objstore.Bucket, s metadata.RemoteSegment) 
 	row.HasTxnIndex = slices.ContainsFunc(sections, func(s section) bool { return s.kind == sectionTxnIndex })
 
 	stated := slices.ContainsFunc(sections, func(s section) bool { return s.kind == sectionLineage })
-	wanted := []uint32{sectionCopy, sectionLineage, sectionStored, sectionClass, sectionFormerName}
+	wanted := []uint32{sectionCopy, sectionLineage, sectionStored, sectionClass, sectionFormerName, sectionCompactedTo}
 	for _, part := range sections {
 		if !slices.Contains(wanted, part.kind) && (part.kind != sectionEpochs || !stated) {
 			continue
@@ -280,6 +280,8 @@ func Describe(ctx context.Context, b objstore.Bucket, s metadata.RemoteSegment) 
 			err = bundle.decodeStored(body)
 		case sectionClass:
 			row.StorageClass = string(body)
+		case sectionCompactedTo:
+			row.CompactedTo, err = decodeCompactedTo(body)
 		case sectionFormerName:
 			bundle.FormerName = string(body)
 		default:

@@ -4,9 +4,11 @@ import (
 	"context"
 	"errors"
 	"math"
+	"time"
 
 	"github.com/google/uuid"
 
+	"varve/internal/bucket/compaction"
 	"varve/internal/bucket/segmentpage"
 	"varve/metadata"
 	"varve/tiering/internal/manifest"
@@ -14,7 +16,7 @@ import (
 
 // Unsupported names the features that are off, because an older Ledger lacks methods for which no default can stand
 // in. In a broker it is zero.
-type Unsupported struct{ Pages, Tails bool }
+type Unsupported struct{ Pages, Tails, Compaction bool }
 
 // adapt makes a Store of an implementation of the released Ledger, or of nil. It keeps each group of methods that
 // ledger has.
@@ -26,6 +28,7 @@ func adapt(ledger manifest.Ledger) (Store, Unsupported) {
 	_, hasPages := ledger.(segmentpage.Store)
 	_, hasReports := ledger.(tailReports)
 	_, hasNames := ledger.(manifest.DeletedTopics)
+	_, compacts := ledger.(compaction.Store)
 	return adapted{
 		ledger,
 		or[manifest.DeletedTopics](ledger, absent{}),
@@ -40,7 +43,8 @@ func adapt(ledger manifest.Ledger) (Store, Unsupported) {
 		or[lossLedger](ledger, absent{}),
 		or[shareOffsets](ledger, absent{}),
 		or[uploadRequests](ledger, absent{}),
-	}, Unsupported{Pages: !hasPages, Tails: !hasReports || !hasNames}
+		or[compactionStore](ledger, absent{}),
+	}, Unsupported{Pages: !hasPages, Tails: !hasReports || !hasNames, Compaction: !compacts}
 }
 
 // AdaptImports is adapt for an implementation of the released Imports.
@@ -65,7 +69,11 @@ type adapted struct {
 	lossLedger
 	shareOffsets
 	uploadRequests
+	compactionStore
 }
+
+// compactionStore has another name than segmentpage.Store, beside which it is embedded.
+type compactionStore = compaction.Store
 
 // or returns store if that is a T, and otherwise fallback.
 func or[T any](store any, fallback T) T {
@@ -170,4 +178,21 @@ func (absent) FirstUnfinished(context.Context, metadata.TopicPartition) (int64, 
 
 func (absent) WantUploads(context.Context, metadata.TopicID, []int32) error {
 	return nil
+}
+
+func (absent) CompactionState(context.Context, metadata.TopicPartition) (compaction.State, time.Time, error) {
+	return compaction.State{}, time.Time{}, errors.ErrUnsupported
+}
+
+func (absent) SaveCompactionState(context.Context, metadata.TopicPartition, metadata.Fence, compaction.State) error {
+	return errors.ErrUnsupported
+}
+
+func (absent) CompactionLeftovers(context.Context, metadata.TopicPartition, time.Time,
+	time.Time) (compaction.Leftovers, error) {
+	return compaction.Leftovers{}, errors.ErrUnsupported
+}
+
+func (absent) CommitCompaction(context.Context, metadata.SegmentEdit) error {
+	return errors.ErrUnsupported
 }

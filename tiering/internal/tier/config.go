@@ -13,6 +13,7 @@ import (
 	"varve/internal/bucket/objstore"
 	"varve/internal/replication/bucketpath"
 	"varve/internal/replication/commits"
+	"varve/internal/table"
 	"varve/metadata"
 	"varve/replica"
 	"varve/tiering/internal/manifest"
@@ -104,6 +105,11 @@ type Config struct {
 	Disk *reserve.Ledger
 	// Hub connects the tier with the partitions that replicate through the bucket. nil: there are none.
 	Hub *bucketpath.Hub
+	// Cleaner returns the memory for the keys of a pass of compaction in bytes, and how many bytes per second passes may
+	// read and write. nil: 128 MiB, and no limit.
+	Cleaner func() (memory int64, bytesPerSecond float64)
+	// Converted tells compaction what the tables of a topic still need. nil: there are none.
+	Converted func(context.Context, metadata.TopicPartition) (table.Converted, error)
 	// Commits has the commit records that tail objects are to carry. nil: there are none.
 	Commits *commits.Queue
 }

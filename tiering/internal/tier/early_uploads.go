@@ -61,8 +61,8 @@ func (s *State) RequestedEnd(p Partition) int64 {
 	return r.mu.ends[p.Key()]
 }
 
-// MayUploadOpen reports whether segments of p may be uploaded with open transactions. Those of a compacted log may
-// not: its copy has to reach the markers of all its transactions.
+// MayUploadOpen reports whether segments of p may be uploaded with open transactions. Those of a log that was compacted
+// on the disk may not: its copy has to reach the markers of all its transactions.
 func (s *State) MayUploadOpen(p Partition) bool {
 	return MayHaveGaps(p) && (s.Config.Image == nil || s.Config.Image().CheckLevel(feature.BucketInSync) == nil)
 }

@@ -31,8 +31,13 @@ func (s *State) MaxRewriteBytes() int64 {
 
 // MaxMergedBytes is how many bytes a merged segment of p may have; 0 if merges are off.
 func (s *State) MaxMergedBytes(p Partition) int64 {
+	return min(s.MaxJoinedBytes(p), s.MaxRewriteBytes())
+}
+
+// MaxJoinedBytes is how many bytes a segment of p may have that is made of several, at any rate of merges.
+func (s *State) MaxJoinedBytes(p Partition) int64 {
 	c := p.Config()
-	bytes := min(c.SegmentBytes, s.MaxRewriteBytes())
+	bytes := min(c.SegmentBytes, math.MaxInt32)
 	if c.CleanupDelete && c.RetentionBytes >= 0 { // whole segments go, and what is left must not vary much
 		bytes = min(bytes, c.RetentionBytes/MergeShares)
 	}

@@ -61,10 +61,9 @@ func IsReplaceable(row *metadata.RemoteSegment, o replica.Offsets) bool {
 }
 
 // MayHaveGaps reports whether uploads may leave gaps in p, and fill them. The segments of a log
-// that was compacted count only together.
+// that was compacted on the disk count only together.
 func MayHaveGaps(p Partition) bool {
-	c := p.Config()
-	return c.RemoteStorage && !c.CleanupCompact && p.Log().Thinned() <= p.Log().FirstSegment()
+	return p.Config().RemoteStorage && p.Log().Thinned() <= p.Log().FirstValid()
 }
 
 // LeaveToOthers has another replica lead if it has some of the records that p's log lacks. An error
@@ -85,7 +84,7 @@ func (s *State) LeaveToOthers(ctx context.Context, p Partition, lacks manifest.G
 func (s *State) BoundsOf(tp metadata.TopicPartition) manifest.LocalBounds {
 	if s.Config.Partitions != nil {
 		if p, err := s.Config.Partitions.Partition(tp); err == nil {
-			return manifest.LocalBounds{First: p.Log().FirstSegment(), LogStart: p.Log().LogStart()}
+			return manifest.LocalBounds{First: p.Log().FirstValid(), LogStart: p.Log().LogStart()}
 		}
 	}
 	return manifest.LocalBounds{First: math.MaxInt64}

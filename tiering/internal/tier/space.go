@@ -16,6 +16,13 @@ func (s *State) ScratchFor(job string, p Partition, bytes int64) (*vfs.File, err
 	return s.scratch(p, SpaceRequest(job, p, bytes))
 }
 
+// OptionalScratch is ScratchFor for a job that can do with less, and so does not count as waiting for space.
+func (s *State) OptionalScratch(job string, p Partition, bytes int64) (*vfs.File, error) {
+	q := SpaceRequest(job, p, bytes)
+	q.Optional = true
+	return s.scratch(p, q)
+}
+
 func (s *State) scratch(p Partition, q reserve.Request) (*vfs.File, error) {
 	space, err := s.Disk.Reserve(q)
 	if err != nil {

@@ -55,6 +55,7 @@ type State struct {
 	// The transfers under way, for which an erasure waits.
 	Uploads       *Attempts
 	Merges        *Attempts
+	Compactions   *Attempts
 	RemoteRepairs *Attempts // of damaged segments in the bucket
 	LocalRepairs  *Attempts // of damaged local segments, from other replicas
 
@@ -129,6 +130,7 @@ func NewState(cfg Config) *State {
 	s.RemoteRepairs = s.newAttempts(cfg.TaskInterval)
 	s.LocalRepairs = s.newAttempts(cfg.TaskInterval)
 	s.Merges = s.newAttempts(cfg.RetentionInterval)
+	s.Compactions = s.newAttempts(cfg.TaskInterval)
 	s.degradedLog.Interval = time.Minute
 	s.Removed.lag = cfg.StandbyLag
 

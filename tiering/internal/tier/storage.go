@@ -59,9 +59,7 @@ func (s *State) storageOf(tp metadata.TopicPartition) (storage manifest.Storage)
 	c := p.Config()
 	if c.TierCompression && (s.Config.Image == nil || s.Config.Image().CheckLevel(feature.CompressedSegments) == nil) {
 		storage.Scratch = func(bytes int64) (segment.ScratchFile, error) {
-			q := SpaceRequest("compression", p, bytes)
-			q.Optional = true
-			return s.scratch(p, q)
+			return s.OptionalScratch("compression", p, bytes)
 		}
 	}
 	storage.KeyFilter = s.BuildsKeyFilters(c)

@@ -11,6 +11,7 @@ import (
 
 	"varve/commitlog"
 	"varve/internal/config"
+	"varve/internal/config/feature"
 	"varve/metadata"
 	"varve/tiering/internal/manifest"
 	"varve/tiering/internal/segment"
@@ -122,7 +123,7 @@ func (up *Uploader) checkAddable(ctx context.Context, p tier.Partition, rows []m
 	// Then it has the marker, but its index does not tell readers to leave out the records that the
 	// bucket has. What this broker has written as the leader is not affected.
 	// After an unclean election it may lack the marker, too, and end where the bucket does.
-	everCompacted := p.Config().RemoteCopy || l.Thinned() > l.LogStart()
+	everCompacted := p.Config().RemoteCopy || l.Thinned() > max(l.LogStart(), l.RemoteCompacted())
 	led := ledFrom(l.Epochs())
 	knowsAll := tiered > led || tiered == led && l.Thinned() <= l.FirstSegment()
 	if len(rows) == 0 || knowsAll || !everCompacted {
@@ -243,6 +244,7 @@ func (up *Uploader) stageCopy(ctx context.Context, p tier.Partition, plan copyPl
 	}
 	damaged := up.Copies.Get(p.Key(), time.Now()).Damaged
 	all := manifest.IDsOf(plan.before)
+	handsOver := up.handsOver(p)
 
 	for n, s := range plan.by {
 		last := n == len(plan.by)-1
@@ -256,12 +258,15 @@ func (up *Uploader) stageCopy(ctx context.Context, p tier.Partition, plan copyPl
 		}
 
 		// Once the topic is not compacted any more, the new segments are no copy but its history.
-		if p.Config().RemoteCopy {
+		if handsOver {
+			u.Segment.CompactedTo = plan.by[len(plan.by)-1].EndOffset
+		} else if p.Config().RemoteCopy {
 			u.Segment.Reason = metadata.CopyOfCompacted
 		}
 
-		// A segment with removed records stays with the removed ones before it, to be restored.
-		mayStay := !last && s.BaseOffset >= p.Offsets().LogStart
+		// A segment with removed records stays with the removed ones before it, to be restored. A handover keeps none, so
+		// that a restore can tell its segments from those of all earlier copies.
+		mayStay := !last && !handsOver && s.BaseOffset >= p.Offsets().LogStart
 		i := slices.IndexFunc(plan.old, u.sameAs)
 		if i >= 0 && mayStay && !slices.Contains(damaged, plan.old[i].ID) && up.tellsTheSame(ctx, &plan.old[i], u) {
 			u.release()
@@ -285,6 +290,13 @@ func (up *Uploader) stageCopy(ctx context.Context, p tier.Partition, plan copyPl
 		up.Metrics.Uploaded(u.Segment, time.Since(u.started))
 	}
 	return nil
+}
+
+// handsOver reports whether a new copy of p's log consists of ordinary segments, which are compacted in the bucket from
+// then on.
+func (up *Uploader) handsOver(p tier.Partition) bool {
+	image := up.Config.Image
+	return p.Config().RemoteStorage && image != nil && image().FeatureLevel() >= feature.BucketCompaction
 }
 
 // sameAs reports whether a live segment has the same bytes, and counts as the same.

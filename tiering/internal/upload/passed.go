@@ -99,7 +99,7 @@ func (up *Uploader) SavePassed(ctx context.Context, tp metadata.TopicPartition, 
 	if err != nil {
 		return err
 	}
-	gaps := live.PassedGaps(l.FirstSegment(), l.LogStart())
+	gaps := live.PassedGaps(l.FirstValid(), l.LogStart())
 	if shared == manifest.TieredEnd(rows) || len(gaps) == 0 || gaps[0].To > shared {
 		return nil
 	}
