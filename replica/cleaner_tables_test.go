@@ -34,7 +34,7 @@ func TestTombstonesWaitForTheLatestValueTable(t *testing.T) {
 	})
 	id := uuid.New()
 	im := image(id, 1, uuid.Nil, nil)
-	im.Topics[id].Configs = map[string]string{"varve.table.latest.enable": "true", "varve.tier.compacted": "false"}
+	im.Topics[id].Configs = map[string]string{"varve.table.latest.enable": "true"}
 	maps.Copy(im.Topics[id].Configs, smallCompacted)
 	m.Apply(im)
 	p := leadingOne(t, m, metadata.TopicPartition{TopicID: id}, 1)

@@ -96,6 +96,12 @@ func (s *Service) DescribeTable(ctx context.Context, who Caller, req TableReques
 		status.Errors = append(status.Errors, table.JobError{Job: "sort", At: status.CommittedAt,
 			Message: fmt.Sprintf("%v, so merges leave it out: correct %s", err, config.TableSortOrder)})
 	}
+	if status.LackingRows > 0 && v.topics[req.Topic].Config.Table.Compacted {
+		status.Errors = append(status.Errors, table.JobError{Job: "repair", At: status.CommittedAt,
+			Message: fmt.Sprintf("up to %d tombstones were in lost files, so deleted keys may be back if the topic's "+
+				"partitions or its keys' schema have changed. Delete such keys again. To end this warning: "+
+				"varve table rebuild %s --latest --drop-rows %[1]d", status.LackingRows, req.Topic)})
+	}
 	info.addDetails(status.Status, who.May(kmsg.ACLOperationRead, TopicResource(req.Topic)))
 	return info, nil
 }

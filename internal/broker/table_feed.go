@@ -13,5 +13,5 @@ func (b *broker) wireTableFeed() {
 		Registry: b.registry.ForValidation(), ACLs: authconfig.AuthorizerOf(b.cfg, b.access), Work: &b.tables.work,
 		Limits: b.tables.limits, FreshMemory: b.memory.TableFresh, AwaitImport: b.awaitSchemas,
 		Logger: b.log, Registerer: b.reg})
-	b.tables.jobs = append(b.tables.jobs, f.Jobs()...)
+	b.tables.jobs, b.tables.feed = append(b.tables.jobs, f.Jobs()...), f
 }

@@ -6,6 +6,7 @@ import (
 	"varve/internal/base/jobs"
 	"varve/internal/table"
 	"varve/internal/table/commit"
+	"varve/internal/table/feed"
 	"varve/internal/table/work"
 	"varve/metadata"
 )
@@ -20,6 +21,7 @@ type tables struct {
 	newErasure func(table.ErasureRequest) table.Erasure
 
 	committer *commit.Committer
+	feed      *feed.Feed
 }
 
 type tableTopics struct {

@@ -5,12 +5,15 @@ import (
 	"slices"
 )
 
+// CompareRanges orders ranges by partition and start.
+func CompareRanges(a, b Range) int {
+	return cmp.Or(cmp.Compare(a.Partition, b.Partition), cmp.Compare(a.Start, b.Start))
+}
+
 // Normalize returns the union of lists as a new list: sorted, and without empty, overlapping or adjacent ranges.
 func Normalize(lists ...[]Range) []Range {
 	all := slices.Concat(lists...)
-	slices.SortFunc(all, func(a, b Range) int {
-		return cmp.Or(cmp.Compare(a.Partition, b.Partition), cmp.Compare(a.Start, b.Start))
-	})
+	slices.SortFunc(all, CompareRanges)
 
 	var union []Range
 	for _, r := range all {
@@ -57,8 +60,17 @@ func Overlap(a, b []Range) bool {
 
 // Contains reports whether an offset is in ranges, which are sorted and disjoint.
 func Contains(ranges []Range, partition int32, offset int64) bool {
+	_, ok := Find(ranges, partition, offset)
+	return ok
+}
+
+// Find returns the one of sorted and disjoint ranges that has an offset, or the zero Range.
+func Find(ranges []Range, partition int32, offset int64) (_ Range, ok bool) {
 	i := search(ranges, partition, offset)
-	return i < len(ranges) && ranges[i].Partition == partition && ranges[i].Start <= offset
+	if i < len(ranges) && ranges[i].Partition == partition && ranges[i].Start <= offset {
+		return ranges[i], true
+	}
+	return Range{}, false
 }
 
 // OfPartition returns the part of sorted ranges that belongs to a partition. It shares their memory.

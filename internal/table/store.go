@@ -39,7 +39,7 @@ const (
 	Live                  // in the current snapshot
 	Retired               // only in older snapshots
 	Doomed                // deleted from DeleteAt on
-	SetAside              // as Doomed, but it has records that the log has lost
+	SetAside              // as Doomed, but it has records that the log has lost, or may have
 )
 
 // An Object is a data file or a metadata file. Only data files have Ranges.
@@ -56,9 +56,10 @@ type Filter struct {
 	States   []State
 	DataOnly bool
 	MaxBytes int64
-	Overlaps []Range // data files with an offset in one of these
-	After    string  // only greater keys
-	NoRanges bool    // the caller needs no Ranges, which are most of a row
+	Overlaps []Range       // data files with an offset in one of these
+	MinAge   time.Duration // for which they have been in their state
+	After    string        // only greater keys
+	NoRanges bool          // the caller needs no Ranges, which are most of a row
 }
 
 // A Position is the state of a partition's log that conversions relied on.
@@ -113,6 +114,8 @@ type Edit struct {
 	// that neither Add nor Empty has are released, and converted again if the log has them.
 	Remove []string
 	Empty  []Range
+	// Filled are claimed ranges without a file, which Add may have as well.
+	Filled []Range
 	// Full says that the metadata was made anew from the live data files. All other metadata objects are retired.
 	Full bool
 	// Kept are the ascending sequence numbers of the snapshots. What only others name is doomed, after Grace.
@@ -160,7 +163,8 @@ type Store interface {
 	Reset(ctx context.Context, t Table, grace time.Duration) error
 	// SaveMaintenance stores t.Maintenance, and raises MayLack to t's.
 	SaveMaintenance(ctx context.Context, t Table) error
-	// Promote has a successor take the place of its table, whose objects are doomed, after grace.
+	// Promote has a successor take the place of its table, whose objects are doomed, after grace. It keeps that
+	// table's LackingRows if they exceed its own MayLack.
 	Promote(ctx context.Context, t Table, grace time.Duration) error
 	// MarkChecked clears Unchecked, and raises Sequence above all that lost commits can have used.
 	MarkChecked(ctx context.Context, t Table) error
@@ -181,7 +185,8 @@ type Store interface {
 	// Commit applies e if t.MetadataKey is still the current one. Refusals: ErrConflict, ErrLapsed.
 	Commit(ctx context.Context, t Table, e Edit) error
 	// Discard applies d. It replaces the Fence, and the table is Stale if a snapshot names one of the objects.
-	// A Latest table that loses rows begins anew, since it has dropped those that they superseded.
+	// A Latest table that loses rows begins anew, since it has dropped those that they superseded. Unless it is a
+	// successor, its other data files are set aside while it is Building, and lost ones raise its LackingRows.
 	Discard(ctx context.Context, t Table, d Discard) error
 	// Trim releases the claims without a file that lie below both the log start and the partition's first file.
 	Trim(ctx context.Context, t Table) error
@@ -200,7 +205,7 @@ type Store interface {
 	Adopt(ctx context.Context, listed []File, grace time.Duration) error
 	// Due returns up to limit keys to delete, of all tables, dropped ones too. Each has been doomed for at least
 	// standbyLag, so that no standby of Postgres can still take it for live. Objects from before a restore are not
-	// due until it is accepted.
+	// due until it is accepted, nor set-aside files until a Latest table has inherited their tombstones.
 	Due(ctx context.Context, standbyLag time.Duration, limit int) ([]string, error)
 	// Forget removes the rows of objects that were due, and are deleted.
 	Forget(ctx context.Context, keys []string) error

@@ -23,6 +23,9 @@ const (
 // Prefix begins the keys of all objects of tables.
 const Prefix = "tables/"
 
+// These begin the names of a latest-value table's delete files. A data file has at most one of each. See latest.File.
+const SupersededDeletes, HiddenDeletes = "superseded", "hidden"
+
 // TopicPrefix begins the keys of every table that a topic has ever had.
 func TopicPrefix(topic metadata.TopicID) string { return Prefix + topic.String() + "/" }
 
@@ -90,7 +93,9 @@ type Maintenance struct {
 	Rewriting    bool   // files may have columns that the schema has replaced or dropped
 	Widening     bool   // those have values
 	RewriteAfter string // the key up to which they have none
-	LackingRows  int64  // of a successor: those that it would drop, since the log no longer has them
+	// LackingRows of a successor are those that it would drop, since the log no longer has them. Of a served
+	// latest-value table, they are the most tombstones that were in files which it has lost.
+	LackingRows int64
 }
 
 // RewriteProgress estimates the share of the files up to RewriteAfter, whose names are random.

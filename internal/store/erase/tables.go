@@ -90,7 +90,7 @@ func (s tableStore) ReplaceSetAside(ctx context.Context, key string, next table.
 				WHERE key = $1 AND state = 5 AND settled_history() RETURNING *)
 			UPDATE iceberg_object AS o SET state = 5, bytes = $3, row_count = $4, bad_rows = $5, min_time = $6,
 				max_time = $7, partitions = was.partitions, starts = was.starts, ends = was.ends,
-				delete_at = was.delete_at
+				delete_at = was.delete_at, retired = was.retired
 			FROM was WHERE o.key = $2 AND o.state = 0`,
 			key, next.Key, next.Bytes, next.Rows, next.BadRows, next.MinTime.UnixMilli(), next.MaxTime.UnixMilli())
 		return err

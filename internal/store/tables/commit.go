@@ -1,6 +1,7 @@
 package tables
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -47,6 +48,9 @@ func (s *Store) Commit(ctx context.Context, t table.Table, e table.Edit) error {
 		if l.metadataKey != t.MetadataKey || l.stale && !e.Full || l.sequence != t.Sequence {
 			return table.ErrConflict
 		}
+		if err := l.checkEmpty(ctx, t, e.Filled); err != nil {
+			return err
+		}
 		if err := l.replaceFiles(ctx, e, found); err != nil {
 			return err
 		}
@@ -76,6 +80,21 @@ func (s *Store) Commit(ctx context.Context, t table.Table, e table.Edit) error {
 	})
 }
 
+// checkEmpty returns table.ErrConflict unless ranges are claimed, and no file has any of them.
+func (l *locked) checkEmpty(ctx context.Context, t table.Table, ranges []table.Range) error {
+	if len(ranges) == 0 {
+		return nil
+	}
+	for _, err := range l.files(ctx, t, ranges, 0) {
+		return cmp.Or(err, table.ErrConflict)
+	}
+	claimed, err := readClaims(ctx, l, l.id)
+	if err == nil && len(table.Subtract(ranges, claimed)) > 0 {
+		return table.ErrConflict
+	}
+	return err
+}
+
 // replaceFiles checks the states of the objects of e, and that no offset ends up in two files. It stages the
 // intents, and releases the ranges that are left without a file.
 func (l *locked) replaceFiles(ctx context.Context, e table.Edit, found map[string]table.Object) error {
@@ -101,7 +120,7 @@ func (l *locked) replaceFiles(ctx context.Context, e table.Edit, found map[strin
 			return table.ErrConflict
 		}
 	}
-	if table.Count(table.Intersect(rewritten, removed)) != table.Count(rewritten) {
+	if table.Count(table.Intersect(rewritten, slices.Concat(removed, e.Filled))) != table.Count(rewritten) {
 		return table.ErrOverlap
 	}
 	return l.release(ctx, table.Subtract(removed, slices.Concat(rewritten, e.Empty)))
@@ -135,9 +154,11 @@ func (l *locked) discard(ctx context.Context, t table.Table, d table.Discard) er
 	l.writes.Queue(`UPDATE iceberg_object SET state = $2, changed_at = clock_timestamp(),
 			delete_at = clock_timestamp() + $3
 		WHERE key = ANY ($1) AND state IN (1, 2, 3)`, slices.Collect(maps.Keys(found)), state, d.Grace)
+	if l.latest {
+		l.discardSetAside(found)
+	}
 	if l.latest && len(released) > 0 {
-		l.clear(min(d.Grace, time.Hour))
-		return nil
+		return l.restart(ctx, t, d, found)
 	}
 	l.revise(`, fence = gen_random_uuid(), stale = $2`, l.stale)
 	return l.release(ctx, released)

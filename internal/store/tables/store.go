@@ -64,6 +64,7 @@ type locked struct {
 	metadataKey    string
 	sequence       int64
 	stale, latest  bool
+	successor      bool
 	pinnedKey      string
 	pinnedSequence int64
 	writes         pgx.Batch // sent at the end
@@ -94,9 +95,10 @@ func withLock(ctx context.Context, tx pgx.Tx, t table.Table, f func(*locked) err
 	l := &locked{Tx: tx, id: t.ID}
 	var fence uuid.UUID
 	err := tx.QueryRow(ctx, `SELECT `+currentFence+`, schema_sums, metadata_key, sequence, stale, latest,
-			pinned_key, pinned_sequence
+			successor, pinned_key, pinned_sequence
 		FROM iceberg_table WHERE table_id = $1 AND (SELECT settled_history()) FOR UPDATE`, t.ID).
-		Scan(&fence, &l.schemaSums, &l.metadataKey, &l.sequence, &l.stale, &l.latest, &l.pinnedKey, &l.pinnedSequence)
+		Scan(&fence, &l.schemaSums, &l.metadataKey, &l.sequence, &l.stale, &l.latest, &l.successor,
+			&l.pinnedKey, &l.pinnedSequence)
 	switch {
 	case errors.Is(err, pgx.ErrNoRows):
 		return table.ErrNotFound

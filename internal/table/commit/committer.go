@@ -97,6 +97,7 @@ type Edit struct {
 	Add    []table.File  // uploaded, with some or all of the rows of Remove
 	Remove []table.File  // live; those of their ranges that neither Add nor Empty has are released
 	Empty  []table.Range // stay claimed without a file
+	Filled []table.Range // are claimed without a file, and Add has them, too
 	// ExpireAll publishes staged files first, leaves only the current snapshot, and dooms without grace what only the
 	// others named.
 	ExpireAll bool
@@ -254,7 +255,8 @@ func (c *Committer) apply(ctx context.Context, d draft, e Edit) (Version, error)
 	}
 
 	edit := table.Edit{MetadataKey: v.Key, Sequence: v.Metadata.LastSequenceNumber, Add: slices.Clone(e.Add),
-		Remove: v.Retired, Empty: e.Empty, Full: d.Base == nil, Unpin: e.ExpireAll, Grace: c.cfg.Grace}
+		Remove: v.Retired, Empty: e.Empty, Filled: e.Filled, Full: d.Base == nil, Unpin: e.ExpireAll,
+		Grace: c.cfg.Grace}
 	edit.Kept, edit.Snapshots = describeSnapshots(v.Metadata.Snapshots)
 	if edit.Full {
 		edit.Add = d.staged // the others are live already

@@ -14,8 +14,7 @@ import (
 	"varve/internal/table/latest"
 )
 
-// A data file has at most one delete file of each kind. See latest.File.
-const superseded, hidden = "superseded", "hidden"
+const superseded, hidden = table.SupersededDeletes, table.HiddenDeletes
 
 // deletesName begins the name of a delete file. A nonce and a checksum follow.
 func deletesName(dataKey, kind string) string { return kind + "-" + cutParts(dataKey, 1) }
@@ -28,9 +27,18 @@ func cutParts(key string, n int) string {
 
 // Superseded returns a function that gives the delete file with a data file's superseded rows, or the zero File.
 func (c *Committer) Superseded(ctx context.Context, t *table.Table) (func(table.File) table.File, error) {
+	return c.deleteFiles(ctx, t, superseded)
+}
+
+// Hidden is Superseded for the hidden rows.
+func (c *Committer) Hidden(ctx context.Context, t *table.Table) (func(table.File) table.File, error) {
+	return c.deleteFiles(ctx, t, hidden)
+}
+
+func (c *Committer) deleteFiles(ctx context.Context, t *table.Table, kind string) (func(table.File) table.File, error) {
 	byName := map[string]table.File{}
 	if t.Latest {
-		filter := table.Filter{Prefix: t.Prefix() + "metadata/" + superseded, States: []table.State{table.Live}}
+		filter := table.Filter{Prefix: t.Prefix() + "metadata/" + kind, States: []table.State{table.Live}}
 		for o, err := range c.cfg.Store.Objects(ctx, filter) {
 			if err != nil {
 				return nil, err
@@ -38,7 +46,7 @@ func (c *Committer) Superseded(ctx context.Context, t *table.Table) (func(table.
 			byName[cutParts(o.Key, 2)] = o.File
 		}
 	}
-	return func(f table.File) table.File { return byName[deletesName(f.Key, superseded)] }, nil
+	return func(f table.File) table.File { return byName[deletesName(f.Key, kind)] }, nil
 }
 
 // ReadDeletes reads a delete file by its key or path. The empty one has no rows.

@@ -16,6 +16,7 @@ import (
 	"varve/internal/table"
 	"varve/internal/table/convert"
 	"varve/internal/table/iceberg"
+	"varve/internal/table/work"
 	"varve/metadata"
 )
 
@@ -79,15 +80,7 @@ func (f *Feed) write(ctx context.Context, l *lane, v *view, ranges []table.Range
 	}
 	defer l.memory.Release(held)
 
-	origin := mirrored.TopicOf(v.settings.Topic)
-	c := convert.New(convert.Config{Topic: v.topic, Origin: origin, Schema: v.table.Schema,
-		Context:  cmp.Or(origin.Context, v.settings.Config.Schemas.Context),
-		Decoding: v.table.Decoding, Latest: v.table.Latest, Legacy: v.table.Legacy,
-		Split: f.cfg.Image().CheckLevel(feature.TableRebuilds) != nil, Registry: registry{f.cfg.Registry},
-		Readable: schemaregistry.ReadableByUsersOf(f.cfg.ACLs, v.topic), Evolve: f.evolver(v.table),
-		Logger:      f.cfg.Logger.With("table", v.table.Label(v.topic)),
-		AwaitImport: func(ctx context.Context) error { return f.awaitImport(ctx, v.table.Topic) },
-		TempFile:    func() (*os.File, error) { return f.cfg.Limits.TempFile(minFileBytes) }})
+	c := f.converter(v.settings, v.table)
 	w := filler{to: c, cursors: f.cursors(v, ranges), history: l == &f.history, limits: f.cfg.Limits,
 		core: core{busy: f.cores}}
 	err := w.fill(ctx, maxTime)
@@ -95,6 +88,28 @@ func (f *Feed) write(ctx context.Context, l *lane, v *view, ranges []table.Range
 		c.Close()
 	}
 	return w.output, err
+}
+
+// Converter returns one for records of t that are not read from the log. table.ErrFenced: its topic has no table.
+func (f *Feed) Converter(t table.Table) (*convert.Converter, error) {
+	for _, topic := range f.cfg.Topics() {
+		if topic.ID == t.Topic {
+			return f.converter(topic, t), nil
+		}
+	}
+	return nil, table.ErrFenced
+}
+
+func (f *Feed) converter(topic work.Topic, t table.Table) *convert.Converter {
+	origin := mirrored.TopicOf(topic.Topic)
+	return convert.New(convert.Config{Topic: topic.Name, Origin: origin, Schema: t.Schema,
+		Context:  cmp.Or(origin.Context, topic.Config.Schemas.Context),
+		Decoding: t.Decoding, Latest: t.Latest, Legacy: t.Legacy,
+		Split: f.cfg.Image().CheckLevel(feature.TableRebuilds) != nil, Registry: registry{f.cfg.Registry},
+		Readable: schemaregistry.ReadableByUsersOf(f.cfg.ACLs, topic.Name), Evolve: f.evolver(t),
+		Logger:      f.cfg.Logger.With("table", t.Label(topic.Name)),
+		AwaitImport: func(ctx context.Context) error { return f.awaitImport(ctx, t.Topic) },
+		TempFile:    func() (*os.File, error) { return f.cfg.Limits.TempFile(minFileBytes) }})
 }
 
 // stage uploads the file, unless it has no rows, and claims its ranges.

@@ -1,6 +1,7 @@
 package rewrite
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -30,6 +31,7 @@ type progress struct {
 	removed  []table.Range // the offsets below the log starts
 	refilled time.Time     // see retentionPlan
 	recount  time.Time     // of the rows that a successor lacks
+	expiry   expiry        // of tombstones
 	reported *string       // the last error that Postgres has; nil: unknown
 }
 
@@ -153,7 +155,8 @@ func (r *Rewriter) merge(ctx context.Context, t table.Table, p *progress) (more 
 			}
 		}
 	}
-	return more, err
+	waits, failed := r.dropObsolete(ctx, t, p)
+	return more || waits, cmp.Or(failed, err)
 }
 
 // minSuperseded rows are worth a rewrite of their own.

@@ -1,7 +1,6 @@
 package rewrite
 
 import (
-	"cmp"
 	"slices"
 	"time"
 
@@ -79,9 +78,7 @@ func inOrder(files []table.File) []table.File {
 			pieces = append(pieces, piece{r, i})
 		}
 	}
-	slices.SortFunc(pieces, func(a, b piece) int {
-		return cmp.Or(cmp.Compare(a.Partition, b.Partition), cmp.Compare(a.Start, b.Start))
-	})
+	slices.SortFunc(pieces, func(a, b piece) int { return table.CompareRanges(a.Range, b.Range) })
 	earlier := make([][]int, len(files))
 	for i, p := range pieces {
 		if i > 0 && pieces[i-1].Partition == p.Partition {

@@ -18,18 +18,41 @@ func (r *Rewriter) maintain(ctx context.Context, t table.Table, p *progress) (mo
 	case t.Rewriting:
 		return true, r.rewriteColumns(ctx, &t)
 	case t.Building:
-		if status, err := r.cfg.Store.Lag(ctx, t); err != nil || !status.Complete {
-			return true, err
-		}
-		if err := r.cfg.Committer.Publish(ctx, t); err != nil {
-			return true, err
-		}
-		t.Building = false
-		return true, r.cfg.Store.SaveMaintenance(ctx, t)
+		return true, r.finishBuilding(ctx, t)
 	case t.Successor:
 		return true, r.promote(ctx, t, p)
 	}
 	return false, nil
+}
+
+// finishBuilding ends t.Building if the history is complete.
+func (r *Rewriter) finishBuilding(ctx context.Context, t table.Table) error {
+	if status, err := r.cfg.Store.Lag(ctx, t); err != nil || !status.Complete {
+		return err
+	}
+	if err := r.cfg.Committer.Publish(ctx, t); err != nil {
+		return err
+	}
+	if t.Latest {
+		if err := r.inheritTombstones(ctx, t); err != nil {
+			return err
+		}
+	}
+
+	topic, ok := r.topicOf(&t)
+	if !ok {
+		return table.ErrFenced
+	}
+	if !t.Successor && !topic.Config.Table.Compacted { // the log had all that the lost files had
+		t.LackingRows = 0
+	}
+	t.Building = false
+	err := r.cfg.Store.SaveMaintenance(ctx, t)
+	if err == nil && !t.Successor && t.LackingRows > 0 {
+		r.cfg.Logger.Warn("a table has lost files with tombstones, so deleted keys may be back", "topic", topic.Name,
+			"rows", t.LackingRows, "hint", "see varve table describe")
+	}
+	return err
 }
 
 // withRows selects the data files that are not on their way out.
@@ -86,7 +109,7 @@ func (r *Rewriter) promote(ctx context.Context, t table.Table, p *progress) erro
 	if err != nil || !overtaken && !blocked {
 		return err
 	}
-	if t.Latest { // compaction keeps all that it shows
+	if t.Latest { // compaction keeps all that it shows, and t has inherited what hides the rest
 		common = table.Intersect(common, next.Gaps)
 	}
 

@@ -7,6 +7,7 @@ import (
 	"context"
 	"errors"
 	"io"
+	"log/slog"
 	"os"
 	"time"
 
@@ -14,6 +15,7 @@ import (
 
 	"varve/internal/table"
 	"varve/internal/table/commit"
+	"varve/internal/table/convert"
 	"varve/internal/table/datafile"
 	"varve/internal/table/work"
 	"varve/metadata"
@@ -30,7 +32,10 @@ type Config struct {
 	Work      *table.Work
 	Topics    func() []work.Topic
 	Mine      func(metadata.TopicID) bool // this broker is the committer of its table
+	// Converter returns one that writes a file of t.
+	Converter func(t table.Table) (*convert.Converter, error)
 	Now       func() time.Time
+	Logger    *slog.Logger
 }
 
 // A Rewriter does one broker's rewrites. It holds no lock: a commit fails if its sources were replaced meanwhile.
@@ -39,7 +44,7 @@ type Rewriter struct{ cfg Config }
 // New returns a Rewriter.
 func New(cfg Config) *Rewriter { return &Rewriter{cfg} }
 
-// A filter reports whether a row stays. nil keeps all.
+// A filter reports whether a row stays. It is called for each, in order. nil keeps all.
 type filter = func(partition int32, offset int64, key []byte) bool
 
 // compression is about how many bytes of records a byte of a file stands for. The rate limit counts those.
@@ -88,7 +93,7 @@ func (r *Rewriter) write(ctx context.Context, t *table.Table, sources []table.Fi
 	if wanted := keep; t.Latest {
 		keep = func(partition int32, offset int64, key []byte) bool {
 			row++
-			return !superseded.Has(row-1) && (wanted == nil || wanted(partition, offset, key))
+			return (wanted == nil || wanted(partition, offset, key)) && !superseded.Has(row-1)
 		}
 	}
 
@@ -152,12 +157,20 @@ func (r *Rewriter) rewrite(ctx context.Context, dst io.Writer, t *table.Table, s
 }
 
 func (r *Rewriter) sortOrder(t *table.Table) ([]datafile.SortField, error) {
-	for _, topic := range r.cfg.Topics() {
-		if topic.ID == t.Topic {
-			return datafile.ParseOrder(t.Schema, topic.Config.Table.SortOrder)
-		}
+	if topic, ok := r.topicOf(t); ok {
+		return datafile.ParseOrder(t.Schema, topic.Config.Table.SortOrder)
 	}
 	return nil, nil
+}
+
+// topicOf returns false if the settings of t's topic ask for no table.
+func (r *Rewriter) topicOf(t *table.Table) (_ work.Topic, ok bool) {
+	for _, topic := range r.cfg.Topics() {
+		if topic.ID == t.Topic {
+			return topic, true
+		}
+	}
+	return work.Topic{}, false
 }
 
 // replaceSetAside rewrites a file that may be the last copy of its rows. If its table was dropped or rebuilt, its
@@ -166,6 +179,11 @@ func (r *Rewriter) replaceSetAside(ctx context.Context, t table.Table, f table.F
 	out, err := r.write(ctx, &t, []table.File{f}, keep)
 	if err != nil && !isLost(err) && !errors.Is(err, table.ErrNotFound) {
 		return err
+	}
+	if isLost(err) && t.Latest && t.Building { // it was to inherit the tombstones
+		if err := r.cfg.Committer.Discard(ctx, &t, f); err != nil {
+			return err
+		}
 	}
 	return r.cfg.Erasures.ReplaceSetAside(ctx, f.Key, out)
 }
