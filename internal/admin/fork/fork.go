@@ -145,7 +145,7 @@ func (f *forkRun) checkOriginal(topic *metadata.Topic, settings *config.Topic) e
 	if topic.IsInternal() {
 		return fmt.Errorf("topic %s is internal, and has no records in the bucket, which a fork would share", f.topic)
 	}
-	if settings.CleanupCompact && !settings.RemoteCopy {
+	if settings.CleanupCompact && !settings.InBucket() {
 		return fmt.Errorf("topic %s is compacted, and the bucket gets no copy of it, which a fork would share: see "+
 			"remote.storage.enable of the topic, and varve.tier.compacted", f.topic)
 	}
