@@ -53,6 +53,9 @@ func New(t testing.TB, options ...ClusterOption) *Cluster {
 	if cfg.released && !given { // testpg has made the schema of this tree's version
 		testpg.Exec(t, c.DatabaseURL(), "DROP SCHEMA public CASCADE; CREATE SCHEMA public")
 	}
+	if cfg.level > 0 {
+		c.storeLevel(t)
+	}
 	if cfg.enroll != nil {
 		check(t, cfg.enroll(c.DatabaseURL()))
 	}

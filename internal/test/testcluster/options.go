@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"varve/internal/config/feature"
 	"varve/internal/test/testminio"
 	"varve/internal/test/testpg"
 )
@@ -28,6 +29,7 @@ type clusterConfig struct {
 	oneSeed  bool
 	stopped  bool
 	manual   bool
+	level    feature.Level // 0: the newest
 
 	launch   Launcher  // nil: the brokers are processes
 	log      io.Writer // may be nil
