@@ -23,10 +23,7 @@ func TestDebezium(t *testing.T) {
 	testenv.All(t)
 	t.Parallel()
 	const topic = "shop.public.items"
-	source := testpg.Server(t)
-	source.Set("wal_level", "logical")
-	source.Stop()
-	source.Start()
+	source := logicalPostgres(t)
 	sql := testpg.Connect(t, source.URL())
 	sql.Exec(t, `CREATE TABLE items (id int PRIMARY KEY, name text, price numeric(8, 2), weight numeric, day date,
 			at timestamptz, sizes int[]);
@@ -37,7 +34,7 @@ func TestDebezium(t *testing.T) {
 	s := newShell(t, "VARVE_BROKERS="+cluster.Bootstrap(), "TABLE_NAMESPACE=latest")
 	s.varve("topic", "create", topic, "-c", "cleanup.policy=compact", "-c", "varve.table.latest.enable=true",
 		"-c", "varve.table.commit.interval.ms=200", "-p", "3")
-	s.startDebezium(cluster.Bootstrap(), source.URL())
+	s.startDebezium(cluster.Bootstrap(), source.URL(), "")
 
 	compare := func(engine string) error {
 		tables, err := s.query(engine, topic)
@@ -73,7 +70,16 @@ func TestDebezium(t *testing.T) {
 	}
 }
 
-func (s shell) startDebezium(brokers, database string) {
+func logicalPostgres(t *testing.T) *testpg.Private {
+	server := testpg.Server(t)
+	server.Set("wal_level", "logical")
+	server.Stop()
+	server.Start()
+	return server
+}
+
+// startDebezium follows the tables whose names end with "items". settings are further lines for the connector.
+func (s shell) startDebezium(brokers, database, settings string) {
 	db, err := url.Parse(database)
 	s.must(err)
 	password, _ := db.User.Password()
@@ -88,15 +94,15 @@ func (s shell) startDebezium(brokers, database string) {
 		connector.class=io.debezium.connector.postgresql.PostgresConnector
 		plugin.name=pgoutput
 		topic.prefix=shop
-		table.include.list=public.items
+		table.include.list=public.*items
 		database.hostname=%s
 		database.port=%s
 		database.user=%s
 		database.password=%s
-		database.dbname=%s`, db.Hostname(), db.Port(), db.User.Username(), password, db.Path[1:]), 0o600))
+		database.dbname=%s
+		%s`, db.Hostname(), db.Port(), db.User.Username(), password, db.Path[1:], settings), 0o600))
 
-	cmd := exec.CommandContext(s.ctx, filepath.Join(testcluster.Root(s.t), "testdata", "clients", "clients.sh"),
-		"debezium", "worker.properties", "shop.properties")
+	cmd := exec.CommandContext(s.ctx, clientsScript(s.t), "debezium", "worker.properties", "shop.properties")
 	cmd.Dir, cmd.Stderr, cmd.SysProcAttr = dir, s.t.Output(), testcluster.DieWithParent()
 	s.must(cmd.Start())
 	s.t.Cleanup(func() { _ = cmd.Wait() }) // the test's context has killed it

@@ -72,13 +72,16 @@ func (s shell) varve(args ...string) string {
 	return out
 }
 
+func clientsScript(t *testing.T) string {
+	return filepath.Join(testcluster.Root(t), "testdata", "clients", "clients.sh")
+}
+
 // query returns all rows of the tables, from an engine that has only what varve table connect prints.
 func (s shell) query(engine string, tables ...string) (rows map[string][]row, err error) {
 	setup := strings.ReplaceAll(s.varve("table", "connect", engine), "<password>", s.password)
 	output := filepath.Join(s.t.TempDir(), "rows.json")
-	script := filepath.Join(testcluster.Root(s.t), "testdata", "clients", "clients.sh")
 	args := append([]string{"table", engine, "/dev/stdin", output}, tables...)
-	if _, err := s.run(setup, script, args...); err != nil {
+	if _, err := s.run(setup, clientsScript(s.t), args...); err != nil {
 		return nil, err
 	}
 	text, err := os.ReadFile(output)
