@@ -134,8 +134,8 @@ func (c *Converter) classify(ctx context.Context, r *row) (value, error) {
 		return event, err
 	}
 
-	var v value
-	if v.invalid = event.decoder.decodeWithoutColumns(event.payload); v.invalid == nil {
+	v := value{invalid: event.decoder.decodeWithoutColumns(event.payload)}
+	if v.invalid == nil {
 		text := e.text
 		e.text = nil // an idle decoder keeps no record
 		if e.after.JSON {

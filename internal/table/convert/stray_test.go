@@ -82,10 +82,10 @@ func TestWideningsAreLoggedWithTheirRecords(t *testing.T) {
 		`{"b":{"c":[0.5]},"a":3.5}`}, repeat(100, `{"d":"x"}`))...))
 
 	want := []string{
-		"column=n from=int to=long partition=0 offset=2",
-		"column=a from=long to=double partition=0 offset=1",
-		"column=b.c.element from=long to=double partition=0 offset=3",
-		"column=d from=boolean to=string partition=0 offset=4 hint=",
+		"column=n old_type=int new_type=long partition=0 offset=2",
+		"column=a old_type=long new_type=double partition=0 offset=1",
+		"column=b.c.element old_type=long new_type=double partition=0 offset=3",
+		"column=d old_type=boolean new_type=string partition=0 offset=4 hint=",
 	}
 	if lines := strings.Split(strings.TrimSpace(log.String()), "\n"); !slices.EqualFunc(lines, want, strings.Contains) {
 		t.Errorf("the log has\n%s", &log)

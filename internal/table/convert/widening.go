@@ -20,7 +20,7 @@ func (c *Converter) logWidening(parent string, before, after []iceberg.Field) {
 		if !inferred {
 			cause = c.current
 		}
-		log := c.cfg.Logger.With("column", path, "from", from, "to", to,
+		log := c.cfg.Logger.With("column", path, "old_type", from, "new_type", to,
 			"partition", cause.Partition, "offset", cause.Offset)
 		if after[i].Kind == iceberg.String {
 			log.Warn("a column of a table becomes text",

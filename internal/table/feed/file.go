@@ -107,7 +107,7 @@ func (f *Feed) converter(topic work.Topic, t table.Table) *convert.Converter {
 		Decoding: t.Decoding, Latest: t.Latest, Legacy: t.Legacy,
 		Split: f.cfg.Image().CheckLevel(feature.TableRebuilds) != nil, Registry: registry{f.cfg.Registry},
 		Readable: schemaregistry.ReadableByUsersOf(f.cfg.ACLs, topic.Name), Evolve: f.evolver(t),
-		Logger:      f.cfg.Logger.With("table", t.Label(topic.Name)),
+		Logger:      f.cfg.Logger.With("topic", t.Label(topic.Name)),
 		AwaitImport: func(ctx context.Context) error { return f.awaitImport(ctx, t.Topic) },
 		TempFile:    func() (*os.File, error) { return f.cfg.Limits.TempFile(minFileBytes) }})
 }

@@ -35,6 +35,10 @@ var vocabulary = map[string]string{
 
 	"transactional_id": "transactional.id of a producer",
 
+	"column":   "path of a table's column",
+	"old_type": "type that a column had",
+	"new_type": "type that a column gets",
+
 	"broker":           "id of a broker",
 	"leader":           "id of the broker that leads a partition",
 	"replica":          "id of the broker that has a replica",
