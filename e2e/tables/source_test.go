@@ -30,10 +30,11 @@ var sourceTables = []string{fullTable, defaultTable}
 type source struct {
 	shell
 	*rand.Rand
-	sql, metadata *testpg.Session
-	lastID        int64
-	streaming     bool
-	named         map[string]int // differences so far, by the column that names them
+	cluster   *testcluster.Cluster
+	sql       *testpg.Session
+	lastID    int64
+	streaming bool
+	named     map[string]int // differences so far, by the column that names them
 }
 
 // TestTableEqualsItsSource compares latest-value tables with SELECT * after seeded random changes. The connector has
@@ -78,8 +79,7 @@ func startSource(t *testing.T, seed uint64) *source {
 	cluster := testcluster.StartCluster(t, t.TempDir(), 1, testcluster.Set("varve.console.local.enable", "true"),
 		testcluster.Set("log.cleaner.backoff.ms", "500"))
 	s := &source{shell: newShell(t, "VARVE_BROKERS="+cluster.Bootstrap()), Rand: rand.New(rand.NewPCG(seed, 0)),
-		sql: testpg.Connect(t, server.URL()), metadata: testpg.Connect(t, cluster.Postgres.URL()),
-		named: map[string]int{}}
+		cluster: cluster, sql: testpg.Connect(t, server.URL()), named: map[string]int{}}
 
 	definition := "id int PRIMARY KEY"
 	for _, c := range sourceColumns {
@@ -207,8 +207,7 @@ func (s *source) awaitCompaction() {
 				return nil
 			}
 			s.insertEmptyRows() // only new records make a log dirty
-			// Tombstones wait for the deletion of replaced objects, which would stay for minutes.
-			s.metadata.Exec(s.t, "UPDATE remote_segment SET changed_at = now() - interval '5 hours' WHERE state = 2")
+			s.cluster.ExpireTombstones(s.t)
 			return fmt.Errorf("%s still has tombstones among its %d records", name, len(sizes))
 		})
 	}
