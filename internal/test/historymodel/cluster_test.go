@@ -121,7 +121,7 @@ func (c *cluster) stop(nodes ...*node) error {
 
 // stepJobs run only in steps that name them. The others run whenever the test waits.
 var stepJobs = []string{"upload", "trim", "retention", "merge", "sweep", "backup", "drill", "compaction",
-	"scrub", "repair-local", "repair-remote", "tail", "tail-sweep", "takeover",
+	"compact-small", "compact-large", "scrub", "repair-local", "repair-remote", "tail", "tail-sweep", "takeover",
 	"table-fresh", "table-history", "table-commit", "table-merge", "table-rebuild",
 	"table-retention", "table-sweep", "table-orphans"}
 

@@ -5,6 +5,9 @@ import (
 	"fmt"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"varve/internal/config/feature"
+	"varve/internal/test/testpg"
 )
 
 // upload [BROKER|deleted]: leaders seal their segments and upload them, and the disks drop what they may.
@@ -57,8 +60,26 @@ var _ = register(operation{name: "compact", weight: 8,
 		for range 4 {
 			w.writeKeys(&w.idempotent, t, filler)
 			w.work("tail", "tail-report", "compaction") // the cleaner stays below what is shipped
+			if w.level() >= feature.BucketCompaction {
+				w.work("upload", "compact-small")
+				w.sweep() // tombstones and markers wait for the replaced objects
+			}
 		}
+		w.awaitMetadata()
 	}})
+
+// awaitMetadata returns when all brokers serve what Postgres has now.
+func (w *world) awaitMetadata() {
+	want := testpg.Value[float64](w.t, w.sql, `SELECT v::float FROM meta_version`)
+	w.await("the metadata", func() error {
+		for _, n := range w.running() {
+			if got := n.Metric(w.t, "varve_metadata_image_version"); got < want {
+				return fmt.Errorf("broker %d has version %v of %v", n.id, got, want)
+			}
+		}
+		return nil
+	})
+}
 
 // merge TOPIC gives it enough small segments, and merges them two days later.
 var _ = register(operation{name: "merge", weight: 2,

@@ -49,7 +49,7 @@ func TestDrawnSequences(t *testing.T) {
 	}
 }
 
-// TestRecordedSequences plays what has failed once.
+// TestRecordedSequences plays what has failed once, and with compacted topics at both feature levels.
 func TestRecordedSequences(t *testing.T) {
 	testenv.CI(t)
 	t.Parallel()
@@ -58,14 +58,22 @@ func TestRecordedSequences(t *testing.T) {
 		t.Fatalf("no sequences: %v", err)
 	}
 	for _, path := range paths {
-		t.Run(strings.TrimSuffix(filepath.Base(path), ".txt"), func(t *testing.T) {
+		text, err := os.ReadFile(path)
+		if err != nil {
+			t.Fatal(err)
+		}
+		name, steps := strings.TrimSuffix(filepath.Base(path), ".txt"), parse(string(text))
+		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			text, err := os.ReadFile(path)
-			if err != nil {
-				t.Fatal(err)
-			}
-			mustPass(t, parse(string(text)))
+			mustPass(t, steps)
 		})
+
+		if strings.Contains(join(steps), compacted) && steps[0][0] != oldLevel {
+			t.Run(name+"-"+oldLevel, func(t *testing.T) {
+				t.Parallel()
+				mustPass(t, append([]step{{oldLevel}}, steps...))
+			})
+		}
 	}
 }
 
@@ -230,8 +238,11 @@ func drawn(seed uint64, length int) source {
 		if len(played) == length {
 			return nil
 		}
+		if !w.isSetUp() && seed%3 == 0 {
+			return step{oldLevel}
+		}
 		op := operations[urn[random.IntN(len(urn))]]
-		if len(w.model.in(gone)) == len(w.model.topics) && w.whole() {
+		if !w.isSetUp() || len(w.model.in(gone)) == len(w.model.topics) && w.whole() {
 			op = operations["create"]
 		}
 		return append(step{op.name}, op.draw(drawer{random, w})...)
@@ -256,12 +267,13 @@ func play(t *testing.T, next source) (p played) {
 		}
 	}()
 
-	_, p.failure = attempt(func() {
-		w.start()
-		w.backUp()
-	})
 	for p.failure == nil {
 		s := next(w, p.steps)
+		if !w.isSetUp() && !slices.Equal(s, step{oldLevel}) {
+			if _, p.failure = attempt(w.setUp); p.failure != nil {
+				break
+			}
+		}
 		if s == nil {
 			_, p.failure = attempt(w.finish)
 			break
@@ -284,6 +296,13 @@ func play(t *testing.T, next source) (p played) {
 	}
 	return p
 }
+
+func (w *world) setUp() {
+	w.start()
+	w.backUp()
+}
+
+func (w *world) isSetUp() bool { return len(w.backups) > 0 }
 
 // finish brings to light what clients cannot see yet: open transactions, deleted topics, and the
 // logs of followers.

@@ -54,7 +54,7 @@ func New(t testing.TB, options ...ClusterOption) *Cluster {
 		testpg.Exec(t, c.DatabaseURL(), "DROP SCHEMA public CASCADE; CREATE SCHEMA public")
 	}
 	if cfg.level > 0 {
-		c.storeLevel(t)
+		c.StoreLevel(t, cfg.level)
 	}
 	if cfg.enroll != nil {
 		check(t, cfg.enroll(c.DatabaseURL()))

@@ -15,11 +15,11 @@ func FeatureLevel(level feature.Level) ClusterOption {
 	return func(c *clusterConfig) { c.level = level }
 }
 
-// storeLevel leaves the level of a restored database as it is.
-func (c *Cluster) storeLevel(t testing.TB) {
+// StoreLevel is FeatureLevel for a cluster whose brokers have yet to be started. A restored database keeps its level.
+func (c *Cluster) StoreLevel(t testing.TB, level feature.Level) {
 	t.Helper()
 	testpg.Exec(t, c.DatabaseURL(), fmt.Sprintf(`INSERT INTO broker_config (broker_id, name, value)
-		VALUES (-2, '%s', '%d') ON CONFLICT DO NOTHING`, feature.Name, c.cfg.level))
+		VALUES (-2, '%s', '%d') ON CONFLICT DO NOTHING`, feature.Name, level))
 }
 
 // Compact uploads the sealed segments, and runs the passes that are due, in the bucket or on the disks. It needs
