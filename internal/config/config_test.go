@@ -6,6 +6,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"varve/internal/config/feature"
 )
 
 // TestDefaults: every default passes its own check, and every topic setting has a text. If it names
@@ -93,6 +95,32 @@ func TestCheckTopic(t *testing.T) {
 		}
 		if c.refused != "" && (err == nil || !strings.Contains(err.Error(), c.refused)) {
 			t.Errorf("%v, %v: %v, want %q", c.broker, c.set, err, c.refused)
+		}
+	}
+}
+
+func TestTheLevelDecidesWhereTopicsAreCompacted(t *testing.T) {
+	type result struct{ inBucket, copied, mayAskForTier bool }
+	for _, c := range []struct {
+		level         feature.Level
+		broker, topic map[string]string
+		want          result
+	}{
+		{feature.BucketCompaction, nil, nil, result{true, false, true}},
+		{feature.Takeover, nil, nil, result{false, true, false}},
+		{feature.BucketCompaction, map[string]string{"varve.tier.compacted": "false"}, nil, result{}},
+		{feature.BucketCompaction, nil, map[string]string{"remote.storage.enable": "false"}, result{false, false, true}},
+		{feature.BucketCompaction, nil, map[string]string{"remote.log.copy.disable": "true"}, result{false, false, true}},
+	} {
+		static, err := NewBroker(map[string]string{"varve.bucket.url": "file:///bucket", "log.cleanup.policy": "compact"})
+		if err != nil {
+			t.Fatal(err)
+		}
+		b := static.WithDynamic(c.broker, nil).AtLevel(c.level)
+		topic := b.Topic(c.topic)
+		refusal := b.CheckTopic(map[string]string{"remote.storage.enable": "true"})
+		if got := (result{topic.CompactsInBucket(), topic.RemoteCopy, refusal == nil}); got != c.want {
+			t.Errorf("%+v: %+v", c, got)
 		}
 	}
 }

@@ -5,6 +5,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"varve/internal/config/feature"
 	"varve/internal/test/testcluster"
 	"varve/internal/test/testenv"
 	"varve/internal/test/testpg"
@@ -14,7 +15,7 @@ import (
 // earlier leader has shipped, even if that reports it after the election.
 func TestAStopUsesALateReportOfTheLastLeader(t *testing.T) {
 	testenv.CI(t)
-	c := start(t, testcluster.ManualJobs())
+	c := start(t, testcluster.ManualJobs(), testcluster.FeatureLevel(feature.Takeover))
 	c.create("table", 1, 1, "cleanup.policy=compact", "segment.ms=1", "min.cleanable.dirty.ratio=0")
 	for range 8 {
 		c.produce(c.client(), "table", "same")

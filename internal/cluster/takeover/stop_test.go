@@ -18,6 +18,7 @@ import (
 	"varve/internal/broker"
 	"varve/internal/config"
 	"varve/internal/config/configfile"
+	"varve/internal/config/feature"
 	"varve/internal/test/testcluster"
 	"varve/internal/test/testenv"
 	"varve/internal/test/testpg"
@@ -148,6 +149,20 @@ func TestOpenTransactionsGoOnAfterATakeover(t *testing.T) {
 
 func TestCompactedTopicsGroupsAndQueuesGoOnAfterATakeover(t *testing.T) {
 	c := start(t, testcluster.AutoIDs())
+	c.takeOverStateAndGroups()
+	c.expect(c.reader("table"), "before", "after")
+}
+
+func TestACopyComesBackAfterATakeover(t *testing.T) {
+	testenv.CI(t)
+	c := start(t, testcluster.AutoIDs(), testcluster.FeatureLevel(feature.Takeover))
+	c.takeOverStateAndGroups()
+	c.awaitLog(1, "a compacted log is whole again")
+	c.expect(c.reader("table"), "before", "after")
+}
+
+// takeOverStateAndGroups writes "before" and "after" to the compacted topic "table", with an empty disk in between.
+func (c cluster) takeOverStateAndGroups() {
 	c.create("table", 1, 1, "cleanup.policy=compact")
 	c.create("jobs", 1, 1)
 	c.check(testshare.Configure(c.ctx, c.client(), "workers", "share.auto.offset.reset=earliest"))
@@ -165,13 +180,11 @@ func TestCompactedTopicsGroupsAndQueuesGoOnAfterATakeover(t *testing.T) {
 		worker.Close()
 	}
 	work("before")
-	c.StopAll(t)
+	c.StopAll(c.t)
 	c.wipe(1)
-	c.StartAll(t)
+	c.StartAll(c.t)
 	c.awaitLeadersWithoutLoss()
 	work("after")
-	c.awaitLog(1, "a compacted log is whole again")
-	c.expect(c.reader("table"), "before", "after")
 }
 
 func TestAStopWaitsForTheBucket(t *testing.T) {

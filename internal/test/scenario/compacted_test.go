@@ -13,12 +13,16 @@ import (
 
 // TestACompactedTopicSurvivesAllDisks: keys are written several times, compacted, and written
 // again. Then Postgres and all disks are lost. From the bucket a consumer reads the last values,
-// before and after the log is on the new disk, and none that was deleted. varve tier verify
-// finds nothing wrong with the copy.
+// and none that was deleted. varve tier verify finds nothing wrong. A copy comes back to the new disk.
 func TestACompactedTopicSurvivesAllDisks(t *testing.T) {
 	testenv.CI(t)
 	t.Parallel()
-	c := startKillable(t, fastCleaner)
+	atBothLevels(t, testCompactedTopicSurvivesAllDisks)
+}
+
+func testCompactedTopicSurvivesAllDisks(t *testing.T, level ...string) {
+	isCopied := len(level) > 0
+	c := startKillable(t, append(level, fastCleaner)...)
 	c.create(smallSegments, fastUploads, "cleanup.policy=compact", "min.cleanable.dirty.ratio=0",
 		"delete.retention.ms=0")
 
@@ -41,7 +45,11 @@ func TestACompactedTopicSurvivesAllDisks(t *testing.T) {
 		write(fmt.Sprint("key ", round), "")
 		awaitTiered(t, c.client, end)
 	}
-	c.brokers[0].Await(t, "the bucket has a new copy of a compacted log")
+	if isCopied {
+		c.brokers[0].Await(t, "the bucket has a new copy of a compacted log")
+	} else {
+		c.awaitMetric("varve_tier_compaction_removed_records_total", isPositive)
+	}
 	awaitBackup(t, c.brokers[0])
 
 	c.lose()
@@ -67,6 +75,8 @@ func TestACompactedTopicSurvivesAllDisks(t *testing.T) {
 		}
 	}
 	wantValues("bucket")
-	c.brokers[0].Await(t, "a compacted log is whole again")
-	wantValues("disk")
+	if isCopied {
+		c.brokers[0].Await(t, "a compacted log is whole again")
+		wantValues("disk")
+	}
 }

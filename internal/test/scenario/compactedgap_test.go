@@ -12,7 +12,7 @@ import (
 func TestEverybodyNamesTheGapOfACopy(t *testing.T) {
 	testenv.CI(t)
 	t.Parallel()
-	c := startKillable(t, fastTails)
+	c := startKillable(t, withCopies, fastTails)
 	c.create(smallSegments, fastUploads, noUploads, "cleanup.policy=compact", "min.compaction.lag.ms=3600000")
 	c.fill(large, 0, 3)
 	c.rot(0, 1, 0)

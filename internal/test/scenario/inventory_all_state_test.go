@@ -129,7 +129,8 @@ func (c *stateCluster) useTopics() {
 	const create, table = "topic create -c segment.bytes=1048576 ", " -c varve.table.enable=true"
 	c.varve(create + "orders -c varve.table.json.infer=true -c local.retention.bytes=1" + table +
 		" -c varve.table.latest.enable=true -c retention.ms=-1")
-	c.varve(create + "profiles -c cleanup.policy=compact -c min.cleanable.dirty.ratio=0" + table)
+	c.varve(create + "profiles -c cleanup.policy=compact -c min.cleanable.dirty.ratio=0" + table +
+		" -c remote.log.copy.disable=true")
 	c.varve(create + "deleted")
 
 	plain := c.client()
@@ -146,6 +147,7 @@ func (c *stateCluster) useTopics() {
 		}
 	}
 	c.noteFiles()
+	c.compactProfiles(plain)
 	c.untilSQL(`count(DISTINCT topic_id) >= 3 FROM remote_segment WHERE state = 1 AND stored_bytes < log_bytes`)
 	c.withJobs("topic fork orders fork --offset 0:12 CONFIG", 0)
 	c.awaitTables()
@@ -155,6 +157,16 @@ func (c *stateCluster) useTopics() {
 	_, err := kadm.NewClient(plain).DeleteRecords(c.t.Context(), first)
 	c.check(err)
 	c.varve("topic delete deleted --no-confirm")
+}
+
+// compactProfiles has the topic compacted on the disk, and then in the bucket, which holds the replaced segments.
+func (c *stateCluster) compactProfiles(client *kgo.Client) {
+	c.RunJobs(c.t, "tail", "tail-report", "compaction")
+	c.varve("topic alter-config profiles --delete remote.log.copy.disable")
+	for range 2 {
+		c.produce(client, "profiles", 300_000)
+	}
+	c.untilSQL(`count(*) > 0 FROM remote_segment WHERE state = 2 AND reason = 'compacted'`)
 }
 
 func (c *stateCluster) awaitTables() {

@@ -217,7 +217,6 @@ func (m *mirrorModel) compactSource(*drawnTopic) {
 		}
 	}
 	m.source.compact()
-	m.source.compact()
 }
 
 // trimSource does what retention does, up to the first open transaction.
@@ -569,7 +568,7 @@ func (m *mirrorModel) checkPromoted(topic *drawnTopic) error {
 	check(m.t, err)
 	got, err := m.read(topic.name, true)
 	for p := 0; err == nil && p < drawnPartitions; p++ {
-		// The cleaner has not run here, so the topic has all of its source, and perhaps older records.
+		// Compaction has not run here, so the topic has all of its source, and perhaps older records.
 		for _, text := range want[p] {
 			if !slices.Contains(got[p], text) {
 				return fmt.Errorf("%s-%d has %v, and its source %v", topic.name, p, got[p], want[p])

@@ -242,8 +242,8 @@ func (s *mirrorSide) has(topic, want string) {
 	s.await(func() error { return s.checkHas(topic, want) })
 }
 
-// compact runs the cleaner, which stays below what the bucket has.
-func (s *mirrorSide) compact() { s.work("tail", "tail-report", "upload", "compaction") }
+// compact uploads and compacts, and removes the tombstones and markers whose time has passed.
+func (s *mirrorSide) compact() { s.ExpireTombstones(s.t) }
 
 // compactTo waits until compaction has left exactly these records of partition 0.
 func (s *mirrorSide) compactTo(topic, want string) {

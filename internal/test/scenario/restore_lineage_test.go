@@ -90,12 +90,16 @@ func TestErasedKeysStayErasedBesideAFork(t *testing.T) {
 	c.expectRecords("fork", "0:"+forgotten, "1:grace", "2:kept")
 }
 
-// TestAnErasureEndsAfterARestoreOfReplacedCopies: a compacted topic has got new copies after the
+// TestAnErasureEndsAfterARestoreOfReplacedCopies: a compacted topic has got new segments after the
 // backup. Brokers delete the old ones, of which that knows nothing.
 func TestAnErasureEndsAfterARestoreOfReplacedCopies(t *testing.T) {
 	testenv.CI(t)
 	t.Parallel()
-	c := startTiered(t, fastTails, fastBackups, fastCleaner)
+	atBothLevels(t, testErasureEndsAfterARestoreOfReplacedSegments)
+}
+
+func testErasureEndsAfterARestoreOfReplacedSegments(t *testing.T, level ...string) {
+	c := startTiered(t, append(level, fastTails, fastBackups, fastCleaner)...)
 	c.create(smallSegments, fastUploads, "cleanup.policy=compact", "min.cleanable.dirty.ratio=0")
 	moment := backedUpMoment(t, c.brokers[0])
 	end := int64(0)

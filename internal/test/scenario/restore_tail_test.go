@@ -89,7 +89,11 @@ func TestTailsBringBackChangesOfTopics(t *testing.T) {
 func TestTailOfATopicThatIsCompactedByDefault(t *testing.T) {
 	testenv.CI(t)
 	t.Parallel()
-	c := startTiered(t, fastBackups, fastTails, "log.cleanup.policy=compact")
+	atBothLevels(t, testTailOfATopicThatIsCompactedByDefault)
+}
+
+func testTailOfATopicThatIsCompactedByDefault(t *testing.T, level ...string) {
+	c := startTiered(t, append(level, fastBackups, fastTails, "log.cleanup.policy=compact")...)
 	c.create()
 	c.produce(c.client, "a", "b", "c")
 	moment := backedUpMoment(t, c.brokers[0])

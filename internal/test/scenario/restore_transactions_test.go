@@ -77,21 +77,25 @@ func TestACommitReachesASegmentThatWasUploadedBefore(t *testing.T) {
 func TestARestoreNamesIncompleteTransactions(t *testing.T) {
 	t.Parallel()
 	const lacks = `committed transactions of "till" may lack records in credits-0`
+	const aborts = "the restore aborts 1 transaction"
+	noTails := without("varve.tail.interval.ms", "its subject")
 	for name, tc := range map[string]struct {
-		tails, policy, says, has string
-		succeeds                 bool
+		brokers           []string
+		policy, says, has string
+		succeeds          bool
 	}{
-		"it is aborted":            {fastTails, "delete", "the restore aborts 1 transaction", "", true},
-		"a compacted copy has it":  {fastTails, "compact", lacks, "debit", false},
-		"the cluster has no tails": {without("varve.tail.interval.ms", "its subject"), "delete", lacks, "debit", true},
+		"it is aborted":            {[]string{fastTails}, "delete", aborts, "", true},
+		"compaction waits for it":  {[]string{fastTails}, "compact", aborts, "", true},
+		"a compacted copy has it":  {[]string{fastTails, withCopies}, "compact", lacks, "debit", false},
+		"the cluster has no tails": {[]string{noTails}, "delete", lacks, "debit", true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			c := startKillable(t, tc.tails)
+			c := startKillable(t, tc.brokers...)
 			c.create(fastUploads, "cleanup.policy="+tc.policy)
 			c.createOn("credits", []int32{1})
 			producer := c.newClient(oneEpoch, kgo.TransactionalID("till"))
-			if check(t, producer.BeginTransaction()); tc.tails == fastTails {
+			if check(t, producer.BeginTransaction()); tc.brokers[0] == fastTails {
 				c.blockTails()
 			}
 			c.write(producer, kgo.KeyStringRecord("k", "debit"), valueTo("credits", "credit"))

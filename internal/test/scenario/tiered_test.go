@@ -20,6 +20,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"varve/internal/config/feature"
 	"varve/internal/test/testcli"
 	"varve/internal/test/testcluster"
 	"varve/internal/test/testenv"
@@ -36,17 +37,36 @@ const (
 	noTakeover    = "varve.takeover.after.ms=3600000" // partitions wait for their stopped broker
 )
 
+// withCopies, among the settings of brokers, begins a cluster at the last level that compacts logs on the disks, and
+// copies them into the bucket.
+const withCopies = "feature level 4"
+
+// atBothLevels runs a test of a compacted topic with and without withCopies. level is for the settings of its brokers.
+func atBothLevels(t *testing.T, test func(t *testing.T, level ...string)) {
+	for name, level := range map[string][]string{"in the bucket": nil, "with copies": {withCopies}} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			test(t, level...)
+		})
+	}
+}
+
 // without returns the setting that switches a default feature off.
 func without(name, reason string) string { return name + "=" + testcli.Off(reason) }
 
 // withLines is withSettings for settings that are name=value.
 func withLines(lines []string) testcluster.ClusterOption {
 	settings := map[string]string{}
+	var options []testcluster.ClusterOption
 	for _, line := range lines {
+		if line == withCopies {
+			options = append(options, testcluster.FeatureLevel(feature.Takeover))
+			continue
+		}
 		name, value, _ := strings.Cut(line, "=")
 		settings[name] = value
 	}
-	return testcli.WithSettings(settings)
+	return testcluster.Options(append(options, testcli.WithSettings(settings))...)
 }
 
 // Settings of topics.

@@ -188,14 +188,18 @@ func TestAProducerGoesOnUnderANewName(t *testing.T) {
 
 	t.Run("a compacted fork after recovery", func(t *testing.T) {
 		t.Parallel()
-		c := startKillable(t)
-		c.create("cleanup.policy=compact", fastUploads)
-		writeOld(c)
-		c.says("topic fork flights renamed")
-		c.brokers[0].Await(t, "a compacted log is whole again")
-		c.brokers[0].Kill(t)
-		c.start(0)
-		writeNew(c)
+		atBothLevels(t, func(t *testing.T, level ...string) {
+			c := startKillable(t, level...)
+			c.create("cleanup.policy=compact", fastUploads)
+			writeOld(c)
+			c.says("topic fork flights renamed")
+			if len(level) > 0 {
+				c.brokers[0].Await(t, "a compacted log is whole again")
+			}
+			c.brokers[0].Kill(t)
+			c.start(0)
+			writeNew(c)
+		})
 	})
 }
 
