@@ -49,17 +49,6 @@ func must(t *testing.T, err error) {
 	}
 }
 
-// smallDisk gives a broker a tmpfs of so many bytes.
-func smallDisk(t *testing.T, broker, bytes int) testcluster.ClusterOption {
-	t.Helper()
-	dir := t.TempDir()
-	if err := syscall.Mount("tmpfs", dir, "tmpfs", 0, fmt.Sprint("size=", bytes)); err != nil {
-		t.Skipf("NOT TESTED: a tmpfs cannot be mounted: %v", err)
-	}
-	t.Cleanup(func() { _ = syscall.Unmount(dir, syscall.MNT_DETACH) })
-	return testcluster.SetBroker(broker, "log.dirs", filepath.Join(dir, "log"))
-}
-
 // A writer produces incompressible records to all partitions of a topic.
 type writer struct {
 	*kgo.Client
@@ -148,7 +137,8 @@ func TestASmallDiskKeepsTakingWrites(t *testing.T) {
 	if testenv.IsAll() {
 		size = 256 * mib
 	}
-	w := newWriter(t, testcluster.New(t, testcluster.DefaultIntervals(), smallDisk(t, 1, size)), 6, nil)
+	c := testcluster.New(t, testcluster.DefaultIntervals(), testcluster.SmallDisk(t, 1, size))
+	w := newWriter(t, c, 6, nil)
 	w.write(t, size*3/2, 8e6)
 	w.wantAllReadable(t)
 	if testenv.IsAll() { // a loaded machine may trim late, and the producer retries then
@@ -165,7 +155,7 @@ func TestAFullDiskIsFreedAfterACrash(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			c := testcluster.New(t, smallDisk(t, 1, 128*mib))
+			c := testcluster.New(t, testcluster.SmallDisk(t, 1, 128*mib))
 			w := newWriter(t, c, 2, configs)
 			w.write(t, 24*mib, 1e9)
 			testcluster.Eventually(t, patience, func() error {
@@ -217,7 +207,8 @@ func TestProducersSlowDownToTheBucket(t *testing.T) {
 func TestAFollowerWithASmallerDisk(t *testing.T) {
 	testenv.All(t)
 	t.Parallel()
-	c := testcluster.New(t, testcluster.DefaultIntervals(), testcluster.Brokers(3), smallDisk(t, 3, 64*mib))
+	c := testcluster.New(t, testcluster.DefaultIntervals(), testcluster.Brokers(3),
+		testcluster.SmallDisk(t, 3, 64*mib))
 	w := newWriter(t, c, 6, map[string]*string{"min.insync.replicas": kadm.StringPtr("3")})
 	w.write(t, 200*mib, 20e6)
 	w.wantNoneRefused(t)

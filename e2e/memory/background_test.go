@@ -20,7 +20,7 @@ import (
 )
 
 // TestBackgroundWorkStaysWithinTheLimit produces to three replicas until every broker has uploaded segments, and has
-// compacted a log with more offsets than its map holds.
+// compacted a local log with more offsets than its map holds.
 func TestBackgroundWorkStaysWithinTheLimit(t *testing.T) {
 	testenv.All(t)
 	const partitions, producers, keyedBatches = 24, 96, 50
@@ -28,7 +28,7 @@ func TestBackgroundWorkStaysWithinTheLimit(t *testing.T) {
 	s.create(t, "tiered", partitions, map[string]*string{"segment.bytes": new(fmt.Sprint(8 * mb)),
 		"local.retention.ms": new("1")})
 	s.create(t, "compacted", 1, map[string]*string{"cleanup.policy": new("compact"),
-		"segment.bytes": new(fmt.Sprint(32 * mb))})
+		"remote.storage.enable": new("false"), "segment.bytes": new(fmt.Sprint(32 * mb))})
 
 	random := make([]byte, mb/2-100)
 	_, _ = rand.NewChaCha8([32]byte{}).Read(random) // never fails

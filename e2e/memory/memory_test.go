@@ -82,12 +82,12 @@ type scene struct {
 }
 
 // startCluster returns the scene of its first broker.
-func startCluster(t *testing.T, brokers int) *scene {
+func startCluster(t *testing.T, brokers int, options ...testcluster.ClusterOption) *scene {
 	testcluster.Binary(t) // the compiler is not to have the limit
 	t.Setenv("GOMEMLIMIT", fmt.Sprint(limitMiB, "MiB"))
 	cluster := testcluster.StartCluster(t, t.TempDir(), brokers,
 		testcluster.Set("varve.console.local.enable", "true"),
-		testcluster.Set("log.retention.check.interval.ms", "500"))
+		testcluster.Set("log.retention.check.interval.ms", "500"), testcluster.Options(options...))
 	cl, err := kgo.NewClient(kgo.SeedBrokers(cluster.Address(1)))
 	must(t, err)
 	t.Cleanup(cl.Close)

@@ -36,7 +36,7 @@ func TestStateComesBackFromTheBucket(t *testing.T) {
 	testenv.All(t)
 	t.Parallel()
 	cluster := testcluster.StartCluster(t, t.TempDir(), 1, testcluster.Set("varve.upload.max.age.ms", "500"),
-		testcluster.Set("log.cleaner.backoff.ms", "200"))
+		testcluster.Set("log.cleaner.min.cleanable.ratio", "0"))
 	makeTopics(t, cluster, "words", "counts", "lines")
 	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
 	defer cancel()

@@ -6,6 +6,7 @@ import (
 	"context"
 	"encoding/binary"
 	"fmt"
+	"os"
 	"path/filepath"
 	"testing"
 	"time"
@@ -18,11 +19,13 @@ import (
 
 // TestStreams runs instances of a Kafka Streams application that counts words with
 // exactly_once_v2, while words come. Instances are killed, come back and join, and a broker dies.
-// Each count of each word is written once, in order.
+// Its changelog is compacted all the time, and one instance loses its state directory. Each count of
+// each word is written once, in order.
 func TestStreams(t *testing.T) {
 	testenv.All(t)
 	t.Parallel()
-	cluster := testcluster.StartCluster(t, t.TempDir(), 3)
+	cluster := testcluster.StartCluster(t, t.TempDir(), 3,
+		testcluster.Set("log.cleaner.max.compaction.lag.ms", "1000"))
 	makeTopics(t, cluster, "words", "counts")
 	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
 	defer cancel()
@@ -41,12 +44,22 @@ func TestStreams(t *testing.T) {
 	}
 	one := start("one")
 	goOn(1)
-	start("two")
+	two := start("two")
 	goOn(2)
 	one.kill()
 	goOn(1)
 	start("one")
 	goOn(2)
+
+	awaitCompaction(t, cluster)
+	two.kill()
+	if err := os.RemoveAll(filepath.Join(dir, "two")); err != nil {
+		t.Fatal(err)
+	}
+	start("two")
+	goOn(2)
+	awaitCompaction(t, cluster)
+
 	cluster.Broker(1).Kill(t)
 	goOn(2)
 	cluster.Broker(1).Start(t)
@@ -70,6 +83,24 @@ func TestStreams(t *testing.T) {
 		}
 	}
 	t.Logf("%d words", total)
+}
+
+// awaitCompaction returns when more records were removed from the bucket.
+func awaitCompaction(t *testing.T, c *testcluster.Cluster) {
+	t.Helper()
+	removed := func() (records float64) {
+		for _, b := range c.Brokers() {
+			records += b.Metric(t, "varve_tier_compaction_removed_records_total")
+		}
+		return records
+	}
+	before := removed()
+	testcluster.Eventually(t, patience, func() error {
+		if removed() == before {
+			return fmt.Errorf("compaction has stopped after %.0f records", before)
+		}
+		return nil
+	})
 }
 
 // awaitMembers returns when a group has so many members and is at rest.
