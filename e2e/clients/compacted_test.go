@@ -48,7 +48,8 @@ func writeEmptied(t *testing.T, s site) (left []*kgo.Record) {
 	write := func(cl *kgo.Client, key string, daysAgo int) *kgo.Record {
 		t.Helper()
 		r := &kgo.Record{Topic: emptied, Key: []byte(key), Value: fmt.Appendf(nil, "%0200d", daysAgo),
-			Timestamp: time.Now().AddDate(0, 0, -daysAgo), Headers: []kgo.RecordHeader{{Key: "from", Value: []byte("test")}}}
+			Timestamp: time.Now().AddDate(0, 0, -daysAgo),
+			Headers:   []kgo.RecordHeader{{Key: "from", Value: []byte("test")}}}
 		must(cl.ProduceSync(t.Context(), r).FirstErr())
 		return r
 	}

@@ -101,8 +101,8 @@ func (d *deployment) crashInHandover() {
 	d.connect()
 }
 
-// compactInBucket overwrites and deletes keys of the old log, and waits until consumers get one value for each live key,
-// and nothing else.
+// compactInBucket overwrites and deletes keys of the old log, and waits until consumers get one value for each
+// live key, and nothing else.
 func (d *deployment) compactInBucket() {
 	d.t.Helper()
 	client := d.newClient()

@@ -101,6 +101,7 @@ func TestCheckTopic(t *testing.T) {
 
 func TestTheLevelDecidesWhereTopicsAreCompacted(t *testing.T) {
 	type result struct{ inBucket, copied, mayAskForTier bool }
+	onlyLocal := result{mayAskForTier: true}
 	for _, c := range []struct {
 		level         feature.Level
 		broker, topic map[string]string
@@ -109,10 +110,11 @@ func TestTheLevelDecidesWhereTopicsAreCompacted(t *testing.T) {
 		{feature.BucketCompaction, nil, nil, result{true, false, true}},
 		{feature.Takeover, nil, nil, result{false, true, false}},
 		{feature.BucketCompaction, map[string]string{"varve.tier.compacted": "false"}, nil, result{}},
-		{feature.BucketCompaction, nil, map[string]string{"remote.storage.enable": "false"}, result{false, false, true}},
-		{feature.BucketCompaction, nil, map[string]string{"remote.log.copy.disable": "true"}, result{false, false, true}},
+		{feature.BucketCompaction, nil, map[string]string{"remote.storage.enable": "false"}, onlyLocal},
+		{feature.BucketCompaction, nil, map[string]string{"remote.log.copy.disable": "true"}, onlyLocal},
 	} {
-		static, err := NewBroker(map[string]string{"varve.bucket.url": "file:///bucket", "log.cleanup.policy": "compact"})
+		static, err := NewBroker(map[string]string{"varve.bucket.url": "file:///bucket",
+			"log.cleanup.policy": "compact"})
 		if err != nil {
 			t.Fatal(err)
 		}

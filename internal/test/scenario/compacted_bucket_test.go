@@ -165,7 +165,8 @@ func TestAnEagerTopicIsCompactedAtOnce(t *testing.T) {
 			for key := range 3 {
 				c.putKey(key, "old")
 			}
-			c.awaitLeft([]*kgo.Record{c.putKey(0, ""), c.putKey(1, "new"), c.putKey(2, large(2)), c.putKey(3, large(3))})
+			c.awaitLeft([]*kgo.Record{c.putKey(0, ""), c.putKey(1, "new"), c.putKey(2, large(2)),
+				c.putKey(3, large(3))})
 		})
 	}
 }
