@@ -73,6 +73,10 @@ func (w *world) check() {
 		return
 	}
 	w.checked = state
+	if w.tiered != nil {
+		w.tiered.checkMixtures()
+		return
+	}
 
 	restored := liveOf(w.restored())
 	for name, rows := range map[string][]metadata.RemoteSegment{"the bucket": live, "a restore": restored} {
@@ -89,7 +93,7 @@ func (w *world) check() {
 func (b *broker) checkLog(name string) {
 	b.t.Helper()
 	l := b.log
-	state := fmt.Sprint(l.Name(), l.Segments(), b.logStart, manifest.IDsOf(b.cloud.live()))
+	state := fmt.Sprint(l.Name(), l.Segments(), b.logStart, l.LocalStart(), manifest.IDsOf(b.cloud.live()))
 	if state == b.logChecked && b != b.leader {
 		return
 	}
@@ -143,14 +147,7 @@ func isAborted(history []write, at int64) bool {
 func (w *world) compare(name string, r reading, history []write) {
 	w.t.Helper()
 	end := int64(len(history))
-	want := map[string]string{}
-	for at := w.logStart; at < end; at++ {
-		x := history[at]
-		marker := markerOf(history, at)
-		if x.key != "" && (x.producer == 0 || marker >= 0 && history[marker].commit) {
-			want[x.key] = x.value
-		}
-	}
+	want := w.stateOf(history)
 
 	got := map[string]string{}
 	for _, b := range r.batches {
@@ -168,9 +165,7 @@ func (w *world) compare(name string, r reading, history []write) {
 		}))
 	}
 
-	deleted := func(_, value string) bool { return value == "" }
-	maps.DeleteFunc(want, deleted)
-	maps.DeleteFunc(got, deleted)
+	maps.DeleteFunc(got, func(_, value string) bool { return value == "" })
 	if !maps.Equal(got, want) {
 		w.fail("below offset %d %s has %v, want %v", end, name, got, want)
 	}
@@ -184,4 +179,20 @@ func markerOf(history []write, at int64) int64 {
 		}
 	}
 	return -1
+}
+
+// stateOf returns the last committed value of each key in history, from the log start on.
+func (w *world) stateOf(history []write) map[string]string {
+	state := map[string]string{}
+	for at := w.logStart; at < int64(len(history)); at++ {
+		x, marker := history[at], markerOf(history, at)
+		switch {
+		case x.key == "" || x.producer != 0 && (marker < 0 || !history[marker].commit):
+		case x.value == "":
+			delete(state, x.key)
+		default:
+			state[x.key] = x.value
+		}
+	}
+	return state
 }

@@ -29,6 +29,8 @@ type cloud struct {
 	uploaded []metadata.RemoteSegment             // all intents, in their order
 	logStart int64
 	digests  map[uuid.UUID][]byte
+
+	compactions
 }
 
 var _ tier.Store = (*cloud)(nil)
@@ -65,6 +67,7 @@ func (c *cloud) setState(state metadata.SegmentState, ids ...uuid.UUID) {
 	for _, id := range ids {
 		row := c.rows[id]
 		row.State = state
+		row.ChangedAt = c.tick()
 		c.rows[id] = row
 	}
 }
@@ -121,6 +124,7 @@ func (c *cloud) LiveSegments(_ context.Context, _ metadata.TopicPartition, from 
 
 func (c *cloud) AddIntent(_ context.Context, row metadata.RemoteSegment) error {
 	row.State = metadata.SegmentIntent
+	row.ChangedAt = c.tick()
 	c.rows[row.ID] = row
 	c.uploaded = append(c.uploaded, row)
 	return nil
@@ -131,14 +135,16 @@ func (c *cloud) CommitSegment(ctx context.Context, row metadata.RemoteSegment, _
 }
 
 func (c *cloud) ReplaceSegments(_ context.Context, _ metadata.TopicPartition, _ metadata.BrokerID, _ int32,
-	old []uuid.UUID, by []metadata.RemoteSegment, _ string) error {
+	old []uuid.UUID, by []metadata.RemoteSegment, reason string) error {
 	if err := c.ask(); err != nil {
 		return err
 	}
 	c.setState(metadata.SegmentDoomed, old...)
 	for _, row := range by {
+		row.ChangedAt = c.tick()
 		c.rows[row.ID] = row
 	}
+	c.noteEdit(by, reason)
 
 	live := c.live()
 	for i := 1; i < len(live); i++ {

@@ -51,12 +51,18 @@ type action struct {
 	do     func()
 }
 
-// live takes random steps, and plays plots among them. Most histories are short, because a mistake
+// live plays a history below feature level 5 to its end.
+func (w *world) live(rnd *rand.Rand) {
+	w.play(rnd, w.actions(rnd), w.plots(rnd))
+	w.settle()
+}
+
+// play takes random steps, and plays plots among them. Most histories are short, because a mistake
 // shows best while the replicas still have old records. Each history leaves some kinds of steps out
 // and has more of others, for rare sequences are more likely then.
-func (w *world) live(rnd *rand.Rand) {
+func (w *world) play(rnd *rand.Rand, actions []action, plots []func() plot) {
 	var choices []func()
-	for _, a := range w.actions(rnd) {
+	for _, a := range actions {
 		factor := rnd.IntN(4)
 		if a.weight >= 6 {
 			factor = max(factor, 1)
@@ -75,7 +81,6 @@ func (w *world) live(rnd *rand.Rand) {
 		}
 	}
 
-	plots := w.plots(rnd)
 	noise := []int{1, 1, 2, 8}[rnd.IntN(4)] // at most so many steps, less one, follow each of a plot
 	for range 2 + rnd.IntN(4) {
 		for _, do := range plots[rnd.IntN(len(plots))]() {
@@ -87,7 +92,6 @@ func (w *world) live(rnd *rand.Rand) {
 			}
 		}
 	}
-	w.settle()
 }
 
 // actions lists what may happen.

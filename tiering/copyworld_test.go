@@ -1,6 +1,7 @@
 package tiering
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -41,6 +42,8 @@ type world struct {
 	producers int64           // the lowest id that is in use
 	steps     []string        // so far, for people
 	checked   string          // what the bucket had when it was last read
+
+	tiered *tieredWorld // nil below feature level 5
 }
 
 // A write is a record, or a marker. Each has a batch of its own, or shares one with the next.
@@ -59,6 +62,8 @@ type broker struct {
 	tier *Manager
 	full bool // its disk has no room for what only the bucket has
 
+	stale *config.Topic // its settings while it has not heard of the new ones; nil: it has
+
 	logChecked string // what the log and the bucket had when the log was last read
 }
 
@@ -66,7 +71,7 @@ func (b *broker) Key() metadata.TopicPartition { return b.key }
 
 func (b *broker) Topic() string { return "state" }
 
-func (b *broker) Config() *config.Topic { return b.config }
+func (b *broker) Config() *config.Topic { return cmp.Or(b.stale, b.config) }
 
 func (b *broker) Log() *commitlog.Log { return b.log }
 
@@ -147,6 +152,10 @@ func (b *broker) begin() {
 			return 1 << 30, 1 << 30
 		}})
 	b.tier.trimmer.LastCopies.Store(&map[metadata.TopicPartition]int64{}) // nothing is damaged
+	if b.tiered != nil {
+		b.upgrade()
+		b.learn()
+	}
 }
 
 // end removes the logs.
@@ -219,7 +228,7 @@ func (b *broker) roll() {
 
 // compact compacts what is sealed and stable, if the topic is compacted.
 func (b *broker) compact() {
-	if !b.config.CleanupCompact {
+	if c := b.Config(); !c.CleanupCompact || c.CompactsInBucket() {
 		return
 	}
 
@@ -253,6 +262,9 @@ func (w *world) wait() {
 	for _, b := range w.brokers {
 		b.fetch(w.leader.log.End())
 	}
+	if w.tiered != nil {
+		w.tiered.catchUp()
+	}
 	w.note("two hours pass")
 	w.now = w.now.Add(2 * time.Hour)
 }
@@ -261,7 +273,7 @@ func (w *world) wait() {
 func (b *broker) fetch(upTo int64) {
 	from := b.leader.log
 	if b.log.End() < from.LocalStart() {
-		at := from.FirstSegment()
+		at := from.FirstValid()
 		var epochs []commitlog.EpochEntry
 		var producers []byte
 		if from.LocalStart() > from.LogStart() {
@@ -320,6 +332,7 @@ func (w *world) elect(b *broker) {
 	if w.leader != nil {
 		b.fetch(w.leader.log.End())
 	}
+	b.learn()
 	if len(w.ended) == int(w.epoch) {
 		w.ended = append(w.ended, w.history)
 	}
@@ -336,6 +349,7 @@ func (w *world) upload(requests int) {
 	err := w.leader.tier.uploader.UploadSealed(w.t.Context(), w.leader)
 	w.cloud.left = unlimited
 	w.note("an upload:", err, "live:", w.cloud.describe())
+	w.leader.learn()
 	if !errors.Is(err, errAway) {
 		w.must(err)
 	}
@@ -387,6 +401,9 @@ func (w *world) retain(keep int64) {
 		b.fetch(w.leader.log.End())
 	}
 
+	if w.tiered != nil && v.LogStart > w.logStart {
+		w.tiered.consumers = nil
+	}
 	w.logStart = v.LogStart
 	w.cloud.logStart = v.LogStart
 	w.note("retention: the log starts at", v.LogStart)
@@ -400,6 +417,10 @@ func (w *world) retain(keep int64) {
 func (w *world) setPolicy(compact bool) {
 	w.note("compacted:", compact)
 	w.config = policy(compact)
+	if w.tiered != nil {
+		w.config = w.tiered.policy(compact)
+	}
+	w.leader.learn()
 }
 
 // loseDisk empties the disk of a broker.
@@ -421,6 +442,9 @@ func (w *world) rebuild(b *broker) {
 	w.must(b.log.SetLogStart(w.logStart))
 	w.note("the log goes on at", end)
 
+	if w.tiered != nil {
+		w.tiered.cutAt(end)
+	}
 	history := w.historyOf(w.cloud.live())
 	w.ended = append(w.ended, w.history)
 	w.history = make([]write, end) // nobody reads what is below the log start
@@ -443,6 +467,10 @@ func (w *world) rebuild(b *broker) {
 
 // restore loses Postgres and all disks.
 func (w *world) restore(b *broker) {
+	if w.tiered != nil { // the mixtures stand for restores, which package backup makes by lineage
+		w.rebuild(b)
+		return
+	}
 	w.cloud.rows = w.restored()
 	w.note("restored:", w.cloud.describe())
 	w.cloud.checkpoint()

@@ -95,6 +95,12 @@ func (m *Manager) SweepOnce(ctx context.Context) error { return m.sweeper.Delete
 // MergeOnce merges what can be merged now, while Run does not.
 func (m *Manager) MergeOnce(ctx context.Context) { _ = m.merger.MergePass(ctx) }
 
+// CompactOnce runs a pass over p if one is due, while Run does not.
+func (m *Manager) CompactOnce(ctx context.Context, p tier.Partition) error {
+	_, err := m.compactor.Compact(ctx, p)
+	return err
+}
+
 // UploadOnce uploads what p has sealed, while Run does not.
 func (m *Manager) UploadOnce(ctx context.Context, p tier.Partition) error {
 	return m.uploader.UploadSealed(ctx, p)

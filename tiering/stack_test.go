@@ -23,6 +23,7 @@ import (
 	"varve/commitlog/record"
 	"varve/internal/base/vfs"
 	"varve/internal/config"
+	"varve/internal/config/feature"
 	"varve/internal/store/postgres"
 	"varve/internal/test/testpg"
 	"varve/membership"
@@ -110,6 +111,10 @@ func startStackOn(t *testing.T, database string, set map[string]string, adjust .
 	}
 	cfg, err := config.NewBroker(own)
 	must(t, err)
+	if _, ok := set[atNewestLevel]; ok {
+		cfg = cfg.AtLevel(feature.Newest)
+		delete(set, atNewestLevel)
+	}
 	s.settings.Store(cfg)
 	s.replicas = replica.NewManager(replica.Config{Self: 1, Dirs: []*commitlog.Dir{dir},
 		Broker: s.settings.Load, Store: s.store, Restorer: s.tier, OnLead: s.tier.Led})
@@ -219,6 +224,9 @@ func (s *stack) set(name, value string) {
 
 // tierCompacted is the broker's setting for copies of compacted topics.
 const tierCompacted = "varve.tier.compacted"
+
+// atNewestLevel among the settings of a stack has compacted topics tiered. Otherwise the bucket gets a copy of them.
+const atNewestLevel = "level"
 
 // switchCopies changes varve.tier.compacted while the broker runs, and waits until it counts for
 // the topic, which has to be compacted.
