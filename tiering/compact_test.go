@@ -145,6 +145,25 @@ func TestTheBucketIsCompactedAndTheDiskTrimmed(t *testing.T) {
 	}
 }
 
+func TestReplicasLeaveATieredTopicAlone(t *testing.T) {
+	t.Parallel()
+	s := startCompacting(t, nil)
+	s.put("a=1", "a=2")
+	l := s.partition.Log()
+	eventually(t, func() bool { return l.Dirty(2, time.Now()).Due })
+	must(t, s.replicas.CompactOnce(t.Context()))
+	if l.Thinned() != 0 {
+		t.Fatal("the replica has compacted its log")
+	}
+
+	// Without uploads nothing else would.
+	s.set("remote.log.copy.disable", "true")
+	eventually(t, func() bool {
+		must(t, s.replicas.CompactOnce(t.Context()))
+		return l.Thinned() == 2
+	})
+}
+
 // Passes that follow each other within the lag of a standby leave no segment that is older.
 func TestLocalCopiesGoAlthoughTheirSegmentIsAlwaysNew(t *testing.T) {
 	t.Parallel()

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"varve/commitlog/record"
 	"varve/internal/base/reserve"
 	"varve/internal/config"
 	"varve/metadata"
@@ -323,6 +324,15 @@ func (x *tieredWorld) checkRows(name string, rows []metadata.RemoteSegment, star
 	end := manifest.TieredEnd(rows)
 	x.readBucket(&r, rows, end)
 	x.compare(name, r, x.history[:end])
+
+	// Without its marker, a transaction would stay open in a log that is made of these rows.
+	for _, b := range r.batches {
+		marker := markerOf(x.history[:end], b.BaseOffset())
+		isMarker := func(m record.Batch) bool { return m.BaseOffset() == marker }
+		if x.hasTxnRecords(b) && marker >= 0 && !slices.ContainsFunc(r.batches, isMarker) {
+			x.fail("%s has the record at offset %d without its marker", name, b.BaseOffset())
+		}
+	}
 }
 
 func describeRows(rows []metadata.RemoteSegment) (s string) {
