@@ -7,7 +7,9 @@ type testedMistake struct {
 	mistake
 }
 
-var testedMistakes = []testedMistake{
+var testedMistakes = append(generalMistakes, compactionMistakes...)
+
+var generalMistakes = []testedMistake{
 	// The simulation runs this code, but has not been seen to find these.
 	{"replica", "TestAFetchOfAnEarlierLeaderEpochAcknowledgesNothing", mistake{
 		"a fetch counts that was checked in an earlier leader epoch",
