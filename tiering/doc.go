@@ -23,7 +23,7 @@
 //	segment
 //	manifest, tail
 //	reader, tier, replay
-//	upload, retention, erase, merge, compact, repair, rebuild, clone, ship
+//	upload, retention, erase, merge, compact, repair, rebuild, clone, ship, pin
 //
 // Drivers are sub-packages named after what they depend on: file, minio, s3; buckettest is the
 // suite that all of them pass.

@@ -50,6 +50,9 @@ func (m *Manager) jobs() []jobs.Job {
 		return local
 	}
 
+	if pinner := m.pinner.Load(); pinner != nil {
+		local = append(local, jobs.Job{Name: "pin", Every: min(task, time.Second), RunOnce: pinner.PinPass})
+	}
 	return append(append(local, m.tailJobs()...), []jobs.Job{
 		{Name: "manifest-cache", Every: task, RunOnce: m.state.Catalog.Preload},
 		{Name: "damage-check", Every: task, RunOnce: m.trimmer.KeepLastCopies},

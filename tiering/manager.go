@@ -2,6 +2,7 @@ package tiering
 
 import (
 	"context"
+	"sync/atomic"
 
 	"varve/commitlog"
 	"varve/internal/base/jobs"
@@ -9,6 +10,7 @@ import (
 	"varve/replica"
 	"varve/tiering/internal/compact"
 	"varve/tiering/internal/merge"
+	"varve/tiering/internal/pin"
 	"varve/tiering/internal/rebuild"
 	"varve/tiering/internal/repair"
 	"varve/tiering/internal/retention"
@@ -45,6 +47,7 @@ type Manager struct {
 	repairer  *repair.Repairer
 	restorer  *rebuild.Restorer
 	gaps      *rebuild.GapCloser
+	pinner    atomic.Pointer[pin.Pinner] // nil without a disk cache
 
 	shipper     *ship.Shipper // nil without tail objects
 	tailSweeper *ship.Sweeper

@@ -6,6 +6,7 @@ import (
 	"varve/commitlog"
 	"varve/internal/table/source"
 	"varve/metadata"
+	"varve/tiering/internal/pin"
 	"varve/tiering/internal/reader"
 )
 
@@ -16,9 +17,13 @@ type ReaderConfig = reader.Config
 // Close comes after the last call.
 type Reader struct{ reader *reader.Reader }
 
-// NewReader returns a reader of what m knows to be live.
+// NewReader returns a reader of what m knows to be live. If it has a disk cache, and m does not run yet, m pins small
+// compacted partitions there.
 func NewReader(m *Manager, cfg ReaderConfig) *Reader {
 	m.state.Catalog.SetCacheBytes(cfg.MemoryBytes / 8)
+	if cfg.Disk != nil && m.pinner.Load() == nil {
+		m.pinner.Store(pin.New(m.state, cfg.Disk))
+	}
 	return &Reader{reader.New(m.state.Catalog, m.state, cfg)}
 }
 

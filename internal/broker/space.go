@@ -14,10 +14,16 @@ func (b *broker) cacheBytes() int64 {
 	return b.cfg.TierCacheBytes
 }
 
-// freeSpace is disks.Sweeper.DropKept, unless emptying the disk cache at least doubles the free space.
+// minReclaimedPins is how much has to be pinned for a full disk to take it. Less would not help producers.
+const minReclaimedPins = 1 << 20
+
+// freeSpace is disks.Sweeper.DropKept, unless the disk cache can at least double the free space.
 func (b *broker) freeSpace(path string) (logs int) {
-	if _, usable := diskspace.Space(path); path == b.cfg.LogDirs[0] && b.cache.Bytes() > usable {
-		if b.cache.Clear() == nil {
+	_, usable := diskspace.Space(path)
+	reclaimer := cacheReclaimer{b.cfg.LogDirs[0], b.cache}
+	kept := min(b.cache.PinnedBytes(), minReclaimedPins)
+	if spare := reclaimer.Reclaimable(path) - kept; spare > max(usable, 0) {
+		if freed := reclaimer.Reclaim(path, max(usable, 1)); freed > 0 {
 			return 0
 		}
 	}
@@ -38,14 +44,15 @@ func (c cacheReclaimer) Reclaimable(dir string) int64 {
 	return c.cache.Bytes()
 }
 
-// Reclaim implements reserve.Reclaimer. It empties the whole cache.
-func (c cacheReclaimer) Reclaim(dir string, _ int64) int64 {
-	bytes := c.Reclaimable(dir)
-	if bytes == 0 {
+// Reclaim implements reserve.Reclaimer. It drops all unpinned chunks, and then as few partitions as it can.
+func (c cacheReclaimer) Reclaim(dir string, bytes int64) int64 {
+	if dir != c.dir {
 		return 0
 	}
-	if err := c.cache.Clear(); err != nil {
+	freed := max(c.cache.Bytes()-c.cache.PinnedBytes(), 0)
+	if freed > 0 && c.cache.ClearUnpinned() != nil {
 		return 0
 	}
-	return bytes
+	unpinned, _ := c.cache.UnpinLargest(bytes - freed) // 0 after an error
+	return freed + unpinned
 }

@@ -194,6 +194,6 @@ func (b *broker) drills(bucket tiering.Bucket, onDuty func(context.Context) bool
 func (b *broker) eraser() *tiering.Eraser {
 	return tiering.NewEraser(b.tier, tiering.EraserConfig{Store: b.store, Dirs: b.dirs,
 		Rate:       func() int64 { return b.current().EraseBytesPerSecond },
-		ClearCache: b.cache.Clear, AwaitCopies: b.deadLetters.AwaitCopies,
+		ClearCache: b.cache.ClearUnpinned, UnpinTopic: b.cache.UnpinTopic, AwaitCopies: b.deadLetters.AwaitCopies,
 		Tables: b.tables.newErasure, TableWork: &b.tables.work})
 }

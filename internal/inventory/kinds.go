@@ -161,10 +161,11 @@ var Kinds = []Kind{{
 		Erase:   step("rewrites segments, empties journals, and waits for temporary files to go"),
 		Verify:  none("each broker scrubs its own disks")},
 }, {
-	Name:  Cache,
-	Files: []string{"remote-log-index-cache/{id}-{n}.(chunk|tmp)"},
+	Name: Cache,
+	Files: []string{"remote-log-index-cache/{id}-{n}.(chunk|tmp)",
+		"remote-log-index-cache/{id}-{n}-{id}-{n}.(pinned|tmp)"},
 	Roles: Roles{Backup: temporary, Restore: temporary, Collect: noObjects,
-		Erase: with(Logs, "it is emptied"), Verify: none("each read checks a checksum")},
+		Erase: with(Logs, "it is emptied, except for what is pinned of other topics"), Verify: none("each read checks a checksum")},
 }, {
 	Name: Probes,
 	Keys: []string{"varve-check-({id}|liveness|liveness-response)"},

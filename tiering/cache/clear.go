@@ -4,11 +4,23 @@ import (
 	"path/filepath"
 
 	"varve/internal/base/lru"
+	"varve/metadata"
 )
 
-// Clear removes every chunk from the disk, also those that wait to be written. A chunk that is on
-// its way from the bucket meanwhile counts as offered for the first time, and is not kept.
+// Clear removes every file from the disk, also the pinned ones.
 func (d *Disk) Clear() error {
+	if d == nil {
+		return nil
+	}
+	if err := d.unpin(func(metadata.TopicPartition, Key) bool { return true }); err != nil {
+		return err
+	}
+	return d.ClearUnpinned()
+}
+
+// ClearUnpinned removes the chunks that are not pinned, also those that wait to be written. A chunk that is on
+// its way from the bucket meanwhile counts as offered for the first time, and is not kept.
+func (d *Disk) ClearUnpinned() error {
 	if d == nil {
 		return nil
 	}
@@ -25,6 +37,9 @@ func (d *Disk) Clear() error {
 		return err
 	}
 	for _, e := range entries {
+		if _, k, ok := parsePinned(e.Name()); ok && d.IsPinned(k) {
+			continue
+		}
 		if err := d.fs.RemoveAll(filepath.Join(d.dir, e.Name())); err != nil {
 			return err
 		}

@@ -80,6 +80,10 @@ type Disk struct {
 		sync.Mutex
 		files lru.List[Key, int64] // lengths, which are the weights
 		seen  lru.List[Key, struct{}]
+
+		pins        map[Key]pin
+		pinnedBytes int64
+		generation  int64 // see PinGeneration
 	}
 }
 
@@ -99,6 +103,7 @@ type Options struct {
 // ends it.
 func Open(dir string, o Options) (*Disk, error) {
 	d := &Disk{dir: dir, capacity: o.Capacity, fs: o.FS, log: o.Logger, writes: make(chan write, maxQueue)}
+	d.mu.pins = map[Key]pin{}
 	if d.fs == nil {
 		d.fs = vfs.OS()
 	}
@@ -133,14 +138,24 @@ func (d *Disk) load() error {
 	var all []found
 	for _, e := range entries {
 		k, ok := parseKey(e.Name())
+		owner, pinnedKey, isPinned := parsePinned(e.Name())
 		info, err := e.Info()
-		if !ok || err != nil || !info.Mode().IsRegular() {
+		if !ok && !isPinned || err != nil || !info.Mode().IsRegular() {
 			if err := d.fs.RemoveAll(filepath.Join(d.dir, e.Name())); err != nil {
 				return err
 			}
 			continue
 		}
-		all = append(all, found{k, info.Size(), info.ModTime()})
+		if isPinned {
+			d.addPinLocked(pinnedKey, newPin(owner, info.Size()))
+		} else {
+			all = append(all, found{k, info.Size(), info.ModTime()})
+		}
+	}
+
+	// The capacity may have been lowered.
+	if _, err := d.UnpinLargest(d.mu.pinnedBytes - d.PinCapacity()); err != nil {
+		return err
 	}
 
 	// The files that were written last were used last, as far as anybody knows.
@@ -186,11 +201,15 @@ func (d *Disk) Get(k Key, length int, crc uint32) []byte {
 	_, ok = d.mu.files.Remove(k)
 	d.mu.Unlock()
 	if ok { // or it was evicted a moment ago
-		d.log.Warn("damaged file of the disk cache dropped", "path", path, "error", err,
-			"hint", "nothing to do: its records come from the bucket again")
+		d.warnDamaged(path, err)
 		_ = d.fs.Remove(path)
 	}
 	return nil
+}
+
+func (d *Disk) warnDamaged(path string, err error) {
+	d.log.Warn("damaged file of the disk cache dropped", "path", path, "error", err,
+		"hint", "nothing to do: its records come from the bucket again")
 }
 
 // Offer notes that the bucket has brought a chunk, and keeps the chunk the second time. data may
@@ -213,7 +232,7 @@ func (d *Disk) Offer(k Key, data []byte) {
 func (d *Disk) admit(k Key, size int64) (keep bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if size > d.capacity || d.mu.files.Has(k) {
+	if _, pinned := d.mu.pins[k]; pinned || size > d.capacity || d.mu.files.Has(k) {
 		return false
 	}
 
@@ -262,17 +281,20 @@ func writeThrough(f *vfs.File, data []byte) error {
 	return nil
 }
 
-// store writes one chunk and evicts what has no room any more. The file has its name once it is
-// whole; a crash may leave it without its bytes, which Get finds out: nothing is synced.
-func (d *Disk) store(w write) error {
-	path := filepath.Join(d.dir, w.key.file())
-	tmp := strings.TrimSuffix(path, suffix) + ".tmp"
+// writeFile gives a file its name once it is whole. Unless it is synced, a crash may leave it without its bytes,
+// which Get finds out.
+func (d *Disk) writeFile(name string, data []byte, synced bool) error {
+	path := filepath.Join(d.dir, name)
+	tmp := strings.TrimSuffix(path, filepath.Ext(path)) + ".tmp"
 	f, err := d.fs.Create(tmp)
 	if err != nil {
 		return err
 	}
 
-	err = writeThrough(f, w.data)
+	err = writeThrough(f, data)
+	if err == nil && synced {
+		err = f.Sync()
+	}
 	if closeErr := f.Close(); err == nil {
 		err = closeErr
 	}
@@ -281,6 +303,13 @@ func (d *Disk) store(w write) error {
 	}
 	if err != nil {
 		_ = d.fs.Remove(tmp)
+	}
+	return err
+}
+
+// store writes one chunk and evicts what has no room any more.
+func (d *Disk) store(w write) error {
+	if err := d.writeFile(w.key.file(), w.data, false); err != nil {
 		return err
 	}
 
@@ -295,7 +324,7 @@ func (d *Disk) store(w write) error {
 func (d *Disk) evict() error {
 	for {
 		d.mu.Lock()
-		if d.mu.files.Weight() <= d.capacity {
+		if d.mu.files.Weight() <= max(d.capacity-d.mu.pinnedBytes, 0) {
 			d.mu.Unlock()
 			return nil
 		}
@@ -315,10 +344,10 @@ func (d *Disk) Bytes() int64 {
 	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	return d.mu.files.Weight()
+	return d.mu.files.Weight() + d.mu.pinnedBytes
 }
 
-// Has reports whether a chunk is there, which is no use of it. A nil *Disk has none.
+// Has reports whether an unpinned chunk is there, which is no use of it. A nil *Disk has none.
 func (d *Disk) Has(k Key) bool {
 	if d == nil {
 		return false

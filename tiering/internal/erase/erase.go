@@ -71,6 +71,8 @@ type EraserConfig struct {
 	Store      Erasures
 	Dirs       []*commitlog.Dir
 	ClearCache func() error // empties the disk cache
+	// UnpinTopic removes what the disk cache has pinned of a topic. It may be nil if ClearCache does that, too.
+	UnpinTopic func(metadata.TopicID) error
 	// AwaitCopies waits until the records of a topic that were read for dead letters have left memory. May be nil.
 	AwaitCopies func(context.Context, metadata.TopicID) error
 	// Tables begins an erasure in a topic's tables, and TableWork is what the broker does for them. Both may be nil.
@@ -562,6 +564,11 @@ func (e *Eraser) clearRest(ctx context.Context, j *erasureJob) error {
 	}
 	if err := e.cfg.ClearCache(); err != nil {
 		return fmt.Errorf("emptying the disk cache: %w", err)
+	}
+	if e.cfg.UnpinTopic != nil {
+		if err := e.cfg.UnpinTopic(j.Topic); err != nil {
+			return fmt.Errorf("emptying the disk cache: %w", err)
+		}
 	}
 
 	// This comes last: whatever is read from now on lacks the keys.

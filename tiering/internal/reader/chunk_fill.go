@@ -31,7 +31,7 @@ func (r *Reader) startLoad(p Place, c class, seek bool) (<-chan struct{}, error)
 	}
 
 	// It is queued here, so that the chunks of a consumer get their memory in order.
-	l := &load{key: key, size: int64(p.Table.Chunks[p.Chunk].Length), class: c, onDisk: r.cfg.Disk.Has(key)}
+	l := &load{key: key, size: int64(p.Table.Chunks[p.Chunk].Length), class: c, onDisk: r.isOnDisk(p)}
 	if p.Table.StoredEnds != nil {
 		_, l.compressed = p.Table.StoredRange(p.Chunk)
 		l.size += l.compressed
@@ -55,8 +55,8 @@ func (r *Reader) startLoad(p Place, c class, seek bool) (<-chan struct{}, error)
 
 // fetch returns the checked bytes of a chunk, from the disk cache or by so many GETs.
 func (r *Reader) fetch(p Place, ranges int) ([]byte, error) {
-	row, key, c := p.Row(), p.key(), p.Table.Chunks[p.Chunk]
-	if data := r.cfg.Disk.Get(key, int(c.Length), c.CRC32C); data != nil {
+	row, key := p.Row(), p.key()
+	if data := r.fromDisk(p); data != nil {
 		r.metrics.diskHits.Inc()
 		return data, nil
 	}

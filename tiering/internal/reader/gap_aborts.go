@@ -36,7 +36,7 @@ func (r *Reader) abortsBeforeGap(rows *manifest.Index, row *metadata.RemoteSegme
 	}
 
 	wait, err := r.tableGets.start(key, func(ctx context.Context) error {
-		b, err := segment.FetchState(ctx, r.cfg.Bucket, row)
+		b, err := r.fetchBundle(ctx, r.cfg.Bucket, row, segment.FetchState)
 		if errors.Is(err, objstore.ErrNotFound) && !segment.IsWithdrawn(row) {
 			r.catalog.Suspects.Add(row.ID, err)
 			b, err = &segment.Bundle{}, nil // a segment stays readable without its index
@@ -77,7 +77,7 @@ func (r *Reader) endedUnseen(ctx context.Context, row *metadata.RemoteSegment, b
 	if err != nil {
 		return nil, r.failed(row, err)
 	}
-	behind, err := segment.FetchState(ctx, r.cfg.Bucket, next)
+	behind, err := r.fetchBundle(ctx, r.cfg.Bucket, next, segment.FetchState)
 	if err != nil {
 		return nil, r.failed(next, err)
 	}

@@ -261,7 +261,7 @@ func (r *Reader) table(row *metadata.RemoteSegment) (*segment.Bundle, <-chan str
 	}
 
 	wait, err := r.tableGets.start(row.ID, func(ctx context.Context) error {
-		b, err := segment.FetchTable(ctx, r.store, row)
+		b, err := r.fetchBundle(ctx, r.store, row, segment.FetchTable)
 
 		// The bytes of the segment can stand in for a lost index. They do not tell which
 		// transactions were aborted, so a segment with such transactions needs its index.
@@ -297,7 +297,7 @@ func (r *Reader) CachedBytes(row *metadata.RemoteSegment) (bytes int64) {
 	}
 	for i, chunk := range table.Chunks {
 		key := keyOf(table, row, i)
-		if r.chunks.has(key) || r.cfg.Disk.Has(key) {
+		if r.chunks.has(key) || r.cfg.Disk.Has(key) || r.cfg.Disk.IsPinned(PinnedKey(row, i)) {
 			bytes += int64(chunk.Length)
 		}
 	}

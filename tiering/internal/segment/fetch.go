@@ -222,6 +222,11 @@ func readIdx(ctx context.Context, b objstore.Bucket, row *metadata.RemoteSegment
 	return data, err
 }
 
+// ReadIdxObject returns the unchecked bytes of a live segment's .idx object.
+func ReadIdxObject(ctx context.Context, b objstore.Bucket, row *metadata.RemoteSegment) ([]byte, error) {
+	return readIdx(ctx, b, row, 0, row.IdxBytes)
+}
+
 // BrokenIdx returns the error for a bundle that cannot be decoded.
 func BrokenIdx(row *metadata.RemoteSegment, err error) error {
 	return kafkaerr.New(kerr.KafkaStorageError, "%w", &objstore.ObjectError{Op: "decode", Key: IdxKey(row), Err: err})

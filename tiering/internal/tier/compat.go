@@ -43,6 +43,7 @@ func adapt(ledger manifest.Ledger) (Store, Unsupported) {
 		or[lossLedger](ledger, absent{}),
 		or[shareOffsets](ledger, absent{}),
 		or[uploadRequests](ledger, absent{}),
+		or[liveFingerprints](ledger, absent{}),
 		or[compactionStore](ledger, absent{}),
 	}, Unsupported{Pages: !hasPages, Tails: !hasReports || !hasNames, Compaction: !compacts}
 }
@@ -69,6 +70,7 @@ type adapted struct {
 	lossLedger
 	shareOffsets
 	uploadRequests
+	liveFingerprints
 	compactionStore
 }
 
@@ -178,6 +180,10 @@ func (absent) FirstUnfinished(context.Context, metadata.TopicPartition) (int64, 
 
 func (absent) WantUploads(context.Context, metadata.TopicID, []int32) error {
 	return nil
+}
+
+func (absent) LiveFingerprints(context.Context, []metadata.TopicPartition) (map[metadata.TopicPartition]int64, error) {
+	return nil, nil
 }
 
 func (absent) CompactionState(context.Context, metadata.TopicPartition) (compaction.State, time.Time, error) {

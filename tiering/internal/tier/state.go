@@ -126,11 +126,11 @@ func NewState(cfg Config) *State {
 			MinFree: func(total int64) int64 { return MinFree(cfg.MinFree, total) }})
 	}
 	s.WakeUploads, s.Commits = jobs.NewSignal(), cfg.Commits
-	s.Uploads = s.newAttempts(cfg.TaskInterval)
-	s.RemoteRepairs = s.newAttempts(cfg.TaskInterval)
-	s.LocalRepairs = s.newAttempts(cfg.TaskInterval)
-	s.Merges = s.newAttempts(cfg.RetentionInterval)
-	s.Compactions = s.newAttempts(cfg.TaskInterval)
+	s.Uploads = s.NewAttempts(cfg.TaskInterval)
+	s.RemoteRepairs = s.NewAttempts(cfg.TaskInterval)
+	s.LocalRepairs = s.NewAttempts(cfg.TaskInterval)
+	s.Merges = s.NewAttempts(cfg.RetentionInterval)
+	s.Compactions = s.NewAttempts(cfg.TaskInterval)
 	s.degradedLog.Interval = time.Minute
 	s.Removed.lag = cfg.StandbyLag
 
@@ -187,7 +187,8 @@ func (s *State) ReportSuspects(ctx context.Context) error {
 	return nil
 }
 
-func (s *State) newAttempts(interval time.Duration) *Attempts {
+// NewAttempts returns the Attempts of a job that runs at this interval.
+func (s *State) NewAttempts(interval time.Duration) *Attempts {
 	return jobs.NewPartitions(interval, func(tp metadata.TopicPartition) string {
 		return fmt.Sprintf("%s-%d", s.TopicName(tp), tp.Partition)
 	})

@@ -21,6 +21,7 @@ type Store interface {
 	lossLedger
 	shareOffsets
 	uploadRequests
+	liveFingerprints
 }
 
 // tailReports say how far brokers have shipped, and which tail objects segments have replaced.
@@ -59,6 +60,11 @@ type lossLedger interface {
 // shareOffsets say which records share groups still need.
 type shareOffsets interface {
 	FirstUnfinished(ctx context.Context, tp metadata.TopicPartition) (int64, error)
+}
+
+// liveFingerprints tell a follower that the segments of a partition have changed. One that is left out may have.
+type liveFingerprints interface {
+	LiveFingerprints(ctx context.Context, of []metadata.TopicPartition) (map[metadata.TopicPartition]int64, error)
 }
 
 // uploadRequests are how a follower asks leaders to upload.
