@@ -91,6 +91,7 @@ test-bench: build ## whether the measures of long histories and sustained loads 
 	go run ./bench -pairs 1 -history-partitions 60 -history-segments 1200 -fork-gib 16 -measures restore,segments,checkpoints,fork
 	go run ./bench -pairs 1 -aged-partitions 6 -aged-segments 3000 -aged-files 300 -measures aged
 	go run ./bench -pairs 1 -length 3s -size 200 -systems varve -measures live-replay,live-erase,max-batches
+	go run ./bench -pairs 1 -length 1s -size 100 -measures amplification,state-restore
 
 # Counted, not timed: when -fuzztime is a duration, go's coordinator may report its own deadline as a failure (golang/go#75804).
 FUZZ_INPUTS ?= 20000

@@ -31,6 +31,10 @@ func operations() (all []measure) {
 
 		// Compression.
 		compressionOperation(),
+
+		// Compaction.
+		amplificationOperation(),
+		stateRestoreOperation(),
 	} {
 		all = append(all, measure{name: op.name, about: op.about, systems: []string{"varve"}, operation: &op})
 	}
