@@ -11,7 +11,7 @@ import (
 
 	"varve/commitlog"
 	"varve/metadata"
-	"varve/tiering/internal/tier"
+	"varve/tiering/internal/logcopy"
 	"varve/tiering/internal/upload"
 )
 
@@ -48,8 +48,8 @@ func TestACopyGrowsWhileDamagePreventsANewOne(t *testing.T) {
 	t.Parallel()
 	for name, makeDue := range map[string]func(*world){
 		"it is outgrown": func(w *world) {
-			w.leader.tier.state.Copies.Change(w.key, w.now,
-				func(s *tier.CopyState) { s.Since = w.now.Add(-2 * upload.CopyAge) })
+			w.leader.tier.copier.States.Change(w.key, w.now,
+				func(s *logcopy.State) { s.Since = w.now.Add(-2 * logcopy.CopyAge) })
 		},
 		"an object is damaged":   func(w *world) { w.leader.tier.state.Copies.NoteDamage(w.key, w.cloud.live()[0].ID) },
 		"the policy is set back": func(w *world) { w.setPolicy(false) },

@@ -12,8 +12,8 @@ import (
 
 	"varve/commitlog"
 	"varve/metadata"
+	"varve/tiering/internal/logcopy"
 	"varve/tiering/internal/manifest"
-	"varve/tiering/internal/upload"
 )
 
 // crash has the broker go on with the files that its log has now, and without a checkpoint.
@@ -136,7 +136,7 @@ func TestASlowBucketDoesNotFillTheDisk(t *testing.T) {
 		Ownership: s.Ownership, Manifest: w.cloud, Store: w.cloud, Catalog: s.Catalog, Now: s.Now, Logger: s.Log})
 	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
 	defer cancel()
-	if err := a.tier.uploader.UploadSealed(ctx, a); !errors.Is(err, upload.ErrDiskFills) {
+	if err := a.tier.uploader.UploadSealed(ctx, a); !errors.Is(err, logcopy.ErrDiskFills) {
 		t.Fatalf("the upload has ended with %v", err)
 	}
 	if d := a.dirty(); !d.Due {

@@ -24,6 +24,7 @@
 //	manifest, tail
 //	reader, tier, replay
 //	upload, retention, erase, merge, compact, repair, rebuild, clone, ship, pin
+//	logcopy
 //
 // Drivers are sub-packages named after what they depend on: file, minio, s3; buckettest is the
 // suite that all of them pass.

@@ -9,6 +9,7 @@ import (
 	"varve/metadata"
 	"varve/replica"
 	"varve/tiering/internal/compact"
+	"varve/tiering/internal/logcopy"
 	"varve/tiering/internal/merge"
 	"varve/tiering/internal/pin"
 	"varve/tiering/internal/rebuild"
@@ -38,6 +39,7 @@ type Manager struct {
 	runner *jobs.Runner
 
 	uploader  *upload.Uploader
+	copier    *logcopy.Copier
 	trimmer   *retention.Trimmer
 	expediter *retention.Expediter
 	enforcer  *retention.Enforcer
@@ -65,6 +67,9 @@ func New(cfg Config) *Manager {
 	m.expediter = retention.NewExpediter(m.trimmer)
 	m.enforcer = retention.NewEnforcer(m.trimmer)
 	m.uploader = upload.NewUploader(s, m.repairer.RepairFromBucket, m.trimmer.UpdateFollower)
+	m.copier = &logcopy.Copier{Uploader: m.uploader}
+	m.uploader.Copier = m.copier
+	s.Copies = m.copier.AsCopies()
 	m.restorer = rebuild.NewRestorer(s, m.uploader.SavePassed)
 	m.wireTail()
 	return m

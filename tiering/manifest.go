@@ -1,15 +1,18 @@
 package tiering
 
-import "varve/tiering/internal/manifest"
+import (
+	"varve/tiering/internal/logcopy"
+	"varve/tiering/internal/manifest"
+)
 
 // A CopyChain is one state of a compacted log.
-type CopyChain = manifest.CopyChain
+type CopyChain = logcopy.CopyChain
 
 // Found is what a restore knows of one partition.
-type Found = manifest.Found
+type Found = logcopy.Found
 
 // CopyChains returns the states of the log that the bucket has, the best one first.
-func CopyChains(f Found) []*CopyChain { return manifest.CopyChains(f) }
+func CopyChains(f Found) []*CopyChain { return logcopy.CopyChains(f) }
 
 // Imports is where the segments of topics are recorded that come from another cluster.
 type Imports = manifest.Imports

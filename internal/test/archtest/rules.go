@@ -66,7 +66,7 @@ var partOrder = map[string]map[string]int{
 		"reconcile": 13, "restore": 14, "schemas": 3, "tables": 3, "losses": 3, "mirrors": 10, "postgres": 15},
 	"tiering/internal": {"segment": 2, "manifest": 3, "tail": 3, "reader": 4, "tier": 4,
 		"replay": 4, "upload": 5, "retention": 5, "rebuild": 5, "clone": 5, "ship": 5,
-		"erase": 5, "merge": 5, "compact": 5, "pin": 5, "repair": 5},
+		"erase": 5, "merge": 5, "compact": 5, "pin": 5, "repair": 5, "logcopy": 6},
 }
 
 const whyPartOrder = "a part of the metadata store or the tier imports only those of lower rank in partOrder, so " +

@@ -100,7 +100,7 @@ func (t *Trimmer) Covered(p tier.Partition) tier.Coverage {
 	if c.Since != p.LeaderEpoch() || c.Copied || t.Config.Refused() {
 		return tier.Coverage{}
 	}
-	if l := p.Log(); l.Thinned() > l.FirstSegment() && c.Seam.Thinned != l.Thinned() { // see findSeam
+	if l := p.Log(); l.Thinned() > l.FirstSegment() && c.Seam.Thinned != l.Thinned() { // see tier.Seam
 		return tier.Coverage{}
 	}
 	return t.LastCopies.limit(p.Key(), c.SharedWith(p.Log().Epochs()))

@@ -31,14 +31,14 @@ type Bundle struct {
 	Producers    []byte // the producer snapshot at Segment.EndOffset
 	LeaderEpochs []commitlog.EpochEntry
 	// Copy is set if the segment was uploaded with a whole compacted log, and counts only together
-	// with the others (see updateCopy). The last one of them lists the ids of all segments that are
+	// with the others (see logcopy/update.go). The last one of them lists the ids of all segments that are
 	// live with it, and its own. In the others it is empty, but not nil. Only Describe reads it:
 	// whatever else is made of a bundle is another segment, which no list names.
 	Copy []uuid.UUID
 	// Lineage is nil in the objects of 4e95ecd and 86d9cafb. The Publisher sets it.
 	Lineage *Lineage
 	// MayLackOpen is true if Producers may lack a transaction that is open at the segment's end.
-	// Unlike Copy, it passes to every bundle that is made from this one (see upload/copyaborts.go).
+	// Unlike Copy, it passes to every bundle that is made from this one (see logcopy/aborts.go).
 	MayLackOpen bool
 	// TxnEnds tell how the open transactions of Producers have ended, as far as that is known.
 	TxnEnds []commitlog.TxnEnd

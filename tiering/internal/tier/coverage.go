@@ -31,7 +31,7 @@ type Coverage struct {
 	// Copied is true if the bucket has a copy of a log that was compacted when it was made. Then
 	// no local segment may go, whatever the range is: beside others, it may lack a tombstone.
 	Copied bool
-	Seam   seam // where a log that was compacted may begin
+	Seam   Seam // where a log that was compacted may begin
 	// early is the range that the bucket has right before the first passed gap, which may be empty.
 	// It is nil without such a gap.
 	early *manifest.Gap
@@ -156,7 +156,7 @@ func (s *State) UpdateCoverage(ctx context.Context, p Partition, epoch int32,
 	c.Settled = SettledEnd(rows, s.Config.StandbyLag, s.Now())
 	c.Since = epoch
 	c.Copied = manifest.IsCopy(rows, p.Log().FirstSegment())
-	c.Seam = s.findSeam(ctx, p, rows, c)
+	c.Seam = s.Copies.FindSeam(ctx, p, rows, c)
 	s.Coverages.Set(p.Key(), c)
 	return c, nil
 }

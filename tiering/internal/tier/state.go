@@ -69,7 +69,7 @@ type State struct {
 	Trimming   sync.Mutex // held while local copies are dropped, from the question whether the bucket has them on
 	Coverages  coverages
 	Unrepaired unrepaired
-	Copies     copyStates
+	Copies     Copies // set before the first use
 	Removed    Removals
 
 	degradedLog rate.Sometimes

@@ -1,3 +1,2 @@
-// Package upload brings sealed segments into the bucket, and keeps the copies of compacted logs up to
-// date (compacted.go).
+// Package upload brings sealed segments into the bucket. It leaves logs that were compacted on a disk to a Copier.
 package upload

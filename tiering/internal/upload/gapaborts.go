@@ -27,7 +27,7 @@ type borders struct {
 }
 
 // bordersOf returns the borders of an upload of part, which is of l. rows are the live segments.
-func bordersOf(l *commitlog.Log, rows []metadata.RemoteSegment, part segmentPart) borders {
+func bordersOf(l *commitlog.Log, rows []metadata.RemoteSegment, part SegmentPart) borders {
 	b := borders{gapFrom: part.from, from: part.from, to: part.to}
 	for _, s := range l.Segments() {
 		if s.BaseOffset == part.base {
@@ -79,7 +79,7 @@ func checkDoubts(ctx context.Context, p tier.Partition, b borders) (holed bool, 
 }
 
 // listAcross adds to the transaction index of u the aborts that its neighbours need. u lies at b.
-func (u *upload) listAcross(l *commitlog.Log, b borders) error {
+func (u *Upload) listAcross(l *commitlog.Log, b borders) error {
 	var before, behind []commitlog.AbortedTxn
 	var err error
 	if b.gapFrom < b.from {

@@ -64,7 +64,7 @@ func (up *Uploader) uploadPassed(ctx context.Context, p tier.Partition, epoch in
 			continue
 		}
 
-		err = up.UploadSegment(ctx, p, epoch, segmentPart{base, part.From, part.To}, rows, false)
+		err = up.UploadSegment(ctx, p, epoch, SegmentPart{base, part.From, part.To}, rows, false)
 		if errors.Is(err, ErrDoubtful) {
 			continue
 		}

@@ -25,12 +25,12 @@ func (up *Uploader) isThrottled(p tier.Partition, rows []metadata.RemoteSegment)
 	if !up.throttle.Exceeded() || p.Config().RemoteCopyDisabled {
 		return false
 	}
-	_, _, ok := nextUpload(p.Log().Segments(), manifest.TieredEnd(rows), p.Offsets(), up.RequestedEnd(p))
+	_, _, ok := NextUpload(p.Log().Segments(), manifest.TieredEnd(rows), p.Offsets(), up.RequestedEnd(p))
 	return ok
 }
 
-// charge counts u, which is about to be sent, for the rate limit, and sets its concurrency.
-func (up *Uploader) charge(u *upload) {
+// Charge counts u, which is about to be sent, for the rate limit, and sets its concurrency.
+func (up *Uploader) Charge(u *Upload) {
 	up.throttle.Charge(u.Segment.LogBytes)
 	u.Concurrency = maxConcurrency
 	if rate := up.Config.CopyRate; rate != nil {

@@ -48,14 +48,14 @@ func (up *Uploader) backlog(ctx context.Context, p tier.Partition, epoch int32, 
 // segments.
 func (up *Uploader) uploadRemoved(ctx context.Context, p tier.Partition, epoch int32, rows []metadata.RemoteSegment,
 	logStart int64) (found bool, err error) {
-	return up.uploadRemovedWith(ctx, p, epoch, rows, logStart, func(part segmentPart) error {
+	return up.UploadRemovedWith(ctx, p, epoch, rows, logStart, func(part SegmentPart) error {
 		return up.UploadSegment(ctx, p, epoch, part, rows, false)
 	})
 }
 
-// uploadRemovedWith is uploadRemoved with the function that uploads a part of a segment.
-func (up *Uploader) uploadRemovedWith(ctx context.Context, p tier.Partition, epoch int32, rows []metadata.RemoteSegment,
-	logStart int64, upload func(segmentPart) error) (found bool, err error) {
+// UploadRemovedWith is uploadRemoved with the function that uploads a part of a segment.
+func (up *Uploader) UploadRemovedWith(ctx context.Context, p tier.Partition, epoch int32, rows []metadata.RemoteSegment,
+	logStart int64, upload func(SegmentPart) error) (found bool, err error) {
 	tiered := manifest.TieredEnd(rows)
 	removed, from, err := up.backlog(ctx, p, epoch, tiered, logStart)
 	if err != nil {
@@ -67,7 +67,7 @@ func (up *Uploader) uploadRemovedWith(ctx context.Context, p tier.Partition, epo
 	}
 
 	// Records that clients can read have no other copy than those on the disks while they wait.
-	_, _, readableWaits := nextUpload(p.Log().Segments(), tiered, p.Offsets(), up.RequestedEnd(p))
+	_, _, readableWaits := NextUpload(p.Log().Segments(), tiered, p.Offsets(), up.RequestedEnd(p))
 	r := up.Removed.Get(p.Key(), epoch)
 
 	// Those of a withheld topic have never had one. Its uploads were switched on for the removed
@@ -81,7 +81,7 @@ func (up *Uploader) uploadRemovedWith(ctx context.Context, p tier.Partition, epo
 
 	s := removed[0]
 	err = upload(RestOf(s, from))
-	if errors.Is(err, errNotAddable) {
+	if errors.Is(err, ErrNotAddable) {
 		up.GiveUpRemoved(p.Key(), epoch, s.EndOffset, err.Error())
 		return true, nil
 	}

@@ -22,12 +22,12 @@ import (
 	"varve/tiering/internal/tier"
 )
 
-// nextUpload picks the next segment to upload, and the offset in it from which on the bucket lacks
+// NextUpload picks the next segment to upload, and the offset in it from which on the bucket lacks
 // it: another leader may have sealed its segments at other offsets, so that a part of this one is
 // there. It is the first local segment that ends above tiered and above the log start. ok is false
 // until that is sealed and lies wholly below the last stable offset. If the bucket lacks offsets of it
 // below requested (tier.State.RequestedEnd), the high watermark takes the place of that offset.
-func nextUpload(local []commitlog.SegmentInfo, tiered int64, o replica.Offsets,
+func NextUpload(local []commitlog.SegmentInfo, tiered int64, o replica.Offsets,
 	requested int64) (s commitlog.SegmentInfo, from int64, ok bool) {
 	for _, s := range local {
 		if s.EndOffset > max(tiered, o.LogStart) && s.EndOffset > s.BaseOffset {
@@ -90,7 +90,7 @@ func (up *Uploader) UploadSealed(ctx context.Context, p tier.Partition) error {
 			if err != nil {
 				return false, err
 			}
-			return up.updateCopy(ctx, p, epoch, all, differs)
+			return up.UpdateCopy(ctx, p, epoch, all, differs)
 		}
 
 		switch {
@@ -99,10 +99,10 @@ func (up *Uploader) UploadSealed(ctx context.Context, p tier.Partition) error {
 		case cfg.RemoteCopy || has.Copied:
 			again, err = updateCopy(differs)
 		case differs: // they make room for those of the leader
-			err = up.disown(ctx, p, epoch, rows, shared.To)
+			err = up.Disown(ctx, p, epoch, rows, shared.To)
 		default:
-			again, err = up.uploadNext(ctx, p, epoch, rows, false)
-			if errors.Is(err, errCompacted) { // the topic was compacted before
+			again, err = up.UploadNext(ctx, p, epoch, rows, false)
+			if errors.Is(err, ErrCompacted) { // the topic was compacted before
 				again, err = updateCopy(false)
 			}
 		}
@@ -113,10 +113,10 @@ func (up *Uploader) UploadSealed(ctx context.Context, p tier.Partition) error {
 	return ctx.Err()
 }
 
-// uploadNext uploads the next segment that rows, the live ones, lack. It may pass damaged ones
+// UploadNext uploads the next segment that rows, the live ones, lack. It may pass damaged ones
 // (passed.go). again is false if there is none yet. With copied it belongs to the copy of a
-// compacted log. The error is errCompacted if it cannot be added because the log was compacted.
-func (up *Uploader) uploadNext(ctx context.Context, p tier.Partition, epoch int32, rows []metadata.RemoteSegment,
+// compacted log. The error is ErrCompacted if it cannot be added because the log was compacted.
+func (up *Uploader) UploadNext(ctx context.Context, p tier.Partition, epoch int32, rows []metadata.RemoteSegment,
 	copied bool) (again bool, err error) {
 	o := p.Offsets()
 	tiered := manifest.TieredEnd(rows)
@@ -128,7 +128,7 @@ func (up *Uploader) uploadNext(ctx context.Context, p tier.Partition, epoch int3
 		}
 	}
 	if copied {
-		if found, err := up.addRemoved(ctx, p, epoch, rows, o.LogStart); found || err != nil {
+		if found, err := up.AddRemoved(ctx, p, epoch, rows, o.LogStart); found || err != nil {
 			return found, err
 		}
 	}
@@ -146,10 +146,10 @@ func (up *Uploader) uploadNext(ctx context.Context, p tier.Partition, epoch int3
 	if !copied {
 		requested = up.RequestedEnd(p)
 	}
-	s, from, ok := nextUpload(local, tiered, o, requested)
+	s, from, ok := NextUpload(local, tiered, o, requested)
 	passed := from
 	for ok && !copied && up.mayPass(p, s) {
-		s, from, ok = nextUpload(local, s.EndOffset, o, 0) // the upload behind a gap has to list its aborts
+		s, from, ok = NextUpload(local, s.EndOffset, o, 0) // the upload behind a gap has to list its aborts
 	}
 	if !ok || p.Config().RemoteCopyDisabled {
 		return false, nil
@@ -158,7 +158,7 @@ func (up *Uploader) uploadNext(ctx context.Context, p tier.Partition, epoch int3
 		return false, nil
 	}
 
-	if err := up.checkAddable(ctx, p, rows); err != nil {
+	if err := up.CheckAddable(ctx, p, rows); err != nil {
 		return false, err
 	}
 
@@ -179,7 +179,7 @@ func (up *Uploader) uploadNext(ctx context.Context, p tier.Partition, epoch int3
 		up.Log.Warn("uploads have skipped a damaged segment", "topic", p.Topic(), "partition", p.Key().Partition,
 			"first_offset", passed, "end_offset", from, "hint", "the bucket lacks these records until it is repaired")
 	}
-	if err != nil && !errors.Is(err, errCompacted) {
+	if err != nil && !errors.Is(err, ErrCompacted) {
 		err = fmt.Errorf("uploading [%d, %d): %w", from, s.EndOffset, err)
 	}
 	return err == nil, err
@@ -211,11 +211,11 @@ func (up *Uploader) stateOutcomes(p tier.Partition, b *segment.Built) {
 	b.Undecided = len(undecided) > 0
 }
 
-// disown gives up the live segments from offset on, because they hold other records than the
+// Disown gives up the live segments from offset on, because they hold other records than the
 // leader's log, or because their history is lost. The log may have lost its end, and given these
 // offsets out again. It is the log that counts, and it is uploaded in their place. Segments that it
 // can no longer replace are kept, which is an error.
-func (up *Uploader) disown(ctx context.Context, p tier.Partition, epoch int32, rows []metadata.RemoteSegment,
+func (up *Uploader) Disown(ctx context.Context, p tier.Partition, epoch int32, rows []metadata.RemoteSegment,
 	offset int64) error {
 	others := rows[manifest.SegmentOf(rows, offset):]
 
@@ -240,17 +240,17 @@ func (up *Uploader) disown(ctx context.Context, p tier.Partition, epoch int32, r
 	return up.Publisher.Commit(ctx, up.EditOf(p, epoch, metadata.CauseDisown, manifest.IDsOf(others)...))
 }
 
-// A segmentPart is what the sealed segment at base has of the offsets [from, to).
-type segmentPart struct{ base, from, to int64 }
+// A SegmentPart is what the sealed segment at base has of the offsets [from, to).
+type SegmentPart struct{ base, from, to int64 }
 
 // RestOf returns the part of s from offset from on.
-func RestOf(s commitlog.SegmentInfo, from int64) segmentPart {
-	return segmentPart{s.BaseOffset, from, math.MaxInt64}
+func RestOf(s commitlog.SegmentInfo, from int64) SegmentPart {
+	return SegmentPart{s.BaseOffset, from, math.MaxInt64}
 }
 
 // UploadSegment takes a part of a segment from intent to live. rows are the live segments.
-// copied is that of uploadNext.
-func (up *Uploader) UploadSegment(ctx context.Context, p tier.Partition, epoch int32, part segmentPart,
+// copied is that of UploadNext.
+func (up *Uploader) UploadSegment(ctx context.Context, p tier.Partition, epoch int32, part SegmentPart,
 	rows []metadata.RemoteSegment, copied bool) error {
 	ctx, cancel := up.UploadTime(ctx)
 	defer cancel()
@@ -260,18 +260,18 @@ func (up *Uploader) UploadSegment(ctx context.Context, p tier.Partition, epoch i
 	if err != nil {
 		return err
 	}
-	u, err := up.openUpload(ctx, p, part)
+	u, err := up.OpenUpload(ctx, p, part)
 	if err != nil {
 		return err
 	}
-	defer u.release()
+	defer u.Release()
 
 	if copied && !u.Sum.Whole {
-		return errCompacted
+		return ErrCompacted
 	}
 	if copied {
 		u.Segment.Reason = metadata.CopyOfCompacted
-	} else if err := up.carryOpen(ctx, p.Log(), rows, u); err != nil {
+	} else if err := up.CarryOpen(ctx, p.Log(), rows, u); err != nil {
 		return err
 	}
 	if tier.MayHaveGaps(p) {
@@ -280,22 +280,22 @@ func (up *Uploader) UploadSegment(ctx context.Context, p tier.Partition, epoch i
 		}
 		u.MayLackOpen = u.MayLackOpen || holed
 	}
-	return up.addUpload(ctx, p, epoch, u, rows)
+	return up.AddUpload(ctx, p, epoch, u, rows)
 }
 
-// An upload is a sealed segment, or a part of one, on its way into the bucket. Its batches are sent
+// An Upload is a sealed segment, or a part of one, on its way into the bucket. Its batches are sent
 // from the segment's own file.
-type upload struct {
+type Upload struct {
 	*segment.Built
-	release func() // lets go of the file and the memory
-	started time.Time
+	Release func() // lets go of the file and the memory
+	Started time.Time
 }
 
 // bufferBytes is what an upload takes at most to read, compress and send its batches.
 const bufferBytes = 4 << 20
 
-// openUpload waits for memory, opens a part of a segment, and reads it once. The caller must hold no other upload.
-func (up *Uploader) openUpload(ctx context.Context, p tier.Partition, part segmentPart) (*upload, error) {
+// OpenUpload waits for memory, opens a part of a segment, and reads it once. The caller must hold no other upload.
+func (up *Uploader) OpenUpload(ctx context.Context, p tier.Partition, part SegmentPart) (*Upload, error) {
 	started := time.Now()
 	pool := up.Config.Memory.Uploads
 	if err := pool.Acquire(ctx, bufferBytes); err != nil {
@@ -330,15 +330,15 @@ func (up *Uploader) openUpload(ctx context.Context, p tier.Partition, part segme
 	if len(b.LeaderEpochs) == 0 {
 		b.LeaderEpochs = b.Sum.Epochs
 	}
-	return &upload{Built: b, release: release, started: started}, nil
+	return &Upload{Built: b, Release: release, Started: started}, nil
 }
 
-// addUpload makes u live beside rows, the live segments.
-func (up *Uploader) addUpload(ctx context.Context, p tier.Partition, epoch int32, u *upload,
+// AddUpload makes u live beside rows, the live segments.
+func (up *Uploader) AddUpload(ctx context.Context, p tier.Partition, epoch int32, u *Upload,
 	rows []metadata.RemoteSegment) error {
 	edit := up.EditOf(p, epoch, metadata.CauseUpload)
 	edit.Tiered = manifest.TieredEnd(rows)
-	up.charge(u)
+	up.Charge(u)
 	if err := up.Publisher.Publish(ctx, edit, u.Built); err != nil {
 		return err
 	}
@@ -346,6 +346,6 @@ func (up *Uploader) addUpload(ctx context.Context, p tier.Partition, epoch int32
 
 	// UpdateCoverage fills in the range.
 	up.Coverages.Set(p.Key(), tier.Coverage{Newest: u.Segment.ID, Epochs: u.LeaderEpochs})
-	up.Metrics.Uploaded(u.Segment, time.Since(u.started))
+	up.Metrics.Uploaded(u.Segment, time.Since(u.Started))
 	return nil
 }

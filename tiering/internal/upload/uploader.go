@@ -14,6 +14,8 @@ import (
 // An Uploader brings the sealed segments of led partitions into the bucket.
 type Uploader struct {
 	*tier.State
+	Copier // set before the first use
+
 	// Followers have slots of their own: what they may trim is found out however long uploads take.
 	followerSlots *jobs.Limit
 	throttle      *objstore.Throttle
@@ -26,7 +28,8 @@ type Uploader struct {
 // it calls follow in place of the upload.
 func NewUploader(s *tier.State, repair func(context.Context, *replica.Partition) error,
 	follow func(context.Context, tier.Partition) error) *Uploader {
-	return &Uploader{s, jobs.NewLimit(s.Config.Uploads), &objstore.Throttle{Rate: s.Config.CopyRate}, repair, follow}
+	return &Uploader{State: s, followerSlots: jobs.NewLimit(s.Config.Uploads),
+		throttle: &objstore.Throttle{Rate: s.Config.CopyRate}, repairPartition: repair, updateFollower: follow}
 }
 
 // UploadPass serves the partitions that are led here (leading), or the others, as many at a time as

@@ -1,4 +1,4 @@
-package upload
+package logcopy
 
 import (
 	"context"
@@ -16,6 +16,7 @@ import (
 	"varve/tiering/internal/manifest"
 	"varve/tiering/internal/segment"
 	"varve/tiering/internal/tier"
+	"varve/tiering/internal/upload"
 )
 
 // The brokers' disks keep a compacted log as a whole: compaction works there, and consumers read
@@ -46,25 +47,22 @@ import (
 // A restore takes one copy with what was added to it, and nothing of another (CopyChains). So does
 // whoever brings removed records back (metadata.EndOfCopy).
 //
-// Aborted transactions need rules of their own, which are in copyaborts.go. A damaged local segment
-// may leave a gap in the copy: see copydamage.go. Removed records are added by copyremoved.go.
+// Aborted transactions need rules of their own, which are in aborts.go. A damaged local segment
+// may leave a gap in the copy: see damage.go. Removed records are added by removed.go.
 
-// errCompacted says that a segment lacks records, so that it cannot be added to a copy.
-var errCompacted = errors.New("compaction was faster than the upload")
-
-// updateCopy takes the next step to bring the copy of p's log up to date. rows are the live
+// UpdateCopy takes the next step to bring the copy of p's log up to date. rows are the live
 // segments. differs says that the bucket has records of another history than the log's. again is
 // false if there is nothing more to do for now.
-func (up *Uploader) updateCopy(ctx context.Context, p tier.Partition, epoch int32, rows []metadata.RemoteSegment,
+func (c *Copier) UpdateCopy(ctx context.Context, p tier.Partition, epoch int32, rows []metadata.RemoteSegment,
 	differs bool) (again bool, err error) {
 	// Copies may have been switched off since the caller looked.
 	cfg := p.Config()
 	if cfg.RemoteCopyDisabled || !cfg.InBucket() {
 		return false, nil
 	}
-	if err := up.CheckLevel(); err != nil && cfg.RemoteCopy {
-		up.Copies.UpgradeTold.Do(func() {
-			up.Log.Info("copies of compacted topics wait for the upgrade", "error", err)
+	if err := c.CheckLevel(); err != nil && cfg.RemoteCopy {
+		c.States.UpgradeTold.Do(func() {
+			c.Log.Info("copies of compacted topics wait for the upgrade", "error", err)
 		})
 		return false, nil
 	}
@@ -74,15 +72,15 @@ func (up *Uploader) updateCopy(ctx context.Context, p tier.Partition, epoch int3
 	// The log has lost its end. What is left does not reach as far as the copy, which has to go
 	// first.
 	if differs && o.End < manifest.TieredEnd(rows) {
-		return true, up.disown(ctx, p, epoch, rows, o.LocalStart)
+		return true, c.Disown(ctx, p, epoch, rows, o.LocalStart)
 	}
 	if differs {
-		return up.replaceCopy(ctx, p, epoch, rows)
+		return c.replaceCopy(ctx, p, epoch, rows)
 	}
 
 	// Without RemoteCopy the topic is not compacted any more: see coverage.copied.
 	now := time.Now()
-	state := up.Copies.Get(p.Key(), now)
+	state := c.States.Get(p.Key(), now)
 	urgent := !cfg.RemoteCopy || hasDamaged(rows, state.Damaged, o)
 
 	// A log that is compacted all the time is not uploaded all the time.
@@ -91,32 +89,32 @@ func (up *Uploader) updateCopy(ctx context.Context, p tier.Partition, epoch int3
 	local := slices.DeleteFunc(l.Segments(), func(s commitlog.SegmentInfo) bool { return s.EndOffset <= o.LogStart })
 	due := hasGap(rows, o.LogStart) || outgrown(readable, local, now.Sub(state.Since))
 	if urgent || rested && o.LocalStart <= o.LogStart && due {
-		// If a damaged segment prevents the new copy, the old one grows (copydamage.go).
-		if again, err = up.replaceCopy(ctx, p, epoch, rows); !IsLocalDamage(err) {
+		// If a damaged segment prevents the new copy, the old one grows (damage.go).
+		if again, err = c.replaceCopy(ctx, p, epoch, rows); !upload.IsLocalDamage(err) {
 			return again, err
 		}
 	}
 
-	again, err = up.uploadNext(ctx, p, epoch, rows, true)
-	if errors.Is(err, errCompacted) {
+	again, err = c.UploadNext(ctx, p, epoch, rows, true)
+	if errors.Is(err, upload.ErrCompacted) {
 		if !rested && !urgent {
 			return false, nil
 		}
-		again, err = up.replaceCopy(ctx, p, epoch, rows)
+		again, err = c.replaceCopy(ctx, p, epoch, rows)
 	}
-	if IsLocalDamage(err) {
-		return up.addDespiteDamage(ctx, p, epoch, rows, err)
+	if upload.IsLocalDamage(err) {
+		return c.addDespiteDamage(ctx, p, epoch, rows, err)
 	}
 	return again, err
 }
 
-// checkAddable returns errCompacted if the segment of p's log that follows rows, the live ones,
+// CheckAddable returns ErrCompacted if the segment of p's log that follows rows, the live ones,
 // must not be added to them.
-func (up *Uploader) checkAddable(ctx context.Context, p tier.Partition, rows []metadata.RemoteSegment) error {
+func (c *Copier) CheckAddable(ctx context.Context, p tier.Partition, rows []metadata.RemoteSegment) error {
 	l := p.Log()
 	tiered := manifest.TieredEnd(rows)
 	if l.Thinned() > max(tiered, l.LogStart()) {
-		return errCompacted
+		return upload.ErrCompacted
 	}
 
 	// The log may have been copied from one that had lost the records of an aborted transaction.
@@ -130,55 +128,55 @@ func (up *Uploader) checkAddable(ctx context.Context, p tier.Partition, rows []m
 		return nil
 	}
 	last := &rows[len(rows)-1]
-	snapshot, err := segment.FetchProducers(ctx, up.Config.Bucket, last)
-	up.NoteDamage(ctx, last, err)
-	if err != nil && !up.Ownership.IsLost(ctx, err) {
+	snapshot, err := segment.FetchProducers(ctx, c.Config.Bucket, last)
+	c.NoteDamage(ctx, last, err)
+	if err != nil && !c.Ownership.IsLost(ctx, err) {
 		return err
 	}
 	if err != nil || segment.IsOpenBelow(snapshot, tiered) {
-		return errCompacted
+		return upload.ErrCompacted
 	}
 	return nil
 }
 
 // replaceCopy puts the log as it is now in the place of its copy, or takes a step that has to come
 // before. done is false if it has to wait.
-func (up *Uploader) replaceCopy(ctx context.Context, p tier.Partition, epoch int32,
+func (c *Copier) replaceCopy(ctx context.Context, p tier.Partition, epoch int32,
 	rows []metadata.RemoteSegment) (done bool, err error) {
-	if err := up.checkSound(p); err != nil {
+	if err := c.checkSound(p); err != nil {
 		return false, err
 	}
-	ctx, release, ok := up.holdCompaction(ctx, p)
+	ctx, release, ok := c.holdCompaction(ctx, p)
 	if !ok { // it is under way: the next pass finds its result
 		return false, nil
 	}
 	defer release()
 
 	// The new copy leaves removed records out, so the old one gets them first.
-	plan, ready, err := up.prepareCopy(p, rows)
+	plan, ready, err := c.prepareCopy(p, rows)
 	if err != nil {
 		return false, err
 	}
-	if found, err := up.addRemoved(ctx, p, epoch, rows, plan.logStart); found || !ready || err != nil {
+	if found, err := c.AddRemoved(ctx, p, epoch, rows, plan.logStart); found || !ready || err != nil {
 		return found, err
 	}
-	ctx, cancel := up.UploadTime(ctx)
+	ctx, cancel := c.UploadTime(ctx)
 	defer cancel()
 
 	started := time.Now()
-	edit := up.EditOf(p, epoch, metadata.CauseSnapshot, manifest.IDsOf(plan.old)...)
-	if err := up.stageCopy(ctx, p, plan, &edit); err != nil {
+	edit := c.EditOf(p, epoch, metadata.CauseSnapshot, manifest.IDsOf(plan.old)...)
+	if err := c.stageCopy(ctx, p, plan, &edit); err != nil {
 		for _, row := range edit.Add {
-			up.Publisher.Discard(ctx, row)
+			c.Publisher.Discard(ctx, row)
 		}
 		return false, whyGivenUp(ctx, err)
 	}
-	if err := up.Publisher.Commit(ctx, edit); err != nil {
+	if err := c.Publisher.Commit(ctx, edit); err != nil {
 		return false, fmt.Errorf("replacing the copy of a compacted log: %w", err)
 	}
 
-	up.Copies.NoteReplaced(p.Key(), time.Now())
-	up.Log.Info("the bucket has a new copy of a compacted log", "topic", p.Topic(), "partition", p.Key().Partition,
+	c.States.NoteReplaced(p.Key(), time.Now())
+	c.Log.Info("the bucket has a new copy of a compacted log", "topic", p.Topic(), "partition", p.Key().Partition,
 		"end_offset", manifest.TieredEnd(edit.Add), "segments", len(edit.Add), "took", time.Since(started))
 	return true, nil
 }
@@ -190,7 +188,7 @@ const copyDelay = 4
 // ready is false until all that it needs is below the last stable offset.
 //
 // REQUIRES: the log is not compacted meanwhile.
-func (up *Uploader) prepareCopy(p tier.Partition,
+func (c *Copier) prepareCopy(p tier.Partition,
 	rows []metadata.RemoteSegment) (plan copyPlan, ready bool, err error) {
 	// While a sealed segment waits for a transaction, another one would not help.
 	l := p.Log()
@@ -206,7 +204,7 @@ func (up *Uploader) prepareCopy(p tier.Partition,
 	// ready.
 	var until time.Time
 	if !ready && err == nil {
-		until = time.Now().Add(copyDelay * up.Config.TaskInterval)
+		until = time.Now().Add(copyDelay * c.Config.TaskInterval)
 	}
 	l.DelayCompaction(until)
 	return plan, ready, err
@@ -237,23 +235,23 @@ func planOf(p tier.Partition, rows []metadata.RemoteSegment) (plan copyPlan, rea
 // knows that they are complete.
 //
 // REQUIRES: the log is not compacted meanwhile.
-func (up *Uploader) stageCopy(ctx context.Context, p tier.Partition, plan copyPlan, edit *metadata.SegmentEdit) error {
-	open, err := up.openBehind(ctx, p.Log(), plan.before)
+func (c *Copier) stageCopy(ctx context.Context, p tier.Partition, plan copyPlan, edit *metadata.SegmentEdit) error {
+	open, err := c.openBehind(ctx, p.Log(), plan.before)
 	if err != nil {
 		return err
 	}
-	damaged := up.Copies.Get(p.Key(), time.Now()).Damaged
+	damaged := c.States.Get(p.Key(), time.Now()).Damaged
 	all := manifest.IDsOf(plan.before)
-	handsOver := up.handsOver(p)
+	handsOver := c.handsOver(p)
 
 	for n, s := range plan.by {
 		last := n == len(plan.by)-1
-		u, err := up.openUpload(ctx, p, RestOf(s, max(s.BaseOffset, plan.from)))
+		u, err := c.OpenUpload(ctx, p, upload.RestOf(s, max(s.BaseOffset, plan.from)))
 		if err != nil {
 			return err
 		}
-		if open, err = u.listAborts(open); err != nil {
-			u.release()
+		if open, err = listAborts(u, open); err != nil {
+			u.Release()
 			return err
 		}
 
@@ -264,12 +262,12 @@ func (up *Uploader) stageCopy(ctx context.Context, p tier.Partition, plan copyPl
 			u.Segment.Reason = metadata.CopyOfCompacted
 		}
 
-		// A segment with removed records stays with the removed ones before it, to be restored. A handover keeps none, so
-		// that a restore can tell its segments from those of all earlier copies.
+		// A segment with removed records stays with the removed ones before it, to be restored. A handover keeps
+		// none, so that a restore can tell its segments from those of all earlier copies.
 		mayStay := !last && !handsOver && s.BaseOffset >= p.Offsets().LogStart
-		i := slices.IndexFunc(plan.old, u.sameAs)
-		if i >= 0 && mayStay && !slices.Contains(damaged, plan.old[i].ID) && up.tellsTheSame(ctx, &plan.old[i], u) {
-			u.release()
+		i := slices.IndexFunc(plan.old, func(row metadata.RemoteSegment) bool { return sameAs(u, row) })
+		if i >= 0 && mayStay && !slices.Contains(damaged, plan.old[i].ID) && c.tellsTheSame(ctx, &plan.old[i], u) {
+			u.Release()
 			edit.Remove = slices.DeleteFunc(edit.Remove, func(id uuid.UUID) bool { return id == plan.old[i].ID })
 			all = append(all, plan.old[i].ID)
 			continue
@@ -281,26 +279,26 @@ func (up *Uploader) stageCopy(ctx context.Context, p tier.Partition, plan copyPl
 			u.Copy = all
 		}
 
-		up.charge(u)
-		err = up.Publisher.Stage(ctx, edit, u.Built)
-		u.release()
+		c.Charge(u)
+		err = c.Publisher.Stage(ctx, edit, u.Built)
+		u.Release()
 		if err != nil {
 			return fmt.Errorf("uploading [%d, %d): %w", u.Segment.BaseOffset, u.Segment.EndOffset, err)
 		}
-		up.Metrics.Uploaded(u.Segment, time.Since(u.started))
+		c.Metrics.Uploaded(u.Segment, time.Since(u.Started))
 	}
 	return nil
 }
 
 // handsOver reports whether a new copy of p's log consists of ordinary segments, which are compacted in the bucket from
 // then on.
-func (up *Uploader) handsOver(p tier.Partition) bool {
-	image := up.Config.Image
+func (c *Copier) handsOver(p tier.Partition) bool {
+	image := c.Config.Image
 	return p.Config().RemoteStorage && image != nil && image().FeatureLevel() >= feature.BucketCompaction
 }
 
 // sameAs reports whether a live segment has the same bytes, and counts as the same.
-func (u *upload) sameAs(row metadata.RemoteSegment) bool {
+func sameAs(u *upload.Upload, row metadata.RemoteSegment) bool {
 	s := &u.Segment
 	return row.BaseOffset == s.BaseOffset && row.EndOffset == s.EndOffset && row.LogBytes == s.LogBytes &&
 		row.LogCRC32C == s.LogCRC32C && row.Reason == s.Reason

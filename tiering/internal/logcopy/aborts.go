@@ -1,4 +1,4 @@
-package upload
+package logcopy
 
 import (
 	"bytes"
@@ -10,6 +10,7 @@ import (
 	"varve/commitlog/record"
 	"varve/metadata"
 	"varve/tiering/internal/segment"
+	"varve/tiering/internal/upload"
 )
 
 // A replica that copies a compacted log may get the marker of an aborted transaction without its
@@ -17,19 +18,19 @@ import (
 // Another replica may still have the records, and upload them. If they came to lie before that
 // marker, consumers would take them for committed ones. These rules prevent that:
 //
-//   - No segment of such a log is added behind an open transaction (checkAddable).
+//   - No segment of such a log is added behind an open transaction (CheckAddable).
 //   - A new copy lists the aborts of records in the segments that stay before it (listAborts).
 //   - A new copy keeps a live segment only if that tells the same of transactions (tellsTheSame).
 //   - A log begins only behind a segment that knows all open transactions (findSeam, StateAt).
 //   - Nobody else relies on the snapshot of another segment (FindEnds, ProducersBehind).
 //   - A bundle that is made from another one is as unsure of its snapshot (TakeProducers).
-//   - Removed records that are still uploaded list the aborts of those before them (carryOpen).
+//   - Removed records that are still uploaded list the aborts of those before them (CarryOpen).
 
 // tellsTheSame reports whether row, which has the bytes of u, also has the same aborted and open
 // transactions. It is false if the bucket does not say.
-func (up *Uploader) tellsTheSame(ctx context.Context, row *metadata.RemoteSegment, u *upload) bool {
-	live, err := segment.FetchBundle(ctx, up.Config.Bucket, row)
-	up.NoteDamage(ctx, row, err)
+func (c *Copier) tellsTheSame(ctx context.Context, row *metadata.RemoteSegment, u *upload.Upload) bool {
+	live, err := segment.FetchBundle(ctx, c.Config.Bucket, row)
+	c.NoteDamage(ctx, row, err)
 	if err != nil || !bytes.Equal(live.TxnIndex, u.TxnIndex) {
 		return false
 	}
@@ -45,14 +46,14 @@ func (up *Uploader) tellsTheSame(ctx context.Context, row *metadata.RemoteSegmen
 
 // openBehind returns the transactions that are open at the end of rows, which are live segments
 // that stay in the bucket. It returns none if l knows them all.
-func (up *Uploader) openBehind(ctx context.Context, l *commitlog.Log,
+func (c *Copier) openBehind(ctx context.Context, l *commitlog.Log,
 	rows []metadata.RemoteSegment) ([]segment.Transaction, error) {
 	if len(rows) == 0 || l.Thinned() <= l.FirstSegment() {
 		return nil, nil
 	}
 
-	snapshot, err := up.Ends().ProducersBehind(ctx, rows)
-	if err != nil && up.Ownership.IsLost(ctx, err) { // uploads have to go on
+	snapshot, err := c.Ends().ProducersBehind(ctx, rows)
+	if err != nil && c.Ownership.IsLost(ctx, err) { // uploads have to go on
 		return nil, nil
 	}
 	if err != nil {
@@ -61,27 +62,28 @@ func (up *Uploader) openBehind(ctx context.Context, l *commitlog.Log,
 	return segment.OpenTransactions(&rows[len(rows)-1], &segment.Bundle{Producers: snapshot})
 }
 
-// carryOpen makes the bundle of u right for the transactions that are open at the end of rows, the
+// CarryOpen makes the bundle of u right for the transactions that are open at the end of rows, the
 // live segments. That is needed if the log start has passed what compaction removed from l: then
-// checkAddable no longer prevents the upload, but the records in rows can still be restored.
-func (up *Uploader) carryOpen(ctx context.Context, l *commitlog.Log, rows []metadata.RemoteSegment, u *upload) error {
+// CheckAddable no longer prevents the upload, but the records in rows can still be restored.
+func (c *Copier) CarryOpen(ctx context.Context, l *commitlog.Log, rows []metadata.RemoteSegment,
+	u *upload.Upload) error {
 	// A broker knows all transactions that were open while it led.
 	if u.Segment.BaseOffset > ledFrom(l.Epochs()) {
 		return nil
 	}
 
-	open, err := up.openBehind(ctx, l, rows)
+	open, err := c.openBehind(ctx, l, rows)
 	if err != nil {
 		return err
 	}
-	left, err := u.listAborts(open)
+	left, err := listAborts(u, open)
 	u.MayLackOpen = len(left) > 0
 	return err
 }
 
 // listAborts makes the transaction index of u right for the transactions that are open where u
 // begins. It returns those that are open at its end, too.
-func (u *upload) listAborts(open []segment.Transaction) (left []segment.Transaction, err error) {
+func listAborts(u *upload.Upload, open []segment.Transaction) (left []segment.Transaction, err error) {
 	if len(open) == 0 {
 		return nil, nil
 	}

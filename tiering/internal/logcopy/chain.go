@@ -1,4 +1,4 @@
-package manifest
+package logcopy
 
 import (
 	"cmp"
@@ -7,6 +7,7 @@ import (
 	"github.com/google/uuid"
 
 	"varve/metadata"
+	"varve/tiering/internal/manifest"
 	"varve/tiering/internal/segment"
 )
 
@@ -73,7 +74,9 @@ func CopyChains(f Found) []*CopyChain {
 		}
 	}
 
-	chains = slices.DeleteFunc(chains, func(c *CopyChain) bool { return c.last().EndOffset < TieredEnd(f.Live) })
+	chains = slices.DeleteFunc(chains, func(c *CopyChain) bool {
+		return c.last().EndOffset < manifest.TieredEnd(f.Live)
+	})
 	slices.SortStableFunc(chains, compareChains)
 	return chains
 }

@@ -1,4 +1,4 @@
-package tier
+package logcopy
 
 import (
 	"slices"
@@ -10,18 +10,18 @@ import (
 	"varve/metadata"
 )
 
-// copyStates is what a broker remembers of the copies of compacted logs.
-type copyStates struct {
+// States is what a broker remembers of the copies of compacted logs.
+type States struct {
 	UpgradeTold sync.Once // that copies wait for an old broker
 
 	mu struct {
 		sync.Mutex
-		byPartition map[metadata.TopicPartition]*CopyState
+		byPartition map[metadata.TopicPartition]*State
 	}
 }
 
-// CopyState is what a broker remembers of one copy.
-type CopyState struct {
+// State is what a broker remembers of one copy.
+type State struct {
 	Since    time.Time   // when this broker first looked at the copy, or replaced it
 	Replaced time.Time   // by this broker; zero: it has not, or need not pause
 	Damaged  []uuid.UUID // segments that the next copy must not keep
@@ -35,36 +35,36 @@ type CopyState struct {
 }
 
 // Change calls f with the state of a copy. The first call for it is when this broker first looked.
-func (c *copyStates) Change(tp metadata.TopicPartition, now time.Time, f func(*CopyState)) {
+func (c *States) Change(tp metadata.TopicPartition, now time.Time, f func(*State)) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.mu.byPartition == nil {
-		c.mu.byPartition = map[metadata.TopicPartition]*CopyState{}
+		c.mu.byPartition = map[metadata.TopicPartition]*State{}
 	}
 	if c.mu.byPartition[tp] == nil {
-		c.mu.byPartition[tp] = &CopyState{Since: now}
+		c.mu.byPartition[tp] = &State{Since: now}
 	}
 	f(c.mu.byPartition[tp])
 }
 
-func (c *copyStates) Get(tp metadata.TopicPartition, now time.Time) (state CopyState) {
-	c.Change(tp, now, func(s *CopyState) { state = *s })
+func (c *States) Get(tp metadata.TopicPartition, now time.Time) (state State) {
+	c.Change(tp, now, func(s *State) { state = *s })
 	return state
 }
 
-func (c *copyStates) NoteReplaced(tp metadata.TopicPartition, now time.Time) {
-	c.Change(tp, now, func(s *CopyState) { *s = CopyState{Since: now, Replaced: now} })
+func (c *States) NoteReplaced(tp metadata.TopicPartition, now time.Time) {
+	c.Change(tp, now, func(s *State) { *s = State{Since: now, Replaced: now} })
 }
 
 // EndPause lets the copy be replaced at once if it has to be. Somebody waits for its newest
 // records, and the pause between two copies may last an hour (copyPause).
-func (c *copyStates) EndPause(tp metadata.TopicPartition) {
-	c.Change(tp, time.Now(), func(s *CopyState) { s.Replaced = time.Time{} })
+func (c *States) EndPause(tp metadata.TopicPartition) {
+	c.Change(tp, time.Now(), func(s *State) { s.Replaced = time.Time{} })
 }
 
 // NoteDamage returns true if the damage is new.
-func (c *copyStates) NoteDamage(tp metadata.TopicPartition, segment uuid.UUID) (first bool) {
-	c.Change(tp, time.Now(), func(s *CopyState) {
+func (c *States) NoteDamage(tp metadata.TopicPartition, segment uuid.UUID) (first bool) {
+	c.Change(tp, time.Now(), func(s *State) {
 		first = !slices.Contains(s.Damaged, segment)
 		if first {
 			s.Damaged = append(s.Damaged, segment)
@@ -74,8 +74,8 @@ func (c *copyStates) NoteDamage(tp metadata.TopicPartition, segment uuid.UUID) (
 }
 
 // NoteNoRoom returns true the first time.
-func (c *copyStates) NoteNoRoom(tp metadata.TopicPartition) (first bool) {
-	c.Change(tp, time.Now(), func(s *CopyState) {
+func (c *States) NoteNoRoom(tp metadata.TopicPartition) (first bool) {
+	c.Change(tp, time.Now(), func(s *State) {
 		first = !s.noRoom
 		s.noRoom = true
 	})
@@ -83,8 +83,8 @@ func (c *copyStates) NoteNoRoom(tp metadata.TopicPartition) (first bool) {
 }
 
 // NoteUnsound returns true the first time since the copy was replaced.
-func (c *copyStates) NoteUnsound(tp metadata.TopicPartition) (first bool) {
-	c.Change(tp, time.Now(), func(s *CopyState) {
+func (c *States) NoteUnsound(tp metadata.TopicPartition) (first bool) {
+	c.Change(tp, time.Now(), func(s *State) {
 		first = !s.unsound
 		s.unsound = true
 	})
@@ -92,8 +92,8 @@ func (c *copyStates) NoteUnsound(tp metadata.TopicPartition) (first bool) {
 }
 
 // NoteGap returns true if the gap that ends at offset end lies behind all that were noted.
-func (c *copyStates) NoteGap(tp metadata.TopicPartition, end int64) (first bool) {
-	c.Change(tp, time.Now(), func(s *CopyState) {
+func (c *States) NoteGap(tp metadata.TopicPartition, end int64) (first bool) {
+	c.Change(tp, time.Now(), func(s *State) {
 		first = end > s.gapsTold
 		s.gapsTold = max(s.gapsTold, end)
 	})
@@ -101,8 +101,8 @@ func (c *copyStates) NoteGap(tp metadata.TopicPartition, end int64) (first bool)
 }
 
 // Spare notes that retention leaves a segment live, and returns when it first did.
-func (c *copyStates) Spare(tp metadata.TopicPartition, segment uuid.UUID, now time.Time) (since time.Time) {
-	c.Change(tp, now, func(s *CopyState) {
+func (c *States) Spare(tp metadata.TopicPartition, segment uuid.UUID, now time.Time) (since time.Time) {
+	c.Change(tp, now, func(s *State) {
 		if s.spared != segment {
 			s.spared = segment
 			s.sparedAt = now
@@ -113,7 +113,7 @@ func (c *copyStates) Spare(tp metadata.TopicPartition, segment uuid.UUID, now ti
 }
 
 // RetainOnly forgets every partition that is not wanted.
-func (c *copyStates) RetainOnly(wanted func(metadata.TopicPartition) bool) {
+func (c *States) RetainOnly(wanted func(metadata.TopicPartition) bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for tp := range c.mu.byPartition {

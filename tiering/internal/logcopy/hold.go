@@ -1,4 +1,4 @@
-package upload
+package logcopy
 
 import (
 	"context"
@@ -20,7 +20,7 @@ const heldGrowthShare = 10
 //
 // A slow bucket may take hours, in which the log only grows. If that fills the disk, held ends with
 // the cause ErrDiskFills. The caller has to give up then.
-func (up *Uploader) holdCompaction(ctx context.Context,
+func (c *Copier) holdCompaction(ctx context.Context,
 	p tier.Partition) (held context.Context, release func(), ok bool) {
 	l := p.Log()
 	letGo, ok := l.HoldCompaction()
@@ -33,9 +33,9 @@ func (up *Uploader) holdCompaction(ctx context.Context,
 	var watching sync.WaitGroup
 	watching.Go(func() {
 		for held.Err() == nil {
-			wait.Sleep(held, up.Config.TaskInterval)
+			wait.Sleep(held, c.Config.TaskInterval)
 			growth := l.Size() - size
-			if held.Err() == nil && growth > size/heldGrowthShare && up.Disk.Available(l.DirPath()) < growth {
+			if held.Err() == nil && growth > size/heldGrowthShare && c.Disk.Available(l.DirPath()) < growth {
 				cancel(ErrDiskFills)
 			}
 		}

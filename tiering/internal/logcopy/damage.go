@@ -1,4 +1,4 @@
-package upload
+package logcopy
 
 import (
 	"cmp"
@@ -13,6 +13,7 @@ import (
 	"varve/tiering/internal/manifest"
 	"varve/tiering/internal/segment"
 	"varve/tiering/internal/tier"
+	"varve/tiering/internal/upload"
 )
 
 // A new copy needs every segment of the log. While one of them is damaged, the old copy stays, and
@@ -31,28 +32,28 @@ func damageOf(l *commitlog.Log) []commitlog.Damage {
 
 // checkSound returns the error of a damaged segment that prevents a new copy of p's log. Without
 // that check each pass would upload all that lies before the segment.
-func (up *Uploader) checkSound(p tier.Partition) error {
+func (c *Copier) checkSound(p tier.Partition) error {
 	damaged := damageOf(p.Log())
 	if len(damaged) == 0 {
 		return nil
 	}
-	if d := damaged[0]; up.Copies.NoteUnsound(p.Key()) {
-		up.Log.Warn("a new copy of a compacted log waits for a damaged segment", "topic", p.Topic(), "partition",
+	if d := damaged[0]; c.States.NoteUnsound(p.Key()) {
+		c.Log.Warn("a new copy of a compacted log waits for a damaged segment", "topic", p.Topic(), "partition",
 			p.Key().Partition, "first_offset", d.BaseOffset, "end_offset", d.EndOffset,
 			"hint", "the bucket keeps the old copy, also its deleted values, until the segment is repaired")
 	}
 	return fmt.Errorf("making a new copy: %w", damaged[0].Err)
 }
 
-// addDespiteDamage adds a segment to the copy that rows are, although uploadNext has refused that.
+// addDespiteDamage adds a segment to the copy that rows are, although UploadNext has refused that.
 // damage is why no new copy can be made. It is returned if nothing can be added either.
 //
 // A pass of compaction that fails at the damage has changed nothing behind it. But the log counts
 // as compacted as far as that pass has read. So each segment is tried before it is passed.
-func (up *Uploader) addDespiteDamage(ctx context.Context, p tier.Partition, epoch int32, rows []metadata.RemoteSegment,
+func (c *Copier) addDespiteDamage(ctx context.Context, p tier.Partition, epoch int32, rows []metadata.RemoteSegment,
 	damage error) (again bool, err error) {
 	o := p.Offsets()
-	if found, err := up.addRemoved(ctx, p, epoch, rows, o.LogStart); found || err != nil {
+	if found, err := c.AddRemoved(ctx, p, epoch, rows, o.LogStart); found || err != nil {
 		return found, err
 	}
 	if max(manifest.TieredEnd(rows), o.LogStart) < o.LocalStart {
@@ -60,18 +61,18 @@ func (up *Uploader) addDespiteDamage(ctx context.Context, p tier.Partition, epoc
 	}
 
 	local := p.Log().Segments()
-	s, from, ok := nextUpload(local, manifest.TieredEnd(rows), o, 0)
-	for passed := from; ok; s, from, ok = nextUpload(local, s.EndOffset, o, 0) {
-		err := up.addWhole(ctx, p, epoch, RestOf(s, from), rows)
+	s, from, ok := upload.NextUpload(local, manifest.TieredEnd(rows), o, 0)
+	for passed := from; ok; s, from, ok = upload.NextUpload(local, s.EndOffset, o, 0) {
+		err := c.addWhole(ctx, p, epoch, upload.RestOf(s, from), rows)
 		if err == nil && passed < from {
-			up.Log.Warn("the copy of a compacted log has skipped records", "topic", p.Topic(), "partition",
+			c.Log.Warn("the copy of a compacted log has skipped records", "topic", p.Topic(), "partition",
 				p.Key().Partition, "first_offset", passed, "end_offset", from,
 				"hint", "repair the damaged segment: if the disks are lost before, deleted keys may return")
 		}
-		if !errors.Is(err, errCompacted) && !IsLocalDamage(err) {
+		if !errors.Is(err, upload.ErrCompacted) && !upload.IsLocalDamage(err) {
 			return err == nil, err
 		}
-		if !up.mayLeaveGap(p) {
+		if !c.mayLeaveGap(p) {
 			break
 		}
 	}
@@ -79,7 +80,7 @@ func (up *Uploader) addDespiteDamage(ctx context.Context, p tier.Partition, epoc
 }
 
 // mayLeaveGap reports whether the copy of p's log may get a gap.
-func (up *Uploader) mayLeaveGap(p tier.Partition) bool {
+func (c *Copier) mayLeaveGap(p tier.Partition) bool {
 	// Only a log that is on the disk as a whole fills the gap by a new copy.
 	l := p.Log()
 	if !p.Config().RemoteCopy || l.LocalStart() > l.LogStart() {
@@ -94,67 +95,67 @@ func (up *Uploader) mayLeaveGap(p tier.Partition) bool {
 
 	// A repair that succeeds makes the gap needless.
 	return slices.ContainsFunc(damageOf(l), func(d commitlog.Damage) bool {
-		return up.Unrepaired.Has(p.Key(), d.BaseOffset)
+		return c.Unrepaired.Has(p.Key(), d.BaseOffset)
 	})
 }
 
 // reportGaps logs once, and records as a loss, that consumers of p get a copy with a gap. rows are the
 // live segments. A gap at the log start or before the local log is left to closeGap.
-func (up *Uploader) reportGaps(ctx context.Context, p tier.Partition, rows []metadata.RemoteSegment,
+func (c *Copier) reportGaps(ctx context.Context, p tier.Partition, rows []metadata.RemoteSegment,
 	o replica.Offsets) (err error) {
 	for i := 1; i < len(rows); i++ {
 		g := manifest.Gap{From: max(rows[i-1].EndOffset, o.LogStart), To: min(rows[i].BaseOffset, o.LocalStart)}
-		if g.From < g.To && up.Copies.NoteGap(p.Key(), g.To) {
-			up.Log.Error("a compacted log has begun anew from a copy with a gap", "topic", p.Topic(), "partition",
+		if g.From < g.To && c.States.NoteGap(p.Key(), g.To) {
+			c.Log.Error("a compacted log has begun anew from a copy with a gap", "topic", p.Topic(), "partition",
 				p.Key().Partition, "first_offset", g.From, "end_offset", g.To,
 				"hint", "deleted keys may return, and others may be missing or have older values")
 		}
 		if g.From < g.To && p.Leading() {
-			err = cmp.Or(err, up.RecordGap(ctx, p.Key(), p.LeaderEpoch(), g))
+			err = cmp.Or(err, c.RecordGap(ctx, p.Key(), p.LeaderEpoch(), g))
 		}
 	}
 	return err
 }
 
 // addWhole adds a part of a segment to the copy that rows are, however far the log counts as
-// compacted. The error is errCompacted if the part lacks records, or if it cannot tell how a
+// compacted. The error is ErrCompacted if the part lacks records, or if it cannot tell how a
 // transaction of rows has ended.
-func (up *Uploader) addWhole(ctx context.Context, p tier.Partition, epoch int32, part segmentPart,
+func (c *Copier) addWhole(ctx context.Context, p tier.Partition, epoch int32, part upload.SegmentPart,
 	rows []metadata.RemoteSegment) error {
-	ctx, cancel := up.UploadTime(ctx)
+	ctx, cancel := c.UploadTime(ctx)
 	defer cancel()
 
-	u, err := up.openUpload(ctx, p, part)
+	u, err := c.OpenUpload(ctx, p, part)
 	if err != nil {
 		return err
 	}
-	defer u.release()
+	defer u.Release()
 
 	if !u.Sum.Whole {
-		return errCompacted
+		return upload.ErrCompacted
 	}
-	if err := up.joinTransactions(ctx, p, rows, u); err != nil {
+	if err := c.joinTransactions(ctx, p, rows, u); err != nil {
 		return err
 	}
 
 	u.Segment.Reason = metadata.CopyOfCompacted
-	if err := up.addUpload(ctx, p, epoch, u, rows); err != nil {
+	if err := c.AddUpload(ctx, p, epoch, u, rows); err != nil {
 		return fmt.Errorf("uploading [%d, %d): %w", u.Segment.BaseOffset, u.Segment.EndOffset, err)
 	}
 	return nil
 }
 
 // joinTransactions makes u list the aborts of the transactions that are open at the end of rows,
-// because compaction may have taken these from the index of p's log. It returns errCompacted if it
+// because compaction may have taken these from the index of p's log. It returns ErrCompacted if it
 // cannot be sure of one.
-func (up *Uploader) joinTransactions(ctx context.Context, p tier.Partition, rows []metadata.RemoteSegment,
-	u *upload) error {
+func (c *Copier) joinTransactions(ctx context.Context, p tier.Partition, rows []metadata.RemoteSegment,
+	u *upload.Upload) error {
 	l := p.Log()
 
 	// A restore from an older backup may put u behind segments that are not live any more.
 	if len(rows) == 0 {
 		if base := u.Segment.BaseOffset; base > 0 && l.Thinned() > base {
-			return errCompacted
+			return upload.ErrCompacted
 		}
 		return nil
 	}
@@ -165,10 +166,10 @@ func (up *Uploader) joinTransactions(ctx context.Context, p tier.Partition, rows
 		return nil
 	}
 
-	state, err := segment.FetchState(ctx, up.Config.Bucket, last)
-	up.NoteDamage(ctx, last, err)
-	if err != nil && up.Ownership.IsLost(ctx, err) {
-		return errCompacted
+	state, err := segment.FetchState(ctx, c.Config.Bucket, last)
+	c.NoteDamage(ctx, last, err)
+	if err != nil && c.Ownership.IsLost(ctx, err) {
+		return upload.ErrCompacted
 	}
 	if err != nil {
 		return err
@@ -178,35 +179,35 @@ func (up *Uploader) joinTransactions(ctx context.Context, p tier.Partition, rows
 		return err
 	}
 	if last.EndOffset < u.Segment.BaseOffset {
-		return up.checkGap(ctx, p, rows, u.Segment.BaseOffset)
+		return c.checkGap(ctx, p, rows, u.Segment.BaseOffset)
 	}
-	return u.takeOver(open, segment.EpochAt(state.LeaderEpochs, last.EndOffset-1))
+	return takeOver(u, open, segment.EpochAt(state.LeaderEpochs, last.EndOffset-1))
 }
 
-// checkGap returns errCompacted if a gap from the end of rows to offset to may have the marker that
+// checkGap returns ErrCompacted if a gap from the end of rows to offset to may have the marker that
 // aborts records of rows. Without the marker they would count as committed.
-func (up *Uploader) checkGap(ctx context.Context, p tier.Partition, rows []metadata.RemoteSegment, to int64) error {
+func (c *Copier) checkGap(ctx context.Context, p tier.Partition, rows []metadata.RemoteSegment, to int64) error {
 	// If a segment may be added, the log's index has all these aborts.
-	if err := up.checkAddable(ctx, p, rows); err != nil {
+	if err := c.CheckAddable(ctx, p, rows); err != nil {
 		return err
 	}
 	from := manifest.TieredEnd(rows)
 	aborted, err := p.Log().Aborted(from, from)
 	if slices.ContainsFunc(aborted, func(a commitlog.AbortedTxn) bool { return a.LastOffset < to }) {
-		return errCompacted
+		return upload.ErrCompacted
 	}
 	return err
 }
 
 // takeOver lists in u the aborts of the transactions that are open where it begins. The record
-// before u is of leader epoch before. The error is errCompacted if u may lack one of them.
-func (u *upload) takeOver(open []segment.Transaction, before int32) error {
+// before u is of leader epoch before. The error is ErrCompacted if u may lack one of them.
+func takeOver(u *upload.Upload, open []segment.Transaction, before int32) error {
 	// An unclean election may have lost a marker. The producer's next one would be taken for it.
 	if segment.EpochAt(u.Sum.Epochs, u.Segment.EndOffset-1) != before {
-		return errCompacted
+		return upload.ErrCompacted
 	}
 
-	left, err := u.listAborts(open)
+	left, err := listAborts(u, open)
 	if err != nil {
 		return err
 	}
@@ -214,7 +215,7 @@ func (u *upload) takeOver(open []segment.Transaction, before int32) error {
 	// Whoever adds the next segment learns from this one what is open.
 	known, err := segment.OpenTransactions(&u.Segment, &u.Bundle)
 	if err != nil || slices.ContainsFunc(left, func(t segment.Transaction) bool { return !slices.Contains(known, t) }) {
-		return errCompacted
+		return upload.ErrCompacted
 	}
 	return nil
 }

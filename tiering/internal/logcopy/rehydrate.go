@@ -1,4 +1,4 @@
-package upload
+package logcopy
 
 import (
 	"context"
@@ -22,20 +22,20 @@ import (
 //
 // The log gets all of it or nothing. If it got a part, the rest might be of a later copy, and have
 // values of which that part lacks the tombstones.
-func (up *Uploader) Rehydrate(ctx context.Context, p tier.Partition) error {
+func (c *Copier) Rehydrate(ctx context.Context, p tier.Partition) error {
 	o := p.Offsets()
-	if !p.Config().RemoteCopy || o.LocalStart <= o.LogStart || up.Config.Refused() {
+	if !p.Config().RemoteCopy || o.LocalStart <= o.LogStart || c.Config.Refused() {
 		return nil
 	}
 	epoch := p.LeaderEpoch()
-	rows, err := up.Catalog.Load(ctx, p.Key())
+	rows, err := c.Catalog.Load(ctx, p.Key())
 	if err != nil {
 		return err
 	}
-	if err := up.reportGaps(ctx, p, rows, o); err != nil {
+	if err := c.reportGaps(ctx, p, rows, o); err != nil {
 		return err
 	}
-	has, err := up.UpdateCoverage(ctx, p, epoch, rows)
+	has, err := c.UpdateCoverage(ctx, p, epoch, rows)
 	if err != nil {
 		return err
 	}
@@ -46,39 +46,39 @@ func (up *Uploader) Rehydrate(ctx context.Context, p tier.Partition) error {
 	}
 	request := tier.SpaceRequest("the download of a compacted log", p, diskBytes(missing))
 	request.KeepMinFree = true
-	space, err := up.Disk.Reserve(request)
+	space, err := c.Disk.Reserve(request)
 	if err != nil {
-		up.warnNoRoom(p, err)
+		c.warnNoRoom(p, err)
 		return nil
 	}
 	defer space.Release()
 
-	ctx, release, ok := up.holdCompaction(ctx, p)
+	ctx, release, ok := c.holdCompaction(ctx, p)
 	if !ok {
 		return nil
 	}
 	defer release()
 
-	if err := p.Log().Prepend(up.download(ctx, p, missing, space)); err != nil {
+	if err := p.Log().Prepend(c.download(ctx, p, missing, space)); err != nil {
 		return fmt.Errorf("bringing [%d, %d) back to the disk: %w", o.LogStart, o.LocalStart, whyGivenUp(ctx, err))
 	}
-	up.Log.Info("a compacted log is whole again", "topic", p.Topic(), "partition", p.Key().Partition, "log_start",
+	c.Log.Info("a compacted log is whole again", "topic", p.Topic(), "partition", p.Key().Partition, "log_start",
 		o.LogStart)
 	return nil
 }
 
 // download returns the segments of rows, the newest first. It logs its progress.
-func (up *Uploader) download(ctx context.Context, p tier.Partition, rows []metadata.RemoteSegment,
+func (c *Copier) download(ctx context.Context, p tier.Partition, rows []metadata.RemoteSegment,
 	space *reserve.Reservation) iter.Seq2[commitlog.Earlier, error] {
 	return func(yield func(commitlog.Earlier, error) bool) {
 		var told time.Time
 		for i := len(rows) - 1; i >= 0; i-- {
-			if time.Since(told) >= up.Config.TaskInterval {
+			if time.Since(told) >= c.Config.TaskInterval {
 				told = time.Now()
-				up.Log.Info("a compacted log comes back from the bucket", "topic", p.Topic(), "partition",
+				c.Log.Info("a compacted log comes back from the bucket", "topic", p.Topic(), "partition",
 					p.Key().Partition, "missing_bytes", diskBytes(rows[:i+1]))
 			}
-			if !up.downloadSegment(ctx, &rows[i], yield) {
+			if !c.downloadSegment(ctx, &rows[i], yield) {
 				return
 			}
 			space.Wrote(diskBytes(rows[i : i+1]))
@@ -106,29 +106,29 @@ func diskBytes(rows []metadata.RemoteSegment) (bytes int64) {
 }
 
 // warnNoRoom logs that the disk of p has no room for its log, unless the log has said so before.
-func (up *Uploader) warnNoRoom(p tier.Partition, err error) {
-	if up.Copies.NoteNoRoom(p.Key()) {
-		up.Log.Warn("a compacted log has no room on the disk", "topic", p.Topic(), "partition", p.Key().Partition,
+func (c *Copier) warnNoRoom(p tier.Partition, err error) {
+	if c.States.NoteNoRoom(p.Key()) {
+		c.Log.Warn("a compacted log has no room on the disk", "topic", p.Topic(), "partition", p.Key().Partition,
 			"error", err, "hint", "its older records are read from the bucket, and are not compacted; make space")
 	}
 }
 
 // downloadSegment hands a live segment to take, or the error, and returns whether to go on.
-func (up *Uploader) downloadSegment(ctx context.Context, row *metadata.RemoteSegment,
+func (c *Copier) downloadSegment(ctx context.Context, row *metadata.RemoteSegment,
 	take func(commitlog.Earlier, error) bool) bool {
 	// A store may fall silent in the middle. This has as long as the upload had.
-	ctx, cancel := up.UploadTime(ctx)
+	ctx, cancel := c.UploadTime(ctx)
 	defer cancel()
 
-	bundle, err := segment.FetchBundle(ctx, up.Config.Bucket, row)
+	bundle, err := segment.FetchBundle(ctx, c.Config.Bucket, row)
 	if err != nil {
-		up.NoteDamage(ctx, row, err)
+		c.NoteDamage(ctx, row, err)
 		take(commitlog.Earlier{}, err)
 		return false
 	}
-	body, err := segment.GetLog(ctx, up.Config.Bucket, row)
+	body, err := segment.GetLog(ctx, c.Config.Bucket, row)
 	if err != nil {
-		up.NoteDamage(ctx, row, err)
+		c.NoteDamage(ctx, row, err)
 		take(commitlog.Earlier{}, err)
 		return false
 	}
