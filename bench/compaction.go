@@ -40,11 +40,12 @@ const (
 func amplificationOperation() operation {
 	return operation{name: "amplification", about: "segment bytes uploaded for each byte produced to a compacted topic",
 		run: measureAmplification, shown: []string{withDistinctKeys, withUpdates, withEagerUpdates, eagerBound},
-		method: fmt.Sprintf("Each load writes random values of 1 KiB to one partition, in %d bursts that are a fifth of "+
-			"`-length` apart. Segments are sealed after a second. *Distinct keys* and *steady updates* write an eighth "+
-			"of `-size`, the updates at random to a state of an eighth of that, whose first upload is not counted. *Eager "+
-			"settings* are a dirty ratio of 0.01 and a maximum lag of 1 s; that load writes the same state, and then "+
-			"as much again in updates. Bytes are those of PUTs of segments and their indexes, without merges and tails.",
+		method: fmt.Sprintf("Each load writes random values of 1 KiB to one partition, in %d bursts that are a "+
+			"fifth of `-length` apart. Segments are sealed after a second. *Distinct keys* and *steady updates* "+
+			"write an eighth of `-size`, the updates at random to a state of an eighth of that, whose first upload "+
+			"is not counted. *Eager settings* are a dirty ratio of 0.01 and a maximum lag of 1 s; that load writes "+
+			"the same state, and then as much again in updates. Bytes are those of PUTs of segments and their "+
+			"indexes, without merges and tails.",
 			updateSteps)}
 }
 

@@ -21,10 +21,10 @@ const changelogPartitions = 4
 func stateRestoreOperation() operation {
 	return operation{name: "state-restore", about: "a changelog read from its start, as Kafka Streams restores it",
 		run: measureStateRestore, shown: []string{restoreFromDisk, restoreFromBucket, restorePercent},
-		method: fmt.Sprintf("Two compacted topics of %d partitions have a quarter of `-size` in distinct keys. One stays "+
-			"on the disk, where the page cache has it. Only the slow store has the other, and the disk cache is off. The "+
-			"broker restarts before each turn. The consumer is franz-go with `read_committed` and the fetch sizes of "+
-			"Streams' restore consumer. It copies every record into a map; no RocksDB slows it down.",
+		method: fmt.Sprintf("Two compacted topics of %d partitions have a quarter of `-size` in distinct keys. One "+
+			"stays on the disk, where the page cache has it. Only the slow store has the other, and the disk cache "+
+			"is off. The broker restarts before each turn. The consumer is franz-go with `read_committed` and the "+
+			"fetch sizes of Streams' restore consumer. It copies every record into a map; no RocksDB slows it down.",
 			changelogPartitions)}
 }
 

@@ -165,7 +165,8 @@ var Kinds = []Kind{{
 	Files: []string{"remote-log-index-cache/{id}-{n}.(chunk|tmp)",
 		"remote-log-index-cache/{id}-{n}-{id}-{n}.(pinned|tmp)"},
 	Roles: Roles{Backup: temporary, Restore: temporary, Collect: noObjects,
-		Erase: with(Logs, "it is emptied, except for what is pinned of other topics"), Verify: none("each read checks a checksum")},
+		Erase:  with(Logs, "it is emptied, except for what is pinned of other topics"),
+		Verify: none("each read checks a checksum")},
 }, {
 	Name: Probes,
 	Keys: []string{"varve-check-({id}|liveness|liveness-response)"},

@@ -37,7 +37,7 @@ func New(s *tier.State, disk *cache.Disk) *Pinner {
 	pn := &Pinner{State: s, cache: disk, downloads: s.NewAttempts(min(s.Config.TaskInterval, time.Second)),
 		replicas: map[metadata.TopicPartition]*tracked{}, isOpen: map[metadata.TopicPartition]bool{}}
 	pn.unpinned = prometheus.NewGauge(prometheus.GaugeOpts{Name: "varve_tier_unpinned_partitions",
-		Help: "Small compacted partitions of which the disk cache lacks segments, so that reading may need the bucket."})
+		Help: "Small compacted partitions of which the disk cache lacks segments."})
 	pinned := prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: "varve_tier_pinned_bytes",
 		Help: "Bytes of small compacted partitions in the disk cache."},
 		func() float64 { return float64(disk.PinnedBytes()) })
