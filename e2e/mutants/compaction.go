@@ -84,7 +84,7 @@ var compactionMistakes = []testedMistake{
 			`v.base()`}}}},
 	{"tiering", "TestHistoriesOfCompactionInTheBucket", mistake{
 		"compaction: a handover does not say how far the log was compacted",
-		[]edit{{"tiering/internal/upload/compacted.go",
+		[]edit{{"tiering/internal/logcopy/update.go",
 			`u.Segment.CompactedTo = plan.by[len(plan.by)-1].EndOffset`,
 			`u.Segment.CompactedTo = u.Segment.EndOffset`}}}},
 	{"tiering", "TestCompactionStopsBeforeAGap", mistake{
