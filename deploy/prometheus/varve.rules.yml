@@ -240,6 +240,15 @@ groups:
           summary: "{{ $labels.instance }} has partitions that are no longer compacted: {{ $value }}."
           runbook: docs/runbooks.md#compaction-has-given-a-partition-up
 
+      - alert: VarveCompactionOverdue
+        expr: varve_tier_compaction_overdue_partitions > 0
+        for: 0m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.instance }} leads partitions whose compaction is overdue: {{ $value }}."
+          runbook: docs/runbooks.md#compaction-is-overdue
+
       - alert: VarveClockDoubted
         expr: varve_metadata_clock_doubted == 1
         for: 5m

@@ -82,6 +82,8 @@ var stories = []story{
 		"The disk of /a on b1 does not give back what was written.").with("dir: /a"),
 	gauge("VarveCompactionGaveUp", "kafka_log_logcleanermanager_uncleanable_partitions_count", 1, 0,
 		"b1 has partitions that are no longer compacted: 1."),
+	gauge("VarveCompactionOverdue", "varve_tier_compaction_overdue_partitions", 1, 0,
+		"b1 leads partitions whose compaction is overdue: 1."),
 	gauge("VarveClockDoubted", "varve_metadata_clock_doubted", 1, 5,
 		"b1 deletes nothing for its age, because a clock is wrong."),
 	gauge("VarveGroupLagUnknown", "varve_exporter_lag_incomplete", 1, 15, "b1 cannot find out the lag of some groups."),

@@ -81,6 +81,7 @@ func (a assessor) clusterState() health.State {
 	}
 	asking.Go(func() { s.Planning, s.Tails = a.planningAndTails(s.Image) })
 	asking.Go(func() { s.Losses, s.LossesCurrent = a.losses() })
+	asking.Go(func() { s.Compaction = a.compaction(s.Image) })
 	leases, err := sharedProbe(&a.b.healthProbes, "postgres", storeProbeTimeout, a.b.store.Sessions)
 	asking.Wait()
 

@@ -23,6 +23,7 @@ func (b *broker) runJobs(ctx context.Context, isController func() bool) {
 		b.copier.Job(),
 		b.loadJob(),
 		b.offsetsFeed.Job(),
+		b.overdueJob(),
 		b.persister.Job(),
 		b.schemaLogJob(),
 		{Name: "losses", Every: lossInterval, Wake: b.losses.wake, RunOnce: b.refreshLosses},

@@ -72,6 +72,7 @@ func (r *Report) conclude(s State) {
 		r.checkCertificates(s), r.checkBalance(s), r.checkTail(s, bucket, uploads), r.checkQueues(s),
 		r.checkLosses(s)}
 	r.Checks = append(r.Checks, r.checkReplication(s)...)
+	r.Checks = append(r.Checks, r.checkCompaction(s)...)
 	r.Reasons = []string{}
 	for _, c := range r.Checks {
 		r.Reasons = append(r.Reasons, c.failures...)
@@ -109,7 +110,7 @@ func (r *Report) withLogDirs(s State, c Check) Check {
 			continue
 		}
 		for _, d := range unwritable.In(s.Image).Dirs(s.Image.Brokers[b.ID]) {
-			c.add(Failing, "%s", d.Explain(b.ID))
+			c.add(Failing, "%s", s.explainDir(d, b.ID))
 		}
 		for _, job := range cmp.Or(b.Facts, &BrokerFacts{}).BlockedJobs {
 			c.add(Warning, "%s on broker %d waits for %s more in log directory %s: enlarge it, or move partitions away",

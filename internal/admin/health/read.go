@@ -47,12 +47,17 @@ func FromPostgres(ctx context.Context, cfg *config.Broker, store *postgres.Store
 	// The rest of the report is useful without these, as on a schema that has not been migrated yet.
 	planning, _ := ReadPlanning(ctx, store, im, cfg)
 	tails, _ := ReadTails(ctx, store, im, cfg)
+	compaction := CompactionOf(im, cfg, cfg.BucketURL != "")
+	if read, err := compaction.WithOverdue(ctx, store); err == nil {
+		compaction = read
+	}
 
 	effective := clusterconfig.Of(cfg, im)
 	return Evaluate(State{
 		factsUnknown:   "only brokers know it: ask them with --brokers",
 		Planning:       planning,
 		Tails:          tails,
+		Compaction:     compaction,
 		Losses:         lost,
 		LossesCurrent:  true,
 		Image:          im,

@@ -35,8 +35,9 @@ type State struct {
 	Unreachable []metadata.BrokerID
 	// Incomplete says why Image may not show all partitions as they are; empty: it does.
 	Incomplete string
-	Planning   *Planning // nil: unknown
-	Tails      *Tails    // nil: unknown
+	Planning   *Planning   // nil: unknown
+	Tails      *Tails      // nil: unknown
+	Compaction *Compaction // nil: unknown
 	// Losses are those that nobody has accepted. Without LossesCurrent there may be others.
 	Losses        []losses.Loss
 	LossesCurrent bool
