@@ -140,6 +140,7 @@ func (c *costing) addTopics(ctx context.Context, topics []*metadata.Topic, chang
 	for _, t := range topics {
 		account := c.account(t.ID.String(), c.cohorts[t.ID]...)
 		account.Settings = c.settingsOf(t, nil)
+		account.Compacts = c.settings.Topic(t.Configs).CompactsInBucket()
 		if account.Settings != nil && c.image.CheckLevel(feature.CompressedSegments) != nil {
 			account.Settings.Compress = false
 		}
@@ -152,13 +153,13 @@ func (c *costing) account(name string, cohorts ...cost.Cohort) cost.Account {
 	return cost.Account{Cohorts: cohorts, Requests: c.counts.ByAccount[name], Period: c.counts.Period}
 }
 
-// settingsOf returns the settings of a topic after a change, or nil if it is not tiered.
+// settingsOf returns the settings of a topic after a change, or nil if it is not tiered, or is compacted.
 func (c *costing) settingsOf(t *metadata.Topic, change map[string]string) *cost.Settings {
 	overrides := map[string]string{}
 	maps.Copy(overrides, t.Configs)
 	maps.Copy(overrides, change)
 	topic := c.settings.Topic(overrides)
-	if !topic.RemoteStorage {
+	if !topic.RemoteStorage || topic.CleanupCompact {
 		return nil
 	}
 	limit := func(n int64) float64 {

@@ -65,8 +65,10 @@ type Account struct {
 	Cohorts  []Cohort // the youngest first
 	Requests Requests
 	Period   time.Duration // in which Requests were made; 0: they are unknown
-	// Settings is nil if the live cohorts neither grow nor expire, as the copy of a compacted topic.
+	// Settings is nil if the live cohorts neither grow nor expire, as those of a compacted topic.
 	Settings *Settings
+	// Compacts says that passes keep replacing the objects. So they get no older, and the held inputs recur.
+	Compacts bool
 	// Ratio is the share of its size to which a raw segment would be compressed; NaN: unknown.
 	// It counts only for a Saving.
 	Ratio float64

@@ -138,3 +138,10 @@ func TestMeterKeepsWhatWasNotSaved(t *testing.T) {
 		t.Error("saved again")
 	}
 }
+
+func TestACompactedTopicKeepsPayingForHeldInputs(t *testing.T) {
+	t.Parallel()
+	a := steady(2, forEver)
+	a.Settings, a.Compacts, a.Cohorts[1].State = nil, true, Removed
+	near(t, "bytes in a year", a.Forecast(DefaultPrices())[Months].Bytes, 20*gib)
+}

@@ -48,6 +48,9 @@ func (a Account) daily() []Cohort {
 
 // after returns the cohorts after some months, the youngest first.
 func (a Account) after(months int, daily []Cohort) (cohorts []Cohort) {
+	if a.Compacts {
+		return a.Cohorts
+	}
 	for month := range months {
 		for _, c := range daily {
 			c = c.times(monthDays)

@@ -135,6 +135,10 @@ func (r *Report) Add(kind, topic string, a Account) {
 	if a.Settings != nil {
 		r.NoteClass(a.Settings.Class)
 	}
+	if a.Compacts {
+		r.Note("Compacted topics include the requests of passes, and the inputs that are held today. The forecast " +
+			"keeps their size.")
+	}
 	row.UncompressedBytes = known[int64](uncompressed)
 	r.Rows = append(r.Rows, row)
 }

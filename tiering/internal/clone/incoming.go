@@ -30,7 +30,7 @@ type Incoming struct {
 // settings c. The compressed object waits in dir. degraded is told if either fails, which fails no import.
 func (s *Incoming) StoreAs(c *config.Topic, dir *commitlog.Dir, degraded func(cause error)) {
 	s.storage.Degraded = func(_ string, cause error) { degraded(cause) }
-	s.storage.Class = func(row *metadata.RemoteSegment) string { return tier.ClassOf(c, row, true, time.Now()) }
+	s.storage.Class = func(row *metadata.RemoteSegment) string { return tier.ClassOf(c, row, true, 0, time.Now()) }
 	s.storage.KeyFilter = c.KeyFilters
 	if c.TierCompression {
 		s.storage.Scratch = func(int64) (segment.ScratchFile, error) { return dir.Scratch() }

@@ -12,7 +12,7 @@ const (
 	maxGroup = 500
 	// manySegments is how many small segments are worth a pass, and a rewrite, even if they lose nothing. Quiet
 	// partitions upload one an hour, and each costs a consumer two requests.
-	manySegments = 50
+	manySegments = tier.ManySegments
 )
 
 // groupRules say which inputs become one segment.

@@ -49,7 +49,7 @@ func (s *State) MaxJoinedBytes(p Partition) int64 {
 
 // TurnsCold reports whether row would get a cold class if a merge wrote it at that time.
 func TurnsCold(c *config.Topic, row *metadata.RemoteSegment, at time.Time) bool {
-	return (&metadata.RemoteSegment{StorageClass: ClassOf(c, row, true, at)}).IsCold()
+	return (&metadata.RemoteSegment{StorageClass: ClassOf(c, row, true, 0, at)}).IsCold()
 }
 
 // awaitsMerge reports whether a new segment does without its cold class until the merge of its day. It does not if

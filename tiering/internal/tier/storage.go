@@ -19,11 +19,14 @@ const (
 	// minUnmergedBytes is the size from which an object gains more from its class than from a merge
 	// in a longer window, which may never come. It cannot have both, because a merge would read it again.
 	minUnmergedBytes = 4 << 20
+	// minUnreadDays is after how long a class without a minimum gets cheaper, unless the object is read.
+	minUnreadDays = 30
 )
 
 // ClassOf returns the storage class for the new .log object of row, in a topic with the settings c. It
 // is empty if the object would not gain from the topic's. merging is whether brokers merge segments.
-func ClassOf(c *config.Topic, row *metadata.RemoteSegment, merging bool, now time.Time) string {
+// nextPass is in how long compaction is likely to read and replace the object; 0: at any time.
+func ClassOf(c *config.Topic, row *metadata.RemoteSegment, merging bool, nextPass time.Duration, now time.Time) string {
 	minBytes := int64(MinClassBytes)
 	if merging && c.KeepsDays(MergeShares, 0) && row.LogBytes <= c.SegmentBytes/MergeShares {
 		minBytes = minUnmergedBytes
@@ -34,8 +37,11 @@ func ClassOf(c *config.Topic, row *metadata.RemoteSegment, merging bool, now tim
 	if row.MaxTimestamp >= 0 {
 		age = max(0, now.Sub(time.UnixMilli(row.MaxTimestamp))).Truncate(24 * time.Hour)
 	}
-	if c.CleanupCompact || row.ObjectBytes() < minBytes ||
-		!c.KeepsDays(config.MinStorageDays(c.StorageClass), age.Milliseconds()) {
+	minDays := config.MinStorageDays(c.StorageClass)
+	if row.ObjectBytes() < minBytes || !c.KeepsDays(minDays, age.Milliseconds()) {
+		return ""
+	}
+	if c.CleanupCompact && nextPass < time.Duration(max(minDays, minUnreadDays))*day {
 		return ""
 	}
 	return c.StorageClass
@@ -65,7 +71,11 @@ func (s *State) storageOf(tp metadata.TopicPartition) (storage manifest.Storage)
 	storage.KeyFilter = s.BuildsKeyFilters(c)
 	storage.FilterMemory = s.Config.Memory.KeyFilters
 	storage.Class = func(row *metadata.RemoteSegment) string {
-		return ClassOf(c, row, s.Config.MergeRate() != 0, s.Now())
+		var nextPass time.Duration
+		if live, _ := s.Catalog.Packed(tp); live != nil && c.CompactsInBucket() && c.StorageClass != "" {
+			nextPass = untilPass(c, live.Outline(), p.Log().RemoteCompacted(), row, s.Now())
+		}
+		return ClassOf(c, row, s.Config.MergeRate() != 0, nextPass, s.Now())
 	}
 	storage.AwaitsMerge = func(b *segment.Built) bool {
 		return b.Lineage != nil && awaitsMerge(c, &b.Segment, b.Lineage.Cause, s.MaxMergedBytes(p), s.Now())

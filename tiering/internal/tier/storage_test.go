@@ -36,7 +36,8 @@ func TestOnlyObjectsThatGainGetTheClass(t *testing.T) {
 		key, value, _ := strings.Cut(c.setting, "=")
 		row := metadata.RemoteSegment{LogBytes: c.bytes, StoredBytes: c.stored,
 			MaxTimestamp: now.Add(-c.age).UnixMilli()}
-		if got := ClassOf(broker.Topic(map[string]string{key: value}), &row, c.merging, now); (got != "") != c.want {
+		topic := broker.Topic(map[string]string{key: value})
+		if got := ClassOf(topic, &row, c.merging, 0, now); (got != "") != c.want {
 			t.Errorf("%s: %q", name, got)
 		}
 	}
