@@ -32,6 +32,7 @@ type ConsumeOptions struct {
 	Num        int // of records to print; 0: no limit
 	Regex      bool
 	committed  bool
+	last       bool
 	metaOnly   bool
 	pretty     bool
 	key        keyFilter    // only records with one of these keys are printed; nil: all
@@ -65,6 +66,9 @@ only says where it begins if it has no offsets.
 Times, and --key in a topic with varve.tier.key.filters, skip the segments in the bucket that have no match. That needs
 a broker's HTTP port. Without it, the same records take longer.
 
+--key with --last prints only the key's last committed record, which it searches from the end. The exit code is 0 if
+that has a value, 3 if it deletes the key, and 4 if the topic has none.
+
 --format is json, yaml, text (the values), wide, or a layout of franz-go: '%t %p %o %k %v\n' prints topic, partition,
 offset, key and value. docs/topics.md has more.
 
@@ -81,12 +85,16 @@ func topicConsumeCommand() *cobra.Command {
   varve topic consume orders -o @-1h:end -f '%d %k %v\n'
   varve topic consume orders -n 1 -p 3 -o 4711
   varve topic consume orders -k customer-7 -o :end
+  varve topic consume customers -k customer-7 --last -f text
   varve topic consume orders --where 'cents > 500' -o :end -f text --use-schema-registry
   varve topic consume jobs --share-group workers -n 1 --ack reject`,
 		Args: cobra.MinimumNArgs(1),
 		RunE: func(cmd *cobra.Command, topics []string) error {
 			if err := c.check(cmd); err != nil {
 				return err
+			}
+			if c.last {
+				return c.runLast(cmd.Context(), topics[0])
 			}
 			return c.Run(cmd.Context(), topics)
 		},
@@ -106,6 +114,7 @@ func topicConsumeCommand() *cobra.Command {
 	flags.StringVarP(&c.format, "format", "f", output.FormatJSON, "json, yaml, text, wide, or a layout")
 	flags.StringArrayVarP(&c.keyTexts, "key", "k", nil,
 		"print only records with this key, as stored or decoded; may be repeated")
+	flags.BoolVar(&c.last, "last", false, "with --key: print only its last committed record")
 	flags.StringArrayVar(&c.whereTexts, "where", nil,
 		"print only records whose JSON or decoded value matches, as: status = PAID and n > 5; if repeated, all must")
 	flags.BoolVarP(&c.Regex, "regex", "r", false, "the names are regular expressions, for whole names")
@@ -118,7 +127,7 @@ func topicConsumeCommand() *cobra.Command {
 // check reads the flags.
 func (c *ConsumeOptions) check(cmd *cobra.Command) error {
 	c.decoding.notes = cmd.ErrOrStderr()
-	err := cmp.Or(c.checkShareFlags(cmd), c.decoding.check())
+	err := cmp.Or(c.checkLastFlags(cmd), c.checkShareFlags(cmd), c.decoding.check())
 	if err != nil {
 		return err
 	}

@@ -8,6 +8,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"varve/commitlog/record"
 )
 
 // fetchMaxWaitMillis is how long a broker may wait for the bucket before it responds without records.
@@ -29,6 +31,7 @@ type Fetched struct {
 	Records []*kgo.Record // without the markers of transactions
 	Next    int64         // the offset behind all that the response had
 	Bytes   int64         // read, or decompressed if that is more
+	HasGaps bool          // compaction or a loss has left offsets without their records
 }
 
 // Fetch sends one request to the leader of a partition. Without an error, Next is above the offset.
@@ -60,7 +63,19 @@ func Fetch(ctx context.Context, leader kmsg.Requestor, p PartitionInfo, o FetchO
 	if next <= o.Offset {
 		return Fetched{}, cmp.Or(found.Err, ErrNoRecords)
 	}
-	return Fetched{found.Records, next, max(int64(len(raw.RecordBatches)), d.bytes)}, nil
+	bytes := max(int64(len(raw.RecordBatches)), d.bytes)
+	return Fetched{found.Records, next, bytes, hasGaps(raw.RecordBatches, o.Offset)}, nil
+}
+
+// hasGaps reports whether batches lack records from offset next on.
+func hasGaps(batches []byte, next int64) bool {
+	for b, rest, err := record.Split(batches); err == nil; b, rest, err = record.Split(rest) {
+		if b.BaseOffset() > next || b.Compacted() {
+			return true
+		}
+		next = b.LastOffset() + 1
+	}
+	return false
 }
 
 // FetchBatches is Fetch without decoding. The response may have no batch.
