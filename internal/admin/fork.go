@@ -2,6 +2,7 @@ package admin
 
 import (
 	"context"
+	"sync"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -43,7 +44,7 @@ func (s *Service) Fork(ctx context.Context, who Caller, req fork.Request,
 		Index: NewIndex(func(ctx context.Context, req CandidatesRequest) (*CandidatesPage, error) {
 			return s.Candidates(ctx, who, req, nil)
 		}),
-		AuthorizeRemoved: func() error { return requireToUndo(who, req.Topic) },
+		AuthorizeRemoved: sync.OnceValue(func() error { return requireToUndo(who, req.Topic) }),
 	}, req)
 	if !req.DryRun {
 		s.reportLostObject(ctx, err)

@@ -121,6 +121,10 @@ func (r *recordsRestore) run(ctx context.Context) error {
 		return err
 	}
 	r.shown = removedRanges(removed)
+	if markCompacted(r.shown, removed) {
+		r.say("these records were compacted: keys that were overwritten or deleted after these offsets may be " +
+			"missing, or have an earlier value")
+	}
 
 	if r.dryRun {
 		r.say("nothing was changed")
@@ -158,6 +162,21 @@ func removedRanges(removed []postgres.Removal) (ranges []newtopic.Range) {
 		ranges[len(ranges)-1].Bytes += s.LogBytes
 	}
 	return ranges
+}
+
+// markCompacted sets MayLackKeys of the ranges whose segments lack records in favour of later ones, and reports whether
+// there are any. ranges are those of removed.
+func markCompacted(ranges []newtopic.Range, removed []postgres.Removal) (found bool) {
+	for _, s := range removed {
+		if s.TopicPartition.Partition != ranges[0].Partition || s.BaseOffset >= ranges[0].End {
+			ranges = ranges[1:]
+		}
+		if s.CompactedTo > ranges[0].End {
+			ranges[0].MayLackKeys = true
+			found = true
+		}
+	}
+	return found
 }
 
 // printRemoved prints a line for each range of offsets that went for one reason.
@@ -233,6 +252,8 @@ func (r *recordsRestore) restore(ctx context.Context, topic *metadata.Topic, rem
 		to.ID = uuid.New()
 		to.TopicPartition.TopicID = id
 		to.Shares = nil // the copy has objects of its own, also if this topic is a fork
+		// The log of the new topic has to reach this offset, and any of the later segments may be lost.
+		to.CompactedTo = min(to.CompactedTo, to.EndOffset)
 		copies[i] = metadata.SegmentCopy{From: s.RemoteSegment, To: to, LogStart: to.BaseOffset}
 		if i > 0 && copies[i-1].To.TopicPartition == to.TopicPartition {
 			copies[i].LogStart = copies[i-1].LogStart

@@ -97,7 +97,7 @@ paths:
                   additionalProperties: {type: integer}
                   description: By partition, the first offset that the fork does not have. Goes before `at`.
                 dry_run: {type: boolean}
-                allow_gaps: {type: boolean, description: Fork even if the bucket lacks some of the records.}
+                allow_gaps: {type: boolean, description: Fork even if records are missing or were compacted.}
       responses:
         "200": {$ref: "#/components/responses/Ranges"}
         default: {$ref: "#/components/responses/Error"}

@@ -157,7 +157,7 @@ func (op Operation[Req, Res]) Call(ctx context.Context, broker *kafkaclient.Conf
 // because released commands print it as it comes.
 var flagNames = strings.NewReplacer("`all`", "--all", "`allow_gaps`", "--allow-gaps", "`dry_run`", "--dry-run",
 	"`ends`", "--offset", "`part`", "--part", "`price`", "--price", "`records`", "--records", "`topic_id`", "--deleted",
-	"`balance`", "--balance", "`force`", "--force", "`update`", "--update", "`keep_as`", "--keep-as")
+	"`balance`", "--balance", "`force`", "--force", "`update`", "--update", "`keep_as`", "--keep-as", "`at`", "--at")
 
 // WithFlagNames wraps an error of the admin service, so that its text names flags. Nil stays nil.
 func WithFlagNames(err error) error {

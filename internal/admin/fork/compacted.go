@@ -13,9 +13,9 @@ import (
 	"varve/metadata"
 )
 
-// The fork of a compacted topic shares the segments of one copy in the bucket, and stays compacted.
-// To its brokers it is a topic that was in the bucket before it got cleanup.policy=compact: they
-// load it onto their disks, compact it there, and upload a copy of its own in time.
+// Below feature level 5, the fork of a compacted topic shares the segments of one copy in the bucket,
+// and stays compacted. To its brokers it is a topic that was in the bucket before it got that policy:
+// they load it onto their disks, compact it there, and upload a copy of its own in time.
 //
 // A copy has the last value of each key only as a whole. Its beginning lacks values in favour of
 // later ones.
@@ -38,12 +38,18 @@ func (p *forkedPartition) hasCopy() bool {
 // followCopy fits a partition of a compacted topic to p.rows, which may be a newer copy than the
 // one in which the command has found its end. It fails if that copy lacks offsets.
 func (f *forkRun) followCopy(ctx context.Context, p *forkedPartition) error {
-	if !f.compacted {
+	if !f.ofCopy && !p.hasCopy() {
 		return nil
 	}
+	if err := f.takeLater(ctx, p); err != nil {
+		return err
+	}
+	return f.refuseGapOfCopy(ctx, p)
+}
 
-	// The copy may lack values in favour of records that came after the command began. So a fork
-	// that is to have all keys takes those records, too.
+// takeLater moves the end of a partition without a cut to that of p.rows. These may lack values in
+// favour of records that came after the command began.
+func (f *forkRun) takeLater(ctx context.Context, p *forkedPartition) error {
 	if n := len(p.rows); !p.cut && n > 0 && p.rows[n-1].EndOffset > p.end {
 		offset, _, err := p.moment.End(ctx, p.rows, p.end)
 		if err != nil {
@@ -55,7 +61,11 @@ func (f *forkRun) followCopy(ctx context.Context, p *forkedPartition) error {
 			p.cut = true
 		}
 	}
+	return nil
+}
 
+// refuseGapOfCopy fails if p.rows lack offsets of the fork.
+func (f *forkRun) refuseGapOfCopy(ctx context.Context, p *forkedPartition) error {
 	// Retention may have taken the offsets that are missing.
 	if _, _, lacks := newtopic.FirstGap(p.rows, p.start, p.end); !lacks {
 		return nil
@@ -75,13 +85,13 @@ func (f *forkRun) followCopy(ctx context.Context, p *forkedPartition) error {
 // mayLackKeys reports whether compaction may have removed values of p in favour of records that the
 // fork does not get. In a dry run the moment may lie among records that are not uploaded yet.
 func (f *forkRun) mayLackKeys(p *forkedPartition) bool {
-	return f.compacted && (p.cut || p.more && f.until != math.MaxInt64)
+	return p.inexact || f.ofCopy && (p.cut || p.more && f.until != math.MaxInt64)
 }
 
 // warnOfKeys says what compaction may have taken from the partitions that print has shown.
 func (f *forkRun) warnOfKeys() {
 	if slices.ContainsFunc(f.shown, func(r newtopic.Range) bool { return r.MayLackKeys }) {
-		f.say("topic %s is compacted: keys that were overwritten or deleted after these offsets may be missing in "+
+		f.say("topic %s was compacted: keys that were overwritten or deleted after these offsets may be missing in "+
 			"the fork, or have an earlier value. All other keys are as they were then", f.topic)
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"sync"
 	"text/tabwriter"
 	"time"
 
@@ -15,12 +16,14 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"golang.org/x/sync/errgroup"
 
+	"varve/backup"
 	"varve/internal/admin/newtopic"
 	"varve/internal/base/textfmt"
 	"varve/internal/bucket/buckets"
 	"varve/internal/client/kafkaops"
 	"varve/internal/cluster/clusterconfig"
 	"varve/internal/config"
+	"varve/internal/config/feature"
 	"varve/internal/store/postgres"
 	"varve/metadata"
 	"varve/tiering"
@@ -49,17 +52,20 @@ type forkRun struct {
 	shown  []newtopic.Range // what print has printed
 	order  kafkaops.TimeOrder
 
-	allowGaps bool // see refuseGap
-	compacted bool // the bucket has the copy of a compacted log; known when the uploads are done
+	allowGaps        bool // see refuseGap and refuseInexact
+	compacts         bool // by its cleanup.policy
+	compactsInBucket bool // the cluster does
+	ofCopy           bool // it does not, and the bucket has a copy of the log; known when the uploads are done
 
 	bucket tiering.Bucket
 	forker *tiering.Forker
+	erased func() (func(*metadata.RemoteSegment) bool, error) // backup.Erased, which it calls once
 }
 
 // A forkedPartition is what the fork has of one partition: the records in [start, end).
 type forkedPartition struct {
 	*metadata.Partition
-	rows  []metadata.RemoteSegment // all live segments of the original
+	rows  []metadata.RemoteSegment // of the original, by offset
 	start int64                    // of the original's log, which retention may raise meanwhile
 	end   int64                    // of what is in the bucket if more is wanted
 	more  bool                     // the bucket lacks records that are wanted, perhaps
@@ -67,6 +73,9 @@ type forkedPartition struct {
 	stays int64                    // end of the log when its leader first promised an upload; -1: it has not
 
 	moment *tiering.Moment // finds the end for until
+
+	versions versions // empty unless it was compacted in the bucket
+	inexact  bool     // rows lack records in favour of some behind end
 }
 
 func (f *forkRun) say(format string, args ...any) { _, _ = fmt.Fprintf(f.Out, format+"\n", args...) }
@@ -100,6 +109,11 @@ func (f *forkRun) run(ctx context.Context) error {
 	}
 	f.forker = tiering.NewForker(f.bucket, f.Store, config.Milliseconds(brokers.ProducerIDExpirationMs))
 	defer f.forker.Close()
+	f.erased = sync.OnceValues(func() (func(*metadata.RemoteSegment) bool, error) {
+		return backup.Erased(ctx, f.bucket)
+	})
+	f.compacts = settings.CleanupCompact
+	f.compactsInBucket = im.FeatureLevel() >= feature.BucketCompaction
 
 	partitions := make([]*forkedPartition, len(topic.Partitions))
 	for i, p := range topic.Partitions {
@@ -109,7 +123,7 @@ func (f *forkRun) run(ctx context.Context) error {
 	if err := f.findEnds(ctx, partitions); err != nil {
 		return err
 	}
-	f.compacted = settings.CleanupCompact
+	f.ofCopy = f.compacts && !f.compactsInBucket
 
 	// A fork shares only what is in the bucket. A dry run changes nothing, and so asks for no
 	// uploads.
@@ -119,8 +133,7 @@ func (f *forkRun) run(ctx context.Context) error {
 		}
 	}
 
-	// Where the fork of a compacted topic ends is certain only when it holds the segments.
-	f.compacted = f.compacted || slices.ContainsFunc(partitions, (*forkedPartition).hasCopy)
+	f.ofCopy = f.ofCopy || !f.compactsInBucket && slices.ContainsFunc(partitions, (*forkedPartition).hasCopy)
 	if err := f.each(ctx, partitions, f.refuseGap); err != nil {
 		return err
 	}
@@ -128,7 +141,15 @@ func (f *forkRun) run(ctx context.Context) error {
 	if err := f.alignEnds(ctx, im, partitions); err != nil {
 		return err
 	}
-	if f.dryRun || !f.compacted {
+	if err := f.each(ctx, partitions, f.chooseSegments); err != nil {
+		return err
+	}
+	if err := f.refuseInexact(ctx, partitions); err != nil {
+		return err
+	}
+
+	// Where the fork of a compacted topic ends is certain only when it holds the segments.
+	if f.dryRun || !f.compacts && !f.ofCopy {
 		if err := f.print(partitions); err != nil {
 			return err
 		}
@@ -179,8 +200,8 @@ func (f *forkRun) each(ctx context.Context, partitions []*forkedPartition,
 
 // findEnds finds out where the fork's partitions end, as far as that is in the bucket.
 func (f *forkRun) findEnds(ctx context.Context, partitions []*forkedPartition) error {
-	return f.each(ctx, partitions, func(ctx context.Context, p *forkedPartition) (err error) {
-		if p.rows, err = f.forker.Segments(ctx, p.TopicPartition); err != nil {
+	return f.each(ctx, partitions, func(ctx context.Context, p *forkedPartition) error {
+		if err := f.listSegments(ctx, p); err != nil {
 			return err
 		}
 		uploaded := p.start
@@ -278,7 +299,7 @@ func (f *forkRun) fork(ctx context.Context, partitions []*forkedPartition) error
 		return fmt.Errorf("%w. No topic was made; you may repeat the command", err)
 	}
 
-	if f.compacted {
+	if f.compacts || f.ofCopy {
 		if err := f.print(partitions); err != nil {
 			return err
 		}
@@ -294,7 +315,7 @@ func (f *forkRun) fork(ctx context.Context, partitions []*forkedPartition) error
 	if err := f.makeTopic(ctx, starts, copies); err != nil {
 		return newtopic.WhyNotMade(f.as, err)
 	}
-	if f.compacted {
+	if f.compacts {
 		f.say("topic %s has these records, and keeps the last value of each key until you delete it", f.as)
 	} else {
 		f.say("topic %s has these records, and keeps them until you delete it", f.as)
@@ -309,12 +330,17 @@ func (f *forkRun) announcedBranch(ctx context.Context, p *forkedPartition,
 	fork metadata.TopicID) (*tiering.Branch, error) {
 	for try := 1; ; try++ {
 		// The log may begin later than p.start by now. makeTopic sees to that.
-		var err error
-		if p.rows, err = f.forker.Segments(ctx, p.TopicPartition); err != nil {
+		if err := f.listSegments(ctx, p); err != nil {
 			return nil, err
 		}
 		if err := f.followCopy(ctx, p); err != nil {
 			return nil, err
+		}
+		if err := f.chooseSegments(ctx, p); err != nil {
+			return nil, err
+		}
+		if p.inexact && !f.allowGaps {
+			return nil, errors.New("compaction has removed records meanwhile that the fork should have")
 		}
 		if err := f.refuseGap(ctx, p); err != nil {
 			return nil, err
@@ -351,9 +377,11 @@ func (f *forkRun) announce(ctx context.Context, copies []metadata.SegmentCopy) e
 
 // decisive returns those of a partition's copies that Store.Fork needs. There may be a million.
 func decisive(copies []metadata.SegmentCopy) (some []metadata.SegmentCopy) {
+	var compacted int64
 	for i := range copies {
-		if i == 0 || copies[i].To.Shares == nil {
+		if to := &copies[i].To; i == 0 || to.Shares == nil || to.CompactedTo > compacted {
 			some = append(some, copies[i])
+			compacted = max(compacted, to.CompactedTo)
 		}
 	}
 	return some
@@ -426,7 +454,7 @@ func (f *forkRun) refresh(ctx context.Context, topic metadata.TopicID, partition
 	if err != nil {
 		return err
 	}
-	return f.each(ctx, partitions, func(ctx context.Context, p *forkedPartition) (err error) {
+	return f.each(ctx, partitions, func(ctx context.Context, p *forkedPartition) error {
 		is := im.Partition(metadata.TopicPartition{TopicID: topic, Partition: p.TopicPartition.Partition})
 		if is == nil {
 			return fmt.Errorf("topic %s was deleted meanwhile", f.topic)
@@ -437,8 +465,7 @@ func (f *forkRun) refresh(ctx context.Context, topic metadata.TopicID, partition
 		if err := f.refuseGap(ctx, p); err != nil {
 			return err
 		}
-		p.rows, err = f.forker.Segments(ctx, p.TopicPartition)
-		return err
+		return f.listSegments(ctx, p)
 	})
 }
 

@@ -25,9 +25,9 @@ func (f *forkRun) logStart(ctx context.Context, p *forkedPartition) (int64, erro
 }
 
 // refuseGap fails if the fork would lack records of p that lie before one of p.rows. It does not
-// wait for them, because a repair may need an operator. followCopy checks compacted topics.
+// wait for them, because a repair may need an operator. refuseGapOfCopy checks copies.
 func (f *forkRun) refuseGap(ctx context.Context, p *forkedPartition) error {
-	if f.allowGaps || f.compacted || len(p.rows) == 0 || p.hasCopy() {
+	if f.allowGaps || f.ofCopy || len(p.rows) == 0 || p.hasCopy() {
 		return nil
 	}
 	end := min(p.end, p.rows[len(p.rows)-1].EndOffset)

@@ -25,7 +25,7 @@ type Request struct {
 	Ends   map[int32]int64 `json:"ends"` // first offsets that partitions do not have; these go before At
 	DryRun bool            `json:"dry_run"`
 
-	// AllowGaps has the fork made although the bucket lacks some of its records.
+	// AllowGaps has the fork made although the bucket lacks some of its records, also by compaction.
 	AllowGaps bool `json:"allow_gaps,omitempty"`
 }
 

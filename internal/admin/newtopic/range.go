@@ -9,7 +9,6 @@ type Range struct {
 	Bytes     int64 `json:"bytes"`
 	// More says that later records belong to it, which are not in the bucket yet.
 	More bool `json:"more,omitempty"`
-	// MayLackKeys says that the fork of a compacted topic may lack keys that were written again
-	// behind End.
+	// MayLackKeys says that compaction may have removed keys that were written again behind End.
 	MayLackKeys bool `json:"may_lack_keys,omitempty"`
 }

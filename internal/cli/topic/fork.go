@@ -28,8 +28,9 @@ count as aborted, unless much older records follow them, as after a replay. --of
 offset that a partition does not have. Without both, the fork has all records. Those that are not in the bucket yet are
 uploaded first. The command warns if timestamps are out of order, so that the fork lacks records from before --at.
 
-The fork of a compacted topic is compacted, too, and its brokers load it onto their disks. With --at or --offset, keys
-that were overwritten or deleted later may be missing, or have an earlier value: compaction has removed the right one.`
+The fork of a compacted topic is compacted, too. It has each key as it was at the cut, for by default a day after
+compaction has removed that value. Later the command names the earliest exact moment, and needs --allow-gaps. Below
+feature level 5 it only warns that keys which changed after the cut may be missing, or have an earlier value.`
 
 func topicForkCommand() *cobra.Command {
 	var place connect.Flags
@@ -76,7 +77,8 @@ func topicForkCommand() *cobra.Command {
 	cmd.Flags().StringSliceVar(&offsets, "offset", nil,
 		"PARTITION:OFFSET[,...]: leave out this offset of a partition, and what follows; goes before --at")
 	cmd.Flags().BoolVar(&dryRun, "dry-run", false, "only show what the fork would have")
-	cmd.Flags().BoolVar(&allowGaps, "allow-gaps", false, "make the fork even if the bucket lacks some of its records")
+	cmd.Flags().BoolVar(&allowGaps, "allow-gaps", false,
+		"make the fork even if the bucket lacks some of its records, or compaction has removed them")
 	return cmd
 }
 

@@ -22,8 +22,8 @@ With --records, the topic is one that exists, and what comes back are the record
 removed from it. Those that are not in the bucket yet are uploaded first. They come back as a topic of their own, which
 --as names. Their offsets are the same there. The topic itself does not change.
 
-Of a compacted topic comes back what its copy in the bucket had. Records that were removed from different copies are
-different parts, and a topic gets only one. The command names the others, which --part chooses.`
+Of a compacted topic comes back what compaction had left. Below feature level 5 the bucket has copies of such a topic,
+and a new topic gets the removed records of only one. The command names the other parts, which --part chooses.`
 
 func topicRestoreCommand() *cobra.Command {
 	var place connect.Flags

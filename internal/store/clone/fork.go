@@ -18,8 +18,8 @@ import (
 // partition whose original begins later by then begins there, too: DeleteRecords may have come
 // meanwhile.
 //
-// copies are the first one of each partition, and all that have objects of their own. Of those that
-// share objects, the others may be left out: there may be very many.
+// copies are the first one of each partition, one with its greatest CompactedTo, and all that have
+// objects of their own. The others may be left out: there may be very many.
 //
 // It fails with the errors of CreateTopics, with UNKNOWN_TOPIC_ID if the topic of the originals is
 // gone, and with KAFKA_STORAGE_ERROR if a copy was given up. Then nothing changes.

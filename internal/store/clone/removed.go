@@ -28,16 +28,16 @@ import (
 // order of partitions and offsets.
 //
 // Those of a compacted log may be of several copies, which must not be mixed
-// (manifest/removed_copies.go).
+// (manifest/removed_copies.go). It leaves out those whose values may have lost their tombstones.
 func (s *Store) Removed(ctx context.Context, topic metadata.TopicID, within time.Duration) ([]manifest.Removal, error) {
 	var out []manifest.Removal
 	err := s.db.ViewLong(ctx, db.TieringOp("list removed records"), func(ctx context.Context, tx pgx.Tx) error {
 		// Each half has an index of its own. The second reads up to the first segment that ends beyond the log start.
 		const live = ` FROM remote_segment WHERE topic_id = $1 AND partition = part.partition AND state = 1
 			AND end_offset `
-		rows, err := tx.Query(ctx, `SELECT `+manifest.RemovalColumns+` FROM remote_segment
+		rows, err := tx.Query(ctx, `SELECT `+manifest.RemovalColumns+` FROM remote_segment AS s
 			WHERE topic_id = $1 AND `+manifest.IsRemoval+` AND state = 2 AND reason = ANY ($2)
-				AND changed_at > statement_timestamp() - $3::interval
+				AND changed_at > statement_timestamp() - $3::interval AND `+afterHorizon+`
 			UNION ALL SELECT s.* FROM partition AS part, LATERAL (
 				(SELECT `+manifest.RemovalColumns+live+`BETWEEN 0 AND log_start_offset ORDER BY end_offset)
 				UNION ALL (SELECT `+manifest.RemovalColumns+live+`> log_start_offset ORDER BY end_offset LIMIT 1)) AS s
@@ -92,7 +92,7 @@ func (s *Store) RemovedTotals(ctx context.Context, within time.Duration) ([]Remo
 // time of hold, it goes like the segments of a deleted topic.
 //
 // It fails with KAFKA_STORAGE_ERROR if an original is gone, or if one is to be shared whose objects
-// may be going.
+// may be going. An original that was live may have become an input of compaction, but not of a merge.
 func (s *Store) KeepCopying(ctx context.Context, copies []metadata.SegmentCopy, hold time.Duration) error {
 	if len(copies) == 0 {
 		return nil
@@ -104,6 +104,9 @@ func (s *Store) KeepCopying(ctx context.Context, copies []metadata.SegmentCopy, 
 			if err := keepUnfinished(ctx, tx, topic, hold); err != nil {
 				return err
 			}
+			if err := keepHeld(ctx, tx, c); err != nil {
+				return err
+			}
 		}
 
 		// A broker that dooms or deletes an original waits until the copy is there, or comes first.
@@ -111,19 +114,23 @@ func (s *Store) KeepCopying(ctx context.Context, copies []metadata.SegmentCopy, 
 		// them live takes long.
 		tag, err := tx.Exec(ctx, `INSERT INTO remote_segment (segment_id, topic_id, partition, base_offset, end_offset,
 				leader_epoch, state, max_timestamp, log_bytes, idx_bytes, log_crc32c, has_txn_index, uploader, shares,
-				min_timestamp, key_filter)
+				min_timestamp, key_filter, compacted_to)
 			SELECT copy, $3, partition, base, ends, leader_epoch, shared::int, newest, size, idx_bytes, crc, txns, -1,
 				CASE WHEN shared THEN coalesce(shares, segment_id) END,
 				CASE WHEN NOT shared AND (size, crc) = (log_bytes, log_crc32c) THEN min_timestamp END,
-				CASE WHEN NOT shared AND (size, crc) = (log_bytes, log_crc32c) THEN key_filter END
+				CASE WHEN NOT shared AND (size, crc) = (log_bytes, log_crc32c) THEN key_filter END,
+				nullif(compacted, 0)
 			FROM unnest($1::uuid[], $2::uuid[], $4::bigint[], $5::bigint[], $6::bigint[], $7::bigint[], $8::bigint[],
-					$9::boolean[], $10::boolean[]) AS c (original, copy, base, ends, newest, size, crc, txns, shared)
+					$9::boolean[], $10::boolean[], $11::bigint[], $12::boolean[])
+					AS c (original, copy, base, ends, newest, size, crc, txns, shared, compacted, was_live)
 				JOIN remote_segment ON segment_id = original
 			WHERE state = 1 OR state = 2 AND (shares IS NOT NULL OR NOT shared)
+				OR `+isHeld+` AND claimed_until = 'infinity' AND (reason = $13 OR NOT was_live)
 			FOR SHARE OF remote_segment
 			ON CONFLICT (segment_id) DO UPDATE SET changed_at = clock_timestamp()
 				WHERE remote_segment.state = excluded.state`,
-			c.from, c.to, topic, c.bases, c.ends, c.newest, c.sizes, c.crcs, c.txns, c.shared)
+			c.from, c.to, topic, c.bases, c.ends, c.newest, c.sizes, c.crcs, c.txns, c.shared, c.compacted, c.wasLive,
+			metadata.ReasonCompacted)
 		if err != nil {
 			return err
 		}
@@ -160,7 +167,8 @@ func (s *Store) GiveUpCopies(ctx context.Context, copies []metadata.SegmentCopy)
 type copyColumns struct {
 	from, to                         []uuid.UUID
 	bases, ends, newest, sizes, crcs []int64
-	txns, shared                     []bool
+	compacted                        []int64
+	txns, shared, wasLive            []bool
 }
 
 func columnsOf(copies []metadata.SegmentCopy) (c copyColumns) {
@@ -175,6 +183,8 @@ func columnsOf(copies []metadata.SegmentCopy) (c copyColumns) {
 		c.crcs = append(c.crcs, int64(to.LogCRC32C))
 		c.txns = append(c.txns, to.HasTxnIndex)
 		c.shared = append(c.shared, to.Shares != nil)
+		c.compacted = append(c.compacted, to.CompactedTo)
+		c.wasLive = append(c.wasLive, copies[i].From.State != metadata.SegmentDoomed)
 	}
 	return c
 }
@@ -257,6 +267,9 @@ func (s *Store) makeTopic(ctx context.Context, o db.Op, name string, copies []me
 			return false, err
 		}
 		if err := topics.SavePartitionStates(ctx, tx, partitions); err != nil {
+			return false, err
+		}
+		if err := setCompactedOffsets(ctx, tx, copies); err != nil {
 			return false, err
 		}
 		if err := topics.NoteFirstEpochs(ctx, tx, topic); err != nil {

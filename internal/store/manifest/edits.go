@@ -150,7 +150,10 @@ func queueEdit(ctx context.Context, pg *db.DB, tx pgx.Tx, batch *pgx.Batch, e me
 // queueRemove dooms the live segments of e.Remove. Those in restorable count as removed records.
 //
 // For the reasons in ReasonsToStay, claimed_until holds their objects in the bucket for the time of
-// Config.Undelete, and the inputs of compaction for e.Hold. The whole second tells that hold from a claim (see claim).
+// Config.Undelete, and the inputs of compaction for e.Hold. The whole second tells that hold from a claim (see Claim).
+//
+// The segments of a copy lose that reason. So they get the CompactedTo of the pass that replaces them, or a fork would
+// take them for uploads with all their records.
 func queueRemove(pg *db.DB, batch *pgx.Batch, e metadata.SegmentEdit, restorable []uuid.UUID, effect *editEffect) {
 	reason := cmp.Or(e.Reason, e.Cause.Reason())
 	held, hold := slices.Contains(ReasonsToStay(), reason), pg.Undelete()
@@ -160,11 +163,13 @@ func queueRemove(pg *db.DB, batch *pgx.Batch, e metadata.SegmentEdit, restorable
 	doom := batch.Queue(`UPDATE remote_segment
 		SET state = 2, changed_at = clock_timestamp(), doomed_by = nullif($5::int, -1),
 			reason = CASE WHEN segment_id = ANY ($8) THEN $9::text ELSE $4::text END,
+			compacted_to = CASE WHEN reason = '`+metadata.CopyOfCompacted+`' AND $4 = '`+metadata.ReasonCompacted+`'
+				THEN $10::bigint ELSE compacted_to END,
 			claimed_until = CASE WHEN $6 OR segment_id = ANY ($8)
 				THEN date_trunc('second', clock_timestamp() + $7::interval) END
 		WHERE segment_id = ANY ($1) AND topic_id = $2 AND partition = $3 AND state = 1
 		RETURNING base_offset, end_offset`, e.Remove, e.Partition.TopicID, e.Partition.Partition, reason,
-		e.Fence.Leader, held, hold, restorable, metadata.ReasonLogStart+metadata.OfCompacted)
+		e.Fence.Leader, held, hold, restorable, metadata.ReasonLogStart+metadata.OfCompacted, compactedOffsetOf(e))
 	doom.Query(func(rows pgx.Rows) error {
 		var was metadata.RemoteSegment
 		_, err := pgx.ForEachRow(rows, []any{&was.BaseOffset, &was.EndOffset}, func() error {

@@ -40,7 +40,7 @@ func (s *Store) IsRestorable(ctx context.Context, segment *metadata.RemoteSegmen
 				AND (EXISTS (SELECT FROM topic AS t WHERE t.topic_id = s.topic_id AND NOT `+schema.IsHidden+`)
 					OR EXISTS (SELECT FROM kept_topic AS k WHERE k.topic_id = s.topic_id AND `+schema.IsKept+`))
 				AND (state = 1 OR state = 2 AND reason = ANY ($3) AND changed_at > clock_timestamp() - $4::interval
-					AND (`+claim+` IS NULL OR claimed_until > clock_timestamp() + $5::interval)))`,
+					AND (`+Claim+` IS NULL OR claimed_until > clock_timestamp() + $5::interval)))`,
 			segment.ID, segment.Objects().ID, metadata.RetentionReasons(), within, claimTime)
 		if err != nil {
 			return err

@@ -20,14 +20,17 @@ import (
 // claimTime is how long a deleter has for the segments it claimed before another may claim them.
 const claimTime = 5 * time.Minute
 
-// claim is the end of the claim on a segment, or null. What can be brought back has a hold in the
+// Claim is the end of the claim on a segment, or null. What can be brought back has a hold in the
 // same column, for brokers of a release that knows no Config.Undelete: they pass over the segment
 // until the hold ends. That is at a whole second, which tells it from a claim. One claim in a
 // million ends so, too, and is ignored: then two brokers delete the same objects, which does no
 // harm.
 //
 // What is shared has a hold without an end, which counts for all brokers (releaseObjects).
-const claim = `nullif(claimed_until, date_trunc('second', claimed_until))`
+const Claim = `nullif(claimed_until, date_trunc('second', claimed_until))`
+
+// ReasonGivenUp is why an intent was doomed that has never become live.
+const ReasonGivenUp = "upload given up"
 
 // ReasonsToStay lists the reasons for which segments are doomed, but stay in the bucket for the
 // time of Config.Undelete. They get the hold.
@@ -202,7 +205,7 @@ const heldLookedAt = 1_000
 // many are shared, it takes several calls until each was looked at.
 //
 // Those that were removed or merged get the hold against brokers of a release that does not know
-// it, for the time of undelete since they were doomed.
+// it, for the time of undelete since they were doomed. So do the inputs of compaction, for other forks.
 func releaseObjects(ctx context.Context, tx pgx.Tx, undelete time.Duration) error {
 	const held = `SELECT segment_id FROM remote_segment WHERE claimed_until = 'infinity' AND segment_id `
 	_, err := tx.Exec(ctx, `UPDATE remote_segment
@@ -211,7 +214,8 @@ func releaseObjects(ctx context.Context, tx pgx.Tx, undelete time.Duration) erro
 		WHERE state = 2 AND NOT EXISTS (SELECT FROM remote_segment AS f WHERE f.shares = o.segment_id)
 			AND segment_id IN ((`+held+`>= $1 ORDER BY segment_id LIMIT $2)
 				UNION ALL (`+held+`< $1 ORDER BY segment_id DESC LIMIT $2))
-		FOR UPDATE SKIP LOCKED)`, uuid.New(), heldLookedAt, undelete, ReasonsToStay())
+		FOR UPDATE SKIP LOCKED)`, uuid.New(), heldLookedAt, undelete,
+		append(ReasonsToStay(), metadata.ReasonCompacted))
 	return err
 }
 
@@ -227,7 +231,7 @@ var DueSegments = []string{
 	// Nobody has held or claimed these.
 	`state = 2 AND claimed_until IS NULL AND ` + notStaying + ` ORDER BY changed_at`,
 	// These have a hold, which may last longer than the time of undelete that is set by now.
-	`state = 2 AND claimed_until <> 'infinity' AND ` + claim + ` IS NULL AND changed_at <=
+	`state = 2 AND claimed_until <> 'infinity' AND ` + Claim + ` IS NULL AND changed_at <=
 		(SELECT clock_timestamp() - greatest(@grace::interval, @undelete::interval)) ORDER BY changed_at`,
 	// These are uploads that were given up.
 	`state = 0 AND changed_at <= (SELECT clock_timestamp() - @intentGrace::interval) AND (SELECT settled_at <=
@@ -253,7 +257,7 @@ func claimDue(ctx context.Context, tx pgx.Tx, limit int, args pgx.NamedArgs) (ou
 		rows, err := tx.Query(ctx, `UPDATE remote_segment
 			SET claimed_until = clock_timestamp() + @claimTime::interval, state = 2,
 				changed_at = CASE state WHEN 0 THEN clock_timestamp() ELSE changed_at END,
-				reason = CASE state WHEN 0 THEN 'upload given up' ELSE reason END
+				reason = CASE state WHEN 0 THEN '`+ReasonGivenUp+`' ELSE reason END
 			WHERE segment_id IN (SELECT segment_id FROM remote_segment WHERE `+free+due+`
 				LIMIT @limit FOR UPDATE SKIP LOCKED)
 			RETURNING `+SegmentColumns, args)

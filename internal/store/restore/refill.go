@@ -176,7 +176,10 @@ func copyLatest(ctx context.Context, conn *pgx.Conn, t dumpedTable, rows io.Read
 	statements := []string{insert(``)}
 	if slices.Contains(t.Columns, "shares") {
 		// What is shared comes first, as a doomed segment if another one has taken its place.
-		statements = []string{insert(`WHERE shares IS NULL`),
+		// A fork may also have begun to share a doomed one, which then counts as unchanged.
+		statements = []string{`UPDATE ` + all.Name + ` SET claimed_until = 'infinity'
+				WHERE state = 2 AND segment_id IN (SELECT shares FROM ` + all.Name + `)`,
+			insert(`WHERE shares IS NULL`),
 			`UPDATE ` + all.Name + ` AS o SET state = 2, claimed_until = 'infinity'
 				WHERE segment_id IN (SELECT shares FROM ` + all.Name + `)
 					AND NOT EXISTS (SELECT FROM ` + segmentTable + ` AS s WHERE s.segment_id = o.segment_id)`,

@@ -22,10 +22,11 @@ import (
 	"varve/metadata"
 )
 
-// startChangelog starts a broker whose topic flights is compacted as soon as compact lets it.
+// startChangelog starts a broker that compacts topic flights on its disk as soon as compact lets it.
 func startChangelog(t *testing.T) *tieredCluster {
 	t.Helper()
-	c := startTiered(t, fastCleaner, fastRetention, without("varve.undelete.ms", "only forks may keep objects"))
+	c := startTiered(t, withCopies, fastCleaner, fastRetention,
+		without("varve.undelete.ms", "only forks may keep objects"))
 	c.create("cleanup.policy=compact", "min.cleanable.dirty.ratio=0", "delete.retention.ms=0",
 		"min.compaction.lag.ms=86400000")
 	return c

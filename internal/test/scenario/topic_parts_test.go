@@ -15,7 +15,7 @@ import (
 func TestRemovedRecordsOfACompactedTopic(t *testing.T) {
 	testenv.CI(t)
 	t.Parallel()
-	c := startTiered(t, fastRetention, fastCleaner)
+	c := startTiered(t, withCopies, fastRetention, fastCleaner)
 	c.create(smallSegments, fastUploads, "cleanup.policy=compact,delete", "min.cleanable.dirty.ratio=0",
 		"min.compaction.lag.ms=3600000")
 	restore := func(as, want, flags string) (said string) {
@@ -58,10 +58,12 @@ func TestRemovedRecordsOfACompactedTopic(t *testing.T) {
 func TestRemovedRecordsThatNoCopyHad(t *testing.T) {
 	testenv.CI(t)
 	t.Parallel()
-	c := startTiered(t)
-	c.create("cleanup.policy=compact,delete")
-	c.put(c.client, "flights", "a=1", "b=2")
-	c.deleteRecords(2)
-	c.says("topic restore flights --records --as back")
-	c.wantAll("back", "0:a=1 1:b=2")
+	atBothLevels(t, func(t *testing.T, level ...string) {
+		c := startTiered(t, level...)
+		c.create("cleanup.policy=compact,delete")
+		c.put(c.client, "flights", "a=1", "b=2")
+		c.deleteRecords(2)
+		c.says("topic restore flights --records --as back")
+		c.wantAll("back", "0:a=1 1:b=2")
+	})
 }

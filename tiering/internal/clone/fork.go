@@ -70,10 +70,11 @@ func (f *Forker) Segments(ctx context.Context, tp metadata.TopicPartition) ([]me
 type Branch struct {
 	Copies []metadata.SegmentCopy // by offset; the ending is the last one
 	ending *segment.Built         // nil: there is none
+	limit  int64                  // of CompactedTo: a log has to reach that far
 }
 
-// Branch returns what topic fork, which is called name, has of a partition with the live segments
-// rows: the records in [start, end). Nothing is written yet.
+// Branch returns what topic fork, which is called name, has of a partition with the live or held
+// segments rows: the records in [start, end). Nothing is written yet.
 //
 // Transactions that are open at end count as aborted in the fork, whatever becomes of them in the
 // original. So the branch may end with their markers, behind end.
@@ -88,8 +89,8 @@ func (f *Forker) Branch(ctx context.Context, rows []metadata.RemoteSegment, star
 		return &Branch{}, nil
 	}
 
-	out := &Branch{}
 	last := &rows[len(rows)-1]
+	out := &Branch{limit: min(end, last.EndOffset)}
 	for i := range rows[:len(rows)-1] {
 		out.share(&rows[i], rows[i], fork)
 	}
@@ -123,10 +124,20 @@ func (f *Forker) Branch(ctx context.Context, rows []metadata.RemoteSegment, star
 	return out, out.end(last, c, epochs, fork, name)
 }
 
+// rowOf returns row as a new segment of the fork.
+func (b *Branch) rowOf(row metadata.RemoteSegment, fork metadata.TopicID) metadata.RemoteSegment {
+	row.ID = uuid.New()
+	row.TopicPartition.TopicID = fork
+	row.CompactedTo = min(row.CompactedTo, b.limit)
+	if row.State == metadata.SegmentDoomed {
+		row.State, row.Reason = metadata.SegmentLive, ""
+	}
+	return row
+}
+
 // share adds a segment whose objects the fork shares. part is what it has of them.
 func (b *Branch) share(row *metadata.RemoteSegment, part metadata.RemoteSegment, fork metadata.TopicID) {
-	part.ID = uuid.New()
-	part.TopicPartition.TopicID = fork
+	part = b.rowOf(part, fork)
 	part.Shares = row.Objects()
 	part.StoredBytes, part.StorageClass = 0, ""
 	b.Copies = append(b.Copies, metadata.SegmentCopy{From: *row, To: part})
@@ -386,9 +397,7 @@ func (b *Branch) end(row *metadata.RemoteSegment, c *cut, epochs []commitlog.Epo
 		return err
 	}
 
-	to := *row
-	to.ID = uuid.New()
-	to.TopicPartition.TopicID = fork
+	to := b.rowOf(*row, fork)
 	to.BaseOffset = c.base
 	to.EndOffset = c.end
 	to.LogBytes = int64(len(c.log))
