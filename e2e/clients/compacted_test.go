@@ -63,7 +63,8 @@ func writeEmptied(t *testing.T, s site) (left []*kgo.Record) {
 	write(compressing, "overwritten", 3)
 	write(plain, "overwritten", 2)
 
-	transactional := franz(t, s.bootstrap(), kgo.TransactionalID(emptied))
+	transactional := franz(t, s.bootstrap(), kgo.TransactionalID(emptied),
+		kgo.ProducerBatchCompression(kgo.NoCompression()))
 	defer transactional.Close()
 	for _, end := range []kgo.TransactionEndTry{kgo.TryCommit, kgo.TryAbort} {
 		must(transactional.BeginTransaction())
