@@ -1,6 +1,7 @@
 package commitlog
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"path/filepath"
@@ -19,6 +20,8 @@ type Erasure struct {
 	// below End.
 	LeaderEpoch int32
 	Matches     func(key []byte) bool
+	// MatchesRecord takes the place of Matches, unless it is nil. Its error ends the search or the rewrite.
+	MatchesRecord func(*record.Record) (bool, error)
 }
 
 // Hits are the records that an Erasure takes.
@@ -27,18 +30,24 @@ type Hits struct {
 	FirstOffset, LastOffset int64
 }
 
-func (e Erasure) takes(b record.Batch, r *record.Record) bool {
-	return r.Offset(b) < e.End && e.Matches(r.Key)
+func (e Erasure) takes(b record.Batch, r *record.Record) (bool, error) {
+	switch {
+	case r.Offset(b) >= e.End:
+		return false, nil
+	case e.MatchesRecord != nil:
+		return e.MatchesRecord(r)
+	}
+	return e.Matches(r.Key), nil
 }
 
-// Count adds the records of b that e takes to hits. The errors are those of Batch.Walk.
+// Count adds the records of b that e takes to hits. The errors are those of Batch.Walk and MatchesRecord.
 func (e Erasure) Count(b record.Batch, hits *Hits) error {
 	if b.Control() || b.BaseOffset() >= e.End || b.LeaderEpoch() > e.LeaderEpoch {
 		return nil
 	}
 	return b.Walk(0, func(r *record.Record) error {
-		if !e.takes(b, r) {
-			return nil
+		if taken, err := e.takes(b, r); err != nil || !taken {
+			return err
 		}
 		if hits.Records == 0 {
 			hits.FirstOffset = r.Offset(b)
@@ -57,8 +66,13 @@ func (e Erasure) Apply(b record.Batch) (record.Batch, error) {
 	if err := e.Count(b, &hits); err != nil || hits.Records == 0 {
 		return b, err
 	}
-	out, _, err := record.Filter(b, func(r *record.Record) bool { return !e.takes(b, r) })
-	if err != nil {
+	var unmatched error
+	out, _, err := record.Filter(b, func(r *record.Record) bool {
+		taken, err := e.takes(b, r)
+		unmatched = cmp.Or(unmatched, err)
+		return !taken
+	})
+	if err := cmp.Or(err, unmatched); err != nil {
 		return nil, err
 	}
 	if out == nil {

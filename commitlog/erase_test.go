@@ -1,7 +1,10 @@
 package commitlog_test
 
 import (
+	"context"
+	"errors"
 	"fmt"
+	"math"
 	"reflect"
 	"testing"
 	"time"
@@ -166,6 +169,25 @@ func TestErasedBatchesDoNotPassForCompacted(t *testing.T) {
 		_, l := openToErase(t, t.TempDir(), uuid.New())
 		if err := l.AppendReplicated(b, 0); err != nil || l.Thinned() != c.thinned {
 			t.Errorf("%s: thinned up to %d, want %d: %v", name, l.Thinned(), c.thinned, err)
+		}
+	}
+}
+
+// A batch whose keys cannot be compared now, as while the schema registry is away, must not pass for a clean one.
+func TestAnErasureFailsWithItsMatcher(t *testing.T) {
+	t.Parallel()
+	b := record.NewBuilder().Add(0, []byte("a"), nil).Build()
+	for _, failingCall := range []int{1, 2} { // of the search, and of the rewrite
+		calls := 0
+		e := commitlog.Erasure{End: 1, LeaderEpoch: math.MaxInt32, MatchesRecord: func(*record.Record) (bool, error) {
+			calls++
+			if calls == failingCall {
+				return false, context.DeadlineExceeded
+			}
+			return true, nil
+		}}
+		if _, err := e.Apply(b); !errors.Is(err, context.DeadlineExceeded) {
+			t.Errorf("call %d has failed: %v", failingCall, err)
 		}
 	}
 }

@@ -30,8 +30,8 @@ func (s *stack) verifyRow(row metadata.RemoteSegment) error {
 }
 
 func (s *stack) mayHave(row metadata.RemoteSegment, key string) bool {
-	return segment.MayHaveKeys(s.t.Context(), s.bucket, &row, func(seed uuid.UUID) []uint64 {
-		return []uint64{skipindex.HashKey(seed, []byte(key))}
+	return segment.MayHaveKeys(s.t.Context(), s.bucket, &row, func(x *skipindex.Index) []uint64 {
+		return []uint64{skipindex.HashKey(x.Seed(), []byte(key))}
 	})
 }
 

@@ -39,7 +39,7 @@ type PartitionRange struct {
 type CandidatesRequest struct {
 	Topic string   `json:"topic"`
 	Keys  [][]byte `json:"keys,omitempty"` // as they are stored; none: any key
-	// SchemaKeys also asks for all keys with a schema id, for clients that compare decoded keys.
+	// SchemaKeys also asks for all keys with a schema id or in JSON, for clients that compare decoded keys.
 	SchemaKeys bool             `json:"schema_keys,omitempty"`
 	Since      *int64           `json:"since,omitempty"` // ms, inclusive
 	Until      *int64           `json:"until,omitempty"` // ms, exclusive
@@ -262,7 +262,7 @@ func (c *candidateSearch) probe(ctx context.Context, s *manifest.IndexedSegment,
 		return offsetsOfSegment(s), false
 	}
 	ranges = x.During(c.from, c.to)
-	if !byKey || len(ranges) == 0 || !x.HasFilter() || c.req.SchemaKeys && x.HasSchemaKeys() {
+	if !byKey || len(ranges) == 0 || !x.HasFilter() || c.req.SchemaKeys && (x.HasSchemaKeys() || x.HasJSONKeys()) {
 		return ranges, anyKey && whole
 	}
 

@@ -47,7 +47,7 @@ func (s *Service) Erase(ctx context.Context, who Caller, req erase.Request, _ Pr
 	if result.ID != uuid.Nil {
 		detail += " " + result.ID.String()
 	}
-	detail += " of " + textfmt.Count(metadata.NewKeySet(nil, req.Keys).Len(), "key")
+	detail += " of " + textfmt.Count(metadata.NewKeySet(nil, req.NormalizedKeys()).Len(), "key")
 	who.Audit(kmsg.ACLOperationDelete, TopicResource(req.Topic), detail, err)
 	return result, err
 }

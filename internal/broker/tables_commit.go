@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"varve/internal/bucket/buckets"
+	"varve/internal/registry/recordkey"
 	"varve/internal/table/commit"
 	"varve/internal/table/iceberg"
 	"varve/internal/table/work"
@@ -20,7 +21,8 @@ func (b *broker) wireCommitter() {
 		Bucket: b.bucket, Location: b.tableLocation, Topics: b.imageAndTableTopics, Version: b.store.Version,
 		CheckOwner: b.checkTableOwner, Clock: b.clock.Now, Grace: cmp.Or(b.cfg.TierDeleteGrace, tableGrace),
 		StandbyLag: b.cfg.MetadataStandbyLag, Memory: b.memory.TableCommit, Now: b.snapshotTime, Logger: b.log,
-		Limits: b.tables.limits})
+		Limits: b.tables.limits,
+		Keys:   func(topic metadata.TopicID) (*recordkey.Decoder, error) { return b.keyDecoder(topic, "") }})
 	b.tables.jobs = append(b.tables.jobs, b.tables.committer.Jobs()...)
 }
 

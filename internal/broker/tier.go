@@ -195,5 +195,5 @@ func (b *broker) eraser() *tiering.Eraser {
 	return tiering.NewEraser(b.tier, tiering.EraserConfig{Store: b.store, Dirs: b.dirs,
 		Rate:       func() int64 { return b.current().EraseBytesPerSecond },
 		ClearCache: b.cache.ClearUnpinned, UnpinTopic: b.cache.UnpinTopic, AwaitCopies: b.deadLetters.AwaitCopies,
-		Tables: b.tables.newErasure, TableWork: &b.tables.work})
+		Tables: b.tables.newErasure, TableWork: &b.tables.work, DecodedKeys: erasedKeys{b}})
 }

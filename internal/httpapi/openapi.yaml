@@ -144,7 +144,7 @@ paths:
               properties:
                 topic: {type: string}
                 keys: {type: array, maxItems: 16, items: {type: string, contentEncoding: base64}}
-                schema_keys: {type: boolean, description: Also match every key that has a schema id.}
+                schema_keys: {type: boolean, description: Also match every key that has a schema id or is JSON.}
                 since: {type: integer, description: "Timestamp in ms, inclusive."}
                 until: {type: integer, description: "Timestamp in ms, exclusive."}
                 partitions:
@@ -424,6 +424,9 @@ paths:
                 keys: {type: array, minItems: 1, maxItems: 100000, items: {type: string, contentEncoding: base64}}
                 dry_run: {type: boolean, description: The brokers only search.}
                 full_scan: {type: boolean, description: Skip no segment for its key filter.}
+                decode_keys:
+                  type: boolean
+                  description: Also match keys that decode to these, by their schemas or as JSON. Needs feature level 5.
                 validate_only: {type: boolean, description: "Check the request and find the topic, but start nothing."}
       responses:
         "200":
@@ -442,6 +445,7 @@ paths:
                       joined: {type: boolean, description: "An erasure of the same keys was under way, and has this id."}
                       dead_letter_topics: {$ref: '#/components/schemas/DeadLetterTopics'}
                       mirror: {type: string, description: What is left at the source of a mirror topic.}
+                      can_decode_keys: {type: boolean, description: The cluster takes `decode_keys`.}
                       cold_bytes: {type: integer, description: What the brokers read in colder storage classes.}
                       estimate:
                         type: object
@@ -1001,6 +1005,7 @@ components:
         topic: {type: string}
         keys: {type: integer, description: How many. A receipt has neither keys nor their hashes.}
         skipped_segments: {type: integer, description: Their key filters exclude the keys. Missing if 0.}
+        decoded_keys: {type: boolean, description: Missing if keys were compared byte for byte.}
         unmatched_keys: {type: [integer, "null"], description: How many matched no record. Null if that is unknown.}
         dry_run: {type: boolean}
         asked_by: {type: string}

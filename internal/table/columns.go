@@ -1,6 +1,11 @@
 package table
 
-import "varve/internal/table/iceberg"
+import (
+	"slices"
+	"strings"
+
+	"varve/internal/table/iceberg"
+)
 
 // The field ids of the columns that every table has.
 const (
@@ -20,6 +25,40 @@ const (
 
 // RestColumn has the JSON members that their columns do not hold exactly.
 const RestColumn = "kafka_rest"
+
+// KeyColumn has the decoded key, as recordkey.Key.JSON. A table gets it with the first key that decodes.
+const KeyColumn = "kafka_key_json"
+
+// keySource marks KeyColumn as package columns marks a column of ours.
+const keySource = `reserved:"` + KeyColumn + `"`
+
+// KeyField returns the field id of KeyColumn, or 0 if s lacks it.
+func KeyField(s iceberg.Schema) int {
+	for _, f := range s.Fields {
+		if slices.Contains(f.Sources, keySource) {
+			return f.ID
+		}
+	}
+	return 0
+}
+
+// WithKeyField returns a schema that has KeyColumn. It does not modify s. The limit on columns does not apply, since
+// that of a full table would compare keys by their bytes.
+func WithKeyField(s iceberg.Schema) iceberg.Schema {
+	if KeyField(s) != 0 {
+		return s
+	}
+	name := KeyColumn
+	for slices.ContainsFunc(s.Fields, func(f iceberg.Field) bool { return strings.EqualFold(f.Name, name) }) {
+		name += "_2" // a field of the values has taken it under an earlier release
+	}
+
+	s.ID++
+	s.LastFieldID++
+	s.Fields = append(slices.Clip(s.Fields),
+		iceberg.Field{ID: s.LastFieldID, Name: name, Kind: iceberg.String, Sources: []string{keySource}})
+	return s
+}
 
 // BaseSchema returns the schema of a new table.
 func BaseSchema() iceberg.Schema {

@@ -30,7 +30,7 @@ type ErasureRequest struct {
 	ID       uuid.UUID
 	Topic    metadata.TopicID
 	DryRun   bool
-	Matches  func(key []byte) bool
+	Matches  func(key, schemaHeader []byte) (bool, error) // the header has the key's schema id, or is nil
 	Note     func(context.Context, metadata.Finding) error
 	Progress func(ctx context.Context, format string, args ...any)
 }

@@ -3,7 +3,6 @@ package filter
 
 import (
 	"bytes"
-	"encoding/json"
 	"fmt"
 	"slices"
 	"strings"
@@ -12,6 +11,7 @@ import (
 
 	"varve/console/internal/display"
 	"varve/internal/base/where"
+	"varve/internal/registry/recordkey"
 	"varve/internal/registry/serde"
 )
 
@@ -19,7 +19,7 @@ import (
 type Query struct {
 	Text  string // occurs in the record, as stored or as shown
 	In    string // where Text has to occur: key, value or headers
-	Key   string // is the whole key, as stored or as shown
+	Key   string // is the whole key, as stored, as shown or as decoded
 	Where string // comparisons of the value's JSON fields: status = FAILED and items[0].cents > 500
 }
 
@@ -28,6 +28,7 @@ type Filter struct {
 	query     Query
 	text      search
 	binaryKey []byte // nil: Key is not how a binary key is shown
+	keyName   []byte // Key as recordkey compares it
 	where     where.Clause
 }
 
@@ -40,7 +41,7 @@ func New(q Query) (*Filter, error) {
 	if err != nil {
 		return nil, err
 	}
-	f := &Filter{query: q, text: newSearch(q.Text), where: clause}
+	f := &Filter{query: q, text: newSearch(q.Text), keyName: recordkey.Normalize([]byte(q.Key)), where: clause}
 	if key := parseHex(q.Key); !display.IsText(key) {
 		f.binaryKey = key
 	}
@@ -71,15 +72,14 @@ func (f *Filter) MatchDecoded(r *kgo.Record, decode func(serde.Field) []byte) bo
 	inDecoded := func(field serde.Field) bool {
 		return (f.query.In == "" || f.query.In == string(field)) && f.text.in(decode(field))
 	}
-	return (f.matchKey(r.Key) || f.matchDecodedKey(decode(serde.Key))) &&
+	return (f.matchKey(r.Key) || f.matchDecodedKey(r.Key, decode(serde.Key))) &&
 		(matchWhere(f.where, r.Value) || matchWhere(f.where, decode(serde.Value))) &&
 		(f.matchText(r) || inDecoded(serde.Key) || inDecoded(serde.Value))
 }
 
-// matchDecodedKey also takes a string without its quotes.
-func (f *Filter) matchDecodedKey(key []byte) bool {
-	var text string
-	return key != nil && (f.matchKey(key) || json.Unmarshal(key, &text) == nil && text == f.query.Key)
+// matchDecodedKey takes nil for the JSON of a key without a schema id.
+func (f *Filter) matchDecodedKey(stored, decoded []byte) bool {
+	return decoded != nil && f.matchKey(decoded) || recordkey.Shown(stored, decoded).HasName(f.keyName)
 }
 
 func matchWhere(clause where.Clause, value []byte) bool {

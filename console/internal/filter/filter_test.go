@@ -30,6 +30,8 @@ func TestKeyEquals(t *testing.T) {
 	check(t, Query{Key: "0x00ff"}, "\x00\xff\x01", "", false)
 	check(t, Query{Key: "0x31"}, "1", "", false)
 	check(t, Query{Key: `"ü"`}, `"\u00fc"`, "", true)
+	check(t, Query{Key: `{"id": 7}`}, `{"schema":{"type":"struct"},"payload":{"id":7}}`, "", true)
+	check(t, Query{Key: `{"id": 7}`}, `{"id":"7"}`, "", false)
 	check(t, Query{Key: "k", Where: "status = OK"}, "k", order, false)
 }
 

@@ -15,6 +15,7 @@ import (
 	"varve/internal/bucket"
 	"varve/internal/config"
 	"varve/internal/config/feature"
+	"varve/internal/registry/recordkey"
 	"varve/internal/store/postgres"
 	"varve/metadata"
 )
@@ -32,6 +33,20 @@ type Request struct {
 	DryRun       bool     `json:"dry_run"`                 // the brokers only search
 	ValidateOnly bool     `json:"validate_only,omitempty"` // nothing starts
 	FullScan     bool     `json:"full_scan,omitempty"`     // no segment is skipped for its key filter
+	// DecodeKeys has each key also match the records whose keys decode to it, by their schemas or as JSON.
+	DecodeKeys bool `json:"decode_keys,omitempty"`
+}
+
+// NormalizedKeys returns Keys as the erasure compares them. Two spellings of one key are then equal.
+func (r Request) NormalizedKeys() [][]byte {
+	if !r.DecodeKeys {
+		return r.Keys
+	}
+	keys := make([][]byte, len(r.Keys))
+	for i, key := range r.Keys {
+		keys[i] = recordkey.Normalize(key)
+	}
+	return keys
 }
 
 // Validate returns an error if no cluster could do what r asks. It never quotes a key.
@@ -54,6 +69,8 @@ type Result struct {
 	Joined    bool       `json:"joined"`      // an erasure of the same keys was under way, and ID is that one
 	TopicID   uuid.UUID  `json:"topic_id"`
 	DeletedAt *time.Time `json:"deleted_at"` // nil: the topic exists
+	// CanDecodeKeys says that the cluster takes Request.DecodeKeys.
+	CanDecodeKeys bool `json:"can_decode_keys,omitempty"`
 	// KeyIndexes has for each key of the request the number by which Status refers to it. It
 	// is stored nowhere.
 	KeyIndexes []int `json:"key_indexes,omitempty"`
@@ -108,13 +125,14 @@ func (e *Eraser) Plan(ctx context.Context, req Request) (Result, error) {
 // Start starts the erasure for which Plan has returned result, and completes that. by names the caller in the
 // receipt. If Start returns an ID with an error, the erasure may have started.
 func (e *Eraser) Start(ctx context.Context, req Request, result Result, by string) (Result, error) {
-	id, keys, joined, err := e.cfg.Store.StartErasureScan(ctx,
-		postgres.ErasureRequest{Topic: result.TopicID, Keys: req.Keys, DryRun: req.DryRun, By: by}, req.FullScan)
+	wanted := req.NormalizedKeys()
+	id, keys, joined, err := e.cfg.Store.StartErasureScan(ctx, postgres.ErasureRequest{Topic: result.TopicID,
+		Keys: wanted, DryRun: req.DryRun, By: by, DecodeKeys: req.DecodeKeys}, req.FullScan)
 	result.ID = id
 	result.Joined = joined
 
 	index := keys.Indexer()
-	for _, key := range req.Keys {
+	for _, key := range wanted {
 		result.KeyIndexes = append(result.KeyIndexes, index(key))
 	}
 	return result, err
@@ -129,6 +147,10 @@ func (e *Eraser) findErasable(ctx context.Context, req Request) (found Result, e
 	if err := im.CheckLevel(feature.Transactions); err != nil {
 		return found, fmt.Errorf("nothing can be erased yet: %w", err)
 	}
+	tooLow := im.CheckLevel(feature.DecodedKeys)
+	if req.DecodeKeys && tooLow != nil {
+		return found, fmt.Errorf("keys can only be compared byte for byte: %w", tooLow)
+	}
 	isMeant := func(id metadata.TopicID) bool { return req.TopicID == "" || req.TopicID == id.String() }
 
 	// The hidden name of a deleted topic would escape the ACLs of its real one.
@@ -137,7 +159,7 @@ func (e *Eraser) findErasable(ctx context.Context, req Request) (found Result, e
 			return found, fmt.Errorf("topic %s is internal, and brokers would write the keys again: delete the "+
 				"groups, then delete the topic", t.Name)
 		}
-		return Result{TopicID: t.ID}, nil
+		return Result{TopicID: t.ID, CanDecodeKeys: tooLow == nil}, nil
 	}
 	deleted, err := DeletedTopics(ctx, e.cfg.Store, req.Topic)
 	if err != nil {
@@ -145,7 +167,7 @@ func (e *Eraser) findErasable(ctx context.Context, req Request) (found Result, e
 	}
 	for _, t := range deleted {
 		if isMeant(t.ID) {
-			return Result{TopicID: t.ID, DeletedAt: new(t.DeletedAt.UTC())}, nil
+			return Result{TopicID: t.ID, DeletedAt: new(t.DeletedAt.UTC()), CanDecodeKeys: tooLow == nil}, nil
 		}
 	}
 	if req.TopicID != "" {

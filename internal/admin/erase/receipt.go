@@ -26,6 +26,8 @@ type Receipt struct {
 	AskedBy string     `json:"asked_by"`
 	AskedAt time.Time  `json:"asked_at"`
 	DoneAt  *time.Time `json:"done_at"` // nil: it is under way
+	// DecodedKeys is false if keys were compared byte for byte.
+	DecodedKeys bool `json:"decoded_keys,omitempty"`
 	// UnmatchedKeys is how many of Keys no record had; nil: unknown.
 	UnmatchedKeys *int `json:"unmatched_keys"`
 	// SkippedSegments were not read, because their key filters exclude the keys.
@@ -177,7 +179,7 @@ func newReceipt(s postgres.ErasureState, places []postgres.ErasedPlace, related 
 	unknown map[int32]string) *Receipt {
 	r := &Receipt{ID: s.ID, Topic: s.Topic, Keys: s.Keys, DryRun: s.DryRun, AskedBy: s.AskedBy,
 		AskedAt: s.AskedAt.UTC(), Brokers: []metadata.BrokerID{}, Places: []receiptPlace{}, Left: []string{},
-		Partitions: []receiptPartition{}, Related: append([]string{}, related...)}
+		Partitions: []receiptPartition{}, Related: append([]string{}, related...), DecodedKeys: s.DecodeKeys}
 	if s.DoneAt != nil {
 		r.DoneAt = new(s.DoneAt.UTC())
 	} else {
@@ -206,6 +208,9 @@ func newReceipt(s postgres.ErasureState, places []postgres.ErasedPlace, related 
 		for _, u := range erasureReports(s, unknown).Unchecked(inventory.Erase) {
 			leave(u.Reason)
 		}
+	}
+	if s.UndecodedKeys {
+		leave(undecodedKeys)
 	}
 
 	for _, p := range places {
@@ -252,6 +257,9 @@ func erasureReports(s postgres.ErasureState, unknown map[int32]string) inventory
 	return inventory.Reports{inventory.Segments: objects, inventory.Tails: objects, inventory.Tables: objects,
 		inventory.Logs: inventory.Checked()}
 }
+
+const undecodedKeys = "some records may have the keys, but their schema ids are unknown or do not fit: register or " +
+	"import the schemas, and repeat the command. For keys without a schema, give --key-encoding raw, hex or base64"
 
 const repeatLater = ". Then repeat the command"
 

@@ -1,6 +1,7 @@
 package skipindex
 
 import (
+	"bytes"
 	"errors"
 	"math"
 	"math/bits"
@@ -110,6 +111,18 @@ func hasSchemaKey(r *record.Record) bool {
 	return len(r.Key) >= 5 && r.Key[0] <= 1 || r.LastHeader(schemaHeader[0]) != nil
 }
 
+// hasJSONKey is true for all keys that recordkey.Plain decodes. It is a part of the stored format.
+func hasJSONKey(r *record.Record) bool {
+	const space = " \t\r\n"
+	key := r.Key[:min(len(r.Key), hashedBytes)]
+	rest := bytes.TrimLeft(key, space)
+	if len(rest) == 0 {
+		return len(key) == hashedBytes
+	}
+	inside := bytes.TrimLeft(rest[1:], space)
+	return rest[0] == '[' || rest[0] == '{' && (len(inside) == 0 || inside[0] == '"' || inside[0] == '}')
+}
+
 func (b *Builder) addKey(r *record.Record, offset int64) {
 	if len(b.hashes) == cap(b.hashes) {
 		if b.deduplicate(); len(b.hashes) > cap(b.hashes)/2 && !b.endSet(offset) {
@@ -117,6 +130,9 @@ func (b *Builder) addKey(r *record.Record, offset int64) {
 		}
 	}
 	b.header.SchemaKeys = b.header.SchemaKeys || hasSchemaKey(r)
+	if b.json != jsonSome && hasJSONKey(r) {
+		b.json = jsonSome
+	}
 	b.hashes = append(b.hashes, HashKey(b.header.Seed, r.Key))
 }
 
@@ -150,6 +166,9 @@ func (b *Builder) Finish() (index []byte, minTimestamp int64) {
 	if b.hashes != nil {
 		b.deduplicate()
 		b.endSet(b.header.Content.End)
+	}
+	if len(b.sets) > 0 && b.json == jsonUnknown {
+		b.json = jsonNone
 	}
 	return b.appendTo(b.out), minTimestamp
 }

@@ -44,7 +44,7 @@ func (c *Checker) finds(ctx context.Context, batch record.Batch, r *record.Recor
 		c.loadNext(ctx)
 	}
 	return contains(c.values, x.sets[c.loaded-1].value(HashKey(x.Seed(), r.Key))) &&
-		(x.HasSchemaKeys() || !hasSchemaKey(r))
+		(x.HasSchemaKeys() || !hasSchemaKey(r)) && (x.json != jsonNone || !hasJSONKey(r))
 }
 
 func (c *Checker) loadNext(ctx context.Context) {

@@ -31,7 +31,17 @@ type footer struct {
 	chunks []chunk
 	sets   []set
 	blocks []block // of all sets
+	json   jsonKeys
 }
+
+// jsonKeys says whether a key in the filter may be a JSON object or array.
+type jsonKeys uint8
+
+const (
+	jsonUnknown jsonKeys = iota // release 0.4.0 has built the filter, or there is none. The footer lacks the byte
+	jsonNone
+	jsonSome
+)
 
 type header struct {
 	Content      content
@@ -59,6 +69,9 @@ func (f *footer) appendTo(out []byte) []byte {
 	f.header.Chunks, f.header.Sets = uint16(len(f.chunks)), uint16(len(f.sets))
 	for _, part := range []any{f.header, f.chunks, f.sets, f.blocks} {
 		out, _ = binary.Append(out, binary.BigEndian, part) // all have a fixed size
+	}
+	if f.json != jsonUnknown {
+		out = append(out, byte(f.json))
 	}
 	encoded := out[start:]
 	out = binary.BigEndian.AppendUint32(out, uint32(len(encoded)))
@@ -109,6 +122,9 @@ func parseFooter(data []byte) (f footer, _ error) {
 	}
 	if !valid {
 		return f, damaged("its footer is invalid")
+	}
+	if len(data) > 0 {
+		f.json = jsonKeys(data[0])
 	}
 	return f, nil
 }

@@ -101,6 +101,13 @@ func (x *Index) Seed() uuid.UUID { return x.header.Seed }
 // HasSchemaKeys reports whether a key in the filter may have a schema id.
 func (x *Index) HasSchemaKeys() bool { return x.header.SchemaKeys }
 
+// HasJSONKeys reports whether the filter says that a key may be JSON. Those of release 0.4.0 do not tell.
+func (x *Index) HasJSONKeys() bool { return x.json > jsonNone }
+
+// HasOnlyPlainKeys reports whether the filter is known to have no key that decodes. Only then does it exclude a key
+// in all its encodings.
+func (x *Index) HasOnlyPlainKeys() bool { return !x.header.SchemaKeys && x.json == jsonNone }
+
 // During returns the ascending ranges that may have a timestamp in [from, to], in ms.
 func (x *Index) During(from, to int64) (ranges []Range) {
 	first := x.header.Content.First

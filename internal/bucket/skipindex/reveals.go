@@ -1,14 +1,10 @@
 package skipindex
 
-import (
-	"context"
-
-	"github.com/google/uuid"
-)
+import "context"
 
 // Reveals reports whether the bytes of a whole .idx object end with a key filter that does not exclude some keys, and
-// so may confirm one. hashes returns their HashKey under a seed, or nothing if it cannot.
-func Reveals(ctx context.Context, object []byte, hashes func(seed uuid.UUID) []uint64) bool {
+// so may confirm one. hashes returns their HashKey for a filter, or nothing if it cannot.
+func Reveals(ctx context.Context, object []byte, hashes func(*Index) []uint64) bool {
 	if !HasFilter(object) {
 		return false
 	}
@@ -21,7 +17,7 @@ func Reveals(ctx context.Context, object []byte, hashes func(seed uuid.UUID) []u
 	if x.start = x.end - size - sizeOf(x.blocks); err != nil || x.start < 0 {
 		return true
 	}
-	wanted := hashes(x.Seed())
+	wanted := hashes(x)
 	ranges, err := x.Probe(ctx, wanted)
 	return err != nil || len(wanted) == 0 || len(ranges) > 0
 }

@@ -162,6 +162,21 @@ func TestKindsOfKeys(t *testing.T) {
 	}
 }
 
+// TestFiltersSayWhetherKeysDecode: else a search by a decoded key would skip its segment.
+func TestFiltersSayWhetherKeysDecode(t *testing.T) {
+	t.Parallel()
+	spaces := string(bytes.Repeat([]byte(" "), 2*hashedBytes))
+	for key, isJSON := range map[string]bool{"": false, " a": false, "7": false, `"a"`: false, "{user}:7": false,
+		`{"id":7}`: true, "\n{ \"id\":7}": true, "{}": true, "[7]": true, spaces + "[7]": true,
+		"{" + spaces + "}": true} {
+		batch := record.NewBuilder().Add(1, []byte(key), nil).Add(1, keyOf(0), nil).Build()
+		o := build(MaxMemory, batch)
+		if x := o.mustOpen(t); x.HasJSONKeys() != isJSON || x.HasOnlyPlainKeys() == isJSON || o.check(t, batch) != nil {
+			t.Errorf("%.20q: %+v", key, x.footer)
+		}
+	}
+}
+
 func TestMinimumTimestamps(t *testing.T) {
 	t.Parallel()
 	unordered := func(codec record.Codec) record.Batch {
@@ -214,8 +229,14 @@ func TestStoredFormat(t *testing.T) {
 	const want = "1a01186451991c000000000000000000000000000000030000000000000000000000000000000000" +
 		"00000000000000000000000000010001000000000000000300000000000000050000000000000005" +
 		"00000000000000030000000310000000071eb178e90000005ea4dda1d656415256534b5031"
-	if got := hex.EncodeToString(build(MaxMemory, numbered(3, 3)).data); got != want {
+	// That is the index of release 0.4.0. Now a byte follows in the footer, which says that no key is JSON.
+	o := build(MaxMemory, numbered(3, 3))
+	if got := hex.EncodeToString(o.data[:len(o.data)-suffixBytes]); got != want[:len(want)-2*suffixBytes]+"01" {
 		t.Error(got)
+	}
+	o.data, _ = hex.DecodeString(want)
+	if x := o.mustOpen(t); probe(t, x, keyOf(1)) == nil || x.HasOnlyPlainKeys() || x.HasJSONKeys() {
+		t.Errorf("release 0.4.0 has not said whether keys are JSON: %+v", x.footer)
 	}
 	if HashKey(uuid.UUID{1}, nil) == HashKey(uuid.UUID{2}, nil) {
 		t.Error("the seed does not count")

@@ -80,7 +80,7 @@ func (d *recordDecoder) prepare(ctx context.Context, r *kgo.Record) (out decoded
 	out.Record = r
 	if d.key != nil || d.shows(serde.Key) {
 		out.key, err = d.decode(ctx, r, serde.Key, d.key != nil && d.key.isJSON())
-		if err != nil || d.key != nil && !d.key.matches(r.Key, out.key.json) {
+		if err != nil || d.key != nil && !d.hasWantedKey(ctx, r, out.key.json) {
 			return out, false, err
 		}
 	}

@@ -1,24 +1,38 @@
 package topic
 
 import (
-	"bytes"
+	"context"
 	"encoding/json"
-	"reflect"
 	"slices"
 	"strings"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"varve/internal/registry/recordkey"
+	"varve/internal/registry/serde"
 )
 
 // A keyFilter has the values of --key. A record has to have one of them.
 type keyFilter []wantedKey
 
+// A wantedKey is one value of --key.
+type wantedKey struct {
+	text       string
+	normalized []byte
+	isJSON     bool
+}
+
 // newKeyFilter returns nil if there are no keys.
 func newKeyFilter(texts []string) keyFilter {
 	var f keyFilter
 	for _, text := range texts {
-		f = append(f, wantedKey{text, parseJSON([]byte(text))})
+		f = append(f, wantedKey{text, recordkey.Normalize([]byte(text)), isJSONKey(text)})
 	}
 	return f
 }
+
+// isJSONKey reports whether a key is written as decoded keys usually are: as an object, an array or a quoted string.
+func isJSONKey(text string) bool { return strings.ContainsAny(text, `{["`) && json.Valid([]byte(text)) }
 
 // stored returns the keys as they would be stored without a schema.
 func (f keyFilter) stored() [][]byte {
@@ -29,36 +43,33 @@ func (f keyFilter) stored() [][]byte {
 	return keys
 }
 
-func (f keyFilter) isJSON() bool { return slices.ContainsFunc(f, wantedKey.isJSON) }
-
-func (f keyFilter) matches(stored, decoded []byte) bool {
-	return slices.ContainsFunc(f, func(k wantedKey) bool { return k.matches(stored, decoded) })
+func (f keyFilter) isJSON() bool {
+	return slices.ContainsFunc(f, func(k wantedKey) bool { return k.isJSON })
 }
 
-// A wantedKey is one value of --key.
-type wantedKey struct {
-	text   string
-	parsed any // nil: text is no JSON
-}
-
-// isJSON reports whether the key is written as only decoded keys usually are.
-func (k wantedKey) isJSON() bool { return k.parsed != nil && strings.ContainsAny(k.text, `{["`) }
-
-// matches compares a key as it is stored, and as JSON in any order of fields. decoded may be nil.
-func (k wantedKey) matches(stored, decoded []byte) bool {
-	if equal := stored != nil && string(stored) == k.text; equal || decoded == nil {
-		return equal
+// hasWantedKey reports whether r passes --key. shown is its key as serde.Decoder returns it, or nil.
+func (d *recordDecoder) hasWantedKey(ctx context.Context, r *kgo.Record, shown []byte) bool {
+	if r.Key != nil && slices.ContainsFunc(d.key, func(k wantedKey) bool { return k.text == string(r.Key) }) {
+		return true
 	}
-	key := parseJSON(decoded)
-	return key == k.text || key != nil && reflect.DeepEqual(key, k.parsed)
+	if d.decoding.isOff() {
+		return false
+	}
+	key := d.decodeKey(ctx, r, shown)
+	return slices.ContainsFunc(d.key, func(k wantedKey) bool { return key.HasName(k.normalized) })
 }
 
-// parseJSON returns nil for invalid JSON, and keeps all digits of numbers.
-func parseJSON(text []byte) (value any) {
-	decoder := json.NewDecoder(bytes.NewReader(text))
-	decoder.UseNumber()
-	if !json.Valid(text) || decoder.Decode(&value) != nil {
-		return nil
+func (d *recordDecoder) decodeKey(ctx context.Context, r *kgo.Record, shown []byte) recordkey.Key {
+	if shown == nil {
+		return recordkey.Plain(r.Key)
 	}
-	return value
+	frame, format, parsed, err := d.decoder.SchemaOf(ctx, r, serde.Key) // it is cached by now
+	if err != nil {
+		return recordkey.Shown(r.Key, shown)
+	}
+	key, err := recordkey.Encoded(r.Key, &frame, format, parsed)
+	if err != nil {
+		return recordkey.Shown(r.Key, shown)
+	}
+	return key
 }

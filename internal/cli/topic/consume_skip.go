@@ -14,7 +14,8 @@ import (
 
 func (c *ConsumeOptions) newSkipper() *kafkaops.Skipper {
 	search := kafkaops.Search{Times: c.Wanted.Times()}
-	if c.key != nil {
+	// A filter has the bytes of keys, and JSON has many spellings.
+	if c.key != nil && (c.decoding.isOff() || !c.key.isJSON()) {
 		search.Keys = c.key.stored()
 		search.SchemaKeys = !c.decoding.isOff()
 	}

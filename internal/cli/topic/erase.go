@@ -54,9 +54,9 @@ and DELETE on the topic.
 The receipt says which keys matched no record. Quotes and spaces are part of a key: if a line of --keys-file has them
 and matches nothing, the exit code is 1.
 
-A key with a schema has other bytes for each version of it. Let varve topic consume find them:
-  varve topic consume TOPIC -k '{"id": 7}' -o :end -f '%k{hex}\n' | sort -u > keys.txt
-and give that file with --key-encoding hex.
+Keys match as with varve topic consume --key: '{"id": 7}' finds that key in JSON, in Kafka Connect's wrapper, and with
+any version of its schema. If some keys of the topic cannot be decoded, the exit code is 1. With --key-encoding raw, hex
+or base64, and below feature level 5, keys match byte for byte.
 
 In a bucket with versioning, the brokers also delete the old versions that have such records.
 
@@ -93,6 +93,7 @@ func topicEraseCommand() *cobra.Command {
 		Long:  topicEraseLong,
 		Example: `  varve topic erase customers --key customer-4711 --dry-run --config /etc/varve/varve.yaml
   varve topic erase customers --key customer-4711 --key customer-815 --brokers broker-1:9092
+  varve topic erase customers --key '{"id": 7}' --config /etc/varve/varve.yaml
   varve topic erase customers --keys-file keys.txt --key-encoding hex --format json --config /etc/varve/varve.yaml`,
 		Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -190,6 +191,7 @@ func (e *eraseOptions) begin(ctx context.Context, keys [][]byte) (erase.Ref, err
 	if err != nil {
 		return ref, err
 	}
+	req.DecodeKeys = target.CanDecodeKeys && e.encoding == "text"
 	called := "topic " + e.topic
 	if target.DeletedAt != nil {
 		called = fmt.Sprintf("the topic %s that was deleted at %s", e.topic, textfmt.UTC(*target.DeletedAt))
@@ -213,7 +215,7 @@ func (e *eraseOptions) begin(ctx context.Context, keys [][]byte) (erase.Ref, err
 		}
 		var p plan.Plan
 		p.Remove("all records of %s from %s, and their rows in its tables. Nothing brings them back",
-			textfmt.Count(metadata.NewKeySet(nil, keys).Len(), "key"), called)
+			textfmt.Count(metadata.NewKeySet(nil, req.NormalizedKeys()).Len(), "key"), called)
 		if approved, err := e.review.Approve(e.cmd, &e.flags, e.output, p); !approved {
 			return ref, err
 		}

@@ -19,6 +19,7 @@ type keySource struct {
 	flag, line int    // the number of its --key, or its line in --keys-file; the other is 0
 	file       string // its --keys-file
 	suspicion  string // why the line may not be the key that was meant; empty: no reason
+	isJSON     bool   // it is given as text, and probably means a decoded key
 }
 
 const (
@@ -51,7 +52,7 @@ func (e *eraseOptions) readKeys() (keys [][]byte, err error) {
 			return nil, fmt.Errorf("--key number %d is not %s", i+1, e.encoding)
 		}
 		keys = append(keys, key)
-		e.sources = append(e.sources, keySource{flag: i + 1})
+		e.sources = append(e.sources, keySource{flag: i + 1, isJSON: e.encoding == "text" && isJSONKey(text)})
 	}
 
 	for _, file := range distinct(e.keyFiles) {
@@ -81,7 +82,7 @@ func (e *eraseOptions) readKeysOf(file string, decode func(string) ([]byte, erro
 		}
 		source := keySource{file: file, line: i + 1}
 		if e.encoding == "text" {
-			source.suspicion = suspicionOf(line, guessed)
+			source.suspicion, source.isJSON = suspicionOf(line, guessed), isJSONKey(line)
 		}
 		if len(key) > 0 && (e.encoding == "raw" || strings.TrimSpace(line) != "") {
 			keys = append(keys, key)

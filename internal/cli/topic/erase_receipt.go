@@ -26,7 +26,7 @@ type ShownReceipt struct {
 
 	Estimate *erase.Estimate `json:"estimate,omitempty"` // of a dry run
 
-	misread error // about the first suspicious line that is not known to have matched
+	misread error // about the first suspicious key that is not known to have matched
 }
 
 // An UnmatchedFile has the lines of one --keys-file that matched no record.
@@ -71,6 +71,11 @@ func (e *eraseOptions) newReceipt(status erase.Status) *ShownReceipt {
 		if source.suspicion != "" && r.misread == nil {
 			r.misread = fmt.Errorf("%s:%d: the key %s, and %s: correct the file; %s", source.file, source.line,
 				source.suspicion, outcome, rawKeyHint)
+			r.Complete = false
+		}
+		if source.isJSON && !r.DecodedKeys && r.misread == nil {
+			r.misread = fmt.Errorf("a key in JSON %s, but keys were compared byte for byte: raise the feature level "+
+				"to 5, and repeat the command. If these are the exact bytes, give --key-encoding raw", outcome)
 			r.Complete = false
 		}
 	}
@@ -186,8 +191,11 @@ func (r *ShownReceipt) conclusion() (lines []string) {
 		lines = append(lines, r.matches())
 	}
 	if len(r.Places) == 0 && r.DoneAt != nil && len(r.Left) == 0 {
-		lines = append(lines, "no record has these keys: a key has to match byte for byte (see --key-encoding)",
-			"if the keys have a schema, varve topic erase --help says how to find their bytes")
+		how := "they were compared byte for byte (see --key-encoding)"
+		if r.DecodedKeys {
+			how = "neither as stored nor as decoded, with all fields of the key"
+		}
+		lines = append(lines, "no record has these keys: "+how)
 	}
 	if r.SkippedSegments > 0 {
 		lines = append(lines, fmt.Sprintf("skipped %s whose key filters exclude the keys (--full-scan reads all)",

@@ -60,6 +60,8 @@ const (
 	BucketInSync = MirrorContexts
 	// BucketCompaction lets leaders compact in the bucket. Older brokers would compact their own logs, and upload those.
 	BucketCompaction = MirrorContexts
+	// DecodedKeys lets tables and erasures compare decoded keys. Older brokers would compare their bytes.
+	DecodedKeys = MirrorContexts
 )
 
 // Name is the feature in Kafka's ApiVersions and UpdateFeatures, and so in kafka-features.sh.
@@ -81,7 +83,7 @@ var steps = [...]Step{
 		"widening of columns, consistent restores of transactions, mirrors, replication through the bucket, " +
 		"moves to another store"},
 	{MirrorContexts, "a registry context for each mirror, takeover of partitions from the bucket after a crash, " +
-		"compaction in the bucket"},
+		"compaction in the bucket, decoded keys in tables and erasures"},
 }
 
 // Newest is the highest level that this program supports.

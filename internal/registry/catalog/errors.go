@@ -74,3 +74,9 @@ func (e missError) Unwrap() error { return e.error }
 
 // IsMiss reports whether err says that something does not exist, which only an up-to-date State can know.
 func IsMiss(err error) bool { return IsNotFound(err) || errors.As(err, new(missError)) }
+
+// IsTransient reports whether parsing has failed by no fault of the schema.
+func IsTransient(err error) bool {
+	code := CodeOf(err)
+	return err != nil && (code == 0 || code == Timeout)
+}

@@ -86,6 +86,16 @@ func (t Topic) SubjectOfID(state *catalog.State, subject string, id int32) strin
 	return catalog.Qualify(catalog.ContextOf(subject), t.Original+suffix)
 }
 
+// ResolveID is SubjectOfID without aliases. It fails if the id may mean another schema in the topic's records.
+func (t Topic) ResolveID(state *catalog.State, subject string, id int32) (string, error) {
+	subject = t.SubjectOfID(state, subject, id)
+	if err := t.CheckKnown(state, subject, id); err != nil {
+		return "", err
+	}
+	subject = state.ResolveAlias(subject)
+	return subject, state.CheckReuse(id, subject)
+}
+
 // CheckKnown fails if an id may be one of a source whose schemas are not imported. subject is from SubjectOfID.
 func (t Topic) CheckKnown(state *catalog.State, subject string, id int32) error {
 	if !t.Unknown {

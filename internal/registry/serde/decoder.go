@@ -116,24 +116,33 @@ func NewDecoder(r Resolver) *Decoder {
 // Decode returns a field of r, which needs its Topic and Headers, as JSON. The error is ErrNotFramed for null and
 // for data without a schema id. Any other names the schema, and the result then has the ID. See also IsPlain.
 func (d *Decoder) Decode(ctx context.Context, r *kgo.Record, field Field) (Decoded, error) {
-	var frame Frame
-	if !frame.Parse(*field.Of(r), lastHeader(r, field.Header())) {
-		return Decoded{}, ErrNotFramed
-	}
-	s, err := d.schema(ctx, cacheKey{frame.ID, SourceTopic(r), field})
-	out := Decoded{ID: frame.ID, Type: s.format}
+	frame, format, s, err := d.SchemaOf(ctx, r, field)
+	out := Decoded{ID: frame.ID, Type: format}
 	if err != nil {
-		return out, fmt.Errorf("schema %s: %w", frame.ID, err)
+		return out, err
 	}
-	payload, message, err := frame.Payload(s.format, nil)
+	payload, message, err := frame.Payload(format, nil)
 	if err == nil {
 		out.JSON, err = s.Decode(payload, message)
 	}
 	if err != nil {
 		return out, fmt.Errorf("does not fit schema %s: %w", frame.ID, err)
 	}
-	out.Name = s.Name(resolveMessage(s.Schema, payload, message))
+	out.Name = s.Name(resolveMessage(s, payload, message))
 	return out, nil
+}
+
+// SchemaOf returns the frame of a field of r, and the schema by which Decode reads it. The errors are Decode's.
+func (d *Decoder) SchemaOf(ctx context.Context, r *kgo.Record, field Field) (Frame, schema.Type, schema.Schema, error) {
+	var frame Frame
+	if !frame.Parse(*field.Of(r), lastHeader(r, field.Header())) {
+		return Frame{}, "", nil, ErrNotFramed
+	}
+	s, err := d.schema(ctx, cacheKey{frame.ID, SourceTopic(r), field})
+	if err != nil {
+		return frame, "", nil, fmt.Errorf("schema %s: %w", frame.ID, err)
+	}
+	return frame, s.format, s.Schema, nil
 }
 
 // resolveMessage returns the index path for s.Name. A Protobuf record's own path can mean two messages, between which

@@ -25,6 +25,9 @@ type ErasureRequest struct {
 	Keys   [][]byte
 	DryRun bool
 	By     string // who asks, for the ledger
+	// DecodeKeys says that Keys are results of recordkey.Normalize, and match records by their decoded keys. It needs
+	// feature.DecodedKeys.
+	DecodeKeys bool
 }
 
 // AskErasure records a request, which the brokers carry out. If an erasure of the same keys is
@@ -81,9 +84,9 @@ func (s *Store) StartErasureScan(ctx context.Context, r ErasureRequest, fullScan
 		batch.Queue(`DELETE FROM erasure WHERE dry_run AND done_at < clock_timestamp() - interval '1 hour'
 			OR done_at IS NULL AND topic_id NOT IN (SELECT topic_id FROM topic UNION SELECT topic_id FROM kept_topic)`)
 		batch.Queue(`INSERT INTO erasure (erasure_id, topic_id, topic, keys, salt, sums, dry_run, asked_by,
-				full_scan, filter_hashes)
-			VALUES ($1, $2, $3, $4, $5, $6, $7, $8, $9, $10)`,
-			id, r.Topic, name, keys.Len(), keys.Salt, keys.Sums, r.DryRun, r.By, fullScan, hashes)
+				full_scan, filter_hashes, decode_keys)
+			VALUES ($1, $2, $3, $4, $5, $6, $7, $8, $9, $10, $11)`,
+			id, r.Topic, name, keys.Len(), keys.Salt, keys.Sums, r.DryRun, r.By, fullScan, hashes, r.DecodeKeys)
 		batch.Queue(`INSERT INTO erasure_partition (erasure_id, partition)
 			SELECT $1, partition FROM partition WHERE topic_id = $2`, id, r.Topic)
 		return revived, tx.SendBatch(ctx, &batch).Close()
@@ -96,8 +99,8 @@ func (s *Store) StartErasureScan(ctx context.Context, r ErasureRequest, fullScan
 func sameErasure(ctx context.Context, tx pgx.Tx, r ErasureRequest, fullScan bool) (same uuid.UUID,
 	keys metadata.KeySet, err error) {
 	rows, err := tx.Query(ctx, `SELECT erasure_id, salt, sums FROM erasure
-		WHERE topic_id = $1 AND done_at IS NULL AND NOT dry_run AND NOT $2 AND (full_scan OR NOT $3)`,
-		r.Topic, r.DryRun, fullScan)
+		WHERE topic_id = $1 AND done_at IS NULL AND NOT dry_run AND NOT $2 AND (full_scan OR NOT $3)
+			AND decode_keys = $4`, r.Topic, r.DryRun, fullScan, r.DecodeKeys)
 	if err != nil {
 		return same, keys, err
 	}
@@ -163,6 +166,9 @@ type ErasureState struct {
 	Table          bool  // the erasure has been through objects of the topic's tables
 	TableDue       bool  // the round waits for that
 	TableUndeleted int64 // old objects and unfinished uploads of tables that it waits for
+
+	DecodeKeys    bool // as in its request
+	UndecodedKeys bool // it has met keys that it could not decode
 }
 
 // An ErasureBroker is how far a broker has come with an erasure.
@@ -207,10 +213,10 @@ func (s *Store) ErasureState(ctx context.Context, id uuid.UUID) (state ErasureSt
 		return tx.QueryRow(ctx, `SELECT topic_id IN (SELECT topic_id FROM topic), `+unreachedDirs+`,
 				(SELECT count(*) FROM erasure_finding WHERE erasure_id = $1), (SELECT count(*) FROM (`+undeleted+
 			`) AS u), unreached, table_round > 0, `+tablesDue+`,
-				(SELECT count(*) FROM iceberg_object WHERE `+tableAwaited+`)
+				(SELECT count(*) FROM iceberg_object WHERE `+tableAwaited+`), decode_keys, undecoded_keys
 			FROM erasure AS e WHERE erasure_id = $1`, id, metadata.ReasonErased, manifest.ReasonsToStay()).
 			Scan(&state.TopicExists, &state.UnreachedDirs, &state.Found, &state.Undeleted, &state.Unreached,
-				&state.Table, &state.TableDue, &state.TableUndeleted)
+				&state.Table, &state.TableDue, &state.TableUndeleted, &state.DecodeKeys, &state.UndecodedKeys)
 	})
 	if err == nil && state.ID != id {
 		err = ErrNoErasure

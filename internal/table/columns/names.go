@@ -8,6 +8,7 @@ import (
 	"strings"
 	"unicode"
 
+	"varve/internal/table"
 	"varve/internal/table/iceberg"
 )
 
@@ -23,8 +24,9 @@ const (
 	versionSource  = "version:"  // of the schema that gave the name
 )
 
-// reservedNames are Rest, and the metadata columns of Iceberg, Spark, Trino and Arrow.
-var reservedNames = []string{Rest, "_file", "_pos", "_deleted", "_spec_id", "_partition", "_row_id", "_metadata",
+// reservedNames are ours, and the metadata columns of Iceberg, Spark, Trino and Arrow.
+var reservedNames = []string{Rest, table.KeyColumn,
+	"_file", "_pos", "_deleted", "_spec_id", "_partition", "_row_id", "_metadata",
 	"_last_updated_sequence_number", "_change_type", "_change_ordinal", "_commit_snapshot_id",
 	"$path", "$partition", "$file_modified_time", "$row_id",
 	"__filename", "__fragment_index", "__batch_index", "__last_in_fragment"}

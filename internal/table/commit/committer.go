@@ -23,6 +23,7 @@ import (
 	"varve/internal/base/memory"
 	"varve/internal/bucket"
 	"varve/internal/inventory/gc"
+	"varve/internal/registry/recordkey"
 	"varve/internal/table"
 	"varve/internal/table/datafile"
 	"varve/internal/table/iceberg"
@@ -47,6 +48,8 @@ type Config struct {
 	Location func() iceberg.Location // changes when the bucket moves
 	Memory   *memory.Pool
 	Limits   *work.Limits // for latest-value tables
+	// Keys returns a new decoder of a topic's keys, for latest-value tables.
+	Keys func(metadata.TopicID) (*recordkey.Decoder, error)
 	// Topics returns this broker's image, and its topics that ask for a table.
 	Topics func() (*metadata.Image, []work.Topic)
 	// Version returns the version of the image in Postgres.

@@ -77,12 +77,27 @@ func remaining(change *Change) (data []table.File, deletes map[string]iceberg.En
 	return data, deletes, nil
 }
 
+// Keys returns what compares the rows that t has now by their decoded keys.
+func (c *Committer) Keys(t *table.Table) (latest.Keys, error) {
+	decoder, err := c.cfg.Keys(t.Topic)
+	return latest.Keys{Field: table.KeyField(t.Schema), Decoder: decoder}, err
+}
+
 // resolve sets the Deletes of a change. A rewritten file counts as new, so positions never have to be translated.
 func (c *Committer) resolve(ctx context.Context, change *Change, added []table.File) error {
 	data, before, err := remaining(change)
 	if err != nil {
 		return err
 	}
+	var keys latest.Keys
+	if table.KeyField(change.Table.Schema) != 0 {
+		if keys, err = c.Keys(&change.Table); err != nil {
+			return err
+		}
+	}
+	// Before it had the column, the table has compared bytes. So it may have several rows of one key.
+	anew := change.Base != nil && change.Base.LastColumnID < keys.Field
+
 	if err := c.cfg.Limits.Memory.Acquire(ctx, datafile.MaxMemory); err != nil {
 		return err
 	}
@@ -97,7 +112,8 @@ func (c *Committer) resolve(ctx context.Context, change *Change, added []table.F
 	var addedBytes int64
 	t, data := &change.Table, slices.Concat(added, data)
 	for i, d := range data {
-		f := &latest.File{Data: io.NewSectionReader(c.Open(ctx, t, d), 0, d.Bytes), New: i < len(added)}
+		f := &latest.File{Data: io.NewSectionReader(c.Open(ctx, t, d), 0, d.Bytes), Keys: keys,
+			New: anew || i < len(added)}
 		files = append(files, f)
 		sets = append(sets, set{&f.Superseded, d.Key, superseded}, set{&f.Hidden, d.Key, hidden})
 		if f.New {

@@ -9,7 +9,9 @@ import (
 	"os"
 
 	"varve/commitlog/record"
+	"varve/internal/registry/catalog"
 	"varve/internal/registry/mirrored"
+	"varve/internal/registry/recordkey"
 	"varve/internal/registry/serde"
 	"varve/internal/registry/validation"
 	"varve/internal/table"
@@ -23,7 +25,7 @@ const (
 	rowOverhead     = 160 // bytes of a pending row besides its record's
 
 	// MaxMemory estimates the bytes that a Converter holds, besides a few copies of its largest record and schema.
-	MaxMemory = datafile.MaxMemory + 3*maxPendingBytes + maxCachedBytes
+	MaxMemory = datafile.MaxMemory + 3*maxPendingBytes + maxCachedBytes + recordkey.MaxMemory
 )
 
 // Config of a Converter.
@@ -35,6 +37,7 @@ type Config struct {
 	table.Decoding
 	Latest, Legacy bool // see table.Table
 	Split          bool // use columns.MergeSplit
+	DecodeKeys     bool // fill table.KeyColumn
 	// TempFile returns an empty file that vanishes when it is closed.
 	TempFile func() (*os.File, error)
 	Logger   *slog.Logger // gets the widenings of columns; may be nil
@@ -43,7 +46,8 @@ type Config struct {
 	// Readable reports whether all users of the topic may read another topic's subject. Columns disclose a schema, and
 	// a producer can name any id. It is nil in a cluster without ACLs.
 	Readable func(subject string) bool
-	// AwaitImport is called once, before an unknown id makes a bad row. It may be nil.
+	// AwaitImport is called before an unknown id makes a bad row, or leaves a key undecoded: once for each.
+	// It may be nil.
 	AwaitImport func(context.Context) error
 
 	// Evolve applies change to the table's stored schema atomically, and returns the result of its last call. If that
@@ -78,6 +82,11 @@ type Converter struct {
 	current jsonrow.Origin
 	causes  map[int]jsonrow.Origin
 
+	keys        *recordkey.Decoder
+	shownKeys   map[catalog.SchemaKey]bool // whether the table may disclose a schema
+	hasKeyField bool                       // the schema is known to have table.KeyColumn
+	awaitedKeys bool                       // AwaitImport was called for a key
+
 	schemas        map[serde.ID]*registered
 	embedded       map[string]*decoder // by Connect's schema
 	declared       []declaration       // newest first; nil: not looked up
@@ -95,7 +104,8 @@ var errPending = errors.New("the record needs a schema or a column")
 // New returns a Converter, which must be closed.
 func New(cfg Config) *Converter {
 	return &Converter{cfg: cfg, out: output{create: cfg.TempFile}, schemas: map[serde.ID]*registered{},
-		embedded: map[string]*decoder{}}
+		embedded: map[string]*decoder{}, keys: recordkey.NewDecoder(cfg.Registry, cfg.keyTopic()),
+		shownKeys: map[catalog.SchemaKey]bool{}}
 }
 
 // Add makes a row of each record of a committed data batch that lies within bounds. It does not keep the batch.
@@ -132,6 +142,9 @@ func (c *Converter) flush(ctx context.Context) error {
 
 	sample := jsonrow.Sample{Split: c.cfg.Split}
 	for i := range rows {
+		if _, err := c.decodeKey(ctx, &rows[i]); err != nil {
+			return err
+		}
 		v, err := c.classify(ctx, &rows[i])
 		if err != nil {
 			return err

@@ -22,6 +22,7 @@ type output struct {
 	schemaID int
 	expanded bool                                         // from some part on, variants have columns
 	base     [table.FieldHeaderValue + 1]*datafile.Column // by field id
+	key      *datafile.Column                             // table.KeyColumn, or nil
 }
 
 // open makes sure that writer has the schema, and its variants if they were ever needed.
@@ -44,6 +45,7 @@ func (o *output) open(schema iceberg.Schema, variants bool) (err error) {
 	for id := range o.base {
 		o.base[id] = o.writer.Column(id)
 	}
+	o.key = o.writer.Column(table.KeyField(schema))
 	return nil
 }
 
@@ -55,7 +57,7 @@ func (o *output) endPart() error {
 	open := func() (io.ReaderAt, error) { return part, nil }
 	o.parts = append(o.parts, datafile.Source{Size: part.Size(), Open: open})
 	o.partBytes, o.summary = o.size(), o.writer.Summary()
-	o.writer = nil
+	o.writer, o.key = nil, nil
 	clear(o.base[:])
 	return nil
 }

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"iter"
 	"maps"
 	"slices"
 	"strings"
@@ -92,12 +93,7 @@ func (c *Converter) subjectOfID(state *catalog.State, id serde.ID) (string, erro
 	if id.IsGUID {
 		return "", nil
 	}
-	subject := c.cfg.Origin.SubjectOfID(state, c.subject(), id.Number)
-	if err := c.cfg.Origin.CheckKnown(state, subject, id.Number); err != nil {
-		return "", err
-	}
-	subject = state.ResolveAlias(subject)
-	return subject, state.CheckReuse(id.Number, subject)
+	return c.cfg.Origin.ResolveID(state, c.subject(), id.Number)
 }
 
 // catchUp makes sure that the registry has the schemas of all pending records.
@@ -116,7 +112,7 @@ func (c *Converter) catchUp(ctx context.Context) error {
 }
 
 // lookUp adds a schema to the cache if the broker knows it under a subject that the topic may use.
-func (c *Converter) lookUp(ctx context.Context, id serde.ID) (err error) {
+func (c *Converter) lookUp(ctx context.Context, id serde.ID) error {
 	state := c.cfg.Registry.State()
 	subject := state.ResolveAlias(c.subject())
 	if _, own := state.Uses(subject, id.Number); !own && !id.IsGUID {
@@ -135,6 +131,24 @@ func (c *Converter) lookUp(ctx context.Context, id serde.ID) (err error) {
 		versions = state.ByGUID(id.String(), catalog.Permanent)
 	}
 
+	s, err := c.firstPermitted(ctx, state, subject, versions)
+	if err != nil || s.Schema == nil {
+		return err
+	}
+	s.parsed, s.invalid = c.cfg.Registry.ParsedSchema(ctx, s.Schema)
+	if catalog.IsTransient(s.invalid) {
+		return fmt.Errorf("parsing schema %s: %w", id, s.invalid)
+	}
+	source, _ := state.Source(s.Schema) // its error is s.invalid
+	s.decoders, s.bytes = map[string]*decoder{}, parsers.ParsedMemory(source, s.parsed)
+	c.cache(id, s, s.bytes)
+	return nil
+}
+
+// firstPermitted returns the schema of the first of versions that the topic may use, unparsed. subject is the topic's
+// own. Its Schema is nil if there is none.
+func (c *Converter) firstPermitted(ctx context.Context, state *catalog.State, subject string,
+	versions iter.Seq[catalog.Version]) (_ *registered, err error) {
 	s := &registered{}
 	for v := range versions {
 		found := state.Schema(state.Entry(v).Key())
@@ -143,7 +157,7 @@ func (c *Converter) lookUp(ctx context.Context, id serde.ID) (err error) {
 		allowed := c.cfg.Readable == nil || v.Subject == subject || prefixed && (suffix == "value" || suffix == "key")
 		if !allowed && found != nil {
 			if allowed, err = c.disclose(ctx, state, v.Subject, found); err != nil {
-				return err
+				return nil, err
 			}
 		}
 		if allowed {
@@ -153,17 +167,7 @@ func (c *Converter) lookUp(ctx context.Context, id serde.ID) (err error) {
 			s.Schema, s.only = found, append(s.only, suffix)
 		}
 	}
-	if s.Schema == nil {
-		return nil
-	}
-	s.parsed, s.invalid = c.cfg.Registry.ParsedSchema(ctx, s.Schema)
-	if isTransient(s.invalid) {
-		return fmt.Errorf("parsing schema %s: %w", id, s.invalid)
-	}
-	source, _ := state.Source(s.Schema) // its error is s.invalid
-	s.decoders, s.bytes = map[string]*decoder{}, parsers.ParsedMemory(source, s.parsed)
-	c.cache(id, s, s.bytes)
-	return nil
+	return s, nil
 }
 
 // cache counts more bytes for s. If the cache is full, only s stays, without its decoders.
@@ -245,12 +249,6 @@ func (s *registered) payload(frame *serde.Frame, scratch []int) (payload []byte,
 	return payload, message, err
 }
 
-// isTransient reports whether parsing has failed by no fault of the schema.
-func isTransient(err error) bool {
-	code := catalog.CodeOf(err)
-	return err != nil && (code == 0 || code == catalog.Timeout)
-}
-
 // formerNames collects the aliases in the topic's Avro schemas before s, which need not repeat them.
 func (c *Converter) formerNames(ctx context.Context, s *catalog.Schema) (avrorow.FormerNames, error) {
 	former, state := avrorow.FormerNames{}, c.cfg.Registry.State()
@@ -263,7 +261,7 @@ func (c *Converter) formerNames(ctx context.Context, s *catalog.Schema) (avrorow
 			continue
 		}
 		parsed, err := c.cfg.Registry.ParsedSchema(ctx, earlier)
-		if isTransient(err) {
+		if catalog.IsTransient(err) {
 			return nil, fmt.Errorf("parsing schema %d: %w", earlier.ID, err)
 		} else if d, err := avrorow.New(parsed, nil); err == nil {
 			former.Extend(d.Shape())

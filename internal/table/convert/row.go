@@ -80,6 +80,10 @@ func (c *Converter) byFormat(ctx context.Context, r *row) (v value, err error) {
 func isText(b []byte) bool { return bytes.IndexByte(b, 0) < 0 && utf8.Valid(b) }
 
 func (c *Converter) write(ctx context.Context, r *row) error {
+	key, err := c.decodeKey(ctx, r)
+	if err != nil {
+		return err
+	}
 	v, err := c.classify(ctx, r)
 	if err != nil {
 		return err
@@ -116,6 +120,9 @@ func (c *Converter) write(ctx context.Context, r *row) error {
 	}
 	if r.Key != nil && len(r.Key) <= maxRecordBytes { // erasure finds the row by it
 		base[table.FieldKey].SetBytes(r.Key)
+	}
+	if key != nil {
+		c.out.key.SetBytes(key)
 	}
 	if r.size() > maxRecordBytes {
 		return w.EndRow()

@@ -35,19 +35,30 @@ type Version struct {
 // ScanVersions calls visit for each row, with a key as in KeyFunc.
 func ScanVersions(ctx context.Context, src io.ReaderAt, size int64, visit func(key []byte, v Version)) error {
 	t := newKeyTree(table.FieldTimestamp, table.FieldTombstone)
-	times, tombstones := t.byID[table.FieldTimestamp], t.byID[table.FieldTombstone]
+	versions := t.versions()
 	return scan(ctx, src, size, table.FieldTombstone, func(r *reader, g *format.RowGroup) error {
 		row := int32(0)
 		return r.visitKeys(g, t, func(partition int32, offset int64, key []byte) bool {
-			v := Version{offset, -1, partition, string(tombstones.at(row)) == "\x01"}
-			if at := times.at(row); at != nil {
-				v.Time = integer(at)
-			}
+			visit(key, versions.at(row, partition, offset))
 			row++
-			visit(key, v)
 			return true
 		}, nil)
 	})
+}
+
+// versionColumns are those of a Version, besides its position.
+type versionColumns struct{ times, tombstones *Column }
+
+func (t *tree) versions() versionColumns {
+	return versionColumns{t.byID[table.FieldTimestamp], t.byID[table.FieldTombstone]}
+}
+
+func (c versionColumns) at(row, partition int32, offset int64) Version {
+	v := Version{offset, -1, partition, string(c.tombstones.at(row)) == "\x01"}
+	if at := c.times.at(row); at != nil {
+		v.Time = integer(at)
+	}
+	return v
 }
 
 // scan calls visit for each row group, after one read of its columns up to lastField.
@@ -74,11 +85,17 @@ func scan(ctx context.Context, src io.ReaderAt, size int64, lastField int,
 	})
 }
 
-func newKeyTree(more ...int) *tree {
-	return newTree(slices.DeleteFunc(table.BaseSchema().Fields, func(f iceberg.Field) bool {
-		return f.ID != table.FieldPartition && f.ID != table.FieldOffset && f.ID != table.FieldKey &&
-			!slices.Contains(more, f.ID)
-	}))
+func newKeyTree(more ...int) *tree { return newTree(keyFields(more...)) }
+
+// keyFields returns the columns that visitKeys needs, and more.
+func keyFields(more ...int) []iceberg.Field {
+	return baseFields(append(more, table.FieldPartition, table.FieldOffset, table.FieldKey)...)
+}
+
+func baseFields(ids ...int) []iceberg.Field {
+	return slices.DeleteFunc(table.BaseSchema().Fields, func(f iceberg.Field) bool {
+		return !slices.Contains(ids, f.ID)
+	})
 }
 
 // visitKeys calls visit for the rows of g, and refused where it returns false. t is scratch space from newKeyTree.

@@ -106,7 +106,8 @@ func (f *Feed) converter(topic work.Topic, t table.Table) *convert.Converter {
 		Context:  cmp.Or(origin.Context, topic.Config.Schemas.Context),
 		Decoding: t.Decoding, Latest: t.Latest, Legacy: t.Legacy,
 		Split: f.cfg.Image().CheckLevel(feature.TableRebuilds) != nil, Registry: registry{f.cfg.Registry},
-		Readable: schemaregistry.ReadableByUsersOf(f.cfg.ACLs, topic.Name), Evolve: f.evolver(t),
+		DecodeKeys: f.cfg.Image().CheckLevel(feature.DecodedKeys) == nil,
+		Readable:   schemaregistry.ReadableByUsersOf(f.cfg.ACLs, topic.Name), Evolve: f.evolver(t),
 		Logger:      f.cfg.Logger.With("topic", t.Label(topic.Name)),
 		AwaitImport: func(ctx context.Context) error { return f.awaitImport(ctx, t.Topic) },
 		TempFile:    func() (*os.File, error) { return f.cfg.Limits.TempFile(minFileBytes) }})

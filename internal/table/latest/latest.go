@@ -16,6 +16,7 @@ import (
 // A File is a data file, and the rows of it that engines are not to see.
 type File struct {
 	Data *io.SectionReader
+	Keys Keys // of its table
 	New  bool // its rows were never compared with the others
 	// Superseded rows have a later one in their partition, and never count again. Hidden ones are tombstones, or older
 	// than a row in another partition.
@@ -57,7 +58,7 @@ func Resolve(ctx context.Context, files []*File, scratch *os.File) error {
 	seeds, rows := [2]maphash.Seed{maphash.MakeSeed(), maphash.MakeSeed()}, spill{file: scratch}
 	for i, f := range files {
 		next := uint32(0)
-		err := datafile.ScanVersions(ctx, f.Data, f.Data.Size(), func(key []byte, v datafile.Version) {
+		err := f.Scan(ctx, func(key []byte, v datafile.Version) {
 			row := next
 			if next++; key == nil { // no other row replaces it
 				f.Superseded.set(row, v.Tombstone)

@@ -203,12 +203,13 @@ func (e *erasure) eraseFile(ctx context.Context, o table.Object, below []table.R
 			return err
 		}
 	}
-	keep := planErasure(o.State, below, e.Matches)
-	found, _, err := e.scan(ctx, o.File, e.opener(ctx, o.Key), keep)
+	file, err := e.scan(ctx, o, e.opener(ctx, o.Key), below)
+	found := file.found
 	if (o.State == table.Retired || o.State == table.Doomed) && isUnreadable(err) { // it is deleted in any case
 		found, err = []metadata.Finding{{Broker: metadata.NoBroker, Name: o.Key}}, nil
 	}
-	if !isLost(err) && (err != nil || len(found) == 0) {
+	lost := isLost(err) // a rewrite might read it after all, and would not know which rows to drop
+	if !lost && (err != nil || len(found) == 0) {
 		return err
 	}
 	for _, f := range found {
@@ -224,11 +225,25 @@ func (e *erasure) eraseFile(ctx context.Context, o table.Object, below []table.R
 		if err := e.cfg.Committer.Publish(ctx, t); err != nil { // only a live file can be replaced
 			return err
 		}
-		return e.replace(ctx, t, []table.File{o.File}, nil, keep) // which discards a lost one
+		if lost {
+			return e.discard(ctx, t, o.File)
+		}
+		return e.replace(ctx, t, []table.File{o.File}, nil, file.rows.keep)
+	case o.State == table.SetAside && lost:
+		return e.cfg.Erasures.ReplaceSetAside(ctx, o.Key, table.File{})
 	case o.State == table.SetAside:
-		return e.replaceSetAside(ctx, t, o.File, keep)
+		return e.replaceSetAside(ctx, t, o.File, file.rows.keep)
 	}
 	return nil
+}
+
+// discard has the offsets of a lost file converted again. It returns table.ErrConflict, as replace does then.
+func (e *erasure) discard(ctx context.Context, t table.Table, f table.File) error {
+	t, err := e.cfg.Store.Get(ctx, t)
+	if err != nil {
+		return err
+	}
+	return cmp.Or(e.cfg.Committer.Discard(ctx, &t, f), table.ErrConflict)
 }
 
 // isUnreadable reports whether a file exists, and a retry will hardly read it.
@@ -237,34 +252,49 @@ func isUnreadable(err error) bool {
 	return errors.Is(err, work.ErrNoSpace) || refused && !errors.Is(err, tiering.ErrUnavailable) && !isLost(err)
 }
 
-// scan returns a finding for each partition of which keep refuses rows, and the field ids of the leaf columns. A
-// damaged file may have such rows, so it has a finding beside the error.
-func (e *erasure) scan(ctx context.Context, f table.File, open func() (io.ReadCloser, error),
-	keep filter) ([]metadata.Finding, []int, error) {
-	file, bytes, err := e.download(f.Bytes, open)
+// A scanned file has these rows to erase.
+type scanned struct {
+	found  []metadata.Finding // one for each partition
+	rows   erasedRows
+	leaves []int // the field ids of its columns
+}
+
+// scan finds the rows whose keys match, among those in below. The log has reused the offsets of a set-aside file, so
+// these protect no row. A damaged file may have such rows, so it has a finding beside the error.
+func (e *erasure) scan(ctx context.Context, o table.Object, open func() (io.ReadCloser, error),
+	below []table.Range) (scanned, error) {
+	file, bytes, err := e.download(o.Bytes, open)
 	if err != nil {
-		return nil, nil, err
+		return scanned{}, err
 	}
 	defer file.Close()
 	if err := e.admit(ctx, bytes); err != nil {
-		return nil, nil, err
+		return scanned{}, err
 	}
 	defer e.cfg.Limits.Memory.Release(datafile.MaxMemory)
 
-	found := map[int32]metadata.Finding{}
-	err = datafile.ScanKeys(ctx, file, bytes, func(partition int32, offset int64, key []byte) bool {
-		if !keep(partition, offset, key) {
-			hit := cmp.Or(found[partition],
-				metadata.Finding{Partition: partition, Broker: metadata.NoBroker, Name: f.Key, FirstOffset: offset})
-			hit.Records++
-			hit.FirstOffset, hit.LastOffset = min(hit.FirstOffset, offset), max(hit.LastOffset, offset)
-			found[partition] = hit
+	found, rows := map[int32]metadata.Finding{}, erasedRows{}
+	err = datafile.ScanEncodedKeys(ctx, file, bytes, 0, func(key datafile.Key, v datafile.Version) error {
+		if o.State != table.SetAside && !table.Contains(below, v.Partition, v.Offset) {
+			return nil
 		}
-		return true
+		if matches, err := e.Matches(key.Stored, key.SchemaHeader); err != nil || !matches {
+			return err
+		}
+		hit := cmp.Or(found[v.Partition],
+			metadata.Finding{Partition: v.Partition, Broker: metadata.NoBroker, Name: o.Key, FirstOffset: v.Offset})
+		hit.Records++
+		hit.FirstOffset, hit.LastOffset = min(hit.FirstOffset, v.Offset), max(hit.LastOffset, v.Offset)
+		found[v.Partition] = hit
+		rows.add(v.Partition, v.Offset)
+		return nil
 	})
 	if isLost(err) {
-		return []metadata.Finding{{Broker: metadata.NoBroker, Name: f.Key}}, nil, err
+		return scanned{found: []metadata.Finding{{Broker: metadata.NoBroker, Name: o.Key}}}, err
 	}
-	leaves, footerErr := datafile.Filled(file, bytes)
-	return slices.Collect(maps.Values(found)), slices.Collect(maps.Keys(leaves)), cmp.Or(err, footerErr)
+	if err != nil {
+		return scanned{}, err
+	}
+	leaves, err := datafile.Filled(file, bytes)
+	return scanned{slices.Collect(maps.Values(found)), rows, slices.Collect(maps.Keys(leaves))}, err
 }

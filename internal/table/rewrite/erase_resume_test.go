@@ -43,7 +43,7 @@ func TestEraseResumesInATable(t *testing.T) {
 		r := rewrite.New(rewrite.Config{Store: c.Store, Erasures: c.store.TableErasures(), Bucket: b, Now: time.Now,
 			Limits: &work.Limits{}})
 		err := r.NewErasure(table.ErasureRequest{ID: id, Topic: c.Topic,
-			Matches:  func(key []byte) bool { return string(key) == secret },
+			Matches:  func(key, _ []byte) (bool, error) { return string(key) == secret, nil },
 			Progress: func(context.Context, string, ...any) {}}).Erase(t.Context())
 		if !errors.Is(err, errInterrupted) || len(b.read) != want {
 			t.Fatalf("read %q, want %d files: %v", b.read, want, err)

@@ -37,12 +37,12 @@ func (e *erasure) ReadVersion(ctx context.Context, key string, open func() (io.R
 	}
 
 	// No engine reads a version, so the erasure's end protects nothing in it.
-	found, leaves, err := e.scan(ctx, table.File{Key: key, Bytes: fullBytes}, open,
-		planErasure(table.SetAside, nil, e.Matches))
-	if len(found) == 0 && !slices.ContainsFunc(leaves, isDropped) {
+	version := table.Object{File: table.File{Key: key, Bytes: fullBytes}, State: table.SetAside}
+	file, err := e.scan(ctx, version, open, nil)
+	if len(file.found) == 0 && !slices.ContainsFunc(file.leaves, isDropped) {
 		return nil, err
 	}
-	for i, f := range found {
+	for i, f := range file.found {
 		if sum.Records += f.Records; i == 0 || f.FirstOffset < sum.FirstOffset {
 			sum.FirstOffset = f.FirstOffset
 		}

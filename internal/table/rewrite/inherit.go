@@ -243,9 +243,14 @@ func (r *Rewriter) openAll(ctx context.Context, t *table.Table, files []table.Ob
 	if err != nil {
 		return nil, err
 	}
+	// Also in a table that still compares bytes: a tombstone may delete its key's other encodings later.
+	keys, err := r.cfg.Committer.Keys(t)
+	if err != nil {
+		return nil, err
+	}
 	var opened []*latest.File
 	for _, o := range files {
-		f := &latest.File{Data: io.NewSectionReader(r.cfg.Committer.Open(ctx, t, o.File), 0, o.Bytes)}
+		f := &latest.File{Data: io.NewSectionReader(r.cfg.Committer.Open(ctx, t, o.File), 0, o.Bytes), Keys: keys}
 		if f.Superseded.Rows, err = r.cfg.Committer.ReadDeletes(ctx, t, supersededIn(o.File).Key); err != nil {
 			return nil, err
 		}

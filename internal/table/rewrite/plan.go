@@ -147,11 +147,3 @@ func planRetention(files []table.File, removed []table.Range, refilled, now time
 	p.refilled = now.Add(min(debt, 2*cutBurst))
 	return p
 }
-
-// planErasure returns the filter that keeps the rows of an object which an erasure does not take. It takes those in
-// below whose keys match. The log has reused the offsets of a set-aside file, so these protect no row.
-func planErasure(state table.State, below []table.Range, matches func(key []byte) bool) filter {
-	return func(partition int32, offset int64, key []byte) bool {
-		return state != table.SetAside && !table.Contains(below, partition, offset) || !matches(key)
-	}
-}

@@ -80,6 +80,8 @@ type EraserConfig struct {
 	TableWork *table.Work
 	// Rate returns how many bytes per second all erasures of the broker may transfer. nil: no limit.
 	Rate func() int64
+	// DecodedKeys may be nil only if no erasure asks to decode keys.
+	DecodedKeys DecodedKeys
 }
 
 const (
@@ -134,6 +136,7 @@ type erasureJob struct {
 	matches  func(key []byte) bool  // safe for concurrent use
 	matched  []atomic.Bool          // by the index of the key; matches updates it
 	hashes   map[uuid.UUID][]uint64 // of the keys, by the seeds of key filters
+	decoding *keyDecoding           // nil: keys are compared as they are stored
 	fullScan bool                   // no segment is skipped for its filter
 
 	all    *openJobs
@@ -192,7 +195,7 @@ func (j *erasureJob) part(partition int32) *partitionState {
 }
 
 func (j *erasureJob) erasureOf(part metadata.ErasurePartition) commitlog.Erasure {
-	return commitlog.Erasure{End: part.End, LeaderEpoch: part.EndEpoch, Matches: j.matches}
+	return j.erasureBelow(part.End, part.EndEpoch)
 }
 
 // NewEraser returns the Eraser of a broker. sweep deletes the objects that are due.

@@ -120,6 +120,9 @@ func (e *Eraser) addJob(ctx context.Context, id uuid.UUID) error {
 	j.limits, j.all = e.limits, e.erasures
 	j.unsupported = e.unsupported
 	j.setKeys(keys)
+	if err := j.setDecoding(ctx, e.cfg.DecodedKeys, id); err != nil {
+		return err
+	}
 	j.hashes, j.fullScan, err = j.store.ErasureFilterHashes(ctx, id)
 	if err != nil {
 		return err

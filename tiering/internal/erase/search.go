@@ -2,11 +2,7 @@ package erase
 
 import (
 	"context"
-	"crypto/sha256"
 	"math"
-	"sync/atomic"
-
-	"github.com/google/uuid"
 
 	"varve/commitlog"
 	"varve/commitlog/record"
@@ -14,28 +10,6 @@ import (
 	"varve/metadata"
 	"varve/tiering/internal/segment"
 )
-
-// setKeys has the job search for keys, and remember which of them it finds. Unlike with KeySet.Indexer, all readers
-// share one map.
-func (j *erasureJob) setKeys(keys metadata.KeySet) {
-	j.matched = make([]atomic.Bool, keys.Len())
-	bySum := make(map[[sha256.Size]byte]*atomic.Bool, keys.Len())
-	for i := range j.matched {
-		bySum[[sha256.Size]byte(keys.Sums[i*sha256.Size:])] = &j.matched[i]
-	}
-	salt := keys.Salt
-	j.matches = func(key []byte) bool {
-		if key == nil {
-			return false
-		}
-		var salted [256]byte
-		matched := bySum[sha256.Sum256(append(append(salted[:0], salt...), key...))]
-		if matched != nil {
-			matched.Store(true)
-		}
-		return matched != nil
-	}
-}
 
 // withMatches returns f with the keys found so far. They are stored with it, before its records go.
 func (j *erasureJob) withMatches(f metadata.Finding) metadata.Finding {
@@ -49,8 +23,14 @@ func (j *erasureJob) withMatches(f metadata.Finding) metadata.Finding {
 	return f
 }
 
-// hashesUnder returns the hashes of the keys for the key filters with a seed, or nil.
-func (j *erasureJob) hashesUnder(seed uuid.UUID) []uint64 { return j.hashes[seed] }
+// hashesUnder returns the hashes of the keys for a key filter, or nil if that cannot exclude them. It has the hashes
+// of stored keys, and the bytes of an encoded one are not known.
+func (j *erasureJob) hashesUnder(filter *skipindex.Index) []uint64 {
+	if j.decoding != nil && !filter.HasOnlyPlainKeys() {
+		return nil
+	}
+	return j.hashes[filter.Seed()]
+}
 
 // A searchResult is what a reader has found in one object.
 type searchResult struct {

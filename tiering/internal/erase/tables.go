@@ -14,7 +14,7 @@ import (
 // The leader of partition 0 erases in the topic's tables, also in those that were dropped, and have no committer.
 
 func (j *erasureJob) tableRequest() table.ErasureRequest {
-	return table.ErasureRequest{ID: j.ID, Topic: j.Topic, DryRun: j.DryRun, Matches: j.matches,
+	return table.ErasureRequest{ID: j.ID, Topic: j.Topic, DryRun: j.DryRun, Matches: j.matchesKey,
 		Progress: j.showProgress, Note: func(ctx context.Context, f metadata.Finding) error {
 			return j.store.NoteFinding(ctx, j.ID, j.withMatches(f))
 		}}

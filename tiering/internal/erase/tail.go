@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"math"
 	"slices"
 	"sync"
 	"time"
@@ -269,9 +268,9 @@ func (j *erasureJob) concerns(s *tail.Slice) bool {
 func (j *erasureJob) erasureInTail(at tail.Info, s *tail.Slice, b record.Batch) commitlog.Erasure {
 	end := j.tail.ends[s.Partition]
 	if s.TopicID == j.Topic && (b.LeaderEpoch() < end.EndEpoch || at.Incarnation != j.state.Config.Owner.Restore) {
-		return commitlog.Erasure{End: math.MaxInt64, LeaderEpoch: math.MaxInt32, Matches: j.matches}
+		return j.erasureOfAll()
 	}
-	return commitlog.Erasure{End: end.End, LeaderEpoch: end.EndEpoch, Matches: j.matches}
+	return j.erasureBelow(end.End, end.EndEpoch)
 }
 
 // eachTailBatch calls f with the topic's batches in the body of a tail object.

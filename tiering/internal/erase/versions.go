@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"math"
 	"path"
 	"slices"
 
@@ -221,7 +220,7 @@ func (e *versionEraser) inspect(ctx context.Context, v objstore.ObjectVersion) (
 
 	// No consumer reads a version, so the end of the erasure protects nothing in it. It may be of
 	// a log that was cut back since, and have old records beyond that end.
-	erasure := commitlog.Erasure{End: math.MaxInt64, LeaderEpoch: math.MaxInt32, Matches: e.j.matches}
+	erasure := e.j.erasureOfAll()
 	var hits commitlog.Hits
 	body, err := e.bucket.GetVersion(ctx, v.Key, v.ID)
 	if isTail(v.Key) && errors.Is(err, objstore.ErrNotFound) { // the sweeper has deleted it

@@ -6,8 +6,6 @@ import (
 	"fmt"
 	"io"
 
-	"github.com/google/uuid"
-
 	"varve/commitlog/record"
 	"varve/internal/bucket/objstore"
 	"varve/internal/bucket/skipindex"
@@ -48,14 +46,14 @@ func BuildSkipIndex(ctx context.Context, bucket objstore.Bucket, b *Built, memor
 }
 
 // MayHaveKeys is false only if a sound filter shows that the objects of row have none of some keys. hashes returns
-// their skipindex.HashKey under a seed, or nothing if it cannot.
+// their skipindex.HashKey for a filter, or nothing if it cannot.
 func MayHaveKeys(ctx context.Context, b objstore.Bucket, row *metadata.RemoteSegment,
-	hashes func(seed uuid.UUID) []uint64) bool {
+	hashes func(*skipindex.Index) []uint64) bool {
 	x, err := skipindex.Open(ctx, b, IdxKey(row), row)
 	if err != nil {
 		return true
 	}
-	wanted := hashes(x.Seed())
+	wanted := hashes(x)
 	ranges, err := x.Probe(ctx, wanted)
 	return err != nil || len(wanted) == 0 || len(ranges) > 0
 }
