@@ -52,7 +52,8 @@ func (a *adoption) planner(ctx context.Context, partition metadata.PartitionSegm
 		bundles[row.ID] = b
 		return b
 	}
-	return planner{succession: a.succession, partition: partition, states: a.states, describe: describe}
+	return planner{succession: a.succession, partition: partition, states: a.states, erased: a.erased,
+		describe: describe}
 }
 
 // adoptByLineage makes live what a planner chooses of uploads, of which the latest is the first. It
@@ -70,7 +71,9 @@ func (a *adoption) adoptByLineage(ctx context.Context, uploads []*tiering.Bundle
 		}
 
 		var failed error
-		plan := a.planner(ctx, partition, &failed).plan(uploads)
+		planner := a.planner(ctx, partition, &failed)
+		planner.missingEnd = a.missingEnds[tp]
+		plan := planner.plan(uploads)
 		if failed != nil {
 			return failed
 		}
@@ -105,8 +108,8 @@ func (a *adoption) follow(ctx context.Context, tp metadata.TopicPartition, p pla
 		// wrote it may not have committed it, and may get the bucket back.
 		edit.Add, edit.Remove = []metadata.RemoteSegment{s.upload.Segment}, s.replaces
 		edit.Reason = metadata.ReasonReplaced
-		if s.upload.Lineage.Cause == metadata.CauseMerge {
-			edit.Reason = metadata.ReasonMerged
+		if cause := s.upload.Lineage.Cause; cause == metadata.CauseMerge || cause == metadata.CauseCompaction {
+			edit.Reason = cause.Reason()
 		}
 		if err := a.adopt(ctx, candidate{segments: []*tiering.Bundle{s.upload}, edit: &edit}, d); err != nil {
 			return err

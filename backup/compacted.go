@@ -73,14 +73,10 @@ func liveCopy(ctx context.Context, m Manifest, b *tiering.Bundle) (live []metada
 func (a *adoption) adoptCompacted(ctx context.Context, f tiering.Found, d *Differences) error {
 	uploads, before := f.Uploads, len(d.Adopted)
 
-	// What was written before a live segment with its offsets belongs to no later state. Of states
-	// that are equally good otherwise, the latest upload decides, for it comes first.
+	// Of states that are equally good otherwise, the latest upload decides, for it comes first.
 	var failed error
 	p := a.planner(ctx, metadata.PartitionSegments{}, &failed)
-	f.Uploads = without(uploads, func(u *tiering.Bundle) bool {
-		return a.hasLineage(u) && slices.ContainsFunc(overlapping(f.Live, &u.Segment),
-			func(row metadata.RemoteSegment) bool { return !f.Lost(row.ID) && p.precedes(u, &row) })
-	})
+	f.Uploads = without(uploads, func(u *tiering.Bundle) bool { return a.hasLineage(u) && p.isOutdated(u, f) })
 	if failed != nil {
 		return failed
 	}
@@ -110,6 +106,12 @@ func (a *adoption) adoptCompacted(ctx context.Context, f tiering.Found, d *Diffe
 	}
 	d.leaveOthers(uploads, before)
 	return nil
+}
+
+// isOutdated reports whether u was written before a live segment with its offsets, and so belongs to no later state.
+func (p planner) isOutdated(u *tiering.Bundle, f tiering.Found) bool {
+	return u.Lineage != nil && slices.ContainsFunc(overlapping(f.Live, &u.Segment),
+		func(row metadata.RemoteSegment) bool { return !f.Lost(row.ID) && p.precedes(u, &row) })
 }
 
 // adoptRewrite has u take the place of live segments of a compacted log, if it replaces any.

@@ -1,11 +1,19 @@
 package backup
 
+import "varve/internal/bucket/compaction"
+
 // The databases of other programs may lack newer methods. Each function here returns nil then, and its caller
 // leaves out a step for which there is no substitute.
 
 // asEditable is for the adoption by lineage.
 func asEditable(store Manifest) editable {
 	complete, _ := store.(editable)
+	return complete
+}
+
+// asInputStore is for the inputs of a lost result of compaction.
+func asInputStore(store Manifest) compaction.InputStore {
+	complete, _ := store.(compaction.InputStore)
 	return complete
 }
 

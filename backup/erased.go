@@ -48,13 +48,7 @@ func Erased(ctx context.Context, bucket tiering.Bucket) (func(*metadata.RemoteSe
 }
 
 // dropErased takes the segments out of the history that have a tombstone, and that no upload has replaced.
-func (a *adoption) dropErased(ctx context.Context, d *Differences) (err error) {
-	if a.editor == nil {
-		return nil
-	}
-	if a.erased, err = readTombstones(ctx, a.bucket); err != nil {
-		return err
-	}
+func (a *adoption) dropErased(ctx context.Context, d *Differences) error {
 	for tp := range a.erased {
 		partition, err := a.editor.PartitionSegments(ctx, tp, 0)
 		if err != nil {

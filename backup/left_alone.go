@@ -38,13 +38,15 @@ const (
 // erasure waits for somebody else to do so. All others are named in d.LeftAlone.
 func (a *adoption) settleRest(ctx context.Context, uploads []*tiering.Bundle, halves []metadata.RemoteSegment,
 	d *Differences) error {
-	r := rest{adoption: a, bundles: map[uuid.UUID]*tiering.Bundle{}, named: map[uuid.UUID]bool{}, halves: setOf(halves)}
+	r := rest{adoption: a, bundles: map[uuid.UUID]*tiering.Bundle{}, named: map[uuid.UUID]bool{}, halves: setOf(halves),
+		inputs: map[uuid.UUID]bool{}}
 	order := map[uuid.UUID]int{}
 	for i, b := range uploads {
 		r.bundles[b.Segment.ID], order[b.Segment.ID] = b, i
 		if a.hasLineage(b) && a.causes[b.Segment.ID] == "" {
 			for _, id := range b.Lineage.Replaces {
 				r.named[id] = true
+				r.inputs[id] = r.inputs[id] || b.Lineage.Cause == metadata.CauseCompaction
 			}
 		}
 	}
@@ -73,6 +75,7 @@ type rest struct {
 	*adoption
 	bundles map[uuid.UUID]*tiering.Bundle // of those that could be described
 	named   map[uuid.UUID]bool            // in the lineage of another one
+	inputs  map[uuid.UUID]bool            // in that of a result of compaction
 	halves  map[uuid.UUID]bool
 }
 
@@ -160,7 +163,11 @@ func (r rest) giveReasons(ctx context.Context, doomed []metadata.RemoteSegment, 
 		overlaps := func(o metadata.RemoteSegment) bool {
 			return o.BaseOffset < s.EndOffset && s.BaseOffset < o.EndOffset
 		}
+		isInput := r.inputs[s.ID] && !s.IsOfCopy() && !r.givenUp[s.ID] && !r.erased.cover(s)
 		s.Reason = metadata.ReasonReplaced
+		if isInput { // a repair of the result may need it
+			s.Reason = metadata.ReasonCompacted
+		}
 		if s.EndOffset <= p.LogStart && !compacted && !r.named[s.ID] && !r.givenUp[s.ID] && !r.erased.cover(s) &&
 			!slices.ContainsFunc(removed, overlaps) && !slices.ContainsFunc(p.Live, overlaps) {
 			s.Reason = metadata.ReasonLogStart

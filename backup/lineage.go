@@ -22,6 +22,9 @@ type planner struct {
 	partition metadata.PartitionSegments
 	// states has those of the segments that uploads replace, by the backup.
 	states map[uuid.UUID]metadata.SegmentState
+	erased tombstones
+	// missingEnd is where the last missing segment ends. The log goes on behind it.
+	missingEnd int64
 	// describe returns the bundle of a live segment, nil unless that states a lineage.
 	describe func(row *metadata.RemoteSegment) *tiering.Bundle
 }
@@ -48,15 +51,15 @@ func (s succession) compare(a, b *tiering.Bundle) int {
 		cmp.Compare(b.Segment.LeaderEpoch, a.Segment.LeaderEpoch), cmp.Compare(b.Lineage.Sequence, a.Lineage.Sequence))
 }
 
-// plan chooses among uploads, of which the latest is the first.
-func (p planner) plan(uploads []*tiering.Bundle) (out plan) {
+// choose takes the latest of uploads that fit, which come first.
+func (p planner) choose(uploads []*tiering.Bundle) (out plan) {
 	uploads = p.settleHistory(uploads, &out)
 	p.partition.Live = slices.DeleteFunc(slices.Clone(p.partition.Live),
 		func(r metadata.RemoteSegment) bool { return slices.Contains(out.disowned, r.ID) })
 
 	// Those that have lost a race come last. They may still have records that nothing else has.
 	losers := p.losers(uploads)
-	lost := func(u *tiering.Bundle) bool { return losers[u.Segment.ID] }
+	lost := func(u *tiering.Bundle) bool { return losers[u.Segment.ID] || p.isBarred(u) }
 	won := func(u *tiering.Bundle) bool { return !lost(u) }
 	for _, u := range append(without(uploads, lost), without(uploads, won)...) {
 		i := sort.Search(len(out.steps), func(i int) bool {
@@ -131,7 +134,10 @@ func (p planner) settleHistory(uploads []*tiering.Bundle, out *plan) []*tiering.
 		}
 	}
 	return without(uploads, func(u *tiering.Bundle) bool {
-		refuted := refutes(witness, &u.Segment)
+		// A result of compaction depends on the records up to its CompactedTo, too.
+		reach := u.Segment
+		reach.EndOffset = max(reach.EndOffset, reach.CompactedTo)
+		refuted := refutes(witness, &reach)
 		if refuted && ofOther(u) {
 			out.diverged = append(out.diverged, u)
 		} else if refuted {
@@ -183,14 +189,14 @@ func (p planner) losers(uploads []*tiering.Bundle) map[uuid.UUID]bool {
 // mayReplace reports whether u may take the place of a live segment with some of its offsets.
 func (p planner) mayReplace(u *tiering.Bundle, row *metadata.RemoteSegment, lostRace bool) bool {
 	switch {
-	case !covers([]metadata.RemoteSegment{u.Segment}, row, p.partition.LogStart):
+	case !covers([]metadata.RemoteSegment{u.Segment}, row, p.partition.LogStart), p.isBarred(u):
 		return false
 	case slices.Contains(u.Lineage.Replaces, row.ID):
 		return true
 	}
 
-	// The segments of a compacted log count only together.
-	return !lostRace && u.Copy == nil && !row.IsOfCopy() && !p.precedes(u, row)
+	// The segments of a copy count only together.
+	return !lostRace && (isOrdinary(u) || u.Copy == nil && !row.IsOfCopy()) && !p.precedes(u, row)
 }
 
 // precedes reports whether u was written before a live segment, and so cannot have replaced it.

@@ -98,11 +98,15 @@ func (s *Survey) Reconcile(ctx context.Context, m Manifest) (d Differences, err 
 	}
 
 	a := adoption{bucket: s.bucket, manifest: m, states: states, partitions: map[metadata.TopicID]int{},
-		causes: map[uuid.UUID]Obstacle{}, givenUp: map[uuid.UUID]bool{}}
+		causes: map[uuid.UUID]Obstacle{}, givenUp: map[uuid.UUID]bool{},
+		missingEnds: map[metadata.TopicPartition]int64{}}
 	a.editor = asEditable(m)
 	described, err := a.describe(ctx, unknown(found, states), &d)
 	if err == nil {
 		err = a.readReplaced(ctx, described)
+	}
+	if err == nil && a.editor != nil {
+		a.erased, err = readTombstones(ctx, a.bucket)
 	}
 	if err != nil {
 		return d, err
@@ -127,6 +131,19 @@ func (s *Survey) Reconcile(ctx context.Context, m Manifest) (d Differences, err 
 		}
 	}
 
+	compacted, handedOver, err := a.endCopies(ctx, compacted, &d)
+	if err == nil {
+		err = a.dropBarred(ctx, uploads, &d)
+	}
+	if err != nil {
+		return d, err
+	}
+	single = append(single, handedOver...)
+	lostResults, err := a.readMissing(ctx, &d)
+	if err != nil {
+		return d, err
+	}
+
 	for _, found := range compacted {
 		if err := a.adoptCompacted(ctx, found, &d); err != nil {
 			return d, err
@@ -135,7 +152,8 @@ func (s *Survey) Reconcile(ctx context.Context, m Manifest) (d Differences, err 
 
 	// Offsets and epochs decide only for what states no lineage.
 	unstated := without(single, a.hasLineage)
-	if err := a.adoptByLineage(ctx, single[:len(single)-len(unstated)], &d); err != nil {
+	stated := without(single, func(b *tiering.Bundle) bool { return !a.hasLineage(b) })
+	if err := a.adoptByLineage(ctx, stated, &d); err != nil {
 		return d, err
 	}
 	for _, b := range unstated {
@@ -161,6 +179,9 @@ func (s *Survey) Reconcile(ctx context.Context, m Manifest) (d Differences, err 
 	}
 	if err == nil {
 		err = a.dropErased(ctx, &d)
+	}
+	if err == nil {
+		err = a.takeInputs(ctx, lostResults)
 	}
 	if err == nil {
 		err = a.raiseLogStarts(ctx, uploads, &d)
@@ -219,7 +240,9 @@ type adoption struct {
 	erased     tombstones
 	states     map[uuid.UUID]metadata.SegmentState // by the checkpoint: of mismatches, and of what uploads replace
 	causes     map[uuid.UUID]Obstacle              // of the uploads that are of another history
-	givenUp    map[uuid.UUID]bool                  // the uploads in plan.givenUp
+	givenUp    map[uuid.UUID]bool                  // the uploads in plan.givenUp, and those of a copy that has ended
+	// missingEnds is where the last segment ends that the checkpoint has, and the bucket lacks.
+	missingEnds map[metadata.TopicPartition]int64
 	// partitions is how many partitions a topic has at least. Topics that were looked at have none.
 	partitions map[metadata.TopicID]int
 }
@@ -253,7 +276,7 @@ func (a *adoption) describe(ctx context.Context, segments []metadata.RemoteSegme
 		if b == nil || b.Segment.ObjectBytes() != seg.ObjectBytes() {
 			d.Unknown = append(d.Unknown, seg)
 		} else {
-			if b.Copy != nil {
+			if b.Copy != nil && !isOrdinary(b) {
 				b.Segment.Reason = metadata.CopyOfCompacted
 			}
 			described = append(described, b)

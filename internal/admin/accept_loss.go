@@ -13,6 +13,7 @@ import (
 	"varve/internal/admin/newtopic"
 	"varve/internal/base/plan"
 	"varve/internal/base/textfmt"
+	"varve/internal/bucket/compaction"
 	"varve/internal/bucket/objstore"
 	"varve/internal/store/losses"
 	"varve/metadata"
@@ -81,7 +82,7 @@ func PlanOfLosses(ranges []LostRange) (p plan.Plan) {
 			p.Remove("the warning that %s has or may have lost records from offset %d on", where, r.First)
 		case r.MayLackKeys:
 			p.Remove("offsets %s of %s, even if their objects come back: deleted keys may return, and others may "+
-				"have older values", textfmt.OffsetRange(r.First, r.End), where)
+				"be missing or have older values", textfmt.OffsetRange(r.First, r.End), where)
 		default:
 			p.Remove("offsets %s of %s, even if their objects come back", textfmt.OffsetRange(r.First, r.End), where)
 		}
@@ -92,6 +93,7 @@ func PlanOfLosses(ranges []LostRange) (p plan.Plan) {
 // topicLosses are the losses of one topic.
 type topicLosses struct {
 	topic    string
+	state    *metadata.Topic
 	stored   []losses.Loss
 	segments *lossSearch
 }
@@ -135,7 +137,7 @@ func (s *Service) planAcceptance(ctx context.Context, who Caller, req LossReques
 		if err != nil {
 			return nil, fmt.Errorf("topic %s: %w", name, err)
 		}
-		plans = append(plans, topicLosses{name, byTopic[name], segments})
+		plans = append(plans, topicLosses{name, im.ByName[name], byTopic[name], segments})
 	}
 	return plans, nil
 }
@@ -148,12 +150,13 @@ func (t topicLosses) describe(progress Progress) (ranges []LostRange, names []st
 	}
 	for i := range t.segments.lost {
 		l := &t.segments.lost[i]
+		lacksKeys := l.IsOfCopy() || compaction.Concerns(t.state, l.TopicPartition.Partition, l.BaseOffset)
 		ranges = append(ranges, LostRange{newtopic.Range{Partition: l.TopicPartition.Partition, First: l.BaseOffset,
-			End: l.EndOffset, Bytes: l.LogBytes, MayLackKeys: l.IsOfCopy()}, t.topic})
+			End: l.EndOffset, Bytes: l.LogBytes, MayLackKeys: lacksKeys}, t.topic})
 		names = append(names, nameOffsets(l))
 		text := t.topic + ": " + names[i] + " are lost"
-		if l.IsOfCopy() {
-			text += ": keys that were deleted there may return, and others may have older values"
+		if lacksKeys {
+			text += ": keys that were deleted there may return, and others may be missing or have older values"
 		}
 		progress.send(Event{Text: text})
 	}

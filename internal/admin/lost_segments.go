@@ -58,8 +58,11 @@ func (s *lossSearch) partition(ctx context.Context, p *metadata.Partition) error
 	var before *metadata.RemoteSegment // the last segment that stays
 	for next := p.LogStartOffset; ; {
 		rows, err := s.store.LiveSegments(ctx, p.TopicPartition, next, lossPage)
-		if err != nil || len(rows) == 0 {
+		if err != nil {
 			return err
+		}
+		if len(rows) == 0 { // compaction has removed records in favour of those up to there
+			return s.addGap(ctx, p.TopicPartition, next, p.CompactedOffset)
 		}
 		if s.bucket == nil {
 			return errNoBucket

@@ -55,7 +55,7 @@ func (t *topic) fitSettings(kafka map[string]kafkasource.Setting, given map[stri
 	settings, notes, err := kafkasource.FitSettings(kafka, given, t.replicas, brokers)
 	settings = topicdefaults.Add(brokers, settings)
 	t.settings, t.effective, t.notes = settings, brokers.Topic(settings), append(t.notes, notes...)
-	if t.effective.CleanupCompact && !t.effective.RemoteCopy {
+	if t.effective.CleanupCompact && !t.effective.InBucket() {
 		t.note("its copied records stay in the bucket, and are not compacted, until brokers have " +
 			"varve.tier.compacted=true")
 	}

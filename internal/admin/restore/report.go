@@ -14,6 +14,7 @@ import (
 
 	"varve/backup"
 	"varve/internal/base/textfmt"
+	"varve/internal/bucket/compaction"
 	"varve/internal/store/postgres"
 	"varve/internal/table"
 	"varve/metadata"
@@ -136,12 +137,20 @@ func (report *Report) addHoles(ctx context.Context, store *postgres.Store, d bac
 		return err
 	}
 
+	im, err := store.Snapshot(ctx)
+	if err != nil {
+		return err
+	}
+
 	for _, h := range holes {
-		shown := Hole{h.Topic, h.Partition, h.From, h.To, h.InCopy, []string{}}
+		lacksKeys := h.InCopy || compaction.Concerns(im.ByName[h.Topic], h.Partition, h.From)
+		shown := Hole{h.Topic, h.Partition, h.From, h.To, lacksKeys, []string{}}
 		report.say("%s-%d: offsets %s are not in the bucket", h.Topic, h.Partition, textfmt.OffsetRange(h.From, h.To))
 		if h.InCopy {
 			report.say("  it is compacted, and the rest of its copy is kept: unless a broker's disk has the log, " +
 				"deleted keys may return, and others may be missing or have older values")
+		} else if lacksKeys {
+			report.say("  it is compacted: keys may be missing or have older values, and deleted keys may return")
 		}
 		for _, group := range h.Groups {
 			report.say("  group %q had not read all of them", group)

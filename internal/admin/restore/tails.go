@@ -84,7 +84,9 @@ func (t *tails) targets(ctx context.Context, missing []uuid.UUID) (targets []*ti
 			return nil, nil
 		}
 		live, err := t.lastSegments(ctx, tp)
-		return &commits.Stored{Live: live, LogStart: im.Partition(tp).LogStartOffset, MinEnd: minEnds[tp]}, err
+		p := im.Partition(tp)
+		return &commits.Stored{Live: live, LogStart: p.LogStartOffset, MinEnd: minEnds[tp],
+			CompactedOffset: p.CompactedOffset}, err
 	}
 
 	for _, shipped := range t.index.Topics() {
@@ -93,7 +95,7 @@ func (t *tails) targets(ctx context.Context, missing []uuid.UUID) (targets []*ti
 			continue
 		}
 		for _, p := range topic.Partitions {
-			target, err := t.index.NewTarget(ctx, topic, p, t.backup.Rank, t.lastSegments)
+			target, err := t.index.NewTarget(ctx, im, p, t.backup.Rank, t.lastSegments)
 			if err != nil {
 				return nil, err
 			}

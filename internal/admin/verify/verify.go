@@ -386,9 +386,21 @@ func (v *Verification) partition(ctx context.Context, t Subject, p *metadata.Par
 			}
 		}
 		if len(rows) < PageSize {
-			return nil
+			return v.checkEnd(ctx, t, p, next)
 		}
 	}
+}
+
+// checkEnd notes a problem if the segments of p end below its compacted offset.
+func (v *Verification) checkEnd(ctx context.Context, t Subject, p *metadata.Partition, end int64) error {
+	behind := &metadata.RemoteSegment{TopicPartition: p.TopicPartition, BaseOffset: p.CompactedOffset}
+	if end >= p.CompactedOffset || v.removed(ctx, p.TopicPartition, p.CompactedOffset) ||
+		v.isAccepted(ctx, end, behind) {
+		return nil
+	}
+	return v.Note(Result{Topic: t.Name, Partition: p.TopicPartition.Partition, FirstOffset: end,
+		EndOffset: p.CompactedOffset, Restorable: t.Restorable,
+		Problem: "the bucket has no segment with these offsets, in whose favour compaction has removed records"})
 }
 
 // isAccepted returns true if an operator has given up the offsets from from on that lie before row.
@@ -489,6 +501,9 @@ func (v *Verification) reportDamage(ctx context.Context, row *metadata.RemoteSeg
 		return fmt.Sprintf("the brokers could not be told: %v", err)
 	case refused != "":
 		return "it cannot be replaced: " + refused
+	}
+	if row.CompactedTo > 0 {
+		return "the leader replaces it if the bucket still has the segments that compaction has made it of"
 	}
 	return "the leader replaces it if a replica has the records"
 }

@@ -43,6 +43,8 @@ type Stored struct {
 	Live     []metadata.RemoteSegment // the last ones
 	LogStart int64
 	MinEnd   int64 // of segments that are missing, and may return
+
+	CompactedOffset int64 // the commits below it are final
 }
 
 // Wants reports whether an object that was written then may have records that count.

@@ -7,6 +7,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"varve/internal/cluster/mirrorstate"
+	"varve/internal/config/feature"
 	"varve/internal/store/db"
 	"varve/internal/store/image"
 	"varve/internal/store/topics"
@@ -76,8 +77,39 @@ func (s *Store) Arrive(ctx context.Context, a Arrival) error {
 		if err := topics.NoteFirstEpochs(ctx, tx, a.ID); err != nil {
 			return false, err
 		}
+		if err := a.markCompacted(ctx, tx); err != nil {
+			return false, err
+		}
 		return true, tx.SendBatch(ctx, a.lastSteps()).Close()
 	})
+}
+
+// markCompacted notes that the segments of a compacted topic may lack records in favour of any later one. Below
+// feature.BucketCompaction that makes them the copy of a log.
+func (a *Arrival) markCompacted(ctx context.Context, tx pgx.Tx) error {
+	if !a.Compacted {
+		return nil
+	}
+	im := &metadata.Image{}
+	var level pgx.Batch
+	image.QueueBrokers(&level, im)
+	if err := tx.SendBatch(ctx, &level).Close(); err != nil {
+		return err
+	}
+	if im.FeatureLevel() < feature.BucketCompaction {
+		_, err := tx.Exec(ctx, `UPDATE remote_segment SET reason = $2, changed_at = clock_timestamp()
+			WHERE topic_id = $1 AND state = 1`, a.ID, metadata.CopyOfCompacted)
+		return err
+	}
+
+	var b pgx.Batch
+	for i, p := range a.Partitions {
+		b.Queue(`UPDATE partition SET compacted_offset = nullif($3::bigint, 0) WHERE topic_id = $1 AND partition = $2`,
+			a.ID, i, p.End)
+		b.Queue(`UPDATE remote_segment SET compacted_to = $3, changed_at = clock_timestamp()
+			WHERE topic_id = $1 AND partition = $2 AND state = 1`, a.ID, i, p.End)
+	}
+	return tx.SendBatch(ctx, &b).Close()
 }
 
 // place returns the partitions of the topic, which begin as those do that have lost their disks.
@@ -157,10 +189,6 @@ func (a *Arrival) lastSteps() *pgx.Batch {
 		a.ID, topics.ConfigNames(a.Settings), topics.ConfigValues(a.Settings))
 	for i, p := range a.Partitions { // to find late writes
 		b.Queue(`INSERT INTO source_checkpoint VALUES ($1, $2, 0, $3)`, a.ID, i, mirrorstate.Checkpoint{End: p.End})
-	}
-	if a.Compacted {
-		b.Queue(`UPDATE remote_segment SET reason = $2, changed_at = clock_timestamp()
-			WHERE topic_id = $1 AND state = 1`, a.ID, metadata.CopyOfCompacted)
 	}
 
 	// The offsets count as committed now, so that they do not expire at once.

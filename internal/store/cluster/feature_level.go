@@ -41,7 +41,7 @@ func (s *Store) RaiseFeatureLevel(ctx context.Context, level feature.Level,
 		if err := RefuseReleasedBrokers(ctx, tx, im, max(level, before)); err != nil {
 			return false, err
 		}
-		return level > before, saveLevel(ctx, tx, level)
+		return level > before, SaveLevel(ctx, tx, level)
 	})
 	return before, err
 }
@@ -83,7 +83,7 @@ func admitLevel(ctx context.Context, tx pgx.Tx, im *metadata.Image, next *metada
 			return err
 		}
 	}
-	return saveLevel(ctx, tx, level)
+	return SaveLevel(ctx, tx, level)
 }
 
 // brokersBelow names the brokers that do not support level, in order.
@@ -96,8 +96,8 @@ func brokersBelow(im *metadata.Image, level feature.Level) (names []string) {
 	return names
 }
 
-// saveLevel stores the level where metadata.Image.FeatureLevel reads it. It never lowers it.
-func saveLevel(ctx context.Context, tx pgx.Tx, level feature.Level) error {
+// SaveLevel stores the level where metadata.Image.FeatureLevel reads it. It never lowers it.
+func SaveLevel(ctx context.Context, tx pgx.Tx, level feature.Level) error {
 	_, err := tx.Exec(ctx, `INSERT INTO broker_config AS c (broker_id, name, value) VALUES (-2, $1, $2)
 		ON CONFLICT (broker_id, name) DO UPDATE SET value = $2 WHERE c.value::int < excluded.value::int`,
 		feature.Name, strconv.Itoa(int(level)))
@@ -118,7 +118,7 @@ func RecoverLevel(ctx context.Context, tx pgx.Tx, memory *metadata.Image) (bool,
 	if len(memory.Brokers) == 0 || memory.FeatureLevel() <= im.FeatureLevel() {
 		return false, nil
 	}
-	return true, saveLevel(ctx, tx, memory.FeatureLevel())
+	return true, SaveLevel(ctx, tx, memory.FeatureLevel())
 }
 
 // tooOld names the constraint of RefuseReleasedBrokers. It is all that their error says.

@@ -75,7 +75,7 @@ func (s *Store) remove(ctx context.Context, id metadata.BrokerID, byController b
 		}
 
 		// The level may follow only from this broker's version.
-		if err := saveLevel(ctx, tx, im.FeatureLevel()); err != nil {
+		if err := SaveLevel(ctx, tx, im.FeatureLevel()); err != nil {
 			return false, err
 		}
 		if _, err := saveDraining(ctx, tx, id, false); err != nil {

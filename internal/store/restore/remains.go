@@ -22,8 +22,8 @@ type Hole struct {
 }
 
 // Holes lists the holes of all partitions, in the order of topics, partitions and offsets. A log
-// counts up to its last live segment, or to the last one of the segments lost if that is further.
-// An accepted loss is no hole.
+// counts up to its last live segment, or to the last one of the segments lost or its compacted offset if
+// these are further. An accepted loss is no hole.
 func (s *Store) Holes(ctx context.Context, lost []uuid.UUID) (holes []Hole, err error) {
 	err = s.db.UpdateLong(ctx, db.AdminOp("find what is missing"), func(tx pgx.Tx) error {
 		// An empty range marks the end of what is lost, so that the hole before it is found, too.
@@ -31,7 +31,10 @@ func (s *Store) Holes(ctx context.Context, lost []uuid.UUID) (holes []Hole, err 
 				SELECT topic_id, partition, base_offset, end_offset FROM remote_segment AS o
 					WHERE state = 1 OR `+manifest.IsAcceptedLoss+`
 				UNION ALL SELECT topic_id, partition, max(end_offset), max(end_offset) FROM remote_segment
-					WHERE segment_id = ANY ($1) GROUP BY topic_id, partition),
+					WHERE segment_id = ANY ($1) GROUP BY topic_id, partition
+				UNION ALL SELECT topic_id, partition, compacted_offset, compacted_offset FROM partition AS p
+					WHERE compacted_offset > 0 AND NOT EXISTS (SELECT FROM remote_segment AS s WHERE state = 1
+						AND s.topic_id = p.topic_id AND s.partition = p.partition AND end_offset >= compacted_offset)),
 			between_ranges AS (SELECT topic_id, partition, base_offset AS ends,
 					greatest(log_start_offset, max(end_offset) OVER (PARTITION BY topic_id, partition
 						ORDER BY base_offset, end_offset ROWS BETWEEN UNBOUNDED PRECEDING AND 1 PRECEDING)) AS begins

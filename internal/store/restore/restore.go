@@ -8,6 +8,7 @@ import (
 
 	"varve/internal/store/cluster"
 	"varve/internal/store/db"
+	"varve/internal/store/manifest"
 	"varve/internal/store/reconcile"
 )
 
@@ -66,6 +67,11 @@ func (s *Store) EndRestore(ctx context.Context, id uuid.UUID) error {
 		_, err = tx.Exec(ctx, `UPDATE partition SET bucket_in_sync = false, final_offset = NULL, takeover_epoch = NULL
 			WHERE bucket_in_sync OR final_offset IS NOT NULL OR takeover_epoch IS NOT NULL`)
 		if err != nil {
+			return err
+		}
+
+		// A dump of Postgres has horizons, which hold for other segments than are live now.
+		if err := manifest.ResetAllCompaction(ctx, tx); err != nil {
 			return err
 		}
 

@@ -8,6 +8,8 @@ import (
 	"github.com/google/uuid"
 	"github.com/jackc/pgx/v5"
 
+	"varve/internal/config/feature"
+	"varve/internal/store/cluster"
 	"varve/internal/store/db"
 	"varve/internal/store/deletions"
 	"varve/internal/store/manifest"
@@ -153,6 +155,14 @@ func (s *Store) adopt(ctx context.Context, tx pgx.Tx, e metadata.SegmentEdit) (a
 			return false, err
 		}
 	}
+
+	// The cluster has reached that level since the backup. Brokers below it would take such a segment for a part of a
+	// whole log. No broker follows the metadata version yet, so neither this nor a compacted offset raises it.
+	if slices.ContainsFunc(e.Add, func(seg metadata.RemoteSegment) bool { return seg.CompactedTo > 0 }) {
+		if err := cluster.SaveLevel(ctx, tx, feature.BucketCompaction); err != nil {
+			return false, err
+		}
+	}
 	_, err = manifest.ApplyEdits(ctx, s.db, tx, e)
 	return err == nil, err
 }
@@ -288,16 +298,23 @@ func (s *Store) SharedSegments(ctx context.Context) (ids []uuid.UUID, err error)
 }
 
 // AdoptEdit applies an edit that was made after the copy of the database. Its segments need no
-// intents. Topics that share what it removes share the same bytes in what it adds.
+// intents. Topics that share what it removes share the same bytes in what it adds, unless it
+// gives up the copy of a compacted log (metadata.ReasonNewCopy).
 //
 // It changes nothing and returns false if the partition does not exist, if the log begins behind
 // all that e adds, or if a live segment that stays has some of these offsets.
 func (s *Store) AdoptEdit(ctx context.Context, e metadata.SegmentEdit) (adopted bool, err error) {
 	err = s.db.Update(ctx, db.SegmentOp("adopt a segment"), func(ctx context.Context, tx pgx.Tx) error {
-		if adopted, err = s.adopt(ctx, tx, e); !adopted || len(e.Remove) == 0 {
+		if adopted, err = s.adopt(ctx, tx, e); !adopted {
 			return err
 		}
-		return manifest.ShareInstead(ctx, tx, e.Remove)
+		switch {
+		case e.Reason == metadata.ReasonNewCopy:
+			return manifest.EndRemovedCopy(ctx, s.db, tx, e.Partition, "", metadata.OfCompacted)
+		case len(e.Remove) > 0:
+			return manifest.ShareInstead(ctx, tx, e.Remove)
+		}
+		return nil
 	})
 	return adoption(adopted, err)
 }

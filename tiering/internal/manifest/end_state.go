@@ -145,8 +145,17 @@ func (r EndReader) allProducers(ctx context.Context, rows []metadata.RemoteSegme
 		return nil, err
 	}
 
-	row := &rows[len(rows)-1]
-	producers, err := segment.ProducersAfter(ctx, r.objects(), row, row.LogBytes, before.Producers)
+	return r.producersAfter(ctx, before.Producers, rows[:len(rows)-1], &rows[len(rows)-1])
+}
+
+// producersAfter applies the records of row to the snapshot behind earlier.
+func (r EndReader) producersAfter(ctx context.Context, snapshot []byte, earlier []metadata.RemoteSegment,
+	row *metadata.RemoteSegment) ([]byte, error) {
+	snapshot, err := r.WithoutRemoved(ctx, snapshot, earlier, row)
+	if err != nil {
+		return nil, err
+	}
+	producers, err := segment.ProducersAfter(ctx, r.objects(), row, row.LogBytes, snapshot)
 	return producers, classify(ctx, err)
 }
 
@@ -221,9 +230,9 @@ func (r EndReader) fromRecords(ctx context.Context, rows []metadata.RemoteSegmen
 		before.Producers = before.OwnProducers()
 	}
 
-	producers, err := segment.ProducersAfter(ctx, r.objects(), row, row.LogBytes, before.Producers)
+	producers, err := r.producersAfter(ctx, before.Producers, earlier, row)
 	return EndState{Epochs: segment.JoinEpochs(before.Epochs, own.Epochs), Producers: producers, Computed: true,
-		MayLackOpen: gap || !own.Whole || before.MayLackOpen}, classify(ctx, err)
+		MayLackOpen: gap || !own.Whole || before.MayLackOpen}, err
 }
 
 // segmentsBefore returns the last live segments before row: at least CatalogPage, if there are so many.

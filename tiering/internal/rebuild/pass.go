@@ -210,7 +210,7 @@ func (p *pass) targets(ctx context.Context, batch []*member, index *replay.Index
 	for _, m := range batch {
 		tp := m.TopicPartition
 		live := func(context.Context, metadata.TopicPartition) ([]metadata.RemoteSegment, error) { return m.live, nil }
-		t, err := index.NewTarget(ctx, p.image.Topics[tp.TopicID], p.image.Partition(tp), p.rank, live)
+		t, err := index.NewTarget(ctx, p.image, p.image.Partition(tp), p.rank, live)
 		if t == nil {
 			m.finish(err)
 			continue

@@ -2,6 +2,7 @@ package repair
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -91,6 +92,8 @@ func (r *Repairer) repairLed(ctx context.Context, p *replica.Partition, epoch in
 // errNowhere says that no replica has a segment's records any more.
 var errNowhere = errors.New("no replica has these records on its disk")
 
+var errCompactedSince = fmt.Errorf("%w, as compaction has left them", errNowhere)
+
 // RepairRemote uploads a live segment of p again if it is damaged, as the leader in epoch epoch. If that is
 // not possible, Postgres is told why.
 func (r *Repairer) RepairRemote(ctx context.Context, p tier.Repairable, epoch int32,
@@ -134,6 +137,19 @@ func (r *Repairer) reupload(ctx context.Context, p tier.Repairable, epoch int32,
 			log.Warn("the copy of a compacted log is damaged", "hint", "nothing needs doing: a new one is uploaded")
 		}
 		return nil
+	}
+
+	// A clone has given up all inputs, of which it cannot tell when they are deleted.
+	if row.CompactedTo > 0 && !left.Bytes && r.Bucket.Source() == nil {
+		revived, err := r.reviveInputs(ctx, p, epoch, row)
+		if revived {
+			r.Metrics.Repaired.Inc()
+			log.Warn("a damaged segment in the bucket was replaced", "hint",
+				"nothing needs doing: the segments are back that compaction had made it of")
+		}
+		if revived || err != nil {
+			return err
+		}
 	}
 
 	// The new segment would get this leader's epoch, which would hide that its records are others.
@@ -211,6 +227,13 @@ func (r *Repairer) copySegment(ctx context.Context, p tier.Repairable, row *meta
 		c.source = "in the topic that it was forked from"
 		if err := r.copyRepaired(ctx, c, row, digest); !segment.SaysDamaged(err) {
 			return c, err
+		}
+	}
+
+	// Compaction may have replaced a segment that a restore has not found, and then have removed its tombstones.
+	if row.BaseOffset < p.Log().RemoteCompacted() && r.Bucket.Source() == nil {
+		if missing, err := r.Store.IsMissingSinceRestore(ctx, row.ID); err != nil || missing {
+			return nil, cmp.Or(err, errCompactedSince)
 		}
 	}
 
@@ -380,9 +403,23 @@ func (r *Repairer) remakeBundle(ctx context.Context, p tier.Partition, rows []me
 		return nil, err
 	}
 
+	// The aborts have to begin where they did, because the inputs of earlier segments may come back.
+	producers, err := r.Ends().WithoutRemoved(ctx, before.Producers, rows[:i], row)
+	if err != nil {
+		return nil, err
+	}
+	if !bytes.Equal(producers, before.Producers) {
+		after, err := commitlog.MakeIndexes(c, c.size, row.BaseOffset, producers, c.size)
+		if err != nil {
+			return nil, err
+		}
+		x.ProducerSnapshot = after.ProducerSnapshot
+	}
+
 	// The bytes tell nothing of a transaction whose records compaction has removed, here or before.
 	// All such transactions have ended where the last live segment does (see planOf).
-	thinned := !c.Whole || before.MayLackOpen && !segment.IsPart(&rows[i-1])
+	thinned := !c.Whole || !bytes.Equal(producers, before.Producers) ||
+		before.MayLackOpen && !segment.IsPart(&rows[i-1])
 	return &segment.Bundle{Index: x.Index, TimeIndex: x.TimeIndex, TxnIndex: x.TxnIndex, Producers: x.ProducerSnapshot,
 		LeaderEpochs: segment.JoinEpochs(before.LeaderEpochs, c.Epochs), MayLackOpen: thinned && !isLast}, nil
 }

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"varve/internal/base/jobs"
+	"varve/internal/inventory/tombstone"
 	"varve/metadata"
 	"varve/replica"
 	"varve/tiering/internal/manifest"
@@ -21,6 +22,9 @@ import (
 
 // A clone follows the merges of its source. It adopts a result of which it has all inputs, which copies nothing. Other
 // inputs it copies to its own bucket, from the result if the source has deleted them.
+//
+// It cannot follow compaction: a result lacks records in favour of some that the clone may not have. So it copies the
+// segments of a compacted partition at once, while the source still keeps them.
 
 // sourceIntervals is how many retention intervals lie between two listings of the source: four hours by default, while
 // the source keeps inputs for a day.
@@ -123,7 +127,14 @@ func (f *follower) follow(ctx context.Context,
 		if err != nil {
 			return nil, err
 		}
-		if row.IsOfCopy() || l.own.Has(row.Objects()) {
+		if l.own.Has(row.Objects()) {
+			continue
+		}
+		if f.p.Config().CompactsInBucket() {
+			failure = cmp.Or(failure, f.copyRow(ctx, &row))
+			continue
+		}
+		if row.IsOfCopy() {
 			continue
 		}
 		listed[tp] = listedRange{end: row.EndOffset}
@@ -162,7 +173,22 @@ func (f *follower) isCommitted(s *metadata.RemoteSegment) bool {
 	return f.now.Sub(s.ChangedAt) > tier.IntentGrace+time.Hour
 }
 
-// followRow replaces a segment of the source if that has merged it. It returns the end of a result that it has adopted.
+// copyRow gives a segment of a compacted partition objects of its own.
+func (f *follower) copyRow(ctx context.Context, row *metadata.RemoteSegment) error {
+	if err := f.reupload(ctx, f.p, f.epoch, row, true); err != nil {
+		return err
+	}
+	live, err := f.Config.Manifest.LiveSegments(ctx, f.p.Key(), row.BaseOffset, 1)
+	if err != nil || len(live) > 0 && live[0].ID == row.ID {
+		return err
+	}
+
+	// The source's objects may outlast the tombstones of their values here.
+	return f.PutTombstone(ctx, tombstone.Of(row))
+}
+
+// followRow replaces a segment of the source if that has merged or compacted it. It returns the end of a result that it
+// has adopted.
 func (f *follower) followRow(ctx context.Context, row *metadata.RemoteSegment, l listings) (int64, error) {
 	deleted, replaced := !l.source.Has(row.Objects()), false
 	for _, other := range l.source.Others(row, row.BaseOffset) {
@@ -176,12 +202,12 @@ func (f *follower) followRow(ctx context.Context, row *metadata.RemoteSegment, l
 		if err != nil {
 			return 0, err
 		}
-		if !deleted && (b.Lineage == nil || b.Lineage.Cause != metadata.CauseMerge ||
-			!slices.Contains(b.Lineage.Replaces, row.Objects().ID)) {
+		if !deleted && !isMadeOf(b, row) {
 			continue
 		}
 		replaced = true
-		if row.Shares == nil && other.BaseOffset == row.BaseOffset && b.Copy == nil {
+		isWithin := b.Segment.CompactedTo <= f.p.Log().RemoteCompacted()
+		if row.Shares == nil && other.BaseOffset == row.BaseOffset && b.Copy == nil && isWithin {
 			if adopted, err := f.adopt(ctx, b.Segment, l.own); adopted || err != nil {
 				return other.EndOffset, err
 			}
@@ -191,6 +217,13 @@ func (f *follower) followRow(ctx context.Context, row *metadata.RemoteSegment, l
 		return 0, nil
 	}
 	return 0, f.reupload(ctx, f.p, f.epoch, row, true)
+}
+
+// isMadeOf reports whether a merge or a pass of compaction has put b in the place of row.
+func isMadeOf(b *segment.Bundle, row *metadata.RemoteSegment) bool {
+	l := b.Lineage
+	return l != nil && (l.Cause == metadata.CauseMerge || l.Cause == metadata.CauseCompaction) &&
+		slices.Contains(l.Replaces, row.Objects().ID)
 }
 
 // adopt puts a segment of the source in the place of the source's segments that have the same offsets and bytes.

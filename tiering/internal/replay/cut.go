@@ -40,6 +40,7 @@ type cutLog struct {
 type marker struct {
 	source   int
 	position int64
+	offset   int64
 	time     int64
 	commit   bool
 }
@@ -143,7 +144,13 @@ func (c *cutter) HasMarker(tp metadata.TopicPartition, producer, time int64) boo
 func (c *cutter) IsFinal(tp metadata.TopicPartition, producer, time int64) bool {
 	l := c.load(tp, time)
 	return slices.ContainsFunc(l.markers[producer],
-		func(m marker) bool { return m.commit && m.time >= time && m.source >= 0 && !l.canReplace(m.source) })
+		func(m marker) bool { return m.commit && m.time >= time && !l.canAbort(m) })
+}
+
+// canAbort reports whether a commit can be taken back. Compaction has removed the values that those below the compacted
+// offset have superseded.
+func (l *cutLog) canAbort(m marker) bool {
+	return m.offset >= l.CompactedOffset && (m.source < 0 || l.canReplace(m.source))
 }
 
 // canReplace reports whether a segment can be built again. In a copy, compaction may have relied on its commits.
@@ -161,7 +168,8 @@ func (c *cutter) load(tp metadata.TopicPartition, since int64) *cutLog {
 		return func(b record.Batch) error {
 			if m, ok := markerOf(b); ok {
 				id := b.ProducerID()
-				l.markers[id] = append(l.markers[id], marker{source, position, b.MaxTimestamp(), m.Commit})
+				l.markers[id] = append(l.markers[id],
+					marker{source, position, b.BaseOffset(), b.MaxTimestamp(), m.Commit})
 			}
 			position += b.Size()
 			return nil
@@ -300,7 +308,8 @@ func (c *cutter) replace(l *cutLog, i int, old *segment.Bundle, aborted map[int6
 		TimeIndex: x.TimeIndex, TxnIndex: x.TxnIndex, Producers: old.Producers, LeaderEpochs: old.LeaderEpochs,
 		TxnEnds: old.TxnEnds, Undecided: old.Undecided, MayLackOpen: old.MayLackOpen,
 		Segment: metadata.RemoteSegment{TopicPartition: row.TopicPartition, BaseOffset: row.BaseOffset,
-			EndOffset: row.EndOffset, LogBytes: e.bytes, LeaderEpoch: row.LeaderEpoch, Uploader: metadata.NoBroker}}})
+			EndOffset: row.EndOffset, LogBytes: e.bytes, LeaderEpoch: row.LeaderEpoch, Uploader: metadata.NoBroker,
+			CompactedTo: row.CompactedTo}}})
 	if err == nil {
 		err = o.replace(c.ctx, built, row.ID, l.LogStart)
 	}

@@ -13,6 +13,7 @@ import (
 	"varve/commitlog"
 	"varve/internal/base/reserve"
 	"varve/internal/bucket/objstore"
+	"varve/internal/config/feature"
 	"varve/metadata"
 	"varve/tiering/internal/manifest"
 	"varve/tiering/internal/segment"
@@ -25,7 +26,7 @@ const smallTail = 1 << 20
 type Target struct {
 	metadata.TopicPartition
 	Topic     string
-	Compacted bool
+	Compacted bool // on the disks, so that its segments are the copy of a log
 	LogStart  int64
 	Live      []metadata.RemoteSegment // by offset; at least the last ones
 	// Rank is that of the incarnation which LogStart is from.
@@ -48,9 +49,9 @@ type Target struct {
 	StateErr error
 }
 
-// NewTarget returns the Target of partition p of topic, or nil if p has no tail. rank is that of the incarnation
+// NewTarget returns the Target of partition p of im, or nil if p has no tail. rank is that of the incarnation
 // whose metadata these are. last returns Target.Live.
-func (x *Index) NewTarget(ctx context.Context, topic *metadata.Topic, p *metadata.Partition, rank int,
+func (x *Index) NewTarget(ctx context.Context, im *metadata.Image, p *metadata.Partition, rank int,
 	last func(context.Context, metadata.TopicPartition) ([]metadata.RemoteSegment, error)) (*Target, error) {
 	if x.LastLeader(p.TopicPartition) == nil {
 		return nil, nil
@@ -60,11 +61,14 @@ func (x *Index) NewTarget(ctx context.Context, topic *metadata.Topic, p *metadat
 	if err != nil {
 		return nil, err
 	}
+	topic := im.Topics[p.TopicID]
 	if x.starts != nil { // objects that were not read may have later settings
 		x.topics[topic.ID].Configs = topic.Configs
 	}
+	isCopied := im.FeatureLevel() < feature.BucketCompaction &&
+		strings.Contains(topic.Configs["cleanup.policy"], "compact")
 	return &Target{TopicPartition: p.TopicPartition, Topic: topic.Name, LogStart: p.LogStartOffset, Live: live,
-		Rank: rank, Compacted: strings.Contains(topic.Configs["cleanup.policy"], "compact")}, nil
+		Rank: rank, Compacted: isCopied}, nil
 }
 
 // ScratchBytes returns how much of the scratch file each target takes at most, unless objects are damaged.

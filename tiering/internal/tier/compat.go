@@ -45,6 +45,7 @@ func adapt(ledger manifest.Ledger) (Store, Unsupported) {
 		or[uploadRequests](ledger, absent{}),
 		or[liveFingerprints](ledger, absent{}),
 		or[compactionStore](ledger, absent{}),
+		or[compaction.InputStore](ledger, absent{}),
 	}, Unsupported{Pages: !hasPages, Tails: !hasReports || !hasNames, Compaction: !compacts}
 }
 
@@ -72,6 +73,7 @@ type adapted struct {
 	uploadRequests
 	liveFingerprints
 	compactionStore
+	compaction.InputStore
 }
 
 // compactionStore has another name than segmentpage.Store, beside which it is embedded.
@@ -200,5 +202,13 @@ func (absent) CompactionLeftovers(context.Context, metadata.TopicPartition, time
 }
 
 func (absent) CommitCompaction(context.Context, metadata.SegmentEdit) error {
+	return errors.ErrUnsupported
+}
+
+func (absent) HeldInputs(context.Context, metadata.TopicPartition, int64, int64) ([]metadata.RemoteSegment, error) {
+	return nil, nil
+}
+
+func (absent) ReviveInputs(context.Context, metadata.SegmentEdit) error {
 	return errors.ErrUnsupported
 }

@@ -3,6 +3,7 @@ package tier
 import (
 	"context"
 
+	"varve/internal/bucket/compaction"
 	"varve/internal/bucket/segmentpage"
 	"varve/metadata"
 	"varve/tiering/internal/manifest"
@@ -14,6 +15,7 @@ type Store interface {
 	manifest.LeaderStore
 	manifest.RestoreLedger
 	segmentpage.Store
+	compaction.InputStore
 	tailReports
 	mergeCursors
 	mergeAdopter
