@@ -15,7 +15,11 @@ import (
 	"varve/internal/test/testpg"
 )
 
-const emptied = "emptied"
+const (
+	emptied = "emptied"
+	// beforeMarkers is how many records of that topic are left before its first transaction.
+	beforeMarkers = 2
+)
 
 // TestClientsReadAcrossEmptiedSegments: compaction in the bucket has left only an empty batch of the first segment, and
 // of two in a row. The markers of transactions have outlived their records.
@@ -29,7 +33,13 @@ func TestClientsReadAcrossEmptiedSegments(t *testing.T) {
 		})
 
 		all := enter(t, s)
-		each(all, func(c *contender) error { return c.step("read", c.read(emptied, time.UnixMilli(0), left)) })()
+		each(all, func(c *contender) error {
+			want := left
+			if c.name == "kafka-go" { // its Reader takes markers for records, with any broker
+				want = left[:beforeMarkers]
+			}
+			return c.step("read", c.read(emptied, time.UnixMilli(0), want))
+		})()
 		return all
 	}, site{"one", cluster.Brokers(), 1, nil})
 }
@@ -62,6 +72,7 @@ func writeEmptied(t *testing.T, s site) (left []*kgo.Record) {
 	left = append(left, write(plain, "kept", 4))
 	write(compressing, "overwritten", 3)
 	write(plain, "overwritten", 2)
+	left = append(left, write(plain, "behind", 1))
 
 	transactional := franz(t, s.bootstrap(), kgo.TransactionalID(emptied),
 		kgo.ProducerBatchCompression(kgo.NoCompression()))
