@@ -39,7 +39,7 @@ func (l *Log) TxnEnds(snapshot []byte, offset int64) []TxnEnd {
 	// Those that are open no more are committed, unless an index lists them. An abort is listed before
 	// its transaction is closed, so the producers are read first.
 	current := l.Producers()
-	aborted, err := l.Aborted(offset, offset)
+	aborted, err := l.storedAborted(offset, offset)
 	if err != nil || l.Thinned() > offset {
 		return ends
 	}

@@ -37,11 +37,13 @@ func (p *Partition) copyAnew(ctx context.Context, others []metadata.BrokerID, th
 		return errors.New("the in-sync replicas have changed while their logs were read")
 	}
 
+	// The damage may lie below the compacted offset.
+	from := max(p.Log().FirstSegment(), o.LogStart)
 	if p.Leading() {
-		p.LacksFrom(o.LocalStart)
+		p.LacksFrom(from)
 		return nil
 	}
-	return p.discardAsFollower(ctx, o.LocalStart)
+	return p.discardAsFollower(ctx, from)
 }
 
 // readThrough returns an error unless broker id gives all committed records that are local here.

@@ -38,6 +38,7 @@ func adaptStore(store Store) completeStore {
 		GroupStore
 		takeoverStore
 		lossStore
+		rebuildStore
 	}{
 		store,
 		ownOr[LackStore](store, older),
@@ -47,6 +48,7 @@ func adaptStore(store Store) completeStore {
 		ownOr[GroupStore](store, older),
 		ownOr[takeoverStore](store, older),
 		ownOr[lossStore](store, older),
+		ownOr[rebuildStore](store, older),
 	}
 }
 
@@ -122,6 +124,11 @@ func (olderStore) RecordRebuildLoss(context.Context, metadata.TopicPartition, me
 func (olderStore) RecordShortLog(context.Context, metadata.TopicPartition, metadata.BrokerID, int32, int64, int64,
 	[]metadata.CutTransaction) error {
 	return nil
+}
+
+// BeginRebuild is never needed, since such a store has no compacted offsets.
+func (olderStore) BeginRebuild(context.Context, metadata.TopicPartition, metadata.BrokerID, int32) error {
+	return errors.ErrUnsupported
 }
 
 // olderRestorer has the fallbacks of adaptRestorer.

@@ -65,25 +65,30 @@ func TestAFollowerKeepsALogThatItsLeaderContinues(t *testing.T) {
 	expect(t, "the leader has trimmed more", x.take(p, edgesEvent{5, edges{20, 20, 30}}), "[restart at 20]")
 }
 
-// A leader is elected again, and uncleanly. Its log may be thrown away, so it takes no record until
-// Postgres knows the new one.
 // The bucket may even have lost its last segments. Offsets below the compacted one are never served from a log.
 func TestALeaderWhoseLogEndsBelowTheCompactedOffsetRestartsFromTheBucket(t *testing.T) {
 	for _, c := range []struct{ bucketEnd, want int64 }{{30, 30}, {15, 20}} {
 		x := awake(10, 5)
-		p := x.led(5, self, self)
+		p := x.led(4, self, self, 2)
 		p.CompactedOffset = 20
-		for _, e := range []event{imageEvent{}, bucketEvent{epoch: 5, end: c.bucketEnd}} {
-			if x.take(p, e); x.leads() {
-				t.Fatalf("the replica leads after %T", e)
-			}
-		}
-		if x.take(p, rebuiltEvent{5}); !x.leads() || x.end != c.want {
+		expect(t, "another replica is in sync", x.take(p, imageEvent{}), "[unfollow{} reportLacking{4 10}]")
+		p = x.led(5, self, self)
+		p.CompactedOffset = 20
+		expect(t, "none is", x.take(p, imageEvent{}), "[unfollow{} beginRebuild{5}]")
+
+		p = x.led(6, self, self)
+		p.CompactedOffset = 20
+		p.Recovery = metadata.Recovering
+		x.take(p, imageEvent{})
+		x.take(p, bucketEvent{epoch: 6, end: c.bucketEnd})
+		if x.take(p, rebuiltEvent{6}); !x.leads() || x.end != c.want {
 			t.Errorf("%v with a log that ends at %d, want %d", x.mode, x.end, c.want)
 		}
 	}
 }
 
+// A leader is elected again, and uncleanly. Its log may be thrown away, so it takes no record until
+// Postgres knows the new one.
 func TestALeaderResignsBeforeItRebuilds(t *testing.T) {
 	x := awake(10, 5)
 	x.take(x.led(5, self, self), imageEvent{})

@@ -36,7 +36,8 @@ func (p *Partition) PatchDamage(ctx context.Context) (repaired int, err error) {
 
 	throttle := p.manager.throttle(ctx, &quota{}, func(b *config.Broker) float64 { return b.ScrubBytesPerSecond })
 	for _, d := range damaged {
-		if !d.Sealed || d.EndOffset > p.hw.Load() {
+		// Nobody reads what is compacted in the bucket, and it is about to be trimmed.
+		if !d.Sealed || d.EndOffset > p.hw.Load() || d.EndOffset <= l.FirstValid() {
 			continue
 		}
 

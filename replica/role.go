@@ -245,6 +245,7 @@ type runner interface {
 	reportLost(reportLost) event
 	reportLacking(reportLacking) event
 	reportShort(reportShort) event
+	beginRebuild(beginRebuild) event
 	raiseEpoch(raiseEpoch) event
 	readBucket(readBucket) event
 	reportRebuilt(reportRebuilt) event

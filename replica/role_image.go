@@ -130,10 +130,14 @@ func (m *machine) proceedToLead(p *metadata.Partition, now time.Time) {
 	case m.isShort() && p.BucketInSync && m.rebuilt != p.LeaderEpoch:
 		// The bucket has the missing records, and a takeover brings them back. Leading would cut them off there.
 		m.run(reportLost{p.LeaderEpoch})
-	case m.facts.end < p.CompactedOffset && m.rebuilt != p.LeaderEpoch:
+	case m.facts.end < p.CompactedOffset:
 		// The bucket has dropped records in favour of some that this log has lost, so it cannot be cut to fit.
 		m.become(role{mode: modeRebuilding, epoch: p.LeaderEpoch, leader: metadata.NoBroker})
-		m.run(readBucket{p.LeaderEpoch})
+		if metadata.Dispensable(p, m.self) {
+			m.run(reportLacking{p.LeaderEpoch, m.facts.end})
+		} else {
+			m.run(beginRebuild{p.LeaderEpoch})
+		}
 	case m.facts.end < p.LogStartOffset:
 		// A power cut took the log's end. Nobody would see what is appended below the log start.
 		m.edit(restart{at: p.LogStartOffset, toLead: true})

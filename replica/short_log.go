@@ -14,7 +14,18 @@ type (
 		from, to int64
 	}
 	shortReportedEvent struct{}
+	// beginRebuild has Postgres begin a leader epoch in which the log is rebuilt from the bucket. An image follows.
+	beginRebuild struct{ epoch int32 }
 )
+
+func (e beginRebuild) by(r runner) event { return r.beginRebuild(e) }
+
+func (r *errands) beginRebuild(e beginRebuild) event {
+	r.m.retry(r.p, e.epoch, "beginning to rebuild a short log", func() error {
+		return r.m.store.BeginRebuild(r.m.ctx, r.p.key, r.m.cfg.Self, e.epoch)
+	})
+	return nil
+}
 
 func (e reportShort) by(r runner) event { return r.reportShort(e) }
 

@@ -218,6 +218,9 @@ func (p *simProcess) reportLacking(e reportLacking) event {
 	return nil
 }
 
+// The simulation has no compaction.
+func (p *simProcess) beginRebuild(beginRebuild) event { return nil }
+
 func (p *simProcess) reportShort(reportShort) event { return shortReportedEvent{} }
 
 // shownEpoch is Manager.shownEpoch.

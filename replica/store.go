@@ -16,6 +16,7 @@ type completeStore interface {
 	GroupStore
 	takeoverStore
 	lossStore
+	rebuildStore
 }
 
 // takeoverStore is a Store that knows final offsets. internal/store/cluster documents the methods.
@@ -32,6 +33,11 @@ type lossStore interface {
 		end int64, open []metadata.CutTransaction) error
 	RecordShortLog(ctx context.Context, tp metadata.TopicPartition, self metadata.BrokerID, leaderEpoch int32,
 		end, highWatermark int64, open []metadata.CutTransaction) error
+}
+
+// rebuildStore is a Store that lets a leader rebuild its log from the bucket. internal/store/cluster documents it.
+type rebuildStore interface {
+	BeginRebuild(ctx context.Context, tp metadata.TopicPartition, self metadata.BrokerID, leaderEpoch int32) error
 }
 
 // TieredRestorer is all that a Manager uses of Config.Restorer. Implemented by tiering. With a plain Restorer, new

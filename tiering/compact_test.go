@@ -462,3 +462,49 @@ func TestAPassEndsWhenThePolicyIsTakenBack(t *testing.T) {
 	}
 	s.want("a=1", "a=2")
 }
+
+// A power cut may take the end of the only log, which the bucket has compacted already.
+func TestAShortLogIsRebuiltFromTheCompactedBucket(t *testing.T) {
+	t.Parallel()
+	s := startCompacting(t, nil)
+	s.deleteKey()
+	must(t, s.partition.Log().TruncateTo(2))
+	s.raiseEpochs()
+
+	losses, err := s.store.Losses(t.Context())
+	if end := s.partition.Log().End(); err != nil || end != 4 || len(losses) != 1 || losses[0].First != 4 {
+		t.Errorf("the log ends at %d, with the losses %+v: %v", end, losses, err)
+	}
+}
+
+func TestALostSegmentBelowTheCompactedOffsetKeepsNoLocalCopies(t *testing.T) {
+	t.Parallel()
+	s := startCompacting(t, nil)
+	for _, r := range []string{"a=1", "b=1", "c=1"} {
+		s.put(r)
+	}
+	s.compact()
+	must(t, s.store.AcceptLoss(t.Context(), s.live()[1:2]))
+	s.tier.ForgetRows(s.partition.Key())
+
+	s.run("upload", "damage-check")
+	s.run("trim")
+	if first := s.partition.Log().FirstSegment(); first != 3 {
+		t.Errorf("the log begins at %d", first)
+	}
+}
+
+// The disk may still have the last segments that the bucket has lost. They have values that no pass has seen.
+func TestAnUploadBelowTheCompactedOffsetIsCompactedAgain(t *testing.T) {
+	t.Parallel()
+	s := startCompacting(t, nil)
+	s.deleteKey()
+	must(t, s.store.AcceptLoss(t.Context(), s.live()))
+	row := metadata.RemoteSegment{ID: uuid.New(), TopicPartition: s.partition.Key(), EndOffset: 2, Uploader: 1,
+		LeaderEpoch: s.partition.LeaderEpoch()}
+	must(t, s.store.AddIntent(t.Context(), row))
+	must(t, s.store.CommitSegment(t.Context(), row, 0))
+	if state := s.state(); state.CleanOffset != 0 || state.Pending.Offset != 0 {
+		t.Errorf("the state is %+v", state)
+	}
+}

@@ -100,6 +100,6 @@ var compactionMistakes = []testedMistake{
 	{"replica", "TestALeaderWhoseLogEndsBelowTheCompactedOffsetRestartsFromTheBucket", mistake{
 		"compaction: a leader gives out offsets that are compacted in the bucket",
 		[]edit{{"replica/role_image.go",
-			`case m.facts.end < p.CompactedOffset && m.rebuilt != p.LeaderEpoch:`,
+			`case m.facts.end < p.CompactedOffset:`,
 			`case false:`}}}},
 }

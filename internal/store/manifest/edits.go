@@ -62,7 +62,7 @@ func ApplyEdits(ctx context.Context, pg *db.DB, tx pgx.Tx, edits ...metadata.Seg
 		if err := checkEdit(ctx, tx, e, effects[i]); err != nil {
 			return false, err
 		}
-		if err := finishEdit(ctx, pg, tx, e); err != nil {
+		if err := finishEdit(ctx, pg, tx, e, effects[i]); err != nil {
 			return false, err
 		}
 		raised = raised || effects[i].raised
@@ -254,9 +254,14 @@ func checkEdit(ctx context.Context, tx pgx.Tx, e metadata.SegmentEdit, effect ed
 }
 
 // finishEdit changes the other rows that an edit concerns.
-func finishEdit(ctx context.Context, pg *db.DB, tx pgx.Tx, e metadata.SegmentEdit) error {
+func finishEdit(ctx context.Context, pg *db.DB, tx pgx.Tx, e metadata.SegmentEdit, effect editEffect) error {
 	switch e.Cause {
 	case metadata.CauseUpload:
+		if e.Add[0].BaseOffset < effect.compactedOffset { // the bucket had lost its last segments
+			if err := ResetCompaction(ctx, tx, e.Partition); err != nil {
+				return err
+			}
+		}
 		if e.Tiered == 0 {
 			return beginAgain(ctx, pg, tx, e.Add[0])
 		}

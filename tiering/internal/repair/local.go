@@ -32,7 +32,7 @@ func (r *Repairer) RepairFromBucket(ctx context.Context, p *replica.Partition) e
 			return err
 		}
 		row := holderOf(rows, d.SegmentInfo)
-		if row == nil {
+		if row == nil || row.CompactedTo > 0 {
 			continue
 		}
 

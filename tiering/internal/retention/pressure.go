@@ -45,7 +45,7 @@ func (h holdings) copies(tp metadata.TopicPartition, has tier.Coverage) []localC
 	var out []localCopy
 	bytes := int64(0)
 	for _, s := range h.local {
-		if !s.Sealed || !has.Holds(max(s.BaseOffset, h.LogStart), s.EndOffset) {
+		if !h.isCovered(s, has) {
 			break
 		}
 		bytes += s.Bytes

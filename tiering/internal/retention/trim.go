@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"varve/commitlog"
 	"varve/internal/config"
 	"varve/replica"
 	"varve/tiering/internal/tier"
@@ -126,7 +127,7 @@ func (h holdings) TrimTo(has tier.Coverage) int64 {
 
 	to := int64(0)
 	for _, s := range h.local {
-		if !s.Sealed || !has.Holds(max(s.BaseOffset, h.LogStart), s.EndOffset) {
+		if !h.isCovered(s, has) {
 			break
 		}
 
@@ -142,6 +143,12 @@ func (h holdings) TrimTo(has tier.Coverage) int64 {
 		total -= s.Bytes
 	}
 	return to
+}
+
+// isCovered reports whether s is sealed, and the bucket has all that is served of it. Below the compacted offset no disk
+// can fill a gap, so none waits for that.
+func (h holdings) isCovered(s commitlog.SegmentInfo, has tier.Coverage) bool {
+	return s.Sealed && has.Holds(max(s.BaseOffset, h.LogStart, h.compacted), s.EndOffset)
 }
 
 // trim drops the local segments of a partition that end at or below offset.
