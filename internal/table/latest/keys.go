@@ -17,16 +17,17 @@ type Keys struct {
 }
 
 // Scan calls visit for each row of f, in order. identity is equal for the rows of one key, nil for those without a
-// key, and valid only during the call. Scan fails while the registry cannot be read.
-func (f *File) Scan(ctx context.Context, visit func(identity []byte, v datafile.Version)) error {
+// key, and like the stored key valid only during the call. Scan fails while the registry cannot be read.
+func (f *File) Scan(ctx context.Context, visit func(identity, stored []byte, v datafile.Version)) error {
 	if f.Keys.Decoder == nil {
-		return datafile.ScanVersions(ctx, f.Data, f.Data.Size(), visit)
+		return datafile.ScanVersions(ctx, f.Data, f.Data.Size(),
+			func(key []byte, v datafile.Version) { visit(key, key, v) })
 	}
 	return datafile.ScanEncodedKeys(ctx, f.Data, f.Data.Size(), f.Keys.Field,
 		func(key datafile.Key, v datafile.Version) error {
 			identity, err := f.Keys.identify(ctx, key)
 			if err == nil {
-				visit(identity, v)
+				visit(identity, key.Stored, v)
 			}
 			return err
 		})

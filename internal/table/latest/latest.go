@@ -18,8 +18,8 @@ type File struct {
 	Data *io.SectionReader
 	Keys Keys // of its table
 	New  bool // its rows were never compared with the others
-	// Superseded rows have a later one in their partition, and never count again. Hidden ones are tombstones, or older
-	// than a row in another partition.
+	// Superseded rows have a later one with the same stored key in their partition: compaction removes them, and they
+	// never count again. Hidden ones are tombstones, or lose to another partition or another encoding of their key.
 	Superseded, Hidden Deletes
 }
 
@@ -38,11 +38,12 @@ type hash [2]uint64
 type entry struct {
 	datafile.Version
 	key       hash
+	encoding  uint32 // a hash of the stored key
 	file, row uint32
 }
 
 // Resolve updates the deletes of files for the keys in the new ones, which come first. It reads each file's keys once,
-// and takes up to 45 bytes of the empty file scratch for a row. What fails in a file is a *datafile.SourceError.
+// and takes ScratchPerRow bytes of the empty file scratch. What fails in a file is a *datafile.SourceError.
 func Resolve(ctx context.Context, files []*File, scratch *os.File) error {
 	var newBytes int64
 	for _, f := range files {
@@ -58,7 +59,7 @@ func Resolve(ctx context.Context, files []*File, scratch *os.File) error {
 	seeds, rows := [2]maphash.Seed{maphash.MakeSeed(), maphash.MakeSeed()}, spill{file: scratch}
 	for i, f := range files {
 		next := uint32(0)
-		err := f.Scan(ctx, func(key []byte, v datafile.Version) {
+		err := f.Scan(ctx, func(key, stored []byte, v datafile.Version) {
 			row := next
 			if next++; key == nil { // no other row replaces it
 				f.Superseded.set(row, v.Tombstone)
@@ -70,7 +71,8 @@ func Resolve(ctx context.Context, files []*File, scratch *os.File) error {
 				touched.Set(bit, true)
 			}
 			if touched.Has(bit) && !f.Superseded.Rows.Has(int64(row)) {
-				rows.add(entry{v, hash{first, maphash.Bytes(seeds[1], key)}, uint32(i), row})
+				encoding := uint32(maphash.Bytes(seeds[0], stored))
+				rows.add(entry{v, hash{first, maphash.Bytes(seeds[1], key)}, encoding, uint32(i), row})
 			}
 		})
 		if err != nil {
@@ -89,20 +91,35 @@ func decide(files []*File, entries iter.Seq[entry]) {
 		key       hash
 		partition int64
 	}
-	last := map[place]entry{}
+	type encodedPlace struct {
+		place
+		encoding uint32
+	}
+	supersede := func(e entry) {
+		files[e.file].Superseded.set(e.row, true)
+		files[e.file].Hidden.set(e.row, false)
+	}
+
+	last, earlier := map[place]entry{}, map[encodedPlace]entry{}
 	for e := range entries {
 		at := place{e.key, int64(e.Partition)}
-		loser, found := last[at]
-		if !found || e.Offset > loser.Offset {
-			last[at] = e
-		} else {
-			loser = e
+		loser, ok := keepLater(last, at, e)
+		if ok && loser.encoding != last[at].encoding {
+			loser, ok = keepLater(earlier, encodedPlace{at, loser.encoding}, loser)
 		}
-		if found {
-			files[loser.file].Superseded.set(loser.row, true)
-			files[loser.file].Hidden.set(loser.row, false)
+		if ok {
+			supersede(loser)
 		}
 	}
+	// The log keeps the last row of each encoding, so the table does: that keeps the tombstone which hides it.
+	for at, e := range earlier {
+		if e.encoding == last[at.place].encoding {
+			supersede(e)
+		} else {
+			files[e.file].Hidden.set(e.row, true)
+		}
+	}
+
 	newest := make(map[hash]entry, len(last))
 	for _, e := range last {
 		// Added partitions have the higher numbers.
@@ -113,4 +130,14 @@ func decide(files []*File, entries iter.Seq[entry]) {
 	for _, e := range last {
 		files[e.file].Hidden.set(e.row, e.Tombstone || e != newest[e.key])
 	}
+}
+
+// keepLater leaves the entry with the higher offset in m. It returns the other, if m had one.
+func keepLater[K comparable](m map[K]entry, at K, e entry) (loser entry, ok bool) {
+	loser, ok = m[at]
+	if ok && e.Offset <= loser.Offset {
+		return e, true
+	}
+	m[at] = e
+	return loser, ok
 }

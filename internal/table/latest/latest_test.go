@@ -74,3 +74,21 @@ func TestResolveIgnoresTheOrderOfFiles(t *testing.T) {
 		}
 	}
 }
+
+func TestOnlyTheSameEncodingSupersedes(t *testing.T) {
+	t.Parallel()
+	encodings := []uint32{1, 2, 1, 3, 2, 3}
+	r := rand.New(rand.NewPCG(1, 2))
+	for range 100 {
+		var entries []entry
+		for _, i := range r.Perm(len(encodings)) {
+			entries = append(entries,
+				entry{Version: datafile.Version{Offset: int64(i)}, encoding: encodings[i], row: uint32(i)})
+		}
+		var f File
+		decide([]*File{&f}, slices.Values(entries))
+		if f.Superseded.Rows[0] != 0b001011 || f.Hidden.Rows[0] != 0b010100 {
+			t.Fatalf("%v: superseded are %b, hidden %b", entries, f.Superseded.Rows, f.Hidden.Rows)
+		}
+	}
+}

@@ -13,7 +13,7 @@ import (
 // A bucket of 100 million keys takes about 25 MB while it is decided.
 const (
 	spillBuckets = 1024
-	entryBytes   = 45
+	entryBytes   = 49
 	chunkBytes   = 256 * entryBytes
 )
 
@@ -35,7 +35,7 @@ func (s *spill) add(e entry) {
 	for _, n := range [...]uint64{e.key[0], e.key[1], uint64(e.Offset), uint64(e.Time)} {
 		b.last = order.AppendUint64(b.last, n)
 	}
-	for _, n := range [...]uint32{uint32(e.Partition), e.file, e.row} {
+	for _, n := range [...]uint32{uint32(e.Partition), e.encoding, e.file, e.row} {
 		b.last = order.AppendUint32(b.last, n)
 	}
 	if b.last = append(b.last, 0); e.Tombstone {
@@ -53,9 +53,9 @@ func (s *spill) entries(bucket int) iter.Seq[entry] {
 		for b := &s.buckets[bucket]; s.err == nil; b.chunks = b.chunks[1:] {
 			for v := range slices.Chunk(b.last, entryBytes) {
 				version := datafile.Version{Offset: int64(order.Uint64(v[16:])), Time: int64(order.Uint64(v[24:])),
-					Partition: int32(order.Uint32(v[32:])), Tombstone: v[44] == 1}
+					Partition: int32(order.Uint32(v[32:])), Tombstone: v[48] == 1}
 				key := hash{order.Uint64(v), order.Uint64(v[8:])}
-				if !yield(entry{version, key, order.Uint32(v[36:]), order.Uint32(v[40:])}) {
+				if !yield(entry{version, key, order.Uint32(v[36:]), order.Uint32(v[40:]), order.Uint32(v[44:])}) {
 					return
 				}
 			}

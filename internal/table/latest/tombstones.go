@@ -53,7 +53,7 @@ func Missing(ctx context.Context, before, after []*File, scratch *os.File, found
 func scanRows(ctx context.Context, files []*File, visit func(key []byte, e entry)) error {
 	for i, f := range files {
 		row := uint32(0)
-		err := f.Scan(ctx, func(key []byte, v datafile.Version) {
+		err := f.Scan(ctx, func(key, _ []byte, v datafile.Version) {
 			visit(key, entry{Version: v, file: uint32(i), row: row})
 			row++
 		})

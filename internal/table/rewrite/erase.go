@@ -230,7 +230,7 @@ func (e *erasure) eraseFile(ctx context.Context, o table.Object, below []table.R
 		}
 		return e.replace(ctx, t, []table.File{o.File}, nil, file.rows.keep)
 	case o.State == table.SetAside && lost:
-		return e.cfg.Erasures.ReplaceSetAside(ctx, o.Key, table.File{})
+		return e.dropSetAside(ctx, t, o.File)
 	case o.State == table.SetAside:
 		return e.replaceSetAside(ctx, t, o.File, file.rows.keep)
 	}

@@ -189,6 +189,8 @@ func TestObsoleteTombstonesGo(t *testing.T) {
 		keys = append(keys, fmt.Sprint(i))
 	}
 	c.add(0, "kept", "moved")
+	c.writeIDs(connectKey("int32"), "old", 1)
+	c.writeIDs(connectKey("int64"), "", 1)
 	c.add(1, keys...)
 	c.remove(1, append(keys, "moved")...)
 	c.wantKeys("kept")
@@ -199,12 +201,13 @@ func TestObsoleteTombstonesGo(t *testing.T) {
 			t.Fatalf("the files have %d rows, want %d", got, want)
 		}
 	}
-	wantStored(3003) // they are too young
+	wantStored(3005) // they are too young
 
 	c.sql.Exec(t, `UPDATE iceberg_object SET changed_at = changed_at - interval '2 minutes'`)
-	wantStored(3) // the two values, and the tombstone that hides one
+	wantStored(5) // the three values, and the tombstones that hide two
 	c.wantKeys("kept")
 
+	c.expireTombstones(0)
 	c.expireTombstones(1)
 	before := c.latest()
 	c.varve("table rebuild orders --no-confirm --latest")

@@ -177,15 +177,24 @@ func (r *Rewriter) topicOf(t *table.Table) (_ work.Topic, ok bool) {
 // columns are forgotten, and the whole file goes.
 func (r *Rewriter) replaceSetAside(ctx context.Context, t table.Table, f table.File, keep filter) error {
 	out, err := r.write(ctx, &t, []table.File{f}, keep)
-	if err != nil && !isLost(err) && !errors.Is(err, table.ErrNotFound) {
+	if isLost(err) || errors.Is(err, table.ErrNotFound) {
+		return r.dropSetAside(ctx, t, f)
+	} else if err != nil {
 		return err
 	}
-	if isLost(err) && t.Latest && t.Building { // it was to inherit the tombstones
-		if err := r.cfg.Committer.Discard(ctx, &t, f); err != nil {
-			return err
-		}
-	}
 	return r.cfg.Erasures.ReplaceSetAside(ctx, f.Key, out)
+}
+
+// dropSetAside dooms a file that cannot be rewritten. A table that was to inherit its tombstones counts them as lost.
+func (r *Rewriter) dropSetAside(ctx context.Context, like table.Table, f table.File) error {
+	t, err := r.cfg.Store.Get(ctx, like)
+	if err == nil && t.Latest && t.Building {
+		err = r.cfg.Committer.Discard(ctx, &t, f)
+	}
+	if err != nil && !errors.Is(err, table.ErrNotFound) {
+		return err
+	}
+	return r.cfg.Erasures.ReplaceSetAside(ctx, f.Key, table.File{})
 }
 
 // admit waits until the rate allows for bytes, and acquires datafile.MaxMemory, which the caller releases.
