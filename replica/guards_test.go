@@ -81,7 +81,8 @@ func TestALeaderWhoseLogEndsBelowTheCompactedOffsetRestartsFromTheBucket(t *test
 		p.Recovery = metadata.Recovering
 		x.take(p, imageEvent{})
 		x.take(p, bucketEvent{epoch: 6, end: c.bucketEnd})
-		if x.take(p, rebuiltEvent{6}); !x.leads() || x.end != c.want {
+		x.take(p, rebuiltEvent{6})
+		if !x.leads() || x.end != c.want {
 			t.Errorf("%v with a log that ends at %d, want %d", x.mode, x.end, c.want)
 		}
 	}

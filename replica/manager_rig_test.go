@@ -53,6 +53,10 @@ func (s *ledger) RecordRebuildLoss(context.Context, metadata.TopicPartition, met
 	return s.outage()
 }
 
+func (s *ledger) BeginRebuild(context.Context, metadata.TopicPartition, metadata.BrokerID, int32) error {
+	return s.outage()
+}
+
 func (s *ledger) RecordShortLog(context.Context, metadata.TopicPartition, metadata.BrokerID, int32, int64, int64,
 	[]metadata.CutTransaction) error {
 	return s.outage()

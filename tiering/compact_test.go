@@ -35,20 +35,19 @@ func startCompacting(t *testing.T, set map[string]string, adjust ...func(*tierin
 	return s
 }
 
-// put uploads one segment with records such as "key=value", or "key" for a tombstone.
+// put uploads one segment with a batch for each record, such as "key=value", or "key" for a tombstone.
 func (s compactingStack) put(records ...string) {
 	s.t.Helper()
-	b := record.NewBuilder()
 	for _, r := range records {
 		var value []byte
 		key, text, ok := strings.Cut(r, "=")
 		if ok {
 			value = []byte(text)
 		}
-		b.Add(time.Now().UnixMilli(), []byte(key), value)
+		b := record.NewBuilder().Add(time.Now().UnixMilli(), []byte(key), value)
+		_, err := s.partition.Append(b.Build(), -1, time.Now())
+		must(s.t, err)
 	}
-	_, err := s.partition.Append(b.Build(), -1, time.Now())
-	must(s.t, err)
 	s.uploadAll()
 }
 
@@ -127,7 +126,7 @@ func TestTheBucketIsCompactedAndTheDiskTrimmed(t *testing.T) {
 	s.runConcurrently()
 	for i := range 20 {
 		b := record.NewBuilder().Add(time.Now().UnixMilli(), []byte(fmt.Sprint(i%2)), []byte(fmt.Sprint(i)))
-		if i == 19 {
+		if i == 18 {
 			b.Add(time.Now().UnixMilli(), []byte("0"), nil)
 		}
 		_, err := s.partition.Append(b.Build(), -1, time.Now())
@@ -221,6 +220,20 @@ func TestATombstoneOutlivesTheObjectsWithItsValue(t *testing.T) {
 	s.sweep()
 	s.compact()
 	s.want("b=2")
+}
+
+func TestALogDoesNotEndWithAnEmptyBatch(t *testing.T) {
+	t.Parallel()
+	s := startCompacting(t, map[string]string{"delete.retention.ms": "0"})
+	s.put("a=1", "b=1", "a", "b")
+	for range 3 {
+		s.compact()
+		s.sweep()
+	}
+	s.want("b")
+	if s.state().HasTombstones {
+		t.Error("passes go on for a tombstone that stays")
+	}
 }
 
 func TestInputsStayNoLongerThanTheMaximumLag(t *testing.T) {

@@ -270,13 +270,13 @@ var generalMistakes = []testedMistake{
 	{"internal/store/postgres", "TestLeaderFence", mistake{
 		"the upload of a deposed leader becomes live",
 		[]edit{{"internal/store/manifest/edits.go",
-			"cluster.LockLed(ctx, tx, e.Partition, e.Fence.Leader, e.Fence.Epoch, `FOR SHARE`)",
-			`error(nil)`}}}},
+			"cluster.LockLed(ctx, tx, e.Partition, e.Fence.Leader, e.Fence.Epoch, lock)",
+			`func(string) error { return nil }(lock)`}}}},
 	{"internal/store/postgres", "TestCommitSegmentAgainstAnElection", mistake{
 		"a leader changes while its upload is being committed",
 		[]edit{{"internal/store/manifest/edits.go",
-			"e.Fence.Epoch, `FOR SHARE`",
-			"e.Fence.Epoch, ``"}}}},
+			"lock := `FOR SHARE`",
+			"lock := ``"}}}},
 	{"internal/store/postgres", "TestCommitAnswerLost", mistake{
 		"nobody asks what became of an upload whose COMMIT was not answered",
 		[]edit{{"internal/store/manifest/edits.go",

@@ -50,7 +50,7 @@ func (r *Rewriter) finishBuilding(ctx context.Context, t table.Table) error {
 	err := r.cfg.Store.SaveMaintenance(ctx, t)
 	if err == nil && !t.Successor && t.LackingRows > 0 {
 		r.cfg.Logger.Warn("a table has lost files with tombstones, so deleted keys may be back", "topic", topic.Name,
-			"rows", t.LackingRows, "hint", "see varve table describe")
+			"records", t.LackingRows, "hint", "see varve table describe")
 	}
 	return err
 }

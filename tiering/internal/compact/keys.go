@@ -105,6 +105,9 @@ type resolver struct {
 	*keyIndex
 	flags       *flags
 	expireBelow int64 // the number of the first record that stays if it is a tombstone
+	// lastBatch is the number of the first record in the pass's last batch. Its tombstones stay, as in Kafka's active
+	// segment: kafka-go begins again at offset 1 if a log ends with an empty batch.
+	lastBatch int64
 
 	keepsTombstones bool
 	latest          map[keyHash]struct{} // the keys that have a committed record
@@ -170,9 +173,11 @@ func (r *resolver) resolveEntries(entries []byte, part, parts uint64) error {
 		}
 
 		r.latest[hash] = struct{}{}
-		if isTombstone && record < r.expireBelow {
+		switch {
+		case !isTombstone || record >= r.lastBatch:
+		case record < r.expireBelow:
 			r.flags.set(record, removed)
-		} else if isTombstone {
+		default:
 			r.keepsTombstones = true
 		}
 	}

@@ -69,7 +69,7 @@ func TestOnlyTheLastCommittedRecordOfAKeyStays(t *testing.T) {
 			t.Parallel()
 			d := &disk{room: c.room}
 			store := d.store(4, c.maxBytes)
-			r := resolver{keyIndex: newKeyIndex(store, c.memory), expireBelow: expireBelow,
+			r := resolver{keyIndex: newKeyIndex(store, c.memory), expireBelow: expireBelow, lastBatch: records,
 				flags: newFlags((&disk{room: 1 << 30}).store(4, math.MaxInt64), c.memory)}
 
 			scans := 0

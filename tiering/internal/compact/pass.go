@@ -220,11 +220,11 @@ func (p *pass) forReading(ctx context.Context, row *metadata.RemoteSegment) cont
 // progressInterval is how often a long pass logs how far it is.
 const progressInterval = time.Minute
 
-func (p *pass) showProgress(phase string, offset int64) {
+func (p *pass) showProgress(step string, offset int64) {
 	if time.Since(p.shown) < progressInterval {
 		return
 	}
 	p.shown = time.Now()
 	p.Log.Info("compacting in the bucket", "topic", p.partition.Topic(), "partition", p.partition.Key().Partition,
-		"phase", phase, "offset", offset, "end_offset", p.end())
+		"step", step, "offset", offset, "end_offset", p.end())
 }

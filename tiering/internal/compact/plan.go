@@ -6,6 +6,7 @@ import (
 
 	"varve/internal/config"
 	"varve/metadata"
+	"varve/replica"
 )
 
 // A backlog is what there is to compact of a partition. Its methods are pure.
@@ -54,7 +55,8 @@ func (b backlog) isDue(n int) bool {
 	}
 	cleanable, waiting := bytesOf(b.dirty[:n]), bytesOf(b.dirty[n:])
 	ratio := float64(cleanable) / float64(max(b.size-waiting, 1))
-	return ratio > b.config.MinCleanableDirtyRatio || n >= manySegments || b.unfinished || b.isLate()
+	isScattered := n >= manySegments && b.size <= replica.SmallLog // larger ones can wait for merges
+	return ratio > b.config.MinCleanableDirtyRatio || isScattered || b.unfinished || b.isLate()
 }
 
 // mayWaitFor reports whether a dirty segment is young enough to wait for a table, or for the tail of a broker.

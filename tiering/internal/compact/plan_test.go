@@ -43,6 +43,7 @@ func TestAPassIsDueByKafkasSettings(t *testing.T) {
 		"before the maximum lag":      {clean: 100, dirty: rowsOf(1), maxLag: 3 * hour},
 		"at the maximum lag":          {clean: 100, dirty: rowsOf(1), maxLag: 2 * hour, want: 1},
 		"many segments":               {clean: 100, dirty: rowsOf(make([]int64, manySegments)...), want: manySegments},
+		"many behind a large state":   {clean: 1 << 30, dirty: rowsOf(make([]int64, manySegments)...)},
 		"after an unfinished pass":    {clean: 100, dirty: rowsOf(1), unfinished: true, want: 1},
 	} {
 		cfg := &config.Topic{MinCleanableDirtyRatio: .5, MinCompactionLagMs: c.minLag, MaxCompactionLagMs: math.MaxInt64}

@@ -28,6 +28,7 @@ type scan struct {
 
 	next        int64 // the number of the next record
 	expireBelow int64 // the number of the first record at or above the horizon, or next
+	lastBatch   int64 // the number of the first record in the last batch so far
 	firstOpen   int64 // the first offset of a transaction that is open at the end; math.MaxInt64: none
 	hasMarkers  bool
 	mayExpire   bool // it has found a marker that a later pass may remove
@@ -48,7 +49,7 @@ func (p *pass) findRemoved(ctx context.Context) (s *scan, err error) {
 		if err := s.run(ctx); err != nil {
 			return nil, err
 		}
-		r.expireBelow = s.expireBelow
+		r.expireBelow, r.lastBatch = s.expireBelow, s.lastBatch
 		if err := r.resolve(ctx); err != nil {
 			return nil, err
 		}
@@ -123,6 +124,7 @@ func (s *scan) addBatch(in *input, b record.Batch) (err error) {
 	in.batches++
 	in.maxBatchBytes = max(in.maxBatchBytes, b.Size())
 	in.lastOffset = b.LastOffset()
+	s.lastBatch = s.next
 	s.lastMayGo = b.Count() == 0
 
 	if b.Control() {

@@ -183,7 +183,7 @@ func (t *turn) compact(ctx context.Context, n int) error {
 
 	t.metrics.passes.Inc()
 	t.Log.Debug("compacted in the bucket", "topic", t.partition.Topic(), "partition", t.partition.Key().Partition,
-		"end_offset", p.end(), "bytes", size, "written_bytes", p.written, "removed", p.removed)
+		"end_offset", p.end(), "bytes_before", size, "bytes", p.written, "removed", p.removed)
 	return nil
 }
 
